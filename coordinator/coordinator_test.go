@@ -41,14 +41,14 @@ func coordinator(t testing.TB, st *store.Store) *Coordinator {
 }
 
 func notice(c *Coordinator, kind incident.NoticeKind, at time.Time) incident.Notice {
-	s := incident.NewSubject(incident.Delivery, "provider")
+	s := api.NewSubject(api.SubjectDelivery, "provider")
 	epoch := c.decider.providers["provider"].machine.Record().VotingEpoch()
-	state := incident.StateOpen
+	state := api.IncidentOpen
 	if kind == incident.NoticeClosed {
-		state = incident.StateClosed
+		state = api.IncidentClosed
 	}
 	return incident.Notice{Kind: kind, Subject: s, Epoch: epoch, First: epoch, Key: incident.Key(c.node.Roster.Cluster, s, epoch), At: at,
-		State: state, Class: incident.Outage, Revision: "outage-0", Pages: 1, Services: []string{"mail"},
+		State: state, Class: api.LevelOutage, Revision: "outage-0", Pages: 1, Services: []string{"mail"},
 		Onset: at.Add(-time.Minute), Drawing: "eu ✗ overdue\n", Page: true, Text: "mail is down"}
 }
 
@@ -141,11 +141,11 @@ func TestWhatReturnsIsOneIncidentWithASecondPage(t *testing.T) {
 }
 
 func TestOnlyWhatIsAskedForGoesOut(t *testing.T) {
-	for kind, want := range map[string]int{incident.Regional: 0, incident.Account: 1} {
+	for kind, want := range map[api.SubjectKind]int{api.SubjectRegional: 0, api.SubjectAccount: 1} {
 		st := store.NewInMemory()
 		c := coordinator(t, st)
 		n := notice(c, incident.NoticeOpened, time.Now())
-		n.Subject, n.Class, n.Page = incident.NewSubject(kind, "provider"), kind, false
+		n.Subject, n.Class, n.Page = api.NewSubject(kind, "provider"), api.Level(kind), false
 		c.decider.commitNotices([]incident.Notice{n}, snapshotMachine(c.decider.providers["provider"].machine))
 		if jobs := st.ListJobs(true); len(jobs) != want {
 			t.Errorf("%s put %d pages into the outbox, want %d", kind, len(jobs), want)

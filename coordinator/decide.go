@@ -56,7 +56,7 @@ func newDecider(cfg *Config) (*decider, error) {
 	}
 	// A provider that has left the roster gets a machine too, which closes its incidents.
 	for _, saved := range cfg.Store.ListMachines() {
-		name := incident.Subject(saved.Subject).Provider()
+		name := api.Subject(saved.Subject).Provider()
 		d.providers[name] = &provider{machine: incident.NewMachine(ro, name)}
 		if err := d.providers[name].machine.Restore(saved.Snapshot); err != nil {
 			return nil, fmt.Errorf("reading the store: %w", err)
@@ -154,7 +154,7 @@ func (d *decider) commitNotices(notices []incident.Notice, machine *store.Machin
 			log.Error("a decision is not on disk", "err", err)
 		}
 		log.Info("notice", "epoch", n.Epoch, "page", n.Page, "text", n.Text)
-		if in.Kind() == incident.Outage && before.Kind() != incident.Outage {
+		if in.WorstLevel() == api.LevelOutage && before.WorstLevel() != api.LevelOutage {
 			d.Node.Metrics.Counter("mailquorum_incidents_total", in.Provider).Inc()
 		}
 		if d.Observe != nil {
@@ -168,7 +168,7 @@ func (d *decider) commitNotices(notices []incident.Notice, machine *store.Machin
 // incidentAfter applies a notice to an incident, and adds the times that only the decider knows.
 func (d *decider) incidentAfter(in api.Incident, n incident.Notice) api.Incident {
 	in = ApplyNotice(in, n)
-	if p := d.providers[in.Provider]; n.Subject.Kind() == incident.Delivery {
+	if p := d.providers[in.Provider]; n.Subject.Kind() == api.SubjectDelivery {
 		if n.Kind == incident.NoticeOpened && n.Happened.IsZero() && !p.firstDown.Before(in.Onset) {
 			in.Voted = p.firstDown
 		}

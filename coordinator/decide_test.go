@@ -37,7 +37,7 @@ func TestMissedEnd(t *testing.T) {
 		round(vote.Down)
 	}
 	away.decider.mergeRecord(w.Now, there.Record())
-	for i := 0; there.State() != incident.StateClosed; i++ {
+	for i := 0; there.State() != api.IncidentClosed; i++ {
 		if round(vote.Up); i > 100 {
 			t.Fatal("it never closes")
 		}

@@ -27,11 +27,11 @@ func (c *Coordinator) AllIncidents() ([]api.Incident, error) {
 func (c *Coordinator) Incident(id string) (api.Incident, bool) { return c.cfg.Store.Incident(id) }
 
 // IncidentID returns the ID of the incident that began with an epoch.
-func IncidentID(s incident.Subject, first uint64) string { return fmt.Sprintf("%s/%d", s, first) }
+func IncidentID(s api.Subject, first uint64) string { return fmt.Sprintf("%s/%d", s, first) }
 
 // ApplyNotice returns the incident after a notice. For the first notice, pass a zero Incident.
 func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
-	in.ID, in.Subject, in.Provider, in.Epoch, in.Key = IncidentID(n.Subject, n.First), string(n.Subject), n.Subject.Provider(), n.Epoch, n.Key
+	in.ID, in.Subject, in.Provider, in.Epoch, in.Key = IncidentID(n.Subject, n.First), n.Subject, n.Subject.Provider(), n.Epoch, n.Key
 	in.State, in.Level, in.Intermittent, in.Pages, in.Summary = n.State, n.Class, n.Intermittent, n.Pages, n.Summary
 	in.Services, in.Scope, in.Downtime, in.Recovering = n.Services, n.Scope, n.Downtime, n.Recovered
 	switch n.Kind {
@@ -46,7 +46,7 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 		in.Onset = n.Onset
 	}
 	for _, s := range n.Scope {
-		if n.Kind != "" && s.Level == incident.Outage {
+		if n.Kind != "" && s.Level == api.LevelOutage {
 			in.OnlyUnreadable = s.Unreadable && (in.OnlyUnreadable || len(in.DownRegions) == 0)
 		}
 		in.DownRegions = slices.Compact(slices.Sorted(slices.Values(slices.Concat(in.DownRegions, s.Regions))))
@@ -56,7 +56,7 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 
 // TimelineEvents returns the lines that a notice adds to its incident's timeline.
 func TimelineEvents(n incident.Notice) []api.Event {
-	e := api.Event{At: n.When(), What: string(n.Kind), Text: n.Text, Epoch: n.Epoch}
+	e := api.Event{At: n.When(), What: api.EventKind(n.Kind), Text: n.Text, Epoch: n.Epoch}
 	if noticeActions[n.Kind] == store.Trigger {
 		e.Revision = n.Revision
 	}
@@ -69,7 +69,7 @@ func TimelineEvents(n incident.Notice) []api.Event {
 // alertNotice rebuilds the notice that last changed an open incident's alert.
 func alertNotice(in api.Incident) incident.Notice {
 	n := incident.Notice{
-		Kind: incident.NoticeOpened, Subject: incident.Subject(in.Subject), Key: in.Key, Epoch: in.Epoch, First: store.EpochOf(in.ID),
+		Kind: incident.NoticeOpened, Subject: in.Subject, Key: in.Key, Epoch: in.Epoch, First: store.EpochOf(in.ID),
 		Class: in.Level, Services: in.Services, Scope: in.Scope, Onset: in.Onset, Drawing: in.Drawing,
 	}
 	for _, e := range in.Timeline {

@@ -28,7 +28,7 @@ import (
 func TestNoticesAddUpToTheIncident(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
 	down := func(unreadable bool, regions ...string) api.Scope {
-		return api.Scope{Level: incident.Outage, Unreadable: unreadable, Regions: regions}
+		return api.Scope{Level: api.LevelOutage, Unreadable: unreadable, Regions: regions}
 	}
 	for name, x := range map[string]struct {
 		opened, later []api.Scope
@@ -213,7 +213,7 @@ func votes(t *testing.T, st *store.Store, r *roster.Roster, now time.Time, o vot
 	m := c.decider.providers["provider"].machine
 	var all []incident.Notice
 	c.cfg.Observe = func(n incident.Notice) {
-		if n.Subject.Kind() == incident.Delivery {
+		if n.Subject.Kind() == api.SubjectDelivery {
 			all = append(all, n)
 		}
 	}

@@ -95,7 +95,7 @@ func (nf *notifier) pageKey(key string, page int) string {
 func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 	e := notify.Event{
 		Action: noticeActions[n.Kind], Key: n.Key, Revision: n.Revision, Incident: IncidentID(n.Subject, n.Epoch), At: n.At,
-		Summary: n.Text, Class: n.Class, Source: n.Subject.Provider(),
+		Summary: n.Text, Class: string(n.Class), Source: n.Subject.Provider(),
 	}
 	// Routes, severities and silences go by the services that give the incident its level.
 	for _, s := range n.Scope {
@@ -133,13 +133,14 @@ func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 	return e
 }
 
-var defaultSeverities = map[string]notify.Severity{incident.Outage: notify.Critical, incident.Blind: notify.Failure}
+var defaultSeverities = map[api.Level]notify.Severity{api.LevelOutage: notify.Critical, api.LevelBlind: notify.Failure}
 
-// worstSeverity returns the highest severity that a class has for one of the services.
-func (nf *notifier) worstSeverity(class string, services []string) notify.Severity {
+// worstSeverity returns the highest severity that a level has for one of the services.
+func (nf *notifier) worstSeverity(level api.Level, services []string) notify.Severity {
+	class := string(level)
 	worst := notify.Info
 	for _, service := range services {
-		if s := cmp.Or(nf.Severity[class+"/"+service], nf.Severity[class], defaultSeverities[class], notify.Warning); s.IsAbove(worst) {
+		if s := cmp.Or(nf.Severity[class+"/"+service], nf.Severity[class], defaultSeverities[level], notify.Warning); s.IsAbove(worst) {
 			worst = s
 		}
 	}

@@ -19,9 +19,9 @@ import (
 // A resolve keeps the trigger's labels and is sent even if the routes no longer match.
 func TestAPageEndsAsItBegan(t *testing.T) {
 	for what, change := range map[string]func(*Config){
-		"severity": func(g *Config) { g.Severity = map[string]notify.Severity{incident.Outage: notify.Info} },
+		"severity": func(g *Config) { g.Severity = map[string]notify.Severity{"outage": notify.Info} },
 		"at_least": func(g *Config) {
-			g.Severity = map[string]notify.Severity{incident.Outage: notify.Warning}
+			g.Severity = map[string]notify.Severity{"outage": notify.Warning}
 			g.Pages = []notify.Route{{To: nobody{}, AtLeast: notify.Failure}}
 		},
 		"subjects": func(g *Config) { g.Pages = []notify.Route{{To: nobody{}, Subjects: []string{"blind"}}} },
@@ -80,9 +80,9 @@ func TestASilenceEndsNoAlert(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
 	c.cfg.Pages = []notify.Route{{To: to}}
 	reloadRoutes(t, c)
-	for _, kind := range []string{incident.Blind, incident.Outage} { // the outage's state is unknown: no vote has arrived
+	for _, kind := range []api.Level{api.LevelBlind, api.LevelOutage} { // the outage's state is unknown: no vote has arrived
 		n := notice(c, incident.NoticeOpened, time.Now())
-		if kind == incident.Blind {
+		if kind == api.LevelBlind {
 			n.Subject, n.Class = "blind/provider", kind
 		}
 		n.Key = incident.Key(c.node.Roster.Cluster, n.Subject, n.Epoch)
@@ -100,13 +100,13 @@ func TestASilenceEndsNoAlert(t *testing.T) {
 
 func TestTheMoreSpecificSeverityWins(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
-	c.cfg.Severity = map[string]notify.Severity{incident.Outage: notify.Failure, "outage/mail": notify.Info, "degraded/other": notify.Critical}
+	c.cfg.Severity = map[string]notify.Severity{"outage": notify.Failure, "outage/mail": notify.Info, "degraded/other": notify.Critical}
 	for subject, want := range map[string]notify.Severity{
 		"outage/mail": notify.Info, "outage/other": notify.Failure, "degraded/other": notify.Critical, "degraded/mail": notify.Warning,
 		"outage/mail,other": notify.Failure,
 	} {
 		class, services, _ := strings.Cut(subject, "/")
-		if got := c.notifier.worstSeverity(class, strings.Split(services, ",")); got != want {
+		if got := c.notifier.worstSeverity(api.Level(class), strings.Split(services, ",")); got != want {
 			t.Errorf("%s is of severity %s, want %s", subject, got, want)
 		}
 	}

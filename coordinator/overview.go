@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"mailquorum/coordinator/history"
-	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/sla"
 	"mailquorum/internal/api"
@@ -183,9 +182,9 @@ func rateDay(d api.Day, service string, incidents []api.Incident, now time.Time)
 	for _, in := range incidents {
 		switch lasted := overlap(in.Onset, in.Closed); {
 		case lasted == 0:
-		case in.Kind() == incident.Blind:
+		case in.WorstLevel() == api.LevelBlind:
 			d.Watched -= lasted
-		case incident.Subject(in.Subject).Kind() == incident.Delivery:
+		case in.IsDelivery():
 			d.State, d.Incident = cmp.Or(d.State, api.Degraded), cmp.Or(d.Incident, in.ID)
 			for _, down := range in.DowntimeOf(service) {
 				if part := overlap(down.From, down.To); part > 0 {
@@ -203,7 +202,7 @@ func rateDay(d api.Day, service string, incidents []api.Incident, now time.Time)
 
 // IncidentLinks returns the links of an incident's notifications that lead away from the status page.
 func (c *Coordinator) IncidentLinks(in api.Incident) []notify.Link {
-	e := notify.Event{Incident: in.ID, Class: in.Kind(), Services: in.Services}
+	e := notify.Event{Incident: in.ID, Class: string(in.WorstLevel()), Services: in.Services}
 	links := c.notifier.buildLinks(e, in.Onset, c.replicator.traces.firstSince(cmp.Or(in.Services...), in.Onset))
 	return slices.DeleteFunc(links, func(l notify.Link) bool { return l.Kind == "status" })
 }

@@ -153,7 +153,7 @@ func TestAServiceThatFailsMuchLaterPagesAgain(t *testing.T) {
 		s.run(5, works, works)
 		s.wantAlerts(firstAlert+" critical resolved", secondAlert+" critical resolved")
 		in, _ := s.c.Incident(firstIncident)
-		lines := map[string]int{}
+		lines := map[api.EventKind]int{}
 		for _, e := range in.Timeline {
 			lines[e.What]++
 		}

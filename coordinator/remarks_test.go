@@ -85,7 +85,7 @@ func TestNobodyIsPagedInSilence(t *testing.T) {
 	st := store.NewInMemory()
 	c := coordinator(t, st)
 	n := notice(c, incident.NoticeOpened, time.Now())
-	n.Subject, n.Class = "account/provider", incident.Account
+	n.Subject, n.Class = "account/provider", api.LevelAccount
 	c.decider.commitNotices([]incident.Notice{n}, nil)
 	e := c.notifier.noticeEvent(n)
 	e.Action = store.Trigger

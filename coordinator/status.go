@@ -80,7 +80,7 @@ func (d *decider) serviceStatus(s roster.Service, incidents []api.Incident) api.
 		out.Regions = append(out.Regions, api.Region{Name: b.Region.Name, Fresh: b.Fresh, Age: b.Age.Seconds(), Vote: b.Vote, Reply: findScanError(b)})
 	}
 	for _, in := range incidents {
-		if in.Subject == string(m.Subject()) && in.Closed.IsZero() && slices.Contains(in.Services, s.Name) {
+		if in.Subject == m.Subject() && in.Closed.IsZero() && slices.Contains(in.Services, s.Name) {
 			out.Incident, out.Waits = in.ID, m.WaitingReason(delivery.At)
 			if out.State != api.Recovering {
 				_, out.Symptom = m.ServiceState(s.Name)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"mailquorum/coordinator/incident"
+	"mailquorum/internal/api"
 	"mailquorum/internal/vote"
 )
 
@@ -25,8 +26,8 @@ func TestRunbookHasASection(t *testing.T) {
 		}
 		sections[current] += line + "\n"
 	}
-	for _, subject := range []string{incident.Outage, incident.Degraded, incident.Account, incident.Regional, incident.Blind} {
-		if !strings.Contains(sections[subject], "\nDo") {
+	for _, subject := range []api.Level{api.LevelOutage, api.LevelDegraded, api.LevelAccount, api.LevelRegional, api.LevelBlind} {
+		if !strings.Contains(sections[string(subject)], "\nDo") {
 			t.Errorf("no section on %q that says what to do", subject)
 		}
 	}

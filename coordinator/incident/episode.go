@@ -49,9 +49,9 @@ type condition struct {
 
 func (m *Machine) updateEpisodes(now time.Time) []Notice {
 	return slices.Concat(
-		m.updateEpisode(now, &m.s.Regional, Regional, m.regionalCondition),
-		m.updateEpisode(now, &m.s.Blind, Blind, m.blindCondition),
-		m.updateEpisode(now, &m.s.Account, Account, m.accountCondition))
+		m.updateEpisode(now, &m.s.Regional, api.SubjectRegional, m.regionalCondition),
+		m.updateEpisode(now, &m.s.Blind, api.SubjectBlind, m.blindCondition),
+		m.updateEpisode(now, &m.s.Account, api.SubjectAccount, m.accountCondition))
 }
 
 // regionalCondition holds while a minority votes down. A delivery incident ends it.
@@ -65,7 +65,7 @@ func (m *Machine) regionalCondition(service string) condition {
 func (m *Machine) blindCondition(service string) condition {
 	v := m.verdicts[service].WithAccountTrouble(m.accounts[service])
 	blind := v.IsBlind() || v.CanOpenIncident() && !m.IsOpen()
-	since, paged := m.failingSince[service], m.findMember(service) != nil && m.s.Level == Outage
+	since, paged := m.failingSince[service], m.findMember(service) != nil && m.s.Level == api.LevelOutage
 	failing := hasLasted(&since, v.At, blind && !paged && v.Failing >= v.Q, m.timing.Blind*3/10)
 	if m.failingSince[service] = since; failing {
 		return condition{v, blind, !blind, 0}
@@ -86,7 +86,7 @@ func (m *Machine) accountCondition(service string) condition {
 
 // updateEpisode opens an episode when its condition has lasted for one service, adds
 // later services, and closes it when all have been well for Timing.CloseHold.
-func (m *Machine) updateEpisode(now time.Time, e *episode, kind string, check func(service string) condition) []Notice {
+func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind, check func(service string) condition) []Notice {
 	if e.since == nil {
 		e.since = map[string]time.Time{}
 	}
@@ -105,27 +105,28 @@ func (m *Machine) updateEpisode(now time.Time, e *episode, kind string, check fu
 			}
 		}
 	}
-	n := Notice{Kind: NoticeJoined, Subject: NewSubject(kind, m.s.Record.Provider), State: StateOpen, Class: kind, At: now}
+	n := Notice{Kind: NoticeJoined, Subject: api.NewSubject(kind, m.s.Record.Provider), State: api.IncidentOpen, Class: api.Level(kind), At: now}
 	switch {
 	case !onset.IsZero():
 		if !e.isOpen() {
 			n.Kind, e.Epoch, e.Onset = NoticeOpened, e.Epoch+1, onset
-			if first := hit[0].FirstFailure(onset.Add(-m.timing.Linger)); kind != Blind && first.Before(onset) {
+			if first := hit[0].FirstFailure(onset.Add(-m.timing.Linger)); kind != api.SubjectBlind && first.Before(onset) {
 				e.Onset, onset = first, first // failures come before votes
 			}
 		}
 		for _, v := range hit {
 			e.Services = sortedSet(append(e.Services, v.Service))
-			n.Scope = append(n.Scope, api.Scope{Service: v.Service, Level: kind, Regions: v.DownRegions()})
+			n.Scope = append(n.Scope, api.Scope{Service: v.Service, Level: n.Class, Regions: v.DownRegions()})
 		}
 		n.Services, n.Drawing, e.overSince = slices.Clone(e.Services), hit[0].FormatTable(), time.Time{}
 	case hasLasted(&e.overSince, now, over, m.timing.CloseHold):
-		n.Kind, n.State, n.Services, e.Services = NoticeClosed, StateClosed, e.Services, nil
+		n.Kind, n.State, n.Services, e.Services = NoticeClosed, api.IncidentClosed, e.Services, nil
 	default:
 		return nil
 	}
 	n.Epoch, n.First, n.Key, n.Onset = e.Epoch, e.Epoch, Key(m.roster.Cluster, n.Subject, e.Epoch), e.Onset.UTC()
-	n.Page, n.Revision = kind == Blind && n.Kind != NoticeJoined, kind
+	n.Page = kind == api.SubjectBlind && n.Kind != NoticeJoined
+	n.Revision = string(kind)
 	if n.Kind == NoticeJoined {
 		n.Revision += strconv.Itoa(len(n.Services))
 	}

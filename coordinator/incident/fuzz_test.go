@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"mailquorum/coordinator/verdict"
+	"mailquorum/internal/api"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )
@@ -12,9 +13,9 @@ import (
 // a machine.
 func FuzzRecord(f *testing.F) {
 	w := newWorld(five(), first)
-	w.until(f, first, StateOpen, vote.Down)
+	w.until(f, first, api.IncidentOpen, vote.Down)
 	open := w.machines[first].Record()
-	w.until(f, first, StateClosed, vote.Up)
+	w.until(f, first, api.IncidentClosed, vote.Up)
 	closed := w.machines[first].Record()
 	f.Add(wire.Marshal(&open))
 	f.Add(wire.Marshal(&closed))
@@ -39,7 +40,7 @@ func FuzzRecord(f *testing.F) {
 func FuzzRestore(f *testing.F) {
 	w := newWorld(five(), first)
 	f.Add(w.machines[first].Snapshot())
-	w.until(f, first, StateOpen, vote.Down)
+	w.until(f, first, api.IncidentOpen, vote.Down)
 	f.Add(w.machines[first].Snapshot())
 	v := verdict.FromBoard(w.NodeBoard(first), w.Now)
 	f.Fuzz(func(t *testing.T, b []byte) {

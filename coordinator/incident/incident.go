@@ -19,59 +19,31 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"mailquorum/internal/api"
 )
-
-// Subject names what an incident is about: "<kind>/<provider>".
-type Subject string
-
-// The kinds of subject. Only Delivery has certificates; the others are each
-// coordinator's own view.
-const (
-	Delivery = "delivery"
-	Account  = "account"
-	Regional = "regional"
-	Blind    = "blind"
-)
-
-// The levels of a delivery incident.
-const (
-	Outage   = "outage"   // mail does not get through
-	Degraded = "degraded" // mail gets through late, or only in part
-)
-
-// NewSubject returns the subject of a kind at a provider.
-func NewSubject(kind, provider string) Subject { return Subject(kind + "/" + provider) }
-
-// Kind returns the first part of the subject.
-func (s Subject) Kind() string { kind, _, _ := strings.Cut(string(s), "/"); return kind }
-
-// Provider returns the second part of the subject.
-func (s Subject) Provider() string { _, name, _ := strings.Cut(string(s), "/"); return name }
 
 // NoticeKind is what happened to an incident.
 type NoticeKind string
 
 // The kinds of notice. Subjects other than Delivery are only opened, joined and closed.
 const (
-	NoticeOpened     NoticeKind = "opened"
-	NoticeReturned   NoticeKind = "returned"   // opened again soon after its close, with a new epoch and alert
-	NoticeJoined     NoticeKind = "joined"     // another service is hit
-	NoticeRaised     NoticeKind = "raised"     // from degraded to outage
-	NoticeLowered    NoticeKind = "lowered"    // from outage to degraded
-	NoticeScope      NoticeKind = "scope"      // other regions, routes or services are hit than before
-	NoticeRecovering NoticeKind = "recovering" // all services work; the hold or the backlog keeps it open
-	NoticeReopened   NoticeKind = "reopened"   // down again while recovering
-	NoticeClosed     NoticeKind = "closed"
+	NoticeOpened     = NoticeKind(api.EventOpened)
+	NoticeReturned   = NoticeKind(api.EventReturned)   // opened again soon after its close, with a new epoch and alert
+	NoticeJoined     = NoticeKind(api.EventJoined)     // another service is hit
+	NoticeRaised     = NoticeKind(api.EventRaised)     // from degraded to outage
+	NoticeLowered    = NoticeKind(api.EventLowered)    // from outage to degraded
+	NoticeScope      = NoticeKind(api.EventScope)      // other regions, routes or services are hit than before
+	NoticeRecovering = NoticeKind(api.EventRecovering) // all services work; the hold or the backlog keeps it open
+	NoticeReopened   = NoticeKind(api.EventReopened)   // down again while recovering
+	NoticeClosed     = NoticeKind(api.EventClosed)
 )
 
 // Notice is a change of an incident, with the incident as the change leaves it.
 type Notice struct {
 	Kind    NoticeKind
-	Subject Subject
+	Subject api.Subject
 	Epoch   uint64
 	First   uint64 // the epoch that names the incident: Epoch, or an earlier one if it has returned
 	Key     string // dedup key of its alert
@@ -81,8 +53,8 @@ type Notice struct {
 	Text    string   // a few plain sentences
 	Drawing string   // the votes on the service that is hit worst
 
-	State        string         // StateOpen, StateRecovering or StateClosed
-	Class        string         // Outage, Degraded, Account, Regional or Blind
+	State        api.IncidentState
+	Class        api.Level
 	Revision     string         // differs after each join, raise or lowering, alike at all coordinators
 	Pages        int            // how often this epoch of a delivery incident has woken somebody
 	Intermittent bool           // it has come back
@@ -100,7 +72,7 @@ func (n Notice) When() time.Time { return cmp.Or(n.Happened, n.At) }
 
 // Key returns the dedup key of an alert. It holds no observed fact, so all
 // coordinators derive the same.
-func Key(cluster string, s Subject, epoch uint64) string {
+func Key(cluster string, s api.Subject, epoch uint64) string {
 	return fmt.Sprintf("mailquorum/%s/%s/%d", cluster, s, epoch)
 }
 

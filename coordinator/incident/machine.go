@@ -13,13 +13,6 @@ import (
 	"mailquorum/internal/vote"
 )
 
-// The states of an incident.
-const (
-	StateOpen       = "open"
-	StateRecovering = "recovering"
-	StateClosed     = "closed"
-)
-
 // maxHold bounds the hold before a close, in multiples of Timing.CloseHold.
 const maxHold = 15
 
@@ -59,9 +52,9 @@ type state struct {
 // epochState is the newest epoch as this coordinator has announced it.
 type epochState struct {
 	Epoch     uint64
-	Repeats   int    // how often it was announced again after a close without proof
-	State     string // "" before the first incident
-	Level     string
+	Repeats   int               // how often it was announced again after a close without proof
+	State     api.IncidentState // "" before the first incident
+	Level     api.Level
 	Lowerings int
 	Pages     int
 	Onset     time.Time
@@ -90,13 +83,17 @@ func NewMachine(ro *roster.Roster, provider string) *Machine {
 }
 
 // Subject returns the subject of the provider's delivery incidents.
-func (m *Machine) Subject() Subject { return NewSubject(Delivery, m.s.Record.Provider) }
+func (m *Machine) Subject() api.Subject {
+	return api.NewSubject(api.SubjectDelivery, m.s.Record.Provider)
+}
 
 // State returns the state of the newest delivery incident, or "" before the first.
-func (m *Machine) State() string { return m.s.State }
+func (m *Machine) State() api.IncidentState { return m.s.State }
 
 // IsOpen reports whether a delivery incident is open or recovering.
-func (m *Machine) IsOpen() bool { return m.s.State == StateOpen || m.s.State == StateRecovering }
+func (m *Machine) IsOpen() bool {
+	return m.s.State == api.IncidentOpen || m.s.State == api.IncidentRecovering
+}
 
 // Verdicts returns the tallies of a service at the last Step: on its delivery, and
 // on our accounts. They are zero before the first.
@@ -125,7 +122,7 @@ func (m *Machine) Step(now time.Time, ballots verdict.Source) (out []Notice) {
 		m.updateMembers(now)
 		out = slices.Concat(m.updateRecovery(now), m.updateAlert(now), m.announceScope(now))
 	}
-	if m.s.Record.Open() && m.s.State != StateOpen {
+	if m.s.Record.Open() && m.s.State != api.IncidentOpen {
 		out = append(out, m.closeIncident(now)...)
 	}
 	return append(out, m.updateEpisodes(now)...)
@@ -175,7 +172,7 @@ func (m *Machine) beginEpoch(at time.Time, v verdict.Verdict, onset time.Time) N
 	s, r := &m.s, &m.s.Record
 	same := s.Epoch > InitialEpoch(m.roster) && at.Sub(s.Closed) < m.timing.Reopen &&
 		v.IsOnlyUnreadable() == s.ReadOnly && slices.Contains(s.Services, v.Service)
-	kind, next := NoticeReturned, epochState{Epoch: r.Opened, State: StateOpen, Onset: onset.Truncate(time.Second).UTC()}
+	kind, next := NoticeReturned, epochState{Epoch: r.Opened, State: api.IncidentOpen, Onset: onset.Truncate(time.Second).UTC()}
 	if r.Opened == s.Epoch {
 		next.Repeats = s.Repeats + 1
 	} else if r.First != 0 && r.First == s.First || r.First <= s.Epoch && same {
@@ -200,8 +197,8 @@ func (m *Machine) countRelapse(at time.Time) {
 }
 
 func (m *Machine) announceOpening(kind NoticeKind, now, happened time.Time) Notice {
-	m.s.Level = cmp.Or(m.worstLevel(), Degraded)
-	m.s.Record.Outage = m.s.Level == Outage
+	m.s.Level = cmp.Or(m.worstLevel(), api.LevelDegraded)
+	m.s.Record.Outage = m.s.Level == api.LevelOutage
 	return m.announceAlert(kind, now, happened)
 }
 
@@ -214,17 +211,17 @@ const announcedRelapses = 2
 func (m *Machine) updateRecovery(now time.Time) []Notice {
 	s := &m.s
 	switch works := m.worstLevel() == ""; {
-	case works && s.State == StateOpen:
-		s.State, s.Back, s.backlogSince = StateRecovering, now, time.Time{}
-		if s.Level != Outage {
+	case works && s.State == api.IncidentOpen:
+		s.State, s.Back, s.backlogSince = api.IncidentRecovering, now, time.Time{}
+		if s.Level != api.LevelOutage {
 			return nil
 		}
 		s.Recovered = cmp.Or(s.Recovered, m.lastDowntime())
 		if s.ToldRecovering = s.Relapses < announcedRelapses; s.ToldRecovering {
 			return []Notice{m.announce(NoticeRecovering, now, time.Time{})}
 		}
-	case !works && s.State == StateRecovering:
-		s.State, s.holdSince = StateOpen, time.Time{}
+	case !works && s.State == api.IncidentRecovering:
+		s.State, s.holdSince = api.IncidentOpen, time.Time{}
 		m.countRelapse(now)
 		if s.ToldRecovering {
 			s.ToldRecovering = false
@@ -238,7 +235,7 @@ func (m *Machine) updateRecovery(now time.Time) []Notice {
 // relapse doubles it, and it covers twice the longest lull.
 func (m *Machine) holdDuration() time.Duration {
 	hold := m.timing.CloseHold
-	if m.s.Level == Degraded {
+	if m.s.Level == api.LevelDegraded {
 		hold *= 5 // a few delayed mails take that long to show again
 	}
 	return min(max(hold<<min(uint(m.s.Relapses), 4), 2*m.s.Lull), maxHold*m.timing.CloseHold)
@@ -319,10 +316,10 @@ func (m *Machine) announceClose(now, happened time.Time) Notice {
 	for _, member := range m.s.Members {
 		m.endDowntime(member, "")
 	}
-	if m.s.Level == Outage {
+	if m.s.Level == api.LevelOutage {
 		m.s.Recovered = cmp.Or(m.s.Recovered, m.lastDowntime())
 	}
-	m.s.State, m.s.Closed, m.s.Recovered = StateClosed, cmp.Or(happened, now), cmp.Or(m.s.Recovered, m.s.Back)
+	m.s.State, m.s.Closed, m.s.Recovered = api.IncidentClosed, cmp.Or(happened, now), cmp.Or(m.s.Recovered, m.s.Back)
 	return m.announce(NoticeClosed, now, happened)
 }
 

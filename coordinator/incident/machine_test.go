@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/vote"
@@ -28,7 +29,7 @@ func three() *roster.Roster {
 // check verifies the invariants of one coordinator's notices.
 func check(t interface{ Fatalf(string, ...any) }, notices []Notice) {
 	opened, closed := map[string]bool{}, map[string]bool{}
-	episode := map[Subject]bool{}
+	episode := map[api.Subject]bool{}
 	var last uint64
 	for i, n := range notices {
 		if n.Key != Key("test", n.Subject, n.Epoch) || n.Text == "" || strings.Contains(n.Text, "%!") || i > 0 && n.At.Before(notices[i-1].At) {
@@ -37,8 +38,8 @@ func check(t interface{ Fatalf(string, ...any) }, notices []Notice) {
 		if n.First > n.Epoch || n.Kind == NoticeOpened && n.First != n.Epoch || n.Kind == NoticeReturned && n.First == n.Epoch {
 			t.Fatalf("%s/%d of the incident that began with %d", n.Kind, n.Epoch, n.First)
 		}
-		if n.Subject.Kind() != Delivery {
-			if episode[n.Subject] != (n.Kind == NoticeClosed) || n.Page != (n.Class == Blind) {
+		if n.Subject.Kind() != api.SubjectDelivery {
+			if episode[n.Subject] != (n.Kind == NoticeClosed) || n.Page != (n.Class == api.LevelBlind) {
 				t.Fatalf("%s out of turn: %v", n.Kind, kinds(notices[:i+1]))
 			}
 			episode[n.Subject] = n.Kind == NoticeOpened
@@ -70,8 +71,8 @@ func kinds(notices []Notice) []string {
 	var out []string
 	for _, n := range notices {
 		kind := string(n.Kind)
-		if n.Subject.Kind() != Delivery {
-			kind = n.Class + map[NoticeKind]string{NoticeClosed: "-over"}[n.Kind]
+		if n.Subject.Kind() != api.SubjectDelivery {
+			kind = string(n.Class) + map[NoticeKind]string{NoticeClosed: "-over"}[n.Kind]
 		}
 		out = append(out, fmt.Sprintf("%s/%d", kind, n.Epoch))
 	}
@@ -87,7 +88,7 @@ func sound(t interface{ Fatalf(string, ...any) }, r *roster.Roster, m *Machine, 
 	if err := rec.Verify(r); err != nil {
 		t.Fatalf("its own record: %v", err)
 	}
-	if (m.State() == StateOpen || m.State() == StateRecovering) != rec.Open() {
+	if (m.State() == api.IncidentOpen || m.State() == api.IncidentRecovering) != rec.Open() {
 		t.Fatalf("%q with opened %d, closed %d", m.State(), rec.Opened, rec.Closed)
 	}
 	return rec
@@ -169,7 +170,7 @@ func TestMachinesAgree(t *testing.T) {
 		keys := [2]string{}
 		for i, c := range []string{first, second} {
 			for _, n := range w.notices[c] {
-				if (n.Kind == NoticeOpened || n.Kind == NoticeReturned) && n.Class == Outage && n.Epoch == a.Opened {
+				if (n.Kind == NoticeOpened || n.Kind == NoticeReturned) && n.Class == api.LevelOutage && n.Epoch == a.Opened {
 					keys[i] = n.Key
 				}
 			}
@@ -212,12 +213,12 @@ func TestConcurrentOpen(t *testing.T) {
 	}
 	// Either can close on the certificate that both hold now.
 	w.Hears = nil
-	w.until(t, second, StateClosed, vote.Up)
+	w.until(t, second, api.IncidentClosed, vote.Up)
 	n, err := w.machines[first].Merge(w.Now, w.machines[second].Record())
 	if err != nil || len(n) != 1 || n[0].Kind != NoticeClosed || n[0].Key != a[0].Key {
 		t.Errorf("%v, %v", kinds(n), err)
 	}
-	if w.machines[first].State() != StateClosed {
+	if w.machines[first].State() != api.IncidentClosed {
 		t.Error(w.machines[first].State())
 	}
 }
@@ -242,17 +243,17 @@ func TestMergeCatchesUp(t *testing.T) {
 		}
 	}
 	merge()
-	w.until(t, first, StateOpen, vote.Down)
+	w.until(t, first, api.IncidentOpen, vote.Down)
 	merge("opened/1")
-	w.until(t, first, StateClosed, vote.Up)
+	w.until(t, first, api.IncidentClosed, vote.Up)
 	merge("closed/1")
-	w.until(t, first, StateOpen, vote.Down)
-	w.until(t, first, StateClosed, vote.Up)
+	w.until(t, first, api.IncidentOpen, vote.Down)
+	w.until(t, first, api.IncidentClosed, vote.Up)
 	merge("returned/2", "closed/2")
-	w.until(t, first, StateOpen, vote.Down)
+	w.until(t, first, api.IncidentOpen, vote.Down)
 	merge("returned/3")
-	w.until(t, first, StateClosed, vote.Up)
-	w.until(t, first, StateOpen, vote.Down)
+	w.until(t, first, api.IncidentClosed, vote.Up)
+	w.until(t, first, api.IncidentOpen, vote.Down)
 	merge("closed/3", "returned/4")
 	if !m.Current().Intermittent || m.holdDuration() != 8*time.Minute {
 		t.Errorf("intermittent %v, hold %v", m.Current().Intermittent, m.holdDuration())
@@ -265,18 +266,18 @@ func TestMergeCatchesUp(t *testing.T) {
 // TestBlindDecidesNothing: while too few regions have an opinion, nothing opens or closes, however
 // they vote.
 func TestBlindDecidesNothing(t *testing.T) {
-	for _, start := range []string{StateClosed, StateOpen} {
+	for _, start := range []api.IncidentState{api.IncidentClosed, api.IncidentOpen} {
 		rapid.Check(t, func(t *rapid.T) {
 			w := newWorld(five(), first)
 			for range 2 {
 				w.everybody(time.Second, vote.Up)
 			}
-			if start == StateOpen {
+			if start == api.IncidentOpen {
 				w.everybody(time.Second, vote.Down)
 				w.step(first)
 			}
 			before := w.machines[first].Record()
-			if before.Open() != (start == StateOpen) {
+			if before.Open() != (start == api.IncidentOpen) {
 				t.Fatalf("%s", w.verdict(first).FormatTable())
 			}
 			for range 7 {
@@ -344,7 +345,7 @@ func TestOneRegionCannotRaiseAnIncident(t *testing.T) {
 		})
 		w.step(first)
 	}
-	if n := w.notices[first]; len(n) != 1 || n[0].Class != Degraded || n[0].Page {
+	if n := w.notices[first]; len(n) != 1 || n[0].Class != api.LevelDegraded || n[0].Page {
 		t.Errorf("%+v", n)
 	}
 }
@@ -369,9 +370,9 @@ func TestTheOpeningServiceLeaves(t *testing.T) {
 		t.Fatal(err, m.Record().Service)
 	}
 	for range 6 {
-		after.until(t, first, StateOpen, vote.Down)
+		after.until(t, first, api.IncidentOpen, vote.Down)
 	}
-	after.until(t, first, StateClosed, vote.Up)
+	after.until(t, first, api.IncidentClosed, vote.Up)
 	n := after.notices[first]
 	if got := strings.Join(kinds(n), " "); got != "scope/1 recovering/1 closed/1" || !strings.Contains(n[0].Text, "gone was taken out") {
 		t.Errorf("%s: %s", got, n[0].Text)
@@ -431,7 +432,7 @@ func TestNoProofKeepsTheNextOutageFromPaging(t *testing.T) {
 	say(time.Minute, vote.Down)
 	part()
 	say(40*time.Minute, vote.Up)
-	if m := w.machines[first]; m.State() != StateClosed || !m.Record().Open() || m.Unproven() == nil {
+	if m := w.machines[first]; m.State() != api.IncidentClosed || !m.Record().Open() || m.Unproven() == nil {
 		t.Errorf("%s, %v", m.State(), m.Unproven())
 	}
 	say(5*time.Minute, vote.Down)
@@ -480,7 +481,7 @@ func TestTicketsBeginWithTheFirstFailure(t *testing.T) {
 			return []wire.Vote{{Opinion: vote.Up, Epoch: 1}}
 		})
 	}
-	if n := w.notices[first]; len(n) != 1 || n[0].Class != Regional || n[0].Onset.Unix() != began.Unix() {
+	if n := w.notices[first]; len(n) != 1 || n[0].Class != api.LevelRegional || n[0].Onset.Unix() != began.Unix() {
 		t.Errorf("%+v, want the onset %v", n, began)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"mailquorum/coordinator/verdict"
+	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/vote"
@@ -82,7 +83,7 @@ func TestWhoeverStaysDownAloneKeepsNothingOpen(t *testing.T) {
 	m := w.machines[first]
 	for i := range 20 {
 		if i == 10 {
-			if m.State() != StateRecovering {
+			if m.State() != api.IncidentRecovering {
 				t.Fatalf("%s before", m.State())
 			}
 			w.Now = w.Now.Add(5 * time.Hour)
@@ -99,7 +100,7 @@ func TestWhoeverStaysDownAloneKeepsNothingOpen(t *testing.T) {
 			t.Fatal("nothing was opened")
 		}
 	}
-	if m.State() != StateClosed {
+	if m.State() != api.IncidentClosed {
 		t.Fatalf("%s after five hours in which one of three says down", m.State())
 	}
 }
@@ -132,13 +133,13 @@ func TestALiarOfThreeRegions(t *testing.T) {
 			t.Fatal("one honest error is an outage")
 		}
 	}
-	if say(10*time.Second, vote.Down, vote.Down); restarted.State() != StateOpen {
+	if say(10*time.Second, vote.Down, vote.Down); restarted.State() != api.IncidentOpen {
 		t.Fatal("what all see is no outage")
 	}
 	for range 60 {
 		say(10*time.Second, vote.Up, vote.Up)
 	}
-	if restarted.State() != StateClosed {
+	if restarted.State() != api.IncidentClosed {
 		t.Fatalf("%s though both others are up", restarted.State())
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
@@ -97,7 +98,7 @@ func TestAbstainersWithFailingCanariesOpenBlind(t *testing.T) {
 				return []wire.Vote{v}
 			})
 			for _, n := range w.step(first) {
-				if n.Class != Blind {
+				if n.Class != api.LevelBlind {
 					t.Fatal("an outage without votes")
 				}
 				if n.Kind == NoticeOpened && n.Page {

@@ -238,7 +238,7 @@ func (m *Machine) adoptOpening(now time.Time) Notice {
 	if r.Outage {
 		m.markDown(x, v.At, true)
 	} else {
-		x.Level = Degraded
+		x.Level = api.LevelDegraded
 	}
 	return m.announceOpening(kind, now, happened)
 }
@@ -251,7 +251,7 @@ func (m *Machine) adoptClose(now time.Time) Notice {
 		return m.announceClose(now, m.missedTime(now, later(r.OnsetTime(), m.s.Onset)))
 	}
 	happened := m.missedTime(now, later(r.Up.ReportTime(), m.s.Onset))
-	if !happened.IsZero() || m.s.State == StateOpen { // this coordinator has missed something
+	if !happened.IsZero() || m.s.State == api.IncidentOpen { // this coordinator has missed something
 		m.importDowntime(r.Downtime, cmp.Or(happened, now))
 	}
 	return m.announceClose(now, happened)

@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"mailquorum/coordinator/verdict"
+	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/vote"
@@ -162,7 +163,7 @@ func (w *world) everybody(d time.Duration, o vote.Opinion) {
 	})
 }
 
-func (w *world) until(t testing.TB, node, state string, o vote.Opinion) {
+func (w *world) until(t testing.TB, node string, state api.IncidentState, o vote.Opinion) {
 	t.Helper()
 	for range 60 {
 		w.everybody(10*time.Second, o)
@@ -189,12 +190,12 @@ const (
 func TestRecordRefused(t *testing.T) {
 	r := five()
 	w := newWorld(r, first)
-	w.until(t, first, StateOpen, vote.Down)
+	w.until(t, first, api.IncidentOpen, vote.Down)
 	open := w.machines[first].Record()
-	w.until(t, first, StateClosed, vote.Up)
+	w.until(t, first, api.IncidentClosed, vote.Up)
 	closed := w.machines[first].Record()
 	before := newWorld(r, first)
-	before.until(t, first, StateOpen, vote.Down) // of another life, at the same epoch
+	before.until(t, first, api.IncidentOpen, vote.Down) // of another life, at the same epoch
 	for _, rec := range []Record{open, closed, NewRecord(r, "provider")} {
 		if err := rec.Verify(r); err != nil {
 			t.Fatalf("a good record: %v", err)
@@ -259,8 +260,8 @@ func TestRecordRefused(t *testing.T) {
 // TestRecordWire: a record survives the mesh, and fits into one message.
 func TestRecordWire(t *testing.T) {
 	w := newWorld(five(), first)
-	w.until(t, first, StateOpen, vote.Down)
-	w.until(t, first, StateClosed, vote.Up)
+	w.until(t, first, api.IncidentOpen, vote.Down)
+	w.until(t, first, api.IncidentClosed, vote.Up)
 	in := w.machines[first].Record()
 	raw := wire.Seal("test", wire.KindIncident, first, wiretest.Key(first), wire.Marshal(&in))
 	e, err := wire.Parse(raw)
@@ -287,10 +288,10 @@ func TestKeptUpVotesCloseNothing(t *testing.T) {
 	if !ok {
 		t.Fatal("no votes to keep")
 	}
-	w.until(t, first, StateOpen, vote.Down)
+	w.until(t, first, api.IncidentOpen, vote.Down)
 	forged := w.machines[first].Record()
 	forged.Closed, forged.Up = forged.Opened, kept
-	if n, err := w.machines[first].Merge(w.Now, forged); err == nil || len(n) > 0 || w.machines[first].State() != StateOpen {
+	if n, err := w.machines[first].Merge(w.Now, forged); err == nil || len(n) > 0 || w.machines[first].State() != api.IncidentOpen {
 		t.Errorf("%v, %v, %s", n, err, w.machines[first].State())
 	}
 }
@@ -299,7 +300,7 @@ func TestKeptUpVotesCloseNothing(t *testing.T) {
 // The same version with another content is refused.
 func TestVersionsOfTheRoster(t *testing.T) {
 	w := newWorld(five(), first)
-	w.until(t, first, StateOpen, vote.Down)
+	w.until(t, first, api.IncidentOpen, vote.Down)
 	snapshot := w.machines[first].Snapshot()
 
 	changed := five()
@@ -324,7 +325,7 @@ func TestVersionsOfTheRoster(t *testing.T) {
 	if err := m.Restore(snapshot); err != nil {
 		t.Fatal(err)
 	}
-	if m.State() != StateOpen || m.Record().VotingEpoch() != InitialEpoch(changed)+1 || m.Record().Verify(changed) != nil {
+	if m.State() != api.IncidentOpen || m.Record().VotingEpoch() != InitialEpoch(changed)+1 || m.Record().Verify(changed) != nil {
 		t.Errorf("%s, epoch %d", m.State(), m.Record().VotingEpoch())
 	}
 	next.Now = w.Now
@@ -343,8 +344,8 @@ func TestVersionsOfTheRoster(t *testing.T) {
 }
 
 func TestSubjects(t *testing.T) {
-	s := NewSubject(Delivery, "mimecast")
-	if s != "delivery/mimecast" || s.Kind() != Delivery || s.Provider() != "mimecast" {
+	s := api.NewSubject(api.SubjectDelivery, "mimecast")
+	if s != "delivery/mimecast" || s.Kind() != api.SubjectDelivery || s.Provider() != "mimecast" {
 		t.Error(s)
 	}
 	if got := Key("acme", s, 12); got != "mailquorum/acme/delivery/mimecast/12" {
@@ -371,7 +372,7 @@ func TestSignedRostersCarryOn(t *testing.T) {
 	next.Nodes = next.Nodes[1:]
 	next.Regions[0], next.Regions[4] = next.Regions[4], next.Regions[0]
 	w := newWorld(old, first)
-	w.until(t, first, StateOpen, vote.Down)
+	w.until(t, first, api.IncidentOpen, vote.Down)
 	opened := w.machines[first].Record()
 
 	if err := opened.Verify(next); err == nil {
@@ -394,10 +395,10 @@ func TestSignedRostersCarryOn(t *testing.T) {
 	if n, err := now.machines[second].Merge(now.Now, opened); err != nil || len(n) != 1 || n[0].Kind != NoticeOpened {
 		t.Errorf("a new coordinator hears of it: %v, %v", kinds(n), err)
 	}
-	if m := now.machines[first]; m.State() != StateOpen || m.Record().VotingEpoch() != opened.Opened {
+	if m := now.machines[first]; m.State() != api.IncidentOpen || m.Record().VotingEpoch() != opened.Opened {
 		t.Fatalf("%s, epoch %d", m.State(), m.Record().VotingEpoch())
 	}
-	now.until(t, first, StateClosed, vote.Up)
+	now.until(t, first, api.IncidentClosed, vote.Up)
 	closed := now.machines[first].Record()
 	if got := kinds(now.notices[first]); len(got) != 2 || got[1] != fmt.Sprintf("closed/%d", opened.Opened) {
 		t.Errorf("notices %v", got)
@@ -409,7 +410,7 @@ func TestSignedRostersCarryOn(t *testing.T) {
 		t.Errorf("the new coordinator hears of the close: %v, %v", kinds(n), err)
 	}
 	// Votes of the old roster cannot end what was opened under the new one.
-	now.until(t, first, StateOpen, vote.Down)
+	now.until(t, first, api.IncidentOpen, vote.Down)
 	forged := now.machines[first].Record()
 	if forged.Up = opened.Down; forged.Up.After(next, forged.Down) == nil {
 		t.Error("the old roster's votes come after the new one's")

@@ -15,7 +15,7 @@ import (
 // member is a service that the newest epoch has hit.
 type member struct {
 	Service   string
-	Level     string        // Outage, Degraded, or "" once a quorum votes up
+	Level     api.Level     // outage, degraded, or "" once a quorum votes up
 	Told      bool          // the alert names it
 	NewOutage time.Time     // the start of an outage that the alert does not name yet
 	Losing    bool          // lost mail has raised it to an outage
@@ -33,9 +33,9 @@ type regionState struct {
 }
 
 // worstLevel returns the level of the member that is hit worst, or "" if all work.
-func (m *Machine) worstLevel() (level string) {
+func (m *Machine) worstLevel() (level api.Level) {
 	for _, member := range m.s.Members {
-		if level == "" || member.Level == Outage {
+		if level == "" || member.Level == api.LevelOutage {
 			level = member.Level
 		}
 	}
@@ -116,7 +116,7 @@ func (m *Machine) blockedUntil(x *member) (time.Time, bool) {
 func (m *Machine) isDraining(x *member) bool {
 	_, blocked := m.blockedUntil(x)
 	_, delayed := m.verdicts[x.Service].DelayedUntil()
-	return x.Level == Outage && delayed && !blocked && !m.isLosingMail(x)
+	return x.Level == api.LevelOutage && delayed && !blocked && !m.isLosingMail(x)
 }
 
 // isLosingMail reports whether a member loses a fifth of its mail, or still a tenth.
@@ -130,7 +130,7 @@ func (m *Machine) isLosingMail(x *member) bool {
 // updateLevel decides between outage, degraded and working for one service.
 func (m *Machine) updateLevel(x *member) {
 	v := m.verdicts[x.Service]
-	if x.Level == "" && m.s.Level == Outage && v.CanOpenIncident() {
+	if x.Level == "" && m.s.Level == api.LevelOutage && v.CanOpenIncident() {
 		x.Onset = v.QuorumOnset() // a relapse
 	}
 	blockedUntil, blocked := m.blockedUntil(x)
@@ -144,9 +144,9 @@ func (m *Machine) updateLevel(x *member) {
 	case v.Up >= v.Q || !m.isWatched(x):
 		m.endDowntime(x, "")
 	case delayed && delayedUntil.After(x.Blocked.Add(m.timing.CloseHold/2)): // new mail is delayed, not only the backlog
-		m.endDowntime(x, Degraded)
+		m.endDowntime(x, api.LevelDegraded)
 	case v.CanOpenIncident():
-		x.Level = cmp.Or(x.Level, Degraded)
+		x.Level = cmp.Or(x.Level, api.LevelDegraded)
 	}
 }
 
@@ -156,7 +156,7 @@ func (m *Machine) markDown(x *member, until time.Time, mayPage bool) {
 	// Trouble that one region had long before the quorum is not downtime, and neither are earlier delays.
 	v := m.verdicts[x.Service]
 	from := later(x.Blocked, v.FirstFailure(v.QuorumOnset().Add(-m.timing.Interval)))
-	if x.Level == Degraded {
+	if x.Level == api.LevelDegraded {
 		from = later(from, v.At.Add(-m.timing.Deadline))
 	}
 	if from.Sub(x.Blocked) >= 2*m.timing.Linger {
@@ -165,14 +165,14 @@ func (m *Machine) markDown(x *member, until time.Time, mayPage bool) {
 			x.NewOutage = from
 		}
 	}
-	if x.Level != Outage {
+	if x.Level != api.LevelOutage {
 		m.s.Downtime = append(m.s.Downtime, api.Downtime{Service: x.Service, From: from.UTC()})
 	}
-	x.Level, x.Blocked = Outage, later(from, until)
+	x.Level, x.Blocked = api.LevelOutage, later(from, until)
 }
 
 // endDowntime gives a member a level below Outage.
-func (m *Machine) endDowntime(x *member, level string) {
+func (m *Machine) endDowntime(x *member, level api.Level) {
 	for i, d := range m.s.Downtime {
 		if d.Service == x.Service && d.To.IsZero() {
 			m.s.Downtime[i].To = x.Blocked.UTC()
@@ -194,13 +194,13 @@ func (m *Machine) updateAlert(now time.Time) []Notice {
 	s := &m.s
 	joined := slices.ContainsFunc(s.Members, func(x *member) bool { return x.Level != "" && !x.Told || !x.NewOutage.IsZero() })
 	gathered := hasLasted(&s.joinSince, now, joined, m.timing.CloseHold/4) // services that fail together make one update
-	lower := hasLasted(&s.lowerSince, now, s.Level == Outage && m.worstLevel() == Degraded, m.backoffDelay(s.Lowerings))
+	lower := hasLasted(&s.lowerSince, now, s.Level == api.LevelOutage && m.worstLevel() == api.LevelDegraded, m.backoffDelay(s.Lowerings))
 	switch {
-	case s.Level == Degraded && m.worstLevel() == Outage:
-		s.Level = Outage
+	case s.Level == api.LevelDegraded && m.worstLevel() == api.LevelOutage:
+		s.Level = api.LevelOutage
 		return []Notice{m.announceAlert(NoticeRaised, now, time.Time{})}
 	case lower:
-		s.Level = Degraded
+		s.Level = api.LevelDegraded
 		s.Lowerings++
 		return []Notice{m.announceAlert(NoticeLowered, now, time.Time{})}
 	case gathered:
@@ -285,7 +285,7 @@ func (m *Machine) ServiceState(service string) (api.State, string) {
 		return "", ""
 	case x.Level == "":
 		return api.Recovering, ""
-	case x.Level == Degraded || m.isDraining(x):
+	case x.Level == api.LevelDegraded || m.isDraining(x):
 		return api.Degraded, m.findSymptom(x).String()
 	}
 	return api.Down, m.findSymptom(x).String()

@@ -41,7 +41,7 @@ func (m *Machine) describeScope(scope []api.Scope) (headline, text string) {
 	groups := map[string][]api.Scope{}
 	for _, s := range scope {
 		if x := m.findMember(s.Service); x != nil {
-			key := fmt.Sprint(s.Level == Degraded, m.findSymptom(x).one)
+			key := fmt.Sprint(s.Level == api.LevelDegraded, m.findSymptom(x).one)
 			groups[key] = append(groups[key], s)
 		}
 	}
@@ -172,7 +172,7 @@ func (m *Machine) closedText(n Notice) string {
 		return withVerb(n.Services, "was", "were") + " taken out of the roster during the incident. Whether mail flows again is not known."
 	}
 	text := fmt.Sprintf("The incident of %s is over, %s after the first failure.", verdict.Names(n.Services), formatSpan(m.s.Began, n.When())) + downtimeText(n)
-	if m.s.Relapses > 0 && m.s.Level == Outage {
+	if m.s.Relapses > 0 && m.s.Level == api.LevelOutage {
 		text += " It came back " + plural(m.s.Relapses, "once.", fmt.Sprintf("%d times.", m.s.Relapses))
 	}
 	return text
@@ -190,7 +190,7 @@ func downtimeText(n Notice) string {
 // WaitingReason explains what keeps a recovering incident open: "waiting until
 // 12:34 UTC for test mail that is still missing". In other states it returns "".
 func (m *Machine) WaitingReason(now time.Time) string {
-	if m.s.State != StateRecovering {
+	if m.s.State != api.IncidentRecovering {
 		return ""
 	}
 	if blocker := m.closeBlocker(now); blocker != "" {
@@ -214,9 +214,9 @@ func (m *Machine) episodeText(n Notice, hit []verdict.Verdict, since time.Time) 
 		switch {
 		case !slices.ContainsFunc(n.Services, func(s string) bool { return slices.Contains(m.services, s) }):
 			return withVerb(n.Services, "was", "were") + " taken out of the roster."
-		case n.Class == Blind:
+		case n.Class == api.LevelBlind:
 			return "The monitor sees " + names + " again."
-		case n.Class == Account:
+		case n.Class == api.LevelAccount:
 			return withVerb(n.Services, "accepts", "accept") + " the monitor's accounts again."
 		case slices.ContainsFunc(n.Services, func(s string) bool { return m.findMember(s) != nil }):
 			return fmt.Sprintf("The trouble of %s is no longer regional: see %s/%d.", names, m.Subject(), m.s.First)
@@ -231,9 +231,9 @@ func (m *Machine) episodeText(n Notice, hit []verdict.Verdict, since time.Time) 
 	const advice = " Run `mailquorum check` in such a region to see what to fix."
 	v, lasted, refused := hit[0], formatSpan(since, n.At), verdict.RefusalSummary(accounts...)
 	switch {
-	case n.Class == Account:
+	case n.Class == api.LevelAccount:
 		return fmt.Sprintf("%s: trouble with the monitor's own account for %s: %s. This may hide an outage.", names, lasted, refused) + advice
-	case n.Class == Regional:
+	case n.Class == api.LevelRegional:
 		return fmt.Sprintf("Regional trouble for %s: %s. Nobody is paged: %s.", lasted, strings.Join(places, "; "),
 			cmp.Or(v.ShortfallReason(), fmt.Sprintf("that takes %d of %d regions", v.Q, v.N)))
 	case v.CanOpenIncident():

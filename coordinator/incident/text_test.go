@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/verdict"
+	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/vote"
@@ -253,7 +254,7 @@ func (s *story) say(n Notice) {
 	}
 	fmt.Fprintf(&s.said, "%s %s %s (%s)\n", clock(n.At), n.Kind, n.Key, how)
 	fmt.Fprintf(&s.said, "  %s\n", n.Text)
-	if (n.Kind == NoticeOpened || n.Kind == NoticeReturned) && n.Class != Blind && n.Class != Regional {
+	if (n.Kind == NoticeOpened || n.Kind == NoticeReturned) && n.Class != api.LevelBlind && n.Class != api.LevelRegional {
 		for line := range strings.Lines(n.Drawing) {
 			s.said.WriteString("  | " + line)
 		}

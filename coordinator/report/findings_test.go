@@ -19,7 +19,7 @@ import (
 var start = time.Date(2026, 5, 16, 11, 0, 0, 0, time.UTC)
 
 // buildReport counts and lists the canaries of an incident that began at start, an hour later.
-func buildReport(state string, rows []history.Row, uncounted ...string) api.Report {
+func buildReport(state api.IncidentState, rows []history.Row, uncounted ...string) api.Report {
 	in, now := api.Incident{Services: []string{""}, Onset: start, State: state}, start.Add(time.Hour)
 	if state == "closed" {
 		in.Closed = now
@@ -91,7 +91,7 @@ func TestTheAccountAddsUp(t *testing.T) {
 		for _, o := range rapid.SliceOf(rapid.SampledFrom(probes.AllOutcomes())).Draw(t, "outcomes") {
 			rows = append(rows, row(0, o, time.Duration(rapid.IntRange(0, 200).Draw(t, "seconds"))*time.Second))
 		}
-		r := buildReport(rapid.SampledFrom([]string{"open", "closed"}).Draw(t, "state"), rows)
+		r := buildReport(rapid.SampledFrom([]api.IncidentState{api.IncidentOpen, api.IncidentClosed}).Draw(t, "state"), rows)
 		m, listed := r.Incident.Mail, api.Mail{DelayedAfter: time.Minute}
 		for _, c := range r.Canaries {
 			listed = listed.Add(c.Fate, c.Latency)

@@ -18,7 +18,7 @@ func NewIncidentReport(r api.Report) Document {
 	d := Document{Title: in.Title(), About: fmt.Sprintf("Incident %s of %s, from the history of %s as of %s. Times are UTC.", in.ID, r.Cluster, r.Node, formatTime(r.Now))}
 	d.Sections = append(d.Sections, Section{Title: "In short", List: summarizeIncident(r)}, failureSection(r), timelineSection(r), mailTableSection(r))
 	unknown := Section{Title: "What is not known", List: slices.Clone(r.NotKnown)}
-	if in.Acknowledged.IsZero() && in.Kind() == "outage" {
+	if in.Acknowledged.IsZero() && in.WorstLevel() == api.LevelOutage {
 		unknown.List = append(unknown.List, "Nobody has noted whether the provider acknowledged the incident.")
 	}
 	if len(r.NotKnown) == 0 && r.Incident.Mail.Sent > 0 {
@@ -54,15 +54,15 @@ func summarizeIncident(r api.Report) []string {
 		return fmt.Sprintf("%s, %s after the first failure", formatTime(t), api.FormatDuration(api.DurationBetween(in.Onset, t)))
 	}
 	out := []string{fmt.Sprintf("The first failure was at %s.", formatTime(in.Onset))}
-	if in.Kind() == "blind" {
+	if in.WorstLevel() == api.LevelBlind {
 		out[0] = fmt.Sprintf("From %s on too few regions could tell.", formatTime(in.Onset))
 	}
-	if in.Kind() == "outage" && len(in.Services) > 1 {
+	if in.WorstLevel() == api.LevelOutage && len(in.Services) > 1 {
 		for _, service := range in.Services {
 			out = append(out, describeService(r, service))
 		}
 	}
-	if s := describeRegions(r); s != "" && in.Kind() != "blind" {
+	if s := describeRegions(r); s != "" && in.WorstLevel() != api.LevelBlind {
 		out = append(out, s)
 	}
 	if !in.Acknowledged.IsZero() {
@@ -106,7 +106,7 @@ func failureSection(r api.Report) Section {
 	saw := r.Incident.RegionsHit()
 	for _, f := range r.Findings {
 		back := r.Incident.Recovering
-		again := r.Incident.State != "open" && !back.IsZero() && f.First.After(back)
+		again := r.Incident.State != api.IncidentOpen && !back.IsZero() && f.First.After(back)
 		if f.Outcome.Open() && (again || !slices.Contains(saw, f.Region)) {
 			continue // on its way, as some mail always is
 		}
@@ -162,7 +162,7 @@ func describeFailure(f api.Finding) string {
 func timelineSection(r api.Report) Section {
 	s := newTableSection("Timeline", "time", "after", "what")
 	for _, e := range r.Incident.Milestones() {
-		s.addRow(formatTime(e.At), api.FormatDuration(api.DurationBetween(r.Incident.Onset, e.At)), strings.TrimSuffix(e.What+": "+e.Text, ": "))
+		s.addRow(formatTime(e.At), api.FormatDuration(api.DurationBetween(r.Incident.Onset, e.At)), strings.TrimSuffix(string(e.What)+": "+e.Text, ": "))
 	}
 	return s
 }

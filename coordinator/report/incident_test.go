@@ -165,7 +165,7 @@ func TestTitleTellsWhetherItWorks(t *testing.T) {
 		true:  {"open": "acme: mail cannot be read", "recovering": "acme: mail could not be read"},
 	} {
 		for state, want := range says {
-			if r.Incident.OnlyUnreadable, r.Incident.State = reading, state; r.Incident.Title() != want {
+			if r.Incident.OnlyUnreadable, r.Incident.State = reading, api.IncidentState(state); r.Incident.Title() != want {
 				t.Errorf("%s: %q, want %q", state, r.Incident.Title(), want)
 			}
 		}

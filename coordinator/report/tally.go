@@ -79,7 +79,7 @@ func (c Counter) findTroubleEnd(in api.Incident, now time.Time) (end time.Time, 
 	limit := cmp.Or(in.Ended, in.Closed, now).UTC()
 	err = c.readFates(in, limit, func(_ string, x sla.Canary, fate api.Fate) {
 		// Some mail is always on its way, and the history learns of arrivals a little later.
-		underWay := fate == api.FateAwaited && in.State != "open" && now.Sub(x.Sent) < in.Mail.DelayedAfter+c.Timing.Interval
+		underWay := fate == api.FateAwaited && in.State != api.IncidentOpen && now.Sub(x.Sent) < in.Mail.DelayedAfter+c.Timing.Interval
 		if fate != api.FateOnTime && !underWay && !x.Sent.Before(end) {
 			end = x.Sent.Add(time.Millisecond)
 		}

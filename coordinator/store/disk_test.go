@@ -129,7 +129,7 @@ func TestJournalThatCanOnlyBeRead(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "c.db")
 	s := open(t, path)
 	inc := incidentOf(1)
-	commit(t, s, Change{Machine: &Machine{Subject: inc.Subject, Snapshot: []byte(`{}`)}, Incident: inc, Events: []api.Event{{At: t0, What: "opened"}},
+	commit(t, s, Change{Machine: &Machine{Subject: string(inc.Subject), Snapshot: []byte(`{}`)}, Incident: inc, Events: []api.Event{{At: t0, What: "opened"}},
 		Jobs: []Job{trigger(inc.Key)}, Receipts: []Receipt{sent(inc.Key, Trigger, "c1")}})
 	want := everything(s)
 	shut(t, s)
@@ -159,7 +159,7 @@ func TestJournalThatCanOnlyBeRead(t *testing.T) {
 		var line []string
 		got, _ := s.Incident(inc.ID)
 		for _, e := range got.Timeline {
-			line = append(line, e.What)
+			line = append(line, string(e.What))
 		}
 		if !slices.Equal(line, []string{"opened", "paged", "recovering"}) {
 			t.Errorf("time line %v", line)

@@ -141,7 +141,7 @@ func findIncident(all map[string]api.Incident, id string) (api.Incident, bool) {
 // hasID reports whether id names one of the incident's epochs.
 func hasID(in api.Incident, id string) bool {
 	epoch := EpochOf(id)
-	return id == in.ID || path.Dir(id) == in.Subject && EpochOf(in.ID) < epoch && epoch <= in.Epoch
+	return id == in.ID || path.Dir(id) == string(in.Subject) && EpochOf(in.ID) < epoch && epoch <= in.Epoch
 }
 
 // UpdateIncident changes a recent incident, and writes it in the background if it differs.
@@ -225,7 +225,7 @@ func (s *Store) addRemark(r Remark) {
 }
 
 func applyRemark(in *api.Incident, r Remark) {
-	e := api.Event{At: r.At, What: r.Kind, Epoch: EpochOf(r.Incident), By: r.Author, Text: "by " + r.Author}
+	e := api.Event{At: r.At, What: api.EventKind(r.Kind), Epoch: EpochOf(r.Incident), By: r.Author, Text: "by " + r.Author}
 	if r.Text != "" {
 		e.Text += ": " + r.Text
 	}

@@ -147,7 +147,7 @@ func TestCommitKeepsWhatTheStoreKnows(t *testing.T) {
 	got, _ := s.Incident(inc.ID)
 	var lines []string
 	for _, e := range got.Timeline {
-		lines = append(lines, e.What+" "+e.Text)
+		lines = append(lines, string(e.What)+" "+e.Text)
 	}
 	want := []string{"opened ", "paged by c2 through pagerduty", "closed ", "paged by c1 through pagerduty", "resolved by c1 through pagerduty"}
 	if diff := cmp.Diff(want, lines); diff != "" {

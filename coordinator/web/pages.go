@@ -119,7 +119,7 @@ func answerState(st api.Status, v api.Service) answer {
 		}
 	}
 	for _, in := range st.Incidents {
-		if in.Kind() == string(v.State) && in.Closed.IsZero() && in.Provider == v.Provider { // blind or regional
+		if in.WorstLevel() == api.Level(v.State) && in.Closed.IsZero() && in.Provider == v.Provider { // blind or regional
 			v.Since = in.Onset
 		}
 	}

@@ -54,16 +54,16 @@ type publicMaintenance struct {
 }
 
 // publicUpdates lists the events that are public. Their own texts are not.
-var publicUpdates = map[string]publicUpdate{
-	"opened":         {Status: "investigating", Text: "Our test mails confirm the trouble."},
-	"returned":       {Status: "investigating", Text: "The trouble is back."},
-	"reopened":       {Status: "investigating", Text: "The trouble is back."},
-	"raised":         {Text: "The trouble is now an outage."},
-	"lowered":        {Text: "Mail arrives again, but late."},
-	api.Answered:     {Text: "Our team is working on it."},
-	api.Acknowledged: {Text: "The mail provider has confirmed the trouble."},
-	"recovering":     {Status: "monitoring", Text: "Mail flows again."},
-	"closed":         {Status: "resolved", Text: "The incident is over."},
+var publicUpdates = map[api.EventKind]publicUpdate{
+	api.EventOpened:     {Status: "investigating", Text: "Our test mails confirm the trouble."},
+	api.EventReturned:   {Status: "investigating", Text: "The trouble is back."},
+	api.EventReopened:   {Status: "investigating", Text: "The trouble is back."},
+	api.EventRaised:     {Text: "The trouble is now an outage."},
+	api.EventLowered:    {Text: "Mail arrives again, but late."},
+	api.Answered:        {Text: "Our team is working on it."},
+	api.Acknowledged:    {Text: "The mail provider has confirmed the trouble."},
+	api.EventRecovering: {Status: "monitoring", Text: "Mail flows again."},
+	api.EventClosed:     {Status: "resolved", Text: "The incident is over."},
 }
 
 // publicStates hides trouble that no quorum has confirmed, and the monitor's own.
@@ -84,7 +84,7 @@ func newPublicView(source Source, opt Options) publicView {
 	v.State = urgency[slices.IndexFunc(urgency, func(s api.State) bool { return names[s] != nil || s == api.Up })]
 	v.frame = frame{Title: publicHeadline(v.State, names[v.State]), Tone: stateLooks[v.State].Tone, Cluster: st.Cluster, Now: st.Now, Refresh: 10, Public: true}
 	for _, in := range incidents {
-		if isDelivery(in) && len(v.Incidents) < maxPublicIncidents {
+		if in.IsDelivery() && len(v.Incidents) < maxPublicIncidents {
 			v.Incidents = append(v.Incidents, newPublicIncident(st.WithRecovery(in), opt.Services))
 		}
 	}
@@ -114,8 +114,8 @@ func publicHeadline(state api.State, names []string) string {
 func newPublicIncident(in api.Incident, about map[string]ServiceInfo) publicIncident {
 	p := publicIncident{
 		ID: strings.ReplaceAll(in.ID, "/", "-"), Headline: in.Headline(), Mail: in.MailSummary(), Loss: describeLoss(in),
-		Services: in.Services, Outage: in.Kind() == "outage", Onset: in.Onset, Recovering: in.Recovering, Closed: in.Closed,
-		Lasts: in.State == "open", Users: describeUsers(in, about), Updates: []publicUpdate{{in.Onset, "investigating", "The trouble begins."}},
+		Services: in.Services, Outage: in.WorstLevel() == api.LevelOutage, Onset: in.Onset, Recovering: in.Recovering, Closed: in.Closed,
+		Lasts: in.State == api.IncidentOpen, Users: describeUsers(in, about), Updates: []publicUpdate{{in.Onset, "investigating", "The trouble begins."}},
 	}
 	for _, e := range in.Milestones() {
 		if u, ok := publicUpdates[e.What]; ok {

@@ -48,7 +48,7 @@ func TestPublicViewLeaksNothing(t *testing.T) {
 		in.Timeline = append(in.Timeline, e)
 	}
 	opt := Options{Metrics: http.NotFoundHandler(), Services: map[string]ServiceInfo{"inbound": {Support: "private"}}, Buttons: []Button{{"private", "/"}}}
-	for _, in.State = range []string{"open", "recovering"} {
+	for _, in.State = range []api.IncidentState{api.IncidentOpen, api.IncidentRecovering} {
 		for _, path := range []string{"/", "/feed.atom", "/api/v2/summary.json"} {
 			if code, body, _ := get(t, PublicHandler(fixed{status: st}, opt), path); !strings.Contains(body, in.Headline()) || strings.Contains(body, "private") {
 				t.Errorf("%s: %d\n%s", path, code, body)

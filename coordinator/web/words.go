@@ -33,43 +33,44 @@ var fateMarks = map[api.Fate]string{
 	api.FateMissing: "lost", api.FateLost: "lost", api.FateUnknown: "unknown",
 }
 
-var eventLooks = map[string]look{
-	api.Began:        {"slow", "Trouble begins"},
-	api.Voted:        {"slow", "A region notices it"},
-	"opened":         {"down", "Incident declared"},
-	"returned":       {"down", "The trouble is back"},
-	"reopened":       {"down", "The trouble is back"},
-	"joined":         {"down", "Another service is hit"},
-	"raised":         {"down", "Now an outage"},
-	"lowered":        {"slow", "Mail arrives, but late"},
-	"scope":          {"slow", "The extent changes"},
-	api.Paged:        {"dot", "Alert sent"},
-	api.Answered:     {"dot", "Alert answered"},
-	api.Acknowledged: {"dot", "Acknowledged"},
-	api.Note:         {"dot", "Note"},
-	"recovering":     {"back", "Recovery confirmed"},
-	api.Drained:      {"back", "Backlog delivered"},
-	"closed":         {"up", "Incident closed"},
+var eventLooks = map[api.EventKind]look{
+	api.Began:           {"slow", "Trouble begins"},
+	api.Voted:           {"slow", "A region notices it"},
+	api.EventOpened:     {"down", "Incident declared"},
+	api.EventReturned:   {"down", "The trouble is back"},
+	api.EventReopened:   {"down", "The trouble is back"},
+	api.EventJoined:     {"down", "Another service is hit"},
+	api.EventRaised:     {"down", "Now an outage"},
+	api.EventLowered:    {"slow", "Mail arrives, but late"},
+	api.EventScope:      {"slow", "The extent changes"},
+	api.Paged:           {"dot", "Alert sent"},
+	api.Answered:        {"dot", "Alert answered"},
+	api.Acknowledged:    {"dot", "Acknowledged"},
+	api.Note:            {"dot", "Note"},
+	api.EventRecovering: {"back", "Recovery confirmed"},
+	api.Drained:         {"back", "Backlog delivered"},
+	api.EventClosed:     {"up", "Incident closed"},
 }
 
-func eventLook(e api.Event) look { return cmp.Or(eventLooks[e.What], look{"dot", e.What}) }
+func eventLook(e api.Event) look { return cmp.Or(eventLooks[e.What], look{"dot", string(e.What)}) }
 
 // incidentTone returns the tone of an incident's present state.
 func incidentTone(in api.Incident) string {
 	switch {
-	case in.State == "closed":
+	case in.State == api.IncidentClosed:
 		return "up"
-	case in.State == "recovering":
+	case in.State == api.IncidentRecovering:
 		return "back"
-	case in.Level == "outage":
+	case in.Level == api.LevelOutage:
 		return "down"
-	case in.Level == "blind":
+	case in.Level == api.LevelBlind:
 		return "none"
 	}
 	return "slow"
 }
 
-func isDelivery(in api.Incident) bool { return in.Kind() == "outage" || in.Kind() == "degraded" }
+func isOpen(in api.Incident) bool     { return in.State == api.IncidentOpen }
+func isRegional(in api.Incident) bool { return in.Level == api.LevelRegional }
 
 // regionLook says what a region sees of a service that is in the given state.
 func regionLook(g api.Region, state api.State) look {
@@ -105,7 +106,7 @@ func describeLoss(in api.Incident) string {
 		return "Yes"
 	case m.Missing > 0:
 		return "Some is missing"
-	case m.Sent == 0 || m.Unknown > 0 || m.Awaited > 0 && (in.OnlyUnreadable || in.Kind() == "blind"):
+	case m.Sent == 0 || m.Unknown > 0 || m.Awaited > 0 && (in.OnlyUnreadable || in.WorstLevel() == api.LevelBlind):
 		return "Not known"
 	case in.Final && m.Awaited == 0:
 		return "No"
@@ -144,7 +145,8 @@ func keepWords(text string) template.HTML {
 var templateFuncs = template.FuncMap{
 	"at": formatTime, "span": formatSpan, "latency": formatLatency, "duration": api.FormatDuration,
 	"words": keepWords, "join": func(names []string) string { return strings.Join(names, ", ") },
-	"loss": describeLoss, "eventLook": eventLook, "incidentTone": incidentTone, "isDelivery": isDelivery,
+	"loss": describeLoss, "eventLook": eventLook, "incidentTone": incidentTone,
+	"isOpen": isOpen, "isRegional": isRegional,
 	"stateLook": func(s api.State) look { return stateLooks[s] },
 	"mark":      func(f api.Fate) string { return fateMarks[f] },
 }

@@ -127,32 +127,32 @@ type Trouble struct {
 
 // Incident is an opened subject, from its onset to its close.
 type Incident struct {
-	ID           string     `json:"id"`              // "<subject>/<epoch>", the epoch with which it began
-	Subject      string     `json:"subject"`         // delivery, regional, account or blind, and the provider: "delivery/mimecast"
-	Epoch        uint64     `json:"epoch"`           // the latest; it grows when the incident closes and returns
-	Key          string     `json:"key"`             // of its latest alert
-	State        string     `json:"state"`           // open, recovering, closed
-	Level        string     `json:"level"`           // now: outage, degraded, regional, account or blind
-	Services     []string   `json:"services"`        // all that it has hit, sorted
-	Scope        []Scope    `json:"scope,omitempty"` // what it hits now
-	Downtime     []Downtime `json:"downtime,omitempty"`
-	Pages        int        `json:"pages,omitempty"` // how often its latest epoch has woken somebody
-	Provider     string     `json:"provider"`
-	Onset        time.Time  `json:"onset"`          // first failed canary
-	Voted        time.Time  `json:"voted,omitzero"` // the first region voted down, as this coordinator heard it
-	Opened       time.Time  `json:"opened"`         // declared by the quorum
-	Paged        time.Time  `json:"paged,omitzero"`
-	PagedBy      string     `json:"paged_by,omitempty"`
-	Answered     time.Time  `json:"answered,omitzero"` // somebody acknowledged the page
-	AnsweredBy   string     `json:"answered_by,omitempty"`
-	Acknowledged time.Time  `json:"acknowledged,omitzero"` // by the provider, as a person typed it in
-	Recovering   time.Time  `json:"recovering,omitzero"`   // when mail first flowed again
-	Closed       time.Time  `json:"closed,omitzero"`
-	Ended        time.Time  `json:"ended,omitzero"`         // time of the closing votes; later canaries do not count
-	Resolved     time.Time  `json:"resolved,omitzero"`      // the resolve was accepted by the paging service
-	Intermittent bool       `json:"intermittent,omitempty"` // it came back
-	Drawing      string     `json:"drawing"`                // the vote that opened it
-	Timeline     []Event    `json:"timeline,omitempty"`
+	ID           string        `json:"id"`              // "<subject>/<epoch>", the epoch with which it began
+	Subject      Subject       `json:"subject"`         // delivery, regional, account or blind, and the provider: "delivery/mimecast"
+	Epoch        uint64        `json:"epoch"`           // the latest; it grows when the incident closes and returns
+	Key          string        `json:"key"`             // of its latest alert
+	State        IncidentState `json:"state"`           // open, recovering, closed
+	Level        Level         `json:"level"`           // now: outage, degraded, regional, account or blind
+	Services     []string      `json:"services"`        // all that it has hit, sorted
+	Scope        []Scope       `json:"scope,omitempty"` // what it hits now
+	Downtime     []Downtime    `json:"downtime,omitempty"`
+	Pages        int           `json:"pages,omitempty"` // how often its latest epoch has woken somebody
+	Provider     string        `json:"provider"`
+	Onset        time.Time     `json:"onset"`          // first failed canary
+	Voted        time.Time     `json:"voted,omitzero"` // the first region voted down, as this coordinator heard it
+	Opened       time.Time     `json:"opened"`         // declared by the quorum
+	Paged        time.Time     `json:"paged,omitzero"`
+	PagedBy      string        `json:"paged_by,omitempty"`
+	Answered     time.Time     `json:"answered,omitzero"` // somebody acknowledged the page
+	AnsweredBy   string        `json:"answered_by,omitempty"`
+	Acknowledged time.Time     `json:"acknowledged,omitzero"` // by the provider, as a person typed it in
+	Recovering   time.Time     `json:"recovering,omitzero"`   // when mail first flowed again
+	Closed       time.Time     `json:"closed,omitzero"`
+	Ended        time.Time     `json:"ended,omitzero"`         // time of the closing votes; later canaries do not count
+	Resolved     time.Time     `json:"resolved,omitzero"`      // the resolve was accepted by the paging service
+	Intermittent bool          `json:"intermittent,omitempty"` // it came back
+	Drawing      string        `json:"drawing"`                // the vote that opened it
+	Timeline     []Event       `json:"timeline,omitempty"`
 
 	DownRegions    []string `json:"down_regions,omitempty"`    // regions that voted down at any time, sorted
 	OnlyUnreadable bool     `json:"only_unreadable,omitempty"` // mail could be sent, but the mailbox could not be read
@@ -164,7 +164,7 @@ type Incident struct {
 // Scope is how an incident hits one service now.
 type Scope struct {
 	Service    string   `json:"service"`
-	Level      string   `json:"level"`                // as in Incident
+	Level      Level    `json:"level"`                // as in Incident
 	Unreadable bool     `json:"unreadable,omitempty"` // mail can be sent, but mailboxes cannot be read
 	Regions    []string `json:"regions,omitempty"`    // that see the trouble
 	Routes     []string `json:"routes,omitempty"`     // on which they see it
@@ -187,15 +187,15 @@ func LongestDowntime(all []Downtime, now time.Time) (longest time.Duration) {
 	return longest
 }
 
-// Kind returns the incident at its worst: outage, degraded, regional, account or blind.
-func (in Incident) Kind() string {
-	switch kind, _, _ := strings.Cut(in.Subject, "/"); {
-	case kind != "delivery":
-		return kind
+// WorstLevel returns the level of the incident at its worst.
+func (in Incident) WorstLevel() Level {
+	switch {
+	case !in.IsDelivery():
+		return Level(in.Subject.Kind())
 	case len(in.Downtime) > 0:
-		return "outage"
+		return LevelOutage
 	}
-	return "degraded"
+	return LevelDegraded
 }
 
 // ServiceNames returns the services, separated by commas.
@@ -209,7 +209,7 @@ func DurationBetween(from, to time.Time) time.Duration {
 
 // OnsetLabel describes the onset for a timeline.
 func (in Incident) OnsetLabel() string {
-	if in.Kind() == "blind" {
+	if in.WorstLevel() == LevelBlind {
 		return "too few regions can tell"
 	}
 	return "first failure"
@@ -218,7 +218,7 @@ func (in Incident) OnsetLabel() string {
 // Event is one line of an incident's time line.
 type Event struct {
 	At   time.Time `json:"at"`
-	What string    `json:"what"` // opened, paged, scope, recovering, closed, resolved ...
+	What EventKind `json:"what"` // opened, paged, scope, recovering, closed, resolved ...
 	Text string    `json:"text,omitempty"`
 
 	Epoch    uint64 `json:"epoch,omitempty"`    // the epoch that it belongs to
@@ -231,8 +231,8 @@ type Event struct {
 
 // Values of Event.What for notifications. The others are the kinds of notices and remarks.
 const (
-	Paged    = "paged"
-	Resolved = "resolved"
+	Paged    EventKind = "paged"
+	Resolved EventKind = "resolved"
 )
 
 // Remark is a person's input for all coordinators: POST /api/v1/remarks.

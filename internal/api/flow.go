@@ -68,8 +68,8 @@ func (s Status) WithRecovery(in Incident) Incident {
 			states[v.State] = true
 		}
 	}
-	if in.State == "open" && len(states) == 1 && states[Recovering] {
-		in.State = string(Recovering)
+	if in.State == IncidentOpen && len(states) == 1 && states[Recovering] {
+		in.State = IncidentRecovering
 	}
 	return in
 }

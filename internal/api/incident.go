@@ -12,29 +12,30 @@ import (
 // Headline says what fails while the incident is open, and is its Title afterwards. It holds no
 // reply, address or node.
 func (in Incident) Headline() string {
-	if in.State == "open" && in.Summary != "" {
+	if in.State == IncidentOpen && in.Summary != "" {
 		return in.Summary
 	}
 	return in.Title()
 }
 
-// headlines describe each kind of incident while it lasts, and afterwards.
-var headlines = map[string]struct{ present, past string }{
-	"outage":     {"is down", "was down"},
-	"unreadable": {"cannot be read", "could not be read"},
-	"degraded":   {"is slow", "was slow"},
-	"regional":   {"fails in some regions", "failed in some regions"},
-	"account":    {"refuses the monitor's account", "refused the monitor's account"},
-	"blind":      {"cannot be seen", "could not be seen"},
+// wording describes an incident while it lasts, and afterwards.
+type wording struct{ present, past string }
+
+var headlines = map[Level]wording{
+	LevelOutage:   {"is down", "was down"},
+	LevelDegraded: {"is slow", "was slow"},
+	LevelRegional: {"fails in some regions", "failed in some regions"},
+	LevelAccount:  {"refuses the monitor's account", "refused the monitor's account"},
+	LevelBlind:    {"cannot be seen", "could not be seen"},
 }
 
 // Title names the incident: "acme: mx is down", and later "acme: mx was down for 3 h".
 func (in Incident) Title() string {
-	headline := headlines[in.Kind()]
-	if in.Kind() == "outage" && in.OnlyUnreadable {
-		headline = headlines["unreadable"]
+	headline := headlines[in.WorstLevel()]
+	if in.WorstLevel() == LevelOutage && in.OnlyUnreadable {
+		headline = wording{"cannot be read", "could not be read"}
 	}
-	lasts := in.Closed.IsZero() && in.State != string(Recovering)
+	lasts := in.Closed.IsZero() && in.State != IncidentRecovering
 	services := titleServices(in, lasts)
 	names, upTo := strings.Join(services, ", "), ""
 	t := cmp.Or(in.Provider, "provider") + ": " + names + " "
@@ -44,7 +45,7 @@ func (in Incident) Title() string {
 		t = names + " "
 	}
 	if lasts {
-		if in.Level == "degraded" {
+		if in.Level == LevelDegraded {
 			headline = headlines[in.Level]
 		}
 		return t + headline.present
@@ -94,12 +95,12 @@ func (in Incident) DowntimeOf(service string) []Downtime {
 func (in Incident) HasFailedAgain() bool {
 	return slices.ContainsFunc(in.Downtime, func(d Downtime) bool { return d.From.After(in.Recovering) }) ||
 		slices.ContainsFunc(in.Timeline, func(e Event) bool {
-			return (e.What == "reopened" || e.What == "returned") && e.At.After(in.Recovering)
+			return (e.What == EventReopened || e.What == EventReturned) && e.At.After(in.Recovering)
 		})
 }
 
 // IsDelivery reports whether a quorum has declared the incident: it is an outage or degraded.
-func (in Incident) IsDelivery() bool { return strings.HasPrefix(in.Subject, "delivery/") }
+func (in Incident) IsDelivery() bool { return in.Subject.Kind() == SubjectDelivery }
 
 // FateOf classifies one of the incident's canaries as its tally does. The missing mail of an
 // uncounted region may have arrived, and so is not lost.
@@ -122,9 +123,9 @@ func (in Incident) RegionsHit() []string {
 
 // Values of Event.What that only Milestones has.
 const (
-	Began   = "began"
-	Voted   = "voted"
-	Drained = "drained"
+	Began   EventKind = "began"
+	Voted   EventKind = "voted"
+	Drained EventKind = "drained"
 )
 
 // Milestones returns the timeline for people, oldest first. It adds the onset, the first vote and
@@ -134,7 +135,7 @@ func (in Incident) Milestones() (out []Event) {
 		{At: in.Onset, What: Began, Text: in.OnsetLabel()},
 		{At: in.Voted, What: Voted, Text: "the first region votes down"},
 	}, in.Timeline...)
-	if in.State != "open" {
+	if in.State != IncidentOpen {
 		all = append(all, Event{At: in.LastDelayed, What: Drained, Text: "the last delayed mail arrives"})
 	}
 	slices.SortStableFunc(all, func(a, b Event) int { return a.At.Compare(b.At) })

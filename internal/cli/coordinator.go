@@ -26,6 +26,7 @@ import (
 	"mailquorum/coordinator/notify/webhook"
 	"mailquorum/coordinator/sla"
 	"mailquorum/coordinator/web"
+	"mailquorum/internal/api"
 	"mailquorum/internal/config"
 	"mailquorum/internal/node"
 	"mailquorum/internal/telemetry"
@@ -150,8 +151,8 @@ func notificationRoutes(c *config.Config) ([]notify.Route, error) {
 func incidentSeverities(c *config.Config) map[string]notify.Severity {
 	s := c.Severity
 	out := map[string]notify.Severity{
-		incident.Outage: notify.Severity(s.Outage), incident.Blind: notify.Severity(s.Blind), incident.Degraded: notify.Severity(s.Degraded),
-		incident.Regional: notify.Severity(s.Regional), incident.Account: notify.Severity(s.Account),
+		string(api.LevelOutage): notify.Severity(s.Outage), string(api.LevelBlind): notify.Severity(s.Blind), string(api.LevelDegraded): notify.Severity(s.Degraded),
+		string(api.LevelRegional): notify.Severity(s.Regional), string(api.LevelAccount): notify.Severity(s.Account),
 	}
 	for _, one := range s.Subjects {
 		out[one.Subject] = notify.Severity(one.Severity)

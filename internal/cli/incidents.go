@@ -96,7 +96,7 @@ func writeIncidents(w io.Writer, now time.Time, all []api.Incident) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tLASTED\tSENT\tDELAYED\tFAILED\tMISSING\tLOST\tAWAITED")
 	for _, i := range all {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\n", i.ID, i.Kind(), i.State, formatTime(i.Onset), formatTime(i.Opened), incidentDuration(now, i),
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\n", i.ID, i.WorstLevel(), i.State, formatTime(i.Onset), formatTime(i.Opened), incidentDuration(now, i),
 			i.Mail.Sent, i.Mail.Delayed, i.Mail.Failed, i.Mail.Missing, i.Mail.Lost, i.Mail.Awaited)
 	}
 	t.Flush()
@@ -115,7 +115,7 @@ func writeIncident(w io.Writer, i api.Incident) {
 			fmt.Fprintf(t, "%s\t%s\n", name, value)
 		}
 	}
-	line("kind", i.Kind())
+	line("kind", string(i.WorstLevel()))
 	line("services", i.ServiceNames())
 	line("provider", i.Provider)
 	line("key", i.Key)

@@ -71,7 +71,7 @@ func writeStatus(w io.Writer, s api.Status) {
 			writeSights(w, s.Now, v)
 		}
 	}
-	if open := slices.DeleteFunc(slices.Clone(s.Incidents), func(i api.Incident) bool { return i.State == "closed" }); len(open) > 0 {
+	if open := slices.DeleteFunc(slices.Clone(s.Incidents), func(i api.Incident) bool { return i.State == api.IncidentClosed }); len(open) > 0 {
 		fmt.Fprintln(w)
 		for i := range open {
 			open[i] = s.WithRecovery(open[i])

@@ -139,13 +139,13 @@ func (f *fleet) incidents(n *node, path string, say func(string, ...any)) error 
 		}
 	}
 	for _, i := range s.Incidents(1000) {
-		if !strings.HasPrefix(i.Subject, "delivery/") {
+		if !i.IsDelivery() {
 			continue
 		}
 		if i.Closed.IsZero() {
 			say("%s: incident %s is open", n.name, i.ID)
 		}
-		if i.Kind() == "outage" && alerts[i.Key] == 0 { // mere delays page nobody
+		if i.WorstLevel() == "outage" && alerts[i.Key] == 0 { // mere delays page nobody
 			say("%s: incident %s, opened at %v, was never paged", n.name, i.ID, i.Opened.Format(time.StampMilli))
 		}
 	}

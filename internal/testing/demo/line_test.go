@@ -117,12 +117,12 @@ func (b *bubble) quiet() {
 	if n := len(b.Pager.RecordedCalls()); n != 0 {
 		b.Errorf("%d calls to the paging service: %+v", n, b.Pager.RecordedCalls())
 	}
-	if n := len(b.of(incident.NoticeOpened, incident.Delivery)); n != 0 {
+	if n := len(b.of(incident.NoticeOpened, api.SubjectDelivery)); n != 0 {
 		b.Errorf("%d incidents opened", n)
 	}
 }
 
-func (b *bubble) of(kind incident.NoticeKind, subject string) []noticed {
+func (b *bubble) of(kind incident.NoticeKind, subject api.SubjectKind) []noticed {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var out []noticed
@@ -165,7 +165,7 @@ func (b *bubble) outageAndBack(limit time.Duration, break_, mend func()) api.Inc
 	b.within(time.Minute, "the final count", func() bool { _, ok := b.finalTally(); return ok })
 	for node := range b.Coords {
 		for _, in := range b.Coords[node].Daemon.Incidents() {
-			if in.Kind() == incident.Outage {
+			if in.WorstLevel() == api.LevelOutage {
 				return in
 			}
 		}
@@ -180,7 +180,7 @@ func TestSilentQueueIsAnOutageAndNothingIsLost(t *testing.T) {
 		if in.Mail.Lost != 0 || in.Mail.Sent == 0 {
 			b.Errorf("the account of a held queue: %+v", in.Mail)
 		}
-		if lowered := b.of(incident.NoticeLowered, incident.Delivery); len(lowered) > 0 || len(b.of(incident.NoticeRecovering, incident.Delivery)) == 0 {
+		if lowered := b.of(incident.NoticeLowered, api.SubjectDelivery); len(lowered) > 0 || len(b.of(incident.NoticeRecovering, api.SubjectDelivery)) == 0 {
 			b.Errorf("want a recovery, and no lowering for the backlog alone: %+v", lowered)
 		}
 		b.within(10*time.Minute, "one account, with nothing under way, at all coordinators", func() bool {
@@ -234,8 +234,8 @@ func TestAnOutageIsSeenWithoutControls(t *testing.T) {
 func TestPageGoesOutThoughTheFirstCoordinatorDies(t *testing.T) {
 	inBubble(t, func(b *bubble) {
 		b.Provider.Set(mailtest.Hold)
-		b.within(3*time.Minute, "opened by one", func() bool { return len(b.of(incident.NoticeOpened, incident.Delivery)) > 0 })
-		first := b.of(incident.NoticeOpened, incident.Delivery)[0].node
+		b.within(3*time.Minute, "opened by one", func() bool { return len(b.of(incident.NoticeOpened, api.SubjectDelivery)) > 0 })
+		first := b.of(incident.NoticeOpened, api.SubjectDelivery)[0].node
 		node := b.Coords[first]
 		delete(b.Coords, first)
 		if err := node.Stop(); err != nil {

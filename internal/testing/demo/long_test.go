@@ -73,7 +73,7 @@ func TestPolicyAndThrottlingAreNoOutage(t *testing.T) {
 				return s.State == api.Unknown && s.Account == fmt.Sprintf("canaries refused: 550 5.7.1, in %d of %d regions", s.N, s.N)
 			})
 		})
-		b.within(15*time.Minute, "account ticket", func() bool { return len(b.of(incident.NoticeOpened, incident.Account)) > 0 })
+		b.within(15*time.Minute, "account ticket", func() bool { return len(b.of(incident.NoticeOpened, api.SubjectAccount)) > 0 })
 		b.Provider.Set(mailtest.Defer) // 451 4.7.1
 		time.Sleep(3 * time.Minute)    // not yet Timing.Blind in all
 		b.quiet()
@@ -85,7 +85,7 @@ func TestPolicyAndThrottlingAreNoOutage(t *testing.T) {
 		if page := b.Pager.Incidents()[0]; !strings.HasSuffix(page.Key, "/blind/acme/1") || !strings.Contains(page.Summary, "own account is refused") {
 			b.Errorf("the page: %+v", page)
 		}
-		if n := len(b.of(incident.NoticeOpened, incident.Delivery)); n != 0 {
+		if n := len(b.of(incident.NoticeOpened, api.SubjectDelivery)); n != 0 {
 			b.Errorf("%d incidents opened", n)
 		}
 	})
@@ -98,8 +98,8 @@ func TestAWrongPasswordIsOneTicket(t *testing.T) {
 		b.Provider.CutIMAP()
 		time.Sleep(20 * time.Minute)
 		b.quiet()
-		tickets := b.of(incident.NoticeOpened, incident.Account)
-		if n := len(b.of(incident.NoticeOpened, incident.Regional)); n != 0 || len(tickets) != len(b.Coords) {
+		tickets := b.of(incident.NoticeOpened, api.SubjectAccount)
+		if n := len(b.of(incident.NoticeOpened, api.SubjectRegional)); n != 0 || len(tickets) != len(b.Coords) {
 			b.Fatalf("%d tickets of the region and %d of the account at %d coordinators; want one of the account at each", n, len(tickets), len(b.Coords))
 		}
 		b.Log(tickets[0].Text)
@@ -109,6 +109,6 @@ func TestAWrongPasswordIsOneTicket(t *testing.T) {
 			}
 		}
 		b.Provider.RefuseAuth(false, "canary-eu-west")
-		b.within(10*time.Minute, "the ticket is closed", func() bool { return len(b.of(incident.NoticeClosed, incident.Account)) == len(b.Coords) })
+		b.within(10*time.Minute, "the ticket is closed", func() bool { return len(b.of(incident.NoticeClosed, api.SubjectAccount)) == len(b.Coords) })
 	})
 }

@@ -116,7 +116,7 @@ func (s *Story) count(kind incident.NoticeKind) int {
 	defer s.mu.Unlock()
 	by := map[string]int{}
 	for _, n := range s.notices {
-		if n.Kind == kind && n.Subject.Kind() == incident.Delivery {
+		if n.Kind == kind && n.Subject.Kind() == api.SubjectDelivery {
 			by[n.node]++
 		}
 	}
@@ -132,7 +132,7 @@ func (s *Story) last(kind incident.NoticeKind) (incident.Notice, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := len(s.notices) - 1; i >= 0; i-- {
-		if n := s.notices[i]; n.Kind == kind && n.Subject.Kind() == incident.Delivery {
+		if n := s.notices[i]; n.Kind == kind && n.Subject.Kind() == api.SubjectDelivery {
 			return n.Notice, true
 		}
 	}

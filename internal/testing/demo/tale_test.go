@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/incident"
+	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/pagerdutytest"
 	"mailquorum/internal/testing/testnet"
@@ -76,7 +77,7 @@ func (s *tale) do(line string) {
 		}
 	case "expect":
 		epochs := map[uint64]bool{}
-		for _, n := range s.of(incident.NoticeOpened, incident.Delivery) {
+		for _, n := range s.of(incident.NoticeOpened, api.SubjectDelivery) {
 			epochs[n.Epoch] = true
 		}
 		if want, err := strconv.Atoi(f[1]); err != nil || len(epochs) != want {
@@ -211,7 +212,7 @@ func (s *tale) check() {
 	for name, c := range s.Coords {
 		open := 0
 		for _, in := range c.Daemon.Incidents() {
-			if !strings.HasPrefix(in.Subject, "delivery/") {
+			if !in.IsDelivery() {
 				continue
 			}
 			if in.State != "closed" {
@@ -227,7 +228,7 @@ func (s *tale) check() {
 		}
 	}
 	if !s.broken && time.Since(s.mended) > settled {
-		for _, n := range s.of(incident.NoticeOpened, incident.Delivery) {
+		for _, n := range s.of(incident.NoticeOpened, api.SubjectDelivery) {
 			if n.At.After(s.mended.Add(settled)) && n.Onset.After(s.mended.Add(settled)) {
 				s.Fatalf("%s opened %s while the provider was well:\n%s", n.node, n.Key, n.Drawing)
 			}
@@ -245,7 +246,7 @@ func (s *tale) check() {
 // still learn of decisions made until shortly after the partition.
 func (s *tale) minority(kind incident.NoticeKind) {
 	known, until := map[uint64]bool{}, s.parted.Add(2*time.Minute)
-	for _, n := range s.of(kind, incident.Delivery) {
+	for _, n := range s.of(kind, api.SubjectDelivery) {
 		if !n.At.After(until) {
 			known[n.Epoch] = true
 		} else if s.minor[n.node] && !known[n.Epoch] {
@@ -260,7 +261,7 @@ func (s *tale) records() map[[2]uint64]bool {
 	all := map[[2]uint64]bool{}
 	for name := range s.Coords {
 		for _, m := range s.stores[name].ListMachines() {
-			machine := incident.NewMachine(s.Roster, incident.Subject(m.Subject).Provider())
+			machine := incident.NewMachine(s.Roster, api.Subject(m.Subject).Provider())
 			if err := machine.Restore(m.Snapshot); err != nil {
 				s.Fatal(err)
 			}

@@ -70,7 +70,7 @@ func TestAStolenCoordinatorKeySilencesNobodyUnseen(t *testing.T) {
 						continue // repeat only the lies about the current outage
 					}
 					for action, revision := range map[string]string{"trigger": "outage-0", "resolve": ""} {
-						key := incident.Key(b.Roster.Cluster, incident.NewSubject(incident.Delivery, "acme"), uint64(epoch+1))
+						key := incident.Key(b.Roster.Cluster, api.NewSubject(api.SubjectDelivery, "acme"), uint64(epoch+1))
 						seal(wire.KindPage, wire.Marshal(&wire.Receipt{Key: key, Action: action, Revision: revision, Destination: "pagerduty", State: uint8(1 + 2*(epoch%2)), Attempt: n, At: time.Now().UnixMilli()}))
 					}
 				}

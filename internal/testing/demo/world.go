@@ -26,6 +26,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 	"mailquorum/internal/node"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
@@ -308,7 +309,7 @@ func (w *World) startCoordinator(n roster.Node, l net.Listener) error {
 		return errors.Join(err, closer())
 	}
 	c, err := coordinator.New(coordinator.Config{
-		Node: nd, Store: st, History: bk, Pages: append([]notify.Route{{To: pd, Subjects: []string{incident.Outage, incident.Blind}}}, w.opt.Pages...),
+		Node: nd, Store: st, History: bk, Pages: append([]notify.Route{{To: pd, Subjects: []string{string(api.LevelOutage), string(api.LevelBlind)}}}, w.opt.Pages...),
 		Version: w.opt.Version, Observe: observe,
 	})
 	if err != nil {

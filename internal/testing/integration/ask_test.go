@@ -84,7 +84,7 @@ func (c *cluster) incident(coord, kind string, since time.Time) (api.Incident, e
 	}
 	var newest api.Incident
 	for _, in := range all {
-		if in.Kind() == kind && slices.Contains(in.Services, service) && in.Opened.After(since) && in.Epoch >= newest.Epoch {
+		if string(in.WorstLevel()) == kind && slices.Contains(in.Services, service) && in.Opened.After(since) && in.Epoch >= newest.Epoch {
 			newest = in
 		}
 	}

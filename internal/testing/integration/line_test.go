@@ -71,7 +71,7 @@ func hold(s *scene) {
 	s.set(s, "release")
 	s.everywhere("recovering", func(in api.Incident) string {
 		if in.Recovering.IsZero() {
-			return in.State
+			return string(in.State)
 		}
 		return ""
 	})

@@ -61,8 +61,8 @@ func TestDefaultTiming(t *testing.T) {
 			paged = fmt.Sprintf("paged after %.1f s", in.Paged.Sub(began[x.provider]).Seconds())
 		}
 		t.Logf("%s: opened after %.1f s, %s: %s", x.provider, in.Opened.Sub(began[x.provider]).Seconds(), paged, in.Timeline[0].Text)
-		if in.Kind() != x.level {
-			t.Errorf("%s: %s, want %s", x.provider, in.Kind(), x.level)
+		if string(in.WorstLevel()) != x.level {
+			t.Errorf("%s: %s, want %s", x.provider, in.WorstLevel(), x.level)
 		}
 	}
 	if alerts := pager.Incidents(); len(alerts) != 2 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/incident"
+	"mailquorum/internal/api"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )
@@ -207,7 +208,7 @@ func (r *Result) match(x Expectation) []Said {
 	var out []Said
 	for _, s := range r.Said {
 		class, service, _ := strings.Cut(x.subject, "/")
-		of := (s.Class == class || s.Subject.Kind() == class) && (service == "" || slices.Contains(s.Services, service)) && (s.Kind == x.kind || x.kind == "any")
+		of := (string(s.Class) == class || string(s.Subject.Kind()) == class) && (service == "" || slices.Contains(s.Services, service)) && (s.Kind == x.kind || x.kind == "any")
 		if x.kind == "page" {
 			of = s.Page && s.Kind != incident.NoticeClosed
 		}
@@ -308,7 +309,7 @@ func checkCount(w string, notice Said) string {
 func (r *Result) checkInvariants() {
 	type at struct {
 		c int
-		s incident.Subject
+		s api.Subject
 	}
 	open, last := map[at]uint64{}, map[at]uint64{}
 	names := map[string]uint64{} // the epoch with which the incident began, by the key of each epoch

@@ -274,11 +274,11 @@ type coordinator struct {
 	w        *world
 	name     string
 	machine  *incident.Machine
-	episodes map[string][]string // the services of each open episode, by class
+	episodes map[api.Level][]string // the services of each open episode, by class
 }
 
 func newCoordinator(w *world, i int) *coordinator {
-	c := &coordinator{w: w, name: w.s.Roster.Coordinators()[i].Name, machine: incident.NewMachine(w.s.Roster, w.provider), episodes: map[string][]string{}}
+	c := &coordinator{w: w, name: w.s.Roster.Coordinators()[i].Name, machine: incident.NewMachine(w.s.Roster, w.provider), episodes: map[api.Level][]string{}}
 	w.cluster.NodeBoard(c.name)
 	return c
 }
@@ -337,9 +337,9 @@ func (c *coordinator) isSteady() bool {
 	for _, s := range c.w.s.Roster.Services {
 		v, account := c.machine.Verdicts(s.Name)
 		state, _ := c.machine.ServiceState(s.Name)
-		announced := func(class string) bool { return slices.Contains(c.episodes[class], s.Name) }
-		if v.N == 0 || v.WithAccountTrouble(account).IsBlind() != announced(incident.Blind) || (account.Down > 0) != announced(incident.Account) ||
-			(v.State == verdict.Regional) != announced(incident.Regional) || v.CanOpenIncident() != (state != "") ||
+		announced := func(class api.Level) bool { return slices.Contains(c.episodes[class], s.Name) }
+		if v.N == 0 || v.WithAccountTrouble(account).IsBlind() != announced(api.LevelBlind) || (account.Down > 0) != announced(api.LevelAccount) ||
+			(v.State == verdict.Regional) != announced(api.LevelRegional) || v.CanOpenIncident() != (state != "") ||
 			state == api.Degraded {
 			return false
 		}

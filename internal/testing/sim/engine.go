@@ -7,6 +7,7 @@ import (
 
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/verdict"
+	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/vote"
@@ -152,10 +153,10 @@ func (e *engine) signedBallots() verdict.Source {
 
 func (e *engine) recordNotice(n incident.Notice) {
 	l, after := &e.life, (e.now - e.onset).Seconds()
-	if n.Class == incident.Blind && n.Kind == incident.NoticeOpened {
+	if n.Class == api.LevelBlind && n.Kind == incident.NoticeOpened {
 		l.Blind++
 	}
-	if n.Subject.Kind() != incident.Delivery || after < 0 {
+	if n.Subject.Kind() != api.SubjectDelivery || after < 0 {
 		return
 	}
 	if l.Services = len(n.Services); l.Opened > 0 {

@@ -81,7 +81,7 @@ func (t tale) tell(s *scenario.Scenario) ([]example, error) {
 	out := []example{{t.story + "-sla", report.NewSLAReport(s.Begin.Format("2006-01"), month)}}
 	all := st.Incidents(1000)
 	for i := len(all) - 1; i >= 0; i-- { // the oldest first
-		if all[i].Kind() == incident.Outage {
+		if all[i].WorstLevel() == api.LevelOutage {
 			return append(out, example{t.story, report.NewIncidentReport(incidentReport(s, r, all[i]))}), nil
 		}
 	}

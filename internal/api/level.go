@@ -1,0 +1,73 @@
+package api
+
+import "strings"
+
+// SubjectKind is what kind of trouble a subject is about.
+type SubjectKind string
+
+// The kinds of subject. Only SubjectDelivery has certificates; the others are each coordinator's own view.
+const (
+	SubjectDelivery SubjectKind = "delivery"
+	SubjectAccount  SubjectKind = "account"
+	SubjectRegional SubjectKind = "regional"
+	SubjectBlind    SubjectKind = "blind"
+)
+
+// Subject names what an incident is about: "<kind>/<provider>".
+type Subject string
+
+// NewSubject returns the subject of a kind at a provider.
+func NewSubject(kind SubjectKind, provider string) Subject {
+	return Subject(string(kind) + "/" + provider)
+}
+
+// Kind returns the first part of the subject.
+func (s Subject) Kind() SubjectKind {
+	kind, _, _ := strings.Cut(string(s), "/")
+	return SubjectKind(kind)
+}
+
+// Provider returns the second part of the subject.
+func (s Subject) Provider() string {
+	_, name, _ := strings.Cut(string(s), "/")
+	return name
+}
+
+// Level is how an incident hits mail.
+type Level string
+
+// The levels. A delivery incident moves between the first two. Any other incident has the level
+// that is named like its subject's kind.
+const (
+	LevelOutage   Level = "outage"   // mail does not get through
+	LevelDegraded Level = "degraded" // mail gets through late, or only in part
+	LevelAccount  Level = "account"  // the monitor's own account is refused
+	LevelRegional Level = "regional" // a minority of regions votes down
+	LevelBlind    Level = "blind"    // too few regions can tell
+)
+
+// IncidentState is the progress of an incident.
+type IncidentState string
+
+// The states of an incident.
+const (
+	IncidentOpen       IncidentState = "open"
+	IncidentRecovering IncidentState = "recovering" // all services work, and it waits before it closes
+	IncidentClosed     IncidentState = "closed"
+)
+
+// EventKind is what a line of a timeline is about: one of the constants of this type, or the kind of a Remark.
+type EventKind string
+
+// The changes of an incident. Package incident explains each as a kind of notice.
+const (
+	EventOpened     EventKind = "opened"
+	EventReturned   EventKind = "returned"
+	EventJoined     EventKind = "joined"
+	EventRaised     EventKind = "raised"
+	EventLowered    EventKind = "lowered"
+	EventScope      EventKind = "scope"
+	EventRecovering EventKind = "recovering"
+	EventReopened   EventKind = "reopened"
+	EventClosed     EventKind = "closed"
+)
