@@ -47,7 +47,7 @@ func notice(c *Coordinator, kind incident.NoticeKind, at time.Time) incident.Not
 	if kind == incident.NoticeClosed {
 		state = api.IncidentClosed
 	}
-	return incident.Notice{Kind: kind, Subject: s, Epoch: epoch, First: epoch, Key: incident.Key(c.node.Roster.Cluster, s, epoch), At: at,
+	return incident.Notice{Kind: kind, Subject: s, Epoch: epoch, First: epoch, Alert: api.AlertID{Cluster: c.node.Roster.Cluster, Subject: s, Epoch: epoch}, At: at,
 		State: state, Class: api.LevelOutage, Revision: "outage-0", Pages: 1, Services: []string{"mail"},
 		Onset: at.Add(-time.Minute), Drawing: "eu ✗ overdue\n", Page: true, Text: "mail is down"}
 }
@@ -61,11 +61,11 @@ func TestDecisionIsKeptWithItsPage(t *testing.T) {
 	c.decider.commitNotices([]incident.Notice{opened}, m)
 
 	in, ok := st.Incident("delivery/provider/" + fmt.Sprint(opened.Epoch))
-	if !ok || in.State != "open" || in.Key != opened.Key || len(in.Timeline) != 1 {
+	if !ok || in.State != "open" || in.Alert != opened.Alert || len(in.Timeline) != 1 {
 		t.Fatalf("kept %+v", in)
 	}
 	jobs := st.ListJobs(false)
-	if len(jobs) != 1 || jobs[0].Action != store.Trigger || jobs[0].Key != opened.Key {
+	if len(jobs) != 1 || jobs[0].Action != store.Trigger || jobs[0].Alert != opened.Alert {
 		t.Fatalf("outbox %+v", jobs)
 	}
 	var e notify.Event
@@ -112,7 +112,7 @@ func TestWhatReturnsIsOneIncidentWithASecondPage(t *testing.T) {
 		n.Kind, n.At = kind, now.Add(time.Duration(i)*time.Minute)
 		if kind == incident.NoticeReturned {
 			n.Epoch, n.Intermittent = n.Epoch+1, true
-			n.Key = incident.Key(c.node.Roster.Cluster, n.Subject, n.Epoch)
+			n.Alert = api.AlertID{Cluster: c.node.Roster.Cluster, Subject: n.Subject, Epoch: n.Epoch}
 		}
 		c.decider.commitNotices([]incident.Notice{n}, m)
 	}
@@ -120,23 +120,20 @@ func TestWhatReturnsIsOneIncidentWithASecondPage(t *testing.T) {
 	if len(all) != 1 {
 		t.Fatalf("%d incidents", len(all))
 	}
-	if in := all[0]; in.ID != "delivery/provider/"+fmt.Sprint(n.First) || in.State != "open" || !in.Closed.IsZero() || !in.Intermittent || in.Key != n.Key || len(in.Timeline) != 3 {
+	if in := all[0]; in.ID != "delivery/provider/"+fmt.Sprint(n.First) || in.State != "open" || !in.Closed.IsZero() || !in.Intermittent || in.Alert != n.Alert || len(in.Timeline) != 3 {
 		t.Errorf("%+v", in)
 	}
 	if in, ok := st.Incident("delivery/provider/" + fmt.Sprint(n.Epoch)); !ok || in.ID != all[0].ID {
 		t.Errorf("by its newest epoch it is %+v", in)
 	}
-	triggers := map[string]bool{}
+	triggers := map[api.AlertID]bool{}
 	for _, j := range st.ListJobs(false) {
 		if j.Action == store.Trigger {
-			triggers[j.Key] = true
+			triggers[j.Alert] = true
 		}
 	}
-	if len(triggers) != 1 || !triggers[n.Key] {
-		t.Errorf("triggers that wait: %v, want that of %s alone", triggers, n.Key)
-	}
-	if store.EpochOf(n.Key) != n.Epoch {
-		t.Errorf("epoch %d of %s", store.EpochOf(n.Key), n.Key)
+	if len(triggers) != 1 || !triggers[n.Alert] {
+		t.Errorf("triggers that wait: %v, want that of %v alone", triggers, n.Alert)
 	}
 }
 

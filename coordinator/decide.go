@@ -114,7 +114,7 @@ func (d *decider) decideProvider(now time.Time, p *provider, ballots verdict.Sou
 	d.logUnproven(now, p)
 	if m.IsOpen() { // summary and scope change between notices
 		n := m.Current()
-		d.Store.UpdateIncident(IncidentID(n.Subject, n.First), func(in api.Incident) api.Incident { return ApplyNotice(in, n) })
+		d.Store.UpdateIncident(api.IncidentID(n.Subject, n.First), func(in api.Incident) api.Incident { return ApplyNotice(in, n) })
 	}
 }
 
@@ -143,7 +143,7 @@ func (d *decider) commitNotices(notices []incident.Notice, machine *store.Machin
 		return
 	}
 	for i, n := range notices {
-		before, _ := d.Store.Incident(IncidentID(n.Subject, n.First))
+		before, _ := d.Store.Incident(api.IncidentID(n.Subject, n.First))
 		in := d.incidentAfter(before, n)
 		change := store.Change{Incident: &in, Events: TimelineEvents(n), Jobs: d.notifier.noticeJobs(n)}
 		if i == len(notices)-1 {
@@ -268,10 +268,12 @@ func (d *decider) deliveryVerdict(s roster.Service) verdict.Verdict {
 // checkAlert decides whether an action on one of an incident's alerts is still true. For incidents
 // with certificates, a trigger needs a quorum of regions with an opinion. A resolve needs a quorum
 // that has learned of the close.
-func (d *decider) checkAlert(in api.Incident, action store.Action, key string) notify.Need {
+func (d *decider) checkAlert(in api.Incident, action store.Action, alert api.AlertID) notify.Need {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	p, epoch := d.providers[in.Provider], store.EpochOf(key)
+
+	p := d.providers[in.Provider]
+	epoch := alert.Epoch
 	switch {
 	case action == store.Trigger && (!in.Closed.IsZero() || in.Epoch > epoch):
 		return notify.Drop
@@ -279,7 +281,7 @@ func (d *decider) checkAlert(in api.Incident, action store.Action, key string) n
 		return notify.Send
 	}
 	services := d.Node.Roster.ServicesOf(in.Provider)
-	isOver := !in.Closed.IsZero() || in.Key != key
+	isOver := !in.Closed.IsZero() || in.Alert != alert.WithPage(0)
 	if action == store.Resolve && isOver && (p.machine.Record().Closed < epoch || services == nil) {
 		return notify.Send // closed without a certificate, so no region will learn of it
 	}

@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -26,12 +25,14 @@ func (c *Coordinator) AllIncidents() ([]api.Incident, error) {
 // Incident returns an incident of any age by its ID, or by one of its later epochs.
 func (c *Coordinator) Incident(id string) (api.Incident, bool) { return c.cfg.Store.Incident(id) }
 
-// IncidentID returns the ID of the incident that began with an epoch.
-func IncidentID(s api.Subject, first uint64) string { return fmt.Sprintf("%s/%d", s, first) }
-
 // ApplyNotice returns the incident after a notice. For the first notice, pass a zero Incident.
 func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
-	in.ID, in.Subject, in.Provider, in.Epoch, in.Key = IncidentID(n.Subject, n.First), n.Subject, n.Subject.Provider(), n.Epoch, n.Key
+	in.ID = api.IncidentID(n.Subject, n.First)
+	in.Subject = n.Subject
+	in.Provider = n.Subject.Provider()
+	in.Epoch = n.Epoch
+	in.Alert = n.Alert
+	in.Key = n.Alert.Key()
 	in.State, in.Level, in.Intermittent, in.Pages, in.Summary = n.State, n.Class, n.Intermittent, n.Pages, n.Summary
 	in.Services, in.Scope, in.Downtime, in.Recovering = n.Services, n.Scope, n.Downtime, n.Recovered
 	switch n.Kind {
@@ -69,7 +70,7 @@ func TimelineEvents(n incident.Notice) []api.Event {
 // alertNotice rebuilds the notice that last changed an open incident's alert.
 func alertNotice(in api.Incident) incident.Notice {
 	n := incident.Notice{
-		Kind: incident.NoticeOpened, Subject: in.Subject, Key: in.Key, Epoch: in.Epoch, First: store.EpochOf(in.ID),
+		Kind: incident.NoticeOpened, Subject: in.Subject, Alert: in.Alert, Epoch: in.Epoch,
 		Class: in.Level, Services: in.Services, Scope: in.Scope, Onset: in.Onset, Drawing: in.Drawing,
 	}
 	for _, e := range in.Timeline {

@@ -78,7 +78,7 @@ func testServiceLeaves(t *testing.T, remaining string) {
 		c, _, _ = votes(t, st, r, begin.Add(time.Hour), vote.Abstain, 1)
 	}
 	c.cfg.History = old.cfg.History
-	in, ok := st.Incident(IncidentID(opened.Subject, opened.First))
+	in, ok := st.Incident(api.IncidentID(opened.Subject, opened.First))
 	if !ok || in.State != "closed" || in.Provider != "provider" || len(in.Timeline) != 2 || !strings.Contains(in.Timeline[1].Text, "taken out of the roster during the incident") {
 		t.Fatalf("%+v", in)
 	}
@@ -147,14 +147,14 @@ func TestAServiceComesBackAndIsStillDown(t *testing.T) {
 			}
 			continue
 		}
-		if len(more) != 1 || more[0].Kind != incident.NoticeReturned || in.State != "open" || in.Key != more[0].Key || in.Key == first[0].Key || store.EpochOf(in.Key) != in.Epoch {
+		if len(more) != 1 || more[0].Kind != incident.NoticeReturned || in.State != "open" || in.Alert != more[0].Alert || in.Alert == first[0].Alert || in.Alert.Epoch != in.Epoch {
 			t.Fatalf("it came back and is down: %+v, %+v", more, in)
 		}
-		if j, ok := st.FindJob(store.JobID{Key: in.Key, Action: store.Trigger, Revision: more[0].Revision}); !ok || j.State != store.Waiting {
+		if j, ok := st.FindJob(store.JobID{Alert: in.Alert, Action: store.Trigger, Revision: more[0].Revision}); !ok || j.State != store.Waiting {
 			t.Errorf("its page: %+v", j)
 		}
 		_, _, end := votes(t, st, back, now, vote.Up, 90)
-		if _, ok := st.FindJob(store.JobID{Key: in.Key, Action: store.Resolve}); !ok || len(end) != 2 || end[1].Kind != incident.NoticeClosed {
+		if _, ok := st.FindJob(store.JobID{Alert: in.Alert, Action: store.Resolve}); !ok || len(end) != 2 || end[1].Kind != incident.NoticeClosed {
 			t.Errorf("its end: %v, resolved: %v", end, ok)
 		}
 	}
@@ -248,7 +248,7 @@ func TestHistoryDoesNotEnd(t *testing.T) {
 	n.Kind, n.At = incident.NoticeClosed, begin.Add(120*time.Minute)
 	c.decider.commitNotices([]incident.Notice{n}, nil)
 	back.Kind, back.At, back.Onset = incident.NoticeReturned, begin.Add(121*time.Minute), begin.Add(120*time.Minute)
-	back.Epoch, back.Key = n.Epoch+1, incident.Key(c.node.Roster.Cluster, n.Subject, n.Epoch+1)
+	back.Epoch, back.Alert = n.Epoch+1, api.AlertID{Cluster: c.node.Roster.Cluster, Subject: n.Subject, Epoch: n.Epoch + 1}
 	c.decider.commitNotices([]incident.Notice{back}, nil)
 	back.Downtime = []api.Downtime{{Service: "mail", From: n.Onset, To: n.At}, {Service: "mail", From: back.Onset, To: begin.Add(180 * time.Minute)}}
 	back.Kind, back.At = incident.NoticeClosed, begin.Add(180*time.Minute)

@@ -26,7 +26,7 @@ type notifier struct {
 }
 
 // alertCheck decides whether an action on one of an incident's alerts is still true.
-type alertCheck func(in api.Incident, action store.Action, key string) notify.Need
+type alertCheck func(in api.Incident, action store.Action, alert api.AlertID) notify.Need
 
 func newNotifier(cfg *Config, check alertCheck, traces *failedTraces) (nf *notifier, err error) {
 	nf = &notifier{Config: cfg, checkAlert: check, traces: traces}
@@ -58,43 +58,41 @@ func (nf *notifier) noticeJobs(n incident.Notice) []store.Job {
 	if noticeActions[n.Kind] == "" {
 		return nil
 	}
-	e, keys := nf.noticeEvent(n), nf.alertKeys(n.Key, n.Pages)
+
+	e := nf.noticeEvent(n)
+	alerts := pageAlerts(n.Alert, n.Pages)
 	switch {
 	case e.Action == store.Resolve:
 		// Another coordinator may have paged more often, and be gone by now.
-		for page := len(keys) + 1; len(nf.Store.ListReceipts(nf.pageKey(n.Key, page))) > 0; page++ {
-			keys = append(keys, nf.pageKey(n.Key, page))
+		for page := len(alerts); len(nf.Store.ListReceipts(n.Alert.WithPage(page))) > 0; page++ {
+			alerts = append(alerts, n.Alert.WithPage(page))
 		}
 	case n.Page:
-		keys = keys[len(keys)-1:]
+		alerts = alerts[len(alerts)-1:]
 	default:
-		keys = keys[:1]
+		alerts = alerts[:1]
 	}
+
 	var jobs []store.Job
-	for _, e.Key = range keys {
+	for _, alert := range alerts {
+		e.Alert = alert
 		jobs = append(jobs, nf.pipeline.Jobs(e)...)
 	}
 	return jobs
 }
 
-// alertKeys returns the key of an incident's alert, and one more for each further page. PagerDuty
-// wakes nobody for an update of an acknowledged alert.
-func (nf *notifier) alertKeys(key string, pages int) []string {
-	keys := []string{key}
-	for page := 2; page <= pages; page++ {
-		keys = append(keys, nf.pageKey(key, page))
+// pageAlerts returns the alerts of an epoch that has paged so often. It has one even without a page.
+func pageAlerts(first api.AlertID, pages int) (out []api.AlertID) {
+	for page := range max(1, pages) {
+		out = append(out, first.WithPage(page))
 	}
-	return keys
-}
-
-func (nf *notifier) pageKey(key string, page int) string {
-	return fmt.Sprintf("%spage-%d/%s", nf.keyPrefix(), page, strings.TrimPrefix(key, nf.keyPrefix()))
+	return out
 }
 
 // noticeEvent builds the notification for a notice.
 func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 	e := notify.Event{
-		Action: noticeActions[n.Kind], Key: n.Key, Revision: n.Revision, Incident: IncidentID(n.Subject, n.Epoch), At: n.At,
+		Action: noticeActions[n.Kind], Alert: n.Alert, Revision: n.Revision, Incident: api.IncidentID(n.Subject, n.Epoch), At: n.At,
 		Summary: n.Text, Class: string(n.Class), Source: n.Subject.Provider(),
 	}
 	// Routes, severities and silences go by the services that give the incident its level.
@@ -192,7 +190,7 @@ func (nf *notifier) checkNeeded(e notify.Event) notify.Need {
 	if age := time.Since(e.At); e.Action == store.Resolve && nf.History != nil && !in.Final && age.Abs() < nf.Node.Timing.Rank/2 {
 		return notify.Hold
 	}
-	return nf.checkAlert(in, e.Action, e.Key)
+	return nf.checkAlert(in, e.Action, e.Alert)
 }
 
 // addTally adds the incident's current tally to an event that is being sent. A trigger does not
@@ -222,13 +220,13 @@ func (nf *notifier) receiveReceipt(e wire.Envelope, raw []byte) (forward bool) {
 // sendReminders repeats the open alerts to destinations that forget them. It does so during a
 // silence too, because an alert that is already out would otherwise expire.
 func (nf *notifier) sendReminders(ctx context.Context) {
-	for _, key := range nf.announceSilences(time.Now()) {
-		nf.pipeline.SendReminder(ctx, key)
+	for _, alert := range nf.announceSilences(time.Now()) {
+		nf.pipeline.SendReminder(ctx, alert)
 	}
 	for _, in := range nf.Store.Incidents(0) {
-		for _, key := range nf.alertKeys(in.Key, in.Pages) {
-			if nf.checkAlert(in, store.Trigger, key) == notify.Send {
-				nf.pipeline.SendReminder(ctx, key)
+		for _, alert := range pageAlerts(in.Alert, in.Pages) {
+			if nf.checkAlert(in, store.Trigger, alert) == notify.Send {
+				nf.pipeline.SendReminder(ctx, alert)
 			}
 		}
 	}
@@ -236,15 +234,15 @@ func (nf *notifier) sendReminders(ctx context.Context) {
 
 // announceSilences opens an alert for each silence or maintenance, and resolves it at the end.
 // People must learn that they will not be paged, because a stolen key can sign a silence too.
-// It returns the keys of the open alerts.
-func (nf *notifier) announceSilences(now time.Time) (open []string) {
+// It returns the open alerts.
+func (nf *notifier) announceSilences(now time.Time) (open []api.AlertID) {
 	for _, r := range listSilences(nf.Store) {
 		e := nf.silenceEvent(now, r)
 		trigger := notify.TriggerJob(now, e)
 		trigger.KeepUntil = r.Until
 		if now.Before(r.Until) {
 			nf.Store.Note(store.Change{Jobs: []store.Job{trigger}}) // the store ignores known jobs
-			open = append(open, e.Key)
+			open = append(open, e.Alert)
 		} else if _, announced := nf.Store.FindJob(trigger.JobID); announced {
 			nf.Store.Note(store.Change{Jobs: notify.ResolveJobs(now, nf.Node.Timing.Rank, e)})
 		}
@@ -256,7 +254,8 @@ func (nf *notifier) announceSilences(now time.Time) (open []string) {
 func (nf *notifier) silenceEvent(now time.Time, r store.Remark) notify.Event {
 	const layout = "2006-01-02 15:04 MST"
 	e := notify.Event{
-		Key: nf.keyPrefix() + "silence/" + r.ID + "/1", At: now, Severity: notify.Info, Class: notify.Silence,
+		Alert: api.AlertID{Cluster: nf.Node.Roster.Cluster, Subject: api.NewSubject(api.SubjectSilence, r.ID), Epoch: 1},
+		At:    now, Severity: notify.Info, Class: notify.Silence,
 		Component: r.Service, Source: cmp.Or(r.Service, nf.Node.Roster.Cluster),
 		Details: map[string]any{"silence": r.ID, "author": r.Author, "coordinator": r.Signer, "reason": r.Text},
 	}
@@ -267,9 +266,6 @@ func (nf *notifier) silenceEvent(now time.Time, r store.Remark) notify.Event {
 	}
 	return e
 }
-
-// keyPrefix returns the part of an alert's key that precedes the incident ID.
-func (nf *notifier) keyPrefix() string { return "mailquorum/" + nf.Node.Roster.Cluster + "/" }
 
 // notifyNewDestinations sends the open incidents to destinations that were added since they
 // opened. It warns of alerts at destinations that were removed.
@@ -288,7 +284,10 @@ func (nf *notifier) notifyNewDestinations() {
 
 func (nf *notifier) orphanedAlerts() (out []api.OrphanedAlert) {
 	for _, a := range nf.pipeline.OrphanedAlerts() {
-		out = append(out, api.OrphanedAlert{Destination: a.Destination, Incident: strings.TrimPrefix(a.Key, nf.keyPrefix())})
+		orphan := api.OrphanedAlert{Destination: a.Destination, Incident: api.IncidentID(a.Alert.Subject, a.Alert.Epoch)}
+		if !slices.Contains(out, orphan) { // an incident may have paged twice
+			out = append(out, orphan)
+		}
 	}
 	return out
 }

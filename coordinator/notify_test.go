@@ -32,12 +32,12 @@ func TestAPageEndsAsItBegan(t *testing.T) {
 		c.decider.commitNotices([]incident.Notice{n}, nil)
 		began := c.notifier.noticeEvent(n)
 		st.Note(store.Change{Receipts: []store.Receipt{{State: store.Sent, Attempt: 1,
-			ReceiptID: store.ReceiptID{JobID: store.JobID{Key: n.Key, Action: store.Trigger, Revision: n.Revision}, Destination: "nobody", Coordinator: "another"}}}})
+			ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: n.Alert, Action: store.Trigger, Revision: n.Revision}, Destination: "nobody", Coordinator: "another"}}}})
 		change(&c.cfg)
 		reloadRoutes(t, c)
 		n.Kind = incident.NoticeClosed
 		c.decider.commitNotices([]incident.Notice{n}, nil)
-		j, ok := st.FindJob(store.JobID{Key: n.Key, Action: store.Resolve})
+		j, ok := st.FindJob(store.JobID{Alert: n.Alert, Action: store.Resolve})
 		if !ok {
 			t.Errorf("%s changed: the page is not ended", what)
 			continue
@@ -85,10 +85,10 @@ func TestASilenceEndsNoAlert(t *testing.T) {
 		if kind == api.LevelBlind {
 			n.Subject, n.Class = "blind/provider", kind
 		}
-		n.Key = incident.Key(c.node.Roster.Cluster, n.Subject, n.Epoch)
+		n.Alert = api.AlertID{Cluster: c.node.Roster.Cluster, Subject: n.Subject, Epoch: n.Epoch}
 		c.decider.commitNotices([]incident.Notice{n}, nil)
 		c.cfg.Store.Note(store.Change{Receipts: []store.Receipt{{State: store.Sent, Attempt: 1,
-			ReceiptID: store.ReceiptID{JobID: store.JobID{Key: n.Key, Action: store.Trigger, Revision: n.Revision}, Destination: to.Name(), Coordinator: "another"}}}})
+			ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: n.Alert, Action: store.Trigger, Revision: n.Revision}, Destination: to.Name(), Coordinator: "another"}}}})
 	}
 	if _, err := c.AddRemark(api.Remark{Kind: api.Silence, Service: "mail", Until: time.Now().Add(time.Hour), Author: "ann"}); err != nil {
 		t.Fatal(err)
@@ -132,10 +132,10 @@ func TestANewDestinationIsToldOfWhatIsOpen(t *testing.T) {
 		reloadRoutes(t, c)
 		n := notice(c, incident.NoticeOpened, time.Now())
 		c.decider.commitNotices([]incident.Notice{n}, nil)
-		id := store.JobID{Key: n.Key, Action: store.Trigger, Revision: n.Revision}
+		id := store.JobID{Alert: n.Alert, Action: store.Trigger, Revision: n.Revision}
 		if x.before != nil {
 			st.Note(store.Change{Receipts: []store.Receipt{{State: store.Sent, Attempt: 1,
-				ReceiptID: store.ReceiptID{JobID: store.JobID{Key: n.Key, Action: store.Trigger, Revision: n.Revision}, Destination: "nobody", Coordinator: c.node.Name}}}})
+				ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: n.Alert, Action: store.Trigger, Revision: n.Revision}, Destination: "nobody", Coordinator: c.node.Name}}}})
 			st.UpdateJob(id, func(j *store.Job) { j.State = store.Done })
 		}
 

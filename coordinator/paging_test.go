@@ -109,6 +109,9 @@ func (s *stage) wantAlerts(want ...string) {
 	}
 }
 
+// byKey selects the alert that PagerDuty knows under a key.
+func byKey(key string) func(api.AlertID) bool { return pagerduty.Answer{Key: key}.IsAbout }
+
 func TestTwoServicesAreOneAlert(t *testing.T) {
 	for name, apart := range map[string]int{"together": 0, "one after the other": 2} {
 		t.Run(name, func(t *testing.T) {
@@ -148,8 +151,8 @@ func TestAServiceThatFailsMuchLaterPagesAgain(t *testing.T) {
 		s.run(11, vote.Refused, works)
 		s.run(2, vote.Refused, vote.Refused)
 		s.wantAlerts(firstAlert+" critical open", secondAlert+" critical open")
-		s.c.AcknowledgeNotification("m1", secondAlert, "", "jane", time.Now())
-		s.c.AcknowledgeNotification("m2", "", s.pd.Incidents()[1].Summary, "joe", time.Now())
+		s.c.AcknowledgeNotification("m1", byKey(secondAlert), "", "jane", time.Now())
+		s.c.AcknowledgeNotification("m2", byKey(""), s.pd.Incidents()[1].Summary, "joe", time.Now())
 		s.run(5, works, works)
 		s.wantAlerts(firstAlert+" critical resolved", secondAlert+" critical resolved")
 		in, _ := s.c.Incident(firstIncident)
@@ -167,12 +170,13 @@ func TestAServiceThatFailsMuchLaterPagesAgain(t *testing.T) {
 func TestTheSecondPageOfAnotherIsResolved(t *testing.T) {
 	play(t, func(s *stage) {
 		s.run(2, vote.Refused, works)
-		e := notify.Event{Action: store.Trigger, Key: secondAlert, Severity: notify.Critical, At: time.Now()}
+		in, _ := s.c.Incident(firstIncident)
+		e := notify.Event{Action: store.Trigger, Alert: in.Alert.WithPage(1), Severity: notify.Critical, At: time.Now()}
 		if err := s.c.cfg.Pages[0].To.Send(s.Context(), e); err != nil {
 			s.Fatal(err)
 		}
 		s.c.cfg.Store.Note(store.Change{Receipts: []store.Receipt{{State: store.Sent, Attempt: 1, At: e.At, Seen: e.At,
-			ReceiptID: store.ReceiptID{JobID: store.JobID{Key: e.Key, Action: e.Action}, Destination: "pagerduty", Coordinator: "coordinator-us"}}}})
+			ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: e.Alert, Action: e.Action}, Destination: "pagerduty", Coordinator: "coordinator-us"}}}})
 		s.run(5, works, works)
 		s.wantAlerts(firstAlert+" critical resolved", secondAlert+" critical resolved")
 	})

@@ -74,15 +74,16 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 }
 
 // AcknowledgeNotification adds a remark that a person acknowledged a page. It ignores a
-// messageID that it has seen. PagerDuty may omit the alert's key; the title then identifies it.
-func (c *Coordinator) AcknowledgeNotification(messageID, key, title, by string, at time.Time) {
+// messageID that it has seen. isMeant selects the alert. If it selects none, as when PagerDuty
+// omits the key, the title identifies the alert.
+func (c *Coordinator) AcknowledgeNotification(messageID string, isMeant func(api.AlertID) bool, title, by string, at time.Time) {
 	if by == "" || len(by) > maxAuthor {
 		by = "somebody"
 	}
 	r := api.Remark{
 		ID:   fmt.Sprintf("answer-%.12x", sha256.Sum256([]byte(messageID))),
 		Made: time.Now().UTC().Truncate(time.Second),
-		Kind: api.Answered, Incident: c.notifier.pipeline.FindIncident(key, title), Author: by, At: at,
+		Kind: api.Answered, Incident: c.notifier.pipeline.FindIncident(isMeant, title), Author: by, At: at,
 	}
 	if r.Incident == "" {
 		c.node.Log.Info("ignoring the acknowledgement of an unknown alert", "title", title)

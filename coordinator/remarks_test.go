@@ -24,7 +24,7 @@ func TestRemarksReachTheIncidentEverywhere(t *testing.T) {
 	}
 	here, there := coordinator(t, st), coordinator(t, store.NewInMemory())
 	opened := notice(here, incident.NoticeOpened, time.Now())
-	id := IncidentID(opened.Subject, opened.First)
+	id := api.IncidentID(opened.Subject, opened.First)
 	here.decider.commitNotices([]incident.Notice{opened}, nil)
 	at := time.Now().Add(-time.Hour).UTC().Truncate(time.Second)
 	said, err := here.AddRemark(api.Remark{Kind: api.Acknowledged, Incident: id, At: at, Author: "ann"})
@@ -74,7 +74,7 @@ func TestImpossibleTimesAreRefused(t *testing.T) {
 	opened := notice(c, incident.NoticeOpened, now)
 	c.decider.commitNotices([]incident.Notice{opened}, nil)
 	for at, fits := range map[time.Time]bool{now.Add(16 * time.Hour): false, now.AddDate(-6, 0, 0): false, now.Add(-2 * time.Hour): true, now: true} {
-		_, err := c.AddRemark(api.Remark{Kind: api.Acknowledged, Incident: IncidentID(opened.Subject, opened.First), At: at, Author: "ann"})
+		_, err := c.AddRemark(api.Remark{Kind: api.Acknowledged, Incident: api.IncidentID(opened.Subject, opened.First), At: at, Author: "ann"})
 		if fits != (err == nil) || !fits && !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("%v: %v", at, err)
 		}
@@ -209,15 +209,16 @@ func TestAnswersOfThePaged(t *testing.T) {
 	}
 	at := time.Now().UTC().Truncate(time.Second)
 	for range 2 { // at least once
-		here.AcknowledgeNotification("m1", n.Key, "changed by a rule", "jane", at)
+		here.AcknowledgeNotification("m1", byKey(n.Alert.Key()), "changed by a rule", "jane", at)
 	}
 	title := "as another coordinator worded it"
 	sent := store.Receipt{State: store.Sent, Title: notify.TitleChecksum(title)}
-	sent.Key, sent.Action = n.Key, store.Trigger
+	sent.Alert = n.Alert
+	sent.Action = store.Trigger
 	here.cfg.Store.Note(store.Change{Receipts: []store.Receipt{sent}})
-	here.AcknowledgeNotification("m2", "", title, "joe", at.Add(time.Second))
-	here.AcknowledgeNotification("m3", "mailquorum/another/delivery/provider/1", "another page", "jim", at)
-	here.AcknowledgeNotification("m4", "", "", "", at)
+	here.AcknowledgeNotification("m2", byKey(""), title, "joe", at.Add(time.Second))
+	here.AcknowledgeNotification("m3", byKey("mailquorum/another/delivery/provider/1"), "another page", "jim", at)
+	here.AcknowledgeNotification("m4", byKey(""), "", "", at)
 	for _, r := range here.cfg.Store.ListRemarks() {
 		e, err := wire.Parse(r.Raw)
 		if err != nil || !there.remarks.receiveRemark(e, r.Raw) {

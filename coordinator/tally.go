@@ -66,7 +66,7 @@ func (r *replicator) recountIncident(id string, now time.Time) (api.Incident, er
 		in.Uncounted = voters
 	}
 	r.Store.UpdateIncident(in.ID, func(current api.Incident) api.Incident {
-		if current.Key == in.Key { // it may have returned meanwhile
+		if current.Alert == in.Alert { // it may have returned meanwhile
 			current.Tally = in.Tally
 		}
 		return current

@@ -124,7 +124,11 @@ func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind,
 	default:
 		return nil
 	}
-	n.Epoch, n.First, n.Key, n.Onset = e.Epoch, e.Epoch, Key(m.roster.Cluster, n.Subject, e.Epoch), e.Onset.UTC()
+
+	n.Epoch = e.Epoch
+	n.First = e.Epoch
+	n.Alert = api.AlertID{Cluster: m.roster.Cluster, Subject: n.Subject, Epoch: e.Epoch}
+	n.Onset = e.Onset.UTC()
 	n.Page = kind == api.SubjectBlind && n.Kind != NoticeJoined
 	n.Revision = string(kind)
 	if n.Kind == NoticeJoined {

@@ -45,8 +45,8 @@ type Notice struct {
 	Kind    NoticeKind
 	Subject api.Subject
 	Epoch   uint64
-	First   uint64 // the epoch that names the incident: Epoch, or an earlier one if it has returned
-	Key     string // dedup key of its alert
+	First   uint64      // the epoch that names the incident: Epoch, or an earlier one if it has returned
+	Alert   api.AlertID // of the first page of its epoch
 	At      time.Time
 	Page    bool     // the notice wakes somebody, or closes an alert that did
 	Waking  []string // the services whose outage wakes somebody
@@ -69,12 +69,6 @@ type Notice struct {
 
 // When returns the notice's time in the time line. Notifications go by At.
 func (n Notice) When() time.Time { return cmp.Or(n.Happened, n.At) }
-
-// Key returns the dedup key of an alert. It holds no observed fact, so all
-// coordinators derive the same.
-func Key(cluster string, s api.Subject, epoch uint64) string {
-	return fmt.Sprintf("mailquorum/%s/%s/%d", cluster, s, epoch)
-}
 
 // ErrVersion means that an unrelated roster would restart the incident numbers. Their keys would
 // repeat, and coordinators send only one alert under a key.

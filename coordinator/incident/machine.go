@@ -326,13 +326,11 @@ func (m *Machine) announceClose(now, happened time.Time) Notice {
 // Current returns the newest delivery incident as a notice without kind, time and text.
 func (m *Machine) Current() Notice {
 	s := &m.s
-	n := Notice{Subject: m.Subject(), Epoch: s.Epoch, First: s.First, Key: Key(m.roster.Cluster, m.Subject(), s.Epoch),
+	n := Notice{Subject: m.Subject(), Epoch: s.Epoch, First: s.First,
 		State: s.State, Class: s.Level, Pages: s.Pages, Intermittent: s.Relapses > 0, Services: slices.Clone(s.Services),
 		Scope: m.currentScope(), Downtime: slices.Clone(s.Downtime), Onset: s.Onset, Recovered: s.Recovered}
 	n.Summary, _ = m.describeScope(n.Scope)
-	if s.Repeats > 0 { // the first key is used up
-		n.Key = Key(fmt.Sprintf("%s/again-%d", m.roster.Cluster, s.Repeats), m.Subject(), s.Epoch)
-	}
+	n.Alert = api.AlertID{Cluster: m.roster.Cluster, Subject: n.Subject, Epoch: s.Epoch, Repeat: s.Repeats}
 	return n
 }
 

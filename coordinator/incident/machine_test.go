@@ -32,7 +32,7 @@ func check(t interface{ Fatalf(string, ...any) }, notices []Notice) {
 	episode := map[api.Subject]bool{}
 	var last uint64
 	for i, n := range notices {
-		if n.Key != Key("test", n.Subject, n.Epoch) || n.Text == "" || strings.Contains(n.Text, "%!") || i > 0 && n.At.Before(notices[i-1].At) {
+		if n.Alert != (api.AlertID{Cluster: "test", Subject: n.Subject, Epoch: n.Epoch}) || n.Text == "" || strings.Contains(n.Text, "%!") || i > 0 && n.At.Before(notices[i-1].At) {
 			t.Fatalf("notice %d: %+v", i, n)
 		}
 		if n.First > n.Epoch || n.Kind == NoticeOpened && n.First != n.Epoch || n.Kind == NoticeReturned && n.First == n.Epoch {
@@ -47,20 +47,20 @@ func check(t interface{ Fatalf(string, ...any) }, notices []Notice) {
 		}
 		switch n.Kind {
 		case NoticeOpened, NoticeReturned:
-			if opened[n.Key] || n.Epoch <= last || !n.Page {
+			if opened[n.Alert.Key()] || n.Epoch <= last || !n.Page {
 				t.Fatalf("opened again: %v", kinds(notices[:i+1]))
 			}
 			if len(opened) > len(closed) {
 				t.Fatalf("two open at once: %v", kinds(notices[:i+1]))
 			}
-			opened[n.Key], last = true, n.Epoch
+			opened[n.Alert.Key()], last = true, n.Epoch
 		case NoticeClosed:
-			if !opened[n.Key] || closed[n.Key] || !n.Page {
+			if !opened[n.Alert.Key()] || closed[n.Alert.Key()] || !n.Page {
 				t.Fatalf("closed without being open: %v", kinds(notices[:i+1]))
 			}
-			closed[n.Key] = true
+			closed[n.Alert.Key()] = true
 		case NoticeRecovering, NoticeReopened:
-			if !opened[n.Key] || closed[n.Key] || n.Page {
+			if !opened[n.Alert.Key()] || closed[n.Alert.Key()] || n.Page {
 				t.Fatalf("%s while not open: %v", n.Kind, kinds(notices[:i+1]))
 			}
 		}
@@ -171,7 +171,7 @@ func TestMachinesAgree(t *testing.T) {
 		for i, c := range []string{first, second} {
 			for _, n := range w.notices[c] {
 				if (n.Kind == NoticeOpened || n.Kind == NoticeReturned) && n.Class == api.LevelOutage && n.Epoch == a.Opened {
-					keys[i] = n.Key
+					keys[i] = n.Alert.Key()
 				}
 			}
 		}
@@ -197,7 +197,7 @@ func TestConcurrentOpen(t *testing.T) {
 		w.everybody(time.Second, vote.Down)
 	}
 	a, b := w.step(first), w.step(second)
-	if len(a) != 1 || len(b) != 1 || a[0].Key != b[0].Key || a[0].Kind != NoticeOpened {
+	if len(a) != 1 || len(b) != 1 || a[0].Alert.Key() != b[0].Alert.Key() || a[0].Kind != NoticeOpened {
 		t.Fatalf("%v and %v", kinds(a), kinds(b))
 	}
 	if cmp.Equal(w.machines[first].Record().Down, w.machines[second].Record().Down) {
@@ -215,7 +215,7 @@ func TestConcurrentOpen(t *testing.T) {
 	w.Hears = nil
 	w.until(t, second, api.IncidentClosed, vote.Up)
 	n, err := w.machines[first].Merge(w.Now, w.machines[second].Record())
-	if err != nil || len(n) != 1 || n[0].Kind != NoticeClosed || n[0].Key != a[0].Key {
+	if err != nil || len(n) != 1 || n[0].Kind != NoticeClosed || n[0].Alert.Key() != a[0].Alert.Key() {
 		t.Errorf("%v, %v", kinds(n), err)
 	}
 	if w.machines[first].State() != api.IncidentClosed {
@@ -414,7 +414,7 @@ func TestNoProofKeepsTheNextOutageFromPaging(t *testing.T) {
 			w.everybody(10*time.Second, o)
 			for _, n := range w.step(first) {
 				if n.Page {
-					paged = append(paged, string(n.Kind)+" "+n.Key)
+					paged = append(paged, string(n.Kind)+" "+n.Alert.Key())
 				}
 			}
 		}

@@ -335,7 +335,7 @@ func TestVersionsOfTheRoster(t *testing.T) {
 	}
 	var got []string
 	for _, n := range next.notices[first] {
-		got = append(got, string(n.Kind)+" "+n.Key)
+		got = append(got, string(n.Kind)+" "+n.Alert.Key())
 	}
 	want := []string{"closed mailquorum/test/delivery/provider/1", "opened mailquorum/test/delivery/provider/2000001"}
 	if d := cmp.Diff(want, got); d != "" {
@@ -347,9 +347,6 @@ func TestSubjects(t *testing.T) {
 	s := api.NewSubject(api.SubjectDelivery, "mimecast")
 	if s != "delivery/mimecast" || s.Kind() != api.SubjectDelivery || s.Provider() != "mimecast" {
 		t.Error(s)
-	}
-	if got := Key("acme", s, 12); got != "mailquorum/acme/delivery/mimecast/12" {
-		t.Error(got)
 	}
 	r := five()
 	for s, rec := range InitialRecords(r) {

@@ -10,6 +10,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 )
 
 // resolveTurns is when each round of a resolve is due: at once, and again after 1, 5, 15
@@ -19,8 +20,8 @@ var resolveTurns = [...]time.Duration{0, 15, 75, 225, 450}
 // Jobs returns the outbox rows for an event, which the caller commits with its decision. It
 // returns none if no route matches and the alert is unknown.
 func (p *Pipeline) Jobs(e Event) []store.Job {
-	triggers := p.listTriggers(e.Key)
-	if len(MatchingRoutes(p.cfg.Routes, e))+len(triggers)+len(p.cfg.Store.ListReceipts(e.Key)) == 0 {
+	triggers := p.listTriggers(e.Alert)
+	if len(MatchingRoutes(p.cfg.Routes, e))+len(triggers)+len(p.cfg.Store.ListReceipts(e.Alert)) == 0 {
 		return nil
 	}
 	if e.Action == store.Trigger {
@@ -45,7 +46,7 @@ func TriggerJob(now time.Time, e Event) store.Job {
 func ResolveJobs(now time.Time, turn time.Duration, e Event) (out []store.Job) {
 	e.Action = store.Resolve
 	for round, turns := range resolveTurns {
-		id := store.JobID{Key: e.Key, Action: store.Resolve, Round: round}
+		id := store.JobID{Alert: e.Alert, Action: store.Resolve, Round: round}
 		out = append(out, store.Job{JobID: id, Event: encodeEvent(e), Created: now, Delay: turns * turn})
 	}
 	return out
@@ -53,7 +54,7 @@ func ResolveJobs(now time.Time, turn time.Duration, e Event) (out []store.Job) {
 
 // jobID returns the ID of the event's trigger.
 func (e Event) jobID() store.JobID {
-	return store.JobID{Key: e.Key, Action: store.Trigger, Revision: e.Revision}
+	return store.JobID{Alert: e.Alert, Action: store.Trigger, Revision: e.Revision}
 }
 
 func encodeEvent(e Event) json.RawMessage {
@@ -66,8 +67,8 @@ func encodeEvent(e Event) json.RawMessage {
 }
 
 // listTriggers returns the triggers that this coordinator decided for an alert, oldest first.
-func (p *Pipeline) listTriggers(key string) (out []Event) {
-	for _, j := range p.cfg.Store.ListTriggers(key) {
+func (p *Pipeline) listTriggers(alert api.AlertID) (out []Event) {
+	for _, j := range p.cfg.Store.ListTriggers(alert) {
 		var e Event
 		if json.Unmarshal(j.Event, &e) == nil {
 			out = append(out, e)
@@ -80,7 +81,7 @@ func (p *Pipeline) listTriggers(key string) (out []Event) {
 // decisions, so a forged receipt cannot invent a severity.
 func (p *Pipeline) addEarlier(e Event) Event {
 	sent := map[string]bool{} // by revision
-	for _, r := range p.cfg.Store.ListReceipts(e.Key) {
+	for _, r := range p.cfg.Store.ListReceipts(e.Alert) {
 		if !mayHaveTriggered(r) {
 			continue
 		}
@@ -89,7 +90,7 @@ func (p *Pipeline) addEarlier(e Event) Event {
 			e.Revision = r.Revision // destinations must know that the alert had revisions
 		}
 	}
-	e.Earlier = slices.DeleteFunc(p.listTriggers(e.Key), func(t Event) bool {
+	e.Earlier = slices.DeleteFunc(p.listTriggers(e.Alert), func(t Event) bool {
 		return !sent[t.Revision] || e.Action == store.Trigger && t.Revision == e.Revision
 	})
 	return e
@@ -117,7 +118,7 @@ type delivery struct {
 	refused    bool      // the destination returned a permanent error
 }
 
-func (d *delivery) alert() Alert { return Alert{d.job.Key, d.to.Name()} }
+func (d *delivery) alert() AlertAt { return AlertAt{d.job.Alert, d.to.Name()} }
 
 // newJob decodes a row and plans its deliveries. A resolve considers all destinations,
 // because the routes may have changed since the trigger.
@@ -269,7 +270,7 @@ func (p *Pipeline) CountWaiting() (n int) {
 // opened. Call it before Run with a trigger for each open incident. If the outbox has
 // triggers for that alert, the pipeline uses the latest of those instead.
 func (p *Pipeline) RequeueUndelivered(trigger store.Job) {
-	if known := p.cfg.Store.ListTriggers(trigger.Key); len(known) > 0 {
+	if known := p.cfg.Store.ListTriggers(trigger.Alert); len(known) > 0 {
 		p.requeueJob(known[len(known)-1])
 	} else {
 		p.cfg.Store.Note(store.Change{Jobs: []store.Job{trigger}})

@@ -27,10 +27,10 @@ func TestDueIsWhatNobodyAccepted(t *testing.T) {
 				want(t, "due at "+node.name+" "+when, node.p.CountWaiting(), n)
 			}
 		}
-		w.decide(key(1), true)
+		w.decide(alertID(1), true)
 		sleep(time.Minute)
 		due("while it is paged", 0)
-		w.decide(key(1), false)
+		w.decide(alertID(1), false)
 		sleep(2 * time.Minute)
 		if len(w.nodes[0].store.ListJobs(false)) == 0 {
 			t.Error("no repetition waits: this test shows nothing")
@@ -38,14 +38,14 @@ func TestDueIsWhatNobodyAccepted(t *testing.T) {
 		due("after the end", 0)
 
 		w.pd.SetFault(pagerdutytest.Fault{Status: http.StatusTooManyRequests})
-		w.decide(key(2), true)
+		w.decide(alertID(2), true)
 		sleep(30 * time.Second) // the second destination does not stand in yet
 		due("while PagerDuty refuses it", 1)
 		for _, n := range w.nodes {
-			n.set(key(2), notify.Hold)
+			n.set(alertID(2), notify.Hold)
 		}
 		due("in a silence", 0)
-		w.decide(key(2), false)
+		w.decide(alertID(2), false)
 		w.pd.SetFault(pagerdutytest.Fault{})
 		sleep(time.Minute)
 		want(t, "alerts", len(w.pd.Incidents()), 1)
@@ -59,7 +59,7 @@ func TestPagesFromTheStore(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "c.db")
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		n := w.ranked(key(1))[2] // alone, and last in rank
+		n := w.ranked(alertID(1))[2] // alone, and last in rank
 		life := func(story func()) {
 			s, err := store.Open(path, slog.New(slog.DiscardHandler))
 			if err != nil {
@@ -74,8 +74,8 @@ func TestPagesFromTheStore(t *testing.T) {
 		}
 		id := "outage/mx/1"
 		life(func() {
-			n.decide(key(1), true)
-			n.store.Note(store.Change{Incident: &api.Incident{ID: id, Key: key(1), State: "open", Opened: time.Now()}})
+			n.decide(alertID(1), true)
+			n.store.Note(store.Change{Incident: &api.Incident{ID: id, Alert: alertID(1), State: "open", Opened: time.Now()}})
 		})
 		life(func() { n.start(); sleep(time.Minute) })
 		want(t, "triggers", len(w.calls(store.Trigger, false)), 1)
@@ -87,7 +87,7 @@ func TestPagesFromTheStore(t *testing.T) {
 			}
 		})
 		want(t, "triggers", len(w.calls(store.Trigger, false)), 1)
-		life(func() { n.start(); n.decide(key(1), false); sleep(2 * time.Minute) })
+		life(func() { n.start(); n.decide(alertID(1), false); sleep(2 * time.Minute) })
 		want(t, "alerts open", w.openAlerts(), 0)
 	})
 }
@@ -109,9 +109,9 @@ func TestPagesWithoutADisk(t *testing.T) {
 			n.store = s
 		}
 		w.start()
-		w.decide(key(1), true)
+		w.decide(alertID(1), true)
 		sleep(time.Minute)
-		w.decide(key(1), false)
+		w.decide(alertID(1), false)
 		sleep(50 * time.Second)
 		want(t, "triggers", len(w.calls(store.Trigger, false)), 2)
 		want(t, "resolves", len(w.calls(store.Resolve, false)), 2)
@@ -138,7 +138,7 @@ func (w *world) rename(to string) {
 // restart alone sends nothing.
 func TestARenamedDestinationEndsItsPage(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.decide(key(1), true)
+		w.decide(alertID(1), true)
 		sleep(5 * time.Minute)
 		w.rename("")
 		sleep(5 * time.Minute)
@@ -149,11 +149,11 @@ func TestARenamedDestinationEndsItsPage(t *testing.T) {
 		want(t, "alerts", len(w.pd.Incidents()), 1)
 		want(t, "pages at the second destination, which only stands in", len(w.second.RecordedCalls()), 0)
 		for _, n := range w.nodes {
-			if got, want := n.p.OrphanedAlerts(), []notify.Alert{{Key: key(1), Destination: "pagerduty"}}; !reflect.DeepEqual(got, want) {
+			if got, want := n.p.OrphanedAlerts(), []notify.AlertAt{{Alert: alertID(1), Destination: "pagerduty"}}; !reflect.DeepEqual(got, want) {
 				t.Errorf("%s: left open %v, want %v", n.name, got, want)
 			}
 		}
-		w.decide(key(1), false)
+		w.decide(alertID(1), false)
 		sleep(time.Hour)
 		want(t, "alerts open", w.openAlerts(), 0)
 		w.rename("")
@@ -170,8 +170,8 @@ func TestADestinationThatComesBackHearsOfTheEnd(t *testing.T) {
 		away, other := &forgetful{name: "away"}, &forgetful{name: "other"}
 		st := store.NewInMemory()
 		st.Note(store.Change{
-			Receipts: []store.Receipt{{State: store.Sent, Attempt: 1, ReceiptID: store.ReceiptID{JobID: store.JobID{Key: key(1), Action: store.Trigger}, Destination: "away", Coordinator: "c2"}}},
-			Jobs:     notify.ResolveJobs(time.Now(), rank, event(key(1))),
+			Receipts: []store.Receipt{{State: store.Sent, Attempt: 1, ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: alertID(1), Action: store.Trigger}, Destination: "away", Coordinator: "c2"}}},
+			Jobs:     notify.ResolveJobs(time.Now(), rank, event(alertID(1))),
 		})
 		for _, to := range [][]notify.Route{{{To: other}}, {{To: other}, {To: away}}, {{To: other}, {To: away}}} {
 			p, err := notify.New(notify.Config{Self: "c1", Roster: w.roster, Store: st, Routes: to,

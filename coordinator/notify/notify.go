@@ -12,12 +12,12 @@
 //
 // Pass an [Event] to [Pipeline.Jobs], commit the jobs together with the decision, and call
 // [Pipeline.Wake]. A trigger goes to the matching routes. A resolve goes to every destination
-// that may have received a trigger with its key.
+// that may have received a trigger for its alert.
 //
 // # Updating an alert
 //
 // Give every trigger of the alert a Revision, including the first. A trigger with the same
-// Key and another Revision is an update. It may change the summary, severity, class and
+// Alert and another Revision is an update. It may change the summary, severity, class and
 // services, and it replaces an earlier revision that is still waiting.
 //
 // All coordinators must derive the same revision for the same state, and different revisions
@@ -39,6 +39,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 )
 
 // Severity is one of the four severities of PagerDuty's Events API v2.
@@ -75,7 +76,7 @@ const Silence = "silence"
 // Event is the content of a notification. The outbox keeps it as JSON.
 type Event struct {
 	Action    store.Action   `json:"action"`
-	Key       string         `json:"key"`                // of the alert: "mailquorum/CLUSTER/SUBJECT/EPOCH", at most 250 bytes
+	Alert     api.AlertID    `json:"alert"`              // its key has at most 250 bytes
 	Revision  string         `json:"revision,omitempty"` // empty if the alert is never updated
 	Incident  string         `json:"incident,omitempty"` // ID of the incident, if there is one
 	Summary   string         `json:"summary"`            // one line
@@ -110,7 +111,7 @@ func (e Event) Peak() Event {
 
 // Labels returns the labels of the event as a Prometheus alert.
 func (e Event) Labels() map[string]string {
-	labels := map[string]string{"alertname": e.Class, "severity": string(e.Severity), "provider": e.Source, "key": e.Key}
+	labels := map[string]string{"alertname": e.Class, "severity": string(e.Severity), "provider": e.Source, "key": e.Alert.Key()}
 	if e.Component != "" {
 		labels["service"] = e.Component
 	}

@@ -70,8 +70,8 @@ func TestAnEndGoesWhereTheBeginningWent(t *testing.T) {
 			t.Fatal(err)
 		}
 		st.Note(store.Change{
-			Receipts: []store.Receipt{{State: store.Sent, Attempt: 1, ReceiptID: store.ReceiptID{JobID: store.JobID{Key: key(1), Action: store.Trigger}, Destination: "told", Coordinator: "c2"}}},
-			Jobs:     notify.ResolveJobs(time.Now(), rank, event(key(1)))[:1],
+			Receipts: []store.Receipt{{State: store.Sent, Attempt: 1, ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: alertID(1), Action: store.Trigger}, Destination: "told", Coordinator: "c2"}}},
+			Jobs:     notify.ResolveJobs(time.Now(), rank, event(alertID(1)))[:1],
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
@@ -107,15 +107,15 @@ func TestForgetfulDestinationsAreReminded(t *testing.T) {
 		t.Fatal(err)
 	}
 	receipt := func(to string, action store.Action, state store.ReceiptState) {
-		st.Note(store.Change{Receipts: []store.Receipt{{State: state, Attempt: 1, ReceiptID: store.ReceiptID{JobID: store.JobID{Key: key(1), Action: action}, Destination: to, Coordinator: "c2"}}}})
+		st.Note(store.Change{Receipts: []store.Receipt{{State: state, Attempt: 1, ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: alertID(1), Action: action}, Destination: to, Coordinator: "c2"}}}})
 	}
 	remind := func(what string, n int) {
 		t.Helper()
-		if p.SendReminder(t.Context(), key(1)); len(told.got) != n {
+		if p.SendReminder(t.Context(), alertID(1)); len(told.got) != n {
 			t.Errorf("%s: told %d times, want %d", what, len(told.got), n)
 		}
 	}
-	st.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), event(key(1)))}})
+	st.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), event(alertID(1)))}})
 	remind("before anybody was paged", 0)
 	receipt("told", store.Trigger, store.Sent)
 	receipt("remembers", store.Trigger, store.Sent)
@@ -130,16 +130,16 @@ func TestForgetfulDestinationsAreReminded(t *testing.T) {
 // A trigger that is sent long after its decision states its age. A prompt one does not.
 func TestALatePageTellsItsAge(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.decide(key(1), true)
+		w.decide(alertID(1), true)
 		sleep(time.Minute)
 		for _, n := range w.nodes {
-			n.set(key(2), notify.Hold) // before the pipeline can see the job
-			n.store.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), event(key(2)))}})
+			n.set(alertID(2), notify.Hold) // before the pipeline can see the job
+			n.store.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), event(alertID(2)))}})
 			n.p.Wake()
 		}
 		sleep(3 * time.Hour)
 		for _, n := range w.nodes {
-			n.set(key(2), notify.Send)
+			n.set(alertID(2), notify.Send)
 		}
 		sleep(time.Minute)
 		alerts := w.pd.Incidents()

@@ -13,6 +13,7 @@ import (
 
 	"mailquorum/coordinator/store"
 	"mailquorum/coordinator/verdict"
+	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 )
 
@@ -71,7 +72,7 @@ type Pipeline struct {
 	// Only Run's goroutine uses these fields.
 	settled  time.Time            // when the first stage ends
 	jobs     map[store.JobID]*job // the waiting jobs
-	sending  map[Alert]bool       // attempts in progress
+	sending  map[AlertAt]bool     // attempts in progress
 	nextScan time.Time            // when Run checks the outbox again at the latest
 }
 
@@ -83,7 +84,7 @@ func New(cfg Config) (*Pipeline, error) {
 	}
 	p := &Pipeline{
 		cfg: cfg, timing: cfg.Roster.Timing.WithDefaults(), destinations: ListDestinations(cfg.Routes),
-		wake: make(chan struct{}, 1), results: make(chan result), sending: map[Alert]bool{},
+		wake: make(chan struct{}, 1), results: make(chan result), sending: map[AlertAt]bool{},
 	}
 	for _, n := range cfg.Roster.Coordinators() {
 		p.coordinators = append(p.coordinators, n.Name)
@@ -185,7 +186,7 @@ func (p *Pipeline) isMyTurn(now time.Time, d *delivery) bool {
 	}
 	expiry := p.intentExpiry(now, d.alert())
 	if d.yieldUntil.IsZero() {
-		rank := CoordinatorRank(d.job.Key, p.cfg.Self, p.coordinators)
+		rank := CoordinatorRank(d.job.Alert.Key(), p.cfg.Self, p.coordinators)
 		if !p.isDue(now, nextTurn(d.start, later(now, d.retryAt), rank, len(p.coordinators), p.timing.Rank)) {
 			return false
 		}
@@ -326,8 +327,8 @@ func (p *Pipeline) recordResult(r result) {
 // SendReminder repeats an open alert's latest trigger to the Forgetful destinations that
 // have accepted the alert. Every coordinator does so, without turns, receipts or
 // Config.Needed. It blocks for up to AttemptLasts per destination.
-func (p *Pipeline) SendReminder(ctx context.Context, key string) {
-	triggers, receipts := p.listTriggers(key), p.cfg.Store.ListReceipts(key)
+func (p *Pipeline) SendReminder(ctx context.Context, alert api.AlertID) {
+	triggers, receipts := p.listTriggers(alert), p.cfg.Store.ListReceipts(alert)
 	for _, d := range p.destinations {
 		if f, ok := d.(Forgetful); !ok || !f.Forgets() {
 			continue
@@ -337,7 +338,7 @@ func (p *Pipeline) SendReminder(ctx context.Context, key string) {
 				continue // still waiting, perhaps for the end of a silence
 			}
 			if err := p.sendOnce(ctx, d, p.prepareEvent(e)); err != nil {
-				p.cfg.Log.Debug("reminder not sent", "key", key, "destination", d.Name(), "err", err)
+				p.cfg.Log.Debug("reminder not sent", "key", alert.Key(), "destination", d.Name(), "err", err)
 			}
 			break
 		}
@@ -345,7 +346,7 @@ func (p *Pipeline) SendReminder(ctx context.Context, key string) {
 }
 
 func (p *Pipeline) jobLog(id store.JobID) *slog.Logger {
-	return p.cfg.Log.With("action", string(id.Action), "key", id.Key, "revision", id.Revision, "round", id.Round)
+	return p.cfg.Log.With("action", string(id.Action), "key", id.Alert.Key(), "revision", id.Revision, "round", id.Round)
 }
 
 func later(a, b time.Time) time.Time {

@@ -38,18 +38,18 @@ func want(t *testing.T, what string, got, want int) {
 func TestOnePageAndOneResolve(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		opened := time.Now()
-		w.decide(key(1), true)
+		w.decide(alertID(1), true)
 		sleep(20 * time.Minute)
 		want(t, "triggers sent", len(w.calls(store.Trigger, false)), 2)
 		if took := w.pd.Incidents()[0].Opened.Sub(opened); took > rank/2 {
 			t.Errorf("the page took %v", took)
 		}
 		for _, n := range w.nodes {
-			if j, _ := n.store.FindJob(store.JobID{Key: key(1), Action: store.Trigger}); j.State != store.Done || !strings.Contains(j.Why, w.ranked(key(1))[0].name) {
+			if j, _ := n.store.FindJob(store.JobID{Alert: alertID(1), Action: store.Trigger}); j.State != store.Done || !strings.Contains(j.Why, w.ranked(alertID(1))[0].name) {
 				t.Errorf("%s: job %+v", n.name, j)
 			}
 		}
-		w.decide(key(1), false)
+		w.decide(alertID(1), false)
 		sleep(50 * time.Second)
 		want(t, "resolves sent", len(w.calls(store.Resolve, false)), 2)
 		want(t, "alerts open", w.openAlerts(), 0)
@@ -69,10 +69,10 @@ func TestOnePageAndOneResolve(t *testing.T) {
 
 func TestDeadFirstRankDelaysTheNext(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		ranked := w.ranked(key(1))
+		ranked := w.ranked(alertID(1))
 		ranked[0].crash()
 		opened := time.Now()
-		w.decide(key(1), true)
+		w.decide(alertID(1), true)
 		sleep(time.Minute)
 		want(t, "triggers sent", len(w.calls(store.Trigger, false)), 2)
 		if took := w.pd.Incidents()[0].Opened.Sub(opened); took < rank || took > rank+time.Second {
@@ -80,7 +80,7 @@ func TestDeadFirstRankDelaysTheNext(t *testing.T) {
 		}
 		ranked[1].crash()
 		ranked[0].start()
-		w.decide(key(1), false)
+		w.decide(alertID(1), false)
 		sleep(time.Minute)
 		want(t, "alerts open", w.openAlerts(), 0)
 	})
@@ -88,11 +88,11 @@ func TestDeadFirstRankDelaysTheNext(t *testing.T) {
 
 func TestDeathBetweenIntentAndReceiptDelaysTheNextRank(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		first := w.ranked(key(1))[0]
+		first := w.ranked(alertID(1))[0]
 		first.slow = time.Second
 		opened := time.Now()
 		for _, n := range w.nodes {
-			n.decide(key(1), true)
+			n.decide(alertID(1), true)
 		}
 		sleep(500 * time.Millisecond) // the intent is out, PagerDuty has nothing
 		first.crash()
@@ -108,15 +108,15 @@ func TestCrashBetweenDecisionAndPageIsMadeUpOnRestart(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for _, n := range w.nodes {
 			n.crash()
-			n.decide(key(1), true) // committed, and never sent
+			n.decide(alertID(1), true) // committed, and never sent
 		}
 		sleep(time.Minute)
 		want(t, "triggers", len(w.calls(store.Trigger, false)), 0)
-		last := w.ranked(key(1))[2] // the worst rank returns alone
+		last := w.ranked(alertID(1))[2] // the worst rank returns alone
 		last.start()
 		sleep(settle + 2*rank + time.Second)
 		want(t, "triggers", len(w.calls(store.Trigger, true)), 1)
-		for _, n := range w.ranked(key(1))[:2] {
+		for _, n := range w.ranked(alertID(1))[:2] {
 			n.start()
 		}
 		sleep(time.Minute)
@@ -139,7 +139,7 @@ func TestPagerDutyFailsForTenMinutes(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				w.pd.SetFault(fault)
 				opened := time.Now()
-				w.decide(key(1), true)
+				w.decide(alertID(1), true)
 				sleep(10 * time.Minute)
 				tries := len(w.calls(store.Trigger, false))
 				if tries < 10 || tries > 60 {
@@ -155,7 +155,7 @@ func TestPagerDutyFailsForTenMinutes(t *testing.T) {
 				w.pd.SetFault(pagerdutytest.Fault{})
 				sleep(3 * time.Minute)
 				want(t, "triggers accepted", len(w.calls(store.Trigger, true)), 2)
-				w.decide(key(1), false)
+				w.decide(alertID(1), false)
 				sleep(time.Hour)
 				want(t, "alerts open", w.openAlerts(), 0)
 				if w.second.Incidents()[0].Open() {
@@ -170,9 +170,9 @@ func TestPagerDutyFailsForTenMinutes(t *testing.T) {
 func TestAcceptedButNotAnswered(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.pd.SetFault(pagerdutytest.Fault{Accept: true, Cut: true, Hang: time.Hour, Times: 4})
-		w.decide(key(1), true)
+		w.decide(alertID(1), true)
 		sleep(5 * time.Minute)
-		w.decide(key(1), false)
+		w.decide(alertID(1), false)
 		sleep(time.Hour)
 		want(t, "alerts", len(w.pd.Incidents()), 1)
 		want(t, "alerts open", w.openAlerts(), 0)
@@ -182,9 +182,9 @@ func TestAcceptedButNotAnswered(t *testing.T) {
 func TestTriggerDiesWithItsIncident(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.pd.SetFault(pagerdutytest.Fault{Status: http.StatusTooManyRequests}) // certainly not accepted
-		w.decide(key(1), true)
+		w.decide(alertID(1), true)
 		sleep(30 * time.Second)
-		w.decide(key(1), false)
+		w.decide(alertID(1), false)
 		sleep(10 * time.Second)
 		w.pd.SetFault(pagerdutytest.Fault{})
 		sleep(time.Hour)
@@ -198,13 +198,13 @@ func TestTriggerDiesWithItsIncident(t *testing.T) {
 func TestNothingIsSentWithoutAFreshCertificate(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for _, n := range w.nodes {
-			n.store.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), event(key(1)))}})
+			n.store.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), event(alertID(1)))}})
 			n.p.Wake()
 		}
 		sleep(5 * time.Minute)
 		want(t, "triggers", len(w.calls(store.Trigger, false)), 0)
 		for _, n := range w.nodes {
-			n.set(key(1), notify.Send)
+			n.set(alertID(1), notify.Send)
 		}
 		sleep(4 * rank)
 		want(t, "triggers", len(w.calls(store.Trigger, false)), 2)
@@ -218,11 +218,11 @@ func TestPartitionFoldsIntoOneAlert(t *testing.T) {
 		for i, n := range w.nodes {
 			n.group = i
 		}
-		w.decide(key(1), true)
+		w.decide(alertID(1), true)
 		sleep(time.Minute)
 		want(t, "triggers", len(w.calls(store.Trigger, true)), 3)
 		want(t, "alerts", len(w.pd.Incidents()), 1)
-		w.decide(key(1), false)
+		w.decide(alertID(1), false)
 		sleep(time.Hour)
 		want(t, "alerts", len(w.pd.Incidents()), 1)
 		want(t, "alerts open", w.openAlerts(), 0)
@@ -233,8 +233,8 @@ func TestPartitionFoldsIntoOneAlert(t *testing.T) {
 // its late trigger opens a new alert, which a repeated resolve ends.
 func TestLateTriggerIsSwept(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		first := w.ranked(key(1))[0]
-		w.decide(key(1), true)
+		first := w.ranked(alertID(1))[0]
+		w.decide(alertID(1), true)
 		sleep(2 * time.Minute)
 		for _, n := range w.nodes {
 			if n != first {
@@ -243,12 +243,12 @@ func TestLateTriggerIsSwept(t *testing.T) {
 		}
 		for _, n := range w.nodes {
 			if n != first {
-				n.decide(key(1), false)
+				n.decide(alertID(1), false)
 			}
 		}
 		sleep(20 * time.Second)
 		want(t, "alerts open", w.openAlerts(), 0)
-		late := `{"routing_key":"k","event_action":"trigger","dedup_key":"` + key(1) + `","payload":{"summary":"late","source":"x","severity":"critical"}}`
+		late := `{"routing_key":"k","event_action":"trigger","dedup_key":"` + alertID(1).Key() + `","payload":{"summary":"late","source":"x","severity":"critical"}}`
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://pd.test/v2/enqueue", strings.NewReader(late))
 		if err != nil {
 			t.Fatal(err)
@@ -265,9 +265,9 @@ func TestLateTriggerIsSwept(t *testing.T) {
 // Only the first in rank can not reach PagerDuty: the next one does, at its turn.
 func TestOneCoordinatorCannotReachPagerDuty(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.ranked(key(1))[0].noPD = true
+		w.ranked(alertID(1))[0].noPD = true
 		opened := time.Now()
-		w.decide(key(1), true)
+		w.decide(alertID(1), true)
 		sleep(time.Minute)
 		want(t, "triggers accepted", len(w.calls(store.Trigger, true)), 2)
 		if took := w.pd.Incidents()[0].Opened.Sub(opened); took > rank+time.Second {
@@ -279,8 +279,8 @@ func TestOneCoordinatorCannotReachPagerDuty(t *testing.T) {
 // All coordinators wait for a response that takes longer than a turn.
 func TestSlowAnswerIsNotDisturbed(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.ranked(key(1))[0].slow = rank * 5 / 4
-		w.decide(key(1), true)
+		w.ranked(alertID(1))[0].slow = rank * 5 / 4
+		w.decide(alertID(1), true)
 		sleep(time.Minute)
 		want(t, "triggers", len(w.calls(store.Trigger, false)), 2)
 	})
@@ -290,11 +290,11 @@ func TestSlowAnswerIsNotDisturbed(t *testing.T) {
 func TestTriggerIsDroppedWhenItIsNotTrueAnyMore(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		n := w.nodes[0]
-		n.store.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), event(key(1)))}})
-		n.set(key(1), notify.Drop)
+		n.store.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), event(alertID(1)))}})
+		n.set(alertID(1), notify.Drop)
 		n.p.Wake()
 		sleep(time.Minute)
-		if j, _ := n.store.FindJob(store.JobID{Key: key(1), Action: store.Trigger}); j.State != store.Dropped {
+		if j, _ := n.store.FindJob(store.JobID{Alert: alertID(1), Action: store.Trigger}); j.State != store.Dropped {
 			t.Errorf("job %+v", j)
 		}
 		want(t, "triggers", len(w.calls(store.Trigger, false)), 0)
@@ -310,7 +310,7 @@ func TestAttemptThatNobodySawTheEndOf(t *testing.T) {
 			o.crash()
 		}
 		w.pd.SetFault(pagerdutytest.Fault{Accept: true, Status: 202, Hang: 3 * time.Second})
-		n.decide(key(1), true)
+		n.decide(alertID(1), true)
 		for len(w.pd.Incidents()) == 0 {
 			sleep(time.Second)
 		}
@@ -318,10 +318,10 @@ func TestAttemptThatNobodySawTheEndOf(t *testing.T) {
 		w.pd.SetFault(pagerdutytest.Fault{Status: http.StatusTooManyRequests})
 		n.start()
 		sleep(time.Minute)
-		if c := n.store.ListReceipts(key(1)); len(c) == 0 || c[0].State != store.Failed || !c[0].Maybe {
+		if c := n.store.ListReceipts(alertID(1)); len(c) == 0 || c[0].State != store.Failed || !c[0].Maybe {
 			t.Errorf("receipts %+v", c)
 		}
-		n.decide(key(1), false)
+		n.decide(alertID(1), false)
 		w.pd.SetFault(pagerdutytest.Fault{})
 		sleep(3 * time.Minute)
 		want(t, "alerts open", w.openAlerts(), 0)
@@ -336,10 +336,10 @@ func TestRefusedResolveIsGivenUp(t *testing.T) {
 		for _, o := range w.nodes[1:] {
 			o.crash()
 		}
-		n.decide(key(1), true)
+		n.decide(alertID(1), true)
 		sleep(time.Minute)
 		w.pd.SetFault(pagerdutytest.Fault{Status: http.StatusBadRequest})
-		n.decide(key(1), false)
+		n.decide(alertID(1), false)
 		sleep(25 * time.Hour)
 		if tries := len(w.calls(store.Resolve, false)); tries < 300 || tries > 1500 {
 			t.Errorf("%d attempts", tries)
@@ -350,9 +350,9 @@ func TestRefusedResolveIsGivenUp(t *testing.T) {
 
 func TestReturningCoordinatorKnowsThatItWasPaged(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		first := w.ranked(key(1))[0]
+		first := w.ranked(alertID(1))[0]
 		first.crash()
-		w.decide(key(1), true)
+		w.decide(alertID(1), true)
 		sleep(time.Minute)
 		first.start() // learns the receipts by push/pull, with its own decision waiting
 		sleep(time.Minute)
@@ -364,13 +364,13 @@ func TestManyPagesAreSharedOut(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for i := range 30 {
 			for _, n := range w.nodes {
-				n.decide(key(i), true)
+				n.decide(alertID(i), true)
 			}
 		}
 		sleep(time.Minute)
 		want(t, "triggers", len(w.calls(store.Trigger, false)), 60)
 		by := map[string]int{}
-		for _, c := range w.nodes[0].store.ListReceipts("") {
+		for _, c := range w.nodes[0].store.AllReceipts() {
 			if c.State == store.Sent {
 				by[c.Coordinator]++
 			}

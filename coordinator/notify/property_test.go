@@ -14,6 +14,7 @@ import (
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 	"mailquorum/internal/testing/pagerdutytest"
 	"mailquorum/internal/wire"
 )
@@ -62,18 +63,18 @@ type story struct {
 	*world
 	epoch  int
 	open   bool
-	since  time.Time          // of open
-	well   time.Time          // since when some node has been able to page; zero: none can
-	faulty bool               // PagerDuty is
-	knows  [3]map[string]bool // the newest decision that each node took for each key
+	since  time.Time               // of open
+	well   time.Time               // since when some node has been able to page; zero: none can
+	faulty bool                    // PagerDuty is
+	knows  [3]map[api.AlertID]bool // the newest decision that each node took for each key
 	lies   uint32
 	wrong  []string
 }
 
-func (s *story) want() map[string]bool {
-	out := map[string]bool{}
+func (s *story) want() map[api.AlertID]bool {
+	out := map[api.AlertID]bool{}
 	for e := 1; e <= s.epoch; e++ {
-		out[key(e)] = e == s.epoch && s.open
+		out[alertID(e)] = e == s.epoch && s.open
 	}
 	return out
 }
@@ -101,7 +102,7 @@ const patience = 4 * time.Minute
 func (s *story) owed() {
 	now, well := time.Now(), false
 	if s.open && !s.well.IsZero() && now.Sub(s.well) >= patience && now.Sub(s.since) >= patience && !s.triggered(s.epoch) {
-		s.wrong = append(s.wrong, fmt.Sprintf("%s could be paged for %v, and was not", key(s.epoch), patience))
+		s.wrong = append(s.wrong, fmt.Sprintf("%s could be paged for %v, and was not", alertID(s.epoch).Key(), patience))
 	}
 	for _, n := range s.nodes {
 		well = well || n.p != nil && n.group == 0 && !n.noPD && n.slow == 0
@@ -117,7 +118,7 @@ func (s *story) owed() {
 // triggered reports whether a trigger of the epoch was accepted, by any destination.
 func (s *story) triggered(epoch int) bool {
 	return slices.ContainsFunc(append(s.pd.RecordedCalls(), s.second.RecordedCalls()...), func(c pagerdutytest.Call) bool {
-		return c.Accepted && c.Action == string(store.Trigger) && strings.TrimSuffix(c.Key, "/low") == key(epoch)
+		return c.Accepted && c.Action == string(store.Trigger) && strings.TrimSuffix(c.Key, "/low") == alertID(epoch).Key()
 	})
 }
 
@@ -136,7 +137,7 @@ func (s *story) play(a act) {
 		s.revision++
 		s.severity = []notify.Severity{notify.Warning, notify.Critical}[a.arg%2]
 		for _, knows := range s.knows {
-			delete(knows, key(s.epoch))
+			delete(knows, alertID(s.epoch))
 		}
 	case "close":
 		s.open = false
@@ -161,7 +162,7 @@ func (s *story) play(a act) {
 		}
 	case "heal":
 		lock(func() { n.group = 0 })
-		s.knows[a.node] = map[string]bool{}
+		s.knows[a.node] = map[api.AlertID]bool{}
 		s.meet()
 	case "meet":
 		s.meet()
@@ -189,7 +190,7 @@ func (s *story) lie(arg int) {
 	s.lies++
 	for _, to := range []string{"pagerduty", "oncall", "second"} {
 		for i, action := range []store.Action{store.Trigger, store.Resolve, store.Trigger, store.Resolve} {
-			raw := wire.Seal(cluster, wire.KindPage, "c1", s.keys["c1"], wire.Marshal(body{Key: key(s.epoch + i/2), Action: string(action),
+			raw := wire.Seal(cluster, wire.KindPage, "c1", s.keys["c1"], wire.Marshal(body{Alert: alertID(s.epoch + i/2).ToWire(), Action: string(action),
 				Destination: to, State: uint8(1 + arg%3), Attempt: 1000 + s.lies, Maybe: true, At: time.Now().Add(time.Hour).UnixMilli()}))
 			for _, n := range s.nodes {
 				if n.p != nil {
@@ -213,7 +214,7 @@ func tell(t *testing.T, acts []act, lost int, lag time.Duration, stayOpen bool) 
 		}
 		s.lose = func() bool { return r.IntN(100) < lost }
 		for i := range s.knows {
-			s.knows[i] = map[string]bool{}
+			s.knows[i] = map[api.AlertID]bool{}
 		}
 		s.start()
 		began := time.Now()
@@ -234,8 +235,8 @@ func tell(t *testing.T, acts []act, lost int, lag time.Duration, stayOpen bool) 
 		s.mu.Unlock()
 		time.Sleep(5 * time.Minute)
 		if s.open {
-			if !slices.ContainsFunc(s.calls(store.Trigger, true), func(c pagerdutytest.Call) bool { return strings.TrimSuffix(c.Key, "/low") == key(s.epoch) }) {
-				s.wrong = append(s.wrong, "nobody was paged for "+key(s.epoch))
+			if !slices.ContainsFunc(s.calls(store.Trigger, true), func(c pagerdutytest.Call) bool { return strings.TrimSuffix(c.Key, "/low") == alertID(s.epoch).Key() }) {
+				s.wrong = append(s.wrong, "nobody was paged for "+alertID(s.epoch).Key())
 			}
 		}
 		s.play(act{what: "close"})
@@ -253,7 +254,7 @@ func tell(t *testing.T, acts []act, lost int, lag time.Duration, stayOpen bool) 
 		}
 		for _, n := range s.nodes {
 			for _, j := range n.store.ListJobs(false) {
-				s.wrong = append(s.wrong, fmt.Sprintf("%s still has to %s %s", n.name, j.Action, j.Key))
+				s.wrong = append(s.wrong, fmt.Sprintf("%s still has to %s %s", n.name, j.Action, j.Alert.Key()))
 			}
 		}
 		for _, c := range append(s.pd.RecordedCalls(), s.second.RecordedCalls()...) {

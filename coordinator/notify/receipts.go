@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
-	"strings"
 	"time"
 
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wire"
 )
@@ -50,12 +50,12 @@ func decodeReceipt(e wire.Envelope, cluster string) (r store.Receipt, err error)
 	if err := wire.Unmarshal(e.Body, &m); err != nil {
 		return r, err
 	}
-	r.JobID = store.JobID{Key: m.Key, Action: store.Action(m.Action), Revision: m.Revision, Round: int(m.Round)}
+	r.JobID = store.JobID{Alert: api.AlertFromWire(m.Alert), Action: store.Action(m.Action), Revision: m.Revision, Round: int(m.Round)}
 	r.Destination, r.Coordinator, r.Title = m.Destination, e.Node, m.Title
 	r.State, r.Attempt, r.Maybe, r.At = store.ReceiptState(m.State), m.Attempt, m.Maybe, time.UnixMilli(m.At).UTC()
 	switch {
 	case e.Kind != wire.KindPage,
-		len(r.Key) > 255 || !strings.HasPrefix(r.Key, "mailquorum/"+cluster+"/"),
+		r.Alert.Cluster != cluster || len(r.Alert.Key()) > 255,
 		r.Action != store.Trigger && r.Action != store.Resolve,
 		len(r.Revision) > MaxRevision || r.Round >= len(resolveTurns),
 		!roster.ValidName(r.Destination),
@@ -70,7 +70,7 @@ func decodeReceipt(e wire.Envelope, cluster string) (r store.Receipt, err error)
 func (p *Pipeline) nextIntent(d *delivery) store.Receipt {
 	id := store.ReceiptID{JobID: d.job.JobID, Destination: d.to.Name(), Coordinator: p.cfg.Self}
 	r := store.Receipt{ReceiptID: id, State: store.Intent, Attempt: 1}
-	for _, old := range p.cfg.Store.ListReceipts(id.Key) {
+	for _, old := range p.cfg.Store.ListReceipts(id.Alert) {
 		if old.ReceiptID == id {
 			// A leftover intent means that the process died during that attempt.
 			r.Attempt, r.Maybe = old.Attempt+1, old.Maybe || old.State == store.Intent
@@ -85,7 +85,7 @@ func (p *Pipeline) publishReceipt(r store.Receipt) {
 	now := time.Now()
 	r.At, r.Seen = now.UTC().Truncate(time.Millisecond), now
 	r.Raw = p.cfg.Seal(wire.Marshal(&wire.Receipt{
-		Key: r.Key, Action: string(r.Action), Revision: r.Revision, Round: uint8(r.Round), Destination: r.Destination,
+		Alert: r.Alert.ToWire(), Action: string(r.Action), Revision: r.Revision, Round: uint8(r.Round), Destination: r.Destination,
 		State: uint8(r.State), Attempt: r.Attempt, Maybe: r.Maybe, Title: r.Title, At: now.UnixMilli(),
 	}))
 	p.cfg.Gossip(r.Raw)
@@ -96,8 +96,8 @@ func (p *Pipeline) publishReceipt(r store.Receipt) {
 
 // intentExpiry returns until when other coordinators' intents hold this one back. An intent
 // outlasts its attempt, but not two turns: a sender that dies costs less than one extra turn.
-func (p *Pipeline) intentExpiry(now time.Time, a Alert) (until time.Time) {
-	for _, r := range p.cfg.Store.ListReceipts(a.Key) {
+func (p *Pipeline) intentExpiry(now time.Time, a AlertAt) (until time.Time) {
+	for _, r := range p.cfg.Store.ListReceipts(a.Alert) {
 		if r.State == store.Intent && r.Coordinator != p.cfg.Self && r.Destination == a.Destination && !r.Seen.After(now) {
 			until = later(until, r.Seen.Add(p.timing.Rank*7/4))
 		}
@@ -108,7 +108,7 @@ func (p *Pipeline) intentExpiry(now time.Time, a Alert) (until time.Time) {
 // jobReceipts returns the receipts of a job's alert, except those that came too early to be
 // true. An honest coordinator decides at most Timing.Fresh before this one.
 func (p *Pipeline) jobReceipts(j *job) []store.Receipt {
-	return slices.DeleteFunc(p.cfg.Store.ListReceipts(j.Key), func(r store.Receipt) bool {
+	return slices.DeleteFunc(p.cfg.Store.ListReceipts(j.Alert), func(r store.Receipt) bool {
 		return r.Action == j.Action && r.Coordinator != p.cfg.Self && r.Seen.Before(j.Created.Add(-p.timing.Fresh))
 	})
 }
@@ -145,7 +145,7 @@ func (p *Pipeline) isMissing(d *delivery) bool {
 	if !isDeduplicator(d.to) { // a repetition would be a second message, so one receipt will do
 		return id.Round == 0 && len(sentReceipts(receipts, id, d.to)) == 0
 	}
-	first := store.JobID{Key: id.Key, Action: store.Resolve}
+	first := store.JobID{Alert: id.Alert, Action: store.Resolve}
 	return !p.isConfirmed(receipts, id, d.to) && (id == first || p.isConfirmed(receipts, first, d.to))
 }
 
@@ -154,7 +154,7 @@ func (p *Pipeline) isMissing(d *delivery) bool {
 // receipt could then hide only a change of text.
 func (p *Pipeline) hasTrigger(d *delivery) bool {
 	for _, e := range d.job.event.Earlier {
-		all := p.cfg.Store.ListReceipts(d.job.Key)
+		all := p.cfg.Store.ListReceipts(d.job.Alert)
 		if !d.job.event.Severity.IsAbove(e.Severity) && p.isConfirmed(all, e.jobID(), d.to) {
 			return len(sentReceipts(all, d.job.JobID, d.to)) > 0
 		}
@@ -186,7 +186,7 @@ func mayHaveAlert(receipts []store.Receipt, to Destination) bool {
 func (p *Pipeline) lastTriggerEffect(d *delivery) time.Time {
 	var last time.Time
 	senders := map[string]bool{}
-	for _, r := range p.adoptOrphans(p.cfg.Store.ListReceipts(d.job.Key), d.to) {
+	for _, r := range p.adoptOrphans(p.cfg.Store.ListReceipts(d.job.Alert), d.to) {
 		if r.Destination == d.to.Name() && mayHaveTriggered(r) {
 			last = later(last, r.Seen)
 			if r.State == store.Sent {
@@ -205,40 +205,53 @@ func (p *Pipeline) lastTriggerEffect(d *delivery) time.Time {
 // TitleChecksum returns the value of store.Receipt.Title for a summary.
 func TitleChecksum(summary string) uint32 { return crc32.ChecksumIEEE([]byte(summary)) }
 
-// FindIncident returns the ID of the incident behind an alert, or "". If the key is unknown, it
-// uses the alert that any coordinator last sent with that title.
-func (p *Pipeline) FindIncident(key, title string) string {
-	triggers := p.listTriggers(key)
-	if len(triggers) == 0 && title != "" {
-		var last store.Receipt
-		for _, r := range p.cfg.Store.ListReceipts("") {
-			if r.Title == TitleChecksum(title) && !r.Seen.Before(last.Seen) {
-				last = r
-			}
-		}
-		triggers = p.listTriggers(last.Key)
+// FindIncident returns the ID of the incident behind the alert that isMeant selects, or "". If it
+// selects none, FindIncident uses the alert that any coordinator last sent with that title.
+func (p *Pipeline) FindIncident(isMeant func(api.AlertID) bool, title string) string {
+	var alert api.AlertID
+	jobs := p.cfg.Store.ListJobs(true)
+	if i := slices.IndexFunc(jobs, func(j store.Job) bool { return isMeant(j.Alert) }); i >= 0 {
+		alert = jobs[i].Alert
+	} else if title != "" {
+		alert = p.findAlertByTitle(title)
 	}
+
+	triggers := p.listTriggers(alert)
 	if len(triggers) == 0 {
 		return ""
 	}
 	return triggers[0].Incident
 }
 
-// Alert identifies an alert at one destination.
-type Alert struct{ Key, Destination string }
+// findAlertByTitle returns the alert that was last sent with that title, or the zero ID.
+func (p *Pipeline) findAlertByTitle(title string) api.AlertID {
+	var last store.Receipt
+	for _, r := range p.cfg.Store.AllReceipts() {
+		if r.Title == TitleChecksum(title) && !r.Seen.Before(last.Seen) {
+			last = r
+		}
+	}
+	return last.Alert
+}
+
+// AlertAt identifies an alert at one destination.
+type AlertAt struct {
+	Alert       api.AlertID
+	Destination string
+}
 
 // OrphanedAlerts returns the alerts that may be open at destinations that are no longer
-// configured, sorted by key. People must close them, unless the destination returns.
-func (p *Pipeline) OrphanedAlerts() (out []Alert) {
-	receipts := p.cfg.Store.ListReceipts("")
-	skip := map[Alert]bool{}
+// configured, sorted by alert. People must close them, unless the destination returns.
+func (p *Pipeline) OrphanedAlerts() (out []AlertAt) {
+	receipts := p.cfg.Store.AllReceipts()
+	skip := map[AlertAt]bool{}
 	for _, r := range receipts {
 		if r.Action == store.Resolve && r.State == store.Sent {
-			skip[Alert{r.Key, r.Destination}] = true
+			skip[AlertAt{r.Alert, r.Destination}] = true
 		}
 	}
 	for _, r := range receipts {
-		a := Alert{r.Key, r.Destination}
+		a := AlertAt{r.Alert, r.Destination}
 		if !skip[a] && mayHaveTriggered(r) && !hasDestination(p.destinations, r.Destination) {
 			out = append(out, a)
 			skip[a] = true

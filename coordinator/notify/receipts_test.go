@@ -18,14 +18,14 @@ import (
 
 // body is a receipt in its wire format.
 type body struct {
-	Key         string `cbor:"1,keyasint"`
-	Action      string `cbor:"2,keyasint"`
-	Round       uint8  `cbor:"3,keyasint,omitempty"`
-	Destination string `cbor:"4,keyasint"`
-	State       uint8  `cbor:"5,keyasint"`
-	Attempt     uint32 `cbor:"6,keyasint"`
-	Maybe       bool   `cbor:"7,keyasint,omitempty"`
-	At          int64  `cbor:"8,keyasint"`
+	Alert       wire.Alert `cbor:"11,keyasint"`
+	Action      string     `cbor:"2,keyasint"`
+	Round       uint8      `cbor:"3,keyasint,omitempty"`
+	Destination string     `cbor:"4,keyasint"`
+	State       uint8      `cbor:"5,keyasint"`
+	Attempt     uint32     `cbor:"6,keyasint"`
+	Maybe       bool       `cbor:"7,keyasint,omitempty"`
+	At          int64      `cbor:"8,keyasint"`
 }
 
 func TestReceiptsOfOthersAreChecked(t *testing.T) {
@@ -34,7 +34,7 @@ func TestReceiptsOfOthersAreChecked(t *testing.T) {
 		w.start()
 		defer w.stop()
 		n := w.nodes[0]
-		good := body{Key: key(1), Action: "trigger", Destination: "pagerduty", State: 3, Attempt: 1, At: 1000}
+		good := body{Alert: alertID(1).ToWire(), Action: "trigger", Destination: "pagerduty", State: 3, Attempt: 1, At: 1000}
 		with := func(change func(*body)) body { b := good; change(&b); return b }
 		for name, c := range map[string]struct {
 			from, by string // the named sender, and the signer
@@ -47,8 +47,8 @@ func TestReceiptsOfOthersAreChecked(t *testing.T) {
 			"signed by another":     {"c2", "c3", wire.KindPage, good, wire.ErrSignature},
 			"of another kind":       {"c2", "c2", wire.KindReport, good, wire.ErrMalformed},
 			"no receipt":            {"c2", "c2", wire.KindPage, "trigger", wire.ErrMalformed},
-			"of a foreign key":      {"c2", "c2", wire.KindPage, with(func(b *body) { b.Key = "mailquorum/other/outage/mx/1" }), wire.ErrMalformed},
-			"of a long key":         {"c2", "c2", wire.KindPage, with(func(b *body) { b.Key += strings.Repeat("x", 255) }), wire.ErrMalformed},
+			"of a foreign key":      {"c2", "c2", wire.KindPage, with(func(b *body) { b.Alert.Cluster = "other" }), wire.ErrMalformed},
+			"of a long key":         {"c2", "c2", wire.KindPage, with(func(b *body) { b.Alert.Subject += strings.Repeat("x", 255) }), wire.ErrMalformed},
 			"of an unknown action":  {"c2", "c2", wire.KindPage, with(func(b *body) { b.Action = "acknowledge" }), wire.ErrMalformed},
 			"in an unknown state":   {"c2", "c2", wire.KindPage, with(func(b *body) { b.State = 4 }), wire.ErrMalformed},
 			"in no state":           {"c2", "c2", wire.KindPage, with(func(b *body) { b.State = 0 }), wire.ErrMalformed},
@@ -76,26 +76,26 @@ func TestReceiptsOfOthersAreChecked(t *testing.T) {
 				t.Errorf("a good receipt: news %v, %v; want %v", news, err, first)
 			}
 		}
-		if got := n.store.ListReceipts(""); len(got) != 1 || got[0].State != store.Sent || got[0].Coordinator != "c2" || string(got[0].Raw) != string(raw) {
+		if got := n.store.AllReceipts(); len(got) != 1 || got[0].State != store.Sent || got[0].Coordinator != "c2" || string(got[0].Raw) != string(raw) {
 			t.Errorf("receipts %+v", got)
 		}
 		// Two receipts count even if they arrive before the decision. A single receipt does not, and neither
 		// do much older ones.
-		good.Key = key(2)
+		good.Alert = alertID(2).ToWire()
 		for _, by := range []string{"c2", "c3"} {
 			raw := wire.Seal(cluster, wire.KindPage, by, w.keys[by], wire.Marshal(good))
 			n.receive(n.p, raw)
 		}
-		n.decide(key(1), true)
-		n.decide(key(2), true)
+		n.decide(alertID(1), true)
+		n.decide(alertID(2), true)
 		sleep(time.Minute)
 		want(t, "triggers", len(w.calls(store.Trigger, false)), 1)
 		for _, by := range []string{"c2", "c3"} {
-			raw := wire.Seal(cluster, wire.KindPage, by, w.keys[by], wire.Marshal(with(func(b *body) { b.Key = key(3) })))
+			raw := wire.Seal(cluster, wire.KindPage, by, w.keys[by], wire.Marshal(with(func(b *body) { b.Alert = alertID(3).ToWire() })))
 			n.receive(n.p, raw)
 		}
 		sleep(time.Minute)
-		n.decide(key(3), true)
+		n.decide(alertID(3), true)
 		sleep(time.Minute)
 		want(t, "triggers", len(w.calls(store.Trigger, false)), 2)
 	})
@@ -127,13 +127,13 @@ func TestNoDestinationEndsTheJob(t *testing.T) {
 		w := newWorld(t)
 		w.start()
 		defer w.stop()
-		ticket := event(key(1))
+		ticket := event(alertID(1))
 		ticket.Class = "account"
 		n := w.nodes[0]
 		n.store.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), ticket)}})
 		n.p.Wake()
 		sleep(time.Second)
-		if j, _ := n.store.FindJob(store.JobID{Key: key(1), Action: store.Trigger}); j.State != store.Dropped || j.Why != "no destination is configured for it" {
+		if j, _ := n.store.FindJob(store.JobID{Alert: alertID(1), Action: store.Trigger}); j.State != store.Dropped || j.Why != "no destination is configured for it" {
 			t.Errorf("job %+v", j)
 		}
 	})
@@ -143,7 +143,7 @@ func TestNoDestinationEndsTheJob(t *testing.T) {
 // the alert.
 func TestAStolenKeyHushesNobody(t *testing.T) {
 	receipt := func(action store.Action, state store.ReceiptState) body {
-		return body{Key: key(1), Action: string(action), Destination: "pagerduty", State: uint8(state)}
+		return body{Alert: alertID(1).ToWire(), Action: string(action), Destination: "pagerduty", State: uint8(state)}
 	}
 	for name, lies := range map[string][]body{
 		"it was sent":                            {receipt(store.Trigger, store.Sent)},
@@ -154,7 +154,7 @@ func TestAStolenKeyHushesNobody(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				thief := w.ranked(key(1))[0]
+				thief := w.ranked(alertID(1))[0]
 				thief.crash()
 				ctx, cancel := context.WithCancel(t.Context())
 				lie := func(attempt uint32) {
@@ -177,12 +177,12 @@ func TestAStolenKeyHushesNobody(t *testing.T) {
 				}()
 				sleep(time.Second)
 				opened := time.Now()
-				w.decide(key(1), true)
+				w.decide(alertID(1), true)
 				sleep(time.Minute)
 				if len(w.pd.Incidents()) != 1 || w.pd.Incidents()[0].Opened.Sub(opened) > 4*rank {
 					t.Errorf("alerts within a minute: %+v", w.pd.Incidents())
 				}
-				w.decide(key(1), false)
+				w.decide(alertID(1), false)
 				sleep(5 * time.Minute)
 				want(t, "alerts", len(w.pd.Incidents()), 1)
 				want(t, "alerts open", w.openAlerts(), 0)
@@ -212,7 +212,7 @@ func TestAMessageIsRepeatedOnceAndLater(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				var all []*notify.Pipeline
 				open := notify.Send
-				first := w.ranked(key(1))[0].name
+				first := w.ranked(alertID(1))[0].name
 				for _, n := range w.nodes {
 					n.stop()
 					n.store = store.NewInMemory()
@@ -243,13 +243,13 @@ func TestAMessageIsRepeatedOnceAndLater(t *testing.T) {
 				}
 				sleep(settle)
 				if x.lies {
-					raw := wire.Seal(cluster, wire.KindPage, first, w.keys[first], wire.Marshal(body{Key: key(1), Action: "trigger", Destination: chat.name, State: 3, Attempt: 1}))
+					raw := wire.Seal(cluster, wire.KindPage, first, w.keys[first], wire.Marshal(body{Alert: alertID(1).ToWire(), Action: "trigger", Destination: chat.name, State: 3, Attempt: 1}))
 					for i, p := range all {
 						w.nodes[i].receive(p, raw)
 					}
 				}
 				for i, n := range w.nodes {
-					n.store.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), event(key(1)))}})
+					n.store.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), event(alertID(1)))}})
 					all[i].Wake()
 				}
 				sleep(x.lasts)
@@ -261,7 +261,7 @@ func TestAMessageIsRepeatedOnceAndLater(t *testing.T) {
 				}
 				open = notify.Drop
 				for i, n := range w.nodes {
-					n.store.Note(store.Change{Jobs: notify.ResolveJobs(time.Now(), rank, event(key(1)))})
+					n.store.Note(store.Change{Jobs: notify.ResolveJobs(time.Now(), rank, event(alertID(1)))})
 					all[i].Wake()
 				}
 				sleep(time.Hour)
@@ -279,20 +279,20 @@ func TestNoResolveOvertakesATrigger(t *testing.T) {
 	for name, play := range map[string]func(w *world){
 		"nobody knows whether they were accepted": func(w *world) {
 			w.pd.SetFault(pagerdutytest.Fault{Accept: true, Cut: true})
-			w.decide(key(1), true)
+			w.decide(alertID(1), true)
 			sleep(25 * time.Second)
 			w.pd.SetFault(pagerdutytest.Fault{})
-			w.decide(key(1), false)
+			w.decide(alertID(1), false)
 		},
 		"one coordinator is cut off, and sends its own": func(w *world) {
-			ranked := w.ranked(key(1))
+			ranked := w.ranked(alertID(1))
 			last := ranked[2]
 			last.group = 1
-			w.decide(key(1), true)
+			w.decide(alertID(1), true)
 			sleep(20 * time.Second)
-			last.set(key(1), notify.Hold) // its votes are stale
+			last.set(alertID(1), notify.Hold) // its votes are stale
 			for _, n := range ranked[:2] {
-				n.decide(key(1), false)
+				n.decide(alertID(1), false)
 			}
 		},
 	} {

@@ -57,11 +57,11 @@ func withRooms(t *testing.T, story func(t *testing.T, w *world, all, urgent *roo
 
 // revise lets all running coordinators decide a revision of the first alert.
 func (w *world) revise(revision string, severity notify.Severity, need notify.Need) {
-	e := event(key(1))
+	e := event(alertID(1))
 	e.Action, e.Revision, e.Severity = store.Trigger, revision, severity
 	for _, n := range w.nodes {
 		if n.p != nil {
-			n.set(e.Key, need)
+			n.set(e.Alert, need)
 			n.store.Note(store.Change{Jobs: n.p.Jobs(e)})
 			n.p.Wake()
 		}
@@ -90,7 +90,7 @@ func TestAnAlertIsRaisedLoweredAndResolved(t *testing.T) {
 		w.revise("better", notify.Warning, notify.Send)
 		sleep(time.Minute)
 		w.wantAlerts(t, "warning open=false", "critical open=true")
-		w.decide(key(1), false)
+		w.decide(alertID(1), false)
 		sleep(time.Hour)
 		w.wantAlerts(t, "warning open=false", "critical open=false")
 		all.want(t, "slow", "down", "better", "end")
@@ -108,7 +108,7 @@ func TestAnUpdateIsSentOnce(t *testing.T) {
 		sleep(time.Hour)
 		w.rename("")
 		sleep(time.Hour)
-		w.decide(key(1), false)
+		w.decide(alertID(1), false)
 		sleep(time.Hour)
 		all.want(t, "one", "one", "two", "end")
 		urgent.want(t)
@@ -135,11 +135,11 @@ func TestAStolenKeyCannotHideARaise(t *testing.T) {
 	withRooms(t, func(t *testing.T, w *world, all, _ *room) {
 		w.revise("slow", notify.Warning, notify.Send)
 		sleep(time.Hour)
-		ranked := w.ranked(key(1))
+		ranked := w.ranked(alertID(1))
 		thief := ranked[0]
 		thief.crash()
 		for _, to := range []string{"pagerduty", "all"} {
-			lie := wire.Receipt{Key: key(1), Action: "trigger", Revision: "down", Destination: to, State: uint8(store.Sent), Attempt: 1}
+			lie := wire.Receipt{Alert: alertID(1).ToWire(), Action: "trigger", Revision: "down", Destination: to, State: uint8(store.Sent), Attempt: 1}
 			for _, n := range ranked[1:] {
 				n.receive(n.p, wire.Seal(cluster, wire.KindPage, thief.name, w.keys[thief.name], wire.Marshal(lie)))
 			}

@@ -17,6 +17,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/pagerdutytest"
@@ -60,8 +61,8 @@ type node struct {
 	group  int           // nodes of different groups do not hear each other
 	noPD   bool          // PagerDuty cannot be reached from here
 	slow   time.Duration // an answer takes this long
-	open   map[string]notify.Need
-	since  map[string]time.Time // of open
+	open   map[api.AlertID]notify.Need
+	since  map[api.AlertID]time.Time // of open
 }
 
 func newWorld(t testing.TB) *world {
@@ -74,7 +75,7 @@ func newWorld(t testing.TB) *world {
 	w.keys["a1"] = roster.GenerateKey()
 	w.roster.Nodes = append(w.roster.Nodes, roster.Node{Name: "a1", Role: roster.Agent, Key: w.keys["a1"].Public()})
 	for _, n := range w.roster.Coordinators() {
-		w.nodes = append(w.nodes, &node{w: w, name: n.Name, store: store.NewInMemory(), open: map[string]notify.Need{}, since: map[string]time.Time{}})
+		w.nodes = append(w.nodes, &node{w: w, name: n.Name, store: store.NewInMemory(), open: map[api.AlertID]notify.Need{}, since: map[api.AlertID]time.Time{}})
 	}
 	return w
 }
@@ -94,11 +95,11 @@ func (w *world) stop() {
 	}
 }
 
-// ranked returns the nodes in the order in which they try to page the key.
-func (w *world) ranked(key string) []*node {
+// ranked returns the nodes in the order in which they try to page the alert.
+func (w *world) ranked(alert api.AlertID) []*node {
 	out := make([]*node, len(w.nodes))
 	for _, n := range w.nodes {
-		out[notify.CoordinatorRank(key, n.name, []string{"c1", "c2", "c3"})] = n
+		out[notify.CoordinatorRank(alert.Key(), n.name, []string{"c1", "c2", "c3"})] = n
 	}
 	return out
 }
@@ -149,7 +150,7 @@ func (n *node) start() {
 		Self: n.name, Roster: w.roster, Store: n.store, Routes: append([]notify.Route{{To: first, StandIn: second, Subjects: []string{"outage"}}}, w.routes...),
 		Needed: func(e notify.Event) notify.Need {
 			w.mu.Lock()
-			need := n.open[e.Key]
+			need := n.open[e.Alert]
 			w.mu.Unlock()
 			if e.Action == store.Resolve && need != notify.Hold {
 				return notify.Send + notify.Drop - need
@@ -187,7 +188,7 @@ func (w *world) meet() {
 			if n == o || n.p == nil || o.p == nil || o.group != n.group {
 				continue
 			}
-			for _, c := range o.store.ListReceipts("") {
+			for _, c := range o.store.AllReceipts() {
 				n.receive(n.p, c.Raw)
 			}
 		}
@@ -228,7 +229,7 @@ func (n *node) crash() {
 	for _, j := range n.store.ListJobs(true) {
 		kept.UpdateJob(j.JobID, func(k *store.Job) { *k = j })
 	}
-	kept.Note(store.Change{Receipts: n.store.ListReceipts("")})
+	kept.Note(store.Change{Receipts: n.store.AllReceipts()})
 	n.store = kept
 }
 
@@ -242,8 +243,8 @@ func (n *node) roundTrip(r *http.Request, life int, pd *pagerdutytest.Server) (*
 	unreachable, slow := n.noPD, n.slow
 	for k, need := range n.open {
 		if need == notify.Drop && n.since[k].Before(time.Now()) && n.life == life &&
-			bytes.Contains(body, []byte(`"trigger"`)) && bytes.Contains(body, []byte(`"`+k+`"`)) {
-			n.w.late = append(n.w.late, n.name+" triggered "+k+" after it had closed it")
+			bytes.Contains(body, []byte(`"trigger"`)) && bytes.Contains(body, []byte(`"`+k.Key()+`"`)) {
+			n.w.late = append(n.w.late, n.name+" triggered "+k.Key()+" after it had closed it")
 		}
 	}
 	n.w.mu.Unlock()
@@ -298,7 +299,7 @@ func (n *node) repair() {
 	}
 	n.w.mu.Unlock()
 	for _, o := range others {
-		for _, c := range o.ListReceipts("") {
+		for _, c := range o.AllReceipts() {
 			if p != nil {
 				n.receive(p, c.Raw)
 			}
@@ -316,30 +317,32 @@ func (n *node) receive(p *notify.Pipeline, msg []byte) {
 	}
 }
 
-func event(key string) notify.Event {
-	return notify.Event{Key: key, Summary: "outage: mx", Severity: notify.Critical, Source: "example", Component: "mx", Class: "outage", At: time.Now(),
+func event(alert api.AlertID) notify.Event {
+	return notify.Event{Alert: alert, Summary: "outage: mx", Severity: notify.Critical, Source: "example", Component: "mx", Class: "outage", At: time.Now(),
 		Details: map[string]any{"votes": "3 of 5"}}
 }
 
-func (w *world) event(key string) notify.Event {
-	e := event(key)
+func (w *world) event(alert api.AlertID) notify.Event {
+	e := event(alert)
 	if w.revision > 0 {
 		e.Revision, e.Severity = fmt.Sprint(w.revision), w.severity
 	}
 	return e
 }
 
-func key(epoch int) string { return fmt.Sprintf("mailquorum/%s/outage/mx/%d", cluster, epoch) }
+func alertID(epoch int) api.AlertID {
+	return api.AlertID{Cluster: cluster, Subject: "outage/mx", Epoch: uint64(epoch)}
+}
 
 // set sets the coordinator's answer when asked whether the incident is open.
-func (n *node) set(k string, need notify.Need) {
+func (n *node) set(k api.AlertID, need notify.Need) {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	n.open[k], n.since[k] = need, time.Now()
 }
 
 // decide takes the decision on the node, as its incident machine would.
-func (n *node) decide(k string, open bool) {
+func (n *node) decide(k api.AlertID, open bool) {
 	now := time.Now()
 	n.set(k, map[bool]notify.Need{true: notify.Send, false: notify.Drop}[open])
 	if open {
@@ -352,7 +355,7 @@ func (n *node) decide(k string, open bool) {
 	}
 }
 
-func (w *world) decide(k string, open bool) {
+func (w *world) decide(k api.AlertID, open bool) {
 	for i, n := range w.nodes {
 		if i > 0 {
 			time.Sleep(100 * time.Millisecond)

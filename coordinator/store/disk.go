@@ -129,7 +129,7 @@ func (s *Store) merge(disk tables) {
 		}
 	}
 	for id, saved := range disk.incidents.rows {
-		s.incidentIDs[saved.Key] = id
+		s.incidentIDs[saved.Alert] = id
 		in, ok := s.incidents.rows[id]
 		if !ok {
 			s.incidents.load(id, saved)

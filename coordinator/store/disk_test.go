@@ -47,7 +47,7 @@ func TestFullDiskIsSurvivedInMemory(t *testing.T) {
 		fill(t, s, true)
 		inc := incidentOf(1)
 		big := api.Event{At: t0, What: "opened", Text: strings.Repeat("x", 1<<16)}
-		if err := s.Commit(Change{Incident: inc, Events: []api.Event{big}, Jobs: []Job{trigger(inc.Key)}}); !errors.Is(err, sqlite.ErrUnwritable) {
+		if err := s.Commit(Change{Incident: inc, Events: []api.Event{big}, Jobs: []Job{trigger(inc.Alert)}}); !errors.Is(err, sqlite.ErrUnwritable) {
 			t.Errorf("commit on a full disk: %v", err)
 		}
 		if !s.IsUnjournaled() {
@@ -85,7 +85,7 @@ func TestJournalThatComesLater(t *testing.T) {
 	path := filepath.Join(dir, "c.db")
 	s := open(t, path)
 	inc := incidentOf(1)
-	commit(t, s, Change{Incident: inc, Events: []api.Event{{What: "opened"}}, Jobs: []Job{trigger(inc.Key), trigger("other")}})
+	commit(t, s, Change{Incident: inc, Events: []api.Event{{What: "opened"}}, Jobs: []Job{trigger(inc.Alert), trigger(alertAbout("other"))}})
 	shut(t, s)
 	if err := os.Chmod(path, 0o400); err != nil {
 		t.Fatal(err)
@@ -101,7 +101,7 @@ func TestJournalThatComesLater(t *testing.T) {
 		}
 		closed := *inc
 		closed.State, closed.Closed = "closed", t0.Add(time.Hour)
-		_ = s.Commit(Change{Incident: &closed, Events: []api.Event{{What: "closed"}}, Jobs: []Job{resolve(inc.Key)}})
+		_ = s.Commit(Change{Incident: &closed, Events: []api.Event{{What: "closed"}}, Jobs: []Job{resolve(inc.Alert)}})
 		synctest.Wait() // Commit woke the writer: between Remove and Rename it would start a new journal
 		if err := errors.Join(os.Remove(path), os.Rename(hidden, path), os.Chmod(path, 0o600)); err != nil {
 			t.Fatal(err)
@@ -130,7 +130,7 @@ func TestJournalThatCanOnlyBeRead(t *testing.T) {
 	s := open(t, path)
 	inc := incidentOf(1)
 	commit(t, s, Change{Machine: &Machine{Subject: string(inc.Subject), Snapshot: []byte(`{}`)}, Incident: inc, Events: []api.Event{{At: t0, What: "opened"}},
-		Jobs: []Job{trigger(inc.Key)}, Receipts: []Receipt{sent(inc.Key, Trigger, "c1")}})
+		Jobs: []Job{trigger(inc.Alert)}, Receipts: []Receipt{sent(inc.Alert, Trigger, "c1")}})
 	want := everything(s)
 	shut(t, s)
 	lock := path + ".lock"
@@ -182,7 +182,7 @@ func TestDamagedRowsAreLeftOut(t *testing.T) {
 		inc := incidentOf(1)
 		commit(t, s, Change{
 			Machine: &Machine{"m", []byte(`{}`)}, Incident: inc, Events: []api.Event{{What: "opened"}, {What: "vote"}},
-			Jobs: []Job{trigger(inc.Key)}, Receipts: []Receipt{sent("other", Trigger, "c1")},
+			Jobs: []Job{trigger(inc.Alert)}, Receipts: []Receipt{sent(alertAbout("other"), Trigger, "c1")},
 			State: &ServiceState{"mx", api.Up, t0, t0},
 		})
 		if err := s.db.Write(func(tx *sql.Tx) error { _, err := tx.Exec(edit); return err }); err != nil {
@@ -234,7 +234,7 @@ func TestAJournalThatRotsIsMended(t *testing.T) {
 		for n := range 50 {
 			inc := incidentOf(n)
 			commit(t, s, Change{Machine: &Machine{fmt.Sprint(n), []byte(`{}`)}, Incident: inc, Events: []api.Event{{What: "opened"}},
-				Jobs: []Job{trigger(inc.Key)}, Receipts: []Receipt{sent(inc.Key, Trigger, "c1")}, State: &ServiceState{fmt.Sprint(n), api.Up, t0, t0}})
+				Jobs: []Job{trigger(inc.Alert)}, Receipts: []Receipt{sent(inc.Alert, Trigger, "c1")}, State: &ServiceState{fmt.Sprint(n), api.Up, t0, t0}})
 		}
 		synctest.Wait()
 		s.mu.Lock() // closeDamaged wakes the writer, which must not open the file before it has rotted

@@ -6,11 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"path"
 	"reflect"
-	"regexp"
 	"slices"
-	"strconv"
 	"time"
 
 	"mailquorum/internal/api"
@@ -19,18 +16,6 @@ import (
 
 // incidentsKept is how many incidents stay in memory. Older ones are read from disk.
 const incidentsKept = 1000
-
-// EpochOf returns the epoch at the end of an alert key or incident ID, or 0.
-func EpochOf(name string) uint64 {
-	n, _ := strconv.ParseUint(path.Base(name), 10, 64)
-	return n
-}
-
-// furtherPage matches the start of the key of an epoch's second or later alert.
-var furtherPage = regexp.MustCompile(`^(mailquorum/[^/]+/)page-(\d+)/`)
-
-// firstKey returns the key of the first alert of the same epoch.
-func firstKey(key string) string { return furtherPage.ReplaceAllString(key, "$1") }
 
 // Incidents returns the open incidents and then up to the given number of closed ones, both
 // newest first. It answers from memory, which holds the newest 1000.
@@ -77,7 +62,9 @@ func (s *Store) Incident(id string) (api.Incident, bool) {
 	if ok {
 		return in, true
 	}
-	old, _ := s.readEvicted(`instr(id, ?) > 0`, path.Dir(id)+"/") // unreadable counts as not found
+
+	subject, _ := api.ParseIncidentID(id)
+	old, _ := s.readEvicted(`instr(id, ?) > 0`, string(subject)+"/") // unreadable counts as not found
 	return findIncident(old, id)
 }
 
@@ -109,7 +96,7 @@ func (s *Store) evictIncidents() {
 	for _, in := range slices.SortedFunc(maps.Values(s.incidents.rows), byClose) {
 		if len(s.incidents.rows) > incidentsKept && !in.Closed.IsZero() && !s.incidents.dirty[in.ID] {
 			delete(s.incidents.rows, in.ID)
-			delete(s.incidentIDs, in.Key)
+			delete(s.incidentIDs, in.Alert)
 		}
 	}
 }
@@ -140,8 +127,10 @@ func findIncident(all map[string]api.Incident, id string) (api.Incident, bool) {
 
 // hasID reports whether id names one of the incident's epochs.
 func hasID(in api.Incident, id string) bool {
-	epoch := EpochOf(id)
-	return id == in.ID || path.Dir(id) == string(in.Subject) && EpochOf(in.ID) < epoch && epoch <= in.Epoch
+	subject, epoch := api.ParseIncidentID(id)
+	_, first := api.ParseIncidentID(in.ID)
+	isLaterEpoch := subject == in.Subject && first < epoch && epoch <= in.Epoch
+	return id == in.ID || isLaterEpoch
 }
 
 // UpdateIncident changes a recent incident, and writes it in the background if it differs.
@@ -170,10 +159,10 @@ func (s *Store) putIncident(in api.Incident, events []api.Event) {
 		in.Final = old.Final && !in.Closed.IsZero()
 	}
 
-	if !known || in.Key != old.Key {
+	if !known || in.Alert != old.Alert {
 		// A new epoch begins. Its receipts and remarks may have arrived first.
 		in.Resolved = time.Time{}
-		for _, r := range s.listReceipts(in.Key) {
+		for _, r := range s.listReceipts(in.Alert) {
 			applyReceipt(&in, r)
 		}
 		for _, r := range s.remarks.rows {
@@ -183,7 +172,7 @@ func (s *Store) putIncident(in api.Incident, events []api.Event) {
 		}
 	}
 	s.incidents.put(in.ID, in)
-	s.incidentIDs[in.Key] = in.ID
+	s.incidentIDs[in.Alert] = in.ID
 }
 
 // applyReceipt adds an accepted notification to its incident. Updates and repeated resolves
@@ -192,15 +181,15 @@ func applyReceipt(in *api.Incident, r Receipt) {
 	if r.State != Sent || r.Round > 0 {
 		return
 	}
-	e := api.Event{At: r.At, What: api.Paged, Epoch: EpochOf(r.Key), By: r.Coordinator, Via: r.Destination}
+	e := api.Event{At: r.At, What: api.Paged, Epoch: r.Alert.Epoch, By: r.Coordinator, Via: r.Destination}
 	e.Text = "by " + e.By + " through " + e.Via
-	if m := furtherPage.FindStringSubmatch(r.Key); m != nil {
-		e.Text += " (page " + m[2] + ")"
-		e.Page, _ = strconv.Atoi(m[2])
+	if r.Alert.Page > 0 {
+		e.Page = r.Alert.Page + 1
+		e.Text += fmt.Sprintf(" (page %d)", e.Page)
 	}
 	if r.Action == Resolve {
 		e.What = api.Resolved
-		if firstKey(r.Key) == in.Key {
+		if r.Alert.WithPage(0) == in.Alert {
 			setEarliest(&in.Resolved, r.At)
 		}
 	} else if setEarliest(&in.Paged, r.At) {
@@ -225,7 +214,8 @@ func (s *Store) addRemark(r Remark) {
 }
 
 func applyRemark(in *api.Incident, r Remark) {
-	e := api.Event{At: r.At, What: api.EventKind(r.Kind), Epoch: EpochOf(r.Incident), By: r.Author, Text: "by " + r.Author}
+	_, epoch := api.ParseIncidentID(r.Incident)
+	e := api.Event{At: r.At, What: api.EventKind(r.Kind), Epoch: epoch, By: r.Author, Text: "by " + r.Author}
 	if r.Text != "" {
 		e.Text += ": " + r.Text
 	}

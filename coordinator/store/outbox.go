@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"maps"
 	"slices"
 	"time"
+
+	"mailquorum/internal/api"
 )
 
 // Action is the effect that a notification has on an alert.
@@ -30,14 +33,14 @@ const (
 
 // JobID identifies a notification. All coordinators derive the same ID.
 type JobID struct {
-	Key      string // of the alert
+	Alert    api.AlertID
 	Action   Action
 	Revision string // of a trigger; empty if the alert is never updated
 	Round    int    // 0, or the number of a resolve's repetition
 }
 
 func (a JobID) compare(b JobID) int {
-	return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Action, b.Action),
+	return cmp.Or(a.Alert.Compare(b.Alert), cmp.Compare(a.Action, b.Action),
 		cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.Round, b.Round))
 }
 
@@ -72,15 +75,15 @@ func (s *Store) ListJobs(all bool) (out []Job) {
 }
 
 // ListTriggers returns an alert's triggers in the order in which they were decided.
-func (s *Store) ListTriggers(key string) []Job {
+func (s *Store) ListTriggers(alert api.AlertID) []Job {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.DeleteFunc(s.alertJobs(key), func(j Job) bool { return j.Action != Trigger })
+	return slices.DeleteFunc(s.alertJobs(alert), func(j Job) bool { return j.Action != Trigger })
 }
 
-func (s *Store) alertJobs(key string) (out []Job) {
+func (s *Store) alertJobs(alert api.AlertID) (out []Job) {
 	for id, j := range s.jobs.rows {
-		if id.Key == key {
+		if id.Alert == alert {
 			out = append(out, j)
 		}
 	}
@@ -109,7 +112,7 @@ func (s *Store) UpdateJob(id JobID, change func(*Job)) {
 }
 
 func (s *Store) addJob(j Job) {
-	others := s.alertJobs(j.Key)
+	others := s.alertJobs(j.Alert)
 	if len(others) > 0 {
 		last := others[len(others)-1]
 		isUpdate := j.Action == Trigger && last.Action == Trigger && j.Revision != last.Revision
@@ -186,29 +189,38 @@ func (s *Store) addReceipt(r Receipt) {
 		return
 	}
 	s.receipts.put(r.ReceiptID, r)
-	if in, ok := s.incidents.rows[s.incidentIDs[firstKey(r.Key)]]; ok && r.State == Sent {
+	if in, ok := s.incidents.rows[s.incidentIDs[r.Alert.WithPage(0)]]; ok && r.State == Sent {
 		applyReceipt(&in, r)
 		s.incidents.put(in.ID, in)
 	}
 }
 
-// ListReceipts returns an alert's receipts, sorted by ID. An empty key selects all alerts.
-func (s *Store) ListReceipts(key string) []Receipt {
+// AllReceipts returns the receipts of all alerts, sorted by ID.
+func (s *Store) AllReceipts() []Receipt {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.listReceipts(key)
+	return slices.SortedFunc(maps.Values(s.receipts.rows), compareReceipts)
 }
 
-func (s *Store) listReceipts(key string) (out []Receipt) {
+// ListReceipts returns an alert's receipts, sorted by ID.
+func (s *Store) ListReceipts(alert api.AlertID) []Receipt {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.listReceipts(alert)
+}
+
+func (s *Store) listReceipts(alert api.AlertID) (out []Receipt) {
 	for id, r := range s.receipts.rows {
-		if key == "" || id.Key == key {
+		if id.Alert == alert {
 			out = append(out, r)
 		}
 	}
-	slices.SortFunc(out, func(a, b Receipt) int {
-		return cmp.Or(a.compare(b.JobID), cmp.Compare(a.Destination, b.Destination), cmp.Compare(a.Coordinator, b.Coordinator))
-	})
+	slices.SortFunc(out, compareReceipts)
 	return out
+}
+
+func compareReceipts(a, b Receipt) int {
+	return cmp.Or(a.compare(b.JobID), cmp.Compare(a.Destination, b.Destination), cmp.Compare(a.Coordinator, b.Coordinator))
 }
 
 // CountReceipts returns how many receipts of a coordinator the store has.
@@ -228,23 +240,23 @@ func (s *Store) CountReceipts(coordinator string) (n int) {
 func (s *Store) Prune(before time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	keep := map[string]bool{}
-	for key, id := range s.incidentIDs {
+	keep := map[api.AlertID]bool{}
+	for alert, id := range s.incidentIDs {
 		in, ok := s.incidents.rows[id]
-		keep[key] = ok && (in.Closed.IsZero() || !in.Closed.Before(before))
+		keep[alert] = ok && (in.Closed.IsZero() || !in.Closed.Before(before))
 	}
 	for _, j := range s.jobs.rows {
 		if j.State == Waiting || !j.Created.Before(before) || j.KeepUntil.After(before) {
-			keep[j.Key] = true
+			keep[j.Alert] = true
 		}
 	}
 	for id := range s.jobs.rows {
-		if !keep[id.Key] {
+		if !keep[id.Alert] {
 			s.jobs.delete(id)
 		}
 	}
 	for id, r := range s.receipts.rows {
-		if !keep[id.Key] && r.Seen.Before(before) {
+		if !keep[id.Alert] && r.Seen.Before(before) {
 			s.receipts.delete(id)
 		}
 	}

@@ -73,10 +73,10 @@ type Store struct {
 
 	mu sync.Mutex
 	tables
-	incidentIDs map[string]string // by alert key
-	db          *sqlite.Database  // nil while the file cannot be opened
-	waiting     []chan error      // callers of Commit
-	writeErr    error             // result of the last write
+	incidentIDs map[api.AlertID]string // by the alert of an epoch's first page
+	db          *sqlite.Database       // nil while the file cannot be opened
+	waiting     []chan error           // callers of Commit
+	writeErr    error                  // result of the last write
 	damage      []string
 
 	changed chan struct{} // capacity 1; wakes the writer
@@ -86,7 +86,7 @@ type Store struct {
 
 // NewInMemory returns a store without a file.
 func NewInMemory() *Store {
-	return &Store{log: slog.New(slog.DiscardHandler), incidentIDs: map[string]string{}}
+	return &Store{log: slog.New(slog.DiscardHandler), incidentIDs: map[api.AlertID]string{}}
 }
 
 // commitTimeout is how long Commit waits for a disk that does not answer.

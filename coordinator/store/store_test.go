@@ -42,27 +42,32 @@ func commit(t *testing.T, s *Store, c Change) {
 
 func incidentOf(epoch int) *api.Incident {
 	return &api.Incident{
-		ID: fmt.Sprintf("delivery/mx/%d", epoch), Subject: "delivery/mx", Epoch: uint64(epoch), Key: fmt.Sprintf("mailquorum/test/delivery/mx/%d", epoch),
+		ID: fmt.Sprintf("delivery/mx/%d", epoch), Subject: "delivery/mx", Epoch: uint64(epoch),
+		Alert: api.AlertID{Cluster: "test", Subject: "delivery/mx", Epoch: uint64(epoch)},
 		State: "open", Services: []string{"mx"}, Provider: "example", Onset: t0, Opened: t0.Add(time.Duration(epoch) * time.Minute),
 	}
 }
 
-func trigger(key string) Job {
-	return Job{JobID: JobID{Key: key, Action: Trigger}, Event: json.RawMessage(`{"a":1}`), Created: t0}
+func alertAbout(subject api.Subject) api.AlertID {
+	return api.AlertID{Cluster: "test", Subject: subject, Epoch: 1}
 }
 
-func resolve(key string) Job {
-	return Job{JobID: JobID{Key: key, Action: Resolve}, Event: json.RawMessage(`{}`), Created: t0, Delay: time.Second}
+func trigger(alert api.AlertID) Job {
+	return Job{JobID: JobID{Alert: alert, Action: Trigger}, Event: json.RawMessage(`{"a":1}`), Created: t0}
 }
 
-func sent(key string, action Action, who string) Receipt {
-	return Receipt{ReceiptID: ReceiptID{JobID: JobID{Key: key, Action: action}, Destination: "pagerduty", Coordinator: who},
+func resolve(alert api.AlertID) Job {
+	return Job{JobID: JobID{Alert: alert, Action: Resolve}, Event: json.RawMessage(`{}`), Created: t0, Delay: time.Second}
+}
+
+func sent(alert api.AlertID, action Action, who string) Receipt {
+	return Receipt{ReceiptID: ReceiptID{JobID: JobID{Alert: alert, Action: action}, Destination: "pagerduty", Coordinator: who},
 		State: Sent, Attempt: 1, At: t0.Add(time.Minute), Raw: []byte("signed"), Seen: t0}
 }
 
 // everything collects all data that a store can return.
 func everything(s *Store) []any {
-	return []any{s.ListMachines(), s.Incidents(100), s.ListJobs(true), s.ListReceipts(""), s.ServiceStates()}
+	return []any{s.ListMachines(), s.Incidents(100), s.ListJobs(true), s.AllReceipts(), s.ServiceStates()}
 }
 
 func TestEverythingIsThereAfterRestart(t *testing.T) {
@@ -72,10 +77,10 @@ func TestEverythingIsThereAfterRestart(t *testing.T) {
 	commit(t, s, Change{
 		Machine:  &Machine{"delivery/mx", []byte(`{"x":1}`)},
 		Incident: inc, Events: []api.Event{{At: t0, What: "opened", Text: "2 of 3"}},
-		Jobs: []Job{trigger(inc.Key)}, Receipts: []Receipt{sent(inc.Key, Trigger, "c1")},
+		Jobs: []Job{trigger(inc.Alert)}, Receipts: []Receipt{sent(inc.Alert, Trigger, "c1")},
 	})
 	s.Note(Change{Incident: incidentOf(2), State: &ServiceState{"mx", api.Up, t0, t0.Add(time.Hour)}})
-	s.UpdateJob(JobID{Key: inc.Key, Action: Trigger}, func(j *Job) { j.State, j.Why = Done, "sent" })
+	s.UpdateJob(JobID{Alert: inc.Alert, Action: Trigger}, func(j *Job) { j.State, j.Why = Done, "sent" })
 	want := everything(s)
 	shut(t, s)
 	s = open(t, path)
@@ -99,7 +104,7 @@ func TestDecisionAndPageAreOneTransaction(t *testing.T) {
 	defer shut(t, s)
 	for n := range 20 {
 		inc := incidentOf(n)
-		commit(t, s, Change{Incident: inc, Jobs: []Job{trigger(inc.Key)}})
+		commit(t, s, Change{Incident: inc, Jobs: []Job{trigger(inc.Alert)}})
 		at := filepath.Join(dir, fmt.Sprintf("killed%d.db", n))
 		for _, suffix := range []string{"", "-wal"} {
 			b, err := os.ReadFile(filepath.Join(dir, "a.db"+suffix))
@@ -120,12 +125,12 @@ func TestDecisionAndPageAreOneTransaction(t *testing.T) {
 
 func TestOppositeSupersedesWhatWaits(t *testing.T) {
 	s := NewInMemory()
-	commit(t, s, Change{Jobs: []Job{trigger("a"), trigger("b")}})
-	s.UpdateJob(JobID{Key: "b", Action: Trigger}, func(j *Job) { j.State = Done })
-	commit(t, s, Change{Jobs: []Job{resolve("a"), resolve("b"), trigger("a")}})
+	commit(t, s, Change{Jobs: []Job{trigger(alertAbout("a")), trigger(alertAbout("b"))}})
+	s.UpdateJob(JobID{Alert: alertAbout("b"), Action: Trigger}, func(j *Job) { j.State = Done })
+	commit(t, s, Change{Jobs: []Job{resolve(alertAbout("a")), resolve(alertAbout("b")), trigger(alertAbout("a"))}})
 	var got []string
 	for _, j := range s.ListJobs(true) {
-		got = append(got, fmt.Sprint(j.Key, " ", j.Action, " ", j.State))
+		got = append(got, fmt.Sprint(j.Alert.Subject, " ", j.Action, " ", j.State))
 	}
 	want := []string{"a resolve waiting", "a trigger superseded", "b resolve waiting", "b trigger done"}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -136,14 +141,14 @@ func TestOppositeSupersedesWhatWaits(t *testing.T) {
 func TestCommitKeepsWhatTheStoreKnows(t *testing.T) {
 	s := NewInMemory()
 	inc := incidentOf(1)
-	commit(t, s, Change{Receipts: []Receipt{sent(inc.Key, Trigger, "c2")}}) // before the incident is known here
+	commit(t, s, Change{Receipts: []Receipt{sent(inc.Alert, Trigger, "c2")}}) // before the incident is known here
 	commit(t, s, Change{Incident: inc, Events: []api.Event{{What: "opened"}}})
 	closed := *inc
 	closed.State, closed.Closed = "closed", t0.Add(time.Hour)
 	commit(t, s, Change{Incident: &closed, Events: []api.Event{{What: "closed"}}})
-	early := sent(inc.Key, Trigger, "c1")
+	early := sent(inc.Alert, Trigger, "c1")
 	early.At = t0.Add(time.Second)
-	commit(t, s, Change{Receipts: []Receipt{early, early, sent(inc.Key, Resolve, "c1")}})
+	commit(t, s, Change{Receipts: []Receipt{early, early, sent(inc.Alert, Resolve, "c1")}})
 	got, _ := s.Incident(inc.ID)
 	var lines []string
 	for _, e := range got.Timeline {
@@ -161,34 +166,35 @@ func TestCommitKeepsWhatTheStoreKnows(t *testing.T) {
 func TestPruneForgetsWhatIsOver(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "c.db")
 	s := open(t, path)
-	commit(t, s, Change{Jobs: []Job{trigger("old"), trigger("waits")}, Receipts: []Receipt{sent("old", Trigger, "c1"), sent("waits", Trigger, "c1")}})
+	commit(t, s, Change{Jobs: []Job{trigger(alertAbout("old")), trigger(alertAbout("waits"))}, Receipts: []Receipt{sent(alertAbout("old"), Trigger, "c1"), sent(alertAbout("waits"), Trigger, "c1")}})
 	open1, closed2, closed3 := incidentOf(1), incidentOf(2), incidentOf(3)
 	closed2.Closed, closed3.Closed = t0.Add(-time.Minute), t0.Add(time.Hour)
 	for _, inc := range []*api.Incident{open1, closed2, closed3} {
-		commit(t, s, Change{Incident: inc, Jobs: []Job{trigger(inc.Key)}, Receipts: []Receipt{sent(inc.Key, Trigger, "c1")}})
+		commit(t, s, Change{Incident: inc, Jobs: []Job{trigger(inc.Alert)}, Receipts: []Receipt{sent(inc.Alert, Trigger, "c1")}})
 	}
-	lasts, over := "mailquorum/test/silence/lasts/1", "mailquorum/test/silence/over/1"
-	for key, until := range map[string]time.Time{lasts: t0.Add(time.Hour), over: t0} {
-		j := trigger(key)
+	lasts := alertAbout("silence/lasts")
+	over := alertAbout("silence/over")
+	for alert, until := range map[api.AlertID]time.Time{lasts: t0.Add(time.Hour), over: t0} {
+		j := trigger(alert)
 		j.KeepUntil = until
-		commit(t, s, Change{Jobs: []Job{j}, Receipts: []Receipt{sent(key, Trigger, "c1")}})
+		commit(t, s, Change{Jobs: []Job{j}, Receipts: []Receipt{sent(alert, Trigger, "c1")}})
 	}
-	for _, k := range []string{"old", open1.Key, closed2.Key, closed3.Key, lasts, over} {
-		s.UpdateJob(JobID{Key: k, Action: Trigger}, func(j *Job) { j.State = Done })
+	for _, k := range []api.AlertID{alertAbout("old"), open1.Alert, closed2.Alert, closed3.Alert, lasts, over} {
+		s.UpdateJob(JobID{Alert: k, Action: Trigger}, func(j *Job) { j.State = Done })
 	}
 	s.Prune(t0.Add(time.Second))
 	shut(t, s)
 	s = open(t, path)
 	defer shut(t, s)
-	var jobs, receipts []string
+	var jobs, receipts []api.AlertID
 	for _, j := range s.ListJobs(true) {
-		jobs = append(jobs, j.Key)
+		jobs = append(jobs, j.Alert)
 	}
-	for _, c := range s.ListReceipts("") {
-		receipts = append(receipts, c.Key)
+	for _, c := range s.AllReceipts() {
+		receipts = append(receipts, c.Alert)
 	}
-	want := []string{open1.Key, closed3.Key, lasts, "waits"}
-	if diff := cmp.Diff([][]string{want, want}, [][]string{jobs, receipts}); diff != "" {
+	want := []api.AlertID{open1.Alert, closed3.Alert, lasts, alertAbout("waits")}
+	if diff := cmp.Diff([][]api.AlertID{want, want}, [][]api.AlertID{jobs, receipts}); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -226,7 +232,7 @@ func TestOldIncidentsAreReadFromTheJournal(t *testing.T) {
 func TestReceiptsAreAJoin(t *testing.T) {
 	receipt := rapid.Custom(func(t *rapid.T) Receipt {
 		return Receipt{
-			ReceiptID: ReceiptID{JobID: JobID{Key: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "key"), Action: Trigger}, Coordinator: rapid.SampledFrom([]string{"c1", "c2"}).Draw(t, "who")},
+			ReceiptID: ReceiptID{JobID: JobID{Alert: alertAbout(rapid.SampledFrom([]api.Subject{"a", "b"}).Draw(t, "subject")), Action: Trigger}, Coordinator: rapid.SampledFrom([]string{"c1", "c2"}).Draw(t, "who")},
 			State:     ReceiptState(rapid.IntRange(1, 3).Draw(t, "state")), Attempt: uint32(rapid.IntRange(1, 3).Draw(t, "attempt")),
 			At: t0.Add(time.Duration(rapid.IntRange(0, 2).Draw(t, "at"))), Raw: []byte{byte(rapid.IntRange(0, 1).Draw(t, "raw"))},
 		}
@@ -240,7 +246,7 @@ func TestReceiptsAreAJoin(t *testing.T) {
 		for _, c := range rapid.Permutation(append(receipts, receipts[0])).Draw(t, "order") {
 			b.Note(Change{Receipts: []Receipt{c}})
 		}
-		if diff := cmp.Diff(a.ListReceipts(""), b.ListReceipts("")); diff != "" {
+		if diff := cmp.Diff(a.AllReceipts(), b.AllReceipts()); diff != "" {
 			t.Fatal(diff)
 		}
 		for _, c := range receipts {

@@ -130,7 +130,8 @@ type Incident struct {
 	ID           string        `json:"id"`              // "<subject>/<epoch>", the epoch with which it began
 	Subject      Subject       `json:"subject"`         // delivery, regional, account or blind, and the provider: "delivery/mimecast"
 	Epoch        uint64        `json:"epoch"`           // the latest; it grows when the incident closes and returns
-	Key          string        `json:"key"`             // of its latest alert
+	Alert        AlertID       `json:"alert"`           // of the first page of its latest epoch
+	Key          string        `json:"key"`             // of that alert, as destinations show it
 	State        IncidentState `json:"state"`           // open, recovering, closed
 	Level        Level         `json:"level"`           // now: outage, degraded, regional, account or blind
 	Services     []string      `json:"services"`        // all that it has hit, sorted

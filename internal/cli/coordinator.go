@@ -206,7 +206,7 @@ func webhookHandlers(c *config.Config, co *coordinator.Coordinator) map[string]h
 	out := map[string]http.Handler{}
 	for _, d := range c.Destinations {
 		if d.PagerDuty != nil && !d.PagerDuty.Webhook.Empty() {
-			out[d.Name] = pagerduty.WebhookHandler(d.PagerDuty.Webhook.Secret, func(a pagerduty.Answer) { co.AcknowledgeNotification(a.ID, a.Key, a.Title, a.By, a.At) })
+			out[d.Name] = pagerduty.WebhookHandler(d.PagerDuty.Webhook.Secret, func(a pagerduty.Answer) { co.AcknowledgeNotification(a.ID, a.IsAbout, a.Title, a.By, a.At) })
 		}
 	}
 	return out

@@ -16,6 +16,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/post"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 	"mailquorum/internal/config"
 )
 
@@ -38,7 +39,8 @@ exits 1 if a destination did not accept the page.`,
 				return err
 			}
 			t := pageTest{out: cmd.OutOrStdout(), duration: duration, timeout: notify.AttemptLasts(c.Members.Timing.WithDefaults().Rank), destinations: all, event: notify.Event{
-				Key: fmt.Sprintf("mailquorum/%s/test/%s/%d", c.Members.Cluster, c.Node, time.Now().Unix()), Severity: notify.Info, Source: "mailquorum",
+				Alert:    api.AlertID{Cluster: c.Members.Cluster, Subject: api.NewSubject(api.SubjectTest, c.Node), Epoch: uint64(time.Now().Unix())},
+				Severity: notify.Info, Source: "mailquorum",
 				Class: "test", Component: c.Node, Summary: fmt.Sprintf("Test of mailquorum from %s: nothing is wrong, this page resolves itself", c.Node),
 				Links: []notify.Link{{Href: c.HTTP.URL, Text: "Status page", Kind: "status"}}}}
 			ok := t.run(cmd.Context())

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -76,7 +75,6 @@ func (s *RetainedMessages) Raw() [][]byte {
 // Receipt is the body of a KindPage message. It states how far its signer has come in sending one
 // notification to one destination.
 type Receipt struct {
-	Key         string `cbor:"1,keyasint"` // "mailquorum/CLUSTER/SUBJECT/EPOCH"
 	Action      string `cbor:"2,keyasint"`
 	Round       uint8  `cbor:"3,keyasint,omitempty"`
 	Destination string `cbor:"4,keyasint"`
@@ -86,6 +84,17 @@ type Receipt struct {
 	At          int64  `cbor:"8,keyasint"`            // Unix milliseconds of the sender's clock
 	Revision    string `cbor:"9,keyasint,omitempty"`  // of an alert that can be updated
 	Title       uint32 `cbor:"10,keyasint,omitempty"` // CRC-32 of the summary
+
+	Alert Alert `cbor:"11,keyasint"` // field 1 was its key, until 0.1.0
+}
+
+// Alert identifies the alert of a receipt. The fields are those of api.AlertID.
+type Alert struct {
+	Cluster string `cbor:"1,keyasint"`
+	Subject string `cbor:"2,keyasint"`
+	Epoch   uint64 `cbor:"3,keyasint"`
+	Repeat  uint16 `cbor:"4,keyasint,omitempty"`
+	Page    uint16 `cbor:"5,keyasint,omitempty"`
 }
 
 // NewRetained derives the key and rank of a receipt or remark whose signature was checked. It
@@ -115,12 +124,13 @@ func NewRetained(r *roster.Roster, e Envelope, raw []byte) (Retained, error) {
 // toRetained leaves the epoch out of the key, so only receipts for a subject's newest incident
 // stay. Earlier incidents are over and need no page.
 func (r Receipt) toRetained(coordinator string, raw []byte) Retained {
-	cut := max(0, strings.LastIndexByte(r.Key, '/'))
-	epoch, _ := strconv.ParseInt(strings.TrimPrefix(r.Key[cut:], "/"), 10, 64)
+	a := r.Alert
+	series := fmt.Sprintf("%q/%q/%d/%d", a.Cluster, a.Subject, a.Repeat, a.Page)
+
 	sent := int64(0)
 	if r.State == 3 {
 		sent = 1
 	}
-	return Retained{Key: fmt.Sprintf("delivery/%s/%s/%q/%d/%s/%s", r.Key[:cut], r.Action, r.Revision, r.Round, r.Destination, coordinator),
-		At: r.At, Rank: []int64{epoch, sent, int64(r.Attempt), int64(r.State), r.At}, Raw: raw}
+	return Retained{Key: fmt.Sprintf("delivery/%s/%s/%q/%d/%s/%s", series, r.Action, r.Revision, r.Round, r.Destination, coordinator),
+		At: r.At, Rank: []int64{int64(a.Epoch), sent, int64(r.Attempt), int64(r.State), r.At}, Raw: raw}
 }

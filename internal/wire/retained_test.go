@@ -16,7 +16,8 @@ func TestAllNodesRetainTheSame(t *testing.T) {
 		at := int64(i / 2 * 1000) // some at the same time
 		all = append(all, Retained{Key: fmt.Sprint("remark/", i), At: at, Raw: fmt.Append(nil, "remark ", i)})
 		for epoch := range 3 {
-			c := Receipt{Key: fmt.Sprintf("mailquorum/test/outage/s%d/%d", i, 9+epoch), Action: "trigger", Destination: "pager", State: 1, Attempt: 1, At: at + int64(epoch)}
+			alert := Alert{Cluster: "test", Subject: fmt.Sprint("outage/s", i), Epoch: uint64(9 + epoch)}
+			c := Receipt{Alert: alert, Action: "trigger", Destination: "pager", State: 1, Attempt: 1, At: at + int64(epoch)}
 			all = append(all, c.toRetained("c1", fmt.Append(nil, "intent ", i, epoch)))
 			c.State = 3
 			all = append(all, c.toRetained("c1", fmt.Append(nil, "sent ", i, epoch)))

@@ -14,6 +14,7 @@ import (
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 )
 
 var loopback = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
@@ -57,7 +58,7 @@ func cluster(t *testing.T, status ...int) (*Destination, []*member) {
 	return d, ms
 }
 
-var event = notify.Event{Action: store.Trigger, Key: "mailquorum/test/outage/mx/1", Summary: "mx is down", Severity: notify.Critical, Source: "acme", Component: "mx",
+var event = notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1}, Summary: "mx is down", Severity: notify.Critical, Source: "acme", Component: "mx",
 	Class: "outage", At: time.Date(2026, 11, 22, 10, 0, 0, 0, time.UTC), Links: []notify.Link{{Href: "https://status.example/1"}}}
 
 func TestEveryMemberGetsTheAlertAndItsEnd(t *testing.T) {

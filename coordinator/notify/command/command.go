@@ -51,11 +51,17 @@ const (
 	exTempFail = 75
 )
 
+// input is what the program reads.
+type input struct {
+	notify.Event
+	Key string `json:"key"`
+}
+
 // Send runs the program. Exit code 0 accepts the event, 64 and 65 refuse it permanently, and
 // 75 means that it was certainly not delivered. Background children may outlive the program.
 // If ctx ends first, Send kills the program and its children.
 func (d *Destination) Send(ctx context.Context, e notify.Event) error {
-	in, err := json.Marshal(e)
+	in, err := json.Marshal(input{Event: e, Key: e.Alert.Key()})
 	if err != nil {
 		return &notify.Error{Permanent: true, Rejected: true, Err: err}
 	}
@@ -87,7 +93,7 @@ func eventEnv(e notify.Event) []string {
 	line := strings.NewReplacer("\x00", "", "\n", " ", "\r", " ")
 	return []string{
 		"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME"),
-		"MAILQUORUM_ACTION=" + string(e.Action), "MAILQUORUM_KEY=" + line.Replace(e.Key),
+		"MAILQUORUM_ACTION=" + string(e.Action), "MAILQUORUM_KEY=" + line.Replace(e.Alert.Key()),
 		"MAILQUORUM_SEVERITY=" + string(e.Severity), "MAILQUORUM_SUMMARY=" + line.Replace(e.Summary),
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 )
 
 func script(t *testing.T, body string) *Destination {
@@ -28,7 +29,7 @@ func script(t *testing.T, body string) *Destination {
 }
 
 func event() notify.Event {
-	return notify.Event{Action: store.Trigger, Key: "mailquorum/test/outage/mx/1", Summary: "line one\nSNEAKY=1", Severity: notify.Critical, Details: map[string]any{"vote": "3 of 5"}}
+	return notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1}, Summary: "line one\nSNEAKY=1", Severity: notify.Critical, Details: map[string]any{"vote": "3 of 5"}}
 }
 
 func TestProgramGetsTheEvent(t *testing.T) {
@@ -45,8 +46,8 @@ func TestProgramGetsTheEvent(t *testing.T) {
 		}
 		return string(b)
 	}
-	var got notify.Event
-	if err := json.Unmarshal([]byte(read("in")), &got); err != nil || got.Key != event().Key || got.Details["vote"] != "3 of 5" {
+	var got input
+	if err := json.Unmarshal([]byte(read("in")), &got); err != nil || got.Key != event().Alert.Key() || got.Details["vote"] != "3 of 5" {
 		t.Errorf("%+v, %v", got, err)
 	}
 	if env := read("env"); !strings.Contains(env, "MAILQUORUM_ACTION=trigger\n") || !strings.Contains(env, "MAILQUORUM_SUMMARY=line one SNEAKY=1\n") || strings.Contains(env, "MARKER") {

@@ -22,6 +22,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/post"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
 )
@@ -105,18 +106,19 @@ func isLowUrgency(e notify.Event) bool { return !e.Severity.IsAbove(notify.Warni
 
 // Send implements notify.Destination. Every error is a *notify.Error.
 func (d *Destination) Send(ctx context.Context, e notify.Event) error {
+	key := e.Alert.Key()
 	if e.Action == store.Resolve {
-		if err := d.resolve(ctx, e.Key); err != nil || e.Revision == "" {
+		if err := d.resolve(ctx, key); err != nil || e.Revision == "" {
 			return err
 		}
-		return d.resolve(ctx, e.Key+lowSuffix)
+		return d.resolve(ctx, key+lowSuffix)
 	}
 	if e.Revision != "" && isLowUrgency(e.Peak()) {
-		return d.sendTrigger(ctx, e.Key+lowSuffix, e)
+		return d.sendTrigger(ctx, key+lowSuffix, e)
 	}
-	err := d.sendTrigger(ctx, e.Key, e)
+	err := d.sendTrigger(ctx, key, e)
 	if err == nil && slices.ContainsFunc(e.Earlier, isLowUrgency) {
-		_ = d.resolve(ctx, e.Key+lowSuffix) // the page is out, and the final resolve repeats this
+		_ = d.resolve(ctx, key+lowSuffix) // the page is out, and the final resolve repeats this
 	}
 	return err
 }
@@ -219,10 +221,15 @@ func (l *limiter) take(now time.Time, trigger bool) (wait time.Duration) {
 // Answer is a person's acknowledgement of a page.
 type Answer struct {
 	ID    string // of the webhook message, which PagerDuty may repeat
-	Key   string // of the alert; PagerDuty may omit it
+	Key   string // the dedup key; PagerDuty may omit it
 	Title string // the alert's summary
 	By    string // the person
 	At    time.Time
+}
+
+// IsAbout reports whether the answer names the alert, at either urgency.
+func (a Answer) IsAbout(alert api.AlertID) bool {
+	return a.Key == alert.Key() || a.Key == alert.Key()+lowSuffix
 }
 
 // maxWebhook is the size limit of PagerDuty's messages, in bytes.
@@ -262,8 +269,7 @@ func WebhookHandler(key secret.Secret, take func(Answer)) http.Handler {
 			return
 		}
 		if e := m.Event; e.Type == "incident.acknowledged" {
-			alert := strings.TrimSuffix(e.Data.Key, lowSuffix)
-			take(Answer{ID: e.ID, Key: alert, Title: e.Data.Title, By: probes.Clean(e.Agent.Summary), At: e.At.UTC()})
+			take(Answer{ID: e.ID, Key: e.Data.Key, Title: e.Data.Title, By: probes.Clean(e.Agent.Summary), At: e.At.UTC()})
 		}
 		w.WriteHeader(http.StatusAccepted)
 	})

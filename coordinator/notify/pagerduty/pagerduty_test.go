@@ -21,6 +21,7 @@ import (
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/pagerdutytest"
 )
@@ -39,7 +40,7 @@ func dest(t *testing.T, h http.Handler) *Destination {
 }
 
 func trigger() notify.Event {
-	return notify.Event{Action: store.Trigger, Key: "mailquorum/test/outage/mx/1", Summary: "outage: mx", Severity: notify.Critical, Source: "example",
+	return notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1}, Summary: "outage: mx", Severity: notify.Critical, Source: "example",
 		Component: "mx", Class: "outage", At: time.Date(2026, 11, 22, 10, 0, 0, 0, time.UTC), Details: map[string]any{"votes": "3 of 5"},
 		Links: []notify.Link{{Href: "https://status.example/i/1", Text: "incident"}}}
 }
@@ -265,6 +266,21 @@ func TestPace(t *testing.T) {
 const acknowledged = `{"event": {"id": "5ac64822-4adc-4fda-ade0-410becf0de4f", "event_type": "incident.acknowledged", "resource_type": "incident",
   "occurred_at": "2020-10-02T18:45:22.169Z", "agent": {"id": "PLH1HKV", "summary": "Tenex Engineer", "type": "user_reference"}, "client": {"name": "PagerDuty"},
   "data": {"id": "PGR0VU2", "type": "incident", "status": "acknowledged", "incident_key": "mailquorum/c/outage/mail/1", "title": "A little bump in the road"}}}`
+
+func TestAnAnswerIsAboutItsAlertAtEitherUrgency(t *testing.T) {
+	alert := api.AlertID{Cluster: "c", Subject: "delivery/mail", Epoch: 1}
+	for key, want := range map[string]bool{
+		"mailquorum/c/delivery/mail/1":        true,
+		"mailquorum/c/delivery/mail/1/low":    true,
+		"mailquorum/c/delivery/mail/12":       false,
+		"mailquorum/c/page-2/delivery/mail/1": false,
+		"":                                    false,
+	} {
+		if got := (Answer{Key: key}).IsAbout(alert); got != want {
+			t.Errorf("%q is about the alert: %v", key, got)
+		}
+	}
+}
 
 func TestWebhook(t *testing.T) {
 	sign := func(key, body string) string {

@@ -76,7 +76,7 @@ func buildMessage(e notify.Event) message {
 	for _, l := range e.Links {
 		fmt.Fprintf(&b, "<%s|%s>\n", escape(strings.NewReplacer("|", "%7C", ">", "%3E").Replace(l.Href)), escape(l.Text))
 	}
-	b.WriteString("`" + escape(e.Key) + "`")
+	b.WriteString("`" + escape(e.Alert.Key()) + "`")
 	text := b.String()
 	if vote, room := strings.Join(e.VoteLines(), "\n"), maxText-len(text)-10; vote != "" && room > 10 { // the links matter more
 		text = "```\n" + cut(escape(vote), room) + "\n```\n" + text

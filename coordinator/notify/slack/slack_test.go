@@ -12,6 +12,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/post"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 	"mailquorum/internal/secret"
 )
 
@@ -31,7 +32,7 @@ func TestMessageIsReadable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := notify.Event{Action: store.Trigger, Key: "mailquorum/test/outage/mx/1", Summary: "outage: <!channel> mx & more", Severity: notify.Critical,
+	e := notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1}, Summary: "outage: <!channel> mx & more", Severity: notify.Critical,
 		Details: map[string]any{"vote": []any{"eu-west ✗ ```<@U1>", "us-east ✗"}}, Links: []notify.Link{{Href: "https://s.example/1?a=b|c", Text: "incident"}}}
 	for _, a := range []store.Action{store.Trigger, store.Resolve} {
 		e.Action = a

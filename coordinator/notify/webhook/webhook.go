@@ -92,7 +92,7 @@ func (d *Destination) message(e notify.Event) message {
 	if len(e.Services) > 0 {      // the fingerprint identifies the alert, so labels may change
 		labels["service"] = strings.Join(slices.Sorted(slices.Values(e.Services)), ",")
 	}
-	a := alert{Status: "firing", Labels: labels, Annotations: annotations, StartsAt: e.Versions()[0].At.UTC(), Fingerprint: fingerprint(e.Key)}
+	a := alert{Status: "firing", Labels: labels, Annotations: annotations, StartsAt: e.Versions()[0].At.UTC(), Fingerprint: fingerprint(e.Alert.Key())}
 	if e.Action == store.Resolve {
 		a.Status, a.EndsAt = "resolved", e.At.UTC()
 	}
@@ -100,8 +100,8 @@ func (d *Destination) message(e notify.Event) message {
 		a.GeneratorURL = e.Links[0].Href
 	}
 	return message{
-		Version: "4", GroupKey: e.Key, Status: a.Status, Receiver: d.cfg.Name, ExternalURL: d.cfg.URL,
-		GroupLabels: map[string]string{"key": e.Key}, CommonLabels: labels, CommonAnnotations: annotations, Alerts: []alert{a},
+		Version: "4", GroupKey: e.Alert.Key(), Status: a.Status, Receiver: d.cfg.Name, ExternalURL: d.cfg.URL,
+		GroupLabels: map[string]string{"key": e.Alert.Key()}, CommonLabels: labels, CommonAnnotations: annotations, Alerts: []alert{a},
 	}
 }
 

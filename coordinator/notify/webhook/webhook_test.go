@@ -17,6 +17,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/post"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 	"mailquorum/internal/secret"
 )
 
@@ -39,7 +40,7 @@ func TestMessageAndSignature(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := notify.Event{Action: store.Trigger, Key: "mailquorum/test/outage/mx/1", Summary: "outage: mx", Severity: notify.Critical, Source: "example", Component: "mx",
+	e := notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1}, Summary: "outage: mx", Severity: notify.Critical, Source: "example", Component: "mx",
 		Class: "outage", At: time.Date(2026, 11, 22, 10, 0, 0, 0, time.UTC), Details: map[string]any{"vote": []string{"eu-west down", "us-east down"}, "onset": "10:00"},
 		Links: []notify.Link{{Href: "https://status.example/1"}}}
 	for _, a := range []store.Action{store.Trigger, store.Resolve} {
@@ -51,7 +52,7 @@ func TestMessageAndSignature(t *testing.T) {
 	for i, want := range []string{"firing", "resolved"} {
 		m := got[i]
 		a := m.Alerts[0]
-		if m.Version != "4" || m.Status != want || a.Status != want || a.EndsAt.IsZero() != (want == "firing") || m.Receiver != "webhook" || m.GroupKey != e.Key ||
+		if m.Version != "4" || m.Status != want || a.Status != want || a.EndsAt.IsZero() != (want == "firing") || m.Receiver != "webhook" || m.GroupKey != e.Alert.Key() ||
 			a.Labels["alertname"] != "outage" || a.Labels["severity"] != "critical" || a.Annotations["vote"] != `["eu-west down","us-east down"]` ||
 			a.Annotations["onset"] != "10:00" || a.GeneratorURL != "https://status.example/1" || a.Fingerprint != got[0].Alerts[0].Fingerprint {
 			t.Errorf("%+v", m)

@@ -13,6 +13,7 @@ import (
 	agentjournal "mailquorum/agent/journal"
 	"mailquorum/coordinator/history"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 	"mailquorum/probes"
 )
 
@@ -75,7 +76,7 @@ func storeRemembers(dir string, acked int, rot bool) error {
 	}
 	for i := max(0, acked-lookBack); i <= acked && !damaged; i++ {
 		in, known := s.Incident(incidentID(i))
-		_, decided := s.FindJob(store.JobID{Key: incidentID(i), Action: store.Trigger})
+		_, decided := s.FindJob(store.JobID{Alert: api.AlertID{Subject: api.Subject(incidentID(i))}, Action: store.Trigger})
 		if !known || !decided || len(in.Timeline) == 0 {
 			return fmt.Errorf("store: change %d: incident %v, page %v, time line %v", i, known, decided, in.Timeline)
 		}

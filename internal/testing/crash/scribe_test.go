@@ -79,7 +79,7 @@ func scribe(dir string) error {
 	write(ofStore, func(i int) error {
 		id := incidentID(i)
 		return s.Commit(store.Change{Incident: &api.Incident{ID: id, Subject: "delivery/provider", Key: id, State: "open", Opened: began.Add(time.Duration(i) * time.Second)},
-			Events: []api.Event{{At: began, What: "opened"}}, Jobs: []store.Job{{JobID: store.JobID{Key: id, Action: store.Trigger}, Event: []byte(`{}`), Created: began}}})
+			Events: []api.Event{{At: began, What: "opened"}}, Jobs: []store.Job{{JobID: store.JobID{Alert: api.AlertID{Subject: api.Subject(id)}, Action: store.Trigger}, Event: []byte(`{}`), Created: began}}})
 	})
 	write(ofBooks, func(i int) error {
 		e := canarysync.Entry{Rev: int64(i) + 1, Canary: canary(i, probes.Lost)}

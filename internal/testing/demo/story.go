@@ -68,7 +68,7 @@ func NewStory(out io.Writer, speed int) *Story {
 // AddNotice records a coordinator's notice, and prints it if it is new.
 func (s *Story) AddNotice(node string, n incident.Notice) {
 	s.mu.Lock()
-	first := !slices.ContainsFunc(s.notices, func(o noticed) bool { return o.Kind == n.Kind && o.Key == n.Key })
+	first := !slices.ContainsFunc(s.notices, func(o noticed) bool { return o.Kind == n.Kind && o.Alert == n.Alert })
 	s.notices = append(s.notices, noticed{node, n})
 	s.mu.Unlock()
 	if !first || s.tooFast.Load() {
@@ -237,7 +237,7 @@ func (s *Story) playOutage(ctx context.Context) {
 	paged := s.until(ctx, 10*time.Second, func() bool { return s.countAccepted("trigger") > 0 })
 	s.must(paged, "the page is sent")
 	if paged {
-		s.logEventf("PAGE        %s", n.Key)
+		s.logEventf("PAGE        %s", n.Alert.Key())
 	}
 	s.pause(ctx, 4*time.Second)
 	s.must(len(s.w.Pager.Incidents()) == 1, "exactly one page, not %d", len(s.w.Pager.Incidents()))
@@ -266,7 +266,7 @@ func (s *Story) playRecovery(ctx context.Context) {
 	resolved := s.until(ctx, 15*time.Second, func() bool { return s.countAccepted("resolve") > 0 })
 	s.must(resolved, "the page is resolved")
 	if resolved {
-		s.logEventf("RESOLVED    %s", n.Key)
+		s.logEventf("RESOLVED    %s", n.Alert.Key())
 	}
 	s.must(len(s.w.Pager.Incidents()) == 1, "still exactly one page, not %d", len(s.w.Pager.Incidents()))
 	for _, in := range s.w.Pager.Incidents() {

@@ -230,7 +230,7 @@ func (s *tale) check() {
 	if !s.broken && time.Since(s.mended) > settled {
 		for _, n := range s.of(incident.NoticeOpened, api.SubjectDelivery) {
 			if n.At.After(s.mended.Add(settled)) && n.Onset.After(s.mended.Add(settled)) {
-				s.Fatalf("%s opened %s while the provider was well:\n%s", n.node, n.Key, n.Drawing)
+				s.Fatalf("%s opened %s while the provider was well:\n%s", n.node, n.Alert.Key(), n.Drawing)
 			}
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/coordinator/incident"
 	"mailquorum/internal/api"
 	"mailquorum/internal/mesh"
 	"mailquorum/internal/vote"
@@ -70,8 +69,8 @@ func TestAStolenCoordinatorKeySilencesNobodyUnseen(t *testing.T) {
 						continue // repeat only the lies about the current outage
 					}
 					for action, revision := range map[string]string{"trigger": "outage-0", "resolve": ""} {
-						key := incident.Key(b.Roster.Cluster, api.NewSubject(api.SubjectDelivery, "acme"), uint64(epoch+1))
-						seal(wire.KindPage, wire.Marshal(&wire.Receipt{Key: key, Action: action, Revision: revision, Destination: "pagerduty", State: uint8(1 + 2*(epoch%2)), Attempt: n, At: time.Now().UnixMilli()}))
+						alert := api.AlertID{Cluster: b.Roster.Cluster, Subject: api.NewSubject(api.SubjectDelivery, "acme"), Epoch: uint64(epoch + 1)}
+						seal(wire.KindPage, wire.Marshal(&wire.Receipt{Alert: alert.ToWire(), Action: action, Revision: revision, Destination: "pagerduty", State: uint8(1 + 2*(epoch%2)), Attempt: n, At: time.Now().UnixMilli()}))
 					}
 				}
 				time.Sleep(5 * time.Second)

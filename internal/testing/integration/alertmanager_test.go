@@ -18,6 +18,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/alertmanager"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 )
 
 // resolveTimeout is how long Alertmanager keeps an alert open that has no end time and is not
@@ -106,7 +107,7 @@ func TestRealAlertmanager(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := notify.Event{Action: store.Trigger, Key: "mailquorum/test/delivery/acme/1", Summary: "mail is down", Severity: notify.Critical, Source: "acme", Component: "mail",
+	e := notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "delivery/acme", Epoch: 1}, Summary: "mail is down", Severity: notify.Critical, Source: "acme", Component: "mail",
 		Class: "outage", At: time.Now(), Details: map[string]any{"vote": []string{"eu-west ✗ refused"}}}
 	for _, step := range []struct {
 		action store.Action

@@ -321,10 +321,10 @@ func (r *Result) checkInvariants() {
 				r.fault("c%d opens %s/%d after %d", s.Coordinator, s.Subject, s.Epoch, last[k])
 			}
 			open[k], last[k] = s.Epoch, s.Epoch
-			if first, known := names[s.Key]; known && first != s.First {
-				r.fault("%s is of the incident %d, and for c%d of %d", s.Key, first, s.Coordinator, s.First)
+			if first, known := names[s.Alert.Key()]; known && first != s.First {
+				r.fault("%s is of the incident %d, and for c%d of %d", s.Alert.Key(), first, s.Coordinator, s.First)
 			}
-			names[s.Key] = s.First
+			names[s.Alert.Key()] = s.First
 		case incident.NoticeClosed:
 			if open[k] != s.Epoch {
 				r.fault("c%d closes %s/%d, while %d is open", s.Coordinator, s.Subject, s.Epoch, open[k])

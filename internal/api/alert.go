@@ -1,0 +1,81 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"strconv"
+
+	"mailquorum/internal/wire"
+)
+
+// Subjects of alerts that have no incident. Their second part is the silence's ID, or the node that tests.
+const (
+	SubjectSilence SubjectKind = "silence"
+	SubjectTest    SubjectKind = "test"
+)
+
+// AlertID identifies an alert. It holds no observed fact, so all coordinators derive the same.
+// Compare alerts by their IDs: the key is for destinations and people, and nothing parses it.
+type AlertID struct {
+	Cluster string  `json:"cluster"`
+	Subject Subject `json:"subject"`
+	Epoch   uint64  `json:"epoch"`
+
+	// Repeat is how often the epoch was announced before, and closed without proof.
+	Repeat int `json:"repeat,omitempty"`
+
+	// Page counts the epoch's pages from 0. Each is an alert of its own, because PagerDuty
+	// wakes nobody for an update of an acknowledged alert.
+	Page int `json:"page,omitempty"`
+}
+
+// Key returns the key by which destinations merge the alert's events:
+// "mailquorum/CLUSTER/[page-2/][again-1/]SUBJECT/EPOCH". It counts pages from 1, as people do.
+func (a AlertID) Key() string {
+	key := "mailquorum/" + a.Cluster + "/"
+	if a.Page > 0 {
+		key += fmt.Sprintf("page-%d/", a.Page+1)
+	}
+	if a.Repeat > 0 {
+		key += fmt.Sprintf("again-%d/", a.Repeat)
+	}
+	return key + IncidentID(a.Subject, a.Epoch)
+}
+
+// WithPage returns the alert of another page of the same epoch. The first page is 0.
+func (a AlertID) WithPage(page int) AlertID {
+	a.Page = page
+	return a
+}
+
+// Compare orders alerts by cluster, subject, epoch, repetition and page. It returns -1, 0 or 1.
+func (a AlertID) Compare(b AlertID) int {
+	return cmp.Or(
+		cmp.Compare(a.Cluster, b.Cluster),
+		cmp.Compare(a.Subject, b.Subject),
+		cmp.Compare(a.Epoch, b.Epoch),
+		cmp.Compare(a.Repeat, b.Repeat),
+		cmp.Compare(a.Page, b.Page),
+	)
+}
+
+// ToWire returns the ID as a receipt carries it.
+func (a AlertID) ToWire() wire.Alert {
+	return wire.Alert{Cluster: a.Cluster, Subject: string(a.Subject), Epoch: a.Epoch, Repeat: uint16(a.Repeat), Page: uint16(a.Page)}
+}
+
+// AlertFromWire returns the ID in a receipt.
+func AlertFromWire(w wire.Alert) AlertID {
+	return AlertID{Cluster: w.Cluster, Subject: Subject(w.Subject), Epoch: w.Epoch, Repeat: int(w.Repeat), Page: int(w.Page)}
+}
+
+// IncidentID returns the name under which people find the incident of an epoch: "SUBJECT/EPOCH".
+func IncidentID(s Subject, epoch uint64) string { return fmt.Sprintf("%s/%d", s, epoch) }
+
+// ParseIncidentID reads an ID from a URL, a command line or a remark. The epoch is 0, which no
+// incident has, if the ID does not end in a number.
+func ParseIncidentID(id string) (s Subject, epoch uint64) {
+	epoch, _ = strconv.ParseUint(path.Base(id), 10, 64)
+	return Subject(path.Dir(id)), epoch
+}

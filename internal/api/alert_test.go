@@ -1,0 +1,24 @@
+package api
+
+import "testing"
+
+// An upgrade must resolve the alerts that the last version has opened, so the keys never change.
+func TestAlertKeys(t *testing.T) {
+	for want, id := range map[string]AlertID{
+		"mailquorum/acme/delivery/mimecast/12":                {},
+		"mailquorum/acme/page-2/delivery/mimecast/12":         {Page: 1},
+		"mailquorum/acme/again-1/delivery/mimecast/12":        {Repeat: 1},
+		"mailquorum/acme/page-3/again-1/delivery/mimecast/12": {Page: 2, Repeat: 1},
+	} {
+		id.Cluster = "acme"
+		id.Subject = NewSubject(SubjectDelivery, "mimecast")
+		id.Epoch = 12
+
+		if got := id.Key(); got != want {
+			t.Errorf("%+v has the key %s, want %s", id, got, want)
+		}
+		if got := AlertFromWire(id.ToWire()); got != id {
+			t.Errorf("%+v arrives as %+v", id, got)
+		}
+	}
+}
