@@ -166,6 +166,22 @@ func TestAServiceThatFailsMuchLaterPagesAgain(t *testing.T) {
 	})
 }
 
+// The store once pruned the receipts of a second page after a day, although its incident was open.
+// The resolve then found no destination, and the alert stayed open for ever.
+func TestALongOutageResolvesItsSecondPage(t *testing.T) {
+	play(t, func(s *stage) {
+		s.run(11, vote.Refused, works)
+		s.run(2, vote.Refused, vote.Refused)
+		time.Sleep(26 * time.Hour) // the pipeline prunes meanwhile
+		s.world.Now = time.Now()
+		s.run(2, vote.Refused, vote.Refused)
+		s.wantAlerts(firstAlert+" critical open", secondAlert+" critical open")
+
+		s.run(60, works, works)
+		s.wantAlerts(firstAlert+" critical resolved", secondAlert+" critical resolved")
+	})
+}
+
 // This coordinator knows of the second page only by its receipt, and the sender is gone.
 func TestTheSecondPageOfAnotherIsResolved(t *testing.T) {
 	play(t, func(s *stage) {

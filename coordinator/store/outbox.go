@@ -189,7 +189,7 @@ func (s *Store) addReceipt(r Receipt) {
 		return
 	}
 	s.receipts.put(r.ReceiptID, r)
-	if in, ok := s.incidents.rows[s.incidentIDs[r.Alert.WithPage(0)]]; ok && r.State == Sent {
+	if in, ok := s.incidentOf(r.Alert); ok && r.State == Sent {
 		applyReceipt(&in, r)
 		s.incidents.put(in.ID, in)
 	}
@@ -240,25 +240,34 @@ func (s *Store) CountReceipts(coordinator string) (n int) {
 func (s *Store) Prune(before time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	keep := map[api.AlertID]bool{}
-	for alert, id := range s.incidentIDs {
-		in, ok := s.incidents.rows[id]
-		keep[alert] = ok && (in.Closed.IsZero() || !in.Closed.Before(before))
-	}
+
+	hasLiveJob := map[api.AlertID]bool{}
 	for _, j := range s.jobs.rows {
 		if j.State == Waiting || !j.Created.Before(before) || j.KeepUntil.After(before) {
-			keep[j.Alert] = true
+			hasLiveJob[j.Alert] = true
 		}
 	}
+	isOver := func(alert api.AlertID) bool {
+		in, ok := s.incidentOf(alert)
+		hasLiveIncident := ok && (in.Closed.IsZero() || !in.Closed.Before(before))
+		return !hasLiveIncident && !hasLiveJob[alert]
+	}
+
 	for id := range s.jobs.rows {
-		if !keep[id.Alert] {
+		if isOver(id.Alert) {
 			s.jobs.delete(id)
 		}
 	}
 	for id, r := range s.receipts.rows {
-		if !keep[id.Alert] && r.Seen.Before(before) {
+		if isOver(id.Alert) && r.Seen.Before(before) {
 			s.receipts.delete(id)
 		}
 	}
 	s.wakeWriter()
+}
+
+// incidentOf returns the recent incident to which an alert belongs, whichever page it is.
+func (s *Store) incidentOf(alert api.AlertID) (api.Incident, bool) {
+	in, ok := s.incidents.rows[s.incidentIDs[alert.WithPage(0)]]
+	return in, ok
 }

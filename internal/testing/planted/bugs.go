@@ -120,4 +120,12 @@ var bugs = []bug{
 		packages: "./coordinator/store",
 		run:      "^TestDamagedRowsAreLeftOut$",
 	},
+	{
+		name:     "the receipts of a second page are pruned while its incident is open",
+		file:     "coordinator/store/outbox.go",
+		old:      `in, ok := s.incidentOf(alert)`,
+		new:      `in, ok := s.incidents.rows[s.incidentIDs[alert]]`,
+		packages: "./coordinator",
+		run:      "^TestALongOutageResolvesItsSecondPage$",
+	},
 }
