@@ -49,7 +49,7 @@ func notice(c *Coordinator, kind incident.NoticeKind, at time.Time) incident.Not
 	}
 	return incident.Notice{Kind: kind, Subject: s, Epoch: epoch, First: epoch, Alert: api.AlertID{Cluster: c.node.Roster.Cluster, Subject: s, Epoch: epoch}, At: at,
 		State: state, Class: api.LevelOutage, Revision: "outage-0", Pages: 1, Services: []string{"mail"},
-		Onset: at.Add(-time.Minute), Drawing: "eu ✗ overdue\n", Page: true, Text: "mail is down"}
+		Onset: at.Add(-time.Minute), Votes: api.VoteTable{Ballots: []api.Ballot{{Region: "eu", Mark: "✗", Word: "overdue"}}}, Page: true, Text: "mail is down"}
 }
 
 func TestDecisionIsKeptWithItsPage(t *testing.T) {

@@ -37,7 +37,9 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 	in.Services, in.Scope, in.Downtime, in.Recovering = n.Services, n.Scope, n.Downtime, n.Recovered
 	switch n.Kind {
 	case incident.NoticeOpened:
-		in.Opened, in.Drawing = n.When(), n.Drawing
+		in.Opened = n.When()
+		in.Votes = n.Votes
+		in.Drawing = n.Votes.String()
 	case incident.NoticeReturned:
 		in.Closed, in.Ended = time.Time{}, time.Time{}
 	case incident.NoticeClosed:
@@ -62,7 +64,7 @@ func TimelineEvents(n incident.Notice) []api.Event {
 		e.Revision = n.Revision
 	}
 	if n.Kind != incident.NoticeOpened && n.Kind != incident.NoticeClosed {
-		e.Drawing = n.Drawing
+		e.Drawing = n.Votes.String()
 	}
 	return []api.Event{e}
 }
@@ -71,7 +73,7 @@ func TimelineEvents(n incident.Notice) []api.Event {
 func alertNotice(in api.Incident) incident.Notice {
 	n := incident.Notice{
 		Kind: incident.NoticeOpened, Subject: in.Subject, Alert: in.Alert, Epoch: in.Epoch,
-		Class: in.Level, Services: in.Services, Scope: in.Scope, Onset: in.Onset, Drawing: in.Drawing,
+		Class: in.Level, Services: in.Services, Scope: in.Scope, Onset: in.Onset, Votes: in.Votes,
 	}
 	for _, e := range in.Timeline {
 		if e.Revision != "" {

@@ -93,7 +93,7 @@ func pageAlerts(first api.AlertID, pages int) (out []api.AlertID) {
 func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 	e := notify.Event{
 		Action: noticeActions[n.Kind], Alert: n.Alert, Revision: n.Revision, Incident: api.IncidentID(n.Subject, n.Epoch), At: n.At,
-		Summary: n.Text, Class: string(n.Class), Source: n.Subject.Provider(),
+		Summary: n.Text, Class: string(n.Class), Source: n.Subject.Provider(), Votes: n.Votes,
 	}
 	// Routes, severities and silences go by the services that give the incident its level.
 	for _, s := range n.Scope {
@@ -116,7 +116,6 @@ func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 		"subject":    string(n.Subject),
 		"provider":   e.Source,
 		"services":   n.Services,
-		"vote":       strings.Split(strings.TrimRight(n.Drawing, "\n"), "\n"),
 		"decided_by": nf.Node.Name,
 		"runbook":    "deploy/RUNBOOK.md#" + e.Class,
 	}

@@ -118,7 +118,9 @@ func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind,
 			e.Services = sortedSet(append(e.Services, v.Service))
 			n.Scope = append(n.Scope, api.Scope{Service: v.Service, Level: n.Class, Regions: v.DownRegions()})
 		}
-		n.Services, n.Drawing, e.overSince = slices.Clone(e.Services), hit[0].FormatTable(), time.Time{}
+		n.Services = slices.Clone(e.Services)
+		n.Votes = hit[0].Table()
+		e.overSince = time.Time{}
 	case hasLasted(&e.overSince, now, over, m.timing.CloseHold):
 		n.Kind, n.State, n.Services, e.Services = NoticeClosed, api.IncidentClosed, e.Services, nil
 	default:

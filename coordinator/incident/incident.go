@@ -48,10 +48,10 @@ type Notice struct {
 	First   uint64      // the epoch that names the incident: Epoch, or an earlier one if it has returned
 	Alert   api.AlertID // of the first page of its epoch
 	At      time.Time
-	Page    bool     // the notice wakes somebody, or closes an alert that did
-	Waking  []string // the services whose outage wakes somebody
-	Text    string   // a few plain sentences
-	Drawing string   // the votes on the service that is hit worst
+	Page    bool          // the notice wakes somebody, or closes an alert that did
+	Waking  []string      // the services whose outage wakes somebody
+	Text    string        // a few plain sentences
+	Votes   api.VoteTable // on the service that is hit worst
 
 	State        api.IncidentState
 	Class        api.Level

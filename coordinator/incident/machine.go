@@ -339,7 +339,7 @@ func (m *Machine) announce(kind NoticeKind, now, happened time.Time) Notice {
 	n := m.Current()
 	n.Kind, n.At, n.Happened, n.Page = kind, now, happened, kind == NoticeClosed && n.Pages > 0
 	if v := m.worstVerdict(); v.N > 0 {
-		n.Drawing = v.FormatTable()
+		n.Votes = v.Table()
 	}
 	n.Text, n.Revision = m.noticeText(n), m.revisionAfter(kind)
 	m.s.ToldScope, m.s.scopeSince = n.Scope, time.Time{}

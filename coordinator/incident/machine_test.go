@@ -235,8 +235,8 @@ func TestMergeCatchesUp(t *testing.T) {
 				t.Fatalf("%v\n%s", err, d)
 			}
 			for _, x := range n {
-				if (x.Kind == NoticeOpened || x.Kind == NoticeReturned) && !strings.Contains(x.Drawing, "in trouble: 3 of 5 regions (need 3)") {
-					t.Errorf("drawing:\n%s", x.Drawing)
+				if (x.Kind == NoticeOpened || x.Kind == NoticeReturned) && !strings.Contains(x.Votes.String(), "in trouble: 3 of 5 regions (need 3)") {
+					t.Errorf("drawing:\n%s", x.Votes.String())
 				}
 			}
 			want = nil

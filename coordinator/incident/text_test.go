@@ -255,7 +255,7 @@ func (s *story) say(n Notice) {
 	fmt.Fprintf(&s.said, "%s %s %s (%s)\n", clock(n.At), n.Kind, n.Alert.Key(), how)
 	fmt.Fprintf(&s.said, "  %s\n", n.Text)
 	if (n.Kind == NoticeOpened || n.Kind == NoticeReturned) && n.Class != api.LevelBlind && n.Class != api.LevelRegional {
-		for line := range strings.Lines(n.Drawing) {
+		for line := range strings.Lines(n.Votes.String()) {
 			s.said.WriteString("  | " + line)
 		}
 	}

@@ -34,6 +34,7 @@ package notify
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -86,6 +87,7 @@ type Event struct {
 	Services  []string       `json:"services,omitempty"`  // further services by which routes match
 	Class     string         `json:"class,omitempty"`     // outage, degraded, blind ... or Silence
 	At        time.Time      `json:"at"`                  // when it was decided
+	Votes     api.VoteTable  `json:"votes,omitzero"`      // on the service that is hit worst
 	Details   map[string]any `json:"details,omitempty"`   // for people
 	Links     []Link         `json:"links,omitempty"`
 
@@ -118,27 +120,26 @@ func (e Event) Labels() map[string]string {
 	return labels
 }
 
-// VoteLines returns the lines of the vote table in the details, as decoded from the outbox.
-func (e Event) VoteLines() (out []string) {
-	lines, _ := e.Details["vote"].([]any)
-	for _, line := range lines {
-		if s, _ := line.(string); s != "" {
-			out = append(out, s)
-		}
+// DetailsWithVotes returns the details, and the lines of the vote table under "vote" if there is one.
+func (e Event) DetailsWithVotes() map[string]any {
+	details := map[string]any{}
+	maps.Copy(details, e.Details)
+	if lines := e.Votes.Lines(); lines != nil {
+		details["vote"] = lines
 	}
-	return out
+	return details
 }
 
 // Annotations returns the summary, the details and the links, such as runbook_url. Values other
 // than strings become JSON. Many tools show only the description, so it repeats votes and links.
 func (e Event) Annotations() map[string]string {
 	out := map[string]string{"summary": e.Summary}
-	description := e.VoteLines()
+	description := e.Votes.Lines()
 	for _, l := range e.Links {
 		out[l.Kind+"_url"], description = l.Href, append(description, l.Text+": "+l.Href)
 	}
 	out["description"] = strings.Join(description, "\n")
-	for name, value := range e.Details {
+	for name, value := range e.DetailsWithVotes() {
 		if s, ok := value.(string); ok {
 			out[name] = s
 		} else if b, err := json.Marshal(value); err == nil {

@@ -7,52 +7,39 @@ import (
 	"strings"
 	"time"
 
+	"mailquorum/internal/api"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
 )
 
-// row is one region's line of the table. A note replaces stage and code.
-type row struct{ region, mark, word, stage, code, note, age string }
-
-// FormatTable draws the verdict for notifications, the status page and tests:
-//
-//	eu-west   ✗ refused    submit/tls      421 4.7.0     for 2m
-//	us-east   ✗ overdue    transit                       for 1m
-//	ap-south  – abstains   control probe failed          for 3m
-//	in trouble: 2 of 3 regions (need 2)
-func (v Verdict) FormatTable() string {
-	var rows []row
-	name, word, stage, code := 0, 11, 16, 14 // column widths
+// Table words the verdict for notifications and the status page.
+func (v Verdict) Table() (t api.VoteTable) {
 	for i := range v.Ballots {
-		r := v.ballotRow(&v.Ballots[i])
-		rows = append(rows, r)
-		name, word, stage, code = max(name, len(r.region)+2), max(word, len(r.word)+2), max(stage, len(r.stage)+2), max(code, len(r.code)+2)
+		t.Ballots = append(t.Ballots, v.ballotRow(&v.Ballots[i]))
 	}
-	var b strings.Builder
-	for _, r := range rows {
-		detail := cmp.Or(r.note, fmt.Sprintf("%-*s%s", stage, r.stage, r.code))
-		line := fmt.Sprintf("%-*s%s %-*s%-*s  %s", name, r.region, r.mark, word, r.word, stage+code-2, detail, r.age)
-		b.WriteString(strings.TrimRight(line, " ") + "\n")
-	}
-	fmt.Fprintf(&b, "in trouble: %d of %d regions", v.Down, v.N)
+
+	t.Sum = fmt.Sprintf("in trouble: %d of %d regions", v.Down, v.N)
 	if v.Question == wire.Delivery {
-		fmt.Fprintf(&b, " (need %d)", v.Q)
+		t.Sum += fmt.Sprintf(" (need %d)", v.Q)
 	}
 	if why := v.ShortfallReason(); why != "" {
-		b.WriteString(", " + why)
+		t.Sum += ", " + why
 	}
-	return b.String() + "\n"
+	return t
 }
 
-func (v *Verdict) ballotRow(b *Ballot) row {
+// FormatTable draws the verdict as text; see api.VoteTable.Lines.
+func (v Verdict) FormatTable() string { return v.Table().String() }
+
+func (v *Verdict) ballotRow(b *Ballot) api.Ballot {
 	age := formatAge(v.At, b.Vote.Since)
-	note := func(mark, word, note, age string) row {
-		return row{region: b.Region.Name, mark: mark, word: word, note: note, age: age}
+	note := func(mark, word, note, age string) api.Ballot {
+		return api.Ballot{Region: b.Region.Name, Mark: mark, Word: word, Note: note, Age: age}
 	}
 	reason := cmp.Or(b.Vote.Reason.String(), "down")
-	failure := func(mark string) row {
-		return row{region: b.Region.Name, mark: mark, word: reason, stage: stageText(b.Vote.Stage), code: ReplyCode(b.Vote), age: age}
+	failure := func(mark string) api.Ballot {
+		return api.Ballot{Region: b.Region.Name, Mark: mark, Word: reason, Stage: stageText(b.Vote.Stage), Code: ReplyCode(b.Vote), Age: age}
 	}
 	switch opinion := v.effectiveOpinion(b); {
 	case !b.Fresh && b.Vote.Since.IsZero():

@@ -152,7 +152,8 @@ type Incident struct {
 	Ended        time.Time     `json:"ended,omitzero"`         // time of the closing votes; later canaries do not count
 	Resolved     time.Time     `json:"resolved,omitzero"`      // the resolve was accepted by the paging service
 	Intermittent bool          `json:"intermittent,omitempty"` // it came back
-	Drawing      string        `json:"drawing"`                // the vote that opened it
+	Votes        VoteTable     `json:"votes,omitzero"`         // the vote that opened it
+	Drawing      string        `json:"drawing"`                // that vote as text
 	Timeline     []Event       `json:"timeline,omitempty"`
 
 	DownRegions    []string `json:"down_regions,omitempty"`    // regions that voted down at any time, sorted

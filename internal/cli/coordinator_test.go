@@ -13,6 +13,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 	"mailquorum/internal/config"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/pagerdutytest"
@@ -80,7 +81,7 @@ func TestEveryDestinationGetsTheLinks(t *testing.T) {
 		http.Error(w, r.Header.Get("Authorization"), http.StatusUnauthorized)
 	}))
 	defer srv.Close()
-	e := notify.Event{Action: store.Trigger, Summary: "in and out refuse mail", Services: []string{"out", "in"}, Details: map[string]any{"vote": []any{"eu refused"}}}
+	e := notify.Event{Action: store.Trigger, Summary: "in and out refuse mail", Services: []string{"out", "in"}, Votes: api.VoteTable{Sum: "eu refused"}}
 	common := []string{e.Summary, "eu refused"}
 	for _, kind := range []string{"status", "runbook", "dashboard", "trace"} {
 		e.Links, common = append(e.Links, notify.Link{Href: "https://" + kind, Text: kind, Kind: kind}), append(common, "https://"+kind)

@@ -61,6 +61,7 @@ type input struct {
 // 75 means that it was certainly not delivered. Background children may outlive the program.
 // If ctx ends first, Send kills the program and its children.
 func (d *Destination) Send(ctx context.Context, e notify.Event) error {
+	e.Details = e.DetailsWithVotes()
 	in, err := json.Marshal(input{Event: e, Key: e.Alert.Key()})
 	if err != nil {
 		return &notify.Error{Permanent: true, Rejected: true, Err: err}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -29,7 +30,7 @@ func script(t *testing.T, body string) *Destination {
 }
 
 func event() notify.Event {
-	return notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1}, Summary: "line one\nSNEAKY=1", Severity: notify.Critical, Details: map[string]any{"vote": "3 of 5"}}
+	return notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1}, Summary: "line one\nSNEAKY=1", Severity: notify.Critical, Votes: api.VoteTable{Sum: "3 of 5"}}
 }
 
 func TestProgramGetsTheEvent(t *testing.T) {
@@ -47,7 +48,7 @@ func TestProgramGetsTheEvent(t *testing.T) {
 		return string(b)
 	}
 	var got input
-	if err := json.Unmarshal([]byte(read("in")), &got); err != nil || got.Key != event().Alert.Key() || got.Details["vote"] != "3 of 5" {
+	if err := json.Unmarshal([]byte(read("in")), &got); err != nil || got.Key != event().Alert.Key() || fmt.Sprint(got.Details["vote"]) != "[3 of 5]" {
 		t.Errorf("%+v, %v", got, err)
 	}
 	if env := read("env"); !strings.Contains(env, "MAILQUORUM_ACTION=trigger\n") || !strings.Contains(env, "MAILQUORUM_SUMMARY=line one SNEAKY=1\n") || strings.Contains(env, "MARKER") {

@@ -124,7 +124,7 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 }
 
 func (d *Destination) sendTrigger(ctx context.Context, key string, e notify.Event) error {
-	p := newPayload(e.Summary, e.Source, e.At, e.Details)
+	p := newPayload(e.Summary, e.Source, e.At, e.DetailsWithVotes())
 	p.Severity, p.Component, p.Class = e.Peak().Severity, e.Component, e.Class
 	if p.Severity.IsAbove(notify.Critical) { // unknown: when in doubt, wake people
 		p.Severity = notify.Critical

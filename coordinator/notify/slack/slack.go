@@ -78,7 +78,7 @@ func buildMessage(e notify.Event) message {
 	}
 	b.WriteString("`" + escape(e.Alert.Key()) + "`")
 	text := b.String()
-	if vote, room := strings.Join(e.VoteLines(), "\n"), maxText-len(text)-10; vote != "" && room > 10 { // the links matter more
+	if vote, room := strings.Join(e.Votes.Lines(), "\n"), maxText-len(text)-10; vote != "" && room > 10 { // the links matter more
 		text = "```\n" + cut(escape(vote), room) + "\n```\n" + text
 	}
 	headline += escape(cut(e.Summary, 600))

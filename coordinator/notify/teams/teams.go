@@ -66,7 +66,7 @@ func buildCard(e notify.Event) object {
 		plainText("None", object{"text": e.Source + ": " + title, "color": color, "weight": "Bolder", "size": "Medium"}),
 		plainText("Default", object{"text": fmt.Sprintf("%.*s", maxSummary, e.Summary)}),
 	}
-	votes := e.VoteLines()
+	votes := e.Votes.Lines()
 	for _, line := range votes[:min(len(votes), maxLines)] {
 		body = append(body, plainText("None", object{"text": fmt.Sprintf("%.*s", maxLine, line), "fontType": "Monospace", "size": "Small"}))
 	}

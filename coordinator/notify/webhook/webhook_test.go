@@ -41,7 +41,8 @@ func TestMessageAndSignature(t *testing.T) {
 		t.Fatal(err)
 	}
 	e := notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1}, Summary: "outage: mx", Severity: notify.Critical, Source: "example", Component: "mx",
-		Class: "outage", At: time.Date(2026, 11, 22, 10, 0, 0, 0, time.UTC), Details: map[string]any{"vote": []string{"eu-west down", "us-east down"}, "onset": "10:00"},
+		Class: "outage", At: time.Date(2026, 11, 22, 10, 0, 0, 0, time.UTC), Details: map[string]any{"onset": "10:00"},
+		Votes: api.VoteTable{Ballots: []api.Ballot{{Region: "eu-west", Mark: "✗", Word: "down"}}, Sum: "1 of 3"},
 		Links: []notify.Link{{Href: "https://status.example/1"}}}
 	for _, a := range []store.Action{store.Trigger, store.Resolve} {
 		e.Action = a
@@ -53,7 +54,7 @@ func TestMessageAndSignature(t *testing.T) {
 		m := got[i]
 		a := m.Alerts[0]
 		if m.Version != "4" || m.Status != want || a.Status != want || a.EndsAt.IsZero() != (want == "firing") || m.Receiver != "webhook" || m.GroupKey != e.Alert.Key() ||
-			a.Labels["alertname"] != "outage" || a.Labels["severity"] != "critical" || a.Annotations["vote"] != `["eu-west down","us-east down"]` ||
+			a.Labels["alertname"] != "outage" || a.Labels["severity"] != "critical" || a.Annotations["vote"] != `["eu-west  ✗ down","1 of 3"]` ||
 			a.Annotations["onset"] != "10:00" || a.GeneratorURL != "https://status.example/1" || a.Fingerprint != got[0].Alerts[0].Fingerprint {
 			t.Errorf("%+v", m)
 		}

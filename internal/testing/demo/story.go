@@ -76,7 +76,7 @@ func (s *Story) AddNotice(node string, n incident.Notice) {
 	}
 	s.logEventf("%-11s %s", strings.ToUpper(string(n.Kind)), n.Text)
 	if n.Kind == incident.NoticeOpened || n.Kind == incident.NoticeReturned {
-		for line := range strings.Lines(n.Drawing) {
+		for line := range strings.Lines(n.Votes.String()) {
 			fmt.Fprintf(s.out, "           │ %s\n", strings.TrimRight(line, "\n"))
 		}
 	}
@@ -230,7 +230,7 @@ func (s *Story) playOutage(ctx context.Context) {
 	})
 	s.must(ok, "every coordinator opens the outage")
 	n, opened := s.last(incident.NoticeOpened)
-	s.must(opened && n.Drawing != "", "the vote is drawn")
+	s.must(opened && n.Votes.Ballots != nil, "the vote is drawn")
 	if opened {
 		s.logEventf("declared %.1f s after the queue stopped (%.0f s on a real monitor's clock)", n.At.Sub(began).Seconds(), float64(s.speed)*n.At.Sub(began).Seconds())
 	}

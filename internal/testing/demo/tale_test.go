@@ -230,7 +230,7 @@ func (s *tale) check() {
 	if !s.broken && time.Since(s.mended) > settled {
 		for _, n := range s.of(incident.NoticeOpened, api.SubjectDelivery) {
 			if n.At.After(s.mended.Add(settled)) && n.Onset.After(s.mended.Add(settled)) {
-				s.Fatalf("%s opened %s while the provider was well:\n%s", n.node, n.Alert.Key(), n.Drawing)
+				s.Fatalf("%s opened %s while the provider was well:\n%s", n.node, n.Alert.Key(), n.Votes.String())
 			}
 		}
 	}
@@ -250,7 +250,7 @@ func (s *tale) minority(kind incident.NoticeKind) {
 		if !n.At.After(until) {
 			known[n.Epoch] = true
 		} else if s.minor[n.node] && !known[n.Epoch] {
-			s.Fatalf("%s, which hears no quorum, says %s of epoch %d:\n%s", n.node, kind, n.Epoch, n.Drawing)
+			s.Fatalf("%s, which hears no quorum, says %s of epoch %d:\n%s", n.node, kind, n.Epoch, n.Votes.String())
 		}
 	}
 }

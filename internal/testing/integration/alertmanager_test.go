@@ -108,7 +108,7 @@ func TestRealAlertmanager(t *testing.T) {
 		t.Fatal(err)
 	}
 	e := notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "delivery/acme", Epoch: 1}, Summary: "mail is down", Severity: notify.Critical, Source: "acme", Component: "mail",
-		Class: "outage", At: time.Now(), Details: map[string]any{"vote": []string{"eu-west ✗ refused"}}}
+		Class: "outage", At: time.Now(), Votes: api.VoteTable{Sum: "eu-west ✗ refused"}}
 	for _, step := range []struct {
 		action store.Action
 		want   string
