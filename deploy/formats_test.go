@@ -17,14 +17,13 @@ import (
 	"testing"
 
 	"mailquorum/internal/roster"
-	"mailquorum/internal/sqlite"
 	"mailquorum/internal/vote"
 )
 
 var update = flag.Bool("update", false, "record the formats of a release")
 
 // TestFormatsStayCompatible fails if the source loses a fact on which the last release relies. New facts
-// are allowed. It cannot see a field that changes its meaning.
+// are allowed. It cannot see a field that changes its meaning. Package dbtest does the same for databases.
 func TestFormatsStayCompatible(t *testing.T) {
 	const file = "testdata/formats.txt"
 	r := roster.Roster{Cluster: "c", Regions: []roster.Region{{Name: "r"}}, Services: []roster.Service{{Name: "s"}}, Nodes: []roster.Node{{Name: "n"}}}
@@ -61,7 +60,7 @@ func TestFormatsStayCompatible(t *testing.T) {
 
 var versionLiteral = regexp.MustCompile(`^"mailquorum(/\d+"| [a-z ]+ v\d)`)
 
-// findFormats lists a source file's version strings, message kinds, schemas and CBOR fields.
+// findFormats lists a source file's version strings, message kinds and CBOR fields.
 func findFormats(t *testing.T, name string) (facts []string) {
 	file, err := parser.ParseFile(token.NewFileSet(), "../"+name, nil, parser.SkipObjectResolution)
 	if err != nil {
@@ -79,12 +78,6 @@ func findFormats(t *testing.T, name string) (facts []string) {
 		case *ast.ValueSpec:
 			if file.Name.Name == "wire" && strings.HasPrefix(n.Names[0].Name, "Kind") || n.Names[0].Name == "joinFormat" {
 				add(n.Names[0], types.ExprString(n.Values[0]))
-			} else if n.Names[0].Name == "schema" && len(n.Values) == 1 {
-				version, err := sqlite.Version(strings.Trim(types.ExprString(n.Values[0]), "`"))
-				if err != nil {
-					t.Fatalf("%s: %v", name, err)
-				}
-				add("schema", version)
 			}
 		case *ast.StructType:
 			for _, f := range n.Fields.List {

@@ -22,7 +22,7 @@ import (
 // schema serves SQLite, and PostgreSQL after translation by dialect. Table entry holds the
 // agents' signed messages, mark how far each journal is copied, and held the periods of
 // incidents.
-const schema = `
+var schema = sqlite.Schema{`
 CREATE TABLE canary (
   id      BLOB    PRIMARY KEY,
   node    TEXT    NOT NULL,
@@ -52,7 +52,7 @@ CREATE TABLE summary (
 ) WITHOUT ROWID, STRICT;
 CREATE TABLE progress (id INTEGER PRIMARY KEY, rolled INTEGER NOT NULL, stripped INTEGER NOT NULL, deleted INTEGER NOT NULL, crc INTEGER NOT NULL) WITHOUT ROWID, STRICT;
 CREATE TABLE held (incident TEXT PRIMARY KEY, service TEXT NOT NULL, since INTEGER NOT NULL, until INTEGER NOT NULL) WITHOUT ROWID, STRICT;
-`
+`}
 
 // History is safe for concurrent use. Its methods block on the disk or the database.
 type History struct {

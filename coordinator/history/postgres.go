@@ -34,7 +34,7 @@ const (
 	rowsPerInsert = 64
 )
 
-// schemaLock is the key of the advisory lock under which the tables are made.
+// schemaLock is the key of the advisory lock under which the tables are migrated.
 const schemaLock = 0x6d71626f6f6b73 // "mqbooks"
 
 // ErrUnavailable means that the database is unreachable or refuses the connection.
@@ -44,6 +44,10 @@ var ErrUnavailable = errors.New("the history database is unavailable")
 // pairs. It does not wait for the database. While that is unreachable, and after ctx ends,
 // methods return ErrUnavailable. Errors never contain the user, password or database name.
 func Connect(ctx context.Context, address secret.Secret) (*History, error) {
+	return connect(ctx, address, schema)
+}
+
+func connect(ctx context.Context, address secret.Secret, steps sqlite.Schema) (*History, error) {
 	c, err := pgx.ParseConfig(address.RevealValue())
 	if err != nil { // its text contains the user name
 		return nil, errors.New("invalid PostgreSQL address: want postgres://USER:PASSWORD@HOST/DATABASE")
@@ -60,7 +64,7 @@ func Connect(ctx context.Context, address secret.Secret) (*History, error) {
 		if current.Load() {
 			return nil
 		}
-		err := makeTables(ctx, conn)
+		err := migrate(ctx, conn, steps)
 		current.Store(err == nil)
 		return err
 	}))})
@@ -89,13 +93,9 @@ func (d database) Write(fn func(*sql.Tx) error) error {
 	return tx.Commit()
 }
 
-// makeTables creates the tables in an empty database, or checks their version. Other
-// coordinators wait meanwhile.
-func makeTables(ctx context.Context, conn *pgx.Conn) error {
-	here, err := sqlite.Version(schema)
-	if err != nil {
-		return err
-	}
+// migrate applies the steps that the database lacks, in one transaction. Other coordinators wait
+// meanwhile. It returns sqlite.ErrVersion for a database of 0.1.0 or of a newer version.
+func migrate(ctx context.Context, conn *pgx.Conn, steps sqlite.Schema) error {
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock($1)`, int64(schemaLock)); err != nil {
 			return err
@@ -103,21 +103,33 @@ func makeTables(ctx context.Context, conn *pgx.Conn) error {
 		if _, err := tx.Exec(ctx, `CREATE TABLE IF NOT EXISTS version (version BIGINT NOT NULL)`); err != nil {
 			return err
 		}
-		var written int64
-		if err := tx.QueryRow(ctx, `SELECT coalesce(max(version), 0) FROM version`).Scan(&written); err != nil {
+
+		var version int64
+		if err := tx.QueryRow(ctx, `SELECT coalesce(max(version), 0) FROM version`).Scan(&version); err != nil {
 			return err
 		}
-		if written != 0 {
-			return sqlite.CheckVersion(written, here)
+		if err := steps.CheckVersion(version, "configure an empty database, and mailquorum creates new tables"); err != nil {
+			return err
 		}
-		for statement := range strings.SplitSeq(dialect.Replace(schema), ";\n") {
-			if _, err := tx.Exec(ctx, statement); err != nil {
-				return fmt.Errorf("making the tables: %w", err)
+
+		for i := int(version); i < len(steps); i++ {
+			if err := applyStep(ctx, tx, i+1, steps[i]); err != nil {
+				return fmt.Errorf("applying step %d of the schema: %w", i+1, err)
 			}
 		}
-		_, err := tx.Exec(ctx, `INSERT INTO version VALUES ($1)`, here)
-		return err
+		return nil
 	})
+}
+
+// applyStep runs a step's statements, and adds its number to the table version.
+func applyStep(ctx context.Context, tx pgx.Tx, number int, step string) error {
+	for statement := range strings.SplitSeq(dialect.Replace(step), ";\n") {
+		if _, err := tx.Exec(ctx, statement); err != nil {
+			return err
+		}
+	}
+	_, err := tx.Exec(ctx, `INSERT INTO version VALUES ($1)`, number)
+	return err
 }
 
 // connector keeps the address out of errors.

@@ -5,10 +5,13 @@ import (
 	"errors"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"mailquorum/internal/secret"
 	"mailquorum/internal/sqlite"
@@ -56,13 +59,58 @@ func TestCoordinatorsShareADatabase(t *testing.T) {
 }
 
 func TestADatabaseOfAnotherVersion(t *testing.T) {
-	address := newDatabase(t)
-	b := inDatabase(t, address)
-	if _, err := b.DB().Exec(`UPDATE version SET version = version + 1`); err != nil {
-		t.Fatal(err)
+	const checksum = 1877210001 // the version that 0.1.0 wrote
+	for version, want := range map[int]string{checksum: "0.1.0", len(schema) + 1: "a newer one"} {
+		address := newDatabase(t)
+		h := inDatabase(t, address)
+		fillTables(t, h)
+		before := readTables(t, h)
+		if _, err := h.DB().Exec(`INSERT INTO version VALUES ($1)`, version); err != nil {
+			t.Fatal(err)
+		}
+
+		_, _, err := inDatabase(t, address).Mark("a")
+		if !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), sqlite.ErrVersion.Error()+": "+want) {
+			t.Errorf("version %d: %v", version, err)
+		}
+		if diff := cmp.Diff(before, readTables(t, h)); diff != "" {
+			t.Errorf("version %d (-before +after):\n%s", version, diff)
+		}
 	}
-	if _, _, err := inDatabase(t, address).Mark("a"); !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), sqlite.ErrVersion.Error()) {
-		t.Errorf("%v", err)
+}
+
+func TestPostgresAppliesAllStepsOrNone(t *testing.T) {
+	const (
+		addColumn = "ALTER TABLE held ADD COLUMN note BLOB;\n"
+		fails     = "DROP TABLE nowhere;\n"
+	)
+	address := newDatabase(t)
+	connectWith := func(more ...string) *History {
+		h, err := connect(t.Context(), secret.New(address), slices.Concat(schema, more))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { h.Close() })
+		return h
+	}
+	hasColumn := func(h *History) bool {
+		_, err := h.DB().Exec(`SELECT note FROM held`)
+		return err == nil
+	}
+
+	old := connectWith()
+	fillTables(t, old)
+	before := readTables(t, old)
+
+	if _, _, err := connectWith(addColumn, fails).Mark("a"); err == nil || hasColumn(old) {
+		t.Fatalf("after a failing step: %v, and the step before it is applied: %v", err, hasColumn(old))
+	}
+
+	for range 2 { // the second start must not repeat the step
+		h := connectWith(addColumn)
+		if diff := cmp.Diff(before, readTables(t, h)); diff != "" || !hasColumn(h) {
+			t.Errorf("the step is applied: %v (-before +after):\n%s", hasColumn(h), diff)
+		}
 	}
 }
 

@@ -12,13 +12,13 @@ import (
 
 // schema keeps the rows of all tables as JSON. The column closed is the Unix time at which
 // an incident closed, and 0 for every other row.
-const schema = `
+var schema = sqlite.Schema{`
 CREATE TABLE entry (
 	kind TEXT NOT NULL, id TEXT NOT NULL, closed INTEGER NOT NULL, body TEXT NOT NULL, crc INTEGER NOT NULL,
 	PRIMARY KEY (kind, id)
 ) STRICT;
 CREATE INDEX entry_by_close ON entry (closed);
-`
+`}
 
 // entry is a row as it is on disk. An entry without a body deletes the row.
 type entry struct {

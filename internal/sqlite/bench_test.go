@@ -48,7 +48,7 @@ func BenchmarkSQLite(b *testing.B) {
 			}
 			defer db.Close()
 			db.SetMaxOpenConns(1)
-			if _, err := db.Exec(schema); err != nil {
+			if _, err := db.Exec(schema[0]); err != nil {
 				b.Fatal(err)
 			}
 			for n := 0; n < b.N; {

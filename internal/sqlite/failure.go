@@ -64,7 +64,7 @@ func Classify(err error) error {
 const checkTimeout = 2 * time.Second
 
 // OpenOrReplace is like Open, but also checks the file and calls Replace if it is damaged.
-func OpenOrReplace(path, schema string) (*Database, error) {
+func OpenOrReplace(path string, schema Schema) (*Database, error) {
 	d, err := Open(path, schema)
 	if err == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
@@ -82,7 +82,7 @@ func OpenOrReplace(path, schema string) (*Database, error) {
 
 // Replace renames a damaged database, which must be closed, to path.damaged and creates a new one.
 // The new one's CorruptionError wraps why.
-func Replace(path, schema string, why error) (*Database, error) {
+func Replace(path string, schema Schema, why error) (*Database, error) {
 	kept := path + ".damaged"
 	for n := 2; exists(kept); n++ {
 		kept = fmt.Sprintf("%s.damaged-%d", path, n)
@@ -140,7 +140,7 @@ func check(ctx context.Context, d *Database) error {
 // OpenOrDefer is like OpenOrReplace, but also succeeds on a full or read-only disk. Every Write then
 // retries opening the file, and returns ErrUnwritable until that works. Meanwhile DB shows as much
 // of the file as is readable, or else empty tables.
-func OpenOrDefer(path, schema string) (*Database, error) {
+func OpenOrDefer(path string, schema Schema) (*Database, error) {
 	d, why := OpenOrReplace(path, schema)
 	if !errors.Is(why, ErrUnwritable) {
 		return d, why
@@ -148,11 +148,11 @@ func OpenOrDefer(path, schema string) (*Database, error) {
 	d = newDatabase(path, schema)
 	d.failed.Store(&why)
 	view, err := View(path)
-	if err == nil && ensureSchema(view, schema) == nil {
+	if err == nil && schema.migrate(view) == nil {
 		d.view = view
 	} else {
 		_ = closeAll(view) // nothing was written through it
-		if d.empty, err = openInMemory(schema); err != nil {
+		if d.empty, err = schema.openInMemory(); err != nil {
 			return nil, err
 		}
 	}
@@ -168,7 +168,7 @@ func (d *Database) retryOpen() error {
 	}
 	if d.view != nil {
 		// The connections of a process share one mapping of the -shm file. The writer must not
-		// inherit a read-only one, so close the idle ones. ensureSchema detects a busy one.
+		// inherit a read-only one, so close the idle ones. migrate detects a busy one.
 		d.view.SetMaxIdleConns(0)
 		defer d.view.SetMaxIdleConns(1)
 	}

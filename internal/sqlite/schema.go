@@ -12,77 +12,160 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 )
 
-// bootTable is part of every schema. It has at most one row; see NextBoot.
-const bootTable = `CREATE TABLE boot (id INTEGER PRIMARY KEY, value INTEGER NOT NULL, crc INTEGER NOT NULL) STRICT;`
+// Schema lists the steps that build a database, each as SQL statements that end in ";\n". A database
+// of version n has had the first n steps. To change a table, append a step: a released step never
+// changes. Version 1 is the schema of mailquorum 0.2.0.
+type Schema []string
 
-// Version returns a checksum of the schema's tables and columns, so every change makes a new version.
-func Version(schema string) (int64, error) {
-	db, err := openInMemory(schema)
-	if err != nil {
-		return 0, err
-	}
-	defer db.Close()
-	return sumColumns(db.QueryRow(listColumns))
-}
+// commonTables are part of every file. Each has at most one row. For boot see NextBoot. The row of
+// version has a CRC, so that a flipped bit does not look like a newer release.
+const commonTables = `
+CREATE TABLE boot (id INTEGER PRIMARY KEY, value INTEGER NOT NULL, crc INTEGER NOT NULL) STRICT;
+CREATE TABLE version (id INTEGER PRIMARY KEY, value INTEGER NOT NULL, crc INTEGER NOT NULL) STRICT;
+`
 
-const listColumns = `SELECT coalesce(group_concat(concat_ws(' ', t.name, c.name, c.type, c."notnull", c.pk) ORDER BY t.name, c.cid), '')
-	FROM sqlite_master t, pragma_table_info(t.name) c WHERE t.type = 'table' AND t.name NOT LIKE 'sqlite%'`
+// maxVersion separates versions from the checksums that 0.1.0 stored in their place.
+const maxVersion = 1<<16 - 1
 
-func sumColumns(row *sql.Row) (int64, error) {
-	var columns string
-	err := row.Scan(&columns)
-	return Sum(columns)>>1 | 1, err // user_version has 31 bits, and is 0 in a new file
-}
-
-// CheckVersion returns ErrVersion unless the two versions are equal.
-func CheckVersion(found, want int64) error {
-	if found != want {
-		return fmt.Errorf("%w (schema %d, want %d): move it away, and mailquorum creates a new one", ErrVersion, found, want)
+// CheckVersion returns ErrVersion if a database of that version cannot be migrated to the schema.
+// remedy tells people how to get a new database instead.
+func (s Schema) CheckVersion(found int64, remedy string) error {
+	switch {
+	case found > maxVersion:
+		return fmt.Errorf("%w: 0.1.0, whose databases cannot be upgraded. It is unchanged: %s", ErrVersion, remedy)
+	case found > int64(len(s)):
+		return fmt.Errorf("%w: a newer one (schema %d, and this version knows %d). It is unchanged: install that version again, or %s",
+			ErrVersion, found, len(s), remedy)
 	}
 	return nil
 }
 
-// ensureSchema creates the tables in a new file, or verifies those of an existing one.
-func ensureSchema(db *sql.DB, schema string) error {
-	want, err := Version(schema)
-	if err != nil {
-		return fmt.Errorf("creating the schema: %w", err)
+// querier is a pool or a transaction.
+type querier interface {
+	QueryRow(query string, args ...any) *sql.Row
+}
+
+// readVersion returns a file's version, which is 0 if it is new. It returns ErrVersion if the
+// schema does not know the version, and ErrCorrupt if the version is damaged.
+func (s Schema) readVersion(db querier) (int64, error) {
+	const remedy = "move it away, and mailquorum creates a new one"
+
+	var version, crc int64
+	err := db.QueryRow(`SELECT value, crc FROM version`).Scan(&version, &crc)
+	if err == nil && crc == Sum(version) {
+		return version, s.CheckVersion(version, remedy)
 	}
+	if errors.Is(Classify(err), ErrUnwritable) || errors.Is(Classify(err), ErrLocked) {
+		return 0, err
+	}
+
+	// The header tells a new file and one of 0.1.0, which lack the table, from a damaged one.
+	if err := db.QueryRow(`PRAGMA user_version`).Scan(&version); err != nil || version == 0 {
+		return 0, err
+	}
+	if err := s.CheckVersion(version, remedy); err != nil {
+		return 0, err
+	}
+	return 0, fmt.Errorf("%w: its version cannot be read", ErrCorrupt)
+}
+
+// refuseOtherVersion returns ErrVersion for a file that the schema cannot migrate. It only reads,
+// whereas a writer would copy the write-ahead log into the file. It leaves other errors to the writer.
+func (s Schema) refuseOtherVersion(path string) error {
+	db, err := Exact(path)
+	if err != nil {
+		return nil
+	}
+	defer db.Close()
+
+	if _, err := s.readVersion(db); errors.Is(err, ErrVersion) {
+		return err
+	}
+	return nil
+}
+
+// migrate verifies a file's tables, and applies the steps that it lacks in one transaction.
+func (s Schema) migrate(db *sql.DB) error {
 	tx, err := db.Begin() // a writer takes the write lock here, and so proves that it can
 	if err != nil {
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // does nothing after Commit
-	var found int64
-	if err := tx.QueryRow("PRAGMA user_version").Scan(&found); err != nil {
+
+	version, err := s.readVersion(tx)
+	if err != nil {
 		return err
 	}
-	if found == 0 {
-		if _, err := tx.Exec(fmt.Sprintf("PRAGMA user_version = %d;", want) + bootTable + schema); err != nil {
+	if version > 0 {
+		if err := s[:version].checkColumns(tx); err != nil {
 			return err
 		}
-		return tx.Commit()
 	}
-	// SQLite does not notice a flipped bit in the version, or in the name of a column.
-	columns, err := sumColumns(tx.QueryRow(listColumns))
-	if err == nil && columns != want && found != want {
-		return CheckVersion(found, want)
+	if version == int64(len(s)) {
+		return nil
 	}
-	var e *sqlite.Error
-	if err == nil && columns != want || errors.As(err, &e) && e.Code() == sqlite3.SQLITE_ERROR {
+
+	if err := s.applySteps(tx, int(version)); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// applySteps applies the steps after a version, and records the new version.
+func (s Schema) applySteps(tx *sql.Tx, version int) error {
+	if version == 0 {
+		if _, err := tx.Exec(commonTables); err != nil {
+			return err
+		}
+	}
+	for i := version; i < len(s); i++ {
+		if _, err := tx.Exec(s[i]); err != nil {
+			return fmt.Errorf("applying step %d of the schema: %w", i+1, err)
+		}
+	}
+
+	if _, err := tx.Exec(`REPLACE INTO version VALUES (1, ?, ?)`, len(s), Sum(len(s))); err != nil {
+		return err
+	}
+	_, err := tx.Exec(fmt.Sprintf("PRAGMA user_version = %d", len(s)))
+	return err
+}
+
+const listColumns = `SELECT coalesce(group_concat(concat_ws(' ', t.name, c.name, c.type, c."notnull", c.pk) ORDER BY t.name, c.cid), '')
+	FROM sqlite_master t, pragma_table_info(t.name) c WHERE t.type = 'table' AND t.name NOT LIKE 'sqlite%'`
+
+// checkColumns returns ErrCorrupt unless a file has the schema's columns. SQLite does not notice a
+// flipped bit in the name of a column.
+func (s Schema) checkColumns(file querier) error {
+	model, err := s.openInMemory()
+	if err != nil {
+		return err
+	}
+	defer model.Close()
+
+	var want, found string
+	if err := model.QueryRow(listColumns).Scan(&want); err != nil {
+		return err
+	}
+	err = file.QueryRow(listColumns).Scan(&found)
+
+	failure, ok := errors.AsType[*sqlite.Error](err)
+	isUnparsable := ok && failure.Code() == sqlite3.SQLITE_ERROR
+	if isUnparsable || err == nil && found != want {
 		return fmt.Errorf("%w: its columns do not match its version", ErrCorrupt)
 	}
 	return err
 }
 
 // openInMemory returns a database with the schema's tables, all empty.
-func openInMemory(schema string) (*sql.DB, error) {
+func (s Schema) openInMemory() (*sql.DB, error) {
 	db, err := sql.Open("sqlite", ":memory:")
 	if err != nil {
 		return nil, err
 	}
 	db.SetMaxOpenConns(1) // each connection would get a database of its own
-	if _, err := db.Exec(bootTable + schema); err != nil {
+
+	if err := s.migrate(db); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
 	return db, nil

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -25,7 +27,7 @@ func TestAFlippedBitInTheSchemaIsFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, table := range []string{"CREATE TABLE item", "CREATE TABLE boot"} {
+	for _, table := range []string{"CREATE TABLE item", "CREATE TABLE boot", "CREATE TABLE version"} {
 		at := bytes.Index(b, []byte(table))
 		if at < 0 {
 			t.Fatal("no ", table)
@@ -51,5 +53,122 @@ func TestAFlippedBitInTheSchemaIsFound(t *testing.T) {
 				t.Errorf("%s: %v", damaged, err)
 			}
 		}
+	}
+}
+
+const addColumn = `ALTER TABLE item ADD COLUMN note TEXT NOT NULL DEFAULT 'none'`
+
+// createWithRow returns the path of a closed database with one item.
+func createWithRow(t *testing.T, s Schema) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "a.db")
+	d, err := Open(path, s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(d.Exec(`INSERT INTO item (n, body) VALUES (1, 'x')`), d.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// readFiles returns the contents of a database and of all files beside it, by name. It leaves out
+// the lock and the index of the write-ahead log, which hold no data.
+func readFiles(t *testing.T, path string) map[string]string {
+	t.Helper()
+	names, _ := filepath.Glob(path + "*")
+	files := map[string]string{}
+	for _, name := range names {
+		if name == path+".lock" || name == path+"-shm" {
+			continue
+		}
+		content, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files[name] = string(content)
+	}
+	return files
+}
+
+func TestAnAddedStepIsAppliedOnce(t *testing.T) {
+	path := createWithRow(t, schema)
+	longer := Schema{schema[0], addColumn, `UPDATE item SET body = body || '!'`}
+
+	for range 2 {
+		d, err := OpenOrReplace(path, longer)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var body, note string
+		err = d.DB().QueryRow(`SELECT body, note FROM item`).Scan(&body, &note)
+		if err := errors.Join(err, d.CorruptionError(), d.Close()); err != nil || body != "x!" || note != "none" {
+			t.Fatalf("body %q, note %q: %v", body, note, err)
+		}
+	}
+}
+
+func TestAFailingStepLeavesTheFileAsItWas(t *testing.T) {
+	path := createWithRow(t, schema)
+	before := readFiles(t, path)
+
+	_, err := OpenOrDefer(path, Schema{schema[0], addColumn, `DELETE FROM item; DROP TABLE nowhere`})
+	if err == nil || !strings.Contains(err.Error(), "step 3") {
+		t.Errorf("got %v, want the error of step 3", err)
+	}
+	if !maps.Equal(readFiles(t, path), before) {
+		t.Error("the files have changed")
+	}
+	if n := count(t, open(t, path)); n != 1 {
+		t.Errorf("the old schema finds %d rows", n)
+	}
+}
+
+// copyAsKilled runs a statement on a database. It returns the path of a copy that has the statement
+// only in its write-ahead log, as a killed process leaves it.
+func copyAsKilled(t *testing.T, path, statement string) string {
+	t.Helper()
+	db, err := connect(path, "immediate", writerSettings, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	if _, err := db.Exec(statement); err != nil {
+		t.Fatal(err)
+	}
+
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(filepath.Dir(path))); err != nil {
+		t.Fatal(err)
+	}
+	return filepath.Join(dir, filepath.Base(path))
+}
+
+func TestAnotherVersionIsLeftUntouched(t *testing.T) {
+	newer := Schema{schema[0], addColumn}
+	const makeOld = `DROP TABLE version; PRAGMA user_version = 106187957`
+
+	for name, c := range map[string]struct{ path, want string }{
+		"newer":         {createWithRow(t, newer), "install that version again"},
+		"newer, killed": {copyAsKilled(t, createWithRow(t, newer), `DELETE FROM item`), "install that version again"},
+		"0.1.0, killed": {copyAsKilled(t, createWithRow(t, schema), makeOld), "0.1.0"},
+	} {
+		before := readFiles(t, c.path)
+
+		_, err := OpenOrDefer(c.path, schema)
+		if !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: %v", name, err)
+		}
+		if !maps.Equal(readFiles(t, c.path), before) {
+			t.Errorf("%s: the files have changed", name)
+		}
+	}
+}
+
+// A node refuses a newer version until somebody acts, so damage must not look like one.
+func TestADamagedVersionIsNotANewerOne(t *testing.T) {
+	path := copyAsKilled(t, createWithRow(t, schema), `UPDATE version SET value = value | 2`)
+	if _, err := Open(path, schema); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("got %v, want ErrCorrupt", err)
 	}
 }

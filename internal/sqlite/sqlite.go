@@ -1,5 +1,5 @@
 // Package sqlite opens a node's SQLite files: the agent's journal, and the coordinator's store and
-// history. It makes commits durable (write-ahead log, synchronous=FULL), creates the tables, locks
+// history. It makes commits durable (write-ahead log, synchronous=FULL), migrates the tables, locks
 // out a second process, and commits concurrent writes with one fsync. docs/design/storage.md has
 // the reasons.
 package sqlite
@@ -25,8 +25,9 @@ import (
 
 // Database is an open SQLite file. Its methods are safe for concurrent use.
 type Database struct {
-	path, schema string
-	corruption   error // see CorruptionError
+	path       string
+	schema     Schema
+	corruption error // see CorruptionError
 
 	reader atomic.Pointer[sql.DB]
 	file   atomic.Pointer[os.FileInfo] // of path when it was opened; nil while opening is deferred
@@ -43,9 +44,10 @@ type Database struct {
 	done   chan struct{} // closed when writeLoop has returned
 }
 
-// Open opens the database at path, or creates it with mode 0600 and the schema's tables.
-// It returns ErrLocked, ErrUnwritable, ErrCorrupt or ErrVersion where they apply.
-func Open(path, schema string) (*Database, error) {
+// Open opens the database at path, or creates it with mode 0600, and applies the steps of the schema
+// that it lacks. It returns ErrLocked, ErrUnwritable, ErrCorrupt or ErrVersion where they apply.
+// After ErrVersion or a failed step, the database is as it was.
+func Open(path string, schema Schema) (*Database, error) {
 	d := newDatabase(path, schema)
 	if err := d.open(); err != nil {
 		return nil, fmt.Errorf("opening %s: %w", path, Classify(err))
@@ -54,12 +56,19 @@ func Open(path, schema string) (*Database, error) {
 	return d, nil
 }
 
-func newDatabase(path, schema string) *Database {
+func newDatabase(path string, schema Schema) *Database {
 	return &Database{path: path, schema: schema, queue: make(chan request, 256), done: make(chan struct{})}
 }
 
 // open locks the file and connects to it. After an error nothing stays open.
 func (d *Database) open() (err error) {
+	// This comes before the lock, which a read-only disk refuses. An open view has been checked.
+	if d.view == nil {
+		if err := d.schema.refuseOtherVersion(d.path); err != nil {
+			return err
+		}
+	}
+
 	lock, err := takeLock(d.path + ".lock")
 	if err != nil {
 		return err
@@ -84,7 +93,7 @@ func (d *Database) open() (err error) {
 	if writer, err = connect(d.path, "immediate", writerSettings, 1); err != nil {
 		return err
 	}
-	if err := ensureSchema(writer, d.schema); err != nil {
+	if err := d.schema.migrate(writer); err != nil {
 		return err
 	}
 	reader, err := connect(d.path, "deferred", readerSettings, 4)

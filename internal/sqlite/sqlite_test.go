@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-const schema = `CREATE TABLE item (n INTEGER PRIMARY KEY, body TEXT NOT NULL) STRICT`
+var schema = Schema{`CREATE TABLE item (n INTEGER PRIMARY KEY, body TEXT NOT NULL) STRICT`}
 
 func open(t *testing.T, path string) *Database {
 	t.Helper()
@@ -214,9 +214,6 @@ func TestOpenSaysWhyItCannot(t *testing.T) {
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(good, "CREATE TABLE item (n INTEGER PRIMARY KEY) STRICT"); !errors.Is(err, ErrVersion) {
-		t.Errorf("another schema: %v, want ErrVersion", err)
-	}
 	if _, err := Open(filepath.Join(dir, "none", "a.db"), schema); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("missing folder: %v", err)
 	}
@@ -230,7 +227,7 @@ func TestOpenSaysWhyItCannot(t *testing.T) {
 	if _, err := Open("/proc/a.db", schema); err == nil {
 		t.Error("opened a journal in /proc")
 	}
-	if _, err := Open(filepath.Join(dir, "bad.db"), "CREATE NONSENSE"); err == nil || !strings.Contains(err.Error(), "creating the schema") {
+	if _, err := Open(filepath.Join(dir, "bad.db"), Schema{"CREATE NONSENSE"}); err == nil || !strings.Contains(err.Error(), "step 1 of the schema") {
 		t.Errorf("a bad schema: %v", err)
 	}
 }

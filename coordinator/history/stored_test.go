@@ -1,0 +1,56 @@
+package history
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"mailquorum/internal/sqlite"
+	"mailquorum/internal/testing/dbtest"
+	"mailquorum/probes"
+)
+
+func TestStoredFiles(t *testing.T) {
+	open := func(path string) (*History, error) { return Open(path, slog.New(slog.DiscardHandler)) }
+	dbtest.Database[*History]{Open: open, Fill: fillTables, Read: readTables}.TestStoredFiles(t)
+}
+
+func fillTables(t *testing.T, h *History) {
+	f := newFleet()
+	lost := probes.Canary{ID: probes.ID{1}, Route: "in", Service: "mail", Sent: start, Outcome: probes.Lost, QueueID: "4F2"}
+	delivered := probes.Canary{ID: probes.ID{2}, Route: "in", Service: "mail", Sent: start.Add(time.Minute), Outcome: probes.Delivered, Latency: time.Second}
+	batch := Batch{Node: "a", Entries: []Entry{f.entry(t, "a", 1, lost), f.entry(t, "a", 2, delivered)}, Upto: 2}
+	end := start.Add(time.Hour)
+
+	if err := errors.Join(h.Take(batch, end), h.RetainCanaries("delivery/acme/1/mail", "mail", start, end)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := h.RollUp(end); err != nil {
+		t.Fatal(err)
+	}
+	if file, ok := h.backend.(*sqlite.Database); ok {
+		if _, err := file.NextBoot(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func readTables(t *testing.T, h *History) any {
+	end := start.Add(time.Hour)
+	var rows []Row
+	damaged, err := h.ReadCanaries("mail", start, end, func(r Row) { rows = append(rows, r) })
+	if err != nil || damaged > 0 || len(rows) != 2 {
+		t.Fatalf("%d canaries, %d damaged: %v", len(rows), damaged, err)
+	}
+
+	period, err := h.ReadPeriod("mail", start, end, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	upto, at, err := h.Mark("a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return []any{rows, period, upto, at}
+}
