@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"mailquorum/coordinator/incident"
@@ -240,4 +241,35 @@ func newNode(t testing.TB, r *roster.Roster, name string) *node.Node {
 		t.Fatal(err)
 	}
 	return n
+}
+
+// hearRegions lets the coordinator decide once, with up votes from the first n regions and silence from the others.
+func hearRegions(c *Coordinator, n int) {
+	decide(c, time.Now(), func(wire.Question, string) (ballots []verdict.Ballot) {
+		for i, g := range c.node.Roster.Regions {
+			b := verdict.Ballot{Region: g, Epoch: 1}
+			if i < n {
+				b.Fresh = true
+				b.Vote.Opinion = vote.Up
+			}
+			ballots = append(ballots, b)
+		}
+		return ballots
+	})
+}
+
+// The dead-man switch must fire when the monitor is blind, so CheckQuorum must fail then.
+func TestCheckQuorumNeedsAQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := coordinator(t, store.NewInMemory())
+		time.Sleep(c.node.Timing.Settle)
+		c.node.Heartbeat(roster.Coordinator)
+
+		for heard, want := range []bool{false, false, true, true} {
+			hearRegions(c, heard)
+			if err := c.CheckQuorum(); (err == nil) != want {
+				t.Errorf("%d of 3 regions are heard: %v", heard, err)
+			}
+		}
+	})
 }

@@ -312,3 +312,22 @@ func TestReportsTellServicesAndLevelsApart(t *testing.T) {
 		})
 	}
 }
+
+func TestMaintenanceSilencesOnlyFromItsStart(t *testing.T) {
+	play(t, func(s *stage) {
+		from := time.Now().Add(20 * time.Minute)
+		r, err := s.c.AddRemark(api.Remark{Kind: api.Maintenance, From: from, Until: from.Add(time.Hour), Author: "ann"})
+		if err != nil {
+			s.Fatal(err)
+		}
+		announcement := "mailquorum/test/silence/" + r.ID + "/1 info open"
+
+		s.run(1, works, works)
+		s.run(2, vote.Refused, works)
+		s.wantAlerts(announcement, firstAlert+" critical open")
+
+		s.run(18, works, works)
+		s.run(2, vote.Refused, works)
+		s.wantAlerts(announcement, firstAlert+" critical resolved")
+	})
+}

@@ -328,3 +328,33 @@ func TestIncidentPageDoesNotCount(t *testing.T) {
 		check("/incidents/"+firstIncident, false)
 	})
 }
+
+// Mail fails for an hour. Only maintenance that covers the service excuses a part of it.
+func TestTheSLACountsMaintenanceApart(t *testing.T) {
+	for name, x := range map[string]struct {
+		kind, service string
+		want          int // minutes of maintenance
+	}{
+		"of the service":     {api.Maintenance, "mail", 20},
+		"of all services":    {api.Maintenance, "", 20},
+		"of another service": {api.Maintenance, "other", 0},
+		"a silence":          {api.Silence, "mail", 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := coordinator(t, store.NewInMemory())
+			began := time.Now()
+			fill(t, c, began, 60, func(int, string) probes.Outcome { return probes.Failed })
+			r := api.Remark{ID: "window", Kind: x.kind, Service: x.service, From: began, Until: began.Add(20 * time.Minute)}
+			c.cfg.Store.Note(store.Change{Remark: &store.Remark{Remark: r}})
+			time.Sleep(time.Hour)
+
+			all, err := c.SLA(began.UTC().Year(), began.UTC().Month())
+			if err != nil || len(all) != 1 {
+				t.Fatalf("%s: %+v, %v", name, all, err)
+			}
+			if a := all[0]; a.Maintenance != x.want || a.Down != 60-x.want {
+				t.Errorf("%s: %d minutes of maintenance, and %d down", name, a.Maintenance, a.Down)
+			}
+		})
+	}
+}
