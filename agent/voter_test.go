@@ -6,7 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/coordinator/incident"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/secret"
+	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/vote"
+	"mailquorum/internal/wire"
 	"mailquorum/probes"
 )
 
@@ -105,3 +110,120 @@ func TestAnAgentWithoutLinksAbstains(t *testing.T) {
 }
 
 func isStarved(v vote.Vote) bool { return v.Opinion == vote.Abstain && v.Reason == vote.Starved }
+
+func TestRoutesOfOtherProvidersAddNothing(t *testing.T) {
+	inWorld(t, func(cfg *Config) {
+		services := []string{"a", "b", "c", "d", "e"}
+		r := wiretest.NewRoster(services, "here", "there", "beyond")
+		withRoutes(len(services))(cfg)
+		for i, name := range services {
+			r.Services[i].Provider = name
+			cfg.Routes[i].Service = name
+		}
+		cfg.Node = newNode(t, r)
+	}, func(w *world) {
+		w.warmUp()
+		for _, r := range w.agent.routes {
+			w.recordFailure(r)
+			w.recordFailure(r)
+		}
+
+		if v := w.rawVote(); v.Opinion == vote.Down {
+			t.Errorf("%+v", v)
+		}
+	})
+}
+
+// While the fault may be its own, a region must not make the others probe.
+func TestFailingControlsAskForNoConfirmation(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		w.warmUp()
+		v := w.agent.voter
+		time.Sleep(time.Second)
+
+		v.mu.Lock()
+		v.local.RecordControls(time.Now(), 0, 3) // without excusing the failure that follows
+		v.mu.Unlock()
+		w.recordFailure(w.agent.routes[0])
+
+		if !v.reportsFast(time.Now()) {
+			w.Fatal("the route is not suspicious")
+		}
+		if services := v.suspectedServices(time.Now()); services != nil {
+			t.Errorf("it asks others to confirm services %v", services)
+		}
+	})
+}
+
+func TestAServiceCombinesItsRoutesAsTheRosterSays(t *testing.T) {
+	for combine, wantDown := range map[roster.Combine]bool{roster.Any: true, roster.All: false} {
+		t.Run(string(combine), func(t *testing.T) {
+			inWorld(t, func(cfg *Config) {
+				r := wiretest.NewRoster([]string{"mail"}, "here")
+				r.Nodes = r.Nodes[:1] // without peers, it does not abstain for want of links
+				r.Services[0].Combine = combine
+				cfg.Node = newNode(t, r)
+				withRoutes(2)(cfg)
+			}, func(w *world) {
+				w.warmUp()
+				for range 10 {
+					time.Sleep(time.Second)
+					w.recordFailure(w.agent.routes[0])
+				}
+
+				votes := w.agent.voter.reportVotes(time.Now())
+				if isDown := votes[0].Opinion == vote.Down; isDown != wantDown {
+					t.Errorf("one of two routes is down: %+v", votes)
+				}
+			})
+		})
+	}
+}
+
+// Otherwise one stolen coordinator's key could move the votes to an epoch in which nobody counts them.
+func TestARecordWithoutProofIsIgnored(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		forged := incident.Record{Provider: "provider", Service: "mail", Opened: 7, Closed: 7}
+		taken := w.agent.voter.receiveRecord(wire.Envelope{Node: "coordinator-there", Body: wire.Marshal(&forged)}, nil)
+
+		if votes := w.agent.voter.reportVotes(time.Now()); taken || votes[0].Epoch != 1 {
+			t.Errorf("taken: %v, votes: %+v", taken, votes)
+		}
+	})
+}
+
+func TestVotesCarryTheIncidentsEpochAndCount(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		onset := time.Now()
+		w.warmUp()
+		w.agent.voter.mergeRecord(incident.Record{Provider: "provider", Opened: 3, Closed: 2, Onset: onset.Unix()})
+
+		if v := w.agent.voter.reportVotes(time.Now())[0]; v.Epoch != 3 || v.Count.Sent == 0 {
+			t.Errorf("%+v", v)
+		}
+	})
+}
+
+func TestAReportNamesARefusedAccount(t *testing.T) {
+	inWorld(t, func(cfg *Config) { cfg.Routes[0].Submit.Password = secret.New("expired") }, func(w *world) {
+		time.Sleep(w.agent.timing.Interval)
+
+		var report wire.Report
+		w.agent.fillReport(time.Now(), &report)
+		if len(report.Faults) != 1 || report.Faults[0].Part != wire.Route || report.Faults[0].Name != "here-mail" {
+			t.Errorf("%+v", report.Faults)
+		}
+	})
+}
+
+func TestAStoppingAgentSavesWhatItsRoutesHaveLearned(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		w.warmUp()
+		w.stop()
+		w.start()
+
+		if learned, err := w.journal.LoadLearned("here-mail"); learned == nil || err != nil {
+			t.Errorf("learned %q: %v", learned, err)
+		}
+	})
+}

@@ -273,3 +273,60 @@ func TestCheckQuorumNeedsAQuorum(t *testing.T) {
 		}
 	})
 }
+
+// The last verdict still shows a quorum when the loop that counts the votes has stopped.
+func TestCheckQuorumFailsWhenDecisionsStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := coordinator(t, store.NewInMemory())
+		c.node.Heartbeat(roster.Coordinator)
+		hearRegions(c, 3)
+
+		time.Sleep(time.Minute)
+		if c.CheckQuorum() == nil {
+			t.Error("the dead-man switch would be pinged")
+		}
+	})
+}
+
+func TestACoordinatorListensBeforeItDecides(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := coordinator(t, store.NewInMemory())
+		hasDecided := func() bool { return c.decider.deliveryVerdict(c.node.Roster.Services[0]).N > 0 }
+		go c.run(t.Context())
+
+		time.Sleep(c.node.Timing.Settle - time.Millisecond)
+		if hasDecided() {
+			t.Error("it has decided while it should listen")
+		}
+
+		time.Sleep(2 * c.node.Timing.Alert)
+		if !hasDecided() {
+			t.Error("it does not decide")
+		}
+	})
+}
+
+// The incident opens without any destination. One is added, and the coordinator starts again.
+func TestARunningCoordinatorTellsAndRemindsANewDestination(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := coordinator(t, store.NewInMemory())
+		c.cfg.Pages = nil
+		reloadRoutes(t, c)
+		n := notice(c, incident.NoticeOpened, time.Now())
+		n.Subject = api.NewSubject(api.SubjectBlind, "provider")
+		n.Alert.Subject = n.Subject
+		n.Class = api.LevelBlind
+		c.decider.commitNotices([]incident.Notice{n}, nil)
+
+		to := &forgetful{}
+		c.cfg.Pages = []notify.Route{{To: to}}
+		reloadRoutes(t, c)
+		ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second)
+		defer cancel()
+		c.run(ctx)
+
+		if to.sent != 3 {
+			t.Errorf("sent %d times, want one trigger and a reminder each minute", to.sent)
+		}
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/incident"
+	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
 	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
@@ -92,5 +93,40 @@ func TestNewcomerTakesInAllIncidents(t *testing.T) {
 	}
 	if told < 2*len(services) || len(c.decider.records) != told {
 		t.Errorf("%d records came, %d are taken in", told, len(c.decider.records))
+	}
+}
+
+// Merge would refuse it too, but by then the coordinator has retained it and passed it on.
+func TestARecordWithoutProofGoesNoFurther(t *testing.T) {
+	c := coordinator(t, store.NewInMemory())
+	forged := incident.Record{Provider: "provider", Service: "mail", Opened: 7, Closed: 7}
+
+	forward := c.decider.receiveRecord(wire.Envelope{Node: "coordinator-us", Body: wire.Marshal(&forged)}, nil)
+	if forward || len(c.decider.records) > 0 {
+		t.Errorf("forwarded: %v, queued: %d", forward, len(c.decider.records))
+	}
+}
+
+func TestATriggerNeedsAQuorumAndAnOpenIncident(t *testing.T) {
+	c := coordinator(t, store.NewInMemory())
+	open := ApplyNotice(api.Incident{}, notice(c, incident.NoticeOpened, time.Now()))
+	closed := ApplyNotice(open, notice(c, incident.NoticeClosed, time.Now()))
+	returned := open
+	returned.Epoch++
+
+	for name, x := range map[string]struct {
+		in    api.Incident
+		heard int // regions of three
+		want  notify.Need
+	}{
+		"open":             {open, 2, notify.Send},
+		"open, but blind":  {open, 1, notify.Hold},
+		"closed":           {closed, 3, notify.Drop},
+		"in a later epoch": {returned, 3, notify.Drop},
+	} {
+		hearRegions(c, x.heard)
+		if got := c.decider.checkAlert(x.in, store.Trigger, open.Alert); got != x.want {
+			t.Errorf("%s: %v, want %v", name, got, x.want)
+		}
 	}
 }

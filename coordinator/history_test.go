@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/canarysync"
 	"mailquorum/internal/roster"
@@ -55,6 +56,35 @@ func TestAnAgentCannotPassOnAnothersEntry(t *testing.T) {
 		err = fetchAnswer(c, agentOf(c, "us"), answer)
 		if _, kept, _ := c.cfg.History.FindCanary(canary.ID); !kept || err != nil {
 			t.Errorf("from its signer: kept %v, error %v", kept, err)
+		}
+	})
+}
+
+// Otherwise the coordinator would ask that agent again and again, without a pause.
+func TestAnAgentWhoseRevisionStandsStillIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := coordinator(t, store.NewInMemory())
+		fill(t, c, time.Now(), 0, nil)
+
+		if err := fetchAnswer(c, agentOf(c, "eu"), canarysync.Answer{More: true}); err == nil {
+			t.Error("the answer was accepted")
+		}
+	})
+}
+
+func TestAPageNamesTheTraceOfACopiedCanary(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := coordinator(t, store.NewInMemory())
+		fill(t, c, time.Now(), 0, nil)
+		agent := agentOf(c, "eu")
+		canary := probes.Canary{ID: probes.NewID(), Service: "mail", Sent: time.Now(), Outcome: probes.Failed, Trace: "00-abc-def-01"}
+		if err := fetchAnswer(c, agent, signedAnswer(t, agent, canary)); err != nil {
+			t.Fatal(err)
+		}
+
+		e := c.notifier.noticeEvent(notice(c, incident.NoticeOpened, time.Now()))
+		if e.Details["trace"] != "abc" {
+			t.Errorf("%v", e.Details)
 		}
 	})
 }

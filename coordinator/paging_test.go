@@ -331,3 +331,33 @@ func TestMaintenanceSilencesOnlyFromItsStart(t *testing.T) {
 		s.wantAlerts(announcement, firstAlert+" critical resolved")
 	})
 }
+
+// The first service is not silenced, but it has paged already.
+func TestASilencedServiceThatFailsLaterDoesNotPage(t *testing.T) {
+	play(t, func(s *stage) {
+		r, err := s.c.AddRemark(api.Remark{Kind: api.Silence, Service: "out", Until: time.Now().Add(time.Hour), Author: "ann"})
+		if err != nil {
+			s.Fatal(err)
+		}
+
+		s.run(1, works, works)
+		s.run(11, vote.Refused, works)
+		s.run(2, vote.Refused, vote.Refused)
+		s.wantAlerts("mailquorum/test/silence/"+r.ID+"/1 info open", firstAlert+" critical open")
+	})
+}
+
+// The outbox forgets other finished jobs after a day.
+func TestASilenceOfDaysIsResolved(t *testing.T) {
+	play(t, func(s *stage) {
+		r, err := s.c.AddRemark(api.Remark{Kind: api.Silence, Until: time.Now().Add(72 * time.Hour), Author: "ann"})
+		if err != nil {
+			s.Fatal(err)
+		}
+
+		time.Sleep(time.Until(r.Until))
+		s.c.notifier.sendReminders(s.Context())
+		time.Sleep(5 * time.Minute)
+		s.wantAlerts("mailquorum/test/silence/" + r.ID + "/1 info resolved")
+	})
+}

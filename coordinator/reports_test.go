@@ -358,3 +358,36 @@ func TestTheSLACountsMaintenanceApart(t *testing.T) {
 		})
 	}
 }
+
+// For an hour, one of the service's two routes fails in all regions.
+func TestTheSLAFollowsTheProvidersRuleAndTheServicesCombine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := coordinator(t, store.NewInMemory())
+		rule, _ := sla.FindPreset("microsoft")
+		c.cfg.SLA = map[string]sla.Rule{"provider": rule}
+
+		began := time.Now()
+		fill(t, c, began, 60, func(int, string) probes.Outcome { return probes.Failed })
+		for _, g := range c.node.Roster.Regions {
+			agent := agentOf(c, g.Name)
+			batch := history.Batch{Node: agent.Name}
+			for minute := range 60 {
+				sent := began.Add(time.Duration(minute) * time.Minute)
+				canary := probes.Canary{ID: probes.NewID(), Service: "mail", Route: "spare", Sent: sent, Outcome: probes.Delivered}
+				batch.Entries = append(batch.Entries, history.Entry{Node: agent, Raw: []byte{0}, Entry: canarysync.Entry{Canary: canary}})
+			}
+			if err := c.cfg.History.Take(batch, began); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Hour)
+
+		for combine, down := range map[roster.Combine]int{roster.Any: 60, roster.All: 0} {
+			service := roster.Service{Name: "mail", Provider: "provider", Combine: combine}
+			a, err := c.serviceSLA(service, began.UTC().Year(), began.UTC().Month(), nil)
+			if err != nil || a.Down != down || a.Promise != rule.Promise {
+				t.Errorf("combine %s: %d minutes down, a promise of %v: %v", combine, a.Down, a.Promise, err)
+			}
+		}
+	})
+}
