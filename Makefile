@@ -6,10 +6,11 @@ export CGO_ENABLED ?= 0
 # Property tests use a fixed seed, so that results repeat; `make search` uses new seeds.
 export RAPID_SEED ?= 1
 
-.PHONY: help go-version build package demo test cluster race lint integration browser soak crash powercut bench bench-mesh bench-real fuzz search planted sim examples clean
+.PHONY: help go-version build package demo test race lint integration integration-install release-check cluster race-all \
+	exim postgres prometheus partitions timing packaging browser soak crash powercut bench bench-mesh bench-real fuzz search planted sim examples clean
 
 help: ## list the targets
-	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 # Go 1.21 and later fetch the version that go.mod names, unless they are told not to.
 GO_WANTED = $(shell sed -n 's/^go //p' go.mod)
@@ -28,41 +29,84 @@ demo: build ## watch the monitor declare an outage of an embedded provider (unde
 	./mailquorum demo --once
 
 # Some tests wait, so more packages run than there are cores.
-# make lint runs vet, and make race draws more cases of each property.
+# make lint runs vet, and make race-all draws more cases of each property.
+SHORT = GOGC=400 RAPID_CHECKS=30 $(GO) test -short -vet=off -p 4 -timeout 20m
 test: go-version ## run all unit tests; needs only Go
-	GOGC=400 RAPID_CHECKS=30 $(GO) test -short -vet=off -p 4 -timeout 20m ./...
+	$(SHORT) $(if $(WITHOUT),$(filter-out $(WITHOUT:./%=mailquorum/%),$(shell $(GO) list ./...)),./...)
 
-cluster: ## play outages and attacks on whole clusters in virtual time, of which make test plays one, and count false pages; needs only Go
-	$(GO) test -timeout 20m ./internal/testing/demo ./internal/testing/sim
-	$(GO) test -run TestOnGraph ./internal/testing/outcomes
-
-race: ## run the unit tests and the demo under the race detector (needs a C compiler); the demo is slow there, so only races (exit code 66) count
-	CGO_ENABLED=1 $(GO) test -race -timeout 30m ./...
+# The packages with the most goroutines. The gate runs their tests here instead of in make test, so one
+# whose tests depend on the build tag race is left to make test.
+CONCURRENT = ./agent ./coordinator ./coordinator/notify ./internal/daemon ./internal/mesh ./internal/node ./probes/smtp
+RACED = $(foreach p,$(CONCURRENT),$(if $(shell grep -l '^//go:build.*race' $p/*.go),,$p))
+race: ## run the most concurrent packages and the demo under the race detector (needs a C compiler); the demo is slow there, so only races (exit code 66) count
+	CGO_ENABLED=1 $(SHORT) -race $(RACED)
 	CGO_ENABLED=1 $(GO) build -race -o mailquorum.race .
 	GORACE="halt_on_error=1 exitcode=66" ./mailquorum.race demo --once || [ $$? -ne 66 ]
 
+# The tag only adds files, so one pass sees all.
 lint: ## run gofmt, go vet and staticcheck
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
-	$(GO) vet ./...
 	$(GO) vet -tags integration ./...
-	$(GO) tool staticcheck ./...
+	$(GO) tool staticcheck -tags integration ./...
 
-integration: ## run the tests on real servers and in network namespaces (Debian and root: installs Postfix, Dovecot, PostgreSQL, Prometheus, Alertmanager and nftables, and unpacks Exim and Courier into /opt/exim-courier and a small Debian into /var/cache/mailquorum-test)
-	internal/testing/integration/provider.sh install >/tmp/mailquorum-install.log 2>&1 || (apt-get update -qq && internal/testing/integration/provider.sh install >/tmp/mailquorum-install.log 2>&1) || (tail -20 /tmp/mailquorum-install.log; exit 1)
-	@# One mostly waits for the disk, and the other compiles nfpm before tests compete for the CPU.
-	internal/testing/integration/host.sh install >/tmp/mailquorum-install.log 2>&1 & \
-	  ARCHES=$$($(GO) env GOARCH) FORMATS=deb DIST=dist/test deploy/package/build.sh; built=$$?; \
-	  wait $$! || { tail -20 /tmp/mailquorum-install.log; exit 1; }; exit $$built
-	$(GO) test -tags integration -count=1 -parallel 8 -timeout 50m -v ./internal/testing/integration/
-	$(GO) test -tags integration -count=1 -run '^TestRegionsComeAndGo$$' ./internal/cli
-	$(MAKE) browser
+# The tests on real servers need Debian and root, and install the packages that they use. They mostly
+# wait, so LABS of them run at once. A new one belongs to make integration, unless a list below names it.
+LAB = internal/testing/integration
+LABS ?= 8
+REAL = $(GO) test -tags integration -vet=off -count=1 -parallel $(LABS) -timeout 60m -v ./$(LAB)
+EXIM = TestOutcomesExim
+POSTGRES = TestBooksInPostgres|TestDatabaseAway
+PROMETHEUS = TestPromtool|TestDashboardsAndAlerts|TestRealAlertmanager
+PARTITIONS = TestPartitions
+TIMING = TestDefaultTiming
+PACKAGING = TestAnsible|TestImage|TestPackagesAreReproducible
+
+integration-install:
+	$(LAB)/internet.sh install
+	$(LAB)/host.sh install
+
+integration: integration-install ## play outages and kills on real servers, and the package on three hosts (Debian and root: installs Postfix, Dovecot, dnsmasq and nftables, and a small Debian into /var/cache/mailquorum-test)
+	$(REAL) -skip '^($(EXIM)|$(POSTGRES)|$(PROMETHEUS)|$(PARTITIONS)|$(TIMING)|$(PACKAGING)|TestSoak)$$'
+
+RELEASE_CHECKS = demo cluster race-all exim postgres prometheus partitions timing packaging browser crash powercut soak search fuzz planted sim
+release-check: ## run all that the gate (.ci/run) leaves out, even after a failure (hours; Debian and root); each part is a target too
+	$(MAKE) -j1 --keep-going $(RELEASE_CHECKS)
+
+cluster: ## play outages and attacks on whole clusters in virtual time, of which make test plays a few, and count false pages; needs only Go
+	$(GO) test -timeout 20m ./internal/testing/demo ./internal/testing/sim
+	$(GO) test -run TestOnGraph ./internal/testing/outcomes
+
+race-all: ## run all unit tests under the race detector, with more cases of each property
+	CGO_ENABLED=1 $(GO) test -race -timeout 30m ./...
+
+exim: integration-install ## play each fate of a canary on Exim and Courier (unpacks them into /opt/exim-courier)
+	PROVIDER_SERVERS=exim-courier $(LAB)/provider.sh install
+	$(REAL) -run '^($(EXIM))$$'
+
+postgres: integration-install ## keep the history in PostgreSQL, and kill that during an outage
+	$(LAB)/install.sh postgresql
+	$(REAL) -run '^($(POSTGRES))$$'
+
+prometheus: integration-install ## check the dashboards and alert rules in Prometheus, and page through Alertmanager
+	$(LAB)/install.sh prometheus prometheus-alertmanager
+	$(REAL) -run '^($(PROMETHEUS))$$'
+
+partitions: integration-install ## cut five regions apart in six ways, around an outage
+	$(REAL) -run '^($(PARTITIONS))$$'
+
+timing: integration-install ## measure the time to the page on real servers, with the default timing
+	$(REAL) -run '^($(TIMING))$$'
+
+packaging: integration-install ## run the Ansible playbook and the image, and build the packages twice
+	$(LAB)/install.sh ansible-core umoci
+	$(REAL) -run '^($(PACKAGING))$$'
 
 browser: ## read the status pages in Chromium (Debian and root: installs Chromium, Node.js and playwright-core); SCREENSHOTS=1 rewrites their pictures in docs/images
 	internal/testing/demo/browser/install.sh
 	$(GO) test -tags integration -count=1 -v -run '^TestBrowser$$' ./internal/testing/demo $(if $(SCREENSHOTS),-screenshots $(CURDIR)/docs/images)
 
 SOAK ?= 30m
-soak: ## kill nodes for SOAK (30m) while canaries flow; run make integration first
+soak: integration-install ## kill nodes for SOAK (30m) while canaries flow
 	$(GO) test -tags integration -count=1 -timeout 0 -v -run '^TestSoak$$' ./internal/testing/integration/ -soak $(SOAK)
 
 KILLS ?= 500
@@ -84,7 +128,7 @@ bench-mesh: ## measure the speed and cost of spreading reports among NODES with 
 	$(GO) test -run TestScale -timeout 0 -v ./internal/mesh/ -mesh.doc $(CURDIR)/docs/mesh.md -mesh.nodes $(NODES) -mesh.routes $(ROUTES) -mesh.loss $(LOSS) -mesh.span $(SPAN)
 	$(GO) test -run TestViews -timeout 0 -v ./internal/mesh/ -mesh.doc $(CURDIR)/docs/mesh.md -mesh.views 10,30 -mesh.watch 10m
 
-bench-real: ## run benchmarks on real servers, including the measurement error (Debian and root; run make integration first)
+bench-real: integration-install ## run benchmarks on real servers, including the measurement error (Debian and root)
 	$(GO) test -tags integration -run '^$$' -bench Real ./internal/testing/integration/
 	@export PROVIDER_DIR=$${PROVIDER_DIR:-/tmp/mailquorum-bench} PROVIDER_SCRIPT=$(CURDIR)/internal/testing/integration/provider.sh; \
 	  trap '$$PROVIDER_SCRIPT wipe' EXIT; $$PROVIDER_SCRIPT start && eval "$$($$PROVIDER_SCRIPT env)" && \

@@ -42,30 +42,6 @@ func CheckControls(ctx context.Context, by control.Checker, targets []control.Ta
 	return views
 }
 
-// checkReference checks a reference route as a control. It fails if its newest canary found no
-// connection, was lost or bounced, or if one has been in flight for two intervals. There is no
-// result before the first outcome, or while the other provider refuses the mail.
-func (r *route) checkReference() (v ControlView, ok bool) {
-	if !r.Reference {
-		return v, false
-	}
-	r.agent.mu.Lock()
-	c := r.newest
-	r.agent.mu.Unlock()
-	v = ControlView{Name: r.Name, At: time.Now(), Answer: c.Outcome.String(), Took: c.Latency.Seconds()}
-	switch _, oldest := r.pending(); {
-	case oldest > 2*r.agent.timing.Interval:
-		v.Answer, v.Error = "", "no mail for "+oldest.Round(time.Second).String()
-	case c.Outcome.HasArrived():
-		v.Passed = true
-	case c.Outcome == probes.Lost, c.Outcome == probes.Bounced, c.Outcome == probes.Failed && c.Reply.Code == 0:
-		v.Error = c.Error
-	default:
-		return v, false
-	}
-	return v, true
-}
-
 // controls distinguishes a fault of this region's network from a fault of the provider, by checking
 // targets outside the provider. It is safe for concurrent use.
 type controls struct {

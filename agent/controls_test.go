@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"log/slog"
 	"net"
@@ -13,10 +12,8 @@ import (
 	"time"
 
 	"mailquorum/internal/roster"
-	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/internal/testing/wiretest"
-	"mailquorum/internal/vote"
 	"mailquorum/probes"
 	"mailquorum/probes/control"
 	"mailquorum/probes/smtp"
@@ -157,65 +154,6 @@ func TestAControlThatFailsWhileMailArrivesIsIgnored(t *testing.T) {
 				t.Errorf("%q is logged %d times, want %d", what, n, want)
 			}
 		}
-	})
-}
-
-// A route through another provider is a control: it fails with this region's network,
-// and never is evidence, whatever becomes of its mail.
-func TestAReferenceIsAControlAndNoEvidence(t *testing.T) {
-	var ca *mailtest.CA
-	inWorld(t, func(cfg *Config) {
-		var err error
-		if ca, err = mailtest.NewCA(); err != nil {
-			t.Fatal(err)
-		}
-		trust := &tls.Config{RootCAs: ca.CertPool()}
-		box, ref := cfg.Mailboxes[0], cfg.Routes[0]
-		box.Name, box.Address, box.TLSConfig = "elsewhere", "mail.else.test:993", trust
-		ref.Name, ref.Service, ref.Reference, ref.Mailbox = "reference", "", true, "elsewhere"
-		ref.Submit.Address, ref.Submit.TLSConfig = "mail.else.test:465", trust
-		cfg.Mailboxes, cfg.Routes = append(cfg.Mailboxes, box), append(cfg.Routes, ref)
-	}, func(w *world) {
-		other, err := mailtest.StartProvider(mailtest.ProviderConfig{Listen: w.network.Listen, Domain: "provider.test", Host: "mail.else.test", CA: ca,
-			SMTPS: "mail.else.test:465", IMAPS: "mail.else.test:993", Users: []mailtest.User{{Name: "canary", Password: worldPassword}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() {
-			w.stop()
-			other.Close()
-			w.start()
-		}()
-		is := func(passed bool) func() bool {
-			return func() bool { v := w.control("reference"); return v.Name != "" && v.Passed == passed }
-		}
-		w.within(5*time.Minute, "it passes", is(true))
-		for what, fault := range map[string]func(on bool){
-			"no connection": func(on bool) { w.network.Cut("agent-here", "mail.else.test", on) },
-			"no delivery": func(on bool) {
-				other.Set(mailtest.Normal)
-				if on {
-					other.Set(mailtest.Drop)
-				}
-			},
-		} {
-			fault(true)
-			w.within(10*time.Minute, what, is(false))
-			if n := w.metric(`mailquorum_control_up{target="reference"}`); n != "0" {
-				t.Errorf("%s: control_up is %q", what, n)
-			}
-			for _, r := range w.agent.RouteViews() {
-				if !r.Reference && (r.Vote.Opinion == vote.Down || r.Vote.Weight != 0) {
-					t.Errorf("%s: %s: %+v", what, r.Route, r.Vote)
-				}
-			}
-			fault(false)
-			w.within(10*time.Minute, "it passes again after "+what, is(true))
-		}
-		// A refusal by the other provider does not indicate a fault in our network.
-		other.RefuseAuth(true)
-		w.within(5*time.Minute, "it says nothing", func() bool { return w.control("reference").Name == "" })
-		other.RefuseAuth(false)
 	})
 }
 

@@ -96,24 +96,6 @@ func TestWhatSaysThatALoginPasses(t *testing.T) {
 	}
 }
 
-// An agent reports a roster route for which it has no account, whatever the state of its own routes.
-// It keeps probing those.
-func TestALackingAccountIsReported(t *testing.T) {
-	inWorld(t, func(c *Config) { c.Lacks = []string{"mail"} }, func(w *world) {
-		w.has(2*time.Minute, probes.Delivered)
-		time.Sleep(10 * time.Minute)
-		w.agent.voter.mu.Lock()
-		defer w.agent.voter.mu.Unlock()
-		said := map[wire.Question]vote.Vote{}
-		for _, v := range w.agent.voter.currentVotes(time.Now()) {
-			said[v.question] = v.Vote
-		}
-		if _, votes := said[wire.Delivery]; !votes || said[wire.Account].Opinion != vote.Down || said[wire.Account].Reason != vote.OwnAccount {
-			t.Errorf("%+v", said)
-		}
-	})
-}
-
 // A mailbox that receives only bounces has no vote. The agent reports its refused login once, beside
 // the votes, for the service of the bounces.
 func TestARefusedMailboxOfBouncesIsTold(t *testing.T) {

@@ -50,20 +50,13 @@ func (a *Agent) registerMetrics() {
 			a.counter("mailquorum_mailbox_errors_total", box.name, o.String())
 		}
 	}
-	registerControl := func(name string) {
-		m.BoolFunc("mailquorum_control_up", func() bool { return findControl(a.controls.newestRound(), name).Passed }, name, region)
-	}
 	for _, t := range a.controls.targets {
-		registerControl(t.Name)
+		m.BoolFunc("mailquorum_control_up", func() bool { return findControl(a.controls.newestRound(), t.Name).Passed }, t.Name, region)
 	}
 	services := map[string]bool{}
 	for _, r := range a.routes {
 		r.registerMetrics(m)
-		if r.Reference {
-			registerControl(r.Name)
-		} else {
-			services[r.Service] = true
-		}
+		services[r.Service] = true
 	}
 	for s := range services {
 		for _, o := range []vote.Opinion{vote.Up, vote.Down, vote.Abstain, vote.Unsettled} {

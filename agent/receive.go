@@ -249,12 +249,12 @@ func (m *mailbox) recordFailure(err *probes.Error) {
 // belongs to the first service that uses it, so that its failure makes one ticket.
 func (m *mailbox) serviceIndexes() (services []uint16) {
 	for _, r := range m.routes {
-		if !r.Reference && !slices.Contains(services, uint16(r.serviceIndex)) {
+		if !slices.Contains(services, uint16(r.serviceIndex)) {
 			services = append(services, uint16(r.serviceIndex))
 		}
 	}
 	for _, r := range m.agent.routes {
-		if len(services) == 0 && !r.Reference && slices.Contains(r.Bounces, m.name) {
+		if len(services) == 0 && slices.Contains(r.Bounces, m.name) {
 			return []uint16{uint16(r.serviceIndex)}
 		}
 	}
@@ -269,9 +269,6 @@ func (r *route) finishCanary(fl *flight) probes.Canary {
 	c, submission := fl.Canary, r.transcripts.take(fl.ID)
 	a.journal.enqueue(c)
 	a.voter.recordOutcome(time.Now(), r, c)
-	if !c.Sent.Before(r.newest.Sent) {
-		r.newest = c
-	}
 	if c.Outcome.HasArrived() {
 		r.recordArrival(c)
 	} else { // it may never come, so it waits in the journal

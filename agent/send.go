@@ -27,10 +27,6 @@ type Route struct {
 	ReturnPath string // of the envelope; it may hold probes.TagMark; empty: Submit.From
 	Size       int    // least size of a canary in bytes: see probes.Message
 	Attachment bool   // see probes.Message
-
-	// Reference makes the route a control. It goes through another provider, has no Service, and
-	// does not vote.
-	Reference bool
 }
 
 // NewMessage returns the mail for a canary. The same arguments give the same mail.
@@ -61,8 +57,8 @@ type route struct {
 	Route
 	agent        *Agent
 	mailbox      *mailbox
-	serviceIndex int    // in the roster; -1 for a reference
-	provider     string // empty for a reference
+	serviceIndex int // in the roster
+	provider     string
 	schedule     *schedule
 	slots        chan struct{} // one element for each submission in progress
 	accountSlots chan struct{} // the same, shared by the routes of one account at one server
@@ -73,9 +69,8 @@ type route struct {
 	refusal     refusal
 	greylist    greylist
 	transcripts transcripts
-	newest      probes.Canary // that has an outcome
-	altered     string        // the parts of the newest arrival that changed in transit
-	stalled     time.Time     // since when no accepted canary has arrived promptly
+	altered     string    // the parts of the newest arrival that changed in transit
+	stalled     time.Time // since when no accepted canary has arrived promptly
 	lastArrival time.Time
 	lastLatency time.Duration
 	certExpiry  time.Time // of the submission server
@@ -84,11 +79,11 @@ type route struct {
 func (a *Agent) addRoute(c Route) error {
 	r := &route{Route: c, agent: a, serviceIndex: a.node.Roster.ServiceIndex(c.Service),
 		accountSlots: make(chan struct{}, roster.SubmitsAtOnce), slots: make(chan struct{}, roster.SubmitsAtOnce)}
-	if r.serviceIndex >= 0 {
-		r.provider = a.node.Roster.Services[r.serviceIndex].Provider
-	} else if !c.Reference {
+	if r.serviceIndex < 0 {
 		return fmt.Errorf("the roster has no service %q", c.Service)
 	}
+	r.provider = a.node.Roster.Services[r.serviceIndex].Provider
+
 	i := slices.IndexFunc(a.mailboxes, func(m *mailbox) bool { return m.name == c.Mailbox })
 	if i < 0 {
 		return fmt.Errorf("mailbox %q is not configured", c.Mailbox)
@@ -197,9 +192,7 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 		return
 	}
 	failure := a.controls.recheckDNS(ctx, probes.AsError(probes.StageNone, err), r.Submit)
-	if !r.Reference {
-		failure = a.controls.excuseFailure(failure)
-	}
+	failure = a.controls.excuseFailure(failure)
 	a.log.Warn("submission failed", "route", r.Name, "canary", c.ID.String(), "outcome", failure.Outcome.String(), "err", failure,
 		"egress", res.Egress, "server", res.Server, "hint", failure.Hint)
 	if resolved := r.recordSubmission(fl, res, failure); resolved {

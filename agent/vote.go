@@ -27,8 +27,6 @@ type voter struct {
 	node    *node.Node
 	journal *recorder
 	routes  []*route
-	lacks   []string // Config.Lacks
-	started time.Time
 	changed chan struct{} // capacity 1: a vote may have changed
 	urgent  atomic.Bool   // report even if none has
 
@@ -50,11 +48,15 @@ type answer struct {
 }
 
 // newVoter restores the evidence of the routes from the journal.
-func newVoter(n *node.Node, j *recorder, routes []*route, lacks []string) (*voter, error) {
+func newVoter(n *node.Node, j *recorder, routes []*route) (*voter, error) {
 	now := time.Now()
-	v := &voter{node: n, journal: j, routes: routes, lacks: lacks, started: now, lastTick: now, changed: make(chan struct{}, 1),
+	v := &voter{node: n, journal: j, routes: routes, lastTick: now, changed: make(chan struct{}, 1),
 		unchecked: make(chan struct{}, 1), evidence: map[*route]*evidence.Route{}, local: evidence.NewLocal(n.Timing),
-		incidents: incident.InitialRecords(n.Roster)}
+		incidents: map[string]incident.Record{}}
+	for _, s := range n.Roster.Services {
+		v.incidents[s.Provider] = incident.Record{Provider: s.Provider}
+	}
+
 	pools := map[string][]*evidence.Route{}
 	for _, r := range routes {
 		if err := v.restoreEvidence(now, r); err != nil {
@@ -141,8 +143,8 @@ func (v *voter) recordControls(passed, total int) {
 	defer v.mu.Unlock()
 	now := time.Now()
 	localFault := v.local.RecordControls(now, passed, total)
-	for r, e := range v.evidence {
-		if localFault && !r.Reference {
+	for _, e := range v.evidence {
+		if localFault {
 			e.ExcuseFailures(now)
 		}
 	}
@@ -204,7 +206,7 @@ func (v *voter) suspectedServices(now time.Time) (services []int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, r := range v.routes {
-		if !r.Reference && v.evidence[r].IsSuspicious(now) && !v.local.HasFailingControls(now) && !r.schedule.inIncident.Load() {
+		if v.evidence[r].IsSuspicious(now) && !v.local.HasFailingControls(now) && !r.schedule.inIncident.Load() {
 			services = append(services, r.serviceIndex)
 		}
 	}
@@ -251,9 +253,6 @@ func (v *voter) currentVotes(now time.Time) (out []answer) {
 		}
 		if len(routes) > 0 {
 			out = append(out, answer{wire.Delivery, s.Name, delivery})
-		}
-		if own.Opinion != vote.Down && slices.Contains(v.lacks, s.Name) {
-			own = vote.Vote{Opinion: vote.Down, Reason: vote.OwnAccount, Stage: probes.StageAuth, Since: v.started}
 		}
 		if own.Reason == vote.OwnAccount {
 			out = append(out, answer{wire.Account, s.Name, own})
@@ -310,7 +309,7 @@ func (v *voter) reportsFast(now time.Time) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(v.routes, func(r *route) bool { return !r.Reference && v.evidence[r].IsSuspicious(now) })
+	return slices.ContainsFunc(v.routes, func(r *route) bool { return v.evidence[r].IsSuspicious(now) })
 }
 
 func (v *voter) hasNewVotes(now time.Time) bool {

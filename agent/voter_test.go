@@ -82,7 +82,7 @@ func TestFailuresWhileControlsFailAreNoEvidence(t *testing.T) {
 func TestAStarvedAgentAbstains(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		// This voter's node does not run, so only the test ticks, and the mesh has no bad links.
-		v, err := newVoter(newNode(w, w.roster), w.agent.journal, w.agent.routes, nil)
+		v, err := newVoter(newNode(w, w.roster), w.agent.journal, w.agent.routes)
 		if err != nil {
 			w.Fatal(err)
 		}

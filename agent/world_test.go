@@ -164,8 +164,12 @@ func (w *world) has(limit time.Duration, o probes.Outcome) (c probes.Canary) {
 
 // get asks the agent's own HTTP server.
 func (w *world) get(path string) (int, string) {
+	mux := http.NewServeMux()
+	mux.Handle("/debug/", w.agent.Handler())
+	w.agent.node.HandleHealth(mux)
+
 	rec := httptest.NewRecorder()
-	w.agent.Handler().ServeHTTP(rec, httptest.NewRequest(http.MethodGet, path, nil))
+	mux.ServeHTTP(rec, httptest.NewRequest(http.MethodGet, path, nil))
 	return rec.Code, rec.Body.String()
 }
 

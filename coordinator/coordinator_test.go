@@ -33,7 +33,7 @@ func coordinator(t testing.TB, st *store.Store) *Coordinator {
 	t.Helper()
 	r := wiretest.NewRoster([]string{"mail"}, "eu", "us", "ap")
 	name := r.Coordinators()[0].Name
-	c, err := New(Config{Node: newNode(t, r, name), Store: st, Pages: []notify.Route{{To: nobody{}, Subjects: []string{"outage", "blind", "account"}}},
+	c, err := New(Config{Node: newNode(t, r, name), Store: st, Pages: []notify.Route{{To: nobody{}, Only: &notify.Selection{Pages: []string{"mail"}}}},
 		URL: "https://status.example/", Version: "test"})
 	if err != nil {
 		t.Fatal(err)
@@ -139,7 +139,7 @@ func TestWhatReturnsIsOneIncidentWithASecondPage(t *testing.T) {
 }
 
 func TestOnlyWhatIsAskedForGoesOut(t *testing.T) {
-	for kind, want := range map[api.SubjectKind]int{api.SubjectRegional: 0, api.SubjectAccount: 1} {
+	for kind, want := range map[api.SubjectKind]int{api.SubjectRegional: 0, api.SubjectAccount: 0, api.SubjectBlind: 1} {
 		st := store.NewInMemory()
 		c := coordinator(t, st)
 		n := notice(c, incident.NoticeOpened, time.Now())
@@ -160,7 +160,7 @@ func TestStatusBeforeAnythingIsKnown(t *testing.T) {
 	if err := c.Ready(); err == nil || !strings.Contains(err.Error(), "still listening") {
 		t.Errorf("ready at once: %v", err)
 	}
-	if c.Healthy() == nil {
+	if c.node.IsAlive() {
 		t.Error("healthy although the loop never turned")
 	}
 }

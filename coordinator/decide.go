@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )
 
@@ -172,7 +174,7 @@ func (d *decider) incidentAfter(in api.Incident, n incident.Notice) api.Incident
 		if n.Kind == incident.NoticeOpened && n.Happened.IsZero() && !p.firstDown.Before(in.Onset) {
 			in.Voted = p.firstDown
 		}
-		if rec := p.machine.Record(); n.Kind == incident.NoticeClosed && rec.Opened == n.Epoch {
+		if rec := p.machine.Record(); n.Kind == incident.NoticeClosed && p.machine.Base()+rec.Opened == n.Epoch {
 			in.Ended = rec.Up.ReportTime()
 		}
 	}
@@ -239,7 +241,7 @@ func (d *decider) publishRecord(rec incident.Record) {
 // publishSaved publishes the record of each provider that has had an incident.
 func (d *decider) publishSaved() {
 	for _, s := range d.providers {
-		if rec := s.machine.Record(); rec.Progress() > incident.NewRecord(d.Node.Roster, "").Progress() && d.Node.Roster.ServicesOf(rec.Provider) != nil {
+		if rec := s.machine.Record(); rec.Progress() > 0 && d.Node.Roster.ServicesOf(rec.Provider) != nil {
 			d.publishRecord(rec)
 		}
 	}
@@ -273,13 +275,18 @@ func (d *decider) checkAlert(in api.Incident, action store.Action, alert api.Ale
 	defer d.mu.Unlock()
 
 	p := d.providers[in.Provider]
-	epoch := alert.Epoch
 	switch {
-	case action == store.Trigger && (!in.Closed.IsZero() || in.Epoch > epoch):
+	case action == store.Trigger && (!in.Closed.IsZero() || in.Epoch > alert.Epoch):
 		return notify.Drop
+	case p != nil && action == store.Trigger && in.Subject.Kind() == api.SubjectBlind && !d.isMonitorBlind(p.machine, in.Services):
+		return notify.Hold
 	case p == nil || !in.IsDelivery():
 		return notify.Send
+	case action == store.Resolve && alert.Epoch <= p.machine.Base():
+		return notify.Send // the regions have forgotten its epoch
 	}
+
+	epoch := alert.Epoch - p.machine.Base()
 	services := d.Node.Roster.ServicesOf(in.Provider)
 	isOver := !in.Closed.IsZero() || in.Alert != alert.WithPage(0)
 	if action == store.Resolve && isOver && (p.machine.Record().Closed < epoch || services == nil) {
@@ -293,4 +300,22 @@ func (d *decider) checkAlert(in api.Incident, action store.Action, alert api.Ale
 		}
 	}
 	return notify.Hold
+}
+
+// isMonitorBlind reports whether a blind page about some services is still true. A coordinator whose own
+// network has failed leaves it to the others. Otherwise it would page as soon as its network is back.
+func (d *decider) isMonitorBlind(m *incident.Machine, services []string) bool {
+	hasPeers := len(d.Node.Roster.Coordinators()) > 1
+	for _, service := range services {
+		v, _ := m.Verdicts(service)
+		isCutOff := hasPeers && v.CanTell()+v.Silent >= v.Q && slices.ContainsFunc(v.Ballots, d.isOwnNetworkDown)
+		if v.N == 0 || m.IsBlind(service) && !isCutOff {
+			return true
+		}
+	}
+	return len(services) == 0
+}
+
+func (d *decider) isOwnNetworkDown(b verdict.Ballot) bool {
+	return b.Region.Name == d.Node.Self.Region && b.Fresh && b.Vote.Opinion == vote.Abstain && b.Vote.Reason == vote.ControlFails
 }

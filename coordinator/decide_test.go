@@ -84,7 +84,7 @@ func TestNewcomerTakesInAllIncidents(t *testing.T) {
 	told := 0
 	for _, n := range r.Coordinators()[1:] {
 		for _, s := range services {
-			rec := incident.NewRecord(r, s)
+			rec := incident.Record{Provider: s}
 			rec.Blinds = 1
 			if c.node.Receive(wire.Seal(r.Cluster, wire.KindIncident, n.Name, wiretest.Key(n.Name), wire.Marshal(&rec))) {
 				told++

@@ -187,7 +187,7 @@ func TestAnEndWithoutProofEndsItsPage(t *testing.T) {
 
 func signed(version uint64, services ...string) *roster.Roster {
 	r := wiretest.NewRoster(services, "eu", "us", "ap")
-	r.First, r.Version = 4, version
+	r.Version = version
 	return r
 }
 
@@ -274,7 +274,7 @@ func TestHistoryDoesNotEnd(t *testing.T) {
 	if err != nil || len(all) != 1 || all[0].Down != 120 || all[0].Degraded != 0 || len(all[0].Runs) < 2 || all[0].Runs[1].Incident != "delivery/provider/1" {
 		t.Errorf("its month: %+v, %v", all, err)
 	}
-	h := web.Handler(c, web.Options{Metrics: http.NotFoundHandler(), Reports: c})
+	h := web.Handler(c, web.Options{Reports: c})
 	get := func(path string) *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest("GET", path, nil))

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/url"
@@ -95,19 +96,8 @@ func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 		Action: noticeActions[n.Kind], Alert: n.Alert, Revision: n.Revision, Incident: api.IncidentID(n.Subject, n.Epoch), At: n.At,
 		Summary: n.Text, Class: string(n.Class), Source: n.Subject.Provider(), Votes: n.Votes,
 	}
-	// Routes, severities and silences go by the services that give the incident its level.
-	for _, s := range n.Scope {
-		if s.Level == n.Class {
-			e.Services = append(e.Services, s.Service)
-		}
-	}
-	if e.Services == nil {
-		e.Services = n.Services
-	}
-	if n.Pages > 1 && n.Waking != nil { // an alert of its own
-		e.Services = n.Waking
-	}
-	e.Severity = nf.worstSeverity(n.Class, e.Services)
+	e.Services = routedServices(n)
+	e.Severity = severityOf(n.Class)
 	if all := nf.Node.Roster.ServicesOf(e.Source); len(all) == 1 {
 		e.Component = all[0]
 	}
@@ -130,18 +120,36 @@ func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 	return e
 }
 
-var defaultSeverities = map[api.Level]notify.Severity{api.LevelOutage: notify.Critical, api.LevelBlind: notify.Failure}
+// routedServices returns the services by which routes and silences select a notice's alert: those
+// that give the incident its level. A further page is an alert of its own. Its services stay out of
+// the updates of the first, or their team would be paged twice.
+func routedServices(n incident.Notice) (services []string) {
+	if n.Pages > 1 && n.Waking != nil {
+		return n.Waking
+	}
 
-// worstSeverity returns the highest severity that a level has for one of the services.
-func (nf *notifier) worstSeverity(level api.Level, services []string) notify.Severity {
-	class := string(level)
-	worst := notify.Info
-	for _, service := range services {
-		if s := cmp.Or(nf.Severity[class+"/"+service], nf.Severity[class], defaultSeverities[level], notify.Warning); s.IsAbove(worst) {
-			worst = s
+	for _, s := range n.Scope {
+		if s.Level == n.Class && !slices.Contains(n.OnFurtherPages, s.Service) {
+			services = append(services, s.Service)
 		}
 	}
-	return worst
+	switch {
+	case services != nil:
+		return services
+	case n.OnFurtherPages != nil:
+		return n.OnFirstPage
+	}
+	return n.Services
+}
+
+func severityOf(level api.Level) notify.Severity {
+	switch level {
+	case api.LevelOutage:
+		return notify.Critical
+	case api.LevelBlind:
+		return notify.Failure
+	}
+	return notify.Warning
 }
 
 // Links are optional URLs that notifications link to, besides the status page.
@@ -181,10 +189,14 @@ func (nf *notifier) checkNeeded(e notify.Event) notify.Need {
 		return notify.Send // its resolve supersedes its trigger
 	}
 	in, ok := nf.Store.Incident(e.Incident)
-	audible := slices.ContainsFunc(e.Services, func(service string) bool { return !isSilenced(nf.Store, time.Now(), service) })
-	if !ok || e.Action == store.Trigger && in.Closed.IsZero() && !audible {
+	if !ok {
 		return notify.Hold
 	}
+	if now := time.Now(); e.Action == store.Trigger && in.Closed.IsZero() && nf.areSilenced(now, e.Services) {
+		nf.announceSilences(now) // it may have begun since the last reminders
+		return notify.Hold
+	}
+
 	// The last mail may have arrived just before the close. Give the history a moment to count it.
 	if age := time.Since(e.At); e.Action == store.Resolve && nf.History != nil && !in.Final && age.Abs() < nf.Node.Timing.Rank/2 {
 		return notify.Hold
@@ -231,23 +243,56 @@ func (nf *notifier) sendReminders(ctx context.Context) {
 	}
 }
 
-// announceSilences opens an alert for each silence or maintenance, and resolves it at the end.
-// People must learn that they will not be paged, because a stolen key can sign a silence too.
+// announceSilences opens an alert when a silence or maintenance begins, and resolves it at the end.
+// People must learn that they will not be paged, because a stolen key can sign a silence too. So
+// no silence holds a page back before its announcement is in the outbox: see checkNeeded.
 // It returns the open alerts.
 func (nf *notifier) announceSilences(now time.Time) (open []api.AlertID) {
-	for _, r := range listSilences(nf.Store) {
+	for _, r := range nf.listSilences() {
 		e := nf.silenceEvent(now, r)
-		trigger := notify.TriggerJob(now, e)
-		trigger.KeepUntil = r.Until
-		if now.Before(r.Until) {
-			nf.Store.Note(store.Change{Jobs: []store.Job{trigger}}) // the store ignores known jobs
+		switch {
+		case r.IsActive(now):
+			trigger := notify.TriggerJob(now, e)
+			trigger.KeepUntil = r.Until
+			nf.addJobs(trigger)
 			open = append(open, e.Alert)
-		} else if _, announced := nf.Store.FindJob(trigger.JobID); announced {
-			nf.Store.Note(store.Change{Jobs: notify.ResolveJobs(now, nf.Node.Timing.Rank, e)})
+		case !now.Before(r.Until):
+			nf.resolveAnnouncement(now, e)
 		}
 	}
-	nf.pipeline.Wake()
 	return open
+}
+
+// resolveRemovedWindows resolves the announcements of windows that the file no longer has.
+func (nf *notifier) resolveRemovedWindows(now time.Time) {
+	listed := map[api.AlertID]bool{}
+	for _, r := range nf.listSilences() {
+		listed[nf.silenceEvent(now, r).Alert] = true
+	}
+
+	for _, j := range nf.Store.ListJobs(true) {
+		var e notify.Event
+		if j.Alert.Subject.Kind() == api.SubjectSilence && !listed[j.Alert] && json.Unmarshal(j.Event, &e) == nil {
+			e.At = now
+			nf.resolveAnnouncement(now, e)
+		}
+	}
+}
+
+// resolveAnnouncement does nothing for a silence that was never announced.
+func (nf *notifier) resolveAnnouncement(now time.Time, e notify.Event) {
+	if _, announced := nf.Store.FindJob(store.JobID{Alert: e.Alert, Action: store.Trigger}); announced {
+		nf.addJobs(notify.ResolveJobs(now, nf.Node.Timing.Rank, e)...)
+	}
+}
+
+// addJobs adds jobs to the outbox unless it has the first. It wakes the pipeline only then, because
+// the pipeline itself may be the caller.
+func (nf *notifier) addJobs(jobs ...store.Job) {
+	if _, known := nf.Store.FindJob(jobs[0].JobID); !known {
+		nf.Store.Note(store.Change{Jobs: jobs})
+		nf.pipeline.Wake()
+	}
 }
 
 func (nf *notifier) silenceEvent(now time.Time, r store.Remark) notify.Event {
@@ -255,11 +300,20 @@ func (nf *notifier) silenceEvent(now time.Time, r store.Remark) notify.Event {
 	e := notify.Event{
 		Alert: api.AlertID{Cluster: nf.Node.Roster.Cluster, Subject: api.NewSubject(api.SubjectSilence, r.ID), Epoch: 1},
 		At:    now, Severity: notify.Info, Class: notify.Silence,
-		Component: r.Service, Source: cmp.Or(r.Service, nf.Node.Roster.Cluster),
-		Details: map[string]any{"silence": r.ID, "author": r.Author, "coordinator": r.Signer, "reason": r.Text},
+		Services: r.ListServices(), Component: r.Service, Source: cmp.Or(r.Service, nf.Node.Roster.Cluster),
+		Details: map[string]any{"silence": r.ID, "author": r.Author, "reason": r.Text},
 	}
-	e.Summary = fmt.Sprintf("Nobody is paged about %s from %s until %s: %s by %q, through %s. To end it: mailquorum resume %s",
-		cmp.Or(r.Service, "any service"), r.From.UTC().Format(layout), r.Until.UTC().Format(layout), r.Kind, r.Author, r.Signer, r.ID)
+
+	origin := "by " + r.Author
+	if r.IsFromFile() {
+		e.Details["services"] = r.Services
+	} else {
+		e.Details["coordinator"] = r.Signer
+		origin = fmt.Sprintf("by %q, through %s", r.Author, r.Signer)
+	}
+	e.Summary = fmt.Sprintf("Nobody is paged about %s from %s until %s: %s %s. To end it: %s",
+		cmp.Or(r.ServiceNames(), "any service"), r.From.UTC().Format(layout), r.Until.UTC().Format(layout), r.Kind, origin, r.EndHint())
+
 	if nf.URL != "" {
 		e.Links = []notify.Link{{Kind: "status", Text: "Status page", Href: strings.TrimSuffix(nf.URL, "/") + "/"}}
 	}

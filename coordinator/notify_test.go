@@ -19,12 +19,8 @@ import (
 // A resolve keeps the trigger's labels and is sent even if the routes no longer match.
 func TestAPageEndsAsItBegan(t *testing.T) {
 	for what, change := range map[string]func(*Config){
-		"severity": func(g *Config) { g.Severity = map[string]notify.Severity{"outage": notify.Info} },
-		"at_least": func(g *Config) {
-			g.Severity = map[string]notify.Severity{"outage": notify.Warning}
-			g.Pages = []notify.Route{{To: nobody{}, AtLeast: notify.Failure}}
-		},
-		"subjects": func(g *Config) { g.Pages = []notify.Route{{To: nobody{}, Subjects: []string{"blind"}}} },
+		"selection": func(g *Config) { g.Pages = []notify.Route{{To: nobody{}, Only: &notify.Selection{}}} },
+		"routes":    func(g *Config) { g.Pages = nil },
 	} {
 		st := store.NewInMemory()
 		c := coordinator(t, st)
@@ -95,20 +91,6 @@ func TestASilenceEndsNoAlert(t *testing.T) {
 	}
 	if c.notifier.sendReminders(t.Context()); to.sent != 1 {
 		t.Errorf("repeated %d times in a silence, want 1", to.sent)
-	}
-}
-
-func TestTheMoreSpecificSeverityWins(t *testing.T) {
-	c := coordinator(t, store.NewInMemory())
-	c.cfg.Severity = map[string]notify.Severity{"outage": notify.Failure, "outage/mail": notify.Info, "degraded/other": notify.Critical}
-	for subject, want := range map[string]notify.Severity{
-		"outage/mail": notify.Info, "outage/other": notify.Failure, "degraded/other": notify.Critical, "degraded/mail": notify.Warning,
-		"outage/mail,other": notify.Failure,
-	} {
-		class, services, _ := strings.Cut(subject, "/")
-		if got := c.notifier.worstSeverity(api.Level(class), strings.Split(services, ",")); got != want {
-			t.Errorf("%s is of severity %s, want %s", subject, got, want)
-		}
 	}
 }
 

@@ -47,7 +47,10 @@ type stage struct {
 	canaries []probes.Canary // that each region has sent
 }
 
-func play(t *testing.T, script func(*stage)) *stage {
+func play(t *testing.T, script func(*stage)) *stage { return playWith(t, func(*Config) {}, script) }
+
+// playWith is play with a changed configuration.
+func playWith(t *testing.T, change func(*Config), script func(*stage)) *stage {
 	s := &stage{}
 	synctest.Test(t, func(t *testing.T) {
 		r := wiretest.NewRoster([]string{"in", "out"}, "eu", "us", "ap")
@@ -55,7 +58,9 @@ func play(t *testing.T, script func(*stage)) *stage {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.c, err = New(Config{Node: newNode(t, r, r.Coordinators()[0].Name), Store: store.NewInMemory(), Pages: []notify.Route{{To: to}}})
+		cfg := Config{Node: newNode(t, r, r.Coordinators()[0].Name), Store: store.NewInMemory(), Pages: []notify.Route{{To: to}}}
+		change(&cfg)
+		s.c, err = New(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,6 +87,9 @@ func (s *stage) run(minutes int, in, out vote.Reason) {
 			} else {
 				s.since[i] = cmp.Or(s.since[i], now)
 				v = vote.Vote{Opinion: vote.Down, Reason: why, Since: s.since[i], Last: now.Add(step)}
+			}
+			if why == vote.NoData {
+				v = vote.Vote{Reason: why}
 			}
 			votes = append(votes, wire.MakeVote(wire.Delivery, i, s.c.decider.providers["provider"].machine.Record().VotingEpoch(), v, wire.Count{}))
 			if round%6 == 0 {
@@ -324,11 +332,14 @@ func TestMaintenanceSilencesOnlyFromItsStart(t *testing.T) {
 
 		s.run(1, works, works)
 		s.run(2, vote.Refused, works)
-		s.wantAlerts(announcement, firstAlert+" critical open")
+		s.c.notifier.sendReminders(s.Context())
+		s.run(1, vote.Refused, works)
+		s.wantAlerts(firstAlert + " critical open")
 
-		s.run(18, works, works)
+		// No reminders run: the page that it holds back has it announced.
+		s.run(17, works, works)
 		s.run(2, vote.Refused, works)
-		s.wantAlerts(announcement, firstAlert+" critical resolved")
+		s.wantAlerts(firstAlert+" critical resolved", announcement)
 	})
 }
 

@@ -31,6 +31,24 @@ const (
 	maxPublishedAge  = 400 * 24 * time.Hour // older remarks are not sent again at a start
 )
 
+// Window is planned maintenance from the configuration file. It acts like a remark of kind
+// api.Maintenance, but no remark can end it.
+type Window struct {
+	Services    []string // at least one
+	From, Until time.Time
+	Text        string
+}
+
+// toRemark derives the same ID at all coordinators. Its underscore is not valid in the ID of a
+// signed remark, so a stolen key cannot hide a silence behind a window's announcement.
+func (w Window) toRemark() api.Remark {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %s", w.From.Unix(), w.Until.Unix(), w.Text))
+	return api.Remark{
+		ID: fmt.Sprintf("file_%.8x", sum), Made: w.From.UTC(), Kind: api.Maintenance, Author: "the configuration file",
+		Services: w.Services, From: w.From.UTC(), Until: w.Until.UTC(), Text: w.Text,
+	}
+}
+
 // remarks validates people's remarks and shares them between the coordinators.
 type remarks struct {
 	*Config
@@ -122,6 +140,8 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 		return nil, fmt.Errorf("text: want at most %d bytes", maxRemarkText)
 	case len(r.ID) > 64 || !roster.ValidName(r.ID) || r.Made.IsZero():
 		return nil, errors.New("want an ID and a creation time")
+	case r.IsFromFile():
+		return nil, errors.New("services: want one service, or none for all")
 	}
 	switch r.Kind {
 	case api.Acknowledged, api.Answered, api.Note:
@@ -148,10 +168,17 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 // checkTarget checks the incident or silence that a remark refers to. Remarks from other
 // coordinators skip this, because they can arrive before their target.
 func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
-	isTarget := func(s api.Remark) bool { return s.ID == r.Of }
-	if r.Kind == api.End && !slices.ContainsFunc(pendingSilences(rs.Store, now), isTarget) {
-		return fmt.Errorf("%w: no maintenance or silence %q is active or scheduled", api.ErrNotFound, r.Of)
+	if r.Kind == api.End {
+		pending := rs.pendingSilences(now)
+		i := slices.IndexFunc(pending, func(s api.Remark) bool { return s.ID == r.Of })
+		switch {
+		case i < 0:
+			return fmt.Errorf("%w: no maintenance or silence %q is active or scheduled", api.ErrNotFound, r.Of)
+		case pending[i].IsFromFile():
+			return fmt.Errorf("%w: %s is a window of the configuration file: edit the file to end it", api.ErrInvalid, r.Of)
+		}
 	}
+
 	if r.Incident == "" {
 		return nil
 	}
@@ -217,8 +244,8 @@ func (rs *remarks) publishSaved() {
 
 // listSilences returns all silences and maintenance windows. If a person ended one early, its
 // Until is that time.
-func listSilences(st *store.Store) (out []store.Remark) {
-	all := st.ListRemarks()
+func (c *Config) listSilences() (out []store.Remark) {
+	all := c.Store.ListRemarks()
 	ended := map[string]time.Time{}
 	for _, r := range slices.Backward(all) { // the earliest end wins
 		if r.Kind == api.End {
@@ -233,12 +260,16 @@ func listSilences(st *store.Store) (out []store.Remark) {
 			out = append(out, r)
 		}
 	}
+
+	for _, w := range c.Maintenance {
+		out = append(out, store.Remark{Remark: w.toRemark()})
+	}
 	return out
 }
 
 // pendingSilences returns the silences and maintenance windows that are active or scheduled.
-func pendingSilences(st *store.Store, now time.Time) (out []api.Remark) {
-	for _, r := range listSilences(st) {
+func (c *Config) pendingSilences(now time.Time) (out []api.Remark) {
+	for _, r := range c.listSilences() {
 		if now.Before(r.Until) {
 			out = append(out, r.Remark)
 		}
@@ -246,16 +277,21 @@ func pendingSilences(st *store.Store, now time.Time) (out []api.Remark) {
 	return out
 }
 
-func isSilenced(st *store.Store, now time.Time, service string) bool {
-	return slices.ContainsFunc(pendingSilences(st, now), func(r api.Remark) bool {
-		return (r.Service == "" || r.Service == service) && !now.Before(r.From)
-	})
+// areSilenced reports whether an active silence or maintenance covers each of the services.
+func (c *Config) areSilenced(now time.Time, services []string) bool {
+	silences := c.listSilences()
+	for _, service := range services {
+		if !slices.ContainsFunc(silences, func(r store.Remark) bool { return r.IsActive(now) && r.Covers(service) }) {
+			return false
+		}
+	}
+	return true
 }
 
 // maintenanceSpans returns the maintenance that a service's provider has announced.
-func maintenanceSpans(st *store.Store, service string) (out []sla.Span) {
-	for _, r := range listSilences(st) {
-		if r.Kind == api.Maintenance && (r.Service == "" || r.Service == service) {
+func (c *Config) maintenanceSpans(service string) (out []sla.Span) {
+	for _, r := range c.listSilences() {
+		if r.Kind == api.Maintenance && r.Covers(service) {
 			out = append(out, sla.Span{From: r.From, To: r.Until})
 		}
 	}

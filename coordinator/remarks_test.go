@@ -110,7 +110,7 @@ func TestNobodyIsPagedInSilence(t *testing.T) {
 	}
 }
 
-// A silence is announced at once, and again when it ends. A stolen key cannot silence a
+// A silence is announced when it begins, and again when it ends. A stolen key cannot silence a
 // year, prolong a silence, or flood people.
 func TestPeopleAreToldOfASilence(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
@@ -136,7 +136,7 @@ func TestPeopleAreToldOfASilence(t *testing.T) {
 		}
 		return n
 	}
-	r, err := c.AddRemark(api.Remark{Kind: api.Silence, Service: "mail", From: now.Add(time.Hour), Until: now.Add(2 * time.Hour), Author: "ann"})
+	r, err := c.AddRemark(api.Remark{Kind: api.Silence, Service: "mail", From: now, Until: now.Add(2 * time.Hour), Author: "ann"})
 	if err != nil || jobs(store.Trigger) != 1 {
 		t.Fatalf("%v, %d told", err, jobs(store.Trigger))
 	}

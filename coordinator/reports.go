@@ -162,7 +162,7 @@ func (c *Coordinator) serviceSLA(s roster.Service, year int, month time.Month, i
 		watch.Quorum, to = inferQuorum(period.Canaries, from)
 	}
 	minutes := rule.Minutes(from, to, watch, period.Canaries)
-	account := EvaluateSLA(rule, s, from, to, minutes, maintenanceSpans(c.cfg.Store, s.Name), incidents)
+	account := EvaluateSLA(rule, s, from, to, minutes, c.cfg.maintenanceSpans(s.Name), incidents)
 	account.Count, account.Routes = period.Count, sla.CountRouteMinutes(from, to, watch.Carry, period.Canaries)
 	return account, nil
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/csv"
 	"errors"
 	"log/slog"
-	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
@@ -311,7 +310,7 @@ func TestIncidentPageDoesNotCount(t *testing.T) {
 		fill(t, c, opened.Onset, 20, func(int, string) probes.Outcome { return probes.Failed })
 		c.decider.commitNotices([]incident.Notice{opened}, nil)
 		c.replicator.recountIncidents(opened.Onset.Add(14*time.Minute), trackedFor)
-		h := web.Handler(c, web.Options{Reports: c, Metrics: http.NotFoundHandler()})
+		h := web.Handler(c, web.Options{Reports: c})
 		check := func(path string, isListed bool) {
 			t.Helper()
 			w := httptest.NewRecorder()

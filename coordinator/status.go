@@ -25,10 +25,10 @@ func (c *Coordinator) Status() api.Status {
 	now, ro := time.Now(), c.node.Roster
 	st := api.Status{
 		Cluster: ro.Cluster, Node: c.node.Name, Version: c.cfg.Version, Now: now.UTC(),
-		Roster: fmt.Sprintf("%x", ro.Hash()), Edition: ro.Version, Interval: c.node.Timing.Interval,
+		Roster: fmt.Sprintf("%x", ro.Hash()), ConfigVersion: c.node.ConfigState().Running, Interval: c.node.Timing.Interval,
 		Starting:  now.Before(c.decider.settled),
 		Incidents: c.cfg.Store.Incidents(incidentsShown),
-		Quiet:     pendingSilences(c.cfg.Store, now),
+		Quiet:     c.cfg.pendingSilences(now),
 		Unjournal: c.cfg.Store.IsUnjournaled(),
 		Orphaned:  c.notifier.orphanedAlerts(),
 		Refused:   c.node.RefusedCounts(),
@@ -49,6 +49,8 @@ func nodeStatus(p node.Peer, ro *roster.Roster) api.Node {
 		Roster: p.ForeignRoster, Unjournal: p.Report.Unjournaled, Twice: p.DuplicateKey,
 	}
 	if p.Fresh {
+		out.ConfigVersion = p.Report.Config.Running
+		out.ConfigRefusal = p.Report.Config.Refusal()
 		for _, f := range p.Report.Faults {
 			if f.Part != wire.Scan { // the region's vote shows it
 				out.Troubles = append(out.Troubles, api.Trouble{Text: f.Public(), Since: time.Unix(f.Since, 0).UTC()})

@@ -114,6 +114,16 @@ groups:
           description: Its disk may be failing.
           runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#journal-damaged
 
+      - alert: MailquorumReloadFailed
+        expr: max by (job, instance) (mailquorum_config_reload_failed) == 1
+        for: 5m
+        keep_firing_for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot run the newest configuration"
+          description: It keeps an earlier version, and has no vote on the services that have changed.
+          runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#reload-failed
+
       - alert: MailquorumCertificateExpires
         expr: min by (job, service, route) (mailquorum_submission_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
         for: 1h
@@ -125,11 +135,11 @@ groups:
           runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#certificate
 
       - alert: MailquorumCredentialExpires
-        expr: min by (job, oauth) (mailquorum_credential_expiry_timestamp_seconds) - time() < 30 * 86400
+        expr: min by (job, account) (mailquorum_credential_expiry_timestamp_seconds) - time() < 30 * 86400
         for: 1h
         keep_firing_for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The certificate or secret of token source {{ $labels.oauth }} expires within 30 days"
-          description: Renew it, or its accounts can neither send nor read.
+          summary: "The certificate or secret of account {{ $labels.account }} expires within 30 days"
+          description: Renew it, or the account can neither send nor read.
           runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#credential

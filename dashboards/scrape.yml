@@ -8,6 +8,6 @@ scrape_configs:
     # the same name from service discovery would replace them.
     honor_labels: true
     static_configs:
-      # List each node once. A node that is only an agent listens on port 9311.
-      # Nodes listen on loopback until you set http.listen; let only your own network reach it.
+      # List each region once, whatever its jobs.
+      # Nodes listen on loopback until you set their listen; let only your own network reach it.
       - targets: [eu.example.net:9310, us.example.net:9310, ap.example.net:9310]

@@ -1,42 +1,61 @@
-# Three regions on one Linux host, to try mailquorum out. They share one network, so their quorum
-# proves nothing. Load the image with `docker load -i mailquorum_0.1.0_amd64.oci.tar`. Then:
+# mailquorum in containers on one Linux host. Load the image with `docker load -i mailquorum_0.2.0_amd64.oci.tar`.
+# Put mailquorum.yaml and secrets/ into ./config. The containers mount it read-only, as the user 65532:
 #
-#   docker compose run --rm eu-west init --region eu-west
-#   docker compose up -d eu-west
-#   docker compose run --rm eu-west region add us-east ap-south --address 127.0.0.1:7946
-#   docker compose run --rm us-east join us-east.join --address 127.0.0.1:7947 --listen 127.0.0.1:9320
-#   docker compose run --rm ap-south join ap-south.join --address 127.0.0.1:7948 --listen 127.0.0.1:9330
-#   docker compose up -d us-east ap-south
+#   sudo chown -R 65532 config
 #
-# The page is at http://127.0.0.1:9310. `docker compose down --volumes` removes everything.
+# A file without regions needs one container. Its page is at http://127.0.0.1:9310.
+#
+#   docker compose up -d alone
+#
+# To try a quorum out instead, add these lines to the file. The regions share one network, so it proves nothing.
+#
+#   regions:
+#     eu-west:  {address: "127.0.0.1:7946", listen: "127.0.0.1:9310"}
+#     us-east:  {address: "127.0.0.1:7947", listen: "127.0.0.1:9320"}
+#     ap-south: {address: "127.0.0.1:7948", listen: "127.0.0.1:9330"}
+#
+#   docker compose run --rm admin region add --key /var/lib/mailquorum/signing.key
+#   docker compose up -d eu-west us-east ap-south
+#   docker compose run --rm admin apply --key /var/lib/mailquorum/signing.key
+#
+# Repeat the last command after each edit. `docker compose --profile '*' down --volumes` removes everything but ./config.
 name: mailquorum
 
 x-node: &node
-  image: localhost/mailquorum:0.1.0
+  image: localhost/mailquorum:0.2.0
   network_mode: host
   read_only: true
   cap_drop: [ALL]
   restart: unless-stopped
-
-# The image trusts the host's authorities. Fedora and RHEL keep them in /etc/pki/tls/certs/ca-bundle.crt.
-x-trust: &trust /etc/ssl/certs/ca-certificates.crt:/etc/ssl/cert.pem:ro
+  profiles: [by-name] # `docker compose up` starts only the services that it names
 
 services:
+  alone:
+    <<: *node
+    command: [run, --region, eu-west]
+    volumes: ["./config:/etc/mailquorum:ro", "alone:/var/lib/mailquorum"]
+
+  # Only this one sees the file and the signing key. It writes the invitations to /tmp, its working directory.
+  admin:
+    <<: *node
+    volumes: ["./config:/etc/mailquorum:ro", "admin:/var/lib/mailquorum", "invitations:/tmp"]
   eu-west:
     <<: *node
-    volumes: [*trust, "shared:/tmp", "eu-west-config:/etc/mailquorum", "eu-west-state:/var/lib/mailquorum"]
+    command: [run, --join, eu-west.join]
+    volumes: ["invitations:/tmp:ro", "eu-west:/var/lib/mailquorum"]
   us-east:
     <<: *node
-    volumes: [*trust, "shared:/tmp", "us-east-config:/etc/mailquorum", "us-east-state:/var/lib/mailquorum"]
+    command: [run, --join, us-east.join]
+    volumes: ["invitations:/tmp:ro", "us-east:/var/lib/mailquorum"]
   ap-south:
     <<: *node
-    volumes: [*trust, "shared:/tmp", "ap-south-config:/etc/mailquorum", "ap-south-state:/var/lib/mailquorum"]
+    command: [run, --join, ap-south.join]
+    volumes: ["invitations:/tmp:ro", "ap-south:/var/lib/mailquorum"]
 
 volumes:
-  shared:
-  eu-west-config:
-  eu-west-state:
-  us-east-config:
-  us-east-state:
-  ap-south-config:
-  ap-south-state:
+  alone:
+  admin:
+  invitations:
+  eu-west:
+  us-east:
+  ap-south:

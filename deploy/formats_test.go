@@ -58,9 +58,16 @@ func TestFormatsStayCompatible(t *testing.T) {
 	}
 }
 
+// jsonFormats are the types whose JSON passes between hosts: the bundle with its rosters, the invitation, and
+// the calls of apply.
+var jsonFormats = []string{
+	"bundle.Content", "setup.invitationFileContent", "setup.request", "setup.answer",
+	"roster.Roster", "roster.Region", "roster.Service", "roster.Node", "roster.Timing",
+}
+
 var versionLiteral = regexp.MustCompile(`^"mailquorum(/\d+"| [a-z ]+ v\d)`)
 
-// findFormats lists a source file's version strings, message kinds and CBOR fields.
+// findFormats lists a source file's version strings, message kinds, CBOR fields, and the fields of jsonFormats.
 func findFormats(t *testing.T, name string) (facts []string) {
 	file, err := parser.ParseFile(token.NewFileSet(), "../"+name, nil, parser.SkipObjectResolution)
 	if err != nil {
@@ -76,15 +83,20 @@ func findFormats(t *testing.T, name string) (facts []string) {
 				add(n.Value)
 			}
 		case *ast.ValueSpec:
-			if file.Name.Name == "wire" && strings.HasPrefix(n.Names[0].Name, "Kind") || n.Names[0].Name == "joinFormat" {
+			if file.Name.Name == "wire" && strings.HasPrefix(n.Names[0].Name, "Kind") || n.Names[0].Name == "invitationFormat" {
 				add(n.Names[0], types.ExprString(n.Values[0]))
+			}
+		case *ast.TypeSpec:
+			if slices.Contains(jsonFormats, file.Name.Name+"."+n.Name.Name) {
+				for _, f := range n.Type.(*ast.StructType).Fields.List {
+					if key, _ := cutTag(f, "json"); key != "" && key != "-" {
+						add("json", n.Name, key, types.ExprString(f.Type))
+					}
+				}
 			}
 		case *ast.StructType:
 			for _, f := range n.Fields.List {
-				if f.Tag == nil {
-					continue
-				}
-				key, options, _ := strings.Cut(reflect.StructTag(strings.Trim(f.Tag.Value, "`")).Get("cbor"), ",")
+				key, options := cutTag(f, "cbor")
 				if options == "toarray" { // an array cannot grow
 					add("array", types.ExprString(n))
 				} else if key != "" {
@@ -94,4 +106,13 @@ func findFormats(t *testing.T, name string) (facts []string) {
 		}
 	}
 	return facts
+}
+
+// cutTag returns a field's key and options for an encoding. Both are empty without a tag.
+func cutTag(f *ast.Field, encoding string) (key, options string) {
+	if f.Tag == nil {
+		return "", ""
+	}
+	key, options, _ = strings.Cut(reflect.StructTag(strings.Trim(f.Tag.Value, "`")).Get(encoding), ",")
+	return key, options
 }

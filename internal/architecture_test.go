@@ -35,6 +35,13 @@ var rules = []rule{
 		"coordinators hold no mailbox credentials and send no mail"},
 	{"coordinator/verdict", []string{"mailquorum/coordinator/incident", "mailquorum/coordinator/notify/..."}, "a verdict does not depend on what follows from it"},
 	{"internal/node", []string{"mailquorum/agent/...", "mailquorum/coordinator/..."}, "a node runs either job without the other"},
+	{"internal/cli", []string{"mailquorum/internal/node", "mailquorum/coordinator", "mailquorum/coordinator/history", "mailquorum/coordinator/web",
+		"mailquorum/coordinator/notify/pagerduty"}, "commands hold no wiring: tests must run the same daemon as users"},
+	{"internal/config", []string{"mailquorum/internal/bundle", "mailquorum/internal/setup", "mailquorum/internal/daemon", "mailquorum/internal/mesh"},
+		"a file means the same, whoever signs or runs it"},
+	{"internal/bundle", []string{"mailquorum/internal/config", "mailquorum/internal/setup", "mailquorum/internal/mesh"},
+		"a node must take the roster of a version whose file it cannot read"},
+	{"internal/setup", []string{"mailquorum/internal/daemon", "mailquorum/internal/cli"}, "apply also works on a laptop, where no daemon runs"},
 }
 
 // mailLibraries may be imported only by packages that use mail protocols.
@@ -95,13 +102,15 @@ func TestWhoMayImportWhom(t *testing.T) {
 }
 
 func TestSharedPackagesKnowNeitherJob(t *testing.T) {
+	above := []string{"internal/daemon", "internal/cli/...", "internal/testing/..."}
 	for pkg, list := range imports(t) {
-		if !covers(module+"internal/...", pkg) || covers(module+"internal/cli/...", pkg) || covers(module+"internal/testing/...", pkg) {
+		isAbove := slices.ContainsFunc(above, func(pattern string) bool { return covers(module+pattern, pkg) })
+		if !covers(module+"internal/...", pkg) || isAbove {
 			continue
 		}
 		for _, imp := range list {
 			if covers(module+"agent/...", imp) || covers(module+"coordinator/...", imp) {
-				t.Errorf("%s imports %s, but both jobs build on internal: only cli and the test support may import them", pkg, imp)
+				t.Errorf("%s imports %s, but both jobs build on internal: only daemon, cli and the test support may import them", pkg, imp)
 			}
 		}
 	}

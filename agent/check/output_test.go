@@ -58,7 +58,7 @@ func TestControlsAreShown(t *testing.T) {
 // The page about redirects shows what check prints for a canary that went through a tenant and back.
 func TestHopsOfARedirect(t *testing.T) {
 	var out strings.Builder
-	writeHops(&out, Result{Route: "canary", Hops: probes.ParseHops([]byte(`Received: from EUR01.outbound.protection.outlook.com by mx.example.org (Postfix) with ESMTPS id 2; Tue, 1 Dec 2026 11:00:43 +0100
+	writeHops(&out, Result{Route: "tenant", Hops: probes.ParseHops([]byte(`Received: from EUR01.outbound.protection.outlook.com by mx.example.org (Postfix) with ESMTPS id 2; Tue, 1 Dec 2026 11:00:43 +0100
 Received: from AM1PEPF01.prod.outlook.com (2603:10a6::1) by
  AM9PR01.prod.outlook.com (2603:10a6::2) with Microsoft SMTP Server id 15.20.1; Tue, 1 Dec 2026 10:00:02 +0000
 Received: from smtp.example.org (192.0.2.1) by AM1PEPF01.mail.protection.outlook.com (10.1.1.1) via Frontend Transport; Tue, 1 Dec 2026 10:00:01 +0000

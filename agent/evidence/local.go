@@ -103,13 +103,24 @@ func (l *Local) FilterVote(now time.Time, v vote.Vote) vote.Vote {
 }
 
 // ServiceVotes returns the region's votes on a service with these routes: on its
-// delivery, and on our own accounts there.
+// delivery, and on our own accounts there. One refused account is enough for the latter.
 func (l *Local) ServiceVotes(now time.Time, how roster.Combine, routes []*Route) (delivery, account vote.Vote) {
-	var deliveries, accounts []vote.Vote
+	var deliveries, accounts, unrefused []vote.Vote
 	for _, r := range routes {
-		deliveries = append(deliveries, l.FilterVote(now, r.Vote(now)))
-		accounts = append(accounts, r.AccountVote(now))
+		v := l.FilterVote(now, r.Vote(now))
+		own := r.AccountVote(now)
+		deliveries = append(deliveries, v)
+		accounts = append(accounts, own)
+
+		// A throttled route still votes up for some minutes, on mail that arrived before.
+		if isStale := v.Opinion == vote.Up && own.Opinion == vote.Down && v.Arrived.Before(own.Last); !isStale {
+			unrefused = append(unrefused, v)
+		}
 	}
+	if how == roster.All && len(unrefused) > 0 {
+		deliveries = unrefused
+	}
+
 	delivery = vote.CombineRoutes(how, deliveries)
 	for _, v := range deliveries { // a dead route must not hide behind slow ones
 		if how != roster.All && delivery.Reason.IsDelay() && v.Opinion == vote.Down && v.Reason.IsDelay() && now.Sub(v.Arrived) > l.timing.Deadline {
@@ -121,5 +132,5 @@ func (l *Local) ServiceVotes(now time.Time, how roster.Combine, routes []*Route)
 	for _, r := range routes {
 		delivery.Recent = delivery.Recent.Add(r.recentCanaries(r.offset(now), r.offset(since)))
 	}
-	return delivery, vote.CombineRoutes(how, accounts)
+	return delivery, vote.CombineRoutes(roster.Any, accounts)
 }

@@ -88,3 +88,34 @@ func TestClockAndStarvation(t *testing.T) {
 		t.Errorf("well: %+v", v)
 	}
 }
+
+// Inbound mail has a route for each outside account. One of these accounts is refused.
+func TestARefusedAccountGivesATicketAndHidesNoOutage(t *testing.T) {
+	for _, refusal := range []probes.Outcome{probes.AuthFailed, probes.Throttled} {
+		for _, want := range []vote.Opinion{vote.Up, vote.Down} {
+			refused := newFeeder(roster.Timing{})
+			other := newFeeder(roster.Timing{})
+			refused.healthy(100)
+			other.healthy(100)
+
+			for range 4 {
+				refused.fail(refusal, probes.StageAuth)
+				if want == vote.Up {
+					other.deliver(time.Second)
+				} else {
+					other.fail(probes.Failed, probes.StageConnect)
+				}
+				refused.pass(time.Minute)
+				other.now = refused.now
+			}
+
+			delivery, account := NewLocal(roster.Timing{}).ServiceVotes(other.now, roster.All, []*Route{refused.r, other.r})
+			if delivery.Opinion != want || delivery.Stage == probes.StageAuth {
+				t.Errorf("%v beside a route that is %v: delivery %+v", refusal, want, delivery)
+			}
+			if account.Opinion != vote.Down || account.Reason != vote.OwnAccount {
+				t.Errorf("%v beside a route that is %v: account %+v", refusal, want, account)
+			}
+		}
+	}
+}

@@ -64,13 +64,19 @@ func (m *Machine) regionalCondition(service string) condition {
 // It pages sooner if canaries keep failing in a quorum of regions, unless an outage has paged already.
 func (m *Machine) blindCondition(service string) condition {
 	v := m.verdicts[service].WithAccountTrouble(m.accounts[service])
-	blind := v.IsBlind() || v.CanOpenIncident() && !m.IsOpen()
+	blind := m.IsBlind(service)
 	since, paged := m.failingSince[service], m.findMember(service) != nil && m.s.Level == api.LevelOutage
 	failing := hasLasted(&since, v.At, blind && !paged && v.Failing >= v.Q, m.timing.Blind*3/10)
 	if m.failingSince[service] = since; failing {
 		return condition{v, blind, !blind, 0}
 	}
 	return condition{v, blind, !blind, m.timing.Blind}
+}
+
+// IsBlind reports whether an outage of the service could not be declared now.
+func (m *Machine) IsBlind(service string) bool {
+	v := m.verdicts[service].WithAccountTrouble(m.accounts[service])
+	return v.IsBlind() || v.CanOpenIncident() && !m.IsOpen()
 }
 
 // HasBlindAlert reports whether an open blind incident has hit the service.

@@ -13,10 +13,8 @@
 package incident
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -65,14 +63,13 @@ type Notice struct {
 	Onset        time.Time      // the first failure of this epoch
 	Recovered    time.Time      // when mail first flowed again; zero until then
 	Happened     time.Time      // when the change was, if this coordinator learned of it much later
+
+	// The services whose outage the epoch's first page has named, and those that only a further one has.
+	OnFirstPage, OnFurtherPages []string
 }
 
 // When returns the notice's time in the time line. Notifications go by At.
 func (n Notice) When() time.Time { return cmp.Or(n.Happened, n.At) }
-
-// ErrVersion means that an unrelated roster would restart the incident numbers. Their keys would
-// repeat, and coordinators send only one alert under a key.
-var ErrVersion = errors.New("the roster does not follow the one that this coordinator ran with")
 
 // Snapshot returns the machine's state as JSON. Store it in one transaction with
 // the notices of the step before it.
@@ -85,23 +82,37 @@ func (m *Machine) Snapshot() []byte {
 }
 
 // Restore loads a snapshot of the same provider. The machine does not repeat its
-// notices. Timers start again, since nobody watched in between. It returns
-// ErrVersion, or an error about a damaged snapshot.
+// notices. Timers start again, since nobody watched in between. It returns an
+// error only for a damaged snapshot.
+//
+// If the roster of the saved certificate is no longer known, no agent accepts the record, and
+// the regions vote on epoch 1 again. The machine follows them, but numbers its incidents on:
+// see Base. Its first Step closes an incident that was open.
 func (m *Machine) Restore(snapshot []byte) error {
 	var s state
 	if err := json.Unmarshal(snapshot, &s); err != nil {
 		return fmt.Errorf("restoring %s: %w", m.Subject(), err)
 	}
-	if s.Record.Provider != m.s.Record.Provider || len(s.Roster) != len(m.s.Roster) || slices.Contains(s.Members, nil) {
+	if s.Record.Provider != m.s.Record.Provider || slices.Contains(s.Members, nil) {
 		return fmt.Errorf("restoring %s: the snapshot is damaged, or of another provider", m.Subject())
 	}
-	if old := m.roster.FindByHash([8]byte(s.Roster)); old == nil || InitialEpoch(old) != InitialEpoch(m.roster) {
-		if s.Epoch > InitialEpoch(m.roster) {
-			return fmt.Errorf("restoring %s: %w: set first and version to %d or higher, and sign it again", m.Subject(), ErrVersion, s.Epoch/generation+2)
-		}
-		s.Record = m.s.Record
-	}
-	s.Roster = bytes.Clone(m.s.Roster)
+
 	m.s = s
+	if s.Record.Down.HasKnownRoster(m.roster) {
+		return nil
+	}
+
+	if m.IsOpen() {
+		m.orphan = NewMachine(m.roster, s.Record.Provider)
+		m.orphan.s = s
+	}
+	m.s = state{
+		Record: Record{Provider: s.Record.Provider}, Base: s.Base + s.Epoch,
+		Alone: s.Alone, Regional: s.Regional, Blind: s.Blind, Account: s.Account,
+	}
 	return nil
 }
+
+// Base returns by how much the epochs of notices are ahead of those of votes and records. It is 0
+// unless Restore has dropped a record.
+func (m *Machine) Base() uint64 { return m.s.Base }

@@ -27,12 +27,13 @@ type Machine struct {
 	verdicts, accounts map[string]verdict.Verdict // of the last Step, by service
 	failingSince       map[string]time.Time       // see blindCondition
 	unproven           error
+	orphan             *Machine // holds an open incident whose record Restore has dropped
 }
 
 // state survives a restart in its exported fields. The others are timers.
 type state struct {
 	Record Record
-	Roster []byte // hash of the roster that the machine ran with
+	Base   uint64 // see Machine.Base
 
 	// The newest incident, over all its epochs.
 	First     uint64
@@ -76,9 +77,8 @@ type epochState struct {
 // NewMachine returns the machine of a provider that has had no incident. If the roster no longer has
 // the provider, Restore and Step close its open incidents.
 func NewMachine(ro *roster.Roster, provider string) *Machine {
-	hash := ro.Hash()
 	return &Machine{roster: ro, timing: ro.Timing.WithDefaults(), services: ro.ServicesOf(provider),
-		s:        state{Record: NewRecord(ro, provider), Roster: hash[:]},
+		s:        state{Record: Record{Provider: provider}},
 		verdicts: map[string]verdict.Verdict{}, accounts: map[string]verdict.Verdict{}, failingSince: map[string]time.Time{}}
 }
 
@@ -109,6 +109,11 @@ var errUnproven = errors.New("no certificate yet: the regions that agree have no
 
 // Step counts the votes on the provider's services and returns the new notices, in order.
 func (m *Machine) Step(now time.Time, ballots verdict.Source) (out []Notice) {
+	if m.orphan != nil {
+		out = append(out, m.orphan.announceClose(now, time.Time{}))
+		m.orphan = nil
+	}
+
 	m.unproven = nil
 	for _, service := range m.services {
 		m.countVotes(now, service, ballots)
@@ -120,7 +125,7 @@ func (m *Machine) Step(now time.Time, ballots verdict.Source) (out []Notice) {
 		out = append(out, m.openIncident(now)...)
 	} else {
 		m.updateMembers(now)
-		out = slices.Concat(m.updateRecovery(now), m.updateAlert(now), m.announceScope(now))
+		out = slices.Concat(out, m.updateRecovery(now), m.updateAlert(now), m.announceScope(now))
 	}
 	if m.s.Record.Open() && m.s.State != api.IncidentOpen {
 		out = append(out, m.closeIncident(now)...)
@@ -130,7 +135,7 @@ func (m *Machine) Step(now time.Time, ballots verdict.Source) (out []Notice) {
 
 // isAbandoned reports whether a new roster has ended the voting on the open incident.
 func (m *Machine) isAbandoned() bool {
-	return m.s.Epoch <= InitialEpoch(m.roster) || !slices.ContainsFunc(m.s.Members, m.isWatched)
+	return !slices.ContainsFunc(m.s.Members, m.isWatched)
 }
 
 // openIncident opens an epoch with the first service that has a certificate.
@@ -170,7 +175,7 @@ func (m *Machine) findOnset(v verdict.Verdict) time.Time {
 // The record's opener has the last word, since this coordinator may have missed a close.
 func (m *Machine) beginEpoch(at time.Time, v verdict.Verdict, onset time.Time) NoticeKind {
 	s, r := &m.s, &m.s.Record
-	same := s.Epoch > InitialEpoch(m.roster) && at.Sub(s.Closed) < m.timing.Reopen &&
+	same := s.Epoch > 0 && at.Sub(s.Closed) < m.timing.Reopen &&
 		v.IsOnlyUnreadable() == s.ReadOnly && slices.Contains(s.Services, v.Service)
 	kind, next := NoticeReturned, epochState{Epoch: r.Opened, State: api.IncidentOpen, Onset: onset.Truncate(time.Second).UTC()}
 	if r.Opened == s.Epoch {
@@ -326,11 +331,12 @@ func (m *Machine) announceClose(now, happened time.Time) Notice {
 // Current returns the newest delivery incident as a notice without kind, time and text.
 func (m *Machine) Current() Notice {
 	s := &m.s
-	n := Notice{Subject: m.Subject(), Epoch: s.Epoch, First: s.First,
+	n := Notice{Subject: m.Subject(), Epoch: s.Base + s.Epoch, First: s.Base + s.First,
 		State: s.State, Class: s.Level, Pages: s.Pages, Intermittent: s.Relapses > 0, Services: slices.Clone(s.Services),
 		Scope: m.currentScope(), Downtime: slices.Clone(s.Downtime), Onset: s.Onset, Recovered: s.Recovered}
+	n.OnFirstPage, n.OnFurtherPages = m.servicesByPage()
 	n.Summary, _ = m.describeScope(n.Scope)
-	n.Alert = api.AlertID{Cluster: m.roster.Cluster, Subject: n.Subject, Epoch: s.Epoch, Repeat: s.Repeats}
+	n.Alert = api.AlertID{Cluster: m.roster.Cluster, Subject: n.Subject, Epoch: n.Epoch, Repeat: s.Repeats}
 	return n
 }
 

@@ -106,7 +106,7 @@ func TestMachinesAgree(t *testing.T) {
 		known := map[string]Record{} // what each agent knows
 		before := map[string]Record{}
 		for _, n := range r.Nodes {
-			known[n.Name] = NewRecord(r, "provider")
+			known[n.Name] = Record{Provider: "provider"}
 			before[n.Name] = known[n.Name]
 		}
 		gossip := func(from, to string) {
@@ -258,7 +258,7 @@ func TestMergeCatchesUp(t *testing.T) {
 	if !m.Current().Intermittent || m.holdDuration() != 8*time.Minute {
 		t.Errorf("intermittent %v, hold %v", m.Current().Intermittent, m.holdDuration())
 	}
-	if n, err := m.Merge(w.Now, NewRecord(w.Roster, "other")); err == nil || len(n) > 0 {
+	if n, err := m.Merge(w.Now, Record{Provider: "other"}); err == nil || len(n) > 0 {
 		t.Error("took the record of another subject")
 	}
 }
@@ -354,7 +354,8 @@ func TestOneRegionCannotRaiseAnIncident(t *testing.T) {
 // proves its close.
 func TestTheOpeningServiceLeaves(t *testing.T) {
 	old, next := wiretest.NewRoster([]string{"gone", "mail"}, "a", "b", "c"), wiretest.NewRoster([]string{"mail"}, "a", "b", "c")
-	old.First, old.Version, next.First, next.Version = 1, 1, 1, 2
+	old.Version = 1
+	next.Version = 2
 	next.Earlier = old.FindByHash
 	w := newWorld(old, first)
 	for range 3 {

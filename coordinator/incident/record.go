@@ -19,7 +19,7 @@ import (
 // Record is what nodes gossip about a provider: the newest epoch that was opened,
 // and the newest that was closed. An incident is open while the first is ahead.
 // The opening certificate proves both counters, because regions vote on an epoch
-// only after the one before it was closed.
+// only after the one before it was closed. Both are 0 before the first incident.
 type Record struct {
 	Provider string              `cbor:"1,keyasint"`
 	Opened   uint64              `cbor:"2,keyasint,omitempty"`
@@ -51,31 +51,9 @@ type Span struct {
 var ErrRecord = errors.New("invalid incident record")
 
 const (
-	generation  = 1_000_000 // epochs per value of Roster.First
-	maxSpans    = 50        // fit into a message beside the largest certificates
-	maxOnsetAge = 24        // how long before its quorum an incident may begin, in Timing.Reopen
+	maxSpans    = 50 // fit into a message beside the largest certificates
+	maxOnsetAge = 24 // how long before its quorum an incident may begin, in Timing.Reopen
 )
-
-// InitialEpoch returns the epoch that counts as closed before the first incident.
-// It is 0 unless the operator has started a new series of rosters, under which the
-// old certificates prove nothing.
-func InitialEpoch(ro *roster.Roster) uint64 {
-	return (max(cmp.Or(ro.First, ro.Version), 1) - 1) * generation
-}
-
-// NewRecord returns the record of a provider that has had no incident.
-func NewRecord(ro *roster.Roster, provider string) Record {
-	return Record{Provider: provider, Opened: InitialEpoch(ro), Closed: InitialEpoch(ro)}
-}
-
-// InitialRecords returns a NewRecord for each provider of the roster.
-func InitialRecords(ro *roster.Roster) map[string]Record {
-	out := map[string]Record{}
-	for _, s := range ro.Services {
-		out[s.Provider] = NewRecord(ro, s.Provider)
-	}
-	return out
-}
 
 // VotingEpoch returns the epoch that is open, or the next to open.
 func (r Record) VotingEpoch() uint64 { return r.Closed + 1 }
@@ -140,22 +118,21 @@ func (r Record) closingService(ro *roster.Roster) string {
 }
 
 // Verify checks that a quorum's down votes opened the epoch and, if it is closed,
-// that a quorum's later up votes closed it. A NewRecord needs no proof.
+// that a quorum's later up votes closed it. The record of a provider without incidents needs no proof.
 func (r Record) Verify(ro *roster.Roster) error {
 	fail := func(format string, args ...any) error {
 		return fmt.Errorf("%w: %s: %w", ErrRecord, r.Provider, fmt.Errorf(format, args...))
 	}
-	initial := InitialEpoch(ro)
 	switch {
 	case len(ro.ServicesOf(r.Provider)) == 0:
 		return fail("no such provider")
-	case compareRecords(r, NewRecord(ro, r.Provider)) == 0:
+	case compareRecords(r, Record{Provider: r.Provider}) == 0:
 		return nil
-	case r.Opened <= initial || r.Opened-initial >= generation:
-		return fail("epoch %d is not of roster version %d", r.Opened, ro.Version)
+	case r.Opened == 0:
+		return fail("no epoch was opened")
 	case r.Opened != r.Closed && r.Opened != r.Closed+1:
 		return fail("opened %d, closed %d", r.Opened, r.Closed)
-	case r.First != 0 && (r.First <= initial || r.First > r.Opened):
+	case r.First > r.Opened:
 		return fail("epoch %d is of an incident that began with %d", r.Opened, r.First)
 	case len(r.Downtime) > maxSpans || slices.ContainsFunc(r.Downtime, func(s Span) bool { return !roster.ValidName(s.Service) }):
 		return fail("malformed downtime")

@@ -70,7 +70,8 @@ func TestMergeIsAJoin(t *testing.T) {
 // incident never closed, and the next outage paged nobody.
 func TestGoodRecordsMergeIntoAGoodOne(t *testing.T) {
 	old, next := five(), five()
-	old.First, old.Version, next.First, next.Version = 4, 4, 4, 5
+	old.Version = 4
+	next.Version = 5
 	next.Timing.CloseHold = 2 * time.Minute
 	next.Earlier = func(hash [8]byte) *roster.Roster {
 		if hash == old.Hash() {
@@ -96,12 +97,12 @@ func TestGoodRecordsMergeIntoAGoodOne(t *testing.T) {
 					}
 					w.Round(10*time.Second, func(n roster.Node) []wire.Vote {
 						if n.Region == left {
-							return []wire.Vote{{Opinion: vote.Up, Epoch: InitialEpoch(r) + 1}}
+							return []wire.Vote{{Opinion: vote.Up, Epoch: 1}}
 						}
-						return []wire.Vote{{Opinion: o, Epoch: InitialEpoch(r) + 1, Since: began.UnixMilli()}}
+						return []wire.Vote{{Opinion: o, Epoch: 1, Since: began.UnixMilli()}}
 					})
 					w.step(first)
-					if rec := w.machines[first].Record(); rec.Opened > InitialEpoch(r) && (len(good) == 0 || compareRecords(good[len(good)-1], rec) != 0) {
+					if rec := w.machines[first].Record(); rec.Opened > 0 && (len(good) == 0 || compareRecords(good[len(good)-1], rec) != 0) {
 						good = append(good, rec)
 					}
 				}
@@ -196,7 +197,7 @@ func TestRecordRefused(t *testing.T) {
 	closed := w.machines[first].Record()
 	before := newWorld(r, first)
 	before.until(t, first, api.IncidentOpen, vote.Down) // of another life, at the same epoch
-	for _, rec := range []Record{open, closed, NewRecord(r, "provider")} {
+	for _, rec := range []Record{open, closed, Record{Provider: "provider"}} {
 		if err := rec.Verify(r); err != nil {
 			t.Fatalf("a good record: %v", err)
 		}
@@ -224,7 +225,7 @@ func TestRecordRefused(t *testing.T) {
 		{"an onset to come", change(open, func(r *Record) { r.Onset += 1 << 20 }), "onset"},
 		{"no onset", change(open, func(r *Record) { r.Onset = 0 }), "onset"},
 		{"of an incident to come", change(open, func(r *Record) { r.First = 2 }), "began with 2"},
-		{"nothing opened, with a proof", change(NewRecord(r, "provider"), func(r *Record) { r.Down = open.Down }), "epoch 0 is not"},
+		{"nothing opened, with a proof", change(Record{Provider: "provider"}, func(r *Record) { r.Down = open.Down }), "no epoch was opened"},
 	} {
 		err := x.rec.Verify(r)
 		if !errors.Is(err, ErrRecord) || !strings.Contains(err.Error(), x.want) {
@@ -296,22 +297,14 @@ func TestKeptUpVotesCloseNothing(t *testing.T) {
 	}
 }
 
-// TestVersionsOfTheRoster: a higher version counts on from a higher number and ends open incidents.
-// The same version with another content is refused.
-func TestVersionsOfTheRoster(t *testing.T) {
+// A bundle drops its oldest rosters, and no agent accepts a certificate without its roster. The
+// regions then vote on epoch 1 again. They must be heard, and no alert's key may repeat.
+func TestAForgottenRosterEndsTheIncidentAndNumbersGoOn(t *testing.T) {
 	w := newWorld(five(), first)
 	w.until(t, first, api.IncidentOpen, vote.Down)
 	snapshot := w.machines[first].Snapshot()
 
 	changed := five()
-	changed.Timing.CloseHold = 2 * time.Minute
-	err := NewMachine(changed, "provider").Restore(snapshot)
-	if !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), "set first and version to 2 or higher") {
-		t.Errorf("same version: %v", err)
-	}
-	if err := NewMachine(changed, "provider").Restore(NewMachine(five(), "provider").Snapshot()); err != nil {
-		t.Errorf("same version, nothing opened: %v", err)
-	}
 	if err := NewMachine(five(), "other").Restore(snapshot); err == nil {
 		t.Error("another subject's snapshot")
 	}
@@ -325,7 +318,7 @@ func TestVersionsOfTheRoster(t *testing.T) {
 	if err := m.Restore(snapshot); err != nil {
 		t.Fatal(err)
 	}
-	if m.State() != api.IncidentOpen || m.Record().VotingEpoch() != InitialEpoch(changed)+1 || m.Record().Verify(changed) != nil {
+	if m.Record().VotingEpoch() != 1 || m.Record().Verify(changed) != nil {
 		t.Errorf("%s, epoch %d", m.State(), m.Record().VotingEpoch())
 	}
 	next.Now = w.Now
@@ -337,7 +330,7 @@ func TestVersionsOfTheRoster(t *testing.T) {
 	for _, n := range next.notices[first] {
 		got = append(got, string(n.Kind)+" "+n.Alert.Key())
 	}
-	want := []string{"closed mailquorum/test/delivery/provider/1", "opened mailquorum/test/delivery/provider/2000001"}
+	want := []string{"closed mailquorum/test/delivery/provider/1", "opened mailquorum/test/delivery/provider/2"}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
 	}
@@ -348,14 +341,8 @@ func TestSubjects(t *testing.T) {
 	if s != "delivery/mimecast" || s.Kind() != api.SubjectDelivery || s.Provider() != "mimecast" {
 		t.Error(s)
 	}
-	r := five()
-	for s, rec := range InitialRecords(r) {
-		if rec.Provider != s || rec.VotingEpoch() != 1 || rec.Verify(r) != nil || !rec.OnsetTime().IsZero() {
-			t.Errorf("%s: %+v", s, rec)
-		}
-	}
-	if len(InitialRecords(r)) != 2 {
-		t.Error("want one record for each provider")
+	if rec := (Record{Provider: "provider"}); rec.VotingEpoch() != 1 || rec.Verify(five()) != nil || !rec.OnsetTime().IsZero() {
+		t.Errorf("before the first incident: %+v", rec)
 	}
 }
 
@@ -364,8 +351,8 @@ func TestSubjects(t *testing.T) {
 // opened and one closed notice, and a record that proves itself to a newcomer.
 func TestSignedRostersCarryOn(t *testing.T) {
 	old, next := five(), five()
-	old.First, old.Version = 4, 4
-	next.First, next.Version = 4, 5
+	old.Version = 4
+	next.Version = 5
 	next.Nodes = next.Nodes[1:]
 	next.Regions[0], next.Regions[4] = next.Regions[4], next.Regions[0]
 	w := newWorld(old, first)
@@ -431,5 +418,22 @@ func TestNewerRecordStaysOnTheShelf(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestTheLargestRecordFitsIntoAMessage(t *testing.T) {
+	const most = 1<<63 - 1
+	name := strings.Repeat("n", roster.MaxName)
+	quorum := roster.QuorumSize(roster.MaxRegions)
+	r := Record{
+		Provider: name, Service: name, Opened: most, Closed: most, First: most, Onset: most, Outage: true,
+		Blinds: most, Regionals: most, Accounts: most,
+		Downtime: slices.Repeat([]Span{{Service: name, From: most, To: most}}, maxSpans),
+	}
+	r.Down.Reports = slices.Repeat([][]byte{make([]byte, wire.MaxCertificate/quorum)}, quorum)
+	r.Up = r.Down
+
+	if n := len(wire.Seal(name, wire.KindIncident, name, wiretest.Key(name), wire.Marshal(&r))); n > wire.MaxMessage {
+		t.Errorf("%d bytes, and %d fit", n, wire.MaxMessage)
 	}
 }

@@ -17,6 +17,7 @@ type member struct {
 	Service   string
 	Level     api.Level     // outage, degraded, or "" once a quorum votes up
 	Told      bool          // the alert names it
+	Page      int           // the first page that named its outage, from 1; 0: none
 	NewOutage time.Time     // the start of an outage that the alert does not name yet
 	Losing    bool          // lost mail has raised it to an outage
 	Onset     time.Time     // when a quorum first saw trouble
@@ -223,9 +224,44 @@ func (m *Machine) announceAlert(kind NoticeKind, now, happened time.Time) Notice
 	if waking != nil {
 		m.s.Pages++
 	}
+	waking = m.assignPages(waking)
+
 	n := m.announce(kind, now, happened)
 	n.Page, n.Waking = waking != nil, waking
 	return n
+}
+
+// assignPages records which page names each outage first. A further page takes all that are not
+// named yet, so assignPages returns waking with these.
+func (m *Machine) assignPages(waking []string) []string {
+	page := 1
+	if waking != nil {
+		page = m.s.Pages
+	}
+
+	for _, x := range m.s.Members {
+		if x.Level != api.LevelOutage || x.Page > 0 {
+			continue
+		}
+		x.Page = page
+		if page > 1 && !slices.Contains(waking, x.Service) {
+			waking = append(waking, x.Service)
+		}
+	}
+	return waking
+}
+
+// servicesByPage returns the members that the first page has named, and those that a further one has.
+func (m *Machine) servicesByPage() (first, further []string) {
+	for _, x := range m.s.Members {
+		switch {
+		case x.Page == 1:
+			first = append(first, x.Service)
+		case x.Page > 1:
+			further = append(further, x.Service)
+		}
+	}
+	return first, further
 }
 
 // revisionAfter names the alert's content. Coordinators may see different services first,

@@ -166,8 +166,8 @@ func shareText(part, all uint32) string {
 
 func (m *Machine) closedText(n Notice) string {
 	switch {
-	case m.s.Epoch <= InitialEpoch(m.roster):
-		return "The incident is closed because a new series of rosters has begun. It opens again if the trouble lasts."
+	case !m.s.Record.Down.HasKnownRoster(m.roster):
+		return "The incident is closed because the roster under which it opened is no longer known. Another opens if the trouble lasts."
 	case m.isAbandoned():
 		return withVerb(n.Services, "was", "were") + " taken out of the roster during the incident. Whether mail flows again is not known."
 	}
@@ -219,7 +219,7 @@ func (m *Machine) episodeText(n Notice, hit []verdict.Verdict, since time.Time) 
 		case n.Class == api.LevelAccount:
 			return withVerb(n.Services, "accepts", "accept") + " the monitor's accounts again."
 		case slices.ContainsFunc(n.Services, func(s string) bool { return m.findMember(s) != nil }):
-			return fmt.Sprintf("The trouble of %s is no longer regional: see %s/%d.", names, m.Subject(), m.s.First)
+			return fmt.Sprintf("The trouble of %s is no longer regional: see %s/%d.", names, m.Subject(), m.s.Base+m.s.First)
 		}
 		return withVerb(n.Services, "works", "work") + " again in all regions that can tell."
 	}

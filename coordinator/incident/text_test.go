@@ -151,7 +151,7 @@ func (s *story) begin(regions []string) {
 		name, domain, _ := strings.Cut(g, "@")
 		r.Regions = append(r.Regions, roster.Region{Name: name, Domain: domain})
 		wiretest.AddNode(r, name, roster.Agent, name)
-		r.Nodes[len(r.Nodes)-1].Credentials = account
+		wiretest.SetCredentials(r, name, account)
 	}
 	s.self, s.question = "coordinator", wire.Delivery
 	wiretest.AddNode(r, s.self, roster.Coordinator, r.Regions[0].Name)

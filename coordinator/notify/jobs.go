@@ -101,7 +101,6 @@ type job struct {
 	store.Job
 	event      Event
 	deliveries []*delivery
-	held       time.Time // when Config.Needed last answered Hold
 }
 
 // delivery is the progress of one job at one destination.
@@ -115,6 +114,7 @@ type delivery struct {
 	retryAt    time.Time // the earliest time of the next attempt; zero until one fails
 	yieldUntil time.Time // until when it waits for another coordinator's attempt
 	trustUntil time.Time // until when it trusts a single receipt
+	held       time.Time // when Config.Needed last answered Hold
 	refused    bool      // the destination returned a permanent error
 }
 
@@ -258,8 +258,10 @@ func (p *Pipeline) CountWaiting() (n int) {
 			continue
 		}
 		trusting := time.Since(j.Created) < trustTurns*p.timing.Rank
-		isDue := func(d *delivery) bool { return p.isUndelivered(d) && !(trusting && p.hasUnconfirmedReceipt(d)) }
-		if slices.ContainsFunc(j.deliveries, isDue) && p.cfg.Needed(j.event) == Send {
+		isDue := func(d *delivery) bool {
+			return p.isUndelivered(d) && !(trusting && p.hasUnconfirmedReceipt(d)) && p.checkNeeded(d) == Send
+		}
+		if slices.ContainsFunc(j.deliveries, isDue) {
 			n++
 		}
 	}

@@ -71,7 +71,7 @@ type Link struct {
 const MaxRevision = 64
 
 // Silence is the class of events that announce a silence or maintenance. They go to every
-// route that covers their service, regardless of severity.
+// route that gets pages or tickets of one of their services.
 const Silence = "silence"
 
 // Event is the content of a notification. The outbox keeps it as JSON.
@@ -84,7 +84,7 @@ type Event struct {
 	Severity  Severity       `json:"severity"`
 	Source    string         `json:"source"`              // the provider
 	Component string         `json:"component,omitempty"` // the service; keep it the same in all revisions
-	Services  []string       `json:"services,omitempty"`  // further services by which routes match
+	Services  []string       `json:"services,omitempty"`  // by which routes match
 	Class     string         `json:"class,omitempty"`     // outage, degraded, blind ... or Silence
 	At        time.Time      `json:"at"`                  // when it was decided
 	Votes     api.VoteTable  `json:"votes,omitzero"`      // on the service that is hit worst
@@ -207,23 +207,34 @@ type Route struct {
 	To Destination
 	// StandIn gets a trigger if To refuses it permanently or has not accepted it within a
 	// minute. It is optional.
-	StandIn  Destination
-	Subjects []string // classes ("outage") or classes with a service ("outage/mx"); nil matches all
-	AtLeast  Severity // the lowest severity that matches; empty matches all
+	StandIn Destination
+	Only    *Selection // nil matches all events
+}
+
+// Selection names the services whose events a route gets. The zero value selects nothing.
+type Selection struct {
+	Pages   []string // outages, and a blind monitor
+	Tickets []string // all other incidents
 }
 
 func (r Route) isMatch(e Event) bool {
-	if e.Class != Silence && r.AtLeast != "" && r.AtLeast.IsAbove(e.Severity) {
-		return false
+	if r.Only == nil {
+		return true
 	}
-	return r.Subjects == nil || slices.ContainsFunc(r.Subjects, func(subject string) bool {
-		class, service, _ := strings.Cut(subject, "/")
-		covered := service == "" || service == e.Component || slices.Contains(e.Services, service)
-		if e.Class == Silence {
-			return covered || e.Component == ""
-		}
-		return covered && class == e.Class
-	})
+
+	selected := r.Only.Tickets
+	switch api.Level(e.Class) {
+	case api.LevelOutage, api.LevelBlind:
+		selected = r.Only.Pages
+	case Silence:
+		selected = slices.Concat(r.Only.Pages, r.Only.Tickets)
+	}
+	return slices.ContainsFunc(selected, e.isAbout)
+}
+
+// isAbout reports whether the event concerns a service. A silence that names none concerns all.
+func (e Event) isAbout(service string) bool {
+	return slices.Contains(e.Services, service) || e.Class == Silence && len(e.Services) == 0
 }
 
 // MatchingRoutes returns the routes that match any version of the event's alert.

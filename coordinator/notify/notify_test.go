@@ -15,7 +15,7 @@ import (
 
 func TestRoutesChoose(t *testing.T) {
 	dest := func(name string) notify.Destination {
-		d, err := command.New(command.Config{Name: name, Command: []string{"/bin/true"}})
+		d, err := command.New(command.Config{Name: name, Program: "/bin/true"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -23,26 +23,26 @@ func TestRoutesChoose(t *testing.T) {
 	}
 	a, b, c := dest("a"), dest("b"), dest("c")
 	routes := []notify.Route{
-		{To: a, StandIn: b, Subjects: []string{"outage", "blind"}},
-		{To: c, StandIn: a, AtLeast: notify.Warning},
-		{To: b, Subjects: []string{"outage/test", "account"}},
+		{To: a, StandIn: b, Only: &notify.Selection{Pages: []string{"mx", "test"}}},
+		{To: c, StandIn: a, Only: &notify.Selection{Pages: []string{"mx"}, Tickets: []string{"mx"}}},
+		{To: b, Only: &notify.Selection{Tickets: []string{"test"}}},
+		{To: dest("d"), Only: &notify.Selection{}},
 	}
-	for _, x := range []struct {
-		class, service string
-		severity       notify.Severity
-		want           string
-	}{
-		{"outage", "mx", notify.Critical, "ab ca"},
-		{"outage", "test", notify.Info, "ab b"},
-		{"degraded", "mx", notify.Warning, "ca"},
-		{"degraded", "mx", notify.Info, ""},
-		{"account", "mx", notify.Warning, "ca b"},
-		{"account", "mx", notify.Info, "b"},
-		{notify.Silence, "mx", notify.Info, "ab ca b"}, // all whose pages it holds back
-		{notify.Silence, "", notify.Info, "ab ca b"},
+	for _, x := range []struct{ class, services, want string }{
+		{"outage", "mx", "ab ca"},
+		{"outage", "test", "ab"},
+		{"outage", "mx test", "ab ca"},
+		{"outage", "other", ""},
+		{"blind", "test", "ab"},
+		{"degraded", "mx", "ca"},
+		{"regional", "test", "b"},
+		{"account", "mx test", "ca b"},
+		{notify.Silence, "mx", "ab ca"}, // all whose alerts it holds back
+		{notify.Silence, "test", "ab b"},
+		{notify.Silence, "", "ab ca b"},
 	} {
 		var got []byte
-		for i, r := range notify.MatchingRoutes(routes, notify.Event{Class: x.class, Component: x.service, Severity: x.severity}) {
+		for i, r := range notify.MatchingRoutes(routes, notify.Event{Class: x.class, Services: strings.Fields(x.services)}) {
 			if i > 0 {
 				got = append(got, ' ')
 			}
@@ -52,7 +52,7 @@ func TestRoutesChoose(t *testing.T) {
 			}
 		}
 		if !slices.Equal(got, []byte(x.want)) {
-			t.Errorf("%s/%s of severity %s goes to %q, want %q", x.class, x.service, x.severity, got, x.want)
+			t.Errorf("%s/%s goes to %q, want %q", x.class, x.services, got, x.want)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func TestAnEndGoesWhereTheBeginningWent(t *testing.T) {
 		w := newWorld(t)
 		told, untold := &forgetful{name: "told"}, &forgetful{name: "untold"}
 		st := store.NewInMemory()
-		p, err := notify.New(notify.Config{Self: "c1", Roster: w.roster, Store: st, Routes: []notify.Route{{To: untold}, {To: untold, StandIn: told, AtLeast: notify.Critical, Subjects: []string{"blind"}}},
+		p, err := notify.New(notify.Config{Self: "c1", Roster: w.roster, Store: st, Routes: []notify.Route{{To: untold}, {To: untold, StandIn: told, Only: &notify.Selection{}}},
 			Needed: func(notify.Event) notify.Need { return notify.Send }, Seal: func(b []byte) []byte { return b }, Gossip: func([]byte) {}})
 		if err != nil {
 			t.Fatal(err)
@@ -101,7 +101,7 @@ func TestForgetfulDestinationsAreReminded(t *testing.T) {
 	w := newWorld(t)
 	told, untold, remembers := &forgetful{name: "told"}, &forgetful{name: "untold"}, &forgetful{name: "remembers"}
 	st := store.NewInMemory()
-	p, err := notify.New(notify.Config{Self: "c1", Roster: w.roster, Store: st, Routes: []notify.Route{{To: told, StandIn: untold, Subjects: []string{"blind"}}, {To: remembers}},
+	p, err := notify.New(notify.Config{Self: "c1", Roster: w.roster, Store: st, Routes: []notify.Route{{To: told, StandIn: untold, Only: &notify.Selection{}}, {To: remembers}},
 		Needed: func(notify.Event) notify.Need { return notify.Hold }, Seal: func(b []byte) []byte { return b }, Gossip: func([]byte) {}})
 	if err != nil {
 		t.Fatal(err)

@@ -169,7 +169,7 @@ func (p *Pipeline) isDue(now, t time.Time) bool {
 func (p *Pipeline) isSettled(now time.Time, d *delivery) bool {
 	if d.primary != nil {
 		// The primary had no chance while the job was held back.
-		d.start = later(d.start, d.job.held.Add(standInTurns*p.timing.Rank))
+		d.start = later(d.start, later(d.held, d.primary.held).Add(standInTurns*p.timing.Rank))
 		if d.primary.refused {
 			d.start = earlier(d.start, now)
 		}
@@ -240,15 +240,34 @@ func (p *Pipeline) isNeeded(now time.Time, d *delivery) bool {
 	if !p.isDue(now, d.trustUntil) {
 		return false
 	}
-	need := p.cfg.Needed(d.job.event)
+	need := p.checkNeeded(d)
 	switch need {
 	case Drop:
 		p.finish(d.job.JobID, store.Dropped, "no longer true")
 	case Hold:
-		d.job.held = now
+		d.held = now
 		p.nextScan = earlier(p.nextScan, now.Add(p.timing.Rank/4))
 	}
 	return need == Send
+}
+
+// checkNeeded asks Config.Needed about the services for which the destination gets the event. So
+// a team whose service is silenced is not paged for another team's part of the incident.
+func (p *Pipeline) checkNeeded(d *delivery) Need {
+	e := d.job.event
+	name := cmp.Or(d.primary, d).to.Name()
+
+	var own []string
+	for _, service := range e.Services {
+		part := Event{Class: e.Class, Services: []string{service}}
+		if slices.ContainsFunc(p.cfg.Routes, func(r Route) bool { return r.To.Name() == name && r.isMatch(part) }) {
+			own = append(own, service)
+		}
+	}
+	if own != nil { // else it follows an earlier version of the alert
+		e.Services = own
+	}
+	return p.cfg.Needed(e)
 }
 
 // AttemptLasts returns how long a destination has to accept an event, given

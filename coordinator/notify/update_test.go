@@ -44,11 +44,11 @@ func (r *room) want(t *testing.T, revisions ...string) {
 	}
 }
 
-// withRooms runs a story with a room for all events and one for critical events.
+// withRooms runs a story with a room for all events and one for a service that only critical events have.
 func withRooms(t *testing.T, story func(t *testing.T, w *world, all, urgent *room)) {
 	synctest.Test(t, func(t *testing.T) {
 		w, all, urgent := newWorld(t), &room{name: "all"}, &room{name: "urgent"}
-		w.routes = []notify.Route{{To: all}, {To: urgent, AtLeast: notify.Critical}}
+		w.routes = []notify.Route{{To: all}, {To: urgent, Only: &notify.Selection{Pages: []string{"urgent"}}}}
 		w.start()
 		story(t, w, all, urgent)
 		w.stop()
@@ -59,6 +59,10 @@ func withRooms(t *testing.T, story func(t *testing.T, w *world, all, urgent *roo
 func (w *world) revise(revision string, severity notify.Severity, need notify.Need) {
 	e := event(alertID(1))
 	e.Action, e.Revision, e.Severity = store.Trigger, revision, severity
+	if severity == notify.Critical {
+		e.Services = append(e.Services, "urgent")
+	}
+
 	for _, n := range w.nodes {
 		if n.p != nil {
 			n.set(e.Alert, need)

@@ -147,7 +147,7 @@ func (n *node) start() {
 		w.t.Fatal(err)
 	}
 	p, err := notify.New(notify.Config{
-		Self: n.name, Roster: w.roster, Store: n.store, Routes: append([]notify.Route{{To: first, StandIn: second, Subjects: []string{"outage"}}}, w.routes...),
+		Self: n.name, Roster: w.roster, Store: n.store, Routes: append([]notify.Route{{To: first, StandIn: second, Only: &notify.Selection{Pages: []string{"mx"}}}}, w.routes...),
 		Needed: func(e notify.Event) notify.Need {
 			w.mu.Lock()
 			need := n.open[e.Alert]
@@ -318,7 +318,7 @@ func (n *node) receive(p *notify.Pipeline, msg []byte) {
 }
 
 func event(alert api.AlertID) notify.Event {
-	return notify.Event{Alert: alert, Summary: "outage: mx", Severity: notify.Critical, Source: "example", Component: "mx", Class: "outage", At: time.Now(),
+	return notify.Event{Alert: alert, Summary: "outage: mx", Severity: notify.Critical, Source: "example", Component: "mx", Services: []string{"mx"}, Class: "outage", At: time.Now(),
 		Details: map[string]any{"votes": "3 of 5"}}
 }
 

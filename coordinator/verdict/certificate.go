@@ -197,6 +197,16 @@ func (c Certificate) Roster(r *roster.Roster) *roster.Roster {
 	return r
 }
 
+// HasKnownRoster reports whether the certificate was signed under r or an earlier roster that r
+// still knows. It is true for an empty one.
+func (c Certificate) HasKnownRoster(r *roster.Roster) bool {
+	if c.IsZero() {
+		return true
+	}
+	_, first, err := decodeReport(c.Reports[0])
+	return err == nil && r.FindByHash(first.Roster) != nil
+}
+
 // ReportTime returns the median of the reports' wall clocks, which a minority
 // cannot move far. It is zero for an empty or malformed certificate.
 func (c Certificate) ReportTime() time.Time {

@@ -150,7 +150,7 @@ func TestCertificateOfRandomVerdicts(t *testing.T) {
 			r.Regions = append(r.Regions, roster.Region{Name: g, Domain: rapid.SampledFrom([]string{"", "x", "y"}).Draw(t, "domain")})
 			b := drawBallot(t, i)
 			wiretest.AddNode(r, "agent-"+g, roster.Agent, g)
-			r.Nodes[i].Credentials = rapid.SampledFrom([]string{"one", "two"}).Draw(t, "account")
+			wiretest.SetCredentials(r, g, rapid.SampledFrom([]string{"one", "two"}).Draw(t, "account"))
 			if !b.Fresh {
 				continue
 			}
@@ -194,7 +194,7 @@ func TestCertificateOfRandomVerdicts(t *testing.T) {
 			}
 		}
 	})
-	if len(proven) < 2 {
+	if len(proven) < 2 && !testing.Short() { // its few draws may lack an opinion
 		t.Errorf("proven: %v", proven)
 	}
 }
@@ -218,7 +218,7 @@ func TestCertificateWantsDomains(t *testing.T) {
 		r := five()
 		for i := range r.Regions {
 			r.Regions[i].Domain = c.domains[i : i+1]
-			r.Nodes[r.NodeIndex("agent-"+r.Regions[i].Name)].Credentials = c.accounts[i : i+1]
+			wiretest.SetCredentials(r, r.Regions[i].Name, c.accounts[i:i+1])
 		}
 		cl := wiretest.New(r)
 		cl.NodeBoard(self)

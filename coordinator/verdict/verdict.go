@@ -78,7 +78,8 @@ func Collect(b *wire.Board, r *roster.Roster, q wire.Question, service string, n
 
 // readReport fills in the ballot from a fresh report.
 func (b *Ballot) readReport(r *roster.Roster, s signedReport, q wire.Question, service int) {
-	b.Fresh, b.Credentials = true, r.Nodes[s.node].Credentials
+	b.Fresh = true
+	b.Credentials = r.Services[service].Credentials[b.Region.Name]
 	for _, t := range s.report.Faults {
 		if t.CanAffect(service) {
 			b.Faults = append(b.Faults, t)

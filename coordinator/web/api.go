@@ -130,13 +130,13 @@ const maxRemark = 16 << 10
 // postRemark takes the token from a header, so that another site cannot make a browser send it.
 func (s *server) postRemark(w http.ResponseWriter, r *http.Request) error {
 	if s.Write.Token.Empty() || s.Write.Remark == nil {
-		writeError(w, http.StatusForbidden, "this coordinator is read-only: its configuration has no http.token")
+		writeError(w, http.StatusForbidden, "this coordinator is read-only: it lacks the secret api-token")
 		return nil
 	}
 	token, isBearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if !isBearer || subtle.ConstantTimeCompare([]byte(token), []byte(s.Write.Token.RevealValue())) != 1 {
 		w.Header().Set("WWW-Authenticate", "Bearer")
-		writeError(w, http.StatusUnauthorized, "want the token of this coordinator's configuration (http.token)")
+		writeError(w, http.StatusUnauthorized, "want the secret api-token of this coordinator")
 		return nil
 	}
 	var remark api.Remark

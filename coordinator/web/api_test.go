@@ -44,7 +44,7 @@ func (s shelf) Canaries(id string) (func(io.Writer) error, error) {
 
 // A table is whole or ends in an error.
 func TestCanariesAreWhole(t *testing.T) {
-	s := httptest.NewServer(Handler(outage(), Options{Metrics: http.NotFoundHandler(), Reports: shelf{"delivery/acme/1"}}))
+	s := httptest.NewServer(Handler(outage(), Options{Reports: shelf{"delivery/acme/1"}}))
 	defer s.Close()
 	for id, whole := range map[string]bool{"delivery/acme/1": true, "broken": false} {
 		resp, err := http.Get(s.URL + "/api/v1/canaries/" + id)
@@ -64,7 +64,7 @@ func (s shelf) SLA(year int, month time.Month) ([]api.SLA, error) {
 }
 
 func TestReports(t *testing.T) {
-	h := Handler(outage(), Options{Metrics: http.NotFoundHandler(), Reports: shelf{"delivery/acme/1"}})
+	h := Handler(outage(), Options{Reports: shelf{"delivery/acme/1"}})
 	for _, c := range []struct {
 		path, want string
 		code       int
@@ -84,7 +84,7 @@ func TestReports(t *testing.T) {
 			t.Errorf("%s: %d, %.200s", c.path, code, body)
 		}
 	}
-	if code, _, _ := get(t, Handler(outage(), Options{Metrics: http.NotFoundHandler()}), "/api/v1/reports/delivery/acme/1"); code != 404 {
+	if code, _, _ := get(t, Handler(outage(), Options{}), "/api/v1/reports/delivery/acme/1"); code != 404 {
 		t.Errorf("without books: %d", code)
 	}
 }
@@ -99,8 +99,8 @@ func TestRemarks(t *testing.T) {
 		r.ID = "given"
 		return r, nil
 	}
-	open := Handler(outage(), Options{Metrics: http.NotFoundHandler(), Write: Write{Token: secret.New("the-token"), Remark: remark}})
-	shut := Handler(outage(), Options{Metrics: http.NotFoundHandler(), Write: Write{Remark: remark}})
+	open := Handler(outage(), Options{Write: Write{Token: secret.New("the-token"), Remark: remark}})
+	shut := Handler(outage(), Options{Write: Write{Remark: remark}})
 	for name, c := range map[string]struct {
 		h           http.Handler
 		auth, body  string
@@ -109,9 +109,9 @@ func TestRemarks(t *testing.T) {
 	}{
 		"good":          {open, "Bearer the-token", `{"kind": "note", "text": "x"}`, 201, 1, `"id": "given"`},
 		"not there":     {open, "Bearer the-token", `{"incident": "nowhere"}`, 404, 1, "no such incident"},
-		"no token":      {open, "", `{}`, 401, 0, "http.token"},
-		"wrong token":   {open, "Bearer the-tokem", `{}`, 401, 0, "http.token"},
-		"basic":         {open, "Basic the-token", `{}`, 401, 0, "http.token"},
+		"no token":      {open, "", `{}`, 401, 0, "api-token"},
+		"wrong token":   {open, "Bearer the-tokem", `{}`, 401, 0, "api-token"},
+		"basic":         {open, "Basic the-token", `{}`, 401, 0, "api-token"},
 		"read only":     {shut, "Bearer ", `{}`, 403, 0, "is read-only"},
 		"unknown field": {open, "Bearer the-token", `{"king": "note"}`, 400, 0, "king"},
 		"too large":     {open, "Bearer the-token", `{"text": "` + strings.Repeat("x", maxRemark) + `"}`, 400, 0, "too large"},
@@ -129,7 +129,7 @@ func TestRemarks(t *testing.T) {
 
 // Only destinations with a webhook have a path under /hooks/.
 func TestHooks(t *testing.T) {
-	h := Handler(outage(), Options{Metrics: http.NotFoundHandler(), Hooks: map[string]http.Handler{"pagerduty": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusAccepted) })}})
+	h := Handler(outage(), Options{Hooks: map[string]http.Handler{"pagerduty": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusAccepted) })}})
 	for ask, want := range map[string]int{"POST /hooks/pagerduty": 202, "GET /hooks/pagerduty": 405, "POST /hooks/other": 404, "POST /hooks/": 404} {
 		method, path, _ := strings.Cut(ask, " ")
 		w := httptest.NewRecorder()

@@ -22,7 +22,7 @@ var update = flag.Bool("update", false, "write openapi.json")
 
 // whole is a handler with every feature enabled.
 func whole() (Source, Options) {
-	return outage(), Options{Metrics: http.NotFoundHandler(), Reports: shelf{"delivery/acme/3"}}
+	return outage(), Options{Reports: shelf{"delivery/acme/3"}}
 }
 
 // describe makes the OpenAPI document out of the endpoints and their types.
@@ -99,7 +99,7 @@ func describe(t *testing.T) []byte {
 	b, err := json.MarshalIndent(map[string]any{"openapi": "3.1.0", "paths": paths,
 		"info": map[string]any{"title": "mailquorum coordinator", "version": "1", "description": "Reading needs nothing, and is served on the loopback interface by default. Answers in JSON have an ETag."},
 		"components": map[string]any{"schemas": schemas, "securitySchemes": map[string]any{"token": map[string]any{"type": "http", "scheme": "bearer",
-			"description": "The token of the coordinator's configuration, http.token"}}}}, "", " ")
+			"description": "The secret api-token"}}}}, "", " ")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -190,7 +190,7 @@ func TestETagAndPages(t *testing.T) {
 		in.ID = id
 		src.status.Incidents = append(src.status.Incidents, in)
 	}
-	h := Handler(src, Options{Metrics: http.NotFoundHandler()})
+	h := Handler(src, Options{})
 	path, seen := "/api/v1/incidents?limit=2", 0
 	for path != "" {
 		code, body, head := get(t, h, path)

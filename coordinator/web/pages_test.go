@@ -1,7 +1,6 @@
 package web
 
 import (
-	"net/http"
 	"regexp"
 	"strings"
 	"testing"
@@ -16,7 +15,7 @@ import (
 // wantPage checks that a page's markup or text holds each string.
 func wantPage(t *testing.T, f fixed, path string, wants ...string) {
 	t.Helper()
-	code, body, head := get(t, Handler(f, Options{Metrics: http.NotFoundHandler(), Buttons: []Button{{"Hold", "/demo/hold"}}}), path)
+	code, body, head := get(t, Handler(f, Options{Buttons: []Button{{"Hold", "/demo/hold"}}}), path)
 	if policy := head.Get("Content-Security-Policy"); code != 200 || !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") {
 		t.Fatalf("%s: status %d, policy %q\n%s", path, code, policy, body)
 	}

@@ -90,8 +90,14 @@ func newPublicView(source Source, opt Options) publicView {
 	}
 	for _, q := range st.Quiet {
 		if q.Kind == api.Maintenance {
-			name := "Maintenance: " + cmp.Or(opt.Services[q.Service].Title, q.Service, "all services")
-			v.Maintenance = append(v.Maintenance, publicMaintenance{q.Service + q.From.UTC().Format("20060102T150405"), name, q.Made, q.From, q.Until})
+			var titles []string
+			for _, service := range q.ListServices() {
+				titles = append(titles, cmp.Or(opt.Services[service].Title, service))
+			}
+
+			id := cmp.Or(q.ListServices()...) + q.From.UTC().Format("20060102T150405")
+			name := "Maintenance: " + cmp.Or(strings.Join(titles, ", "), "all services")
+			v.Maintenance = append(v.Maintenance, publicMaintenance{id, name, q.Made, q.From, q.Until})
 		}
 	}
 	return v

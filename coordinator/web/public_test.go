@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"encoding/xml"
 	"fmt"
-	"net/http"
 	"reflect"
 	"strings"
 	"testing"
@@ -47,7 +46,7 @@ func TestPublicViewLeaksNothing(t *testing.T) {
 		e.At, e.What, e.Via = st.Now, what, ""
 		in.Timeline = append(in.Timeline, e)
 	}
-	opt := Options{Metrics: http.NotFoundHandler(), Services: map[string]ServiceInfo{"inbound": {Support: "private"}}, Buttons: []Button{{"private", "/"}}}
+	opt := Options{Services: map[string]ServiceInfo{"inbound": {Support: "private"}}, Buttons: []Button{{"private", "/"}}}
 	for _, in.State = range []api.IncidentState{api.IncidentOpen, api.IncidentRecovering} {
 		for _, path := range []string{"/", "/feed.atom", "/api/v2/summary.json"} {
 			if code, body, _ := get(t, PublicHandler(fixed{status: st}, opt), path); !strings.Contains(body, in.Headline()) || strings.Contains(body, "private") {
@@ -94,7 +93,7 @@ func TestSummaryIsStatuspages(t *testing.T) {
 			}
 			Maintenances []struct{ Status string } `json:"scheduled_maintenances"`
 		}
-		_, body, _ := get(t, Handler(f, Options{Metrics: http.NotFoundHandler()}), "/api/v2/summary.json")
+		_, body, _ := get(t, Handler(f, Options{}), "/api/v2/summary.json")
 		if err := json.Unmarshal([]byte(body), &got); err != nil || fmt.Sprint(got) != want || got.Incidents == nil || got.Maintenances == nil {
 			t.Errorf("%v (%v), want %s", got, err, want)
 		}

@@ -1,4 +1,4 @@
-// Package web serves a coordinator's status page, public view, JSON API, metrics and health checks.
+// Package web serves a coordinator's status page, public view and JSON API.
 // Only remarks change anything, and they need a token.
 package web
 
@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"embed"
 	"encoding/json"
-	"fmt"
 	"html/template"
 	"io"
 	"net/http"
@@ -29,8 +28,6 @@ type Source interface {
 	Incidents() []api.Incident             // the open ones, then the recent closed ones
 	AllIncidents() ([]api.Incident, error) // in the same order
 	Incident(id string) (api.Incident, bool)
-	Healthy() error
-	Ready() error
 }
 
 // Reports reads the history, and blocks meanwhile. It returns api.ErrNotFound or a disk error.
@@ -41,11 +38,10 @@ type Reports interface {
 	Canaries(incident string) (write func(io.Writer) error, err error) // CSV, which may be large
 }
 
-// Options configure Handler. Only Metrics is required.
+// Options configure Handler. All are optional.
 type Options struct {
 	Reports Reports
 	Write   Write
-	Metrics http.Handler
 	Hooks   map[string]http.Handler // webhooks by destination name, served at /hooks/NAME
 	Buttons []Button                // the demo's buttons on the status page
 
@@ -115,9 +111,6 @@ func Handler(source Source, opt Options) http.Handler {
 	for name, h := range s.Hooks {
 		mux.Handle("POST /hooks/"+name, h)
 	}
-	mux.Handle("GET /-/healthy", healthHandler(source.Healthy))
-	mux.Handle("GET /-/ready", healthHandler(source.Ready))
-	mux.Handle("GET /metrics", s.Metrics)
 	return withDefaultHeaders(mux)
 }
 
@@ -131,16 +124,6 @@ func withDefaultHeaders(next http.Handler) http.Handler {
 		h.Set("Cache-Control", "no-store")
 		next.ServeHTTP(w, r)
 	})
-}
-
-func healthHandler(check func() error) http.HandlerFunc {
-	return func(w http.ResponseWriter, _ *http.Request) {
-		if err := check(); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		fmt.Fprintln(w, "ok")
-	}
 }
 
 func serveCSS(css string) http.HandlerFunc {

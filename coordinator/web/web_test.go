@@ -2,7 +2,6 @@ package web
 
 import (
 	"encoding/json"
-	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -19,7 +18,6 @@ import (
 
 type fixed struct {
 	status api.Status
-	ready  error
 }
 
 func (f fixed) Overview() api.Status { return f.status }
@@ -38,8 +36,6 @@ func (f fixed) Incident(id string) (api.Incident, bool) {
 	}
 	return f.status.Incidents[i], true
 }
-func (f fixed) Healthy() error { return nil }
-func (f fixed) Ready() error   { return f.ready }
 
 func outage() fixed {
 	now := time.Date(2026, 11, 22, 10, 0, 0, 0, time.UTC)
@@ -66,7 +62,7 @@ func get(t *testing.T, h http.Handler, path string) (int, string, http.Header) {
 }
 
 func TestAPIAnswersJSON(t *testing.T) {
-	h := Handler(outage(), Options{Metrics: http.NotFoundHandler()})
+	h := Handler(outage(), Options{})
 	_, body, _ := get(t, h, "/api/v1/status")
 	var st api.Status
 	if err := json.Unmarshal([]byte(body), &st); err != nil || st.Services[0].Regions[0].Vote.Reason != vote.Overdue {
@@ -77,26 +73,14 @@ func TestAPIAnswersJSON(t *testing.T) {
 	if err := json.Unmarshal([]byte(body), &in); err != nil || in.Epoch != 3 {
 		t.Errorf("%v\n%s", err, body)
 	}
-	if code, body, _ := get(t, Handler(fixed{}, Options{Metrics: http.NotFoundHandler()}), "/api/v1/incidents"); code != 200 || strings.TrimSpace(body) != "[]" {
+	if code, body, _ := get(t, Handler(fixed{}, Options{}), "/api/v1/incidents"); code != 200 || strings.TrimSpace(body) != "[]" {
 		t.Errorf("no incidents: %d %q", code, body)
 	}
 }
 
-func TestHealth(t *testing.T) {
-	f := outage()
-	f.ready = errors.New("no report yet")
-	h := Handler(f, Options{Metrics: http.NotFoundHandler()})
-	if code, _, _ := get(t, h, "/-/healthy"); code != 200 {
-		t.Errorf("healthy: %d", code)
-	}
-	if code, body, _ := get(t, h, "/-/ready"); code != 503 || !strings.Contains(body, "no report yet") {
-		t.Errorf("ready: %d %q", code, body)
-	}
-}
-
 func TestNothingCanBeWritten(t *testing.T) {
-	h := Handler(outage(), Options{Metrics: http.NotFoundHandler()})
-	for _, path := range []string{"/", "/api/v1/status", "/api/v1/incidents", "/metrics"} {
+	h := Handler(outage(), Options{})
+	for _, path := range []string{"/", "/api/v1/status", "/api/v1/incidents"} {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest("POST", path, strings.NewReader("x")))
 		if w.Code != http.StatusMethodNotAllowed {

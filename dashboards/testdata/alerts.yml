@@ -188,11 +188,28 @@ tests:
               runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#journal-damaged
       - {eval_time: 6m, alertname: MailquorumJournalDamaged, exp_alerts: []}
 
+  - name: one host refuses a version for ten minutes, another for two
+    interval: 1m
+    input_series:
+      - {series: 'mailquorum_config_reload_failed{instance="eu"}', values: 0 1+0x9 0+0x5}
+      - {series: 'mailquorum_config_reload_failed{instance="us"}', values: 0 1+0x1 0+0x13}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: MailquorumReloadFailed, exp_alerts: []}
+      - eval_time: 6m
+        alertname: MailquorumReloadFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: eu}
+            exp_annotations:
+              summary: "eu cannot run the newest configuration"
+              description: It keeps an earlier version, and has no vote on the services that have changed.
+              runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#reload-failed
+      - {eval_time: 14m, alertname: MailquorumReloadFailed, exp_alerts: []}
+
   - name: a certificate has 7 days and an hour left, a secret 30 days and an hour; both are renewed
     interval: 1m
     input_series:
       - {series: 'mailquorum_submission_certificate_expiry_timestamp_seconds{instance="eu",service="mx",route="in"}', values: 608400+0x130 9000000+0x20}
-      - {series: 'mailquorum_credential_expiry_timestamp_seconds{instance="eu",oauth="entra"}', values: 2595600+0x130 9000000+0x20}
+      - {series: 'mailquorum_credential_expiry_timestamp_seconds{instance="eu",account="inside"}', values: 2595600+0x130 9000000+0x20}
     alert_rule_test:
       - {eval_time: 119m, alertname: MailquorumCertificateExpires, exp_alerts: []}
       - eval_time: 121m
@@ -208,9 +225,9 @@ tests:
       - eval_time: 121m
         alertname: MailquorumCredentialExpires
         exp_alerts:
-          - exp_labels: {severity: warning, oauth: entra}
+          - exp_labels: {severity: warning, account: inside}
             exp_annotations:
-              summary: "The certificate or secret of token source entra expires within 30 days"
-              description: Renew it, or its accounts can neither send nor read.
+              summary: "The certificate or secret of account inside expires within 30 days"
+              description: Renew it, or the account can neither send nor read.
               runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#credential
       - {eval_time: 145m, alertname: MailquorumCredentialExpires, exp_alerts: []}

@@ -36,7 +36,8 @@ add_blob() {
 write_image() {
 	rm -rf "$work/image"
 	mkdir -p "$work"/{image/blobs/sha256,etc/mailquorum,var/lib/mailquorum,tmp}
-	pack -C "$work" -f "$work/layer" usr/bin usr/share/doc
+	$GO run ./deploy/package/roots | install -Dm644 /dev/stdin "$work/etc/ssl/certs/ca-certificates.crt"
+	pack -C "$work" -f "$work/layer" etc/ssl usr/bin usr/share/doc
 	tar --append -C "$work" -f "$work/layer" --format=ustar --mtime="@$SOURCE_DATE_EPOCH" --owner=65532 --group=65532 --numeric-owner --mode=700 \
 		etc/mailquorum var/lib/mailquorum tmp
 	local layer config manifest
@@ -64,6 +65,7 @@ mkdir -p "$DIST"
 $GO run ./internal/cli/manual "$share"
 install -Dm644 -t "$doc" deploy/RUNBOOK.md docs/configuration.md docs/metrics.md
 install -Dm644 -t "$share/mailquorum" dashboards/*.json dashboards/{alerts,scrape}.yml
+install -Dm644 -t "$share/mailquorum/ansible" deploy/ansible/mailquorum.yml
 install -Dm644 -t "$work/units" deploy/systemd/*.service
 install -m644 -t "$work" deploy/package/{nfpm.yaml,postinstall.sh,preremove.sh}
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Creates the user and the directories. An upgrade restarts the units that run.
+# Creates the user and the directories. An upgrade restarts a service that runs.
 set -e
 if id mailquorum >/dev/null 2>&1; then
 	:
@@ -11,10 +11,11 @@ else # Alpine
 fi
 [ -d /var/lib/mailquorum ] || install -d -o mailquorum -g mailquorum -m 700 /var/lib/mailquorum
 # Setgid: the daemon's group gets the files that root writes here.
-install -d -g mailquorum -m 2750 /etc/mailquorum
+install -d -g mailquorum -m 2750 /etc/mailquorum /etc/mailquorum/secrets
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
-	systemctl try-restart mailquorum.service mailquorum-agent.service mailquorum-coordinator.service ||
+	systemctl try-restart mailquorum.service ||
 		echo "mailquorum did not start again. The way back: /usr/share/doc/mailquorum/RUNBOOK.md, Upgrades" >&2
 fi
-[ -n "$(ls /etc/mailquorum)" ] || echo "Next: mailquorum init (on the first host), or mailquorum join FILE (on the others)"
+[ -e /etc/mailquorum/mailquorum.yaml ] || [ -e /var/lib/mailquorum/node.key ] ||
+	echo "Next: mailquorum init (on the first host), or mailquorum join FILE (on the others)"

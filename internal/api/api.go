@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,12 +45,13 @@ type Status struct {
 	Version   string     `json:"version"`
 	Now       time.Time  `json:"now"`
 	Roster    string     `json:"roster"` // hash of the roster in force
-	Edition   uint64     `json:"roster_version"`
 	Services  []Service  `json:"services"`
 	Nodes     []Node     `json:"nodes"`
 	Quiet     []Remark   `json:"quiet,omitempty"`       // active and scheduled silences and maintenance
 	Incidents []Incident `json:"incidents"`             // open ones first, then the newest 20
 	Unjournal bool       `json:"unjournaled,omitempty"` // the store cannot be written: decisions stay in memory
+
+	ConfigVersion uint64 `json:"config_version"` // that this coordinator runs
 
 	Starting bool            `json:"starting,omitempty"` // the coordinator has just started and may not have heard every node yet
 	Orphaned []OrphanedAlert `json:"orphaned,omitempty"` // people may have to close these
@@ -113,6 +115,9 @@ type Node struct {
 	Boot   uint64  `json:"boot,omitempty"`
 	Twice  bool    `json:"twice,omitempty"`  // it signed two reports under one number in the last hour: two processes use its key
 	Roster string  `json:"roster,omitempty"` // hash of its roster, if that differs from ours; its votes then do not count
+
+	ConfigVersion uint64 `json:"config_version,omitempty"` // that it runs; 0: unknown, or none
+	ConfigRefusal string `json:"config_refusal,omitempty"` // why it cannot run a newer one
 
 	Joining   bool      `json:"joining,omitempty"`     // its region has no vote yet
 	Unjournal bool      `json:"unjournaled,omitempty"` // its database cannot be written
@@ -250,6 +255,48 @@ type Remark struct {
 	From     time.Time `json:"from,omitzero"`      // start of a maintenance or silence
 	Until    time.Time `json:"until,omitzero"`     // its end; incidents that are still open page then
 	Of       string    `json:"of,omitempty"`       // for end: the ID of the maintenance or silence
+
+	// Services replaces Service in a maintenance window of the configuration file. A request cannot set it.
+	Services []string `json:"services,omitempty"`
+}
+
+// IsFromFile reports whether the remark stands for a window of the configuration file. Only an edit
+// of the file ends it early.
+func (r Remark) IsFromFile() bool { return len(r.Services) > 0 }
+
+// ListServices returns the services of a silence or maintenance. None means all.
+func (r Remark) ListServices() []string {
+	if r.Service != "" {
+		return []string{r.Service}
+	}
+	return r.Services
+}
+
+// Covers reports whether a silence or maintenance applies to a service.
+func (r Remark) Covers(service string) bool {
+	services := r.ListServices()
+	return len(services) == 0 || slices.Contains(services, service)
+}
+
+// IsActive reports whether a silence or maintenance has begun, and has not ended.
+func (r Remark) IsActive(now time.Time) bool { return !now.Before(r.From) && now.Before(r.Until) }
+
+// ServiceNames names the first services of a silence or maintenance. It is empty for all services.
+func (r Remark) ServiceNames() string {
+	const shown = 3
+	services := r.ListServices()
+	if len(services) > shown+1 {
+		return fmt.Sprintf("%s and %d more", strings.Join(services[:shown], ", "), len(services)-shown)
+	}
+	return strings.Join(services, ", ")
+}
+
+// EndHint says how to end a silence or maintenance early.
+func (r Remark) EndHint() string {
+	if r.IsFromFile() {
+		return "edit the configuration file"
+	}
+	return "mailquorum resume " + r.ID
 }
 
 // The kinds of Remark.

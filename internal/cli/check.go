@@ -1,15 +1,15 @@
 package cli
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"log/slog"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -21,10 +21,11 @@ import (
 	"mailquorum/agent/check"
 	"mailquorum/agent/journal"
 	"mailquorum/internal/config"
+	"mailquorum/internal/daemon"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/sqlite"
+	"mailquorum/internal/setup"
 	"mailquorum/probes/control"
-	"mailquorum/probes/imap"
 )
 
 func newCheck() *cobra.Command {
@@ -34,9 +35,9 @@ func newCheck() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check [ROUTE...]",
 		Short: "Send one canary per route now and show the result",
-		Long: `Sends a canary on each route of an agent, or on the named routes, and tracks it
-to its mailbox. Without names it also tries the controls. It uses neither journal
-nor mesh, so it can run beside the agent.
+		Long: `Sends a canary on each route of this host's region, or on the named routes, and
+tracks it to its mailbox. Without names it also tries the controls. It uses the
+file if that is here, and else the newest version. It can run beside the daemon.
 
 With --user it needs no configuration. It finds the ports and TLS modes, asks for
 the password, and has that account send a canary to itself.
@@ -45,7 +46,12 @@ It exits 0 if every canary arrived in time and most controls answer, else 1.
 With --output nagios it exits 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.`,
 		Example: "  mailquorum check --smtp smtp.example.com --imap imap.example.com --user canary@example.com",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			a, err := loadForCheck(cmd, file, account)
+			run, err := prepareCheck(cmd, file, account)
+			run.routes = names
+			run.deadline = deadline
+			if err == nil {
+				err = run.validateRoutes()
+			}
 			if err != nil && output == "nagios" {
 				line, _, _ := strings.Cut(err.Error(), "\n")
 				fmt.Fprintf(cmd.OutOrStdout(), "MAILQUORUM UNKNOWN - %s\n", secret.RedactText(line))
@@ -54,12 +60,8 @@ With --output nagios it exits 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.`,
 			if err != nil {
 				return err
 			}
-			for _, name := range names {
-				if !slices.ContainsFunc(a.Routes, func(r config.Route) bool { return r.Name == name }) {
-					return usageErrorf("%s has no route %q", a.File, name)
-				}
-			}
-			code, err := runCheck(cmd, a, names, output, deadline)
+
+			code, err := run.write(cmd, cmd.OutOrStdout(), output)
 			if err != nil || code != exitOK {
 				return exitError{code, err}
 			}
@@ -73,47 +75,117 @@ With --output nagios it exits 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.`,
 	return cmd
 }
 
-// loadForCheck builds a configuration from the flags of an account, or else loads the file.
-func loadForCheck(cmd *cobra.Command, file string, account accountFlags) (*config.Config, error) {
-	if account == (accountFlags{}) {
-		return loadConfig(file, config.Options{Job: config.KindAgent})
-	} else if cmd.Flags().Changed("config") {
-		return nil, usageErrorf("--config cannot be combined with the flags of an account")
+func routeNames(n *config.Node) (names []string) {
+	for _, r := range n.Routes {
+		names = append(names, r.Name)
 	}
-	d := &draft{file: "the command line"}
-	if err := account.addTo(cmd, d, false); err != nil {
-		return nil, err
-	}
-	return d.plan().Load(d.file, config.Options{})
+	return names
 }
 
-// runCheck checks the named routes, or all, prints the results and returns the exit code.
-func runCheck(cmd *cobra.Command, a *config.Config, names []string, output string, deadline time.Duration) (int, error) {
-	ctx, out := cmd.Context(), cmd.OutOrStdout()
-	sources, err := tokenSources(a, nil, newLogger(config.Log{Level: "warn", Format: "text"}, cmd.ErrOrStderr()))
+// checkRun sends one canary on some routes of a region.
+type checkRun struct {
+	host     *setup.Host // saves rotated refresh tokens; nil while the setup is only tried
+	node     *config.Node
+	routes   []string // none: all, and the controls
+	deadline time.Duration
+	omitHops bool // of each canary, in a table
+}
+
+// prepareCheck builds a configuration from the flags of an account, or else loads this host's.
+func prepareCheck(cmd *cobra.Command, file string, account accountFlags) (run checkRun, err error) {
+	if account == (accountFlags{}) {
+		h, err := openHost(file)
+		if err != nil {
+			return run, err
+		}
+		run.host = &h.Host
+		run.node, err = h.loadNode(roster.Agent)
+		return run, err
+	}
+
+	if cmd.Flags().Changed("config") {
+		return run, usageErrorf("--config cannot be combined with the flags of an account")
+	}
+	s := newSketch(setup.Host{File: filepath.Join("the command line", config.FileName)})
+	if _, err := s.askAccount(cmd, "canary", account, accountFlags{}); err != nil {
+		return run, err
+	}
+	run.node, err = s.readAccountAlone("canary")
+	return run, err
+}
+
+// validateRoutes fails for an unknown route, and if none can be tried: that must not count as success.
+func (c checkRun) validateRoutes() error {
+	for _, name := range c.routes {
+		if !slices.Contains(routeNames(c.node), name) {
+			return usageErrorf("there is no route %q: there are %s", name, strings.Join(routeNames(c.node), ", "))
+		}
+	}
+
+	if !slices.ContainsFunc(c.node.Routes, func(r config.NodeRoute) bool { return c.isSelected(r) && c.findMissingAccount(r) == "" }) {
+		return errors.New("no route can be tried, because the secrets are not at hand here: run this on a host that sends canaries, once `mailquorum apply` has admitted it")
+	}
+	return nil
+}
+
+// mustPass writes the results as a table, and fails unless all canaries arrive.
+func (c checkRun) mustPass(cmd *cobra.Command, out io.Writer) error {
+	code, err := c.write(cmd, out, "table")
+	if err == nil && code != exitOK {
+		err = errors.New("a canary failed")
+	}
+	return err
+}
+
+func (c checkRun) isSelected(r config.NodeRoute) bool {
+	return len(c.routes) == 0 || slices.Contains(c.routes, r.Name)
+}
+
+// findMissingAccount returns an account of a route whose secret is only on another host, or "".
+func (c checkRun) findMissingAccount(r config.NodeRoute) string {
+	for _, name := range append([]string{r.From, r.To}, r.Bounces...) {
+		if c.node.Accounts[name].IsElsewhere {
+			return name
+		}
+	}
+	return ""
+}
+
+// isWanted reports whether to try a route. It says so if it must skip one.
+func (c checkRun) isWanted(cmd *cobra.Command, r config.NodeRoute) bool {
+	missing := c.findMissingAccount(r)
+	if c.isSelected(r) && missing != "" {
+		cmd.PrintErrf("%s is not tried: the secret of %s is not at hand here\n", r.Name, missing)
+	}
+	return c.isSelected(r) && missing == ""
+}
+
+// write sends the canaries, writes the results and returns the exit code.
+func (c checkRun) write(cmd *cobra.Command, out io.Writer, output string) (int, error) {
+	prober := daemon.Prober{Host: c.host, Log: daemon.NewLogger(config.Log{Level: "warn", Format: "text"}, cmd.ErrOrStderr())}
+	routes, mailboxes, err := prober.Build(c.node, func(r config.NodeRoute) bool { return c.isWanted(cmd, r) })
 	if err != nil {
 		return exitFailure, err
 	}
-	routes := agentRoutes(a, sources)
-	if len(names) > 0 {
-		routes = slices.DeleteFunc(routes, func(r agent.Route) bool { return !slices.Contains(names, r.Name) })
+	for i := range mailboxes {
+		mailboxes[i].Log = nil // the results say it all
 	}
-	mailboxes := slices.DeleteFunc(mailboxConfigs(a, sources, slog.New(slog.DiscardHandler)), func(m imap.Config) bool {
-		return !slices.ContainsFunc(routes, func(r agent.Route) bool { return r.Mailbox == m.Name || slices.Contains(r.Bounces, m.Name) })
-	})
-	opt := check.Options{Routes: routes, Mailboxes: mailboxes, Cluster: a.Members.Cluster, Region: a.Self.Region, Deadline: deadline}
-	if isTerminal(out) && output == "table" {
+
+	opt := check.Options{Routes: routes, Mailboxes: mailboxes, Cluster: c.node.File.DefaultName(), Region: c.node.Name, Deadline: c.deadline}
+	if daemon.IsTerminal(out) && output == "table" {
 		opt.Progress = func(s check.Step) { check.Line(out, s) }
 	}
+
 	var controls []agent.ControlView
 	var wg sync.WaitGroup
-	if len(names) == 0 {
+	if len(c.routes) == 0 {
 		wg.Go(func() {
-			controls = agent.CheckControls(ctx, control.Checker{Dial: dialer.DialContext}, controlTargets(a))
+			controls = agent.CheckControls(cmd.Context(), control.Checker{Dial: prober.Network.ControlDialer()}, c.node.Controls)
 		})
 	}
-	results := check.Run(ctx, opt)
+	results := check.Run(cmd.Context(), opt)
 	wg.Wait()
+
 	switch output {
 	case "json":
 		return check.WriteJSON(out, results, controls)
@@ -122,6 +194,11 @@ func runCheck(cmd *cobra.Command, a *config.Config, names []string, output strin
 	}
 	if opt.Progress != nil {
 		fmt.Fprintln(out)
+	}
+	if c.omitHops {
+		for i := range results {
+			results[i].Hops = nil
+		}
 	}
 	return check.Table(out, results, controls), nil
 }
@@ -145,22 +222,26 @@ asks that agent. ROUTE may be left out if this host has only one.`,
 			} else if c.base != "" {
 				return c.fetchTranscript(cmd.Context(), cmd.OutOrStdout(), names[0])
 			}
-			a, err := loadConfig(file, config.Options{Job: config.KindAgent, WithoutSecrets: true})
+
+			h, err := openHost(file)
 			if err != nil {
 				return err
 			}
-			var known []string
-			for _, r := range a.Routes {
-				if slices.Contains(names, r.Name) || len(names) == 0 && len(a.Routes) == 1 {
-					return transcriptOf(cmd.Context(), cmd.OutOrStdout(), c, a, r)
-				}
-				known = append(known, r.Name)
+			n, err := h.runningNode()
+			if err != nil {
+				return err
 			}
-			return usageErrorf("want one of the routes of %s: %s", file, strings.Join(known, ", "))
+			for _, r := range n.Routes {
+				if slices.Contains(names, r.Name) || len(names) == 0 && len(n.Routes) == 1 {
+					c.base = "http://" + n.Region.Listen
+					return transcriptOf(cmd.Context(), cmd.OutOrStdout(), c, h.Host, r)
+				}
+			}
+			return usageErrorf("want one of this host's routes: %s", cmp.Or(strings.Join(routeNames(n), ", "), "it has none"))
 		},
 	}
 	configFlag(cmd, &file)
-	cmd.Flags().StringVar(&c.base, "url", "", "`URL` of an agent, as in http://127.0.0.1:9311")
+	cmd.Flags().StringVar(&c.base, "url", "", "`URL` of an agent, as in http://127.0.0.1:9310")
 	durationFlag(cmd, &c.timeout, "timeout", 10*time.Second, "how long to wait for its answer")
 	return cmd
 }
@@ -177,29 +258,60 @@ func (c client) fetchTranscript(ctx context.Context, w io.Writer, route string) 
 	return writePrintable(w, string(text))
 }
 
-// transcriptOf prints a transcript from the journal, or asks the agent if it cannot open the journal.
-func transcriptOf(ctx context.Context, w io.Writer, c client, a *config.Config, r config.Route) error {
-	path := journalPath(a)
-	var j *journal.Journal
-	_, err := os.Stat(path) // opening it would create one
-	if err == nil {
-		j, err = journal.Open(path)
-	}
-	c.base = "http://" + a.HTTP.Listen
-	switch {
-	case errors.Is(err, sqlite.ErrLocked):
-		return c.fetchTranscript(ctx, w, r.Name)
-	case errors.Is(err, fs.ErrPermission):
-		if err := c.fetchTranscript(ctx, w, r.Name); err != nil {
-			return fmt.Errorf("no permission to read the agent's journal %s: run this as the agent's user, or ask the running agent with --url (at the address of its configuration: %w)", path, err)
-		}
+// transcriptOf prints a transcript from the agent, or from its journal if it does not answer.
+func transcriptOf(ctx context.Context, w io.Writer, c client, host setup.Host, r config.NodeRoute) error {
+	unanswered := c.fetchTranscript(ctx, w, r.Name)
+	if unanswered == nil {
 		return nil
-	case err != nil:
+	}
+
+	text, err := readTranscript(host, r)
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("no permission to read the agent's journal in %s: run this as the agent's user, or ask the running agent with --url "+
+			"(at the address of its configuration: %w)", host.State, unanswered)
+	} else if err != nil {
 		return fmt.Errorf("reading the agent's journal: %w", err)
 	}
-	var b bytes.Buffer
-	if err := errors.Join(agent.WriteTranscript(&b, j, r.Name, r.Mailbox), j.Close()); err != nil {
+	return writePrintable(w, text)
+}
+
+// readTranscript reads a copy of the journal. Opening it in place would write there, and follow links that
+// the daemon may have planted for root.
+func readTranscript(host setup.Host, r config.NodeRoute) (string, error) {
+	dir, err := os.MkdirTemp("", "mailquorum-")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(dir)
+
+	if err := copyState(host, daemon.JournalFile, dir); err != nil {
+		return "", err
+	}
+	if err := copyState(host, daemon.JournalFile+"-wal", dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+
+	j, err := journal.Open(filepath.Join(dir, daemon.JournalFile))
+	if err != nil {
+		return "", err
+	}
+	var text strings.Builder
+	err = errors.Join(agent.WriteTranscript(&text, j, r.Name, r.To), j.Close())
+	return text.String(), err
+}
+
+// copyState copies a file of the state directory into dir.
+func copyState(host setup.Host, name, dir string) error {
+	from, err := host.OpenState(name)
+	if err != nil {
 		return err
 	}
-	return writePrintable(w, b.String())
+	defer from.Close()
+
+	to, err := os.Create(filepath.Join(dir, name))
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, from)
+	return errors.Join(err, to.Close())
 }

@@ -1,5 +1,5 @@
-// Package cli implements the commands of mailquorum. New lists them all. daemon.go handles signals
-// and reloads, and node.go builds a running node from its configuration.
+// Package cli implements the commands of mailquorum: their flags, questions and output. New lists
+// them all. The work is done by the packages setup and daemon.
 package cli
 
 import (
@@ -115,10 +115,11 @@ network never pages anyone; a real outage pages once, with the evidence attached
 	addSection(root, "start", "To start:",
 		newDemo(),
 		newInit(),
-		newLogin(),
-		newDaemon("run", "Run the monitor on this host", ""),
-		newGroup("region", "Add, list and remove regions", newRegionAdd(), newRegionList(), newRegionRemove()),
-		newJoin())
+		newRun(),
+		newApply(),
+		newGroup("region", "Invite and list regions", newRegionAdd(), newRegionList()),
+		newJoin(),
+		newLogin())
 	addSection(root, "daily", "Daily:",
 		newStatus(),
 		newCheck(),
@@ -129,16 +130,11 @@ network never pages anyone; a real outage pages once, with the evidence attached
 		newQuiet(api.Silence, "Silence the pages of a service for a while", "Incidents are recorded and counted as usual."),
 		newResume(),
 		newGroup("page", "Test notifications", newPageTest()),
-		newGroup("config", "Check the setup, print examples and schemas",
+		newGroup("config", "Check the setup, print an example or the schema",
 			newConfigCheck(),
-			newConfigPrint("example", "Print a commented file to start from", config.ExampleFile),
-			newConfigPrint("schema", "Print the JSON Schema of a file, for editors", config.JSONSchema)))
-	addSection(root, "rarely", "Rarely:",
-		newGroup("roster", "Sign and change a hand-written roster", newRosterSign(), newRosterAdd(), newRosterRemove()),
-		newGroup("key", "Create and show keys for such a roster", newKeyGenerate(), newKeyPublic()),
-		newDaemon("agent", "Run a node that is only an agent: send canaries and vote", config.KindAgent),
-		newDaemon("coordinator", "Run a node that is only a coordinator: count votes and page", config.KindCoordinator),
-		newVersion())
+			newConfigPrint("example", "Print a commented file to start from", config.Example),
+			newConfigPrint("schema", "Print the JSON Schema of the file, for editors", config.Schema)))
+	addSection(root, "rarely", "Rarely:", newVersion())
 	root.SetHelpCommandGroupID("rarely")
 	root.SetCompletionCommandGroupID("rarely")
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if .Runnable}}", `{{if and .Runnable (not (index .Annotations "group"))}}`, 1))
@@ -236,9 +232,9 @@ func newDemo() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Show an outage from the first canary to the resolved page, in one process",
-		Long: `Runs five regions, three coordinators on a real mesh over loopback, an embedded
-mail provider and a stand-in for PagerDuty in this process, with all times scaled
-down, and tells the story of an outage. Nothing leaves this host.
+		Long: `Runs five regions from one file, a mail gateway, three mail providers and a stand-in
+for PagerDuty in this process, with all times scaled down, and tells the story of an
+outage at the gateway. Nothing leaves this host.
 
 With --once it ends with the story, in under 90 seconds, and exits 0 only if
 every step went as expected. On a busy machine it starts again, more slowly.`,
@@ -254,7 +250,7 @@ every step went as expected. On a busy machine it starts again, more slowly.`,
 }
 
 // version is a variable so that deploy/package/build.sh can set it.
-var version = "0.1.0"
+var version = "0.2.0"
 
 // Version returns the release's number, as MAJOR.MINOR.PATCH.
 func Version() string { return version }

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"flag"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -18,6 +20,9 @@ import (
 var update = flag.Bool("update", false, "write what is said now over the files that the tests compare with")
 
 func TestMain(m *testing.M) {
+	net.DefaultResolver.PreferGo = true // init looks up a domain's MX, which must not leave this host
+	net.DefaultResolver.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+
 	testscript.Main(m, map[string]func(){
 		"mailquorum": func() { os.Exit(Main(os.Args[1:])) },
 	})
@@ -53,9 +58,10 @@ func TestScript(t *testing.T) {
 			for name, url := range urls {
 				env.Setenv(name, url)
 			}
+			env.Setenv("MAILQUORUM_CONFIG", "mailquorum.yaml") // the package may be installed here
 			return nil
 		},
-		Cmds:          map[string]func(*testscript.TestScript, bool, []string){"exitcode": exitCode, "pubkey": pubKey},
+		Cmds:          map[string]func(*testscript.TestScript, bool, []string){"exitcode": exitCode},
 		UpdateScripts: *update,
 	})
 }
@@ -73,17 +79,6 @@ func exitCode(ts *testscript.TestScript, neg bool, args []string) {
 	if got != args[0] {
 		ts.Fatalf("exit code %s, want %s", got, args[0])
 	}
-}
-
-// pubKey puts the public key that the last command printed in place of a word of
-// a file: pubkey FILE WORD.
-func pubKey(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 2 {
-		ts.Fatalf("usage: pubkey FILE WORD")
-	}
-	key := strings.TrimSpace(ts.ReadFile("stdout"))
-	content := strings.ReplaceAll(ts.ReadFile(args[0]), args[1], key)
-	ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte(content), 0o600))
 }
 
 const commands = "../../docs/commands.md"
@@ -134,4 +129,17 @@ func TestEveryCommandExplainsItself(t *testing.T) {
 			t.Errorf("%s: nothing runs", c.CommandPath())
 		}
 	})
+}
+
+// The limit counts all that the help lists, apart from cobra's own help and completion.
+func TestAtMostThirtyCommands(t *testing.T) {
+	var paths []string
+	each(New(), func(c *cobra.Command) {
+		if c.HasParent() {
+			paths = append(paths, c.CommandPath())
+		}
+	})
+	if len(paths) > 30 {
+		t.Errorf("%d commands, want at most 30:\n%s", len(paths), strings.Join(paths, "\n"))
+	}
 }

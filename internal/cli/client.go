@@ -18,6 +18,7 @@ import (
 
 	"mailquorum/internal/config"
 	"mailquorum/internal/secret"
+	"mailquorum/internal/setup"
 )
 
 // maxAnswer limits an answer that is read into memory, in bytes.
@@ -46,15 +47,36 @@ func (c *client) defaultToOwnNode() error {
 	if c.base != "" {
 		return nil
 	}
-	switch own, err := loadConfig(config.DefaultFile(), config.Options{WithoutSecrets: true}); {
-	case err != nil: // any user may read the status
+
+	h, err := openHost(setup.DefaultFile())
+	var own *config.Node
+	if err == nil {
+		own, err = h.runningNode()
+	}
+	if errors.Is(err, setup.ErrFormerState) {
+		return err
+	}
+	if errors.As(err, new(config.Problems)) && h.state.Newest == nil {
+		if _, err := parseFile(h.File); err != nil { // no daemon has run with that file
+			return err
+		}
+	}
+	if err != nil { // any user may read the status
 		c.base = "http://" + config.DefaultListen
-	case own.Self.Joining != "":
-		return exitError{exitUnreachable, errors.New("this region is still joining: `mailquorum config check` shows what it waits for")}
-	case !own.IsCoordinator:
+		return nil
+	}
+
+	self, _, isListed := h.state.Self(h.state.Newest)
+	switch needsCoordinator := c.role == "coordinator" && isListed; {
+	case needsCoordinator && self.Joining:
+		return exitError{exitUnreachable, errors.New("this region is still joining: `mailquorum apply` admits it, where the file is")}
+	case needsCoordinator && !self.IsCoordinator():
 		return usageErrorf("this host is only an agent: run this on a coordinator, or name one with --url")
-	default:
-		c.base, c.token = "http://"+own.HTTP.Listen, own.HTTP.Token.Secret
+	}
+
+	c.base = "http://" + own.Region.Listen
+	if c.token = own.Token; c.token.Empty() {
+		c.token = h.Token()
 	}
 	return nil
 }

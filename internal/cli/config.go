@@ -6,10 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -20,195 +18,271 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/setup"
 	"mailquorum/internal/vote"
 )
 
-// configFlag adds --config, with the same default for all commands.
-func configFlag(cmd *cobra.Command, file *string) {
-	cmd.Flags().StringVarP(file, "config", "c", config.DefaultFile(), "configuration `FILE`; default: $MAILQUORUM_CONFIG, or mailquorum.yaml here or in /etc/mailquorum")
-	cmd.Flag("config").DefValue = "" // the help is the same on every host
-}
-
-// withPortSearch lets a load find the ports of servers, unless the caller will not log in to them.
-func withPortSearch(o config.Options) config.Options {
-	if !o.WithoutSecrets {
-		o.FindPort = setup.RememberPort
-	}
-	return o
-}
-
-// loadConfig loads this host's configuration. If there is none, the error says what to do.
-func loadConfig(file string, o config.Options) (*config.Config, error) {
-	c, err := config.Load(file, withPortSearch(o))
-	if !errors.Is(err, fs.ErrNotExist) {
-		return c, err
-	}
-	if _, system := os.Stat(filepath.Join(config.SystemDir, config.FileName)); errors.Is(system, fs.ErrPermission) {
-		return nil, fmt.Errorf("%w. Run this as root to use the one in %s", err, config.SystemDir)
-	}
-	return nil, fmt.Errorf("%w. Create it with `mailquorum init`, or name another with --config", err)
-}
-
 // newConfigPrint returns a command that prints an embedded file.
-func newConfigPrint(name, short string, content func(config.Kind) ([]byte, error)) *cobra.Command {
+func newConfigPrint(name, short, content string) *cobra.Command {
 	return &cobra.Command{
-		Use:       name + " roster|agent|coordinator",
-		Short:     short,
-		Args:      args(cobra.ExactArgs(1)),
-		ValidArgs: []string{"roster", "agent", "coordinator"},
-		RunE: func(cmd *cobra.Command, args []string) error {
-			b, err := content(config.Kind(args[0]))
-			if err != nil {
-				return exitError{exitUsage, err}
-			}
-			_, err = cmd.OutOrStdout().Write(b)
+		Use:   name,
+		Short: short,
+		Args:  args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, err := io.WriteString(cmd.OutOrStdout(), content)
 			return err
 		},
 	}
 }
 
-func newConfigCheck() *cobra.Command {
-	var file string
-	var without, strict bool
-	cmd := &cobra.Command{
-		Use:   "check [FILE...]",
-		Short: "Check this host's setup, or the named files",
-		Long: `Loads each file as a node would, with its roster and secrets, and prints every
-mistake with line and column. Warnings point out valid but unwise settings, such
-as too few regions.
+// configCheck holds the flags of config check.
+type configCheck struct {
+	file                   string
+	withoutSecrets, strict bool
+}
 
-Without FILE it checks this host's configuration, and then its setup: whether the
-service may read its files, runs, reaches the coordinators and hears every region.`,
+func newConfigCheck() *cobra.Command {
+	var o configCheck
+	cmd := &cobra.Command{
+		Use:   "check [FILE]",
+		Short: "Check the file, and this host's setup",
+		Long: `Loads the file as each region would, with its secrets, and prints every mistake with
+line and column. Warnings point out valid but unwise settings, such as too few regions.
+
+Without FILE it then checks this host's setup: whether the service may read its files,
+runs the newest version, reaches the coordinators and hears every region.`,
+		Args: args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, files []string) error {
-			o, ok := config.Options{WithoutSecrets: without}, true
-			if without && len(files) == 0 {
-				files = []string{file}
+			file := cmp.Or(cmp.Or(files...), o.file)
+			if o.withoutSecrets {
+				return o.checkText(cmd, file)
 			}
-			for _, file := range files {
-				ok = checkFile(file, o, strict, cmd.OutOrStdout(), cmd.ErrOrStderr()) && ok
-			}
-			if len(files) > 0 {
-				return failUnless(ok)
-			}
-			c, err := loadConfig(file, o)
+
+			h, err := openHost(file)
 			if err != nil {
 				return err
 			}
-			ok = checkFile(file, o, strict, cmd.OutOrStdout(), cmd.ErrOrStderr())
-			faults := slices.Concat(findAccessFaults(c), findMeshFaults(cmd.Context(), c), findNodeFaults(cmd.Context(), c))
-			text := "\n✓ the node runs, and nothing is wrong with its setup\n"
-			if len(c.Warnings) > 0 {
-				text = "\n✓ the node runs. Apart from the warnings above, nothing is wrong with its setup\n"
+			var d *setup.Draft
+			if !h.hasOnlyJoined() {
+				if d, err = o.checkDraft(cmd, h); err != nil {
+					return err
+				}
 			}
-			if len(faults) > 0 {
-				text = "\n✗ " + strings.Join(faults, "\n✗ ") + "\n"
+
+			isLaptop := d != nil && !d.File.IsAlone() && h.state.Newest == nil
+			if len(files) > 0 || isLaptop {
+				return nil
 			}
-			return cmp.Or(writePrintable(cmd.OutOrStdout(), text), failUnless(ok && len(faults) == 0))
+			return checkHost(cmd, h, d)
 		},
 	}
-	configFlag(cmd, &file)
-	cmd.Flags().BoolVar(&without, "without-secrets", false, "do not read secrets, to check a file meant for another host")
-	cmd.Flags().BoolVar(&strict, "strict", false, "fail on warnings too")
+	configFlag(cmd, &o.file)
+	cmd.Flags().BoolVar(&o.withoutSecrets, "without-secrets", false, "check only the text of the file")
+	cmd.Flags().BoolVar(&o.strict, "strict", false, "fail on warnings too")
 	return cmd
 }
 
-// checkFile prints a file's mistakes, warnings and summary, and reports whether it passes.
-func checkFile(file string, o config.Options, strict bool, stdout, stderr io.Writer) bool {
-	c, err := config.Check(file, o)
+// parseFile checks the text of a file, without its secrets.
+func parseFile(file string) (*config.File, error) {
+	text, err := config.ReadFile(file)
 	if err != nil {
-		writeError(stderr, err)
-		return false
+		return nil, fmt.Errorf("reading the configuration: %w", err)
 	}
-	if len(c.Warnings) > 0 {
-		fmt.Fprintln(stderr, c.Warnings)
-	}
-	for _, fact := range c.Facts {
-		fmt.Fprintf(stdout, "%s: %s\n", file, fact)
-	}
-	return !strict || len(c.Warnings) == 0
+	return config.Parse(file, text)
 }
 
-// findAccessFaults finds files that root can use but the service cannot. It takes the owner and
-// group of the state directory for those of the service.
-func findAccessFaults(c *config.Config) (faults []string) {
-	var service, file syscall.Stat_t
-	if syscall.Stat(c.State, &service) != nil || service.Uid == 0 {
+func (o configCheck) checkText(cmd *cobra.Command, file string) error {
+	f, err := parseFile(file)
+	if err != nil {
+		return err
+	}
+	return o.writeFindings(cmd, f.Warnings, f.Describe())
+}
+
+// checkDraft checks the file as apply or run would.
+func (o configCheck) checkDraft(cmd *cobra.Command, h thisHost) (*setup.Draft, error) {
+	d, err := h.readDraft()
+	if err != nil {
+		return nil, err
+	}
+	if err := d.CheckPlan(h.state); err != nil {
+		return nil, err
+	}
+
+	facts := d.File.Describe()
+	for _, region := range d.Regions() {
+		for _, r := range d.Nodes[region].Routes {
+			if r.DKIMKey != nil && !slices.Contains(facts, "in the DNS: "+r.DKIMRecord()) {
+				facts = append(facts, "in the DNS: "+r.DKIMRecord())
+			}
+		}
+	}
+	return d, o.writeFindings(cmd, d.Warnings, facts)
+}
+
+func (o configCheck) writeFindings(cmd *cobra.Command, warnings config.Problems, facts []string) error {
+	if len(warnings) > 0 {
+		cmd.PrintErrln(warnings)
+	}
+	err := writePrintable(cmd.OutOrStdout(), strings.Join(facts, "\n")+"\n")
+	return cmp.Or(err, failUnless(!o.strict || len(warnings) == 0))
+}
+
+// checkHost checks this host's setup. d is nil if the file is elsewhere.
+func checkHost(cmd *cobra.Command, h thisHost, d *setup.Draft) error {
+	faults := slices.Concat(findAccessFaults(h, d), findUnapplied(h, d), findMeshFaults(cmd.Context(), h), findNodeFaults(cmd.Context(), h))
+
+	text := "\n✓ this host runs, and nothing is wrong with its setup\n"
+	if d != nil && len(d.Warnings) > 0 {
+		text = "\n✓ this host runs. Apart from the warnings above, nothing is wrong with its setup\n"
+	}
+	if len(faults) > 0 {
+		text = "\n✗ " + strings.Join(faults, "\n✗ ") + "\n"
+	}
+	return cmp.Or(writePrintable(cmd.OutOrStdout(), text), failUnless(len(faults) == 0))
+}
+
+// findAccessFaults finds files that root can use but the service cannot, and a signing key that the service
+// can read. It takes the owner and group of the state directory for those of the service. d may be nil.
+func findAccessFaults(h thisHost, d *setup.Draft) (faults []string) {
+	var service syscall.Stat_t
+	if syscall.Stat(h.State, &service) != nil || service.Uid == 0 {
 		return nil
 	}
-	state, _ := filepath.Glob(c.StatePath("*"))
+	// isDenied reports whether a file exists, and the service lacks a permission on it: 4 to read, 1 to enter.
+	isDenied := func(path string, permission uint32) bool {
+		var file syscall.Stat_t
+		if syscall.Stat(path, &file) != nil || file.Uid == service.Uid {
+			return false
+		}
+		mode := uint32(file.Mode)
+		return mode&permission == 0 && (file.Gid != service.Gid || mode&(permission<<3) == 0)
+	}
+
+	state, _ := filepath.Glob(h.StatePath("*"))
 	for _, path := range state {
-		if syscall.Stat(path, &file) == nil && file.Uid != service.Uid && filepath.Base(path) != "lost+found" {
-			faults = append(faults, fmt.Sprintf("the service does not own %s: chown %d:%d %[1]s", path, service.Uid, service.Gid))
+		var file syscall.Stat_t
+		if syscall.Lstat(path, &file) == nil && file.Uid != service.Uid && filepath.Base(path) != "lost+found" {
+			faults = append(faults, fmt.Sprintf("the service does not own %s: chown -h %d:%d %[1]s", path, service.Uid, service.Gid))
 		}
 	}
-	for _, path := range slices.Sorted(maps.Keys(c.Inputs)) {
-		if slices.Contains(state, path) || strings.HasPrefix(path, "/run/credentials/") || syscall.Stat(path, &file) != nil {
-			continue
+
+	inputs, _ := filepath.Glob(h.ConfigPath(setup.HostSecretsDir, "*"))
+	if d != nil && d.File.IsAlone() { // in a cluster, only apply reads these
+		inputs = d.Inputs
+	}
+	for _, path := range inputs {
+		if dir := filepath.Dir(path); isDenied(dir, 1) {
+			faults = append(faults, fmt.Sprintf("the service cannot enter %s: chgrp %d %[1]s && chmod 2750 %[1]s", dir, service.Gid))
 		}
-		if file.Uid != service.Uid && file.Mode&0o004 == 0 && (file.Gid != service.Gid || file.Mode&0o040 == 0) {
+		if isDenied(path, 4) {
 			faults = append(faults, fmt.Sprintf("the service cannot read %s: chgrp %d %[1]s && chmod 640 %[1]s", path, service.Gid))
 		}
 	}
-	return faults
+
+	var key syscall.Stat_t
+	if path := h.ConfigPath(setup.SigningKeyFile); h.IsSystem() && syscall.Stat(path, &key) == nil && !isDenied(path, 4) {
+		faults = append(faults, fmt.Sprintf("the service can read the signing key: chown root %s && chmod 600 %[1]s", path))
+	}
+	slices.Sort(faults)
+	return slices.Compact(faults)
 }
 
-// findMeshFaults finds regions that have not joined, and coordinators that this host cannot call.
-func findMeshFaults(ctx context.Context, c *config.Config) (faults []string) {
-	for _, n := range c.Members.Nodes {
-		if n.Joining != "" {
-			faults = append(faults, fmt.Sprintf("%s has no vote (%s): join and start its host, or remove the region", n.Region, describeMembership(n)))
-		} else if n.IsCoordinator() && n.Name != c.Node {
-			if err := tryCoordinator(ctx, c.Identity, n); err != nil {
-				faults = append(faults, fmt.Sprintf("cannot reach coordinator %s at %s: %v. It must run, with that port open to all hosts", n.Name, n.Address, err))
-			}
+// findUnapplied finds a file that differs from the newest version. d may be nil.
+func findUnapplied(h thisHost, d *setup.Draft) []string {
+	switch {
+	case d == nil || h.state.Newest == nil:
+	case !d.File.IsAlone() && h.state.Invitation == nil:
+		return []string{fmt.Sprintf("the file has regions, but this host is still alone and would not start again: run `%s`", h.command("region add"))}
+	case !d.IsInForce(h.state):
+		return []string{fmt.Sprintf("the file or a secret differs from version %d, the newest: run `%s`", h.state.Newest.Version, h.command("apply"))}
+	}
+	return nil
+}
+
+// findMeshFaults finds coordinators that this host cannot call.
+func findMeshFaults(ctx context.Context, h thisHost) (faults []string) {
+	self, key, isListed := h.state.Self(h.state.Newest)
+	if !isListed {
+		return nil
+	}
+
+	r := h.state.Newest.Roster
+	failures := setup.ProbeListeners(ctx, nil, key, r, self.Name)
+	for _, name := range slices.Sorted(maps.Keys(failures)) {
+		if n, _ := r.Node(name); !n.Joining {
+			faults = append(faults, fmt.Sprintf("cannot call %s at %s: %s. It must run, with that port open to all hosts", name, n.Address, failures[name]))
 		}
 	}
 	return faults
 }
 
 // findNodeFaults asks the running node for its own problems, and for those of its peers.
-func findNodeFaults(ctx context.Context, c *config.Config) (faults []string) {
-	own := client{base: "http://" + c.HTTP.Listen, role: "node", timeout: 10 * time.Second}
+func findNodeFaults(ctx context.Context, h thisHost) (faults []string) {
+	n, err := h.runningNode()
+	if err != nil {
+		return []string{err.Error()}
+	}
+	own := client{base: "http://" + n.Region.Listen, role: "node", timeout: 10 * time.Second}
+	regions := askOwnState(ctx, n.Region.Listen)
+	if regions == nil {
+		return []string{fmt.Sprintf("nothing is monitored from here, because the node does not answer at %s. Start it: %s", own.base, h.startCommand())}
+	}
+
+	for _, g := range regions {
+		switch {
+		case g.Stage != setup.Member:
+			faults = append(faults, fmt.Sprintf("%s has no vote (%s): join and start its host and run `mailquorum apply`, or remove the region", g.Name, g.Stage))
+		case !g.Heard:
+			faults = append(faults, fmt.Sprintf("%s is silent (%s): run `mailquorum config check` there. If it is lost for good, remove it", g.Name, g.Problem))
+		case g.Problem != "":
+			faults = append(faults, fmt.Sprintf("%s keeps version %d: %s", g.Name, g.Version, g.Problem))
+		}
+	}
+
+	self, _, _ := h.state.Self(h.state.Newest)
+	if self.Joining {
+		return faults
+	}
+	if err := checkReady(ctx, own); err != nil {
+		faults = append(faults, err.Error())
+	}
+	if self.Role.Includes(roster.Coordinator) {
+		faults = append(faults, findStatusFaults(ctx, own, self.Name)...)
+	}
+	return faults
+}
+
+func checkReady(ctx context.Context, own client) (notReady error) {
 	err := own.do(ctx, http.MethodGet, "-/ready", nil, func(resp *http.Response) error {
 		reason, err := io.ReadAll(io.LimitReader(resp.Body, 500))
 		if resp.StatusCode != http.StatusOK {
-			faults = append(faults, "the node is not ready: "+strings.TrimSpace(string(reason)))
+			notReady = errors.New("the node is not ready: " + strings.TrimSpace(string(reason)))
 		}
 		return err
 	})
-	if err != nil {
-		return []string{fmt.Sprintf("nothing is monitored from here, because the node does not answer at %s. Start it: %s", own.base, startCommand(c.File))}
-	}
-	if !c.IsCoordinator {
-		return faults
-	}
-	var s api.Status
-	if _, err := own.get(ctx, "api/v1/status", &s); err != nil {
-		return append(faults, err.Error())
-	} else if s.Node != c.Node {
-		return append(faults, fmt.Sprintf("another node, %s, listens at %s: change http.listen", s.Node, own.base))
-	} else if s.Roster != fmt.Sprintf("%x", c.Members.Hash()) {
-		faults = append(faults, "the node runs with other regions, services or timing than its files have: reload it ("+reloadHint(c.File)+"), and read its log")
-	}
-	for _, n := range s.Nodes {
-		if !n.Fresh && !c.Members.IsJoining(n.Region) {
-			faults = append(faults, fmt.Sprintf("%s is silent: run `mailquorum config check` there. If it is lost for good, remove it", n.Name))
-		}
-		for _, t := range n.Troubles {
-			faults = append(faults, fmt.Sprintf("%s: %s. Run `mailquorum check` there. If that passes, reload the node (%s)", n.Name, t.Text, reloadHint(c.File)))
-		}
-	}
-	return append(faults, findMissingVotes(s)...)
+	return cmp.Or(err, notReady)
 }
 
-// findMissingVotes finds regions that report, but not on a service. Each host has its own list of accounts.
-func findMissingVotes(s api.Status) (faults []string) {
+// findStatusFaults finds the agents' own problems, and regions that report but cannot vote on a service.
+func findStatusFaults(ctx context.Context, own client, name string) (faults []string) {
+	var s api.Status
+	if _, err := own.get(ctx, "api/v1/status", &s); err != nil {
+		return []string{err.Error()}
+	} else if s.Node != name {
+		return []string{fmt.Sprintf("another node, %s, listens at %s: change http.listen", s.Node, own.base)}
+	}
+
+	for _, n := range s.Nodes {
+		for _, t := range n.Troubles {
+			faults = append(faults, fmt.Sprintf("%s: %s. Run `mailquorum check` there", n.Name, t.Text))
+		}
+	}
 	for _, v := range s.Services {
 		for _, g := range v.Regions {
 			if !s.Starting && g.Fresh && g.Vote.Reason == vote.NoData {
-				faults = append(faults, fmt.Sprintf("%s has no recent test mail through %s, and cannot vote on it. "+
-					"If its file lacks that account, add it and reload. Else run `mailquorum check` there", g.Name, v.Name))
+				faults = append(faults, fmt.Sprintf("%s has no recent test mail through %s, and cannot vote on it. Run `mailquorum check` there", g.Name, v.Name))
 			}
 		}
 	}

@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -19,29 +22,81 @@ import (
 
 	"mailquorum/agent"
 	"mailquorum/internal/config"
+	"mailquorum/internal/daemon"
+	"mailquorum/internal/replace"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/setup"
-	"mailquorum/probes"
 	"mailquorum/probes/control"
 )
 
-// draft is a configuration that is not written yet.
-type draft struct {
-	file   string
-	text   string
-	beside setup.Plan // the files that it names
+// sketch is a configuration that is not written yet.
+type sketch struct {
+	host     setup.Host
+	accounts []string      // lines
+	rest     string        // the text after them
+	files    setup.Overlay // that it names
 }
 
-func (d *draft) addLine(format string, args ...any) { d.text += fmt.Sprintf(format+"\n", args...) }
+func newSketch(host setup.Host) *sketch { return &sketch{host: host, files: setup.Overlay{}} }
 
-// addSecret adds a file beside the configuration, and returns the reference to it.
-func (d *draft) addSecret(name string, s secret.Secret) string {
-	d.beside = append(d.beside, setup.File{Path: filepath.Join(filepath.Dir(d.file), name), Content: []byte(s.RevealValue() + "\n"), IsSecret: true})
-	return "file:" + name
+func (s *sketch) addLine(format string, args ...any) { s.rest += fmt.Sprintf(format+"\n", args...) }
+
+func (s *sketch) addSecret(dir, name string, value secret.Secret) {
+	s.files[s.host.ConfigPath(dir, name)] = []byte(value.RevealValue() + "\n")
 }
 
-func (d *draft) plan() setup.Plan {
-	return append(slices.Clone(d.beside), setup.File{Path: d.file, Content: []byte(d.text)})
+func (s *sketch) text() []byte {
+	const head = "# The whole monitor. Each secret is a file in secrets/, named after its account or destination.\n" +
+		"# After an edit: mailquorum apply. For more: mailquorum config example.\n"
+	return []byte(head + "\naccounts:\n  " + strings.Join(s.accounts, "\n  ") + "\n" + s.rest)
+}
+
+// read loads the sketch as the daemon would.
+func (s *sketch) read(region string) (*setup.Draft, error) {
+	files := maps.Clone(s.files)
+	files[s.host.File] = s.text()
+	return s.host.ReadDraft(region, files)
+}
+
+// readAccountAlone loads the sketch's last account, with a route to itself.
+func (s *sketch) readAccountAlone(name string) (*config.Node, error) {
+	alone := &sketch{host: s.host, accounts: s.accounts[len(s.accounts)-1:], files: s.files}
+	alone.addLine("routes: {%s: {from: %[1]s, to: %[1]s}}", name)
+	d, err := alone.read(setup.DefaultRegion())
+	if err != nil {
+		return nil, err
+	}
+	return d.Nodes[setup.DefaultRegion()], nil
+}
+
+// write writes the files, the configuration last, so that an interrupted init can be repeated.
+func (s *sketch) write() error {
+	for _, path := range append(slices.Sorted(maps.Keys(s.files)), s.host.File) {
+		content, found := s.files[path]
+		if !found {
+			content = s.text()
+		}
+
+		err := replace.SettingDir(filepath.Dir(path))
+		if err == nil {
+			err = replace.Setting(path, content)
+		}
+		if err != nil {
+			return fmt.Errorf("writing %s: %w", path, err)
+		}
+	}
+	return nil
+}
+
+// findConflict returns a file that exists with other content than the sketch's, or "".
+func (s *sketch) findConflict() string {
+	for _, path := range slices.Sorted(maps.Keys(s.files)) {
+		old, err := os.ReadFile(path)
+		if err == nil && strings.TrimRight(string(old), "\r\n") != strings.TrimRight(string(s.files[path]), "\r\n") {
+			return path
+		}
+	}
+	return ""
 }
 
 // formatFields formats pairs of name and value as a YAML mapping on one line. It skips empty values.
@@ -66,229 +121,18 @@ func quoteYAML(s string) string {
 	return strconv.Quote(s)
 }
 
-// accountFlags describe a mail account, for init and for check without a file.
-type accountFlags struct {
-	user, provider, smtp, imap, password, to, caFile string
-	oauth                                            oauthFlags
-}
-
-func (a *accountFlags) addFlags(cmd *cobra.Command) {
-	f := cmd.Flags()
-	f.StringVar(&a.user, "user", "", "login `NAME` of a mail account that nobody else uses, usually its address")
-	f.StringVar(&a.provider, "provider", "", "`NAME` of its provider, if the address does not reveal it: "+providerNames())
-	f.StringVar(&a.smtp, "smtp", "", "its submission server, as `HOST[:PORT]`")
-	f.StringVar(&a.imap, "imap", "", "its IMAP server, as `HOST[:PORT]`")
-	f.StringVar(&a.password, "password", "", "its password, as `file:PATH` or env:NAME; default: $MAILQUORUM_PASSWORD, or ask")
-	f.StringVar(&a.to, "to", "", "its `ADDRESS`, if that is not the login name; or an address that redirects to it")
-	f.StringVar(&a.caFile, "ca-file", "", "PEM `FILE` of the certificates to trust; default: the system's")
-	a.oauth.addFlags(cmd)
-}
-
-// askProvider asks for the user, and returns the provider unless it is unknown or flags name the servers.
-func (a *accountFlags) askProvider(cmd *cobra.Command) (provider, error) {
-	p, found := findProvider(a.provider)
-	if a.provider != "" && !found {
-		return p, usageErrorf("--provider %q: want one of %s; or give --smtp and --imap", a.provider, providerNames())
-	}
-	if err := askUnlessSet(cmd, &a.user, "--user", "Address of a mailbox that nobody else uses", ""); err != nil {
-		return p, err
-	}
-	_, domain, isAddress := strings.Cut(a.user, "@")
-	if !isAddress {
-		_, domain, _ = strings.Cut(a.to, "@")
-	}
-	if !probes.ValidAddress(strings.ReplaceAll(cmp.Or(a.to, a.user), probes.TagMark, "")) {
-		return p, usageErrorf("want the account's mail address, as --user or, if its login name differs, as --to")
-	}
-	if !found && a.smtp == "" && a.imap == "" {
-		p = detectProvider(cmd.Context(), domain, net.DefaultResolver.LookupMX)
-	}
-	return p, nil
-}
-
-// askServer asks for a server unless it is known, finds its port and TLS mode, and returns the
-// account's fields for it.
-func askServer(cmd *cobra.Command, protocol, address string, ports []string) ([]string, error) {
-	if err := askUnlessSet(cmd, &address, "--"+protocol, strings.ToUpper(protocol)+" server of the account", ""); err != nil {
-		return nil, err
-	}
-	address, mode, err := setup.FindServer(cmd.Context(), address, ports)
-	if err != nil {
-		return nil, err
-	}
-	cmd.PrintErrf("%s: %s, TLS: %s\n", strings.ToUpper(protocol), address, mode)
-	if mode == config.UsualTLS(address) {
-		mode = ""
-	}
-	return []string{protocol, address, protocol + "_tls", string(mode)}, nil
-}
-
-// askServers returns the account's fields for its servers. It prefers Graph unless a flag names another.
-func (a accountFlags) askServers(cmd *cobra.Command, p provider) ([]string, error) {
-	if p.graph != "" && a.smtp+a.imap == "" {
-		return []string{"graph", cmp.Or(a.oauth.graph, p.graph)}, nil
-	}
-	smtp, err := askServer(cmd, "smtp", cmp.Or(a.smtp, p.smtp), config.SMTPPorts)
-	if err != nil {
-		return nil, err
-	}
-	imap, err := askServer(cmd, "imap", cmp.Or(a.imap, p.imap), config.IMAPPorts)
-	return slices.Concat(imap, smtp, []string{"sent", p.sent}), err
-}
-
-// addTo asks for all that the flags leave open, and adds the account to a draft.
-func (a accountFlags) addTo(cmd *cobra.Command, d *draft, withoutSecrets bool) error {
-	p, err := a.askProvider(cmd)
-	if err != nil {
-		return err
-	}
-	if err := a.askMethod(cmd, p); err != nil {
-		return err
-	}
-	servers, err := a.askServers(cmd, p)
-	if err != nil {
-		return err
-	}
-	if a.caFile != "" {
-		content, err := os.ReadFile(a.caFile)
-		if err != nil {
-			return usageErrorf("--ca-file: %w", err)
-		}
-		a.caFile = "ca.pem"
-		d.beside = append(d.beside, setup.File{Path: filepath.Join(filepath.Dir(d.file), a.caFile), Content: content})
-	}
-	addAccount := func(login, value string) {
-		d.addLine("accounts:\n  - %s", formatFields(slices.Concat([]string{"name", "canary"}, servers,
-			[]string{"username", a.user, login, value, "to", a.to, "ca_file", a.caFile})...))
-	}
-	if a.oauth.method != "password" {
-		addAccount("oauth", p.name)
-		return a.addTokenSource(cmd, d, p, withoutSecrets)
-	}
-	if p.advice != "" {
-		cmd.PrintErrln(p.advice)
-	}
-	var password secret.Secret
-	if !withoutSecrets {
-		if password, err = requireSecret(cmd, cmp.Or(a.password, passwordFromEnv()), "--password ", "Password of "+a.user); err != nil {
-			return err
-		}
-	}
-	addAccount("password", d.addSecret("password", password))
-	return nil
-}
-
-// passwordFromEnv returns the reference to $MAILQUORUM_PASSWORD if that is set.
-func passwordFromEnv() string {
-	if os.Getenv("MAILQUORUM_PASSWORD") == "" {
-		return ""
-	}
-	return "env:MAILQUORUM_PASSWORD"
-}
-
-// hostFlags are the flags of init and join, which both set up a host.
-type hostFlags struct {
-	file, listen   string
-	print, noCheck bool
-	deadline       time.Duration
-}
-
-func (h *hostFlags) addFlags(cmd *cobra.Command) {
-	configFlag(cmd, &h.file)
-	printFlag(cmd, &h.print)
-	cmd.Flags().StringVar(&h.listen, "listen", config.DefaultListen, "`HOST:PORT` of the status page and the metrics")
-	cmd.Flags().BoolVar(&h.noCheck, "no-check", false, "write the files without trying them first")
-	durationFlag(cmd, &h.deadline, "deadline", time.Minute, "how long to wait for the canary")
-}
-
-func printFlag(cmd *cobra.Command, print *bool) {
-	cmd.Flags().BoolVar(print, "print", false, "show the files that would be written, without secrets, and change nothing")
-}
-
-// newDraft begins the configuration of a host. It fails if the host has one, or its port is taken.
-func (h hostFlags) newDraft() (*draft, error) {
-	d := &draft{file: h.file}
-	if h.listen != config.DefaultListen {
-		d.addLine("http: %s", formatFields("listen", h.listen))
-	}
-	if h.print {
-		return d, nil
-	}
-	if _, err := os.Lstat(h.file); err == nil {
-		return nil, fmt.Errorf("%s exists, so this host is set up. Edit that file. To start anew, stop mailquorum, delete the file and empty the directory %s", h.file, config.DefaultState(h.file, os.Getenv))
-	}
-	return d, checkPortFree(h.listen, "--listen")
-}
-
-func checkPortFree(address, flag string) error {
-	l, err := net.Listen("tcp", address)
-	if err != nil {
-		return fmt.Errorf("%w. Choose another with %s HOST:PORT", err, flag)
-	}
-	return l.Close()
-}
-
-// install tries the planned files with a canary, writes them, and says how to start the node.
-// With --print it only shows them.
-func (h hostFlags) install(cmd *cobra.Command, plan setup.Plan) (*config.Config, error) {
-	out := cmd.OutOrStdout()
-	c, err := plan.Load(h.file, withPortSearch(config.Options{WithoutSecrets: h.print}))
-	if err != nil {
-		cmd.PrintErrln("Nothing was written, because the configuration would be wrong:")
-		return nil, err
-	}
-	if h.print {
-		plan.Print(out)
-		return c, nil
-	}
-	if !h.noCheck {
-		fmt.Fprint(out, "\nSending a test mail (a canary):\n")
-		if code, err := runCheck(cmd, c, nil, "table", h.deadline); err != nil || code != exitOK {
-			return nil, cmp.Or(err, errors.New("the check failed, so nothing was written. Fix that and try again, or add --no-check"))
-		}
-	}
-	if err := plan.Write(); err != nil {
-		return nil, err
-	}
-	fmt.Fprintf(out, "\nWrote %s, with its secrets beside it. Start the monitor:\n\n  %s\n\n", h.file, startCommand(h.file))
-	return c, nil
-}
-
-// startCommand returns the command that starts the node of a configuration file.
-func startCommand(file string) string {
-	if isUnitConfig(file) {
-		return "systemctl enable --now mailquorum"
-	}
-	return commandFor(file, "run")
-}
-
-// reloadHint says how to reload the node of a configuration file.
-func reloadHint(file string) string {
-	if isUnitConfig(file) {
-		return "systemctl reload mailquorum"
-	}
-	return "send it SIGHUP"
-}
-
-func isUnitConfig(file string) bool {
-	_, err := os.Stat("/run/systemd/system")
-	return err == nil && config.IsSystemFile(file)
-}
-
-// commandFor returns a command line that uses a configuration file.
-func commandFor(file, command string) string {
-	if file == config.DefaultFile() {
-		return "mailquorum " + command
-	}
-	return "mailquorum " + command + " --config " + file
-}
+// The names that init gives.
+const (
+	insideAccount = "inside"
+	pagerName     = "on-call"
+)
 
 // initFlags are the flags of init.
 type initFlags struct {
-	host                       hostFlags
-	account                    accountFlags
-	region, pagerKey, pagerURL string
-	noControls                 bool
+	file, region, listen, pagerKey, pagerURL string
+	account                                  accountFlags
+	dryRun, noCheck, noControls              bool
+	deadline                                 time.Duration
 }
 
 func newInit() *cobra.Command {
@@ -296,82 +140,212 @@ func newInit() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Set up a monitor on this host",
-		Long: `Asks for a mail account and a PagerDuty key, sends a canary, and writes a short
-configuration with its secrets beside it. If the canary fails, it writes nothing.
-Flags answer the questions. Without a terminal it asks none.
+		Long: `Asks for a mail account, a PagerDuty key and the name of this host's region. It sends
+a canary, and writes mailquorum.yaml with its secrets beside it. After a typo it asks
+again. Flags answer the questions. Without a terminal it asks none, and writes
+nothing if the canary fails. If the host is set up already, it changes nothing.
 
 It writes to /etc/mailquorum if the package is installed and you are root, and
 else to the working directory.`,
 		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}
-	o.host.addFlags(cmd)
+	configFlag(cmd, &o.file)
 	o.account.addFlags(cmd)
+	durationFlag(cmd, &o.deadline, "deadline", time.Minute, "how long to wait for the canary")
+
 	f := cmd.Flags()
-	f.StringVar(&o.region, "region", "", "`NAME` of this host's region; default: the host's name")
+	f.StringVar(&o.region, "region", "", "`NAME` of this host's region; default: ask, or the host's name")
+	f.StringVar(&o.listen, "listen", config.DefaultListen, "`HOST:PORT` of the status page and the metrics")
 	f.StringVar(&o.pagerKey, "pagerduty-key", "", "integration key of the Events API v2, as `file:PATH` or env:NAME")
 	f.StringVar(&o.pagerURL, "pagerduty-url", "", "`URL` of that API, such as https://events.eu.pagerduty.com")
 	f.BoolVar(&o.noControls, "no-controls", false, "do not use the resolvers of Cloudflare, Quad9 and OpenDNS to test this host's own network")
+	f.BoolVar(&o.noCheck, "no-check", false, "write the files without sending a canary first")
+	f.BoolVar(&o.dryRun, "dry-run", false, "show the file, and write nothing")
 	return cmd
 }
 
 func (o initFlags) run(cmd *cobra.Command) error {
-	d, err := o.host.newDraft()
+	h, err := openHost(o.file)
 	if err != nil {
 		return err
 	}
-	if o.region != "" {
-		d.addLine("region: %s", quoteYAML(o.region))
-	}
-	if err := o.account.addTo(cmd, d, o.host.print); err != nil {
+	if isSetUp, err := o.checkFresh(cmd, h); isSetUp || err != nil {
 		return err
 	}
-	var key secret.Secret
-	if !o.host.print {
-		if key, err = askSecret(cmd, o.pagerKey, "--pagerduty-key", "PagerDuty integration key (Events API v2; Enter for none)"); err != nil {
-			return err
-		}
-	}
-	if o.pagerKey != "" || !key.Empty() {
-		d.addLine("pagerduty: %s", formatFields("routing_key", d.addSecret("pagerduty-key", key), "url", o.pagerURL))
-	}
-	if !o.noControls {
-		addControls(cmd.Context(), d, publicControls)
-	}
-	c, err := o.host.install(cmd, d.plan())
-	if err != nil || o.host.print {
+
+	s, answers, err := o.askWorkingAccount(cmd, h.Host)
+	if err != nil {
 		return err
 	}
-	out := cmd.OutOrStdout()
-	fmt.Fprintf(out, "It sends a canary every %v, and shows the results at %s\n", c.Members.Timing.Interval, c.HTTP.URL)
-	if !o.noControls && len(c.Controls) == 0 {
-		fmt.Fprintln(out, "No public resolver answers here, so it cannot test this host's own network. Add `controls`: see `mailquorum config example agent`.")
+	s.addLine("\ndomains:\n  %s: {account: %s}", quoteYAML(answers.domain()), insideAccount)
+	if err := o.askPager(cmd, s); err != nil {
+		return err
 	}
-	if c.PagerDuty == nil {
-		fmt.Fprintln(out, "It pages nobody until you add a destination: see `mailquorum config example coordinator`.")
-	} else {
-		fmt.Fprintln(out, "To try the pager:  ", commandFor(c.File, "page test"))
+	if o.region, err = o.askRegion(cmd, h); err != nil {
+		return err
 	}
-	fmt.Fprintln(out, "To add a region:   ", commandFor(c.File, "region add NAME"))
+	o.addSettings(cmd.Context(), s)
+
+	d, err := s.read(o.region)
+	if err != nil {
+		cmd.PrintErrln("Nothing was written, because the configuration would be wrong:")
+		return err
+	}
+	if o.dryRun {
+		_, err := cmd.OutOrStdout().Write(s.text())
+		return err
+	}
+	if path := s.findConflict(); path != "" {
+		return fmt.Errorf("%s exists with other content: move it away first", path)
+	}
+	if err := h.StartAlone(h.state, d); err != nil {
+		return err
+	}
+	if err := s.write(); err != nil {
+		return err
+	}
+	writeNextSteps(cmd.OutOrStdout(), h, d.Nodes[o.region], o.noControls)
 	return nil
 }
 
-// publicControls are in three networks, none of which hosts mailboxes.
-var publicControls = []control.Target{
-	{Name: "cloudflare", Kind: control.DNS, Address: "1.1.1.1:53"},
-	{Name: "quad9", Kind: control.DNS, Address: "9.9.9.9:53"},
-	{Name: "opendns", Kind: control.DNS, Address: "208.67.222.222:53"},
+// checkFresh reports whether the host is set up already. It fails if that setup contradicts the flags,
+// or if the port of a new one is taken.
+func (o initFlags) checkFresh(cmd *cobra.Command, h thisHost) (isSetUp bool, err error) {
+	if h.state.Invitation != nil && h.hasOnlyJoined() {
+		return true, fmt.Errorf("this host has joined %s, so it needs no file", h.state.Newest.Roster.Cluster)
+	}
+	if _, err := os.Lstat(h.File); errors.Is(err, fs.ErrNotExist) {
+		l, err := net.Listen("tcp", o.listen)
+		if err != nil {
+			return false, fmt.Errorf("%w. Choose another with --listen HOST:PORT", err)
+		}
+		return false, l.Close()
+	}
+
+	d, err := h.readDraft()
+	if err != nil {
+		return true, err
+	}
+	hasUser := func(a *config.Account) bool { return a.Username == o.account.user }
+	if o.account.user != "" && !slices.ContainsFunc(slices.Collect(maps.Values(d.File.Accounts)), hasUser) {
+		return true, fmt.Errorf("%s exists, and has no account %s. Add it there, and run `%s`", h.File, o.account.user, h.command("apply"))
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "This host is set up, so nothing was changed. To change it, edit %s and run `%s`.\n", h.File, h.command("apply"))
+	return true, nil
 }
 
-// addControls adds the resolvers that answer. A blocked one would make the region abstain in an outage.
-func addControls(ctx context.Context, d *draft, resolvers []control.Target) {
+// askWorkingAccount asks for the account and sends a canary. If that fails, it asks again with the last
+// answers as suggestions.
+func (o initFlags) askWorkingAccount(cmd *cobra.Command, host setup.Host) (*sketch, accountFlags, error) {
+	var answers accountFlags
+	for {
+		s := newSketch(host)
+		var err error
+		if answers, err = s.askAccount(cmd, insideAccount, o.account, answers); err != nil || o.noCheck || o.dryRun {
+			return s, answers, err
+		}
+
+		n, err := s.readAccountAlone(insideAccount)
+		if err == nil {
+			fmt.Fprint(cmd.OutOrStdout(), "\nSending a test mail (a canary):\n")
+			err = checkRun{node: n, deadline: o.deadline}.mustPass(cmd, cmd.OutOrStdout())
+			fmt.Fprintln(cmd.OutOrStdout())
+		}
+		if err == nil {
+			return s, answers, nil
+		}
+		if !isInteractive(cmd) || cmd.Context().Err() != nil {
+			return nil, answers, fmt.Errorf("nothing was written: %w. Fix that and try again, or add --no-check", err)
+		}
+
+		writeError(cmd.ErrOrStderr(), err)
+		if again, err := readAnswer(cmd, "Correct your answers? (y/n)", "y", false); err != nil || !strings.HasPrefix(strings.ToLower(again), "y") {
+			return nil, answers, errCancelled
+		}
+	}
+}
+
+func (o initFlags) askPager(cmd *cobra.Command, s *sketch) error {
+	q := question{flag: "--pagerduty-key", text: "PagerDuty integration key (Events API v2; Enter for none)", isOptional: true}
+	q.check = func(key string) error {
+		if len(key) != 32 {
+			return fmt.Errorf("an integration key has 32 characters, not %d", len(key))
+		}
+		return nil
+	}
+	key, err := q.askSecret(cmd, o.pagerKey)
+	if err != nil || key.Empty() {
+		return err
+	}
+
+	s.addSecret(config.SecretsDir, pagerName, key)
+	s.addLine("\ndestinations:\n  %s: %s", pagerName, formatFields("type", string(config.PagerDuty), "url", o.pagerURL))
+	s.addLine("\nalerts: {page: [%s]}", pagerName)
+	return nil
+}
+
+// askRegion asks for the region's name, unless the host has a history under one.
+func (o initFlags) askRegion(cmd *cobra.Command, h thisHost) (string, error) {
+	if h.state.Newest != nil {
+		return h.region(), nil
+	}
+
+	q := question{flag: "--region", text: "Name of this host's region, such as eu-west", suggestion: setup.DefaultRegion()}
+	q.check = func(name string) error {
+		if config.NameFrom(name) != name {
+			return fmt.Errorf("want 1 to 32 characters of a-z, 0-9, '.' and '-', such as %s", cmp.Or(config.NameFrom(name), "eu-west"))
+		}
+		return nil
+	}
+	return q.ask(cmd, o.region)
+}
+
+func (o initFlags) addSettings(ctx context.Context, s *sketch) {
+	if !o.noControls {
+		if resolvers := findControls(ctx, publicResolvers); len(resolvers) > 0 {
+			s.addLine("\n# They show whether a region's own network works.\ncontrols: [%s]", strings.Join(resolvers, ", "))
+		}
+	}
+	if o.listen != config.DefaultListen {
+		s.addLine("\nhttp: %s", formatFields("listen", o.listen))
+	}
+
+	regions := strings.ReplaceAll(suggestRegions(o.region, nil), "\n", "\n# ")
+	s.addLine("\n# One host can mistake its own trouble for the provider's. List three, and run: mailquorum region add\n# %s", regions)
+}
+
+// publicResolvers are in three networks, none of which hosts mailboxes: Cloudflare, Quad9 and OpenDNS.
+var publicResolvers = []string{"1.1.1.1", "9.9.9.9", "208.67.222.222"}
+
+// findControls returns the resolvers that answer, as controls. A blocked one would make the region abstain in an outage.
+func findControls(ctx context.Context, resolvers []string) (controls []string) {
+	var targets []control.Target
+	for _, address := range resolvers {
+		targets = append(targets, control.Target{Name: address, Kind: control.DNS, Address: config.WithPort(address, "53")})
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	head := "controls:  # they show whether this host's own network works\n"
-	for i, result := range agent.CheckControls(ctx, control.Checker{Dial: dialer.DialContext}, resolvers) {
+	for _, result := range agent.CheckControls(ctx, control.Checker{Dial: daemon.Network{}.ControlDialer()}, targets) {
 		if result.Passed {
-			d.addLine("%s  - %s", head, formatFields("name", result.Name, "dns", resolvers[i].Address))
-			head = ""
+			controls = append(controls, "dns://"+result.Name)
 		}
+	}
+	return controls
+}
+
+func writeNextSteps(w io.Writer, h thisHost, n *config.Node, noControls bool) {
+	fmt.Fprintf(w, "Wrote %s, with its secrets beside it. Start the monitor:\n\n  %s\n\n", h.File, h.startCommand())
+	fmt.Fprintf(w, "It sends a canary every %v, and shows the results at %s\n", n.File.Timing.Interval, n.URL)
+	fmt.Fprintln(w, "That mail stays at the provider. To watch the MX and a gateway too, add an outside account: see `mailquorum config example`.")
+	if !noControls && len(n.Controls) == 0 {
+		fmt.Fprintln(w, "No public resolver answers here, so it cannot test this host's own network. Add `controls` to the file.")
+	}
+
+	if len(n.Destinations) == 0 {
+		fmt.Fprintln(w, "It pages nobody until you add a destination to the file.")
+	} else {
+		fmt.Fprintln(w, "To try the pager:", h.command("page test"))
 	}
 }

@@ -1,21 +1,20 @@
 package cli
 
 import (
-	"context"
 	"crypto/tls"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"mailquorum/internal/config"
+	"mailquorum/internal/daemon"
+	"mailquorum/internal/setup"
 	"mailquorum/internal/testing/graphtest"
+	"mailquorum/probes/oauth"
 )
 
 // desk is a working directory, a tenant on loopback, and a person who opens each sign-in address on the screen.
@@ -107,12 +106,8 @@ func TestInitWithACertificate(t *testing.T) {
 	d.Authority.Register(key.Certificate)
 	d.run(true, quietInit+d.account()+"--key file:microsoft.pem", "delivered", "spf=pass", "store.provider.test")
 	d.run(true, "config check mailquorum.yaml", "the certificate expires on")
-	d.run(false, "login microsoft", "logs in with its key")
-	d.run(true, "region add west --role agent --address 127.0.0.1:1", "west.join")
-	const join = "join west.join --config west/mailquorum.yaml --listen 127.0.0.1:0 --no-check"
-	d.run(false, join, "Path of the key file")
-	d.run(true, join+" --secret oauth-key=file:microsoft.pem", "Wrote")
-	d.run(true, "check --config west/mailquorum.yaml", "delivered")
+	d.run(false, "login inside", "does not have the method browser")
+	d.run(true, "check", "delivered")
 }
 
 func TestLogin(t *testing.T) {
@@ -125,11 +120,11 @@ func TestLogin(t *testing.T) {
 	d.Authority.RevokeTokens()
 	d.run(false, "check", "invalid_grant", "mailquorum login")
 	d.overSSH = true
-	d.run(true, "login canary", "Try again", "Wrote refresh-token")
+	d.run(true, "login inside", "Try again", "Wrote host-secrets/inside")
 	if d.run(true, "check", "delivered"); strings.Contains(d.screen.String(), "cannot save") {
 		t.Errorf("before the first start:\n%s", &d.screen)
 	}
-	if info, err := os.Stat("refresh-token"); err != nil || info.Mode().Perm() != 0o600 {
+	if info, err := os.Stat("host-secrets/inside"); err != nil || info.Mode().Perm() != 0o600 {
 		t.Error(info, err)
 	}
 }
@@ -140,33 +135,19 @@ func TestInitWithAServiceAccount(t *testing.T) {
 	d.Authority.Register(key.Certificate)
 	d.writeFile("google.json", key.JSON(d.url+"/token"))
 	line := fmt.Sprintf("%s --provider google --user %s --smtp %s --imap %[3]s --ca-file ca.pem --no-check ", quietInit, graphtest.User, strings.TrimPrefix(d.url, "https://"))
-	d.run(true, line+"--client-id 1.apps.googleusercontent.com --print", "1 browser", "client_secret: file:client-secret, refresh_token: file:refresh-token")
-	d.run(true, quietInit+d.account()+"--client-secret env:SECRET --expires 2028-03-31 --print", `client_secret: file:client-secret, expires: "2028-03-31"`)
+	d.run(false, line+"--client-id 1.apps.googleusercontent.com --dry-run", "1 browser", "--client-secret: a secret is needed")
+	d.run(true, quietInit+d.account()+"--client-secret env:SECRET --expires 2028-03-31 --dry-run", "method: secret", `expires: "2028-03-31"`)
 	d.run(true, line+"--key file:google.json", "Wrote")
-	c, err := loadConfig("mailquorum.yaml", config.Options{})
+
+	draft, err := setup.NewHost("mailquorum.yaml").ReadDraft("eu", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sources, err := tokenSources(c, nil, nil)
+	source, err := oauth.New(daemon.Prober{}.OAuthConfig(draft.Nodes["eu"].Accounts[insideAccount]))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if token, err := sources["google"].Token(t.Context()); !d.Authority.IsValid(token.RevealValue()) {
+	if token, err := source.Token(t.Context()); !d.Authority.IsValid(token.RevealValue()) {
 		t.Error(err)
 	}
-}
-
-func TestExpiryIsLoggedDaily(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const day = 24 * time.Hour
-		ctx, cancel := context.WithTimeout(t.Context(), 42*day+time.Hour)
-		defer cancel()
-		var log strings.Builder
-		logExpiries(ctx, []config.OAuth{{Name: "undated"}, {Name: "m365", NotAfter: time.Now().Add(40*day + time.Hour)}}, slog.New(slog.NewTextHandler(&log, nil)))
-		for text, want := range map[string]int{"expires on 2000-02-10": 30, "expired on": 2, "oauth=m365": 32, "undated": 0} {
-			if got := strings.Count(log.String(), text); got != want {
-				t.Errorf("%q: %d lines, want %d", text, got, want)
-			}
-		}
-	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +19,8 @@ import (
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/config"
+	"mailquorum/internal/daemon"
+	"mailquorum/internal/roster"
 )
 
 func newPageTest() *cobra.Command {
@@ -30,22 +33,23 @@ func newPageTest() *cobra.Command {
 while. Without names it also pings the dead-man switch. It prints each answer and
 exits 1 if a destination did not accept the page.`,
 		RunE: func(cmd *cobra.Command, only []string) error {
-			c, err := loadConfig(file, config.Options{Job: config.KindCoordinator})
-			if err != nil {
-				return exitError{exitConfig, err}
-			}
-			all, err := selectDestinations(c, only)
+			h, err := openHost(file)
 			if err != nil {
 				return err
 			}
-			t := pageTest{out: cmd.OutOrStdout(), duration: duration, timeout: notify.AttemptLasts(c.Members.Timing.WithDefaults().Rank), destinations: all, event: notify.Event{
-				Alert:    api.AlertID{Cluster: c.Members.Cluster, Subject: api.NewSubject(api.SubjectTest, c.Node), Epoch: uint64(time.Now().Unix())},
-				Severity: notify.Info, Source: "mailquorum",
-				Class: "test", Component: c.Node, Summary: fmt.Sprintf("Test of mailquorum from %s: nothing is wrong, this page resolves itself", c.Node),
-				Links: []notify.Link{{Href: c.HTTP.URL, Text: "Status page", Kind: "status"}}}}
+			n, err := h.loadNode(roster.Coordinator)
+			if err != nil {
+				return err
+			}
+			all, err := selectDestinations(n, only)
+			if err != nil {
+				return err
+			}
+
+			t := pageTest{out: cmd.OutOrStdout(), duration: duration, timeout: notify.AttemptLasts(n.File.Timing.Rank), destinations: all, event: testEvent(h, n)}
 			ok := t.run(cmd.Context())
-			if c.DeadMan != nil && len(only) == 0 {
-				ok = t.ping(cmd.Context(), postConfig(c.DeadMan.URL, c.DeadMan.Allow)) && ok
+			if !n.DeadMan.Empty() && len(only) == 0 {
+				ok = t.ping(cmd.Context(), daemon.Network{}.PostConfig(n.DeadMan, n.File.DeadMan.Allow)) && ok
 			}
 			return failUnless(ok)
 		},
@@ -55,28 +59,42 @@ exits 1 if a destination did not accept the page.`,
 	return cmd
 }
 
+func testEvent(h thisHost, n *config.Node) notify.Event {
+	monitor := n.File.DefaultName()
+	if h.state.Newest != nil {
+		monitor = h.state.Newest.Roster.Cluster
+	}
+	return notify.Event{
+		Alert:    api.AlertID{Cluster: monitor, Subject: api.NewSubject(api.SubjectTest, n.Name), Epoch: uint64(time.Now().Unix())},
+		Severity: notify.Info, Source: "mailquorum",
+		Class: "test", Component: n.Name, Summary: fmt.Sprintf("Test of mailquorum from %s: nothing is wrong, this page resolves itself", n.Name),
+		Links: []notify.Link{{Href: n.URL, Text: "Status page", Kind: "status"}},
+	}
+}
+
 // selectDestinations returns the named destinations, or all if names is empty.
-func selectDestinations(c *config.Config, names []string) ([]notify.Destination, error) {
-	all, err := buildDestinations(c)
-	if err != nil {
-		return nil, err
+func selectDestinations(n *config.Node, names []string) ([]notify.Destination, error) {
+	if len(n.Destinations) == 0 && n.File.DeadMan == nil {
+		return nil, fmt.Errorf("%s has no destination: nobody is ever paged", n.File.Path)
 	}
-	if len(all) == 0 && c.DeadMan == nil {
-		return nil, fmt.Errorf("%s has no destination: nobody is ever paged", c.File)
-	}
-	if len(names) == 0 {
-		return all, nil
-	}
-	var known []string
-	for _, d := range all {
-		known = append(known, d.Name())
-	}
-	for _, n := range names {
-		if !slices.Contains(known, n) {
-			return nil, usageErrorf("there is no destination %q: there are %s", n, strings.Join(known, ", "))
+	for _, name := range names {
+		if n.File.Destinations[name] == nil {
+			return nil, usageErrorf("there is no destination %q: there are %s", name, strings.Join(slices.Sorted(maps.Keys(n.File.Destinations)), ", "))
 		}
 	}
-	return slices.DeleteFunc(all, func(d notify.Destination) bool { return !slices.Contains(names, d.Name()) }), nil
+
+	selected := *n
+	selected.Destinations = nil
+	for _, d := range n.Destinations {
+		if len(names) > 0 && !slices.Contains(names, d.Name) {
+			continue
+		}
+		if d.Type != config.Alertmanager && d.Secret.Empty() && d.Program == "" {
+			return nil, fmt.Errorf("only a coordinator's host has the secret or program of %s: run this there", d.Name)
+		}
+		selected.Destinations = append(selected.Destinations, d)
+	}
+	return daemon.Network{}.Destinations(&selected, 1)
 }
 
 // pageTest is one run of `page test`.
@@ -146,7 +164,7 @@ func formatAttempt(err error, took time.Duration) string {
 		return fmt.Sprintf("accepted after %v", took.Round(time.Millisecond))
 	}
 	advice := "a real page would be retried"
-	if isPermanent(err) {
+	if daemon.IsPermanent(err) {
 		advice = "it will be refused again: check the configuration"
 	}
 	return fmt.Sprintf("NOT accepted: %s (%s)", strings.ReplaceAll(err.Error(), "\n", "; "), advice)

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -11,16 +12,18 @@ import (
 	"golang.org/x/term"
 
 	"mailquorum/internal/config"
+	"mailquorum/internal/daemon"
 	"mailquorum/internal/secret"
 )
 
-// ask asks a question on the terminal. It returns the suggestion after an empty answer, and at once
+// readAnswer asks a question on the terminal. It returns the suggestion after an empty answer, and at once
 // if standard input is not a terminal. It fails after Ctrl-C or Ctrl-D.
-func ask(cmd *cobra.Command, question, suggestion string, hidden bool) (string, error) {
-	in, ok := cmd.InOrStdin().(*os.File)
-	if !ok || !isTerminal(in) {
+func readAnswer(cmd *cobra.Command, question, suggestion string, hidden bool) (string, error) {
+	if !isInteractive(cmd) {
 		return suggestion, nil
 	}
+
+	in := cmd.InOrStdin().(*os.File)
 	before, err := term.MakeRaw(int(in.Fd()))
 	if err != nil {
 		return "", err
@@ -45,7 +48,7 @@ func ask(cmd *cobra.Command, question, suggestion string, hidden bool) (string, 
 	}
 	if err != nil {
 		cmd.PrintErr("\r\n")
-		return "", errors.New("cancelled: nothing was written")
+		return "", errCancelled
 	}
 	return cmp.Or(answer, suggestion), nil
 }
@@ -55,35 +58,93 @@ type byteReader struct{ io.Reader }
 
 func (r byteReader) Read(p []byte) (int, error) { return r.Reader.Read(p[:min(len(p), 1)]) }
 
-// askUnlessSet asks for the value of a required flag that was left out.
-func askUnlessSet(cmd *cobra.Command, value *string, flag, question, suggestion string) (err error) {
-	if *value == "" {
-		*value, err = ask(cmd, question, suggestion, false)
-	}
-	if err == nil && *value == "" {
-		return usageErrorf("%s is missing: %s", flag, question)
-	}
-	return err
+// isInteractive reports whether a person can answer questions.
+func isInteractive(cmd *cobra.Command) bool {
+	in, ok := cmd.InOrStdin().(*os.File)
+	return ok && daemon.IsTerminal(in)
 }
 
-// askSecret reads the secret that a flag refers to, or else asks for it. The result may be empty.
-func askSecret(cmd *cobra.Command, ref, flag, question string) (secret.Secret, error) {
-	if ref == "" {
-		answer, err := ask(cmd, question, "", true)
-		return secret.New(answer), err
-	}
-	s, err := config.ReadSecret(ref)
-	if err != nil {
-		return s, usageErrorf("%s: %w", strings.TrimRight(flag, " ="), err)
-	}
-	return s, nil
+// errCancelled is the error of a question after Ctrl-C or Ctrl-D.
+var errCancelled = errors.New("cancelled: nothing was written")
+
+// question asks for the value of a flag that was left out.
+type question struct {
+	flag, text string
+	suggestion string
+	isOptional bool
+	check      func(answer string) error // may be nil
 }
 
-// requireSecret is askSecret for a secret that must not be empty. flag ends with a space or "=".
-func requireSecret(cmd *cobra.Command, ref, flag, question string) (secret.Secret, error) {
-	s, err := askSecret(cmd, ref, flag, question)
-	if err == nil && s.Empty() {
-		err = usageErrorf("a secret is missing: type it at a terminal, or give %sfile:PATH or %[1]senv:NAME", flag)
+// ask returns the flag's value if it is set, and else asks until the answer passes the check. Without a
+// terminal it takes the suggestion.
+func (q question) ask(cmd *cobra.Command, value string) (answer string, err error) {
+	for answer = value; ; answer = "" {
+		if answer == "" {
+			if answer, err = readAnswer(cmd, q.text, q.suggestion, false); err != nil {
+				return "", err
+			}
+		}
+
+		switch {
+		case answer == "" && q.isOptional:
+			return "", nil
+		case answer == "":
+			err = fmt.Errorf("an answer is needed: %s", q.text)
+		case q.check != nil:
+			err = q.check(answer)
+		}
+		if err == nil {
+			return answer, nil
+		}
+		if value != "" || !isInteractive(cmd) {
+			return "", usageErrorf("%s: %w", q.flag, err)
+		}
+		cmd.PrintErrf("  %v\n", err)
 	}
-	return s, err
+}
+
+// askSecret is ask for a secret. The flag's value is a reference: see readSecretFlag.
+func (q question) askSecret(cmd *cobra.Command, ref string) (secret.Secret, error) {
+	for {
+		s, err := q.readSecret(cmd, ref)
+		if err == nil && s.Empty() && !q.isOptional {
+			err = errors.New("a secret is needed: type it at a terminal, or give file:PATH or env:NAME")
+		} else if err == nil && !s.Empty() && q.check != nil {
+			err = q.check(s.RevealValue())
+		}
+
+		switch {
+		case err == nil, errors.Is(err, errCancelled):
+			return s, err
+		case ref != "" || !isInteractive(cmd):
+			return s, usageErrorf("%s: %w", q.flag, err)
+		}
+		cmd.PrintErrf("  %v\n", err)
+	}
+}
+
+func (q question) readSecret(cmd *cobra.Command, ref string) (secret.Secret, error) {
+	if ref != "" {
+		return readSecretFlag(ref)
+	}
+	answer, err := readAnswer(cmd, q.text, "", true)
+	return secret.New(answer), err
+}
+
+// readSecretFlag reads the secret that a flag names as file:PATH or env:NAME. No error shows the flag's
+// value, which may be the secret itself.
+func readSecretFlag(ref string) (secret.Secret, error) {
+	switch kind, name, _ := strings.Cut(ref, ":"); {
+	case kind == "env" && os.Getenv(name) == "":
+		return secret.Secret{}, fmt.Errorf("the environment variable %s is not set", name)
+	case kind == "env":
+		return config.CleanSecret(secret.New(os.Getenv(name)), true)
+	case kind == "file":
+		content, err := config.ReadFile(name)
+		if err != nil {
+			return secret.Secret{}, err
+		}
+		return config.CleanSecret(secret.New(string(content)), true)
+	}
+	return secret.Secret{}, errors.New("want file:PATH or env:NAME. If you wrote the secret itself here, change that secret")
 }

@@ -24,7 +24,7 @@ type remarkClient struct {
 
 func (s *remarkClient) addFlags(cmd *cobra.Command) {
 	s.client.addFlags(cmd, 10*time.Second)
-	cmd.Flags().StringVar(&s.tokenRef, "token", "env:MAILQUORUM_TOKEN", "the coordinator's http.token, as `file:PATH`, env:NAME or credential:NAME; not needed on a host that init or join set up")
+	cmd.Flags().StringVar(&s.tokenRef, "token", "env:MAILQUORUM_TOKEN", "the coordinator's secret api-token, as `file:PATH` or env:NAME; not needed on its own host")
 	cmd.Flags().StringVar(&s.author, "author", "", "your name; default: $SUDO_USER or $USER")
 	cmd.Flags().StringVarP(&s.text, "text", "m", "", "a reason or comment")
 }
@@ -32,8 +32,8 @@ func (s *remarkClient) addFlags(cmd *cobra.Command) {
 // sendRemark sends r and prints the text that done makes of the stored remark.
 func (s *remarkClient) sendRemark(cmd *cobra.Command, r api.Remark, done func(api.Remark) string) (err error) {
 	if s.token.Empty() || cmd.Flags().Changed("token") {
-		if s.token, err = config.ReadSecret(s.tokenRef); err != nil {
-			return usageErrorf("--token %s: %v", s.tokenRef, err)
+		if s.token, err = readSecretFlag(s.tokenRef); err != nil {
+			return usageErrorf("--token: %v", err)
 		}
 	}
 	r.Author = cmp.Or(s.author, os.Getenv("SUDO_USER"), os.Getenv("USER"), user())
@@ -60,10 +60,8 @@ func parseTime(flag, s string, now time.Time) (time.Time, error) {
 	if s == "" {
 		return time.Time{}, nil
 	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02 15:04", "2006-01-02T15:04"} {
-		if t, err := time.Parse(layout, s); err == nil {
-			return t.UTC(), nil
-		}
+	if t, ok := config.ParseTime(s); ok {
+		return t, nil
 	}
 	if t, err := time.Parse("15:04", s); err == nil {
 		day := now.UTC().Truncate(24 * time.Hour)

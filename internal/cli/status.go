@@ -50,7 +50,7 @@ func newStatus() *cobra.Command {
 // writeStatus writes a line per service, followed by everything that needs attention.
 func writeStatus(w io.Writer, s api.Status) {
 	fmt.Fprintf(w, "%s, seen by %s at %s\n", s.Cluster, s.Node, s.Now.UTC().Format(time.RFC3339))
-	fmt.Fprintf(w, "roster: version %d, hash %s\n\n", s.Edition, s.Roster)
+	fmt.Fprintf(w, "configuration: version %d\n\n", s.ConfigVersion)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "SERVICE\tPROVIDER\tSTATE\tFOR\tLAST MAIL\tTOOK\tUSUALLY\tREGIONS")
 	for _, v := range s.Services {
@@ -96,12 +96,13 @@ func writeStatus(w io.Writer, s api.Status) {
 		if q.Text != "" {
 			why = ": " + q.Text
 		}
-		fmt.Fprintf(w, "\n%s of %s from %s until %s, by %s%s\nto end it early: mailquorum resume %s\n", q.Kind, cmp.Or(q.Service, "all services"), formatTime(q.From), formatTime(q.Until), q.Author, why, q.ID)
+		fmt.Fprintf(w, "\n%s of %s from %s until %s, by %s%s\nto end it early: %s\n", q.Kind, cmp.Or(q.ServiceNames(), "all services"), formatTime(q.From), formatTime(q.Until), q.Author, why, q.EndHint())
 	}
 	for _, l := range s.Orphaned {
 		fmt.Fprintf(w, "\nthe page of %s may stay open at %s, which is no longer configured. Unless you only renamed that destination, resolve the page there by hand\n", l.Incident, l.Destination)
 	}
 	writeTroubles(w, s)
+	writeRefusedConfigs(w, s.Nodes)
 	writeAbsent(w, s.Nodes, s.Starting)
 	writeUnwritable(w, s)
 	writeRefused(w, s.Refused)
@@ -134,6 +135,15 @@ func writeTroubles(w io.Writer, s api.Status) {
 		for _, t := range n.Troubles {
 			fmt.Fprintf(w, "%s%s: %s (for %s)\n", before, who, t.Text, formatLasted(s.Now, t.Since))
 			before = ""
+		}
+	}
+}
+
+// writeRefusedConfigs lists the nodes that cannot run the newest configuration.
+func writeRefusedConfigs(w io.Writer, nodes []api.Node) {
+	for _, n := range nodes {
+		if n.ConfigRefusal != "" {
+			fmt.Fprintf(w, "\n%s cannot run the newest configuration, and keeps version %d: %s\n", n.Name, n.ConfigVersion, n.ConfigRefusal)
 		}
 	}
 }

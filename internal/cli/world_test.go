@@ -18,18 +18,34 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/api"
 	"mailquorum/internal/config"
 	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/testing/pagerdutytest"
-	"mailquorum/internal/vote"
 )
 
 const (
 	testPassword = "planted-password"
 	testPagerKey = "planted0pager0key000000000000000"
-	fastTiming   = "timing: {interval: 4s, report: 200ms, alert: 100ms, confirm: 100ms, settle: 300ms, rank: 1s}\n"
+	fastTiming   = "interval: 2s\ndeadline: 30s\n"
 )
+
+// buffer is output that a test reads while it is written.
+type buffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *buffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *buffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
+}
 
 // world is a provider and a pager. Its hosts are folders in the working directory.
 type world struct {
@@ -53,11 +69,29 @@ func newWorld(t *testing.T) *world {
 	w.pagerURL = pager.URL
 	t.Chdir(t.TempDir())
 	for name, value := range map[string]string{"PASSWORD": testPassword, "SECOND": testPassword + "-2", "PAGER_KEY": testPagerKey,
-		"PHRASE": "planted long passphrase", "STATE_DIRECTORY": "", "MAILQUORUM_PASSWORD": ""} {
+		"STATE_DIRECTORY": "", "MAILQUORUM_PASSWORD": ""} {
 		t.Setenv(name, value)
 	}
 	w.write("ca.pem", string(p.CACertPEM()))
+	t.Cleanup(w.wantSecretsInTheirPlace)
 	return w
+}
+
+// wantSecretsInTheirPlace fails if a file outside the folders for secrets shows one.
+func (w *world) wantSecretsInTheirPlace() {
+	filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.Type().IsRegular() && !strings.HasSuffix(filepath.Dir(path), "secrets") && strings.Contains(w.read(path), "planted") {
+			w.Errorf("%s holds a secret", path)
+		}
+		return nil
+	})
+}
+
+func (w *world) must(err error) {
+	w.Helper()
+	if err != nil {
+		w.Fatal(err)
+	}
 }
 
 func (w *world) write(path, content string) {
@@ -79,7 +113,7 @@ func (w *world) read(path string) string {
 // snapshot returns all files with their content.
 func (w *world) snapshot() (all string) {
 	filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
-		if all += path + "\n"; err == nil && !d.IsDir() {
+		if all += path + "\n"; err == nil && d.Type().IsRegular() {
 			all += w.read(path)
 		}
 		return nil
@@ -109,7 +143,7 @@ func (w *world) accountFlags(smtp, imap string) string {
 type host struct {
 	*world
 	name, file, listen, address string
-	log                         diary
+	log                         buffer
 }
 
 func (w *world) newHost(name string) *host {
@@ -120,7 +154,7 @@ func (w *world) newHost(name string) *host {
 func (h *host) try(line string) (code int, output string) {
 	h.Helper()
 	h.Setenv("MAILQUORUM_CONFIG", h.file)
-	var out diary
+	var out buffer
 	code = run(h.Context(), strings.Fields(line), &out, &out)
 	if output = out.String(); strings.Contains(output+h.log.String(), "planted") || strings.Contains(output, "mqkey:") {
 		h.Errorf("%s shows a secret:\n%s\n%s", line, output, &h.log)
@@ -128,15 +162,39 @@ func (h *host) try(line string) (code int, output string) {
 	return code, output
 }
 
-// want runs a command line, and checks its exit code and a part of its output.
-func (h *host) want(code int, line, part string) {
+// want runs a command line, checks its exit code and some parts of its output, and returns that.
+func (h *host) want(code int, line string, parts ...string) string {
 	h.Helper()
 	got, output := h.try(line)
 	h.Logf("%s$ mailquorum %s\n%s", h.name, line, output)
-	if got != code || !strings.Contains(output, part) {
-		h.Fatalf("exit code %d, want %d and %q", got, code, part)
+	if got != code || slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(output, part) }) {
+		h.Fatalf("exit code %d, want %d and %q", got, code, parts)
+	}
+	return output
+}
+
+// wantJSON runs a command line that must succeed, and decodes its whole standard output.
+func (h *host) wantJSON(line string, into any) {
+	h.Helper()
+	h.Setenv("MAILQUORUM_CONFIG", h.file)
+	var stdout, stderr buffer
+	code := run(h.Context(), strings.Fields(line+" --output json"), &stdout, &stderr)
+	if err := json.Unmarshal([]byte(stdout.String()), into); code != exitOK || err != nil {
+		h.Fatalf("%s: exit code %d, %v:\n%s\n%s", line, code, err, &stdout, &stderr)
 	}
 }
+
+// edit replaces a part of the host's file.
+func (h *host) edit(old, new string) {
+	h.Helper()
+	text := h.read(h.file)
+	if !strings.Contains(text, old) {
+		h.Fatalf("no %q in:\n%s", old, text)
+	}
+	h.write(h.file, strings.Replace(text, old, new, 1))
+}
+
+func (h *host) addToFile(text string) { h.write(h.file, h.read(h.file)+text) }
 
 // await repeats a command line until its output has that part.
 func (h *host) await(line, part string) {
@@ -154,27 +212,22 @@ func (h *host) until(what string, done func() bool) {
 	}
 }
 
-// awaitVotes waits until the node runs with its newest roster, and sees all of n regions vote up.
-func (h *host) awaitVotes(n int) {
-	h.Helper()
-	h.until(fmt.Sprint(n, " votes"), func() bool {
-		var s api.Status
-		c, err := config.Load(h.file, config.Options{})
-		_, output := h.try("status -o json")
-		return err == nil && json.Unmarshal([]byte(output), &s) == nil && s.Edition == c.Members.Version && !s.Starting && s.Services[0].N == n &&
-			!slices.ContainsFunc(s.Services[0].Regions, func(g api.Region) bool { return !g.Fresh || g.Vote.Opinion != vote.Up })
-	})
-}
-
 // start runs the daemon. stop ends it, if it still runs, and returns its exit code.
-func (h *host) start() (stop func() int) {
+func (h *host) start(flags ...string) (stop func() int) {
 	ctx, cancel := context.WithCancel(h.Context())
 	exited := make(chan int, 1)
-	go func() { exited <- run(ctx, []string{"run", "-c", h.file}, io.Discard, &h.log) }()
-	stop = sync.OnceValue(func() int { cancel(); return <-exited })
+	go func() { exited <- run(ctx, append([]string{"run", "-c", h.file}, flags...), io.Discard, &h.log) }()
+
+	stop = sync.OnceValue(func() int {
+		cancel()
+		return <-exited
+	})
 	h.Cleanup(func() {
 		stop()
 		h.Logf("log of %s:\n%s", h.name, &h.log)
+		if strings.Contains(h.log.String(), "planted") {
+			h.Error("the log shows a secret")
+		}
 	})
 	return stop
 }
@@ -184,6 +237,10 @@ func (h *host) initLine() string {
 		" --region " + h.name + " --listen " + h.listen + h.accountFlags("smtps", "imaps")
 }
 
-func (h *host) joinLine() string {
-	return "join " + h.name + ".join --listen " + h.listen + " --address " + h.address
+// addSecondAccount adds an account to the file of init, with the route from-second to the first.
+func (h *host) addSecondAccount() {
+	line := fmt.Sprintf("  second: {username: second@provider.test, smtp: %q, imap: %q, ca_file: ca.pem}\n", h.provider.Addr("smtps"), h.provider.Addr("imaps"))
+	h.edit("accounts:\n", "accounts:\n"+line)
+	h.addToFile("routes: {from-second: {from: second, to: inside}}\n")
+	h.write(h.name+"/secrets/second", testPassword+"-2")
 }

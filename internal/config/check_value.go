@@ -1,7 +1,10 @@
 package config
 
 import (
+	"cmp"
+	"crypto/sha256"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"net/url"
@@ -17,10 +20,21 @@ import (
 
 // require records an error unless a required field is set, and returns isSet.
 func (d *document) require(path string, isSet bool) bool {
-	if !isSet {
-		d.errorf(path, "%s is missing", path[strings.LastIndex(path, ".")+1:])
+	if field := path[strings.LastIndex(path, ".")+1:]; !isSet {
+		d.errorf(path, "%s is missing: add %s", field, cmp.Or(requiredValues[field], "it"))
 	}
 	return isSet
+}
+
+// requiredValues describe the required fields whose name does not say enough.
+var requiredValues = map[string]string{
+	"accounts":  "a line such as `accounts: {inside: {username: canary@fastmail.com}}`",
+	"account":   "it, with the name of the domain's account",
+	"oauth":     "it, because Microsoft Graph takes no password",
+	"method":    "it, with key, secret or browser",
+	"endpoint":  "the URL that issues tokens, or the account's provider if that is microsoft or google",
+	"type":      "it, with pagerduty, slack, teams, webhook, alertmanager or command",
+	"client_id": "the ID of the registered application",
 }
 
 // present returns those of the fields below path that the file contains.
@@ -35,13 +49,6 @@ func (d *document) forbid(path, reason string, fields ...string) {
 	}
 }
 
-// requireOneOf checks that the file contains exactly one of the fields below path.
-func (d *document) requireOneOf(path string, fields ...string) {
-	if n := len(d.present(path, fields...)); n != 1 {
-		d.errorf(path, "want exactly one of %s; found %d", strings.Join(fields, ", "), n)
-	}
-}
-
 func (d *document) checkLength(path string, n, limit int) bool {
 	if n > limit {
 		d.errorf(path, "%d entries: want at most %d", n, limit)
@@ -49,23 +56,62 @@ func (d *document) checkLength(path string, n, limit int) bool {
 	return n <= limit
 }
 
-// checkName checks that a name is valid and new, and adds it to seen.
-func (d *document) checkName(path, name string, seen map[string]bool) {
-	if d.require(path, name != "") && !roster.ValidName(name) {
-		d.errorf(path, "invalid name %s: want 1 to 32 characters of a-z, 0-9, '.' and '-', first and last alphanumeric", quote(name))
-	} else if seen[name] {
-		d.errorf(path, "the name %s is used twice", quote(name))
+// checkName checks a name that people have chosen.
+func (d *document) checkName(path, name string) {
+	if len(name) > maxName || !roster.ValidName(name) {
+		d.errorf(path, "invalid name %s: want 1 to %d characters of a-z, 0-9, '.' and '-', first and last alphanumeric", quote(name), maxName)
 	}
-	seen[name] = true
+}
+
+// maxName limits the names that people choose. Those of services and routes are built from them.
+const maxName = 32
+
+var notInName = regexp.MustCompile(`[^a-z0-9.]+`)
+
+// NameFrom turns any text into a valid name, or into "".
+func NameFrom(s string) string {
+	s = notInName.ReplaceAllString(strings.ToLower(s), "-")
+	return strings.Trim(s[:min(len(s), maxName)], ".-")
+}
+
+// findNamed returns the section that a required field names. It returns nil after an error.
+func findNamed[T any](d *document, path, kind, name string, sections map[string]*T) *T {
+	if !d.require(path, name != "") {
+		return nil
+	}
+	if section := sections[name]; section != nil {
+		return section
+	}
+
+	known := sortedNames(sections)
+	if near := closestMatch(name, known); near != "" {
+		d.errorf(path, "there is no %s %s: did you mean %s?", kind, quote(name), near)
+	} else if len(known) > 0 {
+		d.errorf(path, "there is no %s %s: want one of %s", kind, quote(name), listNames(known))
+	} else if !d.hasFailed(kind + "s") {
+		d.errorf(path, "there is no %s %s: add it under %[1]ss", kind, quote(name))
+	}
+	return nil
+}
+
+func sortedNames[T any](sections map[string]T) []string { return slices.Sorted(maps.Keys(sections)) }
+
+// checkNoRepeats checks that a list names nothing twice.
+func (d *document) checkNoRepeats(path string, names []string) {
+	for i, name := range names {
+		if slices.Contains(names[:i], name) {
+			d.errorf(index(path, i), "%s is listed twice: remove one", quote(name))
+		}
+	}
 }
 
 // checkChoice checks that *v is one of the choices. An empty or invalid value becomes def.
-func checkChoice[T ~string](l *loader, path string, v *T, def T, choices ...T) {
+func checkChoice[T ~string](d *document, path string, v *T, def T, choices ...T) {
 	if slices.Contains(choices, *v) {
 		return
 	}
 	if last := len(choices) - 1; *v != "" {
-		l.errorf(path, "%s: want %s or %s", quote(string(*v)), listNames(choices[:last], func(c T) string { return string(c) }), choices[last])
+		d.errorf(path, "%s: want %s or %s", quote(string(*v)), listNames(choices[:last]), choices[last])
 	}
 	*v = def
 }
@@ -74,8 +120,16 @@ func checkChoice[T ~string](l *loader, path string, v *T, def T, choices ...T) {
 func (d *document) checkAddress(path, address string) {
 	host, port := splitAddress(address)
 	if d.require(path, address != "") && (!validHost(host) || port < 1) {
-		d.errorf(path, "%s: want host:port, with a host name or IP address and a port from 1 to 65535", quote(address))
+		d.errorf(path, "%s: want a host name or IP address, or host:port with a port from 1 to 65535", quote(address))
 	}
+}
+
+// WithPort completes a bare host or IP address with a port. It returns anything else as it is.
+func WithPort(address, port string) string {
+	if host := strings.Trim(address, "[]"); validHost(host) {
+		return net.JoinHostPort(host, port)
+	}
+	return address
 }
 
 // checkListenAddress checks an optional host:port. The host may be empty, and the port 0.
@@ -150,21 +204,19 @@ func (d *document) checkURL(path, s string, schemes ...string) *url.URL {
 	return &url.URL{}
 }
 
-// listNames joins the names of items for a message.
-func listNames[T any](items []T, name func(T) string) string {
+// listNames joins names for a message.
+func listNames[T ~string](items []T) string {
 	var names []string
 	for _, item := range items {
-		names = append(names, name(item))
+		names = append(names, string(item))
 	}
 	return clip(strings.Join(names, ", "), 200)
 }
 
-// plural formats a count with its noun: "1 route", "2 mailboxes".
+// plural formats a count with its noun: "1 route", "2 routes".
 func plural(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
-	} else if strings.HasSuffix(noun, "x") {
-		noun += "e"
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
 }
@@ -172,4 +224,21 @@ func plural(n int, noun string) string {
 // formatDuration omits trailing zero units: 5m, not 5m0s.
 func formatDuration(d time.Duration) string {
 	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
+}
+
+// domainOf returns the domain of a mail address, in lower case.
+func domainOf(address string) string {
+	return strings.ToLower(address[strings.LastIndex(address, "@")+1:])
+}
+
+// untaggedAddress returns an address in lower case, without its "+tag".
+func untaggedAddress(address string) string {
+	local, domain, _ := strings.Cut(strings.ToLower(address), "@")
+	local, _, _ = strings.Cut(local, "+")
+	return local + "@" + domain
+}
+
+// digest returns a short fingerprint of some values.
+func digest(values ...any) string {
+	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%#v", values)))
 }

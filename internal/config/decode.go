@@ -2,11 +2,11 @@ package config
 
 import (
 	"bytes"
-	"encoding"
 	"errors"
 	"fmt"
 	"os"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -30,8 +30,8 @@ const (
 	maxDuration = 365 * 24 * time.Hour
 )
 
-// readFile reads a regular file of at most 1 MiB and removes its byte order mark.
-func readFile(path string) ([]byte, error) {
+// ReadFile reads a regular file of at most 1 MiB and removes its byte order mark.
+func ReadFile(path string) ([]byte, error) {
 	switch info, err := os.Stat(path); {
 	case err != nil:
 		return nil, err
@@ -56,20 +56,48 @@ func (d *document) decode(v any) bool {
 	}
 	tree, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
 	if y, ok := errors.AsType[yaml.Error](err); ok {
-		return d.reject(tokenPosition(y.GetToken()), "invalid YAML: %s", clip(y.GetMessage(), 200))
+		reason, _, _ := strings.Cut(y.GetMessage(), ": ") // the rest quotes the file, perhaps a secret
+		return d.reject(tokenPosition(y.GetToken()), "invalid YAML: %s. Check the indentation, colons and brackets around here", clip(reason, 200))
 	} else if err != nil {
 		return d.reject(position{}, "invalid YAML")
 	}
 	docs := slices.DeleteFunc(tree.Docs, func(doc *ast.DocumentNode) bool { return doc.Body == nil })
 	switch {
 	case len(docs) == 0:
-		return d.reject(position{}, "the file is empty")
+		return d.reject(position{}, "the file is empty: `mailquorum config example` prints one to start from")
 	case len(docs) > 1:
-		return d.reject(nodePosition(docs[1].Body), "a file may hold only one YAML document")
+		return d.reject(nodePosition(docs[1].Body), "a file may hold only one YAML document: remove the --- before this line")
+	}
+	if at, found := findFormerField(docs[0].Body); found {
+		return d.reject(at, "this is a file of mailquorum 0.1, whose format has ended. Move it away and run `mailquorum init`, "+
+			"or rewrite it after `mailquorum config example`")
 	}
 	d.decodeValue(docs[0].Body, reflect.ValueOf(v).Elem(), "")
 	return true
 }
+
+// findFormerField returns the position of a top-level field that only files of release 0.1 have.
+func findFormerField(root ast.Node) (position, bool) {
+	mapping, ok := root.(*ast.MappingNode)
+	if !ok {
+		return position{}, false
+	}
+
+	for _, pair := range mapping.Values {
+		switch pair.Key.GetToken().Value {
+		case "mailboxes", "roster", "node", "cluster", "joined", "pages":
+			return nodePosition(pair.Key), true
+		case "accounts":
+			if pair.Value.Type() == ast.SequenceType {
+				return nodePosition(pair.Key), true
+			}
+		}
+	}
+	return position{}, false
+}
+
+// secretFieldName matches the fields in which people might try to write a secret.
+var secretFieldName = regexp.MustCompile(`^(pass(word)?|(client_)?secret|(refresh_)?token|(routing_|client_)?key)$`)
 
 // checkLines rejects oversized and binary input before the lexer reads it.
 func (d *document) checkLines() bool {
@@ -79,9 +107,9 @@ func (d *document) checkLines() bool {
 		case i == maxLines || len(line) > maxLine:
 			return d.reject(position{i + 1, 1}, "a file may have at most %d lines of %d bytes", maxLines, maxLine)
 		case !utf8.ValidString(line):
-			return d.reject(position{i + 1, 1}, "invalid UTF-8")
+			return d.reject(position{i + 1, 1}, "invalid UTF-8: save the file as UTF-8")
 		case control >= 0:
-			return d.reject(position{i + 1, control + 1}, "unexpected control character")
+			return d.reject(position{i + 1, control + 1}, "unexpected control character: delete it")
 		case strings.HasPrefix(strings.TrimLeft(line, " "), "\t") && strings.TrimSpace(line) != "":
 			return d.reject(position{i + 1, strings.Index(line, "\t") + 1}, "indent with spaces, not tabs")
 		}
@@ -109,7 +137,7 @@ func (d *document) checkTokens(tokens token.Tokens) bool {
 			depth--
 		}
 		if depth > maxDepth || t.Type == token.MappingValueType && t.Position.IndentNum > 8*maxDepth {
-			return d.reject(at, "nested too deeply")
+			return d.reject(at, "nested too deeply: check the indentation and the brackets")
 		}
 		for _, r := range t.Origin {
 			if r != ' ' && unicode.In(r, unicode.Cf, unicode.Z) {
@@ -124,15 +152,16 @@ func (d *document) checkTokens(tokens token.Tokens) bool {
 // first mistake. It records the position of each path for later checks.
 func (d *document) decodeValue(n ast.Node, v reflect.Value, path string) {
 	d.positions[path] = nodePosition(n)
-	_, isText := v.Addr().Interface().(encoding.TextUnmarshaler)
 	switch {
 	case n.Type() == ast.NullType:
 		d.errorf(path, "the value is missing: add one, or remove the line")
 	case v.Kind() == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		d.decodeValue(n, v.Elem(), path)
-	case isText || v.Kind() == reflect.String:
+	case v.Kind() == reflect.String:
 		d.decodeText(n, v, path)
+	case v.Kind() == reflect.Map:
+		d.decodeNamed(n, v, path)
 	case v.Kind() == reflect.Struct:
 		d.decodeMapping(n, v, path)
 	case v.Kind() == reflect.Slice:
@@ -140,14 +169,15 @@ func (d *document) decodeValue(n ast.Node, v reflect.Value, path string) {
 	default:
 		d.decodeScalar(n, v, path)
 	}
-	if v.Type() == reflect.TypeFor[Secret]() && v.IsZero() { // the secret itself may be there
-		d.hidden = append(d.hidden, nodePosition(n))
-	}
 }
 
 // decodeText accepts only YAML strings. go-yaml would turn the user name 007 into "7".
 func (d *document) decodeText(n ast.Node, v reflect.Value, path string) {
 	var s string
+	if n.Type() == ast.SequenceType {
+		d.errorf(path, "want one value, not a list")
+		return
+	}
 	if n.Type() != ast.StringType && n.Type() != ast.LiteralType || yaml.NodeToValue(n, &s) != nil {
 		d.errorf(path, "want text: put it in quotes")
 		return
@@ -155,11 +185,8 @@ func (d *document) decodeText(n ast.Node, v reflect.Value, path string) {
 	s = strings.TrimSuffix(s, "\n")
 	if s == "" {
 		d.errorf(path, "the value is empty: add one, or remove the line")
-	} else if u, ok := v.Addr().Interface().(encoding.TextUnmarshaler); !ok {
-		v.SetString(s)
-	} else if err := u.UnmarshalText([]byte(s)); err != nil {
-		d.errorf(path, "%s", err)
 	}
+	v.SetString(s)
 }
 
 // decodeScalar decodes a duration, a boolean or a number.
@@ -182,7 +209,7 @@ func (d *document) decodeScalar(n ast.Node, v reflect.Value, path string) {
 func (d *document) decodeList(n ast.Node, v reflect.Value, path string) {
 	list, ok := n.(*ast.SequenceNode)
 	if !ok {
-		d.errorf(path, `want a list (lines that begin with "- ")`)
+		d.errorf(path, `want a list: [a, b], or lines that begin with "- "`)
 	}
 	if !ok || !d.checkLength(path, len(list.Values), maxItems) {
 		return
@@ -193,10 +220,42 @@ func (d *document) decodeList(n ast.Node, v reflect.Value, path string) {
 	}
 }
 
+// decodeNamed decodes a mapping from names to sections. Each name gets a section, even after an error.
+func (d *document) decodeNamed(n ast.Node, v reflect.Value, path string) {
+	mapping, ok := n.(*ast.MappingNode)
+	if !ok {
+		d.errorf(path, "want names, each with its fields (lines of `NAME: {field: value}`)")
+		d.hidden = append(d.hidden, nodePosition(n)) // it may be a secret
+		return
+	}
+	if !d.checkLength(path, len(mapping.Values), maxItems) {
+		return
+	}
+
+	v.Set(reflect.MakeMap(v.Type()))
+	for _, pair := range mapping.Values {
+		name := pair.Key.GetToken().Value
+		at := entry(path, name)
+		if first, twice := d.positions[at]; twice {
+			d.reject(nodePosition(pair.Key), "%s is listed twice, first on line %d: remove one", quote(name), first.line)
+			d.hidden = append(d.hidden, nodePosition(pair.Value))
+			continue
+		}
+
+		section := reflect.New(v.Type().Elem().Elem())
+		if pair.Value.Type() != ast.NullType { // a bare name takes all defaults
+			d.decodeValue(pair.Value, section.Elem(), at)
+		}
+		d.positions[at] = nodePosition(pair.Key)
+		v.SetMapIndex(reflect.ValueOf(name), section)
+	}
+}
+
 func (d *document) decodeMapping(n ast.Node, v reflect.Value, path string) {
 	mapping, ok := n.(*ast.MappingNode)
 	if !ok {
 		d.errorf(path, "want fields (lines of `name: value`)")
+		d.hidden = append(d.hidden, nodePosition(n)) // it may be a secret
 		return
 	}
 	fields, names := fieldsOf(v.Type())
@@ -204,10 +263,12 @@ func (d *document) decodeMapping(n ast.Node, v reflect.Value, path string) {
 		key, at := pair.Key.GetToken().Value, nodePosition(pair.Key)
 		i := slices.Index(names, key)
 		if first, twice := d.positions[join(path, key)]; twice && i >= 0 {
-			d.reject(at, "%s is set twice, first on line %d", key, first.line)
+			d.reject(at, "%s is set twice, first on line %d: remove one", key, first.line)
 		} else if i >= 0 {
 			d.decodeValue(pair.Value, v.FieldByIndex(fields[i].Index), join(path, key))
 			continue
+		} else if secretFieldName.MatchString(key) || closestMatch(key, []string{"password"}) != "" {
+			d.reject(at, "the file holds no secrets: put it into %s/NAME, named after its account or destination. If others could read it here, change it", SecretsDir)
 		} else if near := closestMatch(key, names); near != "" {
 			d.reject(at, "unknown field %s: did you mean %s?", quote(hideSecrets(key)), near)
 			d.failed[join(path, near)] = true

@@ -2,50 +2,31 @@ package config
 
 import (
 	"bytes"
-	"errors"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 	"unicode"
 
-	"github.com/rogpeppe/go-internal/txtar"
+	"mailquorum/internal/roster"
 )
 
-// FuzzParse feeds any bytes to the parser and the checks of every kind of file. Nothing panics, and
-// each problem has a place in the file and is printable. The fuzzer fails any input that takes more
-// than ten seconds.
+// FuzzParse feeds any bytes to Parse and Load. Nothing panics, each problem has a place in the file and
+// is printable, and a file that passes gives names that a roster may hold.
 func FuzzParse(f *testing.F) {
-	for _, pattern := range []string{"testdata/said/*.txtar", "testdata/*.txtar"} {
-		files, err := filepath.Glob(pattern)
-		if err != nil {
-			f.Fatal(err)
-		}
-		for _, file := range files {
-			a, err := txtar.ParseFile(file)
-			if err != nil {
-				f.Fatal(err)
-			}
-			for _, one := range a.Files {
-				f.Add(one.Data)
-			}
-		}
-	}
-	for _, kind := range Kinds {
-		example, err := ExampleFile(kind)
-		if err != nil {
-			f.Fatal(err)
-		}
-		f.Add(example)
+	for _, file := range listCases(f) {
+		_, d := readCase(f, file)
+		f.Add(d[FileName])
 	}
 	for _, b := range bombs(1000) {
-		f.Add(b)
+		f.Add(string(b))
 	}
-	f.Fuzz(func(t *testing.T, content []byte) {
-		problems := everything(content)
-		lines := strings.Count(string(content), "\n") + 1
-		for _, p := range problems {
+	f.Add(Example)
+	f.Add(typicalFile)
+
+	d := goodWith(f, "")
+	f.Fuzz(func(t *testing.T, text string) {
+		d[FileName] = text
+		lines := strings.Count(text, "\n") + 1
+		for _, p := range d.problems() {
 			if p.Line < 0 || p.Line > lines || p.Line > 0 && p.Column < 1 {
 				t.Errorf("a place outside of the file: %+v", p)
 			}
@@ -53,19 +34,35 @@ func FuzzParse(f *testing.F) {
 				t.Errorf("not printable: %q", p.Error())
 			}
 		}
+
+		if file, err := Parse(FileName, []byte(text)); err == nil {
+			file.Describe()
+			checkNames(t, file)
+		}
 	})
 }
 
-// everything returns the problems of content, read as a roster and as a configuration.
-func everything(content []byte) Problems {
-	path := filepath.Join(os.DevNull, "fuzz.yaml")
-	_, all, rosterErr := ParseRoster(path, content)
-	_, nodeErr := parseConfig(path, content, Options{WithoutSecrets: true})
-	for _, err := range []error{rosterErr, nodeErr} {
-		problems, _ := errors.AsType[Problems](err)
-		all = append(all, problems...)
+// checkNames checks that the names of a file are valid, and those of its routes distinct.
+func checkNames(t *testing.T, f *File) {
+	t.Helper()
+	names := []string{f.DefaultName()}
+	routes := map[string]bool{}
+	for _, s := range f.Services {
+		names = append(names, f.RosterService(s).Name, s.Provider)
+		for _, r := range s.Routes {
+			if routes[r.Name] {
+				t.Errorf("two routes are named %s", r.Name)
+			}
+			routes[r.Name] = true
+			names = append(names, r.Name)
+		}
 	}
-	return all
+
+	for _, name := range names {
+		if !roster.ValidName(name) {
+			t.Errorf("invalid name %q", name)
+		}
+	}
 }
 
 // bombs returns files of about n bytes that are expensive to parse.
@@ -85,10 +82,10 @@ func bombs(n int) map[string][]byte {
 		"one line": fill("x"), "spaces": fill(" "), "comments": fill("# c\n"), "tabs": fill("\t"), "newlines": fill("\n"),
 		"literal": append([]byte("a: |\n"), fill("  x\n")...), "folded": append([]byte("a: >\n"), fill("  x\n")...),
 		"anchors": fill("&a "), "aliases": fill("*a "), "tags": fill("!a "), "documents": fill("---\n"), "merge": fill("<<: "),
-		"flow list": append([]byte("nodes: ["), fill("{}, ")...), "long lines": fill(strings.Repeat("a", 4000) + ": b\n"),
-		"plain": fill("a\n"), "plain flow": fill("a: [b, c]\n"), "numbers": fill("a: 1e9\n"), "regions": append([]byte("regions:\n"), fill("  - {name: r}\n")...),
-		"broken nodes": append([]byte("nodes:\n"), fill("- {rol: b}\n")...), "carriage": fill("\r\n"), "returns": fill("a: b\r"),
-		"voters":  append([]byte("regions: [{name: a}]\nservices:\n"), fill("- {name: b, regions: ["+strings.Repeat("a,", 900)+"]}\n")...),
+		"flow list": append([]byte("controls: ["), fill("{}, ")...), "long lines": fill(strings.Repeat("a", 4000) + ": b\n"),
+		"plain": fill("a\n"), "plain flow": fill("a: [b, c]\n"), "numbers": fill("a: 1e9\n"), "regions": append([]byte("regions:\n"), fill("  r: {}\n")...),
+		"broken routes": append([]byte("routes:\n"), fill("  r: {frm: b}\n")...), "carriage": fill("\r\n"), "returns": fill("a: b\r"),
+		"voters":  append([]byte("routes:\n"), fill("  r: {regions: ["+strings.Repeat("a,", 900)+"]}\n")...),
 		"strings": fill("a: 'b'\n"), "indent": fill("  a\n"), "unicode": fill("é: ü\n"), "percent": fill("%a\n"), "pipes": fill("|\n"),
 	}
 }
@@ -96,14 +93,11 @@ func bombs(n int) map[string][]byte {
 // TestBombs checks that each bomb is rejected with a message of bounded length.
 func TestBombs(t *testing.T) {
 	for name, b := range bombs(maxSize / 4) {
-		began := time.Now()
-		problems := everything(b)
-		t.Logf("%s: %v", name, time.Since(began))
-		if len(problems) == 0 {
+		_, err := Parse(FileName, b)
+		if err == nil {
 			t.Errorf("%s: nothing wrong with it", name)
-		}
-		if text := problems.Error(); len(text) > 64<<10 {
-			t.Errorf("%s: a message of %d bytes", name, len(text))
+		} else if n := len(err.Error()); n > 64<<10 {
+			t.Errorf("%s: a message of %d bytes", name, n)
 		}
 	}
 }

@@ -2,293 +2,360 @@ package config
 
 import (
 	"cmp"
+	"crypto"
+	"crypto/sha256"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"reflect"
+	"maps"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"mailquorum/internal/roster"
-	"mailquorum/internal/roster/book"
 	"mailquorum/internal/secret"
+	"mailquorum/probes/control"
+	"mailquorum/probes/oauth"
 )
 
-// Loaded holds the values that loading adds to a configuration.
-type Loaded struct {
-	File     string            // path of the configuration file
-	Members  *roster.Roster    // the roster
-	Self     roster.Node       // this node in it
-	Identity roster.PrivateKey // content of Key
-	Rosters  *book.Book        // all known versions of the roster; nil while the file is not signed yet
-	Warnings Problems          // valid but unwise settings
+// Node is the part of a file that one region runs, with its secrets.
+type Node struct {
+	File     *File
+	Name     string
+	Region   *Region
+	URL      string   // of its status page
+	Warnings Problems // about its secrets and certificates
 
-	IsAgent, IsCoordinator bool // the node's jobs: at least one is true
+	// An agent has these.
+	Routes   []NodeRoute
+	Accounts map[string]*NodeAccount // that its routes use
+	Controls []control.Target
 
-	Inputs  map[string]secret.Secret // the content of each file that was read, by path
-	Secrets map[string]secret.Secret // by reference
-
-	IsManaged bool             // roster and keys are in the state directory
-	IsSigner  bool             // this host signs the managed roster
-	OwnKey    roster.PublicKey // of NodeKeyFile; a joining node may still have the join file's key as its Identity
+	// A coordinator has these. Each secret may be empty.
+	Destinations []NodeDestination // sorted by name
+	DeadMan      secret.Secret     // the URL
+	History      secret.Secret     // the address of PostgreSQL
+	Token        secret.Secret     // for writing to the API
 }
 
-// Options change how a configuration is loaded.
-type Options struct {
-	// Getenv looks up environment variables. Nil means os.Getenv.
-	Getenv func(string) string
-	// WithoutSecrets skips secrets and the private key, to check another host's file.
-	WithoutSecrets bool
-	// SingleJob rejects a node that is both agent and coordinator.
-	SingleJob bool
-	// Files, unless nil, replaces the disk, to try a setup before it is written. Its keys are clean paths.
-	Files map[string][]byte
-	// FindPort chooses one of the usual ports for an account's server that has none. It may
-	// remember the choice in the state directory. Nil means the first.
-	FindPort func(state, host string, ports []string) string
-	// Job is the job that the node must have: KindAgent, KindCoordinator, or empty for any.
-	Job Kind
+// NodeAccount is an account with a region's login as Username and Address.
+type NodeAccount struct {
+	Account
+	Name         string
+	SecretName   string
+	Secret       secret.Secret // the password, or the credential that OAuth.Method names
+	ClientSecret secret.Secret // beside a refresh token; may be empty
+	Signer       *oauth.Key    // from Secret, with the method key
+	NotAfter     time.Time     // of Secret; zero: unknown
+	TLS          *tls.Config   // its ServerName may be empty
+
+	LogsIn      bool // some route of the region logs in with it
+	IsRead      bool // canaries or bounces arrive in its mailbox
+	IsShared    bool // another region uses the same login
+	IsElsewhere bool // a secret is only on the region's host: see ErrElsewhere
 }
 
-// Load reads a node's configuration with its roster and secrets, and fills in the
-// defaults. The error is Problems, or comes from the operating system.
-func Load(path string, o Options) (*Config, error) {
-	content, err := o.readFile(path)
-	if err != nil {
-		return nil, fmt.Errorf("reading configuration: %w", err)
-	}
-	return parseConfig(path, content, o)
+// NodeRoute is a route with a region's addresses as Sender and Recipient.
+type NodeRoute struct {
+	Route
+	Bounces []string      // the accounts in whose mailboxes its bounces arrive
+	DKIMKey crypto.Signer // nil without a selector
 }
 
-func (o Options) readFile(path string) ([]byte, error) {
-	if o.Files == nil {
-		return readFile(path)
-	} else if content, ok := o.Files[filepath.Clean(path)]; ok {
-		return content, nil
-	}
-	return nil, &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
+// NodeDestination is a destination with its secrets. Type says which it has.
+type NodeDestination struct {
+	Destination
+	Name    string
+	Secret  secret.Secret // the integration key, or the URL
+	Token   secret.Secret // a webhook's bearer token
+	Key     secret.Secret // signs a webhook's requests, or verifies PagerDuty's
+	Program string        // absolute path
 }
 
-// loader checks a node's configuration and reads the files that it names.
+// loader gathers what one region needs.
 type loader struct {
 	*document
-	cfg          *Config
-	opt          Options
-	dir          string // base of relative paths
-	rosterErrors Problems
-	pools        map[string]*x509.CertPool // by ca_file
+	node   *Node
+	source Source
 }
 
-func parseConfig(path string, content []byte, o Options) (*Config, error) {
-	if o.Getenv == nil {
-		o.Getenv = os.Getenv
+// Load returns what a region runs, with the secrets that its jobs need and no others. The error is
+// Problems, unless the file has no such region.
+func (f *File) Load(region string, source Source) (*Node, error) {
+	g := f.Region(region)
+	if g == nil {
+		return nil, fmt.Errorf("%s has no region %s", f.Path, region)
 	}
-	c := &Config{Loaded: Loaded{File: path, Inputs: map[string]secret.Secret{path: secret.New(string(content))}, Secrets: map[string]secret.Secret{}}}
-	l := &loader{document: newDocument(path, content), cfg: c, opt: o, dir: filepath.Dir(path), pools: map[string]*x509.CertPool{}}
-	if l.decode(c) {
-		l.checkConfig(c)
+
+	host, port := splitAddress(g.Listen)
+	ownURL := "http://" + net.JoinHostPort(cmp.Or(host, "localhost"), strconv.Itoa(port))
+	n := &Node{File: f, Name: region, Region: g, URL: cmp.Or(f.HTTP.URL, ownURL), Accounts: map[string]*NodeAccount{}}
+
+	d := &document{file: f.doc.file, lines: f.doc.lines, positions: f.doc.positions, failed: map[string]bool{}}
+	l := loader{d, n, source}
+	if g.Jobs.Includes(roster.Agent) {
+		l.loadAgent()
 	}
-	if all := append(l.rosterErrors, l.annotate(l.problems)...); len(all) > 0 {
-		return nil, all // without warnings, which may only follow from the errors
+	if g.Jobs.Includes(roster.Coordinator) {
+		l.loadCoordinator()
 	}
-	c.Warnings = append(c.Warnings, l.annotate(l.warnings)...)
-	return c, nil
+
+	if len(d.problems) > 0 {
+		return nil, d.annotate(d.problems)
+	}
+	n.Warnings = d.annotate(d.warnings)
+	return n, nil
 }
 
-// readInput reads a file and records it in Inputs.
-func (l *loader) readInput(path string) ([]byte, error) {
-	content, err := l.opt.readFile(path)
-	if err == nil {
-		l.cfg.Inputs[path] = secret.New(string(content))
-	}
-	return content, err
-}
-
-// Input returns the content of a file that the configuration names, as it was loaded.
-func (c *Config) Input(path string) string {
-	return c.Inputs[resolvePath(filepath.Dir(c.File), path)].RevealValue()
-}
-
-func resolvePath(dir, path string) string {
-	if filepath.IsAbs(path) {
-		return path
-	}
-	return filepath.Join(dir, path)
-}
-
-// checkConfig checks the shared fields, then the fields of each job.
-func (l *loader) checkConfig(c *Config) {
-	if c.State == "" {
-		c.State = DefaultState(c.File, l.opt.Getenv)
-	} else {
-		c.State = resolvePath(l.dir, c.State)
-	}
-	if info, err := os.Stat(c.State); err == nil && !info.IsDir() {
-		l.errorf("state", "%s is not a directory", quote(c.State))
-	}
-	checkChoice(l, "log.level", &c.Log.Level, "info", "debug", "info", "warn", "error")
-	checkChoice(l, "log.format", &c.Log.Format, "auto", "auto", "text", "json")
-	c.IsManaged = len(l.present("", "node", "roster", "key")) == 0
-	l.expandAccounts(c)
-	if c.IsManaged {
-		l.loadManaged(c)
-	} else {
-		l.forbid("", "cannot be combined with node, roster and key", "region", "joined", "timing", "mesh.address")
-		if l.require("roster", c.Roster != "") {
-			l.addRosterProblem("roster", l.loadRoster(c, resolvePath(l.dir, c.Roster)))
+func (l loader) loadAgent() {
+	n := l.node
+	for _, s := range n.File.Services {
+		if len(s.Regions) > 0 && !slices.Contains(s.Regions, n.Name) {
+			continue
 		}
-		l.loadIdentity(c)
+		for _, r := range s.Routes {
+			n.Routes = append(n.Routes, l.loadRoute(r))
+		}
 	}
-	l.assignJobs(c)
-	l.checkListenAddress("http.listen", c.HTTP.Listen)
-	if c.IsCoordinator || c.Self.Joining == roster.Both {
-		l.checkCoordinator(c)
+
+	for _, name := range sortedNames(n.Accounts) {
+		l.loadAccount(n.Accounts[name])
 	}
-	if c.IsAgent {
-		l.checkAgent(c)
+	for _, s := range n.File.controlsOf(n.Name) {
+		n.Controls = append(n.Controls, controlTarget(s))
 	}
 }
 
-// addRosterProblem records an error of loadRoster, if there is one.
-func (l *loader) addRosterProblem(path string, err error) {
-	if err != nil && !errors.As(err, &l.rosterErrors) {
-		l.errorf(path, "%s", err)
+// useAccount adds an account to the node, once.
+func (l loader) useAccount(name string) *NodeAccount {
+	n := l.node
+	if a := n.Accounts[name]; a != nil {
+		return a
 	}
-}
 
-// loadRoster loads the newest roster that this node knows: the file's, or one from the mesh.
-// A file that is not signed yet loads too, so that it can be checked. Daemons refuse it.
-func (l *loader) loadRoster(c *Config, path string) error {
-	content, err := l.readInput(path)
-	if err != nil {
-		return fmt.Errorf("reading the roster: %w", err)
-	}
-	if c.Members, c.Warnings, err = ParseRoster(path, content); err != nil || c.Members.Signature == "" {
-		return err
-	}
-	c.Rosters, err = book.Open(c.State, c.Members.Operator, func(text []byte) (*roster.Roster, error) {
-		r, _, err := ParseRoster("the signed roster", text)
-		return r, err
+	account := n.File.Accounts[name]
+	login := account.loginOf(n.Name)
+	a := &NodeAccount{Account: *account, Name: name, SecretName: accountSecret(name, account, n.Name)}
+	a.Username = login.Username
+	a.Address = login.Address
+	a.IsShared = !n.File.IsAlone() && slices.ContainsFunc(n.File.Voters(&Service{}), func(other string) bool {
+		return other != n.Name && account.loginOf(other).Username == login.Username
 	})
-	if err != nil {
-		return err
+
+	n.Accounts[name] = a
+	return a
+}
+
+func (l loader) loadRoute(route *Route) NodeRoute {
+	from := l.useAccount(route.From)
+	from.LogsIn = from.LogsIn || route.MX == "" && from.Username != ""
+
+	r := NodeRoute{Route: *route, Bounces: l.node.File.bounceAccounts(route, l.node.Name)}
+	r.Sender = cmp.Or(r.Sender, from.Address)
+	r.Recipient = cmp.Or(r.Recipient, l.useAccount(r.To).Address)
+	for _, name := range append([]string{r.To}, r.Bounces...) {
+		a := l.useAccount(name)
+		a.IsRead = true
+		a.LogsIn = true
 	}
-	if err := c.Rosters.Add(content); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+
+	if r.DKIMSelector != "" {
+		r.DKIMKey = l.loadDKIMKey(r)
 	}
-	c.Members = c.Rosters.ActivateNewest()
+	return r
+}
+
+// bounceAccounts returns the accounts in whose mailboxes a route's bounces arrive in a region.
+func (f *File) bounceAccounts(r *Route, region string) []string {
+	from := f.Accounts[r.From]
+	if r.ReturnPath == "" && from.ReadServer() != "" {
+		return []string{r.From}
+	}
+
+	address := untaggedAddress(cmp.Or(r.ReturnPath, r.Sender, from.loginOf(region).Address))
+	return slices.DeleteFunc(sortedNames(f.Accounts), func(name string) bool {
+		a := f.Accounts[name]
+		return a.ReadServer() == "" || untaggedAddress(a.loginOf(region).Address) != address
+	})
+}
+
+func (l loader) loadAccount(a *NodeAccount) {
+	at := entry("accounts", a.Name)
+	a.TLS = &tls.Config{ServerName: a.ServerName, MinVersion: tls.VersionTLS12}
+	servers := a.describeServers(l.loadCertificates(at+".ca_file", a))
+	if a.ClientCert {
+		l.loadClientCert(at+".client_cert", a, servers)
+	}
+
+	if a.Logins[l.node.Name] != nil {
+		at = entry(at+".logins", l.node.Name)
+	}
+	switch {
+	case !a.LogsIn:
+	case a.OAuth == nil:
+		a.Secret = l.readSecret(at, Need{Name: a.SecretName, Content: "the password of " + a.Username, Servers: servers})
+	default:
+		l.loadOAuth(at, a, servers)
+	}
+	a.IsElsewhere = a.IsElsewhere || a.LogsIn && a.Secret.Empty()
+}
+
+// describeServers names all that decides who sees the account's secrets, given its certificates.
+func (a *NodeAccount) describeServers(certificates []byte) string {
+	var parts []string
+	add := func(value, label string) {
+		if value != "" {
+			parts = append(parts, label+" "+value)
+		}
+	}
+
+	add(a.SMTP, "smtp ("+string(a.SMTPTLS)+")")
+	add(a.IMAP, "imap ("+string(a.IMAPTLS)+")")
+	add(a.Graph, "graph")
+	if a.OAuth != nil {
+		add(a.OAuth.Endpoint, "tokens from")
+	}
+	add(a.ServerName, "server_name")
+	if certificates != nil {
+		add(bindingDigest(string(certificates)), "ca_file")
+	}
+	return strings.Join(parts, ", ")
+}
+
+// bindingDigest stands for a value in Need.Servers. It has 128 bits, because a hostile signer could search
+// for another value with the same digest.
+func bindingDigest(value string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(value))) }
+
+// loadCertificates sets the account's roots, and returns their PEM. Without a file it returns nil.
+func (l loader) loadCertificates(at string, a *NodeAccount) []byte {
+	if a.CAFile == "" {
+		return nil
+	}
+
+	content, err := l.source.Certificates(a.CAFile)
+	a.TLS.RootCAs = x509.NewCertPool()
+	switch {
+	case errors.Is(err, ErrElsewhere):
+	case err != nil:
+		l.errorf(at, "reading certificates: %s", err)
+	case !a.TLS.RootCAs.AppendCertsFromPEM(content):
+		l.errorf(at, "%s contains no PEM certificate: want a file with BEGIN CERTIFICATE", quote(a.CAFile))
+	}
+	return content
+}
+
+func (l loader) loadCoordinator() {
+	n := l.node
+	for _, name := range sortedNames(n.File.Destinations) {
+		n.Destinations = append(n.Destinations, l.loadDestination(name, n.File.Destinations[name]))
+	}
+
+	n.Token = l.readSecret("http", Need{Name: tokenSecret, Servers: "this host's API", IsOptional: true})
+	if !n.Token.Empty() && len(n.Token.RevealValue()) < 16 {
+		l.errorf("http", "the secret %s is too short: want at least 16 characters, as from `openssl rand -hex 16`", tokenSecret)
+	}
+
+	if deadMan := n.File.DeadMan; deadMan != nil {
+		n.DeadMan = l.readURL("dead_man", Need{Name: deadManSecret + "." + n.Name, IsOptional: true}, deadMan.Allow)
+		if n.DeadMan.Empty() {
+			n.DeadMan = l.readURL("dead_man", Need{Name: deadManSecret, Content: "the URL of the dead-man switch"}, deadMan.Allow)
+		}
+	}
+	if n.File.History.Postgres {
+		l.loadHistoryAddress("history.postgres")
+	}
+}
+
+func (l loader) loadDestination(name string, destination *Destination) NodeDestination {
+	at := entry("destinations", name)
+	d := NodeDestination{Destination: *destination, Name: name}
+
+	switch d.Type {
+	case PagerDuty:
+		d.Secret = l.readSecret(at, Need{Name: name, Content: "the integration key", Servers: d.URL})
+		if !d.Secret.Empty() && len(d.Secret.RevealValue()) != 32 {
+			l.errorf(at, "the secret %s is not an integration key of the Events API v2: want 32 characters", name)
+		}
+		d.Key = l.readSecret(at, Need{Name: name + webhookSuffix, Servers: "PagerDuty's webhook", IsOptional: true})
+	case Slack, Teams, Webhook:
+		d.Secret = l.readURL(at, Need{Name: name, Content: "the URL of the webhook"}, d.Allow)
+	case Command:
+		var err error
+		d.Program, err = l.source.Program(name)
+		if err != nil && !errors.Is(err, ErrElsewhere) {
+			l.errorf(at, "%s", err)
+		}
+	}
+
+	if d.Type == Webhook {
+		servers := "the webhook " + bindingDigest(d.Secret.RevealValue())
+		d.Key = l.readSecret(at, Need{Name: name + keySuffix, Servers: servers, IsOptional: true})
+		d.Token = l.readSecret(at, Need{Name: name + tokenSuffix, Servers: servers, IsOptional: true})
+		if strings.ContainsFunc(d.Token.RevealValue(), func(r rune) bool { return r <= ' ' || r > '~' }) {
+			l.errorf(at, `the secret %s must hold only the token: one word, without "Bearer"`, name+tokenSuffix)
+		}
+	}
+	return d
+}
+
+// readURL reads a secret that is the URL of a webhook.
+func (l loader) readURL(at string, need Need, allow []string) secret.Secret {
+	need.Servers = "the URL in it"
+	s := l.readSecret(at, need)
+	if s.Empty() {
+		return s
+	}
+
+	check := newDocument("", nil)
+	check.checkPostURL("", s.RevealValue(), allow)
+	for _, p := range check.problems {
+		l.errorf(at, "the secret %s: %s", need.Name, p.Text)
+	}
+	return s
+}
+
+// harmlessParameters are those of a PostgreSQL address that cannot name a file.
+var harmlessParameters = []string{"sslmode", "host", "port", "connect_timeout", "application_name", "search_path", "target_session_attrs"}
+
+// namesNoFile returns an error if a PostgreSQL address could make a host read a file.
+func namesNoFile(address string) error {
+	u, err := url.Parse(address)
+	if err != nil || !strings.HasPrefix(address, "postgres://") && !strings.HasPrefix(address, "postgresql://") {
+		return errors.New("want postgres://USER:PASSWORD@HOST/DATABASE?sslmode=verify-full")
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(u.Query())) {
+		if !slices.Contains(harmlessParameters, name) {
+			return fmt.Errorf("only a host's own secret may have other parameters than %s", listNames(harmlessParameters))
+		}
+	}
 	return nil
 }
 
-// loadIdentity finds the node in the roster and loads its private key.
-func (l *loader) loadIdentity(c *Config) {
-	l.loadRequiredSecret("key", &c.Key)
-	if !l.require("node", c.Node != "") || c.Members == nil {
+func (l loader) loadHistoryAddress(at string) {
+	need := Need{Name: historySecret, Content: "the address of the database", Servers: "the database in it", CheckShared: namesNoFile}
+	l.node.History = l.readSecret(at, need)
+	if l.node.History.Empty() {
 		return
 	}
-	var found bool
-	if c.Self, found = c.Members.Node(c.Node); !found {
-		l.errorf("node", "the roster has no node %s: it has %s", quote(c.Node), listNames(c.Members.Nodes, func(n roster.Node) string { return n.Name }))
-	}
-	if !found || c.Key.Empty() {
+
+	db, err := pgconn.ParseConfig(l.node.History.RevealValue())
+	if err != nil { // its text would show the user name
+		l.errorf(at, "the secret %s is not a PostgreSQL address: want postgres://USER:PASSWORD@HOST/DATABASE?sslmode=verify-full", historySecret)
 		return
 	}
-	var err error
-	if c.Identity, err = roster.ParsePrivateKey([]byte(c.Key.RevealValue())); err != nil {
-		l.errorf("key", "%s: %s", c.Key.Ref, err)
-	} else if public := c.Identity.Public(); !c.Self.Has(public) {
-		l.errorf("key", "%s is not the key of %s: its public key is %s, the roster has %s", c.Key.Ref, c.Node, public, c.Self.Key)
-	}
-}
-
-// assignJobs sets the node's jobs from the roster and checks them against the file
-// and the caller's demand. If the node is unknown, the file's fields decide.
-func (l *loader) assignJobs(c *Config) {
-	_, agentFields := fieldsOf(reflect.TypeFor[Agent]())
-	_, coordinatorFields := fieldsOf(reflect.TypeFor[Coordinator]())
-	agentField := cmp.Or(l.present("", agentFields...)...)
-	coordinatorField := cmp.Or(l.present("", append(coordinatorFields, "http.token", "http.url")...)...)
-	if c.Self.Name == "" {
-		c.IsAgent = agentField != "" || l.opt.Job == KindAgent
-		c.IsCoordinator = coordinatorField != "" || l.opt.Job == KindCoordinator
-		return
-	}
-	c.IsAgent, c.IsCoordinator = c.Self.Role != roster.Coordinator, c.Self.Role != roster.Agent
-	switch {
-	case c.Self.Joining == roster.Both: // it has a coordinator's fields already
-	case l.opt.Job == KindAgent && !c.IsAgent:
-		l.errorf("node", "%s is a coordinator in the roster, but this command needs an agent", c.Node)
-	case l.opt.Job == KindCoordinator && !c.IsCoordinator:
-		l.errorf("node", "%s is an agent in the roster, but this command needs a coordinator", c.Node)
-		c.IsAgent = false // the node name is the likely mistake: do not ask for mailboxes
-	case l.opt.SingleJob && c.IsAgent && c.IsCoordinator:
-		l.errorf("node", "%s is both agent and coordinator in the roster: start it with `mailquorum run`", c.Node)
-	case agentField != "" && !c.IsAgent:
-		l.errorf(agentField, "%s is a field for agents, but %s is only a coordinator in the roster", agentField, c.Node)
-	case coordinatorField != "" && !c.IsCoordinator:
-		l.errorf(coordinatorField, "%s is a field for coordinators, but %s is only an agent in the roster", coordinatorField, c.Node)
-	}
-}
-
-// addRosterMismatch reports a setting that contradicts the roster. A signed roster can arrive
-// over the mesh while nobody is there to edit this file. The node must keep running then, so
-// the mismatch is only a warning that names its consequence.
-func (l *loader) addRosterMismatch(path, consequence, format string, args ...any) {
-	if l.cfg.Rosters != nil {
-		l.warnf(path, format+". "+consequence, args...)
-	} else {
-		l.errorf(path, format, args...)
-	}
-}
-
-// Checked is the result of checking a valid file.
-type Checked struct {
-	Facts    []string // a summary of the file, one sentence each
-	Warnings Problems
-}
-
-// Check loads a roster or a node's configuration, whichever the file is. The error is
-// Problems, or comes from the operating system.
-func Check(path string, o Options) (Checked, error) {
-	content, err := readFile(path)
-	if err != nil {
-		return Checked{}, fmt.Errorf("reading configuration: %w", err)
-	}
-	if isRoster(content) {
-		r, warnings, err := ParseRoster(path, content)
-		if err != nil {
-			return Checked{}, err
+	for _, s := range append(db.Fallbacks, &pgconn.FallbackConfig{Host: db.Host, TLSConfig: db.TLSConfig}) {
+		isLocal := strings.HasPrefix(s.Host, "/") || isLoopbackHost(s.Host)
+		isVerified := s.TLSConfig != nil && (!s.TLSConfig.InsecureSkipVerify || s.TLSConfig.VerifyPeerCertificate != nil)
+		if !isLocal && !isVerified {
+			l.warnf(at, "the address in the secret %s does not verify the database's certificate: add sslmode=verify-full", historySecret)
+			return
 		}
-		signature := fmt.Sprintf("version %d, signed by %s", r.Version, r.Operator)
-		if err := roster.CheckSignature(content, r.Operator); err != nil {
-			signature = err.Error()
-		}
-		return Checked{append(describeRoster(r), signature), warnings}, nil
 	}
-	c, err := parseConfig(path, content, o)
-	if err != nil {
-		return Checked{}, err
-	}
-	var facts []string
-	if c.IsAgent {
-		facts = c.describeAgent()
-	}
-	if c.IsCoordinator {
-		facts = append(facts, c.describeCoordinator()...)
-	}
-	if c.Rosters == nil && !c.IsManaged {
-		facts = append([]string{roster.ErrUnsigned.Error()}, facts...)
-	}
-	return Checked{facts, c.Warnings}, nil
-}
-
-// isRoster recognizes a roster by its top-level fields.
-func isRoster(content []byte) bool {
-	d := newDocument("", content)
-	d.decode(&struct {
-		roster.Roster
-		Node string `yaml:"node"`
-	}{})
-	return !d.has("node") && len(d.present("", "cluster", "regions", "services", "nodes")) > 0
 }

@@ -2,232 +2,164 @@ package config
 
 import (
 	"bytes"
-	"os"
-	"path/filepath"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/rogpeppe/go-internal/txtar"
-
-	"mailquorum/internal/roster"
+	"mailquorum/internal/secret"
 )
 
-// TestDefaults: loading fills in the documented defaults.
 func TestDefaults(t *testing.T) {
-	good, err := txtar.ParseFile("testdata/good.txtar")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := unpack(t, good)
-	a, err := Load(filepath.Join(dir, "agent.yaml"), Options{Job: KindAgent, Getenv: testEnv})
-	if err != nil {
-		t.Fatal(err)
-	}
-	m, s := a.Mailboxes[0], a.Routes[0].Submit
-	for _, c := range []struct{ name, got, want string }{
-		{"state", a.State, filepath.Join(dir, "state")},
-		{"http.listen", a.HTTP.Listen, "127.0.0.1:9311"},
-		{"log.level", a.Log.Level, "info"},
-		{"log.format", a.Log.Format, "auto"},
-		{"tls of a mailbox", string(m.TLS), "implicit"},
-		{"folder", m.Folder, "INBOX"},
-		{"server_name of a mailbox", m.TLSConfig.ServerName, "imap.example.com"},
-		{"tls of a submission", string(s.TLS), "implicit"},
-		{"server_name of a submission", s.TLSConfig.ServerName, "smtp.example.org"},
-		{"from", s.From, "canary@example.org"},
-		{"timeout", s.Timeout.String(), (30 * time.Second).String()},
-		{"node", a.Self.Name, "a1"},
-		{"region", a.Self.Region, "r1"},
-		{"key", a.Identity.Public().String(), testKey("a1").Public().String()},
+	n := goodWith(t, "").load(t, "eu")
+	f := n.File
+	a := n.Accounts["inside"]
+
+	expectLines(t, []string{
+		fmt.Sprint(f.DefaultName(), " ", f.Log, f.Alerts, f.Timing.Interval, f.Timing.Deadline),
+		fmt.Sprintf("%s %s %s", n.Region.Listen, n.Region.MeshListen, n.URL),
+		fmt.Sprintf("%s %s %s %v", a.Address, a.SMTPTLS, a.IMAPTLS, a.Folders),
+		n.Destinations[0].URL,
+		fmt.Sprint(n.Controls[0].Address, " ", n.Controls[1].Address, " ", n.Controls[2].Address),
+	}, `
+		example.com {info auto} {[on-call] []} 1m0s 5m0s
+		127.0.0.1:9310 :7946 http://127.0.0.1:9310
+		canary@example.com implicit implicit [INBOX]
+		https://events.pagerduty.com
+		192.0.2.1:53 www.example.net:443 https://example.net/`)
+}
+
+func TestServersOfAccounts(t *testing.T) {
+	for fields, want := range map[string]string{
+		`smtp: "a.example:587", imap: "a.example:143"`:                "a.example:587 starttls a.example:143 starttls",
+		`smtp: "2001:db8::1", imap: "[2001:db8::1]"`:                  "[2001:db8::1]:465 implicit [2001:db8::1]:993 implicit",
+		`provider: google`:                                            "smtp.gmail.com:465 implicit imap.gmail.com:993 implicit [Gmail]/Sent Mail",
+		`smtp: smtp.mail.me.com, imap: imap.mail.me.com`:              "smtp.mail.me.com:587 starttls imap.mail.me.com:993 implicit",
+		`provider: microsoft, oauth: {method: secret, client_id: id}`: "https://graph.microsoft.com https://graph.microsoft.com",
 	} {
-		if c.got != c.want {
-			t.Errorf("%s is %q, want %q", c.name, c.got, c.want)
+		d := directory{FileName: "accounts: {a: {username: c@example.com, " + fields + "}}\ndomains: {example.com: {account: a}}"}
+		a := d.parse(t).Accounts["a"]
+		got := strings.Fields(fmt.Sprintln(a.SendServer(), a.SMTPTLS, a.ReadServer(), a.IMAPTLS, a.Sent))
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s: got %s, want %s", fields, got, want)
 		}
 	}
-	if s.Hello == "" {
-		t.Error("no name for EHLO")
-	}
-	c, err := Load(filepath.Join(dir, "coordinator.yaml"), Options{Job: KindCoordinator, Getenv: func(name string) string {
-		if name == "STATE_DIRECTORY" {
-			return "/run/one:/run/two"
-		}
-		return testEnv(name)
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []struct{ name, got, want string }{
-		{"state", c.State, "/run/one"},
-		{"http.listen", c.HTTP.Listen, "127.0.0.1:9310"},
-		{"mesh.listen", c.Mesh.Listen, ":7946"},
-		{"http.url", c.HTTP.URL, "http://127.0.0.1:9310"},
-		{"pagerduty.url", c.PagerDuty.URL, "https://events.pagerduty.com"},
-		{"severity.outage", c.Severity.Outage, "critical"},
+}
+
+func TestEndpointsOfOAuth(t *testing.T) {
+	const microsoft = "https://login.microsoftonline.com/example.com/oauth2/v2.0/token"
+	for fields, want := range map[string]string{
+		"provider: microsoft, oauth: {method: key, client_id: id}": microsoft + " [https://graph.microsoft.com/.default]",
+		"provider: microsoft, oauth: {method: browser, client_id: id}": microsoft +
+			" [https://graph.microsoft.com/Mail.Send https://graph.microsoft.com/Mail.ReadWrite offline_access]",
+		"smtp: smtp.office365.com, imap: outlook.office365.com, oauth: {method: secret, client_id: id}": microsoft +
+			" [https://outlook.office365.com/.default]",
+		"graph: 'https://graph.microsoft.us', oauth: {method: key, client_id: id, tenant: 'https://login.microsoftonline.us/t'}": "" +
+			"https://login.microsoftonline.us/t/oauth2/v2.0/token [https://graph.microsoft.us/.default]",
+		"provider: google, oauth: {method: browser, client_id: id}": "https://oauth2.googleapis.com/token [https://mail.google.com/]",
+		"provider: google, oauth: {method: key}":                    " [https://mail.google.com/]",
 	} {
-		if c.got != c.want {
-			t.Errorf("%s is %q, want %q", c.name, c.got, c.want)
+		d := directory{FileName: "accounts: {a: {username: c@example.com, " + fields + "}}\ndomains: {example.com: {account: a}}"}
+		o := d.parse(t).Accounts["a"].OAuth
+		if got := fmt.Sprint(o.Endpoint, " ", o.Scopes); got != want {
+			t.Errorf("%s: got %s, want %s", fields, got, want)
 		}
 	}
 }
 
-// TestRoutesOfTheRoster: an agent adopts the roster's routes of its region for which it has an
-// account, and knows which accounts it lacks. A route of its own comes first.
-func TestRoutesOfTheRoster(t *testing.T) {
-	good, err := txtar.ParseFile("testdata/good.txtar")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := unpack(t, good)
-	add := func(file, content string) {
-		t.Helper()
-		path := filepath.Join(dir, file)
-		old, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		write(t, path, string(old)+content)
-	}
-	add("roster.yaml", `routes:
-  - {name: shared, service: mimecast-uk, address: "smtp.example.com:587", tls: starttls, account: one}
-  - {name: secret, service: mimecast-uk, address: "smtp.example.com:465", account: two}
-  - {name: elsewhere, service: mimecast-uk, address: "smtp.example.com:465", account: one, regions: [r2]}
-  - {name: inbound, service: mimecast-uk, address: "smtp.example.com:465", account: one}
-`)
-	add("agent.yaml", `accounts:
-  - {name: one, username: me@example.com, password: "env:PASSWORD", mailbox: inbox}
-`)
-	a, err := Load(filepath.Join(dir, "agent.yaml"), Options{Job: KindAgent, Getenv: testEnv})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(a.Routes) != 2 || a.Routes[0].Submit.Address != "smtp.example.org:465" {
-		t.Fatalf("%d routes, the first at %s", len(a.Routes), a.Routes[0].Submit.Address)
-	}
-	r := a.Routes[1]
-	if r.Name != "shared" || r.Submit.Address != "smtp.example.com:587" || r.Submit.TLS != StartTLS || r.Submit.From != "me@example.com" ||
-		r.To != "me@example.com" || r.Mailbox != "inbox" || r.Submit.Password.Empty() || r.Submit.TLSConfig.ServerName != "smtp.example.com" {
-		t.Errorf("%+v", r)
-	}
-	if len(a.Lacks) != 1 || a.Lacks[0] != (Lack{"secret", "mimecast-uk", "two"}) || !strings.Contains(a.Warnings.Error(), "no account two") {
-		t.Errorf("lacks %v, warns of %v", a.Lacks, a.Warnings)
-	}
+// needRecorder is a Source that records the secrets for which it is asked.
+type needRecorder struct {
+	NoSecrets
+	needs map[string]Need
 }
 
-func TestIsRoster(t *testing.T) {
-	for content, want := range map[string]bool{
-		"routes: []\n": false, "node: a\nmailboxes: []\n": false, "pagerduty: {}\n": false, "node: c\ncluster: a\n": false,
-		"cluster: a\n": true, "nodes: []\n": true, "- a\n": false,
+func (r needRecorder) Secret(need Need) (secret.Secret, error) {
+	r.needs[need.Name] = need
+	return secret.Secret{}, ErrElsewhere
+}
+
+func (d directory) needsOf(t *testing.T, region string) map[string]Need {
+	t.Helper()
+	r := needRecorder{needs: map[string]Need{}}
+	if _, err := d.parse(t).Load(region, r); err != nil {
+		t.Fatal(err)
+	}
+	return r.needs
+}
+
+// TestRegionNeedsOnlyTheSecretsOfItsJobs: these needs decide to whom a secret is sealed.
+func TestRegionNeedsOnlyTheSecretsOfItsJobs(t *testing.T) {
+	d := goodWith(t, `
+accounts:
+  inside: {username: canary@example.com, provider: migadu, logins: {us: {username: us@example.com}}}
+  outside: {username: canary@mailbox.org}
+domains:
+  example.com: {account: inside}
+routes:
+  direct: {from: outside, to: inside, mx: example.com, dkim_selector: s, regions: [ap]}
+dead_man: {}
+regions:
+  eu: {address: mon1.example.net, jobs: coordinator}
+  us: {}
+  ap: {}`)
+
+	var got []string
+	for _, region := range []string{"eu", "us", "ap"} {
+		got = append(got, fmt.Sprint(region, " ", sortedNames(d.needsOf(t, region))))
+	}
+	expectLines(t, got, `
+		eu [api-token dead-man dead-man.eu on-call on-call.webhook]
+		us [inside.us]
+		ap [direct.dkim inside outside]`)
+}
+
+// TestNeedNamesAllServers: an edit that could send a secret to somebody else changes what it is bound to.
+func TestNeedNamesAllServers(t *testing.T) {
+	const servers = "smtp: a.example, imap: a.example"
+	const oauth = "oauth: {method: secret, client_id: id, "
+	var seen []string
+	for _, fields := range []string{
+		servers,
+		"smtp: b.example, imap: a.example",
+		"smtp: a.example, imap: b.example",
+		"smtp: 'a.example:466', imap: a.example",
+		servers + ", server_name: b.example",
+		servers + ", " + oauth + "endpoint: 'https://a.example/token'}",
+		servers + ", " + oauth + "endpoint: 'https://b.example/token'}",
+		"graph: 'https://a.example', " + oauth + "tenant: t}",
+		"graph: 'https://b.example', " + oauth + "tenant: t}",
 	} {
-		if got := isRoster([]byte(content)); got != want {
-			t.Errorf("isRoster(%q) = %v", content, got)
+		d := directory{FileName: "accounts: {a: {username: c@example.com, " + fields + "}}\ndomains: {example.com: {account: a}}"}
+		bound := d.needsOf(t, "local")["a"].Servers
+		if slices.Contains(seen, bound) {
+			t.Errorf("%s: bound to %q, like an account with other servers", fields, bound)
 		}
+		seen = append(seen, bound)
 	}
 }
 
-func TestNodeWithBothJobs(t *testing.T) {
-	good, err := txtar.ParseFile("testdata/good.txtar")
-	if err != nil {
-		t.Fatal(err)
-	}
-	members, agent := &good.Files[0], &good.Files[1]
-	members.Data = bytes.Replace(members.Data, []byte("role: agent"), []byte(`role: both, address: "a1.example.net:7946"`), 1)
-	agent.Data = []byte(string(agent.Data) + "pagerduty: {routing_key: env:ROUTING_KEY}\n")
-	path := filepath.Join(unpack(t, good), "agent.yaml")
-	c, err := Load(path, Options{Getenv: testEnv})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !c.IsAgent || !c.IsCoordinator || len(c.Routes) != 1 || len(c.Pages) != 1 || c.HTTP.Listen != "127.0.0.1:9310" {
-		t.Errorf("%+v", c)
-	}
-	if _, err := Load(path, Options{Job: KindAgent, Getenv: testEnv, SingleJob: true}); err == nil || !strings.Contains(err.Error(), "mailquorum run") {
-		t.Errorf("with SingleJob: %v", err)
+func TestLoadRefusesAnUnknownRegion(t *testing.T) {
+	if _, err := goodWith(t, "").parse(t).Load("mars", NoSecrets{}); err == nil {
+		t.Error("no error")
 	}
 }
 
-func TestNearest(t *testing.T) {
-	names := []string{"address", "username", "password", "tls", "to"}
-	for given, want := range map[string]string{"adress": "address", "user": "", "usrname": "username", "tsl": "", "tl": "", "pasword": "password",
-		"x": "", "": "", "passwordpasswordpasswordpasswordpasswordpasswordpasswordpasswordpassword": "", "tlss": "tls"} {
-		if got := closestMatch(given, names); got != want {
-			t.Errorf("nearest to %q is %q, want %q", given, got, want)
-		}
+func TestNodePrintsNoSecrets(t *testing.T) {
+	n := goodWith(t, "").load(t, "eu")
+	if n.Accounts["inside"].Secret.RevealValue() != "marker-inside" || n.Destinations[0].Secret.Empty() {
+		t.Fatal("the secrets were not loaded")
 	}
-}
 
-// TestSignedRosterThatFitsNoLonger: a signed roster comes over the mesh and has to be in force
-// everywhere. A node skips the parts of its own file that no longer fit, and runs with the rest.
-func TestSignedRosterThatFitsNoLonger(t *testing.T) {
-	good, err := txtar.ParseFile("testdata/good.txtar")
-	if err != nil {
-		t.Fatal(err)
+	var out bytes.Buffer
+	for _, v := range []any{n, *n, *n.Accounts["inside"], n.Destinations} {
+		fmt.Fprintf(&out, "%v %+v %#v %s\n", v, v, v, v)
+		slog.New(slog.NewTextHandler(&out, nil)).Info("configuration", "value", v)
+		slog.New(slog.NewJSONHandler(&out, nil)).Info("configuration", "value", v)
+		_ = json.NewEncoder(&out).Encode(v) // some cannot be encoded
 	}
-	const services = "services:\n"
-	const old = "  - {name: old, provider: gone}\n"
-	route := `  - {name: old, service: old, to: canary@example.com, mailbox: inbox, submit: {address: "smtp.example.org:465", username: canary@example.org, password: "env:PASSWORD", timeout: 50s}}
-`
-	for name, c := range map[string]struct {
-		edit  func(string) string // of the next roster
-		warns string
-		left  string // the routes
-	}{
-		"service gone": {func(r string) string { return strings.Replace(r, old, "", 1) }, `the roster has no service "old"`, "inbound"},
-		"vote gone": {func(r string) string {
-			return strings.Replace(r, old, "  - {name: old, provider: gone, regions: [r2, r3]}\n", 1)
-		}, "region r1 has no vote on old", "inbound"},
-		"more often": {func(r string) string { return r + "timing: {interval: 40s}\n" }, "half the interval", "inbound old"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			dir := unpack(t, good)
-			edit := func(file string, f func(string) string) {
-				t.Helper()
-				path := filepath.Join(dir, file)
-				content, err := os.ReadFile(path)
-				if err != nil {
-					t.Fatal(err)
-				}
-				write(t, path, f(string(content)))
-			}
-			sign := func(text string) string { return string(roster.Sign([]byte(text), testKey("operator"))) }
-			first := ""
-			edit("roster.yaml", func(r string) string {
-				first = "operator: " + testKey("operator").Public().String() + "\n" + strings.Replace(r, services, services+old, 1)
-				return sign(first)
-			})
-			ours := "state: .\n"
-			edit("agent.yaml", func(a string) string { return ours + strings.Replace(a, "routes:\n", "routes:\n"+route, 1) })
-			edit("coordinator.yaml", func(c string) string {
-				return ours + c + "pages:\n  - {to: [pagerduty], subjects: [outage/old, outage]}\n"
-			})
-			load := func() (*Config, *Config) {
-				t.Helper()
-				a, err := Load(filepath.Join(dir, "agent.yaml"), Options{Job: KindAgent, Getenv: testEnv})
-				if err != nil {
-					t.Fatal(err)
-				}
-				c, err := Load(filepath.Join(dir, "coordinator.yaml"), Options{Job: KindCoordinator, Getenv: testEnv})
-				if err != nil {
-					t.Fatal(err)
-				}
-				return a, c
-			}
-			if a, _ := load(); len(a.Routes) != 2 {
-				t.Fatalf("%d routes at first", len(a.Routes))
-			}
-			next := strings.Replace(c.edit(first), "version: 1\n", "version: 2\n", 1)
-			write(t, filepath.Join(dir, "roster-2.yaml"), sign(next)) // as it is kept when it came over the mesh
-			a, co := load()
-			names := map[string]bool{}
-			for _, r := range a.Routes {
-				names[r.Name] = true
-			}
-			if a.Members.Version != 2 || co.Members.Version != 2 || !strings.Contains(a.Warnings.Error(), c.warns) {
-				t.Errorf("versions %d and %d, warnings:\n%s", a.Members.Version, co.Members.Version, a.Warnings)
-			}
-			if want := strings.Fields(c.left); len(names) != len(want) || !names[want[0]] {
-				t.Errorf("routes %v, want %v", names, want)
-			}
-		})
+	if strings.Contains(out.String(), "marker") {
+		t.Errorf("a secret is printed:\n%s", &out)
 	}
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"encoding/hex"
 	"fmt"
 	"regexp"
 	"slices"
@@ -60,7 +61,7 @@ func (ps Problems) Error() string {
 }
 
 // document is one YAML file and its problems. Checks name a value by its path, such as
-// "routes[0].submit".
+// "alerts.page[0]".
 type document struct {
 	file      string
 	lines     []string
@@ -81,6 +82,9 @@ func newDocument(file string, content []byte) *document {
 
 func join(path, key string) string    { return strings.TrimPrefix(path+"."+key, ".") }
 func index(path string, i int) string { return fmt.Sprintf("%s[%d]", path, i) }
+
+// entry returns the path of a named section. Dots and brackets in the name must not look like steps.
+func entry(path, name string) string { return path + "[" + hex.EncodeToString([]byte(name)) + "]" }
 
 // parent removes the last step of a path: "a[0].b" becomes "a[0]", then "a".
 func parent(path string) string { return path[:max(0, strings.LastIndexAny(path, ".["))] }
@@ -124,7 +128,7 @@ func (d *document) warnf(path, format string, args ...any) {
 // annotate sorts problems by position and adds the file name and excerpts.
 func (d *document) annotate(ps Problems) Problems {
 	slices.SortStableFunc(ps, func(a, b Problem) int { return cmp.Or(a.Line-b.Line, a.Column-b.Column) })
-	seen := map[Problem]bool{} // an account's mailbox and route report the same mistakes
+	seen := map[Problem]bool{} // the routes of a domain report the same mistakes
 	ps = slices.DeleteFunc(ps, func(p Problem) (repeated bool) {
 		repeated, seen[p] = seen[p], true
 		return repeated
@@ -167,9 +171,7 @@ func printable(r rune) rune {
 }
 
 // secretField matches a field name that suggests a secret, and the rest of the line.
-var secretField = regexp.MustCompile(`(?i)(?:pass\w*|pwd|secret\w*|token\w*|\w*key)["']?[ \t]*[:= ][ \t]*["']?(\S.*)$`)
-
-var publicValue = regexp.MustCompile(`^(file:|credential:|env:|mqpub:)[^\s,}"']*`)
+var secretField = regexp.MustCompile(`(?i)(?:\bpass(?:word|wd|phrase)?|pwd|secret|token|key)\b["']?[ \t]*[:= ][ \t]*["']?(\S.*)$`)
 
 // urlPath matches a URL's path and query, which are the secret of a webhook.
 var urlPath = regexp.MustCompile(`://[^\s/?]+[/?]([^\s"',}\]]+)`)
@@ -180,20 +182,8 @@ func hideSecrets(line string) string {
 	for _, m := range urlPath.FindAllStringSubmatchIndex(line, -1) {
 		line = line[:m[2]] + strings.Repeat("*", m[3]-m[2]) + line[m[3]:]
 	}
-	for at := 0; at < len(line); {
-		m := secretField.FindStringSubmatchIndex(line[at:])
-		if m == nil {
-			break
-		}
-		value := at + m[2]
-		public := publicValue.FindString(line[value:])
-		if public == "" {
-			return line[:value] + "<hidden>"
-		}
-		at = value + len(public)
-		if strings.HasPrefix(strings.TrimLeft(line[at:], " "), "#") {
-			line = line[:at] // the comment may contain a secret
-		}
+	if m := secretField.FindStringSubmatchIndex(line); m != nil {
+		return line[:m[2]] + "<hidden>"
 	}
 	return strings.TrimRight(line, " ")
 }
@@ -213,29 +203,31 @@ func quote(s string) string { return fmt.Sprintf("%q", clip(secret.RedactText(s)
 func closestMatch(s string, candidates []string) string {
 	best, found := 1+min(2, len(s)/3), ""
 	for _, c := range candidates {
-		if d := editDistance(clip(s, 64), c); d < best {
+		if d := editDistance(clip(s, 64), clip(c, 64)); d < best {
 			best, found = d, c
 		}
 	}
 	return found
 }
 
-// editDistance returns the Levenshtein distance of two strings, in bytes.
+// editDistance counts the bytes to insert, delete or replace, and the neighbours to swap, that turn a
+// into b (optimal string alignment).
 func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := diagonal
-			if a[i] != b[j] {
-				cost = 1 + min(diagonal, row[j], row[j+1])
+	d := make([][]int, len(a)+1)
+	for i := range d {
+		d[i] = make([]int, len(b)+1)
+		for j := range d[i] {
+			switch {
+			case i == 0 || j == 0:
+				d[i][j] = i + j
+			case a[i-1] == b[j-1]:
+				d[i][j] = d[i-1][j-1]
+			case i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]:
+				d[i][j] = 1 + min(d[i-2][j-2], d[i-1][j], d[i][j-1])
+			default:
+				d[i][j] = 1 + min(d[i-1][j-1], d[i-1][j], d[i][j-1])
 			}
-			diagonal, row[j+1] = row[j+1], cost
 		}
 	}
-	return row[len(b)]
+	return d[len(a)][len(b)]
 }

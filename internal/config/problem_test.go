@@ -1,168 +1,270 @@
 package config
 
 import (
-	"crypto/sha256"
-	"encoding/base64"
 	"errors"
 	"flag"
+	"fmt"
+	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/rogpeppe/go-internal/txtar"
 
-	"mailquorum/internal/roster"
+	"mailquorum/internal/secret"
 )
 
 var update = flag.Bool("update", false, "write what is generated or said now over the files that the tests compare with")
 
-// testKey is the key of a node in a test: the same each time.
-func testKey(node string) roster.PrivateKey {
-	seed := sha256.Sum256([]byte("test key of " + node))
-	key, err := roster.ParsePrivateKey([]byte("mqkey:" + base64.RawURLEncoding.EncodeToString(seed[:])))
-	if err != nil {
-		panic(err)
+// directory is a configuration directory in memory, by path. It is a Source. Each secret in these
+// tests contains the word "marker".
+type directory map[string]string
+
+func (d directory) Secret(need Need) (secret.Secret, error) {
+	value, found := d[SecretsDir+"/"+need.Name]
+	if !found {
+		return secret.Secret{}, fs.ErrNotExist
 	}
-	return key
+	if need.CheckShared != nil {
+		return secret.New(value), need.CheckShared(strings.TrimSpace(value))
+	}
+	return secret.New(value), nil
 }
 
-// testEnv is the environment of the tests: KEY_<node> is that node's key.
-func testEnv(name string) string {
-	if node, ok := strings.CutPrefix(name, "KEY_"); ok {
-		return string(testKey(node).Encode())
+func (d directory) Certificates(path string) ([]byte, error) {
+	content, found := d[path]
+	if !found {
+		return nil, fs.ErrNotExist
 	}
-	return map[string]string{
-		"PASSWORD":    "marker-hunter2-marker",
-		"ROUTING_KEY": "R0123456789abcdef0123456789abcde",
-		"GARBAGE":     "marker-garbage-marker",
-		"HOOK":        "https://hooks.example.net/marker-hook-marker",
-		"DATABASE":    "postgres://marker-user:marker-hunter2@db.example.net/marker-name",
-		"PLAIN_HOOK":  "http://10.1.2.3/marker-hook-marker",
-	}[name]
+	return []byte(content), nil
 }
 
-// unpack writes an archive to a directory. $KEY(node) becomes a public key.
-func unpack(t *testing.T, a *txtar.Archive) string {
+func (d directory) Program(name string) (string, error) {
+	return "/commands/" + name, nil
+}
+
+func readArchive(t testing.TB, file string) (*txtar.Archive, directory) {
 	t.Helper()
-	dir := t.TempDir()
-	for _, f := range a.Files {
-		content := string(f.Data)
-		for {
-			before, rest, ok := strings.Cut(content, "$KEY(")
-			if !ok {
-				break
-			}
-			node, after, _ := strings.Cut(rest, ")")
-			content = before + testKey(node).Public().String() + after
-		}
-		path := filepath.Join(dir, f.Name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return dir
-}
-
-// said returns the errors and warnings from loading a file.
-func said(path string, o Options) string {
-	var err error
-	var warnings Problems
-	switch filepath.Base(path) {
-	case "agent.yaml":
-		var a *Config
-		o.Job = KindAgent
-		if a, err = Load(path, o); a != nil {
-			warnings = a.Warnings
-		}
-	case "coordinator.yaml":
-		var c *Config
-		o.Job = KindCoordinator
-		if c, err = Load(path, o); c != nil {
-			warnings = c.Warnings
-		}
-	default:
-		content, _ := os.ReadFile(path)
-		_, warnings, err = ParseRoster(path, content)
-	}
-	var parts []string
-	if err != nil {
-		parts = append(parts, err.Error())
-	}
-	if len(warnings) > 0 {
-		parts = append(parts, warnings.Error())
-	}
-	return strings.Join(parts, "\n") + "\n"
-}
-
-// TestSaid loads the first file of each archive in testdata/said, next to the files of
-// testdata/good.txtar. The output must equal the archive's file "said".
-func TestSaid(t *testing.T) {
-	good, err := txtar.ParseFile("testdata/good.txtar")
+	a, err := txtar.ParseFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
+
+	d := directory{}
+	for _, f := range a.Files {
+		d[f.Name] = string(f.Data)
+	}
+	return a, d
+}
+
+var topLevelField = regexp.MustCompile(`(?m)^(\w+:).*\n(?: .*\n)*`)
+
+// goodWith returns the directory of testdata/good.txtar. Its file begins with part, and goes on
+// with the top-level fields that part lacks.
+func goodWith(t testing.TB, part string) directory {
+	t.Helper()
+	_, d := readArchive(t, "testdata/good.txtar")
+
+	text := part + "\n"
+	for _, field := range topLevelField.FindAllStringSubmatch(d[FileName], -1) {
+		if !strings.Contains("\n"+part, "\n"+field[1]) {
+			text += field[0]
+		}
+	}
+	d[FileName] = text
+	return d
+}
+
+// problems parses the file and loads each region. It returns the errors, or else the warnings.
+func (d directory) problems() Problems {
+	f, err := Parse(FileName, []byte(d[FileName]))
+	if err != nil {
+		return err.(Problems)
+	}
+
+	var failures Problems
+	warnings := f.Warnings
+	for _, region := range f.RegionNames("local") {
+		n, err := f.Load(region, d)
+		if err != nil {
+			failures = appendNew(failures, err.(Problems))
+		} else {
+			warnings = appendNew(warnings, n.Warnings)
+		}
+	}
+
+	if len(failures) > 0 {
+		return failures
+	}
+	return warnings
+}
+
+func appendNew(list, more Problems) Problems {
+	return append(list, slices.DeleteFunc(more, func(p Problem) bool { return slices.Contains(list, p) })...)
+}
+
+func (d directory) parse(t *testing.T) *File {
+	t.Helper()
+	f, err := Parse(FileName, []byte(d[FileName]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
+func (d directory) load(t *testing.T, region string) *Node {
+	t.Helper()
+	n, err := d.parse(t).Load(region, d)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+// readCase returns an archive of testdata/said with its directory. The archive has either a whole
+// file, or a part.yaml that goodWith completes.
+func readCase(t testing.TB, file string) (*txtar.Archive, directory) {
+	t.Helper()
+	a, own := readArchive(t, file)
+	d := goodWith(t, own["part.yaml"])
+	maps.Copy(d, own)
+	return a, d
+}
+
+func listCases(t testing.TB) []string {
+	t.Helper()
 	files, err := filepath.Glob("testdata/said/*.txtar")
-	if err != nil || len(files) < 20 {
+	if err != nil || len(files) < 50 {
 		t.Fatalf("%d archives, %v", len(files), err)
 	}
-	for _, file := range files {
+	return files
+}
+
+// TestSaid compares the problems of each archive in testdata/said with its file "said".
+func TestSaid(t *testing.T) {
+	for _, file := range listCases(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
-			a, err := txtar.ParseFile(file)
-			if err != nil {
+			a, d := readCase(t, file)
+			problems := d.problems()
+			got := problems.Error() + "\n"
+			if len(problems) == 0 || strings.Contains(got, "marker") {
+				t.Errorf("want a problem, and no secret:\n%s", got)
+			}
+
+			if !*update {
+				if diff := cmp.Diff(d["said"], got); diff != "" {
+					t.Errorf("said something else (-want +got):\n%s", diff)
+				}
+				return
+			}
+
+			a.Files = slices.DeleteFunc(a.Files, func(f txtar.File) bool { return f.Name == "said" })
+			a.Files = append(a.Files, txtar.File{Name: "said", Data: []byte(got)})
+			if err := os.WriteFile(file, txtar.Format(a), 0o644); err != nil {
 				t.Fatal(err)
-			}
-			all := &txtar.Archive{Files: append(append([]txtar.File{}, good.Files...), a.Files...)}
-			dir := unpack(t, all)
-			got := said(filepath.Join(dir, a.Files[0].Name), Options{Getenv: testEnv})
-			got = strings.ReplaceAll(got, dir+"/", "")
-			if strings.Contains(got, "marker") {
-				t.Errorf("a secret was shown:\n%s", got)
-			}
-			want := ""
-			for i, f := range a.Files {
-				if f.Name == "said" {
-					want = string(f.Data)
-					a.Files = append(a.Files[:i:i], a.Files[i+1:]...)
-					break
-				}
-			}
-			if *update {
-				a.Files = append(a.Files, txtar.File{Name: "said", Data: []byte(got)})
-				if err := os.WriteFile(file, txtar.Format(a), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			} else if diff := cmp.Diff(want, got); diff != "" {
-				t.Errorf("said something else (-want +got):\n%s", diff)
 			}
 		})
 	}
 }
 
-// TestGood checks that the good files load without errors or warnings.
-func TestGood(t *testing.T) {
-	good, err := txtar.ParseFile("testdata/good.txtar")
-	if err != nil {
-		t.Fatal(err)
+func TestGoodFileHasNoProblems(t *testing.T) {
+	if problems := goodWith(t, "").problems(); len(problems) > 0 {
+		t.Error(problems)
 	}
-	dir := unpack(t, good)
-	for _, f := range good.Files {
-		if got := said(filepath.Join(dir, f.Name), Options{Getenv: testEnv}); got != "\n" {
-			t.Errorf("%s: %s", f.Name, got)
+}
+
+// TestLimits has the cases that are too large for testdata/said.
+func TestLimits(t *testing.T) {
+	repeat := func(n int, format string) (text string) {
+		for i := range n {
+			text += fmt.Sprintf(format, i)
+		}
+		return text
+	}
+
+	for _, c := range []struct{ part, want string }{
+		{"name: " + strings.Repeat("a", maxLine), "at most 20000 lines of 4096 bytes"},
+		{strings.Repeat("\n", maxLines), "at most 20000 lines of 4096 bytes"},
+		{strings.Repeat(" ", 130) + "a: b", "nested too deeply"},
+		{"host_secrets:\n" + repeat(1001, "- s%d\n"), "1001 entries: want at most 1000"},
+		{"routes:\n" + repeat(1001, "  r%d: {}\n"), "1001 entries: want at most 1000"},
+		{"regions:\n" + repeat(22, "  r%d: {}\n"), "22 entries: want at most 21"},
+		{"alerts: {page: [d0]}\ndestinations:\n" + repeat(17, "  d%d: {type: slack}\n"), "17 entries: want at most 16"},
+		{"routes:\n" + repeat(48, "  r%d: {from: inside, to: inside}\n"), "these make 51 services"},
+	} {
+		problems := goodWith(t, c.part).problems()
+		if len(problems) != 1 || problems[0].Warning || !strings.Contains(problems[0].Text, c.want) {
+			t.Errorf("want only %q, got:\n%v", c.want, problems)
 		}
 	}
 }
 
-func TestMissingFile(t *testing.T) {
-	_, err := Load(filepath.Join(t.TempDir(), "absent.yaml"), Options{Job: KindAgent})
-	if !errors.Is(err, os.ErrNotExist) || !strings.HasPrefix(err.Error(), "reading configuration: ") {
-		t.Errorf("got %v", err)
+func TestReadFile(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, FileName)
+	if _, err := ReadFile(path); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("a missing file: %v", err)
 	}
-	if _, err = Load(t.TempDir(), Options{Job: KindAgent}); err == nil || !strings.Contains(err.Error(), "not a regular file") {
-		t.Errorf("a directory: got %v", err)
+	if _, err := ReadFile(dir); err == nil || !strings.Contains(err.Error(), "not a regular file") {
+		t.Errorf("a directory: %v", err)
+	}
+
+	writeFile(t, path, "\ufeffa")
+	if content, err := ReadFile(path); string(content) != "a" {
+		t.Errorf("with a byte order mark: %q, %v", content, err)
+	}
+
+	writeFile(t, path, strings.Repeat("a", maxSize+1))
+	if _, err := ReadFile(path); err == nil || !strings.Contains(err.Error(), "larger than 1 MiB") {
+		t.Errorf("a large file: %v", err)
+	}
+}
+
+func writeFile(t *testing.T, path, content string) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestExcerptsHideSecrets(t *testing.T) {
+	for _, part := range []string{
+		"dead_man: {url: https://hc.example.net/marker}",
+		"dead_man: {every: x, url: marker}",
+		"dead_man: https://hc.example.net/marker",
+		"dead_man: {url: https://hc.example.net/marker",
+		"destinations: marker",
+		"destinations: {on-call: marker}",
+		"destinations: {on-call: {type: pagerduty}, on-call: marker}",
+		"destinations: {room: {type: slack, url: marker}}",
+		"destinations: {room: {type: slak, url: marker}}",
+		"destinations: {room: {type: slack, webhook: marker}}",
+		"destinations: {on-call: {type: pagerduty, routing_key marker}}",
+		"destinations:\n  on-call:\n    routing_key:\n      marker",
+		"accounts: {a: {oauth: {client_secret: marker}, keep: x}}",
+		"accounts: [{name: a, password: marker}]",
+		"history: {postgres: 'postgres://user:marker@db.example.net/name'}",
+		"key: *marker", "key: !marker", "key: \"marker", "key: [marker]", "key: |marker", "key: @marker",
+	} {
+		if problems := goodWith(t, part).problems(); len(problems) == 0 || strings.Contains(problems.Error(), "marker") {
+			t.Errorf("%s:\n%s", part, problems)
+		}
+	}
+}
+
+func TestClosestMatch(t *testing.T) {
+	names := []string{"address", "username", "password", "tls", "to"}
+	for given, want := range map[string]string{
+		"adress": "address", "usrname": "username", "pasword": "password", "tlss": "tls", "tsl": "tls",
+		"user": "", "tl": "", "x": "", "": "", strings.Repeat("password", 9): "",
+	} {
+		if got := closestMatch(given, names); got != want {
+			t.Errorf("the closest to %q is %q, want %q", given, got, want)
+		}
 	}
 }

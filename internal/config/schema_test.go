@@ -1,174 +1,127 @@
 package config
 
 import (
-	"bytes"
 	"encoding/json"
-	"os"
-	"path/filepath"
+	"fmt"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/goccy/go-yaml"
-	"github.com/google/go-cmp/cmp"
 	"github.com/invopop/jsonschema"
-	"github.com/rogpeppe/go-internal/txtar"
 
 	"mailquorum/internal/roster"
 )
 
-// schemaOf makes the JSON Schema of a configuration.
-func schemaOf(t *testing.T, kind Kind, c comments) []byte {
-	t.Helper()
-	text := func(pattern, description string) *jsonschema.Schema {
-		return &jsonschema.Schema{Type: "string", Pattern: pattern, Description: description}
+// schemaOfValue returns the schema of a type that is more than its kind, or nil.
+func schemaOfValue(t reflect.Type) *jsonschema.Schema {
+	oneOf := func(words ...any) *jsonschema.Schema { return &jsonschema.Schema{Type: "string", Enum: words} }
+	switch t {
+	case reflect.TypeFor[time.Duration]():
+		return &jsonschema.Schema{Type: "string", Pattern: `^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$`}
+	case reflect.TypeFor[TLSMode]():
+		return oneOf(Implicit, StartTLS, Plain)
+	case reflect.TypeFor[OAuthMethod]():
+		return oneOf(WithKey, WithSecret, WithBrowser)
+	case reflect.TypeFor[DestinationType]():
+		return oneOf(PagerDuty, Slack, Teams, Webhook, Alertmanager, Command)
+	case reflect.TypeFor[roster.Role]():
+		return oneOf(roster.Agent, roster.Coordinator, roster.Both)
 	}
-	words := func(w ...any) *jsonschema.Schema { return &jsonschema.Schema{Type: "string", Enum: w} }
-	r := &jsonschema.Reflector{
-		FieldNameTag:  "yaml",
-		Anonymous:     true,
-		LookupComment: c.of,
-		Mapper: func(t reflect.Type) *jsonschema.Schema {
-			switch t {
-			case reflect.TypeFor[time.Duration]():
-				return text(`^([0-9]+(\.[0-9]+)?(ns|us|µs|ms|s|m|h))+$`, "")
-			case reflect.TypeFor[Secret]():
-				return text(`^(file:|credential:|env:).+$`, "")
-			case reflect.TypeFor[roster.PublicKey]():
-				return text(`^mqpub:[A-Za-z0-9_-]{43}$`, "")
-			case reflect.TypeFor[TLSMode]():
-				return words(Implicit, StartTLS, Plain, Opportunistic)
-			case reflect.TypeFor[Mechanism]():
-				return words(AuthPlain, AuthLogin, AuthXOAUTH2, AuthBearer)
-			case reflect.TypeFor[roster.Role]():
-				return words(roster.Agent, roster.Coordinator, roster.Both)
-			case reflect.TypeFor[roster.Combine]():
-				return words(roster.Any, roster.All)
-			}
-			return nil
-		},
-	}
-	s := r.ReflectFromType(types[kind])
-	s.Title = "mailquorum " + string(kind)
-	b, err := json.MarshalIndent(s, "", "  ")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return append(b, '\n')
+	return nil
 }
 
-// TestSchema keeps the schemas in sync with the structs. With -update it writes them.
 func TestSchema(t *testing.T) {
-	c := readComments(t)
-	for _, kind := range []Kind{KindRoster, "node"} {
-		want := schemaOf(t, kind, c)
-		file := filepath.Join("schema", string(kind)+".json")
-		if *update {
-			if err := os.WriteFile(file, want, 0o644); err != nil {
-				t.Fatal(err)
-			}
-			continue
-		}
-		got, err := JSONSchema(kind)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff(string(want), string(got)); diff != "" {
-			t.Errorf("%s is not what the structs say: go test ./internal/config -update\n%s", file, diff)
-		}
-	}
-	if _, err := JSONSchema("pager"); err == nil {
-		t.Error("a schema of what does not exist")
-	}
+	r := &jsonschema.Reflector{FieldNameTag: "yaml", Anonymous: true, LookupComment: readComments(t).of, Mapper: schemaOfValue}
+	s := r.ReflectFromType(fileType)
+	s.Title = FileName
+	expectGenerated(t, "schema.json", string(must(json.MarshalIndent(s, "", "  ")))+"\n")
 }
 
-// schema is the subset of JSON Schema that the test below understands.
+// schema is the part of JSON Schema that validate understands.
 type schema struct {
 	Ref        string            `json:"$ref"`
 	Defs       map[string]schema `json:"$defs"`
 	Type       string            `json:"type"`
 	Properties map[string]schema `json:"properties"`
-	Additional *bool             `json:"additionalProperties"`
+	Additional json.RawMessage   `json:"additionalProperties"` // false, or the schema of a named section
 	Required   []string          `json:"required"`
 	Items      *schema           `json:"items"`
-	Enum       []any             `json:"enum"`
+	Enum       []string          `json:"enum"`
 	Pattern    string            `json:"pattern"`
 }
 
-// TestSchemaAcceptsGood validates the good files and the examples against the schemas: an editor must
-// not underline a file that the program accepts.
-func TestSchemaAcceptsGood(t *testing.T) {
-	good, err := txtar.ParseFile("testdata/good.txtar")
-	if err != nil {
+// TestSchemaAcceptsExamples: an editor must not underline a file that the program accepts.
+func TestSchemaAcceptsExamples(t *testing.T) {
+	var root schema
+	if err := json.Unmarshal([]byte(readFile(t, "schema.json")), &root); err != nil {
 		t.Fatal(err)
 	}
-	dir := unpack(t, good)
-	for _, kind := range Kinds {
-		raw, err := JSONSchema(kind)
-		if err != nil {
+	faultsOf := func(text string) []string {
+		var v any
+		if err := yaml.Unmarshal([]byte(text), &v); err != nil {
 			t.Fatal(err)
 		}
-		var s schema
-		if err := json.NewDecoder(bytes.NewReader(raw)).Decode(&s); err != nil {
-			t.Fatal(err)
+		return root.validate("", root, v)
+	}
+
+	files := documentedFiles(t)
+	files["example"] = directory{FileName: Example}
+	files["typical"] = directory{FileName: typicalFile}
+	for name, d := range files {
+		if faults := faultsOf(d[FileName]); len(faults) > 0 {
+			t.Errorf("%s: %q", name, faults)
 		}
-		content, err := os.ReadFile(filepath.Join(dir, string(kind)+".yaml"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		example, err := ExampleFile(kind)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for name, file := range map[string][]byte{"good": content, "example": example} {
-			var v any
-			if err := yaml.Unmarshal(file, &v); err != nil {
-				t.Fatal(err)
-			}
-			accepts(t, name+" "+string(kind), s, s, v)
-		}
-		if s.Defs == nil || s.Ref == "" {
-			t.Errorf("%s: an empty schema", kind)
-		}
+	}
+
+	if faults := faultsOf("{interval: soon, destinations: {a: {type: fax, colour: red}}}"); len(faults) != 4 {
+		t.Errorf("want faults in accounts, interval, type and colour, got %q", faults)
 	}
 }
 
-func accepts(t *testing.T, path string, root, s schema, v any) {
-	t.Helper()
+// validate returns the faults of a value against s, which is a part of root.
+func (root schema) validate(path string, s schema, value any) (faults []string) {
 	if s.Ref != "" {
 		s = root.Defs[strings.TrimPrefix(s.Ref, "#/$defs/")]
 	}
-	switch v := v.(type) {
+
+	fits := s.Type == "boolean" || s.Type == "number" || s.Type == "integer"
+	switch v := value.(type) {
 	case map[string]any:
-		if s.Type != "object" {
-			t.Errorf("%s: an object, the schema says %q", path, s.Type)
-		}
-		for _, name := range s.Required {
-			if _, ok := v[name]; !ok {
-				t.Errorf("%s: the schema requires %s", path, name)
-			}
-		}
-		for name, value := range v {
-			p, ok := s.Properties[name]
-			if !ok {
-				t.Errorf("%s: the schema has no %s", path, name)
-				continue
-			}
-			accepts(t, path+"."+name, root, p, value)
-		}
+		fits = s.Type == "object"
+		faults = root.validateFields(path, s, v)
 	case []any:
-		if s.Type != "array" || s.Items == nil {
-			t.Errorf("%s: a list, the schema says %q", path, s.Type)
-			return
-		}
-		for _, item := range v {
-			accepts(t, path+"[]", root, *s.Items, item)
+		fits = s.Items != nil
+		for i := 0; fits && i < len(v); i++ {
+			faults = append(faults, root.validate(index(path, i), *s.Items, v[i])...)
 		}
 	case string:
-		if s.Type != "string" || s.Pattern != "" && !regexp.MustCompile(s.Pattern).MatchString(v) && !strings.Contains(v, "$KEY") {
-			t.Errorf("%s: %q against %q %q", path, v, s.Type, s.Pattern)
+		fits = s.Type == "string" && regexp.MustCompile(s.Pattern).MatchString(v) && (s.Enum == nil || slices.Contains(s.Enum, v))
+	}
+
+	if !fits {
+		faults = append(faults, fmt.Sprintf("%s cannot be %v", path, value))
+	}
+	return faults
+}
+
+func (root schema) validateFields(path string, s schema, fields map[string]any) (faults []string) {
+	for _, name := range s.Required {
+		if fields[name] == nil {
+			faults = append(faults, join(path, name)+" is missing")
 		}
 	}
+
+	for name, value := range fields {
+		inner, isKnown := s.Properties[name]
+		if isKnown || json.Unmarshal(s.Additional, &inner) == nil {
+			faults = append(faults, root.validate(join(path, name), inner, value)...)
+		} else {
+			faults = append(faults, join(path, name)+" is unknown")
+		}
+	}
+	return faults
 }

@@ -27,20 +27,37 @@ import (
 
 // dial connects to a listening peer, waits until it has accepted this node, and sends the first frame.
 func (m *Mesh) dial(ctx context.Context, p *peer, first frame) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(m.ctx, cancel)()
-	raw, err := m.cfg.Dial(ctx, "tcp", p.Address)
+
+	isPeer := func(key ed25519.PublicKey) bool { return m.peerOf(key) == p }
+	conn, err := dialTLS(ctx, m.cfg.Dial, p.Address, tlsConfig(m.cert, p.Address, isPeer))
 	if err != nil {
 		return nil, err
 	}
+
+	_ = conn.SetWriteDeadline(time.Now().Add(timeout))
+	if err := first.writeTo(conn); err != nil {
+		conn.NetConn().Close()
+		return nil, err
+	}
+	return m.closeWithMesh(conn), nil
+}
+
+// dialTLS connects, and waits at most 5 s until the other end has accepted this one's key.
+func dialTLS(ctx context.Context, dial DialFunc, address string, config *tls.Config) (*tls.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	raw, err := dial(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
-	conn := tls.Client(raw, m.tlsConfig(p))
+	conn := tls.Client(raw, config)
 	if err = conn.HandshakeContext(ctx); err == nil {
 		_, err = io.ReadFull(conn, make([]byte, 1)) // see acceptTLS
-	}
-	if err == nil {
-		err = first.writeTo(conn)
 	}
 	if !stop() {
 		err = context.Cause(ctx)
@@ -49,30 +66,18 @@ func (m *Mesh) dial(ctx context.Context, p *peer, first frame) (net.Conn, error)
 		raw.Close()
 		return nil, err
 	}
-	return m.closeWithMesh(conn), nil
+	return conn, nil
 }
 
-// TryKey returns nil if a listening peer proves its key and accepts this one. It does not join the
-// mesh, and blocks for at most 5 s. The error says why in words, such as "nothing listens at its address".
-func TryKey(ctx context.Context, key ed25519.PrivateKey, to Peer) error {
-	cert, err := certificate(key)
-	if err != nil {
-		return err
-	}
-	p := newPeer(to, 1)
-	m := &Mesh{cfg: Config{Dial: Dial}, ctx: ctx, cert: cert, byKey: map[string]*peer{string(to.Key): p, string(to.Next): p}}
-	conn, err := m.dial(ctx, p, frame{kind: pingFrame})
-	if err != nil {
-		return errors.New(describeDialError(err))
-	}
-	conn.Close()
-	return nil
+// isRemoteRefusal reports whether the other end has ended the handshake with an alert.
+func isRemoteRefusal(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "remote error"
 }
 
 // describeDialError returns a short reason for the log and the status page.
 func describeDialError(err error) string {
 	var dns *net.DNSError
-	var op *net.OpError
 	switch {
 	case errors.As(err, &dns):
 		return "its name does not resolve"
@@ -80,7 +85,7 @@ func describeDialError(err error) string {
 		return "nothing listens at its address"
 	case errors.Is(err, errKey):
 		return "it has another key than the roster says"
-	case errors.As(err, &op) && op.Op == "remote error":
+	case isRemoteRefusal(err):
 		return "it does not accept this node's key"
 	case errors.Is(err, errProxy):
 		return "the proxy does not connect to it"
@@ -171,20 +176,17 @@ func certificate(key ed25519.PrivateKey) (tls.Certificate, error) {
 
 var errKey = errors.New("the roster has another key")
 
-// tlsConfig accepts one peer, or any node of the roster if to is nil. In TLS 1.3 both ends prove that
-// they hold their certificate's private key, and the roster names its owner. So authorities, names and
-// dates need no check.
-func (m *Mesh) tlsConfig(to *peer) *tls.Config {
-	var host string // for proxies that route by it
-	if to != nil {
-		host, _, _ = net.SplitHostPort(to.Address)
-	}
+// tlsConfig accepts the keys that isKnown accepts. In TLS 1.3 both ends prove that they hold their
+// certificate's private key, and the roster names its owner. So authorities, names and dates need no
+// check. address is empty for a server.
+func tlsConfig(cert tls.Certificate, address string, isKnown func(ed25519.PublicKey) bool) *tls.Config {
+	host, _, _ := net.SplitHostPort(address) // for proxies that route by it
 	return &tls.Config{
 		ServerName: host,
-		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{m.cert}, NextProtos: []string{"mailquorum/2"},
+		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{cert}, NextProtos: []string{"mailquorum/3"},
 		ClientAuth: tls.RequireAnyClientCert, InsecureSkipVerify: true, SessionTicketsDisabled: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
-			if p := m.peerOf(cs); p == nil || to != nil && p != to {
+			if key := keyOf(cs); key == nil || !isKnown(key) {
 				return errKey
 			}
 			return nil
@@ -192,14 +194,22 @@ func (m *Mesh) tlsConfig(to *peer) *tls.Config {
 	}
 }
 
-// peerOf returns the peer whose key the other end has proved, or nil.
-func (m *Mesh) peerOf(cs tls.ConnectionState) *peer {
-	if len(cs.PeerCertificates) > 0 {
-		if key, ok := cs.PeerCertificates[0].PublicKey.(ed25519.PublicKey); ok {
-			return m.byKey[string(key)]
-		}
+// keyOf returns the key that the other end has proved, or nil.
+func keyOf(cs tls.ConnectionState) ed25519.PublicKey {
+	if len(cs.PeerCertificates) == 0 {
+		return nil
 	}
-	return nil
+	key, _ := cs.PeerCertificates[0].PublicKey.(ed25519.PublicKey)
+	return key
+}
+
+// peerOf returns the peer that has this key, or nil if none has or it has expired.
+func (m *Mesh) peerOf(key ed25519.PublicKey) *peer {
+	p := m.byKey[string(key)]
+	if p == nil || !p.Expires.IsZero() && time.Now().After(p.Expires) {
+		return nil
+	}
+	return p
 }
 
 // accept accepts connections until the mesh closes.
@@ -223,7 +233,9 @@ func (m *Mesh) accept() {
 			conn, err := m.acceptTLS(raw)
 			g.endHandshake(raw, err == nil)
 			if err == nil {
-				m.serveConn(m.peerOf(conn.ConnectionState()), m.closeWithMesh(conn))
+				if p := m.byKey[string(keyOf(conn.ConnectionState()))]; !m.serveOperator(conn) {
+					m.serveConn(p, m.closeWithMesh(conn))
+				}
 				return
 			}
 			raw.Close()
@@ -240,7 +252,9 @@ func (m *Mesh) accept() {
 func (m *Mesh) acceptTLS(raw net.Conn) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(m.ctx, timeout)
 	defer cancel()
-	conn := tls.Server(raw, m.tlsConfig(nil))
+
+	isKnown := func(key ed25519.PublicKey) bool { return m.peerOf(key) != nil || m.isOperator(key) }
+	conn := tls.Server(raw, tlsConfig(m.cert, "", isKnown))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}

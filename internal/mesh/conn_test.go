@@ -94,7 +94,6 @@ func TestWrongConfiguration(t *testing.T) {
 	for what, spoil := range map[string]func(*Config){
 		"not among the peers":                func(c *Config) { c.Name = "z" },
 		`the roster has another key for "a"`: func(c *Config) { c.Key = testKey("other") },
-		"no Listener":                        func(c *Config) { c.Listener = nil },
 	} {
 		c := newCluster(t, 2, 0)
 		cfg := c.config("a", &node{}, c.net.listen("a:7946"))

@@ -2,12 +2,12 @@ package node
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -35,27 +35,45 @@ func StartHTTP(l net.Listener, h http.Handler, log *slog.Logger) (stop func()) {
 	}
 }
 
-// CombineHandlers returns one handler for a node's jobs. The handler of a job that the node lacks
-// is nil. A node with both jobs is ready only if both are.
-func CombineHandlers(agent, coordinator http.Handler) http.Handler {
-	switch {
-	case agent == nil:
-		return coordinator
-	case coordinator == nil:
-		return agent
-	}
-	mux := http.NewServeMux()
-	mux.Handle("/", coordinator) // its /metrics and /-/healthy cover the whole node
-	mux.Handle("/debug/", agent)
-	mux.HandleFunc("GET /-/ready", func(w http.ResponseWriter, r *http.Request) {
-		answer := httptest.NewRecorder()
-		if coordinator.ServeHTTP(answer, r); answer.Code != http.StatusOK {
-			http.Error(w, strings.TrimSpace(answer.Body.String()), answer.Code)
+// HandleHealth adds /metrics, /-/healthy (the jobs' main loops run) and /-/ready (the node has a job,
+// and each is ready) to a mux.
+func (n *Node) HandleHealth(mux *http.ServeMux) {
+	mux.Handle("GET /metrics", n.Metrics)
+	mux.Handle("GET /-/healthy", healthHandler(n.checkHealthy))
+	mux.Handle("GET /-/ready", healthHandler(n.checkReady))
+}
+
+func healthHandler(check func() error) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		if err := check(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}
-		agent.ServeHTTP(w, r)
-	})
-	return mux
+		fmt.Fprintln(w, "ok")
+	}
+}
+
+func (n *Node) checkHealthy() error {
+	if !n.IsAlive() {
+		return errors.New("a main loop has stalled")
+	}
+	return nil
+}
+
+func (n *Node) checkReady() error {
+	if len(n.jobs) == 0 {
+		return errors.New("this host has no job yet: see `mailquorum region list`")
+	}
+
+	for _, j := range n.jobs {
+		if j.Ready == nil {
+			continue
+		}
+		if err := j.Ready(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // maxConnections returns the limit of HTTP connections: 256, and at most a quarter of the file

@@ -2,14 +2,20 @@ package node
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"mailquorum/internal/roster"
+	"mailquorum/internal/testing/wiretest"
 )
 
 // TestIdleConnectionsKeepNobodyOut: 4,200 idle connections once took every file descriptor of a coordinator, which could then neither
@@ -61,15 +67,46 @@ func TestIdleConnectionsKeepNobodyOut(t *testing.T) {
 	}
 }
 
-func TestBothJobsMustBeReady(t *testing.T) {
-	answer := func(code int) http.HandlerFunc {
-		return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }
-	}
-	for _, codes := range [][2]int{{200, 200}, {200, 503}, {503, 200}} {
-		w := httptest.NewRecorder()
-		CombineHandlers(answer(codes[0]), answer(codes[1])).ServeHTTP(w, httptest.NewRequest("GET", "/-/ready", nil))
-		if w.Code != max(codes[0], codes[1]) {
-			t.Errorf("the jobs answer %v, the node %d", codes, w.Code)
+func TestHealthCoversEveryJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &roster.Roster{Cluster: "test"}
+		wiretest.AddNode(r, "eu", roster.Both, "eu")
+		n, err := New(Config{Roster: r, Name: "eu", Key: wiretest.Key("eu")})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+
+		mux := http.NewServeMux()
+		n.HandleHealth(mux)
+		want := func(path string, code int, text string) {
+			t.Helper()
+			w := httptest.NewRecorder()
+			mux.ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+			if w.Code != code || !strings.Contains(w.Body.String(), text) {
+				t.Errorf("%s answers %d %q, want %d %q", path, w.Code, w.Body, code, text)
+			}
+		}
+		want("/metrics", http.StatusOK, "mailquorum_build_info")
+		want("/-/healthy", http.StatusOK, "ok")
+		want("/-/ready", http.StatusServiceUnavailable, "no job yet")
+
+		jobs := []roster.Role{roster.Agent, roster.Coordinator}
+		notReady := map[roster.Role]error{}
+		for _, role := range jobs {
+			n.jobs = append(n.jobs, Job{Role: role, Ready: func() error { return notReady[role] }})
+			n.Heartbeat(role)
+		}
+		want("/-/ready", http.StatusOK, "ok")
+		want("/-/healthy", http.StatusOK, "ok")
+
+		for _, role := range jobs {
+			notReady[role] = errors.New(string(role) + " waits")
+			want("/-/ready", http.StatusServiceUnavailable, string(role)+" waits")
+			clear(notReady)
+
+			time.Sleep(time.Minute)
+			n.Heartbeat(role)
+			want("/-/healthy", http.StatusServiceUnavailable, "stalled")
+		}
+	})
 }

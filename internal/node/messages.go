@@ -3,12 +3,10 @@ package node
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"slices"
 	"time"
 
 	"mailquorum/internal/roster"
-	"mailquorum/internal/roster/book"
 	"mailquorum/internal/wire"
 )
 
@@ -28,8 +26,8 @@ func (n *Node) Receive(raw []byte) (forward bool) {
 		return false
 	case e.Kind == wire.KindReport:
 		return n.receiveReport(e, raw)
-	case e.Kind == wire.KindRoster:
-		return n.receiveRoster(e)
+	case e.Kind == wire.KindBundle:
+		return n.receiveBundle(raw)
 	case !n.markSeen(raw):
 		return false
 	}
@@ -67,16 +65,22 @@ func (n *Node) verifyAndRetain(e wire.Envelope, raw []byte) (retained bool, err 
 	return false, wire.ErrKind
 }
 
-func (n *Node) receiveRoster(e wire.Envelope) bool {
-	isNew, err := n.Rosters.Take(e)
-	if errors.Is(err, book.ErrUnsaved) {
-		n.Log.Error("ignoring a newer roster: it cannot be saved", "err", err)
+// receiveBundle offers a signed configuration to Bundles, and reports whether it was newer.
+func (n *Node) receiveBundle(raw []byte) bool {
+	err := wire.ErrKind
+	if n.Bundles != nil {
+		err = n.Bundles.Offer(raw)
 	}
 	n.CountMessage(err)
-	if isNew {
-		n.seen.Purge() // a certificate that was refused may name this roster
+	return err == nil
+}
+
+// SpreadBundle takes a signed configuration that is newer, and sends it to the peers. A node that it
+// removes can learn of that only now, because nobody will accept its calls later. It does not block.
+func (n *Node) SpreadBundle(signed []byte) {
+	if m := n.mesh.Load(); n.receiveBundle(signed) && m != nil {
+		m.Send(signed)
 	}
-	return isNew
 }
 
 // Retain keeps a message for nodes that missed it. It returns false if newer ones displace it.
@@ -99,10 +103,14 @@ func (n *Node) RetainSigned(raw []byte) bool {
 
 // meshState returns the newest message of each kind and sender, for a peer that may have missed some.
 func (n *Node) meshState() [][]byte {
-	rosters := n.Rosters.MeshMessages()
+	var bundles [][]byte
+	if n.Bundles != nil {
+		bundles = append(bundles, n.Bundles.Get().Signed)
+	}
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.Concat(rosters, n.board.Raw(), n.retained.Raw())
+	return slices.Concat(bundles, n.board.Raw(), n.retained.Raw())
 }
 
 // Seal signs body as a message of this node.
@@ -126,14 +134,6 @@ func (n *Node) Send(from roster.Role, raw []byte) {
 		if handle := j.Handlers[e.Kind]; handle != nil && j.Role != from {
 			handle(e, raw)
 		}
-	}
-}
-
-// SendRoster sends a signed roster to the peers of the current one. A node that it removes can
-// learn of that only now, because nobody will accept its calls later. It does not block.
-func (n *Node) SendRoster(text []byte) {
-	if m := n.mesh.Load(); m != nil {
-		m.Send(book.MeshMessage(text))
 	}
 }
 
@@ -176,7 +176,7 @@ func (n *Node) sendReports(ctx context.Context) {
 }
 
 func (n *Node) sendReport(now time.Time) {
-	r := wire.Report{Roster: n.Roster.Hash(), Wall: n.WallTime(now).UnixMilli(), Unjournaled: n.isUnwritable(), Claim: n.Claim}
+	r := wire.Report{Roster: n.Roster.Hash(), Wall: n.WallTime(now).UnixMilli(), Unjournaled: n.isUnwritable(), Config: n.ConfigState(), Claim: n.Claim}
 	for _, j := range n.jobs {
 		if j.FillReport != nil {
 			j.FillReport(now, &r)

@@ -23,9 +23,9 @@ import (
 
 	lru "github.com/hashicorp/golang-lru"
 
+	"mailquorum/internal/bundle"
 	"mailquorum/internal/mesh"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/roster/book"
 	"mailquorum/internal/sqlite"
 	"mailquorum/internal/telemetry"
 	"mailquorum/internal/wire"
@@ -34,16 +34,22 @@ import (
 // Config describes a node. Roster, Name and Key are required.
 type Config struct {
 	Roster   *roster.Roster
-	Rosters  *book.Book         // the signed rosters that this node spreads; nil: none
 	Name     string             // in the roster
 	Key      roster.PrivateKey  // the private half of its key in the roster
 	Listener net.Listener       // a coordinator's mesh port; Run closes it
 	Metrics  *telemetry.Metrics // nil: a new set
 	Log      *slog.Logger       // nil: discard; New adds the node's name
-	Claim    *wire.Claim        // goes into each report; nil unless the node is joining
+	Claim    roster.PublicKey   // goes into each report; nil unless the node is joining
+
+	// Bundles holds the signed configuration that this node spreads. Nil: it spreads none.
+	Bundles *bundle.Latest
+	// ConfigState returns what each report says about the configuration. Nil: nothing.
+	ConfigState func() wire.Config
+	// ServeOperator serves a connection from the signer of the bundles. Nil: there is none.
+	ServeOperator func(*Node, net.Conn)
 
 	// Dial opens connections to coordinators. Nil: mesh.Dial.
-	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	Dial mesh.DialFunc
 	// ClockOffset lets tests give the node a wrong wall clock. Nil: no offset.
 	ClockOffset func() time.Duration
 }
@@ -54,12 +60,13 @@ type Job struct {
 	Role roster.Role // roster.Agent or roster.Coordinator
 
 	Run         func(context.Context)  // works until the context ends, and calls Heartbeat regularly
+	Ready       func() error           // why the job cannot do its work yet, or nil; optional
 	NextBoot    func() (uint64, error) // counts this start in the job's database
 	Unwritable  func() bool            // whether the job's database cannot be written
 	Damaged     func() bool            // whether it was found damaged since the start
 	ReportsFast func(time.Time) bool   // whether to report every Timing.Alert, not every Timing.Report
 	ReportHeard func(time.Time)        // called after each accepted report; must not block
-	Handlers    map[wire.Kind]Handler  // for messages other than reports and rosters
+	Handlers    map[wire.Kind]Handler  // for messages other than reports and bundles
 
 	FillReport func(time.Time, *wire.Report)    // adds votes to the node's report; optional
 	Serve      func(peer string, conn net.Conn) // serves connections from DialPeer; optional
@@ -74,7 +81,7 @@ type Node struct {
 
 	jobs      []Job
 	mesh      atomic.Pointer[mesh.Mesh] // nil before Run
-	seen      *lru.Cache                // SHA-256 of recent messages other than reports and rosters
+	seen      *lru.Cache                // SHA-256 of recent messages other than reports and bundles
 	reportDue chan struct{}             // capacity 1
 
 	mu         sync.Mutex
@@ -93,6 +100,9 @@ func New(cfg Config) (*Node, error) {
 	}
 	if cfg.Metrics == nil {
 		cfg.Metrics = telemetry.NewMetrics("")
+	}
+	if cfg.ConfigState == nil {
+		cfg.ConfigState = func() wire.Config { return wire.Config{} }
 	}
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)).With("node", cfg.Name)
 	seen, err := lru.New(maxSeen)
@@ -131,8 +141,16 @@ func (n *Node) Run(ctx context.Context) error {
 		Receive: n.Receive, State: n.meshState, Serve: n.serve, Log: n.Log,
 	}
 	for _, p := range n.Roster.Nodes {
-		cfg.Peers = append(cfg.Peers, mesh.Peer{Name: p.Name, Key: []byte(p.Key), Next: []byte(p.Next), Address: p.MeshAddress()})
+		cfg.Peers = append(cfg.Peers, MeshPeer(p))
 	}
+	if n.ServeOperator != nil {
+		cfg.Operator = []byte(n.Bundles.Get().Signer)
+		cfg.ServeOperator = func(conn net.Conn) { n.ServeOperator(n, conn) }
+	}
+	if len(n.jobs) == 0 { // no database counts its starts
+		n.boot = sqlite.BootFromClock()
+	}
+
 	m, err := mesh.Start(cfg)
 	if err != nil {
 		return err
@@ -148,6 +166,11 @@ func (n *Node) Run(ctx context.Context) error {
 	n.sendReports(ctx)
 	wg.Wait()
 	return m.Close()
+}
+
+// MeshPeer returns a node of the roster as the mesh knows it.
+func MeshPeer(n roster.Node) mesh.Peer {
+	return mesh.Peer{Name: n.Name, Key: []byte(n.Key), Next: []byte(n.Next), Address: n.Address, Expires: n.Expires}
 }
 
 // Heartbeat records that the main loop of a job is running.
@@ -185,7 +208,7 @@ func (n *Node) MeshStats() mesh.Stats {
 
 // isSettledPeer reports whether p is another node that has joined. This node judges its own links
 // and clock only by those: a joining node may stay away for days.
-func (n *Node) isSettledPeer(p roster.Node) bool { return p.Name != n.Name && p.Joining == "" }
+func (n *Node) isSettledPeer(p roster.Node) bool { return p.Name != n.Name && !p.Joining }
 
 // DialPeer connects a running job to Job.Serve of a node, which may be this one. The caller closes
 // the connection.
@@ -206,10 +229,12 @@ func (n *Node) registerMetrics() {
 	for _, result := range wire.AllResults() {
 		n.Metrics.Counter("mailquorum_reports_total", result)
 	}
+	n.Metrics.GaugeFunc("mailquorum_config_version", func() float64 { return float64(n.ConfigState().Running) })
+	n.Metrics.BoolFunc("mailquorum_config_reload_failed", func() bool { return n.ConfigState().Reason != "" })
 	n.Metrics.BoolFunc("mailquorum_unjournaled", n.isUnwritable)
 	n.Metrics.BoolFunc("mailquorum_journal_damaged", n.isDamaged)
 	for i, p := range n.Roster.Nodes {
-		if p.Joining != "" {
+		if p.Joining {
 			continue // its silence must not raise an alert
 		}
 		n.Metrics.GaugeFunc("mailquorum_report_age_seconds", func() float64 {

@@ -55,9 +55,6 @@ func startCluster(t *testing.T, regions ...string) *cluster {
 		users = append(users, mailtest.User{Name: name, Password: "password"})
 		c.roster.Nodes = append(c.roster.Nodes, roster.Node{Name: name, Role: roster.Both, Region: name, Key: wiretest.Key(name).Public(), Address: name + ":7946"})
 	}
-	if err := c.roster.Validate(); err != nil {
-		t.Fatal(err)
-	}
 	c.provider = must(mailtest.StartProvider(mailtest.ProviderConfig{Listen: c.network.Listen, Domain: "provider.test", CA: must(mailtest.NewCA()),
 		SMTPS: "mail.provider.test:465", IMAPS: "mail.provider.test:993", Users: users}))
 	t.Cleanup(func() {

@@ -40,14 +40,14 @@ func (n *Node) receiveReport(e wire.Envelope, raw []byte) bool {
 	n.mu.Lock()
 	_, err := n.board.Accept(now, e, raw)
 	switch {
-	case err == wire.ErrRoster && e.Node == n.Name:
-		err = wire.ErrStale // a peer with the previous roster returned one of our old reports
+	case err == wire.ErrRoster && (e.Node == n.Name || n.hasKnownRoster(e)):
+		err = wire.ErrStale // around each version, peers relay old reports, and some reload before us
 	case err == wire.ErrRoster:
 		n.recordForeignRoster(now, e)
 	case err == wire.ErrTwice:
 		if now.Sub(n.refusals.duplicates[e.Node]) > duplicateShown {
 			n.Log.Error("a node has signed two different reports under one number: the first one counts", "from", e.Node,
-				"hint", "two processes use its key, or the key is stolen: stop the other process, and give the node a new key in the roster")
+				"hint", "two processes use its key, or the key is stolen: stop the other process, or remove the region and invite it again")
 		}
 		n.refusals.duplicates[e.Node] = now
 	}
@@ -57,6 +57,17 @@ func (n *Node) receiveReport(e wire.Envelope, raw []byte) bool {
 		n.notifyReportHeard(now)
 	}
 	return err == nil
+}
+
+// hasKnownRoster reports whether a report names a roster of the newest bundle, or one before ours.
+func (n *Node) hasKnownRoster(e wire.Envelope) bool {
+	newest := n.Roster
+	if n.Bundles != nil {
+		newest = n.Bundles.Get().Roster
+	}
+
+	hash, err := wire.RosterHash(e)
+	return err == nil && newest.Earlier != nil && newest.Earlier(hash) != nil
 }
 
 func (n *Node) notifyReportHeard(now time.Time) {
@@ -79,7 +90,7 @@ func (n *Node) recordForeignRoster(now time.Time, e wire.Envelope) {
 	if now.Sub(f.logged) >= rosterLogPeriod {
 		f.logged = now
 		n.Log.Warn("a node uses another roster: its reports do not count", "from", e.Node, "its_roster", f.hash,
-			"our_roster", fmt.Sprintf("%x", n.Roster.Hash()), "hint", "if this lasts, check that all nodes have the same operator key")
+			"our_roster", fmt.Sprintf("%x", n.Roster.Hash()), "hint", "if this lasts, the nodes trust different signing keys: see the runbook")
 	}
 	n.refusals.rosters[e.Node] = f
 }
@@ -116,6 +127,7 @@ func (n *Node) Board() *wire.Board {
 type Peer struct {
 	roster.Node
 	Report        wire.Report   // its newest; zero: none
+	Signed        []byte        // that report as it was signed
 	Age           time.Duration // upper bound of the report's age; 0: unknown
 	Fresh         bool          // the report counts
 	Member        bool          // the mesh believes that it is reachable
@@ -141,12 +153,15 @@ func (n *Node) Peers(now time.Time) []Peer {
 		p := Peer{Node: entry, Member: slices.Contains(members, entry.Name), LinkError: linkErrors[entry.Name]}
 		if e := n.board.At(i); e != nil {
 			age, known := n.board.ReportAge(now, e)
-			p.Report, p.Age, p.Fresh = e.Report, age, known && age <= n.Timing.Fresh
+			p.Report = e.Report
+			p.Signed = e.Raw
+			p.Age = age
+			p.Fresh = known && age <= n.Timing.Fresh
 		}
 		if p.Name == n.Name {
 			p.Age, p.Fresh, p.Member = 0, true, true
 		}
-		if f := n.refusals.rosters[p.Name]; now.Sub(f.heard) < n.Timing.Fresh {
+		if f := n.refusals.rosters[p.Name]; !p.Fresh && now.Sub(f.heard) < n.Timing.Fresh {
 			p.ForeignRoster = f.hash
 		}
 		p.DuplicateKey = now.Sub(n.refusals.duplicates[p.Name]) < duplicateShown

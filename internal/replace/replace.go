@@ -34,13 +34,20 @@ func Setting(path string, content []byte) error {
 	return writeAndRename(path, content, func(f *os.File) error { return f.Chmod(0o640) })
 }
 
-// Content atomically replaces an existing file and keeps its mode.
-func Content(path string, content []byte) error {
-	old, err := os.Stat(path)
-	if err != nil {
+// SettingDir creates a directory for settings, unless it exists. Below a setgid directory, the group can
+// read it, and it inherits that bit.
+func SettingDir(path string) error {
+	if _, err := os.Stat(path); err == nil {
+		return nil
+	}
+	if err := os.MkdirAll(path, 0o700); err != nil {
 		return err
 	}
-	return writeAndRename(path, content, func(f *os.File) error { return f.Chmod(old.Mode().Perm()) })
+
+	if parent, err := os.Stat(filepath.Dir(path)); err == nil && parent.Mode()&(os.ModeSetgid|0o020) == os.ModeSetgid {
+		return os.Chmod(path, os.ModeSetgid|0o750)
+	}
+	return nil
 }
 
 // Create writes a new file with mode 0600. It returns fs.ErrExist if the file exists.

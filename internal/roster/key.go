@@ -3,9 +3,10 @@ package roster
 import (
 	"bytes"
 	"crypto/ed25519"
+	"crypto/hmac"
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"strings"
 )
@@ -31,7 +32,7 @@ func (k *PublicKey) UnmarshalText(b []byte) error {
 	rest, ok := strings.CutPrefix(string(b), publicPrefix)
 	raw, err := base64.RawURLEncoding.DecodeString(rest)
 	if !ok || err != nil || len(raw) != ed25519.PublicKeySize {
-		return fmt.Errorf("not a public key: want %s and 43 characters, as `mailquorum key generate` prints it", publicPrefix)
+		return fmt.Errorf("not a public key: want %s and 43 characters", publicPrefix)
 	}
 	*k = raw
 	return nil
@@ -56,11 +57,22 @@ func ParsePrivateKey(b []byte) (PrivateKey, error) {
 	rest, ok := strings.CutPrefix(string(bytes.TrimSpace(b)), privatePrefix)
 	seed, err := base64.RawURLEncoding.DecodeString(rest)
 	if !ok || err != nil || len(seed) != ed25519.SeedSize {
-		return PrivateKey{}, fmt.Errorf("not a private key: want one line that begins with %s, as `mailquorum key generate` writes it", privatePrefix)
+		return PrivateKey{}, fmt.Errorf("not a private key: want one line that begins with %s", privatePrefix)
 	}
 	key := ed25519.NewKeyFromSeed(seed)
 	return PrivateKey{&key}, nil
 }
+
+// DeriveKey returns another key for a purpose, always the same. It reveals nothing about k.
+func (k PrivateKey) DeriveKey(purpose string) PrivateKey {
+	mac := hmac.New(sha256.New, k.Seed())
+	mac.Write([]byte("mailquorum derived key v1\x00" + purpose))
+	key := ed25519.NewKeyFromSeed(mac.Sum(nil))
+	return PrivateKey{&key}
+}
+
+// IsZero reports whether there is no key. The other methods need one.
+func (k PrivateKey) IsZero() bool { return k.key == nil }
 
 // Encode returns the content of a key file.
 func (k PrivateKey) Encode() []byte {
@@ -84,68 +96,3 @@ func (PrivateKey) String() string { return "<secret>" }
 
 // GoString hides the key.
 func (PrivateKey) GoString() string { return "<secret>" }
-
-// A signed roster is the text of its file with the operator's signature as the
-// last line. The signature covers every byte before it, so that comments and
-// fields of a later version of this program are signed as well:
-//
-//	signature: mqsig:<base64>
-const signatureLine = "signature: mqsig:"
-
-// Errors of CheckSignature.
-var (
-	ErrUnsigned  = errors.New("the roster is not signed: sign it with `mailquorum roster sign`")
-	ErrSignature = errors.New("the roster changed after it was signed, or another key signed it: sign it again with `mailquorum roster sign`")
-)
-
-// Sign returns the text of a roster with the operator's signature. It replaces an existing one.
-func Sign(text []byte, operator PrivateKey) []byte {
-	body := bytes.Clone(StripSignature(text))
-	return fmt.Appendf(body, "%s%s\n", signatureLine, base64.RawURLEncoding.EncodeToString(operator.Sign(signatureInput(body))))
-}
-
-// StripSignature returns the text without its signature line, if it has one.
-func StripSignature(text []byte) []byte {
-	body, _ := cutSignature(text)
-	if len(body) > 0 && body[len(body)-1] != '\n' {
-		body = append(bytes.Clone(body), '\n')
-	}
-	return body
-}
-
-// Signature returns the signature at the end of a roster's text, or nil.
-func Signature(text []byte) []byte {
-	_, sig := cutSignature(text)
-	return sig
-}
-
-// CheckSignature returns nil when the operator signed the text: otherwise
-// ErrUnsigned or ErrSignature.
-func CheckSignature(text []byte, operator PublicKey) error {
-	body, sig := cutSignature(text)
-	switch {
-	case sig == nil:
-		return ErrUnsigned
-	case len(operator) != ed25519.PublicKeySize || !ed25519.Verify(ed25519.PublicKey(operator), signatureInput(body), sig):
-		return ErrSignature
-	}
-	return nil
-}
-
-// cutSignature separates the signature, which must be the last line.
-func cutSignature(text []byte) (body, sig []byte) {
-	last := bytes.TrimRight(text, "\n")
-	start := bytes.LastIndexByte(last, '\n') + 1
-	rest, ok := bytes.CutPrefix(last[start:], []byte(signatureLine))
-	if !ok {
-		return text, nil
-	}
-	sig, err := base64.RawURLEncoding.DecodeString(string(rest))
-	if err != nil || len(sig) != ed25519.SignatureSize {
-		return text[:start], []byte{} // malformed: it never verifies
-	}
-	return text[:start], sig
-}
-
-// signatureInput adds a prefix, so that a roster's signature is valid for nothing else.
-func signatureInput(body []byte) []byte { return append([]byte("mailquorum roster v1\x00"), body...) }

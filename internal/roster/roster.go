@@ -1,48 +1,87 @@
 // Package roster defines a cluster: its regions, its nodes with their public keys, and the services
-// that they vote on. Every quorum counts the configured regions, never the ones that are alive.
+// that they vote on. Nobody writes a roster: package setup derives it from the configuration. Every
+// quorum counts the configured regions, never the ones that are alive.
 package roster
 
 import (
 	"bytes"
 	"cmp"
+	"crypto/ed25519"
 	"crypto/sha256"
 	"encoding/json"
+	"fmt"
+	"regexp"
 	"slices"
+	"time"
 )
-
-// MaxVersion is the highest roster version. Each version reserves a million incident numbers, and
-// these must fit into 63 bits.
-const MaxVersion = 9_000_000_000_000
 
 // Size limits. A certificate holds the reports of a quorum of regions, each with votes on all
 // services and echoes of all nodes, and it must fit into one mesh message.
 const (
 	MaxRegions  = 21
 	MaxServices = 50
-	MaxNodes    = 50
+	MaxName     = 64 // characters
 )
+
+// nameRule keeps names safe in keys, labels, headers and addresses.
+var nameRule = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$`)
+
+// ValidName reports whether s can name a cluster, region, service or route:
+// 1 to MaxName characters of a-z, 0-9, dot and hyphen, first and last alphanumeric.
+func ValidName(s string) bool { return len(s) <= MaxName && nameRule.MatchString(s) }
 
 // Roster is the configured membership, the same on all nodes. Reports carry its hash, and nodes
 // ignore reports with another hash.
 type Roster struct {
-	Cluster  string    `yaml:"cluster" json:"cluster"`                   // name of this monitor, part of every paging key
-	Version  uint64    `yaml:"version,omitempty" json:"version"`         // `mailquorum roster sign` raises it with each change
-	Regions  []Region  `yaml:"regions" json:"regions"`                   // the vantage points
-	Services []Service `yaml:"services" json:"services"`                 // the services that the regions vote on
-	Nodes    []Node    `yaml:"nodes" json:"nodes"`                       // agents and coordinators
-	Routes   []Route   `yaml:"routes,omitempty" json:"routes,omitempty"` // routes for all agents, in addition to those in their own files
-	Timing   Timing    `yaml:"timing,omitempty" json:"timing,omitempty"` // time constants, all with defaults
-
-	// Operator is the public key that signs this roster. A node accepts newer versions from the
-	// mesh only if the operator in its own roster file signed them. `mailquorum roster sign` writes it.
-	Operator PublicKey `yaml:"operator,omitempty" json:"operator,omitempty"`
-	// First is the first version that this operator signed. Incident numbers start from it and
-	// continue through later versions. `mailquorum roster sign` writes it.
-	First     uint64 `yaml:"first,omitempty" json:"first,omitempty"`
-	Signature string `yaml:"signature,omitempty" json:"-"` // the operator's, written by `mailquorum roster sign`: always the last line
+	Cluster  string    `json:"cluster"` // name of this monitor, part of every paging key
+	Version  uint64    `json:"version"` // of the configuration that last changed the roster
+	Regions  []Region  `json:"regions"` // the vantage points
+	Services []Service `json:"services"`
+	Nodes    []Node    `json:"nodes"`
+	Timing   Timing    `json:"timing"`
 
 	// Earlier returns the earlier version with that hash, or nil. The function itself may be nil.
-	Earlier func(hash [8]byte) *Roster `yaml:"-" json:"-"`
+	Earlier func(hash [8]byte) *Roster `json:"-"`
+
+	signedHash [8]byte // set by Decode
+}
+
+// Encode returns the roster as JSON.
+func (r *Roster) Encode() []byte {
+	b, err := json.Marshal(r)
+	if err != nil {
+		panic("roster: " + err.Error()) // plain data only
+	}
+	return b
+}
+
+// Decode reverses Encode. It skips the fields of later releases, but the roster's hash covers
+// them, so that all releases agree on it. The caller must not change the result.
+func Decode(text []byte) (*Roster, error) {
+	r := &Roster{signedHash: hashOf(text)}
+	if err := json.Unmarshal(text, r); err != nil {
+		return nil, fmt.Errorf("decoding a roster: %w", err)
+	}
+
+	for _, n := range r.Nodes {
+		if len(n.Key) != ed25519.PublicKeySize {
+			return nil, fmt.Errorf("decoding a roster: node %q has no key", n.Name)
+		}
+	}
+	return r, nil
+}
+
+// Hash identifies the roster's content.
+func (r *Roster) Hash() [8]byte {
+	if r.signedHash != [8]byte{} {
+		return r.signedHash
+	}
+	return hashOf(r.Encode())
+}
+
+func hashOf(text []byte) [8]byte {
+	sum := sha256.Sum256(text)
+	return [8]byte(sum[:8])
 }
 
 // FindByHash returns the roster of that hash, this one or an earlier one; nil when it is
@@ -59,8 +98,8 @@ func (r *Roster) FindByHash(hash [8]byte) *Roster {
 
 // Region is a vantage point. Regions vote, agents do not.
 type Region struct {
-	Name   string `yaml:"name" json:"name"`                         // 1 to 32 characters of a-z, 0-9, '.' and '-'
-	Domain string `yaml:"domain,omitempty" json:"domain,omitempty"` // failure domain (cloud, network); default: the region's name
+	Name   string `json:"name"`
+	Domain string `json:"domain,omitempty"` // failure domain (cloud, network); default: the region's name
 }
 
 // Combine decides when a service with several routes is down in a region.
@@ -74,21 +113,18 @@ const (
 
 // Service is a named set of routes that should fail together.
 type Service struct {
-	Name     string   `yaml:"name" json:"name"`                           // used by routes and silences: 1 to 32 characters of a-z, 0-9, '.' and '-'
-	Provider string   `yaml:"provider" json:"provider"`                   // services of one provider share their incidents and SLA terms; part of every paging key
-	Regions  []string `yaml:"regions,omitempty" json:"regions,omitempty"` // the regions that vote on it; default: all regions
-	Combine  Combine  `yaml:"combine,omitempty" json:"combine,omitempty"` // any (default) or all
-}
+	Name     string   `json:"name"`
+	Provider string   `json:"provider"`          // services of one provider share their incidents and SLA terms; part of every paging key
+	Regions  []string `json:"regions,omitempty"` // the regions that vote on it; default: all regions
+	Combine  Combine  `json:"combine,omitempty"`
 
-// Route is a mail path that the agents of several regions watch. It holds no secrets: each agent
-// configures the named account, or reports that it lacks it.
-type Route struct {
-	Name    string   `yaml:"name" json:"name"`                           // 1 to 32 characters of a-z, 0-9, '.' and '-'; an agent's own route of that name takes its place
-	Service string   `yaml:"service" json:"service"`                     // the service that it measures
-	Address string   `yaml:"address" json:"address"`                     // host:port of the submission server
-	TLS     string   `yaml:"tls,omitempty" json:"tls,omitempty"`         // implicit (default) or starttls
-	Account string   `yaml:"account" json:"account"`                     // name of the sending and receiving account in each agent's configuration
-	Regions []string `yaml:"regions,omitempty" json:"regions,omitempty"` // the regions that watch it; default: all that vote on the service
+	// Digest identifies its routes with their servers and addresses. A node that runs an earlier
+	// configuration votes only on the services whose digest has not changed since.
+	Digest string `json:"digest,omitempty"`
+
+	// Credentials holds each region's credential domain. Regions that share a login of the
+	// service's routes are in the same one, and so are all that it does not list.
+	Credentials map[string]string `json:"credentials,omitempty"`
 }
 
 // Role names the jobs of a node.
@@ -104,22 +140,26 @@ const (
 // Includes reports whether a node with this role has that job.
 func (r Role) Includes(job Role) bool { return r == job || r == Both }
 
-// IsAgent reports whether the node sends canaries and votes.
+// IsAgent reports whether the node sends canaries.
 func (n Node) IsAgent() bool { return n.Role.Includes(Agent) }
 
 // IsCoordinator reports whether the node counts votes and pages.
 func (n Node) IsCoordinator() bool { return n.Role.Includes(Coordinator) }
 
-// Node is one process on one host.
+// Node is one process on one host. A host joins in three versions of the roster:
+//
+//	invited   Joining, with the Key of its invitation, which Expires; it has no Role and no secrets
+//	on trial  Joining, with its own key as Next; it gets its secrets, and an agent sends canaries
+//	admitted  its own Key, its whole Role, and a vote; the invitation is void
 type Node struct {
-	Name        string    `yaml:"name" json:"name"`                                   // the value of node in its configuration: 1 to 32 characters of a-z, 0-9, '.' and '-'
-	Role        Role      `yaml:"role" json:"role"`                                   // agent, coordinator or both
-	Region      string    `yaml:"region" json:"region"`                               // where it runs. An agent votes for this region. Each region has one agent
-	Key         PublicKey `yaml:"key" json:"key"`                                     // printed by `mailquorum key generate`
-	Next        PublicKey `yaml:"next,omitempty" json:"next,omitempty"`               // its next key during a key rotation; both keys are valid meanwhile
-	Address     string    `yaml:"address,omitempty" json:"address,omitempty"`         // host:port of a coordinator's mesh port; agents have none, because they only call out, and a lone node needs none
-	Credentials string    `yaml:"credentials,omitempty" json:"credentials,omitempty"` // credential domain: agents that share accounts or tokens share it
-	Joining     Role      `yaml:"joining,omitempty" json:"joining,omitempty"`         // the role that it gets once its canaries arrive. Until then its region has no vote. `mailquorum region add` writes it
+	Name    string    `json:"name"`
+	Role    Role      `json:"role,omitempty"`
+	Region  string    `json:"region"` // an agent votes for this region; each region has one agent
+	Key     PublicKey `json:"key"`
+	Next    PublicKey `json:"next,omitempty"`    // valid beside Key
+	Address string    `json:"address,omitempty"` // host:port of its mesh port; empty: it only calls out
+	Joining bool      `json:"joining,omitempty"` // it has no vote, and no other node depends on it
+	Expires time.Time `json:"expires,omitzero"`  // of Key; zero: never
 }
 
 // Has reports whether k is the node's key or its next key.
@@ -127,49 +167,12 @@ func (n Node) Has(k PublicKey) bool {
 	return len(k) > 0 && (bytes.Equal(k, n.Key) || bytes.Equal(k, n.Next))
 }
 
-// MeshAddress returns the host:port of a coordinator's mesh port, and "" for an agent: it only calls out.
-func (n Node) MeshAddress() string {
-	if n.Role == Agent {
-		return ""
+// OwnKey returns the key that the node's host has created, or nil while it is only invited.
+func (n Node) OwnKey() PublicKey {
+	if n.Joining {
+		return n.Next
 	}
-	return n.Address
-}
-
-// RoutesOf returns the routes that the agents of a region watch, in roster order.
-func (r *Roster) RoutesOf(region string) []Route {
-	var out []Route
-	for _, p := range r.Routes {
-		if r.hasVote(region, p.Service) && (len(p.Regions) == 0 || slices.Contains(p.Regions, region)) {
-			out = append(out, p)
-		}
-	}
-	return out
-}
-
-// Hash identifies the roster's content. Two rosters with one hash are equal
-// once defaults are applied.
-func (r *Roster) Hash() [8]byte {
-	c := *r
-	c.Timing = c.Timing.WithDefaults()
-	c.Regions, c.Services = slices.Clone(r.Regions), slices.Clone(r.Services)
-	for i, g := range c.Regions {
-		c.Regions[i].Domain = g.FailureDomain()
-	}
-	for i := range c.Services {
-		s := &c.Services[i]
-		s.Combine = cmp.Or(s.Combine, Any)
-		voters := r.VotingRegions(s.Name)
-		s.Regions = make([]string, len(voters))
-		for j, g := range voters {
-			s.Regions[j] = g.Name
-		}
-	}
-	b, err := json.Marshal(&c)
-	if err != nil {
-		panic("roster: " + err.Error()) // plain data only
-	}
-	sum := sha256.Sum256(b)
-	return [8]byte(sum[:8])
+	return n.Key
 }
 
 // Node returns the node of that name.
@@ -223,16 +226,11 @@ func (r *Roster) VotingRegions(service string) []Region {
 // IsJoining reports whether the region was added, but has no vote yet.
 func (r *Roster) IsJoining(region string) bool {
 	for i := range r.Nodes {
-		if n := &r.Nodes[i]; n.Joining != "" && n.Region == region {
+		if n := &r.Nodes[i]; n.Joining && n.Region == region {
 			return true
 		}
 	}
 	return false
-}
-
-// hasVote reports whether the region votes on the service.
-func (r *Roster) hasVote(region, service string) bool {
-	return slices.ContainsFunc(r.VotingRegions(service), func(g Region) bool { return g.Name == region })
 }
 
 // AgentIndex returns the index in Nodes of the region's agent, or -1.

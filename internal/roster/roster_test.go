@@ -1,15 +1,12 @@
 package roster
 
 import (
-	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
 	"pgregory.net/rapid"
 )
 
@@ -29,72 +26,15 @@ func good() *Roster {
 		Services: []Service{{Name: "mail", Provider: "mimecast"}, {Name: "eu-only", Provider: "mimecast", Regions: []string{"us", "eu"}, Combine: All}},
 		Nodes: []Node{
 			{Name: "a1", Role: Agent, Region: "eu", Key: key(1).Public()},
-			{Name: "a2", Role: Agent, Region: "us", Key: key(2).Public(), Credentials: "second"},
+			{Name: "a2", Role: Agent, Region: "us", Key: key(2).Public()},
 			{Name: "a3", Role: Agent, Region: "ap", Key: key(3).Public()},
 			{Name: "c1", Role: Coordinator, Region: "eu", Key: key(4).Public(), Address: "c1:7946"},
 		},
 	}
 }
 
-// TestValidate reads pages of faults: a roster as YAML, ----, and the expected problems.
-func TestValidate(t *testing.T) {
-	if err := good().Validate(); err != nil {
-		t.Errorf("a good roster: %v", err)
-	}
-	files, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatal("no test pages", err)
-	}
-	for _, f := range files {
-		b, err := os.ReadFile(f)
-		if err != nil {
-			t.Fatal(err)
-		}
-		in, want, _ := strings.Cut(string(b), "----\n")
-		var r Roster
-		if err := yaml.UnmarshalWithOptions([]byte(in), &r, yaml.Strict()); err != nil {
-			t.Errorf("%s: %v", f, err)
-			continue
-		}
-		got := "ok"
-		if err := r.Validate(); err != nil {
-			got = err.Error()
-		}
-		if got+"\n" != want {
-			if os.Getenv("REWRITE") != "" {
-				if err := os.WriteFile(f, []byte(in+"----\n"+got+"\n"), 0o644); err != nil {
-					t.Fatal(err)
-				}
-				continue
-			}
-			t.Errorf("%s:\n%s\nwant\n%s", f, got, want)
-		}
-	}
-}
-
-// TestHash: only fields that the nodes must agree on change the hash. Writing out a default does not.
 func TestHash(t *testing.T) {
 	base := good().Hash()
-	same := map[string]func(*Roster){
-		"nothing":                          func(r *Roster) {},
-		"a default timing":                 func(r *Roster) { r.Timing.Fresh = 20 * time.Second },
-		"all default timings":              func(r *Roster) { r.Timing = DefaultTiming() },
-		"the default combine":              func(r *Roster) { r.Services[0].Combine = Any },
-		"the default domain":               func(r *Roster) { r.Regions[1].Domain = "us" },
-		"the default regions":              func(r *Roster) { r.Services[0].Regions = []string{"ap", "eu", "us"} },
-		"the order of a service's regions": func(r *Roster) { r.Services[1].Regions = []string{"eu", "us"} },
-	}
-	for name, change := range same {
-		r := good()
-		change(r)
-		before, _ := json.Marshal(r)
-		if r.Hash() != base {
-			t.Errorf("%s changes the hash", name)
-		}
-		if after, _ := json.Marshal(r); string(after) != string(before) {
-			t.Errorf("%s: Hash changed the roster", name)
-		}
-	}
 	other := map[string]func(*Roster){
 		"cluster":     func(r *Roster) { r.Cluster = "b" },
 		"version":     func(r *Roster) { r.Version++ },
@@ -105,7 +45,7 @@ func TestHash(t *testing.T) {
 		"node order":  func(r *Roster) { r.Nodes[0], r.Nodes[1] = r.Nodes[1], r.Nodes[0] },
 		"key":         func(r *Roster) { r.Nodes[0].Key = key(9).Public() },
 		"role":        func(r *Roster) { r.Nodes[0].Role = Coordinator },
-		"credentials": func(r *Roster) { r.Nodes[0].Credentials = "x" },
+		"credentials": func(r *Roster) { r.Services[0].Credentials = map[string]string{"eu": "x"} },
 		"timing":      func(r *Roster) { r.Timing.CloseHold = time.Hour },
 	}
 	for name, change := range other {
@@ -205,16 +145,76 @@ func TestTiming(t *testing.T) {
 			t.Fatal("not idempotent")
 		}
 	})
-	if s := def.ScaledBy(0.05); s.Interval != 3*time.Second || s.Reopen != 3*time.Minute || def.Interval != time.Minute {
-		t.Error(s)
-	}
 }
 
 func TestNames(t *testing.T) {
-	for s, want := range map[string]bool{"a": true, "eu-west.1": true, "0": true, strings.Repeat("a", 32): true, "": false, "-a": false,
-		"a-": false, "A": false, "a b": false, "a/b": false, "ä": false, strings.Repeat("a", 33): false, "a\n": false} {
+	for s, want := range map[string]bool{"a": true, "eu-west.1": true, "0": true, strings.Repeat("a", 64): true, "": false, "-a": false,
+		"a-": false, "A": false, "a b": false, "a/b": false, "ä": false, strings.Repeat("a", 65): false, "a\n": false} {
 		if ValidName(s) != want {
 			t.Errorf("%q: %v", s, !want)
+		}
+	}
+}
+
+func TestDeriveTiming(t *testing.T) {
+	def := DefaultTiming()
+	if got := DeriveTiming(def.Interval, def.Deadline); got != def {
+		t.Errorf("the default interval and deadline give %+v", got)
+	}
+
+	rapid.Check(t, func(t *rapid.T) {
+		draw := func(name string, least time.Duration) time.Duration {
+			return time.Duration(rapid.Int64Range(least.Milliseconds(), 24*time.Hour.Milliseconds()).Draw(t, name)) * time.Millisecond
+		}
+		interval := draw("interval", MinInterval)
+		deadline := draw("deadline", MinDeadline)
+		x := DeriveTiming(interval, deadline)
+
+		for rule, holds := range map[string]bool{
+			"interval and deadline are as set": x.Interval == interval && x.Deadline == deadline,
+			"no time is zero":                  x == x.WithDefaults(),
+			"fresh >= 2 * report":              x.Fresh >= 2*x.Report,
+			"alert <= report":                  x.Alert <= x.Report,
+			"deadline > drought":               x.Deadline > x.Drought,
+			"linger >= fresh":                  x.Linger >= x.Fresh,
+			"blind >= 2 * interval + fresh":    x.Blind >= 2*x.Interval+x.Fresh,
+		} {
+			if !holds {
+				t.Errorf("want %s: %+v", rule, x)
+			}
+		}
+	})
+}
+
+func TestDecodeReversesEncode(t *testing.T) {
+	want := good()
+	got, err := Decode(want.Encode())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	want.signedHash = want.Hash()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+// A node of this release must count the reports of a node that knows more fields.
+func TestTheHashCoversUnknownFields(t *testing.T) {
+	text := append([]byte(`{"later":1,`), good().Encode()[1:]...)
+	r, err := Decode(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Hash() != hashOf(text) || r.Hash() == good().Hash() {
+		t.Errorf("the hash %x is not that of the signed text", r.Hash())
+	}
+}
+
+func TestDecodeRefusesDamage(t *testing.T) {
+	for _, text := range []string{``, `{`, `{"nodes":[{"name":"a"}]}`, `{"nodes":[{"name":"a","key":"mqpub:short"}]}`} {
+		if _, err := Decode([]byte(text)); err == nil {
+			t.Errorf("%q is a roster", text)
 		}
 	}
 }

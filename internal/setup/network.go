@@ -7,15 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"mailquorum/internal/config"
-	"mailquorum/internal/replace"
 )
 
 // answerTimeout is how long a port may take to answer.
@@ -56,21 +53,6 @@ func findOpenPort(ctx context.Context, host string, ports []string) (_ string, e
 		err = cmp.Or(err, failed)
 	}
 	return "", fmt.Errorf("%s answers on none of the ports %s (%w). Check the name and the firewall, or give HOST:PORT", host, strings.Join(ports, ", "), err)
-}
-
-// RememberPort implements config.Options.FindPort. It saves its choice, because a reload during
-// an outage must not move the canaries to another port. While none is open, it returns the first.
-func RememberPort(state, host string, ports []string) string {
-	path := filepath.Join(state, "port-"+ports[0]+"-"+url.PathEscape(host))
-	if saved, _ := os.ReadFile(path); slices.Contains(ports, string(saved)) {
-		return string(saved)
-	}
-	port, err := findOpenPort(context.Background(), host, ports)
-	if err != nil {
-		return ports[0]
-	}
-	_ = replace.File(path, []byte(port)) // before the first start there is no directory
-	return port
 }
 
 // tryDial returns nil if a host:port accepts a connection within 5 s.

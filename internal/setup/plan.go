@@ -3,77 +3,193 @@ package setup
 import (
 	"bytes"
 	"crypto/rand"
+	"errors"
 	"fmt"
-	"io"
-	"os"
-	"path/filepath"
+	"maps"
+	"slices"
+	"time"
 
+	"mailquorum/internal/bundle"
 	"mailquorum/internal/config"
-	"mailquorum/internal/replace"
 	"mailquorum/internal/roster"
 )
 
-// File is a file that a command is about to write.
-type File struct {
-	Path     string
-	Content  []byte
-	IsSecret bool // Print hides its content
-	IsState  bool // only the owner of its directory may read it
-}
+// Membership holds the nodes that a version is to list, by region. Only their keys, Joining and
+// Expires count: all else follows from the file.
+type Membership map[string]roster.Node
 
-// Plan lists files in the order of writing. The last one completes the change, so a command that
-// was interrupted can be repeated.
-type Plan []File
-
-// addIdentity adds a new key and API token for a node, and returns the public key.
-func (p *Plan) addIdentity(state string) roster.PublicKey {
-	key := roster.GenerateKey()
-	*p = append(*p,
-		File{Path: filepath.Join(state, config.NodeKeyFile), Content: key.Encode(), IsSecret: true, IsState: true},
-		File{Path: filepath.Join(state, config.TokenFile), Content: []byte(rand.Text() + "\n"), IsSecret: true, IsState: true})
-	return key.Public()
-}
-
-// Load loads a configuration from the planned files alone. Its errors are those of config.Load.
-func (p Plan) Load(file string, o config.Options) (*config.Config, error) {
-	o.Files = map[string][]byte{}
-	for _, f := range p {
-		o.Files[filepath.Clean(f.Path)] = f.Content
-	}
-	return config.Load(file, o)
-}
-
-// Write writes the files durably, and creates their directories. It writes nothing if it would
-// replace a setting or secret with other content.
-func (p Plan) Write() error {
-	for _, f := range p {
-		if old, err := os.ReadFile(f.Path); err == nil && !f.IsState && !bytes.Equal(bytes.TrimRight(old, "\r\n"), bytes.TrimRight(f.Content, "\r\n")) {
-			return fmt.Errorf("%s exists with other content: move it away first", f.Path)
+// MembershipOf returns the nodes of a version, which may be nil.
+func MembershipOf(b *bundle.Bundle) Membership {
+	m := Membership{}
+	if b != nil {
+		for _, n := range b.Roster.Nodes {
+			m[n.Name] = n
 		}
 	}
-	for _, f := range p {
-		write := replace.Setting
-		if f.IsState {
-			write = replace.File
-		}
-		err := os.MkdirAll(filepath.Dir(f.Path), 0o700)
-		if err == nil {
-			err = write(f.Path, f.Content)
-		}
-		if err != nil {
-			return fmt.Errorf("writing %s: %w", f.Path, err)
-		}
-	}
-	return nil
+	return m
 }
 
-// Print shows the files without their secrets.
-func (p Plan) Print(w io.Writer) {
-	for _, f := range p {
-		if f.IsSecret {
-			fmt.Fprintf(w, "# would write %s (secret)\n", f.Path)
-		} else {
-			fmt.Fprintf(w, "# would write %s:\n%s\n", f.Path, f.Content)
+// invitationKey returns the key of an invitation. The signer can derive it again, so repeating
+// `region add` gives the same invitation.
+func invitationKey(signer roster.PrivateKey, region string, expires time.Time) roster.PrivateKey {
+	return signer.DeriveKey(fmt.Sprint("invitation ", region, " ", expires.Unix()))
+}
+
+// invite lists a region as invited, unless it has a host, or an invitation that lasts at least half as
+// long as a new one would.
+func (m Membership) invite(signer roster.PrivateKey, region string, now time.Time, validity time.Duration) {
+	n, isListed := m[region]
+	isOurs := n.Has(invitationKey(signer, region, n.Expires).Public())
+	if isListed && (n.OwnKey() != nil || isOurs && n.Expires.Sub(now) > validity/2) {
+		return
+	}
+
+	expires := now.Add(validity).UTC().Truncate(time.Second)
+	m[region] = roster.Node{Key: invitationKey(signer, region, expires).Public(), Joining: true, Expires: expires}
+}
+
+// startTrial accepts the key that an invited region's host has created.
+func (m Membership) startTrial(region string, own roster.PublicKey) {
+	m[region] = roster.Node{Key: m[region].Key, Next: own, Joining: true}
+}
+
+// admit gives a region on trial its vote, and revokes its invitation.
+func (m Membership) admit(region string) { m[region] = roster.Node{Key: m[region].Next} }
+
+// Plan returns the version that follows last, which may be nil. It leaves out the draft's regions that
+// members lacks. If nothing has changed and key has signed last, it returns last. It writes nothing.
+func Plan(last *bundle.Bundle, d *Draft, members Membership, key roster.PrivateKey) (*bundle.Bundle, error) {
+	next := bundle.Content{Monitor: rand.Text(), Version: 1, File: d.File.Text, Certificates: d.Certificates}
+	r := planRoster(d, members)
+	if last != nil {
+		if d.File.Name != "" && d.File.Name != last.Roster.Cluster {
+			return nil, fmt.Errorf("%s: the monitor's name cannot change, because its open alerts bear it: set name to %s, or remove that line", d.File.Path, last.Roster.Cluster)
+		}
+		next.Monitor = last.Monitor
+		next.Version = last.Version + 1
+		next.Rosters = last.Rosters
+		r.Cluster = last.Roster.Cluster
+		r.Version = last.Roster.Version
+	}
+
+	isSameRoster := last != nil && r.Hash() == last.Roster.Hash()
+	if isSameRoster && last.IsSignedBy(key.Public()) && hasSameContent(last, d, key) {
+		return last, nil
+	}
+	if !isSameRoster {
+		r.Version = next.Version
+		next.Rosters = append(slices.Clone(next.Rosters), r.Encode())
+	}
+
+	var err error
+	next.Secrets, err = bundle.Seal(d.Secrets, func(name string) []roster.PublicKey {
+		readers := []roster.PublicKey{key.Public()} // to see later whether it has changed
+		for _, region := range d.Readers[name] {
+			if own := members[region].OwnKey(); own != nil {
+				readers = append(readers, own)
+			}
+		}
+		return readers
+	})
+	if err != nil {
+		return nil, err
+	}
+	return bundle.Sign(next, key)
+}
+
+func hasSameContent(last *bundle.Bundle, d *Draft, key roster.PrivateKey) bool {
+	secrets, err := last.Unseal(key)
+	return err == nil && hasSameFiles(last, d) && secrets.Equal(d.Secrets)
+}
+
+func hasSameFiles(b *bundle.Bundle, d *Draft) bool {
+	return bytes.Equal(b.File, d.File.Text) && maps.EqualFunc(b.Certificates, d.Certificates, bytes.Equal)
+}
+
+// planRoster returns a draft's roster, without its version.
+func planRoster(d *Draft, members Membership) *roster.Roster {
+	r := &roster.Roster{Cluster: d.File.DefaultName(), Timing: d.File.Timing}
+	for _, s := range d.File.Services {
+		r.Services = append(r.Services, d.File.RosterService(s))
+	}
+
+	for _, name := range d.Regions() {
+		m, isListed := members[name]
+		if !isListed {
+			continue
+		}
+
+		g := d.File.Region(name)
+		n := roster.Node{Name: name, Region: name, Role: roleOf(g, m), Address: g.Address, Key: m.Key, Next: m.Next, Joining: m.Joining, Expires: m.Expires}
+		r.Nodes = append(r.Nodes, n)
+		if n.IsAgent() {
+			r.Regions = append(r.Regions, roster.Region{Name: name, Domain: g.Network})
 		}
 	}
+	return r
+}
+
+// roleOf returns the jobs that a node does now. On trial it only sends canaries.
+func roleOf(g *config.Region, n roster.Node) roster.Role {
+	switch {
+	case !n.Joining:
+		return g.Jobs
+	case n.OwnKey() != nil && g.Jobs.Includes(roster.Agent):
+		return roster.Agent
+	}
+	return ""
+}
+
+// ErrNotAlone means that a file has regions, and this host is none of them yet.
+var ErrNotAlone = errors.New("the file has regions, so this host never runs it alone. " +
+	"Run `mailquorum region add`, and then `mailquorum join` with the invitation if this host is new")
+
+// RegionName returns the name of the host's region, or fallback before its first version.
+func (s State) RegionName(fallback string) string {
+	if self, _, isListed := s.Self(s.Newest); isListed {
+		return self.Name
+	}
+	return fallback
+}
+
+// PlanAlone returns the next version of a host that is alone, signed with its own key.
+func (s State) PlanAlone(d *Draft) (*bundle.Bundle, error) {
+	if !d.File.IsAlone() {
+		return nil, fmt.Errorf("%s: %w", d.File.Path, ErrNotAlone)
+	}
+	return Plan(s.Newest, d, Membership{d.Regions()[0]: {Key: s.Key.Public()}}, s.Key)
+}
+
+// StartAlone gives a new host its key and its first version, which names its region.
+func (h Host) StartAlone(s State, d *Draft) error {
+	if err := h.CreateKey(&s); err != nil {
+		return err
+	}
+	b, err := s.PlanAlone(d)
+	if err != nil {
+		return err
+	}
+	return h.SaveNewest(b)
+}
+
+// CheckPlan returns the error that Plan would meet once all regions have joined, such as bundle.ErrTooLarge.
+func (d *Draft) CheckPlan(s State) error {
+	members := Membership{}
+	for name := range d.Nodes {
+		members[name] = roster.Node{Key: roster.GenerateKey().Public()}
+	}
+	_, err := Plan(s.Newest, d, members, roster.GenerateKey())
+	return err
+}
+
+// IsInForce reports whether the host's newest version has the draft's text, and the draft's value for each
+// secret that the host can read.
+func (d *Draft) IsInForce(s State) bool {
+	unsealed, err := s.Newest.Unseal(s.Key)
+	for name, value := range unsealed {
+		if d.Secrets[name].RevealValue() != value.RevealValue() {
+			return false
+		}
+	}
+	return err == nil && hasSameFiles(s.Newest, d)
 }

@@ -22,6 +22,8 @@ type Family struct {
 // Families lists every metric, in the order of docs/metrics.md.
 var Families = []Family{
 	{"mailquorum_build_info", Gauge, []string{"version", "go"}, "Always 1. The labels identify the build."},
+	{"mailquorum_config_version", Gauge, nil, "The version of the configuration that this node runs; 0 before its first."},
+	{"mailquorum_config_reload_failed", Gauge, nil, "1 while the node cannot run the newest configuration, and keeps an earlier one."},
 
 	{"mailquorum_canaries_sent_total", Counter, []string{"route", "service", "kind", "region"}, "Canaries started, by kind: scheduled or confirm."},
 	{"mailquorum_canary_outcomes_total", Counter, []string{"route", "service", "outcome", "region"}, "Outcomes of scheduled canaries. A lost canary that arrives later also counts as late."},
@@ -45,7 +47,7 @@ var Families = []Family{
 	{"mailquorum_unknown_canaries_total", Counter, []string{"mailbox", "region"}, "Messages with this agent's tag that are not in its journal."},
 	{"mailquorum_evidence_nats", Gauge, []string{"route", "service", "region"}, "Accumulated evidence W that the route fails; at 5 and above the route votes down."},
 	{"mailquorum_vote", Gauge, []string{"service", "opinion", "region"}, "1 for the opinion that this agent votes on the service, 0 for the others."},
-	{"mailquorum_credential_expiry_timestamp_seconds", Gauge, []string{"oauth", "region"}, "Expiry of a token source's certificate or secret, Unix time; absent if unknown."},
+	{"mailquorum_credential_expiry_timestamp_seconds", Gauge, []string{"account", "region"}, "Expiry of an account's certificate or secret, Unix time; absent if unknown."},
 	{"mailquorum_submission_certificate_expiry_timestamp_seconds", Gauge, []string{"route", "service", "region"}, "Earliest expiry in the certificate chain of the submission server, Unix time; absent until seen."},
 	{"mailquorum_mailbox_scan_timestamp_seconds", Gauge, []string{"mailbox", "region"}, "Start of the last complete mailbox scan, Unix time; 0 before the first."},
 	{"mailquorum_mailbox_errors_total", Counter, []string{"mailbox", "outcome", "region"}, "IMAP failures. failed and auth_failed come from the server; unknown means an unparsable response."},

@@ -126,10 +126,19 @@ func (r Recent) Add(s Recent) Recent {
 // CombineRoutes returns a region's vote on a service from its votes on the routes.
 // With roster.Any the worst route decides, and with roster.All the best. Its
 // mail has stalled only if that of all routes in trouble has.
+//
+// With roster.All, a route without data or with a refused login cannot tell. It counts only if no
+// route can, or one expired password would hide an outage.
 func CombineRoutes(how roster.Combine, votes []Vote) Vote {
 	if len(votes) == 0 {
 		return Vote{Reason: NoData}
 	}
+	if how == roster.All {
+		if telling := slices.DeleteFunc(slices.Clone(votes), Vote.cannotTell); len(telling) > 0 {
+			votes = telling
+		}
+	}
+
 	out := votes[0]
 	var down []string
 	var arrived time.Time
@@ -146,6 +155,10 @@ func CombineRoutes(how roster.Combine, votes []Vote) Vote {
 		out.Routes, out.Arrived = down, arrived
 	}
 	return out
+}
+
+func (v Vote) cannotTell() bool {
+	return v.Reason == NoData || v.Opinion == Down && v.Stage == probes.StageAuth
 }
 
 func isWorse(a, b Vote) bool {

@@ -27,13 +27,21 @@ func TestCombine(t *testing.T) {
 		{roster.All, []Vote{d, d}, Down},
 		{roster.All, []Vote{d, a}, Abstain},
 		{roster.All, []Vote{d, x}, Unsettled},
+		{roster.All, []Vote{d, {Reason: Starting}}, Unsettled},
+		{roster.All, []Vote{d, {Reason: Refused, Stage: probes.StageAuth}}, Unsettled},
+		{roster.All, []Vote{d, {Reason: NoData}}, Down},
+		{roster.All, []Vote{u, {Reason: NoData}}, Up},
+		{roster.All, []Vote{{Reason: NoData}}, Unsettled},
+		{roster.All, []Vote{auth, auth}, Down},
 	} {
 		if v := CombineRoutes(c.how, c.votes); v.Opinion != c.want {
 			t.Errorf("%s of %v: %v, want %v", c.how, c.votes, v.Opinion, c.want)
 		}
 	}
-	if v := CombineRoutes(roster.Any, []Vote{auth, d}); v.Stage != probes.StageConnect {
-		t.Errorf("an auth vote spoke for a connect vote: %+v", v)
+	for _, how := range []roster.Combine{roster.Any, roster.All} {
+		if v := CombineRoutes(how, []Vote{auth, d}); v.Stage != probes.StageConnect {
+			t.Errorf("%s: an auth vote spoke for a connect vote: %+v", how, v)
+		}
 	}
 	rapid.Check(t, func(t *rapid.T) { // order does not matter
 		votes := rapid.SliceOf(rapid.SampledFrom([]Vote{u, d, a, x, auth})).Draw(t, "votes")

@@ -17,7 +17,7 @@ const MaxMessage = 320 << 10
 
 // MaxCertificate bounds a certificate's reports, in bytes: two of them fit into one
 // message of the mesh with an incident's record.
-const MaxCertificate = MaxMessage/2 - 2<<10
+const MaxCertificate = MaxMessage/2 - 4<<10
 
 // Kind is the type of an envelope's body.
 type Kind uint8
@@ -29,7 +29,7 @@ const (
 	KindIncident Kind = 2 // incident.Record: the join of a subject's counters and certificates
 	KindPage     Kind = 3 // Receipt: a coordinator intends to notify, or has
 	KindConfirm  Kind = 4 // a request to probe now
-	KindRoster   Kind = 5 // the text of a roster, signed by the operator and by no node
+	KindBundle   Kind = 6 // bundle.Content, signed with the signing key, whose public half is in place of the node
 
 	KindRemark Kind = 31 // api.Remark as JSON: a note, silence or acknowledgement by a person
 	KindCanary Kind = 32 // canarysync.Entry: copied into the history, never gossiped

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
@@ -13,11 +14,12 @@ import (
 // Worst is a report in which every field takes as much room as it can.
 func Worst(nodes, services int) Report {
 	const boot, seq, epoch, wall, since = 1 << 53, math.MaxUint32, 1 << 40, 1 << 42, math.MaxUint32
-	r := Report{Boot: boot, Seq: seq, Wall: wall, Unjournaled: true}
+	r := Report{Boot: boot, Seq: seq, Wall: wall, Unjournaled: true, Claim: make([]byte, 32)}
+	r.Config = Config{Running: epoch, Refused: epoch, Reason: strings.Repeat("r", MaxRefusal)}
 	for i := range nodes {
 		r.Echo = append(r.Echo, Echo{Node: uint16(i), Boot: boot, Seq: seq})
 	}
-	t := Fault{Part: Mailbox, Name: strings.Repeat("n", 32), Reason: strings.Repeat("s", maxReason), Since: since, Services: slices.Repeat([]uint16{math.MaxUint16}, maxConcerns)}
+	t := Fault{Part: Mailbox, Name: strings.Repeat("n", roster.MaxName), Reason: strings.Repeat("s", maxReason), Since: since, Services: slices.Repeat([]uint16{math.MaxUint16}, maxConcerns)}
 	r.AddFaults(slices.Repeat([]Fault{t}, maxFaults))
 	n := uint32(math.MaxUint32)
 	for s := range services {

@@ -11,7 +11,7 @@ import (
 // and tickets show it. No vote depends on it.
 type Fault struct {
 	Part     Part     `cbor:"1,keyasint"`
-	Name     string   `cbor:"2,keyasint"`           // in the agent's configuration; at most 32 bytes
+	Name     string   `cbor:"2,keyasint"`           // at most roster.MaxName bytes
 	Reason   string   `cbor:"3,keyasint,omitempty"` // the server's reply or the error; at most maxReason bytes
 	Since    int64    `cbor:"4,keyasint,omitempty"` // Unix seconds of the sender's clock
 	Services []uint16 `cbor:"5,keyasint,omitempty"` // the affected ones, as indexes into Roster.Services

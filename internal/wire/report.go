@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
+	"unicode"
 
 	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
@@ -39,15 +41,31 @@ type Report struct {
 	Wall        int64   `cbor:"4,keyasint"`           // the sender's clock, in Unix milliseconds
 	Votes       []Vote  `cbor:"5,keyasint,omitempty"` // strictly ascending by (Service, Question)
 	Echo        []Echo  `cbor:"6,keyasint,omitempty"`
-	Unjournaled bool    `cbor:"7,keyasint,omitempty"`  // the node cannot write to its disk, and runs from memory
-	Faults      []Fault `cbor:"8,keyasint,omitempty"`  // see AddFaults
-	Claim       *Claim  `cbor:"20,keyasint,omitempty"` // only from a joining node
+	Unjournaled bool    `cbor:"7,keyasint,omitempty"` // the node cannot write to its disk, and runs from memory
+	Faults      []Fault `cbor:"8,keyasint,omitempty"` // see AddFaults
+	Config      Config  `cbor:"9,keyasint,omitzero"`
+	Claim       []byte  `cbor:"10,keyasint,omitempty"` // a joining node's own public key, to replace that of its invitation
 }
 
-// Claim holds the values that a joining node wants in its entry of the roster.
-type Claim struct {
-	Key     []byte `cbor:"1,keyasint"`           // its own public key, to replace that of the join file
-	Address string `cbor:"2,keyasint,omitempty"` // host:port of its mesh port, if it is to be a coordinator
+// Config says which version of the configuration a node runs.
+type Config struct {
+	Running uint64 `cbor:"1,keyasint,omitempty"` // 0: none
+	Refused uint64 `cbor:"2,keyasint,omitempty"` // a newer version that it cannot run; 0: none
+	Reason  string `cbor:"3,keyasint,omitempty"` // for that; at most MaxRefusal bytes
+}
+
+// MaxRefusal bounds Config.Reason, because certificates carry whole reports.
+const MaxRefusal = 400
+
+// Refusal returns Reason so that it is safe to show.
+func (c Config) Refusal() string {
+	printable := func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return '?'
+		}
+		return r
+	}
+	return strings.Map(printable, c.Reason[:min(len(c.Reason), MaxRefusal)])
 }
 
 // Vote is the wire form of a vote.Vote. Times are Unix milliseconds, and 0 if unknown.

@@ -17,17 +17,19 @@ import (
 )
 
 // packet is about one TCP segment. reportSize is the part of it that a report may use in the
-// recommended cluster, if its sender has no faults.
+// recommended cluster, if its sender has joined, runs the newest version, and has no faults.
 const (
 	packet     = 1400
-	reportSize = 600
+	reportSize = 650
 )
 
 func TestReportsStaySmall(t *testing.T) {
-	for _, c := range []struct{ nodes, services, limit int }{{8, 1, reportSize}, {53, 1, packet}, {8, 5, 1600}} {
+	for _, c := range []struct{ nodes, services, limit int }{{8, 1, reportSize}, {roster.MaxRegions, 1, packet}, {8, 5, 1800}} {
 		r := wire.Worst(c.nodes, c.services)
 		r.Faults = nil
-		if n := len(r.Seal(strings.Repeat("c", 32), strings.Repeat("n", 32), wiretest.Key("n"))); n > c.limit {
+		r.Claim = nil
+		r.Config = wire.Config{Running: r.Config.Running}
+		if n := len(r.Seal(strings.Repeat("c", roster.MaxName), strings.Repeat("n", roster.MaxName), wiretest.Key("n"))); n > c.limit {
 			t.Errorf("%d nodes, %d services: %d bytes, want at most %d", c.nodes, c.services, n, c.limit)
 		} else {
 			t.Logf("%d nodes, %d services: %d bytes", c.nodes, c.services, n)
@@ -131,7 +133,7 @@ func FuzzParse(f *testing.F) {
 // TestTheLargestCertificateFits: a certificate has whole reports, and two of them travel in one
 // message with an incident's record. So the largest roster must make reports that are small enough.
 func TestTheLargestCertificateFits(t *testing.T) {
-	r := wire.Worst(roster.MaxNodes, roster.MaxServices)
+	r := wire.Worst(roster.MaxRegions, roster.MaxServices)
 	n := len(r.Seal(strings.Repeat("c", 32), strings.Repeat("n", 32), wiretest.Key("n")))
 	if all := roster.QuorumSize(roster.MaxRegions) * n; all > wire.MaxCertificate {
 		t.Errorf("a report of %d bytes makes a certificate of %d, and %d fit", n, all, wire.MaxCertificate)

@@ -177,9 +177,9 @@ const hintHostile = "the server is broken or hostile: it sends too much data or 
 func hintOfSilence(mode TLSMode, op string) string {
 	switch {
 	case mode != Implicit && op == opGreeting:
-		return "the server sends no greeting: if the port expects TLS first, set tls: implicit (usually port 993)"
+		return "the server sends no greeting: if the port expects TLS first, set imap_tls: implicit (usually port 993)"
 	case mode == Implicit && op == opTLS:
-		return "the server is silent: if the port is for STARTTLS (143), set tls: starttls"
+		return "the server is silent: if the port is for STARTTLS (143), set imap_tls: starttls"
 	}
 	return "the server is silent"
 }
@@ -191,9 +191,9 @@ func (m *Mailbox) hintOfClearText(text string) string {
 		return hintSMTP
 	case strings.HasPrefix(text, "* ") && m.cfg.TLS == Implicit:
 		_, port, _ := net.SplitHostPort(m.cfg.Address)
-		return "the server greets in clear text on port " + port + ": set tls: starttls"
+		return "the server greets in clear text on port " + port + ": set imap_tls: starttls"
 	case m.cfg.TLS == Implicit:
-		return "the port does not speak TLS: check address; a port for STARTTLS (143) needs tls: starttls"
+		return "the port does not speak TLS: check address; a port for STARTTLS (143) needs imap_tls: starttls"
 	}
 	return "STARTTLS was not followed by TLS: " + hintAttacker
 }

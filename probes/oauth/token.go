@@ -16,6 +16,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"syscall"
 	"time"
 
 	"golang.org/x/oauth2"
@@ -219,7 +220,8 @@ type savedToken struct {
 // configured token if the file is missing, belongs to another configured token, or cannot
 // be read. Only the last case is an error, which contains no token.
 func LoadRefreshToken(path string, configured secret.Secret) (secret.Secret, error) {
-	f, err := os.Open(path)
+	// Root's commands read the daemon's file: a link must not lead elsewhere, nor a pipe block.
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, os.ErrNotExist) {
 		return configured, nil
 	}

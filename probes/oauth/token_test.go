@@ -459,3 +459,17 @@ func TestTheNewestRefreshTokenOutlivesARestart(t *testing.T) {
 		t.Errorf("where nothing can be kept: %v", err)
 	}
 }
+
+// Root's commands load the file that the daemon writes.
+func TestASavedTokenIsNotReadThroughALink(t *testing.T) {
+	elsewhere := filepath.Join(t.TempDir(), "private.json")
+	link := filepath.Join(t.TempDir(), "oauth-google.json")
+	configured := secret.New("configured")
+	if err := errors.Join(SaveRefreshToken(elsewhere, configured, secret.New("private")), os.Symlink(elsewhere, link)); err != nil {
+		t.Fatal(err)
+	}
+
+	if got, err := LoadRefreshToken(link, configured); err == nil || got.RevealValue() != "configured" {
+		t.Errorf("the link was followed: %v", err)
+	}
+}

@@ -190,9 +190,9 @@ func hintOfReply(cfg Config, stage probes.Stage, r probes.Reply) string {
 	case stage == probes.StageAuth && (r.Code == 534 || r.Code == 504):
 		return "the server refuses this mechanism: try another one, or the provider's token login"
 	case stage == probes.StageAuth && r.Code == 538:
-		return "the server requires TLS before a password: set tls: implicit or starttls"
+		return "the server requires TLS before a password: set smtp_tls: implicit or starttls"
 	case r.Code == 530 && strings.Contains(text, "starttls"):
-		return "the server requires TLS: set tls: starttls"
+		return "the server requires TLS: set smtp_tls: starttls"
 	case r.Code == 530:
 		return "the server requires a login: set username and password"
 	case strings.Contains(text, "internal resource") && strings.Contains(text, "mimecast"):
@@ -237,9 +237,9 @@ func hintOfSilence(cfg Config) string {
 		return ""
 	}
 	if _, port, _ := net.SplitHostPort(cfg.Address); port == "465" {
-		return "port 465 speaks TLS from the first byte: set tls: implicit"
+		return "port 465 speaks TLS from the first byte: set smtp_tls: implicit"
 	}
-	return "the server sends no greeting: if the port expects TLS first, set tls: implicit (usually port 465)"
+	return "the server sends no greeting: if the port expects TLS first, set smtp_tls: implicit (usually port 465)"
 }
 
 // hintOfError returns advice for an error without a reply, or "".
@@ -277,9 +277,9 @@ func hintOfError(cfg Config, stage probes.Stage, err error) string {
 	case errors.As(err, &dns) && dns.IsNotFound:
 		return fmt.Sprintf("no such host: check the name %q", probes.Clean(dns.Name))
 	case errors.As(err, &record) && strings.HasPrefix(string(record.RecordHeader[:]), "220"):
-		return fmt.Sprintf("the server greets in clear text on port %s: set tls: starttls", port)
+		return fmt.Sprintf("the server greets in clear text on port %s: set smtp_tls: starttls", port)
 	case stage == probes.StageTLS && cfg.TLS == Implicit && isTimeout(err):
-		return "no answer to the TLS handshake: if the port expects STARTTLS (587), set tls: starttls"
+		return "no answer to the TLS handshake: if the port expects STARTTLS (587), set smtp_tls: starttls"
 	}
 	return probes.HintOfConnectError(err)
 }

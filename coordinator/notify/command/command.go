@@ -1,4 +1,4 @@
-// Package command notifies by running a program, without a shell. The program reads the
+// Package command notifies by running a program, without a shell or arguments. The program reads the
 // event as JSON from standard input. Its environment has only HOME, PATH, and
 // MAILQUORUM_ACTION, _KEY, _SEVERITY and _SUMMARY.
 package command
@@ -23,22 +23,22 @@ import (
 
 // Config is a program.
 type Config struct {
-	Name    string   // default: command
-	Command []string // absolute path, then arguments; other users of the host can see them
+	Name    string // default: command
+	Program string // its absolute path
 }
 
 // Destination is a notify.Destination.
 type Destination struct {
 	name    string
-	command []string
+	program string
 }
 
 // New returns a destination, or an error if the configuration is invalid.
 func New(cfg Config) (*Destination, error) {
-	if len(cfg.Command) == 0 || !filepath.IsAbs(cfg.Command[0]) {
-		return nil, errors.New("command: want the absolute path of a program, then its arguments")
+	if !filepath.IsAbs(cfg.Program) {
+		return nil, errors.New("command: want the absolute path of a program")
 	}
-	return &Destination{cmp.Or(cfg.Name, "command"), cfg.Command}, nil
+	return &Destination{cmp.Or(cfg.Name, "command"), cfg.Program}, nil
 }
 
 // Name returns the configured name.
@@ -67,7 +67,7 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 		return &notify.Error{Permanent: true, Rejected: true, Err: err}
 	}
 	out := &limited{}
-	c := exec.CommandContext(ctx, d.command[0], d.command[1:]...)
+	c := exec.CommandContext(ctx, d.program)
 	c.Stdin, c.Stdout, c.Stderr = bytes.NewReader(in), out, out
 	c.Env = eventEnv(e)
 	c.Dir = "/"
@@ -78,7 +78,7 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // exit code 0, and a child holds the pipes
 		return nil
 	}
-	fail := &notify.Error{Err: fmt.Errorf("running %s: %w: %s", d.command[0], err, probes.Clean(strings.TrimSpace(string(out.kept))))}
+	fail := &notify.Error{Err: fmt.Errorf("running %s: %w: %s", d.program, err, probes.Clean(strings.TrimSpace(string(out.kept))))}
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
 		code := exit.ExitCode()

@@ -22,7 +22,7 @@ func script(t *testing.T, body string) *Destination {
 	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+body), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	d, err := New(Config{Command: []string{path, "an argument"}})
+	d, err := New(Config{Program: path})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func event() notify.Event {
 func TestProgramGetsTheEvent(t *testing.T) {
 	t.Setenv("PLANTED_SECRET", "MARKER")
 	dir := t.TempDir()
-	d := script(t, "cat > '"+dir+"/in'; env > '"+dir+"/env'; echo \"$1\" > '"+dir+"/arg'")
+	d := script(t, "cat > '"+dir+"/in'; env > '"+dir+"/env'")
 	if err := d.Send(t.Context(), event()); err != nil {
 		t.Fatal(err)
 	}
@@ -54,9 +54,6 @@ func TestProgramGetsTheEvent(t *testing.T) {
 	if env := read("env"); !strings.Contains(env, "MAILQUORUM_ACTION=trigger\n") || !strings.Contains(env, "MAILQUORUM_SUMMARY=line one SNEAKY=1\n") || strings.Contains(env, "MARKER") {
 		t.Error(env)
 	}
-	if read("arg") != "an argument\n" {
-		t.Error(read("arg"))
-	}
 }
 
 func TestExitCodesSayWhetherToTryAgain(t *testing.T) {
@@ -73,7 +70,7 @@ func TestExitCodesSayWhetherToTryAgain(t *testing.T) {
 			t.Errorf("%s: %+v", body, err)
 		}
 	}
-	d, err := New(Config{Command: []string{"/nonexistent/program"}})
+	d, err := New(Config{Program: "/nonexistent/program"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,8 +103,8 @@ func TestHangingProgramIsKilled(t *testing.T) {
 }
 
 func TestConfigurationIsChecked(t *testing.T) {
-	for _, c := range [][]string{nil, {"relative"}, {"./x"}} {
-		if _, err := New(Config{Command: c}); err == nil {
+	for _, c := range []string{"", "relative", "./x"} {
+		if _, err := New(Config{Program: c}); err == nil {
 			t.Errorf("%v: accepted", c)
 		}
 	}

@@ -15,7 +15,7 @@ func TestManual(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, name := range []string{"mailquorum", "mailquorum-agent", "mailquorum-coordinator", "mailquorum-config-check", "mailquorum-key-generate"} {
+	for _, name := range []string{"mailquorum", "mailquorum-run", "mailquorum-apply", "mailquorum-config-check", "mailquorum-region-add"} {
 		a, err := os.ReadFile(filepath.Join(one, "man/man1", name+".1"))
 		if err != nil {
 			t.Fatal(err)

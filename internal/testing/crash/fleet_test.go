@@ -10,41 +10,24 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
+	"time"
 
+	"mailquorum/internal/config"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/setup"
 	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/testing/pagerdutytest"
 )
 
 const (
-	service = "mail"
-	domain  = "provider.test"
+	domain = "provider.test"
 
 	password = "0123456789abcdef0123456789abcdef" // of the accounts, and the pager's key
 )
 
-// timing is a real monitor's, some thirty times faster. Limits that a busy machine would exceed are
-// scaled less. Each outage is an incident of its own: reopen is short.
-const timing = `timing:
-  interval: 2s
-  deadline: 8s
-  drought: 3s
-  tau: 1s
-  report: 300ms
-  alert: 100ms
-  fresh: 3s
-  confirm: 300ms
-  close_hold: 1s
-  linger: 60s
-  regional: 10m
-  blind: 10m
-  rank: 300ms
-  settle: 500ms
-  reopen: 1ms
-  control: 1s
-`
+// timing is the fastest that a file allows, some thirty times faster than a real monitor's.
+const timing = "interval: 2s\ndeadline: 10s\n"
 
 // fleet is three agents and three coordinators, each a process, around a provider and
 // a stand-in for PagerDuty in the process of the test.
@@ -85,11 +68,12 @@ func prepareFleet(t *testing.T) *fleet {
 			n := &node{name: fmt.Sprintf("%s-%d", role, i+1), role: role}
 			n.dir = filepath.Join(f.dir, n.name)
 			f.nodes = append(f.nodes, n)
-			f.keys[n.name] = roster.GenerateKey()
+			if err := os.MkdirAll(n.state(""), 0o700); err != nil {
+				t.Fatal(err)
+			}
 		}
 	}
 	f.startProvider(t)
-	f.configure(t)
 	t.Cleanup(func() {
 		for _, n := range f.nodes {
 			if n.cmd != nil {
@@ -103,8 +87,12 @@ func prepareFleet(t *testing.T) *fleet {
 	return f
 }
 
+// start gives the nodes their state, and starts them.
 func (f *fleet) start(t *testing.T) {
 	t.Helper()
+	if err := f.admitNodes(); err != nil {
+		t.Fatal(err)
+	}
 	for _, n := range f.nodes {
 		if err := n.start(); err != nil {
 			t.Fatal(err)
@@ -140,48 +128,66 @@ func (f *fleet) startProvider(t *testing.T) {
 	f.provider = p
 }
 
-// configure writes everybody's files.
-func (f *fleet) configure(t *testing.T) {
-	var b strings.Builder
-	b.WriteString("cluster: crash\nregions: [{name: r1}, {name: r2}, {name: r3}]\nservices: [{name: " + service + ", provider: provider}]\nnodes:\n")
-	for i, n := range f.nodes {
-		address := ""
-		if n.role == "coordinator" {
-			address = fmt.Sprintf(", address: \"%s:7946\"", host(i+1))
-		}
-		fmt.Fprintf(&b, "  - {name: %s, role: %s, region: r%d, key: %q%s}\n", n.name, n.role, i%3+1, f.keys[n.name].Public(), address)
+// readDraft returns the fleet's configuration. Each agent has its own login.
+func (f *fleet) readDraft() (*setup.Draft, error) {
+	laptop := setup.Host{File: filepath.Join(f.dir, config.FileName)}
+	files := setup.Overlay{
+		laptop.ConfigPath("ca.pem"):                     f.provider.CACertPEM(),
+		laptop.ConfigPath(config.SecretsDir, "on-call"): []byte(password),
 	}
-	write := func(path, content string) {
-		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	operator := roster.GenerateKey()
-	fmt.Fprintf(&b, "operator: %s\n", operator.Public())
-	write(filepath.Join(f.dir, "roster.yaml"), string(roster.Sign([]byte(b.String()+timing), operator)))
-	write(filepath.Join(f.dir, "ca.pem"), string(f.provider.CACertPEM()))
-	write(filepath.Join(f.dir, "secret"), password)
+
+	var logins, regions string
 	for i, n := range f.nodes {
-		if err := os.MkdirAll(n.state(""), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		write(filepath.Join(n.dir, "key"), string(f.keys[n.name].Encode()))
-		text := fmt.Sprintf("node: %s\nroster: ../roster.yaml\nkey: file:key\nstate: %s\nhttp: {listen: \"%s:9310\"}\nlog: {format: text}\n",
-			n.name, n.state(""), host(i+1))
+		address := "address: " + host(i+1) + ", "
 		if n.role == "agent" {
-			at := host(providerPlace)
-			text += fmt.Sprintf(`mailboxes:
-  - {name: inbox, address: "%[1]s:993", username: %[2]s, password: file:../secret, ca_file: ../ca.pem}
-routes:
-  - name: %[2]s
-    service: %[3]s
-    submit: {address: "%[1]s:465", username: %[2]s, password: file:../secret, ca_file: ../ca.pem, from: %[2]s@%[4]s, timeout: 1900ms}
-    to: %[2]s@%[4]s
-    mailbox: inbox
-`, at, n.name, service, domain)
-		} else {
-			text += fmt.Sprintf("mesh: {listen: \"%s:7946\"}\npagerduty: {routing_key: file:../secret, url: \"http://%s\"}\n", host(i+1), host(pagerPlace))
+			address = ""
+			logins += fmt.Sprintf("      %s: {username: %[1]s@%s}\n", n.name, domain)
+			files[laptop.ConfigPath(config.SecretsDir, "inside."+n.name)] = []byte(password)
 		}
-		write(filepath.Join(n.dir, "config.yaml"), text)
+		regions += fmt.Sprintf("  %s: {%sjobs: %s, listen: \"%s:9310\"}\n", n.name, address, n.role, host(i+1))
 	}
+
+	files[laptop.File] = fmt.Appendf(nil, `accounts:
+  inside:
+    username: nobody@%[1]s
+    smtp: %[2]s
+    imap: %[2]s
+    ca_file: ca.pem
+    logins:
+%[3]s
+domains: {%[1]s: {account: inside}}
+destinations: {on-call: {type: pagerduty, url: "http://%[4]s"}}
+log: {format: text}
+regions:
+%[5]s`+timing, domain, host(providerPlace), logins, host(pagerPlace), regions)
+	return laptop.ReadDraft("", files)
+}
+
+// admitNodes gives each node a key, and a first version that lists them all as members.
+func (f *fleet) admitNodes() error {
+	members := setup.Membership{}
+	for _, n := range f.nodes {
+		var s setup.State
+		if err := n.host().CreateKey(&s); err != nil {
+			return err
+		}
+		f.keys[n.name] = s.Key
+		members[n.name] = roster.Node{Key: s.Key.Public()}
+	}
+
+	d, err := f.readDraft()
+	if err != nil {
+		return err
+	}
+	b, err := setup.Plan(nil, d, members, roster.GenerateKey())
+	if err != nil {
+		return err
+	}
+
+	for _, n := range f.nodes {
+		if _, _, err := n.host().Join(time.Now(), &setup.Invitation{Region: n.name, Bundle: b}); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"mailquorum/internal/cli"
+	"mailquorum/internal/config"
+	"mailquorum/internal/setup"
 )
 
 // asProgram in its environment makes this test binary the program itself. Nothing is built twice, and
@@ -30,7 +32,7 @@ func TestMain(m *testing.M) {
 type node struct {
 	name   string
 	role   string // agent or coordinator
-	dir    string // of its configuration, log and state
+	dir    string // of its log and state
 	writes int    // at which write it is killed next: see killer
 
 	cmd  *exec.Cmd
@@ -39,6 +41,11 @@ type node struct {
 
 func (n *node) state(file string) string { return filepath.Join(n.dir, "state", file) }
 
+// host locates its files. It has joined a cluster, so its configuration file does not exist.
+func (n *node) host() setup.Host {
+	return setup.Host{File: filepath.Join(n.dir, config.FileName), State: n.state("")}
+}
+
 // start starts the process, which dies with the test.
 func (n *node) start() error {
 	log, err := os.OpenFile(filepath.Join(n.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -46,8 +53,8 @@ func (n *node) start() error {
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command("/proc/self/exe", n.role, "--config", filepath.Join(n.dir, "config.yaml"))
-	cmd.Env = append(os.Environ(), asProgram+"=1")
+	cmd := exec.Command("/proc/self/exe", "run", "--config", n.host().File)
+	cmd.Env = append(os.Environ(), asProgram+"=1", "STATE_DIRECTORY="+n.host().State)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {

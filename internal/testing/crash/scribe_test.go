@@ -38,7 +38,7 @@ var began = time.Date(2026, 5, 1, 0, 0, 0, 0, time.UTC)
 
 // canary is the i-th of a scribe.
 func canary(i int, o probes.Outcome) probes.Canary {
-	c := probes.Canary{Route: "r", Service: service, Sent: began.Add(time.Duration(i) * time.Second), Outcome: o}
+	c := probes.Canary{Route: "r", Service: "mail", Sent: began.Add(time.Duration(i) * time.Second), Outcome: o}
 	binary.BigEndian.PutUint64(c.ID[:], uint64(i)+1)
 	return c
 }

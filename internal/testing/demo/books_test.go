@@ -15,26 +15,21 @@ import (
 // One coordinator is away while mail is held for longer than the deadline; then all of it arrives
 // late. In the end every coordinator's history agrees with the agents' journals on each canary.
 func TestBooksHoldTheWholeFleet(t *testing.T) {
-	inBubble(t, func(b *bubble) {
-		away := b.Coords["coord-2"]
-		delete(b.Coords, "coord-2")
-		if err := away.Stop(); err != nil {
-			b.Error(err)
-		}
-		b.Provider.Set(mailtest.Hold)
+	inBubble(t, smallFile, func(b *bubble) {
+		away := b.Hosts["us-east"]
+		b.must(away.Stop())
+		b.Tenant.Set(mailtest.Hold)
 		time.Sleep(6 * time.Minute) // beyond the deadline
-		if err := b.StartNode("coord-2", nil); err != nil {
-			b.Fatal(err)
-		}
+		away.Start()
 		time.Sleep(time.Minute)
-		b.Provider.Release()
+		b.Tenant.Release()
 		until := time.Now()
 		time.Sleep(time.Minute)
 		late := 0
 		b.within(2*time.Minute, "the same in all histories", func() bool {
 			late = 0
-			for name := range b.Coords {
-				n, err := b.missing(b.histories[name], until, &late)
+			for _, h := range b.Hosts {
+				n, err := b.missing(h.Parts().History, until, &late)
 				if err != nil {
 					b.Fatal(err)
 				}
@@ -44,15 +39,16 @@ func TestBooksHoldTheWholeFleet(t *testing.T) {
 			}
 			return true
 		})
-		if late < 3*len(regions) {
-			b.Errorf("%d late canaries in three histories: nothing was tried", late)
+		if late < 3*2 {
+			b.Errorf("%d late canaries of two regions in three histories: nothing was tried", late)
 		}
 	})
 }
 
 // missing counts the canaries sent before until about which the histories know less than the agents.
 func (b *bubble) missing(bk *history.History, until time.Time, late *int) (n int, err error) {
-	for _, j := range b.journals {
+	for _, h := range b.Hosts {
+		j := h.Parts().Journal
 		for rev := int64(0); ; {
 			changed, upto, more, e := j.After(rev, 1000)
 			err = errors.Join(err, e)

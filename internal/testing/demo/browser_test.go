@@ -5,13 +5,13 @@ package demo
 import (
 	"flag"
 	"io"
-	"log/slog"
 	"maps"
 	"math"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,12 +21,18 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/testnet"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
 
 var screenshots = flag.String("screenshots", "", "write the pictures of TestBrowser to this directory")
+
+// browserFile has one service, whose mail crosses the gateway.
+var browserFile = strings.Replace(storyFile, `domains:
+  example.test: {account: inside, outside: [outside-1, outside-2], gateway: acme}`, `routes:
+  acme-inbound: {from: outside-1, to: inside, provider: acme, title: Mail from outside, users: Everyone who waits for mail from outside}`, 1)
+
+const browserService = "acme-inbound"
 
 // TestBrowser has Chromium read the pages of a whole cluster; browser/pages.mjs has the story and
 // the checks. The cluster runs in virtual time, which passes only when the script asks. A slow
@@ -50,11 +56,12 @@ func TestBrowser(t *testing.T) {
 		close(requests)
 	}()
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(time.Date(2026, 12, 15, 2, 50, 0, 0, time.UTC)))
-		timing := roster.Timing{Report: 20 * time.Second, Alert: 10 * time.Second, Fresh: 45 * time.Second}
-		w, err := NewWorld(Options{Fabric: testnet.NewNetwork(), Dir: t.TempDir(), Timing: timing.WithDefaults(),
-			Transit: 3 * time.Second, Controls: 1, Version: "demo", Log: slog.New(slog.DiscardHandler)})
+		time.Sleep(time.Until(time.Date(2026, 12, 15, 2, 48, 0, 0, time.UTC)))
+		w, err := NewWorld(Options{Dir: t.TempDir(), File: browserFile, Transit: time.Second, Version: "demo", Buttons: buttons()})
 		if err != nil {
+			t.Fatal(err)
+		}
+		if err := w.StartCluster(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		h := scriptHandler(t, w)
@@ -64,7 +71,7 @@ func TestBrowser(t *testing.T) {
 		if err := w.Close(); err != nil {
 			t.Error(err)
 		}
-		time.Sleep(2 * time.Minute) // timers of the mesh library run out
+		time.Sleep(2 * time.Minute) // the last timers run out
 	})
 	if t.Logf("\n%s", output); failure != nil {
 		t.Errorf("the script failed (make browser installs what it needs): %v", failure)
@@ -73,19 +80,17 @@ func TestBrowser(t *testing.T) {
 
 // scriptHandler serves the first coordinator's pages, and the script's commands under /test/.
 func scriptHandler(t *testing.T, w *World) http.Handler {
-	first := w.Coords["coord-1"]
+	first := w.Hosts[pageRegion].Parts()
 	mux := http.NewServeMux()
-	mux.Handle("/", w.buttonHandler(NewStory(io.Discard, 1), func(buttons []web.Button) http.Handler {
-		return web.Handler(first.Daemon, web.Options{Metrics: first.Metrics, Reports: first.Daemon, Buttons: buttons, Services: serviceInfo})
-	}))
+	mux.Handle("/", w.buttonHandler(NewStory(io.Discard, 1), first.Handler))
 	mux.HandleFunc("/several", func(rw http.ResponseWriter, _ *http.Request) {
-		web.Handler(severalServices{first.Daemon}, web.Options{Metrics: first.Metrics}).ServeHTTP(rw, httptest.NewRequest("GET", "/", nil))
+		web.Handler(severalServices{first.Coordinator}, web.Options{}).ServeHTTP(rw, httptest.NewRequest("GET", "/", nil))
 	})
 	for name, do := range map[string]func(string) error{
 		"seed":    func(string) error { return seedHistory(w) },
-		"isolate": func(host string) error { w.opt.Fabric.Isolate(host, true); return nil },
+		"isolate": func(region string) error { w.Hosts[region].SetDown(true); return nil },
 		"wait":    func(s string) error { d, err := time.ParseDuration(s); time.Sleep(d); return err },
-		"mode":    func(s string) error { m, err := mailtest.ParseMode(s); w.Provider.Set(m); return err },
+		"mode":    func(s string) error { m, err := mailtest.ParseMode(s); w.Outside1.Set(m); return err },
 	} {
 		mux.HandleFunc("POST /test/"+name+"/{argument...}", func(_ http.ResponseWriter, r *http.Request) {
 			if err := do(r.PathValue("argument")); err != nil {
@@ -110,7 +115,7 @@ func (s severalServices) Overview() api.Status {
 
 func (s severalServices) Days() map[string][]api.Day {
 	days := s.Source.Days()
-	days["office-relay"] = days[Service]
+	days["office-relay"] = days[browserService]
 	return days
 }
 
@@ -118,13 +123,13 @@ func (s severalServices) Days() map[string][]api.Day {
 func seedHistory(w *World) error {
 	batch, random := history.Batch{Node: "seed"}, rand.New(rand.NewPCG(1, 1))
 	for age := 7 * time.Minute; age < 80*24*time.Hour; age += 15 * time.Minute {
-		for i, g := range regions {
+		for i, region := range w.Regions() {
 			seconds := 3 - math.Abs(math.Sin(age.Hours()/9))*float64(1-i)/2 - random.Float64()/3
-			e := history.Entry{Node: roster.Node{Name: "seed", Region: g.Name}, Raw: []byte{0}}
-			e.Canary = probes.Canary{ID: probes.NewID(), Service: Service, Route: g.Name + "-acme", Outcome: probes.Delivered,
+			e := history.Entry{Node: roster.Node{Name: "seed", Region: region}, Raw: []byte{0}}
+			e.Canary = probes.Canary{ID: probes.NewID(), Service: browserService, Route: browserService, Outcome: probes.Delivered,
 				Sent: time.Now().Add(-age), Latency: time.Duration(seconds * float64(time.Second))}
 			batch.Entries = append(batch.Entries, e)
 		}
 	}
-	return w.histories["coord-1"].Take(batch, time.Now())
+	return w.Hosts[pageRegion].Parts().History.Take(batch, time.Now())
 }

@@ -12,15 +12,11 @@ import (
 // TestAFlappingProviderIsOneIncident: down, well for long enough to be closed, and down
 // again: one incident with two pages, each of which ends.
 func TestAFlappingProviderIsOneIncident(t *testing.T) {
-	inBubble(t, func(b *bubble) {
+	inBubble(t, smallFile, func(b *bubble) {
 		for _, last := range []bool{false, true} {
-			if err := b.Provider.SetSMTPDown(true); err != nil {
-				b.Fatal(err)
-			}
+			b.closeSMTP()
 			b.within(2*time.Minute, "outage", b.state(api.Down))
-			if err := b.Provider.SetSMTPDown(false); err != nil {
-				b.Fatal(err)
-			}
+			b.openSMTP()
 			b.within(20*time.Minute, "closed", b.state(api.Up))
 			if !last {
 				time.Sleep(30 * time.Second)
@@ -37,9 +33,9 @@ func TestAFlappingProviderIsOneIncident(t *testing.T) {
 		if n := len(b.Pager.Incidents()); n != 2 {
 			b.Errorf("%d pages, want two", n)
 		}
-		for node, c := range b.Coords {
+		for node, c := range b.Coordinators() {
 			var outages []api.Incident
-			for _, in := range c.Daemon.Incidents() {
+			for _, in := range c.Incidents() {
 				if in.Subject == "delivery/acme" {
 					outages = append(outages, in)
 				}

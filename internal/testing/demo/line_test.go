@@ -1,182 +1,26 @@
 //go:build !race
 
-// The post-quantum key exchange only costs CPU time here.
-//go:debug tlsmlkem=0
-
 package demo
 
 import (
 	"fmt"
-	"log/slog"
-	"runtime/debug"
 	"strings"
-	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"mailquorum/coordinator/incident"
 	"mailquorum/internal/api"
-	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/testnet"
 )
 
-// The race detector itself can crash on a mesh in virtual time (golang/go#78156), so
-// tales in a bubble are left out of its builds; `make race` plays the demo instead.
-
-// bubble is a world in virtual time, with the notices of its coordinators.
-type bubble struct {
-	*testing.T
-	*World
-	mu      sync.Mutex
-	notices []noticed
-	ahead   map[string]time.Duration // agents' clocks that are wrong
-}
-
-// The clusters allocate much and keep little, so collect garbage less often.
-func init() { debug.SetGCPercent(400) }
-
-// inBubble runs a tale in a new world in which all regions are up. The hosts in cut are isolated
-// from the start. Nodes report less often than by default, because verifying reports takes most
-// of these tests' CPU time. Agents still report a changed vote at once.
-func inBubble(t *testing.T, tale func(b *bubble), cut ...string) {
-	skipIfShort(t)
-	timing := roster.Timing{Report: 20 * time.Second, Alert: 10 * time.Second, Fresh: 45 * time.Second}
-	inBubbleWith(t, timing.WithDefaults(), tale, cut...)
-}
-
-// skipIfShort leaves a test to make cluster. Each cluster takes seconds of CPU time.
-func skipIfShort(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make cluster runs it")
-	}
-}
-
-func inBubbleWith(t *testing.T, timing roster.Timing, tale func(b *bubble), cut ...string) {
-	t.Parallel()
-	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		b := &bubble{T: t, ahead: map[string]time.Duration{}}
-		fabric := testnet.NewNetwork()
-		for _, host := range cut {
-			fabric.Isolate(host, true)
-		}
-		w, err := NewWorld(Options{Fabric: fabric, Dir: dir, Timing: timing,
-			Transit: 4 * time.Second, Controls: 1, Version: "test", Log: slog.New(slog.DiscardHandler),
-			Observe: func(node string, n incident.Notice) {
-				b.mu.Lock()
-				defer b.mu.Unlock()
-				b.notices = append(b.notices, noticed{node, n})
-			},
-			Ahead: func(node string) time.Duration {
-				b.mu.Lock()
-				defer b.mu.Unlock()
-				return b.ahead[node]
-			}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		b.World = w
-		defer func() {
-			if err := w.Close(); err != nil {
-				t.Error(err)
-			}
-			time.Sleep(2 * time.Minute) // timers of the mesh library run out
-			synctest.Wait()
-		}()
-		b.within(5*time.Minute, "all regions up", func() bool { return w.isShownByAll(upEverywhere) })
-		b.quiet()
-		tale(b)
-	})
-}
-
-// within fails the test unless ok becomes true in time, and returns how long it took.
-func (b *bubble) within(limit time.Duration, what string, ok func() bool) time.Duration {
-	b.Helper()
-	began := time.Now()
-	for !ok() {
-		if time.Since(began) > limit {
-			b.Errorf("not within %v: %s\n%s", limit, what, b.serviceStatus("coord-1").Drawing)
-			return limit
-		}
-		time.Sleep(500 * time.Millisecond)
-	}
-	took := time.Since(began)
-	b.Logf("%s after %v", what, took)
-	return took
-}
-
-func (b *bubble) state(want api.State) func() bool {
-	return func() bool { return b.isShownByAll(func(s api.Service) bool { return s.State == want }) }
-}
-
-// quiet fails the test if anybody was paged or any delivery incident opened.
-func (b *bubble) quiet() {
-	b.Helper()
-	if n := len(b.Pager.RecordedCalls()); n != 0 {
-		b.Errorf("%d calls to the paging service: %+v", n, b.Pager.RecordedCalls())
-	}
-	if n := len(b.of(incident.NoticeOpened, api.SubjectDelivery)); n != 0 {
-		b.Errorf("%d incidents opened", n)
-	}
-}
-
-func (b *bubble) of(kind incident.NoticeKind, subject api.SubjectKind) []noticed {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	var out []noticed
-	for _, n := range b.notices {
-		if n.Kind == kind && n.Subject.Kind() == subject {
-			out = append(out, n)
-		}
-	}
-	return out
-}
-
-// oneOfEach fails the test unless exactly one trigger and one resolve had an effect,
-// under one key.
-func (b *bubble) oneOfEach() {
-	b.Helper()
-	var opened, resolved []string
-	for _, c := range b.Pager.RecordedCalls() {
-		switch {
-		case c.Accepted && c.Effect == "opened":
-			opened = append(opened, c.Key)
-		case c.Accepted && c.Effect == "resolved":
-			resolved = append(resolved, c.Key)
-		}
-	}
-	if len(opened) != 1 || len(resolved) != 1 || opened[0] != resolved[0] {
-		b.Errorf("triggers %v, resolves %v; want one of each, of one key", opened, resolved)
-	}
-}
-
-func (b *bubble) outageAndBack(limit time.Duration, break_, mend func()) api.Incident {
-	b.Helper()
-	break_()
-	b.within(limit, "outage", b.state(api.Down))
-	b.within(time.Minute, "page", func() bool { return len(b.Pager.Incidents()) == 1 })
-	time.Sleep(2 * time.Minute)
-	mend()
-	b.within(30*time.Minute, "closed", b.state(api.Up))
-	b.within(5*time.Minute, "resolve", func() bool { return !b.Pager.Incidents()[0].Open() })
-	b.oneOfEach()
-	b.within(time.Minute, "the final count", func() bool { _, ok := b.finalTally(); return ok })
-	for node := range b.Coords {
-		for _, in := range b.Coords[node].Daemon.Incidents() {
-			if in.WorstLevel() == api.LevelOutage {
-				return in
-			}
-		}
-	}
-	b.Fatal("no incident is kept")
-	return api.Incident{}
-}
-
+// The file of the README, and a gateway that holds all mail: one page for both directions.
 func TestSilentQueueIsAnOutageAndNothingIsLost(t *testing.T) {
-	inBubbleWith(t, roster.DefaultTiming(), func(b *bubble) {
-		in := b.outageAndBack(3*time.Minute, func() { b.Provider.Set(mailtest.Hold) }, func() { b.Provider.Release() })
+	inWorld(t, File, func(b *bubble) {
+		b.startCluster()
+		in := b.outageAndBack(3*time.Minute, func() { b.Gateway.Set(mailtest.Hold) }, func() { b.Gateway.Release() }, Inbound, Outbound)
+		if got := fmt.Sprint(in.Services); got != fmt.Sprint([]string{Inbound, Outbound}) {
+			b.Errorf("the incident has hit %s, want both directions and no internal mail", got)
+		}
 		if in.Mail.Lost != 0 || in.Mail.Sent == 0 {
 			b.Errorf("the account of a held queue: %+v", in.Mail)
 		}
@@ -185,8 +29,8 @@ func TestSilentQueueIsAnOutageAndNothingIsLost(t *testing.T) {
 		}
 		b.within(10*time.Minute, "one account, with nothing under way, at all coordinators", func() bool {
 			accounts := map[api.Mail]bool{}
-			for _, c := range b.Coords {
-				for _, same := range c.Daemon.Incidents() {
+			for _, c := range b.Coordinators() {
+				for _, same := range c.Incidents() {
 					if same.ID == in.ID {
 						accounts[same.Mail] = true
 						in = same
@@ -199,20 +43,21 @@ func TestSilentQueueIsAnOutageAndNothingIsLost(t *testing.T) {
 }
 
 func TestClosedSubmissionPortsAreAnOutage(t *testing.T) {
-	inBubble(t, func(b *bubble) {
-		in := b.outageAndBack(2*time.Minute, func() { b.Provider.SetSMTPDown(true) }, func() { b.Provider.SetSMTPDown(false) })
+	inBubble(t, smallFile, func(b *bubble) {
+		in := b.outageAndBack(2*time.Minute, b.closeSMTP, b.openSMTP)
 		if !strings.Contains(in.Drawing, "submit/connect") {
 			b.Errorf("the drawing does not name the stage:\n%s", in.Drawing)
 		}
 	})
 }
 
+// The host also coordinates. It once paged "monitor blind" as soon as its network was back.
 func TestOneRegionsCableWakesNobody(t *testing.T) {
-	inBubble(t, func(b *bubble) {
-		b.opt.Fabric.Isolate("agent-"+cutRegion, true)
+	inBubble(t, smallFile, func(b *bubble) {
+		b.Hosts["ap-south"].SetDown(true)
 		time.Sleep(12 * time.Minute)
 		b.quiet()
-		b.opt.Fabric.Isolate("agent-"+cutRegion, false)
+		b.Hosts["ap-south"].SetDown(false)
 		b.within(10*time.Minute, "all regions up again", func() bool { return b.isShownByAll(upEverywhere) })
 		b.quiet()
 	})
@@ -220,31 +65,44 @@ func TestOneRegionsCableWakesNobody(t *testing.T) {
 
 // Controls that no region can reach, as in a closed network, must not hide an outage.
 func TestAnOutageIsSeenWithoutControls(t *testing.T) {
-	inBubble(t, func(b *bubble) {
+	skipIfShort(t)
+	inWorld(t, smallFile, func(b *bubble) {
+		b.Network.Isolate("control-1.test", true)
+		b.startCluster()
 		time.Sleep(8 * time.Minute)
-		for _, n := range b.Coords["coord-1"].Daemon.Status().Nodes {
-			if told := strings.HasPrefix(fmt.Sprint(n.Troubles), "[{control control-1 fails: "); told != (n.Role == "agent") {
+		for _, n := range b.coordinator("eu-west").Status().Nodes {
+			if !strings.HasPrefix(fmt.Sprint(n.Troubles), "[{control control-1.test fails: ") {
 				b.Errorf("%s: %+v", n.Name, n.Troubles)
 			}
 		}
-		b.outageAndBack(2*time.Minute, func() { b.Provider.SetSMTPDown(true) }, func() { b.Provider.SetSMTPDown(false) })
-	}, "control-1.test")
+		b.outageAndBack(2*time.Minute, b.closeSMTP, b.openSMTP)
+	})
 }
 
 func TestPageGoesOutThoughTheFirstCoordinatorDies(t *testing.T) {
-	inBubble(t, func(b *bubble) {
-		b.Provider.Set(mailtest.Hold)
+	inBubble(t, smallFile, func(b *bubble) {
+		b.Tenant.Set(mailtest.Hold)
 		b.within(3*time.Minute, "opened by one", func() bool { return len(b.of(incident.NoticeOpened, api.SubjectDelivery)) > 0 })
 		first := b.of(incident.NoticeOpened, api.SubjectDelivery)[0].node
-		node := b.Coords[first]
-		delete(b.Coords, first)
-		if err := node.Stop(); err != nil {
-			b.Error(err)
-		}
+		b.must(b.Hosts[first].Stop())
 		b.within(2*time.Minute, "page", func() bool { return len(b.Pager.Incidents()) > 0 })
-		b.Provider.Release()
+		b.Tenant.Release()
 		b.within(30*time.Minute, "closed", b.state(api.Up))
 		b.within(5*time.Minute, "resolve", func() bool { return !b.Pager.Incidents()[0].Open() })
-		b.oneOfEach()
+		b.oneOfEach(b.Pager)
+	})
+}
+
+// The agents look up the MX in the world's DNS, and a route can reach the tenant past the gateway.
+func TestRoutesToTheMXAndPastTheGateway(t *testing.T) {
+	const routes = `routes:
+  to-mx:  {from: outside-1, to: inside, mx: example.test}
+  direct: {from: outside-1, to: inside, recipient: canary@tenant.test}
+`
+	inBubble(t, smallFile+routes, func(b *bubble) {
+		b.DNS.SetMX(Domain)
+		b.within(3*time.Minute, "outage", b.state(api.Down, "to-mx"))
+		time.Sleep(2 * time.Minute)
+		b.within(0, "the others are up", b.state(api.Up, "direct", Internal))
 	})
 }

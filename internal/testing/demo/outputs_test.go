@@ -3,11 +3,9 @@
 package demo_test
 
 import (
-	"context"
 	"fmt"
 	"html"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -17,15 +15,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mailquorum/coordinator/notify"
-	"mailquorum/coordinator/store"
-	"mailquorum/coordinator/web"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cli"
-	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/demo"
 	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/testnet"
 )
 
 const heldID = "delivery/acme/1"
@@ -46,10 +39,7 @@ func TestAllOutputsAgree(t *testing.T) {
 }
 
 func holdMail(t *testing.T, dir string) (views []view) {
-	chat := make(room, 100)
-	timing := roster.Timing{Report: 20 * time.Second, Alert: 10 * time.Second, Fresh: 45 * time.Second} // fewer reports save CPU time
-	w, err := demo.NewWorld(demo.Options{Fabric: testnet.NewNetwork(), Dir: dir, Timing: timing.WithDefaults(), Transit: 100 * time.Millisecond,
-		Controls: 1, Log: slog.New(slog.DiscardHandler), Pages: []notify.Route{{To: chat, Subjects: []string{"outage"}}}})
+	w, err := demo.NewWorld(demo.Options{Dir: dir, File: demo.SmallFile, Transit: 100 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,39 +47,42 @@ func holdMail(t *testing.T, dir string) (views []view) {
 		if err := w.Close(); err != nil {
 			t.Error(err)
 		}
-		time.Sleep(2 * time.Minute) // timers of the mesh library run out
+		time.Sleep(2 * time.Minute) // the last timers run out
 	}()
+	if err := w.StartCluster(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	time.Sleep(4 * time.Minute)
-	w.Provider.Set(mailtest.Hold)
-	const fault = demo.Service + " accepts mail but does not deliver it, seen from "
-	if page := chat.await(t, store.Trigger); !strings.HasPrefix(page.Summary, fault) {
-		t.Errorf("the page says %q", page.Summary)
+	w.Tenant.Set(mailtest.Hold)
+	const fault = demo.Internal + " accepts mail but does not deliver it, seen from "
+	if page := awaitMessage(t, w, ""); !strings.Contains(page, fault) {
+		t.Errorf("the page says %q", page)
 	}
 	time.Sleep(20 * time.Second)
-	during := takeView(t, w, "coord-1")
+	during := takeView(t, w, "eu-west")
 	if !strings.HasPrefix(during.Incident.Headline(), fault) || during.Incident.Mail.Awaited == 0 {
 		t.Fatalf("during the outage: %+v", during.Incident)
 	}
 	first := during.Missing[0].Sent
 	time.Sleep(time.Until(first.Add(157 * time.Second)))
 	released := time.Now()
-	w.Provider.Release()
-	resolve := chat.await(t, store.Resolve)
+	w.Tenant.Release()
+	resolve := awaitMessage(t, w, " is over")
 	time.Sleep(20 * time.Second)
 
 	// By the agents' own journals, so many mails waited for more than 10 s, give or take a second.
-	n, all := takeView(t, w, "coord-1").Incident.Mail.Sent, w.CountSent(t, first)
+	n, all := takeView(t, w, "eu-west").Incident.Mail.Sent, w.CountSent(t, first)
 	if least, most := all-w.CountSent(t, released.Add(-11*time.Second)), all-w.CountSent(t, released.Add(-9*time.Second)); n < least || n > most {
 		t.Errorf("the incident counts %d mails, the agents %d to %d", n, least, most)
 	}
 	want := fmt.Sprintf("%d of %d delayed, by up to 2 min 37 s (usually 0.1 s); none lost", n, n)
-	t.Log(resolve.Summary)
-	if !strings.Contains(resolve.Summary, want) {
+	t.Log(resolve)
+	if !strings.Contains(resolve, want) {
 		t.Errorf("the resolve lacks %q", want)
 	}
-	for name := range w.Coords {
+	for name := range w.Coordinators() {
 		v := takeView(t, w, name)
-		if got, hit := v.Incident.MailSummary(), v.Incident.RegionsHit(); got != want || len(hit) != len(w.Roster.Regions) {
+		if got, hit := v.Incident.MailSummary(), v.Incident.RegionsHit(); got != want || len(hit) != len(w.Hosts) {
 			t.Errorf("%s says %q of %v, want %q of all regions", name, got, hit, want)
 		}
 		views = append(views, v)
@@ -97,24 +90,17 @@ func holdMail(t *testing.T, dir string) (views []view) {
 	return append(views, during)
 }
 
-// room is a destination that hands its events to the test.
-type room chan notify.Event
-
-func (room) Name() string { return "room" }
-
-func (r room) Send(_ context.Context, e notify.Event) error { r <- e; return nil }
-
-func (r room) await(t *testing.T, action store.Action) notify.Event {
-	for {
-		select {
-		case e := <-r:
-			if e.Action == action {
-				return e
+// awaitMessage returns the first message in the chat room that contains a text.
+func awaitMessage(t *testing.T, w *demo.World, text string) string {
+	for end := time.Now().Add(20 * time.Minute); time.Now().Before(end); time.Sleep(time.Second) {
+		for _, m := range w.Room.Messages() {
+			if strings.Contains(m, text) {
+				return m
 			}
-		case <-time.After(20 * time.Minute):
-			t.Fatalf("no %s came", action)
 		}
 	}
+	t.Fatalf("no message has %q: %q", text, w.Room.Messages())
+	return ""
 }
 
 // view is what one coordinator answers at one instant.
@@ -127,15 +113,15 @@ var pages = []string{"/", "/incidents/" + heldID, "/reports/" + heldID, "/public
 
 func takeView(t *testing.T, w *demo.World, name string) view {
 	synctest.Wait()
-	c := w.Coords[name]
-	r, err := c.Daemon.Report(heldID)
+	parts := w.Hosts[name].Parts()
+	r, err := parts.Coordinator.Report(heldID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, h := view{r, map[string]string{}}, web.Handler(c.Daemon, web.Options{Reports: c.Daemon, Metrics: c.Metrics})
+	v := view{r, map[string]string{}}
 	for _, path := range slices.Concat(pages, []string{"/metrics", "/api/v1/status", "/api/v1/incidents/" + heldID, "/api/v1/reports/" + heldID}) {
 		answer := httptest.NewRecorder()
-		h.ServeHTTP(answer, httptest.NewRequest("GET", "http://localhost"+path, nil))
+		parts.Handler.ServeHTTP(answer, httptest.NewRequest("GET", "http://localhost"+path, nil))
 		v.bodies[path] = answer.Body.String()
 	}
 	return v
@@ -169,9 +155,9 @@ func (v view) check(t *testing.T) {
 
 	m := in.Mail
 	for fate, n := range map[string]int{"sent": m.Sent, "delayed": m.Delayed, "awaited": m.Awaited, "missing": m.Missing, "lost": m.Lost} {
-		says("metrics", v.bodies["/metrics"], fmt.Sprintf(`mailquorum_incident_canaries{service=%q,fate=%q} %d `, demo.Service, fate, n))
+		says("metrics", v.bodies["/metrics"], fmt.Sprintf(`mailquorum_incident_canaries{service=%q,fate=%q} %d `, demo.Internal, fate, n))
 	}
-	says("metrics", v.bodies["/metrics"], fmt.Sprintf(`mailquorum_incident_longest_delay_seconds{service=%q} %g `, demo.Service, m.Longest.Seconds()))
+	says("metrics", v.bodies["/metrics"], fmt.Sprintf(`mailquorum_incident_longest_delay_seconds{service=%q} %g `, demo.Internal, m.Longest.Seconds()))
 	if len(v.Canaries) != m.Sent {
 		t.Errorf("%s lists %d of %d mails", v.Node, len(v.Canaries), m.Sent)
 	}

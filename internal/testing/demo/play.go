@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"os"
@@ -15,7 +14,6 @@ import (
 	"time"
 
 	"mailquorum/coordinator/web"
-	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/mailtest"
 )
 
@@ -30,7 +28,7 @@ type PlayOptions struct {
 
 var errTooFast = errors.New("the clock is too fast for this machine")
 
-// RunStory plays the story over loopback. With Once it then returns, with an error if a check
+// RunStory plays the story in real time. With Once it then returns, with an error if a check
 // failed. Otherwise it lets the user inject faults until ctx ends. A busy machine gets a slower clock.
 // If a check fails there all the same, it starts again more slowly: a running cluster's timing is fixed.
 func RunStory(ctx context.Context, opt PlayOptions) error {
@@ -82,8 +80,10 @@ func runAtSpeed(ctx context.Context, opt PlayOptions, speed int) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	story := NewStory(opt.Out, speed)
-	w, err := NewWorld(Options{Fabric: &Loopback{}, Dir: dir, Timing: scaledTiming(speed), Transit: 3 * time.Second / time.Duration(speed), Controls: 3, Version: opt.Version,
-		Log: slog.New(slog.DiscardHandler), Observe: story.AddNotice})
+	w, err := NewWorld(Options{
+		Dir: dir, File: storyFile + scaledTiming(speed), Transit: time.Second / time.Duration(speed),
+		Version: opt.Version, Observe: story.AddNotice, Buttons: buttons(),
+	})
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func runAtSpeed(ctx context.Context, opt PlayOptions, speed int) (err error) {
 	if opt.Once {
 		return nil
 	}
-	fmt.Fprintf(opt.Out, "\nThe cluster keeps running: %s\nReports, notes and silences: MAILQUORUM_TOKEN=demo mailquorum report|incidents|silence ... --url %s\n", url, url)
+	fmt.Fprintf(opt.Out, "\nThe cluster keeps running: %s\nReports, notes and silences: MAILQUORUM_TOKEN=%s mailquorum report|incidents|silence ... --url %s\n", url, apiToken, url)
 	return w.runCommands(ctx, story, opt.In, opt.Out)
 }
 
@@ -119,15 +119,15 @@ type action struct {
 }
 
 var actions = []action{
-	{"h", "hold the mail in the queue", func(w *World) error { w.Provider.Set(mailtest.Hold); return nil }},
-	{"r", "release it, deliver as usual", func(w *World) error { w.Provider.Release(); return nil }},
-	{"l", "lose all mail silently", func(w *World) error { w.Provider.Set(mailtest.Drop); return nil }},
-	{"s", "close the SMTP ports", func(w *World) error { return w.Provider.SetSMTPDown(true) }},
-	{"S", "open the SMTP ports", func(w *World) error { return w.Provider.SetSMTPDown(false) }},
-	{"i", "close the IMAP ports", func(w *World) error { return w.Provider.SetIMAPDown(true) }},
-	{"I", "open the IMAP ports", func(w *World) error { return w.Provider.SetIMAPDown(false) }},
-	{"c", "pull the cable of " + cutRegion, func(w *World) error { w.opt.Fabric.Isolate("agent-"+cutRegion, true); return nil }},
-	{"C", "plug it in again", func(w *World) error { w.opt.Fabric.Isolate("agent-"+cutRegion, false); return nil }},
+	{"h", "hold the mail at the gateway", func(w *World) error { w.Gateway.Set(mailtest.Hold); return nil }},
+	{"r", "release it, deliver as usual", func(w *World) error { w.Gateway.Release(); return nil }},
+	{"l", "lose all mail there silently", func(w *World) error { w.Gateway.Set(mailtest.Drop); return nil }},
+	{"s", "close the tenant's SMTP ports", func(w *World) error { return w.Tenant.SetSMTPDown(true) }},
+	{"S", "open its SMTP ports", func(w *World) error { defer w.Flush(); return w.Tenant.SetSMTPDown(false) }},
+	{"i", "close its IMAP ports", func(w *World) error { return w.Tenant.SetIMAPDown(true) }},
+	{"I", "open its IMAP ports", func(w *World) error { return w.Tenant.SetIMAPDown(false) }},
+	{"c", "pull the cable of " + cutRegion, func(w *World) error { w.Network.Isolate(cutHost, true); return nil }},
+	{"C", "plug it in again", func(w *World) error { w.Network.Isolate(cutHost, false); return nil }},
 }
 
 // runCommands runs the actions that the user types, until "q" or the end of ctx.
@@ -169,42 +169,45 @@ func (w *World) runCommands(ctx context.Context, s *Story, in io.Reader, out io.
 	}
 }
 
-var serviceInfo = map[string]web.ServiceInfo{Service: {
-	Title: "Mail from outside", Users: "Everyone who waits for mail from outside", Support: "+44 20 7946 0142, contract AC-5501",
-}}
+// buttons returns a button for each action.
+func buttons() (all []web.Button) {
+	for i, a := range actions {
+		all = append(all, web.Button{Label: strings.ToUpper(a.label[:1]) + a.label[1:], Path: fmt.Sprintf("/demo/%d", i)})
+	}
+	return all
+}
 
-// servePage serves the status page of the first coordinator, with buttons.
+// servePage serves the status page of the story's first region on the real network.
 func servePage(w *World, s *Story, listen string) (url string, err error) {
 	l, err := net.Listen("tcp", listen)
 	if err != nil {
 		return "", fmt.Errorf("listening for the status page: %w", err)
 	}
-	first := w.Coords["coord-1"]
-	w.serve(l, w.buttonHandler(s, func(buttons []web.Button) http.Handler {
-		return web.Handler(first.Daemon, web.Options{Metrics: first.Metrics, Reports: first.Daemon, Buttons: buttons, Services: serviceInfo,
-			Write: web.Write{Token: secret.New("demo"), Remark: first.Daemon.AddRemark}})
-	}))
+
+	w.serve(l, w.buttonHandler(s, http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		if h := s.pageHost.Load(); h != nil && h.Parts().Handler != nil {
+			h.Parts().Handler.ServeHTTP(rw, r)
+			return
+		}
+		rw.Header().Set("Refresh", "2")
+		http.Error(rw, "The regions are joining. This page will reload.", http.StatusServiceUnavailable)
+	})))
 	return "http://" + l.Addr().String(), nil
 }
 
-// buttonHandler serves the status page with a button for each action. It rejects
-// cross-origin requests.
-func (w *World) buttonHandler(s *Story, page func([]web.Button) http.Handler) http.Handler {
-	var buttons []web.Button
+// buttonHandler serves a status page, and the actions of its buttons. It rejects cross-origin requests.
+func (w *World) buttonHandler(s *Story, page http.Handler) http.Handler {
 	mux := http.NewServeMux()
-	for i, a := range actions {
-		path := fmt.Sprintf("/demo/%d", i)
-		label := strings.ToUpper(a.label[:1]) + a.label[1:]
-		buttons = append(buttons, web.Button{Label: label, Path: path})
-		mux.HandleFunc("POST "+path, func(rw http.ResponseWriter, r *http.Request) {
-			if err := a.do(w); err != nil {
+	for i, button := range buttons() {
+		mux.HandleFunc("POST "+button.Path, func(rw http.ResponseWriter, r *http.Request) {
+			if err := actions[i].do(w); err != nil {
 				http.Error(rw, err.Error(), http.StatusInternalServerError)
 				return
 			}
-			s.logEventf("you: %s", a.label)
+			s.logEventf("you: %s", actions[i].label)
 			http.Redirect(rw, r, "/", http.StatusSeeOther)
 		})
 	}
-	mux.Handle("/", page(buttons))
+	mux.Handle("/", page)
 	return http.NewCrossOriginProtection().Handler(mux)
 }

@@ -7,18 +7,14 @@ import (
 	"strings"
 	"testing"
 
-	"mailquorum/coordinator/web"
+	"mailquorum/internal/testing/testnet"
 )
 
 // A page of another site cannot break the world.
 func TestNobodyElsePressesTheButtons(t *testing.T) {
-	cable := len(actions) - 1
-	w := &World{opt: Options{Fabric: &Loopback{}}}
-	var path string
-	h := w.buttonHandler(NewStory(io.Discard, maxSpeed), func(all []web.Button) http.Handler {
-		path = all[cable].Path
-		return http.NotFoundHandler()
-	})
+	path := buttons()[len(actions)-1].Path
+	w := &World{Internet: &Internet{Network: testnet.NewNetwork()}}
+	h := w.buttonHandler(NewStory(io.Discard, maxSpeed), http.NotFoundHandler())
 	for name, c := range map[string]struct {
 		header, value string
 		code          int

@@ -26,11 +26,8 @@ func (b *bubble) repaired() (n int) {
 		}
 		n += one
 	}
-	for _, c := range b.Coords {
-		add(c.Metrics)
-	}
-	for _, a := range b.Agents {
-		add(a.Metrics)
+	for _, h := range b.Hosts {
+		add(h.Parts().Node.Metrics)
 	}
 	return n
 }
@@ -39,14 +36,14 @@ func (b *bubble) repaired() (n int) {
 // messages that the others had dropped. After ten outages that cost 24 kB a second per node, on a
 // healthy cluster.
 func TestNobodyRepeatsWhatIsOver(t *testing.T) {
-	inBubble(t, func(b *bubble) {
-		b.Provider.SetSMTPDown(true)
+	inBubble(t, smallFile+MoreRegions, func(b *bubble) {
+		b.closeSMTP()
 		b.within(3*time.Minute, "outage", b.state(api.Down))
 		b.within(time.Minute, "page", func() bool { return len(b.Pager.Incidents()) == 1 })
-		b.Provider.SetSMTPDown(false)
+		b.openSMTP()
 		b.within(30*time.Minute, "closed", b.state(api.Up))
 		b.within(5*time.Minute, "resolve", func() bool { return !b.Pager.Incidents()[0].Open() })
-		c := b.Coords["coord-1"].Daemon
+		c := b.coordinator("eu-west")
 		if _, err := c.AddRemark(api.Remark{Kind: api.Note, Incident: c.Incidents()[0].ID, Author: "me", Text: "mended"}); err != nil {
 			b.Fatal(err)
 		}

@@ -69,7 +69,7 @@ func TestTales(t *testing.T) {
 
 // play runs a tale in a new world and repairs all faults. On failure it logs how to replay the tale.
 func play(t *testing.T, tell func(*tale), again string) {
-	inBubble(t, func(b *bubble) {
+	inBubble(t, smallFile+MoreRegions, func(b *bubble) {
 		s := newTale(b)
 		defer func() {
 			if b.Failed() {
@@ -84,8 +84,9 @@ func play(t *testing.T, tell func(*tale), again string) {
 // next generates the next event.
 func (s *tale) next(r *rand.Rand) string {
 	for {
-		n := s.Roster.Nodes[r.IntN(len(s.Roster.Nodes))].Name
-		runs := s.Coords[n] != nil || s.Agents[n] != nil
+		n := regions[r.IntN(len(regions))]
+		runs := s.Hosts[n].Parts().Node != nil
+		coordinates := s.coordinator(n) != nil
 		switch r.IntN(10) {
 		case 0, 1:
 			sides := make([]string, len(regions))
@@ -101,7 +102,7 @@ func (s *tale) next(r *rand.Rand) string {
 			}
 			return "provider fails"
 		case 5: // one must stay up to answer queries
-			if runs && !(s.Coords[n] != nil && len(s.Coords) == 1) {
+			if runs && !(coordinates && len(s.Coordinators()) == 1) {
 				return []string{"crash ", "leave "}[len(s.told)/2%2] + n
 			}
 		case 6, 7:
@@ -112,11 +113,11 @@ func (s *tale) next(r *rand.Rand) string {
 			if s.quit != nil {
 				return "thief gone"
 			}
-			if s.Agents[n] != nil {
+			if runs && !coordinates {
 				return "thief " + n
 			}
 		case 9:
-			if s.Agents[n] != nil {
+			if runs {
 				return "clock " + n + []string{" 1h0m0s", " -1h0m0s", " 2s", " 0s"}[r.IntN(4)]
 			}
 		}

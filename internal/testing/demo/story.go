@@ -27,17 +27,22 @@ const (
 // pollEvery is how often the story checks the world.
 const pollEvery = 50 * time.Millisecond
 
-// scaledTiming returns a real monitor's timing, speed times faster. The shortest times are
-// first made longer, so that they survive small stalls.
-func scaledTiming(speed int) roster.Timing {
-	t := roster.DefaultTiming()
-	t.Alert, t.Report, t.Fresh = 2*time.Second, 8*time.Second, 50*time.Second
-	t.Settle, t.Rank = 20*time.Second, 8*time.Second
-	return t.ScaledBy(1 / float64(speed))
+// storyFile is the story's configuration, without its timing.
+const storyFile = File + MoreRegions + `providers:
+  acme: {support: "+44 20 7946 0142, contract AC-5501"}
+`
+
+// scaledTiming returns the lines for a real monitor's timing, speed times faster.
+func scaledTiming(speed int) string {
+	usual := roster.DefaultTiming()
+	return fmt.Sprintf("interval: %v\ndeadline: %v\n", usual.Interval/time.Duration(speed), usual.Deadline/time.Duration(speed))
 }
 
-// cutRegion is the region whose cable is pulled in the story.
-const cutRegion = "eu-west"
+const (
+	pageRegion = "eu-west" // its status page is shown
+	cutRegion  = "sa-east" // its cable is pulled
+	cutHost    = cutRegion + ".monitor.test"
+)
 
 // Story plays one outage in chapters. Each chapter changes the world and checks the
 // result.
@@ -48,6 +53,8 @@ type Story struct {
 	speed   int         // of its clock, relative to a real monitor's
 	stalled bool        // a poll came much too late
 	tooFast atomic.Bool // a check failed on a busy machine: the story falls silent and ends
+
+	pageHost atomic.Pointer[Host] // of pageRegion, once it coordinates
 
 	mu      sync.Mutex
 	notices []noticed
@@ -156,54 +163,69 @@ func (s *Story) pause(ctx context.Context, d time.Duration) {
 	s.until(ctx, d, func() bool { return false })
 }
 
-// serviceStatus is the service as a coordinator shows it.
-func (w *World) serviceStatus(coord string) api.Service {
-	return w.Coords[coord].Daemon.Status().Services[0]
-}
-
-// isShownByAll reports whether ok holds for every coordinator's view of the service.
-func (w *World) isShownByAll(ok func(api.Service) bool) bool {
-	for name := range w.Coords {
-		if !ok(w.serviceStatus(name)) {
-			return false
+// isShownByAll reports whether a coordinator runs, and ok holds for each one's view of the services.
+// Without names, those are all of them.
+func (w *World) isShownByAll(ok func(api.Service) bool, services ...string) bool {
+	coordinators := w.Coordinators()
+	for _, c := range coordinators {
+		for _, s := range c.Status().Services {
+			if (len(services) == 0 || slices.Contains(services, s.Name)) && !ok(s) {
+				return false
+			}
 		}
 	}
-	return true
+	return len(coordinators) > 0
 }
+
+func isUp(s api.Service) bool   { return s.State == api.Up }
+func isDown(s api.Service) bool { return s.State == api.Down }
 
 func upEverywhere(s api.Service) bool {
 	return s.State == api.Up && !slices.ContainsFunc(s.Regions, func(r api.Region) bool { return !r.Fresh || r.Vote.Opinion != vote.Up })
 }
 
-// Play plays the story in w and returns the checks that failed.
+// Play starts the hosts of w, plays the story and returns the checks that failed.
 func (s *Story) Play(ctx context.Context, w *World) []string {
 	s.w = w
-	for _, part := range []func(context.Context){s.playHealthy, s.playIsolation, s.playOutage, s.playRecovery} {
+	for _, part := range []func(context.Context){s.playSetup, s.playHealthy, s.playIsolation, s.playOutage, s.playRecovery} {
 		part(ctx)
 		if ctx.Err() != nil {
 			s.failed = append(s.failed, "the story was interrupted")
 		}
-		if ctx.Err() != nil || s.tooFast.Load() {
+		if ctx.Err() != nil || s.tooFast.Load() || s.pageHost.Load() == nil {
 			break
 		}
 	}
 	return s.failed
 }
 
+func (s *Story) playSetup(ctx context.Context) {
+	s.printHeading("One file describes the monitor")
+	for line := range strings.Lines(s.w.opt.File) {
+		fmt.Fprint(s.out, "           │ ", line)
+	}
+
+	err := s.w.StartCluster(ctx)
+	s.must(err == nil, "all regions join: %v", err)
+	if err == nil {
+		s.pageHost.Store(s.w.Hosts[pageRegion])
+		s.logEventf("region add, join, apply: %d hosts run it", len(s.w.Hosts))
+	}
+}
+
 func (s *Story) playHealthy(ctx context.Context) {
 	s.printHeading("All is well")
-	s.logEventf("%d regions send canaries through %s, %d coordinators count their votes", len(regions), providerHost, coordinators)
+	s.logEventf("%d regions send canaries to, from and within %s, %d of them count the votes", len(s.w.Hosts), Domain, len(s.w.Coordinators()))
 	ok := s.until(ctx, 40*time.Second, func() bool { return s.w.isShownByAll(upEverywhere) })
 	s.must(ok, "all regions vote up")
 	s.pause(ctx, 2*time.Second)
-	s.must(len(s.w.Pager.RecordedCalls()) == 0, "nobody is paged while all is well")
-	s.logEventf("all %d regions vote up: %d canaries delivered so far", len(regions), len(s.w.Provider.Deliveries()))
+	s.must(len(s.w.Pager.Incidents()) == 0, "nobody is paged while all is well")
+	s.logEventf("all %d regions vote up: %d canaries have reached the tenant so far", len(s.w.Hosts), len(s.w.Tenant.Deliveries()))
 }
 
 func (s *Story) playIsolation(ctx context.Context) {
 	s.printHeading("One region's network dies")
-	host := "agent-" + cutRegion
-	s.w.opt.Fabric.Isolate(host, true)
+	s.w.Hosts[cutRegion].SetDown(true)
 	s.logEventf("pulled the cable of %s", cutRegion)
 	silent := s.until(ctx, 10*time.Second, func() bool {
 		return s.w.isShownByAll(func(v api.Service) bool {
@@ -213,22 +235,23 @@ func (s *Story) playIsolation(ctx context.Context) {
 	s.must(silent, "the coordinators notice that %s is silent", cutRegion)
 	s.logEventf("%s is silent; the other regions still see the mail flow", cutRegion)
 	s.pause(ctx, 6*time.Second)
-	s.must(len(s.w.Pager.RecordedCalls()) == 0 && s.count(incident.NoticeOpened) == 0, "nobody is paged for one region's network")
-	s.w.opt.Fabric.Isolate(host, false)
+	s.must(len(s.w.Pager.Incidents()) == 0 && s.count(incident.NoticeOpened) == 0, "nobody is paged for one region's network")
+	s.w.Hosts[cutRegion].SetDown(false)
 	s.logEventf("plugged it in again: nobody was paged")
 	back := s.until(ctx, 25*time.Second, func() bool { return s.w.isShownByAll(upEverywhere) })
 	s.must(back, "%s votes again", cutRegion)
 }
 
 func (s *Story) playOutage(ctx context.Context) {
-	s.printHeading("The provider accepts mail and delivers nothing")
+	s.printHeading("The gateway accepts mail and delivers nothing")
 	began := time.Now()
-	s.w.Provider.Set(mailtest.Hold)
-	s.logEventf("the provider's queue stops, but it still answers every submission with 250")
+	s.w.Gateway.Set(mailtest.Hold)
+	s.logEventf("the gateway's queue stops, but it still answers every mail with 250")
 	ok := s.until(ctx, 30*time.Second, func() bool {
-		return s.count(incident.NoticeOpened) > 0 && s.w.isShownByAll(func(v api.Service) bool { return v.State == api.Down })
+		return s.count(incident.NoticeOpened) > 0 && s.w.isShownByAll(isDown, Inbound, Outbound)
 	})
-	s.must(ok, "every coordinator opens the outage")
+	s.must(ok, "every coordinator opens the outage, of inbound and outbound mail")
+	s.must(s.w.isShownByAll(isUp, Internal), "internal mail works")
 	n, opened := s.last(incident.NoticeOpened)
 	s.must(opened && n.Votes.Ballots != nil, "the vote is drawn")
 	if opened {
@@ -240,20 +263,20 @@ func (s *Story) playOutage(ctx context.Context) {
 		s.logEventf("PAGE        %s", n.Alert.Key())
 	}
 	s.pause(ctx, 4*time.Second)
-	s.must(len(s.w.Pager.Incidents()) == 1, "exactly one page, not %d", len(s.w.Pager.Incidents()))
+	s.must(len(s.w.Pager.Incidents()) == 1, "exactly one page for both directions, not %d", len(s.w.Pager.Incidents()))
 	s.must(s.count(incident.NoticeOpened) == 1, "one incident, not %d", s.count(incident.NoticeOpened))
 }
 
 func (s *Story) playRecovery(ctx context.Context) {
 	s.printHeading("Delivery resumes")
-	s.logEventf("the provider delivers again: %d mails wait in its queue", s.w.Provider.Queue())
+	s.logEventf("the gateway delivers again: %d mails wait in its queue", s.w.Gateway.Queue())
 	released := time.Now()
-	s.w.Provider.Release()
+	s.w.Gateway.Release()
 	// On a busy machine new mail may be slow for this clock. The incident is then lowered before it closes.
 	flows := s.until(ctx, 20*time.Second, func() bool { return s.count(incident.NoticeRecovering)+s.count(incident.NoticeLowered) > 0 })
 	s.must(flows, "the coordinators report that mail flows again")
 	ok := s.until(ctx, 40*time.Second, func() bool {
-		return s.count(incident.NoticeClosed) > 0 && s.w.isShownByAll(func(v api.Service) bool { return v.State == api.Up })
+		return s.count(incident.NoticeClosed) > 0 && s.w.isShownByAll(isUp)
 	})
 	s.must(ok, "every coordinator closes the incident")
 	n, closed := s.last(incident.NoticeClosed)
@@ -287,8 +310,8 @@ func (s *Story) countAccepted(action string) int {
 
 // finalTally returns the tally of a delivery incident, once all coordinators have a final one.
 func (w *World) finalTally() (t api.Tally, ok bool) {
-	for _, c := range w.Coords {
-		all := c.Daemon.Incidents()
+	for _, c := range w.Coordinators() {
+		all := c.Incidents()
 		i := slices.IndexFunc(all, api.Incident.IsDelivery)
 		if i < 0 || !all[i].Final {
 			return t, false

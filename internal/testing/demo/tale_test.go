@@ -14,24 +14,25 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/pagerdutytest"
-	"mailquorum/internal/testing/testnet"
 )
+
+// regions are those of a tale. The first three also coordinate.
+var regions = []string{"eu-west", "us-east", "ap-south", "sa-east", "eu-north"}
 
 // tale is a world to which things happen, line by line:
 //
 //	part 0 1 1 0 2         the regions, in order, are cut into parts
 //	join                   all find each other again
 //	provider fails         it refuses connections; or works
-//	crash NODE             without notifying the others
-//	leave NODE             it stops and notifies the others
-//	start NODE [empty]     again; with its disk, or an empty one
-//	thief AGENT            it stops, and a thief uses its key; "gone" brings it back
-//	clock AGENT 1h0m0s     its clock jumps by so much from the truth
+//	crash REGION           without notifying the others
+//	leave REGION           it stops and notifies the others
+//	start REGION [empty]   again; with its databases, or without
+//	thief REGION           it stops, and a thief uses its key; "gone" brings it back
+//	clock REGION 1h0m0s    its clock jumps by so much from the truth
 //	wait 1m0s              checks the invariants meanwhile
 //	expect 1               so many outages were opened until now
 type tale struct {
 	*bubble
-	net    *testnet.Network
 	told   []string
 	broken bool
 	mended time.Time // when the provider came back
@@ -43,7 +44,7 @@ type tale struct {
 }
 
 func newTale(b *bubble) *tale {
-	return &tale{bubble: b, net: b.opt.Fabric.(*testnet.Network), mended: time.Now()}
+	return &tale{bubble: b, mended: time.Now()}
 }
 
 // do runs one line.
@@ -58,9 +59,9 @@ func (s *tale) do(line string) {
 	case "provider":
 		s.provider(f[1] == "fails")
 	case "crash":
-		s.net.Isolate(f[1], true)
+		s.Hosts[f[1]].SetDown(true)
 		s.stop(f[1])
-		s.net.Isolate(f[1], false)
+		s.Hosts[f[1]].SetDown(false)
 	case "leave":
 		s.stop(f[1])
 	case "start":
@@ -68,9 +69,7 @@ func (s *tale) do(line string) {
 	case "thief":
 		s.thief(f[1])
 	case "clock":
-		s.mu.Lock()
-		s.ahead[f[1]] = s.duration(f[2])
-		s.mu.Unlock()
+		s.Hosts[f[1]].SetClockOffset(s.duration(f[2]))
 	case "wait":
 		for end := time.Now().Add(s.duration(f[1])); time.Now().Before(end); time.Sleep(5 * time.Second) {
 			s.check()
@@ -99,30 +98,26 @@ func (s *tale) duration(text string) time.Duration {
 // cut partitions the regions by their sides.
 func (s *tale) cut(sides []string) {
 	side := map[string]string{}
-	for i, g := range regions {
+	size := map[string]int{}
+	for i, region := range regions {
 		if i < len(sides) {
-			side[g.Name] = sides[i]
+			side[region] = sides[i]
 		}
+		size[side[region]]++
 	}
-	s.parted, s.minor = time.Now(), map[string]bool{}
-	for _, n := range s.Roster.Nodes {
-		with := 0
-		for _, g := range regions {
-			if side[g.Name] == side[n.Region] {
-				with++
-			}
-		}
-		s.minor[n.Name] = with < roster.QuorumSize(len(regions))
-	}
-	for i, a := range s.Roster.Nodes {
-		for _, b := range s.Roster.Nodes[:i] {
-			s.net.Cut(a.Name, b.Name, side[a.Region] != side[b.Region])
+
+	s.parted = time.Now()
+	s.minor = map[string]bool{}
+	for i, a := range regions {
+		s.minor[a] = size[side[a]] < roster.QuorumSize(len(regions))
+		for _, b := range regions[:i] {
+			s.Network.Cut(s.Hosts[a].Name, s.Hosts[b].Name, side[a] != side[b])
 		}
 	}
 }
 
 func (s *tale) provider(broken bool) {
-	if err := s.Provider.SetSMTPDown(broken); err != nil {
+	if err := s.Tenant.SetSMTPDown(broken); err != nil {
 		s.Error(err)
 	}
 	if s.broken && !broken {
@@ -132,20 +127,10 @@ func (s *tale) provider(broken bool) {
 }
 
 func (s *tale) stop(n string) {
-	var err error
-	switch c, a := s.Coords[n], s.Agents[n]; {
-	case c != nil:
-		delete(s.Coords, n)
-		err = c.Stop()
-	case a != nil:
-		delete(s.Agents, n)
-		err = a.Stop()
-	default:
+	if s.Hosts[n].Parts().Node == nil {
 		s.Fatalf("%s does not run", n)
 	}
-	if err != nil {
-		s.Error(err)
-	}
+	s.must(s.Hosts[n].Stop())
 	s.down = append(s.down, n)
 }
 
@@ -156,9 +141,9 @@ func (s *tale) restart(n string, empty bool) {
 	}
 	s.down = slices.Delete(s.down, i, i+1)
 	if empty {
-		files, err := filepath.Glob(filepath.Join(s.opt.Dir, n+"*"))
-		if err != nil {
-			s.Fatal(err)
+		files, err := filepath.Glob(s.Hosts[n].StatePath("*.db*"))
+		if len(files) == 0 {
+			s.Fatalf("%s has no databases (%v)", n, err)
 		}
 		for _, f := range files {
 			if err := os.Remove(f); err != nil {
@@ -166,9 +151,7 @@ func (s *tale) restart(n string, empty bool) {
 			}
 		}
 	}
-	if err := s.StartNode(n, nil); err != nil {
-		s.Fatal(err)
-	}
+	s.Hosts[n].Start()
 }
 
 // thief starts or stops a thief who sends reports with a stopped agent's key.
@@ -180,8 +163,8 @@ func (s *tale) thief(name string) {
 		return
 	}
 	boot := uint64(0)
-	for _, c := range s.Coords {
-		for _, n := range c.Daemon.Status().Nodes {
+	for _, c := range s.Coordinators() {
+		for _, n := range c.Status().Nodes {
 			if n.Name == name {
 				boot = max(boot, n.Boot)
 			}
@@ -193,9 +176,7 @@ func (s *tale) thief(name string) {
 	s.quit = func() {
 		end()
 		s.quit = nil
-		if err := s.StartNode(name, nil); err != nil {
-			s.Fatal(err)
-		}
+		s.Hosts[name].Start()
 	}
 }
 
@@ -209,9 +190,9 @@ func (s *tale) check() {
 	s.minority(incident.NoticeOpened)
 	s.minority(incident.NoticeClosed)
 	keys := map[uint64]string{}
-	for name, c := range s.Coords {
+	for name, c := range s.Coordinators() {
 		open := 0
-		for _, in := range c.Daemon.Incidents() {
+		for _, in := range c.Incidents() {
 			if !in.IsDelivery() {
 				continue
 			}
@@ -259,9 +240,9 @@ func (s *tale) minority(kind incident.NoticeKind) {
 // coordinators that run know them: one entry when they agree.
 func (s *tale) records() map[[2]uint64]bool {
 	all := map[[2]uint64]bool{}
-	for name := range s.Coords {
-		for _, m := range s.stores[name].ListMachines() {
-			machine := incident.NewMachine(s.Roster, api.Subject(m.Subject).Provider())
+	for name := range s.Coordinators() {
+		for _, m := range s.Hosts[name].Parts().Store.ListMachines() {
+			machine := incident.NewMachine(s.roster(), api.Subject(m.Subject).Provider())
 			if err := machine.Restore(m.Snapshot); err != nil {
 				s.Fatal(err)
 			}
@@ -277,16 +258,16 @@ func (s *tale) end() {
 	s.do("thief gone")
 	s.do("join")
 	s.do("provider works")
-	s.mu.Lock()
-	clear(s.ahead)
-	s.mu.Unlock()
+	for _, h := range s.Hosts {
+		h.SetClockOffset(0)
+	}
 	for len(s.down) > 0 {
 		s.do("start " + s.down[0])
 	}
 	s.within(time.Hour, "all is well, everywhere", func() bool {
 		s.check()
-		for _, c := range s.Coords {
-			for _, in := range c.Daemon.Incidents() {
+		for _, c := range s.Coordinators() {
+			for _, in := range c.Incidents() {
 				if in.State != "closed" {
 					return false
 				}

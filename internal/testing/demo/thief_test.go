@@ -3,7 +3,6 @@
 package demo
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"strings"
@@ -13,42 +12,42 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/config"
 	"mailquorum/internal/mesh"
+	"mailquorum/internal/node"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )
 
-// steal lets a thief join the mesh with the key of a node that is stopped.
-func (w *World) steal(t testing.TB, name string, receive func([]byte) bool) *mesh.Mesh {
-	t.Helper()
-	l, err := w.opt.Fabric.Listen(cmp.Or(w.Roster.Nodes[w.Roster.NodeIndex(name)].Address, name+":0"))
-	if err != nil {
-		t.Fatal(err)
-	}
+// steal lets a thief join the mesh with the key of a host that is stopped.
+func (b *bubble) steal(name string, receive func([]byte) bool) (*mesh.Mesh, roster.PrivateKey) {
+	b.Helper()
+	h := b.Hosts[name]
+	state, err := h.ReadState()
+	b.must(err)
+	l, err := h.Network().Listen(":" + config.MeshPort)
+	b.must(err)
+
 	var peers []mesh.Peer
-	for _, n := range w.Roster.Nodes {
-		peers = append(peers, mesh.Peer{Name: n.Name, Key: []byte(n.Key), Address: n.Address})
+	for _, n := range b.roster().Nodes {
+		peers = append(peers, node.MeshPeer(n))
 	}
-	m, err := mesh.Start(mesh.Config{Name: name, Key: w.keys[name].Crypto(), Peers: peers, Listener: l, Dial: w.opt.Fabric.Dial(name), Receive: receive})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m
+	m, err := mesh.Start(mesh.Config{Name: name, Key: state.Key.Crypto(), Peers: peers, Listener: l, Dial: h.Network().Dial, Receive: receive})
+	b.must(err)
+	return m, state.Key
 }
 
 // A thief has a coordinator's key, and that coordinator is gone. The thief forges receipts that show
 // the next outages' pages as sent, and as being sent. The thief also silences all services. The nodes
 // reject a silence of a year, and announce one of a week at once.
 func TestAStolenCoordinatorKeySilencesNobodyUnseen(t *testing.T) {
-	inBubble(t, func(b *bubble) {
-		const name = "coord-3"
-		node := b.Coords[name]
-		delete(b.Coords, name)
-		if err := node.Stop(); err != nil {
-			b.Fatal(err)
-		}
-		m := b.steal(b, name, func([]byte) bool { return false })
-		seal := func(k wire.Kind, body []byte) { m.Send(wire.Seal(b.Roster.Cluster, k, name, b.keys[name], body)) }
+	inBubble(t, smallFile, func(b *bubble) {
+		const name = "ap-south"
+		b.must(b.Hosts[name].Stop())
+		m, key := b.steal(name, func([]byte) bool { return false })
+		cluster := b.roster().Cluster
+		seal := func(k wire.Kind, body []byte) { m.Send(wire.Seal(cluster, k, name, key, body)) }
 		silence := func(id string, lasts time.Duration) {
 			now := time.Now().UTC().Truncate(time.Second)
 			body, err := json.Marshal(api.Remark{ID: id, Made: now, Kind: api.Silence, Author: "root", From: now, Until: now.Add(lasts)})
@@ -69,8 +68,8 @@ func TestAStolenCoordinatorKeySilencesNobodyUnseen(t *testing.T) {
 						continue // repeat only the lies about the current outage
 					}
 					for action, revision := range map[string]string{"trigger": "outage-0", "resolve": ""} {
-						alert := api.AlertID{Cluster: b.Roster.Cluster, Subject: api.NewSubject(api.SubjectDelivery, "acme"), Epoch: uint64(epoch + 1)}
-						seal(wire.KindPage, wire.Marshal(&wire.Receipt{Alert: alert.ToWire(), Action: action, Revision: revision, Destination: "pagerduty", State: uint8(1 + 2*(epoch%2)), Attempt: n, At: time.Now().UnixMilli()}))
+						alert := api.AlertID{Cluster: cluster, Subject: api.NewSubject(api.SubjectDelivery, "acme"), Epoch: uint64(epoch + 1)}
+						seal(wire.KindPage, wire.Marshal(&wire.Receipt{Alert: alert.ToWire(), Action: action, Revision: revision, Destination: "on-call", State: uint8(1 + 2*(epoch%2)), Attempt: n, At: time.Now().UnixMilli()}))
 					}
 				}
 				time.Sleep(5 * time.Second)
@@ -78,10 +77,10 @@ func TestAStolenCoordinatorKeySilencesNobodyUnseen(t *testing.T) {
 		})
 		time.Sleep(time.Minute)
 		for epoch := 1; epoch <= 2; epoch++ { // one that it is about to page, and one that it has paged
-			b.Provider.SetSMTPDown(true)
+			b.closeSMTP()
 			b.within(3*time.Minute, "outage", b.state(api.Down))
 			b.within(time.Minute, "page", func() bool { return len(b.Pager.Incidents()) == epoch })
-			b.Provider.SetSMTPDown(false)
+			b.openSMTP()
 			b.within(30*time.Minute, "closed", b.state(api.Up))
 			b.within(5*time.Minute, "resolve", func() bool { return !b.Pager.Incidents()[epoch-1].Open() })
 			past.Add(1)
@@ -91,12 +90,12 @@ func TestAStolenCoordinatorKeySilencesNobodyUnseen(t *testing.T) {
 		lies.Wait()
 		silence("week", 7*24*time.Hour)
 		b.within(time.Minute, "people are told of the silence", func() bool { return len(b.Pager.Incidents()) == 3 })
-		if told := b.Pager.Incidents()[2]; told.Severity != "info" || !strings.Contains(told.Summary, `"root", through coord-3`) {
+		if told := b.Pager.Incidents()[2]; told.Severity != "info" || !strings.Contains(told.Summary, `"root", through ap-south`) {
 			b.Errorf("told of the silence: %+v", told)
 		}
-		b.Provider.SetSMTPDown(true)
+		b.closeSMTP()
 		b.within(3*time.Minute, "outage", b.state(api.Down))
-		if _, err := b.Coords["coord-2"].Daemon.AddRemark(api.Remark{Kind: api.End, Of: "week", Author: "ann"}); err != nil {
+		if _, err := b.coordinator("us-east").AddRemark(api.Remark{Kind: api.End, Of: "week", Author: "ann"}); err != nil {
 			b.Error(err)
 		}
 		b.within(time.Minute, "page, when the silence is ended", func() bool { return len(b.Pager.Incidents()) == 4 })
@@ -111,7 +110,8 @@ func TestAStolenCoordinatorKeySilencesNobodyUnseen(t *testing.T) {
 // until end is called.
 func (s *tale) speak(name string, boot uint64) (end func()) {
 	heard := make(chan []byte, 1024)
-	m := s.steal(s, name, func(raw []byte) bool {
+	members := s.roster()
+	m, key := s.steal(name, func(raw []byte) bool {
 		select {
 		case heard <- raw:
 		default:
@@ -121,7 +121,7 @@ func (s *tale) speak(name string, boot uint64) (end func()) {
 	stop, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
-		board, epoch := wire.NewBoard(s.Roster, name), uint64(1)
+		board, epoch := wire.NewBoard(members, name), uint64(1)
 		tick := time.NewTicker(time.Second)
 		defer tick.Stop()
 		for seq := uint64(1); ; {
@@ -137,9 +137,9 @@ func (s *tale) speak(name string, boot uint64) (end func()) {
 					epoch = max(epoch, entry.Report.Votes[0].Epoch)
 				}
 			case now := <-tick.C:
-				r := wire.Report{Roster: s.Roster.Hash(), Boot: boot, Seq: seq, Wall: now.UnixMilli(), Echo: board.Echo(),
+				r := wire.Report{Roster: members.Hash(), Boot: boot, Seq: seq, Wall: now.UnixMilli(), Echo: board.Echo(),
 					Votes: []wire.Vote{{Question: wire.Delivery, Opinion: vote.Down, Epoch: epoch, Reason: vote.Refused, Since: now.UnixMilli(), Weight: 1000}}}
-				m.Send(r.Seal(s.Roster.Cluster, name, s.keys[name]))
+				m.Send(r.Seal(members.Cluster, name, key))
 				seq++
 			}
 		}

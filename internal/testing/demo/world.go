@@ -1,194 +1,137 @@
-// Package demo runs a cluster in one process: a mail provider with faults, five regions,
-// three coordinators on a real mesh, and a paging service. `mailquorum demo` plays an
-// outage over loopback. The tests run the same cluster in virtual time on an in-memory
-// network.
+// Package demo runs a monitor and all that it talks to in one process, on a network in memory. Its hosts
+// start from a mailquorum.yaml, by the steps of `region add`, `join`, `run` and `apply`. `mailquorum demo`
+// plays an outage in real time. The tests run whole clusters in virtual time.
+//
+//	internet.go  the mail systems of a tenant, its gateway and two outside providers, with their faults
+//	world.go     the file, and the servers of destinations and controls
+//	host.go      a host with its directories and its daemon
+//	story.go     the demo's story, which play.go runs
 package demo
 
 import (
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log"
-	"log/slog"
+	"maps"
 	"net"
 	"net/http"
-	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
-	"mailquorum/agent"
-	"mailquorum/agent/journal"
 	"mailquorum/coordinator"
-	"mailquorum/coordinator/history"
 	"mailquorum/coordinator/incident"
-	"mailquorum/coordinator/notify"
-	"mailquorum/coordinator/notify/pagerduty"
-	"mailquorum/coordinator/store"
-	"mailquorum/internal/api"
-	"mailquorum/internal/node"
-	"mailquorum/internal/roster"
-	"mailquorum/internal/secret"
-	"mailquorum/internal/telemetry"
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/coordinator/web"
+	"mailquorum/internal/setup"
 	"mailquorum/internal/testing/pagerdutytest"
 	"mailquorum/probes"
-	"mailquorum/probes/control"
-	"mailquorum/probes/imap"
-	"mailquorum/probes/smtp"
 )
 
-// Service is the name of the one service in the world.
-const Service = "acme-inbound"
+// File watches Domain from three regions. It ends with them, so that MoreRegions can follow.
+const File = `name: demo
+accounts:
+  inside:    {username: canary@example.test, smtp: mail.tenant.test, imap: mail.tenant.test}
+  outside-1: {username: canary@outside-1.test, smtp: mail.outside-1.test, imap: mail.outside-1.test}
+  outside-2: {username: canary@outside-2.test, smtp: mail.outside-2.test, imap: mail.outside-2.test}
+domains:
+  example.test: {account: inside, outside: [outside-1, outside-2], gateway: acme}
+destinations:
+  on-call: {type: pagerduty, url: "https://on-call.pager.test"}
+  room:    {type: slack, allow: [10.0.0.0/8]}
+alerts: {page: [on-call, room], ticket: [room]}
+controls: ["tls://control-1.test", "tls://control-2.test", "tls://control-3.test"]
+regions:
+  eu-west:  {address: eu-west.monitor.test}
+  us-east:  {address: us-east.monitor.test}
+  ap-south: {address: ap-south.monitor.test}
+`
 
-// regions of the world, with their failure domains.
-var regions = []roster.Region{
-	{Name: "eu-west", Domain: "cloud-a"}, {Name: "us-east", Domain: "cloud-a"}, {Name: "ap-south", Domain: "cloud-b"},
-	{Name: "sa-east", Domain: "cloud-b"}, {Name: "eu-north", Domain: "cloud-c"},
-}
+// MoreRegions are two regions that only call out.
+const MoreRegions = `  sa-east:  {}
+  eu-north: {}
+`
 
+// The services of File.
 const (
-	routingKey   = "demo0000demo0000demo0000demo0000"
-	providerHost = "mail.acme.test"
-	pagerHost    = "events.pager.test"
-	coordinators = 3
+	Inbound  = Domain + "-inbound"
+	Outbound = Domain + "-outbound"
+	Internal = Domain + "-internal"
 )
 
-// Options configure a World.
+// apiToken is the secret api-token.
+const apiToken = "demo-demo-demo-demo"
+
+// secrets are those of File, and of the account spare and the destination other-team, which tests add.
+var secrets = map[string]string{
+	"inside": Password, "outside-1": Password, "outside-2": Password, "spare": Password, "api-token": apiToken,
+	"on-call": "demo0000demo0000demo0000demo0000", "other-team": "team0000team0000team0000team0000", "room": "https://chat.test/hook",
+}
+
+// Options configure a World. Dir and File are required.
 type Options struct {
-	Fabric   Fabric
-	Dir      string // for the databases
-	Timing   roster.Timing
-	Transit  time.Duration // the provider's healthy delay
-	Controls int           // targets outside the provider; three or more are advised
-	Version  string
-	Log      *slog.Logger
-	Observe  func(node string, n incident.Notice) // may be nil
-	Ahead    func(node string) time.Duration      // offset of an agent's clock; may be nil
-	Pages    []notify.Route                       // besides the paging service
+	Dir     string        // for the hosts' directories
+	File    string        // the text of mailquorum.yaml
+	Transit time.Duration // how long each mail server delays healthy mail
+	Version string        // of the program
+
+	Log     io.Writer                              // of all daemons and commands; nil: none
+	Observe func(region string, n incident.Notice) // each decision of a coordinator; may be nil
+	Buttons []web.Button                           // on the status pages
 }
 
-// World is a running cluster with its provider and paging service.
+// World is a monitor with its surroundings. Its hosts run in the background, but only one goroutine
+// may add them.
 type World struct {
-	opt      Options
-	Roster   *roster.Roster
-	Provider *mailtest.Provider
-	Pager    *pagerdutytest.Server
-	Agents   map[string]*Node[*agent.Agent]
-	Coords   map[string]*Node[*coordinator.Coordinator]
+	*Internet
+	Pager     *pagerdutytest.Server // at https://on-call.pager.test
+	OtherTeam *pagerdutytest.Server // at https://other-team.pager.test
+	Room      *Room                 // at https://chat.test
 
-	ca        *mailtest.CA
-	keys      map[string]roster.PrivateKey
-	targets   []control.Target
-	pagerURL  string
-	journals  map[string]*journal.Journal
-	histories map[string]*history.History
-	stores    map[string]*store.Store
-	closers   []func() error
+	Laptop *Host            // has the file, its secrets and the signing key, and runs no daemon
+	Hosts  map[string]*Host // by region
+
+	opt     Options
+	servers []*http.Server
 }
 
-// Node is a daemon of the world, which can be stopped and started again.
-type Node[T any] struct {
-	Daemon  T
-	Metrics *telemetry.Metrics
-	stop    context.CancelFunc
-	done    chan struct{}
-	close   func() error
-}
-
-// Stop ends the daemon and closes its databases.
-func (n *Node[T]) Stop() error {
-	n.stop()
-	<-n.done
-	return n.close()
-}
-
-// NewWorld builds and starts everything.
+// NewWorld starts all but the monitor, and writes the file and its secrets on the laptop. Close ends it.
 func NewWorld(opt Options) (*World, error) {
-	w := &World{opt: opt, Agents: map[string]*Node[*agent.Agent]{}, Coords: map[string]*Node[*coordinator.Coordinator]{},
-		keys: map[string]roster.PrivateKey{}, journals: map[string]*journal.Journal{}, histories: map[string]*history.History{}, stores: map[string]*store.Store{}}
-	if err := w.start(); err != nil {
+	internet, err := StartInternet(opt.Transit)
+	if err != nil {
+		return nil, err
+	}
+	w := &World{Internet: internet, Pager: &pagerdutytest.Server{}, OtherTeam: &pagerdutytest.Server{}, Room: &Room{}, Hosts: map[string]*Host{}, opt: opt}
+	w.Laptop = w.NewHost("laptop")
+
+	errs := []error{w.Laptop.WriteConfig(opt.File)}
+	for host, h := range map[string]http.Handler{
+		"on-call.pager.test": w.Pager, "other-team.pager.test": w.OtherTeam, "chat.test": w.Room,
+		"control-1.test": http.NotFoundHandler(), "control-2.test": http.NotFoundHandler(), "control-3.test": http.NotFoundHandler(),
+	} {
+		errs = append(errs, w.serveHTTPS(host, h))
+	}
+
+	if err := errors.Join(errs...); err != nil {
 		return nil, errors.Join(err, w.Close())
 	}
 	return w, nil
 }
 
-func (w *World) start() error {
-	for _, start := range []func() error{w.startProvider, w.startControls, w.startPager} {
-		if err := start(); err != nil {
-			return err
-		}
-	}
-	listeners, err := w.buildRoster()
+func (w *World) serveHTTPS(host string, h http.Handler) error {
+	cert, err := w.CA.Leaf(host)
 	if err != nil {
 		return err
 	}
-	for _, n := range w.Roster.Nodes {
-		if err := w.StartNode(n.Name, listeners[n.Name]); err != nil {
-			return fmt.Errorf("starting %s: %w", n.Name, err)
-		}
-	}
-	return nil
-}
-
-func (w *World) startProvider() (err error) {
-	if w.ca, err = mailtest.NewCA(); err != nil {
-		return err
-	}
-	users := make([]mailtest.User, len(regions))
-	for i, g := range regions {
-		users[i] = mailtest.User{Name: "canary-" + g.Name, Password: "demo-" + g.Name}
-	}
-	w.Provider, err = mailtest.StartProvider(mailtest.ProviderConfig{
-		Listen: w.opt.Fabric.Listen,
-		Host:   providerHost, Domain: "acme.test", SMTPS: providerHost + ":0", IMAPS: providerHost + ":0",
-		Users: users, CA: w.ca,
-	})
-	if err != nil {
-		return fmt.Errorf("starting the provider: %w", err)
-	}
-	w.closers = append(w.closers, w.Provider.Close)
-	w.Provider.Set(mailtest.Delay(w.opt.Transit))
-	return nil
-}
-
-// listen opens any port of a host, and returns the address to dial.
-func (w *World) listen(host string) (net.Listener, string, error) {
-	l, err := w.opt.Fabric.Listen(host + ":0")
-	if err != nil {
-		return nil, "", err
-	}
-	_, port, err := net.SplitHostPort(l.Addr().String())
-	return l, net.JoinHostPort(host, port), err
-}
-
-// startControls starts TLS servers for the agents' control probes.
-func (w *World) startControls() error {
-	for i := range w.opt.Controls {
-		host := fmt.Sprintf("control-%d.test", i+1)
-		cert, err := w.ca.Leaf(host)
-		if err != nil {
-			return err
-		}
-		l, address, err := w.listen(host)
-		if err != nil {
-			return err
-		}
-		w.targets = append(w.targets, control.Target{Name: fmt.Sprintf("control-%d", i+1), Kind: control.TLS, Address: address})
-		w.serve(tls.NewListener(l, &tls.Config{Certificates: []tls.Certificate{cert}}), http.NotFoundHandler())
-	}
-	return nil
-}
-
-func (w *World) startPager() error {
-	l, address, err := w.listen(pagerHost)
+	l, err := w.Network.Listen(host + ":443")
 	if err != nil {
 		return err
 	}
-	w.Pager = &pagerdutytest.Server{}
-	w.pagerURL = "http://" + address
-	w.serve(l, w.Pager)
+
+	w.serve(tls.NewListener(l, &tls.Config{Certificates: []tls.Certificate{cert}}), h)
 	return nil
 }
 
@@ -196,174 +139,107 @@ func (w *World) startPager() error {
 func (w *World) serve(l net.Listener, h http.Handler) {
 	srv := &http.Server{Handler: h, ReadHeaderTimeout: 5 * time.Second, ErrorLog: log.New(io.Discard, "", 0)}
 	go srv.Serve(l)
-	w.closers = append(w.closers, srv.Close)
+	w.servers = append(w.servers, srv)
 }
 
-// buildRoster makes keys, opens the coordinators' mesh ports and writes the roster.
-func (w *World) buildRoster() (map[string]net.Listener, error) {
-	w.Roster = &roster.Roster{Cluster: "demo", Regions: regions, Timing: w.opt.Timing,
-		Services: []roster.Service{{Name: Service, Provider: "acme"}}}
-	listeners := map[string]net.Listener{}
-	add := func(name string, role roster.Role, region string) error {
-		w.keys[name] = roster.GenerateKey()
-		n := roster.Node{Name: name, Role: role, Region: region, Key: w.keys[name].Public()}
-		if role == roster.Coordinator {
-			l, address, err := w.listen(name)
-			if err != nil {
-				return err
-			}
-			listeners[name], n.Address = l, address
-		}
-		w.Roster.Nodes = append(w.Roster.Nodes, n)
-		return nil
+// StartCluster gives each region that lacks one a host, by StartHosts, and applies the laptop's file. It blocks
+// until their canaries have arrived, and fails unless all regions are members then.
+func (w *World) StartCluster(ctx context.Context) error {
+	if err := w.StartHosts(ctx, w.Laptop); err != nil {
+		return err
 	}
-	for _, g := range regions {
-		if err := add("agent-"+g.Name, roster.Agent, g.Name); err != nil {
-			return nil, err
-		}
+
+	result, err := w.Laptop.Apply(ctx, setup.Options{})
+	if err == nil && !result.IsComplete() {
+		return fmt.Errorf("not every region runs version %d: %+v", result.Version, result.Regions)
 	}
-	for i := range coordinators {
-		if err := add(fmt.Sprintf("coord-%d", i+1), roster.Coordinator, regions[i].Name); err != nil {
-			return nil, err
-		}
-	}
-	return listeners, w.Roster.Validate()
+	return err
 }
 
-// StartNode starts a node. l is a coordinator's mesh listener. If it is nil, StartNode
-// opens one.
-func (w *World) StartNode(name string, l net.Listener) error {
-	n, ok := w.Roster.Node(name)
-	if !ok {
-		return fmt.Errorf("no node is named %q", name)
+// StartHosts invites the regions of a signer's file that lack a host, and starts one for each. They have
+// no vote before the next Apply.
+func (w *World) StartHosts(ctx context.Context, signer *Host) error {
+	invitations, err := signer.Invite(ctx, setup.InviteOptions{})
+	if err != nil {
+		return err
 	}
-	if n.Role == roster.Agent {
-		return w.startAgent(n)
-	}
-	if l == nil {
-		var err error
-		if l, err = w.opt.Fabric.Listen(n.Address); err != nil {
+
+	for _, inv := range invitations {
+		h := w.NewHost(inv.Region)
+		if err := h.Join(inv); err != nil {
 			return err
 		}
+		w.Hosts[inv.Region] = h
+		h.Start()
 	}
-	return w.startCoordinator(n, l)
-}
-
-func (w *World) startAgent(n roster.Node) error {
-	j, err := journal.Open(filepath.Join(w.opt.Dir, n.Name+".db"))
-	if err != nil {
-		return err
-	}
-	user := "canary-" + n.Region
-	pass := secret.New("demo-" + n.Region)
-	dial := w.opt.Fabric.Dial(n.Name)
-	trust := &tls.Config{RootCAs: w.ca.CertPool()}
-	m := telemetry.NewMetrics(w.opt.Version)
-	route := agent.Route{Name: n.Region + "-acme", Service: Service, To: user + "@acme.test", Mailbox: "canaries",
-		Submit: smtp.Config{Address: w.Provider.Addr("smtps"), TLS: smtp.Implicit, TLSConfig: trust, Username: user, Password: pass,
-			From: user + "@acme.test", To: user + "@acme.test", Hello: n.Name + ".test", Dial: dial, Timeout: w.opt.Timing.Interval}}
-	var ahead func() time.Duration
-	if w.opt.Ahead != nil {
-		ahead = func() time.Duration { return w.opt.Ahead(n.Name) }
-	}
-	nd, err := node.New(node.Config{Roster: w.Roster, Name: n.Name, Key: w.keys[n.Name], Dial: dial, Metrics: m, Log: w.opt.Log, ClockOffset: ahead})
-	if err != nil {
-		return errors.Join(err, j.Close())
-	}
-	a, err := agent.New(agent.Config{
-		Node: nd, Journal: j, Dial: dial,
-		Controls: w.targets, ControlTLS: trust,
-		Mailboxes: []imap.Config{{Name: "canaries", Address: w.Provider.Addr("imaps"), TLS: imap.Implicit, TLSConfig: trust,
-			Username: user, Password: pass, Dial: dial, Log: w.opt.Log, Watchdog: 10 * time.Second, Backoff: w.opt.Timing.Interval}},
-		Routes: []agent.Route{route},
-	})
-	if err != nil {
-		return errors.Join(err, j.Close())
-	}
-	w.journals[n.Name] = j
-	w.Agents[n.Name] = run(a, m, nd.Run, j.Close, w.opt.Log)
 	return nil
 }
 
-func (w *World) startCoordinator(n roster.Node, l net.Listener) error {
-	st, err := store.Open(filepath.Join(w.opt.Dir, n.Name+".db"), w.opt.Log)
-	if err != nil {
-		return err
-	}
-	bk, err := history.Open(filepath.Join(w.opt.Dir, n.Name+"-history.db"), w.opt.Log)
-	if err != nil {
-		return errors.Join(err, st.Close())
-	}
-	closer := func() error { return errors.Join(bk.Close(), st.Close()) }
-	m := telemetry.NewMetrics(w.opt.Version)
-	pd, err := w.pagerDuty(n.Name)
-	if err != nil {
-		return errors.Join(err, closer())
-	}
-	var observe func(incident.Notice)
-	if w.opt.Observe != nil {
-		observe = func(x incident.Notice) { w.opt.Observe(n.Name, x) }
-	}
-	nd, err := node.New(node.Config{Roster: w.Roster, Name: n.Name, Key: w.keys[n.Name], Listener: l, Dial: w.opt.Fabric.Dial(n.Name), Metrics: m, Log: w.opt.Log})
-	if err != nil {
-		return errors.Join(err, closer())
-	}
-	c, err := coordinator.New(coordinator.Config{
-		Node: nd, Store: st, History: bk, Pages: append([]notify.Route{{To: pd, Subjects: []string{string(api.LevelOutage), string(api.LevelBlind)}}}, w.opt.Pages...),
-		Version: w.opt.Version, Observe: observe,
-	})
-	if err != nil {
-		return errors.Join(err, closer())
-	}
-	w.histories[n.Name], w.stores[n.Name] = bk, st
-	w.Coords[n.Name] = run(c, m, nd.Run, closer, w.opt.Log)
-	return nil
-}
-
-// run starts a daemon on a goroutine of its own.
-func run[T any](d T, m *telemetry.Metrics, f func(context.Context) error, closer func() error, lg *slog.Logger) *Node[T] {
-	ctx, cancel := context.WithCancel(context.Background())
-	n := &Node[T]{Daemon: d, Metrics: m, stop: cancel, done: make(chan struct{}), close: closer}
-	go func() {
-		defer close(n.done)
-		if err := f(ctx); err != nil {
-			lg.Error("a daemon failed", "err", err)
+// Coordinators returns the coordinators that run, by region. A reload replaces them.
+func (w *World) Coordinators() map[string]*coordinator.Coordinator {
+	all := map[string]*coordinator.Coordinator{}
+	for region, h := range w.Hosts {
+		if c := h.Parts().Coordinator; c != nil {
+			all[region] = c
 		}
-	}()
-	return n
+	}
+	return all
 }
 
-// Close stops everything, the daemons first.
-func (w *World) Close() error {
-	var errs []error
-	for _, n := range w.Agents {
-		errs = append(errs, n.Stop())
-	}
-	for _, n := range w.Coords {
-		errs = append(errs, n.Stop())
-	}
-	for _, closer := range slices.Backward(w.closers) {
-		errs = append(errs, closer())
-	}
-	return errors.Join(errs...)
-}
+// Regions returns the sorted names of the regions that have a host.
+func (w *World) Regions() []string { return slices.Sorted(maps.Keys(w.Hosts)) }
 
-// CountPending counts all agents' unresolved canaries that were sent before the given
-// time.
+// CountPending counts the unresolved canaries that the running agents have sent before a time.
 func (w *World) CountPending(before time.Time) (n int, err error) {
-	for _, j := range w.journals {
-		err = errors.Join(err, j.EachUnfinished(time.Time{}, func(c probes.Canary) {
-			neverLeft := c.Outcome == probes.Unknown && c.Accepted.IsZero() // its region had no network
-			if c.Sent.Before(before) && !neverLeft {
-				n++
-			}
-		}))
+	count := func(c probes.Canary) {
+		neverLeft := c.Outcome == probes.Unknown && c.Accepted.IsZero() // its region had no network
+		if c.Sent.Before(before) && !neverLeft {
+			n++
+		}
+	}
+
+	for _, h := range w.Hosts {
+		if j := h.Parts().Journal; j != nil {
+			err = errors.Join(err, j.EachUnfinished(time.Time{}, count))
+		}
 	}
 	return n, err
 }
 
-// pagerDuty returns a coordinator's destination.
-func (w *World) pagerDuty(node string) (notify.Destination, error) {
-	return pagerduty.New(pagerduty.Config{RoutingKey: secret.New(routingKey), URL: w.pagerURL,
-		Transport: &http.Transport{DialContext: w.opt.Fabric.Dial(node), DisableKeepAlives: true}})
+// Close stops everything, the daemons first. It returns their errors too.
+func (w *World) Close() error {
+	var errs []error
+	for _, h := range w.Hosts {
+		errs = append(errs, h.Stop())
+	}
+	for _, srv := range w.servers {
+		errs = append(errs, srv.Close())
+	}
+	return errors.Join(append(errs, w.Internet.Close())...)
+}
+
+// Room is the incoming webhook of a chat room. It is safe for concurrent use.
+type Room struct {
+	mu       sync.Mutex
+	messages []string
+}
+
+// ServeHTTP takes a message in Slack's format.
+func (r *Room) ServeHTTP(w http.ResponseWriter, req *http.Request) {
+	var message struct{ Text string }
+	if err := json.NewDecoder(req.Body).Decode(&message); err != nil {
+		http.Error(w, "invalid_payload", http.StatusBadRequest)
+		return
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.messages = append(r.messages, message.Text)
+}
+
+// Messages returns the texts so far, oldest first.
+func (r *Room) Messages() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.messages)
 }

@@ -3,295 +3,265 @@
 package integration
 
 import (
-	"cmp"
+	"bytes"
+	"encoding/json"
 	"fmt"
-	"net"
-	"os"
+	"maps"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/api"
+	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/vote"
 )
 
+// regions are the names that a test's file may use. The first is at mon1, and so on.
+var regions = []string{"eu-west", "us-east", "ap-south", "sa-east", "af-south"}
+
+// placeOf returns the host of a region.
+func placeOf(region string) string { return fmt.Sprint("mon", 1+slices.Index(regions, region)) }
+
+// addressOf returns the IP address of a region's host.
+func addressOf(region string) string {
+	return fmt.Sprintf("10.0.%d.2", 1+slices.Index(regions, region))
+}
+
+// Parts of a file.
 const (
-	service    = "mail-inbound"
-	routingKey = "R1integrationMarker0123456789abc"
+	// oneRoute is the service "mail". The first three regions have the logins agent1 to agent3.
+	oneRoute = `accounts:
+  inside:
+    username: agent1@customer.test
+    smtp: mail.tenant.test
+    imap: mail.tenant.test
+    logins: {us-east: {username: agent2@customer.test}, ap-south: {username: agent3@customer.test}}
+routes:
+  mail: {from: inside, to: inside}
+`
+	threeRegions = `regions:
+  eu-west:  {address: mon1.monitor.test}
+  us-east:  {address: mon2.monitor.test}
+  ap-south: {address: mon3.monitor.test}
+`
+	onePager = "destinations:\n  on-call: {type: pagerduty}\n"
+
+	// quickTiming is the fastest that leaves the nodes' own times as they are, so a busy machine is no outage.
+	quickTiming = "interval: 8s\ndeadline: 1m\n"
+
+	// smallFile is a whole monitor that needs only the lab's tenant.
+	smallFile = oneRoute + threeRegions + onePager + controls + quickTiming
 )
 
-// regions of the cluster, in three failure domains; agent i votes for region i with the account
-// agent<i+1>.
-var regions = []struct{ name, domain string }{
-	{"eu-west", "cloud-a"}, {"eu-north", "cloud-a"}, {"us-east", "cloud-b"}, {"us-west", "cloud-b"}, {"ap-south", "cloud-c"},
-}
-
-// timing is a real monitor's, fifteen times faster where a busy machine allows.
-const timing = `timing:
-  interval: 4s
-  deadline: 20s
-  drought: 5s
-  tau: 2s
-  report: 500ms
-  alert: 200ms
-  fresh: 4s
-  confirm: 500ms
-  close_hold: 4s
-  linger: 40s
-  regional: 20s
-  blind: 60s
-  rank: 1s
-  settle: 2s
-  reopen: 1s
-  control: 4s
-`
-
-// cluster is five agents and three coordinators, each a process of its own,
-// around one real provider and a stand-in for PagerDuty.
+// cluster is a monitor in a lab: a daemon on each region's host, and the file at the center, as on a laptop.
 type cluster struct {
-	authority string // file of the controls' certificate authority
-
-	*provider
-	net      *network // nil: all are on loopback
-	dir      string
-	program  string
-	timing   string   // of the roster; "": timing
-	said     []string // the output of commands
-	proxies  [2]*proxy
-	traces   *traces
-	database *database // of the history of the first two coordinators; nil: all have files
-	nodes    map[string]*daemon
-	agents   []string
-	coords   []string
+	*lab
+	dir     string // of the file, its secrets and the signing key; each host has a directory below
+	program string
+	file    *config.File
+	secrets map[string]string
+	nodes   map[string]*daemon // by region
+	said    []string           // the output of commands
 }
 
-// startCluster builds the program, configures and starts everything.
-func startCluster(t *testing.T) *cluster {
-	t.Helper()
-	dir := room(t)
-	return launch(t, &cluster{dir: dir, program: build(t, dir), provider: startProvider(t, dir, freePorts(t)), database: startDatabase(t)})
-}
+// newCluster writes a file with its secrets, and starts nothing. It knows the passwords of the lab's accounts,
+// and the secrets of the destinations on-call and room. more are further secrets, by name.
+func newCluster(l *lab, file string, more map[string]string) *cluster {
+	l.Helper()
+	c := &cluster{lab: l, dir: room(l), nodes: map[string]*daemon{}, secrets: map[string]string{"on-call": routingKey, "room": chatURL}}
+	c.program = build(l, c.dir)
+	c.writeFile(file)
 
-// launch configures and starts the nodes and the servers around them.
-func launch(t *testing.T, c *cluster) *cluster {
-	t.Helper()
-	c.nodes = map[string]*daemon{}
-	for i := range regions {
-		c.agents = append(c.agents, fmt.Sprintf("agent-%d", i+1))
-	}
-	for i := range 3 {
-		c.coords = append(c.coords, fmt.Sprintf("coord-%d", i+1))
-	}
-	c.proxies = [2]*proxy{startProxy(t, c.host("standin"), c.address(465)), startProxy(t, c.host("standin"), c.address(993))}
-	c.traces = startTraces(t, c.host("standin"))
-	controls, authority := startControls(t, c.dir, c.outside())
-	c.authority = authority
-	pager, err := net.Listen("tcp", c.http("standin"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	go pagerdutytest.Serve(t.Context(), pager, &pagerdutytest.Server{})
-	if c.net != nil {
-		c.net.lend(fmt.Sprint(c.base + httpPorts))
-	}
-	c.writeRoster(t)
-	for i, name := range c.agents {
-		c.writeAgent(t, name, i, controls)
-	}
-	for i, name := range c.coords {
-		c.writeCoordinator(t, name, i)
-	}
-	for _, name := range append(c.agents, c.coords...) {
-		c.must(t, "config", "check", name+".yaml")
-		role := "agent"
-		if strings.HasPrefix(name, "coord") {
-			role = "coordinator"
-		}
-		c.nodes[name] = &daemon{name: name, log: c.file(name + ".log"), path: c.program, args: []string{role, "--config", c.file(name + ".yaml")},
-			env: []string{"SSL_CERT_FILE=" + authority, "OTEL_EXPORTER_OTLP_ENDPOINT=" + c.traces.URL}}
-		if c.net != nil {
-			c.net.place(c.nodes[name], c.region(name))
+	for name, a := range c.file.Accounts {
+		c.secrets[name] = passwordOf(a.Username)
+		for region, login := range a.Logins {
+			c.secrets[name+"."+region] = passwordOf(login.Username)
 		}
 	}
-	t.Cleanup(func() { c.stop(t) })
-	for _, d := range c.all() {
-		if err := d.start(); err != nil {
-			t.Fatal(err)
-		}
+	maps.Copy(c.secrets, more)
+	for name, value := range c.secrets {
+		putFile(l.T, c.path(config.SecretsDir, name), value+"\n")
 	}
+	mustRun(l, exec.Command("chmod", "700", c.path(config.SecretsDir)))
 	return c
 }
 
-// all lists the nodes in the order of the roster.
-func (c *cluster) all() []*daemon {
-	var out []*daemon
-	for _, name := range append(c.agents, c.coords...) {
-		out = append(out, c.nodes[name])
+func passwordOf(username string) string {
+	user, _, _ := strings.Cut(username, "@")
+	return "secret-" + user
+}
+
+// startCluster sets a monitor up as people do, and waits until all regions vote up.
+func startCluster(l *lab, file string, more map[string]string) *cluster {
+	l.Helper()
+	c := newCluster(l, file, more)
+	c.must("region", "add", "--wait", patience.String())
+
+	for region := range c.file.Regions {
+		cmd := l.command(placeOf(region), c.program, "run", "--join", c.path(region+".join"), "--config", c.path(region, config.FileName))
+		cmd.Env = append(cmd.Env, "OTEL_EXPORTER_OTLP_ENDPOINT=https://traces.service.test")
+		c.nodes[region] = l.startDaemon(region, cmd)
+	}
+
+	c.apply()
+	c.awaitVotes(vote.Up)
+	return c
+}
+
+// startSmallCluster starts smallFile in a lab of its own.
+func startSmallCluster(t *testing.T) *cluster {
+	t.Helper()
+	return startCluster(startLab(t, "tenant"), smallFile, nil)
+}
+
+func (c *cluster) path(names ...string) string { return filepath.Join(c.dir, filepath.Join(names...)) }
+
+func (c *cluster) writeFile(text string) {
+	c.Helper()
+	var err error
+	if c.file, err = config.Parse(config.FileName, []byte(text)); err != nil {
+		c.Fatal(err)
+	}
+	putFile(c.T, c.path(config.FileName), text)
+}
+
+// apply applies the file, and wants every region to run it.
+func (c *cluster) apply() {
+	c.Helper()
+	c.Logf("apply:\n%s", c.must("apply", "--wait", patience.String()))
+}
+
+// try runs the program beside the file, and returns its output and its exit code.
+func (c *cluster) try(args ...string) (stdout, stderr string, code int) {
+	c.Helper()
+	var out, errs bytes.Buffer
+	cmd := c.command(center, append([]string{c.program}, args...)...)
+	cmd.Dir = c.dir
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		c.Fatalf("mailquorum %s: %v", strings.Join(args, " "), err)
+	}
+
+	c.said = append(c.said, out.String(), errs.String())
+	return out.String(), errs.String(), cmd.ProcessState.ExitCode()
+}
+
+// must is like try, and wants the program to succeed.
+func (c *cluster) must(args ...string) string {
+	c.Helper()
+	out, errs, code := c.try(args...)
+	if code != 0 {
+		c.Fatalf("mailquorum %s: exit code %d\n%s%s", strings.Join(args, " "), code, out, errs)
 	}
 	return out
 }
 
-// stop ends every process, and shows the end of the logs when a test has failed.
-func (c *cluster) stop(t *testing.T) {
-	for _, d := range c.all() {
-		d.signal(9)
+// withJob returns the sorted regions that have a job.
+func (c *cluster) withJob(job roster.Role) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.file.Regions)), func(region string) bool { return !c.file.Region(region).Jobs.Includes(job) })
+}
+
+func (c *cluster) agents() []string       { return c.withJob(roster.Agent) }
+func (c *cluster) coordinators() []string { return c.withJob(roster.Coordinator) }
+
+// get returns the response of a region's daemon to a GET of a path.
+func (l *lab) get(region, path string) (string, error) {
+	return l.client(placeOf(region)).get(config.DefaultListen, path)
+}
+
+// fetch decodes the response of a region's daemon.
+func fetch[T any](l *lab, region, path string) (v T, err error) {
+	body, err := l.get(region, path)
+	if err == nil {
+		err = json.Unmarshal([]byte(body), &v)
 	}
-	for _, d := range c.all() {
-		if d.cmd != nil {
-			<-d.done
+	return v, err
+}
+
+// metric sums the series of a family in a region whose labels hold each of these.
+func (l *lab) metric(region, family string, labels ...string) (float64, error) {
+	return l.client(placeOf(region)).metric(config.DefaultListen, family, labels...)
+}
+
+// awaitMetric waits until such a sum is at least n.
+func (l *lab) awaitMetric(n float64, region, family string, labels ...string) {
+	l.Helper()
+	within(l.T, patience, fmt.Sprintf("%s has %s%v >= %v", region, family, labels, n), func() string {
+		if got, err := l.metric(region, family, labels...); got < n {
+			return fmt.Sprint(got, err)
 		}
-		if t.Failed() {
-			t.Logf("--- log of %s\n%s", d.name, d.tail(25))
+		return ""
+	})
+}
+
+// awaitStatus waits until a coordinator's status is ok, and returns it.
+func (l *lab) awaitStatus(region, what string, ok func(api.Status) bool) (status api.Status) {
+	l.Helper()
+	within(l.T, patience, region+" "+what, func() string {
+		var err error
+		if status, err = fetch[api.Status](l, region, "/api/v1/status"); err != nil || !ok(status) {
+			return describeStatus(status) + describeError(err)
 		}
+		return ""
+	})
+	return status
+}
+
+func describeStatus(status api.Status) string {
+	text := fmt.Sprintf("release %s, version %d, starting: %t\n", status.Version, status.ConfigVersion, status.Starting)
+	for _, s := range status.Services {
+		text += fmt.Sprintf("%s is %s\n%s\n", s.Name, s.State, s.Drawing)
+	}
+	return text
+}
+
+// allVote returns a test of whether each service has n regions, each with a fresh vote of this opinion.
+func allVote(n int, opinion vote.Opinion) func(api.Status) bool {
+	dissents := func(r api.Region) bool { return !r.Fresh || r.Vote.Opinion != opinion }
+	differs := func(s api.Service) bool {
+		return s.N != n || len(s.Regions) != n || slices.ContainsFunc(s.Regions, dissents)
+	}
+	return func(s api.Status) bool {
+		return !s.Starting && len(s.Services) > 0 && !slices.ContainsFunc(s.Services, differs)
 	}
 }
 
-func (c *cluster) file(name string) string { return filepath.Join(c.dir, name) }
-
-// http is where a node serves; 0 is the stand-in.
-func (c *cluster) http(node string) string {
-	return fmt.Sprintf("%s:%d", c.host(node), c.base+httpPorts+c.place(node))
-}
-
-// mesh is where a node listens for the others.
-func (c *cluster) mesh(node string) string {
-	return fmt.Sprintf("%s:%d", c.host(node), c.base+meshPorts+c.place(node))
-}
-
-// host is the address of a node, and of the stand-in.
-func (c *cluster) host(node string) string {
-	switch {
-	case c.net == nil:
-		return "127.0.0.1"
-	case node == "standin":
-		return c.net.gateway(0)
-	}
-	return c.net.address(c.region(node))
-}
-
-// outside are three addresses for servers that are neither a node nor the provider.
-func (c *cluster) outside() [3]string {
-	if c.net == nil {
-		return [3]string{"127.0.0.2", "127.0.0.3", "127.0.0.4"}
-	}
-	return [3]string{c.net.gateway(1), c.net.gateway(2), c.net.gateway(3)}
-}
-
-// region is the place of a node's region: an agent in each, coordinators in every
-// other one.
-func (c *cluster) region(node string) int {
-	i := c.place(node) - 1
-	if i >= len(regions) {
-		return 2 * (i - len(regions))
-	}
-	return i
-}
-
-// place numbers the nodes from 1.
-func (c *cluster) place(node string) int {
-	for i, n := range append(c.agents, c.coords...) {
-		if n == node {
-			return i + 1
-		}
-	}
-	return 0
-}
-
-func (c *cluster) write(t *testing.T, name, content string) {
-	t.Helper()
-	if err := os.WriteFile(c.file(name), []byte(content), 0o600); err != nil {
-		t.Fatal(err)
+// awaitVotes waits until each coordinator sees all regions vote alike on all services.
+func (c *cluster) awaitVotes(opinion vote.Opinion) {
+	c.Helper()
+	for _, region := range c.coordinators() {
+		c.awaitStatus(region, "sees all vote "+opinion.String(), allVote(len(c.agents()), opinion))
 	}
 }
 
-// writeRoster makes the keys and enrolls everybody.
-func (c *cluster) writeRoster(t *testing.T) {
-	t.Helper()
-	var b strings.Builder
-	fmt.Fprintf(&b, "cluster: integration\nregions:\n")
-	for _, g := range regions {
-		fmt.Fprintf(&b, "  - {name: %s, domain: %s}\n", g.name, g.domain)
+// awaitIncident waits until an incident is ok at each coordinator, and returns it.
+func (c *cluster) awaitIncident(id, what string, ok func(api.Incident) bool) (in api.Incident) {
+	c.Helper()
+	for _, region := range c.coordinators() {
+		within(c.T, patience, fmt.Sprintf("in %s, %s %s", region, id, what), func() string {
+			var err error
+			if in, err = fetch[api.Incident](c.lab, region, "/api/v1/incidents/"+id); err != nil || !ok(in) {
+				return fmt.Sprintf("%+v, %v", in, err)
+			}
+			return ""
+		})
 	}
-	fmt.Fprintf(&b, "services:\n  - {name: %s, provider: provider}\nnodes:\n", service)
-	for i, name := range append(c.agents, c.coords...) {
-		role, more := "agent", fmt.Sprintf("credentials: account-%d", i+1)
-		if i >= len(regions) {
-			role, more = "coordinator", fmt.Sprintf("address: %q", c.mesh(name))
-		}
-		key := strings.TrimSpace(c.must(t, "key", "generate", "--out", c.file(name+".key")))
-		fmt.Fprintf(&b, "  - {name: %s, role: %s, region: %s, key: %q, %s}\n", name, role, regions[c.region(name)].name, key, more)
-	}
-	c.write(t, "roster.yaml", b.String()+cmp.Or(c.timing, timing))
-	c.must(t, "roster", "sign", "roster.yaml", "--key", "operator.key")
-	c.must(t, "config", "check", "roster.yaml")
+	return in
 }
 
-// writeAgent configures an agent. The first uses TLS from the first byte, the
-// second STARTTLS, the third AUTH LOGIN, and the last goes through the proxies.
-func (c *cluster) writeAgent(t *testing.T, name string, i int, controls []string) {
-	t.Helper()
-	user := fmt.Sprintf("agent%d", i+1)
-	c.write(t, name+".password", "secret-"+user+"\n")
-	smtp, imap, tls, mechanism := c.address(465), c.address(993), "implicit", "plain"
-	switch i {
-	case 1:
-		smtp, imap, tls = c.address(587), c.address(143), "starttls"
-	case 2:
-		mechanism = "login"
-	case len(regions) - 1:
-		smtp, imap = c.proxies[0].address(), c.proxies[1].address()
-	}
-	if c.net != nil { // the provider is on loopback
-		smtp, imap, tls = c.proxies[0].address(), c.proxies[1].address(), "implicit"
-	}
-	c.write(t, name+".yaml", fmt.Sprintf(`node: %[1]s
-roster: roster.yaml
-key: file:%[1]s.key
-state: %[2]s
-http: {listen: "%[3]s"}
-mailboxes:
-  - {name: inbox, address: "%[4]s", tls: %[6]s, username: %[8]s@provider.test, password: file:%[1]s.password, ca_file: "%[13]s", server_name: localhost}
-routes:
-  - name: inbound
-    service: %[9]s
-    submit: {address: "%[5]s", tls: %[6]s, mechanism: %[7]s, username: %[8]s@provider.test, password: file:%[1]s.password, ca_file: "%[13]s", server_name: localhost, timeout: 3900ms}
-    to: %[8]s@provider.test
-    mailbox: inbox
-controls:
-  - {name: control-1, tls: "%[10]s"}
-  - {name: control-2, tls: "%[11]s"}
-  - {name: control-3, tls: "%[12]s"}
-log: {format: text}
-`, name, c.state(t, name), c.http(name), imap, smtp, tls, mechanism, user, service, controls[0], controls[1], controls[2], c.provider.dir+"/tls/ca.pem"))
-}
+// firstOutage is the ID of the first incident at the lab's tenant.
+const firstOutage = "delivery/tenant.test/1"
 
-func (c *cluster) writeCoordinator(t *testing.T, name string, i int) {
-	t.Helper()
-	c.write(t, name+".routing", routingKey+"\n")
-	_, pagerduty, _ := net.SplitHostPort(c.http("standin"))
-	books := ""
-	if c.database != nil && i < 2 {
-		c.write(t, name+".books", c.database.address()+"\n")
-		books = "history: file:" + name + ".books"
-	}
-	c.write(t, name+".yaml", fmt.Sprintf(`node: %[1]s
-roster: roster.yaml
-key: file:%[1]s.key
-state: %[2]s
-http: {listen: "%[3]s"}
-pagerduty:
-  routing_key: file:%[1]s.routing
-  url: http://127.0.0.1:%[4]s
-log: {format: text}
-%[5]s
-`, name, c.state(t, name), c.http(name), pagerduty, books))
-}
+func isPaged(in api.Incident) bool { return !in.Paged.IsZero() }
 
-// state makes the directory of a node's journal.
-func (c *cluster) state(t *testing.T, node string) string {
-	t.Helper()
-	dir := c.file(node + ".state")
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
+// stop ends a region's daemon with SIGTERM, and wants the exit code 0.
+func (c *cluster) stop(region string) {
+	c.Helper()
+	if code := c.nodes[region].stop(); code != 0 {
+		c.Errorf("%s ended with exit code %d", region, code)
 	}
-	return dir
 }

@@ -10,7 +10,7 @@ import (
 // postfixAndDovecot starts the real provider.
 func postfixAndDovecot(b *testing.B) mailAccount {
 	b.Helper()
-	p := startProvider(b, room(b), freePorts(b))
+	p := startProvider(b)
 	return mailAccount{smtps: p.address(465), imaps: p.address(993), address: "agent1@provider.test", password: "secret-agent1",
 		caFile: filepath.Join(p.dir, "tls/ca.pem")}
 }

@@ -37,7 +37,7 @@ func embedded(b *testing.B) mailAccount {
 	return mailAccount{smtps: p.Addr("smtps"), imaps: p.Addr("imaps"), address: "canary@provider.test", password: "password", caFile: ca}
 }
 
-// BenchmarkRoundTrip measures an agent's cost per canary, from its row in the journal to its deletion
+// BenchmarkRoundTrip measures a monitor's cost per canary, from its row in the journal to its deletion
 // from the mailbox, reports included: CPU time of the process.
 func BenchmarkRoundTrip(b *testing.B) { roundTrip(b, embedded(b), 10) }
 
@@ -53,34 +53,35 @@ func BenchmarkGraphRoundTrip(b *testing.B) {
 	if err := os.WriteFile(ca, tenant.CA.CertPEM(), 0o600); err != nil {
 		b.Fatal(err)
 	}
-	account := mailAccount{smtps: url, imaps: url, tenant: url, address: graphtest.User, password: graphtest.ClientSecret, caFile: ca}
+	account := mailAccount{graph: url, address: graphtest.User, password: graphtest.ClientSecret, caFile: ca}
 	b.Run("graph", func(b *testing.B) { roundTrip(b, account, 3) })
 	b.Run("imap", func(b *testing.B) { roundTrip(b, embedded(b), 3) })
 }
 
-// BenchmarkIdle measures the resident memory and CPU time of a coordinator and an agent with 1 or 100
+// BenchmarkIdle measures the resident memory and CPU time of a host with both jobs and 1 or 50
 // healthy routes, at the default timing. The memory that maps the program's file is shared and
 // reclaimable.
 func BenchmarkIdle(b *testing.B) { idle(b, embedded(b)) }
 
 // roundTrip sends that many canaries a second for ten seconds, b.N times.
 func roundTrip(b *testing.B, account mailAccount, perSecond int) {
-	l := startLone(b, account, perSecond, "timing: {interval: 1s, deadline: 30s, drought: 10s}\n")
+	l := startLone(b, account, perSecond, "interval: 1s\ndeadline: 1m\n")
 	delivered := func() float64 {
-		n, err := metric(l.http, "mailquorum_canary_outcomes_total", `outcome="delivered"`)
+		n, err := client{}.metric(l.http, "mailquorum_canary_outcomes_total", `outcome="delivered"`)
 		if err != nil {
 			b.Fatal(err)
 		}
 		return n
 	}
 	time.Sleep(2 * time.Second) // the first ones include one-time costs
-	began, cpu := delivered(), l.agent.cpu(b)
+	began := delivered()
+	cpu := l.cpu(b)
 	b.ResetTimer()
 	for range b.N {
 		time.Sleep(10 * time.Second)
 	}
 	b.StopTimer()
-	cpu = l.agent.cpu(b) - cpu
+	cpu = l.cpu(b) - cpu
 	n := delivered() - began
 	if n < 20 {
 		b.Fatalf("%v canaries in %d times 10 s", n, b.N)
@@ -90,10 +91,10 @@ func roundTrip(b *testing.B, account mailAccount, perSecond int) {
 	b.ReportMetric(n/float64(b.N)/10, "canaries/s")
 }
 
-// idle watches an agent and a coordinator for a minute, in which each route sends one
+// idle watches a monitor for a minute, in which each route sends one
 // canary, b.N times.
 func idle(b *testing.B, account mailAccount) {
-	for _, routes := range []int{1, 100} {
+	for _, routes := range []int{1, 50} {
 		b.Run(fmt.Sprintf("routes=%d", routes), func(b *testing.B) { idleWith(b, account, routes) })
 	}
 }
@@ -101,19 +102,16 @@ func idle(b *testing.B, account mailAccount) {
 func idleWith(b *testing.B, account mailAccount, routes int) {
 	l := startLone(b, account, routes, "")
 	time.Sleep(40 * time.Second) // the start is over
-	agent, coordinator := l.agent.cpu(b), l.coordinator.cpu(b)
+	cpu := l.cpu(b)
 	b.ResetTimer()
 	for range b.N {
 		time.Sleep(time.Minute)
 	}
 	b.StopTimer()
 	b.ReportMetric(0, "ns/op")
-	for _, d := range []*daemon{l.agent, l.coordinator} {
-		b.ReportMetric(d.resident(b, "RssAnon"), d.name+"-own-MB")
-		b.ReportMetric(d.resident(b, "RssFile")+d.resident(b, "RssShmem"), d.name+"-file-MB") // room may be in memory
-	}
-	b.ReportMetric((l.agent.cpu(b)-agent).Seconds()*1000/60/float64(b.N), "agent-cpu-ms/s")
-	b.ReportMetric((l.coordinator.cpu(b)-coordinator).Seconds()*1000/60/float64(b.N), "coordinator-cpu-ms/s")
+	b.ReportMetric(l.resident(b, "RssAnon"), "own-MB")
+	b.ReportMetric(l.resident(b, "RssFile")+l.resident(b, "RssShmem"), "file-MB") // room may be in memory
+	b.ReportMetric((l.cpu(b)-cpu).Seconds()*1000/60/float64(b.N), "cpu-ms/s")
 }
 
 // cpu is the CPU time that the process has used (clock_getcpuclockid(3)).

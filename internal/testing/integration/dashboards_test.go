@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/testing/pagerdutytest"
 )
 
 // screen lists all series of each panel, by title: "NAME: VALUE; NAME: VALUE". NAME is a regular
@@ -44,32 +45,32 @@ var healthyScreen = screen{
 	"How long a mail takes":              "mail: 0.001 to 4",
 	marginPanel:                          "mail: 1",
 	"Outcomes per minute":                "delivered: 25 to 65", // three regions, every 4 s
-	"What each region sees":              "mail {eu,us,ap}: works",
+	"What each region sees":              "mail {eu-west,us-east,ap-south}: works",
 	"Failing stage and reply":            "",
-	"Latency by region and route":        "{eu,us,ap} mail: 0.001 to 4",
-	"Oldest awaited mail":                "{eu,us,ap} mail: 0 to 4",
-	"Stage times":                        "{eu,us,ap} mail {resolve,connect,tls,auth,envelope,data}: 0 to 4",
+	"Latency by region and route":        "{eu-west,us-east,ap-south} mail: 0.001 to 4",
+	"Oldest awaited mail":                "{eu-west,us-east,ap-south} mail: 0 to 4",
+	"Stage times":                        "{eu-west,us-east,ap-south} mail {resolve,connect,tls,auth,envelope,data}: 0 to 4",
 	undeliveredPanel:                     "",
-	"Authentication results per minute":  "{eu,us,ap} mail spf=pass: some",
-	"Days until the certificate expires": "{eu,us,ap} mail: 3649",
-	"Nodes":                              "{eu,us,ap}: answers",
+	"Authentication results per minute":  "{eu-west,us-east,ap-south} mail spf=pass: some",
+	"Days until the certificate expires": "{eu-west,us-east,ap-south} mail: 3649",
+	"Nodes":                              "{eu-west,us-east,ap-south}: answers",
 	"Notifications waiting":              "waiting: 0",
 	"Nodes by version":                   ".+: 3",
-	"Reports":                            "{eu,us,ap}: heard",
-	"Journals":                           "{eu,us,ap}: writable",
-	"Controls":                           "{eu,us,ap} {web,dns}: passes",
+	"Reports":                            "{eu-west,us-east,ap-south}: heard",
+	"Journals":                           "{eu-west,us-east,ap-south}: writable",
+	"Controls":                           "{eu-west,us-east,ap-south} .*control{1,2,3}.*: passes",
 	notificationsPanel:                   "",
-	"Mesh links":                         "{eu,us,ap}: 2",
+	"Mesh links":                         "{eu-west,us-east,ap-south}: 2",
 	"Mesh messages per minute":           "accepted: some",
-	"Age of the history":                 "{eu,us,ap}: 0 to 30",
+	"Age of the history":                 "{eu-west,us-east,ap-south}: 0 to 30",
 }
 
 // TestDashboardsAndAlerts breaks the service "mail" in several ways, beside one that stays healthy.
 // Each time, there must come a moment at which every panel and every alert shows just that.
 func TestDashboardsAndAlerts(t *testing.T) {
 	t.Parallel()
-	c := startWatchedCluster(t)
-	w := &watcher{T: t, cluster: c, prometheus: startPrometheus(t, c), panels: append(readPanels(t),
+	c := startCluster(startLab(t, "tenant"), watchedFile, nil)
+	w := &watcher{cluster: c, prometheus: startPrometheus(t, c), panels: append(readPanels(t),
 		newPanel("Alerts", "{{alertname}} {{service}} {{region}} {{node}} {{instance}}", `ALERTS{alertstate="firing"}`))}
 	w.await("health", healthyScreen)
 	counters := w.listCounters()
@@ -79,18 +80,18 @@ func TestDashboardsAndAlerts(t *testing.T) {
 		"State":                             "mail: Regional trouble",
 		"States over time":                  "mail: Regional trouble",
 		"Outcomes per minute":               "delivered: 15 to 45; failed: some",
-		"What each region sees":             "mail {eu,us}: works; mail ap: fails",
-		"Failing stage and reply":           "ap mail: refused in envelope 554 5.3.0: fails",
-		"Latency by region and route":       "{eu,us} mail: 0.001 to 4",
-		"Stage times":                       "{eu,us,ap} mail {resolve,connect,tls,auth}: 0 to 4; {eu,us} mail {envelope,data}: 0 to 4",
-		undeliveredPanel:                    "ap mail failed: some",
-		"Authentication results per minute": "{eu,us} mail spf=pass: some",
+		"What each region sees":             "mail {eu-west,us-east}: works; mail ap-south: fails",
+		"Failing stage and reply":           "ap-south mail: refused in envelope 554 5.3.0: fails",
+		"Latency by region and route":       "{eu-west,us-east} mail: 0.001 to 4",
+		"Stage times":                       "{eu-west,us-east,ap-south} mail {resolve,connect,tls,auth}: 0 to 4; {eu-west,us-east} mail {envelope,data}: 0 to 4",
+		undeliveredPanel:                    "ap-south mail failed: some",
+		"Authentication results per minute": "{eu-west,us-east} mail spf=pass: some",
 	}))
 
-	c.fault(t, http.StatusServiceUnavailable)
-	c.set(t, "normal")
-	c.set(t, "hold", "agent1")
-	c.set(t, "drop", "agent2")
+	c.pager.SetFault(pagerdutytest.Fault{Status: http.StatusServiceUnavailable})
+	c.set("tenant", "normal")
+	c.set("tenant", "hold", "agent1")
+	c.set("tenant", "drop", "agent2")
 	w.await("an outage in two regions, and the pager is down", healthyScreen.with(screen{
 		"Alerts":                            "MailquorumOutage mail: 1; MailquorumPageWaits: 1",
 		"Incidents":                         "mail: 1",
@@ -98,26 +99,26 @@ func TestDashboardsAndAlerts(t *testing.T) {
 		"States over time":                  "mail: DOWN",
 		"Outcomes per minute":               "{delivered,missing}: some",
 		incidentPanel:                       "{sent,awaited,missing}: some; lost: 0; {failed,delayed,longest delay}: maybe",
-		"What each region sees":             "mail {eu,us}: fails; mail ap: works",
-		"Failing stage and reply":           "{eu,us} mail: (overdue|missing) in transit: fails",
-		"Latency by region and route":       "ap mail: 0.001 to 4",
-		"Oldest awaited mail":               "{eu,us} mail: 10 to 30; ap mail: 0 to 4",
-		undeliveredPanel:                    "{eu,us} mail missing: some",
-		"Authentication results per minute": "ap mail spf=pass: some",
+		"What each region sees":             "mail {eu-west,us-east}: fails; mail ap-south: works",
+		"Failing stage and reply":           "{eu-west,us-east} mail: (overdue|missing) in transit: fails",
+		"Latency by region and route":       "ap-south mail: 0.001 to 4",
+		"Oldest awaited mail":               "{eu-west,us-east} mail: 10 to 50; ap-south mail: 0 to 4",
+		undeliveredPanel:                    "{eu-west,us-east} mail missing: some",
+		"Authentication results per minute": "ap-south mail spf=pass: some",
 		"Notifications waiting":             "waiting: some",
-		notificationsPanel:                  "pagerduty trigger failed: maybe", // between two retries
+		notificationsPanel:                  "on-call trigger failed: maybe", // between two retries
 	}))
-	c.fault(t, 0)
-	w.awaitTotal(notificationsPanel, "pagerduty trigger {failed,sent}: some; pagerduty resolve .*: maybe")
+	c.pager.SetFault(pagerdutytest.Fault{})
+	w.awaitTotal(notificationsPanel, "on-call trigger {failed,sent}: some; on-call resolve .*: maybe")
 
-	c.set(t, "release")
+	c.set("tenant", "release")
 	w.awaitTotal(incidentPanel, "{sent,delayed,lost,longest delay}: some; {awaited,missing}: 0; failed: maybe")
 	w.await("recovery", healthyScreen)
-	w.awaitTotal(undeliveredPanel, "eu mail {missing,late}: some; us mail missing: some; ap mail failed: some; .*: maybe")
-	w.awaitTotal(notificationsPanel, "pagerduty {trigger,resolve} sent: some; .* failed: maybe")
+	w.awaitTotal(undeliveredPanel, "eu-west mail {missing,late}: some; us-east mail missing: some; ap-south mail failed: some; .*: maybe")
+	w.awaitTotal(notificationsPanel, "on-call {trigger,resolve} sent: some; .* failed: maybe")
 
 	w.awaitRefusal("our own account is refused", "550 5.7.1 blocked", []string{"agent1", "agent2", "agent3"}, healthyScreen.with(screen{
-		"Alerts":                            "MailquorumBlind mail: 1; MailquorumAccount mail {eu,us,ap}: 1",
+		"Alerts":                            "MailquorumBlind mail: 1; MailquorumAccount mail {eu-west,us-east,ap-south}: 1",
 		"State":                             "mail: Monitor blind",
 		"States over time":                  "mail: Monitor blind",
 		"Time since the last arrival":       "mail: 8 to 600",
@@ -125,13 +126,13 @@ func TestDashboardsAndAlerts(t *testing.T) {
 		"How long a mail takes":             "",
 		marginPanel:                         "mail: -2",
 		"Outcomes per minute":               "policy: some",
-		"What each region sees":             "mail {eu,us,ap}: own account",
-		"Failing stage and reply":           "{eu,us,ap} mail: own account in envelope 550 5.7.1: fails",
+		"What each region sees":             "mail {eu-west,us-east,ap-south}: own account",
+		"Failing stage and reply":           "{eu-west,us-east,ap-south} mail: own account in envelope 550 5.7.1: fails",
 		"Latency by region and route":       "",
-		"Stage times":                       "{eu,us,ap} mail {resolve,connect,tls,auth}: 0 to 4",
-		undeliveredPanel:                    "{eu,us,ap} mail policy: some",
+		"Stage times":                       "{eu-west,us-east,ap-south} mail {resolve,connect,tls,auth}: 0 to 4",
+		undeliveredPanel:                    "{eu-west,us-east,ap-south} mail policy: some",
 		"Authentication results per minute": "",
-		notificationsPanel:                  "pagerduty trigger sent: maybe",
+		notificationsPanel:                  "on-call trigger sent: maybe",
 	}))
 	for _, series := range w.listCounters() {
 		if !slices.Contains(counters, series) {
@@ -139,36 +140,35 @@ func TestDashboardsAndAlerts(t *testing.T) {
 		}
 	}
 
-	c.set(t, "normal")
-	c.nodes["ap"].kill()
+	c.set("tenant", "normal")
+	c.nodes["ap-south"].kill()
 	two, none := screen{}, screen{}
 	for title, series := range healthyScreen {
-		two[title], none[title] = strings.ReplaceAll(series, ",ap}", "}"), ""
+		two[title], none[title] = strings.ReplaceAll(series, ",ap-south}", "}"), ""
 	}
 	w.await("one node is dead", two.with(screen{
-		"Alerts":                "MailquorumNode{Down,Silent} ap: 1",
+		"Alerts":                "MailquorumNode{Down,Silent} ap-south: 1",
 		marginPanel:             "mail: 0",
 		"Outcomes per minute":   "delivered: 15 to 45",
-		"What each region sees": "mail {eu,us}: works; mail ap: silent",
-		"Nodes":                 "{eu,us}: answers; ap: NO ANSWER",
+		"What each region sees": "mail {eu-west,us-east}: works; mail ap-south: silent",
+		"Nodes":                 "{eu-west,us-east}: answers; ap-south: NO ANSWER",
 		"Nodes by version":      ".+: 2",
-		"Reports":               "{eu,us}: heard; ap: silent",
-		"Mesh links":            "{eu,us}: 1",
-		"Age of the history":    "{eu,us}: 0 to 30; ap: 5 to 600",
-		notificationsPanel:      "pagerduty resolve sent: maybe",
+		"Reports":               "{eu-west,us-east}: heard; ap-south: silent",
+		"Mesh links":            "{eu-west,us-east}: 1",
+		"Age of the history":    "{eu-west,us-east}: 0 to 30; ap-south: 5 to 600",
+		notificationsPanel:      "on-call resolve sent: maybe",
 	}))
 
-	c.nodes["eu"].kill()
-	c.nodes["us"].kill()
+	c.nodes["eu-west"].kill()
+	c.nodes["us-east"].kill()
 	w.await("all nodes are dead", none.with(screen{
-		"Alerts": "MailquorumAbsent: 1; MailquorumNodeDown {eu,us,ap}: 1",
-		"Nodes":  "{eu,us,ap}: NO ANSWER",
+		"Alerts": "MailquorumAbsent: 1; MailquorumNodeDown {eu-west,us-east,ap-south}: 1",
+		"Nodes":  "{eu-west,us-east,ap-south}: NO ANSWER",
 	}))
 }
 
 // watcher looks at a cluster's dashboards.
 type watcher struct {
-	*testing.T
 	*cluster
 	prometheus
 	panels []panel
@@ -177,7 +177,7 @@ type watcher struct {
 // await waits until all panels show the screen at the same moment.
 func (w *watcher) await(what string, want screen) {
 	w.Helper()
-	within(w.T, 2*patience, what, func() string { return w.compareScreen(want) })
+	within(w.T, patience, what, func() string { return w.compareScreen(want) })
 }
 
 // awaitRefusal is await while the provider refuses the mail of some users. A stalled machine may
@@ -185,16 +185,16 @@ func (w *watcher) await(what string, want screen) {
 func (w *watcher) awaitRefusal(what, reply string, users []string, want screen) {
 	w.Helper()
 	refusing := false
-	within(w.T, 2*patience, what, func() string {
-		open, err := w.metric("eu", "mailquorum_incident_open", `service="mail"`)
+	within(w.T, patience, what, func() string {
+		open, err := w.metric("eu-west", "mailquorum_incident_open", `service="mail"`)
 		switch {
 		case open > 0 && refusing:
 			w.Log("an incident has opened: pausing the refusal")
-			w.set(w.T, "normal")
+			w.set("tenant", "normal")
 			refusing = false
 		case open == 0 && err == nil && !refusing:
 			for _, user := range users {
-				w.set(w.T, "answer", reply, user)
+				w.set("tenant", "answer", reply, user)
 			}
 			refusing = true
 		}
@@ -223,15 +223,15 @@ func (w *watcher) compareScreen(want screen) string {
 func (w *watcher) awaitTotal(title, series string) {
 	w.Helper()
 	p := w.panels[slices.IndexFunc(w.panels, func(p panel) bool { return p.Title == title })]
-	within(w.T, 2*patience, series, func() string { return w.compare(p, time.Now(), "1h", series) })
+	within(w.T, patience, series, func() string { return w.compare(p, time.Now(), "1h", series) })
 }
 
 // describeIncident returns the series of the newest incident of "mail", from the API of the nodes
 // that answer. Each number is the highest, as on the panel.
 func (w *watcher) describeIncident() string {
 	highest := map[string]float64{}
-	for _, node := range w.coords {
-		all, _ := fetch[[]api.Incident](w.cluster, node, "/api/v1/incidents")
+	for _, node := range w.coordinators() {
+		all, _ := fetch[[]api.Incident](w.lab, node, "/api/v1/incidents")
 		i := slices.IndexFunc(all, func(in api.Incident) bool { return in.Subject == "delivery/mail" })
 		if i < 0 {
 			continue
@@ -253,7 +253,7 @@ func (w *watcher) describeIncident() string {
 
 // listCounters returns the names and labels of the counters of all nodes.
 func (w *watcher) listCounters() (all []string) {
-	for _, node := range w.coords {
+	for _, node := range w.coordinators() {
 		within(w.T, patience, "the metrics of "+node, func() string {
 			body, err := w.get(node, "/metrics")
 			if err != nil {

@@ -13,27 +13,26 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"mailquorum/internal/api"
 )
 
 const databasePassword = "databaseMarkerPassword"
 
-// database is a private PostgreSQL server. Any local user with the password can query it.
-type database struct {
-	*daemon
-	port string
-}
+// databaseAddress is the secret history.
+const databaseAddress = "postgres://mailquorum:" + databasePassword + "@192.0.2.90/postgres?sslmode=disable"
+
+// database is a PostgreSQL server at the center of a lab.
+type database struct{ *daemon }
 
 // startDatabase makes a cluster of Debian's PostgreSQL and starts it, as the
 // unprivileged user that came with the package.
-func startDatabase(t testing.TB) *database {
+func startDatabase(l *lab) *database {
+	t := l.T
 	t.Helper()
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // the pattern is right
 	who, err := user.Lookup("postgres")
 	if len(found) == 0 || err != nil {
-		t.Fatalf("there is no PostgreSQL (%v): make integration installs what it needs", err)
+		t.Fatalf("there is no PostgreSQL (%v): make postgres installs it", err)
 	}
 	bin := filepath.Dir(found[len(found)-1])
 	dir := filepath.Join(room(t), "postgres")
@@ -58,24 +57,15 @@ func startDatabase(t testing.TB) *database {
 	if out, err := initdb.CombinedOutput(); err != nil {
 		t.Fatalf("initdb: %v\n%s", err, out)
 	}
-	port := strconv.Itoa(freePorts(t) + httpPorts + 1) // which nobody takes while it is dead
-	d := &database{&daemon{name: "postgres", log: filepath.Join(filepath.Dir(dir), "postgres.log"), path: "setpriv",
-		args: append(as, filepath.Join(bin, "postgres"), "-D", data, "-k", dir, "-p", port, "-c", "listen_addresses=127.0.0.1")}, port}
-	if err := d.start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("--- log of PostgreSQL\n%s", d.tail(25))
-		}
-		d.crash()
+	putFile(t, filepath.Join(data, "pg_hba.conf"), "host all all all scram-sha-256\n")
+
+	server := append(as, filepath.Join(bin, "postgres"), "-D", data, "-k", dir, "-c", "listen_addresses=192.0.2.90")
+	d := &database{l.startDaemon("postgres", l.command(center, append([]string{"setpriv"}, server...)...))}
+	t.Cleanup(d.crash) // unlike SIGKILL, that frees its shared memory
+	within(t, patience, "PostgreSQL answers", func() string {
+		return describeError(l.command(center, "pg_isready", "-h", "192.0.2.90").Run())
 	})
 	return d
-}
-
-// address is the address that coordinators connect to.
-func (d *database) address() string {
-	return "postgres://mailquorum:" + databasePassword + "@127.0.0.1:" + d.port + "/postgres?sslmode=disable"
 }
 
 // crash kills the server. It recovers committed data at the next start.
@@ -86,47 +76,47 @@ func (d *database) crash() {
 
 // TestBooksInPostgres runs the history's own tests on a real database.
 func TestBooksInPostgres(t *testing.T) {
-	d := startDatabase(t)
-	within(t, patience, "PostgreSQL answers", func() string {
-		if out, err := exec.Command("pg_isready", "-h", "127.0.0.1", "-p", d.port).CombinedOutput(); err != nil {
-			return fmt.Sprintf("%v: %s", err, out)
-		}
-		return ""
-	})
-	cmd := exec.Command("go", "test", "-count=1", "-v", "-run", "/postgres", "mailquorum/coordinator/history", "-rapid.checks=25")
-	cmd.Env = append(os.Environ(), "MAILQUORUM_TEST_POSTGRES="+d.address())
-	out, err := cmd.CombinedOutput()
-	if n := strings.Count(string(out), "/postgres ("); err != nil || n < 4 {
-		t.Fatalf("%v, %d tests were played on PostgreSQL\n%s", err, n, out)
+	t.Parallel()
+	tests := filepath.Join(t.TempDir(), "history.test")
+	mustRun(t, exec.Command("go", "test", "-c", "-o", tests, "mailquorum/coordinator/history"))
+	l := startLab(t, "tenant")
+	startDatabase(l)
+
+	cmd := l.command(center, tests, "-test.v", "-test.run", "/postgres", "-rapid.checks=25")
+	cmd.Dir = "../../../coordinator/history"
+	cmd.Env = append(cmd.Env, "MAILQUORUM_TEST_POSTGRES="+databaseAddress)
+	out := mustRun(t, cmd)
+	if n := strings.Count(out, "/postgres ("); n < 4 {
+		t.Fatalf("%d tests were played on PostgreSQL\n%s", n, out)
 	}
 }
 
-// The database that two coordinators share dies; then the provider fails. The outage is declared and
-// paged as usual. When the database is back, its history catches up and matches the third
-// coordinator's history file.
-func databaseAway(s *scene) {
-	s.database.crash()
-	s.set(s, "smtp-down")
-	in := s.outage()
-	s.set(s, "smtp-up")
-	s.over(in)
-	if err := s.database.start(); err != nil {
-		s.Fatal(err)
+// TestDatabaseAway: the database that the coordinators share dies, and then the provider fails. The outage
+// is paged and resolved as usual. When the database is back, the history catches up with the journals.
+func TestDatabaseAway(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, "tenant")
+	d := startDatabase(l)
+	c := startCluster(l, smallFile+"history: {postgres: true}\n", map[string]string{"history": databaseAddress})
+
+	d.crash()
+	c.set("tenant", "smtp-down")
+	c.awaitOnePage(open)
+	c.heal()
+	c.awaitOnePage(resolved)
+	want := c.awaitIncident(firstOutage, "is counted", func(in api.Incident) bool { return in.Final && in.Mail.Failed > 0 })
+
+	l.restart(d.daemon)
+	for _, region := range c.coordinators() {
+		within(t, patience, "the history of "+region+" has the failed canaries", func() string {
+			got, err := fetch[api.Report](l, region, "/api/v1/reports/"+firstOutage)
+			if err != nil || got.Incident.Mail.Failed != want.Mail.Failed {
+				return fmt.Sprintf("%+v (%v), want %+v", got.Incident.Mail, err, want.Mail)
+			}
+			return ""
+		})
+		if strings.Contains(getFile(t, c.nodes[region].log), databasePassword) {
+			t.Errorf("the log of %s shows the password of the database", region)
+		}
 	}
-	within(s.T, patience, "all books say the same", func() string {
-		want, err := fetch[api.Report](s.cluster, s.coords[2], "/api/v1/reports/"+in.ID)
-		if err != nil {
-			return err.Error()
-		}
-		for _, coord := range s.coords[:2] {
-			got, err := fetch[api.Report](s.cluster, coord, "/api/v1/reports/"+in.ID)
-			if err != nil {
-				return err.Error()
-			}
-			if diff := cmp.Diff(want.Incident.Mail, got.Incident.Mail); diff != "" || want.Incident.Mail.Failed == 0 {
-				return fmt.Sprintf("%s and %s count differently:\n%s", s.coords[2], coord, diff)
-			}
-		}
-		return ""
-	})
 }

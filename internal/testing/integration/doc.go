@@ -1,13 +1,12 @@
-// Package integration tests the whole system with separate processes on a real mail provider: Postfix
-// and Dovecot on loopback, with switches for every fault (provider.sh). Its tests need Debian and
-// root: make integration. TestOutcomesExim has Exim and Courier instead.
+// Package integration tests what needs real processes: mail servers, systemd, packages, kills and
+// partitions. Rules and timing are tested in virtual time, in package demo. Its tests need Debian
+// and root. The Makefile says which of them run for each change, and which before a release.
 //
-// TestLine starts five agents, three coordinators and a stand-in for PagerDuty
-// around one provider. It breaks and repairs one thing at a time, and checks the
-// canaries' outcomes, the coordinators' incidents, and the calls to PagerDuty.
+//	provider.sh      a mail provider, Postfix and Dovecot, with a switch for each fault
+//	exim-courier.sh  the same with Exim and Courier
+//	internet.sh      a laboratory: providers, a gateway, the DNS, and five hosts (lab_test.go)
+//	host.sh          boots Debian with systemd on such a host (host_test.go)
 //
-// TestPartitions puts each region into a network namespace and cuts them apart.
-//
-// TestNewcomer installs the package on three Debian hosts with systemd (host.sh), and TestImage
-// follows deploy/compose.yaml.
+// Each test has a laboratory of its own, and sets its monitor up as people do: from one
+// mailquorum.yaml, with region add, join and apply (cluster_test.go). So the tests run side by side.
 package integration

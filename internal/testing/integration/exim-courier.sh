@@ -17,6 +17,7 @@ E=$D/exim-courier # the servers' /etc and /run, and Exim's queue
 install_packages() {
 	[[ ! -e $PACKAGES ]] || return 0
 	local new=$PACKAGES.new deb
+	apt-get update -qq
 	rm -rf "$new" && mkdir -p "$new/debs/partial"
 	apt-get install -y --no-install-recommends --download-only -o Dir::Cache::archives="$new/debs" exim4-daemon-light courier-imap
 	for deb in "$new"/debs/*.deb; do dpkg -x "$deb" "$new"; done

@@ -7,28 +7,31 @@
 #   host.sh run DIR COMMAND...  runs a command on that host
 #
 # The host's changes go to DIR/files, an overlay on HOST_ROOT. Files that are there before the boot
-# appear on the host. It uses the caller's network, so boot it with `ip netns exec`.
+# appear on the host. It uses the caller's network, so boot it with `internet.sh on`.
 #
 # The host must not disturb this machine (https://systemd.io/CONTAINER_INTERFACE). It has its own
 # namespaces, cgroup and /dev. Its /sys and /proc/sys are read-only, and it cannot load modules or
 # set the clock.
 set -euo pipefail
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
-ROOT=${HOST_ROOT:-/var/cache/mailquorum-test/debian}
+# What Debian's cloud images have, too. Python is for Ansible. Another list gives another root.
+PACKAGES=systemd,systemd-sysv,dbus,procps,ca-certificates,python3,python3-apt
+ROOT=${HOST_ROOT:-/var/cache/mailquorum-test/debian-$(cksum <<<$PACKAGES | cut -d' ' -f1)}
 CONFINED=(setpriv --bounding-set -sys_module,-sys_time,-sys_rawio,-sys_boot,-syslog,-audit_control,-audit_read,-mac_admin,-wake_alarm
 	env -i "PATH=$PATH" HOME=/root LANG=C.UTF-8)
 
 # The release, the mirror and the proxy are those of this machine.
 install_root() {
-	apt-get install -y --no-install-recommends debootstrap umoci # umoci unpacks the OCI image
 	[[ ! -d $ROOT ]] || return 0
+	"$(dirname "$0")/install.sh" debootstrap
+	[[ -n $(apt-get indextargets) ]] || apt-get update -qq
 	local release mirror
 	release=$(. /etc/os-release && echo "$VERSION_CODENAME")
 	mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' "Codename: $release" | sed -n 1p)
 	eval "$(apt-config shell http_proxy Acquire::http::Proxy https_proxy Acquire::https::Proxy)"
 	export http_proxy https_proxy
 	rm -rf "$ROOT.new" && mkdir -p "$ROOT.new"
-	unshare --mount --pid --fork --mount-proc debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,procps,ca-certificates \
+	unshare --mount --pid --fork --mount-proc debootstrap --variant=minbase --include=$PACKAGES \
 		"$release" "$ROOT.new" "${mirror:?apt knows no Debian mirror: run apt-get update}"
 	rm -f "$ROOT.new"/var/cache/apt/archives/*.deb "$ROOT.new/var/lib/dbus/machine-id"
 	truncate -s 0 "$ROOT.new"/etc/{machine-id,resolv.conf}

@@ -1,8 +1,10 @@
 package integration
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"regexp"
 	"slices"
@@ -11,11 +13,14 @@ import (
 	"time"
 )
 
-// asker queries the nodes. A node that exceeds its timeout is unhealthy.
-var asker = http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+// client queries servers. One that takes more than 5 s is unhealthy.
+type client struct {
+	dial func(ctx context.Context, network, address string) (net.Conn, error) // nil: this machine's network
+}
 
-// get returns the response of the node at that address to a GET of a path.
-func get(address, path string) (string, error) {
+// get returns the response of the server at that address to a GET of a path.
+func (c client) get(address, path string) (string, error) {
+	asker := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DialContext: c.dial, DisableKeepAlives: true}}
 	resp, err := asker.Get("http://" + address + path)
 	if err != nil {
 		return "", err
@@ -31,8 +36,8 @@ func get(address, path string) (string, error) {
 var sample = regexp.MustCompile(`(?m)^(mailquorum_[a-z_]+)(?:\{(.*)\})? (\S+)$`)
 
 // metric sums the series of a family on a node whose labels hold each of these.
-func metric(address, family string, labels ...string) (float64, error) {
-	body, err := get(address, "/metrics")
+func (c client) metric(address, family string, labels ...string) (float64, error) {
+	body, err := c.get(address, "/metrics")
 	if err != nil {
 		return 0, err
 	}

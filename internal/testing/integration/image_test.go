@@ -3,66 +3,60 @@
 package integration
 
 import (
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
-	"net/http"
-	"os"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/goccy/go-yaml"
 
-	"mailquorum/internal/api"
 	"mailquorum/internal/cli"
+	"mailquorum/internal/config"
 	"mailquorum/internal/vote"
 )
 
-// TestImage follows the commands at the top of deploy/compose.yaml without a container engine. umoci
-// verifies and unpacks the image. Each container is that root, read-only, with the service's volumes.
-func TestImage(t *testing.T) {
-	if os.Getenv(inside) == "" {
-		t.Parallel()
-		enterNetwork(t, "MAILQUORUM_IMAGE="+buildPackage(t, cli.Version(), "oci.tar"))
-		return
-	}
-	c := unpackImage(t, startInternet(t))
-	for _, m := range regexp.MustCompile(`(?m)^# +docker compose (run --rm|up -d) (.*)`).FindAllStringSubmatch(getFile(t, composeFile), -1) {
-		t.Log(m[0])
-		words := strings.Fields(m[2])
-		if m[1] == "up -d" {
-			for _, service := range words {
-				c.start(t, service, c.Process.Args[1:])
-			}
-			continue
-		}
-		answers := map[string]string{"init": initAnswers, "join": joinAnswers}[words[1]]
-		d := c.start(t, words[0], append(words[1:], strings.Fields(answers)...))
-		if <-d.done; !d.cmd.ProcessState.Success() {
-			t.Fatal(d.cmd.ProcessState)
-		}
-	}
-	within(t, longPatience, "three regions vote up", func() string {
-		answer, err := http.Get("http://127.0.0.1:9310/api/v1/status")
-		if err != nil {
-			return err.Error()
-		}
-		defer answer.Body.Close()
-		var status api.Status
-		if err := json.NewDecoder(answer.Body).Decode(&status); err != nil || !allVote(3, vote.Up)(status) {
-			return fmt.Sprintf("%+v, %v", status, err)
-		}
-		return ""
-	})
-}
-
 const composeFile = "../../../deploy/compose.yaml"
 
-// composition is the compose file with its unpacked image.
+// imageFile needs the image's authorities for the provider, and its time zones.
+const imageFile = `accounts:
+  inside: {username: agent1@customer.test, smtp: mail.tenant.test, imap: mail.tenant.test}
+domains:
+  customer.test: {account: inside}
+providers:
+  tenant.test: {sla: {zone: Europe/London}}
+` + onePager + quickTiming
+
+// TestImage follows the commands at the top of deploy/compose.yaml without a container engine: for one
+// host, and for three regions. umoci verifies and unpacks the image. Each container is that root,
+// read-only, with the service's volumes.
+func TestImage(t *testing.T) {
+	t.Parallel()
+	image := buildPackage(t, cli.Version(), "oci.tar")
+	alone, quorum, _ := strings.Cut(getFile(t, composeFile), "#   regions:\n")
+	regions := "regions:\n" + strings.ReplaceAll(regexp.MustCompile(`^(#     .*\n)+`).FindString(quorum), "#", "")
+
+	for _, part := range []struct {
+		name, comment, file string
+		votes               int
+	}{{"alone", alone, imageFile, 1}, {"quorum", quorum, imageFile + regions, 3}} {
+		t.Run(part.name, func(t *testing.T) {
+			c := unpackImage(newCluster(startLab(t, "tenant"), part.file, nil), image)
+			c.follow(part.comment)
+			c.awaitStatus("eu-west", "sees all vote up", allVote(part.votes, vote.Up))
+			c.wantNoPage()
+		})
+	}
+}
+
+// composition is the compose file with its unpacked image, on the host mon1.
 type composition struct {
-	dir      string
+	*cluster
 	Services map[string]struct {
 		Image   string
+		Command []string
 		Volumes []string
 	}
 	Process struct { // from the runtime configuration that umoci derives
@@ -72,60 +66,93 @@ type composition struct {
 	}
 }
 
-func unpackImage(t *testing.T, w *internet) *composition {
-	t.Helper()
-	c := &composition{dir: w.dir}
-	command(t, "", "tar", "-C", c.dir, "--one-top-level=layout", "-xf", os.Getenv("MAILQUORUM_IMAGE"))
-	command(t, "", "umoci", "unpack", "--image", c.dir+"/layout:"+cli.Version(), c.dir+"/bundle")
-	putFile(t, c.dir+"/bundle/rootfs/etc/hosts", getFile(t, c.dir+"/hosts"))
+func unpackImage(cl *cluster, image string) *composition {
+	cl.Helper()
+	c := &composition{}
+	t := cl.T
+	mustRun(t, exec.Command("tar", "-C", cl.dir, "--one-top-level=layout", "-xf", image))
+	mustRun(t, exec.Command("umoci", "unpack", "--image", cl.path("layout:"+cli.Version()), cl.path("bundle")))
 	if err := yaml.Unmarshal([]byte(getFile(t, composeFile)), c); err != nil {
 		t.Fatal(err)
 	}
-	if err := json.Unmarshal([]byte(getFile(t, c.dir+"/bundle/config.json")), c); err != nil || c.Process.User.UID == 0 {
+	if err := json.Unmarshal([]byte(getFile(t, cl.path("bundle/config.json"))), c); err != nil || c.Process.User.UID == 0 {
 		t.Fatalf("want a process that is not root's: %+v, %v", c.Process, err)
 	}
-	for name, s := range c.Services {
-		if !strings.Contains(getFile(t, c.dir+"/layout/index.json"), `"`+s.Image+`"`) {
-			t.Fatalf("%s uses the image %q, which is not the one that was built", name, s.Image)
-		}
-		for _, v := range s.Volumes {
-			if from, to := c.resolveVolume(v); v[0] == '/' {
-				putFile(t, to, "")
-			} else {
-				command(t, "", "cp", "-aT", to, from) // as an engine fills a new volume
-			}
-		}
+	c.cluster = cl
+
+	// The lab's authorities join those of the image, so the program must find that file.
+	roots := c.path("bundle/rootfs/etc/ssl/certs/ca-certificates.crt")
+	shipped := getFile(t, roots)
+	if !x509.NewCertPool().AppendCertsFromPEM([]byte(shipped)) || strings.Count(shipped, "BEGIN CERTIFICATE") < 50 {
+		t.Fatalf("the image lacks the public authorities:\n%s", shipped)
 	}
+	putFile(t, roots, shipped+getFile(t, c.lab.path("ca.pem")))
+	putFile(t, c.path("bundle/rootfs/etc/resolv.conf"), getFile(t, c.lab.path("resolv.conf")))
+
+	mustRun(t, exec.Command("mkdir", c.path("config")))
+	mustRun(t, exec.Command("mv", c.path(config.FileName), c.path(config.SecretsDir), c.path("config")))
+	c.createVolumes()
 	return c
 }
 
-// resolveVolume returns the two ends of a mount. The only file of the host is its list of authorities.
-func (c *composition) resolveVolume(volume string) (from, to string) {
-	parts := strings.Split(strings.Replace(volume, "/etc/ssl/certs/ca-certificates.crt:", "ca.pem:", 1), ":")
-	return c.dir + "/" + parts[0], c.dir + "/bundle/rootfs" + parts[1]
+func (c *composition) createVolumes() {
+	c.Helper()
+	for name, s := range c.Services {
+		if !strings.Contains(getFile(c.T, c.path("layout/index.json")), `"`+s.Image+`"`) {
+			c.Fatalf("%s uses the image %q, which is not the one that was built", name, s.Image)
+		}
+
+		for _, v := range s.Volumes {
+			from, to, mode := c.resolveVolume(v)
+			if !strings.HasPrefix(v, ".") {
+				mustRun(c, exec.Command("cp", "-aT", to, from)) // as an engine fills a new volume
+			} else if mode != "ro" {
+				c.Errorf("%s can write to %s", name, v)
+			}
+		}
+	}
 }
 
-// start starts a container of a service, which ends with the test.
-func (c *composition) start(t *testing.T, service string, args []string) *daemon {
-	t.Helper()
-	root, p := c.dir+"/bundle/rootfs", c.Process
+// resolveVolume returns the two ends of a mount, and "ro" or "rw".
+func (c *composition) resolveVolume(volume string) (from, to, mode string) {
+	parts := strings.Split(volume+":rw", ":")
+	return c.path(parts[0]), c.path("bundle/rootfs", parts[1]), parts[2]
+}
+
+// follow runs the commands in a comment of the compose file.
+func (c *composition) follow(comment string) {
+	c.Helper()
+	chown := regexp.MustCompile(`(?m)^# +sudo (chown .*)`).FindStringSubmatch(getFile(c.T, composeFile))
+	mustRun(c, exec.Command("env", "-C", c.dir, "sh", "-c", chown[1]))
+
+	for _, m := range regexp.MustCompile(`(?m)^# +docker compose (run --rm|up -d) (.*)`).FindAllStringSubmatch(comment, -1) {
+		c.Log(m[0])
+		words := strings.Fields(m[2])
+		if m[1] == "run --rm" {
+			c.Log(mustRun(c, c.container(words[0], words[1:])))
+			continue
+		}
+		for _, service := range words {
+			c.startDaemon(service, c.container(service, c.Services[service].Command))
+		}
+	}
+}
+
+// container returns the command that runs a container of a service. Without args, it runs the image's.
+func (c *composition) container(service string, args []string) *exec.Cmd {
+	root := c.path("bundle/rootfs")
+	p := c.Process
+	if len(args) == 0 {
+		args = p.Args[1:]
+	}
+
 	script := fmt.Sprintf("mount --bind -o ro %[1]q %[1]q\n", root)
 	for _, v := range c.Services[service].Volumes {
-		from, to := c.resolveVolume(v)
-		script += fmt.Sprintf("mount --bind %q %q\n", from, to)
+		from, to, mode := c.resolveVolume(v)
+		script += fmt.Sprintf("mount --bind -o %s %q %q\n", mode, from, to)
 	}
 	// The shell stays as process 1: a process that changes its user no longer dies with its parent.
 	script += fmt.Sprintf(`env -i %s unshare --root %q --wd %q --setuid %d --setgid %d "$0" "$@"; exit`,
-		strings.Join(append(p.Env, secretAnswers...), " "), root, p.Cwd, p.User.UID, p.User.GID)
-	d := &daemon{name: service, log: t.TempDir() + "/log", path: "unshare",
-		args: append([]string{"--mount", "--pid", "--kill-child", "bash", "-ec", script, p.Args[0]}, args...)}
-	if err := d.start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if d.kill(); t.Failed() {
-			t.Logf("--- %s %s\n%s", service, args, d.tail(30))
-		}
-	})
-	return d
+		strings.Join(p.Env, " "), root, p.Cwd, p.User.UID, p.User.GID)
+	return c.command("mon1", append([]string{"unshare", "--mount", "--pid", "--kill-child", "bash", "-ec", script, p.Args[0]}, args...)...)
 }

@@ -3,12 +3,11 @@ package integration
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
+	"mailquorum/internal/config"
 	"mailquorum/internal/testing/graphtest"
 )
 
@@ -17,93 +16,53 @@ type mailAccount struct {
 	smtps, imaps     string // host:port
 	address          string // login and mail address
 	password, caFile string
-	tenant           string // if set, the servers are URLs of Graph, and password is the client secret
+	graph            string // if set, the URL of Graph and of the tenant, and password is the client secret
 }
 
-// lone is a cluster of one agent and one coordinator, as processes.
+// lone is a monitor of one host, as a process.
 type lone struct {
-	agent, coordinator *daemon
-	http               string // of the agent
-	coordinatorHTTP    string
+	*daemon
+	http string
 }
 
-// startLone starts them with so many routes from and to one account, and waits
-// until both are ready.
+// startLone starts one with so many routes from and to one account, and waits until it is ready. timing
+// are further lines of its file.
 func startLone(b *testing.B, account mailAccount, routes int, timing string) *lone {
 	b.Helper()
-	dir, base := room(b), freePorts(b)
-	program := build(b, dir)
-	write := func(name, content string) string {
-		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-			b.Fatal(err)
-		}
-		return path
+	dir := room(b)
+	l := &lone{http: fmt.Sprintf("127.0.0.1:%d", freePorts(b)+httpPort)}
+
+	servers := fmt.Sprintf("smtp: %q, imap: %q", account.smtps, account.imaps)
+	if account.graph != "" {
+		servers = fmt.Sprintf("graph: %[1]q, oauth: {method: secret, tenant: %[1]q, client_id: %s}", account.graph, graphtest.ClientID)
 	}
-	key := func(node string) string {
-		out, err := exec.Command(program, "key", "generate", "--out", filepath.Join(dir, node+".key")).Output()
-		if err != nil {
-			b.Fatalf("making a key: %v", err)
-		}
-		return strings.TrimSpace(string(out))
-	}
-	write("roster.yaml", fmt.Sprintf(`cluster: lone
-regions: [{name: here}]
-services: [{name: mail, provider: provider}]
-nodes:
-  - {name: agent, role: agent, region: here, key: %q}
-  - {name: coordinator, role: coordinator, region: here, key: %q, address: "127.0.0.1:%d"}
-%s`, key("agent"), key("coordinator"), base+meshPorts+2, timing))
-	if out, err := exec.Command(program, "roster", "sign", dir+"/roster.yaml", "--key", dir+"/operator.key").CombinedOutput(); err != nil {
-		b.Fatalf("signing the roster: %v\n%s", err, out)
-	}
-	write("password", account.password+"\n")
-	node := `node: %[1]s
-roster: roster.yaml
-key: file:%[1]s.key
-state: ` + dir + `
-http: {listen: "%[2]s"}
-`
-	l := &lone{http: fmt.Sprintf("127.0.0.1:%d", base+httpPorts+1), coordinatorHTTP: fmt.Sprintf("127.0.0.1:%d", base+httpPorts+2)}
-	var yaml strings.Builder
-	login := "password: file:password"
-	if account.tenant != "" {
-		login = "oauth: tokens"
-		fmt.Fprintf(&yaml, "oauth: [{name: tokens, tenant: %q, client_id: %s, client_secret: file:password, ca_file: %q}]\n", account.tenant, graphtest.ClientID, account.caFile)
-	}
-	fmt.Fprintf(&yaml, node+`mailboxes:
-  - {name: inbox, address: "%[3]s", username: "%[4]s", `+login+`, ca_file: "%[5]s"}
-routes:
-`, "agent", l.http, account.imaps, account.address, account.caFile)
+	text := fmt.Sprintf("%shttp: {listen: %q}\naccounts:\n  inside: {username: %q, ca_file: %q, %s}\nroutes:\n", timing, l.http, account.address, account.caFile, servers)
 	for i := range routes {
-		fmt.Fprintf(&yaml, `  - name: route-%d
-    service: mail
-    submit: {address: "%s", username: "%s", `+login+`, ca_file: "%s"}
-    to: "%s"
-    mailbox: inbox
-`, i+1, account.smtps, account.address, account.caFile, account.address)
+		text += fmt.Sprintf("  route-%d: {from: inside, to: inside}\n", i+1)
 	}
-	start := func(role, address, content string) *daemon {
-		d := &daemon{name: role, log: filepath.Join(dir, role+".log"), path: program, args: []string{role, "--config", write(role+".yaml", content)}}
-		if err := d.start(); err != nil {
-			b.Fatal(err)
+	file := filepath.Join(dir, config.FileName)
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		b.Fatal(err)
+	}
+
+	l.daemon = &daemon{name: "monitor", log: filepath.Join(dir, "log"), path: build(b, dir), args: []string{"run", "--config", file},
+		env: []string{"MAILQUORUM_SECRET_INSIDE=" + account.password}}
+	if err := l.start(); err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() {
+		if code := l.stop(); code != 0 || b.Failed() {
+			b.Errorf("the monitor ended with exit code %d:\n%s", code, l.tail(20))
 		}
-		b.Cleanup(func() {
-			if code := d.stop(); code != 0 || b.Failed() {
-				b.Errorf("the %s ended with exit code %d:\n%s", role, code, d.tail(20))
-			}
-		})
-		for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-			_, err := get(address, "/-/ready")
-			if err == nil {
-				return d
-			}
-			if time.Now().After(deadline) || !d.running() {
-				b.Fatalf("the %s does not get ready: %v\n%s", role, err, d.tail(20))
-			}
+	})
+
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		_, err := client{}.get(l.http, "/-/ready")
+		if err == nil {
+			return l
+		}
+		if time.Now().After(deadline) || !l.running() {
+			b.Fatalf("the monitor does not get ready: %v", err)
 		}
 	}
-	l.coordinator = start("coordinator", l.coordinatorHTTP, fmt.Sprintf(node, "coordinator", l.coordinatorHTTP))
-	l.agent = start("agent", l.http, yaml.String())
-	return l
 }

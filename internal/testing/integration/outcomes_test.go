@@ -17,25 +17,29 @@ import (
 )
 
 // TestOutcomes plays every story of package outcomes on Postfix and Dovecot.
-func TestOutcomes(t *testing.T) { playAll(t) }
-
-// TestOutcomesExim plays them on Exim and Courier.
-func TestOutcomesExim(t *testing.T) {
-	t.Setenv("PROVIDER_SERVERS", "exim-courier")
+func TestOutcomes(t *testing.T) {
+	t.Parallel()
 	playAll(t)
 }
 
+// TestOutcomesExim plays them on Exim and Courier.
+func TestOutcomesExim(t *testing.T) {
+	t.Parallel()
+	playAll(t, "PROVIDER_SERVERS=exim-courier")
+}
+
 // playAll plays all stories at the same time. A story that breaks the whole provider gets its own.
-func playAll(t *testing.T) {
+// env configures provider.sh.
+func playAll(t *testing.T, env ...string) {
 	users := len(outcomes.Stories) + 1
-	t.Setenv("PROVIDER_USERS", fmt.Sprint(users))
-	shared := startProvider(t, room(t), freePorts(t))
+	env = append(env, fmt.Sprint("PROVIDER_USERS=", users))
+	shared := startProvider(t, env...)
 	t.Run("straight to the exchangers", func(t *testing.T) { straight(t, shared, fmt.Sprintf("agent%d", users)) })
 	var accounts atomic.Int32
 	outcomes.PlayAll(t, outcomes.Kind{Name: outcomes.Real, Timing: outcomes.FastTiming(15 * time.Second), Start: func(t testing.TB, alone bool) outcomes.Provider {
 		p := shared
 		if alone {
-			p = startProvider(t, room(t), freePorts(t))
+			p = startProvider(t, env...)
 		}
 		return &account{p, fmt.Sprintf("agent%d", accounts.Add(1))}
 	}})

@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"os/exec"
 	"runtime"
 	"strings"
 	"testing"
@@ -13,14 +14,17 @@ import (
 func TestPackagesAreReproducible(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	command(t, `cd ../../..
+	const script = `cd ../../..
 export SOURCE_DATE_EPOCH=1700000000 ARCHES=$2
 make package DIST="$1/first"
 umask 077; hostname elsewhere; mkdir "$1/source"
 tar -c --exclude=./.git --exclude=./dist --exclude='./mailquorum*' . | tar -x --touch --no-same-permissions -C "$1/source"
 TZ=Asia/Tokyo make -C "$1/source" package DIST="$1/second"
-`, "nice", "unshare", "--uts", "bash", "-es", dir, runtime.GOARCH)
-	first, second := getFile(t, dir+"/first/SHA256SUMS"), getFile(t, dir+"/second/SHA256SUMS")
+`
+	mustRun(t, withInput(exec.Command("nice", "unshare", "--uts", "bash", "-es", dir, runtime.GOARCH), script))
+
+	first := getFile(t, dir+"/first/SHA256SUMS")
+	second := getFile(t, dir+"/second/SHA256SUMS")
 	if first != second || strings.Count(first, "\n") != 5 {
 		t.Errorf("want the same five files, got\n%sand\n%s", first, second)
 	}

@@ -4,7 +4,6 @@ package integration
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -12,159 +11,179 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/vote"
 )
 
-// A partition is a way in which the regions lose each other. The coordinators are
-// in regions 0, 2 and 4, and all of them reach PagerDuty at all times.
+// partedFile has coordinators on the hosts 1 to 3, and agents on all five.
+const partedFile = oneRoute + threeRegions + "  sa-east: {}\n  af-south: {}\n" + onePager + controls + quickTiming
+
+// A partition is a way in which the regions lose each other. All still reach the provider and PagerDuty.
 type partition struct {
-	name  string
-	cut   func(*network)
-	again time.Duration // how often it comes and goes; 0: it stays
-	blind bool          // nobody hears a quorum of regions
+	name    string
+	cut     func(*router)
+	again   time.Duration // how often it comes and goes; 0: it stays
+	isBlind bool          // nobody hears a quorum of regions
 }
 
-// partitions are played on three clusters, one after the other: 24 processes at once, in
-// quick time, are too much for a host that gives this machine half of its processors.
-var partitions = [][]partition{{
-	{name: "four-one", cut: func(n *network) { n.split([]int{0, 1, 2, 3}, []int{4}) }},
-	{name: "three-two", cut: func(n *network) { n.split([]int{1, 3, 4}, []int{0, 2}) }}, // two coordinators are with the two
-}, {
-	{name: "one-way", cut: func(n *network) { n.silence([]int{0, 2}, []int{1, 3, 4}) }},
-	{name: "flapping", cut: func(n *network) { n.split([]int{1, 3, 4}, []int{0, 2}) }, again: 3 * time.Second},
-	{name: "black-holed", cut: func(n *network) { n.blackhole() }, again: 5 * time.Second},
-}, { // alone, because its short Timing.Blind is less than the mesh may need to notice a black hole
-	{name: "two-two-one", cut: func(n *network) { n.split([]int{0, 1}, []int{2, 3}, []int{4}) }, blind: true},
-}}
+var partitions = []partition{
+	{name: "four-one", cut: func(r *router) { r.split([]int{1, 2, 4, 5}, []int{3}) }},
+	{name: "three-two", cut: func(r *router) { r.split([]int{3, 4, 5}, []int{1, 2}) }}, // two coordinators are with the two
+	{name: "one-way", cut: func(r *router) { r.drop(link{[]int{1, 2}, []int{3, 4, 5}}) }},
+	{name: "flapping", cut: func(r *router) { r.split([]int{3, 4, 5}, []int{1, 2}) }, again: 10 * time.Second},
+	{name: "black-holed", cut: (*router).blackhole, again: 15 * time.Second},
+	{name: "two-two-one", cut: func(r *router) { r.split([]int{1, 4}, []int{2, 5}, []int{3}) }, isBlind: true},
+}
 
-// TestPartitions plays each partition on five regions around one provider: while all is well, while an
-// outage begins, and while it ends. If a quorum of regions is connected, one page is sent and resolved
-// once. Otherwise the page reports that the monitor is blind.
+// TestPartitions plays each partition on five regions: while all is well, while an outage begins, and
+// while it ends. If a quorum of regions is connected, one page is sent and resolved. Otherwise the page
+// says that the monitor is blind.
 func TestPartitions(t *testing.T) {
-	if !enterNetwork(t) {
-		return
-	}
-	startRouter(t)
-	dir := room(t)
-	program, provider := build(t, dir), startProvider(t, dir, freePorts(t))
-	for i, list := range partitions {
-		t.Run(fmt.Sprint("cluster-", i+1), func(t *testing.T) {
-			home := fmt.Sprintf("%s/%d", dir, i+1)
-			if err := os.Mkdir(home, 0o755); err != nil {
-				t.Fatal(err)
-			}
-			c := &cluster{dir: home, program: program, provider: provider, net: newNetwork(t, i+1), timing: partedTiming(list)}
-			launch(t, c)
-			for _, p := range list {
-				t.Run(p.name, func(t *testing.T) { p.play(c.enter(t)) })
-			}
+	t.Parallel()
+	for _, p := range partitions {
+		t.Run(p.name, func(t *testing.T) {
+			t.Parallel()
+			p.play(startCluster(startLab(t, "tenant"), partedFile, nil))
 		})
 	}
 }
 
-// partedTiming differs from the other scenes' timing in two limits. One is how long a region that went
-// silent while down still counts as down, which delays the close. The other is the delay of the
-// "monitor blind" page, which a minority rightly sends if a partition lasts that long.
-func partedTiming(list []partition) string {
-	t := strings.Replace(timing, "linger: 40s", "linger: 10s", 1)
-	if slices.ContainsFunc(list, func(p partition) bool { return p.blind }) {
-		return strings.Replace(t, "blind: 60s", "blind: 20s", 1)
-	}
-	return strings.Replace(t, "blind: 60s", "blind: 10m", 1)
-}
+func (p partition) play(c *cluster) {
+	r := &router{lab: c.lab}
+	r.drop()
+	outages := func() []pagerdutytest.Incident { return slices.DeleteFunc(c.pages(), isBlind) } // a minority is rightly blind in the end
+	fresh := c.file.Timing.Fresh
 
-func (p partition) play(s *scene) {
-	end := p.begin(s.net)
-	time.Sleep(8 * time.Second) // longer than Timing.Fresh
-	s.quiet()
-	s.provide(false)
-	if p.blind {
-		s.blinded()
+	end := p.begin(r)
+	time.Sleep(2 * fresh)
+	c.wantNoPage()
+	c.set("tenant", "smtp-down")
+	if p.isBlind {
+		c.awaitBlindness()
 	} else {
-		s.paged(1, 0)
+		awaitOnePage(c.T, outages, open)
 	}
 	end()
-	in := s.outage()
+	c.awaitIncident(firstOutage, "is paged", isPaged)
+	c.awaitVotes(vote.Down)
 
-	end = p.begin(s.net)
-	time.Sleep(4 * time.Second)
-	s.provide(true)
-	if p.blind {
-		time.Sleep(8 * time.Second) // long enough to close, if anybody could
-		s.paged(1, 0)
-	} else {
-		s.paged(1, 1)
+	end = p.begin(r)
+	time.Sleep(fresh)
+	c.heal()
+	if p.isBlind {
+		time.Sleep(3 * c.file.Timing.CloseHold) // long enough to close, if anybody could
 	}
+	awaitOnePage(c.T, outages, p.isBlind)
 	end()
-	s.over(in)
+
+	c.awaitIncident(firstOutage, "is closed", func(in api.Incident) bool { return in.State == "closed" })
+	c.awaitVotes(vote.Up)
+	awaitOnePage(c.T, outages, resolved)
 }
 
 // begin starts the partition, and repeats it if it is intermittent. The returned function heals it.
-func (p partition) begin(n *network) (end func()) {
-	p.cut(n)
-	if p.again == 0 {
-		return n.heal
-	}
-	stop, done := make(chan struct{}), make(chan struct{})
+func (p partition) begin(r *router) (end func()) {
+	p.cut(r)
+	stop := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for is := true; ; is = !is {
+		for isCut := true; p.again > 0; isCut = !isCut {
 			select {
 			case <-stop:
 				return
+			case <-r.Context().Done():
+				return
 			case <-time.After(p.again):
 			}
-			if is {
-				n.heal()
+
+			if isCut {
+				r.drop()
 			} else {
-				p.cut(n)
+				p.cut(r)
 			}
 		}
 	}()
-	return func() { close(stop); <-done; n.heal() }
-}
 
-// provide lets the agents reach the provider, or not.
-func (c *cluster) provide(yes bool) {
-	for _, p := range c.proxies {
-		p.cut(!yes)
+	return func() {
+		close(stop)
+		<-done
+		r.drop()
 	}
 }
 
-// paged waits for so many triggers and resolves of outages, and wants no more.
-func (s *scene) paged(triggers, resolves int) {
-	s.Helper()
-	within(s.T, patience, fmt.Sprintf("%d triggers and %d resolves", triggers, resolves), func() string {
-		if a, b := len(s.called("trigger")), len(s.called("resolve")); a < triggers || b < resolves {
-			return fmt.Sprintf("%d triggers, %d resolves", a, b)
-		}
-		return ""
-	})
-	if a, b := len(s.called("trigger")), len(s.called("resolve")); a != triggers || b != resolves {
-		s.Errorf("%d triggers and %d resolves, want %d and %d", a, b, triggers, resolves)
-	}
-}
-
-// blinded waits for the "monitor blind" page, and expects no other.
-func (s *scene) blinded() {
-	s.Helper()
-	within(s.T, patience, "the page that the monitor is blind", func() string {
-		if !slices.ContainsFunc(s.calls(s.T, s.calls0), func(c pagerdutytest.Call) bool { return isBlind(c) && c.Effect == "opened" }) {
+// awaitBlindness waits for the page "monitor blind", and wants no other.
+func (c *cluster) awaitBlindness() {
+	c.Helper()
+	within(c.T, patience, "the page that the monitor is blind", func() string {
+		if !slices.ContainsFunc(c.pages(), isBlind) {
 			return "nobody was told"
 		}
 		return ""
 	})
-	s.blind = true
-	if n := len(s.called("trigger")); n != 0 {
-		s.Errorf("%d pages about an outage that nobody can be sure of", n)
+	if others := slices.DeleteFunc(c.pages(), isBlind); len(others) > 0 {
+		c.Errorf("a page about an outage that nobody can be sure of: %+v", others)
 	}
-	within(s.T, patience, "all coordinators show it", func() string {
-		for _, coord := range s.coords {
-			if l, err := s.light(coord); err != nil || l.State != api.Blind {
-				return fmt.Sprintf("%s shows %s: %s (%v)", coord, l.State, opinions(l), err)
-			}
-		}
-		return ""
-	})
+
+	for _, region := range c.coordinators() {
+		c.awaitStatus(region, "is blind", func(s api.Status) bool { return s.Services[0].State == api.Blind })
+	}
 }
 
-func isBlind(c pagerdutytest.Call) bool { return strings.Contains(c.Key, "/blind/") }
+func isBlind(page pagerdutytest.Incident) bool { return strings.Contains(page.Key, "/blind/") }
+
+// router drops packets between the lab's hosts, silently.
+type router struct {
+	*lab
+	cuts  []link
+	epoch int // connections made in an earlier one are dead
+}
+
+// link is the packets from some hosts to others, by their numbers.
+type link struct{ from, to []int }
+
+// split cuts the hosts into parts that do not hear each other.
+func (r *router) split(parts ...[]int) {
+	var cuts []link
+	for i, a := range parts {
+		for _, b := range parts[:i] {
+			cuts = append(cuts, link{a, b}, link{b, a})
+		}
+	}
+	r.drop(cuts...)
+}
+
+// blackhole drops all packets of the connections that are established now, for ever. New ones work.
+func (r *router) blackhole() {
+	r.epoch++
+	r.drop(r.cuts...)
+}
+
+// drop cuts these links, and heals all others, at once.
+func (r *router) drop(cuts ...link) {
+	r.cuts = cuts
+	var rules strings.Builder
+	for _, cut := range cuts {
+		for _, from := range cut.from {
+			for _, to := range cut.to {
+				fmt.Fprintf(&rules, "ip saddr 10.0.%d.2 ip daddr 10.0.%d.2 drop\n", from, to)
+			}
+		}
+	}
+
+	// The hosts 4 and 5 only call out. A connection that is older than the rules has the mark 0.
+	table := fmt.Sprintf(`table ip parted
+delete table ip parted
+table ip parted {
+	chain forward {
+		type filter hook forward priority 0
+		%s
+		ip daddr { 10.0.4.2, 10.0.5.2 } tcp flags & (syn | ack) == syn drop
+		tcp flags & (syn | ack) == syn ct mark set %d
+		ct mark != %[2]d drop
+	}
+}
+`, &rules, r.epoch)
+	if out, err := withInput(r.command(center, "nft", "-f", "-"), table).CombinedOutput(); err != nil && r.Context().Err() == nil {
+		r.Errorf("nft: %v\n%s", err, out)
+	}
+}

@@ -15,11 +15,8 @@ import (
 	"time"
 )
 
-// Ports of the nodes, from a base (freePorts): of the mesh, and of HTTP.
-const (
-	meshPorts = 100
-	httpPorts = 200
-)
+// httpPort is the port of a monitor's HTTP server, from a base (freePorts).
+const httpPort = 310
 
 // daemon is one process of the program under test. It can be killed, frozen and started again; its log
 // grows across restarts.
@@ -145,7 +142,7 @@ func build(t testing.TB, dir string) string {
 var given sync.Map
 
 // freePorts returns the base of a thousand ports of which the provider's and
-// the first three hundred are free. They are below those that the system gives
+// httpPort are free. They are below those that the system gives
 // to outgoing connections, so they stay free until they are used.
 func freePorts(t testing.TB) int {
 	t.Helper()
@@ -154,10 +151,7 @@ func freePorts(t testing.TB) int {
 		if _, taken := given.Load(base); taken {
 			continue
 		}
-		ports := []int{25, 143, 465, 587, 993}
-		for p := 1; p < 25; p++ {
-			ports = append(ports, meshPorts+p, httpPorts+p)
-		}
+		ports := []int{25, 143, 465, 587, 993, httpPort}
 		free := true
 		for _, p := range ports {
 			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", base+p))

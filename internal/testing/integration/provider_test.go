@@ -4,12 +4,10 @@ package integration
 
 import (
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 )
 
@@ -18,62 +16,45 @@ import (
 type provider struct {
 	dir  string
 	base int // its ports are base+25, 143, 465, 587 and 993
+	env  []string
 }
 
-// startProvider starts a provider in a directory, and stops and removes it when the test ends. A
-// watcher process does so even if the test is killed.
-func startProvider(t testing.TB, dir string, base int) *provider {
+// startProvider starts a provider with these variables of provider.sh, and removes it when the test ends.
+func startProvider(t testing.TB, env ...string) *provider {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Fatal("these tests start Postfix and Dovecot, for which they must be run as root")
 	}
-	p := &provider{dir: filepath.Join(dir, "provider"), base: base}
-	wipe := p.script("wipe")
-	end := exec.Command("bash", append([]string{"-c", `read -r; "$@"; code=$?; rm -rf "$0"; exit $code`, dir}, wipe.Args...)...)
-	end.Env = wipe.Env
-	end.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	alive, err := end.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := end.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { p.end(t, end, alive) })
-	if out, err := p.script("start").CombinedOutput(); err != nil {
-		t.Fatalf("starting the provider: %v (make integration installs what it needs)\n%s", err, out)
-	}
+
+	p := &provider{dir: filepath.Join(room(t), "provider"), base: freePorts(t), env: env}
+	runAtEnd(t, p.script("wipe"))
+	t.Cleanup(func() { p.showLogs(t) })
+	p.set(t, "start")
 	return p
 }
 
-func (p *provider) end(t testing.TB, end *exec.Cmd, alive io.Closer) {
-	if t.Failed() {
-		logs, _ := filepath.Glob(filepath.Join(p.dir, "log", "*.log"))
-		for _, log := range logs {
-			d := daemon{log: log}
-			t.Logf("--- the provider's %s\n%s", filepath.Base(log), d.tail(15))
-		}
+func (p *provider) showLogs(t testing.TB) {
+	if !t.Failed() {
+		return
 	}
-	alive.Close()
-	if err := end.Wait(); err != nil {
-		t.Errorf("ending the provider: %v", err)
+
+	logs, _ := filepath.Glob(filepath.Join(p.dir, "log", "*.log")) // the pattern is right
+	for _, log := range logs {
+		t.Logf("--- the provider's %s\n%s", filepath.Base(log), (&daemon{log: log}).tail(15))
 	}
 }
 
 func (p *provider) script(args ...string) *exec.Cmd {
 	cmd := exec.Command("bash", append([]string{"./provider.sh"}, args...)...)
 	cmd.Env = append(os.Environ(), "PROVIDER_DIR="+p.dir, fmt.Sprintf("PROVIDER_PORT_BASE=%d", p.base))
+	cmd.Env = append(cmd.Env, p.env...)
 	return cmd
 }
 
 // set gives a command to the provider, and returns what it printed.
 func (p *provider) set(t testing.TB, args ...string) string {
 	t.Helper()
-	out, err := p.script(args...).CombinedOutput()
-	if err != nil {
-		t.Fatalf("provider.sh %s: %v\n%s", strings.Join(args, " "), err, out)
-	}
-	return strings.TrimSpace(string(out))
+	return strings.TrimSpace(mustRun(t, p.script(args...)))
 }
 
 // mend undoes every fault of the provider.

@@ -7,36 +7,56 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/url"
-	"os"
 	"strings"
 	"testing"
 
+	mqdaemon "mailquorum/internal/daemon"
 	"mailquorum/probes"
 )
 
-// No secret is in any log, metric, page, answer, trace, call or command line: not
-// as it is, not in base64, not in hexadecimal, not in a URL. Nor is a canary's whole tag.
-func secrets(s *scene) {
-	markers := s.markers()
-	places := s.places()
-	if len(places["traces"]) == 0 || !strings.Contains(places["traces"], "canary") {
-		s.Error("no trace was exported")
+// TestSecretsStayInside plays an outage. Afterwards no secret is in any log, metric, page, answer, trace,
+// call, command line or invitation: not as it is, not in base64, not in hexadecimal, not in a URL. Nor is
+// a canary's whole tag. Then SIGTERM ends each daemon cleanly.
+func TestSecretsStayInside(t *testing.T) {
+	t.Parallel()
+	const chat = "  room: {type: slack, allow: " + labAllow + "}\nalerts: {page: [on-call, room]}\n"
+	c := startCluster(startLab(t, "tenant"), oneRoute+threeRegions+onePager+chat+controls+quickTiming+"log: {level: debug}\n", nil)
+
+	c.set("tenant", "answer", "451 4.3.0 local error in processing")
+	c.awaitIncident(firstOutage, "is paged", isPaged)
+	c.chat.await(t, "451")
+	c.traces.await(t, "canary")
+
+	putFile(t, c.path("secrets", "inside"), "wrongMarkerPassword\n")
+	if out, errs, code := c.try("apply"); code != 1 || !strings.Contains(out, "auth_failed") {
+		t.Errorf("apply of a wrong password: exit code %d\n%s%s", code, out, errs)
 	}
+	c.findSecrets()
+
+	for region := range c.nodes {
+		c.stop(region)
+	}
+	c.wantNoDamage()
+}
+
+func (c *cluster) findSecrets() {
+	markers := c.markers()
+	places := c.places()
 	size := 0
 	for where, text := range places {
 		size += len(text)
 		if tags := probes.FindTags(text, 1); len(tags) > 0 {
-			s.Errorf("%s shows the tag %s", where, tags[0])
+			c.Errorf("%s shows the tag %s", where, tags[0])
 		}
 		for name, forms := range markers {
 			for form, marker := range forms {
 				if i := strings.Index(text, marker); i >= 0 {
-					s.Errorf("%s, %s, is in %s: %q", name, form, where, text[max(0, i-80):min(len(text), i+80)])
+					c.Errorf("%s, %s, is in %s: %q", name, form, where, text[max(0, i-80):min(len(text), i+80)])
 				}
 			}
 		}
 	}
-	s.Logf("searched %d places of %d kB for %d secrets", len(places), size>>10, len(markers))
+	c.Logf("searched %d places of %d kB for %d secrets", len(places), size>>10, len(markers))
 }
 
 // forms are the ways in which a secret may be written.
@@ -58,68 +78,51 @@ func forms(value string) map[string]string {
 }
 
 // markers are the forms of every secret of the cluster.
-func (s *scene) markers() map[string]map[string]string {
-	s.Helper()
-	out := map[string]map[string]string{"the routing key": forms(routingKey), "the wrong password": forms("wrongMarkerPassword"),
-		"the password of the database": forms(databasePassword)}
-	for i := range s.agents {
-		out[fmt.Sprintf("the password of agent%d", i+1)] = forms(fmt.Sprintf("secret-agent%d", i+1))
+func (c *cluster) markers() map[string]map[string]string {
+	c.Helper()
+	out := map[string]map[string]string{"the wrong password": forms("wrongMarkerPassword"), "the chat's path": forms("chatMarkerPath")}
+	for name, value := range c.secrets {
+		out["the secret "+name] = forms(value)
 	}
-	for _, d := range s.all() {
-		b, err := os.ReadFile(s.file(d.name + ".key"))
-		if err != nil {
-			s.Fatal(err)
-		}
-		text := strings.TrimPrefix(strings.TrimSpace(string(b)), "mqkey:")
+
+	keys := []string{"signing.key"}
+	for region := range c.nodes {
+		keys = append(keys, region+"/state/node.key")
+	}
+	for _, name := range keys {
+		b := getFile(c.T, c.path(name))
+		text := strings.TrimPrefix(strings.TrimSpace(b), "mqkey:")
 		seed, err := base64.RawURLEncoding.DecodeString(text)
 		if err != nil || len(seed) != 32 {
-			s.Fatalf("the key of %s is not what it was: %v", d.name, err)
+			c.Fatalf("%s has another format: %v", name, err)
 		}
-		out["the key of "+d.name] = forms(string(seed))
-		out["the file with the key of "+d.name] = forms(text)
+		out["the key in "+name] = forms(string(seed))
+		out["the file "+name] = forms(text)
 	}
 	return out
 }
 
 // places are all texts that somebody might read.
-func (s *scene) places() map[string]string {
-	s.Helper()
-	out := map[string]string{"traces": s.traces.text(), "what commands said": strings.Join(s.said, "\n")}
-	get := func(node, path string) {
-		body, err := s.get(node, path)
-		if err != nil {
-			s.Errorf("%s%s: %v", node, path, err)
-		}
-		out[node+path] = body
+func (c *cluster) places() map[string]string {
+	c.Helper()
+	out := map[string]string{"traces": strings.Join(c.traces.find(), "\n"), "the chat": strings.Join(c.chat.find(), "\n"), "what commands said": strings.Join(c.said, "\n")}
+	for i, call := range c.pager.RecordedCalls() {
+		out[fmt.Sprint("call ", i, " to PagerDuty")] = string(call.Payload)
 	}
-	get("standin", "/calls")
-	get("standin", "/incidents")
-	for _, d := range s.all() {
-		log, err := os.ReadFile(d.log)
-		if err != nil {
-			s.Fatal(err)
-		}
-		out["log of "+d.name] = string(log)
-		line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", d.cmd.Process.Pid))
-		if err != nil {
-			s.Fatal(err)
-		}
-		out["command line of "+d.name] = string(line)
-		get(d.name, "/metrics")
-	}
-	for _, agent := range s.agents {
-		get(agent, "/debug/routes")
-		get(agent, "/debug/transcript/inbound")
-	}
-	for _, coord := range s.coords {
-		get(coord, "/")
-		get(coord, "/api/v1/status")
-		get(coord, "/api/v1/incidents")
-		for _, kind := range []string{"outage", "regional", "account"} {
-			if in, err := s.incident(coord, kind, s.began.AddDate(-1, 0, 0)); err == nil && in.ID != "" {
-				get(coord, "/incidents/"+in.ID)
-				get(coord, "/api/v1/incidents/"+in.ID)
+
+	paths := []string{"/", "/metrics", "/debug/routes", "/debug/transcript/mail", "/api/v1/status", "/api/v1/incidents",
+		"/incidents/" + firstOutage, "/api/v1/incidents/" + firstOutage, mqdaemon.RegionsPath}
+	for region, d := range c.nodes {
+		out["the log of "+region] = getFile(c.T, d.log)
+		out["the command line of "+region] = getFile(c.T, fmt.Sprintf("/proc/%d/cmdline", d.cmd.Process.Pid))
+		out["the invitation of "+region] = getFile(c.T, c.path(region+".join"))
+
+		for _, path := range paths {
+			body, err := c.get(region, path)
+			if err != nil {
+				c.Errorf("%s: %v", region, err)
 			}
+			out[region+path] = body
 		}
 	}
 	return out

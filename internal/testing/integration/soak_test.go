@@ -4,13 +4,14 @@ package integration
 
 import (
 	"flag"
+	"fmt"
 	"math/rand/v2"
-	"path/filepath"
-	"strings"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
 
@@ -23,58 +24,46 @@ func TestSoak(t *testing.T) {
 	if *soakFor == 0 {
 		t.Skip("make soak")
 	}
-	c := startCluster(t)
-	s := c.enter(t)
-	stop, done := make(chan struct{}), make(chan int)
-	go func() { done <- c.killAround(stop) }()
+	c := startCluster(startLab(t, "tenant"), partedFile, nil)
+
+	stopKilling := c.killAround()
+	defer stopKilling()
 	outages := 0
 	for end := time.Now().Add(*soakFor); time.Now().Before(end); outages++ {
 		time.Sleep(min(*soakFor/6, 2*time.Minute))
-		s.alerts(outages, 0)
-		s.set(t, "smtp-down")
-		s.alerts(outages+1, 1)
+		c.awaitOutagePages(outages, 0)
+		c.set("tenant", "smtp-down")
+		c.awaitOutagePages(outages+1, 1)
 		time.Sleep(min(*soakFor/12, time.Minute))
-		s.set(t, "smtp-up")
-		s.alerts(outages+1, 0)
+		c.heal()
+		c.awaitOutagePages(outages+1, 0)
 	}
-	close(stop)
-	t.Logf("%d nodes killed in %v, %d outages", <-done, time.Since(s.began).Truncate(time.Second), outages)
-	within(t, patience, "all is well", c.unwell)
-	s.alerts(outages, 0)
-	time.Sleep(25 * time.Second) // longer than the deadline
-	for _, agent := range c.agents {
-		if code := c.nodes[agent].stop(); code != 0 {
-			t.Errorf("%s ended with exit code %d", agent, code)
-		}
+	t.Logf("%d nodes killed, %d outages", stopKilling(), outages)
+
+	c.awaitVotes(vote.Up)
+	killed := time.Now()
+	time.Sleep(c.file.Timing.Deadline + 2*c.file.Timing.Interval)
+	c.awaitOutagePages(outages, 0)
+	for _, region := range c.agents() {
+		c.stop(region)
 		count := map[string]int{}
-		for id, canary := range s.journal(agent) {
+		for id, canary := range c.journal(region) {
 			count[canary.Outcome.String()]++
+
 			// A submission interrupted by a kill may never have been sent, so its outcome is unknown.
-			cut := canary.Outcome == probes.Unknown && canary.Accepted.IsZero()
-			if old := time.Since(canary.Sent) > 22*time.Second; old && canary.Outcome.Open() || canary.Outcome == probes.Lost || canary.Outcome == probes.Unknown && !cut {
-				t.Errorf("%s: canary %v, sent %v, accepted %v, is %s", agent, id, canary.Sent, canary.Accepted, canary.Outcome)
+			isUnknown := canary.Outcome == probes.Unknown && !canary.Accepted.IsZero()
+			if canary.Sent.Before(killed) && canary.Outcome.Open() || canary.Outcome == probes.Lost || isUnknown {
+				t.Errorf("%s: canary %v, sent %v, accepted %v, is %s", region, id, canary.Sent, canary.Accepted, canary.Outcome)
 			}
 		}
-		t.Logf("%s: %v", agent, count)
+		t.Logf("%s: %v", region, count)
 	}
-	if left := c.damaged(t); len(left) > 0 {
-		t.Errorf("damaged journals: %v", left)
-	}
+	c.wantNoDamage()
 }
 
-// damaged lists the damaged journals that nodes have set aside.
-func (c *cluster) damaged(t *testing.T) (files []string) {
-	t.Helper()
-	files, err := filepath.Glob(c.file("*.state/*.damaged*"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return files
-}
-
-// killAround kills and starts random nodes until it is stopped, and returns how many.
-func (c *cluster) killAround(stop <-chan struct{}) (n int) {
-	nodes := c.all()
+// killAround kills and starts random nodes. The returned function ends that, and returns how many it has killed.
+func (c *cluster) killAround() func() int {
+	stop := make(chan struct{})
 	pause := func(most time.Duration) bool {
 		select {
 		case <-stop:
@@ -83,42 +72,45 @@ func (c *cluster) killAround(stop <-chan struct{}) (n int) {
 			return true
 		}
 	}
-	for pause(4 * time.Second) {
-		d := nodes[rand.IntN(len(nodes))]
-		d.kill()
-		n++
-		pause(2 * time.Second)
-		if err := d.start(); err != nil {
-			return -1
+
+	kills := 0
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for pause(c.file.Timing.Fresh) {
+			d := c.nodes[regions[rand.IntN(len(regions))]]
+			d.kill()
+			kills++
+			pause(c.file.Timing.Interval / 2)
+			if err := d.start(); err != nil {
+				c.Error(err)
+			}
 		}
-	}
-	return n
+	})
+	return sync.OnceValue(func() int {
+		close(stop)
+		wg.Wait()
+		return kills
+	})
 }
 
-// alerts waits until so many alerts of outages have been opened, and so many of
-// them are open, and wants no more.
-func (s *scene) alerts(opened, open int) {
-	s.Helper()
-	within(s.T, 2*patience, "the alerts", func() string {
-		all, err := fetch[[]pagerdutytest.Incident](s.cluster, "standin", "/incidents")
-		if err != nil {
-			return err.Error()
+// awaitOutagePages waits until so many alerts of outages have been opened, and so many of them are open.
+// It wants no more.
+func (c *cluster) awaitOutagePages(opened, stillOpen int) {
+	c.Helper()
+	within(c.T, 3*patience, fmt.Sprintf("%d pages, %d of them open", opened, stillOpen), func() string {
+		pages := slices.DeleteFunc(c.pages(), isBlind)
+		if len(pages) > opened {
+			c.Fatalf("want %d pages: %+v", opened, pages)
 		}
-		var keys []string
-		now := 0
-		for _, a := range all {
-			if !strings.Contains(a.Key, "/delivery/") {
-				continue
-			}
-			if keys = append(keys, a.Key); a.Open() {
-				now++
+
+		n := 0
+		for _, page := range pages {
+			if page.Open() {
+				n++
 			}
 		}
-		if len(keys) > opened {
-			s.Fatalf("%d alerts, want %d: %v", len(keys), opened, keys)
-		}
-		if len(keys) != opened || now != open {
-			return strings.Join(keys, " ")
+		if len(pages) != opened || n != stillOpen {
+			return fmt.Sprintf("%+v", pages)
 		}
 		return ""
 	})

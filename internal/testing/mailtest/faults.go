@@ -92,7 +92,14 @@ func ParseMode(s string) (Mode, error) {
 	return Mode{}, fmt.Errorf("invalid mode %q", s)
 }
 
-// Set sets the mode of the given users. Without users it sets everybody's mode.
+// Selectors for Set and Release. Mail within the provider's own domains is neither.
+const (
+	In  = "<in>"  // mail from other domains to its own
+	Out = "<out>" // mail to other domains
+)
+
+// Set sets the mode of some mail, or without users of all mail. A user may also be the IP address of
+// a client, In or Out. If several match, the address wins, and then the direction.
 func (p *Provider) Set(mode Mode, users ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -116,11 +123,33 @@ func (p *Provider) Mode(user string) Mode {
 	return p.modeLocked(user)
 }
 
-func (p *Provider) modeLocked(user string) Mode {
-	if m, ok := p.each[strings.ToLower(user)]; ok {
-		return m
+// modeOf returns the current mode of a recipient's mail.
+func (p *Provider) modeOf(r recipient) Mode {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.modeLocked(r.selectors...)
+}
+
+func (p *Provider) modeLocked(selectors ...string) Mode {
+	for _, s := range selectors {
+		if m, ok := p.each[strings.ToLower(s)]; ok {
+			return m
+		}
 	}
 	return p.all
+}
+
+// SetPassword changes a user's password. Open sessions go on.
+func (p *Provider) SetPassword(user, password string) error {
+	a, err := p.accountByName(user)
+	if err != nil {
+		return err
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.password = password
+	return nil
 }
 
 // SetSMTPDown closes the SMTP ports and their sessions, or opens the ports again.

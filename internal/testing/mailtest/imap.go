@@ -29,11 +29,12 @@ var folders = []imap.ListData{
 
 // account is a user with folders, which imapmemserver stores.
 type account struct {
-	name, password string
-	user           *imapmemserver.User
+	name string
+	user *imapmemserver.User
 
-	mu      sync.Mutex
-	changed chan struct{} // closed and replaced at every change
+	mu       sync.Mutex
+	password string
+	changed  chan struct{} // closed and replaced at every change
 }
 
 func newAccount(u User) *account {
@@ -42,6 +43,12 @@ func newAccount(u User) *account {
 		_ = a.user.Create(f.Mailbox, nil) // fails only for a duplicate name
 	}
 	return a
+}
+
+func (a *account) hasPassword(password string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return password == a.password
 }
 
 // nextChange returns a channel that is closed at the next change of any folder.

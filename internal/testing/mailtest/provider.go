@@ -1,6 +1,6 @@
 // Package mailtest is an embedded mail provider: SMTP and IMAP servers over one set of
-// mailboxes, with switches for the faults of real providers. It runs over TCP, as in
-// `mailquorum demo`, or on a testnet.Network in a testing/synctest bubble.
+// mailboxes, with switches for the faults of real providers. With a Relay it exchanges mail
+// with other providers. It runs over TCP, or on a testnet.Network, also in a testing/synctest bubble.
 package mailtest
 
 import (
@@ -35,9 +35,11 @@ type User struct{ Name, Password string }
 // ProviderConfig configures a provider. An empty address disables that service, and port 0
 // picks a port.
 type ProviderConfig struct {
-	Listen func(address string) (net.Listener, error) // nil: TCP of this machine
-	Host   string                                     // own name, in greetings and certificate; default "mail." + Domain
-	Domain string                                     // the only accepted recipient domain; default "provider.test"
+	Listen  func(address string) (net.Listener, error) // nil: TCP of this machine
+	Host    string                                     // own name, in greetings and certificate; default "mail." + Domain
+	Domain  string                                     // of its users; default "provider.test"
+	Aliases []string                                   // further domains, in which the same users have addresses and logins
+	Relay   *Relay                                     // nil: it refuses mail for other domains
 
 	SMTPS      string // submission over TLS, usually port 465
 	Submission string // submission with STARTTLS, usually port 587
@@ -70,7 +72,7 @@ type Provider struct {
 	mu         sync.Mutex
 	closed     bool
 	all        Mode
-	each       map[string]Mode
+	each       map[string]Mode      // by selector: see Set
 	tried      map[string]time.Time // first attempt of each greylisted pair
 	transit    time.Duration        // healthy delivery delay
 	refused    map[string]bool      // logins, by user; "": all

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/emersion/go-imap/v2"
+	"github.com/emersion/go-smtp"
 )
 
 // maxDeliveries is how many deliveries the log keeps.
@@ -35,12 +36,13 @@ type message struct {
 
 // entry is one recipient's copy of a message in the queue.
 type entry struct {
-	id     string
-	sender string
-	to     recipient
-	raw    []byte // with the headers of its arrival
-	envid  string // message.id
-	timer  *time.Timer
+	id      string
+	sender  string
+	to      recipient
+	raw     []byte // with the headers of its arrival
+	envid   string // message.id
+	timer   *time.Timer
+	backoff time.Duration // since its last attempt to be relayed; 0 before the first
 }
 
 // enqueue queues a message for each recipient and returns its queue id.
@@ -57,7 +59,7 @@ func (p *Provider) enqueue(m *message, sender string, to []recipient) string {
 		e := &entry{id: id, sender: sender, to: r, envid: m.id, raw: p.addTraceHeaders(m, sender, id, r, now)}
 		p.queue[e] = struct{}{}
 		// Check the mode again: Release may have run between RCPT and now.
-		if r.mode != Hold || p.modeLocked(r.account.name) != Hold {
+		if r.mode != Hold || p.modeLocked(r.selectors...) != Hold {
 			wait := p.transit
 			if r.mode.name == late {
 				wait += r.mode.after
@@ -71,7 +73,23 @@ func (p *Provider) enqueue(m *message, sender string, to []recipient) string {
 // addTraceHeaders puts the trace headers of the arrival on top (RFC 5321 section 4.4).
 func (p *Provider) addTraceHeaders(m *message, sender, id string, r recipient, now time.Time) []byte {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "Return-Path: <%s>\r\n", sender)
+	if r.account != nil {
+		p.writeFinalHeaders(&b, m, sender, r)
+	} else if r.mode == Junk {
+		b.WriteString(spamFlag)
+	}
+	fmt.Fprintf(&b, "Received: from %s\r\n\tby %s with %s id %s\r\n\tfor <%s>; %s\r\n",
+		m.from, p.cfg.Host, m.with, id, r.address, now.Format(time.RFC1123Z))
+	b.Write(m.raw)
+	return b.Bytes()
+}
+
+// spamFlag is how a relay marks junk for the server that has the mailbox.
+const spamFlag = "X-Spam-Flag: YES\r\n"
+
+// writeFinalHeaders writes the header fields that only the last server adds.
+func (p *Provider) writeFinalHeaders(b *bytes.Buffer, m *message, sender string, r recipient) {
+	fmt.Fprintf(b, "Return-Path: <%s>\r\n", sender)
 	auth := "none"
 	if m.user != "" {
 		auth = "auth=pass smtp.auth=" + m.user
@@ -83,11 +101,7 @@ func (p *Provider) addTraceHeaders(m *message, sender, id string, r recipient, n
 		}
 		auth += fmt.Sprintf(";\r\n\tspf=%s smtp.mailfrom=%s", verdict, domain)
 	}
-	fmt.Fprintf(&b, "Authentication-Results: %s; %s\r\n", p.cfg.Host, auth)
-	fmt.Fprintf(&b, "Received: from %s\r\n\tby %s with %s id %s\r\n\tfor <%s>; %s\r\n",
-		m.from, p.cfg.Host, m.with, id, r.address, now.Format(time.RFC1123Z))
-	b.Write(m.raw)
-	return b.Bytes()
+	fmt.Fprintf(b, "Authentication-Results: %s; %s\r\n", p.cfg.Host, auth)
 }
 
 func (p *Provider) scheduleLocked(e *entry, wait time.Duration) {
@@ -114,16 +128,27 @@ func (p *Provider) deliverEntry(e *entry) {
 	if !queued || closed {
 		return
 	}
+
 	switch e.to.mode {
 	case Bounce, BounceTerse:
-		p.sendBounce(e)
-	case Junk:
-		p.store(e.to.account, JunkBox, e.raw, e.id)
+		p.sendBounce(e, "", errBounce)
+		return
 	case Dup:
-		p.store(e.to.account, Inbox, e.raw, e.id)
-		p.store(e.to.account, Inbox, e.raw, e.id)
+		p.handOver(*e)
 	case Alter:
-		p.store(e.to.account, Inbox, alterMessage(e.raw), e.id)
+		e.raw = alterMessage(e.raw)
+	}
+	p.handOver(*e)
+}
+
+// handOver puts a message into its mailbox, or relays it.
+func (p *Provider) handOver(e entry) {
+	header, _, _ := bytes.Cut(e.raw, []byte("\r\n\r\n"))
+	switch {
+	case e.to.account == nil:
+		p.relay(e)
+	case e.to.mode == Junk || bytes.Contains(header, []byte(spamFlag)):
+		p.store(e.to.account, JunkBox, e.raw, e.id)
 	default:
 		p.store(e.to.account, Inbox, e.raw, e.id)
 	}
@@ -169,7 +194,7 @@ func (p *Provider) Release(users ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for e := range p.queue {
-		if len(users) == 0 || slices.Contains(users, e.to.account.name) {
+		if len(users) == 0 || slices.ContainsFunc(e.to.selectors, func(s string) bool { return slices.Contains(users, s) }) {
 			if e.to.mode == Hold || e.to.mode.name == late {
 				p.scheduleLocked(e, 0)
 			}
@@ -191,21 +216,24 @@ func (p *Provider) Deliveries() []Delivery {
 	return slices.Clone(p.deliveries)
 }
 
-// sendBounce delivers a bounce (RFC 3464, RFC 6522) if the sender is a local user.
-func (p *Provider) sendBounce(e *entry) {
+// sendBounce returns a message to its sender (RFC 3464, RFC 6522), if it can reach one. remote is the
+// host that gave the reply, or "".
+func (p *Provider) sendBounce(e *entry, remote string, reply *smtp.SMTPError) {
+	raw := p.formatBounce(e, remote, reply, time.Now())
 	if a, err := p.accountByAddress(e.sender); err == nil {
-		p.store(a, Inbox, p.formatBounce(e, time.Now()), e.id)
+		p.store(a, Inbox, append([]byte("Return-Path: <>\r\n"), raw...), e.id)
+	} else if p.cfg.Relay != nil && e.sender != "" && !p.hasMailbox(e.sender) {
+		p.relay(entry{id: e.id, to: recipient{address: e.sender}, raw: raw})
 	}
 }
 
 // formatBounce returns the bounce message. Like Postfix's, it has no In-Reply-To.
-func (p *Provider) formatBounce(e *entry, now time.Time) []byte {
+func (p *Provider) formatBounce(e *entry, remote string, reply *smtp.SMTPError, now time.Time) []byte {
 	boundary := e.id + ".bounce/" + p.cfg.Host
 	date := now.Format(time.RFC1123Z)
 	header, _, _ := bytes.Cut(e.raw, []byte("\r\n\r\n"))
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "Return-Path: <>\r\n"+
-		"Received: by %[1]s; %[3]s\r\n"+
+	fmt.Fprintf(&b, "Received: by %[1]s; %[3]s\r\n"+
 		"Date: %[3]s\r\n"+
 		"From: Mail Delivery System <MAILER-DAEMON@%[2]s>\r\n"+
 		"To: <%[4]s>\r\n"+
@@ -219,17 +247,21 @@ func (p *Provider) formatBounce(e *entry, now time.Time) []byte {
 		p.cfg.Host, p.cfg.Domain, date, e.sender, e.id, boundary)
 	fmt.Fprintf(&b, "--%s\r\nContent-Description: Notification\r\nContent-Type: text/plain; charset=us-ascii\r\n\r\n"+
 		"This is the mail system at host %s.\r\n\r\n"+
-		"Your message could not be delivered to\r\n\r\n<%s>: mailbox unavailable (bounced by switch)\r\n\r\n",
-		boundary, p.cfg.Host, e.to.address)
+		"Your message could not be delivered to\r\n\r\n<%s>: mailbox unavailable (%s)\r\n\r\n",
+		boundary, p.cfg.Host, e.to.address, reply.Message)
 	envid := ""
 	if e.envid != "" {
 		envid = "Original-Envelope-Id: " + e.envid + "\r\n"
 	}
+	if remote != "" {
+		remote = "Remote-MTA: dns; " + remote + "\r\n"
+	}
+	status := fmt.Sprintf("%d.%d.%d", reply.EnhancedCode[0], reply.EnhancedCode[1], reply.EnhancedCode[2])
 	fmt.Fprintf(&b, "--%s\r\nContent-Description: Delivery report\r\nContent-Type: message/delivery-status\r\n\r\n"+
 		"Reporting-MTA: dns; %s\r\n%sArrival-Date: %s\r\n\r\n"+
-		"Final-Recipient: rfc822; %s\r\nAction: failed\r\nStatus: 5.1.1\r\n"+
-		"Diagnostic-Code: smtp; 550 5.1.1 bounced by switch\r\n\r\n",
-		boundary, p.cfg.Host, envid, date, e.to.address)
+		"Final-Recipient: rfc822; %s\r\nAction: failed\r\nStatus: %s\r\n%s"+
+		"Diagnostic-Code: smtp; %d %s %s\r\n\r\n",
+		boundary, p.cfg.Host, envid, date, e.to.address, status, remote, reply.Code, status, reply.Message)
 	if e.to.mode == BounceTerse {
 		fmt.Fprintf(&b, "--%s--\r\n", boundary)
 		return b.Bytes()

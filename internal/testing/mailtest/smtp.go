@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,14 +17,16 @@ import (
 const maxMessage = 10 << 20
 
 var (
-	errUnknownUser = &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "no such user here"}
-	errRelay       = &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 7, 1}, Message: "relaying denied"}
-	errReject      = &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 7, 1}, Message: "refused by switch"}
-	errDefer       = &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 7, 1}, Message: "deferred by switch"}
-	errTemporary   = &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 3, 0}, Message: "Temporary failure, please try again later."}
-	errDelivered   = &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 3, 0}, Message: "deferred by switch, but delivered"}
-	errBusy        = &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 7, 500}, Message: "server busy, try again later from"}
-	errCut         = errors.New("connection cut by switch")
+	errUnknownUser  = &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "no such user here"}
+	errRelay        = &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 7, 1}, Message: "relaying denied"}
+	errReject       = &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 7, 1}, Message: "refused by switch"}
+	errDefer        = &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 7, 1}, Message: "deferred by switch"}
+	errTemporary    = &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 3, 0}, Message: "Temporary failure, please try again later."}
+	errDelivered    = &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 3, 0}, Message: "deferred by switch, but delivered"}
+	errBusy         = &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 7, 500}, Message: "server busy, try again later from"}
+	errSenderDomain = &smtp.SMTPError{Code: 450, EnhancedCode: smtp.EnhancedCode{4, 1, 8}, Message: "sender address rejected: domain not found"}
+	errBounce       = &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "bounced by switch"}
+	errCut          = errors.New("connection cut by switch")
 )
 
 // smtpSession is one SMTP connection after its HELO.
@@ -39,9 +42,10 @@ type smtpSession struct {
 
 // recipient is an accepted RCPT, with the user's mode at that time.
 type recipient struct {
-	account *account
-	address string
-	mode    Mode
+	account   *account // nil: the mail is relayed
+	address   string
+	selectors []string // that match its mail: see Provider.Set
+	mode      Mode
 }
 
 // AuthMechanisms lists the SASL mechanisms.
@@ -84,11 +88,12 @@ func (s *smtpSession) Rcpt(to string, _ *smtp.RcptOptions) error {
 		busy.Message += " " + ip
 		return &busy
 	}
-	a, err := s.p.accountByAddress(to)
+	r, err := s.findRecipient(to)
 	if err != nil {
 		return err
 	}
-	m := s.p.Mode(a.name)
+
+	m := r.mode
 	switch m.name {
 	case Reject.name:
 		return errReject
@@ -109,8 +114,53 @@ func (s *smtpSession) Rcpt(to string, _ *smtp.RcptOptions) error {
 			return errDefer
 		}
 	}
-	s.rcpts = append(s.rcpts, recipient{account: a, address: to, mode: m})
+	s.rcpts = append(s.rcpts, r)
 	return nil
+}
+
+// findRecipient returns the recipient of an address, or the reply if this client may not send there.
+func (s *smtpSession) findRecipient(to string) (r recipient, err error) {
+	p := s.p
+	relay := p.cfg.Relay
+	isTrusted := s.user != "" || relay != nil && slices.Contains(relay.Clients, s.remoteIP())
+	if relay != nil && !isTrusted && s.from != "" && !relay.hasDomain(domainOf(s.from)) {
+		return r, errSenderDomain
+	}
+
+	r = recipient{address: to, selectors: []string{s.remoteIP()}}
+	switch {
+	case !p.isOwnAddress(to) && (relay == nil || !isTrusted):
+		return r, errRelay
+	case !p.isOwnAddress(to):
+		r.selectors = append(r.selectors, Out)
+	case !p.isOwnAddress(s.from):
+		r.selectors = append(r.selectors, In)
+	}
+
+	if p.hasMailbox(to) {
+		if r.account, err = p.accountByAddress(to); err != nil {
+			return r, err
+		}
+		r.selectors = append(r.selectors, r.account.name)
+	}
+	r.mode = p.modeOf(r)
+	return r, nil
+}
+
+func domainOf(address string) string {
+	_, domain, _ := strings.Cut(strings.ToLower(address), "@")
+	return domain
+}
+
+// isOwnAddress reports whether an address is in one of the provider's domains.
+func (p *Provider) isOwnAddress(address string) bool {
+	domain := domainOf(address)
+	return strings.EqualFold(domain, p.cfg.Domain) || slices.Contains(p.cfg.Aliases, domain)
+}
+
+// hasMailbox reports whether mail to an address ends at this provider.
+func (p *Provider) hasMailbox(address string) bool {
+	return p.isOwnAddress(address) && (p.cfg.Relay == nil || p.cfg.Relay.Backend == "")
 }
 
 // passesGreylist reports whether the first attempt of this pair was at least d ago.
@@ -180,10 +230,10 @@ func (s *smtpSession) remoteIP() string {
 
 // accountByAddress returns the account of an address: "user@domain" or "user+tag@domain".
 func (p *Provider) accountByAddress(address string) (*account, error) {
-	local, domain, ok := strings.Cut(address, "@")
-	if !ok || !strings.EqualFold(domain, p.cfg.Domain) {
+	if !p.hasMailbox(address) {
 		return nil, errRelay
 	}
+	local, _, _ := strings.Cut(address, "@")
 	local, _, _ = strings.Cut(local, "+")
 	return p.accountByName(local)
 }
@@ -191,9 +241,9 @@ func (p *Provider) accountByAddress(address string) (*account, error) {
 // authenticateUser returns the account of "user" or "user@domain", or nil if the login
 // fails.
 func (p *Provider) authenticateUser(username, password string) *account {
-	local, domain, full := strings.Cut(username, "@")
+	local, _, full := strings.Cut(username, "@")
 	a := p.accounts[strings.ToLower(local)]
-	if a == nil || full && !strings.EqualFold(domain, p.cfg.Domain) || password != a.password || p.authRefused(a.name) {
+	if a == nil || full && !p.isOwnAddress(username) || !a.hasPassword(password) || p.authRefused(a.name) {
 		return nil
 	}
 	return a

@@ -1,14 +1,13 @@
 package outcomes
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
-	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -17,86 +16,73 @@ import (
 	"testing"
 	"time"
 
-	"github.com/goccy/go-yaml"
-
 	"mailquorum/agent"
-	"mailquorum/internal/cli"
 	"mailquorum/internal/config"
+	"mailquorum/internal/daemon"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/secret"
+	"mailquorum/internal/setup"
 	"mailquorum/internal/testing/graphtest"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
 
-// setup holds the parts of the agent's configuration that stories change.
-type setup struct {
+// settings hold the parts of the agent's configuration that stories change.
+type settings struct {
 	smtp, imap, serverName string
 	domain, to, password   string
-	timeout                time.Duration // of a submission; 0: the default
-	tokensFrom             string        // endpoint; "": a password
-	resolves               string        // a resolver among the controls knows this name; "": there is none
-	gibberish              bool          // the IMAP server sends unparsable replies
-	strangers              bool          // there is other mail in the mailbox
+	tokensFrom             string // endpoint; "": a password
+	resolves               string // a resolver among the controls knows this name; "": there is none
+	gibberish              bool   // the IMAP server sends unparsable replies
+	strangers              bool   // there is other mail in the mailbox
 }
 
-// write writes the files that a user would, and loads them as the command does.
-func (s *setup) write(t *testing.T, dir string, p Provider, timing roster.Timing) *config.Config {
+// write writes the file and the secrets that a user would, for a host that is alone.
+func (s *settings) write(t *testing.T, p Provider, timing roster.Timing) setup.Host {
 	t.Helper()
-	file := func(name, content string) {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	key := roster.GenerateKey()
-	r := roster.Roster{Cluster: "outcomes", Regions: []roster.Region{{Name: "here"}}, Timing: timing,
-		Services: []roster.Service{{Name: "mail", Provider: "provider"}},
-		Nodes:    []roster.Node{{Name: "agent", Role: roster.Agent, Region: "here", Key: key.Public()}}}
-	members, err := yaml.Marshal(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	at, net := p.Servers(), p.Network()
-	file("roster.yaml", string(members))
-	file("agent.key", string(key.Encode()))
-	file("ca.pem", string(at.CA))
-	file("imap.password", at.Password)
-	file("smtp.password", s.password)
-	login, more, security := "password: file:smtp.password", "", "ca_file: ca.pem"
-	if s.tokensFrom != "" {
-		login = "oauth: tokens"
-		more = fmt.Sprintf("oauth: [{name: tokens, endpoint: %q, client_id: us, client_secret: file:smtp.password}]\n", s.tokensFrom)
-	}
-	readLogin := "password: file:imap.password"
-	if at.Tenant != "" {
-		s.smtp, s.imap, login, readLogin = "https://"+s.smtp, "https://"+s.imap, "oauth: tokens", "oauth: tokens"
-		more = cmp.Or(more, fmt.Sprintf("oauth: [{name: tokens, tenant: %q, client_id: %s, client_secret: file:smtp.password, expires: 2100-01-01, ca_file: ca.pem}]\n", at.Tenant, graphtest.ClientID))
-	}
+	dir := t.TempDir()
+	h := setup.Host{File: filepath.Join(dir, config.FileName), State: filepath.Join(dir, "state")}
+	at := p.Servers()
+
+	accounts, from := s.describeAccounts(at)
+	text := fmt.Sprintf("accounts:\n%sroutes:\n  mail: {from: %s, to: box, recipient: %q}\ninterval: %v\ndeadline: %v\n",
+		accounts, from, s.to, timing.Interval, timing.Deadline)
 	if s.resolves != "" {
-		more += fmt.Sprintf("controls: [{name: resolver, dns: %q}]\n", s.startResolver(t, net))
+		text += fmt.Sprintf("controls: [\"dns://%s\"]\n", s.startResolver(t, p.Network()))
 	}
-	if s.gibberish {
-		security = "tls: plain, allow_plain_auth: true"
+
+	passwords := map[string]string{"box": at.Password}
+	passwords[from] = s.password
+	err := errors.Join(os.WriteFile(h.File, []byte(text), 0o600), os.WriteFile(h.ConfigPath("ca.pem"), at.CA, 0o600))
+	for name, password := range passwords {
+		err = errors.Join(err, h.WriteSecret(config.SecretsDir, name, secret.New(password)))
 	}
-	file("agent.yaml", fmt.Sprintf(`node: agent
-roster: roster.yaml
-key: file:agent.key
-state: state
-http: {listen: %q}
-mailboxes:
-  - {name: box, address: %q, username: %q, %s, %s}
-routes:
-  - name: route
-    service: mail
-    submit: {address: %q, username: %q, %s, server_name: %q, ca_file: ca.pem, timeout: %v}
-    to: %q
-    mailbox: box
-%s`, net.HTTP, s.imap, at.Address, readLogin, security, s.smtp, at.Address, login, s.serverName, s.timeout, s.to, more))
-	c, err := config.Load(filepath.Join(dir, "agent.yaml"), config.Options{Job: config.KindAgent})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return c
+	return h
+}
+
+// describeAccounts returns the lines of the accounts, and the name of the one that sends. With SMTP
+// that is a second one with the same login, so that a wrong setting hits only submissions.
+func (s *settings) describeAccounts(at Servers) (lines, from string) {
+	common := fmt.Sprintf("username: %q, ca_file: ca.pem", at.Address)
+	sending := fmt.Sprintf("%s, server_name: %q", common, s.serverName)
+	switch {
+	case s.tokensFrom != "":
+		sending += fmt.Sprintf(", oauth: {method: secret, endpoint: %q, client_id: us}", s.tokensFrom)
+	case at.Tenant != "":
+		sending += fmt.Sprintf(", oauth: {method: secret, tenant: %q, client_id: %s, expires: 2100-01-01}", at.Tenant, graphtest.ClientID)
+	}
+	if at.Tenant != "" {
+		return fmt.Sprintf("  box: {graph: \"https://%s\", %s}\n", s.smtp, sending), "box"
+	}
+
+	if s.gibberish {
+		common += ", imap_tls: plain"
+	}
+	return fmt.Sprintf("  sender: {smtp: %q, %s}\n  box: {imap: %q, %s}\n", s.smtp, sending, s.imap, common), "sender"
 }
 
 // strangersMail returns another agent's canary and a person's message.
@@ -108,7 +94,7 @@ func strangersMail(address string) []string {
 }
 
 // startResolver starts a resolver that knows the name, and returns its address.
-func (s *setup) startResolver(t *testing.T, n Network) string {
+func (s *settings) startResolver(t *testing.T, n Network) string {
 	t.Helper()
 	l, err := n.Listen(n.Spare)
 	if err != nil {
@@ -145,30 +131,29 @@ type running struct {
 	kind     Kind
 	provider Provider
 	timing   roster.Timing
-	address  string // of the HTTP server
+	handler  http.Handler // of its HTTP server
 }
 
-// start runs the agent until stop is called, which waits for its end.
-func (r *running) start(c *config.Config) (stop func()) {
+// start runs the host until stop is called, which waits for its end.
+func (r *running) start(h setup.Host) (stop func()) {
 	n := r.provider.Network()
-	addresses := make(chan string, 2)
-	listen := func(address string) (net.Listener, error) {
-		l, err := n.Listen(address)
-		if err == nil && address == n.HTTP {
-			addresses <- l.Addr().String()
-		}
-		return l, err
+	started := make(chan daemon.Parts, 1)
+	opt := daemon.Options{
+		Host: h, Region: "here",
+		Network: daemon.Network{Listen: func(string) (net.Listener, error) { return n.Listen(n.HTTP) }, Dial: n.Dial},
+		Hooks:   daemon.Hooks{Started: func(p daemon.Parts) { started <- p }},
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() {
-		ended <- cli.RunNode(ctx, c, cli.Daemon{Log: slog.New(slog.DiscardHandler), Ready: func(func() bool) {}}, cli.Network{Listen: listen, Dial: n.Dial})
-	}()
+	go func() { ended <- daemon.Run(ctx, opt) }()
 	select {
-	case r.address = <-addresses:
+	case parts := <-started:
+		r.handler = parts.Handler
 	case err := <-ended:
 		r.Fatal(err)
 	}
+
 	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-ended; err != nil {
@@ -181,18 +166,9 @@ func (r *running) start(c *config.Config) (stop func()) {
 
 // get returns the body of one of the agent's HTTP pages.
 func (r *running) get(path string) string {
-	r.Helper()
-	client := http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{DialContext: r.provider.Network().Dial, DisableKeepAlives: true}}
-	resp, err := client.Get("http://" + r.address + path)
-	if err != nil {
-		r.Fatal(err)
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if err != nil {
-		r.Fatal(err)
-	}
-	return string(b)
+	answer := httptest.NewRecorder()
+	r.handler.ServeHTTP(answer, httptest.NewRequest("GET", "http://localhost"+path, nil))
+	return answer.Body.String()
 }
 
 // expand adds the duration to a switch that needs one.
@@ -228,7 +204,7 @@ func (r *running) waitForAct(a Act) {
 // unmetCondition returns an act's first unmet expectation, or "".
 func (r *running) unmetCondition(a Act) string {
 	metrics := r.get("/metrics")
-	if a.Outcome != probes.InFlight && sumSeries(metrics, fmt.Sprintf("mailquorum_canary_outcomes_total{route=\"route\",service=\"mail\",outcome=%q", a.Outcome)) == 0 {
+	if a.Outcome != probes.InFlight && sumSeries(metrics, fmt.Sprintf("mailquorum_canary_outcomes_total{route=\"mail\",service=\"mail\",outcome=%q", a.Outcome)) == 0 {
 		return "no canary is " + a.Outcome.String()
 	}
 	if a.Counter != "" && sumSeries(metrics, a.Counter) <= a.Beyond {
@@ -269,7 +245,7 @@ func (r *running) canarySummary() string {
 			b.WriteString(line)
 		}
 	}
-	return b.String() + r.get("/debug/transcript/route")
+	return b.String() + r.get("/debug/transcript/mail")
 }
 
 // sumSeries adds up the series with the given prefix.

@@ -4,6 +4,7 @@ package outcomes
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -17,7 +18,7 @@ import (
 // password, and Exchange refuses a recipient by a bounce.
 var graphActs = map[string][]Act{
 	"delivered": {{Outcome: probes.Delivered, Counter: "mailquorum_canary_latency_seconds_count", Votes: Up},
-		{Counter: `mailquorum_credential_expiry_timestamp_seconds{oauth="tokens"`, Beyond: 4e9}},
+		{Counter: `mailquorum_credential_expiry_timestamp_seconds{`, Beyond: 4e9}},
 	"wrong password":  {{Outcome: probes.Policy, Stage: probes.StageAuth, Votes: Ticket}},
 	"queue disk full": {{Switch: "refuse sendMail 503 ServiceUnavailable", Outcome: probes.Failed, Stage: probes.StageData, Votes: Down}},
 	"throttled": {{Switch: "refuse users 429 ApplicationThrottled", Outcome: probes.Throttled, Stage: probes.StageData, Votes: Ticket},
@@ -65,7 +66,7 @@ func TestOnGraph(t *testing.T) {
 	}}, stories)
 }
 
-// tenant is the stand-in for Graph. It has one host for sending and one for reading, so that each can fail alone.
+// tenant is the stand-in for Graph. A fault of SMTP hits its host, and one of IMAP only the calls that read.
 type tenant struct {
 	*graphtest.Tenant
 	net    Network
@@ -74,7 +75,7 @@ type tenant struct {
 }
 
 func (g *tenant) Servers() Servers {
-	return Servers{SMTPS: "smtp.test:443", IMAPS: "imap.test:443", Tenant: "https://login.test/tenant", Address: graphtest.User, Password: graphtest.ClientSecret, CA: g.CA.CertPEM()}
+	return Servers{SMTPS: "smtp.test:443", Tenant: "https://login.test/tenant", Address: graphtest.User, Password: graphtest.ClientSecret, CA: g.CA.CertPEM()}
 }
 func (g *tenant) Network() Network           { return g.net }
 func (g *tenant) Put(_ testing.TB, m []byte) { g.Tenant.Put("inbox", m) }
@@ -83,9 +84,11 @@ func (g *tenant) Count(testing.TB) int       { return g.Tenant.Count("inbox") }
 func (g *tenant) Set(t testing.TB, name string) {
 	var part, code string
 	var status int
-	hosts := []string{"smtp", "imap", "login"}
+	hosts := []string{"smtp", "login"}
 	if n, _ := fmt.Sscanf(name, "refuse %s %d %s", &part, &status, &code); n == 3 {
 		g.Refuse(part, status, code)
+	} else if state, ok := strings.CutPrefix(name, "imap-"); ok {
+		g.breakReading(state == "hang")
 	} else if host, state, _ := strings.Cut(name, "-"); slices.Contains(hosts, host) {
 		g.setHost(t, host, state)
 	} else if name == "mended" {
@@ -98,6 +101,19 @@ func (g *tenant) Set(t testing.TB, name string) {
 	} else {
 		g.SetMode(name)
 	}
+}
+
+// breakReading cuts off each call but sendMail, at once or when the client gives up.
+func (g *tenant) breakReading(hang bool) {
+	g.Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+		if strings.HasSuffix(r.URL.Path, "/sendMail") {
+			return false
+		}
+		if hang {
+			<-r.Context().Done()
+		}
+		panic(http.ErrAbortHandler)
+	})
 }
 
 // setHost makes a host "up", "down" or "hang".

@@ -13,8 +13,8 @@ import (
 	"mailquorum/internal/testing/testnet"
 )
 
-// The race detector itself can crash on a mesh in virtual time (golang/go#78156);
-// TestOverLoopback walks the same code under it.
+// The race detector itself can crash on a mesh in virtual time (golang/go#78156).
+// `make race` plays the demo instead.
 
 func init() { testnet.ReadyDNS() }
 
@@ -29,7 +29,7 @@ func TestInMemory(t *testing.T) {
 func memoryNetwork() Network {
 	n := testnet.NewNetwork()
 	dial := n.Dial("agent.test")
-	return Network{HTTP: "agent.test:9311", Spare: "odd.test:143", Listen: n.Listen,
+	return Network{HTTP: "agent.test:9311", Spare: "127.0.0.1:143", Listen: n.Listen,
 		Dial: func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, "tcp", address) }}
 }
 
@@ -38,7 +38,7 @@ func playInMemory(t *testing.T, k Kind, stories []Story) {
 		t.Run(s.Name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				t.Cleanup(func() {
-					time.Sleep(2 * time.Minute) // timers of the mesh library run out
+					time.Sleep(2 * time.Minute) // the last timers run out
 					synctest.Wait()
 				})
 				s.PlayOnProvider(t, k)

@@ -1,6 +1,6 @@
 // Package outcomes checks that the agent classifies each fault correctly, with one story
-// per outcome. It runs the real agent from configuration files. This package's tests use
-// mailtest's provider, in virtual time and over loopback, and graphtest's tenant.
+// per outcome. It runs the daemon from a mailquorum.yaml. This package's tests use
+// mailtest's provider and graphtest's tenant, in virtual time.
 // internal/testing/integration uses Postfix with Dovecot, and Exim with Courier.
 package outcomes
 
@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"mailquorum/agent/journal"
+	"mailquorum/internal/daemon"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
 	"mailquorum/probes"
@@ -41,14 +41,14 @@ type Provider interface {
 type Servers struct {
 	SMTPS, IMAPS      string
 	Address, Password string // mail address, which is the login too
-	Tenant            string // URL of the authorization server; if set, both servers speak Graph
+	Tenant            string // URL of the authorization server; if set, SMTPS is the server of Graph
 	CA                []byte // PEM
 }
 
 // Network is the network between an agent and its provider.
 type Network struct {
 	HTTP   string // where the agent listens; port 0 picks one
-	Spare  string // where a server of the story's own may listen
+	Spare  string // where a server of the story's own may listen, on loopback
 	Listen func(address string) (net.Listener, error)
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -56,7 +56,7 @@ type Network struct {
 // Kind describes a type of provider and how to start one.
 type Kind struct {
 	Name   string
-	Timing roster.Timing
+	Timing roster.Timing // its interval and deadline go into the file
 	// Exact means that time is virtual: then no canary is late because the machine
 	// is busy.
 	Exact bool
@@ -67,10 +67,9 @@ type Kind struct {
 
 // The names of the kinds, for Story.Not.
 const (
-	Memory   = "memory"   // package mailtest, in virtual time
-	Loopback = "loopback" // the same over TCP
-	Graph    = "graph"    // package graphtest, in virtual time
-	Real     = "real"     // servers that people use
+	Memory = "memory" // package mailtest, in virtual time
+	Graph  = "graph"  // package graphtest, in virtual time
+	Real   = "real"   // servers that people use
 )
 
 // PlayOnProvider plays a story's acts in order, and then checks the journal.
@@ -80,12 +79,12 @@ func (s Story) PlayOnProvider(t *testing.T, k Kind) {
 	}
 	p := k.Start(t, s.Alone)
 	at := p.Servers()
-	host, _, err := net.SplitHostPort(at.SMTPS)
+	server, _, err := net.SplitHostPort(at.SMTPS)
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, domain, _ := strings.Cut(at.Address, "@")
-	set := setup{smtp: at.SMTPS, imap: at.IMAPS, serverName: host, domain: domain, to: at.Address, password: at.Password}
+	set := settings{smtp: at.SMTPS, imap: at.IMAPS, serverName: server, domain: domain, to: at.Address, password: at.Password}
 	if s.Configure != nil {
 		s.Configure(&set)
 	}
@@ -98,13 +97,9 @@ func (s Story) PlayOnProvider(t *testing.T, k Kind) {
 		}
 	}
 	r := &running{T: t, kind: k, provider: p, timing: k.Timing.WithDefaults()}
-	dir := t.TempDir()
-	if !k.Exact {
-		set.timeout = r.timing.Interval * 9 / 10
-	}
-	cfg := set.write(t, dir, p, k.Timing)
+	host := set.write(t, p, r.timing)
 	p.Set(t, r.expand(s.Acts[0].Switch))
-	stop := r.start(cfg)
+	stop := r.start(host)
 	for i, a := range s.Acts {
 		if i > 0 && a.Switch != "" {
 			p.Set(t, r.expand(a.Switch))
@@ -115,7 +110,7 @@ func (s Story) PlayOnProvider(t *testing.T, k Kind) {
 		r.waitForAct(a)
 	}
 	stop()
-	s.checkJournal(t, k, filepath.Join(dir, "state", "agent.db"))
+	s.checkJournal(t, k, host.StatePath(daemon.JournalFile))
 	if n := p.Count(t); set.strangers && n < 2 {
 		t.Errorf("%d of 2 foreign messages are left", n)
 	}
@@ -173,8 +168,7 @@ func readCanaries(j *journal.Journal) (all []probes.Canary, err error) {
 // FastTiming is the timing for real time. A canary has nearly all of an interval to be
 // submitted: the machine may be busy.
 func FastTiming(deadline time.Duration) roster.Timing {
-	return roster.Timing{Interval: 3 * time.Second, Deadline: deadline, Drought: 3 * time.Second, Tau: 1500 * time.Millisecond,
-		Report: 500 * time.Millisecond, Alert: 200 * time.Millisecond, Confirm: time.Second, Control: 3 * time.Second}
+	return roster.DeriveTiming(3*time.Second, deadline)
 }
 
 // PlayAll plays every story at the same time, in real time.

@@ -10,7 +10,7 @@ type Story struct {
 	Name string // of the test
 	// Configure changes the agent's configuration, where the fault is there and not in
 	// a switch of the provider.
-	Configure func(*setup)
+	Configure func(*settings)
 	Alone     bool // the fault concerns the whole provider
 	Acts      []Act
 	May       []probes.Outcome // other outcomes that are allowed
@@ -44,31 +44,30 @@ const (
 	fromMailtest = "real servers cannot be told to do this"
 	askedForReal = "this machine's own resolver would be asked"
 	goodIMAP     = "these servers send nothing that our parser cannot read"
-	watchdog     = "it takes the half minute of the IMAP watchdog, which the others spend"
 )
 
 // Stories lists all stories.
 var Stories = []Story{
 	{Row: "delivered in time", Name: "delivered", Acts: []Act{
 		{Switch: "normal", Outcome: probes.Delivered, Counter: "mailquorum_canary_latency_seconds_count", Votes: Up},
-		{Switch: "slow", Outcome: probes.Delivered, Counter: `mailquorum_stage_duration_seconds_count{route="route",service="mail",stage="envelope"`, Votes: Up}}},
+		{Switch: "slow", Outcome: probes.Delivered, Counter: `mailquorum_stage_duration_seconds_count{route="mail",service="mail",stage="envelope"`, Votes: Up}}},
 
-	{Row: "dns, connect, tls failed", Name: "no such name", Configure: func(s *setup) { s.smtp = "nowhere.onion:465" }, // RFC 7686: nobody is asked
-		Acts: []Act{{Outcome: probes.Failed, Stage: probes.StageResolve, Counter: `mailquorum_stage_failures_total{route="route",service="mail",stage="resolve"`, Votes: Down}}},
-	{Row: "a name that only this host cannot resolve", Name: "our own resolver fails", Configure: func(s *setup) { s.smtp, s.resolves = "nowhere.test:465", "nowhere.test" },
-		Not:  map[string]string{Loopback: askedForReal, Real: askedForReal},
+	{Row: "dns, connect, tls failed", Name: "no such name", Configure: func(s *settings) { s.smtp = "nowhere.onion:465" }, // RFC 7686: nobody is asked
+		Acts: []Act{{Outcome: probes.Failed, Stage: probes.StageResolve, Counter: `mailquorum_stage_failures_total{route="mail",service="mail",stage="resolve"`, Votes: Down}}},
+	{Row: "a name that only this host cannot resolve", Name: "our own resolver fails", Configure: func(s *settings) { s.smtp, s.resolves = "nowhere.test:465", "nowhere.test" },
+		Not:  map[string]string{Real: askedForReal},
 		Acts: []Act{{Outcome: probes.Unknown, Stage: probes.StageResolve, Votes: Silent}}},
 	{Row: "dns, connect, tls failed", Name: "port closed", Alone: true, Acts: []Act{
-		{Switch: "smtp-down", Outcome: probes.Failed, Stage: probes.StageConnect, Counter: `mailquorum_stage_failures_total{route="route",service="mail",stage="connect"`, Votes: Down},
+		{Switch: "smtp-down", Outcome: probes.Failed, Stage: probes.StageConnect, Counter: `mailquorum_stage_failures_total{route="mail",service="mail",stage="connect"`, Votes: Down},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}},
 	{Row: "dns, connect, tls failed", Name: "server hangs", Alone: true, Acts: []Act{
-		{Switch: "smtp-hang", Outcome: probes.Failed, Stage: probes.StageTLS, Counter: `mailquorum_stage_failures_total{route="route",service="mail",stage="tls"`, Votes: Down},
+		{Switch: "smtp-hang", Outcome: probes.Failed, Stage: probes.StageTLS, Counter: `mailquorum_stage_failures_total{route="mail",service="mail",stage="tls"`, Votes: Down},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}},
-	{Row: "dns, connect, tls failed", Name: "certificate of another name", Configure: func(s *setup) { s.serverName = "other.test" },
-		Acts: []Act{{Outcome: probes.Failed, Stage: probes.StageTLS, Counter: `mailquorum_stage_failures_total{route="route",service="mail",stage="tls"`, Votes: Down}}},
+	{Row: "dns, connect, tls failed", Name: "certificate of another name", Configure: func(s *settings) { s.serverName = "other.test" },
+		Acts: []Act{{Outcome: probes.Failed, Stage: probes.StageTLS, Counter: `mailquorum_stage_failures_total{route="mail",service="mail",stage="tls"`, Votes: Down}}},
 
-	{Row: "auth failed", Name: "wrong password", Configure: func(s *setup) { s.password = "has expired" }, Alone: true, // servers then delay all logins from this address
-		Acts: []Act{{Outcome: probes.AuthFailed, Stage: probes.StageAuth, Counter: `mailquorum_stage_failures_total{route="route",service="mail",stage="auth"`, Votes: Refused}}},
+	{Row: "auth failed", Name: "wrong password", Configure: func(s *settings) { s.password = "has expired" }, Alone: true, // servers then delay all logins from this address
+		Acts: []Act{{Outcome: probes.AuthFailed, Stage: probes.StageAuth, Counter: `mailquorum_stage_failures_total{route="mail",service="mail",stage="auth"`, Votes: Refused}}},
 
 	{Row: "4xx of the system", Name: "queue disk full", Acts: []Act{
 		{Switch: "answer 452 4.3.1 insufficient system storage", Outcome: probes.Failed, Stage: probes.StageEnvelope, Votes: Down}}},
@@ -85,7 +84,7 @@ var Stories = []Story{
 		{Switch: "answer 451 4.3.0 Temporary failure, please try again later.", Outcome: probes.InFlight, Counter: "mailquorum_canaries_greylisted_total", Beyond: 2},
 		{Switch: "normal", Outcome: probes.Delivered, Counter: "mailquorum_greylist_delay_seconds_count", Votes: Up}}},
 
-	{Row: "no OAuth token to be had", Name: "no token", Configure: func(s *setup) { s.tokensFrom = "https://nowhere.onion/token" },
+	{Row: "no OAuth token to be had", Name: "no token", Configure: func(s *settings) { s.tokensFrom = "https://nowhere.onion/token" },
 		Acts: []Act{{Outcome: probes.Unknown, Stage: probes.StageAuth, Votes: Silent}}}, // refused tokens: probes/smtp
 
 	{Row: "5xx policy", Name: "against a policy", Acts: []Act{
@@ -94,8 +93,8 @@ var Stories = []Story{
 		{Switch: "reject-data", Outcome: probes.Policy, Stage: probes.StageData, Votes: Ticket}}},
 	{Row: "our mailbox is full (x.2.2, a bounce, or its quota)", Name: "mailbox full", Acts: []Act{
 		{Switch: "answer 452 4.2.2 mailbox full", Outcome: probes.Policy, Stage: probes.StageEnvelope, Votes: Ticket}}},
-	{Row: "5xx other", Name: "no such user", Configure: func(s *setup) { s.to = "nobody@" + s.domain },
-		Acts: []Act{{Outcome: probes.Failed, Stage: probes.StageEnvelope, Counter: `mailquorum_stage_failures_total{route="route",service="mail",stage="envelope"`, Votes: Down}}},
+	{Row: "5xx other", Name: "no such user", Configure: func(s *settings) { s.to = "nobody@" + s.domain },
+		Acts: []Act{{Outcome: probes.Failed, Stage: probes.StageEnvelope, Counter: `mailquorum_stage_failures_total{route="mail",service="mail",stage="envelope"`, Votes: Down}}},
 
 	{Row: "ambiguous", Name: "put off after the message, and delivered", Not: map[string]string{Real: fromMailtest}, Acts: []Act{
 		{Switch: "defer-delivered", Outcome: probes.Delivered, Votes: Up}}},
@@ -107,7 +106,7 @@ var Stories = []Story{
 		{Switch: "release", Outcome: probes.Delivered, Votes: Up}}},
 	{Row: "late", Name: "late", Acts: []Act{
 		{Switch: "late", Outcome: probes.Lost, Stage: probes.StageTransit}, // until it comes
-		{Outcome: probes.Late, Stage: probes.StageTransit, Counter: `mailquorum_canary_outcomes_total{route="route",service="mail",outcome="late"`}}},
+		{Outcome: probes.Late, Stage: probes.StageTransit, Counter: `mailquorum_canary_outcomes_total{route="mail",service="mail",outcome="late"`}}},
 	{Row: "junked", Name: "junked", Acts: []Act{
 		{Switch: "junk", Outcome: probes.Junked, Votes: Ticket}}},
 	{Row: "bounced", Name: "bounced", Acts: []Act{
@@ -126,12 +125,12 @@ var Stories = []Story{
 	{Row: "read side failed", Name: "mailbox unreachable", Alone: true, Acts: []Act{
 		{Switch: "imap-down", Outcome: probes.InFlight, Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="failed"`, Votes: Down},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}},
-	{Row: "read side failed", Name: "mailbox hangs", Alone: true, Not: map[string]string{Loopback: watchdog}, Acts: []Act{
+	{Row: "read side failed", Name: "mailbox hangs", Alone: true, Acts: []Act{
 		{Switch: "imap-hang", Outcome: probes.InFlight, Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="failed"`, Votes: Down},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}},
-	{Row: "we could not parse it", Name: "unknown words", Configure: func(s *setup) { s.gibberish = true }, Not: map[string]string{Real: goodIMAP},
+	{Row: "we could not parse it", Name: "unknown words", Configure: func(s *settings) { s.gibberish = true }, Not: map[string]string{Real: goodIMAP},
 		Acts: []Act{{Outcome: probes.InFlight, Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="unknown"`, Votes: Silent}}},
 
-	{Row: "forged or foreign", Name: "forged and foreign", Configure: func(s *setup) { s.strangers = true },
+	{Row: "forged or foreign", Name: "forged and foreign", Configure: func(s *settings) { s.strangers = true },
 		Acts: []Act{{Outcome: probes.Delivered, Counter: `mailquorum_foreign_tags_total{mailbox="box"`, Votes: Up}}},
 }

@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -41,11 +42,14 @@ type parser struct {
 	s    *Scenario
 	line int
 	day  time.Time
+
+	credentials map[string]string // by region; all services share the map
 }
 
 // Parse reads a story. The error names its file and line.
 func Parse(name, text string) (*Scenario, error) {
 	p := &parser{s: &Scenario{Name: name, Text: text, Latency: 4 * time.Second, Seed: 1}, day: wiretest.Start.Truncate(24 * time.Hour)}
+	p.credentials = map[string]string{}
 	p.s.Begin = p.day.Add(9 * time.Hour)
 	p.s.Roster = &roster.Roster{Cluster: "scenario"}
 	lines := strings.Split(text, "\n")
@@ -98,7 +102,7 @@ func (p *parser) read(words []string, late bool) error {
 			name, domain, _ := strings.Cut(w, "@")
 			s.Roster.Regions = append(s.Roster.Regions, roster.Region{Name: name, Domain: domain})
 			wiretest.AddNode(s.Roster, "agent-"+name, roster.Agent, name)
-			s.Roster.Nodes[len(s.Roster.Nodes)-1].Credentials = account
+			p.credentials[name] = account
 		}
 	case "coordinators":
 		n, err := strconv.Atoi(words[1])
@@ -114,7 +118,7 @@ func (p *parser) read(words []string, late bool) error {
 			if !found {
 				routes = "mx"
 			}
-			s.Roster.Services = append(s.Roster.Services, roster.Service{Name: name, Provider: "provider"})
+			s.Roster.Services = append(s.Roster.Services, roster.Service{Name: name, Provider: "provider", Credentials: p.credentials})
 			s.Routes = append(s.Routes, strings.Split(routes, ","))
 		}
 	case "timing":
@@ -148,14 +152,31 @@ func (p *parser) read(words []string, late bool) error {
 func (p *parser) finish() error {
 	s := p.s
 	if len(s.Roster.Services) == 0 {
-		s.Roster.Services = []roster.Service{{Name: "mail", Provider: "provider"}}
+		s.Roster.Services = []roster.Service{{Name: "mail", Provider: "provider", Credentials: p.credentials}}
 		s.Routes = [][]string{{"mx"}}
 	}
 	if len(s.Roster.Regions) > 0 && len(s.Roster.Coordinators()) == 0 {
 		wiretest.AddNode(s.Roster, "coordinator-1", roster.Coordinator, s.Roster.Regions[0].Name)
 	}
 	s.End = s.Begin.Add(time.Hour)
-	return s.Roster.Validate()
+	return checkRoster(s.Roster)
+}
+
+// checkRoster refuses a setup that no configuration file can give.
+func checkRoster(r *roster.Roster) error {
+	if len(r.Regions) == 0 {
+		return errors.New("regions: at least one region is needed")
+	}
+	for _, g := range r.Regions {
+		if !roster.ValidName(g.Name) {
+			return fmt.Errorf("regions: %q is not a valid name", g.Name)
+		}
+	}
+
+	if t := r.Timing.WithDefaults(); t.Blind < 2*t.Interval+t.Fresh {
+		return fmt.Errorf("timing.blind: %v is shorter than two intervals and timing.fresh", t.Blind)
+	}
+	return nil
 }
 
 // time reads HH:MM[:SS], D/HH:MM[:SS] or +DURATION.

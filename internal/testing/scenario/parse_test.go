@@ -76,7 +76,7 @@ expect at most 2 pages
 		t.Fatal(err)
 	}
 	r := s.Roster
-	if len(r.Regions) != 3 || r.Regions[0].Domain != "aws" || r.Nodes[0].Credentials != "one" || len(r.Coordinators()) != 2 ||
+	if len(r.Regions) != 3 || r.Regions[0].Domain != "aws" || r.Services[0].Credentials[r.Regions[0].Name] != "one" || len(r.Coordinators()) != 2 ||
 		r.AgentIndex("us") < 0 || r.Services[0].Name != "mail" || len(s.Routes[0]) != 2 || s.Routes[1][0] != "mx" {
 		t.Errorf("%+v", r)
 	}

@@ -93,7 +93,7 @@ func (g *region) start() {
 	g.stopped = false
 	g.life++
 	g.local = evidence.NewLocal(w.timing)
-	g.record = incident.NewRecord(w.s.Roster, w.provider)
+	g.record = incident.Record{Provider: w.provider}
 	var pool []*evidence.Route
 	g.ticking = false
 	for _, r := range g.all {

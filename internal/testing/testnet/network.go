@@ -1,5 +1,5 @@
 // Package testnet is an in-memory network of named hosts, with a DNS resolver and hostile
-// mail servers to put on it. It works in a testing/synctest bubble. Only tests import it.
+// mail servers to put on it. It works in real time, as in the demo, and in a testing/synctest bubble.
 package testnet
 
 import (
@@ -23,7 +23,7 @@ const synTimeout = 127 * time.Second
 type Network struct {
 	mu        sync.Mutex
 	hosts     map[string]*net.TCPAddr // by name; the port is 0
-	names     map[string]string       // by address
+	names     map[string]string       // by address or alias
 	listeners map[string]*listener    // by "name:port"
 	pipes     map[*pipe]struct{}
 	cut       map[pair]bool
@@ -88,6 +88,13 @@ func (n *Network) IP(host string) net.IP {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.ensureHost(host).IP
+}
+
+// Alias gives a host a further name, under which others can dial it.
+func (n *Network) Alias(alias, host string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.names[alias] = host
 }
 
 // Listen listens on "host:port" for any host name. Port 0 picks a port. It returns

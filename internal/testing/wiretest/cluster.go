@@ -172,3 +172,14 @@ func (c *Cluster) nodeIndex(node string) int {
 	}
 	return i
 }
+
+// SetCredentials puts a region into a credential domain, for all services that the roster has so far.
+func SetCredentials(r *roster.Roster, region, domain string) {
+	for i := range r.Services {
+		s := &r.Services[i]
+		if s.Credentials == nil {
+			s.Credentials = map[string]string{}
+		}
+		s.Credentials[region] = domain
+	}
+}

@@ -63,7 +63,7 @@ async function read(name, path, ...patterns) {
     assert.deepEqual(await page.evaluate(findFlaws), [], name);
     assert(await page.evaluate(() => (document.querySelector(".hero:first-child .facts > :last-child dd") ?? document.querySelector("h1")).getBoundingClientRect().bottom < innerHeight),
       `${name}: the answer is not on the first screen`);
-    if (path === "/public/") assert.doesNotMatch(await page.content(), /eu-west|coord-|agent-|acme\.test|queued|storage|AC-5501/);
+    if (path === "/public/") assert.doesNotMatch(await page.content(), /eu-west|\.test|queued|storage|AC-5501/);
   }
 }
 
@@ -137,7 +137,7 @@ const { mail } = (await readStatus()).incidents.find(i => incident.endsWith(i.id
 await read("incident", incident, /was down for \d min/, /Was mail lost\? No /, new RegExp(`0 lost of ${mail.sent} `), /Alert sent.*Incident closed/);
 assert.equal(await count(desktop, "#mail tbody tr"), mail.sent);
 assert.equal(await count(desktop, ".marks use"), mail.sent);
-assert.match(await desktop.innerText(".waterfall .slow"), /mail\.acme\.test → store\.acme\.test\s+\d min/);
+assert.match(await desktop.innerText(".waterfall .slow"), /mx\d\.gateway\.test → mail\.tenant\.test\s+\d min/);
 
 await command("mode/answer 452 4.3.1 <b>insufficient system storage");
 await advanceTo("down");
@@ -154,10 +154,10 @@ await read("status-slow", "/", /mail arrives late/, /took 1 min 33 s/);
 await command("mode/normal");
 await advanceTo("recovering");
 
-for (const region of ["eu-west", "us-east", "ap-south"]) await command(`isolate/agent-${region}`);
+for (const region of ["ap-south", "sa-east", "eu-north"]) await command(`isolate/${region}`);
 await command("wait/12m"); // until it pages
 await advanceTo("blind");
-await read("status-blind", "/", /^The monitor cannot tell/, /eu-west no report/);
+await read("status-blind", "/", /^The monitor cannot tell/, /ap-south no report/);
 await read("incident-blind", `/incidents/${(await readStatus()).incidents.find(i => i.level === "blind").id}`, /Who is hit The monitor/);
 assert.deepEqual(errors, []);
 

@@ -1,0 +1,232 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/store"
+	"mailquorum/coordinator/verdict"
+	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/vote"
+	"mailquorum/internal/wire"
+)
+
+// team is a destination that records its events.
+type team struct {
+	name string
+
+	mu     sync.Mutex
+	events []notify.Event
+}
+
+func (d *team) Name() string { return d.name }
+
+func (d *team) Send(_ context.Context, e notify.Event) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.events = append(d.events, e)
+	return nil
+}
+
+// want checks the class of each alert that was opened, and "resolve" for each that was resolved. It skips updates.
+func (d *team) want(s *stage, want ...string) {
+	s.Helper()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	var got []string
+	known := map[api.AlertID]bool{}
+	for _, e := range d.events {
+		switch {
+		case e.Action == store.Resolve:
+			got = append(got, "resolve")
+		case !known[e.Alert]:
+			got = append(got, e.Class)
+		}
+		known[e.Alert] = true
+	}
+	if !slices.Equal(got, want) {
+		s.Errorf("team %s got %q, want %q", d.name, got, want)
+	}
+}
+
+// playTeams gives each of the two services its own team, and a third team both.
+func playTeams(t *testing.T, windows []Window, script func(s *stage, in, out, both *team)) {
+	in := &team{name: "in"}
+	out := &team{name: "out"}
+	both := &team{name: "both"}
+	route := func(to *team, services ...string) notify.Route {
+		return notify.Route{To: to, Only: &notify.Selection{Pages: services, Tickets: services}}
+	}
+
+	playWith(t, func(cfg *Config) {
+		cfg.Pages = []notify.Route{route(in, "in"), route(out, "out"), route(both, "in", "out")}
+		cfg.Maintenance = windows
+	}, func(s *stage) { script(s, in, out, both) })
+}
+
+func TestOneIncidentReachesEachTeamOnce(t *testing.T) {
+	for _, apart := range []int{0, 2} {
+		playTeams(t, nil, func(s *stage, in, out, both *team) {
+			s.run(apart, vote.Refused, works)
+			out.want(s)
+
+			s.run(2, vote.Refused, vote.Refused)
+			s.run(5, works, works)
+			for _, d := range []*team{in, out, both} {
+				d.want(s, "outage", "resolve")
+			}
+		})
+	}
+}
+
+// An outage that joins much later has a page of its own. Updates of the first page once went to its team too.
+func TestATeamThatIsPagedLaterGetsNoSecondAlert(t *testing.T) {
+	playTeams(t, nil, func(s *stage, in, out, _ *team) {
+		s.run(11, vote.Refused, works)
+		s.run(2, vote.Refused, vote.Refused)
+		s.run(3, vote.Slow, vote.Slow) // lowered, and raised again
+		s.run(2, vote.Refused, vote.Refused)
+		s.run(8, works, works)
+
+		in.want(s, "outage", "resolve")
+		out.want(s, "outage", "resolve")
+	})
+}
+
+func TestABlindMonitorPagesTheTeamsOfItsServices(t *testing.T) {
+	playTeams(t, nil, func(s *stage, in, out, both *team) {
+		s.run(12, vote.NoData, works)
+		in.want(s, "blind")
+		out.want(s)
+
+		s.run(12, vote.NoData, vote.NoData)
+		for _, d := range []*team{in, out, both} {
+			d.want(s, "blind")
+		}
+	})
+}
+
+// window begins and ends so many minutes after the start of a play.
+func window(from, until time.Duration, services ...string) Window {
+	start := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+	return Window{Services: services, From: start.Add(from * time.Minute), Until: start.Add(until * time.Minute), Text: "new disks"}
+}
+
+func TestAWindowHoldsBackOnlyItsOwnTeamsPage(t *testing.T) {
+	playTeams(t, []Window{window(0, 10, "in")}, func(s *stage, in, out, both *team) {
+		s.c.notifier.sendReminders(s.Context())
+		s.run(1, works, works)
+		s.run(2, vote.Refused, vote.Refused)
+		in.want(s, notify.Silence)
+		out.want(s, "outage")
+		both.want(s, notify.Silence, "outage")
+
+		s.run(8, vote.Refused, vote.Refused)
+		in.want(s, notify.Silence, "outage")
+	})
+}
+
+func TestAWindowIsAnnouncedOnceWhenItBegins(t *testing.T) {
+	playTeams(t, []Window{window(5, 10, "in", "out")}, func(s *stage, in, out, both *team) {
+		wait := func(minutes int, want ...string) {
+			s.Helper()
+			for range minutes {
+				s.c.notifier.sendReminders(s.Context())
+				time.Sleep(time.Minute)
+			}
+			for _, d := range []*team{in, out, both} {
+				d.want(s, want...)
+			}
+		}
+
+		wait(5)
+		wait(5, notify.Silence)
+		wait(5, notify.Silence, "resolve")
+		if summary := both.events[0].Summary; !strings.Contains(summary, "about in, out from") || strings.Contains(summary, "resume") {
+			s.Error(summary)
+		}
+	})
+}
+
+func TestOnlyAnEditEndsAWindow(t *testing.T) {
+	playTeams(t, []Window{window(0, 60, "in")}, func(s *stage, in, _, _ *team) {
+		s.c.notifier.sendReminders(s.Context())
+		id := s.c.Status().Quiet[0].ID
+		_, err := s.c.AddRemark(api.Remark{Kind: api.End, Of: id, Author: "ann"})
+		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "edit the file") {
+			s.Errorf("resume: %v", err)
+		}
+
+		s.c.notifier.resolveRemovedWindows(time.Now())
+		time.Sleep(5 * time.Minute)
+		in.want(s, notify.Silence)
+
+		s.c.cfg.Maintenance = nil
+		s.c.notifier.resolveRemovedWindows(time.Now())
+		time.Sleep(5 * time.Minute)
+		in.want(s, notify.Silence, "resolve")
+	})
+}
+
+func TestARemarkCannotPassForAWindow(t *testing.T) {
+	c := coordinator(t, store.NewInMemory())
+	genuine := window(0, 60, "mail").toRemark()
+
+	withID := genuine
+	withID.Services = nil
+	withServices := genuine
+	withServices.ID = "valid"
+	for _, r := range []api.Remark{withID, withServices} {
+		if _, err := c.remarks.encodeRemark(r); err == nil {
+			t.Errorf("accepted %+v", r)
+		}
+	}
+}
+
+func TestAWindowCountsInTheSLAOfItsServices(t *testing.T) {
+	c := coordinator(t, store.NewInMemory())
+	w := window(0, 60, "in", "out")
+	c.cfg.Maintenance = []Window{w}
+
+	if spans := c.cfg.maintenanceSpans("out"); len(spans) != 1 || !spans[0].From.Equal(w.From) || !spans[0].To.Equal(w.Until) {
+		t.Errorf("out: %v", spans)
+	}
+	if spans := c.cfg.maintenanceSpans("other"); spans != nil {
+		t.Errorf("other: %v", spans)
+	}
+}
+
+func TestTicketsReachOnlyTheTeamOfTheirService(t *testing.T) {
+	for _, kind := range []api.SubjectKind{api.SubjectRegional, api.SubjectAccount} {
+		playTeams(t, nil, func(s *stage, in, out, both *team) {
+			board := s.world.NodeBoard(s.c.node.Name)
+			for range 6 * 7 {
+				time.Sleep(10 * time.Second)
+				s.world.Round(10*time.Second, func(agent roster.Node) []wire.Vote {
+					votes := []wire.Vote{{Service: 0, Opinion: vote.Up, Epoch: 1}, {Service: 1, Opinion: vote.Up, Epoch: 1}}
+					switch {
+					case agent.Region != "eu":
+					case kind == api.SubjectRegional:
+						votes[1].Opinion = vote.Down
+					default:
+						votes = append(votes, wire.Vote{Question: wire.Account, Service: 1, Opinion: vote.Down, Epoch: 1, Reason: vote.OwnAccount})
+					}
+					return votes
+				})
+				decide(s.c, time.Now(), verdict.FromBoard(board, time.Now()))
+			}
+
+			in.want(s)
+			out.want(s, string(kind))
+			both.want(s, string(kind))
+		})
+	}
+}

@@ -1,0 +1,290 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"mailquorum/internal/config"
+	"mailquorum/internal/providers"
+	"mailquorum/internal/secret"
+	"mailquorum/internal/setup"
+	"mailquorum/probes"
+)
+
+// accountFlags describe a mail account, for init and for check without a file.
+type accountFlags struct {
+	user, address, provider, smtp, imap, password, caFile string
+	oauth                                                 oauthFlags
+}
+
+// oauthFlags describe how an account logs in without a password.
+type oauthFlags struct{ method, graph, tenant, clientID, key, clientSecret, expires string }
+
+func (a *accountFlags) addFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&a.user, "user", "", "login `NAME` of a mail account that nobody else uses, usually its address")
+	f.StringVar(&a.address, "address", "", "its mail `ADDRESS`, if that is not the login name")
+	f.StringVar(&a.provider, "provider", "", "`NAME` of its provider, if the address does not reveal it: "+providers.Names())
+	f.StringVar(&a.smtp, "smtp", "", "its submission server, as `HOST[:PORT]`")
+	f.StringVar(&a.imap, "imap", "", "its IMAP server, as `HOST[:PORT]`")
+	f.StringVar(&a.password, "password", "", "its password, as `file:PATH` or env:NAME; default: $MAILQUORUM_PASSWORD, or ask")
+	f.StringVar(&a.caFile, "ca-file", "", "PEM `FILE` of the certificates to trust; default: the system's")
+
+	o := &a.oauth
+	f.StringVar(&o.method, "method", "", "`WAY` to log in at Microsoft (key, secret, browser) or Google (browser, password, key); default: by the other flags, or ask")
+	f.StringVar(&o.clientID, "client-id", "", "`ID` of your application at Microsoft or Google")
+	f.StringVar(&o.key, "key", "", "its certificate with the private key, or a service account's key, as `file:PATH` or env:NAME")
+	f.StringVar(&o.clientSecret, "client-secret", "", "its secret, as `file:PATH` or env:NAME")
+	f.StringVar(&o.expires, "expires", "", "`DAY` on which that secret expires, such as 2028-03-31")
+	f.StringVar(&o.tenant, "tenant", "", "`ID` of the Microsoft tenant; default: the user's domain")
+	f.StringVar(&o.graph, "graph", "", "`URL` of Microsoft Graph in a national cloud")
+}
+
+// passwordRef returns --password, or else the reference to $MAILQUORUM_PASSWORD if that is set.
+func (a accountFlags) passwordRef() string {
+	if a.password == "" && os.Getenv("MAILQUORUM_PASSWORD") != "" {
+		return "env:MAILQUORUM_PASSWORD"
+	}
+	return a.password
+}
+
+// accountWizard asks for all about an account that the flags leave open.
+type accountWizard struct {
+	cmd      *cobra.Command
+	flags    accountFlags
+	earlier  accountFlags // the answers of an attempt that failed, as suggestions
+	name     string       // in the file
+	sketch   *sketch
+	provider providers.Provider // zero: unknown
+}
+
+// askAccount adds an account to a sketch, and returns the flags with the answers that are no secrets.
+func (s *sketch) askAccount(cmd *cobra.Command, name string, flags, earlier accountFlags) (accountFlags, error) {
+	w := &accountWizard{cmd: cmd, flags: flags, earlier: earlier, name: name, sketch: s}
+	for _, step := range []func() error{w.askUser, w.askMethod, w.addCertificates} {
+		if err := step(); err != nil {
+			return w.flags, err
+		}
+	}
+
+	servers, err := w.askServers()
+	if err != nil {
+		return w.flags, err
+	}
+	a := w.flags
+	fields := slices.Concat([]string{"username", a.user, "address", a.address}, servers, []string{"ca_file", a.caFile})
+	if a.oauth.method == "password" {
+		s.accounts = append(s.accounts, name+": "+formatFields(fields...))
+		return a, w.askPassword()
+	}
+	return a, w.askOAuth(fields)
+}
+
+func (a accountFlags) domain() string {
+	_, domain, _ := strings.Cut(cmp.Or(a.address, a.user), "@")
+	return strings.ToLower(domain)
+}
+
+// askUser asks for the user, and finds the provider unless flags name the servers.
+func (w *accountWizard) askUser() (err error) {
+	a := &w.flags
+	var isKnown bool
+	if w.provider, isKnown = providers.Find(a.provider); a.provider != "" && !isKnown {
+		return usageErrorf("--provider %q: want one of %s; or give --smtp and --imap", a.provider, providers.Names())
+	}
+
+	q := question{flag: "--user", text: "Address of a mailbox that nobody else uses", suggestion: w.earlier.user}
+	q.check = func(user string) error {
+		if !probes.ValidAddress(cmp.Or(a.address, user)) {
+			return errors.New("want a mail address such as canary@example.com. If the login name differs, give --user and --address")
+		}
+		return nil
+	}
+	if a.user, err = q.ask(w.cmd, a.user); err != nil {
+		return err
+	}
+
+	if !isKnown && a.smtp+a.imap == "" {
+		w.provider = providers.Detect(w.cmd.Context(), a.domain(), net.DefaultResolver.LookupMX)
+	}
+	return nil
+}
+
+func describeMethods(p providers.Provider) string {
+	text := "The ways to log in, best first (docs/providers/" + p.Guide + " has the steps):\n"
+	for i, m := range p.Methods {
+		text += fmt.Sprintf("  %d %-9s %s\n", i+1, m.Name, m.Description)
+	}
+	return text + "If none is allowed, see docs/providers/redirect.md.\n"
+}
+
+// askMethod sets the way to log in from the flags, or asks for it.
+func (w *accountWizard) askMethod() error {
+	o := &w.flags.oauth
+	p := w.provider
+	hasOAuthFlags := *o != oauthFlags{}
+	switch {
+	case len(p.Methods) == 0 && hasOAuthFlags:
+		return usageErrorf("the flags for OAuth need --provider microsoft or --provider google")
+	case o.method != "":
+	case o.key != "":
+		o.method = "key"
+	case o.clientSecret != "" && p.Graph != "":
+		o.method = "secret"
+	case len(p.Methods) == 0, p.Graph == "" && !hasOAuthFlags && w.flags.passwordRef() != "":
+		o.method = "password"
+		return nil
+	default:
+		w.cmd.PrintErr(describeMethods(p))
+	}
+
+	q := question{flag: "--method", text: "Which way", suggestion: cmp.Or(w.earlier.oauth.method, p.Methods[0].Name)}
+	q.check = func(answer string) error {
+		var names []string
+		for i, m := range p.Methods {
+			if answer == m.Name || answer == strconv.Itoa(i+1) {
+				o.method = m.Name
+				return nil
+			}
+			names = append(names, m.Name)
+		}
+		return fmt.Errorf("with %s, want one of %s", p.Name, strings.Join(names, ", "))
+	}
+	_, err := q.ask(w.cmd, o.method)
+	return err
+}
+
+// addCertificates copies --ca-file beside the configuration.
+func (w *accountWizard) addCertificates() error {
+	if w.flags.caFile == "" {
+		return nil
+	}
+
+	content, err := config.ReadFile(w.flags.caFile)
+	if err != nil {
+		return usageErrorf("--ca-file: %w", err)
+	}
+	w.flags.caFile = "ca.pem"
+	w.sketch.files[w.sketch.host.ConfigPath(w.flags.caFile)] = content
+	return nil
+}
+
+// askServers returns the account's fields for its servers. Those of a known provider need none.
+func (w *accountWizard) askServers() (fields []string, err error) {
+	a := &w.flags
+	if byAddress, _ := providers.Find(a.domain()); byAddress.Name != w.provider.Name {
+		fields = []string{"provider", w.provider.Name}
+	}
+	if w.provider.Name != "" && a.smtp+a.imap == "" {
+		return append(fields, "graph", a.oauth.graph), nil
+	}
+
+	smtp, err := w.askServer("smtp", &a.smtp, cmp.Or(w.earlier.smtp, w.provider.SMTP), config.SMTPPorts)
+	if err != nil {
+		return nil, err
+	}
+	imap, err := w.askServer("imap", &a.imap, cmp.Or(w.earlier.imap, w.provider.IMAP), config.IMAPPorts)
+	return slices.Concat(fields, smtp, imap), err
+}
+
+// askServer asks for a server, finds its port and TLS mode, and returns the account's fields for it.
+func (w *accountWizard) askServer(protocol string, address *string, suggestion string, ports []string) (fields []string, err error) {
+	q := question{flag: "--" + protocol, text: strings.ToUpper(protocol) + " server of the account", suggestion: suggestion}
+	q.check = func(answer string) error {
+		found, mode, err := setup.FindServer(w.cmd.Context(), answer, ports)
+		if err != nil {
+			return err
+		}
+		w.cmd.PrintErrf("%s: %s, TLS: %s\n", strings.ToUpper(protocol), found, mode)
+
+		if mode == config.UsualTLS(found) {
+			mode = ""
+		}
+		if found == config.WithPort(answer, ports[0]) {
+			found = answer
+		}
+		fields = []string{protocol, found, protocol + "_tls", string(mode)}
+		return nil
+	}
+	*address, err = q.ask(w.cmd, *address)
+	return fields, err
+}
+
+func (w *accountWizard) askPassword() error {
+	if w.provider.Advice != "" {
+		w.cmd.PrintErrln(w.provider.Advice)
+	}
+	return w.addSecret(w.name, question{flag: "--password", text: "Password of " + w.flags.user}, w.flags.passwordRef())
+}
+
+func (w *accountWizard) addSecret(name string, q question, ref string) error {
+	s, err := q.askSecret(w.cmd, ref)
+	w.sketch.addSecret(config.SecretsDir, name, s)
+	return err
+}
+
+// askOAuth asks for the credentials of the method, and adds the account with its other fields.
+func (w *accountWizard) askOAuth(fields []string) (err error) {
+	o := w.flags.oauth
+	isMicrosoft := w.provider.Graph != ""
+	if isMicrosoft || o.method == "browser" {
+		q := question{flag: "--client-id", text: "Client ID of the application", suggestion: w.earlier.oauth.clientID}
+		if o.clientID, err = q.ask(w.cmd, o.clientID); err != nil {
+			return err
+		}
+	}
+	section := formatFields("method", o.method, "tenant", o.tenant, "client_id", o.clientID, "expires", o.expires)
+	line := strings.TrimSuffix(formatFields(fields...), "}") + ", oauth: " + section + "}"
+	w.sketch.accounts = append(w.sketch.accounts, w.name+": "+line)
+
+	clientSecret := question{flag: "--client-secret", text: "Client secret"}
+	switch o.method {
+	case "key":
+		return w.askKey()
+	case "secret":
+		return w.addSecret(w.name, clientSecret, o.clientSecret)
+	}
+	if !isMicrosoft || o.clientSecret != "" { // Microsoft's desktop applications have none
+		if err := w.addSecret(w.name+config.ClientSecretSuffix, clientSecret, o.clientSecret); err != nil {
+			return err
+		}
+	}
+	return w.signIn()
+}
+
+// askKey asks for the path of a key, because nobody can type one.
+func (w *accountWizard) askKey() error {
+	q := question{flag: "--key", text: "Path of the key file (PEM or JSON)"}
+	q.check = func(answer string) error {
+		if w.flags.oauth.key == "" {
+			answer = "file:" + strings.TrimPrefix(answer, "file:")
+		}
+		key, err := readSecretFlag(answer)
+		w.sketch.addSecret(config.SecretsDir, w.name, key)
+		return err
+	}
+	_, err := q.ask(w.cmd, w.flags.oauth.key)
+	return err
+}
+
+// signIn gets a refresh token for the account, which is the sketch's last.
+func (w *accountWizard) signIn() error {
+	s := w.sketch
+	s.addSecret(setup.HostSecretsDir, w.name, secret.New("none yet"))
+	d, err := s.readAccountAlone(w.name)
+	if err != nil {
+		return err
+	}
+
+	token, err := signIn(w.cmd, d.Accounts[w.name])
+	s.addSecret(setup.HostSecretsDir, w.name, token)
+	return err
+}

@@ -1,0 +1,262 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mailquorum/internal/providers"
+	"mailquorum/internal/roster"
+)
+
+// volume is what one login sends at one server.
+type volume struct {
+	account     string
+	login       string // "canary@example.com at smtp.example.com"
+	perInterval int    // canaries, of all routes and regions
+	limit       int    // messages a day; 0: unknown
+}
+
+// volumes returns the volume of each login that sends, sorted by login.
+func (f *File) volumes() (out []volume) {
+	byLogin := map[string]volume{}
+	for _, s := range f.Services {
+		for _, region := range f.Voters(s) {
+			for _, r := range s.Routes {
+				from := f.Accounts[r.From]
+				login := from.loginOf(region)
+				host := cmp.Or(r.MX, hostOf(from.SendServer()))
+
+				key := cmp.Or(login.Username, login.Address) + " at " + host
+				byLogin[key] = volume{r.From, key, byLogin[key].perInterval + 1, providers.DailyLimit(host, login.Username)}
+			}
+		}
+	}
+
+	for _, key := range sortedNames(byLogin) {
+		out = append(out, byLogin[key])
+	}
+	return out
+}
+
+func (v volume) perDay(interval time.Duration) int {
+	return int(time.Duration(v.perInterval) * 24 * time.Hour / interval)
+}
+
+// shortestInterval returns the whole minutes with which an incident of a day stays within the limit.
+func (v volume) shortestInterval() time.Duration {
+	if v.limit == 0 {
+		return 0
+	}
+	atOneMinute := v.perDay(time.Minute) * roster.OpenSpeedup
+	return time.Duration((atOneMinute+v.limit-1)/v.limit) * time.Minute
+}
+
+func (v volume) describe(interval time.Duration) string {
+	n := v.perDay(interval)
+	return fmt.Sprintf("%s sends %d messages a day (%d with an incident open all day)", v.login, n, n*roster.OpenSpeedup)
+}
+
+// warnUnwiseSettings warns of what is valid, but probably not meant.
+func (c checker) warnUnwiseSettings() {
+	c.warnAboutTiming()
+	c.warnAboutAlerts()
+	c.warnAboutAccounts()
+	c.warnAboutControls()
+
+	c.warnOpenListener("http.listen", c.f.HTTP.Listen)
+	for name, g := range c.f.Regions {
+		c.warnOpenListener(entry("regions", name)+".listen", g.Listen)
+	}
+
+	c.warnWeakQuorum("regions", c.f.Voters(&Service{}))
+	for name, r := range c.f.Routes {
+		if len(r.Regions) > 0 {
+			c.warnWeakQuorum(entry("routes", name)+".regions", r.Regions)
+		}
+	}
+	for name, d := range c.f.Domains {
+		if d.Gateway != "" && len(d.Outside) == 0 {
+			c.warnf(entry("domains", name)+".gateway", "no canary crosses %s, because mail to oneself stays at the provider: add an account under outside", d.Gateway)
+		}
+	}
+}
+
+func (c checker) warnOpenListener(at, address string) {
+	if host, port := splitAddress(address); c.has(at) && isUnspecifiedHost(host) {
+		c.warnf(at, "%s exposes the status page, the metrics and /debug on all interfaces: use 127.0.0.1:%d, or a firewall", quote(address), port)
+	}
+}
+
+func (c checker) warnAboutTiming() {
+	t := c.f.Timing
+	if t.Interval > time.Hour {
+		c.warnf("interval", "the interval is %s: a shorter outage may go unnoticed", formatDuration(t.Interval))
+	}
+	if t.Deadline < roster.FastDeadline {
+		c.warnf("deadline", "a deadline below %s is for tests: a short stall of a host or a pager then counts as a failure", formatDuration(roster.FastDeadline))
+	}
+
+	for _, v := range c.f.volumes() {
+		at := entry("accounts", v.account)
+		switch {
+		case v.limit > 0 && v.perDay(t.Interval)*roster.OpenSpeedup > v.limit:
+			c.warnf(at, "%s, but the provider allows %d. Use a longer interval, or give regions their own logins", v.describe(t.Interval), v.limit)
+		case c.f.Interval == 0 && t.Interval > time.Minute && v.shortestInterval() == t.Interval:
+			c.warnf(at, "%s may send %d messages a day, which slows all canaries to one in %s", v.login, v.limit, formatDuration(t.Interval))
+		}
+	}
+}
+
+func (c checker) warnAboutAlerts() {
+	if len(c.f.Destinations) == 0 {
+		c.warnf("destinations", "no destination is configured: incidents are recorded and shown, but nobody is paged")
+		return
+	}
+
+	var used []string
+	for _, s := range c.f.Services {
+		used = slices.Concat(used, s.Alerts.Page, s.Alerts.Ticket)
+		if len(s.Alerts.Page) == 0 {
+			c.warnf(s.Routes[0].path, "nobody is paged when this fails: name a destination under alerts, as page")
+		}
+	}
+	for _, d := range c.f.Destinations {
+		used = append(used, d.Fallback)
+	}
+
+	for name := range c.f.Destinations {
+		if !slices.Contains(used, name) {
+			c.warnf(entry("destinations", name), "nothing is sent to %s: name it under alerts", name)
+		}
+	}
+}
+
+// maxIdle is how long a sender keeps an idle connection.
+const maxIdle = 4 * time.Minute
+
+func (c checker) warnAboutAccounts() {
+	used := map[string]bool{}
+	for _, s := range c.f.Services {
+		for _, r := range s.Routes {
+			bounces := c.f.bounceAccounts(r, "")
+			if len(bounces) == 0 {
+				c.warnf(r.path, "no account reads the mailbox that gets its bounces: a bounced canary will count as lost, after its deadline")
+			}
+			for _, name := range append(bounces, r.From, r.To) {
+				used[name] = true
+			}
+			c.warnMicrosoftTraps(s, r)
+		}
+	}
+
+	for name, a := range c.f.Accounts {
+		at := entry("accounts", name)
+		if !used[name] {
+			c.warnf(at, "no domain or route uses the account %s", name)
+		}
+		if a.Reuse && c.f.Timing.Interval > maxIdle {
+			c.warnf(at+".reuse", "reuse has no effect: idle connections close after %s, before the next canary", formatDuration(maxIdle))
+		}
+		if a.OAuth == nil && hostOf(a.IMAP) == "outlook.office365.com" {
+			c.warnf(at, "Microsoft's IMAP server refuses passwords: add oauth, as in docs/providers/microsoft-365.md")
+		}
+
+		if (a.SMTP == "" || a.SMTPTLS == Plain) && (a.IMAP == "" || a.IMAPTLS == Plain) && a.Graph == "" {
+			for _, field := range c.present(at, "ca_file", "server_name", "client_cert") {
+				c.warnf(join(at, field), "%s has no effect on servers without TLS: remove it", field)
+			}
+		}
+	}
+}
+
+// warnMicrosoftTraps warns of routes that Microsoft 365 refuses: see docs/providers/microsoft-365.md.
+func (c checker) warnMicrosoftTraps(s *Service, r *Route) {
+	sender := cmp.Or(r.Sender, c.f.Accounts[r.From].Address)
+	from := domainOf(sender)
+	to := domainOf(cmp.Or(r.Recipient, c.f.Accounts[r.To].Address))
+	perDay := volume{perInterval: len(c.f.Voters(s))}.perDay(c.f.Timing.Interval)
+
+	switch {
+	case c.f.usesMicrosoftMX(r) && domainOf(cmp.Or(r.ReturnPath, sender)) == to:
+		c.warnf(r.path, "if Direct Send is off, Microsoft 365 refuses a sender of its own domain %s without a login (550 5.7.68): send from another domain", to)
+	case strings.HasSuffix(from, ".onmicrosoft.com") && from != to && perDay > 100:
+		c.warnf(r.path, "senders at onmicrosoft.com reach 100 outside recipients a day. If %s is outside the tenant, canaries bounce after %d minutes (550 5.7.236): "+
+			"send from a domain of your own", to, 100*24*60/perDay)
+	}
+}
+
+func (f *File) usesMicrosoftMX(r *Route) bool {
+	return r.MX != "" && (strings.HasSuffix(r.MX, ".onmicrosoft.com") || f.Accounts[r.To].Provider == "microsoft")
+}
+
+func (c checker) warnAboutControls() {
+	for _, name := range c.f.Voters(&Service{}) {
+		at := "controls"
+		if c.f.Region(name).Controls != nil {
+			at = entry("regions", name) + ".controls"
+		}
+		if n := len(c.f.controlsOf(name)); n < 3 {
+			c.warnf(at, "%s: use at least three, in three networks, to distinguish a region's own faults from a provider's. "+
+				"For example: controls: [dns://1.1.1.1, dns://9.9.9.9, dns://208.67.222.222]", plural(n, "control"))
+		}
+	}
+}
+
+func (f *File) controlsOf(region string) []string {
+	if own := f.Region(region).Controls; own != nil {
+		return own
+	}
+	return f.Controls
+}
+
+// warnWeakQuorum warns if there are too few voters, or too many in one network.
+func (c checker) warnWeakQuorum(at string, voters []string) {
+	n := len(voters)
+	quorum := roster.QuorumSize(n)
+	switch {
+	case n == 1:
+		c.warnf(at, "one region decides alone. A local fault can page you for nothing, and nothing is monitored while the region is down. Use 3 or 5 in production")
+	case n == 2:
+		c.warnf(at, "with 2 regions, both must agree. While one is down or abstains, no outage can open or close. Use 3 or 5 in production")
+	case n%2 == 0:
+		c.warnf(at, "with %d regions the quorum is %d. Only %d may go silent, the same as with %d regions", n, quorum, n-quorum, n-1)
+	}
+
+	networks := map[string]int{}
+	for _, name := range voters {
+		networks[cmp.Or(c.f.Region(name).Network, name)]++
+	}
+	for _, network := range sortedNames(networks) {
+		switch k := networks[network]; {
+		case k > 1 && k == n:
+			c.warnf(at, "all %d regions are in one network, %s, so a fault there looks like an outage", n, network)
+		case k > 1 && n-k < quorum:
+			c.warnf(at, "%d of %d regions are in the network %s. If it fails, the rest cannot reach the quorum of %d", k, n, network, quorum)
+		}
+	}
+}
+
+// Describe summarizes the monitor for `mailquorum config check`, one sentence each.
+func (f *File) Describe() (facts []string) {
+	orNobody := func(names []string) string { return cmp.Or(strings.Join(names, " and "), "nobody") }
+	for _, s := range f.Services {
+		n := len(f.Voters(s))
+		facts = append(facts, fmt.Sprintf("%s: %s, provider %s, quorum %d of %s; pages go to %s, tickets to %s",
+			s.Name, plural(len(s.Routes), "route"), s.Provider, roster.QuorumSize(n), plural(n, "region"), orNobody(s.Alerts.Page), orNobody(s.Alerts.Ticket)))
+	}
+
+	facts = append(facts, fmt.Sprintf("each region sends a canary on each route every %s", formatDuration(f.Timing.Interval)))
+	for _, v := range f.volumes() {
+		facts = append(facts, v.describe(f.Timing.Interval))
+	}
+
+	for _, name := range sortedNames(f.Routes) {
+		if f.usesMicrosoftMX(f.Routes[name]) {
+			facts = append(facts, "route "+name+": Microsoft may throttle a host's address while it is new (451 4.7.500): wait, or add a partner connector for it")
+		}
+	}
+	return facts
+}

@@ -1,0 +1,38 @@
+# The whole monitor. Each secret is a file in secrets/ beside this one, named after its account or
+# destination: secrets/inside holds a password, secrets/on-call a PagerDuty key, secrets/room a URL.
+# Check it with `mailquorum config check`. docs/configuration.md explains every field.
+
+accounts:
+  inside: {username: canary@example.com, smtp: mail.example.com, imap: mail.example.com}
+  outside-1: {username: canary@fastmail.com}  # its servers are known
+  outside-2: {username: canary@mailbox.org}
+
+# Each domain gives the services DOMAIN-inbound, DOMAIN-outbound and DOMAIN-internal.
+domains:
+  example.com: {account: inside, outside: [outside-1, outside-2], gateway: mimecast}
+
+# Any other path, from an account to an account.
+routes:
+  large-mail: {from: outside-1, to: inside, size: 200000, attachment: true}
+
+providers:
+  mimecast:
+    support: "+44 20 7946 0142, contract AC-5501"
+    sla: {like: mimecast, zone: Europe/London}
+    maintenance:
+      - {from: "2027-03-06 22:00", until: "2027-03-07 02:00", text: new firewalls}
+
+destinations:
+  on-call: {type: pagerduty}
+  room: {type: slack}
+
+alerts: {page: [on-call, room], ticket: [room]}  # a domain or route may have its own
+
+# They show whether a region's own network works.
+controls: [dns://1.1.1.1, dns://9.9.9.9, dns://208.67.222.222]
+
+# Without regions, this host runs alone. With them: `mailquorum region add`, then `mailquorum apply`.
+regions:
+  eu-west: {address: mon1.example.net}
+  us-east: {address: mon2.example.net}
+  ap-south: {address: mon3.example.net}

@@ -1,0 +1,231 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"mailquorum/agent"
+	"mailquorum/internal/config"
+	"mailquorum/internal/mesh"
+	"mailquorum/internal/secret"
+	"mailquorum/internal/setup"
+	"mailquorum/internal/telemetry"
+	"mailquorum/probes"
+	"mailquorum/probes/imap"
+	"mailquorum/probes/oauth"
+	"mailquorum/probes/smtp"
+)
+
+// addAgent adds the agent's job to a node.
+func (p *process) addAgent(ctx context.Context, a *assembly) error {
+	n := a.plan.node
+	if err := p.openJournal(a.log); err != nil {
+		return err
+	}
+	a.Journal = p.journal
+	a.databases = append(a.databases, p.journal.Writable)
+
+	traces, flush, err := telemetry.StartTracing(ctx, n.Name, n.Name, p.Version, a.log)
+	if err != nil {
+		return err
+	}
+	a.cleanups = append(a.cleanups, flush)
+
+	prober := Prober{Network: p.Network, Host: &p.Host, Log: a.Node.Log}
+	routes, mailboxes, err := prober.Build(n, func(r config.NodeRoute) bool { return a.plan.isCurrent(r.Service) })
+	if err != nil {
+		return err
+	}
+	a.Agent, err = agent.New(agent.Config{
+		Node: a.Node, Journal: p.journal, Routes: routes, Mailboxes: mailboxes, Tracer: traces,
+		Controls: n.Controls, ControlTLS: &tls.Config{RootCAs: p.Network.RootCAs}, Dial: p.Network.ControlDialer(),
+	})
+	if err != nil {
+		return err
+	}
+	a.mux.Handle("/debug/", a.Agent.Handler())
+
+	for _, account := range n.Accounts {
+		if !account.NotAfter.IsZero() {
+			a.Node.Metrics.Gauge("mailquorum_credential_expiry_timestamp_seconds", account.Name, n.Name).Set(float64(account.NotAfter.Unix()))
+		}
+	}
+	a.background = append(a.background, func(ctx context.Context) { logExpiries(ctx, n, a.log) })
+	return nil
+}
+
+// ControlDialer returns the function that connects to control targets.
+func (w Network) ControlDialer() mesh.DialFunc {
+	if w.Dial != nil {
+		return w.Dial
+	}
+	return (&net.Dialer{Timeout: 30 * time.Second, KeepAlive: 30 * time.Second}).DialContext
+}
+
+// Prober converts a region's routes and accounts for the agent, and for a check.
+type Prober struct {
+	Network Network
+	Host    *setup.Host // saves rotated refresh tokens; nil: they are not saved
+	Log     *slog.Logger
+}
+
+// Build returns the routes that isWanted selects, and the mailboxes that they need.
+func (p Prober) Build(n *config.Node, isWanted func(config.NodeRoute) bool) (routes []agent.Route, mailboxes []imap.Config, err error) {
+	wanted := slices.DeleteFunc(slices.Clone(n.Routes), func(r config.NodeRoute) bool { return !isWanted(r) })
+	tokens := map[string]oauth.TokenSource{}
+	for _, name := range slices.Sorted(maps.Keys(n.Accounts)) {
+		a := n.Accounts[name]
+		sends := slices.ContainsFunc(wanted, func(r config.NodeRoute) bool { return r.From == name })
+		isRead := slices.ContainsFunc(wanted, func(r config.NodeRoute) bool { return r.To == name || slices.Contains(r.Bounces, name) })
+
+		if a.OAuth != nil && a.LogsIn && (sends || isRead) {
+			if tokens[name], err = p.tokenSource(a); err != nil {
+				return nil, nil, fmt.Errorf("account %s: %w", name, err)
+			}
+		}
+		if isRead {
+			mailboxes = append(mailboxes, p.mailbox(n, a, tokens[name]))
+		}
+	}
+
+	for _, r := range wanted {
+		from := n.Accounts[r.From]
+		routes = append(routes, agent.Route{
+			Name: r.Name, Service: r.Service, To: r.Recipient, Mailbox: r.To, Bounces: r.Bounces, ReturnPath: r.ReturnPath,
+			Size: int(r.Size), Attachment: r.Attachment, Reuse: from.Reuse && r.MX == "", Submit: p.submission(n, r, tokens[r.From]),
+		})
+	}
+	return routes, mailboxes, nil
+}
+
+func (p Prober) tlsConfig(a *config.NodeAccount) *tls.Config {
+	c := a.TLS.Clone()
+	c.RootCAs = cmp.Or(c.RootCAs, p.Network.RootCAs)
+	return c
+}
+
+func password(a *config.NodeAccount) secret.Secret {
+	if a.OAuth != nil {
+		return secret.Secret{}
+	}
+	return a.Secret
+}
+
+// submission converts the sending side of a route.
+func (p Prober) submission(n *config.Node, r config.NodeRoute, tokens oauth.TokenSource) smtp.Config {
+	from := n.Accounts[r.From]
+	_, domain, _ := strings.Cut(r.Sender, "@")
+	c := smtp.Config{
+		From: r.Sender, To: r.Recipient, Hello: cmp.Or(from.Hello, qualifiedHostname(), domain), Family: smtp.Family(r.Family),
+		TLSConfig: p.tlsConfig(from), Dial: p.Network.Dial, Resolver: p.Network.Resolver,
+		Timeout: min(smtp.DefaultTimeout, n.File.Timing.Interval*9/10),
+	}
+	if r.DKIMKey != nil {
+		c.DKIM = &smtp.DKIM{Domain: domain, Selector: r.DKIMSelector, Key: r.DKIMKey}
+	}
+
+	if r.MX != "" { // anybody can name a domain, so it gets nothing of the account's login
+		c.Domain = r.MX
+		c.TLS = smtp.Opportunistic
+		c.TLSConfig = &tls.Config{RootCAs: c.TLSConfig.RootCAs}
+		return c
+	}
+	c.Address = from.SendServer()
+	c.TLS = smtp.TLSMode(from.SMTPTLS)
+	c.AllowPlainAuth = from.SMTPTLS == config.Plain // package config allows that only on loopback
+	c.Username = from.Username
+	c.Password = password(from)
+	c.Tokens = tokens
+	c.Mechanism = from.Mechanism
+	return c
+}
+
+// qualifiedHostname returns this host's name if it has a dot and is fit for EHLO, else "".
+func qualifiedHostname() string {
+	if name, err := os.Hostname(); err == nil && strings.Contains(name, ".") && probes.ValidHello(name) {
+		return name
+	}
+	return ""
+}
+
+// mailbox converts the reading side of an account.
+func (p Prober) mailbox(n *config.Node, a *config.NodeAccount, tokens oauth.TokenSource) imap.Config {
+	const usualPatience = 30 * time.Second // shorter only with the times of a test
+	return imap.Config{
+		Name: a.Name, Address: a.ReadServer(), TLS: imap.TLSMode(a.IMAPTLS), TLSConfig: p.tlsConfig(a), Dial: p.Network.Dial,
+		Username: a.Username, Password: password(a), Tokens: tokens, Mechanism: a.Mechanism,
+		Folder: a.Folders[0], Folders: a.Folders[1:], Junk: a.Junk, Sent: a.Sent, AuthservID: a.AuthservID, Keep: a.Keep, Shared: a.IsShared,
+		Watchdog: min(usualPatience, n.File.Timing.Deadline), Backoff: min(usualPatience, n.File.Timing.Deadline/2), Log: p.Log,
+	}
+}
+
+// OAuthConfig converts an account that has oauth.
+func (p Prober) OAuthConfig(a *config.NodeAccount) oauth.Config {
+	transport := &http.Transport{
+		DialContext: p.Network.Dial, TLSClientConfig: &tls.Config{RootCAs: p.tlsConfig(a).RootCAs},
+		DisableKeepAlives: true, TLSHandshakeTimeout: 30 * time.Second,
+	}
+	if p.Network.Dial == nil {
+		transport.Proxy = http.ProxyFromEnvironment
+	}
+
+	o := a.OAuth
+	c := oauth.Config{Endpoint: o.Endpoint, ClientID: o.ClientID, Subject: a.Username, Scopes: o.Scopes, BasicAuth: o.BasicAuth, Client: &http.Client{Transport: transport}}
+	switch o.Method {
+	case config.WithKey:
+		c.Key = a.Signer
+		c.Endpoint = cmp.Or(o.Endpoint, a.Signer.Endpoint)
+	case config.WithSecret:
+		c.ClientSecret = a.Secret
+	case config.WithBrowser:
+		c.ClientSecret = a.ClientSecret
+		c.RefreshToken = a.Secret
+	}
+	return c
+}
+
+// tokenSource returns an account's token source. It saves its newest refresh token in the state directory.
+func (p Prober) tokenSource(a *config.NodeAccount) (*oauth.Source, error) {
+	c := p.OAuthConfig(a)
+	configured := c.RefreshToken
+	if configured.Empty() || p.Host == nil {
+		return oauth.New(c)
+	}
+
+	path := p.Host.StatePath("oauth-" + a.SecretName + ".json")
+	var err error
+	if c.RefreshToken, err = oauth.LoadRefreshToken(path, configured); err != nil {
+		p.Log.Warn("cannot load the saved refresh token; using the configured one", "account", a.Name, "err", err)
+	}
+	c.Rotated = func(newest secret.Secret) {
+		err := oauth.SaveRefreshToken(path, configured, newest)
+		isBeforeFirstStart := a.OAuth.Tenant != "" && errors.Is(err, os.ErrNotExist) // Microsoft keeps the old token valid
+		if err != nil && !isBeforeFirstStart {
+			p.Log.Error("cannot save the new refresh token: after a restart the old one may be refused", "account", a.Name, "err", err)
+		}
+	}
+	return oauth.New(c)
+}
+
+// logExpiries warns once a day of each credential that expires soon, until ctx ends. The warnings of
+// the configuration cover the first day.
+func logExpiries(ctx context.Context, n *config.Node, log *slog.Logger) {
+	for sleep(ctx, 24*time.Hour) {
+		for _, a := range n.Accounts {
+			if text := a.ExpiryWarning(); text != "" {
+				log.Warn(text, "account", a.Name)
+			}
+		}
+	}
+}

@@ -1,0 +1,164 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"mailquorum/coordinator"
+	"mailquorum/coordinator/history"
+	"mailquorum/coordinator/notify/deadman"
+	"mailquorum/coordinator/notify/pagerduty"
+	"mailquorum/coordinator/sla"
+	"mailquorum/coordinator/store"
+	"mailquorum/coordinator/web"
+	"mailquorum/internal/config"
+)
+
+// addCoordinator adds the coordinator's job to a node.
+func (p *process) addCoordinator(ctx context.Context, a *assembly) error {
+	n := a.plan.node
+	if err := p.openDatabases(ctx, a); err != nil {
+		return err
+	}
+
+	destinations, err := p.Network.Destinations(n, len(a.Node.Roster.Coordinators()))
+	if err != nil {
+		return err
+	}
+	routes := notificationRoutes(n, a.Node.Roster, destinations)
+	a.Coordinator, err = coordinator.New(coordinator.Config{
+		Node: a.Node, Store: a.Store, History: a.History, Keep: n.File.History.Keep,
+		Pages: routes, SLA: slaRules(n.File), Maintenance: plannedMaintenance(n.File),
+		URL: n.URL, Links: coordinator.Links(n.File.Links), Version: p.Version, Observe: p.Hooks.Observe,
+	})
+	if err != nil {
+		return err
+	}
+
+	if change, isOurs := configChange(p.previous, a.plan, time.Now()); isOurs {
+		a.background = append(a.background, func(ctx context.Context) { sendChange(ctx, change, routes, a.Node.Log) })
+	}
+	p.addPages(a)
+	return p.addDeadMan(a)
+}
+
+// openDatabases opens the store, and the history: in PostgreSQL if one is configured, else in the state directory.
+func (p *process) openDatabases(ctx context.Context, a *assembly) (err error) {
+	if p.store == nil {
+		if p.store, err = store.Open(p.Host.StatePath("coordinator.db"), a.log); err != nil {
+			return err
+		}
+	}
+	a.Store = p.store
+
+	if a.plan.node.File.History.Postgres {
+		a.History, err = history.Connect(ctx, a.plan.node.History)
+	} else {
+		a.History, err = history.Open(p.Host.StatePath("history.db"), a.log)
+	}
+	if err != nil {
+		return err
+	}
+	a.databases = append(a.databases, a.History.Writable)
+	a.cleanups = append(a.cleanups, func() { a.History.Close() }) // every write is on disk already
+	return nil
+}
+
+// addPages adds the status page, the API and the public view.
+func (p *process) addPages(a *assembly) {
+	n := a.plan.node
+	opt := web.Options{
+		Reports: a.Coordinator, Write: web.Write{Token: n.Token, Remark: a.Coordinator.AddRemark},
+		PublicURL: n.File.HTTP.PublicURL, Buttons: p.Hooks.Buttons,
+		Services: map[string]web.ServiceInfo{}, Hooks: map[string]http.Handler{},
+	}
+	if n.Token.Empty() {
+		opt.Write.Token = p.Host.Token()
+	}
+
+	for _, s := range n.File.Services {
+		provider := cmp.Or(n.File.Providers[s.Provider], &config.Provider{})
+		opt.Services[s.Name] = web.ServiceInfo{Title: s.Title, Users: s.Users, Support: provider.Support}
+	}
+	for _, d := range n.Destinations {
+		if d.Type == config.PagerDuty && !d.Key.Empty() {
+			opt.Hooks[d.Name] = pagerduty.WebhookHandler(d.Key, func(answer pagerduty.Answer) {
+				a.Coordinator.AcknowledgeNotification(answer.ID, answer.IsAbout, answer.Title, answer.By, answer.At)
+			})
+		}
+	}
+
+	a.mux.Handle("/", web.Handler(a.Coordinator, opt))
+	a.public = web.PublicHandler(a.Coordinator, opt)
+}
+
+// addDeadMan adds a task that pings the dead-man switch, if one is configured.
+func (p *process) addDeadMan(a *assembly) error {
+	n := a.plan.node
+	if n.File.DeadMan == nil {
+		return nil
+	}
+
+	const metric = "mailquorum_dead_man_pings_total"
+	for _, result := range []string{"sent", "withheld", "failed"} {
+		a.Node.Metrics.Counter(metric, result)
+	}
+	pinger, err := deadman.New(deadman.Config{
+		Post: p.Network.PostConfig(n.DeadMan, n.File.DeadMan.Allow), Every: n.File.DeadMan.Every, Well: a.Coordinator.CheckQuorum,
+		Observe: func(result string) { a.Node.Metrics.Counter(metric, result).Inc() }, Log: a.Node.Log,
+	})
+	if err != nil {
+		return err
+	}
+	a.background = append(a.background, pinger.Run)
+	return nil
+}
+
+// slaRules returns each provider's SLA rule: its preset with the configured overrides.
+func slaRules(f *config.File) map[string]sla.Rule {
+	rules := map[string]sla.Rule{}
+	for name, provider := range f.Providers {
+		terms := provider.SLA
+		r, _ := sla.FindPreset(terms.Like) // parsing has checked the name
+		r.Promise = cmp.Or(terms.Promise, r.Promise)
+		r.Share = cmp.Or(terms.Share/100, r.Share)
+		r.Granularity = cmp.Or(terms.Granularity, r.Granularity)
+		r.Shortest = cmp.Or(terms.Shortest, r.Shortest)
+		r.Zone = cmp.Or(terms.Location, r.Zone)
+		if terms.Maintenance != nil {
+			r.Maintenance = *terms.Maintenance
+		}
+
+		if len(terms.Credits) > 0 {
+			r.Credits = nil
+		}
+		for _, credit := range terms.Credits {
+			r.Credits = append(r.Credits, sla.Credit(credit))
+		}
+		slices.SortFunc(r.Credits, func(a, b sla.Credit) int { return cmp.Compare(a.Below, b.Below) })
+		rules[name] = r
+	}
+	return rules
+}
+
+// plannedMaintenance returns each window of the file once, with all services that it concerns.
+func plannedMaintenance(f *config.File) (windows []coordinator.Window) {
+	for _, s := range f.Services {
+		for _, w := range s.Maintenance {
+			i := slices.IndexFunc(windows, func(known coordinator.Window) bool {
+				return known.From.Equal(w.Start) && known.Until.Equal(w.End) && known.Text == w.Text
+			})
+			if i < 0 {
+				i = len(windows)
+				windows = append(windows, coordinator.Window{From: w.Start, Until: w.End, Text: w.Text})
+			}
+			if !slices.Contains(windows[i].Services, s.Name) {
+				windows[i].Services = append(windows[i].Services, s.Name)
+			}
+		}
+	}
+	return windows
+}

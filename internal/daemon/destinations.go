@@ -1,0 +1,139 @@
+package daemon
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"time"
+
+	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/notify/alertmanager"
+	"mailquorum/coordinator/notify/command"
+	"mailquorum/coordinator/notify/pagerduty"
+	"mailquorum/coordinator/notify/post"
+	"mailquorum/coordinator/notify/slack"
+	"mailquorum/coordinator/notify/teams"
+	"mailquorum/coordinator/notify/webhook"
+	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/secret"
+)
+
+// Destinations returns a region's destinations, in the order of config.Node. coordinators is how many
+// share their rate limits.
+func (w Network) Destinations(n *config.Node, coordinators int) (all []notify.Destination, err error) {
+	for _, d := range n.Destinations {
+		to, err := w.newDestination(d, n.URL, coordinators)
+		if err != nil {
+			return nil, fmt.Errorf("destination %s: %w", d.Name, err)
+		}
+		all = append(all, to)
+	}
+	return all, nil
+}
+
+func (w Network) newDestination(d config.NodeDestination, statusURL string, coordinators int) (notify.Destination, error) {
+	to := w.PostConfig(d.Secret, d.Allow)
+	switch d.Type {
+	case config.PagerDuty:
+		return pagerduty.New(pagerduty.Config{Name: d.Name, RoutingKey: d.Secret, URL: d.URL, ClientURL: statusURL, Sharing: coordinators, Transport: w.transport()})
+	case config.Alertmanager:
+		return alertmanager.New(alertmanager.Config{Name: d.Name, URLs: d.URLs, Allow: to.Allow})
+	case config.Webhook:
+		to.Token = d.Token
+		return webhook.New(webhook.Config{Name: d.Name, Post: to, Secret: d.Key, URL: statusURL})
+	case config.Teams:
+		return teams.New(teams.Config{Name: d.Name, Post: to})
+	case config.Slack:
+		return slack.New(slack.Config{Name: d.Name, Post: to})
+	}
+	return command.New(command.Config{Name: d.Name, Program: d.Program})
+}
+
+// PostConfig returns the settings for requests to a secret URL.
+func (w Network) PostConfig(url secret.Secret, allow []string) post.Config {
+	return post.Config{URL: url, Allow: config.Prefixes(allow), Resolver: w.Resolver, Dial: w.Dial, Roots: w.RootCAs}
+}
+
+// transport returns nil, the default, on the real network.
+func (w Network) transport() http.RoundTripper {
+	if w.Dial == nil {
+		return nil
+	}
+	return &http.Transport{DialContext: w.Dial, TLSClientConfig: &tls.Config{RootCAs: w.RootCAs}, DisableKeepAlives: true}
+}
+
+// notificationRoutes returns a route for each destination. One that gets nothing is listed too, so that it
+// can still resolve its open alerts. A service of the roster that the file lacks takes the file's alerts.
+func notificationRoutes(n *config.Node, r *roster.Roster, destinations []notify.Destination) (routes []notify.Route) {
+	alerts := map[string]config.Alerts{}
+	for _, s := range r.Services {
+		alerts[s.Name] = n.File.Alerts
+	}
+	for _, s := range n.File.Services {
+		alerts[s.Name] = s.Alerts
+	}
+
+	for i, d := range n.Destinations {
+		route := notify.Route{To: destinations[i], Only: &notify.Selection{}}
+		for _, s := range r.Services {
+			if slices.Contains(alerts[s.Name].Page, d.Name) {
+				route.Only.Pages = append(route.Only.Pages, s.Name)
+			}
+			if slices.Contains(alerts[s.Name].Ticket, d.Name) {
+				route.Only.Tickets = append(route.Only.Tickets, s.Name)
+			}
+		}
+
+		if j := slices.IndexFunc(destinations, func(other notify.Destination) bool { return other.Name() == d.Fallback }); j >= 0 {
+			route.StandIn = destinations[j]
+		}
+		routes = append(routes, route)
+	}
+	return routes
+}
+
+// configChange returns the change event for a new version, and whether this coordinator should send it.
+// All coordinators reload, so only the first in rank does. before may be nil.
+func configChange(before, now *plan, at time.Time) (c notify.Change, isOurs bool) {
+	if before == nil || before.running != nil && before.running.Version == now.running.Version {
+		return c, false
+	}
+
+	version := now.running.Version
+	c = notify.Change{
+		Source: now.self.Name, At: at, Details: map[string]any{"version": version},
+		Summary: fmt.Sprintf("mailquorum: version %d of the configuration of %s is in force", version, now.newest.Roster.Cluster),
+		Links:   []notify.Link{{Href: now.node.URL, Text: "Status page"}},
+	}
+
+	var coordinators []string
+	for _, n := range now.newest.Roster.Coordinators() {
+		coordinators = append(coordinators, n.Name)
+	}
+	return c, notify.CoordinatorRank(fmt.Sprint("version/", version), now.self.Name, coordinators) == 0
+}
+
+// sendChange sends a change event to each destination that takes them. It tries three times, 30 s
+// apart, as PagerDuty advises.
+func sendChange(ctx context.Context, c notify.Change, routes []notify.Route, log *slog.Logger) {
+	for _, to := range notify.ChangeDestinations(routes) {
+		err := to.Change(ctx, c)
+		for retries := 2; retries > 0 && err != nil && !IsPermanent(err) && sleep(ctx, 30*time.Second); retries-- {
+			err = to.Change(ctx, c)
+		}
+		if err != nil && ctx.Err() == nil {
+			log.Warn("cannot send the change event", "err", err)
+		}
+	}
+}
+
+// IsPermanent reports whether a destination would refuse a retry too.
+func IsPermanent(err error) bool {
+	refused, ok := errors.AsType[*notify.Error](err)
+	return ok && refused.Permanent
+}

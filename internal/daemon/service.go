@@ -1,0 +1,85 @@
+package daemon
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"golang.org/x/term"
+
+	"mailquorum/internal/config"
+)
+
+// NotifySystemd returns a function that sends a state to systemd, if it is there (sd_notify(3)). The
+// socket stays open, so that the watchdog is fed even when no file descriptor is left.
+func NotifySystemd() func(state string) {
+	address := os.Getenv("NOTIFY_SOCKET")
+	if address == "" {
+		return func(string) {}
+	}
+	var mu sync.Mutex
+	var conn net.Conn
+	return func(state string) {
+		mu.Lock()
+		defer mu.Unlock()
+		for range 2 { // redial once: systemd may have a new socket
+			if conn == nil {
+				var err error
+				if conn, err = net.Dial("unixgram", address); err != nil {
+					return // systemd's timeouts take over
+				}
+			}
+			if _, err := conn.Write([]byte(state)); err == nil {
+				return
+			}
+			conn.Close()
+			conn = nil
+		}
+	}
+}
+
+// feedWatchdog pings systemd twice per watchdog interval while alive returns true, until ctx ends.
+func feedWatchdog(ctx context.Context, notify func(string), alive func() bool) {
+	interval, err := time.ParseDuration(os.Getenv("WATCHDOG_USEC") + "us")
+	if err != nil || interval <= 0 {
+		return
+	}
+	for first := true; ctx.Err() == nil; first = false {
+		if first || alive() { // a node that has just started has had no heartbeat yet
+			notify("WATCHDOG=1")
+		}
+		sleep(ctx, interval/2)
+	}
+}
+
+// NewLogger returns the configured logger.
+func NewLogger(c config.Log, w io.Writer) *slog.Logger {
+	var level slog.Level
+	_ = level.UnmarshalText([]byte(c.Level)) // an empty level leaves info
+	opts := &slog.HandlerOptions{Level: level, ReplaceAttr: replaceLogAttr}
+	if c.Format == "json" || c.Format != "text" && !IsTerminal(w) {
+		return slog.New(slog.NewJSONHandler(w, opts))
+	}
+	return slog.New(slog.NewTextHandler(w, opts))
+}
+
+// replaceLogAttr drops empty hints, and writes durations as "2.5s" instead of nanoseconds.
+func replaceLogAttr(_ []string, a slog.Attr) slog.Attr {
+	switch {
+	case a.Key == "hint" && a.Value.Kind() == slog.KindString && a.Value.String() == "":
+		return slog.Attr{}
+	case a.Value.Kind() == slog.KindDuration:
+		a.Value = slog.StringValue(a.Value.Duration().String())
+	}
+	return a
+}
+
+// IsTerminal reports whether w is a terminal.
+func IsTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}

@@ -1,0 +1,99 @@
+package providers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestFind(t *testing.T) {
+	for host, want := range map[string]string{
+		"google":              "google",
+		"ASPMX.L.GOOGLE.COM.": "google",
+		"example-com.mail.protection.outlook.com": "microsoft",
+		"mailbox.org":           "mailbox.org",
+		"notgmail.com":          "",
+		"gmail.com.example.net": "",
+		"":                      "",
+	} {
+		if p, found := Find(host); p.Name != want || found != (want != "") {
+			t.Errorf("%q belongs to %q, want %q", host, p.Name, want)
+		}
+	}
+}
+
+// TestServersBelongToTheirProvider: a file that spells out the servers gets the same provider.
+func TestServersBelongToTheirProvider(t *testing.T) {
+	for _, p := range All() {
+		for _, address := range []string{p.SMTP, p.IMAP} {
+			host, _, _ := net.SplitHostPort(address)
+			if found, _ := Find(host); found.Name != p.Name {
+				t.Errorf("%s of %s belongs to %q", address, p.Name, found.Name)
+			}
+		}
+	}
+}
+
+func TestDetect(t *testing.T) {
+	lookupMX := func(ctx context.Context, domain string) ([]*net.MX, error) {
+		switch domain {
+		case "hosted.example":
+			return []*net.MX{{Host: "in1-smtp.messagingengine.com."}, {Host: "aspmx.l.google.com."}}, nil
+		case "slow.example":
+			<-ctx.Done()
+		}
+		return nil, errors.New("no answer")
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		for domain, want := range map[string]string{"gmail.com": "google", "hosted.example": "fastmail", "slow.example": "", "other.example": ""} {
+			if got := Detect(t.Context(), domain, lookupMX).Name; got != want {
+				t.Errorf("%s is at %q, want %q", domain, got, want)
+			}
+		}
+		if took := time.Since(began); took != 5*time.Second {
+			t.Errorf("took %v, want 5s for the slow domain", took)
+		}
+	})
+}
+
+func TestDailyLimit(t *testing.T) {
+	for _, c := range []struct {
+		host, username string
+		want           int
+	}{
+		{"smtp.gmail.com", "canary@GMail.com", 500},
+		{"smtp.gmail.com", "canary@example.com", 2000},
+		{"smtp-relay.gmail.com", "", 10000},
+		{"graph.microsoft.com", "canary@example.com", 10000},
+		{"smtp.example.com", "canary@gmail.com", 0},
+	} {
+		if got := DailyLimit(c.host, c.username); got != c.want {
+			t.Errorf("%s at %s: got %d, want %d", c.username, c.host, got, c.want)
+		}
+	}
+}
+
+// TestLimitsAreDocumented: each limit is in a table of its provider's page, which names the source.
+func TestLimitsAreDocumented(t *testing.T) {
+	for _, p := range All() {
+		for _, l := range p.Limits {
+			page, err := os.ReadFile("../../docs/providers/" + p.Guide)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			cells := strings.NewReplacer(",", "", ";", " ").Replace(string(page))
+			if !strings.Contains(cells, fmt.Sprintf("| %d ", l.PerDay)) {
+				t.Errorf("%s lacks the limit %d of %s", p.Guide, l.PerDay, l.Server)
+			}
+		}
+	}
+}

@@ -1,0 +1,100 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"mailquorum/internal/bundle"
+	"mailquorum/internal/roster"
+)
+
+// regionsAt returns the regions at a stage of joining.
+func (s *signer) regionsAt(stage Stage) (names []string) {
+	for _, n := range s.newest.Roster.Nodes {
+		if stageOf(time.Now(), n) == stage {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// admitHosts takes the hosts that have joined through their trial. It returns why some were not
+// admitted, by region.
+func (s *signer) admitHosts(ctx context.Context) (problems map[string]string, err error) {
+	problems = map[string]string{}
+	if invited := s.regionsAt(Invited); len(invited) > 0 {
+		fmt.Fprintf(s.Out, "Waiting up to %v for the hosts of %s.\n", s.Wait, strings.Join(invited, ", "))
+		if err := s.startTrials(ctx, problems); err != nil {
+			return nil, err
+		}
+	}
+	if onTrial := s.regionsAt(OnTrial); len(onTrial) > 0 {
+		fmt.Fprintf(s.Out, "Waiting up to %v for the first canaries of %s.\n", s.Wait, strings.Join(onTrial, ", "))
+		return problems, s.endTrials(ctx, onTrial, problems)
+	}
+	return problems, nil
+}
+
+// startTrials waits for the invited hosts, and seals their secrets to the keys that they have created.
+func (s *signer) startTrials(ctx context.Context, problems map[string]string) error {
+	states, err := s.await(ctx, func(r RegionState) bool { return r.Stage != Invited || r.claim != nil })
+	if err != nil {
+		return err
+	}
+
+	for _, r := range states {
+		switch {
+		case r.Stage != Invited:
+		case r.claim == nil:
+			problems[r.Name] = fmt.Sprintf("its host has not called (%s): join and start it, and apply again", r.Problem)
+		case r.duplicate:
+			problems[r.Name] = "two hosts use its invitation: remove the region and apply, then list and add it again"
+		case !bundle.CanSealTo(r.claim) || s.isListed(r.claim):
+			problems[r.Name] = "its host has no key of its own: stop mailquorum there, empty its state directory, and join again"
+		default:
+			fmt.Fprintf(s.Out, "%s has joined with the key %s.\n", r.Name, r.claim)
+			s.members.startTrial(r.Name, r.claim)
+		}
+	}
+	return s.signMembers()
+}
+
+func (s *signer) isListed(key roster.PublicKey) bool {
+	for _, n := range s.members {
+		if n.Has(key) {
+			return true
+		}
+	}
+	return bytes.Equal(key, s.key.Public())
+}
+
+// endTrials admits the hosts that run the version, whose canaries arrive, and that the coordinators can call.
+// So the quorum never counts a region that has not shown that it works.
+func (s *signer) endTrials(ctx context.Context, onTrial []string, problems map[string]string) error {
+	version := s.newest.Version
+	states, err := s.await(ctx, func(r RegionState) bool {
+		isProven := r.Version == version && (r.unproven == "" || s.Force)
+		isAwaited := r.Stage == OnTrial && !isProven || r.Stage == Member && r.Heard && r.Version != version
+		return !isAwaited || r.refused == version
+	})
+	if err != nil {
+		return err
+	}
+
+	broken := s.findBrokenLinks(ctx, onTrial)
+	for _, r := range states {
+		doubt := cmp.Or(broken[r.Name], r.unproven)
+		switch {
+		case r.Stage != OnTrial || r.Version != version: // its state says why
+		case doubt != "" && !s.Force:
+			problems[r.Name] = doubt + ". Then apply again, or add --force"
+		default:
+			s.members.admit(r.Name)
+		}
+	}
+	return s.signMembers()
+}

@@ -1,0 +1,367 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"mailquorum/internal/bundle"
+	"mailquorum/internal/mesh"
+	"mailquorum/internal/node"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/vote"
+	"mailquorum/internal/wire"
+)
+
+const (
+	pollEvery   = 250 * time.Millisecond
+	callTimeout = 20 * time.Second // of a call from the signer, which may include Probe
+	maxCall     = 4 << 20          // bytes of a request or an answer
+)
+
+// request is the signer's call to a node that listens. Each connection carries one, and its answer, as JSON.
+type request struct {
+	Bundle []byte `json:"bundle,omitempty"` // to take and spread, if it is newer
+	Probe  bool   `json:"probe,omitempty"`  // try to call each other node that listens
+}
+
+// answer is what a node knows. The signer verifies the bundle and the reports, so that no node can
+// claim another's place.
+type answer struct {
+	Bundle      []byte            `json:"bundle"`
+	Reports     [][]byte          `json:"reports,omitempty"`     // the fresh ones, its own included
+	LinkErrors  map[string]string `json:"link_errors,omitempty"` // by node
+	Duplicates  []string          `json:"duplicates,omitempty"`  // nodes whose key two processes use
+	Unreachable map[string]string `json:"unreachable,omitempty"` // after Probe: why, by node
+
+	key    roster.PublicKey // that the node has proved
+	newest *bundle.Bundle
+}
+
+// ServeSigner answers one call of `mailquorum apply`. It implements node.Config.ServeOperator.
+func ServeSigner(n *node.Node, conn net.Conn) {
+	_ = conn.SetDeadline(time.Now().Add(callTimeout))
+	var q request
+	if json.NewDecoder(io.LimitReader(conn, maxCall)).Decode(&q) != nil {
+		return
+	}
+	if q.Bundle != nil {
+		n.SpreadBundle(q.Bundle)
+	}
+
+	a := describeNode(n)
+	if q.Probe {
+		a.Unreachable = ProbeListeners(context.Background(), n.Dial, n.Key, n.Roster, n.Name)
+	}
+	_ = json.NewEncoder(conn).Encode(a) // the signer calls again
+}
+
+func describeNode(n *node.Node) *answer {
+	a := &answer{Bundle: n.Bundles.Get().Signed, LinkErrors: map[string]string{}}
+	for _, p := range n.Peers(time.Now()) {
+		if p.Fresh && p.Signed != nil {
+			a.Reports = append(a.Reports, p.Signed)
+		}
+		if p.DuplicateKey {
+			a.Duplicates = append(a.Duplicates, p.Name)
+		}
+		a.LinkErrors[p.Name] = p.LinkError
+	}
+	return a
+}
+
+// ProbeListeners calls each other node that has an address, all at once, and returns why the calls failed,
+// by node. It blocks for at most 5 s.
+func ProbeListeners(ctx context.Context, dial mesh.DialFunc, key roster.PrivateKey, r *roster.Roster, self string) map[string]string {
+	errs := make([]error, len(r.Nodes))
+	var wg sync.WaitGroup
+	for i, n := range r.Nodes {
+		if n.Address != "" && n.Name != self {
+			wg.Go(func() { errs[i] = mesh.TryKey(ctx, dial, key.Crypto(), node.MeshPeer(n)) })
+		}
+	}
+	wg.Wait()
+
+	failures := map[string]string{}
+	for i, err := range errs {
+		if err != nil {
+			failures[r.Nodes[i].Name] = err.Error()
+		}
+	}
+	return failures
+}
+
+// Stage is how far a region has come in joining.
+type Stage string
+
+// The stages, in their order.
+const (
+	NotInvited Stage = "not invited"
+	Expired    Stage = "invitation expired"
+	Invited    Stage = "invited"
+	OnTrial    Stage = "on trial"
+	Member     Stage = "member"
+)
+
+// RegionState is the state of one region, as some node sees it.
+type RegionState struct {
+	Name    string      `json:"name"`
+	Jobs    roster.Role `json:"jobs,omitempty"` // that it has now
+	Address string      `json:"address,omitempty"`
+	Stage   Stage       `json:"stage"`
+	Heard   bool        `json:"heard"`             // its newest report is fresh
+	Version uint64      `json:"version,omitempty"` // of the configuration that it runs; 0: unknown, or none
+	Problem string      `json:"problem,omitempty"` // why it is not heard, or does not run the newest version
+
+	refused   uint64           // the version that it cannot run
+	claim     roster.PublicKey // its host's own key, while it is joining
+	unproven  string           // why its canaries do not show that it works, or ""
+	duplicate bool
+}
+
+// DescribeRegions returns the state of each node of this node's roster.
+func DescribeRegions(n *node.Node) []RegionState {
+	states := describeNode(n).regionStates(time.Now(), n.Roster)
+
+	own := &states[n.Roster.NodeIndex(n.Name)] // its last report may be older than its last reload
+	current := n.ConfigState()
+	own.Heard = true
+	own.Version = current.Running
+	own.Problem = current.Refusal()
+	return states
+}
+
+// regionStates returns the state of each node of r. It uses only reports that r verifies.
+func (a *answer) regionStates(now time.Time, r *roster.Roster) (states []RegionState) {
+	reports := map[string]wire.Report{}
+	for _, raw := range a.Reports {
+		if name, report, err := openReport(raw, r); err == nil {
+			reports[name] = report
+		}
+	}
+
+	for _, n := range r.Nodes {
+		report, isHeard := reports[n.Name]
+		s := RegionState{Name: n.Name, Jobs: n.Role, Address: n.Address, Stage: stageOf(now, n), Heard: isHeard, Version: report.Config.Running}
+		s.Problem = report.Config.Refusal()
+		s.refused = report.Config.Refused
+		s.claim = report.Claim
+		s.unproven = findUnproven(r, n, report)
+		s.duplicate = slices.Contains(a.Duplicates, n.Name)
+		if !isHeard {
+			s.Problem = cmp.Or(a.LinkErrors[n.Name], "it is not heard")
+		}
+		states = append(states, s)
+	}
+	return states
+}
+
+func openReport(raw []byte, r *roster.Roster) (string, wire.Report, error) {
+	e, err := wire.Parse(raw)
+	if err == nil {
+		_, err = e.Verify(r)
+	}
+	if err != nil {
+		return "", wire.Report{}, err
+	}
+
+	report, err := wire.Open(e)
+	if err == nil && report.Roster != r.Hash() {
+		err = wire.ErrRoster
+	}
+	return e.Node, report, err
+}
+
+func stageOf(now time.Time, n roster.Node) Stage {
+	switch {
+	case !n.Joining:
+		return Member
+	case n.OwnKey() != nil:
+		return OnTrial
+	case now.After(n.Expires):
+		return Expired
+	}
+	return Invited
+}
+
+// findUnproven says on which service an agent does not vote up yet, or returns "".
+func findUnproven(r *roster.Roster, n roster.Node, report wire.Report) string {
+	for i, s := range r.Services {
+		watches := n.IsAgent() && (len(s.Regions) == 0 || slices.Contains(s.Regions, n.Region))
+		if v, _ := report.FindVote(wire.Delivery, i); watches && v.Opinion != vote.Up {
+			return fmt.Sprintf("its canaries of %s do not arrive (%s): run `mailquorum check` there", s.Name, cmp.Or(v.Reason.String(), "no data"))
+		}
+	}
+	return ""
+}
+
+// ErrUnreachable means that no coordinator answers the signer.
+var ErrUnreachable = errors.New("no coordinator answers")
+
+// cluster calls the coordinators with the signing key.
+type cluster struct {
+	key       roster.PrivateKey
+	dial      mesh.DialFunc
+	addresses []string       // at which they may listen
+	newest    *bundle.Bundle // that this key has signed; only its nodes are told anything; may be nil
+	preferred string         // the address that answered last
+}
+
+// call makes one request. It offers c.newest if offer is set, and the node is one of that version.
+func (c *cluster) call(ctx context.Context, address string, offer, probe bool) (*answer, error) {
+	conn, key, err := mesh.Call(ctx, c.dial, c.key.Crypto(), address)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	_ = conn.SetDeadline(time.Now().Add(callTimeout))
+
+	a := &answer{key: roster.PublicKey(key)}
+	q := request{Probe: probe}
+	if offer && c.isKnownKey(a.key) {
+		q.Bundle = c.newest.Signed
+	}
+	if json.NewEncoder(conn).Encode(q) != nil || json.NewDecoder(io.LimitReader(conn, maxCall)).Decode(a) != nil {
+		return nil, errors.New("it hung up")
+	}
+
+	a.newest, _ = bundle.Open(a.Bundle)
+	if !a.newest.IsSignedBy(c.key.Public()) {
+		return nil, errors.New("it trusts another signing key")
+	}
+	return a, nil
+}
+
+// isKnownKey reports whether the newest version or the one before it lists a key. A node that has just
+// been removed must learn of that, and may be the only one that can tell the others.
+func (c *cluster) isKnownKey(key roster.PublicKey) bool {
+	rosters := c.newest.Rosters
+	return slices.ContainsFunc(rosters[max(0, len(rosters)-2):], func(text json.RawMessage) bool {
+		r, err := roster.Decode(text)
+		return err == nil && slices.ContainsFunc(r.Nodes, func(n roster.Node) bool { return n.Has(key) })
+	})
+}
+
+// callAll calls all addresses at once, and returns the answers by address. The error wraps
+// ErrUnreachable if there is none.
+func (c *cluster) callAll(ctx context.Context, offer, probe bool) (map[string]*answer, error) {
+	answers := make([]*answer, len(c.addresses))
+	errs := make([]error, len(c.addresses))
+	var wg sync.WaitGroup
+	for i, address := range c.addresses {
+		wg.Go(func() { answers[i], errs[i] = c.call(ctx, address, offer, probe) })
+	}
+	wg.Wait()
+
+	byAddress := map[string]*answer{}
+	for i, address := range c.addresses {
+		if errs[i] != nil {
+			errs[i] = fmt.Errorf("  %s: %w", address, errs[i])
+			continue
+		}
+		byAddress[address] = answers[i]
+	}
+	if len(byAddress) == 0 {
+		return nil, fmt.Errorf("%w:\n%w", ErrUnreachable, errors.Join(errs...))
+	}
+	return byAddress, nil
+}
+
+// errOvertaken means that a node has a version that this run did not sign.
+var errOvertaken = errors.New("somebody else has applied a version meanwhile: run this again")
+
+// survey offers the newest version, and returns the state of its regions. It asks the node that
+// answered last while that hears all of them, and else the one that hears most.
+func (c *cluster) survey(ctx context.Context) (best []RegionState, err error) {
+	if c.preferred != "" {
+		if a, err := c.call(ctx, c.preferred, true, false); err == nil && bundle.Equal(a.newest, c.newest) {
+			if best = a.regionStates(time.Now(), c.newest.Roster); countHeard(best) == len(best) {
+				return best, nil
+			}
+		}
+	}
+
+	// A host that is off must not hold up each round.
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	answers, err := c.callAll(ctx, true, false)
+	for _, address := range slices.Sorted(maps.Keys(answers)) {
+		a := answers[address]
+		if bundle.Newer(c.newest, a.newest) != c.newest {
+			return nil, errOvertaken
+		}
+		if states := a.regionStates(time.Now(), c.newest.Roster); best == nil || countHeard(states) > countHeard(best) {
+			best = states
+			c.preferred = address
+		}
+	}
+	if best != nil {
+		return best, nil
+	}
+	return nil, err
+}
+
+func countHeard(states []RegionState) (n int) {
+	for _, s := range states {
+		if s.Heard {
+			n++
+		}
+	}
+	return n
+}
+
+// findBrokenLinks has each coordinator call the others, and says what is wrong for each of the regions.
+// It ignores other coordinators that do not answer, because their hosts may be lost.
+func (c *cluster) findBrokenLinks(ctx context.Context, regions []string) map[string]string {
+	answers, _ := c.callAll(ctx, false, true)
+	byName := map[string]*answer{}
+	for _, n := range c.newest.Roster.Nodes {
+		for _, a := range answers {
+			if n.Has(a.key) {
+				byName[n.Name] = a
+			}
+		}
+	}
+
+	broken := map[string]string{}
+	for _, name := range regions {
+		n, _ := c.newest.Roster.Node(name)
+		if n.Address != "" && byName[name] == nil {
+			broken[name] = fmt.Sprintf("it cannot be called at %s from here: open that TCP port, or correct its address", n.Address)
+		}
+	}
+	for _, from := range c.newest.Roster.Nodes {
+		for _, to := range c.newest.Roster.Nodes {
+			if byName[from.Name] == nil || byName[from.Name].Unreachable[to.Name] == "" {
+				continue
+			}
+
+			text := fmt.Sprintf("%s cannot call %s at %s: %s", from.Name, to.Name, to.Address, byName[from.Name].Unreachable[to.Name])
+			if slices.Contains(regions, to.Name) {
+				broken[to.Name] = text
+			} else if slices.Contains(regions, from.Name) && byName[to.Name] != nil {
+				broken[from.Name] = text
+			}
+		}
+	}
+	return broken
+}
+
+// sleep waits for d. It returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}

@@ -1,0 +1,319 @@
+// Package setup turns the configuration file into signed versions, and brings them to the hosts.
+//
+//	draft.go       reads the file with its secrets, as each region would
+//	plan.go        derives the next version from the last
+//	apply.go       shows the difference (diff.go), signs, and waits for all hosts
+//	invite.go      the same with invitations; admit.go admits their hosts
+//	cluster.go     the signer's calls to the coordinators, and their answers
+//	invitation.go  an invitation, and how a host joins with it
+//	host.go        a host's directories: its key, and the versions that it knows
+//	secrets.go     what a host runs: the secrets of a version, and its own
+//
+// A monitor of one host signs with that host's key, and trusts its file. A host of a cluster ignores
+// the file, and trusts the key that signed its invitation.
+package setup
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"mailquorum/internal/bundle"
+	"mailquorum/internal/config"
+	"mailquorum/internal/replace"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/secret"
+)
+
+// SystemDir is the configuration directory that the package creates.
+const SystemDir = "/etc/mailquorum"
+
+// The entries of the configuration directory, beside the file and config.SecretsDir. Only root writes there.
+const (
+	HostSecretsDir = "host-secrets" // this host's own secrets
+	CommandsDir    = "commands"     // the programs of destinations
+	SigningKeyFile = "signing.key"  // only where people run apply
+	AppliedFile    = "applied"      // beside the signing key: the last version that it signed here
+)
+
+// The entries of the state directory, beside the databases.
+const (
+	nodeKeyFile    = "node.key"   // never leaves the host
+	tokenFile      = "token"      // the default of the secret api-token
+	invitationFile = "invitation" // makes this a host of a cluster, and names the signer that it trusts
+	newestFile     = "newest"     // the newest version that the host knows
+	runningFile    = "running"    // the last version that started
+	reloadFile     = "reload"     // a change of its content asks the daemon to reload
+	reloadedFile   = "reloaded"   // the last of those requests that the daemon has answered
+	boundDir       = "bound"      // for each own secret, the servers that it is bound to
+)
+
+// Host locates the files of this host.
+type Host struct {
+	File   string              // the configuration file, which need not exist; its directory is the configuration directory
+	State  string              // the state directory
+	Getenv func(string) string // finds own secrets and systemd's credentials; nil: none
+}
+
+// NewHost returns the host of a configuration file. Its state is in $STATE_DIRECTORY, which systemd sets;
+// else in /var/lib/mailquorum for a file in SystemDir; else in state beside the file.
+func NewHost(file string) Host {
+	state, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":") // a list
+	h := Host{File: file, Getenv: os.Getenv}
+	if h.IsSystem() {
+		state = cmp.Or(state, "/var/lib/mailquorum")
+	}
+	h.State = cmp.Or(state, h.ConfigPath("state"))
+	return h
+}
+
+// DefaultFile returns the configuration file of all commands, which need not exist. It never prefers
+// another user's file in the working directory, because its directory can hold programs to run.
+func DefaultFile() string {
+	if file := os.Getenv("MAILQUORUM_CONFIG"); file != "" {
+		return file
+	}
+
+	var local unix.Stat_t
+	exists := unix.Lstat(config.FileName, &local) == nil
+	if exists && int(local.Uid) == os.Geteuid() || !exists && unix.Access(SystemDir, unix.X_OK) != nil {
+		return config.FileName
+	}
+	return filepath.Join(SystemDir, config.FileName)
+}
+
+// IsSystem reports whether the configuration directory is SystemDir.
+func (h Host) IsSystem() bool {
+	abs, err := filepath.Abs(h.File)
+	return err == nil && filepath.Dir(abs) == SystemDir
+}
+
+// ConfigPath returns a path in the configuration directory.
+func (h Host) ConfigPath(names ...string) string {
+	return filepath.Join(filepath.Dir(h.File), filepath.Join(names...))
+}
+
+// StatePath returns a path in the state directory.
+func (h Host) StatePath(name string) string { return filepath.Join(h.State, name) }
+
+func (h Host) getenv(name string) string {
+	if h.Getenv == nil {
+		return ""
+	}
+	return h.Getenv(name)
+}
+
+// OpenState opens a file of the state directory for reading. The daemon can write there, so it follows no
+// link that leaves it: root's commands would otherwise read the signing key on the daemon's behalf.
+func (h Host) OpenState(name string) (*os.File, error) {
+	root, err := os.OpenRoot(h.State)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+
+	f, err := root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0) // a pipe must not block
+	if err != nil {
+		return nil, fmt.Errorf("in %s: %w", h.State, err)
+	}
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		f.Close()
+		return nil, fmt.Errorf("%s is not a regular file", h.StatePath(name))
+	}
+	return f, nil
+}
+
+// readState reads a small file of the state directory.
+func (h Host) readState(name string) ([]byte, error) {
+	f, err := h.OpenState(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, 1<<20))
+}
+
+func (h Host) writeState(name string, content []byte) error {
+	path := h.StatePath(name)
+	err := os.MkdirAll(filepath.Dir(path), 0o700)
+	if err == nil {
+		err = replace.File(path, content)
+	}
+	if err != nil {
+		return fmt.Errorf("writing %s: %w", path, err)
+	}
+	return nil
+}
+
+// State is what a host remembers. Each field is zero until it exists.
+type State struct {
+	Key        roster.PrivateKey
+	Invitation *Invitation    // nil: the host is alone
+	Newest     *bundle.Bundle // that the trusted key has signed
+	Running    *bundle.Bundle // the last that started; an earlier key may have signed it
+}
+
+// ErrFormerState means that release 0.1 has written the state directory.
+var ErrFormerState = errors.New("it holds the state of mailquorum 0.1, which this release cannot read. " +
+	"Move its content away to start anew, or install 0.1 again")
+
+// isFormerState reports whether the state directory has a roster's file, or databases alone, as a node with
+// a hand-written roster left them. Since 0.2, the key and the token come before the databases.
+func (h Host) isFormerState() bool {
+	has := func(pattern string) bool {
+		names, _ := fs.Glob(os.DirFS(h.State), pattern)
+		return len(names) > 0
+	}
+	return has("roster*.yaml") || has("*.db") && !has(tokenFile) && !has(nodeKeyFile)
+}
+
+// ReadState reads the state directory, which need not exist. It skips a damaged version, which peers
+// will send again. The error may wrap ErrFormerState.
+func (h Host) ReadState() (s State, err error) {
+	if h.isFormerState() {
+		return s, fmt.Errorf("%s: %w", h.State, ErrFormerState)
+	}
+
+	key, err := h.readState(nodeKeyFile)
+	if err == nil {
+		s.Key, err = roster.ParsePrivateKey(key)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return s, nil
+	} else if err != nil {
+		return s, fmt.Errorf("reading this host's key: %w", err)
+	}
+
+	trusted := s.Key.Public()
+	if s.Invitation, err = h.readInvitation(); err != nil {
+		return s, err
+	} else if s.Invitation != nil {
+		s.Newest = s.Invitation.Bundle
+		trusted = s.Newest.Signer
+	}
+
+	s.Running = h.readBundle(runningFile)
+	for _, b := range []*bundle.Bundle{h.readBundle(newestFile), s.Running} {
+		if b.IsSignedBy(trusted) {
+			s.Newest = bundle.Newer(s.Newest, b)
+		}
+	}
+	return s, nil
+}
+
+func (h Host) readInvitation() (*Invitation, error) {
+	content, err := h.readState(invitationFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+
+	var inv *Invitation
+	if err == nil {
+		inv, err = DecodeInvitation(content)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading %s: %w. Delete it, and join again with a file from `mailquorum region add`", h.StatePath(invitationFile), err)
+	}
+	return inv, nil
+}
+
+func (h Host) readBundle(name string) *bundle.Bundle {
+	content, _ := h.readState(name)
+	b, _ := bundle.Open(content)
+	return b
+}
+
+// Self returns the host's entry in a version, and the key that this lists: the host's own, or else that
+// of its invitation. It returns false if the version, which may be nil, lists neither.
+func (s State) Self(b *bundle.Bundle) (roster.Node, roster.PrivateKey, bool) {
+	keys := []roster.PrivateKey{s.Key}
+	if s.Invitation != nil {
+		keys = append(keys, s.Invitation.Key)
+	}
+
+	for _, key := range keys {
+		if b == nil || key.IsZero() {
+			continue
+		}
+		for _, n := range b.Roster.Nodes {
+			if n.Has(key.Public()) {
+				return n, key, true
+			}
+		}
+	}
+	return roster.Node{}, roster.PrivateKey{}, false
+}
+
+// CreateKey gives a host without a key one, and a token for its API.
+func (h Host) CreateKey(s *State) error {
+	if !s.Key.IsZero() {
+		return nil
+	}
+
+	key := roster.GenerateKey()
+	if err := h.writeState(tokenFile, []byte(rand.Text()+"\n")); err != nil {
+		return err
+	}
+	if err := h.writeState(nodeKeyFile, key.Encode()); err != nil {
+		return err
+	}
+	s.Key = key
+	return nil
+}
+
+// Token returns the token that CreateKey has made, or an empty one if it cannot be read.
+func (h Host) Token() secret.Secret {
+	token, _ := h.readState(tokenFile)
+	return secret.New(strings.TrimSpace(string(token)))
+}
+
+// SaveNewest saves the newest version that the host knows.
+func (h Host) SaveNewest(b *bundle.Bundle) error { return h.saveBundle(newestFile, b) }
+
+// SaveRunning saves the version that has started, to which the host returns if it cannot run a later one.
+func (h Host) SaveRunning(b *bundle.Bundle) error { return h.saveBundle(runningFile, b) }
+
+func (h Host) saveBundle(name string, b *bundle.Bundle) error {
+	if saved, _ := h.readState(name); string(saved) == string(b.Signed) {
+		return nil
+	}
+	return h.writeState(name, b.Signed)
+}
+
+// RequestReload makes this host's daemon reload within seconds, if it runs. See IsReloadPending.
+func (h Host) RequestReload() error { return h.writeState(reloadFile, []byte(rand.Text())) }
+
+// AnswerReload records that the daemon has served a ReloadRequest: it has restarted, or refused to.
+func (h Host) AnswerReload(request string) error {
+	if answered, _ := h.readState(reloadedFile); string(answered) == request {
+		return nil
+	}
+	return h.writeState(reloadedFile, []byte(request))
+}
+
+// IsReloadPending reports whether the daemon has yet to answer the last RequestReload.
+func (h Host) IsReloadPending() bool {
+	answered, _ := h.readState(reloadedFile)
+	return string(answered) != h.ReloadRequest()
+}
+
+// ReloadRequest returns a text that changes with each RequestReload.
+func (h Host) ReloadRequest() string {
+	content, _ := h.readState(reloadFile)
+	return string(content)
+}
+
+// DefaultRegion returns the name of a region that nobody has named: that of its host.
+func DefaultRegion() string {
+	host, _ := os.Hostname()
+	host, _, _ = strings.Cut(host, ".")
+	return cmp.Or(config.NameFrom(host), "local")
+}
