@@ -138,6 +138,12 @@ func (in Incident) Milestones() (out []Event) {
 	if in.State != IncidentOpen {
 		all = append(all, Event{At: in.LastDelayed, What: Drained, Text: "the last delayed mail arrives"})
 	}
+	for i, e := range all {
+		if e.What == Paged && e.At.Before(in.Opened) && in.Opened.Sub(e.At) < time.Second {
+			all[i].At = in.Opened.Add(time.Nanosecond) // another coordinator has decided a moment sooner
+		}
+	}
+
 	slices.SortStableFunc(all, func(a, b Event) int { return a.At.Compare(b.At) })
 	told := map[Event]bool{}
 	for _, e := range all {
