@@ -70,7 +70,8 @@ signs, and waits until each region says that it runs the version, or why not. It
 also admits the hosts that have joined. A host that is off catches up by itself.
 
 Run it where the file and the signing key are: on a host, on a laptop or in CI. It
-must reach the address of at least one coordinator.
+must reach the address of at least one coordinator. It does not notice a change of
+a host's own secret: reload that host with SIGHUP.
 
 It exits 0 if every region runs the file, 1 if one does not, and 3 if no coordinator
 answers. Without a change it does nothing, and exits 0.`,

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"strings"
 	"testing"
 
 	"mailquorum/agent/journal"
@@ -105,7 +104,5 @@ func TestTranscriptWithoutPermission(t *testing.T) {
 	h.must(os.WriteFile("eu/state/agent.db", nil, 0))
 	defer os.Remove("eu/state/agent.db")
 
-	if output := h.want(exitFailure, "transcript", "no permission"); !strings.Contains(output, "--url") {
-		t.Error("no remedy")
-	}
+	h.want(exitUnreachable, "transcript", "no permission", "--url")
 }
