@@ -49,7 +49,7 @@ routes:
 `
 	onePager = "destinations:\n  on-call: {type: pagerduty}\n"
 
-	// quickTiming is the fastest that leaves the nodes' own times as they are, so a busy machine is no outage.
+	// quickTiming has the shortest deadline that leaves the nodes' own times as they are, so a busy node is not silent.
 	quickTiming = "interval: 8s\ndeadline: 1m\n"
 
 	// smallFile is a whole monitor that needs only the lab's tenant.

@@ -104,14 +104,22 @@ func TestDatabaseAway(t *testing.T) {
 	c.awaitOnePage(open)
 	c.heal()
 	c.awaitOnePage(resolved)
-	want := c.awaitIncident(firstOutage, "is counted", func(in api.Incident) bool { return in.Final && in.Mail.Failed > 0 })
+
+	failed := 0
+	for _, region := range c.agents() {
+		n, err := c.metric(region, "mailquorum_canary_outcomes_total", `outcome="failed"`)
+		if n == 0 || err != nil {
+			t.Fatalf("no canary has failed in %s (%v)", region, err)
+		}
+		failed += int(n)
+	}
 
 	l.restart(d.daemon)
 	for _, region := range c.coordinators() {
 		within(t, patience, "the history of "+region+" has the failed canaries", func() string {
 			got, err := fetch[api.Report](l, region, "/api/v1/reports/"+firstOutage)
-			if err != nil || got.Incident.Mail.Failed != want.Mail.Failed {
-				return fmt.Sprintf("%+v (%v), want %+v", got.Incident.Mail, err, want.Mail)
+			if err != nil || got.Incident.Mail.Failed != failed {
+				return fmt.Sprintf("%+v (%v), want %d failed", got.Incident.Mail, err, failed)
 			}
 			return ""
 		})

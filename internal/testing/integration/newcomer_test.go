@@ -38,6 +38,7 @@ func TestNewcomer(t *testing.T) {
 	if old == "" {
 		old = buildPackage(t, "0.0.1", "deb")
 	}
+	current := buildPackage(t, cli.Version(), "deb")
 
 	n := &newcomer{lab: startLab(t, "tenant")}
 	n.hosts = n.bootHosts()
@@ -46,7 +47,7 @@ func TestNewcomer(t *testing.T) {
 	n.addRegions()
 	n.inspectHosts()
 	n.makeChanges()
-	n.playOutage(buildPackage(t, cli.Version(), "deb"))
+	n.playOutage(current)
 	n.removeRegion()
 	awaitOnePage(t, n.realPages, resolved)
 }
@@ -240,7 +241,7 @@ func (n *newcomer) playOutage(deb string) {
 	n.Logf("paged %.0f s after the queue stopped", awaitOnePage(n.T, n.realPages, open).Opened.Sub(held).Seconds())
 	awaitOnePage(n.T, n.otherPager.Incidents, open)
 	n.chat.await(n.T, "customer.test")
-	n.first.show("mailquorum transcript")
+	n.first.show("mailquorum transcript customer.test-internal")
 
 	old := n.awaitVotes(n.hosts, vote.Down).Version
 	for _, h := range slices.Backward(n.hosts) {
