@@ -23,7 +23,7 @@ import (
 )
 
 // postgres is the URL of a database in which the tests may make schemas of their own. Without it they
-// test only files. `make integration` starts one.
+// test only files. `make postgres` starts one.
 var postgres = os.Getenv("MAILQUORUM_TEST_POSTGRES")
 
 // everywhere runs a test or benchmark on an empty history in each backend.
