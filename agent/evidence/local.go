@@ -85,6 +85,8 @@ func (l *Local) FilterVote(now time.Time, v vote.Vote) vote.Vote {
 	switch {
 	case !l.badClockSince.IsZero():
 		return abstain(vote.BadClock, l.badClockSince)
+	case !l.starvedSince.IsZero() && l.HasFailingControls(now): // a dead network stalls the mesh links too
+		return abstain(vote.ControlFails, l.failingSince)
 	case !l.starvedSince.IsZero():
 		return abstain(vote.Starved, l.starvedSince)
 	case l.epoch.IsZero(), v.Opinion == vote.Up && now.Sub(v.Arrived) <= 2*l.timing.Interval:

@@ -63,6 +63,21 @@ func TestOneRegionsCableWakesNobody(t *testing.T) {
 	})
 }
 
+// The last host's own network works, so it must not leave the page to the others.
+func TestTheLastHostPagesThatTheMonitorIsBlind(t *testing.T) {
+	inBubble(t, smallFile, func(b *bubble) {
+		for _, region := range []string{"eu-west", "us-east"} {
+			b.Hosts[region].SetDown(true)
+			b.must(b.Hosts[region].Stop())
+		}
+
+		time.Sleep(9 * time.Minute)
+		if page := b.awaitPage(b.Pager, 1); !strings.HasSuffix(page.Key, "/blind/acme/1") {
+			b.Errorf("the page: %+v", page)
+		}
+	})
+}
+
 // Controls that no region can reach, as in a closed network, must not hide an outage.
 func TestAnOutageIsSeenWithoutControls(t *testing.T) {
 	skipIfShort(t)
