@@ -18,14 +18,15 @@ import (
 // building lets one package be built at a time, so that the next finds its code in the cache.
 var building sync.Mutex
 
-// buildPackage builds one package for this machine, and returns its path. suffix is "deb" or "oci.tar".
+// buildPackage builds one package for this machine, and returns its path. It yields to the labs that run
+// meanwhile. suffix is "deb" or "oci.tar".
 func buildPackage(t *testing.T, version, suffix string) string {
 	t.Helper()
 	building.Lock()
 	defer building.Unlock()
 
 	dist := t.TempDir()
-	mustRun(t, exec.Command("make", "-C", "../../..", "package", "DIST="+dist, "VERSION="+version, "ARCHES="+runtime.GOARCH, "FORMATS="+strings.TrimSuffix(suffix, ".tar")))
+	mustRun(t, exec.Command("nice", "make", "-C", "../../..", "package", "DIST="+dist, "VERSION="+version, "ARCHES="+runtime.GOARCH, "FORMATS="+strings.TrimSuffix(suffix, ".tar")))
 	return fmt.Sprintf("%s/mailquorum_%s_%s.%s", dist, version, runtime.GOARCH, suffix)
 }
 

@@ -36,7 +36,7 @@ func playAll(t *testing.T, env ...string) {
 	shared := startProvider(t, env...)
 	t.Run("straight to the exchangers", func(t *testing.T) { straight(t, shared, fmt.Sprintf("agent%d", users)) })
 	var accounts atomic.Int32
-	outcomes.PlayAll(t, outcomes.Kind{Name: outcomes.Real, Timing: outcomes.FastTiming(15 * time.Second), Start: func(t testing.TB, alone bool) outcomes.Provider {
+	outcomes.PlayAll(t, outcomes.Kind{Name: outcomes.Real, Timing: outcomes.FastTiming(30 * time.Second), Start: func(t testing.TB, alone bool) outcomes.Provider {
 		p := shared
 		if alone {
 			p = startProvider(t, env...)

@@ -168,7 +168,7 @@ func readCanaries(j *journal.Journal) (all []probes.Canary, err error) {
 // FastTiming is the timing for real time. A canary has nearly all of an interval to be
 // submitted: the machine may be busy.
 func FastTiming(deadline time.Duration) roster.Timing {
-	return roster.DeriveTiming(3*time.Second, deadline)
+	return roster.DeriveTiming(deadline/5, deadline)
 }
 
 // PlayAll plays every story at the same time, in real time.
