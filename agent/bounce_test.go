@@ -18,7 +18,7 @@ func TestABounceResolvesAnOpenCanary(t *testing.T) {
 		f := newTracker(time.Minute, time.Hour)
 		fl := f.add(probes.Canary{ID: probes.ID{1}, Outcome: o}, "box")
 		open := o.Open() || o == probes.Lost || o == probes.Unknown // no better classification is known for these
-		if got := f.recordBounce(fl, report) == newOutcome; got != open {
+		if got := f.recordBounce(fl, report, probes.Bounced) == newOutcome; got != open {
 			t.Errorf("%v: %v", o, got)
 		}
 		if open && (fl.Outcome != probes.Bounced || fl.Stage != probes.StageTransit || fl.Resolved != now || fl.Reply.Code != 550) {
@@ -28,20 +28,10 @@ func TestABounceResolvesAnOpenCanary(t *testing.T) {
 			t.Errorf("%v became %v", o, fl.Outcome)
 		}
 	}
-	// A full mailbox and a bad reputation are our own problems.
-	for reply, want := range map[probes.Reply]probes.Outcome{{Code: 550, Enhanced: "5.2.2"}: probes.Policy, {Code: 550, Enhanced: "5.7.1"}: probes.Policy,
-		{Code: 450, Enhanced: "4.7.1"}: probes.Throttled, {Code: 550, Enhanced: "5.4.4"}: probes.Bounced, {}: probes.Bounced} {
-		f := newTracker(time.Minute, time.Hour)
-		fl := f.add(probes.Canary{ID: probes.ID{1}, Outcome: probes.InFlight}, "box")
-		f.recordBounce(fl, imap.Sighting{At: now, DSN: &probes.DSN{Action: "failed", Reply: reply}})
-		if fl.Outcome != want {
-			t.Errorf("%v: %v, want %v", reply, fl.Outcome, want)
-		}
-	}
 	// A mail that arrives after its bounce is late, and retracts the bounce.
 	f := newTracker(5*time.Minute, time.Hour)
 	fl := f.add(probes.Canary{ID: probes.ID{2}, Sent: now.Add(-time.Minute), Outcome: probes.InFlight}, "box")
-	f.recordBounce(fl, report)
+	f.recordBounce(fl, report, probes.Bounced)
 	if what := f.recordSighting(fl, imap.Sighting{At: now.Add(time.Second), Folder: "INBOX", UID: 1}); what != newOutcome || fl.Outcome != probes.Late {
 		t.Errorf("%v, %v", what, fl.Outcome)
 	}

@@ -83,13 +83,22 @@ func (c *confirmer) admitRequest(from string, service int) bool {
 		return false
 	}
 	c.last[key] = now
-	siblings := providerRoutes(c.routes, c.node.Roster.Services[service].Provider)
-	for _, r := range evidence.SelectConfirming(siblings, func(r *route) bool { return r.serviceIndex == service }) {
+	for _, r := range c.selectRoutes(service) {
 		if !r.schedule.loginRefused.Load() && !r.schedule.inIncident.Load() {
 			c.scheduleCanaries(now, r, &c.budgets[slices.Index(c.routes, r)])
 		}
 	}
 	return true
+}
+
+// selectRoutes returns the routes that confirm a suspicion of a service. Naming the party at fault takes
+// all routes of its domain.
+func (c *confirmer) selectRoutes(service int) []*route {
+	s := c.node.Roster.Services[service]
+	if s.Path != nil {
+		return slices.DeleteFunc(slices.Clone(c.routes), func(r *route) bool { return domainKey(r.service()) != domainKey(s) })
+	}
+	return evidence.SelectConfirming(providerRoutes(c.routes, s.Provider), func(r *route) bool { return r.serviceIndex == service })
 }
 
 // scheduleCanaries has a route send a canary now, and another one Timing.Confirm later.

@@ -56,7 +56,7 @@ func (a *Agent) registerMetrics() {
 	services := map[string]bool{}
 	for _, r := range a.routes {
 		r.registerMetrics(m)
-		services[r.Service] = true
+		services[r.service().Name] = true
 	}
 	for s := range services {
 		for _, o := range []vote.Opinion{vote.Up, vote.Down, vote.Abstain, vote.Unsettled} {

@@ -98,14 +98,20 @@ func (m *mailbox) recordSighting(id probes.ID, s imap.Sighting) (mayDelete bool)
 		a.counter("mailquorum_unknown_canaries_total", m.name).Inc()
 		return found || !s.Internal.IsZero() && s.At.Sub(s.Internal) > a.timing.Deadline
 	}
-	record, altered := a.tracker.recordBounce, []string(nil)
+
+	var altered []string
 	if s.DSN == nil { // compare outside the lock: the message may be large
-		record, altered = a.tracker.recordSighting, r.composeMessage(c).Altered(s.Header, s.Text)
+		altered = r.composeMessage(c).Altered(s.Header, s.Text)
 	}
 
 	a.mu.Lock()
 	fl := a.tracker.add(c, r.Mailbox)
-	effect := record(fl, s)
+	var effect change
+	if s.DSN == nil {
+		effect = a.tracker.recordSighting(fl, s)
+	} else {
+		effect = a.tracker.recordBounce(fl, s, r.bounceOutcome(s.DSN))
+	}
 	if effect != noChange && len(altered) > 0 {
 		fl.Altered = altered
 	}

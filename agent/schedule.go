@@ -29,7 +29,8 @@ type schedule struct {
 // newSchedule spreads the canaries of all regions and of the provider's routes evenly over the
 // interval. The provider's name shifts them, so that providers do not collide.
 func newSchedule(n *node.Node, r *route, all []*route) *schedule {
-	regions, siblings := n.Roster.VotingRegions(r.Service), providerRoutes(all, r.provider)
+	regions := n.Roster.VotingRegions(n.Roster.Services[r.serviceIndex].Name)
+	siblings := providerRoutes(all, r.provider)
 	own := slices.IndexFunc(regions, func(g roster.Region) bool { return g.Name == n.Self.Region })
 	phase := hashFraction(r.provider) + evidence.Phase(max(own, 0), max(len(regions), 1), slices.Index(siblings, r), len(siblings))
 	return &schedule{interval: n.Timing.Interval, phase: phase, confirm: make(chan struct{}, 4), changed: make(chan struct{}, 1)}

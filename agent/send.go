@@ -59,6 +59,7 @@ type route struct {
 	mailbox      *mailbox
 	serviceIndex int // in the roster
 	provider     string
+	isWitness    bool // see roster.PathRoute
 	schedule     *schedule
 	slots        chan struct{} // one element for each submission in progress
 	accountSlots chan struct{} // the same, shared by the routes of one account at one server
@@ -82,7 +83,11 @@ func (a *Agent) addRoute(c Route) error {
 	if r.serviceIndex < 0 {
 		return fmt.Errorf("the roster has no service %q", c.Service)
 	}
-	r.provider = a.node.Roster.Services[r.serviceIndex].Provider
+	r.provider = r.service().Provider
+	if way, _ := r.service().Path.Route(r.Name); way.Witness {
+		r.isWitness = true
+		r.Service = r.Name // its canaries and metrics must not count for the service
+	}
 
 	i := slices.IndexFunc(a.mailboxes, func(m *mailbox) bool { return m.name == c.Mailbox })
 	if i < 0 {
@@ -99,6 +104,8 @@ func (a *Agent) addRoute(c Route) error {
 	a.routes = append(a.routes, r)
 	return nil
 }
+
+func (r *route) service() roster.Service { return r.agent.node.Roster.Services[r.serviceIndex] }
 
 // findRoute returns the route of that name, or nil.
 func findRoute(routes []*route, name string) *route {
@@ -192,7 +199,7 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 		return
 	}
 	failure := a.controls.recheckDNS(ctx, probes.AsError(probes.StageNone, err), r.Submit)
-	failure = a.controls.excuseFailure(failure)
+	failure = r.judgeRefusal(before, a.controls.excuseFailure(failure))
 	a.log.Warn("submission failed", "route", r.Name, "canary", c.ID.String(), "outcome", failure.Outcome.String(), "err", failure,
 		"egress", res.Egress, "server", res.Server, "hint", failure.Hint)
 	if resolved := r.recordSubmission(fl, res, failure); resolved {
@@ -303,7 +310,7 @@ type greylist struct {
 //	over 10 intervals ago    a failure, but one canary at a time tests for greylisting
 func (g *greylist) retryPolicy(now time.Time, interval time.Duration, err error) (mayWait int, fails bool) {
 	switch {
-	case smtp.IsGreylisted(err), g.accepted.Sent.IsZero():
+	case announcesGreylisting(err), g.accepted.Sent.IsZero():
 		return greylistWaiting, false
 	case now.Sub(g.accepted.AttemptStart()) > greylistPatience*interval:
 		return 1, true
@@ -311,6 +318,11 @@ func (g *greylist) retryPolicy(now time.Time, interval time.Duration, err error)
 		return greylistWaiting, false
 	}
 	return 0, true
+}
+
+// announcesGreylisting reports whether a reply says in words that it greylists.
+func announcesGreylisting(err error) bool {
+	return smtp.IsGreylisted(err) && !smtp.IsAmbiguousDeferral(probes.AsError(probes.StageNone, err).Reply)
 }
 
 // recordCanary remembers the newest accepted canary. After a restart, a deferred canary that failed
@@ -368,10 +380,17 @@ func (r *route) retryGreylisted(ctx context.Context, fl *flight, before greylist
 // classifyDeferral returns the error of a deferred canary that is not retried.
 func (r *route) classifyDeferral(before greylist, err error) error {
 	e := *probes.AsError(probes.StageNone, err)
-	if _, fails := before.retryPolicy(time.Now(), r.agent.timing.Interval, err); fails || smtp.IsGreylisted(err) || e.Outcome == probes.Ambiguous {
+	_, fails := before.retryPolicy(time.Now(), r.agent.timing.Interval, err)
+	switch {
+	case fails && e.Outcome == probes.Throttled: // the code of greylisting, from a server that does not greylist
+		e.Outcome = probes.Failed
+		e.Hint = "the server defers mail that it used to accept at once: a filter may be failing"
+	case fails, announcesGreylisting(err), e.Outcome == probes.Ambiguous && !smtp.IsAmbiguousDeferral(e.Reply):
 		return err
+	default:
+		e.Outcome = probes.Throttled
+		e.Hint = "the server has accepted no mail of this route at the first attempt: if it greylists, add the sender to its allow list"
 	}
-	e.Outcome, e.Hint = probes.Throttled, "the server has accepted no mail of this route at the first attempt: if it greylists, add the sender to its allow list"
 	return &e
 }
 

@@ -166,7 +166,7 @@ func TestGreylistedByTheSubstituteOfADeadExchanger(t *testing.T) {
 				}}
 			}, func(w *world) {
 				w.has(2*time.Minute, probes.Delivered)
-				w.provider.Set(mailtest.Defer)
+				w.provider.Set(mailtest.RcptReply("451 4.7.1 Greylisted, try again later"))
 				time.Sleep(15 * time.Minute)
 				failed, weight := w.outcomes()[probes.Failed], w.agent.RouteViews()[0].Vote.Weight
 				if dead != (failed > 0) || dead != (weight > 5) {

@@ -171,15 +171,16 @@ func (t *tracker) arrivalTime(fl *flight, s imap.Sighting) time.Time {
 	return s.At
 }
 
-// recordBounce resolves a canary that is open, lost or unknown. The reply in the bounce counts as
-// it would in a submission: a full mailbox is not evidence of an outage.
-func (t *tracker) recordBounce(fl *flight, s imap.Sighting) change {
+// recordBounce gives an outcome to a canary that is open, lost or unknown.
+func (t *tracker) recordBounce(fl *flight, s imap.Sighting, o probes.Outcome) change {
 	if !fl.Outcome.Open() && fl.Outcome != probes.Lost && fl.Outcome != probes.Unknown {
 		return noChange
 	}
 	fl.Reply = s.DSN.Reply
-	fl.Error = strings.TrimSpace("bounced by " + cmp.Or(s.DSN.Reporter, "a mail system") + " " + s.DSN.Status)
-	t.setOutcome(fl, s.At, smtp.BounceOutcome(s.DSN.Reply), probes.StageTransit)
+	fl.Reporter = s.DSN.Reporter
+	fl.Remote = s.DSN.Remote
+	fl.Error = strings.TrimSpace("bounced by " + cmp.Or(fl.Remote, fl.Reporter, "a mail system") + " " + s.DSN.Status)
+	t.setOutcome(fl, s.At, o, probes.StageTransit)
 	return newOutcome
 }
 
@@ -221,7 +222,7 @@ func (t *tracker) resolveOverdue(now, began, unread time.Time, mailbox string) (
 // undeliveredOutcome returns the outcome of a canary that got this reply after DATA, or none, and
 // never arrived. Greylisting and limits count as they do at RCPT.
 func undeliveredOutcome(r probes.Reply) probes.Outcome {
-	if o := smtp.BounceOutcome(r); o != probes.Bounced {
+	if o := smtp.BounceOutcome(r); o != probes.Bounced && !smtp.IsAmbiguousDeferral(r) {
 		return o
 	}
 	return probes.Failed

@@ -190,9 +190,9 @@ func TestBug1AmbiguousIsFollowed(t *testing.T) {
 // If the mail is not delivered, a reply after the message means the same as at RCPT.
 func TestPutOffAfterTheMessage(t *testing.T) {
 	for want, r := range map[probes.Outcome]probes.Reply{
-		probes.Throttled: {Code: 451, Enhanced: "4.7.1", Text: "Try again later"}, // Rspamd
+		probes.Throttled: {Code: 451, Enhanced: "4.7.1", Text: "Greylisted, try again later"},
 		probes.Policy:    {Code: 452, Enhanced: "4.2.2", Text: "mailbox full"},
-		probes.Failed:    {Code: 451, Enhanced: "4.7.1", Text: "Service unavailable - try again later"},
+		probes.Failed:    {Code: 451, Enhanced: "4.7.1", Text: "Try again later"}, // a filter that fails
 	} {
 		f := newTracker(300*time.Second, Retention)
 		fl := f.add(probes.Canary{ID: probes.NewID(), Sent: at(0), Outcome: probes.Ambiguous, Stage: probes.StageData, Reply: r}, "box")
@@ -215,7 +215,7 @@ func TestForgottenMailboxMakesUnknownNotLost(t *testing.T) {
 
 func TestSlotsAreStableAndStaggered(t *testing.T) {
 	ro := wiretest.NewRoster([]string{"mail", "relay"}, "a", "b", "c", "d", "e")
-	routes := []*route{{Route: Route{Service: "mail"}, provider: "provider"}, {Route: Route{Service: "relay"}, provider: "provider"}}
+	routes := []*route{{Route: Route{Service: "mail"}, provider: "provider"}, {Route: Route{Service: "relay"}, provider: "provider", serviceIndex: 1}}
 	var offsets []float64
 	for _, g := range ro.Regions {
 		at, err := node.New(node.Config{Roster: ro, Name: "agent-" + g.Name, Key: wiretest.Key("agent-" + g.Name)})

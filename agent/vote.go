@@ -31,6 +31,10 @@ type voter struct {
 	urgent  atomic.Bool   // report even if none has
 
 	unchecked chan struct{} // capacity 1: a vote waits for a round of controls
+	lookupDue chan struct{} // capacity 1: a vote waits for a lookup of MX records
+
+	services map[int]*watchedService // by index in the roster; fixed
+	domains  [][]*watchedService     // fixed
 
 	mu        sync.Mutex
 	evidence  map[*route]*evidence.Route
@@ -52,7 +56,7 @@ func newVoter(n *node.Node, j *recorder, routes []*route) (*voter, error) {
 	now := time.Now()
 	v := &voter{node: n, journal: j, routes: routes, lastTick: now, changed: make(chan struct{}, 1),
 		unchecked: make(chan struct{}, 1), evidence: map[*route]*evidence.Route{}, local: evidence.NewLocal(n.Timing),
-		incidents: map[string]incident.Record{}}
+		incidents: map[string]incident.Record{}, lookupDue: make(chan struct{}, 1), services: map[int]*watchedService{}}
 	for _, s := range n.Roster.Services {
 		v.incidents[s.Provider] = incident.Record{Provider: s.Provider}
 	}
@@ -62,19 +66,19 @@ func newVoter(n *node.Node, j *recorder, routes []*route) (*voter, error) {
 		if err := v.restoreEvidence(now, r); err != nil {
 			return nil, fmt.Errorf("restoring the evidence of route %s: %w", r.Name, err)
 		}
-		pools[r.provider] = append(pools[r.provider], v.evidence[r])
+		pools[r.poolKey()] = append(pools[r.poolKey()], v.evidence[r])
 	}
 	for _, pool := range pools {
 		evidence.Pool(pool)
 	}
-	return v, nil
+	return v, v.groupServices()
 }
 
 // restoreEvidence replays a route's recent outcomes, so that a restart or a new roster does not
 // change the region's opinion.
 func (v *voter) restoreEvidence(now time.Time, r *route) error {
 	known := now.Add(-max(2*v.node.Timing.Deadline, 10*v.node.Timing.Interval))
-	e := evidence.NewRoute(r.Name, v.node.Timing, len(v.node.Roster.VotingRegions(r.Service)), known)
+	e := evidence.NewRoute(r.Name, v.node.Timing, len(v.node.Roster.VotingRegions(r.service().Name)), known)
 	v.evidence[r] = e
 	if err := v.journal.loadJSON(r.Name, e); err != nil {
 		return err
@@ -104,11 +108,12 @@ func (v *voter) saveLearned() {
 		}
 		v.journal.saveJSON(r.Name, json.RawMessage(learned))
 	}
+	v.saveFacts()
 }
 
 func observationOf(c probes.Canary) evidence.Observation {
 	return evidence.Observation{ID: c.ID, Sent: c.AttemptStart(), Outcome: c.Outcome, Stage: c.Stage, Reply: c.Reply,
-		Latency: c.Latency, Confirm: c.Confirm}
+		Latency: c.Latency, Confirm: c.Confirm, Remote: c.Remote, Reporter: c.Reporter}
 }
 
 // recordAccepted records that a canary is awaited.
@@ -122,6 +127,9 @@ func (v *voter) recordOutcome(now time.Time, r *route, c probes.Canary) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.evidence[r].RecordOutcome(now, observationOf(c))
+	if c.Outcome.HasArrived() {
+		v.recordFacts(now, r, c)
+	}
 }
 
 // recordScan records a scan of the routes' mailbox. It failed with err, or it was complete except
@@ -237,25 +245,31 @@ func (v *voter) routeVotes(now time.Time, r *route) (raw, delivery, account vote
 	return raw, v.local.FilterVote(now, raw), v.evidence[r].AccountVote(now)
 }
 
-// currentVotes answers each question about each service, and asks for the controls that an answer
-// waits for. The caller holds the lock.
+// currentVotes answers each question about each service, and asks for the controls and lookups that an
+// answer waits for. The caller holds the lock.
 func (v *voter) currentVotes(now time.Time) (out []answer) {
-	for i, s := range v.node.Roster.Services {
-		var routes []*evidence.Route
-		for _, r := range v.routes {
-			if r.serviceIndex == i {
-				routes = append(routes, v.evidence[r])
+	for _, domain := range v.domains {
+		var services []evidence.Service
+		for _, s := range domain {
+			services = append(services, s.Service)
+		}
+
+		for i, a := range v.local.DomainVotes(now, services) {
+			if a.NeedsControls {
+				trySend(v.unchecked)
 			}
-		}
-		delivery, own := v.local.ServiceVotes(now, s.Combine, routes)
-		if v.local.NeedsControls(delivery) {
-			trySend(v.unchecked)
-		}
-		if len(routes) > 0 {
-			out = append(out, answer{wire.Delivery, s.Name, delivery})
-		}
-		if own.Reason == vote.OwnAccount {
-			out = append(out, answer{wire.Account, s.Name, own})
+			if a.NeedsLookup {
+				trySend(v.lookupDue)
+			}
+
+			name := services[i].Name
+			out = append(out, answer{wire.Delivery, name, a.Delivery})
+			if a.Account.Reason == vote.OwnAccount {
+				out = append(out, answer{wire.Account, name, a.Account})
+			}
+			if a.Routes.Opinion == vote.Down {
+				out = append(out, answer{wire.Routes, name, a.Routes})
+			}
 		}
 	}
 	return out
@@ -316,7 +330,7 @@ func (v *voter) hasNewVotes(now time.Time) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return !slices.EqualFunc(v.currentVotes(now), v.reported, func(x, y answer) bool {
-		return x.question == y.question && x.service == y.service && x.Opinion == y.Opinion && x.Reason == y.Reason
+		return x.question == y.question && x.service == y.service && x.Opinion == y.Opinion && x.Reason == y.Reason && x.Suspects == y.Suspects
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"mailquorum/coordinator/sla"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 )
 
 // recentIncidents is how many closed incidents the store has in memory.
@@ -35,6 +36,9 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 	in.Key = n.Alert.Key()
 	in.State, in.Level, in.Intermittent, in.Pages, in.Summary = n.State, n.Class, n.Intermittent, n.Pages, n.Summary
 	in.Services, in.Scope, in.Downtime, in.Recovering = n.Services, n.Scope, n.Downtime, n.Recovered
+	if suspects := namedParties(n); suspects != nil {
+		in.Suspects = suspects
+	}
 	switch n.Kind {
 	case incident.NoticeOpened:
 		in.Opened = n.When()
@@ -55,6 +59,20 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 		in.DownRegions = slices.Compact(slices.Sorted(slices.Values(slices.Concat(in.DownRegions, s.Regions))))
 	}
 	return in
+}
+
+// namedParties returns the suspects of a notice's scope, or else of its downtime.
+func namedParties(n incident.Notice) (parties []roster.Party) {
+	for _, s := range n.Scope {
+		parties = append(parties, s.Suspects...)
+	}
+	if parties == nil {
+		for _, d := range n.Downtime {
+			parties = append(parties, d.Suspects...)
+		}
+	}
+	slices.SortFunc(parties, roster.Party.Compare)
+	return slices.Compact(parties)
 }
 
 // TimelineEvents returns the lines that a notice adds to its incident's timeline.

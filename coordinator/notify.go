@@ -49,6 +49,7 @@ var noticeActions = map[incident.NoticeKind]store.Action{
 	incident.NoticeOpened:   store.Trigger,
 	incident.NoticeReturned: store.Trigger,
 	incident.NoticeJoined:   store.Trigger,
+	incident.NoticeNamed:    store.Trigger,
 	incident.NoticeRaised:   store.Trigger,
 	incident.NoticeLowered:  store.Trigger,
 	incident.NoticeClosed:   store.Resolve,

@@ -68,7 +68,7 @@ func (d *decider) serviceStatus(s roster.Service, incidents []api.Incident) api.
 	regions, state := d.Node.Roster.VotingRegions(s.Name), d.states.current[s.Name]
 	out := api.Service{
 		Name: s.Name, Provider: s.Provider, State: cmp.Or(state.State, api.Unknown), Since: state.Since.UTC(),
-		N: len(regions), Quorum: roster.QuorumSize(len(regions)),
+		N: len(regions), Quorum: roster.QuorumSize(len(regions)), Path: s.Path, Suspects: m.Suspects(s.Name),
 	}
 	if delivery.N == 0 { // no votes were counted yet
 		for _, g := range regions {

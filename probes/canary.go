@@ -80,6 +80,9 @@ type Canary struct {
 	Egress   string        `json:"egress,omitempty"`   // local address of the submission
 	Server   string        `json:"server,omitempty"`   // remote address of the submission, IPv4 or IPv6
 
+	Reporter string `json:"reporter,omitempty"` // the host that wrote its bounce
+	Remote   string `json:"remote,omitempty"`   // the host that refused it, by that bounce
+
 	Greylisted time.Duration `json:"greylisted,omitempty"` // Sent to AttemptStart
 }
 

@@ -115,6 +115,7 @@ const (
 	hintCrowded = "the account has too many connections (Gmail allows 15 for IMAP, Dovecot 10 from one address): close mail programs that use it too, or share it with fewer agents"
 	hintLimit   = "the account has reached a provider limit: send or connect less often, or have the limit raised"
 	hintAccount = "the provider has blocked the account, or not activated it: sign in on its website, or ask its support"
+	hintRelay   = "the server does not relay for this account or address: check the account's username and address"
 	hintSender  = "the server refuses the canary's sender: correct from, verify the address with the provider, or permit it"
 )
 
@@ -164,7 +165,7 @@ var refusals = sync.OnceValue(func() []refusal {
 		newRefusal(Policy, hintSender, `sendasdenied`, `send as\b`, `not (allowed|authori[sz]ed|permitted) to send`, `not owned by`, `bad outbound sender`,
 			`not (yet )?verified`, `verified sender`, `sender signature`, `invalid sender`, `unauthenticated senders`, `sender verify failed`, `sandbox subdomains`,
 			`sender (address )?(is )?(rejected|denied|blocked|refused|not allowed)`, `^\w+ \d+ 5\.1\.[78]\b`),
-		newRefusal(Policy, "the server does not relay for this account or address: check username, from and to",
+		newRefusal(Policy, hintRelay,
 			`relay(ing)? (access )?(denied|disallowed|not (allowed|permitted))`),
 		newRefusal(Policy, "", `authentication required`, `turn on smtp auth`, `^\w+ 5.*(\b(spf|dkim|dmarc)\b|listed (in|by|at)\b)`),
 

@@ -30,6 +30,8 @@ type Observation struct {
 	Reply   probes.Reply  // the server's reply, if any
 	Latency time.Duration // from Sent to arrival; 0 if unknown
 	Confirm bool          // sent on suspicion: it is evidence, but only a new route learns from it
+
+	Remote, Reporter string // of its bounce: see probes.Canary
 }
 
 // canary is one entry of a route's history. Times in this package are offsets

@@ -119,6 +119,12 @@ func describeFailure(s signal, c *canary) vote.Vote {
 	case c.Outcome == probes.Failed && (isConnecting(c.Stage) || c.Reply.Code == 0):
 		v.Reason = vote.Unreachable
 	}
+	if c.Outcome == probes.Bounced || c.Outcome == probes.Failed && v.Reason == vote.Refused {
+		v.Reply = c.Reply.String()
+		v.Remote = c.Remote
+		v.Reporter = c.Reporter
+	}
+
 	// In a vote, the stage auth means refused credentials and nothing else.
 	if c.Outcome == probes.AuthFailed {
 		v.Stage = probes.StageAuth

@@ -8,6 +8,7 @@ import (
 
 	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )
@@ -18,6 +19,7 @@ type episode struct {
 	Epoch    uint64
 	Onset    time.Time
 	Services []string // that it has hit; empty while it is not open
+	Notes    []string // that it has told: see condition
 
 	since     map[string]time.Time // by service: since when the trouble lasts
 	overSince time.Time
@@ -45,19 +47,22 @@ type condition struct {
 	verdict     verdict.Verdict
 	holds, over bool
 	wait        time.Duration // how long it must hold
+	notes       []string      // the episode is announced again for each new one
 }
 
 func (m *Machine) updateEpisodes(now time.Time) []Notice {
 	return slices.Concat(
 		m.updateEpisode(now, &m.s.Regional, api.SubjectRegional, m.regionalCondition),
 		m.updateEpisode(now, &m.s.Blind, api.SubjectBlind, m.blindCondition),
-		m.updateEpisode(now, &m.s.Account, api.SubjectAccount, m.accountCondition))
+		m.updateEpisode(now, &m.s.Account, api.SubjectAccount, m.accountCondition),
+		m.updateEpisode(now, &m.s.Route, api.SubjectRoute, m.routeCondition),
+		m.updateEpisode(now, &m.s.Change, api.SubjectChange, m.changeCondition))
 }
 
 // regionalCondition holds while a minority votes down. A delivery incident ends it.
 func (m *Machine) regionalCondition(service string) condition {
 	v, member := m.verdicts[service], m.findMember(service) != nil
-	return condition{v, v.State == verdict.Regional && !member, v.State == verdict.Up || member, m.timing.Regional}
+	return condition{verdict: v, holds: v.State == verdict.Regional && !member, over: v.State == verdict.Up || member, wait: m.timing.Regional}
 }
 
 // blindCondition holds while an outage could not be declared, for whatever reason.
@@ -68,9 +73,9 @@ func (m *Machine) blindCondition(service string) condition {
 	since, paged := m.failingSince[service], m.findMember(service) != nil && m.s.Level == api.LevelOutage
 	failing := hasLasted(&since, v.At, blind && !paged && v.Failing >= v.Q, m.timing.Blind*3/10)
 	if m.failingSince[service] = since; failing {
-		return condition{v, blind, !blind, 0}
+		return condition{verdict: v, holds: blind, over: !blind}
 	}
-	return condition{v, blind, !blind, m.timing.Blind}
+	return condition{verdict: v, holds: blind, over: !blind, wait: m.timing.Blind}
 }
 
 // IsBlind reports whether an outage of the service could not be declared now.
@@ -87,7 +92,32 @@ func (m *Machine) HasBlindAlert(service string) bool {
 // accountCondition holds while our account is refused in any region.
 func (m *Machine) accountCondition(service string) condition {
 	v := m.accounts[service]
-	return condition{v, v.Down > 0, v.Down == 0, m.timing.Regional}
+	return condition{verdict: v, holds: v.Down > 0, over: v.Down == 0, wait: m.timing.Regional}
+}
+
+// routeCondition holds while a quorum sees routes fail that make no outage. It waits, because a fault
+// that hits only some mail looks like that for a while.
+func (m *Machine) routeCondition(service string) condition {
+	v := m.routes[service]
+	isSeen := v.Down >= v.Q
+	return condition{verdict: v, holds: isSeen, over: !isSeen && !v.IsBlind(), wait: m.timing.Regional}
+}
+
+// changeCondition holds while a quorum tells of a recent change.
+func (m *Machine) changeCondition(service string) condition {
+	v := m.verdicts[service]
+	notes := m.recentChanges(v)
+	return condition{verdict: v, holds: notes != nil, over: notes == nil && !m.routes[service].IsBlind(), wait: m.timing.CloseHold, notes: notes}
+}
+
+// recentChanges words the changes that are worth a ticket: those within Timing.Reopen, and an idle exchanger.
+func (m *Machine) recentChanges(v verdict.Verdict) (texts []string) {
+	for _, c := range v.Changes() {
+		if v.At.Sub(c.At) < m.timing.Reopen || c.Kind == vote.IdleExchanger {
+			texts = append(texts, m.describeChange(v.Service, c))
+		}
+	}
+	return texts
 }
 
 // updateEpisode opens an episode when its condition has lasted for one service, adds
@@ -97,6 +127,7 @@ func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind,
 		e.since = map[string]time.Time{}
 	}
 	var hit []verdict.Verdict
+	var notes []string
 	var onset time.Time
 	over := e.isOpen()
 	for _, service := range m.services {
@@ -106,7 +137,9 @@ func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind,
 			delete(e.since, service)
 		} else if c.holds {
 			hit, e.since[service] = append(hit, c.verdict), cmp.Or(e.since[service], now)
-			if !known && now.Sub(e.since[service]) >= c.wait {
+			notes = append(notes, c.notes...)
+			hasNews := !known || slices.ContainsFunc(c.notes, func(note string) bool { return !slices.Contains(e.Notes, note) })
+			if hasNews && now.Sub(e.since[service]) >= c.wait {
 				onset = e.since[service]
 			}
 		}
@@ -116,19 +149,21 @@ func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind,
 	case !onset.IsZero():
 		if !e.isOpen() {
 			n.Kind, e.Epoch, e.Onset = NoticeOpened, e.Epoch+1, onset
-			if first := hit[0].FirstFailure(onset.Add(-m.timing.Linger)); kind != api.SubjectBlind && first.Before(onset) {
+			if first := hit[0].FirstFailure(onset.Add(-m.timing.Linger)); kind != api.SubjectBlind && kind != api.SubjectChange && first.Before(onset) {
 				e.Onset, onset = first, first // failures come before votes
 			}
 		}
 		for _, v := range hit {
 			e.Services = sortedSet(append(e.Services, v.Service))
-			n.Scope = append(n.Scope, api.Scope{Service: v.Service, Level: n.Class, Regions: v.DownRegions()})
+			n.Scope = append(n.Scope, api.Scope{Service: v.Service, Level: n.Class, Regions: v.DownRegions(), Suspects: m.episodeSuspects(v)})
 		}
 		n.Services = slices.Clone(e.Services)
 		n.Votes = hit[0].Table()
+		e.Notes = sortedSet(append(e.Notes, notes...))
 		e.overSince = time.Time{}
 	case hasLasted(&e.overSince, now, over, m.timing.CloseHold):
 		n.Kind, n.State, n.Services, e.Services = NoticeClosed, api.IncidentClosed, e.Services, nil
+		e.Notes = nil
 	default:
 		return nil
 	}
@@ -140,10 +175,18 @@ func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind,
 	n.Page = kind == api.SubjectBlind && n.Kind != NoticeJoined
 	n.Revision = string(kind)
 	if n.Kind == NoticeJoined {
-		n.Revision += strconv.Itoa(len(n.Services))
+		n.Revision += strconv.Itoa(len(n.Services) + len(e.Notes))
 	}
 	n.Text = m.episodeText(n, hit, onset)
 	return []Notice{n}
+}
+
+// episodeSuspects returns the parties that a verdict on routes names. Other episodes name nobody.
+func (m *Machine) episodeSuspects(v verdict.Verdict) []roster.Party {
+	if v.Question != wire.Routes {
+		return nil
+	}
+	return m.pathOf(v.Service).List(v.Suspects())
 }
 
 // maxAlone is how often in a day a region may vote down alone before it is on
@@ -177,6 +220,7 @@ func (m *Machine) countVotes(now time.Time, service string, source verdict.Sourc
 	}
 	v := verdict.CountBallots(wire.Delivery, service, m.s.Record.VotingEpoch(), ballots, now)
 	m.verdicts[service], m.accounts[service] = v, verdict.CountBallots(wire.Account, service, 0, source(wire.Account, service), now)
+	m.routes[service] = verdict.CountBallots(wire.Routes, service, 0, source(wire.Routes, service), now)
 	alone.recordVerdict(v, m.s.Record.Open(), hour)
 	if m.s.Alone == nil {
 		m.s.Alone = map[string]solitude{}

@@ -7,8 +7,9 @@
 //
 //	machine.go  opens and closes the incident
 //	scope.go    follows its services, and sets its level: outage or degraded
+//	blame.go    follows and words the parties at fault
 //	record.go   the proof that nodes gossip, and what a coordinator learns from it
-//	episode.go  trouble without a quorum: regional, our own account, a blind monitor
+//	episode.go  trouble without a quorum: regional, our own account, a blind monitor; a route, a change
 //	text.go     the wording
 package incident
 
@@ -30,6 +31,7 @@ const (
 	NoticeOpened     = NoticeKind(api.EventOpened)
 	NoticeReturned   = NoticeKind(api.EventReturned)   // opened again soon after its close, with a new epoch and alert
 	NoticeJoined     = NoticeKind(api.EventJoined)     // another service is hit
+	NoticeNamed      = NoticeKind(api.EventNamed)      // it names other parties, or has a change to tell
 	NoticeRaised     = NoticeKind(api.EventRaised)     // from degraded to outage
 	NoticeLowered    = NoticeKind(api.EventLowered)    // from outage to degraded
 	NoticeScope      = NoticeKind(api.EventScope)      // other regions, routes or services are hit than before

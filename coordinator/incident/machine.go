@@ -24,10 +24,10 @@ type Machine struct {
 	services []string
 	s        state
 
-	verdicts, accounts map[string]verdict.Verdict // of the last Step, by service
-	failingSince       map[string]time.Time       // see blindCondition
-	unproven           error
-	orphan             *Machine // holds an open incident whose record Restore has dropped
+	verdicts, accounts, routes map[string]verdict.Verdict // of the last Step, by service
+	failingSince               map[string]time.Time       // see blindCondition
+	unproven                   error
+	orphan                     *Machine // holds an open incident whose record Restore has dropped
 }
 
 // state survives a restart in its exported fields. The others are timers.
@@ -46,8 +46,8 @@ type state struct {
 	Downtime  []api.Downtime
 	epochState
 
-	Alone                    map[string]solitude // by service
-	Regional, Blind, Account episode
+	Alone                                   map[string]solitude // by service
+	Regional, Blind, Account, Route, Change episode
 }
 
 // epochState is the newest epoch as this coordinator has announced it.
@@ -65,10 +65,12 @@ type epochState struct {
 	Members   []*member
 
 	ToldScope      []api.Scope // of the last notice
+	ToldFindings   string      // of the last notice that changed the alert
+	Renamings      int
 	ToldRecovering bool
 	ScopeLines     int
 
-	holdSince, proofSince, lowerSince, joinSince, scopeSince time.Time
+	holdSince, proofSince, lowerSince, joinSince, nameSince, scopeSince time.Time
 
 	backlog      uint32 // the fewest absent canaries since the recovery
 	backlogSince time.Time
@@ -79,7 +81,8 @@ type epochState struct {
 func NewMachine(ro *roster.Roster, provider string) *Machine {
 	return &Machine{roster: ro, timing: ro.Timing.WithDefaults(), services: ro.ServicesOf(provider),
 		s:        state{Record: Record{Provider: provider}},
-		verdicts: map[string]verdict.Verdict{}, accounts: map[string]verdict.Verdict{}, failingSince: map[string]time.Time{}}
+		verdicts: map[string]verdict.Verdict{}, accounts: map[string]verdict.Verdict{}, routes: map[string]verdict.Verdict{},
+		failingSince: map[string]time.Time{}}
 }
 
 // Subject returns the subject of the provider's delivery incidents.

@@ -38,6 +38,8 @@ type Record struct {
 	Blinds    uint64 `cbor:"11,keyasint,omitempty"`
 	Regionals uint64 `cbor:"12,keyasint,omitempty"`
 	Accounts  uint64 `cbor:"13,keyasint,omitempty"`
+	Routes    uint64 `cbor:"14,keyasint,omitempty"`
+	Changes   uint64 `cbor:"15,keyasint,omitempty"`
 }
 
 // Span is the wire form of an api.Downtime. Times are Unix milliseconds.
@@ -45,6 +47,7 @@ type Span struct {
 	_        struct{} `cbor:",toarray"`
 	Service  string
 	From, To int64
+	Suspects roster.PartySet // of the service's path
 }
 
 // ErrRecord is wrapped by every error about a record.
@@ -62,7 +65,23 @@ func (r Record) VotingEpoch() uint64 { return r.Closed + 1 }
 func (r Record) Open() bool { return r.Opened > r.Closed }
 
 // Progress returns the sum of the counters. A record is worth gossiping when that has grown.
-func (r Record) Progress() uint64 { return r.Opened + r.Closed + r.Blinds + r.Regionals + r.Accounts }
+func (r Record) Progress() uint64 { return r.Opened + r.Closed + r.countEpisodes() }
+
+// episodeCounters returns the counters, in the order of state.episodes.
+func (r *Record) episodeCounters() []*uint64 {
+	return []*uint64{&r.Blinds, &r.Regionals, &r.Accounts, &r.Routes, &r.Changes}
+}
+
+func (s *state) episodes() []*episode {
+	return []*episode{&s.Blind, &s.Regional, &s.Account, &s.Route, &s.Change}
+}
+
+func (r Record) countEpisodes() (n uint64) {
+	for _, count := range r.episodeCounters() {
+		n += *count
+	}
+	return n
+}
 
 // OnsetTime returns the first failure of the newest epoch, or zero before the first.
 func (r Record) OnsetTime() time.Time {
@@ -80,7 +99,9 @@ func Merge(a, b Record) Record {
 		a, b = b, a
 	}
 	a.Provider = max(a.Provider, b.Provider)
-	a.Blinds, a.Regionals, a.Accounts = max(a.Blinds, b.Blinds), max(a.Regionals, b.Regionals), max(a.Accounts, b.Accounts)
+	for i, count := range a.episodeCounters() {
+		*count = max(*count, *b.episodeCounters()[i])
+	}
 	return a
 }
 
@@ -89,7 +110,9 @@ func compareRecords(a, b Record) int {
 	if c := cmp.Or(cmp.Compare(a.Opened, b.Opened), cmp.Compare(a.Closed, b.Closed), cmp.Compare(a.onsetRank(), b.onsetRank())); c != 0 {
 		return c
 	}
-	a.Blinds, a.Regionals, a.Accounts, b.Blinds, b.Regionals, b.Accounts = 0, 0, 0, 0, 0, 0
+	for _, count := range slices.Concat(a.episodeCounters(), b.episodeCounters()) {
+		*count = 0
+	}
 	return bytes.Compare(wire.Marshal(&a), wire.Marshal(&b))
 }
 
@@ -103,7 +126,7 @@ func (r Record) onsetRank() int64 {
 // ToRetained ranks a coordinator's signed record, so that nodes keep only its newest.
 func (r Record) ToRetained(coordinator string, raw []byte) wire.Retained {
 	return wire.Retained{Key: "incident/" + r.Provider + "/" + coordinator, At: 1000 * r.Onset,
-		Rank: []int64{int64(r.Opened), int64(r.Closed), int64(r.Blinds + r.Regionals + r.Accounts), r.onsetRank()}, Raw: raw}
+		Rank: []int64{int64(r.Opened), int64(r.Closed), int64(r.countEpisodes()), r.onsetRank()}, Raw: raw}
 }
 
 // closingService returns the service whose up votes prove the close: the one that
@@ -160,7 +183,9 @@ func (r Record) Verify(ro *roster.Roster) error {
 // Record returns the record to gossip.
 func (m *Machine) Record() Record {
 	r := m.s.Record
-	r.Blinds, r.Regionals, r.Accounts = m.s.Blind.endedCount(), m.s.Regional.endedCount(), m.s.Account.endedCount()
+	for i, e := range m.s.episodes() {
+		*r.episodeCounters()[i] = e.endedCount()
+	}
 	return r
 }
 
@@ -176,9 +201,9 @@ func (m *Machine) Merge(now time.Time, r Record) (out []Notice, err error) {
 			return nil, err
 		}
 	}
-	m.s.Blind.skipTo(r.Blinds)
-	m.s.Regional.skipTo(r.Regionals)
-	m.s.Account.skipTo(r.Accounts)
+	for i, e := range m.s.episodes() {
+		e.skipTo(*r.episodeCounters()[i])
+	}
 	if !newer {
 		return nil, nil
 	}
@@ -217,6 +242,7 @@ func (m *Machine) adoptOpening(now time.Time) Notice {
 	} else {
 		x.Level = api.LevelDegraded
 	}
+	m.updateSuspects(now, x, v.At)
 	return m.announceOpening(kind, now, happened)
 }
 
@@ -236,7 +262,7 @@ func (m *Machine) adoptClose(now time.Time) Notice {
 
 func (m *Machine) exportDowntime() (out []Span) {
 	for _, d := range m.s.Downtime[max(0, len(m.s.Downtime)-maxSpans):] {
-		out = append(out, Span{Service: d.Service, From: d.From.UnixMilli(), To: d.To.UnixMilli()})
+		out = append(out, Span{Service: d.Service, From: d.From.UnixMilli(), To: d.To.UnixMilli(), Suspects: m.pathOf(d.Service).SetOf(d.Suspects...)})
 	}
 	return out
 }
@@ -248,6 +274,7 @@ func (m *Machine) importDowntime(spans []Span, closed time.Time) {
 	}
 	for _, s := range spans {
 		d := api.Downtime{Service: s.Service, From: later(m.s.Began, time.UnixMilli(s.From)).UTC(), To: time.UnixMilli(s.To).UTC()}
+		d.Suspects = m.pathOf(s.Service).List(s.Suspects)
 		if d.To.Before(d.From) || d.To.After(closed) || !slices.Contains(m.services, d.Service) {
 			continue
 		}

@@ -3,12 +3,14 @@ package incident
 import (
 	"cmp"
 	"fmt"
+	"hash/crc32"
 	"reflect"
 	"slices"
 	"time"
 
 	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 )
 
@@ -24,6 +26,10 @@ type member struct {
 	Blocked   time.Time     // the last moment at which its mail did not get through
 	Delay     time.Duration // the longest that regions have reported
 	Regions   map[string]regionState
+	Suspects  []roster.Party
+
+	candidate      []roster.Party // that the regions name now
+	candidateSince time.Time
 }
 
 // regionState is the newest that a region has reported about a member.
@@ -72,6 +78,7 @@ func (m *Machine) updateMembers(now time.Time) {
 	for _, member := range m.s.Members {
 		m.updateRegions(now, member)
 		m.updateLevel(member)
+		m.updateSuspects(now, member, m.newestFailure(member))
 		member.Delay = max(member.Delay, m.verdicts[member.Service].Recent.Delay)
 	}
 }
@@ -112,6 +119,14 @@ func (m *Machine) blockedUntil(x *member) (time.Time, bool) {
 	return v.BlockedUntil(later(x.Onset, v.At.Add(-patience)))
 }
 
+// newestFailure returns until when a quorum has seen a member's mail fail, at its present level.
+func (m *Machine) newestFailure(x *member) time.Time {
+	if x.Level == api.LevelOutage {
+		return x.Blocked
+	}
+	return m.verdicts[x.Service].LastFailure()
+}
+
 // isDraining reports whether a member that was down delivers again, but late. New mail
 // will show whether it has recovered or is degraded.
 func (m *Machine) isDraining(x *member) bool {
@@ -133,6 +148,7 @@ func (m *Machine) updateLevel(x *member) {
 	v := m.verdicts[x.Service]
 	if x.Level == "" && m.s.Level == api.LevelOutage && v.CanOpenIncident() {
 		x.Onset = v.QuorumOnset() // a relapse
+		x.Suspects = nil
 	}
 	blockedUntil, blocked := m.blockedUntil(x)
 	delayedUntil, delayed := v.DelayedUntil()
@@ -196,6 +212,8 @@ func (m *Machine) updateAlert(now time.Time) []Notice {
 	joined := slices.ContainsFunc(s.Members, func(x *member) bool { return x.Level != "" && !x.Told || !x.NewOutage.IsZero() })
 	gathered := hasLasted(&s.joinSince, now, joined, m.timing.CloseHold/4) // services that fail together make one update
 	lower := hasLasted(&s.lowerSince, now, s.Level == api.LevelOutage && m.worstLevel() == api.LevelDegraded, m.backoffDelay(s.Lowerings))
+	isRenamed := m.worstLevel() != "" && m.findings() != s.ToldFindings
+	renamed := hasLasted(&s.nameSince, now, isRenamed, m.backoffDelay(s.Renamings)/6)
 	switch {
 	case s.Level == api.LevelDegraded && m.worstLevel() == api.LevelOutage:
 		s.Level = api.LevelOutage
@@ -206,6 +224,9 @@ func (m *Machine) updateAlert(now time.Time) []Notice {
 		return []Notice{m.announceAlert(NoticeLowered, now, time.Time{})}
 	case gathered:
 		return []Notice{m.announceAlert(NoticeJoined, now, time.Time{})}
+	case renamed && !joined:
+		s.Renamings++
+		return []Notice{m.announceAlert(NoticeNamed, now, time.Time{})}
 	}
 	return nil
 }
@@ -226,6 +247,8 @@ func (m *Machine) announceAlert(kind NoticeKind, now, happened time.Time) Notice
 	}
 	waking = m.assignPages(waking)
 
+	m.s.ToldFindings = m.findings()
+	m.s.nameSince = time.Time{}
 	n := m.announce(kind, now, happened)
 	n.Page, n.Waking = waking != nil, waking
 	return n
@@ -267,6 +290,9 @@ func (m *Machine) servicesByPage() (first, further []string) {
 // revisionAfter names the alert's content. Coordinators may see different services first,
 // so only a join counts them.
 func (m *Machine) revisionAfter(kind NoticeKind) string {
+	if kind == NoticeNamed {
+		return fmt.Sprintf("%s-%d-%08x", m.s.Level, m.s.Lowerings, crc32.ChecksumIEEE([]byte(m.s.ToldFindings)))
+	}
 	if kind != NoticeJoined {
 		return fmt.Sprintf("%s-%d", m.s.Level, m.s.Lowerings)
 	}
@@ -297,7 +323,7 @@ func (m *Machine) currentScope() (out []api.Scope) {
 		if x.Level == "" {
 			continue
 		}
-		s := api.Scope{Service: x.Service, Level: x.Level, Unreadable: m.verdicts[x.Service].IsOnlyUnreadable()}
+		s := api.Scope{Service: x.Service, Level: x.Level, Unreadable: m.verdicts[x.Service].IsOnlyUnreadable(), Suspects: x.Suspects}
 		for name, r := range x.Regions {
 			if r.Hit {
 				s.Regions, s.Routes = append(s.Regions, name), append(s.Routes, r.Routes...)

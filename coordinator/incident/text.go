@@ -10,6 +10,7 @@ import (
 
 	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
@@ -19,6 +20,7 @@ func (m *Machine) noticeText(n Notice) string {
 	onset := fmt.Sprintf(" First failure at %s, %s ago.", n.Onset.Format("2006-01-02 15:04:05 MST"), formatSpan(n.Onset, n.When()))
 	hold := fmt.Sprintf(" The incident is intermittent: mail must now flow for %s before it closes.", api.FormatDuration(m.holdDuration()))
 	_, scope := m.describeScope(n.Scope)
+	scope += m.contextText(n.Scope)
 	switch n.Kind {
 	case NoticeReturned:
 		return scope + onset + fmt.Sprintf(" This continues %s/%d.", n.Subject, n.First) + hold
@@ -36,7 +38,7 @@ func (m *Machine) noticeText(n Notice) string {
 }
 
 // describeScope words the services in groups with the same symptom, outages first. The headline
-// has no details: "mx refuses mail, seen from 2 of 3 regions".
+// has no details: "mx refuses mail, seen from 2 of 3 regions". Both begin with the parties at fault, if those are known.
 func (m *Machine) describeScope(scope []api.Scope) (headline, text string) {
 	groups := map[string][]api.Scope{}
 	for _, s := range scope {
@@ -61,9 +63,13 @@ func (m *Machine) describeScope(scope []api.Scope) (headline, text string) {
 			more += ", on " + plural(len(routes), "route ", "routes ") + verdict.Names(routes)
 		}
 		if d := symptom.detail; d != "" {
-			more += ". " + strings.ToUpper(d[:1]) + d[1:]
+			more += ". " + capitalize(d)
 		}
 		headlines, texts = append(headlines, short), append(texts, short+more+".")
+	}
+
+	if culprits := m.culpritTexts(scope); culprits != nil {
+		return strings.Join(culprits, ". "), strings.Join(culprits, ". ") + ". " + strings.Join(texts, " ")
 	}
 	return strings.Join(headlines, "; "), strings.Join(texts, " ")
 }
@@ -117,8 +123,8 @@ func (m *Machine) findSymptom(x *member) symptom {
 	case seen.Reason == vote.BouncedBack:
 		s = symptom{one: "accepts mail and then bounces it", many: "accept mail and then bounce it"}
 	}
-	if code := verdict.ReplyCode(seen); code != "" {
-		s.detail = strings.TrimSuffix("the server replies "+code+"; "+s.detail, "; ")
+	if reply := refusalText(seen); reply != "" {
+		s.detail = strings.TrimSuffix(reply+"; "+s.detail, "; ")
 	}
 	return s
 }
@@ -216,6 +222,10 @@ func (m *Machine) episodeText(n Notice, hit []verdict.Verdict, since time.Time) 
 			return withVerb(n.Services, "was", "were") + " taken out of the roster."
 		case n.Class == api.LevelBlind:
 			return "The monitor sees " + names + " again."
+		case n.Class == api.LevelRoute:
+			return "No route of " + names + " fails by itself any more."
+		case n.Class == api.LevelChange:
+			return "Nothing more has changed on the path of " + names + "."
 		case n.Class == api.LevelAccount:
 			return withVerb(n.Services, "accepts", "accept") + " the monitor's accounts again."
 		case slices.ContainsFunc(n.Services, func(s string) bool { return m.findMember(s) != nil }):
@@ -223,6 +233,21 @@ func (m *Machine) episodeText(n Notice, hit []verdict.Verdict, since time.Time) 
 		}
 		return withVerb(n.Services, "works", "work") + " again in all regions that can tell."
 	}
+	switch n.Class {
+	case api.LevelRoute:
+		var texts []string
+		for _, v := range hit {
+			texts = append(texts, m.routeText(v))
+		}
+		return strings.Join(texts, " ") + fmt.Sprintf(" This has lasted %s. Nobody is paged.", formatSpan(since, n.At))
+	case api.LevelChange:
+		var texts []string
+		for _, v := range hit {
+			texts = append(texts, m.recentChanges(v)...)
+		}
+		return strings.Join(texts, " ") + " A quorum of regions has seen this."
+	}
+
 	var accounts []verdict.Verdict
 	var places []string
 	for _, v := range hit {
@@ -240,7 +265,9 @@ func (m *Machine) episodeText(n Notice, hit []verdict.Verdict, since time.Time) 
 		return fmt.Sprintf("%s fails in %d of %d regions, but the monitor cannot prove it: they have not heard each other lately. Check the provider and the mesh.", v.Service, v.Down, v.N)
 	}
 	text := fmt.Sprintf("The monitor is blind for %s: for %s, only %d of %d regions can tell, and %d are needed.", names, lasted, v.CanTell(), v.N, v.Q)
-	if refused != "" {
+	if outside := m.failingOutsiders(v); outside != nil {
+		text += " No outside account works, because of trouble at " + verdict.Names(outside) + ". Add one at another provider."
+	} else if refused != "" {
 		text += " Its own account is refused: " + refused + "." + advice
 	} else {
 		text += fmt.Sprintf(" %d abstain, and %d are silent or unsettled. Run `mailquorum status` to see why.", v.Abstain, v.Silent)
@@ -249,6 +276,25 @@ func (m *Machine) episodeText(n Notice, hit []verdict.Verdict, since time.Time) 
 		text += fmt.Sprintf(" Canaries fail in %d of %d regions: check the provider too.", v.Failing, v.N)
 	}
 	return text
+}
+
+// failingOutsiders names the outside providers that keep a quorum of regions from having an opinion.
+func (m *Machine) failingOutsiders(v verdict.Verdict) (names []string) {
+	var suspects roster.PartySet
+	regions := 0
+	for _, b := range v.Ballots {
+		if b.Fresh && b.Vote.Reason == vote.OutsideFails {
+			suspects |= b.Vote.Suspects
+			regions++
+		}
+	}
+
+	for _, p := range m.pathOf(v.Service).List(suspects) {
+		if regions >= v.Q && p.Kind == roster.Outside {
+			names = append(names, p.String())
+		}
+	}
+	return names
 }
 
 func withVerb(names []string, one, many string) string {

@@ -35,6 +35,8 @@ type Ballot struct {
 	Probation   bool          // the region voted down alone too often
 	Faults      []wire.Fault  // failing controls, and refused accounts and failed scans of this service
 
+	Changes []vote.Change // of the service's path
+
 	signed signedReport // zero if the report has no vote on the question
 	maxGap uint64       // see maxReportGap
 }
@@ -79,6 +81,7 @@ func Collect(b *wire.Board, r *roster.Roster, q wire.Question, service string, n
 // readReport fills in the ballot from a fresh report.
 func (b *Ballot) readReport(r *roster.Roster, s signedReport, q wire.Question, service int) {
 	b.Fresh = true
+	b.Changes = s.report.ChangesOf(service)
 	b.Credentials = r.Services[service].Credentials[b.Region.Name]
 	for _, t := range s.report.Faults {
 		if t.CanAffect(service) {
@@ -234,14 +237,14 @@ func (v *Verdict) discountLogins() {
 	}
 }
 
-// effectiveOpinion returns what a ballot counts as. Agents report only bad accounts.
+// effectiveOpinion returns what a ballot counts as. Agents report only bad accounts and routes.
 func (v *Verdict) effectiveOpinion(b *Ballot) vote.Opinion {
 	switch {
 	case !b.Fresh || v.hasOtherEpoch(b):
 		return vote.Unsettled
 	case v.Question == wire.Delivery:
 		return b.Vote.Opinion
-	case b.Vote.Opinion == vote.Down || b.refusedAccount() != nil:
+	case b.Vote.Opinion == vote.Down || v.Question == wire.Account && b.refusedAccount() != nil:
 		return vote.Down
 	}
 	return vote.Up

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 )
 
@@ -83,6 +84,9 @@ type Service struct {
 	Incident string    `json:"incident,omitempty"` // id of the open incident
 	Symptom  string    `json:"symptom,omitempty"`  // what is wrong with its mail in that incident
 	Waits    string    `json:"waits,omitempty"`    // why a recovering incident is still open
+
+	Path     *roster.Path   `json:"path,omitempty"`     // nil for a single route
+	Suspects []roster.Party `json:"suspects,omitempty"` // for its trouble, or for that of some of its routes
 
 	// Account describes a problem with our own account, which can hide an outage: "canaries
 	// refused: 550 5.7.1, in 3 of 3 regions".
@@ -164,6 +168,9 @@ type Incident struct {
 	DownRegions    []string `json:"down_regions,omitempty"`    // regions that voted down at any time, sorted
 	OnlyUnreadable bool     `json:"only_unreadable,omitempty"` // mail could be sent, but the mailbox could not be read
 
+	// Suspects are the parties that it names. Once it is over, they are those of all its downtime.
+	Suspects []roster.Party `json:"suspects,omitempty"`
+
 	Summary string `json:"summary,omitempty"` // what fails now; see Headline
 	Tally
 }
@@ -175,6 +182,8 @@ type Scope struct {
 	Unreadable bool     `json:"unreadable,omitempty"` // mail can be sent, but mailboxes cannot be read
 	Regions    []string `json:"regions,omitempty"`    // that see the trouble
 	Routes     []string `json:"routes,omitempty"`     // on which they see it
+
+	Suspects []roster.Party `json:"suspects,omitempty"` // one of them is at fault; none for a service without a path
 }
 
 // Downtime is a time in which a quorum saw that a service's mail did not get through.
@@ -182,6 +191,8 @@ type Downtime struct {
 	Service string    `json:"service"`
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to,omitzero"` // zero while it lasts
+
+	Suspects []roster.Party `json:"suspects,omitempty"` // as in Scope
 }
 
 // LongestDowntime returns for how long the service that was down longest has been down, up to now.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
@@ -26,6 +27,8 @@ var headlines = map[Level]wording{
 	LevelDegraded: {"is slow", "was slow"},
 	LevelRegional: {"fails in some regions", "failed in some regions"},
 	LevelAccount:  {"refuses the monitor's account", "refused the monitor's account"},
+	LevelRoute:    {"has a route in trouble", "had a route in trouble"},
+	LevelChange:   {"has changed", "was marked as changed"},
 	LevelBlind:    {"cannot be seen", "could not be seen"},
 }
 
@@ -38,10 +41,11 @@ func (in Incident) Title() string {
 	lasts := in.Closed.IsZero() && in.State != IncidentRecovering
 	services := titleServices(in, lasts)
 	names, upTo := strings.Join(services, ", "), ""
-	t := cmp.Or(in.Provider, "provider") + ": " + names + " "
+	party := cmp.Or(FormatParties(in.Suspects), in.Provider, "provider")
+	t := party + ": " + names + " "
 	if len(services) > 1 {
-		t, upTo = in.Provider+" ("+names+") ", "up to "
-	} else if names == in.Provider {
+		t, upTo = party+" ("+names+") ", "up to "
+	} else if names == party {
 		t = names + " "
 	}
 	if lasts {
@@ -69,6 +73,18 @@ func (in Incident) Title() string {
 		end = in.Closed
 	}
 	return t + " for " + FormatDuration(DurationBetween(in.Onset, end))
+}
+
+// FormatParties names suspects: "Mimecast", "Mimecast or Microsoft", "A, B or C".
+func FormatParties(parties []roster.Party) string {
+	var names []string
+	for _, p := range parties {
+		names = append(names, p.String())
+	}
+	if last := len(names) - 1; last > 0 {
+		return strings.Join(names[:last], ", ") + " or " + names[last]
+	}
+	return strings.Join(names, "")
 }
 
 // titleServices returns the services of which the headline is true.

@@ -11,6 +11,8 @@ const (
 	SubjectAccount  SubjectKind = "account"
 	SubjectRegional SubjectKind = "regional"
 	SubjectBlind    SubjectKind = "blind"
+	SubjectRoute    SubjectKind = "route"
+	SubjectChange   SubjectKind = "change"
 )
 
 // Subject names what an incident is about: "<kind>/<provider>".
@@ -44,6 +46,8 @@ const (
 	LevelAccount  Level = "account"  // the monitor's own account is refused
 	LevelRegional Level = "regional" // a minority of regions votes down
 	LevelBlind    Level = "blind"    // too few regions can tell
+	LevelRoute    Level = "route"    // a route fails or lands in junk, although its service is not down; often an outside provider's trouble
+	LevelChange   Level = "change"   // MX records, authentication results or TLS have changed
 )
 
 // IncidentState is the progress of an incident.
@@ -64,6 +68,7 @@ const (
 	EventOpened     EventKind = "opened"
 	EventReturned   EventKind = "returned"
 	EventJoined     EventKind = "joined"
+	EventNamed      EventKind = "named"
 	EventRaised     EventKind = "raised"
 	EventLowered    EventKind = "lowered"
 	EventScope      EventKind = "scope"

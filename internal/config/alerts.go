@@ -167,7 +167,7 @@ func ParseTime(s string) (time.Time, bool) {
 func (c checker) checkProviders() {
 	var known []string
 	for _, s := range c.f.Services {
-		known = append(known, s.Provider)
+		known = append(known, s.Providers()...)
 	}
 	slices.Sort(known)
 	known = slices.Compact(known)
@@ -183,8 +183,10 @@ func (c checker) checkProviders() {
 	}
 
 	for _, s := range c.f.Services {
-		if provider := c.f.Providers[s.Provider]; provider != nil {
-			s.Maintenance = slices.Concat(s.Maintenance, provider.Maintenance)
+		for _, name := range s.Providers() {
+			if provider := c.f.Providers[name]; provider != nil {
+				s.Maintenance = slices.Concat(s.Maintenance, provider.Maintenance)
+			}
 		}
 	}
 }

@@ -271,12 +271,18 @@ type Domain struct {
 	Account string `yaml:"account"`
 
 	// Outside names accounts at other providers, which exchange canaries with it. A direction is
-	// down when it fails for all of them. Default: none, so the MX and a gateway are not watched.
+	// down when it fails for all of them, so use two, and at most 5. Default: none, so the MX and a gateway are not watched.
 	Outside []string `yaml:"outside,omitempty"`
 
 	// Gateway names the company that filters its mail, such as mimecast. The domains behind one
 	// gateway, or without one at one provider, share their incidents. Default: none.
 	Gateway string `yaml:"gateway,omitempty"`
+
+	// Bypass is an address of the account that outside mail reaches past the gateway, such as
+	// canary@example.onmicrosoft.com. The first outside account sends canaries there too. They show
+	// whether the gateway or the mailbox provider holds mail. Open that way for this address alone.
+	// A region with its own login uses that login's name at the same domain. Default: none, so held mail names both.
+	Bypass string `yaml:"bypass,omitempty"`
 
 	// Address is an alias of the account in this domain, if one account serves several. It may
 	// hold {tag}, like a route's recipient. Default: the account's address.
@@ -356,6 +362,8 @@ type Route struct {
 	// Parse sets these.
 	Name    string `yaml:"-"`
 	Service string `yaml:"-"`
+
+	IsWitness bool `yaml:"-"` // it is a domain's bypass
 
 	path string // where its problems are shown
 }

@@ -120,6 +120,9 @@ func (l loader) loadAgent() {
 			continue
 		}
 		for _, r := range s.Routes {
+			if hasOwnMailbox := n.File.Accounts[r.To].Logins[n.Name] != nil; r.IsWitness && hasOwnMailbox {
+				r = r.withLocalPart(n.File.Accounts[r.To].loginOf(n.Name).Address)
+			}
 			n.Routes = append(n.Routes, l.loadRoute(r))
 		}
 	}
@@ -130,6 +133,13 @@ func (l loader) loadAgent() {
 	for _, s := range n.File.controlsOf(n.Name) {
 		n.Controls = append(n.Controls, controlTarget(s))
 	}
+}
+
+// withLocalPart returns a copy of the route whose recipient has the local part of another address.
+func (r Route) withLocalPart(address string) *Route {
+	local, _, _ := strings.Cut(address, "@")
+	r.Recipient = local + "@" + domainOf(r.Recipient)
+	return &r
 }
 
 // useAccount adds an account to the node, once.

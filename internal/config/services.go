@@ -18,7 +18,8 @@ type Service struct {
 	Provider string   // its services share their incidents
 	Regions  []string // that watch it; none: all
 	Routes   []*Route
-	Audience // with the defaults filled in, and with the provider's maintenance
+	Path     *roster.Path // nil unless it is a domain's
+	Audience              // with the defaults filled in, and with the provider's maintenance
 }
 
 // expandServices turns the domains and routes into services.
@@ -84,16 +85,22 @@ func (c checker) expandDomain(name string, d *Domain) {
 	}
 	internal := &Route{Name: derivedName(name, "internal"), From: d.Account, To: d.Account, Sender: sender, Recipient: d.Address}
 
-	add := func(direction, titlePrefix string, routes ...*Route) {
-		s := &Service{Name: derivedName(name, direction), Provider: cmp.Or(d.Gateway, inside.Provider), Routes: routes, Audience: d.Audience}
+	if c.checkBypass(at+".bypass", name, d, inside) {
+		inbound = append(inbound, &Route{Name: derivedName(name, "bypass"), From: d.Outside[0], To: d.Account, Recipient: d.Bypass, IsWitness: true})
+	}
+
+	parties := c.f.domainParties(name, d)
+	add := func(direction roster.Direction, titlePrefix string, routes ...*Route) {
+		s := &Service{Name: derivedName(name, string(direction)), Provider: cmp.Or(d.Gateway, inside.Provider), Routes: routes, Audience: d.Audience}
+		s.Path = c.f.pathOf(parties, direction, routes)
 		s.Title = titlePrefix + cmp.Or(d.Title, name)
 		c.addService(at, s)
 	}
 	if len(d.Outside) > 0 {
-		add("inbound", "Mail to ", inbound...)
-		add("outbound", "Mail from ", outbound...)
+		add(roster.Inbound, "Mail to ", inbound...)
+		add(roster.Outbound, "Mail from ", outbound...)
 	}
-	add("internal", "Mail within ", internal)
+	add(roster.Internal, "Mail within ", internal)
 }
 
 func validDomain(name string) bool { return probes.ValidHost(name) && net.ParseIP(name) == nil }
@@ -108,6 +115,7 @@ func derivedName(domain, suffix string) string {
 }
 
 func (c checker) checkOutside(path, domain string, d *Domain) {
+	c.checkLength(path, len(d.Outside), roster.MaxOutside)
 	c.checkNoRepeats(path, d.Outside)
 	for i, name := range d.Outside {
 		a := c.findAccount(index(path, i), name, mustSend|mustRead)
@@ -115,6 +123,21 @@ func (c checker) checkOutside(path, domain string, d *Domain) {
 			c.errorf(index(path, i), "%s is an account of %s: want an account at another provider", name, domain)
 		}
 	}
+}
+
+// checkBypass reports whether the domain has a valid way past its gateway.
+func (c checker) checkBypass(path, domain string, d *Domain, inside *Account) bool {
+	switch {
+	case d.Bypass == "":
+		return false
+	case d.Gateway == "" || len(d.Outside) == 0:
+		c.errorf(path, "bypass needs a gateway, and an account under outside")
+	case domainOf(d.Bypass) == domain:
+		c.errorf(path, "mail to %s crosses the gateway: want the account's address in another domain, such as one at onmicrosoft.com", domain)
+	default:
+		c.checkMailAddress(path, d.Bypass)
+	}
+	return !c.hasFailed(path)
 }
 
 // checkDomainAddress checks that the domain's canaries go to an address in it.
@@ -281,7 +304,7 @@ func (f *File) RosterService(s *Service) roster.Service {
 		routes = append(routes, r.Name, f.RouteDigest(r))
 	}
 	return roster.Service{
-		Name: s.Name, Provider: s.Provider, Regions: s.Regions, Combine: roster.All,
+		Name: s.Name, Provider: s.Provider, Regions: s.Regions, Combine: roster.All, Path: s.Path,
 		Digest: digest(routes...), Credentials: f.credentialDomains(s),
 	}
 }

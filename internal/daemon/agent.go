@@ -48,7 +48,7 @@ func (p *process) addAgent(ctx context.Context, a *assembly) error {
 		return err
 	}
 	a.Agent, err = agent.New(agent.Config{
-		Node: a.Node, Journal: p.journal, Routes: routes, Mailboxes: mailboxes, Tracer: traces,
+		Node: a.Node, Journal: p.journal, Routes: routes, Mailboxes: mailboxes, Tracer: traces, Resolver: p.Network.Resolver,
 		Controls: n.Controls, ControlTLS: &tls.Config{RootCAs: p.Network.RootCAs}, Dial: p.Network.ControlDialer(),
 	})
 	if err != nil {

@@ -118,6 +118,9 @@ type Service struct {
 	Regions  []string `json:"regions,omitempty"` // the regions that vote on it; default: all regions
 	Combine  Combine  `json:"combine,omitempty"`
 
+	// Path is the way of its mail. Nil: it is a single route, and its Provider answers for all of that.
+	Path *Path `json:"path,omitempty"`
+
 	// Digest identifies its routes with their servers and addresses. A node that runs an earlier
 	// configuration votes only on the services whose digest has not changed since.
 	Digest string `json:"digest,omitempty"`

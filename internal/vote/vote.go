@@ -54,10 +54,12 @@ const (
 	OwnAccount          // our credentials, quota or reputation
 	NoData              // no canary has arrived lately
 	Starting            // the agent has just started
+	Junked              // mail arrives in the junk folder
+	OutsideFails        // each route fails at an outside provider
 )
 
 var reasonNames = []string{"", "unreachable", "refused", "overdue", "missing", "bounced", "unreadable", "slow",
-	"control probe failed", "bad clock", "starved", "on probation", "own account", "no data", "starting"}
+	"control probe failed", "bad clock", "starved", "on probation", "own account", "no data", "starting", "junked", "outside provider fails"}
 
 // String returns the reason as people see it.
 func (r Reason) String() string { return nameOf(reasonNames, "reason", r) }
@@ -100,6 +102,12 @@ type Vote struct {
 	Last     time.Time    `json:"last,omitzero"`      // when the newest canary in trouble was sent
 	Arrived  time.Time    `json:"arrived,omitzero"`   // when the newest canary that has arrived was sent
 	Recent   Recent       `json:"-"`
+
+	Suspects    roster.PartySet `json:"-"`                  // of the service's path: one of them is at fault
+	MXUnchanged bool            `json:"-"`                  // the domain's records are as before the trouble
+	Reply       string          `json:"reply,omitempty"`    // of the newest refusal, with its codes
+	Remote      string          `json:"remote,omitempty"`   // the host that gave it, by the bounce
+	Reporter    string          `json:"reporter,omitempty"` // the host that wrote the bounce
 }
 
 // IsSuspicious reports whether canaries fail, but too few for a down vote.

@@ -13,7 +13,7 @@ import (
 )
 
 // MaxMessage is the size limit of a message in bytes. It equals the mesh's limit.
-const MaxMessage = 320 << 10
+const MaxMessage = 384 << 10
 
 // MaxCertificate bounds a certificate's reports, in bytes: two of them fit into one
 // message of the mesh with an incident's record.

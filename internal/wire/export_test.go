@@ -21,11 +21,19 @@ func Worst(nodes, services int) Report {
 	}
 	t := Fault{Part: Mailbox, Name: strings.Repeat("n", roster.MaxName), Reason: strings.Repeat("s", maxReason), Since: since, Services: slices.Repeat([]uint16{math.MaxUint16}, maxConcerns)}
 	r.AddFaults(slices.Repeat([]Fault{t}, maxFaults))
+	value := strings.Repeat("v", maxValue)
+	r.Changes = slices.Repeat([]Change{{Service: math.MaxUint16, Kind: vote.ChangeKind("dmarc"), Route: t.Name, Old: value, New: value, At: wall}}, maxChanges)
 	n := uint32(math.MaxUint32)
 	for s := range services {
 		for q := range questionNames {
 			v := Vote{Question: Question(q), Service: uint16(s), Opinion: vote.Down, Epoch: epoch, Reason: vote.NoData, Stage: probes.StageRetrieve,
 				Code: 559, Enhanced: "5.999.99999", Since: wall, Weight: math.MaxUint16}
+			if Question(q) != Account {
+				v.Suspects = math.MaxUint8
+				v.MXUnchanged = true
+				v.Reply = strings.Repeat("r", maxReply)
+				v.Refuser = t.Name
+			}
 			if Question(q) == Delivery {
 				v.Last, v.Arrived, v.Routes = wall, wall, []string{t.Name}
 				const m = math.MaxUint16

@@ -20,9 +20,10 @@ type Question uint8
 const (
 	Delivery Question = iota // does its mail fail, or is it slow?
 	Account                  // is something wrong with our account there?
+	Routes                   // do some of its routes fail, although it is not down?
 )
 
-var questionNames = [...]string{"delivery", "account"}
+var questionNames = [...]string{"delivery", "account", "routes"}
 
 // String returns the question's name.
 func (q Question) String() string {
@@ -35,16 +36,17 @@ func (q Question) String() string {
 // Report is the newest state of one node. Only agents vote. A coordinator reports
 // too, so that echoes of its reports tell it how fresh the others are.
 type Report struct {
-	Roster      [8]byte `cbor:"1,keyasint"`           // roster.Hash
-	Boot        uint64  `cbor:"2,keyasint"`           // grows with each start of the node
-	Seq         uint64  `cbor:"3,keyasint"`           // counts the reports of this boot, from 1
-	Wall        int64   `cbor:"4,keyasint"`           // the sender's clock, in Unix milliseconds
-	Votes       []Vote  `cbor:"5,keyasint,omitempty"` // strictly ascending by (Service, Question)
-	Echo        []Echo  `cbor:"6,keyasint,omitempty"`
-	Unjournaled bool    `cbor:"7,keyasint,omitempty"` // the node cannot write to its disk, and runs from memory
-	Faults      []Fault `cbor:"8,keyasint,omitempty"` // see AddFaults
-	Config      Config  `cbor:"9,keyasint,omitzero"`
-	Claim       []byte  `cbor:"10,keyasint,omitempty"` // a joining node's own public key, to replace that of its invitation
+	Roster      [8]byte  `cbor:"1,keyasint"`           // roster.Hash
+	Boot        uint64   `cbor:"2,keyasint"`           // grows with each start of the node
+	Seq         uint64   `cbor:"3,keyasint"`           // counts the reports of this boot, from 1
+	Wall        int64    `cbor:"4,keyasint"`           // the sender's clock, in Unix milliseconds
+	Votes       []Vote   `cbor:"5,keyasint,omitempty"` // strictly ascending by (Service, Question)
+	Echo        []Echo   `cbor:"6,keyasint,omitempty"`
+	Unjournaled bool     `cbor:"7,keyasint,omitempty"` // the node cannot write to its disk, and runs from memory
+	Faults      []Fault  `cbor:"8,keyasint,omitempty"` // see AddFaults
+	Config      Config   `cbor:"9,keyasint,omitzero"`
+	Changes     []Change `cbor:"11,keyasint,omitempty"` // see AddChange
+	Claim       []byte   `cbor:"10,keyasint,omitempty"` // a joining node's own public key, to replace that of its invitation
 }
 
 // Config says which version of the configuration a node runs.
@@ -85,10 +87,20 @@ type Vote struct {
 	Arrived  int64        `cbor:"13,keyasint,omitempty"`
 	Recent   vote.Recent  `cbor:"14,keyasint,omitzero"`
 	Routes   []string     `cbor:"15,keyasint,omitempty"` // Seal keeps maxRoutes per report
+
+	Suspects    roster.PartySet `cbor:"16,keyasint,omitempty"`
+	MXUnchanged bool            `cbor:"17,keyasint,omitempty"`
+	Reply       string          `cbor:"18,keyasint,omitempty"` // at most maxReply bytes; Seal keeps maxReplies per report
+	Refuser     string          `cbor:"19,keyasint,omitempty"` // the host that gave it; at most roster.MaxName bytes
 }
 
-// maxRoutes bounds the route names in a report, because certificates carry it whole.
-const maxRoutes = 16
+// Limits of a report, because certificates carry it whole.
+const (
+	maxRoutes     = 16 // names
+	maxRouteVotes = 4  // on the question Routes
+	maxReplies    = 3
+	maxReply      = 160 // bytes
+)
 
 // Count tallies canaries by outcome. In a vote, it covers a service's scheduled
 // canaries since the onset of the open incident.
@@ -144,7 +156,8 @@ func MakeVote(q Question, service int, epoch uint64, v vote.Vote, c Count) Vote 
 	}
 	return Vote{Question: q, Service: uint16(service), Opinion: v.Opinion, Epoch: epoch, Reason: v.Reason, Stage: v.Stage,
 		Code: uint16(v.Code), Enhanced: v.Enhanced, Weight: uint16(max(0, min(v.Weight*100, 65535))), Count: c,
-		Since: millis(v.Since), Last: millis(v.Last), Arrived: millis(v.Arrived), Recent: v.Recent, Routes: v.Routes}
+		Since: millis(v.Since), Last: millis(v.Last), Arrived: millis(v.Arrived), Recent: v.Recent, Routes: v.Routes,
+		Suspects: v.Suspects, MXUnchanged: v.MXUnchanged, Reply: clip(v.Reply, maxReply), Refuser: clip(cmp.Or(v.Remote, v.Reporter), roster.MaxName)}
 }
 
 // ToVote reverses MakeVote. It cleans the fields that a hostile sender could abuse.
@@ -152,6 +165,7 @@ func (w Vote) ToVote() vote.Vote {
 	routes := slices.Clone(w.Routes[:min(len(w.Routes), maxRoutes)])
 	return vote.Vote{Opinion: w.Opinion, Reason: w.Reason, Stage: w.Stage, Code: int(w.Code), Enhanced: probes.Clean(w.Enhanced),
 		Weight: float64(w.Weight) / 100, Since: fromMillis(w.Since), Last: fromMillis(w.Last), Arrived: fromMillis(w.Arrived),
+		Suspects: w.Suspects, MXUnchanged: w.MXUnchanged, Reply: clip(w.Reply, maxReply), Remote: clip(w.Refuser, roster.MaxName),
 		Recent: w.Recent, Routes: slices.DeleteFunc(routes, func(name string) bool { return !roster.ValidName(name) })}
 }
 
@@ -179,13 +193,35 @@ func compareVotes(a, b Vote) int {
 // Seal puts the votes in order and signs the report of a node.
 func (r *Report) Seal(cluster, node string, key roster.PrivateKey) []byte {
 	slices.SortStableFunc(r.Votes, compareVotes)
+	r.trimVotes()
+	return Seal(cluster, KindReport, node, key, Marshal(r))
+}
+
+// trimVotes keeps the votes within the limits of a report.
+func (r *Report) trimVotes() {
+	routeVotes := 0
+	r.Votes = slices.DeleteFunc(r.Votes, func(v Vote) bool {
+		if v.Question == Routes {
+			routeVotes++
+		}
+		return v.Question == Routes && routeVotes > maxRouteVotes
+	})
+
 	room := maxRoutes
+	replies := 0
 	for i := range r.Votes {
 		v := &r.Votes[i]
 		v.Routes = v.Routes[:min(len(v.Routes), room)]
 		room -= len(v.Routes)
+
+		if v.Reply != "" {
+			replies++
+		}
+		if replies > maxReplies || v.Reply == "" {
+			v.Reply = ""
+			v.Refuser = ""
+		}
 	}
-	return Seal(cluster, KindReport, node, key, Marshal(r))
 }
 
 // head holds the fields that show whether a report is new.

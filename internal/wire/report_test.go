@@ -2,6 +2,7 @@ package wire_test
 
 import (
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,7 +18,7 @@ import (
 )
 
 // packet is about one TCP segment. reportSize is the part of it that a report may use in the
-// recommended cluster, if its sender has joined, runs the newest version, and has no faults.
+// recommended cluster, if its sender has joined, runs the newest version, and has no faults, replies or changes to tell.
 const (
 	packet     = 1400
 	reportSize = 650
@@ -28,6 +29,11 @@ func TestReportsStaySmall(t *testing.T) {
 		r := wire.Worst(c.nodes, c.services)
 		r.Faults = nil
 		r.Claim = nil
+		r.Changes = nil
+		r.Votes = slices.DeleteFunc(r.Votes, func(v wire.Vote) bool { return v.Question == wire.Routes })
+		for i := range r.Votes {
+			r.Votes[i].Reply = ""
+		}
 		r.Config = wire.Config{Running: r.Config.Running}
 		if n := len(r.Seal(strings.Repeat("c", roster.MaxName), strings.Repeat("n", roster.MaxName), wiretest.Key("n"))); n > c.limit {
 			t.Errorf("%d nodes, %d services: %d bytes, want at most %d", c.nodes, c.services, n, c.limit)

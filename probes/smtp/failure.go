@@ -151,6 +151,12 @@ func IsGreylisted(err error) bool {
 	return o == probes.Throttled && !limited && (greylistPattern.MatchString(e.Reply.Text) || e.Reply.Enhanced == "4.7.1")
 }
 
+// IsAmbiguousDeferral reports whether a reply has the code of greylisting, 4.7.1, and names no reason.
+// A filter that fails sends the same for every mail.
+func IsAmbiguousDeferral(r probes.Reply) bool {
+	return IsGreylisted(&probes.Error{Stage: probes.StageEnvelope, Reply: r}) && !greylistPattern.MatchString(r.Text)
+}
+
 var greylistPattern = regexp.MustCompile(`(?i)gr[ea]y.?list`)
 
 // IsDeferred reports whether the reply in err could be greylisting, announced or not. OpenBSD's

@@ -60,7 +60,7 @@ func holdMail(t *testing.T, dir string) (views []view) {
 	}
 	time.Sleep(20 * time.Second)
 	during := takeView(t, w, "eu-west")
-	if !strings.HasPrefix(during.Incident.Headline(), fault) || during.Incident.Mail.Awaited == 0 {
+	if during.Incident.Headline() != "Mail within example.test stops at tenant.test" || during.Incident.Mail.Awaited == 0 {
 		t.Fatalf("during the outage: %+v", during.Incident)
 	}
 	first := during.Missing[0].Sent

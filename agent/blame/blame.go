@@ -1,0 +1,202 @@
+// Package blame names the party at fault from which of a domain's routes fail, and where. It is pure.
+//
+//  1. A flow crosses parts of parties. A party has several, because it can fail in one direction:
+//     mail from O to T crosses O's core and way out, the DNS, the gateway's way in, and T's way in and core.
+//  2. Mail that was sent after a failure began, and arrived, clears the parts that it crossed.
+//  3. A failed submission suspects the sender, and an unreadable mailbox the receiver. A refusal suspects
+//     the refuser and the hop before it, which it may be right to refuse. Absent mail suspects the
+//     owners of the parts that are not cleared.
+//  4. The fewest parties that explain all failures are named. If several answers are equally short, all are.
+//
+// docs/design/blame.md has the truth table, and the pairs of faults that look like one.
+package blame
+
+import (
+	"math/bits"
+	"slices"
+	"time"
+
+	"mailquorum/internal/roster"
+)
+
+// Symptom is what becomes of a flow's mail.
+type Symptom uint8
+
+// The symptoms.
+const (
+	Unknown     Symptom = iota // no result, or trouble with our own account
+	Works                      // it arrives as usual
+	Unsubmitted                // the sender's server cannot be reached, or refuses it
+	Unreadable                 // the receiver's mailbox cannot be read
+	Refused                    // a later hop refuses it
+	Absent                     // it does not arrive, or late; or it bounces and nobody is known to have refused it
+)
+
+// Flow is the state of one route.
+type Flow struct {
+	Crosses []int // indexes into the parties, as in roster.PathRoute
+	Symptom Symptom
+
+	// At is when the newest mail that arrived was sent, if the flow Works. If it fails, only mail that
+	// was sent after At clears its parts.
+	At time.Time
+
+	Refusers roster.PartySet // with Refused: who may run the host that refused; none: unknown
+	CitesDNS bool            // with Refused: the reply is about SPF, DKIM, DMARC or the sender's domain
+}
+
+// MX is what lookups of the domain's MX records show.
+type MX uint8
+
+// The states of the MX records.
+const (
+	Doubtful MX = iota // they were not looked up since the failures began, or have changed lately
+	Sound              // they are as they were while mail arrived
+	Broken             // they are gone, or lead elsewhere, and no mail has arrived since
+)
+
+// Name returns the suspects for each flow, and none for one that does not fail. All flows belong to one
+// domain, whose path gives the parties.
+func Name(path *roster.Path, flows []Flow, mx MX) []roster.PartySet {
+	d := domain{path, flows, mx}
+	suspects := make([]roster.PartySet, len(flows))
+	var failures []roster.PartySet
+	for i, f := range flows {
+		if suspects[i] = d.suspect(f); suspects[i] != 0 {
+			failures = append(failures, suspects[i])
+		}
+		if mx == Broken && d.isInbound(f) && suspects[i]&d.dns() != 0 {
+			failures = append(failures, d.dns()) // the lookup fails as well
+		}
+	}
+
+	named := fewestParties(len(path.Parties), failures)
+	for i := range suspects {
+		suspects[i] &= named
+	}
+	return suspects
+}
+
+// fewestParties returns the parties of all smallest sets that have a suspect of each failure.
+func fewestParties(parties int, failures []roster.PartySet) (named roster.PartySet) {
+	fewest := parties
+	for n := range 1 << parties {
+		set := roster.PartySet(n)
+		size := bits.OnesCount8(uint8(set))
+		if size > fewest || slices.ContainsFunc(failures, func(suspects roster.PartySet) bool { return suspects&set == 0 }) {
+			continue
+		}
+
+		if size < fewest {
+			fewest = size
+			named = 0
+		}
+		named |= set
+	}
+	return named
+}
+
+type domain struct {
+	*roster.Path
+	flows []Flow
+	mx    MX
+}
+
+func (d domain) dns() roster.PartySet { return d.OfKind(roster.DNS) }
+
+func (d domain) isInbound(f Flow) bool { return d.Parties[f.Crosses[0]].Kind == roster.Outside }
+
+// suspect returns the parties that could explain one flow's symptom.
+func (d domain) suspect(f Flow) roster.PartySet {
+	crossed := setOf(f.Crosses)
+	switch f.Symptom {
+	case Unsubmitted:
+		if d.mx == Broken && d.isInbound(f) { // a sender may refuse mail for a domain that does not exist
+			return 1<<f.Crosses[0] | crossed&d.dns()
+		}
+		return 1 << f.Crosses[0]
+	case Unreadable:
+		return 1 << f.Crosses[len(f.Crosses)-1]
+	case Refused:
+		suspects := d.refusersAndHopBefore(f)
+		if suspects == 0 {
+			suspects = crossed &^ d.dns()
+		}
+		if f.CitesDNS && !d.isInbound(f) {
+			return suspects | crossed&d.dns()
+		}
+		return suspects | d.uncleared(f)&d.dns()
+	case Absent:
+		if suspects := d.uncleared(f); suspects != 0 {
+			return suspects
+		}
+		return crossed &^ d.dns() // all parts are cleared, so the fault hits only some mail
+	}
+	return 0
+}
+
+func (d domain) refusersAndHopBefore(f Flow) (suspects roster.PartySet) {
+	hops := slices.DeleteFunc(slices.Clone(f.Crosses), d.dns().Has)
+	for i := 1; i < len(hops); i++ {
+		if f.Refusers.Has(hops[i]) {
+			suspects |= setOf(hops[i-1 : i+1])
+		}
+	}
+	return suspects
+}
+
+// uncleared returns the owners of the flow's parts that no later mail has crossed.
+func (d domain) uncleared(f Flow) (owners roster.PartySet) {
+	for _, p := range d.partsOf(f) {
+		clears := func(other Flow) bool {
+			return other.Symptom == Works && other.At.After(f.At) && slices.Contains(d.partsOf(other), p)
+		}
+		if !slices.ContainsFunc(d.flows, clears) {
+			owners |= 1 << p.party
+		}
+	}
+
+	if d.mx == Sound {
+		return owners &^ d.dns()
+	}
+	return owners
+}
+
+// part is one side of a party.
+type part struct {
+	party int
+	side  side
+}
+
+type side uint8
+
+const (
+	core   side = iota // all mail of a provider crosses it
+	wayIn              // towards the mailboxes of the domain, or of an outside provider
+	wayOut             // away from them
+)
+
+// partsOf returns the parts that a flow crosses. Mail to oneself crosses only the core.
+func (d domain) partsOf(f Flow) []part {
+	last := len(f.Crosses) - 1
+	parts := []part{{f.Crosses[0], core}, {f.Crosses[last], core}}
+	if last == 0 {
+		return parts
+	}
+
+	between := wayOut
+	if d.isInbound(f) {
+		between = wayIn
+	}
+	for _, party := range f.Crosses[1:last] {
+		parts = append(parts, part{party, between})
+	}
+	return append(parts, part{f.Crosses[0], wayOut}, part{f.Crosses[last], wayIn})
+}
+
+func setOf(indexes []int) (s roster.PartySet) {
+	for _, i := range indexes {
+		s |= 1 << i
+	}
+	return s
+}

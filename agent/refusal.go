@@ -1,0 +1,56 @@
+package agent
+
+import (
+	"slices"
+
+	"mailquorum/probes"
+	"mailquorum/probes/smtp"
+)
+
+// bounceOutcome returns the outcome of a canary that has bounced. A refusal is a failure of the mail, unless
+// it is about our login, quota or sender. The facts decide that before the words of the reply do: no
+// fault of ours explains that a later hop refuses two senders, and only our own server's policy is about
+// our account.
+func (r *route) bounceOutcome(d *probes.DSN) probes.Outcome {
+	isLaterHop := d.Remote != "" || r.isLaterParty(d.Reporter)
+	hasSecondSender := slices.ContainsFunc(r.agent.routes, func(other *route) bool {
+		return other.serviceIndex == r.serviceIndex && other.Submit.From != r.Submit.From
+	})
+
+	switch probes.ConcernOf(d.Reply) {
+	case probes.ConcernsSender:
+		if isLaterHop && hasSecondSender {
+			return probes.Bounced
+		}
+	case probes.ConcernsMail:
+		if isLaterHop || hasSecondSender {
+			return probes.Bounced
+		}
+	}
+	return smtp.BounceOutcome(d.Reply)
+}
+
+// isLaterParty reports whether a host is known to belong to another party than the sender.
+func (r *route) isLaterParty(host string) bool {
+	path := r.service().Path
+	way, hasPath := path.Route(r.Name)
+	if !hasPath {
+		return false
+	}
+	owners := path.Owners(host)
+	return owners != 0 && !owners.Has(way.Crosses[0])
+}
+
+// judgeRefusal corrects the outcome of a submission straight to the MX. Such a route has no account there, so
+// a policy that refuses it after it has worked is a failure of the mail.
+func (r *route) judgeRefusal(before greylist, err *probes.Error) *probes.Error {
+	byWords, _ := probes.ClassifyRefusal(err.Stage, err.Reply.String())
+	isPolicy := err.Outcome == probes.Policy && byWords == probes.Policy && probes.ConcernOf(err.Reply) == probes.ConcernsMail
+	if r.Submit.Domain == "" || before.accepted.Sent.IsZero() || !isPolicy {
+		return err
+	}
+
+	failed := *err
+	failed.Outcome = probes.Failed
+	return &failed
+}

@@ -1,0 +1,97 @@
+package config
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"golang.org/x/net/publicsuffix"
+
+	"mailquorum/internal/providers"
+	"mailquorum/internal/roster"
+)
+
+// domainParties returns a path without routes: the parties that a domain's mail crosses.
+func (f *File) domainParties(name string, d *Domain) roster.Path {
+	p := roster.Path{Domain: name}
+	add := func(kind roster.PartyKind, name string, hosts []string) {
+		party := roster.Party{Kind: kind, Name: name}
+		if i := slices.Index(p.Parties, party); i >= 0 {
+			p.Hosts[i] = append(p.Hosts[i], hosts...)
+			return
+		}
+		p.Parties = append(p.Parties, party)
+		p.Hosts = append(p.Hosts, hosts)
+	}
+
+	for _, outside := range d.Outside {
+		if a := f.Accounts[outside]; a != nil {
+			add(roster.Outside, a.Provider, a.hostDomains())
+		}
+	}
+	add(roster.DNS, name, nil)
+	if d.Gateway != "" {
+		add(roster.Gateway, d.Gateway, providers.GatewayDomains(d.Gateway))
+	}
+	inside := f.Accounts[d.Account]
+	add(roster.Mailbox, inside.Provider, inside.hostDomains())
+	return p
+}
+
+// hostDomains returns the names under which the servers of the account's provider are known.
+func (a *Account) hostDomains() []string {
+	known, _ := providers.Find(a.Provider)
+	domains := slices.Clone(known.Domains)
+	for _, server := range []string{a.SendServer(), a.ReadServer()} {
+		host := strings.TrimSuffix(hostOf(server), ".")
+		registered, _ := publicsuffix.EffectiveTLDPlusOne(host) // fails for an IP address
+		domains = append(domains, host, cmp.Or(registered, host))
+	}
+
+	slices.Sort(domains)
+	return slices.Compact(domains)
+}
+
+// pathOf returns the path of a domain's service.
+func (f *File) pathOf(parties roster.Path, direction roster.Direction, routes []*Route) *roster.Path {
+	p := parties
+	p.Direction = direction
+	indexOf := func(kind roster.PartyKind, account string) int {
+		return slices.IndexFunc(p.Parties, func(party roster.Party) bool {
+			return party.Kind == kind && (kind != roster.Outside || f.Accounts[account] != nil && party.Name == f.Accounts[account].Provider)
+		})
+	}
+	dns := indexOf(roster.DNS, "")
+	gateway := indexOf(roster.Gateway, "")
+	mailbox := indexOf(roster.Mailbox, "")
+
+	for _, r := range routes {
+		var crosses []int
+		switch {
+		case r.IsWitness:
+			crosses = []int{indexOf(roster.Outside, r.From), mailbox}
+		case direction == roster.Inbound:
+			crosses = []int{indexOf(roster.Outside, r.From), dns, gateway, mailbox}
+		case direction == roster.Outbound:
+			crosses = []int{mailbox, gateway, dns, indexOf(roster.Outside, r.To)}
+		default:
+			crosses = []int{mailbox}
+		}
+		crosses = slices.DeleteFunc(crosses, func(i int) bool { return i < 0 })
+		p.Routes = append(p.Routes, roster.PathRoute{Name: r.Name, Crosses: crosses, Witness: r.IsWitness})
+	}
+	return &p
+}
+
+// Providers returns the names of the providers whose maintenance and SLA concern the service.
+func (s *Service) Providers() (names []string) {
+	if s.Path == nil {
+		return []string{s.Provider}
+	}
+	for _, party := range s.Path.List(s.Path.Crossed()) {
+		if party.OwesSLA() && !slices.Contains(names, party.Name) {
+			names = append(names, party.Name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,160 @@
+package roster
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// Direction says which of a domain's mail a service watches.
+type Direction string
+
+// The directions.
+const (
+	Inbound  Direction = "inbound"  // from outside accounts
+	Outbound Direction = "outbound" // to them
+	Internal Direction = "internal" // from the domain's account to itself
+)
+
+// PartyKind is the part that a party plays in a domain's mail.
+type PartyKind string
+
+// The kinds of party, in the order in which inbound mail meets them.
+const (
+	Outside PartyKind = "outside" // a provider at which we only borrow an account
+	DNS     PartyKind = "dns"     // the domain's records
+	Gateway PartyKind = "gateway"
+	Mailbox PartyKind = "mailbox" // the provider of the domain's mailboxes
+)
+
+// Party is somebody whom one can call about a fault.
+type Party struct {
+	Kind PartyKind `json:"kind"`
+	Name string    `json:"name"` // of the provider; for DNS, the domain
+}
+
+// String names the party in a sentence: "Mimecast", "mailbox.org", "the DNS of example.com".
+func (p Party) String() string {
+	switch {
+	case p.Kind == DNS:
+		return "the DNS of " + p.Name
+	case p.Name == "" || strings.Contains(p.Name, "."):
+		return p.Name
+	}
+	return strings.ToUpper(p.Name[:1]) + p.Name[1:]
+}
+
+// Compare orders parties by kind, as inbound mail meets them, and then by name.
+func (p Party) Compare(other Party) int {
+	kinds := []PartyKind{Outside, DNS, Gateway, Mailbox}
+	return cmp.Or(cmp.Compare(slices.Index(kinds, p.Kind), slices.Index(kinds, other.Kind)), cmp.Compare(p.Name, other.Name))
+}
+
+// OwesSLA reports whether the party is one that the domain's owner pays for mail.
+func (p Party) OwesSLA() bool { return p.Kind == Gateway || p.Kind == Mailbox }
+
+// MaxOutside is how many outside accounts a domain may have. Its parties then fit into a PartySet.
+const MaxOutside = 5
+
+// PartySet is a set of a path's parties: bit i stands for Path.Parties[i].
+type PartySet uint8
+
+// Has reports whether the set has the party with that index.
+func (s PartySet) Has(i int) bool { return s>>i&1 == 1 }
+
+// Path is the way that a service's mail takes.
+type Path struct {
+	Domain    string    `json:"domain"`
+	Direction Direction `json:"direction"`
+
+	// Parties are the same for all services of the domain, sorted by kind. Hosts has, for each, the
+	// domains under which its servers are known. One without a dot matches any label of a host.
+	Parties []Party    `json:"parties"`
+	Hosts   [][]string `json:"hosts"`
+
+	Routes []PathRoute `json:"routes"`
+}
+
+// PathRoute is the way of one route.
+type PathRoute struct {
+	Name    string `json:"name"`
+	Crosses []int  `json:"crosses"`           // indexes into Path.Parties, from the sender to the receiver
+	Witness bool   `json:"witness,omitempty"` // it leads past the gateway: it helps to name a party, and has no part in the vote
+}
+
+// Route returns the route of that name. It returns false if p is nil.
+func (p *Path) Route(name string) (PathRoute, bool) {
+	if p != nil {
+		if i := slices.IndexFunc(p.Routes, func(r PathRoute) bool { return r.Name == name }); i >= 0 {
+			return p.Routes[i], true
+		}
+	}
+	return PathRoute{}, false
+}
+
+// List returns the parties of a set, in the order of Parties. It returns nil if p is nil.
+func (p *Path) List(s PartySet) (parties []Party) {
+	if p == nil {
+		return nil
+	}
+	for i, party := range p.Parties {
+		if s.Has(i) {
+			parties = append(parties, party)
+		}
+	}
+	return parties
+}
+
+// SetOf reverses List. It skips parties that the path lacks.
+func (p *Path) SetOf(parties ...Party) (s PartySet) {
+	return p.Select(func(party Party) bool { return slices.Contains(parties, party) })
+}
+
+// OfKind returns the parties of a kind.
+func (p *Path) OfKind(kind PartyKind) PartySet {
+	return p.Select(func(party Party) bool { return party.Kind == kind })
+}
+
+// Select returns the parties that isWanted accepts. It returns none if p is nil.
+func (p *Path) Select(isWanted func(Party) bool) (s PartySet) {
+	if p == nil {
+		return 0
+	}
+	for i, party := range p.Parties {
+		if isWanted(party) {
+			s |= 1 << i
+		}
+	}
+	return s
+}
+
+// Crossed returns the parties that the service's mail crosses.
+func (p *Path) Crossed() (s PartySet) {
+	for _, r := range p.Routes {
+		for _, i := range r.Crosses {
+			s |= 1 << i
+		}
+	}
+	return s
+}
+
+// Owners returns the parties that may run a host: those with the longest match in Hosts. It returns
+// none for an unknown host.
+func (p *Path) Owners(host string) (owners PartySet) {
+	host = "." + strings.ToLower(strings.TrimSuffix(host, "."))
+	longest := 0
+	for i, domains := range p.Hosts {
+		for _, domain := range domains {
+			isMatch := strings.HasSuffix(host, "."+domain) || !strings.Contains(domain, ".") && strings.Contains(host, "."+domain+".")
+			switch {
+			case !isMatch || len(domain) < longest:
+			case len(domain) > longest:
+				longest = len(domain)
+				owners = 1 << i
+			default:
+				owners |= 1 << i
+			}
+		}
+	}
+	return owners
+}

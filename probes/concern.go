@@ -1,0 +1,35 @@
+package probes
+
+import "regexp"
+
+// Concern is what a refusal is about, by its words. Who refused, and whom else, may overrule that.
+type Concern uint8
+
+// The concerns.
+const (
+	ConcernsMail    Concern = iota // any mail on this path: a policy, a blocklist, a failure
+	ConcernsSender                 // the sender's login, quota or address
+	ConcernsMailbox                // the recipient's mailbox is full
+)
+
+// ConcernOf returns what a reply to an envelope, or the reply in a bounce, is about.
+func ConcernOf(r Reply) Concern {
+	switch _, hint := ClassifyRefusal(StageEnvelope, r.String()); hint {
+	case "", hintRelay:
+		return ConcernsMail
+	case hintFull:
+		return ConcernsMailbox
+	}
+	return ConcernsSender
+}
+
+var (
+	dnsPattern       = regexp.MustCompile(`(?i)\b(spf|dkim|dmarc)\b|\b5\.7\.2[0-7]\b|\b5\.1\.8\b|domain not found`)
+	blocklistPattern = regexp.MustCompile(`(?i)(block|black|deny|ban).?list|blocked using|\blisted\b|\b(rbl|dnsbl|spamhaus|reputation)\b`)
+)
+
+// CitesDNS reports whether a reply gives a reason that the sender's DNS records decide (RFC 7372).
+func CitesDNS(reply string) bool { return dnsPattern.MatchString(reply) }
+
+// CitesBlocklist reports whether a reply says that the sending server is on a blocklist.
+func CitesBlocklist(reply string) bool { return blocklistPattern.MatchString(reply) }
