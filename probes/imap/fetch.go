@@ -223,7 +223,7 @@ func (s *session) emitSightings(f *folder, msgs []message, texts map[imap.UID][]
 			if s.canRemove && sightings[i].CanDelete(s.m.cfg.Senders) {
 				f.deletions = append(f.deletions, deletion{msgs[i].uid, now.Add(s.m.cfg.Keep)})
 			}
-		case len(sightings[i].Tags) > 0:
+		case len(sightings[i].Tags) > 0, sightings[i].DSN != nil && len(sightings[i].DSN.Tags) > 0: // another agent will delete it
 			s.m.shared = true
 			if f.oldestShared == 0 || msgs[i].uid < f.oldestShared {
 				f.oldestShared = msgs[i].uid

@@ -22,8 +22,8 @@ type folder struct {
 	next         imap.UID   // UIDNEXT at the last scan
 	unread       []unread   // ascending
 	suspect      imap.UID   // an unread message from here on makes its batch fail; 0: none
-	oldestShared imap.UID   // the oldest canary of another agent; 0: none
-	foreign      bool       // it held mail other than canaries
+	oldestShared imap.UID   // the oldest canary or bounce of another agent; 0: none
+	foreign      bool       // it held mail other than canaries and their bounces
 	deletions    []deletion // oldest first
 	scanned      bool       // by this process
 	sparse       bool       // the server skipped UIDs before the newest mail

@@ -340,6 +340,30 @@ func TestUIDValidityChange(t *testing.T) {
 	})
 }
 
+// Another region deletes the bounce of its own canary. That once read as a reset, which made all mail in
+// flight unknown and hid the outage that had caused the bounce.
+func TestAnotherRegionsBounceIsNotForeignMail(t *testing.T) {
+	inWorld(t, func(w *world) {
+		const head = "From: MAILER-DAEMON@x.test\r\nContent-Type: multipart/report; report-type=delivery-status; boundary=b\r\n\r\n" +
+			"--b\r\nContent-Type: message/delivery-status\r\n\r\nFinal-Recipient: rfc822; b@x.test\r\nAction: failed\r\nStatus: 5.4.4\r\n\r\n" +
+			"--b\r\nContent-Type: message/rfc822\r\n\r\n"
+		w.put("INBOX", slices.Concat([]byte(head), canary(probes.NewKey([]byte("another region")), 1), []byte("\r\n--b--\r\n")))
+		w.start(nil)
+		if w.last().DSN == nil {
+			t.Fatal("the mail was not read as a bounce")
+		}
+
+		if err := w.p.EmptyFolder("agent1", "INBOX"); err != nil {
+			t.Fatal(err)
+		}
+		w.box.Scan()
+		w.after(time.Minute)
+		if told := w.told(); len(told) > 0 {
+			t.Errorf("resets: %q", told)
+		}
+	})
+}
+
 func TestEmptied(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.put("INBOX", foreign(1))
