@@ -33,6 +33,8 @@ func (c *Coordinator) Status() api.Status {
 		Orphaned:  c.notifier.orphanedAlerts(),
 		Refused:   c.node.RefusedCounts(),
 	}
+	st.NotWatched = describeUnwatched(ro.Services)
+
 	for _, s := range ro.Services {
 		st.Services = append(st.Services, c.decider.serviceStatus(s, st.Incidents))
 	}
@@ -40,6 +42,23 @@ func (c *Coordinator) Status() api.Status {
 		st.Nodes = append(st.Nodes, nodeStatus(p, ro))
 	}
 	return st
+}
+
+// describeUnwatched returns a sentence for each domain that has only its internal service.
+func describeUnwatched(services []roster.Service) (sentences []string) {
+	hasOutside := map[string]bool{}
+	for _, s := range services {
+		if s.Path != nil && s.Path.Direction != roster.Internal {
+			hasOutside[s.Path.Domain] = true
+		}
+	}
+
+	for _, s := range services {
+		if s.Path != nil && !hasOutside[s.Path.Domain] {
+			sentences = append(sentences, "Mail between "+s.Path.Domain+" and the outside is not watched: a fault of its MX records, DNS or gateway goes unnoticed.")
+		}
+	}
+	return sentences
 }
 
 func nodeStatus(p node.Peer, ro *roster.Roster) api.Node {

@@ -200,3 +200,15 @@ func TestUnreadableMailboxShowsItsError(t *testing.T) {
 		t.Errorf("our account is blamed:\n%s", account.FormatTable())
 	}
 }
+
+func TestDomainWithoutOutsideAccountIsNotWatched(t *testing.T) {
+	got := describeUnwatched([]roster.Service{
+		{Path: &roster.Path{Domain: "whole.test", Direction: roster.Internal}},
+		{Path: &roster.Path{Domain: "whole.test", Direction: roster.Inbound}},
+		{Path: &roster.Path{Domain: "inner.test", Direction: roster.Internal}},
+		{Name: "single-route"},
+	})
+	if len(got) != 1 || !strings.Contains(got[0], "inner.test and the outside is not watched") {
+		t.Errorf("got %q, want one sentence about inner.test", got)
+	}
+}

@@ -54,6 +54,10 @@ type Status struct {
 
 	ConfigVersion uint64 `json:"config_version"` // that this coordinator runs
 
+	// NotWatched has a sentence for each domain whose outside mail no service tests. Show them beside
+	// any good news. They name only the domain, and so are fit for the public.
+	NotWatched []string `json:"not_watched,omitempty"`
+
 	Starting bool            `json:"starting,omitempty"` // the coordinator has just started and may not have heard every node yet
 	Orphaned []OrphanedAlert `json:"orphaned,omitempty"` // people may have to close these
 
