@@ -55,6 +55,11 @@ func collectService(set telemetry.SetGauge, s api.Service) {
 	for _, state := range api.States {
 		set.Bool("mailquorum_service_state", s.State == state, s.Name, string(state))
 	}
+	if s.Path != nil {
+		for _, p := range s.Path.Parties {
+			set.Bool("mailquorum_service_suspect", slices.Contains(s.Suspects, p), s.Name, p.Name, string(p.Kind))
+		}
+	}
 	for _, r := range s.Regions {
 		for _, opinion := range []string{"up", "down", "suspicious", "account", "abstain", "unsettled", "silent"} {
 			set.Bool("mailquorum_region_vote", opinionLabel(r) == opinion, s.Name, r.Name, opinion)

@@ -57,6 +57,7 @@ var Families = []Family{
 	{"mailquorum_service_state", Gauge, []string{"service", "state"}, "1 for the state that the coordinator sees, 0 for the others."},
 	{"mailquorum_region_vote", Gauge, []string{"service", "region", "opinion"}, "1 for the region's opinion on the service, 0 for the others: up, down, suspicious (a few failures), account (our own is refused), abstain, unsettled, or silent (no fresh report)."},
 	{"mailquorum_quorum_regions", Gauge, []string{"service"}, "Regions that must agree before an outage is declared."},
+	{"mailquorum_service_suspect", Gauge, []string{"service", "party", "kind"}, "1 while the party is named for the trouble of a domain's service, or of some of its routes; 0 for the domain's other parties. The kind is outside, dns, gateway or mailbox."},
 	{"mailquorum_incident_open", Gauge, []string{"service"}, "1 while the service has an open or recovering incident: an outage, or degraded."},
 	{"mailquorum_incident_canaries", Gauge, []string{"service", "fate"}, "Canaries of the service's newest incident, as in its report: sent, and of those delayed, failed, awaited, missing (past the deadline) or lost (still missing at the close)."},
 	{"mailquorum_incident_longest_delay_seconds", Gauge, []string{"service"}, "The longest delay of a canary in that incident."},

@@ -39,6 +39,7 @@ var healthyScreen = screen{
 	"Alerts":                             "",
 	"Incidents":                          "",
 	"State":                              "mail: Works",
+	"Who is at fault":                    "", // a single route has no parties
 	"States over time":                   "mail: Works",
 	"Time since the last arrival":        "mail: 0 to 8",
 	"The last mail took":                 "mail: 0.001 to 4",
