@@ -9,6 +9,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/sla"
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
@@ -31,6 +32,7 @@ type overviewCaches struct {
 type dayOfMail struct {
 	flows   map[string]api.Flow // by region; "" is the whole service
 	slowest time.Duration       // the median latency of the slowest route
+	legs    map[roster.PartyKind]time.Duration
 }
 
 // Overview returns the Status with each service's and region's recent mail. It waits for the
@@ -45,6 +47,7 @@ func (c *Coordinator) Overview() api.Status {
 		s := &st.Services[i]
 		mail := lastDay[s.Name]
 		s.Flow = mail.flows[""]
+		s.Legs = mail.legs
 		if k := slices.IndexFunc(st.Incidents, func(in api.Incident) bool { return in.ID == s.Incident }); k >= 0 {
 			s.Usual = st.Incidents[k].MailByService[s.Name].Usual
 			mail.slowest = s.Usual
@@ -127,6 +130,10 @@ func (c *Coordinator) readLastDay(service string, now time.Time) (dayOfMail, err
 	}
 	for _, arrived := range byRoute {
 		out.slowest = max(out.slowest, usualLatency(arrived))
+	}
+
+	if err == nil {
+		out.legs, err = c.readLegs(service, byRegion[""], api.DelayedAfter(out.slowest, c.node.Timing))
 	}
 	return out, err
 }

@@ -75,9 +75,14 @@ func writeSummary(w io.Writer, v publicView) error {
 		o["impact"], o["scheduled_for"], o["scheduled_until"] = "maintenance", jsonTime(m.From), jsonTime(m.Until)
 		maintenances = append(maintenances, o)
 	}
+
+	description := statuspageStates[v.State].description
+	if v.State == api.Up && len(v.NotWatched) > 0 {
+		description = v.Title
+	}
 	return json.NewEncoder(w).Encode(object{
 		"page":       object{"id": v.Cluster, "name": v.Cluster, "url": v.URL, "time_zone": "Etc/UTC", "updated_at": jsonTime(v.Now)},
-		"status":     object{"indicator": statuspageStates[v.State].indicator, "description": statuspageStates[v.State].description},
+		"status":     object{"indicator": statuspageStates[v.State].indicator, "description": description},
 		"components": components, "incidents": incidents, "scheduled_maintenances": maintenances,
 	})
 }

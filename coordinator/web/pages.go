@@ -10,6 +10,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 )
 
 // frame is what every page has around its content.
@@ -28,17 +29,22 @@ type answer struct {
 	Blind                  bool
 
 	// The rest is set for an incident.
-	Incident       *api.Incident
-	Now            time.Time
-	Users, Support []string
-	QueueID        string // of a mail that the provider holds
-	Links          []notify.Link
+	Incident *api.Incident
+	Now      time.Time
+	Users    []string
+	Contacts []contact // one of them is at fault
+	QueueID  string    // of a mail that the provider holds
+	Links    []notify.Link
 }
+
+// contact is somebody to call. Support may be empty.
+type contact struct{ Name, Support string }
 
 type statusPage struct {
 	frame
 	Status            api.Status
 	Answers           []answer
+	Paths             []domainPath
 	Troubled, Healthy []serviceCard
 	Reporting         []string // the nodes with a fresh report
 }
@@ -61,7 +67,7 @@ type regionRow struct {
 
 func (s *server) showStatus(w http.ResponseWriter, _ *http.Request) error {
 	days, st := s.source.Days(), s.source.Overview()
-	p := statusPage{Status: st, Answers: s.answerStatus(st)}
+	p := statusPage{Status: st, Answers: s.answerStatus(st), Paths: drawCurrentPaths(st.Services)}
 	p.frame = frame{Title: p.Answers[0].Headline, Tone: p.Answers[0].Tone, Cluster: st.Cluster, Now: st.Now, Refresh: 2, Buttons: s.Buttons}
 	for _, v := range sortWorstFirst(st.Services) {
 		card := serviceCard{
@@ -110,6 +116,9 @@ func (s *server) answerStatus(st api.Status) (out []answer) {
 	return out
 }
 
+// asFarAsWatched qualifies good news while Status.NotWatched is not empty.
+const asFarAsWatched = ", as far as it is watched"
+
 // answerState words the state of v, and of the services that share it.
 func answerState(st api.Status, v api.Service) answer {
 	var names []string
@@ -130,6 +139,9 @@ func answerState(st api.Status, v api.Service) answer {
 		if len(names) > 3 {
 			a.Detail = fmt.Sprintf("Test mails arrive through all %d services.", len(names))
 		}
+		if len(st.NotWatched) > 0 {
+			a.Headline += asFarAsWatched
+		}
 	case v.State == api.Blind, v.State == api.Unknown && v.Account != "":
 		a.Headline = "The monitor cannot tell whether mail flows through " + who
 		a.Detail = since + ", too few regions can test it. An outage would go unnoticed. Repair the regions below."
@@ -148,9 +160,7 @@ func answerState(st api.Status, v api.Service) answer {
 func (s *server) answerIncident(st api.Status, in api.Incident) answer {
 	a := answer{Tone: incidentTone(in), Headline: in.Headline(), Incident: &in, Now: st.Now, Links: s.source.IncidentLinks(in)}
 	a.Users = describeUsers(in, s.Services)
-	for _, name := range in.Services {
-		a.Support = appendNew(a.Support, s.Services[name].Support)
-	}
+	a.Contacts = s.listContacts(in)
 	hit := slices.DeleteFunc(sortWorstFirst(st.Services), func(v api.Service) bool { return v.Incident != in.ID })
 	if len(hit) == 0 {
 		return a
@@ -168,6 +178,10 @@ func (s *server) answerIncident(st api.Status, in api.Incident) answer {
 	if v.State != api.Recovering && v.Usual > 0 {
 		a.Detail += " A mail usually takes " + formatLatency(v.Usual) + "."
 	}
+	if v.Path != nil && v.Path.Direction != roster.Internal {
+		return a // the queue ID is the sender's, and the report has those of the other parties
+	}
+
 	oldest := st.Now
 	for _, g := range v.Regions {
 		for _, c := range g.Recent {
@@ -177,6 +191,22 @@ func (s *server) answerIncident(st api.Status, in api.Incident) answer {
 		}
 	}
 	return a
+}
+
+// listContacts returns the parties that an incident names, or else its provider.
+func (s *server) listContacts(in api.Incident) (contacts []contact) {
+	for _, p := range in.Suspects {
+		if p.Kind == roster.DNS {
+			contacts = append(contacts, contact{Name: "the operator of " + p.String()})
+		} else {
+			contacts = append(contacts, contact{p.String(), s.Support[p.Name]})
+		}
+	}
+
+	if contacts == nil {
+		return []contact{{in.Provider, s.Support[in.Provider]}}
+	}
+	return contacts
 }
 
 // describeUsers says whom an incident hits.
@@ -204,6 +234,7 @@ func appendNew(list []string, text string) []string {
 type incidentPage struct {
 	frame
 	Answer    answer
+	Paths     []domainPath
 	Report    api.Report
 	Listed    bool // the history has answered
 	Axis      timeAxis
@@ -231,6 +262,7 @@ func (s *server) showIncident(w http.ResponseWriter, r *http.Request) error {
 		p.Report, p.Listed = s.Reports.ListMail(in)
 	}
 	p.Answer = s.answerIncident(st, in)
+	p.Paths = drawIncidentPaths(st.Services, in)
 	p.frame = frame{Title: p.Answer.Headline, Tone: p.Answer.Tone, Cluster: st.Cluster, Now: st.Now, Refresh: 10}
 	p.addCanaries(p.Report)
 	return renderTemplate(w, "incident.tmpl", p)

@@ -15,7 +15,7 @@ import (
 // wantPage checks that a page's markup or text holds each string.
 func wantPage(t *testing.T, f fixed, path string, wants ...string) {
 	t.Helper()
-	code, body, head := get(t, Handler(f, Options{Buttons: []Button{{"Hold", "/demo/hold"}}}), path)
+	code, body, head := get(t, Handler(f, Options{Buttons: []Button{{"Hold", "/demo/hold"}}, Support: map[string]string{"microsoft": "555 0100"}}), path)
 	if policy := head.Get("Content-Security-Policy"); code != 200 || !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") {
 		t.Fatalf("%s: status %d, policy %q\n%s", path, code, policy, body)
 	}
@@ -87,4 +87,12 @@ func TestLatencyLineBreaksWhereNoMailArrived(t *testing.T) {
 	if got, want := drawLatency("mail", []api.Region{g}, nil, now).Lines[0].Path, "M0 0h.1L25 0M75 50h.1"; got != want {
 		t.Errorf("path %s, want %s", got, want)
 	}
+}
+
+func TestGoodNewsSaysWhatIsNotWatched(t *testing.T) {
+	const sentence = "Mail between a.test and the outside is not watched."
+	f := fixed{status: api.Status{Services: []api.Service{{Name: "a", State: api.Up}}, NotWatched: []string{sentence}}}
+	wantPage(t, f, "/", "<title>Mail flows, as far as it is watched", "<h1>Mail flows, as far as it is watched", sentence)
+	wantPage(t, f, "/public/", "<title>Mail works, as far as it is watched", "<h1>Mail works, as far as it is watched", sentence)
+	wantPage(t, f, "/api/v2/summary.json", `"description":"Mail works, as far as it is watched"`)
 }

@@ -21,6 +21,7 @@ type publicView struct {
 	URL         string // ends with a slash
 	State       api.State
 	Starting    bool
+	NotWatched  []string
 	Services    []publicService
 	Incidents   []publicIncident // the open ones first
 	Maintenance []publicMaintenance
@@ -71,7 +72,7 @@ var publicStates = map[api.State]api.State{api.Suspected: api.Up, api.Regional: 
 
 func newPublicView(source Source, opt Options) publicView {
 	days, st, incidents := source.Days(), source.Overview(), source.Incidents()
-	v := publicView{URL: strings.TrimSuffix(opt.PublicURL, "/") + "/", Starting: st.Starting}
+	v := publicView{URL: strings.TrimSuffix(opt.PublicURL, "/") + "/", Starting: st.Starting, NotWatched: st.NotWatched}
 	names := map[api.State][]string{}
 	for _, s := range st.Services {
 		p := publicService{
@@ -83,9 +84,13 @@ func newPublicView(source Source, opt Options) publicView {
 	}
 	v.State = urgency[slices.IndexFunc(urgency, func(s api.State) bool { return names[s] != nil || s == api.Up })]
 	v.frame = frame{Title: publicHeadline(v.State, names[v.State]), Tone: stateLooks[v.State].Tone, Cluster: st.Cluster, Now: st.Now, Refresh: 10, Public: true}
+	if v.State == api.Up && len(v.NotWatched) > 0 {
+		v.Title += asFarAsWatched
+	}
+
 	for _, in := range incidents {
 		if in.IsDelivery() && len(v.Incidents) < maxPublicIncidents {
-			v.Incidents = append(v.Incidents, newPublicIncident(st.WithRecovery(in), opt.Services))
+			v.Incidents = append(v.Incidents, newPublicIncident(st, st.WithRecovery(in), opt.Services))
 		}
 	}
 	for _, q := range st.Quiet {
@@ -117,9 +122,28 @@ func publicHeadline(state api.State, names []string) string {
 	return names[0] + " is " + stateLooks[state].Text
 }
 
-func newPublicIncident(in api.Incident, about map[string]ServiceInfo) publicIncident {
+// publicTitle names no party of a domain's path. A suspect may be innocent, and an outside provider
+// only lends us an account.
+func publicTitle(st api.Status, in api.Incident, about map[string]ServiceInfo) string {
+	hasPath := slices.ContainsFunc(st.Services, func(s api.Service) bool { return s.Path != nil && slices.Contains(in.Services, s.Name) })
+	if !hasPath && len(in.Suspects) == 0 {
+		return in.Headline()
+	}
+
+	services, predicate := in.TitleParts()
+	var titles []string
+	for _, name := range services {
+		titles = append(titles, cmp.Or(about[name].Title, name))
+	}
+	if len(titles) > 1 {
+		predicate = strings.NewReplacer("is ", "are ", "was ", "were ").Replace(predicate)
+	}
+	return verdict.Names(titles) + " " + predicate
+}
+
+func newPublicIncident(st api.Status, in api.Incident, about map[string]ServiceInfo) publicIncident {
 	p := publicIncident{
-		ID: strings.ReplaceAll(in.ID, "/", "-"), Headline: in.Headline(), Mail: in.MailSummary(), Loss: describeLoss(in),
+		ID: strings.ReplaceAll(in.ID, "/", "-"), Headline: publicTitle(st, in, about), Mail: in.MailSummary(), Loss: describeLoss(in),
 		Services: in.Services, Outage: in.WorstLevel() == api.LevelOutage, Onset: in.Onset, Recovering: in.Recovering, Closed: in.Closed,
 		Lasts: in.State == api.IncidentOpen, Users: describeUsers(in, about), Updates: []publicUpdate{{in.Onset, "investigating", "The trouble begins."}},
 	}

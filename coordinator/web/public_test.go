@@ -19,6 +19,9 @@ func taint(v reflect.Value) {
 	case !v.CanSet():
 	case v.Kind() == reflect.String:
 		v.SetString("private")
+	case v.Kind() == reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		taint(v.Elem())
 	case v.Kind() == reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 		taint(v.Index(0))
@@ -38,7 +41,8 @@ func TestPublicViewLeaksNothing(t *testing.T) {
 	// Only these texts are public.
 	s, in, q := &st.Services[0], &st.Incidents[0], &st.Quiet[0]
 	st.Cluster, st.Now, s.Name, s.State, q.Kind, q.Service = "c", outage().status.Now, "inbound", api.Down, api.Maintenance, "inbound"
-	in.ID, in.Subject, in.Provider, in.Services, in.Summary = "delivery/acme/3", "delivery/acme", "acme", []string{"inbound"}, "inbound refuses mail"
+	in.ID, in.Subject, in.Provider, in.Services, in.Summary = "delivery/acme/3", "delivery/acme", "acme", []string{"inbound"}, "Mail stops at private"
+	st.NotWatched = nil
 	s.Samples[0] = api.Sample{At: st.Now, Latency: time.Second}
 	s.Regions[0].Samples = s.Samples
 	for what := range eventLooks {
@@ -46,10 +50,10 @@ func TestPublicViewLeaksNothing(t *testing.T) {
 		e.At, e.What, e.Via = st.Now, what, ""
 		in.Timeline = append(in.Timeline, e)
 	}
-	opt := Options{Services: map[string]ServiceInfo{"inbound": {Support: "private"}}, Buttons: []Button{{"private", "/"}}}
+	opt := Options{Support: map[string]string{"acme": "private"}, Buttons: []Button{{"private", "/"}}}
 	for _, in.State = range []api.IncidentState{api.IncidentOpen, api.IncidentRecovering} {
 		for _, path := range []string{"/", "/feed.atom", "/api/v2/summary.json"} {
-			if code, body, _ := get(t, PublicHandler(fixed{status: st}, opt), path); !strings.Contains(body, in.Headline()) || strings.Contains(body, "private") {
+			if code, body, _ := get(t, PublicHandler(fixed{status: st}, opt), path); !strings.Contains(body, "s down") || strings.Contains(strings.ToLower(body), "private") {
 				t.Errorf("%s: %d\n%s", path, code, body)
 			}
 		}
@@ -125,4 +129,16 @@ func TestCrowdSharesOneRendering(t *testing.T) {
 			t.Errorf("rendered %d times in two seconds", source.calls)
 		}
 	})
+}
+
+func TestPublicHeadlineOfADomainNamesNoParty(t *testing.T) {
+	f := domainOutage(1)
+	f.status.Incidents[0].Services = []string{"d0.test-inbound", "d0.test-outbound"}
+	f.status.Incidents[0].Scope = nil
+	opt := Options{Services: map[string]ServiceInfo{"d0.test-inbound": {Title: "Mail to London"}, "d0.test-outbound": {Title: "Mail from London"}}}
+
+	_, body, _ := get(t, PublicHandler(f, opt), "/feed.atom")
+	if !strings.Contains(body, "<title>Mail to London and Mail from London are down</title>") {
+		t.Error(body)
+	}
 }

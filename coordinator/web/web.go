@@ -46,14 +46,14 @@ type Options struct {
 	Buttons []Button                // the demo's buttons on the status page
 
 	Services  map[string]ServiceInfo // by name
+	Support   map[string]string      // how to reach a provider, by its name; not public
 	PublicURL string                 // of the public view, for links in its feed and summary
 }
 
 // ServiceInfo describes a service to people. Each field may be empty.
 type ServiceInfo struct {
-	Title   string // public: "Mail from outside"
-	Users   string // public: who is hit when it fails
-	Support string // how to reach its provider
+	Title string // public: "Mail from outside"
+	Users string // public: who is hit when it fails
 }
 
 // Write lets holders of the token add remarks. Without a token, the API is read-only.

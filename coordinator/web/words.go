@@ -69,8 +69,20 @@ func incidentTone(in api.Incident) string {
 	return "slow"
 }
 
-func isOpen(in api.Incident) bool     { return in.State == api.IncidentOpen }
-func isRegional(in api.Incident) bool { return in.Level == api.LevelRegional }
+func isOpen(in api.Incident) bool { return in.State == api.IncidentOpen }
+
+// whoIsHit answers that for an incident that is not about delivery.
+func whoIsHit(in api.Incident) string {
+	switch in.WorstLevel() {
+	case api.LevelRegional:
+		return "Some regions"
+	case api.LevelRoute:
+		return "Some routes"
+	case api.LevelChange:
+		return "Nobody that we know of"
+	}
+	return "The monitor"
+}
 
 // regionLook says what a region sees of a service that is in the given state.
 func regionLook(g api.Region, state api.State) look {
@@ -146,7 +158,7 @@ var templateFuncs = template.FuncMap{
 	"at": formatTime, "span": formatSpan, "latency": formatLatency, "duration": api.FormatDuration,
 	"words": keepWords, "join": func(names []string) string { return strings.Join(names, ", ") },
 	"loss": describeLoss, "eventLook": eventLook, "incidentTone": incidentTone,
-	"isOpen": isOpen, "isRegional": isRegional,
+	"isOpen": isOpen, "whoIsHit": whoIsHit,
 	"stateLook": func(s api.State) look { return stateLooks[s] },
 	"mark":      func(f api.Fate) string { return fateMarks[f] },
 }

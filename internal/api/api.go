@@ -92,6 +92,10 @@ type Service struct {
 	Path     *roster.Path   `json:"path,omitempty"`     // nil for a single route
 	Suspects []roster.Party `json:"suspects,omitempty"` // for its trouble, or for that of some of its routes
 
+	// Legs says how long a mail usually stays with each kind of party on its path. It is empty if the
+	// Received fields do not tell. Like Flow, it comes from the history.
+	Legs map[roster.PartyKind]time.Duration `json:"legs_ns,omitempty"`
+
 	// Account describes a problem with our own account, which can hide an outage: "canaries
 	// refused: 550 5.7.1, in 3 of 3 regions".
 	Account string `json:"account,omitempty"`

@@ -11,7 +11,7 @@ import (
 )
 
 // Headline says what fails while the incident is open, and is its Title afterwards. It holds no
-// reply, address or node.
+// reply, address or node, but it may name any party.
 func (in Incident) Headline() string {
 	if in.State == IncidentOpen && in.Summary != "" {
 		return in.Summary
@@ -34,27 +34,42 @@ var headlines = map[Level]wording{
 
 // Title names the incident: "acme: mx is down", and later "acme: mx was down for 3 h".
 func (in Incident) Title() string {
+	services, predicate := in.TitleParts()
+	names := strings.Join(services, ", ")
+	party := cmp.Or(FormatParties(in.Suspects), in.Provider, "provider")
+	switch {
+	case len(services) > 1:
+		return party + " (" + names + ") " + predicate
+	case names == party:
+		return names + " " + predicate
+	}
+	return party + ": " + names + " " + predicate
+}
+
+// TitleParts returns the services of the Title, and what it says of them: "was down for 3 h".
+func (in Incident) TitleParts() (services []string, predicate string) {
+	lasts := in.Closed.IsZero() && in.State != IncidentRecovering
+	services = titleServices(in, lasts)
+	return services, in.predicate(lasts, len(services))
+}
+
+func (in Incident) predicate(lasts bool, services int) string {
 	headline := headlines[in.WorstLevel()]
 	if in.WorstLevel() == LevelOutage && in.OnlyUnreadable {
 		headline = wording{"cannot be read", "could not be read"}
 	}
-	lasts := in.Closed.IsZero() && in.State != IncidentRecovering
-	services := titleServices(in, lasts)
-	names, upTo := strings.Join(services, ", "), ""
-	party := cmp.Or(FormatParties(in.Suspects), in.Provider, "provider")
-	t := party + ": " + names + " "
-	if len(services) > 1 {
-		t, upTo = party+" ("+names+") ", "up to "
-	} else if names == party {
-		t = names + " "
+	upTo := ""
+	if services > 1 {
+		upTo = "up to "
 	}
+
 	if lasts {
 		if in.Level == LevelDegraded {
 			headline = headlines[in.Level]
 		}
-		return t + headline.present
+		return headline.present
 	}
-	t += headline.past
+	t := headline.past
 	if in.Closed.IsZero() {
 		return t
 	}

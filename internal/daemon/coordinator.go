@@ -73,15 +73,17 @@ func (p *process) addPages(a *assembly) {
 	opt := web.Options{
 		Reports: a.Coordinator, Write: web.Write{Token: n.Token, Remark: a.Coordinator.AddRemark},
 		PublicURL: n.File.HTTP.PublicURL, Buttons: p.Hooks.Buttons,
-		Services: map[string]web.ServiceInfo{}, Hooks: map[string]http.Handler{},
+		Services: map[string]web.ServiceInfo{}, Support: map[string]string{}, Hooks: map[string]http.Handler{},
 	}
 	if n.Token.Empty() {
 		opt.Write.Token = p.Host.Token()
 	}
 
 	for _, s := range n.File.Services {
-		provider := cmp.Or(n.File.Providers[s.Provider], &config.Provider{})
-		opt.Services[s.Name] = web.ServiceInfo{Title: s.Title, Users: s.Users, Support: provider.Support}
+		opt.Services[s.Name] = web.ServiceInfo{Title: s.Title, Users: s.Users}
+	}
+	for name, provider := range n.File.Providers {
+		opt.Support[name] = cmp.Or(provider, &config.Provider{}).Support
 	}
 	for _, d := range n.Destinations {
 		if d.Type == config.PagerDuty && !d.Key.Empty() {
