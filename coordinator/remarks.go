@@ -35,6 +35,7 @@ const (
 // api.Maintenance, but no remark can end it.
 type Window struct {
 	Services    []string // at least one
+	Provider    string   // that has announced it; "": it counts in the SLA of all
 	From, Until time.Time
 	Text        string
 }
@@ -42,7 +43,7 @@ type Window struct {
 // toRemark derives the same ID at all coordinators. Its underscore is not valid in the ID of a
 // signed remark, so a stolen key cannot hide a silence behind a window's announcement.
 func (w Window) toRemark() api.Remark {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %s", w.From.Unix(), w.Until.Unix(), w.Text))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %s%s", w.From.Unix(), w.Until.Unix(), w.Provider, w.Text))
 	return api.Remark{
 		ID: fmt.Sprintf("file_%.8x", sum), Made: w.From.UTC(), Kind: api.Maintenance, Author: "the configuration file",
 		Services: w.Services, From: w.From.UTC(), Until: w.Until.UTC(), Text: w.Text,
@@ -288,10 +289,13 @@ func (c *Config) areSilenced(now time.Time, services []string) bool {
 	return true
 }
 
-// maintenanceSpans returns the maintenance that a service's provider has announced.
-func (c *Config) maintenanceSpans(service string) (out []sla.Span) {
+// maintenanceSpans returns the maintenance of a service, without that of other providers on its path.
+func (c *Config) maintenanceSpans(service, provider string) (out []sla.Span) {
 	for _, r := range c.listSilences() {
-		if r.Kind == api.Maintenance && r.Covers(service) {
+		isOfAnother := slices.ContainsFunc(c.Maintenance, func(w Window) bool {
+			return w.Provider != "" && w.Provider != provider && w.toRemark().ID == r.ID
+		})
+		if r.Kind == api.Maintenance && r.Covers(service) && !isOfAnother {
 			out = append(out, sla.Span{From: r.From, To: r.Until})
 		}
 	}

@@ -121,7 +121,18 @@ func (c *Coordinator) SLA(year int, month time.Month) ([]api.SLA, error) {
 	}
 	out := []api.SLA{}
 	for _, s := range append(c.removedServices(incidents), c.node.Roster.Services...) {
-		account, err := c.serviceSLA(s, year, month, incidents)
+		_, isWatched := c.node.Roster.Service(s.Name)
+		m := ServiceMonth{
+			Service: s, Year: year, Month: month, Now: time.Now(), Carry: 2 * c.node.Timing.Interval,
+			Rules: c.cfg.SLA, Incidents: incidents,
+			Read:        func(from, to time.Time) (history.Period, error) { return c.readPeriod(s.Name, from, to, incidents) },
+			Maintenance: func(provider string) []sla.Span { return c.cfg.maintenanceSpans(s.Name, provider) },
+		}
+		if isWatched {
+			m.Quorum = c.quorumSize(s.Name)
+		}
+
+		account, err := m.Evaluate()
 		if err != nil {
 			return nil, err
 		}
@@ -132,96 +143,45 @@ func (c *Coordinator) SLA(year int, month time.Month) ([]api.SLA, error) {
 	return out, nil
 }
 
-func (c *Coordinator) serviceSLA(s roster.Service, year int, month time.Month, incidents []api.Incident) (api.SLA, error) {
-	rule, ok := c.cfg.SLA[s.Provider]
-	if !ok {
-		rule = sla.PlainRule()
-	}
-	from, to := rule.Month(year, month)
-	if now := time.Now().Truncate(time.Minute); now.Before(to) {
-		to = now
-	}
-	if !from.Before(to) {
-		return api.SLA{}, nil
-	}
-	watch := sla.Watch{
-		Quorum: c.quorumSize(s.Name), All: s.Combine == roster.All,
-		Carry: 2 * c.node.Timing.Interval, Outages: OutageSpans(incidents, s.Name, from, to),
-	}
-	period, err := c.cfg.History.ReadPeriod(s.Name, from, to, watch.Carry)
+// readPeriod returns a service's canaries in [from, to). Those that incidents have delayed are late.
+func (c *Coordinator) readPeriod(service string, from, to time.Time, incidents []api.Incident) (history.Period, error) {
+	period, err := c.cfg.History.ReadPeriod(service, from, to, 2*c.node.Timing.Interval)
 	if err != nil {
-		return api.SLA{}, err
+		return period, err
 	}
 	if period.Damaged > 0 {
-		c.node.Log.Warn("summaries in the history are damaged: their time counts as unknown", "service", s.Name, "summaries", period.Damaged)
+		c.node.Log.Warn("summaries in the history are damaged: their time counts as unknown", "service", service, "summaries", period.Damaged)
 	}
-	if err := c.replicator.counter().MarkDelayed(&period, s.Name, from, to, incidents); err != nil {
-		return api.SLA{}, err
-	}
-	if _, watched := c.node.Roster.Service(s.Name); !watched {
-		watch.Quorum, to = inferQuorum(period.Canaries, from)
-	}
-	minutes := rule.Minutes(from, to, watch, period.Canaries)
-	account := EvaluateSLA(rule, s, from, to, minutes, c.cfg.maintenanceSpans(s.Name), incidents)
-	account.Count, account.Routes = period.Count, sla.CountRouteMinutes(from, to, watch.Carry, period.Canaries)
-	return account, nil
+
+	err = c.replicator.counter().MarkDelayed(&period, service, from, to, incidents)
+	return period, err
 }
 
-// maxRuns limits the periods that an account lists.
-const maxRuns = 1000
-
-// EvaluateSLA applies a provider's rule to a service's minutes, and links downtime to incidents.
-func EvaluateSLA(rule sla.Rule, s roster.Service, from, to time.Time, minutes []sla.State, maintenance []sla.Span, incidents []api.Incident) api.SLA {
-	a := sla.ComputeAccount(rule, from, minutes, maintenance)
-	verdict, due := rule.EvaluatePromise(a)
-	out := api.SLA{
-		Service: s.Name, Provider: s.Provider, From: from, To: to, Runs: []api.Run{},
-		Minutes: a.Minutes, Up: a.Up, Degraded: a.Degraded, Down: a.Down, Brief: a.Brief, Maintenance: a.Maintenance, Unknown: a.Unknown,
-		Promise: rule.Promise, Rule: rule.Describe(), Verdict: string(verdict), Due: due,
-	}
-	out.Low, out.High = a.AvailabilityRange()
-	for _, r := range a.Runs[:min(len(a.Runs), maxRuns)] {
-		run := api.Run{From: r.From, To: r.To, State: string(r.Class)}
-		i := slices.IndexFunc(incidents, func(in api.Incident) bool {
-			if r.Class == sla.ClassDegraded {
-				return in.IsDelivery() && in.MailByService[s.Name].Delayed > 0 && in.Onset.Before(r.To) && in.MailUntil.After(r.From)
-			}
-			return OutageSpans([]api.Incident{in}, s.Name, r.From, r.To.Add(time.Minute)) != nil
-		})
-		if i >= 0 && r.Class != sla.ClassMaintenance && r.Class != sla.ClassUnknown {
-			run.Incident = incidents[i].ID
-		}
-		out.Runs = append(out.Runs, run)
-	}
-	return out
-}
-
-// removedServices returns the services that have left the roster. It takes their providers
-// from recent incidents or from the given ones.
+// removedServices returns the services that have left the roster. It takes their providers, and the
+// parties of their paths, from recent incidents or from the given ones.
 func (c *Coordinator) removedServices(incidents []api.Incident) (out []roster.Service) {
-	providers := map[string]string{}
-	for _, in := range append(c.Incidents(), incidents...) {
-		for _, service := range in.Services {
-			providers[service] = cmp.Or(providers[service], in.Provider)
+	incidents = append(c.Incidents(), incidents...)
+	for _, name := range slices.Sorted(maps.Keys(c.cfg.Store.ServiceStates())) {
+		if _, isWatched := c.node.Roster.Service(name); isWatched {
+			continue
 		}
-	}
-	for _, service := range slices.Sorted(maps.Keys(c.cfg.Store.ServiceStates())) {
-		if _, watched := c.node.Roster.Service(service); !watched {
-			out = append(out, roster.Service{Name: service, Provider: providers[service]})
+
+		s := roster.Service{Name: name, Combine: roster.All}
+		var named []roster.Party
+		for _, in := range incidents {
+			if slices.Contains(in.Services, name) {
+				s.Provider = cmp.Or(s.Provider, in.Provider)
+				named = append(named, in.Suspects...)
+			}
+			for _, d := range in.DowntimeOf(name) {
+				named = append(named, d.Suspects...)
+			}
 		}
+		if named != nil {
+			slices.SortFunc(named, roster.Party.Compare)
+			s.Path = &roster.Path{Parties: slices.Compact(named)}
+		}
+		out = append(out, s)
 	}
 	return out
-}
-
-// inferQuorum derives from a removed service's canaries its quorum, and until when it was watched.
-func inferQuorum(canaries []sla.Canary, from time.Time) (quorum int, until time.Time) {
-	regions := map[string]bool{}
-	until = from
-	for _, c := range canaries {
-		regions[c.Region] = true
-		if end := c.Sent.Truncate(time.Minute).Add(time.Minute); end.After(until) {
-			until = end
-		}
-	}
-	return roster.QuorumSize(len(regions)), until
 }

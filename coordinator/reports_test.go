@@ -382,10 +382,14 @@ func TestTheSLAFollowsTheProvidersRuleAndTheServicesCombine(t *testing.T) {
 		time.Sleep(time.Hour)
 
 		for combine, down := range map[roster.Combine]int{roster.Any: 60, roster.All: 0} {
-			service := roster.Service{Name: "mail", Provider: "provider", Combine: combine}
-			a, err := c.serviceSLA(service, began.UTC().Year(), began.UTC().Month(), nil)
-			if err != nil || a.Down != down || a.Promise != rule.Promise {
-				t.Errorf("combine %s: %d minutes down, a promise of %v: %v", combine, a.Down, a.Promise, err)
+			c.node.Roster.Services[0].Provider = "provider"
+			c.node.Roster.Services[0].Combine = combine
+			all, err := c.SLA(began.UTC().Year(), began.UTC().Month())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if a := all[0]; a.Down != down || a.Promise != rule.Promise {
+				t.Errorf("combine %s: %d minutes down, a promise of %v", combine, a.Down, a.Promise)
 			}
 		}
 	})

@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,35 +14,104 @@ import (
 // NewSLAReport presents the accounts of a month, such as "2026-11".
 func NewSLAReport(month string, all []api.SLA) Document {
 	d := Document{Title: "Service levels of " + month, About: "Every minute of the month is counted in exactly one column. Credits are estimates: the contract prevails."}
-	overview := newTableSection("Overview", "service", "provider", "availability", "nines, at least", "promised", "the promise was", "may be due")
-	minutes := newTableSection("Minutes", "service", "all", "up", "degraded", "down", "down, not counted", "maintenance", "unknown")
+	accounts := withCharges(all)
+	d.Sections = []Section{overviewSection(accounts), minuteSection(accounts)}
+	if shared := sharedSection(accounts); len(shared.Table.Rows) > 0 {
+		d.Sections = append(d.Sections, shared)
+	}
+	d.Sections = append(d.Sections, routeSection(all), runSection(accounts), mailSection(all))
+	return addRules(d, accounts)
+}
+
+// wholePath stands for the provider of a service whose mail crosses several.
+const wholePath = "whole path"
+
+// account is a row of the report.
+type account struct {
+	api.SLA
+	isCharge bool
+}
+
+// withCharges returns each account, followed by its charges.
+func withCharges(all []api.SLA) (accounts []account) {
 	for _, a := range all {
+		if len(a.Charges) > 0 {
+			a.Provider = wholePath
+		}
+		accounts = append(accounts, account{SLA: a})
+		for _, charge := range a.Charges {
+			accounts = append(accounts, account{SLA: charge, isCharge: true})
+		}
+	}
+	return accounts
+}
+
+func overviewSection(accounts []account) Section {
+	s := newTableSection("Overview", "service", "provider", "availability", "nines, at least", "promised", "the promise was", "may be due")
+	for _, a := range accounts {
 		promise := ""
 		if a.Promise > 0 {
 			promise = formatPercent(a.Promise)
 		}
-		availability, nines, since := describeAvailability(a)
-		if !since.IsZero() {
-			overview.List = append(overview.List, fmt.Sprintf("%s was measured from %s on. Its availability is of that time; the promise is for the whole month.", a.Service, formatMinute(since)))
+		if a.Provider == wholePath {
+			a.Verdict = ""
+			s.Text = []string{"The row \"" + wholePath + "\" is what the domain's users had: it counts every outage, whoever caused it. " +
+				"Each provider below it is charged only with the minutes for which it alone was named."}
 		}
-		overview.addRow(a.Service, a.Provider, availability, nines, promise, a.Verdict, a.Due)
-		minutes.addRow(a.Service, a.Minutes, a.Up, a.Degraded, a.Down, a.Brief, a.Maintenance, a.Unknown)
+		availability, nines, since := describeAvailability(a.SLA)
+		s.addRow(a.Service, a.Provider, availability, nines, promise, a.Verdict, a.Due)
+
+		note := fmt.Sprintf("%s was measured from %s on. Its availability is of that time; the promise is for the whole month.", a.Service, formatMinute(since))
+		if !since.IsZero() && !slices.Contains(s.List, note) {
+			s.List = append(s.List, note)
+		}
 	}
-	if len(all) == 0 {
-		overview.Text = []string{"That month has not begun, or no service is watched."}
+	if len(accounts) == 0 {
+		s.Text = []string{"That month has not begun, or no service is watched."}
 	}
-	d.Sections = []Section{overview, minutes, routeSection(all), runSection(all), mailSection(all)}
-	return addRules(d, all)
+	return s
+}
+
+func minuteSection(accounts []account) Section {
+	s := newTableSection("Minutes", "service", "provider", "all", "up", "degraded", "down", "shared", "down, not counted", "maintenance", "unknown")
+	for _, a := range accounts {
+		s.addRow(a.Service, a.Provider, a.Minutes, a.Up, a.Degraded, a.Down, a.Shared, a.Brief, a.Maintenance, a.Unknown)
+	}
+	return s
+}
+
+// sharedSection lists each period of shared minutes once, with the providers that may have to answer for it.
+func sharedSection(accounts []account) Section {
+	s := newTableSection("Shared minutes: one party or the other", "service", "from", "until", "minutes", "incident", "whom to ask")
+	s.Text = []string{"Mail was down, and the test mails do not show that one party alone was at fault. Nobody is charged with these minutes. " +
+		"The incident's report has the queue IDs with which each provider's support can settle it."}
+
+	const last = 5
+	for _, a := range accounts {
+		for _, r := range a.Runs[:min(len(a.Runs), runsShown)] {
+			if r.State != string(sla.ClassShared) {
+				continue
+			}
+
+			period := []string{a.Service, formatMinute(r.From), formatMinute(r.To)}
+			if i := slices.IndexFunc(s.Table.Rows, func(row []string) bool { return slices.Equal(row[:len(period)], period) }); i >= 0 {
+				s.Table.Rows[i][last] += " and " + a.Provider
+			} else {
+				s.addRow(period[0], period[1], period[2], int(r.To.Sub(r.From)/time.Minute), r.Incident, a.Provider)
+			}
+		}
+	}
+	return s
 }
 
 func routeSection(all []api.SLA) Section {
-	s := newTableSection("Routes, each as one region saw it", "service", "provider", "route", "from", "up", "degraded", "down", "unknown")
+	s := newTableSection("Routes, each as one region saw it", "service", "route", "from", "up", "degraded", "down", "unknown")
 	s.Text = []string{"These minutes follow the latest test mail of each route, without a quorum or a rule. " +
 		"A route can be down while its service is up, and mail that an outage delayed counts as degraded here. " +
 		"Only the tables above count against the promise."}
 	for _, a := range all {
 		for _, r := range a.Routes {
-			s.addRow(a.Service, a.Provider, r.Route, r.Region, r.Up, r.Degraded, r.Down, r.Unknown)
+			s.addRow(a.Service, r.Route, r.Region, r.Up, r.Degraded, r.Down, r.Unknown)
 		}
 	}
 	if len(s.Table.Rows) == 0 {
@@ -63,11 +133,14 @@ func mailSection(all []api.SLA) Section {
 // runsShown limits the periods that are listed per service.
 const runsShown = 100
 
-func runSection(all []api.SLA) Section {
-	s := newTableSection("When it was not up", "service", "from", "until", "minutes", "counts as", "incident")
+func runSection(all []account) Section {
+	s := newTableSection("When it was not up", "service", "provider", "from", "until", "minutes", "counts as", "incident")
 	for _, a := range all {
 		for _, r := range a.Runs[:min(len(a.Runs), runsShown)] {
-			s.addRow(a.Service, formatMinute(r.From), formatMinute(r.To), fmt.Sprint(int(r.To.Sub(r.From)/time.Minute)), r.State, r.Incident)
+			isRepeated := r.State == string(sla.ClassShared) || r.State == string(sla.ClassUnknown) && a.isCharge
+			if !isRepeated {
+				s.addRow(a.Service, a.Provider, formatMinute(r.From), formatMinute(r.To), int(r.To.Sub(r.From)/time.Minute), r.State, r.Incident)
+			}
 		}
 		if more := len(a.Runs) - runsShown; more > 0 {
 			s.List = append(s.List, fmt.Sprintf("%s has %d more periods, which are not listed.", a.Service, more))
@@ -83,12 +156,15 @@ func runSection(all []api.SLA) Section {
 func formatMinute(t time.Time) string { return t.Format("2006-01-02 15:04 MST") }
 
 // addRules adds each rule once, with the services that it is applied to.
-func addRules(d Document, all []api.SLA) Document {
-	services, order := map[string][]string{}, []api.SLA{}
+func addRules(d Document, all []account) Document {
+	services, order := map[string][]string{}, []account{}
 	for _, a := range all {
 		key := strings.Join(a.Rule, "\n") + a.From.String()
 		if services[key] == nil {
 			order = append(order, a)
+		}
+		if a.isCharge {
+			a.Service += " at " + a.Provider
 		}
 		services[key] = append(services[key], a.Service)
 	}
@@ -99,7 +175,7 @@ func addRules(d Document, all []api.SLA) Document {
 	return d
 }
 
-// describeAvailability returns a range if some minutes are unknown. It leaves out those before the
+// describeAvailability returns a range if some minutes are unknown or shared. It leaves out those before the
 // month's first measurement, and then returns the time of that.
 func describeAvailability(a api.SLA) (availability, nines string, since time.Time) {
 	if a.Unknown == a.Minutes {
@@ -108,7 +184,7 @@ func describeAvailability(a api.SLA) (availability, nines string, since time.Tim
 	if len(a.Runs) > 0 && a.Runs[0].State == string(sla.ClassUnknown) && a.Runs[0].From.Equal(a.From) {
 		since = a.Runs[0].To
 		before := int(since.Sub(a.From) / time.Minute)
-		a.Low, a.High = sla.Account{Minutes: a.Minutes - before, Unknown: a.Unknown - before, Down: a.Down, Maintenance: a.Maintenance}.AvailabilityRange()
+		a.Low, a.High = sla.Account{Minutes: a.Minutes - before, Unknown: a.Unknown - before, Down: a.Down, Shared: a.Shared, Maintenance: a.Maintenance}.AvailabilityRange()
 	}
 	availability = formatPercent(a.High)
 	if a.Low < a.High {

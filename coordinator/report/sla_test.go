@@ -29,8 +29,8 @@ func TestSLA(t *testing.T) {
 		"| us | acme | 99.7685 % to 100 % | 2.6 | 99.9 % | undetermined | - |",
 		"| new | - | 99 % | 2.0 |", "new was measured from 2026-05-16 15:00 UTC on.", "| unseen | - | not measured |",
 		"| de | other | 100 % | no downtime | - | not given | - |",
-		"| uk | acme | in | eu | 43000 | 20 | 80 | 100 |",
-		"| uk | 43200 | 43156 | 0 | 44 | 0 | 0 | 0 |",
+		"| uk | in | eu | 43000 | 20 | 80 | 100 |",
+		"| uk | acme | 43200 | 43156 | 0 | 44 | 0 | 0 | 0 | 0 |",
 		"| de | 100 | 90 | 4 | 3 | 1 | 2 |",
 		"## The rule for uk, us\n", "## The rule for de\n",
 	} {

@@ -14,6 +14,7 @@ const (
 	Up
 	Degraded
 	Down
+	Shared // down, and the provider is one of several that may be at fault
 )
 
 // Span is the period [From, To).
@@ -27,6 +28,7 @@ const (
 	ClassUp          Class = "up"
 	ClassDegraded    Class = "degraded"
 	ClassDown        Class = "down"
+	ClassShared      Class = "shared"
 	ClassBrief       Class = "down, not counted"
 	ClassMaintenance Class = "maintenance"
 	ClassUnknown     Class = "unknown"
@@ -39,12 +41,13 @@ type Run struct {
 }
 
 // Account is a month in minutes. Each minute of the month is in exactly one of Up,
-// Degraded, Down, Brief, Maintenance and Unknown.
+// Degraded, Down, Shared, Brief, Maintenance and Unknown.
 type Account struct {
 	Minutes     int
 	Up          int
 	Degraded    int
 	Down        int // counted against the promise
+	Shared      int // down, perhaps through another party
 	Brief       int // down, and not counted: too short
 	Maintenance int // announced, and left out
 	Unknown     int
@@ -74,6 +77,9 @@ func ComputeAccount(r Rule, from time.Time, minutes []State, announced []Span) A
 		case s == Down || down[i]:
 			c = ClassBrief
 			a.Brief++
+		case s == Shared:
+			c = ClassShared
+			a.Shared++
 		case s == Up:
 			c = ClassUp
 			a.Up++
@@ -152,13 +158,13 @@ func dropShortRuns(down, maintenance []bool, n int) []bool {
 }
 
 // AvailabilityRange returns the availability in percent, outside maintenance. Low assumes
-// that all unknown minutes were down, high that none was. Both are 100 if no minute counts.
+// that all unknown and shared minutes were down, high that none was. Both are 100 if no minute counts.
 func (a Account) AvailabilityRange() (low, high float64) {
 	n := float64(a.Minutes - a.Maintenance)
 	if n == 0 {
 		return 100, 100
 	}
-	return 100 * (n - float64(a.Down+a.Unknown)) / n, 100 * (n - float64(a.Down)) / n
+	return 100 * (n - float64(a.Down+a.Shared+a.Unknown)) / n, 100 * (n - float64(a.Down)) / n
 }
 
 // Verdict records whether the promise was kept.
@@ -168,7 +174,7 @@ type Verdict string
 const (
 	Kept         Verdict = "kept"
 	Broken       Verdict = "broken"
-	Undetermined Verdict = "undetermined" // it depends on the unknown minutes
+	Undetermined Verdict = "undetermined" // it depends on the unknown or shared minutes
 	NoPromise    Verdict = "not given"
 )
 
@@ -186,7 +192,11 @@ func (r Rule) EvaluatePromise(a Account) (v Verdict, due string) {
 	}
 	due = r.creditDue(high)
 	if most := r.creditDue(low); most != due {
-		due = cmp.Or(due, "nothing") + ", or up to " + most + " depending on the unknown minutes"
+		doubtful := "unknown"
+		if a.Shared > 0 {
+			doubtful = "shared or unknown"
+		}
+		due = cmp.Or(due, "nothing") + ", or up to " + most + " depending on the " + doubtful + " minutes"
 	}
 	return Broken, due
 }

@@ -20,9 +20,10 @@ type Canary struct {
 // Watch describes how a service is monitored.
 type Watch struct {
 	Quorum  int           // regions that must have data
-	All     bool          // a region is down only if all its routes are; otherwise one is enough
+	All     bool          // a region is as well as its best route; otherwise as its worst
 	Carry   time.Duration // how long a canary counts if its route sends no other
 	Outages []Span        // proven by a quorum
+	Excused []Span        // an outside provider was in trouble, so failed or late canaries prove nothing
 }
 
 // Minutes returns the state of each minute in [from, to). The canaries must be sorted by
@@ -44,11 +45,21 @@ func (r Rule) Minutes(from, to time.Time, w Watch, canaries []Canary) []State {
 		for _, routes := range newest {
 			count[w.regionState(end, routes)]++
 		}
-		if out[i] = r.classifyMinute(w, count); w.isProvenDown(end.Add(-time.Minute), end) {
+
+		start := end.Add(-time.Minute)
+		out[i] = r.classifyMinute(w, count)
+		if w.isProvenDown(start, end) {
 			out[i] = Down
+		} else if out[i] != Up && w.isExcused(start, end) {
+			out[i] = Unknown
 		}
 	}
 	return out
+}
+
+// isExcused reports whether an outside provider was in trouble during any part of a period.
+func (w Watch) isExcused(from, to time.Time) bool {
+	return slices.ContainsFunc(w.Excused, func(s Span) bool { return s.From.Before(to) && s.To.After(from) })
 }
 
 // isProvenDown reports whether proven outages cover more than half of a period.
@@ -93,6 +104,8 @@ func (w Watch) regionState(end time.Time, routes map[string]Canary) State {
 	switch {
 	case known == 0:
 		return Unknown
+	case count[Up] > 0 && w.All:
+		return Up
 	case count[Down] == known || count[Down] > 0 && !w.All:
 		return Down
 	case count[Degraded] > 0:

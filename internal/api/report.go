@@ -56,6 +56,9 @@ type Canary struct {
 
 // SLA is an entry of GET /api/v1/sla/2026-11: one service's account for a month. The kinds
 // of minutes add up to Minutes.
+//
+// If the service's mail crosses several parties, the entry is the domain's own availability. It counts
+// all minutes, whoever was named, and has no provider or promise. Those are in Charges.
 type SLA struct {
 	Service  string    `json:"service"`
 	Provider string    `json:"provider"`
@@ -66,13 +69,14 @@ type SLA struct {
 	Up          int `json:"up"`
 	Degraded    int `json:"degraded"`
 	Down        int `json:"down"`
+	Shared      int `json:"shared"`      // only in Charges: down, through this provider or another party
 	Brief       int `json:"brief"`       // down, and not counted by the rule
 	Maintenance int `json:"maintenance"` // announced, and left out
 	Unknown     int `json:"unknown"`
 
 	Count wire.Count `json:"count"` // without confirmation canaries
 
-	Low     float64  `json:"availability_low"`  // percent, if every unknown minute was down
+	Low     float64  `json:"availability_low"`  // percent, if every unknown or shared minute was down
 	High    float64  `json:"availability_high"` // percent, if none was
 	Promise float64  `json:"promise,omitempty"` // percent
 	Verdict string   `json:"verdict"`           // kept, broken, undetermined, or not given
@@ -81,6 +85,10 @@ type SLA struct {
 	Runs    []Run    `json:"runs"`              // the first 1000, oldest first
 
 	Routes []RouteMinutes `json:"routes"` // by route and region
+
+	// Charges has an account for the gateway and one for the mailbox provider, each under its own rule. A
+	// minute is down there only if that provider was named alone. They lack Count and Routes.
+	Charges []SLA `json:"charges,omitempty"`
 }
 
 // RouteMinutes classifies a month's minutes by the latest canary of one route and region. It
@@ -98,6 +106,6 @@ type RouteMinutes struct {
 type Run struct {
 	From     time.Time `json:"from"`
 	To       time.Time `json:"to"`
-	State    string    `json:"state"`              // degraded, down, "down, not counted", maintenance or unknown
+	State    string    `json:"state"`              // degraded, down, shared, "down, not counted", maintenance or unknown
 	Incident string    `json:"incident,omitempty"` // of the incident that it belongs to
 }

@@ -177,6 +177,9 @@ func (c checker) checkProviders() {
 		c.checkName(at, name)
 		c.checkSLA(at+".sla", &provider.SLA)
 		c.checkWindows(at+".maintenance", provider.Maintenance)
+		for i := range provider.Maintenance {
+			provider.Maintenance[i].Provider = name
+		}
 		if !slices.Contains(known, name) {
 			c.warnf(at, "no service belongs to %s, so this applies only to past months. The providers are: %s", quote(name), listNames(known))
 		}

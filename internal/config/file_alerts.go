@@ -94,8 +94,9 @@ type Window struct {
 	Text string `yaml:"text,omitempty"`
 
 	// Parse sets these.
-	Start time.Time `yaml:"-"`
-	End   time.Time `yaml:"-"`
+	Start    time.Time `yaml:"-"`
+	End      time.Time `yaml:"-"`
+	Provider string    `yaml:"-"` // that has announced it; "" for the window of a domain or route
 }
 
 // SLA holds a provider's terms. The presets follow published terms. Set the other fields

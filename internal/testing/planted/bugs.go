@@ -171,8 +171,8 @@ var bugs = []bug{
 	{
 		name:     "wiring: the SLA ignores a service's maintenance",
 		file:     "coordinator/reports.go",
-		old:      `c.cfg.maintenanceSpans(s.Name)`,
-		new:      `c.cfg.maintenanceSpans("")`,
+		old:      `c.cfg.maintenanceSpans(s.Name, provider)`,
+		new:      `c.cfg.maintenanceSpans("", provider)`,
 		packages: "./coordinator",
 		run:      "^TestTheSLACountsMaintenanceApart$",
 	},

@@ -184,10 +184,16 @@ func (t tale) month(s *scenario.Scenario, r *scenario.Result, st *store.Store) (
 		if err := (report.Counter{Read: r.ReadOutcomes}).MarkDelayed(&period, service.Name, from, to, st.Incidents(1000)); err != nil {
 			return nil, err
 		}
-		w := sla.Watch{Quorum: roster.QuorumSize(len(s.Roster.VotingRegions(service.Name))), Carry: 2 * timing.Interval, Outages: coordinator.OutageSpans(st.Incidents(1000), service.Name, from, to)}
-		account := coordinator.EvaluateSLA(rule, service, from, to, rule.Minutes(from, to, w, canaries), nil, st.Incidents(1000))
-		account.Routes = sla.CountRouteMinutes(from, to, w.Carry, canaries)
-		account.Count = period.Count
+		account, err := coordinator.ServiceMonth{
+			Service: service, Year: from.Year(), Month: from.Month(), Now: to,
+			Quorum: roster.QuorumSize(len(s.Roster.VotingRegions(service.Name))), Carry: 2 * timing.Interval,
+			Rules: map[string]sla.Rule{t.provider: rule}, Incidents: st.Incidents(1000),
+			Read:        func(_, _ time.Time) (history.Period, error) { return period, nil },
+			Maintenance: func(string) []sla.Span { return nil },
+		}.Evaluate()
+		if err != nil {
+			return nil, err
+		}
 		out = append(out, account)
 	}
 	return out, nil
