@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mailquorum/agent"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/probes/imap"
 	"mailquorum/probes/smtp"
@@ -24,6 +25,7 @@ import (
 type Options struct {
 	Routes    []agent.Route
 	Mailboxes []imap.Config
+	Paths     []*roster.Path // that the routes of domains should take
 	Cluster   string
 	Region    string
 	Deadline  time.Duration // a canary that is not there by then is reported missing
@@ -40,24 +42,26 @@ type Step struct {
 
 // Result is the outcome of one route's canary.
 type Result struct {
-	Route   string          `json:"route"`
-	Service string          `json:"service"`
-	OK      bool            `json:"ok"` // delivered to the inbox in time
-	Outcome probes.Outcome  `json:"outcome"`
-	Stage   probes.Stage    `json:"stage,omitempty"` // where it failed
-	Latency time.Duration   `json:"latency_ns,omitempty"`
-	Timings []probes.Timing `json:"timings"`
-	Reply   string          `json:"reply,omitempty"` // the server's last reply
-	QueueID string          `json:"queue_id,omitempty"`
-	TLS     probes.TLSFacts `json:"tls,omitzero"`
-	Egress  string          `json:"egress,omitempty"` // our address, as the submission server sees it unless there is a NAT
-	Server  string          `json:"server,omitempty"` // its address
-	Folder  string          `json:"folder,omitempty"`
-	Hops    []probes.Hop    `json:"hops,omitempty"`
-	Auth    string          `json:"authentication,omitempty"` // the receiver's checks: "spf=pass dkim=pass dmarc=pass"
-	Altered []string        `json:"altered,omitempty"`        // the header fields and body parts that changed in transit
-	Error   string          `json:"error,omitempty"`
-	Hint    string          `json:"hint,omitempty"` // what to do about it
+	Route   string            `json:"route"`
+	Service string            `json:"service"`
+	OK      bool              `json:"ok"` // delivered to the inbox in time
+	Outcome probes.Outcome    `json:"outcome"`
+	Stage   probes.Stage      `json:"stage,omitempty"` // where it failed
+	Latency time.Duration     `json:"latency_ns,omitempty"`
+	Timings []probes.Timing   `json:"timings"`
+	Reply   string            `json:"reply,omitempty"` // the server's last reply
+	QueueID string            `json:"queue_id,omitempty"`
+	TLS     probes.TLSFacts   `json:"tls,omitzero"`
+	Egress  string            `json:"egress,omitempty"` // our address, as the submission server sees it unless there is a NAT
+	Server  string            `json:"server,omitempty"` // its address
+	Folder  string            `json:"folder,omitempty"`
+	Hops    []probes.Hop      `json:"hops,omitempty"`
+	Parties map[string]string `json:"parties,omitempty"`        // who runs the servers of the hops, by host, where known
+	Warning string            `json:"warning,omitempty"`        // the mail took another path than the file says
+	Auth    string            `json:"authentication,omitempty"` // the receiver's checks: "spf=pass dkim=pass dmarc=pass"
+	Altered []string          `json:"altered,omitempty"`        // the header fields and body parts that changed in transit
+	Error   string            `json:"error,omitempty"`
+	Hint    string            `json:"hint,omitempty"` // what to do about it
 }
 
 // run is a check in progress.
@@ -303,6 +307,7 @@ func (c *run) recordArrival(res *Result, r agent.Route, message probes.Message, 
 	res.Timings = append(res.Timings, probes.Timing{Stage: probes.StageTransit, Duration: transit})
 	res.Latency, res.Folder = s.At.Sub(message.Canary.Sent), s.Folder
 	res.Hops, res.Altered = probes.ParseHops(s.Header), message.Altered(s.Header, s.Text)
+	res.comparePath(c.opt.Paths)
 	auth, _ := probes.ParseAuthResults(s.Header, s.AuthservID)
 	res.Auth = auth.String()
 	res.Outcome, res.OK, res.Stage, res.Error = probes.Delivered, true, probes.StageNone, ""

@@ -65,6 +65,9 @@ func Table(w io.Writer, results []Result, controls []agent.ControlView) int {
 			fmt.Fprintf(w, "\n%s: altered on the way: %s\n", r.Route, strings.Join(r.Altered, ", "))
 		}
 		writeHops(w, r)
+		if r.Warning != "" {
+			fmt.Fprintf(w, "\n%s: warning: %s\n", r.Route, r.Warning)
+		}
 	}
 	if len(controls) > 0 {
 		fmt.Fprintln(w, "\ncontrols (targets outside the provider):")
@@ -111,8 +114,11 @@ func writeHops(w io.Writer, r Result) {
 	fmt.Fprintf(w, "\n%s: the path of the mail, by the servers' own clocks\n", r.Route)
 	for _, h := range r.Hops {
 		note := ""
+		if party := r.Parties[h.By]; party != "" {
+			note = "  (" + party + ")"
+		}
 		if h.Skew {
-			note = "  (clocks disagree)"
+			note += "  (clocks disagree)"
 		}
 		fmt.Fprintf(w, "  %10s  %s%s\n", round(h.Delay), cmp.Or(h.By, "-"), note)
 	}

@@ -2,15 +2,14 @@ package cli
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"net"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"mailquorum/internal/config"
 	"mailquorum/internal/providers"
@@ -23,13 +22,16 @@ import (
 type accountFlags struct {
 	user, address, provider, smtp, imap, password, caFile string
 	oauth                                                 oauthFlags
+
+	// Only an outside account has these.
+	prefix    string // of its flags
+	otherThan string // the domain that is watched
 }
 
 // oauthFlags describe how an account logs in without a password.
 type oauthFlags struct{ method, graph, tenant, clientID, key, clientSecret, expires string }
 
-func (a *accountFlags) addFlags(cmd *cobra.Command) {
-	f := cmd.Flags()
+func (a *accountFlags) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&a.user, "user", "", "login `NAME` of a mail account that nobody else uses, usually its address")
 	f.StringVar(&a.address, "address", "", "its mail `ADDRESS`, if that is not the login name")
 	f.StringVar(&a.provider, "provider", "", "`NAME` of its provider, if the address does not reveal it: "+providers.Names())
@@ -48,9 +50,25 @@ func (a *accountFlags) addFlags(cmd *cobra.Command) {
 	f.StringVar(&o.graph, "graph", "", "`URL` of Microsoft Graph in a national cloud")
 }
 
-// passwordRef returns --password, or else the reference to $MAILQUORUM_PASSWORD if that is set.
+// addOutsideFlags adds the same flags with a prefix. The help lists only two of them.
+func (a *accountFlags) addOutsideFlags(cmd *cobra.Command, prefix, what string) {
+	a.prefix = prefix
+	usages := map[string]string{
+		"user":     "`ADDRESS` of " + what + ", or " + noneAnswer,
+		"password": "its password, as `file:PATH` or env:NAME",
+	}
+
+	var all pflag.FlagSet
+	a.addFlags(&all)
+	all.VisitAll(func(f *pflag.Flag) {
+		cmd.Flags().AddFlag(&pflag.Flag{Name: prefix + f.Name, Value: f.Value, Usage: usages[f.Name], Hidden: usages[f.Name] == ""})
+	})
+}
+
+// passwordRef returns --password, or else the reference to $MAILQUORUM_PASSWORD if that is set. An outside
+// provider never gets that password.
 func (a accountFlags) passwordRef() string {
-	if a.password == "" && os.Getenv("MAILQUORUM_PASSWORD") != "" {
+	if a.password == "" && a.prefix == "" && os.Getenv("MAILQUORUM_PASSWORD") != "" {
 		return "env:MAILQUORUM_PASSWORD"
 	}
 	return a.password
@@ -66,10 +84,14 @@ type accountWizard struct {
 	provider providers.Provider // zero: unknown
 }
 
+// flag returns how the command line spells a flag of the account.
+func (w *accountWizard) flag(name string) string { return "--" + w.flags.prefix + name }
+
 // askAccount adds an account to a sketch, and returns the flags with the answers that are no secrets.
+// It returns errDeclined for an outside account that the user does not want.
 func (s *sketch) askAccount(cmd *cobra.Command, name string, flags, earlier accountFlags) (accountFlags, error) {
 	w := &accountWizard{cmd: cmd, flags: flags, earlier: earlier, name: name, sketch: s}
-	for _, step := range []func() error{w.askUser, w.askMethod, w.addCertificates} {
+	for _, step := range []func() error{w.askUser, w.askProvider, w.askMethod, w.addCertificates} {
 		if err := step(); err != nil {
 			return w.flags, err
 		}
@@ -93,29 +115,57 @@ func (a accountFlags) domain() string {
 	return strings.ToLower(domain)
 }
 
-// askUser asks for the user, and finds the provider unless flags name the servers.
 func (w *accountWizard) askUser() (err error) {
 	a := &w.flags
-	var isKnown bool
-	if w.provider, isKnown = providers.Find(a.provider); a.provider != "" && !isKnown {
-		return usageErrorf("--provider %q: want one of %s; or give --smtp and --imap", a.provider, providers.Names())
+	isOutside := a.prefix != ""
+	q := question{flag: w.flag("user"), text: "Address of a mailbox that nobody else uses", suggestion: w.earlier.user}
+	if isOutside {
+		q.text = "Address of an outside account, or " + noneAnswer
+		q.isOptional = *a == accountFlags{prefix: a.prefix, otherThan: a.otherThan}
 	}
-
-	q := question{flag: "--user", text: "Address of a mailbox that nobody else uses", suggestion: w.earlier.user}
 	q.check = func(user string) error {
-		if !probes.ValidAddress(cmp.Or(a.address, user)) {
-			return errors.New("want a mail address such as canary@example.com. If the login name differs, give --user and --address")
+		answer := accountFlags{user: user, address: a.address}
+		switch {
+		case isOutside && user == noneAnswer:
+		case !probes.ValidAddress(cmp.Or(a.address, user)):
+			return fmt.Errorf("want a mail address such as canary@example.com. If the login name differs, give %s and %s", q.flag, w.flag("address"))
+		case answer.domain() == a.otherThan:
+			return fmt.Errorf("want an account at another provider, not one of %s", a.otherThan)
 		}
 		return nil
 	}
-	if a.user, err = q.ask(w.cmd, a.user); err != nil {
-		return err
+
+	a.user, err = q.ask(w.cmd, a.user)
+	if err == nil && isOutside && cmp.Or(a.user, noneAnswer) == noneAnswer {
+		return errDeclined
+	}
+	return err
+}
+
+// askProvider finds the provider unless flags name it or the servers. It asks if a gateway hides it.
+func (w *accountWizard) askProvider() (err error) {
+	a := &w.flags
+	q := question{flag: w.flag("provider"), suggestion: w.earlier.provider, isOptional: true}
+	q.text = "Provider of the mailbox behind the gateway (" + providers.Names() + "; Enter for another)"
+	q.check = func(name string) error {
+		var isKnown bool
+		if w.provider, isKnown = providers.Find(name); !isKnown {
+			return fmt.Errorf("want one of %s; or give %s and %s", providers.Names(), w.flag("smtp"), w.flag("imap"))
+		}
+		return nil
 	}
 
-	if !isKnown && a.smtp+a.imap == "" {
-		w.provider = providers.Detect(w.cmd.Context(), a.domain(), net.DefaultResolver.LookupMX)
+	if a.provider == "" {
+		if a.smtp+a.imap != "" {
+			return nil
+		}
+		var isBehindGateway bool
+		if w.provider, isBehindGateway = providers.Detect(w.cmd.Context(), a.domain(), resolver().LookupMX); !isBehindGateway {
+			return nil
+		}
 	}
-	return nil
+	a.provider, err = q.ask(w.cmd, a.provider)
+	return err
 }
 
 func describeMethods(p providers.Provider) string {
@@ -133,7 +183,7 @@ func (w *accountWizard) askMethod() error {
 	hasOAuthFlags := *o != oauthFlags{}
 	switch {
 	case len(p.Methods) == 0 && hasOAuthFlags:
-		return usageErrorf("the flags for OAuth need --provider microsoft or --provider google")
+		return usageErrorf("the flags for OAuth need %s microsoft or %[1]s google", w.flag("provider"))
 	case o.method != "":
 	case o.key != "":
 		o.method = "key"
@@ -146,7 +196,7 @@ func (w *accountWizard) askMethod() error {
 		w.cmd.PrintErr(describeMethods(p))
 	}
 
-	q := question{flag: "--method", text: "Which way", suggestion: cmp.Or(w.earlier.oauth.method, p.Methods[0].Name)}
+	q := question{flag: w.flag("method"), text: "Which way", suggestion: cmp.Or(w.earlier.oauth.method, p.Methods[0].Name)}
 	q.check = func(answer string) error {
 		var names []string
 		for i, m := range p.Methods {
@@ -170,9 +220,9 @@ func (w *accountWizard) addCertificates() error {
 
 	content, err := config.ReadFile(w.flags.caFile)
 	if err != nil {
-		return usageErrorf("--ca-file: %w", err)
+		return usageErrorf("%s: %w", w.flag("ca-file"), err)
 	}
-	w.flags.caFile = "ca.pem"
+	w.flags.caFile = w.flags.prefix + "ca.pem"
 	w.sketch.files[w.sketch.host.ConfigPath(w.flags.caFile)] = content
 	return nil
 }
@@ -197,7 +247,7 @@ func (w *accountWizard) askServers() (fields []string, err error) {
 
 // askServer asks for a server, finds its port and TLS mode, and returns the account's fields for it.
 func (w *accountWizard) askServer(protocol string, address *string, suggestion string, ports []string) (fields []string, err error) {
-	q := question{flag: "--" + protocol, text: strings.ToUpper(protocol) + " server of the account", suggestion: suggestion}
+	q := question{flag: w.flag(protocol), text: strings.ToUpper(protocol) + " server of the account", suggestion: suggestion}
 	q.check = func(answer string) error {
 		found, mode, err := setup.FindServer(w.cmd.Context(), answer, ports)
 		if err != nil {
@@ -222,7 +272,7 @@ func (w *accountWizard) askPassword() error {
 	if w.provider.Advice != "" {
 		w.cmd.PrintErrln(w.provider.Advice)
 	}
-	return w.addSecret(w.name, question{flag: "--password", text: "Password of " + w.flags.user}, w.flags.passwordRef())
+	return w.addSecret(w.name, question{flag: w.flag("password"), text: "Password of " + w.flags.user}, w.flags.passwordRef())
 }
 
 func (w *accountWizard) addSecret(name string, q question, ref string) error {
@@ -236,7 +286,7 @@ func (w *accountWizard) askOAuth(fields []string) (err error) {
 	o := w.flags.oauth
 	isMicrosoft := w.provider.Graph != ""
 	if isMicrosoft || o.method == "browser" {
-		q := question{flag: "--client-id", text: "Client ID of the application", suggestion: w.earlier.oauth.clientID}
+		q := question{flag: w.flag("client-id"), text: "Client ID of the application", suggestion: w.earlier.oauth.clientID}
 		if o.clientID, err = q.ask(w.cmd, o.clientID); err != nil {
 			return err
 		}
@@ -245,7 +295,7 @@ func (w *accountWizard) askOAuth(fields []string) (err error) {
 	line := strings.TrimSuffix(formatFields(fields...), "}") + ", oauth: " + section + "}"
 	w.sketch.accounts = append(w.sketch.accounts, w.name+": "+line)
 
-	clientSecret := question{flag: "--client-secret", text: "Client secret"}
+	clientSecret := question{flag: w.flag("client-secret"), text: "Client secret"}
 	switch o.method {
 	case "key":
 		return w.askKey()
@@ -262,7 +312,7 @@ func (w *accountWizard) askOAuth(fields []string) (err error) {
 
 // askKey asks for the path of a key, because nobody can type one.
 func (w *accountWizard) askKey() error {
-	q := question{flag: "--key", text: "Path of the key file (PEM or JSON)"}
+	q := question{flag: w.flag("key"), text: "Path of the key file (PEM or JSON)"}
 	q.check = func(answer string) error {
 		if w.flags.oauth.key == "" {
 			answer = "file:" + strings.TrimPrefix(answer, "file:")

@@ -39,6 +39,9 @@ func newCheck() *cobra.Command {
 tracks it to its mailbox. Without names it also tries the controls. It uses the
 file if that is here, and else the newest version. It can run beside the daemon.
 
+It draws each canary's path from the Received fields, with the party of each server.
+It warns if mail does not cross the domain's gateway, or if the bypass does.
+
 With --user it needs no configuration. It finds the ports and TLS modes, asks for
 the password, and has that account send a canary to itself.
 
@@ -69,7 +72,7 @@ With --output nagios it exits 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.`,
 		},
 	}
 	configFlag(cmd, &file)
-	account.addFlags(cmd)
+	account.addFlags(cmd.Flags())
 	choiceFlag(cmd, &output, "output", "table", "json", "nagios")
 	durationFlag(cmd, &deadline, "deadline", time.Minute, "how long to wait for a canary")
 	return cmd
@@ -162,7 +165,7 @@ func (c checkRun) isWanted(cmd *cobra.Command, r config.NodeRoute) bool {
 
 // write sends the canaries, writes the results and returns the exit code.
 func (c checkRun) write(cmd *cobra.Command, out io.Writer, output string) (int, error) {
-	prober := daemon.Prober{Host: c.host, Log: daemon.NewLogger(config.Log{Level: "warn", Format: "text"}, cmd.ErrOrStderr())}
+	prober := daemon.Prober{Network: network, Host: c.host, Log: daemon.NewLogger(config.Log{Level: "warn", Format: "text"}, cmd.ErrOrStderr())}
 	routes, mailboxes, err := prober.Build(c.node, func(r config.NodeRoute) bool { return c.isWanted(cmd, r) })
 	if err != nil {
 		return exitFailure, err
@@ -172,6 +175,11 @@ func (c checkRun) write(cmd *cobra.Command, out io.Writer, output string) (int, 
 	}
 
 	opt := check.Options{Routes: routes, Mailboxes: mailboxes, Cluster: c.node.File.DefaultName(), Region: c.node.Name, Deadline: c.deadline}
+	for _, s := range c.node.File.Services {
+		if s.Path != nil {
+			opt.Paths = append(opt.Paths, s.Path)
+		}
+	}
 	if daemon.IsTerminal(out) && output == "table" {
 		opt.Progress = func(s check.Step) { check.Line(out, s) }
 	}

@@ -3,10 +3,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/signal"
 	"runtime"
@@ -20,6 +22,7 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/config"
+	"mailquorum/internal/daemon"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/demo"
 )
@@ -36,6 +39,13 @@ const (
 
 const exitCodes = `Exit codes: 0 success; 1 failure; 2 wrong command, flag or argument; 3 the node
 did not answer; 78 the node cannot start until its configuration or state is fixed.`
+
+// network carries the canaries and lookups of init and check. Tests replace the real one.
+var network daemon.Network
+
+func resolver() daemon.Resolver {
+	return cmp.Or[daemon.Resolver](network.Resolver, net.DefaultResolver)
+}
 
 // exitError is an error with an exit code. If err is nil, the command has printed its own message.
 type exitError struct {

@@ -22,7 +22,6 @@ import (
 
 	"mailquorum/agent"
 	"mailquorum/internal/config"
-	"mailquorum/internal/daemon"
 	"mailquorum/internal/replace"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/setup"
@@ -130,7 +129,9 @@ const (
 // initFlags are the flags of init.
 type initFlags struct {
 	file, region, listen, pagerKey, pagerURL string
+	gateway, bypass                          string
 	account                                  accountFlags
+	outside                                  [2]accountFlags
 	dryRun, noCheck, noControls              bool
 	deadline                                 time.Duration
 }
@@ -140,10 +141,17 @@ func newInit() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Set up a monitor on this host",
-		Long: `Asks for a mail account, a PagerDuty key and the name of this host's region. It sends
-a canary, and writes mailquorum.yaml with its secrets beside it. After a typo it asks
-again. Flags answer the questions. Without a terminal it asks none, and writes
-nothing if the canary fails. If the host is set up already, it changes nothing.
+		Long: `Asks for a mail account, and looks up the MX of its domain to find a gateway. It then
+asks for two accounts at other providers, an address that leads past the gateway, a
+PagerDuty key and the name of this host's region. Without an outside account, only
+mail within the domain is watched.
+
+It sends canaries, and writes mailquorum.yaml with its secrets beside it. After a typo
+it asks again. Without a terminal it asks nothing, and writes nothing if a canary
+fails. If the host is set up already, it changes nothing.
+
+Flags answer the questions. Each flag of the account also exists for the outside
+accounts, as in --outside-smtp and --outside2-provider.
 
 It writes to /etc/mailquorum if the package is installed and you are root, and
 else to the working directory.`,
@@ -151,10 +159,14 @@ else to the working directory.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}
 	configFlag(cmd, &o.file)
-	o.account.addFlags(cmd)
+	o.account.addFlags(cmd.Flags())
+	o.outside[0].addOutsideFlags(cmd, "outside-", "an account at another provider")
+	o.outside[1].addOutsideFlags(cmd, "outside2-", "a second one, at a third provider")
 	durationFlag(cmd, &o.deadline, "deadline", time.Minute, "how long to wait for the canary")
 
 	f := cmd.Flags()
+	f.StringVar(&o.gateway, "gateway", "", "`NAME` of the company that filters the domain's mail, or none; default: by its MX")
+	f.StringVar(&o.bypass, "bypass", "", "`ADDRESS` at which outside mail reaches the account past the gateway")
 	f.StringVar(&o.region, "region", "", "`NAME` of this host's region; default: ask, or the host's name")
 	f.StringVar(&o.listen, "listen", config.DefaultListen, "`HOST:PORT` of the status page and the metrics")
 	f.StringVar(&o.pagerKey, "pagerduty-key", "", "integration key of the Events API v2, as `file:PATH` or env:NAME")
@@ -174,11 +186,15 @@ func (o initFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 
-	s, answers, err := o.askWorkingAccount(cmd, h.Host)
+	s := newSketch(h.Host)
+	inside, err := o.askWorkingAccount(cmd, s, insideAccount, o.account)
 	if err != nil {
 		return err
 	}
-	s.addLine("\ndomains:\n  %s: {account: %s}", quoteYAML(answers.domain()), insideAccount)
+	domain, err := o.askDomain(cmd, s, inside)
+	if err != nil {
+		return err
+	}
 	if err := o.askPager(cmd, s); err != nil {
 		return err
 	}
@@ -193,12 +209,19 @@ func (o initFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	if o.dryRun {
+		writeGaps(cmd.ErrOrStderr(), inside.domain(), domain)
 		_, err := cmd.OutOrStdout().Write(s.text())
 		return err
 	}
 	if path := s.findConflict(); path != "" {
 		return fmt.Errorf("%s exists with other content: move it away first", path)
 	}
+	if len(domain.Outside) > 0 && !o.noCheck {
+		if err := o.checkPath(cmd, d.Nodes[o.region]); err != nil {
+			return err
+		}
+	}
+
 	if err := h.StartAlone(h.state, d); err != nil {
 		return err
 	}
@@ -206,6 +229,7 @@ func (o initFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	writeNextSteps(cmd.OutOrStdout(), h, d.Nodes[o.region], o.noControls)
+	writeGaps(cmd.OutOrStdout(), inside.domain(), domain)
 	return nil
 }
 
@@ -235,35 +259,49 @@ func (o initFlags) checkFresh(cmd *cobra.Command, h thisHost) (isSetUp bool, err
 	return true, nil
 }
 
-// askWorkingAccount asks for the account and sends a canary. If that fails, it asks again with the last
-// answers as suggestions.
-func (o initFlags) askWorkingAccount(cmd *cobra.Command, host setup.Host) (*sketch, accountFlags, error) {
-	var answers accountFlags
+// askWorkingAccount adds an account to the sketch, once a canary to itself has arrived. If that fails, it
+// asks again with the last answers as suggestions.
+func (o initFlags) askWorkingAccount(cmd *cobra.Command, s *sketch, name string, flags accountFlags) (answers accountFlags, err error) {
 	for {
-		s := newSketch(host)
-		var err error
-		if answers, err = s.askAccount(cmd, insideAccount, o.account, answers); err != nil || o.noCheck || o.dryRun {
-			return s, answers, err
+		attempt := newSketch(s.host)
+		if answers, err = attempt.askAccount(cmd, name, flags, answers); err != nil {
+			return answers, err
 		}
 
-		n, err := s.readAccountAlone(insideAccount)
-		if err == nil {
-			fmt.Fprint(cmd.OutOrStdout(), "\nSending a test mail (a canary):\n")
-			err = checkRun{node: n, deadline: o.deadline}.mustPass(cmd, cmd.OutOrStdout())
-			fmt.Fprintln(cmd.OutOrStdout())
-		}
-		if err == nil {
-			return s, answers, nil
+		if err = o.checkAccount(cmd, attempt, name); err == nil {
+			s.accounts = append(s.accounts, attempt.accounts...)
+			maps.Copy(s.files, attempt.files)
+			return answers, nil
 		}
 		if !isInteractive(cmd) || cmd.Context().Err() != nil {
-			return nil, answers, fmt.Errorf("nothing was written: %w. Fix that and try again, or add --no-check", err)
+			return answers, nothingWritten(err)
 		}
 
 		writeError(cmd.ErrOrStderr(), err)
-		if again, err := readAnswer(cmd, "Correct your answers? (y/n)", "y", false); err != nil || !strings.HasPrefix(strings.ToLower(again), "y") {
-			return nil, answers, errCancelled
+		if err := confirm(cmd, "Correct your answers?"); err != nil {
+			return answers, err
 		}
 	}
+}
+
+// checkAccount has the sketch's last account send a canary to itself, unless the flags forbid that.
+func (o initFlags) checkAccount(cmd *cobra.Command, s *sketch, name string) error {
+	if o.noCheck || o.dryRun {
+		return nil
+	}
+	n, err := s.readAccountAlone(name)
+	if err != nil {
+		return err
+	}
+
+	fmt.Fprint(cmd.OutOrStdout(), "\nSending a test mail (a canary):\n")
+	err = checkRun{node: n, deadline: o.deadline}.mustPass(cmd, cmd.OutOrStdout())
+	fmt.Fprintln(cmd.OutOrStdout())
+	return err
+}
+
+func nothingWritten(err error) error {
+	return fmt.Errorf("nothing was written: %w. Fix that and try again, or add --no-check", err)
 }
 
 func (o initFlags) askPager(cmd *cobra.Command, s *sketch) error {
@@ -292,13 +330,18 @@ func (o initFlags) askRegion(cmd *cobra.Command, h thisHost) (string, error) {
 	}
 
 	q := question{flag: "--region", text: "Name of this host's region, such as eu-west", suggestion: setup.DefaultRegion()}
-	q.check = func(name string) error {
+	q.check = checkName("eu-west")
+	return q.ask(cmd, o.region)
+}
+
+// checkName returns the check of an answer that is a name in the file.
+func checkName(example string) func(string) error {
+	return func(name string) error {
 		if config.NameFrom(name) != name {
-			return fmt.Errorf("want 1 to 32 characters of a-z, 0-9, '.' and '-', such as %s", cmp.Or(config.NameFrom(name), "eu-west"))
+			return fmt.Errorf("want 1 to 32 characters of a-z, 0-9, '.' and '-', such as %s", cmp.Or(config.NameFrom(name), example))
 		}
 		return nil
 	}
-	return q.ask(cmd, o.region)
 }
 
 func (o initFlags) addSettings(ctx context.Context, s *sketch) {
@@ -327,7 +370,7 @@ func findControls(ctx context.Context, resolvers []string) (controls []string) {
 
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	for _, result := range agent.CheckControls(ctx, control.Checker{Dial: daemon.Network{}.ControlDialer()}, targets) {
+	for _, result := range agent.CheckControls(ctx, control.Checker{Dial: network.ControlDialer()}, targets) {
 		if result.Passed {
 			controls = append(controls, "dns://"+result.Name)
 		}
@@ -338,7 +381,6 @@ func findControls(ctx context.Context, resolvers []string) (controls []string) {
 func writeNextSteps(w io.Writer, h thisHost, n *config.Node, noControls bool) {
 	fmt.Fprintf(w, "Wrote %s, with its secrets beside it. Start the monitor:\n\n  %s\n\n", h.File, h.startCommand())
 	fmt.Fprintf(w, "It sends a canary every %v, and shows the results at %s\n", n.File.Timing.Interval, n.URL)
-	fmt.Fprintln(w, "That mail stays at the provider. To watch the MX and a gateway too, add an outside account: see `mailquorum config example`.")
 	if !noControls && len(n.Controls) == 0 {
 		fmt.Fprintln(w, "No public resolver answers here, so it cannot test this host's own network. Add `controls` to the file.")
 	}

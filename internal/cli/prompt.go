@@ -53,6 +53,15 @@ func readAnswer(cmd *cobra.Command, question, suggestion string, hidden bool) (s
 	return cmp.Or(answer, suggestion), nil
 }
 
+// confirm asks whether to go on. It returns errCancelled unless the answer is yes.
+func confirm(cmd *cobra.Command, question string) error {
+	answer, err := readAnswer(cmd, question+" (y/n)", "y", false)
+	if err != nil || !strings.HasPrefix(strings.ToLower(answer), "y") {
+		return errCancelled
+	}
+	return nil
+}
+
 // byteReader reads one byte at a time, so that a question leaves the next answer unread.
 type byteReader struct{ io.Reader }
 

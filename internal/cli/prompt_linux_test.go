@@ -96,6 +96,7 @@ func TestInitAsksAgainAfterATypo(t *testing.T) {
 	person.answer("Password of canary@provider.test", testPassword)
 	person.expect("delivered")
 
+	person.answer("Address of an outside account", "none")
 	person.answer("PagerDuty integration key", testPagerKey[1:])
 	person.expect("32 characters, not 31")
 	person.answer("PagerDuty integration key", testPagerKey)
@@ -123,6 +124,7 @@ func TestInitWritesNothingAfterCtrlC(t *testing.T) {
 	h := newWorld(t).newHost("eu")
 	before := h.snapshot()
 	person := h.runAtTerminal("init --no-controls --no-check --password env:PASSWORD --listen " + h.listen + h.accountFlags("smtps", "imaps"))
+	person.answer("Address of an outside account", "")
 	person.answer("PagerDuty integration key", "")
 	person.answer("Name of this host's region", "\x03")
 

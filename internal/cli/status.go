@@ -58,6 +58,10 @@ func writeStatus(w io.Writer, s api.Status) {
 			formatAge(s.Now, v.LastArrival), formatKnownLatency(v.Latency), formatKnownLatency(v.Usual), formatVoteCounts(v, s.Starting))
 	}
 	t.Flush()
+	writeSuspects(w, s.Services)
+	if len(s.NotWatched) > 0 {
+		fmt.Fprintf(w, "\n%s\nTo watch it, add an account at another provider to the domain's `outside`.\n", strings.Join(s.NotWatched, "\n"))
+	}
 	if s.Starting {
 		fmt.Fprintln(w, "\nthis coordinator has just started or reloaded, and listens before it counts the votes: ask again in a moment")
 	}
@@ -106,6 +110,23 @@ func writeStatus(w io.Writer, s api.Status) {
 	writeAbsent(w, s.Nodes, s.Starting)
 	writeUnwritable(w, s)
 	writeRefused(w, s.Refused)
+}
+
+// writeSuspects says whom to call about each service that has trouble.
+func writeSuspects(w io.Writer, services []api.Service) {
+	before := "\n"
+	for _, s := range services {
+		if len(s.Suspects) == 0 {
+			continue
+		}
+
+		trouble := "the trouble is"
+		if s.State == api.Up {
+			trouble = "a route has trouble"
+		}
+		fmt.Fprintf(w, "%s%s: %s at %s\n", before, s.Name, trouble, api.FormatParties(s.Suspects))
+		before = ""
+	}
 }
 
 // writeSights lists what each region sees of a service.

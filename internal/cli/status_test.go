@@ -5,7 +5,28 @@ import (
 	"testing"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 )
+
+func TestStatusNamesThePartyAndWhatIsNotWatched(t *testing.T) {
+	both := []roster.Party{{Kind: roster.Gateway, Name: "mimecast"}, {Kind: roster.Mailbox, Name: "microsoft"}}
+	var b strings.Builder
+	writeStatus(&b, api.Status{NotWatched: []string{"Mail to a.test is not watched."}, Services: []api.Service{
+		{Name: "in", State: api.Down, Suspects: both},
+		{Name: "out", State: api.Up, Suspects: []roster.Party{{Kind: roster.Outside, Name: "fastmail"}}},
+		{Name: "within", State: api.Up},
+	}})
+
+	const want = `
+in: the trouble is at Mimecast or Microsoft
+out: a route has trouble at Fastmail
+
+Mail to a.test is not watched.
+To watch it, add an account`
+	if !strings.Contains(b.String(), want) {
+		t.Errorf("want %s\nin:\n%s", want, &b)
+	}
+}
 
 func TestStatusSaysWhatItWaitsFor(t *testing.T) {
 	for want, s := range map[string]api.Status{

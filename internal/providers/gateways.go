@@ -20,9 +20,10 @@ var gateways = map[string][]string{
 }
 
 // GatewayDomains returns the domains of a gateway's servers. A name that the table lacks is its own
-// domain, such as gateway.example.
+// domain, such as gateway.example. A suffix may name a part of a gateway, as in mimecast-uk.
 func GatewayDomains(name string) []string {
-	if domains, isKnown := gateways[name]; isKnown {
+	company, _, _ := strings.Cut(name, "-")
+	if domains, isKnown := gateways[company]; isKnown && !strings.Contains(name, ".") {
 		return domains
 	}
 	return []string{name}

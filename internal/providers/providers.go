@@ -2,7 +2,9 @@
 package providers
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"net"
 	"slices"
 	"strings"
@@ -106,20 +108,31 @@ func Find(host string) (Provider, bool) {
 	return Provider{}, false
 }
 
-// Detect returns the provider of a mail domain, by its name or its first mail exchanger.
-// It returns the zero value for an unknown one, and blocks for at most 5 s.
-func Detect(ctx context.Context, domain string, lookupMX func(context.Context, string) ([]*net.MX, error)) Provider {
+// Detect returns the provider of a mail domain, by its name or its first mail exchanger. It returns the
+// zero value for an unknown one, such as one behind a well-known gateway. It blocks for at most 5 s.
+func Detect(ctx context.Context, domain string, lookupMX func(context.Context, string) ([]*net.MX, error)) (p Provider, isBehindGateway bool) {
 	p, found := Find(domain)
 	if found || domain == "" {
-		return p
+		return p, false
 	}
 
+	host, _ := FindExchanger(ctx, domain, lookupMX) // "" belongs to nobody
+	p, _ = Find(host)
+	_, isBehindGateway = FindGateway(host)
+	return p, isBehindGateway
+}
+
+// FindExchanger returns the preferred mail exchanger of a domain. It fails if there is none, and blocks
+// for at most 5 s.
+func FindExchanger(ctx context.Context, domain string, lookupMX func(context.Context, string) ([]*net.MX, error)) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if exchangers, _ := lookupMX(ctx, domain); len(exchangers) > 0 {
-		p, _ = Find(exchangers[0].Host)
+
+	exchangers, err := lookupMX(ctx, domain)
+	if len(exchangers) == 0 || exchangers[0].Host == "." { // RFC 7505
+		return "", cmp.Or(err, errors.New("the domain takes no mail"))
 	}
-	return p
+	return strings.ToLower(strings.TrimSuffix(exchangers[0].Host, ".")), nil
 }
 
 // DailyLimit returns how many messages a day an account may submit at a host, or 0 if that is unknown.

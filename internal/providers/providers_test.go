@@ -40,6 +40,14 @@ func TestServersBelongToTheirProvider(t *testing.T) {
 	}
 }
 
+func TestGatewayDomains(t *testing.T) {
+	for name, want := range map[string]string{"mimecast": "mimecast.com", "mimecast-uk": "mimecast.com", "cisco-fans.test": "cisco-fans.test"} {
+		if got := GatewayDomains(name); got[0] != want {
+			t.Errorf("%s has the domains %q, want %s first", name, got, want)
+		}
+	}
+}
+
 func TestDetect(t *testing.T) {
 	lookupMX := func(ctx context.Context, domain string) ([]*net.MX, error) {
 		switch domain {
@@ -54,8 +62,8 @@ func TestDetect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		for domain, want := range map[string]string{"gmail.com": "google", "hosted.example": "fastmail", "slow.example": "", "other.example": ""} {
-			if got := Detect(t.Context(), domain, lookupMX).Name; got != want {
-				t.Errorf("%s is at %q, want %q", domain, got, want)
+			if got, _ := Detect(t.Context(), domain, lookupMX); got.Name != want {
+				t.Errorf("%s is at %q, want %q", domain, got.Name, want)
 			}
 		}
 		if took := time.Since(began); took != 5*time.Second {
