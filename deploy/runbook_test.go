@@ -26,7 +26,7 @@ func TestRunbookHasASection(t *testing.T) {
 		}
 		sections[current] += line + "\n"
 	}
-	for _, subject := range []api.Level{api.LevelOutage, api.LevelDegraded, api.LevelAccount, api.LevelRegional, api.LevelBlind} {
+	for _, subject := range []api.Level{api.LevelOutage, api.LevelDegraded, api.LevelAccount, api.LevelRegional, api.LevelBlind, api.LevelRoute, api.LevelChange} {
 		if !strings.Contains(sections[string(subject)], "\nDo") {
 			t.Errorf("no section on %q that says what to do", subject)
 		}
@@ -34,7 +34,7 @@ func TestRunbookHasASection(t *testing.T) {
 	for notice, section := range map[incident.NoticeKind]string{
 		incident.NoticeOpened: "outage", incident.NoticeRecovering: "recovering", incident.NoticeReopened: "reopened", incident.NoticeReturned: "reopened",
 		incident.NoticeClosed: "closed", incident.NoticeScope: "outage", incident.NoticeJoined: "outage",
-		incident.NoticeRaised: "degraded", incident.NoticeLowered: "degraded",
+		incident.NoticeRaised: "degraded", incident.NoticeLowered: "degraded", incident.NoticeNamed: "whom do i call",
 	} {
 		if text := sections[section]; !strings.Contains(text, "\nDo") {
 			t.Errorf("no section for the notice %q that says what to do", notice)
