@@ -96,7 +96,7 @@ func (n *newcomer) setUpFirstHost(deb string) {
 	n.enter(h, "apt install -qq ./mailquorum.deb")
 	h.run(`test "$(stat -c '%a %U:%G' /etc/mailquorum/secrets)" = '2750 root:mailquorum'`)
 	// The flags stand for the answers that a person types.
-	n.enter(h, "mailquorum init --smtp mail.tenant.test --imap mail.tenant.test --user agent1@customer.test --password file:password --pagerduty-key file:key")
+	n.enter(h, "mailquorum init --gateway none --smtp mail.tenant.test --imap mail.tenant.test --user agent1@customer.test --password file:password --pagerduty-key file:key")
 	n.enter(h, "systemctl enable --now mailquorum")
 	n.awaitVotes(n.hosts[:1], vote.Up)
 	if page, err := n.get(h.name, "/"); findMissing(page, "<html", h.name) != "" {
