@@ -117,6 +117,7 @@ func (l *Local) flowOf(path *roster.Path, facts *Facts, r *routeState) blame.Flo
 	// A canary may meet a fault that began just after it was sent, so a witness must be a little later.
 	f := blame.Flow{Crosses: r.way.Crosses, At: v.Since.Add(l.timing.Drought / 12)}
 	switch {
+	case v.Opinion == vote.Up && r.falters():
 	case v.Opinion == vote.Up:
 		f.Symptom = blame.Works
 		f.At = v.Arrived
@@ -135,6 +136,18 @@ func (l *Local) flowOf(path *roster.Path, facts *Facts, r *routeState) blame.Flo
 		f.Symptom = blame.Absent
 	}
 	return f
+}
+
+// falters reports whether several of the route's last canaries were slow or failed. Such a route clears nobody:
+// a fault that hits half of the mail may have spared it by chance.
+func (r *Route) falters() bool {
+	troubled := 0
+	for _, c := range r.history[max(0, len(r.history)-recoveryRun):] {
+		if c.slow || c.Outcome == probes.Late || c.Outcome == probes.Lost || c.Outcome == probes.Bounced {
+			troubled++
+		}
+	}
+	return troubled >= 2
 }
 
 // findRefusers returns the hops after the sender that may have refused a canary that bounced. That is the

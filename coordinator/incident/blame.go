@@ -194,6 +194,32 @@ func describePlace(suspects []roster.Party, paths []*roster.Path) string {
 	return "at " + api.FormatParties(suspects)
 }
 
+// routesClause names the routes that fail. If those are all that the services have, it counts the outside accounts instead.
+func (m *Machine) routesClause(services, routes []string) string {
+	all := 0
+	outside := 0
+	for _, service := range services {
+		n := 0
+		for _, r := range cmp.Or(m.pathOf(service), &roster.Path{}).Routes {
+			if !r.Witness {
+				n++
+			}
+		}
+		all += n
+		outside = max(outside, n)
+	}
+
+	switch {
+	case len(routes) == 0, len(routes) == all && outside == 1:
+		return ""
+	case len(routes) != all:
+		return ", on " + plural(len(routes), "route ", "routes ") + verdict.Names(routes)
+	case outside == 2:
+		return ", with both outside accounts"
+	}
+	return ", with all outside accounts"
+}
+
 // contextText says what else is known about the domains of a scope: which of their mail works, and what has changed.
 func (m *Machine) contextText(scope []api.Scope) (text string) {
 	var hit, working []string

@@ -59,9 +59,7 @@ func (m *Machine) describeScope(scope []api.Scope) (headline, text string) {
 			short += fmt.Sprintf(", seen from %d of %d regions", len(regions), max(len(regions), m.verdicts[services[0]].N))
 			more = " (" + strings.Join(regions, ", ") + ")"
 		}
-		if len(routes) > 0 {
-			more += ", on " + plural(len(routes), "route ", "routes ") + verdict.Names(routes)
-		}
+		more += m.routesClause(services, routes)
 		if d := symptom.detail; d != "" {
 			more += ". " + capitalize(d)
 		}
