@@ -216,7 +216,7 @@ func (nf *notifier) addTally(e notify.Event) notify.Event {
 	maps.Copy(details, e.Details)
 	e.Details = details
 	if e.Action == store.Resolve {
-		e.Summary += " Test mails: " + in.MailSummary() + "."
+		e.Summary = strings.Join(append([]string{e.Summary, "Test mails: " + in.MailSummary() + "."}, in.Hosts...), " ")
 	}
 	return e
 }

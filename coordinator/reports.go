@@ -25,7 +25,63 @@ func (c *Coordinator) Report(id string) (api.Report, error) {
 	if err != nil {
 		return api.Report{}, err
 	}
-	return c.readReport(in)
+
+	r, err := c.readReport(in)
+	if err != nil {
+		return r, err
+	}
+	if r.Bypass, err = c.countBypass(in); err != nil {
+		return r, err
+	}
+	r.Changes, err = c.findChanges(in)
+	return r, err
+}
+
+// countBypass counts the canaries that were sent past the gateway while an incident's mail was in trouble.
+func (c *Coordinator) countBypass(in api.Incident) (m api.Mail, err error) {
+	for _, name := range in.Services {
+		s, _ := c.node.Roster.Service(name)
+		if s.Path == nil {
+			continue
+		}
+
+		for _, route := range s.Path.Routes {
+			if route.Witness { // it is journalled under its own name
+				err = errors.Join(err, c.cfg.History.ReadOutcomes(route.Name, in.Onset, in.MailUntil, func(x sla.Canary) {
+					m = m.Add(in.FateOf(name, x.Region, x.Outcome, x.Latency), x.Latency)
+				}))
+			}
+		}
+	}
+	return m, err
+}
+
+// findChanges returns what the tickets about an incident's domains say has changed, from a day before its onset on.
+func (c *Coordinator) findChanges(in api.Incident) (changes []api.Event, err error) {
+	domainOf := func(service string) string {
+		s, _ := c.node.Roster.Service(service)
+		return cmp.Or(s.Path, &roster.Path{Domain: service}).Domain
+	}
+	isAffected := func(service string) bool {
+		return slices.ContainsFunc(in.Services, func(hit string) bool { return domainOf(hit) == domainOf(service) })
+	}
+
+	from := in.Onset.Add(-day)
+	to := cmp.Or(in.Closed, time.Now())
+	tickets, err := c.cfg.Store.IncidentsBetween(from, to)
+	for _, ticket := range tickets {
+		if ticket.Subject.Kind() != api.SubjectChange || ticket.ID == in.ID || !slices.ContainsFunc(ticket.Services, isAffected) {
+			continue
+		}
+		for _, e := range ticket.Timeline {
+			if e.Revision != "" && !e.At.Before(from) && !e.At.After(to) { // it changed the alert
+				changes = append(changes, api.Event{At: e.At, What: e.What, Text: e.Text})
+			}
+		}
+	}
+
+	slices.SortStableFunc(changes, func(a, b api.Event) int { return a.At.Compare(b.At) })
+	return changes, err
 }
 
 // ListMail returns the canaries behind an incident's tally, or false if the history does not answer
@@ -43,8 +99,8 @@ func (c *Coordinator) ListMail(in api.Incident) (api.Report, bool) {
 }
 
 func (c *Coordinator) readReport(in api.Incident) (api.Report, error) {
-	findings := report.NewFindings(in)
-	damaged, err := c.readCanaries(in, findings.Add)
+	findings := report.NewFindings(in, c.node.Roster.Services...)
+	damaged, err := c.cfg.readCanaries(in, findings.Add)
 	r := findings.BuildReport(votingRegions(c.node.Roster, in))
 	if damaged > 0 {
 		r.NotKnown = append(r.NotKnown, fmt.Sprintf("%d rows of the history are damaged and not listed.", damaged))
@@ -63,7 +119,7 @@ func (c *Coordinator) Canaries(id string) (write func(io.Writer) error, err erro
 	}
 	return func(w io.Writer) error {
 		table := report.NewCanaryTable(w)
-		damaged, err := c.readCanaries(in, table.Add)
+		damaged, err := c.cfg.readCanaries(in, table.Add)
 		if damaged > 0 {
 			c.node.Log.Warn("the CSV lacks damaged canaries", "incident", id, "canaries", damaged)
 		}
@@ -73,9 +129,9 @@ func (c *Coordinator) Canaries(id string) (write func(io.Writer) error, err erro
 
 // readCanaries passes the canaries of an incident's tally and all its confirmation canaries to add,
 // one service after another.
-func (c *Coordinator) readCanaries(in api.Incident, add func(history.Row)) (damaged int, err error) {
+func (c *Config) readCanaries(in api.Incident, add func(history.Row)) (damaged int, err error) {
 	for _, service := range in.Services {
-		n, err := c.cfg.History.ReadCanaries(service, in.Onset, cmp.Or(in.Ended, in.Closed, time.Now()), func(row history.Row) {
+		n, err := c.History.ReadCanaries(service, in.Onset, cmp.Or(in.Ended, in.Closed, time.Now()), func(row history.Row) {
 			if row.Confirm || row.Sent.Before(in.MailUntil) {
 				add(row)
 			}

@@ -61,6 +61,7 @@ func (r *replicator) recountIncident(id string, now time.Time) (api.Incident, er
 	}
 	tally, err := r.counter().CountMail(in, now, uncounted)
 	if err == nil {
+		tally.Hosts = r.describeHosts(in, tally)
 		in.Tally = tally
 	} else if !in.Final {
 		in.Uncounted = voters
@@ -72,6 +73,25 @@ func (r *replicator) recountIncident(id string, now time.Time) (api.Incident, er
 		return current
 	})
 	return in, err
+}
+
+// describeHosts returns Tally.Hosts for an incident's new tally. That needs the canaries' details, so it
+// reads them only after the close, and only until the count has settled.
+func (r *replicator) describeHosts(in api.Incident, tally api.Tally) []string {
+	if in.Closed.IsZero() || tally.Mail.Delayed == 0 {
+		return nil
+	}
+	if in.Final && in.Mail == tally.Mail {
+		return in.Hosts
+	}
+
+	in.Tally = tally
+	findings := report.NewFindings(in, r.Node.Roster.Services...)
+	if _, err := r.readCanaries(in, findings.Add); err != nil {
+		r.Node.Log.Warn("cannot compare the hosts of an incident", "incident", in.ID, "err", err)
+		return nil
+	}
+	return findings.DescribeHosts()
 }
 
 func (r *replicator) counter() report.Counter {

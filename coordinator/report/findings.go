@@ -11,6 +11,7 @@ import (
 
 	"mailquorum/coordinator/history"
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
@@ -21,11 +22,22 @@ const maxCanaries, maxMissing = 1000, 100
 type Findings struct {
 	r      api.Report
 	delays []time.Duration
+
+	paths   map[string]*roster.Path // by service
+	lookups map[roster.Party][]api.Lookup
+	hosts   map[pool]map[string]hostCount
 }
 
-// NewFindings returns empty findings for an incident whose mail has been counted.
-func NewFindings(in api.Incident) *Findings {
-	return &Findings{r: api.Report{Incident: in, Findings: []api.Finding{}, Canaries: []api.Canary{}, Missing: []api.Canary{}, NotKnown: []string{}}}
+// NewFindings returns empty findings for an incident whose mail has been counted. The services give the paths.
+func NewFindings(in api.Incident, services ...roster.Service) *Findings {
+	f := &Findings{
+		r:     api.Report{Incident: in, Findings: []api.Finding{}, Canaries: []api.Canary{}, Missing: []api.Canary{}, NotKnown: []string{}},
+		paths: map[string]*roster.Path{}, lookups: map[roster.Party][]api.Lookup{}, hosts: map[pool]map[string]hostCount{},
+	}
+	for _, s := range services {
+		f.paths[s.Name] = s.Path
+	}
+	return f
 }
 
 // Add adds a canary. Add each service's canaries in the order of sending. It ignores
@@ -39,6 +51,15 @@ func (f *Findings) Add(c history.Row) {
 		Fate: f.r.Incident.FateOf(c.Service, c.Region, c.Outcome, c.Latency), Latency: c.Latency.Truncate(time.Millisecond),
 	}
 	f.r.Canaries = keepOldest(f.r.Canaries, listed, maxCanaries)
+
+	visits := findVisits(f.paths[c.Service], c)
+	if listed.Fate != api.FateOnTime {
+		f.addLookups(listed, visits)
+	}
+	if len(c.Hops) > 0 {
+		f.countHosts(listed, visits)
+	}
+
 	switch {
 	case listed.Fate == api.FateOnTime:
 	case listed.Fate == api.FateDelayed:
@@ -84,6 +105,10 @@ func (f *Findings) addFailure(c history.Row, stage probes.Stage, reply string) {
 func (f *Findings) BuildReport(voters []string) api.Report {
 	r, in := f.r, f.r.Incident
 	r.Voters = len(voters)
+	r.Lookups = f.listLookups()
+	if hosts := f.DescribeHosts(); hosts != nil {
+		r.Incident.Hosts = hosts
+	}
 	if len(f.delays) > 0 {
 		r.Median = median(f.delays)
 	}

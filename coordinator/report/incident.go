@@ -16,7 +16,15 @@ import (
 func NewIncidentReport(r api.Report) Document {
 	in := r.Incident
 	d := Document{Title: in.Title(), About: fmt.Sprintf("Incident %s of %s, from the history of %s as of %s. Times are UTC.", in.ID, r.Cluster, r.Node, formatTime(r.Now))}
-	d.Sections = append(d.Sections, Section{Title: "In short", List: summarizeIncident(r)}, failureSection(r), timelineSection(r), mailTableSection(r))
+	d.Sections = append(d.Sections, Section{Title: "In short", List: summarizeIncident(r)}, failureSection(r))
+	if len(r.Changes) > 0 {
+		d.Sections = append(d.Sections, changeSection(r))
+	}
+	if len(r.Lookups) > 0 {
+		d.Sections = append(d.Sections, supportSection(r))
+	}
+	d.Sections = append(d.Sections, timelineSection(r), mailTableSection(r))
+
 	unknown := Section{Title: "What is not known", List: slices.Clone(r.NotKnown)}
 	if in.Acknowledged.IsZero() && in.WorstLevel() == api.LevelOutage {
 		unknown.List = append(unknown.List, "Nobody has noted whether the provider acknowledged the incident.")
@@ -62,6 +70,7 @@ func summarizeIncident(r api.Report) []string {
 			out = append(out, describeService(r, service))
 		}
 	}
+	out = append(out, describeParties(r)...)
 	if s := describeRegions(r); s != "" && in.WorstLevel() != api.LevelBlind {
 		out = append(out, s)
 	}

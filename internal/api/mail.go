@@ -103,6 +103,10 @@ type Tally struct {
 	LastDelayed   time.Time       `json:"last_delayed,omitzero"` // when the last delayed canary arrived
 	Uncounted     []string        `json:"uncounted,omitempty"`   // regions whose newest results the history lacks
 	Final         bool            `json:"final,omitempty"`       // all regions were counted after the close; lost mail may still turn up
+
+	// Hosts has a sentence for each party of which one host has held the mail, and the others have not. It is
+	// filled in at the close, and in a Report. It is not for the public.
+	Hosts []string `json:"hosts,omitempty"`
 }
 
 // MailSummary words the tally: "12 of 12 delayed, by up to 2 min 37 s (usually 0.1 s); none

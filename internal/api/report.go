@@ -3,6 +3,7 @@ package api
 import (
 	"time"
 
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
 )
@@ -21,11 +22,27 @@ type Report struct {
 	Median   time.Duration `json:"delayed_median_ns,omitempty"` // latency of the delayed canaries
 	NotKnown []string      `json:"not_known"`                   // one sentence each
 
+	// Only for the services of a domain.
+	Lookups []Lookup `json:"lookups,omitempty"` // three for each party, the suspects first
+	Changes []Event  `json:"changes,omitempty"` // of the path, from a day before the onset on; oldest first
+	Bypass  Mail     `json:"bypass,omitzero"`   // the canaries that were sent past the gateway; no other figure counts them
+
 	// How it was measured.
 	Voters   int           `json:"voters"` // regions that watch the service
 	Quorum   int           `json:"quorum"` // how many of them must agree
 	Interval time.Duration `json:"interval_ns"`
 	Deadline time.Duration `json:"deadline_ns"`
+}
+
+// Lookup is a canary in trouble, as one party's support can find it in its logs.
+type Lookup struct {
+	Party   roster.Party  `json:"party"`
+	Host    string        `json:"host"`
+	QueueID string        `json:"queue_id,omitempty"` // none if the host refused it
+	At      time.Time     `json:"at,omitzero"`        // when the host received it
+	Kept    time.Duration `json:"kept_ns,omitempty"`  // until the next host did
+	Canary  probes.ID     `json:"canary"`
+	Fate    Fate          `json:"fate"`
 }
 
 // Finding is one way in which canaries failed, seen from one region.

@@ -1,0 +1,80 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"mailquorum/coordinator/history"
+	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
+	"mailquorum/probes"
+)
+
+// inbound leads from a free account at Google through a gateway to a tenant at Google.
+var inbound = roster.Service{Name: "in", Path: &roster.Path{
+	Parties: []roster.Party{
+		{Kind: roster.Outside, Name: "google"}, {Kind: roster.DNS, Name: "example.com"},
+		{Kind: roster.Gateway, Name: "mimecast"}, {Kind: roster.Mailbox, Name: "google"},
+	},
+	Hosts:  [][]string{{"google.com"}, nil, {"mimecast.com"}, {"google.com"}},
+	Routes: []roster.PathRoute{{Name: "r", Crosses: []int{0, 1, 2, 3}}},
+}}
+
+func rowThrough(outcome probes.Outcome, hosts ...string) history.Row {
+	c := probes.Canary{Service: "in", Route: "r", Outcome: outcome}
+	for _, host := range hosts {
+		c.Hops = append(c.Hops, probes.Hop{By: host, ID: "id"})
+	}
+	return history.Row{Canary: c}
+}
+
+func TestEachHopGoesToItsOwnParty(t *testing.T) {
+	bounced := rowThrough(probes.Bounced)
+	bounced.Server = "192.0.2.1"
+	bounced.QueueID = "id"
+	bounced.Remote = "mx.mimecast.com"
+
+	for want, row := range map[string]history.Row{
+		"outside smtp.google.com, gateway mx.mimecast.com, mailbox mx.google.com": rowThrough(probes.Late, "smtp.google.com", "mx.mimecast.com", "localhost", "mx.google.com", "2002:a05::1"),
+		"outside 192.0.2.1, gateway mx.mimecast.com":                              bounced,
+	} {
+		var got []string
+		for _, v := range findVisits(inbound.Path, row) {
+			got = append(got, fmt.Sprint(v.party.Kind, " ", v.By))
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}
+
+func TestAHostIsNamedOnlyIfChanceCannotExplainIt(t *testing.T) {
+	for _, x := range []struct {
+		hosts []hostCount // of mx0, mx1, ...
+		want  []string
+	}{
+		{[]hostCount{{68, 0}, {44, 44}}, []string{"At Mimecast, all 44 held mails of in went to mx1.mimecast.com; none of 68 at mx0.mimecast.com."}},
+		{[]hostCount{{30, 1}, {44, 44}, {38, 0}}, []string{"At Mimecast, 44 of 45 held mails of in went to mx1.mimecast.com; 1 of 68 at its other hosts."}},
+		{[]hostCount{{68, 0}, {44, 3}}, nil},
+		{[]hostCount{{68, 20}, {44, 24}}, nil},
+		{[]hostCount{{2, 0}, {44, 44}}, nil},
+		{[]hostCount{{44, 44}}, nil},
+	} {
+		f := NewFindings(api.Incident{}, inbound)
+		for i, n := range x.hosts {
+			for k := range n.all {
+				row := rowThrough(probes.Delivered, "smtp.google.com", fmt.Sprintf("mx%d.mimecast.com", i), "mx.google.com")
+				if k < n.held {
+					row.Latency = time.Hour
+				}
+				f.Add(row)
+			}
+		}
+		if got := f.DescribeHosts(); !slices.Equal(got, x.want) {
+			t.Errorf("%v: %q, want %q", x.hosts, got, x.want)
+		}
+	}
+}
