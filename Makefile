@@ -25,7 +25,7 @@ build: go-version ## build the binary, ./mailquorum
 package: go-version ## build deb, rpm, apk and an OCI image for amd64 and arm64 into dist/ (Linux); ARCHES=amd64 FORMATS=deb builds one
 	deploy/package/build.sh
 
-demo: build ## watch the monitor declare an outage of an embedded provider (under 90 s)
+demo: build ## watch two faults wake nobody, and one page name the gateway (about a minute)
 	./mailquorum demo --once
 
 # Some tests wait, so more packages run than there are cores.

@@ -243,10 +243,11 @@ func newDemo() *cobra.Command {
 		Use:   "demo",
 		Short: "Show an outage from the first canary to the resolved page, in one process",
 		Long: `Runs five regions from one file, a mail gateway, three mail providers and a stand-in
-for PagerDuty in this process, with all times scaled down, and tells the story of an
-outage at the gateway. Nothing leaves this host.
+for PagerDuty in this process, with all times scaled down, and tells a story. A region's
+network and an outside provider fail, and nobody is woken. Then the gateway holds mail,
+and one page names it. Nothing leaves this host.
 
-With --once it ends with the story, in under 90 seconds, and exits 0 only if
+With --once it ends with the story, in about a minute, and exits 0 only if
 every step went as expected. On a busy machine it starts again, more slowly.`,
 		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -29,7 +29,7 @@ var screenshots = flag.String("screenshots", "", "write the pictures of TestBrow
 
 // browserFile has one service, whose mail crosses the gateway.
 var browserFile = strings.Replace(storyFile, `domains:
-  example.test: {account: inside, outside: [outside-1, outside-2], gateway: acme}`, `routes:
+  example.test: {account: inside, outside: [outside-1, outside-2], gateway: acme, bypass: canary@tenant.test}`, `routes:
   acme-inbound: {from: outside-1, to: inside, provider: acme, title: Mail from outside, users: Everyone who waits for mail from outside}`, 1)
 
 const browserService = "acme-inbound"
@@ -38,6 +38,11 @@ const browserService = "acme-inbound"
 // the checks. The cluster runs in virtual time, which passes only when the script asks. A slow
 // browser therefore cannot change what the pages say.
 func TestBrowser(t *testing.T) {
+	t.Run("route", func(t *testing.T) { readInBrowser(t, "route", browserFile) })
+	t.Run("domain", func(t *testing.T) { readInBrowser(t, "domain", storyFile) })
+}
+
+func readInBrowser(t *testing.T, scene, file string) {
 	requests := make(chan func(http.Handler)) // waiting for it stops the bubble's clock, since it is made outside
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		answer, done := httptest.NewRecorder(), make(chan struct{})
@@ -51,13 +56,13 @@ func TestBrowser(t *testing.T) {
 	var output []byte
 	var failure error
 	go func() {
-		output, failure = exec.CommandContext(t.Context(), "node", "browser/pages.mjs", server.URL, *screenshots).CombinedOutput()
+		output, failure = exec.CommandContext(t.Context(), "node", "browser/pages.mjs", server.URL, scene, *screenshots).CombinedOutput()
 		server.Close()
 		close(requests)
 	}()
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2026, 12, 15, 2, 48, 0, 0, time.UTC)))
-		w, err := NewWorld(Options{Dir: t.TempDir(), File: browserFile, Transit: time.Second, Version: "demo", Buttons: buttons()})
+		w, err := NewWorld(Options{Dir: t.TempDir(), File: file, Transit: time.Second, Version: "demo", Buttons: buttons()})
 		if err != nil {
 			t.Fatal(err)
 		}

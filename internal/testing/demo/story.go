@@ -24,11 +24,11 @@ const (
 	minSpeed = 2
 )
 
-// pollEvery is how often the story checks the world.
+// pollEvery is how often the story checks the world at maxSpeed.
 const pollEvery = 50 * time.Millisecond
 
 // storyFile is the story's configuration, without its timing.
-const storyFile = File + MoreRegions + `providers:
+var storyFile = strings.Replace(File, "gateway: acme", "gateway: acme, bypass: canary@"+TenantDomain, 1) + MoreRegions + `providers:
   acme: {support: "+44 20 7946 0142, contract AC-5501"}
 `
 
@@ -42,9 +42,11 @@ const (
 	pageRegion = "eu-west" // its status page is shown
 	cutRegion  = "sa-east" // its cable is pulled
 	cutHost    = cutRegion + ".monitor.test"
+
+	failingOutsider = "outside-2.test" // the other one also sends past the gateway
 )
 
-// Story plays one outage in chapters. Each chapter changes the world and checks the
+// Story plays two faults that wake nobody, and one outage, in chapters. Each chapter changes the world and checks the
 // result.
 type Story struct {
 	w       *World
@@ -79,6 +81,11 @@ func (s *Story) AddNotice(node string, n incident.Notice) {
 	s.notices = append(s.notices, noticed{node, n})
 	s.mu.Unlock()
 	if !first || s.tooFast.Load() {
+		return
+	}
+
+	if n.Kind == incident.NoticeOpened && n.Class == api.LevelRoute {
+		s.logEventf("TICKET      %s", n.Text)
 		return
 	}
 	s.logEventf("%-11s %s", strings.ToUpper(string(n.Kind)), n.Text)
@@ -149,12 +156,13 @@ func (s *Story) last(kind incident.NoticeKind) (incident.Notice, bool) {
 // until polls seen, and reports whether it became true in time. limit applies at maxSpeed.
 func (s *Story) until(ctx context.Context, limit time.Duration, seen func() bool) bool {
 	deadline := time.Now().Add(limit * maxSpeed / time.Duration(s.speed))
+	step := pollEvery * maxSpeed / time.Duration(s.speed)
 	for began := time.Now(); !seen(); began = time.Now() {
 		if ctx.Err() != nil || s.tooFast.Load() || began.After(deadline) {
 			return false
 		}
-		time.Sleep(pollEvery)
-		s.stalled = s.stalled || time.Since(began) > 4*pollEvery
+		time.Sleep(step)
+		s.stalled = s.stalled || time.Since(began) > step+3*pollEvery
 	}
 	return true
 }
@@ -187,7 +195,7 @@ func upEverywhere(s api.Service) bool {
 // Play starts the hosts of w, plays the story and returns the checks that failed.
 func (s *Story) Play(ctx context.Context, w *World) []string {
 	s.w = w
-	for _, part := range []func(context.Context){s.playSetup, s.playHealthy, s.playIsolation, s.playOutage, s.playRecovery} {
+	for _, part := range []func(context.Context){s.playSetup, s.playHealthy, s.playIsolation, s.playOutsideFault, s.playOutage, s.playRecovery} {
 		part(ctx)
 		if ctx.Err() != nil {
 			s.failed = append(s.failed, "the story was interrupted")
@@ -224,7 +232,7 @@ func (s *Story) playHealthy(ctx context.Context) {
 }
 
 func (s *Story) playIsolation(ctx context.Context) {
-	s.printHeading("One region's network dies")
+	s.printHeading("A region's network fails")
 	s.w.Hosts[cutRegion].SetDown(true)
 	s.logEventf("pulled the cable of %s", cutRegion)
 	silent := s.until(ctx, 10*time.Second, func() bool {
@@ -237,13 +245,39 @@ func (s *Story) playIsolation(ctx context.Context) {
 	s.pause(ctx, 6*time.Second)
 	s.must(len(s.w.Pager.Incidents()) == 0 && s.count(incident.NoticeOpened) == 0, "nobody is paged for one region's network")
 	s.w.Hosts[cutRegion].SetDown(false)
-	s.logEventf("plugged it in again: nobody was paged")
+	s.logEventf("plugged it in again: nobody was woken")
 	back := s.until(ctx, 25*time.Second, func() bool { return s.w.isShownByAll(upEverywhere) })
 	s.must(back, "%s votes again", cutRegion)
 }
 
+func (s *Story) playOutsideFault(ctx context.Context) {
+	s.printHeading("An outside provider fails")
+	s.w.Outside2.Set(mailtest.Hold)
+	s.logEventf("%s, where we borrow an account, holds all mail", failingOutsider)
+
+	namesIt := func(message string) bool { return strings.Contains(message, "Trouble at "+failingOutsider+":") }
+	told := s.until(ctx, 40*time.Second, func() bool { return slices.ContainsFunc(s.w.Room.Messages(), namesIt) })
+	s.must(told, "a ticket names %s", failingOutsider)
+	s.must(s.w.isShownByAll(isUp), "the domain's mail counts as working")
+
+	s.w.Outside2.Release()
+	s.logEventf("it delivers again")
+	back := s.until(ctx, 40*time.Second, func() bool { return s.w.isShownByAll(upEverywhere) && len(s.openIncidents()) == 0 })
+	s.must(back, "the ticket is closed")
+	s.must(len(s.w.Pager.Incidents()) == 0 && s.count(incident.NoticeOpened) == 0, "nobody is paged for an outside provider")
+	s.logEventf("the chat room was told: nobody was woken")
+}
+
+// openIncidents returns those on the status page, including tickets.
+func (s *Story) openIncidents() (open []api.Incident) {
+	if c := s.pageHost.Load().Parts().Coordinator; c != nil {
+		open = slices.DeleteFunc(c.Status().Incidents, func(in api.Incident) bool { return !in.Closed.IsZero() })
+	}
+	return open
+}
+
 func (s *Story) playOutage(ctx context.Context) {
-	s.printHeading("The gateway accepts mail and delivers nothing")
+	s.printHeading("The gateway holds mail")
 	began := time.Now()
 	s.w.Gateway.Set(mailtest.Hold)
 	s.logEventf("the gateway's queue stops, but it still answers every mail with 250")
@@ -264,12 +298,21 @@ func (s *Story) playOutage(ctx context.Context) {
 	}
 	s.pause(ctx, 4*time.Second)
 	s.must(len(s.w.Pager.Incidents()) == 1, "exactly one page for both directions, not %d", len(s.w.Pager.Incidents()))
+	namesGateway := func(v api.Service) bool { return len(v.Suspects) == 1 && v.Suspects[0].Kind == roster.Gateway }
+	named := s.until(ctx, 10*time.Second, func() bool { return s.w.isShownByAll(namesGateway, Inbound, Outbound) })
+	s.must(named, "the gateway alone is named")
 	s.must(s.count(incident.NoticeOpened) == 1, "one incident, not %d", s.count(incident.NoticeOpened))
+
+	for _, in := range s.openIncidents() {
+		if in.IsDelivery() {
+			s.logEventf("one page, and it says whom to call: %q", in.Headline())
+		}
+	}
 }
 
 func (s *Story) playRecovery(ctx context.Context) {
-	s.printHeading("Delivery resumes")
-	s.logEventf("the gateway delivers again: %d mails wait in its queue", s.w.Gateway.Queue())
+	s.printHeading("The gateway releases it")
+	s.logEventf("the gateway delivers the %d mails in its queue", s.w.Gateway.Queue())
 	released := time.Now()
 	s.w.Gateway.Release()
 	// On a busy machine new mail may be slow for this clock. The incident is then lowered before it closes.

@@ -1,10 +1,10 @@
-// Reads the pages as a person would. TestBrowser runs it: node pages.mjs URL [DIRECTORY FOR PICTURES]
+// Reads the pages as a person would. TestBrowser runs it: node pages.mjs URL route|domain [DIRECTORY FOR PICTURES]
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { chromium } from "playwright-core";
 
-const [baseURL, pictures] = process.argv.slice(2);
+const [baseURL, scene, pictures] = process.argv.slice(2);
 const browser = await chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--disable-gpu"] });
 const errors = []; // of scripts, of the content security policy, and missing files
 
@@ -67,11 +67,12 @@ async function read(name, path, ...patterns) {
   }
 }
 
-const documented = ["status-ok", "status-outage", "status-outage-phone", "incident", "public-ok-phone", "public-outage"];
+const documented = ["status-path", "status-ok", "status-outage", "status-outage-phone", "incident", "public-ok-phone", "public-outage"];
 
 async function photograph(page, name) {
   if (pictures && (documented.includes(name) || process.env.ALL_PICTURES)) {
-    const input = await page.screenshot({ fullPage: true });
+    const clip = name === "status-path" ? { x: 0, y: 0, width: 1280, height: 930 } : undefined; // the README shows only the top
+    const input = await page.screenshot({ fullPage: true, clip });
     writeFileSync(`${pictures}/${name}.png`, execFileSync("pngquant", ["--nofs", "-"], { input }));
   }
 }
@@ -84,6 +85,22 @@ async function pressButton(name) {
 const desktop = await openDevice();
 const phone = await openDevice({ viewport: { width: 360, height: 740 }, colorScheme: "dark", timezoneId: "Asia/Tokyo" });
 const incident = "/incidents/delivery/acme/1";
+
+if (scene === "domain") {
+  await command("wait/5m");
+  await read("status-path-ok", "/", /^Mail flows/, /inbound works, usually 3 s outside · 1 s .* gateway · 1 s Acme mailboxes · 1 s/);
+  await pressButton("Hold the mail");
+  await advanceTo("down");
+  await command("wait/2m");
+  const marked = [/^Mail to and from example.test stops at Acme/, /Contact Acme: \+44/, /gateway · 1 s Acme: at fault/];
+  await read("status-path", "/", ...marked);
+  await read("incident-path", incident, ...marked);
+  await desktop.goto("/public/");
+  assert.doesNotMatch(await readText(desktop), /acme|outside-|tenant|gateway/i);
+  assert.deepEqual(errors, []);
+  await browser.close();
+  process.exit();
+}
 
 await command("wait/2s");
 await read("status-first", "/", /Too early to say/, /Availability: not known yet/);
