@@ -214,7 +214,7 @@ func describeUsers(in api.Incident, about map[string]ServiceInfo) (users []strin
 	var others []string
 	for _, name := range in.Services {
 		if users = appendNew(users, about[name].Users); about[name].Users == "" {
-			others = append(others, cmp.Or(about[name].Title, name))
+			others = appendNew(others, cmp.Or(about[name].Domain, about[name].Title, name))
 		}
 	}
 	if others != nil {

@@ -83,3 +83,16 @@ func TestOfManyDomainsOnlyTheTroubledAreOpen(t *testing.T) {
 		}
 	}
 }
+
+func TestManyServicesAreFolded(t *testing.T) {
+	f := domainOutage(16)
+	for i := range 5 {
+		f.status.Services[i].State = api.Down
+	}
+
+	wantPage(t, f, "/", "42 serviceswork")
+	_, body, _ := get(t, Handler(f, Options{}), "/")
+	if strings.Count(body, `<section class="card trouble`) != 3 || strings.Count(body, `<details class="card trouble`) != 3 {
+		t.Errorf("of six services in trouble, want three folded:\n%s", body)
+	}
+}

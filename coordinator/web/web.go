@@ -52,8 +52,9 @@ type Options struct {
 
 // ServiceInfo describes a service to people. Each field may be empty.
 type ServiceInfo struct {
-	Title string // public: "Mail from outside"
-	Users string // public: who is hit when it fails
+	Title  string // public: "Mail from outside"
+	Domain string // public: the title or name of its domain
+	Users  string // public: who is hit when it fails
 }
 
 // Write lets holders of the token add remarks. Without a token, the API is read-only.

@@ -80,7 +80,11 @@ func (p *process) addPages(a *assembly) {
 	}
 
 	for _, s := range n.File.Services {
-		opt.Services[s.Name] = web.ServiceInfo{Title: s.Title, Users: s.Users}
+		info := web.ServiceInfo{Title: s.Title, Users: s.Users}
+		if s.Path != nil {
+			info.Domain = cmp.Or(n.File.Domains[s.Path.Domain].Title, s.Path.Domain)
+		}
+		opt.Services[s.Name] = info
 	}
 	for name, provider := range n.File.Providers {
 		opt.Support[name] = cmp.Or(provider, &config.Provider{}).Support
