@@ -1,0 +1,26 @@
+package coordinator
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
+)
+
+func TestGaugeNamesTheSuspect(t *testing.T) {
+	parties := []roster.Party{{Kind: roster.Gateway, Name: "acme"}, {Kind: roster.Mailbox, Name: "box"}}
+	var got []string
+	set := func(name string, value float64, labels ...string) {
+		if name == "mailquorum_service_suspect" {
+			got = append(got, fmt.Sprint(labels, value))
+		}
+	}
+
+	collectService(set, api.Service{Name: "in", Path: &roster.Path{Parties: parties}, Suspects: parties[:1]})
+	collectService(set, api.Service{Name: "single-route"})
+	if want := []string{"[in acme gateway] 1", "[in box mailbox] 0"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
