@@ -54,6 +54,8 @@ const (
 	idleNats    = 9.2 // evidence that an exchanger is idle: a chance of 1 in 10,000
 	maxCounted  = 200 // canaries; older ones fade
 	noRecords   = "none"
+
+	maxKept = 30 * time.Second // from an exchanger to the mailbox; slower canaries are not counted
 )
 
 // record notes a value. The first one is no change.
@@ -182,6 +184,9 @@ func (f *Facts) recordEntry(now time.Time, hops []probes.Hop) {
 		return
 	}
 	f.MXUnproven = false
+	if entered := hops[i].At; !entered.IsZero() && hops[len(hops)-1].At.Sub(entered) > maxKept {
+		return // a backlog arrives in a burst, which says nothing about the other exchangers
+	}
 	if f.Exchangers == nil {
 		f.Exchangers = map[string]*exchanger{}
 	}
