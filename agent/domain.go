@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"mailquorum/agent/evidence"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
 	"mailquorum/probes/smtp"
@@ -74,6 +76,16 @@ func (r *route) poolKey() string {
 		return "service " + s.Name
 	}
 	return r.provider
+}
+
+// isRegainingSight reports whether the region cannot vote on mail that crosses an outside provider until this
+// alarmed route has recovered. That provider's trouble opens no incident, and at the plain pace the
+// monitor would stay blind for minutes after it.
+func (r *route) isRegainingSight(answers []answer) bool {
+	s := r.service()
+	return s.Path != nil && s.Path.Direction != roster.Internal && slices.ContainsFunc(answers, func(a answer) bool {
+		return a.question == wire.Delivery && a.service == s.Name && a.Opinion == vote.Unsettled && a.Reason == vote.None
+	})
 }
 
 // recordFacts learns from a canary that has arrived. The caller holds the lock.

@@ -228,12 +228,13 @@ func (v *voter) isStarting(r *route) bool {
 	return v.evidence[r].IsStarting(time.Now())
 }
 
-// isAboutToVoteDown reports whether one of the routes is suspicious and not yet down.
+// isAboutToVoteDown reports whether one of the routes is suspicious and not yet down, or awaits a scan.
 func (v *voter) isAboutToVoteDown(now time.Time, routes []*route) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return slices.ContainsFunc(routes, func(r *route) bool {
-		return v.evidence[r].IsSuspicious(now) && v.evidence[r].Vote(now).Opinion != vote.Down
+		e := v.evidence[r]
+		return e.IsSuspicious(now) && e.Vote(now).Opinion != vote.Down || e.AwaitsScan(e.Vote(now))
 	})
 }
 
@@ -282,7 +283,7 @@ func (v *voter) reportVotes(now time.Time) (votes []wire.Vote) {
 	answers, incidents := v.currentVotes(now), maps.Clone(v.incidents)
 	v.reported = answers
 	for r, e := range v.evidence {
-		r.schedule.setInIncident(incidents[r.provider].Open() && e.IsAlarmed())
+		r.schedule.setInIncident(e.IsAlarmed() && (incidents[r.provider].Open() || r.isRegainingSight(answers)))
 	}
 	v.mu.Unlock()
 	for _, a := range answers {

@@ -7,6 +7,8 @@
 //     the refuser and the hop before it, which it may be right to refuse. Absent mail suspects the
 //     owners of the parts that are not cleared.
 //  4. The fewest parties that explain all failures are named. If several answers are equally short, all are.
+//     Refusals and absent mail are explained apart: a blocklist may refuse the gateway for weeks, and
+//     that must not make it answer for mail that somebody else holds.
 //
 // docs/design/blame.md has the truth table, and the pairs of faults that look like one.
 package blame
@@ -60,19 +62,24 @@ const (
 func Name(path *roster.Path, flows []Flow, mx MX) []roster.PartySet {
 	d := domain{path, flows, mx}
 	suspects := make([]roster.PartySet, len(flows))
-	var failures []roster.PartySet
+	bySymptom := map[Symptom][]roster.PartySet{}
+	var certain []roster.PartySet // failures that show where they are
 	for i, f := range flows {
-		if suspects[i] = d.suspect(f); suspects[i] != 0 {
-			failures = append(failures, suspects[i])
+		suspects[i] = d.suspect(f)
+		if f.Symptom == Refused || f.Symptom == Absent {
+			bySymptom[f.Symptom] = append(bySymptom[f.Symptom], suspects[i])
+		} else if suspects[i] != 0 {
+			certain = append(certain, suspects[i])
 		}
 		if mx == Broken && d.isInbound(f) && suspects[i]&d.dns() != 0 {
-			failures = append(failures, d.dns()) // the lookup fails as well
+			certain = append(certain, d.dns()) // the lookup fails as well
 		}
 	}
 
-	named := fewestParties(len(path.Parties), failures)
-	for i := range suspects {
-		suspects[i] &= named
+	for i, f := range flows {
+		if suspects[i] != 0 {
+			suspects[i] &= fewestParties(len(path.Parties), slices.Concat(certain, bySymptom[f.Symptom]))
+		}
 	}
 	return suspects
 }

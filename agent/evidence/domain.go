@@ -55,7 +55,11 @@ func (l *Local) DomainVotes(now time.Time, services []Service) []Answers {
 		}
 		for _, r := range s.Routes {
 			way, _ := s.Path.Route(r.name)
-			states[i] = append(states[i], &routeState{Route: r, way: way, vote: l.FilterVote(now, r.Vote(now)), account: r.AccountVote(now)})
+			state := &routeState{Route: r, way: way, vote: l.FilterVote(now, r.Vote(now)), account: r.AccountVote(now)}
+			if s.Path != nil && s.Path.Direction == roster.Outbound && r.AwaitsScan(state.vote) {
+				state.vote.Opinion = vote.Unsettled
+			}
+			states[i] = append(states[i], state)
 		}
 	}
 
@@ -74,6 +78,13 @@ func (l *Local) DomainVotes(now time.Time, services []Service) []Answers {
 		}
 	}
 	return answers
+}
+
+// AwaitsScan reports whether v votes down for absent mail, although the mailbox was not read since the first was
+// due. A server whose packets vanish looks like an empty mailbox until a timeout, and at an outside provider that must not page.
+func (r *Route) AwaitsScan(v vote.Vote) bool {
+	usual := time.Duration(r.baseline.median * float64(time.Second))
+	return v.Opinion == vote.Down && v.Reason == vote.Overdue && r.lastRead.Before(v.Since.Add(2*usual))
 }
 
 // newestOnset returns when the last of the routes that fail began to, or zero.

@@ -72,6 +72,7 @@ type Route struct {
 	lastAlarm time.Duration // last vote with an alarm
 
 	unscanned    bool          // no scan has succeeded yet
+	lastRead     time.Time     // when the newest one did
 	scanFailing  time.Duration // since when scans fail, or never
 	scanCredited time.Duration // last scan that counted against scanLimited
 	unreadBefore time.Duration // see SetUnreadBefore
@@ -211,6 +212,7 @@ func (r *Route) RecordScan(now time.Time, err *probes.Error) {
 	n := r.beginUpdate(now)
 	if err == nil {
 		r.scanFailing, r.unscanned = never, false
+		r.lastRead = now
 		r.recordReadable(n)
 		return
 	}

@@ -291,7 +291,11 @@ func (m *Machine) routeText(v verdict.Verdict) string {
 
 	text := "Mail of " + v.Service + " " + what + " on " + plural(len(seen.Routes), "route ", "routes ") + verdict.Names(seen.Routes)
 	if suspects := m.pathOf(v.Service).List(v.Suspects()); suspects != nil {
-		text = "Trouble at " + api.FormatParties(suspects) + ": mail" + strings.TrimPrefix(text, "Mail")
+		names := api.FormatParties(suspects)
+		if suspects[len(suspects)-1].Kind == roster.Outside { // each answers for its own route
+			names = strings.Replace(names, " or ", " and ", 1)
+		}
+		text = "Trouble at " + names + ": mail" + strings.TrimPrefix(text, "Mail")
 	}
 	if reply := refusalText(seen); reply != "" {
 		text += "; " + reply
