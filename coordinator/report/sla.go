@@ -56,7 +56,7 @@ func overviewSection(accounts []account) Section {
 		if a.Provider == wholePath {
 			a.Verdict = ""
 			s.Text = []string{"The row \"" + wholePath + "\" is what the domain's users had: it counts every outage, whoever caused it. " +
-				"Each provider below it is charged only with the minutes for which it alone was named."}
+				"Each provider below it is charged only with the minutes for which it alone was named. Do not add up its credits: several services are often down in the same minutes."}
 		}
 		availability, nines, since := describeAvailability(a.SLA)
 		s.addRow(a.Service, a.Provider, availability, nines, promise, a.Verdict, a.Due)
