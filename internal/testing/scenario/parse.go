@@ -77,7 +77,7 @@ func Parse(name, text string) (*Scenario, error) {
 func (p *parser) read(words []string, late bool) error {
 	s := p.s
 	switch words[0] {
-	case "regions", "coordinators", "services", "timing", "latency", "seed", "day", "begin":
+	case "regions", "coordinators", "services", "domain", "timing", "latency", "seed", "day", "begin":
 		if late {
 			return nil
 		}
@@ -121,6 +121,11 @@ func (p *parser) read(words []string, late bool) error {
 			s.Roster.Services = append(s.Roster.Services, roster.Service{Name: name, Provider: "provider", Credentials: p.credentials})
 			s.Routes = append(s.Routes, strings.Split(routes, ","))
 		}
+	case "domain":
+		if len(words) != 4 || len(s.Roster.Services) > 0 {
+			return errors.New("domain: want its name, its gateway and its mailbox provider, and no other services")
+		}
+		p.addDomain(words[1], words[2], words[3])
 	case "timing":
 		text := strings.ReplaceAll(strings.Join(words[1:], "\n"), "=", ": ")
 		err = yaml.UnmarshalWithOptions([]byte(text), &s.Roster.Timing, yaml.Strict())
@@ -280,7 +285,7 @@ func (p *parser) arguments(e *Effect, words []string) error {
 	return nil
 }
 
-// parseTargets reads regions with commas, each optionally with :SERVICE[/ROUTE].
+// parseTargets reads regions with commas, each optionally with :SERVICE[/ROUTE] or :gateway.
 func (p *parser) parseTargets(word string) ([]target, error) {
 	var out []target
 	r := p.s.Roster
@@ -292,6 +297,10 @@ func (p *parser) parseTargets(word string) ([]target, error) {
 			if t.region < 0 {
 				return nil, fmt.Errorf("no region, and nothing that can happen, is named %q", name)
 			}
+		}
+		if what == "gateway" {
+			out = append(out, p.s.gatewayTargets(t.region)...)
+			continue
 		}
 		if hasService {
 			service, route, hasRoute := strings.Cut(what, "/")

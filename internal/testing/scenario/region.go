@@ -94,11 +94,9 @@ func (g *region) start() {
 	g.life++
 	g.local = evidence.NewLocal(w.timing)
 	g.record = incident.Record{Provider: w.provider}
-	var pool []*evidence.Route
 	g.ticking = false
 	for _, r := range g.all {
 		r.evidence = evidence.NewRoute(w.s.Routes[r.service][r.place], w.timing, len(w.s.Roster.Regions), w.now)
-		pool = append(pool, r.evidence)
 		r.tokens, r.refilled = roster.ConfirmBurst, w.now
 		if r.learned == nil {
 			r.learned = w.learnedState()
@@ -118,7 +116,7 @@ func (g *region) start() {
 		}
 		g.schedule(r)
 	}
-	evidence.Pool(pool)
+	g.poolRoutes()
 	g.repeatEvery(w.timing.Interval/4, g.check)
 	g.tick()
 }

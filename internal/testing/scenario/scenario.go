@@ -10,6 +10,7 @@
 //	regions NAME[@DOMAIN][/ACCOUNTS] ...   who votes; agents of one credential domain share ACCOUNTS
 //	coordinators N                         default 1
 //	services NAME[=ROUTE,ROUTE..] ...      default mail=mx; a region is down for a service when one of its routes is
+//	domain NAME GATEWAY MAILBOXES          instead of services: NAME-inbound, -outbound and -internal, with their path
 //	timing FIELD=DURATION ...              as in the roster
 //	latency DURATION                       median transit of the healthy provider, default 4s (lognormal, sigma 0.6)
 //	seed N                                 default 1
@@ -28,7 +29,7 @@
 //
 // A TIME is a clock time HH:MM[:SS] of the first day, D/HH:MM of day D (1 is the
 // first), or +DURATION since the beginning. WHO is "all" (the default), or regions
-// with commas, each optionally followed by :SERVICE or :SERVICE/ROUTE.
+// with commas, each optionally followed by :SERVICE or :SERVICE/ROUTE, or by :gateway for the routes that cross it.
 package scenario
 
 import (
@@ -133,16 +134,25 @@ type kept struct {
 	route  *route
 }
 
+const firstQueueID = 0x4f0000000
+
 // toCanary returns the canary as an agent's journal would store it.
 func (k kept) toCanary(s *Scenario) Canary {
 	f := k.flight
 	c := probes.Canary{ID: f.id, Service: s.Roster.Services[k.route.service].Name, Route: s.Routes[k.route.service][k.route.place],
 		Sent: f.sent, Outcome: f.outcome, Stage: f.stage, Reply: f.reply, Resolved: f.settled}
+	if s.isWitness(k.route.service, k.route.place) {
+		c.Service = c.Route
+	}
+
+	serial := binary.LittleEndian.Uint64(f.id[:])
 	if f.outcome.HasArrived() {
-		c.Seen, c.Latency = f.settled, f.settled.Sub(f.sent)
+		c.Seen = f.settled
+		c.Latency = f.settled.Sub(f.sent)
+		c.Hops = makeHops(s.Roster.Services[k.route.service].Path, c, serial)
 	}
 	if f.outcome.IsAccepted() && f.fate.err == nil {
-		c.QueueID = fmt.Sprintf("%X", 0x4f0000000+binary.LittleEndian.Uint64(f.id[:]))
+		c.QueueID = fmt.Sprintf("%X", firstQueueID+serial)
 	}
 	if e := f.fate.err; e != nil && e.Outcome == f.outcome && f.reply.Code == 0 {
 		c.Error = e.Stage.String() + ": no answer within " + f.fate.took.String()

@@ -19,13 +19,8 @@ func (g *region) currentVotes() []wire.Vote {
 	g.local.SetBadClock(now, g.skew < -500*time.Millisecond || g.skew > 500*time.Millisecond)
 	g.local.SetStarved(now, w.is(g.i, "starved") != nil)
 	var out []wire.Vote
-	for s, routes := range g.routes {
-		var list []*evidence.Route
-		for _, r := range routes {
-			list = append(list, r.evidence)
-		}
-		delivery, account := g.local.ServiceVotes(now, w.s.Roster.Services[s].Combine, list)
-		for q, v := range []vote.Vote{delivery, account} {
+	for s, a := range g.answers() {
+		for q, v := range []vote.Vote{a.Delivery, a.Account} {
 			q := wire.Question(q)
 			if lie := w.is(g.i, "lies"); lie != nil && q == wire.Delivery {
 				v = vote.Vote{Opinion: opinionNamed(lie.Value), Reason: vote.Missing, Stage: probes.StageTransit, Since: now, Weight: 10}
@@ -57,8 +52,9 @@ func (g *region) currentVotes() []wire.Vote {
 // count counts the scheduled canaries since a time.
 func (g *region) count(service int, since time.Time) (c wire.Count) {
 	for _, r := range g.routes[service] {
+		isWitness := g.w.s.isWitness(service, r.place)
 		for _, f := range r.flights {
-			if f.confirm || f.sent.Before(since) {
+			if f.confirm || f.sent.Before(since) || isWitness {
 				continue
 			}
 			c.Put(f.outcome, 1)

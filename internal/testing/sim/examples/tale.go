@@ -1,7 +1,9 @@
 package main
 
 import (
+	"embed"
 	"fmt"
+	"slices"
 	"time"
 
 	"mailquorum/coordinator"
@@ -19,19 +21,19 @@ import (
 
 // tale is a story with the details that the simulation lacks.
 type tale struct {
-	story    string
-	provider string
-	rule     string       // preset of its SLA
-	zone     string       // of its contract
-	remarks  []api.Remark // that people made
+	name    string       // of its story and its documents
+	remarks []api.Remark // that people made
 }
+
+//go:embed *.txt
+var stories embed.FS
 
 // tales are the stories in docs/examples.
 var tales = []tale{
-	{story: "mimecast-2013", provider: "mimecast", rule: "mimecast", zone: "UTC", remarks: []api.Remark{
+	{name: "mimecast-2013", remarks: []api.Remark{
 		{Kind: api.Acknowledged, Incident: "delivery/mimecast/1", At: time.Date(2013, 5, 16, 12, 15, 0, 0, time.UTC), Author: "jane", Text: "first post on Twitter"},
 	}},
-	{story: "reflexion", provider: "reflexion", rule: "plain", zone: "UTC"},
+	{name: "reflexion"},
 }
 
 // example is a document with the name of its file.
@@ -42,47 +44,44 @@ type example struct {
 
 // examples runs every tale.
 func examples() ([]example, error) {
-	stories, err := scenario.LoadStories()
-	if err != nil {
-		return nil, err
-	}
 	var out []example
 	for _, t := range tales {
-		for _, s := range stories {
-			if s.Name != t.story {
-				continue
-			}
-			all, err := t.tell(s)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", t.story, err)
-			}
-			out = append(out, all...)
+		all, err := t.tell()
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", t.name, err)
 		}
+		out = append(out, all...)
 	}
 	return out, nil
 }
 
 // tell runs the story and reports its first outage, and its month.
-func (t tale) tell(s *scenario.Scenario) ([]example, error) {
+func (t tale) tell() ([]example, error) {
+	text, err := stories.ReadFile(t.name + ".txt")
+	if err != nil {
+		return nil, err
+	}
+	s, err := scenario.Parse(t.name, string(text))
+	if err != nil {
+		return nil, err
+	}
+
 	s.Keep = true
 	s.Roster.Cluster = "example"
-	for i := range s.Roster.Services {
-		s.Roster.Services[i].Provider = t.provider
-	}
 	r := s.Run()
 	if err := r.Err(); err != nil {
 		return nil, err
 	}
 	st := t.buildStore(s, r)
-	month, err := t.month(s, r, st)
+	month, err := evaluateMonth(s, r, st)
 	if err != nil {
 		return nil, err
 	}
-	out := []example{{t.story + "-sla", report.NewSLAReport(s.Begin.Format("2006-01"), month)}}
+	out := []example{{t.name + "-sla", report.NewSLAReport(s.Begin.Format("2006-01"), month)}}
 	all := st.Incidents(1000)
 	for i := len(all) - 1; i >= 0; i-- { // the oldest first
 		if all[i].WorstLevel() == api.LevelOutage {
-			return append(out, example{t.story, report.NewIncidentReport(incidentReport(s, r, all[i]))}), nil
+			return append(out, example{t.name, report.NewIncidentReport(incidentReport(s, r, all[i]))}), nil
 		}
 	}
 	return nil, fmt.Errorf("it has no outage")
@@ -122,7 +121,7 @@ func (t tale) buildStore(s *scenario.Scenario, r *scenario.Result) *store.Store 
 // firstDownVote is when the first region voted down.
 func firstDownVote(s *scenario.Scenario, r *scenario.Result, in api.Incident) time.Time {
 	for _, v := range r.Votes {
-		if s.Roster.Services[v.Service].Name == in.Services[0] && v.Question == wire.Delivery && v.Opinion.String() == "down" && !v.At.Before(in.Onset) {
+		if slices.Contains(in.Services, s.Roster.Services[v.Service].Name) && v.Question == wire.Delivery && v.Opinion.String() == "down" && !v.At.Before(in.Onset) {
 			return v.At
 		}
 	}
@@ -131,10 +130,15 @@ func firstDownVote(s *scenario.Scenario, r *scenario.Result, in api.Incident) ti
 
 // incidentReport answers from the canaries of the story.
 func incidentReport(s *scenario.Scenario, r *scenario.Result, in api.Incident) api.Report {
-	a := report.NewFindings(in)
+	a := report.NewFindings(in, s.Roster.Services...)
+	var bypass api.Mail
 	for _, c := range r.Canaries {
-		if c.Service == in.Services[0] && !c.Sent.Before(in.Onset) && c.Sent.Before(in.MailUntil) {
+		switch {
+		case c.Sent.Before(in.Onset) || !c.Sent.Before(in.MailUntil):
+		case slices.Contains(in.Services, c.Service):
 			a.Add(history.Row{Region: c.Region, Canary: c.Canary})
+		case c.Service == "bypass":
+			bypass = bypass.Add(in.FateOf(in.Services[0], c.Region, c.Outcome, c.Latency), c.Latency)
 		}
 	}
 	var voters []string
@@ -142,59 +146,65 @@ func incidentReport(s *scenario.Scenario, r *scenario.Result, in api.Incident) a
 		voters = append(voters, g.Name)
 	}
 	out := a.BuildReport(voters)
+	out.Bypass = bypass
 	out.Cluster, out.Node, out.Now = s.Roster.Cluster, s.Roster.Coordinators()[0].Name, s.End
 	timing := s.Roster.Timing.WithDefaults()
 	out.Quorum, out.Interval, out.Deadline = roster.QuorumSize(len(voters)), timing.Interval, timing.Deadline
 	return out
 }
 
-// month computes the story's month. Time outside the story counts as up.
-func (t tale) month(s *scenario.Scenario, r *scenario.Result, st *store.Store) ([]api.SLA, error) {
-	rule, ok := sla.FindPreset(t.rule)
-	zone, err := time.LoadLocation(t.zone)
-	if err != nil || !ok {
-		return nil, fmt.Errorf("preset %q, zone %q: %w", t.rule, t.zone, err)
+// evaluateMonth returns the accounts of the story's month. A provider has the preset of its name, if there is one.
+func evaluateMonth(s *scenario.Scenario, r *scenario.Result, st *store.Store) (accounts []api.SLA, err error) {
+	rules := map[string]sla.Rule{}
+	for _, party := range s.Roster.Services[0].Path.Parties {
+		rules[party.Name], _ = sla.FindPreset(party.Name)
 	}
-	rule.Zone = zone
-	from, to := rule.Month(s.Begin.Year(), s.Begin.Month())
-	timing := s.Roster.Timing.WithDefaults()
-	var out []api.SLA
-	for i, service := range s.Roster.Services {
-		var canaries []sla.Canary
-		well := func(from, to time.Time) {
-			for at := from; at.Before(to); at = at.Add(timing.Interval) {
-				for _, g := range s.Roster.VotingRegions(service.Name) {
-					for _, route := range s.Routes[i] {
-						canaries = append(canaries, sla.Canary{Region: g.Name, Route: route, Sent: at, Outcome: probes.Delivered})
+
+	incidents := st.Incidents(1000)
+	for _, service := range s.Roster.Services {
+		m := coordinator.ServiceMonth{
+			Service: service, Year: s.Begin.Year(), Month: s.Begin.Month(), Now: s.Begin.AddDate(0, 1, 0),
+			Quorum: roster.QuorumSize(len(s.Roster.Regions)), Carry: 2 * s.Roster.Timing.WithDefaults().Interval,
+			Rules: rules, Incidents: incidents,
+			Maintenance: func(string) []sla.Span { return nil },
+		}
+		m.Read = func(from, to time.Time) (history.Period, error) {
+			period := readPeriod(s, r, service, from, to)
+			err := report.Counter{Read: r.ReadOutcomes}.MarkDelayed(&period, service.Name, from, to, incidents)
+			return period, err
+		}
+
+		account, err := m.Evaluate()
+		if err != nil {
+			return nil, err
+		}
+		accounts = append(accounts, account)
+	}
+	return accounts, nil
+}
+
+// readPeriod returns a service's canaries in [from, to). Outside the story, all are delivered.
+func readPeriod(s *scenario.Scenario, r *scenario.Result, service roster.Service, from, to time.Time) (p history.Period) {
+	add := func(c sla.Canary) {
+		p.Canaries = append(p.Canaries, c)
+		p.Count.Put(c.Outcome, 1)
+	}
+	addHealthy := func(from, to time.Time) {
+		interval := s.Roster.Timing.WithDefaults().Interval
+		for at := from; at.Before(to); at = at.Add(interval) {
+			for _, g := range s.Roster.Regions {
+				for _, route := range service.Path.Routes {
+					if !route.Witness {
+						add(sla.Canary{Region: g.Name, Route: route.Name, Sent: at, Outcome: probes.Delivered})
 					}
 				}
 			}
 		}
-		well(from, s.Begin)
-		for _, c := range r.Canaries {
-			if c.Service == service.Name && !c.Sent.Before(s.Begin) {
-				canaries = append(canaries, sla.Canary{Region: c.Region, Route: c.Route, Sent: c.Sent, Outcome: c.Outcome})
-			}
-		}
-		well(s.End, to)
-		period := history.Period{Canaries: canaries}
-		for _, c := range canaries {
-			period.Count.Put(c.Outcome, 1)
-		}
-		if err := (report.Counter{Read: r.ReadOutcomes}).MarkDelayed(&period, service.Name, from, to, st.Incidents(1000)); err != nil {
-			return nil, err
-		}
-		account, err := coordinator.ServiceMonth{
-			Service: service, Year: from.Year(), Month: from.Month(), Now: to,
-			Quorum: roster.QuorumSize(len(s.Roster.VotingRegions(service.Name))), Carry: 2 * timing.Interval,
-			Rules: map[string]sla.Rule{t.provider: rule}, Incidents: st.Incidents(1000),
-			Read:        func(_, _ time.Time) (history.Period, error) { return period, nil },
-			Maintenance: func(string) []sla.Span { return nil },
-		}.Evaluate()
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, account)
 	}
-	return out, nil
+
+	lastWhole := s.End.Add(-time.Minute) // later canaries may still be on their way
+	addHealthy(from, s.Begin)
+	_ = r.ReadOutcomes(service.Name, s.Begin, lastWhole, add) // it never fails
+	addHealthy(lastWhole, to)
+	return p
 }
