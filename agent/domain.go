@@ -78,13 +78,12 @@ func (r *route) poolKey() string {
 	return r.provider
 }
 
-// isRegainingSight reports whether the region cannot vote on mail that crosses an outside provider until this
-// alarmed route has recovered. That provider's trouble opens no incident, and at the plain pace the
-// monitor would stay blind for minutes after it.
-func (r *route) isRegainingSight(answers []answer) bool {
+// isRegainingSight reports whether the route's mail arrives again, while the region cannot yet vote on its service.
+// An outside provider's trouble opens no incident, and at the plain pace the monitor would stay blind for minutes after it.
+func (r *route) isRegainingSight(own vote.Vote, answers []answer) bool {
 	s := r.service()
-	return s.Path != nil && s.Path.Direction != roster.Internal && slices.ContainsFunc(answers, func(a answer) bool {
-		return a.question == wire.Delivery && a.service == s.Name && a.Opinion == vote.Unsettled && a.Reason == vote.None
+	return s.Path != nil && s.Path.Direction != roster.Internal && own.Arrived.After(own.Last) && slices.ContainsFunc(answers, func(a answer) bool {
+		return a.question == wire.Delivery && a.service == s.Name && a.Opinion == vote.Unsettled
 	})
 }
 

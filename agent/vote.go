@@ -234,7 +234,7 @@ func (v *voter) isAboutToVoteDown(now time.Time, routes []*route) bool {
 	defer v.mu.Unlock()
 	return slices.ContainsFunc(routes, func(r *route) bool {
 		e := v.evidence[r]
-		return e.IsSuspicious(now) && e.Vote(now).Opinion != vote.Down || e.AwaitsScan(e.Vote(now))
+		return e.IsSuspicious(now) && e.Vote(now).Opinion != vote.Down || e.AwaitsScan(now)
 	})
 }
 
@@ -283,7 +283,7 @@ func (v *voter) reportVotes(now time.Time) (votes []wire.Vote) {
 	answers, incidents := v.currentVotes(now), maps.Clone(v.incidents)
 	v.reported = answers
 	for r, e := range v.evidence {
-		r.schedule.setInIncident(e.IsAlarmed() && (incidents[r.provider].Open() || r.isRegainingSight(answers)))
+		r.schedule.setInIncident(e.IsAlarmed() && (incidents[r.provider].Open() || r.isRegainingSight(e.Vote(now), answers)))
 	}
 	v.mu.Unlock()
 	for _, a := range answers {

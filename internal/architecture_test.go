@@ -21,6 +21,7 @@ const module = "mailquorum/"
 var impure = []string{"net", "net/http", "os", "sync", "log/slog", "database/sql", "go.opentelemetry.io/..."}
 
 var rules = []rule{
+	{"agent/blame", impure, "a name must be the same wherever and whenever it is computed"},
 	{"agent/evidence", impure, "a vote must be the same wherever and whenever it is computed"},
 	{"coordinator/verdict", impure, "all coordinators must reach the same verdict from the same reports"},
 	{"coordinator/incident", impure, "merge is a join: no clock and no I/O may enter it"},
@@ -142,7 +143,7 @@ func TestDependenciesHaveReasons(t *testing.T) {
 }
 
 func TestPurePackagesHaveNoClock(t *testing.T) {
-	for _, pkg := range []string{"agent/evidence", "coordinator/verdict", "coordinator/incident"} {
+	for _, pkg := range []string{"agent/blame", "agent/evidence", "coordinator/verdict", "coordinator/incident"} {
 		b, err := exec.Command("go", "list", "-f", `{{range .GoFiles}}{{$.Dir}}/{{.}} {{end}}`, module+pkg).Output()
 		if err != nil {
 			t.Fatal(err)

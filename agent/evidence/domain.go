@@ -55,11 +55,7 @@ func (l *Local) DomainVotes(now time.Time, services []Service) []Answers {
 		}
 		for _, r := range s.Routes {
 			way, _ := s.Path.Route(r.name)
-			state := &routeState{Route: r, way: way, vote: l.FilterVote(now, r.Vote(now)), account: r.AccountVote(now)}
-			if s.Path != nil && s.Path.Direction == roster.Outbound && r.AwaitsScan(state.vote) {
-				state.vote.Opinion = vote.Unsettled
-			}
-			states[i] = append(states[i], state)
+			states[i] = append(states[i], &routeState{Route: r, way: way, vote: l.FilterVote(now, r.Vote(now)), account: r.AccountVote(now)})
 		}
 	}
 
@@ -80,9 +76,10 @@ func (l *Local) DomainVotes(now time.Time, services []Service) []Answers {
 	return answers
 }
 
-// AwaitsScan reports whether v votes down for absent mail, although the mailbox was not read since the first was
+// AwaitsScan reports whether the route votes down for absent mail, although the mailbox was not read since the first was
 // due. A server whose packets vanish looks like an empty mailbox until a timeout, and at an outside provider that must not page.
-func (r *Route) AwaitsScan(v vote.Vote) bool {
+func (r *Route) AwaitsScan(now time.Time) bool {
+	v := r.Vote(now)
 	usual := time.Duration(r.baseline.median * float64(time.Second))
 	return v.Opinion == vote.Down && v.Reason == vote.Overdue && r.lastRead.Before(v.Since.Add(2*usual))
 }
@@ -208,6 +205,11 @@ func (l *Local) answer(now time.Time, s Service, routes []*routeState) (a Answer
 
 	a.Account = vote.CombineRoutes(roster.Any, accounts)
 	a.Delivery, _ = l.ServiceVotes(now, s.Combine, voting)
+	isOutbound := s.Path != nil && s.Path.Direction == roster.Outbound
+	if isOutbound && a.Delivery.Opinion == vote.Down && slices.ContainsFunc(voting, func(r *Route) bool { return r.AwaitsScan(now) }) {
+		a.Delivery.Opinion = vote.Unsettled
+	}
+
 	if a.Delivery.Opinion == vote.Down {
 		a.Delivery.Suspects = named
 	} else if excused != 0 && (len(voting) == 0 || a.Delivery.Reason == vote.NoData) {
