@@ -42,6 +42,9 @@ type row struct {
 	lasts time.Duration // 0: outageLength if it pages, else ticketLength
 	fault func(b *bubble)
 
+	isShort   bool // make test plays it too
+	isPartial bool // it hits some mail by chance, so there may be further tickets
+
 	page    []string // how the only page begins when the fault ends, and further words of it; nil: no page
 	down    named    // the services with downtime
 	tickets []string // words of each ticket; there are no others
@@ -76,7 +79,7 @@ const (
 var gatewayRows = []row{
 	{name: "healthy", file: bypassFile, fault: func(*bubble) {}},
 	{
-		name: "holds inbound mail", fault: setGateway(mailtest.Hold, mailtest.In), down: named{Inbound: either},
+		name: "holds inbound mail", isShort: true, fault: setGateway(mailtest.Hold, mailtest.In), down: named{Inbound: either},
 		page: []string{inboundStops + atHandover, "with both outside accounts", "Outbound and internal mail work. The MX records are unchanged."},
 	},
 	{
@@ -124,11 +127,12 @@ var gatewayRows = []row{
 		page: []string{outboundStops + "Acme.", "on a blocklist", "zen.spamhaus.org"}, down: named{Outbound: gateway},
 	},
 	{
-		name: "mx1 down", lasts: blindLength, fault: func(b *bubble) { b.Gateway[0].SetDown(true) },
+		name: "mx1 down", lasts: blindLength, fault: func(b *bubble) { b.must(b.Gateway[0].SetSMTPDown(true)) },
 		tickets: []string{"No mail to example.test comes through mx1.gateway.test"},
 	},
 	{
-		name: "mx2 holds", fault: func(b *bubble) { b.Gateway[1].Set(mailtest.Hold, mailtest.In) },
+		name: "mx2 holds", lasts: 4 * time.Minute, isPartial: true, fault: func(b *bubble) { b.Gateway[1].Set(mailtest.Hold, mailtest.In) },
+		tickets: []string{"Mail to example.test is delayed at " + atHandover},
 	},
 }
 
@@ -178,7 +182,7 @@ var tenantRows = []row{
 		tickets: []string{"is refused on route example.test-bypass"},
 	},
 	{
-		name: "junks", fault: setTenant(mailtest.Junk, mailtest.In),
+		name: "junks", lasts: blindLength, fault: setTenant(mailtest.Junk, mailtest.In),
 		tickets: []string{"Trouble at " + either + ": mail of example.test-inbound lands in the junk folder", "SPF result on route example.test-from-outside-1 changed from pass to fail"},
 	},
 }
@@ -187,15 +191,15 @@ var outsideRows = []row{
 	{name: "down", fault: func(b *bubble) { b.Outside1.SetDown(true) }, tickets: []string{outsideTicket}},
 	{name: "SMTP down", fault: func(b *bubble) { b.must(b.Outside1.SetSMTPDown(true)) }, tickets: []string{outsideTicket}},
 	{name: "IMAP down", fault: func(b *bubble) { b.must(b.Outside1.SetIMAPDown(true)) }, tickets: []string{outsideTicket}},
-	{name: "holds", fault: setOutside(mailtest.Hold), tickets: []string{outsideTicket}},
+	{name: "holds", isShort: true, fault: setOutside(mailtest.Hold), tickets: []string{outsideTicket}},
 	{name: "holds outbound mail", fault: setOutside(mailtest.Hold, mailtest.Out), tickets: []string{outsideTicket}},
 	{
-		name: "down, and the gateway holds", lasts: 4 * time.Minute,
+		name: "down, and the gateway holds",
 		fault: func(b *bubble) {
 			b.must(b.Outside1.SetSMTPDown(true))
 			b.Gateway.Set(mailtest.Hold, mailtest.In)
 		},
-		page: []string{inboundStops}, down: named{Inbound: either},
+		page: []string{inboundStops}, down: named{Inbound: "outside-2.test, " + either},
 	},
 	{
 		name: "suspends us, and the gateway holds",
@@ -203,7 +207,7 @@ var outsideRows = []row{
 			b.Outside1.Set(mailtest.RcptReply("550 5.7.1 account suspended"), mailtest.Out)
 			b.Gateway.Set(mailtest.Hold, mailtest.In)
 		},
-		page: []string{inboundStops}, down: named{Inbound: either},
+		page: []string{inboundStops}, down: named{Inbound: "outside-2.test, " + either},
 	},
 	{
 		name: "both down", lasts: blindLength,
@@ -211,9 +215,12 @@ var outsideRows = []row{
 			b.Outside1.SetDown(true)
 			b.Outside2.SetDown(true)
 		},
-		page: []string{"The monitor is blind for example.test-inbound and example.test-outbound", "trouble at outside-1.test and outside-2.test"}, tickets: []string{"Trouble at outside-1.test"},
+		page: []string{"The monitor is blind for example.test-inbound and example.test-outbound", "trouble at outside-1.test and outside-2.test"}, tickets: []string{"Trouble at outside-1.test and outside-2.test: "},
 	},
-	{name: "the only one is down", file: oneOutsideFile, fault: func(b *bubble) { b.Outside1.SetDown(true) }, tickets: []string{outsideTicket}},
+	{
+		name: "the only one is down", file: oneOutsideFile, lasts: ticketLength - 30*time.Second, // with its recovery, less than a blind page takes
+		fault: func(b *bubble) { b.Outside1.SetDown(true) }, tickets: []string{outsideTicket},
+	},
 	{
 		name: "the only one holds", file: oneOutsideFile, fault: setOutside(mailtest.Hold, mailtest.Out),
 		page: []string{inboundStops + "outside-1.test, Acme or tenant.test."}, down: named{Inbound: "outside-1.test, Acme or tenant.test"},
@@ -224,7 +231,12 @@ func TestTruthTable(t *testing.T) {
 	t.Parallel()
 	for party, rows := range map[string][]row{"gateway": gatewayRows, "dns": dnsRows, "tenant": tenantRows, "outside": outsideRows} {
 		for _, r := range rows {
-			t.Run(party+" "+r.name, func(t *testing.T) { inBubble(t, cmp.Or(r.file, File), r.play) })
+			t.Run(party+" "+r.name, func(t *testing.T) {
+				if !r.isShort {
+					skipIfShort(t)
+				}
+				inWorld(t, cmp.Or(r.file, File), r.play)
+			})
 		}
 	}
 }
@@ -233,6 +245,7 @@ func (r row) play(b *bubble) {
 	if r.lasts == 0 && r.page != nil {
 		r.lasts = outageLength
 	}
+	b.startCluster()
 	time.Sleep(3 * time.Minute) // the regions learn what is usual
 	began := time.Now()
 	r.fault(b)
@@ -249,10 +262,11 @@ func (r row) play(b *bubble) {
 	b.awaitResolve()
 	if r.page != nil {
 		b.oneOfEach(b.Pager)
-	} else {
-		b.quiet()
+	} else if alerts := b.Pager.Incidents(); len(alerts) > 0 {
+		b.Errorf("somebody is paged: %+v", alerts)
 	}
 	r.checkDowntime(b)
+	r.checkMinutes(b)
 	if b.Failed() {
 		b.Log(strings.Join(b.Room.Messages(), "\n"))
 	}
@@ -275,9 +289,12 @@ func (b *bubble) newsOf(severity string) (first, all []string) {
 }
 
 func (r row) checkPage(b *bubble) {
-	_, texts := b.newsOf("critical")
 	if r.page == nil {
 		return
+	}
+	_, texts := b.newsOf("critical")
+	if r.down == nil {
+		_, texts = b.newsOf("error") // the monitor is blind
 	}
 	if len(texts) == 0 {
 		b.Error("nobody is paged")
@@ -292,12 +309,37 @@ func (r row) checkPage(b *bubble) {
 
 func (r row) checkTickets(b *bubble) {
 	first, all := b.newsOf("warning")
-	if len(first) != len(r.tickets) {
+	if len(first) != len(r.tickets) && !r.isPartial {
 		b.Errorf("%d tickets, want %d", len(first), len(r.tickets))
 	}
 	for _, words := range r.tickets {
 		if !strings.Contains(strings.Join(all, "\n"), words) {
 			b.Errorf("no ticket says %q", words)
+		}
+	}
+}
+
+// checkMinutes checks the SLA: a service's own account has all minutes of its downtime, a party that is
+// named alone is charged with them, and several that are named share them.
+func (r row) checkMinutes(b *bubble) {
+	now := time.Now()
+	accounts, err := b.coordinator("eu-west").SLA(now.Year(), now.Month())
+	b.must(err)
+
+	check := func(a api.SLA, what string, minutes int, isWanted bool) {
+		if isWanted && (time.Duration(minutes)*time.Minute-r.lasts).Abs() > time.Minute || !isWanted && minutes > 0 {
+			b.Errorf("%s has %d minutes %s at %q, with the suspects %q", a.Service, minutes, what, a.Provider, r.down[a.Service])
+		}
+	}
+	for _, a := range accounts {
+		suspects := strings.ToLower(r.down[a.Service])
+		check(a, "down", a.Down, suspects != "")
+		if r.down == nil && !r.isPartial {
+			check(a, "degraded", a.Degraded, false)
+		}
+		for _, charge := range a.Charges {
+			check(charge, "down", charge.Down, suspects == charge.Provider)
+			check(charge, "shared", charge.Shared, suspects != charge.Provider && strings.Contains(suspects, charge.Provider))
 		}
 	}
 }
