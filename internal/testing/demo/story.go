@@ -255,25 +255,16 @@ func (s *Story) playOutsideFault(ctx context.Context) {
 	s.w.Outside2.Set(mailtest.Hold)
 	s.logEventf("%s, where we borrow an account, holds all mail", failingOutsider)
 
-	namesIt := func(message string) bool { return strings.Contains(message, "Trouble at "+failingOutsider+":") }
-	told := s.until(ctx, 40*time.Second, func() bool { return slices.ContainsFunc(s.w.Room.Messages(), namesIt) })
+	told := s.until(ctx, 40*time.Second, func() bool { return s.w.Room.has("Trouble at " + failingOutsider + ":") })
 	s.must(told, "a ticket names %s", failingOutsider)
 	s.must(s.w.isShownByAll(isUp), "the domain's mail counts as working")
 
 	s.w.Outside2.Release()
 	s.logEventf("it delivers again")
-	back := s.until(ctx, 40*time.Second, func() bool { return s.w.isShownByAll(upEverywhere) && len(s.openIncidents()) == 0 })
+	back := s.until(ctx, 40*time.Second, func() bool { return s.w.Room.has("No route of") && s.w.isShownByAll(upEverywhere) })
 	s.must(back, "the ticket is closed")
 	s.must(len(s.w.Pager.Incidents()) == 0 && s.count(incident.NoticeOpened) == 0, "nobody is paged for an outside provider")
 	s.logEventf("the chat room was told: nobody was woken")
-}
-
-// openIncidents returns those on the status page, including tickets.
-func (s *Story) openIncidents() (open []api.Incident) {
-	if c := s.pageHost.Load().Parts().Coordinator; c != nil {
-		open = slices.DeleteFunc(c.Status().Incidents, func(in api.Incident) bool { return !in.Closed.IsZero() })
-	}
-	return open
 }
 
 func (s *Story) playOutage(ctx context.Context) {
@@ -303,10 +294,9 @@ func (s *Story) playOutage(ctx context.Context) {
 	s.must(named, "the gateway alone is named")
 	s.must(s.count(incident.NoticeOpened) == 1, "one incident, not %d", s.count(incident.NoticeOpened))
 
-	for _, in := range s.openIncidents() {
-		if in.IsDelivery() {
-			s.logEventf("one page, and it says whom to call: %q", in.Headline())
-		}
+	if c := s.w.Coordinators()[pageRegion]; c != nil {
+		in, _ := c.Incident(api.IncidentID(n.Subject, n.First))
+		s.logEventf("one page, and it says whom to call: %q", in.Headline())
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -242,4 +243,9 @@ func (r *Room) Messages() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.messages)
+}
+
+// has reports whether a message contains the text.
+func (r *Room) has(text string) bool {
+	return slices.ContainsFunc(r.Messages(), func(message string) bool { return strings.Contains(message, text) })
 }
