@@ -25,7 +25,7 @@ build: go-version ## build the binary, ./mailquorum
 package: go-version ## build deb, rpm, apk and an OCI image for amd64 and arm64 into dist/ (Linux); ARCHES=amd64 FORMATS=deb builds one
 	deploy/package/build.sh
 
-demo: build ## watch two faults wake nobody, and one page name the gateway (about a minute)
+demo: build ## watch two faults wake nobody, and one page name the gateway (under 2 min)
 	./mailquorum demo --once
 
 # Some tests wait, so more packages run than there are cores.

@@ -247,7 +247,7 @@ for PagerDuty in this process, with all times scaled down, and tells a story. A 
 network and an outside provider fail, and nobody is woken. Then the gateway holds mail,
 and one page names it. Nothing leaves this host.
 
-With --once it ends with the story, in about a minute, and exits 0 only if
+With --once it ends with the story, in under two minutes, and exits 0 only if
 every step went as expected. On a busy machine it starts again, more slowly.`,
 		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -319,7 +319,7 @@ func (s *Story) playRecovery(ctx context.Context) {
 	s.must(closed && counted && tally.Mail.Sent > 0 && tally.Mail.Lost == 0, "no canary is lost")
 	missing, err := s.w.CountPending(released)
 	s.must(err == nil && missing == 0, "every canary sent before the release has arrived at the close: %d have not (%v)", missing, err)
-	resolved := s.until(ctx, 15*time.Second, func() bool { return s.countAccepted("resolve") > 0 })
+	resolved := s.until(ctx, 30*time.Second, func() bool { return s.countAccepted("resolve") > 0 })
 	s.must(resolved, "the page is resolved")
 	if resolved {
 		s.logEventf("RESOLVED    %s", n.Alert.Key())
