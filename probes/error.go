@@ -171,7 +171,7 @@ var refusals = sync.OnceValue(func() []refusal {
 
 		// Codes: RFC 5530 for IMAP, RFC 3463 and RFC 4954 section 6 for SMTP.
 		newRefusal(AuthFailed, "the password has expired: set a new one", `\[expired\]`),
-		newRefusal(AuthFailed, "the server requires TLS first: set tls", `\[privacyrequired\]`),
+		newRefusal(AuthFailed, "the server requires TLS first: set imap_tls", `\[privacyrequired\]`),
 		newRefusal(AuthFailed, "ask the provider's support why it refuses the account", `\[contactadmin\]`),
 		newRefusal(AuthFailed, "the account may not do this", `\[(authorizationfailed|noperm)\]`),
 		newRefusal(AuthFailed, "", `\[authenticationfailed\]`, `^auth (432|53[458])\b`),

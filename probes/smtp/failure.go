@@ -258,9 +258,9 @@ func hintOfError(cfg Config, stage probes.Stage, err error) string {
 	)
 	switch {
 	case cfg.Domain != "" && (errors.Is(err, errNoSTARTTLS) || probes.HintOfCertificate(err) != ""):
-		return "the exchanger has no working TLS: tell its operator, or set tls: opportunistic to fall back to clear text"
+		return "the exchanger has no working TLS: tell its operator"
 	case errors.Is(err, errNoSTARTTLS):
-		return "an attacker may have stripped it; if the server really has none, use its port with tls: implicit (465)"
+		return "an attacker may have stripped it; if the server really has none, use its port with smtp_tls: implicit (465)"
 	case errors.Is(err, errInjected):
 		return "an attacker may be injecting commands"
 	case errors.Is(err, errNoAuth):
