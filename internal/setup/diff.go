@@ -134,6 +134,11 @@ func fingerprint(n *config.Node, r config.NodeRoute, secrets bundle.Secrets, cer
 	route.Provider = ""
 	route.Regions = nil
 	parts := []any{route}
+	for _, s := range n.File.Services {
+		if _, isOnPath := s.Path.Route(r.Name); isOnPath { // its canary shows whether mail crosses that gateway
+			parts = append(parts, s.Path.List(s.Path.Crossed()&s.Path.OfKind(roster.Gateway)))
+		}
+	}
 
 	owners := []string{r.Name}
 	for _, name := range []string{r.From, r.To} {
