@@ -291,7 +291,7 @@ func (c *run) waitForCanary(ctx context.Context, r agent.Route, message probes.M
 			return
 		}
 		res.fail(&probes.Error{Stage: probes.StageTransit, Outcome: probes.Lost, Err: fmt.Errorf("accepted, and not in mailbox %s after %v", r.Mailbox, c.opt.Deadline),
-			Hint: "is " + message.To + " really delivered to that mailbox? Look for a rule that moves the mail, and check the quarantine; with --deadline the check waits longer"})
+			Hint: "a server on the way may hold it: with --deadline the check waits longer. Else, is " + message.To + " really delivered to that mailbox? Look for a rule that moves the mail, and check the quarantine"})
 		c.reportStep(Step{r.Name, probes.StageTransit, c.opt.Deadline, errors.New("not there")})
 	case <-ctx.Done():
 		res.fail(&probes.Error{Stage: probes.StageTransit, Outcome: probes.Unknown, Err: context.Cause(ctx)})

@@ -55,11 +55,15 @@ func readAnswer(cmd *cobra.Command, question, suggestion string, hidden bool) (s
 
 // confirm asks whether to go on. It returns errCancelled unless the answer is yes.
 func confirm(cmd *cobra.Command, question string) error {
-	answer, err := readAnswer(cmd, question+" (y/n)", "y", false)
-	if err != nil || !strings.HasPrefix(strings.ToLower(answer), "y") {
-		return errCancelled
+	for {
+		answer, err := readAnswer(cmd, question+" (y/n)", "y", false)
+		switch answer = strings.ToLower(answer); {
+		case err != nil, answer == "n", answer == "no":
+			return errCancelled
+		case answer == "y", answer == "yes":
+			return nil
+		}
 	}
-	return nil
 }
 
 // byteReader reads one byte at a time, so that a question leaves the next answer unread.
