@@ -209,7 +209,7 @@ func (nf *notifier) checkNeeded(e notify.Event) notify.Need {
 // wait for one.
 func (nf *notifier) addTally(e notify.Event) notify.Event {
 	in, _ := nf.Store.Incident(e.Incident)
-	if in.Mail.Sent == 0 {
+	if in.Mail.Sent == 0 || in.Level == api.LevelRoute || in.Level == api.LevelChange { // these end before their mail is settled
 		return e
 	}
 	details := map[string]any{"test_mails": in.MailSummary()}

@@ -71,7 +71,7 @@ func TestOnlyTheLossOfTLSIsTold(t *testing.T) {
 	h := newHistory()
 	h.arrive(5, through("mx.test", "ESMTPS"))
 	h.arrive(3, through("mx.test", "ESMTP"))
-	h.wantTold(t, "Mail on route in has changed from TLS to clear text: hops without TLS went from 0 to 1.")
+	h.wantTold(t, "Mail on route in travels further in clear text: its hops without TLS went from 0 to 1.")
 
 	h.arrive(3, through("mx.test", "ESMTPS"))
 	h.wantTold(t)

@@ -115,7 +115,16 @@ func (m *Machine) changeTexts(services []string) (texts []string) {
 }
 
 func (m *Machine) describeChange(service string, c vote.Change) string {
-	return c.Describe(cmp.Or(m.pathOf(service), &roster.Path{}).Domain)
+	path := cmp.Or(m.pathOf(service), &roster.Path{})
+	leadsTo := func(records string, kind roster.PartyKind) bool {
+		return slices.ContainsFunc(strings.Fields(records), func(word string) bool { return path.Owners(strings.TrimSuffix(word, ","))&path.OfKind(kind) != 0 })
+	}
+
+	text := c.Describe(path.Domain)
+	if c.Kind == vote.ChangedMX && leadsTo(c.Old, roster.Gateway) && leadsTo(c.New, roster.Mailbox) && !leadsTo(c.New, roster.Gateway) {
+		text += " Mail now goes past " + api.FormatParties(path.List(path.OfKind(roster.Gateway))) + "."
+	}
+	return text
 }
 
 // culpritGroup is the mail that has the same trouble at the same parties.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"mailquorum/coordinator/verdict"
@@ -120,6 +121,14 @@ func (m *Machine) recentChanges(v verdict.Verdict) (texts []string) {
 	return texts
 }
 
+func (m *Machine) listChanges(hit []verdict.Verdict) string {
+	var texts []string
+	for _, v := range hit {
+		texts = append(texts, m.recentChanges(v)...)
+	}
+	return strings.Join(texts, " ")
+}
+
 // updateEpisode opens an episode when its condition has lasted for one service, adds
 // later services, and closes it when all have been well for Timing.CloseHold.
 func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind, check func(service string) condition) []Notice {
@@ -178,6 +187,9 @@ func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind,
 		n.Revision += strconv.Itoa(len(n.Services) + len(e.Notes))
 	}
 	n.Text = m.episodeText(n, hit, onset)
+	if kind == api.SubjectChange {
+		n.Summary = strings.TrimSuffix(m.listChanges(hit), ".")
+	}
 	return []Notice{n}
 }
 

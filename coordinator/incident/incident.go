@@ -61,7 +61,7 @@ type Notice struct {
 	Services     []string       // all that it has hit, sorted
 	Scope        []api.Scope    // what it hits now
 	Downtime     []api.Downtime // when services were down
-	Summary      string         // what fails now, without details; only of a delivery incident
+	Summary      string         // what fails now, without details; of a delivery incident, or what has changed
 	Onset        time.Time      // the first failure of this epoch
 	Recovered    time.Time      // when mail first flowed again; zero until then
 	Happened     time.Time      // when the change was, if this coordinator learned of it much later

@@ -118,6 +118,8 @@ func (m *Machine) findSymptom(x *member) symptom {
 		s = symptom{"has mailboxes that cannot be read", "have mailboxes that cannot be read", "nobody knows whether mail arrives"}
 	case seen.Reason == vote.Unreachable:
 		s = symptom{one: "cannot be reached", many: "cannot be reached"}
+	case seen.Reason == vote.BouncedBack && m.pathOf(x.Service) != nil: // the account that accepted it is not the service
+		s = symptom{one: "has its mail returned", many: "have their mail returned"}
 	case seen.Reason == vote.BouncedBack:
 		s = symptom{one: "accepts mail and then bounces it", many: "accept mail and then bounce it"}
 	}
@@ -239,11 +241,7 @@ func (m *Machine) episodeText(n Notice, hit []verdict.Verdict, since time.Time) 
 		}
 		return strings.Join(texts, " ") + fmt.Sprintf(" This has lasted %s. Nobody is paged.", formatSpan(since, n.At))
 	case api.LevelChange:
-		var texts []string
-		for _, v := range hit {
-			texts = append(texts, m.recentChanges(v)...)
-		}
-		return strings.Join(texts, " ") + " A quorum of regions has seen this."
+		return m.listChanges(hit) + " A quorum of regions has seen this. If it was not planned, see Change in the runbook."
 	}
 
 	var accounts []verdict.Verdict

@@ -142,6 +142,11 @@ func answerState(st api.Status, v api.Service) answer {
 		if len(st.NotWatched) > 0 {
 			a.Headline += asFarAsWatched
 		}
+		for _, in := range st.Incidents {
+			if in.Level == api.LevelChange && in.State == api.IncidentOpen {
+				a.Detail += " " + in.Headline() + "."
+			}
+		}
 	case v.State == api.Blind, v.State == api.Unknown && v.Account != "":
 		a.Headline = "The monitor cannot tell whether mail flows through " + who
 		a.Detail = since + ", too few regions can test it. An outage would go unnoticed. Repair the regions below."

@@ -89,6 +89,12 @@ func TestLatencyLineBreaksWhereNoMailArrived(t *testing.T) {
 	}
 }
 
+func TestGoodNewsSaysWhatHasChanged(t *testing.T) {
+	change := api.Incident{ID: "change/acme/1", Level: api.LevelChange, State: api.IncidentOpen, Summary: "The MX records of a.test changed"}
+	f := fixed{status: api.Status{Services: []api.Service{{Name: "a", State: api.Up}}, Incidents: []api.Incident{change}}}
+	wantPage(t, f, "/", "Test mails arrive through a. The MX records of a.test changed.")
+}
+
 func TestGoodNewsSaysWhatIsNotWatched(t *testing.T) {
 	const sentence = "Mail between a.test and the outside is not watched."
 	f := fixed{status: api.Status{Services: []api.Service{{Name: "a", State: api.Up}}, NotWatched: []string{sentence}}}

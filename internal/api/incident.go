@@ -11,7 +11,7 @@ import (
 )
 
 // Headline says what fails while the incident is open, and is its Title afterwards. It holds no
-// reply, address or node, but it may name any party.
+// reply, address or node, but it may name any party, and MX records.
 func (in Incident) Headline() string {
 	if in.State == IncidentOpen && in.Summary != "" {
 		return in.Summary

@@ -40,7 +40,7 @@ func (c Change) Describe(domain string) string {
 	case IdleExchanger:
 		return fmt.Sprintf("No mail to %s comes through %s any more, although its MX records prefer that host.", domain, c.New)
 	case ClearText:
-		return fmt.Sprintf("Mail on route %s has changed from TLS to clear text: hops without TLS went from %s to %s.", c.Route, c.Old, c.New)
+		return fmt.Sprintf("Mail on route %s travels further in clear text: its hops without TLS went from %s to %s.", c.Route, c.Old, c.New)
 	}
 	return fmt.Sprintf("The %s result on route %s changed from %s to %s.", strings.ToUpper(string(c.Kind)), c.Route, c.Old, c.New)
 }

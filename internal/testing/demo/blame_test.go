@@ -154,7 +154,7 @@ var dnsRows = []row{
 	},
 	{
 		name: "leads past the gateway", lasts: outageLength, fault: func(b *bubble) { b.DNS.SetMX(Domain, tenantHost) },
-		tickets: []string{"changed from 10 mx1.gateway.test, 10 mx2.gateway.test to 10 mail.tenant.test"},
+		tickets: []string{"changed from 10 mx1.gateway.test, 10 mx2.gateway.test to 10 mail.tenant.test. Mail now goes past Acme."},
 	},
 }
 
@@ -311,6 +311,11 @@ func (r row) checkTickets(b *bubble) {
 	first, all := b.newsOf("warning")
 	if len(first) != len(r.tickets) && !r.isPartial {
 		b.Errorf("%d tickets, want %d", len(first), len(r.tickets))
+	}
+	for _, in := range b.coordinator("eu-west").Incidents() {
+		if in.Level == api.LevelChange && !strings.Contains(strings.Join(all, "\n"), in.Headline()) {
+			b.Errorf("the headline %q does not say what has changed", in.Headline())
+		}
 	}
 	for _, words := range r.tickets {
 		if !strings.Contains(strings.Join(all, "\n"), words) {
