@@ -22,7 +22,15 @@ func Mount(dir string) (d *Disk, unmount func() error, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("mounting a lossy disk at %s: %w", dir, err)
 	}
-	return d, server.Unmount, nil
+
+	// A mount namespace that another test makes meanwhile keeps a copy of the mount. Only force ends the server then.
+	return d, func() error {
+		if err := syscall.Unmount(dir, syscall.MNT_FORCE); err != nil {
+			return err
+		}
+		server.Wait()
+		return nil
+	}, nil
 }
 
 // node is a file to the kernel.
