@@ -116,13 +116,15 @@ func (m *Machine) changeTexts(services []string) (texts []string) {
 
 func (m *Machine) describeChange(service string, c vote.Change) string {
 	path := cmp.Or(m.pathOf(service), &roster.Path{})
-	leadsTo := func(records string, kind roster.PartyKind) bool {
-		return slices.ContainsFunc(strings.Fields(records), func(word string) bool { return path.Owners(strings.TrimSuffix(word, ","))&path.OfKind(kind) != 0 })
+	leadsToMailbox := func(records string) bool {
+		return slices.ContainsFunc(strings.Fields(records), func(word string) bool {
+			return path.Owners(strings.TrimSuffix(word, ","))&path.OfKind(roster.Mailbox) != 0
+		})
 	}
 
 	text := c.Describe(path.Domain)
-	if c.Kind == vote.ChangedMX && leadsTo(c.Old, roster.Gateway) && leadsTo(c.New, roster.Mailbox) && !leadsTo(c.New, roster.Gateway) {
-		text += " Mail now goes past " + api.FormatParties(path.List(path.OfKind(roster.Gateway))) + "."
+	if gateway := path.List(path.OfKind(roster.Gateway)); gateway != nil && c.Kind == vote.ChangedMX && leadsToMailbox(c.New) && !leadsToMailbox(c.Old) {
+		text += " Mail now goes past " + api.FormatParties(gateway) + "."
 	}
 	return text
 }

@@ -48,6 +48,8 @@ type row struct {
 	page    []string // how the only page begins when the fault ends, and further words of it; nil: no page
 	down    named    // the services with downtime
 	tickets []string // words of each ticket; there are no others
+
+	slack time.Duration // by which the downtime may differ from the fault's length; 0: a minute
 }
 
 // named has the suspects by service.
@@ -161,7 +163,17 @@ var dnsRows = []row{
 var allAtTenant = named{Inbound: tenant, Outbound: tenant, Internal: tenant}
 
 var tenantRows = []row{
-	{name: "down", fault: func(b *bubble) { b.Tenant.SetDown(true) }, page: []string{allStop + "tenant.test."}, down: allAtTenant},
+	{
+		name: "down", page: []string{allStop + "tenant.test."}, down: allAtTenant,
+		fault: func(b *bubble) {
+			b.closeSMTP()
+			b.must(b.Tenant.SetIMAPDown(true))
+		},
+	},
+	{
+		name: "drops all packets", fault: func(b *bubble) { b.Tenant.SetDown(true) }, page: []string{allStop + "tenant.test."}, down: allAtTenant,
+		slack: 2 * time.Minute, // a submission that hangs until the repair counts as a success
+	},
 	{name: "holds", fault: setTenant(mailtest.Hold), page: []string{allStop + "tenant.test."}, down: allAtTenant},
 	{name: "SMTP down", fault: (*bubble).closeSMTP, page: []string{allStop + "tenant.test."}, down: allAtTenant},
 	{name: "defers after the message", fault: setTenant(mailtest.DeferData), page: []string{allStop + "tenant.test."}, down: allAtTenant},
@@ -242,6 +254,7 @@ func TestTruthTable(t *testing.T) {
 }
 
 func (r row) play(b *bubble) {
+	r.slack = cmp.Or(r.slack, time.Minute)
 	if r.lasts == 0 && r.page != nil {
 		r.lasts = outageLength
 	}
@@ -332,7 +345,7 @@ func (r row) checkMinutes(b *bubble) {
 	b.must(err)
 
 	check := func(a api.SLA, what string, minutes int, isWanted bool) {
-		if isWanted && (time.Duration(minutes)*time.Minute-r.lasts).Abs() > time.Minute || !isWanted && minutes > 0 {
+		if isWanted && (time.Duration(minutes)*time.Minute-r.lasts).Abs() > r.slack || !isWanted && minutes > 0 {
 			b.Errorf("%s has %d minutes %s at %q, with the suspects %q", a.Service, minutes, what, a.Provider, r.down[a.Service])
 		}
 	}
@@ -349,14 +362,14 @@ func (r row) checkMinutes(b *bubble) {
 	}
 }
 
-// checkDowntime checks that each coordinator has booked the length of the fault, give or take a minute, on the suspects.
+// checkDowntime checks that each coordinator has booked the length of the fault on the suspects.
 func (r row) checkDowntime(b *bubble) {
 	for region, c := range b.Coordinators() {
 		got := named{}
 		for _, in := range c.Incidents() {
 			for _, d := range in.Downtime {
 				got[d.Service] += api.FormatParties(d.Suspects)
-				if length := d.To.Sub(d.From); (length - r.lasts).Abs() > time.Minute {
+				if length := d.To.Sub(d.From); (length - r.lasts).Abs() > r.slack {
 					b.Errorf("at %s, %s was down for %v, want %v", region, d.Service, length, r.lasts)
 				}
 			}
