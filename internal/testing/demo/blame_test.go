@@ -164,7 +164,8 @@ var allAtTenant = named{Inbound: tenant, Outbound: tenant, Internal: tenant}
 
 var tenantRows = []row{
 	{
-		name: "down", page: []string{allStop + "tenant.test."}, down: allAtTenant,
+		name: "down", down: allAtTenant,
+		page: []string{"Mail from and within example.test stops at tenant.test. Mail to example.test cannot be read at tenant.test."},
 		fault: func(b *bubble) {
 			b.closeSMTP()
 			b.must(b.Tenant.SetIMAPDown(true))

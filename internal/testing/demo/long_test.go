@@ -74,8 +74,8 @@ func TestPolicyAndThrottlingAreNoOutage(t *testing.T) {
 			})
 		})
 		b.within(15*time.Minute, "account ticket", func() bool { return len(b.of(incident.NoticeOpened, api.SubjectAccount)) > 0 })
-		b.Tenant.Set(mailtest.Defer) // 451 4.7.1
-		time.Sleep(3 * time.Minute)  // not yet Timing.Blind in all
+		b.Tenant.Set(mailtest.RcptReply("451 4.7.1 Rate limit exceeded"))
+		time.Sleep(3 * time.Minute) // not yet Timing.Blind in all
 		b.quiet()
 		b.within(4*time.Minute, "page", func() bool { return len(b.Pager.Incidents()) > 0 })
 		b.Tenant.Set(mailtest.Normal)
