@@ -7,7 +7,7 @@ export CGO_ENABLED ?= 0
 export RAPID_SEED ?= 1
 
 .PHONY: help go-version build package demo test race lint integration integration-install release-check cluster race-all \
-	exim postgres prometheus partitions timing packaging browser soak crash powercut bench bench-mesh bench-real fuzz search planted sim examples clean
+	exim postgres prometheus partitions truth-table timing packaging browser soak crash powercut bench bench-mesh bench-real fuzz search planted sim examples clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -58,6 +58,7 @@ EXIM = TestOutcomesExim
 POSTGRES = TestBooksInPostgres|TestDatabaseAway
 PROMETHEUS = TestPromtool|TestDashboardsAndAlerts|TestRealAlertmanager
 PARTITIONS = TestPartitions
+TRUTH_TABLE = TestTruthTable
 TIMING = TestDefaultTiming
 PACKAGING = TestAnsible|TestImage|TestPackagesAreReproducible
 
@@ -66,9 +67,9 @@ integration-install:
 	$(LAB)/host.sh install
 
 integration: integration-install ## play outages and kills on real servers, and the package on three hosts (Debian and root: installs Postfix, Dovecot, dnsmasq and nftables, and a small Debian into /var/cache/mailquorum-test)
-	$(REAL) -skip '^($(EXIM)|$(POSTGRES)|$(PROMETHEUS)|$(PARTITIONS)|$(TIMING)|$(PACKAGING)|TestSoak)$$'
+	$(REAL) -skip '^($(EXIM)|$(POSTGRES)|$(PROMETHEUS)|$(PARTITIONS)|$(TRUTH_TABLE)|$(TIMING)|$(PACKAGING)|TestSoak)$$'
 
-RELEASE_CHECKS = demo cluster race-all exim postgres prometheus partitions timing packaging browser crash powercut soak search fuzz planted sim
+RELEASE_CHECKS = demo cluster race-all exim postgres prometheus partitions truth-table timing packaging browser crash powercut soak search fuzz planted sim
 release-check: ## run all that the gate (.ci/run) leaves out, even after a failure (hours; Debian and root); each part is a target too
 	$(MAKE) -j1 --keep-going $(RELEASE_CHECKS)
 
@@ -93,6 +94,9 @@ prometheus: integration-install ## check the dashboards and alert rules in Prome
 
 partitions: integration-install ## cut five regions apart in six ways, around an outage
 	$(REAL) -run '^($(PARTITIONS))$$'
+
+truth-table: integration-install ## break each party on a domain's path on real servers, and check who is named; make integration plays three more such faults
+	$(REAL) -run '^($(TRUTH_TABLE))$$'
 
 timing: integration-install ## measure the time to the page on real servers, with the default timing
 	$(REAL) -run '^($(TIMING))$$'

@@ -25,7 +25,7 @@
 #   internet.sh PARTY SWITCH...      any command of provider.sh. WHO may also be
 #                                    in (from other domains), out (to them) or gateway (from its addresses)
 #   internet.sh dns STATE            of customer.test: normal | no-mx (the web host remains) |
-#                                    expired | a host of the lab, as its only MX
+#                                    expired | backup (mx1 is preferred) | a host of the lab, as its only MX
 #   internet.sh heal                 ends all faults and releases held mail; deferred mail waits for its retry
 # PARTY: outside second tenant mx1 mx2 gateway (both).
 #   internet.sh gateway hold in
@@ -33,7 +33,7 @@
 #
 # LAB (internet) names the namespaces and /dev/shm/$LAB; labs run side by side.
 # LAB_SPEED (1) divides Postfix's default waits: 30 s to connect, retries after 300 to 4000 s.
-# Not modelled: DNS caches, SPF and DKIM, TLS between the servers.
+# Not modelled: DNS caches, SPF and DKIM.
 set -euo pipefail
 export LAB=${LAB:-internet} PATH=$PATH:/usr/sbin:/sbin
 HERE=$(dirname "$(realpath "$0")")
@@ -59,6 +59,7 @@ settings() { # SERVER: what differs from a provider that is alone
 		default_transport=smtp
 		disable_dns_lookups=no
 		smtp_host_lookup=dns
+		smtp_tls_security_level=may
 		smtp_bind_address=${IP[$1]}
 		smtpd_relay_restrictions=permit_mynetworks,permit_sasl_authenticated,reject_unauth_destination
 		smtpd_sender_restrictions=permit_mynetworks,permit_sasl_authenticated,reject_unknown_sender_domain
@@ -76,8 +77,9 @@ settings() { # SERVER: what differs from a provider that is alone
 dns() { # STATE
 	local p mx
 	case $1 in
-	normal) mx="mx1.gateway.test mx2.gateway.test" ;;
-	*.test) mx=$1 ;;
+	normal) mx="mx1.gateway.test,10 mx2.gateway.test,10" ;;
+	backup) mx="mx1.gateway.test,10 mx2.gateway.test,20" ;;
+	*.test) mx=$1,10 ;;
 	no-mx | expired) mx= ;;
 	*) die "no such state: $1" ;;
 	esac
@@ -88,7 +90,7 @@ dns() { # STATE
 		echo "address=/service.test/pagerduty.com/slack.com/$SERVICES"
 		for p in outside second tenant; do echo "mx-host=$p.test,mail.$p.test,10"; done
 		for p in mx1 mx2; do echo "mx-host=gateway.test,$p.gateway.test,10"; done
-		for p in $mx; do echo "mx-host=customer.test,$p,10"; done
+		for p in $mx; do echo "mx-host=customer.test,$p"; done
 		[[ $1 == expired ]] || echo "host-record=customer.test,$WEB"
 	} >"$L/dns.new"
 	! cmp -s "$L/dns.new" "$L/dns.conf" || return 0

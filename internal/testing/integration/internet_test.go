@@ -11,6 +11,24 @@ import (
 	"mailquorum/agent/check"
 )
 
+// gatewayFile is the README's kind of file, with the lab's names and the default timing.
+const gatewayFile = `accounts:
+  inside:    {username: agent1@customer.test, smtp: mail.tenant.test, imap: mail.tenant.test}
+  outside-1: {username: agent1@outside.test, smtp: mail.outside.test, imap: mail.outside.test}
+  outside-2: {username: agent1@second.test, smtp: mail.second.test, imap: mail.second.test}
+domains:
+  customer.test: {account: inside, outside: [outside-1, outside-2], gateway: mimecast}
+destinations:
+  on-call: {type: pagerduty}
+  room:    {type: slack, allow: ` + labAllow + `}
+alerts: {page: [on-call, room], ticket: [room]}
+regions:
+  eu-west:  {address: mon1.monitor.test}
+  us-east:  {address: mon2.monitor.test}
+  ap-south: {address: mon3.monitor.test}
+  sa-east:  {}
+`
+
 // TestLabSwitches: each switch of the laboratory hits the mail that it names, and no other. Refusals show
 // that at once, so the test waits for no deadline.
 func TestLabSwitches(t *testing.T) {

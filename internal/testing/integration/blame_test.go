@@ -1,0 +1,323 @@
+//go:build integration
+
+package integration
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/config"
+	"mailquorum/internal/vote"
+)
+
+// The suspects, as the alerts name them. init finds the gateway's name by the MX.
+const (
+	gateway = "gateway.test"
+	tenant  = "tenant.test"
+	either  = gateway + " or " + tenant
+	dns     = "the DNS of customer.test"
+)
+
+// The services that init's file gives.
+const (
+	inbound  = "customer.test-inbound"
+	outbound = "customer.test-outbound"
+	internal = "customer.test-internal"
+)
+
+// Words of the alerts.
+const (
+	inboundStops  = "Mail to customer.test stops at "
+	bothStop      = "Mail to and from customer.test stops at "
+	allStop       = "Mail to, from and within customer.test stops at "
+	atHandover    = gateway + ", or where " + tenant + " takes it over."
+	outsideTicket = "Trouble at outside.test: "
+	mxTicket      = "The MX records of customer.test changed"
+	idleTicket    = "No mail to customer.test comes through mx1.gateway.test"
+)
+
+// row is a fault on the path, and what must come of it. internal/testing/demo plays the same table in
+// virtual time. Here the rule meets the bounces and Received fields of real servers.
+type row struct {
+	name                string
+	before, fault, mend string // shell commands, in which lab is internet.sh; heal follows mend
+
+	hasBypass bool
+	learns    bool // the regions must first learn which exchangers are usual
+	keepsMail bool // every canary arrives in the end
+	isPartial bool // it hits some mail by chance, so there may be a page and further tickets
+
+	page    []string // words of the only page; nil: no page
+	down    named    // the services with downtime
+	tickets []string // words of each ticket; there are no others
+}
+
+// named has the suspects by service.
+type named map[string]string
+
+var allAtTenant = named{inbound: tenant, outbound: tenant, internal: tenant}
+
+// TestBlame plays the rows that the gate has time for.
+func TestBlame(t *testing.T) {
+	playRows(t, []row{
+		{
+			name: "gateway holds inbound mail, bypass", fault: "lab gateway hold in", hasBypass: true, keepsMail: true,
+			page: []string{inboundStops + gateway + "."}, down: named{inbound: gateway},
+		},
+		{
+			name: "gateway refuses all", fault: "lab gateway answer '550 5.7.1 no'",
+			page: []string{bothStop + gateway + ".", "replies 550 5.7.1"}, down: named{inbound: gateway, outbound: gateway},
+		},
+		{name: "outside down", fault: "lab outside down", tickets: []string{outsideTicket}},
+	})
+}
+
+// TestTruthTable plays the other rows.
+func TestTruthTable(t *testing.T) {
+	playRows(t, slices.Concat(gatewayRows, dnsRows, tenantRows, outsideRows))
+}
+
+var gatewayRows = []row{
+	{
+		name: "gateway holds inbound mail", fault: "lab gateway hold in", keepsMail: true,
+		page: []string{inboundStops + atHandover, "The MX records are unchanged."}, down: named{inbound: either},
+	},
+	{
+		name: "gateway down", fault: "lab gateway down",
+		page: []string{bothStop + either + "."}, down: named{inbound: either, outbound: either},
+	},
+	{
+		name: "gateway knows no user", fault: "lab gateway answer '550 5.1.1 no' in",
+		page: []string{inboundStops + gateway + ".", "replies 550 5.1.1"}, down: named{inbound: gateway},
+	},
+	{
+		name:  "gateway has dropped the domain",
+		fault: "lab gateway set virtual_mailbox_domains=", mend: "lab gateway set virtual_mailbox_domains=customer.test",
+		page: []string{inboundStops + gateway + ".", "Relay access denied"}, down: named{inbound: gateway},
+	},
+	{
+		name: "gateway defers all, bypass", fault: "lab gateway defer", hasBypass: true,
+		page: []string{bothStop + gateway + "."}, down: named{inbound: gateway, outbound: gateway},
+	},
+	{
+		name: "gateway is listed", fault: "lab outside answer '554 5.7.1 blocked using zen.spamhaus.org' gateway",
+		tickets: []string{"on a blocklist: the server mail.outside.test replies 554 5.7.1"},
+	},
+	{
+		name: "gateway junks", fault: "lab gateway junk in",
+		tickets: []string{"Trouble at " + either + ": mail of " + inbound + " lands in the junk folder"},
+	},
+	{name: "gateway loses TLS", fault: "lab gateway set smtpd_tls_security_level=none", tickets: []string{"from TLS to clear text"}},
+	{
+		// Senders wait a tenth of the deadline for a connection, as they do with the default timing.
+		name: "mx1 down", before: "for p in outside second tenant; do lab $p set smtp_connect_timeout=6s; done",
+		fault: "lab mx1 down", learns: true, tickets: []string{idleTicket},
+	},
+	{name: "preferred MX down", before: "lab dns backup", fault: "lab mx1 smtp-down", learns: true, tickets: []string{idleTicket}},
+	{name: "mx2 holds", fault: "lab mx2 hold in", learns: true, isPartial: true, tickets: []string{"mx2.gateway.test"}},
+}
+
+var dnsRows = []row{
+	{
+		name: "no MX", fault: "lab dns no-mx", tickets: []string{mxTicket},
+		page: []string{inboundStops + dns + ".", "to none"}, down: named{inbound: dns},
+	},
+	{
+		name: "MX typo", fault: "lab dns mx1.gatewya.test", tickets: []string{mxTicket},
+		page: []string{inboundStops + dns + ".", "to 10 mx1.gatewya.test"}, down: named{inbound: dns},
+	},
+	{
+		name: "domain expired", fault: "lab dns expired", tickets: []string{mxTicket},
+		page: []string{bothStop + dns + "."}, down: named{inbound: dns, outbound: dns},
+	},
+}
+
+var tenantRows = []row{
+	{name: "tenant down", fault: "lab tenant down", page: []string{allStop + tenant + "."}, down: allAtTenant},
+	{name: "tenant holds", fault: "lab tenant hold", keepsMail: true, page: []string{allStop + tenant + "."}, down: allAtTenant},
+	{name: "tenant SMTP down", fault: "lab tenant smtp-down", page: []string{allStop + tenant + "."}, down: allAtTenant},
+	{name: "tenant defers after the message", fault: "lab tenant defer-data", page: []string{allStop + tenant + "."}, down: allAtTenant},
+}
+
+var outsideRows = []row{
+	{name: "outside holds", fault: "lab outside hold", tickets: []string{outsideTicket}},
+	{name: "outside holds outbound mail", fault: "lab outside hold out", tickets: []string{outsideTicket}},
+	{name: "outside SMTP down", fault: "lab outside smtp-down", tickets: []string{outsideTicket}},
+	{name: "outside IMAP down", fault: "lab outside imap-down", tickets: []string{outsideTicket}},
+}
+
+func playRows(t *testing.T, rows []row) {
+	t.Parallel()
+	for _, r := range rows {
+		t.Run(r.name, func(t *testing.T) {
+			t.Parallel()
+			r.play(startLab(t))
+		})
+	}
+}
+
+func (r row) play(l *lab) {
+	l.Cleanup(func() {
+		l.Logf("the room heard:\n%s", strings.Join(l.findNews(""), "\n"))
+	})
+	l.runLines(r.before)
+	c := startFromInit(l, r.hasBypass)
+	if r.learns {
+		c.awaitDeliveries(100) // over twenty inbound canaries in each region
+	}
+	c.wantNoPage()
+
+	c.runLines(r.fault)
+	if r.page != nil {
+		c.awaitOnePage(open)
+		c.awaitNews("critical", r.page...)
+		c.awaitDowntime(r.down)
+	}
+	for _, words := range r.tickets {
+		c.awaitNews("warning", words)
+	}
+
+	c.runLines(r.mend)
+	c.heal()
+	c.runLines("for p in outside second tenant gateway; do lab $p release; done") // retries deferred mail
+	c.awaitVotes(vote.Up)
+	if !r.isPartial {
+		r.checkOutcome(c)
+	}
+}
+
+func (r row) checkOutcome(c *cluster) {
+	if r.page == nil {
+		c.wantNoPage()
+	} else {
+		c.awaitOnePage(resolved)
+	}
+	c.awaitDowntime(r.down)
+
+	if r.keepsMail {
+		in := c.awaitIncident("delivery/"+gateway+"/1", "is counted", func(in api.Incident) bool { return in.Final && in.Mail.Awaited == 0 })
+		if m := in.Mail; m.Delayed == 0 || m.OnTime+m.Delayed != m.Sent {
+			c.Errorf("want all mail arrived, and some of it delayed: %+v", m)
+		}
+	}
+
+	for _, ticket := range c.findNews("warning") {
+		isWanted := slices.ContainsFunc(r.tickets, func(words string) bool { return strings.Contains(ticket, words) })
+		if !isWanted && !strings.Contains(ticket, "update") {
+			c.Errorf("a further ticket: %s", ticket)
+		}
+	}
+}
+
+// startFromInit runs init on the first host, adds two regions and a chat room to its file, and waits until all vote up.
+func startFromInit(l *lab, hasBypass bool) *cluster {
+	l.Helper()
+	c := &cluster{lab: l, dir: room(l)}
+	c.program = build(l, c.dir)
+	enter := func(line string) string {
+		cmd := l.command(placeOf(regions[0]), append([]string{c.program}, strings.Fields(line)...)...)
+		cmd.Dir = c.dir
+		cmd.Env = append(cmd.Env, "PASSWORD="+passwordOf("agent1"), "KEY="+routingKey)
+		return mustRun(l, cmd)
+	}
+	start := func(region string, args ...string) {
+		l.startDaemon(region, l.command(placeOf(region), append([]string{c.program, "run"}, args...)...))
+	}
+
+	file := c.path(config.FileName)
+	line := fmt.Sprintf("init --config %s --region %s --pagerduty-key env:KEY --no-controls --deadline %v", file, regions[0], patience)
+	const account = " --%[1]suser agent1@%[2]s --%[1]spassword env:PASSWORD --%[1]ssmtp %[3]s --%[1]simap %[3]s"
+	line += fmt.Sprintf(account, "", "customer.test", "mail.tenant.test")
+	line += fmt.Sprintf(account, "outside-", "outside.test", "mail.outside.test")
+	line += fmt.Sprintf(account, "outside2-", "second.test", "mail.second.test")
+	if hasBypass {
+		line += " --bypass agent1@tenant.test"
+	}
+	enter(line)
+	start(regions[0], "--config", file)
+	l.awaitStatus(regions[0], "answers", func(api.Status) bool { return true })
+
+	putFile(l.T, c.path(config.SecretsDir, "room"), chatURL)
+	c.writeFile(strings.NewReplacer(
+		"\ndestinations:\n", "\ndestinations:\n  room: {type: slack, allow: "+labAllow+"}\n",
+		"{page: [on-call]}\n", "{page: [on-call, room], ticket: [room]}\n"+threeRegions+controls+quickTiming,
+	).Replace(getFile(l.T, file)))
+	enter("region add --wait " + patience.String())
+	for _, region := range regions[1:3] {
+		start(region, "--join", c.path(region+".join"), "--config", c.path(region, config.FileName))
+	}
+
+	enter("apply --wait " + patience.String())
+	c.awaitVotes(vote.Up)
+	return c
+}
+
+// runLines runs shell commands, in which lab is internet.sh.
+func (l *lab) runLines(lines string) {
+	l.Helper()
+	l.set("run", "bash", "-ec", `lab() { ./internet.sh "$@"; }; `+lines)
+}
+
+// awaitDeliveries waits until the tenant has delivered n mails.
+func (l *lab) awaitDeliveries(n int) {
+	l.Helper()
+	within(l.T, patience, fmt.Sprint(n, " deliveries"), func() string {
+		if got := strings.Count(getFile(l.T, l.path("tenant/log/delivery.log")), "stored mail"); got < n {
+			return fmt.Sprint(got)
+		}
+		return ""
+	})
+}
+
+// findNews returns the room's messages of a severity, oldest first and without reminders.
+func (l *lab) findNews(severity string) (texts []string) {
+	for _, body := range l.chat.find() {
+		var message struct{ Text string }
+		if err := json.Unmarshal([]byte(body), &message); err != nil {
+			l.Fatal(err)
+		}
+
+		marks, _, _ := strings.Cut(message.Text, ": ")
+		if strings.Contains(marks, severity) && !strings.Contains(message.Text, "the alert is still open") {
+			texts = append(texts, message.Text)
+		}
+	}
+	return texts
+}
+
+// awaitNews waits for a message of a severity that holds all these words.
+func (l *lab) awaitNews(severity string, words ...string) {
+	l.Helper()
+	within(l.T, patience, fmt.Sprintf("a %s message with %q", severity, words), func() string {
+		if !slices.ContainsFunc(l.findNews(severity), func(text string) bool { return findMissing(text, words...) == "" }) {
+			return "none came"
+		}
+		return ""
+	})
+}
+
+// awaitDowntime waits until each coordinator has booked one downtime for each of these services, and no other.
+func (c *cluster) awaitDowntime(want named) {
+	c.Helper()
+	for _, region := range c.coordinators() {
+		within(c.T, patience, fmt.Sprintf("in %s, the downtime names %v", region, want), func() string {
+			incidents, err := fetch[[]api.Incident](c.lab, region, "/api/v1/incidents")
+			got := named{}
+			for _, in := range incidents {
+				for _, d := range in.Downtime {
+					got[d.Service] += api.FormatParties(d.Suspects)
+				}
+			}
+
+			if err != nil || !maps.Equal(got, want) {
+				return fmt.Sprint(got, err)
+			}
+			return ""
+		})
+	}
+}
