@@ -50,7 +50,7 @@ type row struct {
 	hasBypass bool
 	learns    bool // the regions must first learn which exchangers are usual
 	keepsMail bool // every canary arrives in the end
-	isPartial bool // it hits some mail by chance, so there may be a page and further tickets
+	isPartial bool // it hits some mail by chance, so its downtime and further tickets vary
 
 	page    []string // words of the only page; nil: no page
 	down    named    // the services with downtime
@@ -106,20 +106,21 @@ var gatewayRows = []row{
 	},
 	{
 		name: "gateway is listed", fault: "lab outside answer '554 5.7.1 blocked using zen.spamhaus.org' gateway",
-		tickets: []string{"on a blocklist: the server mail.outside.test replies 554 5.7.1"},
+		tickets: []string{"Trouble at outside.test or " + gateway + ": mail of " + outbound + " is refused on route customer.test-to-outside-1; " +
+			"the sending side is on a blocklist: the server mail.outside.test replies 554 5.7.1"},
 	},
 	{
 		name: "gateway junks", fault: "lab gateway junk in",
 		tickets: []string{"Trouble at " + either + ": mail of " + inbound + " lands in the junk folder"},
 	},
 	{name: "gateway loses TLS", fault: "lab gateway set smtpd_tls_security_level=none", tickets: []string{"from TLS to clear text"}},
-	{
-		// Senders wait a tenth of the deadline for a connection, as they do with the default timing.
-		name: "mx1 down", before: "for p in outside second tenant; do lab $p set smtp_connect_timeout=6s; done",
-		fault: "lab mx1 down", learns: true, tickets: []string{idleTicket},
-	},
+	{name: "mx1 SMTP down", fault: "lab mx1 smtp-down", learns: true, tickets: []string{idleTicket}},
 	{name: "preferred MX down", before: "lab dns backup", fault: "lab mx1 smtp-down", learns: true, tickets: []string{idleTicket}},
-	{name: "mx2 holds", fault: "lab mx2 hold in", learns: true, isPartial: true, tickets: []string{"mx2.gateway.test"}},
+	{
+		name: "mx2 holds", fault: "lab mx2 hold in", learns: true, keepsMail: true, isPartial: true,
+		page:    []string{atHandover, "comes through mx2.gateway.test"},
+		tickets: []string{"Mail to customer.test is delayed at " + atHandover},
+	},
 }
 
 var dnsRows = []row{
@@ -176,6 +177,8 @@ func (r row) play(l *lab) {
 	if r.page != nil {
 		c.awaitOnePage(open)
 		c.awaitNews("critical", r.page...)
+	}
+	if r.down != nil {
 		c.awaitDowntime(r.down)
 	}
 	for _, words := range r.tickets {
@@ -186,9 +189,7 @@ func (r row) play(l *lab) {
 	c.heal()
 	c.runLines("for p in outside second tenant gateway; do lab $p release; done") // retries deferred mail
 	c.awaitVotes(vote.Up)
-	if !r.isPartial {
-		r.checkOutcome(c)
-	}
+	r.checkOutcome(c)
 }
 
 func (r row) checkOutcome(c *cluster) {
@@ -197,7 +198,6 @@ func (r row) checkOutcome(c *cluster) {
 	} else {
 		c.awaitOnePage(resolved)
 	}
-	c.awaitDowntime(r.down)
 
 	if r.keepsMail {
 		in := c.awaitIncident("delivery/"+gateway+"/1", "is counted", func(in api.Incident) bool { return in.Final && in.Mail.Awaited == 0 })
@@ -205,7 +205,11 @@ func (r row) checkOutcome(c *cluster) {
 			c.Errorf("want all mail arrived, and some of it delayed: %+v", m)
 		}
 	}
+	if r.isPartial {
+		return
+	}
 
+	c.awaitDowntime(r.down)
 	for _, ticket := range c.findNews("warning") {
 		isWanted := slices.ContainsFunc(r.tickets, func(words string) bool { return strings.Contains(ticket, words) })
 		if !isWanted && !strings.Contains(ticket, "update") {
