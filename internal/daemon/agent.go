@@ -166,7 +166,10 @@ func (p Prober) mailbox(n *config.Node, a *config.NodeAccount, tokens oauth.Toke
 		Name: a.Name, Address: a.ReadServer(), TLS: imap.TLSMode(a.IMAPTLS), TLSConfig: p.tlsConfig(a), Dial: p.Network.Dial,
 		Username: a.Username, Password: password(a), Tokens: tokens, Mechanism: a.Mechanism,
 		Folder: a.Folders[0], Folders: a.Folders[1:], Junk: a.Junk, Sent: a.Sent, AuthservID: a.AuthservID, Keep: a.Keep, Shared: a.IsShared,
-		Watchdog: min(usualPatience, n.File.Timing.Deadline), Backoff: min(usualPatience, n.File.Timing.Deadline/2), Log: p.Log,
+		Watchdog: min(usualPatience, n.File.Timing.Deadline), Log: p.Log,
+
+		// A failure supports a vote for two intervals. With a longer pause the vote would flap.
+		Backoff: min(usualPatience, n.File.Timing.Deadline/2, n.File.Timing.Interval),
 	}
 }
 

@@ -204,6 +204,10 @@ var outsideRows = []row{
 	{name: "down", fault: func(b *bubble) { b.Outside1.SetDown(true) }, tickets: []string{outsideTicket}},
 	{name: "SMTP down", fault: func(b *bubble) { b.must(b.Outside1.SetSMTPDown(true)) }, tickets: []string{outsideTicket}},
 	{name: "IMAP down", fault: func(b *bubble) { b.must(b.Outside1.SetIMAPDown(true)) }, tickets: []string{outsideTicket}},
+	{
+		name: "IMAP down, short interval", file: File + "interval: 10s\n",
+		fault: func(b *bubble) { b.must(b.Outside1.SetIMAPDown(true)) }, tickets: []string{outsideTicket},
+	},
 	{name: "holds", isShort: true, fault: setOutside(mailtest.Hold), tickets: []string{outsideTicket}},
 	{name: "holds outbound mail", fault: setOutside(mailtest.Hold, mailtest.Out), tickets: []string{outsideTicket}},
 	{
