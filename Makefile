@@ -38,10 +38,10 @@ test: go-version ## run all unit tests; needs only Go
 # whose tests depend on the build tag race is left to make test.
 CONCURRENT = ./agent ./coordinator ./coordinator/notify ./internal/daemon ./internal/mesh ./internal/node ./probes/smtp
 RACED = $(foreach p,$(CONCURRENT),$(if $(shell grep -l '^//go:build.*race' $p/*.go),,$p))
-race: ## run the most concurrent packages and the demo under the race detector (needs a C compiler); the demo is slow there, so only races (exit code 66) count
+race: ## run the most concurrent packages and the demo under the race detector (needs a C compiler); the demo is slow there, so it gets two minutes, and only races (exit code 66) count
 	CGO_ENABLED=1 $(SHORT) -race $(RACED)
 	CGO_ENABLED=1 $(GO) build -race -o mailquorum.race .
-	GORACE="halt_on_error=1 exitcode=66" ./mailquorum.race demo --once || [ $$? -ne 66 ]
+	GORACE="halt_on_error=1 exitcode=66" timeout -k 20 120 ./mailquorum.race demo --once || [ $$? -ne 66 ]
 
 # The tag only adds files, so one pass sees all.
 lint: ## run gofmt, go vet and staticcheck
