@@ -133,6 +133,10 @@ var gatewayRows = []row{
 		tickets: []string{"No mail to example.test comes through mx1.gateway.test"},
 	},
 	{
+		name: "mx1 drops all packets", lasts: blindLength, isPartial: true, fault: func(b *bubble) { b.Gateway[0].SetDown(true) },
+		tickets: []string{"No mail to example.test comes through mx1.gateway.test"},
+	},
+	{
 		name: "mx2 holds", lasts: 4 * time.Minute, isPartial: true, fault: func(b *bubble) { b.Gateway[1].Set(mailtest.Hold, mailtest.In) },
 		tickets: []string{"Mail to example.test is delayed at " + atHandover},
 	},
