@@ -102,6 +102,14 @@ func TestDatabaseAway(t *testing.T) {
 	d.crash()
 	c.set("tenant", "smtp-down")
 	c.awaitOnePage(open)
+	for _, region := range c.agents() { // two regions suffice for the page
+		within(t, patience, "a canary has failed in "+region, func() string {
+			if n, err := c.metric(region, "mailquorum_canary_outcomes_total", `outcome="failed"`); n == 0 || err != nil {
+				return fmt.Sprintf("none (%v)", err)
+			}
+			return ""
+		})
+	}
 	c.heal()
 	c.awaitOnePage(resolved)
 
