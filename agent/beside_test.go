@@ -26,7 +26,7 @@ import (
 	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
-	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
 
@@ -139,7 +139,7 @@ func (w task) byAgent(t *testing.T) (d done) {
 	for i, l := range w.Accounts {
 		name := fmt.Sprint("account-", i)
 		ends[i] = make(chan struct{}, 1000)
-		cfg.Mailboxes = append(cfg.Mailboxes, imap.Config{Name: name, Address: w.IMAPS, TLSConfig: w.trust(t), Username: l.Address, Password: secret.New(l.Password)})
+		cfg.Mailboxes = append(cfg.Mailboxes, reader.Config{Name: name, Address: w.IMAPS, TLSConfig: w.trust(t), Username: l.Address, Password: secret.New(l.Password)})
 		cfg.Routes = append(cfg.Routes, Route{Name: name, Service: "mail", To: l.Address, Mailbox: name, Reuse: w.Reuse, Submit: smtp.Config{Address: w.SMTPS,
 			TLS: smtp.Implicit, TLSConfig: w.trust(t), Username: l.Address, Password: secret.New(l.Password), From: l.Address, To: l.Address}})
 	}

@@ -8,12 +8,12 @@ import (
 
 	"mailquorum/internal/testing/mailtest"
 	"mailquorum/probes"
-	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 )
 
 func TestABounceResolvesAnOpenCanary(t *testing.T) {
 	now := time.Date(2024, 1, 16, 10, 0, 0, 0, time.UTC)
-	report := imap.Sighting{At: now, DSN: &probes.DSN{Action: "failed", Status: "5.1.1", Reporter: "mx.test", Reply: probes.Reply{Code: 550, Enhanced: "5.1.1"}}}
+	report := reader.Sighting{At: now, DSN: &probes.DSN{Action: "failed", Status: "5.1.1", Reporter: "mx.test", Reply: probes.Reply{Code: 550, Enhanced: "5.1.1"}}}
 	for _, o := range probes.AllOutcomes() {
 		f := newTracker(time.Minute, time.Hour)
 		fl := f.add(probes.Canary{ID: probes.ID{1}, Outcome: o}, "box")
@@ -32,7 +32,7 @@ func TestABounceResolvesAnOpenCanary(t *testing.T) {
 	f := newTracker(5*time.Minute, time.Hour)
 	fl := f.add(probes.Canary{ID: probes.ID{2}, Sent: now.Add(-time.Minute), Outcome: probes.InFlight}, "box")
 	f.recordBounce(fl, report, probes.Bounced)
-	if what := f.recordSighting(fl, imap.Sighting{At: now.Add(time.Second), Folder: "INBOX", UID: 1}); what != newOutcome || fl.Outcome != probes.Late {
+	if what := f.recordSighting(fl, reader.Sighting{At: now.Add(time.Second), Folder: "INBOX", UID: 1}); what != newOutcome || fl.Outcome != probes.Late {
 		t.Errorf("%v, %v", what, fl.Outcome)
 	}
 }

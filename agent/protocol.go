@@ -2,26 +2,16 @@ package agent
 
 import (
 	"context"
-	"time"
 
 	"mailquorum/probes"
 	"mailquorum/probes/graph"
 	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
 
-// Watcher watches a mailbox. imap.Mailbox documents the methods.
-type Watcher interface {
-	Run(ctx context.Context) error
-	Scan()
-	Expect(likely time.Duration)
-	FolderPlaces() map[string]imap.Place
-	FailureTranscript() probes.Transcript
-	CurrentTranscript() probes.Transcript
-}
-
-// NewWatcher returns a watcher that uses IMAP or Microsoft Graph, as the address says.
-func NewWatcher(c imap.Config, h imap.Handler) Watcher {
+// NewReader returns a reader that uses IMAP or Microsoft Graph, as the address says.
+func NewReader(c reader.Config, h reader.Handler) reader.Reader {
 	if probes.IsGraphAddress(c.Address) {
 		return graph.NewMailbox(c, h)
 	}

@@ -15,13 +15,14 @@ import (
 	"mailquorum/internal/telemetry"
 	"mailquorum/probes"
 	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
 
 // mailbox passes the events of a mailbox to the tracker and the voter. Its handlers run on
 // one goroutine and may wait for the disk.
 type mailbox struct {
-	Watcher
+	reader.Reader
 	agent     *Agent
 	name      string
 	routes    []*route         // whose canaries arrive here
@@ -32,7 +33,7 @@ type mailbox struct {
 	failure   refusal          // of the newest scan, whatever its cause; guarded by Agent.mu
 }
 
-func (a *Agent) addMailbox(c imap.Config) error {
+func (a *Agent) addMailbox(c reader.Config) error {
 	c.Backoff = cmp.Or(c.Backoff, readBackoff(a.timing))
 	// A failure supports a vote for two intervals. Retry a refused login sooner, or the vote flaps.
 	c.Refused = cmp.Or(c.Refused, min(10*c.Backoff, a.timing.Interval*5/4))
@@ -42,7 +43,7 @@ func (a *Agent) addMailbox(c imap.Config) error {
 	if err := a.journal.loadJSON(m.placesKey, &c.Places); err != nil {
 		return err
 	}
-	m.Watcher = NewWatcher(c, imap.Handler{Seen: m.recordSightings, Kept: a.journal.sync, Scanned: m.recordScan, Failed: m.recordFailure, Reset: m.recordReset})
+	m.Reader = NewReader(c, reader.Handler{Seen: m.recordSightings, Kept: a.journal.sync, Scanned: m.recordScan, Failed: m.recordFailure, Reset: m.recordReset})
 	a.tracker.recordScanFailure(time.Now(), c.Name) // nobody read it while the agent was down
 	a.mailboxes = append(a.mailboxes, m)
 	return nil
@@ -60,9 +61,9 @@ func (m *mailbox) run(ctx context.Context) {
 	}
 }
 
-// recordSightings reports for each new mail whether it may be deleted. The watcher syncs the
+// recordSightings reports for each new mail whether it may be deleted. The reader syncs the
 // journal before it deletes any.
-func (m *mailbox) recordSightings(mails []imap.Sighting) (mayDelete []bool) {
+func (m *mailbox) recordSightings(mails []reader.Sighting) (mayDelete []bool) {
 	a := m.agent
 	var ids []probes.ID
 	for _, s := range mails {
@@ -82,7 +83,7 @@ func (m *mailbox) recordSightings(mails []imap.Sighting) (mayDelete []bool) {
 }
 
 // recordSighting reads a mail with a valid tag: the canary itself, or a bounce.
-func (m *mailbox) recordSighting(id probes.ID, s imap.Sighting) (mayDelete bool) {
+func (m *mailbox) recordSighting(id probes.ID, s reader.Sighting) (mayDelete bool) {
 	a := m.agent
 	if s.DSN == nil && s.Sent || s.DSN != nil && !s.DSN.Failed() {
 		return true // a copy in the sent folder, or a notice of delay or success
@@ -127,7 +128,7 @@ func (m *mailbox) recordSighting(id probes.ID, s imap.Sighting) (mayDelete bool)
 }
 
 // verifyTags returns the canary of the mail's first tag that this agent has made.
-func (m *mailbox) verifyTags(s imap.Sighting) (probes.ID, bool) {
+func (m *mailbox) verifyTags(s reader.Sighting) (probes.ID, bool) {
 	tags := s.Tags
 	if s.DSN != nil {
 		tags = s.DSN.Tags

@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"mailquorum/probes"
-	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
 
@@ -128,7 +128,7 @@ const (
 )
 
 // recordSighting records that a canary is in its mailbox.
-func (t *tracker) recordSighting(fl *flight, s imap.Sighting) change {
+func (t *tracker) recordSighting(fl *flight, s reader.Sighting) change {
 	at := location{s.Folder, s.UIDValidity, s.UID}
 	if slices.Contains(fl.copies, at) {
 		return noChange
@@ -162,7 +162,7 @@ func (t *tracker) recordSighting(fl *flight, s imap.Sighting) change {
 
 // arrivalTime returns when we saw the mail. If that was late because the mailbox was
 // unreadable, it returns the server's date instead, provided that this is within the deadline.
-func (t *tracker) arrivalTime(fl *flight, s imap.Sighting) time.Time {
+func (t *tracker) arrivalTime(fl *flight, s reader.Sighting) time.Time {
 	scans, start := t.scans[fl.mailbox], fl.AttemptStart()
 	readable := scans.failed.IsZero() || scans.failed.Before(start) && scans.complete.After(scans.failed)
 	if took := s.Internal.Sub(start); (s.At.Sub(start) > t.deadline || s.At.Sub(s.Internal) > clockSkew) && !readable && took >= -clockSkew && took <= t.deadline {
@@ -172,7 +172,7 @@ func (t *tracker) arrivalTime(fl *flight, s imap.Sighting) time.Time {
 }
 
 // recordBounce gives an outcome to a canary that is open, lost or unknown.
-func (t *tracker) recordBounce(fl *flight, s imap.Sighting, o probes.Outcome) change {
+func (t *tracker) recordBounce(fl *flight, s reader.Sighting, o probes.Outcome) change {
 	if !fl.Outcome.Open() && fl.Outcome != probes.Lost && fl.Outcome != probes.Unknown {
 		return noChange
 	}

@@ -8,7 +8,7 @@ import (
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
-	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 )
 
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -22,8 +22,8 @@ func accepted() (*tracker, *flight) {
 	return f, fl
 }
 
-func seen(t time.Time, uid uint32, junk bool) imap.Sighting {
-	return imap.Sighting{Mailbox: "box", Folder: "INBOX", UID: uid, UIDValidity: 7, At: t, Junk: junk}
+func seen(t time.Time, uid uint32, junk bool) reader.Sighting {
+	return reader.Sighting{Mailbox: "box", Folder: "INBOX", UID: uid, UIDValidity: 7, At: t, Junk: junk}
 }
 
 func want(t *testing.T, fl *flight, o probes.Outcome) {
@@ -298,7 +298,7 @@ func TestReadingIsTriedAtThePaceOfTheCanaries(t *testing.T) {
 			t.Errorf("interval %v: at most %v between two attempts, want %v", interval, got, want)
 		}
 	}
-	var boxes []imap.Config
+	var boxes []reader.Config
 	inWorld(t, func(c *Config) { c.Mailboxes[0].Backoff = 0; boxes = c.Mailboxes }, func(w *world) {
 		w.within(time.Minute, "a canary is read", func() bool { return w.outcomes()[probes.Delivered] > 0 })
 		w.provider.SetIMAPDown(true)

@@ -15,7 +15,6 @@ import (
 	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
-	"mailquorum/probes/imap"
 	"mailquorum/probes/smtp"
 )
 
@@ -129,7 +128,7 @@ func TestAServerThatEchoesThePasswordShowsItToNobody(t *testing.T) {
 	change := func(c *Config) {
 		s, m := &c.Routes[0].Submit, &c.Mailboxes[0]
 		s.Address, s.TLS, s.TLSConfig, s.AllowPlainAuth = "echo.test:25", smtp.Plain, nil, true
-		m.Address, m.TLS = "echo.test:143", imap.Plain
+		m.Address, m.TLS = "echo.test:143", probes.Plain
 	}
 	inWorld(t, change, func(w *world) {
 		for address, words := range map[string][2]string{

@@ -25,7 +25,7 @@ import (
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
-	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
 
@@ -87,7 +87,7 @@ func (w *world) start() {
 	trust := &tls.Config{RootCAs: w.provider.RootCAs(), CurvePreferences: []tls.CurveID{tls.X25519}} // the post-quantum key exchange only costs CPU time here
 	cfg := Config{Node: newNode(w, w.roster), Journal: w.journal,
 		Dial: dial,
-		Mailboxes: []imap.Config{{Name: "canaries", Address: "mail.provider.test:993", TLSConfig: trust, Username: "canary",
+		Mailboxes: []reader.Config{{Name: "canaries", Address: "mail.provider.test:993", TLSConfig: trust, Username: "canary",
 			Password: secret.New(worldPassword), Dial: dial, Backoff: 10 * time.Second}},
 		Routes: []Route{{Name: "here-mail", Service: "mail", To: "canary@provider.test", Mailbox: "canaries",
 			Submit: smtp.Config{Address: "mail.provider.test:465", TLS: smtp.Implicit, TLSConfig: trust, Username: "canary",

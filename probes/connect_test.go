@@ -16,6 +16,7 @@ import (
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
 
@@ -54,8 +55,8 @@ var speakers = map[string]func(ctx context.Context, n *testnet.Network, client *
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
 		failed := make(chan *probes.Error, 1)
-		box := imap.New(imap.Config{Name: "box", Address: "mail.test:1", TLSConfig: client, Username: "u", Password: secret.New("p"), Dial: n.Dial("agent.test")},
-			imap.Handler{Failed: func(err *probes.Error) { failed <- err; stop() }})
+		box := imap.New(reader.Config{Name: "box", Address: "mail.test:1", TLSConfig: client, Username: "u", Password: secret.New("p"), Dial: n.Dial("agent.test")},
+			reader.Handler{Failed: func(err *probes.Error) { failed <- err; stop() }})
 		if err := box.Run(ctx); err != nil {
 			return probes.AsError(probes.StageNone, err)
 		}

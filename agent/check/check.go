@@ -17,14 +17,14 @@ import (
 	"mailquorum/agent"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
-	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
 
 // Options configure a check.
 type Options struct {
 	Routes    []agent.Route
-	Mailboxes []imap.Config
+	Mailboxes []reader.Config
 	Paths     []*roster.Path // that the routes of domains should take
 	Cluster   string
 	Region    string
@@ -69,13 +69,13 @@ type run struct {
 	opt       Options
 	key       probes.Key
 	mailboxes map[string]*mailbox
-	awaited   sync.Map   // probes.ID to chan imap.Sighting
+	awaited   sync.Map   // probes.ID to chan reader.Sighting
 	progress  sync.Mutex // serialises Options.Progress
 }
 
 // mailbox is a mailbox with the result of its newest scan.
 type mailbox struct {
-	agent.Watcher
+	reader.Reader
 	unread    atomic.Pointer[time.Time]    // mail sent before may be there unread
 	where     string                       // its name and server
 	err       atomic.Pointer[probes.Error] // nil after a successful scan
@@ -83,7 +83,7 @@ type mailbox struct {
 	readyOnce sync.Once
 }
 
-func newMailbox(c imap.Config) *mailbox {
+func newMailbox(c reader.Config) *mailbox {
 	return &mailbox{where: "mailbox " + c.Name + " at " + c.Address, ready: make(chan struct{})}
 }
 
@@ -130,7 +130,7 @@ func Run(ctx context.Context, opt Options) []Result {
 	for _, mc := range opt.Mailboxes {
 		mc.Senders = agent.SenderAddresses(opt.Routes)
 		box := newMailbox(mc)
-		box.Watcher = agent.NewWatcher(mc, c.newHandler(mc.Name, box))
+		box.Reader = agent.NewReader(mc, c.newHandler(mc.Name, box))
 		c.mailboxes[mc.Name] = box
 		readers.Go(func() { _ = box.Run(readCtx) }) // its failures came through the handler
 	}
@@ -147,9 +147,9 @@ func Run(ctx context.Context, opt Options) []Result {
 	return results
 }
 
-func (c *run) newHandler(name string, m *mailbox) imap.Handler {
-	return imap.Handler{
-		Seen: func(mails []imap.Sighting) []bool {
+func (c *run) newHandler(name string, m *mailbox) reader.Handler {
+	return reader.Handler{
+		Seen: func(mails []reader.Sighting) []bool {
 			own := make([]bool, len(mails))
 			for i, s := range mails {
 				own[i] = c.dispatchSighting(s)
@@ -170,7 +170,7 @@ func (c *run) newHandler(name string, m *mailbox) imap.Handler {
 
 // dispatchSighting passes a canary or bounce of this check to its route, and reports whether the mail
 // was one.
-func (c *run) dispatchSighting(s imap.Sighting) (own bool) {
+func (c *run) dispatchSighting(s reader.Sighting) (own bool) {
 	tags := s.Tags
 	if s.DSN != nil && s.DSN.Failed() {
 		tags = s.DSN.Tags
@@ -179,7 +179,7 @@ func (c *run) dispatchSighting(s imap.Sighting) (own bool) {
 		if id, ok := c.key.Verify(t); ok {
 			if ch, ok := c.awaited.Load(id); ok && !s.Sent {
 				select {
-				case ch.(chan imap.Sighting) <- s:
+				case ch.(chan reader.Sighting) <- s:
 				default: // a second copy
 				}
 			}
@@ -215,7 +215,7 @@ func (c *run) checkRoute(ctx context.Context, r agent.Route) Result {
 		res.fail(probes.AsError(probes.StageEnvelope, err))
 		return res
 	}
-	seen := make(chan imap.Sighting, 1)
+	seen := make(chan reader.Sighting, 1)
 	c.awaited.Store(canary.ID, seen)
 
 	send, done := r.NewSender()
@@ -273,7 +273,7 @@ func (c *run) waitForMailbox(ctx context.Context, name string) *probes.Error {
 }
 
 // waitForCanary waits for the canary's arrival.
-func (c *run) waitForCanary(ctx context.Context, r agent.Route, message probes.Message, sub smtp.Result, seen chan imap.Sighting, res *Result) {
+func (c *run) waitForCanary(ctx context.Context, r agent.Route, message probes.Message, sub smtp.Result, seen chan reader.Sighting, res *Result) {
 	c.mailboxes[r.Mailbox].Expect(c.opt.Deadline)
 	select {
 	case s := <-seen:
@@ -299,7 +299,7 @@ func (c *run) waitForCanary(ctx context.Context, r agent.Route, message probes.M
 }
 
 // recordArrival completes the result of a canary that has arrived.
-func (c *run) recordArrival(res *Result, r agent.Route, message probes.Message, accepted time.Time, s imap.Sighting) {
+func (c *run) recordArrival(res *Result, r agent.Route, message probes.Message, accepted time.Time, s reader.Sighting) {
 	var transit time.Duration
 	if !accepted.IsZero() {
 		transit = max(0, s.At.Sub(accepted))

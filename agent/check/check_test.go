@@ -18,14 +18,14 @@ import (
 	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
-	"mailquorum/probes/imap"
 	"mailquorum/probes/oauth"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
 
 // checked checks a route three times at a healthy provider, after change has edited the configuration.
 // It returns the results and their table. Separate functions inject provider faults.
-func checked(t *testing.T, change func(*agent.Route, *imap.Config), meanwhile ...func(*mailtest.Provider)) (results []Result, table string) {
+func checked(t *testing.T, change func(*agent.Route, *reader.Config), meanwhile ...func(*mailtest.Provider)) (results []Result, table string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		n := testnet.NewNetwork()
@@ -38,7 +38,7 @@ func checked(t *testing.T, change func(*agent.Route, *imap.Config), meanwhile ..
 		p.Set(mailtest.Bounce, "gone")
 		defer p.Close()
 		trust := &tls.Config{RootCAs: p.RootCAs()}
-		box := imap.Config{Name: "inbox", Address: "mail.provider.test:993", TLSConfig: trust, Username: "canary",
+		box := reader.Config{Name: "inbox", Address: "mail.provider.test:993", TLSConfig: trust, Username: "canary",
 			Password: secret.New("secret-1"), Dial: n.Dial("agent.test")}
 		r := agent.Route{Service: "mail", To: "canary@provider.test", Mailbox: "inbox",
 			Submit: smtp.Config{Address: "mail.provider.test:465", TLS: smtp.Implicit, TLSConfig: trust, Username: "canary",
@@ -56,7 +56,7 @@ func checked(t *testing.T, change func(*agent.Route, *imap.Config), meanwhile ..
 			others.Go(func() { f(p) })
 		}
 		synctest.Wait()
-		results = Run(context.Background(), Options{Routes: routes, Mailboxes: []imap.Config{box}, Cluster: "test", Region: "here", Deadline: time.Minute})
+		results = Run(context.Background(), Options{Routes: routes, Mailboxes: []reader.Config{box}, Cluster: "test", Region: "here", Deadline: time.Minute})
 		others.Wait()
 		var b bytes.Buffer
 		Table(&b, results, nil)
@@ -78,19 +78,19 @@ func TestCheck(t *testing.T) {
 func TestAFailureNamesItsServer(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		change func(*agent.Route, *imap.Config)
+		change func(*agent.Route, *reader.Config)
 		want   probes.Outcome
 		said   []string
 	}{
-		{"password of the mailbox", func(_ *agent.Route, m *imap.Config) { m.Password = secret.New("wrong") }, probes.AuthFailed,
+		{"password of the mailbox", func(_ *agent.Route, m *reader.Config) { m.Password = secret.New("wrong") }, probes.AuthFailed,
 			[]string{"failed at retrieve: mailbox inbox at mail.provider.test:993: login: NO [AUTHENTICATIONFAILED]", "what to do: the server refuses the login: check user name and password"}},
-		{"password of the submission", func(r *agent.Route, _ *imap.Config) { r.Submit.Password = secret.New("wrong") }, probes.AuthFailed,
+		{"password of the submission", func(r *agent.Route, _ *reader.Config) { r.Submit.Password = secret.New("wrong") }, probes.AuthFailed,
 			[]string{"failed at auth: mail.provider.test:465: 535", "what to do: wrong username or password"}},
-		{"port of the mailbox", func(_ *agent.Route, m *imap.Config) { m.Address = "mail.provider.test:1" }, probes.Failed,
+		{"port of the mailbox", func(_ *agent.Route, m *reader.Config) { m.Address = "mail.provider.test:1" }, probes.Failed,
 			[]string{"mailbox inbox at mail.provider.test:1: connecting: ", "what to do: nothing listens on that port"}},
-		{"silent mailbox", func(_ *agent.Route, m *imap.Config) { m.TLS = imap.STARTTLS }, probes.Failed,
+		{"silent mailbox", func(_ *agent.Route, m *reader.Config) { m.TLS = probes.STARTTLS }, probes.Failed,
 			[]string{"mailbox inbox at mail.provider.test:993: greeting: no answer in time", "what to do: the server sends no greeting"}},
-		{"port of the submission", func(r *agent.Route, _ *imap.Config) { r.Submit.Address = "mail.provider.test:1" }, probes.Failed,
+		{"port of the submission", func(r *agent.Route, _ *reader.Config) { r.Submit.Address = "mail.provider.test:1" }, probes.Failed,
 			[]string{"failed at connect: mail.provider.test:1: ", "what to do: nothing listens on that port"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -130,7 +130,7 @@ func TestAMailboxIsTriedAgain(t *testing.T) {
 
 // Waiting does not mend a certificate. A check that tried again would end with a refused connection.
 func TestABadCertificateIsNotTriedAgain(t *testing.T) {
-	_, table := checked(t, func(_ *agent.Route, m *imap.Config) { m.TLSConfig = &tls.Config{RootCAs: x509.NewCertPool()} }, func(p *mailtest.Provider) {
+	_, table := checked(t, func(_ *agent.Route, m *reader.Config) { m.TLSConfig = &tls.Config{RootCAs: x509.NewCertPool()} }, func(p *mailtest.Provider) {
 		time.Sleep(time.Second)
 		p.SetIMAPDown(true)
 	})
@@ -141,7 +141,7 @@ func TestABadCertificateIsNotTriedAgain(t *testing.T) {
 
 // The check reports a bounce and its origin at once.
 func TestABounceIsTold(t *testing.T) {
-	results, table := checked(t, func(r *agent.Route, _ *imap.Config) { r.To = "gone@provider.test" })
+	results, table := checked(t, func(r *agent.Route, _ *reader.Config) { r.To = "gone@provider.test" })
 	for _, r := range results {
 		if r.Outcome != probes.Bounced || r.Reply != "550 5.1.1 bounced by switch" || r.Hint == "" {
 			t.Errorf("%+v\n%s", r, table)
@@ -162,7 +162,7 @@ func TestJunkIsTold(t *testing.T) {
 
 // The newest result for a mailbox counts, and names the mailbox.
 func TestRecordScan(t *testing.T) {
-	p := newMailbox(imap.Config{Name: "inbox", Address: "imap.test:993"})
+	p := newMailbox(reader.Config{Name: "inbox", Address: "imap.test:993"})
 	if p.err.Load() != nil {
 		t.Error("a failure before anything was said")
 	}
@@ -205,7 +205,7 @@ func TestUnreadMailIsUnknown(t *testing.T) {
 				t.Fatal(err)
 			}
 			r := Run(t.Context(), Options{Cluster: "test", Region: "here", Deadline: 10 * time.Second,
-				Mailboxes: []imap.Config{{Name: "inbox", Address: address, Username: graphtest.User, Tokens: tokens, TLSConfig: trust, Dial: dial}},
+				Mailboxes: []reader.Config{{Name: "inbox", Address: address, Username: graphtest.User, Tokens: tokens, TLSConfig: trust, Dial: dial}},
 				Routes: []agent.Route{{Name: "a", Service: "mail", To: graphtest.User, Mailbox: "inbox",
 					Submit: smtp.Config{Address: address, Username: graphtest.User, From: graphtest.User, Tokens: tokens, TLSConfig: trust, Dial: dial}}}})[0]
 			if r.Outcome != want || strings.Contains(r.Error, "some mail could not be read") != (want == probes.Unknown) {

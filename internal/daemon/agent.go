@@ -22,8 +22,8 @@ import (
 	"mailquorum/internal/setup"
 	"mailquorum/internal/telemetry"
 	"mailquorum/probes"
-	"mailquorum/probes/imap"
 	"mailquorum/probes/oauth"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
 
@@ -81,7 +81,7 @@ type Prober struct {
 }
 
 // Build returns the routes that isWanted selects, and the mailboxes that they need.
-func (p Prober) Build(n *config.Node, isWanted func(config.NodeRoute) bool) (routes []agent.Route, mailboxes []imap.Config, err error) {
+func (p Prober) Build(n *config.Node, isWanted func(config.NodeRoute) bool) (routes []agent.Route, mailboxes []reader.Config, err error) {
 	wanted := slices.DeleteFunc(slices.Clone(n.Routes), func(r config.NodeRoute) bool { return !isWanted(r) })
 	tokens := map[string]oauth.TokenSource{}
 	for _, name := range slices.Sorted(maps.Keys(n.Accounts)) {
@@ -160,10 +160,10 @@ func qualifiedHostname() string {
 }
 
 // mailbox converts the reading side of an account.
-func (p Prober) mailbox(n *config.Node, a *config.NodeAccount, tokens oauth.TokenSource) imap.Config {
+func (p Prober) mailbox(n *config.Node, a *config.NodeAccount, tokens oauth.TokenSource) reader.Config {
 	const usualPatience = 30 * time.Second // shorter only with the times of a test
-	return imap.Config{
-		Name: a.Name, Address: a.ReadServer(), TLS: imap.TLSMode(a.IMAPTLS), TLSConfig: p.tlsConfig(a), Dial: p.Network.Dial,
+	return reader.Config{
+		Name: a.Name, Address: a.ReadServer(), TLS: probes.TLSMode(a.IMAPTLS), TLSConfig: p.tlsConfig(a), Dial: p.Network.Dial,
 		Username: a.Username, Password: password(a), Tokens: tokens, Mechanism: a.Mechanism,
 		Folder: a.Folders[0], Folders: a.Folders[1:], Junk: a.Junk, Sent: a.Sent, AuthservID: a.AuthservID, Keep: a.Keep, Shared: a.IsShared,
 		Watchdog: min(usualPatience, n.File.Timing.Deadline), Log: p.Log,

@@ -27,7 +27,7 @@ import (
 	"mailquorum/internal/testing/pagerdutytest"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/internal/testing/wiretest"
-	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
 
@@ -74,7 +74,7 @@ func (c *cluster) startNode(t *testing.T, name string) {
 	j := must(journal.Open(filepath.Join(dir, "agent.db")))
 	trust, password, address := &tls.Config{RootCAs: c.provider.RootCAs()}, secret.New("password"), name+"@provider.test"
 	must(agent.New(agent.Config{Node: n, Journal: j, Dial: dial,
-		Mailboxes: []imap.Config{{Name: "inbox", Address: "mail.provider.test:993", TLSConfig: trust, Username: name, Password: password, Dial: dial}},
+		Mailboxes: []reader.Config{{Name: "inbox", Address: "mail.provider.test:993", TLSConfig: trust, Username: name, Password: password, Dial: dial}},
 		Routes: []agent.Route{{Name: "in", Service: "mail", To: address, Mailbox: "inbox",
 			Submit: smtp.Config{Address: "mail.provider.test:465", TLS: smtp.Implicit, TLSConfig: trust, Username: name, Password: password, From: address, To: address, Dial: dial}}}}))
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"mailquorum/probes"
-	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 )
 
 const (
@@ -222,11 +222,11 @@ func (m *Mailbox) emitSighting(f *folder, msg *message, mail []byte) {
 	msg.read = true
 	m.lastUID++
 	text := mail[:min(len(mail), probes.MaxTextSize)]
-	s := imap.Sighting{Mailbox: m.cfg.Name, AuthservID: m.cfg.AuthservID, Folder: f.name, Junk: f.junk, Sent: f.sent,
+	s := reader.Sighting{Mailbox: m.cfg.Name, AuthservID: m.cfg.AuthservID, Folder: f.name, Junk: f.junk, Sent: f.sent,
 		UID: m.lastUID, Internal: msg.Received, At: msg.listed, Size: int64(len(mail))}
 	s.Header, _ = probes.CutHeader(text)
 	s.Identify(text, m.cfg.Senders)
-	if !m.h.Seen([]imap.Sighting{s})[0] {
+	if !m.h.Seen([]reader.Sighting{s})[0] {
 		if len(s.Tags) > 0 {
 			m.foreign = latest(m.foreign, msg.Received)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"mailquorum/probes"
-	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/transcript"
 )
 
@@ -27,8 +27,8 @@ const (
 // Mailbox watches one mailbox as imap.Mailbox does, which documents the methods. They are safe for
 // concurrent use.
 type Mailbox struct {
-	cfg  imap.Config
-	h    imap.Handler
+	cfg  reader.Config
+	h    reader.Handler
 	wake chan struct{} // capacity 1
 
 	mu           sync.Mutex
@@ -50,7 +50,7 @@ type Mailbox struct {
 // NewMailbox returns a mailbox that Run watches. It needs Address (see probes.GraphServer),
 // Username and Tokens, and ignores TLS, Password, Mechanism, Places, Poll and Idle. Folders are
 // Graph's well-known names or IDs. Junk defaults to junkemail, and Sent to sentitems.
-func NewMailbox(cfg imap.Config, h imap.Handler) *Mailbox {
+func NewMailbox(cfg reader.Config, h reader.Handler) *Mailbox {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)).With("mailbox", cfg.Name)
 	cfg.Backoff = cmp.Or(cfg.Backoff, 30*time.Second)
 	m := &Mailbox{cfg: cfg, h: h.WithDefaults(), wake: make(chan struct{}, 1)}
@@ -194,7 +194,7 @@ func (m *Mailbox) Expect(likely time.Duration) {
 }
 
 // FolderPlaces returns nil: a new process lists each folder again.
-func (m *Mailbox) FolderPlaces() map[string]imap.Place { return nil }
+func (m *Mailbox) FolderPlaces() map[string]reader.Place { return nil }
 
 // FailureTranscript returns the requests that led to the last failure, without token and mail.
 func (m *Mailbox) FailureTranscript() probes.Transcript {

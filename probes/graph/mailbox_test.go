@@ -13,7 +13,7 @@ import (
 
 	"mailquorum/internal/testing/graphtest"
 	"mailquorum/probes"
-	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 )
 
 // watched is a running mailbox with the events of its handler.
@@ -26,7 +26,7 @@ type watched struct {
 }
 
 type events struct {
-	seen          []imap.Sighting
+	seen          []reader.Sighting
 	failures      []*probes.Error
 	began, unread time.Time // of the last scan
 }
@@ -47,8 +47,8 @@ func (w *world) watch() *watched { return w.watchShared(false) }
 func (w *world) watchShared(shared bool) *watched {
 	m := &watched{t: w.T}
 	c := w.cfg
-	m.Mailbox = NewMailbox(imap.Config{Address: c.Address, Username: c.Username, Tokens: c.Tokens, TLSConfig: c.TLSConfig, Dial: c.Dial, Senders: []string{c.Username}, Shared: shared}, imap.Handler{
-		Seen: func(s []imap.Sighting) []bool {
+	m.Mailbox = NewMailbox(reader.Config{Address: c.Address, Username: c.Username, Tokens: c.Tokens, TLSConfig: c.TLSConfig, Dial: c.Dial, Senders: []string{c.Username}, Shared: shared}, reader.Handler{
+		Seen: func(s []reader.Sighting) []bool {
 			m.record(func() { m.log.seen = append(m.log.seen, s...) })
 			return []bool{slices.ContainsFunc(s[0].Tags, func(tag string) bool { _, ok := ownKey.Verify(tag); return ok })}
 		},
@@ -242,7 +242,7 @@ func TestIncompleteReadingLosesNothing(t *testing.T) {
 			}
 			w.Intercept(nil)
 			sleep(3 * time.Minute)
-			found := slices.ContainsFunc(m.events().seen, func(s imap.Sighting) bool { return len(s.Tags) > 0 })
+			found := slices.ContainsFunc(m.events().seen, func(s reader.Sighting) bool { return len(s.Tags) > 0 })
 			if found == c.gone || !m.canBeLost(time.Now().Add(-time.Minute)) {
 				w.Errorf("no recovery: %+v", m.events())
 			}

@@ -52,9 +52,9 @@ func (m *Mailbox) connect(ctx context.Context, tap *transcript.Tap) (*wire, erro
 
 func (m *Mailbox) setUpTLS(g *guard.Conn, tap *transcript.Tap) (net.Conn, error) {
 	switch m.cfg.TLS {
-	case Plain:
+	case probes.Plain:
 		return g, nil
-	case STARTTLS:
+	case probes.STARTTLS:
 		if err := m.startTLS(tap.Conn(g)); err != nil {
 			return nil, err
 		}
@@ -65,7 +65,7 @@ func (m *Mailbox) setUpTLS(g *guard.Conn, tap *transcript.Tap) (net.Conn, error)
 	}
 	state := tc.ConnectionState()
 	tap.Note("%s, %s", tls.VersionName(state.Version), tls.CipherSuiteName(state.CipherSuite))
-	if m.cfg.TLS == STARTTLS {
+	if m.cfg.TLS == probes.STARTTLS {
 		return greetingConn{tc, strings.NewReader(ownGreeting)}, nil
 	}
 	return tc, nil

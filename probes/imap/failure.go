@@ -174,11 +174,11 @@ const hintSMTP = "this is an SMTP server: check address and port (IMAP is usuall
 const hintHostile = "the server is broken or hostile: it sends too much data or malformed lines"
 
 // hintOfSilence returns advice for a server that does not answer.
-func hintOfSilence(mode TLSMode, op string) string {
+func hintOfSilence(mode probes.TLSMode, op string) string {
 	switch {
-	case mode != Implicit && op == opGreeting:
+	case mode != probes.Implicit && op == opGreeting:
 		return "the server sends no greeting: if the port expects TLS first, set imap_tls: implicit (usually port 993)"
-	case mode == Implicit && op == opTLS:
+	case mode == probes.Implicit && op == opTLS:
 		return "the server is silent: if the port is for STARTTLS (143), set imap_tls: starttls"
 	}
 	return "the server is silent"
@@ -189,10 +189,10 @@ func (m *Mailbox) hintOfClearText(text string) string {
 	switch {
 	case isSMTPGreeting(text):
 		return hintSMTP
-	case strings.HasPrefix(text, "* ") && m.cfg.TLS == Implicit:
+	case strings.HasPrefix(text, "* ") && m.cfg.TLS == probes.Implicit:
 		_, port, _ := net.SplitHostPort(m.cfg.Address)
 		return "the server greets in clear text on port " + port + ": set imap_tls: starttls"
-	case m.cfg.TLS == Implicit:
+	case m.cfg.TLS == probes.Implicit:
 		return "the port does not speak TLS: check address; a port for STARTTLS (143) needs imap_tls: starttls"
 	}
 	return "STARTTLS was not followed by TLS: " + hintAttacker

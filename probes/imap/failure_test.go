@@ -10,6 +10,7 @@ import (
 
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
+	"mailquorum/probes/reader"
 )
 
 // wantHint waits for the first failure, and wants its outcome and words of its hint.
@@ -30,23 +31,23 @@ func (w *world) wantHint(o probes.Outcome, hint string) {
 func TestHintsAtTheConfiguration(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		change func(*Config)
+		change func(*reader.Config)
 		want   probes.Outcome
 		hint   string
 	}{
-		{"closed port", func(c *Config) { c.Address = host + ":994" }, probes.Failed, "nothing listens on that port: check address"},
-		{"unknown host", func(c *Config) { c.Address = "nowhere.test:993" }, probes.Failed, "check address"},
-		{"implicit on the port for STARTTLS", func(c *Config) { c.Address = host + ":143" }, probes.Failed, "in clear text on port 143: set imap_tls: starttls"},
-		{"STARTTLS on the port for implicit", func(c *Config) { c.TLS = STARTTLS }, probes.Failed, "set imap_tls: implicit (usually port 993)"},
-		{"plain on the port for implicit", func(c *Config) { c.TLS = Plain }, probes.Failed, "set imap_tls: implicit (usually port 993)"},
-		{"unknown CA", func(c *Config) { c.TLSConfig = &tls.Config{RootCAs: x509.NewCertPool()} }, probes.Failed, "set ca_file"},
-		{"other name", func(c *Config) { c.TLSConfig.ServerName = "elsewhere.test" }, probes.Failed, "for other names: " + host},
-		{"expired", func(c *Config) {
+		{"closed port", func(c *reader.Config) { c.Address = host + ":994" }, probes.Failed, "nothing listens on that port: check address"},
+		{"unknown host", func(c *reader.Config) { c.Address = "nowhere.test:993" }, probes.Failed, "check address"},
+		{"implicit on the port for STARTTLS", func(c *reader.Config) { c.Address = host + ":143" }, probes.Failed, "in clear text on port 143: set imap_tls: starttls"},
+		{"STARTTLS on the port for implicit", func(c *reader.Config) { c.TLS = probes.STARTTLS }, probes.Failed, "set imap_tls: implicit (usually port 993)"},
+		{"plain on the port for implicit", func(c *reader.Config) { c.TLS = probes.Plain }, probes.Failed, "set imap_tls: implicit (usually port 993)"},
+		{"unknown CA", func(c *reader.Config) { c.TLSConfig = &tls.Config{RootCAs: x509.NewCertPool()} }, probes.Failed, "set ca_file"},
+		{"other name", func(c *reader.Config) { c.TLSConfig.ServerName = "elsewhere.test" }, probes.Failed, "for other names: " + host},
+		{"expired", func(c *reader.Config) {
 			c.TLSConfig.Time = func() time.Time { return time.Now().AddDate(100, 0, 0) }
 		}, probes.Failed, "the certificate is valid from "},
-		{"wrong password", func(c *Config) { c.Password = secret.New("wrong") }, probes.AuthFailed, "check user name and password"},
-		{"missing folder", func(c *Config) { c.Folder = "Canaries" }, probes.Unknown, `no folder "Canaries": set folder:`},
-		{"missing junk folder", func(c *Config) { c.Junk = "Bulk" }, probes.Unknown, `no folder "Bulk": set junk:`},
+		{"wrong password", func(c *reader.Config) { c.Password = secret.New("wrong") }, probes.AuthFailed, "check user name and password"},
+		{"missing folder", func(c *reader.Config) { c.Folder = "Canaries" }, probes.Unknown, `no folder "Canaries": set folder:`},
+		{"missing junk folder", func(c *reader.Config) { c.Junk = "Bulk" }, probes.Unknown, `no folder "Bulk": set junk:`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
@@ -75,28 +76,28 @@ func TestHintsAtOtherServers(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		serve func(*script)
-		mode  TLSMode
+		mode  probes.TLSMode
 		want  probes.Outcome
 		hint  string
 	}{
-		{"SMTP in clear", says("220 mail.example ESMTP"), Plain, probes.Unknown, hintSMTP},
-		{"SMTP of several lines", says("220-mail.example ESMTP\r\n220 hi"), Plain, probes.Unknown, hintSMTP},
-		{"SMTP that refuses", says("554 no"), STARTTLS, probes.Unknown, hintSMTP},
-		{"SMTP for STARTTLS", says("220 mail.example ESMTP"), STARTTLS, probes.Unknown, hintSMTP},
-		{"SMTP where TLS is wanted", says("220 mail.example ESMTP"), Implicit, probes.Failed, hintSMTP},
-		{"IMAP where TLS is wanted", says("* OK ready"), Implicit, probes.Failed, "in clear text on port 143: set imap_tls: starttls"},
-		{"another protocol where TLS is wanted", says("SSH-2.0-x"), Implicit, probes.Failed, "does not speak TLS"},
-		{"silence where TLS is wanted", func(s *script) { io.Copy(io.Discard, s) }, Implicit, probes.Failed, "set imap_tls: starttls"},
-		{"silence", func(s *script) { s.command() }, STARTTLS, probes.Failed, "set imap_tls: implicit"},
-		{"no folder, Dovecot", noFolder("Mailbox doesn't exist: Canaries"), Plain, probes.Unknown, `no folder "Canaries": set folder:`},
-		{"no folder, Exchange", noFolder("Canaries doesn't exist."), Plain, probes.Unknown, `no folder "Canaries": set folder:`},
-		{"no right to the mailbox", noFolder("[NOPERM] no"), Plain, probes.AuthFailed, "the account may not do this"},
-		{"a token for another mailbox", noFolder("User is authenticated but not connected."), Plain, probes.AuthFailed, "Add-MailboxPermission"},
-		{"a folder that cannot be opened", noFolder("I/O error"), Plain, probes.Failed, ""},
+		{"SMTP in clear", says("220 mail.example ESMTP"), probes.Plain, probes.Unknown, hintSMTP},
+		{"SMTP of several lines", says("220-mail.example ESMTP\r\n220 hi"), probes.Plain, probes.Unknown, hintSMTP},
+		{"SMTP that refuses", says("554 no"), probes.STARTTLS, probes.Unknown, hintSMTP},
+		{"SMTP for STARTTLS", says("220 mail.example ESMTP"), probes.STARTTLS, probes.Unknown, hintSMTP},
+		{"SMTP where TLS is wanted", says("220 mail.example ESMTP"), probes.Implicit, probes.Failed, hintSMTP},
+		{"IMAP where TLS is wanted", says("* OK ready"), probes.Implicit, probes.Failed, "in clear text on port 143: set imap_tls: starttls"},
+		{"another protocol where TLS is wanted", says("SSH-2.0-x"), probes.Implicit, probes.Failed, "does not speak TLS"},
+		{"silence where TLS is wanted", func(s *script) { io.Copy(io.Discard, s) }, probes.Implicit, probes.Failed, "set imap_tls: starttls"},
+		{"silence", func(s *script) { s.command() }, probes.STARTTLS, probes.Failed, "set imap_tls: implicit"},
+		{"no folder, Dovecot", noFolder("Mailbox doesn't exist: Canaries"), probes.Plain, probes.Unknown, `no folder "Canaries": set folder:`},
+		{"no folder, Exchange", noFolder("Canaries doesn't exist."), probes.Plain, probes.Unknown, `no folder "Canaries": set folder:`},
+		{"no right to the mailbox", noFolder("[NOPERM] no"), probes.Plain, probes.AuthFailed, "the account may not do this"},
+		{"a token for another mailbox", noFolder("User is authenticated but not connected."), probes.Plain, probes.AuthFailed, "Add-MailboxPermission"},
+		{"a folder that cannot be opened", noFolder("I/O error"), probes.Plain, probes.Failed, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inScript(t, c.serve, func(w *world) {
-				w.start(func(cfg *Config) { cfg.TLS, cfg.Folder = c.mode, "Canaries" })
+				w.start(func(cfg *reader.Config) { cfg.TLS, cfg.Folder = c.mode, "Canaries" })
 				w.wantHint(c.want, c.hint)
 			})
 		})

@@ -13,6 +13,7 @@ import (
 
 	"mailquorum/probes"
 	"mailquorum/probes/guard"
+	"mailquorum/probes/reader"
 )
 
 // The parts that are fetched: the header, and the start of the whole message if the header is
@@ -208,7 +209,7 @@ func (s *session) emitSightings(f *folder, msgs []message, texts map[imap.UID][]
 	if len(msgs) == 0 {
 		return
 	}
-	sightings := make([]Sighting, len(msgs))
+	sightings := make([]reader.Sighting, len(msgs))
 	for i, msg := range msgs {
 		sightings[i] = s.newSighting(f, msg, texts[msg.uid], f.markRead(msg.uid))
 	}
@@ -234,35 +235,10 @@ func (s *session) emitSightings(f *folder, msgs []message, texts map[imap.UID][]
 	}
 }
 
-func (s *session) newSighting(f *folder, msg message, body []byte, at time.Time) Sighting {
-	sighting := Sighting{Mailbox: s.m.cfg.Name, AuthservID: s.m.cfg.AuthservID, Folder: f.name, Junk: f.junk, Sent: f.sent,
+func (s *session) newSighting(f *folder, msg message, body []byte, at time.Time) reader.Sighting {
+	sighting := reader.Sighting{Mailbox: s.m.cfg.Name, AuthservID: s.m.cfg.AuthservID, Folder: f.name, Junk: f.junk, Sent: f.sent,
 		UID: uint32(msg.uid), UIDValidity: f.validity, Internal: msg.internal, At: at, Size: msg.size,
 		Header: msg.content}
 	sighting.Identify(body, s.m.cfg.Senders)
 	return sighting
-}
-
-// Identify sets Tags, Text and DSN from Header and from the start of the whole mail, which may be
-// nil. The senders are Config.Senders.
-func (s *Sighting) Identify(text []byte, senders []string) {
-	switch s.Tags = probes.TagsIn(s.Header); {
-	case text == nil:
-	case len(s.Tags) > 0:
-		s.Text = text
-	case probes.LooksLikeCanary(s.Header, senders):
-		s.Tags, s.Text = probes.TagsInBody(text), text
-	case probes.LooksLikeDSN(s.Header):
-		if d, ok := probes.ReadDSN(text); ok {
-			s.DSN = &d
-		}
-	}
-}
-
-// CanDelete reports whether a mail with our tag is the canary itself or a machine-readable
-// bounce. Any other mail may be a person's.
-func (s *Sighting) CanDelete(senders []string) bool {
-	if s.DSN != nil {
-		return !s.DSN.Prose
-	}
-	return !probes.HasQuotedCanary(s.Header, senders)
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/emersion/go-imap/v2"
+
+	"mailquorum/probes/reader"
 )
 
 // folder is the state of a watched folder. It outlives connections.
@@ -159,12 +161,6 @@ func (f *folder) unreadSince() time.Time {
 	return newest
 }
 
-// Place is the read position in a folder.
-type Place struct {
-	UIDValidity uint32 `json:"uidvalidity"`
-	UID         uint32 `json:"uid"` // messages up to here need not be read again
-}
-
 // newFolder returns f at the position that Config.Places has for it.
 func (m *Mailbox) newFolder(f folder) *folder {
 	at := m.cfg.Places[f.name]
@@ -187,11 +183,11 @@ func (m *Mailbox) savePlace(f *folder) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.places[f.name] = Place{f.validity, uint32(last)}
+	m.places[f.name] = reader.Place{UIDValidity: f.validity, UID: uint32(last)}
 }
 
 // FolderPlaces returns the read position of each folder, for Config.Places of the next process.
-func (m *Mailbox) FolderPlaces() map[string]Place {
+func (m *Mailbox) FolderPlaces() map[string]reader.Place {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return maps.Clone(m.places)

@@ -10,6 +10,7 @@ import (
 
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
+	"mailquorum/probes/reader"
 )
 
 // Server responses and their meanings. The mailbox reports each failure, and then reconnects.
@@ -169,7 +170,7 @@ func TestEcho(t *testing.T) {
 			return true
 		})
 	}, func(w *world) {
-		w.start(func(c *Config) { c.Password = secret.New(marker) })
+		w.start(func(c *reader.Config) { c.Password = secret.New(marker) })
 		w.after(time.Minute)
 		w.end()
 		if got := fmt.Sprint(w.failed) + w.log.String(); strings.Contains(got, marker) || !strings.Contains(got, "LOGIN") {
@@ -204,7 +205,7 @@ func TestSTARTTLSAttacks(t *testing.T) {
 					s.say("%s", c.answer)
 				}
 			}, func(w *world) {
-				w.start(func(c *Config) { c.TLS = STARTTLS })
+				w.start(func(c *reader.Config) { c.TLS = probes.STARTTLS })
 				w.after(time.Second)
 				w.end()
 				for _, word := range []string{"LOGIN", "AUTHENTICATE", "CAPABILITY", "secret-1"} {

@@ -16,21 +16,22 @@ import (
 	"github.com/cenkalti/backoff/v5"
 
 	"mailquorum/probes"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/transcript"
 )
 
 // Mailbox watches one mailbox. Its methods are safe for concurrent use.
 type Mailbox struct {
-	cfg Config
+	cfg reader.Config
 	err error // of the configuration
-	h   Handler
+	h   reader.Handler
 
 	wake chan struct{} // capacity 1: Expect or Scan was called
 
 	mu       sync.Mutex
 	expected []expectation // oldest first
 	scan     bool          // a complete scan was asked for
-	places   map[string]Place
+	places   map[string]reader.Place
 	dialogue probes.Transcript
 	tap      *transcript.Tap // of the current or last session; nil before the first
 
@@ -45,9 +46,9 @@ type Mailbox struct {
 }
 
 // New returns a mailbox that Run watches.
-func New(cfg Config, h Handler) *Mailbox {
-	m := &Mailbox{h: h.WithDefaults(), wake: make(chan struct{}, 1), canList: true, canQuota: true, places: map[string]Place{}}
-	m.cfg, m.err = cfg.withDefaults()
+func New(cfg reader.Config, h reader.Handler) *Mailbox {
+	m := &Mailbox{h: h.WithDefaults(), wake: make(chan struct{}, 1), canList: true, canQuota: true, places: map[string]reader.Place{}}
+	m.cfg, m.err = withDefaults(cfg)
 	maps.Copy(m.places, m.cfg.Places)
 	m.inbox = m.newFolder(folder{name: m.cfg.Folder})
 	if m.cfg.Junk != "" {

@@ -10,6 +10,7 @@ import (
 
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
+	"mailquorum/probes/reader"
 )
 
 func TestIdleArrival(t *testing.T) {
@@ -187,7 +188,7 @@ func TestFurtherFolders(t *testing.T) {
 		w.put("Sent", canary(ours, 1))
 		w.put("Sent", canary(theirs, 1))
 		w.put("Sent", foreign(1))
-		w.start(func(c *Config) { c.Folders, c.Sent = []string{"Trash"}, "Sent" })
+		w.start(func(c *reader.Config) { c.Folders, c.Sent = []string{"Trash"}, "Sent" })
 		w.wantOwn(1)
 		for _, s := range w.sightings() {
 			if !s.Sent {
@@ -216,7 +217,7 @@ func TestFurtherFolders(t *testing.T) {
 	})
 	inWorld(t, func(w *world) {
 		w.put("INBOX", canary(ours, 1))
-		w.start(func(c *Config) { c.Sent = "Nowhere" })
+		w.start(func(c *reader.Config) { c.Sent = "Nowhere" })
 		w.wantOwn(1)
 		w.wantFailures()
 		w.end()
@@ -261,7 +262,7 @@ func TestRestartFindsOldMail(t *testing.T) {
 // may have to delete.
 func TestPlaces(t *testing.T) {
 	inWorld(t, func(w *world) {
-		next := func(c *Config) { c.Keep, c.Places = time.Hour, w.box.FolderPlaces() }
+		next := func(c *reader.Config) { c.Keep, c.Places = time.Hour, w.box.FolderPlaces() }
 		for i := range 100 {
 			w.put("INBOX", foreign(i))
 		}
@@ -299,7 +300,7 @@ func TestKeep(t *testing.T) {
 		w.put("INBOX", foreign(1))
 		w.put("INBOX", canary(ours, 1))
 		w.put("Junk", canary(ours, 2))
-		w.start(func(c *Config) { c.Keep = 10 * time.Minute })
+		w.start(func(c *reader.Config) { c.Keep = 10 * time.Minute })
 		w.after(9 * time.Minute)
 		if in, junk := w.count("INBOX"), w.count("Junk"); in != 2 || junk != 1 {
 			t.Errorf("INBOX %d, junk %d after 9 minutes", in, junk)
@@ -427,7 +428,7 @@ func TestSharedMailbox(t *testing.T) {
 func TestSharedMailboxWithoutASighting(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		inWorld(t, func(w *world) {
-			w.start(func(c *Config) { c.Shared = shared })
+			w.start(func(c *reader.Config) { c.Shared = shared })
 			if err := w.p.SetIMAPDown(true); err != nil {
 				t.Fatal(err)
 			}
@@ -489,7 +490,7 @@ func TestServerDown(t *testing.T) {
 // of it, in IDLE too.
 func TestSilentPeer(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.start(func(c *Config) { c.Idle = 2 * time.Minute })
+		w.start(func(c *reader.Config) { c.Idle = 2 * time.Minute })
 		w.after(time.Minute)
 		w.p.SetIMAPFrozen(true)
 		w.after(time.Minute)
@@ -530,7 +531,7 @@ func TestPartition(t *testing.T) {
 
 func TestWrongPassword(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.start(func(c *Config) { c.Password = secret.New("planted-marker") })
+		w.start(func(c *reader.Config) { c.Password = secret.New("planted-marker") })
 		w.after(time.Hour)
 		got := w.outcomes()
 		if len(got) < 10 || len(got) > 25 {
@@ -547,17 +548,17 @@ func TestWrongPassword(t *testing.T) {
 func TestTLS(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		change func(*Config)
+		change func(*reader.Config)
 		ok     bool
 	}{
-		{"implicit", func(c *Config) {}, true},
-		{"starttls", func(c *Config) { c.TLS, c.Address = STARTTLS, host+":143" }, true},
-		{"LOGIN", func(c *Config) { c.Mechanism = probes.MechanismLogin }, true},
-		{"TLS on the wrong port", func(c *Config) { c.Address = host + ":143" }, false},
-		{"plain refused by the server", func(c *Config) { c.TLS, c.Address = Plain, host+":143" }, false},
-		{"unknown CA", func(c *Config) { c.TLSConfig = nil }, false},
-		{"wrong name", func(c *Config) { c.TLSConfig.ServerName = "elsewhere.test" }, false},
-		{"unknown host", func(c *Config) { c.Address = "nowhere.test:993" }, false},
+		{"implicit", func(c *reader.Config) {}, true},
+		{"starttls", func(c *reader.Config) { c.TLS, c.Address = probes.STARTTLS, host+":143" }, true},
+		{"LOGIN", func(c *reader.Config) { c.Mechanism = probes.MechanismLogin }, true},
+		{"TLS on the wrong port", func(c *reader.Config) { c.Address = host + ":143" }, false},
+		{"plain refused by the server", func(c *reader.Config) { c.TLS, c.Address = probes.Plain, host+":143" }, false},
+		{"unknown CA", func(c *reader.Config) { c.TLSConfig = nil }, false},
+		{"wrong name", func(c *reader.Config) { c.TLSConfig.ServerName = "elsewhere.test" }, false},
+		{"unknown host", func(c *reader.Config) { c.Address = "nowhere.test:993" }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
@@ -578,8 +579,8 @@ func TestTLS(t *testing.T) {
 }
 
 func TestBadConfiguration(t *testing.T) {
-	for _, c := range []Config{{}, {Address: "a:1", TLS: "none"}, {Address: "a:1", Mechanism: "magic"}} {
-		if err := New(c, Handler{}).Run(t.Context()); err == nil {
+	for _, c := range []reader.Config{{}, {Address: "a:1", TLS: "none"}, {Address: "a:1", Mechanism: "magic"}} {
+		if err := New(c, reader.Handler{}).Run(t.Context()); err == nil {
 			t.Errorf("%+v: no error", c)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/mailtest"
 	"mailquorum/probes"
+	"mailquorum/probes/reader"
 )
 
 // Bug 7 of other probers: a clean-up that deletes every mail of yesterday, all unseen
@@ -37,8 +38,8 @@ func TestBug7AgentsShareAMailbox(t *testing.T) {
 		boxes := make([]*Mailbox, len(keys))
 		for i, k := range keys {
 			seen[i] = map[probes.ID]int{}
-			boxes[i] = New(w.config(), Handler{
-				Seen: eachSeen(func(s Sighting) bool {
+			boxes[i] = New(w.config(), reader.Handler{
+				Seen: eachSeen(func(s reader.Sighting) bool {
 					mu.Lock()
 					defer mu.Unlock()
 					for _, tag := range s.Tags {
@@ -219,8 +220,8 @@ func BenchmarkDrain(b *testing.B) {
 				var seen atomic.Int64
 				var once sync.Once
 				drained := make(chan struct{})
-				box := New(Config{Name: "box", Address: p.Addr("imaps"), TLSConfig: &tls.Config{RootCAs: p.RootCAs(), ServerName: p.Hostname()}, Username: "agent1", Password: secret.New("secret-1")}, Handler{
-					Seen: eachSeen(func(s Sighting) bool {
+				box := New(reader.Config{Name: "box", Address: p.Addr("imaps"), TLSConfig: &tls.Config{RootCAs: p.RootCAs(), ServerName: p.Hostname()}, Username: "agent1", Password: secret.New("secret-1")}, reader.Handler{
+					Seen: eachSeen(func(s reader.Sighting) bool {
 						_, own := ours.Verify(s.Tags[0])
 						seen.Add(1)
 						return own

@@ -13,6 +13,7 @@ import (
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
 	"mailquorum/probes/oauth"
+	"mailquorum/probes/reader"
 )
 
 // tokens is a source that renews a refused token.
@@ -81,7 +82,9 @@ func TestTokens(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inScript(t, oauthServer(c.caps, c.good), func(w *world) {
-				w.start(func(cfg *Config) { cfg.Tokens, cfg.Mechanism, cfg.Password = c.src, c.mechanism, secret.Secret{} })
+				w.start(func(cfg *reader.Config) {
+					cfg.Tokens, cfg.Mechanism, cfg.Password = c.src, c.mechanism, secret.Secret{}
+				})
 				if got := w.outcomes(); !slices.Equal(got, c.want) {
 					t.Errorf("failures: %v", w.failed)
 				}
@@ -136,7 +139,7 @@ func TestAPasswordInAByeIsRedacted(t *testing.T) {
 			return name == "SELECT"
 		})
 	}, func(w *world) {
-		w.start(func(c *Config) { c.Password = secret.New("hunter2") })
+		w.start(func(c *reader.Config) { c.Password = secret.New("hunter2") })
 		w.after(time.Second)
 		w.mu.Lock()
 		defer w.mu.Unlock()

@@ -20,6 +20,7 @@ import (
 	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
+	"mailquorum/probes/reader"
 )
 
 const host = "mail.provider.test"
@@ -39,7 +40,7 @@ type world struct {
 	logger *slog.Logger
 
 	mu     sync.Mutex
-	seen   []Sighting
+	seen   []reader.Sighting
 	scans  []time.Time
 	unread time.Time // from the newest scan
 	failed []*probes.Error
@@ -103,20 +104,20 @@ func inScript(t *testing.T, serve func(*script), test func(w *world)) {
 	})
 }
 
-func (w *world) config() Config {
-	cfg := Config{Name: "box", Address: host + ":993", Username: "agent1", Password: secret.New("secret-1"),
+func (w *world) config() reader.Config {
+	cfg := reader.Config{Name: "box", Address: host + ":993", Username: "agent1", Password: secret.New("secret-1"),
 		Dial: w.net.Dial("agent.test"), Log: w.logger, Senders: []string{"a@x.test"}}
 	if w.p != nil {
 		cfg.TLSConfig = &tls.Config{RootCAs: w.p.RootCAs()}
 	} else {
-		cfg.Address, cfg.TLS = host+":143", Plain
+		cfg.Address, cfg.TLS = host+":143", probes.Plain
 	}
 	return cfg
 }
 
 // eachSeen is a Handler.Seen that takes one mail at a time.
-func eachSeen(one func(Sighting) (own bool)) func([]Sighting) []bool {
-	return func(mails []Sighting) []bool {
+func eachSeen(one func(reader.Sighting) (own bool)) func([]reader.Sighting) []bool {
+	return func(mails []reader.Sighting) []bool {
 		own := make([]bool, len(mails))
 		for i, s := range mails {
 			own[i] = one(s)
@@ -126,14 +127,14 @@ func eachSeen(one func(Sighting) (own bool)) func([]Sighting) []bool {
 }
 
 // start watches; change may be nil.
-func (w *world) start(change func(*Config)) {
+func (w *world) start(change func(*reader.Config)) {
 	w.Helper()
 	cfg := w.config()
 	if change != nil {
 		change(&cfg)
 	}
-	w.box = New(cfg, Handler{
-		Seen: eachSeen(func(s Sighting) bool {
+	w.box = New(cfg, reader.Handler{
+		Seen: eachSeen(func(s reader.Sighting) bool {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			w.seen = append(w.seen, s)
@@ -234,7 +235,7 @@ func (w *world) wantOwn(want ...int) {
 	}
 }
 
-func (w *world) last() Sighting {
+func (w *world) last() reader.Sighting {
 	w.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -281,13 +282,13 @@ func (w *world) seenCount() int {
 	return len(w.seen)
 }
 
-func (w *world) first() Sighting {
+func (w *world) first() reader.Sighting {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.seen[0]
 }
 
-func (w *world) sightings() []Sighting {
+func (w *world) sightings() []reader.Sighting {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.seen)

@@ -18,6 +18,7 @@ import (
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
 
@@ -108,9 +109,9 @@ func reads(s server, want probes.Outcome) meeting {
 	return func(t *testing.T) {
 		scene(t, s, func(t *testing.T, n *testnet.Network, trust *tls.Config) {
 			failed := make(chan *probes.Error, 1)
-			box := imap.New(imap.Config{Name: "box", Address: host + ":1", TLS: imap.TLSMode(s.mode), TLSConfig: trust,
+			box := imap.New(reader.Config{Name: "box", Address: host + ":1", TLS: probes.TLSMode(s.mode), TLSConfig: trust,
 				Username: "u", Password: secret.New(password), Dial: n.Dial("agent.test"), Watchdog: budget},
-				imap.Handler{Failed: func(err *probes.Error) {
+				reader.Handler{Failed: func(err *probes.Error) {
 					select {
 					case failed <- err:
 					default:
@@ -147,10 +148,10 @@ func findsBehind(mails ...string) meeting {
 		var deleted []string
 		scene(t, holds(append(mails[:len(mails):len(mails)], string(canary.Bytes())), &deleted), func(t *testing.T, n *testnet.Network, _ *tls.Config) {
 			scanned := make(chan struct{}, 1)
-			box := imap.New(imap.Config{Name: "box", Address: host + ":1", TLS: imap.Plain, Username: "u", Password: secret.New(password), Dial: n.Dial("agent.test")},
-				imap.Handler{
+			box := imap.New(reader.Config{Name: "box", Address: host + ":1", TLS: probes.Plain, Username: "u", Password: secret.New(password), Dial: n.Dial("agent.test")},
+				reader.Handler{
 					Failed: func(err *probes.Error) { t.Error(err) },
-					Seen: func(mails []imap.Sighting) []bool {
+					Seen: func(mails []reader.Sighting) []bool {
 						own := make([]bool, len(mails))
 						for i, m := range mails {
 							probes.ParseHops(m.Header)

@@ -19,7 +19,7 @@ import (
 	"mailquorum/agent/check"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
-	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
 
@@ -59,8 +59,8 @@ func straight(t *testing.T, p *provider, user string) {
 		return (&net.Dialer{Resolver: resolver}).DialContext(ctx, network, net.JoinHostPort(host, port))
 	}
 
-	opt := check.Options{Cluster: "test", Region: "here", Deadline: 20 * time.Second, Mailboxes: []imap.Config{{Name: "inbox",
-		Address: p.address(993), TLS: imap.Implicit, TLSConfig: trust, Username: user, Password: secret.New("secret-" + user)}}}
+	opt := check.Options{Cluster: "test", Region: "here", Deadline: 20 * time.Second, Mailboxes: []reader.Config{{Name: "inbox",
+		Address: p.address(993), TLS: probes.Implicit, TLSConfig: trust, Username: user, Password: secret.New("secret-" + user)}}}
 	wants := map[string]struct {
 		family  smtp.Family
 		server  string // empty: the canary does not leave

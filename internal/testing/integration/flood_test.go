@@ -25,6 +25,7 @@ import (
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
 	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
 
@@ -51,7 +52,7 @@ func flood(b *testing.B, account mailAccount, lost, arrive int) {
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(pem)
-	box := imap.Config{Name: "canaries", Address: account.imaps, TLSConfig: &tls.Config{RootCAs: roots},
+	box := reader.Config{Name: "canaries", Address: account.imaps, TLSConfig: &tls.Config{RootCAs: roots},
 		Username: account.address, Password: secret.New(account.password)}
 	j, err := journal.Open(filepath.Join(b.TempDir(), "agent.db"))
 	if err != nil {
@@ -76,8 +77,8 @@ func flood(b *testing.B, account mailAccount, lost, arrive int) {
 	ctx, stop := context.WithCancel(b.Context())
 	began := time.Now()
 	seen := 0
-	if err := imap.New(box, imap.Handler{Scanned: func(_, _ time.Time) { stop() }, Failed: func(err *probes.Error) { b.Error(err) },
-		Seen: func(mails []imap.Sighting) []bool {
+	if err := imap.New(box, reader.Handler{Scanned: func(_, _ time.Time) { stop() }, Failed: func(err *probes.Error) { b.Error(err) },
+		Seen: func(mails []reader.Sighting) []bool {
 			own := make([]bool, len(mails))
 			for i, m := range mails {
 				_, own[i] = tags.Verify(strings.Join(m.Tags, ""))
@@ -97,7 +98,7 @@ func flood(b *testing.B, account mailAccount, lost, arrive int) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	_, err = agent.New(agent.Config{Node: nd, Journal: j, Mailboxes: []imap.Config{box},
+	_, err = agent.New(agent.Config{Node: nd, Journal: j, Mailboxes: []reader.Config{box},
 		Routes: []agent.Route{{Name: "flood", Service: "mail", To: account.address, Mailbox: "canaries",
 			Submit: smtp.Config{Address: "127.0.0.1:1", TLS: smtp.Implicit, From: account.address}}}})
 	if err != nil {

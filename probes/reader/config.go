@@ -1,0 +1,70 @@
+package reader
+
+import (
+	"crypto/tls"
+	"log/slog"
+	"time"
+
+	"mailquorum/internal/secret"
+	"mailquorum/probes"
+	"mailquorum/probes/oauth"
+)
+
+// Config describes a mailbox. A zero field selects its default.
+type Config struct {
+	Name    string         // of the mailbox, in sightings and logs
+	Address string         // host:port of the IMAP server, or the URL of Graph
+	TLS     probes.TLSMode // of IMAP; default implicit
+	// TLSConfig may be nil. probes.NewTLSConfig lists the fields that are used.
+	TLSConfig *tls.Config
+	Username  string
+	Password  secret.Secret
+	Tokens    oauth.TokenSource // in place of a password
+	Mechanism string            // see probes.LoginMechanisms; default: the best that the server offers
+	Folder    string            // that canaries arrive in; default INBOX
+	// Junk is the spam folder. Default: the folder marked \Junk (RFC 6154), then one
+	// with a usual name, then none.
+	Junk string
+	// Folders are more folders to watch, into which filters may move canaries.
+	Folders []string
+	// Sent is the folder where the provider copies submitted mail. Our canaries there
+	// are deleted but do not count as arrivals. Default: none.
+	Sent string
+	// AuthservID is the server's name in Authentication-Results, for each Sighting.
+	AuthservID string
+	// Senders are the From addresses of our canaries. A canary that lost its Message-ID
+	// is deleted only if it comes from one of them.
+	Senders []string
+	// Keep delays the deletion of our canaries. Default: 0.
+	Keep time.Duration
+	// Shared says that other agents delete their canaries here, so mail that vanishes unseen
+	// does not count as unread. Default: only after one of their canaries was seen.
+	Shared bool
+	// Places are the FolderPlaces of the previous process. Default: read all mail.
+	Places map[string]Place
+	Dial   probes.DialFunc // default a net.Dialer
+	Log    *slog.Logger    // default none
+
+	// Watchdog bounds the wait for the server's answer to any one command, and
+	// for a connection to be set up; default 30 s.
+	Watchdog time.Duration
+	// Poll is the shortest pause between two NOOPs while an arrival is expected;
+	// default 5 ms. The pause grows by 3 % of the time waited, to 1 s.
+	Poll time.Duration
+	// OtherPoll is the shortest pause between two looks at the junk folder and the other
+	// folders while an arrival is expected. Default and most: 3 s.
+	OtherPoll time.Duration
+	// Idle is the longest time between two complete scans; default and maximum 5 min.
+	Idle time.Duration
+	// Backoff bounds the pause between two attempts to connect; default 30 s.
+	Backoff time.Duration
+	// Refused replaces Backoff after a refusal, so that retries do not lock the account;
+	// default ten times Backoff.
+	Refused time.Duration
+}
+
+// Place is the read position in a folder.
+type Place struct {
+	UIDValidity uint32 `json:"uidvalidity"`
+	UID         uint32 `json:"uid"` // messages up to here need not be read again
+}

@@ -1,0 +1,72 @@
+// Package reader holds what all ways to read a mailbox share. The packages imap and graph implement
+// Reader.
+package reader
+
+import (
+	"context"
+	"time"
+
+	"mailquorum/probes"
+)
+
+// Reader watches one mailbox. It passes each new message to a Handler and deletes our own canaries.
+// It changes no other mail. Its methods are safe for concurrent use, and only Run blocks.
+type Reader interface {
+	// Run watches the mailbox and tries again after failures. It returns nil when ctx ends, or an
+	// error at once if the configuration is invalid. Call it only once.
+	Run(ctx context.Context) error
+	// Scan requests a complete scan of all folders.
+	Scan()
+	// Expect announces a canary that was just accepted and will probably arrive within likely.
+	// The reader polls until then, or until it sees one of our canaries.
+	Expect(likely time.Duration)
+	// FolderPlaces returns the read position of each folder, for Config.Places of the next process.
+	FolderPlaces() map[string]Place
+	// FailureTranscript returns the dialogue that led to the last failure, without secrets and mail.
+	FailureTranscript() probes.Transcript
+	// CurrentTranscript returns the newest dialogue, without secrets and mail.
+	CurrentTranscript() probes.Transcript
+}
+
+// Handler receives the events of a mailbox. Reader.Run calls its functions one at a time and
+// reads no mail meanwhile, so they should take milliseconds. Any of them may be nil.
+type Handler struct {
+	// Seen receives up to 64 new messages. Each message comes once per process and
+	// UIDVALIDITY. Seen returns for each whether it has a verified tag of ours, which
+	// allows the mailbox to delete it.
+	Seen func([]Sighting) (own []bool)
+	// Kept reports whether the outcomes of all seen canaries are on disk. The mailbox
+	// deletes nothing while it returns false.
+	Kept func() bool
+	// Scanned follows a complete scan of all folders: Seen has received all mail that
+	// arrived before began. If unread is not zero, some messages could not be read, and
+	// any mail sent before unread may be among them.
+	Scanned func(began, unread time.Time)
+	// Failed receives each failure, with probes.StageRetrieve. The outcome is Failed
+	// (the provider's fault), AuthFailed, Throttled, Policy (no token, or a full mailbox)
+	// or Unknown (not evidence).
+	Failed func(*probes.Error)
+	// Reset signals that mail may have vanished unseen, because a folder was recreated
+	// or emptied. The mailbox then reads that folder from its start.
+	Reset func(reason string)
+}
+
+// WithDefaults returns h without nil functions.
+func (h Handler) WithDefaults() Handler {
+	if h.Seen == nil {
+		h.Seen = func(s []Sighting) []bool { return make([]bool, len(s)) }
+	}
+	if h.Kept == nil {
+		h.Kept = func() bool { return true }
+	}
+	if h.Scanned == nil {
+		h.Scanned = func(_, _ time.Time) {}
+	}
+	if h.Failed == nil {
+		h.Failed = func(*probes.Error) {}
+	}
+	if h.Reset == nil {
+		h.Reset = func(string) {}
+	}
+	return h
+}
