@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -87,12 +88,11 @@ type TLSFacts struct {
 
 // DescribeHandshake returns the facts of a handshake that ended with err. They describe a rejected
 // certificate too.
-func DescribeHandshake(c *tls.Conn, err error) (f TLSFacts) {
+func DescribeHandshake(state tls.ConnectionState, err error) (f TLSFacts) {
 	var chain []*x509.Certificate
 	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		chain = bad.UnverifiedCertificates
 	} else if err == nil {
-		state := c.ConnectionState()
 		f = TLSFacts{Version: tls.VersionName(state.Version), Cipher: tls.CipherSuiteName(state.CipherSuite), Verified: true}
 		chain = state.PeerCertificates
 	}
@@ -112,38 +112,65 @@ func IsResourceExhausted(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOBUFS) || errors.Is(err, syscall.ENOMEM)
 }
 
-// HintOfConnectError returns advice for an error of a dial or a handshake, or "".
+// ProxyRefusal is the HTTP status with which a proxy has refused to connect.
+type ProxyRefusal int
+
+func (r ProxyRefusal) Error() string {
+	return fmt.Sprintf("the proxy answers %d %s", int(r), http.StatusText(int(r)))
+}
+
+// IsProxyFailure reports whether an error arose at the proxy, so that the server has seen nothing.
+func IsProxyFailure(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "proxyconnect"
+}
+
+// HintOfConnectError returns advice for an error of a dial, a proxy or a handshake, or "".
 func HintOfConnectError(err error) string {
 	switch {
 	case IsResourceExhausted(err):
 		return "this machine is out of file descriptors or memory"
+	case errors.Is(err, ProxyRefusal(http.StatusProxyAuthRequired)):
+		return "the proxy wants a login: set HTTPS_PROXY to http://USER:PASSWORD@HOST:PORT"
+	case IsProxyFailure(err):
+		return "check HTTPS_PROXY, have the proxy allow this server, or list the server in NO_PROXY"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "nothing listens on that port: check address"
 	}
-	return HintOfCertificate(err)
+	return HintOfTLS(err)
 }
 
-// HintOfCertificate returns advice for a certificate error of crypto/tls or crypto/x509,
-// or "" for any other error. The advice names fields of the configuration.
-func HintOfCertificate(err error) string {
+// HintOfTLS returns advice for an error of crypto/tls or crypto/x509, or "" for any other error.
+func HintOfTLS(err error) string {
 	var (
 		name    x509.HostnameError
 		unknown x509.UnknownAuthorityError
 		invalid x509.CertificateInvalidError
 		refused *tls.CertificateVerificationError
 	)
+	says := func(words string) bool { return strings.Contains(err.Error(), words) } // crypto/tls exports no type for its alerts
+
 	switch {
-	case err != nil && strings.Contains(err.Error(), "remote error: tls: certificate required"): // crypto/tls exports no type for it
-		return "the server requires a client certificate: set client_cert and client_key"
+	case err == nil:
+		return ""
 	case errors.As(err, &name):
-		return fmt.Sprintf("the certificate is for other names: %s; check the host in address, or set server_name", namesOf(name.Certificate))
-	case errors.As(err, &unknown):
-		return "the certificate's issuer is not known here: for a CA of your own set ca_file or --ca-file to its certificate, or update this machine's trust store"
+		return fmt.Sprintf("the certificate is for other names: %s; check the host in the address, or set an account's server_name", namesOf(name.Certificate))
+	case errors.As(err, &unknown), errors.As(err, new(x509.SystemRootsError)):
+		return "the certificate's issuer is not known here: add your own CA, or your firewall's, to the trust store or SSL_CERT_FILE; " +
+			"for an account, set ca_file or --ca-file"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return fmt.Sprintf("the certificate is valid from %s to %s: if that includes today, this machine's clock is wrong",
 			invalid.Cert.NotBefore.UTC().Format(time.DateOnly), invalid.Cert.NotAfter.UTC().Format(time.DateOnly))
 	case errors.As(err, &invalid), errors.As(err, &refused):
 		return "the certificate is not valid for a server: tell the server's operator"
+	case errors.As(err, new(tls.RecordHeaderError)), errors.Is(err, http.ErrSchemeMismatch):
+		return "the port does not speak TLS: check the address"
+	case says("remote error: tls: certificate required"):
+		return "the server requires a client certificate: an account can have one, with client_cert"
+	case says("remote error: tls: ") && says("certificate"):
+		return "the server refuses our client certificate: check its dates, and that the server trusts its issuer"
+	case says("tls: ") && (says("protocol version") || says("handshake failure") || says("insufficient security")):
+		return "the server offers no secure TLS of version 1.2 or later, or wants a client certificate: ask its operator"
 	}
 	return ""
 }

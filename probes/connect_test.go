@@ -21,24 +21,24 @@ import (
 )
 
 // Each reason for refusing a certificate is reported distinctly.
-func TestHintOfCertificate(t *testing.T) {
+func TestHintOfTLS(t *testing.T) {
 	cert := &x509.Certificate{DNSNames: []string{"smtp.example.test\x1b"}, NotBefore: time.Unix(0, 0), NotAfter: time.Unix(1e9, 0)}
 	for _, c := range []struct {
 		err  error
 		want string // part of the hint; empty: none
 	}{
-		{x509.HostnameError{Certificate: cert, Host: "mail"}, `for other names: smtp.example.test\x1b; check the host in address, or set server_name`},
+		{x509.HostnameError{Certificate: cert, Host: "mail"}, `for other names: smtp.example.test\x1b; check the host in the address, or set an account's server_name`},
 		{x509.UnknownAuthorityError{Cert: cert}, "set ca_file"},
 		{x509.CertificateInvalidError{Cert: cert, Reason: x509.Expired}, "valid from 1970-01-01 to 2001-09-09"},
 		{x509.CertificateInvalidError{Cert: cert, Reason: x509.IncompatibleUsage}, "not valid for a server"},
 		{errors.New("odd"), "not valid for a server"},
 	} {
 		err := fmt.Errorf("tls: %w", &tls.CertificateVerificationError{Err: c.err})
-		if got := probes.HintOfCertificate(err); !strings.Contains(got, c.want) {
+		if got := probes.HintOfTLS(err); !strings.Contains(got, c.want) {
 			t.Errorf("%v: %q, want %q", err, got, c.want)
 		}
 	}
-	if got := probes.HintOfCertificate(errors.New("EOF")); got != "" {
+	if got := probes.HintOfTLS(errors.New("EOF")); got != "" {
 		t.Errorf("a hint for nothing: %q", got)
 	}
 }
@@ -120,7 +120,7 @@ func TestBothSidesAreSecured(t *testing.T) {
 					if passed != (c.fails == "") || !passed && (e == nil || !strings.Contains(e.Error(), c.fails)) {
 						t.Fatalf("passed %v: %v", passed, e)
 					}
-					if !passed && c.fails != "version" && e.Hint == "" {
+					if !passed && e.Hint == "" {
 						t.Errorf("no word on what to do about %v", e)
 					}
 					if want := map[bool]string{true: "mail.test", false: client.ServerName}[client.ServerName == ""]; passed && state.ServerName != want {

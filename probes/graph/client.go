@@ -7,36 +7,28 @@
 package graph
 
 import (
-	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
-	"strings"
-	"sync/atomic"
-	"syscall"
 	"time"
 
+	"mailquorum/internal/outbound"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
 	"mailquorum/probes/oauth"
 	"mailquorum/probes/transcript"
 )
 
-// Budgets of one response, in bytes.
-const (
-	maxBody     = 1 << 20 // a longer body is cut
-	maxResponse = maxBody + 256<<10
-)
+// maxBody is the length in bytes at which a body is cut.
+const maxBody = 1 << 20
 
-// client makes requests for one account, one at a time and on one connection. http.Client would
-// hide the stage of a failure, and whether the request had left.
+// client makes requests for one account, one at a time and on one connection.
 type client struct {
 	address, user string // https://host, and the mailbox's user principal name
 	tokens        oauth.TokenSource
@@ -46,16 +38,10 @@ type client struct {
 	timeout       time.Duration // of a request, including a new connection
 	throttle      *throttle
 	tap           *transcript.Tap
-	progress      func(probes.Timing)
+	progress      func(probes.Timing) // may be nil
 
-	conn           *tls.Conn // nil: none is open
-	facts          probes.TLSFacts
-	egress, server string
-
-	// Of the current request.
-	stage      probes.Stage
-	stageBegan time.Time
-	written    bool
+	http *http.Client // nil: no connection is open
+	last requestState // of the last request
 }
 
 // response is an answer of Graph.
@@ -112,6 +98,8 @@ func (c *client) newRequest(method, link string, body []byte) (*http.Request, er
 	req.Header.Set("Prefer", `IdType="ImmutableId", odata.maxpagesize=200`)
 	if body != nil {
 		req.Header.Set("Content-Type", "text/plain") // MIME in base64
+	} else {
+		req.Header["Idempotency-Key"] = nil // is not sent, and lets net/http repeat a deletion if the kept connection was dead
 	}
 	return req, nil
 }
@@ -122,11 +110,7 @@ func (c *client) exchange(ctx context.Context, req *http.Request, token secret.S
 	defer cancel()
 	req.Header.Set("Authorization", "Bearer "+token.RevealValue())
 	c.tap.SetToken(token.RevealValue())
-	reused := c.conn != nil
 	res, err := c.roundTrip(ctx, req)
-	if err != nil && reused && ctx.Err() == nil {
-		res, err = c.roundTrip(ctx, req) // healthy servers close idle connections; sendMail never reuses one
-	}
 	if err != nil {
 		f := c.classifyError(ctx, err)
 		c.tap.Note("%v", f.probe.Err)
@@ -142,85 +126,43 @@ func (c *client) exchange(ctx context.Context, req *http.Request, token secret.S
 	return res, f
 }
 
-// roundTrip connects if necessary, writes the request and reads its response.
-func (c *client) roundTrip(ctx context.Context, req *http.Request) (res response, err error) {
-	c.written = false
-	if c.conn == nil {
-		if err := c.connect(ctx); err != nil {
-			return res, err
+// roundTrip connects if necessary, writes the request and reads its response. It sets c.last.
+func (c *client) roundTrip(ctx context.Context, req *http.Request) (response, error) {
+	if c.http == nil {
+		c.http = outbound.Dialer{Dial: c.dial, TLS: c.tls, Network: c.network, KeepAlive: true}.Client()
+	}
+
+	trace := newRequestTrace()
+	hooks := trace.hooks(func(isNew bool) {
+		if s := trace.current(); isNew {
+			c.tap.Note("connected to %s from %s: %s, %s", s.server, s.egress, s.facts.Version, s.facts.Cipher)
 		}
+		c.reportStages(trace)
+		c.tap.Record(probes.Client, req.Method+" "+req.URL.Path)
+	})
+	r, err := c.http.Do(req.WithContext(httptrace.WithClientTrace(ctx, hooks)))
+	c.reportStages(trace)
+	c.last = trace.current()
+	if withURL, ok := errors.AsType[*url.Error](err); ok {
+		return response{}, withURL.Err // a link holds the state of a listing
 	}
-	raw, reusable := c.conn.NetConn(), false
-	stop := context.AfterFunc(ctx, func() { raw.Close() })
-	defer func() {
-		if !stop() || !reusable {
-			c.close()
-		}
-	}()
-	c.tap.Record(probes.Client, req.Method+" "+req.URL.Path)
-	c.written = req.Write(c.conn) == nil // read on: a server may refuse a large body early
-	budget := &io.LimitedReader{R: c.conn, N: maxResponse}
-	r, err := http.ReadResponse(bufio.NewReader(budget), req)
-	if err == nil { // r.Body.Close would read the rest of a long body
-		res.status, res.header = r.StatusCode, r.Header
-		res.body, err = io.ReadAll(io.LimitReader(r.Body, maxBody))
-		reusable = err == nil && c.written && !r.Close && r.StatusCode >= 200 && len(res.body) < maxBody
-	}
-	if err != nil && budget.N == 0 {
-		err = errors.New("the response is too long")
-	}
-	return res, err
+	defer r.Body.Close()
+
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxBody))
+	return response{status: r.StatusCode, header: r.Header, body: body}, err
 }
 
-// connect passes the stages resolve, connect and tls. With Config.Dial, resolve is not timed.
-func (c *client) connect(ctx context.Context) error {
-	c.stage, c.stageBegan = probes.StageConnect, time.Now()
-	var resolved atomic.Pointer[time.Time] // the dialer opens its first socket after the lookup
-	dial := c.dial
-	if dial == nil {
-		c.stage = probes.StageResolve
-		dial = (&net.Dialer{Control: func(string, string, syscall.RawConn) error {
-			resolved.CompareAndSwap(nil, new(time.Now()))
-			return nil
-		}}).DialContext
+func (c *client) reportStages(trace *requestTrace) {
+	for _, timing := range trace.takeTimings() {
+		if c.progress != nil {
+			c.progress(timing)
+		}
 	}
-	server, _ := probes.GraphServer(c.address)
-	raw, err := dial(ctx, cmp.Or(c.network, "tcp"), server)
-	if at := resolved.Load(); at != nil {
-		c.finishStage(*at, probes.StageConnect)
-	}
-	if err != nil {
-		return err
-	}
-	c.finishStage(time.Now(), probes.StageTLS)
-	c.egress, c.server = hostOf(raw.LocalAddr().String()), hostOf(raw.RemoteAddr().String())
-	conn := tls.Client(raw, probes.NewTLSConfig(c.tls, strings.TrimSuffix(hostOf(server), ".")))
-	err = conn.HandshakeContext(ctx)
-	if c.facts = probes.DescribeHandshake(conn, err); err != nil {
-		raw.Close()
-		return err
-	}
-	c.finishStage(time.Now(), probes.StageData)
-	c.tap.Note("connected to %s from %s: %s, %s", c.server, c.egress, c.facts.Version, c.facts.Cipher)
-	c.conn = conn
-	return nil
-}
-
-func (c *client) finishStage(at time.Time, next probes.Stage) {
-	if c.progress != nil {
-		c.progress(probes.Timing{Stage: c.stage, Duration: at.Sub(c.stageBegan)})
-	}
-	c.stage, c.stageBegan = next, at
 }
 
 func (c *client) close() {
-	if c.conn != nil {
-		c.conn.NetConn().Close() // TLS's own Close may block on a frozen server
-		c.conn = nil
+	if c.http != nil {
+		c.http.CloseIdleConnections()
+		c.http = nil
 	}
-}
-
-func hostOf(address string) string {
-	host, _, _ := net.SplitHostPort(address)
-	return host
 }

@@ -98,16 +98,23 @@ func (c *client) classifyResponse(res response) *failure {
 // classifyError classifies a request that got no response.
 func (c *client) classifyError(ctx context.Context, err error) *failure {
 	text := cmp.Or(context.Cause(ctx), err).Error() // after a time-out, err is "use of closed connection"
-	e := probes.Error{Stage: c.stage, Outcome: probes.Failed, Temporary: true, Hint: probes.HintOfConnectError(err),
+	e := probes.Error{Stage: c.last.stage, Outcome: probes.Failed, Temporary: true, Hint: probes.HintOfConnectError(err),
 		Err: probes.CleanError(c.tap.Redact(text), err)}
 	_, isNetwork := errors.AsType[net.Error](err)
 	_, isDNS := errors.AsType[*net.DNSError](err)
+	isCut := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	refusal, _ := errors.AsType[probes.ProxyRefusal](err)
+
 	switch {
 	case ctx.Err() == context.Canceled, probes.IsResourceExhausted(err):
 		e.Outcome = probes.Unknown
+	case refusal == http.StatusBadGateway, refusal == http.StatusServiceUnavailable, refusal == http.StatusGatewayTimeout:
+		e.Hint = "the proxy cannot reach the server"
+	case probes.IsProxyFailure(err):
+		e.Outcome = probes.Unknown
 	case isDNS:
 		e.Stage, e.Hint = probes.StageResolve, "the name of the server does not resolve here: check its address"
-	case c.stage == probes.StageData && ctx.Err() == nil && !isNetwork && !errors.Is(err, io.ErrUnexpectedEOF):
+	case c.last.stage == probes.StageData && ctx.Err() == nil && !isNetwork && !isCut:
 		e.Outcome, e.Hint = probes.Unknown, hintNotGraph
 	}
 	return &failure{probe: e}

@@ -41,19 +41,22 @@ func (s *Sender) Send(ctx context.Context, message smtp.Message, progress func(p
 		}
 	}
 	answer, f := c.call(ctx, http.MethodPost, c.userURL("/sendMail"), base64.StdEncoding.AppendEncode(nil, message.Content))
-	res.TLS, res.Egress, res.Server, res.Dialogue = c.facts, c.egress, c.server, c.tap.Transcript()
+	res.TLS = c.last.facts
+	res.Egress = c.last.egress
+	res.Server = c.last.server
+	res.Dialogue = c.tap.Transcript()
 	if f == nil && answer.status != http.StatusAccepted {
 		f = unknownFailure(fmt.Errorf("sendMail answers %d instead of 202", answer.status))
 		f.probe.Stage = probes.StageData
 	}
 	if f == nil {
 		res.Accepted, res.Reply, res.QueueID = time.Now(), probes.Reply{Code: answer.status, Text: "Accepted"}, answer.id
-		c.finishStage(res.Accepted, probes.StageTransit)
+		c.progress(probes.Timing{Stage: probes.StageData, Duration: res.Accepted.Sub(c.last.stageBegan)})
 		return res, nil
 	}
 	e := f.probe
 	switch {
-	case e.Outcome != probes.Failed || !c.written:
+	case e.Outcome != probes.Failed || !c.last.isWritten:
 	case f.status() == 0:
 		e.Outcome = probes.Ambiguous
 	case f.status() == http.StatusBadGateway, f.status() == http.StatusGatewayTimeout: // Exchange's own reply was lost

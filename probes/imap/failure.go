@@ -88,7 +88,7 @@ func (m *Mailbox) dialFailure(op string, err error) *failure {
 	case errors.As(err, &notTLS):
 		return providerFailure(op, err, m.hintOfClearText(string(notTLS.RecordHeader[:])))
 	}
-	return providerFailure(op, err, probes.HintOfCertificate(err))
+	return providerFailure(op, err, probes.HintOfTLS(err))
 }
 
 // classify classifies an error of the library. The library drops the causes of I/O errors,

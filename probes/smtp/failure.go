@@ -257,7 +257,7 @@ func hintOfError(cfg Config, stage probes.Stage, err error) string {
 		protocol textproto.ProtocolError
 	)
 	switch {
-	case cfg.Domain != "" && (errors.Is(err, errNoSTARTTLS) || probes.HintOfCertificate(err) != ""):
+	case cfg.Domain != "" && (errors.Is(err, errNoSTARTTLS) || probes.HintOfTLS(err) != ""):
 		return "the exchanger has no working TLS: tell its operator"
 	case errors.Is(err, errNoSTARTTLS):
 		return "an attacker may have stripped it; if the server really has none, use its port with smtp_tls: implicit (465)"

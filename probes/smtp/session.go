@@ -137,7 +137,7 @@ func (s *session) handshake(ctx context.Context) error {
 	s.guard.SetLimits(guard.Handshake, s.serverDeadline)
 	c := tls.Client(s.guard, probes.NewTLSConfig(s.cfg.TLSConfig, s.server))
 	err := c.HandshakeContext(ctx)
-	if s.result.TLS = probes.DescribeHandshake(c, err); err != nil {
+	if s.result.TLS = probes.DescribeHandshake(c.ConnectionState(), err); err != nil {
 		return err
 	}
 	s.conn = s.tap.Conn(c)
