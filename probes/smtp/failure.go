@@ -261,7 +261,7 @@ func hintOfError(cfg Config, stage probes.Stage, err error) string {
 		return "the exchanger has no working TLS: tell its operator"
 	case errors.Is(err, errNoSTARTTLS):
 		return "an attacker may have stripped it; if the server really has none, use its port with smtp_tls: implicit (465)"
-	case errors.Is(err, errInjected):
+	case errors.Is(err, errInjected), errors.As(err, &record) && cfg.TLS == STARTTLS:
 		return "an attacker may be injecting commands"
 	case errors.Is(err, errNoAuth):
 		return fmt.Sprintf("port %s may not be the submission port (465 or 587), or the server requires TLS first", port)
