@@ -78,6 +78,11 @@ func (nf *notifier) noticeJobs(n incident.Notice) []store.Job {
 	var jobs []store.Job
 	for _, alert := range alerts {
 		e.Alert = alert
+		if alert.Page > 0 && e.Action == store.Trigger {
+			// Also without a route: a destination that is added later gets it from the outbox.
+			jobs = append(jobs, notify.TriggerJob(e.At, e))
+			continue
+		}
 		jobs = append(jobs, nf.pipeline.Jobs(e)...)
 	}
 	return jobs
@@ -98,6 +103,7 @@ func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 		Summary: n.Text, Class: string(n.Class), Source: n.Subject.Provider(), Votes: n.Votes,
 	}
 	e.Services = routedServices(n)
+	e.Degraded = degradedServices(n)
 	e.Severity = severityOf(n.Class)
 	if all := nf.Node.Roster.ServicesOf(e.Source); len(all) == 1 {
 		e.Component = all[0]
@@ -141,6 +147,21 @@ func routedServices(n incident.Notice) (services []string) {
 		return n.OnFirstPage
 	}
 	return n.Services
+}
+
+// degradedServices returns the services that are only degraded during another's outage. A further
+// page has none: the first alert tells their teams.
+func degradedServices(n incident.Notice) (services []string) {
+	if n.Class != api.LevelOutage || n.Pages > 1 && n.Waking != nil {
+		return nil
+	}
+
+	for _, s := range n.Scope {
+		if s.Level == api.LevelDegraded && !slices.Contains(n.OnFurtherPages, s.Service) {
+			services = append(services, s.Service)
+		}
+	}
+	return services
 }
 
 func severityOf(level api.Level) notify.Severity {
@@ -327,6 +348,11 @@ func (nf *notifier) notifyNewDestinations() {
 	for _, in := range nf.Store.Incidents(0) {
 		for _, j := range nf.noticeJobs(alertNotice(in)) {
 			nf.pipeline.RequeueUndelivered(j)
+		}
+		for _, alert := range pageAlerts(in.Alert, in.Pages)[1:] {
+			for _, j := range nf.Store.ListTriggers(alert) {
+				nf.pipeline.RequeueUndelivered(j)
+			}
 		}
 	}
 	for _, a := range nf.orphanedAlerts() {

@@ -101,6 +101,72 @@ func TestATeamThatIsPagedLaterGetsNoSecondAlert(t *testing.T) {
 	})
 }
 
+// worst returns the highest severity that the team has got.
+func (d *team) worst() notify.Severity {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return notify.Event{Severity: notify.Info, Earlier: d.events}.Peak().Severity
+}
+
+func TestADegradedServiceIsATicketDuringAnothersOutage(t *testing.T) {
+	for _, apart := range []int{0, 2} {
+		playTeams(t, nil, func(s *stage, in, out, both *team) {
+			s.run(apart, vote.Refused, works)
+			s.run(3, vote.Refused, vote.Slow)
+			if in.worst() != notify.Critical || both.worst() != notify.Critical || out.worst() != notify.Warning {
+				s.Errorf("in: %s, both: %s, out: %s", in.worst(), both.worst(), out.worst())
+			}
+
+			s.run(8, vote.Refused, vote.Refused)
+			if out.worst() != notify.Critical {
+				s.Errorf("its own outage is only a %s", out.worst())
+			}
+		})
+	}
+}
+
+func TestADestinationAddedLaterGetsEachPage(t *testing.T) {
+	in := &team{name: "in"}
+	out := &team{name: "out"}
+	first := notify.Route{To: in, Only: &notify.Selection{Pages: []string{"in"}}}
+
+	playWith(t, func(cfg *Config) { cfg.Pages = []notify.Route{first} }, func(s *stage) {
+		s.run(11, vote.Refused, works)
+		s.run(2, vote.Refused, vote.Refused)
+
+		cfg := s.c.cfg
+		cfg.Pages = []notify.Route{{To: out, Only: &notify.Selection{Pages: []string{"in", "out"}}}}
+		reloaded, err := newNotifier(&cfg, s.c.decider.checkAlert, s.c.notifier.traces)
+		if err != nil {
+			s.Fatal(err)
+		}
+		reloaded.notifyNewDestinations()
+		go reloaded.pipeline.Run(s.Context())
+
+		s.run(1, vote.Refused, vote.Refused)
+		out.want(s, "outage", "outage")
+	})
+}
+
+// deaf is a destination that accepts nothing.
+type deaf struct{}
+
+func (deaf) Name() string                             { return "deaf" }
+func (deaf) Send(context.Context, notify.Event) error { return errors.New("no answer") }
+
+func TestAStandInGetsOnlyPages(t *testing.T) {
+	pager := &team{name: "pager"}
+	route := notify.Route{To: deaf{}, StandIn: pager, Only: &notify.Selection{Pages: []string{"in"}, Tickets: []string{"in"}}}
+
+	playWith(t, func(cfg *Config) { cfg.Pages = []notify.Route{route} }, func(s *stage) {
+		s.run(15, vote.Slow, works)
+		pager.want(s)
+
+		s.run(6, vote.Refused, works)
+		pager.want(s, "outage")
+	})
+}
+
 func TestABlindMonitorPagesTheTeamsOfItsServices(t *testing.T) {
 	playTeams(t, nil, func(s *stage, in, out, both *team) {
 		s.run(12, vote.NoData, works)

@@ -31,6 +31,7 @@ func (p *Pipeline) Jobs(e Event) []store.Job {
 		// Receivers match a resolve by its labels, and the configuration may have changed.
 		last := triggers[len(triggers)-1]
 		e.Severity, e.Source, e.Class, e.Component, e.Services = last.Severity, last.Source, last.Class, last.Component, last.Services
+		e.Degraded = last.Degraded
 	}
 	return ResolveJobs(e.At, p.timing.Rank, e)
 }
@@ -136,7 +137,7 @@ func (p *Pipeline) newJob(now time.Time, row store.Job) (*job, error) {
 	} else {
 		for _, r := range MatchingRoutes(p.cfg.Routes, j.event) {
 			primary := j.addDelivery(r.To, nil)
-			if r.StandIn != nil {
+			if r.StandIn != nil && slices.ContainsFunc(j.event.Versions(), r.getsPage) {
 				j.addDelivery(r.StandIn, primary)
 			}
 		}

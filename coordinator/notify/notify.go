@@ -70,8 +70,7 @@ type Link struct {
 // MaxRevision is the length limit of Event.Revision, in bytes.
 const MaxRevision = 64
 
-// Silence is the class of events that announce a silence or maintenance. They go to every
-// route that gets pages or tickets of one of their services.
+// Silence is the class of events that announce a silence or maintenance. They are tickets.
 const Silence = "silence"
 
 // Event is the content of a notification. The outbox keeps it as JSON.
@@ -85,6 +84,7 @@ type Event struct {
 	Source    string         `json:"source"`              // the provider
 	Component string         `json:"component,omitempty"` // the service; keep it the same in all revisions
 	Services  []string       `json:"services,omitempty"`  // by which routes match
+	Degraded  []string       `json:"degraded,omitempty"`  // further services of an outage, whose teams get it as a ticket
 	Class     string         `json:"class,omitempty"`     // outage, degraded, blind ... or Silence
 	At        time.Time      `json:"at"`                  // when it was decided
 	Votes     api.VoteTable  `json:"votes,omitzero"`      // on the service that is hit worst
@@ -94,6 +94,11 @@ type Event struct {
 	// Earlier holds the alert's earlier triggers that may have reached a destination, oldest
 	// first. The pipeline fills it in.
 	Earlier []Event `json:"-"`
+}
+
+// isPage reports whether the event is worth waking for. All others are tickets.
+func (e Event) isPage() bool {
+	return e.Class == string(api.LevelOutage) || e.Class == string(api.LevelBlind)
 }
 
 // Versions returns the alert's earlier triggers followed by the event itself.
@@ -205,7 +210,7 @@ func (e *Error) Unwrap() error { return e.Err }
 // Route sends matching events to a destination.
 type Route struct {
 	To Destination
-	// StandIn gets a trigger if To refuses it permanently or has not accepted it within a
+	// StandIn gets a page if To refuses it permanently or has not accepted it within a
 	// minute. It is optional.
 	StandIn Destination
 	Only    *Selection // nil matches all events
@@ -214,22 +219,49 @@ type Route struct {
 // Selection names the services whose events a route gets. The zero value selects nothing.
 type Selection struct {
 	Pages   []string // outages, and a blind monitor
-	Tickets []string // all other incidents
+	Tickets []string // all else
 }
 
 func (r Route) isMatch(e Event) bool {
-	if r.Only == nil {
-		return true
+	return r.getsPage(e) || r.getsTicket(e)
+}
+
+func (r Route) getsPage(e Event) bool {
+	return r.Only == nil || e.isPage() && slices.ContainsFunc(r.Only.Pages, e.isAbout)
+}
+
+func (r Route) getsTicket(e Event) bool {
+	switch {
+	case r.Only == nil:
+		return false
+	case e.isPage():
+		return slices.ContainsFunc(e.Degraded, func(service string) bool { return slices.Contains(r.Only.Tickets, service) })
+	}
+	return slices.ContainsFunc(r.Only.Tickets, e.isAbout)
+}
+
+// limitSeverity returns the event as a destination gets it. If that has the alert only as a ticket,
+// no version is above a warning, although another team is paged with it.
+func limitSeverity(routes []Route, to Destination, e Event) Event {
+	hasTicket := slices.ContainsFunc(routes, func(r Route) bool {
+		return r.To.Name() == to.Name() && slices.ContainsFunc(e.Versions(), r.getsTicket)
+	})
+	if !hasTicket {
+		return e
 	}
 
-	selected := r.Only.Tickets
-	switch api.Level(e.Class) {
-	case api.LevelOutage, api.LevelBlind:
-		selected = r.Only.Pages
-	case Silence:
-		selected = slices.Concat(r.Only.Pages, r.Only.Tickets)
+	versions := e.Versions()
+	for i, v := range versions {
+		pagesIt := func(r Route) bool { return r.getsPage(v) && hasDestination(ListDestinations([]Route{r}), to.Name()) }
+		if v.Severity.IsAbove(Warning) && !slices.ContainsFunc(routes, pagesIt) {
+			versions[i].Severity = Warning
+		}
 	}
-	return slices.ContainsFunc(selected, e.isAbout)
+
+	last := len(versions) - 1
+	e = versions[last]
+	e.Earlier = versions[:last]
+	return e
 }
 
 // isAbout reports whether the event concerns a service. A silence that names none concerns all.

@@ -37,9 +37,9 @@ func TestRoutesChoose(t *testing.T) {
 		{"degraded", "mx", "ca"},
 		{"regional", "test", "b"},
 		{"account", "mx test", "ca b"},
-		{notify.Silence, "mx", "ab ca"}, // all whose alerts it holds back
-		{notify.Silence, "test", "ab b"},
-		{notify.Silence, "", "ab ca b"},
+		{notify.Silence, "mx", "ca"}, // a ticket: a pager rings for it too
+		{notify.Silence, "test", "b"},
+		{notify.Silence, "", "ca b"},
 	} {
 		var got []byte
 		for i, r := range notify.MatchingRoutes(routes, notify.Event{Class: x.class, Services: strings.Fields(x.services)}) {

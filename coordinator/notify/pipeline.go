@@ -258,8 +258,11 @@ func (p *Pipeline) checkNeeded(d *delivery) Need {
 	name := cmp.Or(d.primary, d).to.Name()
 
 	var own []string
-	for _, service := range e.Services {
+	for _, service := range slices.Concat(e.Services, e.Degraded) {
 		part := Event{Class: e.Class, Services: []string{service}}
+		if slices.Contains(e.Degraded, service) {
+			part.Class = string(api.LevelDegraded)
+		}
 		if slices.ContainsFunc(p.cfg.Routes, func(r Route) bool { return r.To.Name() == name && r.isMatch(part) }) {
 			own = append(own, service)
 		}
@@ -283,7 +286,8 @@ type result struct {
 // send is the fourth stage. It runs in the background, one attempt at a time per alert and
 // destination. The attempt outlives ctx, so that its receipt is not lost in a shutdown.
 func (p *Pipeline) send(ctx context.Context, d *delivery) {
-	receipt, event := p.nextIntent(d), p.prepareEvent(d.job.event)
+	receipt := p.nextIntent(d)
+	event := p.prepareEvent(d.to, d.job.event)
 	receipt.Title = TitleChecksum(event.Summary)
 	p.sending[d.alert()] = true
 	go func() {
@@ -298,16 +302,16 @@ func (p *Pipeline) send(ctx context.Context, d *delivery) {
 	}()
 }
 
-// prepareEvent returns the event as it is sent now. The summary describes the moment of the
-// decision, so a late trigger states its age.
-func (p *Pipeline) prepareEvent(e Event) Event {
+// prepareEvent returns the event as it is sent to a destination now. The summary describes the
+// moment of the decision, so a late trigger states its age.
+func (p *Pipeline) prepareEvent(to Destination, e Event) Event {
 	if age := time.Since(e.At); e.Action == store.Trigger && age >= standInTurns*p.timing.Rank {
 		e.Summary += " That was " + verdict.FormatDuration(age) + " ago; the alert is still open."
 	}
 	if p.cfg.Amend != nil {
 		e = p.cfg.Amend(e)
 	}
-	return p.addEarlier(e)
+	return limitSeverity(p.cfg.Routes, to, p.addEarlier(e))
 }
 
 func (p *Pipeline) sendOnce(ctx context.Context, to Destination, e Event) *Error {
@@ -356,7 +360,7 @@ func (p *Pipeline) SendReminder(ctx context.Context, alert api.AlertID) {
 			if len(sentReceipts(receipts, e.jobID(), d)) == 0 {
 				continue // still waiting, perhaps for the end of a silence
 			}
-			if err := p.sendOnce(ctx, d, p.prepareEvent(e)); err != nil {
+			if err := p.sendOnce(ctx, d, p.prepareEvent(d, e)); err != nil {
 				p.cfg.Log.Debug("reminder not sent", "key", alert.Key(), "destination", d.Name(), "err", err)
 			}
 			break

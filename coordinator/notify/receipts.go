@@ -152,7 +152,12 @@ func (p *Pipeline) isMissing(d *delivery) bool {
 // hasTrigger reports whether the destination has accepted the trigger. One receipt will do
 // for an update if the destination certainly knows the alert at that severity: a false
 // receipt could then hide only a change of text.
+// It also does for a ticket that people would see twice.
 func (p *Pipeline) hasTrigger(d *delivery) bool {
+	if d.job.event.Severity == Warning && !isDeduplicator(d.to) {
+		return len(sentReceipts(p.cfg.Store.ListReceipts(d.job.Alert), d.job.JobID, d.to)) > 0
+	}
+
 	for _, e := range d.job.event.Earlier {
 		all := p.cfg.Store.ListReceipts(d.job.Alert)
 		if !d.job.event.Severity.IsAbove(e.Severity) && p.isConfirmed(all, e.jobID(), d.to) {

@@ -103,7 +103,7 @@ func TestAnAlertIsRaisedLoweredAndResolved(t *testing.T) {
 	})
 }
 
-// A second coordinator confirms the opening. It does not repeat an update, even after a restart.
+// No coordinator repeats a ticket or its update, even after a restart.
 func TestAnUpdateIsSentOnce(t *testing.T) {
 	withRooms(t, func(t *testing.T, w *world, all, urgent *room) {
 		w.revise("one", notify.Warning, notify.Send)
@@ -114,7 +114,7 @@ func TestAnUpdateIsSentOnce(t *testing.T) {
 		sleep(time.Hour)
 		w.decide(alertID(1), false)
 		sleep(time.Hour)
-		all.want(t, "one", "one", "two", "end")
+		all.want(t, "one", "two", "end")
 		urgent.want(t)
 		w.wantAlerts(t, "warning open=false")
 	})
@@ -152,7 +152,7 @@ func TestAStolenKeyCannotHideARaise(t *testing.T) {
 		sleep(3 * rank)
 		w.wantAlerts(t, "warning open=false", "critical open=true")
 		sleep(time.Hour)
-		all.want(t, "slow", "slow", "down")
+		all.want(t, "slow", "down")
 	})
 }
 

@@ -10,7 +10,8 @@ type Alerts struct {
 	Page []string `yaml:"page,omitempty"`
 
 	// Ticket names the destinations for the rest: slow mail, trouble in a minority of regions,
-	// and trouble with our own accounts. Default: none.
+	// trouble with our own accounts and hosts, and the start of a silence. A destination that is not
+	// listed here gets nothing but pages. Default: none.
 	Ticket []string `yaml:"ticket,omitempty"`
 }
 
@@ -39,7 +40,7 @@ type Destination struct {
 	// resolve to. An http:// URL needs it. Default: none, only public addresses are allowed.
 	Allow []string `yaml:"allow,omitempty"`
 
-	// Fallback names the destination that gets a notification if this one refuses it for good, or
+	// Fallback names the destination that gets a page if this one refuses it for good, or
 	// accepts nothing for 60s. Default: none.
 	Fallback string `yaml:"fallback,omitempty"`
 }

@@ -107,11 +107,11 @@ func TestMaintenanceInTheFileHoldsOnAllHosts(t *testing.T) {
 		b.closeSMTP()
 		b.within(3*time.Minute, "outage", b.state(api.Down))
 		time.Sleep(time.Until(until) - time.Second)
-		if alerts := b.Pager.Incidents(); len(alerts) != 1 || alerts[0].Severity != "info" {
-			b.Fatalf("want only the note that nobody is paged: %+v", alerts)
+		if alerts := b.Pager.Incidents(); len(alerts) != 0 || b.countMessages("Nobody is paged") == 0 {
+			b.Fatalf("want only the ticket that nobody is paged: %+v, %q", alerts, b.Room.Messages())
 		}
 
-		if page := b.awaitPage(b.Pager, 2); !strings.HasSuffix(page.Key, "/delivery/acme/1") {
+		if page := b.awaitPage(b.Pager, 1); !strings.HasSuffix(page.Key, "/delivery/acme/1") {
 			b.Errorf("the page after the window: %+v", page)
 		}
 	})

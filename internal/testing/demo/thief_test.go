@@ -5,7 +5,6 @@ package demo
 import (
 	"context"
 	"encoding/json"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -89,17 +88,14 @@ func TestAStolenCoordinatorKeySilencesNobodyUnseen(t *testing.T) {
 		cancel()
 		lies.Wait()
 		silence("week", 7*24*time.Hour)
-		b.within(time.Minute, "people are told of the silence", func() bool { return len(b.Pager.Incidents()) == 3 })
-		if told := b.Pager.Incidents()[2]; told.Severity != "info" || !strings.Contains(told.Summary, `"root", through ap-south`) {
-			b.Errorf("told of the silence: %+v", told)
-		}
+		b.within(time.Minute, "people are told of the silence", func() bool { return b.Room.has(`"root", through ap-south`) })
 		b.closeSMTP()
 		b.within(3*time.Minute, "outage", b.state(api.Down))
 		if _, err := b.coordinator("us-east").AddRemark(api.Remark{Kind: api.End, Of: "week", Author: "ann"}); err != nil {
 			b.Error(err)
 		}
-		b.within(time.Minute, "page, when the silence is ended", func() bool { return len(b.Pager.Incidents()) == 4 })
-		b.within(5*time.Minute, "the alert of the silence ends", func() bool { return !b.Pager.Incidents()[2].Open() })
+		b.within(time.Minute, "page, when the silence is ended", func() bool { return len(b.Pager.Incidents()) == 3 })
+		b.within(5*time.Minute, "the alert of the silence ends", func() bool { return b.Room.has("*resolved*: Nobody is paged") })
 		if err := m.Close(); err != nil {
 			b.Error(err)
 		}
