@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 	_ "time/tzdata" // a zone that passes on one host must pass on all, also in the image
+
+	"mailquorum/internal/roster"
 )
 
 const (
@@ -107,12 +109,15 @@ func Prefixes(allow []string) (out []netip.Prefix) {
 
 func (c checker) checkDefaultAlerts() {
 	names := sortedNames(c.f.Destinations)
+	c.checkAlerts("alerts", c.f.Alerts)
+	c.f.Alerts.For = cmp.Or(c.f.Alerts.For, new(roster.DefaultFor))
+	c.f.Alerts.Slow = cmp.Or(c.f.Alerts.Slow, new(roster.DefaultSlow))
+
 	switch {
-	case c.has("alerts"):
-		c.checkAlerts("alerts", c.f.Alerts)
+	case c.has("alerts.page") || c.has("alerts.ticket"):
 	case len(names) == 1:
 		c.f.Alerts.Page = names
-	case len(names) > 1 && !c.hasFailed("alerts"):
+	case len(names) > 1 && !c.hasFailed("alerts") && !c.has("alerts"):
 		c.errorf("destinations", "alerts is missing: add a line such as `alerts: {page: [%s], ticket: [%s]}`", names[0], names[1])
 	}
 }

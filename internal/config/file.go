@@ -300,7 +300,7 @@ type Audience struct {
 	// public. Default: "Users of" and its title.
 	Users string `yaml:"users,omitempty"`
 
-	// Alerts replace those of the file. Default: the file's, for each list that is left out.
+	// Alerts replace those of the file. Default: the file's, for each field that is left out.
 	Alerts Alerts `yaml:"alerts,omitempty"`
 
 	// Maintenance lists its planned windows. Default: none.

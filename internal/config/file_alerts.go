@@ -13,6 +13,15 @@ type Alerts struct {
 	// trouble with our own accounts and hosts, and the start of a silence. A destination that is not
 	// listed here gets nothing but pages. Default: none.
 	Ticket []string `yaml:"ticket,omitempty"`
+
+	// For is how long canaries must show that mail is blocked before that pages. Interruptions
+	// within 30 minutes add up. A shorter one is on the status page and in the books, and notifies
+	// nobody. 0s pages as soon as the regions agree. Default: 2m.
+	For *time.Duration `yaml:"for,omitempty"`
+
+	// Slow is the delay that is worth a ticket once it has lasted ten minutes. 0s tells of any
+	// unusual delay at once. Default: 1m.
+	Slow *time.Duration `yaml:"slow,omitempty"`
 }
 
 // Destination receives notifications. A new one is told of open incidents. One that you remove only

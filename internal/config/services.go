@@ -294,6 +294,9 @@ func (c checker) addService(path string, s *Service) {
 	if s.Alerts.Ticket == nil {
 		s.Alerts.Ticket = c.f.Alerts.Ticket
 	}
+	s.Alerts.For = cmp.Or(s.Alerts.For, c.f.Alerts.For)
+	s.Alerts.Slow = cmp.Or(s.Alerts.Slow, c.f.Alerts.Slow)
+
 	c.f.Services = append(c.f.Services, s)
 }
 
@@ -305,7 +308,7 @@ func (f *File) RosterService(s *Service) roster.Service {
 	}
 	return roster.Service{
 		Name: s.Name, Provider: s.Provider, Regions: s.Regions, Combine: roster.All, Path: s.Path,
-		Digest: digest(routes...), Credentials: f.credentialDomains(s),
+		For: *s.Alerts.For, Slow: *s.Alerts.Slow, Digest: digest(routes...), Credentials: f.credentialDomains(s),
 	}
 }
 

@@ -65,9 +65,9 @@ func TestTypicalFile(t *testing.T) {
 		got = append(got, fmt.Sprintf("%s: %s %q", name, f.Regions[name].Jobs, f.Regions[name].Address))
 	}
 	expectLines(t, append(got, describeRoutes(n)...), `
-		example.com-inbound: "Mail to example.com" at mimecast, 2 routes, down with all, {[on-call room] [room]}
-		example.com-outbound: "Mail from example.com" at mimecast, 2 routes, down with all, {[on-call room] [room]}
-		example.com-internal: "Mail within example.com" at mimecast, 1 routes, down with all, {[on-call room] [room]}
+		example.com-inbound: "Mail to example.com" at mimecast, 2 routes, down with all, {[on-call room] [room] 2m0s 1m0s}
+		example.com-outbound: "Mail from example.com" at mimecast, 2 routes, down with all, {[on-call room] [room] 2m0s 1m0s}
+		example.com-internal: "Mail within example.com" at mimecast, 1 routes, down with all, {[on-call room] [room] 2m0s 1m0s}
 		inside: example.com, mail.example.com:465, mail.example.com:993
 		outside-1: fastmail, smtp.fastmail.com:465, imap.fastmail.com:993
 		outside-2: mailbox.org, smtp.mailbox.org:465, imap.mailbox.org:993
@@ -158,12 +158,12 @@ domains:
 func TestAudienceOfServices(t *testing.T) {
 	f := goodWith(t, `
 destinations: {on-call: {type: pagerduty}, team: {type: pagerduty}, room: {type: slack}}
-alerts: {page: [on-call], ticket: [room]}
+alerts: {page: [on-call], ticket: [room], slow: 5m}
 domains:
   example.com:
     account: inside
     title: London
-    alerts: {page: [team]}
+    alerts: {page: [team], for: 0s}
     maintenance: [{from: "2027-03-06 22:00", until: "2027-03-07 02:00"}]
 routes:
   large: {from: outside, to: inside, alerts: {ticket: []}}
@@ -181,9 +181,9 @@ providers:
 		got = append(got, line)
 	}
 	expectLines(t, got, `
-		example.com-internal "Mail within London" {[team] [room]}, Mar 6 22:00 for 4h0m0s, Apr 1 10:00 for 1h0m0s
-		large "" {[on-call] []}, Apr 1 10:00 for 1h0m0s
-		other "" {[on-call] [room]}`)
+		example.com-internal "Mail within London" {[team] [room] 0s 5m0s}, Mar 6 22:00 for 4h0m0s, Apr 1 10:00 for 1h0m0s
+		large "" {[on-call] [] 2m0s 5m0s}, Apr 1 10:00 for 1h0m0s
+		other "" {[on-call] [room] 2m0s 5m0s}`)
 }
 
 // withLogins returns a file with one route, whose two accounts have these logins.

@@ -118,6 +118,11 @@ type Service struct {
 	Regions  []string `json:"regions,omitempty"` // the regions that vote on it; default: all regions
 	Combine  Combine  `json:"combine,omitempty"`
 
+	// For is how long its mail must be blocked before that pages. Slow is the delay that is worth a
+	// ticket once it has lasted for Timing.Linger. With 0, people are told as soon as the incident opens.
+	For  time.Duration `json:"for,omitempty"`
+	Slow time.Duration `json:"slow,omitempty"`
+
 	// Path is the way of its mail. Nil: it is a single route, and its Provider answers for all of that.
 	Path *Path `json:"path,omitempty"`
 

@@ -32,6 +32,12 @@ const (
 	FastDeadline = time.Minute
 )
 
+// The Service.For and Service.Slow of a configuration that sets none.
+const (
+	DefaultFor  = 2 * time.Minute
+	DefaultSlow = time.Minute
+)
+
 // DefaultTiming returns the timing of a configuration that sets none.
 func DefaultTiming() Timing {
 	return Timing{
