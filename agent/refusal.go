@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"mailquorum/probes"
-	"mailquorum/probes/smtp"
 )
 
 // bounceOutcome returns the outcome of a canary that has bounced. A refusal is a failure of the mail, unless
@@ -27,7 +26,8 @@ func (r *route) bounceOutcome(d *probes.DSN) probes.Outcome {
 			return probes.Bounced
 		}
 	}
-	return smtp.BounceOutcome(d.Reply)
+	byWords, _ := probes.ClassifyBounce(d.Reply)
+	return byWords
 }
 
 // isLaterParty reports whether a host is known to belong to another party than the sender.

@@ -276,8 +276,8 @@ func (r *route) recordSubmission(fl *flight, res smtp.Result, err *probes.Error)
 		a.voter.recordAccepted(now, r, fl.Canary)
 	case err.Outcome == probes.Ambiguous:
 		fl.Outcome, fl.Stage = probes.Ambiguous, probes.StageData
-		if undeliveredOutcome(err.Reply) == probes.Failed { // else its absence is not evidence
-			a.voter.recordAccepted(now, r, fl.Canary)
+		if smtp.UndeliveredOutcome(err.Reply) == probes.Failed { // else its absence is not evidence
+			a.voter.recordOutcome(now, r, fl.Canary)
 		}
 	default:
 		a.tracker.setOutcome(fl, now, err.Outcome, err.Stage)

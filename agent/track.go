@@ -209,7 +209,7 @@ func (t *tracker) resolveOverdue(now, began, unread time.Time, mailbox string) (
 			case fl.Outcome == probes.Ambiguous && fl.Stage == probes.StageNone: // we crashed while sending it
 				t.setOutcome(fl, now, probes.Unknown, probes.StageNone)
 			case fl.Outcome == probes.Ambiguous: // only accepted mail can be lost
-				t.setOutcome(fl, now, undeliveredOutcome(fl.Reply), probes.StageData)
+				t.setOutcome(fl, now, smtp.UndeliveredOutcome(fl.Reply), probes.StageData)
 			default:
 				t.setOutcome(fl, now, probes.Lost, probes.StageTransit)
 			}
@@ -217,15 +217,6 @@ func (t *tracker) resolveOverdue(now, began, unread time.Time, mailbox string) (
 		}
 	}
 	return resolved
-}
-
-// undeliveredOutcome returns the outcome of a canary that got this reply after DATA, or none, and
-// never arrived. Greylisting and limits count as they do at RCPT.
-func undeliveredOutcome(r probes.Reply) probes.Outcome {
-	if o := smtp.BounceOutcome(r); o != probes.Bounced && !smtp.IsAmbiguousDeferral(r) {
-		return o
-	}
-	return probes.Failed
 }
 
 // resolveUnknown records that a mailbox was recreated or emptied. It resolves and returns the

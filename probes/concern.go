@@ -14,7 +14,7 @@ const (
 
 // ConcernOf returns what a reply to an envelope, or the reply in a bounce, is about.
 func ConcernOf(r Reply) Concern {
-	switch _, hint := ClassifyRefusal(StageEnvelope, r.String()); hint {
+	switch _, hint := ClassifyBounce(r); hint {
 	case "", hintRelay:
 		return ConcernsMail
 	case hintFull:

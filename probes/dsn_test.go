@@ -1,6 +1,7 @@
 package probes
 
 import (
+	"encoding/base64"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -213,5 +214,20 @@ func TestBounceWithARecipientInLatin1(t *testing.T) {
 	mail := "Return-Path: <>\nFrom: MAILER-DAEMON@x.test\nX-Failed-Recipients: j\xfcrgen@x.test\n\nMessage-ID: <" + testKey.Tag(ID{1}) + "@y.test>\n"
 	if d, ok := ReadDSN([]byte(mail)); !ok || !d.Failed() {
 		t.Errorf("%v, %+v", ok, d)
+	}
+}
+
+// Exchange puts a long page of HTML first, and encodes the text of the rewritten canary anew.
+func TestTheTagBehindALongPage(t *testing.T) {
+	mail := "Return-Path: <>\nContent-Type: multipart/report; boundary=b\n\n--b\nContent-Type: text/html\n\n" + strings.Repeat("<td></td>\n", 7000) +
+		"--b\nContent-Type: message/delivery-status\n\nStatus: 5.7.708\n\n--b\nContent-Type: message/rfc822\n\n" +
+		"Message-ID: <1@x.test>\nContent-Transfer-Encoding: base64\n\n" + base64.StdEncoding.EncodeToString([]byte("Canary: "+dsnTag)) + "\n--b--\n"
+
+	d, _ := ReadDSN([]byte(mail))
+	if got := d.draw(); got != "action=failed status=5.7.708 reply=5.7.708 tag" {
+		t.Error(got)
+	}
+	if ConcernOf(d.Reply) != ConcernsSender {
+		t.Error("a blocked tenant is not about our account")
 	}
 }

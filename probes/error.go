@@ -8,7 +8,8 @@ import (
 	"sync"
 )
 
-// Reply is the reply of an SMTP server, or the HTTP status and error of Microsoft Graph.
+// Reply is the reply of an SMTP server, or the HTTP status and error of Microsoft Graph. Without
+// a basic code it is the reason that the author of a bounce gives.
 type Reply struct {
 	Code     int    `json:"code,omitempty"`     // basic code, RFC 5321 section 4.2; 0: none
 	Enhanced string `json:"enhanced,omitempty"` // "4.7.1", RFC 3463; empty: none
@@ -17,10 +18,10 @@ type Reply struct {
 
 // String returns the reply on one line, such as "451 4.7.1 try again later".
 func (r Reply) String() string {
-	if r.Code == 0 {
-		return ""
+	var parts []string
+	if r.Code != 0 {
+		parts = append(parts, fmt.Sprint(r.Code))
 	}
-	parts := []string{fmt.Sprint(r.Code)}
 	if r.Enhanced != "" {
 		parts = append(parts, r.Enhanced)
 	}
@@ -47,7 +48,7 @@ func (e *Error) Error() string {
 	switch {
 	case e.Err != nil:
 		msg = e.Err.Error()
-	case e.Reply.Code != 0:
+	case e.Reply != Reply{}:
 		msg = e.Reply.String()
 	}
 	return e.Stage.String() + ": " + msg
@@ -87,6 +88,24 @@ func ClassifyRefusal(at Stage, reply string) (o Outcome, hint string) {
 		return r.outcome, r.hint
 	}
 	return Failed, ""
+}
+
+// ClassifyBounce returns the outcome for the reason in a bounce, and a hint that may be empty. The
+// outcome is Policy or Throttled if a submission would get that outcome, and Bounced otherwise.
+func ClassifyBounce(r Reply) (o Outcome, hint string) {
+	switch {
+	case r.Code != 0:
+	case strings.HasPrefix(r.Enhanced, "4"):
+		r.Code = 450 // the table needs a code
+	default:
+		r.Code = 550
+	}
+
+	o, hint = ClassifyRefusal(StageEnvelope, r.String())
+	if r.Code < 400 || o != Policy && o != Throttled {
+		return Bounced, ""
+	}
+	return o, hint
 }
 
 // namePattern matches URLs, addresses and host names. Their words would mislead the
@@ -130,6 +149,7 @@ var refusals = sync.OnceValue(func() []refusal {
 		newRefusal(Policy, "the tenant refuses mail from its own domains without a login (Direct Send is off): set from to an address of another domain", `^\w+ 550 5\.7\.68\b`),
 		newRefusal(Policy, "the tenant forbids forwarding to outside addresses: use a mail flow rule, see docs/providers/redirect.md", `^\w+ 550 5\.7\.520\b`),
 		newRefusal(Throttled, "Microsoft throttles an IP address that is new or sends more than it used to: wait, or add a partner connector for it in the tenant", `^\w+ 451 4\.7\.500\b`),
+		newRefusal(Policy, "Microsoft has blocked the tenant's outbound mail, as it does with new and trial tenants: ask its support", `^\w+ 550 5\.7\.(705|708|750)\b`),
 
 		// The server itself fails, whatever the code.
 		newRefusal(Failed, "", `temporary authentication failure`, `lost to authentication server`, `authenticate due to temporary`,
@@ -139,7 +159,7 @@ var refusals = sync.OnceValue(func() []refusal {
 
 		// Limits of our account, plan or address.
 		newRefusal(Throttled, "", `gr[ea]y.?list`), // RFC 6647
-		newRefusal(Policy, hintFull, `mailbox .{0,30}(full|quota|storage|size)`, `full mailbox`, `over ?quota([^]]|$)`, `over \w+ quota`, `(exceeded|exhausted)( \w+)? storage`, `out of storage`),
+		newRefusal(Policy, hintFull, `mail ?(box|folder|dir) .{0,30}(full|quota|storage|size)`, `full mailbox`, `over ?quota([^]]|$)`, `over \w+ quota`, `(exceeded|exhausted)( \w+)? storage`, `out of storage`),
 		newRefusal(Throttled, hintLimit, `submission ?quota`, `throttl`, `\brate.?limit`, `too (quickly|fast|frequent)`, `unusual (rate|sending)`,
 			`at a rate that`, `excessive volume`, wordPairPattern(`rate|credits`, `exceed(s|ed)`),
 			wordPairPattern(`daily|hourly|(per|this) hour|sending|frequency|relay|messag(es?|ing)|thread|connections?|recipients?|commands?|bandwidth|plan|tenant`, `limit(s|ed)?|quota|threshold|max`)),
@@ -163,11 +183,15 @@ var refusals = sync.OnceValue(func() []refusal {
 			wordPairPattern(`account|tenant`, `locked|blocked|paused|restricted`), `\b(account|user|password|subscription|licen[cs]e)( (is|has|been|was))* (closed|expired|terminated)`, `mailbox (is )?(currently )?(disabled|suspended|frozen)`, `suspicious (account|login) activity`,
 			`blocked due to inactivity`, `activate your`, `verdict is suspend`, `outboundspam`),
 		newRefusal(Policy, hintSender, `sendasdenied`, `send as\b`, `not (allowed|authori[sz]ed|permitted) to send`, `not owned by`, `bad outbound sender`,
-			`not (yet )?verified`, `verified sender`, `sender signature`, `invalid sender`, `unauthenticated senders`, `sender verify failed`, `sandbox subdomains`,
+			`not (yet )?verified`, `verified sender`, `sender signature`, `(invalid|unroute?able) sender`, `from: domain is invalid`, `send mail as\b`, `unauthenticated senders`, `sender verify failed`, `sandbox subdomains`,
 			`sender (address )?(is )?(rejected|denied|blocked|refused|not allowed)`, `^\w+ \d+ 5\.1\.[78]\b`),
 		newRefusal(Policy, hintRelay,
 			`relay(ing)? (access )?(denied|disallowed|not (allowed|permitted))`),
 		newRefusal(Policy, "", `authentication required`, `turn on smtp auth`, `^\w+ 5.*(\b(spf|dkim|dmarc)\b|listed (in|by|at)\b)`),
+
+		// Our address or content, under any permanent code.
+		newRefusal(Policy, "", `^\w+ 5.*(reverse (dns|lookup)|\brdns\b|mismatches client ip|invalid ip\b)`,
+			`^\w+ 5.*(\bas (likely |probable )?spam\b|(spam|virus|malware) (detected|found)|content rejected)`),
 
 		// Codes: RFC 5530 for IMAP, RFC 3463 and RFC 4954 section 6 for SMTP.
 		newRefusal(AuthFailed, "the password has expired: set a new one", `\[expired\]`),

@@ -38,7 +38,7 @@ func TestAsError(t *testing.T) {
 
 func TestReplyOnOneLine(t *testing.T) {
 	for want, r := range map[string]Reply{
-		"": {Text: "no code, no reply"}, "250": {Code: 250}, "250 ok": {Code: 250, Text: "ok"}, "250 2.0.0": {Code: 250, Enhanced: "2.0.0"},
+		"": {}, "5.4.4 no host": {Enhanced: "5.4.4", Text: "no host"}, "250": {Code: 250}, "250 ok": {Code: 250, Text: "ok"}, "250 2.0.0": {Code: 250, Enhanced: "2.0.0"},
 	} {
 		if r.String() != want {
 			t.Errorf("%+v: %q", r, r.String())
@@ -91,6 +91,12 @@ func TestRefusal(t *testing.T) {
 			550 The from address does not match a verified Sender Identity. Mail cannot be sent until this error is resolved.
 			550 Unauthenticated senders not allowed
 			550 Sender verify failed
+			550 Unroutable sender address
+			550 We take no mail from hosts with no reverse DNS
+			551 Server access forbidden by invalid RDNS record of your mail server
+			554 5.6.0 This mail was scored as spam
+			554 5.6.1 Message content rejected
+			550 The user's mailfolder is full
 			421 Domain sandbox1.mailgun.org is not allowed to send: Please activate your Mailgun account.
 			554 5.1.8 Sender Address Blocked
 			553 5.7.1 <a@example.com>: Sender address rejected: not owned by user b@example.com
@@ -167,6 +173,8 @@ func TestRefusal(t *testing.T) {
 			421 4.4.2 connection terminated while the user was looked up
 			421 4.4.2 Connection closed while the account was looked up
 			554 5.4.7 Message exceeded max time without delivery
+			450 Cannot do a reverse DNS lookup now
+			554 5.3.0 The spam filter and the virus scanner have crashed
 			421 SMTP service is disabled for maintenance`},
 		{StageAuth, login, `
 			535 5.7.139 Authentication unsuccessful, user is locked by your organization's security defaults policy.

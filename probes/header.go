@@ -2,8 +2,6 @@ package probes
 
 import (
 	"bytes"
-	"encoding/base64"
-	"encoding/hex"
 	"mime"
 	"regexp"
 	"slices"
@@ -185,44 +183,3 @@ func decodeWords(s string) string {
 }
 
 func collapseSpaces(s string) string { return strings.Join(strings.Fields(s), " ") }
-
-// minBase64Line is the shortest line that can start a part in base64. The usual length is 76
-// (RFC 2045 section 6.8), but some software writes 60 or 64.
-const minBase64Line = 60
-
-var (
-	quotedPrintableEscape = regexp.MustCompile(`=[[:xdigit:]]{2}`)  // RFC 2045 section 6.7
-	xtextEscape           = regexp.MustCompile(`\+[[:xdigit:]]{2}`) // RFC 3461 section 4
-)
-
-// decodeEscapes replaces each match, a sign and two hexadecimal digits, with its byte.
-func decodeEscapes(escape *regexp.Regexp, s string) string {
-	return escape.ReplaceAllStringFunc(s, func(match string) string {
-		b, _ := hex.DecodeString(match[1:])
-		return string(b)
-	})
-}
-
-// decodeBody decodes the lines of a body that look like base64, and treats all others as
-// quoted-printable. It takes linear time, whereas a MIME parser is quadratic on nested parts.
-func decodeBody(body []byte) []byte {
-	var out, encoded []byte
-	flush := func() {
-		if len(encoded) > 0 {
-			out, _ = base64.StdEncoding.AppendDecode(out, encoded[:len(encoded)/4*4]) // keeps the valid start
-			out, encoded = append(out, '\n'), nil
-		}
-	}
-	for line := range strings.Lines(string(body)) {
-		line = strings.TrimRight(line, " \t\r\n")
-		if line != "" && (len(encoded) > 0 || len(line) >= minBase64Line) && strings.Trim(line, alnum+"+/=") == "" {
-			encoded = append(encoded, line...)
-			continue
-		}
-		flush()
-		line = strings.TrimSuffix(line+"\n", "=\n") // a soft line break
-		out = append(out, decodeEscapes(quotedPrintableEscape, line)...)
-	}
-	flush()
-	return out
-}

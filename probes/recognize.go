@@ -9,7 +9,8 @@ import (
 )
 
 // MaxTextSize limits, in bytes, how much of a mail is fetched when its header is not enough.
-const MaxTextSize = 64 << 10
+// Exchange puts up to 60 KB of HTML before the status of a bounce.
+const MaxTextSize = 128 << 10
 
 var (
 	// idFields hold the Message-ID. Gmail moves an id that it replaces to the second.
@@ -58,14 +59,22 @@ func LooksLikeCanary(header []byte, senders []string) bool {
 	if forwarded {
 		return !LooksLikeDSN(header)
 	}
-	isReply := h.has("in-reply-to", "references") || replyPrefix.MatchString(h.get("subject"))
-	return !isReply && (h.isFrom(senders) || direct && !LooksLikeDSN(header))
+	typ, _ := h.contentType()
+	if h.isReply() || typ == "multipart/report" {
+		return false
+	}
+	return h.isFrom(senders) || direct && !LooksLikeDSN(header)
+}
+
+// isReply reports whether the mail answers or forwards another one.
+func (h fieldList) isReply() bool {
+	return h.has("in-reply-to", "references") || replyPrefix.MatchString(h.get("subject"))
 }
 
 // TagsInBody returns up to 8 unverified tags from anywhere in a mail, even if a gateway
-// has encoded its text. Use it only if LooksLikeCanary is true.
+// has encoded its text. They identify the mail only if LooksLikeCanary is true.
 func TagsInBody(mail []byte) []string {
-	mail = mail[:min(len(mail), MaxDSN)]
+	mail = mail[:min(len(mail), MaxTextSize)]
 	if tags := FindTags(string(mail), maxTags); len(tags) > 0 {
 		return tags
 	}

@@ -280,7 +280,7 @@ func (c *run) waitForCanary(ctx context.Context, r agent.Route, message probes.M
 		if s.DSN != nil {
 			e := bounceError(s.DSN)
 			res.fail(e)
-			c.reportStep(Step{r.Name, probes.StageTransit, s.At.Sub(sub.Accepted), e})
+			c.reportStep(Step{r.Name, probes.StageTransit, s.At.Sub(message.Canary.Sent), e})
 			return
 		}
 		c.recordArrival(res, r, message, sub.Accepted, s)
@@ -288,6 +288,11 @@ func (c *run) waitForCanary(ctx context.Context, r agent.Route, message probes.M
 		if err := c.mailboxes[r.Mailbox].unreadError(message.Canary.Sent); err != nil { // the canary may be there
 			res.fail(err)
 			c.reportStep(Step{r.Name, probes.StageRetrieve, c.opt.Deadline, err})
+			return
+		}
+		if res.Outcome == probes.Ambiguous { // only accepted mail can be lost
+			res.Outcome = smtp.UndeliveredOutcome(sub.Reply)
+			res.Error += fmt.Sprintf("; the mail is not in mailbox %s after %v", r.Mailbox, c.opt.Deadline)
 			return
 		}
 		res.fail(&probes.Error{Stage: probes.StageTransit, Outcome: probes.Lost, Err: fmt.Errorf("accepted, and not in mailbox %s after %v", r.Mailbox, c.opt.Deadline),
@@ -311,6 +316,7 @@ func (c *run) recordArrival(res *Result, r agent.Route, message probes.Message, 
 	auth, _ := probes.ParseAuthResults(s.Header, s.AuthservID)
 	res.Auth = auth.String()
 	res.Outcome, res.OK, res.Stage, res.Error = probes.Delivered, true, probes.StageNone, ""
+	res.Hint = "" // of a refusal after DATA
 	if s.Junk {
 		res.Outcome, res.OK = probes.Junked, false
 		res.Error = "transit: delivered, but into the junk folder " + probes.Clean(s.Folder)
@@ -329,20 +335,19 @@ func (c *run) recordArrival(res *Result, r agent.Route, message probes.Message, 
 // bounceError describes a bounce.
 func bounceError(d *probes.DSN) *probes.Error {
 	by := cmp.Or(d.Reporter, "a mail system") // a report in prose does not name it in a field
-	e := &probes.Error{Stage: probes.StageTransit, Outcome: smtp.BounceOutcome(d.Reply), Reply: d.Reply,
-		Err:  fmt.Errorf("accepted, and then returned by %s: %s", by, cmp.Or(d.Reply.String(), d.Status)),
-		Hint: "the operator of " + cmp.Or(d.Remote, d.Reporter, "the recipient's server") + " can say why"}
+	e := &probes.Error{Stage: probes.StageTransit, Reply: d.Reply, Err: fmt.Errorf("returned by %s: %s", by, cmp.Or(d.Reply.String(), "no reason given"))}
+	e.Outcome, e.Hint = probes.ClassifyBounce(d.Reply)
+
+	e.Hint = cmp.Or(e.Hint, "the operator of "+cmp.Or(d.Remote, d.Reporter, "the recipient's server")+" can say why")
 	if e.Outcome == probes.Bounced && d.Recipient != "" {
 		e.Hint += "; does the recipient " + d.Recipient + " exist?"
-	} else if _, hint := probes.ClassifyRefusal(probes.StageEnvelope, d.Reply.String()); hint != "" {
-		e.Hint = hint
 	}
 	return e
 }
 
 func (r *Result) fail(e *probes.Error) {
 	r.Outcome, r.Stage, r.Error, r.Hint = e.Outcome, e.Stage, e.Error(), e.Hint
-	if e.Reply.Code != 0 {
+	if e.Reply != (probes.Reply{}) {
 		r.Reply = e.Reply.String()
 	}
 }

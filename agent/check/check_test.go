@@ -147,8 +147,18 @@ func TestABounceIsTold(t *testing.T) {
 			t.Errorf("%+v\n%s", r, table)
 		}
 	}
-	if want := "failed at transit: accepted, and then returned by mail.provider.test: 550 5.1.1 bounced by switch"; strings.Count(table, want) != len(results) {
+	if want := "failed at transit: returned by mail.provider.test: 550 5.1.1 bounced by switch"; strings.Count(table, want) != len(results) {
 		t.Errorf("the table:\n%s", table)
+	}
+}
+
+// amavis replies 451 to the message while the server behind it is down.
+func TestARefusalAfterDataIsNotCalledAccepted(t *testing.T) {
+	results, table := checked(t, nil, func(p *mailtest.Provider) { p.Set(mailtest.DeferData) })
+	for _, r := range results {
+		if r.Outcome != probes.Failed || r.Stage != probes.StageData || !strings.Contains(r.Error, "451 4.7.1") || strings.Contains(table, "accepted") {
+			t.Fatalf("%+v\n%s", r, table)
+		}
 	}
 }
 

@@ -132,6 +132,7 @@ func (r *Route) RecordOutcome(now time.Time, o Observation) {
 	n := r.beginUpdate(now)
 	c := r.findOrInsert(n, o.ID, o.Sent)
 	if o.Outcome.Open() {
+		c.Reply = o.Reply // to DATA: see describeFailure
 		return
 	}
 	learn := r.isRepresentative(n, o)

@@ -110,6 +110,9 @@ func describeFailure(s signal, c *canary) vote.Vote {
 		return vote.Vote{Reason: vote.Slow, Stage: probes.StageTransit}
 	case c.Outcome == probes.Lost:
 		return vote.Vote{Reason: vote.Missing, Stage: probes.StageTransit}
+	case c.Outcome.Open() && c.Reply.Code >= 400: // refused after DATA, and not delivered all the same
+		v.Stage = probes.StageData
+		v.Reply = c.Reply.String()
 	case s == failing: // one refusal among delays is not enough to call the mail refused
 		return vote.Vote{Reason: vote.Overdue, Stage: probes.StageTransit}
 	case c.Outcome == probes.Bounced:

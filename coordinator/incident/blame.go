@@ -279,6 +279,9 @@ func refusalText(v vote.Vote) string {
 	}
 
 	text := strings.TrimSpace("the server "+v.Remote) + " replies " + strings.TrimRight(reply, ".")
+	if v.Reason == vote.BouncedBack && v.Code == 0 { // no server was asked, as when a name does not resolve
+		text = "the bounce says " + strings.TrimRight(reply, ".")
+	}
 	if probes.CitesBlocklist(reply) {
 		return "the sending side is on a blocklist: " + text
 	}

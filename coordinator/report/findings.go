@@ -71,7 +71,7 @@ func (f *Findings) Add(c history.Row) {
 	case c.Outcome == probes.Lost || c.Outcome.Open():
 		f.addFailure(c, probes.StageTransit, "")
 		f.r.Missing = keepOldest(f.r.Missing, listed, maxMissing)
-	case c.Reply.Code >= 300:
+	case c.Reply.Code >= 300, c.Reply.Code == 0 && c.Reply != probes.Reply{}:
 		f.addFailure(c, c.Stage, c.Reply.String())
 	default:
 		f.addFailure(c, c.Stage, c.Error)

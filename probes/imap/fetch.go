@@ -131,23 +131,22 @@ func (s *session) fetchHeaders(ctx context.Context, f *folder, uids []imap.UID) 
 // canaries without a tag need their text. Altered and sampled canaries get it too, except on
 // a retry.
 func (s *session) deliverMessages(ctx context.Context, f *folder, msgs []message) error {
-	var set imap.UIDSet
-	var tagless []imap.UID
+	var needText, tagless []imap.UID
 	for _, msg := range msgs {
 		tags := probes.TagsIn(msg.content)
 		switch {
 		case len(tags) > 0:
 			if !f.isPostponed(msg.uid) && (probes.IsSampled(tags[0]) || probes.BodyDiffers(msg.content, msg.size)) {
-				set.AddNum(msg.uid)
+				needText = append(needText, msg.uid)
 			}
 		case probes.LooksLikeDSN(msg.content) || probes.LooksLikeCanary(msg.content, s.m.cfg.Senders):
-			set.AddNum(msg.uid)
+			needText = append(needText, msg.uid)
 			tagless = append(tagless, msg.uid)
 		}
 	}
 	texts := map[imap.UID][]byte{}
-	if len(set) > 0 {
-		whole, err := s.fetch(set, textSection)
+	for uids := range slices.Chunk(needText, textBatchSize) {
+		whole, err := s.fetch(imap.UIDSetNum(uids...), textSection)
 		if err != nil {
 			return err
 		}

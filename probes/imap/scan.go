@@ -17,9 +17,10 @@ import (
 
 // Limits of a scan. Each FETCH stays below the guard's budget of 8 MiB.
 const (
-	batchSize  = 64          // messages that are fetched at a time
-	listWindow = 150_000     // UIDs that are listed at a time, 40 bytes each
-	folderTime = time.Second // spent fetching before new mail and other folders get a turn
+	batchSize     = 64          // messages that are fetched at a time
+	textBatchSize = 32          // of those, whose text is fetched at a time
+	listWindow    = 150_000     // UIDs that are listed at a time, 40 bytes each
+	folderTime    = time.Second // spent fetching before new mail and other folders get a turn
 )
 
 // scan scans all folders and leaves the inbox selected. It scans the inbox first and last,

@@ -76,13 +76,13 @@ func classify(stage probes.Stage, r probes.Reply) (o probes.Outcome, temporary b
 	return o, r.Code/100 == 4 || o == probes.Throttled
 }
 
-// BounceOutcome returns the outcome for the reply in a bounce: Policy or Throttled if a
-// submission would get that outcome, and Bounced otherwise.
-func BounceOutcome(r probes.Reply) probes.Outcome {
-	if o, _ := classify(probes.StageEnvelope, r); o == probes.Policy || o == probes.Throttled {
+// UndeliveredOutcome returns the outcome of a mail that got this reply after DATA, or none, and
+// never arrived. Greylisting and limits count as they do at RCPT.
+func UndeliveredOutcome(r probes.Reply) probes.Outcome {
+	if o, _ := probes.ClassifyBounce(r); o != probes.Bounced && !IsAmbiguousDeferral(r) {
 		return o
 	}
-	return probes.Bounced
+	return probes.Failed
 }
 
 // largeMessage is the size in bytes that every server must accept (RFC 5321 section 4.5.3.1.7).

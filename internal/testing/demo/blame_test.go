@@ -155,7 +155,7 @@ var dnsRows = []row{
 	},
 	{
 		name: "expired", fault: func(b *bubble) { b.DNS.Expire(Domain) }, down: named{Inbound: dns, Outbound: dns},
-		page:    []string{bothStop + dns + "."},
+		page:    []string{bothStop + dns + ".", "The bounce says 5.4.4 domain name not found"},
 		tickets: []string{"The MX records of example.test changed"},
 	},
 	{
@@ -181,7 +181,7 @@ var tenantRows = []row{
 	},
 	{name: "holds", fault: setTenant(mailtest.Hold), page: []string{allStop + "tenant.test."}, down: allAtTenant},
 	{name: "SMTP down", fault: (*bubble).closeSMTP, page: []string{allStop + "tenant.test."}, down: allAtTenant},
-	{name: "defers after the message", fault: setTenant(mailtest.DeferData), page: []string{allStop + "tenant.test."}, down: allAtTenant},
+	{name: "defers after the message", fault: setTenant(mailtest.DeferData), page: []string{allStop + "tenant.test.", "replies 451 4.7.1"}, down: allAtTenant},
 	{
 		name: "IMAP down", fault: func(b *bubble) { b.must(b.Tenant.SetIMAPDown(true)) },
 		page: []string{"Mail to and within example.test cannot be read at tenant.test."}, down: named{Inbound: tenant, Internal: tenant},

@@ -1,0 +1,123 @@
+package probes
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/hex"
+	"html"
+	"regexp"
+	"strings"
+)
+
+// Limits for the parts of a received mail. They keep the time linear, whereas a MIME parser is
+// quadratic on nested parts.
+const (
+	maxParts     = 8 // of one multipart; a DSN has three, RFC 6522 section 3
+	maxPartDepth = 3 // Gmail has an alternative in a related in a report
+)
+
+// part is a part of a mail without its transfer encoding.
+type part struct {
+	typ     string // in lower case; may be empty
+	content []byte
+}
+
+// decodeParts returns the textual parts of a mail or a part, in order. It opens at most depth levels
+// of multiparts, and no attached mail. A multipart that it cannot open is one part.
+func decodeParts(entity []byte, depth int) (parts []part) {
+	header := parseHeader(entity)
+	typ, params := header.contentType()
+	_, body := CutHeader(entity)
+	if depth < maxPartDepth && header.has(tagFields...) { // a returned mail without a part's header
+		body = entity
+	}
+
+	if strings.HasPrefix(typ, "multipart/") && params["boundary"] != "" && depth > 0 {
+		for _, inner := range cutParts(body, params["boundary"]) {
+			parts = append(parts, decodeParts(inner, depth-1)...)
+		}
+	}
+	if len(parts) > 0 || strings.HasPrefix(typ, "image/") {
+		return parts
+	}
+
+	switch strings.ToLower(header.get("content-transfer-encoding")) {
+	case "base64":
+		body, _ = base64.StdEncoding.AppendDecode(nil, bytes.Join(bytes.Fields(body), nil)) // keeps the valid start
+	case "quoted-printable": // mime/quotedprintable would stop at the first malformed line
+		body = []byte(decodeEscapes(quotedPrintableEscape, softLineBreak.ReplaceAllString(string(body), "")))
+	}
+	return []part{{typ, body}}
+}
+
+// cutParts returns the first maxParts parts of a multipart body (RFC 2046 section 5.1.1).
+func cutParts(body []byte, boundary string) (parts [][]byte) {
+	delimiter := []byte("--" + boundary)
+	for line := range bytes.Lines(body) {
+		rest, isDelimiter := bytes.CutPrefix(bytes.TrimSpace(line), delimiter)
+		beginsPart := isDelimiter && len(rest) == 0
+
+		switch {
+		case isDelimiter && string(rest) == "--", beginsPart && len(parts) == maxParts:
+			return parts
+		case beginsPart:
+			parts = append(parts, nil)
+		case len(parts) > 0:
+			parts[len(parts)-1] = append(parts[len(parts)-1], line...)
+		}
+	}
+	return parts
+}
+
+var (
+	softLineBreak = regexp.MustCompile(`=[ \t]*\r?\n`)
+	htmlBreak     = regexp.MustCompile(`(?i)<(?:br|/p|/div|/tr|/h\d)\b[^<>]*>`)
+	htmlMarkup    = regexp.MustCompile(`<[^<>]*>`)
+)
+
+// stripHTML returns the text of a page, roughly.
+func stripHTML(page []byte) []byte {
+	text := htmlMarkup.ReplaceAll(htmlBreak.ReplaceAll(page, []byte("\n\n")), nil)
+	return []byte(html.UnescapeString(string(text)))
+}
+
+// minBase64Line is the shortest line that can start a part in base64. The usual length is 76
+// (RFC 2045 section 6.8), but some software writes 60 or 64.
+const minBase64Line = 60
+
+var (
+	quotedPrintableEscape = regexp.MustCompile(`=[[:xdigit:]]{2}`)  // RFC 2045 section 6.7
+	xtextEscape           = regexp.MustCompile(`\+[[:xdigit:]]{2}`) // RFC 3461 section 4
+)
+
+// decodeEscapes replaces each match, a sign and two hexadecimal digits, with its byte.
+func decodeEscapes(escape *regexp.Regexp, s string) string {
+	return escape.ReplaceAllStringFunc(s, func(match string) string {
+		b, _ := hex.DecodeString(match[1:])
+		return string(b)
+	})
+}
+
+// decodeBody decodes a body whose structure is unknown, such as a quoted or forwarded mail. It decodes
+// the lines that look like base64, and treats all others as quoted-printable.
+func decodeBody(body []byte) []byte {
+	var out, encoded []byte
+	flush := func() {
+		if len(encoded) > 0 {
+			out, _ = base64.StdEncoding.AppendDecode(out, encoded[:len(encoded)/4*4]) // keeps the valid start
+			out, encoded = append(out, '\n'), nil
+		}
+	}
+	for line := range strings.Lines(string(body)) {
+		line = strings.TrimRight(line, " \t\r\n")
+		if line != "" && (len(encoded) > 0 || len(line) >= minBase64Line) && strings.Trim(line, alnum+"+/=") == "" {
+			encoded = append(encoded, line...)
+			continue
+		}
+		flush()
+		line = strings.TrimSuffix(line+"\n", "=\n") // a soft line break
+		out = append(out, decodeEscapes(quotedPrintableEscape, line)...)
+	}
+	flush()
+	return out
+}
