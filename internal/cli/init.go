@@ -124,12 +124,13 @@ func quoteYAML(s string) string {
 const (
 	insideAccount = "inside"
 	pagerName     = "on-call"
+	ticketsName   = "tickets"
 )
 
 // initFlags are the flags of init.
 type initFlags struct {
 	file, region, listen, pagerKey, pagerURL string
-	gateway, bypass                          string
+	gateway, bypass, ticketsTo, deadMan      string
 	account                                  accountFlags
 	outside                                  [2]accountFlags
 	dryRun, noCheck, noControls              bool
@@ -143,8 +144,9 @@ func newInit() *cobra.Command {
 		Short: "Set up a monitor on this host",
 		Long: `Asks for a mail account, and looks up the MX of its domain to find a gateway. It then
 asks for two accounts at other providers, an address that leads past the gateway, a
-PagerDuty key and the name of this host's region. Without an outside account, only
-mail within the domain is watched.
+PagerDuty key, a mail address for tickets, the URL of a dead-man switch and the name
+of this host's region. Without an outside account, only mail within the domain is
+watched.
 
 It sends canaries, and writes mailquorum.yaml with its secrets beside it. After a typo
 it asks again. Without a terminal it asks nothing, and writes nothing if a canary
@@ -171,6 +173,8 @@ else to the working directory.`,
 	f.StringVar(&o.listen, "listen", config.DefaultListen, "`HOST:PORT` of the status page and the metrics")
 	f.StringVar(&o.pagerKey, "pagerduty-key", "", "integration key of the Events API v2, as `file:PATH` or env:NAME")
 	f.StringVar(&o.pagerURL, "pagerduty-url", "", "`URL` of that API, such as https://events.eu.pagerduty.com")
+	f.StringVar(&o.ticketsTo, "tickets-to", "", "mail `ADDRESS` for trouble that can wait until the morning")
+	f.StringVar(&o.deadMan, "dead-man", "", "URL of a dead-man switch, as `file:PATH` or env:NAME")
 	f.BoolVar(&o.noControls, "no-controls", false, "do not use the resolvers of Cloudflare, Quad9 and OpenDNS to test this host's own network")
 	f.BoolVar(&o.noCheck, "no-check", false, "write the files without sending a canary first")
 	f.BoolVar(&o.dryRun, "dry-run", false, "show the file, and write nothing")
@@ -195,7 +199,10 @@ func (o initFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := o.askPager(cmd, s); err != nil {
+	if err := o.askAlerts(cmd, s, inside.domain()); err != nil {
+		return err
+	}
+	if err := o.askDeadMan(cmd, s); err != nil {
 		return err
 	}
 	if o.region, err = o.askRegion(cmd, h); err != nil {
@@ -304,25 +311,6 @@ func nothingWritten(err error) error {
 	return fmt.Errorf("nothing was written: %w. Fix that and try again, or add --no-check", err)
 }
 
-func (o initFlags) askPager(cmd *cobra.Command, s *sketch) error {
-	q := question{flag: "--pagerduty-key", text: "PagerDuty integration key (Events API v2; Enter for none)", isOptional: true}
-	q.check = func(key string) error {
-		if len(key) != 32 {
-			return fmt.Errorf("an integration key has 32 characters, not %d", len(key))
-		}
-		return nil
-	}
-	key, err := q.askSecret(cmd, o.pagerKey)
-	if err != nil || key.Empty() {
-		return err
-	}
-
-	s.addSecret(config.SecretsDir, pagerName, key)
-	s.addLine("\ndestinations:\n  %s: %s", pagerName, formatFields("type", string(config.PagerDuty), "url", o.pagerURL))
-	s.addLine("\nalerts: {page: [%s]}", pagerName)
-	return nil
-}
-
 // askRegion asks for the region's name, unless the host has a history under one.
 func (o initFlags) askRegion(cmd *cobra.Command, h thisHost) (string, error) {
 	if h.state.Newest != nil {
@@ -385,9 +373,18 @@ func writeNextSteps(w io.Writer, h thisHost, n *config.Node, noControls bool) {
 		fmt.Fprintln(w, "No public resolver answers here, so it cannot test this host's own network. Add `controls` to the file.")
 	}
 
-	if len(n.Destinations) == 0 {
+	if len(n.File.Alerts.Page) == 0 {
 		fmt.Fprintln(w, "It pages nobody until you add a destination to the file.")
 	} else {
-		fmt.Fprintln(w, "To try the pager:", h.command("page test"))
+		fmt.Fprintln(w, "It pages once mail has been blocked for two minutes. To be paged at once, set `for: 0s` under `alerts`.")
+	}
+	if len(n.File.Alerts.Ticket) == 0 {
+		fmt.Fprintln(w, "Nobody learns of slow mail, a dead region or a silence until you list a destination under `alerts` as `ticket`.")
+	}
+	if n.File.DeadMan == nil {
+		fmt.Fprintln(w, "Nobody learns if this host dies. Add `dead_man: {}` to the file, and the URL of such a switch as secrets/dead-man.")
+	}
+	if len(n.Destinations) > 0 {
+		fmt.Fprintln(w, "To try the destinations:", h.command("page test"))
 	}
 }

@@ -27,6 +27,8 @@ func TestInitAsksForThePath(t *testing.T) {
 
 	person.answer("past the gateway (Enter for none)", "canary@tenant.test")
 	person.answer("PagerDuty integration key", "")
+	person.answer("Mail address for tickets", "")
+	person.answer("URL of a dead-man switch", "")
 	h.must(<-person.done)
 	if !strings.Contains(h.read(h.file), wholePath) {
 		t.Errorf("the file is:\n%s", h.read(h.file))
@@ -43,6 +45,8 @@ func TestInitAsksForTheProviderBehindAGateway(t *testing.T) {
 	person.answer("Address of an outside account", "")
 	person.answer("such as canary@example.test.test-google-a.com", "")
 	person.answer("PagerDuty integration key", "")
+	person.answer("Mail address for tickets", "")
+	person.answer("URL of a dead-man switch", "")
 	person.expect("inside: {username: canary@example.test, provider: google}")
 	h.must(<-person.done)
 }

@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"mailquorum/internal/testing/mailtest"
 )
 
 func TestCheckWithoutAFile(t *testing.T) {
@@ -39,7 +41,10 @@ func TestInitWritesOnlyWhatWorks(t *testing.T) {
 	h.write("eu/secrets/inside", "something else")
 	h.want(exitFailure, h.initLine()+" --no-check", "exists with other content")
 	h.write("eu/secrets/inside", testPassword)
-	h.want(exitOK, h.initLine(), "delivered", "mailquorum run")
+	h.want(exitOK, h.initLine(), "delivered", "mailquorum run", "`for: 0s`")
+	if file := h.read(h.file); !strings.Contains(file, "alerts: {for: 2m, page: [on-call]}") {
+		t.Errorf("the file is:\n%s", file)
+	}
 
 	before = h.snapshot()
 	h.want(exitOK, h.initLine(), "This host is set up")
@@ -49,6 +54,17 @@ func TestInitWritesOnlyWhatWorks(t *testing.T) {
 	if h.snapshot() != before {
 		t.Error("a file has changed after the first init")
 	}
+}
+
+func TestPageTestMailsTheAddressOfInit(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check --tickets-to second@provider.test", "prefer one at another provider", "Nobody learns if this host dies")
+	h.want(exitOK, "page test tickets --for 1ms", "accepted")
+
+	h.until("the test and its resolve arrive", func() bool {
+		n, err := h.provider.Count("second", mailtest.Inbox)
+		return err == nil && n == 2
+	})
 }
 
 func TestASharedAccountStaysBelowItsLimit(t *testing.T) {

@@ -14,7 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mailquorum/agent"
 	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/notify/mail"
 	"mailquorum/coordinator/notify/post"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
@@ -41,7 +43,7 @@ exits 1 if a destination did not accept the page.`,
 			if err != nil {
 				return err
 			}
-			all, err := selectDestinations(n, only)
+			all, err := selectDestinations(n, only, mailSubmitter(cmd, h, n))
 			if err != nil {
 				return err
 			}
@@ -72,8 +74,22 @@ func testEvent(h thisHost, n *config.Node) notify.Event {
 	}
 }
 
+// mailSubmitter returns a function that sends mail through the accounts whose secrets are at hand.
+func mailSubmitter(cmd *cobra.Command, h thisHost, n *config.Node) mail.SubmitFunc {
+	prober := daemon.Prober{Network: network, Host: &h.Host, Log: daemon.NewLogger(config.Log{Level: "warn", Format: "text"}, cmd.ErrOrStderr())}
+	isAtHand := func(r config.NodeRoute) bool { return checkRun{node: n}.findMissingAccount(r) == "" }
+
+	return func(ctx context.Context, to string, compose func(from string) []byte) error {
+		routes, _, err := prober.Build(n, isAtHand)
+		if err != nil {
+			return err
+		}
+		return agent.SendMail(ctx, routes, to, compose)
+	}
+}
+
 // selectDestinations returns the named destinations, or all if names is empty.
-func selectDestinations(n *config.Node, names []string) ([]notify.Destination, error) {
+func selectDestinations(n *config.Node, names []string, submit mail.SubmitFunc) ([]notify.Destination, error) {
 	if len(n.Destinations) == 0 && n.File.DeadMan == nil {
 		return nil, fmt.Errorf("%s has no destination: nobody is ever paged", n.File.Path)
 	}
@@ -89,12 +105,12 @@ func selectDestinations(n *config.Node, names []string) ([]notify.Destination, e
 		if len(names) > 0 && !slices.Contains(names, d.Name) {
 			continue
 		}
-		if d.Type != config.Alertmanager && d.Secret.Empty() && d.Program == "" {
+		if d.Type != config.Alertmanager && d.Type != config.Mail && d.Secret.Empty() && d.Program == "" {
 			return nil, fmt.Errorf("only a coordinator's host has the secret or program of %s: run this there", d.Name)
 		}
 		selected.Destinations = append(selected.Destinations, d)
 	}
-	return daemon.Network{}.Destinations(&selected, 1)
+	return daemon.Network{}.Destinations(&selected, 1, submit)
 }
 
 // pageTest is one run of `page test`.

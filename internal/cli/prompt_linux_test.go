@@ -100,6 +100,13 @@ func TestInitAsksAgainAfterATypo(t *testing.T) {
 	person.answer("PagerDuty integration key", testPagerKey[1:])
 	person.expect("32 characters, not 31")
 	person.answer("PagerDuty integration key", testPagerKey)
+	person.answer("Mail address for tickets", "ops")
+	person.expect("want one mail address")
+	person.answer("Mail address for tickets", "ops@Provider.test")
+	person.expect("prefer one at another provider")
+	person.answer("URL of a dead-man switch", "ping.test/planted")
+	person.expect("want an https:// URL")
+	person.answer("URL of a dead-man switch", "https://ping.test/planted")
 	person.answer("Name of this host's region", "EU West")
 	person.expect("such as eu-west")
 	person.answer("Name of this host's region", "eu-west")
@@ -110,6 +117,9 @@ func TestInitAsksAgainAfterATypo(t *testing.T) {
 	}
 	if h.read("eu/secrets/inside") != testPassword+"\n" || h.read("eu/secrets/on-call") != testPagerKey+"\n" {
 		t.Error("the secrets are not the last answers")
+	}
+	if file := h.read(h.file); !strings.Contains(file, "ticket: [tickets]") || !strings.Contains(file, "\ndead_man: {}") {
+		t.Errorf("the file is:\n%s", file)
 	}
 	if own, err := openHost(h.file); err != nil || own.region() != "eu-west" {
 		t.Errorf("the region is %s: %v", own.region(), err)
@@ -126,6 +136,8 @@ func TestInitWritesNothingAfterCtrlC(t *testing.T) {
 	person := h.runAtTerminal("init --no-controls --no-check --password env:PASSWORD --listen " + h.listen + h.accountFlags("smtps", "imaps"))
 	person.answer("Address of an outside account", "")
 	person.answer("PagerDuty integration key", "")
+	person.answer("Mail address for tickets", "")
+	person.answer("URL of a dead-man switch", "")
 	person.answer("Name of this host's region", "\x03")
 
 	if err := <-person.done; err != errCancelled || h.snapshot() != before {

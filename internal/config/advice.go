@@ -127,11 +127,31 @@ func (c checker) warnAboutAlerts() {
 		used = append(used, d.Fallback)
 	}
 
-	for name := range c.f.Destinations {
+	for name, d := range c.f.Destinations {
+		at := entry("destinations", name)
 		if !slices.Contains(used, name) {
-			c.warnf(entry("destinations", name), "nothing is sent to %s: name it under alerts", name)
+			c.warnf(at, "nothing is sent to %s: name it under alerts", name)
+		}
+		if d.Type == Mail {
+			c.warnAboutMail(at, d)
 		}
 	}
+}
+
+func (c checker) warnAboutMail(at string, d *Destination) {
+	if domain := domainOf(d.To); c.f.Domains[domain] != nil {
+		c.warnf(at+".to", "%s", WatchedAddressWarning(domain))
+	}
+
+	hasBothJobs := func(region string) bool { return c.f.Region(region).Jobs == roster.Both }
+	if !slices.ContainsFunc(c.f.RegionNames(""), hasBothJobs) {
+		c.warnf(at, "no region can send this mail: give one both jobs, agent and coordinator")
+	}
+}
+
+// WatchedAddressWarning says why tickets should not go to an address in a watched domain.
+func WatchedAddressWarning(domain string) string {
+	return fmt.Sprintf("a ticket about the mail of %s may not reach an address there: prefer one at another provider", domain)
 }
 
 // maxIdle is how long a sender keeps an idle connection.

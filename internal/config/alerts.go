@@ -11,6 +11,7 @@ import (
 	_ "time/tzdata" // a zone that passes on one host must pass on all, also in the image
 
 	"mailquorum/internal/roster"
+	"mailquorum/probes"
 )
 
 const (
@@ -24,7 +25,7 @@ func (c checker) checkDestinations() {
 		at := entry("destinations", name)
 		c.checkName(at, name)
 		c.require(at+".type", d.Type != "")
-		checkChoice(c.document, at+".type", &d.Type, "", PagerDuty, Slack, Teams, Webhook, Alertmanager, Command)
+		checkChoice(c.document, at+".type", &d.Type, "", PagerDuty, Slack, Teams, Webhook, Alertmanager, Command, Mail)
 		c.checkAllowList(at, d.Allow)
 
 		if d.Fallback == name {
@@ -42,10 +43,22 @@ func (c checker) checkDestinations() {
 			c.forbid(at, fmt.Sprintf("is a secret, because anyone who knows it can post there: put it into %s/%s", SecretsDir, name), "url", "urls")
 		case Command:
 			c.forbid(at, "is not for a command: remove it", "url", "urls", "allow")
+		case Mail:
+			c.checkMail(at, d)
+		}
+		if d.Type != Mail {
+			c.forbid(at, "is only for the type mail: remove it", "to")
 		}
 		if d.Type != PagerDuty && d.Type != Alertmanager {
 			c.hidden = append(c.hidden, c.positions[at+".url"]) // a webhook's URL is its secret
 		}
+	}
+}
+
+func (c checker) checkMail(at string, d *Destination) {
+	c.forbid(at, "is not for mail: remove it", "url", "urls", "allow")
+	if c.require(at+".to", d.To != "") && !probes.ValidAddress(d.To) {
+		c.errorf(at+".to", "%s: want one mail address, such as ops@example.net", quote(d.To))
 	}
 }
 
@@ -115,6 +128,8 @@ func (c checker) checkDefaultAlerts() {
 
 	switch {
 	case c.has("alerts.page") || c.has("alerts.ticket"):
+	case len(names) == 1 && c.f.Destinations[names[0]].Type == Mail:
+		c.f.Alerts.Ticket = names
 	case len(names) == 1:
 		c.f.Alerts.Page = names
 	case len(names) > 1 && !c.hasFailed("alerts") && !c.has("alerts"):

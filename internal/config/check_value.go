@@ -33,7 +33,7 @@ var requiredValues = map[string]string{
 	"oauth":     "it, because Microsoft Graph takes no password",
 	"method":    "it, with key, secret or browser",
 	"endpoint":  "the URL that issues tokens, or the account's provider if that is microsoft or google",
-	"type":      "it, with pagerduty, slack, teams, webhook, alertmanager or command",
+	"type":      "it, with pagerduty, slack, teams, webhook, alertmanager, command or mail",
 	"client_id": "the ID of the registered application",
 }
 

@@ -25,9 +25,10 @@ providers:
 destinations:
   on-call: {type: pagerduty}
   room: {type: slack}
+  tickets: {type: mail, to: ops@example.net}  # outside the watched domains
 
 # Mail that is blocked for two minutes pages; `for: 0s` pages at once. A domain or route may have its own alerts.
-alerts: {page: [on-call, room], ticket: [room], for: 2m}
+alerts: {page: [on-call, room], ticket: [room, tickets], for: 2m}
 
 # They show whether a region's own network works.
 controls: [dns://1.1.1.1, dns://9.9.9.9, dns://208.67.222.222]

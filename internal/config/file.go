@@ -58,7 +58,7 @@ type File struct {
 	Destinations map[string]*Destination `yaml:"destinations,omitempty"`
 
 	// Alerts say which destinations get what. Required with several destinations. A single
-	// one gets the pages by default.
+	// one gets the pages by default, or the tickets if its type is mail.
 	Alerts Alerts `yaml:"alerts,omitempty"`
 
 	// Regions are the hosts of the monitor, one in each region, at most 21. Changes then take

@@ -34,8 +34,12 @@ type Destination struct {
 	// incoming webhook. webhook: the same, for JSON in Alertmanager's format; the optional
 	// NAME.token is a bearer token, and NAME.key signs each request. alertmanager: no secret.
 	// command: runs the program commands/NAME, which root has put into each coordinator's
-	// configuration directory. docs/works-with.md has the details. Required.
+	// configuration directory. mail: no secret; a host with both jobs sends it through an account
+	// whose canaries arrive, so it suits tickets. docs/works-with.md has the details. Required.
 	Type DestinationType `yaml:"type"`
+
+	// To is the mail address. Choose one outside the watched domains. Required for mail.
+	To string `yaml:"to,omitempty"`
 
 	// URL is PagerDuty's endpoint, without /v2/enqueue: https, or http to this host. The EU uses
 	// https://events.eu.pagerduty.com. Default: https://events.pagerduty.com.
@@ -65,6 +69,7 @@ const (
 	Webhook      DestinationType = "webhook"
 	Alertmanager DestinationType = "alertmanager"
 	Command      DestinationType = "command"
+	Mail         DestinationType = "mail"
 )
 
 // DeadMan is a service such as healthchecks.io or Dead Man's Snitch. Each coordinator sends it empty

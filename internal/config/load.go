@@ -272,9 +272,9 @@ func (l loader) loadCoordinator() {
 	}
 
 	if deadMan := n.File.DeadMan; deadMan != nil {
-		n.DeadMan = l.readURL("dead_man", Need{Name: deadManSecret + "." + n.Name, IsOptional: true}, deadMan.Allow)
+		n.DeadMan = l.readURL("dead_man", Need{Name: DeadManSecret + "." + n.Name, IsOptional: true}, deadMan.Allow)
 		if n.DeadMan.Empty() {
-			n.DeadMan = l.readURL("dead_man", Need{Name: deadManSecret, Content: "the URL of the dead-man switch"}, deadMan.Allow)
+			n.DeadMan = l.readURL("dead_man", Need{Name: DeadManSecret, Content: "the URL of the dead-man switch"}, deadMan.Allow)
 		}
 	}
 	if n.File.History.Postgres {

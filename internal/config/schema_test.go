@@ -27,7 +27,7 @@ func schemaOfValue(t reflect.Type) *jsonschema.Schema {
 	case reflect.TypeFor[OAuthMethod]():
 		return oneOf(WithKey, WithSecret, WithBrowser)
 	case reflect.TypeFor[DestinationType]():
-		return oneOf(PagerDuty, Slack, Teams, Webhook, Alertmanager, Command)
+		return oneOf(PagerDuty, Slack, Teams, Webhook, Alertmanager, Command, Mail)
 	case reflect.TypeFor[roster.Role]():
 		return oneOf(roster.Agent, roster.Coordinator, roster.Both)
 	}

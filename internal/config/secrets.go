@@ -60,10 +60,12 @@ type Need struct {
 	CheckShared func(value string) error
 }
 
-// The secrets that belong to no account or destination.
+// DeadManSecret is the name of the secret that holds the URL of the dead-man switch.
+const DeadManSecret = "dead-man"
+
+// The other secrets that belong to no account or destination.
 const (
 	tokenSecret   = "api-token"
-	deadManSecret = "dead-man"
 	historySecret = "history"
 )
 
@@ -90,9 +92,9 @@ func accountSecret(name string, a *Account, region string) string {
 
 // checkSecretNames checks that no two things share a secret, and that host_secrets names only secrets.
 func (c checker) checkSecretNames() {
-	owners := map[string]string{tokenSecret: "the API", deadManSecret: "dead_man", historySecret: "the history"}
+	owners := map[string]string{tokenSecret: "the API", DeadManSecret: "dead_man", historySecret: "the history"}
 	for region := range c.f.Regions {
-		owners[deadManSecret+"."+region] = "dead_man"
+		owners[DeadManSecret+"."+region] = "dead_man"
 	}
 	claim := func(section, kind, name string, suffixes ...string) {
 		for _, suffix := range suffixes {

@@ -10,6 +10,7 @@ import (
 	"mailquorum/coordinator"
 	"mailquorum/coordinator/history"
 	"mailquorum/coordinator/notify/deadman"
+	"mailquorum/coordinator/notify/mail"
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/sla"
 	"mailquorum/coordinator/store"
@@ -24,7 +25,11 @@ func (p *process) addCoordinator(ctx context.Context, a *assembly) error {
 		return err
 	}
 
-	destinations, err := p.Network.Destinations(n, len(a.Node.Roster.Coordinators()))
+	var submit mail.SubmitFunc
+	if a.Agent != nil {
+		submit = a.Agent.SendMail
+	}
+	destinations, err := p.Network.Destinations(n, len(a.Node.Roster.Coordinators()), submit)
 	if err != nil {
 		return err
 	}

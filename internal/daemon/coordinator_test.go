@@ -30,7 +30,7 @@ func TestADestinationWithoutAlertsHearsOfTheEnd(t *testing.T) {
 	writeFile(host.ConfigPath(setup.CommandsDir, "siren"), "#!/bin/sh\n")
 	writeFile(host.ConfigPath(setup.CommandsDir, "horn"), "#!/bin/sh\n")
 	p := must((&planner{host: host, region: "eu"}).makePlan(true))
-	routes := notificationRoutes(p.node, p.newest.Roster, must(Network{}.Destinations(p.node, 1)))
+	routes := notificationRoutes(p.node, p.newest.Roster, must(Network{}.Destinations(p.node, 1, nil)))
 
 	outage := notify.Event{Class: "outage", Severity: notify.Critical, Services: []string{p.newest.Roster.Services[0].Name}}
 	if to := notify.MatchingRoutes(routes, outage); len(to) != 1 || to[0].StandIn != nil || to[0].To.Name() != "horn" {
@@ -93,7 +93,7 @@ func TestEveryDestinationGetsTheLinks(t *testing.T) {
 	} {
 		to := config.NodeDestination{Name: string(kind), Secret: url, Token: token}
 		to.Destination = config.Destination{Type: kind, URL: srv.URL, URLs: []string{srv.URL}, Allow: []string{"127.0.0.1"}}
-		d, err := Network{}.newDestination(to, "", 1)
+		d, err := Network{}.newDestination(to, "", 1, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,6 +13,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/alertmanager"
 	"mailquorum/coordinator/notify/command"
+	"mailquorum/coordinator/notify/mail"
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/notify/post"
 	"mailquorum/coordinator/notify/slack"
@@ -24,10 +25,10 @@ import (
 )
 
 // Destinations returns a region's destinations, in the order of config.Node. coordinators is how many
-// share their rate limits.
-func (w Network) Destinations(n *config.Node, coordinators int) (all []notify.Destination, err error) {
+// share their rate limits. submit sends mail, and is nil without an agent.
+func (w Network) Destinations(n *config.Node, coordinators int, submit mail.SubmitFunc) (all []notify.Destination, err error) {
 	for _, d := range n.Destinations {
-		to, err := w.newDestination(d, n.URL, coordinators)
+		to, err := w.newDestination(d, n.URL, coordinators, submit)
 		if err != nil {
 			return nil, fmt.Errorf("destination %s: %w", d.Name, err)
 		}
@@ -36,7 +37,7 @@ func (w Network) Destinations(n *config.Node, coordinators int) (all []notify.De
 	return all, nil
 }
 
-func (w Network) newDestination(d config.NodeDestination, statusURL string, coordinators int) (notify.Destination, error) {
+func (w Network) newDestination(d config.NodeDestination, statusURL string, coordinators int, submit mail.SubmitFunc) (notify.Destination, error) {
 	to := w.PostConfig(d.Secret, d.Allow)
 	switch d.Type {
 	case config.PagerDuty:
@@ -46,6 +47,8 @@ func (w Network) newDestination(d config.NodeDestination, statusURL string, coor
 	case config.Webhook:
 		to.Token = d.Token
 		return webhook.New(webhook.Config{Name: d.Name, Post: to, Secret: d.Key, URL: statusURL})
+	case config.Mail:
+		return mail.New(mail.Config{Name: d.Name, To: d.To, Submit: submit})
 	case config.Teams:
 		return teams.New(teams.Config{Name: d.Name, Post: to})
 	case config.Slack:

@@ -186,7 +186,7 @@ func (n *newcomer) makeChanges() {
 	n.applyChange("a new password")
 
 	n.first.upload("/etc/mailquorum/secrets/room", chatURL)
-	n.edit("\ndestinations:\n", "\ndestinations:\n  room: {type: slack, allow: "+labAllow+"}\n", "{page: [on-call]}", "{page: [on-call, room]}")
+	n.edit("\ndestinations:\n", "\ndestinations:\n  room: {type: slack, allow: "+labAllow+"}\n", "page: [on-call]", "page: [on-call, room]")
 	n.applyChange("a chat room")
 
 	n.first.upload("/etc/mailquorum/secrets/other-team", strings.Repeat("k", 32))

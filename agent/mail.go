@@ -1,0 +1,60 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"mailquorum/internal/vote"
+	"mailquorum/probes"
+	"mailquorum/probes/smtp"
+)
+
+// SendMail submits a mail to people through an account whose canaries arrive. See the function SendMail.
+func (a *Agent) SendMail(ctx context.Context, to string, compose func(from string) []byte) error {
+	return SendMail(ctx, a.workingRoutes(time.Now()), to, compose)
+}
+
+// workingRoutes returns the routes whose canaries arrive, if only late. Senders with the fewest routes
+// in trouble come first: an account's mail to itself still arrives while its gateway holds the rest.
+func (a *Agent) workingRoutes(now time.Time) (working []Route) {
+	troubled := map[string]int{} // routes, by sender
+	for _, r := range a.routes {
+		delivery, _, account := a.voter.routeVotes(now, r)
+		if delivery.Opinion != vote.Up {
+			troubled[r.Submit.From]++
+		}
+
+		arrives := delivery.Opinion == vote.Up || delivery.Reason == vote.Slow
+		if arrives && account.Reason != vote.OwnAccount {
+			working = append(working, r.Route)
+		}
+	}
+
+	slices.SortStableFunc(working, func(x, y Route) int { return cmp.Compare(troubled[x.Submit.From], troubled[y.Submit.From]) })
+	return working
+}
+
+// SendMail submits the mail that compose returns for a sender. It tries each sender of the routes
+// once, until one may have sent it. The error of a submission is a *probes.Error.
+func SendMail(ctx context.Context, routes []Route, to string, compose func(from string) []byte) error {
+	err := errors.New("no account is at hand whose canaries arrive")
+	tried := map[string]bool{}
+	for _, r := range routes {
+		from := r.Submit.From
+		if isDirect := r.Submit.Domain != ""; isDirect || tried[from] || ctx.Err() != nil {
+			continue // a mail exchanger does not relay
+		}
+		tried[from] = true
+
+		send, done := r.NewSender()
+		_, err = send(ctx, smtp.Message{Content: compose(from), From: from, To: to}, nil)
+		done()
+		if err == nil || probes.AsError(probes.StageNone, err).Outcome == probes.Ambiguous {
+			break
+		}
+	}
+	return err
+}

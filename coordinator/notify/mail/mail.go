@@ -1,0 +1,126 @@
+// Package mail writes notifications as plain mail. Coordinators hold no mailbox credentials, so
+// the agent of the same node submits it.
+package mail
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"mime/quotedprintable"
+	"strings"
+	"time"
+
+	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/store"
+	"mailquorum/probes"
+)
+
+// SubmitFunc submits a mail to an address. It chooses the sender, for whom compose returns the
+// message. It blocks until a server has accepted that or ctx ends. An error other than a
+// *probes.Error means that nothing was sent.
+type SubmitFunc func(ctx context.Context, to string, compose func(from string) []byte) error
+
+// Config is a mail address.
+type Config struct {
+	Name   string
+	To     string     // see probes.ValidAddress
+	Submit SubmitFunc // nil on a node without an agent, which leaves the mail to other nodes
+}
+
+// Destination is a notify.Destination. A mailbox does not deduplicate: if the server's answer is
+// lost, people may get the mail twice.
+type Destination struct{ cfg Config }
+
+// New returns a destination, or an error if the address is invalid.
+func New(cfg Config) (*Destination, error) {
+	if !probes.ValidAddress(cfg.To) {
+		return nil, fmt.Errorf("mail: %q is not a plain address", probes.Clean(cfg.To))
+	}
+	return &Destination{cfg}, nil
+}
+
+// Name returns the configured name.
+func (d *Destination) Name() string { return d.cfg.Name }
+
+// Send submits the event as a mail.
+func (d *Destination) Send(ctx context.Context, e notify.Event) error {
+	if d.cfg.Submit == nil {
+		return &notify.Error{Permanent: true, Rejected: true, Err: errors.New("only a host that is an agent too can send mail")}
+	}
+
+	err := d.cfg.Submit(ctx, d.cfg.To, func(from string) []byte { return compose(time.Now(), from, d.cfg.To, e) })
+	if err == nil {
+		return nil
+	}
+
+	failure, isTried := errors.AsType[*probes.Error](err)
+	return &notify.Error{Permanent: isTried && !failure.Temporary, Rejected: !isTried || failure.Outcome != probes.Ambiguous, Err: err}
+}
+
+// compose returns the message (RFC 5322). The mails of one alert form a thread. They are marked
+// as automatic (RFC 3834), so that no absence note lands among the canaries.
+func compose(now time.Time, from, to string, e notify.Event) []byte {
+	_, domain, _ := strings.Cut(from, "@")
+	thread := sha256.Sum256([]byte(e.Alert.Key()))
+	message := sha256.Sum256(fmt.Append(nil, e.Alert.Key(), e.Action, e.Revision, to))
+
+	var b bytes.Buffer
+	for _, field := range [][2]string{
+		{"Date", now.UTC().Format(time.RFC1123Z)},
+		{"From", "mailquorum <" + from + ">"},
+		{"To", "<" + to + ">"},
+		{"Subject", mime.QEncoding.Encode("utf-8", subject(e))},
+		{"Message-ID", fmt.Sprintf("<%.16x@%s>", message, domain)},
+		{"References", fmt.Sprintf("<%.16x@mailquorum.invalid>", thread)},
+		{"Auto-Submitted", "auto-generated"},
+		{"X-Auto-Response-Suppress", "All"}, // Exchange ignores Auto-Submitted
+		{"MIME-Version", "1.0"},
+		{"Content-Type", "text/plain; charset=utf-8"},
+		{"Content-Transfer-Encoding", "quoted-printable"},
+	} {
+		fmt.Fprintf(&b, "%s: %s\r\n", field[0], field[1])
+	}
+	b.WriteString("\r\n")
+
+	w := quotedprintable.NewWriter(&b)
+	_, _ = io.WriteString(w, body(e)) // a buffer does not fail
+	_ = w.Close()
+	return b.Bytes()
+}
+
+// subject returns the state and the start of the summary. Its 160 characters stay within the 998
+// bytes of a line in usual text.
+func subject(e notify.Event) string {
+	state := string(e.Severity)
+	switch {
+	case e.Action == store.Resolve:
+		state = "resolved"
+	case len(e.Earlier) > 0:
+		state = "update, " + state
+	}
+
+	sentence, _, _ := strings.Cut(e.Summary, ". ")
+	return fmt.Sprintf("[mailquorum %s] %s: %.160s", e.Alert.Cluster, state, strings.TrimSuffix(sentence, "."))
+}
+
+func body(e notify.Event) string {
+	paragraphs := []string{e.Summary}
+	if votes := e.Votes.Lines(); votes != nil {
+		paragraphs = append(paragraphs, strings.Join(votes, "\n"))
+	}
+
+	var lines []string
+	for _, l := range e.Links {
+		lines = append(lines, l.Text+": "+l.Href)
+	}
+	if runbook, ok := e.Details["runbook"].(string); ok {
+		lines = append(lines, "What to do: "+runbook)
+	}
+	lines = append(lines, "Alert: "+e.Alert.Key())
+
+	return strings.Join(append(paragraphs, strings.Join(lines, "\n")), "\n\n") + "\n"
+}
