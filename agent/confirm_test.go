@@ -123,7 +123,7 @@ func TestRoutesOfAnAccountTakeTurns(t *testing.T) {
 			most = 0
 		}
 		check("at the start", 2*routes)
-		w.agent.confirmer.admitRequest("agent-there", 0)
+		w.agent.voter.admitRequest("there", 0)
 		check("after a request", 4*routes)
 	})
 }

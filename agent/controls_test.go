@@ -126,7 +126,7 @@ func TestAControlThatFailsWhileMailArrivesIsIgnored(t *testing.T) {
 		doubtful := func() bool {
 			w.agent.voter.mu.Lock()
 			defer w.agent.voter.mu.Unlock()
-			return w.agent.voter.local.HasFailingControls(time.Now())
+			return w.agent.voter.region.Local().HasFailingControls(time.Now())
 		}
 		w.provider.SetSMTPDown(true)
 		time.Sleep(20 * time.Minute)

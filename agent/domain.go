@@ -5,100 +5,47 @@ import (
 	"encoding/json"
 	"errors"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"mailquorum/agent/evidence"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
 	"mailquorum/probes/smtp"
 )
 
-// watchedService is a service for which this region has routes. The voter's lock guards its evidence.
-type watchedService struct {
-	evidence.Service
-	index int // in the roster
+func isInbound(s roster.Service) bool { return s.Path != nil && s.Path.Direction == roster.Inbound }
+
+// factsKey names a service's facts in the journal. Other routes have other facts, which is no change.
+func factsKey(s roster.Service) string { return "facts/" + s.Name + "/" + s.Digest }
+
+// allFacts yields the facts of each service for which this region has routes, with its index in the roster.
+// The voter's lock guards them.
+func (v *voter) allFacts(yield func(int, *evidence.Facts) bool) {
+	for i := range v.node.Roster.Services {
+		if facts := v.region.Facts(i); facts != nil && !yield(i, facts) {
+			return
+		}
+	}
 }
 
-func (s *watchedService) isInbound() bool { return s.Path != nil && s.Path.Direction == roster.Inbound }
-
-// factsKey names the service's facts in the journal. Other routes have other facts, which is no change.
-func (s *watchedService) factsKey() string { return "facts/" + s.Name + "/" + s.Digest }
-
-// groupServices sorts the routes' evidence into services, and those into domains. A service without a
-// path is a domain of its own.
-func (v *voter) groupServices() error {
-	byDomain := map[string]int{}
-	for index, s := range v.node.Roster.Services {
-		w := &watchedService{Service: evidence.Service{Service: s, Facts: &evidence.Facts{}}, index: index}
-		for _, r := range v.routes {
-			if r.serviceIndex == index {
-				w.Routes = append(w.Routes, v.evidence[r])
-			}
-		}
-		if len(w.Routes) == 0 {
-			continue
-		}
-		if err := v.journal.loadJSON(w.factsKey(), w.Facts); err != nil {
+func (v *voter) loadFacts() error {
+	for i, facts := range v.allFacts {
+		if err := v.journal.loadJSON(factsKey(v.node.Roster.Services[i]), facts); err != nil {
 			return err
 		}
-		v.services[index] = w
-
-		key := domainKey(s)
-		if _, isKnown := byDomain[key]; !isKnown {
-			byDomain[key] = len(v.domains)
-			v.domains = append(v.domains, nil)
-		}
-		v.domains[byDomain[key]] = append(v.domains[byDomain[key]], w)
 	}
 	return nil
 }
 
-// domainKey is the same for the services whose routes witness for each other.
-func domainKey(s roster.Service) string {
-	if s.Path == nil {
-		return "service " + s.Name
-	}
-	return s.Path.Domain
-}
-
-// poolKey is the same for the routes that add up their evidence. Mail that arrives on one of them shows
-// that their queue moves, which holds for a domain only within a direction.
-func (r *route) poolKey() string {
-	switch s := r.service(); {
-	case r.isWitness:
-		return "witness " + r.Name
-	case s.Path != nil:
-		return "service " + s.Name
-	}
-	return r.provider
-}
-
-// isRegainingSight reports whether the route's mail arrives again, while the region cannot yet vote on its service.
-// An outside provider's trouble opens no incident, and at the plain pace the monitor would stay blind for minutes after it.
-func (r *route) isRegainingSight(own vote.Vote, answers []answer) bool {
-	s := r.service()
-	return s.Path != nil && s.Path.Direction != roster.Internal && own.Arrived.After(own.Last) && slices.ContainsFunc(answers, func(a answer) bool {
-		return a.question == wire.Delivery && a.service == s.Name && a.Opinion == vote.Unsettled
-	})
-}
-
-// recordFacts learns from a canary that has arrived. The caller holds the lock.
-func (v *voter) recordFacts(now time.Time, r *route, c probes.Canary) {
-	s := v.services[r.serviceIndex]
-	s.Facts.RecordArrival(now, c, s.isInbound() && !r.isWitness)
-}
-
 func (v *voter) saveFacts() {
-	for _, s := range v.services {
+	for i, facts := range v.allFacts {
 		v.mu.Lock()
-		facts, _ := json.Marshal(s.Facts) // plain data cannot fail
+		text, _ := json.Marshal(facts) // plain data cannot fail
 		v.mu.Unlock()
-		v.journal.saveJSON(s.factsKey(), json.RawMessage(facts))
+		v.journal.saveJSON(factsKey(v.node.Roster.Services[i]), json.RawMessage(text))
 	}
 }
 
@@ -106,12 +53,10 @@ func (v *voter) saveFacts() {
 func (v *voter) addChanges(now time.Time, report *wire.Report) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for _, domain := range v.domains {
-		for _, s := range domain {
-			for _, c := range s.Facts.Changes(now, v.node.Timing) {
-				c.At = v.node.WallTime(c.At)
-				report.AddChange(s.index, c)
-			}
+	for i, facts := range v.allFacts {
+		for _, c := range facts.Changes(now, v.node.Timing) {
+			c.At = v.node.WallTime(c.At)
+			report.AddChange(i, c)
 		}
 	}
 }
@@ -120,9 +65,9 @@ func (v *voter) addChanges(now time.Time, report *wire.Report) {
 func (v *voter) watchMX(ctx context.Context, resolver smtp.Resolver) {
 	for tick := time.Tick(v.node.Timing.Control / 4); ; {
 		var wg sync.WaitGroup
-		for _, s := range v.services {
-			if s.isInbound() {
-				wg.Go(func() { v.lookUpMX(ctx, resolver, s) })
+		for i, facts := range v.allFacts {
+			if s := v.node.Roster.Services[i]; isInbound(s) {
+				wg.Go(func() { v.lookUpMX(ctx, resolver, s.Path.Domain, facts) })
 			}
 		}
 		wg.Wait()
@@ -139,11 +84,11 @@ func (v *voter) watchMX(ctx context.Context, resolver smtp.Resolver) {
 }
 
 // lookUpMX records a domain's MX records. A lookup that gets no answer changes nothing.
-func (v *voter) lookUpMX(ctx context.Context, resolver smtp.Resolver, s *watchedService) {
+func (v *voter) lookUpMX(ctx context.Context, resolver smtp.Resolver, domain string, facts *evidence.Facts) {
 	ctx, cancel := context.WithTimeout(ctx, v.node.Timing.Control/6)
 	defer cancel()
 	began := time.Now()
-	records, err := resolver.LookupMX(ctx, s.Path.Domain+".") // the dot keeps search domains out
+	records, err := resolver.LookupMX(ctx, domain+".") // the dot keeps search domains out
 	if dns, ok := errors.AsType[*net.DNSError](err); err != nil && !(ok && dns.IsNotFound) {
 		return
 	}
@@ -157,5 +102,5 @@ func (v *voter) lookUpMX(ctx context.Context, resolver smtp.Resolver, s *watched
 
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	s.Facts.RecordMX(began, exchangers)
+	facts.RecordMX(began, exchangers)
 }

@@ -25,7 +25,7 @@ func TestARefusedLoginKeepsTheInterval(t *testing.T) {
 		sentIn := func(d time.Duration) int {
 			before := len(w.canaries())
 			for range 10 {
-				a.confirmer.admitRequest("agent-there", 0)
+				a.voter.admitRequest("there", 0)
 				time.Sleep(d / 10)
 			}
 			return len(w.canaries()) - before
@@ -70,30 +70,6 @@ func TestARefusedMailboxStaysRefused(t *testing.T) {
 			}
 		}
 	})
-}
-
-// Only a login shows whether logins pass.
-func TestWhatSaysThatALoginPasses(t *testing.T) {
-	for _, c := range []struct {
-		err  error
-		want [2]bool // refused afterwards: without and with an earlier refusal
-	}{
-		{nil, [2]bool{false, false}},
-		{&probes.Error{Stage: probes.StageAuth, Outcome: probes.AuthFailed}, [2]bool{true, true}},
-		{&probes.Error{Stage: probes.StageConnect, Outcome: probes.Failed}, [2]bool{false, true}},
-		{&probes.Error{Stage: probes.StageAuth, Outcome: probes.Failed}, [2]bool{false, true}},
-		{&probes.Error{Stage: probes.StageAuth, Outcome: probes.Throttled}, [2]bool{false, true}},
-		{&probes.Error{Stage: probes.StageEnvelope, Outcome: probes.Policy}, [2]bool{false, false}},
-		{&probes.Error{Stage: probes.StageData, Outcome: probes.Ambiguous}, [2]bool{false, false}},
-	} {
-		for i, before := range []bool{false, true} {
-			var s schedule
-			s.loginRefused.Store(before)
-			if s.recordLogin(probes.AsError(probes.StageNone, c.err)); s.loginRefused.Load() != c.want[i] {
-				t.Errorf("%v, refused before %v: %v", c.err, before, s.loginRefused.Load())
-			}
-		}
-	}
 }
 
 // A mailbox that receives only bounces has no vote. The agent reports its refused login once, beside

@@ -158,14 +158,12 @@ func (m *mailbox) findCanary(id probes.ID) (c probes.Canary, found bool, err err
 	return a.journal.FindCanary(id)
 }
 
-// needsScan reports whether a canary is past its deadline, or the region is about to vote down.
-// A scan may then show that the mail was deleted, or that the mailbox is full.
+// needsScan reports whether a canary is past its deadline.
 func (m *mailbox) needsScan(now time.Time) bool {
 	a := m.agent
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.tracker.hasOverdue(now, m.name) ||
-		now.Sub(a.tracker.scans[m.name].complete) >= a.timing.Interval/10 && a.voter.isAboutToVoteDown(now, m.routes)
+	return a.tracker.hasOverdue(now, m.name)
 }
 
 // recordScan resolves the canaries that a successful scan should have found.

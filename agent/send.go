@@ -57,10 +57,9 @@ type route struct {
 	Route
 	agent        *Agent
 	mailbox      *mailbox
-	serviceIndex int // in the roster
-	provider     string
-	isWitness    bool // see roster.PathRoute
-	schedule     *schedule
+	number       int           // in Agent.routes, and in the evidence.Region
+	serviceIndex int           // in the roster
+	isWitness    bool          // see roster.PathRoute
 	slots        chan struct{} // one element for each submission in progress
 	accountSlots chan struct{} // the same, shared by the routes of one account at one server
 	send         SendFunc
@@ -78,12 +77,11 @@ type route struct {
 }
 
 func (a *Agent) addRoute(c Route) error {
-	r := &route{Route: c, agent: a, serviceIndex: a.node.Roster.ServiceIndex(c.Service),
+	r := &route{Route: c, agent: a, number: len(a.routes), serviceIndex: a.node.Roster.ServiceIndex(c.Service),
 		accountSlots: make(chan struct{}, roster.SubmitsAtOnce), slots: make(chan struct{}, roster.SubmitsAtOnce)}
 	if r.serviceIndex < 0 {
 		return fmt.Errorf("the roster has no service %q", c.Service)
 	}
-	r.provider = r.service().Provider
 	if way, _ := r.service().Path.Route(r.Name); way.Witness {
 		r.isWitness = true
 		r.Service = r.Name // its canaries and metrics must not count for the service
@@ -124,27 +122,6 @@ func (r *route) pending() (n int, oldest time.Duration) {
 	r.agent.mu.Lock()
 	defer r.agent.mu.Unlock()
 	return r.agent.tracker.pending(time.Now(), r.Name)
-}
-
-// run sends canaries on schedule until ctx ends, then waits for the submissions in progress.
-func (r *route) run(ctx context.Context) {
-	defer r.closeSender()
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	for {
-		confirm, ok := r.schedule.next(ctx)
-		if !ok {
-			return
-		}
-		if !trySend(r.slots) {
-			r.agent.log.Warn("skipping a canary: too many submissions hang", "route", r.Name, "hanging", roster.SubmitsAtOnce)
-			continue
-		}
-		wg.Go(func() {
-			defer func() { <-r.slots }()
-			r.sendCanary(ctx, confirm)
-		})
-	}
 }
 
 // takeTurn waits for one of the account's slots, since its routes confirm at the same moment.
@@ -251,7 +228,7 @@ func (r *route) recordSubmission(fl *flight, res smtp.Result, err *probes.Error)
 	fl.Timings, fl.Reply, fl.QueueID, fl.Accepted = res.Timings, res.Reply, res.QueueID, res.Accepted
 	fl.TLS, fl.Egress, fl.Server = res.TLS, res.Egress, res.Server
 	r.greylist.recordCanary(fl.Canary)
-	r.schedule.recordLogin(err)
+	a.voter.recordLogin(r, err)
 	if err == nil || !smtp.IsGreylisted(err) {
 		r.refusal.update(now, err)
 	}

@@ -4,9 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/node"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
 )
@@ -211,54 +209,6 @@ func TestForgottenMailboxMakesUnknownNotLost(t *testing.T) {
 	want(t, fl, probes.Unknown)
 	f.recordSighting(fl, seen(at(500), 1, false))
 	want(t, fl, probes.Late)
-}
-
-func TestSlotsAreStableAndStaggered(t *testing.T) {
-	ro := wiretest.NewRoster([]string{"mail", "relay"}, "a", "b", "c", "d", "e")
-	routes := []*route{{Route: Route{Service: "mail"}, provider: "provider"}, {Route: Route{Service: "relay"}, provider: "provider", serviceIndex: 1}}
-	var offsets []float64
-	for _, g := range ro.Regions {
-		at, err := node.New(node.Config{Roster: ro, Name: "agent-" + g.Name, Key: wiretest.Key("agent-" + g.Name)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, r := range routes {
-			offsets = append(offsets, newSchedule(at, r, routes).phase)
-		}
-	}
-	n := len(offsets)
-	for i := range n {
-		for j := range i {
-			d := offsets[i] - offsets[j]
-			if d < 0 {
-				d = -d
-			}
-			if d = min(d, 1-d); d < 0.999/float64(n) {
-				t.Errorf("slots %d and %d are %.3f of an interval apart, want at least 1/%d", i, j, d, n)
-			}
-		}
-	}
-	first := nextSlot(at(7), time.Minute, offsets[0])
-	if again := nextSlot(first.Add(-time.Millisecond), time.Minute, offsets[0]); !again.Equal(first) {
-		t.Errorf("after a restart the slot is %v, before it was %v", again, first)
-	}
-	if next := nextSlot(first, time.Minute, offsets[0]); next.Sub(first) != time.Minute {
-		t.Errorf("the slot after %v is %v", first, next)
-	}
-}
-
-func TestConfirmBudgetIsBounded(t *testing.T) {
-	b := confirmBudget{per: 50 * time.Second}
-	b.tokens = roster.ConfirmBurst
-	n := 0
-	for range 100 {
-		if b.take(at(0)) {
-			n++
-		}
-	}
-	if n != roster.ConfirmBurst || b.take(at(49)) || !b.take(at(50)) {
-		t.Errorf("%d canaries in a burst, want %d and one more every 50 s", n, roster.ConfirmBurst)
-	}
 }
 
 // The journal deletes rows older than the retention at the start, and then daily. (An agent's day

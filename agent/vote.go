@@ -21,8 +21,8 @@ import (
 // maxMeshHealth is the worst mesh health score with which a region still votes.
 const maxMeshHealth = 2
 
-// voter turns the outcomes of canaries into this region's votes. It binds each vote to an epoch,
-// which it learns from the coordinators' incident records. It is safe for concurrent use.
+// voter guards the evidence.Region, which turns the outcomes of canaries into votes. It binds each vote
+// to an epoch, which it learns from the coordinators' incident records. It is safe for concurrent use.
 type voter struct {
 	node    *node.Node
 	journal *recorder
@@ -30,15 +30,12 @@ type voter struct {
 	changed chan struct{} // capacity 1: a vote may have changed
 	urgent  atomic.Bool   // report even if none has
 
+	stepDue   chan struct{} // capacity 1: the region has had an event
 	unchecked chan struct{} // capacity 1: a vote waits for a round of controls
 	lookupDue chan struct{} // capacity 1: a vote waits for a lookup of MX records
 
-	services map[int]*watchedService // by index in the roster; fixed
-	domains  [][]*watchedService     // fixed
-
 	mu        sync.Mutex
-	evidence  map[*route]*evidence.Route
-	local     *evidence.Local
+	region    *evidence.Region
 	incidents map[string]incident.Record // by provider
 	reported  []answer                   // in the newest report
 	lastTick  time.Time
@@ -53,54 +50,60 @@ type answer struct {
 
 // newVoter restores the evidence of the routes from the journal.
 func newVoter(n *node.Node, j *recorder, routes []*route) (*voter, error) {
+	var names []evidence.RouteName
+	for _, r := range routes {
+		names = append(names, evidence.RouteName{Route: r.Name, Service: r.service().Name})
+	}
+
 	now := time.Now()
-	v := &voter{node: n, journal: j, routes: routes, lastTick: now, changed: make(chan struct{}, 1),
-		unchecked: make(chan struct{}, 1), evidence: map[*route]*evidence.Route{}, local: evidence.NewLocal(n.Timing),
-		incidents: map[string]incident.Record{}, lookupDue: make(chan struct{}, 1), services: map[int]*watchedService{}}
+	v := &voter{node: n, journal: j, routes: routes, lastTick: now, incidents: map[string]incident.Record{},
+		region:  evidence.NewRegion(now, n.Roster, n.Self.Region, names),
+		changed: make(chan struct{}, 1), stepDue: make(chan struct{}, 1), unchecked: make(chan struct{}, 1), lookupDue: make(chan struct{}, 1)}
 	for _, s := range n.Roster.Services {
 		v.incidents[s.Provider] = incident.Record{Provider: s.Provider}
 	}
 
-	pools := map[string][]*evidence.Route{}
 	for _, r := range routes {
-		if err := v.restoreEvidence(now, r); err != nil {
+		if err := v.restoreEvidence(r); err != nil {
 			return nil, fmt.Errorf("restoring the evidence of route %s: %w", r.Name, err)
 		}
-		pools[r.poolKey()] = append(pools[r.poolKey()], v.evidence[r])
 	}
-	for _, pool := range pools {
-		evidence.Pool(pool)
-	}
-	return v, v.groupServices()
+	return v, v.loadFacts()
 }
 
-// restoreEvidence replays a route's recent outcomes, so that a restart or a new roster does not
-// change the region's opinion.
-func (v *voter) restoreEvidence(now time.Time, r *route) error {
-	known := now.Add(-max(2*v.node.Timing.Deadline, 10*v.node.Timing.Interval))
-	e := evidence.NewRoute(r.Name, v.node.Timing, len(v.node.Roster.VotingRegions(r.service().Name)), known)
-	v.evidence[r] = e
-	if err := v.journal.loadJSON(r.Name, e); err != nil {
+// restoreEvidence loads what a route has learned, and replays its recent outcomes.
+func (v *voter) restoreEvidence(r *route) error {
+	if err := v.journal.loadJSON(r.Name, v.region.Route(r.number)); err != nil {
 		return err
 	}
-	e.MarkUnscanned(now)
-	return v.journal.skipDamaged(v.journal.EachResolved(r.Service, known, func(c probes.Canary) {
-		if c.Route != r.Name {
-			return
+	return v.journal.skipDamaged(v.journal.EachResolved(r.Service, v.region.ReplaySince(r.number), func(c probes.Canary) {
+		if c.Route == r.Name {
+			r.greylist.recordCanary(c)
+			v.region.Replay(r.number, observationOf(c))
 		}
-		if at := c.AttemptStart().Add(c.Latency); at.After(known) && at.Before(now) {
-			known = at
-		}
-		r.greylist.recordCanary(c)
-		c.Confirm = true // so that the route does not learn from it a second time
-		e.RecordOutcome(known, observationOf(c))
 	}))
+}
+
+// update passes an event to the region, and has it take a step.
+func (v *voter) update(event func(g *evidence.Region)) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	event(v.region)
+	trySend(v.stepDue)
+}
+
+// step returns what is due, and when the next step is.
+func (v *voter) step() (evidence.Plan, time.Time) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	plan := v.region.Step(time.Now())
+	return plan, v.region.Next()
 }
 
 func (v *voter) saveLearned() {
 	for _, r := range v.routes {
 		v.mu.Lock()
-		learned, err := v.evidence[r].MarshalJSON()
+		learned, err := v.region.Route(r.number).MarshalJSON()
 		v.mu.Unlock()
 		if err != nil {
 			v.journal.logError("cannot encode a route's statistics", err)
@@ -116,53 +119,44 @@ func observationOf(c probes.Canary) evidence.Observation {
 		Latency: c.Latency, Confirm: c.Confirm, Remote: c.Remote, Reporter: c.Reporter}
 }
 
+// recordLogin takes the result of a submission.
+func (v *voter) recordLogin(r *route, err *probes.Error) {
+	v.update(func(g *evidence.Region) { g.RecordLogin(r.number, err) })
+}
+
 // recordAccepted records that a canary is awaited.
 func (v *voter) recordAccepted(now time.Time, r *route, c probes.Canary) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.evidence[r].RecordAccepted(now, c.ID, c.AttemptStart())
+	v.update(func(g *evidence.Region) { g.RecordAccepted(now, r.number, c.ID, c.AttemptStart()) })
 }
 
 func (v *voter) recordOutcome(now time.Time, r *route, c probes.Canary) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.evidence[r].RecordOutcome(now, observationOf(c))
-	if c.Outcome.HasArrived() {
-		v.recordFacts(now, r, c)
-	}
+	v.update(func(g *evidence.Region) {
+		g.RecordOutcome(now, r.number, observationOf(c))
+		if c.Outcome.HasArrived() {
+			g.Facts(r.serviceIndex).RecordArrival(now, c, isInbound(r.service()) && !r.isWitness)
+		}
+	})
 }
 
 // recordScan records a scan of the routes' mailbox. It failed with err, or it was complete except
 // for mail sent before unread.
 func (v *voter) recordScan(now time.Time, routes []*route, unread time.Time, err *probes.Error) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	for _, r := range routes {
-		v.evidence[r].RecordScan(now, err)
-		if err == nil {
-			v.evidence[r].SetUnreadBefore(unread)
+	v.update(func(g *evidence.Region) {
+		for _, r := range routes {
+			g.RecordScan(now, r.number, unread, err)
 		}
-	}
+	})
 }
 
-// recordControls records a round of controls. While they fail, the routes' failures are excused.
 func (v *voter) recordControls(passed, total int) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	now := time.Now()
-	localFault := v.local.RecordControls(now, passed, total)
-	for _, e := range v.evidence {
-		if localFault {
-			e.ExcuseFailures(now)
-		}
-	}
+	v.update(func(g *evidence.Region) { g.RecordControls(time.Now(), passed, total) })
 }
 
 // checkClock makes the region abstain while its clock is wrong.
 func (v *voter) checkClock(now time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.local.SetBadClock(now, v.node.IsClockWrong())
+	v.region.Local().SetBadClock(now, v.node.IsClockWrong())
 }
 
 // checkHealth makes the region abstain while its ticks come far too late or its mesh links are slow.
@@ -170,7 +164,7 @@ func (v *voter) checkHealth(now time.Time) {
 	health := v.node.MeshStats().Health
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.local.SetStarved(now, now.Sub(v.lastTick) > v.node.Timing.Fresh || health > maxMeshHealth)
+	v.region.Local().SetStarved(now, now.Sub(v.lastTick) > v.node.Timing.Fresh || health > maxMeshHealth)
 	v.lastTick = now
 }
 
@@ -203,88 +197,53 @@ func (v *voter) mergeRecord(rec incident.Record) bool {
 	after := incident.Merge(before, rec)
 	v.incidents[rec.Provider] = after
 	if before.Open() != after.Open() {
+		v.region.SetIncident(rec.Provider, after.Open())
+		trySend(v.stepDue)
 		v.node.Log.Info("incident", "provider", rec.Provider, "open", after.Open(), "epoch", after.VotingEpoch())
 		v.reportNow()
 	}
 	return true
 }
 
-// suspectedServices returns the roster indexes of the services whose failure others should confirm.
-func (v *voter) suspectedServices(now time.Time) (services []int) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	for _, r := range v.routes {
-		if v.evidence[r].IsSuspicious(now) && !v.local.HasFailingControls(now) && !r.schedule.inIncident.Load() {
-			services = append(services, r.serviceIndex)
-		}
-	}
-	return services
-}
-
-// isStarting reports whether the route has too few outcomes to vote.
-func (v *voter) isStarting(r *route) bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.evidence[r].IsStarting(time.Now())
-}
-
-// isAboutToVoteDown reports whether one of the routes is suspicious and not yet down, or awaits a scan.
-func (v *voter) isAboutToVoteDown(now time.Time, routes []*route) bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return slices.ContainsFunc(routes, func(r *route) bool {
-		e := v.evidence[r]
-		return e.IsSuspicious(now) && e.Vote(now).Opinion != vote.Down || e.AwaitsScan(now)
-	})
-}
-
 // routeVotes returns a route's delivery vote before and after the local checks, and its account vote.
 func (v *voter) routeVotes(now time.Time, r *route) (raw, delivery, account vote.Vote) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	raw = v.evidence[r].Vote(now)
-	return raw, v.local.FilterVote(now, raw), v.evidence[r].AccountVote(now)
+	e := v.region.Route(r.number)
+	raw = e.Vote(now)
+	return raw, v.region.Local().FilterVote(now, raw), e.AccountVote(now)
 }
 
-// currentVotes answers each question about each service, and asks for the controls and lookups that an
-// answer waits for. The caller holds the lock.
+// currentVotes answers each question about each service, and asks for the lookups that an answer waits for.
+// The caller holds the lock.
 func (v *voter) currentVotes(now time.Time) (out []answer) {
-	for _, domain := range v.domains {
-		var services []evidence.Service
-		for _, s := range domain {
-			services = append(services, s.Service)
+	for _, a := range v.region.Votes(now) {
+		if a.NeedsLookup {
+			trySend(v.lookupDue)
 		}
 
-		for i, a := range v.local.DomainVotes(now, services) {
-			if a.NeedsControls {
-				trySend(v.unchecked)
-			}
-			if a.NeedsLookup {
-				trySend(v.lookupDue)
-			}
-
-			name := services[i].Name
-			out = append(out, answer{wire.Delivery, name, a.Delivery})
-			if a.Account.Reason == vote.OwnAccount {
-				out = append(out, answer{wire.Account, name, a.Account})
-			}
-			if a.Routes.Opinion == vote.Down {
-				out = append(out, answer{wire.Routes, name, a.Routes})
-			}
+		name := v.node.Roster.Services[a.Service].Name
+		out = append(out, answer{wire.Delivery, name, a.Delivery})
+		if a.Account.Reason == vote.OwnAccount {
+			out = append(out, answer{wire.Account, name, a.Account})
 		}
+		if a.Routes.Opinion == vote.Down {
+			out = append(out, answer{wire.Routes, name, a.Routes})
+		}
+	}
+
+	if v.region.Next().Before(now) { // a vote can change the pace
+		trySend(v.stepDue)
 	}
 	return out
 }
 
-// reportVotes returns the votes for the node's report, and sets the routes' pace. During an incident
+// reportVotes returns the votes for the node's report. During an incident
 // it reads the journal, to count the canaries since the onset.
 func (v *voter) reportVotes(now time.Time) (votes []wire.Vote) {
 	v.mu.Lock()
 	answers, incidents := v.currentVotes(now), maps.Clone(v.incidents)
 	v.reported = answers
-	for r, e := range v.evidence {
-		r.schedule.setInIncident(e.IsAlarmed() && (incidents[r.provider].Open() || r.isRegainingSight(e.Vote(now), answers)))
-	}
 	v.mu.Unlock()
 	for _, a := range answers {
 		index := v.node.Roster.ServiceIndex(a.service)
@@ -319,12 +278,7 @@ func (v *voter) reportedOpinion(service string) vote.Opinion {
 func (v *voter) reportsFast(now time.Time) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for _, rec := range v.incidents {
-		if rec.Open() {
-			return true
-		}
-	}
-	return slices.ContainsFunc(v.routes, func(r *route) bool { return v.evidence[r].IsSuspicious(now) })
+	return v.region.IsAlert(now)
 }
 
 func (v *voter) hasNewVotes(now time.Time) bool {
@@ -345,8 +299,8 @@ func (v *voter) reportNow() {
 }
 
 // reportChanges serves those two calls until ctx ends, at most ten times in Timing.Alert: a backlog
-// can deliver thousands of canaries in a second. It also asks for confirmation, ahead of the tick.
-func (v *voter) reportChanges(ctx context.Context, confirm func(services []int)) {
+// can deliver thousands of canaries in a second.
+func (v *voter) reportChanges(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -354,7 +308,6 @@ func (v *voter) reportChanges(ctx context.Context, confirm func(services []int))
 		case <-v.changed:
 		}
 		now := time.Now()
-		confirm(v.suspectedServices(now))
 		if v.urgent.Swap(false) || v.reportsFast(now) || v.hasNewVotes(now) {
 			v.node.ReportNow()
 		}

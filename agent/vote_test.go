@@ -28,7 +28,7 @@ func TestAnIncidentQuickensThePace(t *testing.T) {
 		if n := sentIn(interval); n != 1 {
 			t.Errorf("%d canaries in an interval without an incident", n)
 		}
-		time.Sleep(time.Until(nextSlot(time.Now(), interval, w.agent.routes[0].schedule.phase)) + interval/10)
+		w.within(2*interval, "a slot", func() bool { return sentIn(interval/10) == 1 })
 		w.agent.voter.mergeRecord(incident.Record{Provider: "provider", Opened: 1})
 		if n := sentIn(interval); n != roster.OpenSpeedup {
 			t.Errorf("%d canaries in the first interval of the incident, want %d", n, roster.OpenSpeedup)

@@ -134,27 +134,6 @@ func TestRoutesOfOtherProvidersAddNothing(t *testing.T) {
 	})
 }
 
-// While the fault may be its own, a region must not make the others probe.
-func TestFailingControlsAskForNoConfirmation(t *testing.T) {
-	inWorld(t, nil, func(w *world) {
-		w.warmUp()
-		v := w.agent.voter
-		time.Sleep(time.Second)
-
-		v.mu.Lock()
-		v.local.RecordControls(time.Now(), 0, 3) // without excusing the failure that follows
-		v.mu.Unlock()
-		w.recordFailure(w.agent.routes[0])
-
-		if !v.reportsFast(time.Now()) {
-			w.Fatal("the route is not suspicious")
-		}
-		if services := v.suspectedServices(time.Now()); services != nil {
-			t.Errorf("it asks others to confirm services %v", services)
-		}
-	})
-}
-
 func TestAServiceCombinesItsRoutesAsTheRosterSays(t *testing.T) {
 	for combine, wantDown := range map[roster.Combine]bool{roster.Any: true, roster.All: false} {
 		t.Run(string(combine), func(t *testing.T) {

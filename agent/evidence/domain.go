@@ -20,12 +20,12 @@ type Service struct {
 
 // Answers are a region's votes on a service.
 type Answers struct {
+	Service  int // index in the roster; set by Region.Votes
 	Delivery vote.Vote
 	Account  vote.Vote
 	Routes   vote.Vote // down: some of its routes fail, and the delivery vote does not tell of that
 
-	NeedsControls bool // see Local.NeedsControls
-	NeedsLookup   bool // the MX records were not looked up since a failure began
+	NeedsLookup bool // the MX records were not looked up since a failure began
 }
 
 // routeState is a route while its domain is judged.
@@ -186,7 +186,6 @@ func (l *Local) answer(now time.Time, s Service, routes []*routeState) (a Answer
 	var accounts []vote.Vote
 	var named, excused roster.PartySet
 	for _, r := range routes {
-		a.NeedsControls = a.NeedsControls || l.NeedsControls(r.vote)
 		if !r.isJunked() {
 			accounts = append(accounts, r.account)
 		}

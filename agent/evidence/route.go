@@ -7,6 +7,9 @@
 // arrive in any order, and a correction (lost, then late) corrects the past. Enough evidence makes a
 // vote (vote.go). [Local] withholds it while the fault may be our own (local.go).
 //
+// A [Region] joins all that (region.go). It also decides when to send (schedule.go), how to confirm a
+// failure and its end (confirm.go), and what it can afford (budget.go).
+//
 // Nothing here is safe for concurrent use. docs/design/verdict.md has the reasons.
 package evidence
 
@@ -56,8 +59,9 @@ const never = time.Duration(math.MinInt64 / 2)
 type Route struct {
 	name      string
 	timing    roster.Timing
-	threshold float64  // evidence for a down vote, in nats
-	pool      []*Route // see Pool
+	warmup    time.Duration // see IsStarting; a daily limit does not lengthen it
+	threshold float64       // evidence for a down vote, in nats
+	pool      []*Route      // see Pool
 	epoch     time.Time
 	baseline  *baseline
 
@@ -84,7 +88,7 @@ type Route struct {
 // vote on its service. Zero fields of t get their defaults.
 func NewRoute(name string, t roster.Timing, voters int, now time.Time) *Route {
 	t = t.WithDefaults()
-	r := &Route{name: name, timing: t, threshold: threshold, epoch: now, baseline: newBaseline(t),
+	r := &Route{name: name, timing: t, warmup: 2 * t.Interval, threshold: threshold, epoch: now, baseline: newBaseline(t),
 		started: never, arrived: never, lastAlarm: never, scanFailing: never, unreadBefore: never, excuseTo: never}
 	if voters == 3 {
 		r.threshold = strictThreshold

@@ -2,7 +2,6 @@ package evidence
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"mailquorum/internal/vote"
@@ -27,7 +26,7 @@ func (r *Route) Vote(now time.Time) vote.Vote {
 	case v.Opinion == vote.Down:
 		v.Routes = []string{r.name}
 	case r.IsStarting(now):
-		v = vote.Vote{Reason: vote.Starting, Weight: v.Weight, Since: cmp.Or(r.wallTime(now, r.started), now).Add(2 * r.timing.Interval)}
+		v = vote.Vote{Reason: vote.Starting, Weight: v.Weight, Since: cmp.Or(r.wallTime(now, r.started), now).Add(r.warmup)}
 	case r.unscanned || n-r.arrived > 2*r.timing.Interval+r.timing.Deadline:
 		v = vote.Vote{Reason: vote.NoData, Weight: v.Weight}
 	case found && v.Weight >= r.threshold/2: // suspect
@@ -144,7 +143,7 @@ func isConnecting(s probes.Stage) bool {
 // IsStarting reports whether the route is too new to vote. It can vote once two
 // canaries have arrived, or else after two intervals.
 func (r *Route) IsStarting(now time.Time) bool {
-	return r.arrivals < 2 && (r.started == never || r.offset(now)-r.started < 2*r.timing.Interval)
+	return r.arrivals < 2 && (r.started == never || r.offset(now)-r.started < r.warmup)
 }
 
 // IsAlarmed reports whether the route has had enough evidence to vote down, and
@@ -171,26 +170,4 @@ func (r *Route) IsSuspicious(now time.Time) bool {
 		return false
 	}
 	return sum.weight >= suspectFailure || sum.cause.Outcome.Open() && sum.weight >= suspectOverdue
-}
-
-// confirmWidth is how many routes confirm a suspicion. More would add mail, but no speed.
-const confirmWidth = 5
-
-// SelectConfirming returns the routes that confirm a suspicion of a service: all of
-// its own, filled up to five with the next routes of its provider.
-func SelectConfirming[R any](provider []R, ofService func(R) bool) []R {
-	out := slices.DeleteFunc(slices.Clone(provider), func(r R) bool { return !ofService(r) })
-	first := slices.IndexFunc(provider, ofService)
-	for i := 1; first >= 0 && i < len(provider) && len(out) < confirmWidth; i++ {
-		if r := provider[(first+i)%len(provider)]; !ofService(r) {
-			out = append(out, r)
-		}
-	}
-	return out
-}
-
-// Phase returns where in the interval a region sends on a route, in [0, 1). It
-// spreads all canaries through one provider evenly, and those of each route too.
-func Phase(region, regions, route, routes int) float64 {
-	return (float64(region) + float64(route)/float64(routes)) / float64(regions)
 }

@@ -190,11 +190,3 @@ func TestTimesFollowASteppedClock(t *testing.T) {
 		t.Errorf("failed at %v, and the vote has %v", d.now, v.Since)
 	}
 }
-
-func TestSelectConfirming(t *testing.T) {
-	for service, want := range map[rune]string{'a': "aabcd", 'c': "cdddd", 'd': "dddddd", 'e': "eaabc", 'x': ""} {
-		if got := string(SelectConfirming([]rune("aabcdddddde"), func(r rune) bool { return r == service })); got != want {
-			t.Errorf("%c: %s, want %s", service, got, want)
-		}
-	}
-}

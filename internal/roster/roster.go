@@ -133,6 +133,9 @@ type Service struct {
 	// Credentials holds each region's credential domain. Regions that share a login of the
 	// service's routes are in the same one, and so are all that it does not list.
 	Credentials map[string]string `json:"credentials,omitempty"`
+
+	// Paces holds the pace of each route that a daily limit holds back. The others have Timing.Interval.
+	Paces map[string]Pace `json:"paces,omitempty"`
 }
 
 // Role names the jobs of a node.

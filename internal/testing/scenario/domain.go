@@ -65,47 +65,12 @@ func (s *Scenario) gatewayTargets(region int) (targets []target) {
 	return targets
 }
 
-// poolRoutes pools the evidence as an agent does: by provider, but for a domain by service, and a witness apart.
-func (g *region) poolRoutes() {
-	pools := map[target][]*evidence.Route{}
-	for _, r := range g.all {
-		key := target{-1, -1, -1}
-		if g.w.s.Roster.Services[r.service].Path != nil {
-			key.service = r.service
-		}
-		if g.w.s.isWitness(r.service, r.place) {
-			key.route = r.place
-		}
-		pools[key] = append(pools[key], r.evidence)
-	}
-
-	for _, pool := range pools {
-		evidence.Pool(pool)
-	}
-}
-
-// answers returns the region's delivery and account votes, by service. A story has one domain, or none.
-func (g *region) answers() (all []evidence.Answers) {
-	var services []evidence.Service
-	for i, s := range g.w.s.Roster.Services {
-		service := evidence.Service{Service: s, Facts: &evidence.Facts{}}
-		for _, r := range g.routes[i] {
-			service.Routes = append(service.Routes, r.evidence)
-		}
-		services = append(services, service)
-	}
-
-	if path := services[0].Path; path != nil {
+// lookUpMX records the MX records of the story's domain, if it has one. They never change.
+func (g *region) lookUpMX() {
+	if path := g.w.s.Roster.Services[0].Path; path != nil {
 		gateway := path.List(path.OfKind(roster.Gateway))[0]
-		services[0].Facts.RecordMX(g.w.now, []evidence.Exchanger{{Host: hostOf(gateway)}}) // the records never change
-		return g.local.DomainVotes(g.w.now, services)
+		g.logic.Facts(0).RecordMX(g.w.now, []evidence.Exchanger{{Host: hostOf(gateway)}})
 	}
-
-	for _, s := range services {
-		delivery, account := g.local.ServiceVotes(g.w.now, s.Combine, s.Routes)
-		all = append(all, evidence.Answers{Delivery: delivery, Account: account})
-	}
-	return all
 }
 
 // makeHops returns the Received fields of a canary that has arrived: one for each provider. All its

@@ -25,7 +25,7 @@ import (
 //	expect [cN] text WORDS ... at KIND CLASS[/SERVICE]
 //
 // It is about coordinator N, by default the first. KIND is a notice's kind, or "any".
-// CLASS is outage, degraded, regional, account or blind, or delivery for the first two.
+// CLASS is outage, degraded, regional, account, route or blind, or delivery for the first two.
 // A count or a text is that of the last such notice; the count "downtime" is in seconds.
 type Expectation struct {
 	line        int

@@ -94,6 +94,6 @@ func random(seed uint64, outage bool) string {
 		return b.String()
 	}
 	fmt.Fprintf(&b, "+60m-+80m %s\n", pick("fail connect after 5s", "fail data 451 4.3.0", "fail envelope 550 5.1.1", "fail resolve"))
-	b.WriteString("expect opened outage within 90s of +60m\nexpect closed outage from +80m to +125m\nexpect 1 opened outage\nexpect no returned outage\n")
+	b.WriteString("expect opened delivery within 90s of +60m\nexpect state full at +62m\nexpect closed outage from +80m to +125m\nexpect 1 opened delivery\nexpect 1 pages\nexpect no returned outage\n")
 	return b.String()
 }

@@ -1,44 +1,38 @@
 package scenario
 
 import (
-	"slices"
 	"time"
 
 	"mailquorum/agent/evidence"
 	"mailquorum/coordinator/incident"
-	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
 
-// region is one agent. It uses the real evidence code, and simulates scheduling, tracking, scans,
-// controls, confirmations and reports.
+// region is one agent: the real evidence.Region, with simulated tracking, scans, controls and reports.
 type region struct {
 	w       *world
 	i       int
 	name    string // of the agent
-	routes  [][]*route
-	local   *evidence.Local
-	record  incident.Record
+	logic   *evidence.Region
+	routes  [][]*route // by service
 	all     []*route
+	record  incident.Record
 	stopped bool
 	life    int // counts starts: events of an earlier one are void
 	skew    time.Duration
 
-	asked   []time.Time    // by service
-	heard   [][]time.Time  // by service and origin
-	spoken  []vote.Opinion // by service and question
-	ticking bool
+	nextStep time.Time
+	spoken   []vote.Opinion // by service and question
 }
 
 // route is one route of a region.
 type route struct {
+	number         int // in region.all
 	service, place int
-	evidence       *evidence.Route
 	flights        []*flight // newest last
 	learned        []byte
-	tokens         float64 // for confirmations
-	refilled       time.Time
+	retryPause     time.Duration // before the next attempt to read its mailbox; 0 while that works
 }
 
 // flight is one canary.
@@ -55,17 +49,24 @@ type flight struct {
 	gone    bool // swept away unseen
 }
 
-func newRegion(w *world, i int) *region {
-	g := &region{w: w, i: i, name: "agent-" + w.s.Roster.Regions[i].Name}
-	for s, names := range w.s.Routes {
-		var routes []*route
-		for p := range names {
-			routes = append(routes, &route{service: s, place: p})
-		}
-		g.routes, g.all = append(g.routes, routes), append(g.all, routes...)
-		g.heard = append(g.heard, make([]time.Time, len(w.s.Roster.Regions)))
+// observation returns what the region knows of a canary.
+func (f *flight) observation() evidence.Observation {
+	o := evidence.Observation{ID: f.id, Sent: f.sent, Outcome: f.outcome, Stage: f.stage, Reply: f.reply, Confirm: f.confirm}
+	if f.outcome.HasArrived() {
+		o.Latency = f.settled.Sub(f.sent)
 	}
-	g.asked = make([]time.Time, len(g.routes))
+	return o
+}
+
+func newRegion(w *world, i int) *region {
+	g := &region{w: w, i: i, name: "agent-" + w.s.Roster.Regions[i].Name, routes: make([][]*route, len(w.s.Routes))}
+	for s, names := range w.s.Routes {
+		for p := range names {
+			r := &route{number: len(g.all), service: s, place: p, learned: w.learnedState()}
+			g.routes[s] = append(g.routes[s], r)
+			g.all = append(g.all, r)
+		}
+	}
 	g.spoken = make([]vote.Opinion, len(g.routes)*len(questions))
 	g.start()
 	return g
@@ -75,16 +76,11 @@ func (g *region) stop() {
 	g.stopped = true
 	g.life++
 	for _, r := range g.all {
-		b, err := r.evidence.MarshalJSON()
-		if err != nil {
-			panic("scenario: " + err.Error()) // plain data
-		}
-		r.learned = b
+		r.learned, _ = g.logic.Route(r.number).MarshalJSON() // plain data
 	}
 }
 
-// start starts the agent. It keeps the learned state, drops the evidence, and goes on tracking open
-// canaries.
+// start starts the agent. It keeps the learned state, replays the outcomes, and goes on tracking open canaries.
 func (g *region) start() {
 	w := g.w
 	if g.stopped {
@@ -92,79 +88,103 @@ func (g *region) start() {
 	}
 	g.stopped = false
 	g.life++
-	g.local = evidence.NewLocal(w.timing)
 	g.record = incident.Record{Provider: w.provider}
-	g.ticking = false
+	g.nextStep = time.Time{}
+
+	var names []evidence.RouteName
 	for _, r := range g.all {
-		r.evidence = evidence.NewRoute(w.s.Routes[r.service][r.place], w.timing, len(w.s.Roster.Regions), w.now)
-		r.tokens, r.refilled = roster.ConfirmBurst, w.now
-		if r.learned == nil {
-			r.learned = w.learnedState()
-		}
-		if r.learned != nil {
-			if err := r.evidence.UnmarshalJSON(r.learned); err != nil {
-				panic("scenario: " + err.Error()) // written by the same program
-			}
-		}
-		for _, f := range r.flights {
-			if f.outcome.Open() {
-				r.evidence.RecordAccepted(w.now, f.id, f.sent)
-			}
-			if f.outcome.Open() || f.outcome == probes.Lost {
-				g.trackCanary(r, f)
-			}
-		}
-		g.schedule(r)
+		names = append(names, evidence.RouteName{Route: w.s.Routes[r.service][r.place], Service: w.s.Roster.Services[r.service].Name})
 	}
-	g.poolRoutes()
-	g.repeatEvery(w.timing.Interval/4, g.check)
-	g.tick()
+	g.logic = evidence.NewRegion(w.now, w.s.Roster, w.s.Roster.Regions[g.i].Name, names)
+	for _, r := range g.all {
+		g.resumeRoute(r)
+	}
+	g.after(0, g.check)
+}
+
+func (g *region) resumeRoute(r *route) {
+	if err := g.logic.Route(r.number).UnmarshalJSON(r.learned); err != nil {
+		panic("scenario: " + err.Error()) // written by the same program
+	}
+	r.retryPause = 0
+	for _, f := range r.flights {
+		g.logic.Replay(r.number, f.observation())
+	}
+
+	for _, f := range r.flights {
+		if f.outcome.Open() {
+			g.logic.RecordAccepted(g.w.now, r.number, f.id, f.sent)
+		}
+		if f.outcome.Open() || f.outcome == probes.Lost {
+			g.after(0, func() { g.trackCanary(r, f) })
+		}
+	}
 }
 
 // after runs a function later, unless the agent stops first.
 func (g *region) after(d time.Duration, do func()) {
 	life := g.life
 	g.w.after(d, func() {
-		if g.life == life {
+		if g.life == life && !g.stopped {
 			do()
 		}
 	})
 }
 
-func (g *region) repeatEvery(d time.Duration, do func()) {
-	do()
-	g.after(d, func() { g.repeatEvery(d, do) })
+// step does what the region plans. It follows each event.
+func (g *region) step() {
+	w := g.w
+	plan := g.logic.Step(w.now)
+	for _, due := range plan.Canaries {
+		g.send(g.all[due.Route], due.Purpose != evidence.Scheduled)
+	}
+	for _, service := range plan.Requests {
+		g.sendRequest(service)
+	}
+	for _, number := range plan.Scans {
+		g.scan(g.all[number])
+	}
+	if plan.NeedsControls {
+		g.checkControls()
+	}
+
+	if plan.HasNewVote || g.logic.IsAlert(w.now) && !g.record.Open() {
+		g.updateVotes()
+	}
+	g.planStep()
 }
 
-// schedule sends a canary at each slot of the route: the regions are spread over
-// the interval, which is a quarter while an outage is open.
-func (g *region) schedule(r *route) {
-	interval := g.w.timing.Interval
-	if g.isInIncident(r) {
-		interval /= 4
+func (g *region) planStep() {
+	next := g.logic.Next()
+	if next.Before(g.w.now) {
+		next = g.w.now
 	}
-	phase := evidence.Phase(g.i, len(g.w.s.Roster.Regions), slices.Index(g.all, r), len(g.all))
-	since := g.w.now.Sub(g.w.s.Begin) - time.Duration(phase*float64(interval))
-	wait := interval - ((since%interval)+interval)%interval
-	g.after(min(wait, g.w.timing.Interval/4), func() {
-		if wait <= g.w.timing.Interval/4 {
-			g.send(r, false)
+	if !g.nextStep.IsZero() && !next.Before(g.nextStep) {
+		return
+	}
+
+	g.nextStep = next
+	g.after(next.Sub(g.w.now), func() {
+		if g.nextStep.Equal(next) {
+			g.nextStep = time.Time{}
+			g.step()
 		}
-		g.schedule(r)
 	})
 }
 
-func (g *region) isInIncident(r *route) bool { return g.record.Open() && r.evidence.IsAlarmed() }
+// sendRequest asks the other regions to confirm a suspicion.
+func (g *region) sendRequest(service int) {
+	for _, x := range g.w.regions {
+		if x != g && g.w.canHear(x.name, g.name) && x.logic.RecordRequest(g.w.now, g.w.s.Roster.Regions[g.i].Name, service) {
+			x.planStep()
+		}
+	}
+}
 
 // send sends one canary.
 func (g *region) send(r *route, confirm bool) {
-	g.launch(r, confirm, g.w.canaryFate(g.i, r.service, r.place))
-}
-
-// launch sends one canary that will have that fate.
-func (g *region) launch(r *route, confirm bool, fate fate) {
 	w := g.w
-	f := &flight{sent: w.now, confirm: confirm, fate: fate}
+	f := &flight{sent: w.now, confirm: confirm, fate: w.canaryFate(g.i, r.service, r.place)}
 	w.serial++
 	for i := range 8 {
 		f.id[i] = byte(w.serial >> (8 * i))
@@ -175,13 +195,14 @@ func (g *region) launch(r *route, confirm bool, fate fate) {
 		w.kept = append(w.kept, kept{f, g.i, r})
 	}
 	g.after(f.fate.took, func() {
+		g.logic.RecordLogin(r.number, f.fate.err)
 		if e := f.fate.err; e != nil && e.Outcome != probes.Ambiguous {
 			g.setOutcome(r, f, e.Outcome, e.Stage, e.Reply)
 			return
 		}
 		if f.outcome == probes.InFlight {
-			r.evidence.RecordAccepted(w.now, f.id, f.sent)
-			g.after(w.timing.Drought/6, g.tick) // evidence ignores it until then
+			g.logic.RecordAccepted(w.now, r.number, f.id, f.sent)
+			g.planStep()
 		}
 		g.trackCanary(r, f)
 	})
@@ -204,11 +225,11 @@ func (g *region) trackCanary(r *route, f *flight) {
 	g.after(max(0, f.sent.Add(w.timing.Deadline).Sub(w.now)), func() { g.read(r) })
 }
 
-// read scans the route's mailbox. It marks the canaries there as seen, and missing ones past their
+// read marks the canaries in the route's mailbox as seen, and missing ones past their
 // deadline as lost. An unreadable mailbox yields no outcomes.
 func (g *region) read(r *route) {
 	w := g.w
-	if g.mailboxError(r) != nil {
+	if r.retryPause > 0 || w.mailboxError(g.i, r.service, r.place) != nil {
 		return
 	}
 	open := g.record.Open()
@@ -228,7 +249,7 @@ func (g *region) read(r *route) {
 				g.setOutcome(r, f, probes.Delivered, probes.StageNone, probes.Reply{})
 			}
 		case f.outcome == probes.InFlight && late:
-			r.evidence.RecordScan(w.now, nil)
+			g.logic.RecordScan(w.now, r.number, time.Time{}, nil)
 			g.setOutcome(r, f, probes.Lost, probes.StageTransit, probes.Reply{})
 		}
 		if f.sent.After(expired) && (f.outcome.Open() || f.outcome == probes.Lost || open || f.sent.After(old)) {
@@ -242,17 +263,9 @@ func (g *region) read(r *route) {
 // setOutcome sets an outcome, and passes it to the evidence.
 func (g *region) setOutcome(r *route, f *flight, o probes.Outcome, stage probes.Stage, reply probes.Reply) {
 	f.outcome, f.stage, f.reply, f.settled = o, stage, reply, g.w.now
-	obs := evidence.Observation{ID: f.id, Sent: f.sent, Outcome: o, Stage: stage, Reply: reply, Confirm: f.confirm}
-	if o.HasArrived() {
-		obs.Latency = g.w.now.Sub(f.sent)
-	}
-	r.evidence.RecordOutcome(g.w.now, obs)
-	g.tick()
-}
-
-// mailboxError returns why the route's mailbox cannot be read now, or nil.
-func (g *region) mailboxError(r *route) *probes.Error {
-	return g.w.mailboxError(g.i, r.service, r.place)
+	g.logic.RecordOutcome(g.w.now, r.number, f.observation())
+	g.planStep()
+	g.updateVotes()
 }
 
 // emptyMailboxes resets the mailboxes. Canaries in flight to them become unknown.
@@ -267,36 +280,51 @@ func (g *region) emptyMailboxes() {
 	}
 }
 
-// checkControls runs the controls, and reports whether they passed.
-func (g *region) checkControls() bool {
+func (g *region) checkControls() {
 	w := g.w
 	passed := 3
 	if w.is(g.i, "offline") != nil || w.is(g.i, "nodns") != nil {
 		passed = 0
 	}
-	fault := g.local.RecordControls(w.now, passed, 3)
-	for _, r := range g.all {
-		if fault {
-			r.evidence.ExcuseFailures(w.now)
-		}
-	}
-	return !fault
+	g.logic.RecordControls(w.now, passed, 3)
 }
 
-// check runs the controls and scans each mailbox.
-func (g *region) check() {
-	w := g.w
-	quiet := g.checkControls() && g.hasStableVotes()
+// scan tries to read a route's mailbox. After a failure it pauses as probes/imap does.
+func (g *region) scan(r *route) {
+	if r.retryPause == 0 {
+		g.retryScan(r)
+	}
+}
+
+func (g *region) retryScan(r *route) {
+	err := g.w.mailboxError(g.i, r.service, r.place)
+	g.logic.RecordScan(g.w.now, r.number, time.Time{}, err)
+	g.planStep()
+
+	switch {
+	case err == nil:
+		r.retryPause = 0
+		g.read(r)
+		return
+	case err.Outcome == probes.AuthFailed:
+		r.retryPause = min(max(2*r.retryPause, 30*time.Second), g.w.timing.Interval*5/4)
+	default:
+		r.retryPause = min(max(2*r.retryPause, time.Second), 30*time.Second)
+	}
+	g.after(r.retryPause, func() { g.retryScan(r) })
+}
+
+// scanAll scans each mailbox. A broken connection is noticed at once.
+func (g *region) scanAll() {
 	for _, r := range g.all {
-		err := g.mailboxError(r)
-		r.evidence.RecordScan(w.now, err)
-		if err == nil {
-			g.read(r)
-		} else {
-			quiet = false
-		}
+		g.scan(r)
 	}
-	if !quiet {
-		g.updateVotes()
-	}
+}
+
+// check runs the controls and scans each mailbox, again and again.
+func (g *region) check() {
+	g.checkControls()
+	g.scanAll()
+	g.planStep()
+	g.after(g.w.timing.Control/4, g.check)
 }

@@ -4,9 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/agent/evidence"
 	"mailquorum/coordinator/incident"
-	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
@@ -16,23 +14,25 @@ import (
 func (g *region) currentVotes() []wire.Vote {
 	w := g.w
 	now := w.now
-	g.local.SetBadClock(now, g.skew < -500*time.Millisecond || g.skew > 500*time.Millisecond)
-	g.local.SetStarved(now, w.is(g.i, "starved") != nil)
+	g.logic.Local().SetBadClock(now, g.skew < -500*time.Millisecond || g.skew > 500*time.Millisecond)
+	g.logic.Local().SetStarved(now, w.is(g.i, "starved") != nil)
 	var out []wire.Vote
-	for s, a := range g.answers() {
-		for q, v := range []vote.Vote{a.Delivery, a.Account} {
+	g.lookUpMX()
+	for _, a := range g.logic.Votes(now) {
+		s := a.Service
+		for q, v := range []vote.Vote{a.Delivery, a.Account, a.Routes} {
 			q := wire.Question(q)
 			if lie := w.is(g.i, "lies"); lie != nil && q == wire.Delivery {
 				v = vote.Vote{Opinion: opinionNamed(lie.Value), Reason: vote.Missing, Stage: probes.StageTransit, Since: now, Weight: 10}
 			}
-			if q == wire.Account && v.Reason != vote.OwnAccount {
+			if q == wire.Account && v.Reason != vote.OwnAccount || q == wire.Routes && v.Opinion != vote.Down {
 				v = vote.Vote{}
 			}
 			if said := &g.spoken[s*len(questions)+int(q)]; *said != v.Opinion {
 				*said = v.Opinion
 				w.result.Votes = append(w.result.Votes, Voted{now, g.i, s, q, v.Opinion})
 			}
-			if v.Reason == vote.None && q == wire.Account {
+			if v.Reason == vote.None && q != wire.Delivery {
 				continue
 			}
 			if !v.Since.IsZero() {
@@ -46,6 +46,7 @@ func (g *region) currentVotes() []wire.Vote {
 			out = append(out, wire.MakeVote(q, s, rec.VotingEpoch(), v, c))
 		}
 	}
+	g.planStep() // a vote can change the pace
 	return out
 }
 
@@ -78,71 +79,6 @@ func (g *region) updateVotes() {
 			g.w.sendReport(g)
 		}
 		break
-	}
-	if !g.ticking && !g.hasStableVotes() {
-		g.ticking = true
-		g.after(g.w.timing.Alert, func() { g.ticking = false; g.tick() })
-	}
-}
-
-// tick runs the agent's work for one second.
-func (g *region) tick() {
-	for s, routes := range g.routes {
-		for _, r := range routes {
-			if !g.isInIncident(r) && r.evidence.IsSuspicious(g.w.now) {
-				g.requestConfirmation(s)
-				if g.local.NeedsControls(g.local.FilterVote(g.w.now, r.evidence.Vote(g.w.now))) {
-					g.checkControls()
-				}
-			}
-		}
-	}
-	g.updateVotes()
-}
-
-// hasStableVotes reports whether the region can wait for its next canary or round of controls.
-func (g *region) hasStableVotes() bool {
-	for _, r := range g.all {
-		overdue := func(f *flight) bool { return f.outcome.Open() && g.w.now.Sub(f.sent) >= g.w.timing.Drought/6 }
-		if !g.isInIncident(r) && (r.evidence.IsSuspicious(g.w.now) || slices.ContainsFunc(r.flights, overdue)) {
-			return false
-		}
-	}
-	return true
-}
-
-// requestConfirmation has all regions probe the service now, and once more.
-func (g *region) requestConfirmation(service int) {
-	w := g.w
-	pause := w.timing.Interval / 4
-	if w.now.Sub(g.asked[service]) < pause || g.local.HasFailingControls(w.now) {
-		return
-	}
-	g.asked[service] = w.now
-	g.probe(service)
-	for _, x := range w.regions {
-		if x == g || x.stopped || !w.canHear(x.name, g.name) || w.now.Sub(x.heard[service][g.i]) < pause {
-			continue
-		}
-		x.heard[service][g.i] = w.now
-		x.probe(service)
-	}
-}
-
-// probe sends two confirm canaries on each route of a service, if the budget
-// allows.
-func (g *region) probe(service int) {
-	w := g.w
-	for _, r := range evidence.SelectConfirming(g.all, func(r *route) bool { return r.service == service }) {
-		for _, wait := range []time.Duration{0, w.timing.Confirm} {
-			r.tokens = min(roster.ConfirmBurst, r.tokens+float64(w.now.Sub(r.refilled))/float64(w.timing.Interval*5/6))
-			r.refilled = w.now
-			if r.tokens < 1 || g.isInIncident(r) {
-				break
-			}
-			r.tokens--
-			g.after(wait, func() { g.send(r, true) })
-		}
 	}
 }
 

@@ -101,6 +101,8 @@ func (w *world) scheduleEffect(e *Effect) {
 		both(func(g *region) { g.stop(); g.start() }, nothing)
 	case "empty":
 		both(func(g *region) { g.emptyMailboxes() }, nothing)
+	case "unreadable":
+		both(func(g *region) { g.after(0, g.scanAll) }, nothing)
 	case "clock":
 		both(func(g *region) { g.skew = e.After; w.cluster.Skew[g.name] = e.After }, func(g *region) { g.skew = 0; w.cluster.Skew[g.name] = 0 })
 	case "reboot":
@@ -128,7 +130,7 @@ func (w *world) canHear(to, from string) bool {
 		}
 	}
 	if n, _ := w.s.Roster.Node(to); n.Role == roster.Agent {
-		return a < len(w.regions) && !w.regions[a].stopped // the regions begin one after the other
+		return !w.regions[a].stopped
 	}
 	return true
 }
@@ -259,7 +261,7 @@ func (q *queue) Pop() any {
 	return e
 }
 
-var questions = []wire.Question{wire.Delivery, wire.Account}
+var questions = []wire.Question{wire.Delivery, wire.Account, wire.Routes}
 
 func opinionNamed(name string) vote.Opinion {
 	var o vote.Opinion
@@ -315,6 +317,8 @@ func (c *coordinator) evaluateIncidents() {
 	for _, g := range w.regions {
 		if (rec.Opened > g.record.Opened || rec.Closed > g.record.Closed) && w.canHear(g.name, c.name) && rec.Verify(w.s.Roster) == nil {
 			g.record = incident.Merge(g.record, rec)
+			g.logic.SetIncident(w.provider, g.record.Open())
+			g.planStep()
 		}
 	}
 }

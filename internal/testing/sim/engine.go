@@ -35,6 +35,7 @@ type engine struct {
 	nature  nature
 	climate *climate
 	regions []*region
+	votes   [][]vote.Vote // of the newest decision, by region and service
 	machine *incident.Machine
 	cluster *wiretest.Cluster // made when it is first needed
 	life    Life
@@ -51,12 +52,27 @@ func newEngine(o *Options, seed uint64, offset float64) *engine {
 	for i := range o.Regions - o.Dead {
 		e.regions = append(e.regions, newRegion(e, i))
 	}
+	if o.restless {
+		e.wakeEverySecond()
+	}
 	e.climate.onSeen = func(i int, from time.Duration) {
 		if i < len(e.regions) {
 			e.at(e.regions[i].nextRound(max(from, e.now)), e.regions[i].failControls)
 		}
 	}
 	return e
+}
+
+// wakeEverySecond has the regions look at all routes, and the coordinator decide, whether or not they need to.
+func (e *engine) wakeEverySecond() {
+	e.at(e.now+time.Second, func() {
+		for _, g := range e.regions {
+			g.logic.SetIncident("another", e.now/time.Second%2 == 0)
+			g.step()
+		}
+		e.decideIn(meshDelay)
+		e.wakeEverySecond()
+	})
 }
 
 // planTrouble returns the onset: after ten intervals of health, or after five
@@ -67,6 +83,11 @@ func (e *engine) planTrouble(kind Kind, lasts time.Duration) time.Duration {
 	e.onset += time.Duration((e.offset + e.nature.r.Float64()/10) * float64(e.timing.Interval))
 	if lasts > 0 {
 		e.over = e.onset + lasts
+	}
+	if kind.Unreadable {
+		for _, g := range e.regions {
+			g.planUnreadable()
+		}
 	}
 	return e.onset
 }
@@ -94,6 +115,11 @@ func (e *engine) decide() {
 		return
 	}
 	e.decideAt = never
+	e.votes = e.votes[:0]
+	for _, g := range e.regions {
+		e.votes = append(e.votes, g.votes())
+	}
+
 	wasOpen := e.machine.IsOpen()
 	notices := e.machine.Step(e.clock, e.unsignedBallots)
 	if e.machine.Unproven() != nil {
@@ -112,9 +138,8 @@ func (e *engine) decide() {
 	}
 	if wasOpen != e.machine.IsOpen() {
 		for _, g := range e.regions {
-			for _, r := range g.routes {
-				r.updatePace()
-			}
+			g.logic.SetIncident(provider, e.machine.IsOpen())
+			g.step()
 		}
 	}
 }
@@ -125,7 +150,7 @@ func (e *engine) unsignedBallots(q wire.Question, service string) []verdict.Ball
 		b := &ballots[i]
 		b.Region, b.Fresh, b.Epoch = e.o.roster.Regions[i], i < len(e.regions), e.machine.Record().VotingEpoch()
 		if b.Fresh && q == wire.Delivery {
-			b.Vote = e.regions[i].serviceVote(e.o.roster.ServiceIndex(service))
+			b.Vote = e.votes[i][e.o.roster.ServiceIndex(service)]
 		}
 	}
 	return ballots
@@ -143,7 +168,7 @@ func (e *engine) signedBallots() verdict.Source {
 		for _, g := range e.regions {
 			var votes []wire.Vote
 			for s := range e.o.roster.Services {
-				votes = append(votes, wire.MakeVote(wire.Delivery, s, e.machine.Record().VotingEpoch(), g.serviceVote(s), wire.Count{}))
+				votes = append(votes, wire.MakeVote(wire.Delivery, s, e.machine.Record().VotingEpoch(), e.votes[g.index][s], wire.Count{}))
 			}
 			e.cluster.SendReport(e.o.roster.Regions[g.index].Name, votes...)
 		}
@@ -171,22 +196,6 @@ func (e *engine) recordNotice(n incident.Notice) {
 	}
 	if n.Page {
 		l.Paged, l.Pages = cmp.Or(l.Paged, after), l.Pages+1
-	}
-}
-
-// voteChanged wakes the coordinator if a change of a route's vote can matter to it.
-func (e *engine) voteChanged(was, is vote.Opinion) {
-	doubtful := e.o.Dead
-	for _, g := range e.regions {
-		for _, r := range g.routes {
-			if r.opinion != vote.Up {
-				doubtful++
-				break
-			}
-		}
-	}
-	if was == vote.Down || is == vote.Down || 2*doubtful >= e.o.Regions {
-		e.decideIn(meshDelay)
 	}
 }
 

@@ -6,198 +6,186 @@ import (
 	"time"
 
 	"mailquorum/agent/evidence"
-	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
 
-// region is a simulated agent: the real evidence, with a schedule, controls and
-// confirmations like the agent's.
+// region is a simulated agent: the real evidence.Region, with the world's mail, mailbox and controls.
 type region struct {
 	*engine
 	index    int
-	local    *evidence.Local
-	routes   []*route
-	services [][]*evidence.Route
+	logic    *evidence.Region
+	nextStep time.Duration
 
-	asked           map[int]time.Time // its last request for confirmation, by service
-	ticks, rounds   time.Duration     // phases of its seconds and of its controls
-	checked, failed time.Duration     // the newest round of controls, and the newest that failed
-	checking        bool              // an extra round is under way
-}
+	rounds          time.Duration // phase of its controls
+	checked, failed time.Duration // the newest round of controls, and the newest that failed
+	checking        bool          // an extra round is under way
 
-// route is one route of a region.
-type route struct {
-	*region
-	number   int
-	evidence *evidence.Route
-	opinion  vote.Opinion
-	reason   vote.Reason
-
-	interval time.Duration
-	nextSend time.Duration
-	tokens   float64
-	refilled time.Duration
-
-	overdue  int // canaries in flight that evidence does not ignore
-	nextTick time.Duration
+	unreadFrom, unreadTo time.Duration // it cannot read its mailbox
 }
 
 func newRegion(e *engine, index int) *region {
 	random := func(d time.Duration) time.Duration { return time.Duration(e.nature.r.Float64() * float64(d)) }
-	g := &region{engine: e, index: index, local: evidence.NewLocal(e.timing), asked: map[int]time.Time{}, failed: -never,
-		ticks: random(e.timing.Alert), rounds: random(e.timing.Control / 4), services: make([][]*evidence.Route, len(e.o.roster.Services))}
-	var pool []*evidence.Route
+	var names []evidence.RouteName
 	for i := range e.o.Routes {
-		r := &route{region: g, number: i, evidence: evidence.NewRoute(fmt.Sprint("route", i), e.timing, e.o.Regions, epoch),
-			tokens: roster.ConfirmBurst, nextTick: never}
-		if e.o.learned != nil {
-			if err := r.evidence.UnmarshalJSON(e.o.learned); err != nil {
-				panic(err) // written by this program
-			}
-		}
-		g.routes, pool = append(g.routes, r), append(pool, r.evidence)
-		g.services[e.o.serviceOf(i)] = append(g.services[e.o.serviceOf(i)], r.evidence)
-		r.updatePace()
-		r.confirmTwice()
+		names = append(names, evidence.RouteName{Route: routeName(i), Service: e.o.roster.Services[e.o.serviceOf(i)].Name})
 	}
-	evidence.Pool(pool)
+
+	started := epoch.Add(-random(e.timing.Alert))
+	g := &region{engine: e, index: index, logic: evidence.NewRegion(started, e.o.roster, e.o.roster.Regions[index].Name, names),
+		nextStep: never, failed: -never, rounds: random(e.timing.Control / 4)}
+	for i := range names {
+		if e.o.learned == nil {
+			break
+		}
+		if err := g.logic.Route(i).UnmarshalJSON(e.o.learned); err != nil {
+			panic(err) // written by this program
+		}
+	}
+
+	g.at(0, func() { g.scan(nil) })
 	return g
 }
 
-func (g *region) serviceVote(service int) vote.Vote {
-	if g.index < g.o.Liars {
-		return vote.Vote{Opinion: vote.Down, Reason: vote.Refused, Weight: 10, Since: g.clock}
-	}
+func routeName(i int) string { return fmt.Sprint("route", i) }
+
+// votes returns the region's delivery votes, by service.
+func (g *region) votes() (all []vote.Vote) {
 	g.passControls()
-	v, _ := g.local.ServiceVotes(g.clock, roster.Any, g.services[service])
-	return v
+	for _, a := range g.logic.Votes(g.clock) {
+		if g.index < g.o.Liars {
+			a.Delivery = vote.Vote{Opinion: vote.Down, Reason: vote.Refused, Weight: 10, Since: g.clock}
+		}
+		all = append(all, a.Delivery)
+	}
+	return all
 }
 
-// isInIncident reports whether the route sends faster, in place of confirmations.
-func (r *route) isInIncident() bool { return r.machine.IsOpen() && r.evidence.IsAlarmed() }
-
-func (r *route) updatePace() {
-	interval := r.timing.Interval
-	if r.isInIncident() {
-		interval /= roster.OpenSpeedup
+// step does what the region plans. It follows each event.
+func (g *region) step() {
+	g.passControls()
+	plan := g.logic.Step(g.clock)
+	for _, service := range plan.Requests {
+		g.sendRequest(service)
 	}
-	if interval != r.interval {
-		r.interval = interval
-		r.scheduleNext()
+	for _, route := range plan.Scans {
+		if !g.isUnreadable(g.now) {
+			g.logic.RecordScan(g.clock, route, time.Time{}, nil)
+		}
+	}
+	if plan.NeedsControls && !g.checking {
+		g.checkControlsNow()
+	}
+	if plan.HasNewVote {
+		g.decideIn(meshDelay)
+	}
+
+	g.planStep()
+	for _, due := range plan.Canaries {
+		g.sendCanary(due)
 	}
 }
 
-func (r *route) scheduleNext() {
-	phase := time.Duration(evidence.Phase(r.index, r.o.Regions, r.number, r.o.Routes) * float64(r.interval))
-	r.nextSend = r.now + r.interval - (r.now+r.interval-phase)%r.interval
-	r.at(r.nextSend, func() {
-		if r.now == r.nextSend {
-			r.scheduleNext()
-			r.sendCanary(false)
+func (g *region) planStep() {
+	next := max(g.now, g.logic.Next().Sub(epoch))
+	if next >= g.nextStep {
+		return
+	}
+
+	g.nextStep = next
+	g.at(next, func() {
+		if g.now == g.nextStep {
+			g.nextStep = never
+			g.step()
 		}
 	})
 }
 
-func (r *route) sendCanary(confirm bool) {
-	r.life.Canaries++
-	kind := r.kind
-	if kind.OneRoute && r.number > 0 {
+func (g *region) sendRequest(service int) {
+	g.at(g.now+meshDelay, func() {
+		for _, other := range g.regions {
+			if other != g && other.logic.RecordRequest(g.clock, g.o.roster.Regions[g.index].Name, service) {
+				other.step()
+			}
+		}
+	})
+}
+
+func (g *region) sendCanary(due evidence.Due) {
+	g.life.Canaries++
+	kind := g.kind
+	if kind.OneRoute && due.Route > 0 {
 		kind = Kind{}
 	}
-	fault, _ := r.climate.fault(r.index, r.now)
-	f := r.nature.drawFate(r.now, r.onset, r.over, kind, fault)
-	var id probes.ID
-	binary.LittleEndian.PutUint64(id[:], uint64(r.life.Canaries))
-	sent := r.clock
-	resolve := func(after time.Duration, outcome probes.Outcome, overdue int) {
-		r.at(r.now+after, func() {
-			r.overdue -= overdue
-			r.evidence.RecordOutcome(r.clock, evidence.Observation{ID: id, Sent: sent, Outcome: outcome, Stage: f.stage, Latency: after, Confirm: confirm})
-			r.updateVote()
-		})
-	}
+	fault, _ := g.climate.fault(g.index, g.now)
+	f := g.nature.drawFate(g.now, g.onset, g.over, kind, fault)
+
+	o := evidence.Observation{Sent: g.clock, Stage: f.stage, Confirm: due.Purpose != evidence.Scheduled}
+	binary.LittleEndian.PutUint64(o.ID[:], uint64(g.life.Canaries))
 	if f.outcome == probes.Failed {
-		resolve(f.after, probes.Failed, 0)
+		g.resolve(g.now+f.after, due.Route, o, probes.Failed)
 		return
 	}
-	r.evidence.RecordAccepted(r.clock, id, sent)
-	ignored := r.timing.Drought / 6 // by evidence, so the route can sleep until then
-	switch arrives := f.outcome == probes.Delivered; {
-	case arrives && f.after <= ignored:
-		resolve(f.after, probes.Delivered, 0)
-		return
-	case arrives && f.after <= r.timing.Deadline:
-		resolve(f.after, probes.Delivered, 1)
+
+	g.logic.RecordAccepted(g.clock, due.Route, o.ID, o.Sent)
+	arrives := f.outcome == probes.Delivered
+	seen := g.readAt(g.now + f.after)
+	if !arrives || seen-g.now > g.timing.Drought/6 { // else its outcome comes before the step, and saves it
+		g.planStep()
+	}
+
+	deadline := g.readAt(g.now + g.timing.Deadline)
+	switch {
+	case arrives && seen <= deadline:
+		g.resolve(seen, due.Route, o, probes.Delivered)
 	case arrives:
-		resolve(f.after, probes.Late, 0)
+		g.resolve(seen, due.Route, o, probes.Late)
 		fallthrough
 	default:
-		resolve(r.timing.Deadline, probes.Lost, 1)
+		g.resolve(deadline, due.Route, o, probes.Lost)
 	}
-	r.at(r.now+ignored, func() {
-		r.overdue++
-		r.planTick()
+}
+
+// resolve gives a canary its outcome at that time.
+func (g *region) resolve(at time.Duration, route int, o evidence.Observation, outcome probes.Outcome) {
+	g.at(at, func() {
+		o.Outcome = outcome
+		o.Latency = g.clock.Sub(o.Sent)
+		g.logic.RecordOutcome(g.clock, route, o)
+		g.step()
 	})
 }
 
-func (r *route) updateVote() {
-	r.passControls()
-	v := r.local.FilterVote(r.clock, r.evidence.Vote(r.clock))
-	if was := r.opinion; was != v.Opinion || r.reason != v.Reason && !r.machine.IsOpen() {
-		r.opinion, r.reason = v.Opinion, v.Reason
-		r.voteChanged(was, v.Opinion)
+// scan reads the mailbox of all routes, or fails to.
+func (g *region) scan(err *probes.Error) {
+	for route := range g.o.Routes {
+		g.logic.RecordScan(g.clock, route, time.Time{}, err)
 	}
-	if !r.checking && r.local.NeedsControls(v) && r.local.NeedsControls(r.serviceVote(r.o.serviceOf(r.number))) {
-		r.checkControlsNow()
-	}
-	r.updatePace()
-	suspicious := r.evidence.IsSuspicious(r.clock)
-	if suspicious {
-		r.requestConfirmation()
-	}
-	if suspicious || r.overdue > 0 || v.Opinion == vote.Down || v.Opinion == vote.Abstain || r.o.restless {
-		r.planTick()
-	}
+	g.step()
 }
 
-// planTick has the route vote again at the region's next second.
-func (r *route) planTick() {
-	if r.nextTick == never && !r.isInIncident() { // the coordinator's turns suffice in an incident
-		r.nextTick = r.now + r.timing.Alert - (r.now+r.ticks)%r.timing.Alert
-		r.at(r.nextTick, func() {
-			r.nextTick = never
-			r.updateVote()
-		})
+// planUnreadable fails the scans during the trouble, for an hour at most. It pauses as probes/imap does.
+func (g *region) planUnreadable() {
+	err := &probes.Error{Stage: probes.StageRetrieve, Outcome: probes.Failed}
+	at := g.onset
+	for pause := time.Second; at < min(g.over, g.onset+time.Hour); pause = min(2*pause, 30*time.Second) {
+		g.at(at, func() { g.scan(err) })
+		at += time.Duration(float64(pause) * (0.7 + 0.6*g.nature.r.Float64()))
 	}
+
+	g.at(at, func() { g.scan(nil) })
+	g.unreadFrom = g.onset
+	g.unreadTo = at
 }
 
-func (r *route) requestConfirmation() {
-	service := r.o.serviceOf(r.number)
-	if r.isInIncident() || r.clock.Sub(r.asked[service]) < r.timing.Interval/4 || r.local.HasFailingControls(r.clock) {
-		return
-	}
-	r.asked[service] = r.clock
-	for _, g := range r.regions {
-		delay := meshDelay
-		if g == r.region {
-			delay = 0
-		}
-		for _, x := range evidence.SelectConfirming(g.routes, func(x *route) bool { return r.o.serviceOf(x.number) == service }) {
-			r.at(r.now+delay, x.confirmTwice)
-		}
-	}
-}
+func (g *region) isUnreadable(t time.Duration) bool { return g.unreadFrom <= t && t < g.unreadTo }
 
-func (r *route) confirmTwice() {
-	r.tokens = min(roster.ConfirmBurst, r.tokens+float64(r.now-r.refilled)/float64(r.timing.ConfirmEvery()))
-	r.refilled = r.now
-	for _, wait := range []time.Duration{0, r.timing.Confirm} {
-		if r.tokens >= 1 && !r.isInIncident() {
-			r.tokens--
-			r.at(r.now+wait, func() { r.sendCanary(true) })
-		}
+// readAt returns when the region learns what its mailbox holds at t.
+func (g *region) readAt(t time.Duration) time.Duration {
+	if g.isUnreadable(t) {
+		return g.unreadTo
 	}
+	return t
 }
 
 // nextRound returns the first round of controls at or after t.
@@ -215,7 +203,7 @@ func (g *region) passControls() {
 		from = max(from, g.now-step)
 	}
 	for at := g.nextRound(from); at < g.now; at += step {
-		g.local.RecordControls(epoch.Add(at), 3, 3)
+		g.logic.RecordControls(epoch.Add(at), 3, 3)
 		g.checked = at
 	}
 }
@@ -227,10 +215,8 @@ func (g *region) checkControlsNow() {
 		g.checking = false
 		if g.failControls(); g.failed != g.now {
 			g.passControls()
-			g.local.RecordControls(g.clock, 3, 3)
-			for _, r := range g.routes {
-				r.updateVote()
-			}
+			g.logic.RecordControls(g.clock, 3, 3)
+			g.step()
 		}
 	})
 }
@@ -241,11 +227,9 @@ func (g *region) failControls() {
 		return
 	}
 	g.passControls()
-	g.checked, g.failed = g.now, g.now
-	g.local.RecordControls(g.clock, 0, 3)
-	for _, r := range g.routes {
-		r.evidence.ExcuseFailures(g.clock)
-		r.updateVote()
-	}
+	g.checked = g.now
+	g.failed = g.now
+	g.logic.RecordControls(g.clock, 0, 3)
+	g.step()
 	g.at(g.nextRound(g.now+1), g.failControls)
 }

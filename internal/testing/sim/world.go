@@ -19,6 +19,7 @@ type Kind struct {
 	Drop             bool    // they are accepted and never delivered
 	Hold             bool    // they wait until its end, with the mail that is under way
 	OneRoute         bool    // it hits only the first route
+	Unreadable       bool    // the mailbox cannot be read
 }
 
 // The usual kinds.
@@ -29,6 +30,7 @@ var (
 	Silent       = Kind{Name: "silent queue", Share: 1, Drop: true}
 	Held         = Kind{Name: "queue held", Share: 1, Hold: true}
 	HalfLost     = Kind{Name: "50 % lost", Share: 0.5, Drop: true}
+	Unreadable   = Kind{Name: "mailbox unreadable", Unreadable: true}
 )
 
 // Slow returns the kind in which a share of the mail takes factor times longer.

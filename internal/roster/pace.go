@@ -1,0 +1,57 @@
+package roster
+
+import (
+	"cmp"
+	"time"
+)
+
+// Day is the period of a daily limit. Providers count the last 24 hours, not the calendar day.
+const Day = 24 * time.Hour
+
+// Pace is how much each region may send on a route whose account has a daily limit.
+type Pace struct {
+	Interval time.Duration `json:"interval"` // between its scheduled canaries
+	Reserve  int           `json:"reserve"`  // further canaries in any Day
+}
+
+// outageReserve is a reserve that pays for one outage, after a day of false suspicions.
+const outageReserve = 32
+
+// PlanPace divides a route's share of a daily limit, in canaries for each region. The schedule gets
+// up to three quarters, and at least half. The rest is the reserve. It returns false if the share is
+// so large that the route can never exceed it. A share below 2 counts as 2.
+func PlanPace(t Timing, share int) (Pace, bool) {
+	if share >= t.MostPerDay() {
+		return Pace{}, false
+	}
+
+	share = max(share, 2)
+	scheduled := share - min(max(share/4, outageReserve), share/2)
+
+	const step = 10 * time.Second
+	shortest := Day / time.Duration(scheduled)
+	p := Pace{Interval: t.Interval}
+	if PerDay(t.Interval) > scheduled {
+		p.Interval = (shortest + step - 1).Truncate(step)
+	}
+	p.Reserve = share - PerDay(p.Interval)
+	return p, true
+}
+
+// PerDay returns the most canaries that a schedule sends in a Day.
+func PerDay(interval time.Duration) int { return int((Day + interval - 1) / interval) }
+
+// MostPerDay returns the most canaries that a region sends in a Day on a route without a limit.
+func (t Timing) MostPerDay() int {
+	return OpenSpeedup*PerDay(t.Interval) + ConfirmBurst + PerDay(t.ConfirmEvery())
+}
+
+// IntervalOf returns the interval of a service's slowest route.
+func (r *Roster) IntervalOf(service string) time.Duration {
+	interval := cmp.Or(r.Timing.Interval, DefaultTiming().Interval)
+	s, _ := r.Service(service)
+	for _, p := range s.Paces {
+		interval = max(interval, p.Interval)
+	}
+	return interval
+}
