@@ -87,17 +87,24 @@ func newMailbox(c reader.Config) *mailbox {
 	return &mailbox{where: "mailbox " + c.Name + " at " + c.Address, ready: make(chan struct{})}
 }
 
-// recordScan records a scan's result. It reports whether that is final: a retry would not help
-// with a refused login, a missing token or a bad certificate.
+// recordScan records a scan's result. It reports whether that is final.
 func (m *mailbox) recordScan(err *probes.Error) (final bool) {
 	if err != nil {
 		err = withServer(m.where, err)
 	}
 	m.err.Store(err)
-	if final = err == nil || err.Outcome == probes.AuthFailed || err.Outcome == probes.Policy || errors.As(err, new(*tls.CertificateVerificationError)); final {
+	if final = err == nil || isLasting(err); final {
 		m.readyOnce.Do(func() { close(m.ready) })
 	}
 	return final
+}
+
+// isLasting reports whether a retry is useless: after a refused login, a missing token, a bad certificate, or the
+// proxy's refusal of us.
+func isLasting(err *probes.Error) bool {
+	proxyStatus, _ := errors.AsType[probes.ProxyRefusal](err)
+	isBadCertificate := errors.As(err, new(*tls.CertificateVerificationError))
+	return err.Outcome == probes.AuthFailed || err.Outcome == probes.Policy || isBadCertificate || proxyStatus/100 == 4
 }
 
 // unreadError returns why mail sent at that time may be in the mailbox unseen, or nil.

@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"mailquorum/internal/outbound"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/sqlite"
 )
@@ -166,8 +167,7 @@ func dial(ctx, dialing context.Context, network, address string) (net.Conn, erro
 	dialing, cancel := context.WithTimeout(dialing, dialTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
-	var d net.Dialer
-	conn, err := d.DialContext(dialing, network, address)
+	conn, err := outbound.Dialer{}.Direct(dialing, network, address)
 	if err != nil {
 		return nil, err
 	}

@@ -188,7 +188,7 @@ func (c checkRun) write(cmd *cobra.Command, out io.Writer, output string) (int, 
 	var wg sync.WaitGroup
 	if len(c.routes) == 0 {
 		wg.Go(func() {
-			controls = agent.CheckControls(cmd.Context(), control.Checker{Dial: prober.Network.ControlDialer()}, c.node.Controls)
+			controls = agent.CheckControls(cmd.Context(), control.Checker{Dial: network.Dial}, c.node.Controls)
 		})
 	}
 	results := check.Run(cmd.Context(), opt)

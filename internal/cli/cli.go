@@ -25,6 +25,7 @@ import (
 	"mailquorum/internal/daemon"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/demo"
+	"mailquorum/probes/smtp"
 )
 
 // Exit codes of every command but `check --output nagios`, which has those of
@@ -43,8 +44,8 @@ did not answer; 78 the node cannot start until its configuration or state is fix
 // network carries the canaries and lookups of init and check. Tests replace the real one.
 var network daemon.Network
 
-func resolver() daemon.Resolver {
-	return cmp.Or[daemon.Resolver](network.Resolver, net.DefaultResolver)
+func resolver() smtp.Resolver {
+	return cmp.Or[smtp.Resolver](network.Resolver, net.DefaultResolver)
 }
 
 // exitError is an error with an exit code. If err is nil, the command has printed its own message.

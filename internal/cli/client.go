@@ -17,8 +17,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"mailquorum/internal/config"
+	"mailquorum/internal/outbound"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/setup"
+	"mailquorum/probes"
 )
 
 // maxAnswer limits an answer that is read into memory, in bytes.
@@ -145,12 +147,15 @@ func (c client) do(ctx context.Context, method, path string, body []byte, read f
 		req.Header.Set("Content-Type", "application/json")
 		req.Header.Set("Authorization", "Bearer "+c.token.RevealValue())
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := outbound.Dialer{}.Client().Do(req)
 	if err == nil {
 		defer resp.Body.Close()
 		err = read(resp)
 	} else if u, ok := errors.AsType[*url.Error](err); ok {
 		err = u.Err // the message below has the address
+	}
+	if hint := probes.HintOfTLS(err); hint != "" {
+		err = fmt.Errorf("%w; %s", err, hint)
 	}
 	if err != nil {
 		return exitError{exitUnreachable, fmt.Errorf("asking the %s at %s: %w", c.role, base.Redacted(), cmp.Or(context.Cause(ctx), err))}

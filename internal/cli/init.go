@@ -358,7 +358,7 @@ func findControls(ctx context.Context, resolvers []string) (controls []string) {
 
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	for _, result := range agent.CheckControls(ctx, control.Checker{Dial: network.ControlDialer()}, targets) {
+	for _, result := range agent.CheckControls(ctx, control.Checker{Dial: network.Dial}, targets) {
 		if result.Passed {
 			controls = append(controls, "dns://"+result.Name)
 		}

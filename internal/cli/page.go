@@ -51,7 +51,7 @@ exits 1 if a destination did not accept the page.`,
 			t := pageTest{out: cmd.OutOrStdout(), duration: duration, timeout: notify.AttemptLasts(n.File.Timing.Rank), destinations: all, event: testEvent(h, n)}
 			ok := t.run(cmd.Context())
 			if !n.DeadMan.Empty() && len(only) == 0 {
-				ok = t.ping(cmd.Context(), daemon.Network{}.PostConfig(n.DeadMan, n.File.DeadMan.Allow)) && ok
+				ok = t.ping(cmd.Context(), network.PostConfig(n.DeadMan, n.File.DeadMan.Allow)) && ok
 			}
 			return failUnless(ok)
 		},
@@ -110,7 +110,7 @@ func selectDestinations(n *config.Node, names []string, submit mail.SubmitFunc) 
 		}
 		selected.Destinations = append(selected.Destinations, d)
 	}
-	return daemon.Network{}.Destinations(&selected, 1, submit)
+	return network.Destinations(&selected, 1, submit)
 }
 
 // pageTest is one run of `page test`.
@@ -167,7 +167,6 @@ func (t *pageTest) ping(ctx context.Context, to post.Config) bool {
 	c, err := post.New(to)
 	began := time.Now()
 	if err == nil {
-		defer c.Close()
 		_, err = c.Post(ctx, nil, nil)
 	}
 	fmt.Fprintf(t.out, "dead_man  ping  %s\n", replaceUnprintable(formatAttempt(err, time.Since(began))))

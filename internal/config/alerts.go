@@ -38,7 +38,7 @@ func (c checker) checkDestinations() {
 		case PagerDuty:
 			c.checkPagerDuty(at, d)
 		case Alertmanager:
-			c.checkAlertmanager(at, d)
+			c.checkAlertmanager(at, name, d)
 		case Slack, Teams, Webhook:
 			c.forbid(at, fmt.Sprintf("is a secret, because anyone who knows it can post there: put it into %s/%s", SecretsDir, name), "url", "urls")
 		case Command:
@@ -74,12 +74,16 @@ func (c checker) checkPagerDuty(at string, d *Destination) {
 	}
 }
 
-func (c checker) checkAlertmanager(at string, d *Destination) {
+func (c checker) checkAlertmanager(at, name string, d *Destination) {
 	c.forbid(at, "is not for alertmanager: list its members as urls", "url")
 	c.require(at+".urls", len(d.URLs)+len(d.URL) > 0)
 
 	for i, s := range d.URLs {
 		at := index(at+".urls", i)
+		if u, err := url.Parse(s); err == nil && u.User != nil {
+			c.errorf(at, "want a URL without user or password: write USER:PASSWORD into %s/%s", SecretsDir, name+basicAuthSuffix)
+			continue
+		}
 		if u := c.checkPostURL(at, s, d.Allow); strings.Contains(u.Path, "/api/") || u.RawQuery != "" {
 			c.errorf(at, "want Alertmanager's base URL: the coordinator adds /api/v2/alerts")
 		}

@@ -76,7 +76,8 @@ type File struct {
 	// Controls are servers outside your providers, which show whether a region's own network
 	// works. A region abstains when most of them fail. Use at least three, in three networks:
 	// dns://ADDRESS for a resolver, tls://HOST:PORT for a handshake, or an https:// URL that
-	// answers with 200 or 204. Default: none, with a warning.
+	// answers with 200 or 204. Only the last uses HTTPS_PROXY, as Graph does.
+	// Default: none, with a warning.
 	Controls []string `yaml:"controls,omitempty"`
 
 	// DeadMan pings a service that alerts you when the monitor stops. Default: none.

@@ -32,7 +32,8 @@ type Destination struct {
 	// the optional NAME.webhook verifies acknowledgements that PagerDuty posts to /hooks/NAME.
 	// slack (also Mattermost, Rocket.Chat, Discord) and teams: its secret is the URL of the
 	// incoming webhook. webhook: the same, for JSON in Alertmanager's format; the optional
-	// NAME.token is a bearer token, and NAME.key signs each request. alertmanager: no secret.
+	// NAME.key signs each request. alertmanager: needs no secret. These two may have NAME.token,
+	// a bearer token, or NAME.basic-auth with USER:PASSWORD. A secret URL may hold USER:PASSWORD@.
 	// command: runs the program commands/NAME, which root has put into each coordinator's
 	// configuration directory. mail: no secret; a host with both jobs sends it through an account
 	// whose canaries arrive, so it suits tickets. docs/works-with.md has the details. Required.
@@ -50,7 +51,8 @@ type Destination struct {
 	URLs []string `yaml:"urls,omitempty"`
 
 	// Allow lists the private addresses and networks (10.1.2.3, 10.0.0.0/8) that its URL may
-	// resolve to. An http:// URL needs it. Default: none, only public addresses are allowed.
+	// resolve to. An http:// URL needs it. With it, HTTPS_PROXY is not used.
+	// Default: none, only public addresses are allowed.
 	Allow []string `yaml:"allow,omitempty"`
 
 	// Fallback names the destination that gets a page if this one refuses it for good, or

@@ -71,11 +71,12 @@ type NodeRoute struct {
 // NodeDestination is a destination with its secrets. Type says which it has.
 type NodeDestination struct {
 	Destination
-	Name    string
-	Secret  secret.Secret // the integration key, or the URL
-	Token   secret.Secret // a webhook's bearer token
-	Key     secret.Secret // signs a webhook's requests, or verifies PagerDuty's
-	Program string        // absolute path
+	Name      string
+	Secret    secret.Secret // the integration key, or the URL
+	Token     secret.Secret // a bearer token
+	BasicAuth secret.Secret // USER:PASSWORD
+	Key       secret.Secret // signs a webhook's requests, or verifies PagerDuty's
+	Program   string        // absolute path
 }
 
 // loader gathers what one region needs.
@@ -303,15 +304,31 @@ func (l loader) loadDestination(name string, destination *Destination) NodeDesti
 		}
 	}
 
-	if d.Type == Webhook {
+	switch d.Type {
+	case Webhook:
 		servers := "the webhook " + bindingDigest(d.Secret.RevealValue())
 		d.Key = l.readSecret(at, Need{Name: name + keySuffix, Servers: servers, IsOptional: true})
-		d.Token = l.readSecret(at, Need{Name: name + tokenSuffix, Servers: servers, IsOptional: true})
-		if strings.ContainsFunc(d.Token.RevealValue(), func(r rune) bool { return r <= ' ' || r > '~' }) {
-			l.errorf(at, `the secret %s must hold only the token: one word, without "Bearer"`, name+tokenSuffix)
-		}
+		l.loadAuthorization(at, &d, servers)
+	case Alertmanager:
+		l.loadAuthorization(at, &d, strings.Join(d.URLs, ", "))
 	}
 	return d
+}
+
+// loadAuthorization reads the optional secrets that become the header Authorization.
+func (l loader) loadAuthorization(at string, d *NodeDestination, servers string) {
+	d.Token = l.readSecret(at, Need{Name: d.Name + tokenSuffix, Servers: servers, IsOptional: true})
+	d.BasicAuth = l.readSecret(at, Need{Name: d.Name + basicAuthSuffix, Servers: servers, IsOptional: true})
+
+	switch {
+	case strings.ContainsFunc(d.Token.RevealValue(), func(r rune) bool { return r <= ' ' || r > '~' }):
+		l.errorf(at, `the secret %s must hold only the token: one word, without "Bearer"`, d.Name+tokenSuffix)
+	case d.BasicAuth.Empty():
+	case !d.Token.Empty():
+		l.errorf(at, "the secret %s cannot be combined with %s: remove one", d.Name+basicAuthSuffix, d.Name+tokenSuffix)
+	case !strings.Contains(d.BasicAuth.RevealValue(), ":"):
+		l.errorf(at, "the secret %s must hold USER:PASSWORD", d.Name+basicAuthSuffix)
+	}
 }
 
 // readURL reads a secret that is the URL of a webhook.
@@ -322,8 +339,14 @@ func (l loader) readURL(at string, need Need, allow []string) secret.Secret {
 		return s
 	}
 
+	address := s.RevealValue()
+	if u, err := url.Parse(address); err == nil {
+		u.User = nil // a secret may hold a password
+		address = u.String()
+	}
+
 	check := newDocument("", nil)
-	check.checkPostURL("", s.RevealValue(), allow)
+	check.checkPostURL("", address, allow)
 	for _, p := range check.problems {
 		l.errorf(at, "the secret %s: %s", need.Name, p.Text)
 	}

@@ -76,6 +76,7 @@ const (
 	dkimSuffix         = ".dkim"
 	webhookSuffix      = ".webhook"
 	tokenSuffix        = ".token"
+	basicAuthSuffix    = ".basic-auth"
 	keySuffix          = ".key"
 )
 
@@ -115,7 +116,7 @@ func (c checker) checkSecretNames() {
 		claim("routes", "route", name, dkimSuffix)
 	}
 	for _, name := range sortedNames(c.f.Destinations) {
-		claim("destinations", "destination", name, "", webhookSuffix, tokenSuffix, keySuffix)
+		claim("destinations", "destination", name, "", webhookSuffix, tokenSuffix, basicAuthSuffix, keySuffix)
 	}
 
 	for i, name := range c.f.HostSecrets {

@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"net"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -17,7 +15,7 @@ import (
 
 	"mailquorum/agent"
 	"mailquorum/internal/config"
-	"mailquorum/internal/mesh"
+	"mailquorum/internal/outbound"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/setup"
 	"mailquorum/internal/telemetry"
@@ -49,7 +47,7 @@ func (p *process) addAgent(ctx context.Context, a *assembly) error {
 	}
 	a.Agent, err = agent.New(agent.Config{
 		Node: a.Node, Journal: p.journal, Routes: routes, Mailboxes: mailboxes, Tracer: traces, Resolver: p.Network.Resolver,
-		Controls: n.Controls, ControlTLS: &tls.Config{RootCAs: p.Network.RootCAs}, Dial: p.Network.ControlDialer(),
+		Controls: n.Controls, ControlTLS: &tls.Config{RootCAs: p.Network.RootCAs}, Dial: p.Network.Dial,
 	})
 	if err != nil {
 		return err
@@ -63,14 +61,6 @@ func (p *process) addAgent(ctx context.Context, a *assembly) error {
 	}
 	a.background = append(a.background, func(ctx context.Context) { logExpiries(ctx, n, a.log) })
 	return nil
-}
-
-// ControlDialer returns the function that connects to control targets.
-func (w Network) ControlDialer() mesh.DialFunc {
-	if w.Dial != nil {
-		return w.Dial
-	}
-	return (&net.Dialer{Timeout: 30 * time.Second, KeepAlive: 30 * time.Second}).DialContext
 }
 
 // Prober converts a region's routes and accounts for the agent, and for a check.
@@ -175,16 +165,9 @@ func (p Prober) mailbox(n *config.Node, a *config.NodeAccount, tokens oauth.Toke
 
 // OAuthConfig converts an account that has oauth.
 func (p Prober) OAuthConfig(a *config.NodeAccount) oauth.Config {
-	transport := &http.Transport{
-		DialContext: p.Network.Dial, TLSClientConfig: &tls.Config{RootCAs: p.tlsConfig(a).RootCAs},
-		DisableKeepAlives: true, TLSHandshakeTimeout: 30 * time.Second,
-	}
-	if p.Network.Dial == nil {
-		transport.Proxy = http.ProxyFromEnvironment
-	}
-
+	dialer := outbound.Dialer{Dial: p.Network.Dial, TLS: &tls.Config{RootCAs: p.tlsConfig(a).RootCAs}}
 	o := a.OAuth
-	c := oauth.Config{Endpoint: o.Endpoint, ClientID: o.ClientID, Subject: a.Username, Scopes: o.Scopes, BasicAuth: o.BasicAuth, Client: &http.Client{Transport: transport}}
+	c := oauth.Config{Endpoint: o.Endpoint, ClientID: o.ClientID, Subject: a.Username, Scopes: o.Scopes, BasicAuth: o.BasicAuth, Client: dialer.Client()}
 	switch o.Method {
 	case config.WithKey:
 		c.Key = a.Signer

@@ -10,6 +10,7 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"io"
@@ -26,13 +27,13 @@ import (
 	"mailquorum/coordinator"
 	"mailquorum/coordinator/history"
 	"mailquorum/coordinator/incident"
-	"mailquorum/coordinator/notify/post"
 	"mailquorum/coordinator/store"
 	"mailquorum/coordinator/web"
 	"mailquorum/internal/bundle"
 	"mailquorum/internal/config"
 	"mailquorum/internal/mesh"
 	"mailquorum/internal/node"
+	"mailquorum/internal/outbound"
 	"mailquorum/internal/setup"
 	"mailquorum/internal/sqlite"
 	"mailquorum/probes/smtp"
@@ -56,13 +57,12 @@ type Network struct {
 	Listen   func(address string) (net.Listener, error)
 	Dial     mesh.DialFunc
 	RootCAs  *x509.CertPool // in place of the system's
-	Resolver Resolver
+	Resolver smtp.Resolver
 }
 
-// Resolver looks up mail servers and the hosts of webhooks. A *net.Resolver is one.
-type Resolver interface {
-	smtp.Resolver
-	post.Resolver
+// Dialer returns the dialer for this network.
+func (w Network) Dialer() outbound.Dialer {
+	return outbound.Dialer{Dial: w.Dial, TLS: &tls.Config{RootCAs: w.RootCAs}}
 }
 
 // Hooks let the demo and tests watch a node. Each field may be nil.

@@ -2,11 +2,9 @@ package daemon
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"slices"
 	"time"
 
@@ -39,13 +37,15 @@ func (w Network) Destinations(n *config.Node, coordinators int, submit mail.Subm
 
 func (w Network) newDestination(d config.NodeDestination, statusURL string, coordinators int, submit mail.SubmitFunc) (notify.Destination, error) {
 	to := w.PostConfig(d.Secret, d.Allow)
+	to.Token = d.Token
+	to.BasicAuth = d.BasicAuth
+
 	switch d.Type {
 	case config.PagerDuty:
-		return pagerduty.New(pagerduty.Config{Name: d.Name, RoutingKey: d.Secret, URL: d.URL, ClientURL: statusURL, Sharing: coordinators, Transport: w.transport()})
+		return pagerduty.New(pagerduty.Config{Name: d.Name, RoutingKey: d.Secret, URL: d.URL, ClientURL: statusURL, Sharing: coordinators, Transport: w.Dialer().Client().Transport})
 	case config.Alertmanager:
-		return alertmanager.New(alertmanager.Config{Name: d.Name, URLs: d.URLs, Allow: to.Allow})
+		return alertmanager.New(alertmanager.Config{Name: d.Name, URLs: d.URLs, Post: to})
 	case config.Webhook:
-		to.Token = d.Token
 		return webhook.New(webhook.Config{Name: d.Name, Post: to, Secret: d.Key, URL: statusURL})
 	case config.Mail:
 		return mail.New(mail.Config{Name: d.Name, To: d.To, Submit: submit})
@@ -59,15 +59,7 @@ func (w Network) newDestination(d config.NodeDestination, statusURL string, coor
 
 // PostConfig returns the settings for requests to a secret URL.
 func (w Network) PostConfig(url secret.Secret, allow []string) post.Config {
-	return post.Config{URL: url, Allow: config.Prefixes(allow), Resolver: w.Resolver, Dial: w.Dial, Roots: w.RootCAs}
-}
-
-// transport returns nil, the default, on the real network.
-func (w Network) transport() http.RoundTripper {
-	if w.Dial == nil {
-		return nil
-	}
-	return &http.Transport{DialContext: w.Dial, TLSClientConfig: &tls.Config{RootCAs: w.RootCAs}, DisableKeepAlives: true}
+	return post.Config{URL: url, Allow: config.Prefixes(allow), Dialer: w.Dialer()}
 }
 
 // notificationRoutes returns a route for each destination. One that gets nothing is listed too, so that it

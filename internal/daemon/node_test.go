@@ -12,7 +12,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"os"
 	"strings"
 	"sync"
@@ -44,10 +43,6 @@ func (r resolver) LookupHost(_ context.Context, host string) ([]string, error) {
 }
 
 func (resolver) LookupMX(context.Context, string) ([]*net.MX, error) { return nil, net.ErrClosed }
-
-func (resolver) LookupNetIP(context.Context, string, string) ([]netip.Addr, error) {
-	return nil, net.ErrClosed
-}
 
 // site runs a daemon on a network of its own, in virtual time.
 type site struct {

@@ -1,28 +1,21 @@
 package mesh
 
 import (
-	"bufio"
-	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"math/big"
 	"net"
-	"net/http"
-	"net/url"
 	"os"
 	"slices"
 	"sync"
 	"syscall"
 	"time"
-
-	"golang.org/x/net/http/httpproxy"
 )
 
 // dial connects to a listening peer, waits until it has accepted this node, and sends the first frame.
@@ -78,7 +71,10 @@ func isRemoteRefusal(err error) bool {
 // describeDialError returns a short reason for the log and the status page.
 func describeDialError(err error) string {
 	var dns *net.DNSError
+	var op *net.OpError
 	switch {
+	case errors.As(err, &op) && op.Op == "proxyconnect":
+		return "the proxy does not connect to it"
 	case errors.As(err, &dns):
 		return "its name does not resolve"
 	case errors.Is(err, syscall.ECONNREFUSED):
@@ -87,59 +83,10 @@ func describeDialError(err error) string {
 		return "it has another key than the roster says"
 	case isRemoteRefusal(err):
 		return "it does not accept this node's key"
-	case errors.Is(err, errProxy):
-		return "the proxy does not connect to it"
 	case errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded):
 		return "it does not answer"
 	}
 	return "it cannot be reached"
-}
-
-var errProxy = errors.New("the proxy of HTTPS_PROXY")
-
-// Dial opens a TCP connection for a mesh: directly, or through the HTTP proxy that HTTPS_PROXY and NO_PROXY
-// select for the address. The proxy is asked to CONNECT (RFC 9110 section 9.3.6).
-func Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	proxy, err := httpproxy.FromEnvironment().ProxyFunc()(&url.URL{Scheme: "https", Host: address})
-	if err != nil || proxy != nil && proxy.Scheme != "http" {
-		return nil, fmt.Errorf("%w is not an http:// URL", errProxy) // err may show its password
-	}
-	if proxy == nil {
-		return new(net.Dialer).DialContext(ctx, network, address)
-	}
-	conn, err := new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(proxy.Hostname(), cmp.Or(proxy.Port(), "80")))
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errProxy, err)
-	}
-	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	err = askProxy(conn, proxy.User, address)
-	if !stop() {
-		err = context.Cause(ctx)
-	}
-	if err != nil {
-		conn.Close()
-		return nil, fmt.Errorf("%w: %w", errProxy, err)
-	}
-	return conn, nil
-}
-
-func askProxy(conn net.Conn, user *url.Userinfo, address string) error {
-	r := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: address}, Host: address, Header: http.Header{}}
-	if user != nil {
-		password, _ := user.Password()
-		r.Header.Set("Proxy-Authorization", "Basic "+base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+password)))
-	}
-	if err := r.Write(conn); err != nil {
-		return err
-	}
-	answer, err := http.ReadResponse(bufio.NewReader(conn), r) // the peer sends nothing before this node does
-	if err != nil {
-		return err
-	}
-	if answer.StatusCode != http.StatusOK {
-		return errors.New(answer.Status)
-	}
-	return nil
 }
 
 // closeWithMesh makes a connection end with the mesh.

@@ -13,16 +13,13 @@ type DialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 
 // Call connects to a listening node without joining its mesh, and returns the key that the node has
 // proved. The caller judges that key, and closes the connection. With the key of Config.Operator, the
-// connection goes to Config.ServeOperator. A nil dial means Dial.
+// connection goes to Config.ServeOperator.
 //
 // Call blocks for at most 5 s. Its error says why in words, such as "nothing listens at its address".
 func Call(ctx context.Context, dial DialFunc, key ed25519.PrivateKey, address string) (net.Conn, ed25519.PublicKey, error) {
 	cert, err := certificate(key)
 	if err != nil {
 		return nil, nil, err
-	}
-	if dial == nil {
-		dial = Dial
 	}
 
 	conn, err := dialTLS(ctx, dial, address, tlsConfig(cert, address, func(ed25519.PublicKey) bool { return true }))

@@ -25,6 +25,7 @@ import (
 
 	"mailquorum/internal/bundle"
 	"mailquorum/internal/mesh"
+	"mailquorum/internal/outbound"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
 	"mailquorum/internal/telemetry"
@@ -48,7 +49,7 @@ type Config struct {
 	// ServeOperator serves a connection from the signer of the bundles. Nil: there is none.
 	ServeOperator func(*Node, net.Conn)
 
-	// Dial opens connections to coordinators. Nil: mesh.Dial.
+	// Dial opens connections to coordinators. Nil: the system's, with its proxy.
 	Dial mesh.DialFunc
 	// ClockOffset lets tests give the node a wrong wall clock. Nil: no offset.
 	ClockOffset func() time.Duration
@@ -137,7 +138,7 @@ func (n *Node) AddJob(j Job) error {
 // returned. Call it once.
 func (n *Node) Run(ctx context.Context) error {
 	cfg := mesh.Config{
-		Name: n.Name, Key: n.Key.Crypto(), Listener: n.Listener, Dial: n.Dial,
+		Name: n.Name, Key: n.Key.Crypto(), Listener: n.Listener, Dial: outbound.Dialer{Dial: n.Dial}.Tunnel,
 		Receive: n.Receive, State: n.meshState, Serve: n.serve, Log: n.Log,
 	}
 	for _, p := range n.Roster.Nodes {

@@ -35,7 +35,7 @@ type Options struct {
 	// Try sends a canary on each route and shows the results. It returns an error unless all arrive.
 	// Nil: none is sent.
 	Try func(context.Context, Trial) error
-	// Dial opens connections to the coordinators. Nil: mesh.Dial.
+	// Dial opens connections to the coordinators. Nil: the system's, with its proxy.
 	Dial mesh.DialFunc
 }
 

@@ -16,6 +16,7 @@ import (
 	"mailquorum/internal/bundle"
 	"mailquorum/internal/mesh"
 	"mailquorum/internal/node"
+	"mailquorum/internal/outbound"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
@@ -85,7 +86,7 @@ func ProbeListeners(ctx context.Context, dial mesh.DialFunc, key roster.PrivateK
 	var wg sync.WaitGroup
 	for i, n := range r.Nodes {
 		if n.Address != "" && n.Name != self {
-			wg.Go(func() { errs[i] = mesh.TryKey(ctx, dial, key.Crypto(), node.MeshPeer(n)) })
+			wg.Go(func() { errs[i] = mesh.TryKey(ctx, outbound.Dialer{Dial: dial}.Tunnel, key.Crypto(), node.MeshPeer(n)) })
 		}
 	}
 	wg.Wait()
@@ -217,7 +218,7 @@ type cluster struct {
 
 // call makes one request. It offers c.newest if offer is set, and the node is one of that version.
 func (c *cluster) call(ctx context.Context, address string, offer, probe bool) (*answer, error) {
-	conn, key, err := mesh.Call(ctx, c.dial, c.key.Crypto(), address)
+	conn, key, err := mesh.Call(ctx, outbound.Dialer{Dial: c.dial}.Tunnel, c.key.Crypto(), address)
 	if err != nil {
 		return nil, err
 	}

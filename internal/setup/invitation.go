@@ -10,6 +10,7 @@ import (
 	"mailquorum/internal/bundle"
 	"mailquorum/internal/mesh"
 	"mailquorum/internal/node"
+	"mailquorum/internal/outbound"
 	"mailquorum/internal/roster"
 )
 
@@ -134,7 +135,7 @@ func TryInvitation(ctx context.Context, dial mesh.DialFunc, inv *Invitation) err
 	failures := make([]error, len(coordinators))
 	for {
 		for i, n := range coordinators {
-			err := mesh.TryKey(context.WithoutCancel(ctx), dial, inv.Key.Crypto(), node.MeshPeer(n))
+			err := mesh.TryKey(context.WithoutCancel(ctx), outbound.Dialer{Dial: dial}.Tunnel, inv.Key.Crypto(), node.MeshPeer(n))
 			if err == nil {
 				return nil
 			}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mailquorum/internal/config"
+	"mailquorum/internal/outbound"
 )
 
 // answerTimeout is how long a port may take to answer.
@@ -59,7 +60,7 @@ func findOpenPort(ctx context.Context, host string, ports []string) (_ string, e
 func tryDial(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	conn, err := outbound.Dialer{}.Direct(ctx, "tcp", address)
 	if err == nil {
 		conn.Close()
 	}

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"mailquorum/internal/outbound"
 	"mailquorum/probes"
 )
 
@@ -37,10 +38,10 @@ type Target struct {
 // Timeout bounds one check.
 const Timeout = 10 * time.Second
 
-// Checker checks targets. Dial is required.
+// Checker checks targets. Only those of the kind HTTPS use a proxy, as Graph does.
 type Checker struct {
-	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	TLS  *tls.Config // nil: defaults; ServerName is set from the address
+	Dial probes.DialFunc // nil: the system's
+	TLS  *tls.Config     // nil: defaults; ServerName is set from the address
 }
 
 // Result is the result of one check.
@@ -90,7 +91,7 @@ func (c Checker) checkTLS(ctx context.Context, address string) (answer string, e
 	if err != nil {
 		return "", err
 	}
-	conn, err := c.Dial(ctx, "tcp", address)
+	conn, err := c.dialer().Direct(ctx, "tcp", address)
 	if err != nil {
 		return "", err
 	}
@@ -102,17 +103,14 @@ func (c Checker) checkTLS(ctx context.Context, address string) (answer string, e
 	return tls.VersionName(secure.ConnectionState().Version) + " with " + conn.RemoteAddr().String(), nil
 }
 
-// maxHeader bounds the header of a web server's answer, in bytes; the body is not read.
-const maxHeader = 64 << 10
+func (c Checker) dialer() outbound.Dialer { return outbound.Dialer{Dial: c.Dial, TLS: c.TLS} }
 
 func (c Checker) checkHTTPS(ctx context.Context, url string) (answer string, err error) {
-	tr := &http.Transport{DialContext: c.Dial, DisableKeepAlives: true, TLSClientConfig: c.TLS.Clone(), MaxResponseHeaderBytes: maxHeader}
-	client := &http.Client{Transport: tr, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return "", err
 	}
-	resp, err := client.Do(req)
+	resp, err := c.dialer().Client().Do(req)
 	if err != nil {
 		return "", err
 	}
@@ -126,7 +124,7 @@ func (c Checker) checkHTTPS(ctx context.Context, url string) (answer string, err
 // resolver returns a resolver that asks only the server at address.
 func (c Checker) resolver(address string) *net.Resolver {
 	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return c.Dial(ctx, network, address)
+		return c.dialer().Direct(ctx, network, address)
 	}}
 }
 

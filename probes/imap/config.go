@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"mailquorum/internal/outbound"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
 )
@@ -41,7 +42,7 @@ func withDefaults(c reader.Config) (reader.Config, error) {
 	c.TLSConfig = probes.NewTLSConfig(c.TLSConfig, host)
 	c.Folder = cmp.Or(c.Folder, "INBOX")
 	if c.Dial == nil {
-		c.Dial = (&net.Dialer{}).DialContext
+		c.Dial = outbound.Dialer{}.Direct
 	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)

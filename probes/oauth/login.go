@@ -1,6 +1,7 @@
 package oauth
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -69,8 +70,17 @@ func ClassifyError(stage probes.Stage, err error) *probes.Error {
 	if e, ok := errors.AsType[*Error](err); ok && e.Refused {
 		return &probes.Error{Stage: stage, Outcome: probes.Policy, Hint: e.Hint(), Err: err}
 	}
-	return &probes.Error{Stage: stage, Outcome: probes.Unknown, Temporary: true, Err: err,
-		Hint: "the authorization server is unavailable: this does not count against the mail provider"}
+
+	hint := cmp.Or(hintOfPath(err), "the authorization server is unavailable: this does not count against the mail provider")
+	return &probes.Error{Stage: stage, Outcome: probes.Unknown, Temporary: true, Err: err, Hint: hint}
+}
+
+// hintOfPath returns advice if TLS or the proxy has failed, and else "".
+func hintOfPath(err error) string {
+	if probes.IsProxyFailure(err) {
+		return probes.HintOfConnectError(err)
+	}
+	return probes.HintOfTLS(err)
 }
 
 // Error is a failure to get a token. It prints neither secrets nor the response body.
@@ -142,7 +152,7 @@ func (e *Error) Hint() string {
 	case "interaction_required", "consent_required":
 		return "somebody must sign in as the canary account and consent: run `mailquorum login`"
 	}
-	return ""
+	return hintOfPath(e.Err)
 }
 
 // translateError converts an error of x/oauth2, whose text contains the whole response body.

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
+	"mailquorum/internal/outbound"
 	"mailquorum/internal/replace"
 	"mailquorum/internal/secret"
 )
@@ -48,7 +49,7 @@ type Config struct {
 	// the form (RFC 6749 section 2.3.1). Most servers accept both.
 	BasicAuth bool
 
-	Client  *http.Client  // makes the requests; nil: http.DefaultClient's transport. Redirects are not followed
+	Client  *http.Client  // makes the requests; nil: that of outbound.Dialer. Redirects are not followed
 	Timeout time.Duration // of one request; 0: 10 s
 
 	// Rotated, if not nil, receives a new refresh token (Microsoft replaces them).
@@ -100,7 +101,7 @@ func New(cfg Config) (*Source, error) {
 }
 
 func (c Config) httpClient() *http.Client {
-	client := *cmp.Or(c.Client, &http.Client{})
+	client := *cmp.Or(c.Client, outbound.Dialer{}.Client())
 	client.Timeout = cmp.Or(c.Timeout, defaultTimeout)
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &client

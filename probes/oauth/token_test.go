@@ -256,7 +256,7 @@ func TestWhoseFaultItIs(t *testing.T) {
 		}, false, ""},
 		"unreachable":         {func(a *authority) { a.net.Cut("agent.test", "login.authority.test", true) }, false, ""},
 		"no such host":        {func(a *authority) { a.cfg.Endpoint = "https://login.nowhere.test/" }, false, ""},
-		"certificate unknown": {func(a *authority) { a.cfg.Client.Transport.(*http.Transport).TLSClientConfig = nil }, false, ""},
+		"certificate unknown": {func(a *authority) { a.cfg.Client.Transport.(*http.Transport).TLSClientConfig = nil }, false, "trust store"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {

@@ -70,8 +70,7 @@ type Config struct {
 	Domain  string  // instead of Address: submit to this domain's mail exchangers, without a login
 	TLS     TLSMode // required; Implicit cannot be combined with Domain
 
-	// Family restricts the addresses that are tried; empty: both, in the resolver's
-	// order.
+	// Family restricts the addresses that are tried; empty: both.
 	Family Family
 
 	// DKIM signs each message; nil: none is signed.

@@ -7,9 +7,11 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
+	"mailquorum/internal/outbound"
 	"mailquorum/probes"
 	"mailquorum/probes/guard"
 )
@@ -26,6 +28,9 @@ const (
 	maxTargets    = 10              // addresses tried for one message
 	minServerTime = 2 * time.Second // each server gets at least this long to greet
 	mxPort        = "25"
+
+	// fallbackDelay is the head start of one address family, as in net.Dialer (RFC 8305 section 5).
+	fallbackDelay = 300 * time.Millisecond
 )
 
 var errNullMX = errors.New("the domain takes no mail (null MX, RFC 7505)")
@@ -34,6 +39,11 @@ var errNullMX = errors.New("the domain takes no mail (null MX, RFC 7505)")
 type target struct {
 	name    string // expected in its certificate
 	address string // host:port to dial
+}
+
+func (t target) family() Family {
+	host, _, _ := net.SplitHostPort(t.address)
+	return FamilyOf(host)
 }
 
 // submit looks up the servers and offers them the message, within the time-out.
@@ -109,7 +119,7 @@ func lookupExchangers(ctx context.Context, resolver Resolver, domain string, fam
 	return targets[:min(len(targets), maxTargets)], nil
 }
 
-// lookupAddresses resolves one host.
+// lookupAddresses resolves one host. The address families take turns, so that maxTargets leaves some of each.
 func lookupAddresses(ctx context.Context, resolver Resolver, host, port string, family Family) ([]target, error) {
 	ips, err := resolver.LookupHost(ctx, host)
 	ips = slices.DeleteFunc(slices.Clone(ips), func(ip string) bool { return !family.has(ip) })
@@ -119,11 +129,27 @@ func lookupAddresses(ctx context.Context, resolver Resolver, host, port string, 
 	if err != nil {
 		return nil, err
 	}
+	ips = alternateFamilies(ips)
 	var targets []target
 	for _, ip := range ips[:min(len(ips), maxTargets)] {
 		targets = append(targets, target{host, net.JoinHostPort(ip, port)})
 	}
 	return targets, nil
+}
+
+// alternateFamilies begins with the first address, and keeps the order within a family (RFC 8305 section 4).
+// It overwrites ips.
+func alternateFamilies(ips []string) (mixed []string) {
+	for len(ips) > 0 {
+		next := 0
+		if len(mixed) > 0 {
+			last := FamilyOf(mixed[len(mixed)-1])
+			next = max(0, slices.IndexFunc(ips, func(ip string) bool { return !last.has(ip) }))
+		}
+		mixed = append(mixed, ips[next])
+		ips = slices.Delete(ips, next, next+1)
+	}
+	return mixed
 }
 
 // tryServers offers the message to each server in turn (RFC 5321 section 5.1), until one accepts
@@ -139,7 +165,7 @@ func (s *session) tryServers(ctx context.Context, targets []target, message Mess
 	var failure *probes.Error
 	var down string // the server of failure, if it was at fault
 	for i, t := range targets {
-		err := s.open(ctx, t, len(targets)-i)
+		err := s.open(ctx, targets[i:])
 		if err == nil {
 			err = s.sendMessage(message)
 		}
@@ -210,23 +236,23 @@ func ResultAfterGreylisting(res Result, err error) (Result, error) {
 	return preferred.Result, preferred.err
 }
 
-// connectServer connects to the first of left servers and reads its greeting. With implicit TLS
+// connectServer connects to the first of the targets and reads its greeting. With implicit TLS
 // it only connects, and returns nil. Each server but the last gets an equal share of the
 // remaining time to greet, and three quarters of that time to accept DATA.
-func (s *session) connectServer(ctx context.Context, t target, left int) (*textConn, error) {
+func (s *session) connectServer(ctx context.Context, targets []target) (*textConn, error) {
 	s.stage = probes.StageConnect
 	s.deadline, _ = ctx.Deadline()
 	s.serverDeadline = s.deadline
 	share := s.deadline
-	if left > 1 {
+	if left := len(targets); left > 1 {
 		share = time.Now().Add(max(time.Until(s.deadline)/time.Duration(left), minServerTime))
 		s.serverDeadline = time.Now().Add(time.Until(s.deadline) * 3 / 4)
 	}
-	conn, err := s.dial(ctx, t.address, share)
+	conn, err := s.dialEitherFamily(ctx, targets, share)
 	if err != nil {
 		return nil, err
 	}
-	s.server = t.name
+	s.server = targets[0].name
 	s.result.Egress, s.result.Server = hostOf(conn.LocalAddr()), hostOf(conn.RemoteAddr())
 	s.tap.Note("connected to %s from %s", s.result.Server, s.result.Egress)
 	s.guard = guard.New(conn, guard.Handshake, share)
@@ -247,15 +273,50 @@ func (s *session) connectServer(ctx context.Context, t target, left int) (*textC
 	return o, nil
 }
 
-func (s *session) dial(ctx context.Context, address string, deadline time.Time) (net.Conn, error) {
-	dial := s.cfg.Dial
-	if dial == nil {
-		dial = new(net.Dialer).DialContext
+// dialEitherFamily dials the first target. If that is slow, it also dials the same host in the other address
+// family. If that wins, the two change places in targets. net.Dialer does the same for a name, but would not let
+// us go on to the next address after a refusal in SMTP.
+func (s *session) dialEitherFamily(ctx context.Context, targets []target, deadline time.Time) (net.Conn, error) {
+	first := targets[0]
+	other := slices.IndexFunc(targets, func(t target) bool { return t.name == first.name && t.family() != first.family() })
+	if other < 0 {
+		return s.dial(ctx, first.address, deadline)
 	}
+
+	race, endRace := context.WithCancel(ctx)
+	var fallback net.Conn
+	var dialing sync.WaitGroup
+	dialing.Go(func() {
+		select {
+		case <-time.After(fallbackDelay):
+			if conn, err := s.dial(race, targets[other].address, deadline); err == nil {
+				fallback = conn
+				endRace()
+			}
+		case <-race.Done():
+		}
+	})
+
+	conn, err := s.dial(race, first.address, deadline)
+	endRace()
+	dialing.Wait()
+
+	switch {
+	case fallback == nil:
+		return conn, err
+	case err == nil:
+		conn.Close()
+	}
+	targets[0] = targets[other]
+	targets[other] = first
+	return fallback, nil
+}
+
+func (s *session) dial(ctx context.Context, address string, deadline time.Time) (net.Conn, error) {
 	within := time.Until(deadline)
 	ctx, cancel := context.WithDeadlineCause(ctx, deadline, fmt.Errorf("no connection within %v: %w", within, context.DeadlineExceeded))
 	defer cancel()
-	conn, err := dial(ctx, s.cfg.Family.Network(), address)
+	conn, err := outbound.Dialer{Dial: s.cfg.Dial}.Direct(ctx, s.cfg.Family.Network(), address)
 	if err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("dialling %s: %w", address, context.Cause(ctx))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"strings"
@@ -462,5 +463,45 @@ func TestFamilies(t *testing.T) {
 	}
 	if !IPv4.has("::ffff:10.0.0.1") || IPv6.has("::ffff:10.0.0.1") {
 		t.Error("a mapped address is IPv4")
+	}
+}
+
+// A host's own IPv6 drops packets, and the server has more addresses of each family than are tried
+// (github.com/OpenSMTPD/OpenSMTPD/issues/624). The wait would count as the provider's latency.
+func TestADeadFamilyCostsLittleTime(t *testing.T) {
+	for name, c := range map[string]struct {
+		first, second string // the addresses in the resolver's order; the first kind is silent
+		refusing      int    // addresses of the second kind at which nothing listens
+		within        time.Duration
+	}{
+		"IPv6":                       {"fd00::%d", "10.9.0.%d", 0, fallbackDelay},
+		"IPv4":                       {"10.9.0.%d", "fd00::%d", 0, fallbackDelay},
+		"and one server is refusing": {"fd00::%d", "10.9.0.%d", 1, minServerTime + fallbackDelay},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				s := newMXSite(t)
+				var silent, others []string
+				for i := range 12 {
+					silent = append(silent, s.net.IP(fmt.Sprintf(c.first, i+1)).String())
+					others = append(others, s.net.IP(fmt.Sprintf(c.second, i+1)).String())
+					s.net.Isolate(silent[i], true)
+				}
+				s.cfg.Resolver = hosts{"provider.test": append(silent, others...)}
+				done, err := serve(s.net, newCA(t), net.JoinHostPort(others[c.refusing], "25"), takesIt)
+				if err != nil {
+					t.Fatal(err)
+				}
+
+				began := time.Now()
+				res, failed := send(t, t.Context(), s.cfg)
+				if took := time.Since(began); failed != nil || took > c.within || res.Server != others[c.refusing] {
+					t.Fatalf("%v after %v at %s", failed, took, res.Server)
+				}
+				if err := <-done; err != nil {
+					t.Error(err)
+				}
+			})
+		})
 	}
 }

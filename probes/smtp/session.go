@@ -74,9 +74,9 @@ func (s *session) withTimeout(ctx context.Context) (context.Context, context.Can
 	return context.WithTimeoutCause(ctx, d, fmt.Errorf("the dialogue did not end within %v: %w", d, context.DeadlineExceeded))
 }
 
-// open connects to the first of left servers, starts TLS and logs in, as configured.
-func (s *session) open(ctx context.Context, t target, left int) error {
-	o, err := s.connectServer(ctx, t, left)
+// open connects to the first of the targets, starts TLS and logs in, as configured.
+func (s *session) open(ctx context.Context, targets []target) error {
+	o, err := s.connectServer(ctx, targets)
 	if err != nil {
 		return err
 	}

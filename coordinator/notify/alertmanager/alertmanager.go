@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"strings"
 	"sync"
 	"time"
@@ -20,9 +19,9 @@ import (
 
 // Config is a cluster of Alertmanagers.
 type Config struct {
-	Name  string         // default: alertmanager
-	URLs  []string       // of each member, without /api/v2/alerts
-	Allow []netip.Prefix // see post.Config
+	Name string      // default: alertmanager
+	URLs []string    // of each member, without /api/v2/alerts
+	Post post.Config // for all members; its URL is not used
 }
 
 // Destination is a notify.Destination.
@@ -38,7 +37,8 @@ func New(cfg Config) (*Destination, error) {
 		return nil, errors.New("alertmanager: no address")
 	}
 	for _, u := range cfg.URLs {
-		c, err := post.New(post.Config{URL: secret.New(strings.TrimSuffix(u, "/") + "/api/v2/alerts"), Allow: cfg.Allow})
+		cfg.Post.URL = secret.New(strings.TrimSuffix(u, "/") + "/api/v2/alerts")
+		c, err := post.New(cfg.Post)
 		if err != nil {
 			return nil, fmt.Errorf("alertmanager: %w", err)
 		}

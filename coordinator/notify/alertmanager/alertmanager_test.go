@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/notify/post"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
 )
@@ -51,7 +52,7 @@ func cluster(t *testing.T, status ...int) (*Destination, []*member) {
 		t.Cleanup(srv.Close)
 		urls, ms = append(urls, srv.URL+"/prefix/"), append(ms, m)
 	}
-	d, err := New(Config{URLs: urls, Allow: loopback})
+	d, err := New(Config{URLs: urls, Post: post.Config{Allow: loopback}})
 	if err != nil {
 		t.Fatal(err)
 	}

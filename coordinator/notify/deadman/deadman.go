@@ -45,7 +45,6 @@ func New(cfg Config) (*Pinger, error) {
 
 // Run pings until ctx ends. It logs when its result changes, not at every ping.
 func (p *Pinger) Run(ctx context.Context) {
-	defer p.post.Close()
 	tick := time.NewTicker(p.cfg.Every)
 	defer tick.Stop()
 	last := ""

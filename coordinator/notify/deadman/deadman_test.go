@@ -17,14 +17,14 @@ import (
 	"time"
 
 	"mailquorum/coordinator/notify/post"
+	"mailquorum/internal/outbound"
 	"mailquorum/internal/secret"
 )
 
-type anywhere struct{}
+// nearby is a connection to 127.0.0.1.
+type nearby struct{ net.Conn }
 
-func (anywhere) LookupNetIP(context.Context, string, string) ([]netip.Addr, error) {
-	return []netip.Addr{netip.MustParseAddr("127.0.0.1")}, nil
-}
+func (nearby) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }
 
 // inMemory is a network of one server.
 type inMemory struct {
@@ -39,7 +39,7 @@ func (m *inMemory) dial(context.Context, string, string) (net.Conn, error) {
 	}
 	a, b := net.Pipe()
 	m.conns <- b
-	return a, nil
+	return nearby{a}, nil
 }
 
 func (m *inMemory) Accept() (net.Conn, error) {
@@ -64,7 +64,7 @@ func TestPingsOnlyWhileWell(t *testing.T) {
 		var results []string
 		var log bytes.Buffer
 		p, err := New(Config{
-			Post: post.Config{URL: secret.New("http://switch.example/MARKER"), Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}, Resolver: anywhere{}, Dial: network.dial},
+			Post: post.Config{URL: secret.New("http://switch.example/MARKER"), Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}, Dialer: outbound.Dialer{Dial: network.dial}},
 			Well: func() error { mu.Lock(); defer mu.Unlock(); return ill }, Observe: func(r string) { mu.Lock(); results = append(results, r); mu.Unlock() }, Log: slog.New(slog.NewTextHandler(&log, nil)),
 		})
 		if err != nil {

@@ -46,7 +46,7 @@ type Config struct {
 	RoutingKey secret.Secret     // the service's integration key
 	ClientURL  string            // target of "view in mailquorum"; optional
 	Sharing    int               // number of coordinators that share the key's rate limit; default: 1
-	Transport  http.RoundTripper // default: http.DefaultTransport, which honours HTTPS_PROXY
+	Transport  http.RoundTripper // default: that of outbound.Dialer
 }
 
 // Destination is a notify.Destination and a notify.Changer.

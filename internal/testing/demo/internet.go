@@ -7,7 +7,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -196,7 +195,7 @@ func (n *Internet) Close() error {
 }
 
 // DNS answers the mail servers and the monitor's hosts, without caches. Every host name has an address,
-// at which nobody may listen. It implements daemon.Resolver, and is safe for concurrent use.
+// at which nobody may listen. It implements smtp.Resolver, and is safe for concurrent use.
 type DNS struct {
 	network *testnet.Network
 
@@ -259,13 +258,4 @@ func (d *DNS) LookupHost(_ context.Context, host string) ([]string, error) {
 		return nil, notFound(host)
 	}
 	return []string{d.network.IP(host).String()}, nil
-}
-
-// LookupNetIP is LookupHost for the hosts of webhooks.
-func (d *DNS) LookupNetIP(ctx context.Context, _, host string) ([]netip.Addr, error) {
-	addresses, err := d.LookupHost(ctx, host)
-	if err != nil {
-		return nil, err
-	}
-	return []netip.Addr{netip.MustParseAddr(addresses[0])}, nil
 }
