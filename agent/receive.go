@@ -43,7 +43,8 @@ func (a *Agent) addMailbox(c reader.Config) error {
 	if err := a.journal.loadJSON(m.placesKey, &c.Places); err != nil {
 		return err
 	}
-	m.Reader = NewReader(c, reader.Handler{Seen: m.recordSightings, Kept: a.journal.sync, Scanned: m.recordScan, Failed: m.recordFailure, Reset: m.recordReset})
+	m.Reader = NewReader(c, reader.Handler{Seen: m.recordSightings, Kept: a.journal.sync, Scanned: m.recordScan,
+		Failed: m.recordFailure, FolderFailed: m.recordFolderFailure, Reset: m.recordReset})
 	a.tracker.recordScanFailure(time.Now(), c.Name) // nobody read it while the agent was down
 	a.mailboxes = append(a.mailboxes, m)
 	return nil
@@ -248,6 +249,14 @@ func (m *mailbox) recordFailure(err *probes.Error) {
 		Error: err.Error(), Hint: err.Hint, Dialogue: m.FailureTranscript()})
 	a.log.Warn("mailbox cannot be read", "mailbox", m.name, "outcome", err.Outcome.String(), "err", err, "hint", err.Hint)
 	a.voter.reportNow()
+}
+
+// recordFolderFailure records that one folder cannot be read. That is no evidence: canaries still
+// arrive in the others.
+func (m *mailbox) recordFolderFailure(folder string, err *probes.Error) {
+	a := m.agent
+	a.counter("mailquorum_mailbox_errors_total", m.name, err.Outcome.String()).Inc()
+	a.log.Warn("a folder cannot be read: missing canaries may be there", "mailbox", m.name, "folder", folder, "err", err, "hint", err.Hint)
 }
 
 // serviceIndexes returns the services whose canaries arrive here. A mailbox for bounces alone

@@ -160,11 +160,12 @@ func (t *tracker) recordSighting(fl *flight, s reader.Sighting) change {
 	return newOutcome
 }
 
-// arrivalTime returns when we saw the mail. If that was late because the mailbox was
+// arrivalTime returns when we saw the mail. If that was late because its mailbox or folder was
 // unreadable, it returns the server's date instead, provided that this is within the deadline.
 func (t *tracker) arrivalTime(fl *flight, s reader.Sighting) time.Time {
 	scans, start := t.scans[fl.mailbox], fl.AttemptStart()
 	readable := scans.failed.IsZero() || scans.failed.Before(start) && scans.complete.After(scans.failed)
+	readable = readable && !s.Belated
 	if took := s.Internal.Sub(start); (s.At.Sub(start) > t.deadline || s.At.Sub(s.Internal) > clockSkew) && !readable && took >= -clockSkew && took <= t.deadline {
 		return s.Internal
 	}

@@ -172,6 +172,9 @@ func (c *run) newHandler(name string, m *mailbox) reader.Handler {
 				c.reportStep(Step{name, probes.StageRetrieve, 0, fmt.Errorf("%w (trying again)", err)})
 			}
 		},
+		FolderFailed: func(folder string, err *probes.Error) {
+			c.reportStep(Step{name, probes.StageRetrieve, 0, fmt.Errorf("folder %s: %w (going on without it)", folder, err)})
+		},
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mailquorum/probes"
+	"mailquorum/probes/reader"
 )
 
 // failure is a classified error of a request.
@@ -55,7 +56,7 @@ var refusals = []struct {
 	{probes.Policy, nil, "ErrorMessageSubmissionBlocked ErrorAccountSuspend", "Microsoft has blocked the account from sending: see Restricted entities in the Defender portal"},
 	{probes.Policy, []int{401}, "", "Graph refuses the token: check tenant and scopes, and that the application and the account are enabled" + seeGuide},
 	{probes.Policy, []int{403}, "", "the application needs Mail.Send and Mail.ReadWrite for this mailbox, and a new role takes up to two hours" + seeGuide},
-	{probes.Policy, []int{404}, "ErrorInvalidIdMalformed", "check username and folders: Graph takes a well-known name such as archive, or a folder's ID"},
+	{reader.FolderMissing, []int{404}, "ErrorInvalidIdMalformed", "check username and folders: Graph takes a well-known name such as archive, or a folder's ID"},
 	{probes.Policy, []int{413}, "", "Graph refuses mail of this size: reduce the route's size"},
 	{probes.Failed, []int{408, 500, 502, 503, 504}, "", "Microsoft Graph fails: see Service health in the Microsoft 365 admin center"},
 }

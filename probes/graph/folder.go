@@ -22,7 +22,6 @@ const (
 	maxAge      = 8 * 24 * time.Hour // older mail is not fetched: canaries are tracked for seven days
 	reportAfter = 5                  // failed fetches of a message, which take at least 30 s
 	relistAfter = 3                  // server errors in a row for one link, whose state at Graph may be broken
-	sharedFor   = 24 * time.Hour     // after a foreign canary; most of them are deleted before we see them
 
 	// Each step in a folder ends after this many requests or this time. A backlog must neither
 	// delay new canaries nor use up the request limit.
@@ -32,8 +31,7 @@ const (
 
 // folder is the state of a watched folder.
 type folder struct {
-	name       string
-	junk, sent bool
+	reader.Folder
 
 	link      string              // the next request of the delta query; empty: start again
 	failures  int                 // server errors in a row for link
@@ -59,16 +57,19 @@ type message struct {
 // unreadSince returns the time before which sent mail may be here unread, or zero.
 func (f *folder) unreadSince() (t time.Time) {
 	if !f.complete {
-		return time.Now()
+		t = time.Now()
 	}
 	for _, msg := range f.unread {
-		t = latest(t, msg.listed)
+		t = reader.Latest(t, msg.listed)
 	}
-	return t
+	return f.UnreadBefore(t)
 }
 
 // isBehind reports whether the last turn left work that is due.
 func (f *folder) isBehind() bool {
+	if f.IsResting() {
+		return false
+	}
 	isDue := func(msg *message) bool { return !time.Now().Before(msg.due) }
 	return !f.complete || slices.ContainsFunc(f.unread, isDue) || len(f.deletions) > 0 && isDue(f.deletions[0])
 }
@@ -101,13 +102,13 @@ func (m *Mailbox) readFolder(ctx context.Context, f *folder) *failure {
 func (m *Mailbox) listPage(ctx context.Context, f *folder) *failure {
 	link := f.link
 	if link == "" {
-		link = m.client.userURL("/mailFolders/" + url.PathEscape(f.name) + "/messages/delta?$select=receivedDateTime&$orderby=receivedDateTime+desc")
+		link = m.client.userURL("/mailFolders/" + url.PathEscape(f.Name) + "/messages/delta?$select=receivedDateTime&$orderby=receivedDateTime+desc")
 	}
 	res, failed := m.client.call(ctx, http.MethodGet, link, nil)
 	if failed != nil && f.link != "" && isLinkExpired(failed) {
-		m.cfg.Log.Info("listing a folder again", "folder", f.name, "reason", failed.probe.Reply.String())
-		if f.link = ""; failed.status() == http.StatusNotFound && !f.sent {
-			m.missed = time.Now() // the folder was replaced, and mail may have gone with it
+		m.cfg.Log.Info("listing a folder again", "folder", f.Name, "reason", failed.probe.Reply.String())
+		if f.link = ""; failed.status() == http.StatusNotFound {
+			m.recorder.RecordReset(&f.Folder, "replaced")
 		}
 		return nil
 	}
@@ -139,13 +140,13 @@ func (m *Mailbox) listPage(ctx context.Context, f *folder) *failure {
 	m.applyChanges(f, page.Value)
 	if f.link, f.complete = link, page.Next == ""; f.complete {
 		if slices.ContainsFunc(slices.Collect(maps.Values(f.previous)), func(msg *message) bool { return !msg.read }) {
-			m.recordMissed(f)
+			m.recorder.RecordVanished(&f.Folder)
 		}
 		f.previous = nil
 	}
 	if len(f.messages) > maxMessages {
 		f.link = ""
-		return &failure{probe: probes.Error{Outcome: probes.Policy, Hint: "empty the folder", Err: fmt.Errorf("folder %s has more than %d messages", f.name, maxMessages)}}
+		return &failure{probe: probes.Error{Outcome: probes.Policy, Hint: "empty the folder", Err: fmt.Errorf("folder %s has more than %d messages", f.Name, maxMessages)}}
 	}
 	return nil
 }
@@ -165,7 +166,7 @@ func (m *Mailbox) applyChanges(f *folder, changes []*message) {
 		case msg.Removed != nil:
 			delete(f.messages, msg.ID)
 			if known == nil || !known.read {
-				m.recordMissed(f)
+				m.recorder.RecordVanished(&f.Folder)
 			}
 		case known == nil:
 			msg.listed, msg.read = time.Now(), !msg.Received.IsZero() && time.Since(msg.Received) > maxAge
@@ -176,13 +177,6 @@ func (m *Mailbox) applyChanges(f *folder, changes []*message) {
 	}
 	f.unread = slices.DeleteFunc(f.unread, func(msg *message) bool { return msg.read || f.messages[msg.ID] != msg })
 	slices.SortStableFunc(f.unread, func(a, b *message) int { return b.Received.Compare(a.Received) })
-}
-
-// recordMissed records that mail left the folder unseen, unless other agents delete canaries here.
-func (m *Mailbox) recordMissed(f *folder) {
-	if !f.sent && !m.cfg.Shared && time.Since(m.foreign) > sharedFor {
-		m.missed = time.Now()
-	}
 }
 
 // fetchUnread fetches the messages that are due. One that Graph withholds stays unread and is
@@ -217,25 +211,18 @@ func (m *Mailbox) messageURL(msg *message) string {
 	return m.client.userURL("/messages/" + url.PathEscape(msg.ID))
 }
 
-// emitSighting calls Handler.Seen and schedules our canary for deletion.
+// emitSighting passes a message to the recorder and schedules our canary for deletion.
 func (m *Mailbox) emitSighting(f *folder, msg *message, mail []byte) {
 	msg.read = true
 	m.lastUID++
-	text := mail[:min(len(mail), probes.MaxTextSize)]
-	s := reader.Sighting{Mailbox: m.cfg.Name, AuthservID: m.cfg.AuthservID, Folder: f.name, Junk: f.junk, Sent: f.sent,
-		UID: m.lastUID, Internal: msg.Received, At: msg.listed, Size: int64(len(mail))}
-	s.Header, _ = probes.CutHeader(text)
-	s.Identify(text, m.cfg.Senders)
-	if !m.h.Seen([]reader.Sighting{s})[0] {
-		if len(s.Tags) > 0 {
-			m.foreign = latest(m.foreign, msg.Received)
-		}
-		return
-	}
-	if !f.sent {
+	s := reader.Sighting{UID: m.lastUID, Internal: msg.Received, At: msg.listed, Size: int64(len(mail)), Text: mail[:min(len(mail), probes.MaxTextSize)]}
+	s.Header, _ = probes.CutHeader(s.Text)
+
+	owner := m.recorder.RecordMail(&f.Folder, []reader.Sighting{s})[0]
+	if (owner == reader.Ours || owner == reader.Quoted) && f.Role != reader.Sent {
 		m.update(func() { m.expected = max(0, m.expected-1) })
 	}
-	if s.CanDelete(m.cfg.Senders) {
+	if owner == reader.Ours {
 		msg.due = time.Now().Add(m.cfg.Keep)
 		f.deletions = append(f.deletions, msg)
 	}
@@ -243,7 +230,7 @@ func (m *Mailbox) emitSighting(f *folder, msg *message, mail []byte) {
 
 // deleteDue deletes our canaries once their outcomes are on disk. A refusal does not stop the reading.
 func (m *Mailbox) deleteDue(ctx context.Context, f *folder) *failure {
-	for more := newTurn(); len(f.deletions) > 0 && !time.Now().Before(f.deletions[0].due) && more() && m.h.Kept(); {
+	for more := newTurn(); len(f.deletions) > 0 && !time.Now().Before(f.deletions[0].due) && more() && m.recorder.MayDelete(); {
 		msg := f.deletions[0]
 		_, failed := m.client.call(ctx, http.MethodPost, m.messageURL(msg)+"/permanentDelete", nil)
 		if failed != nil && failed.status() == http.StatusBadRequest { // the national clouds lack that action
@@ -258,17 +245,9 @@ func (m *Mailbox) deleteDue(ctx context.Context, f *folder) *failure {
 			msg.due = time.Now().Add(time.Minute)
 			f.deletions = append(f.deletions, msg)
 		default:
-			m.warnNoDeletion(failed)
+			m.recorder.WarnNoDeletion(failed.probe.Error() + ": " + failed.probe.Hint)
 		}
 		f.deletions = f.deletions[1:]
 	}
 	return nil
-}
-
-// warnNoDeletion logs once that canaries pile up.
-func (m *Mailbox) warnNoDeletion(f *failure) {
-	if !m.warned {
-		m.warned = true
-		m.cfg.Log.Warn("cannot delete canaries: empty the mailbox now and then", "reason", &f.probe, "hint", f.probe.Hint)
-	}
 }

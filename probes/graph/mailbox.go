@@ -24,11 +24,9 @@ const (
 	idleScan    = 10 * time.Second       // and otherwise
 )
 
-// Mailbox watches one mailbox as imap.Mailbox does, which documents the methods. They are safe for
-// concurrent use.
+// Mailbox is a reader.Reader for Microsoft Graph.
 type Mailbox struct {
 	cfg  reader.Config
-	h    reader.Handler
 	wake chan struct{} // capacity 1
 
 	mu           sync.Mutex
@@ -39,12 +37,10 @@ type Mailbox struct {
 	failed       probes.Transcript
 
 	// Owned by Run's goroutine.
-	client  client
-	folders []*folder // the inbox first, sent mail last
-	lastUID uint32    // numbers the sightings
-	foreign time.Time // when the newest canary of another agent, or of a check, arrived here
-	missed  time.Time // when we last noticed that mail vanished unseen
-	warned  bool      // that canaries pile up
+	client   client
+	recorder *reader.Recorder
+	folders  []*folder // the inbox first, sent mail last
+	lastUID  uint32    // numbers the sightings
 }
 
 // NewMailbox returns a mailbox that Run watches. It needs Address (see probes.GraphServer),
@@ -53,14 +49,16 @@ type Mailbox struct {
 func NewMailbox(cfg reader.Config, h reader.Handler) *Mailbox {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)).With("mailbox", cfg.Name)
 	cfg.Backoff = cmp.Or(cfg.Backoff, 30*time.Second)
-	m := &Mailbox{cfg: cfg, h: h.WithDefaults(), wake: make(chan struct{}, 1)}
+	cfg.Folder = cmp.Or(cfg.Folder, "inbox")
+	cfg.Junk = cmp.Or(cfg.Junk, "junkemail")
+	cfg.Sent = cmp.Or(cfg.Sent, "sentitems")
+
+	m := &Mailbox{cfg: cfg, recorder: reader.NewRecorder(cfg, h), wake: make(chan struct{}, 1)}
 	m.client = client{address: cfg.Address, user: cfg.Username, tokens: cfg.Tokens, tls: cfg.TLSConfig, dial: cfg.Dial,
 		timeout: cmp.Or(cfg.Watchdog, 30*time.Second), throttle: new(throttle), tap: transcript.New(transcript.HTTP)}
-	m.folders = []*folder{{name: cmp.Or(cfg.Folder, "inbox")}, {name: cmp.Or(cfg.Junk, "junkemail"), junk: true}}
-	for _, name := range cfg.Folders {
-		m.folders = append(m.folders, &folder{name: name})
+	for _, f := range reader.Folders(cfg) {
+		m.folders = append(m.folders, &folder{Folder: f})
 	}
-	m.folders = append(m.folders, &folder{name: cmp.Or(cfg.Sent, "sentitems"), sent: true})
 	return m
 }
 
@@ -79,9 +77,7 @@ func (m *Mailbox) Run(ctx context.Context) error {
 			m.mu.Unlock()
 		}
 		m.client.close() // the next connection may reach a healthy server
-		e := f.probe
-		e.Stage = probes.StageRetrieve
-		m.h.Failed(&e)
+		m.recorder.RecordFailure(&f.probe)
 		select {
 		case <-time.After(max(pauses.NextBackOff(), min(time.Until(f.retryAt), m.cfg.Backoff))):
 		case <-ctx.Done():
@@ -142,28 +138,32 @@ func (m *Mailbox) scan(ctx context.Context) *failure {
 	m.client.tap.Begin()
 	began, unread := time.Now(), time.Time{}
 	for _, folder := range m.folders {
-		switch f := m.readFolder(ctx, folder); {
-		case f != nil && folder.sent && f.probe.Outcome == probes.Policy: // nothing arrives there
-			m.warnNoDeletion(f)
-		case f != nil && folder.sent && f.probe.Outcome == probes.Failed && f.status() != 0: // the next scan tries again
-		case f != nil:
+		if f := m.scanFolder(ctx, folder); f != nil {
 			return f
-		case !folder.sent:
-			unread = latest(unread, folder.unreadSince())
 		}
+		unread = reader.Latest(unread, folder.unreadSince())
 	}
 	m.mu.Lock()
 	m.scanned = m.client.tap.Transcript()
 	m.mu.Unlock()
-	m.h.Scanned(began, latest(unread, m.missed))
+	m.recorder.RecordScan(began, unread)
 	return nil
 }
 
-func latest(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
+// scanFolder reads a folder, unless it rests after a failure. It returns a failure that fails the mailbox.
+func (m *Mailbox) scanFolder(ctx context.Context, folder *folder) *failure {
+	if folder.IsResting() {
+		return nil
 	}
-	return b
+
+	f := m.readFolder(ctx, folder)
+	switch {
+	case f == nil:
+		m.recorder.RecordFolder(&folder.Folder, nil)
+	case ctx.Err() != nil, m.recorder.RecordFolder(&folder.Folder, &f.probe):
+		return f
+	}
+	return nil
 }
 
 // update changes the plan under the lock, and wakes Run.

@@ -29,6 +29,7 @@ type events struct {
 	seen          []reader.Sighting
 	failures      []*probes.Error
 	began, unread time.Time // of the last scan
+	reset         time.Time
 }
 
 func (m *watched) record(f func()) {
@@ -54,6 +55,7 @@ func (w *world) watchShared(shared bool) *watched {
 		},
 		Kept:    func() bool { return !m.diskFull.Load() },
 		Scanned: func(began, unread time.Time) { m.record(func() { m.log.began, m.log.unread = began, unread }) },
+		Reset:   func(string) { m.record(func() { m.log.reset = time.Now() }) },
 		Failed:  func(e *probes.Error) { m.record(func() { m.log.failures = append(m.log.failures, e) }) },
 	})
 	var running sync.WaitGroup
@@ -74,7 +76,7 @@ func (m *watched) wantUnreadable(o probes.Outcome) {
 // canBeLost reports whether the agent could call unseen mail of that time lost.
 func (m *watched) canBeLost(sent time.Time) bool {
 	e := m.events()
-	return e.began.After(sent) && !sent.Before(e.unread)
+	return e.began.After(sent) && !sent.Before(e.unread) && !sent.Before(e.reset)
 }
 
 func TestMailbox(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 
 	"mailquorum/probes"
 	"mailquorum/probes/guard"
+	"mailquorum/probes/reader"
 )
 
 // failure is a classified error of a session.
@@ -22,6 +23,7 @@ type failure struct {
 	probe        *probes.Error
 	lost         bool // the connection was closed, without another error
 	refused      bool // the server answered NO or BAD, and the connection still works
+	noFolder     bool // the server says that the folder does not exist
 	skipsMessage bool // a message broke our parser, and readBatch is isolating it
 }
 
@@ -129,8 +131,13 @@ func (s *session) classifyIMAPError(op string, e *imap.Error) *failure {
 	}
 	err := errors.New(string(e.Type) + " " + text)
 	if e.Code == imap.ResponseCodeNonExistent || e.Code == imap.ResponseCodeTryCreate ||
-		e.Code == "" && s.opening != nil && !strings.EqualFold(s.opening.name, "INBOX") && isFolderMissing(low) { // there is always an INBOX
-		return unknownFailure(op, err, s.hintOfFolder())
+		e.Code == "" && s.opening != nil && !strings.EqualFold(s.opening.Name, "INBOX") && isFolderMissing(low) { // there is always an INBOX
+		f := unknownFailure(op, err, s.hintOfFolder())
+		f.noFolder = true
+		if s.opening != nil && !s.opening.discovered && !strings.EqualFold(s.opening.Name, "INBOX") {
+			f.probe.Outcome = reader.FolderMissing
+		}
+		return f
 	}
 	return classifyRefusal(op, err)
 }
@@ -205,13 +212,13 @@ func (s *session) hintOfFolder() string {
 	case f == nil:
 		return "there is no such folder: check its name in the configuration"
 	case f.discovered:
-		return fmt.Sprintf("the server lists the folder %q but does not open it: set junk: to the right one", probes.Clean(f.name))
-	case f != s.m.inbox && !f.junk:
-		return fmt.Sprintf("there is no folder %q: correct its name in folders:, or leave it out", probes.Clean(f.name))
-	case f.junk:
-		return fmt.Sprintf("there is no folder %q: set junk: to the name of one that exists, or leave it out", probes.Clean(f.name))
+		return fmt.Sprintf("the server lists the folder %q but does not open it: set junk: to the right one", probes.Clean(f.Name))
+	case f.Role == reader.Other:
+		return fmt.Sprintf("there is no folder %q: correct its name in folders:, or leave it out", probes.Clean(f.Name))
+	case f.Role == reader.Junk:
+		return fmt.Sprintf("there is no folder %q: set junk: to the name of one that exists, or leave it out", probes.Clean(f.Name))
 	}
-	return fmt.Sprintf("there is no folder %q: set folder: to the one in which canaries arrive", probes.Clean(f.name))
+	return fmt.Sprintf("there is no folder %q: set folder: to the one in which canaries arrive", probes.Clean(f.Name))
 }
 
 // hintOfLogin returns advice for a login that was refused without a reason.

@@ -46,8 +46,8 @@ func TestHintsAtTheConfiguration(t *testing.T) {
 			c.TLSConfig.Time = func() time.Time { return time.Now().AddDate(100, 0, 0) }
 		}, probes.Failed, "the certificate is valid from "},
 		{"wrong password", func(c *reader.Config) { c.Password = secret.New("wrong") }, probes.AuthFailed, "check user name and password"},
-		{"missing folder", func(c *reader.Config) { c.Folder = "Canaries" }, probes.Unknown, `no folder "Canaries": set folder:`},
-		{"missing junk folder", func(c *reader.Config) { c.Junk = "Bulk" }, probes.Unknown, `no folder "Bulk": set junk:`},
+		{"missing folder", func(c *reader.Config) { c.Folder = "Canaries" }, probes.Policy, `no folder "Canaries": set folder:`},
+		{"missing junk folder", func(c *reader.Config) { c.Junk = "Bulk" }, probes.Policy, `no folder "Bulk": set junk:`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inWorld(t, func(w *world) {
@@ -89,8 +89,8 @@ func TestHintsAtOtherServers(t *testing.T) {
 		{"another protocol where TLS is wanted", says("SSH-2.0-x"), probes.Implicit, probes.Failed, "does not speak TLS"},
 		{"silence where TLS is wanted", func(s *script) { io.Copy(io.Discard, s) }, probes.Implicit, probes.Failed, "set imap_tls: starttls"},
 		{"silence", func(s *script) { s.command() }, probes.STARTTLS, probes.Failed, "set imap_tls: implicit"},
-		{"no folder, Dovecot", noFolder("Mailbox doesn't exist: Canaries"), probes.Plain, probes.Unknown, `no folder "Canaries": set folder:`},
-		{"no folder, Exchange", noFolder("Canaries doesn't exist."), probes.Plain, probes.Unknown, `no folder "Canaries": set folder:`},
+		{"no folder, Dovecot", noFolder("Mailbox doesn't exist: Canaries"), probes.Plain, probes.Policy, `no folder "Canaries": set folder:`},
+		{"no folder, Exchange", noFolder("Canaries doesn't exist."), probes.Plain, probes.Policy, `no folder "Canaries": set folder:`},
 		{"no right to the mailbox", noFolder("[NOPERM] no"), probes.Plain, probes.AuthFailed, "the account may not do this"},
 		{"a token for another mailbox", noFolder("User is authenticated but not connected."), probes.Plain, probes.AuthFailed, "Add-MailboxPermission"},
 		{"a folder that cannot be opened", noFolder("I/O error"), probes.Plain, probes.Failed, ""},

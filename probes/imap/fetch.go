@@ -67,10 +67,10 @@ func (s *session) postponeWithheld(ctx context.Context, f *folder, uid imap.UID,
 		least = 0
 	}
 	age := f.postponeMessage(uid, time.Now(), least)
-	s.m.cfg.Log.Debug("the server lists a message but does not return it", "folder", probes.Clean(f.name), "uid", uid, "for", age, "err", cause)
+	s.m.cfg.Log.Debug("the server lists a message but does not return it", "folder", probes.Clean(f.Name), "uid", uid, "for", age, "err", cause)
 	if cause.refused && uid == f.last && age >= s.m.cfg.Watchdog && age < 2*s.m.cfg.Watchdog {
 		s.m.saveTranscript(ctx, s.tap, cause)
-		s.m.h.Failed(cause.probe)
+		s.m.recorder.RecordFailure(cause.probe)
 		s.nextScan = time.Now()
 	}
 }
@@ -203,41 +203,31 @@ func readMessage(data *imapclient.FetchMessageData, limit int64) (msg message, o
 	return msg, ok && msg.uid != 0
 }
 
-// emitSightings calls Handler.Seen and schedules our canaries for deletion.
+// emitSightings passes messages to the recorder and schedules our canaries for deletion.
 func (s *session) emitSightings(f *folder, msgs []message, texts map[imap.UID][]byte) {
 	if len(msgs) == 0 {
 		return
 	}
 	sightings := make([]reader.Sighting, len(msgs))
 	for i, msg := range msgs {
-		sightings[i] = s.newSighting(f, msg, texts[msg.uid], f.markRead(msg.uid))
+		sightings[i] = reader.Sighting{UID: uint32(msg.uid), UIDValidity: f.validity, Internal: msg.internal, At: f.markRead(msg.uid),
+			Size: msg.size, Header: msg.content, Text: texts[msg.uid]}
 	}
-	own := s.m.h.Seen(sightings)
-	now := time.Now()
-	for i, own := range own {
-		switch {
-		case own:
-			if !f.sent {
+
+	for i, owner := range s.m.recorder.RecordMail(&f.Folder, sightings) {
+		uid := msgs[i].uid
+		switch owner {
+		case reader.Stranger:
+			f.foreign = true
+		case reader.OtherAgent:
+			f.oldestShared = min(cmp.Or(f.oldestShared, uid), uid)
+		case reader.Ours, reader.Quoted:
+			if f.Role != reader.Sent {
 				s.m.removeExpectation()
 			}
-			if s.canRemove && sightings[i].CanDelete(s.m.cfg.Senders) {
-				f.deletions = append(f.deletions, deletion{msgs[i].uid, now.Add(s.m.cfg.Keep)})
+			if owner == reader.Ours && s.canRemove {
+				f.deletions = append(f.deletions, deletion{uid, time.Now().Add(s.m.cfg.Keep)})
 			}
-		case len(sightings[i].Tags) > 0, sightings[i].DSN != nil && len(sightings[i].DSN.Tags) > 0: // another agent will delete it
-			s.m.shared = true
-			if f.oldestShared == 0 || msgs[i].uid < f.oldestShared {
-				f.oldestShared = msgs[i].uid
-			}
-		default:
-			f.foreign = true
 		}
 	}
-}
-
-func (s *session) newSighting(f *folder, msg message, body []byte, at time.Time) reader.Sighting {
-	sighting := reader.Sighting{Mailbox: s.m.cfg.Name, AuthservID: s.m.cfg.AuthservID, Folder: f.name, Junk: f.junk, Sent: f.sent,
-		UID: uint32(msg.uid), UIDValidity: f.validity, Internal: msg.internal, At: at, Size: msg.size,
-		Header: msg.content}
-	sighting.Identify(body, s.m.cfg.Senders)
-	return sighting
 }

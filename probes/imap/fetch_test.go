@@ -308,6 +308,7 @@ func TestServerWantsAName(t *testing.T) {
 }
 
 func TestJunkRank(t *testing.T) {
+	junk := specialUses[0]
 	order := []*imap.ListData{
 		{Mailbox: "Unerwünscht", Attrs: []imap.MailboxAttr{imap.MailboxAttrJunk}},
 		{Mailbox: "INBOX.Junk", Delim: '.'},
@@ -317,11 +318,11 @@ func TestJunkRank(t *testing.T) {
 		{Mailbox: "Archive/2024", Delim: '/'},
 	}
 	for i := range order[1:] {
-		if a, b := junkRank(order[i]), junkRank(order[i+1]); a >= b {
+		if a, b := junk.rank(order[i]), junk.rank(order[i+1]); a <= b {
 			t.Errorf("%q ranks %d, %q ranks %d", order[i].Mailbox, a, order[i+1].Mailbox, b)
 		}
 	}
-	if r := junkRank(&imap.ListData{Mailbox: "Junk", Attrs: []imap.MailboxAttr{imap.MailboxAttrNoSelect}}); r != len(usualJunk) {
+	if r := junk.rank(&imap.ListData{Mailbox: "Junk", Attrs: []imap.MailboxAttr{imap.MailboxAttrNoSelect}}); r != 0 {
 		t.Errorf("a folder that cannot be selected ranks %d", r)
 	}
 }

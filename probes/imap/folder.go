@@ -14,10 +14,8 @@ import (
 
 // folder is the state of a watched folder. It outlives connections.
 type folder struct {
-	name       string
-	junk       bool
-	sent       bool
-	discovered bool // by findJunk, not configured
+	reader.Folder
+	discovered bool // by findFolders, not configured
 
 	validity     uint32     // UIDVALIDITY; 0: never selected
 	last         imap.UID   // all messages up to here were listed
@@ -29,7 +27,6 @@ type folder struct {
 	deletions    []deletion // oldest first
 	scanned      bool       // by this process
 	sparse       bool       // the server skipped UIDs before the newest mail
-	missed       time.Time  // when we last noticed that mail vanished unseen
 }
 
 // unread is a message that the server has listed but not returned yet. It may be any mail that
@@ -150,22 +147,19 @@ func (f *folder) unreadDue() (due time.Time, ok bool) {
 	return due, ok
 }
 
-// unreadSince returns when the newest unread message was listed, or f.missed if that is later.
+// unreadSince returns the time before which sent mail may be here unread, or zero.
 func (f *folder) unreadSince() time.Time {
-	newest := f.missed
+	var newest time.Time
 	for _, u := range f.unread {
-		if u.listed.After(newest) {
-			newest = *u.listed
-		}
+		newest = reader.Latest(newest, *u.listed)
 	}
-	return newest
+	return f.UnreadBefore(newest)
 }
 
-// newFolder returns f at the position that Config.Places has for it.
-func (m *Mailbox) newFolder(f folder) *folder {
-	at := m.cfg.Places[f.name]
-	f.validity, f.last = at.UIDValidity, imap.UID(at.UID)
-	return &f
+// newFolder returns a folder at the position that Config.Places has for it.
+func (m *Mailbox) newFolder(f reader.Folder) *folder {
+	at := m.cfg.Places[f.Name]
+	return &folder{Folder: f, validity: at.UIDValidity, last: imap.UID(at.UID)}
 }
 
 // savePlace updates the folder's read position. The position stays before unread messages and
@@ -183,7 +177,7 @@ func (m *Mailbox) savePlace(f *folder) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.places[f.name] = reader.Place{UIDValidity: f.validity, UID: uint32(last)}
+	m.places[f.Name] = reader.Place{UIDValidity: f.validity, UID: uint32(last)}
 }
 
 // FolderPlaces returns the read position of each folder, for Config.Places of the next process.

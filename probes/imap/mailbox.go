@@ -20,11 +20,10 @@ import (
 	"mailquorum/probes/transcript"
 )
 
-// Mailbox watches one mailbox. Its methods are safe for concurrent use.
+// Mailbox is a reader.Reader for IMAP.
 type Mailbox struct {
 	cfg reader.Config
 	err error // of the configuration
-	h   reader.Handler
 
 	wake chan struct{} // capacity 1: Expect or Scan was called
 
@@ -36,29 +35,25 @@ type Mailbox struct {
 	tap      *transcript.Tap // of the current or last session; nil before the first
 
 	// Owned by Run's goroutine, and kept from one connection to the next.
-	inbox            *folder
-	others           []*folder // all but the inbox
-	shared           bool      // other agents' canaries were seen here
-	canList          bool      // false once LIST has failed
-	canQuota         bool      // false once GETQUOTAROOT has failed
-	warnedNoDeletion bool
-	warnedNoJunk     bool
+	recorder     *reader.Recorder
+	inbox        *folder
+	others       []*folder // all but the inbox
+	canList      bool      // false once LIST has failed
+	canQuota     bool      // false once GETQUOTAROOT has failed
+	warnedNoJunk bool
 }
 
 // New returns a mailbox that Run watches.
 func New(cfg reader.Config, h reader.Handler) *Mailbox {
-	m := &Mailbox{h: h.WithDefaults(), wake: make(chan struct{}, 1), canList: true, canQuota: true, places: map[string]reader.Place{}}
+	m := &Mailbox{wake: make(chan struct{}, 1), canList: true, canQuota: true, places: map[string]reader.Place{}}
 	m.cfg, m.err = withDefaults(cfg)
 	maps.Copy(m.places, m.cfg.Places)
-	m.inbox = m.newFolder(folder{name: m.cfg.Folder})
-	if m.cfg.Junk != "" {
-		m.others = append(m.others, m.newFolder(folder{name: m.cfg.Junk, junk: true}))
-	}
-	for _, name := range m.cfg.Folders {
-		m.others = append(m.others, m.newFolder(folder{name: name}))
-	}
-	if m.cfg.Sent != "" {
-		m.others = append(m.others, m.newFolder(folder{name: m.cfg.Sent, sent: true}))
+	m.recorder = reader.NewRecorder(m.cfg, h)
+
+	folders := reader.Folders(m.cfg)
+	m.inbox = m.newFolder(folders[0])
+	for _, f := range folders[1:] {
+		m.others = append(m.others, m.newFolder(f))
 	}
 	return m
 }
@@ -95,7 +90,7 @@ func (m *Mailbox) Run(ctx context.Context) error {
 			}
 			pause := pauses.NextBackOff()
 			m.cfg.Log.Debug("connecting again later", "pause", pause)
-			m.h.Failed(err.probe)
+			m.recorder.RecordFailure(err.probe)
 			sleep(ctx, pause, nil)
 		}
 	}

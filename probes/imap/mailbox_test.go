@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mailquorum/internal/secret"
+	"mailquorum/internal/testing/mailtest"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
 )
@@ -185,10 +186,10 @@ func TestJunk(t *testing.T) {
 // missing folder does not block the others.
 func TestFurtherFolders(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.put("Sent", canary(ours, 1))
-		w.put("Sent", canary(theirs, 1))
-		w.put("Sent", foreign(1))
-		w.start(func(c *reader.Config) { c.Folders, c.Sent = []string{"Trash"}, "Sent" })
+		w.put(mailtest.SentBox, canary(ours, 1))
+		w.put(mailtest.SentBox, canary(theirs, 1))
+		w.put(mailtest.SentBox, foreign(1))
+		w.start(func(c *reader.Config) { c.Folders, c.Sent = []string{"Trash"}, mailtest.SentBox })
 		w.wantOwn(1)
 		for _, s := range w.sightings() {
 			if !s.Sent {
@@ -202,11 +203,11 @@ func TestFurtherFolders(t *testing.T) {
 		if s := w.last(); s.Sent || s.Junk || s.Folder != "Trash" {
 			t.Errorf("%+v", s)
 		}
-		if sent, trash := w.count("Sent"), w.count("Trash"); sent != 2 || trash != 0 {
+		if sent, trash := w.count(mailtest.SentBox), w.count("Trash"); sent != 2 || trash != 0 {
 			t.Errorf("%d left in Sent, want the strangers' 2; %d in Trash", sent, trash)
 		}
 		w.after(time.Minute)
-		if err := w.p.RecreateFolder("agent1", "Sent"); err != nil {
+		if err := w.p.RecreateFolder("agent1", mailtest.SentBox); err != nil {
 			t.Fatal(err)
 		}
 		w.after(time.Minute)
@@ -221,7 +222,7 @@ func TestFurtherFolders(t *testing.T) {
 		w.wantOwn(1)
 		w.wantFailures()
 		w.end()
-		if n := strings.Count(w.log.String(), "cannot be cleaned up"); n != 1 {
+		if n := strings.Count(w.log.String(), "cannot delete canaries"); n != 1 {
 			t.Errorf("said so %d times", n)
 		}
 	})
@@ -601,5 +602,41 @@ func TestBurst(t *testing.T) {
 			t.Errorf("%d left", n)
 		}
 		w.wantFailures()
+	})
+}
+
+// Gmail translates the names of its folders. Only the mark \Sent tells where the copies pile up.
+func TestTheServerNamesTheFolderOfSentMail(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.put(mailtest.SentBox, canary(ours, 1))
+		w.put(mailtest.SentBox, foreign(1))
+		w.start(nil)
+
+		if !w.first().Sent || w.count(mailtest.SentBox) != 1 {
+			t.Errorf("%d mails are left: %+v", w.count(mailtest.SentBox), w.sightings())
+		}
+	})
+}
+
+// A folder that cuts the connection must not keep the inbox from being scanned for ever.
+func TestAFolderThatBreaksTheConnectionRests(t *testing.T) {
+	var attempts atomic.Int32
+	inScript(t, func(s *script) {
+		s.serve(func(_, name, line string) bool {
+			isJunk := name == "SELECT" && strings.Contains(line, "Junk")
+			if isJunk {
+				attempts.Add(1)
+				s.Close()
+			}
+			return isJunk
+		})
+	}, func(w *world) {
+		began := time.Now()
+		w.start(func(c *reader.Config) { c.Junk = "Junk" })
+		w.after(time.Hour)
+
+		if w.scanCount() == 0 || attempts.Load() > 30 || !w.unread.After(began) {
+			t.Errorf("%d scans, %d attempts, unread before %v", w.scanCount(), attempts.Load(), w.unread)
+		}
 	})
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/emersion/go-imap/v2"
 	"github.com/emersion/go-imap/v2/imapclient"
 
-	"mailquorum/probes"
 	"mailquorum/probes/guard"
+	"mailquorum/probes/reader"
 )
 
 // Limits of a scan. Each FETCH stays below the guard's budget of 8 MiB.
@@ -49,13 +49,12 @@ func (s *session) scan(ctx context.Context) error {
 	}
 	s.nextScan = time.Now().Add(s.m.cfg.Idle)
 	s.nextStatus = time.Now().Add(s.m.cfg.OtherPoll)
-	var unread time.Time
-	for _, f := range append([]*folder{s.m.inbox}, s.m.others...) {
-		if at := f.unreadSince(); !f.sent && at.After(unread) {
-			unread = at
-		}
+
+	unread := s.m.inbox.unreadSince()
+	for _, f := range s.m.others {
+		unread = reader.Latest(unread, f.unreadSince())
 	}
-	s.m.h.Scanned(began, unread)
+	s.m.recorder.RecordScan(began, unread)
 	return nil
 }
 
@@ -67,17 +66,28 @@ func (s *session) selectAndScan(ctx context.Context, f *folder) error {
 	return s.scanFolder(ctx, f, f.next)
 }
 
-// scanOtherFolder scans a folder other than the inbox. If the server refuses a discovered junk
-// folder, the scan fails and the next session searches again. If it refuses the sent folder,
-// the scan continues without it.
+// scanOtherFolder scans a folder other than the inbox, unless it rests after a failure. It returns
+// a failure that fails the mailbox or has broken the connection.
 func (s *session) scanOtherFolder(ctx context.Context, other *folder) error {
-	err := s.selectAndScan(ctx, other)
-	if !isRefused(err) || !other.discovered && !other.sent {
-		return err
+	if other.IsResting() {
+		return nil
 	}
-	s.m.others = slices.DeleteFunc(s.m.others, func(o *folder) bool { return o == other })
-	if other.sent {
-		s.m.cfg.Log.Warn("the folder of sent mail cannot be cleaned up", "folder", probes.Clean(other.name), "err", err)
+
+	_, wasFailing := other.RetryTime()
+	err := s.selectAndScan(ctx, other)
+	if wasFailing != (err != nil) {
+		s.nextScan = time.Now() // report that mail is unread, or no longer is
+	}
+	if err == nil {
+		s.m.recorder.RecordFolder(&other.Folder, nil)
+		return nil
+	}
+
+	switch f := asFailure(err); {
+	case ctx.Err() != nil, f.skipsMessage:
+	case f.noFolder && other.discovered && other.Role == reader.Junk: // the next session searches again
+		s.m.others = slices.DeleteFunc(s.m.others, func(o *folder) bool { return o == other })
+	case !s.m.recorder.RecordFolder(&other.Folder, f.probe) && f.refused:
 		return nil
 	}
 	return err
@@ -96,7 +106,7 @@ func (s *session) selectFolder(f *folder) error {
 	var d *imap.SelectData
 	s.opening = f
 	err := s.runCommand("select", guard.IMAPReply, func() (err error) {
-		d, err = s.client.Select(f.name, nil).Wait()
+		d, err = s.client.Select(f.Name, nil).Wait()
 		return err
 	})
 	s.opening = nil
@@ -131,17 +141,14 @@ func (s *session) selectFolder(f *folder) error {
 
 // resetFolder forgets the folder's messages and calls Handler.Reset.
 func (s *session) resetFolder(f *folder, reason string) {
-	*f = folder{name: f.name, junk: f.junk, sent: f.sent, discovered: f.discovered, validity: f.validity}
-	if f.sent {
-		return // nothing arrives there
-	}
-	s.m.h.Reset(probes.Clean(f.name) + ": " + reason)
+	*f = folder{Folder: f.Folder, discovered: f.discovered, validity: f.validity}
+	s.m.recorder.RecordReset(&f.Folder, reason)
 }
 
 // uidNext returns the folder's UIDNEXT from STATUS, or 0 if the server refuses.
 func (s *session) uidNext(f *folder) (next imap.UID, err error) {
 	err = s.runCommand("status", guard.IMAPReply, func() error {
-		d, err := s.client.Status(f.name, &imap.StatusOptions{UIDNext: true}).Wait()
+		d, err := s.client.Status(f.Name, &imap.StatusOptions{UIDNext: true}).Wait()
 		if err == nil {
 			next = d.UIDNext
 		}
@@ -206,15 +213,13 @@ func (s *session) scanFolder(ctx context.Context, f *folder, next imap.UID) erro
 }
 
 // detectMissedMail records that UIDs are gone whose mail we never saw, which may include a
-// canary. It ignores them if other agents delete canaries here, or if the server skips UIDs.
+// canary. It ignores them if the server skips UIDs.
 func (s *session) detectMissedMail(f *folder, listed int, gone bool) {
 	if listed > 0 {
 		f.sparse = gone
 	}
-	if gone && !f.sparse && f.scanned && !s.m.shared && !s.m.cfg.Shared {
-		s.m.cfg.Log.Warn("mail was deleted before it could be seen: does another mail program clean up here?", "folder", probes.Clean(f.name))
-		f.missed = time.Now()
-		s.nextScan = f.missed // pass it to Handler.Scanned
+	if gone && !f.sparse && f.scanned && s.m.recorder.RecordVanished(&f.Folder) {
+		s.nextScan = time.Now() // pass it to Handler.Scanned
 	}
 	f.scanned = true
 }

@@ -3,7 +3,6 @@ package imap
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -145,9 +144,9 @@ func (s *session) begin(ctx context.Context) error {
 	s.canIdle = s.caps.Has(imap.CapIdle)
 	s.canRemove = s.caps.Has(imap.CapUIDPlus)
 	if !s.canRemove {
-		s.warnNoDeletion("the server lacks UIDPLUS")
+		s.m.recorder.WarnNoDeletion("the server lacks UIDPLUS")
 	}
-	return s.findJunk()
+	return s.findFolders()
 }
 
 func (s *session) fetchCapabilities() error {
@@ -255,76 +254,4 @@ func (s *session) loginUnrecorded(command func() error) error {
 	s.tap.SetClientPaused(true)
 	defer s.tap.SetClientPaused(false)
 	return s.runCommand(opLogin, guard.IMAPReply, command)
-}
-
-// usualJunk are the names of junk folders in order of preference, lower case.
-var usualJunk = []string{"junk", "spam", "junk e-mail", "junk email", "junk mail", "bulk mail", "bulk"}
-
-// findJunk searches for the junk folder, unless one is known.
-func (s *session) findJunk() error {
-	m := s.m
-	if !m.canList || slices.ContainsFunc(m.others, func(f *folder) bool { return f.junk }) {
-		return nil
-	}
-	m.canList = false // stays false on failure, or a bad LIST would end every session
-	var name string
-	var err error
-	if s.caps.Has(imap.CapSpecialUse) && s.caps.Has(imap.CapListExtended) {
-		name, err = s.listJunk(&imap.ListOptions{ReturnSpecialUse: true})
-	}
-	if name == "" && (err == nil || isRefused(err)) {
-		name, err = s.listJunk(nil) // many servers mark \Junk there too
-	}
-	if err != nil {
-		m.cfg.Log.Warn("the list of folders cannot be read: no junk folder is watched unless you name it", "err", err)
-		return err
-	}
-	m.canList = true
-	if name == "" || name == m.cfg.Folder || slices.ContainsFunc(m.others, func(f *folder) bool { return f.name == name }) {
-		if !m.warnedNoJunk {
-			m.warnedNoJunk = true
-			m.cfg.Log.Warn("no junk folder found: canaries filed as spam will not be seen")
-		}
-		return nil
-	}
-	m.others = append(m.others, m.newFolder(folder{name: name, junk: true, discovered: true}))
-	m.cfg.Log.Info("junk folder found", "folder", probes.Clean(name))
-	return nil
-}
-
-// listJunk returns the best candidate, if any.
-func (s *session) listJunk(opts *imap.ListOptions) (name string, err error) {
-	best := len(usualJunk)
-	err = s.runCommand("list", guard.IMAPFetch, func() error {
-		cmd := s.client.List("", "*", opts)
-		for d := cmd.Next(); d != nil; d = cmd.Next() {
-			if r := junkRank(d); r < best {
-				name, best = d.Mailbox, r
-			}
-		}
-		return cmd.Close()
-	})
-	return name, err
-}
-
-// junkRank ranks a candidate: smaller is better, and len(usualJunk) rules it out.
-func junkRank(d *imap.ListData) int {
-	for _, a := range d.Attrs {
-		switch a {
-		case imap.MailboxAttrJunk:
-			return -1
-		case imap.MailboxAttrNoSelect, imap.MailboxAttrNonExistent:
-			return len(usualJunk)
-		}
-	}
-	low := strings.ToLower(d.Mailbox)
-	if d.Delim != 0 {
-		low = low[strings.LastIndex(low, strings.ToLower(string(d.Delim)))+1:]
-	}
-	for i, n := range usualJunk {
-		if low == n {
-			return i
-		}
-	}
-	return len(usualJunk)
 }

@@ -11,6 +11,7 @@ import (
 
 	"mailquorum/probes"
 	"mailquorum/probes/guard"
+	"mailquorum/probes/reader"
 )
 
 // watchMailbox waits for mail until ctx ends or something fails.
@@ -57,20 +58,32 @@ func (s *session) watchMailbox(ctx context.Context) error {
 func (s *session) untilNextTask(now time.Time) time.Duration {
 	next := s.nextScan
 	for _, f := range append([]*folder{s.m.inbox}, s.m.others...) {
-		if due, ok := f.nextRemovalTime(); s.canRemove && ok && due.Before(next) {
-			next = due
-		}
-		if due, ok := f.unreadDue(); ok && due.Before(next) {
+		if due, ok := s.nextWorkTime(f); ok && due.Before(next) {
 			next = due
 		}
 	}
 	return max(0, next.Sub(now))
 }
 
-// hasDueWork reports whether a deletion or a fetch is due in the folder.
+// nextWorkTime returns when a deletion, a fetch or the retry of a failure is due in the folder, or
+// false if there is none.
+func (s *session) nextWorkTime(f *folder) (time.Time, bool) {
+	if retry, isFailing := f.RetryTime(); isFailing {
+		return retry, true
+	}
+
+	fetch, hasFetch := f.unreadDue()
+	removal, hasRemoval := f.nextRemovalTime()
+	if s.canRemove && hasRemoval && (!hasFetch || removal.Before(fetch)) {
+		return removal, true
+	}
+	return fetch, hasFetch
+}
+
+// hasDueWork reports whether nextWorkTime has come.
 func (s *session) hasDueWork(f *folder, now time.Time) bool {
-	at, ok := f.unreadDue()
-	return ok && !now.Before(at) || s.removalDue(f, now)
+	due, ok := s.nextWorkTime(f)
+	return ok && !now.Before(due)
 }
 
 // otherDue returns a folder other than the inbox that has due work, or nil.
@@ -137,7 +150,7 @@ func (s *session) idle(ctx context.Context, d time.Duration) error {
 func (s *session) pollOtherFolders(ctx context.Context, age time.Duration) error {
 	s.nextStatus = time.Now().Add(max(s.m.cfg.OtherPoll, age/ageToStatus))
 	for _, f := range slices.Clone(s.m.others) {
-		if f.sent {
+		if f.Role == reader.Sent || f.IsResting() {
 			continue
 		}
 		changed, err := s.hasFolderChanged(f)
@@ -155,7 +168,7 @@ func (s *session) pollOtherFolders(ctx context.Context, age time.Duration) error
 func (s *session) hasFolderChanged(f *folder) (bool, error) {
 	var d *imap.StatusData
 	err := s.runCommand("status", guard.IMAPReply, func() (err error) {
-		d, err = s.client.Status(f.name, &imap.StatusOptions{UIDNext: true, UIDValidity: true}).Wait()
+		d, err = s.client.Status(f.Name, &imap.StatusOptions{UIDNext: true, UIDValidity: true}).Wait()
 		return err
 	})
 	if isRefused(err) {
@@ -176,7 +189,7 @@ func (s *session) checkQuota() error {
 	s.m.canQuota = false // stays false on failure, or a bad answer would end every session
 	var roots []imapclient.QuotaData
 	err := s.runCommand("quota", guard.IMAPReply, func() (err error) {
-		roots, err = s.client.GetQuotaRoot(s.m.inbox.name).Wait()
+		roots, err = s.client.GetQuotaRoot(s.m.inbox.Name).Wait()
 		return err
 	})
 	if isRefused(err) {
@@ -212,7 +225,7 @@ func (s *session) deleteDue(f *folder) error {
 			set.AddNum(f.deletions[n].uid)
 			n++
 		}
-		if !s.m.h.Kept() {
+		if !s.m.recorder.MayDelete() {
 			for i := range f.deletions[:n] {
 				f.deletions[i].due = now.Add(keptRetry)
 			}
@@ -226,7 +239,7 @@ func (s *session) deleteDue(f *folder) error {
 		}
 		if isRefused(err) {
 			s.canRemove = false // in this session; the mailbox may be read-only for a while
-			s.warnNoDeletion(err.Error())
+			s.m.recorder.WarnNoDeletion(err.Error())
 			return nil
 		}
 		if err != nil {
@@ -241,12 +254,4 @@ func (s *session) deleteDue(f *folder) error {
 func (s *session) removalDue(f *folder, now time.Time) bool {
 	due, ok := f.nextRemovalTime()
 	return s.canRemove && ok && !now.Before(due)
-}
-
-// warnNoDeletion logs once that canaries pile up.
-func (s *session) warnNoDeletion(cause string) {
-	if !s.m.warnedNoDeletion {
-		s.m.warnedNoDeletion = true
-		s.m.cfg.Log.Warn("cannot delete canaries: empty the mailbox now and then", "reason", cause)
-	}
 }

@@ -28,7 +28,8 @@ type Config struct {
 	// Folders are more folders to watch, into which filters may move canaries.
 	Folders []string
 	// Sent is the folder where the provider copies submitted mail. Our canaries there
-	// are deleted but do not count as arrivals. Default: none.
+	// are deleted but do not count as arrivals. Default: the folder marked \Sent, then one
+	// with a usual name, then none.
 	Sent string
 	// AuthservID is the server's name in Authentication-Results, for each Sighting.
 	AuthservID string
@@ -38,7 +39,7 @@ type Config struct {
 	// Keep delays the deletion of our canaries. Default: 0.
 	Keep time.Duration
 	// Shared says that other agents delete their canaries here, so mail that vanishes unseen
-	// does not count as unread. Default: only after one of their canaries was seen.
+	// does not count as unread. Default: only for a day after one of their canaries was seen.
 	Shared bool
 	// Places are the FolderPlaces of the previous process. Default: read all mail.
 	Places map[string]Place

@@ -1,5 +1,5 @@
 // Package reader holds what all ways to read a mailbox share. The packages imap and graph implement
-// Reader.
+// Reader. They list and fetch mail, and leave it to a Recorder to decide what that means.
 package reader
 
 import (
@@ -46,13 +46,16 @@ type Handler struct {
 	// (the provider's fault), AuthFailed, Throttled, Policy (no token, or a full mailbox)
 	// or Unknown (not evidence).
 	Failed func(*probes.Error)
+	// FolderFailed receives a failure of one folder, which does not fail the mailbox. Scanned
+	// still follows, and all mail counts as unread while the failure lasts.
+	FolderFailed func(folder string, err *probes.Error)
 	// Reset signals that mail may have vanished unseen, because a folder was recreated
 	// or emptied. The mailbox then reads that folder from its start.
 	Reset func(reason string)
 }
 
-// WithDefaults returns h without nil functions.
-func (h Handler) WithDefaults() Handler {
+// withDefaults returns h without nil functions.
+func (h Handler) withDefaults() Handler {
 	if h.Seen == nil {
 		h.Seen = func(s []Sighting) []bool { return make([]bool, len(s)) }
 	}
@@ -64,6 +67,9 @@ func (h Handler) WithDefaults() Handler {
 	}
 	if h.Failed == nil {
 		h.Failed = func(*probes.Error) {}
+	}
+	if h.FolderFailed == nil {
+		h.FolderFailed = func(string, *probes.Error) {}
 	}
 	if h.Reset == nil {
 		h.Reset = func(string) {}

@@ -12,11 +12,12 @@ type Sighting struct {
 	AuthservID  string      // Config.AuthservID
 	Folder      string      // as the server calls it
 	Junk        bool        // Folder is the junk folder
-	Sent        bool        // Folder is Config.Sent: this is a copy, not an arrival
+	Sent        bool        // Folder holds sent mail: this is a copy, not an arrival
 	UID         uint32      // RFC 9051 section 2.3.1.1
 	UIDValidity uint32      //
 	Internal    time.Time   // INTERNALDATE: the server's clock
 	At          time.Time   // when the server announced it: our clock, with a monotonic reading
+	Belated     bool        // its folder could not be read before At, so it may have come much earlier
 	Size        int64       // RFC822.SIZE in bytes
 	Header      []byte      // at most 64 KiB; the handler may keep it
 	Text        []byte      // the start of the whole mail if a canary's header was not enough, else nil
@@ -24,25 +25,26 @@ type Sighting struct {
 	DSN         *probes.DSN // nil unless the message is a delivery status notification
 }
 
-// Identify sets Tags, Text and DSN from Header and from the start of the whole mail, which may be
-// nil. The senders are Config.Senders.
-func (s *Sighting) Identify(text []byte, senders []string) {
-	switch s.Tags = probes.TagsIn(s.Header); {
-	case text == nil:
-	case len(s.Tags) > 0:
-		s.Text = text
-	case probes.LooksLikeCanary(s.Header, senders):
-		s.Tags, s.Text = probes.TagsInBody(text), text
-	case probes.LooksLikeDSN(s.Header):
-		if d, ok := probes.ReadDSN(text); ok {
-			s.DSN = &d
-		}
+// identify sets Tags and DSN from Header and Text. It keeps Text only for a canary.
+func (s *Sighting) identify(senders []string) {
+	s.Tags = probes.TagsIn(s.Header)
+	if len(s.Tags) > 0 || s.Text == nil {
+		return
 	}
+	if probes.LooksLikeCanary(s.Header, senders) {
+		s.Tags = probes.TagsInBody(s.Text)
+		return
+	}
+
+	if d, isDSN := probes.ReadDSN(s.Text); isDSN {
+		s.DSN = &d
+	}
+	s.Text = nil
 }
 
-// CanDelete reports whether a mail with our tag is the canary itself or a machine-readable
+// canDelete reports whether a mail with our tag is the canary itself or a machine-readable
 // bounce. Any other mail may be a person's.
-func (s *Sighting) CanDelete(senders []string) bool {
+func (s *Sighting) canDelete(senders []string) bool {
 	if s.DSN != nil {
 		return !s.DSN.Prose
 	}

@@ -1,5 +1,6 @@
 // Package graphtest is a stand-in for Microsoft Graph with one mailbox, and for the authorization
-// servers of Microsoft and Google. It was written from their references, not from recordings.
+// servers of Microsoft and Google. It was written from their references and from public bug reports.
+// Like Exchange it rewrites each mail, lists messages twice, and refuses to delete one that is gone.
 package graphtest
 
 import (
@@ -23,7 +24,7 @@ import (
 )
 
 // pageSize is small, so that tests follow nextLinks. Graph may return less than a client prefers.
-const pageSize = 3
+const pageSize = 6
 
 // Tenant serves Graph below /v1.0/ and its Authority elsewhere. It is safe for concurrent use.
 type Tenant struct {
@@ -90,6 +91,8 @@ func (t *Tenant) handle(method, path string, h http.HandlerFunc) {
 			WriteError(w, r, http.StatusUnauthorized, "InvalidAuthenticationToken")
 		case r.PathValue("user") != User: // outside the application's management scope
 			WriteError(w, r, http.StatusForbidden, "ErrorAccessDenied")
+		case r.PathValue("id") != "" && t.messages[r.PathValue("id")].mime == nil && r.Method != http.MethodGet:
+			WriteError(w, r, http.StatusForbidden, "ErrorCannotDeleteObject")
 		case r.PathValue("id") != "" && t.messages[r.PathValue("id")].mime == nil:
 			WriteError(w, r, http.StatusNotFound, "ErrorItemNotFound")
 		default:
@@ -116,7 +119,7 @@ func (t *Tenant) Intercept(f func(http.ResponseWriter, *http.Request) bool) {
 // Refuse answers each call whose path contains part with an error. It replaces Intercept's function.
 func (t *Tenant) Refuse(part string, status int, code string) {
 	t.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-		if !strings.Contains(r.URL.Path, part) {
+		if !strings.Contains(strings.ToLower(r.URL.Path), strings.ToLower(part)) {
 			return false
 		}
 		WriteError(w, r, status, code)
@@ -124,7 +127,7 @@ func (t *Tenant) Refuse(part string, status int, code string) {
 	})
 }
 
-// SetMode sets the fate of accepted mail, by the names of mailtest.Mode. "answer REPLY" bounces it
+// SetMode sets the fate of accepted mail, by the names of mailtest.Mode. "return REPLY" bounces it
 // with that reply, and "release" delivers held mail.
 func (t *Tenant) SetMode(mode string) {
 	t.mu.Lock()
@@ -143,6 +146,7 @@ func (t *Tenant) sendMail(w http.ResponseWriter, r *http.Request) {
 		WriteError(w, r, http.StatusBadRequest, "ErrorMimeContentInvalidBase64String")
 		return
 	}
+	mime = mailtest.RewriteLikeExchange(mime)
 	t.store("sentitems", mime)
 	mode, argument, _ := strings.Cut(t.mode, " ")
 	if to := must(must(mail.ReadMessage(bytes.NewReader(mime))).Header.AddressList("To")); to[0].Address != User {
@@ -151,7 +155,7 @@ func (t *Tenant) sendMail(w http.ResponseWriter, r *http.Request) {
 	mime = append(receivedField("transport"), mime...)
 	folder, delay, status := "inbox", 10*time.Millisecond, http.StatusAccepted
 	switch mode {
-	case "", "normal", "release":
+	case "", "normal", "release", "rewrite":
 	case "hold":
 		t.held, folder = append(t.held, mime), ""
 	case "drop":
@@ -165,9 +169,11 @@ func (t *Tenant) sendMail(w http.ResponseWriter, r *http.Request) {
 	case "alter":
 		mime = append(mime, "-- \r\nScanned by switch\r\n"...)
 	case "bounce":
-		mime = formatBounce(mime, "550 5.1.10 RESOLVER.ADR.RecipientNotFound; Recipient not found by SMTP address lookup")
-	case "answer":
-		mime = formatBounce(mime, argument)
+		mime = mailtest.BounceLikeExchange(mime, "550 5.1.10 RESOLVER.ADR.RecipientNotFound; Recipient not found by SMTP address lookup")
+	case "over-limit":
+		mime = mailtest.BounceLikeGmail(mime)
+	case "return":
+		mime = mailtest.BounceLikeExchange(mime, argument)
 	case "defer-delivered":
 		status = http.StatusGatewayTimeout
 	case "cut-after-data":
@@ -192,30 +198,6 @@ func (t *Tenant) deliverAfter(d time.Duration, folder string, mime []byte) {
 	})
 }
 
-func formatBounce(mime []byte, reply string) []byte {
-	return fmt.Appendf(nil, strings.ReplaceAll(`From: <postmaster@provider.test>
-Return-Path: <>
-Subject: Undeliverable
-Content-Type: multipart/report; report-type=delivery-status; boundary=b
-
---b
-Content-Type: message/delivery-status
-
-Reporting-MTA: dns;transport.provider.test
-
-Final-Recipient: rfc822;somebody@provider.test
-Action: failed
-Status: %s
-Diagnostic-Code: smtp;%s
-
---b
-Content-Type: message/rfc822
-
-%s
---b--
-`, "\n", "\r\n"), strings.Fields(reply)[1], reply, mime)
-}
-
 // listChanges answers a delta query, oldest first. Its first round omits removed messages.
 func (t *Tenant) listChanges(w http.ResponseWriter, r *http.Request) {
 	folder := strings.ToLower(r.PathValue("folder"))
@@ -237,6 +219,7 @@ func (t *Tenant) listChanges(w http.ResponseWriter, r *http.Request) {
 		case c.folder != folder:
 		case t.messages[c.id].mime != nil:
 			page = append(page, map[string]any{"id": c.id, "receivedDateTime": c.received.UTC().Format(time.RFC3339)})
+			page = append(page, map[string]any{"id": c.id, "isRead": true})
 		case c.mime == nil && next >= began:
 			page = append(page, map[string]any{"id": c.id, "@removed": map[string]string{"reason": "deleted"}})
 		}

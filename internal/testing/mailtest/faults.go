@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/emersion/go-imap/v2"
 )
 
 // Mode is how the provider treats a user's mail. A new mode applies from the next RCPT
@@ -33,6 +35,8 @@ var (
 	DeferDelivered = Mode{name: "defer-delivered"} // deliver, but reply 451 4.3.0
 	CutAfterData   = Mode{name: "cut-after-data"}  // deliver, but disconnect without a reply
 	Alter          = Mode{name: "alter"}           // add a subject prefix and a footer
+	Rewrite        = Mode{name: "rewrite"}         // see RewriteLikeExchange
+	OverLimit      = Mode{name: "over-limit"}      // see BounceLikeGmail
 )
 
 // The names of the modes with an argument.
@@ -42,10 +46,14 @@ const (
 	greylist = "greylist"
 	delay    = "delay"
 	answer   = "answer"
+	returned = "return"
 )
 
 // RcptReply refuses RCPT with a reply such as "452 4.3.1 insufficient system storage".
 func RcptReply(reply string) Mode { return Mode{name: answer, reply: reply} }
+
+// Return rewrites a mail and bounces it with a reply such as "550 5.7.708 denied", as Exchange does.
+func Return(reply string) Mode { return Mode{name: returned, reply: reply} }
 
 // LateDelivery delivers d later than usual.
 func LateDelivery(d time.Duration) Mode { return Mode{name: late, after: d} }
@@ -66,7 +74,7 @@ func (m Mode) String() string {
 	switch m.name {
 	case late, slow, greylist, delay:
 		return m.name + " " + m.after.String()
-	case answer:
+	case answer, returned:
 		return m.name + " " + m.reply
 	}
 	return cmp.Or(m.name, "normal")
@@ -75,16 +83,17 @@ func (m Mode) String() string {
 // ParseMode is the inverse of Mode.String.
 func ParseMode(s string) (Mode, error) {
 	switch name, arg, _ := strings.Cut(s, " "); name {
-	case answer:
-		_, err := RcptReply(arg).parseReply()
-		return RcptReply(arg), err
+	case answer, returned:
+		m := Mode{name: name, reply: arg}
+		_, err := m.parseReply()
+		return m, err
 	case late, slow, greylist, delay:
 		if d, err := time.ParseDuration(arg); err == nil && d >= 0 {
 			return Mode{name: name, after: d}, nil
 		}
 	}
 	for _, m := range []Mode{Normal, Hold, Drop, Dup, Junk, Bounce, BounceTerse, Reject, Defer,
-		RejectData, DeferData, DeferDelivered, CutAfterData, Alter} {
+		RejectData, DeferData, DeferDelivered, CutAfterData, Alter, Rewrite, OverLimit} {
 		if m.String() == s {
 			return m, nil
 		}
@@ -191,6 +200,13 @@ func (p *Provider) authRefused(user string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.refused[""] || p.refused[strings.ToLower(user)]
+}
+
+// RefuseFolder answers each SELECT of a folder with NO and a response code. The empty code ends that.
+func (p *Provider) RefuseFolder(folder string, code imap.ResponseCode) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.folderFaults[folder] = code
 }
 
 // BlockEgress answers RCPT from a source address with 451 4.7.500.

@@ -313,7 +313,7 @@ func TestFolders(t *testing.T) {
 			}
 			got = append(got, text)
 		}
-		if text := strings.Join(got, ", "); text != `INBOX, Junk \Junk, Sent \Sent, Trash \Trash` {
+		if text := strings.Join(got, ", "); text != `INBOX, Junk \Junk, Gesendet \Sent, Trash \Trash` {
 			t.Errorf("folders: %s", text)
 		}
 		junk, err := c.List("", "*", &imap.ListOptions{SelectSpecialUse: true}).Collect()

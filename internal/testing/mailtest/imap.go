@@ -19,11 +19,14 @@ const (
 	JunkBox = "Junk"
 )
 
+// SentBox is the folder of sent mail. Only its mark tells that, as at a Gmail in German.
+const SentBox = "Gesendet"
+
 // folders are the folders of every account, with their special use (RFC 6154).
 var folders = []imap.ListData{
 	{Mailbox: Inbox, Delim: '/'},
 	{Mailbox: JunkBox, Delim: '/', Attrs: []imap.MailboxAttr{imap.MailboxAttrJunk}},
-	{Mailbox: "Sent", Delim: '/', Attrs: []imap.MailboxAttr{imap.MailboxAttrSent}},
+	{Mailbox: SentBox, Delim: '/', Attrs: []imap.MailboxAttr{imap.MailboxAttrSent}},
 	{Mailbox: "Trash", Delim: '/', Attrs: []imap.MailboxAttr{imap.MailboxAttrTrash}},
 }
 
@@ -217,6 +220,17 @@ func (s *imapSession) List(w *imapserver.ListWriter, ref string, patterns []stri
 		}
 	}
 	return nil
+}
+
+// Select opens a folder, unless Provider.RefuseFolder forbids it.
+func (s *imapSession) Select(folder string, options *imap.SelectOptions) (*imap.SelectData, error) {
+	s.p.mu.Lock()
+	code := s.p.folderFaults[folder]
+	s.p.mu.Unlock()
+	if code != "" {
+		return nil, &imap.Error{Type: imap.StatusResponseTypeNo, Code: code, Text: "by switch"}
+	}
+	return s.UserSession.Select(folder, options)
 }
 
 // Store changes flags and wakes the account's idle sessions.

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/emersion/go-imap/v2"
 	"github.com/emersion/go-imap/v2/imapserver"
 	"github.com/emersion/go-smtp"
 )
@@ -69,17 +70,18 @@ type Provider struct {
 	smtpServers                  []*smtp.Server
 	imapServer                   *imapserver.Server
 
-	mu         sync.Mutex
-	closed     bool
-	all        Mode
-	each       map[string]Mode      // by selector: see Set
-	tried      map[string]time.Time // first attempt of each greylisted pair
-	transit    time.Duration        // healthy delivery delay
-	refused    map[string]bool      // logins, by user; "": all
-	egress     map[string]bool      // blocked source addresses
-	queue      map[*entry]struct{}
-	lastID     int
-	deliveries []Delivery
+	mu           sync.Mutex
+	closed       bool
+	all          Mode
+	each         map[string]Mode      // by selector: see Set
+	tried        map[string]time.Time // first attempt of each greylisted pair
+	transit      time.Duration        // healthy delivery delay
+	refused      map[string]bool      // logins, by user; "": all
+	egress       map[string]bool      // blocked source addresses
+	folderFaults map[string]imap.ResponseCode
+	queue        map[*entry]struct{}
+	lastID       int
+	deliveries   []Delivery
 }
 
 // StartProvider starts a provider; Close ends it.
@@ -94,6 +96,7 @@ func StartProvider(cfg ProviderConfig) (*Provider, error) {
 		accounts: map[string]*account{}, byService: map[string]*listener{},
 		each: map[string]Mode{}, tried: map[string]time.Time{}, transit: 10 * time.Millisecond,
 		refused: map[string]bool{}, egress: map[string]bool{}, queue: map[*entry]struct{}{},
+		folderFaults: map[string]imap.ResponseCode{},
 	}
 	for _, u := range cfg.Users {
 		p.accounts[strings.ToLower(u.Name)] = newAccount(u)

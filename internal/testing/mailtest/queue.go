@@ -133,6 +133,14 @@ func (p *Provider) deliverEntry(e *entry) {
 	case Bounce, BounceTerse:
 		p.sendBounce(e, "", errBounce)
 		return
+	case OverLimit:
+		p.returnToSender(e, BounceLikeGmail(e.raw))
+		return
+	case Return(e.to.mode.reply):
+		p.returnToSender(e, BounceLikeExchange(RewriteLikeExchange(e.raw), e.to.mode.reply))
+		return
+	case Rewrite:
+		e.raw = RewriteLikeExchange(e.raw)
 	case Dup:
 		p.handOver(*e)
 	case Alter:
@@ -219,7 +227,10 @@ func (p *Provider) Deliveries() []Delivery {
 // sendBounce returns a message to its sender (RFC 3464, RFC 6522), if it can reach one. remote is the
 // host that gave the reply, or "".
 func (p *Provider) sendBounce(e *entry, remote string, reply *smtp.SMTPError) {
-	raw := p.formatBounce(e, remote, reply, time.Now())
+	p.returnToSender(e, p.formatBounce(e, remote, reply, time.Now()))
+}
+
+func (p *Provider) returnToSender(e *entry, raw []byte) {
 	if a, err := p.accountByAddress(e.sender); err == nil {
 		p.store(a, Inbox, append([]byte("Return-Path: <>\r\n"), raw...), e.id)
 	} else if p.cfg.Relay != nil && e.sender != "" && !p.hasMailbox(e.sender) {

@@ -34,6 +34,7 @@ type settings struct {
 	domain, to, password   string
 	tokensFrom             string // endpoint; "": a password
 	resolves               string // a resolver among the controls knows this name; "": there is none
+	junk                   string // the junk folder; "": the default
 	gibberish              bool   // the IMAP server sends unparsable replies
 	strangers              bool   // there is other mail in the mailbox
 }
@@ -75,14 +76,18 @@ func (s *settings) describeAccounts(at Servers) (lines, from string) {
 	case at.Tenant != "":
 		sending += fmt.Sprintf(", oauth: {method: secret, tenant: %q, client_id: %s, expires: 2100-01-01}", at.Tenant, graphtest.ClientID)
 	}
+	var folders string
+	if s.junk != "" {
+		folders = ", junk: " + s.junk
+	}
 	if at.Tenant != "" {
-		return fmt.Sprintf("  box: {graph: \"https://%s\", %s}\n", s.smtp, sending), "box"
+		return fmt.Sprintf("  box: {graph: \"https://%s\", %s}\n", s.smtp, sending+folders), "box"
 	}
 
 	if s.gibberish {
 		common += ", imap_tls: plain"
 	}
-	return fmt.Sprintf("  sender: {smtp: %q, %s}\n  box: {imap: %q, %s}\n", s.smtp, sending, s.imap, common), "sender"
+	return fmt.Sprintf("  sender: {smtp: %q, %s}\n  box: {imap: %q, %s}\n", s.smtp, sending, s.imap, common+folders), "sender"
 }
 
 // strangersMail returns another agent's canary and a person's message.
@@ -128,10 +133,11 @@ const patience = time.Minute
 // running is a running agent, observed through its HTTP server.
 type running struct {
 	*testing.T
-	kind     Kind
-	provider Provider
-	timing   roster.Timing
-	handler  http.Handler // of its HTTP server
+	kind      Kind
+	provider  Provider
+	timing    roster.Timing
+	neverDown bool
+	handler   http.Handler // of its HTTP server
 }
 
 // start runs the host until stop is called, which waits for its end.
@@ -203,16 +209,20 @@ func (r *running) waitForAct(a Act) {
 
 // unmetCondition returns an act's first unmet expectation, or "".
 func (r *running) unmetCondition(a Act) string {
+	var views []agent.RouteView
+	if err := json.Unmarshal([]byte(r.get("/debug/routes")), &views); err != nil || len(views) != 1 {
+		r.Fatal(len(views), err)
+	}
+	if r.neverDown && views[0].Vote.Opinion == vote.Down {
+		r.Fatalf("after %q the region votes down: %+v", a.Switch, views[0].Vote)
+	}
+
 	metrics := r.get("/metrics")
 	if a.Outcome != probes.InFlight && sumSeries(metrics, fmt.Sprintf("mailquorum_canary_outcomes_total{route=\"mail\",service=\"mail\",outcome=%q", a.Outcome)) == 0 {
 		return "no canary is " + a.Outcome.String()
 	}
 	if a.Counter != "" && sumSeries(metrics, a.Counter) <= a.Beyond {
 		return a.Counter + " has not counted"
-	}
-	var views []agent.RouteView
-	if err := json.Unmarshal([]byte(r.get("/debug/routes")), &views); err != nil || len(views) != 1 {
-		r.Fatal(len(views), err)
 	}
 	if v := views[0]; a.Votes != "" && summarizeVotes(v) != a.Votes {
 		return fmt.Sprintf("the votes are %q, want %q: %+v, account %+v", summarizeVotes(v), a.Votes, v.Vote, v.Account)

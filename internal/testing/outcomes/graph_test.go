@@ -24,8 +24,8 @@ var graphActs = map[string][]Act{
 	"throttled": {{Switch: "refuse users 429 ApplicationThrottled", Outcome: probes.Throttled, Stage: probes.StageData, Votes: Ticket},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}},
 	"against a policy":                    {{Switch: "refuse users 403 ErrorAccessDenied", Outcome: probes.Policy, Stage: probes.StageAuth, Votes: Ticket}},
-	"against a policy, after the message": {{Switch: "answer 550 5.7.236 Your message can't be sent", Outcome: probes.Throttled, Stage: probes.StageTransit, Votes: Ticket}},
-	"mailbox full":                        {{Switch: "answer 554 5.2.2 mailbox full", Outcome: probes.Policy, Stage: probes.StageTransit, Votes: Ticket}},
+	"against a policy, after the message": {{Switch: "return 550 5.7.236 Your message can't be sent", Outcome: probes.Throttled, Stage: probes.StageTransit, Votes: Ticket}},
+	"mailbox full":                        {{Switch: "return 554 5.2.2 mailbox full", Outcome: probes.Policy, Stage: probes.StageTransit, Votes: Ticket}},
 	"no such user":                        {{Outcome: probes.Bounced, Stage: probes.StageTransit, Votes: Down}},
 	"unknown words":                       {{Switch: "refuse delta 200 -", Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="unknown"`, Votes: Silent}},
 }
@@ -33,13 +33,13 @@ var graphActs = map[string][]Act{
 // unreadable returns a story in which reading fails for longer than the deadline, and nothing is lost.
 func unreadable(refusal string, votes Votes) Story {
 	return Story{Name: refusal, Acts: []Act{
-		{Switch: "refuse " + refusal, Counter: "mailquorum_canaries_pending{", Beyond: 9, Votes: votes},
+		{Switch: "refuse " + refusal, Counter: pending, Beyond: 9, Votes: votes},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}}
 }
 
 func TestOnGraph(t *testing.T) {
 	t.Parallel()
-	stories := []Story{unreadable("delta 429 ApplicationThrottled", Ticket), unreadable("delta 401 InvalidAuthenticationToken", Ticket),
+	stories := []Story{unreadable("delta 401 InvalidAuthenticationToken", Ticket),
 		unreadable("$value 403 ErrorAccessDenied", Ticket), unreadable("delta 503 ErrorMailboxMoveInProgress", Silent)}
 	for _, s := range Stories {
 		if acts, ok := graphActs[s.Name]; ok {
@@ -51,7 +51,7 @@ func TestOnGraph(t *testing.T) {
 	}
 	if testing.Short() { // make cluster plays all
 		stories = slices.DeleteFunc(stories, func(s Story) bool {
-			return !slices.Contains([]string{"delivered", "throttled", "bounced", "lost"}, s.Name)
+			return !slices.Contains([]string{"delivered", "throttled", "bounced", "lost", "bounced for a blocked tenant, and rewritten", "the junk folder fails"}, s.Name)
 		})
 	}
 	playInMemory(t, Kind{Name: Graph, Timing: roster.DefaultTiming(), Exact: true, Start: func(t testing.TB, _ bool) Provider {
@@ -81,7 +81,11 @@ func (g *tenant) Network() Network           { return g.net }
 func (g *tenant) Put(_ testing.TB, m []byte) { g.Tenant.Put("inbox", m) }
 func (g *tenant) Count(testing.TB) int       { return g.Tenant.Count("inbox") }
 
+// folderSwitches turns the switch "folder" into a refusal of the calls whose path has the folder's name.
+var folderSwitches = strings.NewReplacer("folder ", "refuse ", " fails", " 500 InternalServerError", " throttled", " 429 ApplicationThrottled")
+
 func (g *tenant) Set(t testing.TB, name string) {
+	name = folderSwitches.Replace(name)
 	var part, code string
 	var status int
 	hosts := []string{"smtp", "login"}

@@ -3,7 +3,10 @@
 package outcomes
 
 import (
+	"fmt"
 	"testing"
+
+	"github.com/emersion/go-imap/v2"
 
 	"mailquorum/internal/testing/mailtest"
 )
@@ -24,9 +27,21 @@ func (e embedded) Servers() Servers {
 // Network implements Provider.
 func (e embedded) Network() Network { return e.net }
 
+// The words of the switch "folder".
+var (
+	imapFolders = map[string]string{"inbox": mailtest.Inbox, "junk": mailtest.JunkBox, "sent": mailtest.SentBox}
+	imapFaults  = map[string]imap.ResponseCode{"fails": imap.ResponseCodeServerBug, "throttled": imap.ResponseCodeLimit}
+)
+
 // Set implements Provider.
 func (e embedded) Set(t testing.TB, name string) {
 	t.Helper()
+	var folder, fault string
+	if n, _ := fmt.Sscanf(name, "folder %s %s", &folder, &fault); n == 2 {
+		e.RefuseFolder(imapFolders[folder], imapFaults[fault])
+		return
+	}
+
 	var err error
 	switch name {
 	case "":
@@ -41,6 +56,9 @@ func (e embedded) Set(t testing.TB, name string) {
 	case "imap-hang":
 		e.SetIMAPFrozen(true)
 	case "mended":
+		for _, folder := range imapFolders {
+			e.RefuseFolder(folder, "")
+		}
 		e.SetSMTPFrozen(false)
 		e.SetIMAPFrozen(false)
 		if err = e.SetSMTPDown(false); err == nil {

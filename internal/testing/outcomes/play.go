@@ -28,6 +28,7 @@ type Provider interface {
 	// Set turns on a fault for the account. Besides the names of
 	// mailtest.Mode, such as "late 3s", there are "release", and for the whole
 	// provider "smtp-down", "smtp-hang", "imap-down", "imap-hang" and "mended".
+	// "folder junk fails" and "folder inbox throttled" refuse to read a folder: inbox, junk or sent.
 	Set(t testing.TB, name string)
 	// Put puts a message into the inbox.
 	Put(t testing.TB, message []byte)
@@ -96,7 +97,7 @@ func (s Story) PlayOnProvider(t *testing.T, k Kind) {
 			p.Put(t, []byte(mail))
 		}
 	}
-	r := &running{T: t, kind: k, provider: p, timing: k.Timing.WithDefaults()}
+	r := &running{T: t, kind: k, provider: p, timing: k.Timing.WithDefaults(), neverDown: s.NeverDown}
 	host := set.write(t, p, r.timing)
 	p.Set(t, r.expand(s.Acts[0].Switch))
 	stop := r.start(host)

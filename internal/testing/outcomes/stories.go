@@ -14,6 +14,7 @@ type Story struct {
 	Alone     bool // the fault concerns the whole provider
 	Acts      []Act
 	May       []probes.Outcome // other outcomes that are allowed
+	NeverDown bool             // the region may not vote down at any time
 	// Not lists which kinds of provider cannot play it, and why.
 	Not map[string]string
 }
@@ -44,6 +45,12 @@ const (
 	fromMailtest = "real servers cannot be told to do this"
 	askedForReal = "this machine's own resolver would be asked"
 	goodIMAP     = "these servers send nothing that our parser cannot read"
+)
+
+// Series that several stories wait for.
+const (
+	pending = "mailquorum_canaries_pending{"
+	arrived = "mailquorum_canary_latency_seconds_count"
 )
 
 // Stories lists all stories.
@@ -111,6 +118,12 @@ var Stories = []Story{
 		{Switch: "junk", Outcome: probes.Junked, Votes: Ticket}}},
 	{Row: "bounced", Name: "bounced", Acts: []Act{
 		{Switch: "bounce", Outcome: probes.Bounced, Stage: probes.StageTransit, Votes: Down}}},
+	{Row: "5xx policy", Name: "bounced for a blocked tenant, and rewritten", Not: map[string]string{Real: fromMailtest}, NeverDown: true, Acts: []Act{
+		{Switch: "return 550 5.7.708 Access denied, traffic not accepted from this IP", Outcome: probes.Policy, Stage: probes.StageTransit, Votes: Ticket}}},
+	{Row: "4xx throttle", Name: "bounced for a limit, in prose", Not: map[string]string{Real: fromMailtest}, NeverDown: true, Acts: []Act{
+		{Switch: "over-limit", Outcome: probes.Throttled, Stage: probes.StageTransit, Votes: Ticket}}},
+	{Row: "bounced", Name: "bounced for a failure, and rewritten", Not: map[string]string{Real: fromMailtest}, Acts: []Act{
+		{Switch: "return 554 5.3.5 Local configuration error", Outcome: probes.Bounced, Stage: probes.StageTransit, Votes: Down}}},
 	{Row: "lost", Name: "lost", Acts: []Act{
 		{Switch: "drop", Outcome: probes.Lost, Stage: probes.StageTransit, Votes: Down}}},
 	{Row: "lost", Name: "lost, and late in the end", Acts: []Act{
@@ -121,6 +134,8 @@ var Stories = []Story{
 		{Switch: "dup", Outcome: probes.Delivered, Counter: "mailquorum_canary_duplicates_total", Votes: Up}}},
 	{Row: "duplicated, altered", Name: "altered", Acts: []Act{
 		{Switch: "alter", Outcome: probes.Delivered, Counter: "mailquorum_canary_altered_total", Votes: Up}}},
+	{Row: "duplicated, altered", Name: "rewritten", Not: map[string]string{Real: fromMailtest}, Acts: []Act{
+		{Switch: "rewrite", Outcome: probes.Delivered, Counter: "mailquorum_canary_altered_total", Votes: Up}}},
 
 	{Row: "read side failed", Name: "mailbox unreachable", Alone: true, Acts: []Act{
 		{Switch: "imap-down", Outcome: probes.InFlight, Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="failed"`, Votes: Down},
@@ -128,6 +143,21 @@ var Stories = []Story{
 	{Row: "read side failed", Name: "mailbox hangs", Alone: true, Acts: []Act{
 		{Switch: "imap-hang", Outcome: probes.InFlight, Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="failed"`, Votes: Down},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}},
+	{Row: "read side failed", Name: "the inbox fails", Not: map[string]string{Real: fromMailtest}, Acts: []Act{
+		{Switch: "folder inbox fails", Counter: pending, Beyond: 9, Votes: Down},
+		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}},
+	{Row: "read side failed", Name: "reading is throttled", Not: map[string]string{Real: fromMailtest}, NeverDown: true, Acts: []Act{
+		{Switch: "folder inbox throttled", Counter: pending, Beyond: 9, Votes: Ticket},
+		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}},
+	{Row: "read side failed", Name: "a folder of the file is missing", Configure: func(s *settings) { s.junk = "nowhere" }, Not: map[string]string{Real: fromMailtest},
+		NeverDown: true, May: []probes.Outcome{probes.Delivered}, Acts: []Act{{Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="policy"`, Votes: Ticket}}},
+	{Row: "one folder cannot be read", Name: "the junk folder fails", Not: map[string]string{Real: fromMailtest}, NeverDown: true, Acts: []Act{
+		{Switch: "folder junk fails", Outcome: probes.Delivered, Counter: arrived, Beyond: 9, Votes: Up},
+		{Switch: "junk", Counter: pending, Beyond: 9, Votes: Silent}, // for nearly twice the deadline
+		{Switch: "mended", Outcome: probes.Junked}}, May:             []probes.Outcome{probes.Late}},
+	{Row: "one folder cannot be read", Name: "the folder of sent mail fails", Not: map[string]string{Real: fromMailtest}, Acts: []Act{
+		{Switch: "folder sent fails", Outcome: probes.Delivered, Counter: arrived, Beyond: 9, Votes: Up},
+		{Switch: "drop", Outcome: probes.Lost, Stage: probes.StageTransit, Votes: Down}}},
 	{Row: "we could not parse it", Name: "unknown words", Configure: func(s *settings) { s.gibberish = true }, Not: map[string]string{Real: goodIMAP},
 		Acts: []Act{{Outcome: probes.InFlight, Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="unknown"`, Votes: Silent}}},
 

@@ -1,0 +1,218 @@
+package reader
+
+import (
+	"cmp"
+	"log/slog"
+	"time"
+
+	"mailquorum/probes"
+)
+
+const (
+	// sharedFor is how long a mailbox counts as shared after a foreign canary. Most of those are
+	// deleted before we see them.
+	sharedFor = 24 * time.Hour
+
+	// A failing folder rests for half of the time that it has failed, within these bounds. A slow
+	// failure would otherwise delay the inbox at every scan.
+	minFolderPause = 3 * time.Second
+	maxFolderPause = 5 * time.Minute
+)
+
+// FolderMissing is the outcome if a folder does not exist. Our configuration is at fault.
+const FolderMissing = probes.Policy
+
+// Role is what a folder is for.
+type Role uint8
+
+// The roles.
+const (
+	Inbox Role = iota // canaries arrive here
+	Junk              // or here, if a filter takes them for spam
+	Other             // a rule may move them here
+	Sent              // it holds copies, and nothing arrives there
+)
+
+// Folder is the state of a watched folder that does not depend on the protocol.
+type Folder struct {
+	Name string // as the server calls it
+	Role Role
+
+	failingSince time.Time // zero: it works
+	retryAt      time.Time
+	recovered    time.Time // the end of its last failure
+}
+
+// Folders returns the folders that a configuration names: the inbox first, sent mail last.
+func Folders(c Config) []Folder {
+	folders := []Folder{{Name: c.Folder, Role: Inbox}}
+	if c.Junk != "" {
+		folders = append(folders, Folder{Name: c.Junk, Role: Junk})
+	}
+	for _, name := range c.Folders {
+		folders = append(folders, Folder{Name: name, Role: Other})
+	}
+	if c.Sent != "" {
+		folders = append(folders, Folder{Name: c.Sent, Role: Sent})
+	}
+	return folders
+}
+
+// RetryTime returns when a failing folder is read again, or false if the folder works.
+func (f *Folder) RetryTime() (time.Time, bool) { return f.retryAt, !f.failingSince.IsZero() }
+
+// IsResting reports whether a reader should leave out the folder, because it has just failed.
+func (f *Folder) IsResting() bool { return time.Now().Before(f.retryAt) }
+
+// UnreadBefore returns the time before which sent mail may be in the folder unread, or zero. Pass
+// when the newest message was listed that the reader has not fetched.
+func (f *Folder) UnreadBefore(listed time.Time) time.Time {
+	switch {
+	case f.Role == Sent:
+		return time.Time{}
+	case !f.failingSince.IsZero():
+		return time.Now()
+	}
+	return listed
+}
+
+// Recorder takes what a Reader finds, and calls the Handler. It decides for all protocols which mail
+// may be deleted, which counts as unread, and which failures fail the mailbox. Only the goroutine of
+// Reader.Run may use it.
+type Recorder struct {
+	cfg Config
+	h   Handler
+
+	foreign          time.Time // when the newest canary of another agent, or of a check, arrived
+	vanished         time.Time // when we last noticed that mail vanished unseen
+	warnedNoDeletion bool
+}
+
+// NewRecorder returns a recorder for a mailbox.
+func NewRecorder(c Config, h Handler) *Recorder {
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
+	return &Recorder{cfg: c, h: h.withDefaults()}
+}
+
+// Owner is whose a message is.
+type Owner uint8
+
+// The owners.
+const (
+	Stranger   Owner = iota // it has no tag
+	OtherAgent              // it has a tag, but we may not delete it
+	Quoted                  // it has our tag, but a person may have written it
+	Ours                    // our canary or its bounce, which the reader should delete after Config.Keep
+)
+
+// RecordMail passes new messages of a folder to the handler, and returns their owners. The reader
+// fills in UID, UIDValidity, Internal, At, Size and Header, and Text if it has fetched that.
+func (r *Recorder) RecordMail(f *Folder, mails []Sighting) []Owner {
+	for i := range mails {
+		s := &mails[i]
+		s.Mailbox = r.cfg.Name
+		s.AuthservID = r.cfg.AuthservID
+		s.Folder = f.Name
+		s.Junk = f.Role == Junk
+		s.Sent = f.Role == Sent
+		s.Belated = !f.failingSince.IsZero() || !s.At.After(f.recovered)
+		s.identify(r.cfg.Senders)
+	}
+
+	owners := make([]Owner, len(mails))
+	for i, isOwn := range r.h.Seen(mails) {
+		switch s := &mails[i]; {
+		case isOwn && s.canDelete(r.cfg.Senders):
+			owners[i] = Ours
+		case isOwn:
+			owners[i] = Quoted
+		case len(s.Tags) > 0, s.DSN != nil && len(s.DSN.Tags) > 0:
+			owners[i] = OtherAgent
+			r.foreign = Latest(r.foreign, cmp.Or(s.Internal, s.At))
+		}
+	}
+	return owners
+}
+
+// RecordVanished records that mail left a folder before we saw it, and reports whether that counts as
+// unread. It does not if other agents delete their canaries here.
+func (r *Recorder) RecordVanished(f *Folder) bool {
+	if f.Role == Sent || r.cfg.Shared || time.Since(r.foreign) <= sharedFor {
+		return false
+	}
+
+	r.cfg.Log.Warn("mail was deleted before it could be seen: does another mail program clean up here?", "folder", probes.Clean(f.Name))
+	r.vanished = time.Now()
+	return true
+}
+
+// RecordReset records that a folder was recreated or emptied.
+func (r *Recorder) RecordReset(f *Folder, reason string) {
+	if f.Role != Sent {
+		r.h.Reset(probes.Clean(f.Name) + ": " + reason)
+	}
+}
+
+// RecordFolder records how the reading of a folder ended, and reports whether its failure fails the
+// mailbox. Otherwise the folder rests for a while, and its mail counts as unread.
+//
+//	                 our account   a limit   the provider, or unknown
+//	inbox            fails         fails     fails
+//	junk and others  fails         fails     rests
+//	sent mail        rests         fails     rests
+func (r *Recorder) RecordFolder(f *Folder, err *probes.Error) (failsMailbox bool) {
+	switch {
+	case err == nil:
+		if !f.failingSince.IsZero() {
+			f.recovered = time.Now()
+		}
+		f.failingSince = time.Time{}
+		return false
+	case f.Role == Inbox, err.Outcome == probes.Throttled:
+		return true
+	case f.Role == Sent:
+		r.WarnNoDeletion(err.Error())
+	case err.Outcome.Weight() == probes.WeightAccount:
+		return true
+	default:
+		r.h.FolderFailed(probes.Clean(f.Name), atRetrieve(err))
+	}
+
+	now := time.Now()
+	f.failingSince = cmp.Or(f.failingSince, now)
+	f.retryAt = now.Add(min(max(now.Sub(f.failingSince)/2, minFolderPause), maxFolderPause))
+	return false
+}
+
+// RecordScan records a scan of all folders. Pass the latest Folder.UnreadBefore as unread.
+func (r *Recorder) RecordScan(began, unread time.Time) {
+	r.h.Scanned(began, Latest(unread, r.vanished))
+}
+
+// RecordFailure records that the mailbox cannot be read.
+func (r *Recorder) RecordFailure(err *probes.Error) { r.h.Failed(atRetrieve(err)) }
+
+func atRetrieve(err *probes.Error) *probes.Error {
+	e := *err
+	e.Stage = probes.StageRetrieve
+	return &e
+}
+
+// MayDelete reports whether the outcomes of all seen canaries are on disk.
+func (r *Recorder) MayDelete() bool { return r.h.Kept() }
+
+// WarnNoDeletion logs once that canaries pile up.
+func (r *Recorder) WarnNoDeletion(reason string) {
+	if !r.warnedNoDeletion {
+		r.warnedNoDeletion = true
+		r.cfg.Log.Warn("cannot delete canaries: empty the mailbox now and then", "reason", reason)
+	}
+}
+
+// Latest returns the later of two times.
+func Latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
