@@ -91,7 +91,7 @@ func (w *accountWizard) flag(name string) string { return "--" + w.flags.prefix 
 // It returns errDeclined for an outside account that the user does not want.
 func (s *sketch) askAccount(cmd *cobra.Command, name string, flags, earlier accountFlags) (accountFlags, error) {
 	w := &accountWizard{cmd: cmd, flags: flags, earlier: earlier, name: name, sketch: s}
-	for _, step := range []func() error{w.askUser, w.askProvider, w.askMethod, w.addCertificates} {
+	for _, step := range []func() error{w.askUser, w.askProvider, w.askMethod, w.checkKind, w.addCertificates} {
 		if err := step(); err != nil {
 			return w.flags, err
 		}
@@ -115,6 +115,18 @@ func (a accountFlags) domain() string {
 	return strings.ToLower(domain)
 }
 
+// namesServers reports whether the flags name other servers than the provider's usual ones.
+func (a accountFlags) namesServers() bool { return a.smtp+a.imap+a.oauth.tenant != "" }
+
+// checkKind refuses a way to log in that cannot work for this kind of account, before any secret is asked for.
+func (w *accountWizard) checkKind() error {
+	a := w.flags
+	if err := providers.CheckAccount(a.domain(), a.oauth.method); err != nil && !a.namesServers() {
+		return usageErrorf("%s: %w", w.flag("method"), err)
+	}
+	return nil
+}
+
 func (w *accountWizard) askUser() (err error) {
 	a := &w.flags
 	isOutside := a.prefix != ""
@@ -131,6 +143,8 @@ func (w *accountWizard) askUser() (err error) {
 			return fmt.Errorf("want a mail address such as canary@example.com. If the login name differs, give %s and %s", q.flag, w.flag("address"))
 		case answer.domain() == a.otherThan:
 			return fmt.Errorf("want an account at another provider, not one of %s", a.otherThan)
+		case !a.namesServers():
+			return providers.CheckAccount(answer.domain(), "")
 		}
 		return nil
 	}

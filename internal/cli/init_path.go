@@ -131,11 +131,8 @@ func (o initFlags) askOutside(cmd *cobra.Command, s *sketch, domain string) (nam
 func (o initFlags) askBypass(cmd *cobra.Command, inside *config.Account) (string, error) {
 	local, domain, _ := strings.Cut(inside.Address, "@")
 	q := question{flag: "--bypass", text: "Address of the mailbox past the gateway", isOptional: true}
-	switch inside.Provider {
-	case "microsoft":
-		q.text += ", such as " + local + "@TENANT.onmicrosoft.com"
-	case "google":
-		q.text += ", such as " + local + "@" + domain + ".test-google-a.com"
+	if p, _ := providers.Find(inside.Provider); p.Bypass != "" {
+		q.text += ", such as " + local + "@" + strings.ReplaceAll(p.Bypass, "DOMAIN", domain)
 	}
 	q.text += " (Enter for none)"
 	q.check = func(address string) error {

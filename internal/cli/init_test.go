@@ -67,6 +67,17 @@ func TestPageTestMailsTheAddressOfInit(t *testing.T) {
 	})
 }
 
+func TestInitRefusesAnAccountThatCannotWork(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	start := "init --dry-run --no-controls --listen " + h.listen
+
+	h.want(exitUsage, start+" --user canary@hotmail.com --client-id app --method browser", "personal Microsoft account")
+	h.want(exitUsage, start+" --user canary@Live.de --password env:PASSWORD", "personal Microsoft account")
+	h.want(exitUsage, start+" --user canary@gmail.com --key env:PASSWORD", "personal Google account")
+	h.want(exitUsage, start+" --user canary@proton.me --password env:PASSWORD", "Bridge")
+	h.want(exitOK, start+" --user canary@gmail.com --password env:PASSWORD")
+}
+
 func TestASharedAccountStaysBelowItsLimit(t *testing.T) {
 	h := newWorld(t).newHost("eu")
 	h.want(exitOK, "init --no-check --no-controls --provider google --user a@example.com --password env:PASSWORD --region eu --listen "+h.listen, "every 3m0s")

@@ -46,6 +46,7 @@ func (c checker) checkAccounts() {
 		a := c.f.Accounts[name]
 		c.checkName(at, name)
 		c.checkLogins(at, a)
+		c.checkKind(at, a)
 		c.applyProvider(at, a)
 
 		if a.Graph != "" {
@@ -99,6 +100,15 @@ func (c checker) checkLogin(at, username string, address *string) {
 	}
 }
 
+// checkKind warns of an account that cannot log in at its provider's usual servers.
+func (c checker) checkKind(at string, a *Account) {
+	o := cmp.Or(a.OAuth, &OAuth{})
+	namesServers := a.SMTP+a.IMAP+o.Tenant+o.Endpoint != ""
+	if err := providers.CheckAccount(domainOf(a.Username), string(o.Method)); err != nil && !namesServers {
+		c.warnf(at+".username", "%v", err)
+	}
+}
+
 // applyProvider names the account's provider, and takes from the table what the file leaves open.
 func (c checker) applyProvider(at string, a *Account) {
 	if a.Provider != "" {
@@ -125,9 +135,6 @@ func (c checker) applyProvider(at string, a *Account) {
 
 	if a.SMTP == hostOf(known.SMTP) { // its port may be unusual
 		a.SMTP = known.SMTP
-	}
-	if WithPort(a.IMAP, IMAPPorts[0]) == known.IMAP {
-		a.Sent = cmp.Or(a.Sent, known.Sent)
 	}
 }
 
@@ -206,7 +213,7 @@ func (c checker) checkCredential(at string, a *Account) {
 		return // it decides which other fields are required
 	}
 
-	if a.Provider == "microsoft" && o.Endpoint == "" {
+	if a.Provider == providers.Microsoft.Name && o.Endpoint == "" {
 		o.Tenant = cmp.Or(o.Tenant, domainOf(a.Username))
 	}
 	c.require(at+".client_id", o.ClientID != "" || o.isServiceAccount())
@@ -224,18 +231,17 @@ func (o *OAuth) isServiceAccount() bool {
 	return o.Method == WithKey && o.Tenant == "" && o.ClientID == ""
 }
 
-const googleEndpoint = "https://oauth2.googleapis.com/token"
-
 // checkEndpoints fills in the URLs and scopes of Microsoft and Google. A service account's endpoint
 // is in its key.
 func (c checker) checkEndpoints(at string, a *Account) {
 	o := a.OAuth
-	isGoogle := a.Provider == "google" || o.Endpoint == googleEndpoint || strings.HasSuffix(o.ClientID, ".apps.googleusercontent.com")
+	google := providers.Google.OAuth
+	isGoogle := a.Provider == providers.Google.Name || o.Endpoint == google.Token || strings.HasSuffix(o.ClientID, ".apps.googleusercontent.com")
 
 	var scopes []string
 	switch {
 	case o.Tenant != "":
-		authority := "https://login.microsoftonline.com/" + o.Tenant
+		authority := providers.Microsoft.OAuth.Authority + o.Tenant
 		if !validHost(o.Tenant) {
 			authority = strings.TrimSuffix(o.Tenant, "/")
 			c.checkURL(at+".tenant", authority, "https")
@@ -243,11 +249,11 @@ func (c checker) checkEndpoints(at string, a *Account) {
 		o.Endpoint = cmp.Or(o.Endpoint, authority+"/oauth2/v2.0/token")
 		scopes = microsoftScopes(a.Graph, o.Method == WithBrowser)
 	case o.isServiceAccount():
-		scopes = []string{"https://mail.google.com/"}
+		scopes = google.AppScopes
 	case isGoogle:
-		o.Endpoint = cmp.Or(o.Endpoint, googleEndpoint)
-		o.Authorize = cmp.Or(o.Authorize, "https://accounts.google.com/o/oauth2/v2/auth")
-		scopes = []string{"https://mail.google.com/"}
+		o.Endpoint = cmp.Or(o.Endpoint, google.Token)
+		o.Authorize = cmp.Or(o.Authorize, google.Authorize)
+		scopes = google.UserScopes
 	default:
 		c.require(at+".endpoint", o.Endpoint != "")
 	}
@@ -273,7 +279,7 @@ func microsoftScopes(graph string, signedIn bool) []string {
 	case graph != "":
 		return []string{graph + "/.default"}
 	case signedIn:
-		return []string{"https://outlook.office.com/SMTP.Send", "https://outlook.office.com/IMAP.AccessAsUser.All", "offline_access"}
+		return providers.Microsoft.OAuth.UserScopes
 	}
-	return []string{"https://outlook.office365.com/.default"}
+	return providers.Microsoft.OAuth.AppScopes
 }

@@ -180,8 +180,8 @@ func (c checker) warnAboutAccounts() {
 		if a.Reuse && c.f.Timing.Interval > maxIdle {
 			c.warnf(at+".reuse", "reuse has no effect: idle connections close after %s, before the next canary", formatDuration(maxIdle))
 		}
-		if a.OAuth == nil && hostOf(a.IMAP) == "outlook.office365.com" {
-			c.warnf(at, "Microsoft's IMAP server refuses passwords: add oauth, as in docs/providers/microsoft-365.md")
+		if p, _ := providers.Find(hostOf(a.IMAP)); p.NeedsOAuth && a.OAuth == nil {
+			c.warnf(at, "the IMAP server of %s refuses passwords: add oauth, as in docs/providers/%s", p.Name, p.Guide)
 		}
 
 		if (a.SMTP == "" || a.SMTPTLS == Plain) && (a.IMAP == "" || a.IMAPTLS == Plain) && a.Graph == "" {
@@ -209,7 +209,7 @@ func (c checker) warnMicrosoftTraps(s *Service, r *Route) {
 }
 
 func (f *File) usesMicrosoftMX(r *Route) bool {
-	return r.MX != "" && (strings.HasSuffix(r.MX, ".onmicrosoft.com") || f.Accounts[r.To].Provider == "microsoft")
+	return r.MX != "" && (strings.HasSuffix(r.MX, ".onmicrosoft.com") || f.Accounts[r.To].Provider == providers.Microsoft.Name)
 }
 
 func (c checker) warnAboutControls() {

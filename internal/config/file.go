@@ -189,7 +189,8 @@ type Account struct {
 	Junk string `yaml:"junk,omitempty"`
 
 	// Sent is the folder in which the provider saves submitted mail. The agent deletes its own
-	// canaries there, so that they do not fill the account. Default: the provider's, or none.
+	// canaries there, so that they do not fill the account. Default: the folder that the server
+	// marks as \Sent, or one with a usual name.
 	Sent string `yaml:"sent,omitempty"`
 
 	// AuthservID is the receiving server's name in Authentication-Results (RFC 8601), such as

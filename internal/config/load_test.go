@@ -35,13 +35,13 @@ func TestServersOfAccounts(t *testing.T) {
 	for fields, want := range map[string]string{
 		`smtp: "a.example:587", imap: "a.example:143"`:                "a.example:587 starttls a.example:143 starttls",
 		`smtp: "2001:db8::1", imap: "[2001:db8::1]"`:                  "[2001:db8::1]:465 implicit [2001:db8::1]:993 implicit",
-		`provider: google`:                                            "smtp.gmail.com:465 implicit imap.gmail.com:993 implicit [Gmail]/Sent Mail",
+		`provider: google`:                                            "smtp.gmail.com:465 implicit imap.gmail.com:993 implicit",
 		`smtp: smtp.mail.me.com, imap: imap.mail.me.com`:              "smtp.mail.me.com:587 starttls imap.mail.me.com:993 implicit",
 		`provider: microsoft, oauth: {method: secret, client_id: id}`: "https://graph.microsoft.com https://graph.microsoft.com",
 	} {
 		d := directory{FileName: "accounts: {a: {username: c@example.com, " + fields + "}}\ndomains: {example.com: {account: a}}"}
 		a := d.parse(t).Accounts["a"]
-		got := strings.Fields(fmt.Sprintln(a.SendServer(), a.SMTPTLS, a.ReadServer(), a.IMAPTLS, a.Sent))
+		got := strings.Fields(fmt.Sprintln(a.SendServer(), a.SMTPTLS, a.ReadServer(), a.IMAPTLS))
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %s, want %s", fields, got, want)
 		}

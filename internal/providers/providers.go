@@ -17,12 +17,22 @@ type Provider struct {
 	Domains    []string // of its addresses, its servers, and the mail exchangers of its customers
 	IMAP, SMTP string   // host:port
 	Graph      string   // the address of Microsoft Graph
-	Sent       string   // the IMAP folder in which it saves submitted mail
 	Advice     string   // shown before the question for the password
+	Bypass     string   // the domain at which its mailboxes get mail past a gateway; DOMAIN stands for their own
 
-	Methods []Method // the ways to log in, best first; none: only a password
-	Guide   string   // its page in docs/providers
-	Limits  []Limit  // the first that matches counts; none: unknown
+	OAuth      OAuth
+	NeedsOAuth bool     // its IMAP server refuses passwords
+	Methods    []Method // the ways to log in, best first; none: only a password
+	Guide      string   // its page in docs/providers
+	Limits     []Limit  // the first that matches counts; none: unknown
+}
+
+// OAuth holds the URLs and scopes of a provider's authorization server.
+type OAuth struct {
+	Authority        string   // the URL of a tenant without its name, if each customer has its own endpoints
+	Token, Authorize string   // the endpoints otherwise
+	AppScopes        []string // for SMTP and IMAP with a key or a secret
+	UserScopes       []string // the same after a sign-in
 }
 
 // Method is a way to log in at a provider.
@@ -35,34 +45,52 @@ type Limit struct {
 	PerDay  int
 }
 
+// Google is Gmail and Google Workspace.
+var Google = Provider{
+	Name: "google", Domains: []string{"gmail.com", "googlemail.com", "google.com"},
+	IMAP: "imap.gmail.com:993", SMTP: "smtp.gmail.com:465",
+	Advice: "Google needs an app password: https://myaccount.google.com/apppasswords",
+	Guide:  "google-workspace.md",
+	Bypass: "DOMAIN.test-google-a.com",
+	OAuth: OAuth{
+		Token: "https://oauth2.googleapis.com/token", Authorize: "https://accounts.google.com/o/oauth2/v2/auth",
+		AppScopes: []string{"https://mail.google.com/"}, UserScopes: []string{"https://mail.google.com/"},
+	},
+	Methods: []Method{
+		{"browser", "sign in once: the token opens this mailbox only"},
+		{"password", "an app password: the quickest, if your administrator allows it"},
+		{"key", "a service account: nobody signs in, but its key opens every mailbox of the domain"},
+	},
+	Limits: []Limit{
+		{Server: "smtp.gmail.com", Domains: []string{"gmail.com", "googlemail.com"}, PerDay: 500},
+		{Server: "smtp.gmail.com", PerDay: 2000},
+		{Server: "smtp-relay.gmail.com", PerDay: 10000},
+	},
+}
+
+// Microsoft is Exchange Online.
+var Microsoft = Provider{
+	Name: "microsoft", Domains: []string{"outlook.com", "hotmail.com", "onmicrosoft.com", "mx.microsoft", "office365.com", "graph.microsoft.com"},
+	IMAP: "outlook.office365.com:993", SMTP: "smtp.office365.com:587", Graph: "https://graph.microsoft.com",
+	Guide:      "microsoft-365.md",
+	Bypass:     "TENANT.onmicrosoft.com",
+	NeedsOAuth: true,
+	OAuth: OAuth{
+		Authority:  "https://login.microsoftonline.com/",
+		AppScopes:  []string{"https://outlook.office365.com/.default"},
+		UserScopes: []string{"https://outlook.office.com/SMTP.Send", "https://outlook.office.com/IMAP.AccessAsUser.All", "offline_access"},
+	},
+	Methods: []Method{
+		{"key", "Graph with a certificate: needs neither SMTP AUTH nor IMAP, and nobody signs in"},
+		{"secret", "Graph with a client secret, which lasts at most two years"},
+		{"browser", "Graph after a sign-in, which a policy or a password reset can end"},
+	},
+	Limits: []Limit{{Server: "smtp.office365.com", PerDay: 10000}, {Server: "graph.microsoft.com", PerDay: 10000}},
+}
+
 var table = []Provider{
-	{
-		Name: "google", Domains: []string{"gmail.com", "googlemail.com", "google.com"},
-		IMAP: "imap.gmail.com:993", SMTP: "smtp.gmail.com:465", Sent: "[Gmail]/Sent Mail",
-		Advice: "Google needs an app password: https://myaccount.google.com/apppasswords",
-		Guide:  "google-workspace.md",
-		Methods: []Method{
-			{"browser", "sign in once: the token opens this mailbox only"},
-			{"password", "an app password: the quickest, if your administrator allows it"},
-			{"key", "a service account: nobody signs in, but its key opens every mailbox of the domain"},
-		},
-		Limits: []Limit{
-			{Server: "smtp.gmail.com", Domains: []string{"gmail.com", "googlemail.com"}, PerDay: 500},
-			{Server: "smtp.gmail.com", PerDay: 2000},
-			{Server: "smtp-relay.gmail.com", PerDay: 10000},
-		},
-	},
-	{
-		Name: "microsoft", Domains: []string{"outlook.com", "hotmail.com", "onmicrosoft.com", "mx.microsoft", "office365.com", "graph.microsoft.com"},
-		IMAP: "outlook.office365.com:993", SMTP: "smtp.office365.com:587", Graph: "https://graph.microsoft.com", Sent: "Sent Items",
-		Guide: "microsoft-365.md",
-		Methods: []Method{
-			{"key", "Graph with a certificate: needs neither SMTP AUTH nor IMAP, and nobody signs in"},
-			{"secret", "Graph with a client secret, which lasts at most two years"},
-			{"browser", "Graph after a sign-in, which a policy or a password reset can end"},
-		},
-		Limits: []Limit{{Server: "smtp.office365.com", PerDay: 10000}, {Server: "graph.microsoft.com", PerDay: 10000}},
-	},
+	Google,
+	Microsoft,
 	{
 		Name: "fastmail", Domains: []string{"fastmail.com", "messagingengine.com"},
 		IMAP: "imap.fastmail.com:993", SMTP: "smtp.fastmail.com:465",
@@ -81,6 +109,33 @@ var table = []Provider{
 	{Name: "mailbox.org", Domains: []string{"mailbox.org"}, IMAP: "imap.mailbox.org:993", SMTP: "smtp.mailbox.org:465"},
 	{Name: "posteo", Domains: []string{"posteo.de", "posteo.net"}, IMAP: "posteo.de:993", SMTP: "posteo.de:465"},
 	{Name: "migadu", Domains: []string{"migadu.com"}, IMAP: "imap.migadu.com:993", SMTP: "smtp.migadu.com:465"},
+}
+
+// unfit lists the kinds of account that cannot work.
+var unfit = []struct {
+	domains string // of the addresses
+	method  string // the way to log in; "": any
+	reason  string
+}{
+	{
+		"outlook.com outlook.de outlook.es outlook.fr outlook.it outlook.jp hotmail.com hotmail.co.uk hotmail.de hotmail.es hotmail.fr hotmail.it " +
+			"live.com live.co.uk live.de live.fr live.nl msn.com", "",
+		"a personal Microsoft account takes no password and has no tenant: use a mailbox of Microsoft 365, or another provider",
+	},
+	{"gmail.com googlemail.com", "key", "a service account cannot open a personal Google account: sign in with a browser, or use an app password"},
+	{"proton.me protonmail.com protonmail.ch pm.me", "", "Proton has no IMAP server: name the servers of its Bridge, or use another provider"},
+	{"tuta.com tuta.io tutanota.com tutanota.de tutamail.com hey.com", "", "this provider has neither SMTP nor IMAP: use another one"},
+}
+
+// CheckAccount returns why an account of a mail domain cannot work at its provider's servers, or nil.
+// The method is the way to log in, or "" if that is still open.
+func CheckAccount(domain, method string) error {
+	for _, u := range unfit {
+		if slices.Contains(strings.Fields(u.domains), strings.ToLower(domain)) && (u.method == "" || u.method == method) {
+			return errors.New(u.reason)
+		}
+	}
+	return nil
 }
 
 // All returns the table. The caller must not change it.

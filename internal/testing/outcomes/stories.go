@@ -154,7 +154,7 @@ var Stories = []Story{
 	{Row: "one folder cannot be read", Name: "the junk folder fails", Not: map[string]string{Real: fromMailtest}, NeverDown: true, Acts: []Act{
 		{Switch: "folder junk fails", Outcome: probes.Delivered, Counter: arrived, Beyond: 9, Votes: Up},
 		{Switch: "junk", Counter: pending, Beyond: 9, Votes: Silent}, // for nearly twice the deadline
-		{Switch: "mended", Outcome: probes.Junked}}, May:             []probes.Outcome{probes.Late}},
+		{Switch: "mended", Outcome: probes.Junked, Votes: Ticket}}},
 	{Row: "one folder cannot be read", Name: "the folder of sent mail fails", Not: map[string]string{Real: fromMailtest}, Acts: []Act{
 		{Switch: "folder sent fails", Outcome: probes.Delivered, Counter: arrived, Beyond: 9, Votes: Up},
 		{Switch: "drop", Outcome: probes.Lost, Stage: probes.StageTransit, Votes: Down}}},
