@@ -77,7 +77,7 @@ func Open(signed []byte) (*Bundle, error) {
 		return nil, err
 	}
 
-	b := &Bundle{Signed: wire.Marshal(&e)} // a relay may have padded the envelope
+	b := &Bundle{Signed: signed}
 	if e.Kind != wire.KindBundle || b.Signer.UnmarshalText([]byte(e.Node)) != nil || b.Signer.String() != e.Node {
 		return nil, fmt.Errorf("%w: not a configuration", wire.ErrMalformed)
 	}

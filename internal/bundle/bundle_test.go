@@ -192,11 +192,8 @@ func TestPaddingMakesNoNewBundle(t *testing.T) {
 	e, _ := wire.Parse(b.Signed)
 	padded := wire.Marshal(map[int]any{1: e.Kind, 2: e.Node, 3: e.Body, 4: e.Sig, 9: "padding"})
 
-	if opened, err := Open(padded); err != nil || !Equal(opened, b) {
-		t.Errorf("it opens as another bundle: %v", err)
-	}
-	if err := NewLatest(b).Offer(padded); !errors.Is(err, wire.ErrStale) {
-		t.Errorf("got %v, want %v", err, wire.ErrStale)
+	if err := NewLatest(b).Offer(padded); !errors.Is(err, wire.ErrMalformed) {
+		t.Errorf("got %v, want %v", err, wire.ErrMalformed)
 	}
 }
 

@@ -117,8 +117,7 @@ func (b *Board) Accept(now time.Time, e Envelope, raw []byte) (*Entry, error) {
 	if same {
 		return nil, ErrTwice
 	}
-	// A relay may have padded the envelope.
-	entry := &Entry{Node: node, Report: r, Raw: Marshal(&e), Received: now, body: e.Body}
+	entry := &Entry{Node: node, Report: r, Raw: raw, Received: now, body: e.Body}
 	for _, echo := range r.Echo {
 		if int(echo.Node) == b.self && echo.Boot == b.boot {
 			entry.echoed = b.sentTimes[echo.Seq]

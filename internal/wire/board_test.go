@@ -132,7 +132,6 @@ func TestBoardKeepsTheFirstReportUnderANumber(t *testing.T) {
 		want error
 	}{
 		{"the first", raw, nil},
-		{"the first in a padded envelope", pad(t, raw), wire.ErrStale},
 		{"a second with a forged signature", forged, wire.ErrSignature},
 		{"a second", second, wire.ErrTwice},
 		{"the next", message(r, "agent-a", 1, 2, nil), nil},
@@ -168,16 +167,21 @@ func TestRaiseBoot(t *testing.T) {
 	}
 }
 
-// TestBoardKeepsOneEncoding: fields that a relay adds to an envelope are not forwarded.
-func TestBoardKeepsOneEncoding(t *testing.T) {
-	r := wiretest.NewRoster([]string{"mail"}, "a", "b", "c")
-	b := wire.NewBoard(r, "coordinator-a")
-	raw := message(r, "agent-a", 1, 1, nil)
-	if err := accept(t, b, now, pad(t, raw)); err != nil {
+// A relay needs no key to write an envelope anew. Nodes would take each form for a new message, and retain its padding.
+func TestAMessageHasOneEncoding(t *testing.T) {
+	raw := message(wiretest.NewRoster([]string{"mail"}, "a", "b", "c"), "agent-a", 1, 1, nil)
+	if _, err := wire.Parse(raw); err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(b.Entry("agent-a").Raw, raw) {
-		t.Error("the envelope is kept as the relay wrote it")
+
+	for name, other := range map[string][]byte{
+		"a further field":         pad(t, raw),
+		"a longer form of a key":  slices.Concat(raw[:1], []byte{0x18}, raw[1:]),
+		"fields in another order": slices.Concat(raw[:1], raw[3:], raw[1:3]),
+	} {
+		if _, err := wire.Parse(other); !errors.Is(err, wire.ErrMalformed) {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@
 package wire
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"errors"
 	"fmt"
@@ -100,7 +101,8 @@ func Seal(cluster string, kind Kind, node string, key roster.PrivateKey, body []
 	return Marshal(&Envelope{Kind: kind, Node: node, Body: body, Sig: key.Sign(signatureInput(cluster, kind, node, body))})
 }
 
-// Parse unwraps a message without checking its signature.
+// Parse unwraps a message without checking its signature. It takes only the encoding of Marshal. So the signature
+// covers all of raw, and a relay cannot pad a message, or make an old one look new.
 func Parse(raw []byte) (Envelope, error) {
 	var e Envelope
 	if len(raw) > MaxMessage {
@@ -111,6 +113,9 @@ func Parse(raw []byte) (Envelope, error) {
 	}
 	if len(e.Sig) != ed25519.SignatureSize {
 		return e, fmt.Errorf("%w: signature of %d bytes", ErrMalformed, len(e.Sig))
+	}
+	if !bytes.Equal(Marshal(&e), raw) {
+		return e, fmt.Errorf("%w: bytes outside the signature", ErrMalformed)
 	}
 	return e, nil
 }
