@@ -13,11 +13,8 @@ import (
 	"time"
 
 	"github.com/fxamacker/cbor/v2"
-	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/memberlist"
 )
-
-const maxState = 16 << 20 // most bytes of State in one exchange
 
 // Messages travel compressed, and the SHA-256 of that form identifies them.
 
@@ -36,9 +33,10 @@ func (m *Mesh) Send(msg []byte) {
 // sendToLinked sends a message over all links. memberlist's own broadcasts took 45 s to reach the last
 // of 50 nodes, and four times the bytes.
 func (m *Mesh) sendToLinked(deflated []byte) {
+	packet := append([]byte{userMsg}, deflated...)
 	for _, p := range m.peers {
-		if p.link.Load() != nil {
-			_ = m.ml.SendToAddress(memberlist.Address{Addr: p.addr.String(), Name: p.Name}, deflated) // never fails: see WriteToAddress
+		if l := p.link.Load(); l != nil {
+			m.enqueue(l, frame{linkFrame, p.addr, m.self.addr, packet})
 		}
 	}
 }
@@ -71,8 +69,11 @@ func (m *Mesh) localState() []byte {
 	return deflate(b)
 }
 
-// mergeState receives the messages of another node's localState.
+// mergeState receives the messages of another node's localState. It inflates one state at a time.
 func (m *Mesh) mergeState(b []byte) {
+	m.merging.Lock()
+	defer m.merging.Unlock()
+
 	var msgs [][]byte
 	b, err := inflate(b, maxState)
 	if err == nil {
@@ -172,7 +173,8 @@ func (t transport) DialAddressTimeout(a memberlist.Address, timeout time.Duratio
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err} // after any other error memberlist would not suspect the node
 	}
-	return &checkedStream{Conn: conn, nodes: len(t.m.byAddr)}, conn.SetDeadline(time.Now().Add(timeout))
+	own := &quota{limit: maxState} // memberlist opens few streams at once
+	return &checkedStream{Conn: conn, nodes: len(t.m.byAddr), bytes: own}, conn.SetDeadline(time.Now().Add(timeout))
 }
 
 func (t transport) WriteTo(b []byte, to string) (time.Time, error) {
@@ -192,7 +194,7 @@ type delegate struct{ m *Mesh }
 
 func (d delegate) NodeMeta(int) []byte               { return nil }
 func (d delegate) GetBroadcasts(int, int) [][]byte   { return nil }
-func (d delegate) NotifyMsg(b []byte)                { d.m.receiveMessage(bytes.Clone(b)) }
+func (d delegate) NotifyMsg([]byte)                  {} // readFrames takes these
 func (d delegate) LocalState(bool) []byte            { return d.m.localState() }
 func (d delegate) MergeRemoteState(b []byte, _ bool) { d.m.mergeState(b) }
 
@@ -202,36 +204,4 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 		return errors.New("not in the roster, or not at its address")
 	}
 	return nil
-}
-
-// checkedStream checks the header of a push/pull before memberlist reads it. memberlist allocates
-// memory for as many nodes as the header announces, up to 250 MB.
-type checkedStream struct {
-	net.Conn
-	nodes int // in the roster
-	in    io.Reader
-}
-
-const pushPull = 6 // memberlist's pushPullMsg
-
-func (s *checkedStream) Read(b []byte) (int, error) {
-	if s.in == nil {
-		var head bytes.Buffer
-		r := io.TeeReader(io.LimitReader(s.Conn, 256), &head)
-		var kind [1]byte
-		if _, err := io.ReadFull(r, kind[:]); err != nil {
-			return 0, err
-		}
-		var h struct{ Nodes, UserStateLen int } // of memberlist's pushPullHeader
-		if kind[0] == pushPull {
-			if err := codec.NewDecoder(r, &codec.MsgpackHandle{}).Decode(&h); err != nil {
-				return 0, err
-			}
-		}
-		if h.Nodes > 2*s.nodes || h.UserStateLen > maxState {
-			return 0, errors.New("a push/pull announces too much")
-		}
-		s.in = io.MultiReader(&head, s.Conn)
-	}
-	return s.in.Read(b)
 }
