@@ -31,8 +31,8 @@ type Board struct {
 	self      int
 	entries   []*Entry             // by index in the roster
 	sentTimes map[uint64]time.Time // when this node sent each report of the current boot, by seq
-	boot      uint64
-	raised    time.Time // see RaiseBoot
+	boot, seq uint64               // of its last report
+	raised    time.Time            // see RaiseBoot
 }
 
 // NewBoard returns an empty board for the node named self.
@@ -53,6 +53,7 @@ func (b *Board) RecordSent(now time.Time, boot, seq uint64) {
 		clear(b.sentTimes)
 		b.boot = boot
 	}
+	b.seq = seq
 	b.sentTimes[seq] = now
 	if seq > maxSentTimes {
 		delete(b.sentTimes, seq-maxSentTimes)
@@ -60,21 +61,22 @@ func (b *Board) RecordSent(now time.Time, boot, seq uint64) {
 }
 
 // PutOwn puts a report that this node has just signed on the board, without verifying it. It keeps
-// a report with a higher boot number, for RaiseBoot.
+// a report with a higher number, for RaiseBoot.
 func (b *Board) PutOwn(now time.Time, r Report, raw []byte) {
 	b.RecordSent(now, r.Boot, r.Seq)
-	if old := b.entries[b.self]; old == nil || old.Report.Boot <= r.Boot {
+	if old := b.entries[b.self]; old == nil || !isNewer(head{Boot: old.Report.Boot, Seq: old.Report.Seq}, r) {
 		b.entries[b.self] = &Entry{Node: b.roster.Nodes[b.self], Report: r, Raw: raw, Received: now, body: Marshal(&r), echoed: now}
 	}
 }
 
-// RaiseBoot returns the boot number for this node's next report. If peers know a higher one under its
+// RaiseBoot returns the boot number for this node's next report. If peers know a later report under its
 // key, they would drop its reports, so it continues above that. This happens when clock and journal
 // were set back, or when two processes share a key. Those would outbid each other for ever, so the
 // number rises at most once in Timing.Fresh.
 func (b *Board) RaiseBoot(now time.Time, boot uint64) (next uint64, raised bool) {
 	e := b.entries[b.self]
-	if e == nil || e.Report.Boot <= boot || now.Sub(b.raised) < b.roster.Timing.WithDefaults().Fresh {
+	isOutbid := e != nil && (e.Report.Boot > boot || e.Report.Boot == b.boot && boot == b.boot && e.Report.Seq > b.seq)
+	if !isOutbid || now.Sub(b.raised) < b.roster.Timing.WithDefaults().Fresh {
 		return boot, false
 	}
 	b.raised = now

@@ -167,6 +167,20 @@ func TestRaiseBoot(t *testing.T) {
 	}
 }
 
+// A node that has lost its database, and whose clock is wrong, may start with its last boot number again.
+func TestRaiseBootAfterARepeatedNumber(t *testing.T) {
+	r := wiretest.NewRoster([]string{"mail"}, "a", "b", "c")
+	b := wire.NewBoard(r, "agent-a")
+	if err := accept(t, b, now, message(r, "agent-a", 5, 100, nil)); err != nil {
+		t.Fatal(err)
+	}
+
+	b.PutOwn(now, wire.Report{Boot: 5, Seq: 1}, nil)
+	if boot, raised := b.RaiseBoot(now, 5); boot != 6 || !raised {
+		t.Errorf("boot %d, %v", boot, raised)
+	}
+}
+
 // A relay needs no key to write an envelope anew. Nodes would take each form for a new message, and retain its padding.
 func TestAMessageHasOneEncoding(t *testing.T) {
 	raw := message(wiretest.NewRoster([]string{"mail"}, "a", "b", "c"), "agent-a", 1, 1, nil)
