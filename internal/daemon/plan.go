@@ -129,6 +129,9 @@ func (pl *planner) planAlone(s setup.State) (*plan, error) {
 	}
 
 	if d.File.IsAlone() {
+		if err := pl.host.CheckNeverSigned(s); err != nil {
+			return nil, err
+		}
 		if err := pl.host.CreateKey(&s); err != nil {
 			return nil, err
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"time"
 
@@ -143,6 +144,17 @@ func roleOf(g *config.Region, n roster.Node) roster.Role {
 // ErrNotAlone means that a file has regions, and this host is none of them yet.
 var ErrNotAlone = errors.New("the file has regions, so this host never runs it alone. " +
 	"Run `mailquorum region add`, and then `mailquorum join` with the invitation if this host is new")
+
+// CheckNeverSigned fails if a host without state has signed for a cluster. Alone, it would be a second
+// monitor with the same alert keys, even if its file is an old one without regions.
+func (h Host) CheckNeverSigned(s State) error {
+	applied := h.ConfigPath(AppliedFile)
+	if _, err := os.Lstat(applied); err != nil || !s.Key.IsZero() {
+		return nil
+	}
+	return fmt.Errorf("this host has lost its state, and %s shows that it belongs to several regions: "+
+		"see Lost host in the runbook. If that monitor is gone, delete this file", applied)
+}
 
 // RegionName returns the name of the host's region, or fallback before its first version.
 func (s State) RegionName(fallback string) string {
