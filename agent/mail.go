@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 	"mailquorum/probes/smtp"
@@ -17,9 +18,13 @@ func (a *Agent) SendMail(ctx context.Context, to string, compose func(from strin
 	return SendMail(ctx, a.workingRoutes(time.Now()), to, compose)
 }
 
-// workingRoutes returns the routes whose canaries arrive, if only late. Senders with the fewest routes
-// in trouble come first: an account's mail to itself still arrives while its gateway holds the rest.
-func (a *Agent) workingRoutes(now time.Time) (working []Route) {
+// workingRoutes returns the routes whose canaries arrive, if only late. Before them come those of outside
+// accounts that still accept mail: their canaries fail with the watched domain, and their other mail does not.
+//
+// It then sorts by how many routes of the sender are in trouble, because an account's mail to itself
+// still arrives while its gateway holds the rest.
+func (a *Agent) workingRoutes(now time.Time) []Route {
+	var outside, arriving []Route
 	troubled := map[string]int{} // routes, by sender
 	for _, r := range a.routes {
 		delivery, _, account := a.voter.routeVotes(now, r)
@@ -27,12 +32,18 @@ func (a *Agent) workingRoutes(now time.Time) (working []Route) {
 			troubled[r.Submit.From]++
 		}
 
-		arrives := delivery.Opinion == vote.Up || delivery.Reason == vote.Slow
-		if arrives && account.Reason != vote.OwnAccount {
-			working = append(working, r.Route)
+		path := r.service().Path
+		isAccepted := delivery.Reason.IsDelay() || delivery.Reason == vote.BouncedBack || delivery.Reason == vote.Unreadable
+		switch {
+		case account.Reason == vote.OwnAccount:
+		case path != nil && path.Direction == roster.Inbound && (delivery.Opinion == vote.Up || isAccepted):
+			outside = append(outside, r.Route)
+		case delivery.Opinion == vote.Up || delivery.Reason == vote.Slow:
+			arriving = append(arriving, r.Route)
 		}
 	}
 
+	working := slices.Concat(outside, arriving)
 	slices.SortStableFunc(working, func(x, y Route) int { return cmp.Compare(troubled[x.Submit.From], troubled[y.Submit.From]) })
 	return working
 }
