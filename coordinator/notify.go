@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"mailquorum/coordinator/health"
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
@@ -207,7 +208,7 @@ func (nf *notifier) buildLinks(e notify.Event, onset time.Time, trace string) (o
 // checkNeeded answers the pipeline's third stage. A silence holds a trigger back, so an
 // incident that outlasts the silence pages at its end.
 func (nf *notifier) checkNeeded(e notify.Event) notify.Need {
-	if e.Class == notify.Silence {
+	if e.Class == notify.Silence || health.IsKind(e.Alert.Subject.Kind()) {
 		return notify.Send // its resolve supersedes its trigger
 	}
 	in, ok := nf.Store.Incident(e.Incident)
@@ -255,6 +256,9 @@ func (nf *notifier) receiveReceipt(e wire.Envelope, raw []byte) (forward bool) {
 func (nf *notifier) sendReminders(ctx context.Context) {
 	for _, alert := range nf.announceSilences(time.Now()) {
 		nf.pipeline.SendReminder(ctx, alert)
+	}
+	for _, j := range nf.openTickets() {
+		nf.pipeline.SendReminder(ctx, j.Alert)
 	}
 	for _, in := range nf.Store.Incidents(0) {
 		for _, alert := range pageAlerts(in.Alert, in.Pages) {
@@ -354,6 +358,9 @@ func (nf *notifier) notifyNewDestinations() {
 				nf.pipeline.RequeueUndelivered(j)
 			}
 		}
+	}
+	for _, j := range nf.openTickets() {
+		nf.pipeline.RequeueUndelivered(j)
 	}
 	for _, a := range nf.orphanedAlerts() {
 		nf.Node.Log.Warn("an alert may stay open at a destination that is no longer configured",

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"mailquorum/coordinator/health"
 	"mailquorum/coordinator/incident"
 	"mailquorum/internal/api"
 	"mailquorum/internal/vote"
@@ -29,6 +30,11 @@ func TestRunbookHasASection(t *testing.T) {
 	for _, subject := range []api.Level{api.LevelOutage, api.LevelDegraded, api.LevelAccount, api.LevelRegional, api.LevelBlind, api.LevelRoute, api.LevelChange} {
 		if !strings.Contains(sections[string(subject)], "\nDo") {
 			t.Errorf("no section on %q that says what to do", subject)
+		}
+	}
+	for _, kind := range health.Kinds() {
+		if !strings.Contains(sections[strings.ReplaceAll(string(kind), "-", " ")], "\nDo") {
+			t.Errorf("no section on the ticket %q that says what to do", kind)
 		}
 	}
 	for notice, section := range map[incident.NoticeKind]string{

@@ -85,6 +85,7 @@ type Event struct {
 	Component string         `json:"component,omitempty"` // the service; keep it the same in all revisions
 	Services  []string       `json:"services,omitempty"`  // by which routes match
 	Degraded  []string       `json:"degraded,omitempty"`  // further services of an outage, whose teams get it as a ticket
+	Except    string         `json:"except,omitempty"`    // a destination that does not get this ticket, which is about it
 	Class     string         `json:"class,omitempty"`     // outage, degraded, blind ... or Silence
 	At        time.Time      `json:"at"`                  // when it was decided
 	Votes     api.VoteTable  `json:"votes,omitzero"`      // on the service that is hit worst
@@ -232,7 +233,7 @@ func (r Route) getsPage(e Event) bool {
 
 func (r Route) getsTicket(e Event) bool {
 	switch {
-	case r.Only == nil:
+	case r.Only == nil, r.To.Name() == e.Except:
 		return false
 	case e.isPage():
 		return slices.ContainsFunc(e.Degraded, func(service string) bool { return slices.Contains(r.Only.Tickets, service) })

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -234,6 +235,17 @@ func isTokenURL(s string) bool {
 
 // expiryWarning is how long before its end a credential is warned of, as in dashboards/alerts.yml.
 const expiryWarning = 30 * 24 * time.Hour
+
+// ExpiringSecrets returns the end of each of the account's secrets that is less than 30 days away, by name.
+func (a *NodeAccount) ExpiringSecrets(now time.Time) map[string]time.Time {
+	ends := map[string]time.Time{a.SecretName: a.NotAfter}
+	for _, cert := range a.TLS.Certificates {
+		ends[a.Name+clientCertSuffix] = cert.Leaf.NotAfter
+	}
+
+	maps.DeleteFunc(ends, func(_ string, end time.Time) bool { return end.IsZero() || end.Sub(now) >= expiryWarning })
+	return ends
+}
 
 // ExpiryWarning says when the account's credential expires and what to do. It returns "" if that day
 // is unknown or at least 30 days away.

@@ -19,6 +19,7 @@ import (
 	"mailquorum/internal/secret"
 	"mailquorum/internal/setup"
 	"mailquorum/internal/telemetry"
+	"mailquorum/internal/wire"
 	"mailquorum/probes"
 	"mailquorum/probes/oauth"
 	"mailquorum/probes/reader"
@@ -202,6 +203,20 @@ func (p Prober) tokenSource(a *config.NodeAccount) (*oauth.Source, error) {
 		}
 	}
 	return oauth.New(c)
+}
+
+// expiringCredentials returns the credentials that expire soon, for a report. The earliest comes first.
+func expiringCredentials(n *config.Node) (all []wire.Credential) {
+	for _, a := range n.Accounts {
+		for name, notAfter := range a.ExpiringSecrets(time.Now()) {
+			all = append(all, wire.Credential{Secret: name, NotAfter: notAfter.Unix()})
+		}
+	}
+
+	slices.SortFunc(all, func(a, b wire.Credential) int {
+		return cmp.Or(cmp.Compare(a.NotAfter, b.NotAfter), cmp.Compare(a.Secret, b.Secret))
+	})
+	return all[:min(len(all), wire.MaxExpiring)]
 }
 
 // logExpiries warns once a day of each credential that expires soon, until ctx ends. The warnings of

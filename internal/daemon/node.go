@@ -157,6 +157,7 @@ func (p *process) newNode(a *assembly) (err error) {
 		Bundles: plan.latest, ConfigState: p.configState, ServeOperator: setup.ServeSigner,
 		Dial: p.Network.Dial, ClockOffset: p.Hooks.ClockOffset, Metrics: telemetry.NewMetrics(p.Version), Log: a.log,
 	}
+	cfg.Expiring = func() []wire.Credential { return expiringCredentials(plan.node) }
 	if plan.self.Joining {
 		cfg.Claim = plan.ownKey
 	}

@@ -177,6 +177,10 @@ func (n *Node) sendReports(ctx context.Context) {
 
 func (n *Node) sendReport(now time.Time) {
 	r := wire.Report{Roster: n.Roster.Hash(), Wall: n.WallTime(now).UnixMilli(), Unjournaled: n.isUnwritable(), Config: n.ConfigState(), Claim: n.Claim}
+	r.Unlinked = n.listUnlinked()
+	if n.Expiring != nil {
+		r.Expiring = n.Expiring()
+	}
 	for _, j := range n.jobs {
 		if j.FillReport != nil {
 			j.FillReport(now, &r)

@@ -46,6 +46,8 @@ type Config struct {
 	Bundles *bundle.Latest
 	// ConfigState returns what each report says about the configuration. Nil: nothing.
 	ConfigState func() wire.Config
+	// Expiring returns the credentials that each report warns of. Nil: none.
+	Expiring func() []wire.Credential
 	// ServeOperator serves a connection from the signer of the bundles. Nil: there is none.
 	ServeOperator func(*Node, net.Conn)
 

@@ -81,7 +81,7 @@ func (c *cluster) startNode(t *testing.T, name string) {
 	h := must(history.Open(filepath.Join(dir, "history.db"), n.Log))
 	pd := must(pagerduty.New(pagerduty.Config{RoutingKey: secret.New(strings.Repeat("k", 32)), Transport: &c.pager}))
 	c.coordinators = append(c.coordinators, must(coordinator.New(coordinator.Config{Node: n, Store: store.NewInMemory(), History: h,
-		Pages: []notify.Route{{To: pd}}})))
+		Pages: []notify.Route{{To: pd, Only: &notify.Selection{Pages: []string{"mail"}}}}})))
 
 	done := make(chan error)
 	go func() { done <- n.Run(t.Context()) }()

@@ -170,6 +170,17 @@ func (n *Node) Peers(now time.Time) []Peer {
 	return peers
 }
 
+// listUnlinked returns the value of wire.Report.Unlinked.
+func (n *Node) listUnlinked() (indexes []uint16) {
+	for _, l := range n.mesh.Load().LinkStates() {
+		i := n.Roster.NodeIndex(l.Name)
+		if p := n.Roster.Nodes[i]; !l.Up && p.Address != "" && n.isSettledPeer(p) {
+			indexes = append(indexes, uint16(i))
+		}
+	}
+	return indexes
+}
+
 // WallTime returns t as this node's wall clock shows it: see Config.ClockOffset.
 func (n *Node) WallTime(t time.Time) time.Time {
 	if n.ClockOffset == nil {

@@ -47,6 +47,27 @@ type Report struct {
 	Config      Config   `cbor:"9,keyasint,omitzero"`
 	Changes     []Change `cbor:"11,keyasint,omitempty"` // see AddChange
 	Claim       []byte   `cbor:"10,keyasint,omitempty"` // a joining node's own public key, to replace that of its invitation
+
+	Unlinked []uint16     `cbor:"12,keyasint,omitempty"` // the listening nodes to which it has no link, as indexes into Roster.Nodes
+	Expiring []Credential `cbor:"13,keyasint,omitempty"` // see ExpiringCredentials
+}
+
+// Credential is a secret of an agent that expires soon, or has expired.
+type Credential struct {
+	Secret   string `cbor:"1,keyasint"` // its name
+	NotAfter int64  `cbor:"2,keyasint"` // Unix seconds
+}
+
+// MaxExpiring bounds Report.Expiring, because certificates carry whole reports.
+const MaxExpiring = 4
+
+// ExpiringCredentials returns Expiring so that it is safe to show.
+func (r Report) ExpiringCredentials() (out []Credential) {
+	for _, c := range r.Expiring[:min(len(r.Expiring), MaxExpiring)] {
+		c.Secret = clip(c.Secret, 2*roster.MaxName+1) // ACCOUNT.REGION
+		out = append(out, c)
+	}
+	return out
 }
 
 // Config says which version of the configuration a node runs.

@@ -51,6 +51,11 @@ func (ca *CA) Leaf(names ...string) (tls.Certificate, error) {
 	return ca.issueLeaf(time.Now().Add(-time.Hour), time.Now().Add(year), names)
 }
 
+// LeafUntil is Leaf with an end of the caller's choice.
+func (ca *CA) LeafUntil(notAfter time.Time, names ...string) (tls.Certificate, error) {
+	return ca.issueLeaf(time.Now().Add(-time.Hour), notAfter, names)
+}
+
 // Expired issues a certificate that expired an hour ago.
 func (ca *CA) Expired(names ...string) (tls.Certificate, error) {
 	return ca.issueLeaf(time.Now().Add(-year), time.Now().Add(-time.Hour), names)

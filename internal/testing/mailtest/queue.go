@@ -23,6 +23,7 @@ type Delivery struct {
 	UID       uint32
 	QueueID   string // empty for Put
 	MessageID string // with its angle brackets
+	Subject   string // as it stands in the header
 }
 
 // message is a message received by SMTP.
@@ -185,6 +186,7 @@ func (p *Provider) put(a *account, folder string, raw []byte, id string, at time
 	d := Delivery{At: at, User: a.name, Folder: folder, UID: uint32(data.UID), QueueID: id}
 	if msg, err := mail.ReadMessage(bytes.NewReader(raw)); err == nil {
 		d.MessageID = msg.Header.Get("Message-ID")
+		d.Subject = msg.Header.Get("Subject")
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,0 +1,151 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
+)
+
+const (
+	openAfter    = 5 * time.Minute // a cause must last this long; the texts say so
+	resolveAfter = time.Minute     // and then be over for this long
+
+	// A failed notification is an event, not a state. It is a cause for newsFor, and its ticket
+	// stays open for remindFor, so that somebody sees it in the morning.
+	newsFor   = time.Hour
+	remindFor = 24 * time.Hour
+)
+
+// Ticket is an alert about the monitor, as the outbox and the receipts show it.
+type Ticket struct {
+	Alert    api.AlertID
+	Opened   time.Time // when this coordinator first knew of it
+	Resolved time.Time // when it first knew of a resolve; zero: never
+
+	HasTrigger, HasResolve bool // in its own outbox
+}
+
+func (t Ticket) isOpen() bool { return t.Resolved.IsZero() }
+
+// ListTickets returns the tickets that an outbox and its receipts know of, sorted by alert.
+func ListTickets(jobs []store.Job, receipts []store.Receipt) []Ticket {
+	byAlert := map[api.AlertID]Ticket{}
+	note := func(id store.JobID, at time.Time, isOwn bool) {
+		if !IsKind(id.Alert.Subject.Kind()) {
+			return
+		}
+
+		t := byAlert[id.Alert]
+		t.Alert = id.Alert
+		t.Opened = earliest(t.Opened, at)
+		if id.Action == store.Resolve {
+			t.Resolved = earliest(t.Resolved, at)
+		}
+		t.HasTrigger = t.HasTrigger || isOwn && id.Action == store.Trigger
+		t.HasResolve = t.HasResolve || isOwn && id.Action == store.Resolve
+		byAlert[id.Alert] = t
+	}
+
+	for _, j := range jobs {
+		note(j.JobID, j.Created, true)
+	}
+	for _, r := range receipts {
+		note(r.JobID, r.Seen, false)
+	}
+	return slices.SortedFunc(maps.Values(byAlert), func(a, b Ticket) int { return a.Alert.Compare(b.Alert) })
+}
+
+// earliest returns t, unless known is set and earlier.
+func earliest(known, t time.Time) time.Time {
+	if !known.IsZero() && known.Before(t) {
+		return known
+	}
+	return t
+}
+
+// Change opens or resolves a ticket.
+type Change struct {
+	Action   store.Action
+	Alert    api.AlertID
+	At       time.Time // when it was decided, here or by another coordinator
+	Text     string
+	Incident api.Incident // of a missed outage that is opened
+}
+
+// Tracker times the causes. The zero value is ready. Its timers begin anew with each start, and all
+// else is in the outbox. It is not safe for concurrent use.
+type Tracker struct {
+	wrongSince map[api.Subject]time.Time // of causes without an open ticket
+	overSince  map[api.AlertID]time.Time // of open tickets without a cause
+}
+
+// Step returns the changes that the caller must put into its outbox before the next step.
+func (tr *Tracker) Step(now time.Time, v View, tickets []Ticket) []Change {
+	found := v.findCauses(now, tickets)
+	return append(tr.followTickets(now, found, tickets), tr.openTickets(now, v.Roster.Cluster, found, tickets)...)
+}
+
+// followTickets resolves tickets, and takes over what other coordinators have decided. So a ticket
+// reaches each destination and ends, even if the coordinator that began it is gone.
+func (tr *Tracker) followTickets(now time.Time, found causes, tickets []Ticket) (changes []Change) {
+	overSince := map[api.AlertID]time.Time{}
+	for _, t := range tickets {
+		subject := t.Alert.Subject
+		c, mayLast := found[subject]
+		resolve := Change{Action: store.Resolve, Alert: t.Alert, At: now, Text: fmt.Sprintf(endings[subject.Kind()], subject.Provider())}
+
+		switch {
+		case !t.isOpen() && t.HasTrigger && !t.HasResolve:
+			resolve.At = t.Resolved
+			changes = append(changes, resolve)
+		case !t.isOpen():
+		case c.text != "" && !t.HasTrigger:
+			changes = append(changes, Change{Action: store.Trigger, Alert: t.Alert, At: t.Opened, Text: c.text, Incident: c.incident})
+		case !mayLast:
+			overSince[t.Alert] = earliest(tr.overSince[t.Alert], now)
+			if now.Sub(overSince[t.Alert]) >= resolveAfter {
+				changes = append(changes, resolve)
+			}
+		}
+	}
+	tr.overSince = overSince
+	return changes
+}
+
+// openTickets opens a ticket for each cause that has lasted without one.
+func (tr *Tracker) openTickets(now time.Time, cluster string, found causes, tickets []Ticket) (changes []Change) {
+	hasTicket := map[api.Subject]bool{}
+	lastEpoch := map[api.Subject]uint64{}
+	for _, t := range tickets {
+		subject := t.Alert.Subject
+		hasTicket[subject] = hasTicket[subject] || t.isOpen()
+		lastEpoch[subject] = max(lastEpoch[subject], t.Alert.Epoch)
+	}
+
+	wrongSince := map[api.Subject]time.Time{}
+	for _, subject := range slices.Sorted(maps.Keys(found)) {
+		c := found[subject]
+		if c.text == "" || hasTicket[subject] {
+			continue
+		}
+
+		wrongSince[subject] = earliest(tr.wrongSince[subject], now)
+		if now.Sub(wrongSince[subject]) >= openAfter {
+			alert := api.AlertID{Cluster: cluster, Subject: subject, Epoch: nextEpoch(now, lastEpoch[subject])}
+			changes = append(changes, Change{Action: store.Trigger, Alert: alert, At: now, Text: c.text, Incident: c.incident})
+		}
+	}
+	tr.wrongSince = wrongSince
+	return changes
+}
+
+// nextEpoch numbers a subject's tickets by the day in UTC: 20270306001 is the first of 6 March 2027.
+// The outbox remembers a day, so coordinators derive the same key without a vote.
+func nextEpoch(now time.Time, last uint64) uint64 {
+	year, month, day := now.UTC().Date()
+	return max(last, uint64(year*10000+int(month)*100+day)*1000) + 1
+}

@@ -1,0 +1,85 @@
+package coordinator
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"mailquorum/coordinator/health"
+	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/store"
+)
+
+// keepOpen is the Job.KeepUntil of an open ticket. It has no incident that would keep it in the outbox.
+var keepOpen = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// watchHealth opens and resolves the tickets about the monitor itself, until ctx ends.
+func (nf *notifier) watchHealth(ctx context.Context) {
+	var tracker health.Tracker
+	runEvery(ctx, 2*nf.Node.Timing.Report, func(context.Context) {
+		now := time.Now()
+		view := health.View{Self: nf.Node.Name, Roster: nf.Node.Roster, Receipts: nf.Store.AllReceipts(), Incidents: nf.Store.Incidents(incidentsShown)}
+		for _, p := range nf.Node.Peers(now) {
+			view.Nodes = append(view.Nodes, health.Node{Node: p.Node, Report: p.Report, Fresh: p.Fresh, LinkError: p.LinkError})
+		}
+
+		for _, change := range tracker.Step(now, view, health.ListTickets(nf.Store.ListJobs(true), view.Receipts)) {
+			nf.commitTicket(change)
+		}
+	})
+}
+
+// commitTicket puts a change into the outbox. It does so without a destination too, which may be added later.
+func (nf *notifier) commitTicket(c health.Change) {
+	e := nf.ticketEvent(c)
+	nf.Node.Log.Warn("ticket", "action", string(c.Action), "key", c.Alert.Key(), "text", c.Text)
+
+	trigger := notify.TriggerJob(c.At, e)
+	if c.Action == store.Trigger {
+		trigger.KeepUntil = keepOpen
+		nf.addJobs(trigger)
+		return
+	}
+	nf.addJobs(nf.pipeline.Jobs(e)...)
+	nf.Store.UpdateJob(trigger.JobID, func(j *store.Job) { j.KeepUntil = time.Time{} })
+}
+
+// ticketEvent builds the notification. It concerns all services, unless it is about an incident.
+func (nf *notifier) ticketEvent(c health.Change) notify.Event {
+	kind := c.Alert.Subject.Kind()
+	e := notify.Event{
+		Action: c.Action, Alert: c.Alert, At: c.At, Summary: c.Text, Severity: notify.Warning, Class: string(kind),
+		Source: nf.Node.Roster.Cluster, Services: c.Incident.Services,
+		Details: map[string]any{"decided_by": nf.Node.Name, "runbook": "deploy/RUNBOOK.md#" + string(kind)},
+	}
+	if e.Services == nil {
+		for _, s := range nf.Node.Roster.Services {
+			e.Services = append(e.Services, s.Name)
+		}
+	}
+	if kind == health.Refusal {
+		e.Except = c.Alert.Subject.Provider()
+	}
+
+	if nf.URL != "" {
+		status := notify.Link{Kind: "status", Text: "Status page", Href: strings.TrimSuffix(nf.URL, "/") + "/"}
+		if c.Incident.ID != "" {
+			status.Href += "incidents/" + c.Incident.ID
+		}
+		e.Links = append(e.Links, status)
+	}
+	if nf.Links.Runbook != "" {
+		e.Links = append(e.Links, notify.Link{Kind: "runbook", Text: "Runbook", Href: nf.Links.Runbook + "#" + e.Class})
+	}
+	return e
+}
+
+// openTickets returns the triggers of the open tickets about the monitor.
+func (nf *notifier) openTickets() (triggers []store.Job) {
+	for _, j := range nf.Store.ListJobs(true) {
+		if j.KeepUntil.Equal(keepOpen) {
+			triggers = append(triggers, j)
+		}
+	}
+	return triggers
+}
