@@ -160,11 +160,12 @@ func findAccessFaults(h thisHost, d *setup.Draft) (faults []string) {
 		return mode&permission == 0 && (file.Gid != service.Gid || mode&(permission<<3) == 0)
 	}
 
+	// The daemon chooses these names, so none of them enters a command.
 	state, _ := filepath.Glob(h.StatePath("*"))
 	for _, path := range state {
 		var file syscall.Stat_t
 		if syscall.Lstat(path, &file) == nil && file.Uid != service.Uid && filepath.Base(path) != "lost+found" {
-			faults = append(faults, fmt.Sprintf("the service does not own %s: chown -h %d:%d %[1]s", path, service.Uid, service.Gid))
+			faults = append(faults, fmt.Sprintf("the service does not own %q: chown -hR %d:%d %s", path, service.Uid, service.Gid, h.State))
 		}
 	}
 

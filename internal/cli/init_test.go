@@ -114,7 +114,8 @@ func TestRootLeavesFilesThatTheServiceCanUse(t *testing.T) {
 	}
 
 	h.write("eu/state/agent.db", "")
-	h.want(exitFailure, "config check", "does not own eu/state/agent.db")
+	h.want(exitFailure, "config check", `does not own "eu/state/agent.db": chown -hR`)
+	h.want(exitConfig, "run", "not as root")
 }
 
 func TestASetupOfRelease01GetsOneError(t *testing.T) {

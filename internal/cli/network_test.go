@@ -93,3 +93,32 @@ alerts: {page: [pager, slack, teams, hook, guarded, hosted]}
 		t.Errorf("%q", got)
 	}
 }
+
+// A web page can point its own name at 127.0.0.1, and would then read the incidents in the operator's browser.
+func TestTheServerRefusesForeignHostNames(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.edit("http: {", "http: {url: 'https://ops.example.com/', ")
+	h.start()
+	h.await("status", "eu")
+
+	for host, want := range map[string]int{
+		h.listen: http.StatusOK, "localhost:9310": http.StatusOK, "[::1]:9310": http.StatusOK, "OPS.example.com.": http.StatusOK,
+		"evil.example:9310": http.StatusMisdirectedRequest, "ops.example.com.evil.example": http.StatusMisdirectedRequest,
+		"127.0.0.1.evil.example": http.StatusMisdirectedRequest,
+	} {
+		for _, path := range []string{"/", "/api/v1/status", "/metrics", "/hooks/../api/v1/status"} {
+			r, err := http.NewRequest(http.MethodGet, "http://"+h.listen+path, nil)
+			h.must(err)
+			r.Host = host
+			r.Close = true
+
+			answer, err := http.DefaultClient.Do(r)
+			h.must(err)
+			answer.Body.Close()
+			if answer.StatusCode != want {
+				t.Errorf("%s%s: %s", host, path, answer.Status)
+			}
+		}
+	}
+}

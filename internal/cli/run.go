@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
@@ -37,6 +38,9 @@ longer lists this host, or another release wrote the state.`,
 				return err
 			}
 			host := setup.NewHost(file)
+			if err := checkNotRootInState(host); err != nil {
+				return exitError{exitConfig, err}
+			}
 			if err := joinForRun(host, invitation); err != nil {
 				return exitError{exitConfig, err}
 			}
@@ -58,6 +62,16 @@ longer lists this host, or another release wrote the state.`,
 	cmd.Flags().StringVar(&invitation, "join", "", "join with this invitation `FILE` first, unless this host has already")
 	cmd.Flags().StringVar(&region, "region", "", "`NAME` of a host that is alone, at its first start; default: the host's name")
 	return cmd
+}
+
+// checkNotRootInState keeps root from running in another user's state. SQLite would follow that user's links, and
+// leave files that the service cannot open.
+func checkNotRootInState(host setup.Host) error {
+	var state syscall.Stat_t
+	if os.Geteuid() != 0 || syscall.Stat(host.State, &state) != nil || state.Uid == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s belongs to the user %d: start the service, or run this as that user and not as root", host.State, state.Uid)
 }
 
 // joinForRun joins with the invitation in a file, unless that is "". A host that has joined no longer needs the file.

@@ -8,12 +8,15 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
+	"os"
 	"slices"
 	"sync"
 	"time"
 
 	"mailquorum/agent/journal"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/config"
 	"mailquorum/internal/node"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/setup"
@@ -139,7 +142,7 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 	if err != nil {
 		return fmt.Errorf("listening for HTTP: %w", err)
 	}
-	a.cleanups = append(a.cleanups, node.StartHTTP(l, a.mux, a.log))
+	a.cleanups = append(a.cleanups, node.StartHTTP(l, checkHost(a.mux, a.plan.node, l.Addr()), a.log))
 
 	if address := a.plan.node.File.HTTP.PublicListen; address != "" && a.public != nil {
 		if l, err = p.Network.listen(address); err != nil {
@@ -148,6 +151,23 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 		a.cleanups = append(a.cleanups, node.StartHTTP(l, a.public, a.log.With("view", "public")))
 	}
 	return nil
+}
+
+// checkHost lets only the names in the file, and the machine's own, reach the server at a listener's address.
+func checkHost(h http.Handler, n *config.Node, listener net.Addr) http.Handler {
+	own, _ := os.Hostname()
+	hosts := []string{own}
+	for _, address := range []string{n.URL, n.File.HTTP.PublicURL, "//" + n.Region.Listen, "//" + n.Region.Address} {
+		if u, err := url.Parse(address); err == nil {
+			hosts = append(hosts, u.Hostname())
+		}
+	}
+
+	exempt := []string{"/hooks/"} // their requests are signed
+	if tcp, ok := listener.(*net.TCPAddr); ok && !tcp.IP.IsLoopback() {
+		exempt = append(exempt, "/metrics", "/-/healthy", "/-/ready") // Prometheus may know the host by any name
+	}
+	return node.CheckHost(h, hosts, exempt)
 }
 
 func (p *process) newNode(a *assembly) (err error) {

@@ -7,7 +7,11 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
+	"net/url"
+	"path"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,6 +37,24 @@ func StartHTTP(l net.Listener, h http.Handler, log *slog.Logger) (stop func()) {
 		}
 		<-done
 	}
+}
+
+// CheckHost refuses a request for another host than these. Otherwise any web page that a browser on this machine opens
+// could point its own name here, and read the answers (DNS rebinding). IP addresses and names without a dot pass,
+// because no outsider controls them. Paths that begin with one of exempt pass too.
+func CheckHost(h http.Handler, hosts, exempt []string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		host := (&url.URL{Host: r.Host}).Hostname()
+		_, notIP := netip.ParseAddr(host)
+		isKnown := slices.ContainsFunc(hosts, func(known string) bool { return strings.EqualFold(known, strings.TrimSuffix(host, ".")) })
+		isExempt := slices.ContainsFunc(exempt, func(prefix string) bool { return strings.HasPrefix(path.Clean(r.URL.Path), prefix) })
+
+		if notIP == nil || !strings.Contains(host, ".") || isKnown || isExempt {
+			h.ServeHTTP(w, r)
+			return
+		}
+		http.Error(w, "mailquorum does not know this host name: use its IP address, or set http.url", http.StatusMisdirectedRequest)
+	})
 }
 
 // HandleHealth adds /metrics, /-/healthy (the jobs' main loops run) and /-/ready (the node has a job,

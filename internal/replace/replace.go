@@ -3,6 +3,7 @@
 package replace
 
 import (
+	"crypto/rand"
 	"errors"
 	"os"
 	"path/filepath"
@@ -12,16 +13,29 @@ import (
 // File atomically creates or replaces a state file, with mode 0600. The file belongs to the owner
 // of its directory, so that a command run by root does not lock the daemon out of its state.
 func File(path string, content []byte) error {
-	dir, err := os.Stat(filepath.Dir(path))
+	dir, err := os.OpenRoot(filepath.Dir(path))
 	if err != nil {
 		return err
 	}
-	return writeAndRename(path, content, func(f *os.File) error {
-		if owner, ok := dir.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 && owner.Uid != 0 {
-			return f.Chown(int(owner.Uid), int(owner.Gid))
-		}
-		return nil
-	})
+	defer dir.Close()
+	return FileIn(dir, filepath.Base(path), content)
+}
+
+// FileIn is File for a name in an open directory.
+func FileIn(dir *os.Root, name string, content []byte) error {
+	return writeAndRename(dir, name, content, func(f *os.File) error { return GiveToOwner(dir, f) })
+}
+
+// GiveToOwner gives a file that root has just created to the owner of its directory.
+func GiveToOwner(dir *os.Root, f *os.File) error {
+	info, err := dir.Stat(".")
+	if err != nil {
+		return err
+	}
+	if owner, ok := info.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 && owner.Uid != 0 {
+		return f.Chown(int(owner.Uid), int(owner.Gid))
+	}
+	return nil
 }
 
 // Setting atomically creates or replaces a configuration file or a secret beside it. In a setgid
@@ -31,7 +45,13 @@ func Setting(path string, content []byte) error {
 	if dir, err := os.Stat(filepath.Dir(path)); err != nil || dir.Mode()&(os.ModeSetgid|0o020) != os.ModeSetgid {
 		return File(path, content)
 	}
-	return writeAndRename(path, content, func(f *os.File) error { return f.Chmod(0o640) })
+
+	dir, err := os.OpenRoot(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return writeAndRename(dir, filepath.Base(path), content, func(f *os.File) error { return f.Chmod(0o640) })
 }
 
 // SettingDir creates a directory for settings, unless it exists. Below a setgid directory, the group can
@@ -60,27 +80,29 @@ func Create(path string, content []byte) error {
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
-	return syncParent(path)
+	return syncDir(os.Open(filepath.Dir(path)))
 }
 
-func writeAndRename(path string, content []byte, setAccess func(*os.File) error) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "new-*") // mode 0600
+func writeAndRename(dir *os.Root, name string, content []byte, setAccess func(*os.File) error) error {
+	temporary := "new-" + rand.Text()
+	f, err := dir.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name()) // does nothing after the rename
+	defer dir.Remove(temporary) // does nothing after the rename
+
 	_, err = f.Write(content)
 	if err := errors.Join(err, setAccess(f), f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	if err := os.Rename(f.Name(), path); err != nil {
+	if err := dir.Rename(temporary, name); err != nil {
 		return err
 	}
-	return syncParent(path)
+	return syncDir(dir.Open("."))
 }
 
-func syncParent(path string) error {
-	dir, err := os.Open(filepath.Dir(path))
+// syncDir takes the results of opening a directory.
+func syncDir(dir *os.File, err error) error {
 	if err != nil {
 		return err
 	}

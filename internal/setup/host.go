@@ -141,16 +141,34 @@ func (h Host) readState(name string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, 1<<20))
 }
 
+// writeState replaces a file of the state directory. Like OpenState, it follows no link that leaves it.
 func (h Host) writeState(name string, content []byte) error {
-	path := h.StatePath(name)
-	err := os.MkdirAll(filepath.Dir(path), 0o700)
+	dir, err := h.makeStateDir(filepath.Dir(name))
 	if err == nil {
-		err = replace.File(path, content)
+		defer dir.Close()
+		err = replace.FileIn(dir, filepath.Base(name), content)
 	}
 	if err != nil {
-		return fmt.Errorf("writing %s: %w", path, err)
+		return fmt.Errorf("writing %s: %w", h.StatePath(name), err)
 	}
 	return nil
+}
+
+// makeStateDir opens the state directory (".") or one in it, and creates it if necessary.
+func (h Host) makeStateDir(name string) (*os.Root, error) {
+	if err := os.MkdirAll(h.State, 0o700); err != nil {
+		return nil, err
+	}
+	root, err := os.OpenRoot(h.State)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+
+	if err := root.MkdirAll(name, 0o700); err != nil {
+		return nil, err
+	}
+	return root.OpenRoot(name)
 }
 
 // State is what a host remembers. Each field is zero until it exists.

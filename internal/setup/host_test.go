@@ -32,6 +32,11 @@ func TestNoLinkLeadsOutOfTheState(t *testing.T) {
 	if err := h.RequestReload(); err != nil || string(must(os.ReadFile(h.ConfigPath(SigningKeyFile)))) != signingKey {
 		t.Errorf("the signing key is overwritten: %v", err)
 	}
+
+	must(0, os.Symlink("..", h.StatePath(boundDir)))
+	if err := h.writeState(bindingFile("planted"), nil); err == nil {
+		t.Error("a file is written through a link to a directory")
+	}
 }
 
 func TestAPipeInTheStateDoesNotBlock(t *testing.T) {
