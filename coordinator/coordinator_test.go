@@ -313,9 +313,9 @@ func TestARunningCoordinatorTellsAndRemindsANewDestination(t *testing.T) {
 		c.cfg.Pages = nil
 		reloadRoutes(t, c)
 		n := notice(c, incident.NoticeOpened, time.Now())
-		n.Subject = api.NewSubject(api.SubjectBlind, "provider")
+		n.Subject = api.NewSubject(api.SubjectRegional, "provider")
 		n.Alert.Subject = n.Subject
-		n.Class = api.LevelBlind
+		n.Class = api.LevelRegional
 		c.decider.commitNotices([]incident.Notice{n}, nil)
 
 		to := &forgetful{}

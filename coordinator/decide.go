@@ -14,7 +14,6 @@ import (
 	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )
 
@@ -26,6 +25,7 @@ type decider struct {
 	settled  time.Time            // it only listens until then
 	reported chan struct{}        // capacity 1: a report has arrived
 	records  chan incident.Record // verified records from other nodes
+	skipped  chan api.AlertID     // alerts that other coordinators have abandoned
 
 	// mu guards the providers' fields, states and unsteady. It is never held during I/O.
 	mu        sync.Mutex
@@ -49,6 +49,7 @@ func newDecider(cfg *Config) (*decider, error) {
 		Config:    cfg,
 		settled:   time.Now().Add(cfg.Node.Timing.Settle),
 		reported:  make(chan struct{}, 1),
+		skipped:   make(chan api.AlertID, 16),
 		providers: map[string]*provider{},
 		unsteady:  map[string]bool{},
 		states:    newServiceStates(cfg.Store, cfg.Node.Timing.Blind),
@@ -80,6 +81,9 @@ func (d *decider) run(ctx context.Context) {
 			return
 		case rec := <-d.records:
 			d.mergeRecord(time.Now(), rec)
+			continue
+		case alert := <-d.skipped:
+			d.mergeAlert(alert)
 			continue
 		case <-tick.C:
 		case <-d.reported:
@@ -231,6 +235,15 @@ func (d *decider) mergeRecord(now time.Time, rec incident.Record) {
 	})
 }
 
+func (d *decider) mergeAlert(alert api.AlertID) {
+	if p := d.providers[alert.Subject.Provider()]; p != nil {
+		d.advanceMachine(p.machine, func() []incident.Notice {
+			p.machine.SkipAlert(alert)
+			return nil
+		})
+	}
+}
+
 // publishRecord signs and sends a record, and retains it for nodes that are away.
 func (d *decider) publishRecord(rec incident.Record) {
 	raw := d.Node.Seal(wire.KindIncident, wire.Marshal(&rec))
@@ -267,6 +280,14 @@ func (d *decider) deliveryVerdict(s roster.Service) verdict.Verdict {
 	return v
 }
 
+// skipAlert is incident.Machine.SkipAlert, in the loop.
+func (d *decider) skipAlert(alert api.AlertID) {
+	select {
+	case d.skipped <- alert:
+	default: // the next sweep repeats it
+	}
+}
+
 // checkAlert decides whether an action on one of an incident's alerts is still true. For incidents
 // with certificates, a trigger needs a quorum of regions with an opinion. A resolve needs a quorum
 // that has learned of the close.
@@ -278,9 +299,13 @@ func (d *decider) checkAlert(in api.Incident, action store.Action, alert api.Ale
 	switch {
 	case action == store.Trigger && (!in.Closed.IsZero() || in.Epoch > alert.Epoch):
 		return notify.Drop
-	case p != nil && action == store.Trigger && in.Subject.Kind() == api.SubjectBlind && !d.isMonitorBlind(p.machine, in.Services):
+	case p == nil:
+		return notify.Send
+	case action == store.Trigger && in.Level == api.LevelBlind && !isStillBlind(p.machine, in):
 		return notify.Hold
-	case p == nil || !in.IsDelivery():
+	case action == store.Resolve && in.Subject.Kind() == api.SubjectUnconfirmed && p.machine.HasUnconfirmedAlert():
+		return notify.Drop // the next alert has the same key
+	case !in.IsDelivery():
 		return notify.Send
 	case action == store.Resolve && alert.Epoch <= p.machine.Base():
 		return notify.Send // the regions have forgotten its epoch
@@ -302,20 +327,10 @@ func (d *decider) checkAlert(in api.Incident, action store.Action, alert api.Ale
 	return notify.Hold
 }
 
-// isMonitorBlind reports whether a blind page about some services is still true. A coordinator whose own
-// network has failed leaves it to the others. Otherwise it would page as soon as its network is back.
-func (d *decider) isMonitorBlind(m *incident.Machine, services []string) bool {
-	hasPeers := len(d.Node.Roster.Coordinators()) > 1
-	for _, service := range services {
-		v, _ := m.Verdicts(service)
-		isCutOff := hasPeers && v.CanTell()+v.Silent >= v.Q && slices.ContainsFunc(v.Ballots, d.isOwnNetworkDown)
-		if v.N == 0 || m.IsBlind(service) && !isCutOff {
-			return true
-		}
+// isStillBlind reports whether the page of a blind or unconfirmed incident is still true.
+func isStillBlind(m *incident.Machine, in api.Incident) bool {
+	if in.Subject.Kind() == api.SubjectUnconfirmed {
+		return slices.ContainsFunc(in.Services, m.IsUnconfirmed)
 	}
-	return len(services) == 0
-}
-
-func (d *decider) isOwnNetworkDown(b verdict.Ballot) bool {
-	return b.Region.Name == d.Node.Self.Region && b.Fresh && b.Vote.Opinion == vote.Abstain && b.Vote.Reason == vote.ControlFails
+	return slices.ContainsFunc(in.Services, m.IsBlind)
 }

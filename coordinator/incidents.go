@@ -78,7 +78,7 @@ func namedParties(n incident.Notice) (parties []roster.Party) {
 // TimelineEvents returns the lines that a notice adds to its incident's timeline.
 func TimelineEvents(n incident.Notice) []api.Event {
 	e := api.Event{At: n.When(), What: api.EventKind(n.Kind), Text: n.Text, Epoch: n.Epoch}
-	if noticeActions[n.Kind] == store.Trigger {
+	if noticeAction(n) == store.Trigger {
 		e.Revision = n.Revision
 	}
 	if n.Kind != incident.NoticeOpened && n.Kind != incident.NoticeClosed {
@@ -90,13 +90,19 @@ func TimelineEvents(n incident.Notice) []api.Event {
 // alertNotice rebuilds the notice that last changed an open incident's alert.
 func alertNotice(in api.Incident) incident.Notice {
 	n := incident.Notice{
-		Kind: incident.NoticeOpened, Subject: in.Subject, Alert: in.Alert, Epoch: in.Epoch,
+		Kind: incident.NoticeOpened, Early: in.Pages == 0, Subject: in.Subject, Alert: in.Alert, Epoch: in.Epoch,
 		Class: in.Level, Services: in.Services, Scope: in.Scope, Onset: in.Onset, Votes: in.Votes,
 	}
 	for _, e := range in.Timeline {
-		if e.Revision != "" {
-			n.At, n.Text, n.Revision = e.At, e.Text, e.Revision
+		if e.Revision != "" && e.Epoch == in.Epoch {
+			n.Early = false
+			n.At = e.At
+			n.Text = e.Text
+			n.Revision = e.Revision
 		}
+	}
+	if in.IsDelivery() && in.Pages == 0 { // an outage is too short so far
+		n.Class = api.LevelDegraded
 	}
 	return n
 }

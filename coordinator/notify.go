@@ -45,20 +45,23 @@ func newNotifier(cfg *Config, check alertCheck, traces *failedTraces) (nf *notif
 	return nf, err
 }
 
-// noticeActions lists the notices that cause a notification. The others only extend the timeline.
-var noticeActions = map[incident.NoticeKind]store.Action{
-	incident.NoticeOpened:   store.Trigger,
-	incident.NoticeReturned: store.Trigger,
-	incident.NoticeJoined:   store.Trigger,
-	incident.NoticeNamed:    store.Trigger,
-	incident.NoticeRaised:   store.Trigger,
-	incident.NoticeLowered:  store.Trigger,
-	incident.NoticeClosed:   store.Resolve,
+// noticeAction returns the effect of a notice on its alert, or "" if it only extends the timeline.
+func noticeAction(n incident.Notice) store.Action {
+	switch n.Kind {
+	case incident.NoticeClosed:
+		return store.Resolve
+	case incident.NoticeScope, incident.NoticeRecovering, incident.NoticeReopened:
+		return ""
+	}
+	if n.Early {
+		return ""
+	}
+	return store.Trigger
 }
 
 // noticeJobs returns the outbox rows for a notice, if any.
 func (nf *notifier) noticeJobs(n incident.Notice) []store.Job {
-	if noticeActions[n.Kind] == "" {
+	if noticeAction(n) == "" {
 		return nil
 	}
 
@@ -100,7 +103,7 @@ func pageAlerts(first api.AlertID, pages int) (out []api.AlertID) {
 // noticeEvent builds the notification for a notice.
 func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 	e := notify.Event{
-		Action: noticeActions[n.Kind], Alert: n.Alert, Revision: n.Revision, Incident: api.IncidentID(n.Subject, n.Epoch), At: n.At,
+		Action: noticeAction(n), Alert: n.Alert, Revision: n.Revision, Incident: api.IncidentID(n.Subject, n.Epoch), At: n.At,
 		Summary: n.Text, Class: string(n.Class), Source: n.Subject.Provider(), Votes: n.Votes,
 	}
 	e.Services = routedServices(n)
@@ -129,22 +132,22 @@ func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 }
 
 // routedServices returns the services by which routes and silences select a notice's alert: those
-// that give the incident its level. A further page is an alert of its own. Its services stay out of
-// the updates of the first, or their team would be paged twice.
+// that have given the incident its level for long enough. A further page is an alert of its own. Its
+// services stay out of the updates of the first, or their team would be paged twice.
 func routedServices(n incident.Notice) (services []string) {
 	if n.Pages > 1 && n.Waking != nil {
 		return n.Waking
 	}
 
 	for _, s := range n.Scope {
-		if s.Level == n.Class && !slices.Contains(n.OnFurtherPages, s.Service) {
+		if s.Level == n.Class && !slices.Contains(n.OnFurtherPages, s.Service) && !slices.Contains(n.Pending, s.Service) {
 			services = append(services, s.Service)
 		}
 	}
 	switch {
 	case services != nil:
 		return services
-	case n.OnFurtherPages != nil:
+	case n.OnFirstPage != nil:
 		return n.OnFirstPage
 	}
 	return n.Services
@@ -158,7 +161,7 @@ func degradedServices(n incident.Notice) (services []string) {
 	}
 
 	for _, s := range n.Scope {
-		if s.Level == api.LevelDegraded && !slices.Contains(n.OnFurtherPages, s.Service) {
+		if s.Level == api.LevelDegraded && !slices.Contains(n.OnFurtherPages, s.Service) && !slices.Contains(n.Pending, s.Service) {
 			services = append(services, s.Service)
 		}
 	}
@@ -211,6 +214,10 @@ func (nf *notifier) checkNeeded(e notify.Event) notify.Need {
 	if e.Class == notify.Silence || health.IsKind(e.Alert.Subject.Kind()) {
 		return notify.Send // its resolve supersedes its trigger
 	}
+	if e.Action == store.Resolve && e.Incident == "" {
+		return notify.Send // an abandoned alert
+	}
+
 	in, ok := nf.Store.Incident(e.Incident)
 	if !ok {
 		return notify.Hold

@@ -76,10 +76,10 @@ func TestASilenceEndsNoAlert(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
 	c.cfg.Pages = []notify.Route{{To: to}}
 	reloadRoutes(t, c)
-	for _, kind := range []api.Level{api.LevelBlind, api.LevelOutage} { // the outage's state is unknown: no vote has arrived
+	for _, kind := range []api.Level{api.LevelRegional, api.LevelOutage} { // the outage's state is unknown: no vote has arrived
 		n := notice(c, incident.NoticeOpened, time.Now())
-		if kind == api.LevelBlind {
-			n.Subject, n.Class = "blind/provider", kind
+		if kind == api.LevelRegional {
+			n.Subject, n.Class = "regional/provider", kind
 		}
 		n.Alert = api.AlertID{Cluster: c.node.Roster.Cluster, Subject: n.Subject, Epoch: n.Epoch}
 		c.decider.commitNotices([]incident.Notice{n}, nil)

@@ -158,7 +158,8 @@ func (d *decider) deriveState(now time.Time, m *incident.Machine, service string
 		}
 	case verdict.Blind:
 		// After a start, the regions need a while to form an opinion.
-		if v.Abstain > 0 || now.Sub(d.settled) > d.Node.Timing.Blind {
+		hadTime := v.Abstain > 0 || now.Sub(d.settled) > d.Node.Timing.Blind
+		if hadTime && !v.HasArrivals(2*d.Node.Timing.Interval) {
 			return api.Blind
 		}
 	}

@@ -214,6 +214,12 @@ func (l *Local) answer(now time.Time, s Service, routes []*routeState) (a Answer
 	} else if excused != 0 && (len(voting) == 0 || a.Delivery.Reason == vote.NoData) {
 		a.Delivery = vote.Vote{Reason: vote.OutsideFails, Suspects: excused}
 	}
+	if a.Delivery.Opinion == vote.Down && !l.badClockSince.IsZero() { // its times would mislead
+		a.Delivery.Since = time.Time{}
+		a.Delivery.Last = time.Time{}
+		a.Delivery.Arrived = time.Time{}
+	}
+
 	a.Routes = routesVote(s.Path, routes, a.Delivery)
 	return a
 }

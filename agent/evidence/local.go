@@ -6,6 +6,7 @@ import (
 
 	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
+	"mailquorum/probes"
 )
 
 // Local answers "is it me?". An agent has one, and passes every vote through it.
@@ -80,13 +81,15 @@ const minExcess = 3
 // FilterVote returns v, without its opinion if the fault may be this host's own.
 func (l *Local) FilterVote(now time.Time, v vote.Vote) vote.Vote {
 	abstain := func(why vote.Reason, since time.Time) vote.Vote {
-		return vote.Vote{Opinion: vote.Abstain, Reason: why, Since: since, Weight: v.Weight}
+		return vote.Vote{Opinion: vote.Abstain, Reason: why, Since: since, Weight: v.Weight, Arrived: v.Arrived, Blocked: v.Blocked}
 	}
+
+	hasBadClock := !l.badClockSince.IsZero()
 	switch {
-	case !l.badClockSince.IsZero():
-		return abstain(vote.BadClock, l.badClockSince)
-	case !l.starvedSince.IsZero() && l.HasFailingControls(now): // a dead network stalls the mesh links too
+	case (hasBadClock || !l.starvedSince.IsZero()) && l.HasFailingControls(now): // a dead network stalls the mesh links too
 		return abstain(vote.ControlFails, l.failingSince)
+	case hasBadClock && !isPlainRefusal(v):
+		return abstain(vote.BadClock, l.badClockSince)
 	case !l.starvedSince.IsZero():
 		return abstain(vote.Starved, l.starvedSince)
 	case l.epoch.IsZero(), v.Opinion == vote.Up && now.Sub(v.Arrived) <= 2*l.timing.Interval:
@@ -102,6 +105,13 @@ func (l *Local) FilterVote(now time.Time, v vote.Vote) vote.Vote {
 		v.Opinion = vote.Unsettled
 	}
 	return v
+}
+
+// isPlainRefusal reports whether v is a down vote that a wrong clock cannot have caused. It can make
+// certificates and tokens invalid, and hide mail from a search.
+func isPlainRefusal(v vote.Vote) bool {
+	isRefused := v.Reason == vote.Refused || v.Reason == vote.BouncedBack || v.Reason == vote.Unreachable
+	return v.Opinion == vote.Down && isRefused && v.Blocked > 0 && v.Stage != probes.StageTLS && v.Stage != probes.StageAuth
 }
 
 // ServiceVotes returns the region's votes on a service with these routes: on its

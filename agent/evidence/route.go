@@ -73,11 +73,13 @@ type Route struct {
 	started   time.Duration // first canary or scan
 	arrivals  int
 	arrived   time.Duration // when the newest canary that has arrived was sent
+	stuck     time.Duration // when the first evicted canary after that one was sent; see blockedFor
 	lastAlarm time.Duration // last vote with an alarm
 
 	unscanned    bool          // no scan has succeeded yet
 	lastRead     time.Time     // when the newest one did
 	scanFailing  time.Duration // since when scans fail, or never
+	scanFailed   time.Duration // when the newest one failed
 	scanCredited time.Duration // last scan that counted against scanLimited
 	unreadBefore time.Duration // see SetUnreadBefore
 
@@ -89,7 +91,7 @@ type Route struct {
 func NewRoute(name string, t roster.Timing, voters int, now time.Time) *Route {
 	t = t.WithDefaults()
 	r := &Route{name: name, timing: t, warmup: 2 * t.Interval, threshold: threshold, epoch: now, baseline: newBaseline(t),
-		started: never, arrived: never, lastAlarm: never, scanFailing: never, unreadBefore: never, excuseTo: never}
+		started: never, arrived: never, stuck: never, scanFailed: never, lastAlarm: never, scanFailing: never, unreadBefore: never, excuseTo: never}
 	if voters == 3 {
 		r.threshold = strictThreshold
 	}
@@ -178,6 +180,9 @@ func (r *Route) findOrInsert(now time.Duration, id probes.ID, sent time.Time) *c
 	}
 	for len(r.history) >= maxHistory || len(r.history) >= minHistory && now-r.history[0].sent > r.timing.Deadline+r.timing.Linger {
 		r.addResolved(&r.base, r.history[0])
+		if r.stuck <= max(r.arrived, r.excuseTo) {
+			r.stuck = r.history[0].sent
+		}
 		r.history = r.history[1:]
 	}
 	c := &canary{Observation: Observation{ID: id, Outcome: probes.InFlight}, sent: r.offset(sent)}
@@ -224,6 +229,8 @@ func (r *Route) RecordScan(now time.Time, err *probes.Error) {
 	if r.scanFailing == never {
 		r.scanFailing = n
 	}
+	r.scanFailed = n
+
 	cause := &canary{Observation: Observation{Outcome: err.Outcome, Stage: probes.StageRetrieve, Reply: err.Reply}, sent: n, known: n}
 	switch err.Outcome {
 	case probes.Failed:
@@ -292,15 +299,51 @@ func (r *Route) recentCanaries(now, since time.Duration) vote.Recent {
 				out.Lost++
 			}
 		}
+		delay := time.Duration(0)
 		switch {
 		case c.sent < since:
 		case c.slow:
-			out.Delayed, out.Delay = out.Delayed+1, max(out.Delay, c.Latency)
+			out.Delayed++
+			delay = c.Latency
 		case lost || absent > r.baseline.slowAfter():
-			out.Delayed, out.Delay = out.Delayed+1, max(out.Delay, age)
+			out.Delayed++
+			delay = age
 		case c.Outcome.HasArrived():
 			out.OnTime++
 		}
+		if c.Outcome.Open() || now-c.known <= r.timing.Deadline {
+			out.Delay = max(out.Delay, delay)
+		}
 	}
 	return out
+}
+
+// blockedFor implements vote.Vote.Blocked. The time in which our own network failed does not count.
+func (r *Route) blockedFor(now time.Duration) (blocked time.Duration) {
+	if r.scanFailing != never {
+		blocked = max(0, r.scanFailed-max(r.scanFailing, r.excuseTo))
+	}
+
+	after := max(r.arrived, r.excuseTo)
+	first, last := never, never
+	for _, c := range slices.Backward(r.history) {
+		if c.sent <= after {
+			break
+		}
+		switch {
+		case c.Outcome == probes.Lost || r.overdueAge(now, c) > r.baseline.suspectAfter():
+			// The next canary takes a while to be overdue too.
+			last = max(last, min(now, c.sent+r.timing.Drought/2))
+		case !c.Outcome.Open() && c.Outcome != probes.Unknown:
+			last = max(last, c.sent)
+		default:
+			continue
+		}
+		first = c.sent
+	}
+
+	if first != never && r.stuck > after {
+		first = r.stuck
+	}
+	return max(blocked, last-first)
 }

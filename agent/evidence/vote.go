@@ -37,6 +37,7 @@ func (r *Route) Vote(now time.Time) vote.Vote {
 		v = vote.Vote{Opinion: vote.Up, Weight: v.Weight}
 	}
 	v.Arrived = r.wallTime(now, r.arrived)
+	v.Blocked = r.blockedFor(n)
 	return v
 }
 

@@ -21,9 +21,10 @@ type episode struct {
 	Onset    time.Time
 	Services []string // that it has hit; empty while it is not open
 	Notes    []string // that it has told: see condition
+	hold
 
 	since     map[string]time.Time // by service: since when the trouble lasts
-	overSince time.Time
+	overSince time.Time            // since when all is well, also after the close
 }
 
 func (e *episode) isOpen() bool { return len(e.Services) > 0 }
@@ -42,6 +43,16 @@ func (e *episode) skipTo(ended uint64) {
 	}
 }
 
+// relapse records that trouble is back. Later than Timing.Reopen after the last, it is new trouble.
+func (e *episode) relapse(at time.Time, t roster.Timing) {
+	if lull := at.Sub(e.overSince); lull < t.Reopen {
+		e.countRelapse(lull, t)
+	} else {
+		e.hold = hold{}
+	}
+	e.overSince = time.Time{}
+}
+
 // condition is one service's state with regard to an episode. If neither holds nor over is set, the
 // state is unknown.
 type condition struct {
@@ -51,10 +62,19 @@ type condition struct {
 	notes       []string      // the episode is announced again for each new one
 }
 
+// SkipAlert keeps this machine from giving an episode the key of an alert that another coordinator has opened.
+func (m *Machine) SkipAlert(alert api.AlertID) {
+	kinds := []api.SubjectKind{api.SubjectBlind, api.SubjectRegional, api.SubjectAccount, api.SubjectRoute, api.SubjectChange}
+	if i := slices.Index(kinds, alert.Subject.Kind()); i >= 0 {
+		m.s.episodes()[i].skipTo(alert.Epoch)
+	}
+}
+
 func (m *Machine) updateEpisodes(now time.Time) []Notice {
 	return slices.Concat(
 		m.updateEpisode(now, &m.s.Regional, api.SubjectRegional, m.regionalCondition),
 		m.updateEpisode(now, &m.s.Blind, api.SubjectBlind, m.blindCondition),
+		m.updateEpisode(now, &m.s.Unconfirmed, api.SubjectUnconfirmed, m.unconfirmedCondition),
 		m.updateEpisode(now, &m.s.Account, api.SubjectAccount, m.accountCondition),
 		m.updateEpisode(now, &m.s.Route, api.SubjectRoute, m.routeCondition),
 		m.updateEpisode(now, &m.s.Change, api.SubjectChange, m.changeCondition))
@@ -66,29 +86,71 @@ func (m *Machine) regionalCondition(service string) condition {
 	return condition{verdict: v, holds: v.State == verdict.Regional && !member, over: v.State == verdict.Up || member, wait: m.timing.Regional}
 }
 
-// blindCondition holds while an outage could not be declared, for whatever reason.
-// It pages sooner if canaries keep failing in a quorum of regions, unless an outage has paged already.
+// blindCondition holds while IsBlind does. It pages sooner if canaries keep failing in a quorum of
+// regions, unless an outage has paged already.
 func (m *Machine) blindCondition(service string) condition {
 	v := m.verdicts[service].WithAccountTrouble(m.accounts[service])
-	blind := m.IsBlind(service)
-	since, paged := m.failingSince[service], m.findMember(service) != nil && m.s.Level == api.LevelOutage
-	failing := hasLasted(&since, v.At, blind && !paged && v.Failing >= v.Q, m.timing.Blind*3/10)
-	if m.failingSince[service] = since; failing {
-		return condition{verdict: v, holds: blind, over: !blind}
+	c := condition{verdict: v, holds: m.IsBlind(service), wait: m.timing.Blind}
+	c.over = !c.holds
+
+	isOutage := m.findMember(service) != nil && m.s.Level == api.LevelOutage
+	since := m.failingSince[service]
+	keepsFailing := hasLasted(&since, v.At, c.holds && !isOutage && v.Failing >= v.Q, m.timing.Blind*3/10)
+	m.failingSince[service] = since
+
+	refused := 0
+	for _, b := range m.accounts[service].Ballots {
+		if b.Fresh && b.Vote.Reason == vote.OwnAccount {
+			refused++
+		}
 	}
-	return condition{verdict: v, holds: blind, over: !blind, wait: m.timing.Blind}
+
+	switch {
+	case keepsFailing:
+		c.wait = 0
+	case refused >= v.Q && m.timing.Blind > m.timing.Linger:
+		c.wait = m.timing.Linger / 2 // a long interval has made Timing.Blind long, and has passed already
+	}
+	return c
 }
 
-// IsBlind reports whether an outage of the service could not be declared now.
+// unconfirmedCondition holds while IsUnconfirmed does.
+func (m *Machine) unconfirmedCondition(service string) condition {
+	s, _ := m.roster.Service(service)
+	holds := m.IsUnconfirmed(service)
+	return condition{verdict: m.verdicts[service], holds: holds, over: !holds, wait: max(m.timing.Blind, s.For)}
+}
+
+// IsBlind reports whether a quorum of regions is heard, but could not declare an outage of the service,
+// and no canary arrives. A monitor of one region is not blind while its own network fails: it would
+// page just when that is back.
 func (m *Machine) IsBlind(service string) bool {
 	v := m.verdicts[service].WithAccountTrouble(m.accounts[service])
-	return v.IsBlind() || v.CanOpenIncident() && !m.IsOpen()
+	if v.IsAlone() || v.N == 1 && v.Ballots[0].Vote.Reason == vote.ControlFails {
+		return false
+	}
+	return v.IsBlind() && !v.HasArrivals(2*m.timing.Interval) || v.CanOpenIncident() && !m.IsOpen()
 }
 
-// HasBlindAlert reports whether an open blind incident has hit the service.
-func (m *Machine) HasBlindAlert(service string) bool {
-	return slices.Contains(m.s.Blind.Services, service)
+// IsUnconfirmed reports whether no quorum of regions is heard, and the service fails in one whose
+// controls pass. It is false while any canary arrives, and once the service has paged.
+func (m *Machine) IsUnconfirmed(service string) bool {
+	v := m.verdicts[service]
+	fails := func(b verdict.Ballot) bool {
+		return b.Fresh && b.Vote.Blocked > 0 && b.Vote.Reason != vote.ControlFails
+	}
+	x := m.findMember(service)
+	hasPaged := x != nil && x.Page > 0
+	return v.IsAlone() && slices.ContainsFunc(v.Ballots, fails) && !v.HasArrivals(2*m.timing.Interval) && !hasPaged
 }
+
+// HasBlindAlert reports whether an open incident of level blind has hit the service.
+func (m *Machine) HasBlindAlert(service string) bool {
+	return slices.Contains(m.s.Blind.Services, service) || slices.Contains(m.s.Unconfirmed.Services, service)
+}
+
+// HasUnconfirmedAlert reports whether an incident of api.SubjectUnconfirmed is open.
+func (m *Machine) HasUnconfirmedAlert() bool { return m.s.Unconfirmed.isOpen() }
 
 // accountCondition holds while our account is refused in any region.
 func (m *Machine) accountCondition(service string) condition {
@@ -130,7 +192,7 @@ func (m *Machine) listChanges(hit []verdict.Verdict) string {
 }
 
 // updateEpisode opens an episode when its condition has lasted for one service, adds
-// later services, and closes it when all have been well for Timing.CloseHold.
+// later services, and closes it when all have been well for its hold.
 func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind, check func(service string) condition) []Notice {
 	if e.since == nil {
 		e.since = map[string]time.Time{}
@@ -138,7 +200,7 @@ func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind,
 	var hit []verdict.Verdict
 	var notes []string
 	var onset time.Time
-	over := e.isOpen()
+	over := true
 	for _, service := range m.services {
 		c, known := check(service), slices.Contains(e.Services, service)
 		over = over && (c.over || !known)
@@ -153,12 +215,17 @@ func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind,
 			}
 		}
 	}
-	n := Notice{Kind: NoticeJoined, Subject: api.NewSubject(kind, m.s.Record.Provider), State: api.IncidentOpen, Class: api.Level(kind), At: now}
+
+	n := Notice{Kind: NoticeJoined, Subject: api.NewSubject(kind, m.s.Record.Provider), State: api.IncidentOpen, Class: kind.Level(), At: now}
+	if hit != nil && !e.overSince.IsZero() && (e.isOpen() || !onset.IsZero()) {
+		e.relapse(cmp.Or(onset, now), m.timing)
+	}
+
 	switch {
 	case !onset.IsZero():
 		if !e.isOpen() {
 			n.Kind, e.Epoch, e.Onset = NoticeOpened, e.Epoch+1, onset
-			if first := hit[0].FirstFailure(onset.Add(-m.timing.Linger)); kind != api.SubjectBlind && kind != api.SubjectChange && first.Before(onset) {
+			if first := hit[0].FirstFailure(onset.Add(-m.timing.Linger)); n.Class != api.LevelBlind && kind != api.SubjectChange && first.Before(onset) {
 				e.Onset, onset = first, first // failures come before votes
 			}
 		}
@@ -169,8 +236,7 @@ func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind,
 		n.Services = slices.Clone(e.Services)
 		n.Votes = hit[0].Table()
 		e.Notes = sortedSet(append(e.Notes, notes...))
-		e.overSince = time.Time{}
-	case hasLasted(&e.overSince, now, over, m.timing.CloseHold):
+	case e.isOpen() && hasLasted(&e.overSince, now, over, e.duration(n.Class, m.timing)):
 		n.Kind, n.State, n.Services, e.Services = NoticeClosed, api.IncidentClosed, e.Services, nil
 		e.Notes = nil
 	default:
@@ -181,7 +247,7 @@ func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind,
 	n.First = e.Epoch
 	n.Alert = api.AlertID{Cluster: m.roster.Cluster, Subject: n.Subject, Epoch: e.Epoch}
 	n.Onset = e.Onset.UTC()
-	n.Page = kind == api.SubjectBlind && n.Kind != NoticeJoined
+	n.Page = n.Class == api.LevelBlind && n.Kind != NoticeJoined
 	n.Revision = string(kind)
 	if n.Kind == NoticeJoined {
 		n.Revision += strconv.Itoa(len(n.Services) + len(e.Notes))

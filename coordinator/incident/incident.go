@@ -7,6 +7,8 @@
 //
 //	machine.go  opens and closes the incident
 //	scope.go    follows its services, and sets its level: outage or degraded
+//	lasting.go  decides when it has lasted long enough to page, or for a ticket
+//	hold.go     how long all must stay well before any incident closes
 //	blame.go    follows and words the parties at fault
 //	record.go   the proof that nodes gossip, and what a coordinator learns from it
 //	episode.go  trouble without a quorum: regional, our own account, a blind monitor; a route, a change
@@ -17,6 +19,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -30,6 +33,7 @@ type NoticeKind string
 const (
 	NoticeOpened     = NoticeKind(api.EventOpened)
 	NoticeReturned   = NoticeKind(api.EventReturned)   // opened again soon after its close, with a new epoch and alert
+	NoticeLasting    = NoticeKind(api.EventLasting)    // it has lasted long enough to tell people
 	NoticeJoined     = NoticeKind(api.EventJoined)     // another service is hit
 	NoticeNamed      = NoticeKind(api.EventNamed)      // it names other parties, or has a change to tell
 	NoticeRaised     = NoticeKind(api.EventRaised)     // from degraded to outage
@@ -48,6 +52,7 @@ type Notice struct {
 	First   uint64      // the epoch that names the incident: Epoch, or an earlier one if it has returned
 	Alert   api.AlertID // of the first page of its epoch
 	At      time.Time
+	Early   bool          // the trouble is too short so far: the notice only extends the time line
 	Page    bool          // the notice wakes somebody, or closes an alert that did
 	Waking  []string      // the services whose outage wakes somebody
 	Text    string        // a few plain sentences
@@ -60,6 +65,7 @@ type Notice struct {
 	Intermittent bool           // it has come back
 	Services     []string       // all that it has hit, sorted
 	Scope        []api.Scope    // what it hits now
+	Pending      []string       // the services of Scope whose trouble is too short so far to tell their people
 	Downtime     []api.Downtime // when services were down
 	Summary      string         // what fails now, without details; of a delivery incident, or what has changed
 	Onset        time.Time      // the first failure of this epoch
@@ -68,6 +74,12 @@ type Notice struct {
 
 	// The services whose outage the epoch's first page has named, and those that only a further one has.
 	OnFirstPage, OnFurtherPages []string
+}
+
+// OpensTicket reports whether the notice is the first that tells of its epoch, and wakes nobody.
+func (n Notice) OpensTicket() bool {
+	isFirst := n.Kind == NoticeOpened || n.Kind == NoticeReturned || n.Kind == NoticeLasting
+	return isFirst && !n.Early && n.Class != api.LevelOutage && n.Class != api.LevelBlind
 }
 
 // When returns the notice's time in the time line. Notifications go by At.
@@ -95,7 +107,7 @@ func (m *Machine) Restore(snapshot []byte) error {
 	if err := json.Unmarshal(snapshot, &s); err != nil {
 		return fmt.Errorf("restoring %s: %w", m.Subject(), err)
 	}
-	if s.Record.Provider != m.s.Record.Provider || slices.Contains(s.Members, nil) {
+	if s.Record.Provider != m.s.Record.Provider || slices.Contains(s.Members, nil) || slices.Contains(slices.Collect(maps.Values(s.Ledgers)), nil) {
 		return fmt.Errorf("restoring %s: the snapshot is damaged, or of another provider", m.Subject())
 	}
 
@@ -110,7 +122,7 @@ func (m *Machine) Restore(snapshot []byte) error {
 	}
 	m.s = state{
 		Record: Record{Provider: s.Record.Provider}, Base: s.Base + s.Epoch,
-		Alone: s.Alone, Regional: s.Regional, Blind: s.Blind, Account: s.Account,
+		Alone: s.Alone, Regional: s.Regional, Blind: s.Blind, Unconfirmed: s.Unconfirmed, Account: s.Account, Route: s.Route, Change: s.Change,
 	}
 	return nil
 }

@@ -13,9 +13,6 @@ import (
 	"mailquorum/internal/vote"
 )
 
-// maxHold bounds the hold before a close, in multiples of Timing.CloseHold.
-const maxHold = 15
-
 // Machine is one coordinator's view of one provider. It gives each notice once. It
 // is not safe for concurrent use.
 type Machine struct {
@@ -39,15 +36,16 @@ type state struct {
 	First     uint64
 	Began     time.Time
 	Recovered time.Time
-	ReadOnly  bool          // it began with mailboxes that could not be read, while sending worked
-	Relapses  int           // how often it came back
-	Lull      time.Duration // the longest time for which it seemed to be over
+	ReadOnly  bool // it began with mailboxes that could not be read, while sending worked
 	Services  []string
 	Downtime  []api.Downtime
+	hold
 	epochState
 
-	Alone                                   map[string]solitude // by service
-	Regional, Blind, Account, Route, Change episode
+	Ledgers map[string]*ledger  // by service
+	Alone   map[string]solitude // by service
+
+	Regional, Blind, Unconfirmed, Account, Route, Change episode
 }
 
 // epochState is the newest epoch as this coordinator has announced it.
@@ -56,6 +54,7 @@ type epochState struct {
 	Repeats   int               // how often it was announced again after a close without proof
 	State     api.IncidentState // "" before the first incident
 	Level     api.Level
+	Alerted   api.Level // of the last notification; "" if nobody was told
 	Lowerings int
 	Pages     int
 	Onset     time.Time
@@ -198,10 +197,7 @@ func (m *Machine) beginEpoch(at time.Time, v verdict.Verdict, onset time.Time) N
 }
 
 func (m *Machine) countRelapse(at time.Time) {
-	m.s.Relapses++
-	if lull := at.Sub(cmp.Or(m.s.Back, m.s.Closed)); lull <= maxHold*m.timing.CloseHold { // no hold covers a longer one
-		m.s.Lull = max(m.s.Lull, lull)
-	}
+	m.s.countRelapse(at.Sub(cmp.Or(m.s.Back, m.s.Closed)), m.timing)
 }
 
 func (m *Machine) announceOpening(kind NoticeKind, now, happened time.Time) Notice {
@@ -239,15 +235,8 @@ func (m *Machine) updateRecovery(now time.Time) []Notice {
 	return nil
 }
 
-// holdDuration returns how long all services must stay up before the close. Each
-// relapse doubles it, and it covers twice the longest lull.
-func (m *Machine) holdDuration() time.Duration {
-	hold := m.timing.CloseHold
-	if m.s.Level == api.LevelDegraded {
-		hold *= 5 // a few delayed mails take that long to show again
-	}
-	return min(max(hold<<min(uint(m.s.Relapses), 4), 2*m.s.Lull), maxHold*m.timing.CloseHold)
-}
+// holdDuration returns how long all services must stay up before the close.
+func (m *Machine) holdDuration() time.Duration { return m.s.duration(m.s.Level, m.timing) }
 
 // closeIncident closes the epoch after the hold, once the incident's mail is in.
 func (m *Machine) closeIncident(now time.Time) []Notice {
@@ -324,6 +313,8 @@ func (m *Machine) announceClose(now, happened time.Time) Notice {
 	for _, member := range m.s.Members {
 		m.endDowntime(member, "")
 	}
+	m.clearLedgers(cmp.Or(happened, now))
+
 	if m.s.Level == api.LevelOutage {
 		m.s.Recovered = cmp.Or(m.s.Recovered, m.lastDowntime())
 	}
@@ -338,6 +329,7 @@ func (m *Machine) Current() Notice {
 		State: s.State, Class: s.Level, Pages: s.Pages, Intermittent: s.Relapses > 0, Services: slices.Clone(s.Services),
 		Scope: m.currentScope(), Downtime: slices.Clone(s.Downtime), Onset: s.Onset, Recovered: s.Recovered}
 	n.OnFirstPage, n.OnFurtherPages = m.servicesByPage()
+	n.Pending = m.pendingServices()
 	n.Summary, _ = m.describeScope(n.Scope)
 	n.Alert = api.AlertID{Cluster: m.roster.Cluster, Subject: n.Subject, Epoch: n.Epoch, Repeat: s.Repeats}
 	return n
@@ -347,6 +339,7 @@ func (m *Machine) Current() Notice {
 func (m *Machine) announce(kind NoticeKind, now, happened time.Time) Notice {
 	n := m.Current()
 	n.Kind, n.At, n.Happened, n.Page = kind, now, happened, kind == NoticeClosed && n.Pages > 0
+	n.Early = m.s.Alerted == ""
 	if v := m.worstVerdict(); v.N > 0 {
 		n.Votes = v.Table()
 	}

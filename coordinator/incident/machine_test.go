@@ -494,7 +494,7 @@ func TestEpisodesAreNumberedAlike(t *testing.T) {
 	w := newWorld(five(), first, second)
 	silence := func(d time.Duration) {
 		for end := w.Now.Add(d); w.Now.Before(end); {
-			w.Round(15*time.Second, func(roster.Node) []wire.Vote { return nil })
+			w.everybody(15*time.Second, vote.Abstain)
 			// Each hears of the other between their steps.
 			for _, x := range [][2]string{{first, second}, {second, first}} {
 				w.step(x[0])
@@ -515,20 +515,20 @@ func TestEpisodesAreNumberedAlike(t *testing.T) {
 	silence(11 * time.Minute)
 	up(2*time.Minute, first, second)
 	silence(11 * time.Minute)
-	up(2*time.Minute, first)
+	up(31*time.Minute, first)
 	liar := w.machines[first].Record()
 	liar.Blinds = 1 << 50
 	if n, err := w.machines[second].Merge(w.Now, liar); len(n) > 0 || err != nil {
 		t.Errorf("%v, %v", n, err)
 	}
-	up(2*time.Minute, second)
+	up(31*time.Minute, second)
 	silence(11 * time.Minute)
 	liar = w.machines[first].Record()
 	liar.Blinds = 9 // while it is blind: the key of what is open does not change
 	if _, err := w.machines[second].Merge(w.Now, liar); err != nil {
 		t.Fatal(err)
 	}
-	up(2*time.Minute, first, second)
+	up(31*time.Minute, first, second)
 	want := []string{"blind/1", "blind-over/1", "blind/2", "blind-over/2", "blind/3", "blind-over/3"}
 	for _, c := range []string{first, second} {
 		if d := cmp.Diff(want, kinds(w.notices[c])); d != "" {

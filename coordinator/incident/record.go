@@ -243,6 +243,7 @@ func (m *Machine) adoptOpening(now time.Time) Notice {
 		x.Level = api.LevelDegraded
 	}
 	m.updateSuspects(now, x, v.At)
+	m.updateDue(x)
 	return m.announceOpening(kind, now, happened)
 }
 

@@ -20,7 +20,9 @@ type member struct {
 	Level     api.Level     // outage, degraded, or "" once a quorum votes up
 	Told      bool          // the alert names it
 	Page      int           // the first page that named its outage, from 1; 0: none
-	NewOutage time.Time     // the start of an outage that the alert does not name yet
+	Due       bool          // its outage has lasted long enough to page
+	SlowDue   bool          // its delays have lasted long enough for a ticket
+	NewOutage time.Time     // the start of a due outage that the alert does not name yet
 	Losing    bool          // lost mail has raised it to an outage
 	Onset     time.Time     // when a quorum first saw trouble
 	Blocked   time.Time     // the last moment at which its mail did not get through
@@ -80,6 +82,9 @@ func (m *Machine) updateMembers(now time.Time) {
 		m.updateLevel(member)
 		m.updateSuspects(now, member, m.newestFailure(member))
 		member.Delay = max(member.Delay, m.verdicts[member.Service].Recent.Delay)
+	}
+	for _, member := range m.s.Members {
+		m.updateDue(member)
 	}
 }
 
@@ -178,9 +183,7 @@ func (m *Machine) markDown(x *member, until time.Time, mayPage bool) {
 	}
 	if from.Sub(x.Blocked) >= 2*m.timing.Linger {
 		m.endDowntime(x, "") // a quorum may never have voted up in the pause
-		if mayPage {
-			x.NewOutage = from
-		}
+		x.Due = x.Due && !mayPage
 	}
 	if x.Level != api.LevelOutage {
 		m.s.Downtime = append(m.s.Downtime, api.Downtime{Service: x.Service, From: from.UTC()})
@@ -218,6 +221,8 @@ func (m *Machine) updateAlert(now time.Time) []Notice {
 	case s.Level == api.LevelDegraded && m.worstLevel() == api.LevelOutage:
 		s.Level = api.LevelOutage
 		return []Notice{m.announceAlert(NoticeRaised, now, time.Time{})}
+	case s.Alerted != s.Level && m.isDue():
+		return []Notice{m.announceAlert(NoticeLasting, now, time.Time{})}
 	case lower:
 		s.Level = api.LevelDegraded
 		s.Lowerings++
@@ -231,8 +236,8 @@ func (m *Machine) updateAlert(now time.Time) []Notice {
 	return nil
 }
 
-// announceAlert returns a notice that changes the alert. A new outage wakes somebody,
-// unless it began within Timing.Linger of the last one that did.
+// announceAlert returns a notice that changes the alert, if the incident is due for one. A new outage
+// wakes somebody, unless it began within Timing.Linger of the last one that did.
 func (m *Machine) announceAlert(kind NoticeKind, now, happened time.Time) Notice {
 	var waking []string
 	paged := m.s.Paged
@@ -250,7 +255,16 @@ func (m *Machine) announceAlert(kind NoticeKind, now, happened time.Time) Notice
 	m.s.ToldFindings = m.findings()
 	m.s.nameSince = time.Time{}
 	n := m.announce(kind, now, happened)
-	n.Page, n.Waking = waking != nil, waking
+	n.Page = waking != nil
+	n.Waking = waking
+	n.Text += m.addedUpText(waking) + m.pendingText()
+
+	// A ticket hears nothing of a short outage in between.
+	isNews := m.isDue() && (kind != NoticeLowered || m.s.Alerted == "")
+	n.Early = !isNews && m.s.Alerted != api.LevelOutage
+	if !n.Early {
+		m.s.Alerted = m.s.Level
+	}
 	return n
 }
 
@@ -263,7 +277,7 @@ func (m *Machine) assignPages(waking []string) []string {
 	}
 
 	for _, x := range m.s.Members {
-		if x.Level != api.LevelOutage || x.Page > 0 {
+		if x.Level != api.LevelOutage || !x.Due || x.Page > 0 {
 			continue
 		}
 		x.Page = page
@@ -296,7 +310,7 @@ func (m *Machine) revisionAfter(kind NoticeKind) string {
 	if kind != NoticeJoined {
 		return fmt.Sprintf("%s-%d", m.s.Level, m.s.Lowerings)
 	}
-	return fmt.Sprintf("%s-%d-%d-%d", m.s.Level, m.s.Lowerings, len(m.s.Members), len(m.s.Downtime))
+	return fmt.Sprintf("%s-%d-%d-%d-%d", m.s.Level, m.s.Lowerings, len(m.s.Members), len(m.s.Downtime), len(m.pendingServices()))
 }
 
 // backoffDelay returns the wait before a change that was announced n times before.

@@ -220,6 +220,8 @@ func (m *Machine) episodeText(n Notice, hit []verdict.Verdict, since time.Time) 
 		switch {
 		case !slices.ContainsFunc(n.Services, func(s string) bool { return slices.Contains(m.services, s) }):
 			return withVerb(n.Services, "was", "were") + " taken out of the roster."
+		case n.Subject.Kind() == api.SubjectUnconfirmed:
+			return "The unconfirmed trouble of " + names + " is over, or left to the quorum."
 		case n.Class == api.LevelBlind:
 			return "The monitor sees " + names + " again."
 		case n.Class == api.LevelRoute:
@@ -252,6 +254,9 @@ func (m *Machine) episodeText(n Notice, hit []verdict.Verdict, since time.Time) 
 	const advice = " Run `mailquorum check` in such a region to see what to fix."
 	v, lasted, refused := hit[0], formatSpan(since, n.At), verdict.RefusalSummary(accounts...)
 	switch {
+	case n.Subject.Kind() == api.SubjectUnconfirmed:
+		return fmt.Sprintf("Unconfirmed: canaries of %s have failed for %s in %s, although the controls pass there. Too few other regions are heard to confirm it. "+
+			"Check the provider, and run `mailquorum status` to see why the others are silent.", names, lasted, verdict.Names(heardRegions(v)))
 	case n.Class == api.LevelAccount:
 		return fmt.Sprintf("%s: trouble with the monitor's own account for %s: %s. This may hide an outage.", names, lasted, refused) + advice
 	case n.Class == api.LevelRegional:
@@ -272,6 +277,15 @@ func (m *Machine) episodeText(n Notice, hit []verdict.Verdict, since time.Time) 
 		text += fmt.Sprintf(" Canaries fail in %d of %d regions: check the provider too.", v.Failing, v.N)
 	}
 	return text
+}
+
+func heardRegions(v verdict.Verdict) (names []string) {
+	for _, b := range v.Ballots {
+		if b.Fresh {
+			names = append(names, b.Region.Name)
+		}
+	}
+	return names
 }
 
 // failingOutsiders names the outside providers that keep a quorum of regions from having an opinion.

@@ -26,6 +26,7 @@ var rewrite = flag.Bool("rewrite", false, "write the answers of the test pages a
 // page uses these commands:
 //
 //	regions NAME[@DOMAIN][/ACCOUNTS] ...        who votes, on the service "mail"
+//	alerts FOR SLOW                             those of the service; default 0s 0s
 //	subject account                             the votes are on our account; delivery is up
 //	vote WHO=OPINION[:REASON[:STAGE[:CODE]]] .. from now on; WHO is all or names with commas; silent for none
 //	count WHO sent=.. late=.. lost=.. pending=.. failed=.. delivered=..
@@ -94,6 +95,11 @@ func (s *story) do(line string) {
 	switch words[0] {
 	case "regions":
 		s.begin(words[1:])
+	case "alerts":
+		s.c.Roster.Services[0].For = s.duration(words[1])
+		s.c.Roster.Services[0].Slow = s.duration(words[2])
+		s.c = wiretest.New(s.c.Roster)
+		s.c.NodeBoard(s.self)
 	case "subject":
 		s.question = wire.Account
 	case "vote":
@@ -226,6 +232,8 @@ func (s *story) round(d time.Duration) {
 		v.Epoch, v.Recent = epoch, vote.Recent{Backlog: v.Count.Pending, Usual: 4 * time.Second}
 		if v.Reason == vote.Slow {
 			v.Recent.OnTime, v.Recent.Delayed, v.Recent.Delay = 6, 3, 3*time.Minute
+		} else if v.Opinion == vote.Down {
+			v.Blocked = uint32(s.c.Now.UnixMilli() - v.Since)
 		}
 		if s.question == wire.Account {
 			return []wire.Vote{{Opinion: vote.Up, Epoch: epoch}, v}
@@ -248,8 +256,7 @@ func (s *story) say(n Notice) {
 	if n.Page {
 		how = "page"
 	}
-	switch n.Kind {
-	case NoticeRecovering, NoticeReopened, NoticeScope:
+	if n.Early || n.Kind == NoticeRecovering || n.Kind == NoticeReopened || n.Kind == NoticeScope {
 		how = "note"
 	}
 	fmt.Fprintf(&s.said, "%s %s %s (%s)\n", clock(n.At), n.Kind, n.Alert.Key(), how)

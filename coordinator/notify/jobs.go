@@ -290,6 +290,17 @@ func (p *Pipeline) requeueResolves() {
 	}
 }
 
+// Resolve ends an alert at the destinations that have it, whoever has opened it.
+func (p *Pipeline) Resolve(e Event) {
+	row, known := p.cfg.Store.FindJob(store.JobID{Alert: e.Alert, Action: store.Resolve})
+	if known {
+		p.requeueJob(row)
+	} else {
+		p.cfg.Store.Note(store.Change{Jobs: p.Jobs(e)})
+	}
+	p.Wake()
+}
+
 func (p *Pipeline) requeueJob(row store.Job) {
 	if j, err := p.newJob(time.Now(), row); err == nil && slices.ContainsFunc(j.deliveries, p.isUndelivered) {
 		p.cfg.Store.UpdateJob(row.JobID, func(j *store.Job) { j.State, j.Why = store.Waiting, "" })

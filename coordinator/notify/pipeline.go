@@ -68,6 +68,7 @@ type Pipeline struct {
 	destinations []Destination
 	wake         chan struct{}
 	results      chan result
+	relearnUntil time.Time // after a start without receipts, it takes its own from the other nodes until then
 
 	// Only Run's goroutine uses these fields.
 	settled  time.Time            // when the first stage ends
@@ -85,6 +86,9 @@ func New(cfg Config) (*Pipeline, error) {
 	p := &Pipeline{
 		cfg: cfg, timing: cfg.Roster.Timing.WithDefaults(), destinations: ListDestinations(cfg.Routes),
 		wake: make(chan struct{}, 1), results: make(chan result), sending: map[AlertAt]bool{},
+	}
+	if len(cfg.Store.AllReceipts()) == 0 {
+		p.relearnUntil = time.Now().Add(standInTurns * p.timing.Rank)
 	}
 	for _, n := range cfg.Roster.Coordinators() {
 		p.coordinators = append(p.coordinators, n.Name)
@@ -366,6 +370,21 @@ func (p *Pipeline) SendReminder(ctx context.Context, alert api.AlertID) {
 			break
 		}
 	}
+}
+
+// ResolveUnknown resolves an alert that may not exist, without turns or receipts. It goes only to the
+// event's destinations at which that does no harm, and where an alert would stay open for ever. It
+// blocks for up to AttemptLasts per destination, and returns the first error.
+func (p *Pipeline) ResolveUnknown(ctx context.Context, e Event) error {
+	for _, d := range ListDestinations(MatchingRoutes(p.cfg.Routes, e)) {
+		if f, ok := d.(Forgetful); !isDeduplicator(d) || ok && f.Forgets() {
+			continue
+		}
+		if err := p.sendOnce(ctx, d, e); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (p *Pipeline) jobLog(id store.JobID) *slog.Logger {

@@ -23,13 +23,20 @@ func (p *Pipeline) ReceiveReceipt(now time.Time, e wire.Envelope, raw []byte) (i
 	if !slices.Contains(p.coordinators, e.Node) {
 		return false, wire.ErrUnknown
 	}
-	if e.Node == p.cfg.Self {
-		return false, nil // the store has our real receipts, so this is an echo or a forgery
-	}
 	r, err := decodeReceipt(e, p.cfg.Roster.Cluster)
 	if err != nil {
 		return false, err
 	}
+	if e.Node == p.cfg.Self {
+		if !now.Before(p.relearnUntil) || len(p.cfg.Store.ListTriggers(r.Alert)) > 0 {
+			return false, nil // the store has our real receipts, so this is an echo or a forgery
+		}
+		if r.Action == store.Trigger { // it may cause a resolve, but must hold back no page
+			r.Maybe = mayHaveTriggered(r)
+			r.State = store.Failed
+		}
+	}
+
 	r.Raw, r.Seen = bytes.Clone(raw), now
 	if !p.cfg.Store.IsNewReceipt(r) {
 		return false, nil
@@ -247,17 +254,38 @@ type AlertAt struct {
 
 // OrphanedAlerts returns the alerts that may be open at destinations that are no longer
 // configured, sorted by alert. People must close them, unless the destination returns.
-func (p *Pipeline) OrphanedAlerts() (out []AlertAt) {
+func (p *Pipeline) OrphanedAlerts() []AlertAt {
+	return p.listUnresolved(func(r store.Receipt) bool { return !hasDestination(p.destinations, r.Destination) })
+}
+
+// UnresolvedAlerts returns the alerts that were triggered before a time, and may still be open at a
+// configured destination, sorted.
+func (p *Pipeline) UnresolvedAlerts(before time.Time) (out []api.AlertID) {
+	for _, a := range p.listUnresolved(func(r store.Receipt) bool {
+		return r.Seen.Before(before) && hasDestination(p.destinations, r.Destination)
+	}) {
+		out = append(out, a.Alert)
+	}
+	return slices.Compact(out)
+}
+
+// listUnresolved returns the alerts that have a selected receipt of a trigger, and none of a resolve.
+func (p *Pipeline) listUnresolved(isSelected func(store.Receipt) bool) (out []AlertAt) {
 	receipts := p.cfg.Store.AllReceipts()
 	skip := map[AlertAt]bool{}
+	lastResolved := map[api.Subject]uint64{}
 	for _, r := range receipts {
 		if r.Action == store.Resolve && r.State == store.Sent {
 			skip[AlertAt{r.Alert, r.Destination}] = true
+			lastResolved[r.Alert.Subject] = max(lastResolved[r.Alert.Subject], r.Alert.Epoch)
 		}
 	}
+
 	for _, r := range receipts {
+		// Nodes retain only a subject's newest resolve, so an old trigger can come back without its own.
+		isEcho := r.Alert.Epoch < lastResolved[r.Alert.Subject] && r.Seen.Sub(r.At) > p.timing.Reopen
 		a := AlertAt{r.Alert, r.Destination}
-		if !skip[a] && mayHaveTriggered(r) && !hasDestination(p.destinations, r.Destination) {
+		if !skip[a] && !isEcho && mayHaveTriggered(r) && isSelected(r) {
 			out = append(out, a)
 			skip[a] = true
 		}

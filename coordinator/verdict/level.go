@@ -52,6 +52,54 @@ func (v Verdict) BlockedUntil(stalledSince time.Time) (time.Time, bool) {
 	})
 }
 
+// BlockedFor returns for how long the canaries of a quorum show an unbroken blockage, or 0.
+func (v Verdict) BlockedFor() time.Duration {
+	return v.longestOfQuorum(func(x vote.Vote) time.Duration { return x.Blocked })
+}
+
+// QuorumDelay returns the longest delay that a quorum has seen lately, or 0.
+func (v Verdict) QuorumDelay() time.Duration {
+	return v.longestOfQuorum(func(x vote.Vote) time.Duration { return x.Recent.Delay })
+}
+
+// longestOfQuorum returns the longest duration that a quorum of the down votes has reached.
+func (v Verdict) longestOfQuorum(field func(vote.Vote) time.Duration) time.Duration {
+	var all []time.Duration
+	for _, b := range v.downBallots() {
+		all = append(all, field(b.Vote))
+	}
+	if len(all) < v.Q {
+		return 0
+	}
+
+	slices.Sort(all)
+	return all[len(all)-v.Q]
+}
+
+// IsAlone reports whether too few regions are heard to tell the provider's trouble from our own.
+func (v Verdict) IsAlone() bool {
+	heard := 0
+	for _, b := range v.Ballots {
+		if b.Fresh {
+			heard++
+		}
+	}
+	return heard < v.Q
+}
+
+// HasArrivals reports whether the newest canary of some region has arrived, and was sent within that
+// time before the region's report.
+func (v Verdict) HasArrivals(within time.Duration) bool {
+	return slices.ContainsFunc(v.Ballots, func(b Ballot) bool {
+		reported := v.At
+		if b.signed.report != nil { // the region's clock may be wrong
+			reported = time.UnixMilli(b.signed.report.Wall)
+		}
+		isNewest := b.Vote.Blocked == 0 && !b.Vote.Last.After(b.Vote.Arrived)
+		return b.Fresh && isNewest && reported.Sub(b.Vote.Arrived) <= within+b.Vote.Recent.Slowest
+	})
+}
+
 // DelayedUntil reports whether a quorum sees delayed mail, and until when mail was
 // sent that is delayed in a quorum.
 func (v Verdict) DelayedUntil() (time.Time, bool) {

@@ -32,8 +32,15 @@ type AlertID struct {
 
 // Key returns the key by which destinations merge the alert's events:
 // "mailquorum/CLUSTER/[page-2/][again-1/]SUBJECT/EPOCH". It counts pages from 1, as people do.
+//
+// Alerts of SubjectUnconfirmed have no EPOCH. Their sender is cut off, so the others must be able to
+// resolve them without knowing it.
 func (a AlertID) Key() string {
 	key := "mailquorum/" + a.Cluster + "/"
+	if a.Subject.Kind() == SubjectUnconfirmed {
+		return key + string(a.Subject)
+	}
+
 	if a.Page > 0 {
 		key += fmt.Sprintf("page-%d/", a.Page+1)
 	}

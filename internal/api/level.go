@@ -13,7 +13,27 @@ const (
 	SubjectBlind    SubjectKind = "blind"
 	SubjectRoute    SubjectKind = "route"
 	SubjectChange   SubjectKind = "change"
+
+	// SubjectUnconfirmed is the blindness of a host that hears no quorum. Its level is LevelBlind.
+	SubjectUnconfirmed SubjectKind = "unconfirmed"
 )
+
+// HasIncidents reports whether the alerts of that kind belong to incidents.
+func (k SubjectKind) HasIncidents() bool {
+	_, ok := headlines[k.Level()]
+	return ok
+}
+
+// Level returns the highest level of an incident of that kind.
+func (k SubjectKind) Level() Level {
+	switch k {
+	case SubjectDelivery:
+		return LevelOutage
+	case SubjectUnconfirmed:
+		return LevelBlind
+	}
+	return Level(k)
+}
 
 // Subject names what an incident is about: "<kind>/<provider>".
 type Subject string
@@ -39,7 +59,7 @@ func (s Subject) Provider() string {
 type Level string
 
 // The levels. A delivery incident moves between the first two. Any other incident has the level
-// that is named like its subject's kind.
+// of its subject's kind.
 const (
 	LevelOutage   Level = "outage"   // mail does not get through
 	LevelDegraded Level = "degraded" // mail gets through late, or only in part
@@ -67,6 +87,7 @@ type EventKind string
 const (
 	EventOpened     EventKind = "opened"
 	EventReturned   EventKind = "returned"
+	EventLasting    EventKind = "lasting"
 	EventJoined     EventKind = "joined"
 	EventNamed      EventKind = "named"
 	EventRaised     EventKind = "raised"

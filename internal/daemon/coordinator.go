@@ -16,6 +16,7 @@ import (
 	"mailquorum/coordinator/store"
 	"mailquorum/coordinator/web"
 	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
 )
 
 // addCoordinator adds the coordinator's job to a node.
@@ -38,6 +39,7 @@ func (p *process) addCoordinator(ctx context.Context, a *assembly) error {
 		Node: a.Node, Store: a.Store, History: a.History, Keep: n.File.History.Keep,
 		Pages: routes, SLA: slaRules(n.File), Maintenance: plannedMaintenance(n.File),
 		URL: n.URL, Links: coordinator.Links(n.File.Links), Version: p.Version, Observe: p.Hooks.Observe,
+		LostCoordinator: p.previous != nil && hasLostCoordinator(p.previous.newest.Roster, a.Node.Roster),
 	})
 	if err != nil {
 		return err
@@ -48,6 +50,13 @@ func (p *process) addCoordinator(ctx context.Context, a *assembly) error {
 	}
 	p.addPages(a)
 	return p.addDeadMan(a)
+}
+
+func hasLostCoordinator(before, now *roster.Roster) bool {
+	return slices.ContainsFunc(before.Coordinators(), func(old roster.Node) bool {
+		n, _ := now.Node(old.Name)
+		return !n.IsCoordinator()
+	})
 }
 
 // openDatabases opens the store, and the history: in PostgreSQL if one is configured, else in the state directory.

@@ -103,6 +103,10 @@ type Vote struct {
 	Arrived  time.Time    `json:"arrived,omitzero"`   // when the newest canary that has arrived was sent
 	Recent   Recent       `json:"-"`
 
+	// Blocked is for how long canaries or scans show, without a break, that mail does not get through.
+	// It is 0 once the newest has. It depends on no wall clock, and does not grow while a vote lingers.
+	Blocked time.Duration `json:"-"`
+
 	Suspects    roster.PartySet `json:"-"`                  // of the service's path: one of them is at fault
 	MXUnchanged bool            `json:"-"`                  // the domain's records are as before the trouble
 	Reply       string          `json:"reply,omitempty"`    // of the newest refusal, with its codes
@@ -121,7 +125,7 @@ type Recent struct {
 	OnTime, Delayed uint32        // of those sent since the trouble began
 	Due, Lost       uint32        // scheduled and accepted canaries past their deadline, and the absent ones among them
 	Backlog         uint32        // in flight, and sent before the trouble ended
-	Delay           time.Duration // the longest of the delayed, absent ones included
+	Delay           time.Duration // the longest of the delayed that are absent, or were until within Timing.Deadline
 	Slowest, Usual  time.Duration // the longest latency of an arrival, and the median in health
 }
 

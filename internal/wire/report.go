@@ -3,6 +3,7 @@ package wire
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -113,6 +114,7 @@ type Vote struct {
 	MXUnchanged bool            `cbor:"17,keyasint,omitempty"`
 	Reply       string          `cbor:"18,keyasint,omitempty"` // at most maxReply bytes; Seal keeps maxReplies per report
 	Refuser     string          `cbor:"19,keyasint,omitempty"` // the host that gave it; at most roster.MaxName bytes
+	Blocked     uint32          `cbor:"20,keyasint,omitempty"` // in milliseconds
 }
 
 // Limits of a report, because certificates carry it whole.
@@ -178,6 +180,7 @@ func MakeVote(q Question, service int, epoch uint64, v vote.Vote, c Count) Vote 
 	return Vote{Question: q, Service: uint16(service), Opinion: v.Opinion, Epoch: epoch, Reason: v.Reason, Stage: v.Stage,
 		Code: uint16(v.Code), Enhanced: v.Enhanced, Weight: uint16(max(0, min(v.Weight*100, 65535))), Count: c,
 		Since: millis(v.Since), Last: millis(v.Last), Arrived: millis(v.Arrived), Recent: v.Recent, Routes: v.Routes,
+		Blocked:  uint32(min(v.Blocked.Milliseconds(), math.MaxUint32)),
 		Suspects: v.Suspects, MXUnchanged: v.MXUnchanged, Reply: clip(v.Reply, maxReply), Refuser: clip(cmp.Or(v.Remote, v.Reporter), roster.MaxName)}
 }
 
@@ -186,6 +189,7 @@ func (w Vote) ToVote() vote.Vote {
 	routes := slices.Clone(w.Routes[:min(len(w.Routes), maxRoutes)])
 	return vote.Vote{Opinion: w.Opinion, Reason: w.Reason, Stage: w.Stage, Code: int(w.Code), Enhanced: probes.Clean(w.Enhanced),
 		Weight: float64(w.Weight) / 100, Since: fromMillis(w.Since), Last: fromMillis(w.Last), Arrived: fromMillis(w.Arrived),
+		Blocked:  time.Duration(w.Blocked) * time.Millisecond,
 		Suspects: w.Suspects, MXUnchanged: w.MXUnchanged, Reply: clip(w.Reply, maxReply), Remote: clip(w.Refuser, roster.MaxName),
 		Recent: w.Recent, Routes: slices.DeleteFunc(routes, func(name string) bool { return !roster.ValidName(name) })}
 }

@@ -18,7 +18,7 @@ import (
 //	expect [cN] KIND CLASS[/SERVICE] by TIME | within DURATION of TIME | from TIME to TIME
 //	expect [cN] no KIND CLASS[/SERVICE] [before TIME | after TIME]
 //	expect [cN] [at most] COUNT KIND CLASS[/SERVICE]
-//	expect [cN] no page | COUNT pages
+//	expect [cN] no page | COUNT pages | no ticket | COUNT tickets
 //	expect [cN] state STATE [SERVICE] at TIME
 //	expect [cN] vote REGION OPINION [SERVICE] at TIME
 //	expect [cN] count FIELD=N|FIELD>N|FIELD<N ... at KIND CLASS[/SERVICE]
@@ -41,7 +41,7 @@ type Expectation struct {
 
 var noticeKinds = []incident.NoticeKind{incident.NoticeOpened, incident.NoticeRecovering, incident.NoticeReopened,
 	incident.NoticeReturned, incident.NoticeClosed, incident.NoticeScope,
-	incident.NoticeJoined, incident.NoticeRaised, incident.NoticeLowered, "any"}
+	incident.NoticeJoined, incident.NoticeRaised, incident.NoticeLowered, incident.NoticeLasting, "any"}
 
 const unbounded = 1 << 30
 
@@ -77,8 +77,8 @@ func (p *parser) parseExpectation(words []string) (Expectation, error) {
 			x.what, x.least = "notice", 1
 		}
 	}
-	if len(words) > 0 && (words[0] == "page" || words[0] == "pages") {
-		x.kind = "page"
+	if len(words) > 0 && slices.Contains([]string{"page", "pages", "ticket", "tickets"}, words[0]) {
+		x.kind = incident.NoticeKind(strings.TrimSuffix(words[0], "s"))
 		return x, p.parseTimeRange(&x, words[1:], bad)
 	}
 	if len(words) < 2 || !slices.Contains(noticeKinds, incident.NoticeKind(words[0])) {
@@ -211,6 +211,8 @@ func (r *Result) match(x Expectation) []Said {
 		of := (string(s.Class) == class || string(s.Subject.Kind()) == class) && (service == "" || slices.Contains(s.Services, service)) && (s.Kind == x.kind || x.kind == "any")
 		if x.kind == "page" {
 			of = s.Page && s.Kind != incident.NoticeClosed
+		} else if x.kind == "ticket" {
+			of = s.OpensTicket()
 		}
 		if s.Coordinator == x.coordinator && of {
 			out = append(out, s)

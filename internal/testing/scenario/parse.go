@@ -44,12 +44,14 @@ type parser struct {
 	day  time.Time
 
 	credentials map[string]string // by region; all services share the map
+	pageAfter   time.Duration     // alerts.for
 }
 
 // Parse reads a story. The error names its file and line.
 func Parse(name, text string) (*Scenario, error) {
 	p := &parser{s: &Scenario{Name: name, Text: text, Latency: 4 * time.Second, Seed: 1}, day: wiretest.Start.Truncate(24 * time.Hour)}
 	p.credentials = map[string]string{}
+	p.pageAfter = roster.DefaultFor
 	p.s.Begin = p.day.Add(9 * time.Hour)
 	p.s.Roster = &roster.Roster{Cluster: "scenario"}
 	lines := strings.Split(text, "\n")
@@ -77,7 +79,7 @@ func Parse(name, text string) (*Scenario, error) {
 func (p *parser) read(words []string, late bool) error {
 	s := p.s
 	switch words[0] {
-	case "regions", "coordinators", "services", "domain", "timing", "latency", "seed", "day", "begin":
+	case "regions", "coordinators", "services", "domain", "timing", "for", "latency", "seed", "day", "begin":
 		if late {
 			return nil
 		}
@@ -129,6 +131,8 @@ func (p *parser) read(words []string, late bool) error {
 	case "timing":
 		text := strings.ReplaceAll(strings.Join(words[1:], "\n"), "=", ": ")
 		err = yaml.UnmarshalWithOptions([]byte(text), &s.Roster.Timing, yaml.Strict())
+	case "for":
+		p.pageAfter, err = time.ParseDuration(words[1])
 	case "latency":
 		s.Latency, err = time.ParseDuration(words[1])
 	case "seed":
@@ -159,6 +163,10 @@ func (p *parser) finish() error {
 	if len(s.Roster.Services) == 0 {
 		s.Roster.Services = []roster.Service{{Name: "mail", Provider: "provider", Credentials: p.credentials}}
 		s.Routes = [][]string{{"mx"}}
+	}
+	for i := range s.Roster.Services {
+		s.Roster.Services[i].For = p.pageAfter
+		s.Roster.Services[i].Slow = roster.DefaultSlow
 	}
 	if len(s.Roster.Regions) > 0 && len(s.Roster.Coordinators()) == 0 {
 		wiretest.AddNode(s.Roster, "coordinator-1", roster.Coordinator, s.Roster.Regions[0].Name)

@@ -30,8 +30,8 @@ func TestRandomMishapsPageNobody(t *testing.T) {
 	}
 }
 
-// TestRandomOutagesPageOnce: a hard outage for all, with mishaps around it, pages
-// within a minute, and once; it closes after its end.
+// TestRandomOutagesPageOnce: a hard outage for all, with mishaps around it, opens
+// within a minute, and pages once; it closes after its end.
 func TestRandomOutagesPageOnce(t *testing.T) {
 	for seed := range *seeds {
 		check(t, random(uint64(seed+1), true))
@@ -94,6 +94,6 @@ func random(seed uint64, outage bool) string {
 		return b.String()
 	}
 	fmt.Fprintf(&b, "+60m-+80m %s\n", pick("fail connect after 5s", "fail data 451 4.3.0", "fail envelope 550 5.1.1", "fail resolve"))
-	b.WriteString("expect opened delivery within 90s of +60m\nexpect state full at +62m\nexpect closed outage from +80m to +125m\nexpect 1 opened delivery\nexpect 1 pages\nexpect no returned outage\n")
+	b.WriteString("expect opened delivery within 90s of +60m\nexpect state full at +62m\nexpect closed outage from +80m to +125m\nexpect 1 opened delivery\nexpect 1 pages\nexpect 1 pages within 4m of +60m\nexpect no returned outage\n")
 	return b.String()
 }

@@ -12,6 +12,7 @@
 //	services NAME[=ROUTE,ROUTE..] ...      default mail=mx; a region is down for a service when one of its routes is
 //	domain NAME GATEWAY MAILBOXES          instead of services: NAME-inbound, -outbound and -internal, with their path
 //	timing FIELD=DURATION ...              as in the roster
+//	for DURATION                           alerts.for, default 2m
 //	latency DURATION                       median transit of the healthy provider, default 4s (lognormal, sigma 0.6)
 //	seed N                                 default 1
 //	day YYYY-MM-DD                         the first day, before begin

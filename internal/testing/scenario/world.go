@@ -185,7 +185,10 @@ func (w *world) scheduleEvaluation() {
 		default:
 			w.round()
 		}
-		w.asleep = w.now.Sub(w.stirred) > calm && w.isSteady()
+		if !w.isSteady() {
+			w.stirred = w.now
+		}
+		w.asleep = w.now.Sub(w.stirred) > calm
 		w.scheduleEvaluation()
 	})
 }
@@ -342,9 +345,9 @@ func (c *coordinator) isSteady() bool {
 		v, account := c.machine.Verdicts(s.Name)
 		state, _ := c.machine.ServiceState(s.Name)
 		announced := func(class api.Level) bool { return slices.Contains(c.episodes[class], s.Name) }
-		if v.N == 0 || v.WithAccountTrouble(account).IsBlind() != announced(api.LevelBlind) || (account.Down > 0) != announced(api.LevelAccount) ||
+		if v.N == 0 || (v.IsBlind() || c.machine.IsBlind(s.Name)) != announced(api.LevelBlind) || (account.Down > 0) != announced(api.LevelAccount) ||
 			(v.State == verdict.Regional) != announced(api.LevelRegional) || v.CanOpenIncident() != (state != "") ||
-			state == api.Degraded {
+			state == api.Degraded || c.machine.Current().Pending != nil {
 			return false
 		}
 	}

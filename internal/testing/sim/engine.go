@@ -181,6 +181,9 @@ func (e *engine) recordNotice(n incident.Notice) {
 	if n.Class == api.LevelBlind && n.Kind == incident.NoticeOpened {
 		l.Blind++
 	}
+	if n.OpensTicket() {
+		l.Tickets++
+	}
 	if n.Subject.Kind() != api.SubjectDelivery || after < 0 {
 		return
 	}

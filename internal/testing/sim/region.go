@@ -2,7 +2,6 @@ package sim
 
 import (
 	"encoding/binary"
-	"fmt"
 	"time"
 
 	"mailquorum/agent/evidence"
@@ -27,8 +26,8 @@ type region struct {
 func newRegion(e *engine, index int) *region {
 	random := func(d time.Duration) time.Duration { return time.Duration(e.nature.r.Float64() * float64(d)) }
 	var names []evidence.RouteName
-	for i := range e.o.Routes {
-		names = append(names, evidence.RouteName{Route: routeName(i), Service: e.o.roster.Services[e.o.serviceOf(i)].Name})
+	for _, r := range e.o.routes {
+		names = append(names, r.RouteName)
 	}
 
 	started := epoch.Add(-random(e.timing.Alert))
@@ -46,8 +45,6 @@ func newRegion(e *engine, index int) *region {
 	g.at(0, func() { g.scan(nil) })
 	return g
 }
-
-func routeName(i int) string { return fmt.Sprint("route", i) }
 
 // votes returns the region's delivery votes, by service.
 func (g *region) votes() (all []vote.Vote) {
@@ -116,6 +113,8 @@ func (g *region) sendCanary(due evidence.Due) {
 	kind := g.kind
 	if kind.OneRoute && due.Route > 0 {
 		kind = Kind{}
+	} else if kind.FailMax > 0 && g.o.routes[due.Route].isInbound {
+		kind = Kind{Share: kind.Share, Hold: true}
 	}
 	fault, _ := g.climate.fault(g.index, g.now)
 	f := g.nature.drawFate(g.now, g.onset, g.over, kind, fault)
@@ -158,7 +157,7 @@ func (g *region) resolve(at time.Duration, route int, o evidence.Observation, ou
 
 // scan reads the mailbox of all routes, or fails to.
 func (g *region) scan(err *probes.Error) {
-	for route := range g.o.Routes {
+	for route := range g.o.routes {
 		g.logic.RecordScan(g.clock, route, time.Time{}, err)
 	}
 	g.step()

@@ -18,18 +18,19 @@ import (
 
 	"mailquorum/agent/evidence"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
 )
 
 // Options describe a monitor and its world.
 type Options struct {
-	World    World // default WorldA
-	Regions  int   // default 5, at most 16
-	Routes   int   // through the one provider; default 1
-	Separate bool  // each route is a service; otherwise all form one
-	Liars    int   // regions that always vote down
-	Dead     int   // regions that are silent
+	World    World   // default WorldA
+	Regions  int     // default 5, at most 16
+	Routes   int     // through the one provider; default 1
+	Separate bool    // each route is a service; otherwise all form one
+	Domain   *Domain // replaces those two, and the world's timing
+	AtOnce   bool    // alerts.for is 0s, and not the default
+	Liars    int     // regions that always vote down
+	Dead     int     // regions that are silent
 	Seed     uint64
 
 	// Age is how long the monitor has run, and learned, when trouble begins. For
@@ -38,6 +39,7 @@ type Options struct {
 
 	restless bool // regions vote every second, as agents do
 	roster   *roster.Roster
+	routes   []route
 	learned  []byte
 }
 
@@ -45,27 +47,11 @@ func (o *Options) prepare() {
 	if o.World.Name == "" {
 		o.World = WorldA()
 	}
-	o.Regions, o.Routes = cmp.Or(o.Regions, 5), cmp.Or(o.Routes, 1)
-	o.roster = &roster.Roster{Cluster: "sim", Timing: o.World.Timing}
-	for i := range o.serviceOf(o.Routes-1) + 1 {
-		o.roster.Services = append(o.roster.Services, roster.Service{Name: fmt.Sprint("s", i), Provider: provider})
-	}
-	for i := range o.Regions {
-		name := fmt.Sprint("r", i)
-		o.roster.Regions = append(o.roster.Regions, roster.Region{Name: name})
-		wiretest.AddNode(o.roster, name, roster.Agent, name)
-	}
-	wiretest.AddNode(o.roster, coordinator, roster.Coordinator, "r0")
+	o.Regions = cmp.Or(o.Regions, 5)
+	o.buildRoster()
 	if o.Age == 0 {
 		o.learned = o.trainRoute()
 	}
-}
-
-func (o *Options) serviceOf(route int) int {
-	if o.Separate {
-		return route
-	}
-	return 0
 }
 
 var trained sync.Map // results of trainRoute
@@ -79,7 +65,7 @@ func (o *Options) trainRoute() []byte {
 	n := nature{&o.World, rand.New(rand.NewPCG(o.Seed, 0x1ea12))}
 	r := evidence.NewRoute("", o.World.Timing, o.Regions, epoch)
 	for i := range 20000 {
-		now, f := epoch.Add(time.Duration(i)*o.World.Timing.Interval), n.drawFate(0, never, never, Kind{}, false)
+		now, f := epoch.Add(time.Duration(i)*o.World.Timing.Interval), n.drawFate(-1, never, never, Kind{}, false)
 		r.RecordOutcome(now, evidence.Observation{ID: probes.ID{byte(i), byte(i >> 8)}, Sent: now, Outcome: f.outcome, Latency: f.after})
 	}
 	b, _ := r.MarshalJSON() // plain numbers
@@ -114,6 +100,7 @@ type Life struct {
 	Opened, Paged, Closed float64 // seconds from the onset to the first of each; 0 if never
 	Incidents             int     // openings, of either level
 	Pages, Blind          int     // pages for an outage, and for a blind monitor
+	Tickets               int     // of any kind
 	Changes               int     // notices of the incident after its first
 	Services              int     // that the incident has hit
 	Canaries              int
@@ -125,9 +112,22 @@ func Healthy(o Options, years float64) (sum Life) {
 	all := time.Duration(years * 365.25 * 24 * float64(time.Hour))
 	n := int(math.Ceil(float64(all) / float64(cmp.Or(o.Age, 92*24*time.Hour))))
 	for _, l := range o.runLives(n, func(e *engine) { e.runUntil(all/time.Duration(n), false) }) {
-		sum.Incidents, sum.Pages, sum.Blind, sum.Canaries = sum.Incidents+l.Incidents, sum.Pages+l.Pages, sum.Blind+l.Blind, sum.Canaries+l.Canaries
+		sum.add(l)
 	}
 	return sum
+}
+
+func (l *Life) add(other Life) {
+	l.Incidents += other.Incidents
+	l.Pages += other.Pages
+	l.Blind += other.Blind
+	l.Tickets += other.Tickets
+	l.Canaries += other.Canaries
+}
+
+// Replay simulates the year of a ReplayedWorld.
+func Replay(o Options) Life {
+	return o.runLives(1, func(e *engine) { e.runUntil(365*24*time.Hour, false) })[0]
 }
 
 // faultWindow is the longest gap between the starts of two faults that can still page together.

@@ -8,7 +8,7 @@ import (
 // Target is a figure of docs/decision.md that the tests hold too.
 type Target struct {
 	Options
-	Refused, Silent float64 // mean seconds to the page, at most
+	Refused, Silent float64 // mean seconds until the incident opens, at most
 }
 
 // Targets returns the monitors whose speed is promised.
@@ -26,6 +26,12 @@ func Targets() []Target {
 	}
 }
 
+// The most seconds to the page with three regions and one route, in the mean.
+const (
+	PageIfRefused = 150
+	PageIfSilent  = 165
+)
+
 // PartlySlow returns the delays that must not page.
 func PartlySlow() []Kind {
 	return []Kind{Slow(0.3, 8), Slow(0.3, 15), Slow(0.3, 45), Slow(0.5, 8), Slow(0.5, 15), Slow(0.5, 45)}
@@ -34,6 +40,15 @@ func PartlySlow() []Kind {
 // String describes the monitor.
 func (o Options) String() string {
 	s := fmt.Sprintf("%d regions", o.Regions)
+	if o.Regions == 1 {
+		s = "1 region"
+	}
+	if o.Domain != nil {
+		s += ", a domain on " + o.Domain.Name
+	}
+	if o.AtOnce {
+		s += ", `for: 0s`"
+	}
 	if o.Routes > 1 {
 		s += fmt.Sprintf(", %d %s", o.Routes, map[bool]string{false: "routes", true: "services"}[o.Separate])
 	}

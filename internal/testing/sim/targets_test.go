@@ -12,7 +12,55 @@ import (
 )
 
 func TestSecondsToThePage(t *testing.T) {
+	for kind, want := range map[Kind]float64{Refused: PageIfRefused, Silent: PageIfSilent, Unreadable: PageIfRefused} {
+		for _, o := range []Options{{Regions: 3}, {Regions: 3, Domain: OwnServers}} {
+			if got := UntilPage(o, kind, 20).Mean(ToPage); got < 120 || got > want {
+				t.Errorf("%v, %s: %.1f s, want two minutes and at most %g s", o, kind.Name, got, want)
+			}
+		}
+	}
+}
+
+func TestAMinuteAwayNotifiesNobody(t *testing.T) {
+	for _, regions := range []int{1, 3, 5} {
+		for _, kind := range []Kind{Refused, TimedOut, Held, Unreadable} {
+			o := Options{Regions: regions}
+			known := 0
+			for _, l := range Watch(o, kind, 10, time.Minute, 6*time.Minute) {
+				known += l.Incidents
+				if l.Pages+l.Blind+l.Tickets > 0 {
+					t.Errorf("%v, %s for a minute: %+v", o, kind.Name, l)
+				}
+			}
+			if known == 0 {
+				t.Errorf("%v, %s for a minute: no incident", o, kind.Name)
+			}
+
+			for _, l := range Watch(o, kind, 3, 4*time.Minute, 6*time.Minute) {
+				if l.Pages != 1 {
+					t.Errorf("%v, %s for four minutes: %+v", o, kind.Name, l)
+				}
+			}
+		}
+	}
+}
+
+func TestARealYearRarelyPages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make cluster runs it")
+	}
+	if l := Replay(Options{Regions: 3, World: ReplayedWorld("groupsio")}); l.Pages+l.Blind > 10 || l.Tickets >= 33 || l.Incidents < 50 {
+		t.Errorf("the replayed year: %+v", l)
+	}
+	if l := Healthy(Options{Regions: 1}, 1); l.Pages+l.Blind > 20 {
+		t.Errorf("a year of one region: %+v", l)
+	}
+}
+
+// With `for: 0s` the page goes out as the incident opens.
+func TestSecondsToTheIncident(t *testing.T) {
 	for _, x := range Targets() {
+		x.AtOnce = true
 		for kind, want := range map[Kind]float64{Refused: x.Refused, Silent: x.Silent} {
 			if got := UntilPage(x.Options, kind, 60).Mean(ToPage); got > 1.06*want { // 6 % for chance
 				t.Errorf("%v, %s: %.1f s, want %g s", x, kind.Name, got, want)
@@ -24,7 +72,7 @@ func TestSecondsToThePage(t *testing.T) {
 		kind  Kind
 		want  float64
 	}{{WorldA(), TimedOut, 32}, {WorldA(), ThirdRefused, 51}, {WorldA(), HalfLost, 480}, {WorldB(), Held, 62}} {
-		if got := UntilPage(Options{World: x.world}, x.kind, 40).Mean(ToPage); got > x.want {
+		if got := UntilPage(Options{World: x.world, AtOnce: true}, x.kind, 40).Mean(ToPage); got > x.want {
 			t.Errorf("world %s, %s: %.1f s, want %g s", x.world.Name, x.kind.Name, got, x.want)
 		}
 	}
@@ -69,12 +117,12 @@ func TestHealthPagesNobody(t *testing.T) {
 	}
 }
 
-// Faults that no control sees cause 0.08 pages a year. Voting before the controls have run doubles that.
+// With `for: 0s`, faults that no control sees cause 0.08 pages a year. Voting before the controls have run doubles that.
 func TestOurOwnFaultsRarelyPage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make cluster runs it")
 	}
-	o := Options{Regions: 3, Routes: 5, Seed: 1}
+	o := Options{Regions: 3, Routes: 5, Seed: 1, AtOnce: true}
 	if two, one := AroundFaults(o, 2, 200), AroundFaults(o, 1, 5); two == 0 || two > 24 || one > 0 {
 		t.Errorf("%d false pages in 200 years after two faults, %d in 5 years after one", two, one)
 	}
@@ -91,7 +139,7 @@ func TestAnOutageIsOneIncidentAndCloses(t *testing.T) {
 }
 
 func TestAMinorityOpensNothing(t *testing.T) {
-	for _, l := range Watch(Options{Dead: 3}, Refused, 2, 0, 10*time.Minute) {
+	for _, l := range Watch(Options{Dead: 3}, Refused, 2, 0, 12*time.Minute) {
 		if l.Incidents > 0 || l.Blind != 1 {
 			t.Errorf("two regions of five: %+v", l)
 		}
@@ -106,7 +154,7 @@ func TestAMinorityOpensNothing(t *testing.T) {
 // Simulated routes vote only when something can have changed. Agents vote every second.
 func TestSleepingChangesNothing(t *testing.T) {
 	for _, kind := range []Kind{Refused, Silent} {
-		a, b := UntilPage(Options{Routes: 2}, kind, 10).Mean(ToPage), UntilPage(Options{Routes: 2, restless: true}, kind, 10).Mean(ToPage)
+		a, b := UntilPage(Options{Routes: 2, AtOnce: true}, kind, 10).Mean(ToPage), UntilPage(Options{Routes: 2, restless: true, AtOnce: true}, kind, 10).Mean(ToPage)
 		if math.Abs(a-b) > 0.5 {
 			t.Errorf("%s: %.1f s, and %.1f s without sleep", kind.Name, a, b)
 		}

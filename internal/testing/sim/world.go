@@ -61,6 +61,9 @@ type World struct {
 	JointPerWeek        float64 // faults of regions 0 and 1 at once
 	JointMean           float64 //
 	DeadlineLoses       bool    // mail that is later than the deadline never arrives
+
+	// Latency, if set, replaces the lognormal latency and its tail. t is negative while routes learn.
+	Latency func(r *rand.Rand, t time.Duration) float64
 }
 
 // WorldA has a glitch a day and region, a provider with a median of 4 s and a
@@ -99,7 +102,10 @@ type nature struct {
 
 func (n nature) exp(mean float64) float64 { return n.r.ExpFloat64() * mean }
 
-func (n nature) randomLatency() float64 {
+func (n nature) randomLatency(t time.Duration) float64 {
+	if n.w.Latency != nil {
+		return n.w.Latency(n.r, t)
+	}
 	if n.r.Float64() < n.w.TailShare {
 		return n.exp(n.w.TailMean) + n.w.TailMin
 	}
@@ -125,7 +131,7 @@ func (n nature) drawFate(t, onset, over time.Duration, kind Kind, fault bool) fa
 	if w.Isolated > 0 && n.r.Float64() < w.Isolated {
 		return failed(w.IsolatedAfter)
 	}
-	lat := n.randomLatency()
+	lat := n.randomLatency(t)
 	lost := n.r.Float64() < w.Loss
 	if t < over && (t >= onset || kind.Hold && t+seconds(lat) > onset) && n.r.Float64() < kind.Share {
 		switch {

@@ -1,0 +1,103 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
+	"mailquorum/internal/node"
+)
+
+// sweeper resolves the alerts of coordinators that are gone, or have lost their state. It acts only
+// while it hears a quorum, and so knows what is true.
+type sweeper struct {
+	*Coordinator
+	heardSince   time.Time // a quorum, without a break
+	missingSince time.Time // some coordinator, without a break
+	resolveAt    time.Time // when unconfirmed pages are resolved next; zero: no need
+}
+
+func newSweeper(c *Coordinator) *sweeper {
+	s := &sweeper{Coordinator: c}
+	if c.cfg.LostCoordinator {
+		s.resolveAt = time.Now()
+	}
+	return s
+}
+
+// sweep is called once a minute.
+func (s *sweeper) sweep(ctx context.Context) {
+	now := time.Now()
+	if s.CheckQuorum() != nil {
+		s.heardSince = time.Time{}
+		return
+	}
+	s.heardSince = cmp.Or(s.heardSince, now)
+
+	s.resolveUnconfirmed(ctx, now)
+	if wait := s.node.Timing.Blind; now.Sub(s.heardSince) >= wait {
+		s.resolveAbandoned(now, s.notifier.pipeline.UnresolvedAlerts(now.Add(-wait)))
+	}
+}
+
+// resolveAbandoned resolves those of the alerts for which this coordinator has no open incident.
+func (s *sweeper) resolveAbandoned(now time.Time, alerts []api.AlertID) {
+	open := s.cfg.Store.Incidents(0)
+	for _, alert := range alerts {
+		isOwn := func(in api.Incident) bool { return in.Subject == alert.Subject && in.Epoch <= alert.Epoch }
+		if !alert.Subject.Kind().HasIncidents() || slices.ContainsFunc(open, isOwn) {
+			continue
+		}
+
+		s.decider.skipAlert(alert)
+		s.notifier.pipeline.Resolve(abandonedEvent(now, alert))
+	}
+}
+
+// resolveUnconfirmed ends the unconfirmed pages that a missing coordinator may have sent. It has no
+// receipts for them, so it resolves their keys on the off chance: every Timing.Reopen, and once more
+// when that coordinator is back or removed.
+func (s *sweeper) resolveUnconfirmed(ctx context.Context, now time.Time) {
+	t := s.node.Timing
+	isMissing := slices.ContainsFunc(s.node.Peers(now), func(p node.Peer) bool { return p.IsCoordinator() && !p.Fresh })
+	switch {
+	case isMissing && s.missingSince.IsZero():
+		s.missingSince = now
+		s.resolveAt = cmp.Or(s.resolveAt, now.Add(2*t.Blind))
+	case !isMissing && !s.missingSince.IsZero():
+		s.resolveAt = now
+		if now.Sub(s.missingSince) < t.Blind*4/5 { // too short for a page
+			s.resolveAt = time.Time{}
+		}
+		s.missingSince = time.Time{}
+	}
+	if s.resolveAt.IsZero() || now.Before(s.resolveAt) {
+		return
+	}
+
+	for provider := range s.decider.providers {
+		e := abandonedEvent(now, api.AlertID{Cluster: s.node.Roster.Cluster, Subject: api.NewSubject(api.SubjectUnconfirmed, provider)})
+		e.Services = s.node.Roster.ServicesOf(provider)
+		if err := s.notifier.pipeline.ResolveUnknown(ctx, e); err != nil {
+			s.node.Log.Debug("cannot resolve an unconfirmed page", "provider", provider, "err", err)
+			return // and try again
+		}
+	}
+
+	s.resolveAt = time.Time{}
+	if isMissing {
+		s.resolveAt = now.Add(t.Reopen)
+	}
+}
+
+func abandonedEvent(now time.Time, alert api.AlertID) notify.Event {
+	level := alert.Subject.Kind().Level()
+	return notify.Event{
+		Action: store.Resolve, Alert: alert, At: now, Source: alert.Subject.Provider(), Class: string(level), Severity: severityOf(level),
+		Summary: "This alert is over: the coordinator that sent it is gone or has forgotten it, and a quorum of regions sees no such trouble.",
+	}
+}
