@@ -191,7 +191,9 @@ func (g *Region) RecordAccepted(now time.Time, route int, id probes.ID, sent tim
 func (g *Region) RecordOutcome(now time.Time, route int, o Observation) {
 	l := g.lanes[route]
 	l.Route.RecordOutcome(now, o)
-	l.unanswered = 0
+	if !o.Outcome.Open() {
+		l.unanswered = 0
+	}
 	l.wakeNow()
 }
 
