@@ -141,7 +141,7 @@ func (w task) byAgent(t *testing.T) (d done) {
 		ends[i] = make(chan struct{}, 1000)
 		cfg.Mailboxes = append(cfg.Mailboxes, reader.Config{Name: name, Address: w.IMAPS, TLSConfig: w.trust(t), Username: l.Address, Password: secret.New(l.Password)})
 		cfg.Routes = append(cfg.Routes, Route{Name: name, Service: "mail", To: l.Address, Mailbox: name, Reuse: w.Reuse, Submit: smtp.Config{Address: w.SMTPS,
-			TLS: smtp.Implicit, TLSConfig: w.trust(t), Username: l.Address, Password: secret.New(l.Password), From: l.Address, To: l.Address}})
+			TLS: probes.Implicit, TLSConfig: w.trust(t), Username: l.Address, Password: secret.New(l.Password), From: l.Address, To: l.Address}})
 	}
 	a, err := New(cfg)
 	if err != nil {

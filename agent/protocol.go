@@ -10,9 +10,9 @@ import (
 	"mailquorum/probes/smtp"
 )
 
-// NewReader returns a reader that uses IMAP or Microsoft Graph, as the address says.
+// NewReader returns a reader for the mailbox's protocol.
 func NewReader(c reader.Config, h reader.Handler) reader.Reader {
-	if probes.IsGraphAddress(c.Address) {
+	if c.Protocol == probes.Graph {
 		return graph.NewMailbox(c, h)
 	}
 	return imap.New(c, h)
@@ -21,11 +21,11 @@ func NewReader(c reader.Config, h reader.Handler) reader.Reader {
 // SendFunc submits a message as smtp.Send does. It is safe for concurrent use.
 type SendFunc func(ctx context.Context, m smtp.Message, progress func(probes.Timing)) (smtp.Result, error)
 
-// NewSender returns a function that submits by SMTP or Microsoft Graph, as the address says.
+// NewSender returns a function that submits by the route's protocol.
 // Call done after the last message.
 func (r Route) NewSender() (send SendFunc, done func()) {
 	switch {
-	case probes.IsGraphAddress(r.Submit.Address):
+	case r.Protocol == probes.Graph:
 		return graph.NewSender(r.Submit).Send, func() {}
 	case r.Reuse:
 		s := smtp.NewSender(r.Submit, smtp.Keep{})

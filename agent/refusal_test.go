@@ -51,7 +51,7 @@ func TestARefusalAtAnExchangerThatWorkedIsAFailure(t *testing.T) {
 		to.Username = ""
 		to.Password = secret.Secret{}
 		to.Domain = "provider.test"
-		to.TLS = smtp.Opportunistic
+		to.TLS = probes.Opportunistic
 		to.Resolver = &mockdns.Resolver{Zones: map[string]mockdns.Zone{
 			"provider.test.":      {MX: []net.MX{{Host: "mail.provider.test.", Pref: 10}}},
 			"mail.provider.test.": {A: []string{"10.0.0.1"}}, // the network's first host

@@ -16,13 +16,14 @@ import (
 
 // Route is one directed path of mail.
 type Route struct {
-	Name    string
-	Service string   // in the roster
-	To      string   // recipient address; it may hold probes.TagMark
-	Mailbox string   // name of the mailbox in which its canaries arrive
-	Bounces []string // names of the mailboxes in which its bounces arrive
-	Submit  smtp.Config
-	Reuse   bool // keep the connection for the next canary: see smtp.Sender
+	Name     string
+	Service  string          // in the roster
+	To       string          // recipient address; it may hold probes.TagMark
+	Mailbox  string          // name of the mailbox in which its canaries arrive
+	Bounces  []string        // names of the mailboxes in which its bounces arrive
+	Protocol probes.Protocol // of the sender
+	Submit   smtp.Config
+	Reuse    bool // keep the connection for the next canary: see smtp.Sender
 
 	ReturnPath string // of the envelope; it may hold probes.TagMark; empty: Submit.From
 	Size       int    // least size of a canary in bytes: see probes.Message

@@ -16,7 +16,6 @@ import (
 	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
-	"mailquorum/probes/smtp"
 )
 
 // TestOutlive: a submission goes on for a while after the agent was told to stop.
@@ -63,7 +62,7 @@ func TestCanariesStraightToTheExchangers(t *testing.T) {
 	n := &names{}
 	inWorld(t, func(c *Config) {
 		s := &c.Routes[0].Submit
-		s.Address, s.Domain, s.TLS, s.Username, s.Password, s.Resolver = "", "provider.test", smtp.STARTTLS, "", secret.Secret{}, n
+		s.Address, s.Domain, s.TLS, s.Username, s.Password, s.Resolver = "", "provider.test", probes.STARTTLS, "", secret.Secret{}, n
 	}, func(w *world) {
 		n.ip.Store(w.network.IP("mail.provider.test").String())
 		c := w.has(2*time.Minute, probes.Delivered)
@@ -97,7 +96,7 @@ func TestExchangersWorkWhileLoginsDoNot(t *testing.T) {
 		mx := cfg.Routes[0]
 		mx.Name = "here-mx"
 		mx.Submit.Address, mx.Submit.Username, mx.Submit.Password = "", "", secret.Secret{}
-		mx.Submit.Domain, mx.Submit.TLS = "provider.test", smtp.Opportunistic
+		mx.Submit.Domain, mx.Submit.TLS = "provider.test", probes.Opportunistic
 		mx.Submit.Resolver = &mockdns.Resolver{Zones: map[string]mockdns.Zone{
 			"provider.test.":      {MX: []net.MX{{Host: "mail.provider.test.", Pref: 10}}},
 			"mail.provider.test.": {A: []string{"10.0.0.1"}}, // the network's first host
@@ -158,7 +157,7 @@ func TestGreylistedByTheSubstituteOfADeadExchanger(t *testing.T) {
 				}
 				to := &cfg.Routes[0].Submit
 				to.Address, to.Username, to.Password = "", "", secret.Secret{}
-				to.Domain, to.TLS = "provider.test", smtp.Opportunistic
+				to.Domain, to.TLS = "provider.test", probes.Opportunistic
 				to.Resolver = &mockdns.Resolver{Zones: map[string]mockdns.Zone{
 					"provider.test.":      {MX: mx},
 					"mail.provider.test.": {A: []string{"10.0.0.1"}}, // the network's first host

@@ -15,7 +15,6 @@ import (
 	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
-	"mailquorum/probes/smtp"
 )
 
 // noSecret fails the test if the password is in text in any form in which it
@@ -127,7 +126,7 @@ func echo(c net.Conn, greeting, refuse string) {
 func TestAServerThatEchoesThePasswordShowsItToNobody(t *testing.T) {
 	change := func(c *Config) {
 		s, m := &c.Routes[0].Submit, &c.Mailboxes[0]
-		s.Address, s.TLS, s.TLSConfig, s.AllowPlainAuth = "echo.test:25", smtp.Plain, nil, true
+		s.Address, s.TLS, s.TLSConfig, s.AllowPlainAuth = "echo.test:25", probes.Plain, nil, true
 		m.Address, m.TLS = "echo.test:143", probes.Plain
 	}
 	inWorld(t, change, func(w *world) {
@@ -163,7 +162,7 @@ func TestATagIsShownToNobody(t *testing.T) {
 		c.Routes[0].To, c.Routes[0].ReturnPath = "canary+{tag}@provider.test", "canary+{tag}@provider.test"
 		echoed := c.Routes[0]
 		echoed.Name, echoed.Submit.Username = "here-echo", ""
-		echoed.Submit.Address, echoed.Submit.TLS, echoed.Submit.TLSConfig = "echo.test:25", smtp.Plain, nil
+		echoed.Submit.Address, echoed.Submit.TLS, echoed.Submit.TLSConfig = "echo.test:25", probes.Plain, nil
 		c.Routes = append(c.Routes, echoed)
 	}
 	inWorld(t, change, func(w *world) {

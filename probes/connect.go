@@ -21,10 +21,6 @@ import (
 // DialFunc opens a connection like net.Dialer.DialContext. It must return when ctx ends.
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// IsGraphAddress reports whether a server's address selects Microsoft Graph. It does if it is an
-// https:// URL. The addresses of SMTP and IMAP are host:port.
-func IsGraphAddress(address string) bool { return strings.HasPrefix(address, "https://") }
-
 // GraphServer returns the lower-case host:port of an address such as https://graph.microsoft.com.
 // It returns false unless the address is https://host or https://host:port.
 func GraphServer(address string) (string, bool) {

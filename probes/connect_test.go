@@ -47,7 +47,7 @@ func TestHintOfTLS(t *testing.T) {
 // error, if any.
 var speakers = map[string]func(ctx context.Context, n *testnet.Network, client *tls.Config) *probes.Error{
 	"SMTP": func(ctx context.Context, n *testnet.Network, client *tls.Config) *probes.Error {
-		_, err := smtp.Send(ctx, smtp.Config{Address: "mail.test:1", TLS: smtp.Implicit, TLSConfig: client, From: "a@b.test", To: "a@b.test", Dial: n.Dial("agent.test")},
+		_, err := smtp.Send(ctx, smtp.Config{Address: "mail.test:1", TLS: probes.Implicit, TLSConfig: client, From: "a@b.test", To: "a@b.test", Dial: n.Dial("agent.test")},
 			smtp.Message{Content: []byte("x")}, nil)
 		return probes.AsError(probes.StageNone, err)
 	},

@@ -41,7 +41,7 @@ func checked(t *testing.T, change func(*agent.Route, *reader.Config), meanwhile 
 		box := reader.Config{Name: "inbox", Address: "mail.provider.test:993", TLSConfig: trust, Username: "canary",
 			Password: secret.New("secret-1"), Dial: n.Dial("agent.test")}
 		r := agent.Route{Service: "mail", To: "canary@provider.test", Mailbox: "inbox",
-			Submit: smtp.Config{Address: "mail.provider.test:465", TLS: smtp.Implicit, TLSConfig: trust, Username: "canary",
+			Submit: smtp.Config{Address: "mail.provider.test:465", TLS: probes.Implicit, TLSConfig: trust, Username: "canary",
 				Password: secret.New("secret-1"), From: "canary@provider.test", Dial: n.Dial("agent.test")}}
 		if change != nil {
 			change(&r, &box)
@@ -215,8 +215,8 @@ func TestUnreadMailIsUnknown(t *testing.T) {
 				t.Fatal(err)
 			}
 			r := Run(t.Context(), Options{Cluster: "test", Region: "here", Deadline: 10 * time.Second,
-				Mailboxes: []reader.Config{{Name: "inbox", Address: address, Username: graphtest.User, Tokens: tokens, TLSConfig: trust, Dial: dial}},
-				Routes: []agent.Route{{Name: "a", Service: "mail", To: graphtest.User, Mailbox: "inbox",
+				Mailboxes: []reader.Config{{Name: "inbox", Protocol: probes.Graph, Address: address, Username: graphtest.User, Tokens: tokens, TLSConfig: trust, Dial: dial}},
+				Routes: []agent.Route{{Name: "a", Service: "mail", Protocol: probes.Graph, To: graphtest.User, Mailbox: "inbox",
 					Submit: smtp.Config{Address: address, Username: graphtest.User, From: graphtest.User, Tokens: tokens, TLSConfig: trust, Dial: dial}}}})[0]
 			if r.Outcome != want || strings.Contains(r.Error, "some mail could not be read") != (want == probes.Unknown) {
 				t.Errorf("%s: want %v: %+v", mode, want, r)

@@ -92,8 +92,14 @@ func (p Prober) Build(n *config.Node, isWanted func(config.NodeRoute) bool) (rou
 
 	for _, r := range wanted {
 		from := n.Accounts[r.From]
+		protocol := protocolOf(from)
+		if r.MX != "" {
+			protocol = probes.SMTPAndIMAP
+		}
+
 		routes = append(routes, agent.Route{
-			Name: r.Name, Service: r.Service, To: r.Recipient, Mailbox: r.To, Bounces: r.Bounces, ReturnPath: r.ReturnPath,
+			Protocol: protocol,
+			Name:     r.Name, Service: r.Service, To: r.Recipient, Mailbox: r.To, Bounces: r.Bounces, ReturnPath: r.ReturnPath,
 			Size: int(r.Size), Attachment: r.Attachment, Reuse: from.Reuse && r.MX == "", Submit: p.submission(n, r, tokens[r.From]),
 		})
 	}
@@ -104,6 +110,13 @@ func (p Prober) tlsConfig(a *config.NodeAccount) *tls.Config {
 	c := a.TLS.Clone()
 	c.RootCAs = cmp.Or(c.RootCAs, p.Network.RootCAs)
 	return c
+}
+
+func protocolOf(a *config.NodeAccount) probes.Protocol {
+	if a.Graph != "" {
+		return probes.Graph
+	}
+	return probes.SMTPAndIMAP
 }
 
 func password(a *config.NodeAccount) secret.Secret {
@@ -128,12 +141,12 @@ func (p Prober) submission(n *config.Node, r config.NodeRoute, tokens oauth.Toke
 
 	if r.MX != "" { // anybody can name a domain, so it gets nothing of the account's login
 		c.Domain = r.MX
-		c.TLS = smtp.Opportunistic
+		c.TLS = probes.Opportunistic
 		c.TLSConfig = &tls.Config{RootCAs: c.TLSConfig.RootCAs}
 		return c
 	}
 	c.Address = from.SendServer()
-	c.TLS = smtp.TLSMode(from.SMTPTLS)
+	c.TLS = probes.TLSMode(from.SMTPTLS)
 	c.AllowPlainAuth = from.SMTPTLS == config.Plain // package config allows that only on loopback
 	c.Username = from.Username
 	c.Password = password(from)
@@ -154,7 +167,7 @@ func qualifiedHostname() string {
 func (p Prober) mailbox(n *config.Node, a *config.NodeAccount, tokens oauth.TokenSource) reader.Config {
 	const usualPatience = 30 * time.Second // shorter only with the times of a test
 	return reader.Config{
-		Name: a.Name, Address: a.ReadServer(), TLS: probes.TLSMode(a.IMAPTLS), TLSConfig: p.tlsConfig(a), Dial: p.Network.Dial,
+		Name: a.Name, Protocol: protocolOf(a), Address: a.ReadServer(), TLS: probes.TLSMode(a.IMAPTLS), TLSConfig: p.tlsConfig(a), Dial: p.Network.Dial,
 		Username: a.Username, Password: password(a), Tokens: tokens, Mechanism: a.Mechanism,
 		Folder: a.Folders[0], Folders: a.Folders[1:], Junk: a.Junk, Sent: a.Sent, AuthservID: a.AuthservID, Keep: a.Keep, Shared: a.IsShared,
 		Watchdog: min(usualPatience, n.File.Timing.Deadline), Log: p.Log,

@@ -27,6 +27,7 @@ import (
 	"mailquorum/internal/testing/pagerdutytest"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/internal/testing/wiretest"
+	"mailquorum/probes"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
@@ -76,7 +77,7 @@ func (c *cluster) startNode(t *testing.T, name string) {
 	must(agent.New(agent.Config{Node: n, Journal: j, Dial: dial,
 		Mailboxes: []reader.Config{{Name: "inbox", Address: "mail.provider.test:993", TLSConfig: trust, Username: name, Password: password, Dial: dial}},
 		Routes: []agent.Route{{Name: "in", Service: "mail", To: address, Mailbox: "inbox",
-			Submit: smtp.Config{Address: "mail.provider.test:465", TLS: smtp.Implicit, TLSConfig: trust, Username: name, Password: password, From: address, To: address, Dial: dial}}}}))
+			Submit: smtp.Config{Address: "mail.provider.test:465", TLS: probes.Implicit, TLSConfig: trust, Username: name, Password: password, From: address, To: address, Dial: dial}}}}))
 
 	h := must(history.Open(filepath.Join(dir, "history.db"), n.Log))
 	pd := must(pagerduty.New(pagerduty.Config{RoutingKey: secret.New(strings.Repeat("k", 32)), Transport: &c.pager}))

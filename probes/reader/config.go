@@ -12,9 +12,10 @@ import (
 
 // Config describes a mailbox. A zero field selects its default.
 type Config struct {
-	Name    string         // of the mailbox, in sightings and logs
-	Address string         // host:port of the IMAP server, or the URL of Graph
-	TLS     probes.TLSMode // of IMAP; default implicit
+	Name     string // of the mailbox, in sightings and logs
+	Protocol probes.Protocol
+	Address  string         // host:port of the IMAP server, or the URL of Graph
+	TLS      probes.TLSMode // of IMAP; default implicit
 	// TLSConfig may be nil. probes.NewTLSConfig lists the fields that are used.
 	TLSConfig *tls.Config
 	Username  string

@@ -19,20 +19,6 @@ import (
 	"mailquorum/probes/oauth"
 )
 
-// TLSMode selects how a connection is encrypted.
-type TLSMode string
-
-// The TLS modes.
-const (
-	Implicit TLSMode = "implicit" // TLS from the first byte: port 465, advised (RFC 8314)
-	STARTTLS TLSMode = "starttls" // port 587; a server without STARTTLS is a failure
-	Plain    TLSMode = "plain"    // no TLS: for a relay on the same machine
-
-	// Opportunistic tries STARTTLS at the exchangers of a Domain. If TLS is missing or
-	// fails, it reconnects in clear text, as mail servers do (RFC 7435).
-	Opportunistic TLSMode = "opportunistic"
-)
-
 // Family is a version of the internet protocol.
 type Family string
 
@@ -66,9 +52,9 @@ const DefaultTimeout = 30 * time.Second
 
 // Config describes how to submit mail to a provider.
 type Config struct {
-	Address string  // host:port
-	Domain  string  // instead of Address: submit to this domain's mail exchangers, without a login
-	TLS     TLSMode // required; Implicit cannot be combined with Domain
+	Address string         // host:port
+	Domain  string         // instead of Address: submit to this domain's mail exchangers, without a login
+	TLS     probes.TLSMode // required; Implicit cannot be combined with Domain
 
 	// Family restricts the addresses that are tried; empty: both.
 	Family Family
@@ -112,7 +98,7 @@ func (c Config) Validate() error {
 			bad("domain: cannot be combined with address")
 		case !probes.ValidHost(c.Domain):
 			bad("domain: %q is not a domain", probes.Clean(c.Domain))
-		case c.TLS == Implicit:
+		case c.TLS == probes.Implicit:
 			bad("tls: mail exchangers have no implicit TLS: want opportunistic, starttls or plain")
 		case c.Username != "":
 			bad("username: mail exchangers do not accept a login")
@@ -131,8 +117,8 @@ func (c Config) Validate() error {
 		bad("family: %q: want ipv4 or ipv6", probes.Clean(string(c.Family)))
 	}
 	switch c.TLS {
-	case Implicit, STARTTLS, Plain:
-	case Opportunistic:
+	case probes.Implicit, probes.STARTTLS, probes.Plain:
+	case probes.Opportunistic:
 		if c.Domain == "" {
 			bad("tls: opportunistic is for the mail exchangers of a domain")
 		}
@@ -152,7 +138,7 @@ func (c Config) Validate() error {
 	if strings.ContainsAny(c.Username, "\x00\x01\r\n") || strings.ContainsAny(c.Password.RevealValue(), "\x00\r\n") {
 		bad("username or password: holds a line end or a zero byte")
 	}
-	if c.Username != "" && c.TLS == Plain && !c.AllowPlainAuth {
+	if c.Username != "" && c.TLS == probes.Plain && !c.AllowPlainAuth {
 		bad("tls: plain would send the password in clear text: use implicit or starttls, or set allow_plain_auth")
 	}
 	if !probes.ValidAddress(c.From) {

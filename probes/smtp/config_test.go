@@ -32,7 +32,7 @@ func TestAMisconfiguredRouteIsNeverEvidence(t *testing.T) {
 		change func(*Config)
 		want   string
 	}{
-		"password in clear": {func(c *Config) { c.TLS = Plain }, "tls: plain would send the password in clear text"},
+		"password in clear": {func(c *Config) { c.TLS = probes.Plain }, "tls: plain would send the password in clear text"},
 		"no TLS mode":       {func(c *Config) { c.TLS = "" }, `tls: "": want implicit, starttls or plain`},
 		"no port":           {func(c *Config) { c.Address = host }, "want host:port"},
 		"odd host":          {func(c *Config) { c.Address = "a b:25" }, `"a b" is not a host name`},
@@ -130,7 +130,7 @@ func TestSignatures(t *testing.T) {
 		"v=DKIM1; k=rsa; p=" + base64.StdEncoding.EncodeToString(spki):                                rs,
 	} {
 		s := &DKIM{"example.org", "canary", key}
-		cfg := Config{Address: "mail.test:25", TLS: Plain, DKIM: s, From: letter.From, To: letter.To}
+		cfg := Config{Address: "mail.test:25", TLS: probes.Plain, DKIM: s, From: letter.From, To: letter.To}
 		_, m, err := prepare(cfg, Message{Content: letter.Bytes()})
 		if err != nil {
 			t.Fatal(err)
@@ -155,7 +155,7 @@ func TestSignatures(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg := Config{Address: "mail.test:25", TLS: Plain, DKIM: &DKIM{"example.org", "canary", other}, From: letter.From, To: letter.To}
+	cfg := Config{Address: "mail.test:25", TLS: probes.Plain, DKIM: &DKIM{"example.org", "canary", other}, From: letter.From, To: letter.To}
 	if _, err := Send(t.Context(), cfg, Message{Content: letter.Bytes()}, nil); err == nil || !strings.Contains(err.Error(), "signing the message") {
 		t.Errorf("an ecdsa key: %v", err)
 	}

@@ -33,7 +33,7 @@ func ExampleSend() {
 	}
 	provider.Set(mailtest.Reject)
 	result, err := smtp.Send(context.Background(), smtp.Config{
-		Address: "mail.provider.test:465", TLS: smtp.Implicit, TLSConfig: &tls.Config{RootCAs: provider.RootCAs()},
+		Address: "mail.provider.test:465", TLS: probes.Implicit, TLSConfig: &tls.Config{RootCAs: provider.RootCAs()},
 		Username: "canary", Password: secret.New("secret"), From: letter.From, To: letter.To,
 		Dial: network.Dial("eu-west.test"),
 	}, smtp.Message{Content: letter.Bytes(), ID: letter.Tag}, nil)

@@ -261,7 +261,7 @@ func hintOfError(cfg Config, stage probes.Stage, err error) string {
 		return "the exchanger has no working TLS: tell its operator"
 	case errors.Is(err, errNoSTARTTLS):
 		return "an attacker may have stripped it; if the server really has none, use its port with smtp_tls: implicit (465)"
-	case errors.Is(err, errInjected), errors.As(err, &record) && cfg.TLS == STARTTLS:
+	case errors.Is(err, errInjected), errors.As(err, &record) && cfg.TLS == probes.STARTTLS:
 		return "an attacker may be injecting commands"
 	case errors.Is(err, errNoAuth):
 		return fmt.Sprintf("port %s may not be the submission port (465 or 587), or the server requires TLS first", port)
@@ -284,7 +284,7 @@ func hintOfError(cfg Config, stage probes.Stage, err error) string {
 		return fmt.Sprintf("no such host: check the name %q", probes.Clean(dns.Name))
 	case errors.As(err, &record) && strings.HasPrefix(string(record.RecordHeader[:]), "220"):
 		return fmt.Sprintf("the server greets in clear text on port %s: set smtp_tls: starttls", port)
-	case stage == probes.StageTLS && cfg.TLS == Implicit && isTimeout(err):
+	case stage == probes.StageTLS && cfg.TLS == probes.Implicit && isTimeout(err):
 		return "no answer to the TLS handshake: if the port expects STARTTLS (587), set smtp_tls: starttls"
 	}
 	return probes.HintOfConnectError(err)

@@ -19,7 +19,7 @@ import (
 // hostileConfig submits in clear text and with a login, so that every word of the
 // server's reaches us.
 func hostileConfig(n *testnet.Network) Config {
-	return Config{Address: host + ":25", TLS: Plain, AllowPlainAuth: true, Username: "agent1", Password: secret.New("secret-agent1"),
+	return Config{Address: host + ":25", TLS: probes.Plain, AllowPlainAuth: true, Username: "agent1", Password: secret.New("secret-agent1"),
 		From: "agent1@provider.test", To: "agent2@provider.test", Hello: "eu-west.canary.test", Dial: n.Dial("agent.test"), Timeout: 20 * time.Second}
 }
 

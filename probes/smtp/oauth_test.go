@@ -57,7 +57,7 @@ func newOAuthSite(t *testing.T) *oauthSite {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.cfg = Config{Address: host + ":465", TLS: Implicit, TLSConfig: &tls.Config{RootCAs: s.ca.CertPool()}, Username: "agent1@provider.test", Tokens: tokens,
+	s.cfg = Config{Address: host + ":465", TLS: probes.Implicit, TLSConfig: &tls.Config{RootCAs: s.ca.CertPool()}, Username: "agent1@provider.test", Tokens: tokens,
 		From: "agent1@provider.test", To: "agent2@provider.test", Hello: "eu-west.canary.test", Dial: s.net.Dial("agent.test"), Timeout: 20 * time.Second}
 	return s
 }
@@ -284,7 +284,7 @@ func TestASlowTokenIsNotASlowProvider(t *testing.T) {
 
 func TestTokensAreConfiguredInOneWay(t *testing.T) {
 	s := func(change func(*Config)) error {
-		c := Config{Address: "a.test:465", TLS: Implicit, From: "a@b.test", To: "a@b.test", Username: "u", Tokens: fixedToken{}}
+		c := Config{Address: "a.test:465", TLS: probes.Implicit, From: "a@b.test", To: "a@b.test", Username: "u", Tokens: fixedToken{}}
 		change(&c)
 		return c.Validate()
 	}
@@ -295,7 +295,7 @@ func TestTokensAreConfiguredInOneWay(t *testing.T) {
 		"password: cannot be combined with a token source": func(c *Config) { c.Password = secret.New("x") },
 		"with a token, want xoauth2 or oauthbearer":        func(c *Config) { c.Mechanism = probes.MechanismPlain },
 		"with a password, want plain or login":             func(c *Config) { c.Mechanism, c.Tokens, c.Password = probes.MechanismXOAUTH2, nil, secret.New("x") },
-		"tls: plain would send":                            func(c *Config) { c.TLS = Plain },
+		"tls: plain would send":                            func(c *Config) { c.TLS = probes.Plain },
 		"username or password: holds a line end or ":       func(c *Config) { c.Username = "u\x01auth=Bearer x" },
 	} {
 		if err := s(change); err == nil || !strings.Contains(err.Error(), want) {

@@ -38,7 +38,7 @@ func newSite(t *testing.T) *site {
 	}
 	t.Cleanup(func() { p.Close() })
 	return &site{net: n, p: p, cfg: Config{
-		Address: host + ":465", TLS: Implicit, TLSConfig: &tls.Config{RootCAs: p.RootCAs()},
+		Address: host + ":465", TLS: probes.Implicit, TLSConfig: &tls.Config{RootCAs: p.RootCAs()},
 		Username: "agent1", Password: secret.New("secret-agent1"),
 		From: "agent1@provider.test", To: "agent2@provider.test", Hello: "eu-west.canary.test",
 		Dial: n.Dial("agent.test"), Timeout: 20 * time.Second,
@@ -101,11 +101,11 @@ func TestEveryTLSModeIsAccepted(t *testing.T) {
 		stages []probes.Stage
 	}{
 		"implicit": {func(*Config) {}, []probes.Stage{probes.StageConnect, probes.StageTLS, probes.StageAuth, probes.StageEnvelope, probes.StageData}},
-		"starttls": {func(c *Config) { c.Address, c.TLS = host+":587", STARTTLS },
+		"starttls": {func(c *Config) { c.Address, c.TLS = host+":587", probes.STARTTLS },
 			[]probes.Stage{probes.StageConnect, probes.StageTLS, probes.StageAuth, probes.StageEnvelope, probes.StageData}},
 		"login": {func(c *Config) { c.Mechanism = probes.MechanismLogin },
 			[]probes.Stage{probes.StageConnect, probes.StageTLS, probes.StageAuth, probes.StageEnvelope, probes.StageData}},
-		"plain": {func(c *Config) { c.Address, c.TLS, c.Username = host+":25", Plain, "" },
+		"plain": {func(c *Config) { c.Address, c.TLS, c.Username = host+":25", probes.Plain, "" },
 			[]probes.Stage{probes.StageConnect, probes.StageEnvelope, probes.StageData}},
 		"resolved": {func(c *Config) {
 			c.Resolver = hosts{host: {host}}
@@ -129,7 +129,7 @@ func TestEveryTLSModeIsAccepted(t *testing.T) {
 				if res.QueueID == "" || res.Reply.Enhanced != "2.0.0" || res.Egress == "" {
 					t.Errorf("result %+v", res)
 				}
-				if secure := s.cfg.TLS != Plain; secure != (res.TLS.Version == "TLS 1.3" && res.TLS.Verified && !res.TLS.NotAfter.IsZero()) {
+				if secure := s.cfg.TLS != probes.Plain; secure != (res.TLS.Version == "TLS 1.3" && res.TLS.Verified && !res.TLS.NotAfter.IsZero()) {
 					t.Errorf("TLS facts %+v", res.TLS)
 				}
 				time.Sleep(time.Second)
@@ -164,9 +164,9 @@ func TestWhatTheProviderDoes(t *testing.T) {
 		"no relay":                 {func(s *site) { s.cfg.To = "agent2@elsewhere.test" }, probes.Policy, probes.StageEnvelope, false, 0},
 		"network cut":              {func(s *site) { s.net.Cut("agent.test", host, true) }, probes.Failed, probes.StageConnect, true, 0},
 		"no such host":             {func(s *site) { s.cfg.Address = "mail.nowhere.test:465" }, probes.Failed, probes.StageResolve, false, 0},
-		"no login at the MX":       {func(s *site) { s.cfg.Address, s.cfg.TLS, s.cfg.AllowPlainAuth = host+":25", Plain, true }, probes.AuthFailed, probes.StageAuth, true, 0},
+		"no login at the MX":       {func(s *site) { s.cfg.Address, s.cfg.TLS, s.cfg.AllowPlainAuth = host+":25", probes.Plain, true }, probes.AuthFailed, probes.StageAuth, true, 0},
 		"certificate of strangers": {func(s *site) { s.cfg.TLSConfig = nil }, probes.Failed, probes.StageTLS, true, 0},
-		"plain to a TLS port":      {func(s *site) { s.cfg.TLS, s.cfg.Username = Plain, "" }, probes.Failed, probes.StageConnect, true, 0},
+		"plain to a TLS port":      {func(s *site) { s.cfg.TLS, s.cfg.Username = probes.Plain, "" }, probes.Failed, probes.StageConnect, true, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {

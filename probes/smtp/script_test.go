@@ -191,7 +191,7 @@ func (sc scene) configure(t *testing.T, cfg *Config) {
 		k, v, _ := strings.Cut(c, "=")
 		switch k {
 		case "tls":
-			cfg.TLS = TLSMode(v)
+			cfg.TLS = probes.TLSMode(v)
 		case "port":
 			cfg.Address = host + ":" + v
 		case "mechanism":
@@ -241,7 +241,7 @@ func TestDialogues(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				n, ca := testnet.NewNetwork(), newCA(t)
 				cfg := Config{
-					Address: host + ":25", TLS: Plain, TLSConfig: &tls.Config{RootCAs: ca.CertPool()},
+					Address: host + ":25", TLS: probes.Plain, TLSConfig: &tls.Config{RootCAs: ca.CertPool()},
 					Password: secret.New("secret-agent1"), From: "agent1@provider.test", To: "agent2@provider.test",
 					Hello: "eu-west.canary.test", Dial: n.Dial("agent.test"), Timeout: 20 * time.Second,
 				}

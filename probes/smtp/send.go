@@ -96,7 +96,7 @@ func prepare(cfg Config, message Message) (Config, Message, error) {
 
 // dialAndSubmit submits on a new connection. The caller must close the session if it is not nil.
 func dialAndSubmit(ctx context.Context, cfg Config, message Message, progress func(probes.Timing)) (*session, Result, error) {
-	if cfg.TLS == Opportunistic {
+	if cfg.TLS == probes.Opportunistic {
 		return submitOpportunistic(ctx, cfg, message, progress)
 	}
 	var res Result
@@ -144,7 +144,7 @@ func submitOpportunistic(ctx context.Context, cfg Config, message Message, progr
 		return s, res, err
 	}
 	s.close()
-	cfg.TLS, cfg.Timeout = Plain, left
+	cfg.TLS, cfg.Timeout = probes.Plain, left
 	s = newSession(cfg, secret.Secret{}, progress)
 	s.result.TLS = res.TLS // describes a rejected certificate
 	s.result.TLS.Missing = probes.Clean(err.Error())
@@ -154,7 +154,7 @@ func submitOpportunistic(ctx context.Context, cfg Config, message Message, progr
 
 // canRetryPlaintext reports whether optional TLS failed without a sign of an attack.
 func (s *session) canRetryPlaintext(e *probes.Error) bool {
-	return s.cfg.TLS == Opportunistic && e.Stage == probes.StageTLS && e.Outcome == probes.Failed && !errors.Is(e, errInjected)
+	return s.cfg.TLS == probes.Opportunistic && e.Stage == probes.StageTLS && e.Outcome == probes.Failed && !errors.Is(e, errInjected)
 }
 
 // asResult keeps a nil *probes.Error from becoming an error that is not nil.

@@ -151,7 +151,7 @@ func TestADeadKeptConnectionIsReplaced(t *testing.T) {
 func TestA421InTheIdleTimeIsNoAnswer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n, ca := testnet.NewNetwork(), newCA(t)
-		cfg := Config{Address: host + ":25", TLS: Plain, From: "agent1@provider.test", To: "agent2@provider.test",
+		cfg := Config{Address: host + ":25", TLS: probes.Plain, From: "agent1@provider.test", To: "agent2@provider.test",
 			Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}
 		done, err := serve(n, ca, cfg.Address, []string{"greet", "envelope", "message", "S 250 ok", "sleep 1m", "S 421 4.4.2 idle for too long"})
 		if err != nil {
@@ -190,7 +190,7 @@ func TestHangingUpAfterAMailIsNoAnswer(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				k := NewSender(Config{Address: host + ":25", TLS: Plain, From: "agent1@provider.test", To: "agent2@provider.test",
+				k := NewSender(Config{Address: host + ":25", TLS: probes.Plain, From: "agent1@provider.test", To: "agent2@provider.test",
 					Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}, Keep{})
 				for range 2 {
 					go func() {
@@ -327,7 +327,7 @@ func TestOpportunisticTLS(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				s, ca := newMXSite(t), newCA(t)
-				s.cfg.TLS, s.cfg.TLSConfig = Opportunistic, &tls.Config{RootCAs: ca.CertPool()}
+				s.cfg.TLS, s.cfg.TLSConfig = probes.Opportunistic, &tls.Config{RootCAs: ca.CertPool()}
 				s.exchanger(t, "mx.provider.test", nil)
 				s.mx(net.MX{Host: "mx.provider.test.", Pref: 10})
 				l, err := s.net.Listen("mx.provider.test:25")
@@ -371,7 +371,7 @@ func TestOpportunisticTLS(t *testing.T) {
 			})
 		})
 	}
-	cfg := Config{Address: "mail.test:25", TLS: Opportunistic, From: "a@b.test", To: "a@b.test"}
+	cfg := Config{Address: "mail.test:25", TLS: probes.Opportunistic, From: "a@b.test", To: "a@b.test"}
 	if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), "opportunistic is for") {
 		t.Error(err)
 	}
@@ -386,7 +386,7 @@ func BenchmarkSubmission(b *testing.B) {
 	}
 	defer p.Close()
 	p.Set(mailtest.Drop)
-	cfg := Config{Address: p.Addr("smtps"), TLS: Implicit, TLSConfig: &tls.Config{RootCAs: p.RootCAs()}, Username: "agent1", Password: secret.New("x"),
+	cfg := Config{Address: p.Addr("smtps"), TLS: probes.Implicit, TLSConfig: &tls.Config{RootCAs: p.RootCAs()}, Username: "agent1", Password: secret.New("x"),
 		From: "agent1@provider.test", To: "agent1@provider.test"}
 	kept := NewSender(cfg, Keep{})
 	defer kept.Close()

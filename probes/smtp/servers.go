@@ -259,7 +259,7 @@ func (s *session) connectServer(ctx context.Context, targets []target) (*textCon
 	s.conn = s.tap.Conn(s.guard)
 	s.stop = s.guard.WatchContext(ctx)
 	var o *textConn
-	if s.cfg.TLS != Implicit {
+	if s.cfg.TLS != probes.Implicit {
 		o = newTextConn(s.conn)
 		_, err := o.in.Peek(1)
 		if s.silent = err != nil; !s.silent {

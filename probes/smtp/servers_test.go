@@ -59,7 +59,7 @@ var takesIt = []string{"greet", "envelope", "message", "S 250 ok", "quit"}
 func newMXSite(t *testing.T) *mxSite {
 	t.Helper()
 	s := &mxSite{net: testnet.NewNetwork(), zones: map[string]mockdns.Zone{}, done: map[string]<-chan error{}}
-	s.cfg = Config{Domain: "provider.test", TLS: Plain, From: "agent1@provider.test", To: "agent2@provider.test", Hello: "eu-west.canary.test",
+	s.cfg = Config{Domain: "provider.test", TLS: probes.Plain, From: "agent1@provider.test", To: "agent2@provider.test", Hello: "eu-west.canary.test",
 		Resolver: &mockdns.Resolver{Zones: s.zones}, Dial: s.net.Dial("agent.test"), Timeout: 20 * time.Second}
 	return s
 }
@@ -303,7 +303,7 @@ func TestTheTranscriptHasBothDialogues(t *testing.T) {
 func TestTheNextExchangerHasAGoodCertificate(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s, ca := newMXSite(t), newCA(t)
-		s.cfg.TLS, s.cfg.TLSConfig = STARTTLS, &tls.Config{RootCAs: ca.CertPool()}
+		s.cfg.TLS, s.cfg.TLSConfig = probes.STARTTLS, &tls.Config{RootCAs: ca.CertPool()}
 		s.two(t, nil, nil)
 		var ends []<-chan error
 		for at, script := range map[string][]string{"a.test": {"tls other.test"}, "b.test": {"tls b.test", "hello", "envelope", "message", "S 250 ok", "quit"}} {
@@ -331,7 +331,7 @@ func TestAnExchangersCertificateBearsItsName(t *testing.T) {
 		inBubble(t, func(t *testing.T) {
 			s := newMXSite(t)
 			ca := newCA(t)
-			s.cfg.TLS, s.cfg.TLSConfig = STARTTLS, &tls.Config{RootCAs: ca.CertPool()}
+			s.cfg.TLS, s.cfg.TLSConfig = probes.STARTTLS, &tls.Config{RootCAs: ca.CertPool()}
 			s.exchanger(t, "mx.provider.test", nil)
 			s.mx(net.MX{Host: "mx.provider.test.", Pref: 10})
 			done, err := serve(s.net, ca, "mx.provider.test:25", []string{"S 220 scripted", "C EHLO eu-west.canary.test", "S 250-scripted\\r\\n250 STARTTLS",
@@ -350,10 +350,10 @@ func TestAnExchangersCertificateBearsItsName(t *testing.T) {
 
 func TestDomainAndAddressExcludeEachOther(t *testing.T) {
 	for want, c := range map[string]Config{
-		"domain: cannot be combined with address": {Domain: "a.test", Address: "b.test:25", TLS: Plain},
-		"is not a domain":                         {Domain: "a b", TLS: Plain},
-		"no implicit TLS":                         {Domain: "a.test", TLS: Implicit},
-		"do not accept a login":                   {Domain: "a.test", TLS: STARTTLS, Username: "u"},
+		"domain: cannot be combined with address": {Domain: "a.test", Address: "b.test:25", TLS: probes.Plain},
+		"is not a domain":                         {Domain: "a b", TLS: probes.Plain},
+		"no implicit TLS":                         {Domain: "a.test", TLS: probes.Implicit},
+		"do not accept a login":                   {Domain: "a.test", TLS: probes.STARTTLS, Username: "u"},
 	} {
 		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q, got %v", want, err)
@@ -382,7 +382,7 @@ func TestClientCertificate(t *testing.T) {
 			}
 			close(seen)
 		}()
-		cfg := Config{Address: host + ":465", TLS: Implicit, TLSConfig: &tls.Config{RootCAs: ca.CertPool(), Certificates: []tls.Certificate{own}},
+		cfg := Config{Address: host + ":465", TLS: probes.Implicit, TLSConfig: &tls.Config{RootCAs: ca.CertPool(), Certificates: []tls.Certificate{own}},
 			From: "agent1@provider.test", To: "agent2@provider.test", Dial: n.Dial("agent.test")}
 		send(t, t.Context(), cfg)
 		if got := <-seen; got != "agent.test" {
@@ -456,7 +456,7 @@ func TestFamilies(t *testing.T) {
 		})
 	}
 	for family, want := range map[Family]string{"ipv5": "want ipv4 or ipv6", IPv6: "family: the address is not ipv6"} {
-		cfg := Config{Address: "10.0.0.1:25", TLS: Plain, From: "a@b.test", To: "a@b.test", Family: family}
+		cfg := Config{Address: "10.0.0.1:25", TLS: probes.Plain, From: "a@b.test", To: "a@b.test", Family: family}
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", family, err)
 		}

@@ -81,7 +81,7 @@ func (s *session) open(ctx context.Context, targets []target) error {
 		return err
 	}
 	connecting := time.Since(s.connecting)
-	if s.cfg.TLS == Implicit {
+	if s.cfg.TLS == probes.Implicit {
 		s.stage = probes.StageTLS
 		began := time.Now()
 		if err := s.handshake(ctx); err != nil {
@@ -92,12 +92,12 @@ func (s *session) open(ctx context.Context, targets []target) error {
 	}
 	s.stage = probes.StageConnect
 	began := time.Now()
-	if s.cfg.TLS == Implicit {
+	if s.cfg.TLS == probes.Implicit {
 		if err := o.readGreeting(); err != nil {
 			return err
 		}
 	}
-	if s.cfg.TLS == Implicit || s.cfg.TLS == Plain {
+	if s.cfg.TLS == probes.Implicit || s.cfg.TLS == probes.Plain {
 		if err := s.hello(o); err != nil {
 			return err
 		}
@@ -170,7 +170,7 @@ func (s *session) authenticate() error {
 	s.stage = probes.StageAuth
 	began := time.Now()
 	// Validate checks this too, but no code path may send a password unprotected.
-	if !s.result.TLS.Verified && !(s.cfg.TLS == Plain && s.cfg.AllowPlainAuth) {
+	if !s.result.TLS.Verified && !(s.cfg.TLS == probes.Plain && s.cfg.AllowPlainAuth) {
 		return errClearText
 	}
 	mech, err := s.chooseMechanism()

@@ -33,7 +33,7 @@ func TestTheEnvelopeOfAMessage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				n := testnet.NewNetwork()
-				cfg := Config{Address: host + ":25", TLS: Plain, From: "agent1@provider.test", To: "agent2@provider.test",
+				cfg := Config{Address: host + ":25", TLS: probes.Plain, From: "agent1@provider.test", To: "agent2@provider.test",
 					Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}
 				done, err := serve(n, newCA(t), cfg.Address, append(script, "C RSET", "S 250 ok", "C MAIL FROM:<agent1@provider.test>", "S 250 ok", "C RCPT TO:<agent2@provider.test>", "S 250 ok",
 					"message", "S 250 ok", "quit"))
@@ -55,7 +55,7 @@ func TestTheEnvelopeOfAMessage(t *testing.T) {
 	}
 	for _, id := range []string{"a b", "a\r\nb", "<a>", "a+b", "a=b", strings.Repeat("a", 101)} {
 		m.ID = id
-		if _, err := Send(t.Context(), Config{Address: host + ":25", TLS: Plain, From: "a@b.test", To: "a@b.test"}, m, nil); err == nil || !strings.Contains(err.Error(), "envelope id") {
+		if _, err := Send(t.Context(), Config{Address: host + ":25", TLS: probes.Plain, From: "a@b.test", To: "a@b.test"}, m, nil); err == nil || !strings.Contains(err.Error(), "envelope id") {
 			t.Errorf("%q: %v", id, err)
 		}
 	}
@@ -66,7 +66,7 @@ func TestTooLarge(t *testing.T) {
 	for size, want := range map[int]probes.Outcome{1000: probes.Failed, 100_000: probes.Policy} {
 		inBubble(t, func(t *testing.T) {
 			n := testnet.NewNetwork()
-			cfg := Config{Address: host + ":25", TLS: Plain, From: "agent1@provider.test", To: "agent2@provider.test", Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}
+			cfg := Config{Address: host + ":25", TLS: probes.Plain, From: "agent1@provider.test", To: "agent2@provider.test", Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}
 			done, err := serve(n, newCA(t), cfg.Address, []string{"S 220 scripted", "C EHLO eu-west.canary.test", "S 250 scripted",
 				"C MAIL FROM:<agent1@provider.test>", "S 552 5.3.4 message size exceeds fixed limit", "quit"})
 			if err != nil {
@@ -87,7 +87,7 @@ func TestTooLarge(t *testing.T) {
 func TestTheDialogueIsKept(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n, ca := testnet.NewNetwork(), newCA(t)
-		cfg := Config{Address: host + ":25", TLS: Plain, AllowPlainAuth: true, Username: "agent1", Password: secret.New("secret-agent1"),
+		cfg := Config{Address: host + ":25", TLS: probes.Plain, AllowPlainAuth: true, Username: "agent1", Password: secret.New("secret-agent1"),
 			From: "agent1@provider.test", To: "agent2@provider.test", Hello: "eu-west.canary.test", Dial: n.Dial("agent.test"), Timeout: 20 * time.Second}
 		done, err := serve(n, ca, cfg.Address, []string{"S 220 scripted", "hello",
 			"C AUTH PLAIN AGFnZW50MQBzZWNyZXQtYWdlbnQx", "S 235 welcome agent1, secret-agent1", "envelope", "message",
@@ -154,7 +154,7 @@ func TestAQuotedMACIsRedacted(t *testing.T) {
 			mac := strings.Split(tag, "-")[2]
 			raw, _ := base32.HexEncoding.WithPadding(base32.NoPadding).DecodeString(strings.ToUpper(mac))
 			n := testnet.NewNetwork()
-			cfg := Config{Address: host + ":25", TLS: Plain, Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}
+			cfg := Config{Address: host + ":25", TLS: probes.Plain, Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}
 			done, err := serve(n, nil, cfg.Address, []string{"greet", "C MAIL FROM:<" + m.From + "> BODY=8BITMIME SIZE=57",
 				fmt.Sprintf("S 554 %s %s %x %X", mac, strings.ToUpper(mac), mac, raw), "quit"})
 			if err != nil {
@@ -185,7 +185,7 @@ func TestTheEndOfTheContextEndsTheDialogue(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				n, ca := testnet.NewNetwork(), newCA(t)
-				cfg := Config{Address: host + ":25", TLS: Plain, From: "agent1@provider.test", To: "agent2@provider.test",
+				cfg := Config{Address: host + ":25", TLS: probes.Plain, From: "agent1@provider.test", To: "agent2@provider.test",
 					Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}
 				done, err := serve(n, ca, cfg.Address, c.script)
 				if err != nil {
@@ -229,7 +229,7 @@ func TestTheCallersDeadlineIsATimeOut(t *testing.T) {
 func TestTimingsAreThoseOfTheStages(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		n, ca := testnet.NewNetwork(), newCA(t)
-		cfg := Config{Address: host + ":587", TLS: STARTTLS, TLSConfig: &tls.Config{RootCAs: ca.CertPool()},
+		cfg := Config{Address: host + ":587", TLS: probes.STARTTLS, TLSConfig: &tls.Config{RootCAs: ca.CertPool()},
 			Username: "agent1", Password: secret.New("secret-agent1"), From: "agent1@provider.test", To: "agent2@provider.test",
 			Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}
 		cfg.Resolver = slowly{time.Millisecond, hosts{host: {host}}}

@@ -88,7 +88,7 @@ func submits(s server, want probes.Outcome) meeting {
 	return func(t *testing.T) {
 		scene(t, s, func(t *testing.T, n *testnet.Network, trust *tls.Config) {
 			began := time.Now()
-			_, err := smtp.Send(context.Background(), smtp.Config{Address: host + ":1", TLS: smtp.TLSMode(s.mode), TLSConfig: trust,
+			_, err := smtp.Send(context.Background(), smtp.Config{Address: host + ":1", TLS: probes.TLSMode(s.mode), TLSConfig: trust,
 				Username: "u", Password: secret.New(password), AllowPlainAuth: s.mode == "plain", From: "a@hostile.test", To: "b@hostile.test",
 				Dial: n.Dial("agent.test"), Timeout: budget}, smtp.Message{Content: []byte("Subject: x\r\n\r\nx\r\n")}, nil)
 			if took := time.Since(began); took > budget+tolerance {

@@ -74,7 +74,7 @@ func straight(t *testing.T, p *provider, user string) {
 	}
 	for domain, w := range wants {
 		opt.Routes = append(opt.Routes, agent.Route{Name: domain, Service: "mail", To: user + "@provider.test", Mailbox: "inbox",
-			Submit: smtp.Config{Domain: domain, Family: w.family, TLS: smtp.Opportunistic, TLSConfig: trust, From: "canary@stranger.example",
+			Submit: smtp.Config{Domain: domain, Family: w.family, TLS: probes.Opportunistic, TLSConfig: trust, From: "canary@stranger.example",
 				To: user + "@provider.test", Hello: "agent.stranger.example", Resolver: resolver, Dial: dial, Timeout: 10 * time.Second}})
 	}
 	for _, r := range check.Run(t.Context(), opt) {

@@ -100,7 +100,7 @@ func flood(b *testing.B, account mailAccount, lost, arrive int) {
 	}
 	_, err = agent.New(agent.Config{Node: nd, Journal: j, Mailboxes: []reader.Config{box},
 		Routes: []agent.Route{{Name: "flood", Service: "mail", To: account.address, Mailbox: "canaries",
-			Submit: smtp.Config{Address: "127.0.0.1:1", TLS: smtp.Implicit, From: account.address}}}})
+			Submit: smtp.Config{Address: "127.0.0.1:1", TLS: probes.Implicit, From: account.address}}}})
 	if err != nil {
 		b.Fatal(err)
 	}
