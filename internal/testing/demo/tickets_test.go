@@ -222,6 +222,28 @@ func TestAnOldConfigurationIsOneTicket(t *testing.T) {
 	})
 }
 
+// The monitor of init has one host. Somebody breaks its file.
+func TestALoneHostMailsItsTickets(t *testing.T) {
+	alone, _, _ := strings.Cut(ticketsFile, "regions:")
+	inWorld(t, alone, func(b *bubble) {
+		const refused = "warning: eu-west has not been able to run the newest configuration"
+		h := b.NewHost("eu-west")
+		b.Hosts["eu-west"] = h
+		b.must(h.WriteConfig(alone))
+		h.Start()
+		b.awaitAllUp()
+
+		b.must(h.WriteConfig(alone + "typo: 1\n"))
+		b.must(h.RequestReload())
+		b.awaitTickets(refused)
+
+		b.must(h.WriteConfig(alone))
+		b.must(h.RequestReload())
+		b.awaitTickets(refused, "resolved: eu-west runs the newest configuration")
+		b.quiet()
+	})
+}
+
 // writeClientCert gives the account inside a client certificate.
 func (b *bubble) writeClientCert(cert tls.Certificate, err error) {
 	b.Helper()
