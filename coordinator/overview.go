@@ -48,6 +48,7 @@ func (c *Coordinator) Overview() api.Status {
 		mail := lastDay[s.Name]
 		s.Flow = mail.flows[""]
 		s.Legs = mail.legs
+		s.Interval = c.node.Roster.IntervalOf(s.Name)
 		if k := slices.IndexFunc(st.Incidents, func(in api.Incident) bool { return in.ID == s.Incident }); k >= 0 {
 			s.Usual = st.Incidents[k].MailByService[s.Name].Usual
 			mail.slowest = s.Usual
@@ -80,7 +81,7 @@ func readServices[T any](c *Coordinator, read func(service string, now time.Time
 }
 
 func (c *Coordinator) readRecent(service string, now time.Time) (rows []history.Row, err error) {
-	from := now.Add(-api.RecentIntervals * c.node.Timing.Interval)
+	from := now.Add(-api.RecentIntervals * c.node.Roster.IntervalOf(service))
 	_, err = c.cfg.History.ReadCanaries(service, from, now, func(r history.Row) { rows = append(rows, r) })
 	return rows, err
 }
@@ -124,7 +125,7 @@ func (c *Coordinator) readLastDay(service string, now time.Time) (dayOfMail, err
 	out := dayOfMail{flows: map[string]api.Flow{}}
 	for region, arrived := range byRegion {
 		// A young monitor gets finer steps, so that it has a chart too.
-		interval := c.node.Timing.Interval
+		interval := c.node.Roster.IntervalOf(service)
 		step := max(2*interval, (now.Sub(byRegion[""][0].Sent) / samplesPerDay).Round(interval))
 		out.flows[region] = summarizeArrivals(arrived, step)
 	}

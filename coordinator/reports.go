@@ -106,7 +106,7 @@ func (c *Coordinator) readReport(in api.Incident) (api.Report, error) {
 		r.NotKnown = append(r.NotKnown, fmt.Sprintf("%d rows of the history are damaged and not listed.", damaged))
 	}
 	r.Cluster, r.Node, r.Now = c.node.Roster.Cluster, c.node.Name, time.Now().UTC()
-	r.Quorum, r.Interval, r.Deadline = c.quorumSize(cmp.Or(in.Services...)), c.node.Timing.Interval, c.node.Timing.Deadline
+	r.Quorum, r.Interval, r.Deadline = c.quorumSize(cmp.Or(in.Services...)), c.node.Roster.IntervalOf(in.Services...), c.node.Timing.Deadline
 	return r, err
 }
 
@@ -179,7 +179,7 @@ func (c *Coordinator) SLA(year int, month time.Month) ([]api.SLA, error) {
 	for _, s := range append(c.removedServices(incidents), c.node.Roster.Services...) {
 		_, isWatched := c.node.Roster.Service(s.Name)
 		m := ServiceMonth{
-			Service: s, Year: year, Month: month, Now: time.Now(), Carry: 2 * c.node.Timing.Interval,
+			Service: s, Year: year, Month: month, Now: time.Now(), Carry: 2 * c.node.Roster.IntervalOf(s.Name),
 			Rules: c.cfg.SLA, Incidents: incidents,
 			Read:        func(from, to time.Time) (history.Period, error) { return c.readPeriod(s.Name, from, to, incidents) },
 			Maintenance: func(provider string) []sla.Span { return c.cfg.maintenanceSpans(s.Name, provider) },
@@ -201,7 +201,7 @@ func (c *Coordinator) SLA(year int, month time.Month) ([]api.SLA, error) {
 
 // readPeriod returns a service's canaries in [from, to). Those that incidents have delayed are late.
 func (c *Coordinator) readPeriod(service string, from, to time.Time, incidents []api.Incident) (history.Period, error) {
-	period, err := c.cfg.History.ReadPeriod(service, from, to, 2*c.node.Timing.Interval)
+	period, err := c.cfg.History.ReadPeriod(service, from, to, 2*c.node.Roster.IntervalOf(service))
 	if err != nil {
 		return period, err
 	}

@@ -71,7 +71,7 @@ func (s *server) showStatus(w http.ResponseWriter, _ *http.Request) error {
 	p.frame = frame{Title: p.Answers[0].Headline, Tone: p.Answers[0].Tone, Cluster: st.Cluster, Now: st.Now, Refresh: 2, Buttons: s.Buttons}
 	for _, v := range sortWorstFirst(st.Services) {
 		card := serviceCard{
-			Service: v, Title: s.Services[v.Name].Title, Now: st.Now, Recent: timeAxis{st.Now.Add(-api.RecentIntervals * st.Interval), st.Now},
+			Service: v, Title: s.Services[v.Name].Title, Now: st.Now, Recent: timeAxis{st.Now.Add(-api.RecentIntervals * max(st.Interval, v.Interval)), st.Now},
 			Chart: drawLatency(v.Name, v.Regions, st.Incidents, st.Now), Days: drawDays(days[v.Name], true),
 		}
 		for _, g := range v.Regions {

@@ -61,7 +61,7 @@ type Status struct {
 	Starting bool            `json:"starting,omitempty"` // the coordinator has just started and may not have heard every node yet
 	Orphaned []OrphanedAlert `json:"orphaned,omitempty"` // people may have to close these
 
-	Interval  time.Duration `json:"interval_ns"`          // between two canaries of a route
+	Interval  time.Duration `json:"interval_ns"`          // between two canaries of a route, unless a daily limit slows it
 	NoHistory bool          `json:"no_history,omitempty"` // the history cannot be read, so each Flow is empty or old
 
 	// Refused counts the messages refused since the start, by the reasons of
@@ -95,6 +95,8 @@ type Service struct {
 	// Legs says how long a mail usually stays with each kind of party on its path. It is empty if the
 	// Received fields do not tell. Like Flow, it comes from the history.
 	Legs map[roster.PartyKind]time.Duration `json:"legs_ns,omitempty"`
+
+	Interval time.Duration `json:"-"` // of its slowest route; only in an overview
 
 	// Account describes a problem with our own account, which can hide an outage: "canaries
 	// refused: 550 5.7.1, in 3 of 3 regions".

@@ -11,57 +11,10 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// volume is what one login sends at one server.
-type volume struct {
-	account     string
-	login       string // "canary@example.com at smtp.example.com"
-	perInterval int    // canaries, of all routes and regions
-	limit       int    // messages a day; 0: unknown
-}
-
-// volumes returns the volume of each login that sends, sorted by login.
-func (f *File) volumes() (out []volume) {
-	byLogin := map[string]volume{}
-	for _, s := range f.Services {
-		for _, region := range f.Voters(s) {
-			for _, r := range s.Routes {
-				from := f.Accounts[r.From]
-				login := from.loginOf(region)
-				host := cmp.Or(r.MX, hostOf(from.SendServer()))
-
-				key := cmp.Or(login.Username, login.Address) + " at " + host
-				byLogin[key] = volume{r.From, key, byLogin[key].perInterval + 1, providers.DailyLimit(host, login.Username)}
-			}
-		}
-	}
-
-	for _, key := range sortedNames(byLogin) {
-		out = append(out, byLogin[key])
-	}
-	return out
-}
-
-func (v volume) perDay(interval time.Duration) int {
-	return int(time.Duration(v.perInterval) * 24 * time.Hour / interval)
-}
-
-// shortestInterval returns the whole minutes with which an incident of a day stays within the limit.
-func (v volume) shortestInterval() time.Duration {
-	if v.limit == 0 {
-		return 0
-	}
-	atOneMinute := v.perDay(time.Minute) * roster.OpenSpeedup
-	return time.Duration((atOneMinute+v.limit-1)/v.limit) * time.Minute
-}
-
-func (v volume) describe(interval time.Duration) string {
-	n := v.perDay(interval)
-	return fmt.Sprintf("%s sends %d messages a day (%d with an incident open all day)", v.login, n, n*roster.OpenSpeedup)
-}
-
 // warnUnwiseSettings warns of what is valid, but probably not meant.
 func (c checker) warnUnwiseSettings() {
 	c.warnAboutTiming()
+	c.warnAboutLimits()
 	c.warnAboutAlerts()
 	c.warnAboutAccounts()
 	c.warnAboutControls()
@@ -97,16 +50,6 @@ func (c checker) warnAboutTiming() {
 	}
 	if t.Deadline < roster.FastDeadline {
 		c.warnf("deadline", "a deadline below %s is for tests: a short stall of a host or a pager then counts as a failure", formatDuration(roster.FastDeadline))
-	}
-
-	for _, v := range c.f.volumes() {
-		at := entry("accounts", v.account)
-		switch {
-		case v.limit > 0 && v.perDay(t.Interval)*roster.OpenSpeedup > v.limit:
-			c.warnf(at, "%s, but the provider allows %d. Use a longer interval, or give regions their own logins", v.describe(t.Interval), v.limit)
-		case c.f.Interval == 0 && t.Interval > time.Minute && v.shortestInterval() == t.Interval:
-			c.warnf(at, "%s may send %d messages a day, which slows all canaries to one in %s", v.login, v.limit, formatDuration(t.Interval))
-		}
 	}
 }
 
@@ -159,8 +102,10 @@ const maxIdle = 4 * time.Minute
 
 func (c checker) warnAboutAccounts() {
 	used := map[string]bool{}
+	slowest := map[string]time.Duration{} // of the routes on which each account sends
 	for _, s := range c.f.Services {
 		for _, r := range s.Routes {
+			slowest[r.From] = max(slowest[r.From], c.f.IntervalOf(r))
 			bounces := c.f.bounceAccounts(r, "")
 			if len(bounces) == 0 {
 				c.warnf(r.path, "no account reads the mailbox that gets its bounces: a bounced canary will count as lost, after its deadline")
@@ -177,7 +122,7 @@ func (c checker) warnAboutAccounts() {
 		if !used[name] {
 			c.warnf(at, "no domain or route uses the account %s", name)
 		}
-		if a.Reuse && c.f.Timing.Interval > maxIdle {
+		if a.Reuse && slowest[name] > maxIdle {
 			c.warnf(at+".reuse", "reuse has no effect: idle connections close after %s, before the next canary", formatDuration(maxIdle))
 		}
 		if p, _ := providers.Find(hostOf(a.IMAP)); p.NeedsOAuth && a.OAuth == nil {
@@ -197,7 +142,7 @@ func (c checker) warnMicrosoftTraps(s *Service, r *Route) {
 	sender := cmp.Or(r.Sender, c.f.Accounts[r.From].Address)
 	from := domainOf(sender)
 	to := domainOf(cmp.Or(r.Recipient, c.f.Accounts[r.To].Address))
-	perDay := volume{perInterval: len(c.f.Voters(s))}.perDay(c.f.Timing.Interval)
+	perDay := len(c.f.Voters(s)) * roster.PerDay(c.f.IntervalOf(r))
 
 	switch {
 	case c.f.usesMicrosoftMX(r) && domainOf(cmp.Or(r.ReturnPath, sender)) == to:
@@ -268,9 +213,11 @@ func (f *File) Describe() (facts []string) {
 			s.Name, plural(len(s.Routes), "route"), s.Provider, roster.QuorumSize(n), plural(n, "region"), orNobody(s.Alerts.Page), orNobody(s.Alerts.Ticket)))
 	}
 
-	facts = append(facts, fmt.Sprintf("each region sends a canary on each route every %s", formatDuration(f.Timing.Interval)))
-	for _, v := range f.volumes() {
-		facts = append(facts, v.describe(f.Timing.Interval))
+	for _, s := range f.Services {
+		facts = append(facts, f.describeSpeed(s))
+	}
+	for _, s := range f.senders() {
+		facts = append(facts, f.describeVolume(s))
 	}
 
 	for _, name := range sortedNames(f.Routes) {

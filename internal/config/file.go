@@ -66,7 +66,7 @@ type File struct {
 	Regions map[string]*Region `yaml:"regions,omitempty"`
 
 	// Interval is the time between the canaries of a route in each region, at least 1s.
-	// Default: 1m, or as many minutes as a known provider's daily limit requires.
+	// The routes of an account with a daily limit may be slower. Default: 1m.
 	Interval time.Duration `yaml:"interval,omitempty"`
 
 	// Deadline is how long mail may take before it counts as lost, at least 10s. With a shorter
@@ -148,6 +148,11 @@ type Account struct {
 	// secrets/ACCOUNT.REGION. Regions then share no daily limit, and refused logins can count as an
 	// outage, which they never do while one expired password could explain them. Default: none.
 	Logins map[string]*Login `yaml:"logins,omitempty"`
+
+	// DailyLimit is how many messages each of its logins may send in 24 hours; 0 is no limit. The
+	// routes on which it sends slow down to stay below that, also in an outage. Default: the
+	// provider's, as listed in docs/providers/README.md, or none.
+	DailyLimit uint64 `yaml:"daily_limit,omitempty"`
 
 	// SMTPTLS is implicit, starttls or plain. A login with plain must stay on this host.
 	// Default: starttls on ports 587 and 25, else implicit.
@@ -365,7 +370,8 @@ type Route struct {
 	Name    string `yaml:"-"`
 	Service string `yaml:"-"`
 
-	IsWitness bool `yaml:"-"` // it is a domain's bypass
+	IsWitness bool        `yaml:"-"` // it is a domain's bypass
+	Pace      roster.Pace `yaml:"-"` // zero unless a daily limit holds it back
 
 	path string // where its problems are shown
 }

@@ -218,15 +218,11 @@ func (f *File) DefaultName() string {
 	return cmp.Or(f.Name, NameFrom(cmp.Or(sortedNames(f.Domains)...)), f.Services[0].Name)
 }
 
-// checkTiming derives the timing. Unless the file sets the interval, it is the shortest number of
-// minutes with which each login stays below its daily limit, even during an incident.
+// checkTiming derives the timing, and the pace of each route.
 func (c checker) checkTiming() {
 	usual := roster.DefaultTiming()
-	interval := usual.Interval
-	for _, v := range c.f.volumes() {
-		interval = max(interval, v.shortestInterval())
-	}
-	c.f.Timing = roster.DeriveTiming(cmp.Or(c.f.Interval, interval), cmp.Or(c.f.Deadline, usual.Deadline))
+	c.f.Timing = roster.DeriveTiming(cmp.Or(c.f.Interval, usual.Interval), cmp.Or(c.f.Deadline, usual.Deadline))
+	c.planPaces()
 }
 
 // checkControls checks that the controls are valid, and independent of the providers and of each other.

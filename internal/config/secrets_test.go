@@ -62,7 +62,7 @@ func withKeys(t *testing.T, account, route string) directory {
 	return goodWith(t, `
 accounts:
   inside: {username: canary@example.com, smtp: mail.example.com, imap: mail.example.com, `+account+`}
-  outside: {username: canary@example.org, provider: migadu}
+  outside: {username: canary@example.org, provider: migadu, daily_limit: 0}
 routes:
   signed: {from: outside, to: inside, mx: example.com, `+route+`}`)
 }

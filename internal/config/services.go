@@ -308,7 +308,7 @@ func (f *File) RosterService(s *Service) roster.Service {
 	}
 	return roster.Service{
 		Name: s.Name, Provider: s.Provider, Regions: s.Regions, Combine: roster.All, Path: s.Path,
-		For: *s.Alerts.For, Slow: *s.Alerts.Slow, Digest: digest(routes...), Credentials: f.credentialDomains(s),
+		For: *s.Alerts.For, Slow: *s.Alerts.Slow, Digest: digest(routes...), Credentials: f.credentialDomains(s), Paces: s.paces(),
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"mailquorum/internal/roster"
 )
 
 // typicalFile is the file that the format was designed for, word for word.
@@ -267,23 +269,31 @@ func TestDigestFollowsThePath(t *testing.T) {
 	}
 }
 
-// TestIntervalFitsTheDailyLimit: one route at 1m sends 5,760 messages on a day with an incident.
-func TestIntervalFitsTheDailyLimit(t *testing.T) {
+// TestALimitSlowsOnlyItsAccountsRoutes has three regions.
+func TestALimitSlowsOnlyItsAccountsRoutes(t *testing.T) {
 	const ownLogins = ", logins: {us: {username: us@example.com}, ap: {username: ap@example.com}}"
 	for _, c := range []struct {
 		account, more string
-		want          time.Duration
+		want          roster.Pace
 	}{
-		{"username: c@example.com, provider: migadu", "", time.Minute},
-		{"username: c@gmail.com", "", 35 * time.Minute},                                // 3 × 5,760 of 500
-		{"username: c@example.com, provider: google", "", 9 * time.Minute},             // 3 × 5,760 of 2,000
-		{"username: c@example.com, provider: google" + ownLogins, "", 3 * time.Minute}, // 5,760 of 2,000
-		{"username: c@outlook.com, oauth: {method: secret, client_id: a}", "", 2 * time.Minute},
-		{"username: c@gmail.com", "interval: 30s", 30 * time.Second},
+		{"username: c@example.com, provider: migadu", "", roster.Pace{}},
+		{"username: c@example.com, provider: migadu, daily_limit: 100", "", roster.Pace{Interval: 90 * time.Minute, Reserve: 16}},
+		{"username: c@gmail.com", "", roster.Pace{Interval: 710 * time.Second, Reserve: 41}},
+		{"username: c@gmail.com", "interval: 30s", roster.Pace{Interval: 710 * time.Second, Reserve: 41}},
+		{"username: c@gmail.com", "interval: 1h", roster.Pace{}},
+		{"username: c@gmail.com, daily_limit: 0", "", roster.Pace{}},
+		{"username: c@icloud.com", "", roster.Pace{Interval: 6 * time.Minute, Reserve: 86}},
+		{"username: c@example.com, provider: google", "", roster.Pace{Interval: 3 * time.Minute, Reserve: 173}},
+		{"username: c@example.com, provider: google" + ownLogins, "", roster.Pace{Interval: time.Minute, Reserve: 520}},
+		{"username: c@outlook.com, oauth: {method: secret, client_id: a}", "", roster.Pace{Interval: time.Minute, Reserve: 1826}},
 	} {
-		f := goodWith(t, fmt.Sprintf("accounts: {a: {%s}}\ndomains: {}\nroutes: {r: {from: a, to: a}}\n%s", c.account, c.more)).parse(t)
-		if f.Timing.Interval != c.want {
-			t.Errorf("%s: got %v, want %v", c.account, f.Timing.Interval, c.want)
+		const text = "accounts: {a: {%s}, b: {username: b@example.org, smtp: example.org}}\ndomains: {}\nroutes: {r: {from: a, to: a}, s: {from: b, to: a}}\n%s"
+		f := goodWith(t, fmt.Sprintf(text, c.account, c.more)).parse(t)
+		if got := f.RosterService(f.Services[0]).Paces["r"]; got != c.want {
+			t.Errorf("%s, %s: got %+v, want %+v", c.account, c.more, got, c.want)
+		}
+		if paces := f.RosterService(f.Services[1]).Paces; paces != nil || c.more == "" && f.Timing.Interval != time.Minute {
+			t.Errorf("%s: another account has the paces %v and the interval %v", c.account, paces, f.Timing.Interval)
 		}
 	}
 }

@@ -43,6 +43,7 @@ type Limit struct {
 	Server  string   // the host at which it submits
 	Domains []string // of the accounts that it applies to; none: all
 	PerDay  int
+	Source  string // where it is published; docs/providers/README.md says which we could not confirm
 }
 
 // Google is Gmail and Google Workspace.
@@ -62,11 +63,13 @@ var Google = Provider{
 		{"key", "a service account: nobody signs in, but its key opens every mailbox of the domain"},
 	},
 	Limits: []Limit{
-		{Server: "smtp.gmail.com", Domains: []string{"gmail.com", "googlemail.com"}, PerDay: 500},
-		{Server: "smtp.gmail.com", PerDay: 2000},
-		{Server: "smtp-relay.gmail.com", PerDay: 10000},
+		{Server: "smtp.gmail.com", Domains: []string{"gmail.com", "googlemail.com"}, PerDay: 500, Source: "support.google.com/mail/answer/22839"},
+		{Server: "smtp.gmail.com", PerDay: 2000, Source: "support.google.com/a/answer/166852"},
+		{Server: "smtp-relay.gmail.com", PerDay: 10000, Source: "support.google.com/a/answer/2956491"},
 	},
 }
+
+const exchangeLimits = "learn.microsoft.com/office365/servicedescriptions/exchange-online-service-description/exchange-online-limits"
 
 // Microsoft is Exchange Online.
 var Microsoft = Provider{
@@ -85,7 +88,10 @@ var Microsoft = Provider{
 		{"secret", "Graph with a client secret, which lasts at most two years"},
 		{"browser", "Graph after a sign-in, which a policy or a password reset can end"},
 	},
-	Limits: []Limit{{Server: "smtp.office365.com", PerDay: 10000}, {Server: "graph.microsoft.com", PerDay: 10000}},
+	Limits: []Limit{
+		{Server: "smtp.office365.com", PerDay: 10000, Source: exchangeLimits},
+		{Server: "graph.microsoft.com", PerDay: 10000, Source: exchangeLimits},
+	},
 }
 
 var table = []Provider{
@@ -95,18 +101,24 @@ var table = []Provider{
 		Name: "fastmail", Domains: []string{"fastmail.com", "messagingengine.com"},
 		IMAP: "imap.fastmail.com:993", SMTP: "smtp.fastmail.com:465",
 		Advice: "Fastmail needs an app password: Settings, Privacy & Security",
+		Limits: []Limit{{Server: "smtp.fastmail.com", PerDay: 4000, Source: "fastmail.com/help/account/limits.html"}},
 	},
 	{
 		Name: "icloud", Domains: []string{"icloud.com", "me.com"},
 		IMAP: "imap.mail.me.com:993", SMTP: "smtp.mail.me.com:587",
 		Advice: "iCloud needs an app-specific password",
+		Limits: []Limit{{Server: "smtp.mail.me.com", PerDay: 1000, Source: "support.apple.com/102198"}},
 	},
 	{
 		Name: "yahoo", Domains: []string{"yahoo.com"},
 		IMAP: "imap.mail.yahoo.com:993", SMTP: "smtp.mail.yahoo.com:465",
 		Advice: "Yahoo needs an app password",
+		Limits: []Limit{{Server: "smtp.mail.yahoo.com", PerDay: 500, Source: "help.yahoo.com, article SLN17518"}},
 	},
-	{Name: "mailbox.org", Domains: []string{"mailbox.org"}, IMAP: "imap.mailbox.org:993", SMTP: "smtp.mailbox.org:465"},
+	{
+		Name: "mailbox.org", Domains: []string{"mailbox.org"}, IMAP: "imap.mailbox.org:993", SMTP: "smtp.mailbox.org:465",
+		Limits: []Limit{{Server: "smtp.mailbox.org", PerDay: 10000, Source: "kb.mailbox.org/en/private/e-mail/sending-limits-for-emails"}},
+	},
 	{Name: "posteo", Domains: []string{"posteo.de", "posteo.net"}, IMAP: "posteo.de:993", SMTP: "posteo.de:465"},
 	{Name: "migadu", Domains: []string{"migadu.com"}, IMAP: "imap.migadu.com:993", SMTP: "smtp.migadu.com:465"},
 }

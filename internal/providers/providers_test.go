@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strings"
+	"regexp"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -81,6 +81,7 @@ func TestDailyLimit(t *testing.T) {
 		{"smtp.gmail.com", "canary@example.com", 2000},
 		{"smtp-relay.gmail.com", "", 10000},
 		{"graph.microsoft.com", "canary@example.com", 10000},
+		{"smtp.mail.me.com", "canary@icloud.com", 1000},
 		{"smtp.example.com", "canary@gmail.com", 0},
 	} {
 		if got := DailyLimit(c.host, c.username); got != c.want {
@@ -89,18 +90,18 @@ func TestDailyLimit(t *testing.T) {
 	}
 }
 
-// TestLimitsAreDocumented: each limit is in a table of its provider's page, which names the source.
+// TestLimitsAreDocumented: each limit has a row in the table of limits, with its source.
 func TestLimitsAreDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../docs/providers/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	for _, p := range All() {
 		for _, l := range p.Limits {
-			page, err := os.ReadFile("../../docs/providers/" + p.Guide)
-			if err != nil {
-				t.Fatal(err)
-			}
-
-			cells := strings.NewReplacer(",", "", ";", " ").Replace(string(page))
-			if !strings.Contains(cells, fmt.Sprintf("| %d ", l.PerDay)) {
-				t.Errorf("%s lacks the limit %d of %s", p.Guide, l.PerDay, l.Server)
+			row := regexp.MustCompile(fmt.Sprintf(`%s.*\| %d \| %s`, regexp.QuoteMeta(l.Server), l.PerDay, regexp.QuoteMeta(l.Source)))
+			if l.Source == "" || !row.Match(page) {
+				t.Errorf("no row has %s", row)
 			}
 		}
 	}

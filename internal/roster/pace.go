@@ -14,18 +14,20 @@ type Pace struct {
 	Reserve  int           `json:"reserve"`  // further canaries in any Day
 }
 
+// MinShare is the smallest share of a daily limit with which a route can run.
+const MinShare = 2
+
 // outageReserve is a reserve that pays for one outage, after a day of false suspicions.
 const outageReserve = 32
 
 // PlanPace divides a route's share of a daily limit, in canaries for each region. The schedule gets
 // up to three quarters, and at least half. The rest is the reserve. It returns false if the share is
-// so large that the route can never exceed it. A share below 2 counts as 2.
+// so large that the route can never exceed it. The share must be at least MinShare.
 func PlanPace(t Timing, share int) (Pace, bool) {
 	if share >= t.MostPerDay() {
 		return Pace{}, false
 	}
 
-	share = max(share, 2)
 	scheduled := share - min(max(share/4, outageReserve), share/2)
 
 	const step = 10 * time.Second
@@ -46,12 +48,14 @@ func (t Timing) MostPerDay() int {
 	return OpenSpeedup*PerDay(t.Interval) + ConfirmBurst + PerDay(t.ConfirmEvery())
 }
 
-// IntervalOf returns the interval of a service's slowest route.
-func (r *Roster) IntervalOf(service string) time.Duration {
+// IntervalOf returns the interval of the services' slowest route.
+func (r *Roster) IntervalOf(services ...string) time.Duration {
 	interval := cmp.Or(r.Timing.Interval, DefaultTiming().Interval)
-	s, _ := r.Service(service)
-	for _, p := range s.Paces {
-		interval = max(interval, p.Interval)
+	for _, name := range services {
+		s, _ := r.Service(name)
+		for _, p := range s.Paces {
+			interval = max(interval, p.Interval)
+		}
 	}
 	return interval
 }

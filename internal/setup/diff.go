@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -59,6 +60,15 @@ func (p Previous) WriteDifference(w io.Writer, d *Draft) {
 
 	if was := p.bundle.Roster.Timing.Interval; was != d.File.Timing.Interval {
 		fmt.Fprintf(w, "the interval changes from %v to %v\n", was, d.File.Timing.Interval)
+		return
+	}
+	for _, s := range d.File.Services {
+		was, existed := p.bundle.Roster.Service(s.Name)
+		for _, r := range s.Routes {
+			if before := cmp.Or(was.Paces[r.Name].Interval, d.File.Timing.Interval); existed && before != d.File.IntervalOf(r) {
+				fmt.Fprintf(w, "the interval of route %s changes from %v to %v\n", r.Name, before, d.File.IntervalOf(r))
+			}
+		}
 	}
 }
 
@@ -133,6 +143,7 @@ func fingerprint(n *config.Node, r config.NodeRoute, secrets bundle.Secrets, cer
 	route.Audience = config.Audience{}
 	route.Provider = ""
 	route.Regions = nil
+	route.Pace = roster.Pace{}
 	parts := []any{route}
 	for _, s := range n.File.Services {
 		if _, isOnPath := s.Path.Route(r.Name); isOnPath { // its canary shows whether mail crosses that gateway
