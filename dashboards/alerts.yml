@@ -6,6 +6,7 @@ groups:
     rules:
       - alert: MailquorumOutage
         expr: max by (job, service) (mailquorum_service_state{state="down"}) == 1
+        for: 2m # as alerts.for
         keep_firing_for: 2m
         labels: {severity: critical}
         annotations:
@@ -15,7 +16,7 @@ groups:
 
       - alert: MailquorumDegraded
         expr: max by (job, service) (mailquorum_service_state{state="degraded"}) == 1
-        for: 5m
+        for: 10m
         keep_firing_for: 2m
         labels: {severity: warning}
         annotations:

@@ -23,8 +23,8 @@ tests:
       - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",service="inbound",state="suspected"}', values: 0+0x7 1 0+0x47}
       - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",service="inbound",state="up"}', values: 1+0x7 0+0x36 1+0x11}
     alert_rule_test:
-      - {eval_time: 2m, alertname: MailquorumOutage, exp_alerts: []}
-      - eval_time: 2m15s
+      - {eval_time: 4m, alertname: MailquorumOutage, exp_alerts: []}
+      - eval_time: 4m15s
         alertname: MailquorumOutage
         exp_alerts: &outage
           - exp_labels: {severity: critical, job: mailquorum, service: inbound}
@@ -42,11 +42,11 @@ tests:
   - name: lesser trouble must last
     interval: 1m
     input_series:
-      - {series: 'mailquorum_service_state{instance="eu",service="mx",state="degraded"}', values: 1+0x6 0+0x5}
+      - {series: 'mailquorum_service_state{instance="eu",service="mx",state="degraded"}', values: 1+0x11 0+0x5}
       - {series: 'mailquorum_service_state{instance="eu",service="relay",state="regional"}', values: 1+0x6 0+0x5}
     alert_rule_test:
-      - {eval_time: 4m, alertname: MailquorumDegraded, exp_alerts: []}
-      - eval_time: 5m
+      - {eval_time: 9m, alertname: MailquorumDegraded, exp_alerts: []}
+      - eval_time: 10m
         alertname: MailquorumDegraded
         exp_alerts:
           - exp_labels: {severity: warning, service: mx}
@@ -54,7 +54,7 @@ tests:
               summary: "mx is degraded"
               description: A quorum of regions sees that mail is late, or that only a part arrives.
               runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#degraded
-      - {eval_time: 10m, alertname: MailquorumDegraded, exp_alerts: []}
+      - {eval_time: 15m, alertname: MailquorumDegraded, exp_alerts: []}
       - {eval_time: 4m, alertname: MailquorumRegional, exp_alerts: []}
       - eval_time: 5m
         alertname: MailquorumRegional

@@ -170,6 +170,14 @@ func Watch(o Options, kind Kind, n int, lasts, watched time.Duration) Trials {
 	return o.runLives(n, func(e *engine) { e.runUntil(e.planTrouble(kind, lasts)+watched, false) })
 }
 
+// Sum adds up the counts of the trials.
+func (t Trials) Sum() (sum Life) {
+	for _, l := range t {
+		sum.add(l)
+	}
+	return sum
+}
+
 // Mean returns the mean of a figure over the trials.
 func (t Trials) Mean(figure func(Life) float64) (mean float64) {
 	for _, l := range t {

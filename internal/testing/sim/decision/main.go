@@ -5,7 +5,6 @@ package main
 import (
 	"flag"
 	"fmt"
-	"math"
 	"runtime/debug"
 	"time"
 
@@ -13,10 +12,22 @@ import (
 )
 
 var (
-	years  = flag.Float64("years", 40, "simulated years of health for the main rows")
-	trials = flag.Int("trials", 400, "outages for each main cell")
+	years  = flag.Float64("years", 2, "simulated years of health for the main rows")
+	trials = flag.Int("trials", 100, "outages for each main cell")
 	seed   = flag.Uint64("seed", 7021, "of all randomness")
 )
+
+// monitors are those that init and `region add` give: without outside accounts a domain has one route, and with two it has five.
+var monitors = []sim.Options{
+	{Regions: 1},
+	{Regions: 3},
+	{Regions: 5},
+	{Regions: 1, Domain: sim.OwnServers},
+	{Regions: 3, Domain: sim.OwnServers},
+	{Regions: 3, Domain: sim.OnMicrosoft},
+	{Regions: 3, Domain: sim.OnWorkspace},
+	{Regions: 3, Domain: sim.GmailOutside},
+}
 
 func main() {
 	flag.Parse()
@@ -24,17 +35,30 @@ func main() {
 	fmt.Printf(`# The decision, measured
 
 `+"`make sim`"+` writes this page (-years %g -trials %d -seed %d). `+"`make test` and `make cluster`"+` run a small edition, and fail if a figure
-falls behind. [design/verdict.md](design/verdict.md) explains the rule.
+falls behind. [design/verdict.md](design/verdict.md) and [design/incidents.md](design/incidents.md) explain the rules.
 
-The simulator drives the real evidence, verdict and incident code, with one coordinator and a mesh that takes 150 ms. Its world
-is an assumption, not a measurement: mail takes 4 s in the median, one mail in 200 takes minutes, and one in 400 fails or is lost.
+The simulator drives the agent's and the coordinator's own logic, with default settings, one coordinator and a mesh that takes 150 ms.
+"A domain" is a file as `+"`init`"+` writes it, with a gateway and two outside accounts: five routes. The other monitors have one route, as a domain without outside accounts has.
+
+Unless a table names measured delays, the world is an assumption: mail takes 4 s in the median, one mail in 200 takes minutes, and one in 400 fails or is lost.
 Each region's own network fails once a day for a minute, and its controls see four of five such faults.
 `, *years, *trials, *seed)
+
 	printSpeed()
+	printInterruptions()
+	printReplays()
+	printMeasured()
 	printSlowMail()
 	printFalsePages()
-	printFaults()
-	printIntervals()
+	fmt.Print(`
+## What these figures do not cover
+
+- The [measured delays](../internal/testing/sim/delays/README.md) are of mail that arrived, between two companies' servers. They have no login, no IMAP, no refusal and no loss, and
+  none is of a gateway or into Microsoft 365 or Google. How often those fail for a moment is assumed.
+- The replayed mail covers 18 % of its year, so spells are undercounted. In a replay all routes of a domain have the same delay at the same time.
+- Trouble hits all routes of a domain at once. Who is named, and trouble at one party alone, are in [design/blame.md](design/blame.md).
+- The mesh never splits, and no host dies. The stories and the cluster tests have that.
+`)
 }
 
 func seeded(o sim.Options) sim.Options {
@@ -42,115 +66,161 @@ func seeded(o sim.Options) sim.Options {
 	return o
 }
 
-// secondsToPage returns the mean and the 95th percentile.
-func secondsToPage(o sim.Options, kind sim.Kind, n int) string {
-	t := sim.UntilPage(seeded(o), kind, n)
-	return fmt.Sprintf("%.1f / %.0f", t.Mean(sim.ToPage), t.Quantile(0.95, sim.ToPage))
-}
-
 func printSpeed() {
 	fmt.Printf(`
-## Seconds to the page
+## Known in seconds, paged if it lasts
 
-Mean / 95th percentile of %d outages, or %d in the last three columns. Lost mail is "degraded" until it passes its deadline.
+Mean seconds from the onset until the incident opens / until the page, and the page's 95th percentile, of %d outages (%d in the last two columns).
+With `+"`for: 0s`"+` the page goes out as an outage opens.
 
-| monitor | refused | aim | silent queue | aim | time-outs | 30 %% refused | 50 %% lost |
-|---|---|---|---|---|---|---|---|
-`, *trials, *trials/8)
-	for _, x := range sim.Targets() {
-		fmt.Printf("| %v | %s | %g | %s | %g |", x, secondsToPage(x.Options, sim.Refused, *trials), x.Refused, secondsToPage(x.Options, sim.Silent, *trials), x.Silent)
-		for _, kind := range []sim.Kind{sim.TimedOut, sim.ThirdRefused, sim.HalfLost} {
-			fmt.Printf(" %s |", secondsToPage(x.Options, kind, *trials/8))
+| monitor | refused | silent queue | mailbox unreadable | 30 %% refused | 50 %% lost |
+|---|---|---|---|---|---|
+`, *trials, *trials/4)
+	for _, o := range monitors {
+		fmt.Printf("| %v |", o)
+		for _, kind := range []sim.Kind{sim.Refused, sim.Silent, sim.Unreadable, sim.ThirdRefused, sim.HalfLost} {
+			n := *trials
+			if kind.Share < 1 && !kind.Unreadable {
+				n /= 4
+			}
+			fmt.Printf(" %s |", describeSpeed(sim.UntilPage(seeded(o), kind, n)))
 		}
 		fmt.Println()
 	}
-	five, refused, silent := sim.Options{Regions: 3, Routes: 5}, sim.Refused, sim.Silent
-	refused.OneRoute, silent.OneRoute = true, true
-	fmt.Printf("| %v, only one fails | %s | | %s | | | | |\n", five, secondsToPage(five, refused, *trials), secondsToPage(five, silent, *trials))
+}
+
+func describeSpeed(t sim.Trials) string {
+	var paged sim.Trials
+	for _, l := range t {
+		if l.Pages > 0 {
+			paged = append(paged, l)
+		}
+	}
+	if len(paged) == 0 {
+		return "no page within an hour"
+	}
+
+	text := fmt.Sprintf("%.0f / %.0f; %.0f", paged.Mean(sim.ToOpen), paged.Mean(sim.ToPage), paged.Quantile(0.95, sim.ToPage))
+	if missed := len(t) - len(paged); missed > 0 {
+		text += fmt.Sprintf("; %d not within an hour", missed)
+	}
+	return text
+}
+
+func printInterruptions() {
+	n := *trials / 4
+	fmt.Printf(`
+## Short interruptions
+
+Of %d interruptions each: how many page, if they last 20 s / 60 s / 4 min.
+
+| monitor | SMTP away | queue held | IMAP away |
+|---|---|---|---|
+`, n)
+	for _, o := range monitors[:5] {
+		fmt.Printf("| %v |", o)
+		for _, kind := range []sim.Kind{sim.Refused, sim.Held, sim.Unreadable} {
+			pages := func(lasts time.Duration) int {
+				return sim.Watch(seeded(o), kind, n, lasts, lasts+4*time.Minute).Sum().Pages
+			}
+			fmt.Printf(" %d / %d / %d |", pages(20*time.Second), pages(time.Minute), pages(4*time.Minute))
+		}
+		fmt.Println()
+	}
+}
+
+func printReplays() {
+	fmt.Print(`
+## A real year
+
+Mail takes as long as it did in 2023 at a list service (groups.io) and at Amazon SES. Nothing else fails. Delays come in short spells, which no independent model has.
+
+| delays | monitor | incidents | pages | tickets |
+|---|---|---|---|---|
+`)
+	row := func(provider string, o sim.Options) {
+		o.World = sim.ReplayedWorld(provider)
+		l := sim.Replay(seeded(o))
+		fmt.Printf("| %s | %v | %d | %d | %d |\n", provider, o, l.Incidents, l.Pages+l.Blind, l.Tickets)
+	}
+	row("groupsio", sim.Options{Regions: 3, AtOnce: true})
+	row("groupsio", sim.Options{Regions: 3})
+	row("groupsio", sim.Options{Regions: 1})
+	row("groupsio", sim.Options{Regions: 3, Domain: sim.OwnServers})
+	row("ses", sim.Options{Regions: 3})
+}
+
+func printMeasured() {
+	length := *years / 8
+	fmt.Printf(`
+## Measured delays
+
+Each mail gets a delay from a provider's measured ones, independently; the other faults are the assumed ones. Seconds until a silent queue is known / pages, and
+pages and tickets in %g healthy years.
+
+| delays | 1 region | 3 regions | 3 regions, a domain |
+|---|---|---|---|
+`, length)
+	for _, provider := range sim.Measured {
+		fmt.Printf("| %s |", provider)
+		for _, o := range []sim.Options{{Regions: 1}, {Regions: 3}, {Regions: 3, Domain: sim.OwnServers}} {
+			o.World = sim.MeasuredWorld(provider)
+			t := sim.UntilPage(seeded(o), sim.Silent, *trials/4)
+			l := sim.Healthy(seeded(o), length)
+			fmt.Printf(" %.0f / %.0f; %d and %d |", t.Mean(sim.ToOpen), t.Mean(sim.ToPage), l.Pages+l.Blind, l.Tickets)
+		}
+		fmt.Println()
+	}
 }
 
 func printSlowMail() {
-	fmt.Print(`
+	n := *trials / 5
+	fmt.Printf(`
 ## Slow is not down
 
-Pages in hours of slow mail; median seconds until the incident opens; most further lines in its time line. If all mail is very slow,
-one page is right: until the first mail arrives, it looks like a silent queue.
+Pages and tickets in %d hours of slow mail, with three regions. If all mail takes minutes, a page is right: until the first arrives, it looks like a silent queue.
 
-| | 5 regions | 3 regions | 3 regions, 5 routes |
-|---|---|---|---|
-`)
-	for _, kind := range append(sim.PartlySlow(), sim.Slow(1, 5), sim.Slow(1, 15), sim.Slow(1, 60)) {
+| | one route | a domain |
+|---|---|---|
+`, n)
+	for _, kind := range []sim.Kind{sim.Slow(0.3, 8), sim.Slow(0.3, 45), sim.Slow(0.5, 45), sim.Slow(1, 5), sim.Slow(1, 15), sim.Slow(1, 60)} {
 		fmt.Printf("| %s |", kind.Name)
-		for _, o := range []sim.Options{{Regions: 5, Routes: 1}, {Regions: 3, Routes: 1}, {Regions: 3, Routes: 5}} {
-			n := *trials / 4 / o.Routes
-			t := sim.Watch(seeded(o), kind, n, 0, time.Hour)
-			pages := t.Mean(func(l sim.Life) float64 { return float64(n * (l.Pages + l.Blind)) })
-			fmt.Printf(" %.0f in %d; %.0f s; %.0f |", pages, n, t.Quantile(0.5, sim.ToOpen), t.Quantile(1, func(l sim.Life) float64 { return float64(l.Changes) }))
+		for _, o := range []sim.Options{{Regions: 3}, {Regions: 3, Domain: sim.OwnServers}} {
+			l := sim.Watch(seeded(o), kind, n, 0, time.Hour).Sum()
+			fmt.Printf(" %d and %d |", l.Pages+l.Blind, l.Tickets)
 		}
 		fmt.Println()
 	}
 }
 
 func printFalsePages() {
-	fmt.Printf(`
+	fmt.Print(`
 ## False pages
 
-The provider works all the time. With no page in Y years, the true rate is below 3/Y a year (95 %%).
+The provider works all the time. With no page in Y years, the true rate is below 3/Y a year (95 %). One region cannot tell the faults that its controls miss from the provider's.
 
-| monitor | years | false pages | incidents of any level | blind pages | canaries per route, region and minute |
-|---|---|---|---|---|---|
+| monitor | years | incidents | pages | tickets |
+|---|---|---|---|---|
 `)
 	row := func(note string, o sim.Options, years float64) {
 		l := sim.Healthy(seeded(o), years)
-		o.Age = 0
-		fmt.Printf("| %v%s | %g | %d | %d | %d | %.2f |\n", o, note, years, l.Pages, l.Incidents, l.Blind, float64(l.Canaries)/years/525960/float64(o.Regions*max(o.Routes, 1)))
+		fmt.Printf("| %v%s | %g | %d | %d | %d |\n", o, note, years, l.Incidents, l.Pages+l.Blind, l.Tickets)
 	}
-	row("", sim.Options{Regions: 5}, *years)
-	row("", sim.Options{Regions: 3}, *years/2)
-	row("", sim.Options{Regions: 3, Routes: 5}, *years/4)
-	row(", first days only", sim.Options{Regions: 5, Age: 24 * time.Hour}, *years/40)
-	row(", first days only", sim.Options{Regions: 3, Age: 24 * time.Hour}, *years/40)
-	row(", one always votes down", sim.Options{Regions: 5, Liars: 1}, *years/40)
-	row(", faults of 4 min twice a day, and in two regions once a week", sim.Options{Regions: 5, World: sim.WorldB()}, *years/40)
-}
+	row("", sim.Options{Regions: 1, AtOnce: true}, *years)
+	for _, o := range monitors[:3] {
+		row("", o, *years)
+	}
+	for _, o := range monitors[3:] {
+		row("", o, *years/4)
+	}
+	row(", one always votes down", sim.Options{Regions: 5, Liars: 1}, *years/8)
+	row(", faults of 4 min twice a day, and in two regions once a week", sim.Options{Regions: 5, World: sim.WorldB()}, *years/8)
 
-func printFaults() {
 	fmt.Printf(`
-Three regions page falsely when two of them have a fault at once that their controls do not see. These rows simulate only the minutes
-around faults, and so cover more years. The aim is at most 0.2 false pages a year.
-
-| monitor | false pages in %g years, after faults of two regions | in %g years, after a fault of one |
-|---|---|---|
-`, *years*10, *years/2)
-	row := func(note string, o sim.Options) {
-		fmt.Printf("| %v%s | %d | %d |\n", o, note, sim.AroundFaults(seeded(o), 2, *years*10), sim.AroundFaults(seeded(o), 1, *years/2))
-	}
-	for _, routes := range []int{1, 2, 5} {
-		row("", sim.Options{Regions: 3, Routes: routes})
-	}
-	plain := sim.WorldA()
-	plain.Timing.Tau = time.Nanosecond
-	row(", without the discount for runs", sim.Options{Regions: 3, Routes: 5, World: plain})
-}
-
-func printIntervals() {
-	fmt.Printf(`
-## Regions and intervals
-
-Mean seconds to the page, refused / silent queue, of %d outages each; false pages in %g years, and in %g years after faults of two regions.
-
-| regions | a canary every 30 s | 60 s | 120 s | 300 s |
-|---|---|---|---|---|
-`, *trials/8, *years/160, *years/2)
-	for _, regions := range []int{3, 5, 7} {
-		fmt.Printf("| %d |", regions)
-		for _, interval := range []time.Duration{30, 60, 120, 300} {
-			o := seeded(sim.Options{Regions: regions, World: sim.WorldA()})
-			o.World.Timing.Interval = interval * time.Second
-			mean := func(kind sim.Kind) float64 { return math.Round(sim.UntilPage(o, kind, *trials/8).Mean(sim.ToPage)) }
-			fmt.Printf(" %g / %g s; %d", mean(sim.Refused), mean(sim.Silent), sim.Healthy(o, *years/160).Pages)
-			fmt.Printf(", %d |", sim.AroundFaults(o, 2, *years/2))
-		}
-		fmt.Println()
-	}
+Three regions page falsely when two of them have a fault at once that their controls do not see. Simulating only the minutes around such faults covers %g years:
+`, *years*50)
+	three := seeded(sim.Options{Regions: 3})
+	pages := sim.AroundFaults(three, 2, *years*50)
+	three.AtOnce = true
+	fmt.Printf("%d pages, and %d with `for: 0s`.\n", pages, sim.AroundFaults(three, 2, *years*50))
 }
