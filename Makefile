@@ -7,7 +7,7 @@ export CGO_ENABLED ?= 0
 export RAPID_SEED ?= 1
 
 .PHONY: help go-version build package demo test race lint integration integration-install release-check cluster race-all \
-	exim postgres prometheus partitions truth-table timing packaging browser soak crash powercut bench bench-mesh bench-real fuzz search planted sim examples clean
+	exim postgres prometheus oauth partitions truth-table timing packaging browser soak crash powercut bench bench-mesh bench-real fuzz search planted sim examples clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -57,6 +57,7 @@ REAL = $(GO) test -tags integration -vet=off -count=1 -parallel $(LABS) -timeout
 EXIM = TestOutcomesExim
 POSTGRES = TestBooksInPostgres|TestDatabaseAway
 PROMETHEUS = TestPromtool|TestDashboardsAndAlerts|TestRealAlertmanager
+OAUTH = TestRealOAuth
 PARTITIONS = TestPartitions
 TRUTH_TABLE = TestTruthTable
 TIMING = TestDefaultTiming
@@ -67,9 +68,9 @@ integration-install:
 	$(LAB)/host.sh install
 
 integration: integration-install ## play outages and kills on real servers, and the package on three hosts (Debian and root: installs Postfix, Dovecot, dnsmasq and nftables, and a small Debian into /var/cache/mailquorum-test)
-	$(REAL) -skip '^($(EXIM)|$(POSTGRES)|$(PROMETHEUS)|$(PARTITIONS)|$(TRUTH_TABLE)|$(TIMING)|$(PACKAGING)|TestSoak)$$'
+	$(REAL) -skip '^($(EXIM)|$(POSTGRES)|$(PROMETHEUS)|$(OAUTH)|$(PARTITIONS)|$(TRUTH_TABLE)|$(TIMING)|$(PACKAGING)|TestSoak)$$'
 
-RELEASE_CHECKS = demo cluster race-all exim postgres prometheus partitions truth-table timing packaging browser crash powercut soak search fuzz planted sim
+RELEASE_CHECKS = demo cluster race-all exim postgres prometheus oauth partitions truth-table timing packaging browser crash powercut soak search fuzz planted sim
 release-check: ## run all that the gate (.ci/run) leaves out, even after a failure (hours; Debian and root); each part is a target too
 	$(MAKE) -j1 --keep-going $(RELEASE_CHECKS)
 
@@ -91,6 +92,11 @@ postgres: integration-install ## keep the history in PostgreSQL, and kill that d
 prometheus: integration-install ## check the dashboards and alert rules in Prometheus, and page through Alertmanager
 	$(LAB)/install.sh prometheus prometheus-alertmanager
 	$(REAL) -run '^($(PROMETHEUS))$$'
+
+oauth: integration-install ## sign in at a real OpenID Connect server whose refresh tokens work once, and use them at Dovecot (installs Node.js and oidc-provider)
+	command -v npm >/dev/null || $(LAB)/install.sh nodejs npm
+	cd $(LAB)/oidc && npm ci --ignore-scripts --no-audit --no-fund
+	$(REAL) -run '^($(OAUTH))$$'
 
 partitions: integration-install ## cut five regions apart in six ways, around an outage
 	$(REAL) -run '^($(PARTITIONS))$$'

@@ -348,7 +348,7 @@ func (w *accountWizard) signIn() error {
 		return err
 	}
 
-	token, err := signIn(w.cmd, d.Accounts[w.name])
-	s.addSecret(setup.HostSecretsDir, w.name, token)
+	grant, err := signIn(w.cmd, d.Accounts[w.name])
+	s.addSecret(setup.HostSecretsDir, w.name, grant.RefreshToken)
 	return err
 }

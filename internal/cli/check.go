@@ -26,6 +26,7 @@ import (
 	"mailquorum/internal/secret"
 	"mailquorum/internal/setup"
 	"mailquorum/probes/control"
+	"mailquorum/probes/oauth"
 )
 
 func newCheck() *cobra.Command {
@@ -88,6 +89,7 @@ func routeNames(n *config.Node) (names []string) {
 // checkRun sends one canary on some routes of a region.
 type checkRun struct {
 	host     *setup.Host // saves rotated refresh tokens; nil while the setup is only tried
+	sketch   *sketch     // gets them then; may be nil
 	node     *config.Node
 	routes   []string // none: all, and the controls
 	deadline time.Duration
@@ -166,6 +168,9 @@ func (c checkRun) isWanted(cmd *cobra.Command, r config.NodeRoute) bool {
 // write sends the canaries, writes the results and returns the exit code.
 func (c checkRun) write(cmd *cobra.Command, out io.Writer, output string) (int, error) {
 	prober := daemon.Prober{Network: network, Host: c.host, Log: daemon.NewLogger(config.Log{Level: "warn", Format: "text"}, cmd.ErrOrStderr())}
+	if c.sketch != nil {
+		prober.TokenStore = func(name string) oauth.Store { return sketchToken{c.sketch, name} }
+	}
 	routes, mailboxes, err := prober.Build(c.node, func(r config.NodeRoute) bool { return c.isWanted(cmd, r) })
 	if err != nil {
 		return exitFailure, err

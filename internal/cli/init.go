@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/goccy/go-yaml"
@@ -34,6 +35,7 @@ type sketch struct {
 	accounts []string      // lines
 	rest     string        // the text after them
 	files    setup.Overlay // that it names
+	rotating sync.Mutex    // guards files during a check
 }
 
 func newSketch(host setup.Host) *sketch { return &sketch{host: host, files: setup.Overlay{}} }
@@ -224,7 +226,7 @@ func (o initFlags) run(cmd *cobra.Command) error {
 		return fmt.Errorf("%s exists with other content: move it away first", path)
 	}
 	if len(domain.Outside) > 0 && !o.noCheck {
-		if err := o.checkPath(cmd, d.Nodes[o.region]); err != nil {
+		if err := o.checkPath(cmd, s, d.Nodes[o.region]); err != nil {
 			return err
 		}
 	}
@@ -302,7 +304,7 @@ func (o initFlags) checkAccount(cmd *cobra.Command, s *sketch, name string) erro
 	}
 
 	fmt.Fprint(cmd.OutOrStdout(), "\nSending a test mail (a canary):\n")
-	err = checkRun{node: n, deadline: o.deadline}.mustPass(cmd, cmd.OutOrStdout())
+	err = checkRun{sketch: s, node: n, deadline: o.deadline}.mustPass(cmd, cmd.OutOrStdout())
 	fmt.Fprintln(cmd.OutOrStdout())
 	return err
 }

@@ -151,10 +151,10 @@ func (o initFlags) askBypass(cmd *cobra.Command, inside *config.Account) (string
 
 // checkPath sends a canary on each route of the domain. At a terminal, the user may keep a setup that fails:
 // its accounts work, so a filter on the way is the likely cause.
-func (o initFlags) checkPath(cmd *cobra.Command, n *config.Node) error {
+func (o initFlags) checkPath(cmd *cobra.Command, s *sketch, n *config.Node) error {
 	out := cmd.OutOrStdout()
 	fmt.Fprint(out, "\nSending a canary on each route:\n")
-	err := checkRun{node: n, routes: routeNames(n), deadline: o.deadline}.mustPass(cmd, out)
+	err := checkRun{sketch: s, node: n, routes: routeNames(n), deadline: o.deadline}.mustPass(cmd, out)
 	fmt.Fprintln(out)
 
 	switch {

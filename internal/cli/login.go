@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,12 +17,15 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"mailquorum/agent"
 	"mailquorum/internal/config"
 	"mailquorum/internal/daemon"
 	"mailquorum/internal/providers"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/setup"
+	"mailquorum/probes"
 	"mailquorum/probes/oauth"
+	"mailquorum/probes/reader"
 )
 
 func newLogin() *cobra.Command {
@@ -31,7 +35,8 @@ func newLogin() *cobra.Command {
 		Short: "Sign in to Google or Microsoft with a browser",
 		Long: `Signs in as an account whose oauth has the method browser. The refresh token becomes
 this host's own secret, in host-secrets/, so run it on each host that sends canaries.
-A daemon that runs takes it at once.
+A daemon that runs takes it at once. If the sign-in does not open the account's
+mailbox, somebody else may have signed in, and nothing is written.
 
 Over SSH, open the printed address on your own machine. Your browser then ends
 at a page that does not load: paste its address back.`,
@@ -41,7 +46,7 @@ at a page that does not load: paste its address back.`,
 			if err != nil {
 				return err
 			}
-			a, err := h.findLoginAccount(names[0])
+			n, a, err := h.findLoginAccount(names[0])
 			if p, _ := providers.Find(names[0]); err != nil && len(p.Methods) > 0 {
 				cmd.PrintErrf("`mailquorum init --provider %s` sets up an account. %s", p.Name, describeMethods(p))
 			}
@@ -49,11 +54,14 @@ at a page that does not load: paste its address back.`,
 				return err
 			}
 
-			token, err := signIn(cmd, a)
+			grant, err := signIn(cmd, a)
 			if err != nil {
 				return err
 			}
-			if err := h.WriteSecret(setup.HostSecretsDir, a.SecretName, token); err != nil {
+			if err := checkWhoSignedIn(cmd, n, a, grant); err != nil {
+				return err
+			}
+			if err := h.WriteSecret(setup.HostSecretsDir, a.SecretName, grant.RefreshToken); err != nil {
 				return err
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s. Try it with `%s`.\n", h.ConfigPath(setup.HostSecretsDir, a.SecretName), h.command("check"))
@@ -67,32 +75,32 @@ at a page that does not load: paste its address back.`,
 	return cmd
 }
 
-// findLoginAccount returns an account that signs in with a browser, as this host's region uses it.
-func (h thisHost) findLoginAccount(name string) (*config.NodeAccount, error) {
+// findLoginAccount returns this host's region, and its account that signs in with a browser.
+func (h thisHost) findLoginAccount(name string) (*config.Node, *config.NodeAccount, error) {
 	if f, err := parseFile(h.File); err == nil && f.Region(h.region()) == nil {
-		return nil, errors.New("this host is none of the regions: sign in on each host that sends canaries, once it has joined")
+		return nil, nil, errors.New("this host is none of the regions: sign in on each host that sends canaries, once it has joined")
 	}
 
 	n, err := h.LoadForLogin(h.state, h.region(), h.hasOnlyJoined())
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 
 	switch a := n.Accounts[name]; {
 	case a == nil:
-		return nil, fmt.Errorf("%s uses no account %q: it uses %s", n.Name, name, strings.Join(slices.Sorted(maps.Keys(n.Accounts)), ", "))
+		return nil, nil, fmt.Errorf("%s uses no account %q: it uses %s", n.Name, name, strings.Join(slices.Sorted(maps.Keys(n.Accounts)), ", "))
 	case a.OAuth == nil || a.OAuth.Method != config.WithBrowser:
-		return nil, fmt.Errorf("nobody signs in as %s, because its oauth does not have the method browser. To try it: %s", name, h.command("check"))
+		return nil, nil, fmt.Errorf("nobody signs in as %s, because its oauth does not have the method browser. To try it: %s", name, h.command("check"))
 	default:
-		return a, nil
+		return n, a, nil
 	}
 }
 
-// signIn has a person sign in with a browser, and returns the refresh token.
-func signIn(cmd *cobra.Command, a *config.NodeAccount) (secret.Secret, error) {
-	s, err := oauth.StartSignIn(daemon.Prober{}.OAuthConfig(a), a.OAuth.Authorize)
+// signIn has a person sign in with a browser.
+func signIn(cmd *cobra.Command, a *config.NodeAccount) (oauth.Grant, error) {
+	s, err := oauth.StartSignIn(daemon.Prober{Network: network}.OAuthConfig(a), a.OAuth.Authorize)
 	if err != nil {
-		return secret.Secret{}, err
+		return oauth.Grant{}, err
 	}
 	cmd.PrintErrf("\nOpen this address, and sign in as %s, not as yourself:\n\n  %s\n\n"+
 		"A browser on another machine ends at a page that does not load. Paste that page's address here.\n", a.Username, s.URL)
@@ -106,11 +114,69 @@ func signIn(cmd *cobra.Command, a *config.NodeAccount) (secret.Secret, error) {
 	defer cancel()
 	reading.Go(func() { readPastedAddress(ctx, cmd, s) })
 
-	token, err := s.Wait(ctx)
+	grant, err := s.Wait(ctx)
 	if e, ok := errors.AsType[*oauth.Error](err); ok && e.Hint() != "" && e.Code != "invalid_grant" { // that hint is about refresh tokens
 		err = fmt.Errorf("%w. What to do: %s", err, e.Hint())
 	}
-	return token, err
+	return grant, err
+}
+
+// checkWhoSignedIn fails if the account's mailbox refuses the grant. A browser is usually signed in as its owner,
+// whose token must not end up on this host. Only the mail server can tell: an ID token may name nobody.
+func checkWhoSignedIn(cmd *cobra.Command, n *config.Node, a *config.NodeAccount, grant oauth.Grant) error {
+	if !a.IsRead {
+		cmd.PrintErrf("No route reads the mailbox of %s, so only a check can show who has signed in.\n", a.Username)
+		return nil
+	}
+
+	switch failed := tryMailbox(cmd.Context(), daemon.Prober{Network: network}.Mailbox(n, a, grant)); {
+	case failed == nil:
+	case failed.Outcome == probes.AuthFailed, failed.Outcome == probes.Policy:
+		return fmt.Errorf("nothing was written, because this sign-in does not open the mailbox of %s (%w). "+
+			"Sign in as that account, in a private window. If you did: %s", a.Username, failed, cmp.Or(failed.Hint, "check its scopes"))
+	default:
+		cmd.PrintErrf("The mailbox cannot show who has signed in: %v\n", failed)
+	}
+	return nil
+}
+
+// tryMailbox returns the first failure of a mailbox, or nil once it could be read. It changes no mail.
+func tryMailbox(ctx context.Context, c reader.Config) *probes.Error {
+	ctx, stop := context.WithTimeout(ctx, time.Minute)
+	defer stop()
+
+	result := probes.AsError(probes.StageRetrieve, errors.New("it does not answer"))
+	finish := func(failed *probes.Error) {
+		if ctx.Err() == nil {
+			result = failed
+			stop()
+		}
+	}
+	handler := reader.Handler{Failed: finish, Scanned: func(_, _ time.Time) { finish(nil) }}
+	handler.Seen = func(mails []reader.Sighting) []bool {
+		finish(nil)
+		return make([]bool, len(mails))
+	}
+
+	if err := agent.NewReader(c, handler).Run(ctx); err != nil {
+		return probes.AsError(probes.StageRetrieve, err)
+	}
+	return result
+}
+
+// sketchToken is the oauth.Store of an account that init is trying. So init writes the token that is still valid.
+type sketchToken struct {
+	sketch *sketch
+	name   string
+}
+
+func (t sketchToken) Lock(context.Context) (saved secret.Secret, unlock func(), err error) {
+	t.sketch.rotating.Lock()
+	return saved, t.sketch.rotating.Unlock, nil // each check starts from the sketch's newest token
+}
+
+func (t sketchToken) Save(newest secret.Secret) {
+	t.sketch.addSecret(setup.HostSecretsDir, t.name, newest)
 }
 
 // openBrowser tries to open an address on this machine's desktop.

@@ -129,6 +129,27 @@ func TestLogin(t *testing.T) {
 	}
 }
 
+// The check of init, and each one before the daemon's first start, uses up a token.
+func TestSingleUseRefreshTokens(t *testing.T) {
+	d := newDesk(t)
+	d.Authority.SingleUse.Store(true)
+	d.run(true, quietInit+d.account()+"--method browser", "delivered", "prompt=select_account")
+	d.run(true, "check", "delivered")
+	d.run(true, "check", "delivered")
+}
+
+func TestLoginRefusesSomebodyElse(t *testing.T) {
+	d := newDesk(t)
+	d.run(true, quietInit+d.account()+"--method browser --no-check", "Wrote")
+	d.Authority.Stranger.Store(true)
+	d.run(false, "login inside", "nothing was written", "does not open the mailbox of "+graphtest.User)
+
+	d.Authority.Stranger.Store(false)
+	d.Authority.RevokeTokens()
+	d.Refuse("", http.StatusServiceUnavailable, "")
+	d.run(true, "login inside", "cannot show who", "Wrote") // an outage must not keep anybody from signing in
+}
+
 func TestInitWithAServiceAccount(t *testing.T) {
 	d := newDesk(t)
 	key := graphtest.NewKey(time.Now().Add(time.Hour))

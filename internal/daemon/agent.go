@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -67,8 +66,11 @@ func (p *process) addAgent(ctx context.Context, a *assembly) error {
 // Prober converts a region's routes and accounts for the agent, and for a check.
 type Prober struct {
 	Network Network
-	Host    *setup.Host // saves rotated refresh tokens; nil: they are not saved
 	Log     *slog.Logger
+
+	// Host keeps the newest refresh tokens. Before a host is set up, TokenStore does. Both may be nil.
+	Host       *setup.Host
+	TokenStore func(secretName string) oauth.Store
 }
 
 // Build returns the routes that isWanted selects, and the mailboxes that they need.
@@ -86,7 +88,7 @@ func (p Prober) Build(n *config.Node, isWanted func(config.NodeRoute) bool) (rou
 			}
 		}
 		if isRead {
-			mailboxes = append(mailboxes, p.mailbox(n, a, tokens[name]))
+			mailboxes = append(mailboxes, p.Mailbox(n, a, tokens[name]))
 		}
 	}
 
@@ -163,8 +165,8 @@ func qualifiedHostname() string {
 	return ""
 }
 
-// mailbox converts the reading side of an account.
-func (p Prober) mailbox(n *config.Node, a *config.NodeAccount, tokens oauth.TokenSource) reader.Config {
+// Mailbox converts the reading side of an account.
+func (p Prober) Mailbox(n *config.Node, a *config.NodeAccount, tokens oauth.TokenSource) reader.Config {
 	const usualPatience = 30 * time.Second // shorter only with the times of a test
 	return reader.Config{
 		Name: a.Name, Protocol: protocolOf(a), Address: a.ReadServer(), TLS: probes.TLSMode(a.IMAPTLS), TLSConfig: p.tlsConfig(a), Dial: p.Network.Dial,
@@ -195,25 +197,14 @@ func (p Prober) OAuthConfig(a *config.NodeAccount) oauth.Config {
 	return c
 }
 
-// tokenSource returns an account's token source. It saves its newest refresh token in the state directory.
+// tokenSource returns an account's token source.
 func (p Prober) tokenSource(a *config.NodeAccount) (*oauth.Source, error) {
 	c := p.OAuthConfig(a)
-	configured := c.RefreshToken
-	if configured.Empty() || p.Host == nil {
-		return oauth.New(c)
-	}
-
-	path := p.Host.StatePath("oauth-" + a.SecretName + ".json")
-	var err error
-	if c.RefreshToken, err = oauth.LoadRefreshToken(path, configured); err != nil {
-		p.Log.Warn("cannot load the saved refresh token; using the configured one", "account", a.Name, "err", err)
-	}
-	c.Rotated = func(newest secret.Secret) {
-		err := oauth.SaveRefreshToken(path, configured, newest)
-		isBeforeFirstStart := a.OAuth.Tenant != "" && errors.Is(err, os.ErrNotExist) // Microsoft keeps the old token valid
-		if err != nil && !isBeforeFirstStart {
-			p.Log.Error("cannot save the new refresh token: after a restart the old one may be refused", "account", a.Name, "err", err)
-		}
+	switch {
+	case p.Host != nil:
+		c.Store = setup.TokenFile{Host: *p.Host, Name: a.SecretName, Configured: c.RefreshToken, Log: p.Log}
+	case p.TokenStore != nil:
+		c.Store = p.TokenStore(a.SecretName)
 	}
 	return oauth.New(c)
 }

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -38,7 +37,6 @@ func TestTokens(t *testing.T) {
     oauth: {method: browser, client_id: app, endpoint: "`+server.URL+`"}}
 routes: {a-with: {from: m365, to: m365}, b-without: {from: inside, to: inside}}
 `)
-	must(0, os.Mkdir(host.State, 0o700))
 	var log bytes.Buffer
 	prober := Prober{Host: &host, Network: Network{RootCAs: x509.NewCertPool()}, Log: slog.New(slog.NewTextHandler(&log, nil))}
 	prober.Network.RootCAs.AddCert(server.Certificate())
@@ -62,13 +60,10 @@ routes: {a-with: {from: m365, to: m365}, b-without: {from: inside, to: inside}}
 	if log.Len() > 0 {
 		t.Errorf("said: %s", log.String())
 	}
-	host.State = filepath.Join(host.State, "gone")
+	host.State = filepath.Join(host.File, "impossible")
 	ask("planted-first")
 	if s := log.String(); !strings.Contains(s, "cannot save") || strings.Contains(s, "planted") || strings.Contains(s, "rotated-") {
 		t.Errorf("said: %s", s)
-	}
-	if _, err := os.Stat(host.State); err == nil {
-		t.Error("the state directory was made")
 	}
 }
 

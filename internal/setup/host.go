@@ -7,6 +7,7 @@
 //	cluster.go     the signer's calls to the coordinators, and their answers
 //	invitation.go  an invitation, and how a host joins with it
 //	host.go        a host's directories: its key, and the versions that it knows
+//	refresh.go     the newest refresh tokens, which the daemon and the commands share
 //	secrets.go     what a host runs: the secrets of a version, and its own
 //
 // A monitor of one host signs with that host's key, and trusts its file. A host of a cluster ignores

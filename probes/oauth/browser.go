@@ -30,6 +30,18 @@ type SignIn struct {
 	answer          chan url.Values // capacity 1: the first one counts
 }
 
+// Grant is the result of a sign-in. It is a TokenSource for as long as its access token lasts.
+type Grant struct {
+	RefreshToken secret.Secret
+	accessToken  secret.Secret
+}
+
+// Token returns the access token.
+func (g Grant) Token(context.Context) (secret.Secret, error) { return g.accessToken, nil }
+
+// Reject returns false: there is no other token.
+func (Grant) Reject(secret.Secret) (again bool) { return false }
+
 // StartSignIn starts listening; the caller must call Wait. authorize is the authorization endpoint.
 // cfg needs Endpoint and ClientID, and its Subject preselects the account.
 func StartSignIn(cfg Config, authorize string) (*SignIn, error) {
@@ -40,9 +52,9 @@ func StartSignIn(cfg Config, authorize string) (*SignIn, error) {
 	s := &SignIn{client: cfg.httpClient(), flow: cfg.userFlow(), state: rand.Text(), verifier: oauth2.GenerateVerifier(), answer: make(chan url.Values, 1)}
 	// Entra allows any port only with the name localhost.
 	s.flow.Endpoint.AuthURL, s.flow.RedirectURL = authorize, fmt.Sprintf("http://localhost:%d", l.Addr().(*net.TCPAddr).Port)
-	prompt := "select_account" // forcing consent would fail in tenants where only administrators may consent
-	if strings.HasPrefix(authorize, "https://accounts.google.com/") {
-		prompt = "consent" // or Google gives a refresh token only the first time
+	prompt := "consent" // for a refresh token: OpenID Connect Core section 11; Google gives one only the first time
+	if strings.Contains(authorize, "/oauth2/v2.0/") {
+		prompt = "select_account" // Entra: forcing consent would fail in tenants where only administrators may consent
 	}
 	s.URL = s.flow.AuthCodeURL(s.state, oauth2.S256ChallengeOption(s.verifier), oauth2.AccessTypeOffline,
 		oauth2.SetAuthURLParam("prompt", prompt), oauth2.SetAuthURLParam("login_hint", cfg.Subject))
@@ -74,9 +86,8 @@ func (s *SignIn) Answer(address string) error {
 	return nil
 }
 
-// Wait blocks until an answer comes or ctx ends, and stops listening. It returns the refresh token,
-// or an *Error.
-func (s *SignIn) Wait(ctx context.Context) (secret.Secret, error) {
+// Wait blocks until an answer comes or ctx ends, and stops listening. The error is an *Error.
+func (s *SignIn) Wait(ctx context.Context) (Grant, error) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(ctx, time.Second) // for the browser's last page
 		defer cancel()
@@ -88,17 +99,17 @@ func (s *SignIn) Wait(ctx context.Context) (secret.Secret, error) {
 	select {
 	case answer = <-s.answer:
 	case <-ctx.Done():
-		return secret.Secret{}, &Error{Err: context.Cause(ctx)}
+		return Grant{}, &Error{Err: context.Cause(ctx)}
 	}
 	if answer.Has("error") {
-		return secret.Secret{}, &Error{Refused: true, Code: probes.Clean(answer.Get("error")), Detail: probes.Clean(answer.Get("error_description"))}
+		return Grant{}, &Error{Refused: true, Code: probes.Clean(answer.Get("error")), Detail: probes.Clean(answer.Get("error_description"))}
 	}
 	token, err := s.flow.Exchange(context.WithValue(ctx, oauth2.HTTPClient, s.client), answer.Get("code"), oauth2.VerifierOption(s.verifier))
 	if err != nil {
-		return secret.Secret{}, translateError(ctx, err, s.flow.ClientSecret, s.verifier, answer.Get("code"))
+		return Grant{}, translateError(ctx, err, s.flow.ClientSecret, s.verifier, answer.Get("code"))
 	}
 	if token.RefreshToken == "" {
-		return secret.Secret{}, &Error{Detail: "the authorization server gives no refresh token: add offline_access to scopes"}
+		return Grant{}, &Error{Detail: "the authorization server gives no refresh token: add offline_access to scopes"}
 	}
-	return secret.New(token.RefreshToken), nil
+	return Grant{secret.New(token.RefreshToken), secret.New(token.AccessToken)}, nil
 }

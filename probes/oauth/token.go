@@ -7,23 +7,16 @@ package oauth
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
-	"os"
-	"syscall"
 	"time"
 
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
 	"mailquorum/internal/outbound"
-	"mailquorum/internal/replace"
 	"mailquorum/internal/secret"
 )
 
@@ -52,9 +45,16 @@ type Config struct {
 	Client  *http.Client  // makes the requests; nil: that of outbound.Dialer. Redirects are not followed
 	Timeout time.Duration // of one request; 0: 10 s
 
-	// Rotated, if not nil, receives a new refresh token (Microsoft replaces them).
-	// Save it, or the login may fail after a restart. It runs without a lock and may block.
-	Rotated func(secret.Secret)
+	Store Store // keeps the newest refresh token; nil: only this Source has it
+}
+
+// Store shares an account's newest refresh token between processes. Many servers replace it with each use, and
+// revoke the whole grant if an old one comes again (RFC 9700 section 4.14.2).
+type Store interface {
+	// Lock waits until no other process is using the token, or ctx ends. saved is empty if there is none.
+	Lock(ctx context.Context) (saved secret.Secret, unlock func(), err error)
+	// Save is called between Lock and unlock. It reports its own failure, since the token still works from memory.
+	Save(newest secret.Secret)
 }
 
 // Validate returns all problems of the configuration, joined.
@@ -88,6 +88,7 @@ type Source struct {
 	current  oauth2.Token
 	issued   time.Time     // of current
 	refresh  secret.Secret // newest refresh token
+	saved    secret.Secret // as Config.Store last had it
 	refused  *Error        // the last refusal
 	failedAt time.Time     // of the last request that failed
 }
@@ -118,19 +119,16 @@ func (c Config) userFlow() oauth2.Config {
 }
 
 // Token returns a valid token and requests one if necessary. It blocks until the request
-// ends, times out, or ctx ends. The error is an *Error.
+// ends or times out. Unless it may replace a stored token, it also ends with ctx.
+// The error is an *Error.
 func (s *Source) Token(ctx context.Context) (secret.Secret, error) {
 	select {
 	case s.busy <- struct{}{}:
 	case <-ctx.Done():
 		return secret.Secret{}, &Error{Err: context.Cause(ctx)}
 	}
-	tok, rotated, err := s.token(ctx)
-	<-s.busy
-	if !rotated.Empty() && s.cfg.Rotated != nil {
-		s.cfg.Rotated(rotated)
-	}
-	return tok, err
+	defer func() { <-s.busy }()
+	return s.token(ctx)
 }
 
 // Reject drops a token that a mail server refused. It reports whether a retry with a new
@@ -147,31 +145,27 @@ func (s *Source) Reject(token secret.Secret) (again bool) {
 }
 
 // token does the work of Token; the caller holds busy.
-func (s *Source) token(ctx context.Context) (tok, rotated secret.Secret, _ error) {
+func (s *Source) token(ctx context.Context) (secret.Secret, error) {
 	now := time.Now()
 	left := s.current.Expiry.Sub(now)
 	if s.current.AccessToken != "" && left > min(renewBefore, s.current.Expiry.Sub(s.issued)/2) {
-		return secret.New(s.current.AccessToken), rotated, nil
+		return secret.New(s.current.AccessToken), nil
 	}
 	if s.current.AccessToken != "" && left > 0 && now.Sub(s.failedAt) < refusalHold {
-		return secret.New(s.current.AccessToken), rotated, nil // or each poll of Graph would wait for a failing server
+		return secret.New(s.current.AccessToken), nil // or each poll of Graph would wait for a failing server
 	}
 	fresh, err := s.request(ctx, now)
 	if err != nil {
 		if s.current.AccessToken != "" && left > 0 {
-			return secret.New(s.current.AccessToken), rotated, nil // still good
+			return secret.New(s.current.AccessToken), nil // still good
 		}
-		return tok, rotated, err
+		return secret.Secret{}, err
 	}
 	if fresh.Expiry.IsZero() {
 		fresh.Expiry = now.Add(defaultLifetime)
 	}
 	s.current, s.issued = *fresh, now
-	if r := fresh.RefreshToken; r != "" && !s.refresh.Empty() && r != s.refresh.RevealValue() {
-		s.refresh = secret.New(r)
-		rotated = s.refresh
-	}
-	return secret.New(fresh.AccessToken), rotated, nil
+	return secret.New(fresh.AccessToken), nil
 }
 
 // request asks the authorization server.
@@ -195,7 +189,7 @@ func (s *Source) request(ctx context.Context, now time.Time) (*oauth2.Token, err
 		tok, err = (&clientcredentials.Config{ClientID: flow.ClientID, ClientSecret: flow.ClientSecret,
 			TokenURL: s.cfg.Endpoint, Scopes: flow.Scopes, AuthStyle: flow.Endpoint.AuthStyle}).Token(ctx)
 	default:
-		tok, err = flow.TokenSource(ctx, &oauth2.Token{RefreshToken: s.refresh.RevealValue()}).Token()
+		tok, err = s.useRefreshToken(ctx, flow)
 	}
 	if err != nil {
 		e := translateError(ctx, err, flow.ClientSecret, s.cfg.RefreshToken.RevealValue(), s.refresh.RevealValue(), s.current.AccessToken,
@@ -211,49 +205,30 @@ func (s *Source) request(ctx context.Context, now time.Time) (*oauth2.Token, err
 	return tok, nil
 }
 
-// savedToken is the content of a refresh token's file.
-type savedToken struct {
-	From  string `json:"from"`  // SHA-256 of the configured token that it descends from
-	Token string `json:"token"` // the newest one
-}
+// useRefreshToken asks with the newest refresh token of any process, and keeps its successor.
+func (s *Source) useRefreshToken(ctx context.Context, flow oauth2.Config) (*oauth2.Token, error) {
+	if s.cfg.Store != nil {
+		saved, unlock, err := s.cfg.Store.Lock(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer unlock()
 
-// LoadRefreshToken returns the token that SaveRefreshToken wrote to path. It returns the
-// configured token if the file is missing, belongs to another configured token, or cannot
-// be read. Only the last case is an error, which contains no token.
-func LoadRefreshToken(path string, configured secret.Secret) (secret.Secret, error) {
-	// Root's commands read the daemon's file: a link must not lead elsewhere, nor a pipe block.
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
-	if errors.Is(err, os.ErrNotExist) {
-		return configured, nil
+		if !saved.Empty() && saved.RevealValue() != s.saved.RevealValue() { // else ours may be newer: the disk was full
+			s.refresh = saved
+			s.saved = saved
+		}
+		ctx = context.WithoutCancel(ctx) // an answer that nobody reads would take the only valid token with it
 	}
-	if err != nil {
-		return configured, fmt.Errorf("reading the saved refresh token: %w", err)
-	}
-	defer f.Close()
-	var k savedToken
-	if err := json.NewDecoder(io.LimitReader(f, 1<<20)).Decode(&k); err != nil {
-		return configured, fmt.Errorf("reading the saved refresh token: %s is damaged", path)
-	}
-	if k.From != hashSecret(configured) || k.Token == "" {
-		return configured, nil
-	}
-	return secret.New(k.Token), nil
-}
 
-// SaveRefreshToken replaces the file at path with the newest refresh token. Only the owner
-// can read the file.
-func SaveRefreshToken(path string, configured, newest secret.Secret) error {
-	b, err := json.Marshal(savedToken{hashSecret(configured), newest.RevealValue()})
-	if err == nil {
-		err = replace.File(path, b)
+	tok, err := flow.TokenSource(ctx, &oauth2.Token{RefreshToken: s.refresh.RevealValue()}).Token()
+	if err != nil || tok.RefreshToken == s.refresh.RevealValue() { // the library repeats it if the server names none
+		return tok, err
 	}
-	if err != nil {
-		return fmt.Errorf("saving a new refresh token: %w", err)
-	}
-	return nil
-}
 
-func hashSecret(s secret.Secret) string {
-	h := sha256.Sum256([]byte(s.RevealValue()))
-	return hex.EncodeToString(h[:])
+	s.refresh = secret.New(tok.RefreshToken)
+	if s.cfg.Store != nil {
+		s.cfg.Store.Save(s.refresh)
+	}
+	return tok, nil
 }

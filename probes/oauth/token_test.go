@@ -9,8 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -312,17 +310,53 @@ func TestTheNewestRefreshTokenIsUsedAndTold(t *testing.T) {
 		a.will(func(w http.ResponseWriter, r *http.Request, n int) {
 			tell(w, 200, map[string]any{"access_token": fmt.Sprintf("token-%d-", n), "token_type": "Bearer", "expires_in": 3600, "refresh_token": fmt.Sprintf("refresh-%d", n)})
 		})
-		var told []string
-		a.cfg.Rotated = func(s secret.Secret) { told = append(told, s.RevealValue()) }
+		store := &fullDisk{saved: "saved-earlier"}
+		a.cfg.Store = store
 		s := a.source(t)
 		want(t, s, 1)
 		time.Sleep(time.Hour)
 		want(t, s, 2)
-		if got := a.forms[1].Get("refresh_token"); got != "refresh-1" {
-			t.Errorf("the second request had %q", got)
+		time.Sleep(time.Hour)
+		store.saved = "of-another-process"
+		want(t, s, 3)
+
+		for i, want := range []string{"saved-earlier", "refresh-1", "of-another-process"} {
+			if got := a.forms[i].Get("refresh_token"); got != want {
+				t.Errorf("request %d had %q", i+1, got)
+			}
 		}
-		if fmt.Sprint(told) != "[refresh-1 refresh-2]" {
-			t.Errorf("told %v", told)
+		if fmt.Sprint(store.told) != "[refresh-1 refresh-2 refresh-3]" {
+			t.Errorf("told %v", store.told)
+		}
+	})
+}
+
+// fullDisk is a Store that saves nothing.
+type fullDisk struct {
+	saved string
+	told  []string
+}
+
+func (d *fullDisk) Lock(context.Context) (secret.Secret, func(), error) {
+	return secret.New(d.saved), func() {}, nil
+}
+func (d *fullDisk) Save(s secret.Secret) { d.told = append(d.told, s.RevealValue()) }
+
+// A reload or Ctrl-C may come while the server is replacing the token.
+func TestANewRefreshTokenOutlivesItsCaller(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		a := newAuthority(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		a.will(func(w http.ResponseWriter, _ *http.Request, _ int) {
+			cancel()
+			time.Sleep(time.Second)
+			tell(w, 200, map[string]any{"access_token": "token", "token_type": "Bearer", "refresh_token": "the-only-one"})
+		})
+		store := new(fullDisk)
+		a.cfg.Store = store
+
+		if _, err := a.source(t).Token(ctx); fmt.Sprint(store.told) != "[the-only-one]" {
+			t.Error(store.told, err)
 		}
 	})
 }
@@ -416,60 +450,5 @@ func TestMechanisms(t *testing.T) {
 		if _, err := c.m.Next(nil); err == nil {
 			t.Errorf("%s: a second challenge was answered", name)
 		}
-	}
-}
-
-func TestTheNewestRefreshTokenOutlivesARestart(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "oauth-google.json")
-	first, second, anew := secret.New("first-refresh"), secret.New("second-refresh"), secret.New("authorized-again")
-	wantKept := func(configured, want secret.Secret) {
-		t.Helper()
-		got, err := LoadRefreshToken(path, configured)
-		if err != nil || got.RevealValue() != want.RevealValue() {
-			t.Errorf("%v, another token than wanted: %v", err, got.RevealValue() != want.RevealValue())
-		}
-	}
-	wantKept(first, first)
-	for _, newest := range []secret.Secret{secret.New("between"), second} {
-		if err := SaveRefreshToken(path, first, newest); err != nil {
-			t.Fatal(err)
-		}
-	}
-	wantKept(first, second)
-	wantKept(anew, anew) // the old chain of tokens is invalid
-	info, err := os.Stat(path)
-	if err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("mode %v, %v", info.Mode(), err)
-	}
-	if files, _ := os.ReadDir(filepath.Dir(path)); len(files) != 1 {
-		t.Errorf("left behind: %v", files)
-	}
-	if b, _ := os.ReadFile(path); strings.Contains(string(b), "first-refresh") {
-		t.Error("the configured token is written down")
-	}
-
-	if err := os.WriteFile(path, []byte(`{"token":"second-ref`), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	got, err := LoadRefreshToken(path, first)
-	if err == nil || got.RevealValue() != first.RevealValue() || strings.Contains(err.Error(), "second") {
-		t.Errorf("of a damaged file: %v", err)
-	}
-	if err := SaveRefreshToken(filepath.Join(path, "x"), first, second); err == nil || strings.Contains(err.Error(), "second") {
-		t.Errorf("where nothing can be kept: %v", err)
-	}
-}
-
-// Root's commands load the file that the daemon writes.
-func TestASavedTokenIsNotReadThroughALink(t *testing.T) {
-	elsewhere := filepath.Join(t.TempDir(), "private.json")
-	link := filepath.Join(t.TempDir(), "oauth-google.json")
-	configured := secret.New("configured")
-	if err := errors.Join(SaveRefreshToken(elsewhere, configured, secret.New("private")), os.Symlink(elsewhere, link)); err != nil {
-		t.Fatal(err)
-	}
-
-	if got, err := LoadRefreshToken(link, configured); err == nil || got.RevealValue() != "configured" {
-		t.Errorf("the link was followed: %v", err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/oauth2"
@@ -31,6 +32,11 @@ const (
 // Authority is an authorization server that answers as Entra and Google do, at paths that end in
 // /authorize and /token. The zero value is ready, and safe for concurrent use.
 type Authority struct {
+	// SingleUse makes a refresh token valid once. A second use revokes all tokens (RFC 9700 section 4.14.2).
+	SingleUse atomic.Bool
+	// Stranger lets somebody else sign in, whose tokens do not open the mailbox.
+	Stranger atomic.Bool
+
 	mu      sync.Mutex
 	keys    sync.Map // *x509.Certificate by thumbprint
 	issued  sync.Map // the expiry of access and refresh tokens
@@ -130,6 +136,12 @@ func (a *Authority) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Form.Has("code") || r.Form.Has("refresh_token") {
 		answer["refresh_token"] = issue(90 * 24 * time.Hour)
 	}
+	if a.Stranger.Load() {
+		answer["access_token"] = "token-" + rand.Text()
+	}
+	if a.SingleUse.Load() {
+		a.issued.Delete(r.FormValue("refresh_token"))
+	}
 	writeJSON(w, http.StatusOK, answer)
 }
 
@@ -154,6 +166,9 @@ func (a *Authority) checkGrant(r *http.Request) (code string, number int) {
 		}
 	case grant == "refresh_token":
 		if !a.IsValid(field("refresh_token")) {
+			if a.SingleUse.Load() {
+				a.RevokeTokens()
+			}
 			return "invalid_grant", 50173
 		}
 	case grant != "client_credentials" || !strings.HasSuffix(field("scope"), "/.default"):
