@@ -1,5 +1,5 @@
 // Package graph sends and reads canaries through Microsoft Graph, for tenants that forbid SMTP
-// AUTH or IMAP. It takes the configurations of the packages smtp and imap, and returns their types.
+// AUTH or IMAP. It takes the configurations of the packages smtp and reader, and returns their types.
 //
 // It follows the reference at learn.microsoft.com/graph/api and needs four calls: user-sendmail,
 // message-delta, message-get and message-permanentdelete. It dials only the configured host and
