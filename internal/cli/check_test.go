@@ -22,7 +22,7 @@ func TestCheckReadsWhereBouncesArrive(t *testing.T) {
 	h.addToFile("controls: [\"tls://127.0.0.1:1\"]\n")
 
 	h.provider.Set(mailtest.Bounce, "canary")
-	h.want(exitFailure, "check from-second", "accepted, and then returned by mail.provider.test: 550 5.1.1")
+	h.want(exitFailure, "check from-second", "failed at transit: returned by mail.provider.test: 550 5.1.1")
 	h.provider.Set(mailtest.Normal, "canary")
 	h.want(exitFailure, "check", "delivered", "✗ dial tcp 127.0.0.1:1: connect: connection refused")
 }
