@@ -157,6 +157,7 @@ func (f *fleet) readDraft() (*setup.Draft, error) {
 %[3]s
 domains: {%[1]s: {account: inside}}
 destinations: {on-call: {type: pagerduty, url: "http://%[4]s"}}
+alerts: {for: 0s}
 log: {format: text}
 regions:
 %[5]s`+timing, domain, host(providerPlace), logins, host(pagerPlace), regions)

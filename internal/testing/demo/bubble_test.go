@@ -228,8 +228,8 @@ func (b *bubble) outageAndBack(limit time.Duration, break_, mend func(), service
 	b.Helper()
 	break_()
 	b.within(limit, "outage", b.state(api.Down, services...))
-	b.within(time.Minute, "page", func() bool { return len(b.Pager.Incidents()) == 1 })
-	time.Sleep(2 * time.Minute)
+	b.awaitPage(b.Pager, 1)
+	time.Sleep(time.Minute)
 
 	mend()
 	b.awaitResolve()

@@ -13,9 +13,9 @@ import (
 // again: one incident with two pages, each of which ends.
 func TestAFlappingProviderIsOneIncident(t *testing.T) {
 	inBubble(t, smallFile, func(b *bubble) {
-		for _, last := range []bool{false, true} {
+		for i, last := range []bool{false, true} {
 			b.closeSMTP()
-			b.within(2*time.Minute, "outage", b.state(api.Down))
+			b.awaitPage(b.Pager, i+1)
 			b.openSMTP()
 			b.within(20*time.Minute, "closed", b.state(api.Up))
 			if !last {

@@ -4,6 +4,7 @@ package demo
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"mailquorum/coordinator/incident"
 	"mailquorum/internal/api"
 	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/testing/pagerdutytest"
 )
 
 // The file of the README, and a gateway that holds all mail: one page for both directions.
@@ -63,18 +65,24 @@ func TestOneRegionsCableWakesNobody(t *testing.T) {
 	})
 }
 
-// The last host's own network works, so it must not leave the page to the others.
-func TestTheLastHostPagesThatTheMonitorIsBlind(t *testing.T) {
+// The last host's canaries arrive, so it has nothing to page for. It does once they fail.
+func TestTheLastHostPagesOnlyIfItsMailFails(t *testing.T) {
 	inBubble(t, smallFile, func(b *bubble) {
-		for _, region := range []string{"eu-west", "us-east"} {
-			b.Hosts[region].SetDown(true)
-			b.must(b.Hosts[region].Stop())
-		}
+		b.kill("eu-west")
+		b.kill("us-east")
+		time.Sleep(13 * time.Minute)
+		b.quiet()
 
+		b.closeSMTP()
 		time.Sleep(9 * time.Minute)
-		if page := b.awaitPage(b.Pager, 1); !strings.HasSuffix(page.Key, "/blind/acme/1") {
+		b.quiet()
+		if page := b.awaitPage(b.Pager, 1); !strings.Contains(page.Key, "/unconfirmed/acme") {
 			b.Errorf("the page: %+v", page)
 		}
+
+		b.openSMTP()
+		b.within(10*time.Minute, "resolve", func() bool { return !b.Pager.Incidents()[0].Open() })
+		b.oneOfEach(b.Pager)
 	})
 }
 
@@ -97,10 +105,13 @@ func TestAnOutageIsSeenWithoutControls(t *testing.T) {
 func TestPageGoesOutThoughTheFirstCoordinatorDies(t *testing.T) {
 	inBubble(t, smallFile, func(b *bubble) {
 		b.Tenant.Set(mailtest.Hold)
-		b.within(3*time.Minute, "opened by one", func() bool { return len(b.of(incident.NoticeOpened, api.SubjectDelivery)) > 0 })
-		first := b.of(incident.NoticeOpened, api.SubjectDelivery)[0].node
+		b.Pager.SetFault(pagerdutytest.Fault{Status: http.StatusServiceUnavailable})
+		b.within(4*time.Minute, "due at one", func() bool { return len(b.of(incident.NoticeLasting, api.SubjectDelivery)) > 0 })
+		first := b.of(incident.NoticeLasting, api.SubjectDelivery)[0].node
 		b.must(b.Hosts[first].Stop())
-		b.within(2*time.Minute, "page", func() bool { return len(b.Pager.Incidents()) > 0 })
+
+		b.Pager.SetFault(pagerdutytest.Fault{})
+		b.awaitPage(b.Pager, 1)
 		b.Tenant.Release()
 		b.within(30*time.Minute, "closed", b.state(api.Up))
 		b.within(5*time.Minute, "resolve", func() bool { return !b.Pager.Incidents()[0].Open() })

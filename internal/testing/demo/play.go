@@ -81,7 +81,7 @@ func runAtSpeed(ctx context.Context, opt PlayOptions, speed int) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	story := NewStory(opt.Out, speed)
 	w, err := NewWorld(Options{
-		Dir: dir, File: storyFile + scaledTiming(speed), Transit: time.Second / time.Duration(speed),
+		Dir: dir, File: scaledFile(speed), Transit: time.Second / time.Duration(speed),
 		Version: opt.Version, Observe: story.AddNotice, Buttons: buttons(),
 	})
 	if err != nil {

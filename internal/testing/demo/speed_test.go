@@ -4,20 +4,25 @@ package demo
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"mailquorum/internal/api"
 	"mailquorum/internal/testing/mailtest"
 )
 
 // A fault begins at six moments of an interval. The time is virtual, so the machine has no part in it.
-func TestAnOutageOfTheGatewayIsKnownSoon(t *testing.T) {
+func TestAnOutageOfTheGatewayIsKnownAndPagedInTime(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const moments = 6
-	for mode, limit := range map[mailtest.Mode]time.Duration{mailtest.Reject: 17 * time.Second, mailtest.Hold: 61 * time.Second} {
-		var sum atomic.Int64
+	for mode, limit := range map[mailtest.Mode]struct{ known, paged time.Duration }{
+		mailtest.Reject: {17 * time.Second, 150 * time.Second},
+		mailtest.Hold:   {61 * time.Second, 165 * time.Second},
+	} {
+		var known, paged atomic.Int64 // sums
 		t.Run(mode.String(), func(t *testing.T) {
 			for i := range moments {
 				t.Run(fmt.Sprint(i), func(t *testing.T) {
@@ -26,15 +31,26 @@ func TestAnOutageOfTheGatewayIsKnownSoon(t *testing.T) {
 						time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(4*time.Minute + time.Duration(i)*step)))
 						began := time.Now()
 						b.Gateway.Set(mode, mailtest.In)
-						sum.Add(int64(b.awaitPage(b.Pager, 1).Opened.Sub(began)))
+
+						paged.Add(int64(b.awaitPage(b.Pager, 1).Opened.Sub(began)))
+						known.Add(int64(b.firstOutageNotice().At.Sub(began)))
 					})
 				})
 			}
 		})
 
-		mean := time.Duration(sum.Load() / moments)
-		if t.Logf("%v: paged after %v in the mean", mode, mean.Round(time.Second)); mean > limit {
-			t.Errorf("%v: want at most %v", mode, limit)
+		meanKnown := time.Duration(known.Load() / moments)
+		meanPaged := time.Duration(paged.Load() / moments)
+		t.Logf("%v: known after %v in the mean, paged after %v", mode, meanKnown.Round(time.Second), meanPaged.Round(time.Second))
+		if meanKnown > limit.known || meanPaged > limit.paged {
+			t.Errorf("%v: want at most %v and %v", mode, limit.known, limit.paged)
 		}
 	}
+}
+
+// firstOutageNotice returns the first notice of any coordinator that calls the trouble an outage.
+func (b *bubble) firstOutageNotice() noticed {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.notices[slices.IndexFunc(b.notices, func(n noticed) bool { return n.Class == api.LevelOutage })]
 }

@@ -32,10 +32,13 @@ var storyFile = strings.Replace(File, "gateway: acme", "gateway: acme, bypass: c
   acme: {support: "+44 20 7946 0142, contract AC-5501"}
 `
 
-// scaledTiming returns the lines for a real monitor's timing, speed times faster.
-func scaledTiming(speed int) string {
+// scaledFile returns storyFile with a real monitor's times, speed times faster.
+func scaledFile(speed int) string {
+	scale := func(d time.Duration) time.Duration { return d / time.Duration(speed) }
 	usual := roster.DefaultTiming()
-	return fmt.Sprintf("interval: %v\ndeadline: %v\n", usual.Interval/time.Duration(speed), usual.Deadline/time.Duration(speed))
+	alerts := fmt.Sprintf("alerts: {for: %v, slow: %v, ", scale(roster.DefaultFor), scale(roster.DefaultSlow))
+	timing := fmt.Sprintf("interval: %v\ndeadline: %v\n", scale(usual.Interval), scale(usual.Deadline))
+	return strings.Replace(storyFile, "alerts: {", alerts, 1) + timing
 }
 
 const (
@@ -282,10 +285,10 @@ func (s *Story) playOutage(ctx context.Context) {
 	if opened {
 		s.logEventf("declared %.1f s after the queue stopped (%.0f s on a real monitor's clock)", n.At.Sub(began).Seconds(), float64(s.speed)*n.At.Sub(began).Seconds())
 	}
-	paged := s.until(ctx, 10*time.Second, func() bool { return s.countAccepted("trigger") > 0 })
+	paged := s.until(ctx, 20*time.Second, func() bool { return s.countAccepted("trigger") > 0 })
 	s.must(paged, "the page is sent")
 	if paged {
-		s.logEventf("PAGE        %s", n.Alert.Key())
+		s.logEventf("PAGE        %s, after %.0f s on a real monitor's clock", n.Alert.Key(), float64(s.speed)*time.Since(began).Seconds())
 	}
 	s.pause(ctx, 4*time.Second)
 	s.must(len(s.w.Pager.Incidents()) == 1, "exactly one page for both directions, not %d", len(s.w.Pager.Incidents()))

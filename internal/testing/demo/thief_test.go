@@ -78,7 +78,7 @@ func TestAStolenCoordinatorKeySilencesNobodyUnseen(t *testing.T) {
 		for epoch := 1; epoch <= 2; epoch++ { // one that it is about to page, and one that it has paged
 			b.closeSMTP()
 			b.within(3*time.Minute, "outage", b.state(api.Down))
-			b.within(time.Minute, "page", func() bool { return len(b.Pager.Incidents()) == epoch })
+			b.awaitPage(b.Pager, epoch)
 			b.openSMTP()
 			b.within(30*time.Minute, "closed", b.state(api.Up))
 			b.within(5*time.Minute, "resolve", func() bool { return !b.Pager.Incidents()[epoch-1].Open() })

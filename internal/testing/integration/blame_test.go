@@ -249,7 +249,7 @@ func startFromInit(l *lab, hasBypass bool) *cluster {
 	putFile(l.T, c.path(config.SecretsDir, "room"), chatURL)
 	c.writeFile(strings.NewReplacer(
 		"\ndestinations:\n", "\ndestinations:\n  room: {type: slack, allow: "+labAllow+"}\n",
-		"page: [on-call]}\n", "page: [on-call, room], ticket: [room]}\n"+threeRegions+controls+quickTiming,
+		"for: 2m, page: [on-call]}\n", quickFor+", slow: 0s, page: [on-call, room], ticket: [room]}\n"+threeRegions+controls+quickTiming,
 	).Replace(getFile(l.T, file)))
 	enter("region add --wait " + patience.String())
 	for _, region := range regions[1:3] {

@@ -52,8 +52,12 @@ routes:
 	// quickTiming has the shortest deadline that leaves the nodes' own times as they are, so a busy node is not silent.
 	quickTiming = "interval: 8s\ndeadline: 1m\n"
 
+	// quickAlerts pages sooner than the default, which does not shrink with the deadline.
+	quickAlerts = "alerts: {" + quickFor + "}\n"
+	quickFor    = "for: 10s"
+
 	// smallFile is a whole monitor that needs only the lab's tenant.
-	smallFile = oneRoute + threeRegions + onePager + controls + quickTiming
+	smallFile = oneRoute + threeRegions + onePager + controls + quickTiming + quickAlerts
 )
 
 // cluster is a monitor in a lab: a daemon on each region's host, and the file at the center, as on a laptop.

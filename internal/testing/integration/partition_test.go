@@ -15,7 +15,7 @@ import (
 )
 
 // partedFile has coordinators on the hosts 1 to 3, and agents on all five.
-const partedFile = oneRoute + threeRegions + "  sa-east: {}\n  af-south: {}\n" + onePager + controls + quickTiming
+const partedFile = oneRoute + threeRegions + "  sa-east: {}\n  af-south: {}\n" + onePager + controls + quickTiming + quickAlerts
 
 // A partition is a way in which the regions lose each other. All still reach the provider and PagerDuty.
 type partition struct {
@@ -36,7 +36,7 @@ var partitions = []partition{
 
 // TestPartitions plays each partition on five regions: while all is well, while an outage begins, and
 // while it ends. If a quorum of regions is connected, one page is sent and resolved. Otherwise the page
-// says that the monitor is blind.
+// says that it is unconfirmed.
 func TestPartitions(t *testing.T) {
 	t.Parallel()
 	for _, p := range partitions {
@@ -111,11 +111,11 @@ func (p partition) begin(r *router) (end func()) {
 	}
 }
 
-// awaitBlindness waits for the page "monitor blind", and wants no other.
+// awaitBlindness waits for the unconfirmed page, and wants no other.
 func (c *cluster) awaitBlindness() {
 	c.Helper()
-	within(c.T, patience, "the page that the monitor is blind", func() string {
-		if !slices.ContainsFunc(c.pages(), isBlind) {
+	within(c.T, patience, "the unconfirmed page", func() string {
+		if !slices.ContainsFunc(c.pages(), isUnconfirmed) {
 			return "nobody was told"
 		}
 		return ""
@@ -129,7 +129,13 @@ func (c *cluster) awaitBlindness() {
 	}
 }
 
-func isBlind(page pagerdutytest.Incident) bool { return strings.Contains(page.Key, "/blind/") }
+func isBlind(page pagerdutytest.Incident) bool {
+	return strings.Contains(page.Key, "/blind/") || isUnconfirmed(page)
+}
+
+func isUnconfirmed(page pagerdutytest.Incident) bool {
+	return strings.Contains(page.Key, "/unconfirmed/")
+}
 
 // router drops packets between the lab's hosts, silently.
 type router struct {

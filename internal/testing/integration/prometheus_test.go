@@ -132,4 +132,4 @@ routes:
 http: {listen: "0.0.0.0:9310"}
 interval: 4s
 deadline: 40s
-` + threeRegions + onePager + controls
+` + threeRegions + onePager + controls + quickAlerts

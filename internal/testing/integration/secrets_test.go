@@ -19,7 +19,7 @@ import (
 // a canary's whole tag. Then SIGTERM ends each daemon cleanly.
 func TestSecretsStayInside(t *testing.T) {
 	t.Parallel()
-	const chat = "  room: {type: slack, allow: " + labAllow + "}\nalerts: {page: [on-call, room]}\n"
+	const chat = "  room: {type: slack, allow: " + labAllow + "}\nalerts: {" + quickFor + ", page: [on-call, room]}\n"
 	c := startCluster(startLab(t, "tenant"), oneRoute+threeRegions+onePager+chat+controls+quickTiming+"log: {level: debug}\n", nil)
 
 	c.set("tenant", "answer", "451 4.3.0 local error in processing")

@@ -22,6 +22,30 @@ var troubles = []struct {
 	{"delayed", "agent3", []string{"late-third", "90"}, api.LevelDegraded},
 }
 
+// TestOnlyALastingOutagePages has the default of alerts.for. The IMAP server is away until the regions
+// agree on it, which is an incident. Only the outage after it wakes somebody.
+func TestOnlyALastingOutagePages(t *testing.T) {
+	t.Parallel()
+	c := startCluster(startLab(t, "tenant"), oneRoute+threeRegions+onePager+controls+quickTiming, nil)
+
+	c.set("tenant", "imap-down")
+	c.awaitIncident(firstOutage, "is an outage", func(in api.Incident) bool { return in.Level == api.LevelOutage })
+	c.heal()
+	c.awaitIncident(firstOutage, "is closed", func(in api.Incident) bool { return in.State == api.IncidentClosed })
+	c.wantNoPage()
+
+	began := time.Now()
+	c.set("tenant", "smtp-down")
+	waited := c.awaitOnePage(open).Opened.Sub(began)
+	t.Logf("paged after %.0f s", waited.Seconds())
+	if waited < time.Minute { // the restart may count towards the two minutes
+		t.Errorf("paged after %v", waited)
+	}
+
+	c.heal()
+	c.awaitOnePage(resolved)
+}
+
 // TestDefaultTiming watches three providers with five routes each, from three regions, with the default
 // timing. It prints the times to the page.
 func TestDefaultTiming(t *testing.T) {
