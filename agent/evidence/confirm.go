@@ -11,8 +11,8 @@ import (
 
 // suspicion is what a thrifty route remembers, so that it sends no canary more than it needs.
 type suspicion struct {
-	askedSince, asked time.Time // the first and the newest of a run of requests
-	isAskedAgain      bool      // it has answered that run a second time
+	askedSince, asked time.Time     // the first and the newest of a run of requests
+	answered          time.Duration // how long that run had lasted at its newest answer
 
 	unanswered int // canaries since the newest outcome
 	confirms   int // canaries for a failure, since the newest scheduled one
@@ -78,16 +78,16 @@ func (g *Region) RecordRequest(now time.Time, from string, service int) bool {
 // ask has a route answer a request: with a canary now, and another one Timing.Confirm later.
 //
 // Most suspicions are false, and end before their second request. So a thrifty route answers a run of
-// requests with one canary, and with one more if the run goes on.
+// requests with one canary, and ever more rarely while the run goes on.
 func (g *Region) ask(now time.Time, l *lane) {
 	switch {
 	case l.isInIncident:
 	case !l.isThrifty():
 		l.enqueue(now, Asked)
 		l.enqueue(now.Add(g.timing.Confirm), Asked)
-	case now.Sub(l.asked) > g.timing.Interval:
+	case now.Sub(l.asked) > g.timing.Interval/3:
 		l.askedSince = now
-		l.isAskedAgain = false
+		l.answered = 0
 		l.enqueue(now, Asked)
 	case now.Sub(l.askedSince) >= l.baseline.negligible():
 		g.askAgain(now, l)
@@ -95,14 +95,17 @@ func (g *Region) ask(now time.Time, l *lane) {
 	l.asked = now
 }
 
-// askAgain has a thrifty route answer a run of requests a second time. That canary is late enough to
-// witness for the parts that work: see Local.flowOf.
+// askAgain has a thrifty route answer a run of requests again: after 10 s, which is late enough to witness
+// for the parts that work (see Local.flowOf), and then whenever the run has grown four times as long.
 func (g *Region) askAgain(now time.Time, l *lane) {
-	if !l.isThrifty() || l.isAskedAgain || l.IsAlarmed() {
+	lasted := now.Sub(l.askedSince)
+	wait := max(0, l.baseline.negligible()-lasted)
+	if !l.isThrifty() || l.IsAlarmed() || (lasted+wait)/4 < l.answered {
 		return
 	}
-	l.isAskedAgain = true
-	l.enqueue(now.Add(max(0, l.baseline.negligible()-now.Sub(l.askedSince))), Confirming)
+
+	l.answered = lasted + wait
+	l.enqueue(now.Add(wait), Confirming)
 }
 
 // isBlocked reports whether a vote says that canaries do not get through.

@@ -24,8 +24,8 @@ domains:
 regions: {a: {address: a.test}, b: {}, c: {}}
 `
 
-// An outage of a domain's gateway is known as soon as `config check` says, and names the gateway. With
-// -v -moments 24 this prints the times of docs/design/budget.md.
+// An outage of a domain's gateway is known as soon as `config check` says, and pages once. With
+// -v -moments 12 this prints the times of docs/design/budget.md.
 func TestOutagesUnderDailyLimits(t *testing.T) {
 	const workspace, microsoft, gmail = 2000, 10000, 500
 	for name, limits := range map[string][]any{
@@ -46,8 +46,7 @@ func TestOutagesUnderDailyLimits(t *testing.T) {
 			for fault, limit := range map[string]time.Duration{"bounce 554 5.0.0": refused, "hold": held} {
 				t.Run(fmt.Sprint(name, "/", service.Name, "/", fault), func(t *testing.T) {
 					t.Parallel()
-					var known, paged, closed time.Duration
-					var worst time.Duration
+					var known, paged, closed, worst time.Duration
 					for i := range *moments {
 						k, p, c := playOutage(t, f, service, fault, i)
 						known += k
@@ -57,8 +56,8 @@ func TestOutagesUnderDailyLimits(t *testing.T) {
 					}
 
 					mean := func(sum time.Duration) time.Duration { return (sum / time.Duration(*moments)).Round(time.Second) }
-					t.Logf("every %s: known %v (at worst %v, promised %v), paged %v, closed %v",
-						f.Intervals(service), mean(known), worst.Round(time.Second), limit, mean(paged), mean(closed))
+					t.Logf("every %s: known %v (at worst %v), paged %v, closed %v",
+						f.Intervals(service), mean(known), worst.Round(time.Second), mean(paged), mean(closed))
 					if worst > limit {
 						t.Errorf("known after %v, but config check says %v", worst, limit)
 					}
