@@ -62,7 +62,7 @@ func TestRealOAuth(t *testing.T) {
 	s.awaitRenewals(2)
 
 	agent.stop()
-	agent = s.start("run")
+	s.start("run")
 	s.awaitRenewals(2)
 	within(t, patience, "mail is up", func() string {
 		if out, err := s.command("status").CombinedOutput(); err != nil {
@@ -70,10 +70,6 @@ func TestRealOAuth(t *testing.T) {
 		}
 		return ""
 	})
-
-	if log := getFile(t, s.authority.log); strings.Contains(log, ".error") || strings.Contains(log, "grant.revoked") {
-		t.Errorf("the server has refused something:\n%s\n%s", log, agent.tail(20))
-	}
 }
 
 func newOAuthSite(t *testing.T) *oauthSite {
@@ -160,10 +156,13 @@ func (s *oauthSite) awaitText(d *daemon, pattern string) (found string) {
 	return found
 }
 
-// awaitRenewals waits until the server has granted that many more tokens, or has refused one.
+// awaitRenewals waits until the server has granted that many more tokens. It must never have refused a request.
 func (s *oauthSite) awaitRenewals(more int) {
 	want := strings.Count(getFile(s.T, s.authority.log), "grant.success") + more
-	s.awaitText(s.authority, fmt.Sprintf(`(?s)(grant\.success.*){%d}|grant\.error`, want))
+	s.awaitText(s.authority, fmt.Sprintf(`(?s)(grant\.success.*){%d}|\.error`, want))
+	if strings.Contains(getFile(s.T, s.authority.log), ".error") {
+		s.Fatal("the server has refused a request")
+	}
 }
 
 func (s *oauthSite) check() {
