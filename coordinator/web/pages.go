@@ -88,7 +88,7 @@ func (s *server) showStatus(w http.ResponseWriter, _ *http.Request) error {
 			p.Reporting = append(p.Reporting, n.Name)
 		}
 	}
-	return renderTemplate(w, "status.tmpl", p)
+	return s.renderTemplate(w, "status.tmpl", p)
 }
 
 // urgency orders states for a reader: trouble that lasts comes before trouble that ends.
@@ -270,7 +270,7 @@ func (s *server) showIncident(w http.ResponseWriter, r *http.Request) error {
 	p.Paths = drawIncidentPaths(st.Services, in)
 	p.frame = frame{Title: p.Answer.Headline, Tone: p.Answer.Tone, Cluster: st.Cluster, Now: st.Now, Refresh: 10}
 	p.addCanaries(p.Report)
-	return renderTemplate(w, "incident.tmpl", p)
+	return s.renderTemplate(w, "incident.tmpl", p)
 }
 
 func (p *incidentPage) addCanaries(r api.Report) {

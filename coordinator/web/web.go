@@ -48,6 +48,7 @@ type Options struct {
 	Services  map[string]ServiceInfo // by name
 	Support   map[string]string      // how to reach a provider, by its name; not public
 	PublicURL string                 // of the public view, for links in its feed and summary
+	Root      string                 // the path before each link, such as /mail behind a reverse proxy; no final slash
 }
 
 // ServiceInfo describes a service to people. Each field may be empty.
@@ -73,28 +74,32 @@ var (
 	openAPI []byte
 )
 
-// templates are parsed on first use, so that agents do not pay for them.
-var templates = sync.OnceValue(func() *template.Template {
-	return template.Must(template.New("").Funcs(templateFuncs).ParseFS(files, "templates/*"))
-})
+// newTemplates returns templates that are parsed on first use.
+func newTemplates(root string) func() *template.Template {
+	return sync.OnceValue(func() *template.Template {
+		t := template.New("").Funcs(templateFuncs).Funcs(template.FuncMap{"root": func() string { return root }})
+		return template.Must(t.ParseFS(files, "templates/*"))
+	})
+}
 
 // maxReaders limits the requests that read the history at the same time.
 const maxReaders = 2
 
 type server struct {
 	Options
-	source Source
-	slots  chan struct{} // capacity maxReaders
+	source    Source
+	slots     chan struct{} // capacity maxReaders
+	templates func() *template.Template
 }
 
 // Handler returns the handler for all paths.
 func Handler(source Source, opt Options) http.Handler {
-	s := &server{opt, source, make(chan struct{}, maxReaders)}
+	s := &server{opt, source, make(chan struct{}, maxReaders), newTemplates(opt.Root)}
 	mux := http.NewServeMux()
 	mux.Handle("GET /{$}", handler(s.showStatus))
 	mux.Handle("GET /incidents/{id...}", handler(s.showIncident))
 	mux.HandleFunc("GET /static/{file}", serveStatic)
-	opt.PublicURL = cmp.Or(opt.PublicURL, "/public/")
+	opt.PublicURL = cmp.Or(opt.PublicURL, opt.Root+"/public/")
 	public := PublicHandler(source, opt)
 	mux.Handle("GET /public/", http.StripPrefix("/public", public))
 	mux.Handle("GET /api/v2/summary.json", public)
@@ -146,7 +151,7 @@ func (s *server) showReport(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	w.Header().Set("Content-Type", htmlType)
-	return report.NewIncidentReport(facts).HTML(w, "/paper.css")
+	return report.NewIncidentReport(facts).HTML(w, s.Root+"/paper.css")
 }
 
 func (s *server) showSLA(w http.ResponseWriter, r *http.Request) error {
@@ -155,14 +160,14 @@ func (s *server) showSLA(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	w.Header().Set("Content-Type", htmlType)
-	return report.NewSLAReport(r.PathValue("month"), accounts).HTML(w, "/paper.css")
+	return report.NewSLAReport(r.PathValue("month"), accounts).HTML(w, s.Root+"/paper.css")
 }
 
 const htmlType = "text/html; charset=utf-8"
 
-func renderTemplate(w http.ResponseWriter, name string, data any) error {
+func (s *server) renderTemplate(w http.ResponseWriter, name string, data any) error {
 	var b bytes.Buffer
-	if err := templates().ExecuteTemplate(&b, name, data); err != nil {
+	if err := s.templates().ExecuteTemplate(&b, name, data); err != nil {
 		return err
 	}
 	w.Header().Set("Content-Type", htmlType)

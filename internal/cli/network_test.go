@@ -98,7 +98,7 @@ alerts: {page: [pager, slack, teams, hook, guarded, hosted]}
 func TestTheServerRefusesForeignHostNames(t *testing.T) {
 	h := newWorld(t).newHost("eu")
 	h.want(exitOK, h.initLine()+" --no-check")
-	h.edit("http: {", "http: {url: 'https://ops.example.com/', ")
+	h.edit("http: {", "http: {url: 'https://ops.example.com/mail/', ")
 	h.start()
 	h.await("status", "eu")
 
@@ -107,7 +107,7 @@ func TestTheServerRefusesForeignHostNames(t *testing.T) {
 		"evil.example:9310": http.StatusMisdirectedRequest, "ops.example.com.evil.example": http.StatusMisdirectedRequest,
 		"127.0.0.1.evil.example": http.StatusMisdirectedRequest,
 	} {
-		for _, path := range []string{"/", "/api/v1/status", "/metrics", "/hooks/../api/v1/status"} {
+		for _, path := range []string{"/", "/mail/static/page.js", "/api/v1/status", "/metrics", "/hooks/../api/v1/status"} {
 			r, err := http.NewRequest(http.MethodGet, "http://"+h.listen+path, nil)
 			h.must(err)
 			r.Host = host

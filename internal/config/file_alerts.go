@@ -169,6 +169,7 @@ type HTTP struct {
 	Listen string `yaml:"listen,omitempty"`
 
 	// URL is the http:// or https:// address of the status page, for links in notifications.
+	// It may have the path below which a reverse proxy serves the page.
 	// The server refuses other host names than this, its region's address and the machine's own.
 	// Default: http:// and the listen address.
 	URL string `yaml:"url,omitempty"`

@@ -86,7 +86,7 @@ func (p *process) addPages(a *assembly) {
 	n := a.plan.node
 	opt := web.Options{
 		Reports: a.Coordinator, Write: web.Write{Token: n.Token, Remark: a.Coordinator.AddRemark},
-		PublicURL: n.File.HTTP.PublicURL, Buttons: p.Hooks.Buttons,
+		Root: rootPath(n), PublicURL: n.File.HTTP.PublicURL, Buttons: p.Hooks.Buttons,
 		Services: map[string]web.ServiceInfo{}, Support: map[string]string{}, Hooks: map[string]http.Handler{},
 	}
 	if n.Token.Empty() {

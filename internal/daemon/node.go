@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -142,7 +143,8 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 	if err != nil {
 		return fmt.Errorf("listening for HTTP: %w", err)
 	}
-	a.cleanups = append(a.cleanups, node.StartHTTP(l, checkHost(a.mux, a.plan.node, l.Addr()), a.log))
+	handler := alsoBelow(rootPath(a.plan.node), checkHost(a.mux, a.plan.node, l.Addr()))
+	a.cleanups = append(a.cleanups, node.StartHTTP(l, handler, a.log))
 
 	if address := a.plan.node.File.HTTP.PublicListen; address != "" && a.public != nil {
 		if l, err = p.Network.listen(address); err != nil {
@@ -151,6 +153,27 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 		a.cleanups = append(a.cleanups, node.StartHTTP(l, a.public, a.log.With("view", "public")))
 	}
 	return nil
+}
+
+// rootPath returns the path of http.url without a final slash.
+func rootPath(n *config.Node) string {
+	u, err := url.Parse(n.URL)
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSuffix(u.Path, "/")
+}
+
+// alsoBelow serves each path of h below root too. So the links work whether or not a proxy removes root.
+func alsoBelow(root string, h http.Handler) http.Handler {
+	below := http.StripPrefix(root, h)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, root+"/") {
+			below.ServeHTTP(w, r)
+			return
+		}
+		h.ServeHTTP(w, r)
+	})
 }
 
 // checkHost lets only the names in the file, and the machine's own, reach the server at a listener's address.
