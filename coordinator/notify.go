@@ -338,9 +338,10 @@ func (nf *notifier) silenceEvent(now time.Time, r store.Remark) notify.Event {
 	}
 
 	origin := "by " + r.Author
-	if r.IsFromFile() {
+	if len(r.Services) > 0 {
 		e.Details["services"] = r.Services
-	} else {
+	}
+	if !r.IsFromFile() {
 		e.Details["coordinator"] = r.Signer
 		origin = fmt.Sprintf("by %q, through %s", r.Author, r.Signer)
 	}

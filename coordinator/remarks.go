@@ -45,7 +45,7 @@ type Window struct {
 func (w Window) toRemark() api.Remark {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %s%s", w.From.Unix(), w.Until.Unix(), w.Provider, w.Text))
 	return api.Remark{
-		ID: fmt.Sprintf("file_%.8x", sum), Made: w.From.UTC(), Kind: api.Maintenance, Author: "the configuration file",
+		ID: fmt.Sprintf("%s%.8x", api.FileWindowPrefix, sum), Made: w.From.UTC(), Kind: api.Maintenance, Author: "the configuration file",
 		Services: w.Services, From: w.From.UTC(), Until: w.Until.UTC(), Text: w.Text,
 	}
 }
@@ -141,8 +141,8 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 		return nil, fmt.Errorf("text: want at most %d bytes", maxRemarkText)
 	case len(r.ID) > 64 || !roster.ValidName(r.ID) || r.Made.IsZero():
 		return nil, errors.New("want an ID and a creation time")
-	case r.IsFromFile():
-		return nil, errors.New("services: want one service, or none for all")
+	case len(r.Services) > len(rs.Node.Roster.Services), r.Service != "" && len(r.Services) > 0:
+		return nil, errors.New("want either one service, or a list of different services, or none for all")
 	}
 	switch r.Kind {
 	case api.Acknowledged, api.Answered, api.Note:
@@ -150,8 +150,10 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 			return nil, errors.New("want an incident, and a text for a note")
 		}
 	case api.Maintenance, api.Silence:
-		if _, known := rs.Node.Roster.Service(r.Service); r.Service != "" && !known {
-			return nil, fmt.Errorf("the roster has no service %q", r.Service)
+		for _, service := range r.ListServices() {
+			if _, known := rs.Node.Roster.Service(service); !known {
+				return nil, fmt.Errorf("the roster has no service %q", service)
+			}
 		}
 		if !r.From.Before(r.Until) || r.Until.Sub(r.From) > maxSilenceLength {
 			return nil, errors.New("want an end after the start, and at most 7 days between them")

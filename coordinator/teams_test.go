@@ -248,12 +248,17 @@ func TestARemarkCannotPassForAWindow(t *testing.T) {
 
 	withID := genuine
 	withID.Services = nil
-	withServices := genuine
-	withServices.ID = "valid"
-	for _, r := range []api.Remark{withID, withServices} {
+	for _, r := range []api.Remark{withID, genuine} {
 		if _, err := c.remarks.encodeRemark(r); err == nil {
 			t.Errorf("accepted %+v", r)
 		}
+	}
+
+	withServices := genuine
+	withServices.ID = "valid"
+	announcement := c.notifier.silenceEvent(time.Now(), store.Remark{Remark: withServices, Signer: "thief"})
+	if withServices.IsFromFile() || !strings.Contains(announcement.Summary, "through thief") {
+		t.Errorf("a remark with services passes for a window: %s", announcement.Summary)
 	}
 }
 

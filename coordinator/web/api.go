@@ -59,7 +59,7 @@ func (s *server) apiEndpoints() []endpoint {
 		about: "An incident, such as delivery/mimecast/3",
 	}, {
 		method: "POST", path: "/api/v1/remarks", body: api.Remark{}, answer: api.Remark{}, handle: s.postRemark,
-		about: "Add a remark at all coordinators; needs the token",
+		about: "Add a remark at all coordinators; needs the token, or a login, which then names the author",
 	}}
 	if s.Reports == nil {
 		return out
@@ -109,7 +109,7 @@ func (s *server) listIncidents(w http.ResponseWriter, r *http.Request) error {
 	if len(page) > limit {
 		page = page[:limit]
 		next := url.Values{"after": {page[limit-1].ID}, "limit": {strconv.Itoa(limit)}}
-		w.Header().Set("Link", "</api/v1/incidents?"+next.Encode()+`>; rel="next"`) // RFC 8288
+		w.Header().Set("Link", "<incidents?"+next.Encode()+`>; rel="next"`) // RFC 8288
 	}
 	return writeJSON(w, r, page)
 }
@@ -127,14 +127,16 @@ func incidentsAfter(all []api.Incident, id string) []api.Incident {
 // maxRemark limits the body of a remark, in bytes.
 const maxRemark = 16 << 10
 
-// postRemark takes the token from a header, so that another site cannot make a browser send it.
+// postRemark needs a login or the token. With the token, the request names its author.
 func (s *server) postRemark(w http.ResponseWriter, r *http.Request) error {
-	if s.Write.Token.Empty() || s.Write.Remark == nil {
+	user := userOf(r)
+	if user == "" && s.Write.Token.Empty() || s.Write.Remark == nil {
 		writeError(w, http.StatusForbidden, "this coordinator is read-only: it lacks the secret api-token")
 		return nil
 	}
 	token, isBearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	if !isBearer || subtle.ConstantTimeCompare([]byte(token), []byte(s.Write.Token.RevealValue())) != 1 {
+	hasToken := isBearer && subtle.ConstantTimeCompare([]byte(token), []byte(s.Write.Token.RevealValue())) == 1
+	if user == "" && !hasToken {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		writeError(w, http.StatusUnauthorized, "want the secret api-token of this coordinator")
 		return nil
@@ -145,6 +147,7 @@ func (s *server) postRemark(w http.ResponseWriter, r *http.Request) error {
 	if err := d.Decode(&remark); err != nil {
 		return fmt.Errorf("%w: decoding the remark: %w", api.ErrInvalid, err)
 	}
+	remark.Author = cmp.Or(user, remark.Author)
 	remark, err := s.Write.Remark(remark)
 	if err != nil {
 		return err

@@ -18,9 +18,16 @@ type frame struct {
 	Title, Tone string // for the browser's tab
 	Cluster     string
 	Now         time.Time
-	Refresh     int // seconds
+	Refresh     int // seconds; 0: never
 	Public      bool
 	Buttons     []Button
+	Root        string // precedes each link: see rootOf
+	User        string // who is logged in; "": nobody
+}
+
+// newFrame returns the frame of a private page, without its title.
+func newFrame(r *http.Request, st api.Status) frame {
+	return frame{Cluster: st.Cluster, Now: st.Now, Root: rootOf(r), User: userOf(r)}
 }
 
 // answer is a panel at the top of a page, which says in a sentence how mail is doing.
@@ -31,6 +38,8 @@ type answer struct {
 	// The rest is set for an incident.
 	Incident *api.Incident
 	Now      time.Time
+	Root     string
+	CanAct   bool
 	Users    []string
 	Contacts []contact // one of them is at fault
 	QueueID  string    // of a mail that the provider holds
@@ -65,10 +74,15 @@ type regionRow struct {
 	Marks []mark
 }
 
-func (s *server) showStatus(w http.ResponseWriter, _ *http.Request) error {
+func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 	days, st := s.source.Days(), s.source.Overview()
-	p := statusPage{Status: st, Answers: s.answerStatus(st), Paths: drawCurrentPaths(st.Services)}
-	p.frame = frame{Title: p.Answers[0].Headline, Tone: p.Answers[0].Tone, Cluster: st.Cluster, Now: st.Now, Refresh: 2, Buttons: s.Buttons}
+	p := statusPage{frame: newFrame(r, st), Status: st, Paths: drawCurrentPaths(st.Services)}
+	p.Answers = s.answerStatus(p.frame, st)
+	p.Title = p.Answers[0].Headline
+	p.Tone = p.Answers[0].Tone
+	p.Refresh = 2
+	p.Buttons = s.Buttons
+
 	for _, v := range sortWorstFirst(st.Services) {
 		card := serviceCard{
 			Service: v, Title: s.Services[v.Name].Title, Now: st.Now, Recent: timeAxis{st.Now.Add(-api.RecentIntervals * max(st.Interval, v.Interval)), st.Now},
@@ -88,7 +102,7 @@ func (s *server) showStatus(w http.ResponseWriter, _ *http.Request) error {
 			p.Reporting = append(p.Reporting, n.Name)
 		}
 	}
-	return s.renderTemplate(w, "status.tmpl", p)
+	return renderTemplate(w, http.StatusOK, "status.tmpl", p)
 }
 
 // urgency orders states for a reader: trouble that lasts comes before trouble that ends.
@@ -102,7 +116,7 @@ func sortWorstFirst(services []api.Service) []api.Service {
 
 // answerStatus returns an answer for each delivery incident and for blindness, the worst first.
 // Without either, it returns one for the worst state.
-func (s *server) answerStatus(st api.Status) (out []answer) {
+func (s *server) answerStatus(f frame, st api.Status) (out []answer) {
 	told := map[string]bool{}
 	for _, v := range sortWorstFirst(st.Services) {
 		i := slices.IndexFunc(st.Incidents, func(in api.Incident) bool { return in.ID == v.Incident })
@@ -110,7 +124,7 @@ func (s *server) answerStatus(st api.Status) (out []answer) {
 			out, told["blind"] = append(out, answerState(st, v)), v.State == api.Blind
 		}
 		if i >= 0 && !told[v.Incident] {
-			out, told[v.Incident] = append(out, s.answerIncident(st, st.Incidents[i])), true
+			out, told[v.Incident] = append(out, s.answerIncident(f, st, st.Incidents[i])), true
 		}
 	}
 	return out
@@ -162,8 +176,10 @@ func answerState(st api.Status, v api.Service) answer {
 }
 
 // answerIncident words an incident. The state of its services tracks the mail sooner than it does.
-func (s *server) answerIncident(st api.Status, in api.Incident) answer {
+func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer {
 	a := answer{Tone: incidentTone(in), Headline: in.Headline(), Incident: &in, Now: st.Now, Links: s.source.IncidentLinks(in)}
+	a.Root = f.Root
+	a.CanAct = f.User != ""
 	a.Users = describeUsers(in, s.Services)
 	a.Contacts = s.listContacts(in)
 	hit := slices.DeleteFunc(sortWorstFirst(st.Services), func(v api.Service) bool { return v.Incident != in.ID })
@@ -262,15 +278,17 @@ func (s *server) showIncident(w http.ResponseWriter, r *http.Request) error {
 	if !ok {
 		return api.ErrNoIncident
 	}
-	p := incidentPage{Report: api.Report{Incident: in}}
+	p := incidentPage{frame: newFrame(r, st), Report: api.Report{Incident: in}}
 	if s.Reports != nil {
 		p.Report, p.Listed = s.Reports.ListMail(in)
 	}
-	p.Answer = s.answerIncident(st, in)
+	p.Answer = s.answerIncident(p.frame, st, in)
 	p.Paths = drawIncidentPaths(st.Services, in)
-	p.frame = frame{Title: p.Answer.Headline, Tone: p.Answer.Tone, Cluster: st.Cluster, Now: st.Now, Refresh: 10}
+	p.Title = p.Answer.Headline
+	p.Tone = p.Answer.Tone
+	p.Refresh = 10
 	p.addCanaries(p.Report)
-	return s.renderTemplate(w, "incident.tmpl", p)
+	return renderTemplate(w, http.StatusOK, "incident.tmpl", p)
 }
 
 func (p *incidentPage) addCanaries(r api.Report) {

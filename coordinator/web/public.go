@@ -158,7 +158,6 @@ func newPublicIncident(st api.Status, in api.Incident, about map[string]ServiceI
 // PublicHandler serves only the public view: the page at /, /feed.atom and /api/v2/summary.json.
 // Its links are relative, so a proxy may put it under any path.
 func PublicHandler(source Source, opt Options) http.Handler {
-	templates := newTemplates(opt.Root)
 	view := func() publicView { return newPublicView(source, opt) }
 	mux := http.NewServeMux()
 	mux.Handle("GET /{$}", servePublic(htmlType, view, func(w io.Writer, v publicView) error { return templates().ExecuteTemplate(w, "public.tmpl", v) }))

@@ -1,5 +1,6 @@
 // Package web serves a coordinator's status page, public view and JSON API.
-// Only remarks change anything, and they need a token.
+// Only remarks change anything, and they need a token or a login. All links are relative, so a proxy may
+// put the pages under any path.
 package web
 
 import (
@@ -10,6 +11,7 @@ import (
 	"html/template"
 	"io"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -48,7 +50,7 @@ type Options struct {
 	Services  map[string]ServiceInfo // by name
 	Support   map[string]string      // how to reach a provider, by its name; not public
 	PublicURL string                 // of the public view, for links in its feed and summary
-	Root      string                 // the path before each link, such as /mail behind a reverse proxy; no final slash
+	Root      string                 // the path of the status page behind a proxy, such as /mail, for the default of PublicURL
 }
 
 // ServiceInfo describes a service to people. Each field may be empty.
@@ -58,7 +60,7 @@ type ServiceInfo struct {
 	Users  string // public: who is hit when it fails
 }
 
-// Write lets holders of the token add remarks. Without a token, the API is read-only.
+// Write lets holders of the token add remarks, and people who are logged in: see WithUser.
 type Write struct {
 	Token  secret.Secret
 	Remark func(api.Remark) (api.Remark, error) // returns api.ErrInvalid, api.ErrNotFound or a disk error
@@ -74,34 +76,33 @@ var (
 	openAPI []byte
 )
 
-// newTemplates returns templates that are parsed on first use.
-func newTemplates(root string) func() *template.Template {
-	return sync.OnceValue(func() *template.Template {
-		t := template.New("").Funcs(templateFuncs).Funcs(template.FuncMap{"root": func() string { return root }})
-		return template.Must(t.ParseFS(files, "templates/*"))
-	})
-}
+// templates are parsed on first use, so that agents do not pay for them.
+var templates = sync.OnceValue(func() *template.Template {
+	return template.Must(template.New("").Funcs(templateFuncs).ParseFS(files, "templates/*"))
+})
 
 // maxReaders limits the requests that read the history at the same time.
 const maxReaders = 2
 
 type server struct {
 	Options
-	source    Source
-	slots     chan struct{} // capacity maxReaders
-	templates func() *template.Template
+	source Source
+	slots  chan struct{} // capacity maxReaders
 }
 
 // Handler returns the handler for all paths.
 func Handler(source Source, opt Options) http.Handler {
-	s := &server{opt, source, make(chan struct{}, maxReaders), newTemplates(opt.Root)}
+	s := &server{opt, source, make(chan struct{}, maxReaders)}
 	mux := http.NewServeMux()
 	mux.Handle("GET /{$}", handler(s.showStatus))
 	mux.Handle("GET /incidents/{id...}", handler(s.showIncident))
+	mux.Handle("GET /act/{id...}", handler(s.showForms))
+	mux.Handle("POST /act/{id...}", handler(s.postForm))
 	mux.HandleFunc("GET /static/{file}", serveStatic)
 	opt.PublicURL = cmp.Or(opt.PublicURL, opt.Root+"/public/")
 	public := PublicHandler(source, opt)
 	mux.Handle("GET /public/", http.StripPrefix("/public", public))
+	mux.HandleFunc("GET /public", func(w http.ResponseWriter, _ *http.Request) { redirect(w, "public/") })
 	mux.Handle("GET /api/v2/summary.json", public)
 	if s.Reports != nil {
 		mux.Handle("GET /reports/{id...}", s.limitConcurrency(s.showReport))
@@ -117,7 +118,20 @@ func Handler(source Source, opt Options) http.Handler {
 	for name, h := range s.Hooks {
 		mux.Handle("POST /hooks/"+name, h)
 	}
-	return withDefaultHeaders(mux)
+
+	// A browser sends its login along with another site's request too.
+	return withDefaultHeaders(http.NewCrossOriginProtection().Handler(mux))
+}
+
+// rootOf returns the relative URL of the status page, as seen from a request. It ends with a slash.
+func rootOf(r *http.Request) string {
+	return cmp.Or(strings.Repeat("../", strings.Count(r.URL.EscapedPath(), "/")-1), "./")
+}
+
+// redirect keeps the location relative. http.Redirect would make it absolute, without a proxy's path.
+func redirect(w http.ResponseWriter, location string) {
+	w.Header().Set("Location", location)
+	w.WriteHeader(http.StatusSeeOther)
 }
 
 // withDefaultHeaders forbids inline and foreign content, framing and caching.
@@ -126,7 +140,7 @@ func withDefaultHeaders(next http.Handler) http.Handler {
 		h := w.Header()
 		h.Set("Content-Security-Policy", "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'")
 		h.Set("X-Content-Type-Options", "nosniff")
-		h.Set("Referrer-Policy", "no-referrer")
+		h.Set("Referrer-Policy", "same-origin") // with no-referrer, a form's Origin would be null
 		h.Set("Cache-Control", "no-store")
 		next.ServeHTTP(w, r)
 	})
@@ -151,7 +165,7 @@ func (s *server) showReport(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	w.Header().Set("Content-Type", htmlType)
-	return report.NewIncidentReport(facts).HTML(w, s.Root+"/paper.css")
+	return report.NewIncidentReport(facts).HTML(w, rootOf(r)+"paper.css")
 }
 
 func (s *server) showSLA(w http.ResponseWriter, r *http.Request) error {
@@ -160,17 +174,18 @@ func (s *server) showSLA(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	w.Header().Set("Content-Type", htmlType)
-	return report.NewSLAReport(r.PathValue("month"), accounts).HTML(w, s.Root+"/paper.css")
+	return report.NewSLAReport(r.PathValue("month"), accounts).HTML(w, rootOf(r)+"paper.css")
 }
 
 const htmlType = "text/html; charset=utf-8"
 
-func (s *server) renderTemplate(w http.ResponseWriter, name string, data any) error {
+func renderTemplate(w http.ResponseWriter, code int, name string, data any) error {
 	var b bytes.Buffer
-	if err := s.templates().ExecuteTemplate(&b, name, data); err != nil {
+	if err := templates().ExecuteTemplate(&b, name, data); err != nil {
 		return err
 	}
 	w.Header().Set("Content-Type", htmlType)
+	w.WriteHeader(code)
 	w.Write(b.Bytes())
 	return nil
 }

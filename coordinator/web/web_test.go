@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -86,26 +85,6 @@ func TestNothingCanBeWritten(t *testing.T) {
 		h.ServeHTTP(w, httptest.NewRequest("POST", path, strings.NewReader("x")))
 		if w.Code != http.StatusMethodNotAllowed {
 			t.Errorf("POST %s answers %d", path, w.Code)
-		}
-	}
-}
-
-// A reverse proxy serves the pages below a path (github.com/louislam/uptime-kuma/issues/147).
-func TestLinksStayBelowTheRoot(t *testing.T) {
-	source, opt := whole()
-	opt.Root = "/mail"
-	h := Handler(source, opt)
-
-	for _, path := range []string{"/", "/incidents/delivery/acme/3", "/reports/delivery/acme/3", "/sla/2026-11"} {
-		_, body, _ := get(t, h, path)
-		links := regexp.MustCompile(`(?:href|src)="(/[^"]*)`).FindAllStringSubmatch(body, -1)
-		if len(links) == 0 {
-			t.Errorf("%s has no links: %.100s", path, body)
-		}
-		for _, link := range links {
-			if !strings.HasPrefix(link[1], "/mail/") {
-				t.Errorf("%s links to %s", path, link[1])
-			}
 		}
 	}
 }

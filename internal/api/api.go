@@ -277,13 +277,25 @@ type Remark struct {
 	Until    time.Time `json:"until,omitzero"`     // its end; incidents that are still open page then
 	Of       string    `json:"of,omitempty"`       // for end: the ID of the maintenance or silence
 
-	// Services replaces Service in a maintenance window of the configuration file. A request cannot set it.
+	// Services replaces Service for several services, and in a maintenance window of the configuration file.
 	Services []string `json:"services,omitempty"`
 }
 
 // IsFromFile reports whether the remark stands for a window of the configuration file. Only an edit
 // of the file ends it early.
-func (r Remark) IsFromFile() bool { return len(r.Services) > 0 }
+func (r Remark) IsFromFile() bool { return strings.HasPrefix(r.ID, FileWindowPrefix) }
+
+// FileWindowPrefix begins the ID of a window of the configuration file.
+const FileWindowPrefix = "file_"
+
+// SetServices sets the services of a silence or maintenance. None means all.
+func (r *Remark) SetServices(services []string) {
+	if len(services) == 1 {
+		r.Service = services[0] // release 0.2.0 takes only this form
+	} else if len(services) > 1 {
+		r.Services = services
+	}
+}
 
 // ListServices returns the services of a silence or maintenance. None means all.
 func (r Remark) ListServices() []string {

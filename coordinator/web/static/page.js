@@ -4,7 +4,7 @@
 const period = document.body.dataset.refresh * 1000;
 const find = (selector, root = document) => root.querySelector(selector);
 const findAll = selector => [...document.querySelectorAll(selector)];
-const focusable = "main :is(a, summary, [tabindex])";
+const focusable = "main :is(a, button, summary, [tabindex])";
 let updated = Date.now();
 
 // showLocalTime adds the reader's own time to the onset of an incident.
@@ -81,4 +81,4 @@ async function refresh() {
 
 document.addEventListener("toggle", e => e.target.matches(".zoom") && drawPlot(e.target), true);
 showLocalTime();
-setTimeout(refresh, period);
+if (period) setTimeout(refresh, period);

@@ -1,0 +1,138 @@
+package web
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/secret"
+)
+
+const actPath = "/act/delivery/acme/3"
+
+// writable returns a handler, and the remarks that it has taken.
+func writable() (http.Handler, *[]api.Remark) {
+	var taken []api.Remark
+	take := func(r api.Remark) (api.Remark, error) {
+		if r.Service == "unknown" {
+			return r, fmt.Errorf("%w: no such service", api.ErrInvalid)
+		}
+		taken = append(taken, r)
+		return r, nil
+	}
+	return Handler(outage(), Options{Write: Write{Token: secret.New("the-token"), Remark: take}}), &taken
+}
+
+// post sends a body as a user, who may be "". header holds names and values in turn.
+func post(h http.Handler, user, path, body string, header ...string) *httptest.ResponseRecorder {
+	r := httptest.NewRequest("POST", path, strings.NewReader(body))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	for i := 0; i < len(header); i += 2 {
+		r.Header.Set(header[i], header[i+1])
+	}
+
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, WithUser(r, user))
+	return w
+}
+
+func TestFormsMakeRemarksOfTheUser(t *testing.T) {
+	const id = "delivery/acme/3"
+	now := outage().status.Now
+	for _, c := range []struct {
+		path, body, next string
+		want             api.Remark
+	}{
+		{actPath, "kind=answered&author=eve", "../../../incidents/" + id, api.Remark{Kind: api.Answered, Incident: id}},
+		{actPath, "kind=note&text=a%0D%0Ab", "../../../incidents/" + id, api.Remark{Kind: api.Note, Incident: id, Text: "a\nb"}},
+		{actPath, "kind=acknowledged&at=09:45", "../../../incidents/" + id, api.Remark{Kind: api.Acknowledged, Incident: id, At: now.Add(-15 * time.Minute)}},
+		{actPath, "kind=silence&services=a+b+&for=2d", "../../../", api.Remark{Kind: api.Silence, Services: []string{"a", "b"}, From: now, Until: now.Add(48 * time.Hour)}},
+		{"/act/", "kind=maintenance&services=a&from=22:00&until=02:00", "../", api.Remark{Kind: api.Maintenance, Service: "a", From: now.Add(12 * time.Hour), Until: now.Add(16 * time.Hour)}},
+		{"/act/", "kind=end&of=x", "../", api.Remark{Kind: api.End, Of: "x"}},
+		{"/api/v1/remarks", `{"kind": "end", "of": "x", "author": "eve"}`, "", api.Remark{Kind: api.End, Of: "x"}},
+	} {
+		h, taken := writable()
+		w := post(h, "ann", c.path, c.body, "Sec-Fetch-Site", "same-origin")
+
+		c.want.Author = "ann"
+		if diff := cmp.Diff([]api.Remark{c.want}, *taken); diff != "" || w.Header().Get("Location") != c.next {
+			t.Errorf("%s: %d to %q\n%s", c.body, w.Code, w.Header().Get("Location"), diff)
+		}
+	}
+}
+
+func TestWritesNeedALoginAndOurOwnSite(t *testing.T) {
+	h, taken := writable()
+	for path, body := range map[string]string{actPath: "kind=answered", "/act/": "kind=silence&for=1h", "/api/v1/remarks": `{"kind": "end"}`} {
+		for name, w := range map[string]*httptest.ResponseRecorder{
+			"no login":            post(h, "", path, body),
+			"an unverified login": post(h, "", path, body, "Authorization", "Basic YW5uOng="),
+			"another site":        post(h, "ann", path, body, "Sec-Fetch-Site", "cross-site"),
+			"a sibling domain":    post(h, "ann", path, body, "Sec-Fetch-Site", "same-site"),
+			"an old browser":      post(h, "ann", path, body, "Origin", "https://evil.test"),
+			"a hidden origin":     post(h, "ann", path, body, "Origin", "null"),
+		} {
+			if w.Code != http.StatusForbidden && w.Code != http.StatusUnauthorized {
+				t.Errorf("%s, %s: status %d", path, name, w.Code)
+			}
+		}
+	}
+	if len(*taken) > 0 {
+		t.Errorf("taken: %+v", *taken)
+	}
+}
+
+func TestRefusedFormKeepsItsText(t *testing.T) {
+	h, _ := writable()
+	for body, reason := range map[string]string{"for=soon": "want a length", "for=1h&services=unknown": "no such service"} {
+		w := post(h, "ann", "/act/", "kind=silence&text=<typed>&"+body)
+		if page := w.Body.String(); w.Code != http.StatusBadRequest || !strings.Contains(page, reason) || strings.Count(page, "&lt;typed&gt;") != 1 {
+			t.Errorf("%s: %d\n%s", body, w.Code, page)
+		}
+	}
+}
+
+// Each link of each page must lead somewhere, below the path at which a proxy serves the pages
+// (github.com/louislam/uptime-kuma/issues/147).
+func TestLinksWorkUnderAnyPath(t *testing.T) {
+	const base = "https://proxy.test/ops/mail"
+	h := Handler(whole())
+	link := regexp.MustCompile(`(?:href|src|action)="([^"]*)"`)
+
+	seen := map[string]bool{"/": true}
+	for queue := []string{"/"}; len(queue) > 0; queue = queue[1:] {
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, WithUser(httptest.NewRequest("GET", queue[0], nil), "ann"))
+		if w.Code != http.StatusOK && queue[0] != "/metrics" {
+			t.Errorf("%s: status %d", queue[0], w.Code)
+		}
+		if w.Header().Get("Content-Type") != htmlType {
+			continue
+		}
+
+		page, _ := url.Parse(base + queue[0])
+		for _, m := range link.FindAllStringSubmatch(w.Body.String(), -1) {
+			target, _ := page.Parse(m[1])
+			path, isBelow := strings.CutPrefix(target.Path, "/ops/mail")
+			switch {
+			case target.Host != page.Host || seen[path] && isBelow:
+			case !isBelow:
+				t.Errorf("%s links to %s", page, target)
+			default:
+				seen[path] = true
+				queue = append(queue, path)
+			}
+		}
+	}
+	if !seen[actPath] || !seen["/incidents/delivery/acme/3"] || !seen["/public/"] || !seen["/paper.css"] {
+		t.Errorf("only these pages were reached: %v", seen)
+	}
+}

@@ -1,0 +1,57 @@
+package api
+
+import (
+	"errors"
+	"testing"
+	"time"
+	_ "time/tzdata"
+)
+
+// noonInLondon is the day before the clocks go back.
+func noonInLondon(t *testing.T) time.Time {
+	london, err := time.LoadLocation("Europe/London")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return time.Date(2026, 10, 24, 12, 0, 30, 0, london)
+}
+
+func TestParseSpan(t *testing.T) {
+	now := noonInLondon(t)
+	for _, c := range []struct{ from, until, length, want string }{
+		{"", "", "90m", "24 12:00 BST, 24 13:30 BST"},
+		{"", "", "2d", "24 12:00 BST, 26 11:00 GMT"},
+		{"", "", "1d2h", "24 12:00 BST, 25 13:00 GMT"},
+		{"03:00", "", "1h", "25 03:00 GMT, 25 04:00 GMT"},
+		{"12:00", "", "1h", "24 12:00 BST, 24 13:00 BST"}, // this minute is not past
+		{"22:00", "06:00", "", "24 22:00 BST, 25 06:00 GMT"},
+		{"09:00", "13:00", "", "25 09:00 GMT, 25 13:00 GMT"},
+		{"", "09:00", "", "24 12:00 BST, 25 09:00 GMT"},
+		{"2026-10-20 22:00", "02:00", "", "20 22:00 BST, 21 02:00 BST"},
+		{"2026-10-27T22:00:00+01:00", "2026-10-28T02:00", "", "27 21:00 GMT, 28 02:00 GMT"},
+		{"", "", "", ""},
+		{"", "13:00", "1h", ""},
+		{"noon", "", "1h", ""},
+		{"", "25:00", "", ""},
+		{"", "", "0d", ""},
+		{"", "", "1d-1h", ""},
+	} {
+		start, end, err := ParseSpan(c.from, c.until, c.length, now)
+		got := start.In(now.Location()).Format("2 15:04 MST, ") + end.In(now.Location()).Format("2 15:04 MST")
+		if errors.Is(err, ErrInvalid) {
+			got = ""
+		}
+		if got != c.want {
+			t.Errorf("%+v: %q, %v", c, got, err)
+		}
+	}
+}
+
+func TestParsePast(t *testing.T) {
+	now := noonInLondon(t)
+	for text, want := range map[string]string{"11:45": "24 10:45", "23:50": "23 22:50", "2026-10-30 09:00": "30 09:00", "": "1 00:00"} {
+		if got, err := ParsePast(text, now); err != nil || got.Format("2 15:04") != want {
+			t.Errorf("%q: %v, %v; want %s UTC", text, got, err, want)
+		}
+	}
+}
