@@ -109,7 +109,7 @@ func (s *server) listIncidents(w http.ResponseWriter, r *http.Request) error {
 	if len(page) > limit {
 		page = page[:limit]
 		next := url.Values{"after": {page[limit-1].ID}, "limit": {strconv.Itoa(limit)}}
-		w.Header().Set("Link", "<incidents?"+next.Encode()+`>; rel="next"`) // RFC 8288
+		w.Header().Set("Link", "<"+s.Root+"/api/v1/incidents?"+next.Encode()+`>; rel="next"`) // RFC 8288
 	}
 	return writeJSON(w, r, page)
 }

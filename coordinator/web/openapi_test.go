@@ -206,7 +206,7 @@ func TestETagAndPages(t *testing.T) {
 		if w.Code != http.StatusNotModified || w.Body.Len() > 0 {
 			t.Errorf("%s with its ETag: %d, %d bytes", path, w.Code, w.Body.Len())
 		}
-		path, _, _ = strings.Cut(strings.Replace(head.Get("Link"), "<", "/api/v1/", 1), ">") // it is relative
+		path, _, _ = strings.Cut(strings.TrimPrefix(head.Get("Link"), "<"), ">")
 	}
 	if seen != 3 {
 		t.Errorf("%d of 3 incidents on all pages", seen)

@@ -50,7 +50,7 @@ type Options struct {
 	Services  map[string]ServiceInfo // by name
 	Support   map[string]string      // how to reach a provider, by its name; not public
 	PublicURL string                 // of the public view, for links in its feed and summary
-	Root      string                 // the path of the status page behind a proxy, such as /mail, for the default of PublicURL
+	Root      string                 // the path of the status page behind a proxy, such as /mail, for links outside the pages
 }
 
 // ServiceInfo describes a service to people. Each field may be empty.
