@@ -59,8 +59,17 @@ func (j *Journal) Sync() error {
 	j.syncing.Lock()
 	defer j.syncing.Unlock()
 	for batch := range slices.Chunk(j.pending.all(), batchSize) {
-		if err := j.Write(func(tx *sql.Tx) error { return writeRows(tx, batch) }); err != nil {
+		var changes []countChange
+		err := j.Write(func(tx *sql.Tx) (err error) {
+			changes, err = j.writeRows(tx, batch)
+			return err
+		})
+		if err != nil {
 			return fmt.Errorf("saving canaries: %w", err)
+		}
+
+		for _, c := range changes {
+			c.count.byOutcome[c.outcome] += c.delta
 		}
 		j.pending.removeWritten(batch)
 	}
@@ -72,19 +81,30 @@ const upsert = `INSERT INTO canary (id, service, sent, outcome, confirm, detail,
 ON CONFLICT(id) DO UPDATE SET outcome = ?4, detail = ?6, crc = ?7, rev = ?8
 WHERE (?4 NOT IN ('in_flight', 'ambiguous'), ?8) > (outcome NOT IN ('in_flight', 'ambiguous'), rev)`
 
-func writeRows(tx *sql.Tx, rows []row) error {
+// writeRows returns how the rows change the running counts, once tx is committed.
+func (j *Journal) writeRows(tx *sql.Tx, rows []row) (changes []countChange, err error) {
 	stmt, err := tx.Prepare(upsert)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer stmt.Close()
+
 	for _, r := range rows {
 		c := &r.canary
-		if _, err := stmt.Exec(c.ID[:], c.Service, c.Sent.UnixMilli(), c.Outcome.String(), c.Confirm, r.detail, sqlite.Sum(c.ID[:], r.detail), r.rev); err != nil {
-			return err
+		before, err := j.countRow(tx, c, -1)
+		if err != nil {
+			return nil, err
 		}
+		if _, err := stmt.Exec(c.ID[:], c.Service, c.Sent.UnixMilli(), c.Outcome.String(), c.Confirm, r.detail, sqlite.Sum(c.ID[:], r.detail), r.rev); err != nil {
+			return nil, err
+		}
+		after, err := j.countRow(tx, c, +1)
+		if err != nil {
+			return nil, err
+		}
+		changes = append(changes, slices.Concat(before, after)...)
 	}
-	return nil
+	return changes, nil
 }
 
 // row is one state of a canary.
