@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"mailquorum/internal/cli"
+	_ "mailquorum/internal/quiet"
 )
 
 func main() { os.Exit(cli.Main(os.Args[1:])) }
