@@ -136,18 +136,17 @@ func (m *Mailbox) wakeWatcher() {
 }
 
 const (
-	maxExpected     = 256                    // expectations kept for one mailbox
-	slowestPoll     = time.Second            // longest pause between two NOOPs
-	ageToPause      = 32                     // the pause is a 32nd of the age: arrivals are timed to 3 %
-	idleDelay       = 500 * time.Millisecond // delay of Dovecot's IDLE notifications
-	statusInterval  = 3 * time.Second        // between polls of the other folders while a canary is expected
-	ageToStatus     = 4                      // that interval grows to a quarter of the age
-	pollWithoutIdle = 5 * time.Second        // between NOOPs if the server lacks IDLE
+	maxExpected     = 256             // expectations kept for one mailbox
+	slowestPoll     = time.Second     // longest pause between two NOOPs
+	ageToPause      = 20              // the pause is a 20th of the age: arrivals are timed to 5 %
+	statusInterval  = 3 * time.Second // between polls of the other folders while a canary is expected
+	ageToStatus     = 4               // that interval grows to a quarter of the age
+	pollWithoutIdle = 5 * time.Second // between NOOPs if the server lacks IDLE
 )
 
-// Patience is the age of a canary up to which polling times its arrival better than IDLE.
-// Polling stops then, because providers throttle clients that poll all the time.
-const Patience = ageToPause * idleDelay
+// Patience is the age of a canary at which polling stops, because providers throttle clients that poll all
+// the time. IDLE is precise enough then: Dovecot announces mail half a second late, which is 3 %.
+const Patience = 16 * time.Second
 
 // expectation is one canary that may arrive any moment.
 type expectation struct{ since, until time.Time }
@@ -191,7 +190,7 @@ func (m *Mailbox) expectationAge(now time.Time) (age time.Duration, ok bool) {
 
 // pollPause returns the wait before the next NOOP for a canary of that age.
 func (m *Mailbox) pollPause(age time.Duration) time.Duration {
-	return min(m.cfg.Poll+age/ageToPause, max(slowestPoll, m.cfg.Poll))
+	return max(m.cfg.Poll, min(age/ageToPause, slowestPoll))
 }
 
 // saveTranscript keeps the transcript of a failed session.

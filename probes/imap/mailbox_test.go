@@ -44,7 +44,7 @@ func TestExpectLatency(t *testing.T) {
 			w.put("INBOX", canary(ours, byte(i)))
 			w.after(5 * time.Second)
 			late := w.last().At.Sub(put)
-			if most := 25*time.Millisecond + transit/25; late > most {
+			if most := max(50*time.Millisecond, transit/20); late > most {
 				t.Errorf("a transit of %v is measured %v too long, want at most %v", transit, late, most)
 			}
 		}
@@ -68,7 +68,7 @@ func TestExpectEnds(t *testing.T) {
 		w.box.Expect(10 * time.Second)
 		w.after(10 * time.Second)
 		polled := noops.Load()
-		if polled < 110 || polled > 160 {
+		if polled < 55 || polled > 75 {
 			t.Errorf("%d NOOPs in 10 s", polled)
 		}
 		w.after(4 * time.Minute)

@@ -51,7 +51,7 @@ type Config struct {
 	// for a connection to be set up; default 30 s.
 	Watchdog time.Duration
 	// Poll is the shortest pause between two NOOPs while an arrival is expected;
-	// default 5 ms. The pause grows by 3 % of the time waited, to 1 s.
+	// default 50 ms. Later the pause is 5 % of the time waited, up to 1 s.
 	Poll time.Duration
 	// OtherPoll is the shortest pause between two looks at the junk folder and the other
 	// folders while an arrival is expected. Default and most: 3 s.
