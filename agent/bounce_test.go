@@ -191,7 +191,7 @@ func TestWhatWasAlteredIsNamed(t *testing.T) {
 		if want := []string{"Subject", probes.BodyAdded}; !slices.Equal(got.Altered, want) {
 			t.Errorf("altered: %q, want %q", got.Altered, want)
 		}
-		if n := w.metric(`mailquorum_canary_altered_total{route="here-mail",service="mail"}`); n != "1" {
+		if n := w.metric(`mailquorum_canary_altered_total{provider="provider",direction="none"}`); n != "1" {
 			t.Errorf("%q counted", n)
 		}
 	})

@@ -31,8 +31,22 @@ func (r *route) counter(name string, more ...string) *metrics.Counter {
 	return r.agent.node.Metrics.Counter(name, r.labels(more...)...)
 }
 
-func (r *route) histogram(name string, more ...string) *metrics.PrometheusHistogram {
-	return r.agent.node.Metrics.Histogram(name, r.labels(more...)...)
+// providerLabels returns the label values of a series that all routes of a provider and direction share.
+func (r *route) providerLabels(more ...string) []string {
+	s := r.service()
+	direction := "none"
+	if s.Path != nil {
+		direction = string(s.Path.Direction)
+	}
+	return slices.Concat([]string{s.Provider, direction}, more, []string{r.agent.node.Self.Region})
+}
+
+func (r *route) providerCounter(name string, more ...string) *metrics.Counter {
+	return r.agent.node.Metrics.Counter(name, r.providerLabels(more...)...)
+}
+
+func (r *route) providerHistogram(name string, more ...string) *metrics.PrometheusHistogram {
+	return r.agent.node.Metrics.Histogram(name, r.providerLabels(more...)...)
 }
 
 // registerMetrics creates every series that the configuration implies, so that each starts at zero.
@@ -53,21 +67,31 @@ func (a *Agent) registerMetrics() {
 	for _, t := range a.controls.targets {
 		m.BoolFunc("mailquorum_control_up", func() bool { return findControl(a.controls.newestRound(), t.Name).Passed }, t.Name, region)
 	}
-	services := map[string]bool{}
 	for _, r := range a.routes {
 		r.registerMetrics(m)
-		services[r.service().Name] = true
 	}
-	for s := range services {
-		for _, o := range []vote.Opinion{vote.Up, vote.Down, vote.Abstain, vote.Unsettled} {
-			m.BoolFunc("mailquorum_vote", func() bool { return a.voter.reportedOpinion(s) == o }, s, o.String(), region)
+	m.AddCollector(a.collectServices)
+}
+
+// collectServices sets the gauges that the routes of a service share.
+func (a *Agent) collectServices(set telemetry.SetGauge) {
+	opinions := a.voter.reportedOpinions()
+	done := map[string]bool{}
+	for _, r := range a.routes {
+		name := r.service().Name
+		if done[name] {
+			continue
 		}
+		done[name] = true
+
+		set("mailquorum_service_info", 1, append([]string{name}, r.providerLabels()...)...)
+		set("mailquorum_vote", 1, name, opinions[name].String(), a.node.Self.Region)
 	}
 }
 
 func (r *route) registerMetrics(m *telemetry.Metrics) {
 	for _, kind := range canaryKinds {
-		r.counter("mailquorum_canaries_sent_total", kind)
+		r.providerCounter("mailquorum_canaries_sent_total", kind)
 	}
 	for _, o := range probes.AllOutcomes() {
 		if !o.Open() {
@@ -75,24 +99,24 @@ func (r *route) registerMetrics(m *telemetry.Metrics) {
 		}
 	}
 	for _, s := range probes.AllStages() {
-		r.counter("mailquorum_stage_failures_total", s.String())
+		r.providerCounter("mailquorum_stage_failures_total", s.String())
 		if s < probes.StageTransit {
-			r.histogram("mailquorum_stage_duration_seconds", s.String())
+			r.providerHistogram("mailquorum_stage_duration_seconds", s.String())
 		}
 	}
-	r.histogram("mailquorum_canary_latency_seconds")
-	r.histogram("mailquorum_canary_transit_seconds")
-	r.counter("mailquorum_canary_duplicates_total")
-	r.counter("mailquorum_canary_altered_total")
+	r.providerHistogram("mailquorum_canary_latency_seconds")
+	r.providerHistogram("mailquorum_canary_transit_seconds")
+	r.providerCounter("mailquorum_canary_duplicates_total")
+	r.providerCounter("mailquorum_canary_altered_total")
 	for _, family := range []smtp.Family{smtp.IPv4, smtp.IPv6} {
-		r.counter("mailquorum_submission_connections_total", string(family))
+		r.providerCounter("mailquorum_submission_connections_total", string(family))
 	}
-	r.counter("mailquorum_submissions_in_clear_total")
-	r.counter("mailquorum_canaries_greylisted_total")
-	r.histogram("mailquorum_greylist_delay_seconds")
+	r.providerCounter("mailquorum_submissions_in_clear_total")
+	r.providerCounter("mailquorum_canaries_greylisted_total")
+	r.providerHistogram("mailquorum_greylist_delay_seconds")
 	for _, method := range []string{"spf", "dkim", "dmarc"} {
 		for _, result := range probes.AuthWords {
-			r.counter("mailquorum_authentication_results_total", method, result)
+			r.providerCounter("mailquorum_authentication_results_total", method, result)
 		}
 	}
 	m.AddCollector(r.collectGauges)
@@ -132,16 +156,16 @@ func (r *route) failureLabels(v vote.Vote) []string {
 // countSubmission records a submission's stages and connection. The caller holds the lock.
 func (r *route) countSubmission(c probes.Canary) {
 	for _, t := range c.Timings {
-		r.histogram("mailquorum_stage_duration_seconds", t.Stage.String()).Update(t.Duration.Seconds())
+		r.providerHistogram("mailquorum_stage_duration_seconds", t.Stage.String()).Update(t.Duration.Seconds())
 	}
 	if c.Greylisted > 0 && !c.Accepted.IsZero() {
-		r.histogram("mailquorum_greylist_delay_seconds").Update(c.Greylisted.Seconds())
+		r.providerHistogram("mailquorum_greylist_delay_seconds").Update(c.Greylisted.Seconds())
 	}
 	if family := smtp.FamilyOf(c.Server); family != "" {
-		r.counter("mailquorum_submission_connections_total", string(family)).Inc()
+		r.providerCounter("mailquorum_submission_connections_total", string(family)).Inc()
 	}
 	if c.TLS.Missing != "" {
-		r.counter("mailquorum_submissions_in_clear_total").Inc()
+		r.providerCounter("mailquorum_submissions_in_clear_total").Inc()
 	}
 	if !c.TLS.NotAfter.IsZero() {
 		r.certExpiry = c.TLS.NotAfter
@@ -154,19 +178,19 @@ func (r *route) countOutcome(c probes.Canary) {
 		r.counter("mailquorum_canary_outcomes_total", c.Outcome.String()).Inc()
 	}
 	if c.Outcome.HasArrived() && !c.Confirm {
-		r.histogram("mailquorum_canary_latency_seconds").Update(c.Latency.Seconds())
-		r.histogram("mailquorum_canary_transit_seconds").Update(c.Transit.Seconds())
+		r.providerHistogram("mailquorum_canary_latency_seconds").Update(c.Latency.Seconds())
+		r.providerHistogram("mailquorum_canary_transit_seconds").Update(c.Transit.Seconds())
 	}
 	if c.Outcome.HasArrived() {
 		c.Auth.EachMethod(func(method, result string) {
-			r.counter("mailquorum_authentication_results_total", method, result).Inc()
+			r.providerCounter("mailquorum_authentication_results_total", method, result).Inc()
 		})
 	}
 	if !c.Outcome.HasArrived() && c.Stage != probes.StageNone {
-		r.counter("mailquorum_stage_failures_total", c.Stage.String()).Inc()
+		r.providerCounter("mailquorum_stage_failures_total", c.Stage.String()).Inc()
 	}
 	if len(c.Altered) > 0 {
-		r.counter("mailquorum_canary_altered_total").Inc()
+		r.providerCounter("mailquorum_canary_altered_total").Inc()
 	}
 }
 

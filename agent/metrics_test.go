@@ -12,7 +12,7 @@ import (
 // gauge kept its old value after a failure.
 func TestBug8AFailureShowsInItsOwnSeriesAlone(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
-		const latencies = `mailquorum_canary_latency_seconds_count{route="here-mail",service="mail"}`
+		const latencies = `mailquorum_canary_latency_seconds_count{provider="provider",direction="none"}`
 		const evidence = `mailquorum_evidence_nats{route="here-mail",service="mail"}`
 		w.within(10*time.Minute, "all is well", func() bool { return w.metric(latencies) != "0" && w.metric(evidence) == "0" })
 		w.provider.Set(mailtest.Drop) // first delivery stops, then submission fails

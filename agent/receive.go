@@ -118,7 +118,7 @@ func (m *mailbox) recordSighting(id probes.ID, s reader.Sighting) (mayDelete boo
 		fl.Altered = altered
 	}
 	if effect == newCopy {
-		r.counter("mailquorum_canary_duplicates_total").Inc()
+		r.providerCounter("mailquorum_canary_duplicates_total").Inc()
 		a.journal.enqueue(fl.Canary)
 	}
 	a.mu.Unlock()

@@ -105,7 +105,7 @@ func TestAuthenticationResultsAreKeptAndCounted(t *testing.T) {
 		}
 		for result, want := range map[string]string{`method="spf",result="softfail"`: "1", `method="dkim",result="none"`: "1",
 			`method="dmarc",result="other"`: "1", `method="dkim",result="pass"`: "0"} {
-			if n := w.metric(`mailquorum_authentication_results_total{route="here-mail",service="mail",` + result + `}`); n != want {
+			if n := w.metric(`mailquorum_authentication_results_total{provider="provider",direction="none",` + result + `}`); n != want {
 				t.Errorf("%s: %q, want %s", result, n, want)
 			}
 		}

@@ -163,7 +163,7 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 	fl.span = span
 	before := r.greylist
 	a.mu.Unlock()
-	r.counter("mailquorum_canaries_sent_total", canaryKinds[confirm]).Inc()
+	r.providerCounter("mailquorum_canaries_sent_total", canaryKinds[confirm]).Inc()
 
 	message := r.WithEnvelope(a.tagKey, mail)
 	res, err := r.submit(ctx, message)
@@ -334,7 +334,7 @@ func (r *route) retryGreylisted(ctx context.Context, fl *flight, before greylist
 		if !r.postponeCanary(fl, time.Now().Add(pause)) {
 			return res, err
 		}
-		r.counter("mailquorum_canaries_greylisted_total").Inc()
+		r.providerCounter("mailquorum_canaries_greylisted_total").Inc()
 		a.log.Info("canary deferred, probably by greylisting: retrying", "route", r.Name, "canary", fl.ID.String(), "pause", pause, "reply", res.Reply.String())
 		<-r.slots
 		wait(ctx, pause)

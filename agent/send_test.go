@@ -130,7 +130,7 @@ func TestExchangersWorkWhileLoginsDoNot(t *testing.T) {
 		if err := w.provider.UseCertificate(cert); err != nil {
 			t.Fatal(err)
 		}
-		const clear = `mailquorum_submissions_in_clear_total{route="here-mx",service="mail"}`
+		const clear = `mailquorum_submissions_in_clear_total{provider="provider",direction="none"}`
 		w.within(3*time.Minute, "sent in clear", func() bool { return w.metric(clear) != "0" })
 		time.Sleep(10 * time.Second)
 		all := w.canaries()
@@ -213,7 +213,7 @@ func TestGreylistedIsTriedAgain(t *testing.T) {
 		if n := w.outcomes()[probes.Unknown] + w.outcomes()[probes.Lost]; n != 0 {
 			w.Errorf("%d canaries that waited are called lost or unknown", n)
 		}
-		if n := w.metric(`mailquorum_greylist_delay_seconds_count{route="here-mail",service="mail"}`); n == "0" || n == "" {
+		if n := w.metric(`mailquorum_greylist_delay_seconds_count{provider="provider",direction="none"}`); n == "0" || n == "" {
 			w.Errorf("%q delays observed", n)
 		}
 	})

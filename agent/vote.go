@@ -262,16 +262,18 @@ func (v *voter) reportVotes(now time.Time) (votes []wire.Vote) {
 	return votes
 }
 
-// reportedOpinion returns the delivery vote on a service in the newest report.
-func (v *voter) reportedOpinion(service string) vote.Opinion {
+// reportedOpinions returns the delivery votes of the newest report, by service.
+func (v *voter) reportedOpinions() map[string]vote.Opinion {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
+	opinions := map[string]vote.Opinion{}
 	for _, a := range v.reported {
-		if a.question == wire.Delivery && a.service == service {
-			return a.Opinion
+		if a.question == wire.Delivery {
+			opinions[a.service] = a.Opinion
 		}
 	}
-	return vote.Unsettled
+	return opinions
 }
 
 // reportsFast reports whether an incident is open or a route is suspicious.

@@ -55,15 +55,11 @@ func collectService(set telemetry.SetGauge, s api.Service) {
 	for _, state := range api.States {
 		set.Bool("mailquorum_service_state", s.State == state, s.Name, string(state))
 	}
-	if s.Path != nil {
-		for _, p := range s.Path.Parties {
-			set.Bool("mailquorum_service_suspect", slices.Contains(s.Suspects, p), s.Name, p.Name, string(p.Kind))
-		}
+	for _, p := range s.Suspects {
+		set("mailquorum_service_suspect", 1, s.Name, p.Name, string(p.Kind))
 	}
 	for _, r := range s.Regions {
-		for _, opinion := range []string{"up", "down", "suspicious", "account", "abstain", "unsettled", "silent"} {
-			set.Bool("mailquorum_region_vote", opinionLabel(r) == opinion, s.Name, r.Name, opinion)
-		}
+		set("mailquorum_region_vote", 1, s.Name, r.Name, opinionLabel(r))
 	}
 }
 

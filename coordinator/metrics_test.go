@@ -20,7 +20,7 @@ func TestGaugeNamesTheSuspect(t *testing.T) {
 
 	collectService(set, api.Service{Name: "in", Path: &roster.Path{Parties: parties}, Suspects: parties[:1]})
 	collectService(set, api.Service{Name: "single-route"})
-	if want := []string{"[in acme gateway] 1", "[in box mailbox] 0"}; !slices.Equal(got, want) {
+	if want := []string{"[in acme gateway] 1"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

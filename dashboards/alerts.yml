@@ -1,5 +1,6 @@
 # Alert rules for Prometheus 2.42 or later. The coordinators page by themselves; these rules are
 # a second path, and they watch the monitor. keep_firing_for bridges restarts and missed scrapes.
+# Each monitor has its own job, and each alert has that label.
 # Replace the address in runbook_url with that of your copy of the runbook.
 groups:
   - name: mailquorum
@@ -55,9 +56,11 @@ groups:
           description: The region cannot tell whether mail works.
           runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#account
 
-      # With several clusters, repeat this rule with the job of each.
+      # It names each monitor for a day after its last coordinator fell silent.
       - alert: MailquorumAbsent
-        expr: absent(mailquorum_service_state)
+        expr: >-
+          group by (job) (last_over_time(mailquorum_pages_waiting[1d])) unless group by (job) (mailquorum_pages_waiting)
+          or absent(last_over_time(mailquorum_pages_waiting[1d]))
         for: 2m
         keep_firing_for: 2m
         labels: {severity: critical}

@@ -168,6 +168,9 @@ func TestEveryAlertIsTrueAndHasItsRunbook(t *testing.T) {
 	for _, g := range file.Groups {
 		for _, r := range g.Rules {
 			check(t, r.Alert, r.Expr)
+			if strings.Count(r.Expr, " by (") != strings.Count(r.Expr, " by (job") {
+				t.Errorf("%s mixes monitors: it must keep the label job", r.Alert)
+			}
 			if !strings.Contains(string(tests), "alertname: "+r.Alert+"\n") {
 				t.Errorf("%s: testdata/alerts.yml has no test in which it fires", r.Alert)
 			}

@@ -2,6 +2,7 @@
 rule_files: [alerts.yml]
 
 scrape_configs:
+  # Give each further monitor its own job, such as mailquorum-eu.
   - job_name: mailquorum # the alert MailquorumNodeDown looks for this word in the name
     scrape_interval: 15s
     # mailquorum has its own labels service, region and node. Without honor_labels, labels of

@@ -22,6 +22,7 @@ tests:
       - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",service="inbound",state="recovering"}', values: 0+0x39 1+0x4 0+0x11}
       - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",service="inbound",state="suspected"}', values: 0+0x7 1 0+0x47}
       - {series: 'mailquorum_service_state{instance="us-east",job="mailquorum",service="inbound",state="up"}', values: 1+0x7 0+0x36 1+0x11}
+      - {series: 'mailquorum_pages_waiting{instance="us-east",job="mailquorum"}', values: 0+0x56}
     alert_rule_test:
       - {eval_time: 4m, alertname: MailquorumOutage, exp_alerts: []}
       - eval_time: 4m15s
@@ -117,7 +118,8 @@ tests:
   - name: all nodes die and return
     interval: 1m
     input_series:
-      - {series: 'mailquorum_service_state{instance="eu",service="mx",state="up"}', values: 1 stale _x6 1+0x4}
+      - {series: 'mailquorum_pages_waiting{job="mailquorum",instance="eu"}', values: 0 stale _x6 0+0x4}
+      - {series: 'mailquorum_pages_waiting{job="mailquorum-2",instance="us"}', values: 0+0x12} # another monitor stays
       - {series: 'up{job="mailquorum",instance="eu"}', values: 1 0+0x6 1+0x4}
       - {series: 'up{job="other",instance="db"}', values: 0+0x12}
     alert_rule_test:
@@ -125,8 +127,8 @@ tests:
       - eval_time: 3m
         alertname: MailquorumAbsent
         exp_alerts:
-          - exp_labels: {severity: critical}
-            exp_annotations:
+          - exp_labels: {severity: critical, job: mailquorum}
+            exp_annotations: &absent
               summary: "No mailquorum coordinator answers"
               description: Prometheus cannot scrape any coordinator. If they are down, an outage pages nobody.
               runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#node-down
@@ -141,6 +143,10 @@ tests:
               description: Prometheus cannot scrape this node.
               runbook_url: file:///usr/share/doc/mailquorum/RUNBOOK.md#node-down
       - {eval_time: 11m, alertname: MailquorumNodeDown, exp_alerts: []}
+
+  - name: no coordinator was ever scraped
+    alert_rule_test:
+      - {eval_time: 3m, alertname: MailquorumAbsent, exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: *absent}]}
 
   - name: a page cannot be delivered
     interval: 1m

@@ -35,8 +35,8 @@ func TestExpositionHasHelpForEverySeries(t *testing.T) {
 	var b bytes.Buffer
 	m.WritePrometheus(&b)
 	for _, want := range []string{
-		"# TYPE mailquorum_canary_latency_seconds histogram\nmailquorum_canary_latency_seconds_bucket{route=\"r\",service=\"s\",region=\"eu\",le=\"0.005\"} 0\n",
-		`mailquorum_canary_latency_seconds_bucket{route="r",service="s",region="eu",le="4"} 1`,
+		"# TYPE mailquorum_canary_latency_seconds histogram\nmailquorum_canary_latency_seconds_bucket{provider=\"r\",direction=\"s\",region=\"eu\",le=\"0.005\"} 0\n",
+		`mailquorum_canary_latency_seconds_bucket{provider="r",direction="s",region="eu",le="4"} 1`,
 		`mailquorum_foreign_tags_total{mailbox="box \"a\"",region="eu"} 1`,
 		"# HELP mailquorum_mesh_members Nodes that the mesh believes reachable, this one included.\n# TYPE mailquorum_mesh_members gauge\nmailquorum_mesh_members 4\n",
 	} {

@@ -47,7 +47,7 @@ func (s *settings) write(t *testing.T, p Provider, timing roster.Timing) setup.H
 	at := p.Servers()
 
 	accounts, from := s.describeAccounts(at)
-	text := fmt.Sprintf("accounts:\n%sroutes:\n  mail: {from: %s, to: box, recipient: %q}\ninterval: %v\ndeadline: %v\n",
+	text := fmt.Sprintf("accounts:\n%sroutes:\n  mail: {from: %s, to: box, recipient: %q, provider: mail}\ninterval: %v\ndeadline: %v\n",
 		accounts, from, s.to, timing.Interval, timing.Deadline)
 	if s.resolves != "" {
 		text += fmt.Sprintf("controls: [\"dns://%s\"]\n", s.startResolver(t, p.Network()))

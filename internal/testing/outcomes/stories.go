@@ -57,24 +57,24 @@ const (
 var Stories = []Story{
 	{Row: "delivered in time", Name: "delivered", Acts: []Act{
 		{Switch: "normal", Outcome: probes.Delivered, Counter: "mailquorum_canary_latency_seconds_count", Votes: Up},
-		{Switch: "slow", Outcome: probes.Delivered, Counter: `mailquorum_stage_duration_seconds_count{route="mail",service="mail",stage="envelope"`, Votes: Up}}},
+		{Switch: "slow", Outcome: probes.Delivered, Counter: `mailquorum_stage_duration_seconds_count{provider="mail",direction="none",stage="envelope"`, Votes: Up}}},
 
 	{Row: "dns, connect, tls failed", Name: "no such name", Configure: func(s *settings) { s.smtp = "nowhere.onion:465" }, // RFC 7686: nobody is asked
-		Acts: []Act{{Outcome: probes.Failed, Stage: probes.StageResolve, Counter: `mailquorum_stage_failures_total{route="mail",service="mail",stage="resolve"`, Votes: Down}}},
+		Acts: []Act{{Outcome: probes.Failed, Stage: probes.StageResolve, Counter: `mailquorum_stage_failures_total{provider="mail",direction="none",stage="resolve"`, Votes: Down}}},
 	{Row: "a name that only this host cannot resolve", Name: "our own resolver fails", Configure: func(s *settings) { s.smtp, s.resolves = "nowhere.test:465", "nowhere.test" },
 		Not:  map[string]string{Real: askedForReal},
 		Acts: []Act{{Outcome: probes.Unknown, Stage: probes.StageResolve, Votes: Silent}}},
 	{Row: "dns, connect, tls failed", Name: "port closed", Alone: true, Acts: []Act{
-		{Switch: "smtp-down", Outcome: probes.Failed, Stage: probes.StageConnect, Counter: `mailquorum_stage_failures_total{route="mail",service="mail",stage="connect"`, Votes: Down},
+		{Switch: "smtp-down", Outcome: probes.Failed, Stage: probes.StageConnect, Counter: `mailquorum_stage_failures_total{provider="mail",direction="none",stage="connect"`, Votes: Down},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}},
 	{Row: "dns, connect, tls failed", Name: "server hangs", Alone: true, Acts: []Act{
-		{Switch: "smtp-hang", Outcome: probes.Failed, Stage: probes.StageTLS, Counter: `mailquorum_stage_failures_total{route="mail",service="mail",stage="tls"`, Votes: Down},
+		{Switch: "smtp-hang", Outcome: probes.Failed, Stage: probes.StageTLS, Counter: `mailquorum_stage_failures_total{provider="mail",direction="none",stage="tls"`, Votes: Down},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}},
 	{Row: "dns, connect, tls failed", Name: "certificate of another name", Configure: func(s *settings) { s.serverName = "other.test" },
-		Acts: []Act{{Outcome: probes.Failed, Stage: probes.StageTLS, Counter: `mailquorum_stage_failures_total{route="mail",service="mail",stage="tls"`, Votes: Down}}},
+		Acts: []Act{{Outcome: probes.Failed, Stage: probes.StageTLS, Counter: `mailquorum_stage_failures_total{provider="mail",direction="none",stage="tls"`, Votes: Down}}},
 
 	{Row: "auth failed", Name: "wrong password", Configure: func(s *settings) { s.password = "has expired" }, Alone: true, // servers then delay all logins from this address
-		Acts: []Act{{Outcome: probes.AuthFailed, Stage: probes.StageAuth, Counter: `mailquorum_stage_failures_total{route="mail",service="mail",stage="auth"`, Votes: Refused}}},
+		Acts: []Act{{Outcome: probes.AuthFailed, Stage: probes.StageAuth, Counter: `mailquorum_stage_failures_total{provider="mail",direction="none",stage="auth"`, Votes: Refused}}},
 
 	{Row: "4xx of the system", Name: "queue disk full", Acts: []Act{
 		{Switch: "answer 452 4.3.1 insufficient system storage", Outcome: probes.Failed, Stage: probes.StageEnvelope, Votes: Down}}},
@@ -101,7 +101,7 @@ var Stories = []Story{
 	{Row: "our mailbox is full (x.2.2, a bounce, or its quota)", Name: "mailbox full", Acts: []Act{
 		{Switch: "answer 452 4.2.2 mailbox full", Outcome: probes.Policy, Stage: probes.StageEnvelope, Votes: Ticket}}},
 	{Row: "5xx other", Name: "no such user", Configure: func(s *settings) { s.to = "nobody@" + s.domain },
-		Acts: []Act{{Outcome: probes.Failed, Stage: probes.StageEnvelope, Counter: `mailquorum_stage_failures_total{route="mail",service="mail",stage="envelope"`, Votes: Down}}},
+		Acts: []Act{{Outcome: probes.Failed, Stage: probes.StageEnvelope, Counter: `mailquorum_stage_failures_total{provider="mail",direction="none",stage="envelope"`, Votes: Down}}},
 
 	{Row: "ambiguous", Name: "put off after the message, and delivered", Not: map[string]string{Real: fromMailtest}, Acts: []Act{
 		{Switch: "defer-delivered", Outcome: probes.Delivered, Votes: Up}}},
