@@ -74,7 +74,7 @@ func TestDecisionIsKeptWithItsPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if e.Severity != notify.Critical || e.Summary != "mail is down" || e.Class != "outage" ||
-		len(e.Links) != 1 || e.Links[0].Href != "https://status.example/incidents/"+in.ID {
+		len(e.Links) != 2 || e.Links[0].Href != "https://status.example/incidents/"+in.ID || e.Links[1].Href != "https://status.example/runbook#outage" {
 		t.Errorf("the page says %+v", e)
 	}
 	if n, ok := c.notifier.addTally(e).Details["test_mails"]; ok {

@@ -118,7 +118,7 @@ func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 		"provider":   e.Source,
 		"services":   n.Services,
 		"decided_by": nf.Node.Name,
-		"runbook":    "deploy/RUNBOOK.md#" + e.Class,
+		"runbook":    nf.runbookHint(e.Class),
 	}
 	if !n.Onset.IsZero() {
 		e.Details["onset"] = n.Onset.UTC().Format(time.RFC3339)
@@ -185,13 +185,29 @@ type Links struct {
 	Trace   string // a trace viewer; TRACE is replaced with the trace ID
 }
 
+// runbookURL returns the runbook's section on a class of alerts, or "" if no address works from elsewhere.
+func (c *Config) runbookURL(class string) string {
+	switch {
+	case c.Links.Runbook != "":
+		return c.Links.Runbook + "#" + class
+	case c.URL != "":
+		return c.URL + "/runbook#" + class
+	}
+	return ""
+}
+
+// runbookHint says where that section is, in words if there is no link.
+func (c *Config) runbookHint(class string) string {
+	return cmp.Or(c.runbookURL(class), fmt.Sprintf("the section %q of the runbook, which the status page links to", strings.ReplaceAll(class, "-", " ")))
+}
+
 func (nf *notifier) buildLinks(e notify.Event, onset time.Time, trace string) (out []notify.Link) {
 	add := func(kind, text, href string) { out = append(out, notify.Link{Href: href, Text: text, Kind: kind}) }
 	if nf.URL != "" {
-		add("status", "Incident, with its votes and timeline", strings.TrimSuffix(nf.URL, "/")+"/incidents/"+e.Incident)
+		add("status", "Incident, with its votes and timeline", nf.URL+"/incidents/"+e.Incident)
 	}
-	if nf.Links.Runbook != "" {
-		add("runbook", "Runbook", nf.Links.Runbook+"#"+e.Class)
+	if href := nf.runbookURL(e.Class); href != "" {
+		add("runbook", "Runbook", href)
 	}
 	if nf.Links.Grafana != "" {
 		from := onset.Add(-15 * time.Minute).UnixMilli()
@@ -346,11 +362,9 @@ func (nf *notifier) silenceEvent(now time.Time, r store.Remark) notify.Event {
 		origin = fmt.Sprintf("by %q, through %s", r.Author, r.Signer)
 	}
 	e.Summary = fmt.Sprintf("Nobody is paged about %s from %s until %s: %s %s. To end it: %s",
-		cmp.Or(r.ServiceNames(), "any service"), r.From.UTC().Format(layout), r.Until.UTC().Format(layout), r.Kind, origin, r.EndHint())
+		cmp.Or(r.ServiceNames(), "any service"), r.From.In(nf.Zone).Format(layout), r.Until.In(nf.Zone).Format(layout), r.Kind, origin, r.EndHint())
 
-	if nf.URL != "" {
-		e.Links = []notify.Link{{Kind: "status", Text: "Status page", Href: strings.TrimSuffix(nf.URL, "/") + "/"}}
-	}
+	e.Links = notify.StatusLinks(nf.URL, "")
 	return e
 }
 

@@ -171,6 +171,9 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 // checkTarget checks the incident or silence that a remark refers to. Remarks from other
 // coordinators skip this, because they can arrive before their target.
 func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
+	if r.Kind == api.Silence && !now.Before(r.Until) {
+		return fmt.Errorf("%w: this silence would be over already: want an end in the future", api.ErrInvalid)
+	}
 	if r.Kind == api.End {
 		pending := rs.pendingSilences(now)
 		i := slices.IndexFunc(pending, func(s api.Remark) bool { return s.ID == r.Of })

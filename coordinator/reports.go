@@ -106,6 +106,7 @@ func (c *Coordinator) readReport(in api.Incident) (api.Report, error) {
 		r.NotKnown = append(r.NotKnown, fmt.Sprintf("%d rows of the history are damaged and not listed.", damaged))
 	}
 	r.Cluster, r.Node, r.Now = c.node.Roster.Cluster, c.node.Name, time.Now().UTC()
+	r.Zone = c.cfg.Zone.String()
 	r.Quorum, r.Interval, r.Deadline = c.quorumSize(cmp.Or(in.Services...)), c.node.Roster.IntervalOf(in.Services...), c.node.Timing.Deadline
 	return r, err
 }

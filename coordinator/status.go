@@ -24,7 +24,7 @@ const incidentsShown = 20
 func (c *Coordinator) Status() api.Status {
 	now, ro := time.Now(), c.node.Roster
 	st := api.Status{
-		Cluster: ro.Cluster, Node: c.node.Name, Version: c.cfg.Version, Now: now.UTC(),
+		Cluster: ro.Cluster, Node: c.node.Name, Version: c.cfg.Version, Now: now.In(c.cfg.Zone), Zone: c.cfg.Zone.String(),
 		Roster: fmt.Sprintf("%x", ro.Hash()), ConfigVersion: c.node.ConfigState().Running, Interval: c.node.Timing.Interval,
 		Starting:  now.Before(c.decider.settled),
 		Incidents: c.cfg.Store.Incidents(incidentsShown),

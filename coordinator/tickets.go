@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"mailquorum/coordinator/health"
@@ -50,7 +49,7 @@ func (nf *notifier) ticketEvent(c health.Change) notify.Event {
 	e := notify.Event{
 		Action: c.Action, Alert: c.Alert, At: c.At, Summary: c.Text, Severity: notify.Warning, Class: string(kind),
 		Source: nf.Node.Roster.Cluster, Services: c.Incident.Services,
-		Details: map[string]any{"decided_by": nf.Node.Name, "runbook": "deploy/RUNBOOK.md#" + string(kind)},
+		Details: map[string]any{"decided_by": nf.Node.Name, "runbook": nf.runbookHint(string(kind))},
 	}
 	if e.Services == nil {
 		for _, s := range nf.Node.Roster.Services {
@@ -61,15 +60,9 @@ func (nf *notifier) ticketEvent(c health.Change) notify.Event {
 		e.Except = c.Alert.Subject.Provider()
 	}
 
-	if nf.URL != "" {
-		status := notify.Link{Kind: "status", Text: "Status page", Href: strings.TrimSuffix(nf.URL, "/") + "/"}
-		if c.Incident.ID != "" {
-			status.Href += "incidents/" + c.Incident.ID
-		}
-		e.Links = append(e.Links, status)
-	}
-	if nf.Links.Runbook != "" {
-		e.Links = append(e.Links, notify.Link{Kind: "runbook", Text: "Runbook", Href: nf.Links.Runbook + "#" + e.Class})
+	e.Links = notify.StatusLinks(nf.URL, c.Incident.ID)
+	if href := nf.runbookURL(e.Class); href != "" {
+		e.Links = append(e.Links, notify.Link{Kind: "runbook", Text: "Runbook", Href: href})
 	}
 	return e
 }

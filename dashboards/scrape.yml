@@ -10,5 +10,5 @@ scrape_configs:
     honor_labels: true
     static_configs:
       # List each region once, whatever its jobs.
-      # Nodes listen on loopback until you set their listen; let only your own network reach it.
-      - targets: [eu.example.net:9310, us.example.net:9310, ap.example.net:9310]
+      # Set http.metrics_listen to ":9313", and let only your own network reach that port.
+      - targets: [eu.example.net:9313, us.example.net:9313, ap.example.net:9313]

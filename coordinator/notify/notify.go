@@ -67,6 +67,18 @@ type Link struct {
 	Kind string `json:"kind,omitempty"` // status, runbook, dashboard or trace
 }
 
+// StatusLinks returns the link to the status page at a URL, or to an incident there. It returns none for
+// an empty URL.
+func StatusLinks(url, incident string) []Link {
+	switch {
+	case url == "":
+		return nil
+	case incident != "":
+		return []Link{{Kind: "status", Text: "Status page", Href: url + "/incidents/" + incident}}
+	}
+	return []Link{{Kind: "status", Text: "Status page", Href: url + "/"}}
+}
+
 // MaxRevision is the length limit of Event.Revision, in bytes.
 const MaxRevision = 64
 

@@ -14,8 +14,9 @@ import (
 // NewIncidentReport explains what went wrong, when, whether mail was lost, and what is
 // unknown. Its readers may not know the monitor, so it calls canaries test mails.
 func NewIncidentReport(r api.Report) Document {
+	r.Now = r.Now.In(api.LoadZone(r.Zone))
 	in := r.Incident
-	d := Document{Title: in.Title(), About: fmt.Sprintf("Incident %s of %s, from the history of %s as of %s. Times are UTC.", in.ID, r.Cluster, r.Node, formatTime(r.Now))}
+	d := Document{Title: in.Title(), About: fmt.Sprintf("Incident %s of %s, from the history of %s as of %s. Times are %s.", in.ID, r.Cluster, r.Node, formatLocalTime(r, r.Now), r.Now.Location())}
 	d.Sections = append(d.Sections, Section{Title: "In short", List: summarizeIncident(r)}, failureSection(r))
 	if len(r.Changes) > 0 {
 		d.Sections = append(d.Sections, changeSection(r))
@@ -42,6 +43,15 @@ func NewIncidentReport(r api.Report) Document {
 	return Document{d.Title, d.About, append(d.Sections, methodSection(r))}
 }
 
+// formatLocalTime formats a time in the location of r.Now. It adds the abbreviation of another zone
+// than UTC, because the report may span a change of the clocks.
+func formatLocalTime(r api.Report, t time.Time) string {
+	if t.IsZero() || r.Now.Location() == time.UTC {
+		return formatTime(t)
+	}
+	return t.In(r.Now.Location()).Format("2006-01-02 15:04:05 MST")
+}
+
 // describeService gives one service's part in an outage of several.
 func describeService(r api.Report, service string) string {
 	down := r.Incident.DowntimeOf(service)
@@ -52,18 +62,18 @@ func describeService(r api.Report, service string) string {
 	if down[len(down)-1].To.IsZero() {
 		verb = "has been"
 	}
-	return fmt.Sprintf("%s %s down for %s, first at %s.", service, verb, api.FormatDuration(api.LongestDowntime(down, r.Now)), formatTime(down[0].From))
+	return fmt.Sprintf("%s %s down for %s, first at %s.", service, verb, api.FormatDuration(api.LongestDowntime(down, r.Now)), formatLocalTime(r, down[0].From))
 }
 
 // summarizeIncident returns the sentences of the first section.
 func summarizeIncident(r api.Report) []string {
 	in := r.Incident
 	at := func(t time.Time) string {
-		return fmt.Sprintf("%s, %s after the first failure", formatTime(t), api.FormatDuration(api.DurationBetween(in.Onset, t)))
+		return fmt.Sprintf("%s, %s after the first failure", formatLocalTime(r, t), api.FormatDuration(api.DurationBetween(in.Onset, t)))
 	}
-	out := []string{fmt.Sprintf("The first failure was at %s.", formatTime(in.Onset))}
+	out := []string{fmt.Sprintf("The first failure was at %s.", formatLocalTime(r, in.Onset))}
 	if in.WorstLevel() == api.LevelBlind {
-		out[0] = fmt.Sprintf("From %s on too few regions could tell.", formatTime(in.Onset))
+		out[0] = fmt.Sprintf("From %s on too few regions could tell.", formatLocalTime(r, in.Onset))
 	}
 	if in.WorstLevel() == api.LevelOutage && len(in.Services) > 1 {
 		for _, service := range in.Services {
@@ -127,7 +137,7 @@ func failureSection(r api.Report) Section {
 		if len(r.Incident.Services) > 1 {
 			what = f.Service + ": " + what
 		}
-		s.addRow(f.Region, what, f.Canaries, formatTime(f.First), formatTime(f.Last), said)
+		s.addRow(f.Region, what, f.Canaries, formatLocalTime(r, f.First), formatLocalTime(r, f.Last), said)
 	}
 	if r.Incident.OnlyUnreadable {
 		s.Text = []string{"The mailbox could not be read, so deliveries could not be checked. Sending worked throughout."}
@@ -171,7 +181,7 @@ func describeFailure(f api.Finding) string {
 func timelineSection(r api.Report) Section {
 	s := newTableSection("Timeline", "time", "after", "what")
 	for _, e := range r.Incident.Milestones() {
-		s.addRow(formatTime(e.At), api.FormatDuration(api.DurationBetween(r.Incident.Onset, e.At)), strings.TrimSuffix(string(e.What)+": "+e.Text, ": "))
+		s.addRow(formatLocalTime(r, e.At), api.FormatDuration(api.DurationBetween(r.Incident.Onset, e.At)), strings.TrimSuffix(string(e.What)+": "+e.Text, ": "))
 	}
 	return s
 }
@@ -179,7 +189,7 @@ func timelineSection(r api.Report) Section {
 func mailTableSection(r api.Report) Section {
 	in := r.Incident
 	s := newTableSection("What became of the mail", "from", "sent", "on time", "delayed", "not accepted or returned", "awaited", "missing", "lost", "unknown")
-	s.Text = []string{fmt.Sprintf("Test mails sent from %s until %s:", formatTime(in.Onset), formatTime(in.MailUntil))}
+	s.Text = []string{fmt.Sprintf("Test mails sent from %s until %s:", formatLocalTime(r, in.Onset), formatLocalTime(r, in.MailUntil))}
 	add := func(name string, m api.Mail) {
 		s.addRow(name, m.Sent, m.OnTime, m.Delayed, m.Failed, m.Awaited, m.Missing, m.Lost, m.Unknown)
 	}
@@ -188,7 +198,7 @@ func mailTableSection(r api.Report) Section {
 	}
 	add("all", in.Mail)
 	if c := r.Slowest; c != nil {
-		slowest := fmt.Sprintf("The slowest took %s. It was sent from %s at %s", api.FormatLatency(c.Latency), c.Region, formatTime(c.Sent))
+		slowest := fmt.Sprintf("The slowest took %s. It was sent from %s at %s", api.FormatLatency(c.Latency), c.Region, formatLocalTime(r, c.Sent))
 		if c.QueueID != "" {
 			slowest += ", and accepted as " + c.QueueID
 		}
@@ -204,7 +214,7 @@ func missingSection(r api.Report) Section {
 		s.Text = []string{fmt.Sprintf("The first %d of %d.", len(r.Missing), n)}
 	}
 	for _, c := range r.Missing {
-		s.addRow(formatTime(c.Sent), c.Region, c.ID.String(), c.QueueID, string(c.Fate))
+		s.addRow(formatLocalTime(r, c.Sent), c.Region, c.ID.String(), c.QueueID, string(c.Fate))
 	}
 	return s
 }

@@ -228,7 +228,7 @@ func supportSection(r api.Report) Section {
 		if l.Kept > 0 {
 			kept = api.FormatDuration(l.Kept)
 		}
-		s.addRow(l.Party, l.Host, l.QueueID, formatTime(l.At), kept, l.Canary, l.Fate)
+		s.addRow(l.Party, l.Host, l.QueueID, formatLocalTime(r, l.At), kept, l.Canary, l.Fate)
 	}
 
 	for _, party := range r.Incident.Suspects {
@@ -244,7 +244,7 @@ func changeSection(r api.Report) Section {
 	s := newTableSection("What had changed", "noticed", "what")
 	s.Text = []string{"Changes on the mail's path, from a day before the first failure on:"}
 	for _, e := range r.Changes {
-		s.addRow(formatTime(e.At), e.Text)
+		s.addRow(formatLocalTime(r, e.At), e.Text)
 	}
 	return s
 }

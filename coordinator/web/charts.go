@@ -15,7 +15,7 @@ import (
 // are in percent, so a chart fits any width without stretching its text. For zooming, page.js
 // redraws the latency with uPlot.
 
-// timeAxis maps a period to 0 to 100 percent.
+// timeAxis maps a period to 0 to 100 percent. Its labels are in the location of To.
 type timeAxis struct{ From, To time.Time }
 
 func (a timeAxis) position(t time.Time) float64 {
@@ -42,9 +42,12 @@ func (a timeAxis) Ticks() (out []tick) {
 			step, layout = minutes*time.Minute, "15:04"
 		}
 	}
-	for t := a.From.Truncate(step); t.Before(a.To); t = t.Add(step) {
+
+	_, seconds := a.To.Zone()
+	offset := time.Duration(seconds) * time.Second
+	for t := a.From.Add(offset).Truncate(step).Add(-offset); t.Before(a.To); t = t.Add(step) {
 		if x := a.position(t); x > 3 && x < 96 {
-			out = append(out, tick{x, t.UTC().Format(layout)})
+			out = append(out, tick{x, t.In(a.To.Location()).Format(layout)})
 		}
 	}
 	return out
@@ -175,6 +178,7 @@ type mark struct {
 
 func (a timeAxis) drawMarks(canaries []api.Canary) (out []mark) {
 	for _, c := range canaries {
+		c.Sent = c.Sent.In(a.To.Location())
 		out = append(out, mark{c, a.position(c.Sent)})
 	}
 	return out

@@ -22,7 +22,7 @@ func writeFeed(w io.Writer, v publicView) error {
 	for _, in := range v.Incidents {
 		content := "<p>Test mails: " + html.EscapeString(in.Mail) + ".</p>"
 		for _, u := range in.Updates {
-			content += "<p>" + formatTime(u.At, time.Time{}) + " UTC: " + u.Text + "</p>"
+			content += "<p>" + u.At.In(v.Now.Location()).Format("2 Jan, 15:04:05 MST") + ": " + u.Text + "</p>"
 		}
 		feed.Add(&feeds.Item{
 			Id: "urn:mailquorum:" + v.Cluster + ":" + in.ID, Title: in.Headline, Link: &feeds.Link{Href: v.URL + "#" + in.ID},
@@ -81,7 +81,7 @@ func writeSummary(w io.Writer, v publicView) error {
 		description = v.Title
 	}
 	return json.NewEncoder(w).Encode(object{
-		"page":       object{"id": v.Cluster, "name": v.Cluster, "url": v.URL, "time_zone": "Etc/UTC", "updated_at": jsonTime(v.Now)},
+		"page":       object{"id": v.Cluster, "name": v.Cluster, "url": v.URL, "time_zone": v.Now.Location().String(), "updated_at": jsonTime(v.Now)},
 		"status":     object{"indicator": statuspageStates[v.State].indicator, "description": description},
 		"components": components, "incidents": incidents, "scheduled_maintenances": maintenances,
 	})

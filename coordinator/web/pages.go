@@ -17,8 +17,8 @@ import (
 type frame struct {
 	Title, Tone string // for the browser's tab
 	Cluster     string
-	Now         time.Time
-	Refresh     int // seconds; 0: never
+	Now         time.Time // in the monitor's time zone
+	Refresh     int       // seconds; 0: never
 	Public      bool
 	Buttons     []Button
 	Root        string // precedes each link: see rootOf
@@ -147,7 +147,7 @@ func answerState(st api.Status, v api.Service) answer {
 		}
 	}
 	a, who := answer{Tone: stateLooks[v.State].Tone, Blind: v.State == api.Blind}, verdict.Names(names)
-	switch since := "Since " + formatTime(v.Since, st.Now) + " UTC"; {
+	switch since := "Since " + formatZonedTime(v.Since, st.Now); {
 	case v.State == api.Up:
 		a.Headline, a.Detail = "Mail flows", "Test mails arrive through "+who+"."
 		if len(names) > 3 {
@@ -303,7 +303,7 @@ func (p *incidentPage) addCanaries(r api.Report) {
 			p.Fates = append(p.Fates, list)
 		}
 	}
-	p.Axis, p.Marks = timeAxis{r.Incident.Onset, r.Incident.MailUntil}, map[string][]mark{}
+	p.Axis, p.Marks = timeAxis{r.Incident.Onset, r.Incident.MailUntil.In(p.Now.Location())}, map[string][]mark{}
 	for _, c := range p.Axis.drawMarks(r.Canaries) {
 		p.Marks[c.Region] = append(p.Marks[c.Region], c)
 	}

@@ -98,6 +98,7 @@ func Handler(source Source, opt Options) http.Handler {
 	mux.Handle("GET /incidents/{id...}", handler(s.showIncident))
 	mux.Handle("GET /act/{id...}", handler(s.showForms))
 	mux.Handle("POST /act/{id...}", handler(s.postForm))
+	mux.Handle("GET /runbook", handler(s.showRunbook))
 	mux.HandleFunc("GET /static/{file}", serveStatic)
 	opt.PublicURL = cmp.Or(opt.PublicURL, opt.Root+"/public/")
 	public := PublicHandler(source, opt)

@@ -88,3 +88,16 @@ func TestNothingCanBeWritten(t *testing.T) {
 		}
 	}
 }
+
+func TestPagesShowTheMonitorsZone(t *testing.T) {
+	source := outage()
+	source.status.Now = source.status.Now.In(api.LoadZone("Asia/Kolkata"))
+	h := Handler(source, Options{})
+
+	for _, path := range []string{"/", "/incidents/delivery/acme/3", "/public/", "/public/feed.atom"} {
+		_, body, _ := get(t, h, path)
+		if !strings.Contains(body, "15:29:00 IST") || strings.Contains(body, "UTC") || strings.Contains(body, ">09:59") {
+			t.Errorf("%s does not show the onset in IST alone:\n%s", path, body)
+		}
+	}
+}

@@ -126,12 +126,17 @@ func describeLoss(in api.Incident) string {
 	return "None that we know of"
 }
 
-// formatTime returns a time in UTC, with its date unless that is the date of now.
+// formatTime returns a time in the location of now, with its date unless that is the date of now.
 func formatTime(t, now time.Time) string {
-	if t = t.UTC(); t.Format(time.DateOnly) == now.UTC().Format(time.DateOnly) {
+	if t = t.In(now.Location()); t.Format(time.DateOnly) == now.Format(time.DateOnly) {
 		return t.Format(time.TimeOnly)
 	}
 	return t.Format("2 Jan, 15:04:05")
+}
+
+// formatZonedTime adds the abbreviation of the zone.
+func formatZonedTime(t, now time.Time) string {
+	return formatTime(t, now) + t.In(now.Location()).Format(" MST")
 }
 
 func formatSpan(from, to time.Time) string {
@@ -155,7 +160,7 @@ func keepWords(text string) template.HTML {
 }
 
 var templateFuncs = template.FuncMap{
-	"at": formatTime, "span": formatSpan, "latency": formatLatency, "duration": api.FormatDuration,
+	"at": formatTime, "zoned": formatZonedTime, "span": formatSpan, "latency": formatLatency, "duration": api.FormatDuration,
 	"words": keepWords, "join": func(names []string) string { return strings.Join(names, ", ") },
 	"loss": describeLoss, "eventLook": eventLook, "incidentTone": incidentTone,
 	"isOpen": isOpen, "whoIsHit": whoIsHit,

@@ -45,7 +45,8 @@ type Status struct {
 	Node      string     `json:"node"` // the coordinator that answers
 	Version   string     `json:"version"`
 	Now       time.Time  `json:"now"`
-	Roster    string     `json:"roster"` // hash of the roster in force
+	Zone      string     `json:"zone,omitempty"` // the monitor's time zone, such as Europe/London
+	Roster    string     `json:"roster"`         // hash of the roster in force
 	Services  []Service  `json:"services"`
 	Nodes     []Node     `json:"nodes"`
 	Quiet     []Remark   `json:"quiet,omitempty"`       // active and scheduled silences and maintenance

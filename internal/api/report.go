@@ -14,6 +14,7 @@ type Report struct {
 	Cluster  string        `json:"cluster"`
 	Node     string        `json:"node"` // the coordinator that answers
 	Now      time.Time     `json:"now"`
+	Zone     string        `json:"zone,omitempty"` // the monitor's time zone, such as Europe/London
 	Incident Incident      `json:"incident"`
 	Findings []Finding     `json:"findings"`
 	Canaries []Canary      `json:"canaries"`                    // behind the incident's tally: the oldest 1000

@@ -7,12 +7,19 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	_ "time/tzdata" // a zone that passes on one host must pass on all, also in the image
 )
 
 // This file reads times as people type them, for the commands and for the forms. A time without an
 // offset is in the location of now. Each error wraps ErrInvalid.
 
 const clockLayout = "15:04"
+
+// LoadZone returns the time zone that a coordinator has named. It returns UTC for an unknown name.
+func LoadZone(name string) *time.Location {
+	zone, _ := time.LoadLocation(name)
+	return cmp.Or(zone, time.UTC)
+}
 
 // ParseDate reads "2006-01-02 15:04" in a zone, or RFC 3339. The result is in UTC.
 func ParseDate(s string, zone *time.Location) (time.Time, bool) {

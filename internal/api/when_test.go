@@ -4,7 +4,6 @@ import (
 	"errors"
 	"testing"
 	"time"
-	_ "time/tzdata"
 )
 
 // noonInLondon is the day before the clocks go back.

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"strings"
 	"time"
 	"unicode"
@@ -25,6 +26,9 @@ import (
 
 // maxAnswer limits an answer that is read into memory, in bytes.
 const maxAnswer = 16 << 20
+
+// loginVariable holds USER:PASSWORD for a coordinator's http.login_listen.
+const loginVariable = "MAILQUORUM_LOGIN"
 
 var errNotFound = errors.New("not found")
 
@@ -103,6 +107,8 @@ func (c client) getStream(ctx context.Context, path string, read func(body io.Re
 		switch resp.StatusCode {
 		case http.StatusOK:
 			return read(resp.Body)
+		case http.StatusUnauthorized:
+			return fmt.Errorf("it wants a login: set %s to your USER:PASSWORD", loginVariable)
 		case http.StatusNotFound:
 			return fmt.Errorf("/%s %w: is it a coordinator's address?", path, errNotFound)
 		}
@@ -147,6 +153,10 @@ func (c client) do(ctx context.Context, method, path string, body []byte, read f
 		req.Header.Set("Content-Type", "application/json")
 		req.Header.Set("Authorization", "Bearer "+c.token.RevealValue())
 	}
+	if user, password, ok := strings.Cut(os.Getenv(loginVariable), ":"); ok && c.token.Empty() {
+		req.SetBasicAuth(user, password)
+	}
+
 	resp, err := outbound.Dialer{}.Client().Do(req)
 	if err == nil {
 		defer resp.Body.Close()

@@ -370,7 +370,7 @@ func findControls(ctx context.Context, resolvers []string) (controls []string) {
 
 func writeNextSteps(w io.Writer, h thisHost, n *config.Node, noControls bool) {
 	fmt.Fprintf(w, "Wrote %s, with its secrets beside it. Start the monitor:\n\n  %s\n\n", h.File, h.startCommand())
-	fmt.Fprintf(w, "It sends a canary every %s, and shows the results at %s\n", n.File.Intervals(n.File.Services...), n.URL)
+	fmt.Fprintf(w, "It sends a canary every %s, and shows the results at %s\n", n.File.Intervals(n.File.Services...), n.LocalURL)
 	if !noControls && len(n.Controls) == 0 {
 		fmt.Fprintln(w, "No public resolver answers here, so it cannot test this host's own network. Add `controls` to the file.")
 	}

@@ -70,7 +70,7 @@ func testEvent(h thisHost, n *config.Node) notify.Event {
 		Alert:    api.AlertID{Cluster: monitor, Subject: api.NewSubject(api.SubjectTest, n.Name), Epoch: uint64(time.Now().Unix())},
 		Severity: notify.Info, Source: "mailquorum",
 		Class: "test", Component: n.Name, Summary: fmt.Sprintf("Test of mailquorum from %s: nothing is wrong, this page resolves itself", n.Name),
-		Links: []notify.Link{{Href: n.URL, Text: "Status page", Kind: "status"}},
+		Links: notify.StatusLinks(n.URL, ""),
 	}
 }
 

@@ -2,16 +2,17 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	osuser "os/user"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/config"
 )
 
 // remarkClient sends a person's remark: an acknowledgement, note, silence or maintenance window.
@@ -31,7 +32,7 @@ func (s *remarkClient) addFlags(cmd *cobra.Command) {
 
 // sendRemark sends r and prints the text that done makes of the stored remark.
 func (s *remarkClient) sendRemark(cmd *cobra.Command, r api.Remark, done func(api.Remark) string) (err error) {
-	if s.token.Empty() || cmd.Flags().Changed("token") {
+	if s.token.Empty() && os.Getenv(loginVariable) == "" || cmd.Flags().Changed("token") {
 		if s.token, err = readSecretFlag(s.tokenRef); err != nil {
 			return usageErrorf("--token: %v", err)
 		}
@@ -55,41 +56,50 @@ func user() string {
 	return u.Username
 }
 
-// parseTime reads a time: RFC 3339, "2006-01-02 15:04" in UTC, or "15:04" of today, UTC.
-func parseTime(flag, s string, now time.Time) (time.Time, error) {
-	if s == "" {
-		return time.Time{}, nil
-	}
-	if t, ok := config.ParseTime(s); ok {
-		return t, nil
-	}
-	if t, err := time.Parse("15:04", s); err == nil {
-		day := now.UTC().Truncate(24 * time.Hour)
-		return day.Add(time.Duration(t.Hour())*time.Hour + time.Duration(t.Minute())*time.Minute), nil
-	}
-	return time.Time{}, usageErrorf("--%s %q: want a time such as 12:15 (today, UTC), \"2026-11-20 12:15\" (UTC) or 2026-11-20T12:15:00+01:00", flag, s)
+// askTime returns the current time in the monitor's zone.
+func (s *remarkClient) askTime(ctx context.Context) (time.Time, error) {
+	var status struct{ Zone string }
+	_, err := s.get(ctx, "api/v1/status", &status)
+	return time.Now().In(api.LoadZone(status.Zone)), err
+}
+
+// formatZoned formats t in the location of now.
+func formatZoned(t, now time.Time) string {
+	return t.In(now.Location()).Format("Mon 2006-01-02 15:04 MST")
 }
 
 func newIncidentsAck() *cobra.Command {
 	var s remarkClient
 	var at string
+	var isMine bool
 	cmd := &cobra.Command{
 		Use:     "ack delivery/PROVIDER/N",
-		Short:   "Note when the provider acknowledged an incident",
+		Short:   "Note that the provider has acknowledged an incident, or that you are on it",
 		Example: "  mailquorum incidents ack delivery/mimecast/3 --at 12:15 --text 'status page, first post'",
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			t, err := parseTime("at", at, time.Now())
+			now, err := s.askTime(cmd.Context())
 			if err != nil {
 				return err
 			}
-			return s.sendRemark(cmd, api.Remark{Kind: api.Acknowledged, Incident: args[0], At: t}, func(r api.Remark) string {
-				return fmt.Sprintf("%s: acknowledged by the provider at %s", r.Incident, formatTime(r.At))
+
+			r := api.Remark{Kind: api.Acknowledged, Incident: args[0]}
+			if r.At, err = api.ParsePast(at, now); err != nil {
+				return usageErrorf("--at: %v", err)
+			}
+			by := "the provider"
+			if isMine {
+				r.Kind = api.Answered
+				by = "you"
+			}
+			return s.sendRemark(cmd, r, func(r api.Remark) string {
+				return fmt.Sprintf("%s: acknowledged by %s at %s", r.Incident, by, formatZoned(r.At, now))
 			})
 		},
 	}
 	s.addFlags(cmd)
-	cmd.Flags().StringVar(&at, "at", "", "when, as 12:15 (today, UTC) or \"2026-11-20 12:15\"; default: now")
+	cmd.Flags().StringVar(&at, "at", "", "when, as 12:15 (the last) or \"2026-11-20 12:15\", in the monitor's zone; default: now")
+	cmd.Flags().BoolVar(&isMine, "mine", false, "you acknowledge it, not the provider")
 	return cmd
 }
 
@@ -112,50 +122,42 @@ func newIncidentsNote() *cobra.Command {
 // newQuiet returns the command silence or maintenance.
 func newQuiet(kind, short, effect string) *cobra.Command {
 	var s remarkClient
-	var from, until string
-	var duration time.Duration
+	var from, until, length string
 	cmd := &cobra.Command{
-		Use:   kind + " SERVICE|all",
+		Use:   kind + " SERVICE...|all",
 		Short: short,
 		Long: short + `.
 
 Nobody is paged about the service meanwhile. An incident that is still open at the
 end pages then. The people who would be paged get a notification now. The limit
 is 7 days. ` + effect,
-		Args: args(cobra.ExactArgs(1)),
+		Args: args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r := api.Remark{Kind: kind, Service: args[0]}
-			if r.Service == "all" {
-				r.Service = ""
+			if _, _, err := api.ParseSpan(from, until, length, time.Now()); err != nil {
+				return usageErrorf("--from, --until and --for: %v", err)
 			}
-			var err error
-			if r.From, err = parseTime("from", from, time.Now()); err != nil {
+			now, err := s.askTime(cmd.Context())
+			if err != nil {
 				return err
 			}
-			if r.Until, err = parseTime("until", until, time.Now()); err != nil {
+
+			r := api.Remark{Kind: kind}
+			if !slices.Equal(args, []string{"all"}) {
+				r.SetServices(args)
+			}
+			if r.From, r.Until, err = api.ParseSpan(from, until, length, now); err != nil {
 				return err
-			}
-			switch {
-			case r.Until.IsZero() && duration == 0:
-				return usageErrorf("want an end: --until or --for")
-			case !r.Until.IsZero() && duration > 0:
-				return usageErrorf("want one end: --until or --for, not both")
-			}
-			if duration > 0 {
-				r.Until = cmp.Or(r.From, time.Now()).Add(duration).UTC()
-			}
-			if kind == api.Silence && r.Until.Before(time.Now()) {
-				return usageErrorf("this silence would have ended at %s: want an end in the future", formatTime(r.Until))
 			}
 			return s.sendRemark(cmd, r, func(r api.Remark) string {
-				return fmt.Sprintf("%s of %s from %s until %s\nto end it early: mailquorum resume %s", kind, cmp.Or(r.Service, "all services"), formatTime(r.From), formatTime(r.Until), r.ID)
+				return fmt.Sprintf("%s of %s from %s until %s\nto end it early: mailquorum resume %s",
+					kind, cmp.Or(r.ServiceNames(), "all services"), formatZoned(r.From, now), formatZoned(r.Until, now), r.ID)
 			})
 		},
 	}
 	s.addFlags(cmd)
-	cmd.Flags().StringVar(&from, "from", "", "when it begins, as 22:00 (today, UTC) or \"2026-11-20 22:00\"; default: now")
-	cmd.Flags().StringVar(&until, "until", "", "when it ends")
-	durationFlag(cmd, &duration, "for", 0, "how long it lasts, instead of --until")
+	cmd.Flags().StringVar(&from, "from", "", "when it begins, as 22:00 (the next) or \"2026-11-20 22:00\", in the monitor's zone; default: now")
+	cmd.Flags().StringVar(&until, "until", "", "when it ends; 02:00 means the first after its start")
+	cmd.Flags().StringVar(&length, "for", "", "how long it lasts, as 90m, 4h or 2d, instead of --until")
 	return cmd
 }
 

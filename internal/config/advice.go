@@ -39,7 +39,7 @@ func (c checker) warnUnwiseSettings() {
 
 func (c checker) warnOpenListener(at, address string) {
 	if host, port := splitAddress(address); c.has(at) && isUnspecifiedHost(host) {
-		c.warnf(at, "%s exposes the status page, the metrics and /debug on all interfaces: use 127.0.0.1:%d, or a firewall", quote(address), port)
+		c.warnf(at, "%s exposes the status page, the metrics and /debug on all interfaces: use 127.0.0.1:%d, with login_listen or metrics_listen", quote(address), port)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 	_ "time/tzdata" // a zone that passes on one host must pass on all, also in the image
 
+	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
@@ -170,21 +171,11 @@ func (c checker) checkWindows(path string, windows []Window) {
 
 // checkTime parses a required time. It returns zero after an error.
 func (c checker) checkTime(path, s string) time.Time {
-	t, ok := ParseTime(s)
+	t, ok := api.ParseDate(s, c.f.Location)
 	if c.require(path, s != "") && !ok {
-		c.errorf(path, `%s: want a time such as "2027-03-06 22:00" (UTC) or 2027-03-06T22:00:00+01:00`, quote(s))
+		c.errorf(path, `%s: want a time such as "2027-03-06 22:00" or 2027-03-06T22:00:00+01:00`, quote(s))
 	}
 	return t
-}
-
-// ParseTime reads a time as in RFC 3339, or as "2006-01-02 15:04" in UTC. The result is in UTC.
-func ParseTime(s string) (time.Time, bool) {
-	for _, layout := range []string{time.RFC3339, "2006-01-02 15:04", "2006-01-02T15:04"} {
-		if t, err := time.Parse(layout, s); err == nil {
-			return t.UTC(), true
-		}
-	}
-	return time.Time{}, false
 }
 
 // checkProviders checks what the file says about providers, and gives their services their maintenance.
@@ -240,9 +231,15 @@ func (c checker) checkSLA(at string, s *SLA) {
 		}
 	}
 
-	var err error
-	s.Location, err = time.LoadLocation(s.Zone)
-	if err != nil || s.Zone == "Local" {
-		c.errorf(at+".zone", "unknown time zone %s: want a name such as Europe/London", quote(s.Zone))
+	s.Location = c.checkZone(at+".zone", s.Zone)
+}
+
+// checkZone loads a time zone. It returns UTC for "", and after an error.
+func (c checker) checkZone(path, name string) *time.Location {
+	zone, err := time.LoadLocation(name)
+	if err != nil || name == "Local" {
+		c.errorf(path, "unknown time zone %s: want a name such as Europe/London", quote(name))
+		return time.UTC
 	}
+	return zone
 }

@@ -73,6 +73,10 @@ type File struct {
 	// one than the default, the monitor also judges delays and recoveries sooner. Default: 5m.
 	Deadline time.Duration `yaml:"deadline,omitempty"`
 
+	// Zone is the monitor's time zone, such as Europe/London. Pages and reports show it. Times without
+	// an offset are in it: in this file, in commands and in forms. Default: UTC.
+	Zone string `yaml:"zone,omitempty"`
+
 	// Controls are servers outside your providers, which show whether a region's own network
 	// works. A region abstains when most of them fail. Use at least three, in three networks:
 	// dns://ADDRESS for a resolver, tls://HOST:PORT for a handshake, or an https:// URL that
@@ -104,11 +108,12 @@ type File struct {
 	Name string `yaml:"name,omitempty"`
 
 	// Parse sets these.
-	Path     string        `yaml:"-"` // appears in messages
-	Text     []byte        `yaml:"-"`
-	Services []*Service    `yaml:"-"` // of the domains, then of the routes, each by name
-	Timing   roster.Timing `yaml:"-"`
-	Warnings Problems      `yaml:"-"`
+	Path     string         `yaml:"-"` // appears in messages
+	Text     []byte         `yaml:"-"`
+	Services []*Service     `yaml:"-"` // of the domains, then of the routes, each by name
+	Timing   roster.Timing  `yaml:"-"`
+	Location *time.Location `yaml:"-"` // of Zone
+	Warnings Problems       `yaml:"-"`
 
 	doc *document
 }
@@ -395,6 +400,10 @@ type Region struct {
 
 	// Listen replaces http.listen on this host. Default: the file's.
 	Listen string `yaml:"listen,omitempty"`
+
+	// URL replaces http.url on this host. A coordinator's alerts then link to its own page, which
+	// works while another is down. Default: the file's.
+	URL string `yaml:"url,omitempty"`
 
 	// MeshListen is the host:port at which it listens for the others, if NAT changes the port.
 	// Default: all interfaces, on the port of its address.

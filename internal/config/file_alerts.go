@@ -101,7 +101,7 @@ type Provider struct {
 // Window is planned maintenance. Nobody is paged meanwhile, and the SLA report lists these minutes
 // separately. Leave a past window in the file for as long as you need its month's report.
 type Window struct {
-	// From is its start, as "2027-03-06 22:00" in UTC, or with an offset as in RFC 3339. Required.
+	// From is its start, as "2027-03-06 22:00" in the monitor's zone, or with an offset as in RFC 3339. Required.
 	From string `yaml:"from"`
 
 	// Until is its end, at most 7 days later. Required.
@@ -164,14 +164,23 @@ type Credit struct {
 // 16 characters. Without one, each host creates its own, which its commands use.
 type HTTP struct {
 	// Listen is the server's host:port. Reading needs no authentication, and incidents contain
-	// notes, server replies and queue ids, so keep it on loopback or behind a firewall.
+	// notes, server replies and queue ids, so keep it on loopback, and let others use login_listen.
 	// Default: 127.0.0.1:9310.
 	Listen string `yaml:"listen,omitempty"`
+
+	// LoginListen is the host:port at which coordinators serve the same with a login, and with forms
+	// to act. Each needs web.yml in its configuration directory, with users and perhaps TLS, in the
+	// format of Prometheus. It needs url too. Default: none.
+	LoginListen string `yaml:"login_listen,omitempty"`
+
+	// MetricsListen is the host:port of a server for /metrics, /-/healthy and /-/ready alone, without
+	// a login. Default: none.
+	MetricsListen string `yaml:"metrics_listen,omitempty"`
 
 	// URL is the http:// or https:// address of the status page, for links in notifications.
 	// It may have the path below which a reverse proxy serves the page.
 	// The server refuses other host names than this, its region's address and the machine's own.
-	// Default: http:// and the listen address.
+	// Default: that of listen. If that is on loopback, notifications have no link to the page.
 	URL string `yaml:"url,omitempty"`
 
 	// PublicListen is the host:port of a server for the public view alone, which shows no
@@ -187,7 +196,7 @@ type HTTP struct {
 // Links are http:// or https:// URLs that help the person on call.
 type Links struct {
 	// Runbook is the URL of your copy of deploy/RUNBOOK.md. The coordinator adds the kind
-	// of incident as an anchor, such as #outage. Default: none.
+	// of incident as an anchor, such as #outage. Default: the one that it serves below http.url.
 	Runbook string `yaml:"runbook,omitempty"`
 
 	// Grafana is the URL of the dashboard dashboards/service.json, which ends in

@@ -29,7 +29,8 @@ type Node struct {
 	File     *File
 	Name     string
 	Region   *Region
-	URL      string   // of its status page
+	URL      string   // of its status page from elsewhere, without a final slash; "": there is none
+	LocalURL string   // of its status page on its own host
 	Warnings Problems // about its secrets and certificates
 
 	// An agent has these.
@@ -95,8 +96,9 @@ func (f *File) Load(region string, source Source) (*Node, error) {
 	}
 
 	host, port := splitAddress(g.Listen)
-	ownURL := "http://" + net.JoinHostPort(cmp.Or(host, "localhost"), strconv.Itoa(port))
-	n := &Node{File: f, Name: region, Region: g, URL: cmp.Or(f.HTTP.URL, ownURL), Accounts: map[string]*NodeAccount{}}
+	n := &Node{File: f, Name: region, Region: g, Accounts: map[string]*NodeAccount{}}
+	n.URL = strings.TrimSuffix(cmp.Or(g.URL, f.HTTP.URL, g.listenURL()), "/")
+	n.LocalURL = "http://" + net.JoinHostPort(cmp.Or(host, "localhost"), strconv.Itoa(port))
 
 	d := &document{file: f.doc.file, lines: f.doc.lines, positions: f.doc.positions, failed: map[string]bool{}}
 	l := loader{d, n, source}
@@ -112,6 +114,19 @@ func (f *File) Load(region string, source Source) (*Node, error) {
 	}
 	n.Warnings = d.annotate(d.warnings)
 	return n, nil
+}
+
+// listenURL returns the URL at which other hosts reach the region's listen address. It returns "" if they
+// cannot, or if the host's name is unknown.
+func (g *Region) listenURL() string {
+	host, port := splitAddress(g.Listen)
+	if isUnspecifiedHost(host) {
+		host, _ = splitAddress(g.Address)
+	}
+	if host == "" || host == "localhost" || net.ParseIP(host).IsLoopback() {
+		return ""
+	}
+	return "http://" + net.JoinHostPort(host, strconv.Itoa(port))
 }
 
 func (l loader) loadAgent() {

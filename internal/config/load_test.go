@@ -12,6 +12,23 @@ import (
 	"mailquorum/internal/secret"
 )
 
+func TestLinksWorkFromElsewhere(t *testing.T) {
+	for _, c := range []struct{ region, http, want string }{
+		{"", "", ""},
+		{"", "listen: 'localhost:9310'", ""},
+		{"", "listen: '[::1]:9310'", ""},
+		{"", "listen: '192.0.2.7:9310'", "http://192.0.2.7:9310"},
+		{"", "listen: ':9310'", "http://eu.example.net:9310"},
+		{"", "url: 'https://ops.example.net/mail/'", "https://ops.example.net/mail"},
+		{", url: 'https://eu.example.net'", "url: 'https://ops.example.net'", "https://eu.example.net"},
+	} {
+		text := fmt.Sprintf("regions: {eu: {address: eu.example.net%s}}\nhttp: {%s}\n", c.region, c.http)
+		if got := goodWith(t, text).load(t, "eu").URL; got != c.want {
+			t.Errorf("%s: %q, want %q", text, got, c.want)
+		}
+	}
+}
+
 func TestDefaults(t *testing.T) {
 	n := goodWith(t, "").load(t, "eu")
 	f := n.File
@@ -19,7 +36,7 @@ func TestDefaults(t *testing.T) {
 
 	expectLines(t, []string{
 		fmt.Sprint(f.DefaultName(), " ", f.Log, f.Alerts, f.Timing.Interval, f.Timing.Deadline),
-		fmt.Sprintf("%s %s %s", n.Region.Listen, n.Region.MeshListen, n.URL),
+		fmt.Sprintf("%s %s %s", n.Region.Listen, n.Region.MeshListen, n.LocalURL),
 		fmt.Sprintf("%s %s %s %v", a.Address, a.SMTPTLS, a.IMAPTLS, a.Folders),
 		n.Destinations[0].URL,
 		fmt.Sprint(n.Controls[0].Address, " ", n.Controls[1].Address, " ", n.Controls[2].Address),

@@ -34,6 +34,7 @@ func Parse(path string, text []byte) (*File, error) {
 }
 
 func (c checker) checkFile() {
+	c.f.Location = c.checkZone("zone", c.f.Zone)
 	c.checkHTTP()
 	c.checkRegions()
 	c.checkAccounts()
@@ -86,10 +87,17 @@ func (f *File) Voters(s *Service) []string {
 func (c checker) checkHTTP() {
 	h := &c.f.HTTP
 	c.checkListenAddress("http.listen", h.Listen)
-	c.checkListenAddress("http.public_listen", h.PublicListen)
 	h.Listen = cmp.Or(h.Listen, DefaultListen)
-	if listenersClash(h.Listen, h.PublicListen) {
-		c.errorf("http.public_listen", "the status page already listens on %s: choose another port", h.Listen)
+	taken := []listener{{"http.listen", h.Listen, "the status page"}}
+	for _, l := range h.furtherListeners() {
+		c.checkListenAddress(l.path, l.address)
+		if other, ok := findClash(l.address, taken); ok {
+			c.errorf(l.path, "%s already listens on %s: choose another port", other.name, other.address)
+		}
+		taken = append(taken, l)
+	}
+	if h.LoginListen != "" && h.URL == "" && !c.has("regions") {
+		c.errorf("http.login_listen", "url is missing: add the address at which people log in")
 	}
 
 	links := c.f.Links
@@ -104,6 +112,28 @@ func (c checker) checkHTTP() {
 	if links.Trace != "" && !strings.Contains(links.Trace, "TRACE") {
 		c.errorf("links.trace", "want TRACE in place of the trace ID")
 	}
+}
+
+// listener is a port of the file.
+type listener struct{ path, address, name string }
+
+// furtherListeners returns those beside Listen. Their addresses may be empty.
+func (h HTTP) furtherListeners() []listener {
+	return []listener{
+		{"http.public_listen", h.PublicListen, "the public view"},
+		{"http.login_listen", h.LoginListen, "the login"},
+		{"http.metrics_listen", h.MetricsListen, "the server of the metrics"},
+	}
+}
+
+// findClash returns the first listener that takes the port of an address.
+func findClash(address string, taken []listener) (listener, bool) {
+	for _, l := range taken {
+		if listenersClash(address, l.address) {
+			return l, true
+		}
+	}
+	return listener{}, false
 }
 
 // listenersClash reports whether one host cannot listen at both addresses.
@@ -170,11 +200,18 @@ func (c checker) checkRegion(at string, g *Region) {
 	c.checkListenAddress(at+".mesh_listen", g.MeshListen)
 	g.Listen = cmp.Or(g.Listen, c.f.HTTP.Listen)
 	g.MeshListen = cmp.Or(g.MeshListen, meshListenAddress(g.Address))
-	if listenersClash(g.MeshListen, g.Listen) || listenersClash(g.MeshListen, c.f.HTTP.PublicListen) {
-		c.errorf(at+".address", "the status page listens on that port: choose another")
+	further := c.f.HTTP.furtherListeners()
+	if other, ok := findClash(g.MeshListen, append(further, listener{address: g.Listen, name: "the status page"})); ok {
+		c.errorf(at+".address", "%s listens on that port: choose another", other.name)
 	}
-	if c.has(at+".listen") && listenersClash(g.Listen, c.f.HTTP.PublicListen) {
-		c.errorf(at+".listen", "the public view listens on that port: choose another")
+	if other, ok := findClash(g.Listen, further); ok && c.has(at+".listen") {
+		c.errorf(at+".listen", "%s listens on that port: choose another", other.name)
+	}
+
+	if g.URL != "" {
+		c.checkURL(at+".url", g.URL, "https", "http")
+	} else if c.f.HTTP.LoginListen != "" && c.f.HTTP.URL == "" && g.Jobs != roster.Agent {
+		c.errorf(at+".url", "url is missing: add the address at which people log in, here or under http")
 	}
 }
 

@@ -38,7 +38,7 @@ func (p *process) addCoordinator(ctx context.Context, a *assembly) error {
 	a.Coordinator, err = coordinator.New(coordinator.Config{
 		Node: a.Node, Store: a.Store, History: a.History, Keep: n.File.History.Keep,
 		Pages: routes, SLA: slaRules(n.File), Maintenance: plannedMaintenance(n.File),
-		URL: n.URL, Links: coordinator.Links(n.File.Links), Version: p.Version, Observe: p.Hooks.Observe,
+		URL: n.URL, Zone: n.File.Location, Links: coordinator.Links(n.File.Links), Version: p.Version, Observe: p.Hooks.Observe,
 		LostCoordinator: p.previous != nil && hasLostCoordinator(p.previous.newest.Roster, a.Node.Roster),
 	})
 	if err != nil {

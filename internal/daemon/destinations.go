@@ -103,7 +103,7 @@ func configChange(before, now *plan, at time.Time) (c notify.Change, isOurs bool
 	c = notify.Change{
 		Source: now.self.Name, At: at, Details: map[string]any{"version": version},
 		Summary: fmt.Sprintf("mailquorum: version %d of the configuration of %s is in force", version, now.newest.Roster.Cluster),
-		Links:   []notify.Link{{Href: now.node.URL, Text: "Status page"}},
+		Links:   notify.StatusLinks(now.node.URL, ""),
 	}
 
 	var coordinators []string

@@ -8,16 +8,12 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/url"
-	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"mailquorum/agent/journal"
 	"mailquorum/coordinator/store"
-	"mailquorum/internal/config"
 	"mailquorum/internal/node"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/setup"
@@ -139,58 +135,7 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 	})
 	a.Handler = a.mux
 
-	l, err := p.Network.listen(a.plan.node.Region.Listen)
-	if err != nil {
-		return fmt.Errorf("listening for HTTP: %w", err)
-	}
-	handler := alsoBelow(rootPath(a.plan.node), checkHost(a.mux, a.plan.node, l.Addr()))
-	a.cleanups = append(a.cleanups, node.StartHTTP(l, handler, a.log))
-
-	if address := a.plan.node.File.HTTP.PublicListen; address != "" && a.public != nil {
-		if l, err = p.Network.listen(address); err != nil {
-			return fmt.Errorf("listening for the public view: %w", err)
-		}
-		a.cleanups = append(a.cleanups, node.StartHTTP(l, a.public, a.log.With("view", "public")))
-	}
-	return nil
-}
-
-// rootPath returns the path of http.url without a final slash.
-func rootPath(n *config.Node) string {
-	u, err := url.Parse(n.URL)
-	if err != nil {
-		return ""
-	}
-	return strings.TrimSuffix(u.Path, "/")
-}
-
-// alsoBelow serves each path of h below root too. So the links work whether or not a proxy removes root.
-func alsoBelow(root string, h http.Handler) http.Handler {
-	below := http.StripPrefix(root, h)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasPrefix(r.URL.Path, root+"/") {
-			below.ServeHTTP(w, r)
-			return
-		}
-		h.ServeHTTP(w, r)
-	})
-}
-
-// checkHost lets only the names in the file, and the machine's own, reach the server at a listener's address.
-func checkHost(h http.Handler, n *config.Node, listener net.Addr) http.Handler {
-	own, _ := os.Hostname()
-	hosts := []string{own}
-	for _, address := range []string{n.URL, n.File.HTTP.PublicURL, "//" + n.Region.Listen, "//" + n.Region.Address} {
-		if u, err := url.Parse(address); err == nil {
-			hosts = append(hosts, u.Hostname())
-		}
-	}
-
-	exempt := []string{"/hooks/"} // their requests are signed
-	if tcp, ok := listener.(*net.TCPAddr); ok && !tcp.IP.IsLoopback() {
-		exempt = append(exempt, "/metrics", "/-/healthy", "/-/ready") // Prometheus may know the host by any name
-	}
-	return node.CheckHost(h, hosts, exempt)
+	return p.startServers(a)
 }
 
 func (p *process) newNode(a *assembly) (err error) {

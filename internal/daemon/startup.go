@@ -26,7 +26,7 @@ func reportStartup(ctx context.Context, n *node.Node, p *plan, notify func(strin
 
 		text := cmp.Or(wait, "ready: enough regions vote")
 		if wait == "" && isCoordinator {
-			text += ", see " + p.node.URL
+			text += ", see " + p.node.LocalURL
 		}
 		if text != last {
 			n.Log.Info(text)

@@ -20,14 +20,20 @@ import (
 
 // StartHTTP serves h on l until stop is called. It limits slow clients and the number of connections.
 func StartHTTP(l net.Listener, h http.Handler, log *slog.Logger) (stop func()) {
+	log.Info("serving HTTP", "address", "http://"+l.Addr().String())
+	return startHTTP(h, log, func(srv *http.Server) error { return srv.Serve(l) })
+}
+
+func startHTTP(h http.Handler, log *slog.Logger, serve func(*http.Server) error) (stop func()) {
 	srv := &http.Server{Handler: h, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second,
 		IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn),
 		ConnState: (&connections{limit: maxConnections()}).trackState}
-	log.Info("serving HTTP", "address", "http://"+l.Addr().String())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = srv.Serve(l) // ends with ErrServerClosed
+		if err := serve(srv); !errors.Is(err, http.ErrServerClosed) {
+			log.Error("the HTTP server has stopped", "err", err)
+		}
 	}()
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -98,14 +104,14 @@ func (n *Node) checkReady() error {
 	return nil
 }
 
-// maxConnections returns the limit of HTTP connections: 256, and at most a quarter of the file
-// descriptors. Paging, DNS, the mesh and the databases need the rest.
+// maxConnections returns the limit of each of up to four HTTP servers: 256, and at most an eighth of the
+// file descriptors. Paging, DNS, the mesh and the databases need the rest.
 func maxConnections() int {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
 		return 256
 	}
-	return int(min(256, limit.Cur/4))
+	return int(min(256, limit.Cur/8))
 }
 
 // connections limits the connections of an HTTP server. At the limit, a new connection evicts the

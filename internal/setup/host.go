@@ -41,6 +41,7 @@ const SystemDir = "/etc/mailquorum"
 const (
 	HostSecretsDir = "host-secrets" // this host's own secrets
 	CommandsDir    = "commands"     // the programs of destinations
+	LoginFile      = "web.yml"      // TLS and users for http.login_listen
 	SigningKeyFile = "signing.key"  // only where people run apply
 	AppliedFile    = "applied"      // beside the signing key: the last version that it signed here
 )

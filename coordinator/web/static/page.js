@@ -2,6 +2,7 @@
 "use strict";
 
 const period = document.body.dataset.refresh * 1000;
+const zone = document.body.dataset.zone;
 const find = (selector, root = document) => root.querySelector(selector);
 const findAll = selector => [...document.querySelectorAll(selector)];
 const focusable = "main :is(a, button, summary, [tabindex])";
@@ -11,7 +12,8 @@ let updated = Date.now();
 function showLocalTime() {
   for (const element of findAll("time.local")) {
     const at = new Date(element.dateTime);
-    if (at.getTimezoneOffset()) element.textContent = `${at.toLocaleTimeString([], { timeStyle: "short" })} your time`;
+    const own = at.toLocaleTimeString([], { timeStyle: "short" });
+    if (own !== at.toLocaleTimeString([], { timeStyle: "short", timeZone: zone })) element.textContent = `${own} your time`;
   }
 }
 
@@ -37,9 +39,9 @@ function drawPlot(details) {
   const axis = { stroke: style.color, grid: { stroke: style.getPropertyValue("--line"), width: 1 }, ticks: { show: false } };
   const value = (_, ms) => ms == null ? "" : `${ms / 1000} s`;
   plot = new uPlot({
-    width: details.clientWidth, height: 220, tzDate: t => uPlot.tzDate(new Date(t * 1000), "UTC"),
+    width: details.clientWidth, height: 220, tzDate: t => uPlot.tzDate(new Date(t * 1000), zone),
     axes: [{ ...axis, values: "{HH}:{mm}" }, { ...axis, size: 60, values: (u, all) => all.map(ms => value(u, ms)) }],
-    series: [{ label: "UTC", value: "{HH}:{mm}" }, ...lines.map(e => ({ label: e.textContent, stroke: getComputedStyle(e).stroke, width: 2, value }))],
+    series: [{ label: zone, value: "{HH}:{mm}" }, ...lines.map(e => ({ label: e.textContent, stroke: getComputedStyle(e).stroke, width: 2, value }))],
   }, data, details);
   plots.set(details.id, plot);
 }

@@ -1,0 +1,22 @@
+package web
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestRunbookHasOnlyLinksThatWork(t *testing.T) {
+	_, body, _ := get(t, Handler(outage(), Options{}), "/runbook")
+	_, text, _ := strings.Cut(body, "<main>")
+
+	links := strings.Split(text, `href="`)[1:]
+	for _, rest := range links {
+		href, _, _ := strings.Cut(rest, `"`)
+		if !strings.HasPrefix(href, "https://") && !strings.Contains(text, ` id="`+strings.TrimPrefix(href, "#")+`"`) {
+			t.Errorf("a link to %s", href)
+		}
+	}
+	if len(links) == 0 || !strings.Contains(text, "<table>") {
+		t.Errorf("not rendered:\n%.500s", text)
+	}
+}
