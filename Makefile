@@ -56,7 +56,7 @@ LABS ?= 8
 REAL = $(GO) test -tags integration -vet=off -count=1 -parallel $(LABS) -timeout 60m -v ./$(LAB)
 EXIM = TestOutcomesExim
 POSTGRES = TestBooksInPostgres|TestDatabaseAway
-PROMETHEUS = TestPromtool|TestDashboardsAndAlerts|TestRealAlertmanager
+PROMETHEUS = TestPromtool|TestDashboardsAndAlerts|TestPushToVictoriaMetrics|TestRealAlertmanager
 OAUTH = TestRealOAuth
 PARTITIONS = TestPartitions
 TRUTH_TABLE = TestTruthTable
@@ -89,8 +89,8 @@ postgres: integration-install ## keep the history in PostgreSQL, and kill that d
 	$(LAB)/install.sh postgresql
 	$(REAL) -run '^($(POSTGRES))$$'
 
-prometheus: integration-install ## check the dashboards and alert rules in Prometheus, and page through Alertmanager
-	$(LAB)/install.sh prometheus prometheus-alertmanager
+prometheus: integration-install ## check the dashboards and alert rules in Prometheus, push to VictoriaMetrics, and page through Alertmanager
+	$(LAB)/install.sh prometheus prometheus-alertmanager victoria-metrics
 	$(REAL) -run '^($(PROMETHEUS))$$'
 
 oauth: integration-install ## sign in at a real OpenID Connect server whose refresh tokens work once, and use them at Dovecot (installs Node.js and oidc-provider)

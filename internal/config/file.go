@@ -94,6 +94,11 @@ type File struct {
 	// HTTP configures the status page, the API and the metrics. Default: see its fields.
 	HTTP HTTP `yaml:"http,omitempty"`
 
+	// PushMetrics is the http:// or https:// address to which the regions without an address send their
+	// metrics, four times per interval: https://metrics.example.net/api/v1/import/prometheus for VictoriaMetrics.
+	// The optional secret push-metrics holds USER:PASSWORD, or a bearer token. Default: none.
+	PushMetrics string `yaml:"push_metrics,omitempty"`
+
 	// Links are added to notifications. Default: none.
 	Links Links `yaml:"links,omitempty"`
 

@@ -33,6 +33,9 @@ type Node struct {
 	LocalURL string   // of its status page on its own host
 	Warnings Problems // about its secrets and certificates
 
+	PushURL   string        // for its metrics; "": it is scraped
+	PushLogin secret.Secret // USER:PASSWORD, a bearer token, or empty
+
 	// An agent has these.
 	Routes   []NodeRoute
 	Accounts map[string]*NodeAccount // that its routes use
@@ -107,6 +110,10 @@ func (f *File) Load(region string, source Source) (*Node, error) {
 	}
 	if g.Jobs.Includes(roster.Coordinator) {
 		l.loadCoordinator()
+	}
+	if g.Address == "" && f.PushMetrics != "" {
+		n.PushURL = f.PushMetrics
+		n.PushLogin = l.readSecret("push_metrics", Need{Name: pushSecret, Servers: f.PushMetrics, IsOptional: true})
 	}
 
 	if len(d.problems) > 0 {

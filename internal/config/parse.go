@@ -102,7 +102,7 @@ func (c checker) checkHTTP() {
 
 	links := c.f.Links
 	for path, link := range map[string]string{
-		"http.url": h.URL, "http.public_url": h.PublicURL,
+		"http.url": h.URL, "http.public_url": h.PublicURL, "push_metrics": c.f.PushMetrics,
 		"links.runbook": links.Runbook, "links.grafana": links.Grafana, "links.trace": links.Trace,
 	} {
 		if link != "" {

@@ -68,6 +68,7 @@ const DeadManSecret = "dead-man"
 const (
 	tokenSecret   = "api-token"
 	historySecret = "history"
+	pushSecret    = "push-metrics"
 )
 
 // The further secrets of an account, route or destination have its name and one of these.
@@ -95,6 +96,9 @@ func accountSecret(name string, a *Account, region string) string {
 // checkSecretNames checks that no two things share a secret, and that host_secrets names only secrets.
 func (c checker) checkSecretNames() {
 	owners := map[string]string{tokenSecret: "the API", DeadManSecret: "dead_man", historySecret: "the history"}
+	if c.f.PushMetrics != "" {
+		owners[pushSecret] = "push_metrics"
+	}
 	for region := range c.f.Regions {
 		owners[DeadManSecret+"."+region] = "dead_man"
 	}

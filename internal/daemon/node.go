@@ -128,6 +128,11 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 		}
 	}
 
+	if n := a.plan.node; n.PushURL != "" {
+		push := telemetry.Push{URL: n.PushURL, Login: n.PushLogin, Instance: n.Name, Every: a.Node.Timing.Interval / 4, Log: a.log}
+		a.background = append(a.background, func(ctx context.Context) { a.Node.Metrics.RunPush(ctx, push) })
+	}
+
 	a.Node.HandleHealth(a.mux)
 	a.mux.HandleFunc("GET "+RegionsPath, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")

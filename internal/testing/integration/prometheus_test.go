@@ -27,18 +27,24 @@ type prometheus struct{ api client }
 const prometheusAddress = "127.0.0.1:9090"
 
 // startPrometheus scrapes a cluster with the shipped configuration and rules, on a faster clock.
-// The targets get labels that collide with ours, as they do from service discovery.
 func startPrometheus(t *testing.T, c *cluster) prometheus {
+	t.Helper()
+	putFile(t, c.path("scrape.yml"), "global: {evaluation_interval: 1s}\n"+scrapeConfig(t, c))
+	putFile(t, c.path("alerts.yml"), regexp.MustCompile(`for: \w+`).ReplaceAllString(readShipped(t, "alerts.yml"), "for: 1s"))
+	c.startDaemon("prometheus", c.command(center, "prometheus", "--config.file", c.path("scrape.yml"), "--storage.tsdb.path", c.path("tsdb"), "--web.listen-address", prometheusAddress))
+	return prometheus{c.client(center)}
+}
+
+// scrapeConfig returns scrape.yml for a cluster's coordinators. The targets get labels that collide
+// with ours, as they do from service discovery.
+func scrapeConfig(t *testing.T, c *cluster) string {
 	t.Helper()
 	var targets []string
 	for _, name := range c.coordinators() {
 		targets = append(targets, fmt.Sprintf("- {targets: [%q], labels: {instance: %s, service: discovered, region: discovered, node: discovered}}", addressOf(name)+":9310", name))
 	}
 	config := regexp.MustCompile(`- targets: .*`).ReplaceAllString(readShipped(t, "scrape.yml"), strings.Join(targets, "\n      "))
-	putFile(t, c.path("scrape.yml"), "global: {evaluation_interval: 1s}\n"+strings.ReplaceAll(config, "15s", "1s"))
-	putFile(t, c.path("alerts.yml"), regexp.MustCompile(`for: \w+`).ReplaceAllString(readShipped(t, "alerts.yml"), "for: 1s"))
-	c.startDaemon("prometheus", c.command(center, "prometheus", "--config.file", c.path("scrape.yml"), "--storage.tsdb.path", c.path("tsdb"), "--web.listen-address", prometheusAddress))
-	return prometheus{c.client(center)}
+	return strings.ReplaceAll(config, "15s", "1s")
 }
 
 func readShipped(t *testing.T, name string) string {
