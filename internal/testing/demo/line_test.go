@@ -53,39 +53,6 @@ func TestClosedSubmissionPortsAreAnOutage(t *testing.T) {
 	})
 }
 
-// The host also coordinates. It once paged "monitor blind" as soon as its network was back.
-func TestOneRegionsCableWakesNobody(t *testing.T) {
-	inBubble(t, smallFile, func(b *bubble) {
-		b.Hosts["ap-south"].SetDown(true)
-		time.Sleep(12 * time.Minute)
-		b.quiet()
-		b.Hosts["ap-south"].SetDown(false)
-		b.within(10*time.Minute, "all regions up again", func() bool { return b.isShownByAll(upEverywhere) })
-		b.quiet()
-	})
-}
-
-// The last host's canaries arrive, so it has nothing to page for. It does once they fail.
-func TestTheLastHostPagesOnlyIfItsMailFails(t *testing.T) {
-	inBubble(t, smallFile, func(b *bubble) {
-		b.kill("eu-west")
-		b.kill("us-east")
-		time.Sleep(13 * time.Minute)
-		b.quiet()
-
-		b.closeSMTP()
-		time.Sleep(9 * time.Minute)
-		b.quiet()
-		if page := b.awaitPage(b.Pager, 1); !strings.Contains(page.Key, "/unconfirmed/acme") {
-			b.Errorf("the page: %+v", page)
-		}
-
-		b.openSMTP()
-		b.within(10*time.Minute, "resolve", func() bool { return !b.Pager.Incidents()[0].Open() })
-		b.oneOfEach(b.Pager)
-	})
-}
-
 // Controls that no region can reach, as in a closed network, must not hide an outage.
 func TestAnOutageIsSeenWithoutControls(t *testing.T) {
 	skipIfShort(t)

@@ -91,6 +91,11 @@ func TestAStolenCoordinatorKeySilencesNobodyUnseen(t *testing.T) {
 		b.within(time.Minute, "people are told of the silence", func() bool { return b.Room.has(`"root", through ap-south`) })
 		b.closeSMTP()
 		b.within(3*time.Minute, "outage", b.state(api.Down))
+		time.Sleep(3 * time.Minute)
+		if pages := b.Pager.Incidents(); len(pages) != 2 {
+			b.Errorf("a page during the silence: %+v", pages)
+		}
+
 		if _, err := b.coordinator("us-east").AddRemark(api.Remark{Kind: api.End, Of: "week", Author: "ann"}); err != nil {
 			b.Error(err)
 		}
