@@ -159,7 +159,7 @@ func (d *decider) deriveState(now time.Time, m *incident.Machine, service string
 	case verdict.Blind:
 		// After a start, the regions need a while to form an opinion.
 		hadTime := v.Abstain > 0 || now.Sub(d.settled) > d.Node.Timing.Blind
-		if hadTime && !v.HasArrivals(2*d.Node.Timing.Interval) {
+		if hadTime && !m.HasStandingResult(v) {
 			return api.Blind
 		}
 	}

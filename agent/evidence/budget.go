@@ -1,6 +1,7 @@
 package evidence
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -48,6 +49,10 @@ const (
 	surgeWindow  = 5 * time.Minute // or five intervals, if that is less
 	manyCanaries = 100
 
+	// turnCanaries is what usual domains send in a window if they take turns. Those with fewer routes, or with
+	// a daily limit, need as many further canaries to confirm a failure.
+	turnCanaries = roster.DomainsAtOnce * 5 * 5
+
 	surgeBurst  = 0.25 // of the scheduled canaries in a window: at once
 	surgeRefill = 0.2  // the same: during the window
 )
@@ -60,13 +65,34 @@ func assignBudgets(now time.Time, t roster.Timing, lanes []*lane) {
 		scheduled += float64(window) / float64(l.timing.Interval)
 	}
 
+	if slices.ContainsFunc(lanes, func(l *lane) bool { return l.takesTurns }) {
+		scheduled = max(scheduled, turnCanaries)
+	}
+
 	var surge *bucket
 	if scheduled >= manyCanaries {
 		surge = newBucket(now, surgeBurst*scheduled, time.Duration(float64(window)/(surgeRefill*scheduled)))
 	}
 	for _, l := range lanes {
-		l.tokens = *newBucket(now, roster.ConfirmBurst, t.ConfirmEvery())
+		l.tokens = *newBucket(now, roster.ConfirmBurst, l.timing.ConfirmEvery())
 		l.surge = surge
+	}
+}
+
+// assignReserves gives each route with a daily limit its reserve. Routes that take turns share that of
+// their account: each has too little to confirm a failure, and few of them do so at a time.
+func assignReserves(lanes []*lane) {
+	shared := map[string]*reserve{}
+	for _, l := range lanes {
+		if l.pace.Reserve == 0 {
+			continue
+		}
+
+		l.reserve = cmp.Or(shared[l.pace.Account], &reserve{})
+		l.reserve.size += l.pace.Reserve
+		if l.takesTurns {
+			shared[l.pace.Account] = l.reserve
+		}
 	}
 }
 

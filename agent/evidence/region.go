@@ -1,6 +1,7 @@
 package evidence
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -51,6 +52,7 @@ func NewRegion(now time.Time, ro *roster.Roster, name string, routes []RouteName
 	}
 	g.poolRoutes()
 	g.groupServices()
+	assignReserves(g.lanes)
 	g.planSchedules(now)
 	return g
 }
@@ -63,21 +65,17 @@ func (g *Region) addLane(now time.Time, name RouteName) {
 	s := g.services[index]
 
 	t := g.timing
-	pace, isLimited := s.Paces[name.Route]
-	if isLimited {
-		t.Interval = pace.Interval
-	}
+	pace := s.Paces[name.Route]
+	t.Interval = cmp.Or(pace.Interval, t.Interval)
 
 	memory := now.Add(-max(2*t.Deadline, 10*t.Interval))
 	r := NewRoute(name.Route, t, len(g.roster.VotingRegions(s.Name)), memory)
 	r.warmup = 2 * g.timing.Interval
+	r.takesTurns = pace.Turns
 	r.MarkUnscanned(now)
 	s.Routes = append(s.Routes, r)
 
-	l := &lane{Route: r, number: len(g.lanes), service: s, replayed: memory, isNew: true}
-	if isLimited {
-		l.reserve = &reserve{size: pace.Reserve}
-	}
+	l := &lane{Route: r, number: len(g.lanes), service: s, pace: pace, replayed: memory, isNew: true}
 	g.lanes = append(g.lanes, l)
 }
 

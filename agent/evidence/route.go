@@ -57,13 +57,14 @@ const never = time.Duration(math.MinInt64 / 2)
 // Route is one region's evidence about one route. The now passed to its methods
 // must not go back.
 type Route struct {
-	name      string
-	timing    roster.Timing
-	warmup    time.Duration // see IsStarting; a daily limit does not lengthen it
-	threshold float64       // evidence for a down vote, in nats
-	pool      []*Route      // see Pool
-	epoch     time.Time
-	baseline  *baseline
+	name       string
+	timing     roster.Timing
+	warmup     time.Duration // see IsStarting; a daily limit does not lengthen it
+	threshold  float64       // evidence for a down vote, in nats
+	pool       []*Route      // see Pool
+	takesTurns bool          // see turns.go
+	epoch      time.Time
+	baseline   *baseline
 
 	history []*canary      // in sending order
 	base    [signals]cusum // evidence of evicted canaries, and of mailbox scans

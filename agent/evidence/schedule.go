@@ -30,6 +30,7 @@ type lane struct {
 	*Route
 	number   int
 	service  *watched
+	pace     roster.Pace
 	replayed time.Time // when the newest replayed outcome was known
 
 	vote vote.Vote // after Local.FilterVote, at the last Step
@@ -82,7 +83,11 @@ func (g *Region) planSchedules(now time.Time) {
 			regions := g.roster.VotingRegions(l.service.Name)
 			own := slices.IndexFunc(regions, func(r roster.Region) bool { return r.Name == g.name })
 			alike := slices.DeleteFunc(slices.Clone(lanes), func(other *lane) bool { return other.timing.Interval != l.timing.Interval })
-			l.phase = hashFraction(provider) + phase(max(own, 0), max(len(regions), 1), slices.Index(alike, l), len(alike))
+			spread := phase
+			if l.takesTurns {
+				spread = turnPhase
+			}
+			l.phase = hashFraction(provider) + spread(max(own, 0), max(len(regions), 1), slices.Index(alike, l), len(alike))
 		}
 	}
 }
@@ -90,6 +95,13 @@ func (g *Region) planSchedules(now time.Time) {
 // phase returns where in the interval a region sends on a route, in [0, 1).
 func phase(region, regions, route, routes int) float64 {
 	return (float64(region) + float64(route)/float64(routes)) / float64(regions)
+}
+
+// turnPhase is phase for routes that take turns. Each region sends evenly throughout the interval,
+// and the regions are at different domains.
+func turnPhase(region, regions, route, routes int) float64 {
+	lead := region * routes / regions
+	return (float64(route+lead) + float64(region)/float64(regions)) / float64(routes)
 }
 
 func hashFraction(s string) float64 {
@@ -180,7 +192,7 @@ const startTogether = 6
 // with many routes, the schedule is soon enough.
 func (g *Region) planStart(now time.Time, l *lane) {
 	l.isNew = false
-	if !l.IsStarting(now) || l.surge != nil && l.timing.Interval == g.timing.Interval {
+	if !l.IsStarting(now) || l.takesTurns || l.surge != nil && l.timing.Interval == g.timing.Interval {
 		return
 	}
 

@@ -27,6 +27,8 @@ func (r *Route) Vote(now time.Time) vote.Vote {
 		v.Routes = []string{r.name}
 	case r.IsStarting(now):
 		v = vote.Vote{Reason: vote.Starting, Weight: v.Weight, Since: cmp.Or(r.wallTime(now, r.started), now).Add(r.warmup)}
+	case r.takesTurns && r.arrivals == 0 && !found && n-r.started < r.timing.Interval+r.timing.Deadline:
+		v = vote.Vote{Reason: vote.Starting, Since: r.wallTime(now, r.started).Add(r.timing.Interval)}
 	case r.unscanned || n-r.arrived > 2*r.timing.Interval+r.timing.Deadline:
 		v = vote.Vote{Reason: vote.NoData, Weight: v.Weight}
 	case found && v.Weight >= r.threshold/2: // suspect
@@ -142,9 +144,10 @@ func isConnecting(s probes.Stage) bool {
 }
 
 // IsStarting reports whether the route is too new to vote. It can vote once two
-// canaries have arrived, or else after two intervals.
+// canaries have arrived, or one if it takes turns, or else after two intervals.
 func (r *Route) IsStarting(now time.Time) bool {
-	return r.arrivals < 2 && (r.started == never || r.offset(now)-r.started < r.warmup)
+	isProven := r.arrivals >= 2 || r.takesTurns && r.arrivals == 1
+	return !isProven && (r.started == never || r.offset(now)-r.started < r.warmup)
 }
 
 // IsAlarmed reports whether the route has had enough evidence to vote down, and

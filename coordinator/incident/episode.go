@@ -129,7 +129,7 @@ func (m *Machine) IsBlind(service string) bool {
 	if v.IsAlone() || v.N == 1 && v.Ballots[0].Vote.Reason == vote.ControlFails {
 		return false
 	}
-	return v.IsBlind() && !v.HasArrivals(2*m.timing.Interval) || v.CanOpenIncident() && !m.IsOpen()
+	return v.IsBlind() && !m.HasStandingResult(v) || v.CanOpenIncident() && !m.IsOpen()
 }
 
 // IsUnconfirmed reports whether no quorum of regions is heard, and the service fails in one whose
@@ -141,7 +141,7 @@ func (m *Machine) IsUnconfirmed(service string) bool {
 	}
 	x := m.findMember(service)
 	hasPaged := x != nil && x.Page > 0
-	return v.IsAlone() && slices.ContainsFunc(v.Ballots, fails) && !v.HasArrivals(2*m.timing.Interval) && !hasPaged
+	return v.IsAlone() && slices.ContainsFunc(v.Ballots, fails) && !m.HasStandingResult(v) && !hasPaged
 }
 
 // HasBlindAlert reports whether an open incident of level blind has hit the service.

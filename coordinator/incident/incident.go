@@ -12,6 +12,7 @@
 //	blame.go    follows and words the parties at fault
 //	record.go   the proof that nodes gossip, and what a coordinator learns from it
 //	episode.go  trouble without a quorum: regional, our own account, a blind monitor; a route, a change
+//	turns.go    domains that take turns: what holds for those that were not tried
 //	text.go     the wording
 package incident
 

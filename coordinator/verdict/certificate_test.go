@@ -393,7 +393,7 @@ func TestCloseWithoutTheDead(t *testing.T) {
 // TestCertificateOfTheLargestRoster fits beside another into one message, and is about one service.
 func TestCertificateOfTheLargestRoster(t *testing.T) {
 	var services, regions []string
-	for i := range roster.MaxServices {
+	for i := range roster.ServiceLimit(roster.MaxRegions) {
 		services = append(services, fmt.Sprint("s", i))
 	}
 	for i := range roster.MaxRegions {

@@ -78,12 +78,29 @@ func (c checker) planPaces() {
 			continue
 		}
 
-		pace, isLimited := roster.PlanPace(c.f.Timing, s.share())
 		for _, r := range s.routes {
-			if isLimited && r.Pace.Interval == 0 { // regions may have logins with different shares
-				r.Pace = pace
+			if r.Pace.Reserve == 0 { // regions may have logins with different shares
+				c.f.limitPace(r, s.share())
 			}
 		}
+	}
+}
+
+// limitPace keeps a route within its share of a daily limit.
+func (f *File) limitPace(r *Route, share int) {
+	t := f.Timing
+	t.Interval = r.unlimited
+	pace, isLimited := roster.PlanPace(t, share)
+	if r.Pace.Turns && !isLimited { // it leaves its turns while its mail fails
+		pace = roster.Pace{Interval: t.Interval, Reserve: share - roster.PerDay(t.Interval)}
+	} else if !isLimited {
+		return
+	}
+
+	r.Pace.Interval = pace.Interval
+	r.Pace.Reserve = pace.Reserve
+	if r.Pace.Turns {
+		r.Pace.Account = r.From
 	}
 }
 
@@ -118,7 +135,7 @@ func (c checker) warnAboutLimits() {
 		switch {
 		case warned[s.account] || c.has(at+".daily_limit") || s.routes[0].MX != "":
 			continue
-		case interval > max(c.f.Timing.Interval, notableInterval):
+		case interval > max(s.routes[0].unlimited, notableInterval):
 			c.warnf(at, "%s may send %d messages a day, which slows its routes to one canary in %s. If your plan allows more, set daily_limit",
 				s.login, s.limit, formatDuration(interval))
 		case known.Name != "" && len(known.Limits) == 0:
@@ -134,10 +151,12 @@ func (f *File) describeVolume(s *sender) string {
 	for _, r := range s.routes {
 		scheduled := roster.PerDay(f.IntervalOf(r))
 		usual += scheduled
-		if r.Pace.Interval > 0 {
+		if r.Pace.Reserve > 0 {
 			most += scheduled + r.Pace.Reserve
 		} else {
-			most += f.Timing.MostPerDay()
+			t := f.Timing
+			t.Interval = f.IntervalOf(r)
+			most += t.MostPerDay()
 		}
 	}
 

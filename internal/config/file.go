@@ -43,7 +43,8 @@ type File struct {
 	// Required.
 	Accounts map[string]*Account `yaml:"accounts"`
 
-	// Domains are the mail domains to watch, by their name in the DNS. Required without routes.
+	// Domains are the mail domains to watch, by their name in the DNS. A monitor of up to five regions
+	// watches at most 100 with outside accounts. Required without routes.
 	Domains map[string]*Domain `yaml:"domains,omitempty"`
 
 	// Routes are further paths from one account to another: through a relay, direct to the MX,
@@ -66,7 +67,7 @@ type File struct {
 	Regions map[string]*Region `yaml:"regions,omitempty"`
 
 	// Interval is the time between the canaries of a route in each region, at least 1s.
-	// The routes of an account with a daily limit may be slower. Default: 1m.
+	// Domains that take turns, and the routes of an account with a daily limit, may be slower. Default: 1m.
 	Interval time.Duration `yaml:"interval,omitempty"`
 
 	// Deadline is how long mail may take before it counts as lost, at least 10s. With a shorter
@@ -305,6 +306,11 @@ type Domain struct {
 	// hold {tag}, like a route's recipient. Default: the account's address.
 	Address string `yaml:"address,omitempty"`
 
+	// Interval is the time between its canaries in each region, at least 1s. With it the domain takes no
+	// turns. Default: the file's. More than 10 domains of a gateway or mailbox provider take turns, so that
+	// each of 100 has ten times the file's interval.
+	Interval time.Duration `yaml:"interval,omitempty"`
+
 	Audience `yaml:",inline"`
 }
 
@@ -381,9 +387,10 @@ type Route struct {
 	Service string `yaml:"-"`
 
 	IsWitness bool        `yaml:"-"` // it is a domain's bypass
-	Pace      roster.Pace `yaml:"-"` // zero unless a daily limit holds it back
+	Pace      roster.Pace `yaml:"-"` // zero if it has the file's interval and no daily limit
 
-	path string // where its problems are shown
+	path      string        // where its problems are shown
+	unlimited time.Duration // its interval without a daily limit
 }
 
 // Region is one host of the monitor.

@@ -242,11 +242,15 @@ func (c checker) checkSettings() {
 	if f.DeadMan != nil {
 		c.checkAllowList("dead_man", f.DeadMan.Allow)
 	}
-	if c.has("interval") && f.Interval < roster.MinInterval {
-		c.errorf("interval", "want at least %v: faster canaries would flood the provider", roster.MinInterval)
-	}
+	c.checkInterval("interval", f.Interval)
 	if c.has("deadline") && f.Deadline < roster.MinDeadline {
 		c.errorf("deadline", "want at least %v", roster.MinDeadline)
+	}
+}
+
+func (c checker) checkInterval(at string, interval time.Duration) {
+	if c.has(at) && interval < roster.MinInterval {
+		c.errorf(at, "want at least %v: faster canaries would flood the provider", roster.MinInterval)
 	}
 }
 
@@ -259,6 +263,7 @@ func (f *File) DefaultName() string {
 func (c checker) checkTiming() {
 	usual := roster.DefaultTiming()
 	c.f.Timing = roster.DeriveTiming(cmp.Or(c.f.Interval, usual.Interval), cmp.Or(c.f.Deadline, usual.Deadline))
+	c.planTurns()
 	c.planPaces()
 }
 

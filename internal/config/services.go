@@ -36,8 +36,10 @@ func (c checker) expandServices() {
 		c.expandRoute(name, f.Routes[name])
 	}
 
-	if len(f.Services) > roster.MaxServices {
-		c.errorf("domains", "these make %d services, but a monitor can watch %d: move some to a second monitor", len(f.Services), roster.MaxServices)
+	regions := len(f.Voters(&Service{}))
+	if limit := roster.ServiceLimit(regions); len(f.Services) > limit {
+		c.errorf("domains", "these make %d services, but a monitor of %s can watch %d, or %d domains with outside accounts: move some to a second monitor",
+			len(f.Services), plural(regions, "region"), limit, limit/3)
 	}
 	c.checkDistinctNames()
 }
@@ -65,6 +67,7 @@ func (c checker) expandDomain(name string, d *Domain) {
 	if d.Gateway != "" {
 		c.checkName(at+".gateway", d.Gateway)
 	}
+	c.checkInterval(at+".interval", d.Interval)
 	c.checkAudience(at, &d.Audience)
 	c.checkOutside(at+".outside", name, d)
 

@@ -8,10 +8,28 @@ import (
 // Day is the period of a daily limit. Providers count the last 24 hours, not the calendar day.
 const Day = 24 * time.Hour
 
-// Pace is how much each region may send on a route whose account has a daily limit.
+// Pace is how much each region may send on a route.
 type Pace struct {
 	Interval time.Duration `json:"interval"` // between its scheduled canaries
-	Reserve  int           `json:"reserve"`  // further canaries in any Day
+	Reserve  int           `json:"reserve"`  // further canaries in any Day; 0: its account has no daily limit
+
+	// Turns is set if its domain takes turns with others. Such routes add up the reserves of their Account.
+	Turns   bool   `json:"turns,omitempty"`
+	Account string `json:"account,omitempty"`
+}
+
+// DomainsAtOnce is how many domains of a gateway or mailbox provider are tried in each Timing.Interval.
+// If it has more, they take turns.
+const DomainsAtOnce = 10
+
+// TakesTurns reports whether the service's domain takes turns with others.
+func (s Service) TakesTurns() bool {
+	for _, p := range s.Paces {
+		if p.Turns {
+			return true
+		}
+	}
+	return false
 }
 
 // MinShare is the smallest share of a daily limit with which a route can run.
@@ -48,7 +66,8 @@ func (t Timing) MostPerDay() int {
 	return OpenSpeedup*PerDay(t.Interval) + ConfirmBurst + PerDay(t.ConfirmEvery())
 }
 
-// IntervalOf returns the interval of the services' slowest route.
+// IntervalOf returns the interval of the services' slowest route, and at least Timing.Interval. For a
+// domain that takes turns, that is the time between its turns in each region.
 func (r *Roster) IntervalOf(services ...string) time.Duration {
 	interval := cmp.Or(r.Timing.Interval, DefaultTiming().Interval)
 	for _, name := range services {

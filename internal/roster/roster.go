@@ -19,9 +19,20 @@ import (
 // services and echoes of all nodes, and it must fit into one mesh message.
 const (
 	MaxRegions  = 21
-	MaxServices = 50
-	MaxName     = 64 // characters
+	MaxServices = 300 // 100 domains with outside accounts; see ServiceLimit
+	MaxName     = 64  // characters
 )
+
+// ServiceLimit returns how many services so many regions can watch. A larger quorum leaves less room for each report.
+func ServiceLimit(regions int) int {
+	switch {
+	case regions <= 5:
+		return MaxServices
+	case regions <= 9:
+		return MaxServices / 2
+	}
+	return MaxServices / 6
+}
 
 // nameRule keeps names safe in keys, labels, headers and addresses.
 var nameRule = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$`)
@@ -134,7 +145,8 @@ type Service struct {
 	// service's routes are in the same one, and so are all that it does not list.
 	Credentials map[string]string `json:"credentials,omitempty"`
 
-	// Paces holds the pace of each route that a daily limit holds back. The others have Timing.Interval.
+	// Paces holds the pace of each route that has a daily limit, takes turns, or has an interval of its own.
+	// The others have Timing.Interval.
 	Paces map[string]Pace `json:"paces,omitempty"`
 }
 

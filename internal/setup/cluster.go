@@ -193,11 +193,25 @@ func stageOf(now time.Time, n roster.Node) Stage {
 	return Invited
 }
 
-// findUnproven says on which service an agent does not vote up yet, or returns "".
+// findUnproven says on which service an agent does not vote up yet, or returns "". A domain that waits
+// for its first turn is proven by another domain of its provider.
 func findUnproven(r *roster.Roster, n roster.Node, report wire.Report) string {
+	type flow struct {
+		provider  string
+		direction roster.Direction
+	}
+	works := map[flow]bool{}
 	for i, s := range r.Services {
+		if v, _ := report.FindVote(wire.Delivery, i); s.Path != nil && v.Opinion == vote.Up {
+			works[flow{s.Provider, s.Path.Direction}] = true
+		}
+	}
+
+	for i, s := range r.Services {
+		v, _ := report.FindVote(wire.Delivery, i)
 		watches := n.IsAgent() && (len(s.Regions) == 0 || slices.Contains(s.Regions, n.Region))
-		if v, _ := report.FindVote(wire.Delivery, i); watches && v.Opinion != vote.Up {
+		isVouchedFor := v.Reason == vote.Starting && s.TakesTurns() && works[flow{s.Provider, s.Path.Direction}]
+		if watches && v.Opinion != vote.Up && !isVouchedFor {
 			return fmt.Sprintf("its canaries of %s do not arrive (%s): run `mailquorum check` there", s.Name, cmp.Or(v.Reason.String(), "no data"))
 		}
 	}

@@ -119,10 +119,11 @@ type Vote struct {
 
 // Limits of a report, because certificates carry it whole.
 const (
-	maxRoutes     = 16 // names
-	maxRouteVotes = 4  // on the question Routes
-	maxReplies    = 3
-	maxReply      = 160 // bytes
+	maxRoutes       = 16 // names
+	maxAccountVotes = 50 // on the question Account
+	maxRouteVotes   = 4  // on the question Routes
+	maxReplies      = 3
+	maxReply        = 160 // bytes
 )
 
 // Count tallies canaries by outcome. In a vote, it covers a service's scheduled
@@ -224,12 +225,13 @@ func (r *Report) Seal(cluster, node string, key roster.PrivateKey) []byte {
 
 // trimVotes keeps the votes within the limits of a report.
 func (r *Report) trimVotes() {
-	routeVotes := 0
+	left := map[Question]int{Account: maxAccountVotes, Routes: maxRouteVotes}
 	r.Votes = slices.DeleteFunc(r.Votes, func(v Vote) bool {
-		if v.Question == Routes {
-			routeVotes++
+		if v.Question != Account && v.Question != Routes {
+			return false
 		}
-		return v.Question == Routes && routeVotes > maxRouteVotes
+		left[v.Question]--
+		return left[v.Question] < 0
 	})
 
 	room := maxRoutes

@@ -139,11 +139,13 @@ func FuzzParse(f *testing.F) {
 // TestTheLargestCertificateFits: a certificate has whole reports, and two of them travel in one
 // message with an incident's record. So the largest roster must make reports that are small enough.
 func TestTheLargestCertificateFits(t *testing.T) {
-	r := wire.Worst(roster.MaxRegions, roster.MaxServices)
-	n := len(r.Seal(strings.Repeat("c", 32), strings.Repeat("n", 32), wiretest.Key("n")))
-	if all := roster.QuorumSize(roster.MaxRegions) * n; all > wire.MaxCertificate {
-		t.Errorf("a report of %d bytes makes a certificate of %d, and %d fit", n, all, wire.MaxCertificate)
-	} else {
-		t.Logf("a report of %d bytes, a certificate of %d", n, all)
+	for regions := 1; regions <= roster.MaxRegions; regions++ {
+		r := wire.Worst(roster.MaxRegions, roster.ServiceLimit(regions))
+		n := len(r.Seal(strings.Repeat("c", 32), strings.Repeat("n", 32), wiretest.Key("n")))
+		if all := roster.QuorumSize(regions) * n; all > wire.MaxCertificate {
+			t.Errorf("%d regions: a report of %d bytes makes a certificate of %d, and %d fit", regions, n, all, wire.MaxCertificate)
+		} else {
+			t.Logf("%d regions: a report of %d bytes, a certificate of %d", regions, n, all)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -52,6 +53,11 @@ func (h *Host) WriteConfig(text string) error {
 	}
 	for name, value := range secrets {
 		if err := h.WriteSecret(config.SecretsDir, name, secret.New(value)); err != nil {
+			return err
+		}
+	}
+	for i := 1; i <= MaxCustomers && strings.Contains(text, CustomerDomain(i)); i++ {
+		if err := h.WriteSecret(config.SecretsDir, Customer(i), secret.New(Password)); err != nil {
 			return err
 		}
 	}

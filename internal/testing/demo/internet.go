@@ -105,10 +105,14 @@ var gatewayHosts = []string{"mx1.gateway.test", "mx2.gateway.test"}
 
 // healthyMX returns the MX records of all domains.
 func healthyMX() map[string][]string {
-	return map[string][]string{
+	records := map[string][]string{
 		Domain: gatewayHosts, SecondDomain: gatewayHosts, gatewayDomain: gatewayHosts, TenantDomain: {tenantHost},
 		"outside-1.test": {"mail.outside-1.test"}, "outside-2.test": {"mail.outside-2.test"},
 	}
+	for _, domain := range customerDomains() {
+		records[domain] = gatewayHosts
+	}
+	return records
 }
 
 // StartInternet starts all servers on a new network. Each delays healthy mail by transit. Close ends them.
@@ -128,10 +132,11 @@ func StartInternet(transit time.Duration) (*Internet, error) {
 	}
 	n.Outside1 = start("mail.outside-1.test", mailtest.Relay{}, "outside-1.test")
 	n.Outside2 = start("mail.outside-2.test", mailtest.Relay{}, "outside-2.test")
-	n.Tenant = start(tenantHost, mailtest.Relay{SmartHost: gatewayDomain}, Domain, SecondDomain, TenantDomain)
+	domains := append([]string{Domain, SecondDomain, TenantDomain}, customerDomains()...)
+	n.Tenant = start(tenantHost, mailtest.Relay{SmartHost: gatewayDomain}, domains...)
 	for i, host := range gatewayHosts {
 		relay := mailtest.Relay{Backend: tenantHost, Clients: []string{network.IP(tenantHost).String()}}
-		n.Gateway[i] = start(host, relay, Domain, SecondDomain, TenantDomain)
+		n.Gateway[i] = start(host, relay, domains...)
 	}
 
 	if err := errors.Join(errs...); err != nil {
@@ -148,6 +153,9 @@ func (n *Internet) startServer(host string, relay mailtest.Relay, domains []stri
 		cfg.SMTPS = host + ":465"
 		cfg.IMAPS = host + ":993"
 		cfg.Users = []mailtest.User{{Name: "canary", Password: Password}, {Name: "spare", Password: Password}}
+	}
+	for i := 1; i <= MaxCustomers && host == tenantHost; i++ {
+		cfg.Users = append(cfg.Users, mailtest.User{Name: Customer(i), Password: Password})
 	}
 
 	p, err := mailtest.StartProvider(cfg)

@@ -3,6 +3,7 @@
 // plays an outage in real time. The tests run whole clusters in virtual time.
 //
 //	internet.go  the mail systems of a tenant, its gateway and two outside providers, with their faults
+//	customers.go the tenant's further domains, and a file that watches them
 //	world.go     the file, and the servers of destinations and controls
 //	host.go      a host with its directories and its daemon
 //	story.go     the demo's story, which play.go runs

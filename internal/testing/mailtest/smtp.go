@@ -127,7 +127,7 @@ func (s *smtpSession) findRecipient(to string) (r recipient, err error) {
 		return r, errSenderDomain
 	}
 
-	r = recipient{address: to, selectors: []string{s.remoteIP()}}
+	r = recipient{address: to, selectors: []string{s.remoteIP(), to}}
 	switch {
 	case !p.isOwnAddress(to) && (relay == nil || !isTrusted):
 		return r, errRelay
