@@ -25,13 +25,14 @@ type notifier struct {
 	pipeline   *notify.Pipeline
 	checkAlert alertCheck
 	traces     *failedTraces
+	drillAdded chan struct{} // wakes runDrills
 }
 
 // alertCheck decides whether an action on one of an incident's alerts is still true.
 type alertCheck func(in api.Incident, action store.Action, alert api.AlertID) notify.Need
 
 func newNotifier(cfg *Config, check alertCheck, traces *failedTraces) (nf *notifier, err error) {
-	nf = &notifier{Config: cfg, checkAlert: check, traces: traces}
+	nf = &notifier{Config: cfg, checkAlert: check, traces: traces, drillAdded: make(chan struct{}, 1)}
 	nf.pipeline, err = notify.New(notify.Config{
 		Self: cfg.Node.Name, Roster: cfg.Node.Roster, Store: cfg.Store, Routes: cfg.Pages, Log: cfg.Node.Log,
 		Needed: nf.checkNeeded,
@@ -203,7 +204,9 @@ func (c *Config) runbookHint(class string) string {
 
 func (nf *notifier) buildLinks(e notify.Event, onset time.Time, trace string) (out []notify.Link) {
 	add := func(kind, text, href string) { out = append(out, notify.Link{Href: href, Text: text, Kind: kind}) }
-	if nf.URL != "" {
+	if e.Incident == "" {
+		out = notify.StatusLinks(nf.URL, "")
+	} else if nf.URL != "" {
 		add("status", "Incident, with its votes and timeline", nf.URL+"/incidents/"+e.Incident)
 	}
 	if href := nf.runbookURL(e.Class); href != "" {
@@ -227,7 +230,7 @@ func (nf *notifier) buildLinks(e notify.Event, onset time.Time, trace string) (o
 // checkNeeded answers the pipeline's third stage. A silence holds a trigger back, so an
 // incident that outlasts the silence pages at its end.
 func (nf *notifier) checkNeeded(e notify.Event) notify.Need {
-	if e.Class == notify.Silence || health.IsKind(e.Alert.Subject.Kind()) {
+	if kind := e.Alert.Subject.Kind(); e.Class == notify.Silence || kind == api.SubjectTest || health.IsKind(kind) {
 		return notify.Send // its resolve supersedes its trigger
 	}
 	if e.Action == store.Resolve && e.Incident == "" {
@@ -328,7 +331,7 @@ func (nf *notifier) resolveRemovedWindows(now time.Time) {
 	}
 }
 
-// resolveAnnouncement does nothing for a silence that was never announced.
+// resolveAnnouncement does nothing for a silence or drill that was never announced.
 func (nf *notifier) resolveAnnouncement(now time.Time, e notify.Event) {
 	if _, announced := nf.Store.FindJob(store.JobID{Alert: e.Alert, Action: store.Trigger}); announced {
 		nf.addJobs(notify.ResolveJobs(now, nf.Node.Timing.Rank, e)...)

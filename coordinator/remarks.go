@@ -129,6 +129,7 @@ func (rs *remarks) publishRemark(r api.Remark) error {
 	rs.Node.Log.Info("remark added", "kind", r.Kind, "author", r.Author, "incident", r.Incident, "service", r.Service, "until", r.Until)
 	gossipSigned(rs.Node, signed.Raw)
 	rs.notifier.announceSilences(now)
+	signal(rs.notifier.drillAdded)
 	return err
 }
 
@@ -149,7 +150,7 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 		if r.Incident == "" || r.At.IsZero() || r.Kind == api.Note && r.Text == "" {
 			return nil, errors.New("want an incident, and a text for a note")
 		}
-	case api.Maintenance, api.Silence:
+	case api.Maintenance, api.Silence, api.Drill:
 		for _, service := range r.ListServices() {
 			if _, known := rs.Node.Roster.Service(service); !known {
 				return nil, fmt.Errorf("the roster has no service %q", service)
@@ -158,12 +159,15 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 		if !r.From.Before(r.Until) || r.Until.Sub(r.From) > maxSilenceLength {
 			return nil, errors.New("want an end after the start, and at most 7 days between them")
 		}
+		if r.Kind == api.Drill && (r.ListServices() == nil || r.Until.Sub(r.Made) > maxDrillLength) {
+			return nil, errors.New("a drill needs services, and lasts at most an hour")
+		}
 	case api.End:
 		if r.Of == "" {
 			return nil, errors.New("want the ID of the silence or maintenance to end")
 		}
 	default:
-		return nil, fmt.Errorf("kind %q: want acknowledged, answered, note, maintenance, silence or end", r.Kind)
+		return nil, fmt.Errorf("kind %q: want acknowledged, answered, note, maintenance, silence, end or drill", r.Kind)
 	}
 	return json.Marshal(r)
 }
@@ -217,6 +221,7 @@ func (rs *remarks) receiveRemark(e wire.Envelope, raw []byte) (forward bool) {
 	rs.Store.Note(store.Change{Remark: &r})
 	if !r.Until.IsZero() || r.Kind == api.End {
 		rs.notifier.announceSilences(now)
+		signal(rs.notifier.drillAdded)
 	}
 	return true
 }

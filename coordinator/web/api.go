@@ -60,6 +60,9 @@ func (s *server) apiEndpoints() []endpoint {
 	}, {
 		method: "POST", path: "/api/v1/remarks", body: api.Remark{}, answer: api.Remark{}, handle: s.postRemark,
 		about: "Add a remark at all coordinators; needs the token, or a login, which then names the author",
+	}, {
+		method: "GET", path: "/api/v1/drills/{id}", answer: []api.DrillResult{}, handle: s.getDrill,
+		about: "What became of the pages of a remark of kind drill",
 	}}
 	if s.Reports == nil {
 		return out
@@ -153,6 +156,17 @@ func (s *server) postRemark(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return writeJSON(w, r, remark)
+}
+
+func (s *server) getDrill(w http.ResponseWriter, r *http.Request) error {
+	if s.Write.Drill == nil {
+		return api.ErrNotFound
+	}
+	results, err := s.Write.Drill(r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, r, results)
 }
 
 // limitConcurrency makes a request wait for a slot, because it reads much of the history.

@@ -22,7 +22,10 @@ var update = flag.Bool("update", false, "write openapi.json")
 
 // whole is a handler with every feature enabled.
 func whole() (Source, Options) {
-	return outage(), Options{Reports: shelf{"delivery/acme/3"}}
+	drill := func(string) ([]api.DrillResult, error) {
+		return []api.DrillResult{{Coordinator: "eu", Destination: "pager", Trigger: api.Accepted, Resolve: api.NotTried}}, nil
+	}
+	return outage(), Options{Reports: shelf{"delivery/acme/3"}, Write: Write{Drill: drill}}
 }
 
 // describe makes the OpenAPI document out of the endpoints and their types.

@@ -63,7 +63,8 @@ type ServiceInfo struct {
 // Write lets holders of the token add remarks, and people who are logged in: see WithUser.
 type Write struct {
 	Token  secret.Secret
-	Remark func(api.Remark) (api.Remark, error) // returns api.ErrInvalid, api.ErrNotFound or a disk error
+	Remark func(api.Remark) (api.Remark, error)       // returns api.ErrInvalid, api.ErrNotFound or a disk error
+	Drill  func(id string) ([]api.DrillResult, error) // returns the results of a remark of kind drill, or api.ErrNotFound
 }
 
 // Button is a form that posts to Path.

@@ -9,7 +9,8 @@ import (
 	"mailquorum/internal/wire"
 )
 
-// Subjects of alerts that have no incident. Their second part is the silence's ID, or the node that tests.
+// Subjects of alerts that have no incident. Their second part is the silence's ID, or the node that tests,
+// after the ID of a drill.
 const (
 	SubjectSilence SubjectKind = "silence"
 	SubjectTest    SubjectKind = "test"
@@ -86,3 +87,25 @@ func ParseIncidentID(id string) (s Subject, epoch uint64) {
 	epoch, _ = strconv.ParseUint(path.Base(id), 10, 64)
 	return Subject(path.Dir(id)), epoch
 }
+
+// DrillResult is one entry of GET /api/v1/drills/<ID of the remark>: what became of one coordinator's page
+// at one destination.
+type DrillResult struct {
+	Coordinator string  `json:"coordinator"`
+	Destination string  `json:"destination"`
+	Trigger     Attempt `json:"trigger"`
+	Resolve     Attempt `json:"resolve"`
+}
+
+// IsIncomplete reports whether the destination lacks the page or its resolve.
+func (r DrillResult) IsIncomplete() bool { return r.Trigger != Accepted || r.Resolve != Accepted }
+
+// Attempt says how far a notification has got.
+type Attempt string
+
+// The values of Attempt.
+const (
+	NotTried    Attempt = "not tried" // or that coordinator is not heard
+	NotAccepted Attempt = "not accepted"
+	Accepted    Attempt = "accepted"
+)

@@ -268,7 +268,7 @@ const (
 type Remark struct {
 	ID       string    `json:"id"`   // set by the coordinator
 	Made     time.Time `json:"made"` // set by the coordinator
-	Kind     string    `json:"kind"` // acknowledged, answered, note, maintenance, silence or end
+	Kind     string    `json:"kind"` // acknowledged, answered, note, maintenance, silence, end or drill
 	Author   string    `json:"author"`
 	Text     string    `json:"text,omitempty"`
 	Incident string    `json:"incident,omitempty"` // for acknowledged, answered and note
@@ -341,4 +341,5 @@ const (
 	Maintenance  = "maintenance" // announced by the provider: counted apart
 	Silence      = "silence"
 	End          = "end"
+	Drill        = "drill" // each coordinator pages about the services until its end, as a test
 )

@@ -44,17 +44,17 @@ type client struct {
 func (c *client) addFlags(cmd *cobra.Command, timeout time.Duration) {
 	c.role = "coordinator"
 	cmd.Flags().StringVar(&c.base, "url", "", "`URL` of any coordinator; default: this host's, or http://"+config.DefaultListen)
-	cmd.PreRunE = func(*cobra.Command, []string) error { return c.defaultToOwnNode() }
+	cmd.PreRunE = func(*cobra.Command, []string) error { return c.defaultToOwnNode(setup.DefaultFile()) }
 	durationFlag(cmd, &c.timeout, "timeout", timeout, "how long to wait for its answer")
 }
 
 // defaultToOwnNode takes the address and token from this host's configuration, unless --url is set.
-func (c *client) defaultToOwnNode() error {
+func (c *client) defaultToOwnNode(file string) error {
 	if c.base != "" {
 		return nil
 	}
 
-	h, err := openHost(setup.DefaultFile())
+	h, err := openHost(file)
 	var own *config.Node
 	if err == nil {
 		own, err = h.runningNode()

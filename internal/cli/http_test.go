@@ -111,3 +111,24 @@ func TestAFaultyLoginFileIsRefusedAndStopsNoPaging(t *testing.T) {
 	h.await("status", "by ann")
 	h.want(exitUnreachable, "status"+remote, "connection refused")
 }
+
+func TestADrillFromInit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits for the drill's end in real time")
+	}
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.addToFile(fastTiming)
+	h.start()
+	h.await("status", "eu")
+	h.until("a coordinator that decides", func() bool {
+		response, err := http.Get("http://" + h.listen + "/-/ready")
+		return err == nil && response.Body.Close() == nil && response.StatusCode == http.StatusOK
+	})
+
+	h.want(exitUsage, "page test other.test --url http://"+h.listen, "no domain or route")
+	h.want(exitOK, "page test provider.test --for 10s", "eu    on-call  accepted  accepted")
+	if pages := h.pager.Incidents(); len(pages) != 1 || pages[0].Open() || !strings.HasPrefix(pages[0].Summary, "TEST: Mail of provider.test") {
+		t.Errorf("pages: %+v", pages)
+	}
+}

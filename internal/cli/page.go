@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,13 +29,27 @@ import (
 func newPageTest() *cobra.Command {
 	var file string
 	var duration time.Duration
+	var coordinator remarkClient
 	cmd := &cobra.Command{
-		Use:   "test [DESTINATION...]",
+		Use:   "test [DOMAIN | DESTINATION...]",
 		Short: "Send a test page and resolve it",
-		Long: `Sends a test page to the named destinations, or to all, and resolves it after a
-while. Without names it also pings the dead-man switch. It prints each answer and
-exits 1 if a destination did not accept the page.`,
+		Long: `With a domain or route, this is a drill. Each running coordinator sends the page
+of an outage, marked as a test, to those who are paged for it, and resolves it.
+That wakes them, once for each coordinator. No view or report shows a drill.
+
+Otherwise this host sends a test of low severity to the named destinations, or to
+all, and resolves it. Without names it also pings the dead-man switch.
+
+It prints each answer, and exits 1 if a destination did not accept the page.`,
+		Example: "  mailquorum page test example.com\n  mailquorum page test on-call",
 		RunE: func(cmd *cobra.Command, only []string) error {
+			if coordinator.base != "" {
+				if len(only) != 1 {
+					return usageErrorf("--url is for a drill: want one domain or route")
+				}
+				return runDrill(cmd, &coordinator, only[0], cmp.Or(duration, drillLength))
+			}
+
 			h, err := openHost(file)
 			if err != nil {
 				return err
@@ -43,12 +58,19 @@ exits 1 if a destination did not accept the page.`,
 			if err != nil {
 				return err
 			}
+			if len(only) == 1 && isWatched(n.File, only[0]) {
+				if err := coordinator.defaultToOwnNode(h.File); err != nil {
+					return err
+				}
+				return runDrill(cmd, &coordinator, only[0], cmp.Or(duration, drillLength))
+			}
+
 			all, err := selectDestinations(n, only, mailSubmitter(cmd, h, n))
 			if err != nil {
 				return err
 			}
 
-			t := pageTest{out: cmd.OutOrStdout(), duration: duration, timeout: notify.AttemptLasts(n.File.Timing.Rank), destinations: all, event: testEvent(h, n)}
+			t := pageTest{out: cmd.OutOrStdout(), duration: cmp.Or(duration, 10*time.Second), timeout: notify.AttemptLasts(n.File.Timing.Rank), destinations: all, event: testEvent(h, n)}
 			ok := t.run(cmd.Context())
 			if !n.DeadMan.Empty() && len(only) == 0 {
 				ok = t.ping(cmd.Context(), network.PostConfig(n.DeadMan, n.File.DeadMan.Allow)) && ok
@@ -57,8 +79,15 @@ exits 1 if a destination did not accept the page.`,
 		},
 	}
 	configFlag(cmd, &file)
-	durationFlag(cmd, &duration, "for", 10*time.Second, "how long the page lasts")
+	durationFlag(cmd, &duration, "for", 0, "how long the page lasts; default: 1m in a drill, else 10s")
+	coordinator.addFlags(cmd)
+	cmd.PreRunE = nil // only a drill needs a coordinator that runs
 	return cmd
+}
+
+// isWatched reports whether a name is that of a domain or route. A destination of the same name wins.
+func isWatched(f *config.File, name string) bool {
+	return f.Destinations[name] == nil && (f.Domains[name] != nil || f.Routes[name] != nil)
 }
 
 func testEvent(h thisHost, n *config.Node) notify.Event {
@@ -95,7 +124,7 @@ func selectDestinations(n *config.Node, names []string, submit mail.SubmitFunc) 
 	}
 	for _, name := range names {
 		if n.File.Destinations[name] == nil {
-			return nil, usageErrorf("there is no destination %q: there are %s", name, strings.Join(slices.Sorted(maps.Keys(n.File.Destinations)), ", "))
+			return nil, usageErrorf("there is no destination %q: want one domain or route, or some of %s", name, strings.Join(slices.Sorted(maps.Keys(n.File.Destinations)), ", "))
 		}
 	}
 

@@ -85,7 +85,7 @@ func (p *process) openDatabases(ctx context.Context, a *assembly) (err error) {
 func (p *process) addPages(a *assembly) {
 	n := a.plan.node
 	opt := web.Options{
-		Reports: a.Coordinator, Write: web.Write{Token: n.Token, Remark: a.Coordinator.AddRemark},
+		Reports: a.Coordinator, Write: web.Write{Token: n.Token, Remark: a.Coordinator.AddRemark, Drill: a.Coordinator.DrillResults},
 		Root: rootPath(n), PublicURL: n.File.HTTP.PublicURL, Buttons: p.Hooks.Buttons,
 		Services: map[string]web.ServiceInfo{}, Support: map[string]string{}, Hooks: map[string]http.Handler{},
 	}
