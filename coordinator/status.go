@@ -170,16 +170,15 @@ func (d *decider) deriveState(now time.Time, m *incident.Machine, service string
 // the last failure in a quorum of regions and no region sees otherwise. The votes follow minutes later.
 // Once failures have followed arrivals, it marks the service as unsteady, and only the votes count.
 func (d *decider) isFlowingAgain(m *incident.Machine, v verdict.Verdict) bool {
-	downtime := m.Current().Downtime
-	i := slices.IndexFunc(downtime, func(d api.Downtime) bool { return d.Service == v.Service && d.To.IsZero() })
-	if i < 0 || v.IsLosingMail(0.1) || d.unsteady[v.Service] {
+	downSince := m.DownSince(v.Service)
+	if downSince.IsZero() || v.IsLosingMail(0.1) || d.unsteady[v.Service] {
 		return false
 	}
 	flowing, failing := 0, 0
 	for _, b := range v.Ballots {
 		switch x := b.Vote; {
 		case !b.Fresh || x.Opinion == vote.Abstain || x.Reason == vote.OwnAccount || x.Reason == vote.NoData:
-		case x.Opinion == vote.Up || x.Arrived.After(downtime[i].From) && !x.Arrived.Before(x.Last) && x.Reason != vote.Unreadable:
+		case x.Opinion == vote.Up || x.Arrived.After(downSince) && !x.Arrived.Before(x.Last) && x.Reason != vote.Unreadable:
 			flowing++
 		case b.IsDown():
 			failing++

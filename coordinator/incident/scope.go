@@ -201,6 +201,14 @@ func (m *Machine) endDowntime(x *member, level api.Level) {
 	x.Level, x.NewOutage = level, time.Time{}
 }
 
+// DownSince returns when the service's present downtime began, or zero if it is not down.
+func (m *Machine) DownSince(service string) time.Time {
+	if d := m.openDowntime(service); d != nil {
+		return d.From
+	}
+	return time.Time{}
+}
+
 // lastDowntime returns when the last downtime ended, or zero.
 func (m *Machine) lastDowntime() (end time.Time) {
 	for _, d := range m.s.Downtime {

@@ -54,7 +54,9 @@ type Roster struct {
 	// Earlier returns the earlier version with that hash, or nil. The function itself may be nil.
 	Earlier func(hash [8]byte) *Roster `json:"-"`
 
-	signedHash [8]byte // set by Decode
+	// Decode sets these.
+	signedHash   [8]byte
+	serviceIndex map[string]int
 }
 
 // Encode returns the roster as JSON.
@@ -78,6 +80,11 @@ func Decode(text []byte) (*Roster, error) {
 		if len(n.Key) != ed25519.PublicKeySize {
 			return nil, fmt.Errorf("decoding a roster: node %q has no key", n.Name)
 		}
+	}
+
+	r.serviceIndex = map[string]int{}
+	for i, s := range r.Services {
+		r.serviceIndex[s.Name] = i
 	}
 	return r, nil
 }
@@ -221,6 +228,9 @@ func (r *Roster) Service(name string) (Service, bool) {
 
 // ServiceIndex returns the service's index in Services, or -1.
 func (r *Roster) ServiceIndex(name string) int {
+	if i, ok := r.serviceIndex[name]; ok {
+		return i
+	}
 	return slices.IndexFunc(r.Services, func(s Service) bool { return s.Name == name })
 }
 

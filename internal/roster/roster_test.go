@@ -194,6 +194,7 @@ func TestDecodeReversesEncode(t *testing.T) {
 	}
 
 	want.signedHash = want.Hash()
+	want.serviceIndex = got.serviceIndex
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
