@@ -267,12 +267,16 @@ func (m *mailbox) serviceIndexes() (services []uint16) {
 			services = append(services, uint16(r.serviceIndex))
 		}
 	}
+	if services != nil {
+		return services
+	}
+
 	for _, r := range m.agent.routes {
-		if len(services) == 0 && slices.Contains(r.Bounces, m.name) {
+		if slices.Contains(r.Bounces, m.name) {
 			return []uint16{uint16(r.serviceIndex)}
 		}
 	}
-	return services
+	return nil
 }
 
 // finishCanary passes a canary's new outcome to the journal, the voter, the metrics, the log and

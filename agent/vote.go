@@ -313,6 +313,6 @@ func (v *voter) reportChanges(ctx context.Context) {
 		if v.urgent.Swap(false) || v.reportsFast(now) || v.hasNewVotes(now) {
 			v.node.ReportNow()
 		}
-		wait(ctx, v.node.Timing.Alert/10)
+		wait(ctx, max(v.node.Timing.Alert/10, v.node.Roster.TallyPause()))
 	}
 }

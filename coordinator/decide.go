@@ -38,6 +38,7 @@ type decider struct {
 type provider struct {
 	machine   *incident.Machine
 	firstDown time.Time // since when some region has voted down
+	saved     time.Time // when a decision last had the machine saved
 
 	unprovenSince  time.Time // since when a quorum has agreed without a certificate
 	unprovenLogged bool
@@ -74,6 +75,9 @@ func newDecider(cfg *Config) (*decider, error) {
 func (d *decider) run(ctx context.Context) {
 	tick := time.NewTicker(d.Node.Timing.Alert)
 	defer tick.Stop()
+	defer d.saveMachines()
+
+	var last time.Time // decision
 	for {
 		d.Node.Heartbeat(roster.Coordinator)
 		select {
@@ -92,6 +96,9 @@ func (d *decider) run(ctx context.Context) {
 		if time.Now().Before(d.settled) {
 			continue
 		}
+
+		time.Sleep(time.Until(last.Add(d.Node.Roster.TallyPause())))
+		last = time.Now()
 		for _, p := range d.providers {
 			now := time.Now()
 			d.decideProvider(now, p, verdict.FromBoard(d.Node.Board(), now))
@@ -99,10 +106,24 @@ func (d *decider) run(ctx context.Context) {
 	}
 }
 
+// saveMachines saves each machine that has taken a step.
+func (d *decider) saveMachines() {
+	for _, p := range d.providers {
+		if !p.saved.IsZero() {
+			d.commitNotices(nil, snapshotMachine(p.machine))
+		}
+	}
+}
+
 // decideProvider counts the votes on a provider's services, and acts on the verdicts.
 func (d *decider) decideProvider(now time.Time, p *provider, ballots verdict.Source) {
 	m := p.machine
-	d.advanceMachine(m, func() []incident.Notice {
+	isSaveDue := now.Sub(p.saved) >= d.Node.Timing.Report
+	if isSaveDue {
+		p.saved = now
+	}
+
+	d.advanceMachine(m, isSaveDue, func() []incident.Notice {
 		notices, firstDown := m.Step(now, ballots), time.Time{}
 		for _, service := range d.Node.Roster.ServicesOf(m.Subject().Provider()) {
 			state := d.deriveState(now, m, service)
@@ -125,14 +146,20 @@ func (d *decider) decideProvider(now time.Time, p *provider, ballots verdict.Sou
 }
 
 // advanceMachine runs step under the lock. It then saves the machine with the notices, and
-// publishes the record if an incident opened or closed.
-func (d *decider) advanceMachine(m *incident.Machine, step func() []incident.Notice) {
+// publishes the record if an incident opened or closed. Without either, it saves only if mustSave is set:
+// the timers of an open incident change in each step.
+func (d *decider) advanceMachine(m *incident.Machine, mustSave bool, step func() []incident.Notice) {
 	before := m.Record()
 	d.mu.Lock()
 	notices := step()
 	d.mu.Unlock()
-	d.commitNotices(notices, snapshotMachine(m))
-	if after := m.Record(); after.Progress() != before.Progress() {
+
+	after := m.Record()
+	hasProgressed := after.Progress() != before.Progress()
+	if mustSave || hasProgressed || len(notices) > 0 {
+		d.commitNotices(notices, snapshotMachine(m))
+	}
+	if hasProgressed {
 		d.publishRecord(after)
 	}
 }
@@ -225,7 +252,7 @@ func (d *decider) receiveRecord(e wire.Envelope, raw []byte) (forward bool) {
 
 func (d *decider) mergeRecord(now time.Time, rec incident.Record) {
 	m := d.providers[rec.Provider].machine
-	d.advanceMachine(m, func() []incident.Notice {
+	d.advanceMachine(m, true, func() []incident.Notice {
 		notices, err := m.Merge(now, rec)
 		if err != nil {
 			d.Node.Log.Warn("cannot merge an incident", "provider", rec.Provider, "err", err)
@@ -237,7 +264,7 @@ func (d *decider) mergeRecord(now time.Time, rec incident.Record) {
 
 func (d *decider) mergeAlert(alert api.AlertID) {
 	if p := d.providers[alert.Subject.Provider()]; p != nil {
-		d.advanceMachine(p.machine, func() []incident.Notice {
+		d.advanceMachine(p.machine, true, func() []incident.Notice {
 			p.machine.SkipAlert(alert)
 			return nil
 		})

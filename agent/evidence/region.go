@@ -120,8 +120,13 @@ func (s *watched) sharesDomain(other *watched) bool {
 }
 
 // selectLanes returns the routes for which keep is true.
-func (g *Region) selectLanes(keep func(*lane) bool) []*lane {
-	return slices.DeleteFunc(slices.Clone(g.lanes), func(l *lane) bool { return !keep(l) })
+func (g *Region) selectLanes(keep func(*lane) bool) (lanes []*lane) {
+	for _, l := range g.lanes {
+		if keep(l) {
+			lanes = append(lanes, l)
+		}
+	}
+	return lanes
 }
 
 // Route returns a route's evidence, to read it and to save or restore what it has learned.

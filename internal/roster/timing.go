@@ -93,5 +93,12 @@ const (
 	SubmitsAtOnce = 3  // concurrent submissions of a route; the limit of Microsoft 365 per account
 )
 
+// TallyPause returns the least time between two passes over the votes on all services: between a coordinator's
+// decisions, and between an agent's reports of changes. A pass costs in proportion to the services, and so
+// does the pause, up to Timing.Alert.
+func (r *Roster) TallyPause() time.Duration {
+	return r.Timing.WithDefaults().Alert * time.Duration(len(r.Services)) / MaxServices
+}
+
 // ConfirmEvery returns how often a route earns one more confirm canary.
 func (t Timing) ConfirmEvery() time.Duration { return t.Interval * 5 / 6 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 	"unicode"
@@ -205,7 +206,10 @@ func fromMillis(ms int64) time.Time {
 // FindVote returns the answer to a question about the service at that index of the
 // roster. The votes must be in order, as Seal and Open leave them.
 func (r *Report) FindVote(q Question, service int) (Vote, bool) {
-	i, ok := slices.BinarySearchFunc(r.Votes, Vote{Question: q, Service: uint16(service)}, compareVotes)
+	i, ok := sort.Find(len(r.Votes), func(i int) int { // by index: votes are too large to copy for each comparison
+		v := &r.Votes[i]
+		return cmp.Or(cmp.Compare(service, int(v.Service)), cmp.Compare(q, v.Question))
+	})
 	if !ok {
 		return Vote{}, false
 	}
