@@ -8,12 +8,13 @@ import (
 // cache shares one reading of the history among all viewers, and shields them from a database
 // that hangs. Nothing is read while nobody looks.
 type cache[T any] struct {
-	mu       sync.Mutex
-	value    T
-	err      error
-	loaded   time.Time
-	loading  chan struct{} // closed when the running load ends; nil if none runs
-	deadline time.Time     // until when callers wait for that load
+	mu        sync.Mutex
+	value     T
+	err       error
+	loaded    time.Time
+	isExpired bool
+	loading   chan struct{} // closed when the running load ends; nil if none runs
+	deadline  time.Time     // until when callers wait for that load
 }
 
 // cachePatience is how long callers wait for a load, and how soon a failed load is repeated.
@@ -24,7 +25,8 @@ const cachePatience = time.Second
 func (c *cache[T]) get(maxAge time.Duration, load func() (T, error)) (value T, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if age := time.Since(c.loaded); c.loading == nil && (age >= maxAge || c.err != nil && age >= cachePatience) {
+	if age := time.Since(c.loaded); c.loading == nil && (age >= maxAge || c.isExpired || c.err != nil && age >= cachePatience) {
+		c.isExpired = false
 		c.loading, c.deadline = make(chan struct{}), time.Now().Add(cachePatience)
 		go func() {
 			value, err := load()
@@ -46,6 +48,13 @@ func (c *cache[T]) get(maxAge time.Duration, load func() (T, error)) (value T, o
 		return value, false
 	}
 	return c.value, true
+}
+
+// expire makes the next get load the value. The old one serves meanwhile.
+func (c *cache[T]) expire() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.isExpired = true
 }
 
 // cacheSet has a cache for each key. It starts afresh when it has maxCaches.

@@ -50,7 +50,7 @@ func newDecider(cfg *Config) (*decider, error) {
 		Config:    cfg,
 		settled:   time.Now().Add(cfg.Node.Timing.Settle),
 		reported:  make(chan struct{}, 1),
-		skipped:   make(chan api.AlertID, 16),
+		skipped:   make(chan api.AlertID, 256),
 		providers: map[string]*provider{},
 		unsteady:  map[string]bool{},
 		states:    newServiceStates(cfg.Store, cfg.Node.Timing.Blind),
@@ -201,6 +201,12 @@ func (d *decider) commitNotices(notices []incident.Notice, machine *store.Machin
 // incidentAfter applies a notice to an incident, and adds the times that only the decider knows.
 func (d *decider) incidentAfter(in api.Incident, n incident.Notice) api.Incident {
 	in = ApplyNotice(in, n)
+	in.Partial = in.Partial || !n.Happened.IsZero() || in.Onset.Before(d.settled)
+	in.Booked = time.Time{}
+	if n.Kind == incident.NoticeClosed {
+		in.Booked = n.At.UTC()
+	}
+
 	if p := d.providers[in.Provider]; n.Subject.Kind() == api.SubjectDelivery {
 		if n.Kind == incident.NoticeOpened && n.Happened.IsZero() && !p.firstDown.Before(in.Onset) {
 			in.Voted = p.firstDown

@@ -53,7 +53,7 @@ func TestMissedEnd(t *testing.T) {
 			!in.Recovering.Equal(seen.Recovering.Truncate(time.Millisecond)) {
 			t.Errorf("%s: %+v\nwant %+v", name, in, seen)
 		}
-		down := OutageSpans([]api.Incident{in}, "mail", seen.Onset, heard)
+		down := in.DowntimeOf("mail")
 		if len(down) != 1 || !down[0].From.Equal(seen.Onset) || !down[0].To.Equal(in.Recovering) {
 			t.Errorf("%s: down %v, %v", name, down, in.Timeline)
 		}

@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,27 +19,28 @@ import (
 )
 
 const (
-	fetchTimeout = 30 * time.Second    // for an agent's answer
-	trackedFor   = 7 * 24 * time.Hour  // how long agents track a canary
-	detailsKept  = 14 * 24 * time.Hour // how long the history keeps details of timely canaries
+	fetchTimeout = 30 * time.Second   // for an agent's answer
+	trackedFor   = 7 * 24 * time.Hour // how long agents track a canary
 )
 
-// replicator copies the agents' journals into the history, prunes the history, and counts each
+// replicator copies the agents' journals into the history, and counts each
 // incident's canaries from it.
 type replicator struct {
 	*Config
+	terms  func() TermsLog
 	traces failedTraces
 
 	pollNow  map[string]chan struct{} // by agent, capacity 1; the keys never change
 	caughtUp chan struct{}            // capacity 1: a poll that catchUp asked for is done
 	counting sync.Mutex               // keeps an older tally from replacing a newer one
 
-	mu     sync.Mutex
-	synced map[string]time.Time // by region: when the history last had its whole journal
+	mu           sync.Mutex
+	synced       map[string]time.Time // by region: when the history last had its whole journal
+	changedSince time.Time            // when the oldest canary was sent that has changed since the last count; zero: none has
 }
 
-func newReplicator(cfg *Config) *replicator {
-	r := &replicator{Config: cfg, synced: map[string]time.Time{}, pollNow: map[string]chan struct{}{}, caughtUp: make(chan struct{}, 1)}
+func newReplicator(cfg *Config, terms func() TermsLog) *replicator {
+	r := &replicator{Config: cfg, terms: terms, synced: map[string]time.Time{}, pollNow: map[string]chan struct{}{}, caughtUp: make(chan struct{}, 1)}
 	for _, n := range cfg.Node.Roster.Nodes {
 		r.pollNow[n.Name] = make(chan struct{}, 1)
 	}
@@ -62,12 +62,6 @@ func (r *replicator) run(ctx context.Context) {
 			wg.Go(func() { r.replicateJournal(ctx, n) })
 		}
 	}
-	for ctx.Err() == nil {
-		if err := r.pruneHistory(ctx, time.Now()); err != nil && ctx.Err() == nil {
-			r.Node.Log.Warn("cannot prune the history", "err", err)
-		}
-		sleep(ctx, 24*time.Hour)
-	}
 	wg.Wait()
 }
 
@@ -88,7 +82,7 @@ func (r *replicator) pollJournal(ctx context.Context, agent roster.Node, pause t
 	if _, _, err := r.History.Mark(agent.Name); err != nil {
 		return err // do not dial while the database is unavailable
 	}
-	conn, err := r.Node.DialPeer(ctx, agent.Name)
+	conn, err := r.Node.DialPeer(ctx, agent.Name, roster.Agent)
 	if err != nil {
 		return err
 	}
@@ -150,7 +144,12 @@ func (r *replicator) fetchBatch(conn net.Conn, agent roster.Node) (more bool, er
 		r.traces.update(e.Canary)
 		batch.Entries = append(batch.Entries, history.Entry{Entry: e, Node: signer, Raw: raw})
 	}
-	return answer.More, r.History.Take(batch, time.Now())
+
+	err = r.History.Take(batch, time.Now())
+	for _, e := range batch.Entries {
+		r.noteChange(e.Canary.Sent)
+	}
+	return answer.More, err
 }
 
 // lastSync returns when the history last had a region's whole journal, or the zero time.
@@ -158,30 +157,6 @@ func (r *replicator) lastSync(region string) time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.synced[region]
-}
-
-// pruneHistory summarizes resolved canaries and deletes old ones, except those of incidents.
-func (r *replicator) pruneHistory(ctx context.Context, now time.Time) error {
-	incidents, err := r.Store.IncidentsBetween(now.Add(-2*r.Keep), now) // older ones are retained already
-	if err != nil {
-		return err
-	}
-	for _, in := range incidents {
-		if !in.IsDelivery() {
-			continue
-		}
-		for _, service := range in.Services {
-			if err := r.History.RetainCanaries(in.ID+"/"+service, service, in.Onset, cmp.Or(in.Closed, now)); err != nil {
-				return err
-			}
-		}
-	}
-	for more := true; more && err == nil && ctx.Err() == nil; {
-		if more, err = r.History.RollUp(now.Add(-history.ResolvedAfter)); !more && err == nil {
-			more, err = r.History.DeleteExpired(now.Add(-r.Keep), now.Add(-detailsKept))
-		}
-	}
-	return cmp.Or(err, ctx.Err())
 }
 
 // maxTraces limits the traces that are kept per service.

@@ -1,12 +1,10 @@
 package coordinator
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
 	"mailquorum/coordinator/incident"
-	"mailquorum/coordinator/sla"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
@@ -105,16 +103,4 @@ func alertNotice(in api.Incident) incident.Notice {
 		n.Class = api.LevelDegraded
 	}
 	return n
-}
-
-// OutageSpans returns a service's downtimes that overlap a period. One that still lasts ends at to.
-func OutageSpans(all []api.Incident, service string, from, to time.Time) (out []sla.Span) {
-	for _, in := range all {
-		for _, d := range in.Downtime {
-			if end := cmp.Or(d.To, to); d.Service == service && d.From.Before(to) && end.After(from) {
-				out = append(out, sla.Span{From: d.From, To: end})
-			}
-		}
-	}
-	return out
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/history"
-	"mailquorum/coordinator/sla"
+	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
@@ -16,9 +16,9 @@ const legSample = 30
 // readLegs returns how long a service's mail usually stays with each kind of party, or nil. It uses the
 // newest of the arrivals that were not delayed, so the times outlast an outage. They are means, because
 // Received fields count whole seconds.
-func (c *Coordinator) readLegs(service string, arrived []sla.Canary, delayedAfter time.Duration) (map[roster.PartyKind]time.Duration, error) {
+func (c *Coordinator) readLegs(service string, arrived []timeline.Canary, delayedAfter time.Duration) (map[roster.PartyKind]time.Duration, error) {
 	s, _ := c.node.Roster.Service(service)
-	timely := slices.DeleteFunc(slices.Clone(arrived), func(x sla.Canary) bool { return x.Latency > delayedAfter })
+	timely := slices.DeleteFunc(slices.Clone(arrived), func(x timeline.Canary) bool { return x.Latency > delayedAfter })
 	if s.Path == nil || s.Path.Direction == roster.Internal || len(timely) == 0 {
 		return nil, nil
 	}

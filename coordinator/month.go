@@ -5,192 +5,193 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/coordinator/history"
 	"mailquorum/coordinator/sla"
+	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
-	"mailquorum/probes"
 )
 
 // maxRuns limits the periods that an account lists.
 const maxRuns = 1000
 
-// ServiceMonth is all that is needed for a service's SLA account.
-type ServiceMonth struct {
-	Service roster.Service // a removed one's path has only the parties that were named, and no routes
-	Year    int
-	Month   time.Month
-	Now     time.Time
-
-	Quorum    int                 // 0 for a removed service: its canaries tell
-	Carry     time.Duration       // as in sla.Watch
-	Rules     map[string]sla.Rule // by provider
+// Month is all that is needed for the SLA accounts of a month.
+type Month struct {
+	Begin     time.Time // its first midnight, UTC; each provider's rule has its own time zone
+	Now       time.Time
+	Terms     TermsLog
 	Incidents []api.Incident
+	Remarks   []api.Remark // of kind api.Maintenance
 
-	Read        func(from, to time.Time) (history.Period, error) // begins Carry before from
-	Maintenance func(provider string) []sla.Span                 // "": the windows that no provider has announced
-
-	periods map[int64]history.Period // by their start, in Unix seconds: a rule has its own time zone
+	// Read returns a service's canaries of [from, to), or more.
+	Read func(service string, from, to time.Time) ([]timeline.Lane, error)
 }
 
-// Evaluate returns the account, or the error of Read. It has no minutes if the month has not begun.
-func (m ServiceMonth) Evaluate() (api.SLA, error) {
-	m.periods = map[int64]history.Period{}
-	path := m.Service.Path
-	if path == nil {
-		return m.evaluateFor(m.Service.Provider, false)
+// margin returns the month with a day at each end, which covers it in every time zone.
+func (m Month) margin() (from, to time.Time) {
+	return m.Begin.AddDate(0, 0, -1), m.Begin.AddDate(0, 1, 1)
+}
+
+// Services returns the services that were watched in the month.
+func (m Month) Services() []roster.Service {
+	return m.Terms.between(m.Begin, m.Begin.AddDate(0, 1, 0)).services()
+}
+
+// Evaluate returns a service's account, or the error of Read. A service that is not charged by parties has one
+// for each provider that it has had. There is none if the month has not begun.
+func (m Month) Evaluate(s roster.Service) (accounts []api.SLA, err error) {
+	from, to := m.margin()
+	e := evaluation{Month: m, service: s.Name, eras: m.Terms.between(from, to).eras(s.Name)}
+	if e.lanes, err = m.Read(s.Name, from, to); err != nil {
+		return nil, err
 	}
 
-	parties := path.Parties
-	if len(path.Routes) > 0 {
-		parties = path.List(path.Crossed())
-	}
-	if path.Direction == roster.Internal {
-		return m.evaluateFor(parties[0].Name, false)
+	var providers []string
+	for _, era := range m.Terms.between(m.Begin, m.Begin.AddDate(0, 1, 0)).eras(s.Name) {
+		for _, provider := range liableProviders(era.Service) {
+			if !slices.Contains(providers, provider) {
+				providers = append(providers, provider)
+			}
+		}
 	}
 
-	own, err := m.evaluateFor("", false)
-	if err != nil {
-		return own, err
-	}
-	for _, party := range parties {
-		if !party.OwesSLA() || slices.ContainsFunc(own.Charges, func(c api.SLA) bool { return c.Provider == party.Name }) {
-			continue
+	isCharged := s.Path != nil && s.Path.Direction != roster.Internal
+	for _, provider := range providers {
+		if a := e.evaluateFor(provider, isCharged); a.Minutes > 0 {
+			accounts = append(accounts, a)
 		}
+	}
+	if own := e.evaluateWhole(isCharged); own.Minutes > 0 {
+		own.Charges = accounts
+		return []api.SLA{own}, nil
+	}
+	return accounts, nil
+}
 
-		charge, err := m.evaluateFor(party.Name, true)
-		if err != nil {
-			return own, err
-		}
-		if charge.Minutes > 0 {
-			own.Charges = append(own.Charges, charge)
+// liableProviders returns those who owe a service's availability.
+func liableProviders(s roster.Service) (names []string) {
+	if s.Path == nil && s.Provider != "" {
+		return []string{s.Provider}
+	}
+	if s.Path != nil {
+		for _, party := range s.Path.List(s.Path.Crossed()) {
+			if party.OwesSLA() {
+				names = append(names, party.Name)
+			}
 		}
 	}
-	return own, nil
+	return names
+}
+
+// evaluation is one service's month.
+type evaluation struct {
+	Month
+	service string
+	eras    []timeline.Era
+	lanes   []timeline.Lane
+}
+
+// evaluateWhole returns the domain's own account of a service that is charged by parties, and else none.
+func (e evaluation) evaluateWhole(isCharged bool) api.SLA {
+	if !isCharged {
+		return api.SLA{}
+	}
+	return e.evaluateFor("", false)
 }
 
 // evaluateFor applies a provider's rule to all minutes, or with isCharge to those for which it was named.
-func (m ServiceMonth) evaluateFor(provider string, isCharge bool) (out api.SLA, err error) {
-	rule, ok := m.Rules[provider]
-	if !ok {
-		rule = sla.PlainRule()
-	}
-	from, to := rule.Month(m.Year, m.Month)
-	if now := m.Now.Truncate(time.Minute); now.Before(to) {
-		to = now
+func (e evaluation) evaluateFor(provider string, isCharge bool) api.SLA {
+	rule := e.Terms.ruleAt(provider, e.Begin.AddDate(0, 1, 0))
+	from, to := rule.Month(e.Begin.Year(), e.Begin.Month())
+	if end := e.watchedUntil().Truncate(time.Minute); end.Before(to) {
+		to = end.In(rule.Zone)
 	}
 	if !from.Before(to) {
-		return out, nil
+		return api.SLA{}
 	}
 
-	period, ok := m.periods[from.Unix()]
-	if !ok {
-		if period, err = m.Read(from, to); err != nil {
-			return out, err
-		}
-		m.periods[from.Unix()] = period
-	}
-
-	watch := sla.Watch{
-		Quorum: m.Quorum, All: m.Service.Combine == roster.All, Carry: m.Carry,
-		Outages: OutageSpans(m.Incidents, m.Service.Name, from, to), Excused: m.outsideTrouble(),
-	}
-	if m.Quorum == 0 {
-		watch.Quorum, to = inferQuorum(period.Canaries, from)
-	}
-	minutes := rule.Minutes(from, to, watch, m.excuseSenders(period.Canaries))
+	t := timeline.Build(timeline.Input{Service: e.service, From: from, To: to, Eras: e.eras, Lanes: e.lanes, Incidents: e.Incidents, Share: rule.Share})
+	judge := sla.AsMeasured
 	if isCharge {
-		minutes = sla.ChargeMinutes(provider, from, minutes, m.Carry, m.downtimes())
+		judge = sla.ChargedTo(provider)
 	}
+	minutes := sla.Minutes(t.Spans, judge)
+	e.clearOthersMinutes(provider, from, minutes)
 
-	out = m.buildAccount(rule, provider, from, to, minutes)
+	out := e.buildAccount(rule, provider, t.Spans, sla.ComputeAccount(rule, from, minutes, e.maintenance(provider)))
+	out.From = from
+	out.To = to
 	if isCharge {
 		out.Rule = append(out.Rule, sla.ChargeRule...)
 	} else {
-		out.Count = period.Count
-		out.Routes = sla.CountRouteMinutes(from, to, m.Carry, period.Canaries)
+		out.Count = t.Count
+		out.Routes = t.Routes
 	}
-	return out, nil
+	return out
 }
 
-func (m ServiceMonth) downtimes() (all []api.Downtime) {
-	for _, in := range m.Incidents {
-		all = append(all, in.DowntimeOf(m.Service.Name)...)
+// watchedUntil returns when the service was removed, or else now.
+func (e evaluation) watchedUntil() time.Time {
+	end := e.Now
+	for _, era := range slices.Backward(e.eras) {
+		if era.Voters != nil {
+			break
+		}
+		end = era.From
 	}
-	return all
+	return end
 }
 
-// outsideTrouble returns the times of the service's tickets and blind spells that name an outside provider.
-func (m ServiceMonth) outsideTrouble() (spans []sla.Span) {
-	for _, in := range m.Incidents {
-		isOutside := slices.ContainsFunc(in.Suspects, func(p roster.Party) bool { return p.Kind == roster.Outside })
-		if isOutside && !in.IsDelivery() && slices.Contains(in.Services, m.Service.Name) {
-			spans = append(spans, sla.Span{From: in.Onset, To: cmp.Or(in.Closed, m.Now)})
+// clearOthersMinutes makes the minutes unknown in which a provider did not carry the service's mail.
+func (e evaluation) clearOthersMinutes(provider string, from time.Time, minutes []sla.State) {
+	end := len(minutes)
+	for i, era := range slices.Backward(e.eras) {
+		begin := min(max(0, int(era.From.Sub(from)/time.Minute)), end)
+		if i == 0 {
+			begin = 0
+		}
+		if provider != "" && !slices.Contains(liableProviders(era.Service), provider) {
+			clear(minutes[begin:end])
+		}
+		end = begin
+	}
+}
+
+func (e evaluation) maintenance(provider string) []sla.Span {
+	spans := e.Terms.maintenance(e.service, provider)
+	for _, r := range e.Remarks {
+		if r.Covers(e.service) {
+			spans = append(spans, sla.Span{From: r.From, To: r.Until})
 		}
 	}
 	return spans
 }
 
-// excuseSenders makes the inbound canaries unknown that an outside provider has not accepted. They never
-// came near the domain, however brief the trouble was.
-func (m ServiceMonth) excuseSenders(canaries []sla.Canary) []sla.Canary {
-	if m.Service.Path == nil || m.Service.Path.Direction != roster.Inbound {
-		return canaries
-	}
-
-	canaries = slices.Clone(canaries)
-	for i, c := range canaries {
-		if c.Outcome == probes.Failed {
-			canaries[i].Outcome = probes.Unknown
-		}
-	}
-	return canaries
-}
-
-// buildAccount sums up the minutes under a provider's rule, and links downtime to incidents.
-func (m ServiceMonth) buildAccount(rule sla.Rule, provider string, from, to time.Time, minutes []sla.State) api.SLA {
-	a := sla.ComputeAccount(rule, from, minutes, m.Maintenance(provider))
+// buildAccount words an account, and links its periods to incidents.
+func (e evaluation) buildAccount(rule sla.Rule, provider string, spans []timeline.Span, a sla.Account) api.SLA {
 	verdict, due := rule.EvaluatePromise(a)
 	out := api.SLA{
-		Service: m.Service.Name, Provider: provider, From: from, To: to, Runs: []api.Run{}, Routes: []api.RouteMinutes{},
+		Service: e.service, Provider: provider, Runs: []api.Run{}, Routes: []api.RouteMinutes{},
 		Minutes: a.Minutes, Up: a.Up, Degraded: a.Degraded, Down: a.Down, Shared: a.Shared, Brief: a.Brief, Maintenance: a.Maintenance, Unknown: a.Unknown,
 		Promise: rule.Promise, Rule: rule.Describe(), Verdict: string(verdict), Due: due,
 	}
 	out.Low, out.High = a.AvailabilityRange()
+	for _, era := range e.eras {
+		if era.Voters != nil {
+			out.Interval = max(out.Interval, era.Interval)
+		}
+	}
 
 	for _, r := range a.Runs[:min(len(a.Runs), maxRuns)] {
-		out.Runs = append(out.Runs, api.Run{From: r.From, To: r.To, State: string(r.Class), Incident: m.findIncident(r)})
+		run := api.Run{From: r.From, To: r.To, State: string(r.Class)}
+		first, _ := slices.BinarySearchFunc(spans, r.From, func(s timeline.Span, t time.Time) int { return s.To.Compare(t.Add(time.Nanosecond)) })
+		for _, s := range spans[first:] {
+			if !s.From.Before(r.To) || r.Class == sla.ClassMaintenance || r.Class == sla.ClassUnknown {
+				break
+			}
+			run.Incident = cmp.Or(run.Incident, s.Incident)
+			run.Inferred = run.Inferred || s.Inferred
+		}
+		out.Runs = append(out.Runs, run)
 	}
 	return out
-}
-
-// findIncident returns the ID of the incident that a run belongs to, or "".
-func (m ServiceMonth) findIncident(r sla.Run) string {
-	service := m.Service.Name
-	i := slices.IndexFunc(m.Incidents, func(in api.Incident) bool {
-		switch r.Class {
-		case sla.ClassMaintenance, sla.ClassUnknown:
-			return false
-		case sla.ClassDegraded:
-			return in.IsDelivery() && in.MailByService[service].Delayed > 0 && in.Onset.Before(r.To) && in.MailUntil.After(r.From)
-		}
-		return OutageSpans([]api.Incident{in}, service, r.From, r.To.Add(time.Minute)) != nil
-	})
-	if i < 0 {
-		return ""
-	}
-	return m.Incidents[i].ID
-}
-
-// inferQuorum derives from a removed service's canaries its quorum, and until when it was watched.
-func inferQuorum(canaries []sla.Canary, from time.Time) (quorum int, until time.Time) {
-	regions := map[string]bool{}
-	until = from
-	for _, c := range canaries {
-		regions[c.Region] = true
-		if end := c.Sent.Truncate(time.Minute).Add(time.Minute); end.After(until) {
-			until = end
-		}
-	}
-	return roster.QuorumSize(len(regions)), until
 }

@@ -4,9 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/coordinator/history"
+	"github.com/google/go-cmp/cmp"
+
 	"mailquorum/coordinator/sla"
-	"mailquorum/coordinator/store"
+	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -21,29 +22,51 @@ var (
 // evaluateTenMinutes returns the account of a service each of whose routes has one outcome for ten minutes.
 func evaluateTenMinutes(t *testing.T, s roster.Service, incidents []api.Incident, outcomes ...probes.Outcome) api.SLA {
 	t.Helper()
-	var p history.Period
+	a := evaluateUnder(t, TermsLog{termsOf(monthStart, s)}, incidents, outcomes...)
+	if len(a) != 1 {
+		t.Fatalf("accounts: %+v", a)
+	}
+	return a[0]
+}
+
+// termsOf returns terms with one region, and the promise of acme.
+func termsOf(from time.Time, services ...roster.Service) Terms {
+	rule, _ := sla.FindPreset("mimecast")
+	return Terms{From: from, Roster: &roster.Roster{Regions: []roster.Region{{Name: "eu"}}, Services: services}, Rules: map[string]sla.Rule{acme.Name: rule}}
+}
+
+func evaluateUnder(t *testing.T, terms TermsLog, incidents []api.Incident, outcomes ...probes.Outcome) []api.SLA {
+	t.Helper()
+	var canaries []timeline.Canary
 	for minute := range 10 {
 		for route, o := range outcomes {
 			sent := monthStart.Add(time.Duration(minute) * time.Minute)
-			p.Canaries = append(p.Canaries, sla.Canary{Region: "eu", Route: string(rune('a' + route)), Sent: sent, Outcome: o})
+			canaries = append(canaries, timeline.Canary{Region: "eu", Route: string(rune('a' + route)), Sent: sent, Outcome: o})
 		}
 	}
 
-	rule, _ := sla.FindPreset("mimecast")
-	a, err := ServiceMonth{
-		Service: s, Year: 2026, Month: 2, Now: monthStart.Add(10 * time.Minute), Quorum: 1, Carry: 2 * time.Minute,
-		Rules: map[string]sla.Rule{acme.Name: rule}, Incidents: incidents,
-		Read:        func(_, _ time.Time) (history.Period, error) { return p, nil },
-		Maintenance: func(string) []sla.Span { return nil },
-	}.Evaluate()
+	m := Month{Begin: monthStart, Now: monthStart.Add(10 * time.Minute), Terms: terms, Incidents: incidents,
+		Read: func(string, time.Time, time.Time) ([]timeline.Lane, error) {
+			return timeline.Summarize(canaries, 0), nil
+		}}
+	accounts, err := m.Evaluate(m.Services()[0])
 	if err != nil {
 		t.Fatal(err)
 	}
-	return a
+	return accounts
+}
+
+// inboundThrough returns a service whose mail crosses these parties.
+func inboundThrough(parties ...roster.Party) roster.Service {
+	route := roster.PathRoute{Name: "a"}
+	for i := range parties {
+		route.Crosses = append(route.Crosses, i)
+	}
+	return roster.Service{Name: "in", Combine: roster.All, Path: &roster.Path{Direction: roster.Inbound, Parties: parties, Routes: []roster.PathRoute{route}}}
 }
 
 func TestAnOutsideProviderCostsNoMinute(t *testing.T) {
-	s := roster.Service{Name: "in", Combine: roster.All, Path: &roster.Path{Direction: roster.Inbound, Parties: []roster.Party{outsider, acme}}}
+	s := inboundThrough(outsider, acme)
 	ticket := []api.Incident{{Subject: api.NewSubject(api.SubjectRoute, "acme"), Services: []string{"in"}, Onset: monthStart, Suspects: []roster.Party{outsider}}}
 
 	if a := evaluateTenMinutes(t, s, nil, probes.Late, probes.Delivered); a.Up != 10 {
@@ -62,16 +85,39 @@ func TestAnOutsideProviderCostsNoMinute(t *testing.T) {
 
 // The incidents of a domain belong to its gateway, whoever is at fault.
 func TestTheGatewayOfARemovedDomainPaysNotForOthers(t *testing.T) {
-	c := coordinator(t, store.NewInMemory())
-	c.cfg.Store.Note(store.Change{State: &store.ServiceState{Service: "gone"}})
 	tenant := roster.Party{Kind: roster.Mailbox, Name: "tenant"}
 	incidents := []api.Incident{{
-		Provider: acme.Name, Services: []string{"gone"},
-		Downtime: []api.Downtime{{Service: "gone", From: monthStart, Suspects: []roster.Party{tenant}}},
+		Subject: "delivery/acme", Services: []string{"in"}, Onset: monthStart,
+		Downtime: []api.Downtime{{Service: "in", From: monthStart, Suspects: []roster.Party{tenant}}},
 	}}
 
-	a := evaluateTenMinutes(t, c.removedServices(incidents)[0], incidents, probes.Lost)
-	if a.Due != "" || len(a.Charges) != 1 || a.Charges[0].Provider != tenant.Name || a.Charges[0].Down != 10 {
+	terms := TermsLog{termsOf(monthStart, inboundThrough(outsider, acme, tenant)), termsOf(monthStart.Add(8 * time.Minute))}
+	a := evaluateUnder(t, terms, incidents, probes.Lost)[0]
+	if a.Minutes != 8 || len(a.Charges) != 2 || a.Charges[0].Up != 8 || a.Charges[0].Due != "" || a.Charges[1].Provider != tenant.Name || a.Charges[1].Down != 8 {
+		t.Errorf("%+v", a)
+	}
+}
+
+func TestAMinuteIsJudgedByTheConfigurationOfItsTime(t *testing.T) {
+	first := termsOf(monthStart, inboundThrough(outsider, acme))
+	first.Windows = []Window{
+		{Services: []string{"in"}, From: monthStart, Until: monthStart.Add(2 * time.Minute)},
+		{Services: []string{"in"}, From: monthStart.Add(7 * time.Minute), Until: monthStart.Add(time.Hour)},
+	}
+	want := evaluateUnder(t, TermsLog{first}, nil, probes.Delivered)
+
+	// Next month the file has another gateway, more regions, a weaker promise, and no window.
+	later := termsOf(monthStart.AddDate(0, 1, 3), inboundThrough(outsider, roster.Party{Kind: roster.Gateway, Name: "other"}))
+	later.Roster.Regions = []roster.Region{{Name: "eu"}, {Name: "us"}, {Name: "ap"}}
+	later.Rules[acme.Name], _ = sla.FindPreset("google")
+	if diff := cmp.Diff(want, evaluateUnder(t, TermsLog{first, later}, nil, probes.Delivered)); diff != "" || want[0].Up != 5 {
+		t.Errorf("%d minutes were up; -then +later:\n%s", want[0].Up, diff)
+	}
+
+	// The same edit after six minutes cancels the second window. Two regions of three have measured nothing since.
+	later.From = monthStart.Add(6 * time.Minute)
+	a := evaluateUnder(t, TermsLog{first, later}, nil, probes.Delivered)[0]
+	if a.Maintenance != 2 || a.Up != 4 || a.Unknown != 4 || len(a.Charges) != 2 || a.Charges[0].Unknown != 4 || a.Charges[1].Up != 0 {
 		t.Errorf("%+v", a)
 	}
 }

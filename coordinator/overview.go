@@ -7,32 +7,26 @@ import (
 
 	"mailquorum/coordinator/history"
 	"mailquorum/coordinator/notify"
-	"mailquorum/coordinator/sla"
+	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
-	"mailquorum/probes"
 )
 
-const (
-	day           = 24 * time.Hour
-	daysShown     = 90
-	samplesPerDay = 96
-)
+const samplesPerDay = 96
 
 // overviewCaches hold what the status page needs of the history, by service.
 type overviewCaches struct {
 	recent  cache[map[string][]history.Row]
 	lastDay cache[map[string]dayOfMail]
-	watched cache[map[string]map[time.Time]time.Duration]
+	days    cache[map[string]pastDays]
 	mail    cacheSet[api.Report] // by incident
 }
 
 // dayOfMail summarizes the last day of a service.
 type dayOfMail struct {
-	flows   map[string]api.Flow // by region; "" is the whole service
-	slowest time.Duration       // the median latency of the slowest route
-	legs    map[roster.PartyKind]time.Duration
+	flows map[string]api.Flow // by region; "" is the whole service
+	legs  map[roster.PartyKind]time.Duration
 }
 
 // Overview returns the Status with each service's and region's recent mail. It waits for the
@@ -51,12 +45,11 @@ func (c *Coordinator) Overview() api.Status {
 		s.Interval = c.node.Roster.IntervalOf(s.Name)
 		if k := slices.IndexFunc(st.Incidents, func(in api.Incident) bool { return in.ID == s.Incident }); k >= 0 {
 			s.Usual = st.Incidents[k].MailByService[s.Name].Usual
-			mail.slowest = s.Usual
 		}
 		for k := range s.Regions {
 			g := &s.Regions[k]
 			g.Flow = mail.flows[g.Name]
-			addRecentMail(g, recent[s.Name], api.DelayedAfter(mail.slowest, c.node.Timing))
+			addRecentMail(g, recent[s.Name], api.DelayedAfter(s.Usual, c.node.Timing))
 			noteArrival(&s.Flow, g.LastArrival, g.Latency)
 		}
 	}
@@ -116,12 +109,14 @@ func noteArrival(f *api.Flow, at time.Time, latency time.Duration) {
 }
 
 func (c *Coordinator) readLastDay(service string, now time.Time) (dayOfMail, error) {
-	byRegion, byRoute := map[string][]sla.Canary{}, map[[2]string][]sla.Canary{}
-	err := c.cfg.History.ReadOutcomes(service, now.Add(-day), now, func(x sla.Canary) {
-		if route := [2]string{x.Region, x.Route}; x.Outcome.HasArrived() {
-			byRegion[""], byRegion[x.Region], byRoute[route] = append(byRegion[""], x), append(byRegion[x.Region], x), append(byRoute[route], x)
+	byRegion := map[string][]timeline.Canary{}
+	err := c.cfg.History.ReadOutcomes(service, now.Add(-day), now, func(x timeline.Canary) {
+		if x.Outcome.HasArrived() {
+			byRegion[""] = append(byRegion[""], x)
+			byRegion[x.Region] = append(byRegion[x.Region], x)
 		}
 	})
+
 	out := dayOfMail{flows: map[string]api.Flow{}}
 	for region, arrived := range byRegion {
 		// A young monitor gets finer steps, so that it has a chart too.
@@ -129,19 +124,16 @@ func (c *Coordinator) readLastDay(service string, now time.Time) (dayOfMail, err
 		step := max(2*interval, (now.Sub(byRegion[""][0].Sent) / samplesPerDay).Round(interval))
 		out.flows[region] = summarizeArrivals(arrived, step)
 	}
-	for _, arrived := range byRoute {
-		out.slowest = max(out.slowest, usualLatency(arrived))
-	}
 
 	if err == nil {
-		out.legs, err = c.readLegs(service, byRegion[""], api.DelayedAfter(out.slowest, c.node.Timing))
+		out.legs, err = c.readLegs(service, byRegion[""], api.DelayedAfter(out.flows[""].Usual, c.node.Timing))
 	}
 	return out, err
 }
 
 // summarizeArrivals takes at least one canary, oldest first.
-func summarizeArrivals(arrived []sla.Canary, step time.Duration) api.Flow {
-	f := api.Flow{Usual: usualLatency(arrived)}
+func summarizeArrivals(arrived []timeline.Canary, step time.Duration) api.Flow {
+	f := api.Flow{Usual: timeline.Usual(arrived)}
 	for at := arrived[0].Sent.Truncate(step); len(arrived) > 0; at = at.Add(step) {
 		n := 0
 		for ; n < len(arrived) && arrived[n].Sent.Before(at.Add(step)); n++ {
@@ -152,60 +144,11 @@ func summarizeArrivals(arrived []sla.Canary, step time.Duration) api.Flow {
 	return f
 }
 
-// usualLatency leaves out late mail, of which a long outage has more than of the usual.
-func usualLatency(arrived []sla.Canary) time.Duration {
-	return medianLatency(slices.DeleteFunc(slices.Clone(arrived), func(x sla.Canary) bool { return x.Outcome == probes.Late }))
-}
-
-func medianLatency(arrived []sla.Canary) time.Duration {
+func medianLatency(arrived []timeline.Canary) time.Duration {
 	if len(arrived) == 0 {
 		return 0
 	}
-	return slices.SortedFunc(slices.Values(arrived), func(a, b sla.Canary) int { return cmp.Compare(a.Latency, b.Latency) })[len(arrived)/2].Latency
-}
-
-// Days returns the last 90 days of each service, oldest first. It reads the history at most every
-// 15 probe intervals, and waits for it for at most a second.
-func (c *Coordinator) Days() map[string][]api.Day {
-	now := time.Now().UTC()
-	first := now.Truncate(day).Add(-(daysShown - 1) * day)
-	watched, _ := c.overview.watched.get(15*c.node.Timing.Interval, readServices(c, func(service string, _ time.Time) (map[time.Time]time.Duration, error) {
-		return c.cfg.History.ReadWatchedTime(service, first, c.quorumSize(service))
-	}))
-	out, all := map[string][]api.Day{}, c.Incidents()
-	for _, s := range c.node.Roster.Services {
-		incidents := slices.DeleteFunc(slices.Clone(all), func(in api.Incident) bool { return !slices.Contains(in.Services, s.Name) })
-		for start := first; !start.After(now); start = start.Add(day) {
-			out[s.Name] = append(out[s.Name], rateDay(api.Day{Start: start, Watched: watched[s.Name][start]}, s.Name, incidents, now))
-		}
-	}
-	return out
-}
-
-// rateDay enters a service's incidents into one of its days. Blind time was not watched.
-func rateDay(d api.Day, service string, incidents []api.Incident, now time.Time) api.Day {
-	overlap := func(from, to time.Time) time.Duration {
-		return max(0, min(api.DurationBetween(d.Start, cmp.Or(to, now)), day)-max(api.DurationBetween(d.Start, from), 0))
-	}
-	for _, in := range incidents {
-		switch lasted := overlap(in.Onset, in.Closed); {
-		case lasted == 0:
-		case in.WorstLevel() == api.LevelBlind:
-			d.Watched -= lasted
-		case in.IsDelivery():
-			d.State, d.Incident = cmp.Or(d.State, api.Degraded), cmp.Or(d.Incident, in.ID)
-			for _, down := range in.DowntimeOf(service) {
-				if part := overlap(down.From, down.To); part > 0 {
-					d.State, d.Incident, d.Down = api.Down, in.ID, d.Down+part
-				}
-			}
-		}
-	}
-	if d.Watched = max(d.Watched, d.Down); d.Watched > 0 {
-		d.State = cmp.Or(d.State, api.Up)
-	}
-	d.State = cmp.Or(d.State, api.Unknown)
-	return d
+	return slices.SortedFunc(slices.Values(arrived), func(a, b timeline.Canary) int { return cmp.Compare(a.Latency, b.Latency) })[len(arrived)/2].Latency
 }
 
 // IncidentLinks returns the links of an incident's notifications that lead away from the status page.

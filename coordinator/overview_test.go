@@ -6,7 +6,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
+	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
+	"mailquorum/probes"
 )
 
 func TestCacheSharesLoadsAndOutlastsAHang(t *testing.T) {
@@ -38,26 +42,34 @@ func TestCacheSharesLoadsAndOutlastsAHang(t *testing.T) {
 	})
 }
 
-func TestRateDay(t *testing.T) {
-	at := func(hour int) time.Time { return time.Date(2026, 11, 1, hour, 0, 0, 0, time.UTC) }
-	incidents := []api.Incident{
-		{ID: "night", Subject: "delivery/p", Onset: at(23), Closed: at(27), Downtime: []api.Downtime{{Service: "mail", From: at(23), To: at(26)}}},
-		{ID: "slow", Subject: "delivery/p", Onset: at(40), Closed: at(50), Downtime: []api.Downtime{{Service: "other", From: at(40), To: at(50)}}},
-		{Subject: "blind/p", Onset: at(72), Closed: at(100)},
-		{Subject: "regional/p", Onset: at(101), Closed: at(102)},
-		{ID: "open", Subject: "delivery/p", Onset: at(120), Downtime: []api.Downtime{{Service: "mail", From: at(120)}}},
-	}
-	for i, want := range []api.Day{
-		{State: api.Down, Watched: day, Down: time.Hour, Incident: "night"},
-		{State: api.Down, Watched: day, Down: 2 * time.Hour, Incident: "night"},
-		{State: api.Degraded, Watched: day, Incident: "slow"},
-		{State: api.Unknown},
-		{State: api.Up, Watched: 20 * time.Hour},
-		{State: api.Down, Watched: day, Down: 3 * time.Hour, Incident: "open"},
-	} {
-		want.Start = at(24 * i)
-		if got := rateDay(api.Day{Start: want.Start, Watched: day}, "mail", incidents, at(123)); got != want {
-			t.Errorf("%+v, want %+v", got, want)
+func TestDays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := coordinator(t, store.NewInMemory())
+		began := time.Now() // a midnight
+		at := func(hour int) time.Time { return began.Add(time.Duration(hour) * time.Hour) }
+		fill(t, c, at(23), 26*60-1, func(int, string) probes.Outcome { return probes.Delivered })
+		note := func(in api.Incident) {
+			in.Subject = "delivery/provider"
+			in.Services = []string{"mail"}
+			c.cfg.Store.Note(store.Change{Incident: &in})
 		}
-	}
+		note(api.Incident{ID: "night", Onset: at(23), Closed: at(27), Downtime: []api.Downtime{{Service: "mail", From: at(23), To: at(26)}}})
+		note(api.Incident{ID: "slow", Onset: at(40), Closed: at(49), Downtime: []api.Downtime{{Service: "other", From: at(40), To: at(49)}}})
+
+		time.Sleep(100 * time.Hour)
+		c.Days()
+		note(api.Incident{ID: "open", Onset: at(99), Downtime: []api.Downtime{{Service: "mail", From: at(99)}}})
+
+		want := []api.Day{
+			{Start: at(0), State: api.Down, Watched: time.Hour, Down: time.Hour, Incident: "night"},
+			{Start: at(24), State: api.Down, Watched: day, Down: 2 * time.Hour, Incident: "night"},
+			{Start: at(48), State: api.Degraded, Watched: time.Hour, Incident: "slow"},
+			{Start: at(72), State: api.Unknown},
+			{Start: at(96), State: api.Down, Watched: time.Hour, Down: time.Hour, Incident: "open"},
+		}
+		days := c.Days()["mail"]
+		if diff := cmp.Diff(want, days[len(days)-len(want):]); diff != "" || len(days) != daysShown {
+			t.Errorf("%d days; -want +got:\n%s", len(days), diff)
+		}
+	})
 }

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"mailquorum/coordinator/sla"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
@@ -299,14 +298,11 @@ func (c *Config) areSilenced(now time.Time, services []string) bool {
 	return true
 }
 
-// maintenanceSpans returns the maintenance of a service, without that of other providers on its path.
-func (c *Config) maintenanceSpans(service, provider string) (out []sla.Span) {
+// listMaintenance returns the maintenance that people have announced by a remark.
+func (c *Config) listMaintenance() (out []api.Remark) {
 	for _, r := range c.listSilences() {
-		isOfAnother := slices.ContainsFunc(c.Maintenance, func(w Window) bool {
-			return w.Provider != "" && w.Provider != provider && w.toRemark().ID == r.ID
-		})
-		if r.Kind == api.Maintenance && r.Covers(service) && !isOfAnother {
-			out = append(out, sla.Span{From: r.From, To: r.Until})
+		if r.Kind == api.Maintenance && !r.IsFromFile() {
+			out = append(out, r.Remark)
 		}
 	}
 	return out

@@ -5,21 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"time"
 
 	"mailquorum/coordinator/history"
 	"mailquorum/coordinator/report"
-	"mailquorum/coordinator/sla"
+	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 )
 
 var errNoHistory = errors.New("this coordinator has no history: see its log")
 
-// Report returns the facts for an incident report. It reads the history, at about 100,000
-// canaries a second. It returns api.ErrNoIncident for an unknown ID.
+// Report returns the facts for an incident report. It reads the history.
+// It returns api.ErrNoIncident for an unknown ID.
 func (c *Coordinator) Report(id string) (api.Report, error) {
 	in, err := c.countedIncident(id)
 	if err != nil {
@@ -39,15 +38,16 @@ func (c *Coordinator) Report(id string) (api.Report, error) {
 
 // countBypass counts the canaries that were sent past the gateway while an incident's mail was in trouble.
 func (c *Coordinator) countBypass(in api.Incident) (m api.Mail, err error) {
+	ro := c.rosterOf(in)
 	for _, name := range in.Services {
-		s, _ := c.node.Roster.Service(name)
+		s, _ := ro.Service(name)
 		if s.Path == nil {
 			continue
 		}
 
 		for _, route := range s.Path.Routes {
 			if route.Witness { // it is journalled under its own name
-				err = errors.Join(err, c.cfg.History.ReadOutcomes(route.Name, in.Onset, in.MailUntil, func(x sla.Canary) {
+				err = errors.Join(err, c.cfg.History.ReadOutcomes(route.Name, in.Onset, in.MailUntil, func(x timeline.Canary) {
 					m = m.Add(in.FateOf(name, x.Region, x.Outcome, x.Latency), x.Latency)
 				}))
 			}
@@ -58,8 +58,9 @@ func (c *Coordinator) countBypass(in api.Incident) (m api.Mail, err error) {
 
 // findChanges returns what the tickets about an incident's domains say has changed, from a day before its onset on.
 func (c *Coordinator) findChanges(in api.Incident) (changes []api.Event, err error) {
+	ro := c.rosterOf(in)
 	domainOf := func(service string) string {
-		s, _ := c.node.Roster.Service(service)
+		s, _ := ro.Service(service)
 		return cmp.Or(s.Path, &roster.Path{Domain: service}).Domain
 	}
 	isAffected := func(service string) bool {
@@ -88,26 +89,56 @@ func (c *Coordinator) findChanges(in api.Incident) (changes []api.Event, err err
 // within a second. Unlike Report it does not count, so it never holds up the count that a resolve
 // awaits. All viewers share one reading, which is kept the longer the more canaries it has.
 func (c *Coordinator) ListMail(in api.Incident) (api.Report, bool) {
-	r := report.NewFindings(in).BuildReport(votingRegions(c.node.Roster, in))
+	r := report.NewFindings(in).BuildReport(votingRegions(c.rosterOf(in), in))
 	if c.cfg.History == nil {
 		return r, false
 	}
-	maxAge := c.node.Timing.Interval/12 + time.Duration(in.Mail.Sent)*2*time.Millisecond
+	maxAge := c.node.Timing.Interval/12 + time.Duration(min(in.Mail.Sent, maxDetailed))*2*time.Millisecond
 	read, ok := c.overview.mail.find(in.ID).get(maxAge, func() (api.Report, error) { return c.readReport(in) })
 	r.Canaries, r.Missing, r.Slowest = read.Canaries, read.Missing, read.Slowest
 	return r, ok
 }
 
+// rosterOf returns the roster under which an incident opened, with the services that it hit later.
+func (c *Coordinator) rosterOf(in api.Incident) *roster.Roster {
+	return c.books.termsLog().rosterOf(in)
+}
+
+// maxDetailed is about how many canaries a report reads with their details.
+const maxDetailed = 10_000
+
+// detailedUntil returns the end of the part of an incident whose canaries a report reads.
+func detailedUntil(in api.Incident) time.Time {
+	if in.Mail.Sent <= maxDetailed {
+		return cmp.Or(in.Ended, in.Closed, time.Now())
+	}
+	return in.Onset.Add(in.MailUntil.Sub(in.Onset) / time.Duration(in.Mail.Sent) * maxDetailed)
+}
+
 func (c *Coordinator) readReport(in api.Incident) (api.Report, error) {
-	findings := report.NewFindings(in, c.node.Roster.Services...)
-	damaged, err := c.cfg.readCanaries(in, findings.Add)
-	r := findings.BuildReport(votingRegions(c.node.Roster, in))
+	ro := c.rosterOf(in)
+	findings := report.NewFindings(in, ro.Services...)
+	until := detailedUntil(in)
+	damaged, err := c.cfg.readCanaries(in, until, findings.Add)
+
+	r := findings.BuildReport(votingRegions(ro, in))
 	if damaged > 0 {
 		r.NotKnown = append(r.NotKnown, fmt.Sprintf("%d rows of the history are damaged and not listed.", damaged))
 	}
-	r.Cluster, r.Node, r.Now = c.node.Roster.Cluster, c.node.Name, time.Now().UTC()
+	if in.Mail.Sent > maxDetailed {
+		r.NotKnown = append(r.NotKnown, fmt.Sprintf("The counts are of all test mails, but the lists end at %s. The CSV has all.", until.UTC().Format("2006-01-02 15:04 MST")))
+	}
+	if c.books.isCatchingUp(time.Now()) {
+		r.NotKnown = append(r.NotKnown, api.CatchingUp)
+	}
+
+	r.Cluster = ro.Cluster
+	r.Node = c.node.Name
 	r.Zone = c.cfg.Zone.String()
-	r.Quorum, r.Interval, r.Deadline = c.quorumSize(cmp.Or(in.Services...)), c.node.Roster.IntervalOf(in.Services...), c.node.Timing.Deadline
+	r.Now = time.Now().UTC()
+	r.Quorum = roster.QuorumSize(len(ro.VotingRegions(cmp.Or(in.Services...))))
+	r.Interval = ro.IntervalOf(in.Services...)
+	r.Deadline = ro.Timing.WithDefaults().Deadline
 	return r, err
 }
 
@@ -120,7 +151,7 @@ func (c *Coordinator) Canaries(id string) (write func(io.Writer) error, err erro
 	}
 	return func(w io.Writer) error {
 		table := report.NewCanaryTable(w)
-		damaged, err := c.cfg.readCanaries(in, table.Add)
+		damaged, err := c.cfg.readCanaries(in, cmp.Or(in.Ended, in.Closed, time.Now()), table.Add)
 		if damaged > 0 {
 			c.node.Log.Warn("the CSV lacks damaged canaries", "incident", id, "canaries", damaged)
 		}
@@ -129,10 +160,10 @@ func (c *Coordinator) Canaries(id string) (write func(io.Writer) error, err erro
 }
 
 // readCanaries passes the canaries of an incident's tally and all its confirmation canaries to add,
-// one service after another.
-func (c *Config) readCanaries(in api.Incident, add func(history.Row)) (damaged int, err error) {
+// one service after another, as far as they were sent before until.
+func (c *Config) readCanaries(in api.Incident, until time.Time, add func(history.Row)) (damaged int, err error) {
 	for _, service := range in.Services {
-		n, err := c.History.ReadCanaries(service, in.Onset, cmp.Or(in.Ended, in.Closed, time.Now()), func(row history.Row) {
+		n, err := c.History.ReadCanaries(service, in.Onset, until, func(row history.Row) {
 			if row.Confirm || row.Sent.Before(in.MailUntil) {
 				add(row)
 			}
@@ -157,88 +188,73 @@ func votingRegions(ro *roster.Roster, in api.Incident) (names []string) {
 }
 
 // countedIncident counts an incident's mail anew, so that the tally matches the canaries read next.
+// A large one has its last count.
 func (c *Coordinator) countedIncident(id string) (api.Incident, error) {
-	if _, ok := c.Incident(id); ok && c.cfg.History == nil {
+	in, ok := c.Incident(id)
+	switch {
+	case ok && c.cfg.History == nil:
 		return api.Incident{}, errNoHistory
+	case in.Mail.Sent > maxDetailed:
+		return in, nil
 	}
 	return c.replicator.recountIncident(id, time.Now())
 }
 
-// SLA returns each service's account for a month, up to now. It reads the history for about
-// a second per service.
-func (c *Coordinator) SLA(year int, month time.Month) ([]api.SLA, error) {
+// SLA returns the accounts of each month of a period, up to now: of all services, or of a domain's. A
+// route's name stands for a domain too. It returns api.ErrNotFound for a domain that was never watched.
+func (c *Coordinator) SLA(period api.Period, domain string) ([]api.SLA, error) {
 	if c.cfg.History == nil {
 		return nil, errNoHistory
 	}
-	// One more day at each end covers the month in every provider's time zone.
-	begin := time.Date(year, month, 1, 0, 0, 0, 0, time.UTC)
-	incidents, err := c.cfg.Store.IncidentsBetween(begin.AddDate(0, 0, -1), begin.AddDate(0, 1, 1))
-	if err != nil {
-		return nil, err
-	}
-	out := []api.SLA{}
-	for _, s := range append(c.removedServices(incidents), c.node.Roster.Services...) {
-		_, isWatched := c.node.Roster.Service(s.Name)
-		m := ServiceMonth{
-			Service: s, Year: year, Month: month, Now: time.Now(), Carry: 2 * c.node.Roster.IntervalOf(s.Name),
-			Rules: c.cfg.SLA, Incidents: incidents,
-			Read:        func(from, to time.Time) (history.Period, error) { return c.readPeriod(s.Name, from, to, incidents) },
-			Maintenance: func(provider string) []sla.Span { return c.cfg.maintenanceSpans(s.Name, provider) },
-		}
-		if isWatched {
-			m.Quorum = c.quorumSize(s.Name)
-		}
 
-		account, err := m.Evaluate()
+	terms := c.books.termsLog()
+	var selected []string
+	for _, s := range terms.services() {
+		if domain == "" || s.Name == domain || s.Path != nil && s.Path.Domain == domain {
+			selected = append(selected, s.Name)
+		}
+	}
+	if selected == nil {
+		return nil, fmt.Errorf("%w: no domain or route %q was ever watched", api.ErrNotFound, domain)
+	}
+
+	now := time.Now()
+	isIncomplete := c.books.isCatchingUp(now)
+	if err := c.cfg.History.Summarize(selected...); err != nil {
+		c.node.Log.Warn("the SLA report lacks the newest canaries", "err", err) // as when the disk is full
+		isIncomplete = true
+	}
+
+	out := []api.SLA{}
+	for i := range period.Months {
+		m := Month{Begin: period.Begin.AddDate(0, i, 0), Now: now, Terms: terms, Remarks: c.cfg.listMaintenance(), Read: c.readLanes}
+		accounts, err := c.evaluateMonth(m, selected)
 		if err != nil {
 			return nil, err
 		}
-		if account.Minutes > 0 {
-			out = append(out, account)
-		}
+		out = append(out, accounts...)
+	}
+
+	for i := range out {
+		out[i].Incomplete = isIncomplete
 	}
 	return out, nil
 }
 
-// readPeriod returns a service's canaries in [from, to). Those that incidents have delayed are late.
-func (c *Coordinator) readPeriod(service string, from, to time.Time, incidents []api.Incident) (history.Period, error) {
-	period, err := c.cfg.History.ReadPeriod(service, from, to, 2*c.node.Roster.IntervalOf(service))
-	if err != nil {
-		return period, err
-	}
-	if period.Damaged > 0 {
-		c.node.Log.Warn("summaries in the history are damaged: their time counts as unknown", "service", service, "summaries", period.Damaged)
+func (c *Coordinator) evaluateMonth(m Month, services []string) (out []api.SLA, err error) {
+	if m.Incidents, err = c.cfg.Store.IncidentsBetween(m.margin()); err != nil {
+		return nil, err
 	}
 
-	err = c.replicator.counter().MarkDelayed(&period, service, from, to, incidents)
-	return period, err
-}
-
-// removedServices returns the services that have left the roster. It takes their providers, and the
-// parties of their paths, from recent incidents or from the given ones.
-func (c *Coordinator) removedServices(incidents []api.Incident) (out []roster.Service) {
-	incidents = append(c.Incidents(), incidents...)
-	for _, name := range slices.Sorted(maps.Keys(c.cfg.Store.ServiceStates())) {
-		if _, isWatched := c.node.Roster.Service(name); isWatched {
+	for _, s := range m.Services() {
+		if !slices.Contains(services, s.Name) {
 			continue
 		}
-
-		s := roster.Service{Name: name, Combine: roster.All}
-		var named []roster.Party
-		for _, in := range incidents {
-			if slices.Contains(in.Services, name) {
-				s.Provider = cmp.Or(s.Provider, in.Provider)
-				named = append(named, in.Suspects...)
-			}
-			for _, d := range in.DowntimeOf(name) {
-				named = append(named, d.Suspects...)
-			}
+		accounts, err := m.Evaluate(s)
+		if err != nil {
+			return nil, err
 		}
-		if named != nil {
-			slices.SortFunc(named, roster.Party.Compare)
-			s.Path = &roster.Path{Parties: slices.Compact(named)}
-		}
-		out = append(out, s)
+		out = append(out, accounts...)
 	}
-	return out
+	return out, nil
 }

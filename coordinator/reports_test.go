@@ -18,6 +18,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/sla"
 	"mailquorum/coordinator/store"
+	"mailquorum/coordinator/timeline"
 	"mailquorum/coordinator/verdict"
 	"mailquorum/coordinator/web"
 	"mailquorum/internal/api"
@@ -76,7 +77,7 @@ func TestMonthFromHistoryAndIncidents(t *testing.T) {
 	if err := st.Commit(store.Change{Incident: &in}); err != nil {
 		t.Fatal(err)
 	}
-	all, err := c.SLA(2026, time.February)
+	all, err := c.SLA(api.Period{Begin: time.Date(2026, time.February, 1, 0, 0, 0, 0, time.UTC), Months: 1}, "")
 	if err != nil || len(all) != 1 {
 		t.Fatalf("%+v, %v", all, err)
 	}
@@ -97,10 +98,10 @@ func TestMonthFromHistoryAndIncidents(t *testing.T) {
 	}
 
 	// The result is the same long after the canaries are deleted. The incident's canaries remain.
-	if err := c.replicator.pruneHistory(t.Context(), day.Add(2*c.cfg.Keep)); err != nil {
+	if err := c.books.prune(t.Context(), day.Add(2*c.cfg.Keep)); err != nil {
 		t.Fatal(err)
 	}
-	later, err := c.SLA(2026, time.February)
+	later, err := c.SLA(api.Period{Begin: time.Date(2026, time.February, 1, 0, 0, 0, 0, time.UTC), Months: 1}, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,10 +109,10 @@ func TestMonthFromHistoryAndIncidents(t *testing.T) {
 		t.Errorf("-canaries +summaries:\n%s", diff)
 	}
 	kept := 0
-	if err := c.cfg.History.ReadOutcomes("mail", day, at(24, 0), func(sla.Canary) { kept++ }); kept != 180*len(c.node.Roster.Regions) || err != nil {
-		t.Errorf("%d canaries of three hours are kept, %v", kept, err)
+	if err := c.cfg.History.ReadOutcomes("mail", day, at(24, 0), func(timeline.Canary) { kept++ }); kept != 240*len(c.node.Roster.Regions) || err != nil {
+		t.Errorf("%d canaries of three hours and the one before are kept, %v", kept, err)
 	}
-	if all, err := c.SLA(2100, time.February); err != nil || len(all) != 0 {
+	if all, err := c.SLA(api.Period{Begin: time.Date(2100, time.February, 1, 0, 0, 0, 0, time.UTC), Months: 1}, ""); err != nil || len(all) != 0 {
 		t.Errorf("of a month to come: %+v, %v", all, err)
 	}
 }
@@ -134,8 +135,8 @@ func TestDelaysCountAsDegraded(t *testing.T) {
 		t.Errorf("%s, %v", in.MailSummary(), err)
 	}
 	for range 2 {
-		all, err := c.SLA(2026, time.February)
-		if err = errors.Join(err, c.replicator.pruneHistory(t.Context(), day.Add(2*c.cfg.Keep))); err != nil {
+		all, err := c.SLA(api.Period{Begin: time.Date(2026, time.February, 1, 0, 0, 0, 0, time.UTC), Months: 1}, "")
+		if err = errors.Join(err, c.books.prune(t.Context(), day.Add(2*c.cfg.Keep))); err != nil {
 			t.Fatal(err)
 		}
 		if a := all[0]; a.Degraded != 10 || a.Count != (wire.Count{Sent: 180, Delivered: 150, Late: 30}) || a.Runs[1].Incident != in.ID {
@@ -161,7 +162,7 @@ func TestLesserIncidentsAreCounted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.replicator.recountIncidents(began.Add(18*time.Minute), trackedFor)
+	c.replicator.recountIncidents(began.Add(18*time.Minute))
 	got := map[string]int{}
 	for _, in := range c.Incidents() {
 		if in.Mail.Sent > 0 {
@@ -179,7 +180,7 @@ func BenchmarkMonth(b *testing.B) {
 	c := coordinator(b, store.NewInMemory())
 	fill(b, c, time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC), 28*1440, func(int, string) probes.Outcome { return probes.Delivered })
 	for b.Loop() {
-		if _, err := c.SLA(2026, time.February); err != nil {
+		if _, err := c.SLA(api.Period{Begin: time.Date(2026, time.February, 1, 0, 0, 0, 0, time.UTC), Months: 1}, ""); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -288,7 +289,7 @@ func TestAResolveWaitsForTheFinalCount(t *testing.T) {
 	c.decider.commitNotices([]incident.Notice{notice(c, incident.NoticeOpened, now), closed}, nil)
 	check := func(age time.Duration, need notify.Need, says string) {
 		t.Helper()
-		c.replicator.recountIncidents(now, trackedFor)
+		c.replicator.recountIncidents(now)
 		e := c.notifier.addTally(c.notifier.noticeEvent(closed))
 		if e.At = now.Add(-age); c.notifier.checkNeeded(e) != need || !strings.HasSuffix(e.Summary, says) {
 			t.Errorf("need %d, %q; want %d, %q", c.notifier.checkNeeded(e), e.Summary, need, says)
@@ -309,7 +310,7 @@ func TestIncidentPageDoesNotCount(t *testing.T) {
 		opened := notice(c, incident.NoticeOpened, time.Now().Add(-time.Hour))
 		fill(t, c, opened.Onset, 20, func(int, string) probes.Outcome { return probes.Failed })
 		c.decider.commitNotices([]incident.Notice{opened}, nil)
-		c.replicator.recountIncidents(opened.Onset.Add(14*time.Minute), trackedFor)
+		c.replicator.recountIncidents(opened.Onset.Add(14*time.Minute))
 		h := web.Handler(c, web.Options{Reports: c})
 		check := func(path string, isListed bool) {
 			t.Helper()
@@ -347,7 +348,7 @@ func TestTheSLACountsMaintenanceApart(t *testing.T) {
 			c.cfg.Store.Note(store.Change{Remark: &store.Remark{Remark: r}})
 			time.Sleep(time.Hour)
 
-			all, err := c.SLA(began.UTC().Year(), began.UTC().Month())
+			all, err := c.SLA(api.Period{Begin: began.UTC(), Months: 1}, "")
 			if err != nil || len(all) != 1 {
 				t.Fatalf("%s: %+v, %v", name, all, err)
 			}
@@ -384,7 +385,7 @@ func TestTheSLAFollowsTheProvidersRuleAndTheServicesCombine(t *testing.T) {
 		for combine, down := range map[roster.Combine]int{roster.Any: 60, roster.All: 0} {
 			c.node.Roster.Services[0].Provider = "provider"
 			c.node.Roster.Services[0].Combine = combine
-			all, err := c.SLA(began.UTC().Year(), began.UTC().Month())
+			all, err := c.SLA(api.Period{Begin: began.UTC(), Months: 1}, "")
 			if err != nil {
 				t.Fatal(err)
 			}

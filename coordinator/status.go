@@ -26,12 +26,13 @@ func (c *Coordinator) Status() api.Status {
 	st := api.Status{
 		Cluster: ro.Cluster, Node: c.node.Name, Version: c.cfg.Version, Now: now.In(c.cfg.Zone), Zone: c.cfg.Zone.String(),
 		Roster: fmt.Sprintf("%x", ro.Hash()), ConfigVersion: c.node.ConfigState().Running, Interval: c.node.Timing.Interval,
-		Starting:  now.Before(c.decider.settled),
-		Incidents: c.cfg.Store.Incidents(incidentsShown),
-		Quiet:     c.cfg.pendingSilences(now),
-		Unjournal: c.cfg.Store.IsUnjournaled(),
-		Orphaned:  c.notifier.orphanedAlerts(),
-		Refused:   c.node.RefusedCounts(),
+		Starting:   now.Before(c.decider.settled),
+		Incidents:  c.cfg.Store.Incidents(incidentsShown),
+		Quiet:      c.cfg.pendingSilences(now),
+		Unjournal:  c.cfg.Store.IsUnjournaled(),
+		CatchingUp: c.books.isCatchingUp(now),
+		Orphaned:   c.notifier.orphanedAlerts(),
+		Refused:    c.node.RefusedCounts(),
 	}
 	st.NotWatched = describeUnwatched(ro.Services)
 

@@ -8,38 +8,71 @@ import (
 
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 )
 
-// runRecounts keeps the incidents' tallies current until ctx ends. It counts a current incident
-// four times per probe interval. It counts a past one once per interval, since lost mail may arrive.
+// runRecounts keeps the incidents' tallies current until ctx ends. It counts four times per probe
+// interval, and when catchUp asks. Long counts take a twentieth of the time at most: an incident may last for weeks.
 func (r *replicator) runRecounts(ctx context.Context) {
-	pause := r.Node.Timing.Interval / 4
-	for nextFull := time.Now(); ; {
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-r.caughtUp:
-		case <-time.After(pause):
+		case <-time.After(r.Node.Timing.Interval / 4):
 		}
-		now, maxAge := time.Now(), r.Node.Timing.Deadline
-		if !now.Before(nextFull) {
-			nextFull, maxAge = now.Add(r.Node.Timing.Interval), trackedFor
+
+		now := time.Now()
+		r.recountIncidents(now)
+		if took := time.Since(now); took > longCount {
+			sleep(ctx, 20*took)
 		}
-		r.recountIncidents(now, maxAge)
-		pause = max(r.Node.Timing.Interval/4, min(10*time.Since(now), r.Node.Timing.Deadline)) // an incident may last for weeks
 	}
 }
 
-// recountIncidents counts the incidents that are open, or have closed within maxAge.
-func (r *replicator) recountIncidents(now time.Time, maxAge time.Duration) {
-	for _, in := range r.Store.Incidents(recentIncidents) {
-		if now.Sub(cmp.Or(in.Closed, now)) > maxAge {
-			continue
-		}
-		if _, err := r.recountIncident(in.ID, now); err != nil {
-			r.Node.Log.Warn("cannot count the canaries of an incident", "incident", in.ID, "err", err)
+const longCount = 250 * time.Millisecond
+
+// noteChange has the incidents counted again that ended after a time.
+func (r *replicator) noteChange(since time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.changedSince.IsZero() || since.Before(r.changedSince) {
+		r.changedSince = since
+	}
+}
+
+// recountIncidents counts the incidents that are open, whose canaries have changed, or that lacked a region's.
+func (r *replicator) recountIncidents(now time.Time) {
+	r.mu.Lock()
+	since := cmp.Or(r.changedSince, now)
+	r.changedSince = time.Time{}
+	r.mu.Unlock()
+
+	tracked := now.Add(-trackedFor)
+	incidents, err := r.Store.IncidentsBetween(slices.MinFunc([]time.Time{since, tracked}, time.Time.Compare), now)
+	for _, in := range incidents {
+		hasChanged := !cmp.Or(in.Closed, now).Before(since)
+		if hasChanged || !in.Final && (in.Uncounted == nil || !slices.Equal(in.Uncounted, r.findUncounted(in, now))) {
+			_, failure := r.recountIncident(in.ID, now)
+			err = cmp.Or(err, failure)
 		}
 	}
+
+	if err != nil {
+		r.noteChange(since)
+		r.Node.Log.Warn("cannot count the canaries of an incident", "err", err)
+	}
+}
+
+// findUncounted returns the regions of an incident whose newest results the history may lack.
+func (r *replicator) findUncounted(in api.Incident, now time.Time) (regions []string) {
+	due := cmp.Or(in.Closed, now.Add(-r.Node.Timing.Interval))
+	for _, region := range votingRegions(r.terms().rosterOf(in), in) {
+		if r.Node.Roster.AgentIndex(region) >= 0 && r.lastSync(region).Before(due) && now.Sub(due) < trackedFor {
+			regions = append(regions, region)
+		}
+	}
+	return regions
 }
 
 // recountIncident saves and returns an incident with a new tally. If the history cannot be read,
@@ -51,33 +84,31 @@ func (r *replicator) recountIncident(id string, now time.Time) (api.Incident, er
 	if !ok {
 		return in, api.ErrNoIncident
 	}
-	voters, due := votingRegions(r.Node.Roster, in), cmp.Or(in.Closed, now.Add(-r.Node.Timing.Interval))
-	uncounted := slices.DeleteFunc(slices.Clone(voters), func(region string) bool {
-		return r.Node.Roster.AgentIndex(region) < 0 || !r.lastSync(region).Before(due)
-	})
-	// After a restart the history may be filling again, and old canaries may be gone.
-	if in.Final && len(uncounted) > 0 || in.Mail.Sent > 0 && now.Sub(due) > trackedFor {
-		return in, nil
+
+	var uncounted []string
+	if !in.Final { // a restart takes nothing away
+		uncounted = r.findUncounted(in, now)
 	}
-	tally, err := r.counter().CountMail(in, now, uncounted)
-	if err == nil {
-		tally.Hosts = r.describeHosts(in, tally)
+	ro := r.terms().rosterOf(in)
+	tally, err := report.Counter{Roster: ro, Read: r.History.ReadOutcomes}.CountMail(in, now, uncounted)
+
+	switch {
+	case err != nil && !in.Final:
+		in.Uncounted = votingRegions(ro, in)
+	case err != nil:
+	case in.Final && tally.Mail.Sent == 0:
+		// The history is lost, and may be filling again.
+	default:
+		tally.Hosts = r.describeHosts(in, ro, tally)
 		in.Tally = tally
-	} else if !in.Final {
-		in.Uncounted = voters
 	}
-	r.Store.UpdateIncident(in.ID, func(current api.Incident) api.Incident {
-		if current.Alert == in.Alert { // it may have returned meanwhile
-			current.Tally = in.Tally
-		}
-		return current
-	})
+	r.Store.SetTally(in)
 	return in, err
 }
 
 // describeHosts returns Tally.Hosts for an incident's new tally. That needs the canaries' details, so it
 // reads them only after the close, and only until the count has settled.
-func (r *replicator) describeHosts(in api.Incident, tally api.Tally) []string {
+func (r *replicator) describeHosts(in api.Incident, ro *roster.Roster, tally api.Tally) []string {
 	if in.Closed.IsZero() || tally.Mail.Delayed == 0 {
 		return nil
 	}
@@ -86,14 +117,10 @@ func (r *replicator) describeHosts(in api.Incident, tally api.Tally) []string {
 	}
 
 	in.Tally = tally
-	findings := report.NewFindings(in, r.Node.Roster.Services...)
-	if _, err := r.readCanaries(in, findings.Add); err != nil {
+	findings := report.NewFindings(in, ro.Services...)
+	if _, err := r.readCanaries(in, detailedUntil(in), findings.Add); err != nil {
 		r.Node.Log.Warn("cannot compare the hosts of an incident", "incident", in.ID, "err", err)
 		return nil
 	}
 	return findings.DescribeHosts()
-}
-
-func (r *replicator) counter() report.Counter {
-	return report.Counter{Timing: r.Node.Timing, Read: r.History.ReadOutcomes}
 }

@@ -267,10 +267,10 @@ func TestAWindowCountsInTheSLAOfItsServices(t *testing.T) {
 	w := window(0, 60, "in", "out")
 	c.cfg.Maintenance = []Window{w}
 
-	if spans := c.cfg.maintenanceSpans("out", "acme"); len(spans) != 1 || !spans[0].From.Equal(w.From) || !spans[0].To.Equal(w.Until) {
+	if spans := c.books.termsLog().maintenance("out", "acme"); len(spans) != 1 || !spans[0].From.Equal(w.From) || !spans[0].To.Equal(w.Until) {
 		t.Errorf("out: %v", spans)
 	}
-	if spans := c.cfg.maintenanceSpans("other", "acme"); spans != nil {
+	if spans := c.books.termsLog().maintenance("other", "acme"); spans != nil {
 		t.Errorf("other: %v", spans)
 	}
 }

@@ -1,5 +1,6 @@
-// Package history keeps all canaries of the fleet at a coordinator. They are copied from the
-// agents' journals and kept much longer. Incident reports and the SLA account read them.
+// Package history keeps the books at a coordinator: all canaries of the fleet, a summary of each day, and
+// the records of incidents, remarks and terms. Canaries come from the agents' journals. Histories copy all of
+// that from each other (copy.go).
 //
 // The history is an SQLite file, or a PostgreSQL database that several coordinators can
 // share. Decisions never wait for it.
@@ -7,12 +8,14 @@ package history
 
 import (
 	"bytes"
+	"cmp"
 	"database/sql"
 	"fmt"
 	"log/slog"
 	"slices"
 	"time"
 
+	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/canarysync"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
@@ -20,8 +23,10 @@ import (
 )
 
 // schema serves SQLite, and PostgreSQL after translation by dialect. Table entry holds the
-// agents' signed messages, mark how far each journal is copied, and held the periods of
-// incidents.
+// agents' signed messages, and mark how far each journal is copied.
+//
+// Step 2 orders the canaries as they are read, so that they need no index, and gives large rows a rowid,
+// without which SQLite pads them. It has all summaries made anew.
 var schema = sqlite.Schema{`
 CREATE TABLE canary (
   id      BLOB    PRIMARY KEY,
@@ -52,10 +57,53 @@ CREATE TABLE summary (
 ) WITHOUT ROWID, STRICT;
 CREATE TABLE progress (id INTEGER PRIMARY KEY, rolled INTEGER NOT NULL, stripped INTEGER NOT NULL, deleted INTEGER NOT NULL, crc INTEGER NOT NULL) WITHOUT ROWID, STRICT;
 CREATE TABLE held (incident TEXT PRIMARY KEY, service TEXT NOT NULL, since INTEGER NOT NULL, until INTEGER NOT NULL) WITHOUT ROWID, STRICT;
+`, `
+CREATE TABLE canary_2 (
+  id      BLOB    NOT NULL,
+  node    TEXT    NOT NULL,
+  region  TEXT    NOT NULL,
+  service TEXT    NOT NULL,
+  route   TEXT    NOT NULL,
+  sent    INTEGER NOT NULL,
+  outcome TEXT    NOT NULL,
+  confirm INTEGER NOT NULL,
+  latency INTEGER NOT NULL,
+  rev     INTEGER NOT NULL,
+  crc     INTEGER NOT NULL,
+  PRIMARY KEY (service, sent, id)
+) WITHOUT ROWID, STRICT;
+INSERT INTO canary_2 SELECT * FROM canary ORDER BY service, sent, id;
+CREATE TABLE entry_2 (id BLOB PRIMARY KEY, node TEXT NOT NULL, raw BLOB NOT NULL, raw_crc INTEGER NOT NULL) STRICT;
+INSERT INTO entry_2 SELECT id, node, raw, raw_crc FROM entry JOIN canary USING (id);
+DROP TABLE canary;
+DROP TABLE entry;
+DROP TABLE summary;
+DROP TABLE progress;
+DROP TABLE held;
+ALTER TABLE canary_2 RENAME TO canary;
+ALTER TABLE entry_2 RENAME TO entry;
+CREATE TABLE summary (
+  service  TEXT    NOT NULL,
+  start    INTEGER NOT NULL, -- midnight UTC
+  stale    INTEGER NOT NULL, -- 1: its canaries have changed since
+  pruned   INTEGER NOT NULL,
+  canaries INTEGER NOT NULL,
+  digest   INTEGER NOT NULL,
+  crc      INTEGER NOT NULL, -- of body
+  body     BLOB,             -- a summary as CBOR
+  PRIMARY KEY (service, start)
+) STRICT;
+CREATE INDEX summary_day ON summary(start, digest);
+CREATE INDEX summary_stale ON summary(service, start) WHERE stale = 1;
+INSERT INTO summary (service, start, stale, pruned, canaries, digest, crc) SELECT DISTINCT service, sent - sent % 86400000, 1, 0, 0, 0, 0 FROM canary;
+CREATE TABLE record (name TEXT PRIMARY KEY, rank BLOB NOT NULL, crc INTEGER NOT NULL, body BLOB NOT NULL) STRICT;
 `}
 
 // History is safe for concurrent use. Its methods block on the disk or the database.
 type History struct {
+	// Negligible is the negligible of timeline.Summarize. Set it before the first use.
+	Negligible time.Duration
+
 	backend
 	rowsPerInsert int // PostgreSQL pays per statement, SQLite per placeholder
 }
@@ -81,7 +129,7 @@ func Open(path string, log *slog.Logger) (*History, error) {
 	if j.CorruptionError() != nil {
 		log.Error("the history was damaged: copying the agents' journals again", "err", j.CorruptionError())
 	}
-	return &History{j, 8}, nil
+	return &History{backend: j, rowsPerInsert: 8}, nil
 }
 
 // DamageError returns the damage that made Open replace the file, or nil.
@@ -119,15 +167,16 @@ type Batch struct {
 // that are known, outdated, or about another agent's canary. Coordinators that share a
 // database can therefore copy the same agent at once.
 func (h *History) Take(from Batch, now time.Time) error {
-	err := h.Write(func(tx *sql.Tx) error {
-		all, err := prepareBackfill(tx, from.Entries, now)
-		if err != nil {
-			return err
+	var rows []row
+	for _, e := range from.Entries {
+		if e.Canary.Sent.UnixMilli() >= 0 {
+			rows = append(rows, newRow(e))
 		}
-		for _, part := range splitBatches(all, h.rowsPerInsert) {
-			if err := putCanaries(tx, part); err != nil {
-				return err
-			}
+	}
+
+	err := h.Write(func(tx *sql.Tx) error {
+		if err := h.putRows(tx, rows); err != nil {
+			return err
 		}
 		return putMark(tx, from, now)
 	})
@@ -137,54 +186,63 @@ func (h *History) Take(from Batch, now time.Time) error {
 	return nil
 }
 
-// splitBatches groups the entries into statements, each with at most one entry per canary.
-// It sorts them by ID, so that coordinators lock rows in the same order and cannot deadlock.
-func splitBatches(all []Entry, size int) (out [][]Entry) {
-	all = slices.Clone(all)
-	slices.SortStableFunc(all, func(a, b Entry) int { return bytes.Compare(a.Canary.ID[:], b.Canary.ID[:]) })
-	for i, e := range all {
-		if n := len(out); n == 0 || len(out[n-1]) == size || all[i-1].Canary.ID == e.Canary.ID {
-			out = append(out, nil)
-		}
-		out[len(out)-1] = append(out[len(out)-1], e)
+// putRows saves canaries, with at most one version of each in a statement. It sorts them, so that
+// coordinators lock rows in the same order and cannot deadlock.
+func (h *History) putRows(tx *sql.Tx, rows []row) error {
+	slices.SortStableFunc(rows, func(a, b row) int {
+		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Sent, b.Sent), bytes.Compare(a.ID, b.ID))
+	})
+	if err := markStale(tx, rows); err != nil {
+		return err
 	}
-	return out
+
+	for len(rows) > 0 {
+		n := 1
+		for n < min(len(rows), h.rowsPerInsert) && !slices.ContainsFunc(rows[:n], rows[n].hasSameID) {
+			n++
+		}
+		if err := putCanaries(tx, rows[:n]); err != nil {
+			return err
+		}
+		rows = rows[n:]
+	}
+	return nil
 }
 
 // isBetterSQL decides whether an entry replaces the stored one, regardless of the order of
-// arrival. An arrival beats a failure, and a failure beats an unknown or open outcome. Among
-// equals, the higher revision wins.
+// arrival. An arrival beats a refusal, and that beats a lost, unknown or open outcome. Among
+// equals, the higher revision wins: a lost canary becomes unknown if its agent stops looking for it.
 var isBetterSQL = `(` + outcomeRankSQL("excluded.outcome") + `, excluded.rev) > (` + outcomeRankSQL("canary.outcome") + `, canary.rev)`
 
 func outcomeRankSQL(outcome string) string {
-	return `CASE ` + outcome + ` WHEN 'in_flight' THEN 0 WHEN 'ambiguous' THEN 0 WHEN 'unknown' THEN 1
+	return `CASE ` + outcome + ` WHEN 'in_flight' THEN 0 WHEN 'ambiguous' THEN 0 WHEN 'unknown' THEN 1 WHEN 'lost' THEN 1
 	WHEN 'delivered' THEN 3 WHEN 'junked' THEN 3 WHEN 'late' THEN 3 ELSE 2 END`
 }
 
 // putCanaries upserts the canaries, and then the signed entries of those that changed.
-func putCanaries(tx *sql.Tx, entries []Entry) error {
+func putCanaries(tx *sql.Tx, rows []row) error {
 	var args []any
-	signed := map[probes.ID][]byte{}
-	for _, e := range entries {
-		row := canaryColumns(e)
-		args = append(append(args, row...), sqlite.Sum(row...))
-		signed[e.Canary.ID] = e.Raw
+	for _, r := range rows {
+		args = append(append(args, r.fields()...), r.CRC)
 	}
-	upsert := `INSERT INTO canary VALUES ` + sqlPlaceholders(len(args), len(args)/len(entries)) + ` ON CONFLICT (id)
-		DO UPDATE SET region = excluded.region, service = excluded.service, route = excluded.route, sent = excluded.sent,
-		  outcome = excluded.outcome, confirm = excluded.confirm, latency = excluded.latency, rev = excluded.rev, crc = excluded.crc
+	upsert := `INSERT INTO canary VALUES ` + sqlPlaceholders(len(args), len(args)/len(rows)) + ` ON CONFLICT (service, sent, id)
+		DO UPDATE SET region = excluded.region, route = excluded.route, outcome = excluded.outcome,
+		  confirm = excluded.confirm, latency = excluded.latency, rev = excluded.rev, crc = excluded.crc
 		WHERE canary.node = excluded.node AND ` + isBetterSQL + ` RETURNING id`
-	var id []byte
-	var changed []any
-	err := forEachRow(tx, upsert, args, []any{&id}, func() {
-		raw := signed[probes.ID(id)]
-		changed = append(changed, id, raw, sqlite.Sum(id, raw))
+
+	var saved row
+	var entries []any
+	err := forEachRow(tx, upsert, args, []any{&saved.ID}, func() {
+		if r := rows[slices.IndexFunc(rows, saved.hasSameID)]; r.Raw != nil {
+			entries = append(entries, r.ID, r.Node, r.Raw, r.RawCRC)
+		}
 	})
-	if err != nil || changed == nil {
+	if err != nil || entries == nil {
 		return err
 	}
-	_, err = tx.Exec(`INSERT INTO entry VALUES `+sqlPlaceholders(len(changed), 3)+`
-		ON CONFLICT (id) DO UPDATE SET raw = excluded.raw, raw_crc = excluded.raw_crc`, changed...)
+
+	_, err = tx.Exec(`INSERT INTO entry VALUES `+sqlPlaceholders(len(entries), 4)+`
+		ON CONFLICT (id) DO UPDATE SET raw = excluded.raw, raw_crc = excluded.raw_crc WHERE entry.node = excluded.node`, entries...)
 	return err
 }
 
@@ -201,16 +259,49 @@ func sqlPlaceholders(n, width int) string {
 	return string(out) + ")"
 }
 
-func canaryColumns(e Entry) []any {
+// row is a canary as it is stored, with its signed entry if that is kept.
+type row struct {
+	_                            struct{} `cbor:",toarray"`
+	ID                           []byte
+	Node, Region, Service, Route string
+	Sent                         int64 // Unix milliseconds
+	Outcome                      string
+	Confirm, Latency, Rev, CRC   int64
+
+	Raw    []byte
+	RawCRC int64
+}
+
+func newRow(e Entry) row {
 	c := e.Canary
-	var confirm, latency int64
+	r := row{ID: c.ID[:], Node: e.Node.Name, Region: e.Node.Region, Service: c.Service, Route: c.Route,
+		Sent: c.Sent.UnixMilli(), Outcome: c.Outcome.String(), Rev: e.Rev, Raw: e.Raw}
 	if c.Confirm {
-		confirm = 1
+		r.Confirm = 1
 	}
 	if c.Outcome.HasArrived() {
-		latency = c.Latency.Milliseconds()
+		r.Latency = c.Latency.Milliseconds()
 	}
-	return []any{c.ID[:], e.Node.Name, e.Node.Region, c.Service, c.Route, c.Sent.UnixMilli(), c.Outcome.String(), confirm, latency, e.Rev}
+
+	r.CRC = sqlite.Sum(r.fields()...)
+	r.RawCRC = sqlite.Sum(r.ID, r.Raw)
+	return r
+}
+
+// fields returns the columns of table canary before crc.
+func (r *row) fields() []any {
+	return []any{r.ID, r.Node, r.Region, r.Service, r.Route, r.Sent, r.Outcome, r.Confirm, r.Latency, r.Rev}
+}
+
+func (r *row) isIntact() bool {
+	return len(r.ID) == len(probes.ID{}) && r.CRC == sqlite.Sum(r.fields()...)
+}
+
+func (r *row) hasSameID(other row) bool { return bytes.Equal(r.ID, other.ID) }
+
+func (r *row) toTimeline() timeline.Canary {
+	return timeline.Canary{Region: r.Region, Route: r.Route, Sent: time.UnixMilli(r.Sent).UTC(), Outcome: parseOutcome(r.Outcome),
+		Latency: time.Duration(r.Latency) * time.Millisecond, Confirm: r.Confirm == 1}
 }
 
 // putMark advances the mark, unless another coordinator is ahead. The mark goes back only

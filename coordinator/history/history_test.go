@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"mailquorum/coordinator/sla"
+	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/canarysync"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
@@ -276,7 +276,7 @@ func testAnswers(t *testing.T, b *History) {
 		}
 		return want[i-1]
 	}
-	if err := b.ReadOutcomes("mail", from, to, func(c sla.Canary) {
+	if err := b.ReadOutcomes("mail", from, to, func(c timeline.Canary) {
 		if w := next(); c.Outcome != w.Outcome || !c.Sent.Equal(w.Sent) || c.Region != "ra" || c.Route != "r" {
 			t.Errorf("%+v, want %+v", c, w)
 		}

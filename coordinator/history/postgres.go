@@ -23,7 +23,7 @@ import (
 )
 
 // dialect translates the schema from SQLite to PostgreSQL.
-var dialect = strings.NewReplacer(" WITHOUT ROWID, STRICT", "", "BLOB", "BYTEA", "INTEGER", "BIGINT")
+var dialect = strings.NewReplacer(" WITHOUT ROWID, STRICT", "", " STRICT", "", "BLOB", "BYTEA", "INTEGER", "BIGINT")
 
 // Connection limits.
 const (
@@ -72,7 +72,7 @@ func connect(ctx context.Context, address secret.Secret, steps sqlite.Schema) (*
 	db.SetMaxOpenConns(maxConns)
 	db.SetMaxIdleConns(maxConns)
 	db.SetConnMaxLifetime(connLifetime)
-	return &History{database{db}, rowsPerInsert}, nil
+	return &History{backend: database{db}, rowsPerInsert: rowsPerInsert}, nil
 }
 
 // database is a backend in PostgreSQL.

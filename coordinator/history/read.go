@@ -4,10 +4,9 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
-	"mailquorum/coordinator/sla"
+	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/canarysync"
 	"mailquorum/internal/sqlite"
 	"mailquorum/internal/wire"
@@ -48,94 +47,52 @@ func decodeEntry(id, raw []byte, crc int64) (probes.Canary, error) {
 // ReadCanaries calls f with each canary of a service that was sent in [from, to), oldest first,
 // including confirmation canaries. It skips and counts damaged rows.
 func (h *History) ReadCanaries(service string, from, to time.Time, f func(Row)) (damaged int, err error) {
-	const query = `SELECT canary.id, node, region, route, sent, outcome, confirm, latency, rev, crc, raw, coalesce(raw_crc, 0)
-		FROM canary LEFT JOIN entry USING (id) WHERE service = $1 AND sent >= $2 AND sent < $3 ORDER BY sent, canary.id`
-	var id, raw []byte
-	var node, region, route, outcome string
-	var sent, confirm, latency, rev, crc, rawCRC int64
-	columns := []any{&id, &node, &region, &route, &sent, &outcome, &confirm, &latency, &rev, &crc, &raw, &rawCRC}
-	err = forEachRow(h.DB(), query, []any{service, from.UnixMilli(), to.UnixMilli()}, columns, func() {
-		c, err := decodeEntry(id, raw, rawCRC)
-		if crc != sqlite.Sum(id, node, region, service, route, sent, outcome, confirm, latency, rev) ||
-			err != nil && raw != nil && parseOutcome(outcome) != probes.Delivered {
+	err = h.forEachDetailed(inPeriod, []any{service, from.UnixMilli(), to.UnixMilli()}, func(r *row) {
+		short := r.toTimeline()
+		c, err := decodeEntry(r.ID, r.Raw, r.RawCRC)
+		if !r.isIntact() || err != nil && r.Raw != nil && short.Outcome != probes.Delivered {
 			damaged++
 			return
 		}
+
 		if err != nil { // the details are gone
-			c = probes.Canary{ID: probes.ID(id), Service: service, Route: route, Outcome: parseOutcome(outcome), Confirm: confirm == 1}
-			c.Sent, c.Latency = time.UnixMilli(sent).UTC(), time.Duration(latency)*time.Millisecond
-			c.Accepted, c.Seen = c.Sent, c.Sent.Add(c.Latency)
+			c = probes.Canary{ID: probes.ID(r.ID), Service: service, Route: r.Route, Outcome: short.Outcome, Confirm: short.Confirm,
+				Sent: short.Sent, Accepted: short.Sent, Seen: short.Sent.Add(short.Latency), Latency: short.Latency}
 		}
-		f(Row{c, node, region})
+		f(Row{c, r.Node, r.Region})
 	})
 	return damaged, err
 }
 
 // ReadOutcomes calls f with each scheduled canary of a service that was sent in [from, to),
-// oldest first. It is faster than ReadCanaries, because it reads only an index.
-func (h *History) ReadOutcomes(service string, from, to time.Time, f func(sla.Canary)) error {
-	const query = `SELECT region, route, sent, outcome, latency FROM canary
-		WHERE service = $1 AND sent >= $2 AND sent < $3 AND confirm = 0 ORDER BY sent, id`
-	var region, route, outcome string
-	var sent, latency int64
-	return forEachRow(h.DB(), query, []any{service, from.UnixMilli(), to.UnixMilli()}, []any{&region, &route, &sent, &outcome, &latency}, func() {
-		f(sla.Canary{Region: region, Route: route, Sent: time.UnixMilli(sent).UTC(), Outcome: parseOutcome(outcome), Latency: time.Duration(latency) * time.Millisecond})
-	})
+// oldest first. It is faster than ReadCanaries, because it reads no details.
+func (h *History) ReadOutcomes(service string, from, to time.Time, f func(timeline.Canary)) error {
+	const query = `SELECT region, route, sent, outcome, latency FROM canary WHERE confirm = 0 AND ` + inPeriod
+	var r row
+	columns := []any{&r.Region, &r.Route, &r.Sent, &r.Outcome, &r.Latency}
+	return forEachRow(h.DB(), query, []any{service, from.UnixMilli(), to.UnixMilli()}, columns, func() { f(r.toTimeline()) })
 }
 
-// Period is the input of a service's SLA account. It ignores confirmation canaries.
-type Period struct {
-	Canaries []sla.Canary // oldest first; at least the last one of each route, region and minute
-	Count    wire.Count   // of all canaries, without the lead time
-	Damaged  int          // number of summaries that were skipped
+const (
+	rowColumns = `canary.id, canary.node, region, service, route, sent, outcome, confirm, latency, rev, crc`
+	inPeriod   = `service = $1 AND sent >= $2 AND sent < $3 ORDER BY sent, canary.id`
+)
+
+func (r *row) columns() []any {
+	return []any{&r.ID, &r.Node, &r.Region, &r.Service, &r.Route, &r.Sent, &r.Outcome, &r.Confirm, &r.Latency, &r.Rev, &r.CRC}
 }
 
-// ReadPeriod reads [from-lead, to) from the summaries, and from the canaries that have none yet.
-// Where summaries exist, from and to must be full quarter hours.
-func (h *History) ReadPeriod(service string, from, to time.Time, lead time.Duration) (p Period, err error) {
-	var rolled int64
-	if err := forEachRow(h.DB(), `SELECT rolled FROM progress`, nil, []any{&rolled}, func() {}); err != nil {
-		return p, err
-	}
-	begin := from.Add(-lead).UnixMilli()
-	if p, err = h.readSummaries(service, begin, from.UnixMilli(), min(rolled, to.UnixMilli())); err != nil {
-		return p, err
-	}
-	err = h.ReadOutcomes(service, time.UnixMilli(max(begin, rolled)), to, func(c sla.Canary) {
-		p.Canaries = append(p.Canaries, c)
-		if !c.Sent.Before(from) {
-			p.Count.Put(c.Outcome, 1)
-		}
-	})
-	return p, err
+// forEachCanary calls f with a service's canaries in [from, to), without their entries. f must not keep the pointer.
+func forEachCanary(db querier, service string, from, to int64, f func(*row)) error {
+	var r row
+	return forEachRow(db, `SELECT `+rowColumns+` FROM canary WHERE `+inPeriod, []any{service, from, to}, r.columns(), func() { f(&r) })
 }
 
-// readSummaries returns the canaries in [begin, end), and the count from countFrom on.
-func (h *History) readSummaries(service string, begin, countFrom, end int64) (p Period, err error) {
-	const query = `SELECT start, region, route, body, crc FROM summary WHERE service = $1 AND start > $2 AND start < $3`
-	var region, route string
-	var start, crc int64
-	var body []byte
-	err = forEachRow(h.DB(), query, []any{service, begin - quarterHour, end}, []any{&start, &region, &route, &body, &crc}, func() {
-		var s summary
-		if crc != sqlite.Sum(service, start, region, route, body) || wire.Unmarshal(body, &s) != nil {
-			p.Damaged++
-			return
-		}
-		if start >= countFrom {
-			p.Count = p.Count.Add(s.Count)
-		}
-		for outcome, offsets := range s.Last {
-			for _, offset := range offsets {
-				if sent := start + offset; sent >= begin && sent < end {
-					c := sla.Canary{Region: region, Route: route, Sent: time.UnixMilli(sent).UTC(), Outcome: parseOutcome(outcome)}
-					p.Canaries = append(p.Canaries, c)
-				}
-			}
-		}
-	})
-	slices.SortFunc(p.Canaries, func(a, b sla.Canary) int { return a.Sent.Compare(b.Sent) })
-	return p, err
+// forEachDetailed calls f with the canaries that an SQL clause selects, and their entries. f must not keep the pointer.
+func (h *History) forEachDetailed(clause string, args []any, f func(*row)) error {
+	const query = `SELECT ` + rowColumns + `, raw, coalesce(raw_crc, 0) FROM canary LEFT JOIN entry ON entry.id = canary.id AND entry.node = canary.node WHERE `
+	var r row
+	return forEachRow(h.DB(), query+clause, args, append(r.columns(), &r.Raw, &r.RawCRC), func() { f(&r) })
 }
 
 // parseOutcome returns probes.Unknown for a damaged name.

@@ -23,10 +23,7 @@ func fillTables(t *testing.T, h *History) {
 	batch := Batch{Node: "a", Entries: []Entry{f.entry(t, "a", 1, lost), f.entry(t, "a", 2, delivered)}, Upto: 2}
 	end := start.Add(time.Hour)
 
-	if err := errors.Join(h.Take(batch, end), h.RetainCanaries("delivery/acme/1/mail", "mail", start, end)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := h.RollUp(end); err != nil {
+	if err := errors.Join(h.Take(batch, end), h.Summarize()); err != nil {
 		t.Fatal(err)
 	}
 	if file, ok := h.backend.(*sqlite.Database); ok {
@@ -44,8 +41,9 @@ func readTables(t *testing.T, h *History) any {
 		t.Fatalf("%d canaries, %d damaged: %v", len(rows), damaged, err)
 	}
 
-	period, err := h.ReadPeriod("mail", start, end, 0)
-	if err != nil {
+	err = h.Summarize()
+	period, damaged, failure := h.ReadLanes("mail", start, end)
+	if err := errors.Join(err, failure); err != nil || damaged > 0 || len(period) != 1 {
 		t.Fatal(err)
 	}
 	upto, at, err := h.Mark("a")

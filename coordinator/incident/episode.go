@@ -63,7 +63,12 @@ type condition struct {
 }
 
 // SkipAlert keeps this machine from giving an episode the key of an alert that another coordinator has opened.
+// It does so for delivery incidents only if the whole monitor has forgotten them: see Base.
 func (m *Machine) SkipAlert(alert api.AlertID) {
+	if alert.Subject == m.Subject() && m.s.Record.Opened == 0 && alert.Epoch <= 1<<40 {
+		m.s.Base = max(m.s.Base, alert.Epoch)
+	}
+
 	kinds := []api.SubjectKind{api.SubjectBlind, api.SubjectRegional, api.SubjectAccount, api.SubjectRoute, api.SubjectChange}
 	if i := slices.Index(kinds, alert.Subject.Kind()); i >= 0 {
 		m.s.episodes()[i].skipTo(alert.Epoch)

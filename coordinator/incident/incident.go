@@ -129,5 +129,5 @@ func (m *Machine) Restore(snapshot []byte) error {
 }
 
 // Base returns by how much the epochs of notices are ahead of those of votes and records. It is 0
-// unless Restore has dropped a record.
+// unless Restore has dropped a record, or SkipAlert has found incidents that no record tells of.
 func (m *Machine) Base() uint64 { return m.s.Base }

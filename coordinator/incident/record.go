@@ -280,7 +280,8 @@ func (m *Machine) importDowntime(spans []Span, closed time.Time) {
 			continue
 		}
 		m.s.Downtime = append(slices.DeleteFunc(m.s.Downtime, func(own api.Downtime) bool {
-			return own.Service == d.Service && own.From.Before(d.To) && own.To.After(d.From)
+			isStart := own.To.Equal(own.From) && own.From.Equal(d.From) // all that the certificate has told
+			return own.Service == d.Service && (isStart || own.From.Before(d.To) && own.To.After(d.From))
 		}), d)
 		m.s.Services = sortedSet(append(m.s.Services, d.Service))
 	}

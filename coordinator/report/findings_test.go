@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"mailquorum/coordinator/history"
-	"mailquorum/coordinator/sla"
+	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -24,15 +24,15 @@ func buildReport(state api.IncidentState, rows []history.Row, uncounted ...strin
 	if state == "closed" {
 		in.Closed = now
 	}
-	read := func(_ string, from, to time.Time, f func(sla.Canary)) error {
+	read := func(_ string, from, to time.Time, f func(timeline.Canary)) error {
 		for _, c := range rows {
 			if !c.Confirm && !c.Sent.Before(from) && c.Sent.Before(to) {
-				f(sla.Canary{Region: c.Region, Route: c.Route, Sent: c.Sent, Outcome: c.Outcome, Latency: c.Latency})
+				f(timeline.Canary{Region: c.Region, Route: c.Route, Sent: c.Sent, Outcome: c.Outcome, Latency: c.Latency})
 			}
 		}
 		return nil
 	}
-	in.Tally, _ = Counter{roster.Timing{}.WithDefaults(), read}.CountMail(in, now, uncounted)
+	in.Tally, _ = Counter{&roster.Roster{}, read}.CountMail(in, now, uncounted)
 	f := NewFindings(in)
 	for _, c := range rows {
 		if !c.Sent.Before(start) && c.Sent.Before(in.MailUntil) {

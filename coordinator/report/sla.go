@@ -11,16 +11,72 @@ import (
 	"mailquorum/internal/api"
 )
 
-// NewSLAReport presents the accounts of a month, such as "2026-11".
-func NewSLAReport(month string, all []api.SLA) Document {
-	d := Document{Title: "Service levels of " + month, About: "Every minute of the month is counted in exactly one column. Credits are estimates: the contract prevails."}
+// NewSLAReport presents the accounts of a period, such as "2026-11", "2026-Q4" or "2026".
+func NewSLAReport(period string, all []api.SLA) Document {
+	d := Document{Title: "Service levels of " + period, About: "Every minute of the month is counted in exactly one column. Credits are estimates: the contract prevails."}
+	if slices.ContainsFunc(all, func(a api.SLA) bool { return a.Incomplete }) {
+		d.About = api.CatchingUp + " " + d.About
+	}
+	if p, _ := api.ParsePeriod(period); p.Months > 1 {
+		d.Sections = []Section{totalSection(withCharges(all))}
+		all = withMonths(all)
+	}
+
 	accounts := withCharges(all)
-	d.Sections = []Section{overviewSection(accounts), minuteSection(accounts)}
+	d.Sections = append(d.Sections, overviewSection(accounts), minuteSection(accounts))
 	if shared := sharedSection(accounts); len(shared.Table.Rows) > 0 {
 		d.Sections = append(d.Sections, shared)
 	}
 	d.Sections = append(d.Sections, routeSection(all), runSection(accounts), mailSection(all))
 	return addRules(d, accounts)
+}
+
+// totalSection adds up the months of each service and provider. Months before the first measurement do not count.
+func totalSection(accounts []account) Section {
+	s := newTableSection("All months", "service", "provider", "availability", "minutes", "down", "shared", "maintenance", "unknown", "promises broken")
+	s.Text = []string{"Promises and credits are by the month: see below."}
+
+	var totals []api.SLA
+	broken := map[int]int{}
+	for _, a := range accounts {
+		i := slices.IndexFunc(totals, func(t api.SLA) bool { return t.Service == a.Service && t.Provider == a.Provider })
+		if i < 0 && a.Unknown == a.Minutes {
+			continue
+		}
+		if i < 0 {
+			i = len(totals)
+			totals = append(totals, api.SLA{Service: a.Service, Provider: a.Provider, From: a.From, Runs: a.Runs})
+		}
+
+		t := &totals[i]
+		t.Minutes += a.Minutes
+		t.Down += a.Down
+		t.Shared += a.Shared
+		t.Maintenance += a.Maintenance
+		t.Unknown += a.Unknown
+		if a.Verdict == string(sla.Broken) {
+			broken[i]++
+		}
+	}
+
+	for i, t := range totals {
+		t.Low, t.High = sla.Account{Minutes: t.Minutes, Down: t.Down, Shared: t.Shared, Maintenance: t.Maintenance, Unknown: t.Unknown}.AvailabilityRange()
+		availability, _, _ := describeAvailability(t)
+		s.addRow(t.Service, t.Provider, availability, t.Minutes, t.Down, t.Shared, t.Maintenance, t.Unknown, broken[i])
+	}
+	return s
+}
+
+// withMonths returns the accounts with their month in the name of their service, without months that were not measured.
+func withMonths(all []api.SLA) (named []api.SLA) {
+	for _, a := range all {
+		a.Service += a.From.Format(", January")
+		a.Charges = withMonths(a.Charges)
+		if a.Unknown < a.Minutes {
+			named = append(named, a)
+		}
+	}
+	return named
 }
 
 // wholePath stands for the provider of a service whose mail crosses several.
@@ -121,11 +177,11 @@ func routeSection(all []api.SLA) Section {
 }
 
 func mailSection(all []api.SLA) Section {
-	s := newTableSection("Test mails", "service", "sent", "on time", "delayed", "not accepted or returned", "lost", "not known")
-	s.Text = []string{"Delayed mail missed its deadline, or came far later than usual during an incident."}
+	s := newTableSection("Test mails", "service", "sent", "on time", "delayed", "not accepted or returned", "lost", "not known", "sent from each region every")
+	s.Text = []string{"Delayed mail missed its deadline, or came far later than usual during an incident. Trouble between two test mails goes unnoticed."}
 	for _, a := range all {
 		c := a.Count
-		s.addRow(a.Service, c.Sent, c.Delivered, c.Late, c.Failed, c.Lost, c.Pending+c.Unknown)
+		s.addRow(a.Service, c.Sent, c.Delivered, c.Late, c.Failed, c.Lost, c.Pending+c.Unknown, api.FormatDuration(a.Interval))
 	}
 	return s
 }
@@ -138,6 +194,10 @@ func runSection(all []account) Section {
 	for _, a := range all {
 		for _, r := range a.Runs[:min(len(a.Runs), runsShown)] {
 			isRepeated := r.State == string(sla.ClassShared) || r.State == string(sla.ClassUnknown) && a.isCharge
+			if r.Inferred {
+				r.State += ", inferred"
+				s.Text = []string{"Inferred: for a part of that time the domain was not tried, and at least two others were down at parties of its path."}
+			}
 			if !isRepeated {
 				s.addRow(a.Service, a.Provider, formatMinute(r.From), formatMinute(r.To), int(r.To.Sub(r.From)/time.Minute), r.State, r.Incident)
 			}

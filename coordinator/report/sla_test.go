@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/wire"
@@ -40,5 +41,24 @@ func TestSLA(t *testing.T) {
 	}
 	if got := formatPercent(99.89999); got != "99.8999 %" {
 		t.Errorf("a broken promise is rounded to %s", got)
+	}
+}
+
+func TestAQuarterAddsUpItsMonths(t *testing.T) {
+	month := func(m time.Month, unknown, down int, verdict string) api.SLA {
+		from := time.Date(2026, m, 1, 0, 0, 0, 0, time.UTC)
+		return api.SLA{Service: "uk", Provider: "acme", From: from, Minutes: 1000, Unknown: unknown, Down: down, Verdict: verdict, Interval: 10 * time.Minute, Incomplete: true}
+	}
+	all := []api.SLA{month(time.October, 1000, 0, "undetermined"), month(time.November, 0, 20, "broken"), month(time.December, 0, 0, "kept")}
+	all[1].Runs = []api.Run{{From: all[1].From, To: all[1].From.Add(20 * time.Minute), State: "down", Inferred: true}}
+
+	var text strings.Builder
+	if err := NewSLAReport("2026-Q4", all).Markdown(&text); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"| uk | acme | 99 % | 2000 | 20 | 0 | 0 | 0 | 1 |", "| uk, November | acme |", "| 20 | down, inferred |", "| 10 min |", api.CatchingUp} {
+		if !strings.Contains(text.String(), want) || strings.Contains(text.String(), "October") {
+			t.Errorf("lacks %q, or has a month that was not measured:\n%s", want, &text)
+		}
 	}
 }

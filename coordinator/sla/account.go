@@ -8,7 +8,7 @@ import (
 // State is the measured state of one minute.
 type State uint8
 
-// The states of a minute.
+// The states of a minute. The first four are those of package timeline.
 const (
 	Unknown State = iota
 	Up
@@ -89,31 +89,42 @@ func ComputeAccount(r Rule, from time.Time, minutes []State, announced []Span) A
 		default:
 			a.Unknown++
 		}
-		at := from.Add(time.Duration(i) * time.Minute)
-		if c != last && c != ClassUp {
-			a.Runs = append(a.Runs, Run{Span{at, at}, c})
-		}
-		if c != ClassUp {
-			a.Runs[len(a.Runs)-1].To = at.Add(time.Minute)
+		if c != last {
+			a.beginRun(from.Add(time.Duration(i)*time.Minute), last, c)
 		}
 		last = c
 	}
+
+	a.beginRun(from.Add(time.Duration(len(minutes))*time.Minute), last, ClassUp)
 	return a
+}
+
+// beginRun ends the run of one class, and begins that of the next.
+func (a *Account) beginRun(at time.Time, last, next Class) {
+	if last != ClassUp {
+		a.Runs[len(a.Runs)-1].To = at
+	}
+	if next != ClassUp {
+		a.Runs = append(a.Runs, Run{Span{From: at}, next})
+	}
 }
 
 // maintenanceMinutes marks the minutes of announced maintenance, earliest first, up to the
 // rule's allowance.
 func maintenanceMinutes(r Rule, from time.Time, n int, announced []Span) []bool {
 	out := make([]bool, n)
-	budget := r.minutes(r.Maintenance)
+	firstFrom := func(t time.Time) int { return min(max(0, int((t.Sub(from)+time.Minute-1)/time.Minute)), n) }
+	for _, s := range announced {
+		for i := firstFrom(s.From); i < firstFrom(s.To); i++ {
+			out[i] = true
+		}
+	}
+
+	allowance := r.minutes(r.Maintenance)
 	for i := range out {
-		at := from.Add(time.Duration(i) * time.Minute)
-		for _, s := range announced {
-			if budget > 0 && !at.Before(s.From) && at.Before(s.To) {
-				out[i] = true
-				budget--
-				break
-			}
+		if out[i] {
+			out[i] = allowance > 0
+			allowance--
 		}
 	}
 	return out

@@ -1,163 +1,75 @@
 package sla
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
-	"mailquorum/internal/api"
-	"mailquorum/probes"
+	"mailquorum/coordinator/timeline"
+	"mailquorum/internal/roster"
 )
 
-// Canary is as much of a canary as the account needs.
-type Canary struct {
-	Region, Route string
-	Sent          time.Time
-	Outcome       probes.Outcome
-	Latency       time.Duration // 0 unless it has arrived; summaries do not keep it
-}
+// Minutes returns the state of each whole minute of a timeline. judge gives a span's state. A minute is down
+// if more than half of it was. It is shared if that takes shared time too, and degraded if it takes
+// degraded time. Otherwise it is up, unless more than half of it is unknown.
+func Minutes(spans []timeline.Span, judge func(timeline.Span) State) []State {
+	if len(spans) == 0 {
+		return nil
+	}
 
-// Watch describes how a service is monitored.
-type Watch struct {
-	Quorum  int           // regions that must have data
-	All     bool          // a region is as well as its best route; otherwise as its worst
-	Carry   time.Duration // how long a canary counts if its route sends no other
-	Outages []Span        // proven by a quorum
-	Excused []Span        // an outside provider was in trouble, so failed or late canaries prove nothing
-}
-
-// Minutes returns the state of each minute in [from, to). The canaries must be sorted by
-// sending time, and should begin w.Carry before from.
-func (r Rule) Minutes(from, to time.Time, w Watch, canaries []Canary) []State {
-	out := make([]State, int(to.Sub(from)/time.Minute))
-	newest := map[string]map[string]Canary{} // by region, by route
-	next := 0
-	for i := range out {
-		end := from.Add(time.Duration(i+1) * time.Minute)
-		for ; next < len(canaries) && canaries[next].Sent.Before(end); next++ {
-			c := canaries[next]
-			if newest[c.Region] == nil {
-				newest[c.Region] = map[string]Canary{}
+	from := spans[0].From
+	out := make([]State, spans[len(spans)-1].To.Sub(from)/time.Minute)
+	var sums [Shared + 1]time.Duration
+	for _, s := range spans {
+		state := judge(s)
+		for at, to := s.From.Sub(from), s.To.Sub(from); at < to; {
+			end := min(to, at.Truncate(time.Minute)+time.Minute)
+			sums[state] += end - at
+			if end%time.Minute == 0 {
+				out[at/time.Minute] = judgeMinute(sums)
+				clear(sums[:])
 			}
-			newest[c.Region][c.Route] = c
-		}
-		count := [4]int{}
-		for _, routes := range newest {
-			count[w.regionState(end, routes)]++
-		}
-
-		start := end.Add(-time.Minute)
-		out[i] = r.classifyMinute(w, count)
-		if w.isProvenDown(start, end) {
-			out[i] = Down
-		} else if out[i] != Up && w.isExcused(start, end) {
-			out[i] = Unknown
+			at = end
 		}
 	}
 	return out
 }
 
-// isExcused reports whether an outside provider was in trouble during any part of a period.
-func (w Watch) isExcused(from, to time.Time) bool {
-	return slices.ContainsFunc(w.Excused, func(s Span) bool { return s.From.Before(to) && s.To.After(from) })
-}
-
-// isProvenDown reports whether proven outages cover more than half of a period.
-func (w Watch) isProvenDown(from, to time.Time) bool {
+func judgeMinute(sums [Shared + 1]time.Duration) State {
 	var sum time.Duration
-	for _, s := range w.Outages {
-		a, b := s.From, s.To
-		if a.Before(from) {
-			a = from
+	for _, state := range []State{Down, Shared, Degraded} {
+		if sum += sums[state]; sum > time.Minute/2 {
+			return state
 		}
-		if b.After(to) {
-			b = to
-		}
-		sum += max(0, b.Sub(a))
 	}
-	return 2*sum > to.Sub(from)
-}
-
-// classifyMinute derives a service's state from the number of regions in each state.
-func (r Rule) classifyMinute(w Watch, count [4]int) State {
-	known := count[Up] + count[Degraded] + count[Down]
-	switch limit := r.Share * float64(known); {
-	case known < w.Quorum:
+	if sums[Unknown] > time.Minute/2 {
 		return Unknown
-	case float64(count[Down]) > limit:
-		return Down
-	case float64(count[Down]+count[Degraded]) > limit:
-		return Degraded
 	}
 	return Up
 }
 
-// regionState derives a region's state from the latest canary of each route.
-func (w Watch) regionState(end time.Time, routes map[string]Canary) State {
-	count := [4]int{}
-	for _, c := range routes {
-		if end.Sub(c.Sent) <= w.Carry {
-			count[outcomeState(c.Outcome)]++
-		}
-	}
-	known := count[Up] + count[Degraded] + count[Down]
-	switch {
-	case known == 0:
-		return Unknown
-	case count[Up] > 0 && w.All:
-		return Up
-	case count[Down] == known || count[Down] > 0 && !w.All:
-		return Down
-	case count[Degraded] > 0:
-		return Degraded
-	}
-	return Up
+// AsMeasured judges a span as the service's users had it, whoever was at fault.
+func AsMeasured(s timeline.Span) State { return State(s.State) }
+
+// ChargeRule explains ChargedTo in sentences.
+var ChargeRule = []string{
+	"Where mail crosses several parties, a minute is down for a provider only if the regions named it alone. It is up if they named only others.",
+	"It is shared if they named it among others, or named nobody. Shared minutes widen the range like unknown ones, and never lead to a claim by themselves.",
 }
 
-// outcomeState returns Unknown for open outcomes and for problems with our own account.
-func outcomeState(o probes.Outcome) State {
-	switch o {
-	case probes.Delivered, probes.Junked:
-		return Up
-	case probes.Late:
-		return Degraded
-	case probes.Failed, probes.Bounced, probes.Lost:
+// ChargedTo judges spans as they count for one of the providers on a path. Nobody is charged for delays.
+func ChargedTo(provider string) func(timeline.Span) State {
+	isProvider := func(p roster.Party) bool { return p.OwesSLA() && p.Name == provider }
+	isOther := func(p roster.Party) bool { return !isProvider(p) }
+
+	return func(s timeline.Span) State {
+		switch {
+		case s.State == timeline.Unknown:
+			return Unknown
+		case s.State != timeline.Down, len(s.Suspects) > 0 && !slices.ContainsFunc(s.Suspects, isProvider):
+			return Up
+		case len(s.Suspects) == 0 || slices.ContainsFunc(s.Suspects, isOther):
+			return Shared
+		}
 		return Down
 	}
-	return Unknown
-}
-
-// CountRouteMinutes classifies the minutes in [from, to) for each route and region. The
-// canaries must be sorted by sending time. Each one counts until the next, but at most for
-// carry.
-func CountRouteMinutes(from, to time.Time, carry time.Duration, canaries []Canary) []api.RouteMinutes {
-	type key struct{ region, route string }
-	all := int(to.Sub(from) / time.Minute)
-	newest, count := map[key]Canary{}, map[key]*[4]int{}
-	addMinutes := func(k key, c Canary, until int) {
-		begin, end := int(c.Sent.Sub(from)/time.Minute), int(c.Sent.Add(carry).Sub(from)/time.Minute)
-		count[k][outcomeState(c.Outcome)] += max(0, min(end, until)-max(begin, 0))
-	}
-	for _, c := range canaries {
-		k := key{c.Region, c.Route}
-		if last, ok := newest[k]; ok {
-			addMinutes(k, last, min(all, int(c.Sent.Sub(from)/time.Minute)))
-		} else {
-			count[k] = new([4]int)
-		}
-		newest[k] = c
-	}
-	out := []api.RouteMinutes{}
-	for k, c := range newest {
-		addMinutes(k, c, all)
-		n := count[k]
-		out = append(out, api.RouteMinutes{
-			Region: k.region, Route: k.route,
-			Up: n[Up], Degraded: n[Degraded], Down: n[Down], Unknown: all - n[Up] - n[Degraded] - n[Down],
-		})
-	}
-	slices.SortFunc(out, func(a, b api.RouteMinutes) int {
-		return cmp.Or(cmp.Compare(a.Route, b.Route), cmp.Compare(a.Region, b.Region))
-	})
-	return out
 }

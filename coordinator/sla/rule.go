@@ -3,6 +3,7 @@
 package sla
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,9 +18,34 @@ type Rule struct {
 	Shortest    time.Duration  // shorter runs of downtime are not counted
 	Share       float64        // a minute is down when more than this share of the regions that can tell fail
 	Maintenance time.Duration  // announced maintenance is left out, up to this much in a month
-	Zone        *time.Location // in which the month begins and ends
+	Zone        *time.Location `json:"-"` // in which the month begins and ends
 	Credits     []Credit       // the lowest availability first
 	Terms       []string       // sentences on a preset's source, its differences, and the deadline for claims
+}
+
+// storedRule is a Rule with the name of its zone.
+type storedRule struct {
+	plainRule
+	Zone string
+}
+
+type plainRule Rule
+
+// MarshalJSON encodes the rule, for the books.
+func (r Rule) MarshalJSON() ([]byte, error) {
+	return json.Marshal(storedRule{plainRule(r), r.Zone.String()})
+}
+
+// UnmarshalJSON reverses MarshalJSON. It fails for an unknown zone.
+func (r *Rule) UnmarshalJSON(text []byte) (err error) {
+	var stored storedRule
+	if err := json.Unmarshal(text, &stored); err != nil {
+		return err
+	}
+
+	*r = Rule(stored.plainRule)
+	r.Zone, err = time.LoadLocation(stored.Zone)
+	return err
 }
 
 // Credit is the compensation that is due below an availability in percent.
@@ -69,7 +95,7 @@ func FindPreset(name string) (Rule, bool) {
 func (r Rule) Describe() []string {
 	out := append(slices.Clone(r.Terms),
 		"A minute is down when an outage covers more than half of it. An outage needs the votes of a quorum of regions, and lasts from the first failure to the first recovery.",
-		fmt.Sprintf("It is also down when the latest test mail was refused, returned or lost in more than %s %% of the regions with a result. "+
+		fmt.Sprintf("Outside incidents it is also down when the latest test mail was refused, returned or lost in more than %s %% of the regions with a result. "+
 			"It is degraded when that mail was delayed or worse in as many regions, and unknown when fewer than a quorum have a result.", formatNumber(100*r.Share)))
 	if r.Granularity > time.Minute {
 		out = append(out, fmt.Sprintf("The month is divided into periods of %d minutes. A period counts as down if more than half of it was down.", r.minutes(r.Granularity)))

@@ -1,15 +1,18 @@
 package sla
 
 import (
+	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
+	"mailquorum/coordinator/timeline"
+	"mailquorum/internal/api"
+
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
-
-	"mailquorum/probes"
 )
 
 // month is the rule's month with all minutes up but those that paint changes.
@@ -184,9 +187,9 @@ func TestCreditsAtTheirBorders(t *testing.T) {
 func TestAnOutageOverSummerTimesEnd(t *testing.T) {
 	r := PlainRule()
 	r.Zone = zone(t, "Europe/Berlin")
-	w := Watch{Quorum: 1, Carry: 2 * time.Minute, Outages: []Span{
-		{time.Date(2026, 10, 25, 0, 30, 0, 0, time.UTC), time.Date(2026, 10, 25, 1, 30, 0, 0, time.UTC)},   // 02:30 in summer to 02:30 in winter
-		{time.Date(2026, 10, 31, 22, 50, 0, 0, time.UTC), time.Date(2026, 10, 31, 23, 20, 0, 0, time.UTC)}, // 10 minutes of October, 20 of November
+	outage := api.Incident{Subject: "delivery/acme", Services: []string{"mail"}, Downtime: []api.Downtime{
+		{Service: "mail", From: time.Date(2026, 10, 25, 0, 30, 0, 0, time.UTC), To: time.Date(2026, 10, 25, 1, 30, 0, 0, time.UTC)},   // 02:30 in summer to 02:30 in winter
+		{Service: "mail", From: time.Date(2026, 10, 31, 22, 50, 0, 0, time.UTC), To: time.Date(2026, 10, 31, 23, 20, 0, 0, time.UTC)}, // 10 minutes of October, 20 of November
 	}}
 	for _, c := range []struct {
 		month         time.Month
@@ -194,7 +197,8 @@ func TestAnOutageOverSummerTimesEnd(t *testing.T) {
 		runs          int
 	}{{10, 31*1440 + 60, 70, 2}, {11, 30 * 1440, 20, 1}} {
 		from, to := r.Month(2026, c.month)
-		a := ComputeAccount(r, from, r.Minutes(from, to, w, nil), nil)
+		line := timeline.Build(timeline.Input{Service: "mail", From: from, To: to, Eras: []timeline.Era{{}}, Incidents: []api.Incident{outage}})
+		a := ComputeAccount(r, from, Minutes(line.Spans, AsMeasured), nil)
 		down := 0
 		for _, run := range a.Runs {
 			if run.Class == ClassDown {
@@ -256,25 +260,32 @@ func TestMinutesAddUp(t *testing.T) {
 	})
 }
 
-func TestMinutesOfCanaries(t *testing.T) {
-	from := time.Date(2026, 5, 1, 0, 0, 0, 0, time.UTC)
-	w := Watch{Quorum: 2, Carry: 2 * time.Minute}
-	var all []Canary
-	say := func(minute int, outcomes ...probes.Outcome) { // of r0, r1, r2
-		for i, o := range outcomes {
-			all = append(all, Canary{string(rune('a' + i)), "in", from.Add(time.Duration(minute)*time.Minute + time.Duration(i)*time.Second), o, 0})
-		}
+func TestMinutesOfSpans(t *testing.T) {
+	var spans []timeline.Span
+	at := time.Date(2026, 5, 1, 0, 0, 0, 0, time.UTC)
+	for _, x := range []struct {
+		state   timeline.State
+		seconds time.Duration
+	}{{timeline.Up, 89}, {timeline.Down, 61}, {timeline.Up, 30}, {timeline.Down, 20}, {timeline.Degraded, 20}, {timeline.Unknown, 51}, {timeline.Up, 70}} {
+		spans = append(spans, timeline.Span{From: at, To: at.Add(x.seconds * time.Second), State: x.state})
+		at = at.Add(x.seconds * time.Second)
 	}
-	say(-1, probes.Delivered, probes.Delivered, probes.Delivered)
-	say(0, probes.Failed)
-	say(1, probes.Failed, probes.Lost)
-	say(2, probes.Delivered, probes.Late, probes.Late)
-	say(3, probes.AuthFailed, probes.Unknown, probes.Delivered)
-	say(8, probes.Delivered, probes.Delivered)
-	w.Outages = []Span{{from.Add(10 * time.Minute), from.Add(11*time.Minute + 31*time.Second)}}
-	got := PlainRule().Minutes(from, from.Add(12*time.Minute), w, all)
-	want := []State{Up, Down, Degraded, Unknown, Unknown, Unknown, Unknown, Unknown, Up, Up, Down, Down}
-	if diff := cmp.Diff(want, got); diff != "" {
+
+	if diff := cmp.Diff([]State{Up, Down, Up, Degraded, Unknown}, Minutes(spans, AsMeasured)); diff != "" {
+		t.Errorf("-want +got:\n%s", diff)
+	}
+}
+
+func TestARuleIsKeptAsItWas(t *testing.T) {
+	want, _ := FindPreset("mimecast")
+	want.Zone = zone(t, "Europe/Berlin")
+
+	var got Rule
+	text, err := json.Marshal(want)
+	if err := errors.Join(err, json.Unmarshal(text, &got)); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(want, got, cmp.Transformer("name", (*time.Location).String)); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}
 }

@@ -146,6 +146,46 @@ func (s *Store) UpdateIncident(id string, update func(api.Incident) api.Incident
 	}
 }
 
+// SetTally saves the tally of an incident of any age, unless that has returned meanwhile.
+func (s *Store) SetTally(counted api.Incident) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	in, isRecent := s.incidents.rows[counted.ID]
+	if !isRecent {
+		in = counted
+	}
+	if in.Alert == counted.Alert && (!isRecent || !reflect.DeepEqual(in.Tally, counted.Tally)) {
+		in.Tally = counted.Tally
+		in.Final = in.Final && !in.Closed.IsZero()
+		s.incidents.put(in.ID, in)
+		s.wakeWriter()
+	}
+}
+
+// ReplaceIncident takes another coordinator's version of a closed incident, and reports whether it did. It
+// does not while the incident is open here. It keeps the tally, and adds the remarks that the version lacks.
+func (s *Store) ReplaceIncident(in api.Incident) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	old, known := s.incidents.rows[in.ID]
+	if known && old.Closed.IsZero() {
+		return false
+	}
+
+	in.Tally = old.Tally
+	for _, r := range slices.SortedFunc(maps.Values(s.remarks.rows), func(a, b Remark) int { return cmp.Compare(a.ID, b.ID) }) {
+		if hasID(in, r.Incident) {
+			applyRemark(&in, r)
+		}
+	}
+	s.incidents.put(in.ID, in)
+	s.incidentIDs[in.Alert] = in.ID
+	s.wakeWriter()
+	return true
+}
+
 func (s *Store) putIncident(in api.Incident, events []api.Event) {
 	old, known := s.incidents.rows[in.ID]
 	in.Timeline = append(old.Timeline, events...)
@@ -228,7 +268,11 @@ func applyRemark(in *api.Incident, r Remark) {
 			in.AnsweredBy = r.Author
 		}
 	}
-	in.Timeline = append(in.Timeline, e)
+
+	isSame := func(o api.Event) bool { return o.What == e.What && o.Text == e.Text && o.At.Equal(e.At) }
+	if !slices.ContainsFunc(in.Timeline, isSame) { // another coordinator's version may have it
+		in.Timeline = append(in.Timeline, e)
+	}
 }
 
 // setEarliest sets *t if it is unset or later than at, and reports whether it did.

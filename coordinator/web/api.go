@@ -72,7 +72,7 @@ func (s *server) apiEndpoints() []endpoint {
 		about: "What went wrong in an incident, and whether mail was lost",
 	}, {
 		method: "GET", path: "/api/v1/sla/{month}", answer: []api.SLA{}, handle: s.limitConcurrency(s.getSLA),
-		about: "The SLA account of every service for a month, such as 2026-11",
+		about: "The SLA accounts of a month (2026-11), or of each month of a quarter (2026-Q4) or a year (2026); with ?domain=NAME only that domain's",
 	}, {
 		method: "GET", path: "/api/v1/canaries/{id...}", media: "text/csv", handle: s.limitConcurrency(s.getCanaries),
 		about: "An incident's canaries with times and queue IDs, for the provider's support",
@@ -199,11 +199,11 @@ func (s *server) getSLA(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *server) readSLA(r *http.Request) ([]api.SLA, error) {
-	t, err := time.Parse("2006-01", r.PathValue("month"))
+	period, err := api.ParsePeriod(r.PathValue("month"))
 	if err != nil {
-		return nil, fmt.Errorf("%w: month: want the form 2026-11", api.ErrInvalid)
+		return nil, err
 	}
-	return s.Reports.SLA(t.Year(), t.Month())
+	return s.Reports.SLA(period, r.URL.Query().Get("domain"))
 }
 
 func (s *server) getCanaries(w http.ResponseWriter, r *http.Request) error {

@@ -8,7 +8,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/secret"
@@ -59,8 +58,8 @@ func TestCanariesAreWhole(t *testing.T) {
 	}
 }
 
-func (s shelf) SLA(year int, month time.Month) ([]api.SLA, error) {
-	return []api.SLA{{Service: "mail", Provider: month.String(), Minutes: year, Rule: []string{"Every minute counts."}}}, nil
+func (s shelf) SLA(p api.Period, _ string) ([]api.SLA, error) {
+	return []api.SLA{{Service: "mail", Provider: p.Begin.Month().String(), Minutes: p.Begin.Year(), Rule: []string{"Every minute counts."}}}, nil
 }
 
 func TestReports(t *testing.T) {
@@ -74,7 +73,7 @@ func TestReports(t *testing.T) {
 		{"/api/v1/reports/delivery/acme/2", "not found", 404},
 		{"/api/v1/reports/broken", "the disk is gone", 500},
 		{"/api/v1/sla/2026-11", `"provider": "November"`, 200},
-		{"/api/v1/sla/2026-13", "want the form 2026-11", 400},
+		{"/api/v1/sla/2026-13", "want a month", 400},
 		{"/sla/2026-02", "<td>2026</td>", 200},
 		{"/api/v1/canaries/delivery/acme/1", "sent", 200},
 		{"/api/v1/canaries/delivery/acme/2", "not found", 404},

@@ -13,7 +13,6 @@ import (
 	"net/http"
 	"strings"
 	"sync"
-	"time"
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/report"
@@ -35,8 +34,8 @@ type Source interface {
 // Reports reads the history, and blocks meanwhile. It returns api.ErrNotFound or a disk error.
 type Reports interface {
 	Report(incident string) (api.Report, error)
-	ListMail(api.Incident) (_ api.Report, ok bool) // cheap; callers share the lists, and must not change them
-	SLA(year int, month time.Month) ([]api.SLA, error)
+	ListMail(api.Incident) (_ api.Report, ok bool)                     // cheap; callers share the lists, and must not change them
+	SLA(period api.Period, domain string) ([]api.SLA, error)           // "": of all
 	Canaries(incident string) (write func(io.Writer) error, err error) // CSV, which may be large
 }
 

@@ -39,6 +39,9 @@ const (
 // States lists the states from best to worst.
 var States = []State{Up, Unknown, Suspected, Regional, Degraded, Recovering, Blind, Down}
 
+// CatchingUp tells people what Status.CatchingUp means.
+const CatchingUp = "This coordinator has not yet copied the past from the others, so incidents and figures may be missing."
+
 // Status is GET /api/v1/status: one coordinator's current view.
 type Status struct {
 	Cluster   string     `json:"cluster"`
@@ -58,6 +61,8 @@ type Status struct {
 	// NotWatched has a sentence for each domain whose outside mail no service tests. Show them beside
 	// any good news. They name only the domain, and so are fit for the public.
 	NotWatched []string `json:"not_watched,omitempty"`
+
+	CatchingUp bool `json:"catching_up,omitempty"` // its past may lack what other coordinators have
 
 	Starting bool            `json:"starting,omitempty"` // the coordinator has just started and may not have heard every node yet
 	Orphaned []OrphanedAlert `json:"orphaned,omitempty"` // people may have to close these
@@ -182,6 +187,10 @@ type Incident struct {
 	// Suspects are the parties that it names. Once it is over, they are those of all its downtime.
 	Suspects []roster.Party `json:"suspects,omitempty"`
 
+	// Coordinators agree on the version of one of them: the first to close it among those that saw all of it.
+	Booked  time.Time `json:"booked,omitzero"`   // when that one closed it
+	Partial bool      `json:"partial,omitempty"` // it started, or was cut off, during the incident
+
 	Summary string `json:"summary,omitempty"` // what fails now; see Headline
 	Tally
 }
@@ -220,7 +229,7 @@ func LongestDowntime(all []Downtime, now time.Time) (longest time.Duration) {
 func (in Incident) WorstLevel() Level {
 	switch {
 	case !in.IsDelivery():
-		return Level(in.Subject.Kind())
+		return in.Subject.Kind().Level()
 	case len(in.Downtime) > 0:
 		return LevelOutage
 	}

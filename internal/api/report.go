@@ -94,6 +94,9 @@ type SLA struct {
 
 	Count wire.Count `json:"count"` // without confirmation canaries
 
+	Interval   time.Duration `json:"interval_ns"`          // the resolution: the longest time between two canaries of a route and region
+	Incomplete bool          `json:"incomplete,omitempty"` // see CatchingUp
+
 	Low     float64  `json:"availability_low"`  // percent, if every unknown or shared minute was down
 	High    float64  `json:"availability_high"` // percent, if none was
 	Promise float64  `json:"promise,omitempty"` // percent
@@ -126,4 +129,5 @@ type Run struct {
 	To       time.Time `json:"to"`
 	State    string    `json:"state"`              // degraded, down, shared, "down, not counted", maintenance or unknown
 	Incident string    `json:"incident,omitempty"` // of the incident that it belongs to
+	Inferred bool      `json:"inferred,omitempty"` // in part from other domains of its gateway, while it was not tried
 }

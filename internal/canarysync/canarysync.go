@@ -1,6 +1,6 @@
 // Package canarysync copies the canaries in an agent's journal into a coordinator's history. The
 // coordinator asks over a mesh connection for the entries after the last revision that it has. The
-// agent signs each entry.
+// agent signs each entry. Coordinators use the same calls to copy from each other.
 package canarysync
 
 import (
@@ -97,14 +97,33 @@ type Answer struct {
 
 // Serve answers requests until the connection or after fails, and returns that error.
 func Serve(conn io.ReadWriter, after func(rev int64) (Answer, error)) error {
+	return Respond(conn, func(q request) (Answer, error) { return after(q.After) })
+}
+
+// FetchEntries asks an agent for the entries after rev, and waits for the answer.
+func FetchEntries(conn io.ReadWriter, rev int64) (a Answer, err error) {
+	if err := Call(conn, &request{rev}, &a, maxAnswer); err != nil {
+		return a, err
+	}
+	if len(a.Entries) > MaxEntries {
+		return a, errors.New("more entries than were asked for")
+	}
+	return a, nil
+}
+
+// maxRequest bounds a request, in bytes.
+const maxRequest = 512
+
+// Respond answers each Call until the connection or answer fails, and returns that error.
+func Respond[Q, A any](conn io.ReadWriter, answer func(Q) (A, error)) error {
 	for {
-		var q request
-		if err := read(conn, &q, 64); err != nil {
+		var q Q
+		if err := read(conn, &q, maxRequest); err != nil {
 			return err
 		}
-		a, err := after(q.After)
+		a, err := answer(q)
 		if err != nil {
-			return fmt.Errorf("reading the journal: %w", err)
+			return fmt.Errorf("answering: %w", err)
 		}
 		if err := write(conn, &a); err != nil {
 			return err
@@ -112,18 +131,12 @@ func Serve(conn io.ReadWriter, after func(rev int64) (Answer, error)) error {
 	}
 }
 
-// FetchEntries asks an agent for the entries after rev, and waits for the answer.
-func FetchEntries(conn io.ReadWriter, rev int64) (a Answer, err error) {
-	if err := write(conn, &request{rev}); err != nil {
-		return a, err
+// Call sends a request, and waits for an answer of at most limit bytes.
+func Call(conn io.ReadWriter, request, answer any, limit uint32) error {
+	if err := write(conn, request); err != nil {
+		return err
 	}
-	if err := read(conn, &a, maxAnswer); err != nil {
-		return a, err
-	}
-	if len(a.Entries) > MaxEntries {
-		return a, errors.New("more entries than were asked for")
-	}
-	return a, nil
+	return read(conn, answer, limit)
 }
 
 func write(w io.Writer, v any) error {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -203,36 +204,66 @@ replies, so that the provider's support can find the mail.`,
 
 func newReportSLA() *cobra.Command {
 	var c client
-	var format, month string
+	var format, month, quarter, year string
 	cmd := &cobra.Command{
-		Use:   "sla --month YYYY-MM",
-		Short: "Compare a month of each service with its provider's SLA",
+		Use:   "sla [DOMAIN]",
+		Short: "Compare a month, quarter or year with the providers' SLAs",
 		Long: `Writes how many minutes each service was up, degraded, down and unknown, whether
-the provider kept its promise, and which credit may be due. The rules come from
-the sla section of the coordinator's configuration.`,
-		Example: "  mailquorum report sla --month 2026-11 --format html > november.html",
-		Args:    args(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if now := time.Now().UTC(); month == "" {
-				month = now.AddDate(0, 0, -now.Day()).Format("2006-01")
-			}
-			if begin, err := time.Parse("2006-01", month); err != nil {
-				return usageErrorf("--month %q: want a month such as 2026-11", month)
-			} else if begin.After(time.Now()) {
-				return usageErrorf("--month %s: this month has not begun", month)
-			}
-			var all []api.SLA
-			raw, err := c.get(cmd.Context(), "api/v1/sla/"+month, &all)
+the provider kept its promise, and which credit may be due. It covers one domain, or
+all. Each minute is judged by the configuration of its time, so all coordinators
+give the same figures, today and in a year.`,
+		Example: "  mailquorum report sla --month 2026-11 --format html > november.html\n  mailquorum report sla example.com --quarter 2026-Q4",
+		Args:    args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, domain []string) error {
+			period, err := choosePeriod(month, quarter, year)
 			if err != nil {
 				return err
 			}
-			return writeReport(cmd.OutOrStdout(), format, raw, report.NewSLAReport(month, all))
+
+			path := "api/v1/sla/" + period
+			if len(domain) > 0 {
+				path += "?domain=" + url.QueryEscape(domain[0])
+			}
+			var all []api.SLA
+			raw, err := c.get(cmd.Context(), path, &all)
+			if err != nil {
+				return err
+			}
+			return writeReport(cmd.OutOrStdout(), format, raw, report.NewSLAReport(period, all))
 		},
 	}
 	c.addFlags(cmd, time.Minute)
 	choiceFlag(cmd, &format, "format", "markdown", "html", "json")
 	cmd.Flags().StringVar(&month, "month", "", "`MONTH` such as 2026-11; default: last month")
+	cmd.Flags().StringVar(&quarter, "quarter", "", "`QUARTER` such as 2026-Q4")
+	cmd.Flags().StringVar(&year, "year", "", "`YEAR` such as 2026")
 	return cmd
+}
+
+// choosePeriod returns the value of the one flag that is set, or else last month.
+func choosePeriod(month, quarter, year string) (string, error) {
+	now := time.Now().UTC()
+	chosen := ""
+	for _, flag := range []struct {
+		name, value, example string
+		months               int
+	}{{"month", month, "2026-11", 1}, {"quarter", quarter, "2026-Q4", 3}, {"year", year, "2026", 12}} {
+		if flag.value == "" {
+			continue
+		}
+
+		period, err := api.ParsePeriod(flag.value)
+		switch {
+		case chosen != "":
+			return "", usageErrorf("give only one of --month, --quarter and --year")
+		case err != nil || period.Months != flag.months:
+			return "", usageErrorf("--%s %q: want a %[1]s such as %[3]s", flag.name, flag.value, flag.example)
+		case period.Begin.After(now):
+			return "", usageErrorf("--%s %s: this %[1]s has not begun", flag.name, flag.value)
+		}
+		chosen = flag.value
+	}
+	return cmp.Or(chosen, now.AddDate(0, 0, -now.Day()).Format("2006-01")), nil
 }
 
 func writeReport(w io.Writer, format string, raw []byte, d report.Document) error {

@@ -210,6 +210,9 @@ func writeUnwritable(w io.Writer, s api.Status) {
 			fmt.Fprintf(w, "\n%s cannot write its database and works from memory\n", n.Name)
 		}
 	}
+	if s.CatchingUp && !s.Starting {
+		fmt.Fprintln(w, api.CatchingUp)
+	}
 	if s.NoHistory {
 		fmt.Fprintln(w, "\nthis coordinator cannot read its history, so the last mail is unknown or old")
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"os"
 	"slices"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"mailquorum/coordinator/sla"
 	"mailquorum/coordinator/store"
 	"mailquorum/coordinator/web"
+	"mailquorum/internal/api"
 	"mailquorum/internal/config"
 	"mailquorum/internal/roster"
 )
@@ -23,6 +25,11 @@ import (
 func (p *process) addCoordinator(ctx context.Context, a *assembly) error {
 	n := a.plan.node
 	if err := p.openDatabases(ctx, a); err != nil {
+		return err
+	}
+
+	former, err := p.openFormerHistory(a)
+	if err != nil {
 		return err
 	}
 
@@ -36,7 +43,7 @@ func (p *process) addCoordinator(ctx context.Context, a *assembly) error {
 	}
 	routes := notificationRoutes(n, a.Node.Roster, destinations)
 	a.Coordinator, err = coordinator.New(coordinator.Config{
-		Node: a.Node, Store: a.Store, History: a.History, Keep: n.File.History.Keep,
+		Node: a.Node, Store: a.Store, History: a.History, Former: former, Keep: n.File.History.Keep,
 		Pages: routes, SLA: slaRules(n.File), Maintenance: plannedMaintenance(n.File),
 		URL: n.URL, Zone: n.File.Location, Links: coordinator.Links(n.File.Links), Version: p.Version, Observe: p.Hooks.Observe,
 		LostCoordinator: p.previous != nil && hasLostCoordinator(p.previous.newest.Roster, a.Node.Roster),
@@ -76,9 +83,26 @@ func (p *process) openDatabases(ctx context.Context, a *assembly) (err error) {
 	if err != nil {
 		return err
 	}
+	a.History.Negligible = api.DelayedAfter(1, a.Node.Timing)
 	a.databases = append(a.databases, a.History.Writable)
 	a.cleanups = append(a.cleanups, func() { a.History.Close() }) // every write is on disk already
 	return nil
+}
+
+// openFormerHistory returns the history's file if PostgreSQL has replaced it, and else nil.
+func (p *process) openFormerHistory(a *assembly) (*history.History, error) {
+	path := p.Host.StatePath("history.db")
+	if _, err := os.Stat(path); err != nil || !a.plan.node.File.History.Postgres {
+		return nil, nil
+	}
+
+	former, err := history.Open(path, a.log)
+	if err != nil {
+		return nil, err
+	}
+	former.Negligible = a.History.Negligible
+	a.cleanups = append(a.cleanups, func() { former.Close() })
+	return former, nil
 }
 
 // addPages adds the status page, the API and the public view.

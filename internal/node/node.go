@@ -14,6 +14,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"slices"
@@ -213,15 +214,30 @@ func (n *Node) MeshStats() mesh.Stats {
 // and clock only by those: a joining node may stay away for days.
 func (n *Node) isSettledPeer(p roster.Node) bool { return p.Name != n.Name && !p.Joining }
 
-// DialPeer connects a running job to Job.Serve of a node, which may be this one. The caller closes
-// the connection.
-func (n *Node) DialPeer(ctx context.Context, name string) (net.Conn, error) {
-	return n.mesh.Load().DialPeer(ctx, name)
+// DialPeer connects to Job.Serve of a job of a node, which may be this one. The caller closes the
+// connection. Its first byte names the job.
+func (n *Node) DialPeer(ctx context.Context, name string, job roster.Role) (net.Conn, error) {
+	conn, err := n.mesh.Load().DialPeer(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	if _, err := conn.Write([]byte{job[0]}); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 func (n *Node) serve(peer string, conn net.Conn) {
+	var job [1]byte
+	if _, err := io.ReadFull(conn, job[:]); err != nil {
+		return
+	}
+
 	for _, j := range n.jobs {
-		if j.Serve != nil {
+		if j.Serve != nil && j.Role[0] == job[0] {
 			j.Serve(peer, conn)
 		}
 	}

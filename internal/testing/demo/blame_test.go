@@ -349,8 +349,7 @@ func (r row) checkTickets(b *bubble) {
 // checkMinutes checks the SLA: a service's own account has all minutes of its downtime, a party that is
 // named alone is charged with them, and several that are named share them.
 func (r row) checkMinutes(b *bubble) {
-	now := time.Now()
-	accounts, err := b.coordinator("eu-west").SLA(now.Year(), now.Month())
+	accounts, err := b.coordinator("eu-west").SLA(thisMonth(), "")
 	b.must(err)
 
 	check := func(a api.SLA, what string, minutes int, isWanted bool) {

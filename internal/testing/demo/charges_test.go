@@ -23,7 +23,7 @@ const contracts = `providers:
 func (b *bubble) chargedMinutes() (accounts map[string]api.SLA, text string) {
 	b.Helper()
 	now := time.Now().UTC()
-	all, err := b.coordinator("eu-west").SLA(now.Year(), now.Month())
+	all, err := b.coordinator("eu-west").SLA(thisMonth(), "")
 	b.must(err)
 	if len(all) != len(b.roster().Services) {
 		b.Errorf("%d accounts for %d services", len(all), len(b.roster().Services))

@@ -141,6 +141,13 @@ func TestGrowingFromAloneKeepsHistoryAndTheOpenIncident(t *testing.T) {
 				b.Errorf("%s lacks a canary from the time alone (%v)", region, err)
 			}
 		}
+
+		// The minutes that one host has measured stay known.
+		b.awaitSameBooks()
+		accounts, err := b.coordinator("us-east").SLA(thisMonth(), Domain)
+		if b.must(err); accounts[0].Unknown > 1 {
+			b.Errorf("%+v", accounts[0])
+		}
 	})
 }
 

@@ -170,9 +170,9 @@ var bugs = []bug{
 	},
 	{
 		name:     "wiring: the SLA ignores a service's maintenance",
-		file:     "coordinator/reports.go",
-		old:      `c.cfg.maintenanceSpans(s.Name, provider)`,
-		new:      `c.cfg.maintenanceSpans("", provider)`,
+		file:     "coordinator/month.go",
+		old:      `r.Covers(e.service)`,
+		new:      `r.Covers("")`,
 		packages: "./coordinator",
 		run:      "^TestTheSLACountsMaintenanceApart$",
 	},

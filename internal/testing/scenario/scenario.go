@@ -41,7 +41,7 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/coordinator/sla"
+	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
@@ -162,10 +162,10 @@ func (k kept) toCanary(s *Scenario) Canary {
 }
 
 // ReadOutcomes is history.History.ReadOutcomes for the canaries of a story. It never fails.
-func (r *Result) ReadOutcomes(service string, from, to time.Time, f func(sla.Canary)) error {
+func (r *Result) ReadOutcomes(service string, from, to time.Time, f func(timeline.Canary)) error {
 	for _, c := range r.Canaries {
 		if c.Service == service && !c.Confirm && !c.Sent.Before(from) && c.Sent.Before(to) {
-			f(sla.Canary{Region: c.Region, Route: c.Route, Sent: c.Sent, Outcome: c.Outcome, Latency: c.Latency})
+			f(timeline.Canary{Region: c.Region, Route: c.Route, Sent: c.Sent, Outcome: c.Outcome, Latency: c.Latency})
 		}
 	}
 	return nil

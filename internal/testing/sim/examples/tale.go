@@ -12,6 +12,7 @@ import (
 	"mailquorum/coordinator/report"
 	"mailquorum/coordinator/sla"
 	"mailquorum/coordinator/store"
+	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/scenario"
@@ -101,12 +102,12 @@ func (t tale) buildStore(s *scenario.Scenario, r *scenario.Result) *store.Store 
 			in.Voted = firstDownVote(s, r, in)
 		}
 		st.Note(store.Change{Incident: &in, Events: coordinator.TimelineEvents(n.Notice)})
-		if action := map[incident.NoticeKind]store.Action{incident.NoticeOpened: store.Trigger, incident.NoticeReturned: store.Trigger, incident.NoticeClosed: store.Resolve}[n.Kind]; n.Page && action != "" {
+		if action := map[incident.NoticeKind]store.Action{incident.NoticeOpened: store.Trigger, incident.NoticeReturned: store.Trigger, incident.NoticeLasting: store.Trigger, incident.NoticeClosed: store.Resolve}[n.Kind]; n.Page && action != "" {
 			st.Note(store.Change{Receipts: []store.Receipt{{State: store.Sent, Attempt: 1, At: n.At.Add(time.Second),
 				ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: n.Alert, Action: action}, Destination: "pagerduty", Coordinator: s.Roster.Coordinators()[0].Name}}}})
 		}
 	}
-	counter := report.Counter{Timing: s.Roster.Timing.WithDefaults(), Read: r.ReadOutcomes}
+	counter := report.Counter{Roster: s.Roster, Read: r.ReadOutcomes}
 	for _, in := range st.Incidents(1000) {
 		in.Tally, _ = counter.CountMail(in, s.End, nil) // reading a result cannot fail
 		st.UpdateIncident(in.ID, func(api.Incident) api.Incident { return in })
@@ -160,42 +161,34 @@ func evaluateMonth(s *scenario.Scenario, r *scenario.Result, st *store.Store) (a
 		rules[party.Name], _ = sla.FindPreset(party.Name)
 	}
 
-	incidents := st.Incidents(1000)
-	for _, service := range s.Roster.Services {
-		m := coordinator.ServiceMonth{
-			Service: service, Year: s.Begin.Year(), Month: s.Begin.Month(), Now: s.Begin.AddDate(0, 1, 0),
-			Quorum: roster.QuorumSize(len(s.Roster.Regions)), Carry: 2 * s.Roster.Timing.WithDefaults().Interval,
-			Rules: rules, Incidents: incidents,
-			Maintenance: func(string) []sla.Span { return nil },
-		}
-		m.Read = func(from, to time.Time) (history.Period, error) {
-			period := readPeriod(s, r, service, from, to)
-			err := report.Counter{Read: r.ReadOutcomes}.MarkDelayed(&period, service.Name, from, to, incidents)
-			return period, err
-		}
-
-		account, err := m.Evaluate()
+	m := coordinator.Month{
+		Begin: time.Date(s.Begin.Year(), s.Begin.Month(), 1, 0, 0, 0, 0, time.UTC), Now: s.Begin.AddDate(0, 1, 0),
+		Terms: coordinator.TermsLog{{Roster: s.Roster, Rules: rules}}, Incidents: st.Incidents(1000),
+		Read: func(name string, from, to time.Time) ([]timeline.Lane, error) {
+			service, _ := s.Roster.Service(name)
+			return timeline.Summarize(readPeriod(s, r, service, from, to), 10*time.Second), nil
+		},
+	}
+	for _, service := range m.Services() {
+		own, err := m.Evaluate(service)
 		if err != nil {
 			return nil, err
 		}
-		accounts = append(accounts, account)
+		accounts = append(accounts, own...)
 	}
 	return accounts, nil
 }
 
 // readPeriod returns a service's canaries in [from, to). Outside the story, all are delivered.
-func readPeriod(s *scenario.Scenario, r *scenario.Result, service roster.Service, from, to time.Time) (p history.Period) {
-	add := func(c sla.Canary) {
-		p.Canaries = append(p.Canaries, c)
-		p.Count.Put(c.Outcome, 1)
-	}
+func readPeriod(s *scenario.Scenario, r *scenario.Result, service roster.Service, from, to time.Time) (p []timeline.Canary) {
+	add := func(c timeline.Canary) { p = append(p, c) }
 	addHealthy := func(from, to time.Time) {
 		interval := s.Roster.Timing.WithDefaults().Interval
 		for at := from; at.Before(to); at = at.Add(interval) {
 			for _, g := range s.Roster.Regions {
 				for _, route := range service.Path.Routes {
 					if !route.Witness {
-						add(sla.Canary{Region: g.Name, Route: route.Name, Sent: at, Outcome: probes.Delivered})
+						add(timeline.Canary{Region: g.Name, Route: route.Name, Sent: at, Outcome: probes.Delivered})
 					}
 				}
 			}

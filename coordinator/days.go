@@ -1,0 +1,97 @@
+package coordinator
+
+import (
+	"slices"
+	"time"
+
+	"mailquorum/coordinator/timeline"
+	"mailquorum/internal/api"
+)
+
+const (
+	day       = 24 * time.Hour
+	daysShown = 90
+)
+
+// pastDays is a service's days as of some time.
+type pastDays struct {
+	days  []api.Day
+	read  time.Time
+	lanes []timeline.Lane // of the last of them
+}
+
+// Days returns the last 90 days of each service, oldest first. It reads the history at most every
+// 15 probe intervals, and waits for it for at most a second. Incidents show at once.
+func (c *Coordinator) Days() map[string][]api.Day {
+	now := time.Now().UTC()
+	first := now.Truncate(day).Add(-(daysShown - 1) * day)
+	past, _ := c.overview.days.get(compareIntervals*c.node.Timing.Interval, c.readDays)
+
+	out := map[string][]api.Day{}
+	incidents := c.Incidents()
+	terms := c.books.termsLog()
+	for _, s := range c.node.Roster.Services {
+		p, ok := past[s.Name]
+		from := p.read.Truncate(day)
+		if !ok {
+			from = first
+		}
+
+		kept := slices.DeleteFunc(slices.Clone(p.days), func(d api.Day) bool { return d.Start.Before(first) || !d.Start.Before(from) })
+		in := timeline.Input{Service: s.Name, From: from, To: now.Add(time.Millisecond), Lanes: p.lanes, Incidents: incidentsSince(incidents, from)}
+		in.Eras = terms.between(from, in.To).eras(s.Name)
+		out[s.Name] = append(kept, timeline.Build(in).Days()...)
+	}
+	return out
+}
+
+func incidentsSince(all []api.Incident, t time.Time) (out []api.Incident) {
+	for _, in := range all {
+		if in.Closed.IsZero() || in.Closed.After(t) {
+			out = append(out, in)
+		}
+	}
+	return out
+}
+
+func (c *Coordinator) readDays() (map[string]pastDays, error) {
+	if c.cfg.History == nil {
+		return nil, errNoHistory
+	}
+	if err := c.cfg.History.Summarize(); err != nil {
+		c.node.Log.Debug("the day bars lack the newest canaries", "err", err) // as when the disk is full
+	}
+
+	now := time.Now().UTC()
+	today := now.Truncate(day)
+	first := today.Add(-(daysShown - 1) * day)
+	incidents, err := c.cfg.Store.IncidentsBetween(first, today)
+	if err != nil {
+		return nil, err
+	}
+
+	terms := c.books.termsLog().between(first, now)
+	return readServices(c, func(service string, _ time.Time) (p pastDays, err error) {
+		lanes, err := c.readLanes(service, first.Add(-day), now)
+		if err != nil {
+			return p, err
+		}
+		p.days = timeline.Build(timeline.Input{Service: service, From: first, To: today, Eras: terms.eras(service), Lanes: lanes, Incidents: incidents}).Days()
+		p.read = now
+
+		for _, l := range lanes {
+			next, _ := slices.BinarySearchFunc(l.Runs, today.UnixMilli(), func(r timeline.Run, t int64) int { return int(r.First - t) })
+			l.Runs = slices.Clone(l.Runs[max(0, next-1):])
+			p.lanes = append(p.lanes, l)
+		}
+		return p, nil
+	})()
+}
+
+func (c *Coordinator) readLanes(service string, from, to time.Time) ([]timeline.Lane, error) {
+	lanes, damaged, err := c.cfg.History.ReadLanes(service, from, to)
+	if damaged > 0 {
+		c.node.Log.Warn("summaries in the history are damaged: their days count as unknown", "service", service, "days", damaged)
+	}
+	return lanes, err
+}

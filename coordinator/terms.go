@@ -1,0 +1,131 @@
+package coordinator
+
+import (
+	"slices"
+	"time"
+
+	"mailquorum/coordinator/sla"
+	"mailquorum/coordinator/timeline"
+	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
+)
+
+// Terms is the configuration of some time, as far as figures depend on it. The books keep each,
+// so that a minute is judged by the configuration of its time.
+type Terms struct {
+	From    time.Time // when a coordinator first ran it
+	Roster  *roster.Roster
+	Rules   map[string]sla.Rule // by provider
+	Windows []Window
+}
+
+// TermsLog is all terms, oldest first. The first also holds before its time. It must not be empty.
+type TermsLog []Terms
+
+func newTermsLog(all []Terms) TermsLog {
+	slices.SortFunc(all, func(a, b Terms) int { return a.From.Compare(b.From) })
+	return all
+}
+
+// indexAt returns the index of the terms in force at t.
+func (l TermsLog) indexAt(t time.Time) int {
+	i := len(l) - 1
+	for i > 0 && l[i].From.After(t) {
+		i--
+	}
+	return i
+}
+
+// At returns the terms in force at t.
+func (l TermsLog) At(t time.Time) Terms { return l[l.indexAt(t)] }
+
+// rosterOf returns the roster under which an incident opened, with the services that it has hit since.
+func (l TermsLog) rosterOf(in api.Incident) *roster.Roster {
+	first := l.indexAt(in.Opened)
+	ro := *l[first].Roster
+	for _, name := range in.Services {
+		for _, later := range l[first+1:] {
+			if s, ok := later.Roster.Service(name); ok && ro.ServiceIndex(name) < 0 {
+				ro.Services = append(slices.Clip(ro.Services), s)
+			}
+		}
+	}
+	return &ro
+}
+
+// between returns the terms that were in force in [from, to).
+func (l TermsLog) between(from, to time.Time) TermsLog {
+	first := l.indexAt(from)
+	return l[first : max(first, l.indexAt(to.Add(-time.Nanosecond)))+1]
+}
+
+// services returns each service once, as the newest terms have it. Those that were removed come last.
+func (l TermsLog) services() (all []roster.Service) {
+	seen := map[string]bool{}
+	for _, t := range slices.Backward(l) {
+		for _, s := range t.Roster.Services {
+			if !seen[s.Name] {
+				seen[s.Name] = true
+				all = append(all, s)
+			}
+		}
+	}
+	return all
+}
+
+// ruleAt returns a provider's rule at t. If none promised anything until then, it returns the first that
+// does: people enter a contract's terms when they first need a report.
+func (l TermsLog) ruleAt(provider string, t time.Time) sla.Rule {
+	now := l.indexAt(t)
+	earlier := slices.Clone(l[:now+1])
+	slices.Reverse(earlier)
+
+	for _, terms := range slices.Concat(earlier, l[now+1:]) {
+		if rule := terms.Rules[provider]; rule.Promise > 0 {
+			return rule
+		}
+	}
+	if rule, ok := l[now].Rules[provider]; ok {
+		return rule
+	}
+	return sla.PlainRule()
+}
+
+// eras returns how a service was watched under each of the terms.
+func (l TermsLog) eras(service string) (eras []timeline.Era) {
+	for _, t := range l {
+		s, _ := t.Roster.Service(service)
+		era := timeline.Era{From: t.From, Service: s, Interval: t.Roster.IntervalOf(service)}
+		for _, g := range t.Roster.VotingRegions(service) {
+			era.Voters = append(era.Voters, g.Name)
+		}
+
+		for _, other := range t.Roster.Services {
+			takesTurns := s.Path != nil && era.Interval > t.Roster.IntervalOf()
+			if takesTurns && other.Name != service && other.Provider == s.Provider && other.Path != nil && other.Path.Direction == s.Path.Direction {
+				era.Peers = append(era.Peers, other.Name)
+			}
+		}
+		eras = append(eras, era)
+	}
+	return eras
+}
+
+// maintenance returns a service's windows, without those of other providers on its path. An edit that
+// removes a window ends it, but takes back nothing that has passed.
+func (l TermsLog) maintenance(service, provider string) (spans []sla.Span) {
+	for i, t := range l {
+		for _, w := range t.Windows {
+			span := sla.Span{From: w.From, To: w.Until}
+			if i+1 < len(l) && l[i+1].From.Before(span.To) {
+				span.To = l[i+1].From
+			}
+
+			isOwn := slices.Contains(w.Services, service) && (w.Provider == "" || w.Provider == provider)
+			if isOwn && span.From.Before(span.To) && !slices.Contains(spans, span) {
+				spans = append(spans, span)
+			}
+		}
+	}
+	return spans
+}
