@@ -214,7 +214,7 @@ func (nf *notifier) buildLinks(e notify.Event, onset time.Time, trace string) (o
 	}
 	if nf.Links.Grafana != "" {
 		from := onset.Add(-15 * time.Minute).UnixMilli()
-		query := url.Values{"var-service": e.Services, "from": {fmt.Sprint(from)}, "to": {"now"}}
+		query := url.Values{"var-service": e.Services[:min(len(e.Services), linkedServices)], "from": {fmt.Sprint(from)}, "to": {"now"}}
 		separator := "?"
 		if strings.Contains(nf.Links.Grafana, "?") {
 			separator = "&"
