@@ -115,29 +115,54 @@ func maxConnections() int {
 }
 
 // connections limits the connections of an HTTP server. At the limit, a new connection evicts the
-// one that has been idle longest, so an attacker cannot lock others out by holding connections.
+// one that has been idle longest, so an attacker cannot lock others out by holding connections. If all
+// are busy, it waits for their graces, so that a crowd queues and does not cut itself off.
 type connections struct {
 	limit int
 
 	mu   sync.Mutex
-	open []net.Conn // longest idle first
+	open []connection // longest unchanged first
 }
 
-// trackState is the server's ConnState hook.
+type connection struct {
+	net.Conn
+	spared time.Time // it is not evicted before
+}
+
+// graces are how long a connection may take to send its first request, and to get an answer, without being evicted.
+var graces = map[http.ConnState]time.Duration{http.StateNew: 250 * time.Millisecond, http.StateActive: 3 * time.Second}
+
+// trackState is the server's ConnState hook. The server accepts no further connection while it waits for a new one.
 func (c *connections) trackState(conn net.Conn, state http.ConnState) {
+	for state == http.StateNew && !c.makeRoom() {
+		time.Sleep(time.Millisecond)
+	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if i := slices.Index(c.open, conn); i >= 0 {
+	if i := slices.IndexFunc(c.open, func(o connection) bool { return o.Conn == conn }); i >= 0 {
 		c.open = slices.Delete(c.open, i, i+1)
 	} else if state != http.StateNew {
 		return // already evicted
 	}
-	if state == http.StateClosed || state == http.StateHijacked {
-		return
+	if state != http.StateClosed && state != http.StateHijacked {
+		c.open = append(c.open, connection{conn, time.Now().Add(graces[state])})
 	}
-	if len(c.open) >= c.limit {
-		c.open[0].Close()
-		c.open = slices.Delete(c.open, 0, 1)
+}
+
+// makeRoom reports whether there is room for one more connection. It evicts one if it must and may.
+func (c *connections) makeRoom() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.open) < c.limit {
+		return true
 	}
-	c.open = append(c.open, conn)
+
+	now := time.Now()
+	i := slices.IndexFunc(c.open, func(o connection) bool { return !now.Before(o.spared) })
+	if i >= 0 {
+		c.open[i].Close()
+		c.open = slices.Delete(c.open, i, i+1)
+	}
+	return i >= 0
 }

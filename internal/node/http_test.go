@@ -110,3 +110,36 @@ func TestHealthCoversEveryJob(t *testing.T) {
 		}
 	})
 }
+
+func TestCrowdQueuesAtTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &connections{limit: 2}
+		connect := func() (conn net.Conn, waited time.Duration) {
+			conn, _ = net.Pipe()
+			began := time.Now()
+			c.trackState(conn, http.StateNew)
+			return conn, time.Since(began).Round(50 * time.Millisecond)
+		}
+		isOpen := func(conn net.Conn) bool { return conn.SetDeadline(time.Time{}) == nil }
+
+		first, _ := connect()
+		second, _ := connect()
+		c.trackState(first, http.StateActive)
+		c.trackState(second, http.StateActive)
+		time.AfterFunc(time.Second, func() { c.trackState(second, http.StateClosed) })
+		silent, waited := connect()
+		if waited != time.Second || !isOpen(first) {
+			t.Errorf("waited %v, want until an answer was complete", waited)
+		}
+
+		third, waited := connect()
+		if waited != graces[http.StateNew] || isOpen(silent) || !isOpen(first) {
+			t.Errorf("waited %v, want until the silent connection was evicted", waited)
+		}
+
+		c.trackState(third, http.StateActive)
+		if connect(); isOpen(first) || !isOpen(third) {
+			t.Error("want the slowest reader evicted")
+		}
+	})
+}
