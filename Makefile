@@ -7,7 +7,7 @@ export CGO_ENABLED ?= 0
 export RAPID_SEED ?= 1
 
 .PHONY: help go-version build package demo test race lint integration integration-install release-check cluster race-all \
-	exim postgres prometheus oauth partitions truth-table timing packaging browser soak crash powercut bench bench-mesh bench-real fuzz search planted sim examples clean
+	exim postgres prometheus oauth partitions truth-table timing packaging browser soak crash powercut bench bench-crowd bench-mesh bench-real fuzz search planted sim examples clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -68,7 +68,7 @@ integration-install:
 	$(LAB)/host.sh install
 
 integration: integration-install ## play outages and kills on real servers, and the package on three hosts (Debian and root: installs Postfix, Dovecot, dnsmasq and nftables, and a small Debian into /var/cache/mailquorum-test)
-	$(REAL) -skip '^($(EXIM)|$(POSTGRES)|$(PROMETHEUS)|$(OAUTH)|$(PARTITIONS)|$(TRUTH_TABLE)|$(TIMING)|$(PACKAGING)|TestSoak)$$'
+	$(REAL) -skip '^($(EXIM)|$(POSTGRES)|$(PROMETHEUS)|$(OAUTH)|$(PARTITIONS)|$(TRUTH_TABLE)|$(TIMING)|$(PACKAGING)|TestSoak|TestCrowd)$$'
 
 RELEASE_CHECKS = demo cluster race-all exim postgres prometheus oauth partitions truth-table timing packaging browser crash powercut soak search fuzz planted sim
 release-check: ## run all that the gate (.ci/run) leaves out, even after a failure (hours; Debian and root); each part is a target too
@@ -137,6 +137,11 @@ SPAN ?= 10s
 bench-mesh: ## measure the speed and cost of spreading reports among NODES with ROUTES and LOSS (%); writes docs/mesh.md (two minutes of CPU)
 	$(GO) test -run TestScale -timeout 0 -v ./internal/mesh/ -mesh.doc $(CURDIR)/docs/mesh.md -mesh.nodes $(NODES) -mesh.routes $(ROUTES) -mesh.loss $(LOSS) -mesh.span $(SPAN)
 	$(GO) test -run TestViews -timeout 0 -v ./internal/mesh/ -mesh.doc $(CURDIR)/docs/mesh.md -mesh.views 10,30 -mesh.watch 10m
+
+VIEWERS ?= 5000
+bench-crowd: integration-install ## have VIEWERS (5000) watch the public view through nginx, while an outage is paged (Debian and root)
+	$(LAB)/install.sh nginx-light
+	$(REAL) -run '^TestCrowd$$' -viewers $(VIEWERS)
 
 bench-real: integration-install ## run benchmarks on real servers, including the measurement error (Debian and root)
 	$(GO) test -tags integration -run '^$$' -bench Real ./internal/testing/integration/

@@ -57,19 +57,17 @@ func (c *cache[T]) expire() {
 	c.isExpired = true
 }
 
-// cacheSet has a cache for each key. It starts afresh when it has maxCaches.
+// cacheSet has a cache for each key. It starts afresh when it is full.
 type cacheSet[T any] struct {
 	mu    sync.Mutex
 	byKey map[string]*cache[T]
 }
 
-const maxCaches = 16
-
-func (s *cacheSet[T]) find(key string) *cache[T] {
+func (s *cacheSet[T]) find(key string, capacity int) *cache[T] {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.byKey[key] == nil {
-		if s.byKey == nil || len(s.byKey) == maxCaches {
+		if s.byKey == nil || len(s.byKey) >= capacity {
 			s.byKey = map[string]*cache[T]{}
 		}
 		s.byKey[key] = &cache[T]{}

@@ -20,9 +20,13 @@ type pastDays struct {
 	lanes []timeline.Lane // of the last of them
 }
 
-// Days returns the last 90 days of each service, oldest first. It reads the history at most every
+// Days returns the last 90 days of some services, oldest first. It reads the history at most every
 // 15 probe intervals, and waits for it for at most a second. Incidents show at once.
-func (c *Coordinator) Days() map[string][]api.Day {
+func (c *Coordinator) Days(services []string) map[string][]api.Day {
+	if len(services) == 0 {
+		return nil
+	}
+
 	now := time.Now().UTC()
 	first := now.Truncate(day).Add(-(daysShown - 1) * day)
 	past, _ := c.overview.days.get(compareIntervals*c.node.Timing.Interval, c.readDays)
@@ -30,17 +34,17 @@ func (c *Coordinator) Days() map[string][]api.Day {
 	out := map[string][]api.Day{}
 	incidents := c.Incidents()
 	terms := c.books.termsLog()
-	for _, s := range c.node.Roster.Services {
-		p, ok := past[s.Name]
+	for _, service := range services {
+		p, ok := past[service]
 		from := p.read.Truncate(day)
 		if !ok {
 			from = first
 		}
 
 		kept := slices.DeleteFunc(slices.Clone(p.days), func(d api.Day) bool { return d.Start.Before(first) || !d.Start.Before(from) })
-		in := timeline.Input{Service: s.Name, From: from, To: now.Add(time.Millisecond), Lanes: p.lanes, Incidents: incidentsSince(incidents, from)}
-		in.Eras = terms.between(from, in.To).eras(s.Name)
-		out[s.Name] = append(kept, timeline.Build(in).Days()...)
+		in := timeline.Input{Service: service, From: from, To: now.Add(time.Millisecond), Lanes: p.lanes, Incidents: incidentsSince(incidents, from)}
+		in.Eras = terms.between(from, in.To).eras(service)
+		out[service] = append(kept, timeline.Build(in).Days()...)
 	}
 	return out
 }
@@ -71,7 +75,11 @@ func (c *Coordinator) readDays() (map[string]pastDays, error) {
 	}
 
 	terms := c.books.termsLog().between(first, now)
-	return readServices(c, func(service string, _ time.Time) (p pastDays, err error) {
+	var services []string
+	for _, s := range c.node.Roster.Services {
+		services = append(services, s.Name)
+	}
+	return readServices(c, services, func(service string, _ time.Time) (p pastDays, err error) {
 		lanes, err := c.readLanes(service, first.Add(-day), now)
 		if err != nil {
 			return p, err

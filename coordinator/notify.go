@@ -202,6 +202,7 @@ func (c *Config) runbookHint(class string) string {
 	return cmp.Or(c.runbookURL(class), fmt.Sprintf("the section %q of the runbook, which the status page links to", strings.ReplaceAll(class, "-", " ")))
 }
 
+// buildLinks returns the links of a notification. The dashboard gets only a few services, so that it stays readable.
 func (nf *notifier) buildLinks(e notify.Event, onset time.Time, trace string) (out []notify.Link) {
 	add := func(kind, text, href string) { out = append(out, notify.Link{Href: href, Text: text, Kind: kind}) }
 	if e.Incident == "" {
@@ -214,7 +215,7 @@ func (nf *notifier) buildLinks(e notify.Event, onset time.Time, trace string) (o
 	}
 	if nf.Links.Grafana != "" {
 		from := onset.Add(-15 * time.Minute).UnixMilli()
-		query := url.Values{"var-service": e.Services[:min(len(e.Services), linkedServices)], "from": {fmt.Sprint(from)}, "to": {"now"}}
+		query := url.Values{"var-service": e.Services[:min(len(e.Services), 3)], "from": {fmt.Sprint(from)}, "to": {"now"}}
 		separator := "?"
 		if strings.Contains(nf.Links.Grafana, "?") {
 			separator = "&"

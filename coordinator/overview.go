@@ -3,6 +3,7 @@ package coordinator
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"mailquorum/coordinator/history"
@@ -15,10 +16,17 @@ import (
 
 const samplesPerDay = 96
 
-// overviewCaches hold what the status page needs of the history, by service.
+// Capacities of the overviewCaches.
+const (
+	cachedIncidents = 16
+	cachedViews     = 256
+)
+
+// overviewCaches hold what the status page needs of the history, by service. The key of recent and
+// lastDay is the list of services that a view shows.
 type overviewCaches struct {
-	recent  cache[map[string][]history.Row]
-	lastDay cache[map[string]dayOfMail]
+	recent  cacheSet[map[string][]history.Row]
+	lastDay cacheSet[map[string]dayOfMail]
 	days    cache[map[string]pastDays]
 	mail    cacheSet[api.Report] // by incident
 }
@@ -29,16 +37,31 @@ type dayOfMail struct {
 	legs  map[roster.PartyKind]time.Duration
 }
 
-// Overview returns the Status with each service's and region's recent mail. It waits for the
+// Overview returns the Status with the recent mail of its detailed services. It waits for the
 // history for at most two seconds, and sets NoHistory if it has to do without.
-func (c *Coordinator) Overview() api.Status {
-	interval := c.node.Timing.Interval
-	recent, ok := c.overview.recent.get(interval/12, readServices(c, c.readRecent))
-	lastDay, _ := c.overview.lastDay.get(interval, readServices(c, c.readLastDay))
-	st := c.Status()
+func (c *Coordinator) Overview() api.Status { return c.withMail(c.Status()) }
+
+// DomainOverview is Overview with only the services of one api.Service.Domain. Its incidents and
+// silences are still those of all.
+func (c *Coordinator) DomainOverview(domain string) api.Status {
+	isOfAnother := func(s roster.Service) bool { return api.Service{Name: s.Name, Path: s.Path}.Domain() != domain }
+	return c.withMail(c.statusOf(slices.DeleteFunc(slices.Clone(c.node.Roster.Services), isOfAnother)))
+}
+
+func (c *Coordinator) withMail(st api.Status) api.Status {
+	detailed := st.Detailed()
+	key := strings.Join(detailed, " ")
+	recent, ok := c.overview.recent.find(key, cachedViews).get(c.node.Timing.Interval/12, readServices(c, detailed, c.readRecent))
+	lastDay, _ := c.overview.lastDay.find(key, cachedViews).get(c.node.Roster.IntervalOf(detailed...), readServices(c, detailed, c.readLastDay))
 	st.NoHistory = !ok
+
 	for i := range st.Services {
 		s := &st.Services[i]
+		if !slices.Contains(detailed, s.Name) {
+			addVotedMail(s)
+			continue
+		}
+
 		mail := lastDay[s.Name]
 		s.Flow = mail.flows[""]
 		s.Legs = mail.legs
@@ -56,15 +79,25 @@ func (c *Coordinator) Overview() api.Status {
 	return st
 }
 
+// addVotedMail gives a service and its regions what the votes tell of their mail.
+func addVotedMail(s *api.Service) {
+	for i := range s.Regions {
+		g := &s.Regions[i]
+		g.Flow = api.Flow{LastArrival: g.Vote.Arrived.UTC(), Usual: g.Vote.Recent.Usual}
+		s.Usual = max(s.Usual, g.Usual)
+		noteArrival(&s.Flow, g.LastArrival, 0)
+	}
+}
+
 // readServices returns a function that calls read for each service.
-func readServices[T any](c *Coordinator, read func(service string, now time.Time) (T, error)) func() (map[string]T, error) {
+func readServices[T any](c *Coordinator, services []string, read func(service string, now time.Time) (T, error)) func() (map[string]T, error) {
 	return func() (all map[string]T, err error) {
 		if c.cfg.History == nil {
 			return nil, errNoHistory
 		}
 		all = map[string]T{}
-		for _, s := range c.node.Roster.Services {
-			if all[s.Name], err = read(s.Name, time.Now().UTC()); err != nil {
+		for _, s := range services {
+			if all[s], err = read(s, time.Now().UTC()); err != nil {
 				c.node.Log.Warn("cannot read the history for the status page", "err", err)
 				return nil, err
 			}

@@ -57,7 +57,7 @@ func TestDays(t *testing.T) {
 		note(api.Incident{ID: "slow", Onset: at(40), Closed: at(49), Downtime: []api.Downtime{{Service: "other", From: at(40), To: at(49)}}})
 
 		time.Sleep(100 * time.Hour)
-		c.Days()
+		c.Days([]string{"mail"})
 		note(api.Incident{ID: "open", Onset: at(99), Downtime: []api.Downtime{{Service: "mail", From: at(99)}}})
 
 		want := []api.Day{
@@ -67,7 +67,7 @@ func TestDays(t *testing.T) {
 			{Start: at(72), State: api.Unknown},
 			{Start: at(96), State: api.Down, Watched: time.Hour, Down: time.Hour, Incident: "open"},
 		}
-		days := c.Days()["mail"]
+		days := c.Days([]string{"mail"})["mail"]
 		if diff := cmp.Diff(want, days[len(days)-len(want):]); diff != "" || len(days) != daysShown {
 			t.Errorf("%d days; -want +got:\n%s", len(days), diff)
 		}

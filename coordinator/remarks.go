@@ -149,6 +149,10 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 		if r.Incident == "" || r.At.IsZero() || r.Kind == api.Note && r.Text == "" {
 			return nil, errors.New("want an incident, and a text for a note")
 		}
+	case api.Update:
+		if r.Incident == "" || r.At.IsZero() || r.Text == "" && r.Of == "" {
+			return nil, errors.New("want an incident and a text")
+		}
 	case api.Maintenance, api.Silence, api.Drill:
 		for _, service := range r.ListServices() {
 			if _, known := rs.Node.Roster.Service(service); !known {
@@ -166,7 +170,7 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 			return nil, errors.New("want the ID of the silence or maintenance to end")
 		}
 	default:
-		return nil, fmt.Errorf("kind %q: want acknowledged, answered, note, maintenance, silence, end or drill", r.Kind)
+		return nil, fmt.Errorf("kind %q: want acknowledged, answered, note, update, maintenance, silence, end or drill", r.Kind)
 	}
 	return json.Marshal(r)
 }
@@ -194,6 +198,9 @@ func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
 	in, ok := rs.Store.Incident(r.Incident)
 	if !ok {
 		return api.ErrNoIncident
+	}
+	if err := rs.checkUpdate(r, in); err != nil {
+		return err
 	}
 	if earliest := in.Onset.Add(-maxBeforeOnset); r.At.Before(earliest) || r.At.After(now.Add(maxClockSkew)) {
 		return fmt.Errorf("%w: %s is outside this incident: want a time between %s and now (include the date if it was not today)",

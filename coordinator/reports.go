@@ -94,7 +94,7 @@ func (c *Coordinator) ListMail(in api.Incident) (api.Report, bool) {
 		return r, false
 	}
 	maxAge := c.node.Timing.Interval/12 + time.Duration(min(in.Mail.Sent, maxDetailed))*2*time.Millisecond
-	read, ok := c.overview.mail.find(in.ID).get(maxAge, func() (api.Report, error) { return c.readReport(in) })
+	read, ok := c.overview.mail.find(in.ID, cachedIncidents).get(maxAge, func() (api.Report, error) { return c.readReport(in) })
 	r.Canaries, r.Missing, r.Slowest = read.Canaries, read.Missing, read.Slowest
 	return r, ok
 }

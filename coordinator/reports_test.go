@@ -162,7 +162,7 @@ func TestLesserIncidentsAreCounted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.replicator.recountIncidents(began.Add(18*time.Minute))
+	c.replicator.recountIncidents(began.Add(18 * time.Minute))
 	got := map[string]int{}
 	for _, in := range c.Incidents() {
 		if in.Mail.Sent > 0 {
@@ -310,7 +310,7 @@ func TestIncidentPageDoesNotCount(t *testing.T) {
 		opened := notice(c, incident.NoticeOpened, time.Now().Add(-time.Hour))
 		fill(t, c, opened.Onset, 20, func(int, string) probes.Outcome { return probes.Failed })
 		c.decider.commitNotices([]incident.Notice{opened}, nil)
-		c.replicator.recountIncidents(opened.Onset.Add(14*time.Minute))
+		c.replicator.recountIncidents(opened.Onset.Add(14 * time.Minute))
 		h := web.Handler(c, web.Options{Reports: c})
 		check := func(path string, isListed bool) {
 			t.Helper()

@@ -21,7 +21,9 @@ import (
 const incidentsShown = 20
 
 // Status returns this coordinator's current view of the cluster, from memory. Overview adds the mail.
-func (c *Coordinator) Status() api.Status {
+func (c *Coordinator) Status() api.Status { return c.statusOf(c.node.Roster.Services) }
+
+func (c *Coordinator) statusOf(services []roster.Service) api.Status {
 	now, ro := time.Now(), c.node.Roster
 	st := api.Status{
 		Cluster: ro.Cluster, Node: c.node.Name, Version: c.cfg.Version, Now: now.In(c.cfg.Zone), Zone: c.cfg.Zone.String(),
@@ -34,9 +36,9 @@ func (c *Coordinator) Status() api.Status {
 		Orphaned:   c.notifier.orphanedAlerts(),
 		Refused:    c.node.RefusedCounts(),
 	}
-	st.NotWatched = describeUnwatched(ro.Services)
+	st.NotWatched = describeUnwatched(services)
 
-	for _, s := range ro.Services {
+	for _, s := range services {
 		st.Services = append(st.Services, c.decider.serviceStatus(s, st.Incidents))
 	}
 	for _, p := range c.node.Peers(now) {

@@ -118,19 +118,11 @@ func findIncident(all map[string]api.Incident, id string) (api.Incident, bool) {
 		return cloneIncident(in), true
 	}
 	for _, in := range all {
-		if hasID(in, id) {
+		if in.HasID(id) {
 			return cloneIncident(in), true
 		}
 	}
 	return api.Incident{}, false
-}
-
-// hasID reports whether id names one of the incident's epochs.
-func hasID(in api.Incident, id string) bool {
-	subject, epoch := api.ParseIncidentID(id)
-	_, first := api.ParseIncidentID(in.ID)
-	isLaterEpoch := subject == in.Subject && first < epoch && epoch <= in.Epoch
-	return id == in.ID || isLaterEpoch
 }
 
 // UpdateIncident changes a recent incident, and writes it in the background if it differs.
@@ -176,7 +168,7 @@ func (s *Store) ReplaceIncident(in api.Incident) bool {
 
 	in.Tally = old.Tally
 	for _, r := range slices.SortedFunc(maps.Values(s.remarks.rows), func(a, b Remark) int { return cmp.Compare(a.ID, b.ID) }) {
-		if hasID(in, r.Incident) {
+		if in.HasID(r.Incident) {
 			applyRemark(&in, r)
 		}
 	}
@@ -206,7 +198,7 @@ func (s *Store) putIncident(in api.Incident, events []api.Event) {
 			applyReceipt(&in, r)
 		}
 		for _, r := range s.remarks.rows {
-			if hasID(in, r.Incident) && !hasID(old, r.Incident) {
+			if in.HasID(r.Incident) && !old.HasID(r.Incident) {
 				applyRemark(&in, r)
 			}
 		}

@@ -46,12 +46,12 @@ func TestCanariesAreWhole(t *testing.T) {
 	s := httptest.NewServer(Handler(outage(), Options{Reports: shelf{"delivery/acme/1"}}))
 	defer s.Close()
 	for id, whole := range map[string]bool{"delivery/acme/1": true, "broken": false} {
+		var b []byte
 		resp, err := http.Get(s.URL + "/api/v1/canaries/" + id)
-		if err != nil {
-			t.Fatal(err)
+		if err == nil { // with compression, the break may come before the header
+			b, err = io.ReadAll(resp.Body)
+			resp.Body.Close()
 		}
-		b, err := io.ReadAll(resp.Body)
-		resp.Body.Close()
 		if (err == nil) != whole || whole && len(b) != 4+64<<10 {
 			t.Errorf("%s: %d bytes, %v", id, len(b), err)
 		}

@@ -15,22 +15,30 @@ import (
 	"mailquorum/internal/api"
 )
 
-// writeFeed writes an Atom feed (RFC 4287) with an entry for each incident. All coordinators give
-// an incident the same ID.
+// writeFeed writes an Atom feed (RFC 4287) with an entry for each maintenance and incident. All
+// coordinators give an entry the same ID.
 func writeFeed(w io.Writer, v publicView) error {
+	id := "urn:mailquorum:" + v.ID
 	feed := feeds.Feed{Title: v.Cluster + " mail status", Link: &feeds.Link{Href: v.URL}, Author: &feeds.Author{Name: v.Cluster}, Updated: v.Now}
+	format := func(t time.Time) string { return t.In(v.Now.Location()).Format("2 Jan, 15:04:05 MST") }
+
+	for _, m := range v.Maintenance {
+		content := "<p>From " + format(m.From) + " until " + format(m.Until) + ".</p>"
+		feed.Add(&feeds.Item{Id: id + ":" + m.ID, Title: m.Name, Link: feed.Link, Updated: m.Made, Content: content})
+	}
 	for _, in := range v.Incidents {
 		content := "<p>Test mails: " + html.EscapeString(in.Mail) + ".</p>"
 		for _, u := range in.Updates {
-			content += "<p>" + u.At.In(v.Now.Location()).Format("2 Jan, 15:04:05 MST") + ": " + u.Text + "</p>"
+			if !u.Corrected.IsZero() {
+				u.Text += " (corrected at " + format(u.Corrected) + ")"
+			}
+			content += "<p>" + format(u.At) + ": " + html.EscapeString(u.Text) + "</p>"
 		}
-		feed.Add(&feeds.Item{
-			Id: "urn:mailquorum:" + v.Cluster + ":" + in.ID, Title: in.Headline, Link: &feeds.Link{Href: v.URL + "#" + in.ID},
-			Updated: in.Updates[0].At, Content: content,
-		})
+		feed.Add(&feeds.Item{Id: id + ":" + in.ID, Title: in.Headline, Link: &feeds.Link{Href: v.URL + "#" + in.ID}, Updated: in.Changed, Content: content})
 	}
+
 	atom := (&feeds.Atom{Feed: &feed}).AtomFeed()
-	atom.Id = "urn:mailquorum:" + v.Cluster // the default is the link, which may be relative
+	atom.Id = id // the default is the link, which may be relative
 	return feeds.WriteXML(atom, w)
 }
 
@@ -46,69 +54,115 @@ var statuspageStates = map[api.State]struct{ component, indicator, description s
 
 type object = map[string]any
 
-// writeSummary writes the summary of Atlassian Statuspage's API v2 (https://metastatuspage.com/api).
-// It fails while the coordinator starts, so that tools do not announce each restart as a change.
-func writeSummary(w io.Writer, v publicView) error {
-	if v.Starting {
-		return errors.New("the coordinator is starting")
+// statuspage holds the parts of Atlassian Statuspage's API v2 (https://metastatuspage.com/api).
+type statuspage struct {
+	status                         object
+	components                     []object
+	incidents, unresolved          []object
+	maintenances, upcoming, active []object
+}
+
+// statuspageEndpoints has what each path below /api/v2/ answers, beside the page.
+var statuspageEndpoints = map[string]func(statuspage) object{
+	"summary.json": func(p statuspage) object {
+		return object{"status": p.status, "components": p.components, "incidents": p.unresolved, "scheduled_maintenances": p.maintenances}
+	},
+	"status.json":                          func(p statuspage) object { return object{"status": p.status} },
+	"components.json":                      func(p statuspage) object { return object{"components": p.components} },
+	"incidents.json":                       func(p statuspage) object { return object{"incidents": p.incidents} },
+	"incidents/unresolved.json":            func(p statuspage) object { return object{"incidents": p.unresolved} },
+	"scheduled-maintenances.json":          func(p statuspage) object { return object{"scheduled_maintenances": p.maintenances} },
+	"scheduled-maintenances/upcoming.json": func(p statuspage) object { return object{"scheduled_maintenances": p.upcoming} },
+	"scheduled-maintenances/active.json":   func(p statuspage) object { return object{"scheduled_maintenances": p.active} },
+}
+
+// writeStatuspage returns the writer of an endpoint. It fails while the coordinator starts, so that tools do not
+// announce each restart as a change.
+func writeStatuspage(endpoint func(statuspage) object) func(io.Writer, publicView) error {
+	return func(w io.Writer, v publicView) error {
+		if v.Starting {
+			return errors.New("the coordinator is starting")
+		}
+
+		o := endpoint(newStatuspage(v))
+		o["page"] = object{"id": v.ID, "name": v.Cluster, "url": v.URL, "time_zone": v.Now.Location().String(), "updated_at": jsonTime(v.Now)}
+		return json.NewEncoder(w).Encode(o)
 	}
-	components, incidents, maintenances := []object{}, []object{}, []object{}
+}
+
+func newStatuspage(v publicView) statuspage {
+	none := []object{} // clients expect a list, and not null
+	p := statuspage{components: none, incidents: none, unresolved: none, maintenances: none, upcoming: none, active: none}
+	p.status = object{"indicator": statuspageStates[v.State].indicator, "description": statuspageStates[v.State].description}
+	if v.State == api.Up && len(v.NotWatched) > 0 {
+		p.status["description"] = v.Title
+	}
+
 	for i, s := range v.Services {
 		since := cmp.Or(s.Since, v.Now)
-		components = append(components, object{
-			"id": s.ID, "page_id": v.Cluster, "name": s.Name, "status": statuspageStates[s.State].component, "position": i + 1,
+		p.components = append(p.components, object{
+			"id": s.ID, "page_id": v.ID, "name": s.Name, "status": statuspageStates[s.State].component, "position": i + 1,
 			"created_at": jsonTime(since), "updated_at": jsonTime(since), "description": nil, "start_date": nil,
 			"showcase": true, "group": false, "group_id": nil, "only_show_if_degraded": false,
 		})
 	}
 	for _, in := range v.Incidents {
+		o := summarizeIncident(v, in, p.components)
+		p.incidents = append(p.incidents, o)
 		if in.Closed.IsZero() {
-			incidents = append(incidents, summarizeIncident(v, in, components))
+			p.unresolved = append(p.unresolved, o)
 		}
-	}
-	for _, m := range v.Maintenance {
-		status := "in_progress"
-		if v.Now.Before(m.From) {
-			status = "scheduled"
-		}
-		o := summarizeIncident(v, publicIncident{ID: m.ID, Headline: m.Name, Onset: m.Made, Updates: []publicUpdate{{m.Made, status, m.Name}}}, components)
-		o["impact"], o["scheduled_for"], o["scheduled_until"] = "maintenance", jsonTime(m.From), jsonTime(m.Until)
-		maintenances = append(maintenances, o)
 	}
 
-	description := statuspageStates[v.State].description
-	if v.State == api.Up && len(v.NotWatched) > 0 {
-		description = v.Title
+	for _, m := range v.Maintenance {
+		o := summarizeMaintenance(v, m, p.components)
+		p.maintenances = append(p.maintenances, o)
+		if v.Now.Before(m.From) {
+			p.upcoming = append(p.upcoming, o)
+		} else {
+			p.active = append(p.active, o)
+		}
 	}
-	return json.NewEncoder(w).Encode(object{
-		"page":       object{"id": v.Cluster, "name": v.Cluster, "url": v.URL, "time_zone": v.Now.Location().String(), "updated_at": jsonTime(v.Now)},
-		"status":     object{"indicator": statuspageStates[v.State].indicator, "description": description},
-		"components": components, "incidents": incidents, "scheduled_maintenances": maintenances,
-	})
+	return p
+}
+
+func summarizeMaintenance(v publicView, m publicMaintenance, components []object) object {
+	update := publicUpdate{At: m.Made, Status: "in_progress", Text: m.Name}
+	if v.Now.Before(m.From) {
+		update.Status = "scheduled"
+	}
+
+	o := summarizeIncident(v, publicIncident{ID: m.ID, Headline: m.Name, Services: m.Services, Onset: m.Made, Changed: m.Made, Updates: []publicUpdate{update}}, components)
+	o["impact"] = "maintenance"
+	o["scheduled_for"] = jsonTime(m.From)
+	o["scheduled_until"] = jsonTime(m.Until)
+	return o
 }
 
 func summarizeIncident(v publicView, in publicIncident, components []object) object {
 	var updates []object
 	for i, u := range in.Updates {
-		if i == 0 && in.Mail != "" {
+		if i == 0 && in.Mail != "" && u.ID == "" {
 			u.Text += " Test mails: " + in.Mail + "."
 		}
 		updates = append(updates, object{
-			"id": fmt.Sprint(in.ID, "-", len(in.Updates)-i), "incident_id": in.ID, "status": u.Status, "body": u.Text,
-			"created_at": jsonTime(u.At), "updated_at": jsonTime(u.At), "display_at": jsonTime(u.At), "affected_components": nil,
+			"id": cmp.Or(u.ID, fmt.Sprint(in.ID, "-", len(in.Updates)-i)), "incident_id": in.ID, "status": u.Status, "body": u.Text,
+			"created_at": jsonTime(u.At), "updated_at": jsonTime(cmp.Or(u.Corrected, u.At)), "display_at": jsonTime(u.At), "affected_components": nil,
 		})
 	}
-	status, impact := in.Updates[0].Status, "minor"
+
+	status := in.Updates[0].Status
 	if status == "investigating" && !in.Lasts { // mail flows, and the votes have yet to confirm it
 		status = "monitoring"
 	}
+	impact := "minor"
 	if in.Outage {
 		impact = "major"
 	}
 	return object{
-		"id": in.ID, "page_id": v.Cluster, "name": in.Headline, "status": status, "impact": impact, "shortlink": v.URL + "#" + in.ID,
-		"created_at": jsonTime(in.Onset), "started_at": jsonTime(in.Onset), "updated_at": jsonTime(in.Updates[0].At),
-		"monitoring_at": jsonTime(in.Recovering), "resolved_at": nil, "incident_updates": updates,
+		"id": in.ID, "page_id": v.ID, "name": in.Headline, "status": status, "impact": impact, "shortlink": v.URL + "#" + in.ID,
+		"created_at": jsonTime(in.Onset), "started_at": jsonTime(in.Onset), "updated_at": jsonTime(in.Changed),
+		"monitoring_at": jsonTime(in.Recovering), "resolved_at": jsonTime(in.Closed), "incident_updates": updates,
 		"components": slices.DeleteFunc(slices.Clone(components), func(c object) bool { return !slices.Contains(in.Services, c["id"].(string)) }),
 	}
 }

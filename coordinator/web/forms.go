@@ -34,6 +34,11 @@ type actPage struct {
 	Incident *api.Incident // nil: none
 	Answer   answer        // of the incident
 
+	// These are for the public updates of the incident.
+	Draft       string
+	Readerships []readership
+	Updates     []api.Remark
+
 	// After a refusal, these are the reason and what the person had typed.
 	Refusal string
 	Form    url.Values
@@ -60,6 +65,9 @@ func (s *server) newActPage(r *http.Request) (actPage, error) {
 		}
 		p.Incident = &in
 		p.Answer = s.answerIncident(p.frame, st, in)
+		p.Draft = draftUpdate(st, in)
+		p.Readerships = listReaderships(st, in)
+		p.Updates = updatesOf(in, s.source.Updates())
 		p.Title = p.Answer.Headline
 		p.Tone = p.Answer.Tone
 	}
@@ -119,6 +127,10 @@ func parseRemark(form url.Values, incident string, now time.Time) (r api.Remark,
 	case api.Silence, api.Maintenance:
 		r.SetServices(strings.Fields(form.Get("services")))
 		r.From, r.Until, err = api.ParseSpan(form.Get("from"), form.Get("until"), form.Get("for"), now)
+	case api.Update:
+		r.Incident = incident
+		r.Of = form.Get("of")
+		r.SetServices(strings.Fields(form.Get("services")))
 	case api.End:
 		r.Of = form.Get("of")
 	default:

@@ -25,7 +25,7 @@ func whole() (Source, Options) {
 	drill := func(string) ([]api.DrillResult, error) {
 		return []api.DrillResult{{Coordinator: "eu", Destination: "pager", Trigger: api.Accepted, Resolve: api.NotTried}}, nil
 	}
-	return outage(), Options{Reports: shelf{"delivery/acme/3"}, Write: Write{Drill: drill}}
+	return outage(), Options{Reports: shelf{"delivery/acme/3"}, Write: Write{Drill: drill}, Services: map[string]ServiceInfo{"inbound": {}}}
 }
 
 // describe makes the OpenAPI document out of the endpoints and their types.

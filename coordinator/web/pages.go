@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"mailquorum/coordinator/notify"
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 )
@@ -55,7 +54,8 @@ type statusPage struct {
 	Answers           []answer
 	Paths             []domainPath
 	Troubled, Healthy []serviceCard
-	Reporting         []string // the nodes with a fresh report
+	Domains           []domainLine // if not all services have a card
+	Reporting         []string     // the nodes with a fresh report
 }
 
 type serviceCard struct {
@@ -74,16 +74,58 @@ type regionRow struct {
 	Marks []mark
 }
 
+// domainLine stands for all services of a domain.
+type domainLine struct {
+	look
+	Name string
+}
+
+// listDomains returns a line for each domain with its worst state, the worst first.
+func listDomains(services []api.Service) (lines []domainLine) {
+	listed := map[string]bool{}
+	for _, v := range sortWorstFirst(services) {
+		if !listed[v.Domain()] {
+			listed[v.Domain()] = true
+			lines = append(lines, domainLine{currentLook(v), v.Domain()})
+		}
+	}
+	return lines
+}
+
+// readOverview returns the overview of a domain, or of all for "".
+func readOverview(source Source, domain string) (api.Status, error) {
+	if domain == "" {
+		return source.Overview(), nil
+	}
+
+	st := source.DomainOverview(domain)
+	if len(st.Services) == 0 {
+		return st, fmt.Errorf("%w: no such domain", api.ErrNotFound)
+	}
+	return st, nil
+}
+
+// showStatus shows all domains, or the one that the query names.
 func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
-	days, st := s.source.Days(), s.source.Overview()
-	p := statusPage{frame: newFrame(r, st), Status: st, Paths: drawCurrentPaths(st.Services)}
+	st, err := readOverview(s.source, r.FormValue("domain"))
+	if err != nil {
+		return err
+	}
+	names := st.Detailed()
+	days := s.source.Days(names)
+	detailed := slices.DeleteFunc(slices.Clone(st.Services), func(v api.Service) bool { return !slices.Contains(names, v.Name) })
+
+	p := statusPage{frame: newFrame(r, st), Status: st, Paths: drawCurrentPaths(detailed)}
+	if len(detailed) < len(st.Services) {
+		p.Domains = listDomains(st.Services)
+	}
 	p.Answers = s.answerStatus(p.frame, st)
 	p.Title = p.Answers[0].Headline
 	p.Tone = p.Answers[0].Tone
 	p.Refresh = 2
 	p.Buttons = s.Buttons
 
-	for _, v := range sortWorstFirst(st.Services) {
+	for _, v := range sortWorstFirst(detailed) {
 		card := serviceCard{
 			Service: v, Title: s.Services[v.Name].Title, Now: st.Now, Recent: timeAxis{st.Now.Add(-api.RecentIntervals * max(st.Interval, v.Interval)), st.Now},
 			Chart: drawLatency(v.Name, v.Regions, st.Incidents, st.Now), Days: drawDays(days[v.Name], true),
@@ -91,10 +133,10 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 		for _, g := range v.Regions {
 			card.Rows = append(card.Rows, regionRow{g, regionLook(g, v.State), card.Recent.drawMarks(g.Recent)})
 		}
-		if v.State == api.Up {
-			p.Healthy = append(p.Healthy, card)
-		} else {
+		if v.State != api.Up {
 			p.Troubled = append(p.Troubled, card)
+		} else if p.Domains == nil {
+			p.Healthy = append(p.Healthy, card)
 		}
 	}
 	for _, n := range st.Nodes {
@@ -146,7 +188,7 @@ func answerState(st api.Status, v api.Service) answer {
 			v.Since = in.Onset
 		}
 	}
-	a, who := answer{Tone: stateLooks[v.State].Tone, Blind: v.State == api.Blind}, verdict.Names(names)
+	a, who := answer{Tone: stateLooks[v.State].Tone, Blind: v.State == api.Blind}, shortNames(names)
 	switch since := "Since " + formatZonedTime(v.Since, st.Now); {
 	case v.State == api.Up:
 		a.Headline, a.Detail = "Mail flows", "Test mails arrive through "+who+"."
@@ -189,11 +231,11 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 	v := hit[0]
 	switch a.Tone = stateLooks[v.State].Tone; {
 	case v.State == api.Recovering:
-		a.Headline = "Recovering: mail flows through " + verdict.Names(in.Services) + " again"
+		a.Headline = "Recovering: mail flows through " + shortNames(in.Services) + " again"
 		a.Detail = "The incident closes by itself. It is " + cmp.Or(v.Waits, "waiting for the regions to confirm the recovery") + "."
 	case v.State == api.Down && !v.LastArrival.IsZero() && st.Now.Sub(v.LastArrival) > time.Minute:
 		a.Detail = "No test mail has been seen for over " + api.FormatDuration(st.Now.Sub(v.LastArrival).Truncate(time.Minute)) + "."
-	case !v.LastArrival.IsZero():
+	case v.Latency > 0:
 		a.Detail = fmt.Sprintf("The last test mail arrived at %s, and took %s.", formatTime(v.LastArrival, st.Now), formatLatency(v.Latency))
 	}
 	if v.State != api.Recovering && v.Usual > 0 {
@@ -239,7 +281,7 @@ func describeUsers(in api.Incident, about map[string]ServiceInfo) (users []strin
 		}
 	}
 	if others != nil {
-		users = append(users, "Users of "+verdict.Names(others))
+		users = append(users, "Users of "+shortNames(others))
 	}
 	return users
 }

@@ -49,13 +49,14 @@ var pathTones = []string{"down", "slow", "back", "none", "up", "dot"}
 
 // drawCurrentPaths draws the domains as they are now.
 func drawCurrentPaths(services []api.Service) []domainPath {
-	return drawPaths(services, func(s api.Service) directionPath {
-		state := stateLooks[s.State]
-		if s.State == api.Up && len(s.Suspects) > 0 {
-			state = look{"slow", "works, but a route is in trouble"}
-		}
-		return drawDirection(s, state, s.Suspects)
-	})
+	return drawPaths(services, func(s api.Service) directionPath { return drawDirection(s, currentLook(s), s.Suspects) })
+}
+
+func currentLook(s api.Service) look {
+	if s.State == api.Up && len(s.Suspects) > 0 {
+		return look{"slow", "works, but a route is in trouble"}
+	}
+	return stateLooks[s.State]
 }
 
 // drawIncidentPaths draws the domains that an incident has hit, with the parties that it names.

@@ -2,6 +2,8 @@ package web
 
 import (
 	"fmt"
+	"math/rand/v2"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -73,26 +75,98 @@ func TestPagesNameWhomToCall(t *testing.T) {
 	wantPage(t, f, "/", "Contact the operator of the DNS of d0.test. Send")
 }
 
-func TestOfManyDomainsOnlyTheTroubledAreOpen(t *testing.T) {
-	f := domainOutage(16)
-	for path, want := range map[string]int{"/": 16, "/incidents/" + f.status.Incidents[0].ID: 1} {
+func TestOfSomeDomainsOnlyTheTroubledAreOpen(t *testing.T) {
+	f := domainOutage(5)
+	for path, want := range map[string]int{"/": 5, "/incidents/" + f.status.Incidents[0].ID: 1} {
 		_, body, _ := get(t, Handler(f, Options{}), path)
 		domains := strings.Split(body, `<details class="domain" `)[1:]
-		if len(domains) != want || !strings.HasPrefix(domains[0], `id="path-d15.test-down" open`) || strings.Contains(body, `-up" open`) {
+		if len(domains) != want || !strings.HasPrefix(domains[0], `id="path-d4.test-down" open`) || strings.Contains(body, `-up" open`) {
 			t.Errorf("%s draws %d domains, want %d, with only the first open:\n%s", path, len(domains), want, body)
 		}
 	}
+	wantPage(t, f, "/", "14 serviceswork")
 }
 
-func TestManyServicesAreFolded(t *testing.T) {
-	f := domainOutage(16)
-	for i := range 5 {
-		f.status.Services[i].State = api.Down
+func TestOfManyDomainsAHealthyOneIsALine(t *testing.T) {
+	f := domainOutage(100)
+	wantPage(t, f, "/", "d99.test trouble at Acme", "100 domains d99.test down d0.test works d1.test works", `href="?domain=d7.test"`)
+	if _, body, _ := get(t, Handler(f, Options{}), "/"); strings.Count(body, ">d7.test") != 1 {
+		t.Errorf("want one line for d7.test:\n%s", body)
 	}
 
-	wantPage(t, f, "/", "42 serviceswork")
-	_, body, _ := get(t, Handler(f, Options{}), "/")
-	if strings.Count(body, `<section class="card trouble`) != 3 || strings.Count(body, `<details class="card trouble`) != 3 {
-		t.Errorf("of six services in trouble, want three folded:\n%s", body)
+	wantPage(t, f, "/?domain=d7.test", "Mail flows", "d7.test-inbound")
+	if code, _, _ := get(t, Handler(f, Options{}), "/?domain=other.test"); code != 404 {
+		t.Errorf("an unknown domain answers %d", code)
+	}
+}
+
+// fullDays gives each service 90 days.
+type fullDays struct{ fixed }
+
+func (f fullDays) Days(services []string) map[string][]api.Day {
+	days := map[string][]api.Day{}
+	for _, s := range services {
+		for i := range 90 {
+			days[s] = append(days[s], api.Day{Start: f.status.Now.AddDate(0, 0, i-89), State: api.Up, Watched: 24 * time.Hour})
+		}
+	}
+	return days
+}
+
+// busyDomains has a day of mail from three regions for each service, and 20 past incidents. With isDown, all are in the outage.
+func busyDomains(domains int, isDown bool) fullDays {
+	f := domainOutage(domains)
+	now := f.status.Now
+	in := &f.status.Incidents[0]
+	random := rand.New(rand.NewPCG(1, 1))
+	latency := func() time.Duration { return time.Second + time.Duration(random.Int64N(4e9)) }
+
+	for i := range f.status.Services {
+		s := &f.status.Services[i]
+		s.Interval = time.Minute
+		s.State = api.Up
+		if isDown {
+			s.State = api.Down
+			s.Incident = in.ID
+			in.Services = append(in.Services, s.Name)
+		}
+
+		for _, name := range []string{"eu", "us", "ap"} {
+			g := api.Region{Name: name, Fresh: true}
+			for k := range 96 {
+				g.Samples = append(g.Samples, api.Sample{At: now.Add(time.Duration(k-96) * 15 * time.Minute), Latency: latency()})
+			}
+			for range 20 {
+				g.Recent = append(g.Recent, api.Canary{Sent: now.Add(-100 * latency()), Fate: api.FateOnTime, Latency: latency()})
+			}
+			s.Regions = append(s.Regions, g)
+			s.Samples = g.Samples
+		}
+	}
+
+	past := *in
+	past.State = api.IncidentClosed
+	past.Closed = now
+	for i := range 20 {
+		past.ID = fmt.Sprint("delivery/other/", i)
+		f.status.Incidents = append(f.status.Incidents, past)
+	}
+	return fullDays{f}
+}
+
+func TestPagesOfAHundredDomainsAreSmall(t *testing.T) {
+	for _, isDown := range []bool{false, true} {
+		h := Handler(busyDomains(100, isDown), Options{})
+		for _, path := range []string{"/", "/?domain=d7.test", "/public/"} {
+			r := httptest.NewRequest("GET", path, nil)
+			r.Header.Set("Accept-Encoding", "gzip, deflate, br, zstd")
+			w := httptest.NewRecorder()
+			h.ServeHTTP(w, r)
+
+			t.Logf("%s, all down: %v: %d bytes", path, isDown, w.Body.Len())
+			if w.Code != 200 || w.Body.Len() > 30_000 {
+				t.Errorf("%s answers %d, want at most 30 kB", path, w.Code)
+			}
+		}
 	}
 }

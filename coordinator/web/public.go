@@ -1,31 +1,35 @@
 package web
 
 import (
-	"bytes"
 	"cmp"
-	"io"
-	"net/http"
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 )
 
-// publicView is all that strangers may learn. The public page, the feed and the summary see
-// nothing else. It must never hold a struct of package api, whose fields may grow.
+// publicView is all that strangers may learn, of all domains or of one. The public page, the feed and
+// the Statuspage API see nothing else. It must never hold a struct of package api, whose fields may grow.
 type publicView struct {
 	frame
+	ID          string // of the feed and the Statuspage
 	URL         string // ends with a slash
+	Domain      string // "": all
 	State       api.State
 	Starting    bool
 	NotWatched  []string
 	Services    []publicService
+	Domains     []domainLine     // only in the view of all
+	IsBrief     bool             // the page has too many services to draw them
 	Incidents   []publicIncident // the open ones first
 	Maintenance []publicMaintenance
 }
+
+// LastMonth returns a time in the month before.
+func (v publicView) LastMonth() time.Time { return v.Now.AddDate(0, 0, -v.Now.Day()) }
 
 type publicService struct {
 	ID, Name       string
@@ -42,15 +46,20 @@ type publicIncident struct {
 	Outage, Lasts             bool
 	Onset, Recovering, Closed time.Time
 	Updates                   []publicUpdate // newest first
+	Latest                    *publicUpdate  // the newest that a person has written
+	Changed                   time.Time
 }
 
 type publicUpdate struct {
 	At           time.Time
 	Status, Text string // the status is Statuspage's
+	ID           string // only if a person has written it
+	Corrected    time.Time
 }
 
 type publicMaintenance struct {
 	ID, Name          string
+	Services          []string // their IDs
 	Made, From, Until time.Time
 }
 
@@ -70,42 +79,73 @@ var publicUpdates = map[api.EventKind]publicUpdate{
 // publicStates hides trouble that no quorum has confirmed, and the monitor's own.
 var publicStates = map[api.State]api.State{api.Suspected: api.Up, api.Regional: api.Up, api.Blind: api.Unknown}
 
-func newPublicView(source Source, opt Options) publicView {
-	days, st, incidents := source.Days(), source.Overview(), source.Incidents()
-	v := publicView{URL: strings.TrimSuffix(opt.PublicURL, "/") + "/", Starting: st.Starting, NotWatched: st.NotWatched}
-	names := map[api.State][]string{}
-	for _, s := range st.Services {
-		p := publicService{
-			ID: s.Name, Name: cmp.Or(opt.Services[s.Name].Title, s.Name), State: cmp.Or(publicStates[s.State], s.State),
-			Since: s.Since, Latency: s.Latency, Usual: s.Usual, Days: drawDays(days[s.Name], false),
-			Chart: drawLatency(s.Name, []api.Region{{Name: "median", Flow: s.Flow}}, incidents, st.Now),
-		}
-		v.Services, names[p.State] = append(v.Services, p), append(names[p.State], p.Name)
+// newPublicView returns the view of a domain, or of all for "". The error is api.ErrNotFound.
+func newPublicView(source Source, opt Options, domain string) (publicView, error) {
+	st, err := readOverview(source, domain)
+	if err != nil {
+		return publicView{}, err
 	}
+
+	v := publicView{ID: st.Cluster, URL: strings.TrimSuffix(opt.PublicURL, "/") + "/", Domain: domain, Starting: st.Starting, NotWatched: st.NotWatched}
+	v.frame = frame{Cluster: st.Cluster, Now: st.Now, Refresh: 10, Public: true}
+	if domain != "" { // the cluster may bear the name of another domain
+		v.ID = domain
+		v.Cluster = cmp.Or(opt.Services[st.Services[0].Name].Domain, domain)
+		v.URL += "domains/" + domain + "/"
+	}
+
+	a := audience{status: st, about: opt.Services, domain: domain, updates: source.Updates()}
+	incidents := a.selectIncidents(source.Incidents())
+	for _, in := range incidents {
+		v.Incidents = append(v.Incidents, a.describeIncident(in))
+	}
+	v.Maintenance = a.listMaintenance()
+	v.addServices(a, incidents, source)
+	return v, nil
+}
+
+// addServices adds the services, and the headline that follows from them.
+func (v *publicView) addServices(a audience, incidents []api.Incident, source Source) {
+	var days map[string][]api.Day
+	detailed := a.status.Detailed()
+	v.IsBrief = len(detailed) < len(a.status.Services)
+	if !v.IsBrief {
+		days = source.Days(detailed)
+	}
+
+	var states []api.Service
+	names := map[api.State][]string{}
+	for _, s := range a.status.Services {
+		p := publicService{
+			ID: s.Name, Name: a.titleOf(s.Name), State: publicState(s, incidents), Latency: s.Latency, Usual: s.Usual,
+			Days: drawDays(days[s.Name], false), Chart: drawLatency(s.Name, []api.Region{{Name: "median", Flow: s.Flow}}, incidents, v.Now),
+		}
+		if p.State == s.State {
+			p.Since = s.Since
+		}
+		v.Services = append(v.Services, p)
+		names[p.State] = append(names[p.State], p.Name)
+		states = append(states, api.Service{Name: s.Name, Path: s.Path, State: p.State})
+	}
+	if v.Domain == "" {
+		v.Domains = listDomains(states)
+	}
+
 	v.State = urgency[slices.IndexFunc(urgency, func(s api.State) bool { return names[s] != nil || s == api.Up })]
-	v.frame = frame{Title: publicHeadline(v.State, names[v.State]), Tone: stateLooks[v.State].Tone, Cluster: st.Cluster, Now: st.Now, Refresh: 10, Public: true}
+	v.Tone = stateLooks[v.State].Tone
+	v.Title = publicHeadline(v.State, names[v.State])
 	if v.State == api.Up && len(v.NotWatched) > 0 {
 		v.Title += asFarAsWatched
 	}
+}
 
-	for _, in := range incidents {
-		if in.IsDelivery() && len(v.Incidents) < maxPublicIncidents {
-			v.Incidents = append(v.Incidents, newPublicIncident(st, st.WithRecovery(in), opt.Services))
-		}
+// publicState shows trouble only if its incident is among the public ones.
+func publicState(s api.Service, public []api.Incident) api.State {
+	isTrouble := s.State == api.Down || s.State == api.Degraded || s.State == api.Recovering
+	if isTrouble && !slices.ContainsFunc(public, func(in api.Incident) bool { return in.ID == s.Incident }) {
+		return api.Up
 	}
-	for _, q := range st.Quiet {
-		if q.Kind == api.Maintenance {
-			var titles []string
-			for _, service := range q.ListServices() {
-				titles = append(titles, cmp.Or(opt.Services[service].Title, service))
-			}
-
-			id := cmp.Or(q.ListServices()...) + q.From.UTC().Format("20060102T150405")
-			name := "Maintenance: " + cmp.Or(strings.Join(titles, ", "), "all services")
-			v.Maintenance = append(v.Maintenance, publicMaintenance{id, name, q.Made, q.From, q.Until})
-		}
-	}
-	return v
+	return cmp.Or(publicStates[s.State], s.State)
 }
 
 const maxPublicIncidents = 20
@@ -115,82 +155,157 @@ func publicHeadline(state api.State, names []string) string {
 	case state == api.Up:
 		return "Mail works"
 	case state == api.Unknown:
-		return "No current measurements for " + verdict.Names(names)
+		return "No current measurements for " + shortNames(names)
 	case len(names) > 1:
-		return verdict.Names(names) + " are " + stateLooks[state].Text
+		return shortNames(names) + " are " + stateLooks[state].Text
 	}
 	return names[0] + " is " + stateLooks[state].Text
 }
 
-// publicTitle names no party of a domain's path. A suspect may be innocent, and an outside provider
+// audience selects and words what the readers of one public view may learn.
+type audience struct {
+	status  api.Status // with only their services
+	about   map[string]ServiceInfo
+	domain  string // "": all
+	updates []api.Remark
+}
+
+func (a audience) titleOf(service string) string { return cmp.Or(a.about[service].Title, service) }
+
+func (a audience) titlesOf(services []string) (titles []string) {
+	for _, s := range services {
+		titles = append(titles, a.titleOf(s))
+	}
+	return titles
+}
+
+func (a audience) has(service string) bool {
+	return a.domain == "" || slices.ContainsFunc(a.status.Services, func(s api.Service) bool { return s.Name == service })
+}
+
+// selectIncidents returns the newest public incidents, reduced to the audience's services. An incident is
+// public once it has lasted long enough for an alert, or a person has written an update.
+func (a audience) selectIncidents(all []api.Incident) (public []api.Incident) {
+	for _, in := range all {
+		if !in.IsDelivery() || !slices.ContainsFunc(in.Services, a.has) || len(public) == maxPublicIncidents {
+			continue
+		}
+
+		in = a.status.WithRecovery(a.reduce(in))
+		hasAlerted := in.Pages > 0 || slices.ContainsFunc(in.Timeline, func(e api.Event) bool { return e.Revision != "" })
+		if hasAlerted || len(a.writtenUpdates(in)) > 0 {
+			public = append(public, in)
+		}
+	}
+	return public
+}
+
+// reduce returns an incident as if it had hit only the audience's services.
+func (a audience) reduce(in api.Incident) api.Incident {
+	services := slices.DeleteFunc(slices.Clone(in.Services), func(s string) bool { return !a.has(s) })
+	if len(services) == len(in.Services) {
+		return in
+	}
+
+	in.Services = services
+	in.Scope = slices.DeleteFunc(slices.Clone(in.Scope), func(s api.Scope) bool { return !a.has(s.Service) })
+	in.Downtime = slices.DeleteFunc(slices.Clone(in.Downtime), func(d api.Downtime) bool { return !a.has(d.Service) })
+	in.Timeline = slices.Clone(in.Timeline)
+	for i, e := range in.Timeline {
+		if e.What == api.EventRaised || e.What == api.EventLowered { // perhaps of another domain
+			in.Timeline[i].What = api.EventScope
+		}
+	}
+	if !slices.ContainsFunc(in.Scope, func(s api.Scope) bool { return s.Level == api.LevelOutage }) {
+		in.Level = api.LevelDegraded
+	}
+	if in.State == api.IncidentOpen && len(in.Scope) == 0 {
+		in.State = api.IncidentRecovering
+	}
+
+	in.Mail = api.Mail{}
+	for _, s := range services {
+		in.Mail = in.Mail.Plus(in.MailByService[s])
+	}
+	return in
+}
+
+// incidentID returns the same ID at all coordinators. A domain's view gets a hash, because the provider
+// in an incident's ID may bear the name of another domain.
+func (a audience) incidentID(in api.Incident) string {
+	if a.domain == "" {
+		return strings.ReplaceAll(in.ID, "/", "-")
+	}
+	return fmt.Sprintf("%.6x", sha256.Sum256([]byte(a.domain+" "+in.ID)))
+}
+
+// headline names no party of a domain's path. A suspect may be innocent, and an outside provider
 // only lends us an account.
-func publicTitle(st api.Status, in api.Incident, about map[string]ServiceInfo) string {
-	hasPath := slices.ContainsFunc(st.Services, func(s api.Service) bool { return s.Path != nil && slices.Contains(in.Services, s.Name) })
-	if !hasPath && len(in.Suspects) == 0 {
+func (a audience) headline(in api.Incident) string {
+	hasPath := slices.ContainsFunc(a.status.Services, func(s api.Service) bool { return s.Path != nil && slices.Contains(in.Services, s.Name) })
+	if a.domain == "" && !hasPath && len(in.Suspects) == 0 {
 		return in.Headline()
 	}
 
 	services, predicate := in.TitleParts()
-	var titles []string
-	for _, name := range services {
-		titles = append(titles, cmp.Or(about[name].Title, name))
-	}
-	if len(titles) > 1 {
+	if len(services) > 1 {
 		predicate = strings.NewReplacer("is ", "are ", "was ", "were ").Replace(predicate)
 	}
-	return verdict.Names(titles) + " " + predicate
+	return shortNames(a.titlesOf(services)) + " " + predicate
 }
 
-func newPublicIncident(st api.Status, in api.Incident, about map[string]ServiceInfo) publicIncident {
+func (a audience) describeIncident(in api.Incident) publicIncident {
 	p := publicIncident{
-		ID: strings.ReplaceAll(in.ID, "/", "-"), Headline: publicTitle(st, in, about), Mail: in.MailSummary(), Loss: describeLoss(in),
-		Services: in.Services, Outage: in.WorstLevel() == api.LevelOutage, Onset: in.Onset, Recovering: in.Recovering, Closed: in.Closed,
-		Lasts: in.State == api.IncidentOpen, Users: describeUsers(in, about), Updates: []publicUpdate{{in.Onset, "investigating", "The trouble begins."}},
+		ID: a.incidentID(in), Headline: a.headline(in), Mail: in.MailSummary(), Loss: describeLoss(in), Services: in.Services,
+		Outage: in.WorstLevel() == api.LevelOutage, Onset: in.Onset, Recovering: in.Recovering, Closed: in.Closed,
+		Lasts: in.State == api.IncidentOpen, Users: describeUsers(in, a.about),
 	}
+
+	updates := []publicUpdate{{At: in.Onset, Status: "investigating", Text: "The trouble begins."}}
 	for _, e := range in.Milestones() {
 		if u, ok := publicUpdates[e.What]; ok {
-			p.Updates = slices.Insert(p.Updates, 0, publicUpdate{e.At, cmp.Or(u.Status, p.Updates[0].Status), u.Text})
+			u.At = e.At
+			updates = append(updates, u)
 		}
+	}
+	for _, u := range a.writtenUpdates(in) {
+		updates = append(updates, u)
+		p.Latest = &u
+	}
+
+	slices.SortStableFunc(updates, func(a, b publicUpdate) int { return a.At.Compare(b.At) })
+	status := "investigating"
+	for _, u := range updates {
+		status = cmp.Or(u.Status, status)
+		u.Status = status
+		p.Updates = slices.Insert(p.Updates, 0, u)
+		p.Changed = slices.MaxFunc([]time.Time{p.Changed, u.At, u.Corrected}, time.Time.Compare)
 	}
 	return p
 }
 
-// PublicHandler serves only the public view: the page at /, /feed.atom and /api/v2/summary.json.
-// Its links are relative, so a proxy may put it under any path.
-func PublicHandler(source Source, opt Options) http.Handler {
-	view := func() publicView { return newPublicView(source, opt) }
-	mux := http.NewServeMux()
-	mux.Handle("GET /{$}", servePublic(htmlType, view, func(w io.Writer, v publicView) error { return templates().ExecuteTemplate(w, "public.tmpl", v) }))
-	mux.Handle("GET /feed.atom", servePublic("application/atom+xml; charset=utf-8", view, writeFeed))
-	mux.Handle("GET /api/v2/summary.json", servePublic("application/json; charset=utf-8", view, writeSummary))
-	mux.HandleFunc("GET /static/{file}", serveStatic)
-	return withDefaultHeaders(mux)
-}
+// listMaintenance returns the active and planned maintenance of the audience's services. Its reason is not public.
+func (a audience) listMaintenance() (list []publicMaintenance) {
+	for _, q := range a.status.Quiet {
+		m := publicMaintenance{Made: q.Made, From: q.From, Until: q.Until, Name: "Maintenance: all services"}
+		for _, s := range a.status.Services {
+			if q.Covers(s.Name) {
+				m.Services = append(m.Services, s.Name)
+			}
+		}
+		if q.Kind != api.Maintenance || m.Services == nil {
+			continue
+		}
 
-// servePublic renders at most once a second, so that a crowd cannot slow the coordinator down.
-func servePublic(mediaType string, view func() publicView, write func(io.Writer, publicView) error) http.HandlerFunc {
-	var mu sync.Mutex
-	var rendered time.Time
-	var body []byte
-	var err error
-	render := func() ([]byte, error) {
-		mu.Lock()
-		defer mu.Unlock()
-		if time.Since(rendered) >= time.Second {
-			var b bytes.Buffer
-			err = write(&b, view())
-			body, rendered = b.Bytes(), time.Now()
+		if m.Made.After(a.status.Now) { // a window of the file has no time of its announcement
+			m.Made = a.status.Now.Truncate(24 * time.Hour)
 		}
-		return body, err
-	}
-	return func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Access-Control-Allow-Origin", "*") // for status widgets on other sites
-		body, err := render()
-		if err != nil {
-			http.Error(w, "the status is not available: try again in a minute", http.StatusServiceUnavailable)
-			return
+		m.ID = q.From.UTC().Format("20060102T150405")
+		if q.ListServices() != nil {
+			m.ID = m.Services[0] + m.ID
+			m.Name = "Maintenance: " + shortNames(a.titlesOf(m.Services))
 		}
-		w.Header().Set("Content-Type", mediaType)
-		w.Write(body)
+		list = append(list, m)
 	}
+	return list
 }

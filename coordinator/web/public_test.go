@@ -43,6 +43,9 @@ func TestPublicViewLeaksNothing(t *testing.T) {
 	st.Cluster, st.Now, s.Name, s.State, q.Kind, q.Service = "c", outage().status.Now, "inbound", api.Down, api.Maintenance, "inbound"
 	in.ID, in.Subject, in.Provider, in.Services, in.Summary = "delivery/acme/3", "delivery/acme", "acme", []string{"inbound"}, "Mail stops at private"
 	st.NotWatched = nil
+	s.Path.Domain = "a.test"
+	s.Incident = in.ID
+	in.Pages = 1
 	s.Samples[0] = api.Sample{At: st.Now, Latency: time.Second}
 	s.Regions[0].Samples = s.Samples
 	for what := range eventLooks {
@@ -50,9 +53,9 @@ func TestPublicViewLeaksNothing(t *testing.T) {
 		e.At, e.What, e.Via = st.Now, what, ""
 		in.Timeline = append(in.Timeline, e)
 	}
-	opt := Options{Support: map[string]string{"acme": "private"}, Buttons: []Button{{"private", "/"}}}
+	opt := Options{Support: map[string]string{"acme": "private"}, Buttons: []Button{{"private", "/"}}, Services: map[string]ServiceInfo{"inbound": {DomainName: "a.test"}}}
 	for _, in.State = range []api.IncidentState{api.IncidentOpen, api.IncidentRecovering} {
-		for _, path := range []string{"/", "/feed.atom", "/api/v2/summary.json"} {
+		for _, path := range []string{"/", "/feed.atom", "/api/v2/summary.json", "/api/v2/incidents.json", "/domains/a.test/", "/domains/a.test/feed.atom"} {
 			if code, body, _ := get(t, PublicHandler(fixed{status: st}, opt), path); !strings.Contains(body, "s down") || strings.Contains(strings.ToLower(body), "private") {
 				t.Errorf("%s: %d\n%s", path, code, body)
 			}
@@ -121,12 +124,12 @@ func TestCrowdSharesOneRendering(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source := &countedSource{fixed: outage()}
 		h := PublicHandler(source, Options{})
-		for range 200 {
+		for range 1000 {
 			get(t, h, "/")
 			time.Sleep(10 * time.Millisecond)
 		}
 		if source.calls != 2 {
-			t.Errorf("rendered %d times in two seconds", source.calls)
+			t.Errorf("rendered %d times in ten seconds", source.calls)
 		}
 	})
 }

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/klauspost/compress/gzhttp"
+
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
@@ -24,7 +26,9 @@ import (
 // seconds on the history.
 type Source interface {
 	Overview() api.Status
-	Days() map[string][]api.Day // by service
+	DomainOverview(domain string) api.Status // without services if there is no such domain
+	Days(services []string) map[string][]api.Day
+	Updates() []api.Remark // the public ones, corrected, oldest first
 	IncidentLinks(api.Incident) []notify.Link
 	Incidents() []api.Incident             // the open ones, then the recent closed ones
 	AllIncidents() ([]api.Incident, error) // in the same order
@@ -49,6 +53,7 @@ type Options struct {
 	Services  map[string]ServiceInfo // by name
 	Support   map[string]string      // how to reach a provider, by its name; not public
 	PublicURL string                 // of the public view, for links in its feed and summary
+	ByDomain  bool                   // PublicHandler has no view of all domains
 	Root      string                 // the path of the status page behind a proxy, such as /mail, for links outside the pages
 }
 
@@ -57,6 +62,8 @@ type ServiceInfo struct {
 	Title  string // public: "Mail from outside"
 	Domain string // public: the title or name of its domain
 	Users  string // public: who is hit when it fails
+
+	DomainName string // of its domain, in lower case
 }
 
 // Write lets holders of the token add remarks, and people who are logged in: see WithUser.
@@ -101,10 +108,11 @@ func Handler(source Source, opt Options) http.Handler {
 	mux.Handle("GET /runbook", handler(s.showRunbook))
 	mux.HandleFunc("GET /static/{file}", serveStatic)
 	opt.PublicURL = cmp.Or(opt.PublicURL, opt.Root+"/public/")
-	public := PublicHandler(source, opt)
+	opt.ByDomain = false
+	public := newPublicMux(source, opt)
 	mux.Handle("GET /public/", http.StripPrefix("/public", public))
 	mux.HandleFunc("GET /public", func(w http.ResponseWriter, _ *http.Request) { redirect(w, "public/") })
-	mux.Handle("GET /api/v2/summary.json", public)
+	mux.Handle("GET /api/v2/", public)
 	if s.Reports != nil {
 		mux.Handle("GET /reports/{id...}", s.limitConcurrency(s.showReport))
 		mux.Handle("GET /sla/{month}", s.limitConcurrency(s.showSLA))
@@ -121,7 +129,13 @@ func Handler(source Source, opt Options) http.Handler {
 	}
 
 	// A browser sends its login along with another site's request too.
-	return withDefaultHeaders(http.NewCrossOriginProtection().Handler(mux))
+	return compress(withDefaultHeaders(http.NewCrossOriginProtection().Handler(mux)))
+}
+
+// compress uses only gzip, because an encoder of zstd takes megabytes.
+func compress(h http.Handler) http.Handler {
+	wrap, _ := gzhttp.NewWrapper(gzhttp.EnableZstd(false)) // fails only for an invalid option
+	return wrap(h)
 }
 
 // rootOf returns the relative URL of the status page, as seen from a request. It ends with a slash.
@@ -153,11 +167,6 @@ func serveCSS(css string) http.HandlerFunc {
 		w.Header().Set("Cache-Control", "max-age=300")
 		io.WriteString(w, css)
 	}
-}
-
-func serveStatic(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Cache-Control", "max-age=300")
-	http.ServeFileFS(w, r, files, "static/"+r.PathValue("file"))
 }
 
 func (s *server) showReport(w http.ResponseWriter, r *http.Request) error {

@@ -17,16 +17,22 @@ import (
 )
 
 type fixed struct {
-	status api.Status
+	status  api.Status
+	updates []api.Remark
 }
 
 func (f fixed) Overview() api.Status { return f.status }
+func (f fixed) DomainOverview(domain string) api.Status {
+	f.status.Services = slices.DeleteFunc(slices.Clone(f.status.Services), func(s api.Service) bool { return s.Domain() != domain })
+	return f.status
+}
 func (f fixed) IncidentLinks(api.Incident) []notify.Link {
 	return []notify.Link{{Text: "Runbook", Href: "https://wiki.test/private"}}
 }
-func (f fixed) Days() map[string][]api.Day {
+func (f fixed) Days([]string) map[string][]api.Day {
 	return map[string][]api.Day{"inbound": {{State: api.Unknown}, {State: api.Down, Watched: 24 * time.Hour, Down: time.Minute, Incident: "delivery/acme/3"}}}
 }
+func (f fixed) Updates() []api.Remark                 { return f.updates }
 func (f fixed) Incidents() []api.Incident             { return f.status.Incidents }
 func (f fixed) AllIncidents() ([]api.Incident, error) { return f.status.Incidents, nil }
 func (f fixed) Incident(id string) (api.Incident, bool) {
@@ -40,7 +46,7 @@ func (f fixed) Incident(id string) (api.Incident, bool) {
 func outage() fixed {
 	now := time.Date(2026, 11, 22, 10, 0, 0, 0, time.UTC)
 	in := api.Incident{ID: "delivery/acme/3", Subject: "delivery/acme", Level: "outage", Downtime: []api.Downtime{{Service: "inbound", From: now.Add(-time.Minute)}},
-		Epoch: 3, State: "open", Services: []string{"inbound"}, Provider: "acme",
+		Epoch: 3, Pages: 1, State: "open", Services: []string{"inbound"}, Provider: "acme",
 		Key: "mailquorum/c/delivery/acme/3", Onset: now.Add(-time.Minute), Opened: now, Tally: api.Tally{Mail: api.Mail{Sent: 9, OnTime: 3, Failed: 2, Awaited: 4}},
 		Timeline: []api.Event{{At: now, What: "opened", Text: "3 of 5 <regions>"}}, Drawing: "eu ✗ overdue"}
 	return fixed{status: api.Status{Cluster: "c", Node: "coord-1", Now: now, Incidents: []api.Incident{in},

@@ -2,11 +2,13 @@ package web
 
 import (
 	"cmp"
+	"fmt"
 	"html/template"
 	"regexp"
 	"strings"
 	"time"
 
+	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/vote"
 )
@@ -47,6 +49,7 @@ var eventLooks = map[api.EventKind]look{
 	api.Answered:        {"dot", "Alert answered"},
 	api.Acknowledged:    {"dot", "Acknowledged"},
 	api.Note:            {"dot", "Note"},
+	api.Update:          {"dot", "Public update"},
 	api.EventRecovering: {"back", "Recovery confirmed"},
 	api.Drained:         {"back", "Backlog delivered"},
 	api.EventClosed:     {"up", "Incident closed"},
@@ -111,19 +114,28 @@ var reasonTexts = map[vote.Reason]string{
 	vote.ControlFails: "its own network fails",
 }
 
+// The results of describeLoss.
+const (
+	lossCertain   = "Yes"
+	lossMissing   = "Some is missing"
+	lossUnknown   = "Not known"
+	lossNone      = "No"
+	lossNoneKnown = "None that we know of"
+)
+
 // describeLoss answers "is mail lost?" in a word. The tally's own sentence gives the figures.
 func describeLoss(in api.Incident) string {
 	switch m := in.Mail; {
 	case m.Lost > 0:
-		return "Yes"
+		return lossCertain
 	case m.Missing > 0:
-		return "Some is missing"
+		return lossMissing
 	case m.Sent == 0 || m.Unknown > 0 || m.Awaited > 0 && (in.OnlyUnreadable || in.WorstLevel() == api.LevelBlind):
-		return "Not known"
+		return lossUnknown
 	case in.Final && m.Awaited == 0:
-		return "No"
+		return lossNone
 	}
-	return "None that we know of"
+	return lossNoneKnown
 }
 
 // formatTime returns a time in the location of now, with its date unless that is the date of now.
@@ -141,6 +153,15 @@ func formatZonedTime(t, now time.Time) string {
 
 func formatSpan(from, to time.Time) string {
 	return api.FormatDuration(max(0, api.DurationBetween(from, to)))
+}
+
+// shortNames returns "a, b and c". Of many names it returns the first, and counts the others.
+func shortNames(names []string) string {
+	const shown = 3
+	if len(names) > shown+1 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+	}
+	return verdict.Names(names)
 }
 
 // formatLatency returns a dash for 0, which means unknown.

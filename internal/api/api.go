@@ -277,15 +277,15 @@ const (
 type Remark struct {
 	ID       string    `json:"id"`   // set by the coordinator
 	Made     time.Time `json:"made"` // set by the coordinator
-	Kind     string    `json:"kind"` // acknowledged, answered, note, maintenance, silence, end or drill
+	Kind     string    `json:"kind"` // acknowledged, answered, note, update, maintenance, silence, end or drill
 	Author   string    `json:"author"`
 	Text     string    `json:"text,omitempty"`
-	Incident string    `json:"incident,omitempty"` // for acknowledged, answered and note
+	Incident string    `json:"incident,omitempty"` // for acknowledged, answered, note and update
 	At       time.Time `json:"at,omitzero"`        // when it happened; default: now
-	Service  string    `json:"service,omitempty"`  // for maintenance and silence; empty: all services
+	Service  string    `json:"service,omitempty"`  // for maintenance, silence and update; empty: all services
 	From     time.Time `json:"from,omitzero"`      // start of a maintenance or silence
 	Until    time.Time `json:"until,omitzero"`     // its end; incidents that are still open page then
-	Of       string    `json:"of,omitempty"`       // for end: the ID of the maintenance or silence
+	Of       string    `json:"of,omitempty"`       // for end: the ID of the maintenance or silence; for update: of the one that it corrects
 
 	// Services replaces Service for several services, and in a maintenance window of the configuration file.
 	Services []string `json:"services,omitempty"`
@@ -347,6 +347,7 @@ const (
 	Acknowledged = "acknowledged" // by the provider
 	Answered     = "answered"     // by the person who was paged
 	Note         = "note"
+	Update       = "update"      // public; a correction without a text withdraws it
 	Maintenance  = "maintenance" // announced by the provider: counted apart
 	Silence      = "silence"
 	End          = "end"

@@ -1,13 +1,15 @@
 package api
 
 import (
+	"slices"
 	"time"
 
 	"mailquorum/internal/vote"
 )
 
 // Flow is how mail has arrived lately, through a service or from one of its regions. It comes
-// from the history, and so lags by up to a third of the probe interval.
+// from the history, and so lags by up to a third of the probe interval. For services that are not
+// Status.Detailed it comes from the votes: it then lacks Latency, and LastArrival is when that mail was sent.
 type Flow struct {
 	LastArrival time.Time     `json:"last_arrival,omitzero"` // zero if no mail of the last day has arrived
 	Latency     time.Duration `json:"latency_ns,omitempty"`  // of that mail
@@ -72,4 +74,39 @@ func (s Status) WithRecovery(in Incident) Incident {
 		in.State = IncidentRecovering
 	}
 	return in
+}
+
+// Domain returns the name of the service's domain. A single route is a domain of its own.
+func (s Service) Domain() string {
+	if s.Path == nil {
+		return s.Name
+	}
+	return s.Path.Domain
+}
+
+// Limits of Status.Detailed.
+const (
+	fewServices     = 15
+	detailedDomains = 2
+)
+
+// Detailed returns the services whose mail is read from the history and drawn. Of a few, these are all.
+// Of more, they are those of the domains in the worst trouble, so that the cost does not grow with their number.
+func (s Status) Detailed() (names []string) {
+	worstFirst := slices.SortedStableFunc(slices.Values(s.Services), func(a, b Service) int {
+		return slices.Index(States, b.State) - slices.Index(States, a.State)
+	})
+	var domains []string
+	for _, v := range worstFirst {
+		if v.State != Up && len(domains) < detailedDomains && !slices.Contains(domains, v.Domain()) {
+			domains = append(domains, v.Domain())
+		}
+	}
+
+	for _, v := range s.Services {
+		if len(s.Services) <= fewServices || slices.Contains(domains, v.Domain()) {
+			names = append(names, v.Name)
+		}
+	}
+	return names
 }

@@ -130,6 +130,14 @@ func (in Incident) HasFailedAgain() bool {
 		})
 }
 
+// HasID reports whether an ID is that of the incident, or of one of its later epochs.
+func (in Incident) HasID(id string) bool {
+	subject, epoch := ParseIncidentID(id)
+	_, first := ParseIncidentID(in.ID)
+	isLaterEpoch := subject == in.Subject && first < epoch && epoch <= in.Epoch
+	return id == in.ID || isLaterEpoch
+}
+
 // IsDelivery reports whether a quorum has declared the incident: it is an outage or degraded.
 func (in Incident) IsDelivery() bool { return in.Subject.Kind() == SubjectDelivery }
 

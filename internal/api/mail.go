@@ -92,6 +92,15 @@ func (m Mail) Add(f Fate, latency time.Duration) Mail {
 	return m
 }
 
+// Plus returns the count of the canaries of both. Its latencies are the longer ones.
+func (m Mail) Plus(n Mail) Mail {
+	return Mail{
+		Sent: m.Sent + n.Sent, OnTime: m.OnTime + n.OnTime, Delayed: m.Delayed + n.Delayed, Failed: m.Failed + n.Failed,
+		Awaited: m.Awaited + n.Awaited, Missing: m.Missing + n.Missing, Lost: m.Lost + n.Lost, Unknown: m.Unknown + n.Unknown,
+		Longest: max(m.Longest, n.Longest), Usual: max(m.Usual, n.Usual), DelayedAfter: max(m.DelayedAfter, n.DelayedAfter),
+	}
+}
+
 // Tally is what became of an incident's mail. The coordinator counts it from its history, and
 // every output shows this one count. It covers the scheduled canaries from the onset to the last
 // one in trouble, so that the wait for the close does not dilute it.

@@ -105,17 +105,35 @@ func newIncidentsAck() *cobra.Command {
 
 func newIncidentsNote() *cobra.Command {
 	var s remarkClient
+	var isPublic bool
+	var corrects string
+	var services []string
 	cmd := &cobra.Command{
 		Use:   "note delivery/PROVIDER/N TEXT...",
-		Short: "Add a note to the timeline of an incident",
+		Short: "Add a note to the timeline of an incident, or an update to its public view",
 		Args:  args(cobra.MinimumNArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.sendRemark(cmd, api.Remark{Kind: api.Note, Incident: args[0], Text: strings.Join(args[1:], " ")}, func(r api.Remark) string {
+			r := api.Remark{Kind: api.Note, Incident: args[0], Text: strings.Join(args[1:], " "), Of: corrects}
+			r.SetServices(services)
+			switch {
+			case isPublic:
+				r.Kind = api.Update
+			case corrects != "" || services != nil:
+				return usageErrorf("--corrects and --service need --public")
+			}
+
+			return s.sendRemark(cmd, r, func(r api.Remark) string {
+				if isPublic {
+					return r.Incident + ": published. To correct it, add --corrects " + cmp.Or(r.Of, r.ID)
+				}
 				return r.Incident + ": noted"
 			})
 		},
 	}
 	s.addFlags(cmd)
+	cmd.Flags().BoolVar(&isPublic, "public", false, "show the text on the public view and in its feed, without your name")
+	cmd.Flags().StringSliceVar(&services, "service", nil, "show it only to the domain of this `SERVICE`; default: to all that are hit")
+	cmd.Flags().StringVar(&corrects, "corrects", "", "replace the text of the update with this `ID`; an empty text withdraws it")
 	return cmd
 }
 

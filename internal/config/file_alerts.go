@@ -191,6 +191,10 @@ type HTTP struct {
 	// PublicURL is the http:// or https:// address at which people reach the public view.
 	// Default: none, the links in its feed and summary are relative.
 	PublicURL string `yaml:"public_url,omitempty"`
+
+	// PublicByDomain makes public_listen serve only each domain's own view, below /domains/NAME/. Set it if
+	// the domains belong to different customers. Default: false, it also lists all domains at /.
+	PublicByDomain bool `yaml:"public_by_domain,omitempty"`
 }
 
 // Links are http:// or https:// URLs that help the person on call.

@@ -113,6 +113,7 @@ func (p *process) addPages(a *assembly) {
 		Root: rootPath(n), PublicURL: n.File.HTTP.PublicURL, Buttons: p.Hooks.Buttons,
 		Services: map[string]web.ServiceInfo{}, Support: map[string]string{}, Hooks: map[string]http.Handler{},
 	}
+	opt.ByDomain = n.File.HTTP.PublicByDomain
 	if n.Token.Empty() {
 		opt.Write.Token = p.Host.Token()
 	}
@@ -120,6 +121,7 @@ func (p *process) addPages(a *assembly) {
 	for _, s := range n.File.Services {
 		info := web.ServiceInfo{Title: s.Title, Users: s.Users}
 		if s.Path != nil {
+			info.DomainName = s.Path.Domain
 			info.Domain = cmp.Or(n.File.Domains[s.Path.Domain].Title, s.Path.Domain)
 		}
 		opt.Services[s.Name] = info

@@ -118,8 +118,8 @@ func (s severalServices) Overview() api.Status {
 	return st
 }
 
-func (s severalServices) Days() map[string][]api.Day {
-	days := s.Source.Days()
+func (s severalServices) Days([]string) map[string][]api.Day {
+	days := s.Source.Days([]string{browserService})
 	days["office-relay"] = days[browserService]
 	return days
 }

@@ -1,0 +1,239 @@
+package web
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"net/url"
+	"path"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/golang-lru/simplelru"
+	"github.com/klauspost/compress/gzip"
+
+	"mailquorum/coordinator/report"
+	"mailquorum/internal/api"
+)
+
+// A crowd must not slow the coordinator down. So each public document is rendered once for all
+// its readers, and a proxy may keep it as long again.
+const (
+	viewMaxAge = 5 * time.Second
+	slaMaxAge  = 5 * time.Minute
+
+	maxDocuments = 512
+)
+
+// PublicHandler serves only the public views: that of all domains at /, and that of each below /domains/NAME/.
+// Its links are relative, so a proxy may put it, or one domain's view, under any path.
+func PublicHandler(source Source, opt Options) http.Handler {
+	return compress(withDefaultHeaders(newPublicMux(source, opt)))
+}
+
+type publicServer struct {
+	Options
+	source Source
+
+	mu        sync.Mutex
+	documents *simplelru.LRU // of *document, by key
+
+	slaTurn sync.Mutex // one report at a time reads the history
+}
+
+// document is the newest rendering of one response.
+type document struct {
+	mu   sync.Mutex
+	last *rendering
+}
+
+// rendering never changes.
+type rendering struct {
+	at          time.Time
+	plain, gzip []byte
+	etag        string
+	err         error
+}
+
+func newPublicMux(source Source, opt Options) *http.ServeMux {
+	s := &publicServer{Options: opt, source: source}
+	s.documents, _ = simplelru.NewLRU(maxDocuments, nil) // fails only for a size below 1
+	const domain = "GET /domains/{domain}"
+	roots := []string{domain, "GET "}
+	if opt.ByDomain {
+		roots = roots[:1]
+	}
+
+	mux := http.NewServeMux()
+	for _, root := range roots {
+		mux.Handle(root+"/{$}", s.serveView(htmlType, writePage))
+		mux.Handle(root+"/feed.atom", s.serveView("application/atom+xml; charset=utf-8", writeFeed))
+		for name, endpoint := range statuspageEndpoints {
+			mux.Handle(root+"/api/v2/"+name, s.serveView("application/json; charset=utf-8", writeStatuspage(endpoint)))
+		}
+		mux.HandleFunc(root+"/static/{file}", serveStatic)
+	}
+
+	mux.HandleFunc(domain, func(w http.ResponseWriter, r *http.Request) {
+		redirect(w, "./"+url.PathEscape(r.PathValue("domain"))+"/")
+	})
+	if opt.Reports != nil {
+		mux.HandleFunc(domain+"/sla/{period}", s.serveSLA)
+		mux.Handle(domain+"/paper.css", serveCSS(report.StyleSheet()))
+	}
+	return mux
+}
+
+func writePage(w io.Writer, v publicView) error {
+	return templates().ExecuteTemplate(w, "public.tmpl", v)
+}
+
+func (s *publicServer) serveView(mediaType string, write func(io.Writer, publicView) error) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		s.serve(w, r, "", mediaType, viewMaxAge, func(w io.Writer) error {
+			v, err := newPublicView(s.source, s.Options, r.PathValue("domain"))
+			if err != nil {
+				return err
+			}
+			return write(w, v)
+		})
+	}
+}
+
+// serveSLA serves the periods of this year and the last, so that strangers can ask for only a few reports.
+func (s *publicServer) serveSLA(w http.ResponseWriter, r *http.Request) {
+	domain := r.PathValue("domain")
+	period, err := api.ParsePeriod(r.PathValue("period"))
+	if age := time.Now().Year() - period.Begin.Year(); err != nil || age < -1 || age > 1 {
+		http.NotFound(w, r)
+		return
+	}
+
+	s.serve(w, r, fmt.Sprint(period), htmlType, slaMaxAge, func(w io.Writer) error {
+		s.slaTurn.Lock()
+		defer s.slaTurn.Unlock()
+
+		st := s.source.DomainOverview(domain)
+		a := audience{status: st, about: s.Services, domain: domain}
+		titles := map[string]string{}
+		for _, v := range st.Services {
+			titles[v.Name] = a.titleOf(v.Name)
+		}
+
+		accounts, err := s.Reports.SLA(period, domain)
+		if err != nil {
+			return err
+		}
+		return report.NewPublicSLAReport(period, accounts, titles).HTML(w, "../paper.css")
+	})
+}
+
+// serve sends the document of a request's pattern, domain and variant. It renders one that is older than maxAge.
+func (s *publicServer) serve(w http.ResponseWriter, r *http.Request, variant, mediaType string, maxAge time.Duration, write func(io.Writer) error) {
+	domain := r.PathValue("domain")
+	if domain != "" && !s.hasDomain(domain) { // made-up names must not evict the documents
+		http.NotFound(w, r)
+		return
+	}
+
+	w.Header().Set("Access-Control-Allow-Origin", "*") // for status widgets on other sites
+	d := s.findDocument([3]string{r.Pattern, domain, variant}).read(maxAge, write)
+	switch {
+	case errors.Is(d.err, api.ErrNotFound):
+		http.NotFound(w, r)
+	case d.err != nil:
+		http.Error(w, "the status is not available: try again in a minute", http.StatusServiceUnavailable)
+	default:
+		w.Header().Set("Cache-Control", "public, max-age=0, s-maxage="+strconv.Itoa(int(maxAge.Seconds())))
+		d.send(w, r, mediaType)
+	}
+}
+
+func (s *publicServer) hasDomain(name string) bool {
+	for service, info := range s.Services {
+		if info.DomainName == name || info.DomainName == "" && service == name {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *publicServer) findDocument(key [3]string) *document {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	d, ok := s.documents.Get(key)
+	if !ok {
+		d = &document{}
+		s.documents.Add(key, d)
+	}
+	return d.(*document)
+}
+
+// read returns a rendering that is younger than maxAge. A failure is kept for viewMaxAge at most.
+func (d *document) read(maxAge time.Duration, write func(io.Writer) error) *rendering {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.last != nil && d.last.err != nil {
+		maxAge = viewMaxAge
+	}
+	if d.last == nil || time.Since(d.last.at) >= maxAge {
+		d.last = render(write)
+	}
+	return d.last
+}
+
+func render(write func(io.Writer) error) *rendering {
+	var plain, compressed bytes.Buffer
+	err := write(&plain)
+
+	z := gzip.NewWriter(&compressed) // writing to a buffer cannot fail
+	z.Write(plain.Bytes())
+	z.Close()
+	return &rendering{at: time.Now(), plain: plain.Bytes(), gzip: compressed.Bytes(), etag: fmt.Sprintf(`W/"%.12x"`, sha256.Sum256(plain.Bytes())), err: err}
+}
+
+// send answers a request. Compressing for each reader would cost more than all else.
+func (d *rendering) send(w http.ResponseWriter, r *http.Request, mediaType string) {
+	body := d.plain
+	if accepted := r.Header.Get("Accept-Encoding"); strings.Contains(accepted, "gzip") && !strings.Contains(accepted, "q=") {
+		w.Header().Set("Content-Encoding", "gzip")
+		body = d.gzip
+	}
+
+	w.Header().Set("Content-Type", mediaType)
+	w.Header().Set("ETag", d.etag)
+	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
+}
+
+// staticFiles are compressed on first use, so that agents do not pay for them.
+var staticFiles = sync.OnceValue(func() map[string]*rendering {
+	all := map[string]*rendering{}
+	entries, _ := files.ReadDir("static") // embedded files can always be read
+	for _, e := range entries {
+		content, _ := files.ReadFile("static/" + e.Name())
+		all[e.Name()] = render(func(w io.Writer) error {
+			_, err := w.Write(content)
+			return err
+		})
+	}
+	return all
+})
+
+func serveStatic(w http.ResponseWriter, r *http.Request) {
+	name := r.PathValue("file")
+	file := staticFiles()[name]
+	if file == nil {
+		http.NotFound(w, r)
+		return
+	}
+
+	w.Header().Set("Cache-Control", "max-age=300")
+	file.send(w, r, cmp.Or(mime.TypeByExtension(path.Ext(name)), "text/plain; charset=utf-8"))
+}

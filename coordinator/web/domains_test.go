@@ -1,0 +1,150 @@
+package web
+
+import (
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"mailquorum/internal/api"
+)
+
+// twoCustomers has an incident that stops the inbound mail of d1.test, and delays that of d0.test.
+// The cluster and the provider bear the name of d1.test.
+func twoCustomers() (fixed, Options) {
+	const slow, down = "d0.test-inbound", "d1.test-inbound"
+	f := domainOutage(2)
+	f.status.Cluster = "d1.test"
+	in := &f.status.Incidents[0]
+	in.ID = "delivery/d1.test/3"
+	in.Subject = "delivery/d1.test"
+	in.Services = []string{slow, down}
+	in.Scope = append(in.Scope, api.Scope{Service: slow, Level: api.LevelDegraded})
+	in.MailByService = map[string]api.Mail{slow: {Sent: 4, Awaited: 4}, down: {Sent: 5, Missing: 5}}
+	f.status.Services[2].State = api.Degraded
+	f.status.Services[2].Incident = in.ID
+	f.status.Services[5].Incident = in.ID
+
+	opt := Options{Services: map[string]ServiceInfo{}}
+	for _, s := range f.status.Services {
+		opt.Services[s.Name] = ServiceInfo{Title: string(s.Path.Direction) + " of " + s.Domain(), Domain: s.Domain(), DomainName: s.Domain()}
+	}
+	return f, opt
+}
+
+// readAll returns all that is public below a path, but the SLA report.
+func readAll(t *testing.T, h http.Handler, root string) (all string) {
+	t.Helper()
+	paths := []string{"", "feed.atom"}
+	for _, path := range slices.Sorted(maps.Keys(statuspageEndpoints)) {
+		paths = append(paths, "api/v2/"+path)
+	}
+
+	for _, path := range paths {
+		code, body, _ := get(t, h, root+path)
+		if code != http.StatusOK {
+			t.Errorf("%s answers %d", root+path, code)
+		}
+		all += body
+	}
+	return all
+}
+
+func wantTexts(t *testing.T, text string, wanted []string, unwanted ...string) {
+	t.Helper()
+	for _, s := range wanted {
+		if !strings.Contains(text, s) {
+			t.Errorf("lacks %q", s)
+		}
+	}
+	for _, s := range unwanted {
+		if i := strings.Index(strings.ToLower(text), strings.ToLower(s)); i >= 0 {
+			t.Errorf("has %q: %.200s", s, text[max(0, i-100):])
+		}
+	}
+}
+
+func TestDomainSeesNothingOfAnother(t *testing.T) {
+	f, opt := twoCustomers()
+	now := f.status.Now
+	id := f.status.Incidents[0].ID
+	f.updates = []api.Remark{
+		{ID: "a", Incident: id, At: now, Author: "annika", Text: "It hits mx.D1.test and d0.test. <b>"},
+		{ID: "b", Incident: id, At: now, Service: "d1.test-inbound", Text: "Only for the other"},
+	}
+	f.status.Quiet = []api.Remark{
+		{Kind: api.Maintenance, Services: []string{"d1.test-internal", "d0.test-internal"}, From: now.Add(time.Hour), Text: "a reason"},
+		{Kind: api.Maintenance, Service: "d1.test-outbound"},
+	}
+
+	h := PublicHandler(f, opt)
+	wantTexts(t, readAll(t, h, "/domains/d0.test/"),
+		[]string{"inbound of d0.test is slow", "4 of 4 still awaited", "It hits another domain and d0.test. &lt;b&gt;", "<title>Maintenance: internal of d0.test</title>"},
+		"d1.test", "is down", "missing", "Only for", "Maintenance: outbound", "a reason", "annika")
+	wantTexts(t, readAll(t, h, "/domains/d1.test/"), []string{"inbound of d1.test is down", "5 of 5 missing", "Only for the other"}, "d0.test", "awaited")
+}
+
+func TestPublicByDomainHasNoListOfDomains(t *testing.T) {
+	f, opt := twoCustomers()
+	opt.ByDomain = true
+	for path, want := range map[string]int{
+		"/": 404, "/feed.atom": 404, "/api/v2/summary.json": 404, "/domains/": 404, "/domains/d2.test/": 404,
+		"/domains/d0.test": 303, "/domains/d0.test/": 200, "/domains/d0.test/static/style.css": 200,
+	} {
+		if code, _, _ := get(t, PublicHandler(f, opt), path); code != want {
+			t.Errorf("%s answers %d, want %d", path, code, want)
+		}
+	}
+}
+
+func TestShortInterruptionRaisesNoBanner(t *testing.T) {
+	f := outage()
+	in := &f.status.Incidents[0]
+	in.Pages = 0
+	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"<h1>Mail works", "All Systems Operational"}, "is down", "major_outage", "<entry>")
+
+	f.updates = []api.Remark{{ID: "a", Incident: in.ID, At: f.status.Now, Text: "We know."}}
+	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"inbound is down", "We know."})
+
+	// A delay never pages, but its ticket makes it public.
+	f.updates = nil
+	f.status.Services[0].State = api.Degraded
+	in.Timeline[0].Revision = "1"
+	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"<h1>inbound is slow"})
+}
+
+func TestPublicDocumentsCanBeCached(t *testing.T) {
+	h := PublicHandler(outage(), Options{})
+	_, _, header := get(t, h, "/")
+	r := httptest.NewRequest("GET", "/", nil)
+	r.Header.Set("If-None-Match", header.Get("ETag"))
+	w := httptest.NewRecorder()
+
+	h.ServeHTTP(w, r)
+	if w.Code != http.StatusNotModified || header.Get("Cache-Control") != "public, max-age=0, s-maxage=5" || header.Get("Vary") != "Accept-Encoding" {
+		t.Errorf("%d after %v", w.Code, header)
+	}
+}
+
+func TestDraftTellsTheFacts(t *testing.T) {
+	for want, change := range map[string]func(*api.Incident){
+		"Since 09:59 UTC, mail from outside is delayed. None of our test mails is known to be lost.": func(*api.Incident) {},
+		"Since 09:59 UTC, mail from outside and mail to outside are refused. Some of our test mails have not arrived yet.": func(in *api.Incident) {
+			in.Services = append(in.Services, "d0.test-outbound")
+			in.Mail = api.Mail{Sent: 9, Failed: 8, Missing: 1}
+		},
+		"From 09:59 UTC on, mail from outside was delayed. Mail flows again. None of our test mails was lost.": func(in *api.Incident) {
+			in.State = api.IncidentClosed
+			in.Tally = api.Tally{Final: true, Mail: api.Mail{Sent: 9, Delayed: 9}}
+		},
+	} {
+		st := domainOutage(1).status
+		change(&st.Incidents[0])
+		if got := draftUpdate(st, st.Incidents[0]); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}
