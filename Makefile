@@ -55,7 +55,7 @@ LAB = internal/testing/integration
 LABS ?= 8
 REAL = $(GO) test -tags integration -vet=off -count=1 -parallel $(LABS) -timeout 60m -v ./$(LAB)
 EXIM = TestOutcomesExim
-POSTGRES = TestBooksInPostgres|TestDatabaseAway
+POSTGRES = TestBooksInPostgres|TestDatabaseAway|TestMovingToPostgresKeepsTheFigures
 PROMETHEUS = TestPromtool|TestDashboardsAndAlerts|TestPushToVictoriaMetrics|TestRealAlertmanager
 OAUTH = TestRealOAuth
 PARTITIONS = TestPartitions

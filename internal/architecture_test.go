@@ -26,6 +26,7 @@ var rules = []rule{
 	{"coordinator/verdict", impure, "all coordinators must reach the same verdict from the same reports"},
 	{"coordinator/incident", impure, "merge is a join: no clock and no I/O may enter it"},
 	{"coordinator/health", impure, "all coordinators must derive the same tickets from the same reports"},
+	{"coordinator/timeline", impure, "coordinators with the same books must give the same figures"},
 	{"coordinator/sla", impure, "an account that is held against a contract can be worked out by hand"},
 	{"internal/vote", impure, "it is a vocabulary"},
 	{"internal/mesh", []string{"mailquorum/..."}, "the mesh moves bytes and knows nothing of what they mean"},

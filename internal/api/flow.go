@@ -31,8 +31,8 @@ const RecentIntervals = 10
 type Day struct {
 	Start    time.Time
 	State    State         // at its worst: Down, Degraded, Up, or Unknown if it was not watched
-	Watched  time.Duration // the quarter hours in which a quorum of regions sent mail, less blind time
-	Down     time.Duration // the downtime of its incidents
+	Watched  time.Duration // the time whose state is known
+	Down     time.Duration // its downtime
 	Incident string        // the ID of its worst incident
 }
 

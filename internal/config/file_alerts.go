@@ -99,7 +99,7 @@ type Provider struct {
 }
 
 // Window is planned maintenance. Nobody is paged meanwhile, and the SLA report lists these minutes
-// separately. Leave a past window in the file for as long as you need its month's report.
+// separately. The books keep a window that has passed, so you can remove it from the file.
 type Window struct {
 	// From is its start, as "2027-03-06 22:00" in the monitor's zone, or with an offset as in RFC 3339. Required.
 	From string `yaml:"from"`

@@ -86,6 +86,10 @@ func (s *signer) endTrials(ctx context.Context, onTrial []string, problems map[s
 	}
 
 	broken := s.findBrokenLinks(ctx, onTrial)
+	if len(broken) > 0 && sleep(ctx, 2*time.Second) { // a coordinator refuses calls while it changes to the new version
+		broken = s.findBrokenLinks(ctx, onTrial)
+	}
+
 	for _, r := range states {
 		doubt := cmp.Or(broken[r.Name], r.unproven)
 		switch {

@@ -177,6 +177,7 @@ func (b *bubble) disturbBooks(random *rand.Rand) {
 	b.must(err)
 	_, err = b.coordinator("us-east").AddRemark(api.Remark{Kind: api.Note, Author: "bob", Incident: "delivery/acme/1", Text: "called them"})
 	b.must(err)
+	time.Sleep(3 * time.Minute)
 	b.awaitSameBooks()
 	settled := time.Now().Truncate(time.Minute).Add(-time.Minute)
 	want := b.pastMinutes("eu-west", Internal, settled)
@@ -211,8 +212,6 @@ func (b *bubble) disturbBooks(random *rand.Rand) {
 			b.rewrite(func(file string) string {
 				return file + "  sa-east: {address: sa-east.monitor.test, jobs: coordinator}\n"
 			})
-			b.must(b.StartHosts(b.Context(), b.Laptop))
-			time.Sleep(time.Minute)
 			b.must(b.StartCluster(b.Context()))
 		},
 		func(*Host) { outage() },
@@ -229,7 +228,7 @@ func (b *bubble) disturbBooks(random *rand.Rand) {
 	}
 	for region := range b.Coordinators() {
 		if diff := gocmp.Diff(want, b.pastMinutes(region, Internal, settled)); diff != "" || len(want) < 2 {
-			b.Errorf("the past at %s: -then +now:\n%s", region, diff)
+			b.Errorf("the past at %s was %v; -then +now:\n%s", region, want, diff)
 		}
 	}
 }

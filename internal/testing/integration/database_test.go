@@ -12,8 +12,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/vote"
 )
 
 const databasePassword = "databaseMarkerPassword"
@@ -134,5 +136,56 @@ func TestDatabaseAway(t *testing.T) {
 		if strings.Contains(getFile(t, c.nodes[region].log), databasePassword) {
 			t.Errorf("the log of %s shows the password of the database", region)
 		}
+	}
+}
+
+// TestMovingToPostgresKeepsTheFigures: after an outage the agents lose their journals, so that only the
+// history's files have its canaries. Then the history moves to an empty database.
+func TestMovingToPostgresKeepsTheFigures(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, "tenant")
+	startDatabase(l)
+	c := startCluster(l, smallFile, map[string]string{"history": databaseAddress})
+
+	c.set("tenant", "smtp-down")
+	c.awaitOnePage(open)
+	time.Sleep(time.Minute) // a report counts whole minutes
+	c.heal()
+	c.awaitOnePage(resolved)
+	time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute)))
+
+	figures := func(region string) string {
+		accounts, err := fetch[[]api.SLA](l, region, "/api/v1/sla/"+time.Now().UTC().Format("2006-01"))
+		if err != nil || accounts[0].Incomplete {
+			return fmt.Sprintf("incomplete (%v)", err)
+		}
+		return fmt.Sprintf("%d minutes down, %d mails failed", accounts[0].Down, accounts[0].Count.Failed)
+	}
+	want := figures(c.coordinators()[0])
+	if strings.HasPrefix(want, "0 ") || strings.HasPrefix(want, "incomplete") {
+		t.Fatal(want)
+	}
+
+	for _, region := range c.agents() {
+		c.stop(region)
+		files, _ := filepath.Glob(c.path(region, "state", "agent.db*")) // the pattern is right
+		for _, path := range files {
+			if err := os.Remove(path); err != nil {
+				t.Fatal(err)
+			}
+		}
+		l.restart(c.nodes[region])
+	}
+	c.awaitVotes(vote.Up)
+	c.writeFile(smallFile + "history: {postgres: true}\n")
+	c.apply()
+
+	for _, region := range c.coordinators() {
+		within(t, patience, region+" has the same figures", func() string {
+			if got := figures(region); got != want {
+				return got + ", want " + want
+			}
+			return ""
+		})
 	}
 }
