@@ -23,7 +23,7 @@ func fillTables(t *testing.T, h *History) {
 	batch := Batch{Node: "a", Entries: []Entry{f.entry(t, "a", 1, lost), f.entry(t, "a", 2, delivered)}, Upto: 2}
 	end := start.Add(time.Hour)
 
-	if err := errors.Join(h.Take(batch, end), h.Summarize()); err != nil {
+	if err := errors.Join(h.Take(batch, end), h.Summarize(), h.PutRecord(Record{Key: "remark/1", Rank: []byte{1}, Body: []byte("{}")})); err != nil {
 		t.Fatal(err)
 	}
 	if file, ok := h.backend.(*sqlite.Database); ok {
