@@ -19,9 +19,10 @@ var (
 )
 
 // TestSearch plays random tales on real daemons and a real mesh, in virtual time: partitions of the
-// regions, crashes, goodbyes, restarts with and without a disk, clocks that jump, an agent whose key
-// is stolen and who lies, and a provider that fails and comes back. It checks the invariants during
-// each tale, and after all faults are repaired. It prints a failing tale, for use in testdata/tales.
+// regions, crashes, goodbyes, restarts with lost or old state, cables, paths and disks that fail, clocks
+// that jump, changes of the configuration, an agent whose key is stolen and who lies, and a provider that
+// fails and comes back. It checks the invariants during each tale, and after all faults are repaired.
+// It prints a failing tale, for use in testdata/tales.
 func TestSearch(t *testing.T) {
 	t.Parallel()
 	for i := range *searches {
@@ -29,13 +30,23 @@ func TestSearch(t *testing.T) {
 		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
 			play(t, func(s *tale) {
 				random := rand.New(rand.NewPCG(seed, 0))
+				s.do("backup")
+				s.do("wait 1m0s")
 				for range 12 {
 					s.do(s.next(random))
-					s.do(fmt.Sprint("wait ", time.Duration(10+random.IntN(170))*time.Second))
+					s.do(fmt.Sprint("wait ", drawPause(random)))
 				}
 			}, fmt.Sprintf("go test ./internal/testing/demo -run TestSearch -seed %d -v", seed))
 		})
 	}
+}
+
+// drawPause returns the time between two events. Some are long enough for tickets and for any page.
+func drawPause(r *rand.Rand) time.Duration {
+	if r.IntN(4) == 0 {
+		return time.Duration(450+r.IntN(300)) * time.Second
+	}
+	return time.Duration(10+r.IntN(110)) * time.Second
 }
 
 //go:embed testdata/tales
@@ -69,7 +80,7 @@ func TestTales(t *testing.T) {
 
 // play runs a tale in a new world and repairs all faults. On failure it logs how to replay the tale.
 func play(t *testing.T, tell func(*tale), again string) {
-	inBubble(t, smallFile+MoreRegions, func(b *bubble) {
+	inBubble(t, taleFile, func(b *bubble) {
 		s := newTale(b)
 		defer func() {
 			if b.Failed() {
@@ -81,45 +92,57 @@ func play(t *testing.T, tell func(*tale), again string) {
 	})
 }
 
-// next generates the next event.
+// next generates the next event. It draws again until the event changes something.
 func (s *tale) next(r *rand.Rand) string {
 	for {
 		n := regions[r.IntN(len(regions))]
 		runs := s.Hosts[n].Parts().Node != nil
 		coordinates := s.coordinator(n) != nil
-		switch r.IntN(10) {
+		switch r.IntN(16) {
 		case 0, 1:
+			if s.side[n] != "" && r.IntN(3) > 0 {
+				return "join"
+			}
 			sides := make([]string, len(regions))
 			for i := range sides {
 				sides[i] = fmt.Sprint(r.IntN(3))
 			}
 			return "part " + strings.Join(sides, " ")
-		case 2:
-			return "join"
-		case 3, 4:
+		case 2, 3, 4:
 			if s.broken {
 				return "provider works"
 			}
 			return "provider fails"
-		case 5: // one must stay up to answer queries
+		case 5, 6: // one must stay up to answer queries
 			if runs && !(coordinates && len(s.Coordinators()) == 1) {
-				return []string{"crash ", "leave "}[len(s.told)/2%2] + n
+				return []string{"crash ", "leave "}[r.IntN(2)] + n
 			}
-		case 6, 7:
+		case 7, 8, 9, 10:
 			if len(s.down) > 0 {
-				return "start " + s.down[0] + []string{"", "", " empty"}[r.IntN(3)]
+				return "start " + s.down[0] + []string{"", " empty", " old"}[r.IntN(3)]
 			}
-		case 8:
+		case 11:
 			if s.quit != nil {
 				return "thief gone"
 			}
 			if runs && !coordinates {
 				return "thief " + n
 			}
-		case 9:
-			if runs {
-				return "clock " + n + []string{" 1h0m0s", " -1h0m0s", " 2s", " 0s"}[r.IntN(4)]
+		case 12:
+			if s.Hosts[n].offset.Load() != 0 {
+				return "clock " + n + " 0s"
 			}
+			return "clock " + n + []string{" 1h0m0s", " -1h0m0s", " 10s", " 2s"}[r.IntN(4)]
+		case 13, 14:
+			kind := []string{"cable", "path", "disk"}[r.IntN(3)]
+			if s.faults[kind] != "" {
+				return kind + " mended"
+			}
+			if runs {
+				return kind + " " + n
+			}
+		case 15:
+			return "apply"
 		}
 	}
 }
