@@ -18,6 +18,7 @@ import (
 var (
 	bypassFile     = edited(File, "gateway: acme", "gateway: acme, bypass: canary@tenant.test")
 	oneOutsideFile = edited(File, "outside: [outside-1, outside-2]", "outside: [outside-1]")
+	anyDelayFile   = edited(File, "alerts: {", "alerts: {slow: 0s, ") // by default, held mail is missing before it is a ticket
 )
 
 // The suspects, as the alerts name them.
@@ -30,7 +31,7 @@ const (
 
 // How long a fault lasts.
 const (
-	outageLength = 3 * time.Minute
+	outageLength = 4 * time.Minute  // a page waits until mail was blocked for two
 	ticketLength = 7 * time.Minute  // a ticket waits for five
 	blindLength  = 12 * time.Minute // a blind page for ten
 )
@@ -137,7 +138,7 @@ var gatewayRows = []row{
 		tickets: []string{"No mail to example.test comes through mx1.gateway.test"},
 	},
 	{
-		name: "mx2 holds", lasts: 4 * time.Minute, isPartial: true, fault: func(b *bubble) { b.Gateway[1].Set(mailtest.Hold, mailtest.In) },
+		name: "mx2 holds", file: anyDelayFile, lasts: 4 * time.Minute, isPartial: true, fault: func(b *bubble) { b.Gateway[1].Set(mailtest.Hold, mailtest.In) },
 		tickets: []string{"Mail to example.test is delayed at " + atHandover},
 	},
 }
@@ -176,7 +177,8 @@ var tenantRows = []row{
 		},
 	},
 	{
-		name: "drops all packets", fault: func(b *bubble) { b.Tenant.SetDown(true) }, page: []string{allStop + "tenant.test."}, down: allAtTenant,
+		name: "drops all packets", fault: func(b *bubble) { b.Tenant.SetDown(true) }, down: allAtTenant,
+		page:  []string{"Mail to example.test cannot be read at tenant.test. Mail from and within example.test stops at tenant.test."},
 		slack: 2 * time.Minute, // a submission that hangs until the repair counts as a success
 	},
 	{name: "holds", fault: setTenant(mailtest.Hold), page: []string{allStop + "tenant.test."}, down: allAtTenant},
