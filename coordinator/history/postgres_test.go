@@ -81,7 +81,7 @@ func TestADatabaseOfAnotherVersion(t *testing.T) {
 
 func TestPostgresAppliesAllStepsOrNone(t *testing.T) {
 	const (
-		addColumn = "ALTER TABLE held ADD COLUMN note BLOB;\n"
+		addColumn = "ALTER TABLE record ADD COLUMN note BLOB;\n"
 		fails     = "DROP TABLE nowhere;\n"
 	)
 	address := newDatabase(t)
@@ -94,7 +94,7 @@ func TestPostgresAppliesAllStepsOrNone(t *testing.T) {
 		return h
 	}
 	hasColumn := func(h *History) bool {
-		_, err := h.DB().Exec(`SELECT note FROM held`)
+		_, err := h.DB().Exec(`SELECT note FROM record`)
 		return err == nil
 	}
 

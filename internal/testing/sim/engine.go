@@ -187,6 +187,8 @@ func (e *engine) recordNotice(n incident.Notice) {
 	if n.Subject.Kind() != api.SubjectDelivery || after < 0 {
 		return
 	}
+	after = max(after, 0.001) // 0 stands for never
+
 	if l.Services = len(n.Services); l.Opened > 0 {
 		l.Changes++
 	}

@@ -23,10 +23,10 @@ var (
 	OwnServers   = &Domain{"own servers", ownServers, ownServers}
 	OnMicrosoft  = &Domain{"Microsoft 365", "provider: microsoft, " + oauth, ownServers}
 	OnWorkspace  = &Domain{"Google Workspace", "provider: google", ownServers}
-	GmailOutside = &Domain{"own servers, free Gmail outside", ownServers, "provider: gmail"}
+	GmailOutside = &Domain{"own servers, free Gmail outside", ownServers, "provider: google, daily_limit: 500"}
 )
 
-const oauth = "oauth: {client_id: id, tenant: example.com}"
+const oauth = "oauth: {method: secret, client_id: id, tenant: example.com}"
 
 func (d *Domain) file(regions int) string {
 	text := fmt.Sprintf(`accounts:

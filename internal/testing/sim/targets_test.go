@@ -21,6 +21,16 @@ func TestSecondsToThePage(t *testing.T) {
 	}
 }
 
+func TestADomainWithDailyLimitsPagesWithinMinutes(t *testing.T) {
+	for _, domain := range []*Domain{OnMicrosoft, OnWorkspace, GmailOutside} {
+		for _, kind := range []Kind{Refused, Silent} {
+			if got := UntilPage(Options{Regions: 3, Domain: domain}, kind, 5).Quantile(1, ToPage); got > 300 {
+				t.Errorf("%s, %s: up to %.0f s", domain.Name, kind.Name, got)
+			}
+		}
+	}
+}
+
 func TestAMinuteAwayNotifiesNobody(t *testing.T) {
 	for _, regions := range []int{1, 3, 5} {
 		for _, kind := range []Kind{Refused, TimedOut, Held, Unreadable} {
