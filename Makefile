@@ -111,9 +111,9 @@ packaging: integration-install ## run the Ansible playbook and the image, and bu
 	$(LAB)/install.sh ansible-core umoci
 	$(REAL) -run '^($(PACKAGING))$$'
 
-browser: ## read the status pages in Chromium (Debian and root: installs Chromium, Node.js and playwright-core); SCREENSHOTS=1 rewrites their pictures in docs/images
+browser: ## use the status pages in Chromium, also through nginx (Debian and root: installs both, Node.js and playwright-core); SCREENSHOTS=1 rewrites their pictures in docs/images
 	internal/testing/demo/browser/install.sh
-	$(GO) test -tags integration -count=1 -v -run '^TestBrowser$$' ./internal/testing/demo $(if $(SCREENSHOTS),-screenshots $(CURDIR)/docs/images)
+	$(GO) test -tags integration -count=1 -v -run '^TestBrowser' ./internal/testing/demo $(if $(SCREENSHOTS),-screenshots $(CURDIR)/docs/images)
 
 SOAK ?= 30m
 soak: integration-install ## kill nodes for SOAK (30m) while canaries flow

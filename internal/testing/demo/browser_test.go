@@ -3,6 +3,8 @@
 package demo
 
 import (
+	"bytes"
+	"context"
 	"flag"
 	"io"
 	"maps"
@@ -42,24 +44,79 @@ func TestBrowser(t *testing.T) {
 	t.Run("domain", func(t *testing.T) { readInBrowser(t, "domain", storyFile) })
 }
 
-func readInBrowser(t *testing.T, scene, file string) {
-	requests := make(chan func(http.Handler)) // waiting for it stops the bubble's clock, since it is made outside
+// bridge carries real HTTP requests into a bubble. Waiting for one stops the bubble's clock, since the
+// channel is made outside.
+type bridge struct {
+	requests chan func(http.Handler)
+	ended    chan struct{} // the script has
+}
+
+func newBridge() *bridge { return &bridge{make(chan func(http.Handler)), make(chan struct{})} }
+
+// listen returns a new address. Its requests reach the bubble with that host in their URL, which may be "".
+func (b *bridge) listen(t *testing.T, host string) (address string) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		answer, done := httptest.NewRecorder(), make(chan struct{})
-		r.Context().Done() // makes its channel outside the bubble
-		requests <- func(h http.Handler) { h.ServeHTTP(answer, r); close(done) }
-		<-done
+		body, _ := io.ReadAll(r.Body)
+		r = r.WithContext(context.Background()) // its channels must not mix with the bubble's
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		r.URL.Scheme = "http"
+		r.URL.Host = host
+
+		answer := httptest.NewRecorder()
+		done := make(chan struct{})
+		serve := func(h http.Handler) {
+			h.ServeHTTP(answer, r)
+			close(done)
+		}
+		select {
+		case b.requests <- serve:
+			<-done
+		case <-b.ended:
+		}
+
 		maps.Copy(w.Header(), answer.Header())
 		w.WriteHeader(answer.Code)
 		answer.Body.WriteTo(w)
 	}))
+	t.Cleanup(server.Close)
+	return server.Listener.Addr().String()
+}
+
+// startScript runs Node.js. wait fails the test unless that has succeeded.
+func (b *bridge) startScript(t *testing.T, args ...string) (wait func()) {
 	var output []byte
 	var failure error
 	go func() {
-		output, failure = exec.CommandContext(t.Context(), "node", "browser/pages.mjs", server.URL, scene, *screenshots).CombinedOutput()
-		server.Close()
-		close(requests)
+		output, failure = exec.CommandContext(t.Context(), "node", args...).CombinedOutput()
+		close(b.ended)
 	}()
+
+	return func() {
+		if t.Failed() {
+			return // the script may still wait for the bubble
+		}
+		<-b.ended
+		if t.Logf("\n%s", output); failure != nil {
+			t.Errorf("the script failed (make browser installs what it needs): %v", failure)
+		}
+	}
+}
+
+// serve answers requests within the bubble, one at a time, until the script ends.
+func (b *bridge) serve(h http.Handler) {
+	for {
+		select {
+		case serve := <-b.requests:
+			serve(h)
+		case <-b.ended:
+			return
+		}
+	}
+}
+
+func readInBrowser(t *testing.T, scene, file string) {
+	bridge := newBridge()
+	wait := bridge.startScript(t, "browser/pages.mjs", "http://"+bridge.listen(t, ""), scene, *screenshots)
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2026, 12, 15, 2, 48, 0, 0, time.UTC)))
 		w, err := NewWorld(Options{Dir: t.TempDir(), File: file, Transit: time.Second, Version: "demo", Buttons: buttons()})
@@ -69,18 +126,13 @@ func readInBrowser(t *testing.T, scene, file string) {
 		if err := w.StartCluster(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		h := scriptHandler(t, w)
-		for serve := range requests {
-			serve(h)
-		}
+		bridge.serve(scriptHandler(t, w))
 		if err := w.Close(); err != nil {
 			t.Error(err)
 		}
 		time.Sleep(2 * time.Minute) // the last timers run out
 	})
-	if t.Logf("\n%s", output); failure != nil {
-		t.Errorf("the script failed (make browser installs what it needs): %v", failure)
-	}
+	wait()
 }
 
 // scriptHandler serves the first coordinator's pages, and the script's commands under /test/.

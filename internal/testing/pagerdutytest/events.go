@@ -64,8 +64,9 @@ func (s *Server) validateEvent(body []byte, change bool) (Call, response) {
 	if change {
 		e.Action = "change"
 	}
-	var raw struct{ Payload json.RawMessage }
+	var raw struct{ Payload, Links json.RawMessage }
 	_ = json.Unmarshal(body, &raw) // it has just been parsed
+	c.Links = raw.Links
 	c.Action, c.Key, c.Payload, c.routingKey = e.Action, e.DedupKey, raw.Payload, sha256.Sum256([]byte(e.RoutingKey))
 	var errs []string
 	switch {

@@ -34,6 +34,7 @@ type Call struct {
 	Accepted bool            `json:"accepted"`         // it took effect, regardless of the status
 	Effect   string          `json:"effect,omitempty"` // opened, folded, acknowledged, resolved, dropped, noted, limited
 	Payload  json.RawMessage `json:"payload,omitempty"`
+	Links    json.RawMessage `json:"links,omitempty"`
 	Errors   []string        `json:"errors,omitempty"`
 
 	routingKey [32]byte // its SHA-256, for the rate limit

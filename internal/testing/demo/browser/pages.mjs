@@ -1,8 +1,7 @@
 // Reads the pages as a person would. TestBrowser runs it: node pages.mjs URL route|domain [DIRECTORY FOR PICTURES]
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { writeFileSync } from "node:fs";
 import { chromium } from "playwright-core";
+import { findFlaws, readText, writePicture } from "./common.mjs";
 
 const [baseURL, scene, pictures] = process.argv.slice(2);
 const browser = await chromium.launch({ executablePath: "/usr/bin/chromium", args: ["--disable-gpu"] });
@@ -34,22 +33,6 @@ async function advanceTo(wanted, limit = 1800) {
   assert.fail(`not ${wanted} after ${limit} s, only ${[...passed]}`);
 }
 
-// findFlaws runs in the page. It returns what sticks out, and the words that are broken across lines.
-function findFlaws() {
-  const flaws = [...document.querySelectorAll("html, .card, .hero")].filter(e => e.scrollWidth > e.clientWidth).map(e => `too wide: ${e.className}`);
-  const texts = document.createTreeWalker(document.querySelector("main"), NodeFilter.SHOW_TEXT);
-  for (let text; (text = texts.nextNode());) {
-    for (const word of text.parentElement.closest("code") ? [] : text.data.matchAll(/[\w-]+/g)) {
-      const range = new Range();
-      range.setStart(text, word.index);
-      range.setEnd(text, word.index + word[0].length);
-      if (new Set([...range.getClientRects()].map(r => r.top)).size > 1) flaws.push(`broken: ${word[0]}`);
-    }
-  }
-  return flaws;
-}
-
-const readText = page => page.evaluate(() => document.querySelector("main").innerText.replace(/\s+/g, " "));
 const count = (page, selector) => page.locator(selector).count();
 
 // read checks a page on both devices, and leaves them there.
@@ -72,8 +55,7 @@ const documented = ["status-path", "status-ok", "status-outage", "status-outage-
 async function photograph(page, name) {
   if (pictures && (documented.includes(name) || process.env.ALL_PICTURES)) {
     const clip = name === "status-path" ? { x: 0, y: 0, width: 1280, height: 930 } : undefined; // the README shows only the top
-    const input = await page.screenshot({ fullPage: true, clip });
-    writeFileSync(`${pictures}/${name}.png`, execFileSync("pngquant", ["--nofs", "-"], { input }));
+    await writePicture(page, `${pictures}/${name}.png`, clip);
   }
 }
 
