@@ -117,7 +117,7 @@ func (e evaluation) evaluateFor(provider string, isCharge bool) api.SLA {
 	minutes := sla.Minutes(t.Spans, judge)
 	e.clearOthersMinutes(provider, from, minutes)
 
-	out := e.buildAccount(rule, provider, t.Spans, sla.ComputeAccount(rule, from, minutes, e.maintenance(provider)))
+	out := e.buildAccount(rule, provider, t.Spans, sla.ComputeAccount(rule, from, minutes, e.maintenance(provider, to)))
 	out.From = from
 	out.To = to
 	if isCharge {
@@ -156,8 +156,8 @@ func (e evaluation) clearOthersMinutes(provider string, from time.Time, minutes 
 	}
 }
 
-func (e evaluation) maintenance(provider string) []sla.Span {
-	spans := e.Terms.maintenance(e.service, provider)
+func (e evaluation) maintenance(provider string, until time.Time) []sla.Span {
+	spans := e.Terms.maintenance(e.service, provider, until)
 	for _, r := range e.Remarks {
 		if r.Covers(e.service) {
 			spans = append(spans, sla.Span{From: r.From, To: r.Until})

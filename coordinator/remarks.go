@@ -36,7 +36,22 @@ type Window struct {
 	Services    []string // at least one
 	Provider    string   // that has announced it; "": it counts in the SLA of all
 	From, Until time.Time
+	Weekly      api.Weekly `json:",omitzero"` // in place of From and Until
 	Text        string
+}
+
+func (w Window) isWeekly() bool { return w.Weekly != api.Weekly{} }
+
+// expand returns the occurrences of a weekly window that overlap [from, to). It returns another as it is.
+func (w Window) expand(from, to time.Time) (windows []Window) {
+	if !w.isWeekly() {
+		return []Window{w}
+	}
+
+	for start, end := range w.Weekly.Occurrences(from, to) {
+		windows = append(windows, Window{Services: w.Services, Provider: w.Provider, From: start, Until: end, Text: w.Text})
+	}
+	return windows
 }
 
 // toRemark derives the same ID at all coordinators. Its underscore is not valid in the ID of a
@@ -260,7 +275,8 @@ func (rs *remarks) publishSaved() {
 }
 
 // listSilences returns all silences and maintenance windows. If a person ended one early, its
-// Until is that time.
+// Until is that time. Of a weekly window, it returns the coming week and the last day, whose announcement
+// may be open.
 func (c *Config) listSilences() (out []store.Remark) {
 	all := c.Store.ListRemarks()
 	ended := map[string]time.Time{}
@@ -278,8 +294,11 @@ func (c *Config) listSilences() (out []store.Remark) {
 		}
 	}
 
-	for _, w := range c.Maintenance {
-		out = append(out, store.Remark{Remark: w.toRemark()})
+	now := time.Now()
+	for _, planned := range c.Maintenance {
+		for _, w := range planned.expand(now.AddDate(0, 0, -1), now.AddDate(0, 0, 7)) {
+			out = append(out, store.Remark{Remark: w.toRemark()})
+		}
 	}
 	return out
 }

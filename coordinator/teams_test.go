@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -267,10 +268,10 @@ func TestAWindowCountsInTheSLAOfItsServices(t *testing.T) {
 	w := window(0, 60, "in", "out")
 	c.cfg.Maintenance = []Window{w}
 
-	if spans := c.books.termsLog().maintenance("out", "acme"); len(spans) != 1 || !spans[0].From.Equal(w.From) || !spans[0].To.Equal(w.Until) {
+	if spans := c.books.termsLog().maintenance("out", "acme", w.Until); len(spans) != 1 || !spans[0].From.Equal(w.From) || !spans[0].To.Equal(w.Until) {
 		t.Errorf("out: %v", spans)
 	}
-	if spans := c.books.termsLog().maintenance("other", "acme"); spans != nil {
+	if spans := c.books.termsLog().maintenance("other", "acme", w.Until); spans != nil {
 		t.Errorf("other: %v", spans)
 	}
 }
@@ -299,5 +300,48 @@ func TestTicketsReachOnlyTheTeamOfTheirService(t *testing.T) {
 			out.want(s, string(kind))
 			both.want(s, string(kind))
 		})
+	}
+}
+
+func TestAWeeklyWindowHoldsPagesBackEachWeek(t *testing.T) {
+	weekly, err := api.ParseWeekly("Sat 09:00 Asia/Tokyo", "09:10", time.UTC) // the bubble begins then
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	playTeams(t, []Window{{Services: []string{"in"}, Weekly: weekly}}, func(s *stage, in, _, _ *team) {
+		s.run(5, vote.Refused, works)
+		in.want(s, notify.Silence)
+		s.run(8, vote.Refused, works)
+		in.want(s, notify.Silence, "outage")
+
+		next := time.Date(2000, 1, 8, 0, 0, 0, 0, time.UTC)
+		if quiet := s.c.Status().Quiet; len(quiet) != 1 || !quiet[0].From.Equal(next) || !s.c.cfg.areSilenced(next, []string{"in"}) {
+			s.Errorf("want only next week's window: %+v", quiet)
+		}
+	})
+}
+
+func TestAWeeklyWindowCountsOnlyWhileItsTermsAreInForce(t *testing.T) {
+	weekly, err := api.ParseWeekly("Sat 22:00", "02:00", time.UTC)
+	if err != nil {
+		t.Fatal(err)
+	}
+	windows := []Window{{Services: []string{"in"}, Weekly: weekly}}
+	at := func(day, hour int) time.Time { return time.Date(2026, 8, day, hour, 0, 0, 0, time.UTC) }
+
+	// It is added in its second occurrence of the month, outlasts an edit in the third, and is removed in the fourth.
+	log := TermsLog{{From: at(1, 0)}, {From: at(8, 23), Windows: windows}, {From: at(16, 0), Windows: windows}, {From: at(23, 1)}}
+	var saved TermsLog
+	if text, err := json.Marshal(log); err != nil || json.Unmarshal(text, &saved) != nil {
+		t.Fatalf("%v: %s", err, text)
+	}
+
+	var got []string
+	for _, span := range saved.maintenance("in", "acme", at(31, 0)) {
+		got = append(got, span.From.Format("2 15h-")+span.To.Format("2 15h"))
+	}
+	if want := []string{"8 23h-9 02h", "15 22h-16 00h", "16 00h-16 02h", "22 22h-23 01h"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -19,6 +19,20 @@ type Terms struct {
 	Windows []Window
 }
 
+// listWindows returns the windows, with each occurrence of a weekly one up to until. Those begin with the
+// terms: adding a weekly window must not excuse the past.
+func (t Terms) listWindows(until time.Time) (all []Window) {
+	for _, planned := range t.Windows {
+		for _, w := range planned.expand(t.From, until) {
+			if planned.isWeekly() && w.From.Before(t.From) {
+				w.From = t.From
+			}
+			all = append(all, w)
+		}
+	}
+	return all
+}
+
 // TermsLog is all terms, oldest first. The first also holds before its time. It must not be empty.
 type TermsLog []Terms
 
@@ -112,10 +126,10 @@ func (l TermsLog) eras(service string) (eras []timeline.Era) {
 }
 
 // maintenance returns a service's windows, without those of other providers on its path. An edit that
-// removes a window ends it, but takes back nothing that has passed.
-func (l TermsLog) maintenance(service, provider string) (spans []sla.Span) {
+// removes a window ends it, but takes back nothing that has passed. Weekly windows are listed up to until.
+func (l TermsLog) maintenance(service, provider string, until time.Time) (spans []sla.Span) {
 	for i, t := range l {
-		for _, w := range t.Windows {
+		for _, w := range t.listWindows(until) {
 			span := sla.Span{From: w.From, To: w.Until}
 			if i+1 < len(l) && l[i+1].From.Before(span.To) {
 				span.To = l[i+1].From

@@ -132,3 +132,12 @@ func TestADrillFromInit(t *testing.T) {
 		t.Errorf("pages: %+v", pages)
 	}
 }
+
+func TestAWeeklyWindowFromTheFile(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.addToFile("zone: Asia/Tokyo\nproviders: {provider.test: {maintenance: [{from: Sat 22:00, until: '02:00'}]}}\n")
+	h.start()
+	h.await("status", "13:00:00Z until")
+	h.await("status", "17:00:00Z, by the configuration file")
+}

@@ -160,22 +160,34 @@ func (c checker) checkWindows(path string, windows []Window) {
 	for i := range windows {
 		at := index(path, i)
 		w := &windows[i]
-		w.Start = c.checkTime(at+".from", w.From)
-		w.End = c.checkTime(at+".until", w.Until)
-
-		if length := w.End.Sub(w.Start); !w.Start.IsZero() && (length <= 0 || length > maxWindow) {
-			c.errorf(at+".until", "want an end after the start, and at most 7 days between them")
+		hasFrom := c.require(at+".from", w.From != "")
+		if c.require(at+".until", w.Until != "") && hasFrom {
+			c.checkWindow(at, w)
 		}
 	}
 }
 
-// checkTime parses a required time. It returns zero after an error.
-func (c checker) checkTime(path, s string) time.Time {
-	t, ok := api.ParseDate(s, c.f.Location)
-	if c.require(path, s != "") && !ok {
-		c.errorf(path, `%s: want a time such as "2027-03-06 22:00" or 2027-03-06T22:00:00+01:00`, quote(s))
+func (c checker) checkWindow(at string, w *Window) {
+	var err error
+	if api.IsWeekly(w.From) {
+		if w.Weekly, err = api.ParseWeekly(w.From, w.Until, c.f.Location); err != nil {
+			c.errorf(at+".from", "%s", err)
+		}
+		return
 	}
-	return t
+
+	var ok bool
+	if w.Start, ok = api.ParseDate(w.From, c.f.Location); !ok {
+		c.errorf(at+".from", `%s: want a time such as "2027-03-06 22:00", 2027-03-06T22:00:00+01:00 or "Sat 22:00"`, quote(w.From))
+		return
+	}
+
+	_, w.End, err = api.ParseSpan("", w.Until, "", w.Start.In(c.f.Location))
+	if length := w.End.Sub(w.Start); err != nil {
+		c.errorf(at+".until", `%s: want a time such as "2027-03-07 02:00" or 02:00`, quote(w.Until))
+	} else if length <= 0 || length > maxWindow {
+		c.errorf(at+".until", "want an end after the start, and at most 7 days between them")
+	}
 }
 
 // checkProviders checks what the file says about providers, and gives their services their maintenance.

@@ -1,6 +1,10 @@
 package config
 
-import "time"
+import (
+	"time"
+
+	"mailquorum/internal/api"
+)
 
 // Alerts route incidents to destinations. An incident reaches each destination once, however many
 // of its services are routed there.
@@ -101,19 +105,23 @@ type Provider struct {
 // Window is planned maintenance. Nobody is paged meanwhile, and the SLA report lists these minutes
 // separately. The books keep a window that has passed, so you can remove it from the file.
 type Window struct {
-	// From is its start, as "2027-03-06 22:00" in the monitor's zone, or with an offset as in RFC 3339. Required.
+	// From is its start, as "2027-03-06 22:00" in the monitor's zone, or with an offset as in RFC 3339.
+	// A day in place of the date makes it weekly: "Sat 22:00", or with a zone of its own,
+	// "Sat 22:00 Europe/London". Required.
 	From string `yaml:"from"`
 
-	// Until is its end, at most 7 days later. Required.
+	// Until is its end, at most 7 days later: "2027-03-07 02:00", or "Sun 02:00" in a weekly one. A
+	// bare "02:00" means the first after the start. Required.
 	Until string `yaml:"until"`
 
 	// Text is the reason. Default: none.
 	Text string `yaml:"text,omitempty"`
 
 	// Parse sets these.
-	Start    time.Time `yaml:"-"`
-	End      time.Time `yaml:"-"`
-	Provider string    `yaml:"-"` // that has announced it; "" for the window of a domain or route
+	Start    time.Time  `yaml:"-"`
+	End      time.Time  `yaml:"-"`
+	Weekly   api.Weekly `yaml:"-"` // in place of Start and End
+	Provider string     `yaml:"-"` // that has announced it; "" for the window of a domain or route
 }
 
 // SLA holds a provider's terms. The presets follow published terms. Set the other fields

@@ -195,11 +195,12 @@ func plannedMaintenance(f *config.File) (windows []coordinator.Window) {
 	for _, s := range f.Services {
 		for _, w := range s.Maintenance {
 			i := slices.IndexFunc(windows, func(known coordinator.Window) bool {
-				return known.From.Equal(w.Start) && known.Until.Equal(w.End) && known.Text == w.Text && known.Provider == w.Provider
+				return known.From.Equal(w.Start) && known.Until.Equal(w.End) && known.Weekly == w.Weekly &&
+					known.Text == w.Text && known.Provider == w.Provider
 			})
 			if i < 0 {
 				i = len(windows)
-				windows = append(windows, coordinator.Window{Provider: w.Provider, From: w.Start, Until: w.End, Text: w.Text})
+				windows = append(windows, coordinator.Window{Provider: w.Provider, From: w.Start, Until: w.End, Weekly: w.Weekly, Text: w.Text})
 			}
 			if !slices.Contains(windows[i].Services, s.Name) {
 				windows[i].Services = append(windows[i].Services, s.Name)
