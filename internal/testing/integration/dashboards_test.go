@@ -54,7 +54,7 @@ var healthyScreen = screen{
 	"Stage times":                        "{resolve,connect,tls,auth,envelope,data}: 0 to 4",
 	undeliveredPanel:                     "",
 	"Authentication results per minute":  "{eu-west,us-east,ap-south} mail none spf=pass: some",
-	"Days until the certificate expires": "{eu-west,us-east,ap-south} mail: 3649",
+	"Days until the certificate expires": "mail: 3649",
 	"Nodes":                              "{eu-west,us-east,ap-south}: answers",
 	"Notifications waiting":              "waiting: 0",
 	"Nodes by version":                   ".+: 3",
