@@ -48,8 +48,8 @@ func (rs *remarks) checkUpdate(r api.Remark, in api.Incident) error {
 		return fmt.Errorf("%w: the public view shows only incidents of delivery", api.ErrInvalid)
 	}
 	for _, service := range r.ListServices() {
-		if !slices.Contains(in.Services, service) {
-			return fmt.Errorf("%w: this incident has not hit %q", api.ErrInvalid, service)
+		if _, known := rs.Node.Roster.Service(service); !known {
+			return fmt.Errorf("%w: the roster has no service %q", api.ErrInvalid, service)
 		}
 	}
 

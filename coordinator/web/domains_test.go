@@ -148,3 +148,29 @@ func TestDraftTellsTheFacts(t *testing.T) {
 		}
 	}
 }
+
+// pastOutage says that a day of d0.test-inbound belongs to the first incident.
+type pastOutage struct{ fixed }
+
+func (f pastOutage) Days([]string) map[string][]api.Day {
+	return map[string][]api.Day{"d0.test-inbound": {{State: api.Down, Incident: f.status.Incidents[0].ID}}}
+}
+
+func TestDomainThatWasNotTriedHearsOfTheOutage(t *testing.T) {
+	f, opt := twoCustomers()
+	in := &f.status.Incidents[0]
+	in.Services = in.Services[1:]
+	in.Scope = in.Scope[:1]
+	delete(in.MailByService, "d0.test-inbound")
+	f.updates = []api.Remark{{ID: "a", Incident: in.ID, At: f.status.Now, Text: "We know."}}
+	s := &f.status.Services[2]
+	s.State = api.Down
+	wantTexts(t, readAll(t, PublicHandler(f, opt), "/domains/d0.test/"), []string{"<h1>inbound of d0.test is down", "We know.", "none counted"}, "d1.test")
+
+	s.State = api.Up
+	s.Incident = ""
+	in.State = api.IncidentClosed
+	in.Closed = f.status.Now
+	wantTexts(t, readAll(t, PublicHandler(f, opt), "/domains/d0.test/"), nil, "We know.", "was down")
+	wantTexts(t, readAll(t, PublicHandler(pastOutage{f}, opt), "/domains/d0.test/"), []string{"inbound of d0.test was down for 1 min", "We know."}, "d1.test")
+}

@@ -95,30 +95,28 @@ func newPublicView(source Source, opt Options, domain string) (publicView, error
 	}
 
 	a := audience{status: st, about: opt.Services, domain: domain, updates: source.Updates()}
+	detailed := st.Detailed()
+	if v.IsBrief = len(detailed) < len(st.Services); !v.IsBrief {
+		a.days = source.Days(detailed)
+	}
+
 	incidents := a.selectIncidents(source.Incidents())
 	for _, in := range incidents {
 		v.Incidents = append(v.Incidents, a.describeIncident(in))
 	}
 	v.Maintenance = a.listMaintenance()
-	v.addServices(a, incidents, source)
+	v.addServices(a, incidents)
 	return v, nil
 }
 
 // addServices adds the services, and the headline that follows from them.
-func (v *publicView) addServices(a audience, incidents []api.Incident, source Source) {
-	var days map[string][]api.Day
-	detailed := a.status.Detailed()
-	v.IsBrief = len(detailed) < len(a.status.Services)
-	if !v.IsBrief {
-		days = source.Days(detailed)
-	}
-
+func (v *publicView) addServices(a audience, incidents []api.Incident) {
 	var states []api.Service
 	names := map[api.State][]string{}
 	for _, s := range a.status.Services {
 		p := publicService{
 			ID: s.Name, Name: a.titleOf(s.Name), State: publicState(s, incidents), Latency: s.Latency, Usual: s.Usual,
-			Days: drawDays(days[s.Name], false), Chart: drawLatency(s.Name, []api.Region{{Name: "median", Flow: s.Flow}}, incidents, v.Now),
+			Days: drawDays(a.days[s.Name], false), Chart: drawLatency(s.Name, []api.Region{{Name: "median", Flow: s.Flow}}, incidents, v.Now),
 		}
 		if p.State == s.State {
 			p.Since = s.Since
@@ -168,6 +166,7 @@ type audience struct {
 	about   map[string]ServiceInfo
 	domain  string // "": all
 	updates []api.Remark
+	days    map[string][]api.Day // by service; may be nil
 }
 
 func (a audience) titleOf(service string) string { return cmp.Or(a.about[service].Title, service) }
@@ -187,7 +186,10 @@ func (a audience) has(service string) bool {
 // public once it has lasted long enough for an alert, or a person has written an update.
 func (a audience) selectIncidents(all []api.Incident) (public []api.Incident) {
 	for _, in := range all {
-		if !in.IsDelivery() || !slices.ContainsFunc(in.Services, a.has) || len(public) == maxPublicIncidents {
+		if !in.IsDelivery() || len(public) == maxPublicIncidents {
+			continue
+		}
+		if in = a.withInferred(in); !slices.ContainsFunc(in.Services, a.has) {
 			continue
 		}
 
@@ -198,6 +200,32 @@ func (a audience) selectIncidents(all []api.Incident) (public []api.Incident) {
 		}
 	}
 	return public
+}
+
+// withInferred adds the services that an outage is taken to hit, although it was not their turn to be tried.
+// They get the downtime of the first that was. After the close, only their days tell of it.
+func (a audience) withInferred(in api.Incident) api.Incident {
+	if a.domain == "" || len(in.Downtime) == 0 {
+		return in
+	}
+
+	model := in.DowntimeOf(in.Downtime[0].Service)
+	for _, s := range a.status.Services {
+		isOfDay := slices.ContainsFunc(a.days[s.Name], func(d api.Day) bool { return d.Incident == in.ID })
+		if s.Incident != in.ID && !isOfDay || slices.Contains(in.Services, s.Name) {
+			continue
+		}
+
+		in.Services = append(slices.Clip(in.Services), s.Name)
+		if s.Incident == in.ID {
+			in.Scope = append(slices.Clip(in.Scope), api.Scope{Service: s.Name, Level: api.LevelOutage})
+		}
+		for _, d := range model {
+			d.Service = s.Name
+			in.Downtime = append(slices.Clip(in.Downtime), d)
+		}
+	}
+	return in
 }
 
 // reduce returns an incident as if it had hit only the audience's services.

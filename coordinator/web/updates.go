@@ -121,7 +121,7 @@ type readership struct {
 // listReaderships returns the domains that an incident has hit.
 func listReaderships(st api.Status, in api.Incident) (list []readership) {
 	for _, s := range st.Services {
-		if !slices.Contains(in.Services, s.Name) {
+		if s.Incident != in.ID && !slices.Contains(in.Services, s.Name) {
 			continue
 		}
 
