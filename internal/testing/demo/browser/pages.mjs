@@ -1,6 +1,7 @@
 // Reads the pages as a person would. TestBrowser runs it: node pages.mjs URL route|domain [DIRECTORY FOR PICTURES]
 import assert from "node:assert/strict";
 import { chromium } from "playwright-core";
+import { Statuspage } from "statuspage.io";
 import { findFlaws, readText, writePicture } from "./common.mjs";
 
 const [baseURL, scene, pictures] = process.argv.slice(2);
@@ -50,7 +51,7 @@ async function read(name, path, ...patterns) {
   }
 }
 
-const documented = ["status-path", "status-ok", "status-outage", "status-outage-phone", "incident", "public-ok-phone", "public-outage"];
+const documented = ["status-path", "status-ok", "status-outage", "status-outage-phone", "incident", "public-ok-phone", "public-outage", "public-domain-phone"];
 
 async function photograph(page, name) {
   if (pictures && (documented.includes(name) || process.env.ALL_PICTURES)) {
@@ -64,13 +65,25 @@ async function pressButton(name) {
   await Promise.all([desktop.waitForEvent("load"), desktop.getByRole("button", { name }).click()]);
 }
 
+// askStatuspage makes each call of somebody else's client, during an outage with an update.
+async function askStatuspage(view, update) {
+  const client = new Statuspage("unused");
+  client.setApiUrl(baseURL + view);
+  const { api } = client;
+  assert.equal((await api.getSummary()).incidents.length, 1);
+  assert.equal((await api.getStatus()).status.indicator, "major");
+  assert.deepEqual((await api.getComponents()).components.map(c => c.status).sort(), ["major_outage", "major_outage", "operational"]);
+  for (const { incidents } of [await api.incidents.getAll(), await api.incidents.getUnresolved()]) assert.equal(incidents[0].incident_updates[0].body, update);
+  for (const call of ["getAll", "getActive", "getUpcoming"]) assert.deepEqual((await api.scheduledMaintenances[call]()).scheduled_maintenances, []);
+}
+
 const desktop = await openDevice();
 const phone = await openDevice({ viewport: { width: 360, height: 740 }, colorScheme: "dark", timezoneId: "Asia/Tokyo" });
 const incident = "/incidents/delivery/acme/1";
 
 if (scene === "domain") {
   await command("wait/5m");
-  await read("status-path-ok", "/", /^Mail flows/, /inbound works, usually 3 s outside · 1 s .* gateway · 1 s Acme mailboxes · 1 s/);
+  await read("status-path-ok", "/", /^Mail flows/, /inbound works, usually 3(\.\d)? s outside · 1 s .* gateway · 1 s Acme mailboxes · 1 s/);
   await pressButton("Hold the mail");
   await advanceTo("down");
   await command("wait/2m");
@@ -79,6 +92,16 @@ if (scene === "domain") {
   await read("incident-path", incident, ...marked);
   await desktop.goto("/public/");
   assert.doesNotMatch(await readText(desktop), /acme|outside-|tenant|gateway/i);
+
+  const text = "Mail from and to outside is delayed. We have called the provider, and will write again at 04:00.";
+  const remark = { kind: "update", incident: "delivery/acme/1", author: "ann", text };
+  assert((await fetch(`${baseURL}/api/v1/remarks`, { method: "POST", headers: { Authorization: "Bearer demo-demo-demo-demo" }, body: JSON.stringify(remark) })).ok);
+  await command("wait/10s");
+  await read("public-domain", "/public/domains/example.test/", /From our team.*We have called the provider/);
+  await desktop.getByRole("link", { name: "This month" }).click();
+  await desktop.getByRole("heading", { name: "Service levels of December 2026" }).waitFor();
+  await photograph(desktop, "public-sla");
+  for (const view of ["/public", "/public/domains/example.test"]) await askStatuspage(view, text);
   assert.deepEqual(errors, []);
   await browser.close();
   process.exit();
