@@ -238,7 +238,9 @@ func (b *bookkeeper) listOwnRecords(now time.Time) (map[string]history.Record, e
 		}
 	}
 	for _, r := range b.Store.ListRemarks() {
-		add(newRecord(remarkPrefix+r.ID, r))
+		if r.Kind != api.Drill {
+			add(newRecord(remarkPrefix+r.ID, r))
+		}
 	}
 
 	b.mu.Lock()

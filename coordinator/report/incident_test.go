@@ -73,6 +73,21 @@ func TestIncident(t *testing.T) {
 }
 
 // An incident report without data makes no claims about mail.
+func TestIncidentShowsTheMonitorsZone(t *testing.T) {
+	r := story()
+	r.Zone = "Asia/Kolkata"
+	var b strings.Builder
+	if err := NewIncidentReport(r).Markdown(&b); err != nil {
+		t.Fatal(err)
+	}
+
+	onset := r.Incident.Onset.UTC()
+	local := onset.Add(330*time.Minute).Format(time.DateTime) + " IST"
+	if text := b.String(); !strings.Contains(text, "Times are Asia/Kolkata.") || !strings.Contains(text, local) || strings.Contains(text, onset.Format(time.DateTime)) {
+		t.Errorf("want the onset as %s:\n%s", local, text)
+	}
+}
+
 func TestIncidentOfWhichNothingIsKnown(t *testing.T) {
 	var b bytes.Buffer
 	r := api.Report{Incident: api.Incident{ID: "delivery/acme/1", Subject: "delivery/acme", Downtime: []api.Downtime{{Service: "mail"}}, Services: []string{"mail"}, Onset: at(11, 0, 0)}}

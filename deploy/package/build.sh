@@ -64,7 +64,7 @@ blob_path() { sed -E 's|.*"sha256:([0-9a-f]+)".*|blobs/sha256/\1|' <<<"$1"; }
 mkdir -p "$DIST"
 $GO run ./internal/cli/manual "$share"
 install -Dm644 -t "$doc" deploy/RUNBOOK.md docs/configuration.md docs/metrics.md
-install -Dm644 -t "$share/mailquorum" dashboards/*.json dashboards/{alerts,scrape}.yml
+install -Dm644 -t "$share/mailquorum" dashboards/*.json dashboards/{alerts,scrape}.yml deploy/nginx.conf
 install -Dm644 -t "$share/mailquorum/ansible" deploy/ansible/mailquorum.yml
 install -Dm644 -t "$work/units" deploy/systemd/*.service
 install -m644 -t "$work" deploy/package/{nfpm.yaml,postinstall.sh,preremove.sh}

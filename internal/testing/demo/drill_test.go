@@ -53,11 +53,18 @@ func TestADrillPagesTheDomainsTeamFromEachCoordinator(t *testing.T) {
 			b.Errorf("without us-east: %q", got)
 		}
 		b.Hosts["us-east"].SetDown(false)
-		time.Sleep(3 * time.Minute)
+		time.Sleep(16 * time.Minute) // a round of the books
 		if pages := b.OtherTeam.Incidents(); len(pages) != 5 || slices.ContainsFunc(pages, pagerdutytest.Incident.Open) {
 			b.Errorf("a drill that is over must not page: %+v", pages)
 		}
 
+		records, err := b.Hosts["eu-west"].Parts().History.ListRanks()
+		b.must(err)
+		for key := range records {
+			if !strings.HasPrefix(key, "terms/") {
+				b.Errorf("the books have %s", key)
+			}
+		}
 		for _, path := range []string{"/public/", "/public/feed.atom", "/api/v2/summary.json", "/api/v1/incidents", "/api/v1/sla/" + time.Now().Format("2006-01")} {
 			w := httptest.NewRecorder()
 			b.Hosts["ap-south"].Parts().Handler.ServeHTTP(w, httptest.NewRequest("GET", path, nil))
