@@ -18,6 +18,9 @@ import (
 // Limits of the canaries that an incident report lists one by one.
 const maxCanaries, maxMissing = 1000, 100
 
+// maxFindings limits the rows of "What went wrong": each service has several for each region.
+const maxFindings = 100
+
 // Findings collects the evidence behind an incident's tally: what went wrong, where, and to which mail.
 type Findings struct {
 	r      api.Report

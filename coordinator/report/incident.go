@@ -139,6 +139,11 @@ func failureSection(r api.Report) Section {
 		}
 		s.addRow(f.Region, what, f.Canaries, formatLocalTime(r, f.First), formatLocalTime(r, f.Last), said)
 	}
+	if more := len(s.Table.Rows) - maxFindings; more > 0 {
+		s.Table.Rows = s.Table.Rows[:maxFindings]
+		s.List = []string{fmt.Sprintf("This table has the first %d of %d rows. The CSV lists each test mail.", maxFindings, maxFindings+more)}
+	}
+
 	if r.Incident.OnlyUnreadable {
 		s.Text = []string{"The mailbox could not be read, so deliveries could not be checked. Sending worked throughout."}
 	} else if r.Incident.Mail.Sent == 0 {

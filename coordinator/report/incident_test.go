@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"flag"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,6 +45,14 @@ func story() api.Report {
 		Median: 90 * time.Minute, Slowest: &api.Canary{Region: "r2", Sent: at(11, 2, 0), Latency: all.Longest, QueueID: "1A7"},
 		Missing:  []api.Canary{{ID: id, Region: "r2", Route: "in", Sent: at(12, 0, 0), Fate: api.FateLost, QueueID: "4F2"}},
 		NotKnown: []string{"From r5 no test mail of that time is known: it sent none, or its journal was not copied."}}
+}
+
+func TestManyFindingsAreCut(t *testing.T) {
+	r := story()
+	r.Findings = slices.Repeat(r.Findings, 450)
+	if s := failureSection(r); len(s.Table.Rows) != 100 || !strings.Contains(strings.Join(s.List, ""), "100 of 900 rows") {
+		t.Errorf("%d rows, and the note %q", len(s.Table.Rows), s.List)
+	}
 }
 
 func TestIncident(t *testing.T) {
