@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mailquorum/coordinator/history"
@@ -33,6 +34,8 @@ type replicator struct {
 	pollNow  map[string]chan struct{} // by agent, capacity 1; the keys never change
 	caughtUp chan struct{}            // capacity 1: a poll that catchUp asked for is done
 	counting sync.Mutex               // keeps an older tally from replacing a newer one
+
+	rowsCounted atomic.Int64 // by all recounts
 
 	mu           sync.Mutex
 	synced       map[string]time.Time // by region: when the history last had its whole journal

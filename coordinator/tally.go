@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"mailquorum/coordinator/report"
+	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 )
 
 // runRecounts keeps the incidents' tallies current until ctx ends. It counts four times per probe
-// interval, and when catchUp asks. Long counts take a twentieth of the time at most: an incident may last for weeks.
+// interval, and when catchUp asks. It rests in proportion to a long count: an incident may last for weeks.
 func (r *replicator) runRecounts(ctx context.Context) {
 	for {
 		select {
@@ -22,15 +23,26 @@ func (r *replicator) runRecounts(ctx context.Context) {
 		case <-time.After(r.Node.Timing.Interval / 4):
 		}
 
-		now := time.Now()
-		r.recountIncidents(now)
-		if took := time.Since(now); took > longCount {
-			sleep(ctx, 20*took)
+		before := r.rowsCounted.Load()
+		r.recountIncidents(time.Now())
+		if rows := r.rowsCounted.Load() - before; rows > longCount {
+			sleep(ctx, time.Duration(rows)*restPerRow)
 		}
 	}
 }
 
-const longCount = 250 * time.Millisecond
+const (
+	longCount  = 50_000                 // rows of the history
+	restPerRow = 200 * time.Microsecond // some fifty times as long as it takes to read one
+)
+
+// readOutcomes is history.History.ReadOutcomes, and adds to rowsCounted.
+func (r *replicator) readOutcomes(service string, from, to time.Time, f func(timeline.Canary)) error {
+	return r.History.ReadOutcomes(service, from, to, func(c timeline.Canary) {
+		r.rowsCounted.Add(1)
+		f(c)
+	})
+}
 
 // noteChange has the incidents counted again that ended after a time.
 func (r *replicator) noteChange(since time.Time) {
@@ -90,7 +102,7 @@ func (r *replicator) recountIncident(id string, now time.Time) (api.Incident, er
 		uncounted = r.findUncounted(in, now)
 	}
 	ro := r.terms().rosterOf(in)
-	tally, err := report.Counter{Roster: ro, Read: r.History.ReadOutcomes}.CountMail(in, now, uncounted)
+	tally, err := report.Counter{Roster: ro, Read: r.readOutcomes}.CountMail(in, now, uncounted)
 
 	switch {
 	case err != nil && !in.Final:
