@@ -14,6 +14,7 @@ type Purpose uint8
 // The purposes, from the least urgent to the most.
 const (
 	Scheduled  Purpose = iota
+	Following          // it takes turns, and is in trouble
 	Asked              // some region has a suspicion
 	Starting           // the route has no recent outcomes
 	Recovering         // its mail arrives again
@@ -23,6 +24,7 @@ const (
 
 // spared is the share of a reserve, and of a provider's surge, that a purpose leaves for more urgent ones.
 var spared = [...]struct{ reserve, surge float64 }{
+	Following:  {1.0 / 2, 5.0 / 8},
 	Asked:      {3.0 / 4, 1.0 / 4},
 	Starting:   {1.0 / 2, 1.0 / 2},
 	Recovering: {1.0 / 4, 1.0 / 2},
@@ -128,10 +130,24 @@ func newBucket(now time.Time, size float64, every time.Duration) *bucket {
 	return &bucket{size: size, tokens: size, every: every, refilled: now}
 }
 
-// take spends a token if that leaves the spared share of the bucket.
-func (b *bucket) take(now time.Time, spared float64) bool {
+func (b *bucket) refill(now time.Time) {
 	b.tokens = min(b.size, b.tokens+float64(now.Sub(b.refilled))/float64(b.every))
 	b.refilled = now
+}
+
+// give adds a token if there is room for it, and reports whether it did.
+func (b *bucket) give(now time.Time) bool {
+	b.refill(now)
+	if b.tokens+1 > b.size {
+		return false
+	}
+	b.tokens++
+	return true
+}
+
+// take spends a token if that leaves the spared share of the bucket.
+func (b *bucket) take(now time.Time, spared float64) bool {
+	b.refill(now)
 	if b.tokens-1 < spared*b.size {
 		return false
 	}

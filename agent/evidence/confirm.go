@@ -119,7 +119,7 @@ func (g *Region) sendFollowUp(now time.Time, l *lane, isSuspicious bool, p *Plan
 		return
 	}
 
-	at, purpose, isWanted := g.nextFollowUp(l, isSuspicious)
+	at, purpose, isWanted := g.nextFollowUp(now, l, isSuspicious)
 	switch {
 	case !isWanted:
 	case at.After(now):
@@ -131,9 +131,26 @@ func (g *Region) sendFollowUp(now time.Time, l *lane, isSuspicious bool, p *Plan
 	}
 }
 
-// nextFollowUp returns the next canary that confirms a failure, its length, or its end. Routes that are not
+// nextFollowUp returns the next canary that a route's own trouble calls for.
+func (g *Region) nextFollowUp(now time.Time, l *lane, isSuspicious bool) (at time.Time, purpose Purpose, isWanted bool) {
+	at, purpose, isWanted = g.nextConfirmation(l, isSuspicious)
+	if !l.takesTurns || !l.IsAlarmed() || isWanted && !at.After(now) {
+		return at, purpose, isWanted
+	}
+
+	// Its next turn would be too late to tell how long the trouble has lasted.
+	if l.wasSample && l.lastSent.Before(l.rota.resumed) {
+		return now, Recovering, true
+	}
+	if next := l.lastSent.Add(g.timing.Interval); !isWanted || next.Before(at) {
+		return next, Following, true
+	}
+	return at, purpose, true
+}
+
+// nextConfirmation returns the next canary that confirms a failure, its length, or its end. Routes that are not
 // thrifty get the first from the requests, and the last from their faster pace.
-func (g *Region) nextFollowUp(l *lane, isSuspicious bool) (at time.Time, purpose Purpose, isWanted bool) {
+func (g *Region) nextConfirmation(l *lane, isSuspicious bool) (at time.Time, purpose Purpose, isWanted bool) {
 	switch {
 	case l.isThrifty() && l.isRecovering():
 		return l.lastSent.Add(g.timing.Interval / roster.OpenSpeedup), Recovering, true

@@ -52,6 +52,7 @@ func NewRegion(now time.Time, ro *roster.Roster, name string, routes []RouteName
 	}
 	g.poolRoutes()
 	g.groupServices()
+	g.formRotas()
 	assignReserves(g.lanes)
 	g.planSchedules(now)
 	return g
@@ -162,6 +163,9 @@ func (g *Region) Replay(route int, o Observation) {
 	if o.Sent.After(l.lastSent) && o.Sent.Before(g.started) {
 		l.lastSent = o.Sent
 	}
+	if l.takesTurns {
+		l.replayTurn(o)
+	}
 	if o.Outcome.Open() || !o.Sent.After(l.epoch) {
 		return
 	}
@@ -171,6 +175,9 @@ func (g *Region) Replay(route int, o Observation) {
 	}
 	o.Confirm = true // so that the route does not learn from it a second time
 	l.Route.RecordOutcome(l.replayed, o)
+	if l.takesTurns { // it may have recovered with its rota
+		l.clearTrouble()
+	}
 }
 
 // RecordLogin takes the result of a submission. One that ended before the login changes nothing.
@@ -196,6 +203,9 @@ func (g *Region) RecordOutcome(now time.Time, route int, o Observation) {
 	l.Route.RecordOutcome(now, o)
 	if !o.Outcome.Open() {
 		l.unanswered = 0
+	}
+	if l.takesTurns {
+		l.recordTurn(now, o)
 	}
 	l.wakeNow()
 }

@@ -8,7 +8,7 @@
 // vote (vote.go). [Local] withholds it while the fault may be our own (local.go).
 //
 // A [Region] joins all that (region.go). It also decides when to send (schedule.go), how to confirm a
-// failure and its end (confirm.go), and what it can afford (budget.go).
+// failure and its end (confirm.go), and what it can afford (budget.go). Many domains take turns (turns.go).
 //
 // Nothing here is safe for concurrent use. docs/design/verdict.md has the reasons.
 package evidence
@@ -45,6 +45,7 @@ type canary struct {
 	known   time.Duration // when the outcome became known
 	pace    float64       // log of latency over the usual median, at least 0
 	slow    bool          // arrived much later than usual
+	clears  bool          // the canaries before it no longer count: see clearTrouble
 	excused bool          // sent during a local fault: evidence only if it arrives
 }
 
@@ -83,6 +84,7 @@ type Route struct {
 	scanFailed   time.Duration // when the newest one failed
 	scanCredited time.Duration // last scan that counted against scanLimited
 	unreadBefore time.Duration // see SetUnreadBefore
+	forgotten    time.Duration // see forgetFailures
 
 	excuseFrom, excuseTo time.Duration // see ExcuseFailures
 }
@@ -92,7 +94,7 @@ type Route struct {
 func NewRoute(name string, t roster.Timing, voters int, now time.Time) *Route {
 	t = t.WithDefaults()
 	r := &Route{name: name, timing: t, warmup: 2 * t.Interval, threshold: threshold, epoch: now, baseline: newBaseline(t),
-		started: never, arrived: never, stuck: never, scanFailed: never, lastAlarm: never, scanFailing: never, unreadBefore: never, excuseTo: never}
+		started: never, arrived: never, stuck: never, scanFailed: never, lastAlarm: never, scanFailing: never, unreadBefore: never, excuseTo: never, forgotten: never}
 	if voters == 3 {
 		r.threshold = strictThreshold
 	}
@@ -130,12 +132,18 @@ func (r *Route) beginUpdate(now time.Time) time.Duration {
 // RecordAccepted records that the provider took a canary, or may have. The canary
 // is in flight until RecordOutcome. Repeating the call changes nothing.
 func (r *Route) RecordAccepted(now time.Time, id probes.ID, sent time.Time) {
-	r.findOrInsert(r.beginUpdate(now), id, sent)
+	if !r.isForgotten(Observation{ID: id, Sent: sent, Outcome: probes.InFlight}) {
+		r.findOrInsert(r.beginUpdate(now), id, sent)
+	}
 }
 
 // RecordOutcome records a canary's outcome, or a correction of it. The canary
 // need not have been accepted.
 func (r *Route) RecordOutcome(now time.Time, o Observation) {
+	if r.isForgotten(o) {
+		return
+	}
+
 	n := r.beginUpdate(now)
 	c := r.findOrInsert(n, o.ID, o.Sent)
 	if o.Outcome.Open() {

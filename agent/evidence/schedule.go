@@ -48,6 +48,7 @@ type lane struct {
 
 	budget
 	suspicion
+	turn
 }
 
 // planned is a canary beyond the schedule.
@@ -140,8 +141,9 @@ func (g *Region) Step(now time.Time) (p Plan) {
 }
 
 func (g *Region) stepLane(now time.Time, l *lane, p *Plan) {
+	isCovered := l.followSamples(now)
 	own := l.Vote(now)
-	isSuspicious := l.IsSuspicious(now)
+	isSuspicious := l.IsSuspicious(now) && !isCovered
 	g.updateVote(now, l, own, p)
 	l.isInIncident = l.IsAlarmed() && (g.incidents[l.service.Provider] || l.isRegainingSight(own))
 
@@ -158,7 +160,7 @@ func (g *Region) stepLane(now time.Time, l *lane, p *Plan) {
 	if l.isNew {
 		g.planStart(now, l)
 	}
-	g.sendScheduled(now, l, p)
+	g.sendScheduled(now, l, isCovered, p)
 	l.wake = l.slot
 	l.sendQueued(now, p)
 	g.sendFollowUp(now, l, isSuspicious, p)
@@ -202,14 +204,14 @@ func (g *Region) planStart(now time.Time, l *lane) {
 }
 
 // sendScheduled sends the canary of a slot, and finds the next slot.
-func (g *Region) sendScheduled(now time.Time, l *lane, p *Plan) {
+func (g *Region) sendScheduled(now time.Time, l *lane, isCovered bool, p *Plan) {
 	period := l.timing.Interval
 	if l.isInIncident && !l.isLoginRefused && !l.isThrifty() {
 		period /= roster.OpenSpeedup
 	}
 
 	isDue := !l.slot.IsZero() && !l.slot.After(now)
-	if isDue {
+	if isDue && !(isCovered && l.yieldTurn(now)) {
 		l.send(now, Scheduled, p)
 	}
 	if isDue || period != l.period {

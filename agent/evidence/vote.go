@@ -27,9 +27,9 @@ func (r *Route) Vote(now time.Time) vote.Vote {
 		v.Routes = []string{r.name}
 	case r.IsStarting(now):
 		v = vote.Vote{Reason: vote.Starting, Weight: v.Weight, Since: cmp.Or(r.wallTime(now, r.started), now).Add(r.warmup)}
-	case r.takesTurns && r.arrivals == 0 && !found && n-r.started < r.timing.Interval+r.timing.Deadline:
+	case r.takesTurns && r.arrivals == 0 && !found && n-max(r.started, r.forgotten) < r.timing.Interval+r.timing.Deadline:
 		v = vote.Vote{Reason: vote.Starting, Since: r.wallTime(now, r.started).Add(r.timing.Interval)}
-	case r.unscanned || n-r.arrived > 2*r.timing.Interval+r.timing.Deadline:
+	case r.unscanned || n-max(r.arrived, r.forgotten) > 2*r.timing.Interval+r.timing.Deadline:
 		v = vote.Vote{Reason: vote.NoData, Weight: v.Weight}
 	case found && v.Weight >= r.threshold/2: // suspect
 	case r.alarmed[failing] || r.alarmed[loginRefused], // recovering
