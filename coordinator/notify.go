@@ -107,7 +107,7 @@ func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 		Action: noticeAction(n), Alert: n.Alert, Revision: n.Revision, Incident: api.IncidentID(n.Subject, n.Epoch), At: n.At,
 		Summary: n.Text, Class: string(n.Class), Source: n.Subject.Provider(), Votes: n.Votes,
 	}
-	e.Services = routedServices(n)
+	e.Services = withInferred(routedServices(n), n)
 	e.Degraded = degradedServices(n)
 	e.Severity = severityOf(n.Class)
 	if all := nf.Node.Roster.ServicesOf(e.Source); len(all) == 1 {
@@ -152,6 +152,20 @@ func routedServices(n incident.Notice) (services []string) {
 		return n.OnFirstPage
 	}
 	return n.Services
+}
+
+// withInferred adds the services that were not tried, and for which these stand. Their teams are paged
+// too, and a silence of the domains that were tried does not hide them.
+func withInferred(services []string, n incident.Notice) []string {
+	all := slices.Clone(services)
+	for _, tried := range services {
+		for _, service := range n.Inferred[tried] {
+			if !slices.Contains(all, service) {
+				all = append(all, service)
+			}
+		}
+	}
+	return all
 }
 
 // degradedServices returns the services that are only degraded during another's outage. A further

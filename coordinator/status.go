@@ -61,7 +61,7 @@ func describeUnwatched(services []roster.Service) (sentences []string) {
 			sentences = append(sentences, "Mail between "+s.Path.Domain+" and the outside is not watched: a fault of its MX records, DNS or gateway goes unnoticed.")
 		}
 	}
-	return sentences
+	return api.Shorten(sentences, "The same holds for %d more domains.")
 }
 
 func nodeStatus(p node.Peer, ro *roster.Roster) api.Node {
@@ -103,8 +103,9 @@ func (d *decider) serviceStatus(s roster.Service, incidents []api.Incident) api.
 	for _, b := range shown.Ballots {
 		out.Regions = append(out.Regions, api.Region{Name: b.Region.Name, Fresh: b.Fresh, Age: b.Age.Seconds(), Vote: b.Vote, Reply: findScanError(b)})
 	}
+	isHit := s.TakesTurns() && out.State == api.Down // also by inference
 	for _, in := range incidents {
-		if in.Subject == m.Subject() && in.Closed.IsZero() && slices.Contains(in.Services, s.Name) {
+		if in.Subject == m.Subject() && in.Closed.IsZero() && (isHit || slices.Contains(in.Services, s.Name)) {
 			out.Incident, out.Waits = in.ID, m.WaitingReason(delivery.At)
 			if out.State != api.Recovering {
 				_, out.Symptom = m.ServiceState(s.Name)

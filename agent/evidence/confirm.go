@@ -69,7 +69,9 @@ func (g *Region) RecordRequest(now time.Time, from string, service int) bool {
 
 	if s := g.services[service]; s != nil {
 		for _, l := range s.confirming {
-			g.ask(now, l)
+			if l.takesRequest(s) {
+				g.ask(now, l)
+			}
 		}
 	}
 	return true

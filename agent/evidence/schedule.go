@@ -141,9 +141,9 @@ func (g *Region) Step(now time.Time) (p Plan) {
 }
 
 func (g *Region) stepLane(now time.Time, l *lane, p *Plan) {
-	isCovered := l.followSamples(now)
+	l.followSamples(now)
 	own := l.Vote(now)
-	isSuspicious := l.IsSuspicious(now) && !isCovered
+	isSuspicious := l.IsSuspicious(now) && !l.isCovered()
 	g.updateVote(now, l, own, p)
 	l.isInIncident = l.IsAlarmed() && (g.incidents[l.service.Provider] || l.isRegainingSight(own))
 
@@ -160,7 +160,7 @@ func (g *Region) stepLane(now time.Time, l *lane, p *Plan) {
 	if l.isNew {
 		g.planStart(now, l)
 	}
-	g.sendScheduled(now, l, isCovered, p)
+	g.sendScheduled(now, l, p)
 	l.wake = l.slot
 	l.sendQueued(now, p)
 	g.sendFollowUp(now, l, isSuspicious, p)
@@ -175,6 +175,9 @@ func (g *Region) updateVote(now time.Time, l *lane, own vote.Vote, p *Plan) {
 
 	if isBlocked(l.vote) && !isBlocked(before) {
 		for _, witness := range l.service.confirming {
+			if witness.service == l.service && witness.isCovered() { // its standing result would outvote this route
+				g.ask(now, witness)
+			}
 			g.askAgain(now, witness)
 		}
 	}
@@ -204,14 +207,14 @@ func (g *Region) planStart(now time.Time, l *lane) {
 }
 
 // sendScheduled sends the canary of a slot, and finds the next slot.
-func (g *Region) sendScheduled(now time.Time, l *lane, isCovered bool, p *Plan) {
+func (g *Region) sendScheduled(now time.Time, l *lane, p *Plan) {
 	period := l.timing.Interval
 	if l.isInIncident && !l.isLoginRefused && !l.isThrifty() {
 		period /= roster.OpenSpeedup
 	}
 
 	isDue := !l.slot.IsZero() && !l.slot.After(now)
-	if isDue && !(isCovered && l.yieldTurn(now)) {
+	if isDue && !l.yieldTurn(now) {
 		l.send(now, Scheduled, p)
 	}
 	if isDue || period != l.period {

@@ -81,23 +81,40 @@ func (r *rota) state() (isFull, isDown bool) {
 	return samples >= maxSamples, samples >= maxSamples && failing >= minFailing
 }
 
-// followSamples reports whether other routes confirm the failure that this one may meet. Once they have,
-// it forgets its own failures. Its last result then stands, and it has nothing to recover from.
-func (l *lane) followSamples(now time.Time) (isCovered bool) {
-	if l.rota == nil {
+// isCovered reports whether other routes confirm the failure that this one may meet.
+func (l *lane) isCovered() bool {
+	if !l.takesTurns || l.isSample() || l.IsAlarmed() {
 		return false
+	}
+	isFull, _ := l.rota.state()
+	return isFull
+}
+
+// takesRequest reports whether the route helps to confirm a suspicion of a service. Regions choose their
+// last samples at the same time, so they follow each other until the failure is certain.
+func (l *lane) takesRequest(s *watched) bool {
+	if !l.isCovered() {
+		return true
+	}
+	_, isDown := l.rota.state()
+	return l.service == s && !isDown
+}
+
+// followSamples has a covered route forget its failures, once the samples have confirmed them. Its last
+// result then stands, and it has nothing to recover from.
+func (l *lane) followSamples(now time.Time) {
+	if !l.takesTurns {
+		return
 	}
 	if l.askedSince.IsZero() && l.IsAlarmed() { // it was asked before a restart
 		l.askedSince = l.Vote(now).Since
 	}
 
-	isFull, isDown := l.rota.state()
+	_, isDown := l.rota.state()
 	l.wasSample = l.wasSample || isDown && l.isSample()
-	isCovered = isFull && !l.isSample() && !l.IsAlarmed()
-	if isCovered && isDown {
+	if isDown && l.isCovered() {
 		l.forgetFailures(now)
 	}
-	return isCovered
 }
 
 // forgetFailures removes the canaries that are in trouble. Their outcomes will be ignored.
@@ -124,7 +141,7 @@ func (r *Route) isTimely(o Observation) bool {
 // yieldTurn reports whether a covered route leaves out its turn, to pay for a canary of the samples.
 // It never does so twice in a row, since only its turns can show that its own mail arrives.
 func (l *lane) yieldTurn(now time.Time) bool {
-	l.hasYielded = !l.hasYielded && l.surge.give(now)
+	l.hasYielded = !l.hasYielded && l.isCovered() && l.surge.give(now)
 	return l.hasYielded
 }
 

@@ -83,6 +83,9 @@ func (m *Machine) findings() string {
 	for _, x := range m.s.Members {
 		parts = append(parts, fmt.Sprint(x.Suspects))
 	}
+	if m.s.WasWide {
+		parts = append(parts, "all domains")
+	}
 	return strings.Join(slices.Concat(sortedSet(parts), m.changeTexts(m.memberServices())), " ")
 }
 
@@ -136,6 +139,8 @@ type culpritGroup struct {
 	paths    []*roster.Path
 }
 
+const delayedVerb = "is delayed"
+
 // culpritTexts says where mail stops, a clause for each group of services: "Mail to example.com stops at
 // Mimecast, or where Microsoft takes it over". It skips services without a path.
 func (m *Machine) culpritTexts(scope []api.Scope) (clauses []string) {
@@ -147,7 +152,7 @@ func (m *Machine) culpritTexts(scope []api.Scope) (clauses []string) {
 
 		verb := "stops"
 		if s.Level == api.LevelDegraded {
-			verb = "is delayed"
+			verb = delayedVerb
 		} else if s.Unreadable {
 			verb = "cannot be read"
 		}
@@ -160,9 +165,13 @@ func (m *Machine) culpritTexts(scope []api.Scope) (clauses []string) {
 	}
 
 	for _, g := range groups {
-		clauses = append(clauses, describeMail(g.paths)+" "+g.verb+" "+describePlace(g.suspects, g.paths))
+		if text := m.wideText(g); text != "" {
+			clauses = slices.Insert(clauses, 0, text)
+		} else {
+			clauses = append(clauses, describeMail(g.paths)+" "+g.verb+" "+describePlace(g.suspects, g.paths))
+		}
 	}
-	return clauses
+	return api.Shorten(clauses, "And %d more")
 }
 
 var prepositions = []struct {
@@ -221,7 +230,7 @@ func (m *Machine) routesClause(services, routes []string) string {
 	}
 
 	switch {
-	case len(routes) == 0, len(routes) == all && outside == 1:
+	case len(routes) == 0, len(routes) != all && len(routes) > api.MaxListed, len(routes) == all && outside == 1:
 		return ""
 	case len(routes) != all:
 		return ", on " + plural(len(routes), "route ", "routes ") + verdict.Names(routes)

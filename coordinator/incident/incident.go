@@ -73,6 +73,9 @@ type Notice struct {
 	Recovered    time.Time      // when mail first flowed again; zero until then
 	Happened     time.Time      // when the change was, if this coordinator learned of it much later
 
+	// Inferred has, for a service of Scope that stands for all domains that take turns, the services of the others.
+	Inferred map[string][]string
+
 	// The services whose outage the epoch's first page has named, and those that only a further one has.
 	OnFirstPage, OnFurtherPages []string
 }

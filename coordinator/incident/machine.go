@@ -23,6 +23,7 @@ type Machine struct {
 
 	verdicts, accounts, routes map[string]verdict.Verdict // of the last Step, by service
 	failingSince               map[string]time.Time       // see blindCondition
+	wide                       []wideOutage               // of the last Step
 	unproven                   error
 	orphan                     *Machine // holds an open incident whose record Restore has dropped
 }
@@ -57,6 +58,7 @@ type epochState struct {
 	Alerted   api.Level // of the last notification; "" if nobody was told
 	Lowerings int
 	Pages     int
+	WasWide   bool // it has had a wideOutage
 	Onset     time.Time
 	Paged     time.Time // the start of the last outage that woke somebody
 	Back      time.Time // the newest recovery
@@ -193,6 +195,7 @@ func (m *Machine) beginEpoch(at time.Time, v verdict.Verdict, onset time.Time) N
 		s.Relapses, s.Lull, s.Services, s.Downtime = 0, 0, nil, nil
 	}
 	s.epochState, r.First = next, s.First
+	m.wide = nil
 	return kind
 }
 
@@ -330,6 +333,7 @@ func (m *Machine) Current() Notice {
 		Scope: m.currentScope(), Downtime: slices.Clone(s.Downtime), Onset: s.Onset, Recovered: s.Recovered}
 	n.OnFirstPage, n.OnFurtherPages = m.servicesByPage()
 	n.Pending = m.pendingServices()
+	n.Inferred = m.inferredServices()
 	n.Summary, _ = m.describeScope(n.Scope)
 	n.Alert = api.AlertID{Cluster: m.roster.Cluster, Subject: n.Subject, Epoch: n.Epoch, Repeat: s.Repeats}
 	return n

@@ -86,6 +86,7 @@ func (m *Machine) updateMembers(now time.Time) {
 	for _, member := range m.s.Members {
 		m.updateDue(member)
 	}
+	m.updateWideOutages()
 }
 
 func (m *Machine) addMember(v verdict.Verdict) *member {
@@ -250,7 +251,7 @@ func (m *Machine) announceAlert(kind NoticeKind, now, happened time.Time) Notice
 	var waking []string
 	paged := m.s.Paged
 	for _, x := range m.s.Members {
-		if x.NewOutage.Sub(paged) >= m.timing.Linger {
+		if x.NewOutage.Sub(paged) >= m.timing.Linger && !m.wasPagedAsInferred(x) {
 			waking, m.s.Paged = append(waking, x.Service), later(m.s.Paged, x.NewOutage)
 		}
 		x.Told, x.NewOutage = x.Told || x.Level != "", time.Time{}
@@ -363,6 +364,10 @@ func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(sl
 // The state is api.Down, api.Degraded, api.Recovering, or "" if the service has no part in it. It
 // tracks the mail sooner than the alert does.
 func (m *Machine) ServiceState(service string) (api.State, string) {
+	if state, text := m.inferredState(service); state != "" {
+		return state, text
+	}
+
 	x := m.findMember(service)
 	switch {
 	case x == nil:

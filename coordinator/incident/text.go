@@ -74,13 +74,16 @@ func (m *Machine) describeScope(scope []api.Scope) (headline, text string) {
 
 // recoveredText names the members that have left the scope.
 func (m *Machine) recoveredText() (text string) {
-	var working []string
+	var working, removed []string
 	for _, x := range m.s.Members {
 		if !m.isWatched(x) {
-			text += " " + x.Service + " was taken out of the roster."
+			removed = append(removed, x.Service)
 		} else if x.Level == "" {
 			working = append(working, x.Service)
 		}
+	}
+	if len(removed) > 0 {
+		text += " " + withVerb(removed, "was", "were") + " taken out of the roster."
 	}
 	if len(working) > 0 {
 		text += " " + withVerb(working, "works", "work") + " again."
@@ -260,7 +263,7 @@ func (m *Machine) episodeText(n Notice, hit []verdict.Verdict, since time.Time) 
 	case n.Class == api.LevelAccount:
 		return fmt.Sprintf("%s: trouble with the monitor's own account for %s: %s. This may hide an outage.", names, lasted, refused) + advice
 	case n.Class == api.LevelRegional:
-		return fmt.Sprintf("Regional trouble for %s: %s. Nobody is paged: %s.", lasted, strings.Join(places, "; "),
+		return fmt.Sprintf("Regional trouble for %s: %s. Nobody is paged: %s.", lasted, strings.Join(api.Shorten(places, "%d more"), "; "),
 			cmp.Or(v.ShortfallReason(), fmt.Sprintf("that takes %d of %d regions", v.Q, v.N)))
 	case v.CanOpenIncident():
 		return fmt.Sprintf("%s fails in %d of %d regions, but the monitor cannot prove it: they have not heard each other lately. Check the provider and the mesh.", v.Service, v.Down, v.N)

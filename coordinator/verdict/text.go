@@ -165,6 +165,7 @@ func accountText(v vote.Vote) string {
 
 // Names joins a list as people do: "a", "a and b", "a, b and c".
 func Names(list []string) string {
+	list = api.Shorten(list, "%d more")
 	if len(list) < 2 {
 		return strings.Join(list, "")
 	}

@@ -236,8 +236,21 @@ func (in Incident) WorstLevel() Level {
 	return LevelDegraded
 }
 
-// ServiceNames returns the services, separated by commas.
-func (in Incident) ServiceNames() string { return strings.Join(in.Services, ", ") }
+// ServiceNames returns the first services, separated by commas.
+func (in Incident) ServiceNames() string { return strings.Join(Shorten(in.Services, "%d more"), ", ") }
+
+// MaxListed is how many items a sentence lists at most.
+const MaxListed = 6
+
+// Shorten returns at most MaxListed items of a list. If it has more, the last item is their number in
+// the format more, such as "%d more".
+func Shorten(list []string, more string) []string {
+	if len(list) <= MaxListed {
+		return list
+	}
+	const kept = MaxListed - 1
+	return append(list[:kept:kept], fmt.Sprintf(more, len(list)-kept))
+}
 
 // DurationBetween subtracts two times in whole seconds, so that the result matches the times
 // that people see.

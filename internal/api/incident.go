@@ -35,7 +35,7 @@ var headlines = map[Level]wording{
 // Title names the incident: "acme: mx is down", and later "acme: mx was down for 3 h".
 func (in Incident) Title() string {
 	services, predicate := in.TitleParts()
-	names := strings.Join(services, ", ")
+	names := strings.Join(Shorten(services, "%d more"), ", ")
 	party := cmp.Or(FormatParties(in.Suspects), in.Provider, "provider")
 	switch {
 	case len(services) > 1:

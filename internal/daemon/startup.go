@@ -60,6 +60,7 @@ func describeWait(r *roster.Roster, self roster.Node, peers []node.Peer) string 
 				missing = append(missing, g.Name+" ("+cmp.Or(p.LinkError, "not heard yet")+")")
 			case v.Opinion == vote.Abstain:
 				missing = append(missing, g.Name+" ("+v.Reason.String()+")")
+			case v.Reason == vote.Starting && s.TakesTurns(): // others have their turn meanwhile
 			case v.Opinion == vote.Unsettled:
 				missing = append(missing, g.Name+" (its first two canaries have not arrived yet)")
 			}

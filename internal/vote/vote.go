@@ -153,8 +153,11 @@ func CombineRoutes(how roster.Combine, votes []Vote) Vote {
 
 	out := votes[0]
 	var down []string
-	var arrived time.Time
+	var arrived, newest time.Time
 	for _, v := range votes {
+		if v.Arrived.After(newest) {
+			newest = v.Arrived
+		}
 		down = append(down, v.Routes...)
 		if v.Opinion != Up && v.Arrived.After(arrived) {
 			arrived = v.Arrived
@@ -165,6 +168,8 @@ func CombineRoutes(how roster.Combine, votes []Vote) Vote {
 	}
 	if out.Opinion == Down {
 		out.Routes, out.Arrived = down, arrived
+	} else if out.Opinion == Up && how == roster.All {
+		out.Arrived = newest
 	}
 	return out
 }
