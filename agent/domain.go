@@ -63,12 +63,19 @@ func (v *voter) addChanges(now time.Time, report *wire.Report) {
 
 // watchMX looks up the MX records of the domains regularly, and at once when a vote waits for that.
 func (v *voter) watchMX(ctx context.Context, resolver smtp.Resolver) {
+	next := map[int]time.Time{} // by service that takes turns
 	for tick := time.Tick(v.node.Timing.Control / 4); ; {
 		var wg sync.WaitGroup
 		for i, facts := range v.allFacts {
-			if s := v.node.Roster.Services[i]; isInbound(s) {
-				wg.Go(func() { v.lookUpMX(ctx, resolver, s.Path.Domain, facts) })
+			s := v.node.Roster.Services[i]
+			if !isInbound(s) || !v.takeLookupRequest(i) && time.Now().Before(next[i]) {
+				continue
 			}
+
+			if s.TakesTurns() {
+				next[i] = time.Now().Add(v.node.Roster.IntervalOf(s.Name) / 4)
+			}
+			wg.Go(func() { v.lookUpMX(ctx, resolver, s.Path.Domain, facts) })
 		}
 		wg.Wait()
 		v.reportIfChanged()
@@ -81,6 +88,15 @@ func (v *voter) watchMX(ctx context.Context, resolver smtp.Resolver) {
 		case <-v.lookupDue:
 		}
 	}
+}
+
+// takeLookupRequest reports whether a vote on the service has asked for a lookup since the last call.
+func (v *voter) takeLookupRequest(service int) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	isWanted := v.wantsLookup[service]
+	delete(v.wantsLookup, service)
+	return isWanted
 }
 
 // lookUpMX records a domain's MX records. A lookup that gets no answer changes nothing.

@@ -39,6 +39,8 @@ type voter struct {
 	incidents map[string]incident.Record // by provider
 	reported  []answer                   // in the newest report
 	lastTick  time.Time
+
+	wantsLookup map[int]bool // by service: its vote waits for a lookup
 }
 
 // answer is a vote with the question that it answers.
@@ -56,7 +58,7 @@ func newVoter(n *node.Node, j *recorder, routes []*route) (*voter, error) {
 	}
 
 	now := time.Now()
-	v := &voter{node: n, journal: j, routes: routes, lastTick: now, incidents: map[string]incident.Record{},
+	v := &voter{node: n, journal: j, routes: routes, lastTick: now, wantsLookup: map[int]bool{}, incidents: map[string]incident.Record{},
 		region:  evidence.NewRegion(now, n.Roster, n.Self.Region, names),
 		changed: make(chan struct{}, 1), stepDue: make(chan struct{}, 1), unchecked: make(chan struct{}, 1), lookupDue: make(chan struct{}, 1)}
 	for _, s := range n.Roster.Services {
@@ -219,6 +221,7 @@ func (v *voter) routeVotes(now time.Time, r *route) (raw, delivery, account vote
 func (v *voter) currentVotes(now time.Time) (out []answer) {
 	for _, a := range v.region.Votes(now) {
 		if a.NeedsLookup {
+			v.wantsLookup[a.Service] = true
 			trySend(v.lookupDue)
 		}
 

@@ -66,6 +66,7 @@ type Result struct {
 
 // run is a check in progress.
 type run struct {
+	slots     sync.Map // by sender: see awaitSlot
 	opt       Options
 	key       probes.Key
 	mailboxes map[string]*mailbox
@@ -219,6 +220,8 @@ func (c *run) checkRoute(ctx context.Context, r agent.Route) Result {
 	}
 	c.reportStep(Step{r.Name, probes.StageRetrieve, time.Since(began), nil})
 
+	release := c.awaitSlot(r.Submit.From)
+	defer release()
 	canary := probes.Canary{ID: probes.NewID(), Route: r.Name, Service: r.Service, Sent: time.Now()}
 	message := r.NewMessage(c.key, canary, c.opt.Cluster, c.opt.Region)
 	if err := message.Validate(); err != nil {
@@ -231,6 +234,7 @@ func (c *run) checkRoute(ctx context.Context, r agent.Route) Result {
 	send, done := r.NewSender()
 	defer done()
 	sub, err := send(ctx, r.WithEnvelope(c.key, message), func(t probes.Timing) { c.reportStep(Step{r.Name, t.Stage, t.Duration, nil}) })
+	release()
 	res.Timings, res.QueueID, res.TLS, res.Reply = sub.Timings, sub.QueueID, sub.TLS, sub.Reply.String()
 	res.Egress, res.Server = sub.Egress, sub.Server
 	if e := probes.AsError(probes.StageNone, err); e != nil {
@@ -245,6 +249,15 @@ func (c *run) checkRoute(ctx context.Context, r agent.Route) Result {
 	}
 	c.waitForCanary(ctx, r, message, sub, seen, &res)
 	return res
+}
+
+// awaitSlot blocks until a sender may submit one more canary: an account may have hundreds of routes.
+// release may be called more than once.
+func (c *run) awaitSlot(sender string) (release func()) {
+	stored, _ := c.slots.LoadOrStore(sender, make(chan struct{}, roster.SubmitsAtOnce))
+	slots := stored.(chan struct{})
+	slots <- struct{}{}
+	return sync.OnceFunc(func() { <-slots })
 }
 
 // server names the server that a submission was for.
