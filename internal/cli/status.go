@@ -47,8 +47,46 @@ func newStatus() *cobra.Command {
 	return cmd
 }
 
+// maxRows is how many services the status lists in full.
+const maxRows = 15
+
+// selectServices returns all services if they are few. Of many, it returns the first that need
+// attention, and a sentence about the others.
+func selectServices(all []api.Service) (shown []api.Service, rest string) {
+	if len(all) <= maxRows {
+		return all, ""
+	}
+
+	urgency := func(s api.Service) int {
+		isCalm := s.State == api.Up || s.State == api.Unknown && slices.ContainsFunc(s.Regions, isStarting)
+		return slices.Index([]bool{len(s.Suspects) > 0 && !isCalm, !isCalm, len(s.Suspects) > 0 || s.Account != "", true}, true)
+	}
+	const calm = 3
+
+	others := map[api.State]int{}
+	for _, s := range slices.SortedStableFunc(slices.Values(all), func(a, b api.Service) int { return urgency(a) - urgency(b) }) {
+		if urgency(s) < calm && len(shown) < api.MaxListed {
+			shown = append(shown, s)
+		} else {
+			others[s.State]++
+		}
+	}
+
+	var counts []string
+	for _, state := range slices.Sorted(maps.Keys(others)) {
+		counts = append(counts, fmt.Sprint(others[state], " ", state))
+	}
+	return shown, fmt.Sprintf("%d services are not listed: %s. --output json has all\n", len(all)-len(shown), strings.Join(counts, ", "))
+}
+
+func isStarting(g api.Region) bool { return g.Vote.Reason == vote.Starting }
+
 // writeStatus writes a line per service, followed by everything that needs attention.
 func writeStatus(w io.Writer, s api.Status) {
+	whole := s
+	var rest string
+	s.Services, rest = selectServices(s.Services)
+
 	fmt.Fprintf(w, "%s, seen by %s at %s\n", s.Cluster, s.Node, s.Now.UTC().Format(time.RFC3339))
 	fmt.Fprintf(w, "configuration: version %d\n\n", s.ConfigVersion)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -58,6 +96,7 @@ func writeStatus(w io.Writer, s api.Status) {
 			formatAge(s.Now, v.LastArrival), formatKnownLatency(v.Latency), formatKnownLatency(v.Usual), formatVoteCounts(v, s.Starting))
 	}
 	t.Flush()
+	fmt.Fprint(w, rest)
 	writeSuspects(w, s.Services)
 	if len(s.NotWatched) > 0 {
 		fmt.Fprintf(w, "\n%s\nTo watch it, add an account at another provider to the domain's `outside`.\n", strings.Join(s.NotWatched, "\n"))
@@ -78,7 +117,7 @@ func writeStatus(w io.Writer, s api.Status) {
 	if open := slices.DeleteFunc(slices.Clone(s.Incidents), func(i api.Incident) bool { return i.State == api.IncidentClosed }); len(open) > 0 {
 		fmt.Fprintln(w)
 		for i := range open {
-			open[i] = s.WithRecovery(open[i])
+			open[i] = whole.WithRecovery(open[i])
 		}
 		writeIncidents(w, s.Now, open)
 		for _, in := range open {

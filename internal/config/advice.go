@@ -204,21 +204,45 @@ func (c checker) warnWeakQuorum(at string, voters []string) {
 	}
 }
 
+// fact is a sentence of Describe.
+type fact struct{ subject, text string }
+
+// foldFacts returns a sentence for each fact, or just one for many that have the same text.
+func foldFacts(facts []fact, separator string) (sentences []string) {
+	const many = 5
+	counts := map[string]int{}
+	for _, f := range facts {
+		counts[f.text]++
+	}
+
+	for _, f := range facts {
+		switch n := counts[f.text]; {
+		case n >= many:
+			sentences = append(sentences, fmt.Sprintf("%s (and %d more alike)%s%s", f.subject, n-1, separator, f.text))
+			delete(counts, f.text)
+		case n > 0:
+			sentences = append(sentences, f.subject+separator+f.text)
+		}
+	}
+	return sentences
+}
+
 // Describe summarizes the monitor for `mailquorum config check`, one sentence each.
 func (f *File) Describe() (facts []string) {
 	orNobody := func(names []string) string { return cmp.Or(strings.Join(names, " and "), "nobody") }
+	var teams, speeds []fact
 	for _, s := range f.Services {
 		n := len(f.Voters(s))
-		facts = append(facts, fmt.Sprintf("%s: %s, provider %s, quorum %d of %s; pages go to %s, tickets to %s",
-			s.Name, plural(len(s.Routes), "route"), s.Provider, roster.QuorumSize(n), plural(n, "region"), orNobody(s.Alerts.Page), orNobody(s.Alerts.Ticket)))
+		teams = append(teams, fact{s.Name, fmt.Sprintf("%s, provider %s, quorum %d of %s; pages go to %s, tickets to %s",
+			plural(len(s.Routes), "route"), s.Provider, roster.QuorumSize(n), plural(n, "region"), orNobody(s.Alerts.Page), orNobody(s.Alerts.Ticket))})
+		speeds = append(speeds, fact{s.Name, f.describeSpeed(s)})
 	}
 
-	for _, s := range f.Services {
-		facts = append(facts, f.describeSpeed(s))
-	}
+	var volumes []fact
 	for _, s := range f.senders() {
-		facts = append(facts, f.describeVolume(s))
+		volumes = append(volumes, fact{"account " + s.account + ": " + s.login, f.describeVolume(s)})
 	}
+	facts = slices.Concat(foldFacts(teams, ": "), f.describeTurns(), foldFacts(speeds, ": "), foldFacts(volumes, " "))
 
 	for _, name := range sortedNames(f.Routes) {
 		if f.usesMicrosoftMX(f.Routes[name]) {

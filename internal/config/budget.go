@@ -148,11 +148,14 @@ func (c checker) warnAboutLimits() {
 // describeVolume says how much a login sends.
 func (f *File) describeVolume(s *sender) string {
 	usual, most := 0, 0
+	takesTurns := false
 	for _, r := range s.routes {
 		scheduled := roster.PerDay(f.IntervalOf(r))
 		usual += scheduled
 		if r.Pace.Reserve > 0 {
 			most += scheduled + r.Pace.Reserve
+		} else if r.Pace.Turns {
+			takesTurns = true
 		} else {
 			t := f.Timing
 			t.Interval = f.IntervalOf(r)
@@ -164,7 +167,10 @@ func (f *File) describeVolume(s *sender) string {
 	if s.limit > 0 {
 		limit = fmt.Sprintf("its limit is %d", s.limit)
 	}
-	return fmt.Sprintf("account %s: %s sends %d messages a day, and at most %d; %s", s.account, s.login, usual, most, limit)
+	if takesTurns { // its further canaries come from its provider's budget
+		return fmt.Sprintf("sends %d messages a day, and more to confirm a failure; %s", usual, limit)
+	}
+	return fmt.Sprintf("sends %d messages a day, and at most %d; %s", usual, most, limit)
 }
 
 // Intervals returns the interval of the services' routes for people: "1m", or "1m to 12m".
@@ -192,13 +198,21 @@ func (f *File) intervalRange(services ...*Service) (fastest, slowest time.Durati
 // Some region's canary must meet the outage, and then all confirm it.
 func (f *File) KnownWithin(s *Service) (refused, held time.Duration) {
 	fastest, _ := f.intervalRange(s)
-	wait := fastest / time.Duration(max(1, len(f.Voters(s))))
+	return f.knownWithin(s, fastest)
+}
+
+func (f *File) knownWithin(s *Service, interval time.Duration) (refused, held time.Duration) {
+	wait := interval / time.Duration(max(1, len(f.Voters(s))))
 	return wait + f.Timing.Drought/2, wait + f.Timing.Drought*3/2
 }
 
 // describeSpeed says how soon an outage of a service is known.
 func (f *File) describeSpeed(s *Service) string {
 	refused, held := f.KnownWithin(s)
-	return fmt.Sprintf("%s: a canary every %s from each region; an outage is known within about %s if mail is refused, or %s if it is held",
-		s.Name, f.Intervals(s), formatDuration(refused.Round(time.Second)), formatDuration(held.Round(time.Second)))
+	outage := "an outage"
+	if s.Routes[0].Pace.Turns {
+		outage = "an outage of this domain alone"
+	}
+	return fmt.Sprintf("a canary every %s from each region; %s is known within about %s if mail is refused, or %s if it is held",
+		f.Intervals(s), outage, formatDuration(refused.Round(time.Second)), formatDuration(held.Round(time.Second)))
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"time"
 
 	"mailquorum/internal/roster"
@@ -42,4 +43,34 @@ func (f *File) paceOfDomain(path *roster.Path, sharing map[roster.Party]int) ros
 		return roster.Pace{Interval: own}
 	}
 	return roster.Pace{Interval: f.Timing.Interval * time.Duration(domains) / roster.DomainsAtOnce, Turns: true}
+}
+
+// describeTurns says for each provider whose domains take turns how soon an outage of them all is known.
+func (f *File) describeTurns() (facts []string) {
+	byProvider := map[string][]*Service{}
+	for _, s := range f.Services {
+		if s.Routes[0].Pace.Turns {
+			byProvider[s.Provider] = append(byProvider[s.Provider], s)
+		}
+	}
+
+	for _, provider := range sortedNames(byProvider) {
+		services := byProvider[provider]
+		domains := map[string]bool{}
+		perHour := map[roster.Direction]float64{} // turns in each region
+		for _, s := range services {
+			fastest, _ := f.intervalRange(s)
+			domains[s.Path.Domain] = true
+			perHour[s.Path.Direction] += float64(time.Hour) / float64(fastest)
+		}
+
+		between := time.Duration(0) // two turns, in the slowest direction
+		for _, turns := range perHour {
+			between = max(between, time.Duration(float64(time.Hour)/turns))
+		}
+		refused, held := f.knownWithin(services[0], between)
+		facts = append(facts, fmt.Sprintf("provider %s: %s take turns; an outage of all is known within about %s if mail is refused, or %s if it is held. "+
+			"A domain with an interval of its own takes no turns", provider, plural(len(domains), "domain"), formatDuration(refused.Round(time.Second)), formatDuration(held.Round(time.Second))))
+	}
+	return facts
 }

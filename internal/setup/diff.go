@@ -12,6 +12,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/diff"
 
+	"mailquorum/internal/api"
 	"mailquorum/internal/bundle"
 	"mailquorum/internal/config"
 	"mailquorum/internal/roster"
@@ -62,13 +63,17 @@ func (p Previous) WriteDifference(w io.Writer, d *Draft) {
 		fmt.Fprintf(w, "the interval changes from %v to %v\n", was, d.File.Timing.Interval)
 		return
 	}
+	var changes []string
 	for _, s := range d.File.Services {
 		was, existed := p.bundle.Roster.Service(s.Name)
 		for _, r := range s.Routes {
 			if before := cmp.Or(was.Paces[r.Name].Interval, d.File.Timing.Interval); existed && before != d.File.IntervalOf(r) {
-				fmt.Fprintf(w, "the interval of route %s changes from %v to %v\n", r.Name, before, d.File.IntervalOf(r))
+				changes = append(changes, fmt.Sprintf("the interval of route %s changes from %v to %v", r.Name, before, d.File.IntervalOf(r)))
 			}
 		}
+	}
+	for _, change := range api.Shorten(changes, "the intervals of %d more routes change") {
+		fmt.Fprintln(w, change)
 	}
 }
 
