@@ -7,7 +7,7 @@ export CGO_ENABLED ?= 0
 export RAPID_SEED ?= 1
 
 .PHONY: help go-version build package demo test race lint integration integration-install release-check cluster race-all \
-	exim postgres prometheus oauth partitions truth-table timing packaging browser soak crash powercut bench bench-crowd bench-mesh bench-real fuzz search planted sim examples clean
+	exim postgres prometheus oauth partitions truth-table timing turns packaging browser soak crash powercut bench bench-crowd bench-mesh bench-real fuzz search planted sim examples clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -61,6 +61,7 @@ OAUTH = TestRealOAuth
 PARTITIONS = TestPartitions
 TRUTH_TABLE = TestTruthTable
 TIMING = TestDefaultTiming
+TURNS = TestThirtyDomains
 PACKAGING = TestAnsible|TestImage|TestPackagesAreReproducible
 
 integration-install:
@@ -68,9 +69,9 @@ integration-install:
 	$(LAB)/host.sh install
 
 integration: integration-install ## play outages and kills on real servers, and the package on three hosts (Debian and root: installs Postfix, Dovecot, dnsmasq and nftables, and a small Debian into /var/cache/mailquorum-test)
-	$(REAL) -skip '^($(EXIM)|$(POSTGRES)|$(PROMETHEUS)|$(OAUTH)|$(PARTITIONS)|$(TRUTH_TABLE)|$(TIMING)|$(PACKAGING)|TestSoak|TestCrowd)$$'
+	$(REAL) -skip '^($(EXIM)|$(POSTGRES)|$(PROMETHEUS)|$(OAUTH)|$(PARTITIONS)|$(TRUTH_TABLE)|$(TIMING)|$(TURNS)|$(PACKAGING)|TestSoak|TestCrowd)$$'
 
-RELEASE_CHECKS = demo cluster race-all exim postgres prometheus oauth partitions truth-table timing packaging browser crash powercut soak search fuzz planted sim
+RELEASE_CHECKS = demo cluster race-all exim postgres prometheus oauth partitions truth-table timing turns packaging browser crash powercut soak search fuzz planted sim
 release-check: ## run all that the gate (.ci/run) leaves out, even after a failure (hours; Debian and root); each part is a target too
 	$(MAKE) -j1 --keep-going $(RELEASE_CHECKS)
 
@@ -106,6 +107,11 @@ truth-table: integration-install ## break each party on a domain's path on real 
 
 timing: integration-install ## measure the time to the page on real servers, with the default timing
 	$(REAL) -run '^($(TIMING))$$'
+
+turns: integration-install ## let 100 domains take turns in virtual time, and 30 on real servers
+	$(GO) test -timeout 40m ./internal/testing/scenario -run 'TakeTurns|AmongOtherTrouble' -domains 20
+	$(GO) test -timeout 40m ./internal/testing/demo -run TestDomainsTakeTurns -customers 100
+	$(REAL) -run '^($(TURNS))$$'
 
 packaging: integration-install ## run the Ansible playbook and the image, and build the packages twice
 	$(LAB)/install.sh ansible-core umoci

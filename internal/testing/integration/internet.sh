@@ -33,12 +33,14 @@
 #
 # LAB (internet) names the namespaces and /dev/shm/$LAB; labs run side by side.
 # LAB_SPEED (1) divides Postfix's default waits: 30 s to connect, retries after 300 to 4000 s.
+# LAB_DOMAINS (0) gives the tenant the further domains c1.test to cN.test behind the gateway, and as many users.
 # Not modelled: DNS caches, SPF and DKIM.
 set -euo pipefail
 export LAB=${LAB:-internet} PATH=$PATH:/usr/sbin:/sbin
 HERE=$(dirname "$(realpath "$0")")
 L=/dev/shm/$LAB
 SPEED=${LAB_SPEED:-1}
+DOMAINS=${LAB_DOMAINS:-0}
 DNS=192.0.2.53
 WEB=192.0.2.80
 SERVICES=192.0.2.90
@@ -48,9 +50,18 @@ die() { echo "internet.sh: $*" >&2 && exit 2; }
 host() { [[ $1 == mx? ]] && echo "$1.gateway.test" || echo "mail.$1.test"; }
 domain() { [[ $1 == mx? || $1 == tenant ]] && echo customer.test || echo "$1.test"; }
 
+customers() { seq -f 'c%.0f.test' 1 "$DOMAINS"; }
+
+aliases() { # SERVER
+	case $1 in
+	tenant) (echo tenant.test && customers) | paste -sd, ;;
+	mx?) customers | paste -sd, ;;
+	esac
+}
+
 provider() { # SERVER COMMAND...
 	PROVIDER_DIR=$L/$1 PROVIDER_ADDR=${IP[$1]} PROVIDER_PORT_BASE=0 PROVIDER_DOMAIN=$(domain "$1") PROVIDER_HOST=$(host "$1") \
-		PROVIDER_ALIAS=$([[ $1 != tenant ]] || echo tenant.test) PROVIDER_GATEWAY="${IP[mx1]} ${IP[mx2]}" \
+		PROVIDER_ALIAS=$(aliases "$1") PROVIDER_USERS=$((DOMAINS > 8 ? DOMAINS : 8)) PROVIDER_GATEWAY="${IP[mx1]} ${IP[mx2]}" \
 		PROVIDER_SETTINGS=$(settings "$1") PROVIDER_SERVERS='' "$HERE/provider.sh" "${@:2}"
 }
 
@@ -90,6 +101,7 @@ dns() { # STATE
 		echo "address=/service.test/pagerduty.com/slack.com/$SERVICES"
 		for p in outside second tenant; do echo "mx-host=$p.test,mail.$p.test,10"; done
 		for p in mx1 mx2; do echo "mx-host=gateway.test,$p.gateway.test,10"; done
+		for p in $(customers); do printf 'mx-host=%s,%s.gateway.test,10\n' "$p" mx1 "$p" mx2; done
 		for p in $mx; do echo "mx-host=customer.test,$p"; done
 		[[ $1 == expired ]] || echo "host-record=customer.test,$WEB"
 	} >"$L/dns.new"

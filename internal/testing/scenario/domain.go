@@ -65,11 +65,11 @@ func (s *Scenario) gatewayTargets(region int) (targets []target) {
 	return targets
 }
 
-// lookUpMX records the MX records of the story's domain, if it has one. They never change.
-func (g *region) lookUpMX() {
-	if path := g.w.s.Roster.Services[0].Path; path != nil {
+// lookUpMX records the MX records of an inbound service's domain. They never change.
+func (g *region) lookUpMX(service int) {
+	if path := g.w.s.Roster.Services[service].Path; path != nil {
 		gateway := path.List(path.OfKind(roster.Gateway))[0]
-		g.logic.Facts(0).RecordMX(g.w.now, []evidence.Exchanger{{Host: hostOf(gateway)}})
+		g.logic.Facts(service).RecordMX(g.w.now, []evidence.Exchanger{{Host: hostOf(gateway)}})
 	}
 }
 

@@ -17,9 +17,12 @@ func (g *region) currentVotes() []wire.Vote {
 	g.logic.Local().SetBadClock(now, g.skew < -500*time.Millisecond || g.skew > 500*time.Millisecond)
 	g.logic.Local().SetStarved(now, w.is(g.i, "starved") != nil)
 	var out []wire.Vote
-	g.lookUpMX()
+	g.lookUpMX(0)
 	for _, a := range g.logic.Votes(now) {
 		s := a.Service
+		if a.NeedsLookup {
+			g.lookUpMX(s)
+		}
 		for q, v := range []vote.Vote{a.Delivery, a.Account, a.Routes} {
 			q := wire.Question(q)
 			if lie := w.is(g.i, "lies"); lie != nil && q == wire.Delivery {

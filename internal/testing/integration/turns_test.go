@@ -1,0 +1,44 @@
+//go:build integration
+
+package integration
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+// TestThirtyDomains: 30 domains, each with a mailbox of its own, take turns behind one gateway with the
+// default timing. Its outage is one page.
+func TestThirtyDomains(t *testing.T) {
+	const domains = 30
+	t.Setenv("LAB_DOMAINS", fmt.Sprint(domains))
+
+	file := `accounts:
+  outside-1: {username: agent1@outside.test, smtp: mail.outside.test, imap: mail.outside.test}
+  outside-2: {username: agent1@second.test, smtp: mail.second.test, imap: mail.second.test}
+`
+	for i := 1; i <= domains; i++ {
+		file += fmt.Sprintf("  c%d: {username: agent%[1]d@c%[1]d.test, smtp: mail.tenant.test, imap: mail.tenant.test}\n", i)
+	}
+	file += "domains:\n"
+	for i := 1; i <= domains; i++ {
+		file += fmt.Sprintf("  c%d.test: {account: c%[1]d, outside: [outside-1, outside-2], gateway: mimecast}\n", i)
+	}
+
+	c := startCluster(startLab(t), file+threeRegions+onePager+controls, nil)
+	c.wantNoPage()
+
+	began := time.Now()
+	c.set("gateway", "answer", "554 5.7.1 service unavailable", "in")
+	page := c.awaitOnePage(open)
+	t.Logf("paged after %v: %s", page.Opened.Sub(began).Round(time.Second), page.Summary)
+	if !strings.HasPrefix(page.Summary, "Mimecast refuses mail for all ") || !strings.Contains(page.Summary, " domains tried, of 30.") {
+		t.Errorf("the page says: %s", page.Summary)
+	}
+
+	healed := time.Now()
+	c.heal()
+	t.Logf("resolved after %v", c.awaitOnePage(resolved).Resolved.Sub(healed).Round(time.Second))
+}
