@@ -116,9 +116,9 @@ type markKind uint8
 
 const (
 	unmarked   markKind = iota
-	excused             // the monitor was blind, or an outside provider in trouble: failures prove nothing
 	partlySeen          // an incident of which no coordinator saw all
 	inIncident          // a quorum has judged this time, so canaries alone make no downtime
+	excused             // the monitor was blind, or an outside provider in trouble: failures and delays prove nothing
 	inferred
 	certified
 )
