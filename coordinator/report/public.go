@@ -34,7 +34,7 @@ func NewPublicSLAReport(period api.Period, all []api.SLA, titles map[string]stri
 		}
 
 		a.Service = titles[a.Service]
-		minutes.addRow(a.Service, formatMinute(since), availability, a.Up, a.Degraded, a.Down, a.Brief, a.Maintenance, a.Unknown-int(since.Sub(a.From)/time.Minute))
+		minutes.addRow(a.Service, since.Format("2 Jan"), availability, a.Up, a.Degraded, a.Down, a.Brief, a.Maintenance, a.Unknown-int(since.Sub(a.From)/time.Minute))
 		shown = append(shown, a)
 		runs = append(runs, account{SLA: a})
 	}

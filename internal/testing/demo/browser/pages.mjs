@@ -12,7 +12,7 @@ async function openDevice(options) {
   const page = await browser.newPage({ baseURL, locale: "en-GB", timezoneId: "UTC", viewport: { width: 1280, height: 800 }, ...options });
   page.setDefaultTimeout(120_000);
   page.on("pageerror", e => errors.push(e.message));
-  page.on("console", m => m.type() === "error" && errors.push(m.text()));
+  page.on("console", m => m.type() === "error" && !m.location().url.endsWith("favicon.ico") && errors.push(m.text())); // reports have no icon
   return page;
 }
 
@@ -176,7 +176,9 @@ await read("status-slow", "/", /mail arrives late/, /took 1 min 33 s/);
 await command("mode/normal");
 await advanceTo("recovering");
 
-for (const region of ["ap-south", "sa-east", "eu-north"]) await command(`isolate/${region}`);
+await advanceTo("up");
+await command("isolate/ap-south");
+await command("mode/answer 550 5.7.1 this account is blocked");
 await command("wait/12m"); // until it pages
 await advanceTo("blind");
 await read("status-blind", "/", /^The monitor cannot tell/, /ap-south no report/);
