@@ -133,7 +133,8 @@ CUTS ?= 1000
 powercut: ## check the journals after CUTS (1000) simulated power cuts, and fill the nodes' disks (Linux and root, for mounts); SEED=N repeats a run
 	$(GO) test -count=1 -timeout 0 -v -run '^(TestPowerCut|TestFullDisk)$$' ./internal/testing/crash -cuts $(CUTS) -seed $(or $(SEED),0) -full
 
-bench: ## measure the cost of a canary and the speed of each part; BENCH_SERVICES=14 puts ten million canaries in the history
+bench: ## print the cost of 100 domains (Linux; some minutes of CPU), then that of a canary and the speed of each part
+	$(GO) test -count=1 -timeout 0 -v -run '^TestCost$$' ./internal/testing/demo -cost 100
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
 NODES ?= 10,50,100

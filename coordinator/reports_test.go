@@ -179,6 +179,10 @@ func TestLesserIncidentsAreCounted(t *testing.T) {
 func BenchmarkMonth(b *testing.B) {
 	c := coordinator(b, store.NewInMemory())
 	fill(b, c, time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC), 28*1440, func(int, string) probes.Outcome { return probes.Delivered })
+	if err := c.cfg.History.Summarize(); err != nil {
+		b.Fatal(err)
+	}
+
 	for b.Loop() {
 		if _, err := c.SLA(api.Period{Begin: time.Date(2026, time.February, 1, 0, 0, 0, 0, time.UTC), Months: 1}, ""); err != nil {
 			b.Fatal(err)
