@@ -57,15 +57,9 @@ func selectServices(all []api.Service) (shown []api.Service, rest string) {
 		return all, ""
 	}
 
-	urgency := func(s api.Service) int {
-		isCalm := s.State == api.Up || s.State == api.Unknown && slices.ContainsFunc(s.Regions, isStarting)
-		return slices.Index([]bool{len(s.Suspects) > 0 && !isCalm, !isCalm, len(s.Suspects) > 0 || s.Account != "", true}, true)
-	}
-	const calm = 3
-
 	others := map[api.State]int{}
-	for _, s := range slices.SortedStableFunc(slices.Values(all), func(a, b api.Service) int { return urgency(a) - urgency(b) }) {
-		if urgency(s) < calm && len(shown) < api.MaxListed {
+	for _, s := range slices.SortedStableFunc(slices.Values(all), func(a, b api.Service) int { return cmp.Compare(urgencyOf(b), urgencyOf(a)) }) {
+		if urgencyOf(s) > calm && len(shown) < api.MaxListed {
 			shown = append(shown, s)
 		} else {
 			others[s.State]++
@@ -79,7 +73,29 @@ func selectServices(all []api.Service) (shown []api.Service, rest string) {
 	return shown, fmt.Sprintf("%d services are not listed: %s. --output json has all\n", len(all)-len(shown), strings.Join(counts, ", "))
 }
 
-func isStarting(g api.Region) bool { return g.Vote.Reason == vote.Starting }
+// urgency orders the services of a long status.
+type urgency int
+
+const (
+	calm    urgency = iota
+	ailing          // it is up, but a route or our account has trouble
+	failing         // it is not up
+	blamed          // and its own canaries name a party
+)
+
+func urgencyOf(s api.Service) urgency {
+	isStarting := slices.ContainsFunc(s.Regions, func(g api.Region) bool { return g.Vote.Reason == vote.Starting })
+	isWell := s.State == api.Up || s.State == api.Unknown && isStarting
+	switch {
+	case !isWell && len(s.Suspects) > 0:
+		return blamed
+	case !isWell:
+		return failing
+	case len(s.Suspects) > 0 || s.Account != "":
+		return ailing
+	}
+	return calm
+}
 
 // writeStatus writes a line per service, followed by everything that needs attention.
 func writeStatus(w io.Writer, s api.Status) {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -37,5 +38,22 @@ func TestStatusSaysWhatItWaitsFor(t *testing.T) {
 		if writeStatus(&b, s); !strings.Contains(b.String(), want) {
 			t.Errorf("want %q in:\n%s", want, &b)
 		}
+	}
+}
+
+func TestTheStatusOfManyServicesIsShort(t *testing.T) {
+	var s api.Status
+	for i := range 300 {
+		s.Services = append(s.Services, api.Service{Name: fmt.Sprint("s", i), State: api.Up})
+		if i >= 200 {
+			s.Services[i].State = api.Down
+		}
+	}
+
+	var out strings.Builder
+	writeStatus(&out, s)
+	text := out.String()
+	if !strings.Contains(text, "s200") || !strings.Contains(text, "294 services are not listed: 94 down, 200 up.") || strings.Count(text, "\n") > 60 {
+		t.Errorf("it says:\n%s", text)
 	}
 }

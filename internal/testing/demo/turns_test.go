@@ -83,7 +83,7 @@ func (b *bubble) playHealthyTurns() {
 	b.quiet()
 }
 
-// playGatewayOutage wants one page for each team, also for one whose domain was not tried.
+// playGatewayOutage wants one page for each team, whether or not its domain was tried.
 func (b *bubble) playGatewayOutage() {
 	began := time.Now()
 	sent := -b.countSent()
