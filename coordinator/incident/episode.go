@@ -87,8 +87,10 @@ func (m *Machine) updateEpisodes(now time.Time) []Notice {
 
 // regionalCondition holds while a minority votes down. A delivery incident ends it.
 func (m *Machine) regionalCondition(service string) condition {
-	v, member := m.verdicts[service], m.findMember(service) != nil
-	return condition{verdict: v, holds: v.State == verdict.Regional && !member, over: v.State == verdict.Up || member, wait: m.timing.Regional}
+	v := m.verdicts[service]
+	inferred, _ := m.inferredState(service) // one region may have tried a domain that the others have not
+	isHit := m.findMember(service) != nil || inferred != ""
+	return condition{verdict: v, holds: v.State == verdict.Regional && !isHit, over: v.State == verdict.Up || isHit, wait: m.timing.Regional}
 }
 
 // blindCondition holds while IsBlind does. It pages sooner if canaries keep failing in a quorum of
