@@ -105,7 +105,7 @@ func (c *Coordinator) rosterOf(in api.Incident) *roster.Roster {
 }
 
 // maxDetailed is about how many canaries a report reads with their details.
-const maxDetailed = 20_000
+const maxDetailed = 12_000
 
 // detailedUntil returns the end of the part of an incident whose canaries a report reads.
 func detailedUntil(in api.Incident) time.Time {

@@ -82,7 +82,7 @@ func phoneHandler(t *testing.T, w *World) http.Handler {
 	script.HandleFunc("GET /test/pager", func(rw http.ResponseWriter, _ *http.Request) { json.NewEncoder(rw).Encode(w.Pager.RecordedCalls()) })
 
 	daemons := &httputil.ReverseProxy{
-		Director:  func(*http.Request) {},
+		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.Header = r.In.Header.Clone() },
 		Transport: &http.Transport{DialContext: w.Network.Dial("proxy.test"), DisableKeepAlives: true},
 	}
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
