@@ -132,6 +132,16 @@ type connection struct {
 // graces are how long a connection may take to send its first request, and to get an answer, without being evicted.
 var graces = map[http.ConnState]time.Duration{http.StateNew: 250 * time.Millisecond, http.StateActive: 3 * time.Second}
 
+// proxyGrace replaces both graces on loopback. A busy proxy opens many connections before it writes to the first.
+const proxyGrace = 5 * time.Second
+
+func graceOf(conn net.Conn, state http.ConnState) time.Duration {
+	if peer, ok := conn.RemoteAddr().(*net.TCPAddr); ok && peer.IP.IsLoopback() && state != http.StateIdle {
+		return proxyGrace
+	}
+	return graces[state]
+}
+
 // trackState is the server's ConnState hook. The server accepts no further connection while it waits for a new one.
 func (c *connections) trackState(conn net.Conn, state http.ConnState) {
 	for state == http.StateNew && !c.makeRoom() {
@@ -146,7 +156,7 @@ func (c *connections) trackState(conn net.Conn, state http.ConnState) {
 		return // already evicted
 	}
 	if state != http.StateClosed && state != http.StateHijacked {
-		c.open = append(c.open, connection{conn, time.Now().Add(graces[state])})
+		c.open = append(c.open, connection{conn, time.Now().Add(graceOf(conn, state))})
 	}
 }
 

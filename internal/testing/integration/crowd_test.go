@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -76,9 +77,11 @@ func TestCrowd(t *testing.T) {
 
 func cpuSeconds(c *cluster, region string) float64 {
 	c.Helper()
-	seconds, err := c.metric(region, "process_cpu_seconds_total")
-	if err != nil {
-		c.Fatal(err)
+	body, err := c.get(region, "/metrics")
+	_, rest, _ := strings.Cut(body, "\nprocess_cpu_seconds_total ")
+	var seconds float64
+	if _, malformed := fmt.Sscan(rest, &seconds); err != nil || malformed != nil {
+		c.Fatal(err, malformed)
 	}
 	return seconds
 }
