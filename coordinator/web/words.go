@@ -42,6 +42,7 @@ var eventLooks = map[api.EventKind]look{
 	api.EventReturned:   {"down", "The trouble is back"},
 	api.EventReopened:   {"down", "The trouble is back"},
 	api.EventJoined:     {"down", "Another service is hit"},
+	api.EventLasting:    {"down", "It has lasted long enough for an alert"},
 	api.EventRaised:     {"down", "Now an outage"},
 	api.EventLowered:    {"slow", "Mail arrives, but late"},
 	api.EventScope:      {"slow", "The extent changes"},
