@@ -95,7 +95,7 @@ func FindPreset(name string) (Rule, bool) {
 func (r Rule) Describe() []string {
 	out := append(slices.Clone(r.Terms),
 		"A minute is down when an outage covers more than half of it. An outage needs the votes of a quorum of regions, and lasts from the first failure to the first recovery.",
-		fmt.Sprintf("Outside incidents it is also down when the latest test mail was refused, returned or lost in more than %s %% of the regions with a result. "+
+		fmt.Sprintf("It is also down when the latest test mail was refused, returned or lost in more than %s %% of the regions with a result. "+
 			"It is degraded when that mail was delayed or worse in as many regions, and unknown when fewer than a quorum have a result.", formatNumber(100*r.Share)))
 	if r.Granularity > time.Minute {
 		out = append(out, fmt.Sprintf("The month is divided into periods of %d minutes. A period counts as down if more than half of it was down.", r.minutes(r.Granularity)))

@@ -2,9 +2,8 @@
 // accounts only add them up, and an incident's downtime is its spans. It is pure, so coordinators
 // with the same books give the same figures.
 //
-// A moment is down if an incident has recorded that. Where no coordinator may have looked, outside incidents
-// and in partial ones, it is also down if the newest canaries have failed in most regions. What too few regions have
-// measured is unknown.
+// A moment is down if an incident has recorded that. It is also down if the newest canaries have failed in
+// most regions, which covers times without a coordinator. What too few regions have measured is unknown.
 package timeline
 
 import (
@@ -115,10 +114,9 @@ type mark struct {
 type markKind uint8
 
 const (
-	unmarked   markKind = iota
-	partlySeen          // an incident of which no coordinator saw all
-	inIncident          // a quorum has judged this time, so canaries alone make no downtime
-	excused             // the monitor was blind, or an outside provider in trouble: failures and delays prove nothing
+	unmarked markKind = iota
+	inIncident
+	excused // the monitor was blind, or an outside provider in trouble: failures and delays prove nothing
 	inferred
 	certified
 )
@@ -148,11 +146,7 @@ func (b *builder) addIncident(in api.Incident) {
 	switch {
 	case !slices.Contains(in.Services, b.Service):
 	case in.IsDelivery():
-		kind := inIncident
-		if in.Partial {
-			kind = partlySeen
-		}
-		b.addMark(kind, in.ID, in.Onset, in.Closed, nil)
+		b.addMark(inIncident, in.ID, in.Onset, in.Closed, nil)
 		for _, d := range in.DowntimeOf(b.Service) {
 			b.addMark(certified, in.ID, d.From, d.To, d.Suspects)
 		}
@@ -261,10 +255,17 @@ func (b *builder) addLane(lane int, l Lane, count *wire.Count) api.RouteMinutes 
 		state := stateOf(outcome, era.Service.Path)
 		stands := 2 * era.Interval.Milliseconds()
 		add := func(first, last int64) {
-			if end := min(last+stands, next); end > max(first, b.from) {
-				b.changes = append(b.changes, change{first, lane, state}, change{end, lane, Unknown})
-				sums[state] += end - max(first, b.from)
+			end := min(last+stands, next)
+			if end <= max(first, b.from) {
+				return
 			}
+
+			sums[state] += end - max(first, b.from)
+			b.changes = append(b.changes, change{first, lane, state})
+			if state == Down && b.endOfDowntime(last) < end {
+				b.changes = append(b.changes, change{max(first, b.endOfDowntime(last)), lane, Degraded})
+			}
+			b.changes = append(b.changes, change{end, lane, Unknown})
 		}
 
 		if r.gap() <= stands {
@@ -282,6 +283,18 @@ func (b *builder) addLane(lane int, l Lane, count *wire.Count) api.RouteMinutes 
 	m.Up = minutes(sums[Down]+sums[Degraded]+sums[Up]) - m.Down - m.Degraded
 	m.Unknown = minutes(b.to-b.from) - m.Up - m.Degraded - m.Down
 	return m
+}
+
+// endOfDowntime returns when the recorded downtime ended in which a canary was sent, or else b.to. The
+// canary's failure does not stand beyond that, so the spans agree with the incident.
+func (b *builder) endOfDowntime(sent int64) int64 {
+	const slack = 1000 // votes and canaries round their times differently
+	for _, m := range b.marks {
+		if m.kind == certified && m.from-slack <= sent && sent <= m.to+slack {
+			return m.to
+		}
+	}
+	return b.to
 }
 
 // sweep goes through the changes, and judges the time between each two.
@@ -327,8 +340,6 @@ func (b *builder) judge(from, to int64, lanes []State, m mark) Span {
 		s.State = Down
 		s.Suspects = m.suspects
 		s.Inferred = m.kind == inferred
-	case m.kind == inIncident:
-		s.State = min(s.State, Degraded)
 	case m.kind == excused && s.State != Up:
 		s.State = Unknown
 	}

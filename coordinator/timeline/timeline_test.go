@@ -73,11 +73,11 @@ func TestAnIncidentDecidesItsTime(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 
-	partial := in
-	partial.Incidents = slices.Clone(in.Incidents)
-	partial.Incidents[0].Partial = true
-	if got, want := show(partial), ".xxxxx..x?.."; got != want {
-		t.Errorf("if no coordinator saw all:\ngot  %s\nwant %s", got, want)
+	// Its coordinators have missed the end.
+	missed := in
+	missed.Lanes = draw("..xxxxx.xx..").Lanes
+	if got, want := show(missed), ".xxxxxx.x?.."; got != want {
+		t.Errorf("with later failures:\ngot  %s\nwant %s", got, want)
 	}
 
 	want := []api.Day{{Start: start, State: api.Down, Watched: 11 * time.Minute, Down: 5 * time.Minute, Incident: "delivery/acme/1"}}
