@@ -15,6 +15,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"golang.org/x/net/http/httpproxy"
@@ -64,11 +65,22 @@ func (d Dialer) findProxy(address string) (*url.URL, error) {
 		return nil, nil
 	}
 
-	proxy, err := httpproxy.FromEnvironment().ProxyFunc()(&url.URL{Scheme: "https", Host: address})
-	if err != nil {
-		return nil, proxyError(errors.New("HTTPS_PROXY is not a URL")) // err may show its password
+	config := httpproxy.FromEnvironment()
+	proxy, err := config.ProxyFunc()(&url.URL{Scheme: "https", Host: address})
+	if err != nil || !isProxyURL(config.HTTPSProxy) { // err may show its password
+		return nil, proxyError(errors.New("HTTPS_PROXY is not a URL: want http://[USER:PASSWORD@]HOST:PORT, with %23 for # and %25 for %"))
 	}
 	return proxy, nil
+}
+
+// isProxyURL reports whether a setting is empty or can be used. httpproxy ignores one that cannot, and
+// connections would then go past the proxy.
+func isProxyURL(setting string) bool {
+	if !strings.Contains(setting, "://") {
+		setting = "http://" + setting
+	}
+	u, err := url.Parse(setting)
+	return err == nil && u.Fragment == ""
 }
 
 // proxyError marks a failure of the proxy, as net/http does.

@@ -133,3 +133,12 @@ func TestHTTPSUsesTheProxy(t *testing.T) {
 		}
 	}
 }
+
+func TestAMalformedProxyIsNotIgnored(t *testing.T) {
+	for setting, isValid := range map[string]bool{"": true, "proxy.test:3128": true, "http://ann:marker#%W@proxy.test": false, "http://ann:1#marker@proxy.test": false} {
+		t.Setenv("HTTPS_PROXY", setting)
+		if _, err := (Dialer{}).findProxy("example.com:443"); (err == nil) != isValid || err != nil && strings.Contains(err.Error(), "marker") {
+			t.Errorf("%q: %v", setting, err)
+		}
+	}
+}
