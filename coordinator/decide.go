@@ -66,6 +66,10 @@ func newDecider(cfg *Config) (*decider, error) {
 			return nil, fmt.Errorf("reading the store: %w", err)
 		}
 	}
+	for _, p := range d.providers {
+		p.machine.Zone = cfg.Zone
+	}
+
 	// A coordinator that joins receives all records of all others at once.
 	d.records = make(chan incident.Record, len(d.providers)*len(ro.Coordinators()))
 	return d, nil

@@ -187,6 +187,17 @@ func (m *Machine) pendingText() string {
 	return " Nobody is paged unless it lasts " + api.FormatDuration(slices.Min(waits)) + "."
 }
 
+// firstBlockage returns when the interruptions began that have added up, perhaps in an earlier epoch.
+func (m *Machine) firstBlockage() time.Time {
+	first := m.s.Onset
+	for _, x := range m.s.Members {
+		if all := m.ledgerOf(x.Service).Blocked; len(all) > 1 && all[0].End.Before(first) {
+			first = all[0].End.Add(-all[0].Length)
+		}
+	}
+	return first
+}
+
 // addedUpText explains a page that no single interruption has earned.
 func (m *Machine) addedUpText(services []string) string {
 	for _, service := range services {

@@ -16,6 +16,8 @@ import (
 // Machine is one coordinator's view of one provider. It gives each notice once. It
 // is not safe for concurrent use.
 type Machine struct {
+	Zone *time.Location // of the times in its texts; default UTC
+
 	roster   *roster.Roster
 	timing   roster.Timing
 	services []string
@@ -80,7 +82,7 @@ type epochState struct {
 // NewMachine returns the machine of a provider that has had no incident. If the roster no longer has
 // the provider, Restore and Step close its open incidents.
 func NewMachine(ro *roster.Roster, provider string) *Machine {
-	return &Machine{roster: ro, timing: ro.Timing.WithDefaults(), services: ro.ServicesOf(provider),
+	return &Machine{Zone: time.UTC, roster: ro, timing: ro.Timing.WithDefaults(), services: ro.ServicesOf(provider),
 		s:        state{Record: Record{Provider: provider}},
 		verdicts: map[string]verdict.Verdict{}, accounts: map[string]verdict.Verdict{}, routes: map[string]verdict.Verdict{},
 		failingSince: map[string]time.Time{}}

@@ -17,7 +17,11 @@ import (
 
 // noticeText words a notice of the delivery incident.
 func (m *Machine) noticeText(n Notice) string {
-	onset := fmt.Sprintf(" First failure at %s, %s ago.", n.Onset.Format("2006-01-02 15:04:05 MST"), formatSpan(n.Onset, n.When()))
+	first := n.Onset
+	if n.Kind == NoticeLasting && n.Class == api.LevelOutage {
+		first = m.firstBlockage()
+	}
+	onset := fmt.Sprintf(" First failure at %s, %s ago.", first.In(m.Zone).Format("2006-01-02 15:04:05 MST"), formatSpan(first, n.When()))
 	hold := fmt.Sprintf(" The incident is intermittent: mail must now flow for %s before it closes.", api.FormatDuration(m.holdDuration()))
 	_, scope := m.describeScope(n.Scope)
 	scope += m.contextText(n.Scope)
@@ -78,7 +82,7 @@ func (m *Machine) recoveredText() (text string) {
 	for _, x := range m.s.Members {
 		if !m.isWatched(x) {
 			removed = append(removed, x.Service)
-		} else if x.Level == "" {
+		} else if x.Level == "" && m.hasArrivedSinceDowntime(x.Service) {
 			working = append(working, x.Service)
 		}
 	}
@@ -89,6 +93,24 @@ func (m *Machine) recoveredText() (text string) {
 		text += " " + withVerb(working, "works", "work") + " again."
 	}
 	return text
+}
+
+// hasArrivedSinceDowntime reports whether a quorum has had mail of a service since the newest downtime of
+// any service began. Its up votes may be older.
+func (m *Machine) hasArrivedSinceDowntime(service string) bool {
+	var newest time.Time
+	for _, d := range m.s.Downtime {
+		newest = later(newest, d.From)
+	}
+
+	v := m.verdicts[service]
+	arrived := 0
+	for _, b := range v.Ballots {
+		if b.Fresh && b.Vote.Opinion == vote.Up && !b.Vote.Arrived.Before(newest) {
+			arrived++
+		}
+	}
+	return arrived >= v.Q
 }
 
 // symptom is what a service does wrong: a predicate for one service and for several, and an
@@ -212,7 +234,7 @@ func (m *Machine) WaitingReason(now time.Time) string {
 	if !until.After(now) {
 		return "waiting for the proof that it is over"
 	}
-	return fmt.Sprintf("waiting until %s for %s", until.Add(time.Minute-1).UTC().Format("15:04 MST"), what)
+	return fmt.Sprintf("waiting until %s for %s", until.Add(time.Minute-1).In(m.Zone).Format("15:04 MST"), what)
 }
 
 // episodeText words a notice of an episode. hit has the services that it hits now,
