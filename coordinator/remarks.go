@@ -103,7 +103,29 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 	if r.From.IsZero() && !r.Until.IsZero() {
 		r.From = now
 	}
+	if names := r.ListServices(); names != nil {
+		r.Service = ""
+		r.Services = nil
+		r.SetServices(expandDomains(c.node.Roster, names))
+	}
 	return r, c.remarks.publishRemark(r)
+}
+
+// expandDomains replaces each domain among the names by its services.
+func expandDomains(ro *roster.Roster, names []string) (services []string) {
+	for _, name := range names {
+		isKnown := false
+		for _, s := range ro.Services {
+			isKnown = isKnown || s.IsOf(name)
+			if s.IsOf(name) && !slices.Contains(services, s.Name) {
+				services = append(services, s.Name)
+			}
+		}
+		if !isKnown {
+			services = append(services, name) // it is refused by name
+		}
+	}
+	return services
 }
 
 // AcknowledgeNotification adds a remark that a person acknowledged a page. It ignores a
@@ -166,12 +188,12 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 		}
 	case api.Update:
 		if r.Incident == "" || r.At.IsZero() || r.Text == "" && r.Of == "" {
-			return nil, errors.New("want an incident and a text")
+			return nil, errors.New("an update needs a text, and the incident that it is about")
 		}
 	case api.Maintenance, api.Silence, api.Drill:
 		for _, service := range r.ListServices() {
 			if _, known := rs.Node.Roster.Service(service); !known {
-				return nil, fmt.Errorf("the roster has no service %q", service)
+				return nil, fmt.Errorf("there is no domain or service %q: `mailquorum status` lists them", service)
 			}
 		}
 		if !r.From.Before(r.Until) || r.Until.Sub(r.From) > maxSilenceLength {

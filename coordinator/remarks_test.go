@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/wire"
 )
@@ -236,5 +238,13 @@ func TestAnswersOfThePaged(t *testing.T) {
 		if !in.Answered.Equal(at) || in.AnsweredBy != "jane" || said != 2 || !in.Acknowledged.IsZero() {
 			t.Errorf("answered at %v by %q, %d lines", in.Answered, in.AnsweredBy, said)
 		}
+	}
+}
+
+func TestADomainStandsForItsServices(t *testing.T) {
+	path := &roster.Path{Domain: "example.com"}
+	ro := &roster.Roster{Services: []roster.Service{{Name: "in", Path: path}, {Name: "out", Path: path}, {Name: "relay"}}}
+	if got := strings.Join(expandDomains(ro, []string{"out", "Example.com", "nope"}), " "); got != "out in nope" {
+		t.Error(got)
 	}
 }

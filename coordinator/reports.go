@@ -210,7 +210,7 @@ func (c *Coordinator) SLA(period api.Period, domain string) ([]api.SLA, error) {
 	terms := c.books.termsLog()
 	var selected []string
 	for _, s := range terms.services() {
-		if domain == "" || s.Name == domain || s.Path != nil && s.Path.Domain == domain {
+		if domain == "" || s.IsOf(domain) {
 			selected = append(selected, s.Name)
 		}
 	}

@@ -13,13 +13,19 @@ import (
 
 // NewSLAReport presents the accounts of a period, such as "2026-11", "2026-Q4" or "2026".
 func NewSLAReport(period string, all []api.SLA) Document {
-	d := Document{Title: "Service levels of " + period, About: "Every minute of the month is counted in exactly one column. Credits are estimates: the contract prevails."}
+	d := Document{Title: "Service levels of " + period, About: "Every minute of a month is counted in exactly one column. Credits are estimates: the contract prevails."}
 	if slices.ContainsFunc(all, func(a api.SLA) bool { return a.Incomplete }) {
 		d.About = api.CatchingUp + " " + d.About
 	}
+
+	unnamed := withCharges(all)
 	if p, _ := api.ParsePeriod(period); p.Months > 1 {
-		d.Sections = []Section{totalSection(withCharges(all))}
 		all = withMonths(all)
+		d.Sections = []Section{totalSection(unnamed)}
+	}
+	if len(all) == 0 {
+		d.Sections = []Section{{Title: "Overview", Text: []string{"Nothing was measured in that time."}}}
+		return d
 	}
 
 	accounts := withCharges(all)
@@ -34,7 +40,7 @@ func NewSLAReport(period string, all []api.SLA) Document {
 // totalSection adds up the months of each service and provider. Months before the first measurement do not count.
 func totalSection(accounts []account) Section {
 	s := newTableSection("All months", "service", "provider", "availability", "minutes", "down", "shared", "maintenance", "unknown", "promises broken")
-	s.Text = []string{"Promises and credits are by the month: see below."}
+	s.Text = []string{"Availability is of the time since the first measurement. Promises and credits are by the month: see below."}
 
 	var totals []api.SLA
 	broken := map[int]int{}
@@ -70,7 +76,7 @@ func totalSection(accounts []account) Section {
 // withMonths returns the accounts with their month in the name of their service, without months that were not measured.
 func withMonths(all []api.SLA) (named []api.SLA) {
 	for _, a := range all {
-		a.Service += a.From.Format(", January")
+		a.Service += a.From.Format(" in January")
 		a.Charges = withMonths(a.Charges)
 		if a.Unknown < a.Minutes {
 			named = append(named, a)
@@ -121,9 +127,6 @@ func overviewSection(accounts []account) Section {
 		if !since.IsZero() && !slices.Contains(s.List, note) {
 			s.List = append(s.List, note)
 		}
-	}
-	if len(accounts) == 0 {
-		s.Text = []string{"That month has not begun, or no service is watched."}
 	}
 	return s
 }

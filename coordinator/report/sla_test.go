@@ -56,7 +56,7 @@ func TestAQuarterAddsUpItsMonths(t *testing.T) {
 	if err := NewSLAReport("2026-Q4", all).Markdown(&text); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"| uk | acme | 99 % | 2000 | 20 | 0 | 0 | 0 | 1 |", "| uk, November | acme |", "| 20 | down, inferred |", "| 10 min |", api.CatchingUp} {
+	for _, want := range []string{"| uk | acme | 99 % | 2000 | 20 | 0 | 0 | 0 | 1 |", "| uk in November | acme |", "| 20 | down, inferred |", "| 10 min |", api.CatchingUp} {
 		if !strings.Contains(text.String(), want) || strings.Contains(text.String(), "October") {
 			t.Errorf("lacks %q, or has a month that was not measured:\n%s", want, &text)
 		}

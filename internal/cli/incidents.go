@@ -226,6 +226,9 @@ give the same figures, today and in a year.`,
 			}
 			var all []api.SLA
 			raw, err := c.get(cmd.Context(), path, &all)
+			if errors.Is(err, errNotFound) && len(domain) > 0 {
+				return usageErrorf("no domain or route %q was ever watched: `mailquorum status` lists them", domain[0])
+			}
 			if err != nil {
 				return err
 			}

@@ -142,7 +142,7 @@ func newQuiet(kind, short, effect string) *cobra.Command {
 	var s remarkClient
 	var from, until, length string
 	cmd := &cobra.Command{
-		Use:   kind + " SERVICE...|all",
+		Use:   kind + " DOMAIN|SERVICE...|all",
 		Short: short,
 		Long: short + `.
 

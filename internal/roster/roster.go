@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -155,6 +156,11 @@ type Service struct {
 	// Paces holds the pace of each route that has a daily limit, takes turns, or has an interval of its own.
 	// The others have Timing.Interval.
 	Paces map[string]Pace `json:"paces,omitempty"`
+}
+
+// IsOf reports whether people mean the service by a name: its own, or that of its domain.
+func (s Service) IsOf(name string) bool {
+	return strings.EqualFold(s.Name, name) || s.Path != nil && strings.EqualFold(s.Path.Domain, name)
 }
 
 // Role names the jobs of a node.
