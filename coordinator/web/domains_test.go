@@ -104,7 +104,7 @@ func TestShortInterruptionRaisesNoBanner(t *testing.T) {
 	f := outage()
 	in := &f.status.Incidents[0]
 	in.Pages = 0
-	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"<h1>Mail works", "All Systems Operational"}, "is down", "major_outage", "<entry>")
+	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"<h1>No lasting trouble", "All Systems Operational"}, "Our test mails arrive", "is down", "major_outage", "<entry>")
 
 	f.updates = []api.Remark{{ID: "a", Incident: in.ID, At: f.status.Now, Text: "We know."}}
 	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"inbound is down", "We know."})

@@ -15,17 +15,18 @@ import (
 // the Statuspage API see nothing else. It must never hold a struct of package api, whose fields may grow.
 type publicView struct {
 	frame
-	ID          string // of the feed and the Statuspage
-	URL         string // ends with a slash
-	Domain      string // "": all
-	State       api.State
-	Starting    bool
-	NotWatched  []string
-	Services    []publicService
-	Domains     []domainLine     // only in the view of all
-	IsBrief     bool             // the page has too many services to draw them
-	Incidents   []publicIncident // the open ones first
-	Maintenance []publicMaintenance
+	ID            string // of the feed and the Statuspage
+	URL           string // ends with a slash
+	Domain        string // "": all
+	State         api.State
+	IsInterrupted bool // State is Up only because the trouble is too short so far
+	Starting      bool
+	NotWatched    []string
+	Services      []publicService
+	Domains       []domainLine     // only in the view of all
+	IsBrief       bool             // the page has too many services to draw them
+	Incidents     []publicIncident // the open ones first
+	Maintenance   []publicMaintenance
 }
 
 // LastMonth returns a time in the month before.
@@ -121,6 +122,7 @@ func (v *publicView) addServices(a audience, incidents []api.Incident) {
 		if p.State == s.State {
 			p.Since = s.Since
 		}
+		v.IsInterrupted = v.IsInterrupted || p.State == api.Up && (s.State == api.Down || s.State == api.Degraded)
 		v.Services = append(v.Services, p)
 		names[p.State] = append(names[p.State], p.Name)
 		states = append(states, api.Service{Name: s.Name, Path: s.Path, State: p.State})
@@ -132,6 +134,9 @@ func (v *publicView) addServices(a audience, incidents []api.Incident) {
 	v.State = urgency[slices.IndexFunc(urgency, func(s api.State) bool { return names[s] != nil || s == api.Up })]
 	v.Tone = stateLooks[v.State].Tone
 	v.Title = publicHeadline(v.State, names[v.State])
+	if v.State == api.Up && v.IsInterrupted {
+		v.Title = "No lasting trouble"
+	}
 	if v.State == api.Up && len(v.NotWatched) > 0 {
 		v.Title += asFarAsWatched
 	}

@@ -38,7 +38,7 @@ func runDrill(cmd *cobra.Command, s *remarkClient, name string, length time.Dura
 	r.SetServices(services)
 	err := s.sendRemark(cmd, r, func(stored api.Remark) string {
 		r = stored
-		return fmt.Sprintf("Each coordinator pages about %s now, marked as a test, and resolves that once %v have passed.", name, length)
+		return fmt.Sprintf("Each coordinator pages about %s now, marked as a test, and resolves that after %v. A resolve waits 90s after its page at least, so as not to overtake it.", name, length)
 	})
 	if err != nil {
 		return err

@@ -376,7 +376,7 @@ func writeNextSteps(w io.Writer, h thisHost, n *config.Node, noControls bool) {
 	}
 
 	if len(n.File.Alerts.Page) == 0 {
-		fmt.Fprintln(w, "It pages nobody until you add a destination to the file.")
+		fmt.Fprintln(w, "It pages nobody until you add a pager to the file, and list it under `alerts` as `page`.")
 	} else {
 		fmt.Fprintln(w, "It pages once mail has been blocked for two minutes. To be paged at once, set `for: 0s` under `alerts`.")
 	}

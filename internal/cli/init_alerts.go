@@ -35,7 +35,7 @@ func (o initFlags) askAlerts(cmd *cobra.Command, s *sketch, watchedDomain string
 		s.addLine("  %s: %s", ticketsName, formatFields("type", string(config.Mail), "to", address))
 	}
 
-	s.addLine("\n# An outage is known in seconds, and pages once mail has been blocked for two minutes. `for: 0s` pages at once.")
+	s.addLine("\n# An outage pages once mail has been blocked for two minutes. `for: 0s` pages as soon as it is known.")
 	s.addLine("# A ticket tells of what can wait until the morning.\nalerts: {%s}", strings.Join(alerts, ", "))
 	return nil
 }
@@ -72,7 +72,7 @@ func (o initFlags) askTicketAddress(cmd *cobra.Command, watchedDomain string) (s
 
 // askDeadMan offers the dead-man switch, and adds it to the sketch.
 func (o initFlags) askDeadMan(cmd *cobra.Command, s *sketch) error {
-	q := question{flag: "--dead-man", text: "URL of a dead-man switch (Enter for none)", isOptional: true}
+	q := question{flag: "--dead-man", text: "URL of a dead-man switch (not shown; Enter for none)", isOptional: true}
 	q.check = func(url string) error {
 		if !strings.HasPrefix(url, "https://") {
 			return errors.New("want an https:// URL")

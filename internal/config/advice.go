@@ -59,11 +59,17 @@ func (c checker) warnAboutAlerts() {
 		return
 	}
 
+	canPageWithoutMail := func(name string) bool { return c.f.Destinations[name].Type != Mail }
 	var used []string
 	for _, s := range c.f.Services {
 		used = slices.Concat(used, s.Alerts.Page, s.Alerts.Ticket)
 		if len(s.Alerts.Page) == 0 {
 			c.warnf(s.Routes[0].path, "nobody is paged when this fails: name a destination under alerts, as page")
+		} else if !slices.ContainsFunc(s.Alerts.Page, canPageWithoutMail) {
+			c.warnf(s.Routes[0].path, "its pages go only by mail, which may be what fails: name another destination under alerts, as page")
+		}
+		if *s.Alerts.For > time.Hour {
+			c.warnf(s.Routes[0].path, "it pages only after %s: shorten alerts.for", formatDuration(*s.Alerts.For))
 		}
 	}
 	for _, d := range c.f.Destinations {

@@ -213,6 +213,6 @@ func (f *File) describeSpeed(s *Service) string {
 	if s.Routes[0].Pace.Turns {
 		outage = "an outage of this domain alone"
 	}
-	return fmt.Sprintf("a canary every %s from each region; %s is known within about %s if mail is refused, or %s if it is held",
-		f.Intervals(s), outage, formatDuration(refused.Round(time.Second)), formatDuration(held.Round(time.Second)))
+	return fmt.Sprintf("a canary every %s from each region; %s is known within about %s if mail is refused, or %s if it is held; it pages once it has lasted %s",
+		f.Intervals(s), outage, formatDuration(refused.Round(time.Second)), formatDuration(held.Round(time.Second)), formatDuration(*s.Alerts.For))
 }

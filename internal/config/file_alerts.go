@@ -187,7 +187,7 @@ type HTTP struct {
 
 	// URL is the http:// or https:// address of the status page, for links in notifications.
 	// It may have the path below which a reverse proxy serves the page.
-	// The server refuses other host names than this, its region's address and the machine's own.
+	// Without a login, the server refuses other host names than this, its region's address and the machine's own.
 	// Default: that of listen. If that is on loopback, notifications have no link to the page.
 	URL string `yaml:"url,omitempty"`
 

@@ -50,7 +50,7 @@ func TestUsersAreTold(t *testing.T) {
 
 		b.Gateway.Set(mailtest.Hold)
 		b.within(5*time.Minute, "incident", func() bool { return len(b.coordinator("us-east").Incidents()) > 0 })
-		if b.coordinator("us-east").Incidents()[0].Pages > 0 || !says(view, "<h1>Mail works") {
+		if b.coordinator("us-east").Incidents()[0].Pages > 0 || !says(view, "<h1>No lasting trouble") && !says(view, "<h1>Mail works") {
 			b.Error("want no banner before the page")
 		}
 		b.awaitPage(b.Pager, 1)
