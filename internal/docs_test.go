@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -14,7 +15,7 @@ func TestDesignPagesNameWhatExists(t *testing.T) {
 	var tests strings.Builder
 	pages := map[string]string{}
 	err := fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
-		isPage := strings.HasPrefix(name, "docs/design") || name == "docs/measurements.md"
+		isPage := strings.HasPrefix(name, "docs/design") || slices.Contains([]string{"docs/measurements.md", "SECURITY.md", "CONTRIBUTING.md"}, name)
 		if err != nil || d.IsDir() || !isPage && !strings.HasSuffix(name, "_test.go") {
 			return nil // a folder that cannot be read is not ours
 		}
