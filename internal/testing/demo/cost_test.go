@@ -137,8 +137,11 @@ func (b *bubble) measureOutage() {
 func (b *bubble) measurePages() {
 	incidents := b.coordinator(measured).Incidents()
 	i := slices.IndexFunc(incidents, func(in api.Incident) bool { return in.IsDelivery() && in.Closed.IsZero() })
-	if i < 0 || time.Since(incidents[i].Onset) < 23*time.Hour {
-		b.Fatal("no incident has lasted 23 hours")
+	if i < 0 {
+		b.Fatal("no incident is open")
+	}
+	if age := time.Since(incidents[i].Onset); age < 23*time.Hour {
+		b.Errorf("the incident has lasted only %v", age)
 	}
 	id := incidents[i].ID
 	b.printRow("24th hour: the incident's services, without inferred ones", float64(len(incidents[i].Services)), 0, "services")
@@ -216,11 +219,11 @@ func (s sample) repeat(later time.Duration, outcome probes.Outcome) (batch histo
 	return batch, nil
 }
 
-// skipOutage stops the nodes until then. It fills that time in their journals and histories with copies of
+// skipOutage stops the nodes until then, or up to a turn longer. It fills that time in their journals and histories with copies of
 // the last turn, and starts them again.
 func (b *bubble) skipOutage(until time.Time) {
 	samples := b.takeSamples()
-	turns := time.Until(until) / turn
+	turns := time.Until(until)/turn + 1
 	for _, h := range b.Hosts {
 		b.must(h.Stop())
 	}
