@@ -50,6 +50,7 @@ func (w *World) NewHost(name string) *Host {
 func (h *Host) WriteConfig(text string) error {
 	if err := os.MkdirAll(h.ConfigPath(), 0o700); err != nil {
 		return err
+
 	}
 	for name, value := range secrets {
 		if err := h.WriteSecret(config.SecretsDir, name, secret.New(value)); err != nil {
@@ -61,6 +62,7 @@ func (h *Host) WriteConfig(text string) error {
 			return err
 		}
 	}
+
 	return os.WriteFile(h.File, []byte(text), 0o600)
 }
 
@@ -108,8 +110,16 @@ func (h *Host) Start() {
 		cancel()
 		return <-ended
 	}
+
 	go func() {
-		ended <- daemon.Run(ctx, daemon.Options{Host: h.Host, Region: h.region, Version: opt.Version, Stderr: opt.Log, Network: h.Network(), Hooks: hooks})
+		ended <- daemon.Run(ctx, daemon.Options{
+			Host:    h.Host,
+			Region:  h.region,
+			Version: opt.Version,
+			Stderr:  opt.Log,
+			Network: h.Network(),
+			Hooks:   hooks,
+		})
 		h.setParts(daemon.Parts{})
 		signalStart()
 	}()
@@ -191,13 +201,20 @@ func (h *Host) completeOptions(o setup.Options) setup.Options {
 func (h *Host) tryRoutes(ctx context.Context, t setup.Trial, o setup.Options) error {
 	prober := daemon.Prober{Network: h.Network(), Log: slog.New(slog.DiscardHandler)}
 	routes, mailboxes, err := prober.Build(t.Node, func(r config.NodeRoute) bool {
-		return slices.Contains(t.Routes, r.Name) && !t.Node.Accounts[r.From].IsElsewhere && !t.Node.Accounts[r.To].IsElsewhere
+		isAtHand := !t.Node.Accounts[r.From].IsElsewhere && !t.Node.Accounts[r.To].IsElsewhere
+		return isAtHand && slices.Contains(t.Routes, r.Name)
 	})
 	if err != nil {
 		return err
 	}
 
-	results := check.Run(ctx, check.Options{Routes: routes, Mailboxes: mailboxes, Cluster: t.Node.File.DefaultName(), Region: t.Node.Name, Deadline: o.Wait})
+	results := check.Run(ctx, check.Options{
+		Routes:    routes,
+		Mailboxes: mailboxes,
+		Cluster:   t.Node.File.DefaultName(),
+		Region:    t.Node.Name,
+		Deadline:  o.Wait,
+	})
 	if check.Table(o.Out, results, nil) != 0 {
 		return errors.New("a canary failed")
 	}

@@ -121,6 +121,7 @@ func StartInternet(transit time.Duration) (*Internet, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	network := testnet.NewNetwork()
 	n := &Internet{Network: network, CA: ca, DNS: &DNS{network: network, mx: healthyMX()}}
 
@@ -132,6 +133,7 @@ func StartInternet(transit time.Duration) (*Internet, error) {
 	}
 	n.Outside1 = start("mail.outside-1.test", mailtest.Relay{}, "outside-1.test")
 	n.Outside2 = start("mail.outside-2.test", mailtest.Relay{}, "outside-2.test")
+
 	domains := append([]string{Domain, SecondDomain, TenantDomain}, customerDomains()...)
 	n.Tenant = start(tenantHost, mailtest.Relay{SmartHost: gatewayDomain}, domains...)
 	for i, host := range gatewayHosts {
@@ -148,7 +150,15 @@ func StartInternet(transit time.Duration) (*Internet, error) {
 func (n *Internet) startServer(host string, relay mailtest.Relay, domains []string, transit time.Duration) (*Server, error) {
 	relay.Dial = n.Network.Dial(host)
 	relay.LookupMX = n.DNS.findExchangers
-	cfg := mailtest.ProviderConfig{Listen: n.Network.Listen, Host: host, Domain: domains[0], Aliases: domains[1:], Relay: &relay, MX: host + ":25", CA: n.CA}
+	cfg := mailtest.ProviderConfig{
+		Listen:  n.Network.Listen,
+		Host:    host,
+		Domain:  domains[0],
+		Aliases: domains[1:],
+		Relay:   &relay,
+		MX:      host + ":25",
+		CA:      n.CA,
+	}
 	if relay.Backend == "" {
 		cfg.SMTPS = host + ":465"
 		cfg.IMAPS = host + ":993"
@@ -236,6 +246,7 @@ func (d *DNS) Reset() {
 func (d *DNS) findExchangers(domain string) (hosts []string, exists bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	hosts, exists = d.mx[domain]
 	hosts = slices.Clone(hosts)
 	rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })

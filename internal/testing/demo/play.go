@@ -36,6 +36,7 @@ func RunStory(ctx context.Context, opt PlayOptions) error {
 	if speed < maxSpeed {
 		fmt.Fprintln(opt.Out, "This machine is busy, so the demo runs more slowly than usual.")
 	}
+
 	for ; ; speed = min(speed/2, chooseSpeed(measureCPUShare())) {
 		if err := runAtSpeed(ctx, opt, speed); !errors.Is(err, errTooFast) {
 			return err
@@ -56,7 +57,8 @@ func measureCPUShare() float64 {
 	var ran, elapsed time.Duration
 	for elapsed < time.Second/2 {
 		step := time.Since(began) - elapsed
-		if elapsed += step; step < time.Millisecond {
+		elapsed += step
+		if step < time.Millisecond {
 			ran += step
 		}
 	}
@@ -79,20 +81,27 @@ func runAtSpeed(ctx context.Context, opt PlayOptions, speed int) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	story := NewStory(opt.Out, speed)
 	w, err := NewWorld(Options{
-		Dir: dir, File: scaledFile(speed), Transit: time.Second / time.Duration(speed),
-		Version: opt.Version, Observe: story.AddNotice, Buttons: buttons(),
+		Dir:     dir,
+		File:    scaledFile(speed),
+		Transit: time.Second / time.Duration(speed),
+		Version: opt.Version,
+		Observe: story.AddNotice,
+		Buttons: buttons(),
 	})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
+
 	url, err := servePage(w, story, opt.Listen)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(opt.Out, "mailquorum demo: everything in one process, %d times faster than real time.\nStatus page: %s\n", speed, url)
+	fmt.Fprintf(opt.Out, "mailquorum demo: everything in one process, %d times faster than real time.\n", speed)
+	fmt.Fprintf(opt.Out, "Status page: %s\n", url)
 
 	failed := story.Play(ctx, w)
 	switch {
@@ -108,7 +117,10 @@ func runAtSpeed(ctx context.Context, opt PlayOptions, speed int) (err error) {
 	if opt.Once {
 		return nil
 	}
-	fmt.Fprintf(opt.Out, "\nThe cluster keeps running: %s\nReports, notes and silences: MAILQUORUM_TOKEN=%s mailquorum report|incidents|silence ... --url %s\n", url, apiToken, url)
+
+	fmt.Fprintf(opt.Out, "\nThe cluster keeps running: %s\n", url)
+	fmt.Fprintf(opt.Out, "Reports, notes and silences: MAILQUORUM_TOKEN=%s mailquorum report|incidents|silence ... --url %s\n",
+		apiToken, url)
 	return w.runCommands(ctx, story, opt.In, opt.Out)
 }
 
@@ -136,6 +148,7 @@ func (w *World) runCommands(ctx context.Context, s *Story, in io.Reader, out io.
 		fmt.Fprintf(out, "  %s  %s\n", a.key, a.label)
 	}
 	fmt.Fprintf(out, "  q  quit\nType a letter and press Enter, or use the buttons on the status page.\n\n")
+
 	lines := make(chan string)
 	go func() { // ends with the process: a read from a terminal cannot be interrupted
 		sc := bufio.NewScanner(in)
@@ -144,6 +157,7 @@ func (w *World) runCommands(ctx context.Context, s *Story, in io.Reader, out io.
 		}
 		close(lines)
 	}()
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -156,6 +170,7 @@ func (w *World) runCommands(ctx context.Context, s *Story, in io.Reader, out io.
 				lines = nil // no terminal: go on until interrupted
 				continue
 			}
+
 			i := slices.IndexFunc(actions, func(a action) bool { return a.key == line })
 			if i < 0 {
 				fmt.Fprintf(out, "no such letter: %q\n", line)

@@ -28,7 +28,8 @@ const (
 const pollEvery = 50 * time.Millisecond
 
 // storyFile is the story's configuration, without its timing.
-var storyFile = strings.Replace(File, "gateway: acme", "gateway: acme, bypass: canary@"+TenantDomain, 1) + MoreRegions + `providers:
+var storyFile = strings.Replace(File, "gateway: acme", "gateway: acme, bypass: canary@"+TenantDomain, 1) +
+	MoreRegions + `providers:
   acme: {support: "+44 20 7946 0142, contract AC-5501"}
 `
 
@@ -105,6 +106,7 @@ func (s *Story) logEventf(format string, args ...any) {
 		return
 	}
 	line := fmt.Sprintf("%6.1fs    %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	io.WriteString(s.out, line)
@@ -131,12 +133,14 @@ func (s *Story) must(ok bool, format string, args ...any) {
 func (s *Story) count(kind incident.NoticeKind) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	by := map[string]int{}
 	for _, n := range s.notices {
 		if n.Kind == kind && n.Subject.Kind() == api.SubjectDelivery {
 			by[n.node]++
 		}
 	}
+
 	most := 0
 	for _, n := range by {
 		most = max(most, n)
@@ -160,6 +164,7 @@ func (s *Story) last(kind incident.NoticeKind) (incident.Notice, bool) {
 func (s *Story) until(ctx context.Context, limit time.Duration, seen func() bool) bool {
 	deadline := time.Now().Add(limit * maxSpeed / time.Duration(s.speed))
 	step := pollEvery * maxSpeed / time.Duration(s.speed)
+
 	for began := time.Now(); !seen(); began = time.Now() {
 		if ctx.Err() != nil || s.tooFast.Load() || began.After(deadline) {
 			return false
@@ -192,13 +197,18 @@ func isUp(s api.Service) bool   { return s.State == api.Up }
 func isDown(s api.Service) bool { return s.State == api.Down }
 
 func upEverywhere(s api.Service) bool {
-	return s.State == api.Up && !slices.ContainsFunc(s.Regions, func(r api.Region) bool { return !r.Fresh || r.Vote.Opinion != vote.Up })
+	dissents := func(r api.Region) bool { return !r.Fresh || r.Vote.Opinion != vote.Up }
+	return s.State == api.Up && !slices.ContainsFunc(s.Regions, dissents)
 }
 
 // Play starts the hosts of w, plays the story and returns the checks that failed.
 func (s *Story) Play(ctx context.Context, w *World) []string {
 	s.w = w
-	for _, part := range []func(context.Context){s.playSetup, s.playHealthy, s.playIsolation, s.playOutsideFault, s.playOutage, s.playRecovery} {
+	parts := []func(context.Context){
+		s.playSetup, s.playHealthy, s.playIsolation, s.playOutsideFault, s.playOutage, s.playRecovery,
+	}
+
+	for _, part := range parts {
 		part(ctx)
 		if ctx.Err() != nil {
 			s.failed = append(s.failed, "the story was interrupted")
@@ -226,18 +236,22 @@ func (s *Story) playSetup(ctx context.Context) {
 
 func (s *Story) playHealthy(ctx context.Context) {
 	s.printHeading("All is well")
-	s.logEventf("%d regions send canaries to, from and within %s, %d of them count the votes", len(s.w.Hosts), Domain, len(s.w.Coordinators()))
+	s.logEventf("%d regions send canaries to, from and within %s, %d of them count the votes",
+		len(s.w.Hosts), Domain, len(s.w.Coordinators()))
 	ok := s.until(ctx, 40*time.Second, func() bool { return s.w.isShownByAll(upEverywhere) })
 	s.must(ok, "all regions vote up")
 	s.pause(ctx, 2*time.Second)
+
 	s.must(len(s.w.Pager.Incidents()) == 0, "nobody is paged while all is well")
-	s.logEventf("all %d regions vote up: %d canaries have reached the tenant so far", len(s.w.Hosts), len(s.w.Tenant.Deliveries()))
+	s.logEventf("all %d regions vote up: %d canaries have reached the tenant so far",
+		len(s.w.Hosts), len(s.w.Tenant.Deliveries()))
 }
 
 func (s *Story) playIsolation(ctx context.Context) {
 	s.printHeading("A region's network fails")
 	s.w.Hosts[cutRegion].SetDown(true)
 	s.logEventf("pulled the cable of %s", cutRegion)
+
 	silent := s.until(ctx, 10*time.Second, func() bool {
 		return s.w.isShownByAll(func(v api.Service) bool {
 			return slices.ContainsFunc(v.Regions, func(r api.Region) bool { return r.Name == cutRegion && !r.Fresh })
@@ -245,8 +259,10 @@ func (s *Story) playIsolation(ctx context.Context) {
 	})
 	s.must(silent, "the coordinators notice that %s is silent", cutRegion)
 	s.logEventf("%s is silent; the other regions still see the mail flow", cutRegion)
+
 	s.pause(ctx, 6*time.Second)
-	s.must(len(s.w.Pager.Incidents()) == 0 && s.count(incident.NoticeOpened) == 0, "nobody is paged for one region's network")
+	s.must(s.isAllQuiet(), "nobody is paged for one region's network")
+
 	s.w.Hosts[cutRegion].SetDown(false)
 	s.logEventf("plugged it in again: nobody was woken")
 	back := s.until(ctx, 25*time.Second, func() bool { return s.w.isShownByAll(upEverywhere) })
@@ -264,10 +280,17 @@ func (s *Story) playOutsideFault(ctx context.Context) {
 
 	s.w.Outside2.Release()
 	s.logEventf("it delivers again")
-	back := s.until(ctx, 40*time.Second, func() bool { return s.w.Room.has("No route of") && s.w.isShownByAll(upEverywhere) })
+	back := s.until(ctx, 40*time.Second, func() bool {
+		return s.w.Room.has("No route of") && s.w.isShownByAll(upEverywhere)
+	})
 	s.must(back, "the ticket is closed")
-	s.must(len(s.w.Pager.Incidents()) == 0 && s.count(incident.NoticeOpened) == 0, "nobody is paged for an outside provider")
+	s.must(s.isAllQuiet(), "nobody is paged for an outside provider")
 	s.logEventf("the chat room was told: nobody was woken")
+}
+
+// isAllQuiet reports whether no outage was opened and nobody was paged so far.
+func (s *Story) isAllQuiet() bool {
+	return len(s.w.Pager.Incidents()) == 0 && s.count(incident.NoticeOpened) == 0
 }
 
 func (s *Story) playOutage(ctx context.Context) {
@@ -275,21 +298,27 @@ func (s *Story) playOutage(ctx context.Context) {
 	began := time.Now()
 	s.w.Gateway.Set(mailtest.Hold)
 	s.logEventf("the gateway's queue stops, but it still answers every mail with 250")
+
 	ok := s.until(ctx, 30*time.Second, func() bool {
 		return s.count(incident.NoticeOpened) > 0 && s.w.isShownByAll(isDown, Inbound, Outbound)
 	})
 	s.must(ok, "every coordinator opens the outage, of inbound and outbound mail")
 	s.must(s.w.isShownByAll(isUp, Internal), "internal mail works")
+
 	n, opened := s.last(incident.NoticeOpened)
 	s.must(opened && n.Votes.Ballots != nil, "the vote is drawn")
 	if opened {
-		s.logEventf("declared %.1f s after the queue stopped (%.0f s on a real monitor's clock)", n.At.Sub(began).Seconds(), float64(s.speed)*n.At.Sub(began).Seconds())
+		took := n.At.Sub(began).Seconds()
+		s.logEventf("declared %.1f s after the queue stopped (%.0f s on a real monitor's clock)", took, float64(s.speed)*took)
 	}
+
 	paged := s.until(ctx, 20*time.Second, func() bool { return s.countAccepted("trigger") > 0 })
 	s.must(paged, "the page is sent")
 	if paged {
-		s.logEventf("PAGE        %s, after %.0f s on a real monitor's clock", n.Alert.Key(), float64(s.speed)*time.Since(began).Seconds())
+		took := time.Since(began).Seconds()
+		s.logEventf("PAGE        %s, after %.0f s on a real monitor's clock", n.Alert.Key(), float64(s.speed)*took)
 	}
+
 	s.pause(ctx, 4*time.Second)
 	s.must(len(s.w.Pager.Incidents()) == 1, "exactly one page for both directions, not %d", len(s.w.Pager.Incidents()))
 	namesGateway := func(v api.Service) bool { return len(v.Suspects) == 1 && v.Suspects[0].Kind == roster.Gateway }
@@ -308,20 +337,32 @@ func (s *Story) playRecovery(ctx context.Context) {
 	s.logEventf("the gateway delivers the %d mails in its queue", s.w.Gateway.Queue())
 	released := time.Now()
 	s.w.Gateway.Release()
+
 	// On a busy machine new mail may be slow for this clock. The incident is then lowered before it closes.
-	flows := s.until(ctx, 20*time.Second, func() bool { return s.count(incident.NoticeRecovering)+s.count(incident.NoticeLowered) > 0 })
+	flows := s.until(ctx, 20*time.Second, func() bool {
+		return s.count(incident.NoticeRecovering)+s.count(incident.NoticeLowered) > 0
+	})
 	s.must(flows, "the coordinators report that mail flows again")
+
 	ok := s.until(ctx, 40*time.Second, func() bool {
 		return s.count(incident.NoticeClosed) > 0 && s.w.isShownByAll(isUp)
 	})
 	s.must(ok, "every coordinator closes the incident")
+
 	n, closed := s.last(incident.NoticeClosed)
 	var tally api.Tally
-	counted := s.until(ctx, 20*time.Second, func() (ok bool) { tally, ok = s.w.finalTally(); return ok })
+	counted := s.until(ctx, 20*time.Second, func() (ok bool) {
+		tally, ok = s.w.finalTally()
+		return ok
+	})
 	s.logEventf("TEST MAILS  %s", tally.MailSummary())
-	s.must(closed && counted && tally.Mail.Sent > 0 && tally.Mail.Lost == 0, "no canary is lost")
+	isWhole := tally.Mail.Sent > 0 && tally.Mail.Lost == 0
+	s.must(closed && counted && isWhole, "no canary is lost")
+
 	missing, err := s.w.CountPending(released)
-	s.must(err == nil && missing == 0, "every canary sent before the release has arrived at the close: %d have not (%v)", missing, err)
+	s.must(err == nil && missing == 0,
+		"every canary sent before the release has arrived at the close: %d have not (%v)", missing, err)
+
 	resolved := s.until(ctx, 30*time.Second, func() bool { return s.countAccepted("resolve") > 0 })
 	s.must(resolved, "the page is resolved")
 	if resolved {
@@ -337,7 +378,8 @@ func (s *Story) playRecovery(ctx context.Context) {
 func (s *Story) countAccepted(action string) int {
 	n := 0
 	for _, c := range s.w.Pager.RecordedCalls() {
-		if c.Action == action && c.Accepted && c.Effect != "dropped" && c.Effect != "folded" {
+		hadEffect := c.Accepted && c.Effect != "dropped" && c.Effect != "folded"
+		if c.Action == action && hadEffect {
 			n++
 		}
 	}

@@ -3,10 +3,10 @@
 // plays an outage in real time. The tests run whole clusters in virtual time.
 //
 //	internet.go  the mail systems of a tenant, its gateway and two outside providers, with their faults
-//	customers.go the tenant's further domains, and a file that watches them
 //	world.go     the file, and the servers of destinations and controls
 //	host.go      a host with its directories and its daemon
 //	story.go     the demo's story, which play.go runs
+//	mailsim      a mail provider; pagersim, the stand-in for PagerDuty; memnet, the network
 package demo
 
 import (
@@ -69,8 +69,14 @@ const apiToken = "demo-demo-demo-demo"
 
 // secrets are those of File, and of the account spare and the destination other-team, which tests add.
 var secrets = map[string]string{
-	"inside": Password, "outside-1": Password, "outside-2": Password, "spare": Password, "api-token": apiToken,
-	"on-call": "demo0000demo0000demo0000demo0000", "other-team": "team0000team0000team0000team0000", "room": "https://chat.test/hook",
+	"inside":     Password,
+	"outside-1":  Password,
+	"outside-2":  Password,
+	"spare":      Password,
+	"api-token":  apiToken,
+	"on-call":    "demo0000demo0000demo0000demo0000",
+	"other-team": "team0000team0000team0000team0000",
+	"room":       "https://chat.test/hook",
 }
 
 // Options configure a World. Dir and File are required.
@@ -106,13 +112,25 @@ func NewWorld(opt Options) (*World, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &World{Internet: internet, Pager: &pagerdutytest.Server{}, OtherTeam: &pagerdutytest.Server{}, Room: &Room{}, Hosts: map[string]*Host{}, opt: opt}
+
+	w := &World{
+		Internet:  internet,
+		Pager:     &pagerdutytest.Server{},
+		OtherTeam: &pagerdutytest.Server{},
+		Room:      &Room{},
+		Hosts:     map[string]*Host{},
+		opt:       opt,
+	}
 	w.Laptop = w.NewHost("laptop")
 
 	errs := []error{w.Laptop.WriteConfig(opt.File)}
 	for host, h := range map[string]http.Handler{
-		"on-call.pager.test": w.Pager, "other-team.pager.test": w.OtherTeam, "chat.test": w.Room,
-		"control-1.test": http.NotFoundHandler(), "control-2.test": http.NotFoundHandler(), "control-3.test": http.NotFoundHandler(),
+		"on-call.pager.test":    w.Pager,
+		"other-team.pager.test": w.OtherTeam,
+		"chat.test":             w.Room,
+		"control-1.test":        http.NotFoundHandler(),
+		"control-2.test":        http.NotFoundHandler(),
+		"control-3.test":        http.NotFoundHandler(),
 	} {
 		errs = append(errs, w.serveHTTPS(host, h))
 	}

@@ -68,6 +68,7 @@ func (ca *CA) issueLeaf(notBefore, notAfter time.Time, names []string) (tls.Cert
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
+
 	for _, name := range names {
 		if ip := net.ParseIP(name); ip != nil {
 			template.IPAddresses = append(template.IPAddresses, ip)
@@ -78,6 +79,7 @@ func (ca *CA) issueLeaf(notBefore, notAfter time.Time, names []string) (tls.Cert
 	if len(names) > 0 {
 		template.Subject.CommonName = names[0]
 	}
+
 	cert, err := issue(ca, template)
 	cert.Certificate = append(cert.Certificate, ca.cert.Raw)
 	return cert, err
@@ -89,11 +91,13 @@ func issue(ca *CA, template *x509.Certificate) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, err
 	}
+
 	ca = cmp.Or(ca, &CA{cert: template, key: key})
 	der, err := x509.CreateCertificate(rand.Reader, template, ca.cert, &key.PublicKey, ca.key)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
+
 	leaf, err := x509.ParseCertificate(der)
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, err
 }

@@ -92,6 +92,7 @@ func ParseMode(s string) (Mode, error) {
 			return Mode{name: name, after: d}, nil
 		}
 	}
+
 	for _, m := range []Mode{Normal, Hold, Drop, Dup, Junk, Bounce, BounceTerse, Reject, Defer,
 		RejectData, DeferData, DeferDelivered, CutAfterData, Alter, Rewrite, OverLimit} {
 		if m.String() == s {
@@ -112,6 +113,7 @@ const (
 func (p *Provider) Set(mode Mode, users ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	switch {
 	case mode.name == delay:
 		p.transit = mode.after
@@ -187,6 +189,7 @@ func (p *Provider) SetIMAPFrozen(hang bool) { p.imapFreezer.set(hang) }
 func (p *Provider) RefuseAuth(refuse bool, users ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	if len(users) == 0 {
 		clear(p.refused)
 		users = []string{""}

@@ -41,7 +41,12 @@ type account struct {
 }
 
 func newAccount(u User) *account {
-	a := &account{name: u.Name, password: u.Password, user: imapmemserver.NewUser(u.Name, u.Password), changed: make(chan struct{})}
+	a := &account{
+		name:     u.Name,
+		password: u.Password,
+		user:     imapmemserver.NewUser(u.Name, u.Password),
+		changed:  make(chan struct{}),
+	}
 	for _, f := range folders {
 		_ = a.user.Create(f.Mailbox, nil) // fails only for a duplicate name
 	}
@@ -84,10 +89,12 @@ func (p *Provider) EmptyFolder(user, folder string) error {
 		return err
 	}
 	defer a.notify()
+
 	s := imapmemserver.NewUserSession(a.user)
 	if _, err := s.Select(folder, &imap.SelectOptions{}); err != nil {
 		return err
 	}
+
 	all := imap.UIDSet{imap.UIDRange{Start: 1, Stop: 0}}
 	deleted := &imap.StoreFlags{Op: imap.StoreFlagsAdd, Silent: true, Flags: []imap.Flag{imap.FlagDeleted}}
 	return errors.Join(s.Store(nil, all, deleted, nil), s.Expunge(nil, nil), s.Close())
@@ -110,6 +117,7 @@ func (p *Provider) Count(user, folder string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	status, err := a.user.Status(folder, &imap.StatusOptions{NumMessages: true})
 	if err != nil {
 		return 0, err
@@ -146,7 +154,8 @@ func (s *imapSession) Login(username, password string) error {
 	if a == nil {
 		return imapserver.ErrAuthFailed
 	}
-	s.a, s.UserSession = a, imapmemserver.NewUserSession(a.user)
+	s.a = a
+	s.UserSession = imapmemserver.NewUserSession(a.user)
 	return nil
 }
 
@@ -166,6 +175,7 @@ func (s *imapSession) Authenticate(mech string) (sasl.Server, error) {
 func (s *imapSession) Idle(w *imapserver.UpdateWriter, stop <-chan struct{}) error {
 	s.p.running.Add(1)
 	defer s.p.running.Done()
+
 	for {
 		changed := s.a.nextChange()
 		if err := s.Poll(w, true); err != nil {
@@ -203,6 +213,7 @@ func (s *imapSession) List(w *imapserver.ListWriter, ref string, patterns []stri
 	if len(patterns) == 0 {
 		return s.UserSession.List(w, ref, patterns, options)
 	}
+
 	for _, data := range folders {
 		matches := func(pattern string) bool { return imapserver.MatchList(data.Mailbox, data.Delim, ref, pattern) }
 		if !slices.ContainsFunc(patterns, matches) || options.SelectSpecialUse && data.Attrs == nil {
@@ -227,6 +238,7 @@ func (s *imapSession) Select(folder string, options *imap.SelectOptions) (*imap.
 	s.p.mu.Lock()
 	code := s.p.folderFaults[folder]
 	s.p.mu.Unlock()
+
 	if code != "" {
 		return nil, &imap.Error{Type: imap.StatusResponseTypeNo, Code: code, Text: "by switch"}
 	}

@@ -28,18 +28,22 @@ type listener struct {
 func openListener(listen func(string) (net.Listener, error), address string, cfg *tls.Config, b *freezer, running *sync.WaitGroup) (*listener, error) {
 	ln := &listener{listen: listen, tls: cfg, freezer: b, running: running, conns: map[*serverConn]struct{}{}}
 	ln.change.L = &ln.mu
+
 	l, err := listen(address)
 	if err != nil {
 		return nil, fmt.Errorf("listening on %s: %w", address, err)
 	}
 	if tcp, ok := l.(*net.TCPListener); ok {
-		if ln.reserved, err = reservePort(tcp); err != nil {
+		ln.reserved, err = reservePort(tcp)
+		if err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
 	}
+
 	host, _, _ := net.SplitHostPort(address)
 	_, port, _ := net.SplitHostPort(l.Addr().String())
-	ln.inner, ln.address = l, net.JoinHostPort(host, port)
+	ln.inner = l
+	ln.address = net.JoinHostPort(host, port)
 	return ln, nil
 }
 
@@ -64,6 +68,7 @@ func (ln *listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
+
 		c, err := l.Accept()
 		if err != nil {
 			if ln.current() != l {
@@ -104,6 +109,7 @@ func (ln *listener) trackConn(l net.Listener, c net.Conn) net.Conn {
 		c.Close()
 		return nil
 	}
+
 	conn := &serverConn{Conn: c, listener: ln, dead: make(chan struct{})}
 	ln.conns[conn] = struct{}{}
 	ln.running.Add(1)
@@ -124,6 +130,7 @@ func (ln *listener) untrackConn(c *serverConn) {
 func (ln *listener) setDown(down bool) error {
 	ln.mu.Lock()
 	defer ln.mu.Unlock()
+
 	switch {
 	case ln.closed:
 		return net.ErrClosed
@@ -152,9 +159,11 @@ func (ln *listener) killLocked() {
 func (ln *listener) Close() error {
 	ln.mu.Lock()
 	defer ln.mu.Unlock()
+
 	for _, c := range ln.reserved {
 		c.Close()
 	}
+
 	ln.closed = true
 	if ln.inner != nil {
 		ln.inner.Close()
@@ -237,6 +246,7 @@ func (c *serverConn) Read(b []byte) (int, error) {
 	if err := c.listener.freezer.wait(c.dead); err != nil {
 		return 0, err
 	}
+
 	n, err := c.Conn.Read(b)
 	if stop := c.listener.freezer.wait(c.dead); stop != nil {
 		return 0, stop
@@ -250,6 +260,7 @@ func (c *serverConn) Write(b []byte) (int, error) {
 	if c.held == nil && c.listener.freezer.thawSignal() == nil {
 		return c.Conn.Write(b)
 	}
+
 	if c.held == nil {
 		c.listener.running.Go(c.flush)
 	}
@@ -262,6 +273,7 @@ func (c *serverConn) flush() {
 	if c.listener.freezer.wait(c.dead) != nil {
 		return
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.Conn.Write(c.held) // a failure shows in the server's next Read

@@ -91,16 +91,25 @@ func StartProvider(cfg ProviderConfig) (*Provider, error) {
 	if cfg.Listen == nil {
 		cfg.Listen = func(address string) (net.Listener, error) { return net.Listen("tcp", address) }
 	}
+
 	p := &Provider{
-		cfg: cfg, ca: cfg.CA, done: make(chan struct{}),
-		accounts: map[string]*account{}, byService: map[string]*listener{},
-		each: map[string]Mode{}, tried: map[string]time.Time{}, transit: 10 * time.Millisecond,
-		refused: map[string]bool{}, egress: map[string]bool{}, queue: map[*entry]struct{}{},
+		cfg:          cfg,
+		ca:           cfg.CA,
+		done:         make(chan struct{}),
+		accounts:     map[string]*account{},
+		byService:    map[string]*listener{},
+		each:         map[string]Mode{},
+		tried:        map[string]time.Time{},
+		transit:      10 * time.Millisecond,
+		refused:      map[string]bool{},
+		egress:       map[string]bool{},
+		queue:        map[*entry]struct{}{},
 		folderFaults: map[string]imap.ResponseCode{},
 	}
 	for _, u := range cfg.Users {
 		p.accounts[strings.ToLower(u.Name)] = newAccount(u)
 	}
+
 	if err := p.start(); err != nil {
 		return nil, errors.Join(fmt.Errorf("starting provider %s: %w", cfg.Host, err), p.Close())
 	}
@@ -111,15 +120,18 @@ func (p *Provider) start() error {
 	if err := p.issueCertificate(); err != nil {
 		return err
 	}
-	secure := &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		return p.cert.Load(), nil
-	}}
+
+	secure := &tls.Config{
+		MinVersion:     tls.VersionTLS12,
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return p.cert.Load(), nil },
+	}
 	p.imapServer = imapserver.New(&imapserver.Options{
 		NewSession: func(*imapserver.Conn) (imapserver.Session, *imapserver.GreetingData, error) {
 			return &imapSession{p: p}, nil, nil
 		},
 		Caps: imapCaps(), TLSConfig: secure, Logger: log.New(io.Discard, "", 0),
 	})
+
 	for _, s := range []struct {
 		name, address string
 		tls           *tls.Config
@@ -134,12 +146,16 @@ func (p *Provider) start() error {
 		if s.address == "" {
 			continue
 		}
-		listeners, freezer := &p.imapListeners, &p.imapFreezer
+
+		listeners := &p.imapListeners
+		freezer := &p.imapFreezer
 		serve := p.imapServer.Serve
 		if s.smtp {
-			listeners, freezer = &p.smtpListeners, &p.smtpFreezer
+			listeners = &p.smtpListeners
+			freezer = &p.smtpFreezer
 			serve = p.newSMTP(secure, s.auth).Serve
 		}
+
 		ln, err := openListener(p.cfg.Listen, s.address, s.tls, freezer, &p.running)
 		if err != nil {
 			return err
@@ -160,8 +176,10 @@ func (p *Provider) newSMTP(secure *tls.Config, auth bool) *smtp.Server {
 	s.MaxMessageBytes = maxMessage
 	s.MaxRecipients = 100
 	s.EnableDSN = true
-	s.ReadTimeout, s.WriteTimeout = smtpReadTimeout, smtpWriteTimeout
+	s.ReadTimeout = smtpReadTimeout
+	s.WriteTimeout = smtpWriteTimeout
 	s.ErrorLog = log.New(io.Discard, "", 0)
+
 	p.smtpServers = append(p.smtpServers, s)
 	return s
 }
@@ -169,10 +187,12 @@ func (p *Provider) newSMTP(secure *tls.Config, auth bool) *smtp.Server {
 // issueCertificate issues the servers' certificate. It creates a CA if there is none.
 func (p *Provider) issueCertificate() (err error) {
 	if p.ca == nil {
-		if p.ca, err = NewCA(); err != nil {
+		p.ca, err = NewCA()
+		if err != nil {
 			return err
 		}
 	}
+
 	cert, err := p.ca.Leaf(append([]string{p.cfg.Host, "localhost", "127.0.0.1", "::1"}, p.cfg.Names...)...)
 	if err != nil {
 		return err
@@ -189,6 +209,7 @@ func (p *Provider) Close() error {
 		p.mu.Unlock()
 		return nil
 	}
+
 	p.closed = true
 	close(p.done)
 	for e := range p.queue {
@@ -204,6 +225,7 @@ func (p *Provider) Close() error {
 	}
 	p.serving.Wait()
 	p.running.Wait()
+
 	for _, s := range p.smtpServers {
 		errs = append(errs, s.Shutdown(context.Background())) // waits for its sessions, which have lost their connections
 	}

@@ -50,15 +50,18 @@ type entry struct {
 func (p *Provider) enqueue(m *message, sender string, to []recipient) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	p.lastID++
 	id := fmt.Sprintf("MQ%06X", p.lastID)
 	now := time.Now()
+
 	for _, r := range to {
 		if r.mode == Drop {
 			continue
 		}
 		e := &entry{id: id, sender: sender, to: r, envid: m.id, raw: p.addTraceHeaders(m, sender, id, r, now)}
 		p.queue[e] = struct{}{}
+
 		// Check the mode again: Release may have run between RCPT and now.
 		if r.mode != Hold || p.modeLocked(r.selectors...) != Hold {
 			wait := p.transit
@@ -91,6 +94,7 @@ const spamFlag = "X-Spam-Flag: YES\r\n"
 // writeFinalHeaders writes the header fields that only the last server adds.
 func (p *Provider) writeFinalHeaders(b *bytes.Buffer, m *message, sender string, r recipient) {
 	fmt.Fprintf(b, "Return-Path: <%s>\r\n", sender)
+
 	auth := "none"
 	if m.user != "" {
 		auth = "auth=pass smtp.auth=" + m.user
@@ -112,6 +116,7 @@ func (p *Provider) scheduleLocked(e *entry, wait time.Duration) {
 	if e.timer != nil {
 		p.running.Done()
 	}
+
 	p.running.Add(1)
 	e.timer = time.AfterFunc(wait, func() {
 		defer p.running.Done()
@@ -165,7 +170,8 @@ func (p *Provider) handOver(e entry) {
 
 // alterMessage changes a message as many gateways do.
 func alterMessage(raw []byte) []byte {
-	return append(bytes.Replace(raw, []byte("\nSubject: "), []byte("\nSubject: [EXTERNAL] "), 1), "-- \r\nScanned by switch\r\n"...)
+	tagged := bytes.Replace(raw, []byte("\nSubject: "), []byte("\nSubject: [EXTERNAL] "), 1)
+	return append(tagged, "-- \r\nScanned by switch\r\n"...)
 }
 
 // store puts a message into a mailbox and logs it. A second Received header
@@ -183,11 +189,13 @@ func (p *Provider) put(a *account, folder string, raw []byte, id string, at time
 		return err
 	}
 	a.notify()
+
 	d := Delivery{At: at, User: a.name, Folder: folder, UID: uint32(data.UID), QueueID: id}
 	if msg, err := mail.ReadMessage(bytes.NewReader(raw)); err == nil {
 		d.MessageID = msg.Header.Get("Message-ID")
 		d.Subject = msg.Header.Get("Subject")
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.deliveries) >= maxDeliveries {
@@ -201,13 +209,15 @@ func (p *Provider) put(a *account, folder string, raw []byte, id string, at time
 // mail at once.
 func (p *Provider) Release(users ...string) {
 	p.Set(Normal, users...)
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for e := range p.queue {
-		if len(users) == 0 || slices.ContainsFunc(e.to.selectors, func(s string) bool { return slices.Contains(users, s) }) {
-			if e.to.mode == Hold || e.to.mode.name == late {
-				p.scheduleLocked(e, 0)
-			}
+		isSelected := len(users) == 0 ||
+			slices.ContainsFunc(e.to.selectors, func(s string) bool { return slices.Contains(users, s) })
+		isWaiting := e.to.mode == Hold || e.to.mode.name == late
+		if isSelected && isWaiting {
+			p.scheduleLocked(e, 0)
 		}
 	}
 }
@@ -245,6 +255,7 @@ func (p *Provider) formatBounce(e *entry, remote string, reply *smtp.SMTPError, 
 	boundary := e.id + ".bounce/" + p.cfg.Host
 	date := now.Format(time.RFC1123Z)
 	header, _, _ := bytes.Cut(e.raw, []byte("\r\n\r\n"))
+
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "Received: by %[1]s; %[3]s\r\n"+
 		"Date: %[3]s\r\n"+
@@ -258,10 +269,12 @@ func (p *Provider) formatBounce(e *entry, remote string, reply *smtp.SMTPError, 
 		"\r\n"+
 		"This is a MIME-encapsulated message.\r\n\r\n",
 		p.cfg.Host, p.cfg.Domain, date, e.sender, e.id, boundary)
+
 	fmt.Fprintf(&b, "--%s\r\nContent-Description: Notification\r\nContent-Type: text/plain; charset=us-ascii\r\n\r\n"+
 		"This is the mail system at host %s.\r\n\r\n"+
 		"Your message could not be delivered to\r\n\r\n<%s>: mailbox unavailable (%s)\r\n\r\n",
 		boundary, p.cfg.Host, e.to.address, reply.Message)
+
 	envid := ""
 	if e.envid != "" {
 		envid = "Original-Envelope-Id: " + e.envid + "\r\n"
@@ -275,6 +288,7 @@ func (p *Provider) formatBounce(e *entry, remote string, reply *smtp.SMTPError, 
 		"Final-Recipient: rfc822; %s\r\nAction: failed\r\nStatus: %s\r\n%s"+
 		"Diagnostic-Code: smtp; %d %s %s\r\n\r\n",
 		boundary, p.cfg.Host, envid, date, e.to.address, status, remote, reply.Code, status, reply.Message)
+
 	if e.to.mode == BounceTerse {
 		fmt.Fprintf(&b, "--%s--\r\n", boundary)
 		return b.Bytes()

@@ -26,7 +26,8 @@ func RewriteLikeExchange(raw []byte) []byte {
 	}
 
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "From: Canary <%s>\r\nMessage-ID: <%s@eurprd01.provider.test>\r\n", strings.ToUpper(from.Address[:1])+from.Address[1:], rand.Text())
+	fmt.Fprintf(&b, "From: Canary <%s>\r\n", strings.ToUpper(from.Address[:1])+from.Address[1:])
+	fmt.Fprintf(&b, "Message-ID: <%s@eurprd01.provider.test>\r\n", rand.Text())
 	for _, name := range []string{"To", "Subject", "Date", "Content-Type"} {
 		fmt.Fprintf(&b, "%s: %s\r\n", name, m.Header.Get(name))
 	}
@@ -41,7 +42,8 @@ func RewriteLikeExchange(raw []byte) []byte {
 // BounceLikeExchange returns the bounce of a mail for a reply with an enhanced code. As in Exchange's, 70 KB
 // of HTML with general advice come before the status and the whole mail.
 func BounceLikeExchange(raw []byte, reply string) []byte {
-	page := "<p>The mailbox may be full, or your account may be blocked.</p>\n" + strings.Repeat("<td style=\"padding: 0\"></td>\n", 2400)
+	page := "<p>The mailbox may be full, or your account may be blocked.</p>\n" +
+		strings.Repeat("<td style=\"padding: 0\"></td>\n", 2400)
 	status := fmt.Sprintf("Reporting-MTA: dns;transport.provider.test\n\nFinal-Recipient: rfc822;somebody@provider.test\n"+
 		"Action: failed\nStatus: %s\nDiagnostic-Code: smtp;%s", strings.Fields(reply)[1], reply)
 	return formatReport("postmaster@provider.test", "text/html", page, status, raw)

@@ -111,6 +111,7 @@ func (p *Provider) sendTo(host string, e entry) error {
 	if err := c.Rcpt(e.to.address, nil); err != nil {
 		return err
 	}
+
 	w, err := c.Data()
 	if err != nil {
 		return err

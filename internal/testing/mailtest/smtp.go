@@ -17,17 +17,22 @@ import (
 const maxMessage = 10 << 20
 
 var (
-	errUnknownUser  = &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "no such user here"}
-	errRelay        = &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 7, 1}, Message: "relaying denied"}
-	errReject       = &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 7, 1}, Message: "refused by switch"}
-	errDefer        = &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 7, 1}, Message: "deferred by switch"}
-	errTemporary    = &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 3, 0}, Message: "Temporary failure, please try again later."}
-	errDelivered    = &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 3, 0}, Message: "deferred by switch, but delivered"}
-	errBusy         = &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 7, 500}, Message: "server busy, try again later from"}
-	errSenderDomain = &smtp.SMTPError{Code: 450, EnhancedCode: smtp.EnhancedCode{4, 1, 8}, Message: "sender address rejected: domain not found"}
-	errBounce       = &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "bounced by switch"}
+	errUnknownUser  = newReply(550, 1, 1, "no such user here")
+	errRelay        = newReply(550, 7, 1, "relaying denied")
+	errReject       = newReply(550, 7, 1, "refused by switch")
+	errDefer        = newReply(451, 7, 1, "deferred by switch")
+	errTemporary    = newReply(451, 3, 0, "Temporary failure, please try again later.")
+	errDelivered    = newReply(451, 3, 0, "deferred by switch, but delivered")
+	errBusy         = newReply(451, 7, 500, "server busy, try again later from")
+	errSenderDomain = newReply(450, 1, 8, "sender address rejected: domain not found")
+	errBounce       = newReply(550, 1, 1, "bounced by switch")
 	errCut          = errors.New("connection cut by switch")
 )
+
+// newReply returns a reply whose enhanced code has the class of its code (RFC 3463).
+func newReply(code, subject, detail int, text string) *smtp.SMTPError {
+	return &smtp.SMTPError{Code: code, EnhancedCode: smtp.EnhancedCode{code / 100, subject, detail}, Message: text}
+}
 
 // smtpSession is one SMTP connection after its HELO.
 type smtpSession struct {
@@ -66,6 +71,7 @@ func (s *smtpSession) Auth(mech string) (sasl.Server, error) {
 		s.user = a.name
 		return nil
 	}
+
 	if srv := newSASL(mech, login); srv != nil && s.needAuth {
 		return srv, nil
 	}
@@ -77,7 +83,8 @@ func (s *smtpSession) Mail(from string, opts *smtp.MailOptions) error {
 	if s.needAuth && s.user == "" {
 		return smtp.ErrAuthRequired
 	}
-	s.from, s.id = from, opts.EnvelopeID
+	s.from = from
+	s.id = opts.EnvelopeID
 	return nil
 }
 
@@ -88,6 +95,7 @@ func (s *smtpSession) Rcpt(to string, _ *smtp.RcptOptions) error {
 		busy.Message += " " + ip
 		return &busy
 	}
+
 	r, err := s.findRecipient(to)
 	if err != nil {
 		return err
@@ -114,6 +122,7 @@ func (s *smtpSession) Rcpt(to string, _ *smtp.RcptOptions) error {
 			return errDefer
 		}
 	}
+
 	s.rcpts = append(s.rcpts, r)
 	return nil
 }
@@ -123,7 +132,8 @@ func (s *smtpSession) findRecipient(to string) (r recipient, err error) {
 	p := s.p
 	relay := p.cfg.Relay
 	isTrusted := s.user != "" || relay != nil && slices.Contains(relay.Clients, s.remoteIP())
-	if relay != nil && !isTrusted && s.from != "" && !relay.hasDomain(domainOf(s.from)) {
+	isChecked := relay != nil && !isTrusted && s.from != ""
+	if isChecked && !relay.hasDomain(domainOf(s.from)) {
 		return r, errSenderDomain
 	}
 
@@ -167,6 +177,7 @@ func (p *Provider) hasMailbox(address string) bool {
 func (p *Provider) passesGreylist(from, to string, d time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	pair := from + " " + to
 	if p.tried[pair].IsZero() {
 		p.tried[pair] = time.Now()
@@ -177,9 +188,12 @@ func (p *Provider) passesGreylist(from, to string, d time.Duration) bool {
 // parseReply parses the argument of RcptReply.
 func (m Mode) parseReply() (*smtp.SMTPError, error) {
 	e := &smtp.SMTPError{}
-	if n, err := fmt.Sscanf(m.reply, "%d %d.%d.%d", &e.Code, &e.EnhancedCode[0], &e.EnhancedCode[1], &e.EnhancedCode[2]); n < 4 || e.Code/100 != e.EnhancedCode[0] || e.Code < 400 || e.Code > 599 {
+	n, err := fmt.Sscanf(m.reply, "%d %d.%d.%d", &e.Code, &e.EnhancedCode[0], &e.EnhancedCode[1], &e.EnhancedCode[2])
+	isRefusal := e.Code >= 400 && e.Code <= 599 && e.Code/100 == e.EnhancedCode[0]
+	if n < 4 || !isRefusal {
 		return nil, fmt.Errorf("mode answer needs a reply such as \"452 4.3.1 no space\", not %q: %v", m.reply, err)
 	}
+
 	words := strings.SplitN(m.reply, " ", 3)
 	e.Message = words[len(words)-1]
 	return e, nil
@@ -190,10 +204,12 @@ func (m Mode) parseReply() (*smtp.SMTPError, error) {
 func (s *smtpSession) Data(r io.Reader) error {
 	s.p.running.Add(1)
 	defer s.p.running.Done()
+
 	raw, err := io.ReadAll(r)
 	if err != nil {
 		return err
 	}
+
 	answer := error(nil)
 	for _, to := range s.rcpts {
 		switch to.mode {
@@ -207,6 +223,7 @@ func (s *smtpSession) Data(r io.Reader) error {
 			answer = errCut
 		}
 	}
+
 	id := s.p.enqueue(s.newMessage(raw), s.from, s.rcpts)
 	if answer == errCut {
 		netConn(s.c.Conn()).kill()
@@ -214,11 +231,14 @@ func (s *smtpSession) Data(r io.Reader) error {
 	if answer != nil {
 		return answer
 	}
-	return &smtp.SMTPError{Code: 250, EnhancedCode: smtp.EnhancedCode{2, 0, 0}, Message: "Ok: queued as " + id}
+	return newReply(250, 0, 0, "Ok: queued as "+id)
 }
 
 // Reset forgets the transaction.
-func (s *smtpSession) Reset() { s.from, s.rcpts = "", nil }
+func (s *smtpSession) Reset() {
+	s.from = ""
+	s.rcpts = nil
+}
 
 // Logout ends the session.
 func (s *smtpSession) Logout() error { return nil }
@@ -243,7 +263,11 @@ func (p *Provider) accountByAddress(address string) (*account, error) {
 func (p *Provider) authenticateUser(username, password string) *account {
 	local, _, full := strings.Cut(username, "@")
 	a := p.accounts[strings.ToLower(local)]
-	if a == nil || full && !p.isOwnAddress(username) || !a.hasPassword(password) || p.authRefused(a.name) {
+	isOurs := !full || p.isOwnAddress(username)
+	if a == nil || !isOurs {
+		return nil
+	}
+	if !a.hasPassword(password) || p.authRefused(a.name) {
 		return nil
 	}
 	return a
@@ -258,7 +282,9 @@ func (s *smtpSession) newMessage(raw []byte) *message {
 	if s.user != "" {
 		with += "A"
 	}
-	return &message{raw: raw, from: fmt.Sprintf("%s ([%s])", s.c.Hostname(), s.remoteIP()), with: with, user: s.user, id: s.id}
+
+	from := fmt.Sprintf("%s ([%s])", s.c.Hostname(), s.remoteIP())
+	return &message{raw: raw, from: from, with: with, user: s.user, id: s.id}
 }
 
 var errSASL = errors.New("sasl: unexpected response")

@@ -53,10 +53,12 @@ func (s *Server) validateEvent(body []byte, change bool) (Call, response) {
 		c.Errors = errs
 		return c, response{Status: "invalid event", Message: "Event object is invalid", Errors: errs}
 	}
+
 	if len(body) > maxEvent {
 		c.Status = http.StatusRequestEntityTooLarge
 		return c, response{Status: "invalid event", Message: "Event object is too large"}
 	}
+
 	var e event
 	if err := json.Unmarshal(body, &e); err != nil {
 		return refuse("not a JSON object")
@@ -64,10 +66,15 @@ func (s *Server) validateEvent(body []byte, change bool) (Call, response) {
 	if change {
 		e.Action = "change"
 	}
+
 	var raw struct{ Payload, Links json.RawMessage }
 	_ = json.Unmarshal(body, &raw) // it has just been parsed
 	c.Links = raw.Links
-	c.Action, c.Key, c.Payload, c.routingKey = e.Action, e.DedupKey, raw.Payload, sha256.Sum256([]byte(e.RoutingKey))
+	c.Action = e.Action
+	c.Key = e.DedupKey
+	c.Payload = raw.Payload
+	c.routingKey = sha256.Sum256([]byte(e.RoutingKey))
+
 	var errs []string
 	switch {
 	case e.RoutingKey == "":
@@ -95,13 +102,16 @@ func (s *Server) validateEvent(body []byte, change bool) (Call, response) {
 	if errs != nil {
 		return refuse(errs...)
 	}
+
 	if c.Key == "" && !change {
 		c.Key = fmt.Sprintf("generated-%d", len(s.calls))
 	}
 	if s.isRateLimited(c) {
-		c.Status, c.Effect = http.StatusTooManyRequests, "limited"
+		c.Status = http.StatusTooManyRequests
+		c.Effect = "limited"
 		return c, response{Status: "error", Message: "Request Limit Exceeded"}
 	}
+
 	c.Status = http.StatusAccepted
 	return c, response{Status: "success", Message: "Event processed", DedupKey: c.Key}
 }
@@ -131,12 +141,14 @@ func (s *Server) apply(c *Call, body []byte) {
 		c.Effect = "noted"
 		return
 	}
+
 	open := -1
 	for i := range s.incidents {
 		if s.incidents[i].Key == c.Key && s.incidents[i].Open() {
 			open = i
 		}
 	}
+
 	switch {
 	case c.Action == "trigger" && open >= 0:
 		c.Effect = "folded"

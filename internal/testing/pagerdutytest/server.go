@@ -147,30 +147,37 @@ func (s *Server) enqueue(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return // the client disconnected
 	}
+
 	s.mu.Lock()
 	f := s.fault
 	if s.fault.Times > 0 {
-		if s.fault.Times--; s.fault.Times == 0 {
+		s.fault.Times--
+		if s.fault.Times == 0 {
 			s.fault = Fault{}
 		}
 	}
+
 	c, answer := s.validateEvent(body, r.URL.Path == "/v2/change/enqueue")
 	faulty := f.Cut || f.Status != 0
 	lag := time.Duration(0)
 	if c.Status == http.StatusAccepted && (!faulty || f.Accept) {
-		if c.Accepted = true; s.lag != nil {
+		c.Accepted = true
+		if s.lag != nil {
 			lag = s.lag()
 		}
 		if lag == 0 {
 			s.apply(&c, body)
 		}
 	}
+
 	if faulty {
-		c.Status, answer = f.Status, response{Status: "error", Message: "fault of the stand-in", Errors: []string{http.StatusText(f.Status)}}
+		c.Status = f.Status
+		answer = response{Status: "error", Message: "fault of the stand-in", Errors: []string{http.StatusText(f.Status)}}
 	}
 	if f.Cut {
 		c.Status = 0
 	}
+
 	s.calls = append(s.calls, c)
 	index := len(s.calls) - 1
 	if lag > 0 {
@@ -195,36 +202,11 @@ func (s *Server) enqueue(w http.ResponseWriter, r *http.Request) {
 	if f.Cut {
 		panic(http.ErrAbortHandler) // net/http's way to cut a connection
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	if f.RetryAfter > 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(f.RetryAfter))
 	}
 	w.WriteHeader(c.Status)
 	_ = json.NewEncoder(w).Encode(answer) // fails only if the client disconnected
-}
-
-// RoundTrip serves the request in this process.
-func (s *Server) RoundTrip(r *http.Request) (_ *http.Response, err error) {
-	defer func() {
-		if e := recover(); e != nil {
-			err = fmt.Errorf("connection cut: %v", e)
-		}
-	}()
-	w := httptest.NewRecorder()
-	s.ServeHTTP(w, r)
-	if err := r.Context().Err(); err != nil {
-		return nil, err
-	}
-	return w.Result(), nil
-}
-
-// Serve serves s on l until ctx ends.
-func Serve(ctx context.Context, l net.Listener, s *Server) error {
-	srv := &http.Server{Handler: s, ReadHeaderTimeout: 5 * time.Second, BaseContext: func(net.Listener) context.Context { return ctx }}
-	stop := context.AfterFunc(ctx, func() { _ = srv.Close() })
-	defer stop()
-	if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("serving the stand-in for PagerDuty: %w", err)
-	}
-	return nil
 }

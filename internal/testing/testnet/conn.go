@@ -24,14 +24,29 @@ type conn struct {
 // 1 MiB is on the way), so that a failing TLS handshake cannot deadlock.
 func Pipe() (net.Conn, net.Conn) {
 	a, b := newPair(0)
-	a.local, a.remote = hostAddr(1, 40000), hostAddr(2, 25)
-	b.local, b.remote = a.remote, a.local
+	a.connect(b, hostAddr(1, 40000), hostAddr(2, 25))
 	return a, b
 }
 
 func newPair(delay time.Duration) (a, b *conn) {
-	x, y := newHalf(delay), newHalf(delay)
-	return &conn{r: x, w: y}, &conn{r: y, w: x}
+	forth := newHalf(delay)
+	back := newHalf(delay)
+	return &conn{r: back, w: forth}, &conn{r: forth, w: back}
+}
+
+// connect gives both ends of a pair their addresses.
+func (c *conn) connect(peer *conn, local, remote *net.TCPAddr) {
+	c.local = local
+	c.remote = remote
+	peer.local = remote
+	peer.remote = local
+}
+
+// IsClosed reports whether either end has closed, without reading.
+func (c *conn) IsClosed() bool {
+	c.r.mu.Lock()
+	defer c.r.mu.Unlock()
+	return c.r.writerGone || c.r.readerGone
 }
 
 func (c *conn) Read(b []byte) (int, error) {
@@ -49,6 +64,7 @@ func (c *conn) Close() error {
 	if c.closed.Swap(true) {
 		return c.opError("close", net.ErrClosed)
 	}
+
 	c.r.closeRead()
 	c.w.closeWrite()
 	if c.onClose != nil {
@@ -146,6 +162,7 @@ func (h *half) wake() {
 func (h *half) recv(b []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	for {
 		switch {
 		case h.readerGone:
@@ -170,6 +187,7 @@ func (h *half) take(b []byte) (int, error) {
 	if s.end {
 		return 0, io.EOF
 	}
+
 	n := copy(b, s.data)
 	s.data = s.data[n:]
 	h.size -= n
@@ -185,6 +203,7 @@ func (s segment) hasArrived() bool { return !s.due.IsZero() && !time.Now().Befor
 func (h *half) send(b []byte) (sent int, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	for {
 		switch {
 		case h.writerGone:
@@ -219,7 +238,10 @@ func (h *half) push(s segment) {
 	if !h.cut {
 		s.due = time.Now().Add(h.delay)
 	}
-	if last := len(h.queue) - 1; last >= 0 && !s.end && h.delay == 0 && h.queue[last].due.IsZero() == h.cut {
+
+	last := len(h.queue) - 1
+	canMerge := last >= 0 && !s.end && h.delay == 0
+	if canMerge && h.queue[last].due.IsZero() == h.cut {
 		h.queue[last].data = append(h.queue[last].data, s.data...)
 	} else {
 		s.data = append([]byte(nil), s.data...)
@@ -244,11 +266,13 @@ func (h *half) setCut(cut bool) {
 	if h.cut == cut {
 		return
 	}
+
 	h.cut = cut
 	due := time.Time{}
 	if !cut {
 		due = time.Now().Add(h.delay)
 	}
+
 	for i := range h.queue {
 		if !h.queue[i].hasArrived() {
 			h.queue[i].due = due
@@ -267,7 +291,8 @@ func (h *half) setDelay(d time.Duration) {
 func (h *half) reset() {
 	h.mu.Lock()
 	h.broken = true
-	h.queue, h.size = nil, 0
+	h.queue = nil
+	h.size = 0
 	h.change.Broadcast()
 	h.mu.Unlock()
 }
@@ -275,7 +300,8 @@ func (h *half) reset() {
 func (h *half) closeRead() {
 	h.mu.Lock()
 	h.readerGone = true
-	h.queue, h.size = nil, 0
+	h.queue = nil
+	h.size = 0
 	h.change.Broadcast()
 	h.mu.Unlock()
 }

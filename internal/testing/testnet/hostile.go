@@ -78,13 +78,8 @@ func stopReading(c net.Conn, _ string) {
 
 // hasClientClosed reports whether the client has closed an in-memory connection.
 func hasClientClosed(c net.Conn) bool {
-	m, ok := c.(*conn)
-	if !ok {
-		return false
-	}
-	m.r.mu.Lock()
-	defer m.r.mu.Unlock()
-	return m.r.writerGone || m.r.readerGone
+	m, ok := c.(interface{ IsClosed() bool })
+	return ok && m.IsClosed()
 }
 
 // errEnd ends an honest dialogue.

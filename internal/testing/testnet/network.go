@@ -1,5 +1,5 @@
-// Package testnet is an in-memory network of named hosts, with a DNS resolver and hostile
-// mail servers to put on it. It works in real time, as in the demo, and in a testing/synctest bubble.
+// Package testnet is an in-memory network of named hosts, whose links can be cut and delayed. It works in
+// real time, as in the demo, and in a testing/synctest bubble.
 package testnet
 
 import (
@@ -104,11 +104,13 @@ func (n *Network) Listen(address string) (net.Listener, error) {
 	if err != nil || name == "" {
 		return nil, fmt.Errorf("listening on %q: want host:port", address)
 	}
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if port == 0 {
 		port = n.ephemeralPort()
 	}
+
 	l := &listener{network: n, key: net.JoinHostPort(name, strconv.Itoa(port))}
 	l.change.L = &l.mu
 	l.addr = &net.TCPAddr{IP: n.ensureHost(name).IP, Port: port}
@@ -153,10 +155,13 @@ func (n *Network) dial(ctx context.Context, from, network, address string) (*con
 	if err != nil || !strings.HasPrefix(network, "tcp") {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: &net.AddrError{Err: "bad network or address", Addr: address}}
 	}
+
 	to, addr, ok := n.resolve(host, port)
 	if !ok {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}}
+		notFound := &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+		return nil, &net.OpError{Op: "dial", Net: network, Err: notFound}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, synTimeout)
 	defer cancel()
 	if err := n.waitReachable(ctx, from, to); err != nil {
@@ -173,6 +178,7 @@ func (n *Network) dial(ctx context.Context, from, network, address string) (*con
 func (n *Network) resolve(host string, port int) (name string, addr *net.TCPAddr, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+
 	if named, ok := n.names[host]; ok {
 		host = named
 	}
@@ -187,8 +193,11 @@ func (n *Network) resolve(host string, port int) (name string, addr *net.TCPAddr
 func (n *Network) waitReachable(ctx context.Context, from, to string) error {
 	for {
 		n.mu.Lock()
-		cut, changed, delay := n.isCut(from, to), n.changed, n.delayOf(from, to)
+		cut := n.isCut(from, to)
+		changed := n.changed
+		delay := n.delayOf(from, to)
 		n.mu.Unlock()
+
 		if !cut {
 			return sleep(ctx, 2*delay)
 		}
@@ -207,6 +216,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return nil
 	}
+
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -231,9 +241,10 @@ func (n *Network) connect(from, to string, addr *net.TCPAddr) (*conn, error) {
 	if l == nil {
 		return nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)
 	}
+
 	a, b := newPair(n.delayOf(from, to))
-	a.local, a.remote = &net.TCPAddr{IP: n.ensureHost(from).IP, Port: n.ephemeralPort()}, addr
-	b.local, b.remote = a.remote, a.local
+	a.connect(b, &net.TCPAddr{IP: n.ensureHost(from).IP, Port: n.ephemeralPort()}, addr)
+
 	p := &pipe{hosts: sortedPair(from, to), ends: [2]*conn{a, b}, open: 2}
 	a.onClose = func() { n.release(p) }
 	b.onClose = a.onClose
@@ -246,7 +257,8 @@ func (n *Network) connect(from, to string, addr *net.TCPAddr) (*conn, error) {
 func (n *Network) release(p *pipe) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if p.open--; p.open == 0 {
+	p.open--
+	if p.open == 0 {
 		delete(n.pipes, p)
 	}
 }
@@ -278,7 +290,8 @@ func (n *Network) Delay(a, b string, oneWay time.Duration) {
 }
 
 func (n *Network) isCut(a, b string) bool {
-	return a != b && (n.isolated[a] || n.isolated[b]) || n.cut[sortedPair(a, b)]
+	isIsolated := a != b && (n.isolated[a] || n.isolated[b])
+	return isIsolated || n.cut[sortedPair(a, b)]
 }
 
 func (n *Network) delayOf(a, b string) time.Duration { return n.delay[sortedPair(a, b)] }
@@ -335,6 +348,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	for !l.closed && len(l.backlog) == 0 {
 		l.change.Wait()
 	}
+
 	if l.closed {
 		return nil, &net.OpError{Op: "accept", Net: "tcp", Addr: l.addr, Err: net.ErrClosed}
 	}
@@ -352,10 +366,13 @@ func (l *listener) Close() error {
 	l.network.mu.Unlock()
 
 	l.mu.Lock()
-	waiting, was := l.backlog, l.closed
-	l.backlog, l.closed = nil, true
+	waiting := l.backlog
+	was := l.closed
+	l.backlog = nil
+	l.closed = true
 	l.change.Broadcast()
 	l.mu.Unlock()
+
 	for _, c := range waiting {
 		c.Close()
 	}
