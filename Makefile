@@ -76,7 +76,7 @@ release-check: ## run all that the gate (.ci/run) leaves out, even after a failu
 	$(MAKE) -j1 --keep-going $(RELEASE_CHECKS)
 
 cluster: ## play outages and attacks on whole clusters in virtual time, of which make test plays a few, and count false pages; needs only Go
-	$(GO) test -timeout 40m ./internal/testing/demo ./internal/testing/sim
+	$(GO) test -timeout 40m ./internal/demo ./internal/testing/sim
 	$(GO) test -run TestOnGraph ./internal/testing/outcomes
 
 race-all: ## run all unit tests under the race detector, with more cases of each property
@@ -110,7 +110,7 @@ timing: integration-install ## measure the time to the page on real servers, wit
 
 turns: integration-install ## let 100 domains take turns in virtual time, and 30 on real servers
 	$(GO) test -timeout 40m ./internal/testing/scenario -run 'TakeTurns|AmongOtherTrouble' -domains 20
-	$(GO) test -timeout 40m ./internal/testing/demo -run TestDomainsTakeTurns -customers 100
+	$(GO) test -timeout 40m ./internal/demo -run TestDomainsTakeTurns -customers 100
 	$(REAL) -run '^($(TURNS))$$'
 
 packaging: integration-install ## run the Ansible playbook and the image, and build the packages twice
@@ -118,8 +118,8 @@ packaging: integration-install ## run the Ansible playbook and the image, and bu
 	$(REAL) -run '^($(PACKAGING))$$'
 
 browser: ## use the status pages in Chromium, also through nginx (Debian and root: installs both, Node.js and playwright-core); SCREENSHOTS=1 rewrites their pictures in docs/images
-	internal/testing/demo/browser/install.sh
-	$(GO) test -tags integration -count=1 -v -run '^TestBrowser' ./internal/testing/demo $(if $(SCREENSHOTS),-screenshots $(CURDIR)/docs/images)
+	internal/demo/browser/install.sh
+	$(GO) test -tags integration -count=1 -v -run '^TestBrowser' ./internal/demo $(if $(SCREENSHOTS),-screenshots $(CURDIR)/docs/images)
 
 SOAK ?= 30m
 soak: integration-install ## kill nodes for SOAK (30m) while canaries flow
@@ -134,7 +134,7 @@ powercut: ## check the journals after CUTS (1000) simulated power cuts, and fill
 	$(GO) test -count=1 -timeout 0 -v -run '^(TestPowerCut|TestFullDisk)$$' ./internal/testing/crash -cuts $(CUTS) -seed $(or $(SEED),0) -full
 
 bench: ## print the cost of 100 domains (Linux; some minutes of CPU), then that of a canary and the speed of each part
-	$(GO) test -count=1 -timeout 0 -v -run '^TestCost$$' ./internal/testing/demo -cost 100
+	$(GO) test -count=1 -timeout 0 -v -run '^TestCost$$' ./internal/demo -cost 100
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
 NODES ?= 10,50,100

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
@@ -40,7 +40,7 @@ func TestOpinionsOutliveARestart(t *testing.T) {
 		}
 		time.Sleep(10 * time.Minute)
 		same(vote.Up)
-		w.provider.Set(mailtest.Drop)
+		w.provider.Set(mailsim.Drop)
 		w.has(15*time.Minute, probes.Lost)
 		same(vote.Down)
 	})
@@ -52,10 +52,10 @@ func TestABacklogIsNoOutage(t *testing.T) {
 	const others = 10_000 // over a slow link they take more than a minute to read
 	inWorld(t, nil, func(w *world) {
 		time.Sleep(10 * time.Minute)
-		w.provider.Set(mailtest.Hold)
+		w.provider.Set(mailsim.Hold)
 		time.Sleep(2 * time.Minute)
 		w.stop()
-		w.provider.Set(mailtest.Mode{})
+		w.provider.Set(mailsim.Mode{})
 		w.provider.Release()
 		time.Sleep(10 * time.Second)
 		for i := range others {
@@ -138,12 +138,12 @@ func TestCanariesOutliveTheKeyOfTheirNode(t *testing.T) {
 		c.Node.Roster.Nodes[c.Node.Roster.NodeIndex(c.Node.Name)].Next = next.Public()
 	}
 	inWorld(t, change, func(w *world) {
-		w.provider.Set(mailtest.Hold)
+		w.provider.Set(mailsim.Hold)
 		w.within(2*time.Minute, "a canary is under way", func() bool { return len(w.canaries()) > 0 && !w.canaries()[0].Accepted.IsZero() })
 		w.stop()
 		changed = true
 		w.start()
-		w.provider.Set(mailtest.Mode{})
+		w.provider.Set(mailsim.Mode{})
 		w.provider.Release()
 		w.within(2*time.Minute, "it is found", func() bool { return w.canaries()[0].Outcome == probes.Delivered })
 		w.has(3*time.Minute, probes.Delivered)
@@ -153,7 +153,7 @@ func TestCanariesOutliveTheKeyOfTheirNode(t *testing.T) {
 // The agent skips a corrupt journal row and keeps running.
 func TestARottenRowStopsNobody(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
-		w.provider.Set(mailtest.Hold)
+		w.provider.Set(mailsim.Hold)
 		w.within(2*time.Minute, "a canary is under way", func() bool { return len(w.canaries()) > 0 })
 		time.Sleep(time.Minute)
 		change := func(do string) {

@@ -22,8 +22,8 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 
 	"mailquorum/agent/journal"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
@@ -332,14 +332,14 @@ func note(deliveries map[string]time.Time, messageID string, at time.Time) {
 }
 
 func embedded(b *testing.B) host {
-	var users []mailtest.User
+	var users []mailsim.User
 	var logins []login
 	for i := range accounts {
-		u := mailtest.User{Name: fmt.Sprint("canary", i), Password: "password"}
+		u := mailsim.User{Name: fmt.Sprint("canary", i), Password: "password"}
 		users = append(users, u)
 		logins = append(logins, login{u.Name + "@provider.test", u.Password})
 	}
-	p, err := mailtest.StartProvider(mailtest.ProviderConfig{SMTPS: "127.0.0.1:0", IMAPS: "127.0.0.1:0", Users: users})
+	p, err := mailsim.StartProvider(mailsim.ProviderConfig{SMTPS: "127.0.0.1:0", IMAPS: "127.0.0.1:0", Users: users})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -348,9 +348,9 @@ func embedded(b *testing.B) host {
 			b.Error(err)
 		}
 	})
-	p.Set(mailtest.Delay(2 * time.Millisecond))
+	p.Set(mailsim.Delay(2 * time.Millisecond))
 	return host{task: task{SMTPS: p.Addr("smtps"), IMAPS: p.Addr("imaps"), CA: p.CACertPEM(), Accounts: logins},
-		late: func(_ *testing.B, by time.Duration) { p.Set(mailtest.LateDelivery(by)) },
+		late: func(_ *testing.B, by time.Duration) { p.Set(mailsim.LateDelivery(by)) },
 		deliveries: func(*testing.B) map[string]time.Time {
 			out := map[string]time.Time{}
 			for _, d := range p.Deliveries() {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
 )
@@ -41,7 +41,7 @@ func TestABounceResolvesAnOpenCanary(t *testing.T) {
 func TestABounceIsCountedJournalledAndCleanedUp(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.has(2*time.Minute, probes.Delivered)
-		w.provider.Set(mailtest.Bounce)
+		w.provider.Set(mailsim.Bounce)
 		c := w.has(3*time.Minute, probes.Bounced)
 		if c.Reply.Code != 550 || c.Reply.Enhanced != "5.1.1" || c.Stage != probes.StageTransit || c.Resolved.IsZero() {
 			t.Errorf("bounced: %+v", c)
@@ -56,7 +56,7 @@ func TestABounceIsCountedJournalledAndCleanedUp(t *testing.T) {
 		w.stop()
 		w.start()
 		r := w.agent.routes[0]
-		if err := w.provider.Put("canary", mailtest.Inbox, r.composeMessage(c).Bytes()); err != nil {
+		if err := w.provider.Put("canary", mailsim.Inbox, r.composeMessage(c).Bytes()); err != nil {
 			t.Fatal(err)
 		}
 		w.within(time.Minute, "late", func() bool {
@@ -74,7 +74,7 @@ func TestABounceInTheSendersMailbox(t *testing.T) {
 		box.Name, box.Username = "sender", "sender"
 		cfg.Mailboxes = append(cfg.Mailboxes, box)
 	}, func(w *world) {
-		w.provider.Set(mailtest.Bounce)
+		w.provider.Set(mailsim.Bounce)
 		w.has(3*time.Minute, probes.Bounced)
 	})
 }
@@ -82,7 +82,7 @@ func TestABounceInTheSendersMailbox(t *testing.T) {
 // Anybody could forge a report that names a canary without its signature.
 func TestAForgedBounceChangesNothingAndStays(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
-		w.provider.Set(mailtest.Hold)
+		w.provider.Set(mailsim.Hold)
 		w.within(2*time.Minute, "sent", func() bool { return w.provider.Queue() > 0 })
 		c := w.canaries()[len(w.canaries())-1]
 		tag := probes.NewKey([]byte("somebody else's key, 32 bytes...")).Tag(c.ID)
@@ -90,7 +90,7 @@ func TestAForgedBounceChangesNothingAndStays(t *testing.T) {
 			"MIME-Version: 1.0\r\nContent-Type: multipart/report; report-type=delivery-status; boundary=b\r\n\r\n--b\r\nContent-Type: message/delivery-status\r\n\r\n" +
 			"Reporting-MTA: dns; x\r\n\r\nFinal-Recipient: rfc822; canary@provider.test\r\nAction: failed\r\nStatus: 5.1.1\r\n\r\n" +
 			"--b\r\nContent-Type: text/rfc822-headers\r\n\r\nMessage-ID: <" + tag + "@provider.test>\r\n\r\n--b--\r\n"
-		if err := w.provider.Put("canary", mailtest.Inbox, []byte(forged)); err != nil {
+		if err := w.provider.Put("canary", mailsim.Inbox, []byte(forged)); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
@@ -123,15 +123,15 @@ func TestABounceFindsItsCanary(t *testing.T) {
 	plain := func(cfg *Config) {}
 	for name, c := range map[string]struct {
 		change func(*Config)
-		mode   mailtest.Mode
+		mode   mailsim.Mode
 		report func(w *world, id probes.ID) []byte // nil: the provider's own
 	}{
-		"by the returned header": {plain, mailtest.Bounce, nil},
-		"by ENVID":               {plain, mailtest.BounceTerse, nil},
-		"by VERP": {tagged, mailtest.Drop, func(w *world, id probes.ID) []byte {
+		"by the returned header": {plain, mailsim.Bounce, nil},
+		"by ENVID":               {plain, mailsim.BounceTerse, nil},
+		"by VERP": {tagged, mailsim.Drop, func(w *world, id probes.ID) []byte {
 			return terse("canary+"+w.agent.tagKey.ReturnTag(id)+"@provider.test", "canary@provider.test")
 		}},
-		"by the recipient": {tagged, mailtest.Drop, func(w *world, id probes.ID) []byte {
+		"by the recipient": {tagged, mailsim.Drop, func(w *world, id probes.ID) []byte {
 			return terse("canary@provider.test", "canary+"+w.agent.tagKey.RecipientTag(id)+"@provider.test")
 		}},
 	} {
@@ -140,7 +140,7 @@ func TestABounceFindsItsCanary(t *testing.T) {
 				w.provider.Set(c.mode)
 				if c.report != nil {
 					sent := w.has(2*time.Minute, probes.InFlight)
-					if err := w.provider.Put("canary", mailtest.Inbox, c.report(w, sent.ID)); err != nil {
+					if err := w.provider.Put("canary", mailsim.Inbox, c.report(w, sent.ID)); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -163,10 +163,10 @@ func TestACanaryIsKnownByItsAddress(t *testing.T) {
 		if m := r.WithEnvelope(w.agent.tagKey, r.composeMessage(c)); m.From != "canary+back-"+w.agent.tagKey.ReturnTag(c.ID)+"@provider.test" || m.ID != w.agent.tagKey.Tag(c.ID) {
 			t.Errorf("the envelope: %q, %q", m.From, m.ID)
 		}
-		w.provider.Set(mailtest.Drop)
+		w.provider.Set(mailsim.Drop)
 		next := w.has(3*time.Minute, probes.InFlight)
 		bare := "From: x@y.test\r\nTo: <canary+" + w.agent.tagKey.RecipientTag(next.ID) + "@provider.test>\r\nMessage-ID: <2@y.test>\r\n\r\nrewritten\r\n"
-		if err := w.provider.Put("canary", mailtest.Inbox, []byte(bare)); err != nil {
+		if err := w.provider.Put("canary", mailsim.Inbox, []byte(bare)); err != nil {
 			t.Fatal(err)
 		}
 		w.within(time.Minute, "known", func() bool {
@@ -180,11 +180,11 @@ func TestACanaryIsKnownByItsAddress(t *testing.T) {
 // the body if the body has grown.
 func TestWhatWasAlteredIsNamed(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
-		w.provider.Set(mailtest.Drop)
+		w.provider.Set(mailsim.Drop)
 		c := w.has(2*time.Minute, probes.InFlight)
 		mail := string(w.agent.routes[0].composeMessage(c).Bytes())
 		mail = strings.Replace(mail, "Subject: ", "Subject: [EXTERNAL] ", 1) + "Scanned by Provider.\r\n"
-		if err := w.provider.Put("canary", mailtest.Inbox, []byte(mail)); err != nil {
+		if err := w.provider.Put("canary", mailsim.Inbox, []byte(mail)); err != nil {
 			t.Fatal(err)
 		}
 		got := w.has(time.Minute, probes.Delivered)

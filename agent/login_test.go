@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"mailquorum/coordinator/incident"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
@@ -33,7 +33,7 @@ func TestARefusedLoginKeepsTheInterval(t *testing.T) {
 		if n, most := sentIn(3*a.timing.Interval), 4; n > most {
 			t.Errorf("%d canaries in three intervals with a refused login, want %d at most", n, most)
 		}
-		w.provider.Set(mailtest.Hold) // the route stays in trouble
+		w.provider.Set(mailsim.Hold) // the route stays in trouble
 		w.provider.RefuseAuth(false)
 		time.Sleep(a.timing.Interval + time.Minute)
 		if n := sentIn(3 * a.timing.Interval); n < 11 {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/probes"
 )
 
@@ -15,7 +15,7 @@ func TestBug8AFailureShowsInItsOwnSeriesAlone(t *testing.T) {
 		const latencies = `mailquorum_canary_latency_seconds_count{provider="provider",direction="none"}`
 		const evidence = `mailquorum_evidence_nats{route="here-mail",service="mail"}`
 		w.within(10*time.Minute, "all is well", func() bool { return w.metric(latencies) != "0" && w.metric(evidence) == "0" })
-		w.provider.Set(mailtest.Drop) // first delivery stops, then submission fails
+		w.provider.Set(mailsim.Drop) // first delivery stops, then submission fails
 		time.Sleep(time.Minute)
 		measured := w.metric(latencies)
 		w.has(10*time.Minute, probes.Lost)

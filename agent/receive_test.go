@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mailquorum/agent/journal"
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
@@ -92,11 +92,11 @@ func TestACopyOfWhatWasSentHasNotArrived(t *testing.T) {
 // The receiver's SPF, DKIM and DMARC results explain why a canary is junk.
 func TestAuthenticationResultsAreKeptAndCounted(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
-		w.provider.Set(mailtest.Drop)
+		w.provider.Set(mailsim.Drop)
 		c := w.has(2*time.Minute, probes.InFlight)
 		mail := "Authentication-Results: mx.provider.test;\r\n\tspf=softfail smtp.mailfrom=x; dkim=none;\r\n\tdmarc=my{label}=\"injection\" header.from=x\r\n" +
 			string(w.agent.routes[0].composeMessage(c).Bytes())
-		if err := w.provider.Put("canary", mailtest.JunkBox, []byte(mail)); err != nil {
+		if err := w.provider.Put("canary", mailsim.JunkBox, []byte(mail)); err != nil {
 			t.Fatal(err)
 		}
 		c = w.has(6*time.Minute, probes.Junked)
@@ -115,10 +115,10 @@ func TestAuthenticationResultsAreKeptAndCounted(t *testing.T) {
 // If the receiver has a name, results written by the sender's side do not count as the receiver's.
 func TestOnlyTheReceiversResultsCount(t *testing.T) {
 	inWorld(t, func(cfg *Config) { cfg.Mailboxes[0].AuthservID = "mx.provider.test" }, func(w *world) {
-		w.provider.Set(mailtest.Drop)
+		w.provider.Set(mailsim.Drop)
 		c := w.has(2*time.Minute, probes.InFlight)
 		mail := "Authentication-Results: smtp.sender.test; spf=pass; dkim=pass; dmarc=pass\r\n" + string(w.agent.routes[0].composeMessage(c).Bytes())
-		if err := w.provider.Put("canary", mailtest.JunkBox, []byte(mail)); err != nil {
+		if err := w.provider.Put("canary", mailsim.JunkBox, []byte(mail)); err != nil {
 			t.Fatal(err)
 		}
 		if c = w.has(6*time.Minute, probes.Junked); c.Auth != (probes.AuthResults{}) {
@@ -132,7 +132,7 @@ func TestOnlyTheReceiversResultsCount(t *testing.T) {
 func TestPeoplesMailStays(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.has(3*time.Minute, probes.Delivered)
-		w.provider.Set(mailtest.Hold)
+		w.provider.Set(mailsim.Hold)
 		c := w.has(2*time.Minute, probes.InFlight)
 		message := w.agent.routes[0].composeMessage(c)
 		header, body, _ := strings.Cut(string(message.Bytes()), "\r\n\r\n")
@@ -145,7 +145,7 @@ func TestPeoplesMailStays(t *testing.T) {
 			"Return-Path: <>\r\nAuto-Submitted: auto-replied\r\nFrom: postmaster@provider.test\r\nSubject: away\r\nIn-Reply-To: <" + message.Tag + "@provider.test>",
 		}
 		for _, m := range mails {
-			if err := w.provider.Put("canary", mailtest.Inbox, []byte(m+"\r\nTo: canary@provider.test\r\n\r\nPlease call me.\r\n\r\n"+body)); err != nil {
+			if err := w.provider.Put("canary", mailsim.Inbox, []byte(m+"\r\nTo: canary@provider.test\r\n\r\nPlease call me.\r\n\r\n"+body)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -155,7 +155,7 @@ func TestPeoplesMailStays(t *testing.T) {
 		}
 		// These prove the arrival, but still belong to the people who wrote them.
 		for _, from := range []string{"Mailquorum Operators <ops@provider.test>", "canary@provider.test"} {
-			if err := w.provider.Put("canary", mailtest.Inbox, []byte("From: "+from+"\r\nTo: canary@provider.test\r\nSubject: Fwd: "+subject+"\r\n\r\nPlease call me.\r\n\r\n"+body)); err != nil {
+			if err := w.provider.Put("canary", mailsim.Inbox, []byte("From: "+from+"\r\nTo: canary@provider.test\r\nSubject: Fwd: "+subject+"\r\n\r\nPlease call me.\r\n\r\n"+body)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -227,17 +227,17 @@ func TestAnOutageIsNoReasonToAskAllTheTime(t *testing.T) {
 					time.Sleep(during)
 					return n.Load() / int64(during/time.Minute)
 				}
-				w.provider.Set(mailtest.Delay(transit))
+				w.provider.Set(mailsim.Delay(transit))
 				time.Sleep(time.Minute)
 				well := perMinute(5 * time.Minute)
-				w.provider.Set(mailtest.Hold)
+				w.provider.Set(mailsim.Hold)
 				first := perMinute(time.Minute)
 				rest := perMinute(10 * time.Minute)
 				t.Logf("commands a minute: %d when all is well, %d in the first minute of an outage, %d later", well, first, rest)
 				if first > 400 || rest > 60 {
 					t.Errorf("%d commands in the first minute of an outage, and %d a minute later", first, rest)
 				}
-				w.provider.Set(mailtest.Delay(transit))
+				w.provider.Set(mailsim.Delay(transit))
 				w.provider.Release()
 				time.Sleep(5 * time.Minute)
 				if again := perMinute(5 * time.Minute); again < well-2 || again > well+2 {

@@ -16,7 +16,7 @@ import (
 	"mailquorum/agent/journal"
 	"mailquorum/coordinator/history"
 	"mailquorum/internal/canarysync"
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
 )
@@ -145,7 +145,7 @@ func TestAcceptedCanariesAreJournalled(t *testing.T) {
 				}
 			}
 		}
-		w.provider.Set(mailtest.Hold)
+		w.provider.Set(mailsim.Hold)
 		accepted(1)
 		time.Sleep(syncEvery + 100*time.Millisecond)
 		journalled(1)

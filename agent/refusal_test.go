@@ -7,10 +7,10 @@ import (
 
 	"github.com/foxcpp/go-mockdns"
 
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/node"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
 	"mailquorum/probes"
 	"mailquorum/probes/smtp"
 )
@@ -61,7 +61,7 @@ func TestARefusalAtAnExchangerThatWorkedIsAFailure(t *testing.T) {
 		t.Run(reply, func(t *testing.T) {
 			inWorld(t, toExchanger, func(w *world) {
 				w.has(2*time.Minute, probes.Delivered)
-				w.provider.Set(mailtest.RcptReply(reply))
+				w.provider.Set(mailsim.RcptReply(reply))
 				w.within(2*time.Minute, "evidence against it", func() bool { return w.agent.RouteViews()[0].Vote.Weight > 5 })
 			})
 		})

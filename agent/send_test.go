@@ -12,8 +12,8 @@ import (
 
 	"github.com/foxcpp/go-mockdns"
 
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
@@ -119,7 +119,7 @@ func TestExchangersWorkWhileLoginsDoNot(t *testing.T) {
 		if a, b := from["here-mail"].Outcome, from["here-mx"]; a != probes.AuthFailed || b.Outcome != probes.Delivered || !b.TLS.Verified || b.Server != "10.0.0.1" {
 			t.Errorf("by login %v, by MX %+v", a, b)
 		}
-		ca, err := mailtest.NewCA()
+		ca, err := mailsim.NewCA()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -165,13 +165,13 @@ func TestGreylistedByTheSubstituteOfADeadExchanger(t *testing.T) {
 				}}
 			}, func(w *world) {
 				w.has(2*time.Minute, probes.Delivered)
-				w.provider.Set(mailtest.RcptReply("451 4.7.1 Greylisted, try again later"))
+				w.provider.Set(mailsim.RcptReply("451 4.7.1 Greylisted, try again later"))
 				time.Sleep(15 * time.Minute)
 				failed, weight := w.outcomes()[probes.Failed], w.agent.RouteViews()[0].Vote.Weight
 				if dead != (failed > 0) || dead != (weight > 5) {
 					w.Errorf("%v, evidence %v", w.outcomes(), weight)
 				}
-				w.provider.Set(mailtest.Normal)
+				w.provider.Set(mailsim.Normal)
 				w.within(5*time.Minute, "evidence against it", func() bool { return w.agent.RouteViews()[0].Vote.Weight == 0 })
 			})
 		})
@@ -180,8 +180,8 @@ func TestGreylistedByTheSubstituteOfADeadExchanger(t *testing.T) {
 
 // greylisting runs a test against servers that greylist at RCPT, after the message, and without naming
 // greylisting.
-func greylisting(t *testing.T, tale func(*world, mailtest.Mode)) {
-	for _, mode := range []mailtest.Mode{mailtest.Defer, mailtest.DeferData, mailtest.RcptReply(temporaryFailure)} {
+func greylisting(t *testing.T, tale func(*world, mailsim.Mode)) {
+	for _, mode := range []mailsim.Mode{mailsim.Defer, mailsim.DeferData, mailsim.RcptReply(temporaryFailure)} {
 		t.Run(mode.String(), func(t *testing.T) { inWorld(t, nil, func(w *world) { tale(w, mode) }) })
 	}
 }
@@ -190,11 +190,11 @@ const temporaryFailure = "451 4.3.0 Temporary failure, please try again later." 
 
 // The agent retries greylisted mail as an MTA would. The latency then covers only the provider's time.
 func TestGreylistedIsTriedAgain(t *testing.T) {
-	greylisting(t, func(w *world, mode mailtest.Mode) {
+	greylisting(t, func(w *world, mode mailsim.Mode) {
 		w.provider.Set(mode)
 		w.within(2*time.Minute, "sent", func() bool { return len(w.scheduled()) > 0 })
 		time.Sleep(2*time.Minute + 30*time.Second)
-		w.provider.Set(mailtest.Normal)
+		w.provider.Set(mailsim.Normal)
 		first := w.scheduled()[0]
 		w.within(5*time.Minute, "delivered", func() bool {
 			c, _, err := w.journal.FindCanary(first.ID)
@@ -221,7 +221,7 @@ func TestGreylistedIsTriedAgain(t *testing.T) {
 
 // Endless greylisting is throttling. It causes a ticket, not an outage, and few canaries wait.
 func TestGreylistingWithoutEndIsOfTheAccount(t *testing.T) {
-	greylisting(t, func(w *world, mode mailtest.Mode) {
+	greylisting(t, func(w *world, mode mailsim.Mode) {
 		w.provider.Set(mode)
 		w.has(15*time.Minute, probes.Throttled)
 		time.Sleep(15 * time.Minute)
@@ -249,7 +249,7 @@ func TestGreylistingWithoutEndIsOfTheAccount(t *testing.T) {
 
 // Stopping the agent does not change the state of waiting canaries.
 func TestStoppedWhileGreylisted(t *testing.T) {
-	greylisting(t, func(w *world, mode mailtest.Mode) {
+	greylisting(t, func(w *world, mode mailsim.Mode) {
 		w.provider.Set(mode)
 		time.Sleep(150 * time.Second)
 		w.stop()
@@ -265,7 +265,7 @@ func TestStoppedWhileGreylisted(t *testing.T) {
 func TestADeadMilterIsNoGreylisting(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.has(3*time.Minute, probes.Delivered)
-		w.provider.Set(mailtest.RcptReply("451 4.7.1 Service unavailable - try again later"))
+		w.provider.Set(mailsim.RcptReply("451 4.7.1 Service unavailable - try again later"))
 		w.within(10*time.Minute, "evidence for an outage", func() bool { return w.agent.RouteViews()[0].Vote.Weight > 7.7 })
 	})
 }
@@ -275,7 +275,7 @@ func TestADeadMilterIsNoGreylisting(t *testing.T) {
 func TestAServerThatPutsOffAllMailFails(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.has(3*time.Minute, probes.Delivered)
-		w.provider.Set(mailtest.RcptReply(temporaryFailure))
+		w.provider.Set(mailsim.RcptReply(temporaryFailure))
 		down := func() bool { return w.agent.RouteViews()[0].Vote.Weight > 7.7 }
 		w.within(5*time.Minute, "evidence for an outage", down)
 		w.stop()
@@ -289,7 +289,7 @@ func TestAServerThatPutsOffAllMailFails(t *testing.T) {
 		if n := w.outcomes()[probes.Throttled]; n > 0 {
 			w.Errorf("%d canaries count as throttled", n)
 		}
-		w.provider.Set(mailtest.Normal)
+		w.provider.Set(mailsim.Normal)
 		w.within(10*time.Minute, "evidence against it", func() bool { return w.agent.RouteViews()[0].Vote.Weight == 0 })
 	})
 }
@@ -300,7 +300,7 @@ func TestEachCanaryIsGreylisted(t *testing.T) {
 	inWorld(t, func(cfg *Config) {
 		cfg.Routes[0].To, cfg.Routes[0].ReturnPath = "canary+{tag}@provider.test", "canary+{tag}@provider.test"
 	}, func(w *world) {
-		w.provider.Set(mailtest.Greylist(5 * time.Minute))
+		w.provider.Set(mailsim.Greylist(5 * time.Minute))
 		for range 45 { // well beyond greylistPatience
 			time.Sleep(time.Minute)
 			if v := w.agent.RouteViews()[0].Vote; v.Opinion == vote.Down || v.Weight > 0 {
@@ -310,7 +310,7 @@ func TestEachCanaryIsGreylisted(t *testing.T) {
 		if n := w.outcomes()[probes.Delivered]; n < 15 {
 			w.Errorf("%v: want 4 of 7 delivered", w.outcomes())
 		}
-		w.provider.Set(mailtest.RcptReply(temporaryFailure))
+		w.provider.Set(mailsim.RcptReply(temporaryFailure))
 		w.within(20*time.Minute, "evidence for an outage", func() bool { return w.agent.RouteViews()[0].Vote.Weight > 7.7 })
 	})
 }

@@ -12,7 +12,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/probes"
 )
 
@@ -50,7 +50,7 @@ func (w *world) wantFailedSpan(s tracetest.SpanStub, attributes ...attribute.Key
 
 func TestTraceIsExportedBeforeTheOutcomeAndSurvivesARestart(t *testing.T) {
 	inTracedWorld(t, func(w *world, wantSpans func(probes.Canary, string) tracetest.SpanStubs) {
-		w.provider.Set(mailtest.Drop)
+		w.provider.Set(mailsim.Drop)
 		time.Sleep(2 * time.Minute)
 		wantSpans(w.has(time.Minute, probes.InFlight), "connect tls auth envelope data canary")
 		w.stop()
@@ -66,12 +66,12 @@ func TestTraceIsExportedBeforeTheOutcomeAndSurvivesARestart(t *testing.T) {
 
 func TestTraceShowsTheFailingStage(t *testing.T) {
 	inTracedWorld(t, func(w *world, wantSpans func(probes.Canary, string) tracetest.SpanStubs) {
-		w.provider.Set(mailtest.Reject)
+		w.provider.Set(mailsim.Reject)
 		spans := wantSpans(w.has(10*time.Minute, probes.Policy), "connect tls auth envelope canary")
 		for _, s := range spans[3:] {
 			w.wantFailedSpan(s, attribute.String("error.type", "policy"), attribute.Int("mailquorum.reply.code", 550))
 		}
-		w.provider.Set(mailtest.RcptDelay(90 * time.Second))
+		w.provider.Set(mailsim.RcptDelay(90 * time.Second))
 		hung := wantSpans(w.has(10*time.Minute, probes.Failed), "connect tls auth envelope canary")[3]
 		w.wantFailedSpan(hung, attribute.String("error.type", "failed"))
 		if took := hung.EndTime.Sub(hung.StartTime); took < time.Second {

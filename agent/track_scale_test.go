@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/probes"
 )
 
@@ -191,10 +191,10 @@ func TestTheNextScanResolvesEvictedCanaries(t *testing.T) {
 		}
 		time.Sleep(10 * time.Minute) // these arrive, in time and unread
 		from := time.Now()
-		w.provider.Set(mailtest.Drop)
+		w.provider.Set(mailsim.Drop)
 		time.Sleep(10 * time.Minute) // and these never
 		to := time.Now()
-		w.provider.Set(mailtest.Normal)
+		w.provider.Set(mailsim.Normal)
 		time.Sleep(7 * time.Minute)
 		w.agent.mu.Lock()
 		open := w.agent.tracker.open["here-mail"]

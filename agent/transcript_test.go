@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 )
@@ -64,7 +64,7 @@ func TestTheLastFailureIsKeptOverARestart(t *testing.T) {
 // scan appears beside it.
 func TestALostCanaryHasItsDialogue(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
-		w.provider.Set(mailtest.Drop)
+		w.provider.Set(mailsim.Drop)
 		c := w.has(8*time.Minute, probes.Lost)
 		var page string
 		w.within(time.Second, "it is kept", func() bool {
@@ -85,7 +85,7 @@ func TestALostCanaryHasItsDialogue(t *testing.T) {
 func TestAnAwaitedCanaryHasItsDialogue(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.has(3*time.Minute, probes.Delivered)
-		w.provider.Set(mailtest.Drop)
+		w.provider.Set(mailsim.Drop)
 		c := w.has(3*time.Minute, probes.InFlight)
 		time.Sleep(2 * time.Minute)
 		_, page := w.get("/debug/transcript/here-mail")
@@ -96,7 +96,7 @@ func TestAnAwaitedCanaryHasItsDialogue(t *testing.T) {
 			}
 		}
 		noSecret(t, page)
-		w.provider.Set(mailtest.Normal)
+		w.provider.Set(mailsim.Normal)
 		w.has(10*time.Minute, probes.Lost)
 		w.within(5*time.Minute, "nothing is awaited", func() bool {
 			_, page = w.get("/debug/transcript/here-mail")
@@ -172,9 +172,9 @@ func TestATagIsShownToNobody(t *testing.T) {
 		}
 		defer testnet.Serve(l, nil, func(c net.Conn) { echo(c, "220 echo", "550-5.1.1 %[2]s\r\n550 5.1.1 no: %[2]s") })()
 		w.has(5*time.Minute, probes.Failed)
-		w.provider.Set(mailtest.Bounce)
+		w.provider.Set(mailsim.Bounce)
 		w.has(5*time.Minute, probes.Bounced)
-		w.provider.Set(mailtest.Drop)
+		w.provider.Set(mailsim.Drop)
 		w.has(5*time.Minute, probes.InFlight)
 		time.Sleep(time.Minute)
 		for path, want := range map[string]string{"/debug/transcript/here-mail": "ENVID=mq1-", "/debug/transcript/here-echo": "MAIL FROM:<canary+mqr-", "/debug/routes": "", "/metrics": ""} {

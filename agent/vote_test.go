@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"mailquorum/coordinator/incident"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
@@ -23,7 +23,7 @@ func TestAnIncidentQuickensThePace(t *testing.T) {
 			return len(w.scheduled()) - before
 		}
 		w.has(2*time.Minute, probes.Delivered)
-		w.provider.Set(mailtest.Hold)
+		w.provider.Set(mailsim.Hold)
 		w.within(5*time.Minute, "a down vote", func() bool { return w.rawVote().Opinion == vote.Down })
 		if n := sentIn(interval); n != 1 {
 			t.Errorf("%d canaries in an interval without an incident", n)

@@ -17,11 +17,11 @@ import (
 	"time"
 
 	"mailquorum/agent/journal"
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/node"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/testnet"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
@@ -34,8 +34,8 @@ const worldPassword = "correct horse battery staple 0815"
 // world is one agent, whose peers are away, and its provider, in virtual time.
 type world struct {
 	*testing.T
-	provider *mailtest.Provider
-	network  *testnet.Network
+	provider *mailsim.Provider
+	network  *memnet.Network
 	roster   *roster.Roster
 	journal  *journal.Journal
 	agent    *Agent
@@ -52,14 +52,14 @@ func inWorld(t *testing.T, change func(*Config), tale func(w *world)) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{T: t, network: testnet.NewNetwork(), dir: dir, change: change, roster: wiretest.NewRoster([]string{"mail"}, "here", "there", "beyond")}
-		ca, err := mailtest.NewCA()
+		w := &world{T: t, network: memnet.NewNetwork(), dir: dir, change: change, roster: wiretest.NewRoster([]string{"mail"}, "here", "there", "beyond")}
+		ca, err := mailsim.NewCA()
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.provider, err = mailtest.StartProvider(mailtest.ProviderConfig{Listen: w.network.Listen, Domain: "provider.test", CA: ca,
+		w.provider, err = mailsim.StartProvider(mailsim.ProviderConfig{Listen: w.network.Listen, Domain: "provider.test", CA: ca,
 			SMTPS: "mail.provider.test:465", IMAPS: "mail.provider.test:993", MX: "mail.provider.test:25",
-			Users: []mailtest.User{{Name: "canary", Password: worldPassword}, {Name: "sender", Password: worldPassword}}})
+			Users: []mailsim.User{{Name: "canary", Password: worldPassword}, {Name: "sender", Password: worldPassword}}})
 		if err != nil {
 			t.Fatal(err)
 		}

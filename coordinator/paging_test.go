@@ -19,9 +19,10 @@ import (
 	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/canarysync"
+	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/testing/testnet"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
@@ -42,7 +43,7 @@ type stage struct {
 	*testing.T
 	c        *Coordinator
 	world    *wiretest.Cluster
-	pd       pagerdutytest.Server
+	pd       pagersim.Server
 	since    [2]time.Time    // by service: when its trouble began
 	canaries []probes.Canary // that each region has sent
 }
@@ -54,7 +55,7 @@ func playWith(t *testing.T, change func(*Config), script func(*stage)) *stage {
 	s := &stage{}
 	synctest.Test(t, func(t *testing.T) {
 		r := wiretest.NewRoster([]string{"in", "out"}, "eu", "us", "ap")
-		to, err := pagerduty.New(pagerduty.Config{RoutingKey: secret.New("key"), Transport: &s.pd})
+		to, err := pagerduty.New(pagerduty.Config{RoutingKey: secret.New("key"), Transport: testnet.Transport{Handler: &s.pd}})
 		if err != nil {
 			t.Fatal(err)
 		}

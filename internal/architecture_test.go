@@ -32,9 +32,8 @@ var rules = []rule{
 	{"internal/mesh", []string{"mailquorum/..."}, "the mesh moves bytes and knows nothing of what they mean"},
 	{"probes", []string{"mailquorum/agent/...", "mailquorum/coordinator/...", "mailquorum/internal/..."}, "the vocabulary stands below everything"},
 	{"probes/...", []string{"mailquorum/agent/...", "mailquorum/coordinator/..."}, "probes do not know who asks"},
-	{"agent/...", []string{"mailquorum/coordinator", "mailquorum/coordinator/notify/...", "mailquorum/coordinator/store", "mailquorum/coordinator/web",
-		"github.com/PagerDuty/..."}, "agents hold no pager keys and decide nothing"},
-	{"coordinator/...", []string{"mailquorum/agent/...", "mailquorum/probes/smtp", "mailquorum/probes/imap", "mailquorum/probes/graph", "mailquorum/internal/testing/mailtest"},
+	{"agent/...", []string{"mailquorum/coordinator", "github.com/PagerDuty/..."}, "agents hold no pager keys and decide nothing"},
+	{"coordinator/...", []string{"mailquorum/agent/...", "mailquorum/probes/smtp", "mailquorum/probes/imap", "mailquorum/probes/graph"},
 		"coordinators hold no mailbox credentials and send no mail"},
 	{"coordinator/verdict", []string{"mailquorum/coordinator/incident", "mailquorum/coordinator/notify/..."}, "a verdict does not depend on what follows from it"},
 	{"internal/node", []string{"mailquorum/agent/...", "mailquorum/coordinator/..."}, "a node runs either job without the other"},
@@ -50,7 +49,7 @@ var rules = []rule{
 // mailLibraries may be imported only by packages that use mail protocols.
 const (
 	mailLibraries = "github.com/emersion/"
-	mailSpeakers  = "mailquorum/probes/smtp mailquorum/probes/imap mailquorum/internal/testing/mailtest"
+	mailSpeakers  = "mailquorum/probes/smtp mailquorum/probes/imap mailquorum/internal/demo/mailsim"
 )
 
 // imports lists each package's own imports, those of its tests left out.
@@ -105,7 +104,7 @@ func TestWhoMayImportWhom(t *testing.T) {
 }
 
 func TestSharedPackagesKnowNeitherJob(t *testing.T) {
-	above := []string{"internal/daemon", "internal/cli/...", "internal/testing/..."}
+	above := []string{"internal/daemon", "internal/cli/...", "internal/demo", "internal/testing/..."}
 	for pkg, list := range imports(t) {
 		isAbove := slices.ContainsFunc(above, func(pattern string) bool { return covers(module+pattern, pkg) })
 		if !covers(module+"internal/...", pkg) || isAbove {
@@ -113,8 +112,40 @@ func TestSharedPackagesKnowNeitherJob(t *testing.T) {
 		}
 		for _, imp := range list {
 			if covers(module+"agent/...", imp) || covers(module+"coordinator/...", imp) {
-				t.Errorf("%s imports %s, but both jobs build on internal: only daemon, cli and the test support may import them", pkg, imp)
+				t.Errorf("%s imports %s, but both jobs build on internal: only daemon, cli, demo and the test support may import them", pkg, imp)
 			}
+		}
+	}
+}
+
+// TestLayers checks that imports lead downwards: commands, demo, daemon, and then all the rest.
+func TestLayers(t *testing.T) {
+	layers := []string{"internal/testing/...", "internal/cli/...", "internal/demo/...", "internal/daemon"}
+	depth := func(pkg string) int {
+		if i := slices.IndexFunc(layers, func(pattern string) bool { return covers(module+pattern, pkg) }); i >= 0 {
+			return i
+		}
+		return len(layers)
+	}
+
+	for pkg, list := range imports(t) {
+		for _, imp := range list {
+			if strings.HasPrefix(pkg, module) && depth(imp) < depth(pkg) {
+				t.Errorf("%s imports %s, which stands above it", pkg, imp)
+			}
+		}
+	}
+}
+
+func TestTheBinaryHasNoTestSupport(t *testing.T) {
+	out, err := exec.Command("go", "list", "-deps", "mailquorum").Output()
+	if err != nil {
+		t.Fatalf("go list: %v", err)
+	}
+
+	for pkg := range strings.FieldsSeq(string(out)) {
+		if covers(module+"internal/testing/...", pkg) || pkg == "net/http/httptest" {
+			t.Errorf("%s is in the binary", pkg)
 		}
 	}
 }

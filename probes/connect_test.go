@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 	"mailquorum/probes/imap"
 	"mailquorum/probes/reader"
@@ -45,13 +45,13 @@ func TestHintOfTLS(t *testing.T) {
 
 // speakers open a TLS connection to mail.test:1, as the SMTP and the IMAP side do, and return the TLS
 // error, if any.
-var speakers = map[string]func(ctx context.Context, n *testnet.Network, client *tls.Config) *probes.Error{
-	"SMTP": func(ctx context.Context, n *testnet.Network, client *tls.Config) *probes.Error {
+var speakers = map[string]func(ctx context.Context, n *memnet.Network, client *tls.Config) *probes.Error{
+	"SMTP": func(ctx context.Context, n *memnet.Network, client *tls.Config) *probes.Error {
 		_, err := smtp.Send(ctx, smtp.Config{Address: "mail.test:1", TLS: probes.Implicit, TLSConfig: client, From: "a@b.test", To: "a@b.test", Dial: n.Dial("agent.test")},
 			smtp.Message{Content: []byte("x")}, nil)
 		return probes.AsError(probes.StageNone, err)
 	},
-	"IMAP": func(ctx context.Context, n *testnet.Network, client *tls.Config) *probes.Error {
+	"IMAP": func(ctx context.Context, n *memnet.Network, client *tls.Config) *probes.Error {
 		ctx, stop := context.WithCancel(ctx)
 		defer stop()
 		failed := make(chan *probes.Error, 1)
@@ -69,14 +69,14 @@ var speakers = map[string]func(ctx context.Context, n *testnet.Network, client *
 func TestBothSidesAreSecured(t *testing.T) {
 	for side, speak := range speakers {
 		for name, c := range map[string]struct {
-			server func(*tls.Config, *mailtest.CA)
+			server func(*tls.Config, *mailsim.CA)
 			client func(*tls.Config, tls.Certificate)
 			fails  string // a part of the error; empty: the handshake passes
 		}{
 			"own CA":                  {nil, nil, ""},
 			"the system's CAs":        {nil, func(c *tls.Config, _ tls.Certificate) { c.RootCAs = nil }, "unknown authority"},
-			"TLS 1.2":                 {func(c *tls.Config, _ *mailtest.CA) { c.MaxVersion = tls.VersionTLS12 }, nil, ""},
-			"TLS 1.1":                 {func(c *tls.Config, _ *mailtest.CA) { c.MinVersion, c.MaxVersion = tls.VersionTLS10, tls.VersionTLS11 }, nil, "version"},
+			"TLS 1.2":                 {func(c *tls.Config, _ *mailsim.CA) { c.MaxVersion = tls.VersionTLS12 }, nil, ""},
+			"TLS 1.1":                 {func(c *tls.Config, _ *mailsim.CA) { c.MinVersion, c.MaxVersion = tls.VersionTLS10, tls.VersionTLS11 }, nil, "version"},
 			"another name":            {nil, func(c *tls.Config, _ tls.Certificate) { c.ServerName = "other.test" }, ""},
 			"a name that it has not":  {nil, func(c *tls.Config, _ tls.Certificate) { c.ServerName = "third.test" }, "third.test"},
 			"a client certificate":    {wantsCertificate, func(c *tls.Config, own tls.Certificate) { c.Certificates = []tls.Certificate{own} }, ""},
@@ -85,8 +85,8 @@ func TestBothSidesAreSecured(t *testing.T) {
 		} {
 			t.Run(side+", "+name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					n := testnet.NewNetwork()
-					ca, err := mailtest.NewCA()
+					n := memnet.NewNetwork()
+					ca, err := mailsim.NewCA()
 					cert, err2 := ca.Leaf("mail.test", "other.test")
 					own, err3 := ca.Leaf("agent.test")
 					l, err4 := n.Listen("mail.test:1")
@@ -135,6 +135,6 @@ func TestBothSidesAreSecured(t *testing.T) {
 	}
 }
 
-func wantsCertificate(c *tls.Config, ca *mailtest.CA) {
+func wantsCertificate(c *tls.Config, ca *mailsim.CA) {
 	c.ClientAuth, c.ClientCAs = tls.RequireAndVerifyClientCert, ca.CertPool()
 }

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"mailquorum/agent"
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/graphtest"
-	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 	"mailquorum/probes/oauth"
 	"mailquorum/probes/reader"
@@ -25,17 +25,17 @@ import (
 
 // checked checks a route three times at a healthy provider, after change has edited the configuration.
 // It returns the results and their table. Separate functions inject provider faults.
-func checked(t *testing.T, change func(*agent.Route, *reader.Config), meanwhile ...func(*mailtest.Provider)) (results []Result, table string) {
+func checked(t *testing.T, change func(*agent.Route, *reader.Config), meanwhile ...func(*mailsim.Provider)) (results []Result, table string) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		n := testnet.NewNetwork()
-		p, err := mailtest.StartProvider(mailtest.ProviderConfig{Listen: n.Listen, Domain: "provider.test",
+		n := memnet.NewNetwork()
+		p, err := mailsim.StartProvider(mailsim.ProviderConfig{Listen: n.Listen, Domain: "provider.test",
 			SMTPS: "mail.provider.test:465", IMAPS: "mail.provider.test:993", IMAP: "mail.provider.test:143",
-			Users: []mailtest.User{{Name: "canary", Password: "secret-1"}, {Name: "gone"}}})
+			Users: []mailsim.User{{Name: "canary", Password: "secret-1"}, {Name: "gone"}}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.Set(mailtest.Bounce, "gone")
+		p.Set(mailsim.Bounce, "gone")
 		defer p.Close()
 		trust := &tls.Config{RootCAs: p.RootCAs()}
 		box := reader.Config{Name: "inbox", Address: "mail.provider.test:993", TLSConfig: trust, Username: "canary",
@@ -111,11 +111,11 @@ func TestAFailureNamesItsServer(t *testing.T) {
 
 // A mailbox that cannot be read for a moment is tried again until the deadline, as an agent tries it.
 func TestAMailboxIsTriedAgain(t *testing.T) {
-	for what, trouble := range map[string]func(p *mailtest.Provider, on bool){
-		"no connection": func(p *mailtest.Provider, on bool) { p.SetIMAPDown(on) },
-		"no answer":     func(p *mailtest.Provider, on bool) { p.SetIMAPFrozen(on) },
+	for what, trouble := range map[string]func(p *mailsim.Provider, on bool){
+		"no connection": func(p *mailsim.Provider, on bool) { p.SetIMAPDown(on) },
+		"no answer":     func(p *mailsim.Provider, on bool) { p.SetIMAPFrozen(on) },
 	} {
-		results, table := checked(t, nil, func(p *mailtest.Provider) {
+		results, table := checked(t, nil, func(p *mailsim.Provider) {
 			trouble(p, true)
 			time.Sleep(10 * time.Second)
 			trouble(p, false)
@@ -130,7 +130,7 @@ func TestAMailboxIsTriedAgain(t *testing.T) {
 
 // Waiting does not mend a certificate. A check that tried again would end with a refused connection.
 func TestABadCertificateIsNotTriedAgain(t *testing.T) {
-	_, table := checked(t, func(_ *agent.Route, m *reader.Config) { m.TLSConfig = &tls.Config{RootCAs: x509.NewCertPool()} }, func(p *mailtest.Provider) {
+	_, table := checked(t, func(_ *agent.Route, m *reader.Config) { m.TLSConfig = &tls.Config{RootCAs: x509.NewCertPool()} }, func(p *mailsim.Provider) {
 		time.Sleep(time.Second)
 		p.SetIMAPDown(true)
 	})
@@ -154,7 +154,7 @@ func TestABounceIsTold(t *testing.T) {
 
 // amavis replies 451 to the message while the server behind it is down.
 func TestARefusalAfterDataIsNotCalledAccepted(t *testing.T) {
-	results, table := checked(t, nil, func(p *mailtest.Provider) { p.Set(mailtest.DeferData) })
+	results, table := checked(t, nil, func(p *mailsim.Provider) { p.Set(mailsim.DeferData) })
 	for _, r := range results {
 		if r.Outcome != probes.Failed || r.Stage != probes.StageData || !strings.Contains(r.Error, "451 4.7.1") || strings.Contains(table, "accepted") {
 			t.Fatalf("%+v\n%s", r, table)
@@ -164,7 +164,7 @@ func TestARefusalAfterDataIsNotCalledAccepted(t *testing.T) {
 
 // Mail in the junk folder was delivered: it has not "failed at delivered".
 func TestJunkIsTold(t *testing.T) {
-	results, table := checked(t, nil, func(p *mailtest.Provider) { p.Set(mailtest.Junk) })
+	results, table := checked(t, nil, func(p *mailsim.Provider) { p.Set(mailsim.Junk) })
 	if want := "failed at transit: delivered, but into the junk folder Junk\n"; strings.Count(table, want) != len(results) {
 		t.Errorf("the table:\n%s", table)
 	}
@@ -199,7 +199,7 @@ func TestNagiosSaysWhatToDo(t *testing.T) {
 func TestUnreadMailIsUnknown(t *testing.T) {
 	for mode, want := range map[string]probes.Outcome{"normal": probes.Unknown, "drop": probes.Lost} {
 		synctest.Test(t, func(t *testing.T) {
-			n, tenant := testnet.NewNetwork(), graphtest.NewTenant()
+			n, tenant := memnet.NewNetwork(), graphtest.NewTenant()
 			l, err := n.Listen("graph.test:443")
 			if err != nil {
 				t.Fatal(err)

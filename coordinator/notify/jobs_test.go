@@ -14,7 +14,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/demo/pagersim"
 )
 
 // CountWaiting skips repeated resolves, held triggers, and resolves of alerts that were
@@ -37,7 +37,7 @@ func TestDueIsWhatNobodyAccepted(t *testing.T) {
 		}
 		due("after the end", 0)
 
-		w.pd.SetFault(pagerdutytest.Fault{Status: http.StatusTooManyRequests})
+		w.pd.SetFault(pagersim.Fault{Status: http.StatusTooManyRequests})
 		w.decide(alertID(2), true)
 		sleep(30 * time.Second) // the second destination does not stand in yet
 		due("while PagerDuty refuses it", 1)
@@ -46,7 +46,7 @@ func TestDueIsWhatNobodyAccepted(t *testing.T) {
 		}
 		due("in a silence", 0)
 		w.decide(alertID(2), false)
-		w.pd.SetFault(pagerdutytest.Fault{})
+		w.pd.SetFault(pagersim.Fault{})
 		sleep(time.Minute)
 		want(t, "alerts", len(w.pd.Incidents()), 1)
 		due("when it ended unheard", 0)

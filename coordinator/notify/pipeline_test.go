@@ -9,7 +9,8 @@ import (
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/demo/pagersim"
+	"mailquorum/internal/testing/testnet"
 )
 
 // inWorld runs a story in virtual time with three coordinators that have settled.
@@ -125,7 +126,7 @@ func TestCrashBetweenDecisionAndPageIsMadeUpOnRestart(t *testing.T) {
 }
 
 func TestPagerDutyFailsForTenMinutes(t *testing.T) {
-	for name, fault := range map[string]pagerdutytest.Fault{
+	for name, fault := range map[string]pagersim.Fault{
 		"429":               {Status: http.StatusTooManyRequests},
 		"429 and a pause":   {Status: http.StatusTooManyRequests, RetryAfter: 40},
 		"500":               {Status: http.StatusInternalServerError},
@@ -152,7 +153,7 @@ func TestPagerDutyFailsForTenMinutes(t *testing.T) {
 				if took := second[0].Opened.Sub(opened); took > 15*rank+3*rank {
 					t.Errorf("the second destination was told after %v", took)
 				}
-				w.pd.SetFault(pagerdutytest.Fault{})
+				w.pd.SetFault(pagersim.Fault{})
 				sleep(3 * time.Minute)
 				want(t, "triggers accepted", len(w.calls(store.Trigger, true)), 2)
 				w.decide(alertID(1), false)
@@ -169,7 +170,7 @@ func TestPagerDutyFailsForTenMinutes(t *testing.T) {
 // PagerDuty accepts events, but its answers time out. The retries merge into one alert.
 func TestAcceptedButNotAnswered(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.pd.SetFault(pagerdutytest.Fault{Accept: true, Cut: true, Hang: time.Hour, Times: 4})
+		w.pd.SetFault(pagersim.Fault{Accept: true, Cut: true, Hang: time.Hour, Times: 4})
 		w.decide(alertID(1), true)
 		sleep(5 * time.Minute)
 		w.decide(alertID(1), false)
@@ -181,12 +182,12 @@ func TestAcceptedButNotAnswered(t *testing.T) {
 
 func TestTriggerDiesWithItsIncident(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.pd.SetFault(pagerdutytest.Fault{Status: http.StatusTooManyRequests}) // certainly not accepted
+		w.pd.SetFault(pagersim.Fault{Status: http.StatusTooManyRequests}) // certainly not accepted
 		w.decide(alertID(1), true)
 		sleep(30 * time.Second)
 		w.decide(alertID(1), false)
 		sleep(10 * time.Second)
-		w.pd.SetFault(pagerdutytest.Fault{})
+		w.pd.SetFault(pagersim.Fault{})
 		sleep(time.Hour)
 		want(t, "events accepted", len(w.calls(store.Trigger, true))+len(w.calls(store.Resolve, true)), 0)
 		for _, n := range w.nodes {
@@ -253,7 +254,7 @@ func TestLateTriggerIsSwept(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := w.pd.RoundTrip(req); err != nil {
+		if _, err := (testnet.Transport{Handler: w.pd}).RoundTrip(req); err != nil {
 			t.Fatal(err)
 		}
 		want(t, "alerts open", w.openAlerts(), 1)
@@ -309,20 +310,20 @@ func TestAttemptThatNobodySawTheEndOf(t *testing.T) {
 		for _, o := range w.nodes[1:] {
 			o.crash()
 		}
-		w.pd.SetFault(pagerdutytest.Fault{Accept: true, Status: 202, Hang: 3 * time.Second})
+		w.pd.SetFault(pagersim.Fault{Accept: true, Status: 202, Hang: 3 * time.Second})
 		n.decide(alertID(1), true)
 		for len(w.pd.Incidents()) == 0 {
 			sleep(time.Second)
 		}
 		n.crash()
-		w.pd.SetFault(pagerdutytest.Fault{Status: http.StatusTooManyRequests})
+		w.pd.SetFault(pagersim.Fault{Status: http.StatusTooManyRequests})
 		n.start()
 		sleep(time.Minute)
 		if c := n.store.ListReceipts(alertID(1)); len(c) == 0 || c[0].State != store.Failed || !c[0].Maybe {
 			t.Errorf("receipts %+v", c)
 		}
 		n.decide(alertID(1), false)
-		w.pd.SetFault(pagerdutytest.Fault{})
+		w.pd.SetFault(pagersim.Fault{})
 		sleep(3 * time.Minute)
 		want(t, "alerts open", w.openAlerts(), 0)
 	})
@@ -338,7 +339,7 @@ func TestRefusedResolveIsGivenUp(t *testing.T) {
 		}
 		n.decide(alertID(1), true)
 		sleep(time.Minute)
-		w.pd.SetFault(pagerdutytest.Fault{Status: http.StatusBadRequest})
+		w.pd.SetFault(pagersim.Fault{Status: http.StatusBadRequest})
 		n.decide(alertID(1), false)
 		sleep(25 * time.Hour)
 		if tries := len(w.calls(store.Resolve, false)); tries < 300 || tries > 1500 {

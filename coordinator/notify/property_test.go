@@ -15,7 +15,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/wire"
 )
 
@@ -32,7 +32,7 @@ func (a act) String() string { return fmt.Sprintf("%v %s %d %d", a.at, a.what, a
 var (
 	rough  = []string{"open", "close", "crash", "restart", "restart", "cut", "heal", "meet", "pd", "pd well", "far", "near", "slow", "quick", "rename"}
 	benign = []string{"open", "close", "pd", "pd well", "far", "near", "quick", "meet"}
-	faults = []pagerdutytest.Fault{
+	faults = []pagersim.Fault{
 		{Status: http.StatusTooManyRequests, RetryAfter: 20},
 		{Status: http.StatusTooManyRequests},
 		{Status: http.StatusServiceUnavailable},
@@ -117,7 +117,7 @@ func (s *story) owed() {
 
 // triggered reports whether a trigger of the epoch was accepted, by any destination.
 func (s *story) triggered(epoch int) bool {
-	return slices.ContainsFunc(append(s.pd.RecordedCalls(), s.second.RecordedCalls()...), func(c pagerdutytest.Call) bool {
+	return slices.ContainsFunc(append(s.pd.RecordedCalls(), s.second.RecordedCalls()...), func(c pagersim.Call) bool {
 		return c.Accepted && c.Action == string(store.Trigger) && strings.TrimSuffix(c.Key, "/low") == alertID(epoch).Key()
 	})
 }
@@ -170,7 +170,7 @@ func (s *story) play(a act) {
 		s.pd.SetFault(faults[a.arg%len(faults)])
 		s.faulty = true
 	case "pd well":
-		s.pd.SetFault(pagerdutytest.Fault{})
+		s.pd.SetFault(pagersim.Fault{})
 		s.faulty = false
 	case "lie":
 		s.lie(a.arg)
@@ -208,7 +208,7 @@ func tell(t *testing.T, acts []act, lost int, lag time.Duration, stayOpen bool) 
 	synctest.Test(t, func(t *testing.T) {
 		s := &story{world: newWorld(t)}
 		r := rand.New(rand.NewPCG(uint64(lost), uint64(len(acts))))
-		for i, pd := range []*pagerdutytest.Server{s.pd, s.second} {
+		for i, pd := range []*pagersim.Server{s.pd, s.second} {
 			lags := rand.New(rand.NewPCG(uint64(lag), uint64(len(acts)+i)))
 			pd.SetLag(func() time.Duration { return time.Duration(lags.Int64N(int64(lag) + 1)) }) // one caller at a time: the server's lock
 		}
@@ -235,7 +235,7 @@ func tell(t *testing.T, acts []act, lost int, lag time.Duration, stayOpen bool) 
 		s.mu.Unlock()
 		time.Sleep(5 * time.Minute)
 		if s.open {
-			if !slices.ContainsFunc(s.calls(store.Trigger, true), func(c pagerdutytest.Call) bool { return strings.TrimSuffix(c.Key, "/low") == alertID(s.epoch).Key() }) {
+			if !slices.ContainsFunc(s.calls(store.Trigger, true), func(c pagersim.Call) bool { return strings.TrimSuffix(c.Key, "/low") == alertID(s.epoch).Key() }) {
 				s.wrong = append(s.wrong, "nobody was paged for "+alertID(s.epoch).Key())
 			}
 		}

@@ -11,8 +11,8 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/pagerdutytest"
 	"mailquorum/internal/wire"
 )
 
@@ -278,10 +278,10 @@ func TestAMessageIsRepeatedOnceAndLater(t *testing.T) {
 func TestNoResolveOvertakesATrigger(t *testing.T) {
 	for name, play := range map[string]func(w *world){
 		"nobody knows whether they were accepted": func(w *world) {
-			w.pd.SetFault(pagerdutytest.Fault{Accept: true, Cut: true})
+			w.pd.SetFault(pagersim.Fault{Accept: true, Cut: true})
 			w.decide(alertID(1), true)
 			sleep(25 * time.Second)
-			w.pd.SetFault(pagerdutytest.Fault{})
+			w.pd.SetFault(pagersim.Fault{})
 			w.decide(alertID(1), false)
 		},
 		"one coordinator is cut off, and sends its own": func(w *world) {

@@ -12,7 +12,7 @@ import (
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/wire"
 )
 
@@ -158,7 +158,7 @@ func TestAStolenKeyCannotHideARaise(t *testing.T) {
 
 func TestUpdatesDoNotDelayTheStandIn(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.pd.SetFault(pagerdutytest.Fault{Status: http.StatusInternalServerError})
+		w.pd.SetFault(pagersim.Fault{Status: http.StatusInternalServerError})
 		for i := range 3 {
 			w.revise(fmt.Sprint(i), notify.Critical, notify.Send)
 			sleep(25 * time.Second)

@@ -18,9 +18,10 @@ import (
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/testing/testnet"
 	"mailquorum/internal/wire"
 )
 
@@ -36,9 +37,9 @@ type world struct {
 	roster *roster.Roster
 	keys   map[string]roster.PrivateKey
 	mu     sync.Mutex // guards the nodes' fields: stories change them while pipelines run
-	pd     *pagerdutytest.Server
-	called string                // how pd is configured: "" is its own name
-	second *pagerdutytest.Server // the second destination
+	pd     *pagersim.Server
+	called string           // how pd is configured: "" is its own name
+	second *pagersim.Server // the second destination
 	nodes  []*node
 	routes []notify.Route // besides the route to PagerDuty
 	delay  time.Duration  // of gossip
@@ -66,7 +67,7 @@ type node struct {
 }
 
 func newWorld(t testing.TB) *world {
-	w := &world{t: t, keys: map[string]roster.PrivateKey{}, pd: &pagerdutytest.Server{}, second: &pagerdutytest.Server{}, delay: 50 * time.Millisecond, lose: func() bool { return false }}
+	w := &world{t: t, keys: map[string]roster.PrivateKey{}, pd: &pagersim.Server{}, second: &pagersim.Server{}, delay: 50 * time.Millisecond, lose: func() bool { return false }}
 	w.roster = &roster.Roster{Cluster: cluster}
 	for _, name := range []string{"c1", "c2", "c3"} {
 		w.keys[name] = roster.GenerateKey()
@@ -106,7 +107,7 @@ func (w *world) ranked(alert api.AlertID) []*node {
 
 // calls returns PagerDuty's calls with that action. If accepted is set, it returns only accepted
 // calls.
-func (w *world) calls(action store.Action, accepted bool) (out []pagerdutytest.Call) {
+func (w *world) calls(action store.Action, accepted bool) (out []pagersim.Call) {
 	for _, c := range w.pd.RecordedCalls() {
 		if c.Action == string(action) && (c.Accepted || !accepted) {
 			out = append(out, c)
@@ -141,7 +142,7 @@ func (n *node) start() {
 			if !n.lives(life) {
 				return nil, errors.New("crashed")
 			}
-			return w.second.RoundTrip(r)
+			return (testnet.Transport{Handler: w.second}).RoundTrip(r)
 		})})
 	if err != nil {
 		w.t.Fatal(err)
@@ -233,7 +234,7 @@ func (n *node) crash() {
 	n.store = kept
 }
 
-func (n *node) roundTrip(r *http.Request, life int, pd *pagerdutytest.Server) (*http.Response, error) {
+func (n *node) roundTrip(r *http.Request, life int, pd *pagersim.Server) (*http.Response, error) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return nil, err
@@ -261,7 +262,7 @@ func (n *node) roundTrip(r *http.Request, life int, pd *pagerdutytest.Server) (*
 	if !n.lives(life) {
 		return nil, errors.New("crashed")
 	}
-	return pd.RoundTrip(r)
+	return (testnet.Transport{Handler: pd}).RoundTrip(r)
 }
 
 func (n *node) gossip(msg []byte) {

@@ -72,7 +72,7 @@ func mountReadOnly(w *world, dir string) {
 	}
 }
 
-// Each step runs twice, without a terminal. Clusters are tested in virtual time, in internal/testing/demo.
+// Each step runs twice, without a terminal. Clusters are tested in virtual time, in internal/demo.
 func TestCommandsOfAClusterCanBeRepeated(t *testing.T) {
 	w := newWorld(t)
 	eu := w.newHost("eu")

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"mailquorum/agent/journal"
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/probes"
 )
 
@@ -21,9 +21,9 @@ func TestCheckReadsWhereBouncesArrive(t *testing.T) {
 	h.addSecondAccount()
 	h.addToFile("controls: [\"tls://127.0.0.1:1\"]\n")
 
-	h.provider.Set(mailtest.Bounce, "canary")
+	h.provider.Set(mailsim.Bounce, "canary")
 	h.want(exitFailure, "check from-second", "failed at transit: returned by mail.provider.test: 550 5.1.1")
-	h.provider.Set(mailtest.Normal, "canary")
+	h.provider.Set(mailsim.Normal, "canary")
 	h.want(exitFailure, "check", "delivered", "✗ dial tcp 127.0.0.1:1: connect: connection refused")
 }
 

@@ -23,8 +23,8 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/config"
 	"mailquorum/internal/daemon"
+	"mailquorum/internal/demo"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/demo"
 	"mailquorum/probes/smtp"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 )
 
 // writeUsers writes a web.yml in which ann's password is "sesame".
@@ -46,7 +46,7 @@ func TestLoginWithTLSAndMetricsWithout(t *testing.T) {
 	h.want(exitOK, h.initLine()+" --no-check")
 	h.edit("http: {", fmt.Sprintf("http: {url: 'https://%s/mail', login_listen: %[1]q, metrics_listen: %q, ", login, metrics))
 
-	ca, err := mailtest.NewCA()
+	ca, err := mailsim.NewCA()
 	h.must(err)
 	leaf, err := ca.Leaf(strings.Split(login, ":")[0])
 	h.must(err)

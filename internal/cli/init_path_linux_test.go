@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"mailquorum/internal/testing/demo"
+	"mailquorum/internal/demo"
 )
 
 // A terminal needs real time.

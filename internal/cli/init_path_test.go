@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"mailquorum/internal/daemon"
-	"mailquorum/internal/testing/demo"
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo"
+	"mailquorum/internal/demo/mailsim"
 )
 
 // noMX finds no MX records, so that no test asks a real resolver for them.
@@ -127,7 +127,7 @@ func TestInitWritesNoPathThatFails(t *testing.T) {
 		h.Setenv("MAILQUORUM_PASSWORD", demo.Password) // it belongs to the first account alone
 		h.want(exitUsage, h.initInside()+firstOutside+" --outside-password=", "--outside-password: a secret is needed")
 
-		n.Gateway.Set(mailtest.Hold, mailtest.In)
+		n.Gateway.Set(mailsim.Hold, mailsim.In)
 		h.want(exitFailure, h.initInside()+firstOutside, "example.test-from-outside-1 failed", "nothing was written")
 		if _, err := os.Stat(h.file); err == nil {
 			h.Error("the file was written")

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 )
 
 func TestCheckWithoutAFile(t *testing.T) {
@@ -62,7 +62,7 @@ func TestPageTestMailsTheAddressOfInit(t *testing.T) {
 	h.want(exitOK, "page test tickets --for 1ms", "accepted")
 
 	h.until("the test and its resolve arrive", func() bool {
-		n, err := h.provider.Count("second", mailtest.Inbox)
+		n, err := h.provider.Count("second", mailsim.Inbox)
 		return err == nil && n == 2
 	})
 }

@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"mailquorum/internal/config"
-	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/pagersim"
 )
 
 const (
@@ -50,15 +50,15 @@ func (b *buffer) String() string {
 // world is a provider and a pager. Its hosts are folders in the working directory.
 type world struct {
 	*testing.T
-	provider *mailtest.Provider
-	pager    pagerdutytest.Server
+	provider *mailsim.Provider
+	pager    pagersim.Server
 	pagerURL string
 }
 
 func newWorld(t *testing.T) *world {
 	const free = "127.0.0.1:0"
-	p, err := mailtest.StartProvider(mailtest.ProviderConfig{SMTPS: free, Submission: free, IMAPS: free, IMAP: free, Names: []string{"127.0.0.1"},
-		Users: []mailtest.User{{Name: "canary", Password: testPassword}, {Name: "second", Password: testPassword + "-2"}}})
+	p, err := mailsim.StartProvider(mailsim.ProviderConfig{SMTPS: free, Submission: free, IMAPS: free, IMAP: free, Names: []string{"127.0.0.1"},
+		Users: []mailsim.User{{Name: "canary", Password: testPassword}, {Name: "second", Password: testPassword + "-2"}}})
 	if err != nil {
 		t.Fatal(err)
 	}

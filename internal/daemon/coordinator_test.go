@@ -16,10 +16,11 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/bundle"
 	"mailquorum/internal/config"
+	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/setup"
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/testing/testnet"
 	"mailquorum/internal/testing/wiretest"
 )
 
@@ -48,8 +49,8 @@ func TestOneCoordinatorAnnouncesAVersion(t *testing.T) {
 		b := &bundle.Bundle{Content: bundle.Content{Version: version}, Roster: r}
 		return &plan{self: self, newest: b, running: b, node: &config.Node{URL: "https://status.example"}}
 	}
-	pd := &pagerdutytest.Server{}
-	d := must(pagerduty.New(pagerduty.Config{URL: "https://pd.test", RoutingKey: secret.New("0123"), Transport: pd}))
+	pd := &pagersim.Server{}
+	d := must(pagerduty.New(pagerduty.Config{URL: "https://pd.test", RoutingKey: secret.New("0123"), Transport: testnet.Transport{Handler: pd}}))
 
 	for _, n := range r.Coordinators() {
 		for _, before := range []*plan{nil, planOf(n, 2), planOf(n, 1)} { // a start, a reload, a new version

@@ -23,9 +23,10 @@ import (
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/config"
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/setup"
 	"mailquorum/internal/testing/graphtest"
-	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 )
@@ -36,7 +37,7 @@ func TestMain(m *testing.M) {
 }
 
 // resolver knows the hosts of a network, and nothing else.
-type resolver struct{ *testnet.Network }
+type resolver struct{ *memnet.Network }
 
 func (r resolver) LookupHost(_ context.Context, host string) ([]string, error) {
 	return []string{r.IP(host).String()}, nil
@@ -48,7 +49,7 @@ func (resolver) LookupMX(context.Context, string) ([]*net.MX, error) { return ni
 type site struct {
 	*testing.T
 	Options
-	net *testnet.Network
+	net *memnet.Network
 	hup chan os.Signal
 	log diary
 
@@ -57,7 +58,7 @@ type site struct {
 }
 
 func newSite(t *testing.T, text string) *site {
-	s := &site{T: t, net: testnet.NewNetwork(), hup: make(chan os.Signal, 1)}
+	s := &site{T: t, net: memnet.NewNetwork(), hup: make(chan os.Signal, 1)}
 	s.Options = Options{Host: newHost(t, text), Region: "eu", Stderr: &s.log, Reload: s.hup}
 	s.Network = Network{Listen: s.net.Listen, Dial: s.net.Dial("eu"), Resolver: resolver{s.net}}
 	s.Hooks.Started = func(p Parts) {
@@ -110,8 +111,8 @@ func (s *site) wantPage(path string, parts ...string) {
 func TestRunBothJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, titledFile("Post")+"http: {public_listen: \"eu:80\"}\n")
-		p := must(mailtest.StartProvider(mailtest.ProviderConfig{Listen: s.net.Listen, SMTPS: "mail.provider.test:465", IMAPS: "mail.provider.test:993",
-			Users: []mailtest.User{{Name: "a", Password: "planted-password"}}}))
+		p := must(mailsim.StartProvider(mailsim.ProviderConfig{Listen: s.net.Listen, SMTPS: "mail.provider.test:465", IMAPS: "mail.provider.test:993",
+			Users: []mailsim.User{{Name: "a", Password: "planted-password"}}}))
 		defer p.Close()
 		s.Network.RootCAs = p.RootCAs()
 		defer s.start()()

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"mailquorum/internal/bundle"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/node"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/testing/testnet"
 	"mailquorum/internal/testing/wiretest"
 )
 
@@ -27,7 +27,7 @@ func TestSpreadBundleReachesThePeersAtOnce(t *testing.T) {
 			return must(bundle.Sign(c, wiretest.Key(signer)))
 		}
 
-		network := testnet.NewNetwork()
+		network := memnet.NewNetwork()
 		var nodes []*node.Node
 		t.Cleanup(func() { time.Sleep(2 * time.Minute) }) // memberlist's timers run out
 		for _, entry := range r.Nodes {

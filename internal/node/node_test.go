@@ -20,11 +20,12 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
+	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/node"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/pagerdutytest"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
@@ -41,22 +42,22 @@ func must[T any](v T, err error) T {
 
 // cluster is a provider, a pager, and a node with both jobs in each region.
 type cluster struct {
-	network      *testnet.Network
-	provider     *mailtest.Provider
-	pager        pagerdutytest.Server
+	network      *memnet.Network
+	provider     *mailsim.Provider
+	pager        pagersim.Server
 	roster       *roster.Roster
 	coordinators []*coordinator.Coordinator
 }
 
 func startCluster(t *testing.T, regions ...string) *cluster {
-	c := &cluster{network: testnet.NewNetwork(), roster: wiretest.NewRoster([]string{"mail"}, regions...)}
+	c := &cluster{network: memnet.NewNetwork(), roster: wiretest.NewRoster([]string{"mail"}, regions...)}
 	c.roster.Nodes = nil
-	var users []mailtest.User
+	var users []mailsim.User
 	for _, name := range regions {
-		users = append(users, mailtest.User{Name: name, Password: "password"})
+		users = append(users, mailsim.User{Name: name, Password: "password"})
 		c.roster.Nodes = append(c.roster.Nodes, roster.Node{Name: name, Role: roster.Both, Region: name, Key: wiretest.Key(name).Public(), Address: name + ":7946"})
 	}
-	c.provider = must(mailtest.StartProvider(mailtest.ProviderConfig{Listen: c.network.Listen, Domain: "provider.test", CA: must(mailtest.NewCA()),
+	c.provider = must(mailsim.StartProvider(mailsim.ProviderConfig{Listen: c.network.Listen, Domain: "provider.test", CA: must(mailsim.NewCA()),
 		SMTPS: "mail.provider.test:465", IMAPS: "mail.provider.test:993", Users: users}))
 	t.Cleanup(func() {
 		c.provider.Close()
@@ -80,7 +81,7 @@ func (c *cluster) startNode(t *testing.T, name string) {
 			Submit: smtp.Config{Address: "mail.provider.test:465", TLS: probes.Implicit, TLSConfig: trust, Username: name, Password: password, From: address, To: address, Dial: dial}}}}))
 
 	h := must(history.Open(filepath.Join(dir, "history.db"), n.Log))
-	pd := must(pagerduty.New(pagerduty.Config{RoutingKey: secret.New(strings.Repeat("k", 32)), Transport: &c.pager}))
+	pd := must(pagerduty.New(pagerduty.Config{RoutingKey: secret.New(strings.Repeat("k", 32)), Transport: testnet.Transport{Handler: &c.pager}}))
 	c.coordinators = append(c.coordinators, must(coordinator.New(coordinator.Config{Node: n, Store: store.NewInMemory(), History: h,
 		Pages: []notify.Route{{To: pd, Only: &notify.Selection{Pages: []string{"mail"}}}}})))
 
@@ -113,9 +114,9 @@ func playOutage(t *testing.T, regions ...string) {
 		if pages := c.pager.Incidents(); len(pages) > 0 {
 			t.Fatalf("paged before the outage: %+v", pages)
 		}
-		c.provider.Set(mailtest.Hold)
+		c.provider.Set(mailsim.Hold)
 		waitFor("page", func() bool { return len(c.pager.Incidents()) > 0 })
-		c.provider.Set(mailtest.Normal)
+		c.provider.Set(mailsim.Normal)
 		c.provider.Release()
 		waitFor("resolve", func() bool { return !c.pager.Incidents()[0].Resolved.IsZero() })
 		if pages := c.pager.Incidents(); len(pages) != 1 {

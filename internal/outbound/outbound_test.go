@@ -11,7 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/testing/proxytest"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
@@ -19,7 +20,7 @@ import (
 
 // resolverOf returns a resolver that knows only these names.
 func resolverOf(t *testing.T, names map[string][]string) *net.Resolver {
-	network := testnet.NewNetwork()
+	network := memnet.NewNetwork()
 	t.Cleanup(testnet.ServeDNS(must(network.Listen("dns:53")), names))
 
 	dial := network.Dial("host")
@@ -43,7 +44,7 @@ func get(d Dialer, address string) error {
 
 // serve starts a web server for some names on loopback. It returns its address, and the trust in it.
 func serve(t *testing.T, names ...string) (string, *tls.Config) {
-	ca := must(mailtest.NewCA())
+	ca := must(mailsim.NewCA())
 	server := httptest.NewUnstartedServer(http.NotFoundHandler())
 	server.TLS = &tls.Config{Certificates: []tls.Certificate{must(ca.Leaf(names...))}}
 	server.StartTLS()

@@ -13,9 +13,9 @@ import (
 
 	"mailquorum/internal/bundle"
 	"mailquorum/internal/config"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
 )
 
 const pagerKey = "planted0pager0key000000000000000"
@@ -172,7 +172,7 @@ func TestAnOwnSecretIsBoundToItsServers(t *testing.T) {
 	withOAuth := func(host string) string {
 		return with("oauth: {method: secret, client_id: app, endpoint: https://" + host + "/token}")
 	}
-	certificates := map[string][]byte{"ours.pem": must(mailtest.NewCA()).CertPEM(), "theirs.pem": must(mailtest.NewCA()).CertPEM()}
+	certificates := map[string][]byte{"ours.pem": must(mailsim.NewCA()).CertPEM(), "theirs.pem": must(mailsim.NewCA()).CertPEM()}
 
 	for name, c := range map[string]struct {
 		own, before, after string
@@ -273,7 +273,7 @@ func TestASignedFileReachesNoOtherFile(t *testing.T) {
 			m := newMember(t)
 			writeFile(t, m.ConfigPath("private"), url)
 			writeFile(t, m.ConfigPath(config.SecretsDir, "room"), url)
-			writeFile(t, m.ConfigPath("ca.pem"), string(must(mailtest.NewCA()).CertPEM()))
+			writeFile(t, m.ConfigPath("ca.pem"), string(must(mailsim.NewCA()).CertPEM()))
 			fill := strings.NewReplacer("DIR", m.ConfigPath())
 
 			m.secrets["inside"] = "shared"
@@ -294,7 +294,7 @@ func TestASignedFileReachesNoOtherFile(t *testing.T) {
 
 func TestOnlyCertificatesTravelUnsealed(t *testing.T) {
 	laptop := newHost(t)
-	certificate := string(must(mailtest.NewCA()).CertPEM())
+	certificate := string(must(mailsim.NewCA()).CertPEM())
 	writeFile(t, laptop.File, strings.Replace(memberFile, "username", "ca_file: ca.pem, username", 1))
 	writeFile(t, laptop.ConfigPath(config.SecretsDir, "inside"), "shared")
 	writeFile(t, laptop.ConfigPath("ca.pem"), "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n"+certificate)

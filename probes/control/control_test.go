@@ -10,7 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/testing/testnet"
 )
 
@@ -19,18 +20,18 @@ func init() { testnet.ReadyDNS() }
 // site is a network with servers to check.
 type site struct {
 	*testing.T
-	net *testnet.Network
-	ca  *mailtest.CA
+	net *memnet.Network
+	ca  *mailsim.CA
 	Checker
 }
 
 func inSite(t *testing.T, test func(s *site)) {
 	synctest.Test(t, func(t *testing.T) {
-		ca, err := mailtest.NewCA()
+		ca, err := mailsim.NewCA()
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := &site{T: t, net: testnet.NewNetwork(), ca: ca}
+		s := &site{T: t, net: memnet.NewNetwork(), ca: ca}
 		dial := s.net.Dial("agent.test")
 		s.Dial = func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, "tcp", address) }
 		s.TLS = &tls.Config{RootCAs: ca.CertPool()}

@@ -11,9 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/graphtest"
-	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 	"mailquorum/probes/oauth"
 	"mailquorum/probes/smtp"
@@ -32,7 +32,7 @@ var ownKey = probes.NewKey([]byte("ours"))
 func play(t *testing.T, name string, story func(w *world)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			n, w := testnet.NewNetwork(), &world{T: t, Tenant: graphtest.NewTenant()}
+			n, w := memnet.NewNetwork(), &world{T: t, Tenant: graphtest.NewTenant()}
 			t.Cleanup(func() { sleep(time.Minute) }) // net/http lingers on closed connections
 			for _, host := range []string{"graph.test", "other.test"} {
 				l, err := n.Listen(host + ":443")

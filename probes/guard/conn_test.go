@@ -10,12 +10,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mailquorum/internal/testing/testnet"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/probes/guard"
 )
 
 func TestBudget(t *testing.T) {
-	a, b := testnet.Pipe()
+	a, b := memnet.Pipe()
 	defer b.Close()
 	g := guard.New(a, guard.SMTPReply, time.Now().Add(time.Hour))
 	step := guard.SMTPReply.Bytes()
@@ -50,7 +50,7 @@ func TestDeadlineHolds(t *testing.T) {
 		for _, op := range []string{"read", "write"} {
 			t.Run(name+" "+op, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					a, b := testnet.Pipe()
+					a, b := memnet.Pipe()
 					defer b.Close()
 					g := guard.New(a, guard.SMTPReply, time.Now().Add(3*time.Second))
 					began := time.Now()
@@ -78,7 +78,7 @@ func TestDeadlineHolds(t *testing.T) {
 
 func TestLibraryDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, b := testnet.Pipe()
+		a, b := memnet.Pipe()
 		defer b.Close()
 		g := guard.New(a, guard.SMTPReply, time.Now().Add(time.Hour))
 		g.SetReadDeadline(time.Now().Add(time.Second))
@@ -100,7 +100,7 @@ func TestLibraryDeadline(t *testing.T) {
 
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, b := testnet.Pipe()
+		a, b := memnet.Pipe()
 		defer b.Close()
 		cause := errors.New("configuration reloaded")
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -115,7 +115,7 @@ func TestWatch(t *testing.T) {
 }
 
 func TestNoDeadlineIsPast(t *testing.T) {
-	a, b := testnet.Pipe()
+	a, b := memnet.Pipe()
 	defer b.Close()
 	g := guard.New(a, guard.SMTPReply, time.Time{})
 	if _, err := g.Read(make([]byte, 1)); !errors.Is(err, guard.ErrDeadline) {

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mailquorum/internal/testing/testnet"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/probes/guard"
 )
 
@@ -38,7 +38,7 @@ func play(t *testing.T, script string, answersCommand func(string) bool, talk di
 	busy := time.AfterFunc(endless, func() { panic("endless loop on a script of the server") })
 	defer busy.Stop()
 	synctest.Test(t, func(t *testing.T) {
-		client, server := testnet.Pipe()
+		client, server := memnet.Pipe()
 		var served sync.WaitGroup
 		defer served.Wait()
 		served.Go(func() {

@@ -17,7 +17,8 @@ import (
 	"github.com/emersion/go-sasl"
 	"github.com/emersion/go-smtp"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes/guard"
 )
@@ -36,8 +37,8 @@ type dialogue func(g *guard.Conn, top net.Conn, deadline time.Time) error
 func meet(t *testing.T, h testnet.Hostile, secure bool, talk dialogue) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		n := testnet.NewNetwork()
-		ca, err := mailtest.NewCA()
+		n := memnet.NewNetwork()
+		ca, err := mailsim.NewCA()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"mailquorum/internal/testing/testnet"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/probes/guard"
 )
 
@@ -56,7 +56,7 @@ func TestIMAPPassesAll(t *testing.T) {
 			}
 		}
 		size := rapid.IntRange(1, 5000)
-		a, b := testnet.Pipe()
+		a, b := memnet.Pipe()
 		defer b.Close()
 		g := guard.New(a, guard.IMAPFetch, time.Now().Add(time.Hour))
 		defer g.Close()

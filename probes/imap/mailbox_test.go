@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
 )
@@ -186,10 +186,10 @@ func TestJunk(t *testing.T) {
 // missing folder does not block the others.
 func TestFurtherFolders(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.put(mailtest.SentBox, canary(ours, 1))
-		w.put(mailtest.SentBox, canary(theirs, 1))
-		w.put(mailtest.SentBox, foreign(1))
-		w.start(func(c *reader.Config) { c.Folders, c.Sent = []string{"Trash"}, mailtest.SentBox })
+		w.put(mailsim.SentBox, canary(ours, 1))
+		w.put(mailsim.SentBox, canary(theirs, 1))
+		w.put(mailsim.SentBox, foreign(1))
+		w.start(func(c *reader.Config) { c.Folders, c.Sent = []string{"Trash"}, mailsim.SentBox })
 		w.wantOwn(1)
 		for _, s := range w.sightings() {
 			if !s.Sent {
@@ -203,11 +203,11 @@ func TestFurtherFolders(t *testing.T) {
 		if s := w.last(); s.Sent || s.Junk || s.Folder != "Trash" {
 			t.Errorf("%+v", s)
 		}
-		if sent, trash := w.count(mailtest.SentBox), w.count("Trash"); sent != 2 || trash != 0 {
+		if sent, trash := w.count(mailsim.SentBox), w.count("Trash"); sent != 2 || trash != 0 {
 			t.Errorf("%d left in Sent, want the strangers' 2; %d in Trash", sent, trash)
 		}
 		w.after(time.Minute)
-		if err := w.p.RecreateFolder("agent1", mailtest.SentBox); err != nil {
+		if err := w.p.RecreateFolder("agent1", mailsim.SentBox); err != nil {
 			t.Fatal(err)
 		}
 		w.after(time.Minute)
@@ -608,12 +608,12 @@ func TestBurst(t *testing.T) {
 // Gmail translates the names of its folders. Only the mark \Sent tells where the copies pile up.
 func TestTheServerNamesTheFolderOfSentMail(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.put(mailtest.SentBox, canary(ours, 1))
-		w.put(mailtest.SentBox, foreign(1))
+		w.put(mailsim.SentBox, canary(ours, 1))
+		w.put(mailsim.SentBox, foreign(1))
 		w.start(nil)
 
-		if !w.first().Sent || w.count(mailtest.SentBox) != 1 {
-			t.Errorf("%d mails are left: %+v", w.count(mailtest.SentBox), w.sightings())
+		if !w.first().Sent || w.count(mailsim.SentBox) != 1 {
+			t.Errorf("%d mails are left: %+v", w.count(mailsim.SentBox), w.sightings())
 		}
 	})
 }

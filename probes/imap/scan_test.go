@@ -13,8 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
 )
@@ -205,9 +205,9 @@ func BenchmarkDrain(b *testing.B) {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			for b.Loop() {
 				b.StopTimer()
-				p, err := mailtest.StartProvider(mailtest.ProviderConfig{
+				p, err := mailsim.StartProvider(mailsim.ProviderConfig{
 					Listen: func(string) (net.Listener, error) { return net.Listen("tcp", "127.0.0.1:0") },
-					IMAPS:  "127.0.0.1:0", Users: []mailtest.User{{Name: "agent1", Password: "secret-1"}},
+					IMAPS:  "127.0.0.1:0", Users: []mailsim.User{{Name: "agent1", Password: "secret-1"}},
 				})
 				if err != nil {
 					b.Fatal(err)

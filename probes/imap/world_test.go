@@ -16,9 +16,9 @@ import (
 
 	"go.uber.org/goleak"
 
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
 )
@@ -30,8 +30,8 @@ var ours, theirs = probes.NewKey([]byte("ours")), probes.NewKey([]byte("theirs")
 // world is a provider, a mailbox that watches an account of it, and the mailbox's results.
 type world struct {
 	*testing.T
-	net  *testnet.Network
-	p    *mailtest.Provider
+	net  *memnet.Network
+	p    *mailsim.Provider
 	box  *Mailbox
 	stop context.CancelFunc
 	done chan error
@@ -48,7 +48,7 @@ type world struct {
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{T: t, net: testnet.NewNetwork()}
+	w := &world{T: t, net: memnet.NewNetwork()}
 	w.logger = slog.New(slog.NewTextHandler(&w.log, nil))
 	return w
 }
@@ -59,9 +59,9 @@ func inWorld(t *testing.T, test func(w *world)) {
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		p, err := mailtest.StartProvider(mailtest.ProviderConfig{
+		p, err := mailsim.StartProvider(mailsim.ProviderConfig{
 			Listen: w.net.Listen, IMAPS: host + ":993", IMAP: host + ":143", IdleDelay: 500 * time.Millisecond,
-			Users: []mailtest.User{{Name: "agent1", Password: "secret-1"}, {Name: "agent2", Password: "secret-2"}},
+			Users: []mailsim.User{{Name: "agent1", Password: "secret-1"}, {Name: "agent2", Password: "secret-2"}},
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -15,9 +15,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 )
 
@@ -28,7 +28,7 @@ const (
 
 // authority is an authorization server on an in-memory network.
 type authority struct {
-	net *testnet.Network
+	net *memnet.Network
 	cfg Config
 
 	mu     sync.Mutex
@@ -39,8 +39,8 @@ type authority struct {
 // newAuthority starts one that answers request n with token-n, valid for an hour.
 func newAuthority(t *testing.T) *authority {
 	t.Helper()
-	n := testnet.NewNetwork()
-	ca, err := mailtest.NewCA()
+	n := memnet.NewNetwork()
+	ca, err := mailsim.NewCA()
 	if err != nil {
 		t.Fatal(err)
 	}

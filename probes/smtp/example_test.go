@@ -6,18 +6,18 @@ import (
 	"fmt"
 	"time"
 
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 	"mailquorum/probes/smtp"
 )
 
 func ExampleSend() {
-	network := testnet.NewNetwork()
-	provider, err := mailtest.StartProvider(mailtest.ProviderConfig{
+	network := memnet.NewNetwork()
+	provider, err := mailsim.StartProvider(mailsim.ProviderConfig{
 		Listen: network.Listen, SMTPS: "mail.provider.test:465",
-		Users: []mailtest.User{{Name: "canary", Password: "secret"}},
+		Users: []mailsim.User{{Name: "canary", Password: "secret"}},
 	})
 	if err != nil {
 		fmt.Println(err)
@@ -31,7 +31,7 @@ func ExampleSend() {
 		Canary: canary, Tag: key.Tag(canary.ID), Cluster: "prod", Region: "eu-west",
 		From: "canary@provider.test", To: "canary+eu-west@provider.test",
 	}
-	provider.Set(mailtest.Reject)
+	provider.Set(mailsim.Reject)
 	result, err := smtp.Send(context.Background(), smtp.Config{
 		Address: "mail.provider.test:465", TLS: probes.Implicit, TLSConfig: &tls.Config{RootCAs: provider.RootCAs()},
 		Username: "canary", Password: secret.New("secret"), From: letter.From, To: letter.To,

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
@@ -18,7 +19,7 @@ import (
 
 // hostileConfig submits in clear text and with a login, so that every word of the
 // server's reaches us.
-func hostileConfig(n *testnet.Network) Config {
+func hostileConfig(n *memnet.Network) Config {
 	return Config{Address: host + ":25", TLS: probes.Plain, AllowPlainAuth: true, Username: "agent1", Password: secret.New("secret-agent1"),
 		From: "agent1@provider.test", To: "agent2@provider.test", Hello: "eu-west.canary.test", Dial: n.Dial("agent.test"), Timeout: 20 * time.Second}
 }
@@ -32,7 +33,7 @@ func TestHostileServers(t *testing.T) {
 	for _, h := range testnet.HostileSMTP() {
 		t.Run(h.Name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				n := testnet.NewNetwork()
+				n := memnet.NewNetwork()
 				l, err := n.Listen(host + ":25")
 				if err != nil {
 					t.Fatal(err)
@@ -106,7 +107,7 @@ func FuzzServerWords(f *testing.F) {
 			answers = append(answers, strings.ReplaceAll(a, `\r\n`, "\r\n")+"\r\n")
 		}
 		synctest.Test(t, func(t *testing.T) {
-			n := testnet.NewNetwork()
+			n := memnet.NewNetwork()
 			l, err := n.Listen(host + ":25")
 			if err != nil {
 				t.Fatal(err)

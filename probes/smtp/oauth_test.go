@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 	"mailquorum/probes/oauth"
 )
@@ -22,8 +22,8 @@ import (
 // oauthSite is a scripted server, and an authorization server that hands out
 // token-1-..., token-2-... for an hour each.
 type oauthSite struct {
-	net    *testnet.Network
-	ca     *mailtest.CA
+	net    *memnet.Network
+	ca     *mailsim.CA
 	cfg    Config
 	issued atomic.Int32
 	answer atomic.Pointer[http.HandlerFunc] // instead of a token
@@ -33,7 +33,7 @@ func tokenNo(n int) string { return fmt.Sprintf("token-%d-0123456789abcdef012345
 
 func newOAuthSite(t *testing.T) *oauthSite {
 	t.Helper()
-	s := &oauthSite{net: testnet.NewNetwork(), ca: newCA(t)}
+	s := &oauthSite{net: memnet.NewNetwork(), ca: newCA(t)}
 	cert, err := s.ca.Leaf("login.test")
 	if err != nil {
 		t.Fatal(err)

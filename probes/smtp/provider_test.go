@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 )
 
@@ -21,17 +21,17 @@ var message = Message{Content: []byte("Message-ID: <tok-1@x>\r\nSubject: canary\
 
 // site is a provider on an in-memory network.
 type site struct {
-	net *testnet.Network
-	p   *mailtest.Provider
+	net *memnet.Network
+	p   *mailsim.Provider
 	cfg Config // good: submission over implicit TLS
 }
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	n := testnet.NewNetwork()
-	p, err := mailtest.StartProvider(mailtest.ProviderConfig{
+	n := memnet.NewNetwork()
+	p, err := mailsim.StartProvider(mailsim.ProviderConfig{
 		Listen: n.Listen, SMTPS: host + ":465", Submission: host + ":587", MX: host + ":25",
-		Users: []mailtest.User{{Name: "agent1", Password: "secret-agent1"}, {Name: "agent2", Password: "x"}},
+		Users: []mailsim.User{{Name: "agent1", Password: "secret-agent1"}, {Name: "agent2", Password: "x"}},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -150,16 +150,16 @@ func TestWhatTheProviderDoes(t *testing.T) {
 		temporary bool
 		arrive    int // mails in the mailbox in the end
 	}{
-		"reject":                   {func(s *site) { s.p.Set(mailtest.Reject) }, probes.Policy, probes.StageEnvelope, false, 0},
-		"defer":                    {func(s *site) { s.p.Set(mailtest.Defer) }, probes.Throttled, probes.StageEnvelope, true, 0},
-		"reject after the message": {func(s *site) { s.p.Set(mailtest.RejectData) }, probes.Policy, probes.StageData, false, 0},
-		"defer after the message":  {func(s *site) { s.p.Set(mailtest.DeferData) }, probes.Ambiguous, probes.StageData, true, 0},
+		"reject":                   {func(s *site) { s.p.Set(mailsim.Reject) }, probes.Policy, probes.StageEnvelope, false, 0},
+		"defer":                    {func(s *site) { s.p.Set(mailsim.Defer) }, probes.Throttled, probes.StageEnvelope, true, 0},
+		"reject after the message": {func(s *site) { s.p.Set(mailsim.RejectData) }, probes.Policy, probes.StageData, false, 0},
+		"defer after the message":  {func(s *site) { s.p.Set(mailsim.DeferData) }, probes.Ambiguous, probes.StageData, true, 0},
 		"blocked egress":           {func(s *site) { s.p.BlockEgress(s.net.IP("agent.test").String(), true) }, probes.Throttled, probes.StageEnvelope, true, 0},
 		"ports closed":             {func(s *site) { s.p.SetSMTPDown(true) }, probes.Failed, probes.StageConnect, true, 0},
 		"hung":                     {func(s *site) { s.p.SetSMTPFrozen(true) }, probes.Failed, probes.StageTLS, true, 0},
 		"identity service down":    {func(s *site) { s.p.RefuseAuth(true) }, probes.AuthFailed, probes.StageAuth, false, 0},
 		"wrong password":           {func(s *site) { s.cfg.Password = secret.New("not-that-one") }, probes.AuthFailed, probes.StageAuth, false, 0},
-		"slower than we wait":      {func(s *site) { s.p.Set(mailtest.RcptDelay(time.Minute)) }, probes.Failed, probes.StageEnvelope, true, 0},
+		"slower than we wait":      {func(s *site) { s.p.Set(mailsim.RcptDelay(time.Minute)) }, probes.Failed, probes.StageEnvelope, true, 0},
 		"no such user":             {func(s *site) { s.cfg.To = "nobody@provider.test" }, probes.Failed, probes.StageEnvelope, false, 0},
 		"no relay":                 {func(s *site) { s.cfg.To = "agent2@elsewhere.test" }, probes.Policy, probes.StageEnvelope, false, 0},
 		"network cut":              {func(s *site) { s.net.Cut("agent.test", host, true) }, probes.Failed, probes.StageConnect, true, 0},
@@ -221,7 +221,7 @@ func TestEachAddressGetsItsTurn(t *testing.T) {
 // Bug 1 of other probers: a mail that is delivered but answered 451 deadlocks one
 // of them for ever. Here it is ambiguous at once, and the mail is found.
 func TestBug1DeliveredButAnswered451(t *testing.T) {
-	for name, mode := range map[string]mailtest.Mode{"451": mailtest.DeferDelivered, "cut": mailtest.CutAfterData} {
+	for name, mode := range map[string]mailsim.Mode{"451": mailsim.DeferDelivered, "cut": mailsim.CutAfterData} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				s := newSite(t)
@@ -248,7 +248,7 @@ func TestBug1DeliveredButAnswered451(t *testing.T) {
 func TestBug2RefusedAfterTheMessageIsNotSent(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newSite(t)
-		s.p.Set(mailtest.RejectData)
+		s.p.Set(mailsim.RejectData)
 		res, err := send(t, t.Context(), s.cfg)
 		if err == nil || err.Outcome.IsAccepted() || !res.Accepted.IsZero() || res.QueueID != "" {
 			t.Errorf("counted as sent: %+v, %v", res, err)
@@ -259,7 +259,7 @@ func TestBug2RefusedAfterTheMessageIsNotSent(t *testing.T) {
 	})
 	inBubble(t, func(t *testing.T) {
 		s := newSite(t)
-		s.p.Set(mailtest.RcptDelay(10 * time.Second)) // and in that time the connection is lost
+		s.p.Set(mailsim.RcptDelay(10 * time.Second)) // and in that time the connection is lost
 		time.AfterFunc(5*time.Second, func() { s.p.SetSMTPDown(true) })
 		_, err := send(t, t.Context(), s.cfg)
 		if err == nil || err.Stage != probes.StageEnvelope || err.Outcome != probes.Failed {
@@ -287,7 +287,7 @@ func TestBug5FailedDialIsNoLogin(t *testing.T) {
 func TestBug8TimeOutIsNoLatency(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		s := newSite(t)
-		s.p.Set(mailtest.RcptDelay(time.Hour))
+		s.p.Set(mailsim.RcptDelay(time.Hour))
 		res, err := send(t, t.Context(), s.cfg)
 		if err == nil || err.Stage != probes.StageEnvelope {
 			t.Fatal(err)

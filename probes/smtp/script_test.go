@@ -15,9 +15,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 )
 
@@ -44,7 +44,7 @@ var steps = map[string][]string{
 //	close      closes the connection, at the end of each script as well
 //	gone       waits until the client is gone
 type scripted struct {
-	ca   *mailtest.CA
+	ca   *mailsim.CA
 	conn net.Conn
 	r    *bufio.Reader
 }
@@ -124,7 +124,7 @@ func (s *scripted) step(word, arg string) error {
 }
 
 // serve plays a script to the first client of a listener. It sends any error on the channel.
-func serve(n *testnet.Network, ca *mailtest.CA, address string, lines []string) (<-chan error, error) {
+func serve(n *memnet.Network, ca *mailsim.CA, address string, lines []string) (<-chan error, error) {
 	l, err := n.Listen(address)
 	if err != nil {
 		return nil, err
@@ -142,7 +142,7 @@ func serve(n *testnet.Network, ca *mailtest.CA, address string, lines []string) 
 }
 
 // playOn plays a script on a connection, and closes it.
-func playOn(conn net.Conn, ca *mailtest.CA, lines []string) error {
+func playOn(conn net.Conn, ca *mailsim.CA, lines []string) error {
 	defer conn.Close()
 	s := &scripted{ca: ca, conn: conn, r: bufio.NewReader(conn)}
 	return s.play(lines)
@@ -239,7 +239,7 @@ func TestDialogues(t *testing.T) {
 	for _, sc := range readScenes(t, "testdata/dialogues.txt") {
 		t.Run(sc.name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				n, ca := testnet.NewNetwork(), newCA(t)
+				n, ca := memnet.NewNetwork(), newCA(t)
 				cfg := Config{
 					Address: host + ":25", TLS: probes.Plain, TLSConfig: &tls.Config{RootCAs: ca.CertPool()},
 					Password: secret.New("secret-agent1"), From: "agent1@provider.test", To: "agent2@provider.test",
@@ -266,9 +266,9 @@ func TestDialogues(t *testing.T) {
 	}
 }
 
-func newCA(t *testing.T) *mailtest.CA {
+func newCA(t *testing.T) *mailsim.CA {
 	t.Helper()
-	ca, err := mailtest.NewCA()
+	ca, err := mailsim.NewCA()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 )
 
@@ -103,18 +103,18 @@ func TestRejectionsOnAKeptConnection(t *testing.T) {
 		k := newKeptSite(t, Keep{})
 		k.send(t, false)
 		for range maxRefusals {
-			k.p.Set(mailtest.Reject)
+			k.p.Set(mailsim.Reject)
 			if _, err := k.send(t, true); err == nil || err.Outcome != probes.Policy || err.Stage != probes.StageEnvelope {
 				t.Errorf("want a rejection, got %v", err)
 			}
-			k.p.Set(mailtest.Normal)
+			k.p.Set(mailsim.Normal)
 		}
 		if _, err := k.send(t, false); err != nil {
 			t.Error(err)
 		}
-		k.p.Set(mailtest.RejectData)
+		k.p.Set(mailsim.RejectData)
 		k.send(t, true)
-		k.p.Set(mailtest.Normal)
+		k.p.Set(mailsim.Normal)
 		if _, err := k.send(t, true); err != nil {
 			t.Error(err)
 		}
@@ -150,7 +150,7 @@ func TestADeadKeptConnectionIsReplaced(t *testing.T) {
 // A server's goodbye to an idle client is not the reply to the next message.
 func TestA421InTheIdleTimeIsNoAnswer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		n, ca := testnet.NewNetwork(), newCA(t)
+		n, ca := memnet.NewNetwork(), newCA(t)
 		cfg := Config{Address: host + ":25", TLS: probes.Plain, From: "agent1@provider.test", To: "agent2@provider.test",
 			Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}
 		done, err := serve(n, ca, cfg.Address, []string{"greet", "envelope", "message", "S 250 ok", "sleep 1m", "S 421 4.4.2 idle for too long"})
@@ -185,7 +185,7 @@ func TestHangingUpAfterAMailIsNoAnswer(t *testing.T) {
 	for name, parting := range map[string][]string{"without a word": nil, "with 421": {"S 421 4.7.0 enough for one connection"}} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				n := testnet.NewNetwork()
+				n := memnet.NewNetwork()
 				l, err := n.Listen(host + ":25")
 				if err != nil {
 					t.Fatal(err)
@@ -212,12 +212,12 @@ func TestHangingUpAfterAMailIsNoAnswer(t *testing.T) {
 // A failure on a connection that was alive a moment ago is a failure.
 func TestAFailureOnAKeptConnectionCounts(t *testing.T) {
 	for name, c := range map[string]struct {
-		mode    mailtest.Mode
+		mode    mailsim.Mode
 		outcome probes.Outcome
 	}{
-		"slow":  {mailtest.RcptDelay(time.Hour), probes.Failed},
-		"cut":   {mailtest.CutAfterData, probes.Ambiguous},
-		"defer": {mailtest.DeferData, probes.Ambiguous},
+		"slow":  {mailsim.RcptDelay(time.Hour), probes.Failed},
+		"cut":   {mailsim.CutAfterData, probes.Ambiguous},
+		"defer": {mailsim.DeferData, probes.Ambiguous},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -227,8 +227,8 @@ func TestAFailureOnAKeptConnectionCounts(t *testing.T) {
 				if _, err := k.send(t, true); err == nil || err.Outcome != c.outcome {
 					t.Errorf("want %v, got %v", c.outcome, err)
 				}
-				k.p.Set(mailtest.Normal)
-				if _, err := k.send(t, c.mode == mailtest.DeferData); err != nil {
+				k.p.Set(mailsim.Normal)
+				if _, err := k.send(t, c.mode == mailsim.DeferData); err != nil {
 					t.Error(err)
 				}
 			})
@@ -261,7 +261,7 @@ func TestAKeptServerThatFailsMakesRoom(t *testing.T) {
 func TestSendersWaitForEachOther(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		k := newKeptSite(t, Keep{})
-		k.p.Set(mailtest.RcptDelay(time.Second))
+		k.p.Set(mailsim.RcptDelay(time.Second))
 		var all sync.WaitGroup
 		for range 8 {
 			all.Go(func() {
@@ -292,13 +292,13 @@ func TestACancelledMessageEndsTheConnection(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		k := newKeptSite(t, Keep{})
 		k.send(t, false)
-		k.p.Set(mailtest.RcptDelay(time.Minute))
+		k.p.Set(mailsim.RcptDelay(time.Minute))
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
 		if _, err := k.sender.Send(ctx, message, nil); err == nil || err.(*probes.Error).Outcome != probes.Unknown {
 			t.Errorf("cancelled: %v", err)
 		}
-		k.p.Set(mailtest.Normal)
+		k.p.Set(mailsim.Normal)
 		if _, err := k.send(t, false); err != nil {
 			t.Error(err)
 		}
@@ -380,12 +380,12 @@ func TestOpportunisticTLS(t *testing.T) {
 // BenchmarkSubmission compares the cost of a connection per message with a kept one, over loopback,
 // with the server's part of the CPU in it.
 func BenchmarkSubmission(b *testing.B) {
-	p, err := mailtest.StartProvider(mailtest.ProviderConfig{SMTPS: "127.0.0.1:0", Users: []mailtest.User{{Name: "agent1", Password: "x"}}})
+	p, err := mailsim.StartProvider(mailsim.ProviderConfig{SMTPS: "127.0.0.1:0", Users: []mailsim.User{{Name: "agent1", Password: "x"}}})
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer p.Close()
-	p.Set(mailtest.Drop)
+	p.Set(mailsim.Drop)
 	cfg := Config{Address: p.Addr("smtps"), TLS: probes.Implicit, TLSConfig: &tls.Config{RootCAs: p.RootCAs()}, Username: "agent1", Password: secret.New("x"),
 		From: "agent1@provider.test", To: "agent1@provider.test"}
 	kept := NewSender(cfg, Keep{})

@@ -14,7 +14,7 @@ import (
 
 	"github.com/foxcpp/go-mockdns"
 
-	"mailquorum/internal/testing/testnet"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/probes"
 )
 
@@ -46,7 +46,7 @@ func (s slowly) LookupHost(ctx context.Context, host string) ([]string, error) {
 // mxSite is a network with mail exchangers that greet with their names, and the
 // zones that name them.
 type mxSite struct {
-	net   *testnet.Network
+	net   *memnet.Network
 	zones map[string]mockdns.Zone
 	cfg   Config
 	done  map[string]<-chan error
@@ -58,7 +58,7 @@ var takesIt = []string{"greet", "envelope", "message", "S 250 ok", "quit"}
 
 func newMXSite(t *testing.T) *mxSite {
 	t.Helper()
-	s := &mxSite{net: testnet.NewNetwork(), zones: map[string]mockdns.Zone{}, done: map[string]<-chan error{}}
+	s := &mxSite{net: memnet.NewNetwork(), zones: map[string]mockdns.Zone{}, done: map[string]<-chan error{}}
 	s.cfg = Config{Domain: "provider.test", TLS: probes.Plain, From: "agent1@provider.test", To: "agent2@provider.test", Hello: "eu-west.canary.test",
 		Resolver: &mockdns.Resolver{Zones: s.zones}, Dial: s.net.Dial("agent.test"), Timeout: 20 * time.Second}
 	return s
@@ -364,7 +364,7 @@ func TestDomainAndAddressExcludeEachOther(t *testing.T) {
 // A client certificate is shown where the server asks for one.
 func TestClientCertificate(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		n, ca := testnet.NewNetwork(), newCA(t)
+		n, ca := memnet.NewNetwork(), newCA(t)
 		cert, err := ca.Leaf(host)
 		own, err2 := ca.Leaf("agent.test")
 		l, err3 := n.Listen(host + ":465")

@@ -14,8 +14,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 )
 
@@ -32,7 +32,7 @@ func TestTheEnvelopeOfAMessage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				n := testnet.NewNetwork()
+				n := memnet.NewNetwork()
 				cfg := Config{Address: host + ":25", TLS: probes.Plain, From: "agent1@provider.test", To: "agent2@provider.test",
 					Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}
 				done, err := serve(n, newCA(t), cfg.Address, append(script, "C RSET", "S 250 ok", "C MAIL FROM:<agent1@provider.test>", "S 250 ok", "C RCPT TO:<agent2@provider.test>", "S 250 ok",
@@ -65,7 +65,7 @@ func TestTheEnvelopeOfAMessage(t *testing.T) {
 func TestTooLarge(t *testing.T) {
 	for size, want := range map[int]probes.Outcome{1000: probes.Failed, 100_000: probes.Policy} {
 		inBubble(t, func(t *testing.T) {
-			n := testnet.NewNetwork()
+			n := memnet.NewNetwork()
 			cfg := Config{Address: host + ":25", TLS: probes.Plain, From: "agent1@provider.test", To: "agent2@provider.test", Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}
 			done, err := serve(n, newCA(t), cfg.Address, []string{"S 220 scripted", "C EHLO eu-west.canary.test", "S 250 scripted",
 				"C MAIL FROM:<agent1@provider.test>", "S 552 5.3.4 message size exceeds fixed limit", "quit"})
@@ -86,7 +86,7 @@ func TestTooLarge(t *testing.T) {
 // The transcript keeps everything except the secrets and the message.
 func TestTheDialogueIsKept(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		n, ca := testnet.NewNetwork(), newCA(t)
+		n, ca := memnet.NewNetwork(), newCA(t)
 		cfg := Config{Address: host + ":25", TLS: probes.Plain, AllowPlainAuth: true, Username: "agent1", Password: secret.New("secret-agent1"),
 			From: "agent1@provider.test", To: "agent2@provider.test", Hello: "eu-west.canary.test", Dial: n.Dial("agent.test"), Timeout: 20 * time.Second}
 		done, err := serve(n, ca, cfg.Address, []string{"S 220 scripted", "hello",
@@ -153,7 +153,7 @@ func TestAQuotedMACIsRedacted(t *testing.T) {
 		inBubble(t, func(t *testing.T) {
 			mac := strings.Split(tag, "-")[2]
 			raw, _ := base32.HexEncoding.WithPadding(base32.NoPadding).DecodeString(strings.ToUpper(mac))
-			n := testnet.NewNetwork()
+			n := memnet.NewNetwork()
 			cfg := Config{Address: host + ":25", TLS: probes.Plain, Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}
 			done, err := serve(n, nil, cfg.Address, []string{"greet", "C MAIL FROM:<" + m.From + "> BODY=8BITMIME SIZE=57",
 				fmt.Sprintf("S 554 %s %s %x %X", mac, strings.ToUpper(mac), mac, raw), "quit"})
@@ -184,7 +184,7 @@ func TestTheEndOfTheContextEndsTheDialogue(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				n, ca := testnet.NewNetwork(), newCA(t)
+				n, ca := memnet.NewNetwork(), newCA(t)
 				cfg := Config{Address: host + ":25", TLS: probes.Plain, From: "agent1@provider.test", To: "agent2@provider.test",
 					Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}
 				done, err := serve(n, ca, cfg.Address, c.script)
@@ -228,7 +228,7 @@ func TestTheCallersDeadlineIsATimeOut(t *testing.T) {
 // Stage durations add up to the elapsed time, and the delay of each stage is in that stage.
 func TestTimingsAreThoseOfTheStages(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		n, ca := testnet.NewNetwork(), newCA(t)
+		n, ca := memnet.NewNetwork(), newCA(t)
 		cfg := Config{Address: host + ":587", TLS: probes.STARTTLS, TLSConfig: &tls.Config{RootCAs: ca.CertPool()},
 			Username: "agent1", Password: secret.New("secret-agent1"), From: "agent1@provider.test", To: "agent2@provider.test",
 			Hello: "eu-west.canary.test", Dial: n.Dial("agent.test")}

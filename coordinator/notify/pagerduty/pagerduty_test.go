@@ -22,8 +22,9 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/testing/testnet"
 )
 
 const routingKey = "R0UT1NGKEYMARKER/+=&"
@@ -46,7 +47,7 @@ func trigger() notify.Event {
 }
 
 func TestEventsArriveAsPagerDutyWantsThem(t *testing.T) {
-	pd := &pagerdutytest.Server{}
+	pd := &pagersim.Server{}
 	pd.Accept(routingKey)
 	d := dest(t, pd)
 	for _, a := range []store.Action{store.Trigger, store.Trigger, store.Resolve, store.Resolve, store.Trigger} {
@@ -75,7 +76,7 @@ func TestEventsArriveAsPagerDutyWantsThem(t *testing.T) {
 }
 
 func TestLimitsAreRespected(t *testing.T) {
-	pd := &pagerdutytest.Server{}
+	pd := &pagersim.Server{}
 	d := dest(t, pd)
 	e := trigger()
 	e.Summary = strings.Repeat("ü", 3000)
@@ -161,8 +162,8 @@ func TestUnreachableIsCertainlyNotAccepted(t *testing.T) {
 }
 
 func TestSendEndsWithItsContext(t *testing.T) {
-	pd := &pagerdutytest.Server{}
-	pd.SetFault(pagerdutytest.Fault{Hang: time.Hour, Accept: true, Status: 202})
+	pd := &pagersim.Server{}
+	pd.SetFault(pagersim.Fault{Hang: time.Hour, Accept: true, Status: 202})
 	d := dest(t, pd)
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
@@ -200,10 +201,10 @@ func TestConfigurationIsChecked(t *testing.T) {
 // none of their calls, and triggers are let through while resolves wait.
 func TestThreeCoordinatorsKeepBelowTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		pd := &pagerdutytest.Server{}
+		pd := &pagersim.Server{}
 		var all []*Destination
 		for range 3 {
-			d, err := New(Config{URL: "https://pd.test", RoutingKey: secret.New(routingKey), Transport: pd, Sharing: 3})
+			d, err := New(Config{URL: "https://pd.test", RoutingKey: secret.New(routingKey), Transport: testnet.Transport{Handler: pd}, Sharing: 3})
 			if err != nil {
 				t.Fatal(err)
 			}

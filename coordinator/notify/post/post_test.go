@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"mailquorum/coordinator/notify"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/outbound"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/testnet"
 )
 
 var loopback = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
@@ -75,7 +75,7 @@ func TestAllowedAddressesAndPlainHTTP(t *testing.T) {
 		t.Error("http was accepted without allowed addresses")
 	}
 
-	network := testnet.NewNetwork()
+	network := memnet.NewNetwork()
 	l, err := network.Listen("93.184.216.34:80")
 	if err != nil {
 		t.Fatal(err)
@@ -148,7 +148,7 @@ func TestErrorsHoldNoAddressAndSayWhetherToTryAgain(t *testing.T) {
 		}
 	}
 
-	network := testnet.NewNetwork()
+	network := memnet.NewNetwork()
 	for name, cfg := range map[string]Config{
 		"no such host": {URL: secret.New("https://example.com/MARKER"), Dialer: outbound.Dialer{Dial: network.Dial("coordinator")}},
 		"refused":      {URL: secret.New("https://coordinator/MARKER"), Dialer: outbound.Dialer{Dial: network.Dial("coordinator")}},

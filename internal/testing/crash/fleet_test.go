@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"mailquorum/internal/config"
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/setup"
-	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/pagerdutytest"
 )
 
 const (
@@ -33,8 +33,8 @@ const timing = "interval: 2s\ndeadline: 10s\n"
 // a stand-in for PagerDuty in the process of the test.
 type fleet struct {
 	dir      string
-	provider *mailtest.Provider
-	pager    *pagerdutytest.Server
+	provider *mailsim.Provider
+	pager    *pagersim.Server
 	keys     map[string]roster.PrivateKey
 	nodes    []*node
 }
@@ -61,7 +61,7 @@ func startFleet(t *testing.T) *fleet {
 // prepareFleet starts all but the nodes.
 func prepareFleet(t *testing.T) *fleet {
 	t.Helper()
-	f := &fleet{dir: t.TempDir(), pager: &pagerdutytest.Server{}, keys: map[string]roster.PrivateKey{}}
+	f := &fleet{dir: t.TempDir(), pager: &pagersim.Server{}, keys: map[string]roster.PrivateKey{}}
 	f.startPager(t)
 	for _, role := range []string{"agent", "coordinator"} {
 		for i := range 3 {
@@ -115,12 +115,12 @@ func (f *fleet) startPager(t *testing.T) {
 }
 
 func (f *fleet) startProvider(t *testing.T) {
-	var users []mailtest.User
+	var users []mailsim.User
 	for _, n := range f.nodes[:3] {
-		users = append(users, mailtest.User{Name: n.name, Password: password})
+		users = append(users, mailsim.User{Name: n.name, Password: password})
 	}
 	at := host(providerPlace)
-	p, err := mailtest.StartProvider(mailtest.ProviderConfig{Domain: domain, SMTPS: at + ":465", IMAPS: at + ":993", Names: []string{at}, Users: users})
+	p, err := mailsim.StartProvider(mailsim.ProviderConfig{Domain: domain, SMTPS: at + ":465", IMAPS: at + ":993", Names: []string{at}, Users: users})
 	if err != nil {
 		t.Fatal(err)
 	}

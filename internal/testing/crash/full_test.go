@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 )
 
 var full = flag.Bool("full", false, "play TestFullDisk")
@@ -145,7 +145,7 @@ func TestFullDisk(t *testing.T) {
 	if err := late[0].cmd.Process.Signal(unix.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	f.provider.Set(mailtest.Hold)
+	f.provider.Set(mailsim.Hold)
 	until("the outage is paged", func() bool { return len(f.alerts(false)) > 0 })
 	isFull(3) // until then it had nothing to write
 	f.provider.Release()

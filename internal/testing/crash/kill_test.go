@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 )
 
 var (
@@ -114,7 +114,7 @@ func (f *fleet) weather(t *testing.T, rng *rand.Rand, stop <-chan struct{}) (out
 		time.Sleep(time.Duration(rng.IntN(2000)) * time.Millisecond)
 		before := len(f.alerts(false))
 		if rng.IntN(2) == 0 {
-			f.provider.Set(mailtest.Hold)
+			f.provider.Set(mailsim.Hold)
 		} else if err := f.provider.SetSMTPDown(true); err != nil {
 			t.Error(err)
 		}

@@ -20,7 +20,7 @@ import (
 	"sync"
 	"time"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 )
 
 // pageSize is small, so that tests follow nextLinks. Graph may return less than a client prefers.
@@ -29,7 +29,7 @@ const pageSize = 6
 // Tenant serves Graph below /v1.0/ and its Authority elsewhere. It is safe for concurrent use.
 type Tenant struct {
 	Authority Authority
-	CA        *mailtest.CA
+	CA        *mailsim.CA
 	mux       *http.ServeMux
 
 	mu        sync.Mutex
@@ -49,7 +49,7 @@ type item struct {
 
 // NewTenant returns a tenant with an empty mailbox for User.
 func NewTenant() *Tenant {
-	t := &Tenant{CA: must(mailtest.NewCA()), mux: http.NewServeMux(), messages: map[string]item{}}
+	t := &Tenant{CA: must(mailsim.NewCA()), mux: http.NewServeMux(), messages: map[string]item{}}
 	t.mux.Handle("/", &t.Authority)
 	t.handle("POST", "sendMail", t.sendMail)
 	t.handle("GET", "mailFolders/{folder}/messages/delta", t.listChanges)
@@ -127,7 +127,7 @@ func (t *Tenant) Refuse(part string, status int, code string) {
 	})
 }
 
-// SetMode sets the fate of accepted mail, by the names of mailtest.Mode. "return REPLY" bounces it
+// SetMode sets the fate of accepted mail, by the names of mailsim.Mode. "return REPLY" bounces it
 // with that reply, and "release" delivers held mail.
 func (t *Tenant) SetMode(mode string) {
 	t.mu.Lock()
@@ -146,7 +146,7 @@ func (t *Tenant) sendMail(w http.ResponseWriter, r *http.Request) {
 		WriteError(w, r, http.StatusBadRequest, "ErrorMimeContentInvalidBase64String")
 		return
 	}
-	mime = mailtest.RewriteLikeExchange(mime)
+	mime = mailsim.RewriteLikeExchange(mime)
 	t.store("sentitems", mime)
 	mode, argument, _ := strings.Cut(t.mode, " ")
 	if to := must(must(mail.ReadMessage(bytes.NewReader(mime))).Header.AddressList("To")); to[0].Address != User {
@@ -169,11 +169,11 @@ func (t *Tenant) sendMail(w http.ResponseWriter, r *http.Request) {
 	case "alter":
 		mime = append(mime, "-- \r\nScanned by switch\r\n"...)
 	case "bounce":
-		mime = mailtest.BounceLikeExchange(mime, "550 5.1.10 RESOLVER.ADR.RecipientNotFound; Recipient not found by SMTP address lookup")
+		mime = mailsim.BounceLikeExchange(mime, "550 5.1.10 RESOLVER.ADR.RecipientNotFound; Recipient not found by SMTP address lookup")
 	case "over-limit":
-		mime = mailtest.BounceLikeGmail(mime)
+		mime = mailsim.BounceLikeGmail(mime)
 	case "return":
-		mime = mailtest.BounceLikeExchange(mime, argument)
+		mime = mailsim.BounceLikeExchange(mime, argument)
 	case "defer-delivered":
 		status = http.StatusGatewayTimeout
 	case "cut-after-data":

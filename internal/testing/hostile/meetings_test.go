@@ -13,8 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/testing/mailtest"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 	"mailquorum/probes/imap"
@@ -53,14 +54,14 @@ func (e earshot) Read(b []byte) (int, error) {
 
 // scene serves s and runs the client. It checks that the client sent no secret if TLS was required but
 // not established.
-func scene(t *testing.T, s server, act func(t *testing.T, n *testnet.Network, trust *tls.Config)) {
+func scene(t *testing.T, s server, act func(t *testing.T, n *memnet.Network, trust *tls.Config)) {
 	synctest.Test(t, func(t *testing.T) {
-		n := testnet.NewNetwork()
+		n := memnet.NewNetwork()
 		l, err := n.Listen(host + ":1")
 		if err != nil {
 			t.Fatal(err)
 		}
-		ca, err := mailtest.NewCA()
+		ca, err := mailsim.NewCA()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -86,7 +87,7 @@ func scene(t *testing.T, s server, act func(t *testing.T, n *testnet.Network, tr
 // submits submits a canary to the server.
 func submits(s server, want probes.Outcome) meeting {
 	return func(t *testing.T) {
-		scene(t, s, func(t *testing.T, n *testnet.Network, trust *tls.Config) {
+		scene(t, s, func(t *testing.T, n *memnet.Network, trust *tls.Config) {
 			began := time.Now()
 			_, err := smtp.Send(context.Background(), smtp.Config{Address: host + ":1", TLS: probes.TLSMode(s.mode), TLSConfig: trust,
 				Username: "u", Password: secret.New(password), AllowPlainAuth: s.mode == "plain", From: "a@hostile.test", To: "b@hostile.test",
@@ -107,7 +108,7 @@ func submits(s server, want probes.Outcome) meeting {
 // reads watches a mailbox on the server.
 func reads(s server, want probes.Outcome) meeting {
 	return func(t *testing.T) {
-		scene(t, s, func(t *testing.T, n *testnet.Network, trust *tls.Config) {
+		scene(t, s, func(t *testing.T, n *memnet.Network, trust *tls.Config) {
 			failed := make(chan *probes.Error, 1)
 			box := imap.New(reader.Config{Name: "box", Address: host + ":1", TLS: probes.TLSMode(s.mode), TLSConfig: trust,
 				Username: "u", Password: secret.New(password), Dial: n.Dial("agent.test"), Watchdog: budget},
@@ -146,7 +147,7 @@ func findsBehind(mails ...string) meeting {
 		key := probes.NewKey([]byte("ours"))
 		canary := probes.Message{Canary: probes.Canary{ID: probes.ID{1}}, Tag: key.Tag(probes.ID{1}), From: "a@x.test", To: "b@x.test", Cluster: "c", Region: "r", Date: time.Unix(0, 0)}
 		var deleted []string
-		scene(t, holds(append(mails[:len(mails):len(mails)], string(canary.Bytes())), &deleted), func(t *testing.T, n *testnet.Network, _ *tls.Config) {
+		scene(t, holds(append(mails[:len(mails):len(mails)], string(canary.Bytes())), &deleted), func(t *testing.T, n *memnet.Network, _ *tls.Config) {
 			scanned := make(chan struct{}, 1)
 			box := imap.New(reader.Config{Name: "box", Address: host + ":1", TLS: probes.Plain, Username: "u", Password: secret.New(password), Dial: n.Dial("agent.test")},
 				reader.Handler{

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/probes"
 )
@@ -40,11 +40,11 @@ var peers = []struct {
 		submits(talks("starttls", "220 x", says("250-x\r\n250 AUTH PLAIN LOGIN", "502 what?")), probes.Failed),
 		reads(talks("starttls", "* OK [CAPABILITY IMAP4rev1 AUTH=PLAIN] x", says("", "S BAD what?")), probes.Unknown)},
 	{"certificate for another name",
-		submits(certified(func(ca *mailtest.CA) (tls.Certificate, error) { return ca.Leaf("elsewhere.test") }), probes.Failed),
-		reads(certified(func(ca *mailtest.CA) (tls.Certificate, error) { return ca.Leaf("elsewhere.test") }), probes.Failed)},
+		submits(certified(func(ca *mailsim.CA) (tls.Certificate, error) { return ca.Leaf("elsewhere.test") }), probes.Failed),
+		reads(certified(func(ca *mailsim.CA) (tls.Certificate, error) { return ca.Leaf("elsewhere.test") }), probes.Failed)},
 	{"certificate expired",
-		submits(certified(func(ca *mailtest.CA) (tls.Certificate, error) { return ca.Expired(host) }), probes.Failed),
-		reads(certified(func(ca *mailtest.CA) (tls.Certificate, error) { return ca.Expired(host) }), probes.Failed)},
+		submits(certified(func(ca *mailsim.CA) (tls.Certificate, error) { return ca.Expired(host) }), probes.Failed),
+		reads(certified(func(ca *mailsim.CA) (tls.Certificate, error) { return ca.Expired(host) }), probes.Failed)},
 	{"100,000 headers",
 		submits(listed(testnet.HostileSMTP(), "endless EHLO"), probes.Unknown),
 		findsBehind(strings.Repeat("X: y\r\n", 100_000) + "\r\nhi\r\n")},

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/testing/testnet"
 )
 
@@ -17,7 +17,7 @@ import (
 type server struct {
 	mode  string // how the client secures the connection: plain, starttls or implicit
 	serve func(net.Conn)
-	cert  func(*mailtest.CA) (tls.Certificate, error) // with implicit
+	cert  func(*mailsim.CA) (tls.Certificate, error) // with implicit
 }
 
 // listed is the server of that name. The client connects in clear text, so that the server reaches its
@@ -32,7 +32,7 @@ func listed(list []testnet.Hostile, name string) server {
 }
 
 // certified is a server whose only fault is its certificate.
-func certified(cert func(*mailtest.CA) (tls.Certificate, error)) server {
+func certified(cert func(*mailsim.CA) (tls.Certificate, error)) server {
 	return server{mode: "implicit", cert: cert, serve: func(c net.Conn) { io.Copy(io.Discard, c) }}
 }
 

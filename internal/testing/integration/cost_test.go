@@ -12,16 +12,16 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/testing/graphtest"
-	"mailquorum/internal/testing/mailtest"
 )
 
-// embedded starts the provider of package mailtest in this process, so that its
+// embedded starts the provider of package mailsim in this process, so that its
 // own cost is not counted.
 func embedded(b *testing.B) mailAccount {
 	b.Helper()
-	p, err := mailtest.StartProvider(mailtest.ProviderConfig{SMTPS: "127.0.0.1:0", IMAPS: "127.0.0.1:0", Names: []string{"127.0.0.1"},
-		Users: []mailtest.User{{Name: "canary", Password: "password"}}})
+	p, err := mailsim.StartProvider(mailsim.ProviderConfig{SMTPS: "127.0.0.1:0", IMAPS: "127.0.0.1:0", Names: []string{"127.0.0.1"},
+		Users: []mailsim.User{{Name: "canary", Password: "password"}}})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/demo/pagersim"
 )
 
 // screen lists all series of each panel, by title: "NAME: VALUE; NAME: VALUE". NAME is a regular
@@ -90,7 +90,7 @@ func TestDashboardsAndAlerts(t *testing.T) {
 		"Authentication results per minute": "{eu-west,us-east} mail none spf=pass: some",
 	}))
 
-	c.pager.SetFault(pagerdutytest.Fault{Status: http.StatusServiceUnavailable})
+	c.pager.SetFault(pagersim.Fault{Status: http.StatusServiceUnavailable})
 	c.set("tenant", "normal")
 	c.set("tenant", "hold", "agent1")
 	c.set("tenant", "drop", "agent2")
@@ -111,7 +111,7 @@ func TestDashboardsAndAlerts(t *testing.T) {
 		"Notifications waiting":             "waiting: some",
 		notificationsPanel:                  "on-call trigger failed: maybe", // between two retries
 	}))
-	c.pager.SetFault(pagerdutytest.Fault{})
+	c.pager.SetFault(pagersim.Fault{})
 	w.awaitTotal(notificationsPanel, "on-call trigger {failed,sent}: some; on-call resolve .*: maybe")
 
 	c.set("tenant", "release")

@@ -10,7 +10,7 @@ import (
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/internal/api"
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
@@ -62,7 +62,7 @@ func TestCoordinatorKilled(t *testing.T) {
 	t.Parallel()
 	c := startSmallCluster(t)
 
-	c.pager.SetFault(pagerdutytest.Fault{Status: http.StatusServiceUnavailable})
+	c.pager.SetFault(pagersim.Fault{Status: http.StatusServiceUnavailable})
 	c.set("tenant", "smtp-down")
 	in := c.awaitIncident(firstOutage, "is open", func(in api.Incident) bool { return in.State == "open" })
 	var first string
@@ -75,7 +75,7 @@ func TestCoordinatorKilled(t *testing.T) {
 	c.nodes[first].kill()
 	c.wantNoPage()
 
-	c.pager.SetFault(pagerdutytest.Fault{})
+	c.pager.SetFault(pagersim.Fault{})
 	if page := c.awaitOnePage(open); page.Key != in.Key {
 		t.Errorf("the page has the key %s, want %s", page.Key, in.Key)
 	}

@@ -23,8 +23,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mailquorum/internal/testing/mailtest"
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/pagersim"
 )
 
 // patience bounds the wait for an expected event. The machine may be busy.
@@ -46,10 +46,10 @@ type lab struct {
 	*testing.T
 	name string
 
-	pager      pagerdutytest.Server // at events.pagerduty.com
-	otherPager pagerdutytest.Server // at events.eu.pagerduty.com
-	chat       recorder             // at chatURL
-	traces     recorder             // at traces.service.test
+	pager      pagersim.Server // at events.pagerduty.com
+	otherPager pagersim.Server // at events.eu.pagerduty.com
+	chat       recorder        // at chatURL
+	traces     recorder        // at traces.service.test
 }
 
 // startLab starts a lab with some of the mail servers, by default all. It is removed when the test
@@ -195,7 +195,7 @@ func (l *lab) serve(listener net.Listener, h http.Handler) {
 // startServices serves the stand-ins and the controls, under an authority that the lab trusts.
 func (l *lab) startServices() {
 	l.Helper()
-	ca, err := mailtest.NewCA()
+	ca, err := mailsim.NewCA()
 	if err != nil {
 		l.Fatal(err)
 	}
@@ -215,7 +215,7 @@ func (l *lab) startServices() {
 }
 
 // pages returns all alerts that PagerDuty has opened, oldest first.
-func (l *lab) pages() []pagerdutytest.Incident { return l.pager.Incidents() }
+func (l *lab) pages() []pagersim.Incident { return l.pager.Incidents() }
 
 // wantNoPage fails the test if PagerDuty has ever opened an alert.
 func (l *lab) wantNoPage() {
@@ -232,14 +232,14 @@ const (
 )
 
 // awaitOnePage waits until an outage's page is open or resolved. There must never have been another page.
-func (l *lab) awaitOnePage(state bool) pagerdutytest.Incident {
+func (l *lab) awaitOnePage(state bool) pagersim.Incident {
 	l.Helper()
 	return awaitOnePage(l.T, l.pages, state)
 }
 
-func awaitOnePage(t *testing.T, list func() []pagerdutytest.Incident, state bool) pagerdutytest.Incident {
+func awaitOnePage(t *testing.T, list func() []pagersim.Incident, state bool) pagersim.Incident {
 	t.Helper()
-	var pages []pagerdutytest.Incident
+	var pages []pagersim.Incident
 	within(t, patience, fmt.Sprintf("one page (open: %t)", state), func() string {
 		if pages = list(); len(pages) == 0 || len(pages) == 1 && pages[0].Open() != state {
 			return fmt.Sprintf("%+v", pages)

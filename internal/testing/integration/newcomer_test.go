@@ -12,7 +12,7 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/cli"
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/vote"
 )
 
@@ -267,7 +267,7 @@ func (n *newcomer) installDuringOutage(h *host, file, version string) {
 }
 
 // realPages returns all pages but the test page.
-func (n *newcomer) realPages() []pagerdutytest.Incident { return n.pages()[1:] }
+func (n *newcomer) realPages() []pagersim.Incident { return n.pages()[1:] }
 
 // removeRegion takes the last host out of the file, and then removes the package from another.
 func (n *newcomer) removeRegion() {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/testing/pagerdutytest"
+	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/vote"
 )
 
@@ -50,7 +50,7 @@ func TestPartitions(t *testing.T) {
 func (p partition) play(c *cluster) {
 	r := &router{lab: c.lab}
 	r.drop()
-	outages := func() []pagerdutytest.Incident { return slices.DeleteFunc(c.pages(), isBlind) } // a minority is rightly blind in the end
+	outages := func() []pagersim.Incident { return slices.DeleteFunc(c.pages(), isBlind) } // a minority is rightly blind in the end
 	fresh := c.file.Timing.Fresh
 
 	end := p.begin(r)
@@ -129,11 +129,11 @@ func (c *cluster) awaitBlindness() {
 	}
 }
 
-func isBlind(page pagerdutytest.Incident) bool {
+func isBlind(page pagersim.Incident) bool {
 	return strings.Contains(page.Key, "/blind/") || isUnconfirmed(page)
 }
 
-func isUnconfirmed(page pagerdutytest.Incident) bool {
+func isUnconfirmed(page pagersim.Incident) bool {
 	return strings.Contains(page.Key, "/unconfirmed/")
 }
 

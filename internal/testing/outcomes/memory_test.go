@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/testnet"
 )
@@ -27,7 +28,7 @@ func TestInMemory(t *testing.T) {
 }
 
 func memoryNetwork() Network {
-	n := testnet.NewNetwork()
+	n := memnet.NewNetwork()
 	dial := n.Dial("agent.test")
 	return Network{HTTP: "agent.test:9311", Spare: "127.0.0.1:143", Listen: n.Listen,
 		Dial: func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, "tcp", address) }}

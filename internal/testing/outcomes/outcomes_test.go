@@ -8,14 +8,14 @@ import (
 
 	"github.com/emersion/go-imap/v2"
 
-	"mailquorum/internal/testing/mailtest"
+	"mailquorum/internal/demo/mailsim"
 )
 
 const password = "a canary's password"
 
-// embedded is package mailtest's provider.
+// embedded is package mailsim's provider.
 type embedded struct {
-	*mailtest.Provider
+	*mailsim.Provider
 	net Network
 }
 
@@ -29,7 +29,7 @@ func (e embedded) Network() Network { return e.net }
 
 // The words of the switch "folder".
 var (
-	imapFolders = map[string]string{"inbox": mailtest.Inbox, "junk": mailtest.JunkBox, "sent": mailtest.SentBox}
+	imapFolders = map[string]string{"inbox": mailsim.Inbox, "junk": mailsim.JunkBox, "sent": mailsim.SentBox}
 	imapFaults  = map[string]imap.ResponseCode{"fails": imap.ResponseCodeServerBug, "throttled": imap.ResponseCodeLimit}
 )
 
@@ -65,8 +65,8 @@ func (e embedded) Set(t testing.TB, name string) {
 			err = e.SetIMAPDown(false)
 		}
 	default:
-		var m mailtest.Mode
-		if m, err = mailtest.ParseMode(name); err == nil {
+		var m mailsim.Mode
+		if m, err = mailsim.ParseMode(name); err == nil {
 			e.Provider.Set(m)
 		}
 	}
@@ -78,7 +78,7 @@ func (e embedded) Set(t testing.TB, name string) {
 // Put implements Provider.
 func (e embedded) Put(t testing.TB, message []byte) {
 	t.Helper()
-	if err := e.Provider.Put("canary", mailtest.Inbox, message); err != nil {
+	if err := e.Provider.Put("canary", mailsim.Inbox, message); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -86,7 +86,7 @@ func (e embedded) Put(t testing.TB, message []byte) {
 // Count implements Provider.
 func (e embedded) Count(t testing.TB) int {
 	t.Helper()
-	n, err := e.Provider.Count("canary", mailtest.Inbox)
+	n, err := e.Provider.Count("canary", mailsim.Inbox)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,8 +96,8 @@ func (e embedded) Count(t testing.TB) int {
 // startEmbedded starts it on a network; its services listen at host.
 func startEmbedded(t testing.TB, n Network, host string) Provider {
 	t.Helper()
-	p, err := mailtest.StartProvider(mailtest.ProviderConfig{Listen: n.Listen, SMTPS: host + ":0", IMAPS: host + ":0", Names: []string{host},
-		Users: []mailtest.User{{Name: "canary", Password: password}}})
+	p, err := mailsim.StartProvider(mailsim.ProviderConfig{Listen: n.Listen, SMTPS: host + ":0", IMAPS: host + ":0", Names: []string{host},
+		Users: []mailsim.User{{Name: "canary", Password: password}}})
 	if err != nil {
 		t.Fatal(err)
 	}

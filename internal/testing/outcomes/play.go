@@ -1,6 +1,6 @@
 // Package outcomes checks that the agent classifies each fault correctly, with one story
 // per outcome. It runs the daemon from a mailquorum.yaml. This package's tests use
-// mailtest's provider and graphtest's tenant, in virtual time.
+// mailsim's provider and graphtest's tenant, in virtual time.
 // internal/testing/integration uses Postfix with Dovecot, and Exim with Courier.
 package outcomes
 
@@ -26,7 +26,7 @@ type Provider interface {
 	// Servers returns its addresses and login.
 	Servers() Servers
 	// Set turns on a fault for the account. Besides the names of
-	// mailtest.Mode, such as "late 3s", there are "release", and for the whole
+	// mailsim.Mode, such as "late 3s", there are "release", and for the whole
 	// provider "smtp-down", "smtp-hang", "imap-down", "imap-hang" and "mended".
 	// "folder junk fails" and "folder inbox throttled" refuse to read a folder: inbox, junk or sent.
 	Set(t testing.TB, name string)
@@ -68,7 +68,7 @@ type Kind struct {
 
 // The names of the kinds, for Story.Not.
 const (
-	Memory = "memory" // package mailtest, in virtual time
+	Memory = "memory" // package mailsim, in virtual time
 	Graph  = "graph"  // package graphtest, in virtual time
 	Real   = "real"   // servers that people use
 )

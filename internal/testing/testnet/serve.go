@@ -1,11 +1,15 @@
+// Package testnet has servers for tests to put on a network: a DNS resolver, and hostile mail servers.
 package testnet
 
 import (
 	"context"
 	"crypto/tls"
 	"encoding/binary"
+	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 
@@ -124,4 +128,23 @@ func Serve(l net.Listener, cfg *tls.Config, serve func(net.Conn)) (stop func()) 
 		mu.Unlock()
 		running.Wait()
 	}
+}
+
+// Transport is an http.RoundTripper that calls its handler in this process. A handler that panics cuts the connection.
+type Transport struct{ http.Handler }
+
+// RoundTrip blocks until the handler returns.
+func (t Transport) RoundTrip(r *http.Request) (_ *http.Response, err error) {
+	defer func() {
+		if e := recover(); e != nil {
+			err = fmt.Errorf("connection cut: %v", e)
+		}
+	}()
+
+	w := httptest.NewRecorder()
+	t.ServeHTTP(w, r)
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
+	return w.Result(), nil
 }

@@ -1,0 +1,102 @@
+//go:build !race
+
+package demo
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"mailquorum/coordinator/incident"
+	"mailquorum/internal/api"
+	"mailquorum/internal/demo/mailsim"
+)
+
+// acceptedBy returns how many mails a provider has taken for its mailboxes.
+func acceptedBy(p *Server) int { return len(p.Deliveries()) + p.Queue() }
+
+// The domain's account has the limit of Google Workspace, so its routes run every nine minutes. That
+// slows no other route. An outage is still paged, blamed and closed without waiting for many intervals.
+func TestADailyLimitSlowsOnlyItsAccount(t *testing.T) {
+	file := edited(File, "imap: mail.tenant.test}", "imap: mail.tenant.test, daily_limit: 2000}")
+	inBubble(t, file, func(b *bubble) {
+		const interval = 9 * time.Minute
+		sentIn := func(d time.Duration) (outbound, others int) {
+			outbound = -acceptedBy(b.Outside1) - b.Gateway.Queue()
+			others = -acceptedBy(b.Tenant)
+			time.Sleep(d)
+			return outbound + acceptedBy(b.Outside1) + b.Gateway.Queue(), others + acceptedBy(b.Tenant)
+		}
+		if outbound, others := sentIn(interval); outbound != 3 || others != 3+2*3*9 {
+			b.Errorf("in an interval of health, %d canaries on one outbound route and %d on the inbound and internal ones", outbound, others)
+		}
+
+		began := time.Now()
+		b.Gateway.Set(mailsim.Hold, mailsim.Out)
+		b.within(270*time.Second, "known, as config check says", b.state(api.Down, Outbound))
+		page := b.awaitPage(b.Pager, 1)
+		b.Logf("paged after %v", page.Opened.Sub(began))
+		if text := b.Pager.RecordedCalls()[len(b.Pager.RecordedCalls())-1].Payload; !strings.Contains(string(text), "Acme") {
+			b.Errorf("the page does not name the gateway: %s", text)
+		}
+
+		time.Sleep(3 * time.Minute)
+		if outbound, _ := sentIn(interval); outbound != 2*3 {
+			b.Errorf("in an interval of the outage, %d canaries on two outbound routes", outbound)
+		}
+
+		b.Gateway.Set(mailsim.Normal, mailsim.Out)
+		b.Gateway.Release()
+		b.within(interval+4*time.Minute, "closed", func() bool { return len(b.of(incident.NoticeClosed, api.SubjectDelivery)) > 0 })
+		b.awaitResolve()
+		b.oneOfEach(b.Pager)
+	})
+}
+
+// One host watches 50 routes of one provider, whose queue stalls.
+func TestManyRoutesDoNotPushAProviderOver(t *testing.T) {
+	skipIfShort(t)
+	const routes = 50
+	file := "routes:\n"
+	for i := range routes {
+		file += fmt.Sprintf("  r%d: {from: inside, to: inside}\n", i)
+	}
+	alone, _, _ := strings.Cut(smallFile, "regions:")
+	file += edited(alone, "domains:\n  example.test: {account: inside, gateway: acme}\n", "")
+
+	inWorld(t, file, func(b *bubble) {
+		host := b.NewHost("eu-west")
+		b.Hosts["eu-west"] = host
+		b.must(host.WriteConfig(file))
+		host.Start()
+
+		const step = 10 * time.Second
+		accepted := []int{0}
+		watch := func(d time.Duration) {
+			for range d / step {
+				time.Sleep(step)
+				accepted = append(accepted, acceptedBy(b.Tenant))
+			}
+		}
+		watch(3 * time.Minute)
+		b.Tenant.Set(mailsim.Hold)
+		watch(5 * time.Minute)
+		b.Tenant.Set(mailsim.Normal)
+		b.Tenant.Release()
+		watch(3 * time.Minute)
+
+		const window = int(5 * time.Minute / step)
+		most := 0
+		for i := range accepted[window:] {
+			most = max(most, accepted[i+window]-accepted[i])
+		}
+		b.Logf("%d mails in the first %v, at most %d in five minutes", accepted[1], step, most)
+		if healthy := 5 * routes; accepted[1] > routes/5 || most <= healthy || 2*most >= 3*healthy {
+			b.Errorf("want at most %d, and between 1 and 1.5 times %d", routes/5, healthy)
+		}
+		if pages := b.Pager.Incidents(); len(pages) != 1 {
+			b.Errorf("%d pages", len(pages))
+		}
+	})
+}

@@ -1,0 +1,134 @@
+package mailsim
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"time"
+
+	"github.com/emersion/go-smtp"
+)
+
+// Postfix's default waits.
+const (
+	connectTimeout = 30 * time.Second
+	minBackoff     = 300 * time.Second
+	maxBackoff     = 4000 * time.Second
+)
+
+// Relay makes a provider send mail on, to port 25 and without TLS. A reply of 5xx returns the mail to
+// its sender. After any other failure it tries the next host, and then again after 300 to 4000 s, for ever.
+type Relay struct {
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// LookupMX returns a domain's mail exchangers, best first. It returns false for an unknown domain.
+	LookupMX func(domain string) (hosts []string, exists bool)
+
+	SmartHost string   // a domain whose exchangers get all mail for other domains; "": the recipient's do
+	Backend   string   // the host that has the mailboxes of its own domains, which makes it a gateway
+	Clients   []string // IP addresses that may send to other domains without a login
+}
+
+var errNoDomain = &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 4, 4}, Message: "domain name not found"}
+
+func (r *Relay) hasDomain(domain string) bool {
+	_, exists := r.LookupMX(domain)
+	return exists
+}
+
+// nextHops returns the hosts to try for a recipient. It returns false for an unknown domain.
+func (p *Provider) nextHops(address string) ([]string, bool) {
+	r := p.cfg.Relay
+	if p.isOwnAddress(address) {
+		return []string{r.Backend}, true
+	}
+
+	domain := cmp.Or(r.SmartHost, domainOf(address))
+	hosts, exists := r.LookupMX(domain)
+	if len(hosts) == 0 {
+		hosts = []string{domain} // RFC 5321 section 5.1
+	}
+	return hosts, exists
+}
+
+// relay hands a message to the next server, bounces it, or queues it again.
+func (p *Provider) relay(e entry) {
+	hosts, exists := p.nextHops(e.to.address)
+	if !exists {
+		p.sendBounce(&e, "", errNoDomain)
+		return
+	}
+
+	for _, host := range hosts {
+		err := p.sendTo(host, e)
+		if err == nil {
+			return
+		}
+		if reply, ok := errors.AsType[*smtp.SMTPError](err); ok && !reply.Temporary() {
+			p.sendBounce(&e, host, reply)
+			return
+		}
+	}
+
+	e.to.mode = Normal // it has had its effect
+	e.timer = nil
+	e.backoff = min(max(2*e.backoff, minBackoff), maxBackoff)
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.queue[&e] = struct{}{}
+	p.scheduleLocked(&e, e.backoff)
+}
+
+// sendTo sends a message to one host. It blocks until the host has answered, or the provider is closed.
+func (p *Provider) sendTo(host string, e entry) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	go func() {
+		select {
+		case <-p.done:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+
+	connecting, stop := context.WithTimeout(ctx, connectTimeout)
+	defer stop()
+	conn, err := p.cfg.Relay.Dial(connecting, "tcp", net.JoinHostPort(host, "25"))
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { conn.Close() })
+
+	c := smtp.NewClient(conn)
+	if err := c.Hello(p.cfg.Host); err != nil {
+		return err
+	}
+	if err := c.Mail(e.sender, &smtp.MailOptions{EnvelopeID: e.envid}); err != nil {
+		return err
+	}
+	if err := c.Rcpt(e.to.address, nil); err != nil {
+		return err
+	}
+
+	w, err := c.Data()
+	if err != nil {
+		return err
+	}
+	if _, err := bytes.NewReader(e.raw).WriteTo(w); err != nil {
+		return err
+	}
+	return w.Close()
+}
+
+// Flush retries all deferred mail at once.
+func (p *Provider) Flush() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for e := range p.queue {
+		if e.backoff > 0 {
+			p.scheduleLocked(e, 0)
+		}
+	}
+}
