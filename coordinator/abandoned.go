@@ -92,7 +92,8 @@ func (s *sweeper) resolveUnconfirmed(ctx context.Context, now time.Time) {
 	}
 
 	for provider := range s.decider.providers {
-		e := abandonedEvent(now, api.AlertID{Cluster: s.node.Roster.Cluster, Subject: api.NewSubject(api.SubjectUnconfirmed, provider)})
+		subject := api.NewSubject(api.SubjectUnconfirmed, provider)
+		e := abandonedEvent(now, api.AlertID{Cluster: s.node.Roster.Cluster, Subject: subject})
 		e.Services = s.node.Roster.ServicesOf(provider)
 		if err := s.notifier.pipeline.ResolveUnknown(ctx, e); err != nil {
 			s.node.Log.Debug("cannot resolve an unconfirmed page", "provider", provider, "err", err)
@@ -109,7 +110,12 @@ func (s *sweeper) resolveUnconfirmed(ctx context.Context, now time.Time) {
 func abandonedEvent(now time.Time, alert api.AlertID) notify.Event {
 	level := alert.Subject.Kind().Level()
 	return notify.Event{
-		Action: store.Resolve, Alert: alert, At: now, Source: alert.Subject.Provider(), Class: string(level), Severity: severityOf(level),
-		Summary: "This alert is over: the coordinator that sent it is gone or has forgotten it, and a quorum of regions sees no such trouble.",
+		Action:   store.Resolve,
+		Alert:    alert,
+		At:       now,
+		Source:   alert.Subject.Provider(),
+		Class:    string(level),
+		Severity: severityOf(level),
+		Summary:  "This alert is over: the coordinator that sent it is gone or has forgotten it, and a quorum of regions sees no such trouble.",
 	}
 }

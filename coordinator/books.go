@@ -64,7 +64,8 @@ func (b *bookkeeper) run(ctx context.Context) {
 		if err != nil && !hasFailed && ctx.Err() == nil {
 			b.Node.Log.Warn("cannot bring the history up to date: retrying", "err", err)
 		}
-		if hasFailed = err != nil; hasFailed {
+		hasFailed = err != nil
+		if hasFailed {
 			sleep(ctx, interval/4)
 		}
 	}
@@ -192,7 +193,8 @@ func (b *bookkeeper) isCatchingUp(now time.Time) bool {
 
 	for _, p := range peers {
 		isOther := p.IsCoordinator() && p.Name != b.Node.Name
-		if isOther && (p.Fresh || len(b.compared) == 0) && b.compared[p.Name].IsZero() {
+		isNeeded := p.Fresh || len(b.compared) == 0
+		if isOther && isNeeded && b.compared[p.Name].IsZero() {
 			return b.History != nil
 		}
 	}
@@ -220,6 +222,7 @@ func (b *bookkeeper) exchangeRecords(now time.Time) error {
 			err = errors.Join(err, b.importRecord(now, key))
 		}
 	}
+
 	return errors.Join(err, b.enterTerms())
 }
 
@@ -273,8 +276,18 @@ func incidentRecord(in api.Incident) history.Record {
 	if in.Partial {
 		sawAll = 0
 	}
+
+	criteria := []uint64{
+		in.Epoch,
+		sawAll,
+		uint64(len(in.Downtime)),
+		^uint64(in.Booked.UnixMilli()),
+		uint64(len(in.Timeline)),
+		uint64(crc32.ChecksumIEEE(r.Body)),
+	}
+
 	r.Rank = nil
-	for _, n := range []uint64{in.Epoch, sawAll, uint64(len(in.Downtime)), ^uint64(in.Booked.UnixMilli()), uint64(len(in.Timeline)), uint64(crc32.ChecksumIEEE(r.Body))} {
+	for _, n := range criteria {
 		r.Rank = binary.BigEndian.AppendUint64(r.Rank, n)
 	}
 	return r
@@ -291,7 +304,8 @@ func (b *bookkeeper) importRecord(now time.Time, key string) error {
 	switch {
 	case strings.HasPrefix(key, incidentPrefix):
 		var in api.Incident
-		if json.Unmarshal(r.Body, &in) == nil && key == incidentPrefix+in.ID && !in.Closed.IsZero() && b.Store.ReplaceIncident(in) {
+		isValid := json.Unmarshal(r.Body, &in) == nil && key == incidentPrefix+in.ID && !in.Closed.IsZero()
+		if isValid && b.Store.ReplaceIncident(in) {
 			b.changed(in.Onset)
 		}
 
@@ -329,7 +343,12 @@ func (b *bookkeeper) enterTerms() error {
 }
 
 func (b *bookkeeper) runningTerms() Terms {
-	return Terms{From: b.started.UTC().Truncate(time.Millisecond), Roster: b.Node.Roster, Rules: b.SLA, Windows: b.Maintenance}
+	return Terms{
+		From:    b.started.UTC().Truncate(time.Millisecond),
+		Roster:  b.Node.Roster,
+		Rules:   b.SLA,
+		Windows: b.Maintenance,
+	}
 }
 
 // hasTerms reports whether the known terms of t's time say the same as t.

@@ -25,18 +25,19 @@ const cachePatience = time.Second
 func (c *cache[T]) get(maxAge time.Duration, load func() (T, error)) (value T, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if age := time.Since(c.loaded); c.loading == nil && (age >= maxAge || c.isExpired || c.err != nil && age >= cachePatience) {
+
+	age := time.Since(c.loaded)
+	isRetryDue := c.err != nil && age >= cachePatience
+	isStale := age >= maxAge || c.isExpired || isRetryDue
+	if isStale && c.loading == nil {
 		c.isExpired = false
-		c.loading, c.deadline = make(chan struct{}), time.Now().Add(cachePatience)
-		go func() {
-			value, err := load()
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			close(c.loading)
-			c.value, c.err, c.loaded, c.loading = value, err, time.Now(), nil
-		}()
+		c.loading = make(chan struct{})
+		c.deadline = time.Now().Add(cachePatience)
+		go c.fill(load)
 	}
-	if loading, wait := c.loading, time.Until(c.deadline); loading != nil {
+
+	if loading := c.loading; loading != nil {
+		wait := time.Until(c.deadline)
 		c.mu.Unlock()
 		select {
 		case <-loading:
@@ -44,10 +45,24 @@ func (c *cache[T]) get(maxAge time.Duration, load func() (T, error)) (value T, o
 		}
 		c.mu.Lock()
 	}
-	if c.err != nil || c.loading != nil && time.Since(c.loaded) > 4*maxAge {
+
+	isTooOld := c.loading != nil && time.Since(c.loaded) > 4*maxAge
+	if c.err != nil || isTooOld {
 		return value, false
 	}
 	return c.value, true
+}
+
+func (c *cache[T]) fill(load func() (T, error)) {
+	value, err := load()
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.value = value
+	c.err = err
+	c.loaded = time.Now()
+	close(c.loading)
+	c.loading = nil
 }
 
 // expire makes the next get load the value. The old one serves meanwhile.

@@ -41,9 +41,18 @@ func (c *Coordinator) Days(services []string) map[string][]api.Day {
 			from = first
 		}
 
-		kept := slices.DeleteFunc(slices.Clone(p.days), func(d api.Day) bool { return d.Start.Before(first) || !d.Start.Before(from) })
-		in := timeline.Input{Service: service, From: from, To: now.Add(time.Millisecond), Lanes: p.lanes, Incidents: incidentsSince(incidents, from)}
-		in.Eras = terms.between(from, in.To).eras(service)
+		kept := slices.DeleteFunc(slices.Clone(p.days), func(d api.Day) bool {
+			return d.Start.Before(first) || !d.Start.Before(from)
+		})
+		to := now.Add(time.Millisecond)
+		in := timeline.Input{
+			Service:   service,
+			From:      from,
+			To:        to,
+			Eras:      terms.between(from, to).eras(service),
+			Lanes:     p.lanes,
+			Incidents: incidentsSince(incidents, from),
+		}
 		out[service] = append(kept, timeline.Build(in).Days()...)
 	}
 	return out
@@ -79,16 +88,27 @@ func (c *Coordinator) readDays() (map[string]pastDays, error) {
 	for _, s := range c.node.Roster.Services {
 		services = append(services, s.Name)
 	}
+
 	return readServices(c, services, func(service string, _ time.Time) (p pastDays, err error) {
 		lanes, err := c.readLanes(service, first.Add(-day), now)
 		if err != nil {
 			return p, err
 		}
-		p.days = timeline.Build(timeline.Input{Service: service, From: first, To: today, Eras: terms.eras(service), Lanes: lanes, Incidents: incidents}).Days()
+
+		p.days = timeline.Build(timeline.Input{
+			Service:   service,
+			From:      first,
+			To:        today,
+			Eras:      terms.eras(service),
+			Lanes:     lanes,
+			Incidents: incidents,
+		}).Days()
 		p.read = now
 
 		for _, l := range lanes {
-			next, _ := slices.BinarySearchFunc(l.Runs, today.UnixMilli(), func(r timeline.Run, t int64) int { return int(r.First - t) })
+			next, _ := slices.BinarySearchFunc(l.Runs, today.UnixMilli(), func(r timeline.Run, t int64) int {
+				return int(r.First - t)
+			})
 			l.Runs = slices.Clone(l.Runs[max(0, next-1):])
 			p.lanes = append(p.lanes, l)
 		}

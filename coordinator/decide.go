@@ -55,9 +55,11 @@ func newDecider(cfg *Config) (*decider, error) {
 		unsteady:  map[string]bool{},
 		states:    newServiceStates(cfg.Store, cfg.Node.Timing.Blind),
 	}
+
 	for _, s := range ro.Services {
 		d.providers[s.Provider] = &provider{machine: incident.NewMachine(ro, s.Provider)}
 	}
+
 	// A provider that has left the roster gets a machine too, which closes its incidents.
 	for _, saved := range cfg.Store.ListMachines() {
 		name := api.Subject(saved.Subject).Provider()
@@ -128,7 +130,9 @@ func (d *decider) decideProvider(now time.Time, p *provider, ballots verdict.Sou
 	}
 
 	d.advanceMachine(m, isSaveDue, func() []incident.Notice {
-		notices, firstDown := m.Step(now, ballots), time.Time{}
+		notices := m.Step(now, ballots)
+
+		var firstDown time.Time
 		for _, service := range d.Node.Roster.ServicesOf(m.Subject().Provider()) {
 			state := d.deriveState(now, m, service)
 			if state != d.states.current[service].State {
@@ -142,10 +146,12 @@ func (d *decider) decideProvider(now time.Time, p *provider, ballots verdict.Sou
 		p.firstDown = firstDown
 		return notices
 	})
+
 	d.logUnproven(now, p)
 	if m.IsOpen() { // summary and scope change between notices
 		n := m.Current()
-		d.Store.UpdateIncident(api.IncidentID(n.Subject, n.First), func(in api.Incident) api.Incident { return ApplyNotice(in, n) })
+		apply := func(in api.Incident) api.Incident { return ApplyNotice(in, n) }
+		d.Store.UpdateIncident(api.IncidentID(n.Subject, n.First), apply)
 	}
 }
 
@@ -179,6 +185,7 @@ func (d *decider) commitNotices(notices []incident.Notice, machine *store.Machin
 		d.Store.Note(store.Change{Machine: machine})
 		return
 	}
+
 	for i, n := range notices {
 		before, _ := d.Store.Incident(api.IncidentID(n.Subject, n.First))
 		in := d.incidentAfter(before, n)
@@ -186,6 +193,7 @@ func (d *decider) commitNotices(notices []incident.Notice, machine *store.Machin
 		if i == len(notices)-1 {
 			change.Machine = machine
 		}
+
 		log := d.Node.Log.With("kind", string(n.Kind), "subject", string(n.Subject))
 		if err := d.Store.Commit(change); err != nil {
 			log.Error("a decision is not on disk", "err", err)
@@ -198,6 +206,7 @@ func (d *decider) commitNotices(notices []incident.Notice, machine *store.Machin
 			d.Observe(n)
 		}
 	}
+
 	d.notifier.pipeline.Wake()
 	d.catchUp()
 }
@@ -227,9 +236,11 @@ func (d *decider) incidentAfter(in api.Incident, n incident.Notice) api.Incident
 func (d *decider) logUnproven(now time.Time, s *provider) {
 	err := s.machine.Unproven()
 	if err == nil {
-		s.unprovenSince, s.unprovenLogged = time.Time{}, false
+		s.unprovenSince = time.Time{}
+		s.unprovenLogged = false
 		return
 	}
+
 	s.unprovenSince = cmp.Or(s.unprovenSince, now)
 	if !s.unprovenLogged && now.Sub(s.unprovenSince) >= d.Node.Timing.Fresh {
 		s.unprovenLogged = true
@@ -252,6 +263,7 @@ func (d *decider) receiveRecord(e wire.Envelope, raw []byte) (forward bool) {
 		d.Node.Log.Warn("ignoring an incident without proof", "from", e.Node, "provider", rec.Provider, "err", err)
 		return false
 	}
+
 	d.Node.Retain(rec.ToRetained(e.Node, raw))
 	select {
 	case d.records <- rec:
@@ -351,13 +363,16 @@ func (d *decider) checkAlert(in api.Incident, action store.Action, alert api.Ale
 	epoch := alert.Epoch - p.machine.Base()
 	services := d.Node.Roster.ServicesOf(in.Provider)
 	isOver := !in.Closed.IsZero() || in.Alert != alert.WithPage(0)
-	if action == store.Resolve && isOver && (p.machine.Record().Closed < epoch || services == nil) {
+	lacksCertificate := p.machine.Record().Closed < epoch || services == nil
+	if action == store.Resolve && isOver && lacksCertificate {
 		return notify.Send // closed without a certificate, so no region will learn of it
 	}
+
 	for _, service := range services {
 		v, _ := p.machine.Verdicts(service)
-		// Only votes on the verdict's epoch count.
-		if v.N > 0 && !v.IsBlind() && (action == store.Trigger || v.Epoch > epoch) {
+		canTell := v.N > 0 && !v.IsBlind() // only votes on the verdict's epoch count
+		knowsOfClose := v.Epoch > epoch
+		if canTell && (action == store.Trigger || knowsOfClose) {
 			return notify.Send
 		}
 	}

@@ -49,6 +49,7 @@ func (nf *notifier) advanceDrills(now time.Time) (next time.Time) {
 			nf.resolveAnnouncement(now, e)
 			continue
 		}
+
 		nf.addJobs(notify.TriggerJob(now, e))
 		if next.IsZero() || r.Until.Before(next) {
 			next = r.Until
@@ -65,16 +66,28 @@ func (nf *notifier) drillEvent(now time.Time, r api.Remark, coordinator string) 
 		what = first.Path.Domain
 	}
 
+	subject := api.NewSubject(api.SubjectTest, r.ID+"."+coordinator)
 	e := notify.Event{
-		Alert: api.AlertID{Cluster: nf.Node.Roster.Cluster, Subject: api.NewSubject(api.SubjectTest, r.ID+"."+coordinator), Epoch: 1},
-		At:    now, Severity: severityOf(api.LevelOutage), Class: string(api.LevelOutage), Source: first.Provider, Services: r.ListServices(),
+		Alert:    api.AlertID{Cluster: nf.Node.Roster.Cluster, Subject: subject, Epoch: 1},
+		At:       now,
+		Severity: severityOf(api.LevelOutage),
+		Class:    string(api.LevelOutage),
+		Source:   first.Provider,
+		Services: r.ListServices(),
 		Summary: fmt.Sprintf("TEST: Mail of %s does not get through. Nothing is wrong: %s sends this drill for %q, and resolves it soon after %s.",
 			what, coordinator, r.Author, r.Until.In(nf.Zone).Format("15:04 MST")),
 	}
 	if all := nf.Node.Roster.ServicesOf(e.Source); len(all) == 1 {
 		e.Component = all[0]
 	}
-	e.Details = map[string]any{"test": true, "provider": e.Source, "services": e.Services, "decided_by": coordinator, "runbook": nf.runbookHint(e.Class)}
+
+	e.Details = map[string]any{
+		"test":       true,
+		"provider":   e.Source,
+		"services":   e.Services,
+		"decided_by": coordinator,
+		"runbook":    nf.runbookHint(e.Class),
+	}
 	if r.Text != "" {
 		e.Details["reason"] = r.Text
 	}

@@ -43,7 +43,13 @@ type replicator struct {
 }
 
 func newReplicator(cfg *Config, terms func() TermsLog) *replicator {
-	r := &replicator{Config: cfg, terms: terms, synced: map[string]time.Time{}, pollNow: map[string]chan struct{}{}, caughtUp: make(chan struct{}, 1)}
+	r := &replicator{
+		Config:   cfg,
+		terms:    terms,
+		synced:   map[string]time.Time{},
+		pollNow:  map[string]chan struct{}{},
+		caughtUp: make(chan struct{}, 1),
+	}
 	for _, n := range cfg.Node.Roster.Nodes {
 		r.pollNow[n.Name] = make(chan struct{}, 1)
 	}
@@ -85,12 +91,14 @@ func (r *replicator) pollJournal(ctx context.Context, agent roster.Node, pause t
 	if _, _, err := r.History.Mark(agent.Name); err != nil {
 		return err // do not dial while the database is unavailable
 	}
+
 	conn, err := r.Node.DialPeer(ctx, agent.Name, roster.Agent)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
+
 	for urgent := false; ctx.Err() == nil; {
 		asked := time.Now()
 		more, err := r.fetchBatch(conn, agent)
@@ -100,12 +108,14 @@ func (r *replicator) pollJournal(ctx context.Context, agent roster.Node, pause t
 		if more {
 			continue
 		}
+
 		r.mu.Lock()
 		r.synced[agent.Region] = asked
 		r.mu.Unlock()
 		if urgent {
 			signal(r.caughtUp)
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-r.pollNow[agent.Name]:
@@ -124,6 +134,7 @@ func (r *replicator) fetchBatch(conn net.Conn, agent roster.Node) (more bool, er
 	if err != nil {
 		return false, err
 	}
+
 	if err := conn.SetDeadline(time.Now().Add(fetchTimeout)); err != nil {
 		return false, err
 	}
@@ -134,6 +145,7 @@ func (r *replicator) fetchBatch(conn net.Conn, agent roster.Node) (more bool, er
 	if answer.More && answer.Upto == mark {
 		return false, errors.New("the agent reports more entries, but its revision does not advance")
 	}
+
 	batch := history.Batch{Node: agent.Name, After: mark, Upto: answer.Upto}
 	for _, raw := range answer.Entries {
 		e, signer, err := canarysync.Open(r.Node.Roster, raw)
@@ -144,6 +156,7 @@ func (r *replicator) fetchBatch(conn net.Conn, agent roster.Node) (more bool, er
 			r.Node.CountMessage(err)
 			return false, fmt.Errorf("invalid entry: %w", err)
 		}
+
 		r.traces.update(e.Canary)
 		batch.Entries = append(batch.Entries, history.Entry{Entry: e, Node: signer, Raw: raw})
 	}
@@ -180,11 +193,13 @@ type failedTrace struct {
 func (f *failedTraces) update(c probes.Canary) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	traceparent := strings.Split(c.Trace, "-") // version, trace ID, parent ID, flags
 	if len(traceparent) != 4 || c.Outcome == probes.Delivered || c.Outcome == probes.Junked {
 		delete(f.byService[c.Service], c.ID)
 		return
 	}
+
 	if f.byService[c.Service] == nil {
 		f.byService[c.Service] = map[probes.ID]failedTrace{}
 	}
@@ -200,9 +215,11 @@ func (f *failedTraces) update(c probes.Canary) {
 func (f *failedTraces) firstSince(service string, onset time.Time) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	var first failedTrace
 	for _, t := range f.byService[service] {
-		if !t.sent.Before(onset.Truncate(time.Second)) && (first.id == "" || t.sent.Before(first.sent)) {
+		isEarlier := first.id == "" || t.sent.Before(first.sent)
+		if isEarlier && !t.sent.Before(onset.Truncate(time.Second)) {
 			first = t
 		}
 	}

@@ -32,21 +32,32 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 	in.Epoch = n.Epoch
 	in.Alert = n.Alert
 	in.Key = n.Alert.Key()
-	in.State, in.Level, in.Intermittent, in.Pages, in.Summary = n.State, n.Class, n.Intermittent, n.Pages, n.Summary
-	in.Services, in.Scope, in.Downtime, in.Recovering = n.Services, n.Scope, n.Downtime, n.Recovered
+
+	in.State = n.State
+	in.Level = n.Class
+	in.Intermittent = n.Intermittent
+	in.Pages = n.Pages
+	in.Summary = n.Summary
+	in.Services = n.Services
+	in.Scope = n.Scope
+	in.Downtime = n.Downtime
+	in.Recovering = n.Recovered
 	if suspects := namedParties(n); suspects != nil {
 		in.Suspects = suspects
 	}
+
 	switch n.Kind {
 	case incident.NoticeOpened:
 		in.Opened = n.When()
 		in.Votes = n.Votes
 		in.Drawing = n.Votes.String()
 	case incident.NoticeReturned:
-		in.Closed, in.Ended = time.Time{}, time.Time{}
+		in.Closed = time.Time{}
+		in.Ended = time.Time{}
 	case incident.NoticeClosed:
 		in.Closed = n.When()
 	}
+
 	if in.Onset.IsZero() || n.Onset.Before(in.Onset) {
 		in.Onset = n.Onset
 	}
@@ -88,8 +99,16 @@ func TimelineEvents(n incident.Notice) []api.Event {
 // alertNotice rebuilds the notice that last changed an open incident's alert.
 func alertNotice(in api.Incident) incident.Notice {
 	n := incident.Notice{
-		Kind: incident.NoticeOpened, Early: in.Pages == 0, Subject: in.Subject, Alert: in.Alert, Epoch: in.Epoch,
-		Class: in.Level, Services: in.Services, Scope: in.Scope, Onset: in.Onset, Votes: in.Votes,
+		Kind:     incident.NoticeOpened,
+		Early:    in.Pages == 0,
+		Subject:  in.Subject,
+		Alert:    in.Alert,
+		Epoch:    in.Epoch,
+		Class:    in.Level,
+		Services: in.Services,
+		Scope:    in.Scope,
+		Onset:    in.Onset,
+		Votes:    in.Votes,
 	}
 	for _, e := range in.Timeline {
 		if e.Revision != "" && e.Epoch == in.Epoch {
@@ -99,6 +118,7 @@ func alertNotice(in api.Incident) incident.Notice {
 			n.Revision = e.Revision
 		}
 	}
+
 	if in.IsDelivery() && in.Pages == 0 { // an outage is too short so far
 		n.Class = api.LevelDegraded
 	}

@@ -61,7 +61,8 @@ func splitLatency(path *roster.Path, c probes.Canary) map[roster.PartyKind]time.
 	}
 	between := slices.IndexFunc(c.Hops[left:], func(h probes.Hop) bool { return path.Owners(h.By).Has(receiver) })
 	hasGateway := path.OfKind(roster.Gateway) != 0
-	if left == 0 || between < 0 || hasGateway && between == 0 {
+	missesGateway := hasGateway && between == 0
+	if left == 0 || between < 0 || missesGateway {
 		return nil
 	}
 	if !hasGateway {
@@ -77,7 +78,10 @@ func splitLatency(path *roster.Path, c probes.Canary) map[roster.PartyKind]time.
 	// A field's time is rounded down, by half a second in the mean.
 	leftAt = min(max(0, leftAt+time.Second/2), c.Latency)
 	enteredAt = min(max(leftAt, enteredAt+time.Second/2), c.Latency)
-	split := map[roster.PartyKind]time.Duration{path.Parties[sender].Kind: leftAt, path.Parties[receiver].Kind: c.Latency - enteredAt}
+	split := map[roster.PartyKind]time.Duration{
+		path.Parties[sender].Kind:   leftAt,
+		path.Parties[receiver].Kind: c.Latency - enteredAt,
+	}
 	if hasGateway {
 		split[roster.Gateway] = enteredAt - leftAt
 	}

@@ -23,6 +23,7 @@ func (c *Coordinator) registerMetrics() {
 			m.Counter("mailquorum_pages_total", d.Name(), string(store.Resolve), result)
 		}
 	}
+
 	m.AddCollector(c.collectGauges)
 }
 
@@ -30,11 +31,13 @@ func (c *Coordinator) registerMetrics() {
 // one opinion for each region.
 func (c *Coordinator) collectGauges(set telemetry.SetGauge) {
 	set("mailquorum_pages_waiting", float64(c.notifier.pipeline.CountWaiting()))
+
 	status := c.Status()
 	for _, s := range status.Services {
 		collectService(set, s)
 		collectIncident(set, s.Name, status.Incidents)
 	}
+
 	for _, p := range c.node.Peers(time.Now()) {
 		if p.Name != c.node.Name && !c.node.Roster.IsJoining(p.Region) {
 			set.Bool("mailquorum_peer_heard", p.Fresh, p.Name)
@@ -55,6 +58,7 @@ func collectService(set telemetry.SetGauge, s api.Service) {
 	for _, state := range api.States {
 		set.Bool("mailquorum_service_state", s.State == state, s.Name, string(state))
 	}
+
 	for _, p := range s.Suspects {
 		set("mailquorum_service_suspect", 1, s.Name, p.Name, string(p.Kind))
 	}
@@ -84,6 +88,7 @@ func collectIncident(set telemetry.SetGauge, service string, newestFirst []api.I
 	if i < 0 {
 		return
 	}
+
 	mail := newestFirst[i].MailByService[service]
 	setFate := func(fate string, n int) { set("mailquorum_incident_canaries", float64(n), service, fate) }
 	setFate("sent", mail.Sent)

@@ -41,7 +41,8 @@ func (m Month) Services() []roster.Service {
 func (m Month) Evaluate(s roster.Service) (accounts []api.SLA, err error) {
 	from, to := m.margin()
 	e := evaluation{Month: m, service: s.Name, eras: m.Terms.between(from, to).eras(s.Name)}
-	if e.lanes, err = m.Read(s.Name, from, to); err != nil {
+	e.lanes, err = m.Read(s.Name, from, to)
+	if err != nil {
 		return nil, err
 	}
 
@@ -109,7 +110,16 @@ func (e evaluation) evaluateFor(provider string, isCharge bool) api.SLA {
 		return api.SLA{}
 	}
 
-	t := timeline.Build(timeline.Input{Service: e.service, From: from, To: to, Eras: e.eras, Lanes: e.lanes, Incidents: e.Incidents, Share: rule.Share})
+	t := timeline.Build(timeline.Input{
+		Service:   e.service,
+		From:      from,
+		To:        to,
+		Eras:      e.eras,
+		Lanes:     e.lanes,
+		Incidents: e.Incidents,
+		Share:     rule.Share,
+	})
+
 	judge := sla.AsMeasured
 	if isCharge {
 		judge = sla.ChargedTo(provider)
@@ -170,9 +180,22 @@ func (e evaluation) maintenance(provider string, until time.Time) []sla.Span {
 func (e evaluation) buildAccount(rule sla.Rule, provider string, spans []timeline.Span, a sla.Account) api.SLA {
 	verdict, due := rule.EvaluatePromise(a)
 	out := api.SLA{
-		Service: e.service, Provider: provider, Runs: []api.Run{}, Routes: []api.RouteMinutes{},
-		Minutes: a.Minutes, Up: a.Up, Degraded: a.Degraded, Down: a.Down, Shared: a.Shared, Brief: a.Brief, Maintenance: a.Maintenance, Unknown: a.Unknown,
-		Promise: rule.Promise, Rule: rule.Describe(), Verdict: string(verdict), Due: due,
+		Service:     e.service,
+		Provider:    provider,
+		Runs:        []api.Run{},
+		Routes:      []api.RouteMinutes{},
+		Minutes:     a.Minutes,
+		Up:          a.Up,
+		Degraded:    a.Degraded,
+		Down:        a.Down,
+		Shared:      a.Shared,
+		Brief:       a.Brief,
+		Maintenance: a.Maintenance,
+		Unknown:     a.Unknown,
+		Promise:     rule.Promise,
+		Rule:        rule.Describe(),
+		Verdict:     string(verdict),
+		Due:         due,
 	}
 	out.Low, out.High = a.AvailabilityRange()
 	for _, era := range e.eras {
@@ -183,7 +206,9 @@ func (e evaluation) buildAccount(rule sla.Rule, provider string, spans []timelin
 
 	for _, r := range a.Runs[:min(len(a.Runs), maxRuns)] {
 		run := api.Run{From: r.From, To: r.To, State: string(r.Class)}
-		first, _ := slices.BinarySearchFunc(spans, r.From, func(s timeline.Span, t time.Time) int { return s.To.Compare(t.Add(time.Nanosecond)) })
+		first, _ := slices.BinarySearchFunc(spans, r.From, func(s timeline.Span, t time.Time) int {
+			return s.To.Compare(t.Add(time.Nanosecond))
+		})
 		for _, s := range spans[first:] {
 			if !s.From.Before(r.To) || r.Class == sla.ClassMaintenance || r.Class == sla.ClassUnknown {
 				break

@@ -34,7 +34,11 @@ type alertCheck func(in api.Incident, action store.Action, alert api.AlertID) no
 func newNotifier(cfg *Config, check alertCheck, traces *failedTraces) (nf *notifier, err error) {
 	nf = &notifier{Config: cfg, checkAlert: check, traces: traces, drillAdded: make(chan struct{}, 1)}
 	nf.pipeline, err = notify.New(notify.Config{
-		Self: cfg.Node.Name, Roster: cfg.Node.Roster, Store: cfg.Store, Routes: cfg.Pages, Log: cfg.Node.Log,
+		Self:   cfg.Node.Name,
+		Roster: cfg.Node.Roster,
+		Store:  cfg.Store,
+		Routes: cfg.Pages,
+		Log:    cfg.Node.Log,
 		Needed: nf.checkNeeded,
 		Amend:  nf.addTally,
 		Seal:   func(body []byte) []byte { return cfg.Node.Seal(wire.KindPage, body) },
@@ -104,15 +108,23 @@ func pageAlerts(first api.AlertID, pages int) (out []api.AlertID) {
 // noticeEvent builds the notification for a notice.
 func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 	e := notify.Event{
-		Action: noticeAction(n), Alert: n.Alert, Revision: n.Revision, Incident: api.IncidentID(n.Subject, n.Epoch), At: n.At,
-		Summary: n.Text, Class: string(n.Class), Source: n.Subject.Provider(), Votes: n.Votes,
+		Action:   noticeAction(n),
+		Alert:    n.Alert,
+		Revision: n.Revision,
+		Incident: api.IncidentID(n.Subject, n.Epoch),
+		At:       n.At,
+		Summary:  n.Text,
+		Class:    string(n.Class),
+		Source:   n.Subject.Provider(),
+		Votes:    n.Votes,
+		Services: withInferred(routedServices(n), n),
+		Degraded: degradedServices(n),
+		Severity: severityOf(n.Class),
 	}
-	e.Services = withInferred(routedServices(n), n)
-	e.Degraded = degradedServices(n)
-	e.Severity = severityOf(n.Class)
 	if all := nf.Node.Roster.ServicesOf(e.Source); len(all) == 1 {
 		e.Component = all[0]
 	}
+
 	e.Details = map[string]any{
 		"incident":   e.Incident,
 		"subject":    string(n.Subject),
@@ -124,6 +136,7 @@ func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 	if !n.Onset.IsZero() {
 		e.Details["onset"] = n.Onset.UTC().Format(time.RFC3339)
 	}
+
 	trace := nf.traces.firstSince(cmp.Or(e.Services...), n.Onset)
 	if trace != "" {
 		e.Details["trace"] = trace
@@ -136,15 +149,12 @@ func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 // that have given the incident its level for long enough. A further page is an alert of its own. Its
 // services stay out of the updates of the first, or their team would be paged twice.
 func routedServices(n incident.Notice) (services []string) {
-	if n.Pages > 1 && n.Waking != nil {
+	if isFurtherPage(n) {
 		return n.Waking
 	}
 
-	for _, s := range n.Scope {
-		if s.Level == n.Class && !slices.Contains(n.OnFurtherPages, s.Service) && !slices.Contains(n.Pending, s.Service) {
-			services = append(services, s.Service)
-		}
-	}
+	services = servicesAt(n, n.Class)
+
 	switch {
 	case services != nil:
 		return services
@@ -152,6 +162,18 @@ func routedServices(n incident.Notice) (services []string) {
 		return n.OnFirstPage
 	}
 	return n.Services
+}
+
+func isFurtherPage(n incident.Notice) bool { return n.Pages > 1 && n.Waking != nil }
+
+// servicesAt returns the services of the first alert that have had a level for long enough.
+func servicesAt(n incident.Notice, level api.Level) (services []string) {
+	for _, s := range n.Scope {
+		if s.Level == level && !slices.Contains(n.OnFurtherPages, s.Service) && !slices.Contains(n.Pending, s.Service) {
+			services = append(services, s.Service)
+		}
+	}
+	return services
 }
 
 // withInferred adds the services that were not tried, and for which these stand. Their teams are paged
@@ -170,17 +192,11 @@ func withInferred(services []string, n incident.Notice) []string {
 
 // degradedServices returns the services that are only degraded during another's outage. A further
 // page has none: the first alert tells their teams.
-func degradedServices(n incident.Notice) (services []string) {
-	if n.Class != api.LevelOutage || n.Pages > 1 && n.Waking != nil {
+func degradedServices(n incident.Notice) []string {
+	if n.Class != api.LevelOutage || isFurtherPage(n) {
 		return nil
 	}
-
-	for _, s := range n.Scope {
-		if s.Level == api.LevelDegraded && !slices.Contains(n.OnFurtherPages, s.Service) && !slices.Contains(n.Pending, s.Service) {
-			services = append(services, s.Service)
-		}
-	}
-	return services
+	return servicesAt(n, api.LevelDegraded)
 }
 
 func severityOf(level api.Level) notify.Severity {
@@ -213,7 +229,8 @@ func (c *Config) runbookURL(class string) string {
 
 // runbookHint says where that section is, in words if there is no link.
 func (c *Config) runbookHint(class string) string {
-	return cmp.Or(c.runbookURL(class), fmt.Sprintf("the section %q of the runbook, which the status page links to", strings.ReplaceAll(class, "-", " ")))
+	section := strings.ReplaceAll(class, "-", " ")
+	return cmp.Or(c.runbookURL(class), fmt.Sprintf("the section %q of the runbook, which the status page links to", section))
 }
 
 // buildLinks returns the links of a notification. The dashboard gets only a few services, so that it stays readable.
@@ -224,6 +241,7 @@ func (nf *notifier) buildLinks(e notify.Event, onset time.Time, trace string) (o
 	} else if nf.URL != "" {
 		add("status", "Incident, with its votes and timeline", nf.URL+"/incidents/"+e.Incident)
 	}
+
 	if href := nf.runbookURL(e.Class); href != "" {
 		add("runbook", "Runbook", href)
 	}
@@ -262,7 +280,8 @@ func (nf *notifier) checkNeeded(e notify.Event) notify.Need {
 	}
 
 	// The last mail may have arrived just before the close. Give the history a moment to count it.
-	if age := time.Since(e.At); e.Action == store.Resolve && nf.History != nil && !in.Final && age.Abs() < nf.Node.Timing.Rank/2 {
+	isCounting := nf.History != nil && !in.Final && time.Since(e.At).Abs() < nf.Node.Timing.Rank/2
+	if e.Action == store.Resolve && isCounting {
 		return notify.Hold
 	}
 	return nf.checkAlert(in, e.Action, e.Alert)
@@ -272,9 +291,11 @@ func (nf *notifier) checkNeeded(e notify.Event) notify.Need {
 // wait for one.
 func (nf *notifier) addTally(e notify.Event) notify.Event {
 	in, _ := nf.Store.Incident(e.Incident)
-	if in.Mail.Sent == 0 || in.Level == api.LevelRoute || in.Level == api.LevelChange { // these end before their mail is settled
+	endsEarly := in.Level == api.LevelRoute || in.Level == api.LevelChange // before its mail is settled
+	if in.Mail.Sent == 0 || endsEarly {
 		return e
 	}
+
 	details := map[string]any{"test_mails": in.MailSummary()}
 	maps.Copy(details, e.Details)
 	e.Details = details
@@ -301,6 +322,7 @@ func (nf *notifier) sendReminders(ctx context.Context) {
 	for _, j := range nf.openTickets() {
 		nf.pipeline.SendReminder(ctx, j.Alert)
 	}
+
 	for _, in := range nf.Store.Incidents(0) {
 		for _, alert := range pageAlerts(in.Alert, in.Pages) {
 			if nf.checkAlert(in, store.Trigger, alert) == notify.Send {
@@ -365,10 +387,14 @@ func (nf *notifier) addJobs(jobs ...store.Job) {
 func (nf *notifier) silenceEvent(now time.Time, r store.Remark) notify.Event {
 	const layout = "2006-01-02 15:04 MST"
 	e := notify.Event{
-		Alert: api.AlertID{Cluster: nf.Node.Roster.Cluster, Subject: api.NewSubject(api.SubjectSilence, r.ID), Epoch: 1},
-		At:    now, Severity: notify.Info, Class: notify.Silence,
-		Services: r.ListServices(), Component: r.Service, Source: cmp.Or(r.Service, nf.Node.Roster.Cluster),
-		Details: map[string]any{"silence": r.ID, "author": r.Author, "reason": r.Text},
+		Alert:     api.AlertID{Cluster: nf.Node.Roster.Cluster, Subject: api.NewSubject(api.SubjectSilence, r.ID), Epoch: 1},
+		At:        now,
+		Severity:  notify.Info,
+		Class:     notify.Silence,
+		Services:  r.ListServices(),
+		Component: r.Service,
+		Source:    cmp.Or(r.Service, nf.Node.Roster.Cluster),
+		Details:   map[string]any{"silence": r.ID, "author": r.Author, "reason": r.Text},
 	}
 
 	origin := "by " + r.Author
@@ -379,8 +405,11 @@ func (nf *notifier) silenceEvent(now time.Time, r store.Remark) notify.Event {
 		e.Details["coordinator"] = r.Signer
 		origin = fmt.Sprintf("by %q, through %s", r.Author, r.Signer)
 	}
+
+	from := r.From.In(nf.Zone).Format(layout)
+	until := r.Until.In(nf.Zone).Format(layout)
 	e.Summary = fmt.Sprintf("Nobody is paged about %s from %s until %s: %s %s. To end it: %s",
-		cmp.Or(r.ServiceNames(), "any service"), r.From.In(nf.Zone).Format(layout), r.Until.In(nf.Zone).Format(layout), r.Kind, origin, r.EndHint())
+		cmp.Or(r.ServiceNames(), "any service"), from, until, r.Kind, origin, r.EndHint())
 
 	e.Links = notify.StatusLinks(nf.URL, "")
 	return e
@@ -399,9 +428,11 @@ func (nf *notifier) notifyNewDestinations() {
 			}
 		}
 	}
+
 	for _, j := range nf.openTickets() {
 		nf.pipeline.RequeueUndelivered(j)
 	}
+
 	for _, a := range nf.orphanedAlerts() {
 		nf.Node.Log.Warn("an alert may stay open at a destination that is no longer configured",
 			"destination", a.Destination, "incident", a.Incident,

@@ -51,8 +51,10 @@ func (c *Coordinator) DomainOverview(domain string) api.Status {
 func (c *Coordinator) withMail(st api.Status) api.Status {
 	detailed := st.Detailed()
 	key := strings.Join(detailed, " ")
-	recent, ok := c.overview.recent.find(key, cachedViews).get(c.node.Timing.Interval/12, readServices(c, detailed, c.readRecent))
-	lastDay, _ := c.overview.lastDay.find(key, cachedViews).get(c.node.Roster.IntervalOf(detailed...), readServices(c, detailed, c.readLastDay))
+	recent, ok := c.overview.recent.find(key, cachedViews).
+		get(c.node.Timing.Interval/12, readServices(c, detailed, c.readRecent))
+	lastDay, _ := c.overview.lastDay.find(key, cachedViews).
+		get(c.node.Roster.IntervalOf(detailed...), readServices(c, detailed, c.readLastDay))
 	st.NoHistory = !ok
 
 	for i := range st.Services {
@@ -69,6 +71,7 @@ func (c *Coordinator) withMail(st api.Status) api.Status {
 		if k := slices.IndexFunc(st.Incidents, func(in api.Incident) bool { return in.ID == s.Incident }); k >= 0 {
 			s.Usual = st.Incidents[k].MailByService[s.Name].Usual
 		}
+
 		for k := range s.Regions {
 			g := &s.Regions[k]
 			g.Flow = mail.flows[g.Name]
@@ -95,9 +98,11 @@ func readServices[T any](c *Coordinator, services []string, read func(service st
 		if c.cfg.History == nil {
 			return nil, errNoHistory
 		}
+
 		all = map[string]T{}
 		for _, s := range services {
-			if all[s], err = read(s, time.Now().UTC()); err != nil {
+			all[s], err = read(s, time.Now().UTC())
+			if err != nil {
 				c.node.Log.Warn("cannot read the history for the status page", "err", err)
 				return nil, err
 			}
@@ -118,10 +123,12 @@ func addRecentMail(g *api.Region, rows []history.Row, delayedAfter time.Duration
 		if r.Region != g.Name {
 			continue
 		}
+
 		fate := api.FateOf(r.Outcome, r.Latency, delayedAfter, false)
 		if !r.Confirm {
 			g.Recent = append(g.Recent, api.Canary{Sent: r.Sent, Fate: fate, Latency: r.Latency, QueueID: r.QueueID})
 		}
+
 		switch {
 		case r.Outcome.HasArrived():
 			noteArrival(&g.Flow, r.Seen, r.Latency)
@@ -137,7 +144,8 @@ func addRecentMail(g *api.Region, rows []history.Row, delayedAfter time.Duration
 
 func noteArrival(f *api.Flow, at time.Time, latency time.Duration) {
 	if !at.Before(f.LastArrival) {
-		f.LastArrival, f.Latency = at.UTC(), latency
+		f.LastArrival = at.UTC()
+		f.Latency = latency
 	}
 }
 
@@ -172,7 +180,9 @@ func summarizeArrivals(arrived []timeline.Canary, step time.Duration) api.Flow {
 		for ; n < len(arrived) && arrived[n].Sent.Before(at.Add(step)); n++ {
 			noteArrival(&f, arrived[n].Sent.Add(arrived[n].Latency), arrived[n].Latency)
 		}
-		f.Samples, arrived = append(f.Samples, api.Sample{At: at.Add(step / 2), Latency: medianLatency(arrived[:n])}), arrived[n:]
+
+		f.Samples = append(f.Samples, api.Sample{At: at.Add(step / 2), Latency: medianLatency(arrived[:n])})
+		arrived = arrived[n:]
 	}
 	return f
 }
@@ -181,7 +191,8 @@ func medianLatency(arrived []timeline.Canary) time.Duration {
 	if len(arrived) == 0 {
 		return 0
 	}
-	return slices.SortedFunc(slices.Values(arrived), func(a, b timeline.Canary) int { return cmp.Compare(a.Latency, b.Latency) })[len(arrived)/2].Latency
+	byLatency := func(a, b timeline.Canary) int { return cmp.Compare(a.Latency, b.Latency) }
+	return slices.SortedFunc(slices.Values(arrived), byLatency)[len(arrived)/2].Latency
 }
 
 // IncidentLinks returns the links of an incident's notifications that lead away from the status page.

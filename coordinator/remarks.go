@@ -59,8 +59,14 @@ func (w Window) expand(from, to time.Time) (windows []Window) {
 func (w Window) toRemark() api.Remark {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d %d %s%s", w.From.Unix(), w.Until.Unix(), w.Provider, w.Text))
 	return api.Remark{
-		ID: fmt.Sprintf("%s%.8x", api.FileWindowPrefix, sum), Made: w.From.UTC(), Kind: api.Maintenance, Author: "the configuration file",
-		Services: w.Services, From: w.From.UTC(), Until: w.Until.UTC(), Text: w.Text,
+		ID:       fmt.Sprintf("%s%.8x", api.FileWindowPrefix, sum),
+		Made:     w.From.UTC(),
+		Kind:     api.Maintenance,
+		Author:   "the configuration file",
+		Services: w.Services,
+		From:     w.From.UTC(),
+		Until:    w.Until.UTC(),
+		Text:     w.Text,
 	}
 }
 
@@ -96,7 +102,9 @@ func newRemarks(cfg *Config, nf *notifier) *remarks {
 // disk error, in which case the remark still takes effect.
 func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 	now := time.Now().UTC().Truncate(time.Second)
-	r.ID, r.Made = strings.ToLower(rand.Text()), now
+	r.ID = strings.ToLower(rand.Text())
+	r.Made = now
+
 	if r.At.IsZero() && r.Incident != "" {
 		r.At = now
 	}
@@ -108,6 +116,7 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 		r.Services = nil
 		r.SetServices(expandDomains(c.node.Roster, names))
 	}
+
 	return r, c.remarks.publishRemark(r)
 }
 
@@ -135,11 +144,16 @@ func (c *Coordinator) AcknowledgeNotification(messageID string, isMeant func(api
 	if by == "" || len(by) > maxAuthor {
 		by = "somebody"
 	}
+
 	r := api.Remark{
-		ID:   fmt.Sprintf("answer-%.12x", sha256.Sum256([]byte(messageID))),
-		Made: time.Now().UTC().Truncate(time.Second),
-		Kind: api.Answered, Incident: c.notifier.pipeline.FindIncident(isMeant, title), Author: by, At: at,
+		ID:       fmt.Sprintf("answer-%.12x", sha256.Sum256([]byte(messageID))),
+		Made:     time.Now().UTC().Truncate(time.Second),
+		Kind:     api.Answered,
+		Incident: c.notifier.pipeline.FindIncident(isMeant, title),
+		Author:   by,
+		At:       at,
 	}
+
 	if r.Incident == "" {
 		c.node.Log.Info("ignoring the acknowledgement of an unknown alert", "title", title)
 	} else if err := c.remarks.publishRemark(r); err != nil {
@@ -152,6 +166,7 @@ func (rs *remarks) publishRemark(r api.Remark) error {
 	if rs.Store.HasRemark(r.ID) {
 		return nil
 	}
+
 	body, err := rs.encodeRemark(r)
 	if err != nil {
 		return fmt.Errorf("%w: %w", api.ErrInvalid, err)
@@ -160,9 +175,12 @@ func (rs *remarks) publishRemark(r api.Remark) error {
 	if err := rs.checkTarget(now, r); err != nil {
 		return err
 	}
+
 	signed := store.Remark{Remark: r, Signer: rs.Node.Name, Raw: rs.Node.Seal(wire.KindRemark, body)}
 	err = rs.Store.Commit(store.Change{Remark: &signed})
-	rs.Node.Log.Info("remark added", "kind", r.Kind, "author", r.Author, "incident", r.Incident, "service", r.Service, "until", r.Until)
+	rs.Node.Log.Info("remark added",
+		"kind", r.Kind, "author", r.Author, "incident", r.Incident, "service", r.Service, "until", r.Until)
+
 	gossipSigned(rs.Node, signed.Raw)
 	rs.notifier.announceSilences(now)
 	signal(rs.notifier.drillAdded)
@@ -181,13 +199,15 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 	case len(r.Services) > len(rs.Node.Roster.Services), r.Service != "" && len(r.Services) > 0:
 		return nil, errors.New("want either one service, or a list of different services, or none for all")
 	}
+
+	lacksIncident := r.Incident == "" || r.At.IsZero()
 	switch r.Kind {
 	case api.Acknowledged, api.Answered, api.Note:
-		if r.Incident == "" || r.At.IsZero() || r.Kind == api.Note && r.Text == "" {
+		if lacksIncident || r.Kind == api.Note && r.Text == "" {
 			return nil, errors.New("want an incident, and a text for a note")
 		}
 	case api.Update:
-		if r.Incident == "" || r.At.IsZero() || r.Text == "" && r.Of == "" {
+		if lacksIncident || r.Text == "" && r.Of == "" {
 			return nil, errors.New("an update needs a text, and the incident that it is about")
 		}
 	case api.Maintenance, api.Silence, api.Drill:
@@ -239,6 +259,7 @@ func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
 	if err := rs.checkUpdate(r, in); err != nil {
 		return err
 	}
+
 	if earliest := in.Onset.Add(-maxBeforeOnset); r.At.Before(earliest) || r.At.After(now.Add(maxClockSkew)) {
 		return fmt.Errorf("%w: %s is outside this incident: want a time between %s and now (include the date if it was not today)",
 			api.ErrInvalid, r.At.UTC().Format(time.RFC3339), earliest.UTC().Format(time.RFC3339))
@@ -257,10 +278,12 @@ func (rs *remarks) receiveRemark(e wire.Envelope, raw []byte) (forward bool) {
 		rs.Node.CountMessage(wire.ErrMalformed)
 		return false
 	}
+
 	now := time.Now()
 	if rs.Store.HasRemark(r.ID) || r.Made.After(now.Add(maxClockSkew)) || !rs.takeQuota(now, r) {
 		return false
 	}
+
 	rs.Store.Note(store.Change{Remark: &r})
 	if !r.Until.IsZero() || r.Kind == api.End {
 		rs.notifier.announceSilences(now)
@@ -273,6 +296,7 @@ func (rs *remarks) receiveRemark(e wire.Envelope, raw []byte) (forward bool) {
 func (rs *remarks) takeQuota(now time.Time, r store.Remark) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
+
 	q := rs.quotas[r.Signer]
 	if q == nil || q.remarks >= maxRemarks {
 		return false
@@ -284,6 +308,7 @@ func (rs *remarks) takeQuota(now time.Time, r store.Remark) bool {
 		}
 		q.silenceEnds = append(q.silenceEnds, r.Until)
 	}
+
 	q.remarks++
 	return true
 }
@@ -307,6 +332,7 @@ func (c *Config) listSilences() (out []store.Remark) {
 			ended[r.Of] = r.Made
 		}
 	}
+
 	for _, r := range all {
 		if end, ok := ended[r.ID]; ok && end.Before(r.Until) {
 			r.Until = end

@@ -29,7 +29,9 @@ func (c *Coordinator) Report(id string) (api.Report, error) {
 	if err != nil {
 		return r, err
 	}
-	if r.Bypass, err = c.countBypass(in); err != nil {
+
+	r.Bypass, err = c.countBypass(in)
+	if err != nil {
 		return r, err
 	}
 	r.Changes, err = c.findChanges(in)
@@ -71,7 +73,8 @@ func (c *Coordinator) findChanges(in api.Incident) (changes []api.Event, err err
 	to := cmp.Or(in.Closed, time.Now())
 	tickets, err := c.cfg.Store.IncidentsBetween(from, to)
 	for _, ticket := range tickets {
-		if ticket.Subject.Kind() != api.SubjectChange || ticket.ID == in.ID || !slices.ContainsFunc(ticket.Services, isAffected) {
+		isOtherChange := ticket.Subject.Kind() == api.SubjectChange && ticket.ID != in.ID
+		if !isOtherChange || !slices.ContainsFunc(ticket.Services, isAffected) {
 			continue
 		}
 		for _, e := range ticket.Timeline {
@@ -93,9 +96,14 @@ func (c *Coordinator) ListMail(in api.Incident) (api.Report, bool) {
 	if c.cfg.History == nil {
 		return r, false
 	}
+
 	maxAge := c.node.Timing.Interval/12 + time.Duration(min(in.Mail.Sent, maxDetailed))*2*time.Millisecond
-	read, ok := c.overview.mail.find(in.ID, cachedIncidents).get(maxAge, func() (api.Report, error) { return c.readReport(in) })
-	r.Canaries, r.Missing, r.Slowest = read.Canaries, read.Missing, read.Slowest
+	load := func() (api.Report, error) { return c.readReport(in) }
+	read, ok := c.overview.mail.find(in.ID, cachedIncidents).get(maxAge, load)
+
+	r.Canaries = read.Canaries
+	r.Missing = read.Missing
+	r.Slowest = read.Slowest
 	return r, ok
 }
 
@@ -126,7 +134,8 @@ func (c *Coordinator) readReport(in api.Incident) (api.Report, error) {
 		r.NotKnown = append(r.NotKnown, fmt.Sprintf("%d rows of the history are damaged and not listed.", damaged))
 	}
 	if in.Mail.Sent > maxDetailed {
-		r.NotKnown = append(r.NotKnown, fmt.Sprintf("The counts are of all test mails, but the lists end at %s. The CSV has all.", until.UTC().Format("2006-01-02 15:04 MST")))
+		const cut = "The counts are of all test mails, but the lists end at %s. The CSV has all."
+		r.NotKnown = append(r.NotKnown, fmt.Sprintf(cut, until.UTC().Format("2006-01-02 15:04 MST")))
 	}
 	if c.books.isCatchingUp(time.Now()) {
 		r.NotKnown = append(r.NotKnown, api.CatchingUp)
@@ -149,6 +158,7 @@ func (c *Coordinator) Canaries(id string) (write func(io.Writer) error, err erro
 	if err != nil {
 		return nil, err
 	}
+
 	return func(w io.Writer) error {
 		table := report.NewCanaryTable(w)
 		damaged, err := c.cfg.readCanaries(in, cmp.Or(in.Ended, in.Closed, time.Now()), table.Add)
@@ -168,7 +178,8 @@ func (c *Config) readCanaries(in api.Incident, until time.Time, add func(history
 				add(row)
 			}
 		})
-		if damaged += n; err != nil {
+		damaged += n
+		if err != nil {
 			return damaged, err
 		}
 	}
@@ -227,7 +238,13 @@ func (c *Coordinator) SLA(period api.Period, domain string) ([]api.SLA, error) {
 
 	out := []api.SLA{}
 	for i := range period.Months {
-		m := Month{Begin: period.Begin.AddDate(0, i, 0), Now: now, Terms: terms, Remarks: c.cfg.listMaintenance(), Read: c.readLanes}
+		m := Month{
+			Begin:   period.Begin.AddDate(0, i, 0),
+			Now:     now,
+			Terms:   terms,
+			Remarks: c.cfg.listMaintenance(),
+			Read:    c.readLanes,
+		}
 		accounts, err := c.evaluateMonth(m, selected)
 		if err != nil {
 			return nil, err
@@ -242,7 +259,8 @@ func (c *Coordinator) SLA(period api.Period, domain string) ([]api.SLA, error) {
 }
 
 func (c *Coordinator) evaluateMonth(m Month, services []string) (out []api.SLA, err error) {
-	if m.Incidents, err = c.cfg.Store.IncidentsBetween(m.margin()); err != nil {
+	m.Incidents, err = c.cfg.Store.IncidentsBetween(m.margin())
+	if err != nil {
 		return nil, err
 	}
 

@@ -24,19 +24,26 @@ const incidentsShown = 20
 func (c *Coordinator) Status() api.Status { return c.statusOf(c.node.Roster.Services) }
 
 func (c *Coordinator) statusOf(services []roster.Service) api.Status {
-	now, ro := time.Now(), c.node.Roster
+	now := time.Now()
+	ro := c.node.Roster
 	st := api.Status{
-		Cluster: ro.Cluster, Node: c.node.Name, Version: c.cfg.Version, Now: now.In(c.cfg.Zone), Zone: c.cfg.Zone.String(),
-		Roster: fmt.Sprintf("%x", ro.Hash()), ConfigVersion: c.node.ConfigState().Running, Interval: c.node.Timing.Interval,
-		Starting:   now.Before(c.decider.settled),
-		Incidents:  c.cfg.Store.Incidents(incidentsShown),
-		Quiet:      c.cfg.pendingSilences(now),
-		Unjournal:  c.cfg.Store.IsUnjournaled(),
-		CatchingUp: c.books.isCatchingUp(now),
-		Orphaned:   c.notifier.orphanedAlerts(),
-		Refused:    c.node.RefusedCounts(),
+		Cluster:       ro.Cluster,
+		Node:          c.node.Name,
+		Version:       c.cfg.Version,
+		Now:           now.In(c.cfg.Zone),
+		Zone:          c.cfg.Zone.String(),
+		Roster:        fmt.Sprintf("%x", ro.Hash()),
+		ConfigVersion: c.node.ConfigState().Running,
+		Interval:      c.node.Timing.Interval,
+		Starting:      now.Before(c.decider.settled),
+		Incidents:     c.cfg.Store.Incidents(incidentsShown),
+		Quiet:         c.cfg.pendingSilences(now),
+		Unjournal:     c.cfg.Store.IsUnjournaled(),
+		CatchingUp:    c.books.isCatchingUp(now),
+		Orphaned:      c.notifier.orphanedAlerts(),
+		Refused:       c.node.RefusedCounts(),
+		NotWatched:    describeUnwatched(services),
 	}
-	st.NotWatched = describeUnwatched(services)
 
 	for _, s := range services {
 		st.Services = append(st.Services, c.decider.serviceStatus(s, st.Incidents))
@@ -58,7 +65,8 @@ func describeUnwatched(services []roster.Service) (sentences []string) {
 
 	for _, s := range services {
 		if s.Path != nil && !hasOutside[s.Path.Domain] {
-			sentences = append(sentences, "Mail between "+s.Path.Domain+" and the outside is not watched: a fault of its MX records, DNS or gateway goes unnoticed.")
+			const unwatched = "Mail between %s and the outside is not watched: a fault of its MX records, DNS or gateway goes unnoticed."
+			sentences = append(sentences, fmt.Sprintf(unwatched, s.Path.Domain))
 		}
 	}
 	return api.Shorten(sentences, "The same holds for %d more domains.")
@@ -66,9 +74,18 @@ func describeUnwatched(services []roster.Service) (sentences []string) {
 
 func nodeStatus(p node.Peer, ro *roster.Roster) api.Node {
 	out := api.Node{
-		Name: p.Name, Role: string(p.Role), Region: p.Region, Joining: ro.IsJoining(p.Region),
-		Member: p.Member, Why: p.LinkError, Fresh: p.Fresh, Age: p.Age.Seconds(), Boot: p.Report.Boot,
-		Roster: p.ForeignRoster, Unjournal: p.Report.Unjournaled, Twice: p.DuplicateKey,
+		Name:      p.Name,
+		Role:      string(p.Role),
+		Region:    p.Region,
+		Joining:   ro.IsJoining(p.Region),
+		Member:    p.Member,
+		Why:       p.LinkError,
+		Fresh:     p.Fresh,
+		Age:       p.Age.Seconds(),
+		Boot:      p.Report.Boot,
+		Roster:    p.ForeignRoster,
+		Unjournal: p.Report.Unjournaled,
+		Twice:     p.DuplicateKey,
 	}
 	if p.Fresh {
 		out.ConfigVersion = p.Report.Config.Running
@@ -85,28 +102,48 @@ func nodeStatus(p node.Peer, ro *roster.Roster) api.Node {
 func (d *decider) serviceStatus(s roster.Service, incidents []api.Incident) api.Service {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	m := d.providers[s.Provider].machine
 	delivery, account := m.Verdicts(s.Name)
-	regions, state := d.Node.Roster.VotingRegions(s.Name), d.states.current[s.Name]
+	regions := d.Node.Roster.VotingRegions(s.Name)
+	state := d.states.current[s.Name]
 	out := api.Service{
-		Name: s.Name, Provider: s.Provider, State: cmp.Or(state.State, api.Unknown), Since: state.Since.UTC(),
-		N: len(regions), Quorum: roster.QuorumSize(len(regions)), Path: s.Path, Suspects: m.Suspects(s.Name),
+		Name:     s.Name,
+		Provider: s.Provider,
+		State:    cmp.Or(state.State, api.Unknown),
+		Since:    state.Since.UTC(),
+		N:        len(regions),
+		Quorum:   roster.QuorumSize(len(regions)),
+		Path:     s.Path,
+		Suspects: m.Suspects(s.Name),
 	}
+
 	if delivery.N == 0 { // no votes were counted yet
 		for _, g := range regions {
 			out.Regions = append(out.Regions, api.Region{Name: g.Name})
 		}
 		return out
 	}
+
 	shown := delivery.WithAccountTrouble(account)
-	out.Drawing, out.Account = shown.FormatTable(), account.TroubleSummary()
+	out.Drawing = shown.FormatTable()
+	out.Account = account.TroubleSummary()
 	for _, b := range shown.Ballots {
-		out.Regions = append(out.Regions, api.Region{Name: b.Region.Name, Fresh: b.Fresh, Age: b.Age.Seconds(), Vote: b.Vote, Reply: findScanError(b)})
+		out.Regions = append(out.Regions, api.Region{
+			Name:  b.Region.Name,
+			Fresh: b.Fresh,
+			Age:   b.Age.Seconds(),
+			Vote:  b.Vote,
+			Reply: findScanError(b),
+		})
 	}
+
 	isHit := s.TakesTurns() && out.State == api.Down // also by inference
 	for _, in := range incidents {
-		if in.Subject == m.Subject() && in.Closed.IsZero() && (isHit || slices.Contains(in.Services, s.Name)) {
-			out.Incident, out.Waits = in.ID, m.WaitingReason(delivery.At)
+		isOpen := in.Subject == m.Subject() && in.Closed.IsZero()
+		if isOpen && (isHit || slices.Contains(in.Services, s.Name)) {
+			out.Incident = in.ID
+			out.Waits = m.WaitingReason(delivery.At)
 			if out.State != api.Recovering {
 				_, out.Symptom = m.ServiceState(s.Name)
 			}
@@ -134,17 +171,20 @@ func (d *decider) deriveState(now time.Time, m *incident.Machine, service string
 	state, _ := m.ServiceState(service)
 	delivery, account := m.Verdicts(service)
 	v := delivery.WithAccountTrouble(account)
+
 	if state == "" {
 		delete(d.unsteady, service)
 	} else if d.isFlowingAgain(m, v) {
 		return api.Recovering
 	}
+
 	if state != api.Down && v.IsBlind() && m.HasBlindAlert(service) {
 		return api.Blind
 	}
 	if state != "" {
 		return state
 	}
+
 	switch v.State {
 	case verdict.Up:
 		return api.Up
@@ -178,11 +218,16 @@ func (d *decider) isFlowingAgain(m *incident.Machine, v verdict.Verdict) bool {
 	if downSince.IsZero() || v.IsLosingMail(0.1) || d.unsteady[v.Service] {
 		return false
 	}
-	flowing, failing := 0, 0
+
+	var flowing, failing int
 	for _, b := range v.Ballots {
-		switch x := b.Vote; {
-		case !b.Fresh || x.Opinion == vote.Abstain || x.Reason == vote.OwnAccount || x.Reason == vote.NoData:
-		case x.Opinion == vote.Up || x.Arrived.After(downSince) && !x.Arrived.Before(x.Last) && x.Reason != vote.Unreadable:
+		x := b.Vote
+		abstains := x.Opinion == vote.Abstain || x.Reason == vote.OwnAccount || x.Reason == vote.NoData
+		arrivesAgain := x.Arrived.After(downSince) && !x.Arrived.Before(x.Last) && x.Reason != vote.Unreadable
+
+		switch {
+		case !b.Fresh || abstains:
+		case x.Opinion == vote.Up || arrivesAgain:
 			flowing++
 		case b.IsDown():
 			failing++
@@ -212,12 +257,14 @@ func (ss serviceStates) set(now time.Time, service string, state api.State) {
 	saved := ss.saved[service]
 	isRecent := now.Sub(saved.Seen) <= ss.maxGap
 	s := ss.current[service]
+
 	if s.State != state {
 		s = store.ServiceState{Service: service, State: state, Since: now}
 		if isRecent && saved.State == state {
 			s.Since = saved.Since
 		}
 	}
+
 	// Unknown does not contradict the saved state: the regions may not have been heard yet.
 	undecided := isRecent && state == api.Unknown && saved.State != state
 	if !undecided && now.Sub(s.Seen) >= time.Minute {

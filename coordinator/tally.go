@@ -64,7 +64,8 @@ func (r *replicator) recountIncidents(now time.Time) {
 	incidents, err := r.Store.IncidentsBetween(slices.MinFunc([]time.Time{since, tracked}, time.Time.Compare), now)
 	for _, in := range incidents {
 		hasChanged := !cmp.Or(in.Closed, now).Before(since)
-		if hasChanged || !in.Final && (in.Uncounted == nil || !slices.Equal(in.Uncounted, r.findUncounted(in, now))) {
+		isIncomplete := !in.Final && (in.Uncounted == nil || !slices.Equal(in.Uncounted, r.findUncounted(in, now)))
+		if hasChanged || isIncomplete {
 			_, failure := r.recountIncident(in.ID, now)
 			err = cmp.Or(err, failure)
 		}
@@ -92,6 +93,7 @@ func (r *replicator) findUncounted(in api.Incident, now time.Time) (regions []st
 func (r *replicator) recountIncident(id string, now time.Time) (api.Incident, error) {
 	r.counting.Lock()
 	defer r.counting.Unlock()
+
 	in, ok := r.Store.Incident(id)
 	if !ok {
 		return in, api.ErrNoIncident

@@ -114,9 +114,12 @@ func (l TermsLog) eras(service string) (eras []timeline.Era) {
 			era.Voters = append(era.Voters, g.Name)
 		}
 
+		takesTurns := s.Path != nil && era.Interval > t.Roster.IntervalOf()
 		for _, other := range t.Roster.Services {
-			takesTurns := s.Path != nil && era.Interval > t.Roster.IntervalOf()
-			if takesTurns && other.Name != service && other.Provider == s.Provider && other.Path != nil && other.Path.Direction == s.Path.Direction {
+			if !takesTurns || other.Name == service || other.Path == nil {
+				continue
+			}
+			if other.Provider == s.Provider && other.Path.Direction == s.Path.Direction {
 				era.Peers = append(era.Peers, other.Name)
 			}
 		}

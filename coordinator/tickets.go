@@ -17,7 +17,12 @@ func (nf *notifier) watchHealth(ctx context.Context) {
 	var tracker health.Tracker
 	runEvery(ctx, 2*nf.Node.Timing.Report, func(context.Context) {
 		now := time.Now()
-		view := health.View{Self: nf.Node.Name, Roster: nf.Node.Roster, Receipts: nf.Store.AllReceipts(), Incidents: nf.Store.Incidents(incidentsShown)}
+		view := health.View{
+			Self:      nf.Node.Name,
+			Roster:    nf.Node.Roster,
+			Receipts:  nf.Store.AllReceipts(),
+			Incidents: nf.Store.Incidents(incidentsShown),
+		}
 		for _, p := range nf.Node.Peers(now) {
 			view.Nodes = append(view.Nodes, health.Node{Node: p.Node, Report: p.Report, Fresh: p.Fresh, LinkError: p.LinkError})
 		}
@@ -39,6 +44,7 @@ func (nf *notifier) commitTicket(c health.Change) {
 		nf.addJobs(trigger)
 		return
 	}
+
 	nf.addJobs(nf.pipeline.Jobs(e)...)
 	nf.Store.UpdateJob(trigger.JobID, func(j *store.Job) { j.KeepUntil = time.Time{} })
 }
@@ -47,9 +53,15 @@ func (nf *notifier) commitTicket(c health.Change) {
 func (nf *notifier) ticketEvent(c health.Change) notify.Event {
 	kind := c.Alert.Subject.Kind()
 	e := notify.Event{
-		Action: c.Action, Alert: c.Alert, At: c.At, Summary: c.Text, Severity: notify.Warning, Class: string(kind),
-		Source: nf.Node.Roster.Cluster, Services: c.Incident.Services,
-		Details: map[string]any{"decided_by": nf.Node.Name, "runbook": nf.runbookHint(string(kind))},
+		Action:   c.Action,
+		Alert:    c.Alert,
+		At:       c.At,
+		Summary:  c.Text,
+		Severity: notify.Warning,
+		Class:    string(kind),
+		Source:   nf.Node.Roster.Cluster,
+		Services: c.Incident.Services,
+		Details:  map[string]any{"decided_by": nf.Node.Name, "runbook": nf.runbookHint(string(kind))},
 	}
 	if e.Services == nil {
 		for _, s := range nf.Node.Roster.Services {

@@ -60,8 +60,10 @@ func (h *History) Answer(q Query) (p Page, err error) {
 	switch q.List {
 	case listRanks:
 		var r Record
-		err = forEachRow(h.DB(), `SELECT name, rank FROM record WHERE name > $1 ORDER BY name LIMIT $2`, []any{q.Name, pageItems},
-			[]any{&r.Key, &r.Rank}, func() { p.Records = append(p.Records, r) })
+		const query = `SELECT name, rank FROM record WHERE name > $1 ORDER BY name LIMIT $2`
+		err = forEachRow(h.DB(), query, []any{q.Name, pageItems}, []any{&r.Key, &r.Rank}, func() {
+			p.Records = append(p.Records, r)
+		})
 
 	case listRecord:
 		p.Records = make([]Record, 1)
@@ -74,7 +76,8 @@ func (h *History) Answer(q Query) (p Page, err error) {
 		p.Days, err = h.readDigests(q.To, pageItems)
 
 	case listSummaries:
-		_, err = h.readSummaries(`start = $1 AND service > $2 ORDER BY service LIMIT $3`, []any{q.From, q.Name, pageItems}, func(s summary) {
+		const after = `start = $1 AND service > $2 ORDER BY service LIMIT $3`
+		_, err = h.readSummaries(after, []any{q.From, q.Name, pageItems}, func(s summary) {
 			if size < pageBytes {
 				size += len(s.Lanes)
 				p.Summaries = append(p.Summaries, s)
@@ -97,9 +100,9 @@ func (h *History) Answer(q Query) (p Page, err error) {
 }
 
 func (h *History) readDigests(before int64, limit int) (days []dayDigest, err error) {
+	const query = `SELECT start, sum(digest) FROM summary WHERE start < $1 GROUP BY start ORDER BY start DESC LIMIT $2`
 	var d dayDigest
-	err = forEachRow(h.DB(), `SELECT start, sum(digest) FROM summary WHERE start < $1 GROUP BY start ORDER BY start DESC LIMIT $2`,
-		[]any{before, limit}, []any{&d.Start, &d.Digest}, func() { days = append(days, d) })
+	err = forEachRow(h.DB(), query, []any{before, limit}, []any{&d.Start, &d.Digest}, func() { days = append(days, d) })
 	return days, err
 }
 
@@ -224,7 +227,8 @@ func (c *copier) copySummary(own, other summary) error {
 	}
 
 	differs := func(i int) bool {
-		return i < len(own.Hours) && other.Hours[i] != 0 && other.Hours[i] != own.Hours[i] && other.Start+int64(i+1)*hour <= c.until
+		isOver := i < len(own.Hours) && other.Start+int64(i+1)*hour <= c.until
+		return isOver && other.Hours[i] != 0 && other.Hours[i] != own.Hours[i]
 	}
 	for first := 0; first < len(own.Hours); first++ {
 		end := first
@@ -238,6 +242,7 @@ func (c *copier) copySummary(own, other summary) error {
 			first = end
 		}
 	}
+
 	if other.Start+day > c.resolved {
 		return nil
 	}
@@ -263,7 +268,8 @@ func (c *copier) copyHours(service string, from, to int64) error {
 
 		for _, r := range p.Canaries {
 			isNext := r.Sent > q.From || r.Sent == q.From && bytes.Compare(r.ID, q.ID) > 0
-			if !isNext || r.Sent >= to || r.Service != service || !r.isIntact() {
+			isAskedFor := isNext && r.Sent < to && r.Service == service
+			if !isAskedFor || !r.isIntact() {
 				return errMalformed
 			}
 			q.From = r.Sent

@@ -212,7 +212,8 @@ func (h *History) putRows(tx *sql.Tx, rows []row) error {
 // isBetterSQL decides whether an entry replaces the stored one, regardless of the order of
 // arrival. An arrival beats a refusal, and that beats a lost, unknown or open outcome. Among
 // equals, the higher revision wins: a lost canary becomes unknown if its agent stops looking for it.
-var isBetterSQL = `(` + outcomeRankSQL("excluded.outcome") + `, excluded.rev) > (` + outcomeRankSQL("canary.outcome") + `, canary.rev)`
+var isBetterSQL = `(` + outcomeRankSQL("excluded.outcome") + `, excluded.rev) > (` +
+	outcomeRankSQL("canary.outcome") + `, canary.rev)`
 
 func outcomeRankSQL(outcome string) string {
 	return `CASE ` + outcome + ` WHEN 'in_flight' THEN 0 WHEN 'ambiguous' THEN 0 WHEN 'unknown' THEN 1 WHEN 'lost' THEN 1
@@ -225,6 +226,7 @@ func putCanaries(tx *sql.Tx, rows []row) error {
 	for _, r := range rows {
 		args = append(append(args, r.fields()...), r.CRC)
 	}
+
 	upsert := `INSERT INTO canary VALUES ` + sqlPlaceholders(len(args), len(args)/len(rows)) + ` ON CONFLICT (service, sent, id)
 		DO UPDATE SET region = excluded.region, route = excluded.route, outcome = excluded.outcome,
 		  confirm = excluded.confirm, latency = excluded.latency, rev = excluded.rev, crc = excluded.crc
@@ -274,8 +276,17 @@ type row struct {
 
 func newRow(e Entry) row {
 	c := e.Canary
-	r := row{ID: c.ID[:], Node: e.Node.Name, Region: e.Node.Region, Service: c.Service, Route: c.Route,
-		Sent: c.Sent.UnixMilli(), Outcome: c.Outcome.String(), Rev: e.Rev, Raw: e.Raw}
+	r := row{
+		ID:      c.ID[:],
+		Node:    e.Node.Name,
+		Region:  e.Node.Region,
+		Service: c.Service,
+		Route:   c.Route,
+		Sent:    c.Sent.UnixMilli(),
+		Outcome: c.Outcome.String(),
+		Rev:     e.Rev,
+		Raw:     e.Raw,
+	}
 	if c.Confirm {
 		r.Confirm = 1
 	}
@@ -300,8 +311,14 @@ func (r *row) isIntact() bool {
 func (r *row) hasSameID(other row) bool { return bytes.Equal(r.ID, other.ID) }
 
 func (r *row) toTimeline() timeline.Canary {
-	return timeline.Canary{Region: r.Region, Route: r.Route, Sent: time.UnixMilli(r.Sent).UTC(), Outcome: parseOutcome(r.Outcome),
-		Latency: time.Duration(r.Latency) * time.Millisecond, Confirm: r.Confirm == 1}
+	return timeline.Canary{
+		Region:  r.Region,
+		Route:   r.Route,
+		Sent:    time.UnixMilli(r.Sent).UTC(),
+		Outcome: parseOutcome(r.Outcome),
+		Latency: time.Duration(r.Latency) * time.Millisecond,
+		Confirm: r.Confirm == 1,
+	}
 }
 
 // putMark advances the mark, unless another coordinator is ahead. The mark goes back only
@@ -311,11 +328,15 @@ func putMark(tx *sql.Tx, from Batch, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	upto, at := from.Upto, now.UnixMilli()
+
+	upto := from.Upto
 	if upto >= from.After {
 		upto = max(upto, known)
 	}
-	_, err = tx.Exec(`INSERT INTO mark (node, rev, at, crc) VALUES ($1, $2, $3, $4) ON CONFLICT (node) DO UPDATE SET rev = excluded.rev, at = excluded.at, crc = excluded.crc`,
+
+	at := now.UnixMilli()
+	_, err = tx.Exec(`INSERT INTO mark (node, rev, at, crc) VALUES ($1, $2, $3, $4)
+		ON CONFLICT (node) DO UPDATE SET rev = excluded.rev, at = excluded.at, crc = excluded.crc`,
 		from.Node, upto, at, sqlite.Sum(from.Node, upto, at))
 	return err
 }
@@ -330,7 +351,8 @@ func readMark(db querier, node string) (upto int64, at time.Time, err error) {
 	var rev, ms, crc int64
 	err = forEachRow(db, `SELECT rev, at, crc FROM mark WHERE node = $1`, []any{node}, []any{&rev, &ms, &crc}, func() {
 		if crc == sqlite.Sum(node, rev, ms) {
-			upto, at = rev, time.UnixMilli(ms).UTC()
+			upto = rev
+			at = time.UnixMilli(ms).UTC()
 		}
 	})
 	return upto, at, err

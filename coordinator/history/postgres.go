@@ -53,6 +53,7 @@ func connect(ctx context.Context, address secret.Secret, steps sqlite.Schema) (*
 	if err != nil { // its text contains the user name
 		return nil, errors.New("invalid PostgreSQL address: want postgres://USER:PASSWORD@HOST/DATABASE")
 	}
+
 	c.DialFunc = func(dialing context.Context, network, address string) (net.Conn, error) {
 		return dial(ctx, dialing, network, address)
 	}
@@ -60,15 +61,18 @@ func connect(ctx context.Context, address secret.Secret, steps sqlite.Schema) (*
 	if c.RuntimeParams["application_name"] == "" {
 		c.RuntimeParams["application_name"] = "mailquorum"
 	}
+
 	var current atomic.Bool // the schema has been checked
-	db := sql.OpenDB(connector{stdlib.GetConnector(*c, stdlib.OptionAfterConnect(func(ctx context.Context, conn *pgx.Conn) error {
+	checkSchema := func(ctx context.Context, conn *pgx.Conn) error {
 		if current.Load() {
 			return nil
 		}
 		err := migrate(ctx, conn, steps)
 		current.Store(err == nil)
 		return err
-	}))})
+	}
+
+	db := sql.OpenDB(connector{stdlib.GetConnector(*c, stdlib.OptionAfterConnect(checkSchema))})
 	db.SetMaxOpenConns(maxConns)
 	db.SetMaxIdleConns(maxConns)
 	db.SetConnMaxLifetime(connLifetime)
@@ -88,6 +92,7 @@ func (d database) Write(fn func(*sql.Tx) error) error {
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // after Commit it does nothing
+
 	if err := fn(tx); err != nil {
 		return err
 	}
@@ -157,6 +162,7 @@ func redactConnectError(err error) string {
 	case errors.As(err, &failed):
 		err = failed.Unwrap()
 	}
+
 	lines := strings.Split(err.Error(), "\n") // one for each way that was tried
 	slices.Sort(lines)
 	return strings.Join(slices.Compact(lines), "; ")
@@ -167,6 +173,7 @@ func dial(ctx, dialing context.Context, network, address string) (net.Conn, erro
 	dialing, cancel := context.WithTimeout(dialing, dialTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
+
 	conn, err := outbound.Dialer{}.Direct(dialing, network, address)
 	if err != nil {
 		return nil, err

@@ -50,14 +50,24 @@ func (h *History) ReadCanaries(service string, from, to time.Time, f func(Row)) 
 	err = h.forEachDetailed(inPeriod, []any{service, from.UnixMilli(), to.UnixMilli()}, func(r *row) {
 		short := r.toTimeline()
 		c, err := decodeEntry(r.ID, r.Raw, r.RawCRC)
-		if !r.isIntact() || err != nil && r.Raw != nil && short.Outcome != probes.Delivered {
+		lacksDetails := err != nil && r.Raw != nil && short.Outcome != probes.Delivered
+		if !r.isIntact() || lacksDetails {
 			damaged++
 			return
 		}
 
 		if err != nil { // the details are gone
-			c = probes.Canary{ID: probes.ID(r.ID), Service: service, Route: r.Route, Outcome: short.Outcome, Confirm: short.Confirm,
-				Sent: short.Sent, Accepted: short.Sent, Seen: short.Sent.Add(short.Latency), Latency: short.Latency}
+			c = probes.Canary{
+				ID:       probes.ID(r.ID),
+				Service:  service,
+				Route:    r.Route,
+				Outcome:  short.Outcome,
+				Confirm:  short.Confirm,
+				Sent:     short.Sent,
+				Accepted: short.Sent,
+				Seen:     short.Sent.Add(short.Latency),
+				Latency:  short.Latency,
+			}
 		}
 		f(Row{c, r.Node, r.Region})
 	})
@@ -70,7 +80,8 @@ func (h *History) ReadOutcomes(service string, from, to time.Time, f func(timeli
 	const query = `SELECT region, route, sent, outcome, latency FROM canary WHERE confirm = 0 AND ` + inPeriod
 	var r row
 	columns := []any{&r.Region, &r.Route, &r.Sent, &r.Outcome, &r.Latency}
-	return forEachRow(h.DB(), query, []any{service, from.UnixMilli(), to.UnixMilli()}, columns, func() { f(r.toTimeline()) })
+	args := []any{service, from.UnixMilli(), to.UnixMilli()}
+	return forEachRow(h.DB(), query, args, columns, func() { f(r.toTimeline()) })
 }
 
 const (
@@ -84,13 +95,15 @@ func (r *row) columns() []any {
 
 // forEachCanary calls f with a service's canaries in [from, to), without their entries. f must not keep the pointer.
 func forEachCanary(db querier, service string, from, to int64, f func(*row)) error {
+	const query = `SELECT ` + rowColumns + ` FROM canary WHERE ` + inPeriod
 	var r row
-	return forEachRow(db, `SELECT `+rowColumns+` FROM canary WHERE `+inPeriod, []any{service, from, to}, r.columns(), func() { f(&r) })
+	return forEachRow(db, query, []any{service, from, to}, r.columns(), func() { f(&r) })
 }
 
 // forEachDetailed calls f with the canaries that an SQL clause selects, and their entries. f must not keep the pointer.
 func (h *History) forEachDetailed(clause string, args []any, f func(*row)) error {
-	const query = `SELECT ` + rowColumns + `, raw, coalesce(raw_crc, 0) FROM canary LEFT JOIN entry ON entry.id = canary.id AND entry.node = canary.node WHERE `
+	const query = `SELECT ` + rowColumns + `, raw, coalesce(raw_crc, 0)
+		FROM canary LEFT JOIN entry ON entry.id = canary.id AND entry.node = canary.node WHERE `
 	var r row
 	return forEachRow(h.DB(), query+clause, args, append(r.columns(), &r.Raw, &r.RawCRC), func() { f(&r) })
 }
@@ -115,6 +128,7 @@ func forEachRow(db querier, query string, args, columns []any, f func()) error {
 		return fmt.Errorf("querying the history: %w", err)
 	}
 	defer rows.Close()
+
 	for rows.Next() {
 		if err := rows.Scan(columns...); err != nil {
 			return fmt.Errorf("reading the history: %w", err)

@@ -29,14 +29,17 @@ func (h *History) PutRecord(r Record) error {
 func (h *History) ListRanks() (map[string][]byte, error) {
 	ranks := map[string][]byte{}
 	var r Record
-	err := forEachRow(h.DB(), `SELECT name, rank FROM record`, nil, []any{&r.Key, &r.Rank}, func() { ranks[r.Key] = r.Rank })
+	err := forEachRow(h.DB(), `SELECT name, rank FROM record`, nil, []any{&r.Key, &r.Rank}, func() {
+		ranks[r.Key] = r.Rank
+	})
 	return ranks, err
 }
 
 // ReadRecord returns a record, or the zero one. It deletes a damaged record, so that it is copied again.
 func (h *History) ReadRecord(key string) (r Record, err error) {
+	const query = `SELECT name, rank, body, crc FROM record WHERE name = $1`
 	var crc int64
-	err = forEachRow(h.DB(), `SELECT name, rank, body, crc FROM record WHERE name = $1`, []any{key}, []any{&r.Key, &r.Rank, &r.Body, &crc}, func() {})
+	err = forEachRow(h.DB(), query, []any{key}, []any{&r.Key, &r.Rank, &r.Body, &crc}, func() {})
 	if err != nil || r.Key == "" || crc == sqlite.Sum(r.Key, r.Rank, r.Body) {
 		return r, err
 	}

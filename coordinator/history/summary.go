@@ -96,13 +96,14 @@ func (h *History) Summarize(services ...string) error {
 }
 
 func (h *History) summarizeDay(tx *sql.Tx, d dayOf) error {
-	if _, err := tx.Exec(`UPDATE summary SET stale = 0 WHERE service = $1 AND start = $2`, d.service, d.start); err != nil {
+	_, err := tx.Exec(`UPDATE summary SET stale = 0 WHERE service = $1 AND start = $2`, d.service, d.start)
+	if err != nil {
 		return err
 	}
 
 	s := summary{Service: d.service, Start: d.start}
 	var canaries []timeline.Canary
-	err := forEachCanary(tx, d.service, d.start, d.start+day, func(r *row) {
+	err = forEachCanary(tx, d.service, d.start, d.start+day, func(r *row) {
 		if r.isIntact() {
 			s.Canaries++
 			s.Hours[r.Sent%day/hour] += r.CRC
@@ -121,7 +122,8 @@ func (h *History) summarizeDay(tx *sql.Tx, d dayOf) error {
 func putSummary(tx *sql.Tx, s summary, condition string) error {
 	body := wire.Marshal(&s)
 	_, err := tx.Exec(`INSERT INTO summary VALUES ($1, $2, 0, 0, $3, $4, $5, $6) ON CONFLICT (service, start)
-		DO UPDATE SET canaries = excluded.canaries, digest = excluded.digest, crc = excluded.crc, body = excluded.body WHERE `+condition,
+		DO UPDATE SET canaries = excluded.canaries, digest = excluded.digest, crc = excluded.crc, body = excluded.body
+		WHERE `+condition,
 		s.Service, s.Start, s.Canaries, s.digest(), sqlite.Sum(body), body)
 	return err
 }
@@ -133,7 +135,8 @@ func (h *History) readSummaries(clause string, args []any, f func(summary)) (int
 	var damaged []dayOf
 	var body []byte
 	var crc int64
-	err := forEachRow(h.DB(), `SELECT service, start, body, crc FROM summary WHERE canaries > 0 AND `+clause, args, []any{&d.service, &d.start, &body, &crc}, func() {
+	query := `SELECT service, start, body, crc FROM summary WHERE canaries > 0 AND ` + clause
+	err := forEachRow(h.DB(), query, args, []any{&d.service, &d.start, &body, &crc}, func() {
 		var s summary
 		if crc != sqlite.Sum(body) || wire.Unmarshal(body, &s) != nil {
 			damaged = append(damaged, d)
@@ -144,7 +147,8 @@ func (h *History) readSummaries(clause string, args []any, f func(summary)) (int
 
 	for _, d := range damaged {
 		_ = h.Write(func(tx *sql.Tx) error { // if it fails, the next reader tries again
-			_, err := tx.Exec(`UPDATE summary SET stale = 1, canaries = 0, digest = 0 WHERE service = $1 AND start = $2`, d.service, d.start)
+			const reset = `UPDATE summary SET stale = 1, canaries = 0, digest = 0 WHERE service = $1 AND start = $2`
+			_, err := tx.Exec(reset, d.service, d.start)
 			return err
 		})
 	}
@@ -177,7 +181,8 @@ func (h *History) Prune(ctx context.Context, canariesBefore, detailsBefore time.
 		level  int
 		before time.Time
 	}{{deleted, canariesBefore}, {stripped, detailsBefore}} {
-		days, err := h.listDays(`SELECT service, start FROM summary WHERE pruned < $1 AND start <= $2 AND stale = 0`, step.level, step.before.UnixMilli()-day)
+		const due = `SELECT service, start FROM summary WHERE pruned < $1 AND start <= $2 AND stale = 0`
+		days, err := h.listDays(due, step.level, step.before.UnixMilli()-day)
 		for _, d := range days {
 			if err == nil && ctx.Err() == nil {
 				err = h.Write(func(tx *sql.Tx) error { return pruneDay(tx, d, step.level, keep(d.service)) })
@@ -191,7 +196,8 @@ func (h *History) Prune(ctx context.Context, canariesBefore, detailsBefore time.
 }
 
 func pruneDay(tx *sql.Tx, d dayOf, level int, keep []Period) error {
-	result, err := tx.Exec(`UPDATE summary SET pruned = $3 WHERE service = $1 AND start = $2 AND stale = 0`, d.service, d.start, level)
+	const mark = `UPDATE summary SET pruned = $3 WHERE service = $1 AND start = $2 AND stale = 0`
+	result, err := tx.Exec(mark, d.service, d.start, level)
 	if err != nil {
 		return err
 	}
@@ -201,7 +207,9 @@ func pruneDay(tx *sql.Tx, d dayOf, level int, keep []Period) error {
 
 	expiring := fmt.Sprintf(` FROM canary WHERE service = $1 AND sent >= %d AND sent < %d`, d.start, d.start+day)
 	for _, p := range keep {
-		if from, to := p.From.UnixMilli(), p.To.UnixMilli(); from < d.start+day && to > d.start {
+		from := p.From.UnixMilli()
+		to := p.To.UnixMilli()
+		if from < d.start+day && to > d.start {
 			expiring += fmt.Sprintf(` AND (sent < %d OR sent >= %d)`, from, to)
 		}
 	}
@@ -209,7 +217,8 @@ func pruneDay(tx *sql.Tx, d dayOf, level int, keep []Period) error {
 		expiring += ` AND outcome = '` + probes.Delivered.String() + `'`
 	}
 
-	if _, err := tx.Exec(`DELETE FROM entry WHERE id IN (SELECT id`+expiring+`)`, d.service); err != nil || level == stripped {
+	_, err = tx.Exec(`DELETE FROM entry WHERE id IN (SELECT id`+expiring+`)`, d.service)
+	if err != nil || level == stripped {
 		return err
 	}
 	_, err = tx.Exec(`DELETE`+expiring, d.service)

@@ -90,7 +90,8 @@ var htmlTemplate = sync.OnceValue(func() *template.Template {
 // it if sheet is empty.
 func (d Document) HTML(w io.Writer, sheet string) error {
 	var b bytes.Buffer
-	if err := htmlTemplate().Execute(&b, map[string]any{"D": d, "Sheet": sheet, "Style": template.CSS(style)}); err != nil {
+	data := map[string]any{"D": d, "Sheet": sheet, "Style": template.CSS(style)}
+	if err := htmlTemplate().Execute(&b, data); err != nil {
 		return err
 	}
 	_, err := w.Write(b.Bytes())
@@ -101,6 +102,7 @@ func (d Document) HTML(w io.Writer, sheet string) error {
 func (d Document) Markdown(w io.Writer) error {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "# %s\n\n%s\n", escapeMarkdown(d.Title), escapeMarkdown(d.About))
+
 	for _, s := range d.Sections {
 		fmt.Fprintf(&b, "\n## %s\n", escapeMarkdown(s.Title))
 		for _, t := range s.Text {
@@ -109,6 +111,7 @@ func (d Document) Markdown(w io.Writer) error {
 		if s.Drawing != "" {
 			fmt.Fprintf(&b, "\n```\n%s\n```\n", strings.TrimRight(strings.ReplaceAll(s.Drawing, "```", "'''"), "\n"))
 		}
+
 		if len(s.Table.Rows) > 0 {
 			b.WriteString("\n")
 			writeTableRow(&b, s.Table.Head)
@@ -117,6 +120,7 @@ func (d Document) Markdown(w io.Writer) error {
 				writeTableRow(&b, r)
 			}
 		}
+
 		if len(s.List) > 0 {
 			b.WriteString("\n")
 		}
@@ -124,6 +128,7 @@ func (d Document) Markdown(w io.Writer) error {
 			fmt.Fprintf(&b, "- %s\n", escapeMarkdown(l))
 		}
 	}
+
 	_, err := w.Write(b.Bytes())
 	return err
 }

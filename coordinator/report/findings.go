@@ -34,8 +34,16 @@ type Findings struct {
 // NewFindings returns empty findings for an incident whose mail has been counted. The services give the paths.
 func NewFindings(in api.Incident, services ...roster.Service) *Findings {
 	f := &Findings{
-		r:     api.Report{Incident: in, Findings: []api.Finding{}, Canaries: []api.Canary{}, Missing: []api.Canary{}, NotKnown: []string{}},
-		paths: map[string]*roster.Path{}, lookups: map[roster.Party][]api.Lookup{}, hosts: map[pool]map[string]hostCount{},
+		r: api.Report{
+			Incident: in,
+			Findings: []api.Finding{},
+			Canaries: []api.Canary{},
+			Missing:  []api.Canary{},
+			NotKnown: []string{},
+		},
+		paths:   map[string]*roster.Path{},
+		lookups: map[roster.Party][]api.Lookup{},
+		hosts:   map[pool]map[string]hostCount{},
 	}
 	for _, s := range services {
 		f.paths[s.Name] = s.Path
@@ -49,9 +57,16 @@ func (f *Findings) Add(c history.Row) {
 	if c.Confirm {
 		return
 	}
+
 	listed := api.Canary{
-		ID: c.ID, Service: c.Service, Region: c.Region, Route: c.Route, Sent: c.Sent.UTC(), QueueID: c.QueueID,
-		Fate: f.r.Incident.FateOf(c.Service, c.Region, c.Outcome, c.Latency), Latency: c.Latency.Truncate(time.Millisecond),
+		ID:      c.ID,
+		Service: c.Service,
+		Region:  c.Region,
+		Route:   c.Route,
+		Sent:    c.Sent.UTC(),
+		QueueID: c.QueueID,
+		Fate:    f.r.Incident.FateOf(c.Service, c.Region, c.Outcome, c.Latency),
+		Latency: c.Latency.Truncate(time.Millisecond),
 	}
 	f.r.Canaries = keepOldest(f.r.Canaries, listed, maxCanaries)
 
@@ -66,10 +81,12 @@ func (f *Findings) Add(c history.Row) {
 	switch {
 	case listed.Fate == api.FateOnTime:
 	case listed.Fate == api.FateDelayed:
-		c.Outcome, f.delays = probes.Late, append(f.delays, listed.Latency)
+		c.Outcome = probes.Late
+		f.delays = append(f.delays, listed.Latency)
 		f.addFailure(c, probes.StageTransit, "")
 		if f.r.Slowest == nil || listed.Latency > f.r.Slowest.Latency {
-			listed.Hops, f.r.Slowest = c.Hops, &listed
+			listed.Hops = c.Hops
+			f.r.Slowest = &listed
 		}
 	case c.Outcome == probes.Lost || c.Outcome.Open():
 		f.addFailure(c, probes.StageTransit, "")
@@ -93,20 +110,31 @@ func keepOldest(list []api.Canary, c api.Canary, limit int) []api.Canary {
 // addFailure groups a canary with those of its service that failed in the same way in the same region.
 func (f *Findings) addFailure(c history.Row, stage probes.Stage, reply string) {
 	i := slices.IndexFunc(f.r.Findings, func(g api.Finding) bool {
-		return g.Service == c.Service && g.Region == c.Region && g.Stage == stage && g.Outcome == c.Outcome
+		isSameSource := g.Service == c.Service && g.Region == c.Region
+		return isSameSource && g.Stage == stage && g.Outcome == c.Outcome
 	})
 	if i < 0 {
 		i = len(f.r.Findings)
-		f.r.Findings = append(f.r.Findings, api.Finding{Service: c.Service, Region: c.Region, Stage: stage, Outcome: c.Outcome, First: c.Sent.UTC()})
+		f.r.Findings = append(f.r.Findings, api.Finding{
+			Service: c.Service,
+			Region:  c.Region,
+			Stage:   stage,
+			Outcome: c.Outcome,
+			First:   c.Sent.UTC(),
+		})
 	}
+
 	g := &f.r.Findings[i]
 	g.Canaries++
-	g.Last, g.Reply, g.QueueID = c.Sent.UTC(), cmp.Or(reply, g.Reply), cmp.Or(g.QueueID, c.QueueID)
+	g.Last = c.Sent.UTC()
+	g.Reply = cmp.Or(reply, g.Reply)
+	g.QueueID = cmp.Or(g.QueueID, c.QueueID)
 }
 
 // BuildReport returns the findings as a report. The voters are the regions that watch its services.
 func (f *Findings) BuildReport(voters []string) api.Report {
-	r, in := f.r, f.r.Incident
+	r := f.r
+	in := f.r.Incident
 	r.Voters = len(voters)
 	r.Lookups = f.listLookups()
 	if hosts := f.DescribeHosts(); hosts != nil {
@@ -115,6 +143,7 @@ func (f *Findings) BuildReport(voters []string) api.Report {
 	if len(f.delays) > 0 {
 		r.Median = median(f.delays)
 	}
+
 	for _, region := range voters {
 		if slices.Contains(in.Uncounted, region) {
 			r.NotKnown = append(r.NotKnown, "The newest results of "+region+" have not been copied.")
@@ -122,11 +151,14 @@ func (f *Findings) BuildReport(voters []string) api.Report {
 			r.NotKnown = append(r.NotKnown, "There is no scheduled test mail from "+region+" in that time.")
 		}
 	}
+
 	if n := in.Mail.Unknown; n > 0 {
-		r.NotKnown = append(r.NotKnown, formatCount(n, "test mail has", "test mails have")+" an unknown outcome: the mailbox could not be read, or the monitor failed.")
+		r.NotKnown = append(r.NotKnown, formatCount(n, "test mail has", "test mails have")+
+			" an unknown outcome: the mailbox could not be read, or the monitor failed.")
 	}
 	if n := in.Mail.Awaited; n > 0 {
-		r.NotKnown = append(r.NotKnown, formatCount(n, "test mail is", "test mails are")+" still awaited, and may arrive or prove lost.")
+		r.NotKnown = append(r.NotKnown, formatCount(n, "test mail is", "test mails are")+
+			" still awaited, and may arrive or prove lost.")
 	}
 	return r
 }
@@ -148,17 +180,20 @@ func NewCanaryTable(w io.Writer) CanaryTable {
 
 // Add writes a canary.
 func (t CanaryTable) Add(c history.Row) {
-	latency, purpose := "", "scheduled"
+	latency := ""
 	if c.Outcome.HasArrived() {
 		latency = fmt.Sprintf("%.3f", c.Latency.Seconds())
 	}
+	purpose := "scheduled"
 	if c.Confirm {
 		purpose = "confirmation"
 	}
+
 	var hops []string
 	for _, h := range c.Hops {
 		hops = append(hops, strings.Join(strings.Fields(formatMillis(h.At)+" "+h.By+" "+h.ID), " "))
 	}
+
 	_ = t.csv.Write([]string{
 		formatMillis(c.Sent), c.Node, c.Route, c.ID.String(), c.Server, formatMillis(c.Accepted), sanitizeCell(c.QueueID),
 		c.Outcome.String(), c.Stage.String(), formatMillis(c.Seen), latency,

@@ -16,7 +16,12 @@ import (
 func NewIncidentReport(r api.Report) Document {
 	r.Now = r.Now.In(api.LoadZone(r.Zone))
 	in := r.Incident
-	d := Document{Title: in.Title(), About: fmt.Sprintf("Incident %s of %s, from the history of %s as of %s. Times are %s.", in.ID, r.Cluster, r.Node, formatLocalTime(r, r.Now), r.Now.Location())}
+	d := Document{
+		Title: in.Title(),
+		About: fmt.Sprintf("Incident %s of %s, from the history of %s as of %s. Times are %s.",
+			in.ID, r.Cluster, r.Node, formatLocalTime(r, r.Now), r.Now.Location()),
+	}
+
 	d.Sections = append(d.Sections, Section{Title: "In short", List: summarizeIncident(r)}, failureSection(r))
 	if len(r.Changes) > 0 {
 		d.Sections = append(d.Sections, changeSection(r))
@@ -34,13 +39,15 @@ func NewIncidentReport(r api.Report) Document {
 		unknown.Text = []string{"Every test mail of that time is accounted for."}
 	}
 	d.Sections = append(d.Sections, unknown)
+
 	if len(r.Missing) > 0 {
 		d.Sections = append(d.Sections, missingSection(r))
 	}
 	if in.Drawing != "" {
 		d.Sections = append(d.Sections, Section{Title: "The vote that opened it", Drawing: in.Drawing})
 	}
-	return Document{d.Title, d.About, append(d.Sections, methodSection(r))}
+	d.Sections = append(d.Sections, methodSection(r))
+	return d
 }
 
 // formatLocalTime formats a time in the location of r.Now. It adds the abbreviation of another zone
@@ -58,23 +65,28 @@ func describeService(r api.Report, service string) string {
 	if len(down) == 0 {
 		return service + " was degraded, but not down."
 	}
+
 	verb := "was"
 	if down[len(down)-1].To.IsZero() {
 		verb = "has been"
 	}
-	return fmt.Sprintf("%s %s down for %s, first at %s.", service, verb, api.FormatDuration(api.LongestDowntime(down, r.Now)), formatLocalTime(r, down[0].From))
+	length := api.FormatDuration(api.LongestDowntime(down, r.Now))
+	return fmt.Sprintf("%s %s down for %s, first at %s.", service, verb, length, formatLocalTime(r, down[0].From))
 }
 
 // summarizeIncident returns the sentences of the first section.
 func summarizeIncident(r api.Report) []string {
 	in := r.Incident
 	at := func(t time.Time) string {
-		return fmt.Sprintf("%s, %s after the first failure", formatLocalTime(r, t), api.FormatDuration(api.DurationBetween(in.Onset, t)))
+		after := api.FormatDuration(api.DurationBetween(in.Onset, t))
+		return fmt.Sprintf("%s, %s after the first failure", formatLocalTime(r, t), after)
 	}
+
 	out := []string{fmt.Sprintf("The first failure was at %s.", formatLocalTime(r, in.Onset))}
 	if in.WorstLevel() == api.LevelBlind {
 		out[0] = fmt.Sprintf("From %s on too few regions could tell.", formatLocalTime(r, in.Onset))
 	}
+
 	if in.WorstLevel() == api.LevelOutage && len(in.Services) > 1 {
 		for _, service := range in.Services {
 			out = append(out, describeService(r, service))
@@ -84,6 +96,7 @@ func summarizeIncident(r api.Report) []string {
 	if s := describeRegions(r); s != "" && in.WorstLevel() != api.LevelBlind {
 		out = append(out, s)
 	}
+
 	if !in.Acknowledged.IsZero() {
 		out = append(out, fmt.Sprintf("The provider acknowledged it at %s.", at(in.Acknowledged)))
 	}
@@ -94,6 +107,7 @@ func summarizeIncident(r api.Report) []string {
 		}
 		out = append(out, fmt.Sprintf("It worked again at %s%s.", at(in.Recovering), again))
 	}
+
 	switch {
 	case in.Closed.IsZero():
 		out = append(out, "The incident is still open: "+in.Headline()+".")
@@ -109,6 +123,7 @@ func describeRegions(r api.Report) string {
 		m := r.Incident.MailByRegion[region]
 		return m.OnTime < m.Sent || slices.Contains(saw, region) || slices.Contains(r.Incident.Uncounted, region)
 	})
+
 	switch {
 	case len(saw) == 0:
 		return ""
@@ -121,7 +136,8 @@ func describeRegions(r api.Report) string {
 }
 
 func failureSection(r api.Report) Section {
-	s := newTableSection("What went wrong", "region", "what happened", "test mails", "first sent", "last sent", "server reply")
+	s := newTableSection("What went wrong",
+		"region", "what happened", "test mails", "first sent", "last sent", "server reply")
 	saw := r.Incident.RegionsHit()
 	for _, f := range r.Findings {
 		back := r.Incident.Recovering
@@ -129,6 +145,7 @@ func failureSection(r api.Report) Section {
 		if f.Outcome.Open() && (again || !slices.Contains(saw, f.Region)) {
 			continue // on its way, as some mail always is
 		}
+
 		said := f.Reply
 		if said == "" && f.QueueID != "" {
 			said = "accepted, the first as " + f.QueueID
@@ -141,14 +158,16 @@ func failureSection(r api.Report) Section {
 	}
 	if more := len(s.Table.Rows) - maxFindings; more > 0 {
 		s.Table.Rows = s.Table.Rows[:maxFindings]
-		s.List = []string{fmt.Sprintf("This table has the first %d of %d rows. The CSV lists each test mail.", maxFindings, maxFindings+more)}
+		const cut = "This table has the first %d of %d rows. The CSV lists each test mail."
+		s.List = []string{fmt.Sprintf(cut, maxFindings, maxFindings+more)}
 	}
 
-	if r.Incident.OnlyUnreadable {
+	switch m := r.Incident.Mail; {
+	case r.Incident.OnlyUnreadable:
 		s.Text = []string{"The mailbox could not be read, so deliveries could not be checked. Sending worked throughout."}
-	} else if r.Incident.Mail.Sent == 0 {
+	case m.Sent == 0:
 		s.Text = []string{"The history has no data for this incident."}
-	} else if m := r.Incident.Mail; m.OnTime == m.Sent {
+	case m.OnTime == m.Sent:
 		s.Text = []string{"Each scheduled test mail arrived on time. The CSV also lists the extra ones, which the regions' votes count too."}
 	}
 	return s
@@ -159,6 +178,7 @@ func describeFailure(f api.Finding) string {
 	if f.Stage != probes.StageNone {
 		at = " (" + f.Stage.String() + ")"
 	}
+
 	switch f.Outcome {
 	case probes.Late:
 		return "delayed"
@@ -177,6 +197,7 @@ func describeFailure(f api.Finding) string {
 	case probes.Throttled, probes.Policy:
 		return "refused by policy" + at
 	}
+
 	if f.Stage == probes.StageResolve || f.Stage == probes.StageConnect || f.Stage == probes.StageTLS {
 		return "not reached" + at
 	}
@@ -186,15 +207,19 @@ func describeFailure(f api.Finding) string {
 func timelineSection(r api.Report) Section {
 	s := newTableSection("Timeline", "time", "after", "what")
 	for _, e := range r.Incident.Milestones() {
-		s.addRow(formatLocalTime(r, e.At), api.FormatDuration(api.DurationBetween(r.Incident.Onset, e.At)), strings.TrimSuffix(string(e.What)+": "+e.Text, ": "))
+		after := api.FormatDuration(api.DurationBetween(r.Incident.Onset, e.At))
+		s.addRow(formatLocalTime(r, e.At), after, strings.TrimSuffix(string(e.What)+": "+e.Text, ": "))
 	}
 	return s
 }
 
 func mailTableSection(r api.Report) Section {
 	in := r.Incident
-	s := newTableSection("What became of the mail", "from", "sent", "on time", "delayed", "not accepted or returned", "awaited", "missing", "lost", "unknown")
-	s.Text = []string{fmt.Sprintf("Test mails sent from %s until %s:", formatLocalTime(r, in.Onset), formatLocalTime(r, in.MailUntil))}
+	s := newTableSection("What became of the mail",
+		"from", "sent", "on time", "delayed", "not accepted or returned", "awaited", "missing", "lost", "unknown")
+	s.Text = []string{fmt.Sprintf("Test mails sent from %s until %s:",
+		formatLocalTime(r, in.Onset), formatLocalTime(r, in.MailUntil))}
+
 	add := func(name string, m api.Mail) {
 		s.addRow(name, m.Sent, m.OnTime, m.Delayed, m.Failed, m.Awaited, m.Missing, m.Lost, m.Unknown)
 	}
@@ -202,8 +227,10 @@ func mailTableSection(r api.Report) Section {
 		add(region, in.MailByRegion[region])
 	}
 	add("all", in.Mail)
+
 	if c := r.Slowest; c != nil {
-		slowest := fmt.Sprintf("The slowest took %s. It was sent from %s at %s", api.FormatLatency(c.Latency), c.Region, formatLocalTime(r, c.Sent))
+		slowest := fmt.Sprintf("The slowest took %s. It was sent from %s at %s",
+			api.FormatLatency(c.Latency), c.Region, formatLocalTime(r, c.Sent))
 		if c.QueueID != "" {
 			slowest += ", and accepted as " + c.QueueID
 		}
@@ -227,15 +254,24 @@ func missingSection(r api.Report) Section {
 func methodSection(r api.Report) Section {
 	s := Section{Title: "How it was measured"}
 	if r.Voters > 0 {
-		through, quorum := "the service", fmt.Sprintf("%d of the %d regions to see the service", r.Quorum, r.Voters)
+		through := "the service"
+		quorum := fmt.Sprintf("%d of the %d regions to see the service", r.Quorum, r.Voters)
 		if len(r.Incident.Services) > 1 { // each may have its own regions
-			through, quorum = "each service that it watches", "most of a service's regions to see it"
+			through = "each service that it watches"
+			quorum = "most of a service's regions to see it"
 		}
-		s.List = append(s.List, fmt.Sprintf("Each of %d regions sends a test mail through %s every %s, more often during a failure, and tracks it for seven days. Test mails are a sample: other mail may have fared better or worse.",
-			r.Voters, through, api.FormatDuration(r.Interval)),
-			fmt.Sprintf("An outage needs %s fail at the same time. Once a region finds that its own network fails, it has no vote, and test mails that it cannot send count as unknown.", quorum),
-			fmt.Sprintf("An accepted mail is missing if a full mailbox scan does not find it after %s. After the incident, missing mail is called lost.", api.FormatDuration(r.Deadline)))
+
+		s.List = []string{
+			fmt.Sprintf("Each of %d regions sends a test mail through %s every %s, more often during a failure, "+
+				"and tracks it for seven days. Test mails are a sample: other mail may have fared better or worse.",
+				r.Voters, through, api.FormatDuration(r.Interval)),
+			fmt.Sprintf("An outage needs %s fail at the same time. Once a region finds that its own network fails, "+
+				"it has no vote, and test mails that it cannot send count as unknown.", quorum),
+			fmt.Sprintf("An accepted mail is missing if a full mailbox scan does not find it after %s. "+
+				"After the incident, missing mail is called lost.", api.FormatDuration(r.Deadline)),
+		}
 	}
+
 	for _, service := range slices.Sorted(maps.Keys(r.Incident.MailByService)) {
 		m := r.Incident.MailByService[service]
 		rule := fmt.Sprintf("A mail through %s is delayed if it takes more than %s.", service, api.FormatLatency(m.DelayedAfter))
@@ -244,6 +280,9 @@ func methodSection(r api.Report) Section {
 		}
 		s.List = append(s.List, rule)
 	}
-	s.List = append(s.List, fmt.Sprintf("The figures count the scheduled test mails from the start of the incident to the last one in trouble. This command lists them, and the extra ones sent to confirm a failure, with times, queue IDs and replies: mailquorum report incident %s --format csv.", r.Incident.ID))
+
+	s.List = append(s.List, "The figures count the scheduled test mails from the start of the incident to the last one "+
+		"in trouble. This command lists them, and the extra ones sent to confirm a failure, with times, queue IDs and "+
+		"replies: mailquorum report incident "+r.Incident.ID+" --format csv.")
 	return s
 }

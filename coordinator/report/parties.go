@@ -37,7 +37,8 @@ func findVisits(path *roster.Path, c history.Row) (visits []visit) {
 
 	if len(c.Hops) == 0 {
 		if c.QueueID != "" {
-			visits = append(visits, visit{party: path.Parties[parties[0]], Hop: probes.Hop{By: c.Server, ID: c.QueueID, At: c.Accepted}})
+			submission := probes.Hop{By: c.Server, ID: c.QueueID, At: c.Accepted}
+			visits = append(visits, visit{party: path.Parties[parties[0]], Hop: submission})
 		}
 		if i := slices.IndexFunc(parties[1:], path.Owners(c.Remote).Has); i >= 0 {
 			visits = append(visits, visit{party: path.Parties[parties[1+i]], Hop: probes.Hop{By: c.Remote, At: c.Sent}})
@@ -90,11 +91,21 @@ func findOwners(path *roster.Path, parties []int, hops []probes.Hop) []int {
 // addLookups lists a canary in trouble once for each party, at the host that kept it longest.
 func (f *Findings) addLookups(c api.Canary, visits []visit) {
 	visits = slices.Clone(visits)
-	slices.SortStableFunc(visits, func(a, b visit) int { return cmp.Or(a.party.Compare(b.party), cmp.Compare(b.kept, a.kept)) })
+	slices.SortStableFunc(visits, func(a, b visit) int {
+		return cmp.Or(a.party.Compare(b.party), cmp.Compare(b.kept, a.kept))
+	})
+
 	for _, v := range slices.CompactFunc(visits, func(a, b visit) bool { return a.party == b.party }) {
 		if len(f.lookups[v.party]) < maxLookups {
-			lookup := api.Lookup{Party: v.party, Host: v.By, QueueID: v.ID, At: v.At.UTC(), Kept: v.kept, Canary: c.ID, Fate: c.Fate}
-			f.lookups[v.party] = append(f.lookups[v.party], lookup)
+			f.lookups[v.party] = append(f.lookups[v.party], api.Lookup{
+				Party:   v.party,
+				Host:    v.By,
+				QueueID: v.ID,
+				At:      v.At.UTC(),
+				Kept:    v.kept,
+				Canary:  c.ID,
+				Fate:    c.Fate,
+			})
 		}
 	}
 }
@@ -163,10 +174,15 @@ func (f *Findings) DescribeHosts() (sentences []string) {
 			held = fmt.Sprintf("%d of %d", hosts[host].held, whole.held)
 			heldElsewhere = fmt.Sprint(n)
 		}
+
 		elsewhere := "its other hosts"
-		if others := slices.DeleteFunc(slices.Collect(maps.Keys(hosts)), func(h string) bool { return h == host || h == wholePool }); len(others) == 1 {
+		others := slices.DeleteFunc(slices.Collect(maps.Keys(hosts)), func(h string) bool {
+			return h == host || h == wholePool
+		})
+		if len(others) == 1 {
 			elsewhere = others[0]
 		}
+
 		sentences = append(sentences, fmt.Sprintf("At %s, %s held mails of %s went to %s; %s of %d at %s.",
 			p.party, held, p.service, host, heldElsewhere, whole.all-hosts[host].all, elsewhere))
 	}
@@ -202,12 +218,14 @@ func describeParties(r api.Report) (sentences []string) {
 	if s := describeSuspects(in.Suspects); named == nil && s != "" {
 		named = []string{s}
 	}
+
 	if named != nil {
 		sentences = append(sentences, "The test mails point to "+strings.Join(named, ", and also to ")+".")
 	}
 
 	if m := r.Bypass; m.Sent > 0 {
-		sentences = append(sentences, fmt.Sprintf("Of the test mails sent past the gateway meanwhile, %d of %d arrived on time.", m.OnTime, m.Sent))
+		const bypass = "Of the test mails sent past the gateway meanwhile, %d of %d arrived on time."
+		sentences = append(sentences, fmt.Sprintf(bypass, m.OnTime, m.Sent))
 	}
 	return append(sentences, in.Hosts...)
 }
@@ -221,8 +239,11 @@ func describeSuspects(suspects []roster.Party) string {
 
 // supportSection gives each party the hosts and queue IDs of its own logs.
 func supportSection(r api.Report) Section {
-	s := newTableSection("What each party's support can look up", "party", "its host", "its queue ID", "received", "kept for", "test mail", "state")
-	s.Text = []string{"The first test mails in trouble, from their Received fields. Times are those of the party's own clock. The CSV has all hops of all of them."}
+	s := newTableSection("What each party's support can look up",
+		"party", "its host", "its queue ID", "received", "kept for", "test mail", "state")
+	s.Text = []string{"The first test mails in trouble, from their Received fields. " +
+		"Times are those of the party's own clock. The CSV has all hops of all of them."}
+
 	for _, l := range r.Lookups {
 		kept := ""
 		if l.Kept > 0 {
@@ -234,7 +255,8 @@ func supportSection(r api.Report) Section {
 	for _, party := range r.Incident.Suspects {
 		hasID := slices.ContainsFunc(r.Lookups, func(l api.Lookup) bool { return l.Party == party && l.QueueID != "" })
 		if party.OwesSLA() && !hasID {
-			s.List = append(s.List, fmt.Sprintf("No queue ID of %s is known: only mail that arrives shows one. The sender's log has the reply of the next hop.", party))
+			s.List = append(s.List, fmt.Sprintf("No queue ID of %s is known: only mail that arrives shows one. "+
+				"The sender's log has the reply of the next hop.", party))
 		}
 	}
 	return s

@@ -21,20 +21,23 @@ func NewPublicSLAReport(period api.Period, all []api.SLA, titles map[string]stri
 		d.About += " Some figures may still be missing."
 	}
 
-	minutes := newTableSection("Minutes", "service", "from", "availability", "up", "degraded", "down", "down, not counted", "maintenance", "unknown")
+	minutes := newTableSection("Minutes",
+		"service", "from", "availability", "up", "degraded", "down", "down, not counted", "maintenance", "unknown")
 	var shown []api.SLA
 	var runs []account
 	for _, a := range all {
 		if titles[a.Service] == "" || a.Unknown == a.Minutes {
 			continue
 		}
+
 		availability, _, since := describeAvailability(a)
 		if since.IsZero() {
 			since = a.From
 		}
 
 		a.Service = titles[a.Service]
-		minutes.addRow(a.Service, since.Format("2 Jan"), availability, a.Up, a.Degraded, a.Down, a.Brief, a.Maintenance, a.Unknown-int(since.Sub(a.From)/time.Minute))
+		unknown := a.Unknown - int(since.Sub(a.From)/time.Minute)
+		minutes.addRow(a.Service, since.Format("2 Jan"), availability, a.Up, a.Degraded, a.Down, a.Brief, a.Maintenance, unknown)
 		shown = append(shown, a)
 		runs = append(runs, account{SLA: a})
 	}

@@ -13,7 +13,10 @@ import (
 
 // NewSLAReport presents the accounts of a period, such as "2026-11", "2026-Q4" or "2026".
 func NewSLAReport(period string, all []api.SLA) Document {
-	d := Document{Title: "Service levels of " + period, About: "Every minute of a month is counted in exactly one column. Credits are estimates: the contract prevails."}
+	d := Document{
+		Title: "Service levels of " + period,
+		About: "Every minute of a month is counted in exactly one column. Credits are estimates: the contract prevails.",
+	}
 	if slices.ContainsFunc(all, func(a api.SLA) bool { return a.Incomplete }) {
 		d.About = api.CatchingUp + " " + d.About
 	}
@@ -39,7 +42,8 @@ func NewSLAReport(period string, all []api.SLA) Document {
 
 // totalSection adds up the months of each service and provider. Months before the first measurement do not count.
 func totalSection(accounts []account) Section {
-	s := newTableSection("All months", "service", "provider", "availability", "minutes", "down", "shared", "maintenance", "unknown", "promises broken")
+	s := newTableSection("All months",
+		"service", "provider", "availability", "minutes", "down", "shared", "maintenance", "unknown", "promises broken")
 	s.Text = []string{"Availability is of the time since the first measurement. Promises and credits are by the month: see below."}
 
 	var totals []api.SLA
@@ -66,7 +70,7 @@ func totalSection(accounts []account) Section {
 	}
 
 	for i, t := range totals {
-		t.Low, t.High = sla.Account{Minutes: t.Minutes, Down: t.Down, Shared: t.Shared, Maintenance: t.Maintenance, Unknown: t.Unknown}.AvailabilityRange()
+		t.Low, t.High = availabilityRange(t)
 		availability, _, _ := describeAvailability(t)
 		s.addRow(t.Service, t.Provider, availability, t.Minutes, t.Down, t.Shared, t.Maintenance, t.Unknown, broken[i])
 	}
@@ -109,7 +113,8 @@ func withCharges(all []api.SLA) (accounts []account) {
 }
 
 func overviewSection(accounts []account) Section {
-	s := newTableSection("Overview", "service", "provider", "availability", "nines, at least", "promised", "the promise was", "may be due")
+	s := newTableSection("Overview",
+		"service", "provider", "availability", "nines, at least", "promised", "the promise was", "may be due")
 	for _, a := range accounts {
 		promise := ""
 		if a.Promise > 0 {
@@ -117,13 +122,16 @@ func overviewSection(accounts []account) Section {
 		}
 		if a.Provider == wholePath {
 			a.Verdict = ""
-			s.Text = []string{"The row \"" + wholePath + "\" is what the domain's users had: it counts every outage, whoever caused it. " +
-				"Each provider below it is charged only with the minutes for which it alone was named. Do not add up its credits: several services are often down in the same minutes."}
+			s.Text = []string{`The row "` + wholePath + `" is what the domain's users had: it counts every outage, ` +
+				"whoever caused it. Each provider below it is charged only with the minutes for which it alone was named. " +
+				"Do not add up its credits: several services are often down in the same minutes."}
 		}
+
 		availability, nines, since := describeAvailability(a.SLA)
 		s.addRow(a.Service, a.Provider, availability, nines, promise, a.Verdict, a.Due)
 
-		note := fmt.Sprintf("%s was measured from %s on. Its availability is of that time; the promise is for the whole month.", a.Service, formatMinute(since))
+		note := fmt.Sprintf("%s was measured from %s on. Its availability is of that time; the promise is for the whole month.",
+			a.Service, formatMinute(since))
 		if !since.IsZero() && !slices.Contains(s.List, note) {
 			s.List = append(s.List, note)
 		}
@@ -132,7 +140,8 @@ func overviewSection(accounts []account) Section {
 }
 
 func minuteSection(accounts []account) Section {
-	s := newTableSection("Minutes", "service", "provider", "all", "up", "degraded", "down", "shared", "down, not counted", "maintenance", "unknown")
+	s := newTableSection("Minutes",
+		"service", "provider", "all", "up", "degraded", "down", "shared", "down, not counted", "maintenance", "unknown")
 	for _, a := range accounts {
 		s.addRow(a.Service, a.Provider, a.Minutes, a.Up, a.Degraded, a.Down, a.Shared, a.Brief, a.Maintenance, a.Unknown)
 	}
@@ -141,8 +150,10 @@ func minuteSection(accounts []account) Section {
 
 // sharedSection lists each period of shared minutes once, with the providers that may have to answer for it.
 func sharedSection(accounts []account) Section {
-	s := newTableSection("Shared minutes: one party or the other", "service", "from", "until", "minutes", "incident", "whom to ask")
-	s.Text = []string{"Mail was down, and the test mails do not show that one party alone was at fault. Nobody is charged with these minutes. " +
+	s := newTableSection("Shared minutes: one party or the other",
+		"service", "from", "until", "minutes", "incident", "whom to ask")
+	s.Text = []string{"Mail was down, and the test mails do not show that one party alone was at fault. " +
+		"Nobody is charged with these minutes. " +
 		"The incident's report has the queue IDs with which each provider's support can settle it."}
 
 	const last = 5
@@ -153,7 +164,8 @@ func sharedSection(accounts []account) Section {
 			}
 
 			period := []string{a.Service, formatMinute(r.From), formatMinute(r.To)}
-			if i := slices.IndexFunc(s.Table.Rows, func(row []string) bool { return slices.Equal(row[:len(period)], period) }); i >= 0 {
+			hasPeriod := func(row []string) bool { return slices.Equal(row[:len(period)], period) }
+			if i := slices.IndexFunc(s.Table.Rows, hasPeriod); i >= 0 {
 				s.Table.Rows[i][last] += " and " + a.Provider
 			} else {
 				s.addRow(period[0], period[1], period[2], int(r.To.Sub(r.From)/time.Minute), r.Incident, a.Provider)
@@ -164,15 +176,18 @@ func sharedSection(accounts []account) Section {
 }
 
 func routeSection(all []api.SLA) Section {
-	s := newTableSection("Routes, each as one region saw it", "service", "route", "from", "up", "degraded", "down", "unknown")
+	s := newTableSection("Routes, each as one region saw it",
+		"service", "route", "from", "up", "degraded", "down", "unknown")
 	s.Text = []string{"These minutes follow the latest test mail of each route, without a quorum or a rule. " +
 		"A route can be down while its service is up, and mail that an outage delayed counts as degraded here. " +
 		"Only the tables above count against the promise."}
+
 	for _, a := range all {
 		for _, r := range a.Routes {
 			s.addRow(a.Service, r.Route, r.Region, r.Up, r.Degraded, r.Down, r.Unknown)
 		}
 	}
+
 	if len(s.Table.Rows) == 0 {
 		s.Text = []string{"No test mail is known."}
 	}
@@ -180,11 +195,15 @@ func routeSection(all []api.SLA) Section {
 }
 
 func mailSection(all []api.SLA) Section {
-	s := newTableSection("Test mails", "service", "sent", "on time", "delayed", "not accepted or returned", "lost", "not known", "sent from each region every")
-	s.Text = []string{"Delayed mail missed its deadline, or came far later than usual during an incident. Trouble between two test mails goes unnoticed."}
+	s := newTableSection("Test mails",
+		"service", "sent", "on time", "delayed", "not accepted or returned", "lost", "not known", "sent from each region every")
+	s.Text = []string{"Delayed mail missed its deadline, or came far later than usual during an incident. " +
+		"Trouble between two test mails goes unnoticed."}
+
 	for _, a := range all {
 		c := a.Count
-		s.addRow(a.Service, c.Sent, c.Delivered, c.Late, c.Failed, c.Lost, c.Pending+c.Unknown, api.FormatDuration(a.Interval))
+		interval := api.FormatDuration(a.Interval)
+		s.addRow(a.Service, c.Sent, c.Delivered, c.Late, c.Failed, c.Lost, c.Pending+c.Unknown, interval)
 	}
 	return s
 }
@@ -202,13 +221,15 @@ func runSection(all []account) Section {
 				s.Text = []string{"Inferred: for a part of that time the domain was not tried, and at least two others were down at parties of its path."}
 			}
 			if !isRepeated {
-				s.addRow(a.Service, a.Provider, formatMinute(r.From), formatMinute(r.To), int(r.To.Sub(r.From)/time.Minute), r.State, r.Incident)
+				minutes := int(r.To.Sub(r.From) / time.Minute)
+				s.addRow(a.Service, a.Provider, formatMinute(r.From), formatMinute(r.To), minutes, r.State, r.Incident)
 			}
 		}
 		if more := len(a.Runs) - runsShown; more > 0 {
 			s.List = append(s.List, fmt.Sprintf("%s has %d more periods, which are not listed.", a.Service, more))
 		}
 	}
+
 	if len(s.Table.Rows) == 0 {
 		s.Text = []string{"Never."}
 	}
@@ -220,9 +241,11 @@ func formatMinute(t time.Time) string { return t.Format("2006-01-02 15:04 MST") 
 
 // addRules adds each rule once, with the services that it is applied to.
 func addRules(d Document, all []account) Document {
-	services, order := map[string][]string{}, []account{}
+	keyOf := func(a account) string { return strings.Join(a.Rule, "\n") + a.From.String() }
+	services := map[string][]string{}
+	var order []account
 	for _, a := range all {
-		key := strings.Join(a.Rule, "\n") + a.From.String()
+		key := keyOf(a)
 		if services[key] == nil {
 			order = append(order, a)
 		}
@@ -231,9 +254,13 @@ func addRules(d Document, all []account) Document {
 		}
 		services[key] = append(services[key], a.Service)
 	}
+
 	for _, a := range order {
-		d.Sections = append(d.Sections, Section{Title: "The rule for " + strings.Join(services[strings.Join(a.Rule, "\n")+a.From.String()], ", "), List: a.Rule,
-			Text: []string{fmt.Sprintf("From %s until %s.", formatMinute(a.From), formatMinute(a.To))}})
+		d.Sections = append(d.Sections, Section{
+			Title: "The rule for " + strings.Join(services[keyOf(a)], ", "),
+			Text:  []string{fmt.Sprintf("From %s until %s.", formatMinute(a.From), formatMinute(a.To))},
+			List:  a.Rule,
+		})
 	}
 	return d
 }
@@ -244,16 +271,25 @@ func describeAvailability(a api.SLA) (availability, nines string, since time.Tim
 	if a.Unknown == a.Minutes {
 		return "not measured", "", since
 	}
+
 	if len(a.Runs) > 0 && a.Runs[0].State == string(sla.ClassUnknown) && a.Runs[0].From.Equal(a.From) {
 		since = a.Runs[0].To
 		before := int(since.Sub(a.From) / time.Minute)
-		a.Low, a.High = sla.Account{Minutes: a.Minutes - before, Unknown: a.Unknown - before, Down: a.Down, Shared: a.Shared, Maintenance: a.Maintenance}.AvailabilityRange()
+		a.Minutes -= before
+		a.Unknown -= before
+		a.Low, a.High = availabilityRange(a)
 	}
+
 	availability = formatPercent(a.High)
 	if a.Low < a.High {
 		availability = formatPercent(a.Low) + " to " + availability
 	}
 	return availability, formatNines(a), since
+}
+
+func availabilityRange(a api.SLA) (low, high float64) {
+	counted := sla.Account{Minutes: a.Minutes, Down: a.Down, Shared: a.Shared, Maintenance: a.Maintenance, Unknown: a.Unknown}
+	return counted.AvailabilityRange()
 }
 
 // formatPercent rounds down, so that a broken promise never looks kept.

@@ -24,22 +24,30 @@ type Counter struct {
 // newest results Read lacks. Coordinators with the same canaries get the same result.
 func (c Counter) CountMail(in api.Incident, now time.Time, uncounted []string) (api.Tally, error) {
 	in.Tally = api.Tally{
-		MailByService: map[string]api.Mail{}, MailByRegion: map[string]api.Mail{},
-		Uncounted: uncounted, Final: !in.Closed.IsZero() && len(uncounted) == 0,
+		MailByService: map[string]api.Mail{},
+		MailByRegion:  map[string]api.Mail{},
+		Uncounted:     uncounted,
+		Final:         !in.Closed.IsZero() && len(uncounted) == 0,
 	}
+
 	for _, service := range in.Services {
 		usual, err := c.findUsualLatency(service, in.Onset)
 		if err != nil {
 			return api.Tally{}, err
 		}
+
 		m := api.Mail{Usual: usual, DelayedAfter: api.DelayedAfter(usual, c.Roster.Timing.WithDefaults())}
 		in.MailByService[service] = m
-		in.Mail.Usual, in.Mail.DelayedAfter = max(in.Mail.Usual, m.Usual), max(in.Mail.DelayedAfter, m.DelayedAfter)
+		in.Mail.Usual = max(in.Mail.Usual, m.Usual)
+		in.Mail.DelayedAfter = max(in.Mail.DelayedAfter, m.DelayedAfter)
 	}
+
 	var err error
-	if in.MailUntil, err = c.findTroubleEnd(in, now); err != nil {
+	in.MailUntil, err = c.findTroubleEnd(in, now)
+	if err != nil {
 		return api.Tally{}, err
 	}
+
 	err = c.readFates(in, in.MailUntil, func(service string, x timeline.Canary, fate api.Fate) {
 		in.Mail = in.Mail.Add(fate, x.Latency)
 		in.MailByService[service] = in.MailByService[service].Add(fate, x.Latency)
@@ -74,7 +82,8 @@ func (c Counter) findTroubleEnd(in api.Incident, now time.Time) (end time.Time, 
 	limit := cmp.Or(in.Ended, in.Closed, now).UTC()
 	err = c.readFates(in, limit, func(_ string, x timeline.Canary, fate api.Fate) {
 		// Some mail is always on its way, and the history learns of arrivals a little later.
-		underWay := fate == api.FateAwaited && in.State != api.IncidentOpen && now.Sub(x.Sent) < in.Mail.DelayedAfter+c.Roster.IntervalOf()
+		isYoung := now.Sub(x.Sent) < in.Mail.DelayedAfter+c.Roster.IntervalOf()
+		underWay := fate == api.FateAwaited && in.State != api.IncidentOpen && isYoung
 		if fate != api.FateOnTime && !underWay && !x.Sent.Before(end) {
 			end = x.Sent.Add(time.Millisecond)
 		}
@@ -84,7 +93,9 @@ func (c Counter) findTroubleEnd(in api.Incident, now time.Time) (end time.Time, 
 
 func (c Counter) readFates(in api.Incident, until time.Time, f func(service string, x timeline.Canary, fate api.Fate)) error {
 	for _, service := range in.Services {
-		err := c.Read(service, in.Onset, until, func(x timeline.Canary) { f(service, x, in.FateOf(service, x.Region, x.Outcome, x.Latency)) })
+		err := c.Read(service, in.Onset, until, func(x timeline.Canary) {
+			f(service, x, in.FateOf(service, x.Region, x.Outcome, x.Latency))
+		})
 		if err != nil {
 			return err
 		}

@@ -259,8 +259,8 @@ var bugs = []bug{
 	{
 		name:     "wiring: a blind coordinator sends a trigger",
 		file:     "coordinator/decide.go",
-		old:      `v.N > 0 && !v.IsBlind() && (`,
-		new:      `v.N > 0 && (`,
+		old:      `canTell := v.N > 0 && !v.IsBlind()`,
+		new:      `canTell := v.N > 0`,
 		packages: "./coordinator",
 		run:      "^TestATriggerNeedsAQuorumAndAnOpenIncident$",
 	},
@@ -299,8 +299,8 @@ var bugs = []bug{
 	{
 		name:     "wiring: updates of the first page go to the team of the second",
 		file:     "coordinator/notify.go",
-		old:      `n.Class && !slices.Contains(n.OnFurtherPages, s.Service)`,
-		new:      `n.Class`,
+		old:      `== level && !slices.Contains(n.OnFurtherPages, s.Service)`,
+		new:      `== level`,
 		packages: "./coordinator",
 		run:      "^TestATeamThatIsPagedLaterGetsNoSecondAlert$",
 	},
