@@ -105,15 +105,19 @@ func decodeBody(body []byte) []byte {
 	flush := func() {
 		if len(encoded) > 0 {
 			out, _ = base64.StdEncoding.AppendDecode(out, encoded[:len(encoded)/4*4]) // keeps the valid start
-			out, encoded = append(out, '\n'), nil
+			out = append(out, '\n')
+			encoded = nil
 		}
 	}
+
 	for line := range strings.Lines(string(body)) {
 		line = strings.TrimRight(line, " \t\r\n")
-		if line != "" && (len(encoded) > 0 || len(line) >= minBase64Line) && strings.Trim(line, alnum+"+/=") == "" {
+		canBeBase64 := line != "" && (len(encoded) > 0 || len(line) >= minBase64Line)
+		if canBeBase64 && strings.Trim(line, alnum+"+/=") == "" {
 			encoded = append(encoded, line...)
 			continue
 		}
+
 		flush()
 		line = strings.TrimSuffix(line+"\n", "=\n") // a soft line break
 		out = append(out, decodeEscapes(quotedPrintableEscape, line)...)

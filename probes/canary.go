@@ -56,29 +56,35 @@ type Canary struct {
 	ID      ID     `json:"id"`
 	Route   string `json:"route"`
 	Service string `json:"service"`
-	Confirm bool   `json:"confirm,omitempty"` // sent to confirm a failure: counts as evidence, not for latency, loss or SLA
-	Trace   string `json:"trace,omitempty"`   // W3C traceparent
 
-	Sent     time.Time     `json:"sent"`               // when the intent was journalled: wall clock
-	Accepted time.Time     `json:"accepted,omitzero"`  // final reply to DATA
-	Seen     time.Time     `json:"seen,omitzero"`      // first sighting in a mailbox
-	Resolved time.Time     `json:"resolved,omitzero"`  // last change of Outcome
-	Latency  time.Duration `json:"latency,omitempty"`  // AttemptStart to Seen; monotonic unless the agent restarted
-	Transit  time.Duration `json:"transit,omitempty"`  // Accepted to Seen
-	Timings  []Timing      `json:"timings,omitempty"`  // of the stages passed
-	Outcome  Outcome       `json:"outcome"`            //
-	Stage    Stage         `json:"stage,omitempty"`    // where it failed
-	Reply    Reply         `json:"reply,omitzero"`     // last reply of the submission
-	Error    string        `json:"error,omitempty"`    // on one line, without secrets
-	QueueID  string        `json:"queue_id,omitempty"` // from the final reply
-	Folder   string        `json:"folder,omitempty"`   // where it was seen
-	Copies   int           `json:"copies,omitempty"`   // sightings; more than one is a duplicate
-	Altered  []string      `json:"changes,omitempty"`  // the result of Message.Altered
-	Hops     []Hop         `json:"hops,omitempty"`     // from Received, newest last
-	Auth     AuthResults   `json:"auth,omitzero"`      // the receiver's SPF, DKIM and DMARC results
-	TLS      TLSFacts      `json:"tls,omitzero"`       // of the submission
-	Egress   string        `json:"egress,omitempty"`   // local address of the submission
-	Server   string        `json:"server,omitempty"`   // remote address of the submission, IPv4 or IPv6
+	// Confirm is set if it was sent to confirm a failure. It counts as evidence, not for latency, loss or SLA.
+	Confirm bool `json:"confirm,omitempty"`
+
+	Trace string `json:"trace,omitempty"` // W3C traceparent
+
+	Sent     time.Time     `json:"sent"`              // when the intent was journalled: wall clock
+	Accepted time.Time     `json:"accepted,omitzero"` // final reply to DATA
+	Seen     time.Time     `json:"seen,omitzero"`     // first sighting in a mailbox
+	Resolved time.Time     `json:"resolved,omitzero"` // last change of Outcome
+	Latency  time.Duration `json:"latency,omitempty"` // AttemptStart to Seen; monotonic unless the agent restarted
+	Transit  time.Duration `json:"transit,omitempty"` // Accepted to Seen
+	Timings  []Timing      `json:"timings,omitempty"` // of the stages passed
+
+	Outcome Outcome `json:"outcome"`
+	Stage   Stage   `json:"stage,omitempty"`    // where it failed
+	Reply   Reply   `json:"reply,omitzero"`     // last reply of the submission
+	Error   string  `json:"error,omitempty"`    // on one line, without secrets
+	QueueID string  `json:"queue_id,omitempty"` // from the final reply
+
+	Folder  string      `json:"folder,omitempty"`  // where it was seen
+	Copies  int         `json:"copies,omitempty"`  // sightings; more than one is a duplicate
+	Altered []string    `json:"changes,omitempty"` // the result of Message.Altered
+	Hops    []Hop       `json:"hops,omitempty"`    // from Received, newest last
+	Auth    AuthResults `json:"auth,omitzero"`     // the receiver's SPF, DKIM and DMARC results
+
+	TLS    TLSFacts `json:"tls,omitzero"`     // of the submission
+	Egress string   `json:"egress,omitempty"` // local address of the submission
+	Server string   `json:"server,omitempty"` // remote address of the submission, IPv4 or IPv6
 
 	Reporter string `json:"reporter,omitempty"` // the host that wrote its bounce
 	Remote   string `json:"remote,omitempty"`   // the host that refused it, by that bounce

@@ -25,7 +25,8 @@ func ConcernOf(r Reply) Concern {
 
 var (
 	dnsPattern       = regexp.MustCompile(`(?i)\b(spf|dkim|dmarc)\b|\b5\.7\.2[0-7]\b|\b5\.1\.8\b|domain not found`)
-	blocklistPattern = regexp.MustCompile(`(?i)(block|black|deny|ban).?list|blocked using|\blisted\b|\b(rbl|dnsbl|spamhaus|reputation)\b`)
+	blocklistPattern = regexp.MustCompile(
+		`(?i)(block|black|deny|ban).?list|blocked using|\blisted\b|\b(rbl|dnsbl|spamhaus|reputation)\b`)
 )
 
 // CitesDNS reports whether a reply gives a reason that the sender's DNS records decide (RFC 7372).

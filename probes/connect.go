@@ -43,17 +43,21 @@ const (
 // with a password. If one is configured, it returns only that one, or an error if it is
 // unknown or needs the other kind of credential.
 func LoginMechanisms(configured string, hasToken bool) ([]string, error) {
-	usable, credential := []string{MechanismPlain, MechanismLogin}, "password"
+	credential := "password"
+	usable := []string{MechanismPlain, MechanismLogin}
 	if hasToken {
-		usable, credential = []string{MechanismXOAUTH2, MechanismOAUTHBEARER}, "token"
+		credential = "token"
+		usable = []string{MechanismXOAUTH2, MechanismOAUTHBEARER}
 	}
+
 	switch {
 	case configured == "":
 		return usable, nil
 	case slices.Contains(usable, configured):
 		return []string{configured}, nil
 	}
-	return nil, fmt.Errorf("mechanism: %q: with a %s, want %s", Clean(configured), credential, strings.Join(usable, " or "))
+	want := strings.Join(usable, " or ")
+	return nil, fmt.Errorf("mechanism: %q: with a %s, want %s", Clean(configured), credential, want)
 }
 
 // NewTLSConfig returns the configuration for a handshake with host. It copies only RootCAs,
@@ -89,9 +93,12 @@ func DescribeHandshake(state tls.ConnectionState, err error) (f TLSFacts) {
 	if bad, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		chain = bad.UnverifiedCertificates
 	} else if err == nil {
-		f = TLSFacts{Version: tls.VersionName(state.Version), Cipher: tls.CipherSuiteName(state.CipherSuite), Verified: true}
+		f.Version = tls.VersionName(state.Version)
+		f.Cipher = tls.CipherSuiteName(state.CipherSuite)
+		f.Verified = true
 		chain = state.PeerCertificates
 	}
+
 	for i, c := range chain {
 		if i == 0 {
 			f.Issuer = Clean(c.Issuer.String())
@@ -105,7 +112,9 @@ func DescribeHandshake(state tls.ConnectionState, err error) (f TLSFacts) {
 
 // IsResourceExhausted reports whether this machine ran out of file descriptors or memory.
 func IsResourceExhausted(err error) bool {
-	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOBUFS) || errors.Is(err, syscall.ENOMEM)
+	outOfFiles := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+	outOfMemory := errors.Is(err, syscall.ENOBUFS) || errors.Is(err, syscall.ENOMEM)
+	return outOfFiles || outOfMemory
 }
 
 // ProxyRefusal is the HTTP status with which a proxy has refused to connect.
@@ -144,13 +153,17 @@ func HintOfTLS(err error) string {
 		invalid x509.CertificateInvalidError
 		refused *tls.CertificateVerificationError
 	)
-	says := func(words string) bool { return strings.Contains(err.Error(), words) } // crypto/tls exports no type for its alerts
+
+	// crypto/tls exports no type for its alerts.
+	says := func(words string) bool { return strings.Contains(err.Error(), words) }
+	saysAny := func(words ...string) bool { return slices.ContainsFunc(words, says) }
 
 	switch {
 	case err == nil:
 		return ""
 	case errors.As(err, &name):
-		return fmt.Sprintf("the certificate is for other names: %s; check the host in the address, or set an account's server_name", namesOf(name.Certificate))
+		return "the certificate is for other names: " + namesOf(name.Certificate) +
+			"; check the host in the address, or set an account's server_name"
 	case errors.As(err, &unknown), errors.As(err, new(x509.SystemRootsError)):
 		return "the certificate's issuer is not known here: add your own CA, or your firewall's, to the trust store or SSL_CERT_FILE; " +
 			"for an account, set ca_file or --ca-file"
@@ -165,7 +178,7 @@ func HintOfTLS(err error) string {
 		return "the server requires a client certificate: an account can have one, with client_cert"
 	case says("remote error: tls: ") && says("certificate"):
 		return "the server refuses our client certificate: check its dates, and that the server trusts its issuer"
-	case says("tls: ") && (says("protocol version") || says("handshake failure") || says("insufficient security")):
+	case says("tls: ") && saysAny("protocol version", "handshake failure", "insufficient security"):
 		return "the server offers no secure TLS of version 1.2 or later, or wants a client certificate: ask its operator"
 	}
 	return ""
@@ -180,6 +193,7 @@ func namesOf(c *x509.Certificate) string {
 	if len(names) == 0 {
 		return "none"
 	}
+
 	if more := len(names) - 5; more > 0 {
 		names = append(names[:5], fmt.Sprintf("and %d more", more))
 	}

@@ -33,20 +33,26 @@ func LooksLikeDSN(header []byte) bool {
 		kind := strings.ToLower(params["report-type"])
 		return kind == "" || kind == "delivery-status" // not a read receipt or a complaint
 	}
-	return h.has("x-failed-recipients") || h.isFromMailer() || h.has("return-path") && isNullPath(h.get("return-path"))
+
+	hasNullPath := h.has("return-path") && isNullPath(h.get("return-path"))
+	return hasNullPath || h.has("x-failed-recipients") || h.isFromMailer()
 }
 
 // isNullPath reports whether a return path is the empty one, which only programs use (RFC 5321
 // section 4.5.5). Sendmail and Postfix's pipe(8) write it as MAILER-DAEMON, and qmail as "#@[]".
 func isNullPath(path string) bool {
 	name, _, _ := strings.Cut(strings.Trim(stripComments(path), "<> \t\""), "@")
-	return name == "" || name == "#" || strings.EqualFold(name, "mailer-daemon") || strings.EqualFold(name, "postmaster")
+	isMailer := strings.EqualFold(name, "mailer-daemon") || strings.EqualFold(name, "postmaster")
+	return name == "" || name == "#" || isMailer
 }
 
 // isFromMailer reports whether From names a mail system.
 func (h fieldList) isFromMailer() bool {
 	from := strings.ToLower(h.get("from"))
-	return h.has("from") && isNullPath(addressIn(from)) || strings.Contains(from, "mailer-daemon") || strings.Contains(from, "mail delivery s")
+	if h.has("from") && isNullPath(addressIn(from)) {
+		return true
+	}
+	return strings.Contains(from, "mailer-daemon") || strings.Contains(from, "mail delivery s")
 }
 
 // isAutomatic reports whether a program sent the mail. The return path decides if the server
@@ -60,7 +66,8 @@ func (h fieldList) isAutomatic() bool {
 
 // referredTags returns the tags of the mail that this one answers or returns.
 func (h fieldList) referredTags() []string {
-	return h.tags("in-reply-to", "references", "original-message-id", "to", "delivered-to", "x-original-to", "envelope-to", "x-failed-recipients")
+	return h.tags("in-reply-to", "references", "original-message-id",
+		"to", "delivered-to", "x-original-to", "envelope-to", "x-failed-recipients")
 }
 
 // ReadDSN parses the first MaxTextSize bytes of a mail as a DSN, and returns false for other mail.
@@ -93,7 +100,9 @@ func ReadDSN(mail []byte) (DSN, bool) {
 	if !isReport && !r.hasStatus {
 		return DSN{}, false
 	}
-	if (r.hasStatus || r.returned) && !r.returnsOther { // else it may be a postmaster's answer
+
+	hasReportParts := r.hasStatus || r.returned // else it may be a postmaster's answer
+	if hasReportParts && !r.returnsOther {
 		r.addTags(r.mentioned)
 	}
 	if r.Failed() {
@@ -104,7 +113,9 @@ func ReadDSN(mail []byte) (DSN, bool) {
 	for _, text := range []*string{&r.Reply.Text, &r.Recipient, &r.Reporter, &r.Remote} {
 		*text = macs.Redact(*text)
 	}
-	if len(r.Tags) == 0 && (r.Prose || r.Action == "") {
+
+	isUncertain := r.Prose || r.Action == ""
+	if isUncertain && len(r.Tags) == 0 {
 		return DSN{}, false
 	}
 	return r.DSN, true
@@ -148,6 +159,7 @@ func (r *dsnParser) readStatus(content []byte) {
 	for len(content) > 0 {
 		block, rest := CutHeader(content)
 		content = rest
+
 		var rcpt DSN
 		var words string
 		for _, f := range parseHeader(block) {
@@ -173,6 +185,7 @@ func (r *dsnParser) readStatus(content []byte) {
 				rcpt.keepBestReply(findReply(f.value))
 			}
 		}
+
 		switch {
 		case rcpt.Action != "":
 		case strings.HasPrefix(rcpt.Status, "5."):
@@ -186,8 +199,14 @@ func (r *dsnParser) readStatus(content []byte) {
 		if codeSpecificity(rcpt.Reply.Enhanced) > codeSpecificity(rcpt.Status) {
 			rcpt.Status = rcpt.Reply.Enhanced
 		}
-		if rcpt.Action != "" && (!r.Failed() || rcpt.Failed() && codeSpecificity(rcpt.Status) > codeSpecificity(r.Status)) {
-			r.Action, r.Status, r.Recipient, r.Remote, r.Reply = rcpt.Action, rcpt.Status, rcpt.Recipient, rcpt.Remote, rcpt.Reply
+
+		isPreferred := !r.Failed() || rcpt.Failed() && codeSpecificity(rcpt.Status) > codeSpecificity(r.Status)
+		if rcpt.Action != "" && isPreferred {
+			r.Action = rcpt.Action
+			r.Status = rcpt.Status
+			r.Recipient = rcpt.Recipient
+			r.Remote = rcpt.Remote
+			r.Reply = rcpt.Reply
 		}
 	}
 }
@@ -242,7 +261,8 @@ func (r *dsnParser) readHeader(block []byte) {
 }
 
 // delayWords mark a notice of delay that has no status.
-var delayWords = regexp.MustCompile(`(?i)delayed|will be retried|will continue to try|will keep trying|do not need to resend|not yet been delivered`)
+var delayWords = regexp.MustCompile(
+	`(?i)delayed|will be retried|will continue to try|will keep trying|do not need to resend|not yet been delivered`)
 
 // inferAction sets Action for a mail without a status (qmail, old Exim, Google), and reports whether
 // the mail is a DSN. It must have two of three signs: it comes from a mail system, it is automatic,
@@ -250,7 +270,9 @@ var delayWords = regexp.MustCompile(`(?i)delayed|will be retried|will continue t
 func (r *dsnParser) inferAction(header fieldList) bool {
 	mailer := header.isFromMailer()
 	program := header.isAutomatic()
-	if enough := mailer && program || r.returned && (mailer || program); !enough {
+	hasBoth := mailer && program
+	hasEither := mailer || program
+	if enough := hasBoth || hasEither && r.returned; !enough {
 		return false
 	}
 

@@ -14,6 +14,7 @@ func (r *dsnParser) findReason() {
 	for line := range strings.Lines(text) {
 		r.keepBestReply(findReply(strings.TrimSpace(line)))
 	}
+
 	if codeSpecificity(r.Reply.Enhanced) > codeSpecificity(r.Status) || r.Status == "" {
 		r.Status = r.Reply.Enhanced
 	}
@@ -52,7 +53,8 @@ var continued = regexp.MustCompile(`\r?\n[ \t]+(\S)`)
 
 // keepBestReply stores r if it is the first reply with a code, or more specific than the stored one.
 func (d *DSN) keepBestReply(r Reply) {
-	if r.hasCode() && (!d.Reply.hasCode() || codeSpecificity(r.Enhanced) > codeSpecificity(d.Reply.Enhanced)) {
+	isBetter := !d.Reply.hasCode() || codeSpecificity(r.Enhanced) > codeSpecificity(d.Reply.Enhanced)
+	if r.hasCode() && isBetter {
 		d.Reply = r
 	}
 }
@@ -66,7 +68,9 @@ func (r *dsnParser) recipientText(text string) string {
 		if to == "" {
 			continue
 		}
-		named := regexp.MustCompile(`(?i)(\bto: *<?)?`+regexp.QuoteMeta(strings.ToValidUTF8(to, "\uFFFD"))).FindAllStringSubmatchIndex(text, 8)
+
+		pattern := regexp.MustCompile(`(?i)(\bto: *<?)?` + regexp.QuoteMeta(strings.ToValidUTF8(to, "\uFFFD")))
+		named := pattern.FindAllStringSubmatchIndex(text, 8)
 		for _, at := range named {
 			if at[2] < 0 || len(named) == 1 {
 				text, _, _ = strings.Cut(text[strings.LastIndexByte(text[:at[0]], '\n')+1:], "\n--")
@@ -107,6 +111,7 @@ func parseDiagnostic(s string) Reply {
 	if !basicCodePattern.MatchString(s) {
 		return Reply{}
 	}
+
 	code, _ := strconv.Atoi(s[:3])
 	rest := strings.TrimSpace(strings.TrimLeft(s[3:], " -:#'"))
 	enhanced := parseEnhancedCode(rest)

@@ -102,7 +102,8 @@ func ClassifyBounce(r Reply) (o Outcome, hint string) {
 	}
 
 	o, hint = ClassifyRefusal(StageEnvelope, r.String())
-	if r.Code < 400 || o != Policy && o != Throttled {
+	concernsAccount := o == Policy || o == Throttled
+	if r.Code < 400 || !concernsAccount {
 		return Bounced, ""
 	}
 	return o, hint
@@ -145,24 +146,40 @@ const (
 var refusals = sync.OnceValue(func() []refusal {
 	return []refusal{
 		// Microsoft's own codes.
-		newRefusal(Throttled, "senders at onmicrosoft.com reach only 100 outside recipients a day: send from a domain of your own", `^\w+ 550 5\.7\.236\b`),
-		newRefusal(Policy, "the tenant refuses mail from its own domains without a login (Direct Send is off): set from to an address of another domain", `^\w+ 550 5\.7\.68\b`),
-		newRefusal(Policy, "the tenant forbids forwarding to outside addresses: use a mail flow rule, see docs/providers/redirect.md", `^\w+ 550 5\.7\.520\b`),
-		newRefusal(Throttled, "Microsoft throttles an IP address that is new or sends more than it used to: wait, or add a partner connector for it in the tenant", `^\w+ 451 4\.7\.500\b`),
-		newRefusal(Policy, "Microsoft has blocked the tenant's outbound mail, as it does with new and trial tenants: ask its support", `^\w+ 550 5\.7\.(705|708|750)\b`),
+		newRefusal(Throttled, "senders at onmicrosoft.com reach only 100 outside recipients a day: send from a domain of your own",
+			`^\w+ 550 5\.7\.236\b`),
+		newRefusal(Policy, "the tenant refuses mail from its own domains without a login (Direct Send is off): set from to an address of another domain",
+			`^\w+ 550 5\.7\.68\b`),
+		newRefusal(Policy, "the tenant forbids forwarding to outside addresses: use a mail flow rule, see docs/providers/redirect.md",
+			`^\w+ 550 5\.7\.520\b`),
+		newRefusal(Throttled, "Microsoft throttles an IP address that is new or sends more than it used to: wait, or add a partner connector for it in the tenant",
+			`^\w+ 451 4\.7\.500\b`),
+		newRefusal(Policy, "Microsoft has blocked the tenant's outbound mail, as it does with new and trial tenants: ask its support",
+			`^\w+ 550 5\.7\.(705|708|750)\b`),
 
 		// The server itself fails, whatever the code.
-		newRefusal(Failed, "", `temporary authentication failure`, `lost to authentication server`, `authenticate due to temporary`,
+		newRefusal(Failed, "",
+			`temporary authentication failure`, `lost to authentication server`, `authenticate due to temporary`,
 			`resource forest`, `max(imum)? time`, `time limit`, `^\w+ 4.* domain not found`),
-		newRefusal(Failed, "", `\bhops\b`, `\bloop(s|ing)?\b`, `too many "?received`, `open files`, `(message|mail|header)s? (size|length|too (big|large))`,
-			wordPairPattern(`database|memory|disk space|queue file`, `error|fail(ed|ure)|full|limit|locked|temporary|too many|exceeded`)),
+		newRefusal(Failed, "",
+			`\bhops\b`, `\bloop(s|ing)?\b`, `too many "?received`, `open files`,
+			`(message|mail|header)s? (size|length|too (big|large))`,
+			wordPairPattern(
+				`database|memory|disk space|queue file`,
+				`error|fail(ed|ure)|full|limit|locked|temporary|too many|exceeded`)),
 
 		// Limits of our account, plan or address.
 		newRefusal(Throttled, "", `gr[ea]y.?list`), // RFC 6647
-		newRefusal(Policy, hintFull, `mail ?(box|folder|dir) .{0,30}(full|quota|storage|size)`, `full mailbox`, `over ?quota([^]]|$)`, `over \w+ quota`, `(exceeded|exhausted)( \w+)? storage`, `out of storage`),
-		newRefusal(Throttled, hintLimit, `submission ?quota`, `throttl`, `\brate.?limit`, `too (quickly|fast|frequent)`, `unusual (rate|sending)`,
+		newRefusal(Policy, hintFull,
+			`mail ?(box|folder|dir) .{0,30}(full|quota|storage|size)`, `full mailbox`,
+			`over ?quota([^]]|$)`, `over \w+ quota`, `(exceeded|exhausted)( \w+)? storage`, `out of storage`),
+		newRefusal(Throttled, hintLimit,
+			`submission ?quota`, `throttl`, `\brate.?limit`, `too (quickly|fast|frequent)`, `unusual (rate|sending)`,
 			`at a rate that`, `excessive volume`, wordPairPattern(`rate|credits`, `exceed(s|ed)`),
-			wordPairPattern(`daily|hourly|(per|this) hour|sending|frequency|relay|messag(es?|ing)|thread|connections?|recipients?|commands?|bandwidth|plan|tenant`, `limit(s|ed)?|quota|threshold|max`)),
+			wordPairPattern(
+				`daily|hourly|(per|this) hour|sending|frequency|relay|messag(es?|ing)|thread|`+
+					`connections?|recipients?|commands?|bandwidth|plan|tenant`,
+				`limit(s|ed)?|quota|threshold|max`)),
 		newRefusal(Throttled, hintLimit, `too many .*(from|by) (your|this)`, `too many (mails|messages)`),
 		newRefusal(Failed, "", `^\w+ \d+ \d\.3\.\d+ .*too many`), // RFC 3463: x.3 is the mail system
 		newRefusal(Throttled, hintCrowded, `too many .*connections`, `simultaneous`, `maximum number of connections`),
@@ -170,24 +187,33 @@ var refusals = sync.OnceValue(func() []refusal {
 		newRefusal(Policy, hintFull, `quota exceeded`, `^\w+ \d+ [45]\.2\.2\b`),
 
 		// Our login, account or sender.
-		newRefusal(Policy, "the account requires an app password: create one for the canary account", `application.specific password`, `app password`, `invalidsecondfactor`),
+		newRefusal(Policy, "the account requires an app password: create one for the canary account",
+			`application.specific password`, `app password`, `invalidsecondfactor`),
 		newRefusal(Policy, "the provider has switched off passwords: log in with tokens, see oauth in the agent's configuration",
 			`basicauth`, `basic auth\w* is (disabled|blocked|not supported)`, `smtpclientauthentication is disabled`),
-		newRefusal(Policy, "the provider requires an interactive login: sign in once with a browser as the canary account", `web ?browser`, `web ?login`),
-		newRefusal(Policy, "the account may not use mail programs: allow IMAP and SMTP in its settings", `user has no permission`,
-			`imap (access )?is (disabled|not enabled)`, `disabled for your`),
+		newRefusal(Policy, "the provider requires an interactive login: sign in once with a browser as the canary account",
+			`web ?browser`, `web ?login`),
+		newRefusal(Policy, "the account may not use mail programs: allow IMAP and SMTP in its settings",
+			`user has no permission`, `imap (access )?is (disabled|not enabled)`, `disabled for your`),
 		newRefusal(AuthFailed, "the login is valid but has no access to this mailbox: with Microsoft 365 see Add-MailboxPermission in docs/providers/microsoft-365.md",
 			`authenticated but not connected`),
-		newRefusal(AuthFailed, "the provider distrusts this mail program: allow it in the account's settings, or ask the provider's support", `unsafe login`),
-		newRefusal(Policy, hintAccount, wordPairPattern(`account|domain|tenant|user|outgoing mail`, `suspended|disabled|deactivated|inactive`),
-			wordPairPattern(`account|tenant`, `locked|blocked|paused|restricted`), `\b(account|user|password|subscription|licen[cs]e)( (is|has|been|was))* (closed|expired|terminated)`, `mailbox (is )?(currently )?(disabled|suspended|frozen)`, `suspicious (account|login) activity`,
+		newRefusal(AuthFailed, "the provider distrusts this mail program: allow it in the account's settings, or ask the provider's support",
+			`unsafe login`),
+		newRefusal(Policy, hintAccount,
+			wordPairPattern(`account|domain|tenant|user|outgoing mail`, `suspended|disabled|deactivated|inactive`),
+			wordPairPattern(`account|tenant`, `locked|blocked|paused|restricted`),
+			`\b(account|user|password|subscription|licen[cs]e)( (is|has|been|was))* (closed|expired|terminated)`,
+			`mailbox (is )?(currently )?(disabled|suspended|frozen)`, `suspicious (account|login) activity`,
 			`blocked due to inactivity`, `activate your`, `verdict is suspend`, `outboundspam`),
-		newRefusal(Policy, hintSender, `sendasdenied`, `send as\b`, `not (allowed|authori[sz]ed|permitted) to send`, `not owned by`, `bad outbound sender`,
-			`not (yet )?verified`, `verified sender`, `sender signature`, `(invalid|unroute?able) sender`, `from: domain is invalid`, `send mail as\b`, `unauthenticated senders`, `sender verify failed`, `sandbox subdomains`,
+		newRefusal(Policy, hintSender,
+			`sendasdenied`, `send as\b`, `not (allowed|authori[sz]ed|permitted) to send`, `not owned by`,
+			`bad outbound sender`, `not (yet )?verified`, `verified sender`, `sender signature`,
+			`(invalid|unroute?able) sender`, `from: domain is invalid`, `send mail as\b`,
+			`unauthenticated senders`, `sender verify failed`, `sandbox subdomains`,
 			`sender (address )?(is )?(rejected|denied|blocked|refused|not allowed)`, `^\w+ \d+ 5\.1\.[78]\b`),
-		newRefusal(Policy, hintRelay,
-			`relay(ing)? (access )?(denied|disallowed|not (allowed|permitted))`),
-		newRefusal(Policy, "", `authentication required`, `turn on smtp auth`, `^\w+ 5.*(\b(spf|dkim|dmarc)\b|listed (in|by|at)\b)`),
+		newRefusal(Policy, hintRelay, `relay(ing)? (access )?(denied|disallowed|not (allowed|permitted))`),
+		newRefusal(Policy, "",
+			`authentication required`, `turn on smtp auth`, `^\w+ 5.*(\b(spf|dkim|dmarc)\b|listed (in|by|at)\b)`),
 
 		// Our address or content, under any permanent code.
 		newRefusal(Policy, "", `^\w+ 5.*(reverse (dns|lookup)|\brdns\b|mismatches client ip|invalid ip\b)`,
@@ -206,18 +232,22 @@ var refusals = sync.OnceValue(func() []refusal {
 		newRefusal(Unknown, "the server does not understand our command", `\[(clientbug|cannot)\]`),
 		newRefusal(Failed, "", `\[(unavailable|serverbug|corruption)\]`, `^tls `, `^auth 454\b`, `^auth \d+ \d\.[34]\.`),
 		newRefusal(Throttled, "", `^\w+ 4\d\d 4\.7\..*(blocked|rejected)`),
-		newRefusal(Failed, "", `^\w+ 4\d\d 4\.7\..*(service unavailable|temporary (server error|system problem)|agent busy)`), // Postfix without its milter, Exchange, Google
+		newRefusal(Failed, "", // Postfix without its milter, Exchange, Google
+			`^\w+ 4\d\d 4\.7\..*(service unavailable|temporary (server error|system problem)|agent busy)`),
 		newRefusal(Throttled, "", `^\w+ 4\d\d 4\.7\.`),
 		newRefusal(Policy, "", `^\w+ 5\d\d 5\.7\.`),
 		newRefusal(AuthFailed, "", `^auth 5`),
 		newRefusal(Failed, "", `^\w+ \d+ [45]\.[1-6]\.`),
 
 		// The code does not help. IMAP reports a failing login service only in words.
-		newRefusal(Failed, "", `^auth (no|bye) .*(temporar|try (again )?later|unavailable|time(d )?out|internal error|server busy|backend)`),
+		newRefusal(Failed, "",
+			`^auth (no|bye) .*(temporar|try (again )?later|unavailable|time(d )?out|internal error|server busy|backend)`),
 		newRefusal(AuthFailed, "", `^auth no `),
 		newRefusal(Unknown, "the server does not understand our command", `^\w+ bad `),
-		newRefusal(Throttled, "", `^\w+ 4.*(polic(y|ies) (violation|restriction|reason|rejection)|block.?list|blacklist|reputation)`),
-		newRefusal(Policy, "", `^\w+ 5.*((block|black|deny).?list|reputation|blocked using|security polic|policy (violation|restriction|reason))`),
+		newRefusal(Throttled, "",
+			`^\w+ 4.*(polic(y|ies) (violation|restriction|reason|rejection)|block.?list|blacklist|reputation)`),
+		newRefusal(Policy, "",
+			`^\w+ 5.*((block|black|deny).?list|reputation|blocked using|security polic|policy (violation|restriction|reason))`),
 		newRefusal(Failed, "", `internal (server )?error`, `(system|server|configuration|local) (error|problem)`),
 		newRefusal(Policy, "", `^\w+ 5.*(blocked|spam|spoof|polic(y|ies)|prohibit|relay|not (permitted|allowed)|\bptr\b)`),
 	}

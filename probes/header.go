@@ -27,6 +27,7 @@ type fieldList []field
 func parseHeader(mail []byte) fieldList {
 	header, _ := CutHeader(mail[:min(len(mail), maxHeaderBytes)])
 	lines := strings.Split(string(header), "\n")
+
 	var fields fieldList
 	for len(lines) > 0 && len(fields) < maxFields {
 		name, first, ok := strings.Cut(lines[0], ":")
@@ -34,6 +35,7 @@ func parseHeader(mail []byte) fieldList {
 		for lines = lines[1:]; len(lines) > 0 && strings.IndexAny(lines[0], " \t") == 0; lines = lines[1:] {
 			parts = append(parts, strings.TrimLeft(strings.TrimSuffix(lines[0], "\r"), " \t"))
 		}
+
 		name = strings.TrimRight(name, " \t") // obsolete syntax, RFC 5322 section 4.5
 		if ok && isFieldName(name) {
 			value := strings.Join(parts, " ")
@@ -44,7 +46,8 @@ func parseHeader(mail []byte) fieldList {
 }
 
 func isFieldName(name string) bool {
-	return name != "" && len(name) <= 76 && !strings.ContainsFunc(name, func(c rune) bool { return c <= ' ' || c > '~' })
+	isInvisible := func(c rune) bool { return c <= ' ' || c > '~' }
+	return name != "" && len(name) <= 76 && !strings.ContainsFunc(name, isInvisible)
 }
 
 // values returns the values of all fields with one of the lower-case names, topmost first.
@@ -76,9 +79,10 @@ func (h fieldList) tags(names ...string) []string {
 // contentType returns the media type in lower case and its parameters by lower-case name
 // (RFC 2045 section 5.1). mime.ParseMediaType would refuse comments and sloppy boundaries.
 func (h fieldList) contentType() (typ string, params map[string]string) {
-	params = map[string]string{}
 	parts := splitClauses(h.get("content-type"))
 	typ = strings.ToLower(strings.TrimSpace(stripComments(parts[0])))
+
+	params = map[string]string{}
 	for _, p := range parts[1:] {
 		if k, v, ok := strings.Cut(stripComments(p), "="); ok {
 			params[strings.ToLower(strings.TrimSpace(k))] = unquote(strings.TrimSpace(v))
@@ -102,7 +106,8 @@ func CutHeader(b []byte) (header, rest []byte) {
 // splitClauses splits s into at most 64 parts at the semicolons outside of quoted strings
 // and comments (RFC 5322 section 3.2).
 func splitClauses(s string) (parts []string) {
-	quoted, depth, begin := false, 0, 0
+	var quoted bool
+	var depth, begin int
 	for i := 0; i < len(s) && len(parts) < 63; i++ {
 		switch c := s[i]; {
 		case c == '\\' && (quoted || depth > 0):
@@ -125,10 +130,13 @@ func splitClauses(s string) (parts []string) {
 // stripComments replaces each comment outside of quoted strings with a space.
 func stripComments(s string) string {
 	var b strings.Builder
-	quoted, depth := false, 0
+	var quoted bool
+	var depth int
 	for i := 0; i < len(s); i++ {
 		c := s[i]
-		escaped := c == '\\' && (quoted || depth > 0) && i+1 < len(s)
+		isEnclosed := quoted || depth > 0
+		escaped := isEnclosed && c == '\\' && i+1 < len(s)
+
 		switch {
 		case escaped && depth > 0:
 			i++
@@ -149,6 +157,7 @@ func stripComments(s string) string {
 			depth--
 			continue
 		}
+
 		if depth == 0 {
 			b.WriteByte(c)
 		}

@@ -65,6 +65,7 @@ func (m Message) Bytes() []byte {
 	if m.Validate() != nil {
 		return nil
 	}
+
 	body := m.buildBody(0)
 	if m.Size > len(body) {
 		if missing := m.Size - len(m.buildHeader(m.Size)) - len(body); missing > 0 {
@@ -102,6 +103,7 @@ func (m Message) fields() []field {
 	if m.Canary.Trace != "" {
 		f = append(f, field{"traceparent", m.Canary.Trace})
 	}
+
 	typ := plainText
 	if m.Attach {
 		typ = "multipart/mixed; boundary=" + m.boundary()
@@ -122,13 +124,31 @@ func (m Message) date() time.Time {
 // Subject and text vary with the canary's ID, because bulk filters catch a steady stream
 // of identical mails.
 var (
-	subjects = [...]string{"Mail-flow check", "Mail route test", "Delivery test", "Canary mail", "Mail transit check", "Routine mail test"}
-	openings = [...]string{"This is an automatic test message.", "A monitor sent this message.", "This message is a delivery test.",
-		"Nobody wrote this message: it is a test of the mail route."}
-	purposes = [...]string{"It measures how long mail takes on this route.", "It shows whether mail arrives here, and how quickly.",
-		"Its arrival tells the monitor that this route works.", "It travels this route so that an outage is noticed early."}
-	closings = [...]string{"If you found it, you may delete it; no answer is needed.", "You can delete it and need not answer.",
-		"Please ignore it: deleting it does no harm, and nobody reads answers."}
+	subjects = [...]string{
+		"Mail-flow check",
+		"Mail route test",
+		"Delivery test",
+		"Canary mail",
+		"Mail transit check",
+		"Routine mail test",
+	}
+	openings = [...]string{
+		"This is an automatic test message.",
+		"A monitor sent this message.",
+		"This message is a delivery test.",
+		"Nobody wrote this message: it is a test of the mail route.",
+	}
+	purposes = [...]string{
+		"It measures how long mail takes on this route.",
+		"It shows whether mail arrives here, and how quickly.",
+		"Its arrival tells the monitor that this route works.",
+		"It travels this route so that an outage is noticed early.",
+	}
+	closings = [...]string{
+		"If you found it, you may delete it; no answer is needed.",
+		"You can delete it and need not answer.",
+		"Please ignore it: deleting it does no harm, and nobody reads answers.",
+	}
 )
 
 func pick(list []string, b byte) string { return list[int(b)%len(list)] }
@@ -163,16 +183,19 @@ func (m Message) buildBody(padding int) []byte {
 		}
 		return b
 	}
+
 	mark := "--" + m.boundary()
 	b = append([]byte(mark+"\r\nContent-Type: "+plainText+"\r\n\r\n"), b...)
-	b = append(b, "\r\n"+mark+"\r\nContent-Type: "+plainText+"; name=padding.txt\r\nContent-Disposition: attachment; filename=padding.txt\r\n\r\n"...)
+	b = append(b, "\r\n"+mark+"\r\nContent-Type: "+plainText+"; name=padding.txt\r\n"...)
+	b = append(b, "Content-Disposition: attachment; filename=padding.txt\r\n\r\n"...)
 	return append(appendPadding(b, padding), "\r\n"+mark+"--\r\n"...)
 }
 
 // appendPadding appends one line, and then lines of at least n more bytes.
 func appendPadding(b []byte, n int) []byte {
 	b = append(b, "This text pads the test message to its configured size.\r\n"...)
-	for line, end := 1, len(b)+n; len(b) < end; line++ {
+	end := len(b) + n
+	for line := 1; len(b) < end; line++ {
 		b = fmt.Appendf(b, "This is line %d of the padding.\r\n", line)
 	}
 	return b
@@ -194,10 +217,11 @@ const alnum = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 // ValidHost. RFC 5321 allows more, but this alphabet cannot end a line, bracket or comment.
 func ValidAddress(s string) bool {
 	local, domain, ok := strings.Cut(s, "@")
-	if !ok || len(local) == 0 || len(local) > 64 || strings.Trim(local, alnum+"._+-=") != "" {
+	if !ok || !isWord(local, 64, "._+-=") {
 		return false
 	}
-	return local[0] != '.' && local[len(local)-1] != '.' && !strings.Contains(local, "..") && ValidHost(domain)
+	hasStrayDot := local[0] == '.' || local[len(local)-1] == '.' || strings.Contains(local, "..")
+	return !hasStrayDot && ValidHost(domain)
 }
 
 // ValidHost reports whether s is a host or domain name: labels of 1 to 63
@@ -207,8 +231,7 @@ func ValidHost(s string) bool {
 		return false
 	}
 	for label := range strings.SplitSeq(s, ".") {
-		if len(label) == 0 || len(label) > 63 || label[0] == '-' || label[len(label)-1] == '-' ||
-			strings.Trim(label, alnum+"-") != "" {
+		if !isWord(label, 63, "-") || label[0] == '-' || label[len(label)-1] == '-' {
 			return false
 		}
 	}
@@ -223,12 +246,16 @@ func ValidHello(s string) bool {
 	if !isLiteral || !ends {
 		return ValidHost(s)
 	}
+
 	six, isSix := strings.CutPrefix(literal, "IPv6:")
 	a, err := netip.ParseAddr(six)
 	return err == nil && a.Is6() == isSix && a.Zone() == ""
 }
 
 // isPlainName reports whether s is safe in the subject and text of a message.
-func isPlainName(s string) bool {
-	return len(s) > 0 && len(s) <= 64 && strings.Trim(s, alnum+"._-") == ""
+func isPlainName(s string) bool { return isWord(s, 64, "._-") }
+
+// isWord reports whether s consists of 1 to maxLen letters, digits and the given signs.
+func isWord(s string, maxLen int, signs string) bool {
+	return s != "" && len(s) <= maxLen && strings.Trim(s, alnum+signs) == ""
 }

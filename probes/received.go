@@ -36,15 +36,17 @@ func ParseHops(header []byte) []Hop {
 		hops = append(hops, parseReceived(value))
 	}
 	slices.Reverse(hops)
-	for i, last := 0, -1; i < len(hops); i++ {
+
+	before := -1 // the previous hop that has a time
+	for i := range hops {
 		if hops[i].At.IsZero() {
 			continue
 		}
-		if last >= 0 {
-			hops[i].Delay = hops[i].At.Sub(hops[last].At)
+		if before >= 0 {
+			hops[i].Delay = hops[i].At.Sub(hops[before].At)
 			hops[i].Skew = hops[i].Delay < 0
 		}
-		last = i
+		before = i
 	}
 	return hops
 }
@@ -57,8 +59,10 @@ func SlowestHop(hops []Hop) (server string, kept time.Duration) {
 		if h.At.IsZero() {
 			continue
 		}
-		if before >= 0 && !h.Skew && !hops[before].Skew && h.Delay > kept {
-			server, kept = hops[before].By, h.Delay
+		clocksAgree := before >= 0 && !h.Skew && !hops[before].Skew
+		if clocksAgree && h.Delay > kept {
+			server = hops[before].By
+			kept = h.Delay
 		}
 		before = i
 	}
@@ -68,18 +72,21 @@ func SlowestHop(hops []Hop) (server string, kept time.Duration) {
 // parseReceived parses keyword clauses, comments and the date after the last semicolon.
 // Servers depart from that grammar freely, so it refuses nothing.
 func parseReceived(value string) Hop {
-	var h Hop
 	clauses, date := cutDate(value)
 	at, rest := parseDate(date)
 	if at.IsZero() { // a semicolon follows the date, too
 		before, date := cutDate(clauses)
 		if t, more := parseDate(date); !t.IsZero() {
-			clauses, at, rest = before, t, more
+			clauses = before
+			at = t
+			rest = more
 		}
 	}
-	h.At = at
+
+	h := Hop{At: at}
 	h.parseClauses(bareWords(clauses))
 	h.parseClauses(rest) // Courier's id
+
 	for _, s := range []*string{&h.From, &h.By, &h.With, &h.ID} {
 		*s = Clean(strings.Trim(*s, "<>[]"))
 		*s = (*s)[:min(len(*s), maxHopText)]
@@ -94,6 +101,7 @@ func (h *Hop) parseClauses(words []string) {
 		"from": &h.From, "by": &h.By, "with": &h.With, "id": &h.ID,
 		"for": nil, "via": nil, "envelope-from": nil, "tls": nil,
 	}
+
 	var into *string // nil: skip this clause
 	for _, word := range words {
 		switch next, isKeyword := keywords[strings.ToLower(word)]; {
@@ -160,6 +168,7 @@ func parseDate(s string) (at time.Time, rest []string) {
 	if len(words) > 0 && weekday.MatchString(words[0]) {
 		words = words[1:]
 	}
+
 	for n := min(len(words), 5); n > 0; n-- {
 		date := make([]string, n)
 		for i, w := range words[:n] {
@@ -181,13 +190,16 @@ func numericZone(w string) string {
 	if off, ok := zones[up]; ok {
 		return off
 	}
+
 	up = strings.TrimPrefix(strings.TrimPrefix(up, "GMT"), "UTC")
-	if up == "" || up[0] != '+' && up[0] != '-' {
+	if !strings.HasPrefix(up, "+") && !strings.HasPrefix(up, "-") {
 		return w
 	}
+
 	hours, minutes, hasColon := strings.Cut(up[1:], ":")
 	if !hasColon && len(hours) > 2 {
-		hours, minutes = hours[:len(hours)-2], hours[len(hours)-2:]
+		minutes = hours[len(hours)-2:]
+		hours = hours[:len(hours)-2]
 	}
 	return up[:1] + ("0" + hours)[max(0, len(hours)-1):] + (minutes + "00")[:2]
 }
@@ -201,7 +213,9 @@ type AuthResults struct {
 }
 
 // AuthWords are the results of RFC 8601 section 2.7, and "other" for all the rest.
-var AuthWords = [...]string{"none", "pass", "fail", "policy", "neutral", "temperror", "permerror", "hardfail", "softfail", "other"}
+var AuthWords = [...]string{
+	"none", "pass", "fail", "policy", "neutral", "temperror", "permerror", "hardfail", "softfail", "other",
+}
 
 // EachMethod calls f for each method that has a result, in a fixed order.
 func (a AuthResults) EachMethod(f func(method, result string)) {
@@ -231,7 +245,12 @@ func ParseAuthResults(header []byte, server string) (a AuthResults, ok bool) {
 		}
 		if strings.EqualFold(id, server) {
 			found := parseResults(results)
-			a = AuthResults{server, cmp.Or(a.SPF, found.SPF), cmp.Or(a.DKIM, found.DKIM), cmp.Or(a.DMARC, found.DMARC)}
+			a = AuthResults{
+				Server: server,
+				SPF:    cmp.Or(a.SPF, found.SPF),
+				DKIM:   cmp.Or(a.DKIM, found.DKIM),
+				DMARC:  cmp.Or(a.DMARC, found.DMARC),
+			}
 			ok = true
 		}
 	}
@@ -248,11 +267,14 @@ func authservID(s string) string {
 func cutServer(value string) (server string, results []string) {
 	parts := splitClauses(value)
 	first := strings.Fields(stripComments(parts[0]))
+
 	// Microsoft writes no authserv-id: the first part is a result already.
-	if len(first) > 0 && !strings.Contains(first[0], "=") && (len(first) == 1 || !strings.HasPrefix(first[1], "=")) {
-		return authservID(Clean(unquote(first[0]))), parts[1:]
+	isResult := len(first) > 0 && strings.Contains(first[0], "=")
+	isSpacedResult := len(first) > 1 && strings.HasPrefix(first[1], "=")
+	if len(first) == 0 || isResult || isSpacedResult {
+		return "", parts
 	}
-	return "", parts
+	return authservID(Clean(unquote(first[0]))), parts[1:]
 }
 
 // resultPattern matches method and result in "dkim/1 = pass header.d=example.com".
@@ -266,11 +288,14 @@ func parseResults(parts []string) AuthResults {
 		if m == nil {
 			continue
 		}
-		method, result := m[1], m[2]
+
+		method := m[1]
+		result := m[2]
 		if !slices.Contains(AuthWords[:], result) {
 			result = "other" // a result is a metric label
 		}
-		if results[method] == "" || method == "dkim" && result == "pass" {
+		isValidSignature := method == "dkim" && result == "pass"
+		if results[method] == "" || isValidSignature {
 			results[method] = result
 		}
 	}

@@ -15,9 +15,13 @@ const MaxTextSize = 128 << 10
 var (
 	// idFields hold the Message-ID. Gmail moves an id that it replaces to the second.
 	idFields = []string{"message-id", "x-google-original-message-id"}
+
 	// tagFields hold the tag of the mail itself.
-	tagFields       = append([]string{"x-mailquorum-canary"}, idFields...)
-	recipientFields = []string{"to", "delivered-to", "x-original-to", "envelope-to", "x-envelope-to", "x-forwarded-to", "received"}
+	tagFields = append([]string{"x-mailquorum-canary"}, idFields...)
+
+	recipientFields = []string{
+		"to", "delivered-to", "x-original-to", "envelope-to", "x-envelope-to", "x-forwarded-to", "received",
+	}
 )
 
 // TagsIn returns up to 8 unverified tags that identify the mail itself, in header order.
@@ -36,7 +40,9 @@ func TagsIn(header []byte) (tags []string) {
 		default:
 			continue
 		}
-		found := slices.DeleteFunc(FindTags(f.value, maxTags), func(tag string) bool { return !strings.HasPrefix(tag, form.prefix) })
+
+		hasOtherForm := func(tag string) bool { return !strings.HasPrefix(tag, form.prefix) }
+		found := slices.DeleteFunc(FindTags(f.value, maxTags), hasOtherForm)
 		tags = appendTags(tags, found, maxTags)
 	}
 	return tags
@@ -55,15 +61,20 @@ func LooksLikeCanary(header []byte, senders []string) bool {
 			return false
 		}
 	}
+
 	direct, forwarded := matchSubject(h.get("subject"))
 	if forwarded {
 		return !LooksLikeDSN(header)
 	}
+
 	typ, _ := h.contentType()
 	if h.isReply() || typ == "multipart/report" {
 		return false
 	}
-	return h.isFrom(senders) || direct && !LooksLikeDSN(header)
+	if h.isFrom(senders) {
+		return true
+	}
+	return direct && !LooksLikeDSN(header)
 }
 
 // isReply reports whether the mail answers or forwards another one.
@@ -89,8 +100,10 @@ func HasQuotedCanary(header []byte, senders []string) bool {
 	if len(h.tags(idFields...)) > 0 {
 		return false
 	}
+
 	direct, _ := matchSubject(h.get("subject"))
-	return !h.isFrom(senders) || !direct && len(h.tags(tagFields...)) == 0
+	hasOurMark := direct || len(h.tags(tagFields...)) > 0
+	return !h.isFrom(senders) || !hasOurMark
 }
 
 // isFrom reports whether From has one of the addresses. It ignores the display name.
@@ -101,7 +114,8 @@ func (h fieldList) isFrom(senders []string) bool {
 
 var (
 	// canarySubject matches Message.subjectLine. Its group is the text in front.
-	canarySubject = regexp.MustCompile(`^(.*?)(?:` + strings.Join(subjects[:], "|") + `) from [\w.-]{1,64}, \d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC`)
+	canarySubject = regexp.MustCompile(
+		`^(.*?)(?:` + strings.Join(subjects[:], "|") + `) from [\w.-]{1,64}, \d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC`)
 
 	// gatewayMark matches prefixes such as [EXTERNAL] and ***SPAM***.
 	gatewayMark = regexp.MustCompile(`\[[^\]]*\]|\*+[^*]*\*+|\{[^}]*\}|\([^)]*\)`)
@@ -135,7 +149,8 @@ func BodyDiffers(header []byte, size int64) bool {
 // IsSampled selects one canary in 16 whose body is compared even if its size is right.
 // This finds a gateway that changes every mail without changing its size.
 func IsSampled(tag string) bool {
-	return len(tag) > 1 && strings.ContainsAny(tag[len(tag)-2:len(tag)-1], "01") // 2 of 32 values; the last character has only 8
+	// 2 of the 32 values of the second last character. The last one has only 8.
+	return len(tag) > 1 && strings.ContainsAny(tag[len(tag)-2:len(tag)-1], "01")
 }
 
 // The changes of a body that Altered returns.
@@ -157,6 +172,7 @@ func (m Message) Altered(header, mail []byte) []string {
 			names = append(names, sent.name)
 		}
 	}
+
 	if mail == nil {
 		return names
 	}
@@ -170,8 +186,11 @@ func (m Message) alteredBody(mail []byte) string {
 	m.Size = min(m.Size, 2*MaxTextSize) // only the start is compared
 	_, sent := CutHeader(m.Bytes())
 	_, got := CutHeader(mail)
-	whole, cut := collapseSpaces(string(sent)), len(mail) >= MaxTextSize
-	same := func(text string) bool { return text == whole || cut && strings.HasPrefix(whole, text) }
+
+	whole := collapseSpaces(string(sent))
+	isCut := len(mail) >= MaxTextSize
+	same := func(text string) bool { return text == whole || isCut && strings.HasPrefix(whole, text) }
+
 	plain := collapseSpaces(string(decodeBody(got)))
 	switch {
 	case same(collapseSpaces(string(got))): // a server's size may be an estimate
@@ -199,6 +218,7 @@ func canonicalField(name, value string) string {
 	case "to": // Exchange adds a display name
 		return strings.ToLower(addressIn(stripComments(value)))
 	}
+
 	return strings.ToLower(strings.Map(func(r rune) rune {
 		if strings.ContainsRune("\"<> \t", r) {
 			return -1

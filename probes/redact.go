@@ -66,15 +66,23 @@ func NewRedactor(secrets ...string) Redactor {
 		if s == "" {
 			continue
 		}
-		quoted := quoting.Replace(s)
+
 		b64 := base64.StdEncoding.EncodeToString([]byte(s))
-		for _, form := range []string{s, quoted, b64, strings.TrimRight(b64, "="), base64.RawURLEncoding.EncodeToString([]byte(s)), url.QueryEscape(s),
-			strings.ToLower(s), strings.ToUpper(s), hex.EncodeToString([]byte(s)), strings.ToUpper(hex.EncodeToString([]byte(s)))} {
+		hexed := hex.EncodeToString([]byte(s))
+		forms := []string{
+			s, quoting.Replace(s),
+			b64, strings.TrimRight(b64, "="), base64.RawURLEncoding.EncodeToString([]byte(s)),
+			url.QueryEscape(s),
+			strings.ToLower(s), strings.ToUpper(s),
+			hexed, strings.ToUpper(hexed),
+		}
+		for _, form := range forms {
 			if !slices.Contains(r.forms, form) {
 				r.forms = append(r.forms, form)
 			}
 		}
 	}
+
 	slices.SortStableFunc(r.forms, func(a, b string) int { return len(b) - len(a) })
 	return r
 }
@@ -99,11 +107,13 @@ func redactWords(text, head string) string {
 		if i < 0 {
 			return text
 		}
+
 		i += from
 		end := len(text)
 		if n := strings.IndexAny(text[i+len(head):], " \t\r\n\"'<>"); n >= 0 {
 			end = i + len(head) + n
 		}
+
 		text = text[:i] + redacted + text[end:]
 		from = i + len(redacted)
 	}

@@ -97,9 +97,14 @@ func (k Key) Verify(tag string) (ID, bool) {
 	if len(tag) < macStart {
 		return ID{}, false
 	}
+
 	id, err := ParseID(tag[idStart:][:idChars])
+	if err != nil {
+		return ID{}, false
+	}
+
 	for _, f := range tagForms {
-		if err == nil && hmac.Equal([]byte(tag), []byte(k.tag(f, id))) {
+		if hmac.Equal([]byte(tag), []byte(k.tag(f, id))) {
 			return id, true
 		}
 	}
@@ -172,6 +177,7 @@ func hideMACs(text string) string {
 	if strings.Contains(text, "q") || strings.Contains(text, "Q") {
 		text = macOfTag.ReplaceAllString(text, "$1$2$3"+redacted)
 	}
+
 	if !slices.ContainsFunc(longRuns(text, alnum), func(run string) bool { return len(run) == idChars }) {
 		return text
 	}
@@ -190,8 +196,10 @@ var (
 	// macOfTag matches a tag, even if it is folded, cut within its MAC, or has its hyphens
 	// escaped or replaced. It has one group for each form: the text before the MAC.
 	macOfTag = func() *regexp.Regexp {
-		const fold, hyphen = `(?:=?[ \t\r\n]+)?`, `(?:[=+%]2D|[^0-9A-Za-z<+=%]{1,3})`
+		const fold = `(?:=?[ \t\r\n]+)?`
+		const hyphen = `(?:[=+%]2D|[^0-9A-Za-z<+=%]{1,3})`
 		const char = `(?:` + fold + `[0-9a-v])`
+
 		var forms []string
 		for _, f := range tagForms {
 			begin := f.prefix + fold + hyphen + char + fmt.Sprintf("{%d}", idChars) + fold + hyphen
