@@ -91,6 +91,7 @@ type Config struct {
 func (c Config) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+
 	host, port, err := net.SplitHostPort(c.Address)
 	if c.Domain != "" {
 		switch {
@@ -105,9 +106,10 @@ func (c Config) Validate() error {
 		}
 	} else if err != nil || port == "" {
 		bad("address: %q: want host:port", probes.Clean(c.Address))
-	} else if !probes.ValidHost(strings.ReplaceAll(strings.TrimSuffix(host, "."), "_", "x")) && net.ParseIP(host) == nil { // DNS allows underscores
+	} else if !isHostOrIP(host) {
 		bad("address: %q is not a host name or IP address", probes.Clean(host))
 	}
+
 	switch c.Family {
 	case "", IPv4, IPv6:
 		if net.ParseIP(host) != nil && !c.Family.has(host) {
@@ -116,6 +118,7 @@ func (c Config) Validate() error {
 	default:
 		bad("family: %q: want ipv4 or ipv6", probes.Clean(string(c.Family)))
 	}
+
 	switch c.TLS {
 	case probes.Implicit, probes.STARTTLS, probes.Plain:
 	case probes.Opportunistic:
@@ -125,6 +128,7 @@ func (c Config) Validate() error {
 	default:
 		bad("tls: %q: want implicit, starttls or plain", probes.Clean(string(c.TLS)))
 	}
+
 	if _, err := probes.LoginMechanisms(c.Mechanism, c.Tokens != nil); err != nil {
 		errs = append(errs, err)
 	}
@@ -141,6 +145,7 @@ func (c Config) Validate() error {
 	if c.Username != "" && c.TLS == probes.Plain && !c.AllowPlainAuth {
 		bad("tls: plain would send the password in clear text: use implicit or starttls, or set allow_plain_auth")
 	}
+
 	if !probes.ValidAddress(c.From) {
 		bad("from: %q is not a plain mail address", probes.Clean(c.From))
 	}
@@ -154,6 +159,12 @@ func (c Config) Validate() error {
 		bad("timeout: %v is negative", c.Timeout)
 	}
 	return errors.Join(errs...)
+}
+
+// isHostOrIP also accepts underscores, which the DNS allows, and a final dot.
+func isHostOrIP(host string) bool {
+	name := strings.ReplaceAll(strings.TrimSuffix(host, "."), "_", "x")
+	return probes.ValidHost(name) || net.ParseIP(host) != nil
 }
 
 func (c Config) hello() string {
@@ -171,13 +182,21 @@ type DKIM struct {
 }
 
 // signedFields are a canary's fields from RFC 6376 section 5.4.1, and its own.
-var signedFields = []string{"From", "To", "Subject", "Date", "Message-ID", "MIME-Version", "Content-Type", "Content-Transfer-Encoding",
-	"Auto-Submitted", "X-Mailquorum-Canary"}
+var signedFields = []string{
+	"From", "To", "Subject", "Date", "Message-ID", "MIME-Version", "Content-Type", "Content-Transfer-Encoding",
+	"Auto-Submitted", "X-Mailquorum-Canary",
+}
 
 func (d *DKIM) sign(message []byte) ([]byte, error) {
 	var out bytes.Buffer
-	err := dkim.Sign(&out, bytes.NewReader(message), &dkim.SignOptions{Domain: d.Domain, Selector: d.Selector, Signer: d.Key, HeaderKeys: signedFields,
-		HeaderCanonicalization: dkim.CanonicalizationRelaxed, BodyCanonicalization: dkim.CanonicalizationRelaxed})
+	err := dkim.Sign(&out, bytes.NewReader(message), &dkim.SignOptions{
+		Domain:                 d.Domain,
+		Selector:               d.Selector,
+		Signer:                 d.Key,
+		HeaderKeys:             signedFields,
+		HeaderCanonicalization: dkim.CanonicalizationRelaxed,
+		BodyCanonicalization:   dkim.CanonicalizationRelaxed,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("signing the message: %w", err)
 	}

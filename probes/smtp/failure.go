@@ -23,20 +23,11 @@ import (
 
 // translateError classifies the error that ended the dialogue and adds a hint.
 func (s *session) translateError(ctx context.Context, err error) *probes.Error {
-	e := &probes.Error{Stage: s.stage, Temporary: true}
 	if reply, ok := s.replyFromError(err); ok {
-		s.result.Reply, e.Reply = reply, reply
-		e.Outcome, e.Temporary = classify(s.stage, reply)
-		if s.messageSent && (reply.Code < 500 || reply.Code > 599) {
-			// Some servers reply 451 and deliver anyway.
-			e.Outcome, e.Temporary = probes.Ambiguous, true
-		}
-		e.Hint = hintOfReply(s.cfg, s.stage, reply)
-		if isTooLarge(reply, s.size) && e.Outcome == probes.Failed {
-			e.Outcome, e.Hint = probes.Policy, "the server refuses mail of this size: reduce the route's size"
-		}
-		return e
+		s.result.Reply = reply
+		return s.translateReply(reply)
 	}
+
 	s.broken = true
 	if s.guard != nil {
 		err = s.guard.CauseOf(err)
@@ -47,15 +38,34 @@ func (s *session) translateError(ctx context.Context, err error) *probes.Error {
 	if ctx.Err() != nil {
 		err = errors.Join(context.Cause(ctx), err)
 	}
+
+	e := &probes.Error{Stage: s.stage}
 	e.Outcome, e.Temporary = s.classifyError(ctx, err)
-	if dns := (*net.DNSError)(nil); errors.As(err, &dns) && len(s.result.Timings) == 0 {
+	if _, isDNS := errors.AsType[*net.DNSError](err); isDNS && len(s.result.Timings) == 0 {
 		e.Stage = probes.StageResolve // Dial did the lookup
 	}
+
 	e.Hint = hintOfError(s.cfg, s.stage, err)
 	if s.silent && isTimeout(err) {
 		e.Hint = hintOfSilence(s.cfg)
 	}
 	e.Err = s.redactError(ctx, err)
+	return e
+}
+
+// translateReply classifies an unexpected reply and adds a hint.
+func (s *session) translateReply(reply probes.Reply) *probes.Error {
+	e := &probes.Error{Stage: s.stage, Reply: reply, Hint: hintOfReply(s.cfg, s.stage, reply)}
+	e.Outcome, e.Temporary = classify(s.stage, reply)
+
+	if s.messageSent && reply.Code/100 != 5 { // some servers reply 451 and deliver anyway
+		e.Outcome = probes.Ambiguous
+		e.Temporary = true
+	}
+	if isTooLarge(reply, s.size) && e.Outcome == probes.Failed {
+		e.Outcome = probes.Policy
+		e.Hint = "the server refuses mail of this size: reduce the route's size"
+	}
 	return e
 }
 
@@ -90,7 +100,8 @@ func UndeliveredOutcome(r probes.Reply) probes.Outcome {
 const largeMessage = 64 << 10
 
 func isTooLarge(r probes.Reply, size int) bool {
-	return size >= largeMessage && r.Code/100 == 5 && (r.Code == 552 || r.Enhanced == "5.3.4" || r.Enhanced == "5.2.3")
+	citesSize := r.Code == 552 || r.Enhanced == "5.3.4" || r.Enhanced == "5.2.3"
+	return size >= largeMessage && r.Code/100 == 5 && citesSize
 }
 
 // classifyError returns the outcome of an error without a reply, and whether a retry can help.
@@ -98,13 +109,9 @@ func (s *session) classifyError(ctx context.Context, err error) (o probes.Outcom
 	cancelled := ctx.Err() != nil && ctx.Err() != context.DeadlineExceeded
 	var (
 		dns      *net.DNSError
-		op       *net.OpError
 		protocol textproto.ProtocolError
-		record   tls.RecordHeaderError
-		alert    tls.AlertError
-		errno    syscall.Errno
-		cert     *tls.CertificateVerificationError
 	)
+
 	switch {
 	case s.messageSent:
 		return probes.Ambiguous, true
@@ -124,14 +131,26 @@ func (s *session) classifyError(ctx context.Context, err error) (o probes.Outcom
 		return probes.Unknown, true
 	case errors.As(err, &dns):
 		return probes.Failed, !dns.IsNotFound
-	case s.stage == probes.StageTLS, errors.Is(err, errNoSTARTTLS), errors.As(err, &record), errors.As(err, &alert), errors.As(err, &cert):
+	case s.stage == probes.StageTLS, isTLSError(err):
 		return probes.Failed, true
-	case isTimeout(err), errors.As(err, &op),
-		errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.ErrClosedPipe), errors.Is(err, net.ErrClosed),
-		errors.As(err, &errno), s.stage == probes.StageConnect && s.guard == nil:
+	case s.stage == probes.StageConnect && s.guard == nil, isTimeout(err), isNetworkError(err):
 		return probes.Failed, true
 	}
 	return probes.Unknown, true
+}
+
+func isTLSError(err error) bool {
+	return errors.Is(err, errNoSTARTTLS) ||
+		errors.As(err, new(tls.RecordHeaderError)) ||
+		errors.As(err, new(tls.AlertError)) ||
+		errors.As(err, new(*tls.CertificateVerificationError))
+}
+
+func isNetworkError(err error) bool {
+	isEOF := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	isClosed := errors.Is(err, io.ErrClosedPipe) || errors.Is(err, net.ErrClosed)
+	isFromSystem := errors.As(err, new(*net.OpError)) || errors.As(err, new(syscall.Errno))
+	return isEOF || isClosed || isFromSystem
 }
 
 func isTimeout(err error) bool {
@@ -146,9 +165,11 @@ func IsGreylisted(err error) bool {
 	if e == nil {
 		return false
 	}
+
 	o, hint := probes.ClassifyRefusal(e.Stage, e.Reply.String())
 	limited := hint != ""
-	return o == probes.Throttled && !limited && (greylistPattern.MatchString(e.Reply.Text) || e.Reply.Enhanced == "4.7.1")
+	hasSign := greylistPattern.MatchString(e.Reply.Text) || e.Reply.Enhanced == "4.7.1"
+	return o == probes.Throttled && !limited && hasSign
 }
 
 // IsAmbiguousDeferral reports whether a reply has the code of greylisting, 4.7.1, and names no reason.
@@ -167,14 +188,19 @@ func IsDeferred(err error) bool {
 	if e == nil {
 		return false
 	}
+
 	o, _ := probes.ClassifyRefusal(e.Stage, e.Reply.String())
-	return o == probes.Failed && (e.Reply.Code == 450 || e.Reply.Code == 451) || IsGreylisted(err)
+	isUnannounced := o == probes.Failed && (e.Reply.Code == 450 || e.Reply.Code == 451)
+	return isUnannounced || IsGreylisted(err)
 }
 
 // temporaryRefusal returns err if it is a 4xx reply to envelope or data, and nil otherwise.
 func temporaryRefusal(err error) *probes.Error {
-	var e *probes.Error
-	if !errors.As(err, &e) || e.Stage != probes.StageEnvelope && e.Stage != probes.StageData || e.Reply.Code/100 != 4 {
+	e, ok := errors.AsType[*probes.Error](err)
+	if !ok || e.Reply.Code/100 != 4 {
+		return nil
+	}
+	if e.Stage != probes.StageEnvelope && e.Stage != probes.StageData {
 		return nil
 	}
 	return e
@@ -184,13 +210,15 @@ func temporaryRefusal(err error) *probes.Error {
 func hintOfReply(cfg Config, stage probes.Stage, r probes.Reply) string {
 	text := strings.ToLower(r.Text)
 	_, hint := probes.ClassifyRefusal(stage, r.String())
+
 	switch {
 	case IsGreylisted(&probes.Error{Stage: stage, Outcome: probes.Throttled, Reply: r}):
 		return "the server greylists the canary's sender: permit the sender, or repeat the check in five minutes (an agent retries by itself)"
 	case hint != "":
 		return hint
 	case stage == probes.StageAuth && r.Code == 535 && cfg.Tokens != nil:
-		return fmt.Sprintf("the provider refuses the token for %q: check its scopes, and whether the account may use SMTP", probes.Clean(cfg.Username))
+		return fmt.Sprintf("the provider refuses the token for %q: check its scopes, and whether the account may use SMTP",
+			probes.Clean(cfg.Username))
 	case stage == probes.StageAuth && r.Code == 535:
 		return fmt.Sprintf("wrong username or password for %q, or the account may not use SMTP", probes.Clean(cfg.Username))
 	case stage == probes.StageAuth && (r.Code == 534 || r.Code == 504):
@@ -204,7 +232,8 @@ func hintOfReply(cfg Config, stage probes.Stage, r probes.Reply) string {
 	case strings.Contains(text, "internal resource") && strings.Contains(text, "mimecast"):
 		return "Mimecast sends this reply when it greylists an unknown sender: permit the canary's sender address"
 	case stage == probes.StageEnvelope && r.Code/100 == 5 && isUnknownRecipient(r, text):
-		return fmt.Sprintf("the server knows no recipient %q: check to; if the address worked before, the server's user database is failing", probes.Clean(cfg.To))
+		return fmt.Sprintf("the server knows no recipient %q: check to; if the address worked before, the server's user database is failing",
+			probes.Clean(cfg.To))
 	case stage == probes.StageConnect && r.Code == 550 && strings.Contains(text, "helo"):
 		return "the server refuses the name in EHLO: set hello to a name that resolves to this host"
 	case IsDeferred(&probes.Error{Stage: stage, Outcome: probes.Failed, Reply: r}):
@@ -218,9 +247,13 @@ func hintOfReply(cfg Config, stage probes.Stage, r probes.Reply) string {
 }
 
 // unknownUserWords mean that the recipient does not exist.
-var unknownUserWords = []string{"user unknown", "unknown user", "no such user", "user not found", "user does not exist", "unknown recipient",
-	"no such recipient", "recipient not found", "unknown mailbox", "no such mailbox", "mailbox not found", "mailbox unavailable", "does not exist",
-	"unknown in virtual", "unknown in local recipient", "unknown in relay recipient", "no mailbox here", "recipientnotfound", "unrouteable address"}
+var unknownUserWords = []string{
+	"user unknown", "unknown user", "no such user", "user not found", "user does not exist",
+	"unknown recipient", "no such recipient", "recipient not found", "recipientnotfound",
+	"unknown mailbox", "no such mailbox", "mailbox not found", "mailbox unavailable", "no mailbox here",
+	"unknown in virtual", "unknown in local recipient", "unknown in relay recipient",
+	"does not exist", "unrouteable address",
+}
 
 // isUnknownRecipient reports whether a reply refuses the recipient as unknown (RFC 3463
 // section 3.2). The text is the reply's, in lower case.
@@ -229,7 +262,9 @@ func isUnknownRecipient(r probes.Reply, text string) bool {
 	case "1.1", "1.2", "1.3", "1.6", "1.10":
 		return true
 	}
-	return hasAnyWord(text, unknownUserWords) && !hasAnyWord(text, []string{"sender", "helo"}) && !strings.HasPrefix(r.Enhanced, "5.7.")
+
+	isAboutUs := hasAnyWord(text, []string{"sender", "helo"}) || strings.HasPrefix(r.Enhanced, "5.7.")
+	return !isAboutUs && hasAnyWord(text, unknownUserWords)
 }
 
 func hasAnyWord(text string, words []string) bool {
@@ -256,6 +291,7 @@ func hintOfError(cfg Config, stage probes.Stage, err error) string {
 		record   tls.RecordHeaderError
 		protocol textproto.ProtocolError
 	)
+
 	switch {
 	case cfg.Domain != "" && (errors.Is(err, errNoSTARTTLS) || probes.HintOfTLS(err) != ""):
 		return "the exchanger has no working TLS: tell its operator"

@@ -65,6 +65,7 @@ func Send(ctx context.Context, cfg Config, message Message, progress func(probes
 	if err != nil {
 		return Result{}, err
 	}
+
 	s, res, err := dialAndSubmit(ctx, cfg, message, progress)
 	if s != nil {
 		s.close()
@@ -77,37 +78,49 @@ func Send(ctx context.Context, cfg Config, message Message, progress func(probes
 func prepare(cfg Config, message Message) (Config, Message, error) {
 	cfg.From = cmp.Or(message.From, cfg.From)
 	cfg.To = cmp.Or(message.To, cfg.To)
+
 	err := cfg.Validate()
 	if len(message.Content) == 0 {
 		err = errors.Join(err, errors.New("the message is empty"))
 	}
 	if len(message.ID) > maxEnvelopeID || strings.Trim(message.ID, envelopeIDChars) != "" {
-		err = errors.Join(err, fmt.Errorf("envelope id: %q: want at most %d letters, digits and . _ -", probes.Clean(message.ID), maxEnvelopeID))
+		err = errors.Join(err, fmt.Errorf("envelope id: %q: want at most %d letters, digits and . _ -",
+			probes.Clean(message.ID), maxEnvelopeID))
 	}
+
 	if err == nil && cfg.DKIM != nil {
 		message.Content, err = cfg.DKIM.sign(message.Content)
 	}
-	if err == nil {
-		return cfg, message, nil
+	if err != nil {
+		return cfg, message, &probes.Error{
+			Stage:   probes.StageNone,
+			Outcome: probes.Unknown,
+			Hint:    "correct the configuration of the route",
+			Err:     fmt.Errorf("submitting: %w", err),
+		}
 	}
-	return cfg, message, &probes.Error{Stage: probes.StageNone, Outcome: probes.Unknown, Hint: "correct the configuration of the route",
-		Err: fmt.Errorf("submitting: %w", err)}
+	return cfg, message, nil
 }
 
 // dialAndSubmit submits on a new connection. The caller must close the session if it is not nil.
-func dialAndSubmit(ctx context.Context, cfg Config, message Message, progress func(probes.Timing)) (*session, Result, error) {
+func dialAndSubmit(
+	ctx context.Context, cfg Config, message Message, progress func(probes.Timing),
+) (*session, Result, error) {
 	if cfg.TLS == probes.Opportunistic {
 		return submitOpportunistic(ctx, cfg, message, progress)
 	}
+
 	var res Result
 	for attempt := 1; ; attempt++ {
 		token, err := accessToken(ctx, cfg)
 		if err != nil {
 			return nil, res, err
 		}
+
 		s := newSession(cfg, token, progress)
 		res, err = s.submit(ctx, message)
-		if cfg.Tokens == nil || attempt > 1 || !isLoginRefused(err) || !cfg.Tokens.Reject(token) {
+		isTokenRefused := cfg.Tokens != nil && isLoginRefused(err)
+		if !isTokenRefused || attempt > 1 || !cfg.Tokens.Reject(token) {
 			return s, res, err
 		}
 		s.close() // the token may have been revoked: retry with a new one
@@ -135,7 +148,9 @@ func isLoginRefused(err error) bool {
 
 // submitOpportunistic tries TLS and then clear text, within one time-out. Broken TLS does
 // not stop other mail servers, so it is not an outage.
-func submitOpportunistic(ctx context.Context, cfg Config, message Message, progress func(probes.Timing)) (*session, Result, error) {
+func submitOpportunistic(
+	ctx context.Context, cfg Config, message Message, progress func(probes.Timing),
+) (*session, Result, error) {
 	began := time.Now()
 	s := newSession(cfg, secret.Secret{}, progress)
 	res, err := s.submit(ctx, message)
@@ -143,8 +158,10 @@ func submitOpportunistic(ctx context.Context, cfg Config, message Message, progr
 	if e, ok := errors.AsType[*probes.Error](err); !ok || !s.canRetryPlaintext(e) || left <= 0 {
 		return s, res, err
 	}
+
 	s.close()
-	cfg.TLS, cfg.Timeout = probes.Plain, left
+	cfg.TLS = probes.Plain
+	cfg.Timeout = left
 	s = newSession(cfg, secret.Secret{}, progress)
 	s.result.TLS = res.TLS // describes a rejected certificate
 	s.result.TLS.Missing = probes.Clean(err.Error())
@@ -154,7 +171,8 @@ func submitOpportunistic(ctx context.Context, cfg Config, message Message, progr
 
 // canRetryPlaintext reports whether optional TLS failed without a sign of an attack.
 func (s *session) canRetryPlaintext(e *probes.Error) bool {
-	return s.cfg.TLS == probes.Opportunistic && e.Stage == probes.StageTLS && e.Outcome == probes.Failed && !errors.Is(e, errInjected)
+	tlsFailed := e.Stage == probes.StageTLS && e.Outcome == probes.Failed
+	return s.cfg.TLS == probes.Opportunistic && tlsFailed && !errors.Is(e, errInjected)
 }
 
 // asResult keeps a nil *probes.Error from becoming an error that is not nil.
@@ -167,7 +185,7 @@ func asResult(res Result, e *probes.Error) (Result, error) {
 
 // Keep limits how long a Sender keeps its connection.
 type Keep struct {
-	Idle     time.Duration // a connection idle for longer is closed; 0: 4 minutes (servers wait 5, RFC 5321 section 4.5.3.2.7)
+	Idle     time.Duration // longest pause; 0: 4 minutes (servers wait 5, RFC 5321 section 4.5.3.2.7)
 	Messages int           // for each connection; 0: 100
 }
 
@@ -208,6 +226,7 @@ func (k *Sender) Send(ctx context.Context, message Message, progress func(probes
 	if err != nil {
 		return Result{}, err
 	}
+
 	select {
 	case k.busy <- struct{}{}:
 		defer func() { <-k.busy }()
@@ -217,6 +236,7 @@ func (k *Sender) Send(ctx context.Context, message Message, progress func(probes
 	if k.closed {
 		return Result{}, &probes.Error{Outcome: probes.Unknown, Err: errors.New("submitting: the sender is closed")}
 	}
+
 	if s := k.take(); s != nil {
 		began := time.Now()
 		s.cfg = cfg
@@ -225,8 +245,10 @@ func (k *Sender) Send(ctx context.Context, message Message, progress func(probes
 		}
 		cfg.Timeout = max(cfg.timeout()-time.Since(began), minServerTime)
 	}
+
 	s, res, err := dialAndSubmit(ctx, cfg, message, progress)
-	k.sent, k.refused = 0, 0
+	k.sent = 0
+	k.refused = 0
 	k.put(s, err)
 	return res, err
 }
@@ -258,6 +280,7 @@ func (k *Sender) put(s *session, err error) {
 	if s == nil {
 		return
 	}
+
 	k.sent++
 	if err != nil {
 		k.refused++
@@ -266,15 +289,20 @@ func (k *Sender) put(s *session, err error) {
 		s.close()
 		return
 	}
+
 	s.guard.SetLimits(guard.SMTPReply, time.Now().Add(k.keep.Idle+quitGrace))
-	k.kept, k.idleTimer = s, time.AfterFunc(k.keep.Idle, func() { s.guard.Close() })
+	k.kept = s
+	k.idleTimer = time.AfterFunc(k.keep.Idle, func() { s.guard.Close() })
 }
 
 // reuseSession submits on a kept session. It returns false if the caller must dial again:
 // the connection was dead, or its server failed and there are others.
-func (k *Sender) reuseSession(ctx context.Context, s *session, message Message, progress func(probes.Timing)) (res Result, _ error, ok bool) {
+func (k *Sender) reuseSession(
+	ctx context.Context, s *session, message Message, progress func(probes.Timing),
+) (res Result, _ error, ok bool) {
 	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
+
 	s.startNextMessage(ctx, progress)
 	if s.sendRSET() != nil {
 		s.stopContextWatch()
@@ -282,12 +310,15 @@ func (k *Sender) reuseSession(ctx context.Context, s *session, message Message, 
 		s.close()
 		return Result{}, nil, false
 	}
+
 	res, e := s.buildResult(ctx, s.sendMessage(message))
 	s.stopContextWatch()
-	if e != nil && ctx.Err() == nil && s.hasFallback && !s.isFinalFailure(ctx, e) {
+	canTryOthers := s.hasFallback && ctx.Err() == nil
+	if e != nil && canTryOthers && !s.isFinalFailure(ctx, e) {
 		s.close()
 		return Result{}, nil, false
 	}
+
 	res, err := asResult(res, e)
 	k.put(s, err)
 	return res, err, true
@@ -295,10 +326,14 @@ func (k *Sender) reuseSession(ctx context.Context, s *session, message Message, 
 
 // startNextMessage makes an open session ready for another message.
 func (s *session) startNextMessage(ctx context.Context, progress func(probes.Timing)) {
-	s.progress, s.stage, s.messageSent = progress, probes.StageEnvelope, false
+	s.progress = progress
+	s.stage = probes.StageEnvelope
+	s.messageSent = false
 	s.result = Result{TLS: s.result.TLS, Egress: s.result.Egress, Server: s.result.Server, Reused: true}
+
 	s.deadline, _ = ctx.Deadline()
 	s.serverDeadline = s.deadline
+
 	s.tap.Begin()
 	s.tap.Note("reusing the connection to %s", s.result.Server)
 	s.stop = s.guard.WatchContext(ctx)
@@ -317,6 +352,7 @@ func (s *session) isReusable(err error) bool {
 	if s.guard == nil || s.guard.Err() != nil || s.broken {
 		return false
 	}
+
 	var e *probes.Error
 	if !errors.As(err, &e) {
 		return err == nil

@@ -51,6 +51,7 @@ func (s *session) submit(ctx context.Context, message Message) (Result, error) {
 	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
 	s.redactTags(message) // an earlier attempt may have shown them to the server
+
 	targets, err := s.resolve(ctx)
 	if err != nil {
 		return asResult(s.buildResult(ctx, err))
@@ -63,9 +64,11 @@ func (s *session) resolve(ctx context.Context) ([]target, error) {
 	s.stage = probes.StageResolve
 	began := time.Now()
 	resolver := s.cfg.Resolver
-	if resolver == nil && (s.cfg.Dial == nil || s.cfg.Domain != "") {
+	needsResolver := s.cfg.Dial == nil || s.cfg.Domain != "" // Dial resolves hosts, but not exchangers
+	if resolver == nil && needsResolver {
 		resolver = net.DefaultResolver
 	}
+
 	var targets []target
 	var err error
 	host, port, _ := net.SplitHostPort(s.cfg.Address)
@@ -80,6 +83,7 @@ func (s *session) resolve(ctx context.Context) ([]target, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s.recordTiming(probes.StageResolve, time.Since(began))
 	return targets, nil
 }
@@ -89,13 +93,17 @@ func (s *session) resolve(ctx context.Context) ([]target, error) {
 func lookupExchangers(ctx context.Context, resolver Resolver, domain string, family Family) ([]target, error) {
 	records, err := resolver.LookupMX(ctx, domain)
 	if len(records) == 0 {
-		if dns, ok := errors.AsType[*net.DNSError](err); err == nil || ok && dns.IsNotFound {
+		dns, isDNS := errors.AsType[*net.DNSError](err)
+		isNotFound := isDNS && dns.IsNotFound
+		if err == nil || isNotFound {
 			return lookupAddresses(ctx, resolver, domain, mxPort, family)
 		}
 		return nil, err
 	}
+
 	records = slices.Clone(records)
 	slices.SortStableFunc(records, func(a, b *net.MX) int { return int(a.Pref) - int(b.Pref) })
+
 	var targets []target
 	var errs []error
 	for _, mx := range records[:min(len(records), maxExchangers)] {
@@ -104,15 +112,20 @@ func lookupExchangers(ctx context.Context, resolver Resolver, domain string, fam
 		case name == "" && len(records) == 1:
 			return nil, errNullMX
 		case !probes.ValidHost(name):
-			errs = append(errs, &net.DNSError{Err: "the name of a mail exchanger is not a host name", Name: probes.Clean(mx.Host)})
+			errs = append(errs, &net.DNSError{
+				Err:  "the name of a mail exchanger is not a host name",
+				Name: probes.Clean(mx.Host),
+			})
 			continue
 		}
+
 		more, err := lookupAddresses(ctx, resolver, name, mxPort, family)
 		targets = append(targets, more...)
 		if err != nil {
 			errs = append(errs, err)
 		}
 	}
+
 	if len(targets) == 0 {
 		return nil, errors.Join(errs...)
 	}
@@ -129,6 +142,7 @@ func lookupAddresses(ctx context.Context, resolver Resolver, host, port string, 
 	if err != nil {
 		return nil, err
 	}
+
 	ips = alternateFamilies(ips)
 	var targets []target
 	for _, ip := range ips[:min(len(ips), maxTargets)] {
@@ -158,9 +172,11 @@ func alternateFamilies(ips []string) (mixed []string) {
 // If all fail, it returns the first reply, or the last error if none replied. Throttling by a
 // backup does not replace the failure of a preferred server, which is probably its cause.
 func (s *session) tryServers(ctx context.Context, targets []target, message Message) (Result, *probes.Error) {
-	s.connecting, s.hasFallback = time.Now(), len(targets) > 1
+	s.connecting = time.Now()
+	s.hasFallback = len(targets) > 1
 	base := s.result
 	base.Timings = slices.Clip(base.Timings) // each server appends to a copy
+
 	var reported Result
 	var failure *probes.Error
 	var down string // the server of failure, if it was at fault
@@ -171,6 +187,7 @@ func (s *session) tryServers(ctx context.Context, targets []target, message Mess
 		}
 		res, e := s.buildResult(ctx, err)
 		s.stopContextWatch()
+
 		isBackup := down != "" && down != t.name
 		if e == nil || !s.hasFallback || s.isFinalFailure(ctx, e) {
 			if e != nil && isBackup && IsGreylisted(e) {
@@ -179,18 +196,25 @@ func (s *session) tryServers(ctx context.Context, targets []target, message Mess
 			}
 			return res, e
 		}
+
 		// An address family that this machine lacks must not hide the other's error.
-		if failure == nil || failure.Reply.Code == 0 && !isNoRoute(err) && !(isBackup && e.Outcome == probes.Throttled) {
-			reported, failure, down = res, e, ""
+		isThrottledBackup := isBackup && e.Outcome == probes.Throttled
+		isInformative := !isNoRoute(err) && !isThrottledBackup
+		if failure == nil || failure.Reply.Code == 0 && isInformative {
+			reported = res
+			failure = e
+			down = ""
 			if e.Outcome == probes.Failed && !isNoRoute(err) {
 				down = t.name
 			}
 		}
+
 		s.quitServer(base)
 		if ctx.Err() != nil {
 			break
 		}
 	}
+
 	reported.Dialogue = s.tap.Transcript()
 	return reported, failure
 }
@@ -212,8 +236,7 @@ func (s *session) isFinalFailure(ctx context.Context, e *probes.Error) bool {
 // quitServer closes the connection and resets the session for the next server.
 func (s *session) quitServer(base Result) {
 	s.close()
-	s.guard, s.conn, s.stop, s.wire, s.client = nil, nil, nil, nil, nil
-	s.silent, s.broken = false, false
+	s.connection = connection{}
 	s.tap.SetClientPaused(false)
 	s.result = base
 }
@@ -248,29 +271,35 @@ func (s *session) connectServer(ctx context.Context, targets []target) (*textCon
 		share = time.Now().Add(max(time.Until(s.deadline)/time.Duration(left), minServerTime))
 		s.serverDeadline = time.Now().Add(time.Until(s.deadline) * 3 / 4)
 	}
+
 	conn, err := s.dialEitherFamily(ctx, targets, share)
 	if err != nil {
 		return nil, err
 	}
+
 	s.server = targets[0].name
-	s.result.Egress, s.result.Server = hostOf(conn.LocalAddr()), hostOf(conn.RemoteAddr())
+	s.result.Egress = hostOf(conn.LocalAddr())
+	s.result.Server = hostOf(conn.RemoteAddr())
 	s.tap.Note("connected to %s from %s", s.result.Server, s.result.Egress)
 	s.guard = guard.New(conn, guard.Handshake, share)
 	s.conn = s.tap.Conn(s.guard)
 	s.stop = s.guard.WatchContext(ctx)
-	var o *textConn
+
+	var text *textConn
 	if s.cfg.TLS != probes.Implicit {
-		o = newTextConn(s.conn)
-		_, err := o.in.Peek(1)
-		if s.silent = err != nil; !s.silent {
-			err = o.readGreeting()
+		text = newTextConn(s.conn)
+		_, err := text.in.Peek(1)
+		s.silent = err != nil
+		if err == nil {
+			err = text.readGreeting()
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
+
 	s.guard.SetLimits(guard.Handshake, s.serverDeadline)
-	return o, nil
+	return text, nil
 }
 
 // dialEitherFamily dials the first target. If that is slow, it also dials the same host in the other address
@@ -313,9 +342,10 @@ func (s *session) dialEitherFamily(ctx context.Context, targets []target, deadli
 }
 
 func (s *session) dial(ctx context.Context, address string, deadline time.Time) (net.Conn, error) {
-	within := time.Until(deadline)
-	ctx, cancel := context.WithDeadlineCause(ctx, deadline, fmt.Errorf("no connection within %v: %w", within, context.DeadlineExceeded))
+	timedOut := fmt.Errorf("no connection within %v: %w", time.Until(deadline), context.DeadlineExceeded)
+	ctx, cancel := context.WithDeadlineCause(ctx, deadline, timedOut)
 	defer cancel()
+
 	conn, err := outbound.Dialer{Dial: s.cfg.Dial}.Direct(ctx, s.cfg.Family.Network(), address)
 	if err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("dialling %s: %w", address, context.Cause(ctx))
@@ -335,5 +365,7 @@ func hostOf(a net.Addr) string {
 
 // isNoRoute reports whether this machine has no route to an address.
 func isNoRoute(err error) bool {
-	return errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EAFNOSUPPORT) || errors.Is(err, syscall.EADDRNOTAVAIL)
+	return errors.Is(err, syscall.ENETUNREACH) ||
+		errors.Is(err, syscall.EAFNOSUPPORT) ||
+		errors.Is(err, syscall.EADDRNOTAVAIL)
 }

@@ -33,28 +33,41 @@ type session struct {
 	cfg      Config
 	progress func(probes.Timing)
 	result   Result
-	token    secret.Secret // in place of a password
+	token    secret.Secret   // in place of a password
+	tap      *transcript.Tap // records the dialogue, knows the secrets
 
-	stage          probes.Stage    // the current stage
-	server         string          // name of the server, for its certificate
-	connecting     time.Time       // start of the stage connect at the first server
-	hasFallback    bool            // there are several servers to try
-	guard          *guard.Conn     // around the connection, once there is one
-	deadline       time.Time       // of the submission
-	serverDeadline time.Time       // for this server to accept DATA
-	stop           func() bool     // ends the guard's watch over the context
-	conn           net.Conn        // the guard, or TLS over it, with the tap on top
-	tap            *transcript.Tap // records the dialogue, knows the secrets
-	wire           *wire           // conn as the library sees it
-	client         *smtp.Client    // once the server has been greeted
-	silent         bool            // the server sent no byte of its clear-text greeting
-	size           int             // of the message, in bytes
-	messageSent    bool            // the final dot was written
-	broken         bool            // the dialogue is out of step: no QUIT
+	stage          probes.Stage // the current stage
+	server         string       // name of the server, for its certificate
+	connecting     time.Time    // start of the stage connect at the first server
+	hasFallback    bool         // there are several servers to try
+	deadline       time.Time    // of the submission
+	serverDeadline time.Time    // for this server to accept DATA
+	size           int          // of the message, in bytes
+	messageSent    bool         // the final dot was written
+
+	connection
+}
+
+// connection is the part of a session that starts anew with each server.
+type connection struct {
+	guard  *guard.Conn  // around the connection, once there is one
+	stop   func() bool  // ends the guard's watch over the context
+	conn   net.Conn     // the guard, or TLS over it, with the tap on top
+	wire   *wire        // conn as the library sees it
+	client *smtp.Client // once the server has been greeted
+	silent bool         // the server sent no byte of its clear-text greeting
+	broken bool         // the dialogue is out of step: no QUIT
 }
 
 func newSession(cfg Config, tok secret.Secret, progress func(probes.Timing)) *session {
-	s := &session{cfg: cfg, progress: progress, stage: probes.StageResolve, tap: transcript.New(transcript.SMTP), token: tok}
+	s := &session{
+		cfg:      cfg,
+		progress: progress,
+		token:    tok,
+		tap:      transcript.New(transcript.SMTP),
+		stage:    probes.StageResolve,
+	}
+
 	s.tap.AddSecrets(tok.RevealValue())
 	if pw := cfg.Password.RevealValue(); pw != "" {
 		s.tap.AddSecrets(pw, "\x00"+cfg.Username+"\x00"+pw)
@@ -71,16 +84,18 @@ func (s *session) redactTags(message Message) {
 // withTimeout puts the submission's time-out on ctx.
 func (s *session) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	d := s.cfg.timeout()
-	return context.WithTimeoutCause(ctx, d, fmt.Errorf("the dialogue did not end within %v: %w", d, context.DeadlineExceeded))
+	timedOut := fmt.Errorf("the dialogue did not end within %v: %w", d, context.DeadlineExceeded)
+	return context.WithTimeoutCause(ctx, d, timedOut)
 }
 
 // open connects to the first of the targets, starts TLS and logs in, as configured.
 func (s *session) open(ctx context.Context, targets []target) error {
-	o, err := s.connectServer(ctx, targets)
+	text, err := s.connectServer(ctx, targets)
 	if err != nil {
 		return err
 	}
 	connecting := time.Since(s.connecting)
+
 	if s.cfg.TLS == probes.Implicit {
 		s.stage = probes.StageTLS
 		began := time.Now()
@@ -88,40 +103,45 @@ func (s *session) open(ctx context.Context, targets []target) error {
 			return err
 		}
 		s.recordTiming(probes.StageTLS, time.Since(began))
-		o = newTextConn(s.conn)
+		text = newTextConn(s.conn)
 	}
+
 	s.stage = probes.StageConnect
 	began := time.Now()
 	if s.cfg.TLS == probes.Implicit {
-		if err := o.readGreeting(); err != nil {
+		if err := text.readGreeting(); err != nil {
 			return err
 		}
 	}
+
 	if s.cfg.TLS == probes.Implicit || s.cfg.TLS == probes.Plain {
-		if err := s.hello(o); err != nil {
+		if err := s.hello(text); err != nil {
 			return err
 		}
 		s.recordTiming(probes.StageConnect, connecting+time.Since(began))
 		return s.authenticate()
 	}
-	extensions, err := o.ehlo(s.cfg.hello())
+
+	extensions, err := text.ehlo(s.cfg.hello())
 	if err != nil {
 		return err
 	}
 	s.recordTiming(probes.StageConnect, connecting+time.Since(began))
-	if err := s.upgrade(ctx, o, extensions); err != nil {
+
+	if err := s.upgrade(ctx, text, extensions); err != nil {
 		return err
 	}
 	return s.authenticate()
 }
 
 // upgrade runs STARTTLS, the handshake and the second EHLO (RFC 3207 section 4.2) as one stage.
-func (s *session) upgrade(ctx context.Context, o *textConn, extensions []string) error {
+func (s *session) upgrade(ctx context.Context, text *textConn, extensions []string) error {
 	s.stage = probes.StageTLS
 	began := time.Now()
-	if err := o.starttls(extensions); err != nil {
+	if err := text.starttls(extensions); err != nil {
 		return err
 	}
+
 	if err := s.handshake(ctx); err != nil {
 		return err
 	}
@@ -137,22 +157,25 @@ func (s *session) handshake(ctx context.Context) error {
 	s.guard.SetLimits(guard.Handshake, s.serverDeadline)
 	c := tls.Client(s.guard, probes.NewTLSConfig(s.cfg.TLSConfig, s.server))
 	err := c.HandshakeContext(ctx)
-	if s.result.TLS = probes.DescribeHandshake(c.ConnectionState(), err); err != nil {
+	s.result.TLS = probes.DescribeHandshake(c.ConnectionState(), err)
+	if err != nil {
 		return err
 	}
+
 	s.conn = s.tap.Conn(c)
 	s.tap.Note("%s, %s", s.result.TLS.Version, s.result.TLS.Cipher)
 	return nil
 }
 
 // hello sends EHLO and hands the connection to the library.
-func (s *session) hello(o *textConn) error {
+func (s *session) hello(text *textConn) error {
 	s.setReplyLimits()
-	extensions, err := o.ehlo(s.cfg.hello())
+	extensions, err := text.ehlo(s.cfg.hello())
 	if err != nil {
 		return err
 	}
-	s.wire = newWire(o, extensions)
+
+	s.wire = newWire(text, extensions)
 	s.client = smtp.NewClient(s.wire)
 	s.client.CommandTimeout = s.cfg.timeout() // the guard's deadline is the earlier one
 	s.client.SubmissionTimeout = s.cfg.timeout()
@@ -167,16 +190,20 @@ func (s *session) authenticate() error {
 	if s.cfg.Username == "" {
 		return nil
 	}
+
 	s.stage = probes.StageAuth
 	began := time.Now()
+
 	// Validate checks this too, but no code path may send a password unprotected.
-	if !s.result.TLS.Verified && !(s.cfg.TLS == probes.Plain && s.cfg.AllowPlainAuth) {
+	allowsClearText := s.cfg.TLS == probes.Plain && s.cfg.AllowPlainAuth
+	if !s.result.TLS.Verified && !allowsClearText {
 		return errClearText
 	}
 	mech, err := s.chooseMechanism()
 	if err != nil {
 		return err
 	}
+
 	s.setReplyLimits()
 	s.tap.Note("logging in as %s", s.cfg.Username)
 	s.tap.SetClientPaused(true)
@@ -185,6 +212,7 @@ func (s *session) authenticate() error {
 	if err != nil {
 		return err
 	}
+
 	s.recordTiming(probes.StageAuth, time.Since(began))
 	return nil
 }
@@ -194,6 +222,7 @@ func (s *session) chooseMechanism() (sasl.Client, error) {
 	if ok, _ := s.client.Extension("AUTH"); !ok {
 		return nil, errNoAuth
 	}
+
 	choice, _ := probes.LoginMechanisms(s.cfg.Mechanism, s.cfg.Tokens != nil) // validated
 	for _, name := range choice {
 		if s.client.SupportsAuth(name) {
@@ -204,13 +233,15 @@ func (s *session) chooseMechanism() (sasl.Client, error) {
 }
 
 func (s *session) saslClient(name string) sasl.Client {
-	user, password := s.cfg.Username, s.cfg.Password.RevealValue()
+	user := s.cfg.Username
+	password := s.cfg.Password.RevealValue()
 	switch name {
 	case probes.MechanismPlain:
 		return sasl.NewPlainClient("", user, password)
 	case probes.MechanismLogin:
 		return &loginClient{user, password}
 	}
+
 	m := oauth.NewMechanism(name, user, s.cfg.Address, s.token)
 	_, initial, _ := m.Start()
 	s.tap.AddSecrets(string(initial))
@@ -236,24 +267,32 @@ func (l *loginClient) Next([]byte) ([]byte, error) {
 
 // sendMessage runs the stages envelope and data.
 func (s *session) sendMessage(message Message) error {
-	s.stage, s.size = probes.StageEnvelope, len(message.Content)
+	s.stage = probes.StageEnvelope
+	s.size = len(message.Content)
 	s.redactTags(message)
 	began := time.Now()
-	s.setReplyLimits()
-	mail, rcpt := &smtp.MailOptions{Size: int64(len(message.Content))}, (*smtp.RcptOptions)(nil)
+
+	mail := &smtp.MailOptions{Size: int64(s.size)}
+	var rcpt *smtp.RcptOptions
 	if message.ID != "" { // the library sends it only if the server offers DSN
-		mail.Return, mail.EnvelopeID = smtp.DSNReturnHeaders, message.ID
+		mail.Return = smtp.DSNReturnHeaders
+		mail.EnvelopeID = message.ID
 		rcpt = &smtp.RcptOptions{Notify: []smtp.DSNNotify{smtp.DSNNotifyFailure}}
 	}
+
+	s.setReplyLimits()
 	if err := s.wire.checkTruncation(s.client.Mail(s.cfg.From, mail)); err != nil {
 		return err
 	}
+
 	s.setReplyLimits()
 	if err := s.wire.checkTruncation(s.client.Rcpt(s.cfg.To, rcpt)); err != nil {
 		return err
 	}
 	s.recordTiming(probes.StageEnvelope, time.Since(began))
-	s.stage, began = probes.StageData, time.Now()
+
+	s.stage = probes.StageData
+	began = time.Now()
 	s.setReplyLimits()
 	w, err := s.client.Data()
 	if err := s.wire.checkTruncation(err); err != nil {
@@ -263,6 +302,7 @@ func (s *session) sendMessage(message Message) error {
 	if err != nil {
 		return err
 	}
+
 	s.result.Accepted = time.Now()
 	s.result.Reply = reply
 	s.result.QueueID = queueID(reply.Text)
@@ -278,11 +318,13 @@ func (s *session) sendContent(w *smtp.DataCommand, message []byte) (probes.Reply
 	if _, err := w.Write(message); err != nil {
 		return probes.Reply{}, fmt.Errorf("sending the message: %w", err)
 	}
+
 	s.serverDeadline = s.deadline // too late to try another server
 	s.setReplyLimits()
 	resp, err := w.CloseWithResponse()
 	s.tap.SetClientPaused(false)
 	s.messageSent = s.wire.writeErr == nil
+
 	if err := s.wire.checkTruncation(nil); err != nil {
 		return probes.Reply{}, err
 	}
@@ -313,6 +355,7 @@ func (s *session) buildResult(ctx context.Context, err error) (Result, *probes.E
 		s.result.Dialogue = s.tap.Transcript()
 		return s.result, nil
 	}
+
 	e := s.translateError(ctx, err)
 	s.tap.Note("%s: %s", e.Outcome, e)
 	s.result.Dialogue = s.tap.Transcript()

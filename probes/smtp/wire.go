@@ -32,16 +32,17 @@ type textConn struct {
 
 func newTextConn(conn net.Conn) *textConn { return &textConn{conn, bufio.NewReader(conn)} }
 
-func (o *textConn) readGreeting() error {
-	_, err := o.readReply(220)
+func (c *textConn) readGreeting() error {
+	_, err := c.readReply(220)
 	return err
 }
 
 // ehlo sends EHLO and returns the server's extensions. It falls back to HELO.
-func (o *textConn) ehlo(name string) ([]string, error) {
-	lines, err := o.command("EHLO "+name, 250)
-	if e := (*textproto.Error)(nil); errors.As(err, &e) && (e.Code == 500 || e.Code == 502) {
-		_, err = o.command("HELO "+name, 250)
+func (c *textConn) ehlo(name string) ([]string, error) {
+	lines, err := c.command("EHLO "+name, 250)
+	e, isReply := errors.AsType[*textproto.Error](err)
+	if isReply && (e.Code == 500 || e.Code == 502) {
+		_, err = c.command("HELO "+name, 250)
 		return nil, err
 	}
 	if err != nil {
@@ -64,6 +65,7 @@ func parseExtensions(lines []string) (out []string) {
 			out = append(out, strings.Join(words, " "))
 		}
 	}
+
 	if auth != "AUTH" {
 		out = append(out, auth)
 	}
@@ -72,39 +74,42 @@ func parseExtensions(lines []string) (out []string) {
 
 // starttls sends STARTTLS. Bytes after the reply are an error, because they could pass for
 // part of the encrypted dialogue (RFC 3207 section 6, CVE-2011-0411).
-func (o *textConn) starttls(extensions []string) error {
+func (c *textConn) starttls(extensions []string) error {
 	if !slices.Contains(extensions, "STARTTLS") {
 		return errNoSTARTTLS
 	}
-	if _, err := o.command("STARTTLS", 220); err != nil {
+	if _, err := c.command("STARTTLS", 220); err != nil {
 		return err
 	}
-	if n := o.in.Buffered(); n > 0 {
+	if n := c.in.Buffered(); n > 0 {
 		return fmt.Errorf("%w (%d)", errInjected, n)
 	}
 	return nil
 }
 
-func (o *textConn) command(line string, expect int) ([]string, error) {
-	if _, err := io.WriteString(o.conn, line+"\r\n"); err != nil {
+func (c *textConn) command(line string, expect int) ([]string, error) {
+	if _, err := io.WriteString(c.conn, line+"\r\n"); err != nil {
 		return nil, err
 	}
-	return o.readReply(expect)
+	return c.readReply(expect)
 }
 
 // readReply reads one reply (RFC 5321 section 4.2) and returns the text of its lines. The error
 // is a *textproto.Error for an unexpected class of code, and a ProtocolError for bad syntax.
-func (o *textConn) readReply(expect int) ([]string, error) {
+func (c *textConn) readReply(expect int) ([]string, error) {
 	var lines []string
 	for first := 0; ; {
-		line, err := o.readLine()
+		line, err := c.readLine()
 		if err != nil {
 			return nil, err
 		}
+
 		code, text, last, ok := cutReply(line)
-		if !ok || first != 0 && code != first {
+		codeChanged := first != 0 && code != first
+		if !ok || codeChanged {
 			return nil, textproto.ProtocolError("not an SMTP reply: " + line)
 		}
+
 		first = code
 		lines = append(lines, text)
 		switch {
@@ -118,8 +123,8 @@ func (o *textConn) readReply(expect int) ([]string, error) {
 }
 
 // readLine reads a line of at most 4 KiB. RFC 5321 section 4.5.3.1.5 allows 512 bytes.
-func (o *textConn) readLine() (string, error) {
-	b, err := o.in.ReadSlice('\n')
+func (c *textConn) readLine() (string, error) {
+	b, err := c.in.ReadSlice('\n')
 	switch {
 	case errors.Is(err, bufio.ErrBufferFull):
 		return "", textproto.ProtocolError("line too long")
@@ -140,10 +145,12 @@ func cutReply(line string) (code int, text string, last, ok bool) {
 	if err != nil || code < 200 || code > 599 {
 		return 0, "", false, false
 	}
-	if line = line[3:]; line == "" {
+
+	if len(line) == 3 {
 		return code, "", true, true
 	}
-	return code, line[1:], line[0] == ' ', line[0] == ' ' || line[0] == '-'
+	separator := line[3]
+	return code, line[4:], separator == ' ', separator == ' ' || separator == '-'
 }
 
 // wire is the connection that go-smtp's client gets. It replays the greeting and the reply to
@@ -159,12 +166,12 @@ type wire struct {
 	last     byte   // the last byte read
 }
 
-func newWire(o *textConn, extensions []string) *wire {
+func newWire(c *textConn, extensions []string) *wire {
 	hello := "250-greeted\r\n"
 	for _, e := range extensions {
 		hello += "250-" + e + "\r\n"
 	}
-	return &wire{Conn: o.conn, in: o.in, injected: "220 greeted\r\n", hello: hello + "250 HELP\r\n"}
+	return &wire{Conn: c.conn, in: c.in, injected: "220 greeted\r\n", hello: hello + "250 HELP\r\n"}
 }
 
 func (w *wire) Read(b []byte) (n int, err error) {
@@ -174,6 +181,7 @@ func (w *wire) Read(b []byte) (n int, err error) {
 	} else {
 		n, err = w.in.Read(b)
 	}
+
 	if n > 0 {
 		w.last = b[n-1]
 	}
@@ -185,13 +193,15 @@ func (w *wire) Read(b []byte) (n int, err error) {
 
 func (w *wire) Write(b []byte) (int, error) {
 	if w.hello != "" {
-		w.injected, w.hello = w.hello, ""
+		w.injected = w.hello
+		w.hello = ""
 		return len(b), nil
 	}
 	if string(b) == "*\r\n" {
 		w.injected = "501 aborted\r\n"
 		return len(b), nil
 	}
+
 	n, err := w.Conn.Write(b)
 	if w.writeErr == nil {
 		w.writeErr = err
@@ -210,14 +220,14 @@ func (w *wire) checkTruncation(err error) error {
 
 // replyFromError returns the server's reply in err, if there is one.
 func (s *session) replyFromError(err error) (probes.Reply, bool) {
-	if e := (*smtp.SMTPError)(nil); errors.As(err, &e) {
+	if e, ok := errors.AsType[*smtp.SMTPError](err); ok {
 		msg := e.Message
 		if c := e.EnhancedCode; c[0] > 0 {
 			msg = fmt.Sprintf("%d.%d.%d %s", c[0], c[1], c[2], msg)
 		}
 		return s.newReply(e.Code, msg), true
 	}
-	if e := (*textproto.Error)(nil); errors.As(err, &e) {
+	if e, ok := errors.AsType[*textproto.Error](err); ok {
 		return s.newReply(e.Code, e.Msg), true
 	}
 	return probes.Reply{}, false
@@ -244,6 +254,7 @@ func parseReply(code int, msg string) probes.Reply {
 			lines = append(lines, line)
 		}
 	}
+
 	r.Text = probes.Clean(strings.Join(lines, " "))
 	return r
 }
