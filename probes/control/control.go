@@ -67,6 +67,7 @@ func (c Checker) All(ctx context.Context, targets []Target) []Result {
 func (c Checker) Check(ctx context.Context, t Target) Result {
 	ctx, cancel := context.WithTimeoutCause(ctx, Timeout, fmt.Errorf("no answer within %v", Timeout))
 	defer cancel()
+
 	began := time.Now()
 	var answer string
 	var err error
@@ -80,6 +81,7 @@ func (c Checker) Check(ctx context.Context, t Target) Result {
 	default:
 		err = fmt.Errorf("unknown kind %q", t.Kind)
 	}
+
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
@@ -91,11 +93,13 @@ func (c Checker) checkTLS(ctx context.Context, address string) (answer string, e
 	if err != nil {
 		return "", err
 	}
+
 	conn, err := c.dialer().Direct(ctx, "tcp", address)
 	if err != nil {
 		return "", err
 	}
 	defer conn.Close()
+
 	secure := tls.Client(conn, probes.NewTLSConfig(c.TLS, host))
 	if err := secure.HandshakeContext(ctx); err != nil {
 		return "", err
@@ -110,11 +114,13 @@ func (c Checker) checkHTTPS(ctx context.Context, url string) (answer string, err
 	if err != nil {
 		return "", err
 	}
+
 	resp, err := c.dialer().Client().Do(req)
 	if err != nil {
 		return "", err
 	}
 	resp.Body.Close()
+
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusNoContent {
 		return resp.Status, fmt.Errorf("status %s, want 200 or 204", probes.Clean(resp.Status))
 	}
@@ -135,12 +141,14 @@ func (c Checker) checkDNS(ctx context.Context, address string) (answer string, e
 	if err != nil {
 		return "", resolverError(err)
 	}
+
 	names := make([]string, len(servers))
 	for i, s := range servers {
 		names[i] = s.Host
 	}
 	slices.Sort(names)
 	answer = strings.Join(names, " ")
+
 	if !strings.Contains(strings.ToLower(answer), ".root-servers.net.") {
 		return answer, fmt.Errorf("these are not root name servers: %s", probes.Clean(answer))
 	}
@@ -174,8 +182,10 @@ func (a Answer) String() string {
 func (c Checker) Resolve(ctx context.Context, targets []Target, q Question) []Answer {
 	ctx, cancel := context.WithTimeoutCause(ctx, Timeout, fmt.Errorf("no answer within %v", Timeout))
 	defer cancel()
+
 	resolvers := slices.DeleteFunc(slices.Clone(targets), func(t Target) bool { return t.Kind != DNS })
 	answers := make([]Answer, len(resolvers))
+
 	var all sync.WaitGroup
 	for i, t := range resolvers {
 		a := &answers[i]
@@ -189,6 +199,7 @@ func (c Checker) Resolve(ctx context.Context, targets []Target, q Question) []An
 func (c Checker) resolve(ctx context.Context, address string, q Question) (found []string, err error) {
 	r := c.resolver(address)
 	name := strings.TrimSuffix(q.Name, ".") + "." // no search list
+
 	ips, err := r.LookupIP(ctx, q.Network, name)
 	for _, ip := range ips {
 		found = append(found, ip.String())
@@ -199,6 +210,7 @@ func (c Checker) resolve(ctx context.Context, address string, q Question) (found
 			found = append(found, mx.Host)
 		}
 	}
+
 	if len(found) > 0 {
 		return found, nil
 	}

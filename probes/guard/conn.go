@@ -141,10 +141,13 @@ func (g *Conn) SetLimits(b Budget, deadline time.Time) {
 	if deadline.IsZero() {
 		deadline = time.Unix(1, 0) // net.Conn takes the zero time for "no deadline"
 	}
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.budget, g.limit = b, deadline
+	g.budget = b
+	g.limit = deadline
 	g.left.Store(b.Bytes())
+
 	// On a closed connection the next Read or Write fails.
 	g.Conn.SetReadDeadline(earlierDeadline(g.wantRead, deadline))
 	g.Conn.SetWriteDeadline(earlierDeadline(g.wantWrite, deadline))
@@ -188,6 +191,7 @@ func (g *Conn) fail(e *Error) error {
 	g.mu.Lock()
 	e.Budget = g.budget
 	g.mu.Unlock()
+
 	if g.trip.CompareAndSwap(nil, e) {
 		g.Conn.Close()
 	}
@@ -200,6 +204,7 @@ func (g *Conn) Read(b []byte) (int, error) {
 		if e := g.trip.Load(); e != nil {
 			return 0, e
 		}
+
 		if room := max(g.left.Load(), 0) + 1; int64(len(b)) > room {
 			b = b[:room]
 		}
@@ -210,6 +215,7 @@ func (g *Conn) Read(b []byte) (int, error) {
 		if err == nil || n > 0 {
 			return n, err
 		}
+
 		if again, err := g.classifyTimeout(err, &g.wantRead); !again {
 			return 0, err
 		}
@@ -222,6 +228,7 @@ func (g *Conn) Write(b []byte) (sent int, err error) {
 		if e := g.trip.Load(); e != nil {
 			return sent, e
 		}
+
 		n, err := g.Conn.Write(b[sent:])
 		sent += n
 		if err == nil {
@@ -242,10 +249,13 @@ func (g *Conn) classifyTimeout(err error, want *time.Time) (again bool, _ error)
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return false, err
 	}
+
 	now := time.Now()
 	g.mu.Lock()
-	ours, theirs := !now.Before(g.limit), !want.IsZero() && !now.Before(*want)
+	ours := !now.Before(g.limit)
+	theirs := !want.IsZero() && !now.Before(*want)
 	g.mu.Unlock()
+
 	if ours {
 		return false, g.fail(&Error{Kind: ErrDeadline})
 	}

@@ -48,8 +48,10 @@ func (c *imapConn) Read(b []byte) (int, error) {
 		}
 		c.fill()
 	}
+
 	n := copy(b, c.out)
-	if c.out = c.out[n:]; len(c.out) == 0 {
+	c.out = c.out[n:]
+	if len(c.out) == 0 {
 		c.out = nil
 	}
 	return n, nil
@@ -60,18 +62,25 @@ func (c *imapConn) fill() {
 	checked := len(c.in)
 	c.in = slices.Grow(c.in, readSize)
 	n, err := c.Conn.Read(c.in[checked:cap(c.in)])
-	c.in, c.err = c.in[:checked+n], err
+	c.in = c.in[:checked+n]
+	c.err = err
+
 	for checked < len(c.in) {
 		n, ended, bad := c.lines.scan(c.in[checked:])
 		if bad != nil {
-			c.in, c.err = nil, c.guard.fail(bad)
+			c.in = nil
+			c.err = c.guard.fail(bad)
 			return
 		}
-		if checked += n; ended {
+
+		checked += n
+		if ended {
 			c.out = append(c.out, normalizeResponse(c.in[:checked])...)
-			c.in, checked = c.in[checked:], 0
+			c.in = c.in[checked:]
+			checked = 0
 		}
 	}
+
 	if len(c.in) == 0 {
 		c.in = nil
 	}
@@ -121,13 +130,16 @@ func (l *lines) scan(b []byte) (n int, ended bool, _ *Error) {
 	for i := 0; i < len(b); i++ {
 		if l.state == inLiteral {
 			n := min(l.left, int64(len(b)-i))
-			if l.left -= n; l.left == 0 {
+			l.left -= n
+			if l.left == 0 {
 				l.state = inData
 			}
 			i += int(n) - 1
 			continue
 		}
-		if l.length++; l.length > MaxLine {
+
+		l.length++
+		if l.length > MaxLine {
 			return i, false, &Error{Kind: ErrLine}
 		}
 		if e := l.scanByte(b[i]); e != nil {
@@ -182,7 +194,8 @@ func (l *lines) scanTag(c byte) *Error {
 		l.add(c)
 	case c == ' ' && l.wordLen > 0:
 		l.tagged = l.word[0] != '*'
-		l.wordLen, l.state = 0, inType
+		l.wordLen = 0
+		l.state = inType
 	case atomChar(c) && (l.wordLen == 0 || l.word[0] != '*'):
 		l.add(c)
 	default:
@@ -203,12 +216,13 @@ func (l *lines) scanType(c byte) *Error {
 	if l.wordLen == 0 {
 		return malformedResponse("no type")
 	}
+
 	switch {
 	case l.tagged, l.is("OK", "NO", "BAD", "BYE", "PREAUTH"):
 		l.state = afterType
 	case l.is("CAPABILITY", "ENABLED"):
 		l.state = inCaps
-	case l.word[0] >= '0' && l.word[0] <= '9' && c == ' ':
+	case isDigit(l.word[0]) && c == ' ':
 		l.wordLen = 0
 		return nil
 	default:
@@ -228,7 +242,8 @@ func (l *lines) scanStatus(c byte) *Error {
 	case textStart:
 		l.state = inText
 		if c == '[' {
-			l.wordLen, l.state = 0, inCode
+			l.wordLen = 0
+			l.state = inCode
 		}
 	case inCode:
 		if atomChar(c) {
@@ -272,7 +287,9 @@ func (l *lines) scanData(c byte) *Error {
 	case c == '"':
 		l.state = inQuoted
 	case c == '{':
-		l.left, l.state, l.wordLen = 0, inSize, 0
+		l.left = 0
+		l.wordLen = 0
+		l.state = inSize
 	default:
 		l.endAt(c)
 	}
@@ -282,9 +299,10 @@ func (l *lines) scanData(c byte) *Error {
 // scanSize consumes the announcement of a literal after its opening brace.
 func (l *lines) scanSize(c byte) *Error {
 	switch {
-	case l.state == inSize && c >= '0' && c <= '9':
+	case l.state == inSize && isDigit(c):
 		l.wordLen = 1
-		if l.left = l.left*10 + int64(c-'0'); l.left > MaxLiteral {
+		l.left = l.left*10 + int64(c-'0')
+		if l.left > MaxLiteral {
 			return &Error{Kind: ErrLiteral}
 		}
 	case l.state == inSize && c == '}' && l.wordLen > 0:
@@ -331,5 +349,8 @@ func atomChar(c byte) bool {
 	case '(', ')', '{', ' ', '%', '*', '"', '\\', ']':
 		return false
 	}
-	return c >= 0x20 && c != 0x7f && (c < 0x80 || c > 0x9f)
+	isControl := c < 0x20 || c >= 0x7f && c <= 0x9f
+	return !isControl
 }
+
+func isDigit(c byte) bool { return c >= '0' && c <= '9' }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"time"
+	"unicode"
 )
 
 // normalizeResponse rewrites a complete response so that go-imap can parse it, and returns nil
@@ -16,15 +17,19 @@ func normalizeResponse(response []byte) []byte {
 	if bytes.HasPrefix(response, []byte("+")) || !line.space() {
 		return response
 	}
+
 	name := line.atom()
 	number := ""
-	if string(tag) == "*" && len(name) > 0 && name[0] >= '0' && name[0] <= '9' && line.space() {
-		number, name = string(name)+" ", line.atom()
+	isNumbered := string(tag) == "*" && len(name) > 0 && isDigit(name[0])
+	if isNumbered && line.space() {
+		number = string(name) + " "
+		name = line.atom()
 	}
+
 	kind := string(bytes.ToUpper(name))
 	head := string(tag) + " " + number + kind
 	switch {
-	case kind == "OK" || kind == "NO" || kind == "BAD" || kind == "BYE" || kind == "PREAUTH":
+	case slices.Contains([]string{"OK", "NO", "BAD", "BYE", "PREAUTH"}, kind):
 		return line.normalizeStatus(head, kind == "OK" || kind == "PREAUTH")
 	case string(tag) != "*":
 	case kind == "FETCH":
@@ -66,7 +71,8 @@ func (r *reader) space() bool {
 }
 
 func (r *reader) take(n int) (taken []byte) {
-	taken, r.rest = r.rest[:n], r.rest[n:]
+	taken = r.rest[:n]
+	r.rest = r.rest[n:]
 	return taken
 }
 
@@ -80,7 +86,7 @@ func (r *reader) atom() []byte {
 			inside = true
 		case c == ']':
 			inside = false
-		case c == '\r' || c == '\n' || !inside && (c == ' ' || c == '(' || c == ')' || c == '"'):
+		case c == cr, c == lf, !inside && slices.Contains([]byte(` ()"`), c):
 			return r.take(i)
 		}
 	}
@@ -92,6 +98,7 @@ func (r *reader) value() (v []byte, ok bool) {
 	if len(r.rest) == 0 {
 		return nil, false
 	}
+
 	switch r.rest[0] {
 	case '"':
 		for i := 1; i < len(r.rest); i++ {
@@ -141,30 +148,37 @@ func (r *reader) values() (all [][]byte, ok bool) {
 // normalizeFetch keeps the items of a FETCH response that we request. It puts UID first,
 // because go-imap drops a response whose UID follows a literal.
 func (r *reader) normalizeFetch(head string) []byte {
-	var uid, others [][]byte
 	r.space()
 	if !bytes.HasPrefix(r.rest, []byte("(")) {
 		return slices.Concat([]byte(head+" "), r.rest)
 	}
+
 	whole := r.rest
-	for r.take(1); ; {
+	r.take(1)
+	var uid, others [][]byte
+	for {
 		r.space()
 		if bytes.HasPrefix(r.rest, []byte(")")) {
 			break
 		}
+
 		name := bytes.ToUpper(r.atom())
 		r.space()
 		v, ok := r.value()
 		if !ok || len(name) == 0 {
 			return slices.Concat([]byte(head+" "), whole)
 		}
+
 		switch {
 		case string(name) == "UID" && isNumber(v, 32):
 			uid = [][]byte{name, v}
-		case string(name) == "RFC822.SIZE" && isNumber(v, 63), string(name) == "INTERNALDATE" && isDate(v), bytes.HasPrefix(name, []byte("BODY[")):
+		case string(name) == "RFC822.SIZE" && isNumber(v, 63),
+			string(name) == "INTERNALDATE" && isDate(v),
+			bytes.HasPrefix(name, []byte("BODY[")):
 			others = append(others, name, v)
 		}
 	}
+
 	if uid == nil {
 		return nil // unsolicited: we always request the UID
 	}
@@ -183,6 +197,11 @@ func isDate(v []byte) bool {
 	return err == nil
 }
 
+// codesWithArguments are the response codes whose arguments go-imap parses.
+var codesWithArguments = []string{
+	"APPENDUID", "CAPABILITY", "COPYUID", "HIGHESTMODSEQ", "PERMANENTFLAGS", "UIDNEXT", "UIDVALIDITY",
+}
+
 // normalizeStatus keeps the response codes that we use. In a failure it also keeps the name
 // of any other code, such as Exchange's [Error="..."].
 func (r *reader) normalizeStatus(head string, success bool) []byte {
@@ -190,16 +209,20 @@ func (r *reader) normalizeStatus(head string, success bool) []byte {
 	if end := bytes.IndexByte(text, ']'); bytes.HasPrefix(text, []byte("[")) && end > 0 {
 		words := bytes.Fields(text[1:end])
 		text = bytes.TrimLeft(text[end+1:], " ")
-		switch kind := codeName(words); {
-		case kind == "CAPABILITY" && !bytes.ContainsAny(bytes.Join(words, nil), "()"),
-			(kind == "UIDNEXT" || kind == "UIDVALIDITY") && len(words) == 2 && isNumber(words[1], 32):
+
+		kind := codeName(words)
+		isCapabilities := kind == "CAPABILITY" && !bytes.ContainsAny(bytes.Join(words, nil), "()")
+		isUIDCode := kind == "UIDNEXT" || kind == "UIDVALIDITY"
+		switch {
+		case isCapabilities, isUIDCode && len(words) == 2 && isNumber(words[1], 32):
 			head += " [" + kind + string(prefixWithSpace(words[1:])) + "]"
-		case !success && !slices.Contains([]string{"", "APPENDUID", "CAPABILITY", "COPYUID", "HIGHESTMODSEQ", "PERMANENTFLAGS", "UIDNEXT", "UIDVALIDITY"}, kind):
+		case !success && kind != "" && !slices.Contains(codesWithArguments, kind):
 			head += " [" + kind + "]"
 		case bytes.HasPrefix(text, []byte("[")): // keep go-imap from parsing the text as a code
 			head += " "
 		}
 	}
+
 	if len(bytes.TrimRight(text, "\r\n")) == 0 {
 		return slices.Concat([]byte(head), crlf)
 	}
@@ -211,8 +234,10 @@ func codeName(words [][]byte) string {
 	if len(words) == 0 {
 		return ""
 	}
+
 	name := words[0]
-	if end := bytes.IndexFunc(name, func(c rune) bool { return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && c != '-' }); end >= 0 {
+	endsName := func(c rune) bool { return c != '-' && (c > unicode.MaxASCII || !unicode.IsLetter(c)) }
+	if end := bytes.IndexFunc(name, endsName); end >= 0 {
 		name = name[:end]
 	}
 	return string(bytes.ToUpper(name))

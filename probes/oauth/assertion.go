@@ -36,13 +36,16 @@ func ParseKey(file secret.Secret) (*Key, error) {
 	if json.Valid(text) {
 		return parseServiceAccount(text)
 	}
+
 	pair, err := tls.X509KeyPair(text, text)
 	private, isRSA := pair.PrivateKey.(*rsa.PrivateKey)
 	if err != nil || !isRSA {
 		return nil, errors.New("want a service account's JSON key, or one PEM file with a certificate and its unencrypted RSA key. To convert a PFX file: openssl pkcs12 -nodes -in FILE.pfx -out FILE.pem")
 	}
+
 	return &Key{Certificate: pair.Leaf, sign: func(digest []byte) ([]byte, error) {
-		return rsa.SignPSS(rand.Reader, private, crypto.SHA256, digest, &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash})
+		options := &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash}
+		return rsa.SignPSS(rand.Reader, private, crypto.SHA256, digest, options)
 	}}, nil
 }
 
@@ -55,19 +58,28 @@ func parseServiceAccount(text []byte) (*Key, error) {
 		Endpoint string `json:"token_uri"`
 	}
 	invalid := errors.New("the JSON is not a service account's key: create one in the Google Cloud console under IAM, Service accounts, Keys")
+
 	err := json.Unmarshal(text, &file)
 	block, _ := pem.Decode([]byte(file.Key))
-	if err != nil || file.Type != "service_account" || file.Email == "" || block == nil {
+	isServiceAccount := file.Type == "service_account" && file.Email != ""
+	if err != nil || !isServiceAccount || block == nil {
 		return nil, invalid
 	}
+
 	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	private, isRSA := parsed.(*rsa.PrivateKey)
 	if err != nil || !isRSA {
 		return nil, invalid
 	}
-	return &Key{ServiceAccount: file.Email, Endpoint: file.Endpoint, id: file.KeyID, sign: func(digest []byte) ([]byte, error) {
-		return rsa.SignPKCS1v15(nil, private, crypto.SHA256, digest)
-	}}, nil
+
+	return &Key{
+		ServiceAccount: file.Email,
+		Endpoint:       file.Endpoint,
+		id:             file.KeyID,
+		sign: func(digest []byte) ([]byte, error) {
+			return rsa.SignPKCS1v15(nil, private, crypto.SHA256, digest)
+		},
+	}, nil
 }
 
 // assertionLifetime is the most that Microsoft advises. It begins a minute early, for a fast clock.
@@ -79,19 +91,34 @@ const assertionLifetime = 10 * time.Minute
 //
 // x/oauth2/jwt cannot make Microsoft's form. It also ignores the context, and drops the error code.
 func (c Config) assertionForm(now time.Time) (url.Values, error) {
-	k, from, scope := c.Key, now.Add(-time.Minute), strings.Join(c.Scopes, " ")
+	k := c.Key
+	from := now.Add(-time.Minute)
+	scope := strings.Join(c.Scopes, " ")
 	claims := map[string]any{"aud": c.Endpoint, "iat": from.Unix(), "exp": from.Add(assertionLifetime).Unix()}
+
 	if k.Certificate == nil { // the assertion is the grant: RFC 7523 section 2.1
-		claims["iss"], claims["sub"], claims["scope"] = k.ServiceAccount, c.Subject, scope
+		claims["iss"] = k.ServiceAccount
+		claims["sub"] = c.Subject
+		claims["scope"] = scope
 		jwt, err := k.signJWT(map[string]any{"alg": "RS256", "typ": "JWT", "kid": k.id}, claims)
 		return url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:jwt-bearer"}, "assertion": {jwt}}, err
 	}
+
 	// It authenticates the client: section 2.2.
-	claims["iss"], claims["sub"], claims["jti"], claims["nbf"] = c.ClientID, c.ClientID, rand.Text(), from.Unix()
-	thumbprint := sha256.Sum256(k.Certificate.Raw)
-	jwt, err := k.signJWT(map[string]any{"alg": "PS256", "typ": "JWT", "x5t#S256": base64.RawURLEncoding.EncodeToString(thumbprint[:])}, claims)
-	return url.Values{"client_id": {c.ClientID}, "scope": {scope},
-		"client_assertion_type": {"urn:ietf:params:oauth:client-assertion-type:jwt-bearer"}, "client_assertion": {jwt}}, err
+	claims["iss"] = c.ClientID
+	claims["sub"] = c.ClientID
+	claims["jti"] = rand.Text()
+	claims["nbf"] = from.Unix()
+
+	digest := sha256.Sum256(k.Certificate.Raw)
+	thumbprint := base64.RawURLEncoding.EncodeToString(digest[:])
+	jwt, err := k.signJWT(map[string]any{"alg": "PS256", "typ": "JWT", "x5t#S256": thumbprint}, claims)
+	return url.Values{
+		"client_id":             {c.ClientID},
+		"scope":                 {scope},
+		"client_assertion_type": {"urn:ietf:params:oauth:client-assertion-type:jwt-bearer"},
+		"client_assertion":      {jwt},
+	}, err
 }
 
 // signJWT returns the compact form of RFC 7515 section 7.1.
@@ -100,6 +127,7 @@ func (k *Key) signJWT(header, claims map[string]any) (string, error) {
 		b, _ := json.Marshal(part) // strings and numbers cannot fail
 		return base64.RawURLEncoding.EncodeToString(b)
 	}
+
 	text := encode(header) + "." + encode(claims)
 	digest := sha256.Sum256([]byte(text))
 	signature, err := k.sign(digest[:])

@@ -49,22 +49,33 @@ func StartSignIn(cfg Config, authorize string) (*SignIn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listening for the browser: %w", err)
 	}
-	s := &SignIn{client: cfg.httpClient(), flow: cfg.userFlow(), state: rand.Text(), verifier: oauth2.GenerateVerifier(), answer: make(chan url.Values, 1)}
+
+	s := &SignIn{
+		client:   cfg.httpClient(),
+		flow:     cfg.userFlow(),
+		state:    rand.Text(),
+		verifier: oauth2.GenerateVerifier(),
+		answer:   make(chan url.Values, 1),
+	}
+	s.flow.Endpoint.AuthURL = authorize
 	// Entra allows any port only with the name localhost.
-	s.flow.Endpoint.AuthURL, s.flow.RedirectURL = authorize, fmt.Sprintf("http://localhost:%d", l.Addr().(*net.TCPAddr).Port)
+	s.flow.RedirectURL = fmt.Sprintf("http://localhost:%d", l.Addr().(*net.TCPAddr).Port)
+
 	prompt := "consent" // for a refresh token: OpenID Connect Core section 11; Google gives one only the first time
 	if strings.Contains(authorize, "/oauth2/v2.0/") {
 		prompt = "select_account" // Entra: forcing consent would fail in tenants where only administrators may consent
 	}
 	s.URL = s.flow.AuthCodeURL(s.state, oauth2.S256ChallengeOption(s.verifier), oauth2.AccessTypeOffline,
 		oauth2.SetAuthURLParam("prompt", prompt), oauth2.SetAuthURLParam("login_hint", cfg.Subject))
-	s.server = &http.Server{ReadHeaderTimeout: 10 * time.Second, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if err := s.Answer(r.URL.String()); err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
 		fmt.Fprintln(w, "mailquorum has the answer. Close this tab and return to the terminal.")
-	})}
+	})
+	s.server = &http.Server{ReadHeaderTimeout: 10 * time.Second, Handler: handler}
 	go s.server.Serve(l) // until Wait ends
 	return s, nil
 }
@@ -73,12 +84,14 @@ func StartSignIn(cfg Config, authorize string) (*SignIn, error) {
 // sign-in goes on, so that neither a slip nor a stranger's request can end it.
 func (s *SignIn) Answer(address string) error {
 	u, err := url.Parse(strings.TrimSpace(address))
-	if err != nil || !u.Query().Has("code") && !u.Query().Has("error") {
+	isAnswer := err == nil && (u.Query().Has("code") || u.Query().Has("error"))
+	if !isAnswer {
 		return fmt.Errorf("want the whole address that begins with %s", s.flow.RedirectURL)
 	}
 	if subtle.ConstantTimeCompare([]byte(u.Query().Get("state")), []byte(s.state)) != 1 {
 		return errors.New("this address is cut short, or belongs to another sign-in")
 	}
+
 	select {
 	case s.answer <- u.Query():
 	default:
@@ -95,6 +108,7 @@ func (s *SignIn) Wait(ctx context.Context) (Grant, error) {
 			s.server.Close()
 		}
 	}()
+
 	var answer url.Values
 	select {
 	case answer = <-s.answer:
@@ -102,9 +116,15 @@ func (s *SignIn) Wait(ctx context.Context) (Grant, error) {
 		return Grant{}, &Error{Err: context.Cause(ctx)}
 	}
 	if answer.Has("error") {
-		return Grant{}, &Error{Refused: true, Code: probes.Clean(answer.Get("error")), Detail: probes.Clean(answer.Get("error_description"))}
+		return Grant{}, &Error{
+			Refused: true,
+			Code:    probes.Clean(answer.Get("error")),
+			Detail:  probes.Clean(answer.Get("error_description")),
+		}
 	}
-	token, err := s.flow.Exchange(context.WithValue(ctx, oauth2.HTTPClient, s.client), answer.Get("code"), oauth2.VerifierOption(s.verifier))
+
+	withClient := context.WithValue(ctx, oauth2.HTTPClient, s.client)
+	token, err := s.flow.Exchange(withClient, answer.Get("code"), oauth2.VerifierOption(s.verifier))
 	if err != nil {
 		return Grant{}, translateError(ctx, err, s.flow.ClientSecret, s.verifier, answer.Get("code"))
 	}

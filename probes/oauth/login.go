@@ -42,6 +42,7 @@ func NewMechanism(name, user, address string, token secret.Secret) *Mechanism {
 	if name == probes.MechanismXOAUTH2 {
 		return &Mechanism{name: "XOAUTH2", initial: "user=" + user + bearer}
 	}
+
 	host, service, _ := net.SplitHostPort(address)
 	port, _ := strconv.Atoi(service)                                 // a service name gives port 0, which servers ignore
 	user = strings.NewReplacer("=", "=3D", ",", "=2C").Replace(user) // saslname, RFC 5801 section 4
@@ -71,7 +72,8 @@ func ClassifyError(stage probes.Stage, err error) *probes.Error {
 		return &probes.Error{Stage: stage, Outcome: probes.Policy, Hint: e.Hint(), Err: err}
 	}
 
-	hint := cmp.Or(hintOfPath(err), "the authorization server is unavailable: this does not count against the mail provider")
+	hint := cmp.Or(hintOfPath(err),
+		"the authorization server is unavailable: this does not count against the mail provider")
 	return &probes.Error{Stage: stage, Outcome: probes.Unknown, Temporary: true, Err: err, Hint: hint}
 }
 
@@ -142,6 +144,7 @@ func (e *Error) Hint() string {
 	if hint := serviceAccountHints[e.Code]; hint != "" && e.serviceAccount {
 		return hint
 	}
+
 	switch e.Code {
 	case "invalid_grant":
 		return "the refresh token has expired or was revoked: authorize the canary account again with `mailquorum login`"
@@ -158,6 +161,7 @@ func (e *Error) Hint() string {
 // translateError converts an error of x/oauth2, whose text contains the whole response body.
 func translateError(ctx context.Context, err error, secrets ...string) *Error {
 	clean := func(text string) string { return probes.Clean(probes.NewRedactor(secrets...).Redact(text)) }
+
 	var answer *oauth2.RetrieveError
 	if !errors.As(err, &answer) {
 		if ctx.Err() != nil {
@@ -165,6 +169,7 @@ func translateError(ctx context.Context, err error, secrets ...string) *Error {
 		}
 		return &Error{Err: probes.CleanError(clean(err.Error()), err)}
 	}
+
 	e := &Error{Code: clean(answer.ErrorCode), Detail: clean(answer.ErrorDescription)}
 	var entra struct {
 		Codes []int `json:"error_codes"`
@@ -172,12 +177,14 @@ func translateError(ctx context.Context, err error, secrets ...string) *Error {
 	if json.Unmarshal(answer.Body, &entra) == nil && len(entra.Codes) > 0 {
 		e.entraCode = entra.Codes[0]
 	}
+
 	status := 0
 	if answer.Response != nil {
 		status = answer.Response.StatusCode
 	}
 	switch {
-	case status == http.StatusTooManyRequests, status >= 500, e.Code == "temporarily_unavailable", e.Code == "server_error":
+	case status == http.StatusTooManyRequests, status >= 500,
+		e.Code == "temporarily_unavailable", e.Code == "server_error":
 		e.Detail = fmt.Sprintf("the authorization server answers %d %s", status, e.Code)
 	case e.Code != "" || status == http.StatusUnauthorized || status == http.StatusForbidden:
 		e.Refused = true

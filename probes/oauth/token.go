@@ -60,9 +60,12 @@ type Store interface {
 // Validate returns all problems of the configuration, joined.
 func (c Config) Validate() error {
 	var errs []error
-	if u, err := url.Parse(c.Endpoint); err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil {
+	u, err := url.Parse(c.Endpoint)
+	isHTTPS := err == nil && u.Scheme == "https" && u.Host != ""
+	if !isHTTPS || u.User != nil {
 		errs = append(errs, errors.New("endpoint: want an https:// address without a password in it"))
 	}
+
 	if c.Key != nil && c.Key.ServiceAccount != "" {
 		if c.Subject == "" {
 			errs = append(errs, errors.New("subject: missing"))
@@ -73,6 +76,7 @@ func (c Config) Validate() error {
 	if c.RefreshToken.Empty() && c.ClientSecret.Empty() && c.Key == nil {
 		errs = append(errs, errors.New("want a refresh token, or a client secret or key for client credentials"))
 	}
+
 	if c.Timeout < 0 {
 		errs = append(errs, fmt.Errorf("timeout: %v is negative", c.Timeout))
 	}
@@ -114,8 +118,12 @@ func (c Config) userFlow() oauth2.Config {
 	if c.BasicAuth {
 		style = oauth2.AuthStyleInHeader
 	}
-	return oauth2.Config{ClientID: c.ClientID, ClientSecret: c.ClientSecret.RevealValue(), Scopes: c.Scopes,
-		Endpoint: oauth2.Endpoint{TokenURL: c.Endpoint, AuthStyle: style}}
+	return oauth2.Config{
+		ClientID:     c.ClientID,
+		ClientSecret: c.ClientSecret.RevealValue(),
+		Scopes:       c.Scopes,
+		Endpoint:     oauth2.Endpoint{TokenURL: c.Endpoint, AuthStyle: style},
+	}
 }
 
 // Token returns a valid token and requests one if necessary. It blocks until the request
@@ -139,6 +147,7 @@ func (s *Source) Reject(token secret.Secret) (again bool) {
 	if token.RevealValue() != s.current.AccessToken {
 		return true // already replaced
 	}
+
 	again = time.Since(s.issued) >= minRetryAge
 	s.current = oauth2.Token{}
 	return again
@@ -151,20 +160,24 @@ func (s *Source) token(ctx context.Context) (secret.Secret, error) {
 	if s.current.AccessToken != "" && left > min(renewBefore, s.current.Expiry.Sub(s.issued)/2) {
 		return secret.New(s.current.AccessToken), nil
 	}
-	if s.current.AccessToken != "" && left > 0 && now.Sub(s.failedAt) < refusalHold {
+	isValid := s.current.AccessToken != "" && left > 0
+	if isValid && now.Sub(s.failedAt) < refusalHold {
 		return secret.New(s.current.AccessToken), nil // or each poll of Graph would wait for a failing server
 	}
+
 	fresh, err := s.request(ctx, now)
 	if err != nil {
-		if s.current.AccessToken != "" && left > 0 {
-			return secret.New(s.current.AccessToken), nil // still good
+		if isValid {
+			return secret.New(s.current.AccessToken), nil
 		}
 		return secret.Secret{}, err
 	}
+
 	if fresh.Expiry.IsZero() {
 		fresh.Expiry = now.Add(defaultLifetime)
 	}
-	s.current, s.issued = *fresh, now
+	s.current = *fresh
+	s.issued = now
 	return secret.New(fresh.AccessToken), nil
 }
 
@@ -173,6 +186,7 @@ func (s *Source) request(ctx context.Context, now time.Time) (*oauth2.Token, err
 	if s.refused != nil && now.Sub(s.failedAt) < refusalHold {
 		return nil, s.refused
 	}
+
 	ctx = context.WithValue(ctx, oauth2.HTTPClient, s.http)
 	var (
 		flow = s.cfg.userFlow()
@@ -183,24 +197,38 @@ func (s *Source) request(ctx context.Context, now time.Time) (*oauth2.Token, err
 	switch {
 	case s.cfg.Key != nil:
 		if form, err = s.cfg.assertionForm(now); err == nil {
-			tok, err = (&clientcredentials.Config{TokenURL: s.cfg.Endpoint, EndpointParams: form, AuthStyle: oauth2.AuthStyleInParams}).Token(ctx)
+			grant := clientcredentials.Config{
+				TokenURL:       s.cfg.Endpoint,
+				EndpointParams: form,
+				AuthStyle:      oauth2.AuthStyleInParams,
+			}
+			tok, err = grant.Token(ctx)
 		}
 	case s.refresh.Empty():
-		tok, err = (&clientcredentials.Config{ClientID: flow.ClientID, ClientSecret: flow.ClientSecret,
-			TokenURL: s.cfg.Endpoint, Scopes: flow.Scopes, AuthStyle: flow.Endpoint.AuthStyle}).Token(ctx)
+		grant := clientcredentials.Config{
+			ClientID:     flow.ClientID,
+			ClientSecret: flow.ClientSecret,
+			TokenURL:     s.cfg.Endpoint,
+			Scopes:       flow.Scopes,
+			AuthStyle:    flow.Endpoint.AuthStyle,
+		}
+		tok, err = grant.Token(ctx)
 	default:
 		tok, err = s.useRefreshToken(ctx, flow)
 	}
 	if err != nil {
-		e := translateError(ctx, err, flow.ClientSecret, s.cfg.RefreshToken.RevealValue(), s.refresh.RevealValue(), s.current.AccessToken,
-			form.Get("assertion"), form.Get("client_assertion"))
+		e := translateError(ctx, err, flow.ClientSecret, s.cfg.RefreshToken.RevealValue(), s.refresh.RevealValue(),
+			s.current.AccessToken, form.Get("assertion"), form.Get("client_assertion"))
 		e.serviceAccount = form.Has("assertion")
-		s.refused, s.failedAt = nil, time.Now()
+
+		s.failedAt = time.Now()
+		s.refused = nil
 		if e.Refused {
 			s.refused = e
 		}
 		return nil, e
 	}
+
 	s.refused = nil
 	return tok, nil
 }

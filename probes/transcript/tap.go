@@ -59,7 +59,11 @@ func New(p Protocol) *Tap { return &Tap{protocol: p, began: time.Now()} }
 func (t *Tap) Begin() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.began, t.dialogue, t.paused, t.sides, t.polls = time.Now(), probes.Transcript{}, false, [2]lineBuffer{}, polls{}
+	t.began = time.Now()
+	t.dialogue = probes.Transcript{}
+	t.paused = false
+	t.sides = [2]lineBuffer{}
+	t.polls = polls{}
 }
 
 // AddSecrets redacts the secrets in all later lines.
@@ -75,7 +79,8 @@ func (t *Tap) SetToken(token string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if token != t.token {
-		t.token, t.redactor = token, probes.NewRedactor(append(t.secrets, token)...)
+		t.token = token
+		t.redactor = probes.NewRedactor(append(t.secrets, token)...)
 	}
 }
 
@@ -157,19 +162,23 @@ func (t *Tap) addBytes(i int, from probes.Side, b []byte) {
 	if i == 0 && t.paused {
 		return
 	}
+
 	s := &t.sides[i]
 	for len(b) > 0 {
 		if s.skip > 0 {
 			n := min(s.skip, int64(len(b)))
-			b, s.skip = b[n:], s.skip-n
+			b = b[n:]
+			s.skip -= n
 			continue
 		}
+
 		line, rest, ended := bytes.Cut(b, []byte("\n"))
 		b = rest
 		s.appendToLine(line)
 		if !ended {
 			return
 		}
+
 		text, last := s.endLine()
 		if t.protocol == IMAP {
 			s.skip = literalSize(last)
@@ -207,11 +216,15 @@ func (s *lineBuffer) appendToLine(b []byte) {
 
 // endLine empties the buffer. It returns the line's text and its last bytes.
 func (s *lineBuffer) endLine() (text string, last []byte) {
-	text, last = string(bytes.TrimSuffix(s.line, []byte("\r"))), s.line
+	text = string(bytes.TrimSuffix(s.line, []byte("\r")))
+	last = s.line
 	if len(s.tail) > 0 {
-		text, last = text+"...", s.tail
+		text += "..."
+		last = s.tail
 	}
-	s.line, s.tail = nil, nil
+
+	s.line = nil
+	s.tail = nil
 	return text, bytes.TrimSuffix(last, []byte("\r"))
 }
 
@@ -261,18 +274,26 @@ func (p *polls) foldLine(dialogue *probes.Transcript, from probes.Side, text str
 		p.begin(dialogue, from, word, rest, now)
 		return
 	}
+
 	p.current.lines++
+	isPlainOK := strings.HasPrefix(rest, "OK") && !strings.Contains(rest, "[") // keep an [ALERT]
 	switch {
 	case p.current.lines > maxPollLines:
-		p.current, p.lines = poll{}, 0
+		p.endRun()
 	case from == probes.Client && text == "DONE", from == probes.Server && word == "+":
 	case from == probes.Server && word == "*" && strings.HasPrefix(rest, "STATUS "):
 		p.current.answer += rest
-	case from == probes.Server && word == p.current.tag && strings.HasPrefix(rest, "OK") && !strings.Contains(rest, "["): // keep an [ALERT]
+	case from == probes.Server && word == p.current.tag && isPlainOK:
 		p.end(dialogue, now)
 	default:
-		p.current, p.lines = poll{}, 0
+		p.endRun()
 	}
+}
+
+// endRun leaves the run and the current poll in the transcript as they are.
+func (p *polls) endRun() {
+	p.current = poll{}
+	p.lines = 0
 }
 
 func (p *polls) begin(dialogue *probes.Transcript, from probes.Side, tag, command string, now time.Time) {
@@ -280,32 +301,39 @@ func (p *polls) begin(dialogue *probes.Transcript, from probes.Side, tag, comman
 	for kind, n := range pollNames {
 		if from == probes.Client && name == n {
 			command, _, _ = strings.Cut(command, " (") // the order of the items varies
-			p.current = poll{tag: tag, command: command, kind: kind, lines: 1, at: dialogue.Lines[len(dialogue.Lines)-1].At, began: now}
+			at := dialogue.Lines[len(dialogue.Lines)-1].At
+			p.current = poll{tag: tag, command: command, kind: kind, lines: 1, at: at, began: now}
 			return
 		}
 	}
-	p.lines = 0
+	p.endRun()
 }
 
 func (p *polls) end(dialogue *probes.Transcript, now time.Time) {
-	u := p.current
+	done := p.current
 	p.current = poll{}
-	if u.answer != p.lastStatus[u.command] {
+
+	if done.answer != p.lastStatus[done.command] {
 		if p.lastStatus == nil {
 			p.lastStatus = map[string]string{}
 		}
-		p.lastStatus[u.command] = u.answer
-		p.lines = 0
+		p.lastStatus[done.command] = done.answer
+		p.endRun()
 		return
 	}
+
 	if p.lines == 0 { // a single poll is not folded
-		p.counts, p.lines, p.at, p.first = [3]int{}, u.lines, u.at, u.began
-		p.counts[u.kind]++
+		p.counts = [3]int{}
+		p.lines = done.lines
+		p.at = done.at
+		p.first = done.began
+		p.counts[done.kind]++
 		return
 	}
-	p.counts[u.kind]++
+
+	p.counts[done.kind]++
 	p.last = now
-	dialogue.Lines = dialogue.Lines[:len(dialogue.Lines)-p.lines-u.lines]
+	dialogue.Lines = dialogue.Lines[:len(dialogue.Lines)-p.lines-done.lines]
 	dialogue.Add(p.at, probes.Note, p.String())
 	p.lines = 1
 }
@@ -318,5 +346,8 @@ func (p *polls) String() string {
 			each = append(each, fmt.Sprintf("%d %s", n, pollNames[kind]))
 		}
 	}
-	return fmt.Sprintf("nothing new between %s and %s UTC: %s, all answered OK", p.first.UTC().Format(time.TimeOnly), p.last.UTC().Format(time.TimeOnly), strings.Join(each, ", "))
+
+	first := p.first.UTC().Format(time.TimeOnly)
+	last := p.last.UTC().Format(time.TimeOnly)
+	return fmt.Sprintf("nothing new between %s and %s UTC: %s, all answered OK", first, last, strings.Join(each, ", "))
 }
