@@ -117,5 +117,6 @@ func decrypt(file []byte, identity age.Identity) (values map[string][]byte, err 
 	if err != nil {
 		return nil, err
 	}
-	return values, cbor.Unmarshal(plain, &values)
+	err = cbor.Unmarshal(plain, &values)
+	return values, err
 }
