@@ -59,7 +59,12 @@ func Sign(c Content, key roster.PrivateKey) (*Bundle, error) {
 		}
 
 		if body := deflate(plain); len(body) <= maxSigned && len(plain) <= maxPlain {
-			e := wire.Envelope{Kind: wire.KindBundle, Node: key.Public().String(), Body: body, Sig: key.Sign(signatureInput(body))}
+			e := wire.Envelope{
+				Kind: wire.KindBundle,
+				Node: key.Public().String(),
+				Body: body,
+				Sig:  key.Sign(signatureInput(body)),
+			}
 			return Open(wire.Marshal(&e))
 		}
 		if len(c.Rosters) == 1 {
@@ -147,7 +152,10 @@ func Newer(a, b *Bundle) *Bundle {
 
 // Equal reports whether a and b are the same bundle. Either may be nil.
 func Equal(a, b *Bundle) bool {
-	return a == b || a != nil && b != nil && bytes.Equal(a.Signed, b.Signed)
+	if a == nil || b == nil {
+		return a == b
+	}
+	return bytes.Equal(a.Signed, b.Signed)
 }
 
 // Latest holds the newest bundle of one monitor and signer. It is safe for concurrent use.

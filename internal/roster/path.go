@@ -47,7 +47,8 @@ func (p Party) String() string {
 // Compare orders parties by kind, as inbound mail meets them, and then by name.
 func (p Party) Compare(other Party) int {
 	kinds := []PartyKind{Outside, DNS, Gateway, Mailbox}
-	return cmp.Or(cmp.Compare(slices.Index(kinds, p.Kind), slices.Index(kinds, other.Kind)), cmp.Compare(p.Name, other.Name))
+	byKind := cmp.Compare(slices.Index(kinds, p.Kind), slices.Index(kinds, other.Kind))
+	return cmp.Or(byKind, cmp.Compare(p.Name, other.Name))
 }
 
 // OwesSLA reports whether the party is one that the domain's owner pays for mail.
@@ -78,8 +79,10 @@ type Path struct {
 // PathRoute is the way of one route.
 type PathRoute struct {
 	Name    string `json:"name"`
-	Crosses []int  `json:"crosses"`           // indexes into Path.Parties, from the sender to the receiver
-	Witness bool   `json:"witness,omitempty"` // it leads past the gateway: it helps to name a party, and has no part in the vote
+	Crosses []int  `json:"crosses"` // indexes into Path.Parties, from the sender to the receiver
+
+	// Witness is set if it leads past the gateway. It helps to name a party, and has no part in the vote.
+	Witness bool `json:"witness,omitempty"`
 }
 
 // Route returns the route of that name. It returns false if p is nil.
@@ -145,7 +148,8 @@ func (p *Path) Owners(host string) (owners PartySet) {
 	longest := 0
 	for i, domains := range p.Hosts {
 		for _, domain := range domains {
-			isMatch := strings.HasSuffix(host, "."+domain) || !strings.Contains(domain, ".") && strings.Contains(host, "."+domain+".")
+			isLabel := !strings.Contains(domain, ".") && strings.Contains(host, "."+domain+".")
+			isMatch := isLabel || strings.HasSuffix(host, "."+domain)
 			switch {
 			case !isMatch || len(domain) < longest:
 			case len(domain) > longest:

@@ -132,10 +132,13 @@ const (
 
 // Service is a named set of routes that should fail together.
 type Service struct {
-	Name     string   `json:"name"`
-	Provider string   `json:"provider"`          // services of one provider share their incidents and SLA terms; part of every paging key
-	Regions  []string `json:"regions,omitempty"` // the regions that vote on it; default: all regions
-	Combine  Combine  `json:"combine,omitempty"`
+	Name string `json:"name"`
+
+	// Provider is part of every paging key. Services of one provider share their incidents and SLA terms.
+	Provider string `json:"provider"`
+
+	Regions []string `json:"regions,omitempty"` // the regions that vote on it; default: all regions
+	Combine Combine  `json:"combine,omitempty"`
 
 	// For is how long its mail must be blocked before that pages. Slow is the delay that is worth a
 	// ticket once it has lasted for Timing.Linger. With 0, people are told as soon as the incident opens.
@@ -160,7 +163,8 @@ type Service struct {
 
 // IsOf reports whether people mean the service by a name: its own, or that of its domain.
 func (s Service) IsOf(name string) bool {
-	return strings.EqualFold(s.Name, name) || s.Path != nil && strings.EqualFold(s.Path.Domain, name)
+	isItsDomain := s.Path != nil && strings.EqualFold(s.Path.Domain, name)
+	return isItsDomain || strings.EqualFold(s.Name, name)
 }
 
 // Role names the jobs of a node.
@@ -258,7 +262,8 @@ func (r *Roster) VotingRegions(service string) []Region {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(r.Regions), func(g Region) bool {
-		return len(s.Regions) > 0 && !slices.Contains(s.Regions, g.Name) || r.IsJoining(g.Name)
+		isLeftOut := len(s.Regions) > 0 && !slices.Contains(s.Regions, g.Name)
+		return isLeftOut || r.IsJoining(g.Name)
 	})
 }
 

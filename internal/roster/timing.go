@@ -5,22 +5,33 @@ import "time"
 // Timing holds the time constants on which all nodes must agree. A zero field means the default.
 // People set only Interval and Deadline: see DeriveTiming.
 type Timing struct {
-	Interval  time.Duration `json:"interval"`   // between canaries of a route in each region
-	Deadline  time.Duration `json:"deadline"`   // a canary not seen by then is lost
-	Drought   time.Duration `json:"drought"`    // a region with fast mail votes down at the latest when two canaries in a row are absent, one for this long; delays below a sixth of it are ignored
+	Interval time.Duration `json:"interval"` // between canaries of a route in each region
+	Deadline time.Duration `json:"deadline"` // a canary not seen by then is lost
+
+	// A region with fast mail votes down at the latest when two canaries in a row are absent, one of them
+	// for Drought. Delays below a sixth of it are ignored.
+	Drought time.Duration `json:"drought"`
+
 	Tau       time.Duration `json:"tau"`        // how long the evidence remembers a run of failures
 	Report    time.Duration `json:"report"`     // between reports
 	Alert     time.Duration `json:"alert"`      // between reports during a suspicion or an incident, and between decisions
 	Fresh     time.Duration `json:"fresh"`      // a node whose newest report is older counts as silent
 	Confirm   time.Duration `json:"confirm"`    // between the two confirm requests
 	CloseHold time.Duration `json:"close_hold"` // the verdict up must hold this long before an incident closes
-	Linger    time.Duration `json:"linger"`     // a region that fell silent while down counts as down for this long; an incident stays open for lost mail this long after the last change; the share of lost mail is taken over this time; an open incident pages again no sooner than this
-	Regional  time.Duration `json:"regional"`   // a minority down for this long opens a regional ticket
-	Blind     time.Duration `json:"blind"`      // too few voters for this long sends the page "monitor blind"
-	Rank      time.Duration `json:"rank"`       // how long each coordinator waits for the one before it to page
-	Settle    time.Duration `json:"settle"`     // after start a coordinator listens this long before it decides
-	Reopen    time.Duration `json:"reopen"`     // an incident that reopens within this time is intermittent, and its close hold doubles
-	Control   time.Duration `json:"control"`    // controls must have passed this long before a region votes again
+
+	// Linger has four uses:
+	//   - a region that fell silent while down counts as down for this long
+	//   - an incident stays open for lost mail this long after the last change
+	//   - the share of lost mail is taken over this time
+	//   - an open incident pages again no sooner than this
+	Linger time.Duration `json:"linger"`
+
+	Regional time.Duration `json:"regional"` // a minority down for this long opens a regional ticket
+	Blind    time.Duration `json:"blind"`    // too few voters for this long sends the page "monitor blind"
+	Rank     time.Duration `json:"rank"`     // how long each coordinator waits for the one before it to page
+	Settle   time.Duration `json:"settle"`   // after start a coordinator listens this long before it decides
+	Reopen   time.Duration `json:"reopen"`   // an incident that reopens sooner is intermittent: its close hold doubles
+	Control  time.Duration `json:"control"`  // controls must have passed this long before a region votes again
 }
 
 // Lower limits of the times that people set.
@@ -41,10 +52,22 @@ const (
 // DefaultTiming returns the timing of a configuration that sets none.
 func DefaultTiming() Timing {
 	return Timing{
-		Interval: 60 * time.Second, Deadline: 300 * time.Second, Drought: 60 * time.Second, Tau: 30 * time.Second,
-		Report: 5 * time.Second, Alert: time.Second, Fresh: 20 * time.Second, Confirm: 3 * time.Second,
-		CloseHold: 60 * time.Second, Linger: 10 * time.Minute, Regional: 5 * time.Minute, Blind: 10 * time.Minute,
-		Rank: 4 * time.Second, Settle: 15 * time.Second, Reopen: time.Hour, Control: 60 * time.Second,
+		Interval:  60 * time.Second,
+		Deadline:  300 * time.Second,
+		Drought:   60 * time.Second,
+		Tau:       30 * time.Second,
+		Report:    5 * time.Second,
+		Alert:     time.Second,
+		Fresh:     20 * time.Second,
+		Confirm:   3 * time.Second,
+		CloseHold: 60 * time.Second,
+		Linger:    10 * time.Minute,
+		Regional:  5 * time.Minute,
+		Blind:     10 * time.Minute,
+		Rank:      4 * time.Second,
+		Settle:    15 * time.Second,
+		Reopen:    time.Hour,
+		Control:   60 * time.Second,
 	}
 }
 
