@@ -21,16 +21,23 @@ var resolveTurns = [...]time.Duration{0, 15, 75, 225, 450}
 // returns none if no route matches and the alert is unknown.
 func (p *Pipeline) Jobs(e Event) []store.Job {
 	triggers := p.listTriggers(e.Alert)
-	if len(MatchingRoutes(p.cfg.Routes, e))+len(triggers)+len(p.cfg.Store.ListReceipts(e.Alert)) == 0 {
+	isKnown := len(triggers) > 0 || len(p.cfg.Store.ListReceipts(e.Alert)) > 0
+	if !isKnown && len(MatchingRoutes(p.cfg.Routes, e)) == 0 {
 		return nil
 	}
+
 	if e.Action == store.Trigger {
 		return []store.Job{TriggerJob(e.At, e)}
 	}
+
 	if len(triggers) > 0 {
 		// Receivers match a resolve by its labels, and the configuration may have changed.
 		last := triggers[len(triggers)-1]
-		e.Severity, e.Source, e.Class, e.Component, e.Services = last.Severity, last.Source, last.Class, last.Component, last.Services
+		e.Severity = last.Severity
+		e.Source = last.Source
+		e.Class = last.Class
+		e.Component = last.Component
+		e.Services = last.Services
 		e.Degraded = last.Degraded
 	}
 	return ResolveJobs(e.At, p.timing.Rank, e)
@@ -91,8 +98,10 @@ func (p *Pipeline) addEarlier(e Event) Event {
 			e.Revision = r.Revision // destinations must know that the alert had revisions
 		}
 	}
+
 	e.Earlier = slices.DeleteFunc(p.listTriggers(e.Alert), func(t Event) bool {
-		return !sent[t.Revision] || e.Action == store.Trigger && t.Revision == e.Revision
+		isItself := e.Action == store.Trigger && t.Revision == e.Revision
+		return isItself || !sent[t.Revision]
 	})
 	return e
 }
@@ -129,6 +138,7 @@ func (p *Pipeline) newJob(now time.Time, row store.Job) (*job, error) {
 	if err := json.Unmarshal(row.Event, &j.event); err != nil {
 		return nil, fmt.Errorf("decoding the event: %w", err)
 	}
+
 	j.event = p.addEarlier(j.event)
 	if j.Action == store.Resolve {
 		for _, to := range p.destinations {
@@ -142,6 +152,7 @@ func (p *Pipeline) newJob(now time.Time, row store.Job) (*job, error) {
 			}
 		}
 	}
+
 	if len(j.deliveries) == 0 {
 		return nil, errors.New("no destination is configured for it")
 	}
@@ -159,6 +170,7 @@ func (j *job) addDelivery(to Destination, primary *delivery) *delivery {
 			return d
 		}
 	}
+
 	d := &delivery{job: j, to: to, primary: primary}
 	j.deliveries = append(j.deliveries, d)
 	return d
@@ -171,7 +183,8 @@ func (p *Pipeline) loadJobs(now time.Time) (out []*job) {
 		j := p.jobs[row.JobID]
 		if j == nil || j.Seq != row.Seq {
 			var err error
-			if j, err = p.newJob(now, row); err != nil {
+			j, err = p.newJob(now, row)
+			if err != nil {
 				p.finish(row.JobID, store.Dropped, err.Error())
 				continue
 			}
@@ -179,20 +192,28 @@ func (p *Pipeline) loadJobs(now time.Time) (out []*job) {
 				p.scheduleDelivery(now, d)
 			}
 		}
+
 		waiting[row.JobID] = j
 		out = append(out, j)
 	}
+
 	p.jobs = waiting
 	return out
 }
 
 func (p *Pipeline) scheduleDelivery(now time.Time, d *delivery) {
 	turn := p.timing.Rank
-	d.backoff = backoff.ExponentialBackOff{InitialInterval: turn / 8, MaxInterval: standInTurns * turn, Multiplier: 2, RandomizationFactor: 0.2}
+	d.backoff = backoff.ExponentialBackOff{
+		InitialInterval:     turn / 8,
+		MaxInterval:         standInTurns * turn,
+		Multiplier:          2,
+		RandomizationFactor: 0.2,
+	}
 	d.start = later(later(now, p.settled), d.job.Created.Add(d.job.Delay))
 	if d.primary == nil {
 		return
 	}
+
 	d.start = d.start.Add(standInTurns * turn)
 	// While the primary fails, an update must not restart the stand-in's wait.
 	for _, j := range p.jobs {
@@ -212,6 +233,7 @@ func (p *Pipeline) isUndelivered(d *delivery) bool { return d.primary == nil && 
 func (p *Pipeline) finishIfDone(now time.Time, j *job) bool {
 	undelivered := slices.ContainsFunc(j.deliveries, p.isUndelivered)
 	sent := sentReceipts(p.jobReceipts(j), j.JobID, nil)
+
 	switch {
 	case !undelivered && len(sent) > 0:
 		p.finish(j.JobID, store.Done, "sent by "+sent[0].Coordinator+" through "+sent[0].Destination)
@@ -233,6 +255,7 @@ func (p *Pipeline) resolveExpiry(j *job, undelivered bool) time.Time {
 	if undelivered && j.Round == 0 {
 		return j.Created.Add(keepTurns * p.timing.Rank)
 	}
+
 	last := len(resolveTurns) - 1
 	turns := resolveTurns[last] + resolveTurns[1]
 	if j.Round > 0 && j.Round < last {
@@ -244,7 +267,8 @@ func (p *Pipeline) resolveExpiry(j *job, undelivered bool) time.Time {
 func (p *Pipeline) finish(id store.JobID, state store.JobState, why string) {
 	p.cfg.Store.UpdateJob(id, func(j *store.Job) {
 		if j.State == store.Waiting {
-			j.State, j.Why = state, why
+			j.State = state
+			j.Why = why
 		}
 	})
 	p.jobLog(id).Info("notification finished", "state", string(state), "why", why)
@@ -258,9 +282,14 @@ func (p *Pipeline) CountWaiting() (n int) {
 		if err != nil || j.Round > 0 {
 			continue
 		}
+
 		trusting := time.Since(j.Created) < trustTurns*p.timing.Rank
 		isDue := func(d *delivery) bool {
-			return p.isUndelivered(d) && !(trusting && p.hasUnconfirmedReceipt(d)) && p.checkNeeded(d) == Send
+			if !p.isUndelivered(d) {
+				return false
+			}
+			isHeldByReceipt := trusting && p.hasUnconfirmedReceipt(d)
+			return !isHeldByReceipt && p.checkNeeded(d) == Send
 		}
 		if slices.ContainsFunc(j.deliveries, isDue) {
 			n++
@@ -302,7 +331,13 @@ func (p *Pipeline) Resolve(e Event) {
 }
 
 func (p *Pipeline) requeueJob(row store.Job) {
-	if j, err := p.newJob(time.Now(), row); err == nil && slices.ContainsFunc(j.deliveries, p.isUndelivered) {
-		p.cfg.Store.UpdateJob(row.JobID, func(j *store.Job) { j.State, j.Why = store.Waiting, "" })
+	j, err := p.newJob(time.Now(), row)
+	if err != nil || !slices.ContainsFunc(j.deliveries, p.isUndelivered) {
+		return
 	}
+
+	p.cfg.Store.UpdateJob(row.JobID, func(j *store.Job) {
+		j.State = store.Waiting
+		j.Why = ""
+	})
 }

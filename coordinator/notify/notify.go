@@ -131,7 +131,12 @@ func (e Event) Peak() Event {
 
 // Labels returns the labels of the event as a Prometheus alert.
 func (e Event) Labels() map[string]string {
-	labels := map[string]string{"alertname": e.Class, "severity": string(e.Severity), "provider": e.Source, "key": e.Alert.Key()}
+	labels := map[string]string{
+		"alertname": e.Class,
+		"severity":  string(e.Severity),
+		"provider":  e.Source,
+		"key":       e.Alert.Key(),
+	}
 	if e.Component != "" {
 		labels["service"] = e.Component
 	}
@@ -152,11 +157,14 @@ func (e Event) DetailsWithVotes() map[string]any {
 // than strings become JSON. Many tools show only the description, so it repeats votes and links.
 func (e Event) Annotations() map[string]string {
 	out := map[string]string{"summary": e.Summary}
+
 	description := e.Votes.Lines()
 	for _, l := range e.Links {
-		out[l.Kind+"_url"], description = l.Href, append(description, l.Text+": "+l.Href)
+		out[l.Kind+"_url"] = l.Href
+		description = append(description, l.Text+": "+l.Href)
 	}
 	out["description"] = strings.Join(description, "\n")
+
 	for name, value := range e.DetailsWithVotes() {
 		if s, ok := value.(string); ok {
 			out[name] = s
@@ -172,6 +180,7 @@ type Destination interface {
 	// Name identifies the destination in the configuration, in receipts and in timelines.
 	// It satisfies roster.ValidName.
 	Name() string
+
 	// Send blocks until the destination has accepted the event or ctx ends. The pipeline may
 	// call it concurrently, and may repeat an event. An *Error states whether a retry can
 	// help. Any other error counts as temporary, and the event as possibly accepted. Errors
@@ -191,6 +200,11 @@ func isDeduplicator(d Destination) bool {
 
 // Forgetful is a Destination that loses its alerts when it restarts. See SendReminder.
 type Forgetful interface{ Forgets() bool }
+
+func isForgetful(d Destination) bool {
+	f, ok := d.(Forgetful)
+	return ok && f.Forgets()
+}
 
 // Change is a change that people made to the monitor, such as a new roster. It wakes
 // nobody; the destination shows it beside the next page as a possible cause.
@@ -223,10 +237,12 @@ func (e *Error) Unwrap() error { return e.Err }
 // Route sends matching events to a destination.
 type Route struct {
 	To Destination
+
 	// StandIn gets a page if To refuses it permanently or has not accepted it within a
 	// minute. It is optional.
 	StandIn Destination
-	Only    *Selection // nil matches all events
+
+	Only *Selection // nil matches all events
 }
 
 // Selection names the services whose events a route gets. The zero value selects nothing.
@@ -240,7 +256,10 @@ func (r Route) isMatch(e Event) bool {
 }
 
 func (r Route) getsPage(e Event) bool {
-	return r.Only == nil || e.isPage() && slices.ContainsFunc(r.Only.Pages, e.isAbout)
+	if r.Only == nil {
+		return true
+	}
+	return e.isPage() && slices.ContainsFunc(r.Only.Pages, e.isAbout)
 }
 
 func (r Route) getsTicket(e Event) bool {
@@ -279,7 +298,8 @@ func limitSeverity(routes []Route, to Destination, e Event) Event {
 
 // isAbout reports whether the event concerns a service. A silence that names none concerns all.
 func (e Event) isAbout(service string) bool {
-	return slices.Contains(e.Services, service) || e.Class == Silence && len(e.Services) == 0
+	isAboutAll := e.Class == Silence && len(e.Services) == 0
+	return isAboutAll || slices.Contains(e.Services, service)
 }
 
 // MatchingRoutes returns the routes that match any version of the event's alert.

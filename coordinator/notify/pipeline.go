@@ -83,9 +83,14 @@ func New(cfg Config) (*Pipeline, error) {
 	if cfg.Observe == nil {
 		cfg.Observe = func(string, store.Action, string) {}
 	}
+
 	p := &Pipeline{
-		cfg: cfg, timing: cfg.Roster.Timing.WithDefaults(), destinations: ListDestinations(cfg.Routes),
-		wake: make(chan struct{}, 1), results: make(chan result), sending: map[AlertAt]bool{},
+		cfg:          cfg,
+		timing:       cfg.Roster.Timing.WithDefaults(),
+		destinations: ListDestinations(cfg.Routes),
+		wake:         make(chan struct{}, 1),
+		results:      make(chan result),
+		sending:      map[AlertAt]bool{},
 	}
 	if len(cfg.Store.AllReceipts()) == 0 {
 		p.relearnUntil = time.Now().Add(standInTurns * p.timing.Rank)
@@ -93,6 +98,7 @@ func New(cfg Config) (*Pipeline, error) {
 	for _, n := range cfg.Roster.Coordinators() {
 		p.coordinators = append(p.coordinators, n.Name)
 	}
+
 	if !slices.Contains(p.coordinators, cfg.Self) {
 		return nil, fmt.Errorf("the roster has no coordinator named %q", cfg.Self)
 	}
@@ -123,6 +129,7 @@ func (p *Pipeline) Wake() {
 func (p *Pipeline) Run(ctx context.Context) {
 	p.settled = time.Now().Add(p.timing.Settle)
 	p.requeueResolves()
+
 	var nextPrune time.Time
 	for ctx.Err() == nil {
 		now := time.Now()
@@ -130,8 +137,10 @@ func (p *Pipeline) Run(ctx context.Context) {
 			p.cfg.Store.Prune(now.Add(-keepTurns * p.timing.Rank))
 			nextPrune = now.Add(keepTurns / 24 * p.timing.Rank)
 		}
+
 		p.nextScan = nextPrune
 		p.scanOutbox(ctx, now)
+
 		select {
 		case <-ctx.Done():
 		case <-p.wake:
@@ -140,6 +149,7 @@ func (p *Pipeline) Run(ctx context.Context) {
 			p.recordResult(r)
 		}
 	}
+
 	for len(p.sending) > 0 {
 		p.recordResult(<-p.results)
 	}
@@ -178,7 +188,11 @@ func (p *Pipeline) isSettled(now time.Time, d *delivery) bool {
 			d.start = earlier(d.start, now)
 		}
 	}
-	return p.isDue(now, d.start) && (d.job.Action == store.Trigger || p.isDue(now, p.lastTriggerEffect(d)))
+
+	if !p.isDue(now, d.start) {
+		return false
+	}
+	return d.job.Action == store.Trigger || p.isDue(now, p.lastTriggerEffect(d))
 }
 
 // isMyTurn is the second stage. The coordinator waits for its turn, and then for an attempt
@@ -188,14 +202,17 @@ func (p *Pipeline) isMyTurn(now time.Time, d *delivery) bool {
 	if p.sending[d.alert()] {
 		return false // the result wakes the pipeline
 	}
+
 	expiry := p.intentExpiry(now, d.alert())
 	if d.yieldUntil.IsZero() {
 		rank := CoordinatorRank(d.job.Alert.Key(), p.cfg.Self, p.coordinators)
-		if !p.isDue(now, nextTurn(d.start, later(now, d.retryAt), rank, len(p.coordinators), p.timing.Rank)) {
+		turn := nextTurn(d.start, later(now, d.retryAt), rank, len(p.coordinators), p.timing.Rank)
+		if !p.isDue(now, turn) {
 			return false
 		}
 		d.yieldUntil = expiry
 	}
+
 	if !p.isDue(now, earlier(d.yieldUntil, expiry)) {
 		return false
 	}
@@ -223,6 +240,7 @@ func nextTurn(start, t time.Time, rank, ranks int, turn time.Duration) time.Time
 	cycle := turn * time.Duration(ranks)
 	elapsed := t.Sub(start) % cycle
 	mine := turn * time.Duration(rank)
+
 	switch {
 	case elapsed < mine:
 		return t.Add(mine - elapsed)
@@ -238,12 +256,14 @@ func (p *Pipeline) isNeeded(now time.Time, d *delivery) bool {
 	if !p.isMissing(d) {
 		return false
 	}
+
 	if d.trustUntil.IsZero() && p.hasUnconfirmedReceipt(d) { // once, because a thief can repeat it
 		d.trustUntil = now.Add(trustTurns * p.timing.Rank)
 	}
 	if !p.isDue(now, d.trustUntil) {
 		return false
 	}
+
 	need := p.checkNeeded(d)
 	switch need {
 	case Drop:
@@ -271,6 +291,7 @@ func (p *Pipeline) checkNeeded(d *delivery) Need {
 			own = append(own, service)
 		}
 	}
+
 	if own != nil { // else it follows an earlier version of the alert
 		e.Services = own
 	}
@@ -294,12 +315,15 @@ func (p *Pipeline) send(ctx context.Context, d *delivery) {
 	event := p.prepareEvent(d.to, d.job.event)
 	receipt.Title = TitleChecksum(event.Summary)
 	p.sending[d.alert()] = true
+
 	go func() {
 		p.publishReceipt(receipt)
 		err := p.sendOnce(context.WithoutCancel(ctx), d.to, event)
+
 		receipt.State = store.Sent
 		if err != nil {
-			receipt.State, receipt.Maybe = store.Failed, receipt.Maybe || !err.Rejected
+			receipt.State = store.Failed
+			receipt.Maybe = receipt.Maybe || !err.Rejected
 		}
 		p.publishReceipt(receipt)
 		p.results <- result{d, err}
@@ -322,6 +346,7 @@ func (p *Pipeline) sendOnce(ctx context.Context, to Destination, e Event) *Error
 	timeout := AttemptLasts(p.timing.Rank)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no answer within %v", timeout))
 	defer cancel()
+
 	err := to.Send(ctx, e)
 	if failure, ok := errors.AsType[*Error](err); ok || err == nil {
 		return failure
@@ -334,18 +359,22 @@ func (p *Pipeline) recordResult(r result) {
 	d := r.delivery
 	delete(p.sending, d.alert())
 	log := p.jobLog(d.job.JobID).With("destination", d.to.Name())
+
 	if r.err == nil {
 		p.cfg.Observe(d.to.Name(), d.job.Action, "sent")
 		log.Info("notification sent")
 		return
 	}
+
 	outcome := "failed"
 	pause := max(d.backoff.NextBackOff(), min(r.err.RetryAfter, maxPauseTurns*p.timing.Rank))
 	if r.err.Permanent {
 		// The job stays in the outbox, because somebody may correct the configuration.
-		d.refused, outcome = true, "refused"
+		d.refused = true
+		outcome = "refused"
 		pause = max(pause, standInTurns*p.timing.Rank)
 	}
+
 	d.retryAt = time.Now().Add(pause)
 	p.cfg.Observe(d.to.Name(), d.job.Action, outcome)
 	log.Warn("notification not sent", "result", outcome, "retry_in", pause, "err", r.err)
@@ -355,11 +384,14 @@ func (p *Pipeline) recordResult(r result) {
 // have accepted the alert. Every coordinator does so, without turns, receipts or
 // Config.Needed. It blocks for up to AttemptLasts per destination.
 func (p *Pipeline) SendReminder(ctx context.Context, alert api.AlertID) {
-	triggers, receipts := p.listTriggers(alert), p.cfg.Store.ListReceipts(alert)
+	triggers := p.listTriggers(alert)
+	receipts := p.cfg.Store.ListReceipts(alert)
+
 	for _, d := range p.destinations {
-		if f, ok := d.(Forgetful); !ok || !f.Forgets() {
+		if !isForgetful(d) {
 			continue
 		}
+
 		for _, e := range slices.Backward(triggers) {
 			if len(sentReceipts(receipts, e.jobID(), d)) == 0 {
 				continue // still waiting, perhaps for the end of a silence
@@ -377,7 +409,7 @@ func (p *Pipeline) SendReminder(ctx context.Context, alert api.AlertID) {
 // blocks for up to AttemptLasts per destination, and returns the first error.
 func (p *Pipeline) ResolveUnknown(ctx context.Context, e Event) error {
 	for _, d := range ListDestinations(MatchingRoutes(p.cfg.Routes, e)) {
-		if f, ok := d.(Forgetful); !isDeduplicator(d) || ok && f.Forgets() {
+		if !isDeduplicator(d) || isForgetful(d) {
 			continue
 		}
 		if err := p.sendOnce(ctx, d, e); err != nil {

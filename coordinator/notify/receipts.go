@@ -27,6 +27,7 @@ func (p *Pipeline) ReceiveReceipt(now time.Time, e wire.Envelope, raw []byte) (i
 	if err != nil {
 		return false, err
 	}
+
 	if e.Node == p.cfg.Self {
 		if !now.Before(p.relearnUntil) || len(p.cfg.Store.ListTriggers(r.Alert)) > 0 {
 			return false, nil // the store has our real receipts, so this is an echo or a forgery
@@ -37,7 +38,8 @@ func (p *Pipeline) ReceiveReceipt(now time.Time, e wire.Envelope, raw []byte) (i
 		}
 	}
 
-	r.Raw, r.Seen = bytes.Clone(raw), now
+	r.Raw = bytes.Clone(raw)
+	r.Seen = now
 	if !p.cfg.Store.IsNewReceipt(r) {
 		return false, nil
 	}
@@ -47,19 +49,33 @@ func (p *Pipeline) ReceiveReceipt(now time.Time, e wire.Envelope, raw []byte) (i
 	if p.cfg.Store.CountReceipts(e.Node) >= maxReceipts {
 		return false, fmt.Errorf("%w: more than %d receipts from %s", wire.ErrMalformed, maxReceipts, e.Node)
 	}
+
 	p.cfg.Store.Note(store.Change{Receipts: []store.Receipt{r}})
 	p.Wake()
 	return true, nil
 }
 
-func decodeReceipt(e wire.Envelope, cluster string) (r store.Receipt, err error) {
+func decodeReceipt(e wire.Envelope, cluster string) (store.Receipt, error) {
 	var m wire.Receipt
 	if err := wire.Unmarshal(e.Body, &m); err != nil {
-		return r, err
+		return store.Receipt{}, err
 	}
-	r.JobID = store.JobID{Alert: api.AlertFromWire(m.Alert), Action: store.Action(m.Action), Revision: m.Revision, Round: int(m.Round)}
-	r.Destination, r.Coordinator, r.Title = m.Destination, e.Node, m.Title
-	r.State, r.Attempt, r.Maybe, r.At = store.ReceiptState(m.State), m.Attempt, m.Maybe, time.UnixMilli(m.At).UTC()
+
+	id := store.JobID{
+		Alert:    api.AlertFromWire(m.Alert),
+		Action:   store.Action(m.Action),
+		Revision: m.Revision,
+		Round:    int(m.Round),
+	}
+	r := store.Receipt{
+		ReceiptID: store.ReceiptID{JobID: id, Destination: m.Destination, Coordinator: e.Node},
+		State:     store.ReceiptState(m.State),
+		Attempt:   m.Attempt,
+		Maybe:     m.Maybe,
+		Title:     m.Title,
+		At:        time.UnixMilli(m.At).UTC(),
+	}
+
 	switch {
 	case e.Kind != wire.KindPage,
 		r.Alert.Cluster != cluster || len(r.Alert.Key()) > 255,
@@ -79,8 +95,9 @@ func (p *Pipeline) nextIntent(d *delivery) store.Receipt {
 	r := store.Receipt{ReceiptID: id, State: store.Intent, Attempt: 1}
 	for _, old := range p.cfg.Store.ListReceipts(id.Alert) {
 		if old.ReceiptID == id {
+			r.Attempt = old.Attempt + 1
 			// A leftover intent means that the process died during that attempt.
-			r.Attempt, r.Maybe = old.Attempt+1, old.Maybe || old.State == store.Intent
+			r.Maybe = old.Maybe || old.State == store.Intent
 		}
 	}
 	return r
@@ -90,11 +107,21 @@ func (p *Pipeline) nextIntent(d *delivery) store.Receipt {
 // slow disk does not make the next coordinator send as well.
 func (p *Pipeline) publishReceipt(r store.Receipt) {
 	now := time.Now()
-	r.At, r.Seen = now.UTC().Truncate(time.Millisecond), now
+	r.At = now.UTC().Truncate(time.Millisecond)
+	r.Seen = now
 	r.Raw = p.cfg.Seal(wire.Marshal(&wire.Receipt{
-		Alert: r.Alert.ToWire(), Action: string(r.Action), Revision: r.Revision, Round: uint8(r.Round), Destination: r.Destination,
-		State: uint8(r.State), Attempt: r.Attempt, Maybe: r.Maybe, Title: r.Title, At: now.UnixMilli(),
+		Alert:       r.Alert.ToWire(),
+		Action:      string(r.Action),
+		Revision:    r.Revision,
+		Round:       uint8(r.Round),
+		Destination: r.Destination,
+		State:       uint8(r.State),
+		Attempt:     r.Attempt,
+		Maybe:       r.Maybe,
+		Title:       r.Title,
+		At:          now.UnixMilli(),
 	}))
+
 	p.cfg.Gossip(r.Raw)
 	if err := p.cfg.Store.Commit(store.Change{Receipts: []store.Receipt{r}}); err != nil {
 		p.jobLog(r.JobID).Warn("a receipt is not on disk", "err", err)
@@ -105,7 +132,8 @@ func (p *Pipeline) publishReceipt(r store.Receipt) {
 // outlasts its attempt, but not two turns: a sender that dies costs less than one extra turn.
 func (p *Pipeline) intentExpiry(now time.Time, a AlertAt) (until time.Time) {
 	for _, r := range p.cfg.Store.ListReceipts(a.Alert) {
-		if r.State == store.Intent && r.Coordinator != p.cfg.Self && r.Destination == a.Destination && !r.Seen.After(now) {
+		isOthersIntent := r.State == store.Intent && r.Coordinator != p.cfg.Self
+		if isOthersIntent && r.Destination == a.Destination && !r.Seen.After(now) {
 			until = later(until, r.Seen.Add(p.timing.Rank*7/4))
 		}
 	}
@@ -124,7 +152,8 @@ func (p *Pipeline) jobReceipts(j *job) []store.Receipt {
 // first. A nil destination selects all.
 func sentReceipts(receipts []store.Receipt, id store.JobID, to Destination) (out []store.Receipt) {
 	for _, r := range receipts {
-		if r.State == store.Sent && r.JobID == id && (to == nil || r.Destination == to.Name()) {
+		isSelected := to == nil || r.Destination == to.Name()
+		if isSelected && r.State == store.Sent && r.JobID == id {
 			out = append(out, r)
 		}
 	}
@@ -136,15 +165,20 @@ func sentReceipts(receipts []store.Receipt, id store.JobID, to Destination) (out
 // sign false receipts, so a coordinator believes only itself or two others.
 func (p *Pipeline) isConfirmed(receipts []store.Receipt, id store.JobID, to Destination) bool {
 	sent := sentReceipts(receipts, id, to)
-	return len(sent) >= 2 || len(sent) == 1 && sent[0].Coordinator == p.cfg.Self
+	isOwn := len(sent) == 1 && sent[0].Coordinator == p.cfg.Self
+	return isOwn || len(sent) >= 2
 }
 
 // isMissing reports whether the destination still needs the notification.
 func (p *Pipeline) isMissing(d *delivery) bool {
 	id := d.job.JobID
 	if id.Action == store.Trigger {
-		return !p.hasTrigger(d) && (d.primary == nil || !p.hasTrigger(d.primary))
+		if p.hasTrigger(d) {
+			return false
+		}
+		return d.primary == nil || !p.hasTrigger(d.primary)
 	}
+
 	receipts := p.adoptOrphans(p.jobReceipts(d.job), d.to)
 	if !mayHaveAlert(receipts, d.to) {
 		return false
@@ -152,8 +186,12 @@ func (p *Pipeline) isMissing(d *delivery) bool {
 	if !isDeduplicator(d.to) { // a repetition would be a second message, so one receipt will do
 		return id.Round == 0 && len(sentReceipts(receipts, id, d.to)) == 0
 	}
+
+	if p.isConfirmed(receipts, id, d.to) {
+		return false
+	}
 	first := store.JobID{Alert: id.Alert, Action: store.Resolve}
-	return !p.isConfirmed(receipts, id, d.to) && (id == first || p.isConfirmed(receipts, first, d.to))
+	return id == first || p.isConfirmed(receipts, first, d.to)
 }
 
 // hasTrigger reports whether the destination has accepted the trigger. One receipt will do
@@ -177,18 +215,27 @@ func (p *Pipeline) hasTrigger(d *delivery) bool {
 // hasUnconfirmedReceipt reports whether a missing trigger has another coordinator's receipt,
 // and sending it anyway would show people a second message.
 func (p *Pipeline) hasUnconfirmedReceipt(d *delivery) bool {
+	if d.job.Action != store.Trigger {
+		return false
+	}
+
 	hasReceipt := func(to Destination) bool { return len(sentReceipts(p.jobReceipts(d.job), d.job.JobID, to)) > 0 }
-	return d.job.Action == store.Trigger &&
-		(!isDeduplicator(d.to) && hasReceipt(d.to) || d.primary != nil && hasReceipt(d.primary.to))
+	if !isDeduplicator(d.to) && hasReceipt(d.to) {
+		return true
+	}
+	return d.primary != nil && hasReceipt(d.primary.to)
 }
 
 // mayHaveTriggered reports whether the receipt is for a trigger that may have arrived.
 func mayHaveTriggered(r store.Receipt) bool {
-	return r.Action == store.Trigger && (r.State != store.Failed || r.Maybe)
+	certainlyFailed := r.State == store.Failed && !r.Maybe
+	return r.Action == store.Trigger && !certainlyFailed
 }
 
 func mayHaveAlert(receipts []store.Receipt, to Destination) bool {
-	return slices.ContainsFunc(receipts, func(r store.Receipt) bool { return r.Destination == to.Name() && mayHaveTriggered(r) })
+	return slices.ContainsFunc(receipts, func(r store.Receipt) bool {
+		return r.Destination == to.Name() && mayHaveTriggered(r)
+	})
 }
 
 // lastTriggerEffect returns when all triggers of an alert have taken effect, so that a resolve
@@ -206,9 +253,11 @@ func (p *Pipeline) lastTriggerEffect(d *delivery) time.Time {
 			}
 		}
 	}
+
 	untilStale := p.timing.Fresh + AttemptLasts(p.timing.Rank)
 	last = earlier(last, d.job.Created.Add(untilStale))
-	if len(senders) == 0 || len(senders) == 1 && isDeduplicator(d.to) && len(p.coordinators) > 1 {
+	lacksSecondSender := len(senders) == 1 && isDeduplicator(d.to) && len(p.coordinators) > 1
+	if len(senders) == 0 || lacksSecondSender {
 		last = later(last, d.job.Created)
 	}
 	return last.Add(untilStale + effectTurns*p.timing.Rank)
@@ -261,9 +310,10 @@ func (p *Pipeline) OrphanedAlerts() []AlertAt {
 // UnresolvedAlerts returns the alerts that were triggered before a time, and may still be open at a
 // configured destination, sorted.
 func (p *Pipeline) UnresolvedAlerts(before time.Time) (out []api.AlertID) {
-	for _, a := range p.listUnresolved(func(r store.Receipt) bool {
+	isSelected := func(r store.Receipt) bool {
 		return r.Seen.Before(before) && hasDestination(p.destinations, r.Destination)
-	}) {
+	}
+	for _, a := range p.listUnresolved(isSelected) {
 		out = append(out, a.Alert)
 	}
 	return slices.Compact(out)
@@ -285,7 +335,8 @@ func (p *Pipeline) listUnresolved(isSelected func(store.Receipt) bool) (out []Al
 		// Nodes retain only a subject's newest resolve, so an old trigger can come back without its own.
 		isEcho := r.Alert.Epoch < lastResolved[r.Alert.Subject] && r.Seen.Sub(r.At) > p.timing.Reopen
 		a := AlertAt{r.Alert, r.Destination}
-		if !skip[a] && !isEcho && mayHaveTriggered(r) && isSelected(r) {
+		mayBeOpen := !skip[a] && !isEcho && mayHaveTriggered(r)
+		if mayBeOpen && isSelected(r) {
 			out = append(out, a)
 			skip[a] = true
 		}

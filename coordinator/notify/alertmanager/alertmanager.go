@@ -32,10 +32,11 @@ type Destination struct {
 
 // New returns a destination, or an error if the configuration is invalid.
 func New(cfg Config) (*Destination, error) {
-	d := &Destination{name: cmp.Or(cfg.Name, "alertmanager")}
 	if len(cfg.URLs) == 0 {
 		return nil, errors.New("alertmanager: no address")
 	}
+
+	d := &Destination{name: cmp.Or(cfg.Name, "alertmanager")}
 	for _, u := range cfg.URLs {
 		cfg.Post.URL = secret.New(strings.TrimSuffix(u, "/") + "/api/v2/alerts")
 		c, err := post.New(cfg.Post)
@@ -93,15 +94,18 @@ func buildAlerts(e notify.Event) []alert {
 			continue
 		}
 		peak = v.Severity
+
 		a := alert{Labels: v.Labels(), Annotations: e.Annotations(), EndsAt: e.At.UTC()}
 		if len(e.Links) > 0 {
 			a.GeneratorURL = e.Links[0].Href
 		}
 		alerts = append(alerts, a)
 	}
+
 	if e.Action == store.Trigger {
 		firing := &alerts[len(alerts)-1]
-		firing.StartsAt, firing.EndsAt = e.Peak().At.UTC(), time.Now().Add(alertLifetime).UTC()
+		firing.StartsAt = e.Peak().At.UTC()
+		firing.EndsAt = time.Now().Add(alertLifetime).UTC()
 	}
 	return alerts
 }
@@ -111,11 +115,12 @@ func buildAlerts(e notify.Event) []alert {
 func combineErrors(errs []error) error {
 	out := &notify.Error{Permanent: true, Rejected: true, Err: errors.Join(errs...)}
 	for _, err := range errs {
-		var e *notify.Error
 		if err == nil {
 			return nil
 		}
-		if !errors.As(err, &e) {
+
+		e, ok := errors.AsType[*notify.Error](err)
+		if !ok {
 			e = &notify.Error{}
 		}
 		out.Permanent = out.Permanent && e.Permanent

@@ -66,21 +66,26 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 	if err != nil {
 		return &notify.Error{Permanent: true, Rejected: true, Err: err}
 	}
+
 	out := &limited{}
 	c := exec.CommandContext(ctx, d.program)
-	c.Stdin, c.Stdout, c.Stderr = bytes.NewReader(in), out, out
+	c.Stdin = bytes.NewReader(in)
+	c.Stdout = out
+	c.Stderr = out
 	c.Env = eventEnv(e)
 	c.Dir = "/"
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) } // its process group
 	c.WaitDelay = time.Second                                                        // for a child that holds the pipes
+
 	err = c.Run()
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // exit code 0, and a child holds the pipes
 		return nil
 	}
-	fail := &notify.Error{Err: fmt.Errorf("running %s: %w: %s", d.program, err, probes.Clean(strings.TrimSpace(string(out.kept))))}
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+
+	output := probes.Clean(strings.TrimSpace(string(out.kept)))
+	fail := &notify.Error{Err: fmt.Errorf("running %s: %w: %s", d.program, err, output)}
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		code := exit.ExitCode()
 		fail.Permanent = code == exUsage || code == exDataErr
 		fail.Rejected = fail.Permanent || code == exTempFail
@@ -93,9 +98,12 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 func eventEnv(e notify.Event) []string {
 	line := strings.NewReplacer("\x00", "", "\n", " ", "\r", " ")
 	return []string{
-		"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME"),
-		"MAILQUORUM_ACTION=" + string(e.Action), "MAILQUORUM_KEY=" + line.Replace(e.Alert.Key()),
-		"MAILQUORUM_SEVERITY=" + string(e.Severity), "MAILQUORUM_SUMMARY=" + line.Replace(e.Summary),
+		"PATH=" + os.Getenv("PATH"),
+		"HOME=" + os.Getenv("HOME"),
+		"MAILQUORUM_ACTION=" + string(e.Action),
+		"MAILQUORUM_KEY=" + line.Replace(e.Alert.Key()),
+		"MAILQUORUM_SEVERITY=" + string(e.Severity),
+		"MAILQUORUM_SUMMARY=" + line.Replace(e.Summary),
 	}
 }
 

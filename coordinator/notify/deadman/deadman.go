@@ -17,9 +17,11 @@ import (
 type Config struct {
 	Post  post.Config
 	Every time.Duration // zero: 60s
+
 	// Well returns nil while the coordinator decides and hears a quorum of regions. It must not
 	// block.
-	Well    func() error
+	Well func() error
+
 	Observe func(result string) // "sent", "withheld" or "failed" for each period; may be nil
 	Log     *slog.Logger
 }
@@ -36,6 +38,7 @@ func New(cfg Config) (*Pinger, error) {
 	if err != nil {
 		return nil, fmt.Errorf("dead-man switch: %w", err)
 	}
+
 	cfg.Every = cmp.Or(cfg.Every, time.Minute)
 	if cfg.Observe == nil {
 		cfg.Observe = func(string) {}
@@ -47,6 +50,7 @@ func New(cfg Config) (*Pinger, error) {
 func (p *Pinger) Run(ctx context.Context) {
 	tick := time.NewTicker(p.cfg.Every)
 	defer tick.Stop()
+
 	last := ""
 	for {
 		result, err := p.ping(ctx)
@@ -54,15 +58,18 @@ func (p *Pinger) Run(ctx context.Context) {
 			return
 		}
 		p.cfg.Observe(result)
+
 		if last == "" && result == "withheld" {
 			result = "starting" // the first ping is always withheld while the coordinator settles
 		}
-		if result != last && result != "sent" && result != "starting" {
+		switch {
+		case isMissed(result) && result != last:
 			p.cfg.Log.Warn("the dead-man switch is not pinged", "result", result, "err", err)
-		} else if result == "sent" && last != "sent" && last != "" && last != "starting" {
+		case result == "sent" && isMissed(last):
 			p.cfg.Log.Info("the dead-man switch is pinged again")
 		}
 		last = result
+
 		select {
 		case <-ctx.Done():
 			return
@@ -71,10 +78,13 @@ func (p *Pinger) Run(ctx context.Context) {
 	}
 }
 
+func isMissed(result string) bool { return result == "withheld" || result == "failed" }
+
 func (p *Pinger) ping(ctx context.Context) (string, error) {
 	if err := p.cfg.Well(); err != nil {
 		return "withheld", err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Every)
 	defer cancel()
 	if _, err := p.post.Post(ctx, nil, nil); err != nil {

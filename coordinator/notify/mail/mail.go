@@ -49,7 +49,8 @@ func (d *Destination) Name() string { return d.cfg.Name }
 // Send submits the event as a mail.
 func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 	if d.cfg.Submit == nil {
-		return &notify.Error{Permanent: true, Rejected: true, Err: errors.New("only a host that is an agent too can send mail")}
+		err := errors.New("only a host that is an agent too can send mail")
+		return &notify.Error{Permanent: true, Rejected: true, Err: err}
 	}
 
 	err := d.cfg.Submit(ctx, d.cfg.To, func(from string) []byte { return compose(time.Now(), from, d.cfg.To, e) })
@@ -58,7 +59,11 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 	}
 
 	failure, isTried := errors.AsType[*probes.Error](err)
-	return &notify.Error{Permanent: isTried && !failure.Temporary, Rejected: !isTried || failure.Outcome != probes.Ambiguous, Err: err}
+	return &notify.Error{
+		Permanent: isTried && !failure.Temporary,
+		Rejected:  !isTried || failure.Outcome != probes.Ambiguous,
+		Err:       err,
+	}
 }
 
 // compose returns the message (RFC 5322). The mails of one alert form a thread. They are marked

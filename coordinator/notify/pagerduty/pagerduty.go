@@ -58,14 +58,22 @@ type Destination struct {
 // New returns a destination, or an error if the configuration is invalid.
 func New(cfg Config) (*Destination, error) {
 	cfg.URL = strings.TrimSuffix(strings.TrimSuffix(cmp.Or(cfg.URL, Default), "/"), "/v2/enqueue")
-	u, err := url.Parse(cfg.URL)
-	if err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" || u.User != nil || u.RawQuery != "" {
+	if !isBaseURL(cfg.URL) {
 		return nil, errors.New("pagerduty: url: want https://host, without user or query")
 	}
 	if cfg.RoutingKey.Empty() {
 		return nil, errors.New("pagerduty: the routing key is missing")
 	}
 	return &Destination{cfg, newLimiter(cfg.Sharing)}, nil
+}
+
+func isBaseURL(s string) bool {
+	u, err := url.Parse(s)
+	if err != nil || u.Host == "" {
+		return false
+	}
+	isHTTP := u.Scheme == "https" || u.Scheme == "http"
+	return isHTTP && u.User == nil && u.RawQuery == ""
 }
 
 // Name returns the configured name.
@@ -113,9 +121,11 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 		}
 		return d.resolve(ctx, key+lowSuffix)
 	}
+
 	if e.Revision != "" && isLowUrgency(e.Peak()) {
 		return d.sendTrigger(ctx, key+lowSuffix, e)
 	}
+
 	err := d.sendTrigger(ctx, key, e)
 	if err == nil && slices.ContainsFunc(e.Earlier, isLowUrgency) {
 		_ = d.resolve(ctx, key+lowSuffix) // the page is out, and the final resolve repeats this
@@ -125,13 +135,20 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 
 func (d *Destination) sendTrigger(ctx context.Context, key string, e notify.Event) error {
 	p := newPayload(e.Summary, e.Source, e.At, e.DetailsWithVotes())
-	p.Severity, p.Component, p.Class = e.Peak().Severity, e.Component, e.Class
+	p.Severity = e.Peak().Severity
+	p.Component = e.Component
+	p.Class = e.Class
 	if p.Severity.IsAbove(notify.Critical) { // unknown: when in doubt, wake people
 		p.Severity = notify.Critical
 	}
+
 	return d.post(ctx, "/v2/enqueue", request{
-		Action: store.Trigger, DedupKey: key, Payload: p,
-		Client: "mailquorum", ClientURL: d.cfg.ClientURL, Links: e.Links,
+		Action:    store.Trigger,
+		DedupKey:  key,
+		Client:    "mailquorum",
+		ClientURL: d.cfg.ClientURL,
+		Links:     e.Links,
+		Payload:   p,
 	})
 }
 
@@ -142,7 +159,8 @@ func (d *Destination) resolve(ctx context.Context, key string) error {
 // Change sends a change event (https://developer.pagerduty.com/docs/send-change-events).
 // Every error is a *notify.Error.
 func (d *Destination) Change(ctx context.Context, c notify.Change) error {
-	return d.post(ctx, "/v2/change/enqueue", request{Payload: newPayload(c.Summary, c.Source, c.At, c.Details), Links: c.Links})
+	p := newPayload(c.Summary, c.Source, c.At, c.Details)
+	return d.post(ctx, "/v2/change/enqueue", request{Payload: p, Links: c.Links})
 }
 
 // newPayload returns a payload within the API's limits. The details share half of MaxEvent,
@@ -153,9 +171,12 @@ func newPayload(summary, source string, at time.Time, details map[string]any) pa
 		b, err := json.Marshal(value)
 		return err != nil || len(b) > MaxEvent/2/len(details)
 	})
+
 	return payload{
-		Summary: truncate(cmp.Or(summary, "mailquorum"), MaxSummary), Source: cmp.Or(source, "mailquorum"),
-		Timestamp: at.UTC().Format(time.RFC3339), Details: kept,
+		Summary:   truncate(cmp.Or(summary, "mailquorum"), MaxSummary),
+		Source:    cmp.Or(source, "mailquorum"),
+		Timestamp: at.UTC().Format(time.RFC3339),
+		Details:   kept,
 	}
 }
 
@@ -164,15 +185,19 @@ func (d *Destination) post(ctx context.Context, path string, r request) error {
 		err := fmt.Errorf("held back: PagerDuty accepts only %d calls a minute", MaxCalls)
 		return &notify.Error{Rejected: true, RetryAfter: wait, Err: err}
 	}
-	r.RoutingKey, r.DedupKey = d.cfg.RoutingKey.RevealValue(), truncate(r.DedupKey, MaxKey)
+
+	r.RoutingKey = d.cfg.RoutingKey.RevealValue()
+	r.DedupKey = truncate(r.DedupKey, MaxKey)
 	r.Links = slices.Clone(r.Links)
 	for i := range r.Links {
 		r.Links[i].Kind = "" // the API has no such field
 	}
+
 	body, err := post.NewUnguarded(d.cfg.URL+path, d.cfg.Transport, d.cfg.RoutingKey).PostJSON(ctx, r)
 	if err != nil {
 		return err
 	}
+
 	// A proxy or a captive portal can answer 200, too.
 	var answer struct{ Status string }
 	if json.Unmarshal(body, &answer) != nil || answer.Status != "success" {
@@ -206,6 +231,7 @@ func newLimiter(sharing int) *limiter {
 func (l *limiter) take(now time.Time, trigger bool) (wait time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	l.sent = slices.DeleteFunc(l.sent, func(t time.Time) bool { return now.Sub(t) >= time.Minute })
 	limit := l.limit
 	if !trigger {
@@ -214,6 +240,7 @@ func (l *limiter) take(now time.Time, trigger bool) (wait time.Duration) {
 	if n := len(l.sent); n >= limit {
 		return l.sent[n-limit].Add(time.Minute).Sub(now)
 	}
+
 	l.sent = append(l.sent, now)
 	return 0
 }
@@ -250,6 +277,7 @@ func WebhookHandler(key secret.Secret, take func(Answer)) http.Handler {
 			http.Error(w, "not signed with the secret of this webhook", http.StatusForbidden)
 			return
 		}
+
 		var m struct {
 			Event struct {
 				ID    string    `json:"id"`
@@ -268,6 +296,7 @@ func WebhookHandler(key secret.Secret, take func(Answer)) http.Handler {
 			http.Error(w, "not a PagerDuty message", http.StatusBadRequest)
 			return
 		}
+
 		if e := m.Event; e.Type == "incident.acknowledged" {
 			take(Answer{ID: e.ID, Key: e.Data.Key, Title: e.Data.Title, By: probes.Clean(e.Agent.Summary), At: e.At.UTC()})
 		}

@@ -57,7 +57,8 @@ func New(cfg Config) (*Client, error) {
 	if err != nil || u.Host == "" || u.Opaque != "" {
 		return nil, errors.New("url: want https://host/path")
 	}
-	if u.Scheme != "https" && (u.Scheme != "http" || len(cfg.Allow) == 0) {
+	isAllowedHTTP := u.Scheme == "http" && len(cfg.Allow) > 0
+	if u.Scheme != "https" && !isAllowedHTTP {
 		return nil, errors.New("url: want https (http needs allowed addresses)")
 	}
 
@@ -71,7 +72,11 @@ func New(cfg Config) (*Client, error) {
 
 	cfg.Dialer.Guard = &outbound.Guard{Allow: cfg.Allow, Public: u.Scheme == "https"} // clear text must stay within Allow
 	c := &Client{url: cfg.URL, http: cfg.Dialer.Client()}
-	for _, part := range []string{cfg.URL.RevealValue(), cfg.Token.RevealValue(), u.RequestURI(), u.Path, u.RawQuery, basic, login, password} {
+	for _, part := range []string{
+		cfg.URL.RevealValue(), cfg.Token.RevealValue(),
+		u.RequestURI(), u.Path, u.RawQuery,
+		basic, login, password,
+	} {
 		c.redacted = append(c.redacted, secret.New(part))
 	}
 
@@ -124,6 +129,7 @@ func (c *Client) Post(ctx context.Context, header http.Header, body []byte) ([]b
 		return nil, c.fail(&notify.Error{Permanent: errors.Is(err, outbound.ErrForbidden), Rejected: hasNotLeft(err)}, err)
 	}
 	defer resp.Body.Close()
+
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
 	if resp.StatusCode/100 == 2 {
 		if err != nil {
@@ -131,13 +137,15 @@ func (c *Client) Post(ctx context.Context, header http.Header, body []byte) ([]b
 		}
 		return answer, nil
 	}
+
 	e := &notify.Error{RetryAfter: parseRetryAfter(resp.Header.Get("Retry-After"))}
 	switch {
 	case resp.StatusCode == http.StatusTooManyRequests:
 		e.Rejected = true
 	case resp.StatusCode == http.StatusRequestTimeout, resp.StatusCode >= 500: // perhaps only the answer failed
 	case resp.StatusCode/100 == 4:
-		e.Rejected, e.Permanent = true, true
+		e.Rejected = true
+		e.Permanent = true
 	}
 	return nil, c.fail(e, fmt.Errorf("HTTP status %d: %s", resp.StatusCode, probes.Clean(c.redact(string(answer)))))
 }
@@ -145,8 +153,9 @@ func (c *Client) Post(ctx context.Context, header http.Header, body []byte) ([]b
 // hasNotLeft reports whether an error shows that the server has got nothing of a request.
 func hasNotLeft(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
-	isUnconnected := ok && op.Op == "dial" || errors.Is(err, outbound.ErrForbidden) || probes.IsProxyFailure(err)
-	return isUnconnected || probes.HintOfTLS(err) != ""
+	isUnconnected := ok && op.Op == "dial"
+	isBlocked := errors.Is(err, outbound.ErrForbidden) || probes.IsProxyFailure(err)
+	return isUnconnected || isBlocked || probes.HintOfTLS(err) != ""
 }
 
 // parseRetryAfter parses seconds or a date (RFC 9110 section 10.2.3). It returns 0 for an

@@ -62,27 +62,36 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 }
 
 func buildMessage(e notify.Event) message {
-	headline, color := "*"+string(e.Severity)+"*: ", "danger"
+	headline := "*" + string(e.Severity) + "*: "
+	color := "danger"
 	switch {
 	case e.Action == store.Resolve:
-		headline, color = "*resolved*: ", "good"
+		headline = "*resolved*: "
+		color = "good"
 	case e.Severity == notify.Warning || e.Severity == notify.Info:
 		color = "warning"
 	}
 	if e.Action == store.Trigger && len(e.Earlier) > 0 {
 		headline = "*update*, " + headline
 	}
+	headline += escape(cut(e.Summary, 600))
+
 	var b strings.Builder
 	for _, l := range e.Links {
-		fmt.Fprintf(&b, "<%s|%s>\n", escape(strings.NewReplacer("|", "%7C", ">", "%3E").Replace(l.Href)), escape(l.Text))
+		href := strings.NewReplacer("|", "%7C", ">", "%3E").Replace(l.Href)
+		fmt.Fprintf(&b, "<%s|%s>\n", escape(href), escape(l.Text))
 	}
 	b.WriteString("`" + escape(e.Alert.Key()) + "`")
 	text := b.String()
-	if vote, room := strings.Join(e.Votes.Lines(), "\n"), maxText-len(text)-10; vote != "" && room > 10 { // the links matter more
+
+	vote := strings.Join(e.Votes.Lines(), "\n")
+	room := maxText - len(text) - 10 // the links matter more
+	if vote != "" && room > 10 {
 		text = "```\n" + cut(escape(vote), room) + "\n```\n" + text
 	}
-	headline += escape(cut(e.Summary, 600))
-	return message{Text: headline, Attachments: []attachment{{Color: color, Text: cut(text, maxText), Fallback: headline, Markdown: []string{"text"}}}}
+
+	a := attachment{Color: color, Text: cut(text, maxText), Fallback: headline, Markdown: []string{"text"}}
+	return message{Text: headline, Attachments: []attachment{a}}
 }
 
 // escape keeps text from being read as a mention or a link

@@ -49,34 +49,48 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 type object = map[string]any
 
 // These limits keep a message below the 28 kB that Teams accepts.
-const maxSummary, maxLine, maxLines = 1000, 100, 20
+const (
+	maxSummary = 1000
+	maxLine    = 100
+	maxLines   = 20
+)
 
 func buildCard(e notify.Event) object {
-	title, color := string(e.Severity), "Attention"
+	title := string(e.Severity)
+	color := "Attention"
 	switch {
 	case e.Action == store.Resolve:
-		title, color = "resolved", "Good"
+		title = "resolved"
+		color = "Good"
 	case !e.Severity.IsAbove(notify.Warning):
 		color = "Warning"
 	}
 	if e.Action == store.Trigger && len(e.Earlier) > 0 {
 		title = "update, " + title
 	}
+
 	body := []object{
 		plainText("None", object{"text": e.Source + ": " + title, "color": color, "weight": "Bolder", "size": "Medium"}),
 		plainText("Default", object{"text": fmt.Sprintf("%.*s", maxSummary, e.Summary)}),
 	}
 	votes := e.Votes.Lines()
 	for _, line := range votes[:min(len(votes), maxLines)] {
-		body = append(body, plainText("None", object{"text": fmt.Sprintf("%.*s", maxLine, line), "fontType": "Monospace", "size": "Small"}))
+		run := object{"text": fmt.Sprintf("%.*s", maxLine, line), "fontType": "Monospace", "size": "Small"}
+		body = append(body, plainText("None", run))
 	}
+
 	actions := []object{}
 	for _, l := range e.Links {
 		actions = append(actions, object{"type": "Action.OpenUrl", "title": l.Text, "url": l.Href})
 	}
+
 	return object{
-		"$schema": "http://adaptivecards.io/schemas/adaptive-card.json", "type": "AdaptiveCard", "version": "1.2",
-		"body": body, "actions": actions, "msteams": object{"width": "Full"},
+		"$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
+		"type":    "AdaptiveCard",
+		"version": "1.2",
+		"body":    body,
+		"actions": actions,
+		"msteams": object{"width": "Full"},
 	}
 }
 

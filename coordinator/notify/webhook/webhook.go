@@ -78,6 +78,7 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 	if err != nil {
 		return &notify.Error{Permanent: true, Rejected: true, Err: err}
 	}
+
 	h := http.Header{"Content-Type": {"application/json"}}
 	if !d.cfg.Secret.Empty() {
 		h.Set(Header, Sign(d.cfg.Secret, time.Now(), body))
@@ -87,21 +88,38 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 }
 
 func (d *Destination) message(e notify.Event) message {
-	labels, annotations := e.Labels(), e.Annotations()
+	labels := e.Labels()
 	labels["instance"] = e.Source // receivers' default templates show it
-	if len(e.Services) > 0 {      // the fingerprint identifies the alert, so labels may change
+	if len(e.Services) > 0 {
+		// The fingerprint identifies the alert, so labels may change.
 		labels["service"] = strings.Join(slices.Sorted(slices.Values(e.Services)), ",")
 	}
-	a := alert{Status: "firing", Labels: labels, Annotations: annotations, StartsAt: e.Versions()[0].At.UTC(), Fingerprint: fingerprint(e.Alert.Key())}
+
+	a := alert{
+		Status:      "firing",
+		Labels:      labels,
+		Annotations: e.Annotations(),
+		StartsAt:    e.Versions()[0].At.UTC(),
+		Fingerprint: fingerprint(e.Alert.Key()),
+	}
 	if e.Action == store.Resolve {
-		a.Status, a.EndsAt = "resolved", e.At.UTC()
+		a.Status = "resolved"
+		a.EndsAt = e.At.UTC()
 	}
 	if len(e.Links) > 0 {
 		a.GeneratorURL = e.Links[0].Href
 	}
+
 	return message{
-		Version: "4", GroupKey: e.Alert.Key(), Status: a.Status, Receiver: d.cfg.Name, ExternalURL: d.cfg.URL,
-		GroupLabels: map[string]string{"key": e.Alert.Key()}, CommonLabels: labels, CommonAnnotations: annotations, Alerts: []alert{a},
+		Version:           "4",
+		GroupKey:          e.Alert.Key(),
+		Status:            a.Status,
+		Receiver:          d.cfg.Name,
+		GroupLabels:       map[string]string{"key": e.Alert.Key()},
+		CommonLabels:      a.Labels,
+		CommonAnnotations: a.Annotations,
+		ExternalURL:       d.cfg.URL,
+		Alerts:            []alert{a},
 	}
 }
 
