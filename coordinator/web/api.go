@@ -45,37 +45,63 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (s *server) apiEndpoints() []endpoint {
 	out := []endpoint{{
-		method: "GET", path: "/api/v1/status", answer: api.Status{}, handle: s.getStatus,
-		about: "This coordinator's current view",
+		method: "GET",
+		path:   "/api/v1/status",
+		about:  "This coordinator's current view",
+		answer: api.Status{},
+		handle: s.getStatus,
 	}, {
-		method: "GET", path: "/api/v1/incidents", answer: []api.Incident{}, handle: s.listIncidents,
-		about: "The open incidents, then the closed ones, newest first",
+		method: "GET",
+		path:   "/api/v1/incidents",
+		about:  "The open incidents, then the closed ones, newest first",
 		query: map[string]string{
 			"limit": "the page size; default and maximum: 500",
 			"after": "the ID of the last incident of the previous page; the Link header has the next page's URL",
 		},
+		answer: []api.Incident{},
+		handle: s.listIncidents,
 	}, {
-		method: "GET", path: "/api/v1/incidents/{id...}", answer: api.Incident{}, handle: s.getIncident,
-		about: "An incident, such as delivery/mimecast/3",
+		method: "GET",
+		path:   "/api/v1/incidents/{id...}",
+		about:  "An incident, such as delivery/mimecast/3",
+		answer: api.Incident{},
+		handle: s.getIncident,
 	}, {
-		method: "POST", path: "/api/v1/remarks", body: api.Remark{}, answer: api.Remark{}, handle: s.postRemark,
-		about: "Add a remark at all coordinators; needs the token, or a login, which then names the author",
+		method: "POST",
+		path:   "/api/v1/remarks",
+		about:  "Add a remark at all coordinators; needs the token, or a login, which then names the author",
+		body:   api.Remark{},
+		answer: api.Remark{},
+		handle: s.postRemark,
 	}, {
-		method: "GET", path: "/api/v1/drills/{id}", answer: []api.DrillResult{}, handle: s.getDrill,
-		about: "What became of the pages of a remark of kind drill",
+		method: "GET",
+		path:   "/api/v1/drills/{id}",
+		about:  "What became of the pages of a remark of kind drill",
+		answer: []api.DrillResult{},
+		handle: s.getDrill,
 	}}
 	if s.Reports == nil {
 		return out
 	}
+
 	return append(out, []endpoint{{
-		method: "GET", path: "/api/v1/reports/{id...}", answer: api.Report{}, handle: s.limitConcurrency(s.getReport),
-		about: "What went wrong in an incident, and whether mail was lost",
+		method: "GET",
+		path:   "/api/v1/reports/{id...}",
+		about:  "What went wrong in an incident, and whether mail was lost",
+		answer: api.Report{},
+		handle: s.limitConcurrency(s.getReport),
 	}, {
-		method: "GET", path: "/api/v1/sla/{month}", answer: []api.SLA{}, handle: s.limitConcurrency(s.getSLA),
-		about: "The SLA accounts of a month (2026-11), or of each month of a quarter (2026-Q4) or a year (2026); with ?domain=NAME only that domain's",
+		method: "GET",
+		path:   "/api/v1/sla/{month}",
+		about:  "The SLA accounts of a month (2026-11), or of each month of a quarter (2026-Q4) or a year (2026); with ?domain=NAME only that domain's",
+		answer: []api.SLA{},
+		handle: s.limitConcurrency(s.getSLA),
 	}, {
-		method: "GET", path: "/api/v1/canaries/{id...}", media: "text/csv", handle: s.limitConcurrency(s.getCanaries),
-		about: "An incident's canaries with times and queue IDs, for the provider's support",
+		method: "GET",
+		path:   "/api/v1/canaries/{id...}",
+		about:  "An incident's canaries with times and queue IDs, for the provider's support",
+		media:  "text/csv",
+		handle: s.limitConcurrency(s.getCanaries),
 	}}...)
 }
 
@@ -98,17 +124,21 @@ func (s *server) listIncidents(w http.ResponseWriter, r *http.Request) error {
 	if err != nil || limit < 1 {
 		return fmt.Errorf("%w: limit: want a positive number", api.ErrInvalid)
 	}
-	limit, after := min(limit, maxPageSize), r.FormValue("after")
+	limit = min(limit, maxPageSize)
+
+	after := r.FormValue("after")
 	page := incidentsAfter(s.source.Incidents(), after)
 	if len(page) <= limit { // the disk may have older ones
 		all, err := s.source.AllIncidents()
 		if err != nil {
 			return err
 		}
-		if page = incidentsAfter(all, after); page == nil {
+		page = incidentsAfter(all, after)
+		if page == nil {
 			return fmt.Errorf("after %q: %w", after, api.ErrNoIncident)
 		}
 	}
+
 	if len(page) > limit {
 		page = page[:limit]
 		next := url.Values{"after": {page[limit-1].ID}, "limit": {strconv.Itoa(limit)}}
@@ -133,10 +163,12 @@ const maxRemark = 16 << 10
 // postRemark needs a login or the token. With the token, the request names its author.
 func (s *server) postRemark(w http.ResponseWriter, r *http.Request) error {
 	user := userOf(r)
-	if user == "" && s.Write.Token.Empty() || s.Write.Remark == nil {
+	canAuthenticate := user != "" || !s.Write.Token.Empty()
+	if !canAuthenticate || s.Write.Remark == nil {
 		writeError(w, http.StatusForbidden, "this coordinator is read-only: it lacks the secret api-token")
 		return nil
 	}
+
 	token, isBearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	hasToken := isBearer && subtle.ConstantTimeCompare([]byte(token), []byte(s.Write.Token.RevealValue())) == 1
 	if user == "" && !hasToken {
@@ -144,12 +176,14 @@ func (s *server) postRemark(w http.ResponseWriter, r *http.Request) error {
 		writeError(w, http.StatusUnauthorized, "want the secret api-token of this coordinator")
 		return nil
 	}
+
 	var remark api.Remark
 	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRemark))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&remark); err != nil {
 		return fmt.Errorf("%w: decoding the remark: %w", api.ErrInvalid, err)
 	}
+
 	remark.Author = cmp.Or(user, remark.Author)
 	remark, err := s.Write.Remark(remark)
 	if err != nil {
@@ -211,6 +245,7 @@ func (s *server) getCanaries(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
 	if write(w) != nil {
 		panic(http.ErrAbortHandler) // the client must not mistake a part for the whole
@@ -229,12 +264,14 @@ func writeJSON(w http.ResponseWriter, r *http.Request, v any) error {
 		return err
 	}
 	body = append(body, '\n')
+
 	w.Header().Set("Content-Type", "application/json; charset=utf-8")
 	if r.Method == http.MethodPost {
 		w.WriteHeader(http.StatusCreated)
 		w.Write(body)
 		return nil
 	}
+
 	w.Header().Set("ETag", fmt.Sprintf(`W/"%.12x"`, sha256.Sum256(volatileFields.ReplaceAll(body, nil))))
 	w.Header().Set("Cache-Control", "no-cache")
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))

@@ -36,10 +36,12 @@ type tick struct {
 // Ticks returns up to four round times.
 func (a timeAxis) Ticks() (out []tick) {
 	least := a.To.Sub(a.From) / 4
-	step, layout := (least + 24*time.Hour).Truncate(24*time.Hour), "2 Jan"
+	step := (least + 24*time.Hour).Truncate(24 * time.Hour)
+	layout := "2 Jan"
 	for _, minutes := range []time.Duration{720, 360, 180, 60, 30, 15, 5, 2, 1} {
 		if minutes*time.Minute >= least {
-			step, layout = minutes*time.Minute, "15:04"
+			step = minutes * time.Minute
+			layout = "15:04"
 		}
 	}
 
@@ -76,17 +78,27 @@ type line struct {
 	Series     string // JSON for uPlot: Unix seconds, and latencies in milliseconds
 }
 
-var latencyGrid = []time.Duration{time.Millisecond, 10 * time.Millisecond, 100 * time.Millisecond, time.Second, 10 * time.Second,
-	time.Minute, 10 * time.Minute, time.Hour, 24 * time.Hour}
+var latencyGrid = []time.Duration{
+	time.Millisecond, 10 * time.Millisecond, 100 * time.Millisecond,
+	time.Second, 10 * time.Second,
+	time.Minute, 10 * time.Minute,
+	time.Hour, 24 * time.Hour,
+}
 
 // drawLatency draws a line for each region. It returns nil if no mail has arrived.
 func drawLatency(service string, regions []api.Region, incidents []api.Incident, now time.Time) *latencyChart {
-	low, high, age := len(latencyGrid)-2, 0, time.Minute
+	low := len(latencyGrid) - 2
+	high := 0
+	age := time.Minute
 	for _, g := range regions {
 		for _, s := range g.Samples {
-			if i, _ := slices.BinarySearch(latencyGrid[1:len(latencyGrid)-1], s.Latency); s.Latency > 0 {
-				low, high, age = min(low, i), max(high, i+1), max(age, now.Sub(s.At))
+			if s.Latency <= 0 {
+				continue
 			}
+			i, _ := slices.BinarySearch(latencyGrid[1:len(latencyGrid)-1], s.Latency)
+			low = min(low, i)
+			high = max(high, i+1)
+			age = max(age, now.Sub(s.At))
 		}
 	}
 	if high == 0 {
@@ -95,6 +107,7 @@ func drawLatency(service string, regions []api.Region, incidents []api.Incident,
 	if age > 23*time.Hour {
 		age = 24 * time.Hour
 	}
+
 	c := &latencyChart{Service: service, timeAxis: timeAxis{now.Add(-age.Round(time.Minute)), now}}
 	top := float64(latencyGrid[high])
 	height := func(d time.Duration) float64 {
@@ -103,11 +116,13 @@ func drawLatency(service string, regions []api.Region, incidents []api.Incident,
 	for _, d := range latencyGrid[low : high+1] {
 		c.Grid = append(c.Grid, tick{height(d), api.FormatLatency(d)})
 	}
+
 	for i, g := range regions {
 		var path []byte
 		series := [2][]int64{{}, {}}
 		for k, s := range g.Samples {
-			series[0], series[1] = append(series[0], s.At.Unix()), append(series[1], s.Latency.Milliseconds())
+			series[0] = append(series[0], s.At.Unix())
+			series[1] = append(series[1], s.Latency.Milliseconds())
 			switch {
 			case s.Latency == 0:
 			case k == 0 || g.Samples[k-1].Latency == 0:
@@ -116,9 +131,11 @@ func drawLatency(service string, regions []api.Region, incidents []api.Incident,
 				path = fmt.Appendf(path, "L%g %g", c.position(s.At), height(s.Latency))
 			}
 		}
+
 		data, _ := json.Marshal(series) // cannot fail
 		c.Lines = append(c.Lines, line{g.Name, string(path), i % 5, string(data)})
 	}
+
 	for _, d := range downtimeOf(service, incidents) {
 		if end := cmp.Or(d.To, now); end.After(c.From) {
 			c.Outages = append(c.Outages, newBar(c.position(d.From), c.position(end)))
@@ -156,14 +173,20 @@ func drawDays(days []api.Day, withLinks bool) (c daysChart) {
 			api.Degraded: {look: look{"slow", "slow"}, Height: 75},
 			api.Down:     {look: look{"down", "down for " + api.FormatDuration(d.Down)}, Height: 100},
 		}[d.State]
-		if b.Text = d.Start.Format("2 Jan: ") + b.Text; withLinks {
+
+		b.Text = d.Start.Format("2 Jan: ") + b.Text
+		if withLinks {
 			b.Incident = d.Incident
 		}
+		c.Bars = append(c.Bars, b)
+
 		if d.Watched > 0 {
 			c.WatchedDays++
 		}
-		c.Bars, watched, down = append(c.Bars, b), watched+d.Watched, down+d.Down
+		watched += d.Watched
+		down += d.Down
 	}
+
 	if watched >= 24*time.Hour {
 		c.Availability = fmt.Sprint(math.Floor(1e5*(watched-down).Seconds()/watched.Seconds()) / 1e3)
 	}
@@ -195,19 +218,26 @@ type leg struct {
 // drawWaterfall splits a canary's latency at its Received fields. It skips a hop whose clock is
 // off by more than the fields' precision, so that the legs add up to the latency.
 func drawWaterfall(c api.Canary) (legs []leg) {
-	from, reached, longest := c.Region, time.Duration(0), 0
+	from := c.Region
+	var reached time.Duration
+	longest := 0
 	add := func(to string, at time.Duration) {
 		b := newBar(percent(float64(reached), float64(c.Latency)), percent(float64(at), float64(c.Latency)))
-		if legs = append(legs, leg{bar: b, Name: from + " → " + to, Took: at - reached}); at-reached > legs[longest].Took {
+		took := at - reached
+		legs = append(legs, leg{bar: b, Name: from + " → " + to, Took: took})
+		if took > legs[longest].Took {
 			longest = len(legs) - 1
 		}
-		from, reached = to, at
+		from = to
+		reached = at
 	}
+
 	for _, h := range c.Hops {
 		if at := h.At.Sub(c.Sent); at >= reached-time.Second && at <= c.Latency+time.Second {
 			add(cmp.Or(h.By, "an unnamed server"), min(max(at, reached), c.Latency))
 		}
 	}
+
 	add("mailbox", c.Latency)
 	legs[longest].Longest = true
 	return legs

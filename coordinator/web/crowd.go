@@ -65,6 +65,7 @@ type rendering struct {
 func newPublicMux(source Source, opt Options) *http.ServeMux {
 	s := &publicServer{Options: opt, source: source}
 	s.documents, _ = simplelru.NewLRU(maxDocuments, nil) // fails only for a size below 1
+
 	const domain = "GET /domains/{domain}"
 	roots := []string{domain, "GET "}
 	if opt.ByDomain {
@@ -111,7 +112,8 @@ func (s *publicServer) serveView(mediaType string, write func(io.Writer, publicV
 func (s *publicServer) serveSLA(w http.ResponseWriter, r *http.Request) {
 	domain := r.PathValue("domain")
 	period, err := api.ParsePeriod(r.PathValue("period"))
-	if age := time.Now().Year() - period.Begin.Year(); err != nil || age < -1 || age > 1 {
+	age := time.Now().Year() - period.Begin.Year()
+	if err != nil || age < -1 || age > 1 {
 		http.NotFound(w, r)
 		return
 	}
@@ -136,7 +138,9 @@ func (s *publicServer) serveSLA(w http.ResponseWriter, r *http.Request) {
 }
 
 // serve sends the document of a request's pattern, domain and variant. It renders one that is older than maxAge.
-func (s *publicServer) serve(w http.ResponseWriter, r *http.Request, variant, mediaType string, maxAge time.Duration, write func(io.Writer) error) {
+func (s *publicServer) serve(
+	w http.ResponseWriter, r *http.Request, variant, mediaType string, maxAge time.Duration, write func(io.Writer) error,
+) {
 	domain := r.PathValue("domain")
 	if domain != "" && !s.hasDomain(domain) { // made-up names must not evict the documents
 		http.NotFound(w, r)
@@ -158,7 +162,7 @@ func (s *publicServer) serve(w http.ResponseWriter, r *http.Request, variant, me
 
 func (s *publicServer) hasDomain(name string) bool {
 	for service, info := range s.Services {
-		if info.DomainName == name || info.DomainName == "" && service == name {
+		if cmp.Or(info.DomainName, service) == name {
 			return true
 		}
 	}
@@ -168,6 +172,7 @@ func (s *publicServer) hasDomain(name string) bool {
 func (s *publicServer) findDocument(key [3]string) *document {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	d, ok := s.documents.Get(key)
 	if !ok {
 		d = &document{}
@@ -180,6 +185,7 @@ func (s *publicServer) findDocument(key [3]string) *document {
 func (d *document) read(maxAge time.Duration, write func(io.Writer) error) *rendering {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if d.last != nil && d.last.err != nil {
 		maxAge = viewMaxAge
 	}
@@ -196,13 +202,21 @@ func render(write func(io.Writer) error) *rendering {
 	z := gzip.NewWriter(&compressed) // writing to a buffer cannot fail
 	z.Write(plain.Bytes())
 	z.Close()
-	return &rendering{at: time.Now(), plain: plain.Bytes(), gzip: compressed.Bytes(), etag: fmt.Sprintf(`W/"%.12x"`, sha256.Sum256(plain.Bytes())), err: err}
+
+	return &rendering{
+		at:    time.Now(),
+		plain: plain.Bytes(),
+		gzip:  compressed.Bytes(),
+		etag:  fmt.Sprintf(`W/"%.12x"`, sha256.Sum256(plain.Bytes())),
+		err:   err,
+	}
 }
 
 // send answers a request. Compressing for each reader would cost more than all else.
 func (d *rendering) send(w http.ResponseWriter, r *http.Request, mediaType string) {
 	body := d.plain
-	if accepted := r.Header.Get("Accept-Encoding"); strings.Contains(accepted, "gzip") && !strings.Contains(accepted, "q=") {
+	accepted := r.Header.Get("Accept-Encoding")
+	if strings.Contains(accepted, "gzip") && !strings.Contains(accepted, "q=") {
 		w.Header().Set("Content-Encoding", "gzip")
 		body = d.gzip
 	}

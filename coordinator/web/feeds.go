@@ -19,13 +19,19 @@ import (
 // coordinators give an entry the same ID.
 func writeFeed(w io.Writer, v publicView) error {
 	id := "urn:mailquorum:" + v.ID
-	feed := feeds.Feed{Title: v.Cluster + " mail status", Link: &feeds.Link{Href: v.URL}, Author: &feeds.Author{Name: v.Cluster}, Updated: v.Now}
+	feed := feeds.Feed{
+		Title:   v.Cluster + " mail status",
+		Link:    &feeds.Link{Href: v.URL},
+		Author:  &feeds.Author{Name: v.Cluster},
+		Updated: v.Now,
+	}
 	format := func(t time.Time) string { return t.In(v.Now.Location()).Format("2 Jan, 15:04:05 MST") }
 
 	for _, m := range v.Maintenance {
 		content := "<p>From " + format(m.From) + " until " + format(m.Until) + ".</p>"
 		feed.Add(&feeds.Item{Id: id + ":" + m.ID, Title: m.Name, Link: feed.Link, Updated: m.Made, Content: content})
 	}
+
 	for _, in := range v.Incidents {
 		content := "<p>Test mails: " + html.EscapeString(in.Mail) + ".</p>"
 		for _, u := range in.Updates {
@@ -34,7 +40,13 @@ func writeFeed(w io.Writer, v publicView) error {
 			}
 			content += "<p>" + format(u.At) + ": " + html.EscapeString(u.Text) + "</p>"
 		}
-		feed.Add(&feeds.Item{Id: id + ":" + in.ID, Title: in.Headline, Link: &feeds.Link{Href: v.URL + "#" + in.ID}, Updated: in.Changed, Content: content})
+		feed.Add(&feeds.Item{
+			Id:      id + ":" + in.ID,
+			Title:   in.Headline,
+			Link:    &feeds.Link{Href: v.URL + "#" + in.ID},
+			Updated: in.Changed,
+			Content: content,
+		})
 	}
 
 	atom := (&feeds.Atom{Feed: &feed}).AtomFeed()
@@ -65,15 +77,26 @@ type statuspage struct {
 // statuspageEndpoints has what each path below /api/v2/ answers, beside the page.
 var statuspageEndpoints = map[string]func(statuspage) object{
 	"summary.json": func(p statuspage) object {
-		return object{"status": p.status, "components": p.components, "incidents": p.unresolved, "scheduled_maintenances": p.maintenances}
+		return object{
+			"status":                 p.status,
+			"components":             p.components,
+			"incidents":              p.unresolved,
+			"scheduled_maintenances": p.maintenances,
+		}
 	},
-	"status.json":                          func(p statuspage) object { return object{"status": p.status} },
-	"components.json":                      func(p statuspage) object { return object{"components": p.components} },
-	"incidents.json":                       func(p statuspage) object { return object{"incidents": p.incidents} },
-	"incidents/unresolved.json":            func(p statuspage) object { return object{"incidents": p.unresolved} },
-	"scheduled-maintenances.json":          func(p statuspage) object { return object{"scheduled_maintenances": p.maintenances} },
-	"scheduled-maintenances/upcoming.json": func(p statuspage) object { return object{"scheduled_maintenances": p.upcoming} },
-	"scheduled-maintenances/active.json":   func(p statuspage) object { return object{"scheduled_maintenances": p.active} },
+	"status.json":               func(p statuspage) object { return object{"status": p.status} },
+	"components.json":           func(p statuspage) object { return object{"components": p.components} },
+	"incidents.json":            func(p statuspage) object { return object{"incidents": p.incidents} },
+	"incidents/unresolved.json": func(p statuspage) object { return object{"incidents": p.unresolved} },
+	"scheduled-maintenances.json": func(p statuspage) object {
+		return object{"scheduled_maintenances": p.maintenances}
+	},
+	"scheduled-maintenances/upcoming.json": func(p statuspage) object {
+		return object{"scheduled_maintenances": p.upcoming}
+	},
+	"scheduled-maintenances/active.json": func(p statuspage) object {
+		return object{"scheduled_maintenances": p.active}
+	},
 }
 
 // writeStatuspage returns the writer of an endpoint. It fails while the coordinator starts, so that tools do not
@@ -85,7 +108,13 @@ func writeStatuspage(endpoint func(statuspage) object) func(io.Writer, publicVie
 		}
 
 		o := endpoint(newStatuspage(v))
-		o["page"] = object{"id": v.ID, "name": v.Cluster, "url": v.URL, "time_zone": v.Now.Location().String(), "updated_at": jsonTime(v.Now)}
+		o["page"] = object{
+			"id":         v.ID,
+			"name":       v.Cluster,
+			"url":        v.URL,
+			"time_zone":  v.Now.Location().String(),
+			"updated_at": jsonTime(v.Now),
+		}
 		return json.NewEncoder(w).Encode(o)
 	}
 }
@@ -93,7 +122,9 @@ func writeStatuspage(endpoint func(statuspage) object) func(io.Writer, publicVie
 func newStatuspage(v publicView) statuspage {
 	none := []object{} // clients expect a list, and not null
 	p := statuspage{components: none, incidents: none, unresolved: none, maintenances: none, upcoming: none, active: none}
-	p.status = object{"indicator": statuspageStates[v.State].indicator, "description": statuspageStates[v.State].description}
+
+	state := statuspageStates[v.State]
+	p.status = object{"indicator": state.indicator, "description": state.description}
 	if v.State == api.Up && len(v.NotWatched) > 0 {
 		p.status["description"] = v.Title
 	}
@@ -101,11 +132,22 @@ func newStatuspage(v publicView) statuspage {
 	for i, s := range v.Services {
 		since := cmp.Or(s.Since, v.Now)
 		p.components = append(p.components, object{
-			"id": s.ID, "page_id": v.ID, "name": s.Name, "status": statuspageStates[s.State].component, "position": i + 1,
-			"created_at": jsonTime(since), "updated_at": jsonTime(since), "description": nil, "start_date": nil,
-			"showcase": true, "group": false, "group_id": nil, "only_show_if_degraded": false,
+			"id":                    s.ID,
+			"page_id":               v.ID,
+			"name":                  s.Name,
+			"status":                statuspageStates[s.State].component,
+			"position":              i + 1,
+			"created_at":            jsonTime(since),
+			"updated_at":            jsonTime(since),
+			"description":           nil,
+			"start_date":            nil,
+			"showcase":              true,
+			"group":                 false,
+			"group_id":              nil,
+			"only_show_if_degraded": false,
 		})
 	}
+
 	for _, in := range v.Incidents {
 		o := summarizeIncident(v, in, p.components)
 		p.incidents = append(p.incidents, o)
@@ -132,7 +174,15 @@ func summarizeMaintenance(v publicView, m publicMaintenance, components []object
 		update.Status = "scheduled"
 	}
 
-	o := summarizeIncident(v, publicIncident{ID: m.ID, Headline: m.Name, Services: m.Services, Onset: m.Made, Changed: m.Made, Updates: []publicUpdate{update}}, components)
+	in := publicIncident{
+		ID:       m.ID,
+		Headline: m.Name,
+		Services: m.Services,
+		Onset:    m.Made,
+		Changed:  m.Made,
+		Updates:  []publicUpdate{update},
+	}
+	o := summarizeIncident(v, in, components)
 	o["impact"] = "maintenance"
 	o["scheduled_for"] = jsonTime(m.From)
 	o["scheduled_until"] = jsonTime(m.Until)
@@ -146,8 +196,14 @@ func summarizeIncident(v publicView, in publicIncident, components []object) obj
 			u.Text += " Test mails: " + in.Mail + "."
 		}
 		updates = append(updates, object{
-			"id": cmp.Or(u.ID, fmt.Sprint(in.ID, "-", len(in.Updates)-i)), "incident_id": in.ID, "status": u.Status, "body": u.Text,
-			"created_at": jsonTime(u.At), "updated_at": jsonTime(cmp.Or(u.Corrected, u.At)), "display_at": jsonTime(u.At), "affected_components": nil,
+			"id":                  cmp.Or(u.ID, fmt.Sprint(in.ID, "-", len(in.Updates)-i)),
+			"incident_id":         in.ID,
+			"status":              u.Status,
+			"body":                u.Text,
+			"created_at":          jsonTime(u.At),
+			"updated_at":          jsonTime(cmp.Or(u.Corrected, u.At)),
+			"display_at":          jsonTime(u.At),
+			"affected_components": nil,
 		})
 	}
 
@@ -159,11 +215,24 @@ func summarizeIncident(v publicView, in publicIncident, components []object) obj
 	if in.Outage {
 		impact = "major"
 	}
+	hit := slices.DeleteFunc(slices.Clone(components), func(c object) bool {
+		return !slices.Contains(in.Services, c["id"].(string))
+	})
+
 	return object{
-		"id": in.ID, "page_id": v.ID, "name": in.Headline, "status": status, "impact": impact, "shortlink": v.URL + "#" + in.ID,
-		"created_at": jsonTime(in.Onset), "started_at": jsonTime(in.Onset), "updated_at": jsonTime(in.Changed),
-		"monitoring_at": jsonTime(in.Recovering), "resolved_at": jsonTime(in.Closed), "incident_updates": updates,
-		"components": slices.DeleteFunc(slices.Clone(components), func(c object) bool { return !slices.Contains(in.Services, c["id"].(string)) }),
+		"id":               in.ID,
+		"page_id":          v.ID,
+		"name":             in.Headline,
+		"status":           status,
+		"impact":           impact,
+		"shortlink":        v.URL + "#" + in.ID,
+		"created_at":       jsonTime(in.Onset),
+		"started_at":       jsonTime(in.Onset),
+		"updated_at":       jsonTime(in.Changed),
+		"monitoring_at":    jsonTime(in.Recovering),
+		"resolved_at":      jsonTime(in.Closed),
+		"incident_updates": updates,
+		"components":       hit,
 	}
 }
 

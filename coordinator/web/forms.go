@@ -97,6 +97,7 @@ func (s *server) postForm(w http.ResponseWriter, r *http.Request) error {
 	if err := r.ParseForm(); err != nil {
 		return fmt.Errorf("%w: reading the form: %w", api.ErrInvalid, err)
 	}
+
 	remark, err := parseRemark(r.PostForm, r.PathValue("id"), p.Now)
 	if err == nil {
 		remark.Author = p.User

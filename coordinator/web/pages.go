@@ -111,9 +111,12 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+
 	names := st.Detailed()
 	days := s.source.Days(names)
-	detailed := slices.DeleteFunc(slices.Clone(st.Services), func(v api.Service) bool { return !slices.Contains(names, v.Name) })
+	detailed := slices.DeleteFunc(slices.Clone(st.Services), func(v api.Service) bool {
+		return !slices.Contains(names, v.Name)
+	})
 
 	p := statusPage{frame: newFrame(r, st), Status: st, Paths: drawCurrentPaths(detailed)}
 	if len(detailed) < len(st.Services) {
@@ -126,19 +129,26 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 	p.Buttons = s.Buttons
 
 	for _, v := range sortWorstFirst(detailed) {
+		recent := api.RecentIntervals * max(st.Interval, v.Interval)
 		card := serviceCard{
-			Service: v, Title: s.Services[v.Name].Title, Now: st.Now, Recent: timeAxis{st.Now.Add(-api.RecentIntervals * max(st.Interval, v.Interval)), st.Now},
-			Chart: drawLatency(v.Name, v.Regions, st.Incidents, st.Now), Days: drawDays(days[v.Name], true),
+			Service: v,
+			Title:   s.Services[v.Name].Title,
+			Now:     st.Now,
+			Recent:  timeAxis{st.Now.Add(-recent), st.Now},
+			Chart:   drawLatency(v.Name, v.Regions, st.Incidents, st.Now),
+			Days:    drawDays(days[v.Name], true),
 		}
 		for _, g := range v.Regions {
 			card.Rows = append(card.Rows, regionRow{g, regionLook(g, v.State), card.Recent.drawMarks(g.Recent)})
 		}
+
 		if v.State != api.Up {
 			p.Troubled = append(p.Troubled, card)
 		} else if p.Domains == nil {
 			p.Healthy = append(p.Healthy, card)
 		}
 	}
+
 	for _, n := range st.Nodes {
 		if n.Fresh {
 			p.Reporting = append(p.Reporting, n.Name)
@@ -148,7 +158,9 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 }
 
 // urgency orders states for a reader: trouble that lasts comes before trouble that ends.
-var urgency = []api.State{api.Down, api.Blind, api.Degraded, api.Recovering, api.Regional, api.Suspected, api.Unknown, api.Up}
+var urgency = []api.State{
+	api.Down, api.Blind, api.Degraded, api.Recovering, api.Regional, api.Suspected, api.Unknown, api.Up,
+}
 
 func sortWorstFirst(services []api.Service) []api.Service {
 	return slices.SortedStableFunc(slices.Values(services), func(a, b api.Service) int {
@@ -162,11 +174,17 @@ func (s *server) answerStatus(f frame, st api.Status) (out []answer) {
 	told := map[string]bool{}
 	for _, v := range sortWorstFirst(st.Services) {
 		i := slices.IndexFunc(st.Incidents, func(in api.Incident) bool { return in.ID == v.Incident })
-		if v.State == api.Blind && !told["blind"] || i < 0 && out == nil {
-			out, told["blind"] = append(out, answerState(st, v)), v.State == api.Blind
+
+		isFirstBlind := v.State == api.Blind && !told["blind"]
+		isWorstWithoutIncident := i < 0 && out == nil
+		if isFirstBlind || isWorstWithoutIncident {
+			out = append(out, answerState(st, v))
+			told["blind"] = v.State == api.Blind
 		}
+
 		if i >= 0 && !told[v.Incident] {
-			out, told[v.Incident] = append(out, s.answerIncident(f, st, st.Incidents[i])), true
+			out = append(out, s.answerIncident(f, st, st.Incidents[i]))
+			told[v.Incident] = true
 		}
 	}
 	return out
@@ -183,15 +201,20 @@ func answerState(st api.Status, v api.Service) answer {
 			names = append(names, other.Name)
 		}
 	}
+
 	for _, in := range st.Incidents {
 		if in.WorstLevel() == api.Level(v.State) && in.Closed.IsZero() && in.Provider == v.Provider { // blind or regional
 			v.Since = in.Onset
 		}
 	}
-	a, who := answer{Tone: stateLooks[v.State].Tone, Blind: v.State == api.Blind}, shortNames(names)
-	switch since := "Since " + formatZonedTime(v.Since, st.Now); {
+
+	who := shortNames(names)
+	since := "Since " + formatZonedTime(v.Since, st.Now)
+	a := answer{Tone: stateLooks[v.State].Tone, Blind: v.State == api.Blind}
+	switch {
 	case v.State == api.Up:
-		a.Headline, a.Detail = "Mail flows", "Test mails arrive through "+who+"."
+		a.Headline = "Mail flows"
+		a.Detail = "Test mails arrive through " + who + "."
 		if len(names) > 3 {
 			a.Detail = fmt.Sprintf("Test mails arrive through all %d services.", len(names))
 		}
@@ -207,40 +230,55 @@ func answerState(st api.Status, v api.Service) answer {
 		a.Headline = "The monitor cannot tell whether mail flows through " + who
 		a.Detail = since + ", too few regions can test it. An outage would go unnoticed. Repair the regions below."
 	case v.State == api.Unknown:
-		a.Headline, a.Detail = "Too early to say", "The regions wait for their test mails through "+who+"."
+		a.Headline = "Too early to say"
+		a.Detail = "The regions wait for their test mails through " + who + "."
 	case v.State == api.Regional:
 		a.Headline = "Some regions cannot get mail through " + who
 		a.Detail = since + ". Too few independent regions see it for an outage. Check their networks first."
 	default:
-		a.Headline, a.Detail = "Something may be wrong with "+who, since+", some test mails are in trouble. All regions are checking."
+		a.Headline = "Something may be wrong with " + who
+		a.Detail = since + ", some test mails are in trouble. All regions are checking."
 	}
 	return a
 }
 
 // answerIncident words an incident. The state of its services tracks the mail sooner than it does.
 func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer {
-	a := answer{Tone: incidentTone(in), Headline: in.Headline(), Incident: &in, Now: st.Now, Links: s.source.IncidentLinks(in)}
-	a.Root = f.Root
-	a.CanAct = f.User != ""
-	a.Users = describeUsers(in, s.Services)
-	a.Contacts = s.listContacts(in)
+	a := answer{
+		Tone:     incidentTone(in),
+		Headline: in.Headline(),
+		Incident: &in,
+		Now:      st.Now,
+		Root:     f.Root,
+		CanAct:   f.User != "",
+		Users:    describeUsers(in, s.Services),
+		Contacts: s.listContacts(in),
+		Links:    s.source.IncidentLinks(in),
+	}
+
 	hit := slices.DeleteFunc(sortWorstFirst(st.Services), func(v api.Service) bool { return v.Incident != in.ID })
 	if len(hit) == 0 {
 		return a
 	}
+
 	v := hit[0]
-	switch a.Tone = stateLooks[v.State].Tone; {
+	a.Tone = stateLooks[v.State].Tone
+	sinceArrival := st.Now.Sub(v.LastArrival)
+	switch {
 	case v.State == api.Recovering:
 		a.Headline = "Recovering: mail flows through " + shortNames(in.Services) + " again"
-		a.Detail = "The incident closes by itself. It is " + cmp.Or(v.Waits, "waiting for the regions to confirm the recovery") + "."
-	case v.State == api.Down && !v.LastArrival.IsZero() && st.Now.Sub(v.LastArrival) > time.Minute:
-		a.Detail = "No test mail has been seen for over " + api.FormatDuration(st.Now.Sub(v.LastArrival).Truncate(time.Minute)) + "."
+		waits := cmp.Or(v.Waits, "waiting for the regions to confirm the recovery")
+		a.Detail = "The incident closes by itself. It is " + waits + "."
+	case v.State == api.Down && !v.LastArrival.IsZero() && sinceArrival > time.Minute:
+		a.Detail = "No test mail has been seen for over " + api.FormatDuration(sinceArrival.Truncate(time.Minute)) + "."
 	case v.Latency > 0:
-		a.Detail = fmt.Sprintf("The last test mail arrived at %s, and took %s.", formatTime(v.LastArrival, st.Now), formatLatency(v.Latency))
+		arrived := formatTime(v.LastArrival, st.Now)
+		a.Detail = fmt.Sprintf("The last test mail arrived at %s, and took %s.", arrived, formatLatency(v.Latency))
 	}
 	if v.State != api.Recovering && v.Usual > 0 {
 		a.Detail += " A mail usually takes " + formatLatency(v.Usual) + "."
 	}
+
 	if v.Path != nil && v.Path.Direction != roster.Internal {
 		return a // the queue ID is the sender's, and the report has those of the other parties
 	}
@@ -248,8 +286,10 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 	oldest := st.Now
 	for _, g := range v.Regions {
 		for _, c := range g.Recent {
-			if (c.Fate == api.FateAwaited || c.Fate == api.FateMissing) && c.Sent.Before(oldest) && g.Vote.Reason.IsDelay() {
-				oldest, a.QueueID = c.Sent, c.QueueID
+			isHeld := c.Fate == api.FateAwaited || c.Fate == api.FateMissing
+			if isHeld && c.Sent.Before(oldest) && g.Vote.Reason.IsDelay() {
+				oldest = c.Sent
+				a.QueueID = c.QueueID
 			}
 		}
 	}
@@ -276,8 +316,10 @@ func (s *server) listContacts(in api.Incident) (contacts []contact) {
 func describeUsers(in api.Incident, about map[string]ServiceInfo) (users []string) {
 	var others []string
 	for _, name := range in.Services {
-		if users = appendNew(users, about[name].Users); about[name].Users == "" {
-			others = appendNew(others, cmp.Or(about[name].Domain, about[name].Title, name))
+		info := about[name]
+		users = appendNew(users, info.Users)
+		if info.Users == "" {
+			others = appendNew(others, cmp.Or(info.Domain, info.Title, name))
 		}
 	}
 	if others != nil {
@@ -320,10 +362,12 @@ func (s *server) showIncident(w http.ResponseWriter, r *http.Request) error {
 	if !ok {
 		return api.ErrNoIncident
 	}
+
 	p := incidentPage{frame: newFrame(r, st), Report: api.Report{Incident: in}}
 	if s.Reports != nil {
 		p.Report, p.Listed = s.Reports.ListMail(in)
 	}
+
 	p.Answer = s.answerIncident(p.frame, st, in)
 	p.Paths = drawIncidentPaths(st.Services, in)
 	p.Title = p.Answer.Headline
@@ -336,19 +380,27 @@ func (s *server) showIncident(w http.ResponseWriter, r *http.Request) error {
 func (p *incidentPage) addCanaries(r api.Report) {
 	m := r.Incident.Mail
 	for _, list := range []fateList{
-		{api.FateLost, m.Lost, r.Missing}, {api.FateMissing, m.Missing, r.Missing}, {api.FateAwaited, m.Awaited, r.Missing},
-		{api.FateFailed, m.Failed, r.Canaries}, {api.FateDelayed, m.Delayed, r.Canaries},
-		{api.FateUnknown, m.Unknown, r.Canaries}, {api.FateOnTime, m.OnTime, r.Canaries},
+		{api.FateLost, m.Lost, r.Missing},
+		{api.FateMissing, m.Missing, r.Missing},
+		{api.FateAwaited, m.Awaited, r.Missing},
+		{api.FateFailed, m.Failed, r.Canaries},
+		{api.FateDelayed, m.Delayed, r.Canaries},
+		{api.FateUnknown, m.Unknown, r.Canaries},
+		{api.FateOnTime, m.OnTime, r.Canaries},
 	} {
 		if list.Count > 0 {
-			list.Canaries = slices.DeleteFunc(slices.Clone(list.Canaries), func(c api.Canary) bool { return c.Fate != list.Fate })
+			hasOtherFate := func(c api.Canary) bool { return c.Fate != list.Fate }
+			list.Canaries = slices.DeleteFunc(slices.Clone(list.Canaries), hasOtherFate)
 			p.Fates = append(p.Fates, list)
 		}
 	}
-	p.Axis, p.Marks = timeAxis{r.Incident.Onset, r.Incident.MailUntil.In(p.Now.Location())}, map[string][]mark{}
+
+	p.Axis = timeAxis{r.Incident.Onset, r.Incident.MailUntil.In(p.Now.Location())}
+	p.Marks = map[string][]mark{}
 	for _, c := range p.Axis.drawMarks(r.Canaries) {
 		p.Marks[c.Region] = append(p.Marks[c.Region], c)
 	}
+
 	if r.Slowest != nil {
 		p.Waterfall = drawWaterfall(*r.Slowest)
 	}

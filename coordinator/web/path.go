@@ -39,7 +39,12 @@ type namedLook struct {
 	Name string
 }
 
-var roles = map[roster.PartyKind]string{roster.Outside: "outside", roster.DNS: "DNS", roster.Gateway: "gateway", roster.Mailbox: "mailboxes"}
+var roles = map[roster.PartyKind]string{
+	roster.Outside: "outside",
+	roster.DNS:     "DNS",
+	roster.Gateway: "gateway",
+	roster.Mailbox: "mailboxes",
+}
 
 // openDomains is how many domains a page draws at once.
 const openDomains = 2
@@ -111,7 +116,10 @@ func drawPaths(services []api.Service, draw func(api.Service) directionPath) (do
 	order := []roster.Direction{roster.Inbound, roster.Outbound, roster.Internal}
 	for i := range domains {
 		d := &domains[i]
-		slices.SortFunc(d.Directions, func(a, b directionPath) int { return slices.Index(order, a.Name) - slices.Index(order, b.Name) })
+		slices.SortFunc(d.Directions, func(a, b directionPath) int {
+			return slices.Index(order, a.Name) - slices.Index(order, b.Name)
+		})
+
 		worst := slices.MinFunc(d.Directions, func(a, b directionPath) int { return compareTones(a.look, b.look) })
 		d.look = worst.look
 		if len(worst.suspects) > 0 {

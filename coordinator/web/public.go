@@ -87,8 +87,14 @@ func newPublicView(source Source, opt Options, domain string) (publicView, error
 		return publicView{}, err
 	}
 
-	v := publicView{ID: st.Cluster, URL: strings.TrimSuffix(opt.PublicURL, "/") + "/", Domain: domain, Starting: st.Starting, NotWatched: st.NotWatched}
-	v.frame = frame{Cluster: st.Cluster, Now: st.Now, Refresh: 10, Public: true}
+	v := publicView{
+		frame:      frame{Cluster: st.Cluster, Now: st.Now, Refresh: 10, Public: true},
+		ID:         st.Cluster,
+		URL:        strings.TrimSuffix(opt.PublicURL, "/") + "/",
+		Domain:     domain,
+		Starting:   st.Starting,
+		NotWatched: st.NotWatched,
+	}
 	if domain != "" { // the cluster may bear the name of another domain
 		v.ID = domain
 		v.Cluster = cmp.Or(opt.Services[st.Services[0].Name].Domain, domain)
@@ -97,7 +103,8 @@ func newPublicView(source Source, opt Options, domain string) (publicView, error
 
 	a := audience{status: st, about: opt.Services, domain: domain, updates: source.Updates()}
 	detailed := st.Detailed()
-	if v.IsBrief = len(detailed) < len(st.Services); !v.IsBrief {
+	v.IsBrief = len(detailed) < len(st.Services)
+	if !v.IsBrief {
 		a.days = source.Days(detailed)
 	}
 
@@ -116,13 +123,22 @@ func (v *publicView) addServices(a audience, incidents []api.Incident) {
 	names := map[api.State][]string{}
 	for _, s := range a.status.Services {
 		p := publicService{
-			ID: s.Name, Name: a.titleOf(s.Name), State: publicState(s, incidents), Latency: s.Latency, Usual: s.Usual,
-			Days: drawDays(a.days[s.Name], false), Chart: drawLatency(s.Name, []api.Region{{Name: "median", Flow: s.Flow}}, incidents, v.Now),
+			ID:      s.Name,
+			Name:    a.titleOf(s.Name),
+			State:   publicState(s, incidents),
+			Latency: s.Latency,
+			Usual:   s.Usual,
+			Chart:   drawLatency(s.Name, []api.Region{{Name: "median", Flow: s.Flow}}, incidents, v.Now),
+			Days:    drawDays(a.days[s.Name], false),
 		}
 		if p.State == s.State {
 			p.Since = s.Since
 		}
-		v.IsInterrupted = v.IsInterrupted || p.State == api.Up && (s.State == api.Down || s.State == api.Degraded)
+		isFailing := s.State == api.Down || s.State == api.Degraded
+		if isFailing && p.State == api.Up {
+			v.IsInterrupted = true
+		}
+
 		v.Services = append(v.Services, p)
 		names[p.State] = append(names[p.State], p.Name)
 		states = append(states, api.Service{Name: s.Name, Path: s.Path, State: p.State})
@@ -194,7 +210,8 @@ func (a audience) selectIncidents(all []api.Incident) (public []api.Incident) {
 		if !in.IsDelivery() || len(public) == maxPublicIncidents {
 			continue
 		}
-		if in = a.withInferred(in); !slices.ContainsFunc(in.Services, a.has) {
+		in = a.withInferred(in)
+		if !slices.ContainsFunc(in.Services, a.has) {
 			continue
 		}
 
@@ -217,7 +234,8 @@ func (a audience) withInferred(in api.Incident) api.Incident {
 	model := in.DowntimeOf(in.Downtime[0].Service)
 	for _, s := range a.status.Services {
 		isOfDay := slices.ContainsFunc(a.days[s.Name], func(d api.Day) bool { return d.Incident == in.ID })
-		if s.Incident != in.ID && !isOfDay || slices.Contains(in.Services, s.Name) {
+		isHit := s.Incident == in.ID || isOfDay
+		if !isHit || slices.Contains(in.Services, s.Name) {
 			continue
 		}
 
@@ -243,12 +261,14 @@ func (a audience) reduce(in api.Incident) api.Incident {
 	in.Services = services
 	in.Scope = slices.DeleteFunc(slices.Clone(in.Scope), func(s api.Scope) bool { return !a.has(s.Service) })
 	in.Downtime = slices.DeleteFunc(slices.Clone(in.Downtime), func(d api.Downtime) bool { return !a.has(d.Service) })
+
 	in.Timeline = slices.Clone(in.Timeline)
 	for i, e := range in.Timeline {
 		if e.What == api.EventRaised || e.What == api.EventLowered { // perhaps of another domain
 			in.Timeline[i].What = api.EventScope
 		}
 	}
+
 	if !slices.ContainsFunc(in.Scope, func(s api.Scope) bool { return s.Level == api.LevelOutage }) {
 		in.Level = api.LevelDegraded
 	}
@@ -275,7 +295,9 @@ func (a audience) incidentID(in api.Incident) string {
 // headline names no party of a domain's path. A suspect may be innocent, and an outside provider
 // only lends us an account.
 func (a audience) headline(in api.Incident) string {
-	hasPath := slices.ContainsFunc(a.status.Services, func(s api.Service) bool { return s.Path != nil && slices.Contains(in.Services, s.Name) })
+	hasPath := slices.ContainsFunc(a.status.Services, func(s api.Service) bool {
+		return s.Path != nil && slices.Contains(in.Services, s.Name)
+	})
 	if a.domain == "" && !hasPath && len(in.Suspects) == 0 {
 		return in.Headline()
 	}
@@ -289,9 +311,17 @@ func (a audience) headline(in api.Incident) string {
 
 func (a audience) describeIncident(in api.Incident) publicIncident {
 	p := publicIncident{
-		ID: a.incidentID(in), Headline: a.headline(in), Mail: in.MailSummary(), Loss: describeLoss(in), Services: in.Services,
-		Outage: in.WorstLevel() == api.LevelOutage, Onset: in.Onset, Recovering: in.Recovering, Closed: in.Closed,
-		Lasts: in.State == api.IncidentOpen, Users: describeUsers(in, a.about),
+		ID:         a.incidentID(in),
+		Headline:   a.headline(in),
+		Mail:       in.MailSummary(),
+		Loss:       describeLoss(in),
+		Services:   in.Services,
+		Users:      describeUsers(in, a.about),
+		Outage:     in.WorstLevel() == api.LevelOutage,
+		Lasts:      in.State == api.IncidentOpen,
+		Onset:      in.Onset,
+		Recovering: in.Recovering,
+		Closed:     in.Closed,
 	}
 
 	updates := []publicUpdate{{At: in.Onset, Status: "investigating", Text: "The trouble begins."}}

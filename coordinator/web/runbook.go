@@ -19,7 +19,10 @@ var fileLink = regexp.MustCompile(`\[([^\]]+)\]\((?:\.\./)?([^#):][^):]*)\)`)
 
 // renderRunbook gives the headings the same anchors as GitHub does.
 var renderRunbook = sync.OnceValues(func() (template.HTML, error) {
-	markdown := goldmark.New(goldmark.WithExtensions(extension.Table), goldmark.WithParserOptions(parser.WithAutoHeadingID()))
+	markdown := goldmark.New(
+		goldmark.WithExtensions(extension.Table),
+		goldmark.WithParserOptions(parser.WithAutoHeadingID()),
+	)
 	var b strings.Builder
 	err := markdown.Convert([]byte(fileLink.ReplaceAllString(deploy.Runbook, "$1 (`$2`)")), &b)
 	return template.HTML(b.String()), err
@@ -30,12 +33,14 @@ type runbookPage struct {
 	Text template.HTML
 }
 
-func (s *server) showRunbook(w http.ResponseWriter, r *http.Request) (err error) {
-	p := runbookPage{frame: newFrame(r, s.source.Overview())}
-	p.Title = "Runbook"
-	p.Tone = "none"
-	if p.Text, err = renderRunbook(); err != nil {
+func (s *server) showRunbook(w http.ResponseWriter, r *http.Request) error {
+	text, err := renderRunbook()
+	if err != nil {
 		return err
 	}
+
+	p := runbookPage{frame: newFrame(r, s.source.Overview()), Text: text}
+	p.Title = "Runbook"
+	p.Tone = "none"
 	return renderTemplate(w, http.StatusOK, "runbook.tmpl", p)
 }

@@ -58,7 +58,12 @@ func (a audience) hideOtherDomains(text string) string {
 var draftSubjects = []struct {
 	direction roster.Direction
 	text      string
-}{{roster.Inbound, "mail from outside"}, {roster.Outbound, "mail to outside"}, {roster.Internal, "internal mail"}, {"", "mail"}}
+}{
+	{roster.Inbound, "mail from outside"},
+	{roster.Outbound, "mail to outside"},
+	{roster.Internal, "internal mail"},
+	{"", "mail"},
+}
 
 var draftLosses = map[string]string{
 	lossCertain:   "Some of our test mails were lost.",
@@ -68,7 +73,8 @@ var draftLosses = map[string]string{
 	lossNoneKnown: "None of our test mails is known to be lost.",
 }
 
-// draftUpdate words the facts of an incident for its users. It names no domain and no party, so it suits each public view.
+// draftUpdate words the facts of an incident for its users. It names no domain and no party, so it suits
+// each public view.
 func draftUpdate(st api.Status, in api.Incident) string {
 	hit := map[roster.Direction]bool{}
 	for _, s := range st.Services {
@@ -76,6 +82,7 @@ func draftUpdate(st api.Status, in api.Incident) string {
 			hit[cmp.Or(s.Path, &roster.Path{}).Direction] = true
 		}
 	}
+
 	var subjects []string
 	for _, s := range draftSubjects {
 		if hit[s.direction] {

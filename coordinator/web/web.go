@@ -38,7 +38,10 @@ type Source interface {
 // Reports reads the history, and blocks meanwhile. It returns api.ErrNotFound or a disk error.
 type Reports interface {
 	Report(incident string) (api.Report, error)
-	ListMail(api.Incident) (_ api.Report, ok bool)                     // cheap; callers share the lists, and must not change them
+
+	// ListMail is cheap. Callers share the lists, and must not change them.
+	ListMail(api.Incident) (_ api.Report, ok bool)
+
 	SLA(period api.Period, domain string) ([]api.SLA, error)           // "": of all
 	Canaries(incident string) (write func(io.Writer) error, err error) // CSV, which may be large
 }
@@ -54,7 +57,9 @@ type Options struct {
 	Support   map[string]string      // how to reach a provider, by its name; not public
 	PublicURL string                 // of the public view, for links in its feed and summary
 	ByDomain  bool                   // PublicHandler has no view of all domains
-	Root      string                 // the path of the status page behind a proxy, such as /mail, for links outside the pages
+
+	// Root is the path of the status page behind a proxy, such as /mail, for links outside the pages.
+	Root string
 }
 
 // ServiceInfo describes a service to people. Each field may be empty.
@@ -107,17 +112,20 @@ func Handler(source Source, opt Options) http.Handler {
 	mux.Handle("POST /act/{id...}", handler(s.postForm))
 	mux.Handle("GET /runbook", handler(s.showRunbook))
 	mux.HandleFunc("GET /static/{file}", serveStatic)
+
 	opt.PublicURL = cmp.Or(opt.PublicURL, opt.Root+"/public/")
 	opt.ByDomain = false
 	public := newPublicMux(source, opt)
 	mux.Handle("GET /public/", http.StripPrefix("/public", public))
 	mux.HandleFunc("GET /public", func(w http.ResponseWriter, _ *http.Request) { redirect(w, "public/") })
 	mux.Handle("GET /api/v2/", public)
+
 	if s.Reports != nil {
 		mux.Handle("GET /reports/{id...}", s.limitConcurrency(s.showReport))
 		mux.Handle("GET /sla/{month}", s.limitConcurrency(s.showSLA))
 		mux.Handle("GET /paper.css", serveCSS(report.StyleSheet()))
 	}
+
 	for _, e := range s.apiEndpoints() {
 		mux.Handle(e.method+" "+e.path, e.handle)
 	}
@@ -149,11 +157,14 @@ func redirect(w http.ResponseWriter, location string) {
 	w.WriteHeader(http.StatusSeeOther)
 }
 
+const contentSecurityPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; " +
+	"img-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
+
 // withDefaultHeaders forbids inline and foreign content, framing and caching.
 func withDefaultHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
-		h.Set("Content-Security-Policy", "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'")
+		h.Set("Content-Security-Policy", contentSecurityPolicy)
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "same-origin") // with no-referrer, a form's Origin would be null
 		h.Set("Cache-Control", "no-store")
@@ -194,6 +205,7 @@ func renderTemplate(w http.ResponseWriter, code int, name string, data any) erro
 	if err := templates().ExecuteTemplate(&b, name, data); err != nil {
 		return err
 	}
+
 	w.Header().Set("Content-Type", htmlType)
 	w.WriteHeader(code)
 	w.Write(b.Bytes())

@@ -31,8 +31,13 @@ var stateLooks = map[api.State]look{
 
 // fateMarks names the symbol of each fate.
 var fateMarks = map[api.Fate]string{
-	api.FateOnTime: "ok", api.FateDelayed: "late", api.FateFailed: "failed", api.FateAwaited: "wait",
-	api.FateMissing: "lost", api.FateLost: "lost", api.FateUnknown: "unknown",
+	api.FateOnTime:  "ok",
+	api.FateDelayed: "late",
+	api.FateFailed:  "failed",
+	api.FateAwaited: "wait",
+	api.FateMissing: "lost",
+	api.FateLost:    "lost",
+	api.FateUnknown: "unknown",
 }
 
 var eventLooks = map[api.EventKind]look{
@@ -126,12 +131,14 @@ const (
 
 // describeLoss answers "is mail lost?" in a word. The tally's own sentence gives the figures.
 func describeLoss(in api.Incident) string {
-	switch m := in.Mail; {
+	m := in.Mail
+	cannotSee := in.OnlyUnreadable || in.WorstLevel() == api.LevelBlind
+	switch {
 	case m.Lost > 0:
 		return lossCertain
 	case m.Missing > 0:
 		return lossMissing
-	case m.Sent == 0 || m.Unknown > 0 || m.Awaited > 0 && (in.OnlyUnreadable || in.WorstLevel() == api.LevelBlind):
+	case m.Sent == 0, m.Unknown > 0, m.Awaited > 0 && cannotSee:
 		return lossUnknown
 	case in.Final && m.Awaited == 0:
 		return lossNone
@@ -141,7 +148,8 @@ func describeLoss(in api.Incident) string {
 
 // formatTime returns a time in the location of now, with its date unless that is the date of now.
 func formatTime(t, now time.Time) string {
-	if t = t.In(now.Location()); t.Format(time.DateOnly) == now.Format(time.DateOnly) {
+	t = t.In(now.Location())
+	if t.Format(time.DateOnly) == now.Format(time.DateOnly) {
 		return t.Format(time.TimeOnly)
 	}
 	return t.Format("2 Jan, 15:04:05")
@@ -182,10 +190,18 @@ func keepWords(text string) template.HTML {
 }
 
 var templateFuncs = template.FuncMap{
-	"at": formatTime, "zoned": formatZonedTime, "span": formatSpan, "latency": formatLatency, "duration": api.FormatDuration,
-	"words": keepWords, "join": func(names []string) string { return strings.Join(names, ", ") },
-	"loss": describeLoss, "eventLook": eventLook, "incidentTone": incidentTone,
-	"isOpen": isOpen, "whoIsHit": whoIsHit,
-	"stateLook": func(s api.State) look { return stateLooks[s] },
-	"mark":      func(f api.Fate) string { return fateMarks[f] },
+	"at":           formatTime,
+	"zoned":        formatZonedTime,
+	"span":         formatSpan,
+	"latency":      formatLatency,
+	"duration":     api.FormatDuration,
+	"words":        keepWords,
+	"join":         func(names []string) string { return strings.Join(names, ", ") },
+	"loss":         describeLoss,
+	"eventLook":    eventLook,
+	"incidentTone": incidentTone,
+	"isOpen":       isOpen,
+	"whoIsHit":     whoIsHit,
+	"stateLook":    func(s api.State) look { return stateLooks[s] },
+	"mark":         func(f api.Fate) string { return fateMarks[f] },
 }
