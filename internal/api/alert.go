@@ -70,12 +70,24 @@ func (a AlertID) Compare(b AlertID) int {
 
 // ToWire returns the ID as a receipt carries it.
 func (a AlertID) ToWire() wire.Alert {
-	return wire.Alert{Cluster: a.Cluster, Subject: string(a.Subject), Epoch: a.Epoch, Repeat: uint16(a.Repeat), Page: uint16(a.Page)}
+	return wire.Alert{
+		Cluster: a.Cluster,
+		Subject: string(a.Subject),
+		Epoch:   a.Epoch,
+		Repeat:  uint16(a.Repeat),
+		Page:    uint16(a.Page),
+	}
 }
 
 // AlertFromWire returns the ID in a receipt.
 func AlertFromWire(w wire.Alert) AlertID {
-	return AlertID{Cluster: w.Cluster, Subject: Subject(w.Subject), Epoch: w.Epoch, Repeat: int(w.Repeat), Page: int(w.Page)}
+	return AlertID{
+		Cluster: w.Cluster,
+		Subject: Subject(w.Subject),
+		Epoch:   w.Epoch,
+		Repeat:  int(w.Repeat),
+		Page:    int(w.Page),
+	}
 }
 
 // IncidentID returns the name under which people find the incident of an epoch: "SUBJECT/EPOCH".

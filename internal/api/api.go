@@ -64,7 +64,9 @@ type Status struct {
 
 	CatchingUp bool `json:"catching_up,omitempty"` // its past may lack what other coordinators have
 
-	Starting bool            `json:"starting,omitempty"` // the coordinator has just started and may not have heard every node yet
+	// Starting means that the coordinator has just started, and may not have heard every node yet.
+	Starting bool `json:"starting,omitempty"`
+
 	Orphaned []OrphanedAlert `json:"orphaned,omitempty"` // people may have to close these
 
 	Interval  time.Duration `json:"interval_ns"`          // between two canaries of a route, unless a daily limit slows it
@@ -119,8 +121,10 @@ type Region struct {
 	Vote  vote.Vote `json:"vote"`
 
 	Flow
-	Reply  string   `json:"reply,omitempty"` // the server's reply or our error that explains the vote
-	Recent []Canary `json:"-"`               // scheduled within RecentIntervals, oldest first; only time, fate, latency and queue ID
+	Reply string `json:"reply,omitempty"` // the server's reply or our error that explains the vote
+
+	// Recent has the canaries scheduled within RecentIntervals, oldest first: only time, fate, latency and queue ID.
+	Recent []Canary `json:"-"`
 }
 
 // Node is one daemon as seen from the answering coordinator.
@@ -133,8 +137,11 @@ type Node struct {
 	Fresh  bool    `json:"fresh"`
 	Age    float64 `json:"age_seconds,omitempty"`
 	Boot   uint64  `json:"boot,omitempty"`
-	Twice  bool    `json:"twice,omitempty"`  // it signed two reports under one number in the last hour: two processes use its key
-	Roster string  `json:"roster,omitempty"` // hash of its roster, if that differs from ours; its votes then do not count
+
+	// Twice means that it signed two reports under one number in the last hour: two processes use its key.
+	Twice bool `json:"twice,omitempty"`
+
+	Roster string `json:"roster,omitempty"` // hash of its roster, if that differs from ours; its votes then do not count
 
 	ConfigVersion uint64 `json:"config_version,omitempty"` // that it runs; 0: unknown, or none
 	ConfigRefusal string `json:"config_refusal,omitempty"` // why it cannot run a newer one
@@ -152,34 +159,36 @@ type Trouble struct {
 
 // Incident is an opened subject, from its onset to its close.
 type Incident struct {
-	ID           string        `json:"id"`              // "<subject>/<epoch>", the epoch with which it began
-	Subject      Subject       `json:"subject"`         // delivery, regional, account or blind, and the provider: "delivery/mimecast"
-	Epoch        uint64        `json:"epoch"`           // the latest; it grows when the incident closes and returns
-	Alert        AlertID       `json:"alert"`           // of the first page of its latest epoch
-	Key          string        `json:"key"`             // of that alert, as destinations show it
-	State        IncidentState `json:"state"`           // open, recovering, closed
-	Level        Level         `json:"level"`           // now: outage, degraded, regional, account or blind
-	Services     []string      `json:"services"`        // all that it has hit, sorted
-	Scope        []Scope       `json:"scope,omitempty"` // what it hits now
-	Downtime     []Downtime    `json:"downtime,omitempty"`
-	Pages        int           `json:"pages,omitempty"` // how often its latest epoch has woken somebody
-	Provider     string        `json:"provider"`
-	Onset        time.Time     `json:"onset"`          // first failed canary
-	Voted        time.Time     `json:"voted,omitzero"` // the first region voted down, as this coordinator heard it
-	Opened       time.Time     `json:"opened"`         // declared by the quorum
-	Paged        time.Time     `json:"paged,omitzero"`
-	PagedBy      string        `json:"paged_by,omitempty"`
-	Answered     time.Time     `json:"answered,omitzero"` // somebody acknowledged the page
-	AnsweredBy   string        `json:"answered_by,omitempty"`
-	Acknowledged time.Time     `json:"acknowledged,omitzero"` // by the provider, as a person typed it in
-	Recovering   time.Time     `json:"recovering,omitzero"`   // when mail first flowed again
-	Closed       time.Time     `json:"closed,omitzero"`
-	Ended        time.Time     `json:"ended,omitzero"`         // time of the closing votes; later canaries do not count
-	Resolved     time.Time     `json:"resolved,omitzero"`      // the resolve was accepted by the paging service
-	Intermittent bool          `json:"intermittent,omitempty"` // it came back
-	Votes        VoteTable     `json:"votes,omitzero"`         // the vote that opened it
-	Drawing      string        `json:"drawing"`                // that vote as text
-	Timeline     []Event       `json:"timeline,omitempty"`
+	ID       string        `json:"id"`              // "<subject>/<epoch>", the epoch with which it began
+	Subject  Subject       `json:"subject"`         // the kind of trouble and the provider: "delivery/mimecast"
+	Epoch    uint64        `json:"epoch"`           // the latest; it grows when the incident closes and returns
+	Alert    AlertID       `json:"alert"`           // of the first page of its latest epoch
+	Key      string        `json:"key"`             // of that alert, as destinations show it
+	State    IncidentState `json:"state"`           // open, recovering, closed
+	Level    Level         `json:"level"`           // now
+	Services []string      `json:"services"`        // all that it has hit, sorted
+	Scope    []Scope       `json:"scope,omitempty"` // what it hits now
+	Downtime []Downtime    `json:"downtime,omitempty"`
+	Pages    int           `json:"pages,omitempty"` // how often its latest epoch has woken somebody
+	Provider string        `json:"provider"`
+
+	Onset        time.Time `json:"onset"`          // first failed canary
+	Voted        time.Time `json:"voted,omitzero"` // the first region voted down, as this coordinator heard it
+	Opened       time.Time `json:"opened"`         // declared by the quorum
+	Paged        time.Time `json:"paged,omitzero"`
+	PagedBy      string    `json:"paged_by,omitempty"`
+	Answered     time.Time `json:"answered,omitzero"` // somebody acknowledged the page
+	AnsweredBy   string    `json:"answered_by,omitempty"`
+	Acknowledged time.Time `json:"acknowledged,omitzero"` // by the provider, as a person typed it in
+	Recovering   time.Time `json:"recovering,omitzero"`   // when mail first flowed again
+	Closed       time.Time `json:"closed,omitzero"`
+	Ended        time.Time `json:"ended,omitzero"`         // time of the closing votes; later canaries do not count
+	Resolved     time.Time `json:"resolved,omitzero"`      // the resolve was accepted by the paging service
+	Intermittent bool      `json:"intermittent,omitempty"` // it came back
+
+	Votes    VoteTable `json:"votes,omitzero"` // the vote that opened it
+	Drawing  string    `json:"drawing"`        // that vote as text
+	Timeline []Event   `json:"timeline,omitempty"`
 
 	DownRegions    []string `json:"down_regions,omitempty"`    // regions that voted down at any time, sorted
 	OnlyUnreadable bool     `json:"only_unreadable,omitempty"` // mail could be sent, but the mailbox could not be read
@@ -298,7 +307,9 @@ type Remark struct {
 	Service  string    `json:"service,omitempty"`  // for maintenance, silence and update; empty: all services
 	From     time.Time `json:"from,omitzero"`      // start of a maintenance or silence
 	Until    time.Time `json:"until,omitzero"`     // its end; incidents that are still open page then
-	Of       string    `json:"of,omitempty"`       // for end: the ID of the maintenance or silence; for update: of the one that it corrects
+
+	// Of is an ID. For end, it is that of the maintenance or silence; for update, of the one that it corrects.
+	Of string `json:"of,omitempty"`
 
 	// Services replaces Service for several services, and in a maintenance window of the configuration file.
 	Services []string `json:"services,omitempty"`

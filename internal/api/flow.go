@@ -13,7 +13,9 @@ import (
 type Flow struct {
 	LastArrival time.Time     `json:"last_arrival,omitzero"` // zero if no mail of the last day has arrived
 	Latency     time.Duration `json:"latency_ns,omitempty"`  // of that mail
-	Usual       time.Duration `json:"usual_ns,omitempty"`    // the median of the last day; for a service in an incident, Mail.Usual
+
+	// Usual is the median of the last day. For a service in an incident, it is Mail.Usual.
+	Usual time.Duration `json:"usual_ns,omitempty"`
 
 	Samples []Sample `json:"-"` // the last day, oldest first
 }
@@ -42,7 +44,11 @@ var Sights = []string{"up", "recovering", "slow", "down", "checking", "cannot te
 // Sight words the region's vote on a service that is in the given state. A down vote alone would
 // mislead: it also stands for slow mail, and it outlasts the trouble.
 func (g Region) Sight(state State) string {
-	switch v := g.Vote; {
+	v := g.Vote
+	isOnlyLate := state == Degraded && v.Reason.IsDelay()
+	isSlow := v.Reason == vote.Slow || isOnlyLate
+
+	switch {
 	case !g.Fresh:
 		return "silent"
 	case v.Opinion == vote.Up:
@@ -51,7 +57,7 @@ func (g Region) Sight(state State) string {
 		return "cannot tell"
 	case state == Recovering && !v.Arrived.Before(v.Last):
 		return "recovering"
-	case v.Opinion == vote.Down && (v.Reason == vote.Slow || state == Degraded && v.Reason.IsDelay()):
+	case v.Opinion == vote.Down && isSlow:
 		return "slow"
 	case v.Opinion == vote.Down:
 		return "down"
@@ -70,6 +76,7 @@ func (s Status) WithRecovery(in Incident) Incident {
 			states[v.State] = true
 		}
 	}
+
 	if in.State == IncidentOpen && len(states) == 1 && states[Recovering] {
 		in.State = IncidentRecovering
 	}
@@ -96,6 +103,7 @@ func (s Status) Detailed() (names []string) {
 	worstFirst := slices.SortedStableFunc(slices.Values(s.Services), func(a, b Service) int {
 		return slices.Index(States, b.State) - slices.Index(States, a.State)
 	})
+
 	var domains []string
 	for _, v := range worstFirst {
 		if v.State != Up && len(domains) < detailedDomains && !slices.Contains(domains, v.Domain()) {

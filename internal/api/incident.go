@@ -37,6 +37,7 @@ func (in Incident) Title() string {
 	services, predicate := in.TitleParts()
 	names := strings.Join(Shorten(services, "%d more"), ", ")
 	party := cmp.Or(FormatParties(in.Suspects), in.Provider, "provider")
+
 	switch {
 	case len(services) > 1:
 		return party + " (" + names + ") " + predicate
@@ -58,28 +59,30 @@ func (in Incident) predicate(lasts bool, services int) string {
 	if in.WorstLevel() == LevelOutage && in.OnlyUnreadable {
 		headline = wording{"cannot be read", "could not be read"}
 	}
-	upTo := ""
-	if services > 1 {
-		upTo = "up to "
-	}
-
 	if lasts {
 		if in.Level == LevelDegraded {
 			headline = headlines[in.Level]
 		}
 		return headline.present
 	}
+
 	t := headline.past
 	if in.Closed.IsZero() {
 		return t
 	}
-	down := LongestDowntime(in.Downtime, in.Closed)
-	if in.Intermittent && down > 0 {
-		return t + " for " + upTo + FormatDuration(down) + " in all"
+
+	if down := LongestDowntime(in.Downtime, in.Closed); down > 0 {
+		t += " for "
+		if services > 1 {
+			t += "up to "
+		}
+		t += FormatDuration(down)
+		if in.Intermittent {
+			t += " in all"
+		}
+		return t
 	}
-	if down > 0 {
-		return t + " for " + upTo + FormatDuration(down)
-	}
+
 	if in.Intermittent {
 		t += " on and off"
 	}
@@ -124,10 +127,12 @@ func (in Incident) DowntimeOf(service string) []Downtime {
 // HasFailedAgain reports whether trouble followed Incident.Recovering. For delays that came
 // and went, that time is their end.
 func (in Incident) HasFailedAgain() bool {
-	return slices.ContainsFunc(in.Downtime, func(d Downtime) bool { return d.From.After(in.Recovering) }) ||
-		slices.ContainsFunc(in.Timeline, func(e Event) bool {
-			return (e.What == EventReopened || e.What == EventReturned) && e.At.After(in.Recovering)
-		})
+	isDownAgain := func(d Downtime) bool { return d.From.After(in.Recovering) }
+	isBack := func(e Event) bool {
+		isReturn := e.What == EventReopened || e.What == EventReturned
+		return isReturn && e.At.After(in.Recovering)
+	}
+	return slices.ContainsFunc(in.Downtime, isDownAgain) || slices.ContainsFunc(in.Timeline, isBack)
 }
 
 // HasID reports whether an ID is that of the incident, or of one of its later epochs.
@@ -144,7 +149,8 @@ func (in Incident) IsDelivery() bool { return in.Subject.Kind() == SubjectDelive
 // FateOf classifies one of the incident's canaries as its tally does. The missing mail of an
 // uncounted region may have arrived, and so is not lost.
 func (in Incident) FateOf(service, region string, o probes.Outcome, latency time.Duration) Fate {
-	return FateOf(o, latency, in.MailByService[service].DelayedAfter, !in.Closed.IsZero() && !slices.Contains(in.Uncounted, region))
+	isFinal := !in.Closed.IsZero() && !slices.Contains(in.Uncounted, region)
+	return FateOf(o, latency, in.MailByService[service].DelayedAfter, isFinal)
 }
 
 // RegionsHit returns, sorted, the regions that voted down, that had mail fail or go missing, or
@@ -152,7 +158,8 @@ func (in Incident) FateOf(service, region string, o probes.Outcome, latency time
 func (in Incident) RegionsHit() []string {
 	hit := slices.Clone(in.DownRegions)
 	for region, m := range in.MailByRegion {
-		if m.Failed+m.Missing+m.Lost > 0 || m.Delayed > 0 && 4*m.Delayed >= m.Sent {
+		isOftenDelayed := m.Delayed > 0 && 4*m.Delayed >= m.Sent
+		if m.Failed+m.Missing+m.Lost > 0 || isOftenDelayed {
 			hit = append(hit, region)
 		}
 	}
@@ -177,26 +184,30 @@ func (in Incident) Milestones() (out []Event) {
 	if in.State != IncidentOpen {
 		all = append(all, Event{At: in.LastDelayed, What: Drained, Text: "the last delayed mail arrives"})
 	}
+
 	for i, e := range all {
 		if e.What == Paged && e.At.Before(in.Opened) && in.Opened.Sub(e.At) < time.Second {
 			all[i].At = in.Opened.Add(time.Nanosecond) // another coordinator has decided a moment sooner
 		}
 	}
-
 	slices.SortStableFunc(all, func(a, b Event) int { return a.At.Compare(b.At) })
+
 	told := map[Event]bool{}
 	for _, e := range all {
-		alert, last := Event{Epoch: e.Epoch, Page: e.Page, Via: e.Via}, len(out)-1
+		alert := Event{Epoch: e.Epoch, Page: e.Page, Via: e.Via}
+		last := len(out) - 1
 		switch {
 		case e.At.IsZero(), e.What == Resolved:
 		case e.Via == "":
 			out = append(out, e)
 		case told[alert]: // by another coordinator
 		case last >= 0 && out[last].What == Paged:
-			out[last].Text, told[alert] = out[last].Text+", "+e.Via, true
+			out[last].Text += ", " + e.Via
+			told[alert] = true
 		default:
-			e.Text, told[alert] = "through "+e.Via, true
+			e.Text = "through " + e.Via
 			out = append(out, e)
+			told[alert] = true
 		}
 	}
 	return out

@@ -66,8 +66,11 @@ const (
 	LevelAccount  Level = "account"  // the monitor's own account is refused
 	LevelRegional Level = "regional" // a minority of regions votes down
 	LevelBlind    Level = "blind"    // too few regions can tell
-	LevelRoute    Level = "route"    // a route fails or lands in junk, although its service is not down; often an outside provider's trouble
 	LevelChange   Level = "change"   // MX records, authentication results or TLS have changed
+
+	// LevelRoute means that a route fails or lands in junk, although its service is not down. It is often
+	// an outside provider's trouble.
+	LevelRoute Level = "route"
 )
 
 // IncidentState is the progress of an incident.

@@ -77,7 +77,8 @@ func (m Mail) Add(f Fate, latency time.Duration) Mail {
 	case FateOnTime:
 		m.OnTime++
 	case FateDelayed:
-		m.Delayed, m.Longest = m.Delayed+1, max(m.Longest, latency)
+		m.Delayed++
+		m.Longest = max(m.Longest, latency)
 	case FateFailed:
 		m.Failed++
 	case FateAwaited:
@@ -95,9 +96,18 @@ func (m Mail) Add(f Fate, latency time.Duration) Mail {
 // Plus returns the count of the canaries of both. Its latencies are the longer ones.
 func (m Mail) Plus(n Mail) Mail {
 	return Mail{
-		Sent: m.Sent + n.Sent, OnTime: m.OnTime + n.OnTime, Delayed: m.Delayed + n.Delayed, Failed: m.Failed + n.Failed,
-		Awaited: m.Awaited + n.Awaited, Missing: m.Missing + n.Missing, Lost: m.Lost + n.Lost, Unknown: m.Unknown + n.Unknown,
-		Longest: max(m.Longest, n.Longest), Usual: max(m.Usual, n.Usual), DelayedAfter: max(m.DelayedAfter, n.DelayedAfter),
+		Sent:    m.Sent + n.Sent,
+		OnTime:  m.OnTime + n.OnTime,
+		Delayed: m.Delayed + n.Delayed,
+		Failed:  m.Failed + n.Failed,
+		Awaited: m.Awaited + n.Awaited,
+		Missing: m.Missing + n.Missing,
+		Lost:    m.Lost + n.Lost,
+		Unknown: m.Unknown + n.Unknown,
+
+		Longest:      max(m.Longest, n.Longest),
+		Usual:        max(m.Usual, n.Usual),
+		DelayedAfter: max(m.DelayedAfter, n.DelayedAfter),
 	}
 }
 
@@ -111,7 +121,9 @@ type Tally struct {
 	MailUntil     time.Time       `json:"mail_until,omitzero"`   // the canaries were sent before this time
 	LastDelayed   time.Time       `json:"last_delayed,omitzero"` // when the last delayed canary arrived
 	Uncounted     []string        `json:"uncounted,omitempty"`   // regions whose newest results the history lacks
-	Final         bool            `json:"final,omitempty"`       // all regions were counted after the close; lost mail may still turn up
+
+	// Final means that all regions were counted after the close. Lost mail may still turn up.
+	Final bool `json:"final,omitempty"`
 
 	// Hosts has a sentence for each party of which one host has held the mail, and the others have not. It is
 	// filled in at the close, and in a Report. It is not for the public.
@@ -125,6 +137,7 @@ func (t Tally) MailSummary() string {
 	if m.Sent == 0 {
 		return "none counted"
 	}
+
 	var parts []string
 	add := func(n int, what string) {
 		if n > 0 {
@@ -135,6 +148,7 @@ func (t Tally) MailSummary() string {
 	if m.Usual > 0 {
 		delayed += " (usually " + FormatLatency(m.Usual) + ")"
 	}
+
 	add(m.Lost, "lost")
 	add(m.Missing, "missing")
 	add(m.Failed, "not accepted or returned")
@@ -144,6 +158,7 @@ func (t Tally) MailSummary() string {
 	if parts == nil {
 		add(m.OnTime, "on time")
 	}
+
 	switch {
 	case m.Lost+m.Missing > 0:
 	case t.Final && m.Awaited+m.Unknown == 0:
@@ -165,7 +180,9 @@ func FormatDuration(d time.Duration) string {
 		}
 		return fmt.Sprintf("%d %s %d %s", big, unit, small, less)
 	}
-	switch d = d.Round(time.Second); {
+
+	d = d.Round(time.Second)
+	switch {
 	case d < 0:
 		return "-" + FormatDuration(-d)
 	case d < time.Minute:

@@ -26,7 +26,9 @@ type Report struct {
 	// Only for the services of a domain.
 	Lookups []Lookup `json:"lookups,omitempty"` // three for each party, the suspects first
 	Changes []Event  `json:"changes,omitempty"` // of the path, from a day before the onset on; oldest first
-	Bypass  Mail     `json:"bypass,omitzero"`   // the canaries that were sent past the gateway; no other figure counts them
+
+	// Bypass counts the canaries that were sent past the gateway. No other figure counts them.
+	Bypass Mail `json:"bypass,omitzero"`
 
 	// How it was measured.
 	Voters   int           `json:"voters"` // regions that watch the service
@@ -94,8 +96,10 @@ type SLA struct {
 
 	Count wire.Count `json:"count"` // without confirmation canaries
 
-	Interval   time.Duration `json:"interval_ns"`          // the resolution: the longest time between two canaries of a route and region
-	Incomplete bool          `json:"incomplete,omitempty"` // see CatchingUp
+	// Interval is the resolution: the longest time between two canaries of a route and region.
+	Interval time.Duration `json:"interval_ns"`
+
+	Incomplete bool `json:"incomplete,omitempty"` // see CatchingUp
 
 	Low     float64  `json:"availability_low"`  // percent, if every unknown or shared minute was down
 	High    float64  `json:"availability_high"` // percent, if none was

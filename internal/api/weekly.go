@@ -65,7 +65,8 @@ func parseTimeOfWeek(words []string) (time.Duration, bool) {
 	}
 
 	clock, err := time.Parse(clockLayout, words[1])
-	return time.Duration(day)*oneDay + time.Duration(clock.Hour())*time.Hour + time.Duration(clock.Minute())*time.Minute, err == nil
+	sinceMidnight := time.Duration(clock.Hour())*time.Hour + time.Duration(clock.Minute())*time.Minute
+	return time.Duration(day)*oneDay + sinceMidnight, err == nil
 }
 
 // parseWeekday reads the first word.

@@ -47,7 +47,8 @@ func ParseSpan(from, until, length string, now time.Time) (start, end time.Time,
 		return start, end, fmt.Errorf("%w: want either an end or a length", ErrInvalid)
 	}
 
-	if start, err = parseNext(from, now.Truncate(time.Minute)); err != nil {
+	start, err = parseNext(from, now.Truncate(time.Minute))
+	if err != nil {
 		return start, end, err
 	}
 	start = cmp.Or(start, now.Truncate(time.Second).UTC())
@@ -80,7 +81,8 @@ func parseTime(s string, day time.Time) (t time.Time, isBare bool, err error) {
 	if err != nil {
 		return t, false, fmt.Errorf(`%w: %q: want a time such as 12:15, "2026-11-20 12:15" or 2026-11-20T12:15:00+01:00`, ErrInvalid, s)
 	}
-	return time.Date(day.Year(), day.Month(), day.Day(), clock.Hour(), clock.Minute(), 0, 0, day.Location()).UTC(), true, nil
+	t = time.Date(day.Year(), day.Month(), day.Day(), clock.Hour(), clock.Minute(), 0, 0, day.Location())
+	return t.UTC(), true, nil
 }
 
 var leadingDays = regexp.MustCompile(`^(\d{1,4})d(.*)$`)

@@ -26,7 +26,8 @@ func (g *Guard) allows(address string) bool {
 	parsed, _ := netip.ParseAddrPort(address) // an invalid one is neither listed nor public
 	plain := parsed.Addr().Unmap().WithZone("")
 	isListed := slices.ContainsFunc(g.Allow, func(p netip.Prefix) bool { return p.Contains(plain) })
-	return isListed || g.Public && isPublic(parsed.Addr())
+	isAllowedPublic := g.Public && isPublic(parsed.Addr())
+	return isListed || isAllowedPublic
 }
 
 // dialGuarded checks each address just before it connects there. A name server therefore cannot give one answer
@@ -51,7 +52,8 @@ func (d Dialer) dialGuarded(ctx context.Context, network, address string) (net.C
 
 	conn, err := system.DialContext(ctx, network, address)
 	if errors.Is(err, ErrForbidden) && hasTried.Load() { // net.Dialer returns only the first address's error
-		err = &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("no allowed address of %s accepts a connection", address)}
+		cause := fmt.Errorf("no allowed address of %s accepts a connection", address)
+		err = &net.OpError{Op: "dial", Net: network, Err: cause}
 	}
 	return conn, err
 }
@@ -80,7 +82,8 @@ func (d Dialer) checkProxied(ctx context.Context, host string) error {
 
 	addresses, err := d.resolver.LookupNetIP(ctx, "ip", host)
 	isInner := slices.ContainsFunc(addresses, func(a netip.Addr) bool { return !isPublic(a) })
-	if isInner || err != nil && !publicName.MatchString(host) {
+	mayBeInner := err != nil && !publicName.MatchString(host)
+	if isInner || mayBeInner {
 		return fmt.Errorf("%w: %s", ErrForbidden, host)
 	}
 	return nil
@@ -90,9 +93,9 @@ func (d Dialer) checkProxied(ctx context.Context, host string) error {
 // address inside (IANA special-purpose registries, RFC 6890).
 var special = func() (out []netip.Prefix) {
 	for _, s := range []string{
-		"0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.0.0.0/24", "192.0.2.0/24",
-		"192.31.196.0/24", "192.52.193.0/24", "192.88.99.0/24", "192.168.0.0/16", "192.175.48.0/24", "198.18.0.0/15", "198.51.100.0/24",
-		"203.0.113.0/24", "224.0.0.0/4", "240.0.0.0/4",
+		"0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12",
+		"192.0.0.0/24", "192.0.2.0/24", "192.31.196.0/24", "192.52.193.0/24", "192.88.99.0/24", "192.168.0.0/16",
+		"192.175.48.0/24", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "224.0.0.0/4", "240.0.0.0/4",
 		"2001::/23", "2001:db8::/32", "2002::/16", "3fff::/20",
 	} {
 		out = append(out, netip.MustParsePrefix(s))
@@ -114,10 +117,5 @@ func isPublic(a netip.Addr) bool {
 	if a.Is6() && !allocated.Contains(a) {
 		return false
 	}
-	for _, p := range special {
-		if p.Contains(a) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(special, func(p netip.Prefix) bool { return p.Contains(a) })
 }

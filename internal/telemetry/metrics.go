@@ -17,7 +17,11 @@ import (
 )
 
 // latencyBuckets covers a few milliseconds to a day: mail can be that late.
-var latencyBuckets = []float64{.005, .01, .025, .05, .1, .25, .5, 1, 2, 4, 8, 15, 30, 60, 120, 300, 900, 3600, 14400, 86400}
+var latencyBuckets = []float64{
+	.005, .01, .025, .05, .1, .25, .5,
+	1, 2, 4, 8, 15, 30,
+	60, 120, 300, 900, 3600, 14400, 86400,
+}
 
 // Metrics is one node's set of metrics. It is safe for concurrent use.
 type Metrics struct {
@@ -45,6 +49,7 @@ func (m *Metrics) seriesName(name string, typ Type, values []string) string {
 	if len(values) == 0 {
 		return name
 	}
+
 	pairs := make([]string, len(values))
 	for i, v := range values {
 		pairs[i] = f.Labels[i] + "=" + strconv.Quote(v)
@@ -112,11 +117,13 @@ func (m *Metrics) AddCollector(collect func(SetGauge)) {
 func (m *Metrics) WritePrometheus(w io.Writer) {
 	var raw bytes.Buffer
 	m.set.WritePrometheus(&raw)
+
 	byFamily := map[string][]string{}
 	for line := range strings.Lines(raw.String()) {
 		name := m.family(line)
 		byFamily[name] = append(byFamily[name], line)
 	}
+
 	for _, f := range Families {
 		if lines := byFamily[f.Name]; len(lines) > 0 {
 			fmt.Fprintf(w, "# HELP %s %s\n# TYPE %s %s\n%s", f.Name, f.Help, f.Name, f.Type, strings.Join(lines, ""))

@@ -17,13 +17,16 @@ import (
 // StartTracing returns a node's tracer provider. It exports spans over OTLP/HTTP if the standard
 // environment variables name an endpoint. Otherwise it only generates ids, for the canaries'
 // traceparent header. flush sends the last spans and shuts down; it blocks for up to 5 s.
-func StartTracing(ctx context.Context, node, region, version string, log *slog.Logger) (_ *sdktrace.TracerProvider, flush func(), err error) {
+func StartTracing(
+	ctx context.Context, node, region, version string, log *slog.Logger,
+) (_ *sdktrace.TracerProvider, flush func(), err error) {
 	res := resource.NewSchemaless(
 		attribute.String("service.name", "mailquorum"),
 		attribute.String("service.instance.id", node),
 		attribute.String("service.version", version),
 		attribute.String("mailquorum.region", region),
 	)
+
 	opts := []sdktrace.TracerProviderOption{sdktrace.WithResource(res)}
 	if tracesWanted() {
 		exp, err := otlptracehttp.New(ctx)
@@ -34,14 +37,16 @@ func StartTracing(ctx context.Context, node, region, version string, log *slog.L
 	} else {
 		opts = append(opts, sdktrace.WithSampler(sdktrace.NeverSample()))
 	}
+
 	provider := sdktrace.NewTracerProvider(opts...)
-	return provider, func() {
+	flush = func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		if err := provider.Shutdown(ctx); err != nil {
 			log.Warn("cannot send the last traces", "err", err)
 		}
-	}, nil
+	}
+	return provider, flush, nil
 }
 
 // tracesWanted also checks OTEL_SDK_DISABLED, which the Go SDK ignores.
