@@ -108,7 +108,7 @@ func (s *publicServer) serveView(mediaType string, write func(io.Writer, publicV
 	}
 }
 
-// serveSLA serves the periods of this year and the last, so that strangers can ask for only a few reports.
+// serveSLA serves the periods of last, this and next year, so that strangers can ask for only a few reports.
 func (s *publicServer) serveSLA(w http.ResponseWriter, r *http.Request) {
 	domain := r.PathValue("domain")
 	period, err := api.ParsePeriod(r.PathValue("period"))

@@ -325,7 +325,7 @@ const FileWindowPrefix = "file_"
 // SetServices sets the services of a silence or maintenance. None means all.
 func (r *Remark) SetServices(services []string) {
 	if len(services) == 1 {
-		r.Service = services[0] // release 0.2.0 takes only this form
+		r.Service = services[0]
 	} else if len(services) > 1 {
 		r.Services = services
 	}
