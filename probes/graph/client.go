@@ -30,15 +30,16 @@ const maxBody = 1 << 20
 
 // client makes requests for one account, one at a time and on one connection.
 type client struct {
-	address, user string // https://host, and the mailbox's user principal name
-	tokens        oauth.TokenSource
-	tls           *tls.Config
-	dial          probes.DialFunc // nil: the system's
-	network       string
-	timeout       time.Duration // of a request, including a new connection
-	throttle      *throttle
-	tap           *transcript.Tap
-	progress      func(probes.Timing) // may be nil
+	address  string // https://host
+	user     string // the mailbox's user principal name
+	tokens   oauth.TokenSource
+	tls      *tls.Config
+	dial     probes.DialFunc // nil: the system's
+	network  string
+	timeout  time.Duration // of a request, including a new connection
+	throttle *throttle
+	tap      *transcript.Tap
+	progress func(probes.Timing) // may be nil
 
 	http *http.Client // nil: no connection is open
 	last requestState // of the last request
@@ -63,6 +64,7 @@ func (c *client) call(ctx context.Context, method, link string, body []byte) (re
 		c.tap.Note("no request: Retry-After has not passed")
 		return response{}, f
 	}
+
 	for attempt := 1; ; attempt++ {
 		req, err := c.newRequest(method, link, body)
 		if err != nil {
@@ -72,6 +74,7 @@ func (c *client) call(ctx context.Context, method, link string, body []byte) (re
 		if err != nil {
 			return response{}, &failure{probe: *oauth.ClassifyError(probes.StageAuth, err)}
 		}
+
 		res, f := c.exchange(ctx, req, token)
 		if res.status != http.StatusUnauthorized || !c.tokens.Reject(token) || attempt > 1 {
 			c.throttle.record(f)
@@ -87,6 +90,7 @@ func (c *client) newRequest(method, link string, body []byte) (*http.Request, er
 	if !ok || c.tokens == nil {
 		return nil, errors.New("want an address such as https://graph.microsoft.com, and a token source")
 	}
+
 	req, err := http.NewRequest(method, link, bytes.NewReader(body))
 	if err != nil {
 		return nil, errors.New("the server names a malformed link")
@@ -94,12 +98,14 @@ func (c *client) newRequest(method, link string, body []byte) (*http.Request, er
 	if server, _ := probes.GraphServer(req.URL.Scheme + "://" + req.URL.Host); server != own {
 		return nil, errors.New("the server names a link to another host")
 	}
+
 	req.Header.Set("User-Agent", "mailquorum")
 	req.Header.Set("Prefer", `IdType="ImmutableId", odata.maxpagesize=200`)
 	if body != nil {
 		req.Header.Set("Content-Type", "text/plain") // MIME in base64
 	} else {
-		req.Header["Idempotency-Key"] = nil // is not sent, and lets net/http repeat a deletion if the kept connection was dead
+		// This header is not sent. It lets net/http repeat a deletion if the kept connection was dead.
+		req.Header["Idempotency-Key"] = nil
 	}
 	return req, nil
 }
@@ -108,6 +114,7 @@ func (c *client) newRequest(method, link string, body []byte) (*http.Request, er
 func (c *client) exchange(ctx context.Context, req *http.Request, token secret.Secret) (response, *failure) {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.timeout, fmt.Errorf("no answer within %v", c.timeout))
 	defer cancel()
+
 	req.Header.Set("Authorization", "Bearer "+token.RevealValue())
 	c.tap.SetToken(token.RevealValue())
 	res, err := c.roundTrip(ctx, req)
@@ -116,11 +123,14 @@ func (c *client) exchange(ctx context.Context, req *http.Request, token secret.S
 		c.tap.Note("%v", f.probe.Err)
 		return response{}, f
 	}
+
 	res.id = probes.Clean(c.tap.Redact(res.header.Get("request-id")))
-	c.tap.Record(probes.Server, fmt.Sprintf("%d %s, %d bytes, request-id %s", res.status, http.StatusText(res.status), len(res.body), res.id))
+	c.tap.Record(probes.Server,
+		fmt.Sprintf("%d %s, %d bytes, request-id %s", res.status, http.StatusText(res.status), len(res.body), res.id))
 	if res.status/100 == 2 {
 		return res, nil
 	}
+
 	f := c.classifyResponse(res)
 	c.tap.Record(probes.Server, f.probe.Reply.Text)
 	return res, f
@@ -143,6 +153,7 @@ func (c *client) roundTrip(ctx context.Context, req *http.Request) (response, er
 	r, err := c.http.Do(req.WithContext(httptrace.WithClientTrace(ctx, hooks)))
 	c.reportStages(trace)
 	c.last = trace.current()
+
 	if withURL, ok := errors.AsType[*url.Error](err); ok {
 		return response{}, withURL.Err // a link holds the state of a listing
 	}

@@ -46,19 +46,59 @@ var refusals = []struct {
 	codes    string
 	hint     string
 }{
-	{probes.Throttled, nil, "ErrorExceededMessageLimit ErrorSubmissionQuotaExceeded", "the account has reached its daily sending limit: use a longer interval or more accounts"},
-	{probes.Throttled, []int{429, 509}, "ApplicationThrottled activityLimitReached CommandConcurrencyLimitReached ErrorDirectoryConcurrencyLimit ErrorTooManyObjectsOpened ErrorExceededConnectionCount ErrorServerBusy",
-		"Microsoft throttles this application in this mailbox (4 requests at once, 10,000 in ten minutes): give each agent its own mailbox"},
-	{probes.Policy, []int{507}, "ErrorQuotaExceeded quotaLimitReached", "the canary's mailbox is full: empty it"},
-	{probes.Unknown, nil, "ErrorMailboxMoveInProgress MailboxInfoStale", "Microsoft is moving this mailbox to another server: wait"},
-	{probes.Policy, nil, "ErrorInvalidUser ErrorNonExistentMailbox MailboxNotEnabledForRESTAPI ResourceNotFound", "the tenant has no such mailbox in Exchange Online: check username, and the account's licence"},
-	{probes.Policy, nil, "ErrorSendAsDenied", "the account may not send with this address: correct from"},
-	{probes.Policy, nil, "ErrorMessageSubmissionBlocked ErrorAccountSuspend", "Microsoft has blocked the account from sending: see Restricted entities in the Defender portal"},
-	{probes.Policy, []int{401}, "", "Graph refuses the token: check tenant and scopes, and that the application and the account are enabled" + seeGuide},
-	{probes.Policy, []int{403}, "", "the application needs Mail.Send and Mail.ReadWrite for this mailbox, and a new role takes up to two hours" + seeGuide},
-	{reader.FolderMissing, []int{404}, "ErrorInvalidIdMalformed", "check username and folders: Graph takes a well-known name such as archive, or a folder's ID"},
-	{probes.Policy, []int{413}, "", "Graph refuses mail of this size: reduce the route's size"},
-	{probes.Failed, []int{408, 500, 502, 503, 504}, "", "Microsoft Graph fails: see Service health in the Microsoft 365 admin center"},
+	{
+		outcome: probes.Throttled,
+		codes:   "ErrorExceededMessageLimit ErrorSubmissionQuotaExceeded",
+		hint:    "the account has reached its daily sending limit: use a longer interval or more accounts",
+	}, {
+		outcome:  probes.Throttled,
+		statuses: []int{429, 509},
+		codes: "ApplicationThrottled activityLimitReached CommandConcurrencyLimitReached " +
+			"ErrorDirectoryConcurrencyLimit ErrorTooManyObjectsOpened ErrorExceededConnectionCount ErrorServerBusy",
+		hint: "Microsoft throttles this application in this mailbox (4 requests at once, 10,000 in ten minutes): give each agent its own mailbox",
+	}, {
+		outcome:  probes.Policy,
+		statuses: []int{507},
+		codes:    "ErrorQuotaExceeded quotaLimitReached",
+		hint:     "the canary's mailbox is full: empty it",
+	}, {
+		outcome: probes.Unknown,
+		codes:   "ErrorMailboxMoveInProgress MailboxInfoStale",
+		hint:    "Microsoft is moving this mailbox to another server: wait",
+	}, {
+		outcome: probes.Policy,
+		codes:   "ErrorInvalidUser ErrorNonExistentMailbox MailboxNotEnabledForRESTAPI ResourceNotFound",
+		hint:    "the tenant has no such mailbox in Exchange Online: check username, and the account's licence",
+	}, {
+		outcome: probes.Policy,
+		codes:   "ErrorSendAsDenied",
+		hint:    "the account may not send with this address: correct from",
+	}, {
+		outcome: probes.Policy,
+		codes:   "ErrorMessageSubmissionBlocked ErrorAccountSuspend",
+		hint:    "Microsoft has blocked the account from sending: see Restricted entities in the Defender portal",
+	}, {
+		outcome:  probes.Policy,
+		statuses: []int{401},
+		hint:     "Graph refuses the token: check tenant and scopes, and that the application and the account are enabled" + seeGuide,
+	}, {
+		outcome:  probes.Policy,
+		statuses: []int{403},
+		hint:     "the application needs Mail.Send and Mail.ReadWrite for this mailbox, and a new role takes up to two hours" + seeGuide,
+	}, {
+		outcome:  reader.FolderMissing,
+		statuses: []int{404},
+		codes:    "ErrorInvalidIdMalformed",
+		hint:     "check username and folders: Graph takes a well-known name such as archive, or a folder's ID",
+	}, {
+		outcome:  probes.Policy,
+		statuses: []int{413},
+		hint:     "Graph refuses mail of this size: reduce the route's size",
+	}, {
+		outcome:  probes.Failed,
+		statuses: []int{408, 500, 502, 503, 504},
+		hint:     "Microsoft Graph fails: see Service health in the Microsoft 365 admin center",
+	},
 }
 
 // maxRetryAfter is the window of Graph's request limit. A longer wait would only blind us.
@@ -73,16 +113,21 @@ func (c *client) classifyResponse(res response) *failure {
 	if json.Unmarshal(res.body, &body) == nil && body.Error.Code != "" {
 		text = body.Error.Code + ": " + cmp.Or(body.Error.Message, text)
 	}
+
 	f := unknownFailure(nil)
 	f.code = strings.ToLower(body.Error.Code)
 	e := &f.probe
-	e.Stage, e.Reply = probes.StageData, probes.Reply{Code: res.status, Text: probes.Clean(c.tap.Redact(text))}
+	e.Stage = probes.StageData
+	e.Reply = probes.Reply{Code: res.status, Text: probes.Clean(c.tap.Redact(text))}
+
 	if res.status/100 == 4 {
-		e.Outcome, e.Hint = probes.Policy, "Graph refuses the request"+seeGuide
+		e.Outcome = probes.Policy
+		e.Hint = "Graph refuses the request" + seeGuide
 	}
 	for _, r := range refusals {
 		if slices.Contains(r.statuses, res.status) || slices.Contains(strings.Fields(strings.ToLower(r.codes)), f.code) {
-			e.Outcome, e.Hint = r.outcome, r.hint
+			e.Outcome = r.outcome
+			e.Hint = r.hint
 			break
 		}
 	}
@@ -90,6 +135,7 @@ func (c *client) classifyResponse(res response) *failure {
 		e.Stage = probes.StageAuth
 	}
 	e.Temporary = e.Outcome != probes.Policy
+
 	if seconds, err := strconv.ParseUint(res.header.Get("Retry-After"), 10, 32); err == nil {
 		f.retryAt = time.Now().Add(min(time.Duration(seconds)*time.Second, maxRetryAfter))
 	}
@@ -99,11 +145,18 @@ func (c *client) classifyResponse(res response) *failure {
 // classifyError classifies a request that got no response.
 func (c *client) classifyError(ctx context.Context, err error) *failure {
 	text := cmp.Or(context.Cause(ctx), err).Error() // after a time-out, err is "use of closed connection"
-	e := probes.Error{Stage: c.last.stage, Outcome: probes.Failed, Temporary: true, Hint: probes.HintOfConnectError(err),
-		Err: probes.CleanError(c.tap.Redact(text), err)}
+	e := probes.Error{
+		Stage:     c.last.stage,
+		Outcome:   probes.Failed,
+		Temporary: true,
+		Hint:      probes.HintOfConnectError(err),
+		Err:       probes.CleanError(c.tap.Redact(text), err),
+	}
+
 	_, isNetwork := errors.AsType[net.Error](err)
 	_, isDNS := errors.AsType[*net.DNSError](err)
 	isCut := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	isConnectionFailure := ctx.Err() != nil || isNetwork || isCut
 	refusal, _ := errors.AsType[probes.ProxyRefusal](err)
 
 	switch {
@@ -114,9 +167,11 @@ func (c *client) classifyError(ctx context.Context, err error) *failure {
 	case probes.IsProxyFailure(err):
 		e.Outcome = probes.Unknown
 	case isDNS:
-		e.Stage, e.Hint = probes.StageResolve, "the name of the server does not resolve here: check its address"
-	case c.last.stage == probes.StageData && ctx.Err() == nil && !isNetwork && !isCut:
-		e.Outcome, e.Hint = probes.Unknown, hintNotGraph
+		e.Stage = probes.StageResolve
+		e.Hint = "the name of the server does not resolve here: check its address"
+	case c.last.stage == probes.StageData && !isConnectionFailure:
+		e.Outcome = probes.Unknown
+		e.Hint = hintNotGraph
 	}
 	return &failure{probe: e}
 }

@@ -54,6 +54,9 @@ type message struct {
 	due      time.Time // of the next fetch, or of the deletion
 }
 
+// isDue reports whether the time for the next fetch, or for the deletion, has come.
+func (msg *message) isDue() bool { return !time.Now().Before(msg.due) }
+
 // unreadSince returns the time before which sent mail may be here unread, or zero.
 func (f *folder) unreadSince() (t time.Time) {
 	if !f.complete {
@@ -70,16 +73,19 @@ func (f *folder) isBehind() bool {
 	if f.IsResting() {
 		return false
 	}
-	isDue := func(msg *message) bool { return !time.Now().Before(msg.due) }
-	return !f.complete || slices.ContainsFunc(f.unread, isDue) || len(f.deletions) > 0 && isDue(f.deletions[0])
+	return !f.complete || slices.ContainsFunc(f.unread, (*message).isDue) || f.isDeletionDue()
 }
+
+func (f *folder) isDeletionDue() bool { return len(f.deletions) > 0 && f.deletions[0].isDue() }
 
 // newTurn returns a function that reports whether the turn allows another request.
 func newTurn() func() bool {
-	began, requests := time.Now(), 0
+	began := time.Now()
+	requests := 0
 	return func() bool {
 		requests++
-		return requests == 1 || requests <= turnRequests && time.Since(began) < turnTime
+		hasRoom := requests <= turnRequests && time.Since(began) < turnTime
+		return requests == 1 || hasRoom
 	}
 }
 
@@ -91,6 +97,7 @@ func (m *Mailbox) readFolder(ctx context.Context, f *folder) *failure {
 			return failed
 		}
 	}
+
 	if failed := m.fetchUnread(ctx, f); failed != nil {
 		return failed
 	}
@@ -102,58 +109,85 @@ func (m *Mailbox) readFolder(ctx context.Context, f *folder) *failure {
 func (m *Mailbox) listPage(ctx context.Context, f *folder) *failure {
 	link := f.link
 	if link == "" {
-		link = m.client.userURL("/mailFolders/" + url.PathEscape(f.Name) + "/messages/delta?$select=receivedDateTime&$orderby=receivedDateTime+desc")
+		link = m.client.userURL("/mailFolders/" + url.PathEscape(f.Name) +
+			"/messages/delta?$select=receivedDateTime&$orderby=receivedDateTime+desc")
 	}
+
 	res, failed := m.client.call(ctx, http.MethodGet, link, nil)
 	if failed != nil && f.link != "" && isLinkExpired(failed) {
 		m.cfg.Log.Info("listing a folder again", "folder", f.Name, "reason", failed.probe.Reply.String())
-		if f.link = ""; failed.status() == http.StatusNotFound {
+		f.link = ""
+		if failed.status() == http.StatusNotFound {
 			m.recorder.RecordReset(&f.Folder, "replaced")
 		}
 		return nil
 	}
 	if failed != nil {
 		if failed.status() >= 500 && failed.probe.Outcome == probes.Failed {
-			if f.failures++; f.failures >= relistAfter {
+			f.failures++
+			if f.failures >= relistAfter {
 				f.link = ""
 			}
 		}
 		return failed
 	}
 	f.failures = 0
-	var page struct {
-		Value []*message `json:"value"`
-		Next  string     `json:"@odata.nextLink"`
-		Delta string     `json:"@odata.deltaLink"`
-	}
-	isInvalid := func(msg *message) bool { return msg == nil || msg.ID == "" || len(msg.ID) > maxID }
-	if json.Unmarshal(res.body, &page) != nil || page.Value == nil || page.Next+page.Delta == "" || slices.ContainsFunc(page.Value, isInvalid) {
+
+	var page deltaPage
+	if json.Unmarshal(res.body, &page) != nil || !page.isValid() {
 		return unknownFailure(errors.New("the answer is not a page of a delta query"))
 	}
 	link = cmp.Or(page.Next, page.Delta)
 	if _, err := m.client.newRequest(http.MethodGet, link, nil); err != nil {
 		return unknownFailure(err)
 	}
+
 	if f.link == "" {
-		f.previous, f.messages, f.unread = f.messages, map[string]*message{}, nil
+		f.previous = f.messages
+		f.messages = map[string]*message{}
+		f.unread = nil
 	}
 	m.applyChanges(f, page.Value)
-	if f.link, f.complete = link, page.Next == ""; f.complete {
+	f.link = link
+	f.complete = page.Next == ""
+	if f.complete {
 		if slices.ContainsFunc(slices.Collect(maps.Values(f.previous)), func(msg *message) bool { return !msg.read }) {
 			m.recorder.RecordVanished(&f.Folder)
 		}
 		f.previous = nil
 	}
+
 	if len(f.messages) > maxMessages {
 		f.link = ""
-		return &failure{probe: probes.Error{Outcome: probes.Policy, Hint: "empty the folder", Err: fmt.Errorf("folder %s has more than %d messages", f.Name, maxMessages)}}
+		return &failure{probe: probes.Error{
+			Outcome: probes.Policy,
+			Hint:    "empty the folder",
+			Err:     fmt.Errorf("folder %s has more than %d messages", f.Name, maxMessages),
+		}}
 	}
 	return nil
 }
 
+// deltaPage is an answer to a delta query.
+type deltaPage struct {
+	Value []*message `json:"value"`
+	Next  string     `json:"@odata.nextLink"`
+	Delta string     `json:"@odata.deltaLink"`
+}
+
+func (p deltaPage) isValid() bool {
+	hasLink := p.Next != "" || p.Delta != ""
+	isInvalid := func(msg *message) bool { return msg == nil || msg.ID == "" || len(msg.ID) > maxID }
+	return hasLink && p.Value != nil && !slices.ContainsFunc(p.Value, isInvalid)
+}
+
 // isLinkExpired reports whether Graph has forgotten a delta query, or its folder has moved.
 func isLinkExpired(f *failure) bool {
-	return slices.Contains([]int{http.StatusBadRequest, http.StatusNotFound, http.StatusGone}, f.status()) || f.code == "syncstatenotfound" || f.code == "resyncrequired"
+	switch f.status() {
+	case http.StatusBadRequest, http.StatusNotFound, http.StatusGone:
+		return true
+	}
+	return f.code == "syncstatenotfound" || f.code == "resyncrequired"
 }
 
 // applyChanges records new and removed messages. Graph also lists changed ones, and repeats itself.
@@ -161,6 +195,7 @@ func (m *Mailbox) applyChanges(f *folder, changes []*message) {
 	if len(changes) == 0 {
 		return
 	}
+
 	for _, msg := range changes {
 		switch known := f.messages[msg.ID]; {
 		case msg.Removed != nil:
@@ -169,12 +204,15 @@ func (m *Mailbox) applyChanges(f *folder, changes []*message) {
 				m.recorder.RecordVanished(&f.Folder)
 			}
 		case known == nil:
-			msg.listed, msg.read = time.Now(), !msg.Received.IsZero() && time.Since(msg.Received) > maxAge
+			msg.listed = time.Now()
+			msg.read = !msg.Received.IsZero() && time.Since(msg.Received) > maxAge
 			msg = cmp.Or(f.previous[msg.ID], msg)
 			delete(f.previous, msg.ID)
-			f.messages[msg.ID], f.unread = msg, append(f.unread, msg)
+			f.messages[msg.ID] = msg
+			f.unread = append(f.unread, msg)
 		}
 	}
+
 	f.unread = slices.DeleteFunc(f.unread, func(msg *message) bool { return msg.read || f.messages[msg.ID] != msg })
 	slices.SortStableFunc(f.unread, func(a, b *message) int { return b.Received.Compare(a.Received) })
 }
@@ -183,19 +221,22 @@ func (m *Mailbox) applyChanges(f *folder, changes []*message) {
 // retried less and less often, so that it does not block the others.
 func (m *Mailbox) fetchUnread(ctx context.Context, f *folder) *failure {
 	defer func() { f.unread = slices.DeleteFunc(f.unread, func(msg *message) bool { return msg.read }) }()
+
 	more := newTurn()
 	for _, msg := range f.unread {
-		if time.Now().Before(msg.due) {
+		if !msg.isDue() {
 			continue
 		}
 		if !more() {
 			break
 		}
+
 		res, failed := m.client.call(ctx, http.MethodGet, m.messageURL(msg)+"/$value", nil)
 		if failed == nil && len(res.body) > 0 {
 			m.emitSighting(f, msg, res.body)
 			continue
 		}
+
 		msg.failures++
 		msg.due = time.Now().Add(time.Second << min(msg.failures, 12))
 		switch {
@@ -215,11 +256,18 @@ func (m *Mailbox) messageURL(msg *message) string {
 func (m *Mailbox) emitSighting(f *folder, msg *message, mail []byte) {
 	msg.read = true
 	m.lastUID++
-	s := reader.Sighting{UID: m.lastUID, Internal: msg.Received, At: msg.listed, Size: int64(len(mail)), Text: mail[:min(len(mail), probes.MaxTextSize)]}
+	s := reader.Sighting{
+		UID:      m.lastUID,
+		Internal: msg.Received,
+		At:       msg.listed,
+		Size:     int64(len(mail)),
+		Text:     mail[:min(len(mail), probes.MaxTextSize)],
+	}
 	s.Header, _ = probes.CutHeader(s.Text)
 
 	owner := m.recorder.RecordMail(&f.Folder, []reader.Sighting{s})[0]
-	if (owner == reader.Ours || owner == reader.Quoted) && f.Role != reader.Sent {
+	hasOurTag := owner == reader.Ours || owner == reader.Quoted
+	if hasOurTag && f.Role != reader.Sent {
 		m.update(func() { m.expected = max(0, m.expected-1) })
 	}
 	if owner == reader.Ours {
@@ -230,12 +278,14 @@ func (m *Mailbox) emitSighting(f *folder, msg *message, mail []byte) {
 
 // deleteDue deletes our canaries once their outcomes are on disk. A refusal does not stop the reading.
 func (m *Mailbox) deleteDue(ctx context.Context, f *folder) *failure {
-	for more := newTurn(); len(f.deletions) > 0 && !time.Now().Before(f.deletions[0].due) && more() && m.recorder.MayDelete(); {
+	more := newTurn()
+	for f.isDeletionDue() && more() && m.recorder.MayDelete() {
 		msg := f.deletions[0]
 		_, failed := m.client.call(ctx, http.MethodPost, m.messageURL(msg)+"/permanentDelete", nil)
 		if failed != nil && failed.status() == http.StatusBadRequest { // the national clouds lack that action
 			_, failed = m.client.call(ctx, http.MethodDelete, m.messageURL(msg), nil)
 		}
+
 		switch {
 		case failed == nil, failed.status() == http.StatusNotFound:
 		case failed.status() == 0, failed.status() == http.StatusUnauthorized, failed.probe.Outcome == probes.Throttled:

@@ -53,9 +53,21 @@ func NewMailbox(cfg reader.Config, h reader.Handler) *Mailbox {
 	cfg.Junk = cmp.Or(cfg.Junk, "junkemail")
 	cfg.Sent = cmp.Or(cfg.Sent, "sentitems")
 
-	m := &Mailbox{cfg: cfg, recorder: reader.NewRecorder(cfg, h), wake: make(chan struct{}, 1)}
-	m.client = client{address: cfg.Address, user: cfg.Username, tokens: cfg.Tokens, tls: cfg.TLSConfig, dial: cfg.Dial,
-		timeout: cmp.Or(cfg.Watchdog, 30*time.Second), throttle: new(throttle), tap: transcript.New(transcript.HTTP)}
+	m := &Mailbox{
+		cfg:      cfg,
+		wake:     make(chan struct{}, 1),
+		recorder: reader.NewRecorder(cfg, h),
+		client: client{
+			address:  cfg.Address,
+			user:     cfg.Username,
+			tokens:   cfg.Tokens,
+			tls:      cfg.TLSConfig,
+			dial:     cfg.Dial,
+			timeout:  cmp.Or(cfg.Watchdog, 30*time.Second),
+			throttle: new(throttle),
+			tap:      transcript.New(transcript.HTTP),
+		},
+	}
 	for _, f := range reader.Folders(cfg) {
 		m.folders = append(m.folders, &folder{Folder: f})
 	}
@@ -65,21 +77,32 @@ func NewMailbox(cfg reader.Config, h reader.Handler) *Mailbox {
 // Run watches the mailbox until ctx ends, and returns nil. Call it only once.
 func (m *Mailbox) Run(ctx context.Context) error {
 	defer m.client.close()
-	pauses := &backoff.ExponentialBackOff{InitialInterval: min(time.Second, m.cfg.Backoff), Multiplier: 2, RandomizationFactor: 0.3, MaxInterval: m.cfg.Backoff}
+
+	pauses := &backoff.ExponentialBackOff{
+		InitialInterval:     min(time.Second, m.cfg.Backoff),
+		Multiplier:          2,
+		RandomizationFactor: 0.3,
+		MaxInterval:         m.cfg.Backoff,
+	}
 	for {
 		f := m.watch(ctx, pauses.Reset)
 		if ctx.Err() != nil {
 			return nil
 		}
-		if dialogue := m.client.tap.Transcript(); f != m.client.throttle.current() || len(dialogue.Lines) > 1 { // else keep the refusal itself
+
+		dialogue := m.client.tap.Transcript()
+		wasHeldBack := f == m.client.throttle.current() && len(dialogue.Lines) <= 1
+		if !wasHeldBack { // else keep the transcript of the refusal itself
 			m.mu.Lock()
 			m.failed = dialogue
 			m.mu.Unlock()
 		}
 		m.client.close() // the next connection may reach a healthy server
 		m.recorder.RecordFailure(&f.probe)
+
+		retryAfter := min(time.Until(f.retryAt), m.cfg.Backoff)
 		select {
-		case <-time.After(max(pauses.NextBackOff(), min(time.Until(f.retryAt), m.cfg.Backoff))):
+		case <-time.After(max(pauses.NextBackOff(), retryAfter)):
 		case <-ctx.Done():
 			return nil
 		}
@@ -93,6 +116,7 @@ func (m *Mailbox) watch(ctx context.Context, scanned func()) *failure {
 			return f
 		}
 		scanned()
+
 		for last := time.Now(); m.waitForPoll(ctx, last); {
 			if f := m.readFolder(ctx, m.folders[0]); f != nil {
 				return f
@@ -108,10 +132,12 @@ func (m *Mailbox) watch(ctx context.Context, scanned func()) *failure {
 // waitForPoll returns true when a poll is due, and false when a scan is due or ctx ends.
 func (m *Mailbox) waitForPoll(ctx context.Context, lastScan time.Time) bool {
 	for began := time.Now(); ; {
-		next, poll := lastScan.Add(idleScan), false
+		poll := false
+		next := lastScan.Add(idleScan)
 		if slices.ContainsFunc(m.folders, (*folder).isBehind) {
 			next = lastScan.Add(busyScan)
 		}
+
 		m.mu.Lock()
 		if m.scanWanted {
 			next = lastScan.Add(fastestPoll)
@@ -120,6 +146,7 @@ func (m *Mailbox) waitForPoll(ctx context.Context, lastScan time.Time) bool {
 			poll = next.Before(lastScan.Add(busyScan))
 		}
 		m.mu.Unlock()
+
 		select {
 		case <-time.After(time.Until(next)):
 			return poll
@@ -135,14 +162,17 @@ func (m *Mailbox) scan(ctx context.Context) *failure {
 	m.mu.Lock()
 	m.scanWanted = false
 	m.mu.Unlock()
+
 	m.client.tap.Begin()
-	began, unread := time.Now(), time.Time{}
+	began := time.Now()
+	var unread time.Time
 	for _, folder := range m.folders {
 		if f := m.scanFolder(ctx, folder); f != nil {
 			return f
 		}
 		unread = reader.Latest(unread, folder.unreadSince())
 	}
+
 	m.mu.Lock()
 	m.scanned = m.client.tap.Transcript()
 	m.mu.Unlock()
@@ -185,11 +215,14 @@ func (m *Mailbox) Expect(likely time.Duration) {
 	if likely <= 0 {
 		return
 	}
+
 	m.update(func() {
-		if m.since = time.Now(); m.since.After(m.until) {
+		m.since = time.Now()
+		if m.since.After(m.until) {
 			m.expected = 0
 		}
-		m.expected, m.until = m.expected+1, m.since.Add(likely)
+		m.expected++
+		m.until = m.since.Add(likely)
 	})
 }
 

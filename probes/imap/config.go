@@ -39,6 +39,7 @@ func withDefaults(c reader.Config) (reader.Config, error) {
 	if strings.ContainsAny(c.Username, "\x00\r\n") || strings.ContainsAny(c.Password.RevealValue(), "\x00\r\n") {
 		return c, fmt.Errorf("mailbox %q: username or password: holds a line end or a zero byte", c.Name)
 	}
+
 	c.TLSConfig = probes.NewTLSConfig(c.TLSConfig, host)
 	c.Folder = cmp.Or(c.Folder, "INBOX")
 	if c.Dial == nil {
@@ -48,6 +49,7 @@ func withDefaults(c reader.Config) (reader.Config, error) {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	c.Log = c.Log.With("mailbox", c.Name)
+
 	orDefault(&c.Watchdog, defaultWatchdog)
 	orDefault(&c.Poll, defaultPoll)
 	orDefault(&c.OtherPoll, statusInterval)

@@ -31,6 +31,7 @@ func (m *Mailbox) connect(ctx context.Context, tap *transcript.Tap) (*wire, erro
 	deadline := time.Now().Add(m.cfg.Watchdog)
 	dialing, cancel := context.WithDeadlineCause(ctx, deadline, errTimeout{m.cfg.Watchdog})
 	defer cancel()
+
 	conn, err := m.cfg.Dial(dialing, "tcp", m.cfg.Address)
 	if err != nil {
 		if cause := context.Cause(dialing); cause != nil {
@@ -39,6 +40,7 @@ func (m *Mailbox) connect(ctx context.Context, tap *transcript.Tap) (*wire, erro
 		return nil, m.dialFailure(opConnect, err)
 	}
 	tap.Note("connected to %s from %s", conn.RemoteAddr(), conn.LocalAddr())
+
 	g := guard.New(conn, guard.Handshake, deadline)
 	release := g.WatchContext(ctx)
 	top, err := m.setUpTLS(g, tap)
@@ -59,10 +61,12 @@ func (m *Mailbox) setUpTLS(g *guard.Conn, tap *transcript.Tap) (net.Conn, error)
 			return nil, err
 		}
 	}
+
 	tc := tls.Client(g, m.cfg.TLSConfig)
 	if err := tc.Handshake(); err != nil { // ends with the guard
 		return nil, m.dialFailure(opTLS, g.CauseOf(err))
 	}
+
 	state := tc.ConnectionState()
 	tap.Note("%s, %s", tls.VersionName(state.Version), tls.CipherSuiteName(state.CipherSuite))
 	if m.cfg.TLS == probes.STARTTLS {
@@ -100,18 +104,14 @@ func (m *Mailbox) startTLS(conn net.Conn) error {
 	if err != nil {
 		return m.dialFailure(opGreeting, err)
 	}
-	word := func(line string, i int) string {
-		if f := strings.Fields(line); i < len(f) {
-			return strings.ToUpper(f[i])
-		}
-		return ""
-	}
-	switch {
-	case word(greeting, 0) == "*" && word(greeting, 1) == "OK":
-	case word(greeting, 0) == "*" && word(greeting, 1) == "BYE":
+
+	switch first, status := leadingWords(greeting); {
+	case first == "*" && status == "OK":
+	case first == "*" && status == "BYE":
 		return classifyRefusal(opGreeting, errors.New(strings.TrimSpace(greeting[1:])))
-	case word(greeting, 0) == "*" && word(greeting, 1) == "PREAUTH":
-		return unknownFailure(opTLS, errors.New("the server sent PREAUTH in clear text"), "STARTTLS is impossible after PREAUTH: "+hintAttacker)
+	case first == "*" && status == "PREAUTH":
+		return unknownFailure(opTLS, errors.New("the server sent PREAUTH in clear text"),
+			"STARTTLS is impossible after PREAUTH: "+hintAttacker)
 	case isSMTPGreeting(greeting):
 		return unknownFailure(opGreeting, fmt.Errorf("not IMAP: %s", greeting), hintSMTP)
 	default:
@@ -120,6 +120,7 @@ func (m *Mailbox) startTLS(conn net.Conn) error {
 	if r.Buffered() > 0 {
 		return unknownFailure(opTLS, errors.New("unexpected clear text before STARTTLS"), hintAttacker)
 	}
+
 	if _, err := io.WriteString(conn, "S STARTTLS\r\n"); err != nil {
 		return m.dialFailure(opTLS, err)
 	}
@@ -128,11 +129,14 @@ func (m *Mailbox) startTLS(conn net.Conn) error {
 		if err != nil {
 			return m.dialFailure(opTLS, err)
 		}
-		if word(line, 0) != "S" {
+
+		tag, status := leadingWords(line)
+		if tag != "S" {
 			continue
 		}
-		if word(line, 1) != "OK" {
-			return unknownFailure(opTLS, fmt.Errorf("STARTTLS refused: %s", line), "check the port; if it is right, "+hintAttacker)
+		if status != "OK" {
+			return unknownFailure(opTLS, fmt.Errorf("STARTTLS refused: %s", line),
+				"check the port; if it is right, "+hintAttacker)
 		}
 		if r.Buffered() > 0 {
 			return unknownFailure(opTLS, errors.New("unexpected clear text after STARTTLS"), hintAttacker)
@@ -140,6 +144,12 @@ func (m *Mailbox) startTLS(conn net.Conn) error {
 		return nil
 	}
 	return unknownFailure(opTLS, errors.New("STARTTLS was not answered"), "")
+}
+
+// leadingWords returns the first two words of a response in upper case. A missing word is "".
+func leadingWords(line string) (tag, status string) {
+	words := append(strings.Fields(strings.ToUpper(line)), "", "")
+	return words[0], words[1]
 }
 
 // readLine reads one line of at most the reader's size.
@@ -169,6 +179,7 @@ const tailSize = 512
 // Read keeps the first error and the last bytes.
 func (w *wire) Read(b []byte) (int, error) {
 	n, err := w.Conn.Read(b)
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if n > 0 {

@@ -19,8 +19,16 @@ type specialUse struct {
 }
 
 var specialUses = []specialUse{
-	{reader.Junk, imap.MailboxAttrJunk, []string{"junk", "spam", "junk e-mail", "junk email", "junk mail", "bulk mail", "bulk"}},
-	{reader.Sent, imap.MailboxAttrSent, []string{"sent items", "sent mail", "sent"}},
+	{
+		role:  reader.Junk,
+		mark:  imap.MailboxAttrJunk,
+		names: []string{"junk", "spam", "junk e-mail", "junk email", "junk mail", "bulk mail", "bulk"},
+	},
+	{
+		role:  reader.Sent,
+		mark:  imap.MailboxAttrSent,
+		names: []string{"sent items", "sent mail", "sent"},
+	},
 }
 
 // findFolders searches for the junk folder and that of sent mail, unless they are known.
@@ -37,7 +45,8 @@ func (s *session) findFolders() error {
 	if s.caps.Has(imap.CapSpecialUse) && s.caps.Has(imap.CapListExtended) {
 		names, err = s.listFolders(wanted, &imap.ListOptions{ReturnSpecialUse: true})
 	}
-	if strings.Join(names, "") == "" && (err == nil || isRefused(err)) {
+	foundNone := strings.Join(names, "") == ""
+	if foundNone && (err == nil || isRefused(err)) {
 		names, err = s.listFolders(wanted, nil) // many servers mark them there too
 	}
 	if err != nil {
@@ -56,6 +65,7 @@ func (s *session) findFolders() error {
 		m.others = append(m.others, f)
 		m.cfg.Log.Info("folder found", "use", wanted[i].mark, "folder", probes.Clean(name))
 	}
+
 	if !m.hasFolder(reader.Junk) && !m.warnedNoJunk {
 		m.warnedNoJunk = true
 		m.cfg.Log.Warn("no junk folder found: canaries filed as spam will not be seen")

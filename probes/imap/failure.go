@@ -46,7 +46,13 @@ func unknownFailure(op string, err error, hint string) *failure {
 }
 
 func newFailure(o probes.Outcome, op string, err error, hint string) *failure {
-	return &failure{probe: &probes.Error{Stage: probes.StageRetrieve, Outcome: o, Temporary: true, Hint: hint, Err: wrapError(op, err)}}
+	return &failure{probe: &probes.Error{
+		Stage:     probes.StageRetrieve,
+		Outcome:   o,
+		Temporary: true,
+		Hint:      hint,
+		Err:       wrapError(op, err),
+	}}
 }
 
 // wrapError adds the operation to err and cleans its text, which may come from the server.
@@ -68,8 +74,8 @@ func isRefused(err error) bool { return err != nil && asFailure(err).refused }
 
 // isProtocolViolation reports whether the guard rejected the server's bytes.
 func isProtocolViolation(err error) bool {
-	return errors.Is(err, guard.ErrBytes) || errors.Is(err, guard.ErrLine) ||
-		errors.Is(err, guard.ErrLiteral) || errors.Is(err, guard.ErrResponse)
+	violations := []error{guard.ErrBytes, guard.ErrLine, guard.ErrLiteral, guard.ErrResponse}
+	return slices.ContainsFunc(violations, func(violation error) bool { return errors.Is(err, violation) })
 }
 
 // dialFailure classifies an error up to the end of the TLS handshake.
@@ -102,10 +108,12 @@ func (s *session) classify(op string, err error) *failure {
 		f.refused = e.Type == imap.StatusResponseTypeNo || e.Type == imap.StatusResponseTypeBad
 		return f
 	}
+
 	bye, ended := s.wire.closeReason()
 	if greeting := s.wire.lastReceived(); op == opGreeting && isSMTPGreeting(greeting) {
 		return unknownFailure(op, errors.New("not IMAP: "+greeting), hintSMTP)
 	}
+
 	switch {
 	case isProtocolViolation(ended):
 		return unknownFailure(op, ended, hintHostile)
@@ -118,6 +126,7 @@ func (s *session) classify(op string, err error) *failure {
 		f.lost = true
 		return f
 	}
+
 	// The connection did not fail, so the library closed it after a parse error.
 	return unknownFailure(op, errors.New(s.tap.Redact(err.Error())), "our IMAP parser does not understand the server")
 }
@@ -130,25 +139,31 @@ func (s *session) classifyIMAPError(op string, e *imap.Error) *failure {
 		text = fmt.Sprintf("[%s] ", e.Code) + text
 	}
 	err := errors.New(string(e.Type) + " " + text)
-	if e.Code == imap.ResponseCodeNonExistent || e.Code == imap.ResponseCodeTryCreate ||
-		e.Code == "" && s.opening != nil && !strings.EqualFold(s.opening.Name, "INBOX") && isFolderMissing(low) { // there is always an INBOX
-		f := unknownFailure(op, err, s.hintOfFolder())
-		f.noFolder = true
-		if s.opening != nil && !s.opening.discovered && !strings.EqualFold(s.opening.Name, "INBOX") {
-			f.probe.Outcome = reader.FolderMissing
-		}
-		return f
+
+	mayBeMissing := s.opening != nil && !strings.EqualFold(s.opening.Name, "INBOX") // there is always an INBOX
+	missingByCode := e.Code == imap.ResponseCodeNonExistent || e.Code == imap.ResponseCodeTryCreate
+	missingByText := e.Code == "" && mayBeMissing && isFolderMissing(low)
+	if !missingByCode && !missingByText {
+		return classifyRefusal(op, err)
 	}
-	return classifyRefusal(op, err)
+
+	f := unknownFailure(op, err, s.hintOfFolder())
+	f.noFolder = true
+	if mayBeMissing && !s.opening.discovered {
+		f.probe.Outcome = reader.FolderMissing
+	}
+	return f
 }
 
 // classifyRefusal classifies the text of a NO, BAD or BYE.
 func classifyRefusal(op string, err error) *failure {
-	text, at := probes.Clean(err.Error()), probes.StageRetrieve
+	stage := probes.StageRetrieve
 	if op == opLogin {
-		at = probes.StageAuth
+		stage = probes.StageAuth
 	}
-	o, hint := probes.ClassifyRefusal(at, text)
+	text := probes.Clean(err.Error())
+	o, hint := probes.ClassifyRefusal(stage, text)
+
 	f := newFailure(o, op, err, hint)
 	f.lost = o == probes.Failed && strings.HasPrefix(strings.ToUpper(text), "BYE")
 	switch {
@@ -164,7 +179,8 @@ func classifyRefusal(op string, err error) *failure {
 }
 
 func isFolderMissing(low string) bool {
-	return containsAny(low, "does not exist", "doesn't exist", "no such", "unknown mailbox", "unknown folder", "nonexistent", "non-existent", "not found")
+	return containsAny(low, "does not exist", "doesn't exist", "no such", "unknown mailbox", "unknown folder",
+		"nonexistent", "non-existent", "not found")
 }
 
 // isSMTPGreeting reports whether an SMTP server sent the greeting (RFC 5321 section 4.2).
@@ -208,22 +224,25 @@ func (m *Mailbox) hintOfClearText(text string) string {
 // hintOfFolder returns advice for a missing folder.
 func (s *session) hintOfFolder() string {
 	f := s.opening
-	switch {
-	case f == nil:
+	if f == nil {
 		return "there is no such folder: check its name in the configuration"
-	case f.discovered:
-		return fmt.Sprintf("the server lists the folder %q but does not open it: set junk: to the right one", probes.Clean(f.Name))
-	case f.Role == reader.Other:
-		return fmt.Sprintf("there is no folder %q: correct its name in folders:, or leave it out", probes.Clean(f.Name))
-	case f.Role == reader.Junk:
-		return fmt.Sprintf("there is no folder %q: set junk: to the name of one that exists, or leave it out", probes.Clean(f.Name))
 	}
-	return fmt.Sprintf("there is no folder %q: set folder: to the one in which canaries arrive", probes.Clean(f.Name))
+
+	name := probes.Clean(f.Name)
+	switch {
+	case f.discovered:
+		return fmt.Sprintf("the server lists the folder %q but does not open it: set junk: to the right one", name)
+	case f.Role == reader.Other:
+		return fmt.Sprintf("there is no folder %q: correct its name in folders:, or leave it out", name)
+	case f.Role == reader.Junk:
+		return fmt.Sprintf("there is no folder %q: set junk: to the name of one that exists, or leave it out", name)
+	}
+	return fmt.Sprintf("there is no folder %q: set folder: to the one in which canaries arrive", name)
 }
 
 // hintOfLogin returns advice for a login that was refused without a reason.
 func hintOfLogin(low string) string {
-	if containsAny(low, "authenticate failed") {
+	if strings.Contains(low, "authenticate failed") {
 		return "wrong user name or password, or the provider refuses passwords for IMAP: Microsoft 365 requires a token"
 	}
 	return "the server refuses the login: check user name and password, and that IMAP is allowed for the account"

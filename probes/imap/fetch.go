@@ -19,8 +19,15 @@ import (
 // The parts that are fetched: the header, and the start of the whole message if the header is
 // not enough. PEEK leaves the message unseen.
 var (
-	headerSection = &imap.FetchItemBodySection{Specifier: imap.PartSpecifierHeader, Peek: true, Partial: &imap.SectionPartial{Size: maxHeader}}
-	textSection   = &imap.FetchItemBodySection{Peek: true, Partial: &imap.SectionPartial{Size: probes.MaxTextSize}}
+	headerSection = &imap.FetchItemBodySection{
+		Specifier: imap.PartSpecifierHeader,
+		Peek:      true,
+		Partial:   &imap.SectionPartial{Size: maxHeader},
+	}
+	textSection = &imap.FetchItemBodySection{
+		Peek:    true,
+		Partial: &imap.SectionPartial{Size: probes.MaxTextSize},
+	}
 )
 
 const maxHeader = 64 << 10 // bytes
@@ -47,12 +54,14 @@ func (s *session) readBatch(ctx context.Context, f *folder, uids []imap.UID) err
 	if !errors.As(err, &cause) {
 		return err
 	}
+
 	f.suspect = uids[0]
 	cause.skipsMessage = cause.probe.Outcome == probes.Unknown && !f.isPostponed(uids[0])
 	if len(uids) == 1 {
 		f.suspect = 0
 		s.postponeWithheld(ctx, f, uids[0], cause)
 	}
+
 	if cause.refused {
 		return nil
 	}
@@ -67,8 +76,11 @@ func (s *session) postponeWithheld(ctx context.Context, f *folder, uid imap.UID,
 		least = 0
 	}
 	age := f.postponeMessage(uid, time.Now(), least)
-	s.m.cfg.Log.Debug("the server lists a message but does not return it", "folder", probes.Clean(f.Name), "uid", uid, "for", age, "err", cause)
-	if cause.refused && uid == f.last && age >= s.m.cfg.Watchdog && age < 2*s.m.cfg.Watchdog {
+	s.m.cfg.Log.Debug("the server lists a message but does not return it",
+		"folder", probes.Clean(f.Name), "uid", uid, "for", age, "err", cause)
+
+	justTimedOut := age >= s.m.cfg.Watchdog && age < 2*s.m.cfg.Watchdog
+	if cause.refused && uid == f.last && justTimedOut {
 		s.m.saveTranscript(ctx, s.tap, cause)
 		s.m.recorder.RecordFailure(cause.probe)
 		s.nextScan = time.Now()
@@ -76,7 +88,8 @@ func (s *session) postponeWithheld(ctx context.Context, f *folder, uid imap.UID,
 }
 
 func withheldFailure(text string) *failure {
-	f := unknownFailure("fetch", errors.New(text), "the server answers OK but omits the message: other mail programs cannot read it either")
+	f := unknownFailure("fetch", errors.New(text),
+		"the server answers OK but omits the message: other mail programs cannot read it either")
 	f.refused = true
 	return f
 }
@@ -97,12 +110,14 @@ func (s *session) fetchHeaders(ctx context.Context, f *folder, uids []imap.UID) 
 			}
 		}
 		slices.SortFunc(msgs, func(a, b message) int { return cmp.Compare(a.uid, b.uid) })
+
 		left := slices.DeleteFunc(slices.Clone(uids), func(uid imap.UID) bool {
 			return slices.ContainsFunc(msgs, func(m message) bool { return m.uid == uid })
 		})
 		if len(left) == 0 {
 			return msgs, nil
 		}
+
 		ask = imap.UIDSetNum(left...)
 		listed, _, err := s.uidsOf(ask)
 		if err != nil {
@@ -120,6 +135,7 @@ func (s *session) fetchHeaders(ctx context.Context, f *folder, uids []imap.UID) 
 			return msgs, nil
 		}
 	}
+
 	left, _ := ask.Nums()
 	for _, uid := range left {
 		s.postponeWithheld(ctx, f, uid, withheldFailure("the server lists a message but does not return it"))
@@ -136,7 +152,8 @@ func (s *session) deliverMessages(ctx context.Context, f *folder, msgs []message
 		tags := probes.TagsIn(msg.content)
 		switch {
 		case len(tags) > 0:
-			if !f.isPostponed(msg.uid) && (probes.IsSampled(tags[0]) || probes.BodyDiffers(msg.content, msg.size)) {
+			wantsText := probes.IsSampled(tags[0]) || probes.BodyDiffers(msg.content, msg.size)
+			if wantsText && !f.isPostponed(msg.uid) {
 				needText = append(needText, msg.uid)
 			}
 		case probes.LooksLikeDSN(msg.content) || probes.LooksLikeCanary(msg.content, s.m.cfg.Senders):
@@ -144,6 +161,7 @@ func (s *session) deliverMessages(ctx context.Context, f *folder, msgs []message
 			tagless = append(tagless, msg.uid)
 		}
 	}
+
 	texts := map[imap.UID][]byte{}
 	for uids := range slices.Chunk(needText, textBatchSize) {
 		whole, err := s.fetch(imap.UIDSetNum(uids...), textSection)
@@ -154,12 +172,14 @@ func (s *session) deliverMessages(ctx context.Context, f *folder, msgs []message
 			texts[msg.uid] = msg.content
 		}
 	}
+
 	for _, uid := range tagless {
 		if texts[uid] == nil {
 			s.postponeWithheld(ctx, f, uid, withheldFailure("the server does not return the text of a message"))
 			msgs = slices.DeleteFunc(msgs, func(m message) bool { return m.uid == uid })
 		}
 	}
+
 	if slices.ContainsFunc(msgs, func(m message) bool { return f.isPostponed(m.uid) }) {
 		f.retryPostponed() // the server has recovered
 	}
@@ -169,7 +189,12 @@ func (s *session) deliverMessages(ctx context.Context, f *folder, msgs []message
 
 // fetch returns one part of each message in the set, and skips messages that come without it.
 func (s *session) fetch(set imap.UIDSet, part *imap.FetchItemBodySection) (msgs []message, err error) {
-	opts := &imap.FetchOptions{UID: true, InternalDate: true, RFC822Size: true, BodySection: []*imap.FetchItemBodySection{part}}
+	opts := &imap.FetchOptions{
+		UID:          true,
+		InternalDate: true,
+		RFC822Size:   true,
+		BodySection:  []*imap.FetchItemBodySection{part},
+	}
 	err = s.runCommand("fetch", guard.IMAPFetch, func() error {
 		cmd := s.client.Fetch(set, opts)
 		for data := cmd.Next(); data != nil; data = cmd.Next() {
@@ -208,10 +233,19 @@ func (s *session) emitSightings(f *folder, msgs []message, texts map[imap.UID][]
 	if len(msgs) == 0 {
 		return
 	}
+
 	sightings := make([]reader.Sighting, len(msgs))
 	for i, msg := range msgs {
-		sightings[i] = reader.Sighting{UID: uint32(msg.uid), UIDValidity: f.validity, Internal: msg.internal, At: f.markRead(msg.uid),
-			Size: msg.size, Header: msg.content, Text: texts[msg.uid]}
+		listed := f.markRead(msg.uid)
+		sightings[i] = reader.Sighting{
+			UID:         uint32(msg.uid),
+			UIDValidity: f.validity,
+			Internal:    msg.internal,
+			At:          listed,
+			Size:        msg.size,
+			Header:      msg.content,
+			Text:        texts[msg.uid],
+		}
 	}
 
 	for i, owner := range s.m.recorder.RecordMail(&f.Folder, sightings) {

@@ -111,18 +111,26 @@ func (f *folder) retryPostponed() {
 // nextBatch returns the newest messages that are due, in ascending order. After a failed batch
 // it returns half of the suspects. It never mixes retries with first attempts.
 func (f *folder) nextBatch(now time.Time) (uids []imap.UID) {
-	limit, isRetry, suspects := batchSize, false, 0
-	for i := len(f.unread) - 1; i >= 0 && (len(uids) < limit || f.suspect > 0 && f.unread[i].uid >= f.suspect); i-- {
-		u := f.unread[i]
-		if now.Before(u.dueTime()) || len(uids) > 0 && isRetry != (u.backoff > 0) {
+	isRetry := false
+	suspects := 0
+	for _, u := range slices.Backward(f.unread) {
+		isSuspect := f.suspect > 0 && u.uid >= f.suspect
+		if len(uids) >= batchSize && !isSuspect {
+			break
+		}
+		wouldMix := len(uids) > 0 && isRetry != (u.backoff > 0)
+		if wouldMix || now.Before(u.dueTime()) {
 			continue
 		}
+
 		isRetry = u.backoff > 0
-		if f.suspect > 0 && u.uid >= f.suspect {
+		if isSuspect {
 			suspects++
 		}
 		uids = append(uids, u.uid)
 	}
+
+	limit := batchSize
 	if suspects == 0 {
 		f.suspect = 0
 	} else {
@@ -135,10 +143,10 @@ func (f *folder) nextBatch(now time.Time) (uids []imap.UID) {
 
 // unreadDue returns when the next fetch is due, or false if nothing is unread.
 func (f *folder) unreadDue() (due time.Time, ok bool) {
-	for i := len(f.unread) - 1; i >= 0; i-- {
-		u := f.unread[i]
+	for _, u := range slices.Backward(f.unread) {
 		if at := u.dueTime(); !ok || at.Before(due) {
-			due, ok = at, true
+			due = at
+			ok = true
 		}
 		if u.backoff == 0 {
 			break // already due
@@ -175,6 +183,7 @@ func (m *Mailbox) savePlace(f *folder) {
 	if f.oldestShared > 0 {
 		last = min(last, f.oldestShared-1)
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.places[f.Name] = reader.Place{UIDValidity: f.validity, UID: uint32(last)}

@@ -45,7 +45,12 @@ type Mailbox struct {
 
 // New returns a mailbox that Run watches.
 func New(cfg reader.Config, h reader.Handler) *Mailbox {
-	m := &Mailbox{wake: make(chan struct{}, 1), canList: true, canQuota: true, places: map[string]reader.Place{}}
+	m := &Mailbox{
+		wake:     make(chan struct{}, 1),
+		places:   map[string]reader.Place{},
+		canList:  true,
+		canQuota: true,
+	}
 	m.cfg, m.err = withDefaults(cfg)
 	maps.Copy(m.places, m.cfg.Places)
 	m.recorder = reader.NewRecorder(m.cfg, h)
@@ -67,6 +72,7 @@ func (m *Mailbox) Run(ctx context.Context) error {
 	if m.err != nil {
 		return m.err
 	}
+
 	usual := newBackoff(time.Second, m.cfg.Backoff)
 	refused := newBackoff(m.cfg.Backoff, m.cfg.Refused)
 	for ctx.Err() == nil {
@@ -88,6 +94,7 @@ func (m *Mailbox) Run(ctx context.Context) error {
 				refused.Reset()
 				pauses = usual
 			}
+
 			pause := pauses.NextBackOff()
 			m.cfg.Log.Debug("connecting again later", "pause", pause)
 			m.recorder.RecordFailure(err.probe)
@@ -98,7 +105,12 @@ func (m *Mailbox) Run(ctx context.Context) error {
 }
 
 func newBackoff(first, limit time.Duration) *backoff.ExponentialBackOff {
-	return &backoff.ExponentialBackOff{InitialInterval: min(first, limit), Multiplier: 2, RandomizationFactor: 0.3, MaxInterval: limit}
+	return &backoff.ExponentialBackOff{
+		InitialInterval:     min(first, limit),
+		Multiplier:          2,
+		RandomizationFactor: 0.3,
+		MaxInterval:         limit,
+	}
 }
 
 // sleep waits for d, wake or the end of ctx. It returns false if ctx has ended.
@@ -158,6 +170,7 @@ func (m *Mailbox) Expect(likely time.Duration) {
 	if likely <= 0 {
 		return
 	}
+
 	now := time.Now()
 	m.mu.Lock()
 	m.expected = append(m.expected, expectation{now, now.Add(likely)})
@@ -181,6 +194,7 @@ func (m *Mailbox) removeExpectation() {
 func (m *Mailbox) expectationAge(now time.Time) (age time.Duration, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	m.expected = slices.DeleteFunc(m.expected, func(e expectation) bool { return !now.Before(e.until) })
 	if len(m.expected) == 0 {
 		return 0, false
@@ -198,6 +212,7 @@ func (m *Mailbox) saveTranscript(ctx context.Context, tap *transcript.Tap, f *fa
 	if f == nil || ctx.Err() != nil {
 		return
 	}
+
 	tap.Note("%s: %s", f.probe.Outcome, f)
 	m.mu.Lock()
 	m.dialogue = tap.Transcript()

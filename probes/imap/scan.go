@@ -28,6 +28,7 @@ const (
 func (s *session) scan(ctx context.Context) error {
 	began := time.Now()
 	s.m.scanWanted() // this scan serves any pending request
+
 	if s.selected != nil {
 		if err := s.poll(ctx); err != nil {
 			return err
@@ -35,6 +36,7 @@ func (s *session) scan(ctx context.Context) error {
 	} else if err := s.selectAndScan(ctx, s.m.inbox); err != nil {
 		return err
 	}
+
 	for _, f := range slices.Clone(s.m.others) {
 		if err := s.scanOtherFolder(ctx, f); err != nil {
 			return err
@@ -47,6 +49,7 @@ func (s *session) scan(ctx context.Context) error {
 	if err := s.checkQuota(); err != nil {
 		return err
 	}
+
 	s.nextScan = time.Now().Add(s.m.cfg.Idle)
 	s.nextStatus = time.Now().Add(s.m.cfg.OtherPoll)
 
@@ -113,21 +116,23 @@ func (s *session) selectFolder(f *folder) error {
 	if err != nil {
 		return err
 	}
+
 	s.selected = f
 	s.exists.Store(nil) // it belongs to the previous selection
 	if d.UIDValidity == 0 {
-		return unknownFailure("select", errors.New("the answer names no UIDVALIDITY"), "without lasting identifiers (RFC 9051 section 2.3.1.1) this mailbox cannot be watched")
+		return unknownFailure("select", errors.New("the answer names no UIDVALIDITY"),
+			"without lasting identifiers (RFC 9051 section 2.3.1.1) this mailbox cannot be watched")
 	}
 	if d.UIDNext == 0 { // some servers return it only in STATUS
 		if d.UIDNext, err = s.uidNext(f); err != nil {
 			return err
 		}
 	}
-	known := f.validity != 0
+
 	old := f.validity
 	f.validity = d.UIDValidity
 	switch {
-	case !known:
+	case old == 0: // never selected
 	case old != d.UIDValidity:
 		s.resetFolder(f, fmt.Sprintf("UIDVALIDITY changed from %d to %d", old, d.UIDValidity))
 	case d.UIDNext != 0 && d.UIDNext <= f.last:
@@ -164,9 +169,12 @@ func (s *session) uidNext(f *folder) (next imap.UID, err error) {
 // deletes our canaries. Messages stay unread if the server withholds them or time runs out.
 // Pass the folder's UIDNEXT as next, or 0 if it is unknown.
 func (s *session) scanFolder(ctx context.Context, f *folder, next imap.UID) error {
-	before, behind := f.last, len(f.unread) > 0
+	before := f.last
+	wasBehind := len(f.unread) > 0
+
 	listed := 0
-	for width, more := imap.UID(listWindow), true; more; {
+	width := imap.UID(listWindow)
+	for more := true; more; {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -174,6 +182,7 @@ func (s *session) scanFolder(ctx context.Context, f *folder, next imap.UID) erro
 		if err != nil {
 			return err
 		}
+
 		if len(list.uids) == 0 {
 			width *= min(4, math.MaxUint32/width) // identifiers may lie far apart
 		} else {
@@ -187,7 +196,9 @@ func (s *session) scanFolder(ctx context.Context, f *folder, next imap.UID) erro
 	if next > 0 {
 		f.advanceTo(next - 1) // notice vanished mail only once
 	}
-	s.detectMissedMail(f, listed, int64(f.last-before) > int64(listed))
+	gone := int64(f.last-before) > int64(listed)
+	s.detectMissedMail(f, listed, gone)
+
 	for began := time.Now(); time.Since(began) < folderTime; {
 		part := f.nextBatch(time.Now())
 		if len(part) == 0 {
@@ -202,7 +213,8 @@ func (s *session) scanFolder(ctx context.Context, f *folder, next imap.UID) erro
 			}
 		}
 	}
-	if behind && len(f.unread) == 0 {
+
+	if wasBehind && len(f.unread) == 0 {
 		s.nextScan = time.Now() // report that the backlog is gone
 	}
 	if err := s.deleteDue(f); err != nil {
@@ -218,7 +230,9 @@ func (s *session) detectMissedMail(f *folder, listed int, gone bool) {
 	if listed > 0 {
 		f.sparse = gone
 	}
-	if gone && !f.sparse && f.scanned && s.m.recorder.RecordVanished(&f.Folder) {
+
+	vanished := gone && !f.sparse && f.scanned
+	if vanished && s.m.recorder.RecordVanished(&f.Folder) {
 		s.nextScan = time.Now() // pass it to Handler.Scanned
 	}
 	f.scanned = true
@@ -237,17 +251,22 @@ func (s *session) newUIDs(f *folder, width imap.UID) (l listing, err error) {
 	if f.last == math.MaxUint32 {
 		return l, nil
 	}
+
 	span := imap.UIDRange{Start: f.last + 1}
 	if f.next > span.Start && f.next-span.Start > width {
 		span.Stop = f.last + width
-		l.upTo, l.more = span.Stop, true
+		l.upTo = span.Stop
+		l.more = true
 	}
+
 	before := s.exists.Swap(nil)
 	uids, newest, err := s.uidsOf(imap.UIDSet{span})
-	l.uids, l.at = uids, time.Now()
+	l.uids = uids
+	l.at = time.Now()
 	if before != nil && newest <= before.messages {
 		l.at = before.at
 	}
+
 	slices.Sort(l.uids)
 	l.uids = slices.Compact(l.uids)
 	// n:* always includes the last message, even if its UID is below n.

@@ -53,22 +53,26 @@ func (m *Mailbox) runSession(ctx context.Context) (up time.Duration, f *failure)
 	m.tap = tap
 	m.mu.Unlock()
 	defer func() { m.saveTranscript(ctx, tap, f) }()
+
 	w, err := m.connect(ctx, tap)
 	if err != nil {
 		return 0, asFailure(err)
 	}
 	defer w.release()
+
 	s := &session{m: m, wire: w, tap: tap, newMail: make(chan struct{}, 1)}
 	s.client = imapclient.New(s.wire, &imapclient.Options{
 		UnilateralDataHandler: &imapclient.UnilateralDataHandler{Mailbox: s.recordMessageCount},
 	})
 	defer s.client.Close()
+
 	if err := s.begin(ctx); err != nil {
 		return 0, asFailure(err)
 	}
 	if err := s.scan(ctx); err != nil {
 		return 0, asFailure(err)
 	}
+
 	began := time.Now()
 	err = s.watchMailbox(ctx)
 	return time.Since(began), asFailure(err)
@@ -122,17 +126,20 @@ func (s *session) begin(ctx context.Context) error {
 		return err
 	}
 	if s.client.State() != imap.ConnStateNotAuthenticated {
-		return unknownFailure(opGreeting, errors.New("the server sent PREAUTH"), "a server that skips the login is not supported")
+		return unknownFailure(opGreeting, errors.New("the server sent PREAUTH"),
+			"a server that skips the login is not supported")
 	}
+
 	if err := s.fetchCapabilities(); err != nil {
 		return err
 	}
 	if err := s.login(ctx); err != nil {
 		return err
 	}
+
 	// After the login the library sends CAPABILITY from its own goroutine, and hangs if
 	// we are in IDLE by then. After a NOOP, fetchCapabilities waits for that command.
-	if err := s.runCommand("noop", guard.IMAPReply, func() error { return s.client.Noop().Wait() }); err != nil {
+	if err := s.sendNoop(); err != nil {
 		return err
 	}
 	if err := s.fetchCapabilities(); err != nil {
@@ -141,6 +148,7 @@ func (s *session) begin(ctx context.Context) error {
 	if err := s.sendID(); err != nil {
 		return err
 	}
+
 	s.canIdle = s.caps.Has(imap.CapIdle)
 	s.canRemove = s.caps.Has(imap.CapUIDPlus)
 	if !s.canRemove {
@@ -149,9 +157,14 @@ func (s *session) begin(ctx context.Context) error {
 	return s.findFolders()
 }
 
+func (s *session) sendNoop() error {
+	return s.runCommand("noop", guard.IMAPReply, func() error { return s.client.Noop().Wait() })
+}
+
 func (s *session) fetchCapabilities() error {
 	return s.runCommand("capability", guard.IMAPReply, func() error {
-		if s.caps = s.client.Caps(); s.caps == nil {
+		s.caps = s.client.Caps()
+		if s.caps == nil {
 			return errors.New("the server names no capabilities")
 		}
 		return nil
@@ -163,6 +176,7 @@ func (s *session) sendID() error {
 	if !s.caps.Has(imap.CapID) {
 		return nil
 	}
+
 	err := s.runCommand("id", guard.IMAPReply, func() error {
 		_, err := s.client.ID(&imap.IDData{Name: "mailquorum", Version: "1"}).Wait()
 		return err
@@ -183,13 +197,18 @@ func (s *session) login(ctx context.Context) error {
 	if s.m.cfg.Tokens == nil {
 		return s.loginByPassword(mech)
 	}
+
 	for attempt := 1; ; attempt++ {
 		tok, err := s.accessToken(ctx)
 		if err != nil {
 			return err
 		}
+
 		err = s.loginByToken(mech, tok)
-		if err == nil || asFailure(err).probe.Outcome != probes.AuthFailed || !s.m.cfg.Tokens.Reject(tok) || attempt > 1 {
+		if err == nil || asFailure(err).probe.Outcome != probes.AuthFailed {
+			return err
+		}
+		if !s.m.cfg.Tokens.Reject(tok) || attempt > 1 {
 			return err
 		}
 	}
@@ -237,6 +256,7 @@ func (s *session) loginByToken(mech string, tok secret.Secret) error {
 	m := oauth.NewMechanism(mech, s.m.cfg.Username, s.m.cfg.Address, tok)
 	_, initial, _ := m.Start()
 	s.tap.AddSecrets(tok.RevealValue(), string(initial))
+
 	err := s.loginUnrecorded(func() error { return s.client.Authenticate(m) })
 	if err != nil && m.Reason != nil {
 		// The challenge is the refusal, however the exchange ended.

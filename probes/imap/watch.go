@@ -19,6 +19,8 @@ func (s *session) watchMailbox(ctx context.Context) error {
 	for {
 		now := time.Now()
 		age, expecting := s.m.expectationAge(now)
+		mustPoll := age < Patience || !s.canIdle
+
 		var err error
 		switch {
 		case ctx.Err() != nil:
@@ -33,7 +35,7 @@ func (s *session) watchMailbox(ctx context.Context) error {
 			err = s.pollOtherFolders(ctx, age)
 		case s.hasDueWork(s.m.inbox, now):
 			err = s.scanFolder(ctx, s.m.inbox, 0)
-		case expecting && (age < Patience || !s.canIdle):
+		case expecting && mustPoll:
 			if sleep(ctx, min(s.m.pollPause(age), s.untilNextTask(now)), s.m.wake) {
 				err = s.poll(ctx)
 			}
@@ -74,7 +76,8 @@ func (s *session) nextWorkTime(f *folder) (time.Time, bool) {
 
 	fetch, hasFetch := f.unreadDue()
 	removal, hasRemoval := f.nextRemovalTime()
-	if s.canRemove && hasRemoval && (!hasFetch || removal.Before(fetch)) {
+	removalIsFirst := !hasFetch || removal.Before(fetch)
+	if s.canRemove && hasRemoval && removalIsFirst {
 		return removal, true
 	}
 	return fetch, hasFetch
@@ -98,7 +101,7 @@ func (s *session) otherDue(now time.Time) *folder {
 
 // poll sends NOOP, and scans the inbox if the server announces mail.
 func (s *session) poll(ctx context.Context) error {
-	if err := s.runCommand("noop", guard.IMAPReply, func() error { return s.client.Noop().Wait() }); err != nil {
+	if err := s.sendNoop(); err != nil {
 		return err
 	}
 	if s.takeNewMailSignal() {
@@ -123,6 +126,7 @@ func (s *session) idle(ctx context.Context, d time.Duration) error {
 	if err != nil {
 		return err
 	}
+
 	s.allowSilence(d + s.m.cfg.Watchdog)
 	select {
 	case <-s.newMail:
@@ -133,6 +137,7 @@ func (s *session) idle(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+
 	err = s.runCommand("done", guard.IMAPReply, func() error {
 		if err := cmd.Close(); err != nil {
 			return err
@@ -153,6 +158,7 @@ func (s *session) pollOtherFolders(ctx context.Context, age time.Duration) error
 		if f.Role == reader.Sent || f.IsResting() {
 			continue
 		}
+
 		changed, err := s.hasFolderChanged(f)
 		if err == nil && changed {
 			err = s.scanAndReturn(ctx, f)
@@ -174,7 +180,10 @@ func (s *session) hasFolderChanged(f *folder) (bool, error) {
 	if isRefused(err) {
 		return true, nil // only a scan can find out
 	}
-	return err == nil && (d.UIDNext != f.next || d.UIDValidity != f.validity || d.UIDNext == 0), err
+	if err != nil {
+		return false, err
+	}
+	return d.UIDNext != f.next || d.UIDValidity != f.validity || d.UIDNext == 0, nil
 }
 
 // minFreeQuota is the room that a canary needs. STORAGE counts KiB (RFC 9208 section 5).
@@ -186,6 +195,7 @@ func (s *session) checkQuota() error {
 	if !s.m.canQuota || !s.caps.Has(imap.CapQuota) {
 		return nil
 	}
+
 	s.m.canQuota = false // stays false on failure, or a bad answer would end every session
 	var roots []imapclient.QuotaData
 	err := s.runCommand("quota", guard.IMAPReply, func() (err error) {
@@ -199,6 +209,7 @@ func (s *session) checkQuota() error {
 		return err
 	}
 	s.m.canQuota = true
+
 	for _, root := range roots {
 		for name, least := range minFreeQuota {
 			if r, ok := root.Resources[name]; ok && r.Limit > 0 && r.Limit-r.Usage < least {
@@ -225,18 +236,22 @@ func (s *session) deleteDue(f *folder) error {
 			set.AddNum(f.deletions[n].uid)
 			n++
 		}
+
 		if !s.m.recorder.MayDelete() {
 			for i := range f.deletions[:n] {
 				f.deletions[i].due = now.Add(keptRetry)
 			}
 			return nil
 		}
+
 		err := s.runCommand("delete", guard.IMAPReply, func() error {
-			return s.client.Store(set, &imap.StoreFlags{Op: imap.StoreFlagsAdd, Silent: true, Flags: []imap.Flag{imap.FlagDeleted}}, nil).Close()
+			deleted := &imap.StoreFlags{Op: imap.StoreFlagsAdd, Silent: true, Flags: []imap.Flag{imap.FlagDeleted}}
+			return s.client.Store(set, deleted, nil).Close()
 		})
 		if err == nil {
 			err = s.runCommand("delete", guard.IMAPReply, func() error { return s.client.UIDExpunge(set).Close() })
 		}
+
 		if isRefused(err) {
 			s.canRemove = false // in this session; the mailbox may be read-only for a while
 			s.m.recorder.WarnNoDeletion(err.Error())

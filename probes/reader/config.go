@@ -18,11 +18,13 @@ type Config struct {
 	TLS      probes.TLSMode // of IMAP; default implicit
 	// TLSConfig may be nil. probes.NewTLSConfig lists the fields that are used.
 	TLSConfig *tls.Config
+
 	Username  string
 	Password  secret.Secret
 	Tokens    oauth.TokenSource // in place of a password
 	Mechanism string            // see probes.LoginMechanisms; default: the best that the server offers
-	Folder    string            // that canaries arrive in; default INBOX
+
+	Folder string // that canaries arrive in; default INBOX
 	// Junk is the spam folder. Default: the folder marked \Junk (RFC 6154), then one
 	// with a usual name, then none.
 	Junk string
@@ -32,6 +34,7 @@ type Config struct {
 	// are deleted but do not count as arrivals. Default: the folder marked \Sent, then one
 	// with a usual name, then none.
 	Sent string
+
 	// AuthservID is the server's name in Authentication-Results, for each Sighting.
 	AuthservID string
 	// Senders are the From addresses of our canaries. A canary that lost its Message-ID
@@ -44,8 +47,9 @@ type Config struct {
 	Shared bool
 	// Places are the FolderPlaces of the previous process. Default: read all mail.
 	Places map[string]Place
-	Dial   probes.DialFunc // default a net.Dialer
-	Log    *slog.Logger    // default none
+
+	Dial probes.DialFunc // default a net.Dialer
+	Log  *slog.Logger    // default none
 
 	// Watchdog bounds the wait for the server's answer to any one command, and
 	// for a connection to be set up; default 30 s.

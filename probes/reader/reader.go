@@ -15,15 +15,20 @@ type Reader interface {
 	// Run watches the mailbox and tries again after failures. It returns nil when ctx ends, or an
 	// error at once if the configuration is invalid. Call it only once.
 	Run(ctx context.Context) error
+
 	// Scan requests a complete scan of all folders.
 	Scan()
+
 	// Expect announces a canary that was just accepted and will probably arrive within likely.
 	// The reader polls until then, or until it sees one of our canaries.
 	Expect(likely time.Duration)
+
 	// FolderPlaces returns the read position of each folder, for Config.Places of the next process.
 	FolderPlaces() map[string]Place
+
 	// FailureTranscript returns the dialogue that led to the last failure, without secrets and mail.
 	FailureTranscript() probes.Transcript
+
 	// CurrentTranscript returns the newest dialogue, without secrets and mail.
 	CurrentTranscript() probes.Transcript
 }
@@ -35,20 +40,25 @@ type Handler struct {
 	// UIDVALIDITY. Seen returns for each whether it has a verified tag of ours, which
 	// allows the mailbox to delete it.
 	Seen func([]Sighting) (own []bool)
+
 	// Kept reports whether the outcomes of all seen canaries are on disk. The mailbox
 	// deletes nothing while it returns false.
 	Kept func() bool
+
 	// Scanned follows a complete scan of all folders: Seen has received all mail that
 	// arrived before began. If unread is not zero, some messages could not be read, and
 	// any mail sent before unread may be among them.
 	Scanned func(began, unread time.Time)
+
 	// Failed receives each failure, with probes.StageRetrieve. The outcome is Failed
 	// (the provider's fault), AuthFailed, Throttled, Policy (no token, or a full mailbox)
 	// or Unknown (not evidence).
 	Failed func(*probes.Error)
+
 	// FolderFailed receives a failure of one folder, which does not fail the mailbox. Scanned
 	// still follows, and all mail counts as unread while the failure lasts.
 	FolderFailed func(folder string, err *probes.Error)
+
 	// Reset signals that mail may have vanished unseen, because a folder was recreated
 	// or emptied. The mailbox then reads that folder from its start.
 	Reset func(reason string)

@@ -141,7 +141,8 @@ func (r *Recorder) RecordVanished(f *Folder) bool {
 		return false
 	}
 
-	r.cfg.Log.Warn("mail was deleted before it could be seen: does another mail program clean up here?", "folder", probes.Clean(f.Name))
+	r.cfg.Log.Warn("mail was deleted before it could be seen: does another mail program clean up here?",
+		"folder", probes.Clean(f.Name))
 	r.vanished = time.Now()
 	return true
 }

@@ -8,21 +8,23 @@ import (
 
 // Sighting is a message from any sender, found in a watched folder.
 type Sighting struct {
-	Mailbox     string      // Config.Name
-	AuthservID  string      // Config.AuthservID
-	Folder      string      // as the server calls it
-	Junk        bool        // Folder is the junk folder
-	Sent        bool        // Folder holds sent mail: this is a copy, not an arrival
-	UID         uint32      // RFC 9051 section 2.3.1.1
-	UIDValidity uint32      //
-	Internal    time.Time   // INTERNALDATE: the server's clock
-	At          time.Time   // when the server announced it: our clock, with a monotonic reading
-	Belated     bool        // its folder could not be read before At, so it may have come much earlier
-	Size        int64       // RFC822.SIZE in bytes
-	Header      []byte      // at most 64 KiB; the handler may keep it
-	Text        []byte      // the start of the whole mail if a canary's header was not enough, else nil
-	Tags        []string    // unverified, from the header or else from the text
-	DSN         *probes.DSN // nil unless the message is a delivery status notification
+	Mailbox    string // Config.Name
+	AuthservID string // Config.AuthservID
+	Folder     string // as the server calls it
+	Junk       bool   // Folder is the junk folder
+	Sent       bool   // Folder holds sent mail: this is a copy, not an arrival
+
+	UID         uint32    // RFC 9051 section 2.3.1.1
+	UIDValidity uint32    // likewise
+	Internal    time.Time // INTERNALDATE: the server's clock
+	At          time.Time // when the server announced it: our clock, with a monotonic reading
+	Belated     bool      // its folder could not be read before At, so it may have come much earlier
+
+	Size   int64       // RFC822.SIZE in bytes
+	Header []byte      // at most 64 KiB; the handler may keep it
+	Text   []byte      // the start of the whole mail if a canary's header was not enough, else nil
+	Tags   []string    // unverified, from the header or else from the text
+	DSN    *probes.DSN // nil unless the message is a delivery status notification
 }
 
 // identify sets Tags and DSN from Header and Text. It keeps Text only for a canary.
