@@ -129,9 +129,13 @@ var errKey = errors.New("the roster has another key")
 func tlsConfig(cert tls.Certificate, address string, isKnown func(ed25519.PublicKey) bool) *tls.Config {
 	host, _, _ := net.SplitHostPort(address) // for proxies that route by it
 	return &tls.Config{
-		ServerName: host,
-		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{cert}, NextProtos: []string{"mailquorum/3"},
-		ClientAuth: tls.RequireAnyClientCert, InsecureSkipVerify: true, SessionTicketsDisabled: true,
+		ServerName:             host,
+		MinVersion:             tls.VersionTLS13,
+		Certificates:           []tls.Certificate{cert},
+		NextProtos:             []string{"mailquorum/3"},
+		ClientAuth:             tls.RequireAnyClientCert,
+		InsecureSkipVerify:     true,
+		SessionTicketsDisabled: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if key := keyOf(cs); key == nil || !isKnown(key) {
 				return errKey
@@ -153,7 +157,7 @@ func keyOf(cs tls.ConnectionState) ed25519.PublicKey {
 // peerOf returns the peer that has this key, or nil if none has or it has expired.
 func (m *Mesh) peerOf(key ed25519.PublicKey) *peer {
 	p := m.byKey[string(key)]
-	if p == nil || !p.Expires.IsZero() && time.Now().After(p.Expires) {
+	if p == nil || p.hasExpired() {
 		return nil
 	}
 	return p
@@ -171,27 +175,35 @@ func (m *Mesh) accept() {
 			}
 			continue
 		}
+
 		if !g.beginHandshake(raw) {
 			m.count.strangers.Add(1)
 			raw.Close()
 			continue
 		}
-		m.wg.Go(func() {
-			conn, err := m.acceptTLS(raw)
-			g.endHandshake(raw, err == nil)
-			if err == nil {
-				if p := m.byKey[string(keyOf(conn.ConnectionState()))]; !m.serveOperator(conn) {
-					m.serveConn(p, m.closeWithMesh(conn))
-				}
-				return
-			}
-			raw.Close()
-			if m.ctx.Err() == nil && !errors.Is(err, io.EOF) { // EOF may be a peer that is shutting down
-				m.count.strangers.Add(1)
-				m.cfg.Log.Debug("mesh connection refused", "from", raw.RemoteAddr(), "error", err)
-			}
-		})
+		m.wg.Go(func() { m.serveCall(&g, raw) })
 	}
+}
+
+// serveCall runs the handshake that the gate has admitted, and serves the operator or peer that has called.
+func (m *Mesh) serveCall(g *gate, raw net.Conn) {
+	conn, err := m.acceptTLS(raw)
+	g.endHandshake(raw, err == nil)
+	if err != nil {
+		raw.Close()
+		if m.ctx.Err() == nil && !errors.Is(err, io.EOF) { // EOF may be a peer that is shutting down
+			m.count.strangers.Add(1)
+			m.cfg.Log.Debug("mesh connection refused", "from", raw.RemoteAddr(), "error", err)
+		}
+		return
+	}
+
+	key := keyOf(conn.ConnectionState())
+	if m.isOperator(key) {
+		m.serveOperator(m.closeWithMesh(conn))
+		return
+	}
+	m.serveConn(m.byKey[string(key)], m.closeWithMesh(conn))
 }
 
 // acceptTLS runs the server's handshake and confirms it with one byte. In TLS 1.3 the client finishes
@@ -205,6 +217,7 @@ func (m *Mesh) acceptTLS(raw net.Conn) (*tls.Conn, error) {
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
+
 	_ = conn.SetWriteDeadline(time.Now().Add(timeout))
 	_, err := conn.Write([]byte{0})
 	return conn, err
@@ -231,6 +244,7 @@ func (g *gate) beginHandshake(conn net.Conn) bool {
 	if err != nil {
 		host = conn.RemoteAddr().String()
 	}
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(g.open) >= maxHandshakes {
@@ -244,8 +258,12 @@ func (g *gate) beginHandshake(conn net.Conn) bool {
 				oldest = i
 			}
 		}
+
 		old := g.open[oldest]
-		if perHost[old.host] <= perHost[host]+1 && time.Since(old.since) < handshakeGrace && !(g.peers[host] && perHost[host] < peerHandshakes) {
+		isBusier := perHost[old.host] > perHost[host]+1
+		graceIsOver := time.Since(old.since) >= handshakeGrace
+		hasPriority := g.peers[host] && perHost[host] < peerHandshakes
+		if !isBusier && !graceIsOver && !hasPriority {
 			return false
 		}
 		old.conn.Close()

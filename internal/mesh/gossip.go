@@ -25,6 +25,7 @@ func (m *Mesh) Send(msg []byte) {
 		m.count.dropped.Add(1)
 		return
 	}
+
 	b := deflate(msg)
 	m.seen.Add(sha256.Sum256(b), nil) // others send it back
 	m.sendToLinked(b)
@@ -45,6 +46,7 @@ func (m *Mesh) sendToLinked(deflated []byte) {
 func (m *Mesh) receiveMessage(deflated []byte) bool {
 	m.receiving.Lock()
 	defer m.receiving.Unlock()
+
 	id := sha256.Sum256(deflated)
 	if m.seen.Contains(id) {
 		return false
@@ -53,6 +55,7 @@ func (m *Mesh) receiveMessage(deflated []byte) bool {
 	if err != nil || !m.cfg.Receive(msg) {
 		return false
 	}
+
 	m.seen.Add(id, nil)
 	if m.self.isListening() {
 		m.sendToLinked(deflated)
@@ -83,6 +86,7 @@ func (m *Mesh) mergeState(b []byte) {
 		m.cfg.Log.Warn("the state of a mesh peer cannot be read", "error", err)
 		return
 	}
+
 	for _, msg := range msgs {
 		if len(msg) <= MaxMessage && m.receiveMessage(deflate(msg)) {
 			m.count.repaired.Add(1)
@@ -102,6 +106,7 @@ func deflate(b []byte) []byte {
 	var out bytes.Buffer
 	w := deflaters.Get().(*flate.Writer)
 	defer deflaters.Put(w)
+
 	w.Reset(&out)
 	_, _ = w.Write(b) // a bytes.Buffer takes everything
 	_ = w.Close()
@@ -120,12 +125,18 @@ func inflate(b []byte, limit int64) ([]byte, error) {
 func (m *Mesh) memberlistConfig() *memberlist.Config {
 	c := memberlist.DefaultWANConfig()
 	c.Name = m.cfg.Name
-	c.Transport, c.Delegate, c.Alive = transport{m}, delegate{m}, delegate{m}
+	c.Transport = transport{m}
+	c.Delegate = delegate{m}
+	c.Alive = delegate{m}
 	c.Logger = slog.NewLogLogger(m.cfg.Log.Handler(), slog.LevelDebug) // its errors are mostly peers that are down
-	c.BindPort, c.AdvertisePort = 1, 1
+
+	c.BindPort = 1
+	c.AdvertisePort = 1
 	c.RequireNodeNames = false // indirect probes have none
 	c.EnableCompression = false
-	c.ProbeInterval, c.ProbeTimeout = 5*time.Second, 3*time.Second
+
+	c.ProbeInterval = 5 * time.Second
+	c.ProbeTimeout = 3 * time.Second
 	c.PushPullInterval = 30 * time.Second
 	c.TCPTimeout = 2 * timeout
 	c.HandoffQueueDepth = frameBurst
@@ -171,8 +182,10 @@ func (t transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, er
 func (t transport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	conn, err := t.m.openStream(t.m.ctx, frame{kind: memberFrame, to: parseAddr(a.Addr), from: t.m.self.addr})
 	if err != nil {
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err} // after any other error memberlist would not suspect the node
+		// After any other type of error, memberlist would not suspect the node.
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
+
 	own := &quota{limit: maxState} // memberlist opens few streams at once
 	return &checkedStream{Conn: conn, nodes: len(t.m.byAddr), bytes: own}, conn.SetDeadline(time.Now().Add(timeout))
 }

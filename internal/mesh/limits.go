@@ -77,7 +77,12 @@ func isPlainPacket(b []byte) bool {
 	return true
 }
 
-func isPlainMessage(b []byte) bool { return len(b) > 0 && (b[0] <= deadMsg || b[0] == nackMsg) }
+func isPlainMessage(b []byte) bool {
+	if len(b) == 0 {
+		return false
+	}
+	return b[0] <= deadMsg || b[0] == nackMsg
+}
 
 // checkedStream checks the head of a stream before memberlist reads it, because that allocates what the head
 // announces. One goroutine reads and closes it.
@@ -120,7 +125,9 @@ func (s *checkedStream) checkHead(r io.Reader) (int64, error) {
 	if err := codec.NewDecoder(r, &codec.MsgpackHandle{}).Decode(&h); err != nil {
 		return 0, err
 	}
-	if h.Nodes < 0 || h.Nodes > 2*int64(s.nodes) || h.UserStateLen < 0 || h.UserStateLen > maxState {
+	nodesFit := h.Nodes >= 0 && h.Nodes <= 2*int64(s.nodes)
+	stateFits := h.UserStateLen >= 0 && h.UserStateLen <= maxState
+	if !nodesFit || !stateFits {
 		return 0, errors.New("a push/pull announces too much")
 	}
 

@@ -3,7 +3,6 @@ package mesh
 import (
 	"context"
 	"crypto/ed25519"
-	"crypto/tls"
 	"errors"
 	"net"
 )
@@ -16,7 +15,9 @@ type DialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 // connection goes to Config.ServeOperator.
 //
 // Call blocks for at most 5 s. Its error says why in words, such as "nothing listens at its address".
-func Call(ctx context.Context, dial DialFunc, key ed25519.PrivateKey, address string) (net.Conn, ed25519.PublicKey, error) {
+func Call(
+	ctx context.Context, dial DialFunc, key ed25519.PrivateKey, address string,
+) (net.Conn, ed25519.PublicKey, error) {
 	cert, err := certificate(key)
 	if err != nil {
 		return nil, nil, err
@@ -53,17 +54,9 @@ func TryKey(ctx context.Context, dial DialFunc, key ed25519.PrivateKey, to Peer)
 	return nil
 }
 
-// serveOperator gives a connection to Config.ServeOperator if the operator has made it, and reports
-// whether it did.
-func (m *Mesh) serveOperator(conn *tls.Conn) bool {
-	if !m.isOperator(keyOf(conn.ConnectionState())) {
-		return false
-	}
-
-	c := m.closeWithMesh(conn)
-	defer c.Close()
-	m.cfg.ServeOperator(c)
-	return true
+func (m *Mesh) serveOperator(conn net.Conn) {
+	defer conn.Close()
+	m.cfg.ServeOperator(conn)
 }
 
 func (m *Mesh) isOperator(key ed25519.PublicKey) bool {

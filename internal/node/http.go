@@ -25,9 +25,18 @@ func StartHTTP(l net.Listener, h http.Handler, log *slog.Logger) (stop func()) {
 }
 
 func startHTTP(h http.Handler, log *slog.Logger, serve func(*http.Server) error) (stop func()) {
-	srv := &http.Server{Handler: h, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second,
-		IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn),
-		ConnState: (&connections{limit: maxConnections()}).trackState}
+	conns := &connections{limit: maxConnections()}
+	srv := &http.Server{
+		Handler:           h,
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       10 * time.Second,
+		WriteTimeout:      30 * time.Second,
+		IdleTimeout:       time.Minute,
+		MaxHeaderBytes:    16 << 10,
+		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),
+		ConnState:         conns.trackState,
+	}
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -35,6 +44,7 @@ func startHTTP(h http.Handler, log *slog.Logger, serve func(*http.Server) error)
 			log.Error("the HTTP server has stopped", "err", err)
 		}
 	}()
+
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
@@ -52,14 +62,20 @@ func CheckHost(h http.Handler, hosts, exempt []string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host := (&url.URL{Host: r.Host}).Hostname()
 		_, notIP := netip.ParseAddr(host)
-		isKnown := slices.ContainsFunc(hosts, func(known string) bool { return strings.EqualFold(known, strings.TrimSuffix(host, ".")) })
-		isExempt := slices.ContainsFunc(exempt, func(prefix string) bool { return strings.HasPrefix(path.Clean(r.URL.Path), prefix) })
+		isSafe := notIP == nil || !strings.Contains(host, ".")
+		isKnown := slices.ContainsFunc(hosts, func(known string) bool {
+			return strings.EqualFold(known, strings.TrimSuffix(host, "."))
+		})
+		isExempt := slices.ContainsFunc(exempt, func(prefix string) bool {
+			return strings.HasPrefix(path.Clean(r.URL.Path), prefix)
+		})
 
-		if notIP == nil || !strings.Contains(host, ".") || isKnown || isExempt {
+		if isSafe || isKnown || isExempt {
 			h.ServeHTTP(w, r)
 			return
 		}
-		http.Error(w, "mailquorum does not know this host name: use its IP address, or set http.url", http.StatusMisdirectedRequest)
+		http.Error(w, "mailquorum does not know this host name: use its IP address, or set http.url",
+			http.StatusMisdirectedRequest)
 	})
 }
 

@@ -42,7 +42,9 @@ func (f LoginFile) readUsers() map[string]string {
 
 // StartHTTP is the package's StartHTTP with the file's TLS and login. serve gets only the requests of
 // people who are logged in.
-func (f LoginFile) StartHTTP(l net.Listener, serve func(w http.ResponseWriter, r *http.Request, user string), log *slog.Logger) (stop func()) {
+func (f LoginFile) StartHTTP(
+	l net.Listener, serve func(w http.ResponseWriter, r *http.Request, user string), log *slog.Logger,
+) (stop func()) {
 	h := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// The toolkit has checked the password, but it admits everybody once the last user is deleted.
 		user, _, _ := r.BasicAuth()

@@ -31,10 +31,13 @@ func (n *Node) Receive(raw []byte) (forward bool) {
 	case !n.markSeen(raw):
 		return false
 	}
-	if forward, err = n.verifyAndRetain(e, raw); err != nil {
+
+	forward, err = n.verifyAndRetain(e, raw)
+	if err != nil {
 		n.CountMessage(err)
 		return false
 	}
+
 	for _, j := range n.jobs {
 		if handle := j.Handlers[e.Kind]; handle != nil {
 			forward = handle(e, raw)
@@ -55,6 +58,7 @@ func (n *Node) verifyAndRetain(e wire.Envelope, raw []byte) (retained bool, err 
 	if _, err := e.Verify(n.Roster); err != nil {
 		return false, err
 	}
+
 	switch e.Kind {
 	case wire.KindPage, wire.KindRemark:
 		m, err := wire.NewRetained(n.Roster, e, raw)
@@ -126,6 +130,7 @@ func (n *Node) Send(from roster.Role, raw []byte) {
 		n.Log.Error("cannot send a message", "err", err)
 		return
 	}
+
 	n.markSeen(raw)
 	if m := n.mesh.Load(); m != nil {
 		m.Send(raw)
@@ -157,13 +162,16 @@ func (n *Node) ReportNumber() (boot, seq uint64) {
 func (n *Node) sendReports(ctx context.Context) {
 	tick := time.NewTicker(n.Timing.Alert)
 	defer tick.Stop()
+
 	var last time.Time
 	for due := true; ; {
 		now := time.Now()
-		if due || now.Sub(last) >= n.Timing.Report-n.Timing.Alert/2 || n.anyJob(func(j Job) bool { return j.ReportsFast(now) }) {
+		periodIsOver := now.Sub(last) >= n.Timing.Report-n.Timing.Alert/2
+		if due || periodIsOver || n.anyJob(func(j Job) bool { return j.ReportsFast(now) }) {
 			last = now
 			n.sendReport(now)
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -176,8 +184,14 @@ func (n *Node) sendReports(ctx context.Context) {
 }
 
 func (n *Node) sendReport(now time.Time) {
-	r := wire.Report{Roster: n.Roster.Hash(), Wall: n.WallTime(now).UnixMilli(), Unjournaled: n.isUnwritable(), Config: n.ConfigState(), Claim: n.Claim}
-	r.Unlinked = n.listUnlinked()
+	r := wire.Report{
+		Roster:      n.Roster.Hash(),
+		Wall:        n.WallTime(now).UnixMilli(),
+		Unjournaled: n.isUnwritable(),
+		Config:      n.ConfigState(),
+		Claim:       n.Claim,
+		Unlinked:    n.listUnlinked(),
+	}
 	if n.Expiring != nil {
 		r.Expiring = n.Expiring()
 	}
@@ -186,6 +200,7 @@ func (n *Node) sendReport(now time.Time) {
 			j.FillReport(now, &r)
 		}
 	}
+
 	n.mesh.Load().Send(n.sealReport(now, &r))
 	if len(r.Votes) > 0 { // for this node's own coordinator
 		n.notifyReportHeard(now)
@@ -197,12 +212,17 @@ func (n *Node) sealReport(now time.Time, r *wire.Report) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if boot, raised := n.board.RaiseBoot(now, n.boot); raised {
-		n.boot, n.seq = boot, 0
+		n.boot = boot
+		n.seq = 0
 		n.Log.Warn("peers know a higher boot number of this node: continuing above it", "boot", boot,
 			"hint", "the clock was set back, or another process uses this node's key")
 	}
+
 	n.seq++
-	r.Boot, r.Seq, r.Echo = n.boot, n.seq, n.board.Echo()
+	r.Boot = n.boot
+	r.Seq = n.seq
+	r.Echo = n.board.Echo()
+
 	raw := r.Seal(n.Roster.Cluster, n.Name, n.Key)
 	n.board.PutOwn(now, *r, raw)
 	return raw

@@ -45,15 +45,19 @@ type Config struct {
 
 	// Bundles holds the signed configuration that this node spreads. Nil: it spreads none.
 	Bundles *bundle.Latest
+
 	// ConfigState returns what each report says about the configuration. Nil: nothing.
 	ConfigState func() wire.Config
+
 	// Expiring returns the credentials that each report warns of. Nil: none.
 	Expiring func() []wire.Credential
+
 	// ServeOperator serves a connection from the signer of the bundles. Nil: there is none.
 	ServeOperator func(*Node, net.Conn)
 
 	// Dial opens connections to coordinators. Nil: the system's, with its proxy.
 	Dial mesh.DialFunc
+
 	// ClockOffset lets tests give the node a wrong wall clock. Nil: no offset.
 	ClockOffset func() time.Duration
 }
@@ -102,6 +106,7 @@ func New(cfg Config) (*Node, error) {
 	if !ok {
 		return nil, fmt.Errorf("the roster has no node named %q", cfg.Name)
 	}
+
 	if cfg.Metrics == nil {
 		cfg.Metrics = telemetry.NewMetrics("")
 	}
@@ -109,14 +114,20 @@ func New(cfg Config) (*Node, error) {
 		cfg.ConfigState = func() wire.Config { return wire.Config{} }
 	}
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)).With("node", cfg.Name)
+
 	seen, err := lru.New(maxSeen)
 	if err != nil {
 		return nil, err
 	}
 	return &Node{
-		Config: cfg, Self: self, Timing: cfg.Roster.Timing.WithDefaults(),
-		seen: seen, reportDue: make(chan struct{}, 1), board: wire.NewBoard(cfg.Roster, cfg.Name),
-		refusals: newRefusals(), heartbeats: map[roster.Role]time.Time{},
+		Config:     cfg,
+		Self:       self,
+		Timing:     cfg.Roster.Timing.WithDefaults(),
+		seen:       seen,
+		reportDue:  make(chan struct{}, 1),
+		board:      wire.NewBoard(cfg.Roster, cfg.Name),
+		refusals:   newRefusals(),
+		heartbeats: map[roster.Role]time.Time{},
 	}, nil
 }
 
@@ -126,12 +137,14 @@ func (n *Node) AddJob(j Job) error {
 	if !n.Self.Role.Includes(j.Role) {
 		return fmt.Errorf("the roster has no %s named %q", j.Role, n.Name)
 	}
+
 	boot, err := j.NextBoot()
 	if errors.Is(err, sqlite.ErrUnwritable) {
 		n.Log.Error("the database cannot be written: working from memory until it can", "job", string(j.Role), "err", err)
 	} else if err != nil {
 		return fmt.Errorf("starting the %s: %w", j.Role, err)
 	}
+
 	n.boot = max(n.boot, boot)
 	n.jobs = append(n.jobs, j)
 	return nil
@@ -141,8 +154,14 @@ func (n *Node) AddJob(j Job) error {
 // returned. Call it once.
 func (n *Node) Run(ctx context.Context) error {
 	cfg := mesh.Config{
-		Name: n.Name, Key: n.Key.Crypto(), Listener: n.Listener, Dial: outbound.Dialer{Dial: n.Dial}.Tunnel,
-		Receive: n.Receive, State: n.meshState, Serve: n.serve, Log: n.Log,
+		Name:     n.Name,
+		Key:      n.Key.Crypto(),
+		Listener: n.Listener,
+		Dial:     outbound.Dialer{Dial: n.Dial}.Tunnel,
+		Receive:  n.Receive,
+		State:    n.meshState,
+		Serve:    n.serve,
+		Log:      n.Log,
 	}
 	for _, p := range n.Roster.Nodes {
 		cfg.Peers = append(cfg.Peers, MeshPeer(p))
@@ -203,6 +222,7 @@ func (n *Node) MeshStats() mesh.Stats {
 	if m == nil {
 		return mesh.Stats{}
 	}
+
 	stats := m.Stats()
 	if !slices.ContainsFunc(n.Roster.Nodes, n.isSettledPeer) {
 		stats.Health = 0
@@ -248,10 +268,12 @@ func (n *Node) registerMetrics() {
 	for _, result := range wire.AllResults() {
 		n.Metrics.Counter("mailquorum_reports_total", result)
 	}
+
 	n.Metrics.GaugeFunc("mailquorum_config_version", func() float64 { return float64(n.ConfigState().Running) })
 	n.Metrics.BoolFunc("mailquorum_config_reload_failed", func() bool { return n.ConfigState().Reason != "" })
 	n.Metrics.BoolFunc("mailquorum_unjournaled", n.isUnwritable)
 	n.Metrics.BoolFunc("mailquorum_journal_damaged", n.isDamaged)
+
 	for i, p := range n.Roster.Nodes {
 		if p.Joining {
 			continue // its silence must not raise an alert

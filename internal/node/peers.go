@@ -31,7 +31,11 @@ type foreignRoster struct {
 }
 
 func newRefusals() refusals {
-	return refusals{map[string]uint64{}, map[string]time.Time{}, map[string]foreignRoster{}}
+	return refusals{
+		counts:     map[string]uint64{},
+		duplicates: map[string]time.Time{},
+		rosters:    map[string]foreignRoster{},
+	}
 }
 
 // receiveReport puts a report on the board, and reports whether it was accepted.
@@ -39,12 +43,14 @@ func (n *Node) receiveReport(e wire.Envelope, raw []byte) bool {
 	now := time.Now()
 	n.mu.Lock()
 	_, err := n.board.Accept(now, e, raw)
-	switch {
-	case err == wire.ErrRoster && (e.Node == n.Name || n.hasKnownRoster(e)):
-		err = wire.ErrStale // around each version, peers relay old reports, and some reload before us
-	case err == wire.ErrRoster:
-		n.recordForeignRoster(now, e)
-	case err == wire.ErrTwice:
+	switch err {
+	case wire.ErrRoster:
+		if e.Node == n.Name || n.hasKnownRoster(e) {
+			err = wire.ErrStale // around each version, peers relay old reports, and some reload before us
+		} else {
+			n.recordForeignRoster(now, e)
+		}
+	case wire.ErrTwice:
 		if now.Sub(n.refusals.duplicates[e.Node]) > duplicateShown {
 			n.Log.Error("a node has signed two different reports under one number: the first one counts", "from", e.Node,
 				"hint", "two processes use its key, or the key is stolen: stop the other process, or remove the region and invite it again")
@@ -52,6 +58,7 @@ func (n *Node) receiveReport(e wire.Envelope, raw []byte) bool {
 		n.refusals.duplicates[e.Node] = now
 	}
 	n.mu.Unlock()
+
 	n.CountMessage(err)
 	if err == nil {
 		n.notifyReportHeard(now)
@@ -85,12 +92,15 @@ func (n *Node) recordForeignRoster(now time.Time, e wire.Envelope) {
 	if err != nil {
 		return // anybody could have sent it
 	}
+
 	f := n.refusals.rosters[e.Node]
-	f.hash, f.heard = fmt.Sprintf("%x", hash), now
+	f.hash = fmt.Sprintf("%x", hash)
+	f.heard = now
 	if now.Sub(f.logged) >= rosterLogPeriod {
 		f.logged = now
-		n.Log.Warn("a node uses another roster: its reports do not count", "from", e.Node, "its_roster", f.hash,
-			"our_roster", fmt.Sprintf("%x", n.Roster.Hash()), "hint", "if this lasts, the nodes trust different signing keys: see the runbook")
+		n.Log.Warn("a node uses another roster: its reports do not count",
+			"from", e.Node, "its_roster", f.hash, "our_roster", fmt.Sprintf("%x", n.Roster.Hash()),
+			"hint", "if this lasts, the nodes trust different signing keys: see the runbook")
 	}
 	n.refusals.rosters[e.Node] = f
 }
@@ -110,6 +120,7 @@ func (n *Node) RefusedCounts() map[string]uint64 {
 	n.mu.Lock()
 	counts := maps.Clone(n.refusals.counts)
 	n.mu.Unlock()
+
 	if strangers := n.MeshStats().Strangers; strangers > 0 {
 		counts["unknown key"] = strangers
 	}
@@ -146,6 +157,7 @@ func (n *Node) Peers(now time.Time) []Peer {
 			linkErrors[l.Name] = l.Why
 		}
 	}
+
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var peers []Peer
@@ -158,8 +170,11 @@ func (n *Node) Peers(now time.Time) []Peer {
 			p.Age = age
 			p.Fresh = known && age <= n.Timing.Fresh
 		}
+
 		if p.Name == n.Name {
-			p.Age, p.Fresh, p.Member = 0, true, true
+			p.Age = 0
+			p.Fresh = true
+			p.Member = true
 		}
 		if f := n.refusals.rosters[p.Name]; !p.Fresh && now.Sub(f.heard) < n.Timing.Fresh {
 			p.ForeignRoster = f.hash
@@ -193,7 +208,7 @@ func (n *Node) WallTime(t time.Time) time.Time {
 // most peers. It allows for the time that each report may have travelled.
 func (n *Node) IsClockWrong() bool {
 	board := n.Board()
-	differ, compared := 0, 0
+	var differ, compared int
 	for i, p := range n.Roster.Nodes {
 		e := board.At(i)
 		if e == nil || !n.isSettledPeer(p) {

@@ -18,8 +18,9 @@ type Entry struct {
 	Report   Report
 	Raw      []byte    // the signed envelope, in its one canonical encoding
 	Received time.Time // this node's clock
-	body     []byte    // the signed bytes
-	echoed   time.Time // when this node sent the report that this one echoes; zero: no echo
+
+	body   []byte    // the signed bytes
+	echoed time.Time // when this node sent the report that this one echoes; zero: no echo
 }
 
 // Board keeps the newest report of every node of the roster. Merging is a join
@@ -37,8 +38,13 @@ type Board struct {
 
 // NewBoard returns an empty board for the node named self.
 func NewBoard(r *roster.Roster, self string) *Board {
-	return &Board{roster: r, hash: r.Hash(), self: r.NodeIndex(self), entries: make([]*Entry, len(r.Nodes)),
-		sentTimes: map[uint64]time.Time{}}
+	return &Board{
+		roster:    r,
+		hash:      r.Hash(),
+		self:      r.NodeIndex(self),
+		entries:   make([]*Entry, len(r.Nodes)),
+		sentTimes: map[uint64]time.Time{},
+	}
 }
 
 // Snapshot returns a read-only copy of the board.
@@ -53,6 +59,7 @@ func (b *Board) RecordSent(now time.Time, boot, seq uint64) {
 		clear(b.sentTimes)
 		b.boot = boot
 	}
+
 	b.seq = seq
 	b.sentTimes[seq] = now
 	if seq > maxSentTimes {
@@ -64,8 +71,17 @@ func (b *Board) RecordSent(now time.Time, boot, seq uint64) {
 // a report with a higher number, for RaiseBoot.
 func (b *Board) PutOwn(now time.Time, r Report, raw []byte) {
 	b.RecordSent(now, r.Boot, r.Seq)
-	if old := b.entries[b.self]; old == nil || !isNewer(head{Boot: old.Report.Boot, Seq: old.Report.Seq}, r) {
-		b.entries[b.self] = &Entry{Node: b.roster.Nodes[b.self], Report: r, Raw: raw, Received: now, body: Marshal(&r), echoed: now}
+	if old := b.entries[b.self]; old != nil && isNewer(head{Boot: old.Report.Boot, Seq: old.Report.Seq}, r) {
+		return
+	}
+
+	b.entries[b.self] = &Entry{
+		Node:     b.roster.Nodes[b.self],
+		Report:   r,
+		Raw:      raw,
+		Received: now,
+		body:     Marshal(&r),
+		echoed:   now,
 	}
 }
 
@@ -75,10 +91,16 @@ func (b *Board) PutOwn(now time.Time, r Report, raw []byte) {
 // number rises at most once in Timing.Fresh.
 func (b *Board) RaiseBoot(now time.Time, boot uint64) (next uint64, raised bool) {
 	e := b.entries[b.self]
-	isOutbid := e != nil && (e.Report.Boot > boot || e.Report.Boot == b.boot && boot == b.boot && e.Report.Seq > b.seq)
+	if e == nil {
+		return boot, false
+	}
+
+	hasHigherSeq := e.Report.Boot == b.boot && boot == b.boot && e.Report.Seq > b.seq
+	isOutbid := e.Report.Boot > boot || hasHigherSeq
 	if !isOutbid || now.Sub(b.raised) < b.roster.Timing.WithDefaults().Fresh {
 		return boot, false
 	}
+
 	b.raised = now
 	return e.Report.Boot + 1, true
 }
@@ -95,6 +117,7 @@ func (b *Board) Accept(now time.Time, e Envelope, raw []byte) (*Entry, error) {
 	if old != nil && e.Kind == KindReport && bytes.Equal(e.Body, old.body) {
 		return nil, ErrStale // the most common case
 	}
+
 	head, err := peek(e)
 	if err != nil {
 		return nil, err
@@ -102,12 +125,14 @@ func (b *Board) Accept(now time.Time, e Envelope, raw []byte) (*Entry, error) {
 	if head.Roster != b.hash {
 		return nil, ErrRoster
 	}
+
 	// Only signed bytes are compared. A relay could encode the envelope differently, to accuse an honest
 	// node of ErrTwice.
 	same := old != nil && head.Boot == old.Report.Boot && head.Seq == old.Report.Seq
 	if old != nil && !same && !isNewer(head, old.Report) {
 		return nil, ErrStale
 	}
+
 	r, err := Open(e)
 	if err != nil {
 		return nil, err
@@ -119,6 +144,7 @@ func (b *Board) Accept(now time.Time, e Envelope, raw []byte) (*Entry, error) {
 	if same {
 		return nil, ErrTwice
 	}
+
 	entry := &Entry{Node: node, Report: r, Raw: raw, Received: now, body: e.Body}
 	for _, echo := range r.Echo {
 		if int(echo.Node) == b.self && echo.Boot == b.boot {
@@ -136,7 +162,10 @@ func (b *Board) Accept(now time.Time, e Envelope, raw []byte) (*Entry, error) {
 }
 
 func isNewer(a head, b Report) bool {
-	return a.Boot > b.Boot || a.Boot == b.Boot && a.Seq > b.Seq
+	if a.Boot != b.Boot {
+		return a.Boot > b.Boot
+	}
+	return a.Seq > b.Seq
 }
 
 // ReportAge bounds the age of the entry's report by this node's own monotonic clock.

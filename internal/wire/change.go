@@ -26,7 +26,15 @@ const (
 
 // AddChange adds a change of the service with that roster index. A report keeps only the newest few.
 func (r *Report) AddChange(service int, c vote.Change) {
-	r.Changes = append(r.Changes, Change{uint16(service), c.Kind, c.Route, clip(c.Old, maxValue), clip(c.New, maxValue), c.At.UnixMilli()})
+	r.Changes = append(r.Changes, Change{
+		Service: uint16(service),
+		Kind:    c.Kind,
+		Route:   c.Route,
+		Old:     clip(c.Old, maxValue),
+		New:     clip(c.New, maxValue),
+		At:      c.At.UnixMilli(),
+	})
+
 	slices.SortStableFunc(r.Changes, func(a, b Change) int { return cmp.Compare(b.At, a.At) })
 	r.Changes = r.Changes[:min(len(r.Changes), maxChanges)]
 }
@@ -36,8 +44,11 @@ func (r *Report) ChangesOf(service int) (changes []vote.Change) {
 	for _, c := range r.Changes[:min(len(r.Changes), maxChanges)] {
 		if int(c.Service) == service {
 			changes = append(changes, vote.Change{
-				Kind: vote.ChangeKind(clip(string(c.Kind), 16)), Route: clip(c.Route, maxValue),
-				Old: clip(c.Old, maxValue), New: clip(c.New, maxValue), At: fromMillis(c.At),
+				Kind:  vote.ChangeKind(clip(string(c.Kind), 16)),
+				Route: clip(c.Route, maxValue),
+				Old:   clip(c.Old, maxValue),
+				New:   clip(c.New, maxValue),
+				At:    fromMillis(c.At),
 			})
 		}
 	}
@@ -46,7 +57,8 @@ func (r *Report) ChangesOf(service int) (changes []vote.Change) {
 
 // clip returns a text as printable ASCII of at most n bytes.
 func clip(s string, n int) string {
-	if s = probes.Clean(s); len(s) > n {
+	s = probes.Clean(s)
+	if len(s) > n {
 		return s[:n-3] + "..."
 	}
 	return s

@@ -58,8 +58,12 @@ type Envelope struct {
 var (
 	encMode = must(cbor.CoreDetEncOptions().EncMode())
 	decMode = must(cbor.DecOptions{
-		DupMapKey: cbor.DupMapKeyEnforcedAPF, MaxArrayElements: 4096, MaxMapPairs: 64, MaxNestedLevels: 8,
-		IndefLength: cbor.IndefLengthForbidden, TagsMd: cbor.TagsForbidden,
+		DupMapKey:        cbor.DupMapKeyEnforcedAPF,
+		MaxArrayElements: 4096,
+		MaxMapPairs:      64,
+		MaxNestedLevels:  8,
+		IndefLength:      cbor.IndefLengthForbidden,
+		TagsMd:           cbor.TagsForbidden,
 	}.DecMode())
 )
 
@@ -98,7 +102,8 @@ func signatureInput(cluster string, kind Kind, node string, body []byte) []byte 
 
 // Seal signs body and wraps it.
 func Seal(cluster string, kind Kind, node string, key roster.PrivateKey, body []byte) []byte {
-	return Marshal(&Envelope{Kind: kind, Node: node, Body: body, Sig: key.Sign(signatureInput(cluster, kind, node, body))})
+	sig := key.Sign(signatureInput(cluster, kind, node, body))
+	return Marshal(&Envelope{Kind: kind, Node: node, Body: body, Sig: sig})
 }
 
 // Parse unwraps a message without checking its signature. It takes only the encoding of Marshal. So the signature
@@ -111,6 +116,7 @@ func Parse(raw []byte) (Envelope, error) {
 	if err := Unmarshal(raw, &e); err != nil {
 		return e, err
 	}
+
 	if len(e.Sig) != ed25519.SignatureSize {
 		return e, fmt.Errorf("%w: signature of %d bytes", ErrMalformed, len(e.Sig))
 	}
@@ -127,8 +133,12 @@ func (e Envelope) Verify(r *roster.Roster) (roster.Node, error) {
 	if !ok {
 		return n, ErrUnknown
 	}
+
 	text := signatureInput(r.Cluster, e.Kind, e.Node, e.Body)
-	if ed25519.Verify(ed25519.PublicKey(n.Key), text, e.Sig) || len(n.Next) > 0 && ed25519.Verify(ed25519.PublicKey(n.Next), text, e.Sig) {
+	if ed25519.Verify(ed25519.PublicKey(n.Key), text, e.Sig) {
+		return n, nil
+	}
+	if len(n.Next) > 0 && ed25519.Verify(ed25519.PublicKey(n.Next), text, e.Sig) {
 		return n, nil
 	}
 	return n, ErrSignature

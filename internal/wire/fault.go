@@ -46,7 +46,8 @@ func (f Fault) CanAffect(service int) bool {
 
 // PartName returns the component and its name, such as "mailbox inbox".
 func (f Fault) PartName() string {
-	return map[Part]string{Control: "control ", Mailbox: "mailbox ", Scan: "mailbox ", Route: "route "}[f.Part] + probes.Clean(f.Name)
+	prefixes := map[Part]string{Control: "control ", Mailbox: "mailbox ", Scan: "mailbox ", Route: "route "}
+	return prefixes[f.Part] + probes.Clean(f.Name)
 }
 
 // String describes the fault and its reason.

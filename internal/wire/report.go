@@ -48,9 +48,13 @@ type Report struct {
 	Faults      []Fault  `cbor:"8,keyasint,omitempty"` // see AddFaults
 	Config      Config   `cbor:"9,keyasint,omitzero"`
 	Changes     []Change `cbor:"11,keyasint,omitempty"` // see AddChange
-	Claim       []byte   `cbor:"10,keyasint,omitempty"` // a joining node's own public key, to replace that of its invitation
 
-	Unlinked []uint16     `cbor:"12,keyasint,omitempty"` // the listening nodes to which it has no link, as indexes into Roster.Nodes
+	// Claim is a joining node's own public key, to replace that of its invitation.
+	Claim []byte `cbor:"10,keyasint,omitempty"`
+
+	// Unlinked are the listening nodes to which it has no link, as indexes into Roster.Nodes.
+	Unlinked []uint16 `cbor:"12,keyasint,omitempty"`
+
 	Expiring []Credential `cbor:"13,keyasint,omitempty"` // see ExpiringCredentials
 }
 
@@ -141,8 +145,15 @@ type Count struct {
 
 // Add returns the sum of two counts.
 func (c Count) Add(d Count) Count {
-	return Count{c.Sent + d.Sent, c.Delivered + d.Delivered, c.Late + d.Late, c.Failed + d.Failed,
-		c.Lost + d.Lost, c.Pending + d.Pending, c.Unknown + d.Unknown}
+	return Count{
+		Sent:      c.Sent + d.Sent,
+		Delivered: c.Delivered + d.Delivered,
+		Late:      c.Late + d.Late,
+		Failed:    c.Failed + d.Failed,
+		Lost:      c.Lost + d.Lost,
+		Pending:   c.Pending + d.Pending,
+		Unknown:   c.Unknown + d.Unknown,
+	}
 }
 
 // Put adds n canaries of one outcome.
@@ -179,21 +190,54 @@ func MakeVote(q Question, service int, epoch uint64, v vote.Vote, c Count) Vote 
 	if len(v.Enhanced) > 11 {
 		v.Enhanced = ""
 	}
-	return Vote{Question: q, Service: uint16(service), Opinion: v.Opinion, Epoch: epoch, Reason: v.Reason, Stage: v.Stage,
-		Code: uint16(v.Code), Enhanced: v.Enhanced, Weight: uint16(max(0, min(v.Weight*100, 65535))), Count: c,
-		Since: millis(v.Since), Last: millis(v.Last), Arrived: millis(v.Arrived), Recent: v.Recent, Routes: v.Routes,
-		Blocked:  uint32(min(v.Blocked.Milliseconds(), math.MaxUint32)),
-		Suspects: v.Suspects, MXUnchanged: v.MXUnchanged, Reply: clip(v.Reply, maxReply), Refuser: clip(cmp.Or(v.Remote, v.Reporter), roster.MaxName)}
+
+	return Vote{
+		Question:    q,
+		Service:     uint16(service),
+		Opinion:     v.Opinion,
+		Epoch:       epoch,
+		Reason:      v.Reason,
+		Stage:       v.Stage,
+		Code:        uint16(v.Code),
+		Enhanced:    v.Enhanced,
+		Since:       millis(v.Since),
+		Weight:      uint16(max(0, min(v.Weight*100, math.MaxUint16))),
+		Count:       c,
+		Last:        millis(v.Last),
+		Arrived:     millis(v.Arrived),
+		Recent:      v.Recent,
+		Routes:      v.Routes,
+		Suspects:    v.Suspects,
+		MXUnchanged: v.MXUnchanged,
+		Reply:       clip(v.Reply, maxReply),
+		Refuser:     clip(cmp.Or(v.Remote, v.Reporter), roster.MaxName),
+		Blocked:     uint32(min(v.Blocked.Milliseconds(), math.MaxUint32)),
+	}
 }
 
 // ToVote reverses MakeVote. It cleans the fields that a hostile sender could abuse.
 func (w Vote) ToVote() vote.Vote {
 	routes := slices.Clone(w.Routes[:min(len(w.Routes), maxRoutes)])
-	return vote.Vote{Opinion: w.Opinion, Reason: w.Reason, Stage: w.Stage, Code: int(w.Code), Enhanced: probes.Clean(w.Enhanced),
-		Weight: float64(w.Weight) / 100, Since: fromMillis(w.Since), Last: fromMillis(w.Last), Arrived: fromMillis(w.Arrived),
-		Blocked:  time.Duration(w.Blocked) * time.Millisecond,
-		Suspects: w.Suspects, MXUnchanged: w.MXUnchanged, Reply: clip(w.Reply, maxReply), Remote: clip(w.Refuser, roster.MaxName),
-		Recent: w.Recent, Routes: slices.DeleteFunc(routes, func(name string) bool { return !roster.ValidName(name) })}
+	routes = slices.DeleteFunc(routes, func(name string) bool { return !roster.ValidName(name) })
+
+	return vote.Vote{
+		Opinion:     w.Opinion,
+		Reason:      w.Reason,
+		Stage:       w.Stage,
+		Code:        int(w.Code),
+		Enhanced:    probes.Clean(w.Enhanced),
+		Since:       fromMillis(w.Since),
+		Weight:      float64(w.Weight) / 100,
+		Last:        fromMillis(w.Last),
+		Arrived:     fromMillis(w.Arrived),
+		Recent:      w.Recent,
+		Routes:      routes,
+		Suspects:    w.Suspects,
+		MXUnchanged: w.MXUnchanged,
+		Reply:       clip(w.Reply, maxReply),
+		Remote:      clip(w.Refuser, roster.MaxName),
+		Blocked:     time.Duration(w.Blocked) * time.Millisecond,
+	}
 }
 
 func fromMillis(ms int64) time.Time {
@@ -265,10 +309,15 @@ type head struct {
 // peek decodes only the head, since most reports arrive more than once.
 func peek(e Envelope) (head, error) {
 	var h head
+	err := unmarshalReport(e, &h)
+	return h, err
+}
+
+func unmarshalReport(e Envelope, v any) error {
 	if e.Kind != KindReport {
-		return h, fmt.Errorf("%w: kind %d is not a report", ErrMalformed, e.Kind)
+		return fmt.Errorf("%w: kind %d is not a report", ErrMalformed, e.Kind)
 	}
-	return h, Unmarshal(e.Body, &h)
+	return Unmarshal(e.Body, v)
 }
 
 // RosterHash returns the hash of the roster that an unverified report names, or ErrMalformed.
@@ -281,12 +330,10 @@ func RosterHash(e Envelope) ([8]byte, error) {
 // order or given twice make it ErrMalformed.
 func Open(e Envelope) (Report, error) {
 	var r Report
-	if e.Kind != KindReport {
-		return r, fmt.Errorf("%w: kind %d is not a report", ErrMalformed, e.Kind)
-	}
-	if err := Unmarshal(e.Body, &r); err != nil {
+	if err := unmarshalReport(e, &r); err != nil {
 		return r, err
 	}
+
 	for i := 1; i < len(r.Votes); i++ {
 		if compareVotes(r.Votes[i-1], r.Votes[i]) >= 0 {
 			return r, fmt.Errorf("%w: vote %d is out of order", ErrMalformed, i)

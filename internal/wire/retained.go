@@ -36,7 +36,9 @@ type RetainedMessages struct {
 
 // Put adds a message, and reports whether it was kept.
 func (s *RetainedMessages) Put(m Retained) bool {
-	i, found := slices.BinarySearchFunc(s.sorted, m.Key, func(a Retained, key string) int { return cmp.Compare(a.Key, key) })
+	i, found := slices.BinarySearchFunc(s.sorted, m.Key, func(a Retained, key string) int {
+		return cmp.Compare(a.Key, key)
+	})
 	if found {
 		if cmp.Or(slices.Compare(m.Rank, s.sorted[i].Rank), bytes.Compare(m.Raw, s.sorted[i].Raw)) <= 0 {
 			return false
@@ -45,16 +47,20 @@ func (s *RetainedMessages) Put(m Retained) bool {
 		return true
 	}
 	s.sorted = slices.Insert(s.sorted, i, m)
+
 	class, _, _ := strings.Cut(m.Key, "/")
-	oldest, n := i, 0
+	oldest := i
+	n := 0
 	for j, other := range s.sorted {
 		if !strings.HasPrefix(other.Key, class+"/") {
 			continue
 		}
-		if n++; cmp.Or(cmp.Compare(other.At, s.sorted[oldest].At), cmp.Compare(j, oldest)) < 0 {
+		n++
+		if cmp.Or(cmp.Compare(other.At, s.sorted[oldest].At), cmp.Compare(j, oldest)) < 0 {
 			oldest = j
 		}
 	}
+
 	if n <= maxRetained[class] {
 		return true
 	}
@@ -106,11 +112,13 @@ func NewRetained(r *roster.Roster, e Envelope, raw []byte) (Retained, error) {
 	if len(raw) > maxRetainedSize {
 		return Retained{}, fmt.Errorf("%w: %d bytes", ErrMalformed, len(raw))
 	}
+
 	if e.Kind == KindPage {
 		var receipt Receipt
 		err := Unmarshal(e.Body, &receipt)
 		return receipt.toRetained(e.Node, raw), err
 	}
+
 	var remark struct {
 		ID   string
 		Made time.Time
@@ -131,6 +139,11 @@ func (r Receipt) toRetained(coordinator string, raw []byte) Retained {
 	if r.State == 3 {
 		sent = 1
 	}
-	return Retained{Key: fmt.Sprintf("delivery/%s/%s/%q/%d/%s/%s", series, r.Action, r.Revision, r.Round, r.Destination, coordinator),
-		At: r.At, Rank: []int64{int64(a.Epoch), sent, int64(r.Attempt), int64(r.State), r.At}, Raw: raw}
+
+	return Retained{
+		Key:  fmt.Sprintf("delivery/%s/%s/%q/%d/%s/%s", series, r.Action, r.Revision, r.Round, r.Destination, coordinator),
+		At:   r.At,
+		Rank: []int64{int64(a.Epoch), sent, int64(r.Attempt), int64(r.State), r.At},
+		Raw:  raw,
+	}
 }
