@@ -33,9 +33,9 @@ func (f Fault) IsAccount() bool { return f.Part == Mailbox || f.Part == Route }
 
 // Limits on the faults in a report. Certificates carry whole reports, so they must stay small.
 const (
-	maxFaults   = 4
-	maxReason   = 80
-	maxConcerns = 4
+	maxFaults        = 4
+	maxReason        = 80
+	maxFaultServices = 4
 )
 
 // CanAffect reports whether the fault concerns the service with that roster index. A failing control
@@ -81,7 +81,7 @@ func (r *Report) AddFaults(all []Fault) {
 	for _, f := range all[:min(len(all), maxFaults)] {
 		f.Reason = probes.Clean(f.Reason)
 		f.Reason = f.Reason[:min(len(f.Reason), maxReason)]
-		f.Services = f.Services[:min(len(f.Services), maxConcerns)]
+		f.Services = f.Services[:min(len(f.Services), maxFaultServices)]
 		r.Faults = append(r.Faults, f)
 	}
 }

@@ -259,7 +259,7 @@ func (s *session) emitSightings(f *folder, msgs []message, texts map[imap.UID][]
 			if f.Role != reader.Sent {
 				s.m.removeExpectation()
 			}
-			if owner == reader.Ours && s.canRemove {
+			if owner == reader.Ours && s.canDelete {
 				f.deletions = append(f.deletions, deletion{uid, time.Now().Add(s.m.cfg.Keep)})
 			}
 		}

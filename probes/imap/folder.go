@@ -50,8 +50,8 @@ type deletion struct {
 	due time.Time
 }
 
-// nextRemovalTime returns when the next deletion is due, or false if there is none.
-func (f *folder) nextRemovalTime() (time.Time, bool) {
+// nextDeletionTime returns when the next deletion is due, or false if there is none.
+func (f *folder) nextDeletionTime() (time.Time, bool) {
 	if len(f.deletions) == 0 {
 		return time.Time{}, false
 	}

@@ -131,8 +131,8 @@ func (m *Mailbox) Scan() {
 	m.wakeWatcher()
 }
 
-// scanWanted reports whether a scan was requested, and clears the request.
-func (m *Mailbox) scanWanted() bool {
+// takeScanRequest reports whether a scan was requested, and clears the request.
+func (m *Mailbox) takeScanRequest() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	yes := m.scan

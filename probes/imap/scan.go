@@ -27,7 +27,7 @@ const (
 // so that it finds a message that a filter moves meanwhile.
 func (s *session) scan(ctx context.Context) error {
 	began := time.Now()
-	s.m.scanWanted() // this scan serves any pending request
+	s.m.takeScanRequest() // this scan serves any pending request
 
 	if s.selected != nil {
 		if err := s.poll(ctx); err != nil {

@@ -33,7 +33,7 @@ type session struct {
 	opening  *folder // set during SELECT
 
 	canIdle    bool
-	canRemove  bool
+	canDelete  bool
 	nextScan   time.Time
 	nextStatus time.Time
 }
@@ -150,8 +150,8 @@ func (s *session) begin(ctx context.Context) error {
 	}
 
 	s.canIdle = s.caps.Has(imap.CapIdle)
-	s.canRemove = s.caps.Has(imap.CapUIDPlus)
-	if !s.canRemove {
+	s.canDelete = s.caps.Has(imap.CapUIDPlus)
+	if !s.canDelete {
 		s.m.recorder.WarnNoDeletion("the server lacks UIDPLUS")
 	}
 	return s.findFolders()

@@ -25,9 +25,9 @@ func (s *session) watchMailbox(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case s.m.scanWanted() || !now.Before(s.nextScan):
+		case s.m.takeScanRequest() || !now.Before(s.nextScan):
 			err = s.scan(ctx)
-		case s.removalDue(s.m.inbox, now):
+		case s.isDeletionDue(s.m.inbox, now):
 			err = s.deleteDue(s.m.inbox)
 		case s.otherDue(now) != nil:
 			err = s.scanAndReturn(ctx, s.otherDue(now))
@@ -74,13 +74,13 @@ func (s *session) nextWorkTime(f *folder) (time.Time, bool) {
 		return retry, true
 	}
 
-	fetch, hasFetch := f.unreadDue()
-	removal, hasRemoval := f.nextRemovalTime()
-	removalIsFirst := !hasFetch || removal.Before(fetch)
-	if s.canRemove && hasRemoval && removalIsFirst {
-		return removal, true
+	fetchAt, hasFetch := f.unreadDue()
+	deleteAt, hasDeletion := f.nextDeletionTime()
+	deletionIsFirst := !hasFetch || deleteAt.Before(fetchAt)
+	if s.canDelete && hasDeletion && deletionIsFirst {
+		return deleteAt, true
 	}
-	return fetch, hasFetch
+	return fetchAt, hasFetch
 }
 
 // hasDueWork reports whether nextWorkTime has come.
@@ -229,7 +229,7 @@ const (
 // deleteDue deletes our canaries that are due in the selected folder. It expunges only by UID:
 // a plain EXPUNGE would also remove other mail marked \Deleted (RFC 9051 section 6.4.9).
 func (s *session) deleteDue(f *folder) error {
-	for now := time.Now(); s.removalDue(f, now); now = time.Now() {
+	for now := time.Now(); s.isDeletionDue(f, now); now = time.Now() {
 		var set imap.UIDSet
 		n := 0
 		for n < min(len(f.deletions), maxDeletions) && !f.deletions[n].due.After(now) {
@@ -253,7 +253,7 @@ func (s *session) deleteDue(f *folder) error {
 		}
 
 		if isRefused(err) {
-			s.canRemove = false // in this session; the mailbox may be read-only for a while
+			s.canDelete = false // in this session; the mailbox may be read-only for a while
 			s.m.recorder.WarnNoDeletion(err.Error())
 			return nil
 		}
@@ -265,8 +265,8 @@ func (s *session) deleteDue(f *folder) error {
 	return nil
 }
 
-// removalDue reports whether a deletion is due in the folder.
-func (s *session) removalDue(f *folder, now time.Time) bool {
-	due, ok := f.nextRemovalTime()
-	return s.canRemove && ok && !now.Before(due)
+// isDeletionDue reports whether a deletion is due in the folder.
+func (s *session) isDeletionDue(f *folder, now time.Time) bool {
+	due, ok := f.nextDeletionTime()
+	return s.canDelete && ok && !now.Before(due)
 }
