@@ -1,6 +1,8 @@
 package mesh
 
 import (
+	"encoding/binary"
+	"errors"
 	"io"
 	"net"
 	"testing"
@@ -48,4 +50,43 @@ func TestDialPeer(t *testing.T) {
 			t.Error("nobody answers", conn)
 		}
 	})
+}
+
+// brokenConn fails each write, like a connection that the peer has reset.
+type brokenConn struct {
+	net.Conn
+	closed bool
+}
+
+func (c *brokenConn) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
+
+func (c *brokenConn) Close() error {
+	c.closed = true
+	return nil
+}
+
+// A peer that calls back and hangs up at once must not cost a file descriptor.
+func TestBrokenCallbackIsClosed(t *testing.T) {
+	agent := newPeer(Peer{Name: "agent"}, 2)
+	l := &link{queue: make(chan frame, 1)}
+	agent.link.Store(l)
+	m := &Mesh{
+		ctx:    t.Context(),
+		self:   newPeer(Peer{Name: "hub", Address: "hub:1"}, 2),
+		byAddr: map[addr]*peer{agent.addr: agent},
+	}
+
+	conn := &brokenConn{}
+	go func() {
+		request := <-l.queue
+		called, _ := m.callbacks.Load(callback{agent, binary.BigEndian.Uint64(request.body)})
+		called.(chan net.Conn) <- conn
+	}()
+
+	if _, err := m.DialPeer(t.Context(), "agent"); !errors.Is(err, io.ErrClosedPipe) {
+		t.Fatalf("got %v, want the error of the write", err)
+	}
+	if !conn.closed {
+		t.Error("the connection stays open")
+	}
 }
