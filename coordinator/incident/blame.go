@@ -40,6 +40,7 @@ func (m *Machine) updateSuspects(now time.Time, x *member, failed time.Time) {
 		m.splitDowntime(x, named)
 		x.Suspects = named
 	}
+
 	if d := m.openDowntime(x.Service); d != nil {
 		d.Suspects = x.Suspects
 	}
@@ -58,7 +59,8 @@ func (m *Machine) Suspects(service string) []roster.Party {
 
 // openDowntime returns the service's downtime that still lasts, or nil.
 func (m *Machine) openDowntime(service string) *api.Downtime {
-	if i := slices.IndexFunc(m.s.Downtime, func(d api.Downtime) bool { return d.Service == service && d.To.IsZero() }); i >= 0 {
+	isOpen := func(d api.Downtime) bool { return d.Service == service && d.To.IsZero() }
+	if i := slices.IndexFunc(m.s.Downtime, isOpen); i >= 0 {
 		return &m.s.Downtime[i]
 	}
 	return nil
@@ -86,6 +88,7 @@ func (m *Machine) findings() string {
 	if m.s.WasWide {
 		parts = append(parts, "all domains")
 	}
+
 	return strings.Join(slices.Concat(sortedSet(parts), m.changeTexts(m.memberServices())), " ")
 }
 
@@ -102,7 +105,8 @@ func (m *Machine) siblingsOf(services []string) []string {
 		return !slices.ContainsFunc(services, func(service string) bool {
 			a := m.pathOf(service)
 			b := m.pathOf(sibling)
-			return service == sibling || a != nil && b != nil && a.Domain == b.Domain
+			isSameDomain := a != nil && b != nil && a.Domain == b.Domain
+			return service == sibling || isSameDomain
 		})
 	})
 }
@@ -126,7 +130,9 @@ func (m *Machine) describeChange(service string, c vote.Change) string {
 	}
 
 	text := c.Describe(path.Domain)
-	if gateway := path.List(path.OfKind(roster.Gateway)); gateway != nil && c.Kind == vote.ChangedMX && leadsToMailbox(c.New) && !leadsToMailbox(c.Old) {
+	gateway := path.List(path.OfKind(roster.Gateway))
+	mayBypass := gateway != nil && c.Kind == vote.ChangedMX
+	if mayBypass && leadsToMailbox(c.New) && !leadsToMailbox(c.Old) {
 		text += " Mail now goes past " + api.FormatParties(gateway) + "."
 	}
 	return text
@@ -156,7 +162,10 @@ func (m *Machine) culpritTexts(scope []api.Scope) (clauses []string) {
 		} else if s.Unreadable {
 			verb = "cannot be read"
 		}
-		i := slices.IndexFunc(groups, func(g *culpritGroup) bool { return g.verb == verb && slices.Equal(g.suspects, s.Suspects) })
+
+		i := slices.IndexFunc(groups, func(g *culpritGroup) bool {
+			return g.verb == verb && slices.Equal(g.suspects, s.Suspects)
+		})
 		if i < 0 {
 			i = len(groups)
 			groups = append(groups, &culpritGroup{verb: verb, suspects: s.Suspects})
@@ -192,7 +201,8 @@ func describeMail(paths []*roster.Path) string {
 	}
 
 	const shown = 3
-	if domains = sortedSet(domains); len(domains) > shown+1 {
+	domains = sortedSet(domains)
+	if len(domains) > shown+1 {
 		domains = append(domains[:shown], fmt.Sprint(len(domains)-shown, " more domains"))
 	}
 	return "Mail " + verdict.Names(slices.Compact(words)) + " " + verdict.Names(domains)
@@ -214,7 +224,8 @@ func describePlace(suspects []roster.Party, paths []*roster.Path) string {
 	return "at " + api.FormatParties(suspects)
 }
 
-// routesClause names the routes that fail. If those are all that the services have, it counts the outside accounts instead.
+// routesClause names the routes that fail. If those are all that the services have, it counts the outside
+// accounts instead.
 func (m *Machine) routesClause(services, routes []string) string {
 	all := 0
 	outside := 0
@@ -229,10 +240,11 @@ func (m *Machine) routesClause(services, routes []string) string {
 		outside = max(outside, n)
 	}
 
+	isAll := len(routes) == all
 	switch {
-	case len(routes) == 0, len(routes) != all && len(routes) > api.MaxListed, len(routes) == all && outside == 1:
+	case len(routes) == 0, !isAll && len(routes) > api.MaxListed, isAll && outside == 1:
 		return ""
-	case len(routes) != all:
+	case !isAll:
 		return ", on " + plural(len(routes), "route ", "routes ") + verdict.Names(routes)
 	case outside == 2:
 		return ", with both outside accounts"
@@ -248,10 +260,14 @@ func (m *Machine) contextText(scope []api.Scope) (text string) {
 		hit = append(hit, s.Service)
 		isMXUnchanged = isMXUnchanged || m.verdicts[s.Service].IsMXUnchanged()
 	}
+
 	siblings := m.siblingsOf(hit)
 	for _, p := range prepositions {
-		ofDirection := slices.DeleteFunc(slices.Clone(siblings), func(s string) bool { return m.pathOf(s) == nil || m.pathOf(s).Direction != p.direction })
-		if len(ofDirection) > 0 && !slices.ContainsFunc(ofDirection, func(s string) bool { return !m.worksSinceOnset(s) }) {
+		ofDirection := slices.DeleteFunc(slices.Clone(siblings), func(s string) bool {
+			return m.pathOf(s) == nil || m.pathOf(s).Direction != p.direction
+		})
+		isInDoubt := slices.ContainsFunc(ofDirection, func(s string) bool { return !m.worksSinceOnset(s) })
+		if len(ofDirection) > 0 && !isInDoubt {
 			working = append(working, string(p.direction))
 		}
 	}
@@ -259,6 +275,7 @@ func (m *Machine) contextText(scope []api.Scope) (text string) {
 	if len(working) > 0 {
 		text = " " + capitalize(verdict.Names(working)) + " mail " + plural(len(working), "works.", "work.")
 	}
+
 	for _, change := range m.changeTexts(hit) {
 		text += " " + change
 	}
@@ -271,13 +288,18 @@ func (m *Machine) contextText(scope []api.Scope) (text string) {
 // worksSinceOnset reports whether mail of a service that was sent during the incident has arrived in a quorum.
 func (m *Machine) worksSinceOnset(service string) bool {
 	v := m.verdicts[service]
-	arrived := 0
+	arrived := countUp(v, func(arrived time.Time) bool { return arrived.After(m.s.Onset) })
+	return v.N > 0 && arrived >= v.Q && m.findMember(service) == nil
+}
+
+// countUp returns how many regions vote up with a newest arrival that isRecent accepts.
+func countUp(v verdict.Verdict, isRecent func(arrived time.Time) bool) (n int) {
 	for _, b := range v.Ballots {
-		if b.Fresh && b.Vote.Opinion == vote.Up && b.Vote.Arrived.After(m.s.Onset) {
-			arrived++
+		if b.Fresh && b.Vote.Opinion == vote.Up && isRecent(b.Vote.Arrived) {
+			n++
 		}
 	}
-	return v.N > 0 && arrived >= v.Q && m.findMember(service) == nil
+	return n
 }
 
 // refusalText gives a server's reply: "the server mx1.example.net replies 554 5.7.1 listed". It returns "" without one.
@@ -312,7 +334,8 @@ func (m *Machine) routeText(v verdict.Verdict) string {
 		what = "is refused"
 	}
 
-	text := "Mail of " + v.Service + " " + what + " on " + plural(len(seen.Routes), "route ", "routes ") + verdict.Names(seen.Routes)
+	routes := plural(len(seen.Routes), "route ", "routes ") + verdict.Names(seen.Routes)
+	text := "Mail of " + v.Service + " " + what + " on " + routes
 	if suspects := m.pathOf(v.Service).List(v.Suspects()); suspects != nil {
 		names := api.FormatParties(suspects)
 		if suspects[len(suspects)-1].Kind == roster.Outside { // each answers for its own route
@@ -320,6 +343,7 @@ func (m *Machine) routeText(v verdict.Verdict) string {
 		}
 		text = "Trouble at " + names + ": mail" + strings.TrimPrefix(text, "Mail")
 	}
+
 	if reply := refusalText(seen); reply != "" {
 		text += "; " + reply
 	}

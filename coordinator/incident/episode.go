@@ -69,7 +69,9 @@ func (m *Machine) SkipAlert(alert api.AlertID) {
 		m.s.Base = max(m.s.Base, alert.Epoch)
 	}
 
-	kinds := []api.SubjectKind{api.SubjectBlind, api.SubjectRegional, api.SubjectAccount, api.SubjectRoute, api.SubjectChange}
+	kinds := []api.SubjectKind{ // in the order of state.episodes
+		api.SubjectBlind, api.SubjectRegional, api.SubjectAccount, api.SubjectRoute, api.SubjectChange,
+	}
 	if i := slices.Index(kinds, alert.Subject.Kind()); i >= 0 {
 		m.s.episodes()[i].skipTo(alert.Epoch)
 	}
@@ -90,7 +92,12 @@ func (m *Machine) regionalCondition(service string) condition {
 	v := m.verdicts[service]
 	inferred, _ := m.inferredState(service) // one region may have tried a domain that the others have not
 	isHit := m.findMember(service) != nil || inferred != ""
-	return condition{verdict: v, holds: v.State == verdict.Regional && !isHit, over: v.State == verdict.Up || isHit, wait: m.timing.Regional}
+	return condition{
+		verdict: v,
+		holds:   v.State == verdict.Regional && !isHit,
+		over:    v.State == verdict.Up || isHit,
+		wait:    m.timing.Regional,
+	}
 }
 
 // blindCondition holds while IsBlind does. It pages sooner if canaries keep failing in a quorum of
@@ -101,24 +108,28 @@ func (m *Machine) blindCondition(service string) condition {
 	c.over = !c.holds
 
 	isOutage := m.findMember(service) != nil && m.s.Level == api.LevelOutage
+	isFailing := c.holds && !isOutage && v.Failing >= v.Q
 	since := m.failingSince[service]
-	keepsFailing := hasLasted(&since, v.At, c.holds && !isOutage && v.Failing >= v.Q, m.timing.Blind*3/10)
+	keepsFailing := hasLasted(&since, v.At, isFailing, m.timing.Blind*3/10)
 	m.failingSince[service] = since
-
-	refused := 0
-	for _, b := range m.accounts[service].Ballots {
-		if b.Fresh && b.Vote.Reason == vote.OwnAccount {
-			refused++
-		}
-	}
 
 	switch {
 	case keepsFailing:
 		c.wait = 0
-	case refused >= v.Q && m.timing.Blind > m.timing.Linger:
+	case countReason(m.accounts[service], vote.OwnAccount) >= v.Q && m.timing.Blind > m.timing.Linger:
 		c.wait = m.timing.Linger / 2 // a long interval has made Timing.Blind long, and has passed already
 	}
 	return c
+}
+
+// countReason returns how many regions give that reason in a fresh report.
+func countReason(v verdict.Verdict, reason vote.Reason) (n int) {
+	for _, b := range v.Ballots {
+		if b.Fresh && b.Vote.Reason == reason {
+			n++
+		}
+	}
+	return n
 }
 
 // unconfirmedCondition holds while IsUnconfirmed does.
@@ -133,22 +144,28 @@ func (m *Machine) unconfirmedCondition(service string) condition {
 // page just when that is back.
 func (m *Machine) IsBlind(service string) bool {
 	v := m.verdicts[service].WithAccountTrouble(m.accounts[service])
-	if v.IsAlone() || v.N == 1 && v.Ballots[0].Vote.Reason == vote.ControlFails {
+	isOffline := v.N == 1 && v.Ballots[0].Vote.Reason == vote.ControlFails
+	if v.IsAlone() || isOffline {
 		return false
 	}
-	return v.IsBlind() && !m.HasStandingResult(v) || v.CanOpenIncident() && !m.IsOpen()
+
+	cannotTell := v.IsBlind() && !m.HasStandingResult(v)
+	cannotProve := v.CanOpenIncident() && !m.IsOpen()
+	return cannotTell || cannotProve
 }
 
 // IsUnconfirmed reports whether no quorum of regions is heard, and the service fails in one whose
 // controls pass. It is false while any canary arrives, and once the service has paged.
 func (m *Machine) IsUnconfirmed(service string) bool {
+	if x := m.findMember(service); x != nil && x.Page > 0 {
+		return false
+	}
+
 	v := m.verdicts[service]
 	fails := func(b verdict.Ballot) bool {
 		return b.Fresh && b.Vote.Blocked > 0 && b.Vote.Reason != vote.ControlFails
 	}
-	x := m.findMember(service)
-	hasPaged := x != nil && x.Page > 0
-	return v.IsAlone() && slices.ContainsFunc(v.Ballots, fails) && !m.HasStandingResult(v) && !hasPaged
+	return v.IsAlone() && slices.ContainsFunc(v.Ballots, fails) && !m.HasStandingResult(v)
 }
 
 // HasBlindAlert reports whether an open incident of level blind has hit the service.
@@ -177,7 +194,13 @@ func (m *Machine) routeCondition(service string) condition {
 func (m *Machine) changeCondition(service string) condition {
 	v := m.verdicts[service]
 	notes := m.recentChanges(v)
-	return condition{verdict: v, holds: notes != nil, over: notes == nil && !m.routes[service].IsBlind(), wait: m.timing.CloseHold, notes: notes}
+	return condition{
+		verdict: v,
+		holds:   notes != nil,
+		over:    notes == nil && !m.routes[service].IsBlind(),
+		wait:    m.timing.CloseHold,
+		notes:   notes,
+	}
 }
 
 // recentChanges words the changes that are worth a ticket: those within Timing.Reopen, and an idle exchanger.
@@ -200,51 +223,80 @@ func (m *Machine) listChanges(hit []verdict.Verdict) string {
 
 // updateEpisode opens an episode when its condition has lasted for one service, adds
 // later services, and closes it when all have been well for its hold.
-func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind, check func(service string) condition) []Notice {
+func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind, check func(string) condition) []Notice {
 	if e.since == nil {
 		e.since = map[string]time.Time{}
 	}
+
 	var hit []verdict.Verdict
 	var notes []string
 	var onset time.Time
 	over := true
 	for _, service := range m.services {
-		c, known := check(service), slices.Contains(e.Services, service)
-		over = over && (c.over || !known)
+		c := check(service)
+		known := slices.Contains(e.Services, service)
+		if known && !c.over {
+			over = false
+		}
+
 		if c.over {
 			delete(e.since, service)
 		} else if c.holds {
-			hit, e.since[service] = append(hit, c.verdict), cmp.Or(e.since[service], now)
+			hit = append(hit, c.verdict)
 			notes = append(notes, c.notes...)
-			hasNews := !known || slices.ContainsFunc(c.notes, func(note string) bool { return !slices.Contains(e.Notes, note) })
+			e.since[service] = cmp.Or(e.since[service], now)
+
+			hasNewNote := slices.ContainsFunc(c.notes, func(note string) bool { return !slices.Contains(e.Notes, note) })
+			hasNews := !known || hasNewNote
 			if hasNews && now.Sub(e.since[service]) >= c.wait {
 				onset = e.since[service]
 			}
 		}
 	}
 
-	n := Notice{Kind: NoticeJoined, Subject: api.NewSubject(kind, m.s.Record.Provider), State: api.IncidentOpen, Class: kind.Level(), At: now}
-	if hit != nil && !e.overSince.IsZero() && (e.isOpen() || !onset.IsZero()) {
+	isBack := hit != nil && !e.overSince.IsZero()
+	isDue := !onset.IsZero()
+	if isBack && (e.isOpen() || isDue) {
 		e.relapse(cmp.Or(onset, now), m.timing)
 	}
 
+	n := Notice{
+		Kind:    NoticeJoined,
+		Subject: api.NewSubject(kind, m.s.Record.Provider),
+		State:   api.IncidentOpen,
+		Class:   kind.Level(),
+		At:      now,
+	}
 	switch {
-	case !onset.IsZero():
+	case isDue:
 		if !e.isOpen() {
-			n.Kind, e.Epoch, e.Onset = NoticeOpened, e.Epoch+1, onset
-			if first := hit[0].FirstFailure(onset.Add(-m.timing.Linger)); n.Class != api.LevelBlind && kind != api.SubjectChange && first.Before(onset) {
-				e.Onset, onset = first, first // failures come before votes
+			first := hit[0].FirstFailure(onset.Add(-m.timing.Linger))
+			isAboutFailures := n.Class != api.LevelBlind && kind != api.SubjectChange
+			if isAboutFailures && first.Before(onset) {
+				onset = first // failures come before votes
 			}
+			n.Kind = NoticeOpened
+			e.Epoch++
+			e.Onset = onset
 		}
+
 		for _, v := range hit {
 			e.Services = sortedSet(append(e.Services, v.Service))
-			n.Scope = append(n.Scope, api.Scope{Service: v.Service, Level: n.Class, Regions: v.DownRegions(), Suspects: m.episodeSuspects(v)})
+			n.Scope = append(n.Scope, api.Scope{
+				Service:  v.Service,
+				Level:    n.Class,
+				Regions:  v.DownRegions(),
+				Suspects: m.episodeSuspects(v),
+			})
 		}
 		n.Services = slices.Clone(e.Services)
 		n.Votes = hit[0].Table()
 		e.Notes = sortedSet(append(e.Notes, notes...))
 	case e.isOpen() && hasLasted(&e.overSince, now, over, e.duration(n.Class, m.timing)):
-		n.Kind, n.State, n.Services, e.Services = NoticeClosed, api.IncidentClosed, e.Services, nil
+		n.Kind = NoticeClosed
+		n.State = api.IncidentClosed
+		n.Services = e.Services
+		e.Services = nil
 		e.Notes = nil
 	default:
 		return nil
@@ -259,6 +311,7 @@ func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind,
 	if n.Kind == NoticeJoined {
 		n.Revision += strconv.Itoa(len(n.Services) + len(e.Notes))
 	}
+
 	n.Text = m.episodeText(n, hit, onset)
 	if kind == api.SubjectChange {
 		n.Summary = strings.TrimSuffix(m.listChanges(hit), ".")
@@ -292,20 +345,28 @@ type solitude struct {
 // needs all the others where few see an outage.
 func (m *Machine) countVotes(now time.Time, service string, source verdict.Source) {
 	hour := 60 * m.timing.Control // tests scale the timing
-	ballots, alone := source(wire.Delivery, service), m.s.Alone[service]
-	suspect, most := -1, maxAlone
+	ballots := source(wire.Delivery, service)
+	alone := m.s.Alone[service]
+
+	suspect := -1
+	most := maxAlone
 	for i, b := range ballots {
 		times := alone.Times[b.Region.Name]
-		if old, _ := slices.BinarySearchFunc(times, now.Add(-24*hour), time.Time.Compare); len(times)-old > most {
-			suspect, most = i, len(times)-old
+		old, _ := slices.BinarySearchFunc(times, now.Add(-24*hour), time.Time.Compare)
+		if recent := len(times) - old; recent > most {
+			suspect = i
+			most = recent
 		}
 	}
 	if suspect >= 0 {
 		ballots[suspect].Probation = true
 	}
+
 	v := verdict.CountBallots(wire.Delivery, service, m.s.Record.VotingEpoch(), ballots, now)
-	m.verdicts[service], m.accounts[service] = v, verdict.CountBallots(wire.Account, service, 0, source(wire.Account, service), now)
+	m.verdicts[service] = v
+	m.accounts[service] = verdict.CountBallots(wire.Account, service, 0, source(wire.Account, service), now)
 	m.routes[service] = verdict.CountBallots(wire.Routes, service, 0, source(wire.Routes, service), now)
+
 	alone.recordVerdict(v, m.s.Record.Open(), hour)
 	if m.s.Alone == nil {
 		m.s.Alone = map[string]solitude{}
@@ -320,17 +381,27 @@ func (s *solitude) recordVerdict(v verdict.Verdict, open bool, hour time.Duratio
 		s.since = s.since.Add(hour)
 		s.addTime(s.since)
 	}
-	alone, slow := "", false
+
+	isOutvoted := v.Down == 1 && v.Up >= v.Q
+	alone := ""
+	slow := false
 	for _, b := range v.Ballots {
-		if b.IsDown() && v.Down == 1 && v.Up >= v.Q && b.Epoch == v.Epoch {
-			alone, slow = b.Region.Name, b.Vote.Reason == vote.Slow
+		if isOutvoted && b.IsDown() && b.Epoch == v.Epoch {
+			alone = b.Region.Name
+			slow = b.Vote.Reason == vote.Slow
 		}
-		if !b.IsDown() && b.Region.Name == s.region && !open && !s.slow {
+
+		hasEnded := b.Region.Name == s.region && !b.IsDown()
+		if hasEnded && !open && !s.slow {
 			s.addTime(v.At)
 		}
 	}
-	if s.slow = s.slow && slow; alone != s.region {
-		s.region, s.since, s.slow = alone, v.At, slow
+
+	s.slow = s.slow && slow
+	if alone != s.region {
+		s.region = alone
+		s.since = v.At
+		s.slow = slow
 	}
 }
 

@@ -83,7 +83,8 @@ type Notice struct {
 // OpensTicket reports whether the notice is the first that tells of its epoch, and wakes nobody.
 func (n Notice) OpensTicket() bool {
 	isFirst := n.Kind == NoticeOpened || n.Kind == NoticeReturned || n.Kind == NoticeLasting
-	return isFirst && !n.Early && n.Class != api.LevelOutage && n.Class != api.LevelBlind
+	wakes := n.Class == api.LevelOutage || n.Class == api.LevelBlind
+	return isFirst && !n.Early && !wakes
 }
 
 // When returns the notice's time in the time line. Notifications go by At.
@@ -111,7 +112,9 @@ func (m *Machine) Restore(snapshot []byte) error {
 	if err := json.Unmarshal(snapshot, &s); err != nil {
 		return fmt.Errorf("restoring %s: %w", m.Subject(), err)
 	}
-	if s.Record.Provider != m.s.Record.Provider || slices.Contains(s.Members, nil) || slices.Contains(slices.Collect(maps.Values(s.Ledgers)), nil) {
+
+	hasNil := slices.Contains(s.Members, nil) || slices.Contains(slices.Collect(maps.Values(s.Ledgers)), nil)
+	if hasNil || s.Record.Provider != m.s.Record.Provider {
 		return fmt.Errorf("restoring %s: the snapshot is damaged, or of another provider", m.Subject())
 	}
 
@@ -125,8 +128,15 @@ func (m *Machine) Restore(snapshot []byte) error {
 		m.orphan.s = s
 	}
 	m.s = state{
-		Record: Record{Provider: s.Record.Provider}, Base: s.Base + s.Epoch,
-		Alone: s.Alone, Regional: s.Regional, Blind: s.Blind, Unconfirmed: s.Unconfirmed, Account: s.Account, Route: s.Route, Change: s.Change,
+		Record:      Record{Provider: s.Record.Provider},
+		Base:        s.Base + s.Epoch,
+		Alone:       s.Alone,
+		Regional:    s.Regional,
+		Blind:       s.Blind,
+		Unconfirmed: s.Unconfirmed,
+		Account:     s.Account,
+		Route:       s.Route,
+		Change:      s.Change,
 	}
 	return nil
 }

@@ -101,6 +101,7 @@ func (m *Machine) hasOutageLasted(x *member) bool {
 	if x.Page > 0 { // trouble that comes and goes pages once
 		return blocked >= service.For
 	}
+
 	if x.Losing {
 		blocked = max(blocked, x.Blocked.Sub(x.Onset))
 	}
@@ -111,7 +112,9 @@ func (m *Machine) hasOutageLasted(x *member) bool {
 		l.Blocked = l.Blocked.with(spell{End: x.Blocked, Length: blocked}, v.At, m.timing)
 	}
 	l.newest = blocked
-	return blocked > 0 && l.Blocked.sum(m.timing) >= service.For || m.keepsFailing(x, l.Since, service.For)
+
+	addsUp := blocked > 0 && l.Blocked.sum(m.timing) >= service.For
+	return addsUp || m.keepsFailing(x, l.Since, service.For)
 }
 
 // keepsFailing reports whether a member's recent downtime after since is that long, and spread over three
@@ -154,7 +157,13 @@ func (m *Machine) hasDelayLasted(x *member) bool {
 
 // isDue reports whether a member is at its level for long enough to tell people.
 func (x *member) isDue() bool {
-	return x.Level == api.LevelOutage && x.Due || x.Level == api.LevelDegraded && x.SlowDue
+	switch x.Level {
+	case api.LevelOutage:
+		return x.Due
+	case api.LevelDegraded:
+		return x.SlowDue
+	}
+	return false
 }
 
 // isDue reports whether the incident is at its level for long enough to tell people.
@@ -202,7 +211,8 @@ func (m *Machine) firstBlockage() time.Time {
 func (m *Machine) addedUpText(services []string) string {
 	for _, service := range services {
 		if l := m.ledgerOf(service); len(l.Blocked) > 1 {
-			return fmt.Sprintf(" Mail was blocked %d times within %s.", len(l.Blocked), api.FormatDuration(addUpWindow(m.timing)))
+			window := api.FormatDuration(addUpWindow(m.timing))
+			return fmt.Sprintf(" Mail was blocked %d times within %s.", len(l.Blocked), window)
 		}
 	}
 	return ""

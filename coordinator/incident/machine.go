@@ -82,10 +82,17 @@ type epochState struct {
 // NewMachine returns the machine of a provider that has had no incident. If the roster no longer has
 // the provider, Restore and Step close its open incidents.
 func NewMachine(ro *roster.Roster, provider string) *Machine {
-	return &Machine{Zone: time.UTC, roster: ro, timing: ro.Timing.WithDefaults(), services: ro.ServicesOf(provider),
-		s:        state{Record: Record{Provider: provider}},
-		verdicts: map[string]verdict.Verdict{}, accounts: map[string]verdict.Verdict{}, routes: map[string]verdict.Verdict{},
-		failingSince: map[string]time.Time{}}
+	return &Machine{
+		Zone:         time.UTC,
+		roster:       ro,
+		timing:       ro.Timing.WithDefaults(),
+		services:     ro.ServicesOf(provider),
+		s:            state{Record: Record{Provider: provider}},
+		verdicts:     map[string]verdict.Verdict{},
+		accounts:     map[string]verdict.Verdict{},
+		routes:       map[string]verdict.Verdict{},
+		failingSince: map[string]time.Time{},
+	}
 }
 
 // Subject returns the subject of the provider's delivery incidents.
@@ -124,6 +131,7 @@ func (m *Machine) Step(now time.Time, ballots verdict.Source) (out []Notice) {
 	for _, service := range m.services {
 		m.countVotes(now, service, ballots)
 	}
+
 	if m.IsOpen() && m.isAbandoned() {
 		out = append(out, m.announceClose(now, time.Time{}))
 	}
@@ -136,6 +144,7 @@ func (m *Machine) Step(now time.Time, ballots verdict.Source) (out []Notice) {
 	if m.s.Record.Open() && m.s.State != api.IncidentOpen {
 		out = append(out, m.closeIncident(now)...)
 	}
+
 	return append(out, m.updateEpisodes(now)...)
 }
 
@@ -151,18 +160,30 @@ func (m *Machine) openIncident(now time.Time) []Notice {
 		if !v.CanOpenIncident() {
 			continue
 		}
+
 		r := m.s.Record
 		if !r.Open() { // else it was closed without proof, and is announced again
 			cert, ok := v.Certificate(vote.Down)
-			if m.unproven = errUnproven; !ok {
+			if !ok {
+				m.unproven = errUnproven
 				continue
 			}
+
 			v.At = cert.ReportTime() // our own clock may be wrong
-			r = Record{Provider: r.Provider, Service: service, Opened: r.Closed + 1, Closed: r.Closed, Down: cert, Onset: m.findOnset(v).Unix()}
-			if m.unproven = r.Verify(m.roster); m.unproven != nil {
+			r = Record{
+				Provider: r.Provider,
+				Service:  service,
+				Opened:   r.Closed + 1,
+				Closed:   r.Closed,
+				Down:     cert,
+				Onset:    m.findOnset(v).Unix(),
+			}
+			m.unproven = r.Verify(m.roster)
+			if m.unproven != nil {
 				continue
 			}
 		}
+
 		m.s.Record = r
 		kind := m.beginEpoch(now, v, m.findOnset(v))
 		m.updateMembers(now)
@@ -180,23 +201,36 @@ func (m *Machine) findOnset(v verdict.Verdict) time.Time {
 // same kind and service within Timing.Reopen of a close continues that incident.
 // The record's opener has the last word, since this coordinator may have missed a close.
 func (m *Machine) beginEpoch(at time.Time, v verdict.Verdict, onset time.Time) NoticeKind {
-	s, r := &m.s, &m.s.Record
-	same := s.Epoch > 0 && at.Sub(s.Closed) < m.timing.Reopen &&
-		v.IsOnlyUnreadable() == s.ReadOnly && slices.Contains(s.Services, v.Service)
-	kind, next := NoticeReturned, epochState{Epoch: r.Opened, State: api.IncidentOpen, Onset: onset.Truncate(time.Second).UTC()}
-	if r.Opened == s.Epoch {
+	s := &m.s
+	r := &m.s.Record
+	isSoon := s.Epoch > 0 && at.Sub(s.Closed) < m.timing.Reopen
+	isAlike := v.IsOnlyUnreadable() == s.ReadOnly && slices.Contains(s.Services, v.Service)
+	recordContinues := r.First != 0 && r.First == s.First
+	troubleContinues := r.First <= s.Epoch && isSoon && isAlike
+
+	kind := NoticeReturned
+	next := epochState{Epoch: r.Opened, State: api.IncidentOpen, Onset: onset.Truncate(time.Second).UTC()}
+	switch {
+	case r.Opened == s.Epoch:
 		next.Repeats = s.Repeats + 1
-	} else if r.First != 0 && r.First == s.First || r.First <= s.Epoch && same {
+	case recordContinues || troubleContinues:
 		m.countRelapse(at)
-	} else {
-		kind, s.First = NoticeOpened, r.Opened
+	default:
+		kind = NoticeOpened
+		s.First = r.Opened
 		if r.First > s.Epoch {
 			s.First = r.First
 		}
-		s.Began, s.Recovered, s.ReadOnly = next.Onset, time.Time{}, v.IsOnlyUnreadable()
-		s.Relapses, s.Lull, s.Services, s.Downtime = 0, 0, nil, nil
+		s.Began = next.Onset
+		s.Recovered = time.Time{}
+		s.ReadOnly = v.IsOnlyUnreadable()
+		s.Services = nil
+		s.Downtime = nil
+		s.hold = hold{}
 	}
-	s.epochState, r.First = next, s.First
+
+	s.epochState = next
+	r.First = s.First
 	m.wide = nil
 	return kind
 }
@@ -221,16 +255,21 @@ func (m *Machine) updateRecovery(now time.Time) []Notice {
 	s := &m.s
 	switch works := m.worstLevel() == ""; {
 	case works && s.State == api.IncidentOpen:
-		s.State, s.Back, s.backlogSince = api.IncidentRecovering, now, time.Time{}
+		s.State = api.IncidentRecovering
+		s.Back = now
+		s.backlogSince = time.Time{}
 		if s.Level != api.LevelOutage {
 			return nil
 		}
+
 		s.Recovered = cmp.Or(s.Recovered, m.lastDowntime())
-		if s.ToldRecovering = s.Relapses < announcedRelapses; s.ToldRecovering {
+		s.ToldRecovering = s.Relapses < announcedRelapses
+		if s.ToldRecovering {
 			return []Notice{m.announce(NoticeRecovering, now, time.Time{})}
 		}
 	case !works && s.State == api.IncidentRecovering:
-		s.State, s.holdSince = api.IncidentOpen, time.Time{}
+		s.State = api.IncidentOpen
+		s.holdSince = time.Time{}
 		m.countRelapse(now)
 		if s.ToldRecovering {
 			s.ToldRecovering = false
@@ -245,25 +284,35 @@ func (m *Machine) holdDuration() time.Duration { return m.s.duration(m.s.Level, 
 
 // closeIncident closes the epoch after the hold, once the incident's mail is in.
 func (m *Machine) closeIncident(now time.Time) []Notice {
-	s, r := &m.s, m.s.Record
+	s := &m.s
+	r := s.Record
 	m.updateBacklog(now)
+
 	service := r.closingService(m.roster)
-	over := hasLasted(&s.holdSince, now, service != "" && m.closeBlocker(now) == "", m.holdDuration()) && !now.Before(m.backlogDeadline())
+	isUp := service != "" && m.closeBlocker(now) == ""
+	hasHeld := hasLasted(&s.holdSince, now, isUp, m.holdDuration())
+	over := hasHeld && !now.Before(m.backlogDeadline())
 	overdue := hasLasted(&s.proofSince, now, over, m.timing.Linger)
 	if !over {
 		return nil
 	}
+
 	cert, ok := m.verdicts[service].CertificateAfter(m.roster, vote.Up, r.Down)
-	r.Closed, r.Up, r.Downtime = r.Opened, cert, m.exportDowntime()
-	if m.unproven = errUnproven; ok {
+	r.Closed = r.Opened
+	r.Up = cert
+	r.Downtime = m.exportDowntime()
+	m.unproven = errUnproven
+	if ok {
 		m.unproven = r.Verify(m.roster)
 	}
 	if m.unproven == nil {
 		s.Record = r
 	}
+
 	// Without a proof the epoch stays open. The alert ends anyway, or the next
 	// outage would wake nobody.
-	if m.IsOpen() && (m.unproven == nil || overdue) {
+	mayEnd := m.unproven == nil || overdue
+	if m.IsOpen() && mayEnd {
 		return []Notice{m.announceClose(now, time.Time{})}
 	}
 	return nil
@@ -280,6 +329,7 @@ func (m *Machine) closeBlocker(now time.Time) string {
 				down = append(down, b.Region.Name)
 			}
 		}
+
 		if v.Up < v.Q {
 			return fmt.Sprintf("%d regions to vote up on %s (now %d)", v.Q, v.Service, v.Up)
 		}
@@ -297,8 +347,11 @@ func (m *Machine) updateBacklog(now time.Time) {
 	for _, member := range m.s.Members {
 		absent += m.verdicts[member.Service].Count.Lost + m.verdicts[member.Service].Recent.Backlog
 	}
-	if m.s.holdSince.IsZero() && absent != m.s.backlog || m.s.backlogSince.IsZero() || absent < m.s.backlog {
-		m.s.backlog, m.s.backlogSince = absent, now
+
+	hasChangedBeforeHold := m.s.holdSince.IsZero() && absent != m.s.backlog
+	if hasChangedBeforeHold || m.s.backlogSince.IsZero() || absent < m.s.backlog {
+		m.s.backlog = absent
+		m.s.backlogSince = now
 	}
 }
 
@@ -307,7 +360,9 @@ func (m *Machine) backlogDeadline() time.Time {
 	if m.s.backlog == 0 {
 		return time.Time{}
 	}
-	return slices.MinFunc([]time.Time{m.s.backlogSince.Add(max(m.timing.Deadline, m.timing.Linger)), m.patienceEnd()}, time.Time.Compare)
+
+	givenUp := m.s.backlogSince.Add(max(m.timing.Deadline, m.timing.Linger))
+	return slices.MinFunc([]time.Time{givenUp, m.patienceEnd()}, time.Time.Compare)
 }
 
 // patienceEnd returns when a minority's votes and backlog stop keeping the incident open:
@@ -323,19 +378,33 @@ func (m *Machine) announceClose(now, happened time.Time) Notice {
 	if m.s.Level == api.LevelOutage {
 		m.s.Recovered = cmp.Or(m.s.Recovered, m.lastDowntime())
 	}
-	m.s.State, m.s.Closed, m.s.Recovered = api.IncidentClosed, cmp.Or(happened, now), cmp.Or(m.s.Recovered, m.s.Back)
+	m.s.Recovered = cmp.Or(m.s.Recovered, m.s.Back)
+
+	m.s.State = api.IncidentClosed
+	m.s.Closed = cmp.Or(happened, now)
 	return m.announce(NoticeClosed, now, happened)
 }
 
 // Current returns the newest delivery incident as a notice without kind, time and text.
 func (m *Machine) Current() Notice {
 	s := &m.s
-	n := Notice{Subject: m.Subject(), Epoch: s.Base + s.Epoch, First: s.Base + s.First,
-		State: s.State, Class: s.Level, Pages: s.Pages, Intermittent: s.Relapses > 0, Services: slices.Clone(s.Services),
-		Scope: m.currentScope(), Downtime: slices.Clone(s.Downtime), Onset: s.Onset, Recovered: s.Recovered}
+	n := Notice{
+		Subject:      m.Subject(),
+		Epoch:        s.Base + s.Epoch,
+		First:        s.Base + s.First,
+		State:        s.State,
+		Class:        s.Level,
+		Pages:        s.Pages,
+		Intermittent: s.Relapses > 0,
+		Services:     slices.Clone(s.Services),
+		Scope:        m.currentScope(),
+		Pending:      m.pendingServices(),
+		Inferred:     m.inferredServices(),
+		Downtime:     slices.Clone(s.Downtime),
+		Onset:        s.Onset,
+		Recovered:    s.Recovered,
+	}
 	n.OnFirstPage, n.OnFurtherPages = m.servicesByPage()
-	n.Pending = m.pendingServices()
-	n.Inferred = m.inferredServices()
 	n.Summary, _ = m.describeScope(n.Scope)
 	n.Alert = api.AlertID{Cluster: m.roster.Cluster, Subject: n.Subject, Epoch: n.Epoch, Repeat: s.Repeats}
 	return n
@@ -344,13 +413,20 @@ func (m *Machine) Current() Notice {
 // announce returns a notice, and remembers it as announced.
 func (m *Machine) announce(kind NoticeKind, now, happened time.Time) Notice {
 	n := m.Current()
-	n.Kind, n.At, n.Happened, n.Page = kind, now, happened, kind == NoticeClosed && n.Pages > 0
+	n.Kind = kind
+	n.At = now
+	n.Happened = happened
+	n.Page = kind == NoticeClosed && n.Pages > 0
 	n.Early = m.s.Alerted == ""
 	if v := m.worstVerdict(); v.N > 0 {
 		n.Votes = v.Table()
 	}
-	n.Text, n.Revision = m.noticeText(n), m.revisionAfter(kind)
-	m.s.ToldScope, m.s.scopeSince = n.Scope, time.Time{}
+
+	n.Text = m.noticeText(n)
+	n.Revision = m.revisionAfter(kind)
+
+	m.s.ToldScope = n.Scope
+	m.s.scopeSince = time.Time{}
 	return n
 }
 

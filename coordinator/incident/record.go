@@ -98,6 +98,7 @@ func Merge(a, b Record) Record {
 	if compareRecords(a, b) < 0 {
 		a, b = b, a
 	}
+
 	a.Provider = max(a.Provider, b.Provider)
 	for i, count := range a.episodeCounters() {
 		*count = max(*count, *b.episodeCounters()[i])
@@ -107,9 +108,15 @@ func Merge(a, b Record) Record {
 
 // compareRecords is a total order: higher counters win, and then the earlier onset.
 func compareRecords(a, b Record) int {
-	if c := cmp.Or(cmp.Compare(a.Opened, b.Opened), cmp.Compare(a.Closed, b.Closed), cmp.Compare(a.onsetRank(), b.onsetRank())); c != 0 {
-		return c
+	order := cmp.Or(
+		cmp.Compare(a.Opened, b.Opened),
+		cmp.Compare(a.Closed, b.Closed),
+		cmp.Compare(a.onsetRank(), b.onsetRank()),
+	)
+	if order != 0 {
+		return order
 	}
+
 	for _, count := range slices.Concat(a.episodeCounters(), b.episodeCounters()) {
 		*count = 0
 	}
@@ -125,8 +132,12 @@ func (r Record) onsetRank() int64 {
 
 // ToRetained ranks a coordinator's signed record, so that nodes keep only its newest.
 func (r Record) ToRetained(coordinator string, raw []byte) wire.Retained {
-	return wire.Retained{Key: "incident/" + r.Provider + "/" + coordinator, At: 1000 * r.Onset,
-		Rank: []int64{int64(r.Opened), int64(r.Closed), int64(r.countEpisodes()), r.onsetRank()}, Raw: raw}
+	return wire.Retained{
+		Key:  "incident/" + r.Provider + "/" + coordinator,
+		At:   1000 * r.Onset,
+		Rank: []int64{int64(r.Opened), int64(r.Closed), int64(r.countEpisodes()), r.onsetRank()},
+		Raw:  raw,
+	}
 }
 
 // closingService returns the service whose up votes prove the close: the one that
@@ -146,6 +157,8 @@ func (r Record) Verify(ro *roster.Roster) error {
 	fail := func(format string, args ...any) error {
 		return fmt.Errorf("%w: %s: %w", ErrRecord, r.Provider, fmt.Errorf(format, args...))
 	}
+	isMalformed := func(s Span) bool { return !roster.ValidName(s.Service) }
+
 	switch {
 	case len(ro.ServicesOf(r.Provider)) == 0:
 		return fail("no such provider")
@@ -157,24 +170,28 @@ func (r Record) Verify(ro *roster.Roster) error {
 		return fail("opened %d, closed %d", r.Opened, r.Closed)
 	case r.First > r.Opened:
 		return fail("epoch %d is of an incident that began with %d", r.Opened, r.First)
-	case len(r.Downtime) > maxSpans || slices.ContainsFunc(r.Downtime, func(s Span) bool { return !roster.ValidName(s.Service) }):
+	case len(r.Downtime) > maxSpans || slices.ContainsFunc(r.Downtime, isMalformed):
 		return fail("malformed downtime")
 	case r.Open() != r.Up.IsZero():
 		return fail("the certificate of the close does not match the counters")
 	case !slices.Contains(r.Down.Roster(ro).ServicesOf(r.Provider), r.Service):
 		return fail("the provider has no service %q", r.Service)
 	}
+
 	if err := r.Down.Verify(ro, wire.Delivery, r.Service, r.Opened, vote.Down); err != nil {
 		return fail("opened(%d): %w", r.Opened, err)
 	}
 	voted := r.Down.ReportTime()
-	if age := voted.Sub(r.OnsetTime()); age < 0 || age > maxOnsetAge*r.Down.Roster(ro).Timing.WithDefaults().Reopen+time.Second {
+	maxAge := maxOnsetAge*r.Down.Roster(ro).Timing.WithDefaults().Reopen + time.Second
+	if age := voted.Sub(r.OnsetTime()); age < 0 || age > maxAge {
 		return fail("onset %v, votes of %v", r.OnsetTime(), voted)
 	}
 	if r.Open() {
 		return nil
 	}
-	if err := cmp.Or(r.Up.After(ro, r.Down), r.Up.Verify(ro, wire.Delivery, r.closingService(r.Up.Roster(ro)), r.Closed, vote.Up)); err != nil {
+
+	service := r.closingService(r.Up.Roster(ro))
+	if err := cmp.Or(r.Up.After(ro, r.Down), r.Up.Verify(ro, wire.Delivery, service, r.Closed, vote.Up)); err != nil {
 		return fail("closed(%d): %w", r.Closed, err)
 	}
 	return nil
@@ -195,29 +212,35 @@ func (m *Machine) Merge(now time.Time, r Record) (out []Notice, err error) {
 	if r.Provider != m.s.Record.Provider {
 		return nil, fmt.Errorf("%w: %s is not %s", ErrRecord, r.Provider, m.s.Record.Provider)
 	}
+
 	newer := compareRecords(r, m.s.Record) > 0
 	if newer {
 		if err := r.Verify(m.roster); err != nil {
 			return nil, err
 		}
 	}
+
 	for i, e := range m.s.episodes() {
 		e.skipTo(*r.episodeCounters()[i])
 	}
 	if !newer {
 		return nil, nil
 	}
+
 	m.s.Record = r
 	if r.Opened == m.s.Epoch && m.s.Repeats == 0 {
-		if m.s.Onset = r.OnsetTime(); m.s.First == m.s.Epoch {
+		m.s.Onset = r.OnsetTime()
+		if m.s.First == m.s.Epoch {
 			m.s.Began = m.s.Onset
 		}
 	}
+
 	if m.IsOpen() && r.Closed >= m.s.Epoch {
 		out = append(out, m.adoptClose(now))
 	}
 	if r.Opened > m.s.Epoch {
-		if out = append(out, m.adoptOpening(now)); !r.Open() {
+		out = append(out, m.adoptOpening(now))
+		if !r.Open() {
 			out = append(out, m.adoptClose(now))
 		}
 	}
@@ -235,6 +258,7 @@ func (m *Machine) adoptOpening(now time.Time) Notice {
 
 	happened := m.missedTime(now, v.At)
 	kind := m.beginEpoch(cmp.Or(happened, now), v, r.OnsetTime())
+
 	x := m.addMember(v)
 	m.updateRegions(now, x)
 	if r.Outage {
@@ -242,6 +266,7 @@ func (m *Machine) adoptOpening(now time.Time) Notice {
 	} else {
 		x.Level = api.LevelDegraded
 	}
+
 	m.updateSuspects(now, x, v.At)
 	m.updateDue(x)
 	return m.announceOpening(kind, now, happened)
@@ -254,6 +279,7 @@ func (m *Machine) adoptClose(now time.Time) Notice {
 	if r.Opened != m.s.Epoch {
 		return m.announceClose(now, m.missedTime(now, later(r.OnsetTime(), m.s.Onset)))
 	}
+
 	happened := m.missedTime(now, later(r.Up.ReportTime(), m.s.Onset))
 	if !happened.IsZero() || m.s.State == api.IncidentOpen { // this coordinator has missed something
 		m.importDowntime(r.Downtime, cmp.Or(happened, now))
@@ -263,7 +289,12 @@ func (m *Machine) adoptClose(now time.Time) Notice {
 
 func (m *Machine) exportDowntime() (out []Span) {
 	for _, d := range m.s.Downtime[max(0, len(m.s.Downtime)-maxSpans):] {
-		out = append(out, Span{Service: d.Service, From: d.From.UnixMilli(), To: d.To.UnixMilli(), Suspects: m.pathOf(d.Service).SetOf(d.Suspects...)})
+		out = append(out, Span{
+			Service:  d.Service,
+			From:     d.From.UnixMilli(),
+			To:       d.To.UnixMilli(),
+			Suspects: m.pathOf(d.Service).SetOf(d.Suspects...),
+		})
 	}
 	return out
 }
@@ -273,16 +304,24 @@ func (m *Machine) importDowntime(spans []Span, closed time.Time) {
 	for _, x := range m.s.Members {
 		m.endDowntime(x, "")
 	}
+
 	for _, s := range spans {
-		d := api.Downtime{Service: s.Service, From: later(m.s.Began, time.UnixMilli(s.From)).UTC(), To: time.UnixMilli(s.To).UTC()}
-		d.Suspects = m.pathOf(s.Service).List(s.Suspects)
+		d := api.Downtime{
+			Service:  s.Service,
+			From:     later(m.s.Began, time.UnixMilli(s.From)).UTC(),
+			To:       time.UnixMilli(s.To).UTC(),
+			Suspects: m.pathOf(s.Service).List(s.Suspects),
+		}
 		if d.To.Before(d.From) || d.To.After(closed) || !slices.Contains(m.services, d.Service) {
 			continue
 		}
-		m.s.Downtime = append(slices.DeleteFunc(m.s.Downtime, func(own api.Downtime) bool {
+
+		isReplaced := func(own api.Downtime) bool {
 			isStart := own.To.Equal(own.From) && own.From.Equal(d.From) // all that the certificate has told
-			return own.Service == d.Service && (isStart || own.From.Before(d.To) && own.To.After(d.From))
-		}), d)
+			overlaps := own.From.Before(d.To) && own.To.After(d.From)
+			return own.Service == d.Service && (isStart || overlaps)
+		}
+		m.s.Downtime = append(slices.DeleteFunc(m.s.Downtime, isReplaced), d)
 		m.s.Services = sortedSet(append(m.s.Services, d.Service))
 	}
 }

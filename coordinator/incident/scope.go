@@ -64,7 +64,8 @@ func (m *Machine) isWatched(x *member) bool { return slices.Contains(m.services,
 
 // findMember returns the service's part in the open incident, or nil.
 func (m *Machine) findMember(service string) *member {
-	if i := slices.IndexFunc(m.s.Members, func(x *member) bool { return x.Service == service }); i >= 0 && m.IsOpen() {
+	i := slices.IndexFunc(m.s.Members, func(x *member) bool { return x.Service == service })
+	if i >= 0 && m.IsOpen() {
 		return m.s.Members[i]
 	}
 	return nil
@@ -77,12 +78,14 @@ func (m *Machine) updateMembers(now time.Time) {
 			m.addMember(v)
 		}
 	}
+
 	for _, member := range m.s.Members {
 		m.updateRegions(now, member)
 		m.updateLevel(member)
 		m.updateSuspects(now, member, m.newestFailure(member))
 		member.Delay = max(member.Delay, m.verdicts[member.Service].Recent.Delay)
 	}
+
 	for _, member := range m.s.Members {
 		m.updateDue(member)
 	}
@@ -104,13 +107,18 @@ func (m *Machine) updateRegions(now time.Time, x *member) {
 	if x.Regions == nil {
 		x.Regions = map[string]regionState{}
 	}
+
 	for _, b := range m.verdicts[x.Service].Ballots {
 		r := x.Regions[b.Region.Name]
+		hasAnswered := b.Vote.Opinion != vote.Unsettled || b.Vote.Reason == vote.OwnAccount
 		switch {
 		case b.IsDown():
-			r.Hit, r.Down, r.Routes = true, now, b.Vote.Routes
-		case b.Fresh && (b.Vote.Opinion != vote.Unsettled || b.Vote.Reason == vote.OwnAccount), now.Sub(r.Down) > m.timing.Linger:
-			r.Hit, r.Down = r.Hit && b.Vote.Opinion != vote.Up, time.Time{}
+			r.Hit = true
+			r.Down = now
+			r.Routes = b.Vote.Routes
+		case b.Fresh && hasAnswered, now.Sub(r.Down) > m.timing.Linger:
+			r.Hit = r.Hit && b.Vote.Opinion != vote.Up
+			r.Down = time.Time{}
 		}
 		x.Regions[b.Region.Name] = r
 	}
@@ -138,7 +146,8 @@ func (m *Machine) newestFailure(x *member) time.Time {
 func (m *Machine) isDraining(x *member) bool {
 	_, blocked := m.blockedUntil(x)
 	_, delayed := m.verdicts[x.Service].DelayedUntil()
-	return x.Level == api.LevelOutage && delayed && !blocked && !m.isLosingMail(x)
+	isOnlyLate := delayed && !blocked
+	return x.Level == api.LevelOutage && isOnlyLate && !m.isLosingMail(x)
 }
 
 // isLosingMail reports whether a member loses a fifth of its mail, or still a tenth.
@@ -156,6 +165,7 @@ func (m *Machine) updateLevel(x *member) {
 		x.Onset = v.QuorumOnset() // a relapse
 		x.Suspects = nil
 	}
+
 	blockedUntil, blocked := m.blockedUntil(x)
 	delayedUntil, delayed := v.DelayedUntil()
 	switch {
@@ -182,14 +192,17 @@ func (m *Machine) markDown(x *member, until time.Time, mayPage bool) {
 	if x.Level == api.LevelDegraded {
 		from = later(from, v.At.Add(-m.timing.Deadline))
 	}
+
 	if from.Sub(x.Blocked) >= 2*m.timing.Linger {
 		m.endDowntime(x, "") // a quorum may never have voted up in the pause
 		x.Due = x.Due && !mayPage
 	}
+
 	if x.Level != api.LevelOutage {
 		m.s.Downtime = append(m.s.Downtime, api.Downtime{Service: x.Service, From: from.UTC()})
 	}
-	x.Level, x.Blocked = api.LevelOutage, later(from, until)
+	x.Level = api.LevelOutage
+	x.Blocked = later(from, until)
 }
 
 // endDowntime gives a member a level below Outage.
@@ -199,7 +212,8 @@ func (m *Machine) endDowntime(x *member, level api.Level) {
 			m.s.Downtime[i].To = x.Blocked.UTC()
 		}
 	}
-	x.Level, x.NewOutage = level, time.Time{}
+	x.Level = level
+	x.NewOutage = time.Time{}
 }
 
 // DownSince returns when the service's present downtime began, or zero if it is not down.
@@ -221,11 +235,18 @@ func (m *Machine) lastDowntime() (end time.Time) {
 // updateAlert raises or lowers the incident, or adds services to its alert.
 func (m *Machine) updateAlert(now time.Time) []Notice {
 	s := &m.s
-	joined := slices.ContainsFunc(s.Members, func(x *member) bool { return x.Level != "" && !x.Told || !x.NewOutage.IsZero() })
+	joined := slices.ContainsFunc(s.Members, func(x *member) bool {
+		isUntold := x.Level != "" && !x.Told
+		return isUntold || !x.NewOutage.IsZero()
+	})
 	gathered := hasLasted(&s.joinSince, now, joined, m.timing.CloseHold/4) // services that fail together make one update
-	lower := hasLasted(&s.lowerSince, now, s.Level == api.LevelOutage && m.worstLevel() == api.LevelDegraded, m.backoffDelay(s.Lowerings))
+
+	isLower := s.Level == api.LevelOutage && m.worstLevel() == api.LevelDegraded
+	lower := hasLasted(&s.lowerSince, now, isLower, m.backoffDelay(s.Lowerings))
+
 	isRenamed := m.worstLevel() != "" && m.findings() != s.ToldFindings
 	renamed := hasLasted(&s.nameSince, now, isRenamed, m.backoffDelay(s.Renamings)/6)
+
 	switch {
 	case s.Level == api.LevelDegraded && m.worstLevel() == api.LevelOutage:
 		s.Level = api.LevelOutage
@@ -252,10 +273,13 @@ func (m *Machine) announceAlert(kind NoticeKind, now, happened time.Time) Notice
 	paged := m.s.Paged
 	for _, x := range m.s.Members {
 		if x.NewOutage.Sub(paged) >= m.timing.Linger && !m.wasPagedAsInferred(x) {
-			waking, m.s.Paged = append(waking, x.Service), later(m.s.Paged, x.NewOutage)
+			waking = append(waking, x.Service)
+			m.s.Paged = later(m.s.Paged, x.NewOutage)
 		}
-		x.Told, x.NewOutage = x.Told || x.Level != "", time.Time{}
+		x.Told = x.Told || x.Level != ""
+		x.NewOutage = time.Time{}
 	}
+
 	if waking != nil {
 		m.s.Pages++
 	}
@@ -269,7 +293,8 @@ func (m *Machine) announceAlert(kind NoticeKind, now, happened time.Time) Notice
 	n.Text += m.addedUpText(waking) + m.pendingText()
 
 	// A ticket hears nothing of a short outage in between.
-	isNews := m.isDue() && (kind != NoticeLowered || m.s.Alerted == "")
+	endsShortOutage := kind == NoticeLowered && m.s.Alerted != ""
+	isNews := m.isDue() && !endsShortOutage
 	n.Early = !isNews && m.s.Alerted != api.LevelOutage
 	if !n.Early {
 		m.s.Alerted = m.s.Level
@@ -313,13 +338,14 @@ func (m *Machine) servicesByPage() (first, further []string) {
 // revisionAfter names the alert's content. Coordinators may see different services first,
 // so only a join counts them.
 func (m *Machine) revisionAfter(kind NoticeKind) string {
-	if kind == NoticeNamed {
-		return fmt.Sprintf("%s-%d-%08x", m.s.Level, m.s.Lowerings, crc32.ChecksumIEEE([]byte(m.s.ToldFindings)))
+	revision := fmt.Sprintf("%s-%d", m.s.Level, m.s.Lowerings)
+	switch kind {
+	case NoticeNamed:
+		revision += fmt.Sprintf("-%08x", crc32.ChecksumIEEE([]byte(m.s.ToldFindings)))
+	case NoticeJoined:
+		revision += fmt.Sprintf("-%d-%d-%d", len(m.s.Members), len(m.s.Downtime), len(m.pendingServices()))
 	}
-	if kind != NoticeJoined {
-		return fmt.Sprintf("%s-%d", m.s.Level, m.s.Lowerings)
-	}
-	return fmt.Sprintf("%s-%d-%d-%d-%d", m.s.Level, m.s.Lowerings, len(m.s.Members), len(m.s.Downtime), len(m.pendingServices()))
+	return revision
 }
 
 // backoffDelay returns the wait before a change that was announced n times before.
@@ -332,11 +358,14 @@ func (m *Machine) backoffDelay(n int) time.Duration {
 // last one for a while. An incident that keeps changing ends up with a line an hour.
 func (m *Machine) announceScope(now time.Time) []Notice {
 	s := &m.s
-	changed := m.worstLevel() == s.Level && m.worstVerdict().Down > 0 && !m.worstVerdict().IsBlind() && !slices.ContainsFunc(s.Members, m.isDraining) &&
-		!reflect.DeepEqual(m.currentScope(), s.ToldScope)
+	worst := m.worstVerdict()
+	isEvident := m.worstLevel() == s.Level && worst.Down > 0 && !worst.IsBlind()
+	isSettled := isEvident && !slices.ContainsFunc(s.Members, m.isDraining)
+	changed := isSettled && !reflect.DeepEqual(m.currentScope(), s.ToldScope)
 	if !hasLasted(&s.scopeSince, now, changed, m.backoffDelay(s.ScopeLines)) {
 		return nil
 	}
+
 	s.ScopeLines++
 	return []Notice{m.announce(NoticeScope, now, time.Time{})}
 }
@@ -346,13 +375,21 @@ func (m *Machine) currentScope() (out []api.Scope) {
 		if x.Level == "" {
 			continue
 		}
-		s := api.Scope{Service: x.Service, Level: x.Level, Unreadable: m.verdicts[x.Service].IsOnlyUnreadable(), Suspects: x.Suspects}
+
+		s := api.Scope{
+			Service:    x.Service,
+			Level:      x.Level,
+			Unreadable: m.verdicts[x.Service].IsOnlyUnreadable(),
+			Suspects:   x.Suspects,
+		}
 		for name, r := range x.Regions {
 			if r.Hit {
-				s.Regions, s.Routes = append(s.Regions, name), append(s.Routes, r.Routes...)
+				s.Regions = append(s.Regions, name)
+				s.Routes = append(s.Routes, r.Routes...)
 			}
 		}
-		s.Regions, s.Routes = sortedSet(s.Regions), sortedSet(s.Routes)
+		s.Regions = sortedSet(s.Regions)
+		s.Routes = sortedSet(s.Routes)
 		out = append(out, s)
 	}
 	return out

@@ -21,10 +21,13 @@ func (m *Machine) noticeText(n Notice) string {
 	if n.Kind == NoticeLasting && n.Class == api.LevelOutage {
 		first = m.firstBlockage()
 	}
-	onset := fmt.Sprintf(" First failure at %s, %s ago.", first.In(m.Zone).Format("2006-01-02 15:04:05 MST"), formatSpan(first, n.When()))
-	hold := fmt.Sprintf(" The incident is intermittent: mail must now flow for %s before it closes.", api.FormatDuration(m.holdDuration()))
+	onset := fmt.Sprintf(" First failure at %s, %s ago.",
+		first.In(m.Zone).Format("2006-01-02 15:04:05 MST"), formatSpan(first, n.When()))
+	hold := fmt.Sprintf(" The incident is intermittent: mail must now flow for %s before it closes.",
+		api.FormatDuration(m.holdDuration()))
 	_, scope := m.describeScope(n.Scope)
 	scope += m.contextText(n.Scope)
+
 	switch n.Kind {
 	case NoticeReturned:
 		return scope + onset + fmt.Sprintf(" This continues %s/%d.", n.Subject, n.First) + hold
@@ -34,15 +37,16 @@ func (m *Machine) noticeText(n Notice) string {
 		return scope + m.recoveredText()
 	case NoticeRecovering:
 		v := m.worstVerdict()
-		return fmt.Sprintf("%s again in %d of %d regions.", withVerb(n.Services, "works", "work"), v.Up, v.N) + downtimeText(n)
+		works := withVerb(n.Services, "works", "work")
+		return fmt.Sprintf("%s again in %d of %d regions.", works, v.Up, v.N) + downtimeText(n)
 	case NoticeClosed:
 		return m.closedText(n)
 	}
 	return scope + m.recoveredText() + onset
 }
 
-// describeScope words the services in groups with the same symptom, outages first. The headline
-// has no details: "mx refuses mail, seen from 2 of 3 regions". Both begin with the parties at fault, if those are known.
+// describeScope words the services in groups with the same symptom, outages first. The headline has no
+// details: "mx refuses mail, seen from 2 of 3 regions". Both begin with the parties at fault, if those are known.
 func (m *Machine) describeScope(scope []api.Scope) (headline, text string) {
 	groups := map[string][]api.Scope{}
 	for _, s := range scope {
@@ -51,23 +55,31 @@ func (m *Machine) describeScope(scope []api.Scope) (headline, text string) {
 			groups[key] = append(groups[key], s)
 		}
 	}
+
 	var headlines, texts []string
 	for _, key := range slices.Sorted(maps.Keys(groups)) {
 		var services, regions, routes []string
 		for _, s := range groups[key] {
-			services, regions, routes = append(services, s.Service), sortedSet(append(regions, s.Regions...)), sortedSet(append(routes, s.Routes...))
+			services = append(services, s.Service)
+			regions = sortedSet(append(regions, s.Regions...))
+			routes = sortedSet(append(routes, s.Routes...))
 		}
+
 		symptom := m.findSymptom(m.findMember(services[0]))
-		short, more := withVerb(sortedSet(services), symptom.one, symptom.many), ""
+		short := withVerb(sortedSet(services), symptom.one, symptom.many)
+		more := ""
 		if len(regions) > 0 {
-			short += fmt.Sprintf(", seen from %d of %d regions", len(regions), max(len(regions), m.verdicts[services[0]].N))
+			all := max(len(regions), m.verdicts[services[0]].N)
+			short += fmt.Sprintf(", seen from %d of %d regions", len(regions), all)
 			more = " (" + strings.Join(regions, ", ") + ")"
 		}
 		more += m.routesClause(services, routes)
 		if d := symptom.detail; d != "" {
 			more += ". " + capitalize(d)
 		}
-		headlines, texts = append(headlines, short), append(texts, short+more+".")
+
+		headlines = append(headlines, short)
+		texts = append(texts, short+more+".")
 	}
 
 	if culprits := m.culpritTexts(scope); culprits != nil {
@@ -86,6 +98,7 @@ func (m *Machine) recoveredText() (text string) {
 			working = append(working, x.Service)
 		}
 	}
+
 	if len(removed) > 0 {
 		text += " " + withVerb(removed, "was", "were") + " taken out of the roster."
 	}
@@ -104,13 +117,7 @@ func (m *Machine) hasArrivedSinceDowntime(service string) bool {
 	}
 
 	v := m.verdicts[service]
-	arrived := 0
-	for _, b := range v.Ballots {
-		if b.Fresh && b.Vote.Opinion == vote.Up && !b.Vote.Arrived.Before(newest) {
-			arrived++
-		}
-	}
-	return arrived >= v.Q
+	return countUp(v, func(arrived time.Time) bool { return !arrived.Before(newest) }) >= v.Q
 }
 
 // symptom is what a service does wrong: a predicate for one service and for several, and an
@@ -122,25 +129,46 @@ func (s symptom) String() string { return strings.TrimSuffix("it "+s.one+"; "+s.
 // findSymptom describes the known state of a member's mail at the last Step.
 func (m *Machine) findSymptom(x *member) symptom {
 	v := m.verdicts[x.Service]
-	seen, recent := commonVote(v), v.Recent
+	seen := commonVote(v)
+	recent := v.Recent
 	_, blocked := m.blockedUntil(x)
+
 	s := symptom{one: "refuses mail", many: "refuse mail"}
 	switch {
 	case m.isLosingMail(x) && !blocked:
-		return symptom{"accepts mail but does not deliver all of it", "accept mail but do not deliver all of it",
-			shareText(recent.Lost, recent.Due) + " recent mail is missing past the deadline of " + api.FormatDuration(m.timing.Deadline)}
+		deadline := api.FormatDuration(m.timing.Deadline)
+		return symptom{
+			one:    "accepts mail but does not deliver all of it",
+			many:   "accept mail but do not deliver all of it",
+			detail: shareText(recent.Lost, recent.Due) + " recent mail is missing past the deadline of " + deadline,
+		}
 	case v.Down == 0:
-		return symptom{"may still fail", "may still fail", "too few regions have seen it work yet"}
+		return symptom{one: "may still fail", many: "may still fail", detail: "too few regions have seen it work yet"}
 	case seen.Reason.IsDelay() && blocked:
-		return symptom{"accepts mail but does not deliver it", "accept mail but do not deliver it",
-			"none sent in the last " + formatSpan(stalledSince(v), v.At) + " has arrived"}
+		return symptom{
+			one:    "accepts mail but does not deliver it",
+			many:   "accept mail but do not deliver it",
+			detail: "none sent in the last " + formatSpan(stalledSince(v), v.At) + " has arrived",
+		}
 	case seen.Reason.IsDelay():
-		return symptom{"delivers mail late", "deliver mail late",
-			shareText(recent.Delayed, recent.Delayed+recent.OnTime) + " mail is delayed" + delayText(max(x.Delay, recent.Delay))}
+		share := shareText(recent.Delayed, recent.Delayed+recent.OnTime)
+		return symptom{
+			one:    "delivers mail late",
+			many:   "deliver mail late",
+			detail: share + " mail is delayed" + delayText(max(x.Delay, recent.Delay)),
+		}
 	case seen.Stage == probes.StageAuth:
-		s = symptom{"refuses logins", "refuse logins", fmt.Sprintf("that hits %d credential domains, so check our own passwords too", v.Credentials)}
+		s = symptom{
+			one:    "refuses logins",
+			many:   "refuse logins",
+			detail: fmt.Sprintf("that hits %d credential domains, so check our own passwords too", v.Credentials),
+		}
 	case seen.Reason == vote.Unreadable:
-		s = symptom{"has mailboxes that cannot be read", "have mailboxes that cannot be read", "nobody knows whether mail arrives"}
+		s = symptom{
+			one:    "has mailboxes that cannot be read",
+			many:   "have mailboxes that cannot be read",
+			detail: "nobody knows whether mail arrives",
+		}
 	case seen.Reason == vote.Unreachable:
 		s = symptom{one: "cannot be reached", many: "cannot be reached"}
 	case seen.Reason == vote.BouncedBack && m.pathOf(x.Service) != nil: // the account that accepted it is not the service
@@ -148,6 +176,7 @@ func (m *Machine) findSymptom(x *member) symptom {
 	case seen.Reason == vote.BouncedBack:
 		s = symptom{one: "accepts mail and then bounces it", many: "accept mail and then bounce it"}
 	}
+
 	if reply := refusalText(seen); reply != "" {
 		s.detail = strings.TrimSuffix(reply+"; "+s.detail, "; ")
 	}
@@ -175,12 +204,17 @@ func stalledSince(v verdict.Verdict) time.Time {
 
 // commonVote returns a down vote with the reason that most regions give.
 func commonVote(v verdict.Verdict) (best vote.Vote) {
-	count, most := map[vote.Reason]int{}, 0
+	count := map[vote.Reason]int{}
+	most := 0
 	for _, b := range v.Ballots {
-		if b.IsDown() {
-			if count[b.Vote.Reason]++; count[b.Vote.Reason] > most {
-				best, most = b.Vote, count[b.Vote.Reason]
-			}
+		if !b.IsDown() {
+			continue
+		}
+
+		count[b.Vote.Reason]++
+		if count[b.Vote.Reason] > most {
+			best = b.Vote
+			most = count[b.Vote.Reason]
 		}
 	}
 	return best
@@ -200,9 +234,13 @@ func (m *Machine) closedText(n Notice) string {
 	case !m.s.Record.Down.HasKnownRoster(m.roster):
 		return "The incident is closed because the roster under which it opened is no longer known. Another opens if the trouble lasts."
 	case m.isAbandoned():
-		return withVerb(n.Services, "was", "were") + " taken out of the roster during the incident. Whether mail flows again is not known."
+		return withVerb(n.Services, "was", "were") +
+			" taken out of the roster during the incident. Whether mail flows again is not known."
 	}
-	text := fmt.Sprintf("The incident of %s is over, %s after the first failure.", verdict.Names(n.Services), formatSpan(m.s.Began, n.When())) + downtimeText(n)
+
+	text := fmt.Sprintf("The incident of %s is over, %s after the first failure.",
+		verdict.Names(n.Services), formatSpan(m.s.Began, n.When()))
+	text += downtimeText(n)
 	if m.s.Relapses > 0 && m.s.Level == api.LevelOutage {
 		text += " It came back " + plural(m.s.Relapses, "once.", fmt.Sprintf("%d times.", m.s.Relapses))
 	}
@@ -227,46 +265,58 @@ func (m *Machine) WaitingReason(now time.Time) string {
 	if blocker := m.closeBlocker(now); blocker != "" {
 		return "waiting for " + blocker
 	}
-	until, what := cmp.Or(m.s.holdSince, now).Add(m.holdDuration()), "it to stay up"
+
+	until := cmp.Or(m.s.holdSince, now).Add(m.holdDuration())
+	what := "it to stay up"
 	if t := m.backlogDeadline(); t.After(until) {
-		until, what = t, "test mail that is still missing" // no figure: only api.Tally counts
+		until = t
+		what = "test mail that is still missing" // no figure: only api.Tally counts
 	}
+
 	if !until.After(now) {
 		return "waiting for the proof that it is over"
 	}
 	return fmt.Sprintf("waiting until %s for %s", until.Add(time.Minute-1).In(m.Zone).Format("15:04 MST"), what)
 }
 
+// episodeClosedText words the close of an episode.
+func (m *Machine) episodeClosedText(n Notice) string {
+	names := verdict.Names(n.Services)
+	switch {
+	case !slices.ContainsFunc(n.Services, func(s string) bool { return slices.Contains(m.services, s) }):
+		return withVerb(n.Services, "was", "were") + " taken out of the roster."
+	case n.Subject.Kind() == api.SubjectUnconfirmed:
+		return "The unconfirmed trouble of " + names + " is over, or left to the quorum."
+	case n.Class == api.LevelBlind:
+		return "The monitor sees " + names + " again."
+	case n.Class == api.LevelRoute:
+		return "No route of " + names + " fails by itself any more."
+	case n.Class == api.LevelChange:
+		return "Nothing more has changed on the path of " + names + "."
+	case n.Class == api.LevelAccount:
+		return withVerb(n.Services, "accepts", "accept") + " the monitor's accounts again."
+	case slices.ContainsFunc(n.Services, func(s string) bool { return m.findMember(s) != nil }):
+		return fmt.Sprintf("The trouble of %s is no longer regional: see %s/%d.", names, m.Subject(), m.s.Base+m.s.First)
+	}
+	return withVerb(n.Services, "works", "work") + " again in all regions that can tell."
+}
+
 // episodeText words a notice of an episode. hit has the services that it hits now,
 // and since is when the last of them joined.
 func (m *Machine) episodeText(n Notice, hit []verdict.Verdict, since time.Time) string {
-	names := verdict.Names(n.Services)
 	if n.Kind == NoticeClosed {
-		switch {
-		case !slices.ContainsFunc(n.Services, func(s string) bool { return slices.Contains(m.services, s) }):
-			return withVerb(n.Services, "was", "were") + " taken out of the roster."
-		case n.Subject.Kind() == api.SubjectUnconfirmed:
-			return "The unconfirmed trouble of " + names + " is over, or left to the quorum."
-		case n.Class == api.LevelBlind:
-			return "The monitor sees " + names + " again."
-		case n.Class == api.LevelRoute:
-			return "No route of " + names + " fails by itself any more."
-		case n.Class == api.LevelChange:
-			return "Nothing more has changed on the path of " + names + "."
-		case n.Class == api.LevelAccount:
-			return withVerb(n.Services, "accepts", "accept") + " the monitor's accounts again."
-		case slices.ContainsFunc(n.Services, func(s string) bool { return m.findMember(s) != nil }):
-			return fmt.Sprintf("The trouble of %s is no longer regional: see %s/%d.", names, m.Subject(), m.s.Base+m.s.First)
-		}
-		return withVerb(n.Services, "works", "work") + " again in all regions that can tell."
+		return m.episodeClosedText(n)
 	}
+
+	lasted := formatSpan(since, n.At)
+
 	switch n.Class {
 	case api.LevelRoute:
 		var texts []string
 		for _, v := range hit {
 			texts = append(texts, m.routeText(v))
 		}
-		return strings.Join(texts, " ") + fmt.Sprintf(" This has lasted %s. Nobody is paged.", formatSpan(since, n.At))
+		return strings.Join(texts, " ") + fmt.Sprintf(" This has lasted %s. Nobody is paged.", lasted)
 	case api.LevelChange:
 		return m.listChanges(hit) + " A quorum of regions has seen this. If it was not planned, see Change in the runbook."
 	}
@@ -274,29 +324,42 @@ func (m *Machine) episodeText(n Notice, hit []verdict.Verdict, since time.Time) 
 	var accounts []verdict.Verdict
 	var places []string
 	for _, v := range hit {
-		accounts, places = append(accounts, m.accounts[v.Service]), append(places, v.Service+" in "+verdict.Names(v.DownRegions()))
+		accounts = append(accounts, m.accounts[v.Service])
+		places = append(places, v.Service+" in "+verdict.Names(v.DownRegions()))
 	}
+
 	const advice = " Run `mailquorum check` in such a region to see what to fix."
-	v, lasted, refused := hit[0], formatSpan(since, n.At), verdict.RefusalSummary(accounts...)
+	v := hit[0]
+	names := verdict.Names(n.Services)
+	refused := verdict.RefusalSummary(accounts...)
 	switch {
 	case n.Subject.Kind() == api.SubjectUnconfirmed:
-		return fmt.Sprintf("Unconfirmed: canaries of %s have failed for %s in %s, although the controls pass there. Too few other regions are heard to confirm it. "+
-			"Check the provider, and run `mailquorum status` to see why the others are silent.", names, lasted, verdict.Names(heardRegions(v)))
+		return fmt.Sprintf("Unconfirmed: canaries of %s have failed for %s in %s, although the controls pass there. "+
+			"Too few other regions are heard to confirm it. "+
+			"Check the provider, and run `mailquorum status` to see why the others are silent.",
+			names, lasted, verdict.Names(heardRegions(v)))
 	case n.Class == api.LevelAccount:
-		return fmt.Sprintf("%s: trouble with the monitor's own account for %s: %s. This may hide an outage.", names, lasted, refused) + advice
+		return fmt.Sprintf("%s: trouble with the monitor's own account for %s: %s. This may hide an outage.",
+			names, lasted, refused) + advice
 	case n.Class == api.LevelRegional:
-		return fmt.Sprintf("Regional trouble for %s: %s. Nobody is paged: %s.", lasted, strings.Join(api.Shorten(places, "%d more"), "; "),
-			cmp.Or(v.ShortfallReason(), fmt.Sprintf("that takes %d of %d regions", v.Q, v.N)))
+		where := strings.Join(api.Shorten(places, "%d more"), "; ")
+		why := cmp.Or(v.ShortfallReason(), fmt.Sprintf("that takes %d of %d regions", v.Q, v.N))
+		return fmt.Sprintf("Regional trouble for %s: %s. Nobody is paged: %s.", lasted, where, why)
 	case v.CanOpenIncident():
-		return fmt.Sprintf("%s fails in %d of %d regions, but the monitor cannot prove it: they have not heard each other lately. Check the provider and the mesh.", v.Service, v.Down, v.N)
+		return fmt.Sprintf("%s fails in %d of %d regions, but the monitor cannot prove it: "+
+			"they have not heard each other lately. Check the provider and the mesh.", v.Service, v.Down, v.N)
 	}
-	text := fmt.Sprintf("The monitor is blind for %s: for %s, only %d of %d regions can tell, and %d are needed.", names, lasted, v.CanTell(), v.N, v.Q)
+
+	text := fmt.Sprintf("The monitor is blind for %s: for %s, only %d of %d regions can tell, and %d are needed.",
+		names, lasted, v.CanTell(), v.N, v.Q)
 	if outside := m.failingOutsiders(v); outside != nil {
-		text += " No outside account works, because of trouble at " + verdict.Names(outside) + ". Add one at another provider."
+		text += fmt.Sprintf(" No outside account works, because of trouble at %s. Add one at another provider.",
+			verdict.Names(outside))
 	} else if refused != "" {
 		text += " Its own account is refused: " + refused + "." + advice
 	} else {
-		text += fmt.Sprintf(" %d abstain, and %d are silent or unsettled. Run `mailquorum status` to see why.", v.Abstain, v.Silent)
+		text += fmt.Sprintf(" %d abstain, and %d are silent or unsettled. Run `mailquorum status` to see why.",
+			v.Abstain, v.Silent)
 	}
 	if v.Failing > 0 {
 		text += fmt.Sprintf(" Canaries fail in %d of %d regions: check the provider too.", v.Failing, v.N)

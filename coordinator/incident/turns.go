@@ -19,13 +19,8 @@ func (m *Machine) HasStandingResult(v verdict.Verdict) bool {
 		return v.HasArrivals(2 * m.timing.Interval)
 	}
 
-	waiting := 0
-	for _, b := range v.Ballots {
-		if b.Fresh && b.Vote.Reason == vote.Starting {
-			waiting++
-		}
-	}
-	return waiting >= v.Q || v.HasArrivals(m.roster.IntervalOf(v.Service)+m.timing.Interval)
+	awaitsFirstTurn := countReason(v, vote.Starting) >= v.Q
+	return awaitsFirstTurn || v.HasArrivals(m.roster.IntervalOf(v.Service)+m.timing.Interval)
 }
 
 // wideOutage is one that hits all domains that take turns at some parties, in one direction. The regions
@@ -54,6 +49,7 @@ func (m *Machine) updateWideOutages() {
 			continue
 		}
 		seen[key] = true
+
 		if w := m.inferOutage(s.Path.Direction, x.Suspects); len(w.tried) >= minTried {
 			m.wide = append(m.wide, w)
 			m.s.WasWide = true
@@ -139,7 +135,8 @@ func (m *Machine) wasPagedAsInferred(x *member) bool {
 func (m *Machine) inferredState(service string) (api.State, string) {
 	for _, w := range m.wideOutages() {
 		if slices.Contains(w.inferred, service) {
-			return api.Down, fmt.Sprintf("inferred, because mail stops at %s for all %d domains tried", api.FormatParties(w.suspects), len(w.tried))
+			return api.Down, fmt.Sprintf("inferred, because mail stops at %s for all %d domains tried",
+				api.FormatParties(w.suspects), len(w.tried))
 		}
 	}
 	return "", ""
@@ -159,7 +156,9 @@ func (m *Machine) wideText(g *culpritGroup) string {
 			all = append(all, m.pathOf(service).Domain)
 		}
 		reason := commonVote(m.verdicts[w.tried[0]]).Reason
-		isRefused = isRefused && (reason == vote.Refused || reason == vote.BouncedBack)
+		if reason != vote.Refused && reason != vote.BouncedBack {
+			isRefused = false
+		}
 	}
 	if all == nil {
 		return ""
@@ -168,6 +167,7 @@ func (m *Machine) wideText(g *culpritGroup) string {
 	for _, path := range g.paths {
 		tried = append(tried, path.Domain)
 	}
+
 	count := fmt.Sprintf(" for all %d domains tried, of %d", len(sortedSet(tried)), len(sortedSet(append(all, tried...))))
 	if isRefused {
 		return capitalize(g.suspects[0].String()) + " refuses mail" + count
