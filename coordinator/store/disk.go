@@ -23,8 +23,12 @@ const retryInterval = 10 * time.Second
 // if another version wrote it.
 func Open(path string, log *slog.Logger) (*Store, error) {
 	s := NewInMemory()
-	s.log, s.path = log, path
-	s.changed, s.stop, s.stopped = make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
+	s.log = log
+	s.path = path
+	s.changed = make(chan struct{}, 1)
+	s.stop = make(chan struct{})
+	s.stopped = make(chan struct{})
+
 	_, err := s.openFile()
 	if errors.Is(err, sqlite.ErrUnwritable) {
 		s.setWriteError(err)
@@ -32,6 +36,7 @@ func Open(path string, log *slog.Logger) (*Store, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("opening store: %w", err)
 	}
+
 	go s.runWriter()
 	return s, nil
 }
@@ -41,8 +46,10 @@ func (s *Store) Close() error {
 	if s.path == "" {
 		return nil
 	}
+
 	close(s.stop)
 	<-s.stopped
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.db == nil {
@@ -74,19 +81,23 @@ func (s *Store) openFile() (*sqlite.Database, error) {
 	if db := s.file(); db != nil {
 		return db, nil
 	}
+
 	db, err := sqlite.OpenOrReplace(s.path, schema)
 	if err != nil {
 		return nil, err
 	}
+
 	disk, err := readRecent(db.DB())
 	if err != nil {
-		if err = errors.Join(err, db.Close()); !errors.Is(err, sqlite.ErrCorrupt) {
+		err = errors.Join(err, db.Close())
+		if !errors.Is(err, sqlite.ErrCorrupt) {
 			return nil, err
 		}
 		if db, err = sqlite.Replace(s.path, schema, err); err != nil {
 			return nil, err
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.db = db
@@ -112,6 +123,7 @@ func (s *Store) loadReadOnly() {
 		return
 	}
 	defer db.Close()
+
 	disk, _ := readRecent(db)
 	s.merge(disk)
 }
@@ -123,11 +135,13 @@ func (s *Store) merge(disk tables) {
 	s.jobs.loadMissing(disk.jobs)
 	s.remarks.loadMissing(disk.remarks)
 	s.states.loadMissing(disk.states)
+
 	for id, r := range disk.receipts.rows {
 		if s.isNewReceipt(r) {
 			s.receipts.load(id, r)
 		}
 	}
+
 	for id, saved := range disk.incidents.rows {
 		s.incidentIDs[saved.Alert] = id
 		in, ok := s.incidents.rows[id]
@@ -135,11 +149,8 @@ func (s *Store) merge(disk tables) {
 			s.incidents.load(id, saved)
 			continue
 		}
-		unsaved := slices.DeleteFunc(in.Timeline, func(e api.Event) bool {
-			return slices.ContainsFunc(saved.Timeline, func(o api.Event) bool {
-				return o.At.Equal(e.At) && o.What == e.What && o.Text == e.Text
-			})
-		})
+
+		unsaved := slices.DeleteFunc(in.Timeline, func(e api.Event) bool { return hasEvent(saved.Timeline, e) })
 		in.Timeline = append(saved.Timeline, unsaved...)
 		s.incidents.put(id, in)
 	}
@@ -170,7 +181,8 @@ func (s *Store) runWriter() {
 func (s *Store) flush() {
 	db, err := s.openFile()
 	entries, waiting := s.beginWrite()
-	if err == nil && (len(entries) > 0 || s.IsUnjournaled()) {
+	needsWrite := len(entries) > 0 || s.IsUnjournaled()
+	if err == nil && needsWrite {
 		err = db.Write(func(tx *sql.Tx) error {
 			for _, e := range entries {
 				if err := e.write(tx); err != nil {
@@ -180,6 +192,7 @@ func (s *Store) flush() {
 			return nil
 		})
 	}
+
 	s.endWrite(err)
 	for _, w := range waiting {
 		w <- err
@@ -197,7 +210,9 @@ func (s *Store) beginWrite() (entries []entry, waiting []chan error) {
 		}
 		entries = append(entries, encoded...)
 	}
-	waiting, s.waiting = s.waiting, nil
+
+	waiting = s.waiting
+	s.waiting = nil
 	return entries, waiting
 }
 
@@ -209,10 +224,12 @@ func (s *Store) endWrite(err error) {
 		s.evictIncidents()
 		return
 	}
+
 	for _, t := range s.byKind() {
 		t.abortWrite()
 	}
-	if s.db != nil && (errors.Is(err, sqlite.ErrCorrupt) || errors.Is(err, sqlite.ErrDisplaced)) {
+	needsNewFile := errors.Is(err, sqlite.ErrCorrupt) || errors.Is(err, sqlite.ErrDisplaced)
+	if s.db != nil && needsNewFile {
 		s.closeDamaged()
 	}
 }

@@ -20,9 +20,10 @@ const incidentsKept = 1000
 // Incidents returns the open incidents and then up to the given number of closed ones, both
 // newest first. It answers from memory, which holds the newest 1000.
 func (s *Store) Incidents(closed int) []api.Incident {
-	out := []api.Incident{}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
+	out := []api.Incident{}
 	for _, in := range slices.SortedFunc(maps.Values(s.incidents.rows), compareIncidents) {
 		if !in.Closed.IsZero() {
 			if closed == 0 {
@@ -43,11 +44,13 @@ func (s *Store) IncidentsBetween(from, to time.Time) ([]api.Incident, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading old incidents: %w", err)
 	}
+
 	for _, in := range all {
 		delete(old, in.ID)
 	}
 	all = slices.DeleteFunc(slices.AppendSeq(all, maps.Values(old)), func(in api.Incident) bool {
-		return !in.Closed.IsZero() && in.Closed.Before(from) || in.Onset.After(to)
+		closedEarlier := !in.Closed.IsZero() && in.Closed.Before(from)
+		return closedEarlier || in.Onset.After(to)
 	})
 	slices.SortFunc(all, compareIncidents)
 	return all, nil
@@ -71,14 +74,17 @@ func (s *Store) Incident(id string) (api.Incident, bool) {
 // readEvicted reads the incidents that match an SQL condition, unless memory has them all.
 func (s *Store) readEvicted(where string, args ...any) (map[string]api.Incident, error) {
 	s.mu.Lock()
-	db, complete := s.db, len(s.incidents.rows) < incidentsKept || s.path == ""
+	db := s.db
+	complete := len(s.incidents.rows) < incidentsKept || s.path == ""
 	s.mu.Unlock()
+
 	if complete {
 		return nil, nil
 	}
 	if db == nil {
 		return nil, sqlite.ErrUnwritable
 	}
+
 	disk, err := readTables(db.DB(), `kind = 'incident' AND `+where, args...)
 	if errors.Is(err, sqlite.ErrCorrupt) {
 		s.log.Error("skipping damaged old incidents", "err", err)
@@ -92,6 +98,7 @@ func (s *Store) evictIncidents() {
 	if len(s.incidents.rows) <= incidentsKept {
 		return
 	}
+
 	byClose := func(a, b api.Incident) int { return a.Closed.Compare(b.Closed) }
 	for _, in := range slices.SortedFunc(maps.Values(s.incidents.rows), byClose) {
 		if len(s.incidents.rows) > incidentsKept && !in.Closed.IsZero() && !s.incidents.dirty[in.ID] {
@@ -147,7 +154,9 @@ func (s *Store) SetTally(counted api.Incident) {
 	if !isRecent {
 		in = counted
 	}
-	if in.Alert == counted.Alert && (!isRecent || !reflect.DeepEqual(in.Tally, counted.Tally)) {
+
+	isNews := !isRecent || !reflect.DeepEqual(in.Tally, counted.Tally)
+	if in.Alert == counted.Alert && isNews {
 		in.Tally = counted.Tally
 		in.Final = in.Final && !in.Closed.IsZero()
 		s.incidents.put(in.ID, in)
@@ -167,11 +176,13 @@ func (s *Store) ReplaceIncident(in api.Incident) bool {
 	}
 
 	in.Tally = old.Tally
-	for _, r := range slices.SortedFunc(maps.Values(s.remarks.rows), func(a, b Remark) int { return cmp.Compare(a.ID, b.ID) }) {
+	byID := func(a, b Remark) int { return cmp.Compare(a.ID, b.ID) }
+	for _, r := range slices.SortedFunc(maps.Values(s.remarks.rows), byID) {
 		if in.HasID(r.Incident) {
 			applyRemark(&in, r)
 		}
 	}
+
 	s.incidents.put(in.ID, in)
 	s.incidentIDs[in.Alert] = in.ID
 	s.wakeWriter()
@@ -182,10 +193,13 @@ func (s *Store) putIncident(in api.Incident, events []api.Event) {
 	old, known := s.incidents.rows[in.ID]
 	in.Timeline = append(old.Timeline, events...)
 	if !old.Paged.IsZero() {
-		in.Paged, in.PagedBy = old.Paged, old.PagedBy
+		in.Paged = old.Paged
+		in.PagedBy = old.PagedBy
 	}
-	in.Resolved, in.Acknowledged = old.Resolved, old.Acknowledged
-	in.Answered, in.AnsweredBy = old.Answered, old.AnsweredBy
+	in.Resolved = old.Resolved
+	in.Acknowledged = old.Acknowledged
+	in.Answered = old.Answered
+	in.AnsweredBy = old.AnsweredBy
 	if known { // a recount may have overtaken the caller
 		in.Tally = old.Tally
 		in.Final = old.Final && !in.Closed.IsZero()
@@ -203,6 +217,7 @@ func (s *Store) putIncident(in api.Incident, events []api.Event) {
 			}
 		}
 	}
+
 	s.incidents.put(in.ID, in)
 	s.incidentIDs[in.Alert] = in.ID
 }
@@ -213,12 +228,14 @@ func applyReceipt(in *api.Incident, r Receipt) {
 	if r.State != Sent || r.Round > 0 {
 		return
 	}
+
 	e := api.Event{At: r.At, What: api.Paged, Epoch: r.Alert.Epoch, By: r.Coordinator, Via: r.Destination}
 	e.Text = "by " + e.By + " through " + e.Via
 	if r.Alert.Page > 0 {
 		e.Page = r.Alert.Page + 1
 		e.Text += fmt.Sprintf(" (page %d)", e.Page)
 	}
+
 	if r.Action == Resolve {
 		e.What = api.Resolved
 		if r.Alert.WithPage(0) == in.Alert {
@@ -227,9 +244,9 @@ func applyReceipt(in *api.Incident, r Receipt) {
 	} else if setEarliest(&in.Paged, r.At) {
 		in.PagedBy = r.Coordinator
 	}
-	if !slices.ContainsFunc(in.Timeline, func(o api.Event) bool {
-		return o.What == e.What && o.Epoch == e.Epoch && o.Text == e.Text
-	}) {
+
+	isSame := func(o api.Event) bool { return o.What == e.What && o.Epoch == e.Epoch && o.Text == e.Text }
+	if !slices.ContainsFunc(in.Timeline, isSame) {
 		in.Timeline = append(in.Timeline, e)
 	}
 }
@@ -238,6 +255,7 @@ func (s *Store) addRemark(r Remark) {
 	if _, known := s.remarks.rows[r.ID]; known {
 		return
 	}
+
 	s.remarks.put(r.ID, r)
 	if in, ok := findIncident(s.incidents.rows, r.Incident); ok {
 		applyRemark(&in, r)
@@ -251,6 +269,7 @@ func applyRemark(in *api.Incident, r Remark) {
 	if r.Text != "" {
 		e.Text += ": " + r.Text
 	}
+
 	switch r.Kind {
 	case api.Acknowledged:
 		e.Text = "by the provider; noted " + e.Text
@@ -261,10 +280,15 @@ func applyRemark(in *api.Incident, r Remark) {
 		}
 	}
 
-	isSame := func(o api.Event) bool { return o.What == e.What && o.Text == e.Text && o.At.Equal(e.At) }
-	if !slices.ContainsFunc(in.Timeline, isSame) { // another coordinator's version may have it
+	if !hasEvent(in.Timeline, e) { // another coordinator's version may have it
 		in.Timeline = append(in.Timeline, e)
 	}
+}
+
+func hasEvent(timeline []api.Event, e api.Event) bool {
+	return slices.ContainsFunc(timeline, func(o api.Event) bool {
+		return o.What == e.What && o.Text == e.Text && o.At.Equal(e.At)
+	})
 }
 
 // setEarliest sets *t if it is unset or later than at, and reports whether it did.

@@ -121,12 +121,16 @@ func (s *Store) addJob(j Job) {
 		}
 		j.Seq = last.Seq + 1
 	}
+
 	for _, o := range others {
-		if o.State == Waiting && (o.Action != j.Action || o.Revision != j.Revision) {
-			o.State, o.Why = Superseded, "a "+string(j.Action)+" was decided"
+		isOther := o.Action != j.Action || o.Revision != j.Revision
+		if o.State == Waiting && isOther {
+			o.State = Superseded
+			o.Why = "a " + string(j.Action) + " was decided"
 			s.jobs.put(o.JobID, o)
 		}
 	}
+
 	j.State = Waiting
 	s.jobs.put(j.JobID, j)
 }
@@ -188,6 +192,7 @@ func (s *Store) addReceipt(r Receipt) {
 	if !s.isNewReceipt(r) {
 		return
 	}
+
 	s.receipts.put(r.ReceiptID, r)
 	if in, ok := s.incidentOf(r.Alert); ok && r.State == Sent {
 		applyReceipt(&in, r)
@@ -249,7 +254,8 @@ func (s *Store) Prune(before time.Time) {
 	}
 	isOver := func(alert api.AlertID) bool {
 		in, ok := s.incidentOf(alert)
-		hasLiveIncident := ok && (in.Closed.IsZero() || !in.Closed.Before(before))
+		hasClosed := !in.Closed.IsZero() && in.Closed.Before(before)
+		hasLiveIncident := ok && !hasClosed
 		return !hasLiveIncident && !hasLiveJob[alert]
 	}
 

@@ -58,7 +58,8 @@ func (t *table[K, V]) delete(id K) {
 // load adds a row that is already on disk.
 func (t *table[K, V]) load(id K, row V) {
 	if t.rows == nil {
-		t.rows, t.dirty = map[K]V{}, map[K]bool{}
+		t.rows = map[K]V{}
+		t.dirty = map[K]bool{}
 	}
 	t.rows[id] = row
 }
@@ -100,7 +101,9 @@ func (t *table[K, V]) markAllDirty() {
 }
 
 func (t *table[K, V]) beginWrite(kind string) (entries []entry, skipped error) {
-	t.writing, t.dirty = t.dirty, map[K]bool{}
+	t.writing = t.dirty
+	t.dirty = map[K]bool{}
+
 	for id := range t.writing {
 		key, _ := json.Marshal(id) // strings and integers cannot fail
 		e := entry{kind: kind, id: string(key)}
@@ -128,8 +131,12 @@ func (t *table[K, V]) abortWrite() {
 
 func (t *tables) byKind() map[string]anyTable {
 	return map[string]anyTable{
-		"machine": &t.machines, "incident": &t.incidents, "job": &t.jobs,
-		"receipt": &t.receipts, "remark": &t.remarks, "state": &t.states,
+		"machine":  &t.machines,
+		"incident": &t.incidents,
+		"job":      &t.jobs,
+		"receipt":  &t.receipts,
+		"remark":   &t.remarks,
+		"state":    &t.states,
 	}
 }
 
@@ -141,13 +148,15 @@ func readTables(db *sql.DB, where string, args ...any) (t tables, err error) {
 		return t, sqlite.Classify(err)
 	}
 	defer rows.Close()
+
 	kinds := t.byKind()
 	var damage error
 	for rows.Next() {
 		var e entry
 		var crc int64
 		err := rows.Scan(&e.kind, &e.id, &e.closed, &e.body, &crc)
-		if err != nil || crc != e.checksum() || kinds[e.kind] == nil || kinds[e.kind].decode(e) != nil {
+		isDamaged := err != nil || crc != e.checksum()
+		if isDamaged || kinds[e.kind] == nil || kinds[e.kind].decode(e) != nil {
 			damage = fmt.Errorf("%w: %s %q", sqlite.ErrCorrupt, e.kind, e.id)
 		}
 	}

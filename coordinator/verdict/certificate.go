@@ -46,6 +46,7 @@ func (v Verdict) CertificateAfter(r *roster.Roster, o vote.Opinion, earlier Cert
 	if earlier.Roster(r) != r { // all current reports are later
 		return v.Certificate(o)
 	}
+
 	before, err := earlier.decode(r)
 	if err != nil {
 		return Certificate{}, false
@@ -54,15 +55,19 @@ func (v Verdict) CertificateAfter(r *roster.Roster, o vote.Opinion, earlier Cert
 }
 
 func (v Verdict) buildCertificate(o vote.Opinion, before []signedReport) (c Certificate, ok bool) {
-	if o != vote.Up && (o != vote.Down || !v.CanOpenIncident()) {
+	isProvable := o == vote.Up || (o == vote.Down && v.CanOpenIncident())
+	if !isProvable {
 		return c, false
 	}
+
 	var usable []*Ballot
 	for i := range v.Ballots {
-		if b := &v.Ballots[i]; v.effectiveOpinion(b) == o && b.signed.report != nil && checkAfter(b.signed, before) == nil {
+		b := &v.Ballots[i]
+		if v.effectiveOpinion(b) == o && b.signed.report != nil && checkAfter(b.signed, before) == nil {
 			usable = append(usable, b)
 		}
 	}
+
 	size := 0
 	for _, b := range v.selectBallots(usable, o == vote.Down) {
 		c.Reports = append(c.Reports, b.signed.raw)
@@ -75,31 +80,42 @@ func (v Verdict) buildCertificate(o vote.Opinion, before []signedReport) (c Cert
 // each pair that spans the domains needed; if any set spans them, some pair does.
 // It prefers ballots that are concurrent with many others, and then small ones.
 func (v *Verdict) selectBallots(from []*Ballot, down bool) []*Ballot {
+	if v.Q == 1 {
+		return from
+	}
+
 	concurrent := func(a, b *Ballot) bool { return a != b && checkConcurrent(a.signed, b.signed, a.maxGap) == nil }
-	peers, logins := map[*Ballot]int{}, false
+	peers := map[*Ballot]int{}
 	for _, a := range from {
-		logins = logins || a.Vote.Stage == probes.StageAuth
 		for _, b := range from {
 			if concurrent(a, b) {
 				peers[a]++
 			}
 		}
 	}
-	if v.Q == 1 {
-		return from
+
+	hasLogins := slices.ContainsFunc(from, func(b *Ballot) bool { return b.Vote.Stage == probes.StageAuth })
+	spansDomains := func(pair []*Ballot) bool {
+		_, domains, credentials := countDomains(pair)
+		lacksCredentials := hasLogins && credentials < minDomains
+		return domains >= v.neededDomains() && !lacksCredentials
 	}
+
 	order := slices.SortedStableFunc(slices.Values(from), func(a, b *Ballot) int {
 		return cmp.Or(cmp.Compare(peers[b], peers[a]), cmp.Compare(len(a.signed.raw), len(b.signed.raw)))
 	})
+
 	for i, a := range order {
 		for _, b := range order[i+1:] {
 			chosen := []*Ballot{a, b}
-			_, domains, credentials := countDomains(chosen)
-			if !concurrent(a, b) || down && (domains < v.neededDomains() || logins && credentials < minDomains) {
+			isTooNarrow := down && !spansDomains(chosen)
+			if !concurrent(a, b) || isTooNarrow {
 				continue
 			}
+
 			for _, next := range order {
-				if len(chosen) < v.Q && !slices.ContainsFunc(chosen, func(c *Ballot) bool { return !concurrent(c, next) }) {
+				conflicts := func(c *Ballot) bool { return !concurrent(c, next) }
+				if len(chosen) < v.Q && !slices.ContainsFunc(chosen, conflicts) {
 					chosen = append(chosen, next)
 				}
 			}
@@ -120,11 +136,14 @@ func (c Certificate) Verify(r *roster.Roster, q wire.Question, service string, e
 	if index < 0 {
 		return certificateErrorf("the roster has no service %q", service)
 	}
+
 	reports, err := c.decode(r)
 	if err != nil {
 		return err
 	}
-	hash, voters := r.Hash(), r.VotingRegions(service)
+
+	hash := r.Hash()
+	voters := r.VotingRegions(service)
 	for i, s := range reports {
 		n := r.Nodes[s.node]
 		if s.report.Roster != hash {
@@ -133,9 +152,11 @@ func (c Certificate) Verify(r *roster.Roster, q wire.Question, service string, e
 		if v, ok := s.report.FindVote(q, index); !ok || v.Opinion != o || v.Epoch != epoch {
 			return certificateErrorf("%s does not vote %v on %v/%s, epoch %d", n.Name, o, q, service, epoch)
 		}
-		if s.node != r.AgentIndex(n.Region) || !slices.ContainsFunc(voters, func(g roster.Region) bool { return g.Name == n.Region }) {
+		isVoter := slices.ContainsFunc(voters, func(g roster.Region) bool { return g.Name == n.Region })
+		if !isVoter || s.node != r.AgentIndex(n.Region) {
 			return certificateErrorf("%s has no vote on %s", n.Name, service)
 		}
+
 		for _, other := range reports[:i] {
 			if other.node == s.node {
 				return certificateErrorf("%s votes twice", n.Name)
@@ -145,6 +166,7 @@ func (c Certificate) Verify(r *roster.Roster, q wire.Question, service string, e
 			}
 		}
 	}
+
 	switch v := countReports(r, reports, q, service, epoch); {
 	case len(reports) < v.Q:
 		return certificateErrorf("%d of %d regions, need %d", len(reports), v.N, v.Q)
@@ -153,6 +175,7 @@ func (c Certificate) Verify(r *roster.Roster, q wire.Question, service string, e
 	case o == vote.Down && !v.CanOpenIncident():
 		return certificateErrorf("all of one failure domain")
 	}
+
 	for _, raw := range c.Reports { // last, because signatures cost the most
 		e, _ := wire.Parse(raw) // decode has parsed it
 		if _, err := e.Verify(r); err != nil {
@@ -166,17 +189,20 @@ func (c Certificate) Verify(r *roster.Roster, q wire.Question, service string, e
 // reports of earlier. So nobody can keep old up votes to close an incident with.
 // Reports under a later roster are later.
 func (c Certificate) After(r *roster.Roster, earlier Certificate) error {
-	was, is := earlier.Roster(r), c.Roster(r)
+	was := earlier.Roster(r)
+	is := c.Roster(r)
 	if was != is {
 		if was.Version >= is.Version {
 			return certificateErrorf("it is of an earlier roster than the certificate before it")
 		}
 		return nil
 	}
+
 	before, err := earlier.decode(is)
 	if err != nil {
 		return err
 	}
+
 	reports, err := c.decode(is)
 	for _, s := range reports {
 		if err := checkAfter(s, before); err != nil {
@@ -218,9 +244,11 @@ func (c Certificate) ReportTime() time.Time {
 		}
 		wall = append(wall, report.Wall)
 	}
+
 	if len(wall) == 0 {
 		return time.Time{}
 	}
+
 	slices.Sort(wall)
 	return time.UnixMilli(wall[len(wall)/2]).UTC()
 }
@@ -231,7 +259,8 @@ func (c Certificate) RebuildVerdict(r *roster.Roster, q wire.Question, service s
 	r = c.Roster(r)
 	reports, _ := c.decode(r) // none if malformed
 	v := countReports(r, reports, q, service, epoch)
-	v.At, v.Ballots = c.ReportTime(), slices.DeleteFunc(v.Ballots, func(b Ballot) bool { return !b.Fresh })
+	v.At = c.ReportTime()
+	v.Ballots = slices.DeleteFunc(v.Ballots, func(b Ballot) bool { return !b.Fresh })
 	return v
 }
 
@@ -240,7 +269,8 @@ func countReports(r *roster.Roster, reports []signedReport, q wire.Question, ser
 	var ballots []Ballot
 	for _, region := range r.VotingRegions(service) {
 		b := Ballot{Region: region}
-		if i := slices.IndexFunc(reports, func(s signedReport) bool { return s.node == r.AgentIndex(region.Name) }); i >= 0 {
+		agent := r.AgentIndex(region.Name)
+		if i := slices.IndexFunc(reports, func(s signedReport) bool { return s.node == agent }); i >= 0 {
 			b.readReport(r, reports[i], q, r.ServiceIndex(service))
 		}
 		ballots = append(ballots, b)
@@ -256,11 +286,14 @@ func (c Certificate) decode(r *roster.Roster) (out []signedReport, err error) {
 	if len(c.Reports) > len(r.Nodes) {
 		return nil, certificateErrorf("%d reports of %d nodes", len(c.Reports), len(r.Nodes))
 	}
+
 	size := 0
 	for _, raw := range c.Reports {
-		if size += len(raw); size > wire.MaxCertificate {
+		size += len(raw)
+		if size > wire.MaxCertificate {
 			return nil, certificateErrorf("more than %d bytes", wire.MaxCertificate)
 		}
+
 		node, report, err := decodeReport(raw)
 		if err != nil {
 			return nil, certificateErrorf("%w", err)

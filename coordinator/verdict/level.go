@@ -42,7 +42,8 @@ func (v Verdict) LastFailure() time.Time {
 // also returns the last moment at which the quorum saw that.
 func (v Verdict) BlockedUntil(stalledSince time.Time) (time.Time, bool) {
 	blocked := slices.DeleteFunc(v.downBallots(), func(b *Ballot) bool {
-		return b.Vote.Reason == vote.Slow || b.Vote.Reason.IsDelay() && b.Vote.Arrived.After(stalledSince)
+		stillArrives := b.Vote.Reason.IsDelay() && b.Vote.Arrived.After(stalledSince)
+		return b.Vote.Reason == vote.Slow || stillArrives
 	})
 	return v.latestOfQuorum(blocked, func(x vote.Vote) time.Time {
 		if x.Reason.IsDelay() {
@@ -95,6 +96,7 @@ func (v Verdict) HasArrivals(within time.Duration) bool {
 		if b.signed.report != nil { // the region's clock may be wrong
 			reported = time.UnixMilli(b.signed.report.Wall)
 		}
+
 		isNewest := b.Vote.Blocked == 0 && !b.Vote.Last.After(b.Vote.Arrived)
 		return b.Fresh && isNewest && reported.Sub(b.Vote.Arrived) <= within+b.Vote.Recent.Slowest
 	})
@@ -111,17 +113,23 @@ func (v Verdict) DelayedUntil() (time.Time, bool) {
 // within Timing.Linger is missing after its deadline. A quorum must see half of that
 // share, and twice the share in a quorum suffices: so a liar's numbers decide nothing.
 func (v Verdict) IsLosingMail(share float64) bool {
+	if v.Recent.Lost == 0 {
+		return false
+	}
+
 	loses := func(r vote.Recent, share float64) bool { return r.Lost > 0 && float64(r.Lost) >= share*float64(r.Due) }
 	inQuorum := func(share float64) bool {
-		return v.isQuorum(slices.DeleteFunc(v.downBallots(), func(b *Ballot) bool { return b.Vote.Reason.IsDelay() && !loses(b.Vote.Recent, share) }))
+		isOnlyDelayed := func(b *Ballot) bool { return b.Vote.Reason.IsDelay() && !loses(b.Vote.Recent, share) }
+		return v.isQuorum(slices.DeleteFunc(v.downBallots(), isOnlyDelayed))
 	}
-	return v.Recent.Lost > 0 && inQuorum(share/2) && (loses(v.Recent, share) || inQuorum(2*share))
+	return inQuorum(share/2) && (loses(v.Recent, share) || inQuorum(2*share))
 }
 
 // IsOnlyUnreadable reports whether all regions that vote down can send mail, and
 // only fail to read it.
 func (v Verdict) IsOnlyUnreadable() bool {
-	return v.Down > 0 && !slices.ContainsFunc(v.Ballots, func(b Ballot) bool { return b.IsDown() && b.Vote.Reason != vote.Unreadable })
+	failsOtherwise := func(b Ballot) bool { return b.IsDown() && b.Vote.Reason != vote.Unreadable }
+	return v.Down > 0 && !slices.ContainsFunc(v.Ballots, failsOtherwise)
 }
 
 // latestOfQuorum returns the latest time that a quorum of the ballots has reached.

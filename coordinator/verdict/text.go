@@ -39,8 +39,16 @@ func (v *Verdict) ballotRow(b *Ballot) api.Ballot {
 	}
 	reason := cmp.Or(b.Vote.Reason.String(), "down")
 	failure := func(mark string) api.Ballot {
-		return api.Ballot{Region: b.Region.Name, Mark: mark, Word: reason, Stage: stageText(b.Vote.Stage), Code: ReplyCode(b.Vote), Age: age}
+		return api.Ballot{
+			Region: b.Region.Name,
+			Mark:   mark,
+			Word:   reason,
+			Stage:  stageText(b.Vote.Stage),
+			Code:   ReplyCode(b.Vote),
+			Age:    age,
+		}
 	}
+
 	switch opinion := v.effectiveOpinion(b); {
 	case !b.Fresh && b.Vote.Since.IsZero():
 		return note("·", "silent", "never heard", "")
@@ -102,7 +110,8 @@ type regionGroups struct {
 
 func (g *regionGroups) add(text, region string) {
 	if i := slices.Index(g.texts, text); i < 0 {
-		g.texts, g.regions = append(g.texts, text), append(g.regions, []string{region})
+		g.texts = append(g.texts, text)
+		g.regions = append(g.regions, []string{region})
 	} else if !slices.Contains(g.regions[i], region) {
 		g.regions[i] = append(g.regions[i], region)
 	}
@@ -117,6 +126,7 @@ func (v Verdict) TroubleSummary() string {
 			g.add(accountText(b.Vote), b.Region.Name)
 		}
 	}
+
 	for i := range g.texts {
 		g.texts[i] += fmt.Sprintf(", in %d of %d regions", len(g.regions[i]), v.N)
 	}
@@ -139,9 +149,11 @@ func RefusalSummary(verdicts ...Verdict) string {
 			}
 		}
 	}
+
 	for i, text := range g.texts {
 		g.texts[i] = "in " + Names(g.regions[i]) + ", " + strings.TrimRight(text, ".")
 	}
+
 	const shown = 5
 	if more := len(g.texts) - shown; more > 0 {
 		g.texts = append(g.texts[:shown], fmt.Sprintf("and %d more", more))
@@ -157,6 +169,7 @@ func accountText(v vote.Vote) string {
 	case probes.StageNone:
 		return "canaries land in the junk folder"
 	}
+
 	if code := ReplyCode(v); code != "" {
 		return what + ": " + code
 	}

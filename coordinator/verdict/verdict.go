@@ -56,9 +56,12 @@ func Collect(b *wire.Board, r *roster.Roster, q wire.Question, service string, n
 	if index < 0 {
 		return nil
 	}
+
 	sameRoster := b.Roster() == r || b.Roster().Hash() == r.Hash()
-	fresh, gap := r.Timing.WithDefaults().Fresh, maxReportGap(r)
+	fresh := r.Timing.WithDefaults().Fresh
+	gap := maxReportGap(r)
 	voters := r.VotingRegions(service)
+
 	ballots := make([]Ballot, len(voters))
 	for i, region := range voters {
 		ballot := &ballots[i]
@@ -67,9 +70,11 @@ func Collect(b *wire.Board, r *roster.Roster, q wire.Question, service string, n
 		if agent < 0 || !sameRoster || b.At(agent) == nil {
 			continue
 		}
+
 		e := b.At(agent)
 		age, known := b.ReportAge(now, e)
-		if ballot.Age = age; known && age <= fresh {
+		ballot.Age = age
+		if known && age <= fresh {
 			ballot.readReport(r, signedReport{agent, &e.Report, e.Raw}, q, index)
 		} else {
 			ballot.Vote.Since = e.Received
@@ -88,14 +93,20 @@ func (b *Ballot) readReport(r *roster.Roster, s signedReport, q wire.Question, s
 			b.Faults = append(b.Faults, t)
 		}
 	}
+
 	if v, ok := s.report.FindVote(q, service); ok {
-		b.Epoch, b.Count, b.signed = v.Epoch, v.Count, s
+		b.Epoch = v.Epoch
+		b.Count = v.Count
+		b.signed = s
 		if v.Opinion <= vote.Abstain { // a later version may know others
 			b.Vote = v.ToVote()
 		}
 	}
-	if own, ok := s.report.FindVote(wire.Account, service); ok && own.Opinion == vote.Down && b.Vote.Opinion == vote.Unsettled {
-		b.Vote.Reason, b.Vote.Since = vote.OwnAccount, own.ToVote().Since
+
+	own, ok := s.report.FindVote(wire.Account, service)
+	if ok && own.Opinion == vote.Down && b.Vote.Opinion == vote.Unsettled {
+		b.Vote.Reason = vote.OwnAccount
+		b.Vote.Since = own.ToVote().Since
 	}
 }
 
@@ -173,10 +184,19 @@ const minDomains = 2
 // CountBallots tallies the ballots of all regions of a service. epoch is the one
 // that is open, or the next to open; votes on the account are bound to none.
 func CountBallots(q wire.Question, service string, epoch uint64, ballots []Ballot, now time.Time) Verdict {
-	v := Verdict{Question: q, Service: service, At: now, Epoch: epoch, N: len(ballots), Q: roster.QuorumSize(len(ballots)), Ballots: ballots}
+	v := Verdict{
+		Question: q,
+		Service:  service,
+		At:       now,
+		Epoch:    epoch,
+		N:        len(ballots),
+		Q:        roster.QuorumSize(len(ballots)),
+		Ballots:  ballots,
+	}
 	if q == wire.Delivery {
 		v.discountLogins()
 	}
+
 	unsettled := 0
 	for i := range v.Ballots {
 		b := &v.Ballots[i]
@@ -188,21 +208,26 @@ func CountBallots(q wire.Question, service string, epoch uint64, ballots []Ballo
 		case vote.Abstain:
 			v.Abstain++
 		default:
-			if v.Silent++; b.Fresh {
+			v.Silent++
+			if b.Fresh {
 				unsettled++
 			}
 		}
 		if !b.Fresh {
 			continue
 		}
-		v.Count, v.Recent = v.Count.Add(b.Count), v.Recent.Add(b.Vote.Recent)
-		if b.IsDown() || b.Vote.Opinion == vote.Abstain && b.Vote.Weight >= failingWeight {
+
+		v.Count = v.Count.Add(b.Count)
+		v.Recent = v.Recent.Add(b.Vote.Recent)
+		abstainsFailing := b.Vote.Opinion == vote.Abstain && b.Vote.Weight >= failingWeight
+		if b.IsDown() || abstainsFailing {
 			v.Failing++
 		}
 		if b.Vote.Reason == vote.OwnAccount && b.Vote.Opinion == vote.Unsettled {
 			v.OwnAccount++
 		}
 	}
+
 	down := v.downBallots()
 	v.Counted, v.Domains, v.Credentials = countDomains(down)
 	switch quorum := v.isQuorum(down); {
@@ -226,13 +251,16 @@ func CountBallots(q wire.Question, service string, epoch uint64, ballots []Ballo
 // the down votes span two credential domains. One expired password must not page.
 func (v *Verdict) discountLogins() {
 	refused := func(b Ballot) bool { return v.effectiveOpinion(&b) == vote.Down && b.Vote.Stage == probes.StageAuth }
-	if _, _, credentials := countDomains(v.downBallots()); credentials >= minDomains || !slices.ContainsFunc(v.Ballots, refused) {
+	_, _, credentials := countDomains(v.downBallots())
+	if credentials >= minDomains || !slices.ContainsFunc(v.Ballots, refused) {
 		return
 	}
+
 	v.Ballots = slices.Clone(v.Ballots)
 	for i := range v.Ballots {
 		if b := &v.Ballots[i]; refused(*b) {
-			b.Vote.Opinion, b.Vote.Reason = vote.Unsettled, vote.OwnAccount
+			b.Vote.Opinion = vote.Unsettled
+			b.Vote.Reason = vote.OwnAccount
 		}
 	}
 }
@@ -244,7 +272,7 @@ func (v *Verdict) effectiveOpinion(b *Ballot) vote.Opinion {
 		return vote.Unsettled
 	case v.Question == wire.Delivery:
 		return b.Vote.Opinion
-	case b.Vote.Opinion == vote.Down || v.Question == wire.Account && b.refusedAccount() != nil:
+	case b.Vote.Opinion == vote.Down, v.Question == wire.Account && b.refusedAccount() != nil:
 		return vote.Down
 	}
 	return vote.Up
@@ -252,7 +280,8 @@ func (v *Verdict) effectiveOpinion(b *Ballot) vote.Opinion {
 
 // hasOtherEpoch reports whether the region or this coordinator has missed a close.
 func (v *Verdict) hasOtherEpoch(b *Ballot) bool {
-	return v.Question == wire.Delivery && b.Epoch != v.Epoch && (b.Vote.Opinion == vote.Down || b.Vote.Opinion == vote.Up)
+	hasOpinion := b.Vote.Opinion == vote.Down || b.Vote.Opinion == vote.Up
+	return v.Question == wire.Delivery && hasOpinion && b.Epoch != v.Epoch
 }
 
 // isDiscounted reports whether a region on probation votes down while another votes up.
@@ -278,7 +307,8 @@ func (v *Verdict) isQuorum(down []*Ballot) bool {
 }
 
 func (v *Verdict) neededDomains() int {
-	if slices.ContainsFunc(v.Ballots, func(b Ballot) bool { return b.Region.FailureDomain() != v.Ballots[0].Region.FailureDomain() }) {
+	isElsewhere := func(b Ballot) bool { return b.Region.FailureDomain() != v.Ballots[0].Region.FailureDomain() }
+	if slices.ContainsFunc(v.Ballots, isElsewhere) {
 		return minDomains
 	}
 	return 1
@@ -287,10 +317,12 @@ func (v *Verdict) neededDomains() int {
 // countDomains returns how many down votes count towards opening, how many failure
 // domains those span, and how many credential domains all of them span.
 func countDomains(down []*Ballot) (counted, domains, credentials int) {
-	failure, credential := map[string]bool{}, map[string]bool{}
+	credential := map[string]bool{}
 	for _, b := range down {
 		credential[b.Credentials] = true
 	}
+
+	failure := map[string]bool{}
 	for _, b := range down {
 		if b.Vote.Stage != probes.StageAuth || len(credential) >= minDomains {
 			counted++
@@ -308,15 +340,19 @@ func (v Verdict) WithAccountTrouble(account Verdict) Verdict {
 	for i, own := range account.Ballots {
 		b := v.Ballots[i]
 		junked := own.Vote.Stage == probes.StageNone // the mail still arrives
-		if own.Vote.Reason != vote.OwnAccount || junked || b.IsDown() || b.Vote.Opinion == vote.Abstain || b.Vote.IsSuspicious() {
+		isRefused := own.Vote.Reason == vote.OwnAccount && !junked
+		showsTrouble := b.IsDown() || b.Vote.Opinion == vote.Abstain || b.Vote.IsSuspicious()
+		if !isRefused || showsTrouble {
 			continue
 		}
+
 		if ballots == nil {
 			ballots = slices.Clone(v.Ballots)
 		}
 		ballots[i].Vote = own.Vote
 		ballots[i].Vote.Opinion = vote.Unsettled
 	}
+
 	if ballots == nil {
 		return v
 	}

@@ -30,7 +30,7 @@ var bugs = []bug{
 	{
 		name: "quorum over the regions that are heard",
 		file: "coordinator/verdict/verdict.go",
-		old:  `Q: roster.QuorumSize(len(ballots)),`,
+		old:  `Q:        roster.QuorumSize(len(ballots)),`,
 		new: `Q: func() int {
 		heard := 0
 		for _, b := range ballots {
@@ -46,8 +46,8 @@ var bugs = []bug{
 	{
 		name:     "an opposite decision does not supersede the page that waits",
 		file:     "coordinator/store/outbox.go",
-		old:      `o.State, o.Why = Superseded,`,
-		new:      `o.State, o.Why = Waiting,`,
+		old:      `o.State = Superseded`,
+		new:      `o.State = Waiting`,
 		packages: "./coordinator/store",
 		run:      "^TestOppositeSupersedesWhatWaits$",
 	},
