@@ -92,8 +92,10 @@ func (v View) findCauses(now time.Time, tickets []Ticket) causes {
 	c := causes{}
 	for _, t := range tickets {
 		kind := t.Alert.Subject.Kind()
-		isReminder := (kind == Refusal || kind == MissedOutage) && now.Sub(t.Opened) < remindFor
-		if t.isOpen() && (isReminder || !v.hearsQuorum() && t.Alert.Subject.Provider() != v.Self) {
+		isEvent := kind == Refusal || kind == MissedOutage
+		isReminder := isEvent && now.Sub(t.Opened) < remindFor
+		isOutOfSight := !v.hearsQuorum() && t.Alert.Subject.Provider() != v.Self
+		if t.isOpen() && (isReminder || isOutOfSight) {
 			c[t.Alert.Subject] = cause{}
 		}
 	}
@@ -142,8 +144,8 @@ func (v View) findOwnCauses(c causes) {
 
 	if !slices.ContainsFunc(self.Report.Votes, func(x wire.Vote) bool { return x.Reason == vote.ControlFails }) {
 		silent := v.listMembers(func(n Node) bool { return !n.Fresh })
-		c.add(NoVote, v.Self, "%s has heard no quorum for five minutes: nothing comes from %s. Those hosts are down, or this one is cut off.",
-			v.Self, strings.Join(silent, ", "))
+		c.add(NoVote, v.Self, "%s has heard no quorum for five minutes: nothing comes from %s. "+
+			"Those hosts are down, or this one is cut off.", v.Self, strings.Join(silent, ", "))
 	}
 }
 
@@ -157,13 +159,16 @@ func (v View) findVoteCause(c causes, n Node) {
 
 	for i, s := range v.Roster.Services {
 		x, hasVote := n.Report.FindVote(wire.Delivery, i)
-		isVoter := n.IsAgent() && (len(s.Regions) == 0 || slices.Contains(s.Regions, n.Region))
+		isChosen := len(s.Regions) == 0 || slices.Contains(s.Regions, n.Region)
+		isVoter := n.IsAgent() && isChosen
+		lacksVote := !hasVote && n.Report.Config.Reason == ""
 		switch {
 		case !isVoter:
 		case x.Reason == vote.Starting, n.Report.Unjournaled && x.Reason == vote.NoData:
 			c.addUnknown(n.Name, NoVote)
-		case x.Opinion == vote.Abstain || x.Reason == vote.NoData || !hasVote && n.Report.Config.Reason == "":
-			c.add(NoVote, n.Name, "%s has had no vote on %s for five minutes: %s.", n.Name, s.Name, cmp.Or(x.Reason, vote.NoData))
+		case x.Opinion == vote.Abstain || x.Reason == vote.NoData || lacksVote:
+			reason := cmp.Or(x.Reason, vote.NoData)
+			c.add(NoVote, n.Name, "%s has had no vote on %s for five minutes: %s.", n.Name, s.Name, reason)
 			return
 		}
 	}
@@ -176,17 +181,20 @@ func (v View) findHostCauses(c causes, n Node) {
 	}
 
 	if n.Report.Unjournaled {
-		c.add(NoDisk, n.Name, "%s has not been able to write its database for five minutes. It works from memory: repair the disk before you restart it.", n.Name)
+		c.add(NoDisk, n.Name, "%s has not been able to write its database for five minutes. "+
+			"It works from memory: repair the disk before you restart it.", n.Name)
 	}
 	if n.Report.Config.Reason != "" {
-		c.add(OldConfig, n.Name, "%s has not been able to run the newest configuration for five minutes. It says: %s", n.Name, n.Report.Config.Refusal())
+		c.add(OldConfig, n.Name, "%s has not been able to run the newest configuration for five minutes. It says: %s",
+			n.Name, n.Report.Config.Refusal())
 	}
 }
 
 // findCredentials also believes an old report: a host that is off has not renewed its secret.
 func findCredentials(c causes, n Node) {
 	for _, x := range n.Report.ExpiringCredentials() {
-		c.add(Credential, x.Secret, "The secret %s is valid only until %s. Renew it, or its account can neither send nor read.",
+		c.add(Credential, x.Secret, "The secret %s is valid only until %s. "+
+			"Renew it, or its account can neither send nor read.",
 			x.Secret, time.Unix(x.NotAfter, 0).UTC().Format(time.DateOnly))
 	}
 }
@@ -205,7 +213,8 @@ func (v View) findMissingLinks(c causes) {
 			return from.Fresh && !isNamedFirst && slices.Contains(from.Report.Unlinked, uint16(i))
 		})
 		if callers != nil {
-			c.add(NoLink, to.Name, "%s has had no link to %s for five minutes. They depend on another host to relay their votes: open the port of %s.",
+			c.add(NoLink, to.Name, "%s has had no link to %s for five minutes. "+
+				"They depend on another host to relay their votes: open the port of %s.",
 				to.Name, strings.Join(callers, ", "), to.Address)
 		}
 	}
@@ -213,7 +222,8 @@ func (v View) findMissingLinks(c causes) {
 
 // hasFailed reports whether a receipt shows a failed attempt. The intent of a retry replaces that receipt.
 func hasFailed(r store.Receipt) bool {
-	return r.State == store.Failed || r.State == store.Intent && r.Attempt > 1
+	isRetry := r.State == store.Intent && r.Attempt > 1
+	return r.State == store.Failed || isRetry
 }
 
 // findRefusals finds destinations that have accepted nothing since two coordinators failed there.
@@ -237,6 +247,7 @@ func (v View) findRefusals(now time.Time, c causes) {
 		if !hasFailed(r) || r.Seen.Before(accepted[to]) || isSent[store.ReceiptID{JobID: r.JobID, Destination: to}] {
 			continue
 		}
+
 		hasFailedLast[to] = true
 		if now.Sub(r.At) < newsFor && !slices.Contains(failed[to], r.Coordinator) {
 			failed[to] = append(failed[to], r.Coordinator)
@@ -248,10 +259,12 @@ func (v View) findRefusals(now time.Time, c causes) {
 			delete(c, api.NewSubject(Refusal, to))
 		}
 	}
+
 	coordinators := v.listMembers(func(n Node) bool { return n.IsCoordinator() && n.Fresh })
 	for to, by := range failed {
 		if len(by) >= min(2, len(coordinators)) {
-			c.add(Refusal, to, "The destination %s has accepted nothing since a notification failed there five minutes ago. Try it with `mailquorum page test %[1]s`.", to)
+			c.add(Refusal, to, "The destination %s has accepted nothing since a notification failed there five minutes ago. "+
+				"Try it with `mailquorum page test %[1]s`.", to)
 		}
 	}
 }

@@ -45,8 +45,10 @@ func ListTickets(jobs []store.Job, receipts []store.Receipt) []Ticket {
 		if id.Action == store.Resolve {
 			t.Resolved = earliest(t.Resolved, at)
 		}
-		t.HasTrigger = t.HasTrigger || isOwn && id.Action == store.Trigger
-		t.HasResolve = t.HasResolve || isOwn && id.Action == store.Resolve
+		if isOwn {
+			t.HasTrigger = t.HasTrigger || id.Action == store.Trigger
+			t.HasResolve = t.HasResolve || id.Action == store.Resolve
+		}
 		byAlert[id.Alert] = t
 	}
 
@@ -76,6 +78,11 @@ type Change struct {
 	Incident api.Incident // of a missed outage that is opened
 }
 
+// trigger returns the change that opens a ticket for the cause.
+func (c cause) trigger(alert api.AlertID, at time.Time) Change {
+	return Change{Action: store.Trigger, Alert: alert, At: at, Text: c.text, Incident: c.incident}
+}
+
 // Tracker times the causes. The zero value is ready. Its timers begin anew with each start, and all
 // else is in the outbox. It is not safe for concurrent use.
 type Tracker struct {
@@ -86,7 +93,8 @@ type Tracker struct {
 // Step returns the changes that the caller must put into its outbox before the next step.
 func (tr *Tracker) Step(now time.Time, v View, tickets []Ticket) []Change {
 	found := v.findCauses(now, tickets)
-	return append(tr.followTickets(now, found, tickets), tr.openTickets(now, v.Roster.Cluster, found, tickets)...)
+	followed := tr.followTickets(now, found, tickets)
+	return append(followed, tr.openTickets(now, v.Roster.Cluster, found, tickets)...)
 }
 
 // followTickets resolves tickets, and takes over what other coordinators have decided. So a ticket
@@ -96,7 +104,8 @@ func (tr *Tracker) followTickets(now time.Time, found causes, tickets []Ticket) 
 	for _, t := range tickets {
 		subject := t.Alert.Subject
 		c, mayLast := found[subject]
-		resolve := Change{Action: store.Resolve, Alert: t.Alert, At: now, Text: fmt.Sprintf(endings[subject.Kind()], subject.Provider())}
+		ending := fmt.Sprintf(endings[subject.Kind()], subject.Provider())
+		resolve := Change{Action: store.Resolve, Alert: t.Alert, At: now, Text: ending}
 
 		switch {
 		case !t.isOpen() && t.HasTrigger && !t.HasResolve:
@@ -104,7 +113,7 @@ func (tr *Tracker) followTickets(now time.Time, found causes, tickets []Ticket) 
 			changes = append(changes, resolve)
 		case !t.isOpen():
 		case c.text != "" && !t.HasTrigger:
-			changes = append(changes, Change{Action: store.Trigger, Alert: t.Alert, At: t.Opened, Text: c.text, Incident: c.incident})
+			changes = append(changes, c.trigger(t.Alert, t.Opened))
 		case !mayLast:
 			overSince[t.Alert] = earliest(tr.overSince[t.Alert], now)
 			if now.Sub(overSince[t.Alert]) >= resolveAfter {
@@ -136,7 +145,7 @@ func (tr *Tracker) openTickets(now time.Time, cluster string, found causes, tick
 		wrongSince[subject] = earliest(tr.wrongSince[subject], now)
 		if now.Sub(wrongSince[subject]) >= openAfter {
 			alert := api.AlertID{Cluster: cluster, Subject: subject, Epoch: nextEpoch(now, lastEpoch[subject])}
-			changes = append(changes, Change{Action: store.Trigger, Alert: alert, At: now, Text: c.text, Incident: c.incident})
+			changes = append(changes, c.trigger(alert, now))
 		}
 	}
 	tr.wrongSince = wrongSince

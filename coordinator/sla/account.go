@@ -56,7 +56,6 @@ type Account struct {
 
 // ComputeAccount applies the rule to the minutes of a month, which begins at from.
 func ComputeAccount(r Rule, from time.Time, minutes []State, announced []Span) Account {
-	a := Account{Minutes: len(minutes)}
 	maintenance := maintenanceMinutes(r, from, len(minutes), announced)
 	down := make([]bool, len(minutes))
 	for i, s := range minutes {
@@ -64,6 +63,8 @@ func ComputeAccount(r Rule, from time.Time, minutes []State, announced []Span) A
 	}
 	applyGranularity(down, maintenance, max(1, r.minutes(r.Granularity)))
 	counted := dropShortRuns(down, maintenance, r.minutes(r.Shortest))
+
+	a := Account{Minutes: len(minutes)}
 	last := ClassUp
 	for i, s := range minutes {
 		c := ClassUnknown
@@ -89,6 +90,7 @@ func ComputeAccount(r Rule, from time.Time, minutes []State, announced []Span) A
 		default:
 			a.Unknown++
 		}
+
 		if c != last {
 			a.beginRun(from.Add(time.Duration(i)*time.Minute), last, c)
 		}
@@ -140,6 +142,7 @@ func applyGranularity(down, maintenance []bool, n int) {
 				sum++
 			}
 		}
+
 		for k := range period {
 			period[k] = 2*sum > len(period) && !maintenance[i+k]
 		}
@@ -154,12 +157,15 @@ func dropShortRuns(down, maintenance []bool, n int) []bool {
 			i++
 			continue
 		}
-		end, sum := i, 0
+
+		end := i
+		sum := 0
 		for ; end < len(down) && (down[end] || maintenance[end]); end++ {
 			if down[end] {
 				sum++
 			}
 		}
+
 		if sum >= n {
 			copy(out[i:end], down[i:end])
 		}
@@ -175,7 +181,10 @@ func (a Account) AvailabilityRange() (low, high float64) {
 	if n == 0 {
 		return 100, 100
 	}
-	return 100 * (n - float64(a.Down+a.Shared+a.Unknown)) / n, 100 * (n - float64(a.Down)) / n
+
+	low = 100 * (n - float64(a.Down+a.Shared+a.Unknown)) / n
+	high = 100 * (n - float64(a.Down)) / n
+	return low, high
 }
 
 // Verdict records whether the promise was kept.
@@ -201,6 +210,7 @@ func (r Rule) EvaluatePromise(a Account) (v Verdict, due string) {
 	case high >= r.Promise:
 		return Undetermined, ""
 	}
+
 	due = r.creditDue(high)
 	if most := r.creditDue(low); most != due {
 		doubtful := "unknown"

@@ -21,7 +21,8 @@ func Minutes(spans []timeline.Span, judge func(timeline.Span) State) []State {
 	var sums [Shared + 1]time.Duration
 	for _, s := range spans {
 		state := judge(s)
-		for at, to := s.From.Sub(from), s.To.Sub(from); at < to; {
+		to := s.To.Sub(from)
+		for at := s.From.Sub(from); at < to; {
 			end := min(to, at.Truncate(time.Minute)+time.Minute)
 			sums[state] += end - at
 			if end%time.Minute == 0 {
@@ -37,7 +38,8 @@ func Minutes(spans []timeline.Span, judge func(timeline.Span) State) []State {
 func judgeMinute(sums [Shared + 1]time.Duration) State {
 	var sum time.Duration
 	for _, state := range []State{Down, Shared, Degraded} {
-		if sum += sums[state]; sum > time.Minute/2 {
+		sum += sums[state]
+		if sum > time.Minute/2 {
 			return state
 		}
 	}
@@ -52,8 +54,10 @@ func AsMeasured(s timeline.Span) State { return State(s.State) }
 
 // ChargeRule explains ChargedTo in sentences.
 var ChargeRule = []string{
-	"Where mail crosses several parties, a minute is down for a provider only if the regions named it alone. It is up if they named only others.",
-	"It is shared if they named it among others, or named nobody. Shared minutes widen the range like unknown ones, and never lead to a claim by themselves.",
+	"Where mail crosses several parties, a minute is down for a provider only if the regions named it alone. " +
+		"It is up if they named only others.",
+	"It is shared if they named it among others, or named nobody. " +
+		"Shared minutes widen the range like unknown ones, and never lead to a claim by themselves.",
 }
 
 // ChargedTo judges spans as they count for one of the providers on a path. Nobody is charged for delays.
@@ -62,10 +66,11 @@ func ChargedTo(provider string) func(timeline.Span) State {
 	isOther := func(p roster.Party) bool { return !isProvider(p) }
 
 	return func(s timeline.Span) State {
+		namesOnlyOthers := len(s.Suspects) > 0 && !slices.ContainsFunc(s.Suspects, isProvider)
 		switch {
 		case s.State == timeline.Unknown:
 			return Unknown
-		case s.State != timeline.Down, len(s.Suspects) > 0 && !slices.ContainsFunc(s.Suspects, isProvider):
+		case s.State != timeline.Down || namesOnlyOthers:
 			return Up
 		case len(s.Suspects) == 0 || slices.ContainsFunc(s.Suspects, isOther):
 			return Shared

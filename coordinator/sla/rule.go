@@ -70,13 +70,18 @@ func FindPreset(name string) (Rule, bool) {
 			"Claims are due by the end of the following month.",
 		}
 		r.Promise = 99.9
-		r.Credits = []Credit{{95, "100 % of the month's fee"}, {99, "50 % of the month's fee"}, {99.9, "25 % of the month's fee"}}
+		r.Credits = []Credit{
+			{95, "100 % of the month's fee"},
+			{99, "50 % of the month's fee"},
+			{99.9, "25 % of the month's fee"},
+		}
 	case "google":
 		r.Terms = []string{
 			"Based on the Google Workspace Service Level Agreement (https://workspace.google.com/terms/sla.html): it counts the minutes in which more than 5 % of the requests to the web interface fail, as its own servers see it. Google does not count undelivered mail as downtime.",
 			"Claims are due within 30 days.",
 		}
-		r.Promise, r.Maintenance = 99.9, 0
+		r.Promise = 99.9
+		r.Maintenance = 0
 		r.Credits = []Credit{{95, "15 days of service"}, {99, "7 days of service"}, {99.9, "3 days of service"}}
 	case "mimecast":
 		r.Terms = []string{
@@ -84,7 +89,12 @@ func FindPreset(name string) (Rule, bool) {
 			"The deadline for claims is short: see the contract.",
 		}
 		r.Promise = 100
-		r.Credits = []Credit{{97, "40 % of the month's fee"}, {98, "30 % of the month's fee"}, {99, "20 % of the month's fee"}, {100, "10 % of the month's fee"}}
+		r.Credits = []Credit{
+			{97, "40 % of the month's fee"},
+			{98, "30 % of the month's fee"},
+			{99, "20 % of the month's fee"},
+			{100, "10 % of the month's fee"},
+		}
 	default:
 		return r, false
 	}
@@ -94,15 +104,21 @@ func FindPreset(name string) (Rule, bool) {
 // Describe explains the rule in sentences.
 func (r Rule) Describe() []string {
 	out := append(slices.Clone(r.Terms),
-		"A minute is down when an outage covers more than half of it. An outage needs the votes of a quorum of regions, and lasts from the first failure to the first recovery.",
-		fmt.Sprintf("It is also down when the latest test mail was refused, returned or lost in more than %s %% of the regions with a result. "+
-			"It is degraded when that mail was delayed or worse in as many regions, and unknown when fewer than a quorum have a result.", formatNumber(100*r.Share)))
+		"A minute is down when an outage covers more than half of it. "+
+			"An outage needs the votes of a quorum of regions, and lasts from the first failure to the first recovery.",
+		fmt.Sprintf("It is also down when the latest test mail was refused, returned or lost "+
+			"in more than %s %% of the regions with a result. "+
+			"It is degraded when that mail was delayed or worse in as many regions, "+
+			"and unknown when fewer than a quorum have a result.", formatNumber(100*r.Share)))
+
 	if r.Granularity > time.Minute {
-		out = append(out, fmt.Sprintf("The month is divided into periods of %d minutes. A period counts as down if more than half of it was down.", r.minutes(r.Granularity)))
+		out = append(out, fmt.Sprintf("The month is divided into periods of %d minutes. "+
+			"A period counts as down if more than half of it was down.", r.minutes(r.Granularity)))
 	}
 	if r.Shortest > time.Minute {
 		out = append(out, fmt.Sprintf("Downtime of less than %d minutes in a row is not counted.", r.minutes(r.Shortest)))
 	}
+
 	if r.Maintenance > 0 {
 		most := fmt.Sprintf(", up to %d minutes in a month", r.minutes(r.Maintenance))
 		if r.Maintenance >= 31*24*time.Hour {
@@ -112,14 +128,17 @@ func (r Rule) Describe() []string {
 	} else {
 		out = append(out, "Maintenance counts like any other time.")
 	}
+
 	available := "Degraded minutes count as available."
 	if r.Granularity > time.Minute || r.Shortest > time.Minute {
 		available = "Degraded minutes count as available, and so does downtime that is not counted."
 	}
-	out = append(out, available)
-	out = append(out, "Unknown minutes are neither up nor down, so availability is a range: from all of them down to none of them down.")
+	out = append(out, available,
+		"Unknown minutes are neither up nor down, so availability is a range: from all of them down to none of them down.")
+
 	if r.Promise > 0 {
-		out = append(out, fmt.Sprintf("The provider promises %s %% of the minutes of a month in the time zone %s.", formatNumber(r.Promise), r.Zone))
+		out = append(out, fmt.Sprintf("The provider promises %s %% of the minutes of a month in the time zone %s.",
+			formatNumber(r.Promise), r.Zone))
 	}
 	return out
 }
@@ -133,5 +152,7 @@ func formatNumber(f float64) string {
 // Month returns the start and end of a month in the rule's time zone. Daylight saving time
 // can change its length by an hour.
 func (r Rule) Month(year int, month time.Month) (from, to time.Time) {
-	return time.Date(year, month, 1, 0, 0, 0, 0, r.Zone), time.Date(year, month+1, 1, 0, 0, 0, 0, r.Zone)
+	from = time.Date(year, month, 1, 0, 0, 0, 0, r.Zone)
+	to = time.Date(year, month+1, 1, 0, 0, 0, 0, r.Zone)
+	return from, to
 }

@@ -36,6 +36,15 @@ type Run struct {
 // gap returns the mean distance between the run's canaries, or 0 for one.
 func (r Run) gap() int64 { return (r.Last - r.First) / max(1, r.N-1) }
 
+// isContinuedAt reports whether a canary sent at t keeps the run's distances even, to within a tenth.
+func (r Run) isContinuedAt(t int64) bool {
+	gap := t - r.Last
+	if r.N == 1 {
+		return gap > 0
+	}
+	return r.N > 1 && 10*max(gap-r.gap(), r.gap()-gap) <= r.gap()
+}
+
 // countBefore returns how many of the run's canaries were sent before t.
 func (r Run) countBefore(t int64) int64 {
 	switch {
@@ -59,7 +68,8 @@ func Summarize(canaries []Canary, negligible time.Duration) []Lane {
 
 	var lanes []Lane
 	for key, own := range byLane {
-		lanes = append(lanes, Lane{Route: key[0], Region: key[1], Runs: findRuns(own, max(negligible, 3*quantile(own, 4)))})
+		timely := max(negligible, 3*quantile(own, 4))
+		lanes = append(lanes, Lane{Route: key[0], Region: key[1], Runs: findRuns(own, timely)})
 	}
 	slices.SortFunc(lanes, compareLanes)
 	return lanes
@@ -71,21 +81,21 @@ func compareLanes(a, b Lane) int {
 
 func findRuns(canaries []Canary, timely time.Duration) (runs []Run) {
 	for _, c := range canaries {
-		next := Run{First: c.Sent.UnixMilli(), Last: c.Sent.UnixMilli(), N: 1, Outcome: c.Outcome, Latency: c.Latency.Milliseconds()}
+		sent := c.Sent.UnixMilli()
+		next := Run{First: sent, Last: sent, N: 1, Outcome: c.Outcome, Latency: c.Latency.Milliseconds()}
 		last := &Run{}
 		if len(runs) > 0 {
 			last = &runs[len(runs)-1]
 		}
 
-		isAlike := len(runs) > 0 && last.Outcome == c.Outcome && max(last.Latency, next.Latency) <= timely.Milliseconds()
-		gap := next.First - last.Last
-		isEven := last.N == 1 && gap > 0 || last.N > 1 && 10*max(gap-last.gap(), last.gap()-gap) <= last.gap()
+		isTimely := max(last.Latency, next.Latency) <= timely.Milliseconds()
+		isAlike := len(runs) > 0 && last.Outcome == c.Outcome && isTimely
 		switch {
 		case c.Confirm && (isAlike || c.Outcome.Open()):
 		case c.Confirm:
 			next.N = 0
 			runs = append(runs, next)
-		case isAlike && isEven:
+		case isAlike && last.isContinuedAt(sent):
 			last.Last = next.Last
 			last.N++
 		default:

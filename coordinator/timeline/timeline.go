@@ -130,7 +130,13 @@ func (b *builder) eraAt(t int64) *Era {
 }
 
 func (b *builder) addMark(kind markKind, incident string, from, to time.Time, suspects []roster.Party) {
-	m := mark{from: from.UnixMilli(), to: cmp.Or(to, b.To).UnixMilli(), kind: kind, incident: incident, suspects: suspects}
+	m := mark{
+		from:     from.UnixMilli(),
+		to:       cmp.Or(to, b.To).UnixMilli(),
+		kind:     kind,
+		incident: incident,
+		suspects: suspects,
+	}
 	if m.from < b.to && m.to > b.from {
 		b.marks = append(b.marks, m)
 		b.changes = append(b.changes, change{at: m.from, lane: noLane}, change{at: m.to, lane: noLane})
@@ -251,9 +257,11 @@ func (b *builder) addLane(lane int, l Lane, count *wire.Count) api.RouteMinutes 
 		if i+1 < len(l.Runs) {
 			next = min(next, l.Runs[i+1].First)
 		}
+
 		era := b.eraAt(r.First)
 		state := stateOf(outcome, era.Service.Path)
 		stands := 2 * era.Interval.Milliseconds()
+
 		add := func(first, last int64) {
 			end := min(last+stands, next)
 			if end <= max(first, b.from) {
@@ -313,6 +321,7 @@ func (b *builder) sweep() (spans []Span) {
 			spans = appendSpan(spans, b.judge(at, end, lanes, top))
 			at = end
 		}
+
 		if c.lane == noLane {
 			top = b.markAt(at)
 		} else {
@@ -325,7 +334,8 @@ func (b *builder) sweep() (spans []Span) {
 // markAt returns the mark that decides at t.
 func (b *builder) markAt(t int64) (top mark) {
 	for _, m := range b.marks {
-		isAbove := m.kind > top.kind || m.kind == top.kind && m.incident < top.incident
+		winsTie := m.kind == top.kind && m.incident < top.incident
+		isAbove := m.kind > top.kind || winsTie
 		if m.from <= t && t < m.to && isAbove {
 			top = m
 		}
@@ -334,7 +344,13 @@ func (b *builder) markAt(t int64) (top mark) {
 }
 
 func (b *builder) judge(from, to int64, lanes []State, m mark) Span {
-	s := Span{From: time.UnixMilli(from).UTC(), To: time.UnixMilli(to).UTC(), State: b.measure(b.eraAt(from), lanes), Incident: m.incident}
+	s := Span{
+		From:     time.UnixMilli(from).UTC(),
+		To:       time.UnixMilli(to).UTC(),
+		State:    b.measure(b.eraAt(from), lanes),
+		Incident: m.incident,
+	}
+
 	switch {
 	case m.kind >= inferred:
 		s.State = Down
@@ -405,7 +421,10 @@ func (t Timeline) Days() (days []api.Day) {
 			if len(days) == 0 || days[len(days)-1].Start.Before(start) {
 				days = append(days, api.Day{Start: start, State: api.Unknown})
 			}
-			addToDay(&days[len(days)-1], s, min(api.DurationBetween(start, s.To), length)-max(api.DurationBetween(start, s.From), 0))
+
+			begin := max(api.DurationBetween(start, s.From), 0)
+			end := min(api.DurationBetween(start, s.To), length)
+			addToDay(&days[len(days)-1], s, end-begin)
 		}
 	}
 	return days
