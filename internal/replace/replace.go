@@ -32,6 +32,7 @@ func GiveToOwner(dir *os.Root, f *os.File) error {
 	if err != nil {
 		return err
 	}
+
 	if owner, ok := info.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 && owner.Uid != 0 {
 		return f.Chown(int(owner.Uid), int(owner.Gid))
 	}
@@ -42,7 +43,7 @@ func GiveToOwner(dir *os.Root, f *os.File) error {
 // directory that the group cannot write, its mode is 0640: that is how the package lets the service
 // read /etc/mailquorum. Elsewhere it is like File.
 func Setting(path string, content []byte) error {
-	if dir, err := os.Stat(filepath.Dir(path)); err != nil || dir.Mode()&(os.ModeSetgid|0o020) != os.ModeSetgid {
+	if !isSharedWithGroup(filepath.Dir(path)) {
 		return File(path, content)
 	}
 
@@ -52,6 +53,12 @@ func Setting(path string, content []byte) error {
 	}
 	defer dir.Close()
 	return writeAndRename(dir, filepath.Base(path), content, func(f *os.File) error { return f.Chmod(0o640) })
+}
+
+// isSharedWithGroup reports whether a directory is setgid, and its group cannot write it.
+func isSharedWithGroup(dir string) bool {
+	info, err := os.Stat(dir)
+	return err == nil && info.Mode()&(os.ModeSetgid|0o020) == os.ModeSetgid
 }
 
 // SettingDir creates a directory for settings, unless it exists. Below a setgid directory, the group can
@@ -64,7 +71,7 @@ func SettingDir(path string) error {
 		return err
 	}
 
-	if parent, err := os.Stat(filepath.Dir(path)); err == nil && parent.Mode()&(os.ModeSetgid|0o020) == os.ModeSetgid {
+	if isSharedWithGroup(filepath.Dir(path)) {
 		return os.Chmod(path, os.ModeSetgid|0o750)
 	}
 	return nil
@@ -76,6 +83,7 @@ func Create(path string, content []byte) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = f.Write(content)
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return errors.Join(err, os.Remove(path))

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"net/url"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -28,6 +29,12 @@ var (
 	ErrDisplaced = fmt.Errorf("%w until it is opened again", ErrUnwritable)
 )
 
+// diskErrors are the errors of the file system that count as ErrUnwritable.
+var diskErrors = []error{
+	fs.ErrPermission, syscall.EROFS, syscall.ENOSPC, syscall.EDQUOT,
+	syscall.EIO, syscall.ENOTDIR, syscall.EMFILE, syscall.ENFILE,
+}
+
 // Classify wraps an error of SQLite or the file system in the matching error of this package, if any.
 func Classify(err error) error {
 	if err == nil {
@@ -38,6 +45,7 @@ func Classify(err error) error {
 			return err
 		}
 	}
+
 	var kind error
 	var e *sqlite.Error
 	switch {
@@ -50,10 +58,10 @@ func Classify(err error) error {
 		case sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB:
 			kind = ErrCorrupt
 		}
-	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT),
-		errors.Is(err, syscall.EIO), errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
+	case slices.ContainsFunc(diskErrors, func(target error) bool { return errors.Is(err, target) }):
 		kind = ErrUnwritable
 	}
+
 	if kind == nil {
 		return err
 	}
@@ -69,11 +77,13 @@ func OpenOrReplace(path string, schema Schema) (*Database, error) {
 	if err == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
 		defer cancel()
-		if err = check(ctx, d); !errors.Is(err, ErrCorrupt) {
+		err = check(ctx, d)
+		if !errors.Is(err, ErrCorrupt) {
 			return d, nil
 		}
 		err = errors.Join(err, d.Close())
 	}
+
 	if !errors.Is(err, ErrCorrupt) {
 		return nil, err
 	}
@@ -87,11 +97,13 @@ func Replace(path string, schema Schema, why error) (*Database, error) {
 	for n := 2; exists(kept); n++ {
 		kept = fmt.Sprintf("%s.damaged-%d", path, n)
 	}
+
 	for _, suffix := range []string{"-shm", "-wal", ""} { // the log first: a new file must not find it
 		if err := os.Rename(path+suffix, kept+suffix); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return nil, fmt.Errorf("moving a damaged database aside: %w", Classify(err))
 		}
 	}
+
 	d, err := Open(path, schema)
 	if err == nil {
 		d.corruption = fmt.Errorf("%w; it is kept as %s, and a new one replaces it", why, kept)
@@ -109,9 +121,11 @@ func hasUnknownFormat(path string) bool {
 		return false
 	}
 	defer f.Close()
+
 	var header [100]byte
 	_, err = f.ReadAt(header[:], 0)
-	return err == nil && (header[writeVersion] > 2 || header[schemaFormat] > 4)
+	isUnknown := header[writeVersion] > 2 || header[schemaFormat] > 4
+	return err == nil && isUnknown
 }
 
 func exists(path string) bool {
@@ -145,17 +159,21 @@ func OpenOrDefer(path string, schema Schema) (*Database, error) {
 	if !errors.Is(why, ErrUnwritable) {
 		return d, why
 	}
+
 	d = newDatabase(path, schema)
 	d.failed.Store(&why)
+
 	view, err := View(path)
 	if err == nil && schema.migrate(view) == nil {
 		d.view = view
 	} else {
 		_ = closeAll(view) // nothing was written through it
-		if d.empty, err = schema.openInMemory(); err != nil {
+		d.empty, err = schema.openInMemory()
+		if err != nil {
 			return nil, err
 		}
 	}
+
 	d.reader.Store(cmp.Or(d.view, d.empty))
 	go d.writeLoop()
 	return d, nil
@@ -172,6 +190,7 @@ func (d *Database) retryOpen() error {
 		d.view.SetMaxIdleConns(0)
 		defer d.view.SetMaxIdleConns(1)
 	}
+
 	err := Classify(d.open())
 	if err != nil && !errors.Is(err, ErrUnwritable) {
 		return fmt.Errorf("%w (%w)", ErrUnwritable, err)
@@ -195,6 +214,7 @@ func Exact(path string) (*sql.DB, error) {
 	if err != nil {
 		return openWithoutLog(path)
 	}
+
 	db, err := openPool(path, url.Values{"mode": {"ro"}, "_pragma": {"busy_timeout(5000)"}})
 	if err != nil {
 		return nil, err
@@ -203,7 +223,9 @@ func Exact(path string) (*sql.DB, error) {
 	if !errors.Is(err, ErrUnwritable) {
 		return db, nil // the caller's queries will meet any other error
 	}
-	if err = errors.Join(err, db.Close()); log.Size() == 0 {
+
+	err = errors.Join(err, db.Close())
+	if log.Size() == 0 {
 		return openWithoutLog(path)
 	}
 	return nil, err

@@ -131,7 +131,8 @@ func (s Schema) applySteps(tx *sql.Tx, version int) error {
 	return err
 }
 
-const listColumns = `SELECT coalesce(group_concat(concat_ws(' ', t.name, c.name, c.type, c."notnull", c.pk) ORDER BY t.name, c.cid), '')
+const listColumns = `
+	SELECT coalesce(group_concat(concat_ws(' ', t.name, c.name, c.type, c."notnull", c.pk) ORDER BY t.name, c.cid), '')
 	FROM sqlite_master t, pragma_table_info(t.name) c WHERE t.type = 'table' AND t.name NOT LIKE 'sqlite%'`
 
 // checkColumns returns ErrCorrupt unless a file has the schema's columns. SQLite does not notice a
@@ -151,7 +152,8 @@ func (s Schema) checkColumns(file querier) error {
 
 	failure, ok := errors.AsType[*sqlite.Error](err)
 	isUnparsable := ok && failure.Code() == sqlite3.SQLITE_ERROR
-	if isUnparsable || err == nil && found != want {
+	differs := err == nil && found != want
+	if isUnparsable || differs {
 		return fmt.Errorf("%w: its columns do not match its version", ErrCorrupt)
 	}
 	return err

@@ -79,6 +79,7 @@ func (d *Database) open() (err error) {
 			err = errors.Join(err, closeAll(writer), lock.Close())
 		}
 	}()
+
 	// SQLite gives its -wal and -shm files the mode of this one.
 	if err := replace.Create(d.path, nil); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
@@ -90,6 +91,7 @@ func (d *Database) open() (err error) {
 	if d.view == nil && hasUnknownFormat(d.path) {
 		return fmt.Errorf("%w: its header names an unknown format", ErrCorrupt)
 	}
+
 	if writer, err = connect(d.path, "immediate", writerSettings, 1); err != nil {
 		return err
 	}
@@ -100,7 +102,9 @@ func (d *Database) open() (err error) {
 	if err != nil {
 		return err
 	}
-	d.lock, d.writer = lock, writer
+
+	d.lock = lock
+	d.writer = writer
 	d.reader.Store(reader)
 	d.file.Store(&file)
 	return nil
@@ -142,13 +146,16 @@ func connect(path, begin string, settings []setting, conns int) (*sql.DB, error)
 	}
 	db.SetMaxOpenConns(conns)
 	db.SetMaxIdleConns(conns)
+
 	for _, s := range settings {
 		var got string
 		if err := db.QueryRow("PRAGMA " + s.name).Scan(&got); err != nil {
 			return nil, errors.Join(fmt.Errorf("reading back %s: %w", s.name, err), db.Close())
 		}
 		if !strings.EqualFold(got, s.want) {
-			return nil, errors.Join(fmt.Errorf("setting %s is %s after it was set to %s: this file system cannot hold a database", s.name, got, s.set), db.Close())
+			err := fmt.Errorf("setting %s is %s after it was set to %s: this file system cannot hold a database",
+				s.name, got, s.set)
+			return nil, errors.Join(err, db.Close())
 		}
 	}
 	return db, nil
@@ -159,7 +166,9 @@ func openPool(path string, options url.Values) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	return sql.Open("sqlite", (&url.URL{Scheme: "file", OmitHost: true, Path: abs, RawQuery: options.Encode()}).String())
+
+	uri := url.URL{Scheme: "file", OmitHost: true, Path: abs, RawQuery: options.Encode()}
+	return sql.Open("sqlite", uri.String())
 }
 
 // DB returns a read-only pool that sees all committed writes. Call it for each query: the pool
@@ -176,6 +185,7 @@ func (d *Database) Close() error {
 	d.closed = true
 	close(d.queue)
 	d.mu.Unlock()
+
 	<-d.done
 	err := closeAll(d.view, d.empty, d.DB(), d.writer)
 	if d.lock != nil {
@@ -200,6 +210,7 @@ func takeLock(path string) (*os.File, error) {
 	if err != nil { // most likely the directory is missing
 		return nil, fmt.Errorf("%w (%w)", ErrUnwritable, err)
 	}
+
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		pid, _ := io.ReadAll(io.LimitReader(f, 20)) // only decorates the message
 		_ = f.Close()
@@ -208,6 +219,7 @@ func takeLock(path string) (*os.File, error) {
 		}
 		return nil, fmt.Errorf("locking %s: %w", path, err)
 	}
+
 	// The pid serves only that message, so a full disk may refuse it.
 	if err := f.Truncate(0); err == nil {
 		_, _ = fmt.Fprintln(f, os.Getpid())

@@ -60,6 +60,7 @@ func (d *Database) checkInPlace() error {
 	if opened == nil {
 		return nil
 	}
+
 	switch now, err := os.Stat(d.path); {
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("%w: %s was removed", ErrDisplaced, d.path)
@@ -79,6 +80,7 @@ func (d *Database) writeLoop() {
 		for range len(d.queue) {
 			group = append(group, <-d.queue)
 		}
+
 		err := Classify(d.commit(group))
 		d.failed.Store(&err)
 		for _, r := range group {
@@ -93,11 +95,13 @@ func (d *Database) commit(group []request) error {
 	if err := cmp.Or(d.retryOpen(), d.checkInPlace()); err != nil {
 		return err
 	}
+
 	tx, err := d.writer.Begin()
 	if err != nil {
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // does nothing after Commit
+
 	for i, r := range group {
 		if len(group) == 1 {
 			err = r.fn(tx) // the usual case needs no savepoint
@@ -109,6 +113,7 @@ func (d *Database) commit(group []request) error {
 		}
 		group[i].err = err
 	}
+
 	if len(group) == 1 && err != nil {
 		return nil // rolled back
 	}
@@ -119,12 +124,14 @@ func inSavepoint(tx *sql.Tx, fn func(*sql.Tx) error) error {
 	if _, err := tx.Exec("SAVEPOINT member"); err != nil {
 		return err
 	}
+
 	err := fn(tx)
 	if err != nil {
 		if _, undo := tx.Exec("ROLLBACK TO member"); undo != nil {
 			err = errors.Join(err, undo)
 		}
 	}
+
 	if _, release := tx.Exec("RELEASE member"); release != nil {
 		err = errors.Join(err, release)
 	}
