@@ -36,7 +36,7 @@ func (m *Machine) updateSuspects(now time.Time, x *member, failed time.Time) {
 	}
 
 	isNew := named != nil && !slices.Equal(named, x.Suspects)
-	if isNew && failed.Sub(x.candidateSince) >= m.timing.CloseHold/6 {
+	if isNew && failed.Sub(x.candidateSince) >= m.timing.suspectHold() {
 		m.splitDowntime(x, named)
 		x.Suspects = named
 	}
@@ -71,7 +71,7 @@ func (m *Machine) openDowntime(service string) *api.Downtime {
 func (m *Machine) splitDowntime(x *member, named []roster.Party) {
 	d := m.openDowntime(x.Service)
 	isNarrower := !slices.ContainsFunc(named, func(p roster.Party) bool { return !slices.Contains(x.Suspects, p) })
-	if d == nil || isNarrower || x.candidateSince.Sub(d.From) < 2*m.timing.Interval+m.timing.Drought {
+	if d == nil || isNarrower || x.candidateSince.Sub(d.From) < m.timing.guessWindow() {
 		return
 	}
 

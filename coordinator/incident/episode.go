@@ -44,7 +44,7 @@ func (e *episode) skipTo(ended uint64) {
 }
 
 // relapse records that trouble is back. Later than Timing.Reopen after the last, it is new trouble.
-func (e *episode) relapse(at time.Time, t roster.Timing) {
+func (e *episode) relapse(at time.Time, t timing) {
 	if lull := at.Sub(e.overSince); lull < t.Reopen {
 		e.countRelapse(lull, t)
 	} else {
@@ -110,14 +110,14 @@ func (m *Machine) blindCondition(service string) condition {
 	isOutage := m.findMember(service) != nil && m.s.Level == api.LevelOutage
 	isFailing := c.holds && !isOutage && v.Failing >= v.Q
 	since := m.failingSince[service]
-	keepsFailing := hasLasted(&since, v.At, isFailing, m.timing.Blind*3/10)
+	keepsFailing := hasLasted(&since, v.At, isFailing, m.timing.blindWhileFailing())
 	m.failingSince[service] = since
 
 	switch {
 	case keepsFailing:
 		c.wait = 0
 	case countReason(m.accounts[service], vote.OwnAccount) >= v.Q && m.timing.Blind > m.timing.Linger:
-		c.wait = m.timing.Linger / 2 // a long interval has made Timing.Blind long, and has passed already
+		c.wait = m.timing.blindWhileRefused() // a long interval has made Timing.Blind long, and has passed already
 	}
 	return c
 }
@@ -344,7 +344,7 @@ type solitude struct {
 // region at most, the one that was alone most often: a quorum bears one liar, and
 // needs all the others where few see an outage.
 func (m *Machine) countVotes(now time.Time, service string, source verdict.Source) {
-	hour := 60 * m.timing.Control // tests scale the timing
+	hour := m.timing.hour()
 	ballots := source(wire.Delivery, service)
 	alone := m.s.Alone[service]
 

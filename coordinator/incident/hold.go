@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/roster"
 )
 
 // hold is the one rule by which incidents of all kinds close: all must stay well for a time that
@@ -15,19 +14,19 @@ type hold struct {
 }
 
 // countRelapse records that the trouble is back after a lull.
-func (h *hold) countRelapse(lull time.Duration, t roster.Timing) {
+func (h *hold) countRelapse(lull time.Duration, t timing) {
 	h.Relapses++
-	if lull <= addUpWindow(t) { // no hold covers a longer one
+	if lull <= t.addUpWindow() { // no hold covers a longer one
 		h.Lull = max(h.Lull, lull)
 	}
 }
 
 // duration returns how long all must stay well before an incident of that level closes. Each relapse
 // doubles it, and it covers twice the longest lull, up to addUpWindow.
-func (h hold) duration(level api.Level, t roster.Timing) time.Duration {
+func (h hold) duration(level api.Level, t timing) time.Duration {
 	first := t.CloseHold
 	if level == api.LevelDegraded || level == api.LevelRegional || level == api.LevelRoute {
-		first *= 5 // trouble with a part of the mail takes that long to show again
+		first = t.partialHold()
 	}
-	return min(max(first<<min(uint(h.Relapses), 5), 2*h.Lull), addUpWindow(t))
+	return min(max(first<<min(uint(h.Relapses), 5), 2*h.Lull), t.addUpWindow())
 }

@@ -13,6 +13,7 @@
 //	record.go   the proof that nodes gossip, and what a coordinator learns from it
 //	episode.go  trouble without a quorum: regional, our own account, a blind monitor; a route, a change
 //	turns.go    domains that take turns: what holds for those that were not tried
+//	timing.go   the times that follow from the roster's timing
 //	text.go     the wording
 package incident
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/roster"
 )
 
 // An incident opens as soon as a quorum agrees. People are told only once canaries show that its
@@ -23,8 +22,8 @@ type spell struct {
 type spells []spell
 
 // with returns the spells that still count at now, with one more. If it overlaps the newest, the two are one.
-func (all spells) with(s spell, now time.Time, t roster.Timing) spells {
-	all = slices.DeleteFunc(all, func(old spell) bool { return now.Sub(old.End) > addUpWindow(t) })
+func (all spells) with(s spell, now time.Time, t timing) spells {
+	all = slices.DeleteFunc(all, func(old spell) bool { return now.Sub(old.End) > t.addUpWindow() })
 	if len(all) == 0 || s.End.Add(-s.Length).After(all[len(all)-1].End) {
 		return append(all, s)
 	}
@@ -36,15 +35,12 @@ func (all spells) with(s spell, now time.Time, t roster.Timing) spells {
 }
 
 // sum adds up the spells. A spell that is over went on a little after its last canary.
-func (all spells) sum(t roster.Timing) (sum time.Duration) {
+func (all spells) sum(t timing) (sum time.Duration) {
 	for _, s := range all {
 		sum += s.Length
 	}
-	return sum + time.Duration(max(0, len(all)-1))*t.Drought/4
+	return sum + time.Duration(max(0, len(all)-1))*t.spellTail()
 }
-
-// addUpWindow is the time within which interruptions add up: 30 minutes by default.
-func addUpWindow(t roster.Timing) time.Duration { return t.Reopen / 2 }
 
 // ledger is the trouble of a service that nobody was told of yet. It outlives epochs.
 type ledger struct {
@@ -124,7 +120,7 @@ func (m *Machine) keepsFailing(x *member, since time.Time, length time.Duration)
 	for _, d := range m.s.Downtime {
 		from := later(d.From, since)
 		to := cmp.Or(d.To, x.Blocked)
-		if d.Service == x.Service && to.After(from) && x.Blocked.Sub(to) <= addUpWindow(m.timing) {
+		if d.Service == x.Service && to.After(from) && x.Blocked.Sub(to) <= m.timing.addUpWindow() {
 			sum += to.Sub(from)
 			spread = max(spread, x.Blocked.Sub(from))
 		}
@@ -148,7 +144,7 @@ func (m *Machine) hasDelayLasted(x *member) bool {
 
 	l := m.ledgerOf(x.Service)
 	from := later(until.Add(-delay), later(x.Onset, x.Blocked))
-	if last := len(l.Slow) - 1; last >= 0 && from.Sub(l.Slow[last].End) <= 2*m.timing.Interval {
+	if last := len(l.Slow) - 1; last >= 0 && from.Sub(l.Slow[last].End) <= m.timing.resultLifetime() {
 		from = l.Slow[last].End.Add(-l.Slow[last].Length)
 	}
 	l.Slow = l.Slow.with(spell{End: until, Length: max(0, until.Sub(from))}, v.At, m.timing)
@@ -211,7 +207,7 @@ func (m *Machine) firstBlockage() time.Time {
 func (m *Machine) addedUpText(services []string) string {
 	for _, service := range services {
 		if l := m.ledgerOf(service); len(l.Blocked) > 1 {
-			window := api.FormatDuration(addUpWindow(m.timing))
+			window := api.FormatDuration(m.timing.addUpWindow())
 			return fmt.Sprintf(" Mail was blocked %d times within %s.", len(l.Blocked), window)
 		}
 	}

@@ -19,7 +19,7 @@ type Machine struct {
 	Zone *time.Location // of the times in its texts; default UTC
 
 	roster   *roster.Roster
-	timing   roster.Timing
+	timing   timing
 	services []string
 	s        state
 
@@ -85,7 +85,7 @@ func NewMachine(ro *roster.Roster, provider string) *Machine {
 	return &Machine{
 		Zone:         time.UTC,
 		roster:       ro,
-		timing:       ro.Timing.WithDefaults(),
+		timing:       timingOf(ro),
 		services:     ro.ServicesOf(provider),
 		s:            state{Record: Record{Provider: provider}},
 		verdicts:     map[string]verdict.Verdict{},
@@ -194,7 +194,7 @@ func (m *Machine) openIncident(now time.Time) []Notice {
 
 // findOnset returns the first failure behind a quorum, unless the last epoch covers it.
 func (m *Machine) findOnset(v verdict.Verdict) time.Time {
-	return v.FirstFailure(later(m.s.Back, v.At.Add(-maxOnsetAge*m.timing.Reopen)))
+	return v.FirstFailure(later(m.s.Back, v.At.Add(-m.timing.maxOnsetAge())))
 }
 
 // beginEpoch starts the record's newest epoch, which v has opened. Trouble of the
@@ -361,13 +361,12 @@ func (m *Machine) backlogDeadline() time.Time {
 		return time.Time{}
 	}
 
-	givenUp := m.s.backlogSince.Add(max(m.timing.Deadline, m.timing.Linger))
+	givenUp := m.s.backlogSince.Add(m.timing.backlogPatience())
 	return slices.MinFunc([]time.Time{givenUp, m.patienceEnd()}, time.Time.Compare)
 }
 
-// patienceEnd returns when a minority's votes and backlog stop keeping the incident open:
-// by default an hour after the recovery.
-func (m *Machine) patienceEnd() time.Time { return m.s.Back.Add(6 * m.timing.Linger) }
+// patienceEnd returns when a minority's votes and backlog stop keeping the incident open.
+func (m *Machine) patienceEnd() time.Time { return m.s.Back.Add(m.timing.minorityPatience()) }
 
 func (m *Machine) announceClose(now, happened time.Time) Notice {
 	for _, member := range m.s.Members {

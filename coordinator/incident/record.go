@@ -53,10 +53,8 @@ type Span struct {
 // ErrRecord is wrapped by every error about a record.
 var ErrRecord = errors.New("invalid incident record")
 
-const (
-	maxSpans    = 50 // fit into a message beside the largest certificates
-	maxOnsetAge = 24 // how long before its quorum an incident may begin, in Timing.Reopen
-)
+// maxSpans fit into a message beside the largest certificates.
+const maxSpans = 50
 
 // VotingEpoch returns the epoch that is open, or the next to open.
 func (r Record) VotingEpoch() uint64 { return r.Closed + 1 }
@@ -182,7 +180,7 @@ func (r Record) Verify(ro *roster.Roster) error {
 		return fail("opened(%d): %w", r.Opened, err)
 	}
 	voted := r.Down.ReportTime()
-	maxAge := maxOnsetAge*r.Down.Roster(ro).Timing.WithDefaults().Reopen + time.Second
+	maxAge := timingOf(r.Down.Roster(ro)).maxOnsetAge() + time.Second
 	if age := voted.Sub(r.OnsetTime()); age < 0 || age > maxAge {
 		return fail("onset %v, votes of %v", r.OnsetTime(), voted)
 	}

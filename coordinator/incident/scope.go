@@ -129,7 +129,7 @@ func (m *Machine) updateRegions(now time.Time, x *member) {
 // the onset, or for much longer than the slowest mail took.
 func (m *Machine) blockedUntil(x *member) (time.Time, bool) {
 	v := m.verdicts[x.Service]
-	patience := min(2*max(m.timing.Interval, v.Recent.Slowest), m.timing.Deadline)
+	patience := m.timing.stallAfter(v.Recent.Slowest)
 	return v.BlockedUntil(later(x.Onset, v.At.Add(-patience)))
 }
 
@@ -176,7 +176,7 @@ func (m *Machine) updateLevel(x *member) {
 		x.Losing = true
 	case v.Up >= v.Q || !m.isWatched(x):
 		m.endDowntime(x, "")
-	case delayed && delayedUntil.After(x.Blocked.Add(m.timing.CloseHold/2)): // new mail is delayed, not only the backlog
+	case delayed && delayedUntil.After(x.Blocked.Add(m.timing.drainTime())): // new mail is delayed too
 		m.endDowntime(x, api.LevelDegraded)
 	case v.CanOpenIncident():
 		x.Level = cmp.Or(x.Level, api.LevelDegraded)
@@ -184,7 +184,7 @@ func (m *Machine) updateLevel(x *member) {
 }
 
 // markDown records that a member's mail did not get through until then. After a pause of
-// twice Timing.Linger, in which a lone incident would have closed, it is a new outage.
+// outageGap it is a new outage.
 func (m *Machine) markDown(x *member, until time.Time, mayPage bool) {
 	// Trouble that one region had long before the quorum is not downtime, and neither are earlier delays.
 	v := m.verdicts[x.Service]
@@ -193,7 +193,7 @@ func (m *Machine) markDown(x *member, until time.Time, mayPage bool) {
 		from = later(from, v.At.Add(-m.timing.Deadline))
 	}
 
-	if from.Sub(x.Blocked) >= 2*m.timing.Linger {
+	if from.Sub(x.Blocked) >= m.timing.outageGap() {
 		m.endDowntime(x, "") // a quorum may never have voted up in the pause
 		x.Due = x.Due && !mayPage
 	}
@@ -239,13 +239,13 @@ func (m *Machine) updateAlert(now time.Time) []Notice {
 		isUntold := x.Level != "" && !x.Told
 		return isUntold || !x.NewOutage.IsZero()
 	})
-	gathered := hasLasted(&s.joinSince, now, joined, m.timing.CloseHold/4) // services that fail together make one update
+	gathered := hasLasted(&s.joinSince, now, joined, m.timing.joinWait())
 
 	isLower := s.Level == api.LevelOutage && m.worstLevel() == api.LevelDegraded
-	lower := hasLasted(&s.lowerSince, now, isLower, m.backoffDelay(s.Lowerings))
+	lower := hasLasted(&s.lowerSince, now, isLower, m.timing.backoff(s.Lowerings))
 
 	isRenamed := m.worstLevel() != "" && m.findings() != s.ToldFindings
-	renamed := hasLasted(&s.nameSince, now, isRenamed, m.backoffDelay(s.Renamings)/6)
+	renamed := hasLasted(&s.nameSince, now, isRenamed, m.timing.renameBackoff(s.Renamings))
 
 	switch {
 	case s.Level == api.LevelDegraded && m.worstLevel() == api.LevelOutage:
@@ -348,12 +348,6 @@ func (m *Machine) revisionAfter(kind NoticeKind) string {
 	return revision
 }
 
-// backoffDelay returns the wait before a change that was announced n times before.
-// By default it is 30 s, 2 min, 8 min, 32 min, and then an hour.
-func (m *Machine) backoffDelay(n int) time.Duration {
-	return min(m.timing.CloseHold/2<<(2*min(uint(n), 5)), m.timing.Reopen)
-}
-
 // announceScope adds a line to the time line if the scope has differed from the
 // last one for a while. An incident that keeps changing ends up with a line an hour.
 func (m *Machine) announceScope(now time.Time) []Notice {
@@ -362,7 +356,7 @@ func (m *Machine) announceScope(now time.Time) []Notice {
 	isEvident := m.worstLevel() == s.Level && worst.Down > 0 && !worst.IsBlind()
 	isSettled := isEvident && !slices.ContainsFunc(s.Members, m.isDraining)
 	changed := isSettled && !reflect.DeepEqual(m.currentScope(), s.ToldScope)
-	if !hasLasted(&s.scopeSince, now, changed, m.backoffDelay(s.ScopeLines)) {
+	if !hasLasted(&s.scopeSince, now, changed, m.timing.backoff(s.ScopeLines)) {
 		return nil
 	}
 

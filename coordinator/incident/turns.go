@@ -16,7 +16,7 @@ import (
 // domain that takes turns that stands until its next turn, and so does the wait for its first.
 func (m *Machine) HasStandingResult(v verdict.Verdict) bool {
 	if s, _ := m.roster.Service(v.Service); !s.TakesTurns() {
-		return v.HasArrivals(2 * m.timing.Interval)
+		return v.HasArrivals(m.timing.resultLifetime())
 	}
 
 	awaitsFirstTurn := countReason(v, vote.Starting) >= v.Q
