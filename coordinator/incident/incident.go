@@ -5,16 +5,17 @@
 // votes down on one of the provider's services, and closes when all services that
 // joined it work again. A [Machine] holds one coordinator's view of one provider:
 //
-//	machine.go  opens and closes the incident
-//	scope.go    follows its services, and sets its level: outage or degraded
-//	lasting.go  decides when it has lasted long enough to page, or for a ticket
-//	hold.go     how long all must stay well before any incident closes
-//	blame.go    follows and words the parties at fault
-//	record.go   the proof that nodes gossip, and what a coordinator learns from it
-//	episode.go  trouble without a quorum: regional, our own account, a blind monitor; a route, a change
-//	turns.go    domains that take turns: what holds for those that were not tried
-//	timing.go   the times that follow from the roster's timing
-//	text.go     the wording
+//	machine.go    opens and closes the incident
+//	scope.go      follows its services, and sets its level: outage or degraded
+//	lasting.go    decides when it has lasted long enough to page, or for a ticket
+//	hold.go       how long all must stay well before any incident closes
+//	blame.go      follows and words the parties at fault
+//	record.go     the proof that nodes gossip, and what a coordinator learns from it
+//	episode.go    trouble without a quorum: regional, our own account, a blind monitor; a route, a change
+//	probation.go  counts the votes, and discounts a region that is often down alone
+//	turns.go      domains that take turns: what holds for those that were not tried
+//	timing.go     the times that follow from the roster's timing
+//	text.go       the wording
 package incident
 
 import (

@@ -15,6 +15,23 @@ import (
 
 // Machine is one coordinator's view of one provider. It gives each notice once. It
 // is not safe for concurrent use.
+//
+// The provider's delivery incident has three states. Each arrow is labelled with its cause and its notice:
+//
+//	    │ a quorum votes down: opened
+//	    ▼
+//	┌──────┐  all its services work: recovering  ┌────────────┐  the hold is over: closed  ┌────────┐
+//	│      │────────────────────────────────────▶│            │───────────────────────────▶│        │
+//	│ open │                                     │ recovering │                            │ closed │
+//	│      │◀────────────────────────────────────│            │                            │        │
+//	└──────┘      one fails again: reopened      └────────────┘                            └────────┘
+//	    ▲                                                                                      │
+//	    └──────────────────────────────────────────────────────────────────────────────────────┘
+//	      a quorum votes down, in a new epoch: opened, or returned if the same trouble is back soon
+//
+// It also closes at once, from either state, if another coordinator proves the close or if the roster
+// drops its services. Recovering and reopened are announced only for an outage, and not after
+// announcedRelapses. The notices lasting, joined, named, raised, lowered and scope leave the state as it is.
 type Machine struct {
 	Zone *time.Location // of the times in its texts; default UTC
 
@@ -45,8 +62,8 @@ type state struct {
 	hold
 	epochState
 
-	Ledgers map[string]*ledger  // by service
-	Alone   map[string]solitude // by service
+	Ledgers map[string]*ledger   // by service
+	Alone   map[string]loneVotes // by service
 
 	Regional, Blind, Unconfirmed, Account, Route, Change episode
 }
