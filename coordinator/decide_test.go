@@ -38,7 +38,7 @@ func TestMissedEnd(t *testing.T) {
 		round(vote.Down)
 	}
 	away.decider.mergeRecord(w.Now, there.Record())
-	for i := 0; there.State() != api.IncidentClosed; i++ {
+	for i := 0; there.Current().State != api.IncidentClosed; i++ {
 		if round(vote.Up); i > 100 {
 			t.Fatal("it never closes")
 		}

@@ -185,7 +185,7 @@ func TestAnEndWithoutProofEndsItsPage(t *testing.T) {
 		decide(c, now.Add(time.Duration(i)*time.Minute), func(wire.Question, string) []verdict.Ballot { return slices.Clone(ballots) })
 	}
 	if m := c.decider.providers["provider"].machine; m.IsOpen() || !m.Record().Open() {
-		t.Fatalf("it is %s, with the record %+v", m.State(), m.Record())
+		t.Fatalf("it is %s, with the record %+v", m.Current().State, m.Record())
 	}
 	if got := c.notifier.checkNeeded(e); got != notify.Send {
 		t.Errorf("when people were told of its end: %v", got)

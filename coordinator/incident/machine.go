@@ -117,9 +117,6 @@ func (m *Machine) Subject() api.Subject {
 	return api.NewSubject(api.SubjectDelivery, m.s.Record.Provider)
 }
 
-// State returns the state of the newest delivery incident, or "" before the first.
-func (m *Machine) State() api.IncidentState { return m.s.State }
-
 // IsOpen reports whether a delivery incident is open or recovering.
 func (m *Machine) IsOpen() bool {
 	return m.s.State == api.IncidentOpen || m.s.State == api.IncidentRecovering

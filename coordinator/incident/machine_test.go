@@ -536,3 +536,6 @@ func TestEpisodesAreNumberedAlike(t *testing.T) {
 		}
 	}
 }
+
+// State returns the state of the newest delivery incident, or "" before the first.
+func (m *Machine) State() api.IncidentState { return m.s.State }

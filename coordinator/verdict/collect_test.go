@@ -317,8 +317,8 @@ func TestOwnAccount(t *testing.T) {
 			{Question: wire.Account, Opinion: [...]vote.Opinion{0, vote.Down, vote.Down, vote.Down, vote.Down, vote.Up}[n]}}
 	})
 	v := tally(c, 1)
-	if v.OwnAccount != 1 || v.Ballots[0].Vote.Reason != vote.OwnAccount || v.Ballots[4].Vote.Reason == vote.OwnAccount {
-		t.Errorf("%d\n%s", v.OwnAccount, v.FormatTable())
+	if countOwnAccount(v) != 1 || v.Ballots[0].Vote.Reason != vote.OwnAccount || v.Ballots[4].Vote.Reason == vote.OwnAccount {
+		t.Errorf("%d\n%s", countOwnAccount(v), v.FormatTable())
 	}
 }
 

@@ -94,14 +94,25 @@ func answer(t *testing.T, question string) string {
 	return ""
 }
 
+// countOwnAccount returns how many regions have no opinion because our account is refused.
+func countOwnAccount(v Verdict) (n int) {
+	for _, b := range v.Ballots {
+		if b.Fresh && b.Vote.Reason == vote.OwnAccount && b.Vote.Opinion == vote.Unsettled {
+			n++
+		}
+	}
+	return n
+}
+
 // figures are a verdict's numbers on one line.
 func figures(v Verdict) string {
 	s := fmt.Sprintf("%s: N=%d q=%d D=%d U=%d A=%d S=%d", v.State, v.N, v.Q, v.Down, v.Up, v.Abstain, v.Silent)
 	if v.Down > 0 {
-		s += fmt.Sprintf(" counted=%d domains=%d accounts=%d", v.Counted, v.Domains, v.Credentials)
+		_, domains, _ := countDomains(v.downBallots())
+		s += fmt.Sprintf(" counted=%d domains=%d accounts=%d", v.Counted, domains, v.Credentials)
 	}
-	if v.OwnAccount > 0 {
-		s += fmt.Sprintf(" own_account=%d", v.OwnAccount)
+	if n := countOwnAccount(v); n > 0 {
+		s += fmt.Sprintf(" own_account=%d", n)
 	}
 	if v.Failing > v.Down {
 		s += fmt.Sprintf(" failing=%d", v.Failing)

@@ -147,10 +147,8 @@ type Verdict struct {
 	Down, Up, Abstain, Silent int // they add up to N; Silent includes unsettled votes and those on another epoch
 
 	Counted     int         // down votes that count towards opening
-	Domains     int         // failure domains of those
 	Credentials int         // credential domains of the down votes
 	Failing     int         // regions whose canaries fail, even if they abstain
-	OwnAccount  int         // regions without an opinion because our account is refused
 	Count       wire.Count  // summed over the fresh ballots
 	Recent      vote.Recent // the same
 }
@@ -223,13 +221,10 @@ func CountBallots(q wire.Question, service string, epoch uint64, ballots []Ballo
 		if b.IsDown() || abstainsFailing {
 			v.Failing++
 		}
-		if b.Vote.Reason == vote.OwnAccount && b.Vote.Opinion == vote.Unsettled {
-			v.OwnAccount++
-		}
 	}
 
 	down := v.downBallots()
-	v.Counted, v.Domains, v.Credentials = countDomains(down)
+	v.Counted, _, v.Credentials = countDomains(down)
 	switch quorum := v.isQuorum(down); {
 	case quorum && v.Up == 0:
 		v.State = Full
