@@ -26,12 +26,14 @@ func (s *signer) regionsAt(stage Stage) (names []string) {
 // admitted, by region.
 func (s *signer) admitHosts(ctx context.Context) (problems map[string]string, err error) {
 	problems = map[string]string{}
+
 	if invited := s.regionsAt(Invited); len(invited) > 0 {
 		fmt.Fprintf(s.Out, "Waiting up to %v for the hosts of %s.\n", s.Wait, strings.Join(invited, ", "))
 		if err := s.startTrials(ctx, problems); err != nil {
 			return nil, err
 		}
 	}
+
 	if onTrial := s.regionsAt(OnTrial); len(onTrial) > 0 {
 		fmt.Fprintf(s.Out, "Waiting up to %v for the first canaries of %s.\n", s.Wait, strings.Join(onTrial, ", "))
 		return problems, s.endTrials(ctx, onTrial, problems)
@@ -77,9 +79,16 @@ func (s *signer) isListed(key roster.PublicKey) bool {
 func (s *signer) endTrials(ctx context.Context, onTrial []string, problems map[string]string) error {
 	version := s.newest.Version
 	states, err := s.await(ctx, func(r RegionState) bool {
-		isProven := r.Version == version && (r.unproven == "" || s.Force)
-		isAwaited := r.Stage == OnTrial && !isProven || r.Stage == Member && r.Heard && r.Version != version
-		return !isAwaited || r.refused == version
+		switch {
+		case r.refused == version:
+			return true
+		case r.Stage == OnTrial:
+			isProven := r.unproven == "" || s.Force
+			return r.Version == version && isProven
+		case r.Stage == Member:
+			return r.Version == version || !r.Heard
+		}
+		return true
 	})
 	if err != nil {
 		return err

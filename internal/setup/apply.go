@@ -48,13 +48,16 @@ type Result struct {
 
 // IsComplete reports whether each region is a member and runs the version.
 func (r Result) IsComplete() bool {
-	return !slices.ContainsFunc(r.Regions, func(s RegionState) bool { return s.Stage != Member || s.Version != r.Version || s.Problem != "" })
+	return !slices.ContainsFunc(r.Regions, func(s RegionState) bool {
+		return s.Stage != Member || s.Version != r.Version || s.Problem != ""
+	})
 }
 
 // signer is one run of Apply or Invite.
 type signer struct {
 	Options
 	cluster
+
 	host    Host
 	state   State // of this host, which need not be a node
 	draft   *Draft
@@ -76,6 +79,7 @@ func (h Host) Apply(ctx context.Context, d *Draft, o Options) (Result, error) {
 	if s.key.IsZero() {
 		return Result{}, s.missingKeyError()
 	}
+
 	isBehind, err := s.findLast(ctx, min(o.Wait, reloadTime))
 	if err != nil {
 		return Result{}, fmt.Errorf("nothing was changed, because %w", err)
@@ -94,6 +98,7 @@ func (h Host) Apply(ctx context.Context, d *Draft, o Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+
 	states, err := s.awaitMembers(ctx)
 	if len(moved) > 0 {
 		maps.Copy(problems, s.findBrokenLinks(ctx, moved))
@@ -110,7 +115,8 @@ func (h Host) newSigner(d *Draft, o Options) (*signer, error) {
 	s.KeyFile = cmp.Or(o.KeyFile, h.ConfigPath(SigningKeyFile))
 
 	var err error
-	if s.state, err = h.ReadState(); err != nil {
+	s.state, err = h.ReadState()
+	if err != nil {
 		return nil, err
 	}
 
@@ -129,7 +135,8 @@ func (h Host) newSigner(d *Draft, o Options) (*signer, error) {
 
 func (s *signer) missingKeyError() error {
 	if s.state.Invitation == nil {
-		return fmt.Errorf("there is no signing key at %s. For a new cluster, run `mailquorum region add`; else name the key with --key or $%s", s.KeyFile, SigningKeyVariable)
+		return fmt.Errorf("there is no signing key at %s. For a new cluster, run `mailquorum region add`; "+
+			"else name the key with --key or $%s", s.KeyFile, SigningKeyVariable)
 	}
 	return fmt.Errorf("there is no signing key at %s: run this where the key is, or name it with --key. "+
 		"If it is lost for good, run `mailquorum region add --new-key` on this host", s.KeyFile)
@@ -150,7 +157,8 @@ func (s *signer) findLast(ctx context.Context, patience time.Duration) (isBehind
 	s.addAddresses()
 
 	answers, err := s.callAll(ctx, false, false)
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end) && sleep(ctx, pollEvery); {
+	end := time.Now().Add(patience)
+	for err != nil && time.Now().Before(end) && sleep(ctx, pollEvery) {
 		answers, err = s.callAll(ctx, false, false)
 	}
 
@@ -158,6 +166,7 @@ func (s *signer) findLast(ctx context.Context, patience time.Duration) (isBehind
 	for _, a := range answers {
 		theirs = bundle.Newer(theirs, a.newest)
 	}
+
 	s.newest = bundle.Newer(theirs, s.newest)
 	s.last = s.newest
 	s.members = MembershipOf(s.last)
@@ -178,16 +187,23 @@ func (s *signer) addAddresses() {
 	for _, name := range s.draft.Regions() {
 		s.addresses = appendNew(s.addresses, s.draft.File.Region(name).Address)
 	}
-	if own := s.draft.File.Regions[s.state.RegionName("")]; own != nil && strings.HasPrefix(own.MeshListen, ":") {
+
+	own := s.draft.File.Regions[s.state.RegionName("")]
+	if own != nil && strings.HasPrefix(own.MeshListen, ":") {
 		s.addresses = appendNew(s.addresses, net.JoinHostPort("127.0.0.1", own.MeshListen[1:]))
 	}
+
 	s.addresses = slices.DeleteFunc(s.addresses, func(address string) bool { return address == "" })
 }
 
 // findMoved returns the members to which the draft gives a new address.
 func (s *signer) findMoved() (names []string) {
 	for name, n := range s.members {
-		if g := s.draft.File.Regions[name]; g != nil && !n.Joining && g.Address != "" && g.Address != n.Address {
+		g := s.draft.File.Regions[name]
+		if g == nil || n.Joining {
+			continue
+		}
+		if g.Address != "" && g.Address != n.Address {
 			names = append(names, name)
 		}
 	}
@@ -204,6 +220,7 @@ func (s *signer) signDraft(ctx context.Context) error {
 	if err := s.Review(ctx, OpenPrevious(s.last, s.key, s.state.Key), s.draft); err != nil {
 		return err
 	}
+
 	s.changed = true
 	if s.DryRun {
 		return nil
@@ -262,20 +279,26 @@ func (s *signer) signMembers() error {
 
 // await surveys the regions until each is done, or Wait has passed. It returns their last states.
 func (s *signer) await(ctx context.Context, isDone func(RegionState) bool) (states []RegionState, err error) {
-	for end := time.Now().Add(s.Wait); ; {
+	end := time.Now().Add(s.Wait)
+	isPending := func(r RegionState) bool { return !isDone(r) }
+
+	for {
 		current, err := s.survey(ctx)
 		if errors.Is(err, errOvertaken) {
 			return nil, err
-		} else if err == nil {
+		}
+		if err == nil {
 			states = current
 		}
 
-		isComplete := err == nil && !slices.ContainsFunc(states, func(r RegionState) bool { return !isDone(r) })
-		if isComplete || states != nil && time.Now().After(end) {
+		isComplete := err == nil && !slices.ContainsFunc(states, isPending)
+		isLate := time.Now().After(end)
+		switch {
+		case isComplete, isLate && states != nil:
 			return states, nil
-		}
-		if time.Now().After(end) || !sleep(ctx, pollEvery) {
-			return states, fmt.Errorf("run this again: version %d may not have reached the hosts: %w", s.newest.Version, cmp.Or(ctx.Err(), err))
+		case isLate || !sleep(ctx, pollEvery):
+			return states, fmt.Errorf("run this again: version %d may not have reached the hosts: %w",
+				s.newest.Version, cmp.Or(ctx.Err(), err))
 		}
 	}
 }
@@ -284,7 +307,8 @@ func (s *signer) await(ctx context.Context, isDone func(RegionState) bool) (stat
 func (s *signer) currentStates(ctx context.Context) (best []RegionState) {
 	answers, _ := s.callAll(ctx, false, false)
 	for _, a := range answers {
-		if states := a.regionStates(time.Now(), s.newest.Roster); best == nil || countHeard(states) > countHeard(best) {
+		states := a.regionStates(time.Now(), s.newest.Roster)
+		if best == nil || countHeard(states) > countHeard(best) {
 			best = states
 		}
 	}
@@ -295,7 +319,8 @@ func (s *signer) currentStates(ctx context.Context) (best []RegionState) {
 func (s *signer) awaitMembers(ctx context.Context) ([]RegionState, error) {
 	version := s.newest.Version
 	return s.await(ctx, func(r RegionState) bool {
-		return !s.changed || r.Stage != Member || r.Version == version || r.refused == version
+		hasAnswered := r.Version == version || r.refused == version
+		return !s.changed || r.Stage != Member || hasAnswered
 	})
 }
 
@@ -303,9 +328,11 @@ func (s *signer) awaitMembers(ctx context.Context) ([]RegionState, error) {
 func (s *signer) result(states []RegionState) Result {
 	for _, name := range s.draft.Regions() {
 		if _, isListed := s.members[name]; !isListed {
-			states = append(states, RegionState{Name: name, Address: s.draft.File.Region(name).Address, Stage: NotInvited})
+			address := s.draft.File.Region(name).Address
+			states = append(states, RegionState{Name: name, Address: address, Stage: NotInvited})
 		}
 	}
+
 	for i, r := range states {
 		if r.Stage == NotInvited || r.Stage == Expired {
 			states[i].Problem = "run `mailquorum region add " + r.Name + "`"

@@ -54,6 +54,7 @@ func ServeSigner(n *node.Node, conn net.Conn) {
 	if json.NewDecoder(io.LimitReader(conn, maxCall)).Decode(&q) != nil {
 		return
 	}
+
 	if q.Bundle != nil {
 		n.SpreadBundle(q.Bundle)
 	}
@@ -82,11 +83,12 @@ func describeNode(n *node.Node) *answer {
 // ProbeListeners calls each other node that has an address, all at once, and returns why the calls failed,
 // by node. It blocks for at most 5 s.
 func ProbeListeners(ctx context.Context, dial mesh.DialFunc, key roster.PrivateKey, r *roster.Roster, self string) map[string]string {
+	tunnel := outbound.Dialer{Dial: dial}.Tunnel
 	errs := make([]error, len(r.Nodes))
 	var wg sync.WaitGroup
 	for i, n := range r.Nodes {
 		if n.Address != "" && n.Name != self {
-			wg.Go(func() { errs[i] = mesh.TryKey(ctx, outbound.Dialer{Dial: dial}.Tunnel, key.Crypto(), node.MeshPeer(n)) })
+			wg.Go(func() { errs[i] = mesh.TryKey(ctx, tunnel, key.Crypto(), node.MeshPeer(n)) })
 		}
 	}
 	wg.Wait()
@@ -151,12 +153,19 @@ func (a *answer) regionStates(now time.Time, r *roster.Roster) (states []RegionS
 
 	for _, n := range r.Nodes {
 		report, isHeard := reports[n.Name]
-		s := RegionState{Name: n.Name, Jobs: n.Role, Address: n.Address, Stage: stageOf(now, n), Heard: isHeard, Version: report.Config.Running}
-		s.Problem = report.Config.Refusal()
-		s.refused = report.Config.Refused
-		s.claim = report.Claim
-		s.unproven = findUnproven(r, n, report)
-		s.duplicate = slices.Contains(a.Duplicates, n.Name)
+		s := RegionState{
+			Name:      n.Name,
+			Jobs:      n.Role,
+			Address:   n.Address,
+			Stage:     stageOf(now, n),
+			Heard:     isHeard,
+			Version:   report.Config.Running,
+			Problem:   report.Config.Refusal(),
+			refused:   report.Config.Refused,
+			claim:     report.Claim,
+			unproven:  findUnproven(r, n, report),
+			duplicate: slices.Contains(a.Duplicates, n.Name),
+		}
 		if !isHeard {
 			s.Problem = cmp.Or(a.LinkErrors[n.Name], "it is not heard")
 		}
@@ -196,6 +205,10 @@ func stageOf(now time.Time, n roster.Node) Stage {
 // findUnproven says on which service an agent does not vote up yet, or returns "". A domain that waits
 // for its first turn is proven by another domain of its provider.
 func findUnproven(r *roster.Roster, n roster.Node, report wire.Report) string {
+	if !n.IsAgent() {
+		return ""
+	}
+
 	type flow struct {
 		provider  string
 		direction roster.Direction
@@ -209,10 +222,11 @@ func findUnproven(r *roster.Roster, n roster.Node, report wire.Report) string {
 
 	for i, s := range r.Services {
 		v, _ := report.FindVote(wire.Delivery, i)
-		watches := n.IsAgent() && (len(s.Regions) == 0 || slices.Contains(s.Regions, n.Region))
+		watches := len(s.Regions) == 0 || slices.Contains(s.Regions, n.Region)
 		isVouchedFor := v.Reason == vote.Starting && s.TakesTurns() && works[flow{s.Provider, s.Path.Direction}]
 		if watches && v.Opinion != vote.Up && !isVouchedFor {
-			return fmt.Sprintf("its canaries of %s do not arrive (%s): run `mailquorum check` there", s.Name, cmp.Or(v.Reason.String(), "no data"))
+			return fmt.Sprintf("its canaries of %s do not arrive (%s): run `mailquorum check` there",
+				s.Name, cmp.Or(v.Reason.String(), "no data"))
 		}
 	}
 	return ""
@@ -285,6 +299,7 @@ func (c *cluster) callAll(ctx context.Context, offer, probe bool) (map[string]*a
 		}
 		byAddress[address] = answers[i]
 	}
+
 	if len(byAddress) == 0 {
 		return nil, fmt.Errorf("%w:\n%w", ErrUnreachable, errors.Join(errs...))
 	}
@@ -299,7 +314,8 @@ var errOvertaken = errors.New("somebody else has applied a version meanwhile: ru
 func (c *cluster) survey(ctx context.Context) (best []RegionState, err error) {
 	if c.preferred != "" {
 		if a, err := c.call(ctx, c.preferred, true, false); err == nil && bundle.Equal(a.newest, c.newest) {
-			if best = a.regionStates(time.Now(), c.newest.Roster); countHeard(best) == len(best) {
+			best = a.regionStates(time.Now(), c.newest.Roster)
+			if countHeard(best) == len(best) {
 				return best, nil
 			}
 		}
@@ -308,17 +324,21 @@ func (c *cluster) survey(ctx context.Context) (best []RegionState, err error) {
 	// A host that is off must not hold up each round.
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
+
 	answers, err := c.callAll(ctx, true, false)
 	for _, address := range slices.Sorted(maps.Keys(answers)) {
 		a := answers[address]
 		if bundle.Newer(c.newest, a.newest) != c.newest {
 			return nil, errOvertaken
 		}
-		if states := a.regionStates(time.Now(), c.newest.Roster); best == nil || countHeard(states) > countHeard(best) {
+
+		states := a.regionStates(time.Now(), c.newest.Roster)
+		if best == nil || countHeard(states) > countHeard(best) {
 			best = states
 			c.preferred = address
 		}
 	}
+
 	if best != nil {
 		return best, nil
 	}
@@ -351,16 +371,24 @@ func (c *cluster) findBrokenLinks(ctx context.Context, regions []string) map[str
 	for _, name := range regions {
 		n, _ := c.newest.Roster.Node(name)
 		if n.Address != "" && byName[name] == nil {
-			broken[name] = fmt.Sprintf("it cannot be called at %s from here: open that TCP port, or correct its address", n.Address)
+			broken[name] = fmt.Sprintf("it cannot be called at %s from here: open that TCP port, or correct its address",
+				n.Address)
 		}
 	}
+
 	for _, from := range c.newest.Roster.Nodes {
+		caller := byName[from.Name]
+		if caller == nil {
+			continue
+		}
+
 		for _, to := range c.newest.Roster.Nodes {
-			if byName[from.Name] == nil || byName[from.Name].Unreachable[to.Name] == "" {
+			why := caller.Unreachable[to.Name]
+			if why == "" {
 				continue
 			}
 
-			text := fmt.Sprintf("%s cannot call %s at %s: %s", from.Name, to.Name, to.Address, byName[from.Name].Unreachable[to.Name])
+			text := fmt.Sprintf("%s cannot call %s at %s: %s", from.Name, to.Name, to.Address, why)
 			if slices.Contains(regions, to.Name) {
 				broken[to.Name] = text
 			} else if slices.Contains(regions, from.Name) && byName[to.Name] != nil {

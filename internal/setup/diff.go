@@ -28,8 +28,12 @@ type Previous struct {
 // OpenPrevious opens a version, which may be nil, with the first of the keys that can read a secret of it.
 func OpenPrevious(b *bundle.Bundle, keys ...roster.PrivateKey) Previous {
 	p := Previous{bundle: b}
+	if b == nil {
+		return p
+	}
+
 	for _, key := range keys {
-		if b != nil && !key.IsZero() && len(p.secrets) == 0 {
+		if !key.IsZero() && len(p.secrets) == 0 {
 			p.secrets, _ = b.Unseal(key) // a secret that cannot be read counts as changed
 		}
 	}
@@ -41,12 +45,15 @@ func (p Previous) WriteDifference(w io.Writer, d *Draft) {
 	if p.bundle == nil {
 		return
 	}
-	if changes := diff.Diff(fmt.Sprint("version ", p.bundle.Version), p.bundle.File, d.File.Path, d.File.Text); changes != nil {
+
+	oldName := fmt.Sprint("version ", p.bundle.Version)
+	if changes := diff.Diff(oldName, p.bundle.File, d.File.Path, d.File.Text); changes != nil {
 		_, changes, _ = bytes.Cut(changes, []byte("\n")) // a line for patch(1)
 		fmt.Fprintf(w, "%s\n", changes)
 	}
 
-	writeChanges(w, "secret", p.secrets, d.Secrets, func(a, b secret.Secret) bool { return a.RevealValue() == b.RevealValue() })
+	isSameSecret := func(a, b secret.Secret) bool { return a.RevealValue() == b.RevealValue() }
+	writeChanges(w, "secret", p.secrets, d.Secrets, isSameSecret)
 	writeChanges(w, "ca_file", p.bundle.Certificates, d.Certificates, bytes.Equal)
 
 	before := map[string]string{}
@@ -59,19 +66,30 @@ func (p Previous) WriteDifference(w io.Writer, d *Draft) {
 	}
 	writeChanges(w, "service", before, after, func(a, b string) bool { return a == b })
 
-	if was := p.bundle.Roster.Timing.Interval; was != d.File.Timing.Interval {
-		fmt.Fprintf(w, "the interval changes from %v to %v\n", was, d.File.Timing.Interval)
+	p.writeIntervalChanges(w, d.File)
+}
+
+func (p Previous) writeIntervalChanges(w io.Writer, f *config.File) {
+	if was := p.bundle.Roster.Timing.Interval; was != f.Timing.Interval {
+		fmt.Fprintf(w, "the interval changes from %v to %v\n", was, f.Timing.Interval)
 		return
 	}
+
 	var changes []string
-	for _, s := range d.File.Services {
+	for _, s := range f.Services {
 		was, existed := p.bundle.Roster.Service(s.Name)
+		if !existed {
+			continue
+		}
+
 		for _, r := range s.Routes {
-			if before := cmp.Or(was.Paces[r.Name].Interval, d.File.Timing.Interval); existed && before != d.File.IntervalOf(r) {
-				changes = append(changes, fmt.Sprintf("the interval of route %s changes from %v to %v", r.Name, before, d.File.IntervalOf(r)))
+			before := cmp.Or(was.Paces[r.Name].Interval, f.Timing.Interval)
+			if after := f.IntervalOf(r); after != before {
+				changes = append(changes, fmt.Sprintf("the interval of route %s changes from %v to %v", r.Name, before, after))
 			}
 		}
 	}
+
 	for _, change := range api.Shorten(changes, "the intervals of %d more routes change") {
 		fmt.Fprintln(w, change)
 	}
@@ -125,6 +143,7 @@ func (p Previous) routeFingerprints() map[[32]byte]bool {
 	if p.bundle == nil {
 		return known
 	}
+
 	f, err := ParseBundle(p.bundle)
 	if err != nil {
 		return known
@@ -149,6 +168,7 @@ func fingerprint(n *config.Node, r config.NodeRoute, secrets bundle.Secrets, cer
 	route.Provider = ""
 	route.Regions = nil
 	route.Pace = roster.Pace{}
+
 	parts := []any{route}
 	for _, s := range n.File.Services {
 		if _, isOnPath := s.Path.Route(r.Name); isOnPath { // its canary shows whether mail crosses that gateway
@@ -164,6 +184,7 @@ func fingerprint(n *config.Node, r config.NodeRoute, secrets bundle.Secrets, cer
 		parts = append(parts, account, certificates[a.CAFile], secrets[a.SecretName].RevealValue())
 		owners = append(owners, name)
 	}
+
 	for _, owner := range owners {
 		for _, suffix := range config.RouteSecretSuffixes {
 			parts = append(parts, secrets[owner+suffix].RevealValue())

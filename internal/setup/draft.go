@@ -41,13 +41,14 @@ func (h Host) ReadDraft(alone string, overlay Overlay) (*Draft, error) {
 	d := source.draft
 	var problems config.Problems
 	d.Warnings = slices.Clone(d.File.Warnings)
-	for _, source.region = range d.File.RegionNames(alone) {
-		n, err := d.File.Load(source.region, source)
+	for _, region := range d.File.RegionNames(alone) {
+		source.region = region
+		n, err := d.File.Load(region, source)
 		if found, ok := errors.AsType[config.Problems](err); ok {
 			problems = appendNew(problems, found...)
 			continue
 		}
-		d.Nodes[source.region] = n
+		d.Nodes[region] = n
 		d.Warnings = appendNew(d.Warnings, n.Warnings...)
 	}
 
@@ -79,8 +80,14 @@ type draftSource struct {
 
 // newDraftSource parses the file, and begins its draft.
 func (h Host) newDraftSource(overlay Overlay) (*draftSource, error) {
-	d := &Draft{Nodes: map[string]*config.Node{}, Secrets: bundle.Secrets{}, Readers: map[string][]string{}, Certificates: map[string][]byte{}}
+	d := &Draft{
+		Nodes:        map[string]*config.Node{},
+		Secrets:      bundle.Secrets{},
+		Readers:      map[string][]string{},
+		Certificates: map[string][]byte{},
+	}
 	s := &draftSource{host: h, overlay: overlay, draft: d}
+
 	text, err := s.readFile(h.File)
 	if err != nil {
 		return nil, fmt.Errorf("reading the configuration: %w", err)
@@ -147,6 +154,7 @@ func (s *draftSource) sharedSecret(need config.Need) (secret.Secret, error) {
 	if err != nil {
 		return shared, err
 	}
+
 	s.draft.Secrets[need.Name] = shared
 	s.draft.Readers[need.Name] = appendNew(s.draft.Readers[need.Name], s.region)
 	return shared, checkShared(need, shared)
@@ -159,6 +167,7 @@ func (s *draftSource) warnIfOpen(path string) {
 			return
 		}
 	}
+
 	text := "every user of this host can read this secret: chmod o= " + filepath.Dir(path)
 	s.draft.Warnings = appendNew(s.draft.Warnings, config.Problem{File: path, Text: text, Warning: true})
 }

@@ -60,7 +60,7 @@ const (
 
 // Host locates the files of this host.
 type Host struct {
-	File   string              // the configuration file, which need not exist; its directory is the configuration directory
+	File   string              // the configuration file, which need not exist; ConfigPath is its directory
 	State  string              // the state directory
 	Getenv func(string) string // finds own secrets and systemd's credentials; nil: none
 }
@@ -86,7 +86,9 @@ func DefaultFile() string {
 
 	var local unix.Stat_t
 	exists := unix.Lstat(config.FileName, &local) == nil
-	if exists && int(local.Uid) == os.Geteuid() || !exists && unix.Access(SystemDir, unix.X_OK) != nil {
+	isOurs := exists && int(local.Uid) == os.Geteuid()
+	hasNowhereElse := !exists && unix.Access(SystemDir, unix.X_OK) != nil
+	if isOurs || hasNowhereElse {
 		return config.FileName
 	}
 	return filepath.Join(SystemDir, config.FileName)
@@ -192,7 +194,9 @@ func (h Host) isFormerState() bool {
 		names, _ := fs.Glob(os.DirFS(h.State), pattern)
 		return len(names) > 0
 	}
-	return has("roster*.yaml") || has("*.db") && !has(tokenFile) && !has(nodeKeyFile)
+
+	hasOnlyDatabases := has("*.db") && !has(tokenFile) && !has(nodeKeyFile)
+	return has("roster*.yaml") || hasOnlyDatabases
 }
 
 // ReadState reads the state directory, which need not exist. It skips a damaged version, which peers
@@ -208,14 +212,18 @@ func (h Host) ReadState() (s State, err error) {
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return s, fmt.Errorf("reading this host's key: %w", err)
 	}
 
-	trusted := s.Key.Public()
-	if s.Invitation, err = h.readInvitation(); err != nil {
+	s.Invitation, err = h.readInvitation()
+	if err != nil {
 		return s, err
-	} else if s.Invitation != nil {
+	}
+
+	trusted := s.Key.Public()
+	if s.Invitation != nil {
 		s.Newest = s.Invitation.Bundle
 		trusted = s.Newest.Signer
 	}
@@ -240,7 +248,8 @@ func (h Host) readInvitation() (*Invitation, error) {
 		inv, err = DecodeInvitation(content)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading %s: %w. Delete it, and join again with a file from `mailquorum region add`", h.StatePath(invitationFile), err)
+		return nil, fmt.Errorf("reading %s: %w. Delete it, and join again with a file from `mailquorum region add`",
+			h.StatePath(invitationFile), err)
 	}
 	return inv, nil
 }
@@ -285,6 +294,7 @@ func (h Host) CreateKey(s *State) error {
 	if err := h.writeState(nodeKeyFile, key.Encode()); err != nil {
 		return err
 	}
+
 	s.Key = key
 	return nil
 }

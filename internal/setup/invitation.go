@@ -52,6 +52,7 @@ func (inv *Invitation) Encode() []byte {
 	if !inv.Key.IsZero() {
 		c.Key = string(inv.Key.Encode())
 	}
+
 	content, _ := json.MarshalIndent(c, "", "  ") // plain data cannot fail
 	return append(content, '\n')
 }
@@ -63,17 +64,27 @@ func DecodeInvitation(content []byte) (*Invitation, error) {
 		return nil, errors.New("not an invitation, or cut short: `mailquorum region add` writes one")
 	}
 	if c.Format != invitationFormat {
-		return nil, fmt.Errorf("the invitation has format %d, but this release reads %d: install the same release on both hosts", c.Format, invitationFormat)
+		return nil, fmt.Errorf("the invitation has format %d, but this release reads %d: install the same release on both hosts",
+			c.Format, invitationFormat)
 	}
 
-	inv := &Invitation{Region: c.Region}
-	var err error
-	inv.Bundle, err = bundle.Open(c.Bundle)
-	if err == nil && c.Key != "" {
-		inv.Key, err = roster.ParsePrivateKey([]byte(c.Key))
+	errDamaged := errors.New("the invitation is damaged: copy it again")
+	b, err := bundle.Open(c.Bundle)
+	if err != nil {
+		return nil, errDamaged
 	}
-	if err != nil || inv.Node().Name == "" || !inv.Key.IsZero() && !inv.Node().Has(inv.Key.Public()) {
-		return nil, errors.New("the invitation is damaged: copy it again")
+
+	inv := &Invitation{Region: c.Region, Bundle: b}
+	if inv.Node().Name == "" {
+		return nil, errDamaged
+	}
+	if c.Key == "" {
+		return inv, nil
+	}
+
+	inv.Key, err = roster.ParsePrivateKey([]byte(c.Key))
+	if err != nil || !inv.Node().Has(inv.Key.Public()) {
+		return nil, errDamaged
 	}
 	return inv, nil
 }
@@ -83,22 +94,31 @@ func (h Host) CheckJoin(now time.Time, s State, inv *Invitation) (isNew bool, er
 	self, _, isListed := s.Self(s.Newest)
 	known := s.Newest
 	isKnown := known != nil && known.Version >= inv.Bundle.Version
+	isOtherRegion := isListed && self.Name != inv.Region
+	keepsName := isKnown || self.OwnKey() != nil
+	hasJoined := isListed && s.Invitation != nil
+
+	invited := inv.Node()
+	isInvitedHost := !s.Key.IsZero() && invited.Has(s.Key.Public())
 
 	switch {
 	case known != nil && known.Monitor != inv.Bundle.Monitor:
-		return false, fmt.Errorf("%s holds the history of another monitor, %s. To keep it, run `mailquorum region add` on this host, "+
-			"and move the signing key afterwards. To give it up, stop mailquorum and empty that directory", h.State, known.Roster.Cluster)
-	case isListed && self.Name != inv.Region && (isKnown || self.OwnKey() != nil):
+		return false, fmt.Errorf("%s holds the history of another monitor, %s. "+
+			"To keep it, run `mailquorum region add` on this host, and move the signing key afterwards. "+
+			"To give it up, stop mailquorum and empty that directory", h.State, known.Roster.Cluster)
+	case isOtherRegion && keepsName:
 		return false, fmt.Errorf("this host is the region %s, but the invitation is for %s", self.Name, inv.Region)
-	case isKnown && isListed && s.Invitation != nil && known.IsSignedBy(inv.Bundle.Signer):
+	case isKnown && hasJoined && known.IsSignedBy(inv.Bundle.Signer):
 		return false, nil
 	case isKnown:
-		return false, fmt.Errorf("the invitation is of version %d, but this host knows version %d already: get a new one with `mailquorum region add %s`",
-			inv.Bundle.Version, known.Version, inv.Region)
-	case inv.Key.IsZero() && (s.Key.IsZero() || !inv.Node().Has(s.Key.Public())):
-		return false, fmt.Errorf("another host is the region %s. If that is lost, remove the region from the file and apply, then list and add it again", inv.Region)
-	case !inv.Key.IsZero() && now.After(inv.Node().Expires):
-		return false, fmt.Errorf("the invitation expired at %s: get a new one with `mailquorum region add %s`", inv.Node().Expires.Format(time.RFC3339), inv.Region)
+		return false, fmt.Errorf("the invitation is of version %d, but this host knows version %d already: "+
+			"get a new one with `mailquorum region add %s`", inv.Bundle.Version, known.Version, inv.Region)
+	case inv.Key.IsZero() && !isInvitedHost:
+		return false, fmt.Errorf("another host is the region %s. "+
+			"If that is lost, remove the region from the file and apply, then list and add it again", inv.Region)
+	case !inv.Key.IsZero() && now.After(invited.Expires):
+		return false, fmt.Errorf("the invitation expired at %s: get a new one with `mailquorum region add %s`",
+			invited.Expires.Format(time.RFC3339), inv.Region)
 	}
 	return true, nil
 }
@@ -106,10 +126,11 @@ func (h Host) CheckJoin(now time.Time, s State, inv *Invitation) (isNew bool, er
 // Join makes this host the invited region. It keeps the host's key and databases, and a daemon that runs
 // follows by itself. Repeating it changes nothing. Its errors are those of CheckJoin, and of the disk.
 func (h Host) Join(now time.Time, inv *Invitation) (s State, isNew bool, err error) {
-	if s, err = h.ReadState(); err != nil {
+	s, err = h.ReadState()
+	if err != nil {
 		return s, false, err
 	}
-	if isNew, err = h.CheckJoin(now, s, inv); !isNew {
+	if isNew, err := h.CheckJoin(now, s, inv); !isNew {
 		return s, false, err
 	}
 
@@ -119,6 +140,7 @@ func (h Host) Join(now time.Time, inv *Invitation) (s State, isNew bool, err err
 	if err := h.writeState(invitationFile, inv.Encode()); err != nil {
 		return s, false, err
 	}
+
 	s.Invitation = inv
 	s.Newest = inv.Bundle
 	return s, true, h.RequestReload()
@@ -132,15 +154,17 @@ func TryInvitation(ctx context.Context, dial mesh.DialFunc, inv *Invitation) err
 		return nil
 	}
 
+	tunnel := outbound.Dialer{Dial: dial}.Tunnel
 	failures := make([]error, len(coordinators))
 	for {
 		for i, n := range coordinators {
-			err := mesh.TryKey(context.WithoutCancel(ctx), outbound.Dialer{Dial: dial}.Tunnel, inv.Key.Crypto(), node.MeshPeer(n))
+			err := mesh.TryKey(context.WithoutCancel(ctx), tunnel, inv.Key.Crypto(), node.MeshPeer(n))
 			if err == nil {
 				return nil
 			}
 			failures[i] = fmt.Errorf("%s at %s: %w", n.Name, n.Address, err)
 		}
+
 		if !sleep(ctx, pollEvery) { // a coordinator reloads after `region add`
 			return errors.Join(failures...)
 		}

@@ -33,17 +33,22 @@ func (h Host) Invite(ctx context.Context, d *Draft, o InviteOptions) ([]*Invitat
 
 	own := s.state.RegionName("")
 	if own != "" && s.state.Invitation == nil && d.File.Regions[own] == nil {
-		return nil, Result{}, fmt.Errorf("this host is the region %s: list it under regions in %s, as `%[1]s: {address: HOST}`", own, h.File)
+		return nil, Result{}, fmt.Errorf("this host is the region %s: list it under regions in %s, as `%[1]s: {address: HOST}`",
+			own, h.File)
 	}
+
 	regions := o.Regions
 	if len(regions) == 0 {
 		regions = slices.DeleteFunc(d.Regions(), func(name string) bool {
-			return s.members[name].OwnKey() != nil && (name == own || !o.NewKey)
+			joinsAgain := o.NewKey && name != own
+			return s.members[name].OwnKey() != nil && !joinsAgain
 		})
 	}
+
 	for _, name := range regions {
 		if d.File.Regions[name] == nil {
-			return nil, Result{}, fmt.Errorf("%s has no region %q: list it under regions first, as `%[2]s: {address: HOST}`, or as `%[2]s: {}` if it only calls out", h.File, name)
+			return nil, Result{}, fmt.Errorf("%s has no region %q: list it under regions first, "+
+				"as `%[2]s: {address: HOST}`, or as `%[2]s: {}` if it only calls out", h.File, name)
 		}
 		s.members.invite(s.key, name, time.Now(), o.Validity)
 	}
@@ -88,8 +93,10 @@ func (s *signer) findLastToInvite(ctx context.Context, mayReplaceKey bool) error
 	case !isMember && errors.Is(unreachable, mesh.ErrRefused):
 		return fmt.Errorf("a monitor runs there already, so name its signing key with --key: %w", unreachable)
 	case s.state.Newest == nil && !s.isNewKey:
-		return fmt.Errorf("%s is missing (to start a new monitor, delete the signing key), and %w", s.appliedPath(), unreachable)
+		return fmt.Errorf("%s is missing (to start a new monitor, delete the signing key), and %w",
+			s.appliedPath(), unreachable)
 	}
+
 	s.last = s.state.Newest
 	s.members = MembershipOf(s.last)
 	return nil
@@ -101,6 +108,7 @@ func (s *signer) deliver(ctx context.Context, own string) error {
 	if _, isListed := s.newest.Roster.Node(own); !isListed || s.members[own].OwnKey() == nil {
 		return nil
 	}
+
 	_, _, err := s.host.Join(time.Now(), newInvitation(s.newest, s.key, own))
 	return err
 }

@@ -25,6 +25,7 @@ const answerTimeout = 5 * time.Second
 func FindServer(ctx context.Context, address string, ports []string) (string, config.TLSMode, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
+
 	_, port, err := net.SplitHostPort(address)
 	if err != nil {
 		port, err = findOpenPort(ctx, address, ports)
@@ -33,7 +34,8 @@ func FindServer(ctx context.Context, address string, ports []string) (string, co
 		conn, err := new(tls.Dialer).DialContext(ctx, "tcp", address)
 		if _, greets := errors.AsType[tls.RecordHeaderError](err); greets {
 			return address, config.StartTLS, nil
-		} else if err == nil {
+		}
+		if err == nil {
 			conn.Close()
 		}
 	}
@@ -46,6 +48,7 @@ func findOpenPort(ctx context.Context, host string, ports []string) (_ string, e
 		results[i] = make(chan error, 1)
 		go func() { results[i] <- tryDial(ctx, net.JoinHostPort(host, port)) }()
 	}
+
 	for i, result := range results {
 		failed := <-result
 		if failed == nil {
@@ -53,13 +56,16 @@ func findOpenPort(ctx context.Context, host string, ports []string) (_ string, e
 		}
 		err = cmp.Or(err, failed)
 	}
-	return "", fmt.Errorf("%s answers on none of the ports %s (%w). Check the name and the firewall, or give HOST:PORT", host, strings.Join(ports, ", "), err)
+
+	return "", fmt.Errorf("%s answers on none of the ports %s (%w). Check the name and the firewall, or give HOST:PORT",
+		host, strings.Join(ports, ", "), err)
 }
 
 // tryDial returns nil if a host:port accepts a connection within 5 s.
 func tryDial(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
+
 	conn, err := outbound.Dialer{}.Direct(ctx, "tcp", address)
 	if err == nil {
 		conn.Close()

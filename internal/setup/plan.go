@@ -39,9 +39,10 @@ func invitationKey(signer roster.PrivateKey, region string, expires time.Time) r
 // invite lists a region as invited, unless it has a host, or an invitation that lasts at least half as
 // long as a new one would.
 func (m Membership) invite(signer roster.PrivateKey, region string, now time.Time, validity time.Duration) {
-	n, isListed := m[region]
+	n := m[region]
 	isOurs := n.Has(invitationKey(signer, region, n.Expires).Public())
-	if isListed && (n.OwnKey() != nil || isOurs && n.Expires.Sub(now) > validity/2) {
+	isStillGood := isOurs && n.Expires.Sub(now) > validity/2
+	if n.OwnKey() != nil || isStillGood {
 		return
 	}
 
@@ -64,8 +65,10 @@ func Plan(last *bundle.Bundle, d *Draft, members Membership, key roster.PrivateK
 	r := planRoster(d, members)
 	if last != nil {
 		if d.File.Name != "" && d.File.Name != last.Roster.Cluster {
-			return nil, fmt.Errorf("%s: the monitor's name cannot change, because its open alerts bear it: set name to %s, or remove that line", d.File.Path, last.Roster.Cluster)
+			return nil, fmt.Errorf("%s: the monitor's name cannot change, because its open alerts bear it: "+
+				"set name to %s, or remove that line", d.File.Path, last.Roster.Cluster)
 		}
+
 		next.Monitor = last.Monitor
 		next.Version = last.Version + 1
 		next.Rosters = last.Rosters
@@ -121,7 +124,16 @@ func planRoster(d *Draft, members Membership) *roster.Roster {
 		}
 
 		g := d.File.Region(name)
-		n := roster.Node{Name: name, Region: name, Role: roleOf(g, m), Address: g.Address, Key: m.Key, Next: m.Next, Joining: m.Joining, Expires: m.Expires}
+		n := roster.Node{
+			Name:    name,
+			Region:  name,
+			Role:    roleOf(g, m),
+			Address: g.Address,
+			Key:     m.Key,
+			Next:    m.Next,
+			Joining: m.Joining,
+			Expires: m.Expires,
+		}
 		r.Nodes = append(r.Nodes, n)
 		if n.IsAgent() {
 			r.Regions = append(r.Regions, roster.Region{Name: name, Domain: g.Network})
@@ -177,6 +189,7 @@ func (h Host) StartAlone(s State, d *Draft) error {
 	if err := h.CreateKey(&s); err != nil {
 		return err
 	}
+
 	b, err := s.PlanAlone(d)
 	if err != nil {
 		return err

@@ -45,7 +45,8 @@ func (f TokenFile) origin() string {
 func (f TokenFile) Lock(ctx context.Context) (saved secret.Secret, unlock func(), err error) {
 	lock, err := f.openLock()
 	if errors.Is(err, fs.ErrPermission) {
-		return saved, nil, fmt.Errorf("this would use up the daemon's refresh token: run it as root, or as the daemon's user: %w", err)
+		return saved, nil, fmt.Errorf(
+			"this would use up the daemon's refresh token: run it as root, or as the daemon's user: %w", err)
 	}
 	if err != nil {
 		f.Log.Warn("cannot lock the refresh token", "secret", f.Name, "err", err)
@@ -54,6 +55,7 @@ func (f TokenFile) Lock(ctx context.Context) (saved secret.Secret, unlock func()
 
 	ctx, cancel := context.WithTimeout(ctx, lockPatience)
 	defer cancel()
+
 	for errors.Is(unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
 		if !sleep(ctx, 20*time.Millisecond) {
 			lock.Close()
@@ -78,6 +80,7 @@ func (f TokenFile) openLock() (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if err := replace.GiveToOwner(dir, lock); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
@@ -104,6 +107,7 @@ func (f TokenFile) load() secret.Secret {
 func (f TokenFile) Save(newest secret.Secret) {
 	content, _ := json.Marshal(savedToken{f.origin(), newest.RevealValue()}) // strings cannot fail
 	if err := f.Host.writeState(f.file(".json"), content); err != nil {
-		f.Log.Error("cannot save the new refresh token: after a restart the old one may be refused", "secret", f.Name, "err", err)
+		f.Log.Error("cannot save the new refresh token: after a restart the old one may be refused",
+			"secret", f.Name, "err", err)
 	}
 }

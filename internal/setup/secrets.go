@@ -31,7 +31,8 @@ func (h Host) ownSecret(name string) (s secret.Secret, path string, err error) {
 	}
 
 	path = h.ConfigPath(HostSecretsDir, name)
-	if s, err = readSecretFile(path); !errors.Is(err, fs.ErrNotExist) {
+	s, err = readSecretFile(path)
+	if !errors.Is(err, fs.ErrNotExist) {
 		return s, path, err
 	}
 
@@ -40,7 +41,8 @@ func (h Host) ownSecret(name string) (s secret.Secret, path string, err error) {
 		credentials = unitCredentials
 	}
 	if credentials != "" {
-		if s, err = readSecretFile(filepath.Join(credentials, name)); !errors.Is(err, fs.ErrNotExist) {
+		s, err = readSecretFile(filepath.Join(credentials, name))
+		if !errors.Is(err, fs.ErrNotExist) {
 			return s, "", err
 		}
 	}
@@ -84,20 +86,23 @@ func (h Host) program(name string) (string, error) {
 // bindSecret binds one of this host's own secrets to the servers that it is first used for, and fails if
 // a later version names others. The file of a host that is alone is its root's, and may move the secret.
 func (h Host) bindSecret(need config.Need, isAlone bool) error {
-	bound, err := h.readState(bindingFile(need.Name))
+	file := bindingFile(need.Name)
+	servers := need.Servers + "\n"
+
+	bound, err := h.readState(file)
 	switch {
-	case string(bound) == need.Servers+"\n":
+	case string(bound) == servers:
 		return nil
 	case isAlone:
-		_ = h.writeState(bindingFile(need.Name), []byte(need.Servers+"\n")) // it matters only in a cluster, which tries again
+		_ = h.writeState(file, []byte(servers)) // it matters only in a cluster, which tries again
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
-		return h.writeState(bindingFile(need.Name), []byte(need.Servers+"\n"))
+		return h.writeState(file, []byte(servers))
 	case err != nil:
 		return err
 	}
-	return fmt.Errorf("it is this host's own, and bound to other servers than %s. To send it there, delete %s as root on this host",
-		need.Servers, h.StatePath(bindingFile(need.Name)))
+	return fmt.Errorf("it is this host's own, and bound to other servers than %s. "+
+		"To send it there, delete %s as root on this host", need.Servers, h.StatePath(file))
 }
 
 // bindingFile ignores the difference of dot and hyphen, as SecretVariable does. Otherwise a signer
@@ -119,7 +124,8 @@ func (s hostSource) Secret(need config.Need) (secret.Secret, error) {
 	own, _, err := s.host.ownSecret(need.Name)
 	if err == nil {
 		return own, s.bind(need)
-	} else if !errors.Is(err, fs.ErrNotExist) {
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
 		return own, err
 	}
 
@@ -177,10 +183,12 @@ func (h Host) load(s State, b *bundle.Bundle, bind func(config.Need) error) (*co
 	if !isListed {
 		return nil, ErrRemoved
 	}
+
 	f, err := ParseBundle(b)
 	if err != nil {
 		return nil, err
 	}
+
 	if self.OwnKey() == nil {
 		return f.Load(self.Name, config.NoSecrets{})
 	}
@@ -200,6 +208,7 @@ func (h Host) LoadForLogin(s State, region string, fromState bool) (*config.Node
 		if err != nil {
 			return nil, err
 		}
+
 		unsealed, err := s.Newest.Unseal(s.Key)
 		if err != nil {
 			return nil, err
