@@ -27,6 +27,7 @@ func main() {
 	if len(os.Args) != 4 {
 		log.Fatal("usage: inventory BINARY VERSION DIRECTORY")
 	}
+
 	if err := writeInventory(os.Args[1], os.Args[2], os.Args[3]); err != nil {
 		log.Fatal("inventory: ", err)
 	}
@@ -49,29 +50,41 @@ func writeInventory(binary, version, dir string) error {
 	if err != nil {
 		return err
 	}
+
 	libraries := []component{newLibrary("stdlib", strings.TrimPrefix(info.GoVersion, "go"))}
 	for _, m := range info.Deps {
 		libraries = append(libraries, newLibrary(m.Path, m.Version))
 	}
-	notices := bytes.NewBufferString("mailquorum contains these libraries, unchanged. `go mod download NAME@VERSION` fetches the source of a Go module.\n")
+
+	notices := bytes.NewBufferString("mailquorum contains these libraries, unchanged. " +
+		"`go mod download NAME@VERSION` fetches the source of a Go module.\n")
 	for _, library := range libraries {
 		if err := copyLicences(notices, library); err != nil {
 			return fmt.Errorf("%s: %w", library.Name, err)
 		}
 	}
+
 	uPlot, err := addUPlot(notices)
 	if err != nil {
 		return err
 	}
 	libraries = append(libraries, uPlot)
+
 	sbom, err := json.MarshalIndent(map[string]any{
-		"bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1, "components": libraries,
-		"metadata": map[string]any{"component": component{Type: "application", Name: "mailquorum", Version: version}},
+		"bomFormat":   "CycloneDX",
+		"specVersion": "1.5",
+		"version":     1,
+		"components":  libraries,
+		"metadata":    map[string]any{"component": component{Type: "application", Name: "mailquorum", Version: version}},
 	}, "", "  ")
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.WriteFile(filepath.Join(dir, "NOTICES"), notices.Bytes(), 0o644), os.WriteFile(filepath.Join(dir, "sbom.cdx.json"), sbom, 0o644))
+
+	return errors.Join(
+		os.WriteFile(filepath.Join(dir, "NOTICES"), notices.Bytes(), 0o644),
+		os.WriteFile(filepath.Join(dir, "sbom.cdx.json"), sbom, 0o644),
+	)
 }
 
 // addUPlot copies the licence of the script that the status page embeds, and returns its entry.
@@ -81,10 +94,12 @@ func addUPlot(w io.Writer) (component, error) {
 	if err != nil {
 		return component{}, err
 	}
+
 	m := regexp.MustCompile(`uPlot \(v([\d.]+)\)`).FindStringSubmatch(string(script))
 	if m == nil {
 		return component{}, errors.New("uPlot's first line has no version")
 	}
+
 	text, err := os.ReadFile(stem + ".LICENSE")
 	fmt.Fprintf(w, "\n======== uplot@%s: LICENSE\n\n%s", m[1], text)
 	return component{"library", "uplot", m[1], "pkg:npm/uplot@" + m[1]}, err
@@ -103,16 +118,19 @@ func copyLicences(w io.Writer, library component) error {
 	if err != nil {
 		return err
 	}
+
 	dir := strings.TrimSpace(string(out))
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
+
 	found := false
 	for _, f := range files {
 		if f.IsDir() || !licenceName.MatchString(f.Name()) {
 			continue
 		}
+
 		text, err := os.ReadFile(filepath.Join(dir, f.Name()))
 		if err != nil {
 			return err
@@ -120,6 +138,7 @@ func copyLicences(w io.Writer, library component) error {
 		fmt.Fprintf(w, "\n======== %s@%s: %s\n\n%s", library.Name, library.Version, f.Name(), text)
 		found = true
 	}
+
 	if !found {
 		return fmt.Errorf("no licence file in %s", dir)
 	}
