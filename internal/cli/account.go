@@ -34,16 +34,20 @@ type oauthFlags struct{ method, graph, tenant, clientID, key, clientSecret, expi
 func (a *accountFlags) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&a.user, "user", "", "login `NAME` of a mail account that nobody else uses, usually its address")
 	f.StringVar(&a.address, "address", "", "its mail `ADDRESS`, if that is not the login name")
-	f.StringVar(&a.provider, "provider", "", "`NAME` of its provider, if the address does not reveal it: "+providers.Names())
+	f.StringVar(&a.provider, "provider", "",
+		"`NAME` of its provider, if the address does not reveal it: "+providers.Names())
 	f.StringVar(&a.smtp, "smtp", "", "its submission server, as `HOST[:PORT]`")
 	f.StringVar(&a.imap, "imap", "", "its IMAP server, as `HOST[:PORT]`")
-	f.StringVar(&a.password, "password", "", "its password, as `file:PATH` or env:NAME; default: $MAILQUORUM_PASSWORD, or ask")
+	f.StringVar(&a.password, "password", "",
+		"its password, as `file:PATH` or env:NAME; default: $MAILQUORUM_PASSWORD, or ask")
 	f.StringVar(&a.caFile, "ca-file", "", "PEM `FILE` of the certificates to trust; default: the system's")
 
 	o := &a.oauth
-	f.StringVar(&o.method, "method", "", "`WAY` to log in at Microsoft (key, secret, browser) or Google (browser, password, key); default: by the other flags, or ask")
+	f.StringVar(&o.method, "method", "",
+		"`WAY` to log in at Microsoft (key, secret, browser) or Google (browser, password, key); default: by the other flags, or ask")
 	f.StringVar(&o.clientID, "client-id", "", "`ID` of your application at Microsoft or Google")
-	f.StringVar(&o.key, "key", "", "its certificate with the private key, or a service account's key, as `file:PATH` or env:NAME")
+	f.StringVar(&o.key, "key", "",
+		"its certificate with the private key, or a service account's key, as `file:PATH` or env:NAME")
 	f.StringVar(&o.clientSecret, "client-secret", "", "its secret, as `file:PATH` or env:NAME")
 	f.StringVar(&o.expires, "expires", "", "`DAY` on which that secret expires, such as 2028-03-31")
 	f.StringVar(&o.tenant, "tenant", "", "`ID` of the Microsoft tenant; default: the user's domain")
@@ -61,7 +65,8 @@ func (a *accountFlags) addOutsideFlags(cmd *cobra.Command, prefix, what string) 
 	var all pflag.FlagSet
 	a.addFlags(&all)
 	all.VisitAll(func(f *pflag.Flag) {
-		cmd.Flags().AddFlag(&pflag.Flag{Name: prefix + f.Name, Value: f.Value, Usage: usages[f.Name], Hidden: usages[f.Name] == ""})
+		usage := usages[f.Name]
+		cmd.Flags().AddFlag(&pflag.Flag{Name: prefix + f.Name, Value: f.Value, Usage: usage, Hidden: usage == ""})
 	})
 }
 
@@ -101,6 +106,7 @@ func (s *sketch) askAccount(cmd *cobra.Command, name string, flags, earlier acco
 	if err != nil {
 		return w.flags, err
 	}
+
 	a := w.flags
 	fields := slices.Concat([]string{"username", a.user, "address", a.address}, servers, []string{"ca_file", a.caFile})
 	if a.oauth.method == "password" {
@@ -130,6 +136,7 @@ func (w *accountWizard) checkKind() error {
 func (w *accountWizard) askUser() (err error) {
 	a := &w.flags
 	isOutside := a.prefix != ""
+
 	q := question{flag: w.flag("user"), text: "Address of a mailbox that nobody else uses", suggestion: w.earlier.user}
 	if isOutside {
 		q.text = "Address of an outside account, or " + noneAnswer
@@ -140,7 +147,8 @@ func (w *accountWizard) askUser() (err error) {
 		switch {
 		case isOutside && user == noneAnswer:
 		case !probes.ValidAddress(cmp.Or(a.address, user)):
-			return fmt.Errorf("want a mail address such as canary@example.com. If the login name differs, give %s and %s", q.flag, w.flag("address"))
+			return fmt.Errorf("want a mail address such as canary@example.com. If the login name differs, give %s and %s",
+				q.flag, w.flag("address"))
 		case answer.domain() == a.otherThan:
 			return fmt.Errorf("want an account at another provider, not one of %s", a.otherThan)
 		case !a.namesServers():
@@ -159,11 +167,16 @@ func (w *accountWizard) askUser() (err error) {
 // askProvider finds the provider unless flags name it or the servers. It asks if a gateway hides it.
 func (w *accountWizard) askProvider() (err error) {
 	a := &w.flags
-	q := question{flag: w.flag("provider"), suggestion: w.earlier.provider, isOptional: true}
-	q.text = "Provider of the mailbox behind the gateway (" + providers.Names() + "; Enter for another)"
+	q := question{
+		flag:       w.flag("provider"),
+		text:       "Provider of the mailbox behind the gateway (" + providers.Names() + "; Enter for another)",
+		suggestion: w.earlier.provider,
+		isOptional: true,
+	}
 	q.check = func(name string) error {
 		var isKnown bool
-		if w.provider, isKnown = providers.Find(name); !isKnown {
+		w.provider, isKnown = providers.Find(name)
+		if !isKnown {
 			return fmt.Errorf("want one of %s; or give %s and %s", providers.Names(), w.flag("smtp"), w.flag("imap"))
 		}
 		return nil
@@ -173,11 +186,14 @@ func (w *accountWizard) askProvider() (err error) {
 		if a.smtp+a.imap != "" {
 			return nil
 		}
+
 		var isBehindGateway bool
-		if w.provider, isBehindGateway = providers.Detect(w.cmd.Context(), a.domain(), resolver().LookupMX); !isBehindGateway {
+		w.provider, isBehindGateway = providers.Detect(w.cmd.Context(), a.domain(), resolver().LookupMX)
+		if !isBehindGateway {
 			return nil
 		}
 	}
+
 	a.provider, err = q.ask(w.cmd, a.provider)
 	return err
 }
@@ -195,6 +211,8 @@ func (w *accountWizard) askMethod() error {
 	o := &w.flags.oauth
 	p := w.provider
 	hasOAuthFlags := *o != oauthFlags{}
+	hasOnlyPassword := !hasOAuthFlags && w.flags.passwordRef() != ""
+
 	switch {
 	case len(p.Methods) == 0 && hasOAuthFlags:
 		return usageErrorf("the flags for OAuth need %s microsoft or %[1]s google", w.flag("provider"))
@@ -203,14 +221,18 @@ func (w *accountWizard) askMethod() error {
 		o.method = "key"
 	case o.clientSecret != "" && p.Graph != "":
 		o.method = "secret"
-	case len(p.Methods) == 0, p.Graph == "" && !hasOAuthFlags && w.flags.passwordRef() != "":
+	case len(p.Methods) == 0, p.Graph == "" && hasOnlyPassword:
 		o.method = "password"
 		return nil
 	default:
 		w.cmd.PrintErr(describeMethods(p))
 	}
 
-	q := question{flag: w.flag("method"), text: "Which way", suggestion: cmp.Or(w.earlier.oauth.method, p.Methods[0].Name)}
+	q := question{
+		flag:       w.flag("method"),
+		text:       "Which way",
+		suggestion: cmp.Or(w.earlier.oauth.method, p.Methods[0].Name),
+	}
 	q.check = func(answer string) error {
 		var names []string
 		for i, m := range p.Methods {
@@ -222,6 +244,7 @@ func (w *accountWizard) askMethod() error {
 		}
 		return fmt.Errorf("with %s, want one of %s", p.Name, strings.Join(names, ", "))
 	}
+
 	_, err := q.ask(w.cmd, o.method)
 	return err
 }
@@ -236,6 +259,7 @@ func (w *accountWizard) addCertificates() error {
 	if err != nil {
 		return usageErrorf("%s: %w", w.flag("ca-file"), err)
 	}
+
 	w.flags.caFile = w.flags.prefix + "ca.pem"
 	w.sketch.files[w.sketch.host.ConfigPath(w.flags.caFile)] = content
 	return nil
@@ -260,14 +284,17 @@ func (w *accountWizard) askServers() (fields []string, err error) {
 }
 
 // askServer asks for a server, finds its port and TLS mode, and returns the account's fields for it.
-func (w *accountWizard) askServer(protocol string, address *string, suggestion string, ports []string) (fields []string, err error) {
-	q := question{flag: w.flag(protocol), text: strings.ToUpper(protocol) + " server of the account", suggestion: suggestion}
+func (w *accountWizard) askServer(protocol string, address *string, suggestion string, ports []string) ([]string, error) {
+	var fields []string
+	label := strings.ToUpper(protocol)
+
+	q := question{flag: w.flag(protocol), text: label + " server of the account", suggestion: suggestion}
 	q.check = func(answer string) error {
 		found, mode, err := setup.FindServer(w.cmd.Context(), answer, ports)
 		if err != nil {
 			return err
 		}
-		w.cmd.PrintErrf("%s: %s, TLS: %s\n", strings.ToUpper(protocol), found, mode)
+		w.cmd.PrintErrf("%s: %s, TLS: %s\n", label, found, mode)
 
 		if mode == config.UsualTLS(found) {
 			mode = ""
@@ -275,9 +302,12 @@ func (w *accountWizard) askServer(protocol string, address *string, suggestion s
 		if found == config.WithPort(answer, ports[0]) {
 			found = answer
 		}
+
 		fields = []string{protocol, found, protocol + "_tls", string(mode)}
 		return nil
 	}
+
+	var err error
 	*address, err = q.ask(w.cmd, *address)
 	return fields, err
 }
@@ -286,7 +316,9 @@ func (w *accountWizard) askPassword() error {
 	if w.provider.Advice != "" {
 		w.cmd.PrintErrln(w.provider.Advice)
 	}
-	return w.addSecret(w.name, question{flag: w.flag("password"), text: "Password of " + w.flags.user}, w.flags.passwordRef())
+
+	q := question{flag: w.flag("password"), text: "Password of " + w.flags.user}
+	return w.addSecret(w.name, q, w.flags.passwordRef())
 }
 
 func (w *accountWizard) addSecret(name string, q question, ref string) error {
@@ -300,11 +332,17 @@ func (w *accountWizard) askOAuth(fields []string) (err error) {
 	o := w.flags.oauth
 	isMicrosoft := w.provider.Graph != ""
 	if isMicrosoft || o.method == "browser" {
-		q := question{flag: w.flag("client-id"), text: "Client ID of the application", suggestion: w.earlier.oauth.clientID}
-		if o.clientID, err = q.ask(w.cmd, o.clientID); err != nil {
+		q := question{
+			flag:       w.flag("client-id"),
+			text:       "Client ID of the application",
+			suggestion: w.earlier.oauth.clientID,
+		}
+		o.clientID, err = q.ask(w.cmd, o.clientID)
+		if err != nil {
 			return err
 		}
 	}
+
 	section := formatFields("method", o.method, "tenant", o.tenant, "client_id", o.clientID, "expires", o.expires)
 	line := strings.TrimSuffix(formatFields(fields...), "}") + ", oauth: " + section + "}"
 	w.sketch.accounts = append(w.sketch.accounts, w.name+": "+line)
@@ -316,6 +354,7 @@ func (w *accountWizard) askOAuth(fields []string) (err error) {
 	case "secret":
 		return w.addSecret(w.name, clientSecret, o.clientSecret)
 	}
+
 	if !isMicrosoft || o.clientSecret != "" { // Microsoft's desktop applications have none
 		if err := w.addSecret(w.name+config.ClientSecretSuffix, clientSecret, o.clientSecret); err != nil {
 			return err
@@ -335,6 +374,7 @@ func (w *accountWizard) askKey() error {
 		w.sketch.addSecret(config.SecretsDir, w.name, key)
 		return err
 	}
+
 	_, err := q.ask(w.cmd, w.flags.oauth.key)
 	return err
 }

@@ -28,8 +28,10 @@ func (o *applyFlags) addFlags(cmd *cobra.Command) {
 	configFlag(cmd, &o.file)
 	choiceFlag(cmd, &o.output, "output", "table", "json")
 	durationFlag(cmd, &o.Wait, "wait", time.Minute, "how long to wait for a canary, and for the regions at each step")
+
 	f := cmd.Flags()
-	f.StringVar(&o.KeyFile, "key", "", "`FILE` of the signing key; default: $"+setup.SigningKeyVariable+", or "+setup.SigningKeyFile+" beside the configuration")
+	f.StringVar(&o.KeyFile, "key", "",
+		"`FILE` of the signing key; default: $"+setup.SigningKeyVariable+", or "+setup.SigningKeyFile+" beside the configuration")
 	f.BoolVar(&o.DryRun, "dry-run", false, "show the difference and send the canaries, but change nothing")
 	f.BoolVar(&o.Force, "force", false, "go on although a canary fails, as during an outage")
 }
@@ -44,6 +46,7 @@ func (o *applyFlags) prepare(cmd *cobra.Command) (thisHost, *setup.Draft, error)
 	if err != nil {
 		return h, nil, err
 	}
+
 	if n := len(d.Warnings); n > 0 {
 		cmd.PrintErrf("Warnings about the file: %d. `%s` shows them.\n", n, h.command("config check"))
 	}
@@ -52,11 +55,15 @@ func (o *applyFlags) prepare(cmd *cobra.Command) (thisHost, *setup.Draft, error)
 	if o.output == "json" {
 		o.Out = cmd.ErrOrStderr()
 	}
+
 	o.Try = func(ctx context.Context, t setup.Trial) error {
 		fmt.Fprint(o.Out, "\nSending a canary on each new or changed route:\n")
 		defer fmt.Fprintln(o.Out)
-		return checkRun{host: &h.Host, node: t.Node, routes: t.Routes, deadline: o.Wait, omitHops: true}.mustPass(cmd, o.Out)
+
+		run := checkRun{host: &h.Host, node: t.Node, routes: t.Routes, deadline: o.Wait, omitHops: true}
+		return run.mustPass(cmd, o.Out)
 	}
+
 	return h, d, nil
 }
 
@@ -90,9 +97,11 @@ answers. Without a change it does nothing, and exits 0.`,
 			}
 			if errors.Is(err, setup.ErrUnreachable) {
 				return exitError{exitUnreachable, err}
-			} else if err != nil {
+			}
+			if err != nil {
 				return err
 			}
+
 			return o.finish(cmd.OutOrStdout(), result)
 		},
 	}
@@ -102,11 +111,10 @@ answers. Without a change it does nothing, and exits 0.`,
 
 // finish prints the result, and fails if the file has not come into force.
 func (o applyFlags) finish(w io.Writer, r setup.Result) error {
-	isWaitingForHosts := false
-	for _, g := range r.Regions {
-		isWaitingForHosts = isWaitingForHosts || g.Stage != setup.Member
-	}
-	ok := o.DryRun || r.IsComplete() || !r.Changed && !isWaitingForHosts
+	isJoining := func(g setup.RegionState) bool { return g.Stage != setup.Member }
+	isOff := func(g setup.RegionState) bool { return g.Stage == setup.Member && !g.Heard }
+	hadNothingToDo := !r.Changed && !slices.ContainsFunc(r.Regions, isJoining)
+	ok := o.DryRun || r.IsComplete() || hadNothingToDo
 
 	var summary string
 	switch {
@@ -114,7 +122,7 @@ func (o applyFlags) finish(w io.Writer, r setup.Result) error {
 		summary = "This was a dry run: nothing was changed."
 	case !r.Changed && r.IsComplete():
 		summary = fmt.Sprintf("Nothing to do: version %d is the file as it stands.", r.Version)
-	case slices.ContainsFunc(r.Regions, func(g setup.RegionState) bool { return g.Stage == setup.Member && !g.Heard }):
+	case slices.ContainsFunc(r.Regions, isOff):
 		summary = fmt.Sprintf("Not every region runs version %d. A host that is off catches up by itself.", r.Version)
 	case !r.IsComplete():
 		summary = fmt.Sprintf("Not every region runs version %d.", r.Version)
@@ -153,6 +161,7 @@ func writeRegions(w io.Writer, regions []setup.RegionState) {
 			fmt.Fprintf(&problems, "✗ %s: %s\n", g.Name, g.Problem)
 		}
 	}
+
 	t.Flush()
 	fmt.Fprint(w, "\n", problems.String())
 }
@@ -160,8 +169,10 @@ func writeRegions(w io.Writer, regions []setup.RegionState) {
 // applyAlone does for a file without regions what apply does for a cluster. The daemon signs it by itself.
 func (h thisHost) applyAlone(ctx context.Context, d *setup.Draft, o setup.Options) (setup.Result, error) {
 	if h.state.Invitation != nil {
-		return setup.Result{}, fmt.Errorf("%s has no regions, but this host is in a cluster: to go on with one host, list only that one", h.File)
+		return setup.Result{}, fmt.Errorf(
+			"%s has no regions, but this host is in a cluster: to go on with one host, list only that one", h.File)
 	}
+
 	if faults := findAccessFaults(h, d); len(faults) > 0 {
 		return setup.Result{}, errors.New(strings.Join(faults, "\n"))
 	}
@@ -181,6 +192,7 @@ func (h thisHost) applyAlone(ctx context.Context, d *setup.Draft, o setup.Option
 			listen = before.Region.Listen
 			regions = askOwnState(ctx, listen)
 		}
+
 		hasRefused := regions != nil && regions[0].Problem != "" // a reload clears that, once the edit is undone
 		if next == last && !hasRefused {
 			return setup.Result{Version: version}, nil
@@ -191,7 +203,8 @@ func (h thisHost) applyAlone(ctx context.Context, d *setup.Draft, o setup.Option
 		return setup.Result{Changed: true}, err
 	}
 	if regions == nil {
-		return setup.Result{}, exitError{exitUnreachable, fmt.Errorf("the file is fine, but the monitor does not run here. Start it: %s", h.startCommand())}
+		err := fmt.Errorf("the file is fine, but the monitor does not run here. Start it: %s", h.startCommand())
+		return setup.Result{}, exitError{exitUnreachable, err}
 	}
 
 	regions, err := h.reloadDaemon(ctx, o.Wait, listen, d.File.HTTP.Listen)
@@ -204,10 +217,12 @@ func (h thisHost) reloadDaemon(ctx context.Context, wait time.Duration, addresse
 		return nil, err
 	}
 
-	for end := time.Now().Add(wait); time.Now().Before(end) && sleep(ctx, 100*time.Millisecond); {
+	end := time.Now().Add(wait)
+	for time.Now().Before(end) && sleep(ctx, 100*time.Millisecond) {
 		if h.IsReloadPending() {
 			continue
 		}
+
 		for _, address := range addresses {
 			if regions := askOwnState(ctx, address); regions != nil {
 				return regions, nil

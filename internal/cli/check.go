@@ -56,6 +56,7 @@ With --output nagios it exits 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.`,
 			if err == nil {
 				err = run.validateRoutes()
 			}
+
 			if err != nil && output == "nagios" {
 				line, _, _ := strings.Cut(err.Error(), "\n")
 				fmt.Fprintf(cmd.OutOrStdout(), "MAILQUORUM UNKNOWN - %s\n", secret.RedactText(line))
@@ -72,6 +73,7 @@ With --output nagios it exits 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.`,
 			return nil
 		},
 	}
+
 	configFlag(cmd, &file)
 	account.addFlags(cmd.Flags())
 	choiceFlag(cmd, &output, "output", "table", "json", "nagios")
@@ -103,6 +105,7 @@ func prepareCheck(cmd *cobra.Command, file string, account accountFlags) (run ch
 		if err != nil {
 			return run, err
 		}
+
 		run.host = &h.Host
 		run.node, err = h.loadNode(roster.Agent)
 		return run, err
@@ -111,10 +114,12 @@ func prepareCheck(cmd *cobra.Command, file string, account accountFlags) (run ch
 	if cmd.Flags().Changed("config") {
 		return run, usageErrorf("--config cannot be combined with the flags of an account")
 	}
+
 	s := newSketch(setup.Host{File: filepath.Join("the command line", config.FileName)})
 	if _, err := s.askAccount(cmd, "canary", account, accountFlags{}); err != nil {
 		return run, err
 	}
+
 	run.node, err = s.readAccountAlone("canary")
 	return run, err
 }
@@ -127,7 +132,8 @@ func (c checkRun) validateRoutes() error {
 		}
 	}
 
-	if !slices.ContainsFunc(c.node.Routes, func(r config.NodeRoute) bool { return c.isSelected(r) && c.findMissingAccount(r) == "" }) {
+	canBeTried := func(r config.NodeRoute) bool { return c.isSelected(r) && findMissingAccount(c.node, r) == "" }
+	if !slices.ContainsFunc(c.node.Routes, canBeTried) {
 		return errors.New("no route can be tried, because the secrets are not at hand here: run this on a host that sends canaries, once `mailquorum apply` has admitted it")
 	}
 	return nil
@@ -147,9 +153,9 @@ func (c checkRun) isSelected(r config.NodeRoute) bool {
 }
 
 // findMissingAccount returns an account of a route whose secret is only on another host, or "".
-func (c checkRun) findMissingAccount(r config.NodeRoute) string {
+func findMissingAccount(n *config.Node, r config.NodeRoute) string {
 	for _, name := range append([]string{r.From, r.To}, r.Bounces...) {
-		if c.node.Accounts[name].IsElsewhere {
+		if n.Accounts[name].IsElsewhere {
 			return name
 		}
 	}
@@ -158,19 +164,30 @@ func (c checkRun) findMissingAccount(r config.NodeRoute) string {
 
 // isWanted reports whether to try a route. It says so if it must skip one.
 func (c checkRun) isWanted(cmd *cobra.Command, r config.NodeRoute) bool {
-	missing := c.findMissingAccount(r)
-	if c.isSelected(r) && missing != "" {
+	if !c.isSelected(r) {
+		return false
+	}
+
+	missing := findMissingAccount(c.node, r)
+	if missing != "" {
 		cmd.PrintErrf("%s is not tried: the secret of %s is not at hand here\n", r.Name, missing)
 	}
-	return c.isSelected(r) && missing == ""
+	return missing == ""
+}
+
+// newProber returns a prober that logs its warnings to standard error. host may be nil.
+func newProber(cmd *cobra.Command, host *setup.Host) daemon.Prober {
+	log := daemon.NewLogger(config.Log{Level: "warn", Format: "text"}, cmd.ErrOrStderr())
+	return daemon.Prober{Network: network, Host: host, Log: log}
 }
 
 // write sends the canaries, writes the results and returns the exit code.
 func (c checkRun) write(cmd *cobra.Command, out io.Writer, output string) (int, error) {
-	prober := daemon.Prober{Network: network, Host: c.host, Log: daemon.NewLogger(config.Log{Level: "warn", Format: "text"}, cmd.ErrOrStderr())}
+	prober := newProber(cmd, c.host)
 	if c.sketch != nil {
 		prober.TokenStore = func(name string) oauth.Store { return sketchToken{c.sketch, name} }
 	}
+
 	routes, mailboxes, err := prober.Build(c.node, func(r config.NodeRoute) bool { return c.isWanted(cmd, r) })
 	if err != nil {
 		return exitFailure, err
@@ -179,7 +196,13 @@ func (c checkRun) write(cmd *cobra.Command, out io.Writer, output string) (int, 
 		mailboxes[i].Log = nil // the results say it all
 	}
 
-	opt := check.Options{Routes: routes, Mailboxes: mailboxes, Cluster: c.node.File.DefaultName(), Region: c.node.Name, Deadline: c.deadline}
+	opt := check.Options{
+		Routes:    routes,
+		Mailboxes: mailboxes,
+		Cluster:   c.node.File.DefaultName(),
+		Region:    c.node.Name,
+		Deadline:  c.deadline,
+	}
 	for _, s := range c.node.File.Services {
 		if s.Path != nil {
 			opt.Paths = append(opt.Paths, s.Path)
@@ -205,6 +228,7 @@ func (c checkRun) write(cmd *cobra.Command, out io.Writer, output string) (int, 
 	case "nagios":
 		return check.WriteNagios(out, results, controls), nil
 	}
+
 	if opt.Progress != nil {
 		fmt.Fprintln(out)
 	}
@@ -230,9 +254,10 @@ It asks this host's agent, or reads its journal if it is not running. With --url
 asks that agent. ROUTE may be left out if this host has only one.`,
 		Args: args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			if c.base != "" && (len(names) == 0 || cmd.Flags().Changed("config")) {
-				return usageErrorf("--url needs a ROUTE, and cannot be combined with --config")
-			} else if c.base != "" {
+			if c.base != "" {
+				if len(names) == 0 || cmd.Flags().Changed("config") {
+					return usageErrorf("--url needs a ROUTE, and cannot be combined with --config")
+				}
 				return c.fetchTranscript(cmd.Context(), cmd.OutOrStdout(), names[0])
 			}
 
@@ -244,8 +269,10 @@ asks that agent. ROUTE may be left out if this host has only one.`,
 			if err != nil {
 				return err
 			}
+
+			takesOnlyRoute := len(names) == 0 && len(n.Routes) == 1
 			for _, r := range n.Routes {
-				if slices.Contains(names, r.Name) || len(names) == 0 && len(n.Routes) == 1 {
+				if takesOnlyRoute || slices.Contains(names, r.Name) {
 					c.base = "http://" + n.Region.Listen
 					return transcriptOf(cmd.Context(), cmd.OutOrStdout(), c, h.Host, r)
 				}
@@ -253,6 +280,7 @@ asks that agent. ROUTE may be left out if this host has only one.`,
 			return usageErrorf("want one of this host's routes: %s", cmp.Or(strings.Join(routeNames(n), ", "), "it has none"))
 		},
 	}
+
 	configFlag(cmd, &file)
 	cmd.Flags().StringVar(&c.base, "url", "", "`URL` of an agent, as in http://127.0.0.1:9310")
 	durationFlag(cmd, &c.timeout, "timeout", 10*time.Second, "how long to wait for its answer")
@@ -282,7 +310,8 @@ func transcriptOf(ctx context.Context, w io.Writer, c client, host setup.Host, r
 	if errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("no permission to read the agent's journal in %s: run this as the agent's user, or ask the running agent with --url "+
 			"(at the address of its configuration: %w)", host.State, unanswered)
-	} else if err != nil {
+	}
+	if err != nil {
 		return fmt.Errorf("reading the agent's journal: %w", err)
 	}
 	return writePrintable(w, text)
@@ -308,6 +337,7 @@ func readTranscript(host setup.Host, r config.NodeRoute) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	var text strings.Builder
 	err = errors.Join(agent.WriteTranscript(&text, j, r.Name, r.To), j.Close())
 	return text.String(), err

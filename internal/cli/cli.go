@@ -82,16 +82,20 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
+
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return exitOK
 	}
+
 	code := exitFailure
 	if exit, ok := errors.AsType[exitError](err); ok {
-		if code = exit.code; exit.err == nil {
+		code = exit.code
+		if exit.err == nil {
 			return code
 		}
 	}
+
 	writeError(stderr, err)
 	if code == exitUsage {
 		fmt.Fprintf(stderr, "see %s --help\n", cmd.CommandPath())
@@ -123,6 +127,7 @@ network never pages anyone; a real outage pages once, with the evidence attached
 		DisableAutoGenTag: true,
 	}
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exitError{exitUsage, err} })
+
 	addSection(root, "start", "To start:",
 		newDemo(),
 		newInit(),
@@ -146,9 +151,13 @@ network never pages anyone; a real outage pages once, with the evidence attached
 			newConfigPrint("example", "Print a commented file to start from", config.Example),
 			newConfigPrint("schema", "Print the JSON Schema of the file, for editors", config.Schema)))
 	addSection(root, "rarely", "Rarely:", newVersion())
+
 	root.SetHelpCommandGroupID("rarely")
 	root.SetCompletionCommandGroupID("rarely")
-	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if .Runnable}}", `{{if and .Runnable (not (index .Annotations "group"))}}`, 1))
+
+	usage := strings.Replace(root.UsageTemplate(),
+		"{{if .Runnable}}", `{{if and .Runnable (not (index .Annotations "group"))}}`, 1)
+	root.SetUsageTemplate(usage)
 	return group(root)
 }
 
@@ -178,6 +187,7 @@ func group(c *cobra.Command) *cobra.Command {
 		if len(args) == 0 {
 			return cmd.Help()
 		}
+
 		cmd.SuggestionsMinimumDistance = 2
 		hint := ""
 		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
@@ -213,7 +223,9 @@ func durationFlag(cmd *cobra.Command, d *time.Duration, name string, value time.
 	if value == 0 {
 		flag.DefValue = "" // keeps "(default 0s)" out of the help
 	}
-	flag.Value = checkedValue{flag.Value, func() bool { return *d > 0 }, "a duration above 0 and below 290 years, such as 90s or 5m"}
+
+	const want = "a duration above 0 and below 290 years, such as 90s or 5m"
+	flag.Value = checkedValue{flag.Value, func() bool { return *d > 0 }, want}
 }
 
 // choiceFlag adds a flag that takes one of the choices. The first is the default.
@@ -252,10 +264,12 @@ With --once it ends with the story, in under two minutes, and exits 0 only if
 every step went as expected. On a busy machine it starts again, more slowly.`,
 		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o.In, o.Out = cmd.InOrStdin(), cmd.OutOrStdout()
+			o.In = cmd.InOrStdin()
+			o.Out = cmd.OutOrStdout()
 			return demo.RunStory(cmd.Context(), o)
 		},
 	}
+
 	cmd.Flags().BoolVar(&o.Once, "once", false, "end with the story, and fail if a step went wrong")
 	cmd.Flags().StringVar(&o.Listen, "listen", "127.0.0.1:0", "`HOST:PORT` of the status page; port 0: any free one")
 	return cmd
@@ -273,7 +287,8 @@ func newVersion() *cobra.Command {
 		Short: "Print the version",
 		Args:  args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "mailquorum %s %s %s/%s\n", Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "mailquorum %s %s %s/%s\n",
+				Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 			return err
 		},
 	}

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -43,7 +44,8 @@ type client struct {
 // addFlags adds the flags that point the client at a coordinator.
 func (c *client) addFlags(cmd *cobra.Command, timeout time.Duration) {
 	c.role = "coordinator"
-	cmd.Flags().StringVar(&c.base, "url", "", "`URL` of any coordinator; default: this host's, or http://"+config.DefaultListen)
+	cmd.Flags().StringVar(&c.base, "url", "",
+		"`URL` of any coordinator; default: this host's, or http://"+config.DefaultListen)
 	cmd.PreRunE = func(*cobra.Command, []string) error { return c.defaultToOwnNode(setup.DefaultFile()) }
 	durationFlag(cmd, &c.timeout, "timeout", timeout, "how long to wait for its answer")
 }
@@ -59,6 +61,7 @@ func (c *client) defaultToOwnNode(file string) error {
 	if err == nil {
 		own, err = h.runningNode()
 	}
+
 	if errors.Is(err, setup.ErrFormerState) {
 		return err
 	}
@@ -73,15 +76,18 @@ func (c *client) defaultToOwnNode(file string) error {
 	}
 
 	self, _, isListed := h.state.Self(h.state.Newest)
-	switch needsCoordinator := c.role == "coordinator" && isListed; {
+	needsCoordinator := c.role == "coordinator" && isListed
+	switch {
 	case needsCoordinator && self.Joining:
-		return exitError{exitUnreachable, errors.New("this region is still joining: `mailquorum apply` admits it, where the file is")}
+		err := errors.New("this region is still joining: `mailquorum apply` admits it, where the file is")
+		return exitError{exitUnreachable, err}
 	case needsCoordinator && !self.IsCoordinator():
 		return usageErrorf("this host is only an agent: run this on a coordinator, or name one with --url")
 	}
 
 	c.base = "http://" + own.Region.Listen
-	if c.token = own.Token; c.token.Empty() {
+	c.token = own.Token
+	if c.token.Empty() {
 		c.token = h.Token()
 	}
 	return nil
@@ -90,7 +96,8 @@ func (c *client) defaultToOwnNode(file string) error {
 // get returns the body at a path. It also decodes it as JSON, unless into is nil.
 func (c client) get(ctx context.Context, path string, into any) (raw []byte, err error) {
 	err = c.getStream(ctx, path, func(body io.Reader) (err error) {
-		if raw, err = io.ReadAll(io.LimitReader(body, maxAnswer+1)); len(raw) > maxAnswer {
+		raw, err = io.ReadAll(io.LimitReader(body, maxAnswer+1))
+		if len(raw) > maxAnswer {
 			err = fmt.Errorf("its answer is larger than %d MiB", maxAnswer>>20)
 		}
 		if err == nil && into != nil {
@@ -122,12 +129,14 @@ func (c client) post(ctx context.Context, path string, v, into any) error {
 	if err != nil {
 		return err
 	}
+
 	var refused error
 	err = c.do(ctx, http.MethodPost, path, body, func(resp *http.Response) error {
 		answer := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer))
 		if resp.StatusCode/100 == 2 {
 			return answer.Decode(into)
 		}
+
 		var reason struct{ Error string }
 		_ = answer.Decode(&reason) // a proxy may answer without JSON
 		refused = fmt.Errorf("the coordinator refuses: %s", replaceUnprintable(cmp.Or(reason.Error, resp.Status)))
@@ -139,11 +148,14 @@ func (c client) post(ctx context.Context, path string, v, into any) error {
 // do makes one request. Errors of the request and of read get the code exitUnreachable.
 func (c client) do(ctx context.Context, method, path string, body []byte, read func(*http.Response) error) error {
 	base, err := url.Parse(c.base)
-	if err != nil || base.Scheme != "http" && base.Scheme != "https" || base.Host == "" {
+	isHTTP := err == nil && slices.Contains([]string{"http", "https"}, base.Scheme)
+	if !isHTTP || base.Host == "" {
 		return usageErrorf("--url %q: want http://host:port or https://host", c.base)
 	}
+
 	ctx, cancel := context.WithTimeoutCause(ctx, c.timeout, fmt.Errorf("no answer within %s", c.timeout))
 	defer cancel()
+
 	path, query, _ := strings.Cut(path, "?")
 	target := base.JoinPath(path)
 	target.RawQuery = query
@@ -151,6 +163,7 @@ func (c client) do(ctx context.Context, method, path string, body []byte, read f
 	if err != nil {
 		return err
 	}
+
 	req.Header.Set("Accept", "application/json")
 	if method == http.MethodPost {
 		req.Header.Set("Content-Type", "application/json")
@@ -167,11 +180,13 @@ func (c client) do(ctx context.Context, method, path string, body []byte, read f
 	} else if u, ok := errors.AsType[*url.Error](err); ok {
 		err = u.Err // the message below has the address
 	}
+
 	if hint := probes.HintOfTLS(err); hint != "" {
 		err = fmt.Errorf("%w; %s", err, hint)
 	}
 	if err != nil {
-		return exitError{exitUnreachable, fmt.Errorf("asking the %s at %s: %w", c.role, base.Redacted(), cmp.Or(context.Cause(ctx), err))}
+		err = fmt.Errorf("asking the %s at %s: %w", c.role, base.Redacted(), cmp.Or(context.Cause(ctx), err))
+		return exitError{exitUnreachable, err}
 	}
 	return nil
 }
@@ -182,6 +197,7 @@ func writeOutput(w io.Writer, output string, raw []byte, render func(io.Writer))
 		_, err := w.Write(raw)
 		return err
 	}
+
 	var b strings.Builder
 	render(&b)
 	return writePrintable(w, b.String())

@@ -63,9 +63,11 @@ runs the newest version, reaches the coordinators and hears every region.`,
 			if err != nil {
 				return err
 			}
+
 			var d *setup.Draft
 			if !h.hasOnlyJoined() {
-				if d, err = o.checkDraft(cmd, h); err != nil {
+				d, err = o.checkDraft(cmd, h)
+				if err != nil {
 					return err
 				}
 			}
@@ -77,6 +79,7 @@ runs the newest version, reaches the coordinators and hears every region.`,
 			return checkHost(cmd, h, d)
 		},
 	}
+
 	configFlag(cmd, &o.file)
 	cmd.Flags().BoolVar(&o.withoutSecrets, "without-secrets", false, "check only the text of the file")
 	cmd.Flags().BoolVar(&o.strict, "strict", false, "fail on warnings too")
@@ -125,13 +128,19 @@ func (o configCheck) writeFindings(cmd *cobra.Command, warnings config.Problems,
 	if len(warnings) > 0 {
 		cmd.PrintErrln(warnings)
 	}
+
 	err := writePrintable(cmd.OutOrStdout(), strings.Join(facts, "\n")+"\n")
 	return cmp.Or(err, failUnless(!o.strict || len(warnings) == 0))
 }
 
 // checkHost checks this host's setup. d is nil if the file is elsewhere.
 func checkHost(cmd *cobra.Command, h thisHost, d *setup.Draft) error {
-	faults := slices.Concat(findAccessFaults(h, d), findUnapplied(h, d), findMeshFaults(cmd.Context(), h), findNodeFaults(cmd.Context(), h))
+	faults := slices.Concat(
+		findAccessFaults(h, d),
+		findUnapplied(h, d),
+		findMeshFaults(cmd.Context(), h),
+		findNodeFaults(cmd.Context(), h),
+	)
 
 	text := "\n✓ this host runs, and nothing is wrong with its setup\n"
 	if d != nil && len(d.Warnings) > 0 {
@@ -150,6 +159,7 @@ func findAccessFaults(h thisHost, d *setup.Draft) (faults []string) {
 	if syscall.Stat(h.State, &service) != nil || service.Uid == 0 {
 		return nil
 	}
+
 	// isDenied reports whether a file exists, and the service lacks a permission on it: 4 to read, 1 to enter.
 	isDenied := func(path string, permission uint32) bool {
 		var file syscall.Stat_t
@@ -164,8 +174,10 @@ func findAccessFaults(h thisHost, d *setup.Draft) (faults []string) {
 	state, _ := filepath.Glob(h.StatePath("*"))
 	for _, path := range state {
 		var file syscall.Stat_t
-		if syscall.Lstat(path, &file) == nil && file.Uid != service.Uid && filepath.Base(path) != "lost+found" {
-			faults = append(faults, fmt.Sprintf("the service does not own %q: chown -hR %d:%d %s", path, service.Uid, service.Gid, h.State))
+		isForeign := syscall.Lstat(path, &file) == nil && file.Uid != service.Uid
+		if isForeign && filepath.Base(path) != "lost+found" {
+			faults = append(faults, fmt.Sprintf("the service does not own %q: chown -hR %d:%d %s",
+				path, service.Uid, service.Gid, h.State))
 		}
 	}
 
@@ -175,17 +187,21 @@ func findAccessFaults(h thisHost, d *setup.Draft) (faults []string) {
 	}
 	for _, path := range inputs {
 		if dir := filepath.Dir(path); isDenied(dir, 1) {
-			faults = append(faults, fmt.Sprintf("the service cannot enter %s: chgrp %d %[1]s && chmod 2750 %[1]s", dir, service.Gid))
+			faults = append(faults, fmt.Sprintf("the service cannot enter %s: chgrp %d %[1]s && chmod 2750 %[1]s",
+				dir, service.Gid))
 		}
 		if isDenied(path, 4) {
-			faults = append(faults, fmt.Sprintf("the service cannot read %s: chgrp %d %[1]s && chmod 640 %[1]s", path, service.Gid))
+			faults = append(faults, fmt.Sprintf("the service cannot read %s: chgrp %d %[1]s && chmod 640 %[1]s",
+				path, service.Gid))
 		}
 	}
 
 	var key syscall.Stat_t
-	if path := h.ConfigPath(setup.SigningKeyFile); h.IsSystem() && syscall.Stat(path, &key) == nil && !isDenied(path, 4) {
+	path := h.ConfigPath(setup.SigningKeyFile)
+	if h.IsSystem() && syscall.Stat(path, &key) == nil && !isDenied(path, 4) {
 		faults = append(faults, fmt.Sprintf("the service can read the signing key: chown root %s && chmod 600 %[1]s", path))
 	}
+
 	slices.Sort(faults)
 	return slices.Compact(faults)
 }
@@ -195,9 +211,11 @@ func findUnapplied(h thisHost, d *setup.Draft) []string {
 	switch {
 	case d == nil || h.state.Newest == nil:
 	case !d.File.IsAlone() && h.state.Invitation == nil:
-		return []string{fmt.Sprintf("the file has regions, but this host is still alone and would not start again: run `%s`", h.command("region add"))}
+		return []string{fmt.Sprintf("the file has regions, but this host is still alone and would not start again: run `%s`",
+			h.command("region add"))}
 	case !d.IsInForce(h.state):
-		return []string{fmt.Sprintf("the file or a secret differs from version %d, the newest: run `%s`", h.state.Newest.Version, h.command("apply"))}
+		return []string{fmt.Sprintf("the file or a secret differs from version %d, the newest: run `%s`",
+			h.state.Newest.Version, h.command("apply"))}
 	}
 	return nil
 }
@@ -213,7 +231,8 @@ func findMeshFaults(ctx context.Context, h thisHost) (faults []string) {
 	failures := setup.ProbeListeners(ctx, nil, key, r, self.Name)
 	for _, name := range slices.Sorted(maps.Keys(failures)) {
 		if n, _ := r.Node(name); !n.Joining {
-			faults = append(faults, fmt.Sprintf("cannot call %s at %s: %s. It must run, with that port open to all hosts", name, n.Address, failures[name]))
+			faults = append(faults, fmt.Sprintf("cannot call %s at %s: %s. It must run, with that port open to all hosts",
+				name, n.Address, failures[name]))
 		}
 	}
 	return faults
@@ -225,18 +244,24 @@ func findNodeFaults(ctx context.Context, h thisHost) (faults []string) {
 	if err != nil {
 		return []string{err.Error()}
 	}
+
 	own := client{base: "http://" + n.Region.Listen, role: "node", timeout: 10 * time.Second}
 	regions := askOwnState(ctx, n.Region.Listen)
 	if regions == nil {
-		return []string{fmt.Sprintf("nothing is monitored from here, because the node does not answer at %s. Start it: %s", own.base, h.startCommand())}
+		return []string{fmt.Sprintf("nothing is monitored from here, because the node does not answer at %s. Start it: %s",
+			own.base, h.startCommand())}
 	}
 
 	for _, g := range regions {
 		switch {
 		case g.Stage != setup.Member:
-			faults = append(faults, fmt.Sprintf("%s has no vote (%s): join and start its host and run `mailquorum apply`, or remove the region", g.Name, g.Stage))
+			faults = append(faults, fmt.Sprintf(
+				"%s has no vote (%s): join and start its host and run `mailquorum apply`, or remove the region",
+				g.Name, g.Stage))
 		case !g.Heard:
-			faults = append(faults, fmt.Sprintf("%s is silent (%s): run `mailquorum config check` there. If it is lost for good, remove it", g.Name, g.Problem))
+			faults = append(faults, fmt.Sprintf(
+				"%s is silent (%s): run `mailquorum config check` there. If it is lost for good, remove it",
+				g.Name, g.Problem))
 		case g.Problem != "":
 			faults = append(faults, fmt.Sprintf("%s keeps version %d: %s", g.Name, g.Version, g.Problem))
 		}
@@ -271,7 +296,8 @@ func findStatusFaults(ctx context.Context, own client, name string) (faults []st
 	var s api.Status
 	if _, err := own.get(ctx, "api/v1/status", &s); err != nil {
 		return []string{err.Error()}
-	} else if s.Node != name {
+	}
+	if s.Node != name {
 		return []string{fmt.Sprintf("another node, %s, listens at %s: change http.listen", s.Node, own.base)}
 	}
 
@@ -280,10 +306,13 @@ func findStatusFaults(ctx context.Context, own client, name string) (faults []st
 			faults = append(faults, fmt.Sprintf("%s: %s. Run `mailquorum check` there", n.Name, t.Text))
 		}
 	}
+
 	for _, v := range s.Services {
 		for _, g := range v.Regions {
 			if !s.Starting && g.Fresh && g.Vote.Reason == vote.NoData {
-				faults = append(faults, fmt.Sprintf("%s has no recent test mail through %s, and cannot vote on it. Run `mailquorum check` there", g.Name, v.Name))
+				faults = append(faults, fmt.Sprintf(
+					"%s has no recent test mail through %s, and cannot vote on it. Run `mailquorum check` there",
+					g.Name, v.Name))
 			}
 		}
 	}

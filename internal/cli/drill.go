@@ -24,9 +24,11 @@ func runDrill(cmd *cobra.Command, s *remarkClient, name string, length time.Dura
 	if _, err := s.get(cmd.Context(), "api/v1/status", &status); err != nil {
 		return err
 	}
+
 	var services []string
 	for _, v := range status.Services {
-		if v.Name == name || v.Path != nil && v.Path.Domain == name {
+		isOfDomain := v.Path != nil && v.Path.Domain == name
+		if v.Name == name || isOfDomain {
 			services = append(services, v.Name)
 		}
 	}
@@ -38,7 +40,8 @@ func runDrill(cmd *cobra.Command, s *remarkClient, name string, length time.Dura
 	r.SetServices(services)
 	err := s.sendRemark(cmd, r, func(stored api.Remark) string {
 		r = stored
-		return fmt.Sprintf("Each coordinator pages about %s now, marked as a test, and resolves that after %v. A resolve waits 90s after its page at least, so as not to overtake it.", name, length)
+		return fmt.Sprintf("Each coordinator pages about %s now, marked as a test, and resolves that after %v. "+
+			"A resolve waits 90s after its page at least, so as not to overtake it.", name, length)
 	})
 	if err != nil {
 		return err
@@ -51,6 +54,7 @@ func runDrill(cmd *cobra.Command, s *remarkClient, name string, length time.Dura
 	if len(results) == 0 {
 		return fmt.Errorf("nobody is paged for %s: list a destination under alerts as page", name)
 	}
+
 	if err := writePrintable(cmd.OutOrStdout(), formatDrill(results, status, services)); err != nil {
 		return err
 	}
@@ -64,7 +68,9 @@ func awaitDrill(ctx context.Context, c client, id string, limit time.Duration) (
 		if _, err := c.get(ctx, "api/v1/drills/"+id, &results); err != nil {
 			return nil, err
 		}
-		if !slices.ContainsFunc(results, api.DrillResult.IsIncomplete) || time.Now().After(end) || !sleep(ctx, time.Second) {
+
+		isComplete := !slices.ContainsFunc(results, api.DrillResult.IsIncomplete)
+		if isComplete || time.Now().After(end) || !sleep(ctx, time.Second) {
 			return results, nil
 		}
 	}

@@ -19,7 +19,8 @@ import (
 
 // configFlag adds --config, with the same default for all commands.
 func configFlag(cmd *cobra.Command, file *string) {
-	cmd.Flags().StringVarP(file, "config", "c", setup.DefaultFile(), "configuration `FILE`; default: $MAILQUORUM_CONFIG, or mailquorum.yaml here or in /etc/mailquorum")
+	cmd.Flags().StringVarP(file, "config", "c", setup.DefaultFile(),
+		"configuration `FILE`; default: $MAILQUORUM_CONFIG, or mailquorum.yaml here or in /etc/mailquorum")
 	cmd.Flag("config").DefValue = "" // the help is the same on every host
 }
 
@@ -86,6 +87,7 @@ func (h thisHost) loadNode(job roster.Role) (*config.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	for _, name := range append([]string{h.region()}, d.Regions()...) {
 		if n := d.Nodes[name]; n != nil && n.Region.Jobs.Includes(job) {
 			return n, nil
@@ -105,6 +107,7 @@ func (h thisHost) runningNode() (*config.Node, error) {
 	if err == nil || errors.Is(err, setup.ErrRemoved) {
 		return n, err
 	}
+
 	f, err := setup.ParseBundle(b) // only the service may have its own secrets
 	if err != nil {
 		return nil, err

@@ -26,7 +26,8 @@ func newIncidents() *cobra.Command {
 		Short:   "List the incidents that a coordinator knows, or show one",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return usageErrorf("%s has no command %q; to see one incident, run %s show delivery/PROVIDER/N", cmd.CommandPath(), args[0], cmd.CommandPath())
+				return usageErrorf("%s has no command %q; to see one incident, run %[1]s show delivery/PROVIDER/N",
+					cmd.CommandPath(), args[0])
 			}
 			return nil
 		},
@@ -39,6 +40,7 @@ func newIncidents() *cobra.Command {
 			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeIncidents(w, time.Now(), all) })
 		},
 	}
+
 	addQueryFlags(list, &c, &output)
 	list.AddCommand(newIncidentsShow(), newIncidentsAck(), newIncidentsNote())
 	return list
@@ -61,6 +63,7 @@ func newIncidentsShow() *cobra.Command {
 			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeIncident(w, in) })
 		},
 	}
+
 	addQueryFlags(show, &c, &output)
 	return show
 }
@@ -70,10 +73,12 @@ func (c client) noIncident(ctx context.Context, id string, err error) error {
 	if !errors.Is(err, errNotFound) {
 		return err
 	}
+
 	text := fmt.Sprintf("the coordinator at %s has no incident %q", c.base, id)
 	if strings.Count(id, "/") != 2 {
 		text += ": want delivery/PROVIDER/N"
 	}
+
 	var all []api.Incident
 	if _, err := c.get(ctx, "api/v1/incidents", &all); err == nil {
 		var ids []string
@@ -94,10 +99,12 @@ func writeIncidents(w io.Writer, now time.Time, all []api.Incident) {
 		fmt.Fprintln(w, "no incidents")
 		return
 	}
+
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tLASTED\tSENT\tDELAYED\tFAILED\tMISSING\tLOST\tAWAITED")
 	for _, i := range all {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\n", i.ID, i.WorstLevel(), i.State, formatTime(i.Onset), formatTime(i.Opened), incidentDuration(now, i),
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\n",
+			i.ID, i.WorstLevel(), i.State, formatTime(i.Onset), formatTime(i.Opened), incidentDuration(now, i),
 			i.Mail.Sent, i.Mail.Delayed, i.Mail.Failed, i.Mail.Missing, i.Mail.Lost, i.Mail.Awaited)
 	}
 	t.Flush()
@@ -110,6 +117,7 @@ func writeIncident(w io.Writer, i api.Incident) {
 		state += ", intermittent"
 	}
 	fmt.Fprintf(w, "%s  %s\n%s\n\n", i.ID, state, i.Headline())
+
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	line := func(name, value string) {
 		if value != "" && value != "-" {
@@ -131,9 +139,11 @@ func writeIncident(w io.Writer, i api.Incident) {
 	line("regions hit", strings.Join(i.RegionsHit(), ", "))
 	line("test mails", i.MailSummary())
 	t.Flush()
+
 	if i.Drawing != "" {
 		fmt.Fprintf(w, "\n%s\n", strings.TrimRight(i.Drawing, "\n"))
 	}
+
 	if len(i.Timeline) > 0 {
 		fmt.Fprintln(w)
 		for _, e := range i.Milestones() {
@@ -160,12 +170,13 @@ func byNodeSuffix(node string) string {
 
 // incidentDuration returns the time from onset to close, or until now.
 func incidentDuration(now time.Time, i api.Incident) string {
+	if i.Onset.IsZero() {
+		return "-"
+	}
+
 	end := now
 	if !i.Closed.IsZero() {
 		end = i.Closed
-	}
-	if i.Onset.IsZero() {
-		return "-"
 	}
 	return max(0, api.DurationBetween(i.Onset, end)).String()
 }
@@ -184,11 +195,13 @@ replies, so that the provider's support can find the mail.`,
 		Args: args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if format == "csv" {
-				return c.noIncident(cmd.Context(), args[0], c.getStream(cmd.Context(), "api/v1/canaries/"+args[0], func(body io.Reader) error {
+				err := c.getStream(cmd.Context(), "api/v1/canaries/"+args[0], func(body io.Reader) error {
 					_, err := io.Copy(cmd.OutOrStdout(), body)
 					return err
-				}))
+				})
+				return c.noIncident(cmd.Context(), args[0], err)
 			}
+
 			var r api.Report
 			raw, err := c.get(cmd.Context(), "api/v1/reports/"+args[0], &r)
 			if err != nil {
@@ -197,6 +210,7 @@ replies, so that the provider's support can find the mail.`,
 			return writeReport(cmd.OutOrStdout(), format, raw, report.NewIncidentReport(r))
 		},
 	}
+
 	c.addFlags(cmd, time.Minute)
 	choiceFlag(cmd, &format, "format", "markdown", "html", "json", "csv")
 	return cmd
@@ -212,8 +226,9 @@ func newReportSLA() *cobra.Command {
 the provider kept its promise, and which credit may be due. It covers one domain, or
 all. Each minute is judged by the configuration of its time, so all coordinators
 give the same figures, today and in a year.`,
-		Example: "  mailquorum report sla --month 2026-11 --format html > november.html\n  mailquorum report sla example.com --quarter 2026-Q4",
-		Args:    args(cobra.MaximumNArgs(1)),
+		Example: `  mailquorum report sla --month 2026-11 --format html > november.html
+  mailquorum report sla example.com --quarter 2026-Q4`,
+		Args: args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, domain []string) error {
 			period, err := choosePeriod(month, quarter, year)
 			if err != nil {
@@ -224,6 +239,7 @@ give the same figures, today and in a year.`,
 			if len(domain) > 0 {
 				path += "?domain=" + url.QueryEscape(domain[0])
 			}
+
 			var all []api.SLA
 			raw, err := c.get(cmd.Context(), path, &all)
 			if errors.Is(err, errNotFound) && len(domain) > 0 {
@@ -235,6 +251,7 @@ give the same figures, today and in a year.`,
 			return writeReport(cmd.OutOrStdout(), format, raw, report.NewSLAReport(period, all))
 		},
 	}
+
 	c.addFlags(cmd, time.Minute)
 	choiceFlag(cmd, &format, "format", "markdown", "html", "json")
 	cmd.Flags().StringVar(&month, "month", "", "`MONTH` such as 2026-11; default: last month")
@@ -245,12 +262,18 @@ give the same figures, today and in a year.`,
 
 // choosePeriod returns the value of the one flag that is set, or else last month.
 func choosePeriod(month, quarter, year string) (string, error) {
-	now := time.Now().UTC()
-	chosen := ""
-	for _, flag := range []struct {
+	flags := []struct {
 		name, value, example string
 		months               int
-	}{{"month", month, "2026-11", 1}, {"quarter", quarter, "2026-Q4", 3}, {"year", year, "2026", 12}} {
+	}{
+		{"month", month, "2026-11", 1},
+		{"quarter", quarter, "2026-Q4", 3},
+		{"year", year, "2026", 12},
+	}
+
+	now := time.Now().UTC()
+	chosen := ""
+	for _, flag := range flags {
 		if flag.value == "" {
 			continue
 		}

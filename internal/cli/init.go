@@ -162,6 +162,7 @@ else to the working directory.`,
 		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
 	}
+
 	configFlag(cmd, &o.file)
 	o.account.addFlags(cmd.Flags())
 	o.outside[0].addOutsideFlags(cmd, "outside-", "an account at another provider")
@@ -169,7 +170,8 @@ else to the working directory.`,
 	durationFlag(cmd, &o.deadline, "deadline", time.Minute, "how long to wait for the canary")
 
 	f := cmd.Flags()
-	f.StringVar(&o.gateway, "gateway", "", "`NAME` of the company that filters the domain's mail, or none; default: by its MX")
+	f.StringVar(&o.gateway, "gateway", "",
+		"`NAME` of the company that filters the domain's mail, or none; default: by its MX")
 	f.StringVar(&o.bypass, "bypass", "", "`ADDRESS` at which outside mail reaches the account past the gateway")
 	f.StringVar(&o.region, "region", "", "`NAME` of this host's region; default: ask, or the host's name")
 	f.StringVar(&o.listen, "listen", config.DefaultListen, "`HOST:PORT` of the status page and the metrics")
@@ -177,7 +179,8 @@ else to the working directory.`,
 	f.StringVar(&o.pagerURL, "pagerduty-url", "", "`URL` of that API, such as https://events.eu.pagerduty.com")
 	f.StringVar(&o.ticketsTo, "tickets-to", "", "mail `ADDRESS` for trouble that can wait until the morning")
 	f.StringVar(&o.deadMan, "dead-man", "", "URL of a dead-man switch, as `file:PATH` or env:NAME")
-	f.BoolVar(&o.noControls, "no-controls", false, "do not use the resolvers of Cloudflare, Quad9 and OpenDNS to test this host's own network")
+	f.BoolVar(&o.noControls, "no-controls", false,
+		"do not use the resolvers of Cloudflare, Quad9 and OpenDNS to test this host's own network")
 	f.BoolVar(&o.noCheck, "no-check", false, "write the files without sending a canary first")
 	f.BoolVar(&o.dryRun, "dry-run", false, "show the file, and write nothing")
 	return cmd
@@ -201,13 +204,15 @@ func (o initFlags) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+
 	if err := o.askAlerts(cmd, s, inside.domain()); err != nil {
 		return err
 	}
 	if err := o.askDeadMan(cmd, s); err != nil {
 		return err
 	}
-	if o.region, err = o.askRegion(cmd, h); err != nil {
+	o.region, err = o.askRegion(cmd, h)
+	if err != nil {
 		return err
 	}
 	o.addSettings(cmd.Context(), s)
@@ -217,11 +222,13 @@ func (o initFlags) run(cmd *cobra.Command) error {
 		cmd.PrintErrln("Nothing was written, because the configuration would be wrong:")
 		return err
 	}
+
 	if o.dryRun {
 		writeGaps(cmd.ErrOrStderr(), inside.domain(), domain)
 		_, err := cmd.OutOrStdout().Write(s.text())
 		return err
 	}
+
 	if path := s.findConflict(); path != "" {
 		return fmt.Errorf("%s exists with other content: move it away first", path)
 	}
@@ -237,6 +244,7 @@ func (o initFlags) run(cmd *cobra.Command) error {
 	if err := s.write(); err != nil {
 		return err
 	}
+
 	writeNextSteps(cmd.OutOrStdout(), h, d.Nodes[o.region], o.noControls)
 	writeGaps(cmd.OutOrStdout(), inside.domain(), domain)
 	return nil
@@ -245,9 +253,10 @@ func (o initFlags) run(cmd *cobra.Command) error {
 // checkFresh reports whether the host is set up already. It fails if that setup contradicts the flags,
 // or if the port of a new one is taken.
 func (o initFlags) checkFresh(cmd *cobra.Command, h thisHost) (isSetUp bool, err error) {
-	if h.state.Invitation != nil && h.hasOnlyJoined() {
+	if h.hasOnlyJoined() {
 		return true, fmt.Errorf("this host has joined %s, so it needs no file", h.state.Newest.Roster.Cluster)
 	}
+
 	if _, err := os.Lstat(h.File); errors.Is(err, fs.ErrNotExist) {
 		l, err := net.Listen("tcp", o.listen)
 		if err != nil {
@@ -260,24 +269,31 @@ func (o initFlags) checkFresh(cmd *cobra.Command, h thisHost) (isSetUp bool, err
 	if err != nil {
 		return true, err
 	}
+
 	hasUser := func(a *config.Account) bool { return a.Username == o.account.user }
 	if o.account.user != "" && !slices.ContainsFunc(slices.Collect(maps.Values(d.File.Accounts)), hasUser) {
-		return true, fmt.Errorf("%s exists, and has no account %s. Add it there, and run `%s`", h.File, o.account.user, h.command("apply"))
+		return true, fmt.Errorf("%s exists, and has no account %s. Add it there, and run `%s`",
+			h.File, o.account.user, h.command("apply"))
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "This host is set up, so nothing was changed. To change it, edit %s and run `%s`.\n", h.File, h.command("apply"))
+
+	fmt.Fprintf(cmd.OutOrStdout(), "This host is set up, so nothing was changed. To change it, edit %s and run `%s`.\n",
+		h.File, h.command("apply"))
 	return true, nil
 }
 
 // askWorkingAccount adds an account to the sketch, once a canary to itself has arrived. If that fails, it
 // asks again with the last answers as suggestions.
-func (o initFlags) askWorkingAccount(cmd *cobra.Command, s *sketch, name string, flags accountFlags) (answers accountFlags, err error) {
+func (o initFlags) askWorkingAccount(cmd *cobra.Command, s *sketch, name string, flags accountFlags) (accountFlags, error) {
+	var earlier accountFlags
 	for {
 		attempt := newSketch(s.host)
-		if answers, err = attempt.askAccount(cmd, name, flags, answers); err != nil {
+		answers, err := attempt.askAccount(cmd, name, flags, earlier)
+		if err != nil {
 			return answers, err
 		}
 
-		if err = o.checkAccount(cmd, attempt, name); err == nil {
+		err = o.checkAccount(cmd, attempt, name)
+		if err == nil {
 			s.accounts = append(s.accounts, attempt.accounts...)
 			maps.Copy(s.files, attempt.files)
 			return answers, nil
@@ -290,6 +306,7 @@ func (o initFlags) askWorkingAccount(cmd *cobra.Command, s *sketch, name string,
 		if err := confirm(cmd, "Correct your answers?"); err != nil {
 			return answers, err
 		}
+		earlier = answers
 	}
 }
 
@@ -298,6 +315,7 @@ func (o initFlags) checkAccount(cmd *cobra.Command, s *sketch, name string) erro
 	if o.noCheck || o.dryRun {
 		return nil
 	}
+
 	n, err := s.readAccountAlone(name)
 	if err != nil {
 		return err
@@ -319,8 +337,12 @@ func (o initFlags) askRegion(cmd *cobra.Command, h thisHost) (string, error) {
 		return h.region(), nil
 	}
 
-	q := question{flag: "--region", text: "Name of this host's region, such as eu-west", suggestion: setup.DefaultRegion()}
-	q.check = checkName("eu-west")
+	q := question{
+		flag:       "--region",
+		text:       "Name of this host's region, such as eu-west",
+		suggestion: setup.DefaultRegion(),
+		check:      checkName("eu-west"),
+	}
 	return q.ask(cmd, o.region)
 }
 
@@ -328,7 +350,8 @@ func (o initFlags) askRegion(cmd *cobra.Command, h thisHost) (string, error) {
 func checkName(example string) func(string) error {
 	return func(name string) error {
 		if config.NameFrom(name) != name {
-			return fmt.Errorf("want 1 to 32 characters of a-z, 0-9, '.' and '-', such as %s", cmp.Or(config.NameFrom(name), example))
+			example := cmp.Or(config.NameFrom(name), example)
+			return fmt.Errorf("want 1 to 32 characters of a-z, 0-9, '.' and '-', such as %s", example)
 		}
 		return nil
 	}
@@ -340,18 +363,21 @@ func (o initFlags) addSettings(ctx context.Context, s *sketch) {
 			s.addLine("\n# They show whether a region's own network works.\ncontrols: [%s]", strings.Join(resolvers, ", "))
 		}
 	}
+
 	if o.listen != config.DefaultListen {
 		s.addLine("\nhttp: %s", formatFields("listen", o.listen))
 	}
 
 	regions := strings.ReplaceAll(suggestRegions(o.region, nil), "\n", "\n# ")
-	s.addLine("\n# One host can mistake its own trouble for the provider's. List three, and run: mailquorum region add\n# %s", regions)
+	s.addLine("\n# One host can mistake its own trouble for the provider's. List three, and run: mailquorum region add")
+	s.addLine("# %s", regions)
 }
 
 // publicResolvers are in three networks, none of which hosts mailboxes: Cloudflare, Quad9 and OpenDNS.
 var publicResolvers = []string{"1.1.1.1", "9.9.9.9", "208.67.222.222"}
 
-// findControls returns the resolvers that answer, as controls. A blocked one would make the region abstain in an outage.
+// findControls returns the resolvers that answer, as controls. A blocked one would make the region abstain in
+// an outage.
 func findControls(ctx context.Context, resolvers []string) (controls []string) {
 	var targets []control.Target
 	for _, address := range resolvers {
@@ -360,6 +386,7 @@ func findControls(ctx context.Context, resolvers []string) (controls []string) {
 
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
+
 	for _, result := range agent.CheckControls(ctx, control.Checker{Dial: network.Dial}, targets) {
 		if result.Passed {
 			controls = append(controls, "dns://"+result.Name)
@@ -370,7 +397,8 @@ func findControls(ctx context.Context, resolvers []string) (controls []string) {
 
 func writeNextSteps(w io.Writer, h thisHost, n *config.Node, noControls bool) {
 	fmt.Fprintf(w, "Wrote %s, with its secrets beside it. Start the monitor:\n\n  %s\n\n", h.File, h.startCommand())
-	fmt.Fprintf(w, "It sends a canary every %s, and shows the results at %s\n", n.File.Intervals(n.File.Services...), n.LocalURL)
+	fmt.Fprintf(w, "It sends a canary every %s, and shows the results at %s\n",
+		n.File.Intervals(n.File.Services...), n.LocalURL)
 	if !noControls && len(n.Controls) == 0 {
 		fmt.Fprintln(w, "No public resolver answers here, so it cannot test this host's own network. Add `controls` to the file.")
 	}

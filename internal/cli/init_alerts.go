@@ -19,8 +19,11 @@ func (o initFlags) askAlerts(cmd *cobra.Command, s *sketch, watchedDomain string
 		return err
 	}
 	address, err := o.askTicketAddress(cmd, watchedDomain)
-	if err != nil || key.Empty() && address == "" {
+	if err != nil {
 		return err
+	}
+	if key.Empty() && address == "" {
+		return nil
 	}
 
 	alerts := []string{"for: 2m"}
@@ -41,18 +44,27 @@ func (o initFlags) askAlerts(cmd *cobra.Command, s *sketch, watchedDomain string
 }
 
 func (o initFlags) askPagerKey(cmd *cobra.Command) (secret.Secret, error) {
-	q := question{flag: "--pagerduty-key", text: "PagerDuty integration key (Events API v2; Enter for none)", isOptional: true}
+	q := question{
+		flag:       "--pagerduty-key",
+		text:       "PagerDuty integration key (Events API v2; Enter for none)",
+		isOptional: true,
+	}
 	q.check = func(key string) error {
 		if len(key) != 32 {
 			return fmt.Errorf("an integration key has 32 characters, not %d", len(key))
 		}
 		return nil
 	}
+
 	return q.askSecret(cmd, o.pagerKey)
 }
 
 func (o initFlags) askTicketAddress(cmd *cobra.Command, watchedDomain string) (string, error) {
-	q := question{flag: "--tickets-to", text: "Mail address for tickets, best outside " + watchedDomain + " (Enter for none)", isOptional: true}
+	q := question{
+		flag:       "--tickets-to",
+		text:       "Mail address for tickets, best outside " + watchedDomain + " (Enter for none)",
+		isOptional: true,
+	}
 	q.check = func(address string) error {
 		if !probes.ValidAddress(address) {
 			return errors.New("want one mail address, such as ops@example.net")

@@ -33,13 +33,17 @@ func (o initFlags) askDomain(cmd *cobra.Command, s *sketch, inside accountFlags)
 		return d, err
 	}
 
-	if d.Gateway, err = o.askGateway(cmd, draft.File.Services[0].Path); err != nil {
+	d.Gateway, err = o.askGateway(cmd, draft.File.Services[0].Path)
+	if err != nil {
 		return d, err
 	}
-	if d.Outside, err = o.askOutside(cmd, s, inside.domain()); err != nil {
+	d.Outside, err = o.askOutside(cmd, s, inside.domain())
+	if err != nil {
 		return d, err
 	}
-	if o.bypass != "" || d.Gateway != "" && len(d.Outside) > 0 {
+
+	crossesGateway := d.Gateway != "" && len(d.Outside) > 0
+	if o.bypass != "" || crossesGateway {
 		d.Bypass, err = o.askBypass(cmd, draft.File.Accounts[insideAccount])
 	}
 
@@ -68,7 +72,12 @@ func (o initFlags) askGateway(cmd *cobra.Command, path *roster.Path) (string, er
 		answer, guess = findGateway(cmd, path)
 	}
 
-	q := question{flag: "--gateway", text: "Name of the gateway, or " + noneAnswer, suggestion: guess, check: checkName("mimecast")}
+	q := question{
+		flag:       "--gateway",
+		text:       "Name of the gateway, or " + noneAnswer,
+		suggestion: guess,
+		check:      checkName("mimecast"),
+	}
 	answer, err := q.ask(cmd, answer)
 	if answer == noneAnswer {
 		return "", err
@@ -81,7 +90,8 @@ func findGateway(cmd *cobra.Command, path *roster.Path) (answer, guess string) {
 	out := cmd.ErrOrStderr()
 	host, err := providers.FindExchanger(cmd.Context(), path.Domain, resolver().LookupMX)
 	if err != nil {
-		fmt.Fprintf(out, "The MX of %s is not known (%v). If a gateway filters its mail, add `gateway: NAME` to the domain.\n", path.Domain, err)
+		fmt.Fprintf(out, "The MX of %s is not known (%v). If a gateway filters its mail, add `gateway: NAME` to the domain.\n",
+			path.Domain, err)
 		return noneAnswer, ""
 	}
 
@@ -130,6 +140,7 @@ func (o initFlags) askOutside(cmd *cobra.Command, s *sketch, domain string) (nam
 // askBypass offers the way past the gateway. It is no default, because it may have to be opened first.
 func (o initFlags) askBypass(cmd *cobra.Command, inside *config.Account) (string, error) {
 	local, domain, _ := strings.Cut(inside.Address, "@")
+
 	q := question{flag: "--bypass", text: "Address of the mailbox past the gateway", isOptional: true}
 	if p, _ := providers.Find(inside.Provider); p.Bypass != "" {
 		q.text += ", such as " + local + "@" + strings.ReplaceAll(p.Bypass, "DOMAIN", domain)
@@ -171,7 +182,8 @@ func writeGaps(w io.Writer, name string, d config.Domain) {
 	gateway := roster.Party{Kind: roster.Gateway, Name: d.Gateway}
 	switch len(d.Outside) {
 	case 0:
-		fmt.Fprintf(w, "\nNot watched: mail from outside to %s (its DNS, its MX, %s), and mail from it to the outside.\n", name, cmp.Or(gateway.String(), "any gateway"))
+		fmt.Fprintf(w, "\nNot watched: mail from outside to %s (its DNS, its MX, %s), and mail from it to the outside.\n",
+			name, cmp.Or(gateway.String(), "any gateway"))
 		fmt.Fprintln(w, "The canaries never leave the provider. To watch real mail, add an account at another provider under `accounts`,")
 		fmt.Fprintln(w, "its password as secrets/NAME, and `outside: [NAME]` to the domain. Then run `mailquorum apply`.")
 		return

@@ -46,6 +46,7 @@ at a page that does not load: paste its address back.`,
 			if err != nil {
 				return err
 			}
+
 			n, a, err := h.findLoginAccount(names[0])
 			if p, _ := providers.Find(names[0]); err != nil && len(p.Methods) > 0 {
 				cmd.PrintErrf("`mailquorum init --provider %s` sets up an account. %s", p.Name, describeMethods(p))
@@ -61,16 +62,20 @@ at a page that does not load: paste its address back.`,
 			if err := checkWhoSignedIn(cmd, n, a, grant); err != nil {
 				return err
 			}
+
 			if err := h.WriteSecret(setup.HostSecretsDir, a.SecretName, grant.RefreshToken); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s. Try it with `%s`.\n", h.ConfigPath(setup.HostSecretsDir, a.SecretName), h.command("check"))
+			path := h.ConfigPath(setup.HostSecretsDir, a.SecretName)
+			fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s. Try it with `%s`.\n", path, h.command("check"))
+
 			if h.state.Newest == nil {
 				return nil
 			}
 			return h.RequestReload()
 		},
 	}
+
 	configFlag(cmd, &file)
 	return cmd
 }
@@ -86,14 +91,16 @@ func (h thisHost) findLoginAccount(name string) (*config.Node, *config.NodeAccou
 		return nil, nil, err
 	}
 
-	switch a := n.Accounts[name]; {
-	case a == nil:
-		return nil, nil, fmt.Errorf("%s uses no account %q: it uses %s", n.Name, name, strings.Join(slices.Sorted(maps.Keys(n.Accounts)), ", "))
-	case a.OAuth == nil || a.OAuth.Method != config.WithBrowser:
-		return nil, nil, fmt.Errorf("nobody signs in as %s, because its oauth does not have the method browser. To try it: %s", name, h.command("check"))
-	default:
-		return n, a, nil
+	a := n.Accounts[name]
+	if a == nil {
+		used := strings.Join(slices.Sorted(maps.Keys(n.Accounts)), ", ")
+		return nil, nil, fmt.Errorf("%s uses no account %q: it uses %s", n.Name, name, used)
 	}
+	if a.OAuth == nil || a.OAuth.Method != config.WithBrowser {
+		return nil, nil, fmt.Errorf("nobody signs in as %s, because its oauth does not have the method browser. To try it: %s",
+			name, h.command("check"))
+	}
+	return n, a, nil
 }
 
 // signIn has a person sign in with a browser.
@@ -102,20 +109,24 @@ func signIn(cmd *cobra.Command, a *config.NodeAccount) (oauth.Grant, error) {
 	if err != nil {
 		return oauth.Grant{}, err
 	}
+
 	cmd.PrintErrf("\nOpen this address, and sign in as %s, not as yourself:\n\n  %s\n\n"+
-		"A browser on another machine ends at a page that does not load. Paste that page's address here.\n", a.Username, s.URL)
+		"A browser on another machine ends at a page that does not load. Paste that page's address here.\n",
+		a.Username, s.URL)
 	if daemon.IsTerminal(cmd.OutOrStdout()) {
 		openBrowser(s.URL)
 	}
 
-	ctx, cancel := context.WithTimeoutCause(cmd.Context(), 15*time.Minute, errors.New("nobody signed in within 15 minutes"))
+	errTimeout := errors.New("nobody signed in within 15 minutes")
+	ctx, cancel := context.WithTimeoutCause(cmd.Context(), 15*time.Minute, errTimeout)
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	defer cancel()
 	reading.Go(func() { readPastedAddress(ctx, cmd, s) })
 
 	grant, err := s.Wait(ctx)
-	if e, ok := errors.AsType[*oauth.Error](err); ok && e.Hint() != "" && e.Code != "invalid_grant" { // that hint is about refresh tokens
+	e, isRefusal := errors.AsType[*oauth.Error](err)
+	if isRefusal && e.Hint() != "" && e.Code != "invalid_grant" { // that hint is about refresh tokens
 		err = fmt.Errorf("%w. What to do: %s", err, e.Hint())
 	}
 	return grant, err
@@ -129,11 +140,13 @@ func checkWhoSignedIn(cmd *cobra.Command, n *config.Node, a *config.NodeAccount,
 		return nil
 	}
 
-	switch failed := tryMailbox(cmd.Context(), daemon.Prober{Network: network}.Mailbox(n, a, grant)); {
+	failed := tryMailbox(cmd.Context(), daemon.Prober{Network: network}.Mailbox(n, a, grant))
+	switch {
 	case failed == nil:
 	case failed.Outcome == probes.AuthFailed, failed.Outcome == probes.Policy:
 		return fmt.Errorf("nothing was written, because this sign-in does not open the mailbox of %s (%w). "+
-			"Sign in as that account, in a private window. If you did: %s", a.Username, failed, cmp.Or(failed.Hint, "check its scopes"))
+			"Sign in as that account, in a private window. If you did: %s",
+			a.Username, failed, cmp.Or(failed.Hint, "check its scopes"))
 	default:
 		cmd.PrintErrf("The mailbox cannot show who has signed in: %v\n", failed)
 	}
@@ -152,10 +165,14 @@ func tryMailbox(ctx context.Context, c reader.Config) *probes.Error {
 			stop()
 		}
 	}
-	handler := reader.Handler{Failed: finish, Scanned: func(_, _ time.Time) { finish(nil) }}
-	handler.Seen = func(mails []reader.Sighting) []bool {
-		finish(nil)
-		return make([]bool, len(mails))
+
+	handler := reader.Handler{
+		Failed:  finish,
+		Scanned: func(_, _ time.Time) { finish(nil) },
+		Seen: func(mails []reader.Sighting) []bool {
+			finish(nil)
+			return make([]bool, len(mails))
+		},
 	}
 
 	if err := agent.NewReader(c, handler).Run(ctx); err != nil {
@@ -187,6 +204,7 @@ func openBrowser(address string) {
 	} else if os.Getenv("DISPLAY")+os.Getenv("WAYLAND_DISPLAY") == "" {
 		return
 	}
+
 	if os.Getenv("SSH_CONNECTION") == "" && os.Geteuid() != 0 {
 		go exec.Command(program, address).Run() // if it fails, the address is on the screen
 	}
@@ -196,20 +214,29 @@ func openBrowser(address string) {
 // a read that stayed blocked would take the answer to the next question.
 func readPastedAddress(ctx context.Context, cmd *cobra.Command, s *oauth.SignIn) {
 	in, ok := cmd.InOrStdin().(*os.File)
+	if !ok {
+		return
+	}
+
 	var line []byte
-	for b := make([]byte, 1); ok && ctx.Err() == nil; {
+	b := make([]byte, 1)
+	for ctx.Err() == nil {
 		if n, _ := unix.Poll([]unix.PollFd{{Fd: int32(in.Fd()), Events: unix.POLLIN}}, 100); n < 1 {
 			continue
 		}
 		if _, err := in.Read(b); err != nil {
 			return
 		}
-		if line = append(line, b[0]); b[0] == '\n' {
-			err := s.Answer(string(line))
-			if line = nil; err == nil {
-				return
-			}
-			cmd.PrintErrf("Try again: %v\n", err)
+		line = append(line, b[0])
+		if b[0] != '\n' {
+			continue
 		}
+
+		err := s.Answer(string(line))
+		if err == nil {
+			return
+		}
+		cmd.PrintErrf("Try again: %v\n", err)
+		line = nil
 	}
 }

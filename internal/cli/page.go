@@ -58,6 +58,7 @@ It prints each answer, and exits 1 if a destination did not accept the page.`,
 			if err != nil {
 				return err
 			}
+
 			if len(only) == 1 && isWatched(n.File, only[0]) {
 				if err := coordinator.defaultToOwnNode(h.File); err != nil {
 					return err
@@ -70,7 +71,13 @@ It prints each answer, and exits 1 if a destination did not accept the page.`,
 				return err
 			}
 
-			t := pageTest{out: cmd.OutOrStdout(), duration: cmp.Or(duration, 10*time.Second), timeout: notify.AttemptLasts(n.File.Timing.Rank), destinations: all, event: testEvent(h, n)}
+			t := pageTest{
+				out:          cmd.OutOrStdout(),
+				destinations: all,
+				event:        testEvent(h, n),
+				duration:     cmp.Or(duration, 10*time.Second),
+				timeout:      notify.AttemptLasts(n.File.Timing.Rank),
+			}
 			ok := t.run(cmd.Context())
 			if !n.DeadMan.Empty() && len(only) == 0 {
 				ok = t.ping(cmd.Context(), network.PostConfig(n.DeadMan, n.File.DeadMan.Allow)) && ok
@@ -78,6 +85,7 @@ It prints each answer, and exits 1 if a destination did not accept the page.`,
 			return failUnless(ok)
 		},
 	}
+
 	configFlag(cmd, &file)
 	durationFlag(cmd, &duration, "for", 0, "how long the page lasts; default: 1m in a drill, else 10s")
 	coordinator.addFlags(cmd)
@@ -87,7 +95,8 @@ It prints each answer, and exits 1 if a destination did not accept the page.`,
 
 // isWatched reports whether a name is that of a domain or route. A destination of the same name wins.
 func isWatched(f *config.File, name string) bool {
-	return f.Destinations[name] == nil && (f.Domains[name] != nil || f.Routes[name] != nil)
+	isDomainOrRoute := f.Domains[name] != nil || f.Routes[name] != nil
+	return isDomainOrRoute && f.Destinations[name] == nil
 }
 
 func testEvent(h thisHost, n *config.Node) notify.Event {
@@ -95,18 +104,26 @@ func testEvent(h thisHost, n *config.Node) notify.Event {
 	if h.state.Newest != nil {
 		monitor = h.state.Newest.Roster.Cluster
 	}
+
 	return notify.Event{
-		Alert:    api.AlertID{Cluster: monitor, Subject: api.NewSubject(api.SubjectTest, n.Name), Epoch: uint64(time.Now().Unix())},
-		Severity: notify.Info, Source: "mailquorum",
-		Class: "test", Component: n.Name, Summary: fmt.Sprintf("Test of mailquorum from %s: nothing is wrong, this page resolves itself", n.Name),
-		Links: notify.StatusLinks(n.URL, ""),
+		Alert: api.AlertID{
+			Cluster: monitor,
+			Subject: api.NewSubject(api.SubjectTest, n.Name),
+			Epoch:   uint64(time.Now().Unix()),
+		},
+		Severity:  notify.Info,
+		Source:    "mailquorum",
+		Class:     "test",
+		Component: n.Name,
+		Summary:   fmt.Sprintf("Test of mailquorum from %s: nothing is wrong, this page resolves itself", n.Name),
+		Links:     notify.StatusLinks(n.URL, ""),
 	}
 }
 
 // mailSubmitter returns a function that sends mail through the accounts whose secrets are at hand.
 func mailSubmitter(cmd *cobra.Command, h thisHost, n *config.Node) mail.SubmitFunc {
-	prober := daemon.Prober{Network: network, Host: &h.Host, Log: daemon.NewLogger(config.Log{Level: "warn", Format: "text"}, cmd.ErrOrStderr())}
-	isAtHand := func(r config.NodeRoute) bool { return checkRun{node: n}.findMissingAccount(r) == "" }
+	prober := newProber(cmd, &h.Host)
+	isAtHand := func(r config.NodeRoute) bool { return findMissingAccount(n, r) == "" }
 
 	return func(ctx context.Context, to string, compose func(from string) []byte) error {
 		routes, _, err := prober.Build(n, isAtHand)
@@ -124,7 +141,8 @@ func selectDestinations(n *config.Node, names []string, submit mail.SubmitFunc) 
 	}
 	for _, name := range names {
 		if n.File.Destinations[name] == nil {
-			return nil, usageErrorf("there is no destination %q: want one domain or route, or some of %s", name, strings.Join(slices.Sorted(maps.Keys(n.File.Destinations)), ", "))
+			known := strings.Join(slices.Sorted(maps.Keys(n.File.Destinations)), ", ")
+			return nil, usageErrorf("there is no destination %q: want one domain or route, or some of %s", name, known)
 		}
 	}
 
@@ -134,7 +152,9 @@ func selectDestinations(n *config.Node, names []string, submit mail.SubmitFunc) 
 		if len(names) > 0 && !slices.Contains(names, d.Name) {
 			continue
 		}
-		if d.Type != config.Alertmanager && d.Type != config.Mail && d.Secret.Empty() && d.Program == "" {
+
+		needsNoSecret := d.Type == config.Alertmanager || d.Type == config.Mail
+		if !needsNoSecret && d.Secret.Empty() && d.Program == "" {
 			return nil, fmt.Errorf("only a coordinator's host has the secret or program of %s: run this there", d.Name)
 		}
 		selected.Destinations = append(selected.Destinations, d)
@@ -153,24 +173,30 @@ type pageTest struct {
 
 // run triggers and resolves the page, and reports whether every destination accepted both.
 func (t *pageTest) run(ctx context.Context) bool {
-	t.event.Action, t.event.At = store.Trigger, time.Now()
+	t.event.Action = store.Trigger
+	t.event.At = time.Now()
 	accepted := t.send(ctx, t.destinations)
 	if len(accepted) > 0 {
 		fmt.Fprintf(t.out, "\nCheck that it arrived: %q\nIt resolves in %v.\n\n", t.event.Summary, t.duration)
 		sleep(ctx, t.duration) // after Ctrl-C, resolve it at once
 	}
-	t.event.Action, t.event.At = store.Resolve, time.Now()
-	return len(t.send(context.WithoutCancel(ctx), accepted)) == len(t.destinations)
+
+	t.event.Action = store.Resolve
+	t.event.At = time.Now()
+	resolved := t.send(context.WithoutCancel(ctx), accepted)
+	return len(resolved) == len(t.destinations)
 }
 
 // send sends the event to all destinations at once, prints their answers, and returns those that accepted.
 func (t *pageTest) send(ctx context.Context, to []notify.Destination) (accepted []notify.Destination) {
-	lines, errs := make([]string, len(to)), make([]error, len(to))
+	lines := make([]string, len(to))
+	errs := make([]error, len(to))
 	var wg sync.WaitGroup
 	for i, d := range to {
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, t.timeout)
 			defer cancel()
+
 			began := time.Now()
 			errs[i] = d.Send(ctx, t.event)
 			if errs[i] != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -180,6 +206,7 @@ func (t *pageTest) send(ctx context.Context, to []notify.Destination) (accepted 
 		})
 	}
 	wg.Wait()
+
 	w := tabwriter.NewWriter(t.out, 0, 0, 2, ' ', 0)
 	for i, d := range to {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", d.Name(), t.event.Action, replaceUnprintable(lines[i]))
@@ -198,6 +225,7 @@ func (t *pageTest) ping(ctx context.Context, to post.Config) bool {
 	if err == nil {
 		_, err = c.Post(ctx, nil, nil)
 	}
+
 	fmt.Fprintf(t.out, "dead_man  ping  %s\n", replaceUnprintable(formatAttempt(err, time.Since(began))))
 	return err == nil
 }
@@ -207,6 +235,7 @@ func formatAttempt(err error, took time.Duration) string {
 	if err == nil {
 		return fmt.Sprintf("accepted after %v", took.Round(time.Millisecond))
 	}
+
 	advice := "a real page would be retried"
 	if daemon.IsPermanent(err) {
 		advice = "it will be refused again: check the configuration"

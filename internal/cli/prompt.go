@@ -29,16 +29,19 @@ func readAnswer(cmd *cobra.Command, question, suggestion string, hidden bool) (s
 		return "", err
 	}
 	defer term.Restore(int(in.Fd()), before)
+
 	if suggestion != "" {
 		question += " [" + suggestion + "]"
 	}
-	t := term.NewTerminal(struct {
+	terminal := struct {
 		io.Reader
 		io.Writer
-	}{byteReader{in}, cmd.ErrOrStderr()}, question+": ")
+	}{byteReader{in}, cmd.ErrOrStderr()}
+	t := term.NewTerminal(terminal, question+": ")
 	if width, height, err := term.GetSize(int(in.Fd())); err == nil && width > 0 {
 		_ = t.SetSize(width, height)
 	}
+
 	var answer string
 	if hidden {
 		answer, err = t.ReadPassword(question + ": ")
@@ -57,10 +60,14 @@ func readAnswer(cmd *cobra.Command, question, suggestion string, hidden bool) (s
 func confirm(cmd *cobra.Command, question string) error {
 	for {
 		answer, err := readAnswer(cmd, question+" (y/n)", "y", false)
-		switch answer = strings.ToLower(answer); {
-		case err != nil, answer == "n", answer == "no":
+		if err != nil {
 			return errCancelled
-		case answer == "y", answer == "yes":
+		}
+
+		switch strings.ToLower(answer) {
+		case "n", "no":
+			return errCancelled
+		case "y", "yes":
 			return nil
 		}
 	}
@@ -93,7 +100,8 @@ type question struct {
 func (q question) ask(cmd *cobra.Command, value string) (answer string, err error) {
 	for answer = value; ; answer = "" {
 		if answer == "" {
-			if answer, err = readAnswer(cmd, q.text, q.suggestion, false); err != nil {
+			answer, err = readAnswer(cmd, q.text, q.suggestion, false)
+			if err != nil {
 				return "", err
 			}
 		}
@@ -109,6 +117,7 @@ func (q question) ask(cmd *cobra.Command, value string) (answer string, err erro
 		if err == nil {
 			return answer, nil
 		}
+
 		if value != "" || !isInteractive(cmd) {
 			return "", usageErrorf("%s: %w", q.flag, err)
 		}
@@ -120,9 +129,11 @@ func (q question) ask(cmd *cobra.Command, value string) (answer string, err erro
 func (q question) askSecret(cmd *cobra.Command, ref string) (secret.Secret, error) {
 	for {
 		s, err := q.readSecret(cmd, ref)
-		if err == nil && s.Empty() && !q.isOptional {
+		switch {
+		case err != nil:
+		case s.Empty() && !q.isOptional:
 			err = errors.New("a secret is needed: type it at a terminal, or give file:PATH or env:NAME")
-		} else if err == nil && !s.Empty() && q.check != nil {
+		case !s.Empty() && q.check != nil:
 			err = q.check(s.RevealValue())
 		}
 
@@ -147,7 +158,8 @@ func (q question) readSecret(cmd *cobra.Command, ref string) (secret.Secret, err
 // readSecretFlag reads the secret that a flag names as file:PATH or env:NAME. No error shows the flag's
 // value, which may be the secret itself.
 func readSecretFlag(ref string) (secret.Secret, error) {
-	switch kind, name, _ := strings.Cut(ref, ":"); {
+	kind, name, _ := strings.Cut(ref, ":")
+	switch {
 	case kind == "env" && os.Getenv(name) == "":
 		return secret.Secret{}, fmt.Errorf("the environment variable %s is not set", name)
 	case kind == "env":

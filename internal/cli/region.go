@@ -49,6 +49,7 @@ the first region, and keeps its history. If the key is lost, run this with --new
 on one of the hosts, and join the others again. They keep their history too.`,
 		RunE: o.run,
 	}
+
 	o.addFlags(cmd)
 	durationFlag(cmd, &o.validity, "expires", 24*time.Hour, "how long a new invitation is valid")
 	cmd.Flags().StringVar(&o.dir, "dir", ".", "`DIRECTORY` for the invitations")
@@ -62,13 +63,19 @@ func (o *regionAddFlags) run(cmd *cobra.Command, names []string) error {
 		return err
 	}
 	if d.File.IsAlone() {
-		return fmt.Errorf("%s has no regions. List them first, this host included:\n\n%s", h.File, suggestRegions(h.region(), names))
+		return fmt.Errorf("%s has no regions. List them first, this host included:\n\n%s",
+			h.File, suggestRegions(h.region(), names))
 	}
 	if info, err := os.Stat(o.dir); err != nil || !info.IsDir() {
 		return usageErrorf("--dir %s: want a directory", o.dir)
 	}
 
-	invitations, result, err := h.Invite(cmd.Context(), d, setup.InviteOptions{Options: o.Options, Regions: names, Validity: o.validity, NewKey: o.newKey})
+	invitations, result, err := h.Invite(cmd.Context(), d, setup.InviteOptions{
+		Options:  o.Options,
+		Regions:  names,
+		Validity: o.validity,
+		NewKey:   o.newKey,
+	})
 	if err != nil {
 		return err
 	}
@@ -107,7 +114,9 @@ func (o *regionAddFlags) writeAdvice(w io.Writer, h thisHost, written []invitati
 			fmt.Fprintf(w, "Wrote %s. Keep it private: it admits one host until %s.\n", e.File, formatTime(e.Expires))
 		}
 	}
-	fmt.Fprintf(w, "\nCopy each file to its host. There:\n\n  mailquorum join %s\n\nThen, here:\n\n  %s\n", filepath.Base(written[0].File), h.command("apply"))
+
+	fmt.Fprintf(w, "\nCopy each file to its host. There:\n\n  mailquorum join %s\n\nThen, here:\n\n  %s\n",
+		filepath.Base(written[0].File), h.command("apply"))
 }
 
 // suggestRegions returns the lines for a file's first regions.
@@ -116,7 +125,8 @@ func suggestRegions(own string, others []string) string {
 		others = []string{"second", "third"}
 	}
 
-	text := fmt.Sprintf("regions:\n  %s: {address: %s}  # this host", own, setup.OwnAddress("192.0.2.1:9")) // any address on the default route
+	address := setup.OwnAddress("192.0.2.1:9") // any address on the default route
+	text := fmt.Sprintf("regions:\n  %s: {address: %s}  # this host", own, address)
 	for i, name := range others {
 		if name != own {
 			text += fmt.Sprintf("\n  %s: {address: mon%d.example.net}", name, i+2)
@@ -142,6 +152,7 @@ func newRegionList() *cobra.Command {
 			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeRegions(w, regions) })
 		},
 	}
+
 	addQueryFlags(cmd, &c, &output)
 	c.role = "node"
 	return cmd
@@ -164,6 +175,7 @@ Trust an invitation like a configuration: its signer decides what this host send
 			if err != nil {
 				return err
 			}
+
 			h, err := openHost(file)
 			if err != nil {
 				return err
@@ -176,15 +188,19 @@ Trust an invitation like a configuration: its signer decides what this host send
 			if err != nil {
 				return err
 			}
+
 			raw := encodeJSON(map[string]any{"changed": isNew, "region": inv.Region, "key": s.Key.Public()})
 			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) {
-				fmt.Fprintf(w, "This host is the region %s of %s, with the key %s.\n", inv.Region, inv.Bundle.Roster.Cluster, s.Key.Public())
+				fmt.Fprintf(w, "This host is the region %s of %s, with the key %s.\n",
+					inv.Region, inv.Bundle.Roster.Cluster, s.Key.Public())
 				if isNew && !inv.Key.IsZero() {
-					fmt.Fprintf(w, "Start it, and delete the invitation:\n\n  %s\n\nThen `mailquorum apply` admits it, where the file is.\n", h.startCommand())
+					fmt.Fprintf(w, "Start it, and delete the invitation:\n\n  %s\n\n", h.startCommand())
+					fmt.Fprintln(w, "Then `mailquorum apply` admits it, where the file is.")
 				}
 			})
 		},
 	}
+
 	configFlag(cmd, &file)
 	choiceFlag(cmd, &output, "output", "table", "json")
 	durationFlag(cmd, &wait, "wait", 5*time.Second, "how long to wait for a coordinator to accept the invitation")
@@ -196,6 +212,7 @@ func readInvitation(file string) (*setup.Invitation, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the invitation: %w", err)
 	}
+
 	inv, err := setup.DecodeInvitation(content)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
@@ -211,10 +228,13 @@ func tryInvitation(cmd *cobra.Command, h thisHost, inv *setup.Invitation, wait t
 
 	ctx, cancel := context.WithTimeout(cmd.Context(), wait)
 	defer cancel()
+
 	err := setup.TryInvitation(ctx, nil, inv)
 	if errors.Is(err, mesh.ErrRefused) {
-		return fmt.Errorf("the invitation was used, replaced or revoked: get a new one with `mailquorum region add %s`\n%w", inv.Region, err)
-	} else if err != nil {
+		return fmt.Errorf("the invitation was used, replaced or revoked: get a new one with `mailquorum region add %s`\n%w",
+			inv.Region, err)
+	}
+	if err != nil {
 		cmd.PrintErrf("No coordinator answers. One must run, with its TCP port open to this host:\n%v\n\n", err)
 	}
 	return nil

@@ -25,24 +25,29 @@ type remarkClient struct {
 
 func (s *remarkClient) addFlags(cmd *cobra.Command) {
 	s.client.addFlags(cmd, 10*time.Second)
-	cmd.Flags().StringVar(&s.tokenRef, "token", "env:MAILQUORUM_TOKEN", "the coordinator's secret api-token, as `file:PATH` or env:NAME; not needed on its own host")
+	cmd.Flags().StringVar(&s.tokenRef, "token", "env:MAILQUORUM_TOKEN",
+		"the coordinator's secret api-token, as `file:PATH` or env:NAME; not needed on its own host")
 	cmd.Flags().StringVar(&s.author, "author", "", "your name; default: $SUDO_USER or $USER")
 	cmd.Flags().StringVarP(&s.text, "text", "m", "", "a reason or comment")
 }
 
 // sendRemark sends r and prints the text that done makes of the stored remark.
 func (s *remarkClient) sendRemark(cmd *cobra.Command, r api.Remark, done func(api.Remark) string) (err error) {
-	if s.token.Empty() && os.Getenv(loginVariable) == "" || cmd.Flags().Changed("token") {
-		if s.token, err = readSecretFlag(s.tokenRef); err != nil {
+	hasLogin := !s.token.Empty() || os.Getenv(loginVariable) != ""
+	if !hasLogin || cmd.Flags().Changed("token") {
+		s.token, err = readSecretFlag(s.tokenRef)
+		if err != nil {
 			return usageErrorf("--token: %v", err)
 		}
 	}
+
 	r.Author = cmp.Or(s.author, os.Getenv("SUDO_USER"), os.Getenv("USER"), user())
 	r.Text = cmp.Or(r.Text, s.text)
 	var out api.Remark
 	if err := s.post(cmd.Context(), "api/v1/remarks", r, &out); err != nil {
 		return err
 	}
+
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), replaceUnprintable(done(out)))
 	return err
 }
@@ -84,21 +89,26 @@ func newIncidentsAck() *cobra.Command {
 			}
 
 			r := api.Remark{Kind: api.Acknowledged, Incident: args[0]}
-			if r.At, err = api.ParsePast(at, now); err != nil {
+			r.At, err = api.ParsePast(at, now)
+			if err != nil {
 				return usageErrorf("--at: %v", err)
 			}
+
 			by := "the provider"
 			if isMine {
 				r.Kind = api.Answered
 				by = "you"
 			}
+
 			return s.sendRemark(cmd, r, func(r api.Remark) string {
 				return fmt.Sprintf("%s: acknowledged by %s at %s", r.Incident, by, formatZoned(r.At, now))
 			})
 		},
 	}
+
 	s.addFlags(cmd)
-	cmd.Flags().StringVar(&at, "at", "", "when, as 12:15 (the last) or \"2026-11-20 12:15\", in the monitor's zone; default: now")
+	cmd.Flags().StringVar(&at, "at", "",
+		`when, as 12:15 (the last) or "2026-11-20 12:15", in the monitor's zone; default: now`)
 	cmd.Flags().BoolVar(&isMine, "mine", false, "you acknowledge it, not the provider")
 	return cmd
 }
@@ -130,10 +140,13 @@ func newIncidentsNote() *cobra.Command {
 			})
 		},
 	}
+
 	s.addFlags(cmd)
 	cmd.Flags().BoolVar(&isPublic, "public", false, "show the text on the public view and in its feed, without your name")
-	cmd.Flags().StringSliceVar(&services, "service", nil, "show it only to the domain of this `SERVICE`; default: to all that are hit")
-	cmd.Flags().StringVar(&corrects, "corrects", "", "replace the text of the update with this `ID`; an empty text withdraws it")
+	cmd.Flags().StringSliceVar(&services, "service", nil,
+		"show it only to the domain of this `SERVICE`; default: to all that are hit")
+	cmd.Flags().StringVar(&corrects, "corrects", "",
+		"replace the text of the update with this `ID`; an empty text withdraws it")
 	return cmd
 }
 
@@ -154,6 +167,7 @@ is 7 days. ` + effect,
 			if _, _, err := api.ParseSpan(from, until, length, time.Now()); err != nil {
 				return usageErrorf("--from, --until and --for: %v", err)
 			}
+
 			now, err := s.askTime(cmd.Context())
 			if err != nil {
 				return err
@@ -163,17 +177,21 @@ is 7 days. ` + effect,
 			if !slices.Equal(args, []string{"all"}) {
 				r.SetServices(args)
 			}
-			if r.From, r.Until, err = api.ParseSpan(from, until, length, now); err != nil {
+			r.From, r.Until, err = api.ParseSpan(from, until, length, now)
+			if err != nil {
 				return err
 			}
+
 			return s.sendRemark(cmd, r, func(r api.Remark) string {
 				return fmt.Sprintf("%s of %s from %s until %s\nto end it early: mailquorum resume %s",
 					kind, cmp.Or(r.ServiceNames(), "all services"), formatZoned(r.From, now), formatZoned(r.Until, now), r.ID)
 			})
 		},
 	}
+
 	s.addFlags(cmd)
-	cmd.Flags().StringVar(&from, "from", "", "when it begins, as 22:00 (the next) or \"2026-11-20 22:00\", in the monitor's zone; default: now")
+	cmd.Flags().StringVar(&from, "from", "",
+		`when it begins, as 22:00 (the next) or "2026-11-20 22:00", in the monitor's zone; default: now`)
 	cmd.Flags().StringVar(&until, "until", "", "when it ends; 02:00 means the first after its start")
 	cmd.Flags().StringVar(&length, "for", "", "how long it lasts, as 90m, 4h or 2d, instead of --until")
 	return cmd
@@ -188,9 +206,11 @@ func newResume() *cobra.Command {
 mailquorum status lists the IDs.`,
 		Args: args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.sendRemark(cmd, api.Remark{Kind: api.End, Of: args[0]}, func(api.Remark) string { return "ended: people are paged again" })
+			r := api.Remark{Kind: api.End, Of: args[0]}
+			return s.sendRemark(cmd, r, func(api.Remark) string { return "ended: people are paged again" })
 		},
 	}
+
 	s.addFlags(cmd)
 	return cmd
 }

@@ -37,6 +37,7 @@ longer lists this host, or another release wrote the state.`,
 			if err := checkRegionFlag(region); err != nil {
 				return err
 			}
+
 			host := setup.NewHost(file)
 			if err := checkNotRootInState(host); err != nil {
 				return exitError{exitConfig, err}
@@ -50,7 +51,12 @@ longer lists this host, or another release wrote the state.`,
 			defer signal.Stop(hup)
 
 			err := daemon.Run(cmd.Context(), daemon.Options{
-				Host: host, Region: region, Version: Version(), Stderr: cmd.ErrOrStderr(), Reload: hup, Notify: daemon.NotifySystemd(),
+				Host:    host,
+				Region:  region,
+				Version: Version(),
+				Stderr:  cmd.ErrOrStderr(),
+				Reload:  hup,
+				Notify:  daemon.NotifySystemd(),
 			})
 			if errors.As(err, new(daemon.PermanentError)) {
 				return exitError{exitConfig, err}
@@ -58,9 +64,11 @@ longer lists this host, or another release wrote the state.`,
 			return err
 		},
 	}
+
 	configFlag(cmd, &file)
 	cmd.Flags().StringVar(&invitation, "join", "", "join with this invitation `FILE` first, unless this host has already")
-	cmd.Flags().StringVar(&region, "region", "", "`NAME` of a host that is alone, at its first start; default: the host's name")
+	cmd.Flags().StringVar(&region, "region", "",
+		"`NAME` of a host that is alone, at its first start; default: the host's name")
 	return cmd
 }
 
@@ -71,7 +79,8 @@ func checkNotRootInState(host setup.Host) error {
 	if os.Geteuid() != 0 || syscall.Stat(host.State, &state) != nil || state.Uid == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s belongs to the user %d: start the service, or run this as that user and not as root", host.State, state.Uid)
+	return fmt.Errorf("%s belongs to the user %d: start the service, or run this as that user and not as root",
+		host.State, state.Uid)
 }
 
 // joinForRun joins with the invitation in a file, unless that is "". A host that has joined no longer needs the file.
@@ -83,9 +92,11 @@ func joinForRun(host setup.Host, file string) error {
 	inv, err := readInvitation(file)
 	if s, _ := host.ReadState(); errors.Is(err, os.ErrNotExist) && s.Invitation != nil {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
+
 	_, _, err = host.Join(time.Now(), inv)
 	return err
 }

@@ -38,11 +38,13 @@ func newStatus() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			err = writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeStatus(w, s) })
-			trouble := slices.ContainsFunc(s.Services, func(s api.Service) bool { return s.State != api.Up })
-			return cmp.Or(err, failUnless(len(s.Services) > 0 && !trouble))
+			hasTrouble := slices.ContainsFunc(s.Services, func(s api.Service) bool { return s.State != api.Up })
+			return cmp.Or(err, failUnless(len(s.Services) > 0 && !hasTrouble))
 		},
 	}
+
 	addQueryFlags(cmd, &c, &output)
 	return cmd
 }
@@ -57,8 +59,9 @@ func selectServices(all []api.Service) (shown []api.Service, rest string) {
 		return all, ""
 	}
 
+	mostUrgentFirst := func(a, b api.Service) int { return cmp.Compare(urgencyOf(b), urgencyOf(a)) }
 	others := map[api.State]int{}
-	for _, s := range slices.SortedStableFunc(slices.Values(all), func(a, b api.Service) int { return cmp.Compare(urgencyOf(b), urgencyOf(a)) }) {
+	for _, s := range slices.SortedStableFunc(slices.Values(all), mostUrgentFirst) {
 		if urgencyOf(s) > calm && len(shown) < api.MaxListed {
 			shown = append(shown, s)
 		} else {
@@ -70,7 +73,8 @@ func selectServices(all []api.Service) (shown []api.Service, rest string) {
 	for _, state := range slices.Sorted(maps.Keys(others)) {
 		counts = append(counts, fmt.Sprint(others[state], " ", state))
 	}
-	return shown, fmt.Sprintf("%d services are not listed: %s. --output json has all\n", len(all)-len(shown), strings.Join(counts, ", "))
+	return shown, fmt.Sprintf("%d services are not listed: %s. --output json has all\n",
+		len(all)-len(shown), strings.Join(counts, ", "))
 }
 
 // urgency orders the services of a long status.
@@ -85,7 +89,9 @@ const (
 
 func urgencyOf(s api.Service) urgency {
 	isStarting := slices.ContainsFunc(s.Regions, func(g api.Region) bool { return g.Vote.Reason == vote.Starting })
-	isWell := s.State == api.Up || s.State == api.Unknown && isStarting
+	waitsForStart := s.State == api.Unknown && isStarting
+	isWell := s.State == api.Up || waitsForStart
+
 	switch {
 	case !isWell && len(s.Suspects) > 0:
 		return blamed
@@ -99,72 +105,110 @@ func urgencyOf(s api.Service) urgency {
 
 // writeStatus writes a line per service, followed by everything that needs attention.
 func writeStatus(w io.Writer, s api.Status) {
-	whole := s
-	var rest string
-	s.Services, rest = selectServices(s.Services)
+	shown, rest := selectServices(s.Services)
 
 	fmt.Fprintf(w, "%s, seen by %s at %s\n", s.Cluster, s.Node, s.Now.UTC().Format(time.RFC3339))
 	fmt.Fprintf(w, "configuration: version %d\n\n", s.ConfigVersion)
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "SERVICE\tPROVIDER\tSTATE\tFOR\tLAST MAIL\tTOOK\tUSUALLY\tREGIONS")
-	for _, v := range s.Services {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", v.Name, v.Provider, v.State, formatLasted(s.Now, v.Since),
-			formatAge(s.Now, v.LastArrival), formatKnownLatency(v.Latency), formatKnownLatency(v.Usual), formatVoteCounts(v, s.Starting))
-	}
-	t.Flush()
+	writeServices(w, s, shown)
 	fmt.Fprint(w, rest)
-	writeSuspects(w, s.Services)
+
+	writeSuspects(w, shown)
 	if len(s.NotWatched) > 0 {
-		fmt.Fprintf(w, "\n%s\nTo watch it, add an account at another provider to the domain's `outside`.\n", strings.Join(s.NotWatched, "\n"))
+		fmt.Fprintf(w, "\n%s\nTo watch it, add an account at another provider to the domain's `outside`.\n",
+			strings.Join(s.NotWatched, "\n"))
 	}
 	if s.Starting {
 		fmt.Fprintln(w, "\nthis coordinator has just started or reloaded, and listens before it counts the votes: ask again in a moment")
 	}
-	for _, v := range s.Services {
-		if v.Account != "" {
-			fmt.Fprintf(w, "\n%s: %s. This concerns our own account, but it can hide an outage\n", v.Name, v.Account)
-		}
-		if v.State == api.Regional { // the vote says why nobody is paged
-			fmt.Fprintf(w, "\n%s:\n%s\n", v.Name, strings.TrimRight(v.Drawing, "\n"))
-		} else if v.State != api.Up && v.State != api.Recovering && !s.Starting {
-			writeSights(w, s.Now, v)
-		}
-	}
-	if open := slices.DeleteFunc(slices.Clone(s.Incidents), func(i api.Incident) bool { return i.State == api.IncidentClosed }); len(open) > 0 {
-		fmt.Fprintln(w)
-		for i := range open {
-			open[i] = whole.WithRecovery(open[i])
-		}
-		writeIncidents(w, s.Now, open)
-		for _, in := range open {
-			fmt.Fprintf(w, "\n%s\nTest mails: %s\n", in.Headline(), in.MailSummary())
-		}
-	}
-	for _, v := range s.Services {
-		if v.Symptom != "" {
-			fmt.Fprintf(w, "\n%s is %s: %s\n", v.Name, v.State, v.Symptom)
-		}
-		if v.Waits != "" {
-			fmt.Fprintf(w, "\n%s works again. %s stays open, %s\n", v.Name, v.Incident, v.Waits)
-		} else if v.State == api.Recovering && v.Incident != "" {
-			fmt.Fprintf(w, "\n%s delivers again. %s stays open, waiting for the regions to confirm the recovery\n", v.Name, v.Incident)
-		}
-	}
-	for _, q := range s.Quiet {
-		why := ""
-		if q.Text != "" {
-			why = ": " + q.Text
-		}
-		fmt.Fprintf(w, "\n%s of %s from %s until %s, by %s%s\nto end it early: %s\n", q.Kind, cmp.Or(q.ServiceNames(), "all services"), formatTime(q.From), formatTime(q.Until), q.Author, why, q.EndHint())
-	}
+	writeVotes(w, s, shown)
+	writeOpenIncidents(w, s)
+	writeSymptoms(w, shown)
+	writeQuiet(w, s.Quiet)
 	for _, l := range s.Orphaned {
-		fmt.Fprintf(w, "\nthe page of %s may stay open at %s, which is no longer configured. Unless you only renamed that destination, resolve the page there by hand\n", l.Incident, l.Destination)
+		fmt.Fprintf(w, "\nthe page of %s may stay open at %s, which is no longer configured. "+
+			"Unless you only renamed that destination, resolve the page there by hand\n", l.Incident, l.Destination)
 	}
+
 	writeTroubles(w, s)
 	writeRefusedConfigs(w, s.Nodes)
 	writeAbsent(w, s.Nodes, s.Starting)
 	writeUnwritable(w, s)
 	writeRefused(w, s.Refused)
+}
+
+func writeServices(w io.Writer, s api.Status, services []api.Service) {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "SERVICE\tPROVIDER\tSTATE\tFOR\tLAST MAIL\tTOOK\tUSUALLY\tREGIONS")
+	for _, v := range services {
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			v.Name, v.Provider, v.State, formatLasted(s.Now, v.Since), formatAge(s.Now, v.LastArrival),
+			formatKnownLatency(v.Latency), formatKnownLatency(v.Usual), formatVoteCounts(v, s.Starting))
+	}
+	t.Flush()
+}
+
+// writeVotes shows the votes on each service that is not well, and trouble with our own accounts.
+func writeVotes(w io.Writer, s api.Status, services []api.Service) {
+	for _, v := range services {
+		if v.Account != "" {
+			fmt.Fprintf(w, "\n%s: %s. This concerns our own account, but it can hide an outage\n", v.Name, v.Account)
+		}
+
+		delivers := v.State == api.Up || v.State == api.Recovering
+		if v.State == api.Regional { // the vote says why nobody is paged
+			fmt.Fprintf(w, "\n%s:\n%s\n", v.Name, strings.TrimRight(v.Drawing, "\n"))
+		} else if !delivers && !s.Starting {
+			writeSights(w, s.Now, v)
+		}
+	}
+}
+
+func writeOpenIncidents(w io.Writer, s api.Status) {
+	var open []api.Incident
+	for _, in := range s.Incidents {
+		if in.State != api.IncidentClosed {
+			open = append(open, s.WithRecovery(in))
+		}
+	}
+	if len(open) == 0 {
+		return
+	}
+
+	fmt.Fprintln(w)
+	writeIncidents(w, s.Now, open)
+	for _, in := range open {
+		fmt.Fprintf(w, "\n%s\nTest mails: %s\n", in.Headline(), in.MailSummary())
+	}
+}
+
+// writeSymptoms says what is wrong with each service, or why its incident is still open.
+func writeSymptoms(w io.Writer, services []api.Service) {
+	for _, v := range services {
+		if v.Symptom != "" {
+			fmt.Fprintf(w, "\n%s is %s: %s\n", v.Name, v.State, v.Symptom)
+		}
+
+		if v.Waits != "" {
+			fmt.Fprintf(w, "\n%s works again. %s stays open, %s\n", v.Name, v.Incident, v.Waits)
+		} else if v.State == api.Recovering && v.Incident != "" {
+			fmt.Fprintf(w, "\n%s delivers again. %s stays open, waiting for the regions to confirm the recovery\n",
+				v.Name, v.Incident)
+		}
+	}
+}
+
+// writeQuiet lists the silences and maintenance windows.
+func writeQuiet(w io.Writer, remarks []api.Remark) {
+	for _, q := range remarks {
+		why := ""
+		if q.Text != "" {
+			why = ": " + q.Text
+		}
+
+		services := cmp.Or(q.ServiceNames(), "all services")
+		fmt.Fprintf(w, "\n%s of %s from %s until %s, by %s%s\nto end it early: %s\n",
+			q.Kind, services, formatTime(q.From), formatTime(q.Until), q.Author, why, q.EndHint())
+	}
 }
 
 // writeSuspects says whom to call about each service that has trouble.
@@ -189,15 +233,19 @@ func writeSights(w io.Writer, now time.Time, s api.Service) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(t, "\n%s:\nREGION\tSEES\tFOR\tREASON\tSTAGE\tLAST MAIL\tREPLY\n", s.Name)
 	for _, g := range s.Regions {
-		v, sight, stage := g.Vote, g.Sight(s.State), "-"
+		v := g.Vote
+		stage := "-"
 		if v.Stage != probes.StageNone {
 			stage = v.Stage.String()
 		}
 		if v.Reason == vote.Starting { // its time lies ahead
 			v.Since = time.Time{}
 		}
+
+		sight := g.Sight(s.State)
 		mark := cmp.Or(map[string]string{"up": "✓", "down": "✗", "slow": "!", "checking": "?"}[sight], "·")
-		fmt.Fprintf(t, "%s\t%s %s\t%s\t%s\t%s\t%s\t%s\n", g.Name, mark, sight, formatLasted(now, v.Since), cmp.Or(v.Reason.String(), "-"), stage,
+		fmt.Fprintf(t, "%s\t%s %s\t%s\t%s\t%s\t%s\t%s\n",
+			g.Name, mark, sight, formatLasted(now, v.Since), cmp.Or(v.Reason.String(), "-"), stage,
 			formatAge(now, g.LastArrival), cmp.Or(g.Reply, verdict.ReplyCode(v), "-"))
 	}
 	t.Flush()
@@ -219,7 +267,8 @@ func writeTroubles(w io.Writer, s api.Status) {
 func writeRefusedConfigs(w io.Writer, nodes []api.Node) {
 	for _, n := range nodes {
 		if n.ConfigRefusal != "" {
-			fmt.Fprintf(w, "\n%s cannot run the newest configuration, and keeps version %d: %s\n", n.Name, n.ConfigVersion, n.ConfigRefusal)
+			fmt.Fprintf(w, "\n%s cannot run the newest configuration, and keeps version %d: %s\n",
+				n.Name, n.ConfigVersion, n.ConfigRefusal)
 		}
 	}
 }
@@ -248,10 +297,12 @@ func writeAbsent(w io.Writer, nodes []api.Node, starting bool) {
 		default:
 			state = "silent"
 		}
+
 		heard := "never"
 		if n.Age > 0 {
 			heard = formatAgo(time.Duration(n.Age * float64(time.Second)))
 		}
+
 		fmt.Fprintf(t, "%s%s\t%s\t%s\t%s\t%s\n", head, n.Name, n.Role, n.Region, state, heard)
 		head = ""
 	}
@@ -265,6 +316,7 @@ func writeUnwritable(w io.Writer, s api.Status) {
 			fmt.Fprintf(w, "\n%s cannot write its database and works from memory\n", n.Name)
 		}
 	}
+
 	if s.CatchingUp && !s.Starting {
 		fmt.Fprintln(w, api.CatchingUp)
 	}
@@ -281,11 +333,13 @@ func writeRefused(w io.Writer, refused map[string]uint64) {
 	if len(refused) == 0 {
 		return
 	}
+
 	var parts []string
 	for _, why := range slices.Sorted(maps.Keys(refused)) {
 		parts = append(parts, fmt.Sprintf("%d %s", refused[why], why))
 	}
-	fmt.Fprintf(w, "\nmessages from other nodes that this coordinator has ignored since its start: %s\n", strings.Join(parts, ", "))
+	fmt.Fprintf(w, "\nmessages from other nodes that this coordinator has ignored since its start: %s\n",
+		strings.Join(parts, ", "))
 }
 
 // formatVoteCounts counts the regions by what they see: "2 down, 1 cannot tell (2 of 3 decide)".
@@ -293,10 +347,12 @@ func formatVoteCounts(s api.Service, starting bool) string {
 	if starting {
 		return "not counted yet"
 	}
+
 	count := map[string]int{}
 	for _, g := range s.Regions {
 		count[g.Sight(s.State)]++
 	}
+
 	var parts []string
 	for _, sight := range api.Sights {
 		if n := count[sight]; n > 0 {

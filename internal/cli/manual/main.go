@@ -20,6 +20,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: manual DIRECTORY")
 		os.Exit(2)
 	}
+
 	if err := write(os.Args[1]); err != nil {
 		fmt.Fprintf(os.Stderr, "manual: %s\n", err)
 		os.Exit(1)
@@ -31,6 +32,7 @@ func write(share string) error {
 		_ = os.MkdirAll(filepath.Join(share, dir), 0o755) // writing the file reports a failure
 		return filepath.Join(share, dir, name)
 	}
+
 	root := cli.New()
 	return errors.Join(
 		doc.GenManTree(root, &doc.GenManHeader{Section: "1", Source: "mailquorum", Manual: "mailquorum"}, in("man/man1", "")),
