@@ -85,7 +85,7 @@ type accountWizard struct {
 	flags    accountFlags
 	earlier  accountFlags // the answers of an attempt that failed, as suggestions
 	name     string       // in the file
-	sketch   *sketch
+	sketch   *setup.Sketch
 	provider providers.Provider // zero: unknown
 }
 
@@ -94,7 +94,7 @@ func (w *accountWizard) flag(name string) string { return "--" + w.flags.prefix 
 
 // askAccount adds an account to a sketch, and returns the flags with the answers that are no secrets.
 // It returns errDeclined for an outside account that the user does not want.
-func (s *sketch) askAccount(cmd *cobra.Command, name string, flags, earlier accountFlags) (accountFlags, error) {
+func askAccount(cmd *cobra.Command, s *setup.Sketch, name string, flags, earlier accountFlags) (accountFlags, error) {
 	w := &accountWizard{cmd: cmd, flags: flags, earlier: earlier, name: name, sketch: s}
 	for _, step := range []func() error{w.askUser, w.askProvider, w.askMethod, w.checkKind, w.addCertificates} {
 		if err := step(); err != nil {
@@ -110,7 +110,7 @@ func (s *sketch) askAccount(cmd *cobra.Command, name string, flags, earlier acco
 	a := w.flags
 	fields := slices.Concat([]string{"username", a.user, "address", a.address}, servers, []string{"ca_file", a.caFile})
 	if a.oauth.method == "password" {
-		s.accounts = append(s.accounts, name+": "+formatFields(fields...))
+		s.AddAccount(name, setup.FormatFields(fields...))
 		return a, w.askPassword()
 	}
 	return a, w.askOAuth(fields)
@@ -261,7 +261,7 @@ func (w *accountWizard) addCertificates() error {
 	}
 
 	w.flags.caFile = w.flags.prefix + "ca.pem"
-	w.sketch.files[w.sketch.host.ConfigPath(w.flags.caFile)] = content
+	w.sketch.AddFile(w.flags.caFile, content)
 	return nil
 }
 
@@ -323,7 +323,7 @@ func (w *accountWizard) askPassword() error {
 
 func (w *accountWizard) addSecret(name string, q question, ref string) error {
 	s, err := q.askSecret(w.cmd, ref)
-	w.sketch.addSecret(config.SecretsDir, name, s)
+	w.sketch.AddSecret(config.SecretsDir, name, s)
 	return err
 }
 
@@ -343,9 +343,9 @@ func (w *accountWizard) askOAuth(fields []string) (err error) {
 		}
 	}
 
-	section := formatFields("method", o.method, "tenant", o.tenant, "client_id", o.clientID, "expires", o.expires)
-	line := strings.TrimSuffix(formatFields(fields...), "}") + ", oauth: " + section + "}"
-	w.sketch.accounts = append(w.sketch.accounts, w.name+": "+line)
+	section := setup.FormatFields("method", o.method, "tenant", o.tenant, "client_id", o.clientID, "expires", o.expires)
+	line := strings.TrimSuffix(setup.FormatFields(fields...), "}") + ", oauth: " + section + "}"
+	w.sketch.AddAccount(w.name, line)
 
 	clientSecret := question{flag: w.flag("client-secret"), text: "Client secret"}
 	switch o.method {
@@ -371,7 +371,7 @@ func (w *accountWizard) askKey() error {
 			answer = "file:" + strings.TrimPrefix(answer, "file:")
 		}
 		key, err := readSecretFlag(answer)
-		w.sketch.addSecret(config.SecretsDir, w.name, key)
+		w.sketch.AddSecret(config.SecretsDir, w.name, key)
 		return err
 	}
 
@@ -382,13 +382,13 @@ func (w *accountWizard) askKey() error {
 // signIn gets a refresh token for the account, which is the sketch's last.
 func (w *accountWizard) signIn() error {
 	s := w.sketch
-	s.addSecret(setup.HostSecretsDir, w.name, secret.New("none yet"))
-	d, err := s.readAccountAlone(w.name)
+	s.AddSecret(setup.HostSecretsDir, w.name, secret.New("none yet"))
+	d, err := s.ReadAccountAlone(w.name)
 	if err != nil {
 		return err
 	}
 
 	grant, err := signIn(w.cmd, d.Accounts[w.name])
-	s.addSecret(setup.HostSecretsDir, w.name, grant.RefreshToken)
+	s.AddSecret(setup.HostSecretsDir, w.name, grant.RefreshToken)
 	return err
 }

@@ -173,7 +173,7 @@ func (h thisHost) applyAlone(ctx context.Context, d *setup.Draft, o setup.Option
 			"%s has no regions, but this host is in a cluster: to go on with one host, list only that one", h.File)
 	}
 
-	if faults := findAccessFaults(h, d); len(faults) > 0 {
+	if faults := h.FindAccessFaults(d); len(faults) > 0 {
 		return setup.Result{}, errors.New(strings.Join(faults, "\n"))
 	}
 

@@ -90,8 +90,8 @@ func routeNames(n *config.Node) (names []string) {
 
 // checkRun sends one canary on some routes of a region.
 type checkRun struct {
-	host     *setup.Host // saves rotated refresh tokens; nil while the setup is only tried
-	sketch   *sketch     // gets them then; may be nil
+	host     *setup.Host   // saves rotated refresh tokens; nil while the setup is only tried
+	sketch   *setup.Sketch // gets them then; may be nil
 	node     *config.Node
 	routes   []string // none: all, and the controls
 	deadline time.Duration
@@ -115,12 +115,12 @@ func prepareCheck(cmd *cobra.Command, file string, account accountFlags) (run ch
 		return run, usageErrorf("--config cannot be combined with the flags of an account")
 	}
 
-	s := newSketch(setup.Host{File: filepath.Join("the command line", config.FileName)})
-	if _, err := s.askAccount(cmd, "canary", account, accountFlags{}); err != nil {
+	s := setup.NewSketch(setup.Host{File: filepath.Join("the command line", config.FileName)})
+	if _, err := askAccount(cmd, s, "canary", account, accountFlags{}); err != nil {
 		return run, err
 	}
 
-	run.node, err = s.readAccountAlone("canary")
+	run.node, err = s.ReadAccountAlone("canary")
 	return run, err
 }
 
@@ -185,7 +185,7 @@ func newProber(cmd *cobra.Command, host *setup.Host) daemon.Prober {
 func (c checkRun) write(cmd *cobra.Command, out io.Writer, output string) (int, error) {
 	prober := newProber(cmd, c.host)
 	if c.sketch != nil {
-		prober.TokenStore = func(name string) oauth.Store { return sketchToken{c.sketch, name} }
+		prober.TokenStore = func(name string) oauth.Store { return setup.SketchToken{Sketch: c.sketch, Name: name} }
 	}
 
 	routes, mailboxes, err := prober.Build(c.node, func(r config.NodeRoute) bool { return c.isWanted(cmd, r) })

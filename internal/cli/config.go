@@ -6,12 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -65,7 +62,7 @@ runs the newest version, reaches the coordinators and hears every region.`,
 			}
 
 			var d *setup.Draft
-			if !h.hasOnlyJoined() {
+			if !h.HasOnlyJoined(h.state) {
 				d, err = o.checkDraft(cmd, h)
 				if err != nil {
 					return err
@@ -136,9 +133,9 @@ func (o configCheck) writeFindings(cmd *cobra.Command, warnings config.Problems,
 // checkHost checks this host's setup. d is nil if the file is elsewhere.
 func checkHost(cmd *cobra.Command, h thisHost, d *setup.Draft) error {
 	faults := slices.Concat(
-		findAccessFaults(h, d),
+		h.FindAccessFaults(d),
 		findUnapplied(h, d),
-		findMeshFaults(cmd.Context(), h),
+		h.state.FindMeshFaults(cmd.Context()),
 		findNodeFaults(cmd.Context(), h),
 	)
 
@@ -150,60 +147,6 @@ func checkHost(cmd *cobra.Command, h thisHost, d *setup.Draft) error {
 		text = "\n✗ " + strings.Join(faults, "\n✗ ") + "\n"
 	}
 	return cmp.Or(writePrintable(cmd.OutOrStdout(), text), failUnless(len(faults) == 0))
-}
-
-// findAccessFaults finds files that root can use but the service cannot, and a signing key that the service
-// can read. It takes the owner and group of the state directory for those of the service. d may be nil.
-func findAccessFaults(h thisHost, d *setup.Draft) (faults []string) {
-	var service syscall.Stat_t
-	if syscall.Stat(h.State, &service) != nil || service.Uid == 0 {
-		return nil
-	}
-
-	// isDenied reports whether a file exists, and the service lacks a permission on it: 4 to read, 1 to enter.
-	isDenied := func(path string, permission uint32) bool {
-		var file syscall.Stat_t
-		if syscall.Stat(path, &file) != nil || file.Uid == service.Uid {
-			return false
-		}
-		mode := uint32(file.Mode)
-		return mode&permission == 0 && (file.Gid != service.Gid || mode&(permission<<3) == 0)
-	}
-
-	// The daemon chooses these names, so none of them enters a command.
-	state, _ := filepath.Glob(h.StatePath("*"))
-	for _, path := range state {
-		var file syscall.Stat_t
-		isForeign := syscall.Lstat(path, &file) == nil && file.Uid != service.Uid
-		if isForeign && filepath.Base(path) != "lost+found" {
-			faults = append(faults, fmt.Sprintf("the service does not own %q: chown -hR %d:%d %s",
-				path, service.Uid, service.Gid, h.State))
-		}
-	}
-
-	inputs, _ := filepath.Glob(h.ConfigPath(setup.HostSecretsDir, "*"))
-	if d != nil && d.File.IsAlone() { // in a cluster, only apply reads these
-		inputs = d.Inputs
-	}
-	for _, path := range inputs {
-		if dir := filepath.Dir(path); isDenied(dir, 1) {
-			faults = append(faults, fmt.Sprintf("the service cannot enter %s: chgrp %d %[1]s && chmod 2750 %[1]s",
-				dir, service.Gid))
-		}
-		if isDenied(path, 4) {
-			faults = append(faults, fmt.Sprintf("the service cannot read %s: chgrp %d %[1]s && chmod 640 %[1]s",
-				path, service.Gid))
-		}
-	}
-
-	var key syscall.Stat_t
-	path := h.ConfigPath(setup.SigningKeyFile)
-	if h.IsSystem() && syscall.Stat(path, &key) == nil && !isDenied(path, 4) {
-		faults = append(faults, fmt.Sprintf("the service can read the signing key: chown root %s && chmod 600 %[1]s", path))
-	}
-
-	slices.Sort(faults)
-	return slices.Compact(faults)
 }
 
 // findUnapplied finds a file that differs from the newest version. d may be nil.
@@ -218,24 +161,6 @@ func findUnapplied(h thisHost, d *setup.Draft) []string {
 			h.state.Newest.Version, h.command("apply"))}
 	}
 	return nil
-}
-
-// findMeshFaults finds coordinators that this host cannot call.
-func findMeshFaults(ctx context.Context, h thisHost) (faults []string) {
-	self, key, isListed := h.state.Self(h.state.Newest)
-	if !isListed {
-		return nil
-	}
-
-	r := h.state.Newest.Roster
-	failures := setup.ProbeListeners(ctx, nil, key, r, self.Name)
-	for _, name := range slices.Sorted(maps.Keys(failures)) {
-		if n, _ := r.Node(name); !n.Joining {
-			faults = append(faults, fmt.Sprintf("cannot call %s at %s: %s. It must run, with that port open to all hosts",
-				name, n.Address, failures[name]))
-		}
-	}
-	return faults
 }
 
 // findNodeFaults asks the running node for its own problems, and for those of its peers.

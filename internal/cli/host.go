@@ -66,16 +66,10 @@ func (h thisHost) readDraft() (*setup.Draft, error) {
 	return nil, fmt.Errorf("%w. Create it with `mailquorum init`, or name another with --config", err)
 }
 
-// hasOnlyJoined reports whether the host is in a cluster whose file is elsewhere.
-func (h thisHost) hasOnlyJoined() bool {
-	_, err := os.Stat(h.File)
-	return h.state.Invitation != nil && errors.Is(err, fs.ErrNotExist)
-}
-
 // loadNode returns a region with a job, with its secrets: from the file if that is here, else from the
 // newest version. It is this host's region if that has the job.
 func (h thisHost) loadNode(job roster.Role) (*config.Node, error) {
-	if h.hasOnlyJoined() {
+	if h.HasOnlyJoined(h.state) {
 		n, err := h.Inspect(h.state, h.state.Newest)
 		if err == nil && !n.Region.Jobs.Includes(job) {
 			err = usageErrorf("this host is no %s: run this on one that is, or where the file is", job)

@@ -10,117 +10,17 @@ import (
 	"maps"
 	"net"
 	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/goccy/go-yaml"
 	"github.com/spf13/cobra"
 
 	"mailquorum/agent"
 	"mailquorum/internal/config"
-	"mailquorum/internal/replace"
-	"mailquorum/internal/secret"
 	"mailquorum/internal/setup"
 	"mailquorum/probes/control"
 )
-
-// sketch is a configuration that is not written yet.
-type sketch struct {
-	host     setup.Host
-	accounts []string      // lines
-	rest     string        // the text after them
-	files    setup.Overlay // that it names
-	rotating sync.Mutex    // guards files during a check
-}
-
-func newSketch(host setup.Host) *sketch { return &sketch{host: host, files: setup.Overlay{}} }
-
-func (s *sketch) addLine(format string, args ...any) { s.rest += fmt.Sprintf(format+"\n", args...) }
-
-func (s *sketch) addSecret(dir, name string, value secret.Secret) {
-	s.files[s.host.ConfigPath(dir, name)] = []byte(value.RevealValue() + "\n")
-}
-
-func (s *sketch) text() []byte {
-	const head = "# The whole monitor. Each secret is a file in secrets/, named after its account or destination.\n" +
-		"# After an edit: mailquorum apply. For more: mailquorum config example.\n"
-	return []byte(head + "\naccounts:\n  " + strings.Join(s.accounts, "\n  ") + "\n" + s.rest)
-}
-
-// read loads the sketch as the daemon would.
-func (s *sketch) read(region string) (*setup.Draft, error) {
-	files := maps.Clone(s.files)
-	files[s.host.File] = s.text()
-	return s.host.ReadDraft(region, files)
-}
-
-// readAccountAlone loads the sketch's last account, with a route to itself.
-func (s *sketch) readAccountAlone(name string) (*config.Node, error) {
-	alone := &sketch{host: s.host, accounts: s.accounts[len(s.accounts)-1:], files: s.files}
-	alone.addLine("routes: {%s: {from: %[1]s, to: %[1]s}}", name)
-	d, err := alone.read(setup.DefaultRegion())
-	if err != nil {
-		return nil, err
-	}
-	return d.Nodes[setup.DefaultRegion()], nil
-}
-
-// write writes the files, the configuration last, so that an interrupted init can be repeated.
-func (s *sketch) write() error {
-	for _, path := range append(slices.Sorted(maps.Keys(s.files)), s.host.File) {
-		content, found := s.files[path]
-		if !found {
-			content = s.text()
-		}
-
-		err := replace.SettingDir(filepath.Dir(path))
-		if err == nil {
-			err = replace.Setting(path, content)
-		}
-		if err != nil {
-			return fmt.Errorf("writing %s: %w", path, err)
-		}
-	}
-	return nil
-}
-
-// findConflict returns a file that exists with other content than the sketch's, or "".
-func (s *sketch) findConflict() string {
-	for _, path := range slices.Sorted(maps.Keys(s.files)) {
-		old, err := os.ReadFile(path)
-		if err == nil && strings.TrimRight(string(old), "\r\n") != strings.TrimRight(string(s.files[path]), "\r\n") {
-			return path
-		}
-	}
-	return ""
-}
-
-// formatFields formats pairs of name and value as a YAML mapping on one line. It skips empty values.
-func formatFields(pairs ...string) string {
-	var fields []string
-	for pair := range slices.Chunk(pairs, 2) {
-		if pair[1] != "" {
-			fields = append(fields, pair[0]+": "+quoteYAML(pair[1]))
-		}
-	}
-	return "{" + strings.Join(fields, ", ") + "}"
-}
-
-var plainYAML = regexp.MustCompile(`^[a-z][\w.@:+-]*\w$`)
-
-// quoteYAML quotes s unless YAML reads it as that text anyway.
-func quoteYAML(s string) string {
-	var read any
-	if plainYAML.MatchString(s) && yaml.Unmarshal([]byte(s), &read) == nil && read == s {
-		return s
-	}
-	return strconv.Quote(s)
-}
 
 // The names that init gives.
 const (
@@ -195,7 +95,7 @@ func (o initFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 
-	s := newSketch(h.Host)
+	s := setup.NewSketch(h.Host)
 	inside, err := o.askWorkingAccount(cmd, s, insideAccount, o.account)
 	if err != nil {
 		return err
@@ -217,7 +117,7 @@ func (o initFlags) run(cmd *cobra.Command) error {
 	}
 	o.addSettings(cmd.Context(), s)
 
-	d, err := s.read(o.region)
+	d, err := s.Read(o.region)
 	if err != nil {
 		cmd.PrintErrln("Nothing was written, because the configuration would be wrong:")
 		return err
@@ -225,11 +125,11 @@ func (o initFlags) run(cmd *cobra.Command) error {
 
 	if o.dryRun {
 		writeGaps(cmd.ErrOrStderr(), inside.domain(), domain)
-		_, err := cmd.OutOrStdout().Write(s.text())
+		_, err := cmd.OutOrStdout().Write(s.Text())
 		return err
 	}
 
-	if path := s.findConflict(); path != "" {
+	if path := s.FindConflict(); path != "" {
 		return fmt.Errorf("%s exists with other content: move it away first", path)
 	}
 	if len(domain.Outside) > 0 && !o.noCheck {
@@ -241,7 +141,7 @@ func (o initFlags) run(cmd *cobra.Command) error {
 	if err := h.StartAlone(h.state, d); err != nil {
 		return err
 	}
-	if err := s.write(); err != nil {
+	if err := s.Write(); err != nil {
 		return err
 	}
 
@@ -253,7 +153,7 @@ func (o initFlags) run(cmd *cobra.Command) error {
 // checkFresh reports whether the host is set up already. It fails if that setup contradicts the flags,
 // or if the port of a new one is taken.
 func (o initFlags) checkFresh(cmd *cobra.Command, h thisHost) (isSetUp bool, err error) {
-	if h.hasOnlyJoined() {
+	if h.HasOnlyJoined(h.state) {
 		return true, fmt.Errorf("this host has joined %s, so it needs no file", h.state.Newest.Roster.Cluster)
 	}
 
@@ -283,19 +183,18 @@ func (o initFlags) checkFresh(cmd *cobra.Command, h thisHost) (isSetUp bool, err
 
 // askWorkingAccount adds an account to the sketch, once a canary to itself has arrived. If that fails, it
 // asks again with the last answers as suggestions.
-func (o initFlags) askWorkingAccount(cmd *cobra.Command, s *sketch, name string, flags accountFlags) (accountFlags, error) {
+func (o initFlags) askWorkingAccount(cmd *cobra.Command, s *setup.Sketch, name string, flags accountFlags) (accountFlags, error) {
 	var earlier accountFlags
 	for {
-		attempt := newSketch(s.host)
-		answers, err := attempt.askAccount(cmd, name, flags, earlier)
+		attempt := setup.NewSketch(s.Host)
+		answers, err := askAccount(cmd, attempt, name, flags, earlier)
 		if err != nil {
 			return answers, err
 		}
 
 		err = o.checkAccount(cmd, attempt, name)
 		if err == nil {
-			s.accounts = append(s.accounts, attempt.accounts...)
-			maps.Copy(s.files, attempt.files)
+			s.AddAccountsOf(attempt)
 			return answers, nil
 		}
 		if !isInteractive(cmd) || cmd.Context().Err() != nil {
@@ -311,12 +210,12 @@ func (o initFlags) askWorkingAccount(cmd *cobra.Command, s *sketch, name string,
 }
 
 // checkAccount has the sketch's last account send a canary to itself, unless the flags forbid that.
-func (o initFlags) checkAccount(cmd *cobra.Command, s *sketch, name string) error {
+func (o initFlags) checkAccount(cmd *cobra.Command, s *setup.Sketch, name string) error {
 	if o.noCheck || o.dryRun {
 		return nil
 	}
 
-	n, err := s.readAccountAlone(name)
+	n, err := s.ReadAccountAlone(name)
 	if err != nil {
 		return err
 	}
@@ -357,20 +256,20 @@ func checkName(example string) func(string) error {
 	}
 }
 
-func (o initFlags) addSettings(ctx context.Context, s *sketch) {
+func (o initFlags) addSettings(ctx context.Context, s *setup.Sketch) {
 	if !o.noControls {
 		if resolvers := findControls(ctx, publicResolvers); len(resolvers) > 0 {
-			s.addLine("\n# They show whether a region's own network works.\ncontrols: [%s]", strings.Join(resolvers, ", "))
+			s.AddLine("\n# They show whether a region's own network works.\ncontrols: [%s]", strings.Join(resolvers, ", "))
 		}
 	}
 
 	if o.listen != config.DefaultListen {
-		s.addLine("\nhttp: %s", formatFields("listen", o.listen))
+		s.AddLine("\nhttp: %s", setup.FormatFields("listen", o.listen))
 	}
 
 	regions := strings.ReplaceAll(suggestRegions(o.region, nil), "\n", "\n# ")
-	s.addLine("\n# One host can mistake its own trouble for the provider's. List three, and run: mailquorum region add")
-	s.addLine("# %s", regions)
+	s.AddLine("\n# One host can mistake its own trouble for the provider's. List three, and run: mailquorum region add")
+	s.AddLine("# %s", regions)
 }
 
 // publicResolvers are in three networks, none of which hosts mailboxes: Cloudflare, Quad9 and OpenDNS.

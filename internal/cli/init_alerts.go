@@ -9,11 +9,12 @@ import (
 
 	"mailquorum/internal/config"
 	"mailquorum/internal/secret"
+	"mailquorum/internal/setup"
 	"mailquorum/probes"
 )
 
 // askAlerts asks where pages and tickets go, and adds those destinations to the sketch.
-func (o initFlags) askAlerts(cmd *cobra.Command, s *sketch, watchedDomain string) error {
+func (o initFlags) askAlerts(cmd *cobra.Command, s *setup.Sketch, watchedDomain string) error {
 	key, err := o.askPagerKey(cmd)
 	if err != nil {
 		return err
@@ -27,19 +28,19 @@ func (o initFlags) askAlerts(cmd *cobra.Command, s *sketch, watchedDomain string
 	}
 
 	alerts := []string{"for: 2m"}
-	s.addLine("\ndestinations:")
+	s.AddLine("\ndestinations:")
 	if !key.Empty() {
 		alerts = append(alerts, "page: ["+pagerName+"]")
-		s.addSecret(config.SecretsDir, pagerName, key)
-		s.addLine("  %s: %s", pagerName, formatFields("type", string(config.PagerDuty), "url", o.pagerURL))
+		s.AddSecret(config.SecretsDir, pagerName, key)
+		s.AddLine("  %s: %s", pagerName, setup.FormatFields("type", string(config.PagerDuty), "url", o.pagerURL))
 	}
 	if address != "" {
 		alerts = append(alerts, "ticket: ["+ticketsName+"]")
-		s.addLine("  %s: %s", ticketsName, formatFields("type", string(config.Mail), "to", address))
+		s.AddLine("  %s: %s", ticketsName, setup.FormatFields("type", string(config.Mail), "to", address))
 	}
 
-	s.addLine("\n# An outage pages once mail has been blocked for two minutes. `for: 0s` pages as soon as it is known.")
-	s.addLine("# A ticket tells of what can wait until the morning.\nalerts: {%s}", strings.Join(alerts, ", "))
+	s.AddLine("\n# An outage pages once mail has been blocked for two minutes. `for: 0s` pages as soon as it is known.")
+	s.AddLine("# A ticket tells of what can wait until the morning.\nalerts: {%s}", strings.Join(alerts, ", "))
 	return nil
 }
 
@@ -83,7 +84,7 @@ func (o initFlags) askTicketAddress(cmd *cobra.Command, watchedDomain string) (s
 }
 
 // askDeadMan offers the dead-man switch, and adds it to the sketch.
-func (o initFlags) askDeadMan(cmd *cobra.Command, s *sketch) error {
+func (o initFlags) askDeadMan(cmd *cobra.Command, s *setup.Sketch) error {
 	q := question{flag: "--dead-man", text: "URL of a dead-man switch (not shown; Enter for none)", isOptional: true}
 	q.check = func(url string) error {
 		if !strings.HasPrefix(url, "https://") {
@@ -100,7 +101,7 @@ func (o initFlags) askDeadMan(cmd *cobra.Command, s *sketch) error {
 		return err
 	}
 
-	s.addSecret(config.SecretsDir, config.DeadManSecret, url)
-	s.addLine("\n# Calls the URL in secrets/%s each minute, while the monitor works.\ndead_man: {}", config.DeadManSecret)
+	s.AddSecret(config.SecretsDir, config.DeadManSecret, url)
+	s.AddLine("\n# Calls the URL in secrets/%s each minute, while the monitor works.\ndead_man: {}", config.DeadManSecret)
 	return nil
 }

@@ -25,10 +25,12 @@ var errDeclined = errors.New("no account")
 
 // askDomain asks for the path that the domain's mail takes, and adds the domain to the sketch. The
 // sketch has only the inside account so far.
-func (o initFlags) askDomain(cmd *cobra.Command, s *sketch, inside accountFlags) (d config.Domain, err error) {
-	alone := &sketch{host: s.host, accounts: s.accounts, files: s.files}
-	alone.addDomain(inside.domain(), d)
-	draft, err := alone.read(setup.DefaultRegion())
+func (o initFlags) askDomain(cmd *cobra.Command, s *setup.Sketch, inside accountFlags) (d config.Domain, err error) {
+	d.Account = insideAccount
+	alone := setup.NewSketch(s.Host)
+	alone.AddAccountsOf(s)
+	alone.AddDomain(inside.domain(), d)
+	draft, err := alone.Read(setup.DefaultRegion())
 	if err != nil {
 		return d, err
 	}
@@ -47,21 +49,8 @@ func (o initFlags) askDomain(cmd *cobra.Command, s *sketch, inside accountFlags)
 		d.Bypass, err = o.askBypass(cmd, draft.File.Accounts[insideAccount])
 	}
 
-	s.addDomain(inside.domain(), d)
+	s.AddDomain(inside.domain(), d)
 	return d, err
-}
-
-func (s *sketch) addDomain(name string, d config.Domain) {
-	s.addLine("\ndomains:\n  %s:\n    account: %s", quoteYAML(name), insideAccount)
-	if len(d.Outside) > 0 {
-		s.addLine("    outside: [%s]", strings.Join(d.Outside, ", "))
-	}
-	if d.Gateway != "" {
-		s.addLine("    gateway: %s", quoteYAML(d.Gateway))
-	}
-	if d.Bypass != "" {
-		s.addLine("    bypass: %s", quoteYAML(d.Bypass))
-	}
 }
 
 // askGateway returns the name of the domain's gateway, or "". It asks only if it has to guess.
@@ -112,7 +101,7 @@ func findGateway(cmd *cobra.Command, path *roster.Path) (answer, guess string) {
 }
 
 // askOutside adds the outside accounts to the sketch, and returns their names.
-func (o initFlags) askOutside(cmd *cobra.Command, s *sketch, domain string) (names []string, err error) {
+func (o initFlags) askOutside(cmd *cobra.Command, s *setup.Sketch, domain string) (names []string, err error) {
 	reasons := [...]string{
 		"Mail from " + domain + " to itself never leaves its provider. Only an account at another provider can test the path of real mail.",
 		"With a second one, at a third provider, trouble at one of them pages nobody and hides no outage.",
@@ -162,7 +151,7 @@ func (o initFlags) askBypass(cmd *cobra.Command, inside *config.Account) (string
 
 // checkPath sends a canary on each route of the domain. At a terminal, the user may keep a setup that fails:
 // its accounts work, so a filter on the way is the likely cause.
-func (o initFlags) checkPath(cmd *cobra.Command, s *sketch, n *config.Node) error {
+func (o initFlags) checkPath(cmd *cobra.Command, s *setup.Sketch, n *config.Node) error {
 	out := cmd.OutOrStdout()
 	fmt.Fprint(out, "\nSending a canary on each route:\n")
 	err := checkRun{sketch: s, node: n, routes: routeNames(n), deadline: o.deadline}.mustPass(cmd, out)

@@ -21,7 +21,6 @@ import (
 	"mailquorum/internal/config"
 	"mailquorum/internal/daemon"
 	"mailquorum/internal/providers"
-	"mailquorum/internal/secret"
 	"mailquorum/internal/setup"
 	"mailquorum/probes"
 	"mailquorum/probes/oauth"
@@ -86,7 +85,7 @@ func (h thisHost) findLoginAccount(name string) (*config.Node, *config.NodeAccou
 		return nil, nil, errors.New("this host is none of the regions: sign in on each host that sends canaries, once it has joined")
 	}
 
-	n, err := h.LoadForLogin(h.state, h.region(), h.hasOnlyJoined())
+	n, err := h.LoadForLogin(h.state, h.region())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -179,21 +178,6 @@ func tryMailbox(ctx context.Context, c reader.Config) *probes.Error {
 		return probes.AsError(probes.StageRetrieve, err)
 	}
 	return result
-}
-
-// sketchToken is the oauth.Store of an account that init is trying. So init writes the token that is still valid.
-type sketchToken struct {
-	sketch *sketch
-	name   string
-}
-
-func (t sketchToken) Lock(context.Context) (saved secret.Secret, unlock func(), err error) {
-	t.sketch.rotating.Lock()
-	return saved, t.sketch.rotating.Unlock, nil // each check starts from the sketch's newest token
-}
-
-func (t sketchToken) Save(newest secret.Secret) {
-	t.sketch.addSecret(setup.HostSecretsDir, t.name, newest)
 }
 
 // openBrowser tries to open an address on this machine's desktop.

@@ -171,7 +171,7 @@ the secrets. It writes only to the state directory, and can be repeated.
 Trust an invitation like a configuration: its signer decides what this host sends.`,
 		Args: args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, files []string) error {
-			inv, err := readInvitation(files[0])
+			inv, err := setup.ReadInvitationFile(files[0])
 			if err != nil {
 				return err
 			}
@@ -205,19 +205,6 @@ Trust an invitation like a configuration: its signer decides what this host send
 	choiceFlag(cmd, &output, "output", "table", "json")
 	durationFlag(cmd, &wait, "wait", 5*time.Second, "how long to wait for a coordinator to accept the invitation")
 	return cmd
-}
-
-func readInvitation(file string) (*setup.Invitation, error) {
-	content, err := os.ReadFile(file)
-	if err != nil {
-		return nil, fmt.Errorf("reading the invitation: %w", err)
-	}
-
-	inv, err := setup.DecodeInvitation(content)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
-	}
-	return inv, nil
 }
 
 // tryInvitation fails if a coordinator refuses a new invitation, and warns if none answers.

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
@@ -39,7 +38,7 @@ longer lists this host, or another release wrote the state.`,
 			}
 
 			host := setup.NewHost(file)
-			if err := checkNotRootInState(host); err != nil {
+			if err := host.CheckNotRootInState(); err != nil {
 				return exitError{exitConfig, err}
 			}
 			if err := joinForRun(host, invitation); err != nil {
@@ -72,24 +71,13 @@ longer lists this host, or another release wrote the state.`,
 	return cmd
 }
 
-// checkNotRootInState keeps root from running in another user's state. SQLite would follow that user's links, and
-// leave files that the service cannot open.
-func checkNotRootInState(host setup.Host) error {
-	var state syscall.Stat_t
-	if os.Geteuid() != 0 || syscall.Stat(host.State, &state) != nil || state.Uid == 0 {
-		return nil
-	}
-	return fmt.Errorf("%s belongs to the user %d: start the service, or run this as that user and not as root",
-		host.State, state.Uid)
-}
-
 // joinForRun joins with the invitation in a file, unless that is "". A host that has joined no longer needs the file.
 func joinForRun(host setup.Host, file string) error {
 	if file == "" {
 		return nil
 	}
 
-	inv, err := readInvitation(file)
+	inv, err := setup.ReadInvitationFile(file)
 	if s, _ := host.ReadState(); errors.Is(err, os.ErrNotExist) && s.Invitation != nil {
 		return nil
 	}

@@ -61,7 +61,7 @@ func ServeSigner(n *node.Node, conn net.Conn) {
 
 	a := describeNode(n)
 	if q.Probe {
-		a.Unreachable = ProbeListeners(context.Background(), n.Dial, n.Key, n.Roster, n.Name)
+		a.Unreachable = probeListeners(context.Background(), n.Dial, n.Key, n.Roster, n.Name)
 	}
 	_ = json.NewEncoder(conn).Encode(a) // the signer calls again
 }
@@ -80,9 +80,9 @@ func describeNode(n *node.Node) *answer {
 	return a
 }
 
-// ProbeListeners calls each other node that has an address, all at once, and returns why the calls failed,
+// probeListeners calls each other node that has an address, all at once, and returns why the calls failed,
 // by node. It blocks for at most 5 s.
-func ProbeListeners(ctx context.Context, dial mesh.DialFunc, key roster.PrivateKey, r *roster.Roster, self string) map[string]string {
+func probeListeners(ctx context.Context, dial mesh.DialFunc, key roster.PrivateKey, r *roster.Roster, self string) map[string]string {
 	tunnel := outbound.Dialer{Dial: dial}.Tunnel
 	errs := make([]error, len(r.Nodes))
 	var wg sync.WaitGroup

@@ -1,5 +1,6 @@
 // Package setup turns the configuration file into signed versions, and brings them to the hosts.
 //
+//	sketch.go      a first file, before it is written
 //	draft.go       reads the file with its secrets, as each region would
 //	plan.go        derives the next version from the last
 //	apply.go       shows the difference (diff.go), signs, and waits for all hosts
@@ -9,6 +10,8 @@
 //	host.go        a host's directories: its key, and the versions that it knows
 //	refresh.go     the newest refresh tokens, which the daemon and the commands share
 //	secrets.go     what a host runs: the secrets of a version, and its own
+//	faults.go      what is wrong with a host's permissions and links
+//	network.go     finds a mail server's port, and this host's address
 //
 // A monitor of one host signs with that host's key, and trusts its file. A host of a cluster ignores
 // the file, and trusts the key that signed its invitation.
@@ -258,6 +261,12 @@ func (h Host) readBundle(name string) *bundle.Bundle {
 	content, _ := h.readState(name)
 	b, _ := bundle.Open(content)
 	return b
+}
+
+// HasOnlyJoined reports whether the host is in a cluster whose file is elsewhere.
+func (h Host) HasOnlyJoined(s State) bool {
+	_, err := os.Stat(h.File)
+	return s.Invitation != nil && errors.Is(err, fs.ErrNotExist)
 }
 
 // Self returns the host's entry in a version, and the key that this lists: the host's own, or else that

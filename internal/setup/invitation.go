@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"mailquorum/internal/bundle"
@@ -85,6 +86,20 @@ func DecodeInvitation(content []byte) (*Invitation, error) {
 	inv.Key, err = roster.ParsePrivateKey([]byte(c.Key))
 	if err != nil || !inv.Node().Has(inv.Key.Public()) {
 		return nil, errDamaged
+	}
+	return inv, nil
+}
+
+// ReadInvitationFile reads the file that `mailquorum region add` has written.
+func ReadInvitationFile(file string) (*Invitation, error) {
+	content, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("reading the invitation: %w", err)
+	}
+
+	inv, err := DecodeInvitation(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	return inv, nil
 }

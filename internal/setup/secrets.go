@@ -60,10 +60,13 @@ func readSecretFile(path string) (secret.Secret, error) {
 
 // WriteSecret writes a secret into config.SecretsDir or HostSecretsDir, so that the daemon can read it.
 func (h Host) WriteSecret(dir, name string, s secret.Secret) error {
-	path := h.ConfigPath(dir, name)
+	return writeSetting(h.ConfigPath(dir, name), []byte(s.RevealValue()+"\n"))
+}
+
+func writeSetting(path string, content []byte) error {
 	err := replace.SettingDir(filepath.Dir(path))
 	if err == nil {
-		err = replace.Setting(path, []byte(s.RevealValue()+"\n"))
+		err = replace.Setting(path, content)
 	}
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", path, err)
@@ -201,9 +204,9 @@ func (h Host) load(s State, b *bundle.Bundle, bind func(config.Need) error) (*co
 }
 
 // LoadForLogin returns a region without the secrets that are missing, so that a person can supply one. It reads
-// the newest version if fromState is set, and else the file.
-func (h Host) LoadForLogin(s State, region string, fromState bool) (*config.Node, error) {
-	if fromState {
+// the file if that is here, and else the newest version.
+func (h Host) LoadForLogin(s State, region string) (*config.Node, error) {
+	if h.HasOnlyJoined(s) {
 		f, err := ParseBundle(s.Newest)
 		if err != nil {
 			return nil, err
