@@ -258,7 +258,7 @@ func checkName(example string) func(string) error {
 
 func (o initFlags) addSettings(ctx context.Context, s *setup.Sketch) {
 	if !o.noControls {
-		if resolvers := findControls(ctx, publicResolvers); len(resolvers) > 0 {
+		if resolvers := findControls(ctx); len(resolvers) > 0 {
 			s.AddLine("\n# They show whether a region's own network works.\ncontrols: [%s]", strings.Join(resolvers, ", "))
 		}
 	}
@@ -277,9 +277,9 @@ var publicResolvers = []string{"1.1.1.1", "9.9.9.9", "208.67.222.222"}
 
 // findControls returns the resolvers that answer, as controls. A blocked one would make the region abstain in
 // an outage.
-func findControls(ctx context.Context, resolvers []string) (controls []string) {
+func findControls(ctx context.Context) (controls []string) {
 	var targets []control.Target
-	for _, address := range resolvers {
+	for _, address := range publicResolvers {
 		targets = append(targets, control.Target{Name: address, Kind: control.DNS, Address: config.WithPort(address, "53")})
 	}
 
