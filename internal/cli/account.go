@@ -113,7 +113,9 @@ func askAccount(cmd *cobra.Command, s *setup.Sketch, name string, flags, earlier
 		s.AddAccount(name, setup.FormatFields(fields...))
 		return a, w.askPassword()
 	}
-	return a, w.askOAuth(fields)
+
+	err = w.askOAuth(fields)
+	return w.flags, err
 }
 
 func (a accountFlags) domain() string {
@@ -329,7 +331,7 @@ func (w *accountWizard) addSecret(name string, q question, ref string) error {
 
 // askOAuth asks for the credentials of the method, and adds the account with its other fields.
 func (w *accountWizard) askOAuth(fields []string) (err error) {
-	o := w.flags.oauth
+	o := &w.flags.oauth
 	isMicrosoft := w.provider.Graph != ""
 	if isMicrosoft || o.method == "browser" {
 		q := question{
