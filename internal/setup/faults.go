@@ -24,8 +24,11 @@ func (h Host) FindAccessFaults(d *Draft) (faults []string) {
 		if syscall.Stat(path, &file) != nil || file.Uid == service.Uid {
 			return false
 		}
+
 		mode := uint32(file.Mode)
-		return mode&permission == 0 && (file.Gid != service.Gid || mode&(permission<<3) == 0)
+		othersMay := mode&permission != 0
+		groupMay := file.Gid == service.Gid && mode&(permission<<3) != 0
+		return !othersMay && !groupMay
 	}
 
 	// The daemon chooses these names, so none of them enters a command.
