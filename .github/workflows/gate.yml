@@ -1,0 +1,24 @@
+# Calls the gate, and nothing else: .ci/run installs what it needs. `make packaging` checks this file with actionlint.
+name: gate
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  gate:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 40
+    container:
+      image: golang:1.26.8-bookworm # the gate needs Debian and root
+      options: --privileged --init # its tests make network namespaces and mounts
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: .ci/run
