@@ -62,7 +62,7 @@ PARTITIONS = TestPartitions
 TRUTH_TABLE = TestTruthTable
 TIMING = TestDefaultTiming
 TURNS = TestThirtyDomains
-PACKAGING = TestAnsible|TestImage|TestPackagesAreReproducible
+PACKAGING = TestAnsible|TestImage|TestPackagesAreReproducible|TestLintian
 
 integration-install:
 	$(LAB)/internet.sh install
@@ -113,8 +113,9 @@ turns: integration-install ## let 100 domains take turns in virtual time, and 30
 	$(GO) test -timeout 40m ./internal/demo -run TestDomainsTakeTurns -customers 100
 	$(REAL) -run '^($(TURNS))$$'
 
-packaging: integration-install ## run the Ansible playbook and the image, and build the packages twice
-	$(LAB)/install.sh ansible-core umoci
+packaging: integration-install ## run the Ansible playbook, the image, lintian and actionlint, and build the packages twice
+	$(LAB)/install.sh ansible-core lintian umoci
+	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yml
 	$(REAL) -run '^($(PACKAGING))$$'
 
 browser: ## use the status pages in Chromium, also through nginx (Debian and root: installs both, Node.js and playwright-core); SCREENSHOTS=1 rewrites their pictures in docs/images

@@ -4,7 +4,11 @@ version: ${VERSION}
 arch: ${ARCH}
 section: mail
 maintainer: The mailquorum authors <maintainers@mailquorum.invalid>
-description: multi-region mail-flow monitor that pages when a quorum agrees
+description: |
+  multi-region mail-flow monitor that pages when a quorum agrees
+  mailquorum sends real mail along the path that yours takes, from several
+  regions. When a quorum agrees that it does not get through, it pages you
+  once, and says who stopped it.
 # procps has Debian's /bin/kill, for `systemctl reload`.
 depends: [ca-certificates, passwd, procps]
 contents:

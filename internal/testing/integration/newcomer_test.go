@@ -166,7 +166,7 @@ func (n *newcomer) inspectHosts() {
 		h.show("mailquorum " + line)
 	}
 	h.run(`test -z "$(find /etc/mailquorum -type f)"`) // a further host has no configuration
-	h.run(`cd /usr/share; ls man/man1/mailquorum-init.1 bash-completion/completions/mailquorum zsh/*/_mailquorum fish/*/mailquorum.fish \
+	h.run(`cd /usr/share; ls man/man1/mailquorum-init.1.gz doc/mailquorum/providers/mimecast.md bash-completion/completions/mailquorum zsh/*/_mailquorum fish/*/mailquorum.fish \
 		doc/mailquorum/{RUNBOOK.md,NOTICES,sbom.cdx.json} mailquorum/{overview.json,alerts.yml,scrape.yml,ansible/mailquorum.yml}`)
 	h.show("set -o pipefail; systemd-analyze security --threshold=14 mailquorum | tail -1") // in tenths
 }

@@ -29,3 +29,11 @@ TZ=Asia/Tokyo make -C "$1/source" package DIST="$1/second"
 		t.Errorf("want the same five files, got\n%sand\n%s", first, second)
 	}
 }
+
+// TestLintian allows two errors: no licence is chosen yet, and the binary is static on purpose.
+func TestLintian(t *testing.T) {
+	t.Parallel()
+	deb := buildPackage(t, "0.2.0", "deb")
+
+	mustRun(t, exec.Command("lintian", "--fail-on", "error", "--suppress-tags", "no-copyright-file,statically-linked-binary", deb))
+}
