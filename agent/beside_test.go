@@ -156,9 +156,7 @@ func (w task) byAgent(t *testing.T) (d done) {
 		}
 	}
 	pending := func(r *route) bool {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		n, _ := a.tracker.pending(time.Now(), r.Name)
+		n, _ := a.state.pending(r)
 		return n > 0
 	}
 	w.measure(&d, func(i int) {

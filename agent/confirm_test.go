@@ -29,9 +29,7 @@ func TestAConfirmationIsSentOnceForWhoMayAsk(t *testing.T) {
 		seq := uint64(0)
 		// heard delivers a node's report that echoes this agent's newest report.
 		heard := func(node string) {
-			w.agent.mu.Lock()
 			boot, newest := w.agent.node.ReportNumber()
-			w.agent.mu.Unlock()
 			seq++
 			r := wire.Report{Roster: w.roster.Hash(), Boot: 1, Seq: seq, Wall: time.Now().UnixMilli(),
 				Echo: []wire.Echo{{Node: uint16(w.roster.NodeIndex("agent-here")), Boot: boot, Seq: newest}}}

@@ -52,7 +52,7 @@ func (a *Agent) Handler() http.Handler {
 func (a *Agent) RouteViews() []RouteView {
 	out := make([]RouteView, 0, len(a.routes))
 	for _, r := range a.routes {
-		n, oldest := r.pending()
+		n, oldest := a.state.pending(r)
 		_, outage, account := a.voter.routeVotes(time.Now(), r)
 		out = append(out, RouteView{r.Name, r.Service, outage, account, n, oldest.Seconds()})
 	}

@@ -124,19 +124,17 @@ func (r *route) registerMetrics(m *telemetry.Metrics) {
 
 func (r *route) collectGauges(set telemetry.SetGauge) {
 	labels := r.labels()
-	n, oldest := r.pending()
+	n, oldest := r.agent.state.pending(r)
 	set("mailquorum_canaries_pending", float64(n), labels...)
 	set("mailquorum_oldest_pending_seconds", oldest.Seconds(), labels...)
 
-	r.agent.mu.Lock()
-	arrived, latency, certExpiry := r.lastArrival, r.lastLatency, r.certExpiry
-	r.agent.mu.Unlock()
-	if !arrived.IsZero() {
-		set("mailquorum_last_arrival_timestamp_seconds", float64(arrived.Unix()), labels...)
-		set("mailquorum_last_arrival_latency_seconds", latency.Seconds(), labels...)
+	status := r.agent.state.routeStatus(r)
+	if !status.lastArrival.IsZero() {
+		set("mailquorum_last_arrival_timestamp_seconds", float64(status.lastArrival.Unix()), labels...)
+		set("mailquorum_last_arrival_latency_seconds", status.lastLatency.Seconds(), labels...)
 	}
-	if !certExpiry.IsZero() {
-		set("mailquorum_submission_certificate_expiry_timestamp_seconds", float64(certExpiry.Unix()), labels...)
+	if !status.certExpiry.IsZero() {
+		set("mailquorum_submission_certificate_expiry_timestamp_seconds", float64(status.certExpiry.Unix()), labels...)
 	}
 
 	delivery, _, account := r.agent.voter.routeVotes(time.Now(), r)
@@ -153,7 +151,7 @@ func (r *route) failureLabels(v vote.Vote) []string {
 	return r.labels(v.Reason.String(), v.Stage.String(), probes.Reply{Code: v.Code, Enhanced: v.Enhanced}.String())
 }
 
-// countSubmission records a submission's stages and connection. The caller holds the lock.
+// countSubmission records a submission's stages and connection.
 func (r *route) countSubmission(c probes.Canary) {
 	for _, t := range c.Timings {
 		r.providerHistogram("mailquorum_stage_duration_seconds", t.Stage.String()).Update(t.Duration.Seconds())
@@ -166,9 +164,6 @@ func (r *route) countSubmission(c probes.Canary) {
 	}
 	if c.TLS.Missing != "" {
 		r.providerCounter("mailquorum_submissions_in_clear_total").Inc()
-	}
-	if !c.TLS.NotAfter.IsZero() {
-		r.certExpiry = c.TLS.NotAfter
 	}
 }
 

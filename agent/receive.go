@@ -14,7 +14,6 @@ import (
 	"mailquorum/internal/roster"
 	"mailquorum/internal/telemetry"
 	"mailquorum/probes"
-	"mailquorum/probes/imap"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
@@ -29,8 +28,6 @@ type mailbox struct {
 	placesKey string           // under which the journal keeps how far it was read
 	lastScan  *telemetry.Value // Unix seconds; 0: never
 	ctx       context.Context  // set by run
-	refusal   refusal          // guarded by Agent.mu
-	failure   refusal          // of the newest scan, whatever its cause; guarded by Agent.mu
 }
 
 func (a *Agent) addMailbox(c reader.Config) error {
@@ -45,7 +42,6 @@ func (a *Agent) addMailbox(c reader.Config) error {
 	}
 	m.Reader = NewReader(c, reader.Handler{Seen: m.recordSightings, Kept: a.journal.sync, Scanned: m.recordScan,
 		Failed: m.recordFailure, FolderFailed: m.recordFolderFailure, Reset: m.recordReset})
-	a.tracker.recordScanFailure(time.Now(), c.Name) // nobody read it while the agent was down
 	a.mailboxes = append(a.mailboxes, m)
 	return nil
 }
@@ -73,13 +69,7 @@ func (m *mailbox) recordSightings(mails []reader.Sighting) (mayDelete []bool) {
 		mayDelete = append(mayDelete, own && m.recordSighting(id, s))
 	}
 	a.voter.reportIfChanged()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, id := range ids {
-		if fl := a.tracker.byID[id]; fl != nil && !fl.Outcome.Open() && (fl.Outcome == probes.Late || !fl.Outcome.HasArrived()) {
-			a.tracker.remove(fl) // a backlog of days would fill the memory
-		}
-	}
+	a.state.removeBacklog(ids)
 	return mayDelete
 }
 
@@ -106,23 +96,10 @@ func (m *mailbox) recordSighting(id probes.ID, s reader.Sighting) (mayDelete boo
 		altered = r.composeMessage(c).Altered(s.Header, s.Text)
 	}
 
-	a.mu.Lock()
-	fl := a.tracker.add(c, r.Mailbox)
-	var effect change
-	if s.DSN == nil {
-		effect = a.tracker.recordSighting(fl, s)
-	} else {
-		effect = a.tracker.recordBounce(fl, s, r.bounceOutcome(s.DSN))
-	}
-	if effect != noChange && len(altered) > 0 {
-		fl.Altered = altered
-	}
-	if effect == newCopy {
+	switch fl, effect := a.state.recordSighting(r, c, s, altered); effect {
+	case newCopy:
 		r.providerCounter("mailquorum_canary_duplicates_total").Inc()
-		a.journal.enqueue(fl.Canary)
-	}
-	a.mu.Unlock()
-	if effect == newOutcome {
+	case newOutcome:
 		r.finishCanary(fl)
 	}
 	return true
@@ -149,73 +126,54 @@ func (m *mailbox) verifyTags(s reader.Sighting) (probes.ID, bool) {
 
 // findCanary looks in memory, then in the journal.
 func (m *mailbox) findCanary(id probes.ID) (c probes.Canary, found bool, err error) {
-	a := m.agent
-	a.mu.Lock()
-	if fl := a.tracker.byID[id]; fl != nil {
-		defer a.mu.Unlock()
-		return fl.Canary, true, nil
+	if c, found := m.agent.state.findCanary(id); found {
+		return c, true, nil
 	}
-	a.mu.Unlock()
-	return a.journal.FindCanary(id)
-}
-
-// needsScan reports whether a canary is past its deadline.
-func (m *mailbox) needsScan(now time.Time) bool {
-	a := m.agent
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.tracker.hasOverdue(now, m.name)
+	return m.agent.journal.FindCanary(id)
 }
 
 // recordScan resolves the canaries that a successful scan should have found.
 func (m *mailbox) recordScan(began, unread time.Time) {
 	a, now := m.agent, time.Now()
-	a.mu.Lock()
-	previous := a.tracker.scans[m.name]
-	m.refusal.update(now, nil)
-	m.failure = refusal{}
-	a.mu.Unlock()
-	if previous.failed.After(previous.complete) {
+	if hasRecovered := a.state.recordScan(m.name); hasRecovered {
 		a.log.Info("mailbox can be read", "mailbox", m.name)
 	}
 	m.lastScan.Set(float64(began.UnixMilli()) / 1000)
 	a.voter.recordScan(now, m.routes, unread, nil)
-	if c := m.resolveCanaries(func() []*flight { return a.tracker.resolveOverdue(now, began, unread, m.name) }); !c.Sent.IsZero() {
-		a.journal.saveFailure(journal.Retrieval, m.name, journal.Failure{Canary: c.ID.String(), Outcome: c.Outcome, Stage: c.Stage,
-			Error: "not found by a full scan of the mailbox", Dialogue: m.CurrentTranscript()})
+
+	c := m.resolveCanaries(func(t *tracker) []*flight { return t.resolveOverdue(now, began, unread, m.name) })
+	if !c.Sent.IsZero() {
+		a.journal.saveFailure(journal.Retrieval, m.name, journal.Failure{
+			Canary:   c.ID.String(),
+			Outcome:  c.Outcome,
+			Stage:    c.Stage,
+			Error:    "not found by a full scan of the mailbox",
+			Dialogue: m.CurrentTranscript(),
+		})
 	}
 }
 
 func (m *mailbox) recordReset(reason string) {
 	m.agent.log.Warn("mailbox was reset: the outcome of canaries in flight is unknown", "mailbox", m.name, "reason", reason)
-	m.resolveCanaries(func() []*flight { return m.agent.tracker.resolveUnknown(time.Now(), m.name) })
+	m.resolveCanaries(func(t *tracker) []*flight { return t.resolveUnknown(time.Now(), m.name) })
 }
 
-// resolveCanaries calls resolve under the lock, finishes the canaries that it returns, and returns
-// the newest of them. It loads evicted canaries in batches, because there may be 100,000.
-func (m *mailbox) resolveCanaries(resolve func() []*flight) (newest probes.Canary) {
+// resolveCanaries calls resolve, finishes the canaries that it returns, and returns the newest of
+// them. It loads evicted canaries in batches, because there may be 100,000.
+func (m *mailbox) resolveCanaries(resolve resolveFunc) (newest probes.Canary) {
 	a, now := m.agent, time.Now()
 	defer a.voter.reportIfChanged()
 	var batch []probes.Canary
 	flush := func() {
-		a.mu.Lock()
-		for _, c := range batch {
-			a.tracker.add(c, m.name)
-		}
-		batch = batch[:0]
-		resolved := resolve()
-		a.mu.Unlock()
-		for _, fl := range resolved {
+		for _, fl := range a.state.resolveCanaries(m.name, batch, resolve) {
 			if c := findRoute(m.routes, fl.Route).finishCanary(fl); c.Sent.After(newest.Sent) {
 				newest = c
 			}
 		}
+		batch = batch[:0]
 	}
 	flush()
-	a.mu.Lock()
-	evicted := a.tracker.clearEvicted(m.name)
-	a.mu.Unlock()
-	if !evicted {
+	if !a.state.clearEvicted(m.name) {
 		return newest
 	}
 	err := a.journal.eachOpen(now, func(c probes.Canary) {
@@ -238,11 +196,7 @@ func (m *mailbox) recordFailure(err *probes.Error) {
 	a := m.agent
 	err = a.controls.recheckDNS(m.ctx, err, smtp.Config{})
 	now := time.Now()
-	a.mu.Lock()
-	a.tracker.recordScanFailure(now, m.name)
-	m.refusal.update(now, err)
-	m.failure = refusal{cmp.Or(m.failure.since, now), err.Error()}
-	a.mu.Unlock()
+	a.state.recordScanFailure(now, m.name, err)
 	a.voter.recordScan(now, m.routes, time.Time{}, err)
 	a.counter("mailquorum_mailbox_errors_total", m.name, err.Outcome.String()).Inc()
 	a.journal.saveFailure(journal.Retrieval, m.name, journal.Failure{Outcome: err.Outcome, Stage: err.Stage,
@@ -283,17 +237,7 @@ func (m *mailbox) serviceIndexes() (services []uint16) {
 // the trace. It returns the canary.
 func (r *route) finishCanary(fl *flight) probes.Canary {
 	a := r.agent
-	a.mu.Lock()
-	c, submission := fl.Canary, r.transcripts.take(fl.ID)
-	a.journal.enqueue(c)
-	a.voter.recordOutcome(time.Now(), r, c)
-	if c.Outcome.HasArrived() {
-		r.recordArrival(c)
-	} else { // it may never come, so it waits in the journal
-		a.tracker.remove(fl)
-	}
-	a.mu.Unlock()
-
+	c, submission := a.state.recordOutcome(r, fl)
 	r.countOutcome(c)
 	logOutcome(a.log, c)
 	if !c.Outcome.HasArrived() && len(submission.dialogue.Lines) > 0 { // else keep the previous transcript
@@ -301,17 +245,4 @@ func (r *route) finishCanary(fl *flight) probes.Canary {
 	}
 	r.traceTransit(c)
 	return c
-}
-
-// recordArrival records that the route delivers. The caller holds the lock.
-func (r *route) recordArrival(c probes.Canary) {
-	r.agent.controls.recordDelivery(c.AttemptStart())
-	r.lastArrival, r.lastLatency = c.Seen, c.Latency
-	if c.Transit < imap.Patience {
-		r.stalled = time.Time{}
-	}
-	if altered := strings.Join(c.Altered, ", "); altered != r.altered {
-		r.altered = altered
-		r.agent.log.Info("the altered parts of canaries have changed", "route", r.Name, "canary", c.ID.String(), "altered", cmp.Or(altered, "nothing"))
-	}
 }

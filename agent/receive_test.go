@@ -65,7 +65,7 @@ func TestMailsMayGoOnceTheirOutcomesAreOnDisk(t *testing.T) {
 		}
 	}
 
-	fl := a.tracker.add(lost[2], "canaries")
+	fl := a.state.tracker.add(lost[2], "canaries")
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func TestMailsMayGoOnceTheirOutcomesAreOnDisk(t *testing.T) {
 // The copy in the sent folder may be deleted, and does not count as an arrival.
 func TestACopyOfWhatWasSentHasNotArrived(t *testing.T) {
 	a, _ := idle(t, reader.Config{Name: "canaries", Address: "mail.test:993"})
-	fl := a.tracker.add(probes.Canary{ID: probes.NewID(), Route: "here-mail", Service: "mail", Sent: time.Now(), Outcome: probes.InFlight}, "canaries")
+	fl := a.state.tracker.add(probes.Canary{ID: probes.NewID(), Route: "here-mail", Service: "mail", Sent: time.Now(), Outcome: probes.InFlight}, "canaries")
 	copied := reader.Sighting{Mailbox: "canaries", Folder: "Sent", Sent: true, UID: 1, UIDValidity: 1, At: time.Now(), Tags: []string{a.tagKey.Tag(fl.ID)}}
 	foreign := copied
 	foreign.Tags = []string{probes.NewKey([]byte("somebody else's")).Tag(fl.ID)}

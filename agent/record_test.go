@@ -117,14 +117,14 @@ func TestAcceptedCanariesAreJournalled(t *testing.T) {
 		accepted := func(n int) {
 			w.Helper()
 			for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-				w.agent.mu.Lock()
+				w.agent.state.mu.Lock()
 				have := 0
-				for _, fl := range w.agent.tracker.byID {
+				for _, fl := range w.agent.state.tracker.byID {
 					if !fl.Accepted.IsZero() {
 						have++
 					}
 				}
-				w.agent.mu.Unlock()
+				w.agent.state.mu.Unlock()
 				if have == n {
 					return
 				}

@@ -65,16 +65,6 @@ type route struct {
 	accountSlots chan struct{} // the same, shared by the routes of one account at one server
 	send         SendFunc
 	closeSender  func()
-
-	// Guarded by Agent.mu.
-	refusal     refusal
-	greylist    greylist
-	transcripts transcripts
-	altered     string    // the parts of the newest arrival that changed in transit
-	stalled     time.Time // since when no accepted canary has arrived promptly
-	lastArrival time.Time
-	lastLatency time.Duration
-	certExpiry  time.Time // of the submission server
 }
 
 func (a *Agent) addRoute(c Route) error {
@@ -118,13 +108,6 @@ func (r *route) composeMessage(c probes.Canary) probes.Message {
 	return r.NewMessage(r.agent.tagKey, c, r.agent.node.Roster.Cluster, r.agent.node.Self.Region)
 }
 
-// pending returns the number of open canaries, and the age of the oldest.
-func (r *route) pending() (n int, oldest time.Duration) {
-	r.agent.mu.Lock()
-	defer r.agent.mu.Unlock()
-	return r.agent.tracker.pending(time.Now(), r.Name)
-}
-
 // takeTurn waits for one of the account's slots, since its routes confirm at the same moment.
 // It gives up after Timing.Confirm: routes that hang must not silence this one. The caller
 // must call release at least once.
@@ -158,11 +141,7 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 		span.End()
 		return
 	}
-	a.mu.Lock()
-	fl := a.tracker.add(c, r.Mailbox)
-	fl.span = span
-	before := r.greylist
-	a.mu.Unlock()
+	fl, before := a.state.beginSubmission(r, c, span)
 	r.providerCounter("mailquorum_canaries_sent_total", canaryKinds[confirm]).Inc()
 
 	message := r.WithEnvelope(a.tagKey, mail)
@@ -173,14 +152,14 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 	}
 	if err == nil {
 		r.mailbox.Expect(r.arrivalWindow(confirm))
-		r.recordSubmission(fl, res, nil)
+		a.state.recordSubmission(r, fl, res, nil)
 		return
 	}
 	failure := a.controls.recheckDNS(ctx, probes.AsError(probes.StageNone, err), r.Submit)
 	failure = r.judgeRefusal(before, a.controls.excuseFailure(failure))
 	a.log.Warn("submission failed", "route", r.Name, "canary", c.ID.String(), "outcome", failure.Outcome.String(), "err", failure,
 		"egress", res.Egress, "server", res.Server, "hint", failure.Hint)
-	if resolved := r.recordSubmission(fl, res, failure); resolved {
+	if resolved := a.state.recordSubmission(r, fl, res, failure); resolved {
 		r.finishCanary(fl)
 	}
 	a.voter.reportNow()
@@ -209,62 +188,14 @@ func (r *route) submit(ctx context.Context, message smtp.Message) (smtp.Result, 
 // arrivalWindow returns how long the mailbox should poll for a new canary. It is 0 while the route
 // is stalled: polling through a long outage would cost thousands of commands an hour.
 func (r *route) arrivalWindow(confirm bool) time.Duration {
-	r.agent.mu.Lock()
-	defer r.agent.mu.Unlock()
 	patience := imap.Patience
 	if confirm { // the first ones follow 10 s after the overdue canary, which is still being polled for
 		patience /= 2
 	}
-	if !r.stalled.IsZero() && time.Since(r.stalled) > patience {
+	if stalled := r.agent.state.routeStatus(r).stalled; !stalled.IsZero() && time.Since(stalled) > patience {
 		return 0
 	}
 	return r.agent.timing.Interval / 2
-}
-
-// recordSubmission records the result of a submission, and reports whether it resolved the canary.
-func (r *route) recordSubmission(fl *flight, res smtp.Result, err *probes.Error) (resolved bool) {
-	a, now := r.agent, time.Now()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	fl.Timings, fl.Reply, fl.QueueID, fl.Accepted = res.Timings, res.Reply, res.QueueID, res.Accepted
-	fl.TLS, fl.Egress, fl.Server = res.TLS, res.Egress, res.Server
-	r.greylist.recordCanary(fl.Canary)
-	a.voter.recordLogin(r, err)
-	if err == nil || !smtp.IsGreylisted(err) {
-		r.refusal.update(now, err)
-	}
-	submission := transcript{id: fl.ID, dialogue: res.Dialogue}
-	if err != nil {
-		fl.Error, submission.hint = err.Error(), err.Hint
-		if err.Reply.Code != 0 {
-			fl.Reply = err.Reply
-		}
-	}
-	if fl.Outcome.Open() {
-		r.transcripts.add(submission)
-	}
-	switch {
-	case !fl.Outcome.Open(): // the mail was faster than the reply to DATA
-		if err == nil {
-			fl.Transit = max(0, fl.Seen.Sub(fl.Accepted))
-		}
-	case err == nil:
-		fl.Outcome, fl.Stage = probes.InFlight, probes.StageNone
-		r.stalled = cmp.Or(r.stalled, now)
-		a.voter.recordAccepted(now, r, fl.Canary)
-	case err.Outcome == probes.Ambiguous:
-		fl.Outcome, fl.Stage = probes.Ambiguous, probes.StageData
-		if smtp.UndeliveredOutcome(err.Reply) == probes.Failed { // else its absence is not evidence
-			a.voter.recordOutcome(now, r, fl.Canary)
-		}
-	default:
-		a.tracker.setOutcome(fl, now, err.Outcome, err.Stage)
-		resolved = true
-	}
-	a.journal.enqueue(fl.Canary)
-	r.countSubmission(fl.Canary)
-	r.traceSubmission(fl, err)
-	return resolved
 }
 
 const (
@@ -317,18 +248,11 @@ func (g *greylist) recordCanary(c probes.Canary) {
 // attempt: greylisting may end, and another canary pass, while the reply is on its way.
 func (r *route) retryGreylisted(ctx context.Context, fl *flight, before greylist, message smtp.Message, res smtp.Result, err error) (smtp.Result, error) {
 	a := r.agent
-	a.mu.Lock()
-	if mayWait, _ := before.retryPolicy(time.Now(), a.timing.Interval, err); fl.Confirm || r.greylist.waiting >= mayWait {
-		a.mu.Unlock()
+	mayWait, _ := before.retryPolicy(time.Now(), a.timing.Interval, err)
+	if fl.Confirm || !a.state.beginWait(r, mayWait) {
 		return res, r.classifyDeferral(before, err)
 	}
-	r.greylist.waiting++
-	a.mu.Unlock()
-	defer func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		r.greylist.waiting--
-	}()
+	defer a.state.endWait(r)
 	for try := range greylistTries {
 		pause := a.timing.Interval << try
 		if !r.postponeCanary(fl, time.Now().Add(pause)) {
@@ -344,9 +268,7 @@ func (r *route) retryGreylisted(ctx context.Context, fl *flight, before greylist
 			release()
 			return res, r.classifyDeferral(before, err)
 		}
-		a.mu.Lock()
-		before = r.greylist
-		a.mu.Unlock()
+		before = a.state.routeStatus(r).greylist
 		res, err = r.submit(ctx, message)
 		if release(); !smtp.IsDeferred(err) {
 			return res, err
@@ -375,14 +297,7 @@ func (r *route) classifyDeferral(before greylist, err error) error {
 // postponeCanary journals the start of the next attempt, so that a restart does not take the wait
 // for a loss. It returns false if the canary is resolved: mail deferred after DATA may still arrive.
 func (r *route) postponeCanary(fl *flight, start time.Time) bool {
-	a := r.agent
-	a.mu.Lock()
-	open := fl.Outcome.Open()
-	if open {
-		a.tracker.setAttemptStart(fl, start)
-		a.journal.enqueue(fl.Canary)
-	}
-	a.mu.Unlock()
-	a.journal.sync()
+	open := r.agent.state.setAttemptStart(fl, start)
+	r.agent.journal.sync()
 	return open
 }

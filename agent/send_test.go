@@ -231,9 +231,7 @@ func TestGreylistingWithoutEndIsOfTheAccount(t *testing.T) {
 		if n := w.outcomes()[probes.Failed] + w.outcomes()[probes.Lost]; n != 0 {
 			w.Errorf("%d canaries have failed or are lost", n)
 		}
-		w.agent.mu.Lock()
-		n := w.agent.routes[0].greylist.waiting
-		w.agent.mu.Unlock()
+		n := w.agent.state.routeStatus(w.agent.routes[0]).greylist.waiting
 		if n > greylistWaiting {
 			w.Errorf("%d canaries wait, want %d at most", n, greylistWaiting)
 		}

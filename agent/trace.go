@@ -30,30 +30,30 @@ func startTrace(tracer trace.Tracer, c *probes.Canary) trace.Span {
 }
 
 // traceSubmission ends the root span. It adds a span for each stage that passed, and one for the
-// stage that failed. The caller holds the lock.
-func (r *route) traceSubmission(fl *flight, err *probes.Error) {
-	root := fl.span
-	fl.span = nil
+// stage that failed.
+func (r *route) traceSubmission(root trace.Span, c probes.Canary, err *probes.Error) {
 	defer root.End()
 	if !root.IsRecording() {
 		return
 	}
-	server := r.serverAttributes(fl.Server)
+	server := r.serverAttributes(c.Server)
 	root.SetAttributes(server...)
-	root.SetAttributes(attribute.String("mailquorum.egress", fl.Egress), attribute.String("mailquorum.queue_id", fl.QueueID))
-	ctx, at := trace.ContextWithSpan(context.Background(), root), fl.AttemptStart()
+	root.SetAttributes(attribute.String("mailquorum.egress", c.Egress), attribute.String("mailquorum.queue_id", c.QueueID))
+
+	ctx := trace.ContextWithSpan(context.Background(), root)
+	at := c.AttemptStart()
 	startStage := func(stage probes.Stage) trace.Span {
 		_, span := r.agent.tracer.Start(ctx, stage.String(), trace.WithTimestamp(at), trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(server...))
 		return span
 	}
-	for _, t := range fl.Timings {
+	for _, t := range c.Timings {
 		startStage(t.Stage).End(trace.WithTimestamp(at.Add(t.Duration)))
 		at = at.Add(t.Duration)
 	}
 	if err != nil {
 		failed := startStage(err.Stage)
-		setSpanError(failed, err.Outcome, err.Reply, fl.Error)
-		setSpanError(root, err.Outcome, err.Reply, fl.Error)
+		setSpanError(failed, err.Outcome, err.Reply, c.Error)
+		setSpanError(root, err.Outcome, err.Reply, c.Error)
 		failed.End()
 	}
 }

@@ -180,9 +180,9 @@ func TestTheUndecidedCostBoundedMemory(t *testing.T) {
 func TestTheNextScanResolvesEvictedCanaries(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		few := func() {
-			w.agent.mu.Lock()
-			w.agent.tracker.maxOpen = 2
-			w.agent.mu.Unlock()
+			w.agent.state.mu.Lock()
+			w.agent.state.tracker.maxOpen = 2
+			w.agent.state.mu.Unlock()
 		}
 		few()
 		w.has(3*time.Minute, probes.Delivered)
@@ -196,12 +196,12 @@ func TestTheNextScanResolvesEvictedCanaries(t *testing.T) {
 		to := time.Now()
 		w.provider.Set(mailsim.Normal)
 		time.Sleep(7 * time.Minute)
-		w.agent.mu.Lock()
-		open := w.agent.tracker.open["here-mail"]
+		w.agent.state.mu.Lock()
+		open := w.agent.state.tracker.open["here-mail"]
 		if open.evicted < 15 || len(open.flights) > 40 {
 			t.Errorf("%d aside, %d in memory", open.evicted, len(open.flights))
 		}
-		w.agent.mu.Unlock()
+		w.agent.state.mu.Unlock()
 		w.stop()
 		w.start()
 		few()

@@ -256,9 +256,9 @@ func TestReadingIsTriedAtThePaceOfTheCanaries(t *testing.T) {
 		w.provider.SetIMAPDown(false)
 		back := time.Now()
 		w.within(20*time.Second, "the mailbox is read again", func() bool {
-			w.agent.mu.Lock()
-			defer w.agent.mu.Unlock()
-			return w.agent.tracker.scans["canaries"].complete.After(back)
+			w.agent.state.mu.Lock()
+			defer w.agent.state.mu.Unlock()
+			return w.agent.state.tracker.scans["canaries"].complete.After(back)
 		})
 		for _, c := range w.canaries() {
 			if c.Outcome == probes.Late || c.Outcome == probes.Lost {

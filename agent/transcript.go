@@ -43,19 +43,14 @@ func (t transcript) toFailure(c probes.Canary) journal.Failure {
 	return journal.Failure{At: c.AttemptStart(), Canary: c.ID.String(), Outcome: c.Outcome, Stage: c.Stage, Error: c.Error, Hint: t.hint, Dialogue: t.dialogue}
 }
 
-// oldestPending returns the submission of the oldest open canary that still has its transcript.
+// oldestPending returns the submission of the oldest open canary, and says how long it has been awaited.
 func (r *route) oldestPending() (f journal.Failure, ok bool) {
-	pending, _ := r.pending()
-	r.agent.mu.Lock()
-	defer r.agent.mu.Unlock()
-	for _, t := range r.transcripts {
-		if fl := r.agent.tracker.byID[t.id]; fl != nil && fl.Outcome.Open() {
-			f = t.toFailure(fl.Canary)
-			f.Error = fmt.Sprintf("not in the mailbox after %v; canaries of this route under way: %d", time.Since(f.At).Round(time.Second), pending)
-			return f, true
-		}
+	pending, _ := r.agent.state.pending(r)
+	if f, ok = r.agent.state.oldestSubmission(r); ok {
+		age := time.Since(f.At).Round(time.Second)
+		f.Error = fmt.Sprintf("not in the mailbox after %v; canaries of this route under way: %d", age, pending)
 	}
-	return f, false
+	return f, ok
 }
 
 // WriteTranscript writes the last failed submission of a route as plain text, and the last session

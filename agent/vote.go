@@ -80,7 +80,7 @@ func (v *voter) restoreEvidence(r *route) error {
 	}
 	return v.journal.skipDamaged(v.journal.EachResolved(r.Service, v.region.ReplaySince(r.number), func(c probes.Canary) {
 		if c.Route == r.Name {
-			r.greylist.recordCanary(c)
+			r.agent.state.restoreGreylist(r, c)
 			v.region.Replay(r.number, observationOf(c))
 		}
 	}))

@@ -1,0 +1,356 @@
+package agent
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"mailquorum/agent/journal"
+	"mailquorum/probes"
+	"mailquorum/probes/imap"
+	"mailquorum/probes/reader"
+	"mailquorum/probes/smtp"
+)
+
+// state guards what routes and mailboxes share: the tracker, its flights, and the status of each route
+// and mailbox. It is safe for concurrent use. Others may hold a flight, but read only its ID, Route and Confirm.
+//
+// A mail can arrive before its submission has ended. So state tells the journal and the voter of a canary
+// under its lock, which keeps the order. It never holds the lock while waiting for the network or the disk.
+type state struct {
+	agent *Agent
+
+	mu          sync.Mutex
+	tracker     *tracker
+	routes      []routeStatus            // by route.number
+	transcripts []transcripts            // by route.number
+	mailboxes   map[string]mailboxStatus // by name
+}
+
+// routeStatus is what a route's newest canaries have shown.
+type routeStatus struct {
+	refusal     refusal
+	greylist    greylist
+	altered     string    // the parts of the newest arrival that changed in transit
+	stalled     time.Time // since when no accepted canary has arrived promptly
+	lastArrival time.Time
+	lastLatency time.Duration
+	certExpiry  time.Time // of the submission server
+}
+
+// mailboxStatus is what a mailbox's newest scans have shown.
+type mailboxStatus struct {
+	refusal refusal
+	failure refusal // of the newest scan, whatever its cause
+}
+
+func newState(a *Agent, cfg Config, retention time.Duration) *state {
+	t := newTracker(a.timing.Deadline, retention)
+	for _, m := range cfg.Mailboxes {
+		t.recordScanFailure(time.Now(), m.Name) // nobody read it while the agent was down
+	}
+
+	return &state{
+		agent:       a,
+		tracker:     t,
+		routes:      make([]routeStatus, len(cfg.Routes)),
+		transcripts: make([]transcripts, len(cfg.Routes)),
+		mailboxes:   map[string]mailboxStatus{},
+	}
+}
+
+// restoreGreylist takes a resolved canary from before the start.
+func (s *state) restoreGreylist(r *route, c probes.Canary) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.routes[r.number].greylist.recordCanary(c)
+}
+
+// resumeCanary tracks an open canary from before the start.
+func (s *state) resumeCanary(now time.Time, r *route, c probes.Canary) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.tracker.add(c, r.Mailbox)
+	s.tracker.evictOverdue(now)
+}
+
+// beginSubmission tracks a new canary. It also returns the route's greylist before the first attempt.
+func (s *state) beginSubmission(r *route, c probes.Canary, span trace.Span) (*flight, greylist) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	fl := s.tracker.add(c, r.Mailbox)
+	fl.span = span
+	return fl, s.routes[r.number].greylist
+}
+
+// beginWait counts a canary that waits for a retry. It returns false if limit canaries of the route wait already.
+func (s *state) beginWait(r *route, limit int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	g := &s.routes[r.number].greylist
+	if g.waiting >= limit {
+		return false
+	}
+	g.waiting++
+	return true
+}
+
+func (s *state) endWait(r *route) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.routes[r.number].greylist.waiting--
+}
+
+// setAttemptStart records when a canary's next attempt starts. It returns false if the canary is resolved.
+func (s *state) setAttemptStart(fl *flight, start time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !fl.Outcome.Open() {
+		return false
+	}
+	s.tracker.setAttemptStart(fl, start)
+	s.agent.journal.enqueue(fl.Canary)
+	return true
+}
+
+// recordSubmission records the result of a submission, and reports whether it resolved the canary.
+func (s *state) recordSubmission(r *route, fl *flight, res smtp.Result, err *probes.Error) (resolved bool) {
+	a := s.agent
+	now := time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	fl.setResult(res)
+	status := &s.routes[r.number]
+	status.greylist.recordCanary(fl.Canary)
+	a.voter.recordLogin(r, err)
+	if err == nil || !smtp.IsGreylisted(err) {
+		status.refusal.update(now, err)
+	}
+	if !fl.TLS.NotAfter.IsZero() {
+		status.certExpiry = fl.TLS.NotAfter
+	}
+
+	submission := transcript{id: fl.ID, dialogue: res.Dialogue}
+	if err != nil {
+		submission.hint = err.Hint
+		fl.Error = err.Error()
+		if err.Reply.Code != 0 {
+			fl.Reply = err.Reply
+		}
+	}
+	if fl.Outcome.Open() {
+		s.transcripts[r.number].add(submission)
+	}
+
+	switch {
+	case !fl.Outcome.Open(): // the mail was faster than the reply to DATA
+		if err == nil {
+			fl.Transit = max(0, fl.Seen.Sub(fl.Accepted))
+		}
+	case err == nil:
+		fl.Outcome = probes.InFlight
+		fl.Stage = probes.StageNone
+		status.stalled = cmp.Or(status.stalled, now)
+		a.voter.recordAccepted(now, r, fl.Canary)
+	case err.Outcome == probes.Ambiguous:
+		fl.Outcome = probes.Ambiguous
+		fl.Stage = probes.StageData
+		if smtp.UndeliveredOutcome(err.Reply) == probes.Failed { // else its absence is not evidence
+			a.voter.recordOutcome(now, r, fl.Canary)
+		}
+	default:
+		s.tracker.setOutcome(fl, now, err.Outcome, err.Stage)
+		resolved = true
+	}
+
+	a.journal.enqueue(fl.Canary)
+	r.countSubmission(fl.Canary)
+	r.traceSubmission(fl.span, fl.Canary, err)
+	fl.span = nil
+	return resolved
+}
+
+func (fl *flight) setResult(res smtp.Result) {
+	fl.Timings = res.Timings
+	fl.Reply = res.Reply
+	fl.QueueID = res.QueueID
+	fl.Accepted = res.Accepted
+	fl.TLS = res.TLS
+	fl.Egress = res.Egress
+	fl.Server = res.Server
+}
+
+// recordSighting records a mail that is the canary c or its bounce, and returns the effect on the canary.
+func (s *state) recordSighting(r *route, c probes.Canary, mail reader.Sighting, altered []string) (*flight, change) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	fl := s.tracker.add(c, r.Mailbox)
+	var effect change
+	if mail.DSN == nil {
+		effect = s.tracker.recordSighting(fl, mail)
+	} else {
+		effect = s.tracker.recordBounce(fl, mail, r.bounceOutcome(mail.DSN))
+	}
+
+	if effect != noChange && len(altered) > 0 {
+		fl.Altered = altered
+	}
+	if effect == newCopy {
+		s.agent.journal.enqueue(fl.Canary)
+	}
+	return fl, effect
+}
+
+// recordOutcome passes a canary's new outcome to the journal and the voter. It returns the canary, and the
+// transcript of its submission.
+func (s *state) recordOutcome(r *route, fl *flight) (probes.Canary, transcript) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	c := fl.Canary
+	s.agent.journal.enqueue(c)
+	s.agent.voter.recordOutcome(time.Now(), r, c)
+	if c.Outcome.HasArrived() {
+		s.recordArrival(r, c)
+	} else { // it may never come, so it waits in the journal
+		s.tracker.remove(fl)
+	}
+	return c, s.transcripts[r.number].take(c.ID)
+}
+
+// recordArrival records that the route delivers. The caller holds the lock.
+func (s *state) recordArrival(r *route, c probes.Canary) {
+	s.agent.controls.recordDelivery(c.AttemptStart())
+
+	status := &s.routes[r.number]
+	status.lastArrival = c.Seen
+	status.lastLatency = c.Latency
+	if c.Transit < imap.Patience {
+		status.stalled = time.Time{}
+	}
+
+	if altered := strings.Join(c.Altered, ", "); altered != status.altered {
+		status.altered = altered
+		s.agent.log.Info("the altered parts of canaries have changed",
+			"route", r.Name, "canary", c.ID.String(), "altered", cmp.Or(altered, "nothing"))
+	}
+}
+
+// recordScan records that a mailbox was read, and reports whether the scan before had failed.
+func (s *state) recordScan(mailbox string) (hasRecovered bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mailboxes[mailbox] = mailboxStatus{}
+	previous := s.tracker.scans[mailbox]
+	return previous.failed.After(previous.complete)
+}
+
+func (s *state) recordScanFailure(now time.Time, mailbox string, err *probes.Error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.tracker.recordScanFailure(now, mailbox)
+
+	status := s.mailboxes[mailbox]
+	status.refusal.update(now, err)
+	status.failure = refusal{cmp.Or(status.failure.since, now), err.Error()}
+	s.mailboxes[mailbox] = status
+}
+
+// resolveFunc resolves canaries, and returns them.
+type resolveFunc func(*tracker) []*flight
+
+// resolveCanaries tracks evicted canaries of a mailbox again, and calls resolve before they can be evicted anew.
+func (s *state) resolveCanaries(mailbox string, evicted []probes.Canary, resolve resolveFunc) []*flight {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range evicted {
+		s.tracker.add(c, mailbox)
+	}
+	return resolve(s.tracker)
+}
+
+// clearEvicted is tracker.clearEvicted.
+func (s *state) clearEvicted(mailbox string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.tracker.clearEvicted(mailbox)
+}
+
+// removeBacklog stops tracking those of the canaries that were late or failed. A backlog of days would fill the memory.
+func (s *state) removeBacklog(ids []probes.ID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range ids {
+		fl := s.tracker.byID[id]
+		if fl == nil || fl.Outcome.Open() {
+			continue
+		}
+		if fl.Outcome == probes.Late || !fl.Outcome.HasArrived() {
+			s.tracker.remove(fl)
+		}
+	}
+}
+
+// prune removes old canaries from memory.
+func (s *state) prune(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.tracker.prune(now)
+	s.tracker.evictOverdue(now)
+}
+
+// findCanary returns a canary if it is in memory.
+func (s *state) findCanary(id probes.ID) (c probes.Canary, found bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if fl := s.tracker.byID[id]; fl != nil {
+		return fl.Canary, true
+	}
+	return c, false
+}
+
+// hasOverdue is tracker.hasOverdue.
+func (s *state) hasOverdue(now time.Time, mailbox string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.tracker.hasOverdue(now, mailbox)
+}
+
+// pending returns the number of a route's open canaries, and the age of the oldest.
+func (s *state) pending(r *route) (n int, oldest time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.tracker.pending(time.Now(), r.Name)
+}
+
+// oldestSubmission returns the submission of a route's oldest open canary that still has its transcript.
+func (s *state) oldestSubmission(r *route) (f journal.Failure, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.transcripts[r.number] {
+		if fl := s.tracker.byID[t.id]; fl != nil && fl.Outcome.Open() {
+			return t.toFailure(fl.Canary), true
+		}
+	}
+	return f, false
+}
+
+func (s *state) routeStatus(r *route) routeStatus {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.routes[r.number]
+}
+
+// allStatuses returns the status of all routes, by number, and of all mailboxes, by name.
+func (s *state) allStatuses() ([]routeStatus, map[string]mailboxStatus) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.routes), maps.Clone(s.mailboxes)
+}
