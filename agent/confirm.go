@@ -32,12 +32,15 @@ func (a *Agent) receiveRequest(e wire.Envelope, _ []byte) bool {
 		return false
 	}
 
-	board, t := a.node.Board(), a.timing
+	board := a.node.Board()
 	sender := board.Entry(e.Node)
 	if sender == nil || !sender.Node.IsAgent() || req.Boot != sender.Report.Boot {
 		return false
 	}
-	if age, known := board.ReportAge(time.Now(), sender); !known || age > t.Fresh || req.Seq+uint64(t.Fresh/t.Alert) < sender.Report.Seq {
+
+	age, isKnown := board.ReportAge(time.Now(), sender)
+	freshReports := uint64(a.timing.Fresh / a.timing.Alert)
+	if !isKnown || age > a.timing.Fresh || req.Seq+freshReports < sender.Report.Seq {
 		a.countRequests("expired", 1)
 		return false
 	}

@@ -34,7 +34,13 @@ type ControlView struct {
 func CheckControls(ctx context.Context, by control.Checker, targets []control.Target) []ControlView {
 	views := make([]ControlView, len(targets))
 	for i, res := range by.All(ctx, targets) {
-		views[i] = ControlView{Name: targets[i].Name, Passed: res.Err == nil, Answer: res.Answer, Took: res.Took.Seconds(), At: time.Now()}
+		views[i] = ControlView{
+			Name:   targets[i].Name,
+			Passed: res.Err == nil,
+			Answer: res.Answer,
+			Took:   res.Took.Seconds(),
+			At:     time.Now(),
+		}
 		if res.Err != nil {
 			views[i].Error = probes.Clean(res.Err.Error())
 		}
@@ -87,9 +93,11 @@ func (c *controls) recordDelivery(sent time.Time) {
 func (c *controls) recordRound(round []ControlView) (passed, total int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	log := c.node.Log
 	for i := range round {
-		v, previous := &round[i], findControl(c.round, round[i].Name)
+		v := &round[i]
+		previous := findControl(c.round, v.Name)
 		if v.Passed {
 			passed++
 		} else {
@@ -99,9 +107,11 @@ func (c *controls) recordRound(round []ControlView) (passed, total int) {
 		if !v.Ignored {
 			total++
 		}
+
 		switch {
 		case v.Passed && !previous.Since.IsZero():
-			log.Info("a control works again", "control", v.Name, "failed_for", v.At.Sub(previous.Since).Round(time.Second).String())
+			failedFor := v.At.Sub(previous.Since).Round(time.Second)
+			log.Info("a control works again", "control", v.Name, "failed_for", failedFor.String())
 		case !v.Passed && previous.Since.IsZero():
 			log.Warn("a control fails", "control", v.Name, "err", v.Error,
 				"hint", "while most controls fail, this region does not vote that the provider is down")
@@ -110,7 +120,9 @@ func (c *controls) recordRound(round []ControlView) (passed, total int) {
 				"hint", "choose one that can be reached from here")
 		}
 	}
-	c.round, c.failing = round, 2*passed < total
+
+	c.round = round
+	c.failing = 2*passed < total
 	return passed, total
 }
 
@@ -121,7 +133,8 @@ func (c *controls) excuseFailure(err *probes.Error) *probes.Error {
 	defer c.mu.Unlock()
 	out := *err
 	if c.failing && err.Outcome == probes.Failed && err.Reply.Code == 0 {
-		out.Outcome, out.Hint = probes.Unknown, "most controls fail too, so check this host's network"
+		out.Outcome = probes.Unknown
+		out.Hint = "most controls fail too, so check this host's network"
 	}
 	return &out
 }
@@ -134,13 +147,20 @@ func (c *controls) recheckDNS(ctx context.Context, err *probes.Error, to smtp.Co
 	if !errors.As(err, &unresolved) || unresolved.Name == "" {
 		return err
 	}
+
 	network := map[smtp.Family]string{"": "ip", smtp.IPv4: "ip4", smtp.IPv6: "ip6"}[to.Family]
-	question := control.Question{Name: unresolved.Name, Network: network, Exchangers: strings.EqualFold(unresolved.Name, to.Domain)}
+	question := control.Question{
+		Name:       unresolved.Name,
+		Network:    network,
+		Exchangers: strings.EqualFold(unresolved.Name, to.Domain),
+	}
+
 	out := *err
 	for _, answer := range c.checker.Resolve(ctx, c.targets, question) {
 		out.Err = fmt.Errorf("%w; %s", out.Err, probes.Clean(answer.String()))
 		if answer.Err == nil {
-			out.Outcome, out.Hint = probes.Unknown, "other resolvers know the name, so this host's resolver is at fault: see /etc/resolv.conf"
+			out.Outcome = probes.Unknown
+			out.Hint = "other resolvers know the name, so this host's resolver is at fault: see /etc/resolv.conf"
 		}
 	}
 	return &out

@@ -68,7 +68,10 @@ func (v *voter) watchMX(ctx context.Context, resolver smtp.Resolver) {
 		var wg sync.WaitGroup
 		for i, facts := range v.allFacts {
 			s := v.node.Roster.Services[i]
-			if !isInbound(s) || !v.takeLookupRequest(i) && time.Now().Before(next[i]) {
+			if !isInbound(s) {
+				continue
+			}
+			if isWanted := v.takeLookupRequest(i); !isWanted && time.Now().Before(next[i]) {
 				continue
 			}
 
@@ -103,9 +106,12 @@ func (v *voter) takeLookupRequest(service int) bool {
 func (v *voter) lookUpMX(ctx context.Context, resolver smtp.Resolver, domain string, facts *evidence.Facts) {
 	ctx, cancel := context.WithTimeout(ctx, v.node.Timing.Control/6)
 	defer cancel()
+
 	began := time.Now()
 	records, err := resolver.LookupMX(ctx, domain+".") // the dot keeps search domains out
-	if dns, ok := errors.AsType[*net.DNSError](err); err != nil && !(ok && dns.IsNotFound) {
+	dns, isDNS := errors.AsType[*net.DNSError](err)
+	hasNoRecords := isDNS && dns.IsNotFound
+	if err != nil && !hasNoRecords {
 		return
 	}
 

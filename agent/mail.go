@@ -33,10 +33,11 @@ func (a *Agent) workingRoutes(now time.Time) []Route {
 		}
 
 		path := r.service().Path
+		isOutside := path != nil && path.Direction == roster.Inbound
 		isAccepted := delivery.Reason.IsDelay() || delivery.Reason == vote.BouncedBack || delivery.Reason == vote.Unreadable
 		switch {
 		case account.Reason == vote.OwnAccount:
-		case path != nil && path.Direction == roster.Inbound && (delivery.Opinion == vote.Up || isAccepted):
+		case isOutside && (delivery.Opinion == vote.Up || isAccepted):
 			outside = append(outside, r.Route)
 		case delivery.Opinion == vote.Up || delivery.Reason == vote.Slow:
 			arriving = append(arriving, r.Route)
@@ -44,7 +45,9 @@ func (a *Agent) workingRoutes(now time.Time) []Route {
 	}
 
 	working := slices.Concat(outside, arriving)
-	slices.SortStableFunc(working, func(x, y Route) int { return cmp.Compare(troubled[x.Submit.From], troubled[y.Submit.From]) })
+	slices.SortStableFunc(working, func(x, y Route) int {
+		return cmp.Compare(troubled[x.Submit.From], troubled[y.Submit.From])
+	})
 	return working
 }
 

@@ -51,22 +51,28 @@ func (r *route) providerHistogram(name string, more ...string) *metrics.Promethe
 
 // registerMetrics creates every series that the configuration implies, so that each starts at zero.
 func (a *Agent) registerMetrics() {
-	m, region := a.node.Metrics, a.node.Self.Region
+	m := a.node.Metrics
+	region := a.node.Self.Region
 	m.Counter("mailquorum_journal_errors_total")
 	for _, result := range []string{"sent", "honoured", "refused", "expired"} {
 		a.counter("mailquorum_confirm_requests_total", result)
 	}
+
+	failures := []probes.Outcome{probes.Failed, probes.AuthFailed, probes.Throttled, probes.Policy, probes.Unknown}
 	for _, box := range a.mailboxes {
 		box.lastScan = m.Gauge("mailquorum_mailbox_scan_timestamp_seconds", box.name, region)
 		a.counter("mailquorum_foreign_tags_total", box.name)
 		a.counter("mailquorum_unknown_canaries_total", box.name)
-		for _, o := range []probes.Outcome{probes.Failed, probes.AuthFailed, probes.Throttled, probes.Policy, probes.Unknown} {
+		for _, o := range failures {
 			a.counter("mailquorum_mailbox_errors_total", box.name, o.String())
 		}
 	}
+
 	for _, t := range a.controls.targets {
-		m.BoolFunc("mailquorum_control_up", func() bool { return findControl(a.controls.newestRound(), t.Name).Passed }, t.Name, region)
+		isUp := func() bool { return findControl(a.controls.newestRound(), t.Name).Passed }
+		m.BoolFunc("mailquorum_control_up", isUp, t.Name, region)
 	}
+
 	for _, r := range a.routes {
 		r.registerMetrics(m)
 	}
@@ -104,21 +110,25 @@ func (r *route) registerMetrics(m *telemetry.Metrics) {
 			r.providerHistogram("mailquorum_stage_duration_seconds", s.String())
 		}
 	}
+
 	r.providerHistogram("mailquorum_canary_latency_seconds")
 	r.providerHistogram("mailquorum_canary_transit_seconds")
 	r.providerCounter("mailquorum_canary_duplicates_total")
 	r.providerCounter("mailquorum_canary_altered_total")
+
 	for _, family := range []smtp.Family{smtp.IPv4, smtp.IPv6} {
 		r.providerCounter("mailquorum_submission_connections_total", string(family))
 	}
 	r.providerCounter("mailquorum_submissions_in_clear_total")
 	r.providerCounter("mailquorum_canaries_greylisted_total")
 	r.providerHistogram("mailquorum_greylist_delay_seconds")
+
 	for _, method := range []string{"spf", "dkim", "dmarc"} {
 		for _, result := range probes.AuthWords {
 			r.providerCounter("mailquorum_authentication_results_total", method, result)
 		}
 	}
+
 	m.AddCollector(r.collectGauges)
 }
 
@@ -190,16 +200,20 @@ func (r *route) countOutcome(c probes.Canary) {
 }
 
 func logOutcome(log *slog.Logger, c probes.Canary) {
-	level, msg := slog.LevelInfo, "canary resolved"
+	level := slog.LevelInfo
+	msg := "canary resolved"
 	args := []any{"route", c.Route, "canary", c.ID.String(), "outcome", c.Outcome.String()}
+
 	if c.Outcome.HasArrived() {
-		msg, args = "canary arrived", append(args, "latency", c.Latency)
+		msg = "canary arrived"
+		args = append(args, "latency", c.Latency)
 		if c.Outcome != probes.Late { // a late canary may have been logged as lost
 			level = slog.LevelDebug
 		} else if server, delay := probes.SlowestHop(c.Hops); server != "" {
 			args = append(args, "longest_at", server, "for", delay) // by the servers' own clocks
 		}
 	}
+
 	if c.Error != "" {
 		args = append(args, "err", c.Error)
 	}

@@ -35,13 +35,22 @@ func (a *Agent) addMailbox(c reader.Config) error {
 	// A failure supports a vote for two intervals. Retry a refused login sooner, or the vote flaps.
 	c.Refused = cmp.Or(c.Refused, min(10*c.Backoff, a.timing.Interval*5/4))
 	c.OtherPoll = cmp.Or(c.OtherPoll, a.timing.Drought/20) // junk must be found before it is overdue
+
 	account := sha256.Sum256([]byte(strings.ToLower(c.Address + "\x00" + c.Username + "\x00" + c.Folder)))
 	m := &mailbox{agent: a, name: c.Name, placesKey: fmt.Sprintf("mailbox/%x", account[:16])}
 	if err := a.journal.loadJSON(m.placesKey, &c.Places); err != nil {
 		return err
 	}
-	m.Reader = NewReader(c, reader.Handler{Seen: m.recordSightings, Kept: a.journal.sync, Scanned: m.recordScan,
-		Failed: m.recordFailure, FolderFailed: m.recordFolderFailure, Reset: m.recordReset})
+
+	m.Reader = NewReader(c, reader.Handler{
+		Seen:         m.recordSightings,
+		Kept:         a.journal.sync,
+		Scanned:      m.recordScan,
+		Failed:       m.recordFailure,
+		FolderFailed: m.recordFolderFailure,
+		Reset:        m.recordReset,
+	})
+
 	a.mailboxes = append(a.mailboxes, m)
 	return nil
 }
@@ -68,6 +77,7 @@ func (m *mailbox) recordSightings(mails []reader.Sighting) (mayDelete []bool) {
 		ids = append(ids, id)
 		mayDelete = append(mayDelete, own && m.recordSighting(id, s))
 	}
+
 	a.voter.reportIfChanged()
 	a.state.removeBacklog(ids)
 	return mayDelete
@@ -76,19 +86,24 @@ func (m *mailbox) recordSightings(mails []reader.Sighting) (mayDelete []bool) {
 // recordSighting reads a mail with a valid tag: the canary itself, or a bounce.
 func (m *mailbox) recordSighting(id probes.ID, s reader.Sighting) (mayDelete bool) {
 	a := m.agent
-	if s.DSN == nil && s.Sent || s.DSN != nil && !s.DSN.Failed() {
-		return true // a copy in the sent folder, or a notice of delay or success
+	isSentCopy := s.DSN == nil && s.Sent
+	isNotice := s.DSN != nil && !s.DSN.Failed() // of delay or success
+	if isSentCopy || isNotice {
+		return true
 	}
+
 	c, found, err := m.findCanary(id)
 	if err != nil {
 		a.log.Error("cannot look up a canary", "canary", id.String(), "err", err)
 		return false
 	}
+
 	r := findRoute(a.routes, c.Route)
 	if !found || r == nil {
 		// Another process with our key may be waiting for it, so it stays until its deadline.
 		a.counter("mailquorum_unknown_canaries_total", m.name).Inc()
-		return found || !s.Internal.IsZero() && s.At.Sub(s.Internal) > a.timing.Deadline
+		isPastDeadline := !s.Internal.IsZero() && s.At.Sub(s.Internal) > a.timing.Deadline
+		return found || isPastDeadline
 	}
 
 	var altered []string
@@ -111,6 +126,7 @@ func (m *mailbox) verifyTags(s reader.Sighting) (probes.ID, bool) {
 	if s.DSN != nil {
 		tags = s.DSN.Tags
 	}
+
 	for _, tag := range tags {
 		for _, key := range m.agent.tagKeys {
 			if id, ok := key.Verify(tag); ok {
@@ -118,6 +134,7 @@ func (m *mailbox) verifyTags(s reader.Sighting) (probes.ID, bool) {
 			}
 		}
 	}
+
 	if len(tags) > 0 {
 		m.agent.counter("mailquorum_foreign_tags_total", m.name).Inc()
 	}
@@ -134,7 +151,8 @@ func (m *mailbox) findCanary(id probes.ID) (c probes.Canary, found bool, err err
 
 // recordScan resolves the canaries that a successful scan should have found.
 func (m *mailbox) recordScan(began, unread time.Time) {
-	a, now := m.agent, time.Now()
+	a := m.agent
+	now := time.Now()
 	if hasRecovered := a.state.recordScan(m.name); hasRecovered {
 		a.log.Info("mailbox can be read", "mailbox", m.name)
 	}
@@ -154,15 +172,18 @@ func (m *mailbox) recordScan(began, unread time.Time) {
 }
 
 func (m *mailbox) recordReset(reason string) {
-	m.agent.log.Warn("mailbox was reset: the outcome of canaries in flight is unknown", "mailbox", m.name, "reason", reason)
+	m.agent.log.Warn("mailbox was reset: the outcome of canaries in flight is unknown",
+		"mailbox", m.name, "reason", reason)
 	m.resolveCanaries(func(t *tracker) []*flight { return t.resolveUnknown(time.Now(), m.name) })
 }
 
 // resolveCanaries calls resolve, finishes the canaries that it returns, and returns the newest of
 // them. It loads evicted canaries in batches, because there may be 100,000.
 func (m *mailbox) resolveCanaries(resolve resolveFunc) (newest probes.Canary) {
-	a, now := m.agent, time.Now()
+	a := m.agent
+	now := time.Now()
 	defer a.voter.reportIfChanged()
+
 	var batch []probes.Canary
 	flush := func() {
 		for _, fl := range a.state.resolveCanaries(m.name, batch, resolve) {
@@ -172,13 +193,16 @@ func (m *mailbox) resolveCanaries(resolve resolveFunc) (newest probes.Canary) {
 		}
 		batch = batch[:0]
 	}
+
 	flush()
 	if !a.state.clearEvicted(m.name) {
 		return newest
 	}
+
 	err := a.journal.eachOpen(now, func(c probes.Canary) {
 		if findRoute(m.routes, c.Route) != nil && now.Sub(c.AttemptStart()) >= a.timing.Deadline {
-			if batch = append(batch, c); len(batch) == 256 {
+			batch = append(batch, c)
+			if len(batch) == 256 {
 				flush()
 			}
 		}
@@ -197,10 +221,17 @@ func (m *mailbox) recordFailure(err *probes.Error) {
 	err = a.controls.recheckDNS(m.ctx, err, smtp.Config{})
 	now := time.Now()
 	a.state.recordScanFailure(now, m.name, err)
+
 	a.voter.recordScan(now, m.routes, time.Time{}, err)
 	a.counter("mailquorum_mailbox_errors_total", m.name, err.Outcome.String()).Inc()
-	a.journal.saveFailure(journal.Retrieval, m.name, journal.Failure{Outcome: err.Outcome, Stage: err.Stage,
-		Error: err.Error(), Hint: err.Hint, Dialogue: m.FailureTranscript()})
+	a.journal.saveFailure(journal.Retrieval, m.name, journal.Failure{
+		Outcome:  err.Outcome,
+		Stage:    err.Stage,
+		Error:    err.Error(),
+		Hint:     err.Hint,
+		Dialogue: m.FailureTranscript(),
+	})
+
 	a.log.Warn("mailbox cannot be read", "mailbox", m.name, "outcome", err.Outcome.String(), "err", err, "hint", err.Hint)
 	a.voter.reportNow()
 }
@@ -210,7 +241,8 @@ func (m *mailbox) recordFailure(err *probes.Error) {
 func (m *mailbox) recordFolderFailure(folder string, err *probes.Error) {
 	a := m.agent
 	a.counter("mailquorum_mailbox_errors_total", m.name, err.Outcome.String()).Inc()
-	a.log.Warn("a folder cannot be read: missing canaries may be there", "mailbox", m.name, "folder", folder, "err", err, "hint", err.Hint)
+	a.log.Warn("a folder cannot be read: missing canaries may be there",
+		"mailbox", m.name, "folder", folder, "err", err, "hint", err.Hint)
 }
 
 // serviceIndexes returns the services whose canaries arrive here. A mailbox for bounces alone

@@ -65,7 +65,8 @@ func (j *recorder) sync() bool {
 }
 
 func (j *recorder) saveFailure(side journal.Side, name string, f journal.Failure) {
-	f.At, f.Error = time.Now(), probes.Clean(f.Error)
+	f.At = time.Now()
+	f.Error = probes.Clean(f.Error)
 	if err := j.SaveFailure(side, name, f); err != nil {
 		j.logError("cannot journal a transcript", err)
 	}
@@ -136,6 +137,7 @@ func (j *recorder) signedEntries(rev int64) (canarysync.Answer, error) {
 	if err != nil && (upto == rev || j.skipDamaged(err) != nil) {
 		return out, err
 	}
+
 	for _, e := range changed {
 		raw, err := e.Seal(j.node.Roster.Cluster, j.node.Name, j.node.Key)
 		if err != nil {
@@ -149,14 +151,18 @@ func (j *recorder) signedEntries(rev int64) (canarysync.Answer, error) {
 // logError counts a failure. It logs one a minute, because a full disk fails for every canary.
 func (j *recorder) logError(msg string, err error) {
 	j.node.Metrics.Counter("mailquorum_journal_errors_total").Inc()
+
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if time.Since(j.logged) < time.Minute {
 		j.suppressed++
 		return
 	}
+
 	j.node.Log.Error(msg, "not_logged", j.suppressed, "err", err)
-	j.logged, j.suppressed, j.failing = time.Now(), 0, true
+	j.logged = time.Now()
+	j.suppressed = 0
+	j.failing = true
 }
 
 func (j *recorder) logRecovery() {

@@ -45,7 +45,8 @@ func (r *route) isLaterParty(host string) bool {
 // a policy that refuses it after it has worked is a failure of the mail.
 func (r *route) judgeRefusal(before greylist, err *probes.Error) *probes.Error {
 	byWords, _ := probes.ClassifyRefusal(err.Stage, err.Reply.String())
-	isPolicy := err.Outcome == probes.Policy && byWords == probes.Policy && probes.ConcernOf(err.Reply) == probes.ConcernsMail
+	isPolicy := err.Outcome == probes.Policy && byWords == probes.Policy &&
+		probes.ConcernOf(err.Reply) == probes.ConcernsMail
 	if r.Submit.Domain == "" || before.accepted.Sent.IsZero() || !isPolicy {
 		return err
 	}

@@ -32,8 +32,17 @@ type Route struct {
 
 // NewMessage returns the mail for a canary. The same arguments give the same mail.
 func (r Route) NewMessage(key probes.Key, c probes.Canary, cluster, region string) probes.Message {
-	return probes.Message{Canary: c, Tag: key.Tag(c.ID), From: r.Submit.From, To: probes.WithTag(r.To, key.RecipientTag(c.ID)),
-		Cluster: cluster, Region: region, Date: c.Sent, Size: r.Size, Attach: r.Attachment}
+	return probes.Message{
+		Canary:  c,
+		Tag:     key.Tag(c.ID),
+		From:    r.Submit.From,
+		To:      probes.WithTag(r.To, key.RecipientTag(c.ID)),
+		Cluster: cluster,
+		Region:  region,
+		Date:    c.Sent,
+		Size:    r.Size,
+		Attach:  r.Attachment,
+	}
 }
 
 // WithEnvelope returns the mail ready for submission. The envelope's ID and return path identify
@@ -68,8 +77,14 @@ type route struct {
 }
 
 func (a *Agent) addRoute(c Route) error {
-	r := &route{Route: c, agent: a, number: len(a.routes), serviceIndex: a.node.Roster.ServiceIndex(c.Service),
-		accountSlots: make(chan struct{}, roster.SubmitsAtOnce), slots: make(chan struct{}, roster.SubmitsAtOnce)}
+	r := &route{
+		Route:        c,
+		agent:        a,
+		number:       len(a.routes),
+		serviceIndex: a.node.Roster.ServiceIndex(c.Service),
+		slots:        make(chan struct{}, roster.SubmitsAtOnce),
+		accountSlots: make(chan struct{}, roster.SubmitsAtOnce),
+	}
 	if r.serviceIndex < 0 {
 		return fmt.Errorf("the roster has no service %q", c.Service)
 	}
@@ -82,11 +97,14 @@ func (a *Agent) addRoute(c Route) error {
 	if i < 0 {
 		return fmt.Errorf("mailbox %q is not configured", c.Mailbox)
 	}
+
 	for _, other := range a.routes {
-		if c.Submit.Username != "" && other.Submit.Username == c.Submit.Username && other.Submit.Address == c.Submit.Address {
+		isSameAccount := other.Submit.Username == c.Submit.Username && other.Submit.Address == c.Submit.Address
+		if isSameAccount && c.Submit.Username != "" {
 			r.accountSlots = other.accountSlots
 		}
 	}
+
 	r.send, r.closeSender = c.NewSender()
 	r.mailbox = a.mailboxes[i]
 	r.mailbox.routes = append(r.mailbox.routes, r)
@@ -126,11 +144,19 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 	a := r.agent
 	release, ok := r.takeTurn(ctx)
 	defer release()
-	if confirm && !ok || ctx.Err() != nil {
+	hasMissedTurn := confirm && !ok
+	if hasMissedTurn || ctx.Err() != nil {
 		return
 	}
-	// Ambiguous without a stage is an intent: after a crash the mail may or may not have left.
-	c := probes.Canary{ID: probes.NewID(), Route: r.Name, Service: r.Service, Confirm: confirm, Sent: time.Now(), Outcome: probes.Ambiguous}
+
+	c := probes.Canary{
+		ID:      probes.NewID(),
+		Route:   r.Name,
+		Service: r.Service,
+		Confirm: confirm,
+		Sent:    time.Now(),
+		Outcome: probes.Ambiguous, // without a stage, an intent: after a crash the mail may or may not have left
+	}
 	span := startTrace(a.tracer, &c)
 	mail := r.composeMessage(c)
 	err := mail.Validate()
@@ -141,6 +167,7 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 		span.End()
 		return
 	}
+
 	fl, before := a.state.beginSubmission(r, c, span)
 	r.providerCounter("mailquorum_canaries_sent_total", canaryKinds[confirm]).Inc()
 
@@ -155,10 +182,11 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 		a.state.recordSubmission(r, fl, res, nil)
 		return
 	}
+
 	failure := a.controls.recheckDNS(ctx, probes.AsError(probes.StageNone, err), r.Submit)
 	failure = r.judgeRefusal(before, a.controls.excuseFailure(failure))
-	a.log.Warn("submission failed", "route", r.Name, "canary", c.ID.String(), "outcome", failure.Outcome.String(), "err", failure,
-		"egress", res.Egress, "server", res.Server, "hint", failure.Hint)
+	a.log.Warn("submission failed", "route", r.Name, "canary", c.ID.String(), "outcome", failure.Outcome.String(),
+		"err", failure, "egress", res.Egress, "server", res.Server, "hint", failure.Hint)
 	if resolved := a.state.recordSubmission(r, fl, res, failure); resolved {
 		r.finishCanary(fl)
 	}
@@ -176,7 +204,10 @@ func withGracePeriod(parent context.Context, grace time.Duration) (ctx context.C
 		wait(ctx, grace)
 		cancel(context.Cause(parent))
 	})
-	return ctx, func() { stop(); cancel(nil) }
+	return ctx, func() {
+		stop()
+		cancel(nil)
+	}
 }
 
 func (r *route) submit(ctx context.Context, message smtp.Message) (smtp.Result, error) {
@@ -237,8 +268,13 @@ func announcesGreylisting(err error) bool {
 // recordCanary remembers the newest accepted canary. After a restart, a deferred canary that failed
 // without a retry counts too: it shows that the server used to accept mail at the first attempt.
 func (g *greylist) recordCanary(c probes.Canary) {
-	implied := g.accepted.Sent.IsZero() && c.Outcome == probes.Failed && c.Greylisted == 0 && smtp.IsDeferred(&probes.Error{Stage: c.Stage, Reply: c.Reply})
-	if c.Sent.After(g.accepted.Sent) && (!c.Accepted.IsZero() || implied) {
+	if !c.Sent.After(g.accepted.Sent) {
+		return
+	}
+
+	isDeferred := c.Outcome == probes.Failed && smtp.IsDeferred(&probes.Error{Stage: c.Stage, Reply: c.Reply})
+	isImplied := g.accepted.Sent.IsZero() && isDeferred && c.Greylisted == 0
+	if !c.Accepted.IsZero() || isImplied {
 		g.accepted = c
 	}
 }
@@ -246,20 +282,25 @@ func (g *greylist) recordCanary(c probes.Canary) {
 // retryGreylisted submits a deferred message again, as an MTA would, and returns the final result.
 // It frees its submission slot while it waits. Each deferral is judged by the state before its
 // attempt: greylisting may end, and another canary pass, while the reply is on its way.
-func (r *route) retryGreylisted(ctx context.Context, fl *flight, before greylist, message smtp.Message, res smtp.Result, err error) (smtp.Result, error) {
+func (r *route) retryGreylisted(
+	ctx context.Context, fl *flight, before greylist, message smtp.Message, res smtp.Result, err error,
+) (smtp.Result, error) {
 	a := r.agent
 	mayWait, _ := before.retryPolicy(time.Now(), a.timing.Interval, err)
 	if fl.Confirm || !a.state.beginWait(r, mayWait) {
 		return res, r.classifyDeferral(before, err)
 	}
 	defer a.state.endWait(r)
+
 	for try := range greylistTries {
 		pause := a.timing.Interval << try
 		if !r.postponeCanary(fl, time.Now().Add(pause)) {
 			return res, err
 		}
 		r.providerCounter("mailquorum_canaries_greylisted_total").Inc()
-		a.log.Info("canary deferred, probably by greylisting: retrying", "route", r.Name, "canary", fl.ID.String(), "pause", pause, "reply", res.Reply.String())
+		a.log.Info("canary deferred, probably by greylisting: retrying",
+			"route", r.Name, "canary", fl.ID.String(), "pause", pause, "reply", res.Reply.String())
+
 		<-r.slots
 		wait(ctx, pause)
 		r.slots <- struct{}{} // submissions time out, so a slot becomes free
@@ -268,9 +309,11 @@ func (r *route) retryGreylisted(ctx context.Context, fl *flight, before greylist
 			release()
 			return res, r.classifyDeferral(before, err)
 		}
+
 		before = a.state.routeStatus(r).greylist
 		res, err = r.submit(ctx, message)
-		if release(); !smtp.IsDeferred(err) {
+		release()
+		if !smtp.IsDeferred(err) {
 			return res, err
 		}
 	}

@@ -36,6 +36,7 @@ func (r *route) traceSubmission(root trace.Span, c probes.Canary, err *probes.Er
 	if !root.IsRecording() {
 		return
 	}
+
 	server := r.serverAttributes(c.Server)
 	root.SetAttributes(server...)
 	root.SetAttributes(attribute.String("mailquorum.egress", c.Egress), attribute.String("mailquorum.queue_id", c.QueueID))
@@ -43,9 +44,11 @@ func (r *route) traceSubmission(root trace.Span, c probes.Canary, err *probes.Er
 	ctx := trace.ContextWithSpan(context.Background(), root)
 	at := c.AttemptStart()
 	startStage := func(stage probes.Stage) trace.Span {
-		_, span := r.agent.tracer.Start(ctx, stage.String(), trace.WithTimestamp(at), trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(server...))
+		_, span := r.agent.tracer.Start(ctx, stage.String(),
+			trace.WithTimestamp(at), trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(server...))
 		return span
 	}
+
 	for _, t := range c.Timings {
 		startStage(t.Stage).End(trace.WithTimestamp(at.Add(t.Duration)))
 		at = at.Add(t.Duration)
@@ -64,12 +67,18 @@ func (r *route) traceTransit(c probes.Canary) {
 	if !c.Outcome.HasArrived() && c.Stage < probes.StageTransit {
 		return
 	}
+
 	ctx := propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": c.Trace})
-	_, span := r.agent.tracer.Start(ctx, probes.StageTransit.String(), trace.WithTimestamp(cmp.Or(c.Accepted, c.Resolved)), canaryAttributes(c))
+	began := trace.WithTimestamp(cmp.Or(c.Accepted, c.Resolved))
+	_, span := r.agent.tracer.Start(ctx, probes.StageTransit.String(), began, canaryAttributes(c))
+
 	if span.IsRecording() {
 		span.SetAttributes(r.serverAttributes(c.Server)...)
-		span.SetAttributes(attribute.String("mailquorum.outcome", c.Outcome.String()),
-			attribute.Int("mailquorum.hops", len(c.Hops)), attribute.StringSlice("mailquorum.altered", c.Altered))
+		span.SetAttributes(
+			attribute.String("mailquorum.outcome", c.Outcome.String()),
+			attribute.Int("mailquorum.hops", len(c.Hops)),
+			attribute.StringSlice("mailquorum.altered", c.Altered),
+		)
 		if c.Outcome != probes.Delivered {
 			setSpanError(span, c.Outcome, c.Reply, c.Error)
 		}
@@ -78,15 +87,20 @@ func (r *route) traceTransit(c probes.Canary) {
 }
 
 func canaryAttributes(c probes.Canary) trace.SpanStartOption {
-	return trace.WithAttributes(attribute.String("mailquorum.canary", c.ID.String()), attribute.String("mailquorum.route", c.Route),
-		attribute.String("mailquorum.service", c.Service), attribute.Bool("mailquorum.confirm", c.Confirm))
+	return trace.WithAttributes(
+		attribute.String("mailquorum.canary", c.ID.String()),
+		attribute.String("mailquorum.route", c.Route),
+		attribute.String("mailquorum.service", c.Service),
+		attribute.Bool("mailquorum.confirm", c.Confirm),
+	)
 }
 
 // serverAttributes names the configured server and the peer that answered, by OpenTelemetry's
 // semantic conventions.
 func (r *route) serverAttributes(peer string) (out []attribute.KeyValue) {
 	graph, _ := probes.GraphServer(r.Submit.Address)
-	for prefix, address := range map[string]string{"server": cmp.Or(graph, r.Submit.Address, r.Submit.Domain), "network.peer": peer} {
+	server := cmp.Or(graph, r.Submit.Address, r.Submit.Domain)
+	for prefix, address := range map[string]string{"server": server, "network.peer": peer} {
 		if host, port, err := net.SplitHostPort(address); err == nil {
 			number, _ := strconv.Atoi(port)
 			out = append(out, attribute.String(prefix+".address", host), attribute.Int(prefix+".port", number))
@@ -101,6 +115,9 @@ func setSpanError(span trace.Span, outcome probes.Outcome, reply probes.Reply, t
 	span.SetStatus(codes.Error, cmp.Or(text, outcome.String()))
 	span.SetAttributes(attribute.String("error.type", outcome.String()))
 	if reply.Code != 0 {
-		span.SetAttributes(attribute.Int("mailquorum.reply.code", reply.Code), attribute.String("mailquorum.reply.enhanced_code", reply.Enhanced))
+		span.SetAttributes(
+			attribute.Int("mailquorum.reply.code", reply.Code),
+			attribute.String("mailquorum.reply.enhanced_code", reply.Enhanced),
+		)
 	}
 }

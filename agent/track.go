@@ -67,8 +67,14 @@ type scanTimes struct {
 }
 
 func newTracker(deadline, retention time.Duration) *tracker {
-	return &tracker{deadline: deadline, retention: retention, maxOpen: maxOpen,
-		byID: map[probes.ID]*flight{}, open: map[string]*openFlights{}, scans: map[string]scanTimes{}}
+	return &tracker{
+		deadline:  deadline,
+		retention: retention,
+		maxOpen:   maxOpen,
+		byID:      map[probes.ID]*flight{},
+		open:      map[string]*openFlights{},
+		scans:     map[string]scanTimes{},
+	}
 }
 
 // add tracks a canary, unless it is tracked already, and returns its flight.
@@ -102,13 +108,17 @@ func (t *tracker) updateOpen(fl *flight) {
 
 func (t *tracker) insertIfOpen(fl *flight) {
 	if o := t.open[fl.Route]; fl.Outcome.Open() && t.byID[fl.ID] == fl {
-		i, _ := slices.BinarySearchFunc(o.flights, fl, func(a, b *flight) int { return a.AttemptStart().Compare(b.AttemptStart()) })
+		i, _ := slices.BinarySearchFunc(o.flights, fl, func(a, b *flight) int {
+			return a.AttemptStart().Compare(b.AttemptStart())
+		})
 		o.flights = slices.Insert(o.flights, i, fl)
 	}
 }
 
 func (t *tracker) setOutcome(fl *flight, now time.Time, o probes.Outcome, stage probes.Stage) {
-	fl.Outcome, fl.Stage, fl.Resolved = o, stage, now
+	fl.Outcome = o
+	fl.Stage = stage
+	fl.Resolved = now
 	t.updateOpen(fl)
 }
 
@@ -134,21 +144,27 @@ func (t *tracker) recordSighting(fl *flight, s reader.Sighting) change {
 		return noChange
 	}
 	fl.copies = append(fl.copies, at)
-	if len(fl.copies) == 1 && fl.Outcome.HasArrived() && !s.Internal.IsZero() && !s.Internal.After(fl.Seen) {
+
+	isOldMail := !s.Internal.IsZero() && !s.Internal.After(fl.Seen)
+	if len(fl.copies) == 1 && fl.Outcome.HasArrived() && isOldMail {
 		return noChange // seen before a restart or a mailbox reset
 	}
 	fl.Copies++
 	if fl.Outcome.HasArrived() {
 		return newCopy
 	}
-	fl.Seen, fl.Folder = s.At, s.Folder
+
+	fl.Seen = s.At
+	fl.Folder = s.Folder
 	fl.Hops = probes.ParseHops(s.Header)
 	fl.Auth, _ = probes.ParseAuthResults(s.Header, s.AuthservID)
+
 	arrived := t.arrivalTime(fl, s)
 	fl.Latency = max(0, arrived.Sub(fl.AttemptStart()))
 	if !fl.Accepted.IsZero() {
 		fl.Transit = max(0, arrived.Sub(fl.Accepted))
 	}
+
 	switch {
 	case fl.Outcome == probes.Lost || fl.Outcome == probes.Bounced || fl.Latency > t.deadline:
 		t.setOutcome(fl, s.At, probes.Late, probes.StageTransit)
@@ -163,10 +179,16 @@ func (t *tracker) recordSighting(fl *flight, s reader.Sighting) change {
 // arrivalTime returns when we saw the mail. If that was late because its mailbox or folder was
 // unreadable, it returns the server's date instead, provided that this is within the deadline.
 func (t *tracker) arrivalTime(fl *flight, s reader.Sighting) time.Time {
-	scans, start := t.scans[fl.mailbox], fl.AttemptStart()
-	readable := scans.failed.IsZero() || scans.failed.Before(start) && scans.complete.After(scans.failed)
-	readable = readable && !s.Belated
-	if took := s.Internal.Sub(start); (s.At.Sub(start) > t.deadline || s.At.Sub(s.Internal) > clockSkew) && !readable && took >= -clockSkew && took <= t.deadline {
+	start := fl.AttemptStart()
+	scans := t.scans[fl.mailbox]
+	hadRecovered := scans.failed.Before(start) && scans.complete.After(scans.failed)
+	wasReadable := scans.failed.IsZero() || hadRecovered
+	if wasReadable && !s.Belated {
+		return s.At
+	}
+
+	isSeenLate := s.At.Sub(start) > t.deadline || s.At.Sub(s.Internal) > clockSkew
+	if took := s.Internal.Sub(start); isSeenLate && took >= -clockSkew && took <= t.deadline {
 		return s.Internal
 	}
 	return s.At
@@ -177,6 +199,7 @@ func (t *tracker) recordBounce(fl *flight, s reader.Sighting, o probes.Outcome) 
 	if !fl.Outcome.Open() && fl.Outcome != probes.Lost && fl.Outcome != probes.Unknown {
 		return noChange
 	}
+
 	fl.Reply = s.DSN.Reply
 	fl.Reporter = s.DSN.Reporter
 	fl.Remote = s.DSN.Remote
@@ -196,12 +219,15 @@ func (t *tracker) recordScanFailure(now time.Time, mailbox string) {
 // their deadline when the scan began. The scan may have missed mail sent before unread.
 func (t *tracker) resolveOverdue(now, began, unread time.Time, mailbox string) (resolved []*flight) {
 	t.scans[mailbox] = scanTimes{t.scans[mailbox].failed, began, unread}
+
 	for _, o := range t.open {
 		if o.mailbox != mailbox {
 			continue
 		}
+
 		for _, fl := range slices.Clone(o.flights) {
-			age, maybeUnread := began.Sub(fl.AttemptStart()), fl.AttemptStart().Before(unread)
+			age := began.Sub(fl.AttemptStart())
+			maybeUnread := fl.AttemptStart().Before(unread)
 			switch {
 			case age < t.deadline, maybeUnread && age < t.deadline+maxUnread:
 				continue
@@ -227,6 +253,7 @@ func (t *tracker) resolveUnknown(now time.Time, mailbox string) (resolved []*fli
 		if fl.mailbox != mailbox {
 			continue
 		}
+
 		fl.copies = nil // the UIDs are no longer valid
 		if fl.Outcome.Open() && !fl.Accepted.IsZero() {
 			t.setOutcome(fl, now, probes.Unknown, probes.StageRetrieve)
@@ -241,8 +268,11 @@ func (t *tracker) resolveUnknown(now time.Time, mailbox string) (resolved []*fli
 func (t *tracker) hasOverdue(now time.Time, mailbox string) bool {
 	s := t.scans[mailbox]
 	for _, o := range t.open {
-		if o.mailbox == mailbox && o.oldestAge(now) >= t.deadline &&
-			(!o.flights[0].AttemptStart().Before(s.unread) || now.Sub(s.complete) >= t.deadline/10) {
+		if o.mailbox != mailbox || o.oldestAge(now) < t.deadline {
+			continue
+		}
+		maybeUnread := o.flights[0].AttemptStart().Before(s.unread)
+		if !maybeUnread || now.Sub(s.complete) >= t.deadline/10 {
 			return true
 		}
 	}
@@ -272,7 +302,8 @@ func (t *tracker) pending(now time.Time, route string) (n int, oldest time.Durat
 // prune removes the canaries that arrived a while ago or are older than the retention.
 func (t *tracker) prune(now time.Time) {
 	for _, fl := range t.byID {
-		if now.Sub(fl.Sent) > t.retention || fl.Outcome.HasArrived() && now.Sub(fl.Resolved) > keepArrived {
+		isDone := fl.Outcome.HasArrived() && now.Sub(fl.Resolved) > keepArrived
+		if isDone || now.Sub(fl.Sent) > t.retention {
 			t.remove(fl)
 		}
 	}
@@ -285,11 +316,15 @@ func (t *tracker) evictOverdue(now time.Time) {
 	for _, o := range t.open {
 		open += len(o.flights)
 	}
+
 	for ; open > t.maxOpen; open-- {
-		o := slices.MaxFunc(slices.Collect(maps.Values(t.open)), func(a, b *openFlights) int { return cmp.Compare(a.oldestAge(now), b.oldestAge(now)) })
+		o := slices.MaxFunc(slices.Collect(maps.Values(t.open)), func(a, b *openFlights) int {
+			return cmp.Compare(a.oldestAge(now), b.oldestAge(now))
+		})
 		if o.oldestAge(now) < t.deadline {
 			return
 		}
+
 		if start := o.flights[0].AttemptStart(); o.evicted == 0 || start.Before(o.evictedSince) {
 			o.evictedSince = start
 		}
@@ -302,7 +337,8 @@ func (t *tracker) evictOverdue(now time.Time) {
 func (t *tracker) clearEvicted(mailbox string) (found bool) {
 	for _, o := range t.open {
 		if o.mailbox == mailbox && o.evicted > 0 {
-			o.evicted, found = 0, true
+			o.evicted = 0
+			found = true
 		}
 	}
 	return found

@@ -25,7 +25,8 @@ type transcript struct {
 }
 
 func (ts *transcripts) add(t transcript) {
-	if *ts = append(*ts, t); len(*ts) > maxTranscripts {
+	*ts = append(*ts, t)
+	if len(*ts) > maxTranscripts {
 		*ts = slices.Delete(*ts, 0, 1)
 	}
 }
@@ -40,7 +41,15 @@ func (ts *transcripts) take(id probes.ID) (t transcript) {
 }
 
 func (t transcript) toFailure(c probes.Canary) journal.Failure {
-	return journal.Failure{At: c.AttemptStart(), Canary: c.ID.String(), Outcome: c.Outcome, Stage: c.Stage, Error: c.Error, Hint: t.hint, Dialogue: t.dialogue}
+	return journal.Failure{
+		At:       c.AttemptStart(),
+		Canary:   c.ID.String(),
+		Outcome:  c.Outcome,
+		Stage:    c.Stage,
+		Error:    c.Error,
+		Hint:     t.hint,
+		Dialogue: t.dialogue,
+	}
 }
 
 // oldestPending returns the submission of the oldest open canary, and says how long it has been awaited.
@@ -77,7 +86,6 @@ func WriteTranscript(w io.Writer, j *journal.Journal, route, mailbox string) err
 }
 
 func writeFailure(w io.Writer, heading string, f journal.Failure) {
-	fmt.Fprintf(w, "%s: %s\n", heading, f.At.UTC().Format(time.RFC3339))
 	what := f.Outcome.String()
 	if f.Stage != probes.StageNone {
 		what += " at stage " + f.Stage.String()
@@ -85,6 +93,8 @@ func writeFailure(w io.Writer, heading string, f journal.Failure) {
 	if f.Canary != "" {
 		what = "canary " + f.Canary + " " + what
 	}
+
+	fmt.Fprintf(w, "%s: %s\n", heading, f.At.UTC().Format(time.RFC3339))
 	fmt.Fprintf(w, "  %s\n", what)
 	if f.Error != "" {
 		fmt.Fprintf(w, "  %s\n", f.Error)
@@ -102,13 +112,22 @@ func (a *Agent) serveTranscript(w http.ResponseWriter, req *http.Request) {
 		http.Error(w, "this agent has no such route", http.StatusNotFound)
 		return
 	}
+
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
+
 	if sent, ok := r.oldestPending(); ok {
-		read := journal.Failure{At: time.Now(), Canary: sent.Canary, Outcome: sent.Outcome, Stage: sent.Stage, Dialogue: r.mailbox.CurrentTranscript()}
+		read := journal.Failure{
+			At:       time.Now(),
+			Canary:   sent.Canary,
+			Outcome:  sent.Outcome,
+			Stage:    sent.Stage,
+			Dialogue: r.mailbox.CurrentTranscript(),
+		}
 		writeFailure(w, "route "+r.Name+", the oldest canary that is awaited", sent)
 		writeFailure(w, "mailbox "+r.Mailbox+", its session so far", read)
 	}
+
 	if err := WriteTranscript(w, a.journal.Journal, r.Name, r.Mailbox); err != nil {
 		a.log.Error("cannot read a transcript", "route", r.Name, "err", err)
 		fmt.Fprintln(w, "the journal cannot be read: see the log")

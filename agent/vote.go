@@ -58,9 +58,19 @@ func newVoter(n *node.Node, j *recorder, routes []*route) (*voter, error) {
 	}
 
 	now := time.Now()
-	v := &voter{node: n, journal: j, routes: routes, lastTick: now, wantsLookup: map[int]bool{}, incidents: map[string]incident.Record{},
-		region:  evidence.NewRegion(now, n.Roster, n.Self.Region, names),
-		changed: make(chan struct{}, 1), stepDue: make(chan struct{}, 1), unchecked: make(chan struct{}, 1), lookupDue: make(chan struct{}, 1)}
+	v := &voter{
+		node:        n,
+		journal:     j,
+		routes:      routes,
+		changed:     make(chan struct{}, 1),
+		stepDue:     make(chan struct{}, 1),
+		unchecked:   make(chan struct{}, 1),
+		lookupDue:   make(chan struct{}, 1),
+		region:      evidence.NewRegion(now, n.Roster, n.Self.Region, names),
+		incidents:   map[string]incident.Record{},
+		lastTick:    now,
+		wantsLookup: map[int]bool{},
+	}
 	for _, s := range n.Roster.Services {
 		v.incidents[s.Provider] = incident.Record{Provider: s.Provider}
 	}
@@ -117,8 +127,17 @@ func (v *voter) saveLearned() {
 }
 
 func observationOf(c probes.Canary) evidence.Observation {
-	return evidence.Observation{ID: c.ID, Sent: c.AttemptStart(), Outcome: c.Outcome, Stage: c.Stage, Reply: c.Reply,
-		Latency: c.Latency, Confirm: c.Confirm, Remote: c.Remote, Reporter: c.Reporter}
+	return evidence.Observation{
+		ID:       c.ID,
+		Sent:     c.AttemptStart(),
+		Outcome:  c.Outcome,
+		Stage:    c.Stage,
+		Reply:    c.Reply,
+		Latency:  c.Latency,
+		Confirm:  c.Confirm,
+		Remote:   c.Remote,
+		Reporter: c.Reporter,
+	}
 }
 
 // recordLogin takes the result of a submission.
@@ -178,9 +197,11 @@ func (v *voter) receiveRecord(e wire.Envelope, raw []byte) bool {
 		return false
 	}
 	if err := rec.Verify(v.node.Roster); err != nil {
-		v.node.Log.Warn("ignoring an incident record without a valid certificate", "from", e.Node, "provider", rec.Provider, "err", err)
+		v.node.Log.Warn("ignoring an incident record without a valid certificate",
+			"from", e.Node, "provider", rec.Provider, "err", err)
 		return false
 	}
+
 	if !v.mergeRecord(rec) {
 		return false
 	}
@@ -192,10 +213,12 @@ func (v *voter) receiveRecord(e wire.Envelope, raw []byte) bool {
 func (v *voter) mergeRecord(rec incident.Record) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	before, known := v.incidents[rec.Provider]
 	if !known {
 		return false
 	}
+
 	after := incident.Merge(before, rec)
 	v.incidents[rec.Provider] = after
 	if before.Open() != after.Open() {
@@ -245,9 +268,11 @@ func (v *voter) currentVotes(now time.Time) (out []answer) {
 // it reads the journal, to count the canaries since the onset.
 func (v *voter) reportVotes(now time.Time) (votes []wire.Vote) {
 	v.mu.Lock()
-	answers, incidents := v.currentVotes(now), maps.Clone(v.incidents)
+	answers := v.currentVotes(now)
+	incidents := maps.Clone(v.incidents)
 	v.reported = answers
 	v.mu.Unlock()
+
 	for _, a := range answers {
 		index := v.node.Roster.ServiceIndex(a.service)
 		rec := incidents[v.node.Roster.Services[index].Provider]
@@ -258,8 +283,11 @@ func (v *voter) reportVotes(now time.Time) (votes []wire.Vote) {
 				v.journal.logError("cannot count an incident's canaries", err)
 			}
 		}
+
 		// A zero time stays before 1970, which MakeVote takes for unknown.
-		a.Since, a.Last, a.Arrived = v.node.WallTime(a.Since), v.node.WallTime(a.Last), v.node.WallTime(a.Arrived)
+		a.Since = v.node.WallTime(a.Since)
+		a.Last = v.node.WallTime(a.Last)
+		a.Arrived = v.node.WallTime(a.Arrived)
 		votes = append(votes, wire.MakeVote(a.question, index, rec.VotingEpoch(), a.Vote, count))
 	}
 	return votes
@@ -290,7 +318,9 @@ func (v *voter) hasNewVotes(now time.Time) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return !slices.EqualFunc(v.currentVotes(now), v.reported, func(x, y answer) bool {
-		return x.question == y.question && x.service == y.service && x.Opinion == y.Opinion && x.Reason == y.Reason && x.Suspects == y.Suspects
+		isSameQuestion := x.question == y.question && x.service == y.service
+		isSameVote := x.Opinion == y.Opinion && x.Reason == y.Reason && x.Suspects == y.Suspects
+		return isSameQuestion && isSameVote
 	})
 }
 
@@ -312,6 +342,7 @@ func (v *voter) reportChanges(ctx context.Context) {
 			return
 		case <-v.changed:
 		}
+
 		now := time.Now()
 		if v.urgent.Swap(false) || v.reportsFast(now) || v.hasNewVotes(now) {
 			v.node.ReportNow()

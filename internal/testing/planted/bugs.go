@@ -75,8 +75,8 @@ var bugs = []bug{
 	{
 		name:     "a canary is lost at its deadline, without a look at the mailbox that began after it",
 		file:     "agent/track.go",
-		old:      `age, maybeUnread := began.Sub(`,
-		new:      `age, maybeUnread := now.Sub(`,
+		old:      `age := began.Sub(`,
+		new:      `age := now.Sub(`,
 		packages: "./agent",
 		run:      "^TestMissingIsSaidOnlyAfterAScanThatBeganAfterTheDeadline$",
 	},
