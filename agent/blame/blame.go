@@ -90,7 +90,8 @@ func fewestParties(parties int, failures []roster.PartySet) (named roster.PartyS
 	for n := range 1 << parties {
 		set := roster.PartySet(n)
 		size := bits.OnesCount8(uint8(set))
-		if size > fewest || slices.ContainsFunc(failures, func(suspects roster.PartySet) bool { return suspects&set == 0 }) {
+		isUnexplained := func(suspects roster.PartySet) bool { return suspects&set == 0 }
+		if size > fewest || slices.ContainsFunc(failures, isUnexplained) {
 			continue
 		}
 

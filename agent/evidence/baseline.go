@@ -61,7 +61,12 @@ type baseline struct {
 var bucketStep = math.Log(bucketSpan) / (buckets - 1)
 
 func newBaseline(t roster.Timing) *baseline {
-	b := &baseline{learned: learned{First: t.Drought.Seconds() / 6000}, timing: t, slowness: 1, slowModel: newModel(0.05, t.Tau)}
+	b := &baseline{
+		learned:   learned{First: t.Drought.Seconds() / 6000},
+		timing:    t,
+		slowness:  1,
+		slowModel: newModel(0.05, t.Tau),
+	}
 	b.rebuildTables()
 	return b
 }
@@ -83,8 +88,10 @@ func (b *baseline) learnOutcome(o Observation) {
 	case o.Latency > 0:
 		b.Latency[int(math.Ceil(b.position(o.Latency.Seconds())))]++
 	}
+
 	b.Canaries++
-	if b.unbuilt++; float64(b.unbuilt) >= b.Canaries/rebuildAt {
+	b.unbuilt++
+	if float64(b.unbuilt) >= b.Canaries/rebuildAt {
 		b.rebuildTables()
 	}
 }
@@ -93,17 +100,23 @@ func (b *baseline) learnOutcome(o Observation) {
 func (b *baseline) rebuildTables() {
 	fortnight := 20000 * float64(b.timing.Control) / float64(b.timing.Interval) // in canaries
 	fade := math.Exp(-float64(b.unbuilt) / fortnight)
-	b.Failures, b.Canaries, b.unbuilt = b.Failures*fade, b.Canaries*fade, 0
+	b.Failures *= fade
+	b.Canaries *= fade
+	b.unbuilt = 0
+
 	const ratePrior = 500 // canaries that minFailureRate weighs
 	rate := (b.Failures + minFailureRate*ratePrior) / (b.Canaries + ratePrior)
 	b.failureModel = newModel(min(maxFailureRate, max(minFailureRate, rate)), b.timing.Tau)
 
 	prior := b.position(b.negligible().Seconds())
-	count, sum := 0.0, priorMedianWeight*prior
+	count := 0.0
+	sum := priorMedianWeight * prior
 	for i := range b.Latency {
 		b.Latency[i] *= fade
-		count, sum = count+b.Latency[i], sum+b.Latency[i]*(float64(i)-0.5)
+		count += b.Latency[i]
+		sum += b.Latency[i] * (float64(i) - 0.5)
 	}
+
 	center := max(sum/(count+priorMedianWeight), prior+math.Log(priorMedianFloor)/bucketStep)
 	later := 0.0
 	for i := buckets - 1; i >= 0; i-- {
@@ -111,7 +124,11 @@ func (b *baseline) rebuildTables() {
 		b.survival[i] = (later + priorWeight*assumed) / (count + priorWeight)
 		later += b.Latency[i]
 	}
-	b.median, b.p95, b.p99, b.p999 = b.quantile(0.5), b.quantile(0.95), b.quantile(0.99), b.quantile(0.999)
+
+	b.median = b.quantile(0.5)
+	b.p95 = b.quantile(0.95)
+	b.p99 = b.quantile(0.99)
+	b.p999 = b.quantile(0.999)
 }
 
 func (b *baseline) quantile(q float64) float64 {
@@ -136,12 +153,15 @@ func (b *baseline) survivalAt(age time.Duration, later []*canary) float64 {
 	if age < b.negligible() {
 		return 1
 	}
-	pace, arrivals := 0.0, 0.0
+
+	var pace, arrivals float64
 	for _, c := range later {
 		if c.Outcome.HasArrived() {
-			pace, arrivals = pace+c.pace, arrivals+1
+			pace += c.pace
+			arrivals++
 		}
 	}
+
 	factor := (safety + (safetyAlone-safety)/(1+8*arrivals)) * math.Exp(pace/max(1, arrivals))
 	x := b.position(age.Seconds() / max(factor, safety*b.slowness))
 	i := min(int(x), buckets-2)
@@ -179,7 +199,9 @@ func (r *Route) UnmarshalJSON(data []byte) error {
 	if l.First <= 0 || l.Failures < 0 || l.Failures > l.Canaries {
 		return errors.New("reading a route's baseline: numbers out of range")
 	}
-	r.baseline.learned, r.cache.valid = l, false
+
+	r.cache.valid = false
+	r.baseline.learned = l
 	r.baseline.rebuildTables()
 	return nil
 }

@@ -112,7 +112,8 @@ func (g *Region) askAgain(now time.Time, l *lane) {
 
 // isBlocked reports whether a vote says that canaries do not get through.
 func isBlocked(v vote.Vote) bool {
-	return v.Opinion == vote.Down && v.Reason != vote.Slow && v.Stage != probes.StageRetrieve && v.Stage != probes.StageAuth
+	isAboutMail := v.Stage != probes.StageRetrieve && v.Stage != probes.StageAuth
+	return v.Opinion == vote.Down && v.Reason != vote.Slow && isAboutMail
 }
 
 // sendFollowUp sends the canary that a route's own trouble calls for, or plans to.
@@ -133,10 +134,11 @@ func (g *Region) sendFollowUp(now time.Time, l *lane, isSuspicious bool, p *Plan
 	}
 }
 
-// nextFollowUp returns the next canary that a route's own trouble calls for.
-func (g *Region) nextFollowUp(now time.Time, l *lane, isSuspicious bool) (at time.Time, purpose Purpose, isWanted bool) {
-	at, purpose, isWanted = g.nextConfirmation(l, isSuspicious)
-	if !l.takesTurns || !l.IsAlarmed() || isWanted && !at.After(now) {
+// nextFollowUp returns the next canary that a route's own trouble calls for, and whether there is one.
+func (g *Region) nextFollowUp(now time.Time, l *lane, isSuspicious bool) (time.Time, Purpose, bool) {
+	at, purpose, isWanted := g.nextConfirmation(l, isSuspicious)
+	isDue := isWanted && !at.After(now)
+	if isDue || !l.takesTurns || !l.IsAlarmed() {
 		return at, purpose, isWanted
 	}
 

@@ -55,7 +55,12 @@ func (l *Local) DomainVotes(now time.Time, services []Service) []Answers {
 		}
 		for _, r := range s.Routes {
 			way, _ := s.Path.Route(r.name)
-			states[i] = append(states[i], &routeState{Route: r, way: way, vote: l.FilterVote(now, r.Vote(now)), account: r.AccountVote(now)})
+			states[i] = append(states[i], &routeState{
+				Route:   r,
+				way:     way,
+				vote:    l.FilterVote(now, r.Vote(now)),
+				account: r.AccountVote(now),
+			})
 		}
 	}
 
@@ -70,14 +75,16 @@ func (l *Local) DomainVotes(now time.Time, services []Service) []Answers {
 		answers[i] = l.answer(now, s, states[i])
 		if s.Facts == inbound {
 			answers[i].NeedsLookup = inbound.NeedsLookup(newestOnset(all))
-			answers[i].Delivery.MXUnchanged = answers[i].Delivery.Opinion == vote.Down && mx == blame.Sound && inbound.isMXUsual(now, l.timing)
+			isDown := answers[i].Delivery.Opinion == vote.Down
+			answers[i].Delivery.MXUnchanged = isDown && mx == blame.Sound && inbound.isMXUsual(now, l.timing)
 		}
 	}
 	return answers
 }
 
-// AwaitsScan reports whether the route votes down for absent mail, although the mailbox was not read since the first was
-// due. A server whose packets vanish looks like an empty mailbox until a timeout, and at an outside provider that must not page.
+// AwaitsScan reports whether the route votes down for absent mail, although the mailbox was not read since
+// the first was due. A server whose packets vanish looks like an empty mailbox until a timeout, and at an
+// outside provider that must not page.
 func (r *Route) AwaitsScan(now time.Time) bool {
 	v := r.Vote(now)
 	usual := time.Duration(r.baseline.median * float64(time.Second))
@@ -122,6 +129,8 @@ func (l *Local) nameSuspects(now time.Time, path *roster.Path, routes []*routeSt
 // flowOf reduces a route's vote to what package blame needs.
 func (l *Local) flowOf(path *roster.Path, facts *Facts, r *routeState) blame.Flow {
 	v := r.vote
+	isMailboxLoginRefused := v.Stage == probes.StageAuth && r.account.Stage == probes.StageRetrieve
+
 	// A canary may meet a fault that began just after it was sent, so a witness must be a little later.
 	f := blame.Flow{Crosses: r.way.Crosses, At: v.Since.Add(l.timing.Drought / 12)}
 	switch {
@@ -130,14 +139,15 @@ func (l *Local) flowOf(path *roster.Path, facts *Facts, r *routeState) blame.Flo
 		f.Symptom = blame.Works
 		f.At = v.Arrived
 	case v.Opinion != vote.Down && !v.IsSuspicious():
-	case v.Stage == probes.StageRetrieve || v.Stage == probes.StageAuth && r.account.Stage == probes.StageRetrieve:
+	case v.Stage == probes.StageRetrieve || isMailboxLoginRefused:
 		f.Symptom = blame.Unreadable
 	case v.Reason == vote.Unreachable || v.Reason == vote.Refused:
 		f.Symptom = blame.Unsubmitted
 	case v.Reason == vote.BouncedBack:
 		f.Refusers = findRefusers(path, facts, r.way, v)
 		f.CitesDNS = probes.CitesDNS(v.Reply)
-		if f.Symptom = blame.Refused; f.Refusers == 0 && v.Remote == "" {
+		f.Symptom = blame.Refused
+		if f.Refusers == 0 && v.Remote == "" {
 			f.Symptom = blame.Absent
 		}
 	default:
@@ -151,7 +161,8 @@ func (l *Local) flowOf(path *roster.Path, facts *Facts, r *routeState) blame.Flo
 func (r *Route) falters() bool {
 	troubled := 0
 	for _, c := range r.history[max(0, len(r.history)-recoveryRun):] {
-		if c.slow || c.Outcome == probes.Late || c.Outcome == probes.Lost || c.Outcome == probes.Bounced {
+		hasFailed := c.Outcome == probes.Lost || c.Outcome == probes.Bounced
+		if c.slow || c.Outcome == probes.Late || hasFailed {
 			troubled++
 		}
 	}
@@ -205,13 +216,15 @@ func (l *Local) answer(now time.Time, s Service, routes []*routeState) (a Answer
 	a.Account = vote.CombineRoutes(roster.Any, accounts)
 	a.Delivery, _ = l.ServiceVotes(now, s.Combine, voting)
 	isOutbound := s.Path != nil && s.Path.Direction == roster.Outbound
-	if isOutbound && a.Delivery.Opinion == vote.Down && slices.ContainsFunc(voting, func(r *Route) bool { return r.AwaitsScan(now) }) {
+	awaitsScan := func(r *Route) bool { return r.AwaitsScan(now) }
+	if isOutbound && a.Delivery.Opinion == vote.Down && slices.ContainsFunc(voting, awaitsScan) {
 		a.Delivery.Opinion = vote.Unsettled
 	}
 
+	cannotTell := len(voting) == 0 || a.Delivery.Reason == vote.NoData
 	if a.Delivery.Opinion == vote.Down {
 		a.Delivery.Suspects = named
-	} else if excused != 0 && (len(voting) == 0 || a.Delivery.Reason == vote.NoData) {
+	} else if excused != 0 && cannotTell {
 		a.Delivery = vote.Vote{Reason: vote.OutsideFails, Suspects: excused}
 	}
 	if a.Delivery.Opinion == vote.Down && !l.badClockSince.IsZero() { // its times would mislead
@@ -248,7 +261,8 @@ func routesVote(path *roster.Path, routes []*routeState, delivery vote.Vote) vot
 	out := vote.Vote{Opinion: vote.Up}
 	for _, r := range routes {
 		v := r.vote
-		isTold := delivery.Opinion == vote.Down && !isOutsidersFault(path, r, routes) || v.Stage == probes.StageAuth
+		isInDelivery := delivery.Opinion == vote.Down && !isOutsidersFault(path, r, routes)
+		isTold := isInDelivery || v.Stage == probes.StageAuth
 		if r.isJunked() && v.Opinion != vote.Down {
 			v = vote.Vote{Opinion: vote.Down, Reason: vote.Junked, Since: r.account.Since}
 		} else if v.Opinion != vote.Down || isTold {
@@ -259,7 +273,8 @@ func routesVote(path *roster.Path, routes []*routeState, delivery vote.Vote) vot
 			out = v
 			out.Routes = nil
 		}
-		if v.Reason == out.Reason || v.Reason.IsDelay() && out.Reason.IsDelay() {
+		areBothDelays := v.Reason.IsDelay() && out.Reason.IsDelay()
+		if v.Reason == out.Reason || areBothDelays {
 			out.Routes = append(out.Routes, r.name)
 			out.Suspects |= r.suspects
 		}

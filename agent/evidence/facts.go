@@ -151,7 +151,12 @@ func changeMemory(t roster.Timing) time.Duration { return 24 * t.Reopen }
 
 // RecordArrival learns from a canary that has arrived. usesMX says that the domain's records have led it there.
 func (f *Facts) RecordArrival(now time.Time, c probes.Canary, usesMX bool) {
-	for kind, result := range map[vote.ChangeKind]string{vote.ChangedSPF: c.Auth.SPF, vote.ChangedDKIM: c.Auth.DKIM, vote.ChangedDMARC: c.Auth.DMARC} {
+	results := map[vote.ChangeKind]string{
+		vote.ChangedSPF:   c.Auth.SPF,
+		vote.ChangedDKIM:  c.Auth.DKIM,
+		vote.ChangedDMARC: c.Auth.DMARC,
+	}
+	for kind, result := range results {
 		if result != "temperror" {
 			f.record(now, kind, c.Route, cmp.Or(result, noRecords), settleAfter)
 		}
@@ -184,6 +189,7 @@ func (f *Facts) recordEntry(now time.Time, hops []probes.Hop) {
 		return
 	}
 	f.MXUnproven = false
+
 	if entered := hops[i].At; !entered.IsZero() && hops[len(hops)-1].At.Sub(entered) > maxKept {
 		return // a backlog arrives in a burst, which says nothing about the other exchangers
 	}
@@ -197,7 +203,11 @@ func (f *Facts) recordEntry(now time.Time, hops []probes.Hop) {
 		f.Exchangers[host] = e
 		if strings.EqualFold(strings.TrimSuffix(hops[i].By, "."), host) {
 			e.recordHit()
-		} else if e.Misses++; e.isIdle() {
+			continue
+		}
+
+		e.Misses++
+		if e.isIdle() {
 			idle = append(idle, host)
 		}
 	}

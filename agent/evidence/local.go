@@ -33,15 +33,19 @@ func NewLocal(t roster.Timing) *Local {
 // should be at most Timing.Control/4 apart. A total of 0 switches controls off.
 func (l *Local) RecordControls(now time.Time, passed, total int) (fault bool) {
 	if total == 0 {
-		l.epoch, l.failed, l.controls = time.Time{}, time.Time{}, cusum{}
+		l.epoch = time.Time{}
+		l.failed = time.Time{}
+		l.controls = cusum{}
 		return false
 	}
+
 	setSince(&l.epoch, now, true)
 	if 2*passed >= total {
 		l.controls.addSuccess(l.model)
 		l.passed = now
 		return false
 	}
+
 	if !l.HasFailingControls(now) {
 		l.failingSince = now
 	}
@@ -52,13 +56,17 @@ func (l *Local) RecordControls(now time.Time, passed, total int) (fault bool) {
 
 // HasFailingControls reports whether the controls fail, or failed within Timing.Control.
 func (l *Local) HasFailingControls(now time.Time) bool {
-	return !l.failed.IsZero() && (l.passed.Before(l.failed) || now.Sub(l.failed) < l.timing.Control)
+	if l.failed.IsZero() {
+		return false
+	}
+	return l.passed.Before(l.failed) || now.Sub(l.failed) < l.timing.Control
 }
 
 // NeedsControls reports whether v is about servers that stopped answering after the newest round of
 // controls. The caller should run a round now, because FilterVote withholds the vote until then.
 func (l *Local) NeedsControls(v vote.Vote) bool {
-	return !l.epoch.IsZero() && (v.Reason == vote.Unreachable || v.Reason == vote.Unreadable) && l.passed.Before(v.Since)
+	isUnanswered := v.Reason == vote.Unreachable || v.Reason == vote.Unreadable
+	return !l.epoch.IsZero() && isUnanswered && l.passed.Before(v.Since)
 }
 
 // SetBadClock records whether this node's clock disagrees with most of its peers.
@@ -81,16 +89,25 @@ const minExcess = 3
 // FilterVote returns v, without its opinion if the fault may be this host's own.
 func (l *Local) FilterVote(now time.Time, v vote.Vote) vote.Vote {
 	abstain := func(why vote.Reason, since time.Time) vote.Vote {
-		return vote.Vote{Opinion: vote.Abstain, Reason: why, Since: since, Weight: v.Weight, Arrived: v.Arrived, Blocked: v.Blocked}
+		return vote.Vote{
+			Opinion: vote.Abstain,
+			Reason:  why,
+			Since:   since,
+			Weight:  v.Weight,
+			Arrived: v.Arrived,
+			Blocked: v.Blocked,
+		}
 	}
 
 	hasBadClock := !l.badClockSince.IsZero()
+	isStarved := !l.starvedSince.IsZero()
+	isUnwell := hasBadClock || isStarved
 	switch {
-	case (hasBadClock || !l.starvedSince.IsZero()) && l.HasFailingControls(now): // a dead network stalls the mesh links too
+	case isUnwell && l.HasFailingControls(now): // a dead network stalls the mesh links too
 		return abstain(vote.ControlFails, l.failingSince)
 	case hasBadClock && !isPlainRefusal(v):
 		return abstain(vote.BadClock, l.badClockSince)
-	case !l.starvedSince.IsZero():
+	case isStarved:
 		return abstain(vote.Starved, l.starvedSince)
 	case l.epoch.IsZero(), v.Opinion == vote.Up && now.Sub(v.Arrived) <= 2*l.timing.Interval:
 		return v // mail that arrives proves more than controls do
@@ -111,7 +128,11 @@ func (l *Local) FilterVote(now time.Time, v vote.Vote) vote.Vote {
 // certificates and tokens invalid, and hide mail from a search.
 func isPlainRefusal(v vote.Vote) bool {
 	isRefused := v.Reason == vote.Refused || v.Reason == vote.BouncedBack || v.Reason == vote.Unreachable
-	return v.Opinion == vote.Down && isRefused && v.Blocked > 0 && v.Stage != probes.StageTLS && v.Stage != probes.StageAuth
+	mayBeClock := v.Stage == probes.StageTLS || v.Stage == probes.StageAuth
+	if !isRefused || mayBeClock {
+		return false
+	}
+	return v.Opinion == vote.Down && v.Blocked > 0
 }
 
 // ServiceVotes returns the region's votes on a service with these routes: on its
@@ -134,12 +155,15 @@ func (l *Local) ServiceVotes(now time.Time, how roster.Combine, routes []*Route)
 	}
 
 	delivery = vote.CombineRoutes(how, deliveries)
-	for _, v := range deliveries { // a dead route must not hide behind slow ones
-		if how != roster.All && delivery.Reason.IsDelay() && v.Opinion == vote.Down && v.Reason.IsDelay() && now.Sub(v.Arrived) > l.timing.Deadline {
-			v.Routes = delivery.Routes
-			delivery = v
+	if how != roster.All && delivery.Reason.IsDelay() {
+		for _, v := range deliveries { // a dead route must not hide behind slow ones
+			if v.Opinion == vote.Down && v.Reason.IsDelay() && now.Sub(v.Arrived) > l.timing.Deadline {
+				v.Routes = delivery.Routes
+				delivery = v
+			}
 		}
 	}
+
 	since := cmp.Or(delivery.Since, now.Add(-2*l.timing.Interval))
 	for _, r := range routes {
 		delivery.Recent = delivery.Recent.Add(r.recentCanaries(r.offset(now), r.offset(since)))

@@ -44,8 +44,16 @@ type watched struct {
 // not vote up, until a scan of their mailbox has succeeded.
 func NewRegion(now time.Time, ro *roster.Roster, name string, routes []RouteName) *Region {
 	t := ro.Timing.WithDefaults()
-	g := &Region{roster: ro, name: name, timing: t, started: now, local: NewLocal(t),
-		services: make([]*watched, len(ro.Services)), incidents: map[string]bool{}, requests: map[requestKey]time.Time{}}
+	g := &Region{
+		roster:    ro,
+		name:      name,
+		timing:    t,
+		started:   now,
+		local:     NewLocal(t),
+		services:  make([]*watched, len(ro.Services)),
+		incidents: map[string]bool{},
+		requests:  map[requestKey]time.Time{},
+	}
 
 	for _, r := range routes {
 		g.addLane(now, r)
@@ -184,7 +192,8 @@ func (g *Region) Replay(route int, o Observation) {
 func (g *Region) RecordLogin(route int, err *probes.Error) {
 	l := g.lanes[route]
 	isRefused := err != nil && err.Outcome == probes.AuthFailed
-	if hasTried := isRefused || err == nil || err.Stage > probes.StageAuth; hasTried && l.isLoginRefused != isRefused {
+	hasTried := isRefused || err == nil || err.Stage > probes.StageAuth
+	if hasTried && l.isLoginRefused != isRefused {
 		l.isLoginRefused = isRefused
 		l.wakeNow()
 	}

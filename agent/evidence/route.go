@@ -93,8 +93,23 @@ type Route struct {
 // vote on its service. Zero fields of t get their defaults.
 func NewRoute(name string, t roster.Timing, voters int, now time.Time) *Route {
 	t = t.WithDefaults()
-	r := &Route{name: name, timing: t, warmup: 2 * t.Interval, threshold: threshold, epoch: now, baseline: newBaseline(t),
-		started: never, arrived: never, stuck: never, scanFailed: never, lastAlarm: never, scanFailing: never, unreadBefore: never, excuseTo: never, forgotten: never}
+	r := &Route{
+		name:         name,
+		timing:       t,
+		warmup:       2 * t.Interval,
+		threshold:    threshold,
+		epoch:        now,
+		baseline:     newBaseline(t),
+		started:      never,
+		arrived:      never,
+		stuck:        never,
+		lastAlarm:    never,
+		scanFailing:  never,
+		scanFailed:   never,
+		unreadBefore: never,
+		forgotten:    never,
+		excuseTo:     never,
+	}
 	if voters == 3 {
 		r.threshold = strictThreshold
 	}
@@ -150,18 +165,25 @@ func (r *Route) RecordOutcome(now time.Time, o Observation) {
 		c.Reply = o.Reply // to DATA: see describeFailure
 		return
 	}
+
 	learn := r.isRepresentative(n, o)
-	c.Observation, c.known, r.cache.valid = o, n, false
+	c.Observation = o
+	c.known = n
+	r.cache.valid = false
+
 	if o.Outcome.HasArrived() {
 		c.excused = false
-		c.slow = o.Outcome == probes.Late || o.Latency > r.baseline.slowAfter() && !r.baseline.isAssumed()
+		isUnusual := o.Latency > r.baseline.slowAfter() && !r.baseline.isAssumed()
+		c.slow = o.Outcome == probes.Late || isUnusual
 		c.pace = max(0, r.baseline.logPace(o.Latency))
-		r.arrived, r.arrivals = max(r.arrived, c.sent), r.arrivals+1
+		r.arrived = max(r.arrived, c.sent)
+		r.arrivals++
 		r.recordReadable(n)
 		if o.Latency > 0 && o.Latency <= r.timing.Deadline {
 			r.baseline.updateSlowness(o.Latency)
 		}
 	}
+
 	if learn {
 		r.baseline.learnOutcome(o)
 	}
@@ -173,10 +195,13 @@ func (r *Route) RecordOutcome(now time.Time, o Observation) {
 func (r *Route) isRepresentative(now time.Duration, o Observation) bool {
 	sums := &r.weighCanaries(now).sums
 	newNormal := sums[slow].weight > 0 && now-sums[slow].since > 24*r.timing.Reopen
-	if o.Outcome == probes.Delivered && (r.baseline.isAssumed() || newNormal) {
+	needsBaseline := r.baseline.isAssumed() || newNormal
+	if o.Outcome == probes.Delivered && needsBaseline {
 		return true
 	}
-	return !o.Confirm && !r.IsAlarmed() && r.offset(o.Sent) > r.lastAlarm && sums[failing].weight < r.threshold/2
+
+	isCalm := !r.IsAlarmed() && r.offset(o.Sent) > r.lastAlarm && sums[failing].weight < r.threshold/2
+	return isCalm && !o.Confirm
 }
 
 // findOrInsert returns the canary's entry. A new entry evicts those that are too
@@ -187,15 +212,18 @@ func (r *Route) findOrInsert(now time.Duration, id probes.ID, sent time.Time) *c
 			return c
 		}
 	}
-	for len(r.history) >= maxHistory || len(r.history) >= minHistory && now-r.history[0].sent > r.timing.Deadline+r.timing.Linger {
+
+	for r.mustEvict(now) {
 		r.addResolved(&r.base, r.history[0])
 		if r.stuck <= max(r.arrived, r.excuseTo) {
 			r.stuck = r.history[0].sent
 		}
 		r.history = r.history[1:]
 	}
+
 	c := &canary{Observation: Observation{ID: id, Outcome: probes.InFlight}, sent: r.offset(sent)}
 	c.excused = c.sent >= r.excuseFrom && c.sent <= r.excuseTo
+
 	i := len(r.history)
 	for i > 0 && c.isBefore(r.history[i-1]) {
 		i--
@@ -204,9 +232,20 @@ func (r *Route) findOrInsert(now time.Duration, id probes.ID, sent time.Time) *c
 	return c
 }
 
+// mustEvict reports whether the oldest canary must leave the history before a new one enters.
+func (r *Route) mustEvict(now time.Duration) bool {
+	if len(r.history) < minHistory {
+		return false
+	}
+	return len(r.history) >= maxHistory || now-r.history[0].sent > r.timing.Deadline+r.timing.Linger
+}
+
 // isBefore orders canaries by sending time, and by ID within one instant.
 func (c *canary) isBefore(d *canary) bool {
-	return c.sent < d.sent || c.sent == d.sent && bytes.Compare(c.ID[:], d.ID[:]) < 0
+	if c.sent != d.sent {
+		return c.sent < d.sent
+	}
+	return bytes.Compare(c.ID[:], d.ID[:]) < 0
 }
 
 // ExcuseFailures records that most controls have just failed. Canaries sent
@@ -214,10 +253,12 @@ func (c *canary) isBefore(d *canary) bool {
 func (r *Route) ExcuseFailures(now time.Time) {
 	n := r.offset(now)
 	r.cache.valid = false
+
 	if from := n - r.timing.Control/2; from > r.excuseTo {
 		r.excuseFrom = from
 	}
 	r.excuseTo = n + r.timing.Control/6
+
 	for _, c := range r.history {
 		if c.sent >= r.excuseFrom && !c.Outcome.HasArrived() {
 			c.excused = true
@@ -230,17 +271,23 @@ func (r *Route) ExcuseFailures(now time.Time) {
 func (r *Route) RecordScan(now time.Time, err *probes.Error) {
 	n := r.beginUpdate(now)
 	if err == nil {
-		r.scanFailing, r.unscanned = never, false
+		r.scanFailing = never
+		r.unscanned = false
 		r.lastRead = now
 		r.recordReadable(n)
 		return
 	}
+
 	if r.scanFailing == never {
 		r.scanFailing = n
 	}
 	r.scanFailed = n
 
-	cause := &canary{Observation: Observation{Outcome: err.Outcome, Stage: probes.StageRetrieve, Reply: err.Reply}, sent: n, known: n}
+	cause := &canary{
+		Observation: Observation{Outcome: err.Outcome, Stage: probes.StageRetrieve, Reply: err.Reply},
+		sent:        n,
+		known:       n,
+	}
 	switch err.Outcome {
 	case probes.Failed:
 		r.base[scanFailed].addFailure(r.modelOf(scanFailed), cause, 0)
@@ -254,7 +301,8 @@ func (r *Route) RecordScan(now time.Time, err *probes.Error) {
 // recordReadable clears earlier scan failures, so that short restarts of a server
 // do not add up. Throttling comes and goes, so its evidence only fades.
 func (r *Route) recordReadable(now time.Duration) {
-	r.base[scanFailed], r.base[scanLoginRefused] = cusum{}, cusum{}
+	r.base[scanFailed] = cusum{}
+	r.base[scanLoginRefused] = cusum{}
 	if s := &r.base[scanLimited]; s.inRun > 0 || now-r.scanCredited >= r.timing.Interval/4 {
 		s.addSuccess(r.modelOf(scanLimited))
 		r.scanCredited = now
@@ -265,13 +313,15 @@ func (r *Route) recordReadable(now time.Duration) {
 // until a scan succeeds. An agent calls it at its start.
 func (r *Route) MarkUnscanned(now time.Time) {
 	r.SetUnreadBefore(now)
-	r.unscanned, r.scanFailing = true, r.offset(now)
+	r.unscanned = true
+	r.scanFailing = r.offset(now)
 }
 
 // SetUnreadBefore records that mail sent before t may be in the mailbox unread, and
 // so is not overdue. The zero time ends that.
 func (r *Route) SetUnreadBefore(t time.Time) {
-	r.unreadBefore, r.cache.valid = r.offset(t), false
+	r.unreadBefore = r.offset(t)
+	r.cache.valid = false
 }
 
 // overdueAge returns for how long a canary in flight is known to be absent. It
@@ -291,23 +341,28 @@ func (r *Route) overdueAge(now time.Duration, c *canary) time.Duration {
 func (r *Route) recentCanaries(now, since time.Duration) vote.Recent {
 	out := vote.Recent{Usual: time.Duration(r.baseline.median * 1e9)}
 	for _, c := range r.history {
-		age, absent := now-c.sent, r.overdueAge(now, c)
+		age := now - c.sent
+		absent := r.overdueAge(now, c)
 		if c.Outcome.Open() && c.sent <= r.lastAlarm {
 			out.Backlog++
 		}
+
 		if c.excused || age > r.timing.Deadline+r.timing.Linger {
 			continue
 		}
 		if c.Outcome.HasArrived() {
 			out.Slowest = max(out.Slowest, c.Latency)
 		}
+
 		lost := c.Outcome == probes.Lost
-		if age >= r.timing.Deadline && !c.Confirm && (lost || c.Outcome.HasArrived()) {
+		isSettled := lost || c.Outcome.HasArrived()
+		if age >= r.timing.Deadline && !c.Confirm && isSettled {
 			out.Due++
 			if lost {
 				out.Lost++
 			}
 		}
+
 		delay := time.Duration(0)
 		switch {
 		case c.sent < since:
@@ -334,7 +389,8 @@ func (r *Route) blockedFor(now time.Duration) (blocked time.Duration) {
 	}
 
 	after := max(r.arrived, r.excuseTo)
-	first, last := never, never
+	first := never
+	last := never
 	for _, c := range slices.Backward(r.history) {
 		if c.sent <= after {
 			break

@@ -83,7 +83,10 @@ func (g *Region) planSchedules(now time.Time) {
 		for _, l := range lanes {
 			regions := g.roster.VotingRegions(l.service.Name)
 			own := slices.IndexFunc(regions, func(r roster.Region) bool { return r.Name == g.name })
-			alike := slices.DeleteFunc(slices.Clone(lanes), func(other *lane) bool { return other.timing.Interval != l.timing.Interval })
+
+			alike := slices.DeleteFunc(slices.Clone(lanes), func(other *lane) bool {
+				return other.timing.Interval != l.timing.Interval
+			})
 			spread := phase
 			if l.takesTurns {
 				spread = turnPhase
@@ -145,13 +148,16 @@ func (g *Region) stepLane(now time.Time, l *lane, p *Plan) {
 	own := l.Vote(now)
 	isSuspicious := l.IsSuspicious(now) && !l.isCovered()
 	g.updateVote(now, l, own, p)
-	l.isInIncident = l.IsAlarmed() && (g.incidents[l.service.Provider] || l.isRegainingSight(own))
+	isKnown := g.incidents[l.service.Provider] || l.isRegainingSight(own)
+	l.isInIncident = l.IsAlarmed() && isKnown
 
-	if isSuspicious && !l.isInIncident && !g.local.HasFailingControls(now) && g.RecordRequest(now, g.name, l.service.index) {
+	needsConfirmation := isSuspicious && !l.isInIncident
+	if needsConfirmation && !g.local.HasFailingControls(now) && g.RecordRequest(now, g.name, l.service.index) {
 		p.Requests = append(p.Requests, l.service.index)
 	}
 
-	needsScan := isSuspicious && own.Opinion != vote.Down || own.Reason == vote.Overdue && l.AwaitsScan(now)
+	isUndecided := isSuspicious && own.Opinion != vote.Down
+	needsScan := isUndecided || own.Reason == vote.Overdue && l.AwaitsScan(now)
 	if needsScan && now.Sub(l.lastRead) >= g.timing.Interval/10 && now.Sub(l.lastScan) >= g.timing.Alert {
 		l.lastScan = now
 		p.Scans = append(p.Scans, l.number)
@@ -164,7 +170,7 @@ func (g *Region) stepLane(now time.Time, l *lane, p *Plan) {
 	l.wake = l.slot
 	l.sendQueued(now, p)
 	g.sendFollowUp(now, l, isSuspicious, p)
-	g.planWake(now, l, needsScan || isSuspicious && !l.isInIncident)
+	g.planWake(now, l, needsScan || needsConfirmation)
 }
 
 func (g *Region) updateVote(now time.Time, l *lane, own vote.Vote, p *Plan) {
@@ -183,11 +189,13 @@ func (g *Region) updateVote(now time.Time, l *lane, own vote.Vote, p *Plan) {
 	}
 }
 
-// isRegainingSight reports whether the route's mail arrives again, while the region cannot yet vote on its service.
-// An outside provider's trouble opens no incident, and at the plain pace the monitor would stay blind for minutes after it.
+// isRegainingSight reports whether the route's mail arrives again, while the region cannot yet vote on its
+// service. An outside provider's trouble opens no incident, and at the plain pace the monitor would stay
+// blind for minutes after it.
 func (l *lane) isRegainingSight(own vote.Vote) bool {
 	s := l.service
-	return s.isUnsettled && s.Path != nil && s.Path.Direction != roster.Internal && own.Arrived.After(own.Last)
+	hasOutsideEnd := s.Path != nil && s.Path.Direction != roster.Internal
+	return s.isUnsettled && hasOutsideEnd && own.Arrived.After(own.Last)
 }
 
 // startTogether is how many routes begin at once: those of a usual domain.
@@ -197,7 +205,8 @@ const startTogether = 6
 // with many routes, the schedule is soon enough.
 func (g *Region) planStart(now time.Time, l *lane) {
 	l.isNew = false
-	if !l.IsStarting(now) || l.takesTurns || l.surge != nil && l.timing.Interval == g.timing.Interval {
+	isSoonEnough := l.surge != nil && l.timing.Interval == g.timing.Interval
+	if !l.IsStarting(now) || l.takesTurns || isSoonEnough {
 		return
 	}
 

@@ -111,7 +111,9 @@ func (l *lane) followSamples(now time.Time) {
 	}
 
 	_, isDown := l.rota.state()
-	l.wasSample = l.wasSample || isDown && l.isSample()
+	if isDown && l.isSample() {
+		l.wasSample = true
+	}
 	if isDown && l.isCovered() {
 		l.forgetFailures(now)
 	}

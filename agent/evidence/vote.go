@@ -22,12 +22,15 @@ func (r *Route) Vote(now time.Time) vote.Vote {
 	if r.IsAlarmed() {
 		r.lastAlarm = n
 	}
+
+	awaitsFirstTurn := r.takesTurns && r.arrivals == 0 &&
+		n-max(r.started, r.forgotten) < r.timing.Interval+r.timing.Deadline
 	switch {
 	case v.Opinion == vote.Down:
 		v.Routes = []string{r.name}
 	case r.IsStarting(now):
 		v = vote.Vote{Reason: vote.Starting, Weight: v.Weight, Since: cmp.Or(r.wallTime(now, r.started), now).Add(r.warmup)}
-	case r.takesTurns && r.arrivals == 0 && !found && n-max(r.started, r.forgotten) < r.timing.Interval+r.timing.Deadline:
+	case awaitsFirstTurn && !found:
 		v = vote.Vote{Reason: vote.Starting, Since: r.wallTime(now, r.started).Add(r.timing.Interval)}
 	case r.unscanned || n-max(r.arrived, r.forgotten) > 2*r.timing.Interval+r.timing.Deadline:
 		v = vote.Vote{Reason: vote.NoData, Weight: v.Weight}
@@ -38,6 +41,7 @@ func (r *Route) Vote(now time.Time) vote.Vote {
 	default:
 		v = vote.Vote{Opinion: vote.Up, Weight: v.Weight}
 	}
+
 	v.Arrived = r.wallTime(now, r.arrived)
 	v.Blocked = r.blockedFor(n)
 	return v
@@ -53,9 +57,15 @@ func (r *Route) AccountVote(now time.Time) vote.Vote {
 	for _, s := range []signal{accountRefused, scanLoginRefused, scanLimited} {
 		v, found := r.strongestVote(now, s)
 		sum := &r.weighCanaries(n).sums[s]
-		if found && out.Opinion != vote.Down && (v.Opinion == vote.Down || sum.inRun > 0 && r.isCurrent(n, sum.cause)) {
+		if !found || out.Opinion == vote.Down {
+			continue
+		}
+
+		isStillRefused := sum.inRun > 0 && r.isCurrent(n, sum.cause)
+		if v.Opinion == vote.Down || isStillRefused {
 			out = v
-			if out.Reason = vote.OwnAccount; s != accountRefused {
+			out.Reason = vote.OwnAccount
+			if s != accountRefused {
 				out.Stage = probes.StageRetrieve
 			}
 		}
@@ -70,21 +80,30 @@ func (r *Route) strongestVote(now time.Time, list ...signal) (best vote.Vote, fo
 	n := r.offset(now)
 	w := r.weighCanaries(n)
 	for _, s := range list {
-		sum, limit := &w.sums[s], r.thresholdOf(s)
+		sum := &w.sums[s]
+		limit := r.thresholdOf(s)
 		weight := sum.weight
 		if s <= failing && weight > 0 && weight < limit {
 			weight = max(weight, r.pooledWeight(now, s))
 		}
-		r.alarmed[s] = weight >= limit || r.alarmed[s] && sum.debt > 0
+
+		isRecovering := r.alarmed[s] && sum.debt > 0
+		r.alarmed[s] = weight >= limit || isRecovering
 		if sum.cause == nil || best.Opinion == vote.Down {
 			continue
 		}
-		down := r.alarmed[s] && weight >= limit/2 && r.isCurrent(n, sum.cause) && !r.IsStarting(now)
+
+		hasEvidence := r.alarmed[s] && weight >= limit/2
+		down := hasEvidence && r.isCurrent(n, sum.cause) && !r.IsStarting(now)
 		if !down && weight <= best.Weight {
 			continue
 		}
-		best, found = describeFailure(s, sum.cause), true
-		best.Weight, best.Since, best.Last = weight, r.wallTime(now, sum.since), r.wallTime(now, sum.cause.sent)
+
+		found = true
+		best = describeFailure(s, sum.cause)
+		best.Weight = weight
+		best.Since = r.wallTime(now, sum.since)
+		best.Last = r.wallTime(now, sum.cause.sent)
 		if s >= scanFailed { // lasts until a scan succeeds
 			best.Last = now
 		}
@@ -106,6 +125,7 @@ func (r *Route) isCurrent(now time.Duration, c *canary) bool {
 
 // describeFailure returns a vote with the reason, stage and reply of a failure.
 func describeFailure(s signal, c *canary) vote.Vote {
+	isUnanswered := isConnecting(c.Stage) || c.Reply.Code == 0
 	v := vote.Vote{Reason: vote.Refused, Stage: c.Stage, Code: c.Reply.Code, Enhanced: c.Reply.Enhanced}
 	switch {
 	case s == slow:
@@ -118,13 +138,16 @@ func describeFailure(s signal, c *canary) vote.Vote {
 	case s == failing: // one refusal among delays is not enough to call the mail refused
 		return vote.Vote{Reason: vote.Overdue, Stage: probes.StageTransit}
 	case c.Outcome == probes.Bounced:
-		v.Reason, v.Stage = vote.BouncedBack, probes.StageTransit
+		v.Reason = vote.BouncedBack
+		v.Stage = probes.StageTransit
 	case c.Stage == probes.StageRetrieve:
 		v.Reason = vote.Unreadable
-	case c.Outcome == probes.Failed && (isConnecting(c.Stage) || c.Reply.Code == 0):
+	case c.Outcome == probes.Failed && isUnanswered:
 		v.Reason = vote.Unreachable
 	}
-	if c.Outcome == probes.Bounced || c.Outcome == probes.Failed && v.Reason == vote.Refused {
+
+	isRefusal := c.Outcome == probes.Failed && v.Reason == vote.Refused
+	if isRefusal || c.Outcome == probes.Bounced {
 		v.Reply = c.Reply.String()
 		v.Remote = c.Remote
 		v.Reporter = c.Reporter
@@ -146,14 +169,22 @@ func isConnecting(s probes.Stage) bool {
 // IsStarting reports whether the route is too new to vote. It can vote once two
 // canaries have arrived, or one if it takes turns, or else after two intervals.
 func (r *Route) IsStarting(now time.Time) bool {
-	isProven := r.arrivals >= 2 || r.takesTurns && r.arrivals == 1
-	return !isProven && (r.started == never || r.offset(now)-r.started < r.warmup)
+	needed := 2
+	if r.takesTurns {
+		needed = 1
+	}
+	if r.arrivals >= needed {
+		return false
+	}
+	return r.started == never || r.offset(now)-r.started < r.warmup
 }
 
 // IsAlarmed reports whether the route has had enough evidence to vote down, and
 // had not recovered at the last Vote.
 func (r *Route) IsAlarmed() bool {
-	return r.alarmed[rejected] || r.alarmed[failing] || r.alarmed[slow] || r.alarmed[scanFailed] || r.alarmed[loginRefused] || r.alarmed[scanLoginRefused]
+	mailFails := r.alarmed[rejected] || r.alarmed[failing] || r.alarmed[slow]
+	accessFails := r.alarmed[scanFailed] || r.alarmed[loginRefused] || r.alarmed[scanLoginRefused]
+	return mailFails || accessFails
 }
 
 // IsSuspicious reports whether all regions should probe now: a canary or scan has
@@ -162,7 +193,9 @@ func (r *Route) IsAlarmed() bool {
 func (r *Route) IsSuspicious(now time.Time) bool {
 	n := r.offset(now)
 	w := r.weighCanaries(n)
-	sum, scan := &w.sums[failing], &w.sums[scanFailed]
+	sum := &w.sums[failing]
+	scan := &w.sums[scanFailed]
+
 	switch {
 	case scan.weight >= suspectFailure:
 		return n-scan.since < r.timing.Deadline
@@ -172,6 +205,8 @@ func (r *Route) IsSuspicious(now time.Time) bool {
 		return true
 	case sum.cause == nil || !r.isCurrent(n, sum.cause):
 		return false
+	case sum.weight >= suspectFailure:
+		return true
 	}
-	return sum.weight >= suspectFailure || sum.cause.Outcome.Open() && sum.weight >= suspectOverdue
+	return sum.cause.Outcome.Open() && sum.weight >= suspectOverdue
 }
