@@ -52,7 +52,7 @@ type Result struct {
 	Reply   string            `json:"reply,omitempty"` // the server's last reply
 	QueueID string            `json:"queue_id,omitempty"`
 	TLS     probes.TLSFacts   `json:"tls,omitzero"`
-	Egress  string            `json:"egress,omitempty"` // our address, as the submission server sees it unless there is a NAT
+	Egress  string            `json:"egress,omitempty"` // our address, as the server sees it unless there is a NAT
 	Server  string            `json:"server,omitempty"` // its address
 	Folder  string            `json:"folder,omitempty"`
 	Hops    []probes.Hop      `json:"hops,omitempty"`
@@ -94,26 +94,33 @@ func (m *mailbox) recordScan(err *probes.Error) (final bool) {
 		err = withServer(m.where, err)
 	}
 	m.err.Store(err)
-	if final = err == nil || isLasting(err); final {
-		m.readyOnce.Do(func() { close(m.ready) })
+
+	if err != nil && !isLasting(err) {
+		return false
 	}
-	return final
+	m.readyOnce.Do(func() { close(m.ready) })
+	return true
 }
 
 // isLasting reports whether a retry is useless: after a refused login, a missing token, a bad certificate, or the
 // proxy's refusal of us.
 func isLasting(err *probes.Error) bool {
 	proxyStatus, _ := errors.AsType[probes.ProxyRefusal](err)
+	isRefused := err.Outcome == probes.AuthFailed || err.Outcome == probes.Policy || proxyStatus/100 == 4
 	isBadCertificate := errors.As(err, new(*tls.CertificateVerificationError))
-	return err.Outcome == probes.AuthFailed || err.Outcome == probes.Policy || isBadCertificate || proxyStatus/100 == 4
+	return isRefused || isBadCertificate
 }
 
 // unreadError returns why mail sent at that time may be in the mailbox unseen, or nil.
 func (m *mailbox) unreadError(sent time.Time) *probes.Error {
-	if err, unread := m.err.Load(), m.unread.Load(); err != nil || unread == nil || !sent.Before(*unread) {
+	if err := m.err.Load(); err != nil {
 		return err
 	}
-	return probes.AsError(probes.StageRetrieve, errors.New(m.where+": some mail could not be read, or another program deleted it"))
+	if unread := m.unread.Load(); unread == nil || !sent.Before(*unread) {
+		return nil
+	}
+	err := errors.New(m.where + ": some mail could not be read, or another program deleted it")
+	return probes.AsError(probes.StageRetrieve, err)
 }
 
 // withServer returns e with the server's name in its text.
@@ -134,6 +141,7 @@ func Run(ctx context.Context, opt Options) []Result {
 	c := &run{opt: opt, key: probes.NewKey([]byte(rand.Text())), mailboxes: map[string]*mailbox{}}
 	readCtx, stop := context.WithCancel(ctx)
 	defer stop()
+
 	var readers sync.WaitGroup
 	for _, mc := range opt.Mailboxes {
 		mc.Senders = agent.SenderAddresses(opt.Routes)
@@ -142,12 +150,14 @@ func Run(ctx context.Context, opt Options) []Result {
 		c.mailboxes[mc.Name] = box
 		readers.Go(func() { _ = box.Run(readCtx) }) // its failures came through the handler
 	}
+
 	results := make([]Result, len(opt.Routes))
 	var wg sync.WaitGroup
 	for i, r := range opt.Routes {
 		wg.Go(func() { results[i] = c.checkRoute(ctx, r) })
 	}
 	wg.Wait()
+
 	// Give the mailboxes a moment to delete the canaries.
 	time.Sleep(200 * time.Millisecond)
 	stop()
@@ -186,6 +196,7 @@ func (c *run) dispatchSighting(s reader.Sighting) (own bool) {
 	if s.DSN != nil && s.DSN.Failed() {
 		tags = s.DSN.Tags
 	}
+
 	for _, t := range tags {
 		if id, ok := c.key.Verify(t); ok {
 			if ch, ok := c.awaited.Load(id); ok && !s.Sent {
@@ -222,21 +233,30 @@ func (c *run) checkRoute(ctx context.Context, r agent.Route) Result {
 
 	release := c.awaitSlot(r.Submit.From)
 	defer release()
+
 	canary := probes.Canary{ID: probes.NewID(), Route: r.Name, Service: r.Service, Sent: time.Now()}
 	message := r.NewMessage(c.key, canary, c.opt.Cluster, c.opt.Region)
 	if err := message.Validate(); err != nil {
 		res.fail(probes.AsError(probes.StageEnvelope, err))
 		return res
 	}
+
 	seen := make(chan reader.Sighting, 1)
 	c.awaited.Store(canary.ID, seen)
 
 	send, done := r.NewSender()
 	defer done()
-	sub, err := send(ctx, r.WithEnvelope(c.key, message), func(t probes.Timing) { c.reportStep(Step{r.Name, t.Stage, t.Duration, nil}) })
+	progress := func(t probes.Timing) { c.reportStep(Step{r.Name, t.Stage, t.Duration, nil}) }
+	sub, err := send(ctx, r.WithEnvelope(c.key, message), progress)
 	release()
-	res.Timings, res.QueueID, res.TLS, res.Reply = sub.Timings, sub.QueueID, sub.TLS, sub.Reply.String()
-	res.Egress, res.Server = sub.Egress, sub.Server
+
+	res.Timings = sub.Timings
+	res.QueueID = sub.QueueID
+	res.TLS = sub.TLS
+	res.Reply = sub.Reply.String()
+	res.Egress = sub.Egress
+	res.Server = sub.Server
+
 	if e := probes.AsError(probes.StageNone, err); e != nil {
 		if e.Stage != probes.StageNone {
 			e = withServer(server(r.Submit, sub), e)
@@ -247,6 +267,7 @@ func (c *run) checkRoute(ctx context.Context, r agent.Route) Result {
 			return res
 		}
 	}
+
 	c.waitForCanary(ctx, r, message, sub, seen, &res)
 	return res
 }
@@ -277,26 +298,33 @@ const patience = 20 * time.Second
 
 // waitForMailbox waits until the mailbox was read once.
 func (c *run) waitForMailbox(ctx context.Context, name string) *probes.Error {
-	r := c.mailboxes[name]
+	m := c.mailboxes[name]
 	for _, wait := range []time.Duration{min(patience, c.opt.Deadline), c.opt.Deadline - patience} {
 		select {
-		case <-r.ready:
-			return r.err.Load()
+		case <-m.ready:
+			return m.err.Load()
 		case <-ctx.Done():
 			return probes.AsError(probes.StageRetrieve, context.Cause(ctx))
 		case <-time.After(wait):
-			if err := r.err.Load(); err != nil {
+			if err := m.err.Load(); err != nil {
 				return err
 			}
 		}
 	}
-	return withServer(r.where, &probes.Error{Stage: probes.StageRetrieve, Outcome: probes.Failed, Temporary: true,
-		Err:  fmt.Errorf("could not be read within %v", c.opt.Deadline),
-		Hint: "its server neither accepted nor refused the login: check address and tls; with --deadline the check waits longer"})
+
+	return withServer(m.where, &probes.Error{
+		Stage:     probes.StageRetrieve,
+		Outcome:   probes.Failed,
+		Temporary: true,
+		Err:       fmt.Errorf("could not be read within %v", c.opt.Deadline),
+		Hint:      "its server neither accepted nor refused the login: check address and tls; with --deadline the check waits longer",
+	})
 }
 
 // waitForCanary waits for the canary's arrival.
-func (c *run) waitForCanary(ctx context.Context, r agent.Route, message probes.Message, sub smtp.Result, seen chan reader.Sighting, res *Result) {
+func (c *run) waitForCanary(
+	ctx context.Context, r agent.Route, message probes.Message, sub smtp.Result, seen chan reader.Sighting, res *Result,
+) {
 	c.mailboxes[r.Mailbox].Expect(c.opt.Deadline)
 	select {
 	case s := <-seen:
@@ -307,6 +335,7 @@ func (c *run) waitForCanary(ctx context.Context, r agent.Route, message probes.M
 			return
 		}
 		c.recordArrival(res, r, message, sub.Accepted, s)
+
 	case <-time.After(c.opt.Deadline):
 		if err := c.mailboxes[r.Mailbox].unreadError(message.Canary.Sent); err != nil { // the canary may be there
 			res.fail(err)
@@ -318,9 +347,16 @@ func (c *run) waitForCanary(ctx context.Context, r agent.Route, message probes.M
 			res.Error += fmt.Sprintf("; the mail is not in mailbox %s after %v", r.Mailbox, c.opt.Deadline)
 			return
 		}
-		res.fail(&probes.Error{Stage: probes.StageTransit, Outcome: probes.Lost, Err: fmt.Errorf("accepted, and not in mailbox %s after %v", r.Mailbox, c.opt.Deadline),
-			Hint: "a server on the way may hold it: with --deadline the check waits longer. Else, is " + message.To + " really delivered to that mailbox? Look for a rule that moves the mail, and check the quarantine"})
+
+		res.fail(&probes.Error{
+			Stage:   probes.StageTransit,
+			Outcome: probes.Lost,
+			Err:     fmt.Errorf("accepted, and not in mailbox %s after %v", r.Mailbox, c.opt.Deadline),
+			Hint: "a server on the way may hold it: with --deadline the check waits longer. Else, is " + message.To +
+				" really delivered to that mailbox? Look for a rule that moves the mail, and check the quarantine",
+		})
 		c.reportStep(Step{r.Name, probes.StageTransit, c.opt.Deadline, errors.New("not there")})
+
 	case <-ctx.Done():
 		res.fail(&probes.Error{Stage: probes.StageTransit, Outcome: probes.Unknown, Err: context.Cause(ctx)})
 	}
@@ -333,23 +369,33 @@ func (c *run) recordArrival(res *Result, r agent.Route, message probes.Message, 
 		transit = max(0, s.At.Sub(accepted))
 	}
 	res.Timings = append(res.Timings, probes.Timing{Stage: probes.StageTransit, Duration: transit})
-	res.Latency, res.Folder = s.At.Sub(message.Canary.Sent), s.Folder
-	res.Hops, res.Altered = probes.ParseHops(s.Header), message.Altered(s.Header, s.Text)
+	res.Latency = s.At.Sub(message.Canary.Sent)
+
+	res.Folder = s.Folder
+	res.Hops = probes.ParseHops(s.Header)
+	res.Altered = message.Altered(s.Header, s.Text)
 	res.comparePath(c.opt.Paths)
 	auth, _ := probes.ParseAuthResults(s.Header, s.AuthservID)
 	res.Auth = auth.String()
-	res.Outcome, res.OK, res.Stage, res.Error = probes.Delivered, true, probes.StageNone, ""
-	res.Hint = "" // of a refusal after DATA
+
+	res.Outcome = probes.Delivered
+	res.OK = !s.Junk
+	res.Stage = probes.StageNone
+	res.Error = "" // of a refusal after DATA
+	res.Hint = ""
 	if s.Junk {
-		res.Outcome, res.OK = probes.Junked, false
+		res.Outcome = probes.Junked
 		res.Error = "transit: delivered, but into the junk folder " + probes.Clean(s.Folder)
 		res.Hint = "mark the mail as not junk, or add a filter for the sender; see the provider's page in docs/providers"
 	}
 	c.reportStep(Step{r.Name, probes.StageTransit, transit, nil})
+
 	for _, name := range r.Bounces {
 		if m := c.mailboxes[name]; m != nil && res.OK {
 			if err := m.err.Load(); err != nil {
-				res.OK, res.Error, res.Hint = false, "delivered, but the mailbox in which bounces arrive cannot be read: "+err.Error(), err.Hint
+				res.OK = false
+				res.Error = "delivered, but the mailbox in which bounces arrive cannot be read: " + err.Error()
+				res.Hint = err.Hint
 			}
 		}
 	}
@@ -358,7 +404,11 @@ func (c *run) recordArrival(res *Result, r agent.Route, message probes.Message, 
 // bounceError describes a bounce.
 func bounceError(d *probes.DSN) *probes.Error {
 	by := cmp.Or(d.Reporter, "a mail system") // a report in prose does not name it in a field
-	e := &probes.Error{Stage: probes.StageTransit, Reply: d.Reply, Err: fmt.Errorf("returned by %s: %s", by, cmp.Or(d.Reply.String(), "no reason given"))}
+	e := &probes.Error{
+		Stage: probes.StageTransit,
+		Reply: d.Reply,
+		Err:   fmt.Errorf("returned by %s: %s", by, cmp.Or(d.Reply.String(), "no reason given")),
+	}
 	e.Outcome, e.Hint = probes.ClassifyBounce(d.Reply)
 
 	e.Hint = cmp.Or(e.Hint, "the operator of "+cmp.Or(d.Remote, d.Reporter, "the recipient's server")+" can say why")
@@ -369,7 +419,10 @@ func bounceError(d *probes.DSN) *probes.Error {
 }
 
 func (r *Result) fail(e *probes.Error) {
-	r.Outcome, r.Stage, r.Error, r.Hint = e.Outcome, e.Stage, e.Error(), e.Hint
+	r.Outcome = e.Outcome
+	r.Stage = e.Stage
+	r.Error = e.Error()
+	r.Hint = e.Hint
 	if e.Reply != (probes.Reply{}) {
 		r.Reply = e.Reply.String()
 	}

@@ -28,7 +28,12 @@ func Line(w io.Writer, s Step) {
 		fmt.Fprintf(w, "  %-16s %-9s ✗ %v\n", s.Route, s.Stage, s.Err)
 		return
 	}
-	what := map[probes.Stage]string{probes.StageRetrieve: "mailbox read", probes.StageTransit: "arrived", probes.StageData: "accepted"}[s.Stage]
+
+	what := map[probes.Stage]string{
+		probes.StageRetrieve: "mailbox read",
+		probes.StageData:     "accepted",
+		probes.StageTransit:  "arrived",
+	}[s.Stage]
 	fmt.Fprintf(w, "  %-16s %-9s ✓ %8s  %s\n", s.Route, s.Stage, round(s.Duration), what)
 }
 
@@ -48,9 +53,12 @@ func Table(w io.Writer, results []Result, controls []agent.ControlView) int {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(tw, "ROUTE\tOUTCOME\tLATENCY\tTRANSIT\tTLS\tQUEUE ID\tAUTHENTICATION")
 	for _, r := range results {
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Route, formatOutcome(r), orDash(r.Latency), orDash(r.transitTime()), cmp.Or(r.TLS.Version, "-"), cmp.Or(r.QueueID, "-"), cmp.Or(r.Auth, "-"))
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			r.Route, formatOutcome(r), orDash(r.Latency), orDash(r.transitTime()),
+			cmp.Or(r.TLS.Version, "-"), cmp.Or(r.QueueID, "-"), cmp.Or(r.Auth, "-"))
 	}
 	tw.Flush()
+
 	for _, r := range results {
 		if r.Error != "" {
 			fmt.Fprintf(w, "\n%s failed at %s\n", r.Route, r.Error)
@@ -69,6 +77,7 @@ func Table(w io.Writer, results []Result, controls []agent.ControlView) int {
 			fmt.Fprintf(w, "\n%s: warning: %s\n", r.Route, r.Warning)
 		}
 	}
+
 	if len(controls) > 0 {
 		fmt.Fprintln(w, "\ncontrols (targets outside the provider):")
 	}
@@ -100,10 +109,13 @@ func controlsWarning(controls []agent.ControlView) string {
 			failed++
 		}
 	}
+
 	if 2*failed <= len(controls) {
 		return ""
 	}
-	return fmt.Sprintf("%d of %d controls fail: the agent cannot tell a fault of its own network from a fault of the provider. If the network works, choose controls that can be reached from here", failed, len(controls))
+	return fmt.Sprintf("%d of %d controls fail: "+
+		"the agent cannot tell a fault of its own network from a fault of the provider. "+
+		"If the network works, choose controls that can be reached from here", failed, len(controls))
 }
 
 // writeHops draws the path of a mail of several hops.
@@ -111,6 +123,7 @@ func writeHops(w io.Writer, r Result) {
 	if len(r.Hops) < 2 {
 		return
 	}
+
 	fmt.Fprintf(w, "\n%s: the path of the mail, by the servers' own clocks\n", r.Route)
 	for _, h := range r.Hops {
 		note := ""
@@ -122,6 +135,7 @@ func writeHops(w io.Writer, r Result) {
 		}
 		fmt.Fprintf(w, "  %10s  %s%s\n", round(h.Delay), cmp.Or(h.By, "-"), note)
 	}
+
 	if server, kept := probes.SlowestHop(r.Hops); server != "" && kept > time.Second { // Received counts whole seconds
 		fmt.Fprintf(w, "  the mail waited longest at %s: %s\n", server, round(kept))
 	}
@@ -181,15 +195,17 @@ func WriteNagios(w io.Writer, results []Result, controls []agent.ControlView) in
 			perf = append(perf, fmt.Sprintf("'%s'=%.3fs;;;0", r.Route, r.Latency.Seconds()))
 		}
 	}
+
 	text := fmt.Sprintf("%d of %d routes deliver", len(results)-len(bad), len(results))
 	if s := controlsWarning(controls); s != "" {
 		bad = append(bad, s)
 		code = max(code, NagiosWarning)
 	}
-	word := [...]string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[code]
 	if len(bad) > 0 {
 		text += "; " + strings.Join(bad, "; ")
 	}
+
+	word := [...]string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[code]
 	line := "MAILQUORUM " + word + " - " + text
 	if len(perf) > 0 {
 		line += " | " + strings.Join(perf, " ")

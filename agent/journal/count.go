@@ -80,7 +80,8 @@ func (j *Journal) countRow(tx *sql.Tx, c *probes.Canary, delta int) ([]countChan
 	}
 
 	var outcome string
-	err := tx.QueryRow(`SELECT outcome FROM canary WHERE id = ? AND sent >= ? AND confirm = 0`, c.ID[:], running.since).Scan(&outcome)
+	const query = `SELECT outcome FROM canary WHERE id = ? AND sent >= ? AND confirm = 0`
+	err := tx.QueryRow(query, c.ID[:], running.since).Scan(&outcome)
 	if errors.Is(err, sql.ErrNoRows) {
 		return nil, nil
 	}

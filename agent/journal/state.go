@@ -72,7 +72,9 @@ func (j *Journal) TagKeys(now time.Time, key probes.Key, retention time.Duration
 	if _, err := j.loadJSON("tag", "keys", &saved); err != nil {
 		return nil, err
 	}
-	keys, keep := []probes.Key{key}, []tagKey{{Key: current}}
+
+	keys := []probes.Key{key}
+	keep := []tagKey{{Key: current}}
 	for _, t := range saved {
 		if t.Retired.IsZero() {
 			t.Retired = now
@@ -80,12 +82,15 @@ func (j *Journal) TagKeys(now time.Time, key probes.Key, retention time.Duration
 		if bytes.Equal(t.Key, current) || now.Sub(t.Retired) > retention {
 			continue
 		}
+
 		var old probes.Key
 		if err := old.UnmarshalBinary(t.Key); err != nil {
 			return nil, fmt.Errorf("reading an earlier tag key: %w", err)
 		}
-		keys, keep = append(keys, old), append(keep, t)
+		keys = append(keys, old)
+		keep = append(keep, t)
 	}
+
 	if err := j.saveJSON("tag", "keys", keep); !errors.Is(err, sqlite.ErrUnwritable) {
 		return keys, err
 	}
@@ -105,12 +110,17 @@ func (j *Journal) saveJSON(kind, name string, v any) error {
 func (j *Journal) loadJSON(kind, name string, v any) (found bool, err error) {
 	var detail []byte
 	var crc int64
-	err = j.Database.DB().QueryRow(`SELECT detail, crc FROM state WHERE kind = ? AND name = ?`, kind, name).Scan(&detail, &crc)
-	if errors.Is(err, sql.ErrNoRows) || err == nil && crc != sqlite.Sum(kind, name, detail) {
+	const query = `SELECT detail, crc FROM state WHERE kind = ? AND name = ?`
+	err = j.Database.DB().QueryRow(query, kind, name).Scan(&detail, &crc)
+	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		return false, nil
+	case err != nil:
+		return false, err
+	case crc != sqlite.Sum(kind, name, detail):
 		return false, nil
 	}
-	if err == nil {
-		err = json.Unmarshal(detail, v)
-	}
+
+	err = json.Unmarshal(detail, v)
 	return err == nil, err
 }

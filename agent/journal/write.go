@@ -24,6 +24,7 @@ func (j *Journal) Begin(c probes.Canary) (kept bool, err error) {
 	if err = j.Save(c); err == nil {
 		return true, nil
 	}
+
 	if errors.Is(err, sqlite.ErrUnwritable) && !errors.Is(err, sqlite.ErrDisplaced) && j.pending.len() <= maxPending {
 		return true, err
 	}
@@ -58,6 +59,7 @@ const batchSize = 512
 func (j *Journal) Sync() error {
 	j.syncing.Lock()
 	defer j.syncing.Unlock()
+
 	for batch := range slices.Chunk(j.pending.all(), batchSize) {
 		var changes []countChange
 		err := j.Write(func(tx *sql.Tx) (err error) {
@@ -77,7 +79,8 @@ func (j *Journal) Sync() error {
 }
 
 // upsert applies the rule of row.canReplace.
-const upsert = `INSERT INTO canary (id, service, sent, outcome, confirm, detail, crc, rev) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
+const upsert = `INSERT INTO canary (id, service, sent, outcome, confirm, detail, crc, rev)
+VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
 ON CONFLICT(id) DO UPDATE SET outcome = ?4, detail = ?6, crc = ?7, rev = ?8
 WHERE (?4 NOT IN ('in_flight', 'ambiguous'), ?8) > (outcome NOT IN ('in_flight', 'ambiguous'), rev)`
 
@@ -95,9 +98,13 @@ func (j *Journal) writeRows(tx *sql.Tx, rows []row) (changes []countChange, err 
 		if err != nil {
 			return nil, err
 		}
-		if _, err := stmt.Exec(c.ID[:], c.Service, c.Sent.UnixMilli(), c.Outcome.String(), c.Confirm, r.detail, sqlite.Sum(c.ID[:], r.detail), r.rev); err != nil {
+
+		crc := sqlite.Sum(c.ID[:], r.detail)
+		_, err = stmt.Exec(c.ID[:], c.Service, c.Sent.UnixMilli(), c.Outcome.String(), c.Confirm, r.detail, crc, r.rev)
+		if err != nil {
 			return nil, err
 		}
+
 		after, err := j.countRow(tx, c, +1)
 		if err != nil {
 			return nil, err

@@ -55,6 +55,7 @@ func Open(r *roster.Roster, raw []byte) (Entry, roster.Node, error) {
 	if env.Kind != wire.KindCanary {
 		return Entry{}, roster.Node{}, fmt.Errorf("%w: kind %d is not a canary", wire.ErrMalformed, env.Kind)
 	}
+
 	n, err := env.Verify(r)
 	if err != nil {
 		return Entry{}, n, err
@@ -91,7 +92,7 @@ type request struct {
 // Answer holds the journal's entries after a revision.
 type Answer struct {
 	Entries [][]byte `cbor:"1,keyasint,omitempty"` // sealed, the oldest first; at most MaxEntries
-	Upto    int64    `cbor:"2,keyasint"`           // the revision for the next request; it goes back if the journal was replaced
+	Upto    int64    `cbor:"2,keyasint"`           // the revision to ask for next; it goes back with a new journal
 	More    bool     `cbor:"3,keyasint,omitempty"` // there may be more already
 }
 
@@ -141,7 +142,8 @@ func Call(conn io.ReadWriter, request, answer any, limit uint32) error {
 
 func write(w io.Writer, v any) error {
 	b := wire.Marshal(v)
-	_, err := w.Write(append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(b)), uint32(len(b))), b...))
+	frame := binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(b)), uint32(len(b)))
+	_, err := w.Write(append(frame, b...))
 	return err
 }
 
@@ -155,6 +157,7 @@ func read(r io.Reader, v any, limit uint32) error {
 	if n > limit {
 		return fmt.Errorf("a message of %d bytes", n)
 	}
+
 	b, err := io.ReadAll(io.LimitReader(r, int64(n)))
 	if err == nil && len(b) < int(n) {
 		err = io.ErrUnexpectedEOF

@@ -16,7 +16,7 @@ const (
 	ChangedDKIM   ChangeKind = "dkim"  // the same
 	ChangedDMARC  ChangeKind = "dmarc" // the same
 	ClearText     ChangeKind = "tls"   // how many hops of a route use no TLS; only an increase is told
-	IdleExchanger ChangeKind = "idle"  // the preferred exchangers through which mail no longer comes; told while there are any
+	IdleExchanger ChangeKind = "idle"  // the preferred exchangers that no longer get mail; told while there are any
 )
 
 // Change says that a fact has a new value.
@@ -38,9 +38,12 @@ func (c Change) Describe(domain string) string {
 	case ChangedMX:
 		return fmt.Sprintf("The MX records of %s changed from %s to %s.", domain, c.Old, c.New)
 	case IdleExchanger:
-		return fmt.Sprintf("No mail to %s comes through %s any more, although its MX records prefer that host.", domain, c.New)
+		return fmt.Sprintf("No mail to %s comes through %s any more, although its MX records prefer that host.",
+			domain, c.New)
 	case ClearText:
-		return fmt.Sprintf("Mail on route %s travels further in clear text: its hops without TLS went from %s to %s.", c.Route, c.Old, c.New)
+		return fmt.Sprintf("Mail on route %s travels further in clear text: its hops without TLS went from %s to %s.",
+			c.Route, c.Old, c.New)
 	}
-	return fmt.Sprintf("The %s result on route %s changed from %s to %s.", strings.ToUpper(string(c.Kind)), c.Route, c.Old, c.New)
+	method := strings.ToUpper(string(c.Kind))
+	return fmt.Sprintf("The %s result on route %s changed from %s to %s.", method, c.Route, c.Old, c.New)
 }

@@ -58,8 +58,11 @@ const (
 	OutsideFails        // each route fails at an outside provider
 )
 
-var reasonNames = []string{"", "unreachable", "refused", "overdue", "missing", "bounced", "unreadable", "slow",
-	"control probe failed", "bad clock", "starved", "on probation", "own account", "no data", "starting", "junked", "outside provider fails"}
+var reasonNames = []string{
+	"", "unreachable", "refused", "overdue", "missing", "bounced", "unreadable", "slow",
+	"control probe failed", "bad clock", "starved", "on probation", "own account", "no data", "starting",
+	"junked", "outside provider fails",
+}
 
 // String returns the reason as people see it.
 func (r Reason) String() string { return nameOf(reasonNames, "reason", r) }
@@ -98,10 +101,12 @@ type Vote struct {
 	Enhanced string       `json:"enhanced,omitempty"` // its enhanced status code (RFC 3463)
 	Routes   []string     `json:"routes,omitempty"`   // the routes that are down
 	Weight   float64      `json:"weight,omitempty"`   // evidence in nats; a down vote takes 5, or 7.9 with three regions
-	Since    time.Time    `json:"since,omitzero"`     // when the trouble or abstention began; with Starting, when the region can vote at the latest
-	Last     time.Time    `json:"last,omitzero"`      // when the newest canary in trouble was sent
-	Arrived  time.Time    `json:"arrived,omitzero"`   // when the newest canary that has arrived was sent
-	Recent   Recent       `json:"-"`
+
+	// Since is when the trouble or abstention began; with Starting, when the region can vote at the latest.
+	Since   time.Time `json:"since,omitzero"`
+	Last    time.Time `json:"last,omitzero"`    // when the newest canary in trouble was sent
+	Arrived time.Time `json:"arrived,omitzero"` // when the newest canary that has arrived was sent
+	Recent  Recent    `json:"-"`
 
 	// Blocked is for how long canaries or scans show, without a break, that mail does not get through.
 	// It is 0 once the newest has. It depends on no wall clock, and does not grow while a vote lingers.
@@ -131,8 +136,16 @@ type Recent struct {
 
 // Add returns the summary of both sets of canaries.
 func (r Recent) Add(s Recent) Recent {
-	return Recent{OnTime: r.OnTime + s.OnTime, Delayed: r.Delayed + s.Delayed, Due: r.Due + s.Due, Lost: r.Lost + s.Lost,
-		Backlog: r.Backlog + s.Backlog, Delay: max(r.Delay, s.Delay), Slowest: max(r.Slowest, s.Slowest), Usual: max(r.Usual, s.Usual)}
+	return Recent{
+		OnTime:  r.OnTime + s.OnTime,
+		Delayed: r.Delayed + s.Delayed,
+		Due:     r.Due + s.Due,
+		Lost:    r.Lost + s.Lost,
+		Backlog: r.Backlog + s.Backlog,
+		Delay:   max(r.Delay, s.Delay),
+		Slowest: max(r.Slowest, s.Slowest),
+		Usual:   max(r.Usual, s.Usual),
+	}
 }
 
 // CombineRoutes returns a region's vote on a service from its votes on the routes.
@@ -162,12 +175,19 @@ func CombineRoutes(how roster.Combine, votes []Vote) Vote {
 		if v.Opinion != Up && v.Arrived.After(arrived) {
 			arrived = v.Arrived
 		}
-		if how == roster.All && isWorse(out, v) || how != roster.All && isWorse(v, out) {
+
+		decides := isWorse(v, out)
+		if how == roster.All {
+			decides = isWorse(out, v)
+		}
+		if decides {
 			out = v
 		}
 	}
+
 	if out.Opinion == Down {
-		out.Routes, out.Arrived = down, arrived
+		out.Routes = down
+		out.Arrived = arrived
 	} else if out.Opinion == Up && how == roster.All {
 		out.Arrived = newest
 	}
@@ -175,12 +195,13 @@ func CombineRoutes(how roster.Combine, votes []Vote) Vote {
 }
 
 func (v Vote) cannotTell() bool {
-	return v.Reason == NoData || v.Opinion == Down && v.Stage == probes.StageAuth
+	isLoginRefused := v.Opinion == Down && v.Stage == probes.StageAuth
+	return v.Reason == NoData || isLoginRefused
 }
 
 func isWorse(a, b Vote) bool {
-	if x, y := a.severity(), b.severity(); x != y {
-		return x > y
+	if a.severity() != b.severity() {
+		return a.severity() > b.severity()
 	}
 	return a.Weight > b.Weight
 }
