@@ -214,7 +214,7 @@ func (l *Local) answer(now time.Time, s Service, routes []*routeState) (a Answer
 	}
 
 	a.Account = vote.CombineRoutes(roster.Any, accounts)
-	a.Delivery, _ = l.ServiceVotes(now, s.Combine, voting)
+	a.Delivery = l.deliveryVote(now, s.Combine, voting)
 	isOutbound := s.Path != nil && s.Path.Direction == roster.Outbound
 	awaitsScan := func(r *Route) bool { return r.AwaitsScan(now) }
 	if isOutbound && a.Delivery.Opinion == vote.Down && slices.ContainsFunc(voting, awaitsScan) {

@@ -135,15 +135,13 @@ func isPlainRefusal(v vote.Vote) bool {
 	return v.Opinion == vote.Down && v.Blocked > 0
 }
 
-// ServiceVotes returns the region's votes on a service with these routes: on its
-// delivery, and on our own accounts there. One refused account is enough for the latter.
-func (l *Local) ServiceVotes(now time.Time, how roster.Combine, routes []*Route) (delivery, account vote.Vote) {
-	var deliveries, accounts, unrefused []vote.Vote
+// deliveryVote returns the region's vote on the delivery of a service with these routes.
+func (l *Local) deliveryVote(now time.Time, how roster.Combine, routes []*Route) vote.Vote {
+	var deliveries, unrefused []vote.Vote
 	for _, r := range routes {
 		v := l.FilterVote(now, r.Vote(now))
 		own := r.AccountVote(now)
 		deliveries = append(deliveries, v)
-		accounts = append(accounts, own)
 
 		// A throttled route still votes up for some minutes, on mail that arrived before.
 		if isStale := v.Opinion == vote.Up && own.Opinion == vote.Down && v.Arrived.Before(own.Last); !isStale {
@@ -154,7 +152,7 @@ func (l *Local) ServiceVotes(now time.Time, how roster.Combine, routes []*Route)
 		deliveries = unrefused
 	}
 
-	delivery = vote.CombineRoutes(how, deliveries)
+	delivery := vote.CombineRoutes(how, deliveries)
 	if how != roster.All && delivery.Reason.IsDelay() {
 		for _, v := range deliveries { // a dead route must not hide behind slow ones
 			if v.Opinion == vote.Down && v.Reason.IsDelay() && now.Sub(v.Arrived) > l.timing.Deadline {
@@ -168,5 +166,5 @@ func (l *Local) ServiceVotes(now time.Time, how roster.Combine, routes []*Route)
 	for _, r := range routes {
 		delivery.Recent = delivery.Recent.Add(r.recentCanaries(r.offset(now), r.offset(since)))
 	}
-	return delivery, vote.CombineRoutes(roster.Any, accounts)
+	return delivery
 }

@@ -109,11 +109,11 @@ func TestARefusedAccountGivesATicketAndHidesNoOutage(t *testing.T) {
 				other.now = refused.now
 			}
 
-			delivery, account := NewLocal(roster.Timing{}).ServiceVotes(other.now, roster.All, []*Route{refused.r, other.r})
+			delivery := NewLocal(roster.Timing{}).deliveryVote(other.now, roster.All, []*Route{refused.r, other.r})
 			if delivery.Opinion != want || delivery.Stage == probes.StageAuth {
 				t.Errorf("%v beside a route that is %v: delivery %+v", refusal, want, delivery)
 			}
-			if account.Opinion != vote.Down || account.Reason != vote.OwnAccount {
+			if account := refused.r.AccountVote(other.now); account.Opinion != vote.Down || account.Reason != vote.OwnAccount {
 				t.Errorf("%v beside a route that is %v: account %+v", refusal, want, account)
 			}
 		}

@@ -371,8 +371,8 @@ var bugs = []bug{
 	{
 		name:     "wiring: a vote ignores how a service combines its routes",
 		file:     "agent/evidence/domain.go",
-		old:      `ServiceVotes(now, s.Combine,`,
-		new:      `ServiceVotes(now, "",`,
+		old:      `deliveryVote(now, s.Combine,`,
+		new:      `deliveryVote(now, "",`,
 		packages: "./agent",
 		run:      "^TestAServiceCombinesItsRoutesAsTheRosterSays$",
 	},
