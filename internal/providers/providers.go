@@ -48,14 +48,18 @@ type Limit struct {
 
 // Google is Gmail and Google Workspace.
 var Google = Provider{
-	Name: "google", Domains: []string{"gmail.com", "googlemail.com", "google.com"},
-	IMAP: "imap.gmail.com:993", SMTP: "smtp.gmail.com:465",
-	Advice: "Google needs an app password: https://myaccount.google.com/apppasswords",
-	Guide:  "google-workspace.md",
-	Bypass: "DOMAIN.test-google-a.com",
+	Name:    "google",
+	Domains: []string{"gmail.com", "googlemail.com", "google.com"},
+	IMAP:    "imap.gmail.com:993",
+	SMTP:    "smtp.gmail.com:465",
+	Advice:  "Google needs an app password: https://myaccount.google.com/apppasswords",
+	Guide:   "google-workspace.md",
+	Bypass:  "DOMAIN.test-google-a.com",
 	OAuth: OAuth{
-		Token: "https://oauth2.googleapis.com/token", Authorize: "https://accounts.google.com/o/oauth2/v2/auth",
-		AppScopes: []string{"https://mail.google.com/"}, UserScopes: []string{"https://mail.google.com/"},
+		Token:      "https://oauth2.googleapis.com/token",
+		Authorize:  "https://accounts.google.com/o/oauth2/v2/auth",
+		AppScopes:  []string{"https://mail.google.com/"},
+		UserScopes: []string{"https://mail.google.com/"},
 	},
 	Methods: []Method{
 		{"browser", "sign in once: the token opens this mailbox only"},
@@ -63,7 +67,12 @@ var Google = Provider{
 		{"key", "a service account: nobody signs in, but its key opens every mailbox of the domain"},
 	},
 	Limits: []Limit{
-		{Server: "smtp.gmail.com", Domains: []string{"gmail.com", "googlemail.com"}, PerDay: 500, Source: "support.google.com/mail/answer/22839"},
+		{
+			Server:  "smtp.gmail.com",
+			Domains: []string{"gmail.com", "googlemail.com"},
+			PerDay:  500,
+			Source:  "support.google.com/mail/answer/22839",
+		},
 		{Server: "smtp.gmail.com", PerDay: 2000, Source: "support.google.com/a/answer/166852"},
 		{Server: "smtp-relay.gmail.com", PerDay: 10000, Source: "support.google.com/a/answer/2956491"},
 	},
@@ -73,15 +82,22 @@ const exchangeLimits = "learn.microsoft.com/office365/servicedescriptions/exchan
 
 // Microsoft is Exchange Online.
 var Microsoft = Provider{
-	Name: "microsoft", Domains: []string{"outlook.com", "hotmail.com", "onmicrosoft.com", "mx.microsoft", "office365.com", "graph.microsoft.com"},
-	IMAP: "outlook.office365.com:993", SMTP: "smtp.office365.com:587", Graph: "https://graph.microsoft.com",
+	Name: "microsoft",
+	Domains: []string{
+		"outlook.com", "hotmail.com", "onmicrosoft.com", "mx.microsoft", "office365.com", "graph.microsoft.com",
+	},
+	IMAP:       "outlook.office365.com:993",
+	SMTP:       "smtp.office365.com:587",
+	Graph:      "https://graph.microsoft.com",
 	Guide:      "microsoft-365.md",
 	Bypass:     "TENANT.onmicrosoft.com",
 	NeedsOAuth: true,
 	OAuth: OAuth{
-		Authority:  "https://login.microsoftonline.com/",
-		AppScopes:  []string{"https://outlook.office365.com/.default"},
-		UserScopes: []string{"https://outlook.office.com/SMTP.Send", "https://outlook.office.com/IMAP.AccessAsUser.All", "offline_access"},
+		Authority: "https://login.microsoftonline.com/",
+		AppScopes: []string{"https://outlook.office365.com/.default"},
+		UserScopes: []string{
+			"https://outlook.office.com/SMTP.Send", "https://outlook.office.com/IMAP.AccessAsUser.All", "offline_access",
+		},
 	},
 	Methods: []Method{
 		{"key", "Graph with a certificate: needs neither SMTP AUTH nor IMAP, and nobody signs in"},
@@ -98,26 +114,37 @@ var table = []Provider{
 	Google,
 	Microsoft,
 	{
-		Name: "fastmail", Domains: []string{"fastmail.com", "messagingengine.com"},
-		IMAP: "imap.fastmail.com:993", SMTP: "smtp.fastmail.com:465",
-		Advice: "Fastmail needs an app password: Settings, Privacy & Security",
-		Limits: []Limit{{Server: "smtp.fastmail.com", PerDay: 4000, Source: "fastmail.com/help/account/limits.html"}},
+		Name:    "fastmail",
+		Domains: []string{"fastmail.com", "messagingengine.com"},
+		IMAP:    "imap.fastmail.com:993",
+		SMTP:    "smtp.fastmail.com:465",
+		Advice:  "Fastmail needs an app password: Settings, Privacy & Security",
+		Limits:  []Limit{{Server: "smtp.fastmail.com", PerDay: 4000, Source: "fastmail.com/help/account/limits.html"}},
 	},
 	{
-		Name: "icloud", Domains: []string{"icloud.com", "me.com"},
-		IMAP: "imap.mail.me.com:993", SMTP: "smtp.mail.me.com:587",
-		Advice: "iCloud needs an app-specific password",
-		Limits: []Limit{{Server: "smtp.mail.me.com", PerDay: 1000, Source: "support.apple.com/102198"}},
+		Name:    "icloud",
+		Domains: []string{"icloud.com", "me.com"},
+		IMAP:    "imap.mail.me.com:993",
+		SMTP:    "smtp.mail.me.com:587",
+		Advice:  "iCloud needs an app-specific password",
+		Limits:  []Limit{{Server: "smtp.mail.me.com", PerDay: 1000, Source: "support.apple.com/102198"}},
 	},
 	{
-		Name: "yahoo", Domains: []string{"yahoo.com"},
-		IMAP: "imap.mail.yahoo.com:993", SMTP: "smtp.mail.yahoo.com:465",
-		Advice: "Yahoo needs an app password",
-		Limits: []Limit{{Server: "smtp.mail.yahoo.com", PerDay: 500, Source: "help.yahoo.com, article SLN17518"}},
+		Name:    "yahoo",
+		Domains: []string{"yahoo.com"},
+		IMAP:    "imap.mail.yahoo.com:993",
+		SMTP:    "smtp.mail.yahoo.com:465",
+		Advice:  "Yahoo needs an app password",
+		Limits:  []Limit{{Server: "smtp.mail.yahoo.com", PerDay: 500, Source: "help.yahoo.com, article SLN17518"}},
 	},
 	{
-		Name: "mailbox.org", Domains: []string{"mailbox.org"}, IMAP: "imap.mailbox.org:993", SMTP: "smtp.mailbox.org:465",
-		Limits: []Limit{{Server: "smtp.mailbox.org", PerDay: 10000, Source: "kb.mailbox.org/en/private/e-mail/sending-limits-for-emails"}},
+		Name:    "mailbox.org",
+		Domains: []string{"mailbox.org"},
+		IMAP:    "imap.mailbox.org:993",
+		SMTP:    "smtp.mailbox.org:465",
+		Limits: []Limit{
+			{Server: "smtp.mailbox.org", PerDay: 10000, Source: "kb.mailbox.org/en/private/e-mail/sending-limits-for-emails"},
+		},
 	},
 	{Name: "posteo", Domains: []string{"posteo.de", "posteo.net"}, IMAP: "posteo.de:993", SMTP: "posteo.de:465"},
 	{Name: "migadu", Domains: []string{"migadu.com"}, IMAP: "imap.migadu.com:993", SMTP: "smtp.migadu.com:465"},
@@ -130,28 +157,37 @@ var unfit = []struct {
 	reason  string
 }{
 	{
-		"outlook.com outlook.de outlook.es outlook.fr outlook.it outlook.jp hotmail.com hotmail.co.uk hotmail.de hotmail.es hotmail.fr hotmail.it " +
-			"live.com live.co.uk live.de live.fr live.nl msn.com", "",
-		"a personal Microsoft account takes no password and has no tenant: use a mailbox of Microsoft 365, or another provider",
+		domains: "outlook.com outlook.de outlook.es outlook.fr outlook.it outlook.jp " +
+			"hotmail.com hotmail.co.uk hotmail.de hotmail.es hotmail.fr hotmail.it " +
+			"live.com live.co.uk live.de live.fr live.nl msn.com",
+		reason: "a personal Microsoft account takes no password and has no tenant: use a mailbox of Microsoft 365, or another provider",
 	},
-	{"gmail.com googlemail.com", "key", "a service account cannot open a personal Google account: sign in with a browser, or use an app password"},
-	{"proton.me protonmail.com protonmail.ch pm.me", "", "Proton has no IMAP server: name the servers of its Bridge, or use another provider"},
-	{"tuta.com tuta.io tutanota.com tutanota.de tutamail.com hey.com", "", "this provider has neither SMTP nor IMAP: use another one"},
+	{
+		domains: "gmail.com googlemail.com",
+		method:  "key",
+		reason:  "a service account cannot open a personal Google account: sign in with a browser, or use an app password",
+	},
+	{
+		domains: "proton.me protonmail.com protonmail.ch pm.me",
+		reason:  "Proton has no IMAP server: name the servers of its Bridge, or use another provider",
+	},
+	{
+		domains: "tuta.com tuta.io tutanota.com tutanota.de tutamail.com hey.com",
+		reason:  "this provider has neither SMTP nor IMAP: use another one",
+	},
 }
 
 // CheckAccount returns why an account of a mail domain cannot work at its provider's servers, or nil.
 // The method is the way to log in, or "" if that is still open.
 func CheckAccount(domain, method string) error {
 	for _, u := range unfit {
-		if slices.Contains(strings.Fields(u.domains), strings.ToLower(domain)) && (u.method == "" || u.method == method) {
+		coversMethod := u.method == "" || u.method == method
+		if coversMethod && slices.Contains(strings.Fields(u.domains), strings.ToLower(domain)) {
 			return errors.New(u.reason)
 		}
 	}
 	return nil
 }
-
-// All returns the table. The caller must not change it.
-func All() []Provider { return table }
 
 // Names lists the providers for a message.
 func Names() string {
@@ -175,9 +211,12 @@ func Find(host string) (Provider, bool) {
 	return Provider{}, false
 }
 
+// LookupMXFunc is net.Resolver.LookupMX, or a stand-in.
+type LookupMXFunc func(ctx context.Context, domain string) ([]*net.MX, error)
+
 // Detect returns the provider of a mail domain, by its name or its first mail exchanger. It returns the
 // zero value for an unknown one, such as one behind a well-known gateway. It blocks for at most 5 s.
-func Detect(ctx context.Context, domain string, lookupMX func(context.Context, string) ([]*net.MX, error)) (p Provider, isBehindGateway bool) {
+func Detect(ctx context.Context, domain string, lookupMX LookupMXFunc) (p Provider, isBehindGateway bool) {
 	p, found := Find(domain)
 	if found || domain == "" {
 		return p, false
@@ -191,7 +230,7 @@ func Detect(ctx context.Context, domain string, lookupMX func(context.Context, s
 
 // FindExchanger returns the preferred mail exchanger of a domain. It fails if there is none, and blocks
 // for at most 5 s.
-func FindExchanger(ctx context.Context, domain string, lookupMX func(context.Context, string) ([]*net.MX, error)) (string, error) {
+func FindExchanger(ctx context.Context, domain string, lookupMX LookupMXFunc) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 
@@ -208,7 +247,8 @@ func DailyLimit(host, username string) int {
 	_, domain, _ := strings.Cut(strings.ToLower(username), "@")
 
 	for _, l := range p.Limits {
-		if l.Server == host && (l.Domains == nil || slices.Contains(l.Domains, domain)) {
+		coversDomain := l.Domains == nil || slices.Contains(l.Domains, domain)
+		if l.Server == host && coversDomain {
 			return l.PerDay
 		}
 	}

@@ -30,7 +30,7 @@ func TestFind(t *testing.T) {
 
 // TestServersBelongToTheirProvider: a file that spells out the servers gets the same provider.
 func TestServersBelongToTheirProvider(t *testing.T) {
-	for _, p := range All() {
+	for _, p := range table {
 		for _, address := range []string{p.SMTP, p.IMAP} {
 			host, _, _ := net.SplitHostPort(address)
 			if found, _ := Find(host); found.Name != p.Name {
@@ -97,7 +97,7 @@ func TestLimitsAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, p := range All() {
+	for _, p := range table {
 		for _, l := range p.Limits {
 			row := regexp.MustCompile(fmt.Sprintf(`%s.*\| %d \| %s`, regexp.QuoteMeta(l.Server), l.PerDay, regexp.QuoteMeta(l.Source)))
 			if l.Source == "" || !row.Match(page) {
