@@ -41,6 +41,7 @@ func (a *Account) loginOf(region string) Login {
 
 func (c checker) checkAccounts() {
 	c.require("accounts", len(c.f.Accounts) > 0)
+
 	for _, name := range sortedNames(c.f.Accounts) {
 		at := entry("accounts", name)
 		a := c.f.Accounts[name]
@@ -55,6 +56,7 @@ func (c checker) checkAccounts() {
 			c.checkServer(at+".smtp", a, &a.SMTP, &a.SMTPTLS, SMTPPorts[0])
 			c.checkServer(at+".imap", a, &a.IMAP, &a.IMAPTLS, IMAPPorts[0])
 		}
+
 		c.checkCredential(at, a)
 		c.checkMailbox(at, a)
 
@@ -122,6 +124,7 @@ func (c checker) applyProvider(at string, a *Account) {
 		a.Provider = cmp.Or(a.Provider, NameFrom(domain), NameFrom(domainOf(a.Address)))
 		return
 	}
+
 	a.Provider = cmp.Or(a.Provider, known.Name)
 
 	switch {
@@ -163,7 +166,8 @@ func (c checker) checkGraph(at string, a *Account) {
 	if _, ok := probes.GraphServer(a.Graph); !ok {
 		c.errorf(at+".graph", "want a URL without a path, such as https://graph.microsoft.com")
 	}
-	c.forbid(at, "cannot be used with Microsoft Graph: remove it", "smtp", "imap", "smtp_tls", "imap_tls", "mechanism", "reuse", "hello")
+	c.forbid(at, "cannot be used with Microsoft Graph: remove it",
+		"smtp", "imap", "smtp_tls", "imap_tls", "mechanism", "reuse", "hello")
 	c.require(at+".oauth", a.OAuth != nil)
 }
 
@@ -176,6 +180,7 @@ func (c checker) checkMailbox(at string, a *Account) {
 	if len(a.Folders) == 0 {
 		a.Folders = []string{"INBOX"}
 	}
+
 	used := map[string]bool{}
 	addFolder := func(path, name string) {
 		if name != "" && used[name] {
@@ -236,7 +241,8 @@ func (o *OAuth) isServiceAccount() bool {
 func (c checker) checkEndpoints(at string, a *Account) {
 	o := a.OAuth
 	google := providers.Google.OAuth
-	isGoogle := a.Provider == providers.Google.Name || o.Endpoint == google.Token || strings.HasSuffix(o.ClientID, ".apps.googleusercontent.com")
+	hasGoogleClient := strings.HasSuffix(o.ClientID, ".apps.googleusercontent.com")
+	isGoogle := a.Provider == providers.Google.Name || o.Endpoint == google.Token || hasGoogleClient
 
 	var scopes []string
 	switch {
@@ -257,6 +263,7 @@ func (c checker) checkEndpoints(at string, a *Account) {
 	default:
 		c.require(at+".endpoint", o.Endpoint != "")
 	}
+
 	if o.Scopes == nil {
 		o.Scopes = scopes
 	}
@@ -267,6 +274,7 @@ func (c checker) checkEndpoints(at string, a *Account) {
 	if c.has(at + ".authorize") {
 		c.checkURL(at+".authorize", o.Authorize, "https")
 	}
+
 	o.Authorize = cmp.Or(o.Authorize, strings.TrimSuffix(o.Endpoint, "token")+"authorize")
 }
 

@@ -30,16 +30,19 @@ func (c checker) warnUnwiseSettings() {
 			c.warnWeakQuorum(entry("routes", name)+".regions", r.Regions)
 		}
 	}
+
 	for name, d := range c.f.Domains {
 		if d.Gateway != "" && len(d.Outside) == 0 {
-			c.warnf(entry("domains", name)+".gateway", "no canary crosses %s, because mail to oneself stays at the provider: add an account under outside", d.Gateway)
+			c.warnf(entry("domains", name)+".gateway",
+				"no canary crosses %s, because mail to oneself stays at the provider: add an account under outside", d.Gateway)
 		}
 	}
 }
 
 func (c checker) warnOpenListener(at, address string) {
 	if host, port := splitAddress(address); c.has(at) && isUnspecifiedHost(host) {
-		c.warnf(at, "%s exposes the status page, the metrics and /debug on all interfaces: use 127.0.0.1:%d, with login_listen or metrics_listen", quote(address), port)
+		c.warnf(at, "%s exposes the status page, the metrics and /debug on all interfaces: use 127.0.0.1:%d, with login_listen or metrics_listen",
+			quote(address), port)
 	}
 }
 
@@ -49,7 +52,8 @@ func (c checker) warnAboutTiming() {
 		c.warnf("interval", "the interval is %s: a shorter outage may go unnoticed", formatDuration(t.Interval))
 	}
 	if t.Deadline < roster.FastDeadline {
-		c.warnf("deadline", "a deadline below %s is for tests: a short stall of a host or a pager then counts as a failure", formatDuration(roster.FastDeadline))
+		c.warnf("deadline", "a deadline below %s is for tests: a short stall of a host or a pager then counts as a failure",
+			formatDuration(roster.FastDeadline))
 	}
 }
 
@@ -72,6 +76,7 @@ func (c checker) warnAboutAlerts() {
 			c.warnf(s.Routes[0].path, "it pages only after %s: shorten alerts.for", formatDuration(*s.Alerts.For))
 		}
 	}
+
 	for _, d := range c.f.Destinations {
 		used = append(used, d.Fallback)
 	}
@@ -112,10 +117,12 @@ func (c checker) warnAboutAccounts() {
 	for _, s := range c.f.Services {
 		for _, r := range s.Routes {
 			slowest[r.From] = max(slowest[r.From], c.f.IntervalOf(r))
+
 			bounces := c.f.bounceAccounts(r, "")
 			if len(bounces) == 0 {
 				c.warnf(r.path, "no account reads the mailbox that gets its bounces: a bounced canary will count as lost, after its deadline")
 			}
+
 			for _, name := range append(bounces, r.From, r.To) {
 				used[name] = true
 			}
@@ -129,18 +136,25 @@ func (c checker) warnAboutAccounts() {
 			c.warnf(at, "no domain or route uses the account %s", name)
 		}
 		if a.Reuse && slowest[name] > maxIdle {
-			c.warnf(at+".reuse", "reuse has no effect: idle connections close after %s, before the next canary", formatDuration(maxIdle))
+			c.warnf(at+".reuse", "reuse has no effect: idle connections close after %s, before the next canary",
+				formatDuration(maxIdle))
 		}
 		if p, _ := providers.Find(hostOf(a.IMAP)); p.NeedsOAuth && a.OAuth == nil {
 			c.warnf(at, "the IMAP server of %s refuses passwords: add oauth, as in docs/providers/%s", p.Name, p.Guide)
 		}
 
-		if (a.SMTP == "" || a.SMTPTLS == Plain) && (a.IMAP == "" || a.IMAPTLS == Plain) && a.Graph == "" {
+		if !a.usesTLS() {
 			for _, field := range c.present(at, "ca_file", "server_name", "client_cert") {
 				c.warnf(join(at, field), "%s has no effect on servers without TLS: remove it", field)
 			}
 		}
 	}
+}
+
+func (a *Account) usesTLS() bool {
+	sendsWithTLS := a.SMTP != "" && a.SMTPTLS != Plain
+	readsWithTLS := a.IMAP != "" && a.IMAPTLS != Plain
+	return sendsWithTLS || readsWithTLS || a.Graph != ""
 }
 
 // warnMicrosoftTraps warns of routes that Microsoft 365 refuses: see docs/providers/microsoft-365.md.
@@ -160,7 +174,10 @@ func (c checker) warnMicrosoftTraps(s *Service, r *Route) {
 }
 
 func (f *File) usesMicrosoftMX(r *Route) bool {
-	return r.MX != "" && (strings.HasSuffix(r.MX, ".onmicrosoft.com") || f.Accounts[r.To].Provider == providers.Microsoft.Name)
+	if r.MX == "" {
+		return false
+	}
+	return strings.HasSuffix(r.MX, ".onmicrosoft.com") || f.Accounts[r.To].Provider == providers.Microsoft.Name
 }
 
 func (c checker) warnAboutControls() {
@@ -193,7 +210,8 @@ func (c checker) warnWeakQuorum(at string, voters []string) {
 	case n == 2:
 		c.warnf(at, "with 2 regions, both must agree. While one is down or abstains, no outage can open or close. Use 3 or 5 in production")
 	case n%2 == 0:
-		c.warnf(at, "with %d regions the quorum is %d. Only %d may go silent, the same as with %d regions", n, quorum, n-quorum, n-1)
+		c.warnf(at, "with %d regions the quorum is %d. Only %d may go silent, the same as with %d regions",
+			n, quorum, n-quorum, n-1)
 	}
 
 	networks := map[string]int{}
@@ -205,7 +223,8 @@ func (c checker) warnWeakQuorum(at string, voters []string) {
 		case k > 1 && k == n:
 			c.warnf(at, "all %d regions are in one network, %s, so a fault there looks like an outage", n, network)
 		case k > 1 && n-k < quorum:
-			c.warnf(at, "%d of %d regions are in the network %s. If it fails, the rest cannot reach the quorum of %d", k, n, network, quorum)
+			c.warnf(at, "%d of %d regions are in the network %s. If it fails, the rest cannot reach the quorum of %d",
+				k, n, network, quorum)
 		}
 	}
 }
@@ -239,8 +258,10 @@ func (f *File) Describe() (facts []string) {
 	var teams, speeds []fact
 	for _, s := range f.Services {
 		n := len(f.Voters(s))
-		teams = append(teams, fact{s.Name, fmt.Sprintf("%s, provider %s, quorum %d of %s; pages go to %s, tickets to %s",
-			plural(len(s.Routes), "route"), s.Provider, roster.QuorumSize(n), plural(n, "region"), orNobody(s.Alerts.Page), orNobody(s.Alerts.Ticket))})
+		team := fmt.Sprintf("%s, provider %s, quorum %d of %s; pages go to %s, tickets to %s",
+			plural(len(s.Routes), "route"), s.Provider, roster.QuorumSize(n), plural(n, "region"),
+			orNobody(s.Alerts.Page), orNobody(s.Alerts.Ticket))
+		teams = append(teams, fact{s.Name, team})
 		speeds = append(speeds, fact{s.Name, f.describeSpeed(s)})
 	}
 
@@ -248,8 +269,8 @@ func (f *File) Describe() (facts []string) {
 	for _, s := range f.senders() {
 		volumes = append(volumes, fact{"account " + s.account + ": " + s.login, f.describeVolume(s)})
 	}
-	facts = slices.Concat(foldFacts(teams, ": "), f.describeTurns(), foldFacts(speeds, ": "), foldFacts(volumes, " "))
 
+	facts = slices.Concat(foldFacts(teams, ": "), f.describeTurns(), foldFacts(speeds, ": "), foldFacts(volumes, " "))
 	for _, name := range sortedNames(f.Routes) {
 		if f.usesMicrosoftMX(f.Routes[name]) {
 			facts = append(facts, "route "+name+": Microsoft may throttle a host's address while it is new (451 4.7.500): wait, or add a partner connector for it")

@@ -22,6 +22,7 @@ const (
 
 func (c checker) checkDestinations() {
 	c.checkLength("destinations", len(c.f.Destinations), maxDestinations)
+
 	for name, d := range c.f.Destinations {
 		at := entry("destinations", name)
 		c.checkName(at, name)
@@ -41,12 +42,14 @@ func (c checker) checkDestinations() {
 		case Alertmanager:
 			c.checkAlertmanager(at, name, d)
 		case Slack, Teams, Webhook:
-			c.forbid(at, fmt.Sprintf("is a secret, because anyone who knows it can post there: put it into %s/%s", SecretsDir, name), "url", "urls")
+			reason := fmt.Sprintf("is a secret, because anyone who knows it can post there: put it into %s/%s", SecretsDir, name)
+			c.forbid(at, reason, "url", "urls")
 		case Command:
 			c.forbid(at, "is not for a command: remove it", "url", "urls", "allow")
 		case Mail:
 			c.checkMail(at, d)
 		}
+
 		if d.Type != Mail {
 			c.forbid(at, "is only for the type mail: remove it", "to")
 		}
@@ -126,11 +129,11 @@ func Prefixes(allow []string) (out []netip.Prefix) {
 }
 
 func (c checker) checkDefaultAlerts() {
-	names := sortedNames(c.f.Destinations)
 	c.checkAlerts("alerts", c.f.Alerts)
 	c.f.Alerts.For = cmp.Or(c.f.Alerts.For, new(roster.DefaultFor))
 	c.f.Alerts.Slow = cmp.Or(c.f.Alerts.Slow, new(roster.DefaultSlow))
 
+	names := sortedNames(c.f.Destinations)
 	switch {
 	case c.has("alerts.page") || c.has("alerts.ticket"):
 	case len(names) == 1 && c.f.Destinations[names[0]].Type == Mail:
@@ -138,7 +141,8 @@ func (c checker) checkDefaultAlerts() {
 	case len(names) == 1:
 		c.f.Alerts.Page = names
 	case len(names) > 1 && !c.hasFailed("alerts") && !c.has("alerts"):
-		c.errorf("destinations", "alerts is missing: add a line such as `alerts: {page: [%s], ticket: [%s]}`", names[0], names[1])
+		c.errorf("destinations", "alerts is missing: add a line such as `alerts: {page: [%s], ticket: [%s]}`",
+			names[0], names[1])
 	}
 }
 
@@ -168,26 +172,30 @@ func (c checker) checkWindows(path string, windows []Window) {
 }
 
 func (c checker) checkWindow(at string, w *Window) {
-	var err error
 	if api.IsWeekly(w.From) {
-		if w.Weekly, err = api.ParseWeekly(w.From, w.Until, c.f.Location); err != nil {
+		weekly, err := api.ParseWeekly(w.From, w.Until, c.f.Location)
+		if err != nil {
 			c.errorf(at+".from", "%s", err)
 		}
+		w.Weekly = weekly
 		return
 	}
 
-	var ok bool
-	if w.Start, ok = api.ParseDate(w.From, c.f.Location); !ok {
-		c.errorf(at+".from", `%s: want a time such as "2027-03-06 22:00", 2027-03-06T22:00:00+01:00 or "Sat 22:00"`, quote(w.From))
+	start, ok := api.ParseDate(w.From, c.f.Location)
+	if !ok {
+		c.errorf(at+".from", `%s: want a time such as "2027-03-06 22:00", 2027-03-06T22:00:00+01:00 or "Sat 22:00"`,
+			quote(w.From))
 		return
 	}
 
-	_, w.End, err = api.ParseSpan("", w.Until, "", w.Start.In(c.f.Location))
-	if length := w.End.Sub(w.Start); err != nil {
+	_, end, err := api.ParseSpan("", w.Until, "", start.In(c.f.Location))
+	if err != nil {
 		c.errorf(at+".until", `%s: want a time such as "2027-03-07 02:00" or 02:00`, quote(w.Until))
-	} else if length <= 0 || length > maxWindow {
+	} else if length := end.Sub(start); length <= 0 || length > maxWindow {
 		c.errorf(at+".until", "want an end after the start, and at most 7 days between them")
 	}
+	w.Start = start
+	w.End = end
 }
 
 // checkProviders checks what the file says about providers, and gives their services their maintenance.
@@ -203,12 +211,15 @@ func (c checker) checkProviders() {
 		at := entry("providers", name)
 		c.checkName(at, name)
 		c.checkSLA(at+".sla", &provider.SLA)
+
 		c.checkWindows(at+".maintenance", provider.Maintenance)
 		for i := range provider.Maintenance {
 			provider.Maintenance[i].Provider = name
 		}
+
 		if !slices.Contains(known, name) {
-			c.warnf(at, "no service belongs to %s, so this applies only to past months. The providers are: %s", quote(name), listNames(known))
+			c.warnf(at, "no service belongs to %s, so this applies only to past months. The providers are: %s",
+				quote(name), listNames(known))
 		}
 	}
 
@@ -237,7 +248,12 @@ func (c checker) checkSLA(at string, s *SLA) {
 		}
 	}
 
-	for field, v := range map[string]*time.Duration{".granularity": &s.Granularity, ".shortest": &s.Shortest, ".maintenance": s.Maintenance} {
+	durations := map[string]*time.Duration{
+		".granularity": &s.Granularity,
+		".shortest":    &s.Shortest,
+		".maintenance": s.Maintenance,
+	}
+	for field, v := range durations {
 		if v != nil && *v%time.Minute != 0 {
 			c.errorf(at+field, "want whole minutes")
 		}

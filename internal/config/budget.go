@@ -45,7 +45,8 @@ func (f *File) senders() (out []*sender) {
 // addRoute adds a route. If several accounts name one login, the lowest limit counts.
 func (s *sender) addRoute(r *Route, limit int) {
 	s.routes = append(s.routes, r)
-	if limit > 0 && (s.limit == 0 || limit < s.limit) {
+	isLowest := s.limit == 0 || limit < s.limit
+	if limit > 0 && isLowest {
 		s.limit = limit
 	}
 }
@@ -73,7 +74,8 @@ func (c checker) planPaces() {
 
 	for _, s := range senders {
 		if s.share() < roster.MinShare {
-			c.errorf(entry("accounts", s.account), "%s may send %d messages a day, but its routes need %d at the least: use more accounts, or raise daily_limit",
+			c.errorf(entry("accounts", s.account),
+				"%s may send %d messages a day, but its routes need %d at the least: use more accounts, or raise daily_limit",
 				s.login, s.limit, roster.MinShare*len(s.routes))
 			continue
 		}
@@ -147,16 +149,17 @@ func (c checker) warnAboutLimits() {
 
 // describeVolume says how much a login sends.
 func (f *File) describeVolume(s *sender) string {
-	usual, most := 0, 0
+	var usual, most int
 	takesTurns := false
 	for _, r := range s.routes {
 		scheduled := roster.PerDay(f.IntervalOf(r))
 		usual += scheduled
-		if r.Pace.Reserve > 0 {
+		switch {
+		case r.Pace.Reserve > 0:
 			most += scheduled + r.Pace.Reserve
-		} else if r.Pace.Turns {
+		case r.Pace.Turns:
 			takesTurns = true
-		} else {
+		default:
 			t := f.Timing
 			t.Interval = f.IntervalOf(r)
 			most += t.MostPerDay()
@@ -167,6 +170,7 @@ func (f *File) describeVolume(s *sender) string {
 	if s.limit > 0 {
 		limit = fmt.Sprintf("its limit is %d", s.limit)
 	}
+
 	if takesTurns { // its further canaries come from its provider's budget
 		return fmt.Sprintf("sends %d messages a day, and more to confirm a failure; %s", usual, limit)
 	}
@@ -213,6 +217,8 @@ func (f *File) describeSpeed(s *Service) string {
 	if s.Routes[0].Pace.Turns {
 		outage = "an outage of this domain alone"
 	}
+
 	return fmt.Sprintf("a canary every %s from each region; %s is known within about %s if mail is refused, or %s if it is held; it pages once it has lasted %s",
-		f.Intervals(s), outage, formatDuration(refused.Round(time.Second)), formatDuration(held.Round(time.Second)), formatDuration(*s.Alerts.For))
+		f.Intervals(s), outage, formatDuration(refused.Round(time.Second)), formatDuration(held.Round(time.Second)),
+		formatDuration(*s.Alerts.For))
 }

@@ -20,7 +20,8 @@ import (
 
 // require records an error unless a required field is set, and returns isSet.
 func (d *document) require(path string, isSet bool) bool {
-	if field := path[strings.LastIndex(path, ".")+1:]; !isSet {
+	if !isSet {
+		field := path[strings.LastIndex(path, ".")+1:]
 		d.errorf(path, "%s is missing: add %s", field, cmp.Or(requiredValues[field], "it"))
 	}
 	return isSet
@@ -59,7 +60,8 @@ func (d *document) checkLength(path string, n, limit int) bool {
 // checkName checks a name that people have chosen.
 func (d *document) checkName(path, name string) {
 	if len(name) > maxName || !roster.ValidName(name) {
-		d.errorf(path, "invalid name %s: want 1 to %d characters of a-z, 0-9, '.' and '-', first and last alphanumeric", quote(name), maxName)
+		d.errorf(path, "invalid name %s: want 1 to %d characters of a-z, 0-9, '.' and '-', first and last alphanumeric",
+			quote(name), maxName)
 	}
 }
 
@@ -110,7 +112,9 @@ func checkChoice[T ~string](d *document, path string, v *T, def T, choices ...T)
 	if slices.Contains(choices, *v) {
 		return
 	}
-	if last := len(choices) - 1; *v != "" {
+
+	if *v != "" {
+		last := len(choices) - 1
 		d.errorf(path, "%s: want %s or %s", quote(string(*v)), listNames(choices[:last]), choices[last])
 	}
 	*v = def
@@ -119,7 +123,8 @@ func checkChoice[T ~string](d *document, path string, v *T, def T, choices ...T)
 // checkAddress checks a required host:port.
 func (d *document) checkAddress(path, address string) {
 	host, port := splitAddress(address)
-	if d.require(path, address != "") && (!validHost(host) || port < 1) {
+	isValid := validHost(host) && port >= 1
+	if d.require(path, address != "") && !isValid {
 		d.errorf(path, "%s: want a host name or IP address, or host:port with a port from 1 to 65535", quote(address))
 	}
 }
@@ -134,7 +139,13 @@ func WithPort(address, port string) string {
 
 // checkListenAddress checks an optional host:port. The host may be empty, and the port 0.
 func (d *document) checkListenAddress(path, address string) {
-	if host, port := splitAddress(address); address != "" && (host != "" && !validHost(host) || port < 0) {
+	if address == "" {
+		return
+	}
+
+	host, port := splitAddress(address)
+	isValidHost := host == "" || validHost(host)
+	if !isValidHost || port < 0 {
 		d.errorf(path, "%s: want host:port, or :port for all interfaces", quote(address))
 	}
 }
@@ -161,8 +172,10 @@ var hostName = regexp.MustCompile(`^(\w([\w-]{0,61}\w)?(\.|$))+$`)
 
 // validHost accepts IP addresses and host names (RFC 1035 section 2.3.4, plus underscores).
 func validHost(host string) bool {
-	_, err := netip.ParseAddr(host)
-	return err == nil || len(host) <= 253 && hostName.MatchString(host)
+	if _, err := netip.ParseAddr(host); err == nil {
+		return true
+	}
+	return len(host) <= 253 && hostName.MatchString(host)
 }
 
 // isLoopbackHost reports whether host means this machine. It does not resolve names.
@@ -184,9 +197,13 @@ func (d *document) checkMailAddress(path, address string) {
 // checkTaggedAddress is checkMailAddress for an address that may contain {tag}.
 func (d *document) checkTaggedAddress(path, address string) {
 	full := probes.WithTag(address, probes.NewKey(nil).RecipientTag(probes.ID{}))
-	if local, _, _ := strings.Cut(address, "@"); full == address {
+	if full == address {
 		d.checkMailAddress(path, address)
-	} else if !strings.Contains(local, probes.TagMark) || !probes.ValidAddress(full) {
+		return
+	}
+
+	local, _, _ := strings.Cut(address, "@")
+	if !strings.Contains(local, probes.TagMark) || !probes.ValidAddress(full) {
 		d.errorf(path, "%s: want name+{tag}@domain, with at most 20 characters besides {tag} before the @", quote(address))
 	}
 }

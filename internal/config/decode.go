@@ -40,6 +40,7 @@ func ReadFile(path string) ([]byte, error) {
 	case info.Size() > maxSize:
 		return nil, fmt.Errorf("%s is larger than 1 MiB", path)
 	}
+
 	content, err := os.ReadFile(path)
 	return bytes.TrimPrefix(content, []byte("\ufeff")), err
 }
@@ -54,13 +55,16 @@ func (d *document) decode(v any) bool {
 	if !d.checkTokens(tokens) {
 		return false
 	}
+
 	tree, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
 	if y, ok := errors.AsType[yaml.Error](err); ok {
 		reason, _, _ := strings.Cut(y.GetMessage(), ": ") // the rest quotes the file, perhaps a secret
-		return d.reject(tokenPosition(y.GetToken()), "invalid YAML: %s. Check the indentation, colons and brackets around here", clip(reason, 200))
+		return d.reject(tokenPosition(y.GetToken()),
+			"invalid YAML: %s. Check the indentation, colons and brackets around here", clip(reason, 200))
 	} else if err != nil {
 		return d.reject(position{}, "invalid YAML")
 	}
+
 	docs := slices.DeleteFunc(tree.Docs, func(doc *ast.DocumentNode) bool { return doc.Body == nil })
 	switch {
 	case len(docs) == 0:
@@ -72,6 +76,7 @@ func (d *document) decode(v any) bool {
 		return d.reject(at, "this is a file of mailquorum 0.1, whose format has ended. Move it away and run `mailquorum init`, "+
 			"or rewrite it after `mailquorum config example`")
 	}
+
 	d.decodeValue(docs[0].Body, reflect.ValueOf(v).Elem(), "")
 	return true
 }
@@ -136,9 +141,12 @@ func (d *document) checkTokens(tokens token.Tokens) bool {
 		case token.SequenceEndType, token.MappingEndType:
 			depth--
 		}
-		if depth > maxDepth || t.Type == token.MappingValueType && t.Position.IndentNum > 8*maxDepth {
+
+		isIndentedTooFar := t.Type == token.MappingValueType && t.Position.IndentNum > 8*maxDepth
+		if depth > maxDepth || isIndentedTooFar {
 			return d.reject(at, "nested too deeply: check the indentation and the brackets")
 		}
+
 		for _, r := range t.Origin {
 			if r != ' ' && unicode.In(r, unicode.Cf, unicode.Z) {
 				return d.reject(at, "invisible character %U, perhaps from pasted text: retype the value", r)
@@ -173,15 +181,18 @@ func (d *document) decodeValue(n ast.Node, v reflect.Value, path string) {
 
 // decodeText accepts only YAML strings. go-yaml would turn the user name 007 into "7".
 func (d *document) decodeText(n ast.Node, v reflect.Value, path string) {
-	var s string
 	if n.Type() == ast.SequenceType {
 		d.errorf(path, "want one value, not a list")
 		return
 	}
-	if n.Type() != ast.StringType && n.Type() != ast.LiteralType || yaml.NodeToValue(n, &s) != nil {
+
+	var s string
+	isText := n.Type() == ast.StringType || n.Type() == ast.LiteralType
+	if !isText || yaml.NodeToValue(n, &s) != nil {
 		d.errorf(path, "want text: put it in quotes")
 		return
 	}
+
 	s = strings.TrimSuffix(s, "\n")
 	if s == "" {
 		d.errorf(path, "the value is empty: add one, or remove the line")
@@ -191,15 +202,21 @@ func (d *document) decodeText(n ast.Node, v reflect.Value, path string) {
 
 // decodeScalar decodes a duration, a boolean or a number.
 func (d *document) decodeScalar(n ast.Node, v reflect.Value, path string) {
-	ok, want := yaml.NodeToValue(n, v.Addr().Interface()) == nil, "true or false"
+	ok := yaml.NodeToValue(n, v.Addr().Interface()) == nil
+	want := "true or false"
 	switch x := v.Interface().(type) {
 	case time.Duration:
-		ok, want = ok && x >= 0 && x <= maxDuration, "a duration from 0s to a year, with a unit: 90s, 5m or 1h30m"
+		ok = ok && x >= 0 && x <= maxDuration
+		want = "a duration from 0s to a year, with a unit: 90s, 5m or 1h30m"
 	case uint64:
-		ok, want = ok && fmt.Sprint(x) == n.GetToken().Value, "a whole number from 0, in plain digits"
+		ok = ok && fmt.Sprint(x) == n.GetToken().Value
+		want = "a whole number from 0, in plain digits"
 	case float64:
-		ok, want = ok && (n.Type() == ast.IntegerType || n.Type() == ast.FloatType), "a number such as 99.9"
+		isNumber := n.Type() == ast.IntegerType || n.Type() == ast.FloatType
+		ok = ok && isNumber
+		want = "a number such as 99.9"
 	}
+
 	if !ok {
 		v.SetZero()
 		d.errorf(path, "want %s", want)
@@ -210,10 +227,12 @@ func (d *document) decodeList(n ast.Node, v reflect.Value, path string) {
 	list, ok := n.(*ast.SequenceNode)
 	if !ok {
 		d.errorf(path, `want a list: [a, b], or lines that begin with "- "`)
-	}
-	if !ok || !d.checkLength(path, len(list.Values), maxItems) {
 		return
 	}
+	if !d.checkLength(path, len(list.Values), maxItems) {
+		return
+	}
+
 	v.Set(reflect.MakeSlice(v.Type(), len(list.Values), len(list.Values)))
 	for i, item := range list.Values {
 		d.decodeValue(item, v.Index(i), index(path, i))
@@ -258,21 +277,27 @@ func (d *document) decodeMapping(n ast.Node, v reflect.Value, path string) {
 		d.hidden = append(d.hidden, nodePosition(n)) // it may be a secret
 		return
 	}
+
 	fields, names := fieldsOf(v.Type())
 	for _, pair := range mapping.Values {
-		key, at := pair.Key.GetToken().Value, nodePosition(pair.Key)
+		key := pair.Key.GetToken().Value
+		at := nodePosition(pair.Key)
 		i := slices.Index(names, key)
-		if first, twice := d.positions[join(path, key)]; twice && i >= 0 {
-			d.reject(at, "%s is set twice, first on line %d: remove one", key, first.line)
-		} else if i >= 0 {
+		first, twice := d.positions[join(path, key)]
+		if i >= 0 && !twice {
 			d.decodeValue(pair.Value, v.FieldByIndex(fields[i].Index), join(path, key))
 			continue
-		} else if secretFieldName.MatchString(key) || closestMatch(key, []string{"password"}) != "" {
+		}
+
+		switch near := closestMatch(key, names); {
+		case i >= 0:
+			d.reject(at, "%s is set twice, first on line %d: remove one", key, first.line)
+		case secretFieldName.MatchString(key) || closestMatch(key, []string{"password"}) != "":
 			d.reject(at, "the file holds no secrets: put it into %s/NAME, named after its account or destination. If others could read it here, change it", SecretsDir)
-		} else if near := closestMatch(key, names); near != "" {
+		case near != "":
 			d.reject(at, "unknown field %s: did you mean %s?", quote(hideSecrets(key)), near)
 			d.failed[join(path, near)] = true
-		} else {
+		default:
 			d.reject(at, "unknown field %s: want one of %s", quote(hideSecrets(key)), strings.Join(names, ", "))
 		}
 		d.hidden = append(d.hidden, nodePosition(pair.Value)) // an undecoded value may be a secret
@@ -283,7 +308,8 @@ func (d *document) decodeMapping(n ast.Node, v reflect.Value, path string) {
 func fieldsOf(t reflect.Type) (fields []reflect.StructField, names []string) {
 	for _, f := range reflect.VisibleFields(t) {
 		if name, _, _ := strings.Cut(f.Tag.Get("yaml"), ","); name != "" && name != "-" {
-			fields, names = append(fields, f), append(names, name)
+			fields = append(fields, f)
+			names = append(names, name)
 		}
 	}
 	return fields, names

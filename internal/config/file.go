@@ -289,7 +289,8 @@ type Domain struct {
 	Account string `yaml:"account"`
 
 	// Outside names accounts at other providers, which exchange canaries with it. A direction is
-	// down when it fails for all of them, so use two, and at most 5. Default: none, so the MX and a gateway are not watched.
+	// down when it fails for all of them, so use two, and at most 5.
+	// Default: none, so the MX and a gateway are not watched.
 	Outside []string `yaml:"outside,omitempty"`
 
 	// Gateway names the company that filters its mail, such as mimecast. The domains behind one

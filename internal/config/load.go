@@ -130,7 +130,7 @@ func (g *Region) listenURL() string {
 	if isUnspecifiedHost(host) {
 		host, _ = splitAddress(g.Address)
 	}
-	if host == "" || host == "localhost" || net.ParseIP(host).IsLoopback() {
+	if host == "" || isLoopbackHost(host) {
 		return ""
 	}
 	return "http://" + net.JoinHostPort(host, strconv.Itoa(port))
@@ -143,7 +143,8 @@ func (l loader) loadAgent() {
 			continue
 		}
 		for _, r := range s.Routes {
-			if hasOwnMailbox := n.File.Accounts[r.To].Logins[n.Name] != nil; r.IsWitness && hasOwnMailbox {
+			hasOwnMailbox := n.File.Accounts[r.To].Logins[n.Name] != nil
+			if r.IsWitness && hasOwnMailbox {
 				r = r.withLocalPart(n.File.Accounts[r.To].loginOf(n.Name).Address)
 			}
 			n.Routes = append(n.Routes, l.loadRoute(r))
@@ -153,6 +154,7 @@ func (l loader) loadAgent() {
 	for _, name := range sortedNames(n.Accounts) {
 		l.loadAccount(n.Accounts[name])
 	}
+
 	for _, s := range n.File.controlsOf(n.Name) {
 		n.Controls = append(n.Controls, controlTarget(s))
 	}
@@ -187,7 +189,9 @@ func (l loader) useAccount(name string) *NodeAccount {
 
 func (l loader) loadRoute(route *Route) NodeRoute {
 	from := l.useAccount(route.From)
-	from.LogsIn = from.LogsIn || route.MX == "" && from.Username != ""
+	if route.MX == "" && from.Username != "" {
+		from.LogsIn = true
+	}
 
 	r := NodeRoute{Route: *route, Bounces: l.node.File.bounceAccounts(route, l.node.Name)}
 	r.Sender = cmp.Or(r.Sender, from.Address)
@@ -229,6 +233,7 @@ func (l loader) loadAccount(a *NodeAccount) {
 	if a.Logins[l.node.Name] != nil {
 		at = entry(at+".logins", l.node.Name)
 	}
+
 	switch {
 	case !a.LogsIn:
 	case a.OAuth == nil:
@@ -236,7 +241,10 @@ func (l loader) loadAccount(a *NodeAccount) {
 	default:
 		l.loadOAuth(at, a, servers)
 	}
-	a.IsElsewhere = a.IsElsewhere || a.LogsIn && a.Secret.Empty()
+
+	if a.LogsIn && a.Secret.Empty() {
+		a.IsElsewhere = true
+	}
 }
 
 // describeServers names all that decides who sees the account's secrets, given its certificates.
@@ -291,15 +299,18 @@ func (l loader) loadCoordinator() {
 
 	n.Token = l.readSecret("http", Need{Name: tokenSecret, Servers: "this host's API", IsOptional: true})
 	if !n.Token.Empty() && len(n.Token.RevealValue()) < 16 {
-		l.errorf("http", "the secret %s is too short: want at least 16 characters, as from `openssl rand -hex 16`", tokenSecret)
+		l.errorf("http", "the secret %s is too short: want at least 16 characters, as from `openssl rand -hex 16`",
+			tokenSecret)
 	}
 
 	if deadMan := n.File.DeadMan; deadMan != nil {
 		n.DeadMan = l.readURL("dead_man", Need{Name: DeadManSecret + "." + n.Name, IsOptional: true}, deadMan.Allow)
 		if n.DeadMan.Empty() {
-			n.DeadMan = l.readURL("dead_man", Need{Name: DeadManSecret, Content: "the URL of the dead-man switch"}, deadMan.Allow)
+			shared := Need{Name: DeadManSecret, Content: "the URL of the dead-man switch"}
+			n.DeadMan = l.readURL("dead_man", shared, deadMan.Allow)
 		}
 	}
+
 	if n.File.History.Postgres {
 		l.loadHistoryAddress("history.postgres")
 	}
@@ -376,12 +387,15 @@ func (l loader) readURL(at string, need Need, allow []string) secret.Secret {
 }
 
 // harmlessParameters are those of a PostgreSQL address that cannot name a file.
-var harmlessParameters = []string{"sslmode", "host", "port", "connect_timeout", "application_name", "search_path", "target_session_attrs"}
+var harmlessParameters = []string{
+	"sslmode", "host", "port", "connect_timeout", "application_name", "search_path", "target_session_attrs",
+}
 
 // namesNoFile returns an error if a PostgreSQL address could make a host read a file.
 func namesNoFile(address string) error {
+	hasScheme := strings.HasPrefix(address, "postgres://") || strings.HasPrefix(address, "postgresql://")
 	u, err := url.Parse(address)
-	if err != nil || !strings.HasPrefix(address, "postgres://") && !strings.HasPrefix(address, "postgresql://") {
+	if err != nil || !hasScheme {
 		return errors.New("want postgres://USER:PASSWORD@HOST/DATABASE?sslmode=verify-full")
 	}
 
@@ -394,22 +408,29 @@ func namesNoFile(address string) error {
 }
 
 func (l loader) loadHistoryAddress(at string) {
-	need := Need{Name: historySecret, Content: "the address of the database", Servers: "the database in it", CheckShared: namesNoFile}
-	l.node.History = l.readSecret(at, need)
+	l.node.History = l.readSecret(at, Need{
+		Name:        historySecret,
+		Content:     "the address of the database",
+		Servers:     "the database in it",
+		CheckShared: namesNoFile,
+	})
 	if l.node.History.Empty() {
 		return
 	}
 
 	db, err := pgconn.ParseConfig(l.node.History.RevealValue())
 	if err != nil { // its text would show the user name
-		l.errorf(at, "the secret %s is not a PostgreSQL address: want postgres://USER:PASSWORD@HOST/DATABASE?sslmode=verify-full", historySecret)
+		l.errorf(at, "the secret %s is not a PostgreSQL address: want postgres://USER:PASSWORD@HOST/DATABASE?sslmode=verify-full",
+			historySecret)
 		return
 	}
+
 	for _, s := range append(db.Fallbacks, &pgconn.FallbackConfig{Host: db.Host, TLSConfig: db.TLSConfig}) {
 		isLocal := strings.HasPrefix(s.Host, "/") || isLoopbackHost(s.Host)
 		isVerified := s.TLSConfig != nil && (!s.TLSConfig.InsecureSkipVerify || s.TLSConfig.VerifyPeerCertificate != nil)
 		if !isLocal && !isVerified {
-			l.warnf(at, "the address in the secret %s does not verify the database's certificate: add sslmode=verify-full", historySecret)
+			l.warnf(at, "the address in the secret %s does not verify the database's certificate: add sslmode=verify-full",
+				historySecret)
 			return
 		}
 	}

@@ -88,6 +88,7 @@ func (c checker) checkHTTP() {
 	h := &c.f.HTTP
 	c.checkListenAddress("http.listen", h.Listen)
 	h.Listen = cmp.Or(h.Listen, DefaultListen)
+
 	taken := []listener{{"http.listen", h.Listen, "the status page"}}
 	for _, l := range h.furtherListeners() {
 		c.checkListenAddress(l.path, l.address)
@@ -96,19 +97,25 @@ func (c checker) checkHTTP() {
 		}
 		taken = append(taken, l)
 	}
+
 	if h.LoginListen != "" && h.URL == "" && !c.has("regions") {
 		c.errorf("http.login_listen", "url is missing: add the address at which people log in")
 	}
 
 	links := c.f.Links
 	for path, link := range map[string]string{
-		"http.url": h.URL, "http.public_url": h.PublicURL, "push_metrics": c.f.PushMetrics,
-		"links.runbook": links.Runbook, "links.grafana": links.Grafana, "links.trace": links.Trace,
+		"http.url":        h.URL,
+		"http.public_url": h.PublicURL,
+		"push_metrics":    c.f.PushMetrics,
+		"links.runbook":   links.Runbook,
+		"links.grafana":   links.Grafana,
+		"links.trace":     links.Trace,
 	} {
 		if link != "" {
 			c.checkURL(path, link, "https", "http")
 		}
 	}
+
 	if links.Trace != "" && !strings.Contains(links.Trace, "TRACE") {
 		c.errorf("links.trace", "want TRACE in place of the trace ID")
 	}
@@ -162,6 +169,7 @@ func (c checker) checkRegions() {
 			c.errorf(at+".address", "%s is also the address of %s: give each region its own host or port", g.Address, other)
 		}
 		owners[address] = name
+
 		hasJob[g.Jobs] = true
 		if c.hasFailed(at+".address") || c.hasFailed(at+".jobs") {
 			hasJob[roster.Both] = true // it may have been meant to
@@ -200,8 +208,10 @@ func (c checker) checkRegion(at string, g *Region) {
 	c.checkListenAddress(at+".mesh_listen", g.MeshListen)
 	g.Listen = cmp.Or(g.Listen, c.f.HTTP.Listen)
 	g.MeshListen = cmp.Or(g.MeshListen, meshListenAddress(g.Address))
+
 	further := c.f.HTTP.furtherListeners()
-	if other, ok := findClash(g.MeshListen, append(further, listener{address: g.Listen, name: "the status page"})); ok {
+	taken := append(further, listener{address: g.Listen, name: "the status page"})
+	if other, ok := findClash(g.MeshListen, taken); ok {
 		c.errorf(at+".address", "%s listens on that port: choose another", other.name)
 	}
 	if other, ok := findClash(g.Listen, further); ok && c.has(at+".listen") {
@@ -236,6 +246,7 @@ func (c checker) checkSettings() {
 	if f.Name != "" {
 		c.checkName("name", f.Name)
 	}
+
 	if f.History.Keep != 0 && f.History.Keep < 24*time.Hour {
 		c.errorf("history.keep", "want at least 24h")
 	}
@@ -282,6 +293,7 @@ func (c checker) checkControls(path string, controls []string) {
 		if c.hasFailed(at) {
 			continue
 		}
+
 		t := controlTarget(s)
 		if t.Kind != control.HTTPS {
 			c.checkAddress(at, t.Address)

@@ -29,6 +29,7 @@ func (f *File) domainParties(name string, d *Domain) roster.Path {
 			add(roster.Outside, a.Provider, a.hostDomains())
 		}
 	}
+
 	add(roster.DNS, name, nil)
 	if d.Gateway != "" {
 		add(roster.Gateway, d.Gateway, providers.GatewayDomains(d.Gateway))
@@ -56,27 +57,34 @@ func (a *Account) hostDomains() []string {
 func (f *File) pathOf(parties roster.Path, direction roster.Direction, routes []*Route) *roster.Path {
 	p := parties
 	p.Direction = direction
-	indexOf := func(kind roster.PartyKind, account string) int {
-		return slices.IndexFunc(p.Parties, func(party roster.Party) bool {
-			return party.Kind == kind && (kind != roster.Outside || f.Accounts[account] != nil && party.Name == f.Accounts[account].Provider)
-		})
+
+	indexOf := func(kind roster.PartyKind) int {
+		return slices.IndexFunc(p.Parties, func(party roster.Party) bool { return party.Kind == kind })
 	}
-	dns := indexOf(roster.DNS, "")
-	gateway := indexOf(roster.Gateway, "")
-	mailbox := indexOf(roster.Mailbox, "")
+	indexOfOutside := func(account string) int {
+		a := f.Accounts[account]
+		if a == nil {
+			return -1
+		}
+		return slices.Index(p.Parties, roster.Party{Kind: roster.Outside, Name: a.Provider})
+	}
+	dns := indexOf(roster.DNS)
+	gateway := indexOf(roster.Gateway)
+	mailbox := indexOf(roster.Mailbox)
 
 	for _, r := range routes {
 		var crosses []int
 		switch {
 		case r.IsWitness:
-			crosses = []int{indexOf(roster.Outside, r.From), mailbox}
+			crosses = []int{indexOfOutside(r.From), mailbox}
 		case direction == roster.Inbound:
-			crosses = []int{indexOf(roster.Outside, r.From), dns, gateway, mailbox}
+			crosses = []int{indexOfOutside(r.From), dns, gateway, mailbox}
 		case direction == roster.Outbound:
-			crosses = []int{mailbox, gateway, dns, indexOf(roster.Outside, r.To)}
+			crosses = []int{mailbox, gateway, dns, indexOfOutside(r.To)}
 		default:
 			crosses = []int{mailbox}
 		}
+
 		crosses = slices.DeleteFunc(crosses, func(i int) bool { return i < 0 })
 		p.Routes = append(p.Routes, roster.PathRoute{Name: r.Name, Crosses: crosses, Witness: r.IsWitness})
 	}
@@ -88,6 +96,7 @@ func (s *Service) Providers() (names []string) {
 	if s.Path == nil {
 		return []string{s.Provider}
 	}
+
 	for _, party := range s.Path.List(s.Path.Crossed()) {
 		if party.OwesSLA() && !slices.Contains(names, party.Name) {
 			names = append(names, party.Name)

@@ -19,6 +19,7 @@ type Problem struct {
 	Column  int // from 1, in characters
 	Text    string
 	Warning bool
+
 	excerpt string // the source line, without secrets
 	caret   int    // the column in excerpt, from 1
 }
@@ -31,10 +32,12 @@ func (p Problem) Error() string {
 		fmt.Fprintf(&b, ":%d:%d", p.Line, p.Column)
 	}
 	b.WriteString(": ")
+
 	if p.Warning {
 		b.WriteString("warning: ")
 	}
 	b.WriteString(p.Text)
+
 	if p.Line > 0 {
 		fmt.Fprintf(&b, "\n%6d | %s\n       | %s^", p.Line, p.excerpt, strings.Repeat(" ", max(0, p.caret-1)))
 	}
@@ -68,8 +71,9 @@ type document struct {
 	positions map[string]position // of each path in the file
 	failed    map[string]bool     // paths with an error
 	hidden    []position          // excerpts end here, because a secret may follow
-	problems  Problems
-	warnings  Problems
+
+	problems Problems
+	warnings Problems
 }
 
 // position is a line and a column, both from 1. The zero value means the whole file.
@@ -77,7 +81,12 @@ type position struct{ line, column int }
 
 func newDocument(file string, content []byte) *document {
 	text := strings.ReplaceAll(strings.TrimPrefix(string(content), "\ufeff"), "\r\n", "\n")
-	return &document{file: file, lines: strings.Split(text, "\n"), positions: map[string]position{}, failed: map[string]bool{}}
+	return &document{
+		file:      file,
+		lines:     strings.Split(text, "\n"),
+		positions: map[string]position{},
+		failed:    map[string]bool{},
+	}
 }
 
 func join(path, key string) string    { return strings.TrimPrefix(path+"."+key, ".") }
@@ -102,7 +111,10 @@ func (d *document) find(path string) position {
 
 // hasFailed reports whether path or one of its ancestors has an error.
 func (d *document) hasFailed(path string) bool {
-	return d.failed[path] || path != "" && d.hasFailed(parent(path))
+	if d.failed[path] {
+		return true
+	}
+	return path != "" && d.hasFailed(parent(path))
 }
 
 // reject records an error at a position. It always returns false.
@@ -122,20 +134,26 @@ func (d *document) errorf(path, format string, args ...any) {
 // warnf records a warning at path.
 func (d *document) warnf(path, format string, args ...any) {
 	at := d.find(path)
-	d.warnings = append(d.warnings, Problem{Line: at.line, Column: at.column, Text: fmt.Sprintf(format, args...), Warning: true})
+	text := fmt.Sprintf(format, args...)
+	d.warnings = append(d.warnings, Problem{Line: at.line, Column: at.column, Text: text, Warning: true})
 }
 
 // annotate sorts problems by position and adds the file name and excerpts.
 func (d *document) annotate(ps Problems) Problems {
 	slices.SortStableFunc(ps, func(a, b Problem) int { return cmp.Or(a.Line-b.Line, a.Column-b.Column) })
+
 	seen := map[Problem]bool{} // the routes of a domain report the same mistakes
-	ps = slices.DeleteFunc(ps, func(p Problem) (repeated bool) {
-		repeated, seen[p] = seen[p], true
-		return repeated
+	ps = slices.DeleteFunc(ps, func(p Problem) bool {
+		isRepeated := seen[p]
+		seen[p] = true
+		return isRepeated
 	})
+
 	for i := range ps {
 		p := &ps[i]
-		p.File, p.Line, p.Text = d.file, min(p.Line, len(d.lines)), strings.Map(printable, p.Text)
+		p.File = d.file
+		p.Line = min(p.Line, len(d.lines))
+		p.Text = strings.Map(printable, p.Text)
 		if p.Line > 0 && i < maxShown {
 			p.excerpt, p.caret = d.excerpt(position{p.Line, p.Column})
 		}
@@ -156,6 +174,7 @@ func (d *document) excerpt(at position) (string, int) {
 		}
 	}
 	line = []rune(hideSecrets(string(line)))
+
 	caret := min(at.column, len(line)+1)
 	if skip := caret - maxExcerpt/2; skip > 0 && len(line) > maxExcerpt {
 		return "..." + clip(string(line[skip:]), maxExcerpt), caret - skip + 3
@@ -182,6 +201,7 @@ func hideSecrets(line string) string {
 	for _, m := range urlPath.FindAllStringSubmatchIndex(line, -1) {
 		line = line[:m[2]] + strings.Repeat("*", m[3]-m[2]) + line[m[3]:]
 	}
+
 	if m := secretField.FindStringSubmatchIndex(line); m != nil {
 		return line[:m[2]] + "<hidden>"
 	}
@@ -201,10 +221,12 @@ func quote(s string) string { return fmt.Sprintf("%q", clip(secret.RedactText(s)
 
 // closestMatch returns the candidate of which s is probably a misspelling, or "".
 func closestMatch(s string, candidates []string) string {
-	best, found := 1+min(2, len(s)/3), ""
+	best := 1 + min(2, len(s)/3)
+	var found string
 	for _, c := range candidates {
 		if d := editDistance(clip(s, 64), clip(c, 64)); d < best {
-			best, found = d, c
+			best = d
+			found = c
 		}
 	}
 	return found
@@ -213,6 +235,8 @@ func closestMatch(s string, candidates []string) string {
 // editDistance counts the bytes to insert, delete or replace, and the neighbours to swap, that turn a
 // into b (optimal string alignment).
 func editDistance(a, b string) int {
+	areSwapped := func(i, j int) bool { return a[i-1] == b[j-2] && a[i-2] == b[j-1] }
+
 	d := make([][]int, len(a)+1)
 	for i := range d {
 		d[i] = make([]int, len(b)+1)
@@ -222,7 +246,7 @@ func editDistance(a, b string) int {
 				d[i][j] = i + j
 			case a[i-1] == b[j-1]:
 				d[i][j] = d[i-1][j-1]
-			case i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]:
+			case i > 1 && j > 1 && areSwapped(i, j):
 				d[i][j] = 1 + min(d[i-2][j-2], d[i-1][j], d[i][j-1])
 			default:
 				d[i][j] = 1 + min(d[i-1][j-1], d[i-1][j], d[i][j-1])

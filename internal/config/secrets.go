@@ -102,6 +102,7 @@ func (c checker) checkSecretNames() {
 	for region := range c.f.Regions {
 		owners[DeadManSecret+"."+region] = "dead_man"
 	}
+
 	claim := func(section, kind, name string, suffixes ...string) {
 		for _, suffix := range suffixes {
 			if other := owners[name+suffix]; other != "" {
@@ -126,7 +127,8 @@ func (c checker) checkSecretNames() {
 
 	for i, name := range c.f.HostSecrets {
 		if owners[name] == "" {
-			c.errorf(index("host_secrets", i), "nothing uses a secret %s: want the name of an account or destination", quote(name))
+			c.errorf(index("host_secrets", i), "nothing uses a secret %s: want the name of an account or destination",
+				quote(name))
 		}
 	}
 }
@@ -173,7 +175,8 @@ func CleanSecret(s secret.Secret, multiline bool) (secret.Secret, error) {
 
 func (l loader) loadClientCert(at string, a *NodeAccount, servers string) {
 	name := a.Name + clientCertSuffix
-	s := l.readSecret(at, Need{Name: name, Content: "the certificate and its key, as PEM,", Servers: servers, IsMultiline: true})
+	need := Need{Name: name, Content: "the certificate and its key, as PEM,", Servers: servers, IsMultiline: true}
+	s := l.readSecret(at, need)
 	if s.Empty() {
 		a.IsElsewhere = true
 		return
@@ -220,11 +223,13 @@ func (l loader) loadSigner(at string, a *NodeAccount) {
 	case err != nil:
 		l.errorf(at, "the secret %s: %s", a.SecretName, err)
 	case a.Signer.Certificate == nil && a.OAuth.Tenant != "":
-		l.errorf(at+".oauth", "the secret %s is the key of a Google service account, but a tenant needs a certificate", a.SecretName)
+		l.errorf(at+".oauth", "the secret %s is the key of a Google service account, but a tenant needs a certificate",
+			a.SecretName)
 	case a.Signer.Certificate != nil && a.OAuth.isServiceAccount():
 		l.errorf(at+".oauth", "the secret %s is a certificate, which needs tenant and client_id", a.SecretName)
 	case a.OAuth.Endpoint == "" && !isTokenURL(a.Signer.Endpoint):
-		l.errorf(at+".oauth", "the secret %s has no https:// token_uri: download the key again, or set endpoint", a.SecretName)
+		l.errorf(at+".oauth", "the secret %s has no https:// token_uri: download the key again, or set endpoint",
+			a.SecretName)
 	case a.Signer.Certificate != nil:
 		l.forbid(at+".oauth", "cannot be combined with a certificate, which has its own date: remove it", "expires")
 		a.NotAfter = a.Signer.Certificate.NotAfter
@@ -263,8 +268,10 @@ func (a *NodeAccount) ExpiryWarning() string {
 	if left <= 0 {
 		when = "expired on " + a.NotAfter.UTC().Format(time.DateOnly)
 	}
+
 	if a.Signer != nil && a.Signer.Certificate != nil {
-		return fmt.Sprintf("the certificate %s: upload a new one to the application, then replace the secret %s", when, a.SecretName)
+		return fmt.Sprintf("the certificate %s: upload a new one to the application, then replace the secret %s",
+			when, a.SecretName)
 	}
 	return fmt.Sprintf("the secret %s %s: create a new one, and change expires", a.SecretName, when)
 }
@@ -291,10 +298,12 @@ func parseDKIMKey(text []byte) crypto.Signer {
 	if block == nil {
 		return nil
 	}
+
 	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {
 		key, err = x509.ParsePKCS1PrivateKey(block.Bytes)
 	}
+
 	if key, ok := key.(*rsa.PrivateKey); ok && err == nil && key.N.BitLen() >= 2048 {
 		return key
 	}
@@ -312,6 +321,7 @@ func (r NodeRoute) DKIMRecord() string {
 		kind = "rsa"
 		public, _ = x509.MarshalPKIXPublicKey(r.DKIMKey.Public()) // cannot fail for RSA
 	}
+
 	text := []byte("v=DKIM1; k=" + kind + "; p=" + base64.StdEncoding.EncodeToString(public))
 	record := r.DKIMSelector + "._domainkey." + domainOf(r.Sender) + ". TXT"
 	for part := range slices.Chunk(text, 255) { // the longest string in a TXT record

@@ -38,7 +38,8 @@ func (c checker) expandServices() {
 
 	regions := len(f.Voters(&Service{}))
 	if limit := roster.ServiceLimit(regions); len(f.Services) > limit {
-		c.errorf("domains", "these make %d services, but a monitor of %s can watch %d, or %d domains with outside accounts: move some to a second monitor",
+		c.errorf("domains",
+			"these make %d services, but a monitor of %s can watch %d, or %d domains with outside accounts: move some to a second monitor",
 			len(f.Services), plural(regions, "region"), limit, limit/3)
 	}
 	c.checkDistinctNames()
@@ -81,24 +82,52 @@ func (c checker) expandDomain(name string, d *Domain) {
 	if d.Address != "" {
 		sender = untaggedAddress(d.Address)
 	}
+
 	var inbound, outbound []*Route
 	for _, outside := range d.Outside {
-		inbound = append(inbound, &Route{Name: derivedName(name, "from-"+outside), From: outside, To: d.Account, Recipient: d.Address})
-		outbound = append(outbound, &Route{Name: derivedName(name, "to-"+outside), From: d.Account, To: outside, Sender: sender})
+		inbound = append(inbound, &Route{
+			Name:      derivedName(name, "from-"+outside),
+			From:      outside,
+			To:        d.Account,
+			Recipient: d.Address,
+		})
+		outbound = append(outbound, &Route{
+			Name:   derivedName(name, "to-"+outside),
+			From:   d.Account,
+			To:     outside,
+			Sender: sender,
+		})
 	}
-	internal := &Route{Name: derivedName(name, "internal"), From: d.Account, To: d.Account, Sender: sender, Recipient: d.Address}
-
 	if c.checkBypass(at+".bypass", name, d, inside) {
-		inbound = append(inbound, &Route{Name: derivedName(name, "bypass"), From: d.Outside[0], To: d.Account, Recipient: d.Bypass, IsWitness: true})
+		inbound = append(inbound, &Route{
+			Name:      derivedName(name, "bypass"),
+			From:      d.Outside[0],
+			To:        d.Account,
+			Recipient: d.Bypass,
+			IsWitness: true,
+		})
+	}
+	internal := &Route{
+		Name:      derivedName(name, "internal"),
+		From:      d.Account,
+		To:        d.Account,
+		Sender:    sender,
+		Recipient: d.Address,
 	}
 
 	parties := c.f.domainParties(name, d)
 	add := func(direction roster.Direction, titlePrefix string, routes ...*Route) {
-		s := &Service{Name: derivedName(name, string(direction)), Provider: cmp.Or(d.Gateway, inside.Provider), Routes: routes, Audience: d.Audience}
-		s.Path = c.f.pathOf(parties, direction, routes)
+		s := &Service{
+			Name:     derivedName(name, string(direction)),
+			Provider: cmp.Or(d.Gateway, inside.Provider),
+			Routes:   routes,
+			Path:     c.f.pathOf(parties, direction, routes),
+			Audience: d.Audience,
+		}
 		s.Title = titlePrefix + cmp.Or(d.Title, name)
 		c.addService(at, s)
 	}
+
 	if len(d.Outside) > 0 {
 		add(roster.Inbound, "Mail to ", inbound...)
 		add(roster.Outbound, "Mail from ", outbound...)
@@ -122,7 +151,10 @@ func (c checker) checkOutside(path, domain string, d *Domain) {
 	c.checkNoRepeats(path, d.Outside)
 	for i, name := range d.Outside {
 		a := c.findAccount(index(path, i), name, mustSend|mustRead)
-		if a != nil && (name == d.Account || domainOf(a.Address) == domain) {
+		if a == nil {
+			continue
+		}
+		if name == d.Account || domainOf(a.Address) == domain {
 			c.errorf(index(path, i), "%s is an account of %s: want an account at another provider", name, domain)
 		}
 	}
@@ -157,7 +189,8 @@ func (c checker) checkDomainAddress(at, domain string, d *Domain, inside *Accoun
 
 	for _, region := range append(sortedNames(inside.Logins), "") {
 		if address := inside.loginOf(region).Address; address != "" && domainOf(address) != domain {
-			c.errorf(at+".account", "%s is not an address at %s: name an account of that domain, or add its alias there as the field address", address, domain)
+			c.errorf(at+".account", "%s is not an address at %s: name an account of that domain, or add its alias there as the field address",
+				address, domain)
 		}
 	}
 }
@@ -181,8 +214,10 @@ func (c checker) findAccount(path, name string, abilities int) *Account {
 	}
 	lacksSMTP := abilities&mustSend != 0 && isMissing("smtp", a.SendServer())
 	lacksIMAP := abilities&mustRead != 0 && isMissing("imap", a.ReadServer())
+	lacksServer := lacksSMTP || lacksIMAP
+
 	switch {
-	case (lacksSMTP || lacksIMAP) && a.SMTP+a.IMAP == "":
+	case lacksServer && a.SMTP+a.IMAP == "":
 		c.errorf(at, "the servers of %s are not known: add smtp and imap, or a provider out of %s", name, providers.Names())
 	case lacksSMTP:
 		c.errorf(at+".smtp", "smtp is missing: add the server at which %s sends canaries", name)
@@ -214,8 +249,13 @@ func (c checker) expandRoute(name string, r *Route) {
 	}
 	c.checkSubmission(at, r, from, to)
 
-	provider := cmp.Or(r.Provider, c.defaultProvider(r, from))
-	c.addService(at, &Service{Name: name, Provider: provider, Regions: r.Regions, Routes: []*Route{r}, Audience: r.Audience})
+	c.addService(at, &Service{
+		Name:     name,
+		Provider: cmp.Or(r.Provider, c.defaultProvider(r, from)),
+		Regions:  r.Regions,
+		Routes:   []*Route{r},
+		Audience: r.Audience,
+	})
 }
 
 func (c checker) checkMessage(at string, r *Route) {
@@ -262,7 +302,8 @@ func (c checker) checkSubmission(at string, r *Route, from, to *Account) {
 			c.warnf(at+".mx", "the mail exchangers of %s may refuse to relay mail to %s", r.MX, recipient)
 		}
 	case ip != nil && r.Family != "" && (ip.To4() != nil) != (r.Family == "ipv4"):
-		c.errorf(at+".family", "the server of %s has no %s address: remove family, or name the server by its host name", r.From, r.Family)
+		c.errorf(at+".family", "the server of %s has no %s address: remove family, or name the server by its host name",
+			r.From, r.Family)
 	case from.Graph != "":
 		c.forbid(at, "cannot be used with Microsoft Graph: remove it", "return_path", "dkim_selector")
 	}
@@ -309,9 +350,18 @@ func (f *File) RosterService(s *Service) roster.Service {
 	for _, r := range s.Routes {
 		routes = append(routes, r.Name, f.RouteDigest(r))
 	}
+
 	return roster.Service{
-		Name: s.Name, Provider: s.Provider, Regions: s.Regions, Combine: roster.All, Path: s.Path,
-		For: *s.Alerts.For, Slow: *s.Alerts.Slow, Digest: digest(routes...), Credentials: f.credentialDomains(s), Paces: s.paces(),
+		Name:        s.Name,
+		Provider:    s.Provider,
+		Regions:     s.Regions,
+		Combine:     roster.All,
+		Path:        s.Path,
+		For:         *s.Alerts.For,
+		Slow:        *s.Alerts.Slow,
+		Digest:      digest(routes...),
+		Credentials: f.credentialDomains(s),
+		Paces:       s.paces(),
 	}
 }
 
@@ -320,7 +370,8 @@ func (f *File) RosterService(s *Service) roster.Service {
 func (f *File) RouteDigest(r *Route) string {
 	from := f.Accounts[r.From]
 	to := f.Accounts[r.To]
-	return digest(from.SendServer(), cmp.Or(r.Sender, from.Address), to.ReadServer(), to.Address, r.Recipient, r.MX, r.Family, r.Size, r.Attachment)
+	return digest(from.SendServer(), cmp.Or(r.Sender, from.Address), to.ReadServer(), to.Address,
+		r.Recipient, r.MX, r.Family, r.Size, r.Attachment)
 }
 
 // credentialDomains groups the regions that share a login on the service's routes, directly or through
@@ -356,5 +407,8 @@ func (f *File) shareLogin(s *Service, a, b string) bool {
 		username := f.Accounts[account].loginOf(a).Username
 		return username != "" && username == f.Accounts[account].loginOf(b).Username
 	}
-	return slices.ContainsFunc(s.Routes, func(r *Route) bool { return isShared(r.To) || r.MX == "" && isShared(r.From) })
+	return slices.ContainsFunc(s.Routes, func(r *Route) bool {
+		sharesSender := r.MX == "" && isShared(r.From)
+		return sharesSender || isShared(r.To)
+	})
 }

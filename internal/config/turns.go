@@ -68,9 +68,13 @@ func (f *File) describeTurns() (facts []string) {
 		for _, turns := range perHour {
 			between = max(between, time.Duration(float64(time.Hour)/turns))
 		}
+
 		refused, held := f.knownWithin(services[0], between)
-		facts = append(facts, fmt.Sprintf("provider %s: %s take turns; an outage of all is known within about %s if mail is refused, or %s if it is held. "+
-			"A domain with an interval of its own takes no turns", provider, plural(len(domains), "domain"), formatDuration(refused.Round(time.Second)), formatDuration(held.Round(time.Second))))
+		facts = append(facts, fmt.Sprintf(
+			"provider %s: %s take turns; an outage of all is known within about %s if mail is refused, or %s if it is held. "+
+				"A domain with an interval of its own takes no turns",
+			provider, plural(len(domains), "domain"),
+			formatDuration(refused.Round(time.Second)), formatDuration(held.Round(time.Second))))
 	}
 	return facts
 }
