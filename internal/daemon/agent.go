@@ -45,9 +45,17 @@ func (p *process) addAgent(ctx context.Context, a *assembly) error {
 	if err != nil {
 		return err
 	}
+
 	a.Agent, err = agent.New(agent.Config{
-		Node: a.Node, Journal: p.journal, Routes: routes, Mailboxes: mailboxes, Tracer: traces, Resolver: p.Network.Resolver,
-		Controls: n.Controls, ControlTLS: &tls.Config{RootCAs: p.Network.RootCAs}, Dial: p.Network.Dial,
+		Node:       a.Node,
+		Journal:    p.journal,
+		Routes:     routes,
+		Mailboxes:  mailboxes,
+		Tracer:     traces,
+		Resolver:   p.Network.Resolver,
+		Controls:   n.Controls,
+		ControlTLS: &tls.Config{RootCAs: p.Network.RootCAs},
+		Dial:       p.Network.Dial,
 	})
 	if err != nil {
 		return err
@@ -56,7 +64,8 @@ func (p *process) addAgent(ctx context.Context, a *assembly) error {
 
 	for _, account := range n.Accounts {
 		if !account.NotAfter.IsZero() {
-			a.Node.Metrics.Gauge("mailquorum_credential_expiry_timestamp_seconds", account.Name, n.Name).Set(float64(account.NotAfter.Unix()))
+			expiry := a.Node.Metrics.Gauge("mailquorum_credential_expiry_timestamp_seconds", account.Name, n.Name)
+			expiry.Set(float64(account.NotAfter.Unix()))
 		}
 	}
 	a.background = append(a.background, func(ctx context.Context) { logExpiries(ctx, n, a.log) })
@@ -74,24 +83,34 @@ type Prober struct {
 }
 
 // Build returns the routes that isWanted selects, and the mailboxes that they need.
-func (p Prober) Build(n *config.Node, isWanted func(config.NodeRoute) bool) (routes []agent.Route, mailboxes []reader.Config, err error) {
+func (p Prober) Build(n *config.Node, isWanted func(config.NodeRoute) bool) ([]agent.Route, []reader.Config, error) {
 	wanted := slices.DeleteFunc(slices.Clone(n.Routes), func(r config.NodeRoute) bool { return !isWanted(r) })
+
+	var mailboxes []reader.Config
 	tokens := map[string]oauth.TokenSource{}
 	for _, name := range slices.Sorted(maps.Keys(n.Accounts)) {
 		a := n.Accounts[name]
 		sends := slices.ContainsFunc(wanted, func(r config.NodeRoute) bool { return r.From == name })
-		isRead := slices.ContainsFunc(wanted, func(r config.NodeRoute) bool { return r.To == name || slices.Contains(r.Bounces, name) })
+		isRead := slices.ContainsFunc(wanted, func(r config.NodeRoute) bool {
+			return r.To == name || slices.Contains(r.Bounces, name)
+		})
+		if !sends && !isRead {
+			continue
+		}
 
-		if a.OAuth != nil && a.LogsIn && (sends || isRead) {
-			if tokens[name], err = p.tokenSource(a); err != nil {
+		if a.OAuth != nil && a.LogsIn {
+			source, err := p.tokenSource(a)
+			if err != nil {
 				return nil, nil, fmt.Errorf("account %s: %w", name, err)
 			}
+			tokens[name] = source
 		}
 		if isRead {
 			mailboxes = append(mailboxes, p.Mailbox(n, a, tokens[name]))
 		}
 	}
 
+	var routes []agent.Route
 	for _, r := range wanted {
 		from := n.Accounts[r.From]
 		protocol := protocolOf(from)
@@ -100,9 +119,17 @@ func (p Prober) Build(n *config.Node, isWanted func(config.NodeRoute) bool) (rou
 		}
 
 		routes = append(routes, agent.Route{
-			Protocol: protocol,
-			Name:     r.Name, Service: r.Service, To: r.Recipient, Mailbox: r.To, Bounces: r.Bounces, ReturnPath: r.ReturnPath,
-			Size: int(r.Size), Attachment: r.Attachment, Reuse: from.Reuse && r.MX == "", Submit: p.submission(n, r, tokens[r.From]),
+			Protocol:   protocol,
+			Name:       r.Name,
+			Service:    r.Service,
+			To:         r.Recipient,
+			Mailbox:    r.To,
+			Bounces:    r.Bounces,
+			ReturnPath: r.ReturnPath,
+			Size:       int(r.Size),
+			Attachment: r.Attachment,
+			Reuse:      from.Reuse && r.MX == "",
+			Submit:     p.submission(n, r, tokens[r.From]),
 		})
 	}
 	return routes, mailboxes, nil
@@ -133,9 +160,14 @@ func (p Prober) submission(n *config.Node, r config.NodeRoute, tokens oauth.Toke
 	from := n.Accounts[r.From]
 	_, domain, _ := strings.Cut(r.Sender, "@")
 	c := smtp.Config{
-		From: r.Sender, To: r.Recipient, Hello: cmp.Or(from.Hello, qualifiedHostname(), domain), Family: smtp.Family(r.Family),
-		TLSConfig: p.tlsConfig(from), Dial: p.Network.Dial, Resolver: p.Network.Resolver,
-		Timeout: min(smtp.DefaultTimeout, n.File.Timing.Interval*9/10),
+		From:      r.Sender,
+		To:        r.Recipient,
+		Hello:     cmp.Or(from.Hello, qualifiedHostname(), domain),
+		Family:    smtp.Family(r.Family),
+		TLSConfig: p.tlsConfig(from),
+		Dial:      p.Network.Dial,
+		Resolver:  p.Network.Resolver,
+		Timeout:   min(smtp.DefaultTimeout, n.File.Timing.Interval*9/10),
 	}
 	if r.DKIMKey != nil {
 		c.DKIM = &smtp.DKIM{Domain: domain, Selector: r.DKIMSelector, Key: r.DKIMKey}
@@ -147,6 +179,7 @@ func (p Prober) submission(n *config.Node, r config.NodeRoute, tokens oauth.Toke
 		c.TLSConfig = &tls.Config{RootCAs: c.TLSConfig.RootCAs}
 		return c
 	}
+
 	c.Address = from.SendServer()
 	c.TLS = probes.TLSMode(from.SMTPTLS)
 	c.AllowPlainAuth = from.SMTPTLS == config.Plain // package config allows that only on loopback
@@ -169,10 +202,28 @@ func qualifiedHostname() string {
 func (p Prober) Mailbox(n *config.Node, a *config.NodeAccount, tokens oauth.TokenSource) reader.Config {
 	const usualPatience = 30 * time.Second // shorter only with the times of a test
 	return reader.Config{
-		Name: a.Name, Protocol: protocolOf(a), Address: a.ReadServer(), TLS: probes.TLSMode(a.IMAPTLS), TLSConfig: p.tlsConfig(a), Dial: p.Network.Dial,
-		Username: a.Username, Password: password(a), Tokens: tokens, Mechanism: a.Mechanism,
-		Folder: a.Folders[0], Folders: a.Folders[1:], Junk: a.Junk, Sent: a.Sent, AuthservID: a.AuthservID, Keep: a.Keep, Shared: a.IsShared,
-		Watchdog: min(usualPatience, n.File.Timing.Deadline), Log: p.Log,
+		Name:      a.Name,
+		Protocol:  protocolOf(a),
+		Address:   a.ReadServer(),
+		TLS:       probes.TLSMode(a.IMAPTLS),
+		TLSConfig: p.tlsConfig(a),
+		Dial:      p.Network.Dial,
+		Log:       p.Log,
+
+		Username:  a.Username,
+		Password:  password(a),
+		Tokens:    tokens,
+		Mechanism: a.Mechanism,
+
+		Folder:     a.Folders[0],
+		Folders:    a.Folders[1:],
+		Junk:       a.Junk,
+		Sent:       a.Sent,
+		AuthservID: a.AuthservID,
+		Keep:       a.Keep,
+		Shared:     a.IsShared,
+
+		Watchdog: min(usualPatience, n.File.Timing.Deadline),
 
 		// A failure supports a vote for two intervals. With a longer pause the vote would flap.
 		Backoff: min(usualPatience, n.File.Timing.Deadline/2, n.File.Timing.Interval),
@@ -183,7 +234,15 @@ func (p Prober) Mailbox(n *config.Node, a *config.NodeAccount, tokens oauth.Toke
 func (p Prober) OAuthConfig(a *config.NodeAccount) oauth.Config {
 	dialer := outbound.Dialer{Dial: p.Network.Dial, TLS: &tls.Config{RootCAs: p.tlsConfig(a).RootCAs}}
 	o := a.OAuth
-	c := oauth.Config{Endpoint: o.Endpoint, ClientID: o.ClientID, Subject: a.Username, Scopes: o.Scopes, BasicAuth: o.BasicAuth, Client: dialer.Client()}
+	c := oauth.Config{
+		Endpoint:  o.Endpoint,
+		ClientID:  o.ClientID,
+		Subject:   a.Username,
+		Scopes:    o.Scopes,
+		BasicAuth: o.BasicAuth,
+		Client:    dialer.Client(),
+	}
+
 	switch o.Method {
 	case config.WithKey:
 		c.Key = a.Signer

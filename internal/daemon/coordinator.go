@@ -42,10 +42,21 @@ func (p *process) addCoordinator(ctx context.Context, a *assembly) error {
 		return err
 	}
 	routes := notificationRoutes(n, a.Node.Roster, destinations)
+
 	a.Coordinator, err = coordinator.New(coordinator.Config{
-		Node: a.Node, Store: a.Store, History: a.History, Former: former, Keep: n.File.History.Keep,
-		Pages: routes, SLA: slaRules(n.File), Maintenance: plannedMaintenance(n.File),
-		URL: n.URL, Zone: n.File.Location, Links: coordinator.Links(n.File.Links), Version: p.Version, Observe: p.Hooks.Observe,
+		Node:            a.Node,
+		Store:           a.Store,
+		History:         a.History,
+		Former:          former,
+		Keep:            n.File.History.Keep,
+		Pages:           routes,
+		SLA:             slaRules(n.File),
+		Maintenance:     plannedMaintenance(n.File),
+		URL:             n.URL,
+		Zone:            n.File.Location,
+		Links:           coordinator.Links(n.File.Links),
+		Version:         p.Version,
+		Observe:         p.Hooks.Observe,
 		LostCoordinator: p.previous != nil && hasLostCoordinator(p.previous.newest.Roster, a.Node.Roster),
 	})
 	if err != nil {
@@ -69,7 +80,8 @@ func hasLostCoordinator(before, now *roster.Roster) bool {
 // openDatabases opens the store, and the history: in PostgreSQL if one is configured, else in the state directory.
 func (p *process) openDatabases(ctx context.Context, a *assembly) (err error) {
 	if p.store == nil {
-		if p.store, err = store.Open(p.Host.StatePath("coordinator.db"), a.log); err != nil {
+		p.store, err = store.Open(p.Host.StatePath("coordinator.db"), a.log)
+		if err != nil {
 			return err
 		}
 	}
@@ -83,6 +95,7 @@ func (p *process) openDatabases(ctx context.Context, a *assembly) (err error) {
 	if err != nil {
 		return err
 	}
+
 	a.History.Negligible = api.DelayedAfter(1, a.Node.Timing)
 	a.databases = append(a.databases, a.History.Writable)
 	a.cleanups = append(a.cleanups, func() { a.History.Close() }) // every write is on disk already
@@ -109,11 +122,16 @@ func (p *process) openFormerHistory(a *assembly) (*history.History, error) {
 func (p *process) addPages(a *assembly) {
 	n := a.plan.node
 	opt := web.Options{
-		Reports: a.Coordinator, Write: web.Write{Token: n.Token, Remark: a.Coordinator.AddRemark, Drill: a.Coordinator.DrillResults},
-		Root: rootPath(n), PublicURL: n.File.HTTP.PublicURL, Buttons: p.Hooks.Buttons,
-		Services: map[string]web.ServiceInfo{}, Support: map[string]string{}, Hooks: map[string]http.Handler{},
+		Reports:   a.Coordinator,
+		Write:     web.Write{Token: n.Token, Remark: a.Coordinator.AddRemark, Drill: a.Coordinator.DrillResults},
+		Root:      rootPath(n),
+		PublicURL: n.File.HTTP.PublicURL,
+		ByDomain:  n.File.HTTP.PublicByDomain,
+		Buttons:   p.Hooks.Buttons,
+		Services:  map[string]web.ServiceInfo{},
+		Support:   map[string]string{},
+		Hooks:     map[string]http.Handler{},
 	}
-	opt.ByDomain = n.File.HTTP.PublicByDomain
 	if n.Token.Empty() {
 		opt.Write.Token = p.Host.Token()
 	}
@@ -127,8 +145,9 @@ func (p *process) addPages(a *assembly) {
 		opt.Services[s.Name] = info
 	}
 	for name, provider := range n.File.Providers {
-		opt.Support[name] = cmp.Or(provider, &config.Provider{}).Support
+		opt.Support[name] = provider.Support
 	}
+
 	for _, d := range n.Destinations {
 		if d.Type == config.PagerDuty && !d.Key.Empty() {
 			opt.Hooks[d.Name] = pagerduty.WebhookHandler(d.Key, func(answer pagerduty.Answer) {
@@ -152,9 +171,13 @@ func (p *process) addDeadMan(a *assembly) error {
 	for _, result := range []string{"sent", "withheld", "failed"} {
 		a.Node.Metrics.Counter(metric, result)
 	}
+
 	pinger, err := deadman.New(deadman.Config{
-		Post: p.Network.PostConfig(n.DeadMan, n.File.DeadMan.Allow), Every: n.File.DeadMan.Every, Well: a.Coordinator.CheckQuorum,
-		Observe: func(result string) { a.Node.Metrics.Counter(metric, result).Inc() }, Log: a.Node.Log,
+		Post:    p.Network.PostConfig(n.DeadMan, n.File.DeadMan.Allow),
+		Every:   n.File.DeadMan.Every,
+		Well:    a.Coordinator.CheckQuorum,
+		Observe: func(result string) { a.Node.Metrics.Counter(metric, result).Inc() },
+		Log:     a.Node.Log,
 	})
 	if err != nil {
 		return err
@@ -184,6 +207,7 @@ func slaRules(f *config.File) map[string]sla.Rule {
 		for _, credit := range terms.Credits {
 			r.Credits = append(r.Credits, sla.Credit(credit))
 		}
+
 		slices.SortFunc(r.Credits, func(a, b sla.Credit) int { return cmp.Compare(a.Below, b.Below) })
 		rules[name] = r
 	}
@@ -195,13 +219,20 @@ func plannedMaintenance(f *config.File) (windows []coordinator.Window) {
 	for _, s := range f.Services {
 		for _, w := range s.Maintenance {
 			i := slices.IndexFunc(windows, func(known coordinator.Window) bool {
-				return known.From.Equal(w.Start) && known.Until.Equal(w.End) && known.Weekly == w.Weekly &&
-					known.Text == w.Text && known.Provider == w.Provider
+				isSameTime := known.From.Equal(w.Start) && known.Until.Equal(w.End) && known.Weekly == w.Weekly
+				return isSameTime && known.Text == w.Text && known.Provider == w.Provider
 			})
 			if i < 0 {
 				i = len(windows)
-				windows = append(windows, coordinator.Window{Provider: w.Provider, From: w.Start, Until: w.End, Weekly: w.Weekly, Text: w.Text})
+				windows = append(windows, coordinator.Window{
+					Provider: w.Provider,
+					From:     w.Start,
+					Until:    w.End,
+					Weekly:   w.Weekly,
+					Text:     w.Text,
+				})
 			}
+
 			if !slices.Contains(windows[i].Services, s.Name) {
 				windows[i].Services = append(windows[i].Services, s.Name)
 			}

@@ -3,7 +3,7 @@
 //
 //	daemon.go       Run, and the supervisor that restarts the node within the process for each change
 //	plan.go         decides which version of the configuration to run
-//	node.go         builds the node from that, with agent.go, coordinator.go and http.go
+//	node.go         builds the node from that, with agent.go, coordinator.go, destinations.go and http.go
 //	startup.go      tells the log and systemd what the node waits for
 package daemon
 
@@ -155,7 +155,8 @@ func (s *supervisor) serve(ctx context.Context) error {
 		case started:
 			return markPermanent(err)
 		default:
-			if p, err = s.planAfterFailure(ctx, p, err); err != nil {
+			p, err = s.planAfterFailure(ctx, p, err)
+			if err != nil {
 				return markPermanent(err)
 			}
 		}
@@ -256,7 +257,8 @@ func (s *supervisor) awaitReload(ctx context.Context, current *plan) (*plan, err
 			if current.refusal == nil || current.isAlone {
 				continue
 			}
-			isRequested = s.Network.isPortFreed(current.refusal) // another failure to start needs a person: each try stops the node
+			// Another failure to start needs a person: each try stops the node.
+			isRequested = s.Network.isPortFreed(current.refusal)
 		}
 
 		next, err := s.planner.makePlan(isRequested)

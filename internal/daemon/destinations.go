@@ -24,7 +24,8 @@ import (
 
 // Destinations returns a region's destinations, in the order of config.Node. coordinators is how many
 // share their rate limits. submit sends mail, and is nil without an agent.
-func (w Network) Destinations(n *config.Node, coordinators int, submit mail.SubmitFunc) (all []notify.Destination, err error) {
+func (w Network) Destinations(n *config.Node, coordinators int, submit mail.SubmitFunc) ([]notify.Destination, error) {
+	var all []notify.Destination
 	for _, d := range n.Destinations {
 		to, err := w.newDestination(d, n.URL, coordinators, submit)
 		if err != nil {
@@ -35,14 +36,23 @@ func (w Network) Destinations(n *config.Node, coordinators int, submit mail.Subm
 	return all, nil
 }
 
-func (w Network) newDestination(d config.NodeDestination, statusURL string, coordinators int, submit mail.SubmitFunc) (notify.Destination, error) {
+func (w Network) newDestination(
+	d config.NodeDestination, statusURL string, coordinators int, submit mail.SubmitFunc,
+) (notify.Destination, error) {
 	to := w.PostConfig(d.Secret, d.Allow)
 	to.Token = d.Token
 	to.BasicAuth = d.BasicAuth
 
 	switch d.Type {
 	case config.PagerDuty:
-		return pagerduty.New(pagerduty.Config{Name: d.Name, RoutingKey: d.Secret, URL: d.URL, ClientURL: statusURL, Sharing: coordinators, Transport: w.Dialer().Client().Transport})
+		return pagerduty.New(pagerduty.Config{
+			Name:       d.Name,
+			RoutingKey: d.Secret,
+			URL:        d.URL,
+			ClientURL:  statusURL,
+			Sharing:    coordinators,
+			Transport:  w.Dialer().Client().Transport,
+		})
 	case config.Alertmanager:
 		return alertmanager.New(alertmanager.Config{Name: d.Name, URLs: d.URLs, Post: to})
 	case config.Webhook:
@@ -84,7 +94,8 @@ func notificationRoutes(n *config.Node, r *roster.Roster, destinations []notify.
 			}
 		}
 
-		if j := slices.IndexFunc(destinations, func(other notify.Destination) bool { return other.Name() == d.Fallback }); j >= 0 {
+		isFallback := func(other notify.Destination) bool { return other.Name() == d.Fallback }
+		if j := slices.IndexFunc(destinations, isFallback); j >= 0 {
 			route.StandIn = destinations[j]
 		}
 		routes = append(routes, route)
@@ -95,14 +106,20 @@ func notificationRoutes(n *config.Node, r *roster.Roster, destinations []notify.
 // configChange returns the change event for a new version, and whether this coordinator should send it.
 // All coordinators reload, so only the first in rank does. before may be nil.
 func configChange(before, now *plan, at time.Time) (c notify.Change, isOurs bool) {
-	if before == nil || before.running != nil && before.running.Version == now.running.Version {
+	if before == nil {
+		return c, false
+	}
+	if before.running != nil && before.running.Version == now.running.Version {
 		return c, false
 	}
 
 	version := now.running.Version
+	cluster := now.newest.Roster.Cluster
 	c = notify.Change{
-		Source: now.self.Name, At: at, Details: map[string]any{"version": version},
-		Summary: fmt.Sprintf("mailquorum: version %d of the configuration of %s is in force", version, now.newest.Roster.Cluster),
+		Source:  now.self.Name,
+		At:      at,
+		Details: map[string]any{"version": version},
+		Summary: fmt.Sprintf("mailquorum: version %d of the configuration of %s is in force", version, cluster),
 		Links:   notify.StatusLinks(now.node.URL, ""),
 	}
 
@@ -118,9 +135,14 @@ func configChange(before, now *plan, at time.Time) (c notify.Change, isOurs bool
 func sendChange(ctx context.Context, c notify.Change, routes []notify.Route, log *slog.Logger) {
 	for _, to := range notify.ChangeDestinations(routes) {
 		err := to.Change(ctx, c)
-		for retries := 2; retries > 0 && err != nil && !IsPermanent(err) && sleep(ctx, 30*time.Second); retries-- {
+		for range 2 {
+			mayRetry := err != nil && !IsPermanent(err)
+			if !mayRetry || !sleep(ctx, 30*time.Second) {
+				break
+			}
 			err = to.Change(ctx, c)
 		}
+
 		if err != nil && ctx.Err() == nil {
 			log.Warn("cannot send the change event", "err", err)
 		}

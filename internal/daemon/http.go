@@ -21,10 +21,12 @@ func (p *process) startServers(a *assembly) error {
 	if err != nil {
 		return fmt.Errorf("listening for HTTP: %w", err)
 	}
-	a.cleanups = append(a.cleanups, node.StartHTTP(l, alsoBelow(rootPath(n), checkHost(a.mux, n, l.Addr())), a.log))
+	pages := alsoBelow(rootPath(n), checkHost(a.mux, n, l.Addr()))
+	a.cleanups = append(a.cleanups, node.StartHTTP(l, pages, a.log))
 
 	if address := n.File.HTTP.MetricsListen; address != "" {
-		if l, err = p.Network.listen(address); err != nil {
+		l, err := p.Network.listen(address)
+		if err != nil {
 			return fmt.Errorf("listening for the metrics: %w", err)
 		}
 		metrics := http.NewServeMux()
@@ -33,7 +35,8 @@ func (p *process) startServers(a *assembly) error {
 	}
 
 	if address := n.File.HTTP.PublicListen; address != "" && a.public != nil {
-		if l, err = p.Network.listen(address); err != nil {
+		l, err := p.Network.listen(address)
+		if err != nil {
 			return fmt.Errorf("listening for the public view: %w", err)
 		}
 		a.cleanups = append(a.cleanups, node.StartHTTP(l, a.public, a.log.With("view", "public")))
@@ -62,6 +65,7 @@ func (p *process) startLoginServer(a *assembly) error {
 	if err != nil {
 		return fmt.Errorf("listening for logins: %w", err)
 	}
+
 	pages := alsoBelow(rootPath(a.plan.node), a.mux)
 	serve := func(w http.ResponseWriter, r *http.Request, user string) { pages.ServeHTTP(w, web.WithUser(r, user)) }
 	a.cleanups = append(a.cleanups, file.StartHTTP(l, serve, a.log.With("view", "login")))

@@ -73,10 +73,12 @@ type process struct {
 // assembly is a node under construction.
 type assembly struct {
 	Parts
-	plan       *plan
-	log        *slog.Logger
-	mux        *http.ServeMux
-	public     http.Handler // the public view; nil without a coordinator
+	plan *plan
+	log  *slog.Logger
+
+	mux    *http.ServeMux
+	public http.Handler // the public view; nil without a coordinator
+
 	background []func(context.Context)
 	databases  []func() error // whether each can be written; the store is not among them: it replaces its own file
 	cleanups   []func()
@@ -129,7 +131,13 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 	}
 
 	if n := a.plan.node; n.PushURL != "" {
-		push := telemetry.Push{URL: n.PushURL, Login: n.PushLogin, Instance: n.Name, Every: a.Node.Timing.Interval / 4, Log: a.log}
+		push := telemetry.Push{
+			URL:      n.PushURL,
+			Login:    n.PushLogin,
+			Instance: n.Name,
+			Every:    a.Node.Timing.Interval / 4,
+			Log:      a.log,
+		}
 		a.background = append(a.background, func(ctx context.Context) { a.Node.Metrics.RunPush(ctx, push) })
 	}
 
@@ -146,18 +154,26 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 func (p *process) newNode(a *assembly) (err error) {
 	plan := a.plan
 	cfg := node.Config{
-		Roster: plan.newest.Roster, Name: plan.self.Name, Key: plan.key,
-		Bundles: plan.latest, ConfigState: p.configState, ServeOperator: setup.ServeSigner,
-		Dial: p.Network.Dial, ClockOffset: p.Hooks.ClockOffset, Metrics: telemetry.NewMetrics(p.Version), Log: a.log,
+		Roster:        plan.newest.Roster,
+		Name:          plan.self.Name,
+		Key:           plan.key,
+		Bundles:       plan.latest,
+		ConfigState:   p.configState,
+		Expiring:      func() []wire.Credential { return expiringCredentials(plan.node) },
+		ServeOperator: setup.ServeSigner,
+		Dial:          p.Network.Dial,
+		ClockOffset:   p.Hooks.ClockOffset,
+		Metrics:       telemetry.NewMetrics(p.Version),
+		Log:           a.log,
 	}
-	cfg.Expiring = func() []wire.Credential { return expiringCredentials(plan.node) }
 	if plan.self.Joining {
 		cfg.Claim = plan.ownKey
 	}
 
 	// With an earlier version the host may lack a port for its address. It then only calls out.
 	if address := plan.node.Region.MeshListen; address != "" && plan.self.Address != "" {
-		if cfg.Listener, err = p.Network.listen(address); err != nil {
+		cfg.Listener, err = p.Network.listen(address)
+		if err != nil {
 			return fmt.Errorf("listening for the mesh: %w", err)
 		}
 		a.cleanups = append(a.cleanups, func() { cfg.Listener.Close() })
@@ -176,7 +192,8 @@ func (p *process) openJournal(log *slog.Logger) (err error) {
 		_ = p.journal.Close() // the file is lost already
 	}
 
-	if p.journal, err = journal.Resume(p.Host.StatePath(JournalFile)); err != nil {
+	p.journal, err = journal.Resume(p.Host.StatePath(JournalFile))
+	if err != nil {
 		return err
 	}
 	if err := p.journal.CorruptionError(); err != nil {
@@ -208,6 +225,7 @@ func untilDamaged(ctx context.Context, writable ...func() error) (_ context.Cont
 			}
 		}
 	}()
+
 	return ctx, func() error {
 		cancel(nil)
 		if err := context.Cause(ctx); errors.Is(err, sqlite.ErrCorrupt) {

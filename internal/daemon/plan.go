@@ -124,7 +124,8 @@ func (pl *planner) planAlone(s setup.State) (*plan, error) {
 	d, err := pl.host.ReadDraft(s.RegionName(pl.region), nil)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w. Set this host up with `mailquorum init` or `mailquorum join`, or name a file with --config", err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
 
@@ -136,6 +137,7 @@ func (pl *planner) planAlone(s setup.State) (*plan, error) {
 			return nil, err
 		}
 	}
+
 	b, err := s.PlanAlone(d)
 	if err != nil {
 		return nil, err
@@ -146,8 +148,14 @@ func (pl *planner) planAlone(s setup.State) (*plan, error) {
 	}
 
 	return &plan{
-		isAlone: true, latest: bundle.NewLatest(b), newest: b, self: b.Roster.Nodes[0], key: s.Key,
-		running: b, node: n, warnings: d.Warnings,
+		isAlone:  true,
+		latest:   bundle.NewLatest(b),
+		newest:   b,
+		self:     b.Roster.Nodes[0],
+		key:      s.Key,
+		running:  b,
+		node:     n,
+		warnings: d.Warnings,
 	}, nil
 }
 
@@ -160,15 +168,19 @@ func (pl *planner) planInCluster(s setup.State) (*plan, error) {
 
 	if bundle.Equal(pl.failed, s.Newest) {
 		p.refusal = pl.failure
-	} else if p.node, p.refusal = pl.host.Load(s, s.Newest); p.refusal == nil {
+	} else {
+		p.node, p.refusal = pl.host.Load(s, s.Newest)
+	}
+	if p.refusal == nil {
 		p.running = s.Newest
 		p.warnings = p.node.Warnings
 		return p, nil
 	}
 
 	if s.Running != nil && !bundle.Equal(s.Running, pl.failed) {
-		var err error
-		if p.node, err = pl.host.Load(s, s.Running); err == nil && p.node.Name == self.Name {
+		n, err := pl.host.Load(s, s.Running)
+		if err == nil && n.Name == self.Name {
+			p.node = n
 			p.running = s.Running
 			return p, nil
 		}
@@ -183,7 +195,8 @@ func (p *plan) makeIdle() error {
 		p.node, err = f.Load(p.self.Name, config.NoSecrets{})
 	}
 	if err != nil {
-		return fmt.Errorf("version %d cannot be read, perhaps because a later release has signed it: %w", p.newest.Version, err)
+		return fmt.Errorf("version %d cannot be read, perhaps because a later release has signed it: %w",
+			p.newest.Version, err)
 	}
 	return nil
 }
@@ -192,9 +205,13 @@ func (p *plan) makeIdle() error {
 // last plan that started, and may be nil.
 func (pl *planner) fallBack(p, good *plan, failure error) *plan {
 	if p.isAlone {
-		if good == nil || p.running == good.running && p.refusal != nil {
+		if good == nil {
 			return nil
 		}
+		if p.running == good.running && p.refusal != nil {
+			return nil
+		}
+
 		earlier := *good
 		earlier.refusal = failure
 		return &earlier
@@ -203,6 +220,7 @@ func (pl *planner) fallBack(p, good *plan, failure error) *plan {
 	if p.refusal != nil {
 		return nil
 	}
+
 	pl.failed = p.newest
 	pl.failure = failure
 	earlier, err := pl.readPlan()

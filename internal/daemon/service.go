@@ -21,15 +21,18 @@ func NotifySystemd() func(state string) {
 	if address == "" {
 		return func(string) {}
 	}
+
 	var mu sync.Mutex
 	var conn net.Conn
 	return func(state string) {
 		mu.Lock()
 		defer mu.Unlock()
+
 		for range 2 { // redial once: systemd may have a new socket
 			if conn == nil {
 				var err error
-				if conn, err = net.Dial("unixgram", address); err != nil {
+				conn, err = net.Dial("unixgram", address)
+				if err != nil {
 					return // systemd's timeouts take over
 				}
 			}
@@ -48,6 +51,7 @@ func feedWatchdog(ctx context.Context, notify func(string), alive func() bool) {
 	if err != nil || interval <= 0 {
 		return
 	}
+
 	for first := true; ctx.Err() == nil; first = false {
 		if first || alive() { // a node that has just started has had no heartbeat yet
 			notify("WATCHDOG=1")
@@ -61,7 +65,9 @@ func NewLogger(c config.Log, w io.Writer) *slog.Logger {
 	var level slog.Level
 	_ = level.UnmarshalText([]byte(c.Level)) // an empty level leaves info
 	opts := &slog.HandlerOptions{Level: level, ReplaceAttr: replaceLogAttr}
-	if c.Format == "json" || c.Format != "text" && !IsTerminal(w) {
+
+	defaultsToJSON := c.Format != "text" && !IsTerminal(w)
+	if c.Format == "json" || defaultsToJSON {
 		return slog.New(slog.NewJSONHandler(w, opts))
 	}
 	return slog.New(slog.NewTextHandler(w, opts))

@@ -18,6 +18,7 @@ func reportStartup(ctx context.Context, n *node.Node, p *plan, notify func(strin
 	settled := time.Now().Add(n.Timing.Settle)
 	isCoordinator := p.has(roster.Coordinator)
 	var last string
+
 	for sleep(ctx, n.Timing.Alert) {
 		wait := describeWait(n.Roster, n.Self, n.Peers(time.Now()))
 		if wait == "" && isCoordinator && time.Now().Before(settled) {
@@ -55,6 +56,7 @@ func describeWait(r *roster.Roster, self roster.Node, peers []node.Peer) string 
 			if agent := r.AgentIndex(g.Name); agent >= 0 {
 				p = peers[agent]
 			}
+
 			switch v, _ := p.Report.FindVote(wire.Delivery, i); {
 			case !p.Fresh:
 				missing = append(missing, g.Name+" ("+cmp.Or(p.LinkError, "not heard yet")+")")
@@ -65,6 +67,7 @@ func describeWait(r *roster.Roster, self roster.Node, peers []node.Peer) string 
 				missing = append(missing, g.Name+" (its first two canaries have not arrived yet)")
 			}
 		}
+
 		if len(voters)-len(missing) < roster.QuorumSize(len(voters)) {
 			return fmt.Sprintf("waiting for votes on %s from %s", s.Name, strings.Join(missing, ", "))
 		}
