@@ -11,6 +11,119 @@ import (
 	"mailquorum/probes"
 )
 
+// Account is a mail account that nobody else uses. Its secret is its password, or the credential
+// that oauth names.
+type Account struct {
+	// Username is the login name, usually the mail address. Required, except for an account
+	// that only sends and needs no login.
+	Username string `yaml:"username,omitempty"`
+
+	// Address is the account's mail address. Default: the username. Required if that is not
+	// an address.
+	Address string `yaml:"address,omitempty"`
+
+	// Provider is the company that runs the account. These bring their servers: google,
+	// microsoft, fastmail, icloud, yahoo, mailbox.org, posteo, migadu. Default: one of those if
+	// the servers or the address show it, else the domain of the servers.
+	Provider string `yaml:"provider,omitempty"`
+
+	// SMTP is the host or host:port of its submission server; the usual port is 465.
+	// Default: the provider's, unless imap or graph is set.
+	SMTP string `yaml:"smtp,omitempty"`
+
+	// IMAP is the host or host:port of its mailbox; the usual port is 993. An account without
+	// one only sends. Default: the provider's, unless smtp or graph is set.
+	IMAP string `yaml:"imap,omitempty"`
+
+	// Graph is the URL of Microsoft Graph, to send and read there in place of smtp and imap. It
+	// needs oauth. Default: https://graph.microsoft.com for the provider microsoft with oauth.
+	Graph string `yaml:"graph,omitempty"`
+
+	// OAuth makes the account log in with tokens instead of a password. Default: none.
+	OAuth *OAuth `yaml:"oauth,omitempty"`
+
+	// Logins give regions their own login at the same servers, by region. The secret of each is
+	// secrets/ACCOUNT.REGION. Regions then share no daily limit, and refused logins can count as an
+	// outage, which they never do while one expired password could explain them. Default: none.
+	Logins map[string]*Login `yaml:"logins,omitempty"`
+
+	// DailyLimit is how many messages each of its logins may send in 24 hours; 0 is no limit. The
+	// routes on which it sends slow down to stay below that, also in an outage. Default: the
+	// provider's, as listed in docs/providers/README.md, or none.
+	DailyLimit uint64 `yaml:"daily_limit,omitempty"`
+
+	// SMTPTLS is implicit, starttls or plain. A login with plain must stay on this host.
+	// Default: starttls on ports 587 and 25, else implicit.
+	SMTPTLS TLSMode `yaml:"smtp_tls,omitempty"`
+
+	// IMAPTLS is the same for imap. Default: starttls on port 143, else implicit.
+	IMAPTLS TLSMode `yaml:"imap_tls,omitempty"`
+
+	// Mechanism is plain or login with a password, xoauth2 or oauthbearer with oauth.
+	// Default: the first of the two that the server offers.
+	Mechanism string `yaml:"mechanism,omitempty"`
+
+	// CAFile is a PEM file of the certificates to trust at its servers, relative to this file.
+	// It travels to the hosts with the configuration. Default: the system's.
+	CAFile string `yaml:"ca_file,omitempty"`
+
+	// ServerName is the name expected in its servers' certificates. Default: their hosts.
+	ServerName string `yaml:"server_name,omitempty"`
+
+	// ClientCert presents a client certificate. The secret ACCOUNT.client-cert holds the
+	// certificate, its chain and its key, as PEM. Default: false.
+	ClientCert bool `yaml:"client_cert,omitempty"`
+
+	// Hello is the name sent in EHLO (RFC 5321 section 4.1.1.1), or an address literal such as
+	// "[192.0.2.1]". Default: the host's name if it has a dot, else the sender's domain.
+	Hello string `yaml:"hello,omitempty"`
+
+	// Reuse keeps a connection to smtp for up to 4 minutes and 100 canaries, for providers that
+	// limit logins. Failures of DNS, TLS and login then show only on the next new connection.
+	// Default: false.
+	Reuse bool `yaml:"reuse,omitempty"`
+
+	// Folders are the folders in which a canary counts as delivered. With Graph, a folder is a
+	// well-known name or an ID. Default: INBOX.
+	Folders []string `yaml:"folders,omitempty"`
+
+	// Junk is the spam folder. A canary there counts as junked. Default: the folder that
+	// the server marks as \Junk (RFC 6154), else one with a common name.
+	Junk string `yaml:"junk,omitempty"`
+
+	// Sent is the folder in which the provider saves submitted mail. The agent deletes its own
+	// canaries there, so that they do not fill the account. Default: the folder that the server
+	// marks as \Sent, or one with a usual name.
+	Sent string `yaml:"sent,omitempty"`
+
+	// AuthservID is the receiving server's name in Authentication-Results (RFC 8601), such as
+	// mx.google.com. Default: none, the topmost header field counts.
+	AuthservID string `yaml:"authserv_id,omitempty"`
+
+	// Keep is how long a canary stays in the mailbox after it arrives, for debugging. At
+	// most 168h. Default: 0s, the agent deletes it at once.
+	Keep time.Duration `yaml:"keep,omitempty"`
+}
+
+// Login is a region's own login at an account's servers.
+type Login struct {
+	// Username is the login name. Required.
+	Username string `yaml:"username"`
+
+	// Address is its mail address. Default: the username. Required if that is not an address.
+	Address string `yaml:"address,omitempty"`
+}
+
+// TLSMode is how a connection to a mail server is encrypted.
+type TLSMode string
+
+// The TLS modes.
+const (
+	Implicit TLSMode = "implicit" // TLS from the first byte (RFC 8314)
+	StartTLS TLSMode = "starttls" // STARTTLS is required
+	Plain    TLSMode = "plain"    // no TLS
+)
+
 // The usual ports, best first (RFC 8314 section 3).
 var (
 	IMAPPorts = []string{"993", "143"}
@@ -30,6 +143,34 @@ func (a *Account) SendServer() string { return cmp.Or(a.Graph, a.SMTP) }
 
 // ReadServer returns the host:port of the account's mailbox, the URL of Graph, or "".
 func (a *Account) ReadServer() string { return cmp.Or(a.Graph, a.IMAP) }
+
+func (a *Account) usesTLS() bool {
+	sendsWithTLS := a.SMTP != "" && a.SMTPTLS != Plain
+	readsWithTLS := a.IMAP != "" && a.IMAPTLS != Plain
+	return sendsWithTLS || readsWithTLS || a.Graph != ""
+}
+
+// describeServers names all that decides who sees the account's secrets, given its certificates.
+func (a *NodeAccount) describeServers(certificates []byte) string {
+	var parts []string
+	add := func(value, label string) {
+		if value != "" {
+			parts = append(parts, label+" "+value)
+		}
+	}
+
+	add(a.SMTP, "smtp ("+string(a.SMTPTLS)+")")
+	add(a.IMAP, "imap ("+string(a.IMAPTLS)+")")
+	add(a.Graph, "graph")
+	if a.OAuth != nil {
+		add(a.OAuth.Endpoint, "tokens from")
+	}
+	add(a.ServerName, "server_name")
+	if certificates != nil {
+		add(bindingDigest(string(certificates)), "ca_file")
+	}
+	return strings.Join(parts, ", ")
+}
 
 // loginOf returns the login that a region uses.
 func (a *Account) loginOf(region string) Login {
@@ -200,94 +341,4 @@ func (c checker) checkMailbox(at string, a *Account) {
 	if a.Keep > 168*time.Hour {
 		c.errorf(at+".keep", "want at most 168h (7 days)")
 	}
-}
-
-// checkCredential checks how the account logs in.
-func (c checker) checkCredential(at string, a *Account) {
-	o := a.OAuth
-	if o == nil {
-		checkChoice(c.document, at+".mechanism", &a.Mechanism, "", "plain", "login")
-		return
-	}
-	checkChoice(c.document, at+".mechanism", &a.Mechanism, "", "xoauth2", "oauthbearer")
-
-	at += ".oauth"
-	c.require(at+".method", o.Method != "")
-	checkChoice(c.document, at+".method", &o.Method, "", WithKey, WithSecret, WithBrowser)
-	if o.Method == "" {
-		return // it decides which other fields are required
-	}
-
-	if a.Provider == providers.Microsoft.Name && o.Endpoint == "" {
-		o.Tenant = cmp.Or(o.Tenant, domainOf(a.Username))
-	}
-	c.require(at+".client_id", o.ClientID != "" || o.isServiceAccount())
-	c.checkEndpoints(at, a)
-
-	if o.Method == WithKey {
-		c.forbid(at, "cannot be combined with a key: remove it", "basic_auth")
-	}
-	if _, err := time.Parse(time.DateOnly, o.Expires); o.Expires != "" && err != nil {
-		c.errorf(at+".expires", "%s: want a day such as 2028-03-31", quote(o.Expires))
-	}
-}
-
-func (o *OAuth) isServiceAccount() bool {
-	return o.Method == WithKey && o.Tenant == "" && o.ClientID == ""
-}
-
-// checkEndpoints fills in the URLs and scopes of Microsoft and Google. A service account's endpoint
-// is in its key.
-func (c checker) checkEndpoints(at string, a *Account) {
-	o := a.OAuth
-	google := providers.Google.OAuth
-	hasGoogleClient := strings.HasSuffix(o.ClientID, ".apps.googleusercontent.com")
-	isGoogle := a.Provider == providers.Google.Name || o.Endpoint == google.Token || hasGoogleClient
-
-	var scopes []string
-	switch {
-	case o.Tenant != "":
-		authority := providers.Microsoft.OAuth.Authority + o.Tenant
-		if !validHost(o.Tenant) {
-			authority = strings.TrimSuffix(o.Tenant, "/")
-			c.checkURL(at+".tenant", authority, "https")
-		}
-		o.Endpoint = cmp.Or(o.Endpoint, authority+"/oauth2/v2.0/token")
-		scopes = microsoftScopes(a.Graph, o.Method == WithBrowser)
-	case o.isServiceAccount():
-		scopes = google.AppScopes
-	case isGoogle:
-		o.Endpoint = cmp.Or(o.Endpoint, google.Token)
-		o.Authorize = cmp.Or(o.Authorize, google.Authorize)
-		scopes = google.UserScopes
-	default:
-		c.require(at+".endpoint", o.Endpoint != "")
-	}
-
-	if o.Scopes == nil {
-		o.Scopes = scopes
-	}
-
-	if c.has(at + ".endpoint") {
-		c.checkURL(at+".endpoint", o.Endpoint, "https")
-	}
-	if c.has(at + ".authorize") {
-		c.checkURL(at+".authorize", o.Authorize, "https")
-	}
-
-	o.Authorize = cmp.Or(o.Authorize, strings.TrimSuffix(o.Endpoint, "token")+"authorize")
-}
-
-// microsoftScopes returns the scopes for Graph, or for SMTP and IMAP if graph is empty. They differ
-// for a signed-in user and for an application.
-func microsoftScopes(graph string, signedIn bool) []string {
-	switch {
-	case graph != "" && signedIn:
-		return []string{graph + "/Mail.Send", graph + "/Mail.ReadWrite", "offline_access"}
-	case graph != "":
-		return []string{graph + "/.default"}
-	case signedIn:
-		return providers.Microsoft.OAuth.UserScopes
-	}
-	return providers.Microsoft.OAuth.AppScopes
 }

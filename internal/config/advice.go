@@ -151,12 +151,6 @@ func (c checker) warnAboutAccounts() {
 	}
 }
 
-func (a *Account) usesTLS() bool {
-	sendsWithTLS := a.SMTP != "" && a.SMTPTLS != Plain
-	readsWithTLS := a.IMAP != "" && a.IMAPTLS != Plain
-	return sendsWithTLS || readsWithTLS || a.Graph != ""
-}
-
 // warnMicrosoftTraps warns of routes that Microsoft 365 refuses: see docs/providers/microsoft-365.md.
 func (c checker) warnMicrosoftTraps(s *Service, r *Route) {
 	sender := cmp.Or(r.Sender, c.f.Accounts[r.From].Address)

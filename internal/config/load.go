@@ -72,17 +72,6 @@ type NodeRoute struct {
 	DKIMKey crypto.Signer // nil without a selector
 }
 
-// NodeDestination is a destination with its secrets. Type says which it has.
-type NodeDestination struct {
-	Destination
-	Name      string
-	Secret    secret.Secret // the integration key, or the URL
-	Token     secret.Secret // a bearer token
-	BasicAuth secret.Secret // USER:PASSWORD
-	Key       secret.Secret // signs a webhook's requests, or verifies PagerDuty's
-	Program   string        // absolute path
-}
-
 // loader gathers what one region needs.
 type loader struct {
 	*document
@@ -247,28 +236,6 @@ func (l loader) loadAccount(a *NodeAccount) {
 	}
 }
 
-// describeServers names all that decides who sees the account's secrets, given its certificates.
-func (a *NodeAccount) describeServers(certificates []byte) string {
-	var parts []string
-	add := func(value, label string) {
-		if value != "" {
-			parts = append(parts, label+" "+value)
-		}
-	}
-
-	add(a.SMTP, "smtp ("+string(a.SMTPTLS)+")")
-	add(a.IMAP, "imap ("+string(a.IMAPTLS)+")")
-	add(a.Graph, "graph")
-	if a.OAuth != nil {
-		add(a.OAuth.Endpoint, "tokens from")
-	}
-	add(a.ServerName, "server_name")
-	if certificates != nil {
-		add(bindingDigest(string(certificates)), "ca_file")
-	}
-	return strings.Join(parts, ", ")
-}
-
 // bindingDigest stands for a value in Need.Servers. It has 128 bits, because a hostile signer could search
 // for another value with the same digest.
 func bindingDigest(value string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(value))) }
@@ -313,54 +280,6 @@ func (l loader) loadCoordinator() {
 
 	if n.File.History.Postgres {
 		l.loadHistoryAddress("history.postgres")
-	}
-}
-
-func (l loader) loadDestination(name string, destination *Destination) NodeDestination {
-	at := entry("destinations", name)
-	d := NodeDestination{Destination: *destination, Name: name}
-
-	switch d.Type {
-	case PagerDuty:
-		d.Secret = l.readSecret(at, Need{Name: name, Content: "the integration key", Servers: d.URL})
-		if !d.Secret.Empty() && len(d.Secret.RevealValue()) != 32 {
-			l.errorf(at, "the secret %s is not an integration key of the Events API v2: want 32 characters", name)
-		}
-		d.Key = l.readSecret(at, Need{Name: name + webhookSuffix, Servers: "PagerDuty's webhook", IsOptional: true})
-	case Slack, Teams, Webhook:
-		d.Secret = l.readURL(at, Need{Name: name, Content: "the URL of the webhook"}, d.Allow)
-	case Command:
-		var err error
-		d.Program, err = l.source.Program(name)
-		if err != nil && !errors.Is(err, ErrElsewhere) {
-			l.errorf(at, "%s", err)
-		}
-	}
-
-	switch d.Type {
-	case Webhook:
-		servers := "the webhook " + bindingDigest(d.Secret.RevealValue())
-		d.Key = l.readSecret(at, Need{Name: name + keySuffix, Servers: servers, IsOptional: true})
-		l.loadAuthorization(at, &d, servers)
-	case Alertmanager:
-		l.loadAuthorization(at, &d, strings.Join(d.URLs, ", "))
-	}
-	return d
-}
-
-// loadAuthorization reads the optional secrets that become the header Authorization.
-func (l loader) loadAuthorization(at string, d *NodeDestination, servers string) {
-	d.Token = l.readSecret(at, Need{Name: d.Name + tokenSuffix, Servers: servers, IsOptional: true})
-	d.BasicAuth = l.readSecret(at, Need{Name: d.Name + basicAuthSuffix, Servers: servers, IsOptional: true})
-
-	switch {
-	case strings.ContainsFunc(d.Token.RevealValue(), func(r rune) bool { return r <= ' ' || r > '~' }):
-		l.errorf(at, `the secret %s must hold only the token: one word, without "Bearer"`, d.Name+tokenSuffix)
-	case d.BasicAuth.Empty():
-	case !d.Token.Empty():
-		l.errorf(at, "the secret %s cannot be combined with %s: remove one", d.Name+basicAuthSuffix, d.Name+tokenSuffix)
-	case !strings.Contains(d.BasicAuth.RevealValue(), ":"):
-		l.errorf(at, "the secret %s must hold USER:PASSWORD", d.Name+basicAuthSuffix)
 	}
 }
 

@@ -2,13 +2,11 @@ package config
 
 import (
 	"cmp"
-	"net"
 	"slices"
-	"strings"
+	"time"
 
 	"mailquorum/internal/providers"
 	"mailquorum/internal/roster"
-	"mailquorum/probes"
 )
 
 // Service is a set of routes that the regions vote on together. It is down in a region when all
@@ -20,6 +18,76 @@ type Service struct {
 	Routes   []*Route
 	Path     *roster.Path // nil unless it is a domain's
 	Audience              // with the defaults filled in, and with the provider's maintenance
+}
+
+// Audience says who cares about a domain or a route, and when.
+type Audience struct {
+	// Title is what its users call it. It is public. Default: its name.
+	Title string `yaml:"title,omitempty"`
+
+	// Users says who is hit when it fails, such as "Everyone in the London office". It is
+	// public. Default: "Users of" and its title.
+	Users string `yaml:"users,omitempty"`
+
+	// Alerts replace those of the file. Default: the file's, for each field that is left out.
+	Alerts Alerts `yaml:"alerts,omitempty"`
+
+	// Maintenance lists its planned windows. Default: none.
+	Maintenance []Window `yaml:"maintenance,omitempty"`
+}
+
+// Alerts route incidents to destinations. An incident reaches each destination once, however many
+// of its services are routed there.
+type Alerts struct {
+	// Page names the destinations for what is worth waking for: an outage, or a blind monitor.
+	// Default: none.
+	Page []string `yaml:"page,omitempty"`
+
+	// Ticket names the destinations for the rest: slow mail, trouble in a minority of regions,
+	// trouble with our own accounts and hosts, and the start of a silence. A destination that is not
+	// listed here gets nothing but pages. Default: none.
+	Ticket []string `yaml:"ticket,omitempty"`
+
+	// For is how long canaries must show that mail is blocked before that pages. Interruptions
+	// within 30 minutes add up. A shorter one is on the status page and in the books, and notifies
+	// nobody. 0s pages as soon as the regions agree. Default: 2m.
+	For *time.Duration `yaml:"for,omitempty"`
+
+	// Slow is the delay that is worth a ticket once it has lasted ten minutes. 0s tells of any
+	// unusual delay at once. Default: 1m.
+	Slow *time.Duration `yaml:"slow,omitempty"`
+}
+
+func (c checker) checkDefaultAlerts() {
+	c.checkAlerts("alerts", c.f.Alerts)
+	c.f.Alerts.For = cmp.Or(c.f.Alerts.For, new(roster.DefaultFor))
+	c.f.Alerts.Slow = cmp.Or(c.f.Alerts.Slow, new(roster.DefaultSlow))
+
+	names := sortedNames(c.f.Destinations)
+	switch {
+	case c.has("alerts.page") || c.has("alerts.ticket"):
+	case len(names) == 1 && c.f.Destinations[names[0]].Type == Mail:
+		c.f.Alerts.Ticket = names
+	case len(names) == 1:
+		c.f.Alerts.Page = names
+	case len(names) > 1 && !c.hasFailed("alerts") && !c.has("alerts"):
+		c.errorf("destinations", "alerts is missing: add a line such as `alerts: {page: [%s], ticket: [%s]}`",
+			names[0], names[1])
+	}
+}
+
+func (c checker) checkAlerts(at string, a Alerts) {
+	for path, names := range map[string][]string{at + ".page": a.Page, at + ".ticket": a.Ticket} {
+		c.checkNoRepeats(path, names)
+		for i, name := range names {
+			findNamed(c.document, index(path, i), "destination", name, c.f.Destinations)
+		}
+	}
+}
+
+func (c checker) checkAudience(at string, a *Audience) {
+	c.checkAlerts(at+".alerts", a.Alerts)
+	c.checkWindows(at+".maintenance", a.Maintenance)
 }
 
 // expandServices turns the domains and routes into services.
@@ -60,141 +128,6 @@ func (c checker) checkDistinctNames() {
 	}
 }
 
-func (c checker) expandDomain(name string, d *Domain) {
-	at := entry("domains", name)
-	if !validDomain(name) || name != strings.ToLower(name) {
-		c.errorf(at, "%s is not a domain: want its name in the DNS, in lower case", quote(name))
-	}
-	if d.Gateway != "" {
-		c.checkName(at+".gateway", d.Gateway)
-	}
-	c.checkInterval(at+".interval", d.Interval)
-	c.checkAudience(at, &d.Audience)
-	c.checkOutside(at+".outside", name, d)
-
-	inside := c.findAccount(at+".account", d.Account, mustSend|mustRead)
-	if inside == nil {
-		return
-	}
-	c.checkDomainAddress(at, name, d, inside)
-
-	var sender string
-	if d.Address != "" {
-		sender = untaggedAddress(d.Address)
-	}
-
-	var inbound, outbound []*Route
-	for _, outside := range d.Outside {
-		inbound = append(inbound, &Route{
-			Name:      derivedName(name, "from-"+outside),
-			From:      outside,
-			To:        d.Account,
-			Recipient: d.Address,
-		})
-		outbound = append(outbound, &Route{
-			Name:   derivedName(name, "to-"+outside),
-			From:   d.Account,
-			To:     outside,
-			Sender: sender,
-		})
-	}
-	if c.checkBypass(at+".bypass", name, d, inside) {
-		inbound = append(inbound, &Route{
-			Name:      derivedName(name, "bypass"),
-			From:      d.Outside[0],
-			To:        d.Account,
-			Recipient: d.Bypass,
-			IsWitness: true,
-		})
-	}
-	internal := &Route{
-		Name:      derivedName(name, "internal"),
-		From:      d.Account,
-		To:        d.Account,
-		Sender:    sender,
-		Recipient: d.Address,
-	}
-
-	parties := c.f.domainParties(name, d)
-	add := func(direction roster.Direction, titlePrefix string, routes ...*Route) {
-		s := &Service{
-			Name:     derivedName(name, string(direction)),
-			Provider: cmp.Or(d.Gateway, inside.Provider),
-			Routes:   routes,
-			Path:     c.f.pathOf(parties, direction, routes),
-			Audience: d.Audience,
-		}
-		s.Title = titlePrefix + cmp.Or(d.Title, name)
-		c.addService(at, s)
-	}
-
-	if len(d.Outside) > 0 {
-		add(roster.Inbound, "Mail to ", inbound...)
-		add(roster.Outbound, "Mail from ", outbound...)
-	}
-	add(roster.Internal, "Mail within ", internal)
-}
-
-func validDomain(name string) bool { return probes.ValidHost(name) && net.ParseIP(name) == nil }
-
-// derivedName returns DOMAIN-SUFFIX. If that is too long, a digest replaces the end of the domain.
-func derivedName(domain, suffix string) string {
-	if room := roster.MaxName - len(suffix) - 1; len(domain) > room {
-		mark := "-" + digest(domain)[:6]
-		domain = domain[:max(1, room-len(mark))] + mark
-	}
-	return domain + "-" + suffix
-}
-
-func (c checker) checkOutside(path, domain string, d *Domain) {
-	c.checkLength(path, len(d.Outside), roster.MaxOutside)
-	c.checkNoRepeats(path, d.Outside)
-	for i, name := range d.Outside {
-		a := c.findAccount(index(path, i), name, mustSend|mustRead)
-		if a == nil {
-			continue
-		}
-		if name == d.Account || domainOf(a.Address) == domain {
-			c.errorf(index(path, i), "%s is an account of %s: want an account at another provider", name, domain)
-		}
-	}
-}
-
-// checkBypass reports whether the domain has a valid way past its gateway.
-func (c checker) checkBypass(path, domain string, d *Domain, inside *Account) bool {
-	switch {
-	case d.Bypass == "":
-		return false
-	case d.Gateway == "" || len(d.Outside) == 0:
-		c.errorf(path, "bypass needs a gateway, and an account under outside")
-	case domainOf(d.Bypass) == domain:
-		c.errorf(path, "mail to %s crosses the gateway: want the account's address in another domain, such as one at onmicrosoft.com", domain)
-	default:
-		c.checkMailAddress(path, d.Bypass)
-	}
-	return !c.hasFailed(path)
-}
-
-// checkDomainAddress checks that the domain's canaries go to an address in it.
-func (c checker) checkDomainAddress(at, domain string, d *Domain, inside *Account) {
-	if d.Address != "" {
-		c.checkTaggedAddress(at+".address", d.Address)
-		if domainOf(d.Address) != domain {
-			c.errorf(at+".address", "want an address at %s", domain)
-		} else if len(inside.Logins) > 0 {
-			c.errorf(at+".address", "one alias cannot reach the mailboxes of several logins: give %s an account of its own", domain)
-		}
-		return
-	}
-
-	for _, region := range append(sortedNames(inside.Logins), "") {
-		if address := inside.loginOf(region).Address; address != "" && domainOf(address) != domain {
-			c.errorf(at+".account", "%s is not an address at %s: name an account of that domain, or add its alias there as the field address",
-				address, domain)
-		}
-	}
-}
-
 // The abilities that a route demands of an account.
 const (
 	mustSend = 1 << iota
@@ -225,104 +158,6 @@ func (c checker) findAccount(path, name string, abilities int) *Account {
 		c.errorf(at+".imap", "imap is missing: add the server at which %s receives canaries", name)
 	}
 	return a
-}
-
-func (c checker) expandRoute(name string, r *Route) {
-	at := entry("routes", name)
-	r.Name = name
-	c.checkName(at, name)
-	c.checkAudience(at, &r.Audience)
-	c.checkMessage(at, r)
-	c.checkRouteRegions(at+".regions", r.Regions)
-	if r.Provider != "" {
-		c.checkName(at+".provider", r.Provider)
-	}
-
-	abilities := mustSend
-	if r.MX != "" {
-		abilities = 0
-	}
-	from := c.findAccount(at+".from", r.From, abilities)
-	to := c.findAccount(at+".to", r.To, mustRead)
-	if from == nil || to == nil {
-		return
-	}
-	c.checkSubmission(at, r, from, to)
-
-	c.addService(at, &Service{
-		Name:     name,
-		Provider: cmp.Or(r.Provider, c.defaultProvider(r, from)),
-		Regions:  r.Regions,
-		Routes:   []*Route{r},
-		Audience: r.Audience,
-	})
-}
-
-func (c checker) checkMessage(at string, r *Route) {
-	if r.Recipient != "" {
-		c.checkTaggedAddress(at+".recipient", r.Recipient)
-	}
-	if r.Sender != "" {
-		c.checkMailAddress(at+".sender", r.Sender)
-	}
-	if r.ReturnPath != "" {
-		c.checkTaggedAddress(at+".return_path", r.ReturnPath)
-	}
-	if r.DKIMSelector != "" && !validHost(r.DKIMSelector) {
-		c.errorf(at+".dkim_selector", "%s is not a DNS name: want a word such as canary", quote(r.DKIMSelector))
-	}
-	if r.Size > probes.MaxMessageSize {
-		c.errorf(at+".size", "want at most %d bytes", probes.MaxMessageSize)
-	}
-}
-
-func (c checker) checkRouteRegions(path string, regions []string) {
-	c.checkNoRepeats(path, regions)
-	for i, name := range regions {
-		g := findNamed(c.document, index(path, i), "region", name, c.f.Regions)
-		if g != nil && !g.Jobs.Includes(roster.Agent) {
-			c.errorf(index(path, i), "%s only coordinates: it sends no canaries. Remove it here, or change its jobs", name)
-		}
-	}
-}
-
-// checkSubmission checks that a route's fields fit the server at which it submits.
-func (c checker) checkSubmission(at string, r *Route, from, to *Account) {
-	checkChoice(c.document, at+".family", &r.Family, "", "ipv4", "ipv6")
-	if r.Recipient != "" && len(to.Logins) > 0 {
-		c.errorf(at+".recipient", "one address cannot reach the mailboxes of several logins: name an account without logins as to")
-	}
-
-	ip := net.ParseIP(hostOf(from.SendServer()))
-	switch {
-	case r.MX != "" && !validDomain(r.MX):
-		c.errorf(at+".mx", "%s is not a domain: want one such as example.com, without a port", quote(r.MX))
-	case r.MX != "":
-		if recipient := cmp.Or(r.Recipient, to.Address); domainOf(recipient) != strings.ToLower(r.MX) {
-			c.warnf(at+".mx", "the mail exchangers of %s may refuse to relay mail to %s", r.MX, recipient)
-		}
-	case ip != nil && r.Family != "" && (ip.To4() != nil) != (r.Family == "ipv4"):
-		c.errorf(at+".family", "the server of %s has no %s address: remove family, or name the server by its host name",
-			r.From, r.Family)
-	case from.Graph != "":
-		c.forbid(at, "cannot be used with Microsoft Graph: remove it", "return_path", "dkim_selector")
-	}
-}
-
-// defaultProvider implements the default of Route.Provider.
-func (c checker) defaultProvider(r *Route, from *Account) string {
-	if isRelay := r.MX == "" && from.ReadServer() == ""; isRelay {
-		return from.Provider
-	}
-
-	for _, account := range []string{r.To, r.From} {
-		for _, name := range sortedNames(c.f.Domains) {
-			if d := c.f.Domains[name]; d.Account == account {
-				return cmp.Or(d.Gateway, c.f.Accounts[account].Provider)
-			}
-		}
-	}
-	return from.Provider
 }
 
 // addService fills in a service's defaults and adds it. Its problems are shown at path.

@@ -1,0 +1,232 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"strings"
+
+	"mailquorum/internal/secret"
+	"mailquorum/probes"
+)
+
+// Destination receives notifications. A new one is told of open incidents. One that you remove only
+// from alerts still gets their resolves. One that you remove entirely does not: `mailquorum status`
+// then lists its open alerts.
+type Destination struct {
+	// Type is one of these. pagerduty: its secret is the integration key of the Events API v2;
+	// the optional NAME.webhook verifies acknowledgements that PagerDuty posts to /hooks/NAME.
+	// slack (also Mattermost, Rocket.Chat, Discord) and teams: its secret is the URL of the
+	// incoming webhook. webhook: the same, for JSON in Alertmanager's format; the optional
+	// NAME.key signs each request. alertmanager: needs no secret. These two may have NAME.token,
+	// a bearer token, or NAME.basic-auth with USER:PASSWORD. A secret URL may hold USER:PASSWORD@.
+	// command: runs the program commands/NAME, which root has put into each coordinator's
+	// configuration directory. mail: no secret; a host with both jobs sends it through an account
+	// whose canaries arrive, so it suits tickets. docs/works-with.md has the details. Required.
+	Type DestinationType `yaml:"type"`
+
+	// To is the mail address. Choose one outside the watched domains. Required for mail.
+	To string `yaml:"to,omitempty"`
+
+	// URL is PagerDuty's endpoint, without /v2/enqueue: https, or http to this host. The EU uses
+	// https://events.eu.pagerduty.com. Default: https://events.pagerduty.com.
+	URL string `yaml:"url,omitempty"`
+
+	// URLs are the addresses of all members of an Alertmanager cluster, without /api/v2/alerts.
+	// Required for alertmanager.
+	URLs []string `yaml:"urls,omitempty"`
+
+	// Allow lists the private addresses and networks (10.1.2.3, 10.0.0.0/8) that its URL may
+	// resolve to. An http:// URL needs it. With it, HTTPS_PROXY is not used.
+	// Default: none, only public addresses are allowed.
+	Allow []string `yaml:"allow,omitempty"`
+
+	// Fallback names the destination that gets a page if this one refuses it for good, or
+	// accepts nothing for 60s. Default: none.
+	Fallback string `yaml:"fallback,omitempty"`
+}
+
+// DestinationType is the protocol of a destination.
+type DestinationType string
+
+// The types of destination.
+const (
+	PagerDuty    DestinationType = "pagerduty"
+	Slack        DestinationType = "slack"
+	Teams        DestinationType = "teams"
+	Webhook      DestinationType = "webhook"
+	Alertmanager DestinationType = "alertmanager"
+	Command      DestinationType = "command"
+	Mail         DestinationType = "mail"
+)
+
+const maxDestinations = 16
+
+func (c checker) checkDestinations() {
+	c.checkLength("destinations", len(c.f.Destinations), maxDestinations)
+
+	for name, d := range c.f.Destinations {
+		at := entry("destinations", name)
+		c.checkName(at, name)
+		c.require(at+".type", d.Type != "")
+		checkChoice(c.document, at+".type", &d.Type, "", PagerDuty, Slack, Teams, Webhook, Alertmanager, Command, Mail)
+		c.checkAllowList(at, d.Allow)
+
+		if d.Fallback == name {
+			c.errorf(at+".fallback", "want another destination")
+		} else if d.Fallback != "" {
+			findNamed(c.document, at+".fallback", "destination", d.Fallback, c.f.Destinations)
+		}
+
+		switch d.Type {
+		case PagerDuty:
+			c.checkPagerDuty(at, d)
+		case Alertmanager:
+			c.checkAlertmanager(at, name, d)
+		case Slack, Teams, Webhook:
+			reason := fmt.Sprintf("is a secret, because anyone who knows it can post there: put it into %s/%s", SecretsDir, name)
+			c.forbid(at, reason, "url", "urls")
+		case Command:
+			c.forbid(at, "is not for a command: remove it", "url", "urls", "allow")
+		case Mail:
+			c.checkMail(at, d)
+		}
+
+		if d.Type != Mail {
+			c.forbid(at, "is only for the type mail: remove it", "to")
+		}
+		if d.Type != PagerDuty && d.Type != Alertmanager {
+			c.hidden = append(c.hidden, c.positions[at+".url"]) // a webhook's URL is its secret
+		}
+	}
+}
+
+func (c checker) checkMail(at string, d *Destination) {
+	c.forbid(at, "is not for mail: remove it", "url", "urls", "allow")
+	if c.require(at+".to", d.To != "") && !probes.ValidAddress(d.To) {
+		c.errorf(at+".to", "%s: want one mail address, such as ops@example.net", quote(d.To))
+	}
+}
+
+func (c checker) checkPagerDuty(at string, d *Destination) {
+	c.forbid(at, "is not for pagerduty: remove it", "urls", "allow")
+	d.URL = cmp.Or(d.URL, "https://events.pagerduty.com")
+
+	switch u := c.checkURL(at+".url", d.URL, "https", "http"); {
+	case u.Path != "" || u.RawQuery != "":
+		c.errorf(at+".url", "want only scheme and host: the coordinator adds /v2/enqueue")
+	case u.Scheme == "http" && !isLoopbackHost(u.Hostname()):
+		c.errorf(at+".url", "http:// to another host would send the integration key unencrypted: use https://")
+	}
+}
+
+func (c checker) checkAlertmanager(at, name string, d *Destination) {
+	c.forbid(at, "is not for alertmanager: list its members as urls", "url")
+	c.require(at+".urls", len(d.URLs)+len(d.URL) > 0)
+
+	for i, s := range d.URLs {
+		at := index(at+".urls", i)
+		if u, err := url.Parse(s); err == nil && u.User != nil {
+			c.errorf(at, "want a URL without user or password: write USER:PASSWORD into %s/%s", SecretsDir, name+basicAuthSuffix)
+			continue
+		}
+		if u := c.checkPostURL(at, s, d.Allow); strings.Contains(u.Path, "/api/") || u.RawQuery != "" {
+			c.errorf(at, "want Alertmanager's base URL: the coordinator adds /api/v2/alerts")
+		}
+	}
+}
+
+// checkPostURL checks a URL that may be a secret. Its errors never show the URL.
+func (d *document) checkPostURL(at, s string, allow []string) *url.URL {
+	u := d.checkURL(at, s, "https", "http")
+	if u.Scheme == "http" && len(allow) == 0 {
+		d.errorf(at, "an http:// URL needs its address in allow: add that, or use https://")
+	}
+	return u
+}
+
+func (c checker) checkAllowList(at string, allow []string) {
+	for i, s := range allow {
+		if _, err := parsePrefix(s); err != nil {
+			c.errorf(index(at+".allow", i), "%s: want an address or a network, such as 10.1.2.3 or 10.0.0.0/8", quote(s))
+		}
+	}
+}
+
+func parsePrefix(s string) (netip.Prefix, error) {
+	if a, err := netip.ParseAddr(s); err == nil && a.Zone() == "" {
+		return a.Prefix(a.BitLen())
+	}
+	return netip.ParsePrefix(s)
+}
+
+// Prefixes converts an allow list that Parse has checked.
+func Prefixes(allow []string) (out []netip.Prefix) {
+	for _, s := range allow {
+		if prefix, err := parsePrefix(s); err == nil {
+			out = append(out, prefix)
+		}
+	}
+	return out
+}
+
+// NodeDestination is a destination with its secrets. Type says which it has.
+type NodeDestination struct {
+	Destination
+	Name      string
+	Secret    secret.Secret // the integration key, or the URL
+	Token     secret.Secret // a bearer token
+	BasicAuth secret.Secret // USER:PASSWORD
+	Key       secret.Secret // signs a webhook's requests, or verifies PagerDuty's
+	Program   string        // absolute path
+}
+
+func (l loader) loadDestination(name string, destination *Destination) NodeDestination {
+	at := entry("destinations", name)
+	d := NodeDestination{Destination: *destination, Name: name}
+
+	switch d.Type {
+	case PagerDuty:
+		d.Secret = l.readSecret(at, Need{Name: name, Content: "the integration key", Servers: d.URL})
+		if !d.Secret.Empty() && len(d.Secret.RevealValue()) != 32 {
+			l.errorf(at, "the secret %s is not an integration key of the Events API v2: want 32 characters", name)
+		}
+		d.Key = l.readSecret(at, Need{Name: name + webhookSuffix, Servers: "PagerDuty's webhook", IsOptional: true})
+	case Slack, Teams, Webhook:
+		d.Secret = l.readURL(at, Need{Name: name, Content: "the URL of the webhook"}, d.Allow)
+	case Command:
+		var err error
+		d.Program, err = l.source.Program(name)
+		if err != nil && !errors.Is(err, ErrElsewhere) {
+			l.errorf(at, "%s", err)
+		}
+	}
+
+	switch d.Type {
+	case Webhook:
+		servers := "the webhook " + bindingDigest(d.Secret.RevealValue())
+		d.Key = l.readSecret(at, Need{Name: name + keySuffix, Servers: servers, IsOptional: true})
+		l.loadAuthorization(at, &d, servers)
+	case Alertmanager:
+		l.loadAuthorization(at, &d, strings.Join(d.URLs, ", "))
+	}
+	return d
+}
+
+// loadAuthorization reads the optional secrets that become the header Authorization.
+func (l loader) loadAuthorization(at string, d *NodeDestination, servers string) {
+	d.Token = l.readSecret(at, Need{Name: d.Name + tokenSuffix, Servers: servers, IsOptional: true})
+	d.BasicAuth = l.readSecret(at, Need{Name: d.Name + basicAuthSuffix, Servers: servers, IsOptional: true})
+
+	switch {
+	case strings.ContainsFunc(d.Token.RevealValue(), func(r rune) bool { return r <= ' ' || r > '~' }):
+		l.errorf(at, `the secret %s must hold only the token: one word, without "Bearer"`, d.Name+tokenSuffix)
+	case d.BasicAuth.Empty():
+	case !d.Token.Empty():
+		l.errorf(at, "the secret %s cannot be combined with %s: remove one", d.Name+basicAuthSuffix, d.Name+tokenSuffix)
+	case !strings.Contains(d.BasicAuth.RevealValue(), ":"):
+		l.errorf(at, "the secret %s must hold USER:PASSWORD", d.Name+basicAuthSuffix)
+	}
+}

@@ -1,0 +1,179 @@
+package config
+
+import (
+	"cmp"
+	"net"
+	"strings"
+	"time"
+
+	"mailquorum/internal/roster"
+	"mailquorum/probes"
+)
+
+// Domain is a mail domain. It gives the service DOMAIN-internal, mail from its account to itself.
+// With outside accounts it also gives DOMAIN-inbound and DOMAIN-outbound.
+type Domain struct {
+	// Account names its account in that domain. Required.
+	Account string `yaml:"account"`
+
+	// Outside names accounts at other providers, which exchange canaries with it. A direction is
+	// down when it fails for all of them, so use two, and at most 5.
+	// Default: none, so the MX and a gateway are not watched.
+	Outside []string `yaml:"outside,omitempty"`
+
+	// Gateway names the company that filters its mail, such as mimecast. The domains behind one
+	// gateway, or without one at one provider, share their incidents. Default: none.
+	Gateway string `yaml:"gateway,omitempty"`
+
+	// Bypass is an address of the account that outside mail reaches past the gateway, such as
+	// canary@example.onmicrosoft.com. The first outside account sends canaries there too. They show
+	// whether the gateway or the mailbox provider holds mail. Open that way for this address alone.
+	// A region with its own login uses that login's name at the same domain. Default: none, so held mail names both.
+	Bypass string `yaml:"bypass,omitempty"`
+
+	// Address is an alias of the account in this domain, if one account serves several. It may
+	// hold {tag}, like a route's recipient. Default: the account's address.
+	Address string `yaml:"address,omitempty"`
+
+	// Interval is the time between its canaries in each region, at least 1s. With it the domain takes no
+	// turns. Default: the file's. More than 10 domains of a gateway or mailbox provider take turns, so that
+	// each of 100 has ten times the file's interval.
+	Interval time.Duration `yaml:"interval,omitempty"`
+
+	Audience `yaml:",inline"`
+}
+
+func (c checker) expandDomain(name string, d *Domain) {
+	at := entry("domains", name)
+	if !validDomain(name) || name != strings.ToLower(name) {
+		c.errorf(at, "%s is not a domain: want its name in the DNS, in lower case", quote(name))
+	}
+	if d.Gateway != "" {
+		c.checkName(at+".gateway", d.Gateway)
+	}
+	c.checkInterval(at+".interval", d.Interval)
+	c.checkAudience(at, &d.Audience)
+	c.checkOutside(at+".outside", name, d)
+
+	inside := c.findAccount(at+".account", d.Account, mustSend|mustRead)
+	if inside == nil {
+		return
+	}
+	c.checkDomainAddress(at, name, d, inside)
+
+	var sender string
+	if d.Address != "" {
+		sender = untaggedAddress(d.Address)
+	}
+
+	var inbound, outbound []*Route
+	for _, outside := range d.Outside {
+		inbound = append(inbound, &Route{
+			Name:      derivedName(name, "from-"+outside),
+			From:      outside,
+			To:        d.Account,
+			Recipient: d.Address,
+		})
+		outbound = append(outbound, &Route{
+			Name:   derivedName(name, "to-"+outside),
+			From:   d.Account,
+			To:     outside,
+			Sender: sender,
+		})
+	}
+	if c.checkBypass(at+".bypass", name, d, inside) {
+		inbound = append(inbound, &Route{
+			Name:      derivedName(name, "bypass"),
+			From:      d.Outside[0],
+			To:        d.Account,
+			Recipient: d.Bypass,
+			IsWitness: true,
+		})
+	}
+	internal := &Route{
+		Name:      derivedName(name, "internal"),
+		From:      d.Account,
+		To:        d.Account,
+		Sender:    sender,
+		Recipient: d.Address,
+	}
+
+	parties := c.f.domainParties(name, d)
+	add := func(direction roster.Direction, titlePrefix string, routes ...*Route) {
+		s := &Service{
+			Name:     derivedName(name, string(direction)),
+			Provider: cmp.Or(d.Gateway, inside.Provider),
+			Routes:   routes,
+			Path:     c.f.pathOf(parties, direction, routes),
+			Audience: d.Audience,
+		}
+		s.Title = titlePrefix + cmp.Or(d.Title, name)
+		c.addService(at, s)
+	}
+
+	if len(d.Outside) > 0 {
+		add(roster.Inbound, "Mail to ", inbound...)
+		add(roster.Outbound, "Mail from ", outbound...)
+	}
+	add(roster.Internal, "Mail within ", internal)
+}
+
+func validDomain(name string) bool { return probes.ValidHost(name) && net.ParseIP(name) == nil }
+
+// derivedName returns DOMAIN-SUFFIX. If that is too long, a digest replaces the end of the domain.
+func derivedName(domain, suffix string) string {
+	if room := roster.MaxName - len(suffix) - 1; len(domain) > room {
+		mark := "-" + digest(domain)[:6]
+		domain = domain[:max(1, room-len(mark))] + mark
+	}
+	return domain + "-" + suffix
+}
+
+func (c checker) checkOutside(path, domain string, d *Domain) {
+	c.checkLength(path, len(d.Outside), roster.MaxOutside)
+	c.checkNoRepeats(path, d.Outside)
+	for i, name := range d.Outside {
+		a := c.findAccount(index(path, i), name, mustSend|mustRead)
+		if a == nil {
+			continue
+		}
+		if name == d.Account || domainOf(a.Address) == domain {
+			c.errorf(index(path, i), "%s is an account of %s: want an account at another provider", name, domain)
+		}
+	}
+}
+
+// checkBypass reports whether the domain has a valid way past its gateway.
+func (c checker) checkBypass(path, domain string, d *Domain, inside *Account) bool {
+	switch {
+	case d.Bypass == "":
+		return false
+	case d.Gateway == "" || len(d.Outside) == 0:
+		c.errorf(path, "bypass needs a gateway, and an account under outside")
+	case domainOf(d.Bypass) == domain:
+		c.errorf(path, "mail to %s crosses the gateway: want the account's address in another domain, such as one at onmicrosoft.com", domain)
+	default:
+		c.checkMailAddress(path, d.Bypass)
+	}
+	return !c.hasFailed(path)
+}
+
+// checkDomainAddress checks that the domain's canaries go to an address in it.
+func (c checker) checkDomainAddress(at, domain string, d *Domain, inside *Account) {
+	if d.Address != "" {
+		c.checkTaggedAddress(at+".address", d.Address)
+		if domainOf(d.Address) != domain {
+			c.errorf(at+".address", "want an address at %s", domain)
+		} else if len(inside.Logins) > 0 {
+			c.errorf(at+".address", "one alias cannot reach the mailboxes of several logins: give %s an account of its own", domain)
+		}
+		return
+	}
+
+	for _, region := range append(sortedNames(inside.Logins), "") {
+		if address := inside.loginOf(region).Address; address != "" && domainOf(address) != domain {
+			c.errorf(at+".account", "%s is not an address at %s: name an account of that domain, or add its alias there as the field address",
+				address, domain)
+		}
+	}
+}

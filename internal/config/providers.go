@@ -1,0 +1,201 @@
+package config
+
+import (
+	"slices"
+	"time"
+	_ "time/tzdata" // a zone that passes on one host must pass on all, also in the image
+
+	"mailquorum/internal/api"
+)
+
+// Provider is a gateway or a mailbox provider.
+type Provider struct {
+	// Support says how to reach it, such as a phone number and your contract. It is not
+	// public. Default: none.
+	Support string `yaml:"support,omitempty"`
+
+	// SLA holds its terms, for `mailquorum report sla`. Default: no promise, and every minute counts.
+	SLA SLA `yaml:"sla,omitempty"`
+
+	// Maintenance lists the windows that it has announced. Default: none.
+	Maintenance []Window `yaml:"maintenance,omitempty"`
+}
+
+// Window is planned maintenance. Nobody is paged meanwhile, and the SLA report lists these minutes
+// separately. The books keep a window that has passed, so you can remove it from the file.
+type Window struct {
+	// From is its start, as "2027-03-06 22:00" in the monitor's zone, or with an offset as in RFC 3339.
+	// A day in place of the date makes it weekly: "Sat 22:00", or with a zone of its own,
+	// "Sat 22:00 Europe/London". Required.
+	From string `yaml:"from"`
+
+	// Until is its end, at most 7 days later: "2027-03-07 02:00", or "Sun 02:00" in a weekly one. A
+	// bare "02:00" means the first after the start. Required.
+	Until string `yaml:"until"`
+
+	// Text is the reason. Default: none.
+	Text string `yaml:"text,omitempty"`
+
+	// Parse sets these.
+	Start    time.Time  `yaml:"-"`
+	End      time.Time  `yaml:"-"`
+	Weekly   api.Weekly `yaml:"-"` // in place of Start and End
+	Provider string     `yaml:"-"` // that has announced it; "" for the window of a domain or route
+}
+
+// SLA holds a provider's terms. The presets follow published terms. Set the other fields
+// where your contract differs.
+type SLA struct {
+	// Like is the preset to start from: microsoft, google, mimecast, or plain, which
+	// promises nothing and counts every minute. Default: plain.
+	Like string `yaml:"like,omitempty"`
+
+	// Promise is the monthly availability in percent, up to 100. Default: the preset's.
+	Promise float64 `yaml:"promise,omitempty"`
+
+	// Granularity is the length of the periods that count as wholly up or down. Default: 1m.
+	Granularity time.Duration `yaml:"granularity,omitempty"`
+
+	// Shortest is the shortest continuous downtime that counts. Default: all downtime counts.
+	Shortest time.Duration `yaml:"shortest,omitempty"`
+
+	// Share is a percentage of the regions with results. A minute is down if canaries
+	// fail in more regions than that. Default: 50.
+	Share float64 `yaml:"share,omitempty"`
+
+	// Maintenance is how much announced maintenance is excluded per month. 0s excludes
+	// none. Default: the preset's.
+	Maintenance *time.Duration `yaml:"maintenance,omitempty"`
+
+	// Zone is the time zone in which months begin, such as Europe/London. Default: UTC.
+	Zone string `yaml:"zone,omitempty"`
+
+	// Credits are owed when the provider misses its promise. Default: the preset's.
+	Credits []Credit `yaml:"credits,omitempty"`
+
+	// Location is Zone after loading.
+	Location *time.Location `yaml:"-"`
+}
+
+// Credit is owed when a month's availability falls below a threshold.
+type Credit struct {
+	// Below is the threshold in percent. Required.
+	Below float64 `yaml:"below"`
+
+	// Due describes the credit in words. Required.
+	Due string `yaml:"due"`
+}
+
+// checkProviders checks what the file says about providers, and gives their services their maintenance.
+func (c checker) checkProviders() {
+	var known []string
+	for _, s := range c.f.Services {
+		known = append(known, s.Providers()...)
+	}
+	slices.Sort(known)
+	known = slices.Compact(known)
+
+	for name, provider := range c.f.Providers {
+		at := entry("providers", name)
+		c.checkName(at, name)
+		c.checkSLA(at+".sla", &provider.SLA)
+
+		c.checkWindows(at+".maintenance", provider.Maintenance)
+		for i := range provider.Maintenance {
+			provider.Maintenance[i].Provider = name
+		}
+
+		if !slices.Contains(known, name) {
+			c.warnf(at, "no service belongs to %s, so this applies only to past months. The providers are: %s",
+				quote(name), listNames(known))
+		}
+	}
+
+	for _, s := range c.f.Services {
+		for _, name := range s.Providers() {
+			if provider := c.f.Providers[name]; provider != nil {
+				s.Maintenance = slices.Concat(s.Maintenance, provider.Maintenance)
+			}
+		}
+	}
+}
+
+const maxWindow = 7 * 24 * time.Hour
+
+func (c checker) checkWindows(path string, windows []Window) {
+	for i := range windows {
+		at := index(path, i)
+		w := &windows[i]
+		hasFrom := c.require(at+".from", w.From != "")
+		if c.require(at+".until", w.Until != "") && hasFrom {
+			c.checkWindow(at, w)
+		}
+	}
+}
+
+func (c checker) checkWindow(at string, w *Window) {
+	if api.IsWeekly(w.From) {
+		weekly, err := api.ParseWeekly(w.From, w.Until, c.f.Location)
+		if err != nil {
+			c.errorf(at+".from", "%s", err)
+		}
+		w.Weekly = weekly
+		return
+	}
+
+	start, ok := api.ParseDate(w.From, c.f.Location)
+	if !ok {
+		c.errorf(at+".from", `%s: want a time such as "2027-03-06 22:00", 2027-03-06T22:00:00+01:00 or "Sat 22:00"`,
+			quote(w.From))
+		return
+	}
+
+	_, end, err := api.ParseSpan("", w.Until, "", start.In(c.f.Location))
+	if err != nil {
+		c.errorf(at+".until", `%s: want a time such as "2027-03-07 02:00" or 02:00`, quote(w.Until))
+	} else if length := end.Sub(start); length <= 0 || length > maxWindow {
+		c.errorf(at+".until", "want an end after the start, and at most 7 days between them")
+	}
+	w.Start = start
+	w.End = end
+}
+
+func (c checker) checkSLA(at string, s *SLA) {
+	checkChoice(c.document, at+".like", &s.Like, "plain", "plain", "microsoft", "google", "mimecast")
+
+	percentages := map[string]float64{at + ".promise": s.Promise, at + ".share": s.Share}
+	for i, due := range s.Credits {
+		credit := index(at+".credits", i)
+		percentages[credit+".below"] = due.Below
+		c.require(credit+".below", c.has(credit+".below"))
+		c.require(credit+".due", due.Due != "")
+	}
+	for path, v := range percentages {
+		if !(v >= 0 && v <= 100) {
+			c.errorf(path, "want a percentage from 0 to 100")
+		}
+	}
+
+	durations := map[string]*time.Duration{
+		".granularity": &s.Granularity,
+		".shortest":    &s.Shortest,
+		".maintenance": s.Maintenance,
+	}
+	for field, v := range durations {
+		if v != nil && *v%time.Minute != 0 {
+			c.errorf(at+field, "want whole minutes")
+		}
+	}
+
+	s.Location = c.checkZone(at+".zone", s.Zone)
+}
+
+// checkZone loads a time zone. It returns UTC for "", and after an error.
+func (c checker) checkZone(path, name string) *time.Location {
+	zone, err := time.LoadLocation(name)
+	if err != nil || name == "Local" {
+		c.errorf(path, "unknown time zone %s: want a name such as Europe/London", quote(name))
+		return time.UTC
+	}
+	return zone
+}
