@@ -144,6 +144,24 @@ func (a *Account) SendServer() string { return cmp.Or(a.Graph, a.SMTP) }
 // ReadServer returns the host:port of the account's mailbox, the URL of Graph, or "".
 func (a *Account) ReadServer() string { return cmp.Or(a.Graph, a.IMAP) }
 
+// SendProtocol returns the protocol of SendServer.
+func (a *Account) SendProtocol() probes.Protocol {
+	if a.Graph != "" {
+		return probes.Graph
+	}
+	return probes.SMTPAndIMAP
+}
+
+// ReadProtocol returns the protocol of ReadServer.
+func (a *Account) ReadProtocol() probes.Protocol {
+	if a.Graph != "" {
+		return probes.Graph
+	}
+	return probes.SMTPAndIMAP
+}
+
+func (a *Account) namesServer() bool { return a.SendServer() != "" || a.ReadServer() != "" }
+
 func (a *Account) usesTLS() bool {
 	sendsWithTLS := a.SMTP != "" && a.SMTPTLS != Plain
 	readsWithTLS := a.IMAP != "" && a.IMAPTLS != Plain
@@ -151,7 +169,7 @@ func (a *Account) usesTLS() bool {
 }
 
 // describeServers names all that decides who sees the account's secrets, given its certificates.
-func (a *NodeAccount) describeServers(certificates []byte) string {
+func (a *Account) describeServers(certificates []byte) string {
 	var parts []string
 	add := func(value, label string) {
 		if value != "" {
@@ -269,7 +287,7 @@ func (c checker) applyProvider(at string, a *Account) {
 	a.Provider = cmp.Or(a.Provider, known.Name)
 
 	switch {
-	case a.SMTP+a.IMAP+a.Graph != "", a.Username == "":
+	case a.namesServer(), a.Username == "":
 	case known.Graph != "" && a.OAuth != nil:
 		a.Graph = known.Graph
 	default:

@@ -34,7 +34,6 @@ var requiredValues = map[string]string{
 	"oauth":     "it, because Microsoft Graph takes no password",
 	"method":    "it, with key, secret or browser",
 	"endpoint":  "the URL that issues tokens, or the account's provider if that is microsoft or google",
-	"type":      "it, with pagerduty, slack, teams, webhook, alertmanager, command or mail",
 	"client_id": "the ID of the registered application",
 }
 
@@ -114,8 +113,7 @@ func checkChoice[T ~string](d *document, path string, v *T, def T, choices ...T)
 	}
 
 	if *v != "" {
-		last := len(choices) - 1
-		d.errorf(path, "%s: want %s or %s", quote(string(*v)), listNames(choices[:last]), choices[last])
+		d.errorf(path, "%s: want %s", quote(string(*v)), listChoices(choices))
 	}
 	*v = def
 }
@@ -228,6 +226,12 @@ func listNames[T ~string](items []T) string {
 		names = append(names, string(item))
 	}
 	return clip(strings.Join(names, ", "), 200)
+}
+
+// listChoices joins choices for a message: "a, b or c".
+func listChoices[T ~string](choices []T) string {
+	last := len(choices) - 1
+	return listNames(choices[:last]) + " or " + string(choices[last])
 }
 
 // plural formats a count with its noun: "1 route", "2 routes".

@@ -62,6 +62,19 @@ const (
 	Mail         DestinationType = "mail"
 )
 
+var destinationTypes = []DestinationType{PagerDuty, Slack, Teams, Webhook, Alertmanager, Command, Mail}
+
+// The further secrets of a destination have its name and one of these.
+const (
+	webhookSuffix   = ".webhook"
+	tokenSuffix     = ".token"
+	basicAuthSuffix = ".basic-auth"
+	keySuffix       = ".key"
+)
+
+// destinationSuffixes are those of all its secrets. No account or route may use these names.
+var destinationSuffixes = []string{"", webhookSuffix, tokenSuffix, basicAuthSuffix, keySuffix}
+
 const maxDestinations = 16
 
 func (c checker) checkDestinations() {
@@ -70,8 +83,10 @@ func (c checker) checkDestinations() {
 	for name, d := range c.f.Destinations {
 		at := entry("destinations", name)
 		c.checkName(at, name)
-		c.require(at+".type", d.Type != "")
-		checkChoice(c.document, at+".type", &d.Type, "", PagerDuty, Slack, Teams, Webhook, Alertmanager, Command, Mail)
+		if d.Type == "" {
+			c.errorf(at+".type", "type is missing: add it, with %s", listChoices(destinationTypes))
+		}
+		checkChoice(c.document, at+".type", &d.Type, "", destinationTypes...)
 		c.checkAllowList(at, d.Allow)
 
 		if d.Fallback == name {

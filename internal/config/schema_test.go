@@ -27,7 +27,11 @@ func schemaOfValue(t reflect.Type) *jsonschema.Schema {
 	case reflect.TypeFor[OAuthMethod]():
 		return oneOf(WithKey, WithSecret, WithBrowser)
 	case reflect.TypeFor[DestinationType]():
-		return oneOf(PagerDuty, Slack, Teams, Webhook, Alertmanager, Command, Mail)
+		types := oneOf()
+		for _, name := range destinationTypes {
+			types.Enum = append(types.Enum, name)
+		}
+		return types
 	case reflect.TypeFor[roster.Role]():
 		return oneOf(roster.Agent, roster.Coordinator, roster.Both)
 	}

@@ -71,15 +71,11 @@ const (
 	pushSecret    = "push-metrics"
 )
 
-// The further secrets of an account, route or destination have its name and one of these.
+// The further secrets of an account or route have its name and one of these.
 const (
 	ClientSecretSuffix = ".client-secret"
 	clientCertSuffix   = ".client-cert"
 	dkimSuffix         = ".dkim"
-	webhookSuffix      = ".webhook"
-	tokenSuffix        = ".token"
-	basicAuthSuffix    = ".basic-auth"
-	keySuffix          = ".key"
 )
 
 // RouteSecretSuffixes are those that decide, beside the passwords, whether a route works.
@@ -122,7 +118,7 @@ func (c checker) checkSecretNames() {
 		claim("routes", "route", name, dkimSuffix)
 	}
 	for _, name := range sortedNames(c.f.Destinations) {
-		claim("destinations", "destination", name, "", webhookSuffix, tokenSuffix, basicAuthSuffix, keySuffix)
+		claim("destinations", "destination", name, destinationSuffixes...)
 	}
 
 	for i, name := range c.f.HostSecrets {

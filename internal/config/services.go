@@ -150,7 +150,7 @@ func (c checker) findAccount(path, name string, abilities int) *Account {
 	lacksServer := lacksSMTP || lacksIMAP
 
 	switch {
-	case lacksServer && a.SMTP+a.IMAP == "":
+	case lacksServer && !a.namesServer():
 		c.errorf(at, "the servers of %s are not known: add smtp and imap, or a provider out of %s", name, providers.Names())
 	case lacksSMTP:
 		c.errorf(at+".smtp", "smtp is missing: add the server at which %s sends canaries", name)

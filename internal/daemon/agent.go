@@ -113,7 +113,7 @@ func (p Prober) Build(n *config.Node, isWanted func(config.NodeRoute) bool) ([]a
 	var routes []agent.Route
 	for _, r := range wanted {
 		from := n.Accounts[r.From]
-		protocol := protocolOf(from)
+		protocol := from.SendProtocol()
 		if r.MX != "" {
 			protocol = probes.SMTPAndIMAP
 		}
@@ -139,13 +139,6 @@ func (p Prober) tlsConfig(a *config.NodeAccount) *tls.Config {
 	c := a.TLS.Clone()
 	c.RootCAs = cmp.Or(c.RootCAs, p.Network.RootCAs)
 	return c
-}
-
-func protocolOf(a *config.NodeAccount) probes.Protocol {
-	if a.Graph != "" {
-		return probes.Graph
-	}
-	return probes.SMTPAndIMAP
 }
 
 func password(a *config.NodeAccount) secret.Secret {
@@ -203,7 +196,7 @@ func (p Prober) Mailbox(n *config.Node, a *config.NodeAccount, tokens oauth.Toke
 	const usualPatience = 30 * time.Second // shorter only with the times of a test
 	return reader.Config{
 		Name:      a.Name,
-		Protocol:  protocolOf(a),
+		Protocol:  a.ReadProtocol(),
 		Address:   a.ReadServer(),
 		TLS:       probes.TLSMode(a.IMAPTLS),
 		TLSConfig: p.tlsConfig(a),

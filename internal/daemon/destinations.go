@@ -63,8 +63,10 @@ func (w Network) newDestination(
 		return teams.New(teams.Config{Name: d.Name, Post: to})
 	case config.Slack:
 		return slack.New(slack.Config{Name: d.Name, Post: to})
+	case config.Command:
+		return command.New(command.Config{Name: d.Name, Program: d.Program})
 	}
-	return command.New(command.Config{Name: d.Name, Program: d.Program})
+	return nil, fmt.Errorf("the type %s is not implemented", d.Type)
 }
 
 // PostConfig returns the settings for requests to a secret URL.
