@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/coordinator/incident"
 	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/secret"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
@@ -21,7 +21,7 @@ func TestARefusedLoginKeepsTheInterval(t *testing.T) {
 		w.has(2*time.Minute, probes.Delivered)
 		w.provider.RefuseAuth(true)
 		w.has(2*time.Minute, probes.AuthFailed)
-		a.voter.mergeRecord(incident.Record{Provider: "provider", Opened: 1})
+		a.voter.mergeRecord(verdict.Record{Provider: "provider", Opened: 1})
 		sentIn := func(d time.Duration) int {
 			before := len(w.canaries())
 			for range 10 {

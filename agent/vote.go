@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"mailquorum/agent/evidence"
-	"mailquorum/coordinator/incident"
 	"mailquorum/internal/node"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
@@ -36,8 +36,8 @@ type voter struct {
 
 	mu        sync.Mutex
 	region    *evidence.Region
-	incidents map[string]incident.Record // by provider
-	reported  []answer                   // in the newest report
+	incidents map[string]verdict.Record // by provider
+	reported  []answer                  // in the newest report
 	lastTick  time.Time
 
 	wantsLookup map[int]bool // by service: its vote waits for a lookup
@@ -67,12 +67,12 @@ func newVoter(n *node.Node, j *recorder, routes []*route) (*voter, error) {
 		unchecked:   make(chan struct{}, 1),
 		lookupDue:   make(chan struct{}, 1),
 		region:      evidence.NewRegion(now, n.Roster, n.Self.Region, names),
-		incidents:   map[string]incident.Record{},
+		incidents:   map[string]verdict.Record{},
 		lastTick:    now,
 		wantsLookup: map[int]bool{},
 	}
 	for _, s := range n.Roster.Services {
-		v.incidents[s.Provider] = incident.Record{Provider: s.Provider}
+		v.incidents[s.Provider] = verdict.Record{Provider: s.Provider}
 	}
 
 	for _, r := range routes {
@@ -191,7 +191,7 @@ func (v *voter) checkHealth(now time.Time) {
 
 // receiveRecord verifies, merges and retains a coordinator's incident record.
 func (v *voter) receiveRecord(e wire.Envelope, raw []byte) bool {
-	var rec incident.Record
+	var rec verdict.Record
 	if err := wire.Unmarshal(e.Body, &rec); err != nil {
 		v.node.CountMessage(err)
 		return false
@@ -210,7 +210,7 @@ func (v *voter) receiveRecord(e wire.Envelope, raw []byte) bool {
 }
 
 // mergeRecord returns false if the roster does not have the record's provider.
-func (v *voter) mergeRecord(rec incident.Record) bool {
+func (v *voter) mergeRecord(rec verdict.Record) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 
@@ -219,7 +219,7 @@ func (v *voter) mergeRecord(rec incident.Record) bool {
 		return false
 	}
 
-	after := incident.Merge(before, rec)
+	after := verdict.MergeRecords(before, rec)
 	v.incidents[rec.Provider] = after
 	if before.Open() != after.Open() {
 		v.region.SetIncident(rec.Provider, after.Open())

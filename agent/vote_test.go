@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/coordinator/incident"
 	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
@@ -29,7 +29,7 @@ func TestAnIncidentQuickensThePace(t *testing.T) {
 			t.Errorf("%d canaries in an interval without an incident", n)
 		}
 		w.within(2*interval, "a slot", func() bool { return sentIn(interval/10) == 1 })
-		w.agent.voter.mergeRecord(incident.Record{Provider: "provider", Opened: 1})
+		w.agent.voter.mergeRecord(verdict.Record{Provider: "provider", Opened: 1})
 		if n := sentIn(interval); n != roster.OpenSpeedup {
 			t.Errorf("%d canaries in the first interval of the incident, want %d", n, roster.OpenSpeedup)
 		}

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/coordinator/incident"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
@@ -162,7 +162,7 @@ func TestAServiceCombinesItsRoutesAsTheRosterSays(t *testing.T) {
 // Otherwise one stolen coordinator's key could move the votes to an epoch in which nobody counts them.
 func TestARecordWithoutProofIsIgnored(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
-		forged := incident.Record{Provider: "provider", Service: "mail", Opened: 7, Closed: 7}
+		forged := verdict.Record{Provider: "provider", Service: "mail", Opened: 7, Closed: 7}
 		taken := w.agent.voter.receiveRecord(wire.Envelope{Node: "coordinator-there", Body: wire.Marshal(&forged)}, nil)
 
 		if votes := w.agent.voter.reportVotes(time.Now()); taken || votes[0].Epoch != 1 {
@@ -175,7 +175,7 @@ func TestVotesCarryTheIncidentsEpochAndCount(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		onset := time.Now()
 		w.warmUp()
-		w.agent.voter.mergeRecord(incident.Record{Provider: "provider", Opened: 3, Closed: 2, Onset: onset.Unix()})
+		w.agent.voter.mergeRecord(verdict.Record{Provider: "provider", Opened: 3, Closed: 2, Onset: onset.Unix()})
 
 		if v := w.agent.voter.reportVotes(time.Now())[0]; v.Epoch != 3 || v.Count.Sent == 0 {
 			t.Errorf("%+v", v)

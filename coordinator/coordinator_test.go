@@ -13,11 +13,11 @@ import (
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/node"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
@@ -195,7 +195,7 @@ func TestStateIsSuspected(t *testing.T) {
 			return ballots
 		})
 		if got := c.Status().Services[0]; got.State != x.want {
-			t.Errorf("%v: the state is %s\n%s", x.why, got.State, got.Drawing)
+			t.Errorf("%v: the state is %s\n%s", x.why, got.State, got.VoteTable)
 		}
 	}
 }
@@ -220,8 +220,8 @@ func TestRefusalsAreNotUp(t *testing.T) {
 		}
 		decide(c, now, source)
 		got := c.Status().Services[0]
-		if told := strings.Count(got.Drawing, "550 5.7.1"); got.State != want || told != refused {
-			t.Errorf("%d of 3 refused: the state is %s\n%s", refused, got.State, got.Drawing)
+		if told := strings.Count(got.VoteTable, "550 5.7.1"); got.State != want || told != refused {
+			t.Errorf("%d of 3 refused: the state is %s\n%s", refused, got.State, got.VoteTable)
 		}
 		if refused > 0 != (got.Account == fmt.Sprintf("canaries refused: 550 5.7.1, in %d of 3 regions", refused)) {
 			t.Errorf("%d of 3 refused: it says %q", refused, got.Account)

@@ -11,9 +11,9 @@ import (
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/wire"
 )
 
@@ -21,11 +21,11 @@ import (
 type decider struct {
 	*Config
 	notifier *notifier
-	catchUp  func()               // has the history copy the newest canaries; must not block
-	settled  time.Time            // it only listens until then
-	reported chan struct{}        // capacity 1: a report has arrived
-	records  chan incident.Record // verified records from other nodes
-	skipped  chan api.AlertID     // alerts that other coordinators have abandoned
+	catchUp  func()              // has the history copy the newest canaries; must not block
+	settled  time.Time           // it only listens until then
+	reported chan struct{}       // capacity 1: a report has arrived
+	records  chan verdict.Record // verified records from other nodes
+	skipped  chan api.AlertID    // alerts that other coordinators have abandoned
 
 	// mu guards the providers' fields, states and unsteady. It is never held during I/O.
 	mu        sync.Mutex
@@ -73,7 +73,7 @@ func newDecider(cfg *Config) (*decider, error) {
 	}
 
 	// A coordinator that joins receives all records of all others at once.
-	d.records = make(chan incident.Record, len(d.providers)*len(ro.Coordinators()))
+	d.records = make(chan verdict.Record, len(d.providers)*len(ro.Coordinators()))
 	return d, nil
 }
 
@@ -251,7 +251,7 @@ func (d *decider) logUnproven(now time.Time, s *provider) {
 
 // receiveRecord verifies another node's record and queues it for the loop.
 func (d *decider) receiveRecord(e wire.Envelope, raw []byte) (forward bool) {
-	var rec incident.Record
+	var rec verdict.Record
 	if err := wire.Unmarshal(e.Body, &rec); err != nil {
 		d.Node.CountMessage(wire.ErrMalformed)
 		return false
@@ -272,7 +272,7 @@ func (d *decider) receiveRecord(e wire.Envelope, raw []byte) (forward bool) {
 	return true
 }
 
-func (d *decider) mergeRecord(now time.Time, rec incident.Record) {
+func (d *decider) mergeRecord(now time.Time, rec verdict.Record) {
 	m := d.providers[rec.Provider].machine
 	d.advanceMachine(m, true, func() []incident.Notice {
 		notices, err := m.Merge(now, rec)
@@ -294,7 +294,7 @@ func (d *decider) mergeAlert(alert api.AlertID) {
 }
 
 // publishRecord signs and sends a record, and retains it for nodes that are away.
-func (d *decider) publishRecord(rec incident.Record) {
+func (d *decider) publishRecord(rec verdict.Record) {
 	raw := d.Node.Seal(wire.KindIncident, wire.Marshal(&rec))
 	d.Node.Retain(rec.ToRetained(d.Node.Name, raw))
 	d.Node.Send(roster.Coordinator, raw)

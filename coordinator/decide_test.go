@@ -8,10 +8,10 @@ import (
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )
@@ -84,7 +84,7 @@ func TestNewcomerTakesInAllIncidents(t *testing.T) {
 	told := 0
 	for _, n := range r.Coordinators()[1:] {
 		for _, s := range services {
-			rec := incident.Record{Provider: s}
+			rec := verdict.Record{Provider: s}
 			rec.Blinds = 1
 			if c.node.Receive(wire.Seal(r.Cluster, wire.KindIncident, n.Name, wiretest.Key(n.Name), wire.Marshal(&rec))) {
 				told++
@@ -99,7 +99,7 @@ func TestNewcomerTakesInAllIncidents(t *testing.T) {
 // Merge would refuse it too, but by then the coordinator has retained it and passed it on.
 func TestARecordWithoutProofGoesNoFurther(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
-	forged := incident.Record{Provider: "provider", Service: "mail", Opened: 7, Closed: 7}
+	forged := verdict.Record{Provider: "provider", Service: "mail", Opened: 7, Closed: 7}
 
 	forward := c.decider.receiveRecord(wire.Envelope{Node: "coordinator-us", Body: wire.Marshal(&forged)}, nil)
 	if forward || len(c.decider.records) > 0 {

@@ -60,7 +60,7 @@ func (nf *notifier) advanceDrills(now time.Time) (next time.Time) {
 
 // drillEvent builds a coordinator's page. All that a pager may route by is as in an outage.
 func (nf *notifier) drillEvent(now time.Time, r api.Remark, coordinator string) notify.Event {
-	first, _ := nf.Node.Roster.Service(cmp.Or(r.ListServices()...))
+	first, _ := nf.Node.Roster.Service(cmp.Or(r.Services...))
 	what := r.ServiceNames()
 	if first.Path != nil {
 		what = first.Path.Domain
@@ -73,7 +73,7 @@ func (nf *notifier) drillEvent(now time.Time, r api.Remark, coordinator string) 
 		Severity: severityOf(api.LevelOutage),
 		Class:    string(api.LevelOutage),
 		Source:   first.Provider,
-		Services: r.ListServices(),
+		Services: r.Services,
 		Summary: fmt.Sprintf("TEST: Mail of %s does not get through. Nothing is wrong: %s sends this drill for %q, and resolves it soon after %s.",
 			what, coordinator, r.Author, r.Until.In(nf.Zone).Format("15:04 MST")),
 	}

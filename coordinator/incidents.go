@@ -50,7 +50,7 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 	case incident.NoticeOpened:
 		in.Opened = n.When()
 		in.Votes = n.Votes
-		in.Drawing = n.Votes.String()
+		in.VoteTable = n.Votes.String()
 	case incident.NoticeReturned:
 		in.Closed = time.Time{}
 		in.Ended = time.Time{}
@@ -91,7 +91,7 @@ func TimelineEvents(n incident.Notice) []api.Event {
 		e.Revision = n.Revision
 	}
 	if n.Kind != incident.NoticeOpened && n.Kind != incident.NoticeClosed {
-		e.Drawing = n.Votes.String()
+		e.VoteTable = n.Votes.String()
 	}
 	return []api.Event{e}
 }

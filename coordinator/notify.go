@@ -387,20 +387,24 @@ func (nf *notifier) addJobs(jobs ...store.Job) {
 func (nf *notifier) silenceEvent(now time.Time, r store.Remark) notify.Event {
 	const layout = "2006-01-02 15:04 MST"
 	e := notify.Event{
-		Alert:     api.AlertID{Cluster: nf.Node.Roster.Cluster, Subject: api.NewSubject(api.SubjectSilence, r.ID), Epoch: 1},
-		At:        now,
-		Severity:  notify.Info,
-		Class:     notify.Silence,
-		Services:  r.ListServices(),
-		Component: r.Service,
-		Source:    cmp.Or(r.Service, nf.Node.Roster.Cluster),
-		Details:   map[string]any{"silence": r.ID, "author": r.Author, "reason": r.Text},
+		Alert:    api.AlertID{Cluster: nf.Node.Roster.Cluster, Subject: api.NewSubject(api.SubjectSilence, r.ID), Epoch: 1},
+		At:       now,
+		Severity: notify.Info,
+		Class:    notify.Silence,
+		Services: r.Services,
+		Source:   nf.Node.Roster.Cluster,
+		Details:  map[string]any{"silence": r.ID, "author": r.Author, "reason": r.Text},
 	}
 
-	origin := "by " + r.Author
+	if len(r.Services) == 1 {
+		e.Component = r.Services[0]
+		e.Source = r.Services[0]
+	}
 	if len(r.Services) > 0 {
 		e.Details["services"] = r.Services
 	}
+
+	origin := "by " + r.Author
 	if !r.IsFromFile() {
 		e.Details["coordinator"] = r.Signer
 		origin = fmt.Sprintf("by %q, through %s", r.Author, r.Signer)

@@ -86,7 +86,7 @@ func TestASilenceEndsNoAlert(t *testing.T) {
 		c.cfg.Store.Note(store.Change{Receipts: []store.Receipt{{State: store.Sent, Attempt: 1,
 			ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: n.Alert, Action: store.Trigger, Revision: n.Revision}, Destination: to.Name(), Coordinator: "another"}}}})
 	}
-	if _, err := c.AddRemark(api.Remark{Kind: api.Silence, Service: "mail", Until: time.Now().Add(time.Hour), Author: "ann"}); err != nil {
+	if _, err := c.AddRemark(api.Remark{Kind: api.Silence, Services: []string{"mail"}, Until: time.Now().Add(time.Hour), Author: "ann"}); err != nil {
 		t.Fatal(err)
 	}
 	if c.notifier.sendReminders(t.Context()); to.sent != 1 {

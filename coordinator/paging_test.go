@@ -16,7 +16,6 @@ import (
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/report"
 	"mailquorum/coordinator/store"
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/canarysync"
 	"mailquorum/internal/demo/pagersim"
@@ -24,6 +23,7 @@ import (
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
@@ -210,7 +210,7 @@ func TestTheSecondPageOfAnotherIsResolved(t *testing.T) {
 func TestASilenceHidesNoOtherService(t *testing.T) {
 	for apart, key := range map[int]string{0: firstAlert, 2: firstAlert, 11: secondAlert} {
 		play(t, func(s *stage) {
-			r, err := s.c.AddRemark(api.Remark{Kind: api.Silence, Service: "in", Until: time.Now().Add(time.Hour), Author: "ann"})
+			r, err := s.c.AddRemark(api.Remark{Kind: api.Silence, Services: []string{"in"}, Until: time.Now().Add(time.Hour), Author: "ann"})
 			if err != nil {
 				s.Fatal(err)
 			}
@@ -347,7 +347,7 @@ func TestMaintenanceSilencesOnlyFromItsStart(t *testing.T) {
 // The first service is not silenced, but it has paged already.
 func TestASilencedServiceThatFailsLaterDoesNotPage(t *testing.T) {
 	play(t, func(s *stage) {
-		r, err := s.c.AddRemark(api.Remark{Kind: api.Silence, Service: "out", Until: time.Now().Add(time.Hour), Author: "ann"})
+		r, err := s.c.AddRemark(api.Remark{Kind: api.Silence, Services: []string{"out"}, Until: time.Now().Add(time.Hour), Author: "ann"})
 		if err != nil {
 			s.Fatal(err)
 		}

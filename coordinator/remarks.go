@@ -111,12 +111,7 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 	if r.From.IsZero() && !r.Until.IsZero() {
 		r.From = now
 	}
-	if names := r.ListServices(); names != nil {
-		r.Service = ""
-		r.Services = nil
-		r.SetServices(expandDomains(c.node.Roster, names))
-	}
-
+	r.Services = expandDomains(c.node.Roster, r.Services)
 	return r, c.remarks.publishRemark(r)
 }
 
@@ -179,7 +174,7 @@ func (rs *remarks) publishRemark(r api.Remark) error {
 	signed := store.Remark{Remark: r, Signer: rs.Node.Name, Raw: rs.Node.Seal(wire.KindRemark, body)}
 	err = rs.Store.Commit(store.Change{Remark: &signed})
 	rs.Node.Log.Info("remark added",
-		"kind", r.Kind, "author", r.Author, "incident", r.Incident, "service", r.Service, "until", r.Until)
+		"kind", r.Kind, "author", r.Author, "incident", r.Incident, "services", r.ServiceNames(), "until", r.Until)
 
 	gossipSigned(rs.Node, signed.Raw)
 	rs.notifier.announceSilences(now)
@@ -196,8 +191,8 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 		return nil, fmt.Errorf("text: want at most %d bytes", maxRemarkText)
 	case len(r.ID) > 64 || !roster.ValidName(r.ID) || r.Made.IsZero():
 		return nil, errors.New("want an ID and a creation time")
-	case len(r.Services) > len(rs.Node.Roster.Services), r.Service != "" && len(r.Services) > 0:
-		return nil, errors.New("want either one service, or a list of different services, or none for all")
+	case len(r.Services) > len(rs.Node.Roster.Services):
+		return nil, errors.New("want a list of different services, or none for all")
 	}
 
 	lacksIncident := r.Incident == "" || r.At.IsZero()
@@ -211,7 +206,7 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 			return nil, errors.New("an update needs a text, and the incident that it is about")
 		}
 	case api.Maintenance, api.Silence, api.Drill:
-		for _, service := range r.ListServices() {
+		for _, service := range r.Services {
 			if _, known := rs.Node.Roster.Service(service); !known {
 				return nil, fmt.Errorf("there is no domain or service %q: `mailquorum status` lists them", service)
 			}
@@ -219,7 +214,7 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 		if !r.From.Before(r.Until) || r.Until.Sub(r.From) > maxSilenceLength {
 			return nil, errors.New("want an end after the start, and at most 7 days between them")
 		}
-		if r.Kind == api.Drill && (r.ListServices() == nil || r.Until.Sub(r.Made) > maxDrillLength) {
+		if r.Kind == api.Drill && (len(r.Services) == 0 || r.Until.Sub(r.Made) > maxDrillLength) {
 			return nil, errors.New("a drill needs services, and lasts at most an hour")
 		}
 	case api.End:

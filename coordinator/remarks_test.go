@@ -94,14 +94,14 @@ func TestNobodyIsPagedInSilence(t *testing.T) {
 	if got := c.notifier.checkNeeded(e); got != notify.Send {
 		t.Fatalf("before the silence: %v", got)
 	}
-	r, err := c.AddRemark(api.Remark{Kind: api.Silence, Service: "mail", Until: time.Now().Add(time.Hour), Author: "ann"})
+	r, err := c.AddRemark(api.Remark{Kind: api.Silence, Services: []string{"mail"}, Until: time.Now().Add(time.Hour), Author: "ann"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := c.notifier.checkNeeded(e); got != notify.Hold {
 		t.Errorf("in silence: %v", got)
 	}
-	if len(c.Status().Quiet) != 1 {
+	if len(c.Status().Silences) != 1 {
 		t.Error("the status does not tell of it")
 	}
 	if _, err := c.AddRemark(api.Remark{Kind: api.End, Of: r.ID, Author: "bob"}); err != nil {
@@ -138,7 +138,7 @@ func TestPeopleAreToldOfASilence(t *testing.T) {
 		}
 		return n
 	}
-	r, err := c.AddRemark(api.Remark{Kind: api.Silence, Service: "mail", From: now, Until: now.Add(2 * time.Hour), Author: "ann"})
+	r, err := c.AddRemark(api.Remark{Kind: api.Silence, Services: []string{"mail"}, From: now, Until: now.Add(2 * time.Hour), Author: "ann"})
 	if err != nil || jobs(store.Trigger) != 1 {
 		t.Fatalf("%v, %d told", err, jobs(store.Trigger))
 	}
@@ -153,7 +153,7 @@ func TestPeopleAreToldOfASilence(t *testing.T) {
 	if _, err := c.AddRemark(api.Remark{Kind: api.End, Of: r.ID, Author: "ann"}); err != nil || jobs(store.Resolve) != 1 {
 		t.Errorf("%v, %d told of the end", err, jobs(store.Resolve))
 	}
-	if !hear(api.Remark{ID: "again", Made: now.Add(time.Minute), Kind: api.End, Of: r.ID, Author: "root"}) || len(c.Status().Quiet) != 0 {
+	if !hear(api.Remark{ID: "again", Made: now.Add(time.Minute), Kind: api.End, Of: r.ID, Author: "root"}) || len(c.Status().Silences) != 0 {
 		t.Error("a later end keeps the silence up")
 	}
 	for i := range 100 {
@@ -184,7 +184,7 @@ func TestRemarksAreChecked(t *testing.T) {
 		"no end":          {Kind: api.Silence, Author: "a"},
 		"an end before":   {Kind: api.Maintenance, Author: "a", From: soon, Until: time.Now()},
 		"for ever":        {Kind: api.Silence, Author: "a", Until: soon.AddDate(0, 0, 8)},
-		"another service": {Kind: api.Silence, Author: "a", Service: "other", Until: soon},
+		"another service": {Kind: api.Silence, Author: "a", Services: []string{"other"}, Until: soon},
 		"an empty note":   {Kind: api.Note, Author: "a", Incident: "delivery/provider/1"},
 	} {
 		if _, err := c.AddRemark(r); !errors.Is(err, api.ErrInvalid) {

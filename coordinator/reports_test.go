@@ -19,12 +19,12 @@ import (
 	"mailquorum/coordinator/sla"
 	"mailquorum/coordinator/store"
 	"mailquorum/coordinator/timeline"
-	"mailquorum/coordinator/verdict"
 	"mailquorum/coordinator/web"
 	"mailquorum/internal/api"
 	"mailquorum/internal/canarysync"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
@@ -348,7 +348,7 @@ func TestTheSLACountsMaintenanceApart(t *testing.T) {
 			c := coordinator(t, store.NewInMemory())
 			began := time.Now()
 			fill(t, c, began, 60, func(int, string) probes.Outcome { return probes.Failed })
-			r := api.Remark{ID: "window", Kind: x.kind, Service: x.service, From: began, Until: began.Add(20 * time.Minute)}
+			r := api.Remark{ID: "window", Kind: x.kind, Services: strings.Fields(x.service), From: began, Until: began.Add(20 * time.Minute)}
 			c.cfg.Store.Note(store.Change{Remark: &store.Remark{Remark: r}})
 			time.Sleep(time.Hour)
 

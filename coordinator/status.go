@@ -8,10 +8,10 @@ import (
 
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/store"
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/node"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
@@ -37,8 +37,8 @@ func (c *Coordinator) statusOf(services []roster.Service) api.Status {
 		Interval:      c.node.Timing.Interval,
 		Starting:      now.Before(c.decider.settled),
 		Incidents:     c.cfg.Store.Incidents(incidentsShown),
-		Quiet:         c.cfg.pendingSilences(now),
-		Unjournal:     c.cfg.Store.IsUnjournaled(),
+		Silences:      c.cfg.pendingSilences(now),
+		Unjournaled:   c.cfg.Store.IsUnjournaled(),
 		CatchingUp:    c.books.isCatchingUp(now),
 		Orphaned:      c.notifier.orphanedAlerts(),
 		Refused:       c.node.RefusedCounts(),
@@ -74,18 +74,18 @@ func describeUnwatched(services []roster.Service) (sentences []string) {
 
 func nodeStatus(p node.Peer, ro *roster.Roster) api.Node {
 	out := api.Node{
-		Name:      p.Name,
-		Role:      string(p.Role),
-		Region:    p.Region,
-		Joining:   ro.IsJoining(p.Region),
-		Member:    p.Member,
-		Why:       p.LinkError,
-		Fresh:     p.Fresh,
-		Age:       p.Age.Seconds(),
-		Boot:      p.Report.Boot,
-		Roster:    p.ForeignRoster,
-		Unjournal: p.Report.Unjournaled,
-		Twice:     p.DuplicateKey,
+		Name:         p.Name,
+		Role:         string(p.Role),
+		Region:       p.Region,
+		Joining:      ro.IsJoining(p.Region),
+		Member:       p.Member,
+		Why:          p.LinkError,
+		Fresh:        p.Fresh,
+		Age:          p.Age.Seconds(),
+		Boot:         p.Report.Boot,
+		Roster:       p.ForeignRoster,
+		Unjournaled:  p.Report.Unjournaled,
+		DuplicateKey: p.DuplicateKey,
 	}
 	if p.Fresh {
 		out.ConfigVersion = p.Report.Config.Running
@@ -126,7 +126,7 @@ func (d *decider) serviceStatus(s roster.Service, incidents []api.Incident) api.
 	}
 
 	shown := delivery.WithAccountTrouble(account)
-	out.Drawing = shown.FormatTable()
+	out.VoteTable = shown.FormatTable()
 	out.Account = account.TroubleSummary()
 	for _, b := range shown.Ballots {
 		out.Regions = append(out.Regions, api.Region{
@@ -215,7 +215,7 @@ func (d *decider) deriveState(now time.Time, m *incident.Machine, service string
 // Once failures have followed arrivals, it marks the service as unsteady, and only the votes count.
 func (d *decider) isFlowingAgain(m *incident.Machine, v verdict.Verdict) bool {
 	downSince := m.DownSince(v.Service)
-	if downSince.IsZero() || v.IsLosingMail(0.1) || d.unsteady[v.Service] {
+	if downSince.IsZero() || v.IsLosingMail(verdict.LastingLoss) || d.unsteady[v.Service] {
 		return false
 	}
 

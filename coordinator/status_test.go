@@ -13,10 +13,10 @@ import (
 
 	"mailquorum/coordinator/history"
 	"mailquorum/coordinator/store"
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
@@ -104,8 +104,8 @@ func TestASecondReportUnderOneNumberIsLoggedOnceAndShown(t *testing.T) {
 		t.Errorf("the first report does not count: %+v", e)
 	}
 	for _, n := range c.Status().Nodes {
-		if n.Twice != (n.Name == "agent-us") {
-			t.Errorf("%s is shown with a key in use twice: %v", n.Name, n.Twice)
+		if n.DuplicateKey != (n.Name == "agent-us") {
+			t.Errorf("%s is shown with a key in use twice: %v", n.Name, n.DuplicateKey)
 		}
 	}
 }

@@ -12,9 +12,9 @@ import (
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )
@@ -226,7 +226,7 @@ func TestAWindowIsAnnouncedOnceWhenItBegins(t *testing.T) {
 func TestOnlyAnEditEndsAWindow(t *testing.T) {
 	playTeams(t, []Window{window(0, 60, "in")}, func(s *stage, in, _, _ *team) {
 		s.c.notifier.sendReminders(s.Context())
-		id := s.c.Status().Quiet[0].ID
+		id := s.c.Status().Silences[0].ID
 		_, err := s.c.AddRemark(api.Remark{Kind: api.End, Of: id, Author: "ann"})
 		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "edit the file") {
 			s.Errorf("resume: %v", err)
@@ -316,7 +316,7 @@ func TestAWeeklyWindowHoldsPagesBackEachWeek(t *testing.T) {
 		in.want(s, notify.Silence, "outage")
 
 		next := time.Date(2000, 1, 8, 0, 0, 0, 0, time.UTC)
-		if quiet := s.c.Status().Quiet; len(quiet) != 1 || !quiet[0].From.Equal(next) || !s.c.cfg.areSilenced(next, []string{"in"}) {
+		if quiet := s.c.Status().Silences; len(quiet) != 1 || !quiet[0].From.Equal(next) || !s.c.cfg.areSilenced(next, []string{"in"}) {
 			s.Errorf("want only next week's window: %+v", quiet)
 		}
 	})

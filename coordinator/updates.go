@@ -47,7 +47,7 @@ func (rs *remarks) checkUpdate(r api.Remark, in api.Incident) error {
 	if !in.IsDelivery() {
 		return fmt.Errorf("%w: the public view shows only incidents of delivery", api.ErrInvalid)
 	}
-	for _, service := range r.ListServices() {
+	for _, service := range r.Services {
 		if _, known := rs.Node.Roster.Service(service); !known {
 			return fmt.Errorf("%w: the roster has no service %q", api.ErrInvalid, service)
 		}

@@ -23,7 +23,7 @@ var impure = []string{"net", "net/http", "os", "sync", "log/slog", "database/sql
 var rules = []rule{
 	{"agent/blame", impure, "a name must be the same wherever and whenever it is computed"},
 	{"agent/evidence", impure, "a vote must be the same wherever and whenever it is computed"},
-	{"coordinator/verdict", impure, "all coordinators must reach the same verdict from the same reports"},
+	{"internal/verdict", impure, "all coordinators must reach the same verdict from the same reports"},
 	{"coordinator/incident", impure, "merge is a join: no clock and no I/O may enter it"},
 	{"coordinator/health", impure, "all coordinators must derive the same tickets from the same reports"},
 	{"coordinator/timeline", impure, "coordinators with the same books must give the same figures"},
@@ -32,10 +32,9 @@ var rules = []rule{
 	{"internal/mesh", []string{"mailquorum/..."}, "the mesh moves bytes and knows nothing of what they mean"},
 	{"probes", []string{"mailquorum/agent/...", "mailquorum/coordinator/...", "mailquorum/internal/..."}, "the vocabulary stands below everything"},
 	{"probes/...", []string{"mailquorum/agent/...", "mailquorum/coordinator/..."}, "probes do not know who asks"},
-	{"agent/...", []string{"mailquorum/coordinator", "github.com/PagerDuty/..."}, "agents hold no pager keys and decide nothing"},
+	{"agent/...", []string{"mailquorum/coordinator/...", "github.com/PagerDuty/..."}, "agents hold no pager keys and decide nothing"},
 	{"coordinator/...", []string{"mailquorum/agent/...", "mailquorum/probes/smtp", "mailquorum/probes/imap", "mailquorum/probes/graph"},
 		"coordinators hold no mailbox credentials and send no mail"},
-	{"coordinator/verdict", []string{"mailquorum/coordinator/incident", "mailquorum/coordinator/notify/..."}, "a verdict does not depend on what follows from it"},
 	{"internal/node", []string{"mailquorum/agent/...", "mailquorum/coordinator/..."}, "a node runs either job without the other"},
 	{"internal/cli", []string{"mailquorum/internal/node", "mailquorum/coordinator", "mailquorum/coordinator/history", "mailquorum/coordinator/web",
 		"mailquorum/coordinator/notify/pagerduty"}, "commands hold no wiring: tests must run the same daemon as users"},
@@ -176,7 +175,7 @@ func TestDependenciesHaveReasons(t *testing.T) {
 }
 
 func TestPurePackagesHaveNoClock(t *testing.T) {
-	for _, pkg := range []string{"agent/blame", "agent/evidence", "coordinator/verdict", "coordinator/incident"} {
+	for _, pkg := range []string{"agent/blame", "agent/evidence", "internal/verdict", "coordinator/incident"} {
 		b, err := exec.Command("go", "list", "-f", `{{range .GoFiles}}{{$.Dir}}/{{.}} {{end}}`, module+pkg).Output()
 		if err != nil {
 			t.Fatal(err)

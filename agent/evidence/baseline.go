@@ -108,7 +108,7 @@ func (b *baseline) rebuildTables() {
 	rate := (b.Failures + minFailureRate*ratePrior) / (b.Canaries + ratePrior)
 	b.failureModel = newModel(min(maxFailureRate, max(minFailureRate, rate)), b.timing.Tau)
 
-	prior := b.position(b.negligible().Seconds())
+	prior := b.position(b.timing.Negligible().Seconds())
 	count := 0.0
 	sum := priorMedianWeight * prior
 	for i := range b.Latency {
@@ -150,7 +150,7 @@ func (b *baseline) updateSlowness(latency time.Duration) {
 // survivalAt returns the probability that a canary is still in flight at this age
 // although the provider is well. The canaries sent after it show the present pace.
 func (b *baseline) survivalAt(age time.Duration, later []*canary) float64 {
-	if age < b.negligible() {
+	if age < b.timing.Negligible() {
 		return 1
 	}
 
@@ -168,17 +168,14 @@ func (b *baseline) survivalAt(age time.Duration, later []*canary) float64 {
 	return b.survival[i] + (b.survival[i+1]-b.survival[i])*(x-float64(i))
 }
 
-// negligible is a delay that bothers nobody, however fast mail usually is: 10 s by default.
-func (b *baseline) negligible() time.Duration { return b.timing.Drought / 6 }
-
 // slowAfter is the latency from which a canary counts as delayed.
 func (b *baseline) slowAfter() time.Duration {
-	return max(b.negligible(), time.Duration(1e9*max(b.p95, 3*b.median)))
+	return max(b.timing.Negligible(), time.Duration(1e9*max(b.p95, 3*b.median)))
 }
 
 // suspectAfter is the absence from which a canary needs confirmation.
 func (b *baseline) suspectAfter() time.Duration {
-	return max(b.negligible(), time.Duration(1e9*b.p99*b.slowness))
+	return max(b.timing.Negligible(), time.Duration(1e9*b.p99*b.slowness))
 }
 
 // droughtAfter is the absence at which a canary, with one more after it, votes down.

@@ -91,7 +91,7 @@ func (g *Region) ask(now time.Time, l *lane) {
 		l.askedSince = now
 		l.answered = 0
 		l.enqueue(now, Asked)
-	case now.Sub(l.askedSince) >= l.baseline.negligible():
+	case now.Sub(l.askedSince) >= l.baseline.timing.Negligible():
 		g.askAgain(now, l)
 	}
 	l.asked = now
@@ -101,7 +101,7 @@ func (g *Region) ask(now time.Time, l *lane) {
 // for the parts that work (see Local.flowOf), and then whenever the run has grown four times as long.
 func (g *Region) askAgain(now time.Time, l *lane) {
 	lasted := now.Sub(l.askedSince)
-	wait := max(0, l.baseline.negligible()-lasted)
+	wait := max(0, l.baseline.timing.Negligible()-lasted)
 	if !l.isThrifty() || l.IsAlarmed() || (lasted+wait)/4 < l.answered {
 		return
 	}

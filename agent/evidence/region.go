@@ -203,7 +203,7 @@ func (g *Region) RecordLogin(route int, err *probes.Error) {
 func (g *Region) RecordAccepted(now time.Time, route int, id probes.ID, sent time.Time) {
 	l := g.lanes[route]
 	l.Route.RecordAccepted(now, id, sent)
-	l.wakeBy(sent.Add(l.baseline.negligible()))
+	l.wakeBy(sent.Add(l.baseline.timing.Negligible()))
 }
 
 // RecordOutcome is Route.RecordOutcome.

@@ -265,8 +265,8 @@ func (g *Region) planWake(now time.Time, l *lane, isUrgent bool) {
 		if l.isInIncident || age > g.timing.Deadline {
 			break
 		}
-		if c.Outcome.Open() && age < l.baseline.negligible() {
-			l.wakeBy(now.Add(l.baseline.negligible() - age))
+		if c.Outcome.Open() && age < l.baseline.timing.Negligible() {
+			l.wakeBy(now.Add(l.baseline.timing.Negligible() - age))
 		} else if c.Outcome.Open() {
 			isUrgent = true
 		}

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )

@@ -3,8 +3,8 @@ package incident
 import (
 	"testing"
 
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )
@@ -20,7 +20,7 @@ func FuzzRecord(f *testing.F) {
 	f.Add(wire.Marshal(&open))
 	f.Add(wire.Marshal(&closed))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var rec Record
+		var rec verdict.Record
 		if wire.Unmarshal(b, &rec) != nil {
 			return
 		}

@@ -27,6 +27,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/verdict"
 )
 
 // NoticeKind is what happened to an incident.
@@ -130,7 +131,7 @@ func (m *Machine) Restore(snapshot []byte) error {
 		m.orphan.s = s
 	}
 	m.s = state{
-		Record:      Record{Provider: s.Record.Provider},
+		Record:      verdict.Record{Provider: s.Record.Provider},
 		Base:        s.Base + s.Epoch,
 		Alone:       s.Alone,
 		Regional:    s.Regional,

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 )
 
@@ -49,7 +49,7 @@ type Machine struct {
 
 // state survives a restart in its exported fields. The others are timers.
 type state struct {
-	Record Record
+	Record verdict.Record
 	Base   uint64 // see Machine.Base
 
 	// The newest incident, over all its epochs.
@@ -104,7 +104,7 @@ func NewMachine(ro *roster.Roster, provider string) *Machine {
 		roster:       ro,
 		timing:       timingOf(ro),
 		services:     ro.ServicesOf(provider),
-		s:            state{Record: Record{Provider: provider}},
+		s:            state{Record: verdict.Record{Provider: provider}},
 		verdicts:     map[string]verdict.Verdict{},
 		accounts:     map[string]verdict.Verdict{},
 		routes:       map[string]verdict.Verdict{},
@@ -184,7 +184,7 @@ func (m *Machine) openIncident(now time.Time) []Notice {
 			}
 
 			v.At = cert.ReportTime() // our own clock may be wrong
-			r = Record{
+			r = verdict.Record{
 				Provider: r.Provider,
 				Service:  service,
 				Opened:   r.Closed + 1,
@@ -208,7 +208,7 @@ func (m *Machine) openIncident(now time.Time) []Notice {
 
 // findOnset returns the first failure behind a quorum, unless the last epoch covers it.
 func (m *Machine) findOnset(v verdict.Verdict) time.Time {
-	return v.FirstFailure(later(m.s.Back, v.At.Add(-m.timing.maxOnsetAge())))
+	return v.FirstFailure(later(m.s.Back, v.At.Add(-verdict.MaxOnsetAge(m.timing.Timing))))
 }
 
 // beginEpoch starts the record's newest epoch, which v has opened. Trouble of the
@@ -302,7 +302,7 @@ func (m *Machine) closeIncident(now time.Time) []Notice {
 	r := s.Record
 	m.updateBacklog(now)
 
-	service := r.closingService(m.roster)
+	service := r.ClosingService(m.roster)
 	isUp := service != "" && m.closeBlocker(now) == ""
 	hasHeld := hasLasted(&s.holdSince, now, isUp, m.holdDuration())
 	over := hasHeld && !now.Before(m.backlogDeadline())

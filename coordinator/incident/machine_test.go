@@ -12,6 +12,7 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )
@@ -80,7 +81,7 @@ func kinds(notices []Notice) []string {
 }
 
 // sound verifies a machine's invariants.
-func sound(t interface{ Fatalf(string, ...any) }, r *roster.Roster, m *Machine, before Record) Record {
+func sound(t interface{ Fatalf(string, ...any) }, r *roster.Roster, m *Machine, before verdict.Record) verdict.Record {
 	rec := m.Record()
 	if rec.Opened < rec.Closed || rec.Opened > rec.Closed+1 || rec.Opened < before.Opened || rec.Closed < before.Closed {
 		t.Fatalf("opened %d, closed %d, after %d and %d", rec.Opened, rec.Closed, before.Opened, before.Closed)
@@ -103,10 +104,10 @@ func TestMachinesAgree(t *testing.T) {
 	epochs := 0
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(r, first, second)
-		known := map[string]Record{} // what each agent knows
-		before := map[string]Record{}
+		known := map[string]verdict.Record{} // what each agent knows
+		before := map[string]verdict.Record{}
 		for _, n := range r.Nodes {
-			known[n.Name] = Record{Provider: "provider"}
+			known[n.Name] = verdict.Record{Provider: "provider"}
 			before[n.Name] = known[n.Name]
 		}
 		gossip := func(from, to string) {
@@ -121,7 +122,7 @@ func TestMachinesAgree(t *testing.T) {
 					t.Fatalf("merged twice: %v, %v", again, err)
 				}
 			}
-			known[to] = Merge(known[to], rec)
+			known[to] = verdict.MergeRecords(known[to], rec)
 		}
 		all := rapid.SampledFrom(opinions).Draw(t, "opinion")
 		for range rapid.IntRange(5, 15).Draw(t, "rounds") {
@@ -258,7 +259,7 @@ func TestMergeCatchesUp(t *testing.T) {
 	if !m.Current().Intermittent || m.holdDuration() != 8*time.Minute {
 		t.Errorf("intermittent %v, hold %v", m.Current().Intermittent, m.holdDuration())
 	}
-	if n, err := m.Merge(w.Now, Record{Provider: "other"}); err == nil || len(n) > 0 {
+	if n, err := m.Merge(w.Now, verdict.Record{Provider: "other"}); err == nil || len(n) > 0 {
 		t.Error("took the record of another subject")
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/coordinator/verdict"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )

@@ -12,15 +12,15 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )
 
-func drawRecord(t *rapid.T) Record {
+func drawRecord(t *rapid.T) verdict.Record {
 	closed := uint64(rapid.IntRange(0, 3).Draw(t, "closed"))
 	cert := rapid.Custom(func(t *rapid.T) verdict.Certificate {
 		var c verdict.Certificate
@@ -29,7 +29,7 @@ func drawRecord(t *rapid.T) Record {
 		}
 		return c
 	})
-	return Record{Provider: "mail", Closed: closed, Opened: closed + uint64(rapid.IntRange(0, 1).Draw(t, "open")),
+	return verdict.Record{Provider: "mail", Closed: closed, Opened: closed + uint64(rapid.IntRange(0, 1).Draw(t, "open")),
 		Onset: int64(rapid.IntRange(0, 3).Draw(t, "onset")), Down: cert.Draw(t, "down"), Up: cert.Draw(t, "up"),
 		Blinds: uint64(rapid.IntRange(0, 2).Draw(t, "blinds")), Regionals: uint64(rapid.IntRange(0, 2).Draw(t, "regionals")),
 		Accounts: uint64(rapid.IntRange(0, 2).Draw(t, "accounts")), Outage: rapid.Bool().Draw(t, "outage"), First: uint64(rapid.IntRange(0, 2).Draw(t, "first"))}
@@ -40,21 +40,21 @@ func drawRecord(t *rapid.T) Record {
 func TestMergeIsAJoin(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b, c := drawRecord(t), drawRecord(t), drawRecord(t)
-		same := func(law string, x, y Record) {
+		same := func(law string, x, y verdict.Record) {
 			if d := cmp.Diff(x, y); d != "" {
 				t.Fatalf("not %s: %s", law, d)
 			}
 		}
-		ab := Merge(a, b)
-		same("commutative", ab, Merge(b, a))
-		same("associative", Merge(ab, c), Merge(a, Merge(b, c)))
-		same("idempotent", Merge(a, a), a)
-		same("absorbing", Merge(ab, a), ab)
-		same("with a unit", Merge(a, Record{}), a)
+		ab := verdict.MergeRecords(a, b)
+		same("commutative", ab, verdict.MergeRecords(b, a))
+		same("associative", verdict.MergeRecords(ab, c), verdict.MergeRecords(a, verdict.MergeRecords(b, c)))
+		same("idempotent", verdict.MergeRecords(a, a), a)
+		same("absorbing", verdict.MergeRecords(ab, a), ab)
+		same("with a unit", verdict.MergeRecords(a, verdict.Record{}), a)
 		if ab.Opened != max(a.Opened, b.Opened) || ab.Closed != max(a.Closed, b.Closed) || ab.Opened-ab.Closed > 1 {
 			t.Fatalf("%+v", ab)
 		}
-		whole := func(r Record) Record { r.Blinds, r.Regionals, r.Accounts = 0, 0, 0; return r }
+		whole := func(r verdict.Record) verdict.Record { r.Blinds, r.Regionals, r.Accounts = 0, 0, 0; return r }
 		if ab := whole(ab); cmp.Diff(ab, whole(a)) != "" && cmp.Diff(ab, whole(b)) != "" {
 			t.Fatalf("%+v has parts of both %+v and %+v", ab, a, b)
 		}
@@ -79,7 +79,7 @@ func TestGoodRecordsMergeIntoAGoodOne(t *testing.T) {
 		}
 		return nil
 	}
-	var good []Record
+	var good []verdict.Record
 	for _, r := range []*roster.Roster{old, next} {
 		w := newWorld(r)
 		if r == next {
@@ -102,7 +102,7 @@ func TestGoodRecordsMergeIntoAGoodOne(t *testing.T) {
 						return []wire.Vote{{Opinion: o, Epoch: 1, Since: began.UnixMilli()}}
 					})
 					w.step(first)
-					if rec := w.machines[first].Record(); rec.Opened > 0 && (len(good) == 0 || compareRecords(good[len(good)-1], rec) != 0) {
+					if rec := w.machines[first].Record(); rec.Opened > 0 && (len(good) == 0 || verdict.CompareRecords(good[len(good)-1], rec) != 0) {
 						good = append(good, rec)
 					}
 				}
@@ -113,16 +113,16 @@ func TestGoodRecordsMergeIntoAGoodOne(t *testing.T) {
 	if len(good) != 24 {
 		t.Fatalf("%d records, want an open and a closed one of each of 12 lives", len(good))
 	}
-	draw := rapid.Custom(func(t *rapid.T) Record {
+	draw := rapid.Custom(func(t *rapid.T) verdict.Record {
 		r := rapid.SampledFrom(good).Draw(t, "record")
 		r.Onset += rapid.Int64Range(-25*3600, 60).Draw(t, "earlier")
 		r.First = rapid.SampledFrom([]uint64{0, r.Opened}).Draw(t, "first")
 		r.Outage, r.Blinds = rapid.Bool().Draw(t, "outage"), rapid.Uint64Range(0, 2).Draw(t, "blinds")
 		return r
-	}).Filter(func(r Record) bool { return r.Verify(next) == nil })
+	}).Filter(func(r verdict.Record) bool { return r.Verify(next) == nil })
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := draw.Draw(t, "a"), draw.Draw(t, "b")
-		if err := Merge(a, b).Verify(next); err != nil {
+		if err := verdict.MergeRecords(a, b).Verify(next); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -197,7 +197,7 @@ func TestRecordRefused(t *testing.T) {
 	closed := w.machines[first].Record()
 	before := newWorld(r, first)
 	before.until(t, first, api.IncidentOpen, vote.Down) // of another life, at the same epoch
-	for _, rec := range []Record{open, closed, Record{Provider: "provider"}} {
+	for _, rec := range []verdict.Record{open, closed, verdict.Record{Provider: "provider"}} {
 		if err := rec.Verify(r); err != nil {
 			t.Fatalf("a good record: %v", err)
 		}
@@ -205,30 +205,30 @@ func TestRecordRefused(t *testing.T) {
 	other := five()
 	other.Version = 7
 
-	change := func(rec Record, f func(*Record)) Record { f(&rec); return rec }
+	change := func(rec verdict.Record, f func(*verdict.Record)) verdict.Record { f(&rec); return rec }
 	for _, x := range []struct {
 		name string
-		rec  Record
+		rec  verdict.Record
 		want string
 	}{
-		{"no provider", change(open, func(r *Record) { r.Provider = "none" }), "no such provider"},
-		{"another provider's service", change(open, func(r *Record) { r.Provider = "other" }), "has no service"},
-		{"another service", change(open, func(r *Record) { r.Provider, r.Service = "other", "other" }), "does not vote"},
-		{"opened without proof", change(open, func(r *Record) { r.Down = verdict.Certificate{} }), "it is empty"},
-		{"closed without proof", change(open, func(r *Record) { r.Closed++ }), "certificate of the close"},
-		{"a later epoch", change(open, func(r *Record) { r.Opened, r.Closed = 9, 8 }), "epoch 9"},
-		{"two ahead", change(open, func(r *Record) { r.Opened += 1 }), "opened 2, closed 0"},
-		{"closed ahead", change(closed, func(r *Record) { r.Closed++ }), "opened 1, closed 2"},
-		{"closed by the down votes", change(closed, func(r *Record) { r.Up = r.Down }), "closed(1)"},
-		{"opened by the up votes", change(closed, func(r *Record) { r.Down = r.Up }), "opened(1)"},
-		{"a fabled onset", change(open, func(r *Record) { r.Onset = 1 }), "onset"},
-		{"an onset to come", change(open, func(r *Record) { r.Onset += 1 << 20 }), "onset"},
-		{"no onset", change(open, func(r *Record) { r.Onset = 0 }), "onset"},
-		{"of an incident to come", change(open, func(r *Record) { r.First = 2 }), "began with 2"},
-		{"nothing opened, with a proof", change(Record{Provider: "provider"}, func(r *Record) { r.Down = open.Down }), "no epoch was opened"},
+		{"no provider", change(open, func(r *verdict.Record) { r.Provider = "none" }), "no such provider"},
+		{"another provider's service", change(open, func(r *verdict.Record) { r.Provider = "other" }), "has no service"},
+		{"another service", change(open, func(r *verdict.Record) { r.Provider, r.Service = "other", "other" }), "does not vote"},
+		{"opened without proof", change(open, func(r *verdict.Record) { r.Down = verdict.Certificate{} }), "it is empty"},
+		{"closed without proof", change(open, func(r *verdict.Record) { r.Closed++ }), "certificate of the close"},
+		{"a later epoch", change(open, func(r *verdict.Record) { r.Opened, r.Closed = 9, 8 }), "epoch 9"},
+		{"two ahead", change(open, func(r *verdict.Record) { r.Opened += 1 }), "opened 2, closed 0"},
+		{"closed ahead", change(closed, func(r *verdict.Record) { r.Closed++ }), "opened 1, closed 2"},
+		{"closed by the down votes", change(closed, func(r *verdict.Record) { r.Up = r.Down }), "closed(1)"},
+		{"opened by the up votes", change(closed, func(r *verdict.Record) { r.Down = r.Up }), "opened(1)"},
+		{"a fabled onset", change(open, func(r *verdict.Record) { r.Onset = 1 }), "onset"},
+		{"an onset to come", change(open, func(r *verdict.Record) { r.Onset += 1 << 20 }), "onset"},
+		{"no onset", change(open, func(r *verdict.Record) { r.Onset = 0 }), "onset"},
+		{"of an incident to come", change(open, func(r *verdict.Record) { r.First = 2 }), "began with 2"},
+		{"nothing opened, with a proof", change(verdict.Record{Provider: "provider"}, func(r *verdict.Record) { r.Down = open.Down }), "no epoch was opened"},
 	} {
 		err := x.rec.Verify(r)
-		if !errors.Is(err, ErrRecord) || !strings.Contains(err.Error(), x.want) {
+		if !errors.Is(err, verdict.ErrRecord) || !strings.Contains(err.Error(), x.want) {
 			t.Errorf("%s: %v, want %q", x.name, err, x.want)
 		}
 		m := NewMachine(r, "provider")
@@ -237,12 +237,12 @@ func TestRecordRefused(t *testing.T) {
 			t.Errorf("%s: merged with %v, %v", x.name, n, err)
 		}
 	}
-	if err := open.Verify(other); !errors.Is(err, ErrRecord) {
+	if err := open.Verify(other); !errors.Is(err, verdict.ErrRecord) {
 		t.Errorf("of another roster: %v", err)
 	}
 	// Any changed byte of a certificate.
 	rapid.Check(t, func(t *rapid.T) {
-		rec := rapid.SampledFrom([]Record{open, closed}).Draw(t, "record")
+		rec := rapid.SampledFrom([]verdict.Record{open, closed}).Draw(t, "record")
 		cert := &rec.Down
 		if !rec.Open() && rapid.Bool().Draw(t, "up") {
 			cert = &rec.Up
@@ -269,7 +269,7 @@ func TestRecordWire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var out Record
+	var out verdict.Record
 	if err := wire.Unmarshal(e.Body, &out); err != nil {
 		t.Fatal(err)
 	}
@@ -341,7 +341,7 @@ func TestSubjects(t *testing.T) {
 	if s != "delivery/mimecast" || s.Kind() != api.SubjectDelivery || s.Provider() != "mimecast" {
 		t.Error(s)
 	}
-	if rec := (Record{Provider: "provider"}); rec.VotingEpoch() != 1 || rec.Verify(five()) != nil || !rec.OnsetTime().IsZero() {
+	if rec := (verdict.Record{Provider: "provider"}); rec.VotingEpoch() != 1 || rec.Verify(five()) != nil || !rec.OnsetTime().IsZero() {
 		t.Errorf("before the first incident: %+v", rec)
 	}
 }
@@ -404,11 +404,11 @@ func TestSignedRostersCarryOn(t *testing.T) {
 // TestNewerRecordStaysOnTheShelf: messages can arrive out of order. A coordinator's older record must
 // not replace its newer one.
 func TestNewerRecordStaysOnTheShelf(t *testing.T) {
-	said := []Record{{Provider: "mx", Opened: 2, Closed: 1, Onset: 50}, {Provider: "mx", Opened: 2, Closed: 1, Onset: 40},
+	said := []verdict.Record{{Provider: "mx", Opened: 2, Closed: 1, Onset: 50}, {Provider: "mx", Opened: 2, Closed: 1, Onset: 40},
 		{Provider: "mx", Opened: 2, Closed: 2, Onset: 40}, {Provider: "mx", Opened: 3, Closed: 2, Onset: 90}}
 	for i, older := range said {
 		for _, newer := range said[i+1:] {
-			for _, both := range [][]Record{{older, newer}, {newer, older}} {
+			for _, both := range [][]verdict.Record{{older, newer}, {newer, older}} {
 				var s wire.RetainedMessages
 				for _, r := range both {
 					s.Put(r.ToRetained("c1", wire.Marshal(&r)))
@@ -425,10 +425,10 @@ func TestTheLargestRecordFitsIntoAMessage(t *testing.T) {
 	const most = 1<<63 - 1
 	name := strings.Repeat("n", roster.MaxName)
 	quorum := roster.QuorumSize(roster.MaxRegions)
-	r := Record{
+	r := verdict.Record{
 		Provider: name, Service: name, Opened: most, Closed: most, First: most, Onset: most, Outage: true,
 		Blinds: most, Regionals: most, Accounts: most,
-		Downtime: slices.Repeat([]Span{{Service: name, From: most, To: most}}, maxSpans),
+		Downtime: slices.Repeat([]verdict.Span{{Service: name, From: most, To: most}}, verdict.MaxSpans),
 	}
 	r.Down.Reports = slices.Repeat([][]byte{make([]byte, wire.MaxCertificate/quorum)}, quorum)
 	r.Up = r.Down

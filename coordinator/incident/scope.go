@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 )
 
@@ -150,12 +150,12 @@ func (m *Machine) isDraining(x *member) bool {
 	return x.Level == api.LevelOutage && isOnlyLate && !m.isLosingMail(x)
 }
 
-// isLosingMail reports whether a member loses a fifth of its mail, or still a tenth.
+// isLosingMail reports whether a member loses enough mail for an outage, or for one to last.
 func (m *Machine) isLosingMail(x *member) bool {
 	if x.Losing {
-		return m.verdicts[x.Service].IsLosingMail(0.1)
+		return m.verdicts[x.Service].IsLosingMail(verdict.LastingLoss)
 	}
-	return m.verdicts[x.Service].IsLosingMail(0.2)
+	return m.verdicts[x.Service].IsLosingMail(verdict.OutageLoss)
 }
 
 // updateLevel decides between outage, degraded and working for one service.

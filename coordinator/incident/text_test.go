@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"

@@ -18,9 +18,6 @@ func (t timing) hour() time.Duration { return 60 * t.Control }
 // resultLifetime is how long the result of a canary stands: 2 min.
 func (t timing) resultLifetime() time.Duration { return 2 * t.Interval }
 
-// maxOnsetAge is how long before its quorum an incident may begin: a day.
-func (t timing) maxOnsetAge() time.Duration { return 24 * t.Reopen }
-
 // stallAfter is how long no mail may arrive before it counts as blocked: 2 min, or up to 5 if mail is slow.
 func (t timing) stallAfter(slowest time.Duration) time.Duration {
 	return min(2*max(t.Interval, slowest), t.Deadline)

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 )
 

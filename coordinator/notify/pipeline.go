@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"mailquorum/coordinator/store"
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/verdict"
 )
 
 // The pipeline measures time in turns of roster.Timing.Rank, 4 seconds by default.

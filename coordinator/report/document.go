@@ -24,11 +24,11 @@ type Document struct {
 
 // Section is a heading with its content, which appears in the order of the fields.
 type Section struct {
-	Title   string
-	Text    []string // paragraphs
-	Drawing string   // preformatted
-	Table   Table
-	List    []string
+	Title        string
+	Text         []string // paragraphs
+	Preformatted string
+	Table        Table
+	List         []string
 }
 
 // Table has a head and rows of the same length.
@@ -72,7 +72,7 @@ var htmlTemplate = sync.OnceValue(func() *template.Template {
 {{range .D.Sections}}<section>
 <h2>{{.Title}}</h2>
 {{range .Text}}<p>{{.}}</p>
-{{end}}{{if .Drawing}}<pre>{{.Drawing}}</pre>
+{{end}}{{if .Preformatted}}<pre>{{.Preformatted}}</pre>
 {{end}}{{if .Table.Rows}}<table>
 <thead><tr>{{range .Table.Head}}<th>{{.}}</th>{{end}}</tr></thead>
 <tbody>{{range .Table.Rows}}<tr>{{range .}}<td>{{.}}</td>{{end}}</tr>
@@ -108,8 +108,8 @@ func (d Document) Markdown(w io.Writer) error {
 		for _, t := range s.Text {
 			fmt.Fprintf(&b, "\n%s\n", escapeMarkdown(t))
 		}
-		if s.Drawing != "" {
-			fmt.Fprintf(&b, "\n```\n%s\n```\n", strings.TrimRight(strings.ReplaceAll(s.Drawing, "```", "'''"), "\n"))
+		if s.Preformatted != "" {
+			fmt.Fprintf(&b, "\n```\n%s\n```\n", strings.TrimRight(strings.ReplaceAll(s.Preformatted, "```", "'''"), "\n"))
 		}
 
 		if len(s.Table.Rows) > 0 {

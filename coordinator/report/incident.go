@@ -43,8 +43,8 @@ func NewIncidentReport(r api.Report) Document {
 	if len(r.Missing) > 0 {
 		d.Sections = append(d.Sections, missingSection(r))
 	}
-	if in.Drawing != "" {
-		d.Sections = append(d.Sections, Section{Title: "The vote that opened it", Drawing: in.Drawing})
+	if in.VoteTable != "" {
+		d.Sections = append(d.Sections, Section{Title: "The vote that opened it", Preformatted: in.VoteTable})
 	}
 	d.Sections = append(d.Sections, methodSection(r))
 	return d

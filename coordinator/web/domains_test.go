@@ -73,11 +73,11 @@ func TestDomainSeesNothingOfAnother(t *testing.T) {
 	id := f.status.Incidents[0].ID
 	f.updates = []api.Remark{
 		{ID: "a", Incident: id, At: now, Author: "annika", Text: "It hits mx.D1.test and d0.test. <b>"},
-		{ID: "b", Incident: id, At: now, Service: "d1.test-inbound", Text: "Only for the other"},
+		{ID: "b", Incident: id, At: now, Services: []string{"d1.test-inbound"}, Text: "Only for the other"},
 	}
-	f.status.Quiet = []api.Remark{
+	f.status.Silences = []api.Remark{
 		{Kind: api.Maintenance, Services: []string{"d1.test-internal", "d0.test-internal"}, From: now.Add(time.Hour), Text: "a reason"},
-		{Kind: api.Maintenance, Service: "d1.test-outbound"},
+		{Kind: api.Maintenance, Services: []string{"d1.test-outbound"}},
 	}
 
 	h := PublicHandler(f, opt)

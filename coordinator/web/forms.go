@@ -126,12 +126,12 @@ func parseRemark(form url.Values, incident string, now time.Time) (r api.Remark,
 
 	switch r.Kind {
 	case api.Silence, api.Maintenance:
-		r.SetServices(strings.Fields(form.Get("services")))
+		r.Services = strings.Fields(form.Get("services"))
 		r.From, r.Until, err = api.ParseSpan(form.Get("from"), form.Get("until"), form.Get("for"), now)
 	case api.Update:
 		r.Incident = incident
 		r.Of = form.Get("of")
-		r.SetServices(strings.Fields(form.Get("services")))
+		r.Services = strings.Fields(form.Get("services"))
 	case api.End:
 		r.Of = form.Get("of")
 	default:

@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,7 +23,7 @@ const actPath = "/act/delivery/acme/3"
 func writable() (http.Handler, *[]api.Remark) {
 	var taken []api.Remark
 	take := func(r api.Remark) (api.Remark, error) {
-		if r.Service == "unknown" {
+		if slices.Contains(r.Services, "unknown") {
 			return r, fmt.Errorf("%w: no such service", api.ErrInvalid)
 		}
 		taken = append(taken, r)
@@ -55,7 +56,7 @@ func TestFormsMakeRemarksOfTheUser(t *testing.T) {
 		{actPath, "kind=note&text=a%0D%0Ab", "../../../incidents/" + id, api.Remark{Kind: api.Note, Incident: id, Text: "a\nb"}},
 		{actPath, "kind=acknowledged&at=09:45", "../../../incidents/" + id, api.Remark{Kind: api.Acknowledged, Incident: id, At: now.Add(-15 * time.Minute)}},
 		{actPath, "kind=silence&services=a+b+&for=2d", "../../../", api.Remark{Kind: api.Silence, Services: []string{"a", "b"}, From: now, Until: now.Add(48 * time.Hour)}},
-		{"/act/", "kind=maintenance&services=a&from=22:00&until=02:00", "../", api.Remark{Kind: api.Maintenance, Service: "a", From: now.Add(12 * time.Hour), Until: now.Add(16 * time.Hour)}},
+		{"/act/", "kind=maintenance&services=a&from=22:00&until=02:00", "../", api.Remark{Kind: api.Maintenance, Services: []string{"a"}, From: now.Add(12 * time.Hour), Until: now.Add(16 * time.Hour)}},
 		{"/act/", "kind=end&of=x", "../", api.Remark{Kind: api.End, Of: "x"}},
 		{"/api/v1/remarks", `{"kind": "end", "of": "x", "author": "eve"}`, "", api.Remark{Kind: api.End, Of: "x"}},
 	} {

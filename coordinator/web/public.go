@@ -349,7 +349,7 @@ func (a audience) describeIncident(in api.Incident) publicIncident {
 
 // listMaintenance returns the active and planned maintenance of the audience's services. Its reason is not public.
 func (a audience) listMaintenance() (list []publicMaintenance) {
-	for _, q := range a.status.Quiet {
+	for _, q := range a.status.Silences {
 		m := publicMaintenance{Made: q.Made, From: q.From, Until: q.Until, Name: "Maintenance: all services"}
 		for _, s := range a.status.Services {
 			if q.Covers(s.Name) {
@@ -364,7 +364,7 @@ func (a audience) listMaintenance() (list []publicMaintenance) {
 			m.Made = a.status.Now.Truncate(24 * time.Hour)
 		}
 		m.ID = q.From.UTC().Format("20060102T150405")
-		if q.ListServices() != nil {
+		if len(q.Services) > 0 {
 			m.ID = m.Services[0] + m.ID
 			m.Name = "Maintenance: " + shortNames(a.titlesOf(m.Services))
 		}

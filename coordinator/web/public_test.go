@@ -39,8 +39,8 @@ func TestPublicViewLeaksNothing(t *testing.T) {
 	var st api.Status
 	taint(reflect.ValueOf(&st).Elem())
 	// Only these texts are public.
-	s, in, q := &st.Services[0], &st.Incidents[0], &st.Quiet[0]
-	st.Cluster, st.Now, s.Name, s.State, q.Kind, q.Service = "c", outage().status.Now, "inbound", api.Down, api.Maintenance, "inbound"
+	s, in, q := &st.Services[0], &st.Incidents[0], &st.Silences[0]
+	st.Cluster, st.Now, s.Name, s.State, q.Kind, q.Services = "c", outage().status.Now, "inbound", api.Down, api.Maintenance, []string{"inbound"}
 	in.ID, in.Subject, in.Provider, in.Services, in.Summary = "delivery/acme/3", "delivery/acme", "acme", []string{"inbound"}, "Mail stops at private"
 	st.NotWatched = nil
 	s.Path.Domain = "a.test"
@@ -109,7 +109,7 @@ func TestSummaryIsStatuspages(t *testing.T) {
 	f.status.Services[0].State = api.Recovering
 	check("{{minor} [{inbound degraded_performance}] [{monitoring major 2026-11-22 09:59:00 +0000 UTC [{inbound}]}] []}")
 	f.status.Services[0].State, f.status.Incidents[0].Closed = api.Up, f.status.Now
-	f.status.Quiet = []api.Remark{{Kind: api.Silence}, {Kind: api.Maintenance, From: f.status.Now.Add(time.Hour)}}
+	f.status.Silences = []api.Remark{{Kind: api.Silence}, {Kind: api.Maintenance, From: f.status.Now.Add(time.Hour)}}
 	check("{{none} [{inbound operational}] [] [{scheduled}]}")
 }
 

@@ -19,7 +19,7 @@ func updatesOf(in api.Incident, all []api.Remark) []api.Remark {
 // writtenUpdates returns those that are meant for the audience, oldest first.
 func (a audience) writtenUpdates(in api.Incident) (list []publicUpdate) {
 	for _, r := range updatesOf(in, a.updates) {
-		if r.ListServices() != nil && !slices.ContainsFunc(r.ListServices(), a.has) {
+		if len(r.Services) > 0 && !slices.ContainsFunc(r.Services, a.has) {
 			continue
 		}
 

@@ -48,9 +48,9 @@ func outage() fixed {
 	in := api.Incident{ID: "delivery/acme/3", Subject: "delivery/acme", Level: "outage", Downtime: []api.Downtime{{Service: "inbound", From: now.Add(-time.Minute)}},
 		Epoch: 3, Pages: 1, State: "open", Services: []string{"inbound"}, Provider: "acme",
 		Key: "mailquorum/c/delivery/acme/3", Onset: now.Add(-time.Minute), Opened: now, Tally: api.Tally{Mail: api.Mail{Sent: 9, OnTime: 3, Failed: 2, Awaited: 4}},
-		Timeline: []api.Event{{At: now, What: "opened", Text: "3 of 5 <regions>"}}, Drawing: "eu ✗ overdue"}
+		Timeline: []api.Event{{At: now, What: "opened", Text: "3 of 5 <regions>"}}, VoteTable: "eu ✗ overdue"}
 	return fixed{status: api.Status{Cluster: "c", Node: "coord-1", Now: now, Incidents: []api.Incident{in},
-		Services: []api.Service{{Name: "inbound", Provider: "acme", State: api.Down, N: 5, Quorum: 3, Incident: in.ID, Drawing: in.Drawing,
+		Services: []api.Service{{Name: "inbound", Provider: "acme", State: api.Down, N: 5, Quorum: 3, Incident: in.ID, VoteTable: in.VoteTable,
 			Regions: []api.Region{
 				{Name: "eu", Fresh: true, Vote: vote.Vote{Opinion: vote.Down, Reason: vote.Overdue, Stage: probes.StageTransit, Since: now.Add(-90 * time.Second)}},
 				{Name: "us", Fresh: false, Vote: vote.Vote{Opinion: vote.Down}},

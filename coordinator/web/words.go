@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 )
 

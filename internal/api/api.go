@@ -44,17 +44,17 @@ const CatchingUp = "This coordinator has not yet copied the past from the others
 
 // Status is GET /api/v1/status: one coordinator's current view.
 type Status struct {
-	Cluster   string     `json:"cluster"`
-	Node      string     `json:"node"` // the coordinator that answers
-	Version   string     `json:"version"`
-	Now       time.Time  `json:"now"`
-	Zone      string     `json:"zone,omitempty"` // the monitor's time zone, such as Europe/London
-	Roster    string     `json:"roster"`         // hash of the roster in force
-	Services  []Service  `json:"services"`
-	Nodes     []Node     `json:"nodes"`
-	Quiet     []Remark   `json:"quiet,omitempty"`       // active and scheduled silences and maintenance
-	Incidents []Incident `json:"incidents"`             // open ones first, then the newest 20
-	Unjournal bool       `json:"unjournaled,omitempty"` // the store cannot be written: decisions stay in memory
+	Cluster     string     `json:"cluster"`
+	Node        string     `json:"node"` // the coordinator that answers
+	Version     string     `json:"version"`
+	Now         time.Time  `json:"now"`
+	Zone        string     `json:"zone,omitempty"` // the monitor's time zone, such as Europe/London
+	Roster      string     `json:"roster"`         // hash of the roster in force
+	Services    []Service  `json:"services"`
+	Nodes       []Node     `json:"nodes"`
+	Silences    []Remark   `json:"silences,omitempty"`    // active and scheduled silences and maintenance
+	Incidents   []Incident `json:"incidents"`             // open ones first, then the newest 20
+	Unjournaled bool       `json:"unjournaled,omitempty"` // the store cannot be written: decisions stay in memory
 
 	ConfigVersion uint64 `json:"config_version"` // that this coordinator runs
 
@@ -85,17 +85,17 @@ type OrphanedAlert struct {
 
 // Service is the state of one service, with the votes behind it.
 type Service struct {
-	Name     string    `json:"name"`
-	Provider string    `json:"provider"`
-	State    State     `json:"state"`
-	Since    time.Time `json:"since,omitzero"`
-	Regions  []Region  `json:"regions"`
-	N        int       `json:"n"`                  // regions configured
-	Quorum   int       `json:"quorum"`             // regions needed
-	Drawing  string    `json:"drawing"`            // the vote as text
-	Incident string    `json:"incident,omitempty"` // id of the open incident
-	Symptom  string    `json:"symptom,omitempty"`  // what is wrong with its mail in that incident
-	Waits    string    `json:"waits,omitempty"`    // why a recovering incident is still open
+	Name      string    `json:"name"`
+	Provider  string    `json:"provider"`
+	State     State     `json:"state"`
+	Since     time.Time `json:"since,omitzero"`
+	Regions   []Region  `json:"regions"`
+	N         int       `json:"n"`                  // regions configured
+	Quorum    int       `json:"quorum"`             // regions needed
+	VoteTable string    `json:"vote_table"`         // the vote as text
+	Incident  string    `json:"incident,omitempty"` // id of the open incident
+	Symptom   string    `json:"symptom,omitempty"`  // what is wrong with its mail in that incident
+	Waits     string    `json:"waits,omitempty"`    // why a recovering incident is still open
 
 	Path     *roster.Path   `json:"path,omitempty"`     // nil for a single route
 	Suspects []roster.Party `json:"suspects,omitempty"` // for its trouble, or for that of some of its routes
@@ -138,17 +138,17 @@ type Node struct {
 	Age    float64 `json:"age_seconds,omitempty"`
 	Boot   uint64  `json:"boot,omitempty"`
 
-	// Twice means that it signed two reports under one number in the last hour: two processes use its key.
-	Twice bool `json:"twice,omitempty"`
+	// DuplicateKey means that it signed two reports under one number in the last hour: two processes use its key.
+	DuplicateKey bool `json:"duplicate_key,omitempty"`
 
 	Roster string `json:"roster,omitempty"` // hash of its roster, if that differs from ours; its votes then do not count
 
 	ConfigVersion uint64 `json:"config_version,omitempty"` // that it runs; 0: unknown, or none
 	ConfigRefusal string `json:"config_refusal,omitempty"` // why it cannot run a newer one
 
-	Joining   bool      `json:"joining,omitempty"`     // its region has no vote yet
-	Unjournal bool      `json:"unjournaled,omitempty"` // its database cannot be written
-	Troubles  []Trouble `json:"troubles,omitempty"`    // local problems that are not the provider's
+	Joining     bool      `json:"joining,omitempty"`     // its region has no vote yet
+	Unjournaled bool      `json:"unjournaled,omitempty"` // its database cannot be written
+	Troubles    []Trouble `json:"troubles,omitempty"`    // local problems that are not the provider's
 }
 
 // Trouble is a control that fails, or an account of ours that is refused.
@@ -186,9 +186,9 @@ type Incident struct {
 	Resolved     time.Time `json:"resolved,omitzero"`      // the resolve was accepted by the paging service
 	Intermittent bool      `json:"intermittent,omitempty"` // it came back
 
-	Votes    VoteTable `json:"votes,omitzero"` // the vote that opened it
-	Drawing  string    `json:"drawing"`        // that vote as text
-	Timeline []Event   `json:"timeline,omitempty"`
+	Votes     VoteTable `json:"votes,omitzero"` // the vote that opened it
+	VoteTable string    `json:"vote_table"`     // that vote as text
+	Timeline  []Event   `json:"timeline,omitempty"`
 
 	DownRegions    []string `json:"down_regions,omitempty"`    // regions that voted down at any time, sorted
 	OnlyUnreadable bool     `json:"only_unreadable,omitempty"` // mail could be sent, but the mailbox could not be read
@@ -281,12 +281,12 @@ type Event struct {
 	What EventKind `json:"what"` // opened, paged, scope, recovering, closed, resolved ...
 	Text string    `json:"text,omitempty"`
 
-	Epoch    uint64 `json:"epoch,omitempty"`    // the epoch that it belongs to
-	Revision string `json:"revision,omitempty"` // of the alert, if this line changed it
-	Drawing  string `json:"drawing,omitempty"`  // the vote table, if it changed
-	By       string `json:"by,omitempty"`       // the coordinator that sent a notification, or the author of a remark
-	Via      string `json:"via,omitempty"`      // the destination of a notification
-	Page     int    `json:"page,omitempty"`     // the number of a notification, from the epoch's second page on
+	Epoch     uint64 `json:"epoch,omitempty"`      // the epoch that it belongs to
+	Revision  string `json:"revision,omitempty"`   // of the alert, if this line changed it
+	VoteTable string `json:"vote_table,omitempty"` // the vote table, if it changed
+	By        string `json:"by,omitempty"`         // the coordinator that sent a notification, or the author of a remark
+	Via       string `json:"via,omitempty"`        // the destination of a notification
+	Page      int    `json:"page,omitempty"`       // the number of a notification, from the epoch's second page on
 }
 
 // Values of Event.What for notifications. The others are the kinds of notices and remarks.
@@ -304,15 +304,12 @@ type Remark struct {
 	Text     string    `json:"text,omitempty"`
 	Incident string    `json:"incident,omitempty"` // for acknowledged, answered, note and update
 	At       time.Time `json:"at,omitzero"`        // when it happened; default: now
-	Service  string    `json:"service,omitempty"`  // for maintenance, silence and update; empty: all services
+	Services []string  `json:"services,omitempty"` // for maintenance, silence, update and drill; none: all
 	From     time.Time `json:"from,omitzero"`      // start of a maintenance or silence
 	Until    time.Time `json:"until,omitzero"`     // its end; incidents that are still open page then
 
 	// Of is an ID. For end, it is that of the maintenance or silence; for update, of the one that it corrects.
 	Of string `json:"of,omitempty"`
-
-	// Services replaces Service for several services, and in a maintenance window of the configuration file.
-	Services []string `json:"services,omitempty"`
 }
 
 // IsFromFile reports whether the remark stands for a window of the configuration file. Only an edit
@@ -322,27 +319,9 @@ func (r Remark) IsFromFile() bool { return strings.HasPrefix(r.ID, FileWindowPre
 // FileWindowPrefix begins the ID of a window of the configuration file.
 const FileWindowPrefix = "file_"
 
-// SetServices sets the services of a silence or maintenance. None means all.
-func (r *Remark) SetServices(services []string) {
-	if len(services) == 1 {
-		r.Service = services[0]
-	} else if len(services) > 1 {
-		r.Services = services
-	}
-}
-
-// ListServices returns the services of a silence or maintenance. None means all.
-func (r Remark) ListServices() []string {
-	if r.Service != "" {
-		return []string{r.Service}
-	}
-	return r.Services
-}
-
 // Covers reports whether a silence or maintenance applies to a service.
 func (r Remark) Covers(service string) bool {
-	services := r.ListServices()
-	return len(services) == 0 || slices.Contains(services, service)
+	return len(r.Services) == 0 || slices.Contains(r.Services, service)
 }
 
 // IsActive reports whether a silence or maintenance has begun, and has not ended.
@@ -351,7 +330,7 @@ func (r Remark) IsActive(now time.Time) bool { return !now.Before(r.From) && now
 // ServiceNames names the first services of a silence or maintenance. It is empty for all services.
 func (r Remark) ServiceNames() string {
 	const shown = 3
-	services := r.ListServices()
+	services := r.Services
 	if len(services) > shown+1 {
 		return fmt.Sprintf("%s and %d more", strings.Join(services[:shown], ", "), len(services)-shown)
 	}

@@ -29,7 +29,7 @@ func DelayedAfter(usual time.Duration, t roster.Timing) time.Duration {
 	if usual == 0 {
 		return min(t.Drought, t.Deadline)
 	}
-	return min(max(3*usual, t.Drought/6), t.Deadline)
+	return min(max(3*usual, t.Negligible()), t.Deadline)
 }
 
 // FateOf classifies a canary. With closed, missing mail is lost.

@@ -37,7 +37,7 @@ func runDrill(cmd *cobra.Command, s *remarkClient, name string, length time.Dura
 	}
 
 	r := api.Remark{Kind: api.Drill, Until: status.Now.Add(length)}
-	r.SetServices(services)
+	r.Services = services
 	err := s.sendRemark(cmd, r, func(stored api.Remark) string {
 		r = stored
 		return fmt.Sprintf("Each coordinator pages about %s now, marked as a test, and resolves that after %v. "+
@@ -88,7 +88,7 @@ func formatDrill(results []api.DrillResult, status api.Status, services []string
 	if slices.ContainsFunc(results, api.DrillResult.IsIncomplete) {
 		b.WriteString("\nThe log of that coordinator says why. `mailquorum status` shows whether it runs.\n")
 	}
-	for _, q := range status.Quiet {
+	for _, q := range status.Silences {
 		if q.IsActive(status.Now) && slices.ContainsFunc(services, q.Covers) {
 			fmt.Fprintf(&b, "\nA real page may be held back now, by the %s of %s.\n", q.Kind, q.Author)
 		}

@@ -140,8 +140,8 @@ func writeIncident(w io.Writer, i api.Incident) {
 	line("test mails", i.MailSummary())
 	t.Flush()
 
-	if i.Drawing != "" {
-		fmt.Fprintf(w, "\n%s\n", strings.TrimRight(i.Drawing, "\n"))
+	if i.VoteTable != "" {
+		fmt.Fprintf(w, "\n%s\n", strings.TrimRight(i.VoteTable, "\n"))
 	}
 
 	if len(i.Timeline) > 0 {

@@ -124,7 +124,7 @@ func newIncidentsNote() *cobra.Command {
 		Args:  args(cobra.MinimumNArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := api.Remark{Kind: api.Note, Incident: args[0], Text: strings.Join(args[1:], " "), Of: corrects}
-			r.SetServices(services)
+			r.Services = services
 			switch {
 			case isPublic:
 				r.Kind = api.Update
@@ -150,8 +150,8 @@ func newIncidentsNote() *cobra.Command {
 	return cmd
 }
 
-// newQuiet returns the command silence or maintenance.
-func newQuiet(kind, short, effect string) *cobra.Command {
+// newSilence returns the command silence or maintenance.
+func newSilence(kind, short, effect string) *cobra.Command {
 	var s remarkClient
 	var from, until, length string
 	cmd := &cobra.Command{
@@ -175,7 +175,7 @@ is 7 days. ` + effect,
 
 			r := api.Remark{Kind: kind}
 			if !slices.Equal(args, []string{"all"}) {
-				r.SetServices(args)
+				r.Services = args
 			}
 			r.From, r.Until, err = api.ParseSpan(from, until, length, now)
 			if err != nil {

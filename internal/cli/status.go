@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
@@ -123,7 +123,7 @@ func writeStatus(w io.Writer, s api.Status) {
 	writeVotes(w, s, shown)
 	writeOpenIncidents(w, s)
 	writeSymptoms(w, shown)
-	writeQuiet(w, s.Quiet)
+	writeQuiet(w, s.Silences)
 	for _, l := range s.Orphaned {
 		fmt.Fprintf(w, "\nthe page of %s may stay open at %s, which is no longer configured. "+
 			"Unless you only renamed that destination, resolve the page there by hand\n", l.Incident, l.Destination)
@@ -156,7 +156,7 @@ func writeVotes(w io.Writer, s api.Status, services []api.Service) {
 
 		delivers := v.State == api.Up || v.State == api.Recovering
 		if v.State == api.Regional { // the vote says why nobody is paged
-			fmt.Fprintf(w, "\n%s:\n%s\n", v.Name, strings.TrimRight(v.Drawing, "\n"))
+			fmt.Fprintf(w, "\n%s:\n%s\n", v.Name, strings.TrimRight(v.VoteTable, "\n"))
 		} else if !delivers && !s.Starting {
 			writeSights(w, s.Now, v)
 		}
@@ -280,7 +280,7 @@ func writeAbsent(w io.Writer, nodes []api.Node, starting bool) {
 	for _, n := range nodes {
 		var state string
 		switch {
-		case n.Twice:
+		case n.DuplicateKey:
 			state = "its key is in use twice"
 		case n.Roster != "":
 			state = "has another roster, " + n.Roster
@@ -312,7 +312,7 @@ func writeAbsent(w io.Writer, nodes []api.Node, starting bool) {
 // writeUnwritable lists the nodes that cannot write their databases.
 func writeUnwritable(w io.Writer, s api.Status) {
 	for _, n := range s.Nodes {
-		if n.Unjournal && n.Name != s.Node {
+		if n.Unjournaled && n.Name != s.Node {
 			fmt.Fprintf(w, "\n%s cannot write its database and works from memory\n", n.Name)
 		}
 	}
@@ -323,7 +323,7 @@ func writeUnwritable(w io.Writer, s api.Status) {
 	if s.NoHistory {
 		fmt.Fprintln(w, "\nthis coordinator cannot read its history, so the last mail is unknown or old")
 	}
-	if s.Unjournal {
+	if s.Unjournaled {
 		fmt.Fprintln(w, "\nthis coordinator cannot write its database, but still decides and pages")
 	}
 }

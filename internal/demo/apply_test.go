@@ -258,8 +258,8 @@ func TestALostHostIsAnEditAndApply(t *testing.T) {
 
 		b.edit(apSouth, "  ap-east: {address: ap-east.monitor.test}\n")
 		b.startCluster()
-		if s := b.coordinator("ap-east").Status().Services[0]; s.N != 3 || strings.Contains(s.Drawing, "ap-south") {
-			b.Errorf("the vote:\n%s", s.Drawing)
+		if s := b.coordinator("ap-east").Status().Services[0]; s.N != 3 || strings.Contains(s.VoteTable, "ap-south") {
+			b.Errorf("the vote:\n%s", s.VoteTable)
 		}
 
 		b.must(b.Hosts["eu-west"].Stop()) // so the new host's vote is needed

@@ -137,7 +137,7 @@ func (b *bubble) within(limit time.Duration, what string, ok func() bool) {
 func (b *bubble) drawVotes() (text string) {
 	for region, c := range b.Coordinators() {
 		for _, s := range c.Status().Services {
-			text += s.Name + " is " + string(s.State) + " at " + region + ":\n" + s.Drawing + "\n"
+			text += s.Name + " is " + string(s.State) + " at " + region + ":\n" + s.VoteTable + "\n"
 		}
 	}
 	return text

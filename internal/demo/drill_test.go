@@ -20,7 +20,7 @@ func TestADrillPagesTheDomainsTeamFromEachCoordinator(t *testing.T) {
 	inBubble(t, file, func(b *bubble) {
 		drill := func() (results []string) {
 			c := b.coordinator("eu-west")
-			r, err := c.AddRemark(api.Remark{Kind: api.Drill, Author: "ann", Service: Internal, Until: time.Now().Add(time.Minute)})
+			r, err := c.AddRemark(api.Remark{Kind: api.Drill, Author: "ann", Services: []string{Internal}, Until: time.Now().Add(time.Minute)})
 			b.must(err)
 			time.Sleep(3 * time.Minute) // as long as the command waits
 

@@ -47,8 +47,8 @@ func TestSilentQueueIsAnOutageAndNothingIsLost(t *testing.T) {
 func TestClosedSubmissionPortsAreAnOutage(t *testing.T) {
 	inBubble(t, smallFile, func(b *bubble) {
 		in := b.outageAndBack(2*time.Minute, b.closeSMTP, b.openSMTP)
-		if !strings.Contains(in.Drawing, "submit/connect") {
-			b.Errorf("the drawing does not name the stage:\n%s", in.Drawing)
+		if !strings.Contains(in.VoteTable, "submit/connect") {
+			b.Errorf("the drawing does not name the stage:\n%s", in.VoteTable)
 		}
 	})
 }

@@ -126,7 +126,7 @@ func (b *bubble) playOwnOutages(knownWithin time.Duration) {
 	}
 
 	_, err := b.coordinator("eu-west").AddRemark(api.Remark{
-		Kind: api.Silence, Author: "test", Service: CustomerDomain(2) + "-inbound", From: time.Now(), Until: time.Now().Add(2 * time.Hour),
+		Kind: api.Silence, Author: "test", Services: []string{CustomerDomain(2) + "-inbound"}, From: time.Now(), Until: time.Now().Add(2 * time.Hour),
 	})
 	b.must(err)
 	fail(2)

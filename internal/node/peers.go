@@ -50,7 +50,7 @@ func (n *Node) receiveReport(e wire.Envelope, raw []byte) bool {
 		} else {
 			n.recordForeignRoster(now, e)
 		}
-	case wire.ErrTwice:
+	case wire.ErrDuplicate:
 		if now.Sub(n.refusals.duplicates[e.Node]) > duplicateShown {
 			n.Log.Error("a node has signed two different reports under one number: the first one counts", "from", e.Node,
 				"hint", "two processes use its key, or the key is stolen: stop the other process, or remove the region and invite it again")

@@ -9,7 +9,7 @@ type Timing struct {
 	Deadline time.Duration `json:"deadline"` // a canary not seen by then is lost
 
 	// A region with fast mail votes down at the latest when two canaries in a row are absent, one of them
-	// for Drought. Delays below a sixth of it are ignored.
+	// for Drought.
 	Drought time.Duration `json:"drought"`
 
 	Tau       time.Duration `json:"tau"`        // how long the evidence remembers a run of failures
@@ -33,6 +33,9 @@ type Timing struct {
 	Reopen   time.Duration `json:"reopen"`   // an incident that reopens sooner is intermittent: its close hold doubles
 	Control  time.Duration `json:"control"`  // controls must have passed this long before a region votes again
 }
+
+// Negligible is a delay that bothers nobody, however fast mail usually is: 10 s by default.
+func (t Timing) Negligible() time.Duration { return t.Drought / 6 }
 
 // Lower limits of the times that people set.
 const (

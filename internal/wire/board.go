@@ -106,7 +106,7 @@ func (b *Board) RaiseBoot(now time.Time, boot uint64) (next uint64, raised bool)
 }
 
 // Accept puts a parsed report on the board. It returns the new entry, or why the report does not
-// count: ErrMalformed, ErrUnknown, ErrRoster, ErrStale, ErrSignature or ErrTwice. Stale reports are
+// count: ErrMalformed, ErrUnknown, ErrRoster, ErrStale, ErrSignature or ErrDuplicate. Stale reports are
 // cheap, because the number is checked before the signature.
 func (b *Board) Accept(now time.Time, e Envelope, raw []byte) (*Entry, error) {
 	i := b.roster.NodeIndex(e.Node)
@@ -127,7 +127,7 @@ func (b *Board) Accept(now time.Time, e Envelope, raw []byte) (*Entry, error) {
 	}
 
 	// Only signed bytes are compared. A relay could encode the envelope differently, to accuse an honest
-	// node of ErrTwice.
+	// node of ErrDuplicate.
 	same := old != nil && head.Boot == old.Report.Boot && head.Seq == old.Report.Seq
 	if old != nil && !same && !isNewer(head, old.Report) {
 		return nil, ErrStale
@@ -142,7 +142,7 @@ func (b *Board) Accept(now time.Time, e Envelope, raw []byte) (*Entry, error) {
 		return nil, err
 	}
 	if same {
-		return nil, ErrTwice
+		return nil, ErrDuplicate
 	}
 
 	entry := &Entry{Node: node, Report: r, Raw: raw, Received: now, body: e.Body}

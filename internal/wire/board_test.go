@@ -133,7 +133,7 @@ func TestBoardKeepsTheFirstReportUnderANumber(t *testing.T) {
 	}{
 		{"the first", raw, nil},
 		{"a second with a forged signature", forged, wire.ErrSignature},
-		{"a second", second, wire.ErrTwice},
+		{"a second", second, wire.ErrDuplicate},
 		{"the next", message(r, "agent-a", 1, 2, nil), nil},
 	} {
 		if err := accept(t, b, now, c.raw); !errors.Is(err, c.want) {

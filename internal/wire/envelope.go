@@ -27,7 +27,7 @@ type Kind uint8
 // and counted, so that old nodes survive new ones.
 const (
 	KindReport   Kind = 1 // Report: the newest state of a node
-	KindIncident Kind = 2 // incident.Record: the join of a subject's counters and certificates
+	KindIncident Kind = 2 // verdict.Record: the join of a subject's counters and certificates
 	KindPage     Kind = 3 // Receipt: a coordinator intends to notify, or has
 	KindConfirm  Kind = 4 // a request to probe now
 	KindBundle   Kind = 6 // bundle.Content, signed with the signing key, whose public half is in place of the node
@@ -44,7 +44,7 @@ var (
 	ErrSignature = errors.New("bad signature")
 	ErrRoster    = errors.New("report of another roster")
 	ErrStale     = errors.New("not newer than what is known")
-	ErrTwice     = errors.New("second report under one number")
+	ErrDuplicate = errors.New("second report under one number")
 )
 
 // Envelope is a signed message. Nodes relay it whole, so any node can check the signature.
@@ -144,7 +144,7 @@ func (e Envelope) Verify(r *roster.Roster) (roster.Node, error) {
 	return n, ErrSignature
 }
 
-var refusals = []error{ErrMalformed, ErrKind, ErrUnknown, ErrSignature, ErrRoster, ErrStale, ErrTwice}
+var refusals = []error{ErrMalformed, ErrKind, ErrUnknown, ErrSignature, ErrRoster, ErrStale, ErrDuplicate}
 
 // AllResults lists the values of Result.
 func AllResults() []string {

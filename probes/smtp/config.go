@@ -143,7 +143,7 @@ func (c Config) Validate() error {
 		bad("username or password: holds a line end or a zero byte")
 	}
 	if c.Username != "" && c.TLS == probes.Plain && !c.AllowPlainAuth {
-		bad("tls: plain would send the password in clear text: use implicit or starttls, or set allow_plain_auth")
+		bad("tls: plain would send the password in clear text: use implicit or starttls")
 	}
 
 	if !probes.ValidAddress(c.From) {

@@ -83,11 +83,11 @@ await expectPage(phone, /example.test-inbound, example.test-outbound from .* unt
 assert.deepEqual(errors, []);
 
 // Without a login, or from another site, each write fails.
-const readRemarks = async () => [(await ask("api/v1/status")).quiet, JSON.stringify(await ask("api/v1/incidents")).match(/"ann"/g)];
+const readRemarks = async () => [(await ask("api/v1/status")).silences, JSON.stringify(await ask("api/v1/incidents")).match(/"ann"/g)];
 const before = await readRemarks();
 const writes = [
   { kind: "answered" }, { kind: "note", text: "x" }, { kind: "acknowledged" }, { kind: "update", text: "x" },
-  { kind: "silence", for: "1h" }, { kind: "maintenance", for: "1h" }, { kind: "end", of: (await ask("api/v1/status")).quiet[0].id },
+  { kind: "silence", for: "1h" }, { kind: "maintenance", for: "1h" }, { kind: "end", of: (await ask("api/v1/status")).silences[0].id },
 ];
 
 // submit posts a form from a page at some address, and returns the status of the answer.

@@ -218,7 +218,7 @@ func (l *lab) awaitStatus(region, what string, ok func(api.Status) bool) (status
 func describeStatus(status api.Status) string {
 	text := fmt.Sprintf("release %s, version %d, starting: %t\n", status.Version, status.ConfigVersion, status.Starting)
 	for _, s := range status.Services {
-		text += fmt.Sprintf("%s is %s\n%s\n", s.Name, s.State, s.Drawing)
+		text += fmt.Sprintf("%s is %s\n%s\n", s.Name, s.State, s.VoteTable)
 	}
 	return text
 }

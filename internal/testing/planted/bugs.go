@@ -29,7 +29,7 @@ var bugs = []bug{
 	},
 	{
 		name: "quorum over the regions that are heard",
-		file: "coordinator/verdict/verdict.go",
+		file: "internal/verdict/verdict.go",
 		old:  `Q:        roster.QuorumSize(len(ballots)),`,
 		new: `Q: func() int {
 		heard := 0
@@ -40,7 +40,7 @@ var bugs = []bug{
 		}
 		return roster.QuorumSize(heard)
 	}(),`,
-		packages: "./coordinator/verdict -rapid.nofailfile",
+		packages: "./internal/verdict -rapid.nofailfile",
 		run:      "^TestBug10KillingMembersNeverLowersQ$|^TestMinorityNeverOpens$",
 	},
 	{

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"mailquorum/agent/evidence"
-	"mailquorum/coordinator/incident"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
@@ -17,7 +17,7 @@ type region struct {
 	logic   *evidence.Region
 	routes  [][]*route // by service
 	all     []*route
-	record  incident.Record
+	record  verdict.Record
 	stopped bool
 	life    int // counts starts: events of an earlier one are void
 	skew    time.Duration
@@ -88,7 +88,7 @@ func (g *region) start() {
 	}
 	g.stopped = false
 	g.life++
-	g.record = incident.Record{Provider: w.provider}
+	g.record = verdict.Record{Provider: w.provider}
 	g.nextStep = time.Time{}
 
 	var names []evidence.RouteName

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"mailquorum/coordinator/incident"
-	"mailquorum/coordinator/verdict"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )
@@ -319,7 +319,7 @@ func (c *coordinator) evaluateIncidents() {
 	}
 	for _, g := range w.regions {
 		if (rec.Opened > g.record.Opened || rec.Closed > g.record.Closed) && w.canHear(g.name, c.name) && rec.Verify(w.s.Roster) == nil {
-			g.record = incident.Merge(g.record, rec)
+			g.record = verdict.MergeRecords(g.record, rec)
 			g.logic.SetIncident(w.provider, g.record.Open())
 			g.planStep()
 		}

@@ -129,7 +129,7 @@ func (g *region) sendCanary(due evidence.Due) {
 	g.logic.RecordAccepted(g.clock, due.Route, o.ID, o.Sent)
 	arrives := f.outcome == probes.Delivered
 	seen := g.readAt(g.now + f.after)
-	if !arrives || seen-g.now > g.timing.Drought/6 { // else its outcome comes before the step, and saves it
+	if !arrives || seen-g.now > g.timing.Negligible() { // else its outcome comes before the step, and saves it
 		g.planStep()
 	}
 

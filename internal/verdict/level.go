@@ -109,6 +109,12 @@ func (v Verdict) DelayedUntil() (time.Time, bool) {
 	return v.latestOfQuorum(delayed, func(x vote.Vote) time.Time { return x.Last })
 }
 
+// Shares of lost mail.
+const (
+	OutageLoss  = 0.2 // begins an outage
+	LastingLoss = 0.1 // keeps it open
+)
+
 // IsLosingMail reports whether at least this share of the mail that all regions sent
 // within Timing.Linger is missing after its deadline. A quorum must see half of that
 // share, and twice the share in a quorum suffices: so a liar's numbers decide nothing.

@@ -1,6 +1,7 @@
 // Package verdict counts votes. It turns the newest reports into one ballot per
 // region, the ballots into a verdict, and a verdict into a certificate that any
-// node can check. It is pure, so all coordinators reach the same verdict.
+// node can check. It is pure, so all coordinators reach the same verdict. Agents use
+// it to check the record of an incident (record.go), which tells them the epoch.
 //
 //	N configured regions = D down + U up + A abstaining + S silent or unsettled
 //	q = N/2 + 1
