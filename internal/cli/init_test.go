@@ -50,6 +50,9 @@ func TestInitWritesOnlyWhatWorks(t *testing.T) {
 	h.want(exitOK, h.initLine(), "This host is set up")
 	h.want(exitFailure, h.initLine()+" --user second@provider.test", "has no account second@provider.test")
 	h.want(exitOK, "page test --for 1ms", "accepted")
+	if pages := h.pager.Incidents(); len(pages) != 1 || pages[0].Severity != "info" {
+		t.Errorf("want one test of low severity: %+v", pages)
+	}
 	h.want(exitFailure, "config check", "Start it: mailquorum run")
 	if h.snapshot() != before {
 		t.Error("a file has changed after the first init")

@@ -130,6 +130,15 @@ func TestInitAsksAgainAfterATypo(t *testing.T) {
 	h.must(<-person.done)
 }
 
+func TestCheckAsksForThePassword(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	person := h.runAtTerminal("check" + h.accountFlags("smtps", "imaps"))
+
+	person.answer("Password of canary@provider.test", testPassword)
+	person.expect("delivered")
+	h.must(<-person.done)
+}
+
 func TestInitWritesNothingAfterCtrlC(t *testing.T) {
 	h := newWorld(t).newHost("eu")
 	before := h.snapshot()

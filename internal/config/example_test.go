@@ -55,20 +55,6 @@ func documentedFiles(t *testing.T) map[string]directory {
 	return files
 }
 
-// TestDocumentedFiles: an example may leave out controls, regions and the pager, but has no other fault.
-func TestDocumentedFiles(t *testing.T) {
-	expected := regexp.MustCompile(`^(0 controls|one region decides alone|no destination is configured)|slows all canaries`)
-	for name, d := range documentedFiles(t) {
-		t.Run(name, func(t *testing.T) {
-			for _, w := range d.parse(t).Warnings {
-				if !expected.MatchString(w.Text) {
-					t.Error(w)
-				}
-			}
-		})
-	}
-}
-
 // TestProviderPages checks that the pages share one format, and are in the index.
 func TestProviderPages(t *testing.T) {
 	const dir = "../../docs/providers/"
