@@ -311,7 +311,10 @@ func TestApplyNeedsOnlyTheFileItsSecretsAndTheKey(t *testing.T) {
 			b.Errorf("without a change: %+v, %v", result, err)
 		}
 
-		b.applyFrom(checkOut("ci-2", withShop(smallFile, "")), setup.Options{})
+		ci := checkOut("ci-2", withShop(smallFile, ""))
+		b.must(os.Remove(ci.ConfigPath(setup.SigningKeyFile)))
+		ci.Getenv = func(name string) string { return map[string]string{"MAILQUORUM_SIGNING_KEY": string(key)}[name] }
+		b.applyFrom(ci, setup.Options{})
 		b.within(0, "all run the next version", b.allRun(old+1))
 
 		b.edit("gateway: acme", "gateway: acme, title: Office") // the laptop has missed that version

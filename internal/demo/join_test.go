@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -90,6 +91,17 @@ func TestAClusterStartsFromALaptop(t *testing.T) {
 		b.awaitAllUp()
 		b.wantVoters(3)
 		b.quiet()
+
+		browser := http.Client{Transport: &http.Transport{DialContext: b.Network.Dial("browser.test"), DisableKeepAlives: true}}
+		b.Network.Alias("evil.test", "eu-west.monitor.test")
+		for name, want := range map[string]int{"eu-west.monitor.test": http.StatusOK, "evil.test": http.StatusMisdirectedRequest} {
+			answer, err := browser.Get("http://" + name + ":9310/")
+			b.must(err)
+			answer.Body.Close()
+			if answer.StatusCode != want {
+				b.Errorf("the status page answers %s with %s", name, answer.Status)
+			}
+		}
 
 		absent := []string{b.Laptop.State}
 		for _, h := range b.Hosts {

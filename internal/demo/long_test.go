@@ -46,6 +46,7 @@ func TestDroppedMailIsLostAndSaidSo(t *testing.T) {
 			b.within(15*time.Minute, "what it waits for", func() bool {
 				return b.isShownByAll(func(s api.Service) bool { return strings.HasSuffix(s.Waits, "still missing") })
 			})
+			b.between(9*time.Minute, 16*time.Minute, "closed", b.hasNoticed(incident.NoticeClosed))
 		})
 		if in.Mail.Lost == 0 {
 			b.Errorf("the account of thrown-away mail: %+v", in.Mail)

@@ -1,0 +1,372 @@
+//go:build !race
+
+package demo
+
+// These tests show promises of the README and the runbook that no other scene does.
+
+import (
+	"net/http"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"mailquorum/coordinator/incident"
+	"mailquorum/internal/api"
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/secret"
+	"mailquorum/internal/setup"
+	"mailquorum/internal/vote"
+)
+
+// between fails the test unless ok becomes true within a span of time from now.
+func (b *bubble) between(earliest, latest time.Duration, what string, ok func() bool) {
+	b.Helper()
+	began := time.Now()
+	b.within(latest, what, ok)
+
+	if took := time.Since(began); took < earliest {
+		b.Errorf("%s after %v, want at least %v", what, took, earliest)
+	}
+}
+
+// hasNoticed returns whether a coordinator has given such a notice about delivery.
+func (b *bubble) hasNoticed(kind incident.NoticeKind) func() bool {
+	return func() bool { return len(b.of(kind, api.SubjectDelivery)) > 0 }
+}
+
+// isPaged reports whether the pager has ever had an alert.
+func (b *bubble) isPaged() bool { return len(b.Pager.Incidents()) > 0 }
+
+// onOneHost runs a tale on a monitor of one host, which takes a third of the CPU time.
+func onOneHost(t *testing.T, file string, tale func(b *bubble, h *Host)) {
+	skipIfShort(t)
+	inWorld(t, file, func(b *bubble) { tale(b, b.startAlone(file)) })
+}
+
+func TestSlowMailIsATicket(t *testing.T) {
+	inBubble(t, trackedFile, func(b *bubble) {
+		time.Sleep(3 * time.Minute) // the regions learn what is usual
+		b.Tenant.Set(mailsim.LateDelivery(8 * time.Second))
+		time.Sleep(4 * time.Minute)
+		b.quiet()
+
+		b.Tenant.Set(mailsim.LateDelivery(70 * time.Second))
+		b.between(10*time.Minute, 13*time.Minute, "ticket", func() bool { return len(b.OtherTeam.Incidents()) > 0 })
+		b.within(0, "degraded", b.state(api.Degraded))
+
+		b.Tenant.Set(mailsim.Normal)
+		b.within(10*time.Minute, "recovering", b.state(api.Recovering))
+		b.between(290*time.Second, 6*time.Minute, "closed", b.hasNoticed(incident.NoticeClosed))
+		b.awaitResolve()
+		b.oneOfEach(b.OtherTeam)
+		b.wantNoPage()
+	})
+}
+
+func TestSlowMailIsRaisedAndLowered(t *testing.T) {
+	onOneHost(t, edited(smallFile, "ticket: [room]", "ticket: [on-call]"), func(b *bubble, _ *Host) {
+		time.Sleep(8 * time.Minute) // the region learns what is usual
+		b.Tenant.Set(mailsim.LateDelivery(70 * time.Second))
+		b.awaitAlerts(15*time.Minute, b.Pager, api.SubjectDelivery, 1, open)
+
+		b.closeSMTP()
+		if page := b.awaitPage(b.Pager, 2); page.Severity != "critical" {
+			b.Errorf("the page: %+v", page)
+		}
+		b.within(0, "raised", b.hasNoticed(incident.NoticeRaised))
+		b.within(time.Minute, "the ticket ends", func() bool { return !b.Pager.Incidents()[0].Open() })
+
+		before := len(b.of(incident.NoticeLowered, api.SubjectDelivery)) // the delay has looked like an outage at first
+		b.openSMTP()
+		b.within(10*time.Minute, "lowered", func() bool { return len(b.of(incident.NoticeLowered, api.SubjectDelivery)) > before })
+		time.Sleep(time.Minute)
+		b.awaitAlerts(0, b.Pager, api.SubjectDelivery, 2, open)
+	})
+}
+
+func TestShortInterruptionsAddUp(t *testing.T) {
+	inBubble(t, smallFile, func(b *bubble) {
+		interrupt := func() {
+			b.closeSMTP()
+			time.Sleep(80 * time.Second)
+			b.openSMTP()
+			time.Sleep(5 * time.Minute)
+		}
+
+		interrupt()
+		b.wantNoPage()
+
+		interrupt()
+		interrupt()
+		b.awaitAlerts(0, b.Pager, api.SubjectDelivery, 1, open)
+	})
+}
+
+func TestAReturnedOutageStaysOpenForHalfAnHourAtMost(t *testing.T) {
+	onOneHost(t, smallFile, func(b *bubble, _ *Host) {
+		b.outageAndBack(2*time.Minute, b.closeSMTP, b.openSMTP)
+		time.Sleep(18 * time.Minute)
+
+		b.closeSMTP()
+		b.awaitPage(b.Pager, 2)
+		b.within(0, "returned", b.hasNoticed(incident.NoticeReturned))
+
+		b.openSMTP()
+		b.between(30*time.Minute, 33*time.Minute, "resolve", func() bool { return !b.Pager.Incidents()[1].Open() })
+	})
+}
+
+func TestAServiceThatFailsMuchLaterPagesAgain(t *testing.T) {
+	onOneHost(t, withShop(smallFile, ", gateway: acme"), func(b *bubble, _ *Host) {
+		b.Tenant.Set(mailsim.Hold, "spare")
+		first := b.awaitPage(b.Pager, 1)
+		time.Sleep(10 * time.Minute)
+
+		b.Tenant.Set(mailsim.Hold)
+		if second := b.awaitPage(b.Pager, 2); second.Key == first.Key || !strings.Contains(second.Key, "/page-2/") {
+			b.Errorf("the keys are %s and %s", first.Key, second.Key)
+		}
+		b.within(0, "joined", b.hasNoticed(incident.NoticeJoined))
+
+		b.Tenant.Release()
+		b.awaitResolve()
+	})
+}
+
+func TestOneNetworkIsNoQuorum(t *testing.T) {
+	file := edited(smallFile, "eu-west.monitor.test", "eu-west.monitor.test, network: aws", "us-east.monitor.test", "us-east.monitor.test, network: aws")
+	inBubble(t, file, func(b *bubble) {
+		b.cutFromTenant("eu-west", true)
+		b.cutFromTenant("us-east", true)
+		time.Sleep(4 * time.Minute)
+		b.quiet()
+
+		b.cutFromTenant("ap-south", true)
+		b.awaitAlerts(4*time.Minute, b.Pager, api.SubjectDelivery, 1, open)
+	})
+}
+
+func TestRefusedLoginsAreAnOutageOnlyIfRegionsHaveTheirOwn(t *testing.T) {
+	const ownLogin = "imap: mail.tenant.test, logins: {eu-west: {username: spare@example.test}}}"
+	skipIfShort(t)
+	t.Parallel()
+
+	for kind, file := range map[api.SubjectKind]string{
+		api.SubjectBlind:    smallFile,
+		api.SubjectDelivery: edited(smallFile, "imap: mail.tenant.test}", ownLogin),
+	} {
+		t.Run(string(kind), func(t *testing.T) {
+			inWorld(t, file, func(b *bubble) {
+				b.writeSecret("inside.eu-west", Password)
+				b.startCluster()
+
+				b.Tenant.RefuseAuth(true)
+				b.within(13*time.Minute, "page", b.isPaged)
+				b.awaitAlerts(0, b.Pager, kind, 1, open)
+			})
+		})
+	}
+}
+
+func TestABlindMonitorPagesSoonerIfNothingExplainsTheFailures(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+
+	for name, c := range map[string]struct {
+		fault            func(*bubble)
+		earliest, latest time.Duration
+	}{
+		"the controls fail too": {func(b *bubble) {
+			b.Network.Isolate("control-1.test", true)
+			b.Tenant.SetDown(true)
+		}, 6 * time.Minute, 11 * time.Minute},
+		"one region is dead, and one has a bad clock": {func(b *bubble) {
+			b.Hosts["us-east"].SetClockOffset(10 * time.Second)
+			time.Sleep(time.Minute)
+			b.kill("ap-south")
+			b.Tenant.Set(mailsim.Hold)
+		}, 3 * time.Minute, 5 * time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, smallFile, func(b *bubble) {
+				c.fault(b)
+				b.between(c.earliest, c.latest, "page", b.isPaged)
+				b.awaitAlerts(0, b.Pager, api.SubjectBlind, 1, open)
+				b.wantNoOutage()
+			})
+		})
+	}
+}
+
+func TestARegionThatIsOftenDownAloneIsOnProbation(t *testing.T) {
+	inBubble(t, smallFile, func(b *bubble) {
+		refuse := func(region string) {
+			b.Tenant.Set(mailsim.RcptReply("451 4.3.0 local error"), b.Network.IP(b.Hosts[region].Name).String())
+		}
+
+		for range 4 {
+			refuse("us-east")
+			b.within(5*time.Minute, "down alone", b.state(api.Regional))
+			b.Tenant.Set(mailsim.Normal)
+			b.within(10*time.Minute, "all regions up", func() bool { return b.isShownByAll(upEverywhere) })
+		}
+
+		refuse("us-east")
+		refuse("eu-west")
+		b.within(5*time.Minute, "on probation", func() bool { return strings.Contains(b.drawVotes(), "one of them on probation") })
+		b.quiet()
+	})
+}
+
+func TestTheLossOfOneOfTwoRegionsLeavesOnlyAnUnconfirmedPage(t *testing.T) {
+	inBubble(t, edited(smallFile, apSouth, ""), func(b *bubble) {
+		b.kill("us-east")
+		time.Sleep(12 * time.Minute)
+		b.wantNoPage()
+
+		b.closeSMTP()
+		b.between(10*time.Minute, 12*time.Minute, "page", b.isPaged)
+		b.awaitAlerts(0, b.Pager, api.SubjectUnconfirmed, 1, open)
+	})
+}
+
+func TestALostHostThatComesBackSendsATicket(t *testing.T) {
+	inBubble(t, ticketsFile, func(b *bubble) {
+		lost := b.Hosts["ap-south"]
+		b.kill("ap-south")
+		delete(b.Hosts, "ap-south")
+		b.edit(apSouth, "")
+		b.apply()
+		time.Sleep(20 * time.Minute)
+
+		b.Hosts["ap-south"] = lost
+		b.revive("ap-south")
+		b.awaitTickets("warning: ap-south has heard no quorum")
+		b.wantNoPage()
+	})
+}
+
+func TestAChangeIsATicketForAnHour(t *testing.T) {
+	onOneHost(t, edited(withOtherTeam(oneOutsideFile), "ticket: [room]", "ticket: [other-team]"), func(b *bubble, _ *Host) {
+		b.DNS.SetMX(Domain, "mx1.gateway.test")
+		b.awaitAlerts(10*time.Minute, b.OtherTeam, api.SubjectChange, 1, open)
+
+		b.between(55*time.Minute, 62*time.Minute, "resolve", func() bool { return !b.OtherTeam.Incidents()[0].Open() })
+		b.wantNoPage()
+	})
+}
+
+func TestASilenceIsAnnouncedAsATicketAndHoldsBackNoDrill(t *testing.T) {
+	onOneHost(t, trackedFile, func(b *bubble, _ *Host) {
+		c := b.coordinator("eu-west")
+		_, err := c.AddRemark(api.Remark{Kind: api.Silence, Author: "ann", Until: time.Now().Add(time.Hour)})
+		b.must(err)
+		if ticket := b.awaitPage(b.OtherTeam, 1); !strings.Contains(ticket.Summary, "Nobody is paged") {
+			b.Errorf("the ticket says %q", ticket.Summary)
+		}
+		b.wantNoPage()
+
+		_, err = c.AddRemark(api.Remark{Kind: api.Drill, Author: "ann", Service: Internal, Until: time.Now().Add(time.Minute)})
+		b.must(err)
+		if page := b.awaitPage(b.Pager, 1); !strings.HasPrefix(page.Summary, "TEST") {
+			b.Errorf("the page says %q", page.Summary)
+		}
+	})
+}
+
+func TestTheDeadManSwitchIsCalledEachMinute(t *testing.T) {
+	skipIfShort(t)
+	inWorld(t, "dead_man: {allow: [10.0.0.0/8]}\n"+smallFile, func(b *bubble) {
+		var calls atomic.Int32
+		b.must(b.serveHTTPS("ping.test", http.HandlerFunc(func(http.ResponseWriter, *http.Request) { calls.Add(1) })))
+		b.writeSecret("dead-man", "https://ping.test/monitor")
+		b.startCluster()
+		time.Sleep(time.Minute)
+
+		calls.Store(0)
+		time.Sleep(3 * time.Minute)
+		if n := calls.Load(); n != 3*3 {
+			b.Errorf("%d calls of three coordinators in three minutes", n)
+		}
+	})
+}
+
+// The host is off meanwhile, so the week costs no CPU time.
+func TestACanaryIsTrackedForSevenDays(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+
+	for away, isTracked := range map[time.Duration]bool{167 * time.Hour: true, 169 * time.Hour: false} {
+		t.Run(away.String(), func(t *testing.T) {
+			onOneHost(t, smallFile, func(b *bubble, h *Host) {
+				b.Tenant.Set(mailsim.Hold)
+				b.awaitPage(b.Pager, 1)
+				time.Sleep(5 * time.Minute) // beyond the deadline
+				b.must(h.Stop())
+				time.Sleep(away)
+
+				h.Start()
+				time.Sleep(time.Minute)
+				b.Tenant.Release()
+				b.awaitResolve()
+
+				in, _ := b.coordinator("eu-west").Incident("delivery/acme/1")
+				if (in.Mail.Longest >= away) != isTracked || isTracked && in.Mail.Lost > 0 {
+					b.Errorf("the incident counts %+v", in.Mail)
+				}
+			})
+		})
+	}
+}
+
+// The announcement of a silence is mailed to the mailbox of the canaries.
+func TestOnlyCanariesAreDeleted(t *testing.T) {
+	onOneHost(t, edited(ticketsFile, "spare@outside-1.test", "canary@example.test"), func(b *bubble, _ *Host) {
+		_, err := b.coordinator("eu-west").AddRemark(api.Remark{Kind: api.Silence, Author: "ann", Until: time.Now().Add(time.Hour)})
+		b.must(err)
+		time.Sleep(10 * time.Minute)
+		b.awaitCanary()
+		time.Sleep(30 * time.Second)
+
+		if n, err := b.Tenant.Count("canary", mailsim.Inbox); n != 1 {
+			b.Errorf("%d mails are in the inbox, want only the ticket (%v)", n, err)
+		}
+	})
+}
+
+// Only us-east has its own password, and the shared one is wrong. Then the servers change.
+func TestAnOwnSecretWinsAndIsBoundToItsServers(t *testing.T) {
+	inBubble(t, smallFile, func(b *bubble) {
+		h := b.Hosts["us-east"]
+		b.must(h.WriteSecret(setup.HostSecretsDir, "inside", secret.New(Password)))
+		b.writeSecret("inside", "a wrong password")
+		b.applyFrom(b.Laptop, setup.Options{Force: true})
+		time.Sleep(2 * time.Minute)
+
+		for _, r := range b.coordinator("us-east").Status().Services[0].Regions {
+			if (r.Vote.Opinion == vote.Up) != (r.Name == "us-east") {
+				b.Errorf("%s votes %+v", r.Name, r.Vote)
+			}
+		}
+
+		b.edit("smtp: mail.tenant.test", "smtp: mail.outside-1.test")
+		result, err := b.Laptop.Apply(b.Context(), setup.Options{Force: true})
+		b.must(err)
+		if r := b.regionIn(result, "us-east"); r.Version == result.Version || !strings.Contains(r.Problem, "bound to other servers") {
+			b.Errorf("apply says %+v", r)
+		}
+
+		b.must(os.Remove(h.StatePath("bound/inside")))
+		b.within(2*time.Minute, "all run the version", b.allRun(result.Version))
+	})
+}
+
+// One host of the gateway throws its mail away, and the other delivers.
+func TestTheLossOfAPartOfTheMailPages(t *testing.T) {
+	inBubble(t, oneOutsideFile, func(b *bubble) {
+		b.Gateway[1].Set(mailsim.Drop, mailsim.In)
+		b.awaitAlerts(15*time.Minute, b.Pager, api.SubjectDelivery, 1, open)
+	})
+}
