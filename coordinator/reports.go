@@ -127,7 +127,7 @@ func (c *Coordinator) readReport(in api.Incident) (api.Report, error) {
 	ro := c.rosterOf(in)
 	findings := report.NewFindings(in, ro.Services...)
 	until := detailedUntil(in)
-	damaged, err := c.cfg.readCanaries(in, until, findings.Add)
+	damaged, err := readMail(c.cfg.History.ReadScheduled, in, until, findings.Add)
 
 	r := findings.BuildReport(votingRegions(ro, in))
 	if damaged > 0 {
@@ -161,7 +161,7 @@ func (c *Coordinator) Canaries(id string) (write func(io.Writer) error, err erro
 
 	return func(w io.Writer) error {
 		table := report.NewCanaryTable(w)
-		damaged, err := c.cfg.readCanaries(in, cmp.Or(in.Ended, in.Closed, time.Now()), table.Add)
+		damaged, err := readMail(c.cfg.History.ReadCanaries, in, cmp.Or(in.Ended, in.Closed, time.Now()), table.Add)
 		if damaged > 0 {
 			c.node.Log.Warn("the CSV lacks damaged canaries", "incident", id, "canaries", damaged)
 		}
@@ -169,11 +169,14 @@ func (c *Coordinator) Canaries(id string) (write func(io.Writer) error, err erro
 	}, nil
 }
 
-// readCanaries passes the canaries of an incident's tally and all its confirmation canaries to add,
-// one service after another, as far as they were sent before until.
-func (c *Config) readCanaries(in api.Incident, until time.Time, add func(history.Row)) (damaged int, err error) {
+// rowReader is History.ReadCanaries or History.ReadScheduled.
+type rowReader func(service string, from, to time.Time, f func(history.Row)) (damaged int, err error)
+
+// readMail passes the canaries of an incident's tally to add, and the confirmation canaries if read has them.
+// It takes one service after another, as far as they were sent before until.
+func readMail(read rowReader, in api.Incident, until time.Time, add func(history.Row)) (damaged int, err error) {
 	for _, service := range in.Services {
-		n, err := c.History.ReadCanaries(service, in.Onset, until, func(row history.Row) {
+		n, err := read(service, in.Onset, until, func(row history.Row) {
 			if row.Confirm || row.Sent.Before(in.MailUntil) {
 				add(row)
 			}

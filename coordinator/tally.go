@@ -132,7 +132,7 @@ func (r *replicator) describeHosts(in api.Incident, ro *roster.Roster, tally api
 
 	in.Tally = tally
 	findings := report.NewFindings(in, ro.Services...)
-	if _, err := r.readCanaries(in, detailedUntil(in), findings.Add); err != nil {
+	if _, err := readMail(r.History.ReadScheduled, in, detailedUntil(in), findings.Add); err != nil {
 		r.Node.Log.Warn("cannot compare the hosts of an incident", "incident", in.ID, "err", err)
 		return nil
 	}

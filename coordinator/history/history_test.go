@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -269,6 +270,16 @@ func testAnswers(t *testing.T, b *History) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("all: -want +got:\n%s", diff)
 	}
+
+	got = nil
+	if _, err := b.ReadScheduled("mail", from, to, func(r Row) { got = append(got, r.Canary) }); err != nil {
+		t.Error(err)
+	}
+	scheduled := slices.DeleteFunc(slices.Clone(want), func(c probes.Canary) bool { return c.Confirm })
+	if diff := cmp.Diff(scheduled, got); diff != "" || len(scheduled) == len(want) {
+		t.Errorf("scheduled: -want +got:\n%s", diff)
+	}
+
 	i := 0
 	next := func() probes.Canary {
 		if i++; want[i-1].Confirm {

@@ -47,7 +47,16 @@ func decodeEntry(id, raw []byte, crc int64) (probes.Canary, error) {
 // ReadCanaries calls f with each canary of a service that was sent in [from, to), oldest first,
 // including confirmation canaries. It skips and counts damaged rows.
 func (h *History) ReadCanaries(service string, from, to time.Time, f func(Row)) (damaged int, err error) {
-	err = h.forEachDetailed(inPeriod, []any{service, from.UnixMilli(), to.UnixMilli()}, func(r *row) {
+	return h.readDetailed(inPeriod, service, from, to, f)
+}
+
+// ReadScheduled is ReadCanaries without the confirmation canaries, which in a long outage are nine in ten.
+func (h *History) ReadScheduled(service string, from, to time.Time, f func(Row)) (damaged int, err error) {
+	return h.readDetailed(`confirm = 0 AND `+inPeriod, service, from, to, f)
+}
+
+func (h *History) readDetailed(clause, service string, from, to time.Time, f func(Row)) (damaged int, err error) {
+	err = h.forEachDetailed(clause, []any{service, from.UnixMilli(), to.UnixMilli()}, func(r *row) {
 		short := r.toTimeline()
 		c, err := decodeEntry(r.ID, r.Raw, r.RawCRC)
 		lacksDetails := err != nil && r.Raw != nil && short.Outcome != probes.Delivered

@@ -148,10 +148,15 @@ func (b *bubble) measurePages() {
 	b.printRow("24th hour: the incident's canaries", float64(incidents[i].Mail.Sent), 0, "canaries")
 
 	month := time.Now().UTC().Format("2006-01")
-	for _, path := range []string{"/", "/public/", "/metrics", "/api/v1/status", "/incidents/" + id, "/reports/" + id, "/api/v1/canaries/" + id, "/sla/" + month} {
+	for _, path := range []string{"/", "/public/", "/metrics", "/api/v1/status", "/incidents/" + id, "/reports/" + id, "/sla/" + month} {
 		cpu := b.cpuTime(func() { b.requestPage(path, "gzip") })
 		b.printRow("after that day: `"+path+"`", cpu.Seconds(), 2, "CPU-seconds")
 	}
+
+	csv := "/api/v1/canaries/" + id
+	cpu := b.cpuTime(func() { b.requestPage(csv, "gzip") })
+	b.printRow("after that day: `"+csv+"`", cpu.Seconds(), 2, "CPU-seconds")
+	b.printRow("its lines", float64(bytes.Count(b.requestPage(csv, "identity").Bytes(), []byte("\n"))), 0, "lines")
 }
 
 func (b *bubble) requestPage(path, encoding string) *bytes.Buffer {
