@@ -268,7 +268,7 @@ func TestASilenceIsAnnouncedAsATicketAndHoldsBackNoDrill(t *testing.T) {
 		}
 		b.wantNoPage()
 
-		_, err = c.AddRemark(api.Remark{Kind: api.Drill, Author: "ann", Service: Internal, Until: time.Now().Add(time.Minute)})
+		_, err = c.AddRemark(api.Remark{Kind: api.Drill, Author: "ann", Services: []string{Internal}, Until: time.Now().Add(time.Minute)})
 		b.must(err)
 		if page := b.awaitPage(b.Pager, 1); !strings.HasPrefix(page.Summary, "TEST") {
 			b.Errorf("the page says %q", page.Summary)
