@@ -6,8 +6,8 @@ package main
 import (
 	"os"
 
-	"mailquorum/internal/cli"
+	"mailquorum/cmd"
 	_ "mailquorum/internal/quiet"
 )
 
-func main() { os.Exit(cli.Main(os.Args[1:])) }
+func main() { os.Exit(cmd.Main(os.Args[1:])) }

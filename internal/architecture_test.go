@@ -36,13 +36,13 @@ var rules = []rule{
 	{"coordinator/...", []string{"mailquorum/agent/...", "mailquorum/probes/smtp", "mailquorum/probes/imap", "mailquorum/probes/graph"},
 		"coordinators hold no mailbox credentials and send no mail"},
 	{"internal/node", []string{"mailquorum/agent/...", "mailquorum/coordinator/..."}, "a node runs either job without the other"},
-	{"internal/cli", []string{"mailquorum/internal/node", "mailquorum/coordinator", "mailquorum/coordinator/history", "mailquorum/coordinator/web",
+	{"cmd", []string{"mailquorum/internal/node", "mailquorum/coordinator", "mailquorum/coordinator/history", "mailquorum/coordinator/web",
 		"mailquorum/coordinator/notify/pagerduty"}, "commands hold no wiring: tests must run the same daemon as users"},
 	{"internal/config", []string{"mailquorum/internal/bundle", "mailquorum/internal/setup", "mailquorum/internal/daemon", "mailquorum/internal/mesh"},
 		"a file means the same, whoever signs or runs it"},
 	{"internal/bundle", []string{"mailquorum/internal/config", "mailquorum/internal/setup", "mailquorum/internal/mesh"},
 		"a node must take the roster of a version whose file it cannot read"},
-	{"internal/setup", []string{"mailquorum/internal/daemon", "mailquorum/internal/cli"}, "apply also works on a laptop, where no daemon runs"},
+	{"internal/setup", []string{"mailquorum/internal/daemon", "mailquorum/cmd"}, "apply also works on a laptop, where no daemon runs"},
 }
 
 // mailLibraries may be imported only by packages that use mail protocols.
@@ -103,7 +103,7 @@ func TestWhoMayImportWhom(t *testing.T) {
 }
 
 func TestSharedPackagesKnowNeitherJob(t *testing.T) {
-	above := []string{"internal/daemon", "internal/cli/...", "internal/demo", "internal/testing/..."}
+	above := []string{"internal/daemon", "internal/demo", "internal/testing/..."}
 	for pkg, list := range imports(t) {
 		isAbove := slices.ContainsFunc(above, func(pattern string) bool { return covers(module+pattern, pkg) })
 		if !covers(module+"internal/...", pkg) || isAbove {
@@ -111,7 +111,7 @@ func TestSharedPackagesKnowNeitherJob(t *testing.T) {
 		}
 		for _, imp := range list {
 			if covers(module+"agent/...", imp) || covers(module+"coordinator/...", imp) {
-				t.Errorf("%s imports %s, but both jobs build on internal: only daemon, cli, demo and the test support may import them", pkg, imp)
+				t.Errorf("%s imports %s, but both jobs build on internal: only daemon, demo and the test support may import them", pkg, imp)
 			}
 		}
 	}
@@ -119,7 +119,7 @@ func TestSharedPackagesKnowNeitherJob(t *testing.T) {
 
 // TestLayers checks that imports lead downwards: commands, demo, daemon, and then all the rest.
 func TestLayers(t *testing.T) {
-	layers := []string{"internal/testing/...", "internal/cli/...", "internal/demo/...", "internal/daemon"}
+	layers := []string{"internal/testing/...", "cmd/...", "internal/demo/...", "internal/daemon"}
 	depth := func(pkg string) int {
 		if i := slices.IndexFunc(layers, func(pattern string) bool { return covers(module+pattern, pkg) }); i >= 0 {
 			return i

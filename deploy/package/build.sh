@@ -14,7 +14,7 @@ umask 022
 GO=${GO:-go}
 DIST=$(realpath -m "${DIST:-dist}")
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
-VERSION=${VERSION:-$(sed -n 's/^var version = "\(.*\)"$/\1/p' internal/cli/cli.go)}
+VERSION=${VERSION:-$(sed -n 's/^var version = "\(.*\)"$/\1/p' cmd/root.go)}
 GOTOOLCHAIN=go$(sed -n 's/^go //p' go.mod)
 export SOURCE_DATE_EPOCH VERSION GOTOOLCHAIN ARCH LC_ALL=C TZ=UTC
 export CGO_ENABLED=0 GOFLAGS='-trimpath -buildvcs=false' GOAMD64=v1 GOARM64=v8.0 GOEXPERIMENT=
@@ -62,7 +62,7 @@ write_image() {
 blob_path() { sed -E 's|.*"sha256:([0-9a-f]+)".*|blobs/sha256/\1|' <<<"$1"; }
 
 mkdir -p "$DIST"
-$GO run ./internal/cli/manual "$share"
+$GO run ./cmd/manual "$share"
 gzip -9n "$share"/man/man1/*
 install -Dm644 -t "$doc" deploy/RUNBOOK.md docs/*.md
 install -Dm644 -t "$doc/providers" docs/providers/*.md
@@ -80,7 +80,7 @@ install -m644 -t "$work" deploy/package/{nfpm.yaml,postinstall.sh,preremove.sh}
 
 for ARCH in ${ARCHES:-amd64 arm64}; do
 	name=$DIST/mailquorum_${VERSION}_$ARCH
-	GOOS=linux GOARCH=$ARCH $GO build -ldflags "-s -X mailquorum/internal/cli.version=$VERSION" -o "$work/usr/bin/mailquorum" .
+	GOOS=linux GOARCH=$ARCH $GO build -ldflags "-s -X mailquorum/cmd.version=$VERSION" -o "$work/usr/bin/mailquorum" .
 	$GO run ./deploy/package/inventory "$work/usr/bin/mailquorum" "$VERSION" "$doc"
 	cp "$doc/sbom.cdx.json" "$name.cdx.json"
 	find "$work" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +

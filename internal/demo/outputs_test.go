@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mailquorum/cmd"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cli"
 	"mailquorum/internal/demo"
 	"mailquorum/internal/demo/mailsim"
 )
@@ -168,9 +168,9 @@ func (v view) run(args ...string) string {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, v.bodies[r.URL.Path]) }))
 	defer srv.Close()
 	var out strings.Builder
-	cmd := cli.New()
-	cmd.SetOut(&out)
-	cmd.SetArgs(append(args, "--url", srv.URL))
-	err := cmd.Execute()
+	root := cmd.New()
+	root.SetOut(&out)
+	root.SetArgs(append(args, "--url", srv.URL))
+	err := root.Execute()
 	return fmt.Sprintln(out.String(), err)
 }

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/cli"
+	"mailquorum/cmd"
 	"mailquorum/internal/config"
 	"mailquorum/internal/setup"
 )
@@ -23,7 +23,7 @@ const asProgram = "MAILQUORUM_CRASH_PROGRAM"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
-		os.Exit(cli.Main(os.Args[1:]))
+		os.Exit(cmd.Main(os.Args[1:]))
 	}
 	os.Exit(m.Run())
 }

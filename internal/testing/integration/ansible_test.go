@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"testing"
 
-	"mailquorum/internal/cli"
+	"mailquorum/cmd"
 	"mailquorum/internal/vote"
 )
 
@@ -18,7 +18,7 @@ import (
 // second changes nothing, and a third brings an edit to all hosts.
 func TestAnsible(t *testing.T) {
 	t.Parallel()
-	deb := buildPackage(t, cli.Version(), "deb")
+	deb := buildPackage(t, cmd.Version(), "deb")
 	c := newCluster(startLab(t, "tenant"), smallFile, nil)
 	hosts := c.bootHosts()
 

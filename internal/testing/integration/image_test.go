@@ -13,7 +13,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"mailquorum/internal/cli"
+	"mailquorum/cmd"
 	"mailquorum/internal/config"
 	"mailquorum/internal/vote"
 )
@@ -34,7 +34,7 @@ providers:
 // read-only, with the service's volumes.
 func TestImage(t *testing.T) {
 	t.Parallel()
-	image := buildPackage(t, cli.Version(), "oci.tar")
+	image := buildPackage(t, cmd.Version(), "oci.tar")
 	alone, quorum, _ := strings.Cut(getFile(t, composeFile), "#   regions:\n")
 	regions := "regions:\n" + strings.ReplaceAll(regexp.MustCompile(`^(#     .*\n)+`).FindString(quorum), "#", "")
 
@@ -71,7 +71,7 @@ func unpackImage(cl *cluster, image string) *composition {
 	c := &composition{}
 	t := cl.T
 	mustRun(t, exec.Command("tar", "-C", cl.dir, "--one-top-level=layout", "-xf", image))
-	mustRun(t, exec.Command("umoci", "unpack", "--image", cl.path("layout:"+cli.Version()), cl.path("bundle")))
+	mustRun(t, exec.Command("umoci", "unpack", "--image", cl.path("layout:"+cmd.Version()), cl.path("bundle")))
 	if err := yaml.Unmarshal([]byte(getFile(t, composeFile)), c); err != nil {
 		t.Fatal(err)
 	}

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/cmd"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cli"
 	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/vote"
 )
@@ -38,7 +38,7 @@ func TestNewcomer(t *testing.T) {
 	if old == "" {
 		old = buildPackage(t, "0.0.1", "deb")
 	}
-	current := buildPackage(t, cli.Version(), "deb")
+	current := buildPackage(t, cmd.Version(), "deb")
 
 	n := &newcomer{lab: startLab(t, "tenant")}
 	n.hosts = n.bootHosts()
@@ -246,7 +246,7 @@ func (n *newcomer) playOutage(deb string) {
 	old := n.awaitVotes(n.hosts, vote.Down).Version
 	for _, h := range slices.Backward(n.hosts) {
 		h.upload("new.deb", getFile(n.T, deb))
-		n.installDuringOutage(h, "new.deb", cli.Version())
+		n.installDuringOutage(h, "new.deb", cmd.Version())
 	}
 	n.installDuringOutage(n.hosts[1], "mailquorum.deb", old)
 

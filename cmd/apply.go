@@ -1,0 +1,242 @@
+package cmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mailquorum/internal/daemon"
+	"mailquorum/internal/setup"
+)
+
+// applyFlags are the flags of apply and region add.
+type applyFlags struct {
+	setup.Options
+	file, output string
+}
+
+func (o *applyFlags) addFlags(cmd *cobra.Command) {
+	configFlag(cmd, &o.file)
+	choiceFlag(cmd, &o.output, "output", "table", "json")
+	durationFlag(cmd, &o.Wait, "wait", time.Minute, "how long to wait for a canary, and for the regions at each step")
+
+	f := cmd.Flags()
+	f.StringVar(&o.KeyFile, "key", "",
+		"`FILE` of the signing key; default: $"+setup.SigningKeyVariable+", or "+setup.SigningKeyFile+" beside the configuration")
+	f.BoolVar(&o.DryRun, "dry-run", false, "show the difference and send the canaries, but change nothing")
+	f.BoolVar(&o.Force, "force", false, "go on although a canary fails, as during an outage")
+}
+
+// prepare reads the file and shows its warnings. With JSON, all else goes to standard error too.
+func (o *applyFlags) prepare(cmd *cobra.Command) (thisHost, *setup.Draft, error) {
+	h, err := openHost(o.file)
+	if err != nil {
+		return h, nil, err
+	}
+	d, err := h.readDraft()
+	if err != nil {
+		return h, nil, err
+	}
+
+	if n := len(d.Warnings); n > 0 {
+		cmd.PrintErrf("Warnings about the file: %d. `%s` shows them.\n", n, h.command("config check"))
+	}
+
+	o.Out = cmd.OutOrStdout()
+	if o.output == "json" {
+		o.Out = cmd.ErrOrStderr()
+	}
+
+	o.Try = func(ctx context.Context, t setup.Trial) error {
+		fmt.Fprint(o.Out, "\nSending a canary on each new or changed route:\n")
+		defer fmt.Fprintln(o.Out)
+
+		run := checkRun{host: &h.Host, node: t.Node, routes: t.Routes, deadline: o.Wait, omitHops: true}
+		return run.mustPass(cmd, o.Out)
+	}
+
+	return h, d, nil
+}
+
+func newApply() *cobra.Command {
+	var o applyFlags
+	cmd := &cobra.Command{
+		Use:   "apply",
+		Short: "Bring the file and its secrets to all regions",
+		Long: `Checks the file, shows the difference, sends a canary on each new or changed route,
+signs, and waits until each region says that it runs the version, or why not. It
+also admits the hosts that have joined. A host that is off catches up by itself.
+
+Run it where the file and the signing key are: on a host, on a laptop or in CI. It
+must reach the address of at least one coordinator. It does not notice a change of
+a host's own secret: reload that host with SIGHUP.
+
+It exits 0 if every region runs the file, 1 if one does not, and 3 if no coordinator
+answers. Without a change it does nothing, and exits 0.`,
+		Args: args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			h, d, err := o.prepare(cmd)
+			if err != nil {
+				return err
+			}
+
+			var result setup.Result
+			if d.File.IsAlone() {
+				result, err = h.applyAlone(cmd.Context(), d, o.Options)
+			} else {
+				result, err = h.Apply(cmd.Context(), d, o.Options)
+			}
+			if errors.Is(err, setup.ErrUnreachable) {
+				return exitError{exitUnreachable, err}
+			}
+			if err != nil {
+				return err
+			}
+
+			return o.finish(cmd.OutOrStdout(), result)
+		},
+	}
+	o.addFlags(cmd)
+	return cmd
+}
+
+// finish prints the result, and fails if the file has not come into force.
+func (o applyFlags) finish(w io.Writer, r setup.Result) error {
+	isJoining := func(g setup.RegionState) bool { return g.Stage != setup.Member }
+	isOff := func(g setup.RegionState) bool { return g.Stage == setup.Member && !g.Heard }
+	hadNothingToDo := !r.Changed && !slices.ContainsFunc(r.Regions, isJoining)
+	ok := o.DryRun || r.IsComplete() || hadNothingToDo
+
+	var summary string
+	switch {
+	case o.DryRun && r.Changed:
+		summary = "This was a dry run: nothing was changed."
+	case !r.Changed && r.IsComplete():
+		summary = fmt.Sprintf("Nothing to do: version %d is the file as it stands.", r.Version)
+	case slices.ContainsFunc(r.Regions, isOff):
+		summary = fmt.Sprintf("Not every region runs version %d. A host that is off catches up by itself.", r.Version)
+	case !r.IsComplete():
+		summary = fmt.Sprintf("Not every region runs version %d.", r.Version)
+	case len(r.Regions) > 0:
+		summary = fmt.Sprintf("Every region runs version %d.", r.Version)
+	}
+
+	err := writeOutput(w, o.output, encodeJSON(r), func(w io.Writer) {
+		writeRegions(w, r.Regions)
+		fmt.Fprintln(w, summary)
+	})
+	return cmp.Or(err, failUnless(ok))
+}
+
+func encodeJSON(v any) []byte {
+	raw, _ := json.MarshalIndent(v, "", "  ") // plain data cannot fail
+	return append(raw, '\n')
+}
+
+// writeRegions writes a line for each region, if there is one, and then their problems.
+func writeRegions(w io.Writer, regions []setup.RegionState) {
+	if len(regions) == 0 {
+		return
+	}
+
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "REGION\tJOBS\tADDRESS\tSTAGE\tRUNS")
+	var problems strings.Builder
+	for _, g := range regions {
+		runs := "-"
+		if g.Version > 0 {
+			runs = fmt.Sprint("version ", g.Version)
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", g.Name, cmp.Or(g.Jobs, "-"), cmp.Or(g.Address, "-"), g.Stage, runs)
+		if g.Problem != "" {
+			fmt.Fprintf(&problems, "✗ %s: %s\n", g.Name, g.Problem)
+		}
+	}
+
+	t.Flush()
+	fmt.Fprint(w, "\n", problems.String())
+}
+
+// applyAlone does for a file without regions what apply does for a cluster. The daemon signs it by itself.
+func (h thisHost) applyAlone(ctx context.Context, d *setup.Draft, o setup.Options) (setup.Result, error) {
+	if h.state.Invitation != nil {
+		return setup.Result{}, fmt.Errorf(
+			"%s has no regions, but this host is in a cluster: to go on with one host, list only that one", h.File)
+	}
+
+	if faults := h.FindAccessFaults(d); len(faults) > 0 {
+		return setup.Result{}, errors.New(strings.Join(faults, "\n"))
+	}
+
+	last := h.state.Newest
+	var version uint64
+	var regions []setup.RegionState
+	var listen string
+	if last != nil {
+		next, err := h.state.PlanAlone(d)
+		if err != nil {
+			return setup.Result{}, err
+		}
+		version = next.Version
+
+		if before, err := h.runningNode(); err == nil {
+			listen = before.Region.Listen
+			regions = askOwnState(ctx, listen)
+		}
+
+		hasRefused := regions != nil && regions[0].Problem != "" // a reload clears that, once the edit is undone
+		if next == last && !hasRefused {
+			return setup.Result{Version: version}, nil
+		}
+	}
+
+	if err := o.Review(ctx, setup.OpenPrevious(last, h.state.Key), d); err != nil || o.DryRun {
+		return setup.Result{Changed: true}, err
+	}
+	if regions == nil {
+		err := fmt.Errorf("the file is fine, but the monitor does not run here. Start it: %s", h.startCommand())
+		return setup.Result{}, exitError{exitUnreachable, err}
+	}
+
+	regions, err := h.reloadDaemon(ctx, o.Wait, listen, d.File.HTTP.Listen)
+	return setup.Result{Changed: true, Version: version, Regions: regions}, err
+}
+
+// reloadDaemon has the daemon reload, and then asks for its state at one of the addresses.
+func (h thisHost) reloadDaemon(ctx context.Context, wait time.Duration, addresses ...string) ([]setup.RegionState, error) {
+	if err := h.RequestReload(); err != nil {
+		return nil, err
+	}
+
+	end := time.Now().Add(wait)
+	for time.Now().Before(end) && sleep(ctx, 100*time.Millisecond) {
+		if h.IsReloadPending() {
+			continue
+		}
+
+		for _, address := range addresses {
+			if regions := askOwnState(ctx, address); regions != nil {
+				return regions, nil
+			}
+		}
+	}
+	return nil, exitError{exitUnreachable, fmt.Errorf("the monitor has not reloaded within %v: read its log", wait)}
+}
+
+// askOwnState returns the regions as the daemon at an address sees them, or nil.
+func askOwnState(ctx context.Context, address string) (regions []setup.RegionState) {
+	c := client{base: "http://" + address, role: "node", timeout: 5 * time.Second}
+	if _, err := c.get(ctx, daemon.RegionsPath, &regions); err != nil || len(regions) == 0 {
+		return nil
+	}
+	return regions
+}

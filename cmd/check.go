@@ -1,0 +1,360 @@
+package cmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mailquorum/agent"
+	"mailquorum/agent/check"
+	"mailquorum/agent/journal"
+	"mailquorum/internal/config"
+	"mailquorum/internal/daemon"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/secret"
+	"mailquorum/internal/setup"
+	"mailquorum/probes/control"
+	"mailquorum/probes/oauth"
+)
+
+func newCheck() *cobra.Command {
+	var file, output string
+	var account accountFlags
+	var deadline time.Duration
+	cmd := &cobra.Command{
+		Use:   "check [ROUTE...]",
+		Short: "Send one canary per route now and show the result",
+		Long: `Sends a canary on each route of this host's region, or on the named routes, and
+tracks it to its mailbox. Without names it also tries the controls. It uses the
+file if that is here, and else the newest version. It can run beside the daemon.
+
+It draws each canary's path from the Received fields, with the party of each server.
+It warns if mail does not cross the domain's gateway, or if the bypass does.
+
+With --user it needs no configuration. It finds the ports and TLS modes, asks for
+the password, and has that account send a canary to itself.
+
+It exits 0 if every canary arrived in time and most controls answer, else 1.
+With --output nagios it exits 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.`,
+		Example: "  mailquorum check --smtp smtp.example.com --imap imap.example.com --user canary@example.com",
+		RunE: func(cmd *cobra.Command, names []string) error {
+			run, err := prepareCheck(cmd, file, account)
+			run.routes = names
+			run.deadline = deadline
+			if err == nil {
+				err = run.validateRoutes()
+			}
+
+			if err != nil && output == "nagios" {
+				line, _, _ := strings.Cut(err.Error(), "\n")
+				fmt.Fprintf(cmd.OutOrStdout(), "MAILQUORUM UNKNOWN - %s\n", secret.RedactText(line))
+				return exitError{code: 3} // Nagios reads only standard output
+			}
+			if err != nil {
+				return err
+			}
+
+			code, err := run.write(cmd, cmd.OutOrStdout(), output)
+			if err != nil || code != exitOK {
+				return exitError{code, err}
+			}
+			return nil
+		},
+	}
+
+	configFlag(cmd, &file)
+	account.addFlags(cmd.Flags())
+	choiceFlag(cmd, &output, "output", "table", "json", "nagios")
+	durationFlag(cmd, &deadline, "deadline", time.Minute, "how long to wait for a canary")
+	return cmd
+}
+
+func routeNames(n *config.Node) (names []string) {
+	for _, r := range n.Routes {
+		names = append(names, r.Name)
+	}
+	return names
+}
+
+// checkRun sends one canary on some routes of a region.
+type checkRun struct {
+	host     *setup.Host   // saves rotated refresh tokens; nil while the setup is only tried
+	sketch   *setup.Sketch // gets them then; may be nil
+	node     *config.Node
+	routes   []string // none: all, and the controls
+	deadline time.Duration
+	omitHops bool // of each canary, in a table
+}
+
+// prepareCheck builds a configuration from the flags of an account, or else loads this host's.
+func prepareCheck(cmd *cobra.Command, file string, account accountFlags) (run checkRun, err error) {
+	if account == (accountFlags{}) {
+		h, err := openHost(file)
+		if err != nil {
+			return run, err
+		}
+
+		run.host = &h.Host
+		run.node, err = h.loadNode(roster.Agent)
+		return run, err
+	}
+
+	if cmd.Flags().Changed("config") {
+		return run, usageErrorf("--config cannot be combined with the flags of an account")
+	}
+
+	s := setup.NewSketch(setup.Host{File: filepath.Join("the command line", config.FileName)})
+	if _, err := askAccount(cmd, s, "canary", account, accountFlags{}); err != nil {
+		return run, err
+	}
+
+	run.node, err = s.ReadAccountAlone("canary")
+	return run, err
+}
+
+// validateRoutes fails for an unknown route, and if none can be tried: that must not count as success.
+func (c checkRun) validateRoutes() error {
+	for _, name := range c.routes {
+		if !slices.Contains(routeNames(c.node), name) {
+			return usageErrorf("there is no route %q: there are %s", name, strings.Join(routeNames(c.node), ", "))
+		}
+	}
+
+	canBeTried := func(r config.NodeRoute) bool { return c.isSelected(r) && findMissingAccount(c.node, r) == "" }
+	if !slices.ContainsFunc(c.node.Routes, canBeTried) {
+		return errors.New("no route can be tried, because the secrets are not at hand here: run this on a host that sends canaries, once `mailquorum apply` has admitted it")
+	}
+	return nil
+}
+
+// mustPass writes the results as a table, and fails unless all canaries arrive.
+func (c checkRun) mustPass(cmd *cobra.Command, out io.Writer) error {
+	code, err := c.write(cmd, out, "table")
+	if err == nil && code != exitOK {
+		err = errors.New("a canary failed")
+	}
+	return err
+}
+
+func (c checkRun) isSelected(r config.NodeRoute) bool {
+	return len(c.routes) == 0 || slices.Contains(c.routes, r.Name)
+}
+
+// findMissingAccount returns an account of a route whose secret is only on another host, or "".
+func findMissingAccount(n *config.Node, r config.NodeRoute) string {
+	for _, name := range append([]string{r.From, r.To}, r.Bounces...) {
+		if n.Accounts[name].IsElsewhere {
+			return name
+		}
+	}
+	return ""
+}
+
+// isWanted reports whether to try a route. It says so if it must skip one.
+func (c checkRun) isWanted(cmd *cobra.Command, r config.NodeRoute) bool {
+	if !c.isSelected(r) {
+		return false
+	}
+
+	missing := findMissingAccount(c.node, r)
+	if missing != "" {
+		cmd.PrintErrf("%s is not tried: the secret of %s is not at hand here\n", r.Name, missing)
+	}
+	return missing == ""
+}
+
+// newProber returns a prober that logs its warnings to standard error. host may be nil.
+func newProber(cmd *cobra.Command, host *setup.Host) daemon.Prober {
+	log := daemon.NewLogger(config.Log{Level: "warn", Format: "text"}, cmd.ErrOrStderr())
+	return daemon.Prober{Network: network, Host: host, Log: log}
+}
+
+// write sends the canaries, writes the results and returns the exit code.
+func (c checkRun) write(cmd *cobra.Command, out io.Writer, output string) (int, error) {
+	prober := newProber(cmd, c.host)
+	if c.sketch != nil {
+		prober.TokenStore = func(name string) oauth.Store { return setup.SketchToken{Sketch: c.sketch, Name: name} }
+	}
+
+	routes, mailboxes, err := prober.Build(c.node, func(r config.NodeRoute) bool { return c.isWanted(cmd, r) })
+	if err != nil {
+		return exitFailure, err
+	}
+	for i := range mailboxes {
+		mailboxes[i].Log = nil // the results say it all
+	}
+
+	opt := check.Options{
+		Routes:    routes,
+		Mailboxes: mailboxes,
+		Cluster:   c.node.File.DefaultName(),
+		Region:    c.node.Name,
+		Deadline:  c.deadline,
+	}
+	for _, s := range c.node.File.Services {
+		if s.Path != nil {
+			opt.Paths = append(opt.Paths, s.Path)
+		}
+	}
+	if daemon.IsTerminal(out) && output == "table" {
+		opt.Progress = func(s check.Step) { check.Line(out, s) }
+	}
+
+	var controls []agent.ControlView
+	var wg sync.WaitGroup
+	if len(c.routes) == 0 {
+		wg.Go(func() {
+			controls = agent.CheckControls(cmd.Context(), control.Checker{Dial: network.Dial}, c.node.Controls)
+		})
+	}
+	results := check.Run(cmd.Context(), opt)
+	wg.Wait()
+
+	switch output {
+	case "json":
+		return check.WriteJSON(out, results, controls)
+	case "nagios":
+		return check.WriteNagios(out, results, controls), nil
+	}
+
+	if opt.Progress != nil {
+		fmt.Fprintln(out)
+	}
+	if c.omitHops {
+		for i := range results {
+			results[i].Hops = nil
+		}
+	}
+	return check.Table(out, results, controls), nil
+}
+
+func newTranscript() *cobra.Command {
+	c := client{role: "agent"}
+	var file string
+	cmd := &cobra.Command{
+		Use:   "transcript [ROUTE]",
+		Short: "Show the SMTP and IMAP dialogues of a route's last failure",
+		Long: `Shows the SMTP dialogue of a route's last failed canary, and the last IMAP session
+that failed or missed a canary. Passwords and mail content are left out. A running
+agent also shows the dialogues of its oldest pending canary.
+
+It asks this host's agent, or reads its journal if it is not running. With --url it
+asks that agent. ROUTE may be left out if this host has only one.`,
+		Args: args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			if c.base != "" {
+				if len(names) == 0 || cmd.Flags().Changed("config") {
+					return usageErrorf("--url needs a ROUTE, and cannot be combined with --config")
+				}
+				return c.fetchTranscript(cmd.Context(), cmd.OutOrStdout(), names[0])
+			}
+
+			h, err := openHost(file)
+			if err != nil {
+				return err
+			}
+			n, err := h.runningNode()
+			if err != nil {
+				return err
+			}
+
+			takesOnlyRoute := len(names) == 0 && len(n.Routes) == 1
+			for _, r := range n.Routes {
+				if takesOnlyRoute || slices.Contains(names, r.Name) {
+					c.base = "http://" + n.Region.Listen
+					return transcriptOf(cmd.Context(), cmd.OutOrStdout(), c, h.Host, r)
+				}
+			}
+			return usageErrorf("want one of this host's routes: %s", cmp.Or(strings.Join(routeNames(n), ", "), "it has none"))
+		},
+	}
+
+	configFlag(cmd, &file)
+	cmd.Flags().StringVar(&c.base, "url", "", "`URL` of an agent, as in http://127.0.0.1:9310")
+	durationFlag(cmd, &c.timeout, "timeout", 10*time.Second, "how long to wait for its answer")
+	return cmd
+}
+
+// fetchTranscript prints the transcript of a running agent.
+func (c client) fetchTranscript(ctx context.Context, w io.Writer, route string) error {
+	text, err := c.get(ctx, "debug/transcript/"+url.PathEscape(route), nil)
+	if errors.Is(err, errNotFound) {
+		return fmt.Errorf("the agent at %s has no route %q", c.base, route)
+	}
+	if err != nil {
+		return err
+	}
+	return writePrintable(w, string(text))
+}
+
+// transcriptOf prints a transcript from the agent, or from its journal if it does not answer.
+func transcriptOf(ctx context.Context, w io.Writer, c client, host setup.Host, r config.NodeRoute) error {
+	unanswered := c.fetchTranscript(ctx, w, r.Name)
+	if unanswered == nil {
+		return nil
+	}
+
+	text, err := readTranscript(host, r)
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("no permission to read the agent's journal in %s: run this as the agent's user, or ask the running agent with --url "+
+			"(at the address of its configuration: %w)", host.State, unanswered)
+	}
+	if err != nil {
+		return fmt.Errorf("reading the agent's journal: %w", err)
+	}
+	return writePrintable(w, text)
+}
+
+// readTranscript reads a copy of the journal. Opening it in place would write there, and follow links that
+// the daemon may have planted for root.
+func readTranscript(host setup.Host, r config.NodeRoute) (string, error) {
+	dir, err := os.MkdirTemp("", "mailquorum-")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(dir)
+
+	if err := copyState(host, daemon.JournalFile, dir); err != nil {
+		return "", err
+	}
+	if err := copyState(host, daemon.JournalFile+"-wal", dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+
+	j, err := journal.Open(filepath.Join(dir, daemon.JournalFile))
+	if err != nil {
+		return "", err
+	}
+
+	var text strings.Builder
+	err = errors.Join(agent.WriteTranscript(&text, j, r.Name, r.To), j.Close())
+	return text.String(), err
+}
+
+// copyState copies a file of the state directory into dir.
+func copyState(host setup.Host, name, dir string) error {
+	from, err := host.OpenState(name)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+
+	to, err := os.Create(filepath.Join(dir, name))
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, from)
+	return errors.Join(err, to.Close())
+}

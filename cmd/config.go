@@ -1,0 +1,245 @@
+package cmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/setup"
+	"mailquorum/internal/vote"
+)
+
+// newConfigPrint returns a command that prints an embedded file.
+func newConfigPrint(name, short, content string) *cobra.Command {
+	return &cobra.Command{
+		Use:   name,
+		Short: short,
+		Args:  args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, err := io.WriteString(cmd.OutOrStdout(), content)
+			return err
+		},
+	}
+}
+
+// configCheck holds the flags of config check.
+type configCheck struct {
+	file                   string
+	withoutSecrets, strict bool
+}
+
+func newConfigCheck() *cobra.Command {
+	var o configCheck
+	cmd := &cobra.Command{
+		Use:   "check [FILE]",
+		Short: "Check the file, and this host's setup",
+		Long: `Loads the file as each region would, with its secrets, and prints every mistake with
+line and column. Warnings point out valid but unwise settings, such as too few regions.
+
+Without FILE it then checks this host's setup: whether the service may read its files,
+runs the newest version, reaches the coordinators and hears every region.`,
+		Args: args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, files []string) error {
+			file := cmp.Or(cmp.Or(files...), o.file)
+			if o.withoutSecrets {
+				return o.checkText(cmd, file)
+			}
+
+			h, err := openHost(file)
+			if err != nil {
+				return err
+			}
+
+			var d *setup.Draft
+			if !h.HasOnlyJoined(h.state) {
+				d, err = o.checkDraft(cmd, h)
+				if err != nil {
+					return err
+				}
+			}
+
+			isLaptop := d != nil && !d.File.IsAlone() && h.state.Newest == nil
+			if len(files) > 0 || isLaptop {
+				return nil
+			}
+			return checkHost(cmd, h, d)
+		},
+	}
+
+	configFlag(cmd, &o.file)
+	cmd.Flags().BoolVar(&o.withoutSecrets, "without-secrets", false, "check only the text of the file")
+	cmd.Flags().BoolVar(&o.strict, "strict", false, "fail on warnings too")
+	return cmd
+}
+
+// parseFile checks the text of a file, without its secrets.
+func parseFile(file string) (*config.File, error) {
+	text, err := config.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("reading the configuration: %w", err)
+	}
+	return config.Parse(file, text)
+}
+
+func (o configCheck) checkText(cmd *cobra.Command, file string) error {
+	f, err := parseFile(file)
+	if err != nil {
+		return err
+	}
+	return o.writeFindings(cmd, f.Warnings, f.Describe())
+}
+
+// checkDraft checks the file as apply or run would.
+func (o configCheck) checkDraft(cmd *cobra.Command, h thisHost) (*setup.Draft, error) {
+	d, err := h.readDraft()
+	if err != nil {
+		return nil, err
+	}
+	if err := d.CheckPlan(h.state); err != nil {
+		return nil, err
+	}
+
+	facts := d.File.Describe()
+	for _, region := range d.Regions() {
+		for _, r := range d.Nodes[region].Routes {
+			if r.DKIMKey != nil && !slices.Contains(facts, "in the DNS: "+r.DKIMRecord()) {
+				facts = append(facts, "in the DNS: "+r.DKIMRecord())
+			}
+		}
+	}
+	return d, o.writeFindings(cmd, d.Warnings, facts)
+}
+
+func (o configCheck) writeFindings(cmd *cobra.Command, warnings config.Problems, facts []string) error {
+	if len(warnings) > 0 {
+		cmd.PrintErrln(warnings)
+	}
+
+	err := writePrintable(cmd.OutOrStdout(), strings.Join(facts, "\n")+"\n")
+	return cmp.Or(err, failUnless(!o.strict || len(warnings) == 0))
+}
+
+// checkHost checks this host's setup. d is nil if the file is elsewhere.
+func checkHost(cmd *cobra.Command, h thisHost, d *setup.Draft) error {
+	faults := slices.Concat(
+		h.FindAccessFaults(d),
+		findUnapplied(h, d),
+		h.state.FindMeshFaults(cmd.Context()),
+		findNodeFaults(cmd.Context(), h),
+	)
+
+	text := "\n✓ this host runs, and nothing is wrong with its setup\n"
+	if d != nil && len(d.Warnings) > 0 {
+		text = "\n✓ this host runs. Apart from the warnings above, nothing is wrong with its setup\n"
+	}
+	if len(faults) > 0 {
+		text = "\n✗ " + strings.Join(faults, "\n✗ ") + "\n"
+	}
+	return cmp.Or(writePrintable(cmd.OutOrStdout(), text), failUnless(len(faults) == 0))
+}
+
+// findUnapplied finds a file that differs from the newest version. d may be nil.
+func findUnapplied(h thisHost, d *setup.Draft) []string {
+	switch {
+	case d == nil || h.state.Newest == nil:
+	case !d.File.IsAlone() && h.state.Invitation == nil:
+		return []string{fmt.Sprintf("the file has regions, but this host is still alone and would not start again: run `%s`",
+			h.command("region add"))}
+	case !d.IsInForce(h.state):
+		return []string{fmt.Sprintf("the file or a secret differs from version %d, the newest: run `%s`",
+			h.state.Newest.Version, h.command("apply"))}
+	}
+	return nil
+}
+
+// findNodeFaults asks the running node for its own problems, and for those of its peers.
+func findNodeFaults(ctx context.Context, h thisHost) (faults []string) {
+	n, err := h.runningNode()
+	if err != nil {
+		return []string{err.Error()}
+	}
+
+	own := client{base: "http://" + n.Region.Listen, role: "node", timeout: 10 * time.Second}
+	regions := askOwnState(ctx, n.Region.Listen)
+	if regions == nil {
+		return []string{fmt.Sprintf("nothing is monitored from here, because the node does not answer at %s. Start it: %s",
+			own.base, h.startCommand())}
+	}
+
+	for _, g := range regions {
+		switch {
+		case g.Stage != setup.Member:
+			faults = append(faults, fmt.Sprintf(
+				"%s has no vote (%s): join and start its host and run `mailquorum apply`, or remove the region",
+				g.Name, g.Stage))
+		case !g.Heard:
+			faults = append(faults, fmt.Sprintf(
+				"%s is silent (%s): run `mailquorum config check` there. If it is lost for good, remove it",
+				g.Name, g.Problem))
+		case g.Problem != "":
+			faults = append(faults, fmt.Sprintf("%s keeps version %d: %s", g.Name, g.Version, g.Problem))
+		}
+	}
+
+	self, _, _ := h.state.Self(h.state.Newest)
+	if self.Joining {
+		return faults
+	}
+	if err := checkReady(ctx, own); err != nil {
+		faults = append(faults, err.Error())
+	}
+	if self.Role.Includes(roster.Coordinator) {
+		faults = append(faults, findStatusFaults(ctx, own, self.Name)...)
+	}
+	return faults
+}
+
+func checkReady(ctx context.Context, own client) (notReady error) {
+	err := own.do(ctx, http.MethodGet, "-/ready", nil, func(resp *http.Response) error {
+		reason, err := io.ReadAll(io.LimitReader(resp.Body, 500))
+		if resp.StatusCode != http.StatusOK {
+			notReady = errors.New("the node is not ready: " + strings.TrimSpace(string(reason)))
+		}
+		return err
+	})
+	return cmp.Or(err, notReady)
+}
+
+// findStatusFaults finds the agents' own problems, and regions that report but cannot vote on a service.
+func findStatusFaults(ctx context.Context, own client, name string) (faults []string) {
+	var s api.Status
+	if _, err := own.get(ctx, "api/v1/status", &s); err != nil {
+		return []string{err.Error()}
+	}
+	if s.Node != name {
+		return []string{fmt.Sprintf("another node, %s, listens at %s: change http.listen", s.Node, own.base)}
+	}
+
+	for _, n := range s.Nodes {
+		for _, t := range n.Troubles {
+			faults = append(faults, fmt.Sprintf("%s: %s. Run `mailquorum check` there", n.Name, t.Text))
+		}
+	}
+
+	for _, v := range s.Services {
+		for _, g := range v.Regions {
+			if !s.Starting && g.Fresh && g.Vote.Reason == vote.NoData {
+				faults = append(faults, fmt.Sprintf(
+					"%s has no recent test mail through %s, and cannot vote on it. Run `mailquorum check` there",
+					g.Name, v.Name))
+			}
+		}
+	}
+	return faults
+}

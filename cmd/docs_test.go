@@ -1,0 +1,289 @@
+package cmd
+
+// These tests hold the documents to the commands.
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/config"
+	"mailquorum/internal/demo"
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/setup"
+)
+
+// readDocuments returns all Markdown files of the repository, by path.
+func readDocuments(t *testing.T) map[string]string {
+	root := os.DirFS("..")
+	documents := map[string]string{}
+
+	err := fs.WalkDir(root, ".", func(path string, d fs.DirEntry, err error) error {
+		if err != nil || slices.Contains([]string{".git", "dist", "node_modules"}, d.Name()) && d.IsDir() {
+			return fs.SkipDir // a folder that cannot be read is not ours
+		}
+		if filepath.Ext(path) != ".md" {
+			return nil
+		}
+
+		text, err := fs.ReadFile(root, path)
+		documents[path] = string(text)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return documents
+}
+
+var yamlBlock = regexp.MustCompile("(?s)```ya?ml\n(.*?)```")
+
+// completions are the fields that an example without accounts may leave out.
+var completions = []string{
+	`accounts:
+  inside: {username: canary@example.com, smtp: mail.example.com, imap: mail.example.com}
+  outside: {username: canary@example.org, smtp: mail.example.org, imap: mail.example.org}`,
+	"domains: {example.com: {account: inside, outside: [outside]}}",
+	"destinations: {on-call: {type: pagerduty}}",
+}
+
+// completeExample returns a whole file for an example.
+func completeExample(text string) string {
+	has := func(field string) bool { return strings.Contains("\n"+text, "\n"+field+":") }
+	if has("accounts") {
+		return text
+	}
+
+	for _, completion := range completions {
+		if field, _, _ := strings.Cut(completion, ":"); !has(field) {
+			text += completion + "\n"
+		}
+	}
+	return text
+}
+
+// An example may leave out controls, regions and the pager, but has no other fault.
+func TestDocumentedFiles(t *testing.T) {
+	expected := regexp.MustCompile(`: (0 controls|one region decides alone|no destination is configured)|slows all canaries`)
+	documents := readDocuments(t)
+	h := newWorld(t).newHost("eu")
+	checked := 0
+
+	for path, text := range documents {
+		for i, block := range yamlBlock.FindAllStringSubmatch(text, -1) {
+			if strings.HasPrefix(block[1], "# alertmanager.yml") {
+				continue
+			}
+
+			file := fmt.Sprintf("%s/%d.yaml", path, i+1)
+			h.write(file, completeExample(block[1]))
+			output := h.want(exitOK, "config check --without-secrets "+file)
+			checked++
+
+			for line := range strings.Lines(output) {
+				if strings.Contains(line, "warning:") && !expected.MatchString(line) {
+					t.Error(line)
+				}
+			}
+		}
+	}
+
+	if checked < 18 {
+		t.Errorf("only %d examples", checked)
+	}
+}
+
+func TestTheFileOfTheReadmeWithItsSecrets(t *testing.T) {
+	file := yamlBlock.FindStringSubmatch(readDocuments(t)["README.md"])[1]
+	h := newWorld(t).newHost("eu")
+	h.write(h.file, file)
+	h.want(exitFailure, "config check", "secrets/inside", "secrets/dead-man")
+
+	h.write("eu/secrets/inside", testPassword)
+	h.write("eu/secrets/outside", testPassword)
+	h.write("eu/secrets/on-call", testPagerKey)
+	h.write("eu/secrets/dead-man", "https://ping.test/planted")
+	h.want(exitOK, "config check", "example.com-inbound", "example.com-outbound", "example.com-internal")
+}
+
+var (
+	// commandLine matches the arguments after the program's name: in code spans, in lines of code, and after &&.
+	commandLine = regexp.MustCompile("(?m)`(?:\\./)?mailquorum\\s+([^`]+)`|(?:^|&& )(?:\\./)?mailquorum +([^#\n]+)")
+	loneFlag    = regexp.MustCompile("`--([a-z-]+)")
+	codeBlock   = regexp.MustCompile("(?s)```.*?```")
+)
+
+// findCommandLines returns the arguments of each command line in a document.
+func findCommandLines(text string) (lines []string) {
+	for _, m := range commandLine.FindAllStringSubmatch(text, -1) {
+		if m[1] != "" {
+			lines = append(lines, m[1])
+		}
+	}
+
+	for _, block := range codeBlock.FindAllString(text, -1) { // a sentence may begin with the name too
+		for _, m := range commandLine.FindAllStringSubmatch(block, -1) {
+			lines = append(lines, m[1]+m[2])
+		}
+	}
+	return lines
+}
+
+// checkCommandLine parses a command line without running it. A text may name a command without its arguments.
+func checkCommandLine(line string) error {
+	cmd, rest, err := New().Find(strings.Fields(line))
+	if err != nil {
+		return err
+	}
+	if cmd.Annotations["group"] != "" {
+		return errors.New("there is no such command")
+	}
+	if err := cmd.ParseFlags(rest); err != nil || len(rest) == 0 {
+		return err
+	}
+
+	return cmd.ValidateArgs(cmd.Flags().Args())
+}
+
+func TestDocumentedCommands(t *testing.T) {
+	documents := readDocuments(t)
+
+	for _, path := range []string{"README.md", "deploy/RUNBOOK.md"} {
+		lines := findCommandLines(documents[path])
+		if len(lines) < 10 {
+			t.Errorf("%s has only the commands %q", path, lines)
+		}
+
+		for _, line := range lines {
+			if err := checkCommandLine(line); err != nil {
+				t.Errorf("%s: mailquorum %s: %v", path, line, err)
+			}
+		}
+
+		for _, m := range loneFlag.FindAllStringSubmatch(documents[path], -1) {
+			exists := false
+			each(New(), func(c *cobra.Command) { exists = exists || c.Flag(m[1]) != nil })
+			if !exists {
+				t.Errorf("%s: no command has --%s", path, m[1])
+			}
+		}
+	}
+}
+
+func TestWithoutThePackageAllStaysInTheWorkingDirectory(t *testing.T) {
+	if _, err := os.Stat(setup.SystemDir); err == nil {
+		t.Skip("the package is installed")
+	}
+
+	h := newWorld(t).newHost("eu")
+	h.file = "" // the default
+	h.want(exitOK, h.initLine()+" --no-check")
+
+	h.file = config.FileName
+	h.start()
+	h.await("status", "eu")
+
+	for _, path := range []string{config.FileName, "secrets/inside", "state/node.key", "state/agent.db"} {
+		_, err := os.Stat(path)
+		h.must(err)
+	}
+}
+
+func TestTheRunbooksStepsInAnOutage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits for an outage in real time")
+	}
+
+	const id = "delivery/provider.test/1"
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.addToFile(fastTiming)
+	h.start()
+	h.await("status", "1 up")
+
+	h.provider.Set(mailsim.Hold)
+	h.await("incidents", id)
+	h.await("status", "the trouble is at provider.test")
+	h.await("report incident "+id+" --format csv", ",MQ") // a queue ID
+	h.want(exitOK, "report incident "+id+" --format html", "<html", "provider.test")
+
+	h.want(exitOK, "incidents ack "+id, "acknowledged by the provider")
+	h.until("the incident has the acknowledgement", func() bool {
+		var in api.Incident
+		h.wantJSON("incidents show "+id, &in)
+		return !in.Acknowledged.IsZero()
+	})
+
+	h.provider.Release()
+	h.await("status", "stays open, waiting")
+}
+
+func TestTheRunbooksSilences(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.write("eu/secrets/api-token", "planted-token-of-some-length")
+	h.start()
+	h.await("status", "eu")
+
+	silence := "silence provider.test-internal --for 2d --url http://" + h.listen
+	h.want(exitUsage, silence, "--token")
+	h.want(exitFailure, silence+" --token env:PASSWORD")
+	output := h.want(exitOK, silence+" --token file:eu/secrets/api-token")
+	h.await("status", "silence of provider.test-internal")
+
+	_, resume, _ := strings.Cut(output, "to end it early: mailquorum ")
+	h.want(exitOK, resume, "people are paged again")
+	_, status := h.try("status")
+	h.wantAbsent(status, "silence of")
+
+	h.want(exitOK, "maintenance provider.test-internal --from 22:00 --until 02:00", " 22:00 UTC until ", " 02:00 UTC\n")
+}
+
+func TestAnInvitationLastsADay(t *testing.T) {
+	onInternet(t, func(h *host, _ *demo.Internet) {
+		h.want(exitOK, h.initInside()+" --no-check")
+		h.addToFile("regions: {eu: {address: eu.monitor.test}, us: {}}\n")
+
+		var added struct{ Invitations []invitationEntry }
+		h.wantJSON("region add", &added)
+		if lasts := time.Until(added.Invitations[0].Expires); lasts.Round(time.Minute) != 24*time.Hour {
+			h.Errorf("it lasts %v", lasts)
+		}
+	})
+}
+
+// fileOfSize returns a file with so many regions, and so many domains with an outside account.
+func fileOfSize(regions, domains int) string {
+	file := completions[0] + "\nregions:\n  r0: {address: mon.example.net}\n"
+	for i := 1; i < regions; i++ {
+		file += fmt.Sprintf("  r%d: {}\n", i)
+	}
+
+	file += "domains:\n"
+	for i := range domains {
+		file += fmt.Sprintf("  d%d.test: {account: inside, address: canary@d%[1]d.test, outside: [outside]}\n", i)
+	}
+	return file
+}
+
+func TestConfigCheckRefusesTooManyDomains(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+
+	for regions, limit := range map[int]int{5: 100, 6: 50, 9: 50, 10: 50 / 3} {
+		h.write(h.file, fileOfSize(regions, limit))
+		h.want(exitOK, "config check --without-secrets", "take turns; an outage of all is known within")
+
+		h.write(h.file, fileOfSize(regions, limit+1))
+		h.want(exitFailure, "config check --without-secrets", "move some to a second monitor")
+	}
+}

@@ -1,0 +1,97 @@
+package cmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mailquorum/internal/api"
+)
+
+const (
+	drillLength = time.Minute     // by default; the coordinators may wait some turns before they send
+	drillGrace  = 2 * time.Minute // after its end; a resolve waits a minute for its trigger to take effect
+)
+
+// runDrill has all coordinators page about a domain or route, and prints what became of the pages.
+func runDrill(cmd *cobra.Command, s *remarkClient, name string, length time.Duration) error {
+	var status api.Status
+	if _, err := s.get(cmd.Context(), "api/v1/status", &status); err != nil {
+		return err
+	}
+
+	var services []string
+	for _, v := range status.Services {
+		isOfDomain := v.Path != nil && v.Path.Domain == name
+		if v.Name == name || isOfDomain {
+			services = append(services, v.Name)
+		}
+	}
+	if services == nil {
+		return usageErrorf("the coordinator watches no domain or route %q", name)
+	}
+
+	r := api.Remark{Kind: api.Drill, Until: status.Now.Add(length)}
+	r.Services = services
+	err := s.sendRemark(cmd, r, func(stored api.Remark) string {
+		r = stored
+		return fmt.Sprintf("Each coordinator pages about %s now, marked as a test, and resolves that after %v. "+
+			"A resolve waits 90s after its page at least, so as not to overtake it.", name, length)
+	})
+	if err != nil {
+		return err
+	}
+
+	results, err := awaitDrill(cmd.Context(), s.client, r.ID, length+drillGrace)
+	if err != nil {
+		return err
+	}
+	if len(results) == 0 {
+		return fmt.Errorf("nobody is paged for %s: list a destination under alerts as page", name)
+	}
+
+	if err := writePrintable(cmd.OutOrStdout(), formatDrill(results, status, services)); err != nil {
+		return err
+	}
+	return failUnless(!slices.ContainsFunc(results, api.DrillResult.IsIncomplete))
+}
+
+// awaitDrill returns the results once they are complete, or after the limit.
+func awaitDrill(ctx context.Context, c client, id string, limit time.Duration) (results []api.DrillResult, err error) {
+	end := time.Now().Add(limit)
+	for {
+		if _, err := c.get(ctx, "api/v1/drills/"+id, &results); err != nil {
+			return nil, err
+		}
+
+		isComplete := !slices.ContainsFunc(results, api.DrillResult.IsIncomplete)
+		if isComplete || time.Now().After(end) || !sleep(ctx, time.Second) {
+			return results, nil
+		}
+	}
+}
+
+func formatDrill(results []api.DrillResult, status api.Status, services []string) string {
+	var b strings.Builder
+	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "\nFROM\tTO\tPAGE\tRESOLVE")
+	for _, r := range results {
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", r.Coordinator, r.Destination, r.Trigger, r.Resolve)
+	}
+	table.Flush()
+
+	if slices.ContainsFunc(results, api.DrillResult.IsIncomplete) {
+		b.WriteString("\nThe log of that coordinator says why. `mailquorum status` shows whether it runs.\n")
+	}
+	for _, q := range status.Silences {
+		if q.IsActive(status.Now) && slices.ContainsFunc(services, q.Covers) {
+			fmt.Fprintf(&b, "\nA real page may be held back now, by the %s of %s.\n", q.Kind, q.Author)
+		}
+	}
+	return b.String()
+}

@@ -1,0 +1,143 @@
+package cmd
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"golang.org/x/crypto/bcrypt"
+
+	"mailquorum/internal/demo/mailsim"
+)
+
+// writeUsers writes a web.yml in which ann's password is "sesame".
+func (h *host) writeUsers(more string) {
+	hash, err := bcrypt.GenerateFromPassword([]byte("sesame"), bcrypt.MinCost)
+	h.must(err)
+	h.write(h.name+"/web.yml", fmt.Sprintf("basic_auth_users: {ann: %q}\n%s", hash, more))
+}
+
+// wantAnswer sends a request, which is a form if it has a body. It checks the status and a part of the answer.
+func (h *host) wantAnswer(c *http.Client, url, form string, code int, part string) {
+	h.Helper()
+	response, err := c.Get(url)
+	if form != "" && err == nil {
+		response.Body.Close()
+		response, err = c.Post(url, "application/x-www-form-urlencoded", strings.NewReader(form))
+	}
+	h.must(err)
+	defer response.Body.Close()
+
+	body, err := io.ReadAll(response.Body)
+	if h.must(err); response.StatusCode != code || !strings.Contains(string(body), part) {
+		h.Errorf("%s %s: %s, want %d and %q\n%.2000s", url, form, response.Status, code, part, body)
+	}
+}
+
+func TestLoginWithTLSAndMetricsWithout(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	login := h.reserveAddress()
+	metrics := h.reserveAddress()
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.edit("http: {", fmt.Sprintf("http: {url: 'https://%s/mail', login_listen: %[1]q, metrics_listen: %q, ", login, metrics))
+
+	ca, err := mailsim.NewCA()
+	h.must(err)
+	leaf, err := ca.Leaf(strings.Split(login, ":")[0])
+	h.must(err)
+	key, err := x509.MarshalPKCS8PrivateKey(leaf.PrivateKey)
+	h.must(err)
+	h.write("eu/web.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: leaf.Certificate[0]})))
+	h.write("eu/web.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
+	const withTLS = "tls_server_config: {cert_file: web.crt, key_file: web.key}\n"
+	h.writeUsers(withTLS)
+	h.start()
+	h.await("status", "eu")
+
+	c := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.CertPool()}, DisableKeepAlives: true}}
+	const silence = "kind=silence&for=1h"
+	for _, stranger := range []string{"https://" + login, "https://ann:guess@" + login, "https://eve:sesame@" + login} {
+		h.wantAnswer(c, stranger+"/mail/", "", http.StatusUnauthorized, "")
+		h.wantAnswer(c, stranger+"/mail/act/", silence, http.StatusUnauthorized, "")
+	}
+	h.wantAnswer(c, "http://ann:sesame@"+h.listen+"/act/", silence, http.StatusForbidden, "Acting needs a login")
+
+	ann := "https://ann:sesame@" + login + "/mail"
+	h.wantAnswer(c, ann+"/runbook", "", http.StatusOK, `<h2 id="whom-do-i-call">`)
+	h.wantAnswer(c, ann+"/act/", silence, http.StatusOK, "silence by ann")
+
+	h.wantAnswer(c, "http://"+metrics+"/metrics", "", http.StatusOK, "mailquorum_build_info")
+	for _, path := range []string{"/", "/api/v1/status", "/debug/", "/-/regions", "/public/"} {
+		h.wantAnswer(c, "http://"+metrics+path, "", http.StatusNotFound, "")
+	}
+
+	// Without users, the toolkit would admit everybody.
+	h.write("eu/web.yml", withTLS)
+	h.wantAnswer(c, ann+"/act/", silence, http.StatusForbidden, "lists no user")
+
+	if _, status := h.try("status"); strings.Count(status, "silence of all services") != 1 {
+		t.Errorf("want only ann's silence:\n%s", status)
+	}
+}
+
+func TestAFaultyLoginFileIsRefusedAndStopsNoPaging(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	login := h.reserveAddress()
+	h.want(exitOK, h.initLine()+" --no-check")
+	stop := h.start()
+	h.await("status", "eu")
+
+	h.edit("http: {", fmt.Sprintf("zone: Asia/Tokyo\nhttp: {url: 'https://ops.example.net', login_listen: %q, ", login))
+	h.want(exitFailure, "apply", "web.yml")
+	h.writeUsers("")
+	h.want(exitOK, "apply")
+
+	// The commands log in too, and read times in the monitor's zone.
+	remote := " --url http://" + login
+	h.want(exitUnreachable, "status"+remote, "set MAILQUORUM_LOGIN")
+	t.Setenv("MAILQUORUM_LOGIN", "ann:sesame")
+	h.want(exitFailure, "silence all --from 2026-01-02T10:00 --for 4h"+remote, "want an end in the future")
+	h.want(exitOK, "maintenance all --from 2099-03-06T22:00 --until 02:00 --author eve"+remote, "from Fri 2099-03-06 22:00 JST until Sat 2099-03-07 02:00 JST")
+	h.await("status", "from 2099-03-06 13:00:00Z until 2099-03-06 17:00:00Z, by ann")
+
+	stop()
+	h.write("eu/web.yml", "")
+	h.start()
+	h.await("status", "by ann")
+	h.want(exitUnreachable, "status"+remote, "connection refused")
+}
+
+func TestADrillFromInit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it waits for the drill's end in real time")
+	}
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.addToFile(fastTiming)
+	h.start()
+	h.await("status", "eu")
+	h.until("a coordinator that decides", func() bool {
+		response, err := http.Get("http://" + h.listen + "/-/ready")
+		return err == nil && response.Body.Close() == nil && response.StatusCode == http.StatusOK
+	})
+
+	h.want(exitUsage, "page test other.test --url http://"+h.listen, "no domain or route")
+	h.want(exitOK, "page test provider.test --for 10s", "eu    on-call  accepted  accepted")
+	if pages := h.pager.Incidents(); len(pages) != 1 || pages[0].Open() || !strings.HasPrefix(pages[0].Summary, "TEST: Mail of provider.test") {
+		t.Errorf("pages: %+v", pages)
+	}
+}
+
+func TestAWeeklyWindowFromTheFile(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.addToFile("zone: Asia/Tokyo\nproviders: {provider.test: {maintenance: [{from: Sat 22:00, until: '02:00'}]}}\n")
+	h.start()
+	h.await("status", "13:00:00Z until")
+	h.await("status", "17:00:00Z, by the configuration file")
+}

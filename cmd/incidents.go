@@ -1,0 +1,304 @@
+package cmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mailquorum/coordinator/report"
+	"mailquorum/internal/api"
+)
+
+func newIncidents() *cobra.Command {
+	var c client
+	var output string
+	list := &cobra.Command{
+		Use:     "incidents",
+		Aliases: []string{"incident"},
+		Short:   "List the incidents that a coordinator knows, or show one",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return usageErrorf("%s has no command %q; to see one incident, run %[1]s show delivery/PROVIDER/N",
+					cmd.CommandPath(), args[0])
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var all []api.Incident
+			raw, err := c.get(cmd.Context(), "api/v1/incidents", &all)
+			if err != nil {
+				return err
+			}
+			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeIncidents(w, time.Now(), all) })
+		},
+	}
+
+	addQueryFlags(list, &c, &output)
+	list.AddCommand(newIncidentsShow(), newIncidentsAck(), newIncidentsNote())
+	return list
+}
+
+func newIncidentsShow() *cobra.Command {
+	var c client
+	var output string
+	show := &cobra.Command{
+		Use:     "show delivery/PROVIDER/N",
+		Short:   "Show one incident: its times, its canaries, the vote that opened it",
+		Example: "  mailquorum incidents show delivery/mimecast/3",
+		Args:    args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var in api.Incident
+			raw, err := c.get(cmd.Context(), "api/v1/incidents/"+args[0], &in)
+			if err != nil {
+				return c.noIncident(cmd.Context(), args[0], err)
+			}
+			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeIncident(w, in) })
+		},
+	}
+
+	addQueryFlags(show, &c, &output)
+	return show
+}
+
+// noIncident turns errNotFound into an error that lists some known incidents.
+func (c client) noIncident(ctx context.Context, id string, err error) error {
+	if !errors.Is(err, errNotFound) {
+		return err
+	}
+
+	text := fmt.Sprintf("the coordinator at %s has no incident %q", c.base, id)
+	if strings.Count(id, "/") != 2 {
+		text += ": want delivery/PROVIDER/N"
+	}
+
+	var all []api.Incident
+	if _, err := c.get(ctx, "api/v1/incidents", &all); err == nil {
+		var ids []string
+		for _, i := range all[:min(len(all), 10)] {
+			ids = append(ids, i.ID)
+		}
+		if len(ids) < len(all) {
+			ids = append(ids, "and more: see mailquorum incidents")
+		}
+		text += "; there are " + cmp.Or(strings.Join(ids, ", "), "none")
+	}
+	return errors.New(replaceUnprintable(text))
+}
+
+// writeIncidents writes a line per incident.
+func writeIncidents(w io.Writer, now time.Time, all []api.Incident) {
+	if len(all) == 0 {
+		fmt.Fprintln(w, "no incidents")
+		return
+	}
+
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tLASTED\tSENT\tDELAYED\tFAILED\tMISSING\tLOST\tAWAITED")
+	for _, i := range all {
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\n",
+			i.ID, i.WorstLevel(), i.State, formatTime(i.Onset), formatTime(i.Opened), incidentDuration(now, i),
+			i.Mail.Sent, i.Mail.Delayed, i.Mail.Failed, i.Mail.Missing, i.Mail.Lost, i.Mail.Awaited)
+	}
+	t.Flush()
+}
+
+// writeIncident writes everything about one incident.
+func writeIncident(w io.Writer, i api.Incident) {
+	state := i.State
+	if i.Intermittent {
+		state += ", intermittent"
+	}
+	fmt.Fprintf(w, "%s  %s\n%s\n\n", i.ID, state, i.Headline())
+
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	line := func(name, value string) {
+		if value != "" && value != "-" {
+			fmt.Fprintf(t, "%s\t%s\n", name, value)
+		}
+	}
+	line("kind", string(i.WorstLevel()))
+	line("services", i.ServiceNames())
+	line("provider", i.Provider)
+	line("key", i.Key)
+	line("onset", formatTime(i.Onset))
+	line("opened", formatTime(i.Opened))
+	line("paged", strings.TrimSpace(formatTime(i.Paged)+byNodeSuffix(i.PagedBy)))
+	line("answered", strings.TrimSpace(formatTime(i.Answered)+byNodeSuffix(i.AnsweredBy)))
+	line("acknowledged", formatTime(i.Acknowledged))
+	line("recovering", formatTime(i.Recovering))
+	line("closed", formatTime(i.Closed))
+	line("resolved", formatTime(i.Resolved))
+	line("regions hit", strings.Join(i.RegionsHit(), ", "))
+	line("test mails", i.MailSummary())
+	t.Flush()
+
+	if i.VoteTable != "" {
+		fmt.Fprintf(w, "\n%s\n", strings.TrimRight(i.VoteTable, "\n"))
+	}
+
+	if len(i.Timeline) > 0 {
+		fmt.Fprintln(w)
+		for _, e := range i.Milestones() {
+			fmt.Fprintf(t, "%s\t%s\t%s\n", formatTime(e.At), e.What, strings.ReplaceAll(e.Text, "\n", "; "))
+		}
+		t.Flush()
+	}
+}
+
+// formatTime formats t in UTC, or returns "-" if it is zero.
+func formatTime(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.UTC().Format("2006-01-02 15:04:05Z")
+}
+
+func byNodeSuffix(node string) string {
+	if node == "" {
+		return ""
+	}
+	return " by " + node
+}
+
+// incidentDuration returns the time from onset to close, or until now.
+func incidentDuration(now time.Time, i api.Incident) string {
+	if i.Onset.IsZero() {
+		return "-"
+	}
+
+	end := now
+	if !i.Closed.IsZero() {
+		end = i.Closed
+	}
+	return max(0, api.DurationBetween(i.Onset, end)).String()
+}
+
+func newReportIncident() *cobra.Command {
+	var c client
+	var format string
+	cmd := &cobra.Command{
+		Use:   "incident delivery/PROVIDER/N",
+		Short: "Report what failed, when, and whether mail was lost",
+		Long: `Writes an incident report from the canaries of all regions. The HTML is a single
+file that prints well. CSV lists each canary with its times, queue ids and
+replies, so that the provider's support can find the mail.`,
+		Example: `  mailquorum report incident delivery/mimecast/3 --format html > report.html
+  mailquorum report incident delivery/mimecast/3 --format csv > canaries.csv`,
+		Args: args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if format == "csv" {
+				err := c.getStream(cmd.Context(), "api/v1/canaries/"+args[0], func(body io.Reader) error {
+					_, err := io.Copy(cmd.OutOrStdout(), body)
+					return err
+				})
+				return c.noIncident(cmd.Context(), args[0], err)
+			}
+
+			var r api.Report
+			raw, err := c.get(cmd.Context(), "api/v1/reports/"+args[0], &r)
+			if err != nil {
+				return c.noIncident(cmd.Context(), args[0], err)
+			}
+			return writeReport(cmd.OutOrStdout(), format, raw, report.NewIncidentReport(r))
+		},
+	}
+
+	c.addFlags(cmd, time.Minute)
+	choiceFlag(cmd, &format, "format", "markdown", "html", "json", "csv")
+	return cmd
+}
+
+func newReportSLA() *cobra.Command {
+	var c client
+	var format, month, quarter, year string
+	cmd := &cobra.Command{
+		Use:   "sla [DOMAIN]",
+		Short: "Compare a month, quarter or year with the providers' SLAs",
+		Long: `Writes how many minutes each service was up, degraded, down and unknown, whether
+the provider kept its promise, and which credit may be due. It covers one domain, or
+all. Each minute is judged by the configuration of its time, so all coordinators
+give the same figures, today and in a year.`,
+		Example: `  mailquorum report sla --month 2026-11 --format html > november.html
+  mailquorum report sla example.com --quarter 2026-Q4`,
+		Args: args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, domain []string) error {
+			period, err := choosePeriod(month, quarter, year)
+			if err != nil {
+				return err
+			}
+
+			path := "api/v1/sla/" + period
+			if len(domain) > 0 {
+				path += "?domain=" + url.QueryEscape(domain[0])
+			}
+
+			var all []api.SLA
+			raw, err := c.get(cmd.Context(), path, &all)
+			if errors.Is(err, errNotFound) && len(domain) > 0 {
+				return usageErrorf("no domain or route %q was ever watched: `mailquorum status` lists them", domain[0])
+			}
+			if err != nil {
+				return err
+			}
+			return writeReport(cmd.OutOrStdout(), format, raw, report.NewSLAReport(period, all))
+		},
+	}
+
+	c.addFlags(cmd, time.Minute)
+	choiceFlag(cmd, &format, "format", "markdown", "html", "json")
+	cmd.Flags().StringVar(&month, "month", "", "`MONTH` such as 2026-11; default: last month")
+	cmd.Flags().StringVar(&quarter, "quarter", "", "`QUARTER` such as 2026-Q4")
+	cmd.Flags().StringVar(&year, "year", "", "`YEAR` such as 2026")
+	return cmd
+}
+
+// choosePeriod returns the value of the one flag that is set, or else last month.
+func choosePeriod(month, quarter, year string) (string, error) {
+	flags := []struct {
+		name, value, example string
+		months               int
+	}{
+		{"month", month, "2026-11", 1},
+		{"quarter", quarter, "2026-Q4", 3},
+		{"year", year, "2026", 12},
+	}
+
+	now := time.Now().UTC()
+	chosen := ""
+	for _, flag := range flags {
+		if flag.value == "" {
+			continue
+		}
+
+		period, err := api.ParsePeriod(flag.value)
+		switch {
+		case chosen != "":
+			return "", usageErrorf("give only one of --month, --quarter and --year")
+		case err != nil || period.Months != flag.months:
+			return "", usageErrorf("--%s %q: want a %[1]s such as %[3]s", flag.name, flag.value, flag.example)
+		case period.Begin.After(now):
+			return "", usageErrorf("--%s %s: this %[1]s has not begun", flag.name, flag.value)
+		}
+		chosen = flag.value
+	}
+	return cmp.Or(chosen, now.AddDate(0, 0, -now.Day()).Format("2006-01")), nil
+}
+
+func writeReport(w io.Writer, format string, raw []byte, d report.Document) error {
+	switch format {
+	case "html":
+		return d.HTML(w, "")
+	case "json":
+		_, err := w.Write(raw)
+		return err
+	}
+	return d.Markdown(w)
+}

@@ -1,0 +1,165 @@
+package cmd
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	"mailquorum/internal/demo/mailsim"
+)
+
+func TestCheckWithoutAFile(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	before := h.snapshot()
+	h.want(exitUsage, "check"+h.accountFlags("smtps", "imaps"), "--password: a secret is needed")
+	h.want(exitUsage, "check --password "+testPassword+h.accountFlags("smtps", "imaps"), "change that secret")
+	h.want(exitFailure, "check --password env:SECOND"+h.accountFlags("smtps", "imaps"), "what to do")
+	h.want(exitOK, "check --password env:PASSWORD"+h.accountFlags("smtps", "imap"), "delivered")
+	t.Setenv("MAILQUORUM_PASSWORD", testPassword)
+	h.want(exitOK, "check"+h.accountFlags("submission", "imaps"), "TLS: starttls")
+	h.want(exitFailure, "check", "mailquorum init")
+	if h.snapshot() != before {
+		t.Error("check has written a file")
+	}
+}
+
+func TestInitWritesOnlyWhatWorks(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	before := h.snapshot()
+	h.want(exitUsage, "init --listen "+h.listen, "--user: an answer is needed")
+	h.want(exitFailure, h.initLine()+" --password env:SECOND", "nothing was written")
+	h.want(exitUsage, h.initLine()+" --no-check --pagerduty-key env:PASSWORD", "has 32 characters")
+	h.want(exitUsage, h.initLine()+" --no-check --region EU", "such as eu")
+	h.want(exitFailure, h.initLine()+" --listen "+h.provider.Addr("imap"), "Choose another with --listen")
+	h.want(exitOK, "init --dry-run --no-controls --provider fastmail --user 007@example.com --password env:PASSWORD --listen "+h.listen,
+		`{username: "007@example.com", provider: fastmail}`)
+	if h.snapshot() != before {
+		t.Error("a failed init or a dry run has written a file")
+	}
+
+	h.write("eu/secrets/inside", "something else")
+	h.want(exitFailure, h.initLine()+" --no-check", "exists with other content")
+	h.write("eu/secrets/inside", testPassword)
+	h.want(exitOK, h.initLine(), "delivered", "mailquorum run", "`for: 0s`")
+	if file := h.read(h.file); !strings.Contains(file, "alerts: {for: 2m, page: [on-call]}") {
+		t.Errorf("the file is:\n%s", file)
+	}
+
+	before = h.snapshot()
+	h.want(exitOK, h.initLine(), "This host is set up")
+	h.want(exitFailure, h.initLine()+" --user second@provider.test", "has no account second@provider.test")
+	h.want(exitOK, "page test --for 1ms", "accepted")
+	if pages := h.pager.Incidents(); len(pages) != 1 || pages[0].Severity != "info" {
+		t.Errorf("want one test of low severity: %+v", pages)
+	}
+	h.want(exitFailure, "config check", "Start it: mailquorum run")
+	if h.snapshot() != before {
+		t.Error("a file has changed after the first init")
+	}
+}
+
+func TestPageTestMailsTheAddressOfInit(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check --tickets-to second@provider.test", "prefer one at another provider", "Nobody learns if this host dies")
+	h.want(exitOK, "page test tickets --for 1ms", "accepted")
+
+	h.until("the test and its resolve arrive", func() bool {
+		n, err := h.provider.Count("second", mailsim.Inbox)
+		return err == nil && n == 2
+	})
+}
+
+func TestInitRefusesAnAccountThatCannotWork(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	start := "init --dry-run --no-controls --listen " + h.listen
+
+	h.want(exitUsage, start+" --user canary@hotmail.com --client-id app --method browser", "personal Microsoft account")
+	h.want(exitUsage, start+" --user canary@Live.de --password env:PASSWORD", "personal Microsoft account")
+	h.want(exitUsage, start+" --user canary@gmail.com --key env:PASSWORD", "personal Google account")
+	h.want(exitUsage, start+" --user canary@proton.me --password env:PASSWORD", "Bridge")
+	h.want(exitOK, start+" --user canary@gmail.com --password env:PASSWORD")
+}
+
+func TestASharedAccountStaysBelowItsLimit(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, "init --no-check --no-controls --provider google --user a@example.com --password env:PASSWORD --region eu --listen "+h.listen, "every 1m,")
+	h.addToFile("regions: {eu: {address: " + h.address + "}, us: {}}\n")
+	h.want(exitOK, "region add", "the interval of route example.com-internal changes from 1m0s to 2m0s")
+}
+
+// The directories are as the package creates them.
+func TestRootLeavesFilesThatTheServiceCanUse(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	if err := errors.Join(os.MkdirAll("eu/state", 0o700), os.Chown("eu", 0, 999), os.Chown("eu/state", 999, 999), os.Chmod("eu", 0o750|os.ModeSetgid)); err != nil {
+		t.Skip("needs root:", err)
+	}
+	wantNoFault := func() {
+		t.Helper()
+		if output := h.want(exitFailure, "config check", "does not answer"); strings.Contains(output, "the service") {
+			t.Error("the service cannot use a file")
+		}
+	}
+	h.want(exitOK, h.initLine()+" --no-check")
+	wantNoFault()
+
+	h.addToFile("dead_man: {}\n")
+	h.write("eu/secrets/dead-man", "https://ping.test/planted") // with the mode 0600
+	h.want(exitFailure, "apply", "the service cannot read eu/secrets/dead-man: chgrp 999")
+	h.want(exitFailure, "config check", "the service cannot read eu/secrets/dead-man")
+	h.must(os.Chmod("eu/secrets/dead-man", 0o640))
+
+	h.addToFile("regions: {eu: {address: " + h.address + "}, us: {}}\n")
+	h.want(exitOK, "region add")
+	wantNoFault()
+	if info, err := os.Stat("eu/signing.key"); err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("the service can read the signing key: %v", err)
+	}
+
+	h.write("eu/state/agent.db", "")
+	h.want(exitFailure, "config check", `does not own "eu/state/agent.db": chown -hR`)
+	h.want(exitConfig, "run", "not as root")
+}
+
+func TestASetupOfRelease01GetsOneError(t *testing.T) {
+	commands := []string{
+		"init", "run", "apply", "region add us", "region list", "login canary", "status", "check", "transcript", "incidents",
+		"incidents show delivery/a/1", "report incident delivery/a/1", "report sla --month 2026-01", "silence all --for 1h",
+		"maintenance all --for 1h", "resume x", "page test", "config check",
+	}
+	const file = "accounts:\n  - {name: canary, imap: a.test, smtp: a.test, username: a@a.test, password: file:password}\n"
+
+	for name, files := range map[string]map[string]string{
+		"file":                {"mailquorum.yaml": file},
+		"managed host":        {"mailquorum.yaml": file, "state/roster.yaml": "cluster: a\n", "state/node.key": "old", "state/agent.db": "old"},
+		"hand-written roster": {"agent.yaml": "node: a\n", "state/agent.db": "old"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			signer := w.newHost("us")
+			signer.want(exitOK, signer.initLine()+" --no-check")
+			signer.addToFile("regions: {us: {address: " + signer.address + "}, eu: {}}\n")
+			signer.want(exitOK, "region add")
+
+			h := w.newHost("eu")
+			for path, content := range files {
+				w.write("eu/"+path, content)
+			}
+			lines := commands
+			if name != "file" { // a host that joins ignores the file
+				lines = append(lines, "join eu.join", "run --join eu.join")
+			}
+
+			before := w.snapshot()
+			for _, line := range lines {
+				code, output := h.try(line)
+				if code == exitOK || line == "run" && code != exitConfig || strings.Count(output, "mailquorum 0.1") != 1 || strings.Count(output, "\n") > 3 {
+					t.Errorf("%s: exit code %d:\n%s", line, code, output)
+				}
+			}
+			if w.snapshot() != before {
+				t.Error("a file has changed")
+			}
+		})
+	}
+}

@@ -1,0 +1,226 @@
+package cmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"mailquorum/agent"
+	"mailquorum/internal/config"
+	"mailquorum/internal/daemon"
+	"mailquorum/internal/providers"
+	"mailquorum/internal/setup"
+	"mailquorum/probes"
+	"mailquorum/probes/oauth"
+	"mailquorum/probes/reader"
+)
+
+func newLogin() *cobra.Command {
+	var file string
+	cmd := &cobra.Command{
+		Use:   "login ACCOUNT",
+		Short: "Sign in to Google or Microsoft with a browser",
+		Long: `Signs in as an account whose oauth has the method browser. The refresh token becomes
+this host's own secret, in host-secrets/, so run it on each host that sends canaries.
+A daemon that runs takes it at once. If the sign-in does not open the account's
+mailbox, somebody else may have signed in, and nothing is written.
+
+Over SSH, open the printed address on your own machine. Your browser then ends
+at a page that does not load: paste its address back.`,
+		Args: args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			h, err := openHost(file)
+			if err != nil {
+				return err
+			}
+
+			n, a, err := h.findLoginAccount(names[0])
+			if p, _ := providers.Find(names[0]); err != nil && len(p.Methods) > 0 {
+				cmd.PrintErrf("`mailquorum init --provider %s` sets up an account. %s", p.Name, describeMethods(p))
+			}
+			if err != nil {
+				return err
+			}
+
+			grant, err := signIn(cmd, a)
+			if err != nil {
+				return err
+			}
+			if err := checkWhoSignedIn(cmd, n, a, grant); err != nil {
+				return err
+			}
+
+			if err := h.WriteSecret(setup.HostSecretsDir, a.SecretName, grant.RefreshToken); err != nil {
+				return err
+			}
+			path := h.ConfigPath(setup.HostSecretsDir, a.SecretName)
+			fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s. Try it with `%s`.\n", path, h.command("check"))
+
+			if h.state.Newest == nil {
+				return nil
+			}
+			return h.RequestReload()
+		},
+	}
+
+	configFlag(cmd, &file)
+	return cmd
+}
+
+// findLoginAccount returns this host's region, and its account that signs in with a browser.
+func (h thisHost) findLoginAccount(name string) (*config.Node, *config.NodeAccount, error) {
+	if f, err := parseFile(h.File); err == nil && f.Region(h.region()) == nil {
+		return nil, nil, errors.New("this host is none of the regions: sign in on each host that sends canaries, once it has joined")
+	}
+
+	n, err := h.LoadForLogin(h.state, h.region())
+	if err != nil {
+		return nil, nil, err
+	}
+
+	a := n.Accounts[name]
+	if a == nil {
+		used := strings.Join(slices.Sorted(maps.Keys(n.Accounts)), ", ")
+		return nil, nil, fmt.Errorf("%s uses no account %q: it uses %s", n.Name, name, used)
+	}
+	if a.OAuth == nil || a.OAuth.Method != config.WithBrowser {
+		return nil, nil, fmt.Errorf("nobody signs in as %s, because its oauth does not have the method browser. To try it: %s",
+			name, h.command("check"))
+	}
+	return n, a, nil
+}
+
+// signIn has a person sign in with a browser.
+func signIn(cmd *cobra.Command, a *config.NodeAccount) (oauth.Grant, error) {
+	s, err := oauth.StartSignIn(daemon.Prober{Network: network}.OAuthConfig(a), a.OAuth.Authorize)
+	if err != nil {
+		return oauth.Grant{}, err
+	}
+
+	cmd.PrintErrf("\nOpen this address, and sign in as %s, not as yourself:\n\n  %s\n\n"+
+		"A browser on another machine ends at a page that does not load. Paste that page's address here.\n",
+		a.Username, s.URL)
+	if daemon.IsTerminal(cmd.OutOrStdout()) {
+		openBrowser(s.URL)
+	}
+
+	errTimeout := errors.New("nobody signed in within 15 minutes")
+	ctx, cancel := context.WithTimeoutCause(cmd.Context(), 15*time.Minute, errTimeout)
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	defer cancel()
+	reading.Go(func() { readPastedAddress(ctx, cmd, s) })
+
+	grant, err := s.Wait(ctx)
+	e, isRefusal := errors.AsType[*oauth.Error](err)
+	if isRefusal && e.Hint() != "" && e.Code != "invalid_grant" { // that hint is about refresh tokens
+		err = fmt.Errorf("%w. What to do: %s", err, e.Hint())
+	}
+	return grant, err
+}
+
+// checkWhoSignedIn fails if the account's mailbox refuses the grant. A browser is usually signed in as its owner,
+// whose token must not end up on this host. Only the mail server can tell: an ID token may name nobody.
+func checkWhoSignedIn(cmd *cobra.Command, n *config.Node, a *config.NodeAccount, grant oauth.Grant) error {
+	if !a.IsRead {
+		cmd.PrintErrf("No route reads the mailbox of %s, so only a check can show who has signed in.\n", a.Username)
+		return nil
+	}
+
+	failed := tryMailbox(cmd.Context(), daemon.Prober{Network: network}.Mailbox(n, a, grant))
+	switch {
+	case failed == nil:
+	case failed.Outcome == probes.AuthFailed, failed.Outcome == probes.Policy:
+		return fmt.Errorf("nothing was written, because this sign-in does not open the mailbox of %s (%w). "+
+			"Sign in as that account, in a private window. If you did: %s",
+			a.Username, failed, cmp.Or(failed.Hint, "check its scopes"))
+	default:
+		cmd.PrintErrf("The mailbox cannot show who has signed in: %v\n", failed)
+	}
+	return nil
+}
+
+// tryMailbox returns the first failure of a mailbox, or nil once it could be read. It changes no mail.
+func tryMailbox(ctx context.Context, c reader.Config) *probes.Error {
+	ctx, stop := context.WithTimeout(ctx, time.Minute)
+	defer stop()
+
+	result := probes.AsError(probes.StageRetrieve, errors.New("it does not answer"))
+	finish := func(failed *probes.Error) {
+		if ctx.Err() == nil {
+			result = failed
+			stop()
+		}
+	}
+
+	handler := reader.Handler{
+		Failed:  finish,
+		Scanned: func(_, _ time.Time) { finish(nil) },
+		Seen: func(mails []reader.Sighting) []bool {
+			finish(nil)
+			return make([]bool, len(mails))
+		},
+	}
+
+	if err := agent.NewReader(c, handler).Run(ctx); err != nil {
+		return probes.AsError(probes.StageRetrieve, err)
+	}
+	return result
+}
+
+// openBrowser tries to open an address on this machine's desktop.
+func openBrowser(address string) {
+	program := "xdg-open"
+	if runtime.GOOS == "darwin" {
+		program = "open"
+	} else if os.Getenv("DISPLAY")+os.Getenv("WAYLAND_DISPLAY") == "" {
+		return
+	}
+
+	if os.Getenv("SSH_CONNECTION") == "" && os.Geteuid() != 0 {
+		go exec.Command(program, address).Run() // if it fails, the address is on the screen
+	}
+}
+
+// readPastedAddress reads lines until one answers the sign-in, or input or ctx ends. It polls, because
+// a read that stayed blocked would take the answer to the next question.
+func readPastedAddress(ctx context.Context, cmd *cobra.Command, s *oauth.SignIn) {
+	in, ok := cmd.InOrStdin().(*os.File)
+	if !ok {
+		return
+	}
+
+	var line []byte
+	b := make([]byte, 1)
+	for ctx.Err() == nil {
+		if n, _ := unix.Poll([]unix.PollFd{{Fd: int32(in.Fd()), Events: unix.POLLIN}}, 100); n < 1 {
+			continue
+		}
+		if _, err := in.Read(b); err != nil {
+			return
+		}
+		line = append(line, b[0])
+		if b[0] != '\n' {
+			continue
+		}
+
+		err := s.Answer(string(line))
+		if err == nil {
+			return
+		}
+		cmd.PrintErrf("Try again: %v\n", err)
+		line = nil
+	}
+}

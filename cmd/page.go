@@ -1,0 +1,244 @@
+package cmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mailquorum/agent"
+	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/notify/mail"
+	"mailquorum/coordinator/notify/post"
+	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
+	"mailquorum/internal/config"
+	"mailquorum/internal/daemon"
+	"mailquorum/internal/roster"
+)
+
+func newPageTest() *cobra.Command {
+	var file string
+	var duration time.Duration
+	var coordinator remarkClient
+	cmd := &cobra.Command{
+		Use:   "test [DOMAIN | DESTINATION...]",
+		Short: "Send a test page and resolve it",
+		Long: `With a domain or route, this is a drill. Each running coordinator sends the page
+of an outage, marked as a test, to those who are paged for it, and resolves it.
+That wakes them, once for each coordinator. No view or report shows a drill.
+
+Otherwise this host sends a test of low severity to the named destinations, or to
+all, and resolves it. Without names it also pings the dead-man switch.
+
+It prints each answer, and exits 1 if a destination did not accept the page.`,
+		Example: "  mailquorum page test example.com\n  mailquorum page test on-call",
+		RunE: func(cmd *cobra.Command, only []string) error {
+			if coordinator.base != "" {
+				if len(only) != 1 {
+					return usageErrorf("--url is for a drill: want one domain or route")
+				}
+				return runDrill(cmd, &coordinator, only[0], cmp.Or(duration, drillLength))
+			}
+
+			h, err := openHost(file)
+			if err != nil {
+				return err
+			}
+			n, err := h.loadNode(roster.Coordinator)
+			if err != nil {
+				return err
+			}
+
+			if len(only) == 1 && isWatched(n.File, only[0]) {
+				if err := coordinator.defaultToOwnNode(h.File); err != nil {
+					return err
+				}
+				return runDrill(cmd, &coordinator, only[0], cmp.Or(duration, drillLength))
+			}
+
+			all, err := selectDestinations(n, only, mailSubmitter(cmd, h, n))
+			if err != nil {
+				return err
+			}
+
+			t := pageTest{
+				out:          cmd.OutOrStdout(),
+				destinations: all,
+				event:        testEvent(h, n),
+				duration:     cmp.Or(duration, 10*time.Second),
+				timeout:      notify.AttemptLasts(n.File.Timing.Rank),
+			}
+			ok := t.run(cmd.Context())
+			if !n.DeadMan.Empty() && len(only) == 0 {
+				ok = t.ping(cmd.Context(), network.PostConfig(n.DeadMan, n.File.DeadMan.Allow)) && ok
+			}
+			return failUnless(ok)
+		},
+	}
+
+	configFlag(cmd, &file)
+	durationFlag(cmd, &duration, "for", 0, "how long the page lasts; default: 1m in a drill, else 10s")
+	coordinator.addFlags(cmd)
+	cmd.PreRunE = nil // only a drill needs a coordinator that runs
+	return cmd
+}
+
+// isWatched reports whether a name is that of a domain or route. A destination of the same name wins.
+func isWatched(f *config.File, name string) bool {
+	isDomainOrRoute := f.Domains[name] != nil || f.Routes[name] != nil
+	return isDomainOrRoute && f.Destinations[name] == nil
+}
+
+func testEvent(h thisHost, n *config.Node) notify.Event {
+	monitor := n.File.DefaultName()
+	if h.state.Newest != nil {
+		monitor = h.state.Newest.Roster.Cluster
+	}
+
+	return notify.Event{
+		Alert: api.AlertID{
+			Cluster: monitor,
+			Subject: api.NewSubject(api.SubjectTest, n.Name),
+			Epoch:   uint64(time.Now().Unix()),
+		},
+		Severity:  notify.Info,
+		Source:    "mailquorum",
+		Class:     "test",
+		Component: n.Name,
+		Summary:   fmt.Sprintf("Test of mailquorum from %s: nothing is wrong, this page resolves itself", n.Name),
+		Links:     notify.StatusLinks(n.URL, ""),
+	}
+}
+
+// mailSubmitter returns a function that sends mail through the accounts whose secrets are at hand.
+func mailSubmitter(cmd *cobra.Command, h thisHost, n *config.Node) mail.SubmitFunc {
+	prober := newProber(cmd, &h.Host)
+	isAtHand := func(r config.NodeRoute) bool { return findMissingAccount(n, r) == "" }
+
+	return func(ctx context.Context, to string, compose func(from string) []byte) error {
+		routes, _, err := prober.Build(n, isAtHand)
+		if err != nil {
+			return err
+		}
+		return agent.SendMail(ctx, routes, to, compose)
+	}
+}
+
+// selectDestinations returns the named destinations, or all if names is empty.
+func selectDestinations(n *config.Node, names []string, submit mail.SubmitFunc) ([]notify.Destination, error) {
+	if len(n.Destinations) == 0 && n.File.DeadMan == nil {
+		return nil, fmt.Errorf("%s has no destination: nobody is ever paged", n.File.Path)
+	}
+	for _, name := range names {
+		if n.File.Destinations[name] == nil {
+			known := strings.Join(slices.Sorted(maps.Keys(n.File.Destinations)), ", ")
+			return nil, usageErrorf("there is no destination %q: want one domain or route, or some of %s", name, known)
+		}
+	}
+
+	selected := *n
+	selected.Destinations = nil
+	for _, d := range n.Destinations {
+		if len(names) > 0 && !slices.Contains(names, d.Name) {
+			continue
+		}
+
+		needsNoSecret := d.Type == config.Alertmanager || d.Type == config.Mail
+		if !needsNoSecret && d.Secret.Empty() && d.Program == "" {
+			return nil, fmt.Errorf("only a coordinator's host has the secret or program of %s: run this there", d.Name)
+		}
+		selected.Destinations = append(selected.Destinations, d)
+	}
+	return network.Destinations(&selected, 1, submit)
+}
+
+// pageTest is one run of `page test`.
+type pageTest struct {
+	out          io.Writer
+	destinations []notify.Destination
+	event        notify.Event
+	duration     time.Duration
+	timeout      time.Duration // of one attempt, as for a real page
+}
+
+// run triggers and resolves the page, and reports whether every destination accepted both.
+func (t *pageTest) run(ctx context.Context) bool {
+	t.event.Action = store.Trigger
+	t.event.At = time.Now()
+	accepted := t.send(ctx, t.destinations)
+	if len(accepted) > 0 {
+		fmt.Fprintf(t.out, "\nCheck that it arrived: %q\nIt resolves in %v.\n\n", t.event.Summary, t.duration)
+		sleep(ctx, t.duration) // after Ctrl-C, resolve it at once
+	}
+
+	t.event.Action = store.Resolve
+	t.event.At = time.Now()
+	resolved := t.send(context.WithoutCancel(ctx), accepted)
+	return len(resolved) == len(t.destinations)
+}
+
+// send sends the event to all destinations at once, prints their answers, and returns those that accepted.
+func (t *pageTest) send(ctx context.Context, to []notify.Destination) (accepted []notify.Destination) {
+	lines := make([]string, len(to))
+	errs := make([]error, len(to))
+	var wg sync.WaitGroup
+	for i, d := range to {
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, t.timeout)
+			defer cancel()
+
+			began := time.Now()
+			errs[i] = d.Send(ctx, t.event)
+			if errs[i] != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				errs[i] = fmt.Errorf("no answer within %v: %w", t.timeout, errs[i])
+			}
+			lines[i] = formatAttempt(errs[i], time.Since(began))
+		})
+	}
+	wg.Wait()
+
+	w := tabwriter.NewWriter(t.out, 0, 0, 2, ' ', 0)
+	for i, d := range to {
+		fmt.Fprintf(w, "%s\t%s\t%s\n", d.Name(), t.event.Action, replaceUnprintable(lines[i]))
+		if errs[i] == nil {
+			accepted = append(accepted, d)
+		}
+	}
+	w.Flush()
+	return accepted
+}
+
+// ping tries the dead-man switch.
+func (t *pageTest) ping(ctx context.Context, to post.Config) bool {
+	c, err := post.New(to)
+	began := time.Now()
+	if err == nil {
+		_, err = c.Post(ctx, nil, nil)
+	}
+
+	fmt.Fprintf(t.out, "dead_man  ping  %s\n", replaceUnprintable(formatAttempt(err, time.Since(began))))
+	return err == nil
+}
+
+// formatAttempt describes the result of an attempt, and whether a retry can help.
+func formatAttempt(err error, took time.Duration) string {
+	if err == nil {
+		return fmt.Sprintf("accepted after %v", took.Round(time.Millisecond))
+	}
+
+	advice := "a real page would be retried"
+	if daemon.IsPermanent(err) {
+		advice = "it will be refused again: check the configuration"
+	}
+	return fmt.Sprintf("NOT accepted: %s (%s)", strings.ReplaceAll(err.Error(), "\n", "; "), advice)
+}

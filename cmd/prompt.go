@@ -1,0 +1,175 @@
+package cmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"mailquorum/internal/config"
+	"mailquorum/internal/daemon"
+	"mailquorum/internal/secret"
+)
+
+// readAnswer asks a question on the terminal. It returns the suggestion after an empty answer, and at once
+// if standard input is not a terminal. It fails after Ctrl-C or Ctrl-D.
+func readAnswer(cmd *cobra.Command, question, suggestion string, hidden bool) (string, error) {
+	if !isInteractive(cmd) {
+		return suggestion, nil
+	}
+
+	in := cmd.InOrStdin().(*os.File)
+	before, err := term.MakeRaw(int(in.Fd()))
+	if err != nil {
+		return "", err
+	}
+	defer term.Restore(int(in.Fd()), before)
+
+	if suggestion != "" {
+		question += " [" + suggestion + "]"
+	}
+	terminal := struct {
+		io.Reader
+		io.Writer
+	}{byteReader{in}, cmd.ErrOrStderr()}
+	t := term.NewTerminal(terminal, question+": ")
+	if width, height, err := term.GetSize(int(in.Fd())); err == nil && width > 0 {
+		_ = t.SetSize(width, height)
+	}
+
+	var answer string
+	if hidden {
+		answer, err = t.ReadPassword(question + ": ")
+	} else {
+		answer, err = t.ReadLine()
+		answer = strings.TrimSpace(answer)
+	}
+	if err != nil {
+		cmd.PrintErr("\r\n")
+		return "", errCancelled
+	}
+	return cmp.Or(answer, suggestion), nil
+}
+
+// confirm asks whether to go on. It returns errCancelled unless the answer is yes.
+func confirm(cmd *cobra.Command, question string) error {
+	for {
+		answer, err := readAnswer(cmd, question+" (y/n)", "y", false)
+		if err != nil {
+			return errCancelled
+		}
+
+		switch strings.ToLower(answer) {
+		case "n", "no":
+			return errCancelled
+		case "y", "yes":
+			return nil
+		}
+	}
+}
+
+// byteReader reads one byte at a time, so that a question leaves the next answer unread.
+type byteReader struct{ io.Reader }
+
+func (r byteReader) Read(p []byte) (int, error) { return r.Reader.Read(p[:min(len(p), 1)]) }
+
+// isInteractive reports whether a person can answer questions.
+func isInteractive(cmd *cobra.Command) bool {
+	in, ok := cmd.InOrStdin().(*os.File)
+	return ok && daemon.IsTerminal(in)
+}
+
+// errCancelled is the error of a question after Ctrl-C or Ctrl-D.
+var errCancelled = errors.New("cancelled: nothing was written")
+
+// question asks for the value of a flag that was left out.
+type question struct {
+	flag, text string
+	suggestion string
+	isOptional bool
+	check      func(answer string) error // may be nil
+}
+
+// ask returns the flag's value if it is set, and else asks until the answer passes the check. Without a
+// terminal it takes the suggestion.
+func (q question) ask(cmd *cobra.Command, value string) (answer string, err error) {
+	for answer = value; ; answer = "" {
+		if answer == "" {
+			answer, err = readAnswer(cmd, q.text, q.suggestion, false)
+			if err != nil {
+				return "", err
+			}
+		}
+
+		switch {
+		case answer == "" && q.isOptional:
+			return "", nil
+		case answer == "":
+			err = fmt.Errorf("an answer is needed: %s", q.text)
+		case q.check != nil:
+			err = q.check(answer)
+		}
+		if err == nil {
+			return answer, nil
+		}
+
+		if value != "" || !isInteractive(cmd) {
+			return "", usageErrorf("%s: %w", q.flag, err)
+		}
+		cmd.PrintErrf("  %v\n", err)
+	}
+}
+
+// askSecret is ask for a secret. The flag's value is a reference: see readSecretFlag.
+func (q question) askSecret(cmd *cobra.Command, ref string) (secret.Secret, error) {
+	for {
+		s, err := q.readSecret(cmd, ref)
+		switch {
+		case err != nil:
+		case s.Empty() && !q.isOptional:
+			err = errors.New("a secret is needed: type it at a terminal, or give file:PATH or env:NAME")
+		case !s.Empty() && q.check != nil:
+			err = q.check(s.RevealValue())
+		}
+
+		switch {
+		case err == nil, errors.Is(err, errCancelled):
+			return s, err
+		case ref != "" || !isInteractive(cmd):
+			return s, usageErrorf("%s: %w", q.flag, err)
+		}
+		cmd.PrintErrf("  %v\n", err)
+	}
+}
+
+func (q question) readSecret(cmd *cobra.Command, ref string) (secret.Secret, error) {
+	if ref != "" {
+		return readSecretFlag(ref)
+	}
+	answer, err := readAnswer(cmd, q.text, "", true)
+	return secret.New(answer), err
+}
+
+// readSecretFlag reads the secret that a flag names as file:PATH or env:NAME. No error shows the flag's
+// value, which may be the secret itself.
+func readSecretFlag(ref string) (secret.Secret, error) {
+	kind, name, _ := strings.Cut(ref, ":")
+	switch {
+	case kind == "env" && os.Getenv(name) == "":
+		return secret.Secret{}, fmt.Errorf("the environment variable %s is not set", name)
+	case kind == "env":
+		return config.CleanSecret(secret.New(os.Getenv(name)), true)
+	case kind == "file":
+		content, err := config.ReadFile(name)
+		if err != nil {
+			return secret.Secret{}, err
+		}
+		return config.CleanSecret(secret.New(string(content)), true)
+	}
+	return secret.Secret{}, errors.New("want file:PATH or env:NAME. If you wrote the secret itself here, change that secret")
+}

@@ -1,0 +1,155 @@
+package cmd
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// terminal is a person at a pseudo-terminal, on which a command runs.
+type terminal struct {
+	*host
+	master *os.File
+	screen buffer
+	seen   int // bytes of the screen
+	done   chan error
+}
+
+func (h *host) runAtTerminal(line string) *terminal {
+	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		h.Skip("no pseudo-terminal: ", err)
+	}
+	h.must(unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetInt(int(master.Fd()), unix.TIOCGPTN)
+	h.must(err)
+	slave, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	h.must(err)
+	h.must(unix.IoctlSetWinsize(int(slave.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 50, Col: 200}))
+
+	h.Setenv("MAILQUORUM_CONFIG", h.file)
+	cmd := New()
+	cmd.SetArgs(strings.Fields(line))
+	cmd.SetIn(slave)
+	cmd.SetOut(slave)
+	cmd.SetErr(slave)
+
+	t := &terminal{host: h, master: master, done: make(chan error, 1)}
+	result := make(chan error, 1)
+	go func() {
+		result <- cmd.ExecuteContext(h.Context())
+		slave.Close()
+	}()
+	go func() {
+		io.Copy(&t.screen, master) // ends when the slave is closed
+		t.done <- <-result
+	}()
+	h.Cleanup(func() {
+		master.Close()
+		h.Logf("the screen:\n%s", &t.screen)
+	})
+	return t
+}
+
+// expect waits until the screen shows a text after the last expected one.
+func (t *terminal) expect(text string) {
+	t.Helper()
+	t.until(text, func() bool { return len(t.done) > 0 || strings.Contains(t.screen.String()[t.seen:], text) })
+	before, _, found := strings.Cut(t.screen.String()[t.seen:], text)
+	if !found {
+		t.Fatalf("it ended without %q: %v", text, <-t.done)
+	}
+	t.seen += len(before) + len(text)
+}
+
+func (t *terminal) answer(question, answer string) {
+	t.Helper()
+	t.expect(question)
+	fmt.Fprint(t.master, answer, "\r")
+}
+
+func TestInitAsksAgainAfterATypo(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	smtp := h.provider.Addr("smtps")
+	imap := h.provider.Addr("imaps")
+	line := "init --no-controls --ca-file ca.pem --listen " + h.listen
+
+	person := h.runAtTerminal(line)
+	person.answer("Address of a mailbox", "canary.provider.test")
+	person.expect("want a mail address")
+	person.answer("Address of a mailbox", "canary@provider.test")
+	person.answer("SMTP server of the account", "smpt.provider.test")
+	person.expect("answers on none of the ports")
+	person.answer("SMTP server of the account", smtp)
+	person.answer("IMAP server of the account", imap)
+	person.answer("Password of canary@provider.test", "")
+	person.answer("Password of canary@provider.test", "planted-typo")
+
+	person.answer("Correct your answers?", "")
+	person.answer("[canary@provider.test]", "")
+	person.answer("["+smtp+"]", "")
+	person.answer("["+imap+"]", "")
+	person.answer("Password of canary@provider.test", testPassword)
+	person.expect("delivered")
+
+	person.answer("Address of an outside account", "none")
+	person.answer("PagerDuty integration key", testPagerKey[1:])
+	person.expect("32 characters, not 31")
+	person.answer("PagerDuty integration key", testPagerKey)
+	person.answer("Mail address for tickets", "ops")
+	person.expect("want one mail address")
+	person.answer("Mail address for tickets", "ops@Provider.test")
+	person.expect("prefer one at another provider")
+	person.answer("URL of a dead-man switch", "ping.test/planted")
+	person.expect("want an https:// URL")
+	person.answer("URL of a dead-man switch", "https://ping.test/planted")
+	person.answer("Name of this host's region", "EU West")
+	person.expect("such as eu-west")
+	person.answer("Name of this host's region", "eu-west")
+	h.must(<-person.done)
+
+	if strings.Contains(person.screen.String(), "lanted") {
+		t.Error("the screen shows a secret")
+	}
+	if h.read("eu/secrets/inside") != testPassword+"\n" || h.read("eu/secrets/on-call") != testPagerKey+"\n" {
+		t.Error("the secrets are not the last answers")
+	}
+	if file := h.read(h.file); !strings.Contains(file, "ticket: [tickets]") || !strings.Contains(file, "\ndead_man: {}") {
+		t.Errorf("the file is:\n%s", file)
+	}
+	if own, err := openHost(h.file); err != nil || own.region() != "eu-west" {
+		t.Errorf("the region is %s: %v", own.region(), err)
+	}
+
+	person = h.runAtTerminal(line)
+	person.expect("This host is set up")
+	h.must(<-person.done)
+}
+
+func TestCheckAsksForThePassword(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	person := h.runAtTerminal("check" + h.accountFlags("smtps", "imaps"))
+
+	person.answer("Password of canary@provider.test", testPassword)
+	person.expect("delivered")
+	h.must(<-person.done)
+}
+
+func TestInitWritesNothingAfterCtrlC(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	before := h.snapshot()
+	person := h.runAtTerminal("init --no-controls --no-check --password env:PASSWORD --listen " + h.listen + h.accountFlags("smtps", "imaps"))
+	person.answer("Address of an outside account", "")
+	person.answer("PagerDuty integration key", "")
+	person.answer("Mail address for tickets", "")
+	person.answer("URL of a dead-man switch", "")
+	person.answer("Name of this host's region", "\x03")
+
+	if err := <-person.done; err != errCancelled || h.snapshot() != before {
+		t.Errorf("ended with %v, and these files:\n%s", err, h.snapshot())
+	}
+}

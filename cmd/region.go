@@ -1,0 +1,228 @@
+package cmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mailquorum/internal/daemon"
+	"mailquorum/internal/mesh"
+	"mailquorum/internal/replace"
+	"mailquorum/internal/setup"
+)
+
+// regionAddFlags are the flags of region add.
+type regionAddFlags struct {
+	applyFlags
+	dir      string
+	validity time.Duration
+	newKey   bool
+}
+
+// invitationEntry is an invitation in the JSON output of region add.
+type invitationEntry struct {
+	Region  string    `json:"region"`
+	File    string    `json:"file"`
+	Expires time.Time `json:"expires,omitzero"`
+}
+
+func newRegionAdd() *cobra.Command {
+	var o regionAddFlags
+	cmd := &cobra.Command{
+		Use:   "add [NAME...]",
+		Short: "Write an invitation for the host of each new region",
+		Long: `List the regions in the file first. Without names, it invites all that have no host
+yet. Like apply, it also signs any other change of the file.
+
+Copy NAME.join to its host, and run mailquorum join there. Then mailquorum apply
+admits the hosts. Keep the file private until then: it admits the first host that
+uses it. To revoke it, or to remove any region, delete its line and apply.
+
+The first call creates the signing key. A host that ran alone until then becomes
+the first region, and keeps its history. If the key is lost, run this with --new-key
+on one of the hosts, and join the others again. They keep their history too.`,
+		RunE: o.run,
+	}
+
+	o.addFlags(cmd)
+	durationFlag(cmd, &o.validity, "expires", 24*time.Hour, "how long a new invitation is valid")
+	cmd.Flags().StringVar(&o.dir, "dir", ".", "`DIRECTORY` for the invitations")
+	cmd.Flags().BoolVar(&o.newKey, "new-key", false, "replace a signing key that is lost")
+	return cmd
+}
+
+func (o *regionAddFlags) run(cmd *cobra.Command, names []string) error {
+	h, d, err := o.prepare(cmd)
+	if err != nil {
+		return err
+	}
+	if d.File.IsAlone() {
+		return fmt.Errorf("%s has no regions. List them first, this host included:\n\n%s",
+			h.File, suggestRegions(h.region(), names))
+	}
+	if info, err := os.Stat(o.dir); err != nil || !info.IsDir() {
+		return usageErrorf("--dir %s: want a directory", o.dir)
+	}
+
+	invitations, result, err := h.Invite(cmd.Context(), d, setup.InviteOptions{
+		Options:  o.Options,
+		Regions:  names,
+		Validity: o.validity,
+		NewKey:   o.newKey,
+	})
+	if err != nil {
+		return err
+	}
+
+	written := []invitationEntry{}
+	for _, inv := range invitations {
+		path := filepath.Join(o.dir, inv.Region+".join")
+		if err := replace.File(path, inv.Encode()); err != nil {
+			return fmt.Errorf("writing %s: %w", path, err)
+		}
+		written = append(written, invitationEntry{inv.Region, path, inv.Node().Expires})
+	}
+
+	raw := encodeJSON(struct {
+		setup.Result
+		Invitations []invitationEntry `json:"invitations"`
+	}{result, written})
+	return writeOutput(cmd.OutOrStdout(), o.output, raw, func(w io.Writer) { o.writeAdvice(w, h, written) })
+}
+
+func (o *regionAddFlags) writeAdvice(w io.Writer, h thisHost, written []invitationEntry) {
+	switch {
+	case o.DryRun:
+		fmt.Fprintln(w, "This was a dry run: nothing was changed.")
+		return
+	case len(written) == 0:
+		fmt.Fprintln(w, "Every region has its host, so none needs an invitation.")
+		return
+	}
+
+	fmt.Fprintln(w)
+	for _, e := range written {
+		if e.Expires.IsZero() {
+			fmt.Fprintf(w, "Wrote %s. That region has its host, and only that host can use it.\n", e.File)
+		} else {
+			fmt.Fprintf(w, "Wrote %s. Keep it private: it admits one host until %s.\n", e.File, formatTime(e.Expires))
+		}
+	}
+
+	fmt.Fprintf(w, "\nCopy each file to its host. There:\n\n  mailquorum join %s\n\nThen, here:\n\n  %s\n",
+		filepath.Base(written[0].File), h.command("apply"))
+}
+
+// suggestRegions returns the lines for a file's first regions.
+func suggestRegions(own string, others []string) string {
+	if len(others) == 0 {
+		others = []string{"second", "third"}
+	}
+
+	address := setup.OwnAddress("192.0.2.1:9") // any address on the default route
+	text := fmt.Sprintf("regions:\n  %s: {address: %s}  # this host", own, address)
+	for i, name := range others {
+		if name != own {
+			text += fmt.Sprintf("\n  %s: {address: mon%d.example.net}", name, i+2)
+		}
+	}
+	return text
+}
+
+func newRegionList() *cobra.Command {
+	var c client
+	var output string
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List the regions, and the version that each runs",
+		Long:  "Asks this host's daemon, or that at --url. Elsewhere, mailquorum apply --dry-run shows the same.",
+		Args:  args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var regions []setup.RegionState
+			raw, err := c.get(cmd.Context(), daemon.RegionsPath, &regions)
+			if err != nil {
+				return err
+			}
+			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeRegions(w, regions) })
+		},
+	}
+
+	addQueryFlags(cmd, &c, &output)
+	c.role = "node"
+	return cmd
+}
+
+func newJoin() *cobra.Command {
+	var file, output string
+	var wait time.Duration
+	cmd := &cobra.Command{
+		Use:   "join FILE",
+		Short: "Make this host a region of a monitor",
+		Long: `Takes the invitation that mailquorum region add wrote, and creates this host's key.
+The host needs no configuration: mailquorum apply admits it, and brings the file and
+the secrets. It writes only to the state directory, and can be repeated.
+
+Trust an invitation like a configuration: its signer decides what this host sends.`,
+		Args: args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, files []string) error {
+			inv, err := setup.ReadInvitationFile(files[0])
+			if err != nil {
+				return err
+			}
+
+			h, err := openHost(file)
+			if err != nil {
+				return err
+			}
+			if err := tryInvitation(cmd, h, inv, wait); err != nil {
+				return err
+			}
+
+			s, isNew, err := h.Join(time.Now(), inv)
+			if err != nil {
+				return err
+			}
+
+			raw := encodeJSON(map[string]any{"changed": isNew, "region": inv.Region, "key": s.Key.Public()})
+			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) {
+				fmt.Fprintf(w, "This host is the region %s of %s, with the key %s.\n",
+					inv.Region, inv.Bundle.Roster.Cluster, s.Key.Public())
+				if isNew && !inv.Key.IsZero() {
+					fmt.Fprintf(w, "Start it, and delete the invitation:\n\n  %s\n\n", h.startCommand())
+					fmt.Fprintln(w, "Then `mailquorum apply` admits it, where the file is.")
+				}
+			})
+		},
+	}
+
+	configFlag(cmd, &file)
+	choiceFlag(cmd, &output, "output", "table", "json")
+	durationFlag(cmd, &wait, "wait", 5*time.Second, "how long to wait for a coordinator to accept the invitation")
+	return cmd
+}
+
+// tryInvitation fails if a coordinator refuses a new invitation, and warns if none answers.
+func tryInvitation(cmd *cobra.Command, h thisHost, inv *setup.Invitation, wait time.Duration) error {
+	if isNew, err := h.CheckJoin(time.Now(), h.state, inv); !isNew {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(cmd.Context(), wait)
+	defer cancel()
+
+	err := setup.TryInvitation(ctx, nil, inv)
+	if errors.Is(err, mesh.ErrRefused) {
+		return fmt.Errorf("the invitation was used, replaced or revoked: get a new one with `mailquorum region add %s`\n%w",
+			inv.Region, err)
+	}
+	if err != nil {
+		cmd.PrintErrf("No coordinator answers. One must run, with its TCP port open to this host:\n%v\n\n", err)
+	}
+	return nil
+}

@@ -1,0 +1,216 @@
+package cmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	osuser "os/user"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mailquorum/internal/api"
+)
+
+// remarkClient sends a person's remark: an acknowledgement, note, silence or maintenance window.
+type remarkClient struct {
+	client
+	tokenRef string
+	author   string
+	text     string
+}
+
+func (s *remarkClient) addFlags(cmd *cobra.Command) {
+	s.client.addFlags(cmd, 10*time.Second)
+	cmd.Flags().StringVar(&s.tokenRef, "token", "env:MAILQUORUM_TOKEN",
+		"the coordinator's secret api-token, as `file:PATH` or env:NAME; not needed on its own host")
+	cmd.Flags().StringVar(&s.author, "author", "", "your name; default: $SUDO_USER or $USER")
+	cmd.Flags().StringVarP(&s.text, "text", "m", "", "a reason or comment")
+}
+
+// sendRemark sends r and prints the text that done makes of the stored remark.
+func (s *remarkClient) sendRemark(cmd *cobra.Command, r api.Remark, done func(api.Remark) string) (err error) {
+	hasLogin := !s.token.Empty() || os.Getenv(loginVariable) != ""
+	if !hasLogin || cmd.Flags().Changed("token") {
+		s.token, err = readSecretFlag(s.tokenRef)
+		if err != nil {
+			return usageErrorf("--token: %v", err)
+		}
+	}
+
+	r.Author = cmp.Or(s.author, os.Getenv("SUDO_USER"), os.Getenv("USER"), user())
+	r.Text = cmp.Or(r.Text, s.text)
+	var out api.Remark
+	if err := s.post(cmd.Context(), "api/v1/remarks", r, &out); err != nil {
+		return err
+	}
+
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), replaceUnprintable(done(out)))
+	return err
+}
+
+// user returns the name of the process's user.
+func user() string {
+	u, err := osuser.Current()
+	if err != nil {
+		return "unknown"
+	}
+	return u.Username
+}
+
+// askTime returns the current time in the monitor's zone.
+func (s *remarkClient) askTime(ctx context.Context) (time.Time, error) {
+	var status struct{ Zone string }
+	_, err := s.get(ctx, "api/v1/status", &status)
+	return time.Now().In(api.LoadZone(status.Zone)), err
+}
+
+// formatZoned formats t in the location of now.
+func formatZoned(t, now time.Time) string {
+	return t.In(now.Location()).Format("Mon 2006-01-02 15:04 MST")
+}
+
+func newIncidentsAck() *cobra.Command {
+	var s remarkClient
+	var at string
+	var isMine bool
+	cmd := &cobra.Command{
+		Use:     "ack delivery/PROVIDER/N",
+		Short:   "Note that the provider has acknowledged an incident, or that you are on it",
+		Example: "  mailquorum incidents ack delivery/mimecast/3 --at 12:15 --text 'status page, first post'",
+		Args:    args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			now, err := s.askTime(cmd.Context())
+			if err != nil {
+				return err
+			}
+
+			r := api.Remark{Kind: api.Acknowledged, Incident: args[0]}
+			r.At, err = api.ParsePast(at, now)
+			if err != nil {
+				return usageErrorf("--at: %v", err)
+			}
+
+			by := "the provider"
+			if isMine {
+				r.Kind = api.Answered
+				by = "you"
+			}
+
+			return s.sendRemark(cmd, r, func(r api.Remark) string {
+				return fmt.Sprintf("%s: acknowledged by %s at %s", r.Incident, by, formatZoned(r.At, now))
+			})
+		},
+	}
+
+	s.addFlags(cmd)
+	cmd.Flags().StringVar(&at, "at", "",
+		`when, as 12:15 (the last) or "2026-11-20 12:15", in the monitor's zone; default: now`)
+	cmd.Flags().BoolVar(&isMine, "mine", false, "you acknowledge it, not the provider")
+	return cmd
+}
+
+func newIncidentsNote() *cobra.Command {
+	var s remarkClient
+	var isPublic bool
+	var corrects string
+	var services []string
+	cmd := &cobra.Command{
+		Use:   "note delivery/PROVIDER/N TEXT...",
+		Short: "Add a note to the timeline of an incident, or an update to its public view",
+		Args:  args(cobra.MinimumNArgs(2)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r := api.Remark{Kind: api.Note, Incident: args[0], Text: strings.Join(args[1:], " "), Of: corrects}
+			r.Services = services
+			switch {
+			case isPublic:
+				r.Kind = api.Update
+			case corrects != "" || services != nil:
+				return usageErrorf("--corrects and --service need --public")
+			}
+
+			return s.sendRemark(cmd, r, func(r api.Remark) string {
+				if isPublic {
+					return r.Incident + ": published. To correct it, add --corrects " + cmp.Or(r.Of, r.ID)
+				}
+				return r.Incident + ": noted"
+			})
+		},
+	}
+
+	s.addFlags(cmd)
+	cmd.Flags().BoolVar(&isPublic, "public", false, "show the text on the public view and in its feed, without your name")
+	cmd.Flags().StringSliceVar(&services, "service", nil,
+		"show it only to the domain of this `SERVICE`; default: to all that are hit")
+	cmd.Flags().StringVar(&corrects, "corrects", "",
+		"replace the text of the update with this `ID`; an empty text withdraws it")
+	return cmd
+}
+
+// newSilence returns the command silence or maintenance.
+func newSilence(kind, short, effect string) *cobra.Command {
+	var s remarkClient
+	var from, until, length string
+	cmd := &cobra.Command{
+		Use:   kind + " DOMAIN|SERVICE...|all",
+		Short: short,
+		Long: short + `.
+
+Nobody is paged about the service meanwhile. An incident that is still open at the
+end pages then. The people who would be paged get a notification now. The limit
+is 7 days. ` + effect,
+		Args: args(cobra.MinimumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if _, _, err := api.ParseSpan(from, until, length, time.Now()); err != nil {
+				return usageErrorf("--from, --until and --for: %v", err)
+			}
+
+			now, err := s.askTime(cmd.Context())
+			if err != nil {
+				return err
+			}
+
+			r := api.Remark{Kind: kind}
+			if !slices.Equal(args, []string{"all"}) {
+				r.Services = args
+			}
+			r.From, r.Until, err = api.ParseSpan(from, until, length, now)
+			if err != nil {
+				return err
+			}
+
+			return s.sendRemark(cmd, r, func(r api.Remark) string {
+				return fmt.Sprintf("%s of %s from %s until %s\nto end it early: mailquorum resume %s",
+					kind, cmp.Or(r.ServiceNames(), "all services"), formatZoned(r.From, now), formatZoned(r.Until, now), r.ID)
+			})
+		},
+	}
+
+	s.addFlags(cmd)
+	cmd.Flags().StringVar(&from, "from", "",
+		`when it begins, as 22:00 (the next) or "2026-11-20 22:00", in the monitor's zone; default: now`)
+	cmd.Flags().StringVar(&until, "until", "", "when it ends; 02:00 means the first after its start")
+	cmd.Flags().StringVar(&length, "for", "", "how long it lasts, as 90m, 4h or 2d, instead of --until")
+	return cmd
+}
+
+func newResume() *cobra.Command {
+	var s remarkClient
+	cmd := &cobra.Command{
+		Use:   "resume ID",
+		Short: "End a silence or maintenance early",
+		Long: `Ends a silence or maintenance: open incidents then page at once.
+mailquorum status lists the IDs.`,
+		Args: args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r := api.Remark{Kind: api.End, Of: args[0]}
+			return s.sendRemark(cmd, r, func(api.Remark) string { return "ended: people are paged again" })
+		},
+	}
+
+	s.addFlags(cmd)
+	return cmd
+}

@@ -1,0 +1,295 @@
+// Package cmd implements the commands of mailquorum: their flags, questions and output. New lists
+// them all. The work is done by the packages setup and daemon.
+package cmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/signal"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/config"
+	"mailquorum/internal/daemon"
+	"mailquorum/internal/demo"
+	"mailquorum/internal/secret"
+	"mailquorum/probes/smtp"
+)
+
+// Exit codes of every command but `check --output nagios`, which has those of
+// Nagios.
+const (
+	exitOK          = 0
+	exitFailure     = 1
+	exitUsage       = 2
+	exitUnreachable = 3
+	exitConfig      = 78 // EX_CONFIG of sysexits.h: the systemd units do not restart after it
+)
+
+const exitCodes = `Exit codes: 0 success; 1 failure; 2 wrong command, flag or argument; 3 the node
+did not answer; 78 the node cannot start until its configuration or state is fixed.`
+
+// network carries the canaries and lookups of init and check. Tests replace the real one.
+var network daemon.Network
+
+func resolver() smtp.Resolver {
+	return cmp.Or[smtp.Resolver](network.Resolver, net.DefaultResolver)
+}
+
+// exitError is an error with an exit code. If err is nil, the command has printed its own message.
+type exitError struct {
+	code int
+	err  error
+}
+
+func (e exitError) Error() string {
+	if e.err == nil {
+		return fmt.Sprintf("exit code %d", e.code)
+	}
+	return e.err.Error()
+}
+
+func (e exitError) Unwrap() error { return e.err }
+
+// usageErrorf returns the error for a wrong command, flag or argument.
+func usageErrorf(format string, args ...any) error {
+	return exitError{exitUsage, fmt.Errorf(format, args...)}
+}
+
+// Main runs the command line and returns its exit code. SIGINT and SIGTERM end
+// the context of the command; a second one ends the process at once.
+func Main(args []string) int {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	context.AfterFunc(ctx, stop)
+	return run(ctx, args, os.Stdout, os.Stderr)
+}
+
+func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	root := New()
+	root.SetArgs(args)
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+
+	cmd, err := root.ExecuteContextC(ctx)
+	if err == nil {
+		return exitOK
+	}
+
+	code := exitFailure
+	if exit, ok := errors.AsType[exitError](err); ok {
+		code = exit.code
+		if exit.err == nil {
+			return code
+		}
+	}
+
+	writeError(stderr, err)
+	if code == exitUsage {
+		fmt.Fprintf(stderr, "see %s --help\n", cmd.CommandPath())
+	}
+	return code
+}
+
+// writeError prints an error and redacts any secret in it, such as a key given as a file name.
+func writeError(w io.Writer, err error) {
+	text := "mailquorum: " + err.Error()
+	if problems, ok := errors.AsType[config.Problems](err); ok {
+		text = problems.Error() // editors expect file and line first
+	}
+	fmt.Fprintln(w, secret.RedactText(text))
+}
+
+// New returns the command tree.
+func New() *cobra.Command {
+	root := &cobra.Command{
+		Use:   "mailquorum",
+		Short: "A distributed synthetic mail-flow monitor",
+		Long: `Several regions send tagged canary mails through a mail provider, read them
+back, and agree over gossip whether the provider is in trouble. One region's bad
+network never pages anyone; a real outage pages once, with the evidence attached.
+
+` + exitCodes,
+		SilenceErrors:     true,
+		SilenceUsage:      true,
+		DisableAutoGenTag: true,
+	}
+	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exitError{exitUsage, err} })
+
+	addSection(root, "start", "To start:",
+		newDemo(),
+		newInit(),
+		newRun(),
+		newApply(),
+		newGroup("region", "Invite and list regions", newRegionAdd(), newRegionList()),
+		newJoin(),
+		newLogin())
+	addSection(root, "daily", "Daily:",
+		newStatus(),
+		newCheck(),
+		newTranscript(),
+		newIncidents(),
+		newGroup("report", "Write incident reports and SLA reports", newReportIncident(), newReportSLA()),
+		newSilence(api.Maintenance, "Record a provider's maintenance window", "The SLA report lists these minutes separately."),
+		newSilence(api.Silence, "Silence the pages of a service for a while", "Incidents are recorded and counted as usual."),
+		newResume(),
+		newGroup("page", "Test notifications", newPageTest()),
+		newGroup("config", "Check the setup, print an example or the schema",
+			newConfigCheck(),
+			newConfigPrint("example", "Print a commented file to start from", config.Example),
+			newConfigPrint("schema", "Print the JSON Schema of the file, for editors", config.Schema)))
+	addSection(root, "rarely", "Rarely:", newVersion())
+
+	root.SetHelpCommandGroupID("rarely")
+	root.SetCompletionCommandGroupID("rarely")
+
+	usage := strings.Replace(root.UsageTemplate(),
+		"{{if .Runnable}}", `{{if and .Runnable (not (index .Annotations "group"))}}`, 1)
+	root.SetUsageTemplate(usage)
+	return group(root)
+}
+
+// The help lists commands in the order of use.
+func init() { cobra.EnableCommandSorting = false }
+
+// addSection adds commands under a heading of the help.
+func addSection(root *cobra.Command, id, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: id, Title: title})
+	for _, c := range commands {
+		c.GroupID = id
+	}
+	root.AddCommand(commands...)
+}
+
+func newGroup(name, short string, commands ...*cobra.Command) *cobra.Command {
+	c := &cobra.Command{Use: name, Short: short}
+	c.AddCommand(commands...)
+	return group(c)
+}
+
+// group makes c a parent of subcommands: alone it prints its help, and an unknown word is a usage error.
+func group(c *cobra.Command) *cobra.Command {
+	c.Annotations = map[string]string{"group": "yes"} // for the usage template
+	c.Args = cobra.ArbitraryArgs
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return cmd.Help()
+		}
+
+		cmd.SuggestionsMinimumDistance = 2
+		hint := ""
+		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
+			hint = fmt.Sprintf("; did you mean %s?", strings.Join(near, " or "))
+		}
+		return usageErrorf("%s has no command %q%s", cmd.CommandPath(), args[0], hint)
+	}
+	return c
+}
+
+// args turns the errors of an argument rule into usage errors.
+func args(rule cobra.PositionalArgs) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if err := rule(cmd, args); err != nil {
+			return exitError{exitUsage, err}
+		}
+		return nil
+	}
+}
+
+// failUnless returns nil if ok, and else an error that exits 1 without a message.
+func failUnless(ok bool) error {
+	if ok {
+		return nil
+	}
+	return exitError{code: exitFailure}
+}
+
+// durationFlag adds a flag for a positive duration. A value of 0 means that it has no default.
+func durationFlag(cmd *cobra.Command, d *time.Duration, name string, value time.Duration, usage string) {
+	cmd.Flags().DurationVar(d, name, value, usage)
+	flag := cmd.Flag(name)
+	if value == 0 {
+		flag.DefValue = "" // keeps "(default 0s)" out of the help
+	}
+
+	const want = "a duration above 0 and below 290 years, such as 90s or 5m"
+	flag.Value = checkedValue{flag.Value, func() bool { return *d > 0 }, want}
+}
+
+// choiceFlag adds a flag that takes one of the choices. The first is the default.
+func choiceFlag(cmd *cobra.Command, s *string, name string, choices ...string) {
+	want := "one of " + strings.Join(choices, ", ")
+	cmd.Flags().StringVarP(s, name, name[:1], choices[0], want)
+	flag := cmd.Flag(name)
+	flag.Value = checkedValue{flag.Value, func() bool { return slices.Contains(choices, *s) }, want}
+}
+
+// checkedValue validates a flag after it is set.
+type checkedValue struct {
+	pflag.Value
+	valid func() bool
+	want  string
+}
+
+func (v checkedValue) Set(s string) error {
+	if v.Value.Set(s) != nil || !v.valid() {
+		return errors.New("want " + v.want)
+	}
+	return nil
+}
+
+func newDemo() *cobra.Command {
+	o := demo.PlayOptions{Version: Version()}
+	cmd := &cobra.Command{
+		Use:   "demo",
+		Short: "Show an outage from the first canary to the resolved page, in one process",
+		Long: `Runs five regions from one file, a mail gateway, three mail providers and a stand-in
+for PagerDuty in this process, with all times scaled down, and tells a story. A region's
+network and an outside provider fail, and nobody is woken. Then the gateway holds mail,
+and one page names it. Nothing leaves this host.
+
+With --once it ends with the story, in under two minutes, and exits 0 only if
+every step went as expected. On a busy machine it starts again, more slowly.`,
+		Args: args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			o.In = cmd.InOrStdin()
+			o.Out = cmd.OutOrStdout()
+			return demo.RunStory(cmd.Context(), o)
+		},
+	}
+
+	cmd.Flags().BoolVar(&o.Once, "once", false, "end with the story, and fail if a step went wrong")
+	cmd.Flags().StringVar(&o.Listen, "listen", "127.0.0.1:0", "`HOST:PORT` of the status page; port 0: any free one")
+	return cmd
+}
+
+// version is a variable so that deploy/package/build.sh can set it.
+var version = "0.2.0"
+
+// Version returns the release's number, as MAJOR.MINOR.PATCH.
+func Version() string { return version }
+
+func newVersion() *cobra.Command {
+	return &cobra.Command{
+		Use:   "version",
+		Short: "Print the version",
+		Args:  args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "mailquorum %s %s %s/%s\n",
+				Version(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+			return err
+		},
+	}
+}

@@ -1,0 +1,145 @@
+package cmd
+
+import (
+	"bytes"
+	"context"
+	"flag"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/rogpeppe/go-internal/testscript"
+	"github.com/spf13/cobra"
+	"github.com/spf13/cobra/doc"
+)
+
+var update = flag.Bool("update", false, "write what is said now over the files that the tests compare with")
+
+func TestMain(m *testing.M) {
+	net.DefaultResolver.PreferGo = true // init looks up a domain's MX, which must not leave this host
+	net.DefaultResolver.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+
+	testscript.Main(m, map[string]func(){
+		"mailquorum": func() { os.Exit(Main(os.Args[1:])) },
+	})
+}
+
+// TestScript plays the command lines of testdata/script. In them $UP, $DOWN and
+// $BROKEN are the addresses of coordinators that answer with the files of
+// testdata, and $GONE is one where nothing listens.
+func TestScript(t *testing.T) {
+	serve := func(dir string) string {
+		mux := http.NewServeMux()
+		mux.HandleFunc("GET /api/v1/{path...}", func(w http.ResponseWriter, r *http.Request) {
+			http.ServeFile(w, r, "testdata/"+dir+"/"+strings.ReplaceAll(r.PathValue("path"), "/", "_")+".json")
+		})
+		mux.HandleFunc("GET /api/v1/canaries/delivery/mimecast/{n}", func(w http.ResponseWriter, r *http.Request) {
+			w.Write([]byte("sent,queue_id\n"))
+			if r.PathValue("n") == "9" {
+				w.(http.Flusher).Flush()
+				panic(http.ErrAbortHandler) // the coordinator's history failed
+			}
+		})
+		s := httptest.NewServer(mux)
+		t.Cleanup(s.Close)
+		return s.URL
+	}
+	gone := httptest.NewServer(http.NotFoundHandler())
+	gone.Close()
+	urls := map[string]string{"UP": serve("up"), "DOWN": serve("down"), "BROKEN": serve("broken"), "GONE": gone.URL}
+	testscript.Run(t, testscript.Params{
+		Dir:                "testdata/script",
+		RequireUniqueNames: true,
+		Setup: func(env *testscript.Env) error {
+			for name, url := range urls {
+				env.Setenv(name, url)
+			}
+			env.Setenv("MAILQUORUM_CONFIG", "mailquorum.yaml") // the package may be installed here
+			return nil
+		},
+		Cmds:          map[string]func(*testscript.TestScript, bool, []string){"exitcode": exitCode},
+		UpdateScripts: *update,
+	})
+}
+
+// exitCode runs a command and wants it to end with a code: exitcode 3 mailquorum ...
+func exitCode(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) < 2 {
+		ts.Fatalf("usage: exitcode CODE COMMAND...")
+	}
+	err := ts.Exec(args[1], args[2:]...)
+	got := "0"
+	if err != nil {
+		got = strings.TrimPrefix(err.Error(), "exit status ")
+	}
+	if got != args[0] {
+		ts.Fatalf("exit code %s, want %s", got, args[0])
+	}
+}
+
+const commands = "../docs/commands.md"
+
+// TestCommands keeps docs/commands.md in sync with the command tree. With -update it writes it.
+func TestCommands(t *testing.T) {
+	var b bytes.Buffer
+	b.WriteString("# Commands\n\n<!-- Written by go test ./cmd -update from the command tree. The same test\n     fails when they differ. -->\n")
+	each(New(), func(c *cobra.Command) {
+		var page bytes.Buffer
+		anchor := func(file string) string { return "#" + strings.ReplaceAll(strings.TrimSuffix(file, ".md"), "_", "-") }
+		if err := doc.GenMarkdownCustom(c, &page, anchor); err != nil {
+			t.Fatal(err)
+		}
+		b.WriteString("\n" + strings.TrimRight(page.String(), "\n") + "\n")
+	})
+	if *update {
+		if err := os.WriteFile(commands, b.Bytes(), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got, err := os.ReadFile(commands)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(b.String(), string(got)); diff != "" {
+		t.Errorf("docs/commands.md is not what the tree says: go test ./cmd -update\n%s", diff)
+	}
+}
+
+// each calls f for each command that is shown, the root first.
+func each(c *cobra.Command, f func(*cobra.Command)) {
+	f(c)
+	for _, sub := range c.Commands() {
+		if sub.IsAvailableCommand() {
+			each(sub, f)
+		}
+	}
+}
+
+// TestEveryCommandExplainsItself: each command's help describes it.
+func TestEveryCommandExplainsItself(t *testing.T) {
+	each(New(), func(c *cobra.Command) {
+		if c.Short == "" || strings.HasSuffix(c.Short, ".") {
+			t.Errorf("%s: %q is no short description", c.CommandPath(), c.Short)
+		}
+		if c.RunE == nil {
+			t.Errorf("%s: nothing runs", c.CommandPath())
+		}
+	})
+}
+
+// The limit counts all that the help lists, apart from cobra's own help and completion.
+func TestAtMostThirtyCommands(t *testing.T) {
+	var paths []string
+	each(New(), func(c *cobra.Command) {
+		if c.HasParent() {
+			paths = append(paths, c.CommandPath())
+		}
+	})
+	if len(paths) > 30 {
+		t.Errorf("%d commands, want at most 30:\n%s", len(paths), strings.Join(paths, "\n"))
+	}
+}

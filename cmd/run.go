@@ -1,0 +1,90 @@
+package cmd
+
+import (
+	"errors"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mailquorum/internal/daemon"
+	"mailquorum/internal/setup"
+)
+
+func newRun() *cobra.Command {
+	var file, invitation, region string
+	cmd := &cobra.Command{
+		Use:   "run",
+		Short: "Run the monitor on this host",
+		Long: `A host that is alone runs its file, and the status page is at http://127.0.0.1:9310.
+A host that has joined a cluster needs no file: it runs what mailquorum apply has
+signed, and catches up by itself. A file with regions never runs alone.
+
+Runs until SIGINT or SIGTERM, and logs to standard error. SIGHUP reloads. If a host
+cannot run a new configuration, it says why and keeps the old one. Under systemd
+it reports readiness and feeds the watchdog.
+
+Keys and databases are in $STATE_DIRECTORY, else in /var/lib/mailquorum for the
+file in /etc/mailquorum, else in state beside the file.
+
+Exit code 78 means that a restart cannot help: the configuration is wrong, it no
+longer lists this host, or another release wrote the state.`,
+		Args: args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := checkRegionFlag(region); err != nil {
+				return err
+			}
+
+			host := setup.NewHost(file)
+			if err := host.CheckNotRootInState(); err != nil {
+				return exitError{exitConfig, err}
+			}
+			if err := joinForRun(host, invitation); err != nil {
+				return exitError{exitConfig, err}
+			}
+
+			hup := make(chan os.Signal, 1)
+			signal.Notify(hup, syscall.SIGHUP)
+			defer signal.Stop(hup)
+
+			err := daemon.Run(cmd.Context(), daemon.Options{
+				Host:    host,
+				Region:  region,
+				Version: Version(),
+				Stderr:  cmd.ErrOrStderr(),
+				Reload:  hup,
+				Notify:  daemon.NotifySystemd(),
+			})
+			if errors.As(err, new(daemon.PermanentError)) {
+				return exitError{exitConfig, err}
+			}
+			return err
+		},
+	}
+
+	configFlag(cmd, &file)
+	cmd.Flags().StringVar(&invitation, "join", "", "join with this invitation `FILE` first, unless this host has already")
+	cmd.Flags().StringVar(&region, "region", "",
+		"`NAME` of a host that is alone, at its first start; default: the host's name")
+	return cmd
+}
+
+// joinForRun joins with the invitation in a file, unless that is "". A host that has joined no longer needs the file.
+func joinForRun(host setup.Host, file string) error {
+	if file == "" {
+		return nil
+	}
+
+	inv, err := setup.ReadInvitationFile(file)
+	if s, _ := host.ReadState(); errors.Is(err, os.ErrNotExist) && s.Invitation != nil {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	_, _, err = host.Join(time.Now(), inv)
+	return err
+}
