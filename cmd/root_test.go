@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"mailquorum/internal/testing/testnet"
+
 	"github.com/google/go-cmp/cmp"
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/spf13/cobra"
@@ -22,6 +24,7 @@ var update = flag.Bool("update", false, "write what is said now over the files t
 func TestMain(m *testing.M) {
 	net.DefaultResolver.PreferGo = true // init looks up a domain's MX, which must not leave this host
 	net.DefaultResolver.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+	testnet.ReadyDNS()
 
 	testscript.Main(m, map[string]func(){
 		"mailquorum": func() { os.Exit(Main(os.Args[1:])) },

@@ -21,6 +21,7 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/testing/testnet"
 )
 
 // The race detector itself can crash on a mesh in virtual time (golang/go#78156), so
@@ -29,7 +30,10 @@ import (
 var showLogs = flag.Bool("logs", false, "show the logs of the daemons and commands")
 
 // The clusters allocate much and keep little, so collect garbage less often.
-func init() { debug.SetGCPercent(400) }
+func init() {
+	debug.SetGCPercent(400)
+	testnet.ReadyDNS()
+}
 
 // smallFile is File with only the service Internal and one control, for the tests that need no more.
 // They take a third of the CPU time.
