@@ -40,6 +40,7 @@ CONCURRENT = ./agent ./coordinator ./coordinator/notify ./internal/daemon ./inte
 RACED = $(foreach p,$(CONCURRENT),$(if $(shell grep -l '^//go:build.*race' $p/*.go),,$p))
 race: ## run the most concurrent packages and the demo under the race detector (needs a C compiler); the demo is slow there, so it gets two minutes, and only races (exit code 66) count
 	CGO_ENABLED=1 $(SHORT) -race $(RACED)
+	CGO_ENABLED=1 $(GO) vet -race $$(git grep -l '^//go:build.*race' -- '*.go' | xargs dirname | sort -u | sed 's|^|./|')
 	CGO_ENABLED=1 $(GO) build -race -o mailquorum.race .
 	GORACE="halt_on_error=1 exitcode=66" timeout -k 20 120 ./mailquorum.race demo --once || [ $$? -ne 66 ]
 
