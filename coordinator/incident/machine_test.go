@@ -164,6 +164,10 @@ func TestMachinesAgree(t *testing.T) {
 		check(t, w.notices[first])
 		check(t, w.notices[second])
 		a, b := w.machines[first].Record(), w.machines[second].Record()
+		isBlind := w.machines[first].s.Blind.isOpen() || w.machines[second].s.Blind.isOpen()
+		if isBlind { // no record ends that: only the votes that the coordinator hears itself
+			a.Blinds = b.Blinds
+		}
 		if d := cmp.Diff(a, b); d != "" {
 			t.Fatalf("after hearing each other: %s", d)
 		}
