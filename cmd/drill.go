@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -36,18 +37,20 @@ func runDrill(cmd *cobra.Command, s *remarkClient, name string, length time.Dura
 		return usageErrorf("the coordinator watches no domain or route %q", name)
 	}
 
-	r := api.Remark{Kind: api.Drill, Until: status.Now.Add(length)}
-	r.Services = services
+	r := api.Remark{Kind: api.Drill, Services: services, Until: status.Now.Add(length)}
 	err := s.sendRemark(cmd, r, func(stored api.Remark) string {
 		r = stored
-		return fmt.Sprintf("Each coordinator pages about %s now, marked as a test, and resolves that after %v. "+
-			"A resolve waits 90s after its page at least, so as not to overtake it.", name, length)
+		return fmt.Sprintf("Each coordinator pages about %s now, marked as a test, and resolves that after %v or later: "+
+			"a resolve must not overtake its page. Waiting up to %v for the results.", name, length, length+drillGrace)
 	})
 	if err != nil {
 		return err
 	}
 
 	results, err := awaitDrill(cmd.Context(), s.client, r.ID, length+drillGrace)
+	if cmd.Context().Err() != nil {
+		return errors.New("interrupted: the drill goes on, and the coordinators resolve their pages by themselves")
+	}
 	if err != nil {
 		return err
 	}

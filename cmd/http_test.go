@@ -1,6 +1,7 @@
 package cmd
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -8,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 
 	"golang.org/x/crypto/bcrypt"
@@ -130,6 +132,17 @@ func TestADrillFromInit(t *testing.T) {
 	h.want(exitOK, "page test provider.test --for 10s", "eu    on-call  accepted  accepted")
 	if pages := h.pager.Incidents(); len(pages) != 1 || pages[0].Open() || !strings.HasPrefix(pages[0].Summary, "TEST: Mail of provider.test") {
 		t.Errorf("pages: %+v", pages)
+	}
+
+	ctx, interrupt := context.WithCancel(t.Context())
+	var out buffer
+	var wg sync.WaitGroup
+	wg.Go(func() { run(ctx, strings.Fields("page test provider.test"), &out, &out) })
+	h.until("the drill has begun", func() bool { return strings.Contains(out.String(), "Waiting up to") })
+	interrupt()
+	wg.Wait()
+	if !strings.Contains(out.String(), "the drill goes on") {
+		t.Errorf("after an interrupt:\n%s", &out)
 	}
 }
 

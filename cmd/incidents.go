@@ -134,6 +134,10 @@ func writeIncident(w io.Writer, i api.Incident) {
 	line("answered", strings.TrimSpace(formatTime(i.Answered)+byNodeSuffix(i.AnsweredBy)))
 	line("acknowledged", formatTime(i.Acknowledged))
 	line("recovering", formatTime(i.Recovering))
+	back := lastReturn(i)
+	if !back.At.IsZero() {
+		line("returned", formatTime(back.At)+", as "+api.IncidentID(i.Subject, back.Epoch))
+	}
 	line("closed", formatTime(i.Closed))
 	line("resolved", formatTime(i.Resolved))
 	line("regions hit", strings.Join(i.RegionsHit(), ", "))
@@ -143,6 +147,9 @@ func writeIncident(w io.Writer, i api.Incident) {
 	if i.VoteTable != "" {
 		fmt.Fprintf(w, "\n%s\n", strings.TrimRight(i.VoteTable, "\n"))
 	}
+	if back.VoteTable != "" {
+		fmt.Fprintf(w, "\nwhen it returned:\n%s\n", strings.TrimRight(back.VoteTable, "\n"))
+	}
 
 	if len(i.Timeline) > 0 {
 		fmt.Fprintln(w)
@@ -151,6 +158,16 @@ func writeIncident(w io.Writer, i api.Incident) {
 		}
 		t.Flush()
 	}
+}
+
+// lastReturn returns the event at which an incident last came back after its close, or the zero Event.
+func lastReturn(i api.Incident) (last api.Event) {
+	for _, e := range i.Timeline {
+		if e.What == api.EventReturned {
+			last = e
+		}
+	}
+	return last
 }
 
 // formatTime formats t in UTC, or returns "-" if it is zero.

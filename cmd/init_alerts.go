@@ -47,7 +47,7 @@ func (o initFlags) askAlerts(cmd *cobra.Command, s *setup.Sketch, watchedDomain 
 func (o initFlags) askPagerKey(cmd *cobra.Command) (secret.Secret, error) {
 	q := question{
 		flag:       "--pagerduty-key",
-		text:       "PagerDuty integration key (Events API v2; Enter for none)",
+		text:       "PagerDuty integration key (Events API v2; Enter for none, or to add another pager to the file later)",
 		isOptional: true,
 	}
 	q.check = func(key string) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
@@ -123,7 +124,7 @@ func writeStatus(w io.Writer, s api.Status) {
 	writeVotes(w, s, shown)
 	writeOpenIncidents(w, s)
 	writeSymptoms(w, shown)
-	writeQuiet(w, s.Silences)
+	writeSilences(w, s.Silences)
 	for _, l := range s.Orphaned {
 		fmt.Fprintf(w, "\nthe page of %s may stay open at %s, which is no longer configured. "+
 			"Unless you only renamed that destination, resolve the page there by hand\n", l.Incident, l.Destination)
@@ -141,10 +142,18 @@ func writeServices(w io.Writer, s api.Status, services []api.Service) {
 	fmt.Fprintln(t, "SERVICE\tPROVIDER\tSTATE\tFOR\tLAST MAIL\tTOOK\tUSUALLY\tREGIONS")
 	for _, v := range services {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
-			v.Name, v.Provider, v.State, formatLasted(s.Now, v.Since), formatAge(s.Now, v.LastArrival),
+			v.Name, providerOf(v), v.State, formatLasted(s.Now, v.Since), formatAge(s.Now, v.LastArrival),
 			formatKnownLatency(v.Latency), formatKnownLatency(v.Usual), formatVoteCounts(v, s.Starting))
 	}
 	t.Flush()
+}
+
+// providerOf returns who carries a service's mail. Internal mail shares the gateway's incidents, but never crosses it.
+func providerOf(s api.Service) string {
+	if s.Path == nil || s.Path.Direction != roster.Internal {
+		return s.Provider
+	}
+	return cmp.Or(cmp.Or(s.Path.List(s.Path.Crossed())...).Name, s.Provider)
 }
 
 // writeVotes shows the votes on each service that is not well, and trouble with our own accounts.
@@ -197,8 +206,8 @@ func writeSymptoms(w io.Writer, services []api.Service) {
 	}
 }
 
-// writeQuiet lists the silences and maintenance windows.
-func writeQuiet(w io.Writer, remarks []api.Remark) {
+// writeSilences lists the silences and maintenance windows.
+func writeSilences(w io.Writer, remarks []api.Remark) {
 	for _, q := range remarks {
 		why := ""
 		if q.Text != "" {
