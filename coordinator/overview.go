@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -75,7 +76,7 @@ func (c *Coordinator) withMail(st api.Status) api.Status {
 		for k := range s.Regions {
 			g := &s.Regions[k]
 			g.Flow = mail.flows[g.Name]
-			addRecentMail(g, recent[s.Name], api.DelayedAfter(s.Usual, c.node.Timing))
+			addRecentMail(g, s.Path, recent[s.Name], api.DelayedAfter(s.Usual, c.node.Timing))
 			noteArrival(&s.Flow, g.LastArrival, g.Latency)
 		}
 	}
@@ -118,7 +119,7 @@ func (c *Coordinator) readRecent(service string, now time.Time) (rows []history.
 }
 
 // addRecentMail gives a region its canaries, its last arrival and the reply that explains its vote.
-func addRecentMail(g *api.Region, rows []history.Row, delayedAfter time.Duration) {
+func addRecentMail(g *api.Region, path *roster.Path, rows []history.Row, delayedAfter time.Duration) {
 	for _, r := range rows {
 		if r.Region != g.Name {
 			continue
@@ -137,9 +138,18 @@ func addRecentMail(g *api.Region, rows []history.Row, delayedAfter time.Duration
 		case !g.Vote.Reason.IsDelay() && fate == api.FateFailed:
 			g.Reply = cmp.Or(r.Error, r.Reply.String())
 		case g.Vote.Reason.IsDelay() && fate != api.FateFailed:
-			g.Reply = cmp.Or(g.Reply, r.Reply.String())
+			g.Reply = cmp.Or(g.Reply, describeAcceptance(path, r))
 		}
 	}
+}
+
+// describeAcceptance returns the reply to a canary's submission. Its queue ID is the sender's, whoever holds the mail.
+func describeAcceptance(path *roster.Path, r history.Row) string {
+	route, ok := path.Route(r.Route)
+	if !ok || r.Reply.Code == 0 {
+		return r.Reply.String()
+	}
+	return fmt.Sprintf("%v (from %v)", r.Reply.String(), path.Parties[route.Crosses[0]])
 }
 
 func noteArrival(f *api.Flow, at time.Time, latency time.Duration) {

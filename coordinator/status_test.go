@@ -192,7 +192,7 @@ func TestUnreadableMailboxShowsItsError(t *testing.T) {
 	w := wiretest.New(c.node.Roster)
 	w.Faults = map[string][]wire.Fault{"agent-eu": {{Part: wire.Scan, Name: "inbox", Reason: "connection refused", Services: []uint16{0}}}}
 	g := voteEverywhere(c, w, wire.Vote{Opinion: vote.Down, Epoch: 1, Reason: vote.Unreadable, Since: w.Now.UnixMilli()}).Regions[0]
-	addRecentMail(&g, []history.Row{{Region: "eu", Canary: probes.Canary{Sent: w.Now, Outcome: probes.Failed, Error: "of a submission"}}}, time.Minute)
+	addRecentMail(&g, nil, []history.Row{{Region: "eu", Canary: probes.Canary{Sent: w.Now, Outcome: probes.Failed, Error: "of a submission"}}}, time.Minute)
 	if g.Reply != "mailbox inbox: connection refused" {
 		t.Errorf("%+v", g)
 	}

@@ -47,11 +47,15 @@ func (m *Machine) updateSuspects(now time.Time, x *member, failed time.Time) {
 }
 
 // Suspects returns the parties that the last Step names for a service's trouble, or for that of its routes.
+// A service that is recovering has none: the votes of its routes end one after the other, and the last ones mislead.
 func (m *Machine) Suspects(service string) []roster.Party {
 	if x := m.findMember(service); x != nil && x.Level != "" {
 		return x.Suspects
 	}
-	if v := m.routes[service]; v.CanOpenIncident() {
+
+	v := m.routes[service]
+	isOfLastIncident := slices.Contains(m.s.Services, service) && !v.LastFailure().After(m.s.Back)
+	if v.CanOpenIncident() && m.findMember(service) == nil && !isOfLastIncident {
 		return m.pathOf(service).List(v.Suspects())
 	}
 	return nil

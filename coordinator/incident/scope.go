@@ -162,8 +162,10 @@ func (m *Machine) isLosingMail(x *member) bool {
 func (m *Machine) updateLevel(x *member) {
 	v := m.verdicts[x.Service]
 	if x.Level == "" && m.s.Level == api.LevelOutage && v.CanOpenIncident() {
-		x.Onset = v.QuorumOnset() // a relapse
-		x.Suspects = nil
+		x.Onset = v.QuorumOnset()     // a relapse
+		if x.Onset.After(x.Blocked) { // else these votes are about the old mail
+			x.Suspects = nil
+		}
 	}
 
 	blockedUntil, blocked := m.blockedUntil(x)
@@ -178,6 +180,7 @@ func (m *Machine) updateLevel(x *member) {
 		m.endDowntime(x, "")
 	case delayed && delayedUntil.After(x.Blocked.Add(m.timing.drainTime())): // new mail is delayed too
 		m.endDowntime(x, api.LevelDegraded)
+	case delayed: // only the backlog of an outage
 	case v.CanOpenIncident():
 		x.Level = cmp.Or(x.Level, api.LevelDegraded)
 	}

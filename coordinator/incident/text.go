@@ -27,10 +27,15 @@ func (m *Machine) noticeText(n Notice) string {
 		api.FormatDuration(m.holdDuration()))
 	_, scope := m.describeScope(n.Scope)
 	scope += m.contextText(n.Scope)
+	continues := fmt.Sprintf(" This continues %s/%d.", n.Subject, n.First)
 
 	switch n.Kind {
 	case NoticeReturned:
-		return scope + onset + fmt.Sprintf(" This continues %s/%d.", n.Subject, n.First) + hold
+		return scope + onset + continues + hold
+	case NoticeLasting:
+		if n.Epoch != n.First {
+			onset += continues
+		}
 	case NoticeReopened:
 		return scope + hold
 	case NoticeScope:

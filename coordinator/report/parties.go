@@ -16,7 +16,7 @@ import (
 
 // This file tells from the Received fields which party, and which of its hosts, had a canary.
 
-// maxLookups limits the canaries that a report lists for each party.
+// maxLookups limits the canaries that a report lists for each party and fate. An incident may have held mail first, and refused it later.
 const maxLookups = 3
 
 // visit is a canary's stay at one host.
@@ -96,7 +96,14 @@ func (f *Findings) addLookups(c api.Canary, visits []visit) {
 	})
 
 	for _, v := range slices.CompactFunc(visits, func(a, b visit) bool { return a.party == b.party }) {
-		if len(f.lookups[v.party]) < maxLookups {
+		alike := 0
+		for _, l := range f.lookups[v.party] {
+			if l.Fate == c.Fate {
+				alike++
+			}
+		}
+
+		if alike < maxLookups {
 			f.lookups[v.party] = append(f.lookups[v.party], api.Lookup{
 				Party:   v.party,
 				Host:    v.By,
