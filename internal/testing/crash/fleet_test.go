@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,6 +33,8 @@ const timing = "interval: 2s\ndeadline: 10s\n"
 // fleet is three agents and three coordinators, each a process, around a provider and
 // a stand-in for PagerDuty in the process of the test.
 type fleet struct {
+	spared atomic.Pointer[node] // from the killer; nil: none
+
 	dir      string
 	provider *mailsim.Provider
 	pager    *pagersim.Server
