@@ -34,7 +34,7 @@ async function press(role, name) {
 await command("test/wait/5m");
 await fetch(`http://${test}/demo/0`, { method: "POST" }); // the gateway holds the mail
 await command("test/wait/4m30s");
-const { links } = (await ask("test/pager")).find(call => call.action === "trigger");
+const { Links: links } = (await ask("test/pager")).find(call => call.Action === "trigger");
 const [incident, runbook] = links.map(link => link.href);
 assert.match(incident, /^https:\/\/[a-z-]+\.example\.net\/mail\/incidents\/delivery\/acme\/1$/);
 const act = incident.replace("/incidents/", "/act/");
