@@ -216,7 +216,11 @@ func TestHostsThatCannotRunAVersionKeepTheirVotes(t *testing.T) {
 		b.edit("ap-south.monitor.test", `ap-south.monitor.test, listen: "127.0.0.1:9999"`)
 		result := b.applyPartly()
 
-		nodes := b.coordinator("eu-west").Status().Nodes
+		var nodes []api.Node
+		b.within(10*time.Second, "all are heard after their restarts", func() bool {
+			nodes = b.coordinator("eu-west").Status().Nodes
+			return !slices.ContainsFunc(nodes, func(n api.Node) bool { return !n.Fresh })
+		})
 		for region, why := range map[string]string{"us-east": "spare", "ap-south": "address already in use"} {
 			if r := b.regionIn(result, region); r.Version != old || !strings.Contains(r.Problem, why) {
 				b.Errorf("apply says %+v, want version %d and %q", r, old, why)
