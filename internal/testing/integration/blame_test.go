@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -113,7 +114,7 @@ var gatewayRows = []row{
 		name: "gateway junks", fault: "lab gateway junk in",
 		tickets: []string{"Trouble at " + either + ": mail of " + inbound + " lands in the junk folder"},
 	},
-	{name: "gateway loses TLS", fault: "lab gateway set smtpd_tls_security_level=none", tickets: []string{"from TLS to clear text"}},
+	{name: "gateway loses TLS", fault: "lab gateway set smtpd_tls_security_level=none", tickets: []string{"travels further in clear text"}},
 	{name: "mx1 SMTP down", fault: "lab mx1 smtp-down", learns: true, tickets: []string{idleTicket}},
 	{name: "preferred MX down", before: "lab dns backup", fault: "lab mx1 smtp-down", learns: true, tickets: []string{idleTicket}},
 	{
@@ -209,7 +210,7 @@ func (r row) checkOutcome(c *cluster) {
 		return
 	}
 
-	c.awaitDowntime(r.down)
+	c.wantCulpritsKept(r.down)
 	for _, ticket := range c.findNews("warning") {
 		isWanted := slices.ContainsFunc(r.tickets, func(words string) bool { return strings.Contains(ticket, words) })
 		if !isWanted && !strings.Contains(ticket, "update") {
@@ -323,5 +324,32 @@ func (c *cluster) awaitDowntime(want named) {
 			}
 			return ""
 		})
+	}
+}
+
+// wantCulpritsKept checks the books after the recovery. Real servers drain their queues in fits, which can add a
+// downtime, and let the hop before share it. But no other service may have been down, and no downtime may clear the culprit.
+func (c *cluster) wantCulpritsKept(want named) {
+	c.Helper()
+	for _, region := range c.coordinators() {
+		incidents, err := fetch[[]api.Incident](c.lab, region, "/api/v1/incidents")
+		if err != nil {
+			c.Fatal(err)
+		}
+
+		first := named{}
+		for _, in := range incidents {
+			for _, d := range in.Downtime {
+				names := api.FormatParties(d.Suspects)
+				c.Logf("%s: %s was down from %s for %v, at %s", region, d.Service, d.From.Format("15:04:05.000"), d.To.Sub(d.From), names)
+				first[d.Service] = cmp.Or(first[d.Service], names)
+				if findMissing(names, strings.Split(want[d.Service], " or ")...) != "" {
+					c.Errorf("that clears %s", want[d.Service])
+				}
+			}
+		}
+		if !maps.Equal(first, want) {
+			c.Errorf("in %s, the downtime begins at %v, want %v", region, first, want)
+		}
 	}
 }
