@@ -242,7 +242,7 @@ func TestTheRunbooksSilences(t *testing.T) {
 	h.await("status", "silence of provider.test-internal")
 
 	_, resume, _ := strings.Cut(output, "to end it early: mailquorum ")
-	h.want(exitOK, resume, "people are paged again")
+	h.await(resume, "people are paged again") // the command finds the token once the daemon has saved what it runs
 	_, status := h.try("status")
 	h.wantAbsent(status, "silence of")
 
