@@ -226,8 +226,12 @@ func BenchmarkDrain(b *testing.B) {
 						seen.Add(1)
 						return own
 					}),
-					Scanned: func(_, _ time.Time) { once.Do(func() { close(drained) }) },
-					Failed:  func(err *probes.Error) { b.Error(err) },
+					Scanned: func(_, unread time.Time) {
+						if unread.IsZero() { // a backlog takes several scans
+							once.Do(func() { close(drained) })
+						}
+					},
+					Failed: func(err *probes.Error) { b.Error(err) },
 				})
 				ctx, stop := context.WithCancel(b.Context())
 				done := make(chan error)

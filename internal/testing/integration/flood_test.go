@@ -77,7 +77,12 @@ func flood(b *testing.B, account mailAccount, lost, arrive int) {
 	ctx, stop := context.WithCancel(b.Context())
 	began := time.Now()
 	seen := 0
-	if err := imap.New(box, reader.Handler{Scanned: func(_, _ time.Time) { stop() }, Failed: func(err *probes.Error) { b.Error(err) },
+	stopIfDrained := func(_, unread time.Time) {
+		if unread.IsZero() { // a backlog takes several scans
+			stop()
+		}
+	}
+	if err := imap.New(box, reader.Handler{Scanned: stopIfDrained, Failed: func(err *probes.Error) { b.Error(err) },
 		Seen: func(mails []reader.Sighting) []bool {
 			own := make([]bool, len(mails))
 			for i, m := range mails {
