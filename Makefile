@@ -172,8 +172,8 @@ search: ## run each property test with CHECKS (3000) new random cases
 planted: ## plant serious bugs one at a time, and check that the tests catch each
 	$(GO) run ./internal/testing/planted
 
-SIM ?= -years 40 -trials 400
-sim: ## measure the decision in the simulator, and write docs/decision.md (ten minutes on two cores)
+SIM ?= -years 2 -trials 100
+sim: ## measure the decision in the simulator, and write docs/decision.md (SIM='-years 40 -trials 400' is finer, and takes over 30 minutes of CPU)
 	$(GO) run ./internal/testing/sim/decision $(SIM) > docs/decision.md.new
 	mv docs/decision.md.new docs/decision.md
 
