@@ -103,6 +103,7 @@ oauth: integration-install ## sign in at a real OpenID Connect server whose refr
 partitions: integration-install ## cut five regions apart in six ways, around an outage
 	$(REAL) -run '^($(PARTITIONS))$$'
 
+truth-table: LABS = 12
 truth-table: integration-install ## break each party on a domain's path on real servers, and check who is named; make integration plays three more such faults
 	$(REAL) -run '^($(TRUTH_TABLE))$$'
 

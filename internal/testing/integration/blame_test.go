@@ -168,7 +168,7 @@ func (r row) play(l *lab) {
 		l.Logf("the room heard:\n%s", strings.Join(l.findNews(""), "\n"))
 	})
 	l.runLines(r.before)
-	c := startFromInit(l, r.hasBypass)
+	c := r.startFromInit(l)
 	if r.learns {
 		c.awaitDeliveries(100) // over twenty inbound canaries in each region
 	}
@@ -220,7 +220,8 @@ func (r row) checkOutcome(c *cluster) {
 }
 
 // startFromInit runs init on the first host, adds two regions and a chat room to its file, and waits until all vote up.
-func startFromInit(l *lab, hasBypass bool) *cluster {
+// The deadline stays the default. With a shorter one, mail counts as delayed after two seconds, which a busy machine can cause.
+func (r row) startFromInit(l *lab) *cluster {
 	l.Helper()
 	c := &cluster{lab: l, dir: room(l)}
 	c.program = build(l, c.dir)
@@ -240,17 +241,26 @@ func startFromInit(l *lab, hasBypass bool) *cluster {
 	line += fmt.Sprintf(account, "", "customer.test", "mail.tenant.test")
 	line += fmt.Sprintf(account, "outside-", "outside.test", "mail.outside.test")
 	line += fmt.Sprintf(account, "outside2-", "second.test", "mail.second.test")
-	if hasBypass {
+	if r.hasBypass {
 		line += " --bypass agent1@tenant.test"
 	}
 	enter(line)
 	start(regions[0], "--config", file)
 	l.awaitStatus(regions[0], "answers", func(api.Status) bool { return true })
 
+	alerts := "page: [on-call, room], ticket: [room]"
+	if r.isPartial {
+		alerts += ", slow: 0s"
+	}
+	more := threeRegions + controls
+	if r.learns {
+		more += "interval: 10s\n"
+	}
+
 	putFile(l.T, c.path(config.SecretsDir, "room"), chatURL)
 	c.writeFile(strings.NewReplacer(
 		"\ndestinations:\n", "\ndestinations:\n  room: {type: slack, allow: "+labAllow+"}\n",
-		"for: 2m, page: [on-call]}\n", quickFor+", slow: 0s, page: [on-call, room], ticket: [room]}\n"+threeRegions+controls+quickTiming,
+		"page: [on-call]}\n", alerts+"}\n"+more,
 	).Replace(getFile(l.T, file)))
 	enter("region add --wait " + patience.String())
 	for _, region := range regions[1:3] {

@@ -27,8 +27,8 @@ import (
 	"mailquorum/internal/demo/pagersim"
 )
 
-// patience bounds the wait for an expected event. The machine may be busy.
-const patience = 6 * time.Minute
+// patience bounds the wait for an expected event. The slowest, a ticket with the default timing, takes seven minutes.
+const patience = 12 * time.Minute
 
 // center is the place of the lab's servers and of its router. The other places are the hosts mon1 to mon5.
 const center = ""
