@@ -51,6 +51,7 @@ func (o *applyFlags) prepare(cmd *cobra.Command) (thisHost, *setup.Draft, error)
 		cmd.PrintErrf("Warnings about the file: %d. `%s` shows them.\n", n, h.command("config check"))
 	}
 
+	o.Dial = network.Dial
 	o.Out = cmd.OutOrStdout()
 	if o.output == "json" {
 		o.Out = cmd.ErrOrStderr()

@@ -1,63 +1,96 @@
+//go:build !race
+
+// The race detector itself can crash on a mesh in virtual time (golang/go#78156).
+
 package cmd
 
 import (
 	"errors"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"mailquorum/internal/api"
+	"mailquorum/internal/demo"
+	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/setup"
 )
 
-func TestApplyAlone(t *testing.T) {
-	h := newWorld(t).newHost("eu")
-	h.want(exitOK, h.initLine()+" --no-check")
+// The first use of signals starts goroutines that never end, so it must be outside virtual time.
+func init() {
+	hup := make(chan os.Signal, 1)
+	signal.Notify(hup, syscall.SIGHUP)
+	signal.Stop(hup)
+}
+
+// addSpareAccount adds an account to the file of init, with the route from-second to the first.
+func (h *host) addSpareAccount() {
+	h.edit("accounts:\n", "accounts:\n  second: {username: spare@example.test, smtp: mail.tenant.test, imap: mail.tenant.test}\n")
+	h.addToFile("routes: {from-second: {from: second, to: inside}}\n")
+	h.write(h.name+"/secrets/second", demo.Password)
+}
+
+// initWithPager returns the command line for a file with a pager that is never called.
+func (h *host) initWithPager() string {
+	h.Setenv("PAGER_KEY", testPagerKey)
+	return h.initInside() + " --no-check --pagerduty-key env:PAGER_KEY"
+}
+
+func TestApplyAlone(t *testing.T) { onInternet(t, applyAlone) }
+
+func applyAlone(h *host, _ *demo.Internet) {
+	h.want(exitOK, h.initWithPager())
 	h.want(exitOK, "apply", "Nothing to do: version 1")
-	h.addToFile(fastTiming)
-	h.want(exitUnreachable, "apply", "+interval: 2s", "Start it: mailquorum run")
+	h.addToFile("interval: 30s\n")
+	h.want(exitUnreachable, "apply", "+interval: 30s", "Start it: mailquorum run")
 	h.start()
 	h.await("config check", "nothing is wrong")
-	h.want(exitOK, "transcript", "provider.test-internal")
+	h.want(exitOK, "transcript", demo.Internal)
 	h.want(exitOK, "silence all --for 1h", "resume")
 
-	t.Log("only a new route gets a canary, and a dry run changes nothing")
-	h.addSecondAccount()
+	h.Log("only a new route gets a canary, and a dry run changes nothing")
+	h.addSpareAccount()
 	h.want(exitFailure, "config check", "differs from version 2")
 	output := h.want(exitOK, "apply --dry-run", "+routes:", "secret second is new", "service from-second is new", "from-second  delivered", "dry run")
 	if strings.Contains(output, "internal ") || strings.Contains(output, "the path of the mail") {
-		t.Error("want only the table, with the new route")
+		h.Error("want only the table, with the new route")
 	}
 	h.want(exitOK, "region list", "version 2")
 	h.want(exitOK, "apply", "Every region runs version 3")
 	h.want(exitOK, "check from-second", "the path of the mail")
 
-	t.Log("a failing canary needs --force")
+	h.Log("a failing canary needs --force")
 	h.write("eu/secrets/second", "planted-wrong")
 	h.want(exitFailure, "apply", "secret second has changed", "nothing was changed", "--force")
 	h.want(exitFailure, "apply --dry-run", "a canary failed")
 	h.want(exitOK, "region list", "version 3")
 	var result setup.Result
 	if h.wantJSON("apply --force", &result); !result.Changed || result.Version != 4 || len(result.Regions) != 1 || !result.IsComplete() {
-		t.Errorf("after --force: %+v", result)
+		h.Errorf("after --force: %+v", result)
 	}
 
-	t.Log("without a change it does nothing")
+	h.Log("without a change it does nothing")
 	reloads := strings.Count(h.log.String(), "reloading")
 	if h.wantJSON("apply", &result); result.Changed || result.Version != 4 || strings.Count(h.log.String(), "reloading") != reloads {
-		t.Errorf("without a change: %+v", result)
+		h.Errorf("without a change: %+v", result)
 	}
 
-	t.Log("what the daemon refuses fails, and shows until the edit is undone")
+	h.Log("what the daemon refuses fails, and shows until the edit is undone")
 	good := h.read(h.file)
-	h.edit("http: {", "http: {public_listen: \""+h.provider.Addr("imap")+"\", ")
+	squatter, err := network.Listen(h.address)
+	h.must(err)
+	defer squatter.Close()
+	h.edit("http: {", "http: {public_listen: \""+h.address+"\", ")
 	h.want(exitFailure, "apply", "address already in use", "Not every region runs version 5")
 	h.await("status", "cannot run the newest configuration, and keeps version 4")
 	h.write(h.file, good)
 	h.want(exitOK, "apply", "Every region runs version 4")
 
-	t.Log("a file with regions does not run alone")
+	h.Log("a file with regions does not run alone")
 	h.addToFile("regions: {eu: {address: " + h.address + "}}\n")
 	h.want(exitFailure, "apply", "mailquorum region add")
 	h.want(exitFailure, "config check", "this host is still alone")
@@ -72,22 +105,23 @@ func mountReadOnly(w *world, dir string) {
 	}
 }
 
-// Each step runs twice, without a terminal. Clusters are tested in virtual time, in internal/demo.
-func TestCommandsOfAClusterCanBeRepeated(t *testing.T) {
-	w := newWorld(t)
-	eu := w.newHost("eu")
+// Each step runs twice, without a terminal. internal/demo has the other tests of clusters.
+func TestCommandsOfAClusterCanBeRepeated(t *testing.T) { onInternet(t, repeatCommands) }
+
+func repeatCommands(eu *host, _ *demo.Internet) {
+	w := eu.world
 	us := w.newHost("us")
 	sa := w.newHost("sa")
-	eu.want(exitOK, eu.initLine()+" --no-check")
+	eu.want(exitOK, eu.initWithPager())
 	eu.want(exitFailure, "region add us", "has no regions", "us: {address:")
-	eu.addToFile(fastTiming + "regions:\n  eu: {address: " + eu.address + "}\n  us: {listen: " + us.listen + "}\n  sa: {listen: " + sa.listen + "}\n")
+	eu.addToFile("regions:\n  eu: {address: " + eu.address + "}\n  us: {listen: " + us.listen + "}\n  sa: {listen: " + sa.listen + "}\n")
 
 	before := w.snapshot()
 	eu.want(exitFailure, "region add ../x", "has no region")
 	eu.want(exitUsage, "region add --dir absent", "want a directory")
 	eu.want(exitOK, "region add --dry-run", "dry run")
 	if w.snapshot() != before {
-		t.Error("a failed command or a dry run has written a file")
+		w.Error("a failed command or a dry run has written a file")
 	}
 
 	eu.want(exitOK, "region add", "Created the signing key", "mailquorum join sa.join")
@@ -97,19 +131,19 @@ func TestCommandsOfAClusterCanBeRepeated(t *testing.T) {
 		Invitations []invitationEntry
 	}
 	if eu.wantJSON("region add", &added); added.Changed || len(added.Invitations) != 2 || w.snapshot() != before {
-		t.Errorf("region add, repeated: %+v", added)
+		w.Errorf("region add, repeated: %+v", added)
 	}
 	eu.want(exitUnreachable, "apply --wait 1ms", "no coordinator answers")
 	eu.start()
 	eu.await("region list", "invited")
 
-	t.Log("sa joins")
-	sa.want(exitFailure, "join ca.pem", "not an invitation")
+	w.Log("sa joins")
+	sa.want(exitFailure, "join "+eu.file, "not an invitation")
 	eu.want(exitFailure, "join sa.join", "this host is the region eu")
 	for _, want := range []bool{true, false} {
 		var joined struct{ Changed bool }
 		if sa.wantJSON("join sa.join", &joined); joined.Changed != want {
-			t.Errorf("join says changed: %v", joined.Changed)
+			w.Errorf("join says changed: %v", joined.Changed)
 		}
 	}
 	sa.want(exitFailure, "check", "no route can be tried")
@@ -117,18 +151,18 @@ func TestCommandsOfAClusterCanBeRepeated(t *testing.T) {
 	stopSA := sa.start()
 	sa.await("region list", "invited")
 
-	t.Log("us joins as it starts, and cannot write its configuration directory")
+	w.Log("us joins as it starts, and cannot write its configuration directory")
 	mountReadOnly(w, "us")
 	startUS := func() (stop func() int) {
-		t.Setenv("STATE_DIRECTORY", "us-state")
-		defer t.Setenv("STATE_DIRECTORY", "")
+		w.Setenv("STATE_DIRECTORY", "us-state")
+		defer w.Setenv("STATE_DIRECTORY", "")
 		stop = us.start("--join", "us.join")
 		us.await("region list --url http://"+us.listen, "us ")
 		return stop
 	}
 	stopUS := startUS()
 
-	eu.want(exitOK, "apply --wait 3m", "us has joined", "sa has joined", "Every region runs")
+	eu.want(exitOK, "apply", "us has joined", "sa has joined", "Every region runs")
 	eu.want(exitOK, "apply", "Nothing to do")
 	eu.want(exitOK, "region add", "none needs an invitation")
 	sa.want(exitOK, "join sa.join", "This host is the region sa")
@@ -143,24 +177,49 @@ func TestCommandsOfAClusterCanBeRepeated(t *testing.T) {
 	w.must(os.Remove("us.join"))
 	startUS()
 
-	t.Log("a new account reaches all, and status accuses nobody")
-	eu.addSecondAccount()
-	eu.want(exitOK, "apply --wait 3m", "Every region runs")
+	w.Log("a new account reaches all, and status accuses nobody")
+	eu.addSpareAccount()
+	eu.want(exitOK, "apply", "Every region runs")
 	if _, status := eu.try("status"); strings.Contains(status, "another roster") {
-		t.Errorf("after apply:\n%s", status)
+		w.Errorf("after apply:\n%s", status)
 	}
 	sa.want(exitOK, "check from-second", "delivered")
 
-	t.Log("a removed region stops")
+	w.Log("a removed region stops")
 	eu.edit("  sa: {listen: "+sa.listen+"}\n", "")
-	eu.want(exitOK, "apply --wait 3m", "Every region runs")
+	eu.want(exitOK, "apply", "Every region runs")
 	sa.until("its exit", func() bool { return strings.Contains(sa.log.String(), setup.ErrRemoved.Error()) })
 	if code := stopSA(); code != exitConfig {
-		t.Errorf("exit code %d", code)
+		w.Errorf("exit code %d", code)
 	}
 	sa.want(exitConfig, "run", "no longer lists this host")
 
 	if _, err := os.Stat("us/state"); !errors.Is(err, os.ErrNotExist) {
-		t.Error("us has written to its configuration directory")
+		w.Error("us has written to its configuration directory")
 	}
+}
+
+func TestTheRunbooksStepsInAnOutage(t *testing.T) {
+	const id = "delivery/gateway.test/1"
+	onInternet(t, func(h *host, n *demo.Internet) {
+		h.want(exitOK, h.initInside()+firstOutside+secondOutside+pastGateway)
+		h.start()
+		h.await("status", "1 up")
+
+		n.Gateway.Set(mailsim.Hold)
+		h.await("incidents", id)
+		h.await("status", "the trouble is at gateway.test\n")
+		h.await("report incident "+id+" --format csv", ",MQ") // a queue ID
+		h.want(exitOK, "report incident "+id+" --format html", "<html", "gateway.test")
+
+		h.want(exitOK, "incidents ack "+id, "acknowledged by the provider")
+		h.until("the incident has the acknowledgement", func() bool {
+			var in api.Incident
+			h.wantJSON("incidents show "+id, &in)
+			return !in.Acknowledged.IsZero()
+		})
+
+		n.Gateway.Release()
+		h.await("status", "stays open, waiting")
+	})
 }

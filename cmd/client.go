@@ -19,7 +19,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"mailquorum/internal/config"
-	"mailquorum/internal/outbound"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/setup"
 	"mailquorum/probes"
@@ -173,7 +172,7 @@ func (c client) do(ctx context.Context, method, path string, body []byte, read f
 		req.SetBasicAuth(user, password)
 	}
 
-	resp, err := outbound.Dialer{}.Client().Do(req)
+	resp, err := network.Dialer().Client().Do(req)
 	if err == nil {
 		defer resp.Body.Close()
 		err = read(resp)

@@ -16,10 +16,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mailquorum/internal/api"
 	"mailquorum/internal/config"
 	"mailquorum/internal/demo"
-	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/setup"
 )
 
@@ -197,35 +195,6 @@ func TestWithoutThePackageAllStaysInTheWorkingDirectory(t *testing.T) {
 		_, err := os.Stat(path)
 		h.must(err)
 	}
-}
-
-func TestTheRunbooksStepsInAnOutage(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it waits for an outage in real time")
-	}
-
-	const id = "delivery/provider.test/1"
-	h := newWorld(t).newHost("eu")
-	h.want(exitOK, h.initLine()+" --no-check")
-	h.addToFile(fastTiming)
-	h.start()
-	h.await("status", "1 up")
-
-	h.provider.Set(mailsim.Hold)
-	h.await("incidents", id)
-	h.await("status", "the trouble is at provider.test")
-	h.await("report incident "+id+" --format csv", ",MQ") // a queue ID
-	h.want(exitOK, "report incident "+id+" --format html", "<html", "provider.test")
-
-	h.want(exitOK, "incidents ack "+id, "acknowledged by the provider")
-	h.until("the incident has the acknowledgement", func() bool {
-		var in api.Incident
-		h.wantJSON("incidents show "+id, &in)
-		return !in.Acknowledged.IsZero()
-	})
-
-	h.provider.Release()
-	h.await("status", "stays open, waiting")
 }
 
 func TestTheRunbooksSilences(t *testing.T) {

@@ -33,6 +33,18 @@ const (
 	pastGateway = " --bypass canary@tenant.test"
 )
 
+// machine is where the commands run, on demo.Internet.
+const machine = "eu.monitor.test"
+
+// onMachine replaces loopback, or all interfaces, by machine.
+func onMachine(address string) string {
+	host, port, err := net.SplitHostPort(address)
+	if err == nil && (host == "" || net.ParseIP(host).IsLoopback()) {
+		return net.JoinHostPort(machine, port)
+	}
+	return address
+}
+
 // newHostOnInternet returns an empty host whose commands reach the mail systems of four companies.
 func newHostOnInternet(t *testing.T) (*host, *demo.Internet) {
 	internet, err := demo.StartInternet(0)
@@ -45,7 +57,16 @@ func newHostOnInternet(t *testing.T) (*host, *demo.Internet) {
 		internet.Close()
 	})
 
-	network = daemon.Network{Dial: internet.Network.Dial("eu.monitor.test"), RootCAs: internet.CA.CertPool(), Resolver: internet.DNS}
+	dial := internet.Network.Dial(machine)
+	network = daemon.Network{
+		Listen: func(address string) (net.Listener, error) { return internet.Network.Listen(onMachine(address)) },
+		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			return dial(ctx, network, onMachine(address))
+		},
+		RootCAs:  internet.CA.CertPool(),
+		Resolver: internet.DNS,
+	}
+
 	t.Chdir(t.TempDir())
 	t.Setenv("PASSWORD", demo.Password)
 	t.Setenv("MAILQUORUM_PASSWORD", "")
@@ -83,7 +104,7 @@ const wholePath = `
 `
 
 func TestInitWatchesThePathOfRealMail(t *testing.T) {
-	onInternet(t, func(h *host, _ *demo.Internet) {
+	onInternet(t, func(h *host, n *demo.Internet) {
 		output := h.want(exitOK, h.initInside()+firstOutside+secondOutside+pastGateway, "named gateway.test after its domain",
 			"mail.outside-2.test  (outside-2.test)", ".gateway.test  (gateway.test)", "mail.tenant.test  (tenant.test)", "example.test-bypass")
 		h.wantAbsent(output, "warning", "Not watched", "second one", "names both", demo.Password)
@@ -91,7 +112,10 @@ func TestInitWatchesThePathOfRealMail(t *testing.T) {
 			h.Errorf("the file is:\n%s", h.read(h.file))
 		}
 
-		h.wantAbsent(h.want(exitOK, "check", "example.test-to-outside-2"), "warning")
+		h.wantAbsent(h.want(exitOK, "check", "example.test-to-outside-2", "spf=pass"), "warning")
+
+		n.Tenant.Set(mailsim.Junk)
+		h.want(exitFailure, "check example.test-from-outside-1", "junked", "spf=fail")
 	})
 }
 

@@ -102,7 +102,10 @@ func TestTheServerRefusesForeignHostNames(t *testing.T) {
 	h.start()
 	h.await("status", "eu")
 
+	own, err := os.Hostname()
+	h.must(err)
 	for host, want := range map[string]int{
+		own:      http.StatusOK,
 		h.listen: http.StatusOK, "localhost:9310": http.StatusOK, "[::1]:9310": http.StatusOK, "OPS.example.com.": http.StatusOK,
 		"evil.example:9310": http.StatusMisdirectedRequest, "ops.example.com.evil.example": http.StatusMisdirectedRequest,
 		"127.0.0.1.evil.example": http.StatusMisdirectedRequest,

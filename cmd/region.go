@@ -216,7 +216,7 @@ func tryInvitation(cmd *cobra.Command, h thisHost, inv *setup.Invitation, wait t
 	ctx, cancel := context.WithTimeout(cmd.Context(), wait)
 	defer cancel()
 
-	err := setup.TryInvitation(ctx, nil, inv)
+	err := setup.TryInvitation(ctx, network.Dial, inv)
 	if errors.Is(err, mesh.ErrRefused) {
 		return fmt.Errorf("the invitation was used, replaced or revoked: get a new one with `mailquorum region add %s`\n%w",
 			inv.Region, err)

@@ -41,7 +41,7 @@ const (
 const exitCodes = `Exit codes: 0 success; 1 failure; 2 wrong command, flag or argument; 3 the node
 did not answer; 78 the node cannot start until its configuration or state is fixed.`
 
-// network carries the canaries and lookups of init and check. Tests replace the real one.
+// network carries the connections and lookups of the commands. Tests replace the real one.
 var network daemon.Network
 
 func resolver() smtp.Resolver {

@@ -54,6 +54,7 @@ longer lists this host, or another release wrote the state.`,
 				Region:  region,
 				Version: Version(),
 				Stderr:  cmd.ErrOrStderr(),
+				Network: network,
 				Reload:  hup,
 				Notify:  daemon.NotifySystemd(),
 			})
