@@ -138,7 +138,7 @@ type Node struct {
 	Age    float64 `json:"age_seconds,omitempty"`
 	Boot   uint64  `json:"boot,omitempty"`
 
-	// DuplicateKey means that it signed two reports under one number in the last hour: two processes use its key.
+	// DuplicateKey means that two processes have used its key in the last hour.
 	DuplicateKey bool `json:"duplicate_key,omitempty"`
 
 	Roster string `json:"roster,omitempty"` // hash of its roster, if that differs from ours; its votes then do not count

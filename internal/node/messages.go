@@ -222,6 +222,7 @@ func (n *Node) sealReport(now time.Time, r *wire.Report) []byte {
 	r.Boot = n.boot
 	r.Seq = n.seq
 	r.Echo = n.board.Echo()
+	r.HasTwin = n.board.HasTwin(now)
 
 	raw := r.Seal(n.Roster.Cluster, n.Name, n.Key)
 	n.board.PutOwn(now, *r, raw)

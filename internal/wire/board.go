@@ -34,6 +34,7 @@ type Board struct {
 	sentTimes map[uint64]time.Time // when this node sent each report of the current boot, by seq
 	boot, seq uint64               // of its last report
 	raised    time.Time            // see RaiseBoot
+	raises    int                  // in a row; see HasTwin
 }
 
 // NewBoard returns an empty board for the node named self.
@@ -101,8 +102,20 @@ func (b *Board) RaiseBoot(now time.Time, boot uint64) (next uint64, raised bool)
 		return boot, false
 	}
 
+	if !b.wasRaisedLately(now) {
+		b.raises = 0
+	}
+	b.raises++
 	b.raised = now
 	return e.Report.Boot + 1, true
+}
+
+// HasTwin reports whether another process uses this node's key, such as that of a cloned host. A journal
+// that was set back raises the boot number once or twice, and only a twin does so again and again.
+func (b *Board) HasTwin(now time.Time) bool { return b.raises > 2 && b.wasRaisedLately(now) }
+
+func (b *Board) wasRaisedLately(now time.Time) bool {
+	return now.Sub(b.raised) < 5*b.roster.Timing.WithDefaults().Fresh
 }
 
 // Accept puts a parsed report on the board. It returns the new entry, or why the report does not

@@ -56,6 +56,8 @@ type Report struct {
 	Unlinked []uint16 `cbor:"12,keyasint,omitempty"`
 
 	Expiring []Credential `cbor:"13,keyasint,omitempty"` // see ExpiringCredentials
+
+	HasTwin bool `cbor:"14,keyasint,omitempty"` // see Board.HasTwin
 }
 
 // Credential is a secret of an agent that expires soon, or has expired.
