@@ -5,8 +5,11 @@ package demo
 // These tests show promises of the README and the runbook that no other scene does.
 
 import (
+	"bytes"
 	"net/http"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,6 +18,7 @@ import (
 	"mailquorum/coordinator/incident"
 	"mailquorum/internal/api"
 	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/setup"
 	"mailquorum/internal/vote"
@@ -368,5 +372,176 @@ func TestTheLossOfAPartOfTheMailPages(t *testing.T) {
 	inBubble(t, oneOutsideFile, func(b *bubble) {
 		b.Gateway[1].Set(mailsim.Drop, mailsim.In)
 		b.awaitAlerts(15*time.Minute, b.Pager, api.SubjectDelivery, 1, open)
+	})
+}
+
+// The host is off for most of the day, so that costs no CPU time.
+func TestTheTicketsOfARefusingPagerEndAfterADay(t *testing.T) {
+	onOneHost(t, ticketsFile, func(b *bubble, h *Host) {
+		const refuses = "warning: The destination on-call has accepted nothing"
+		const missed = "warning: An outage ended before on-call took its page"
+		b.Pager.SetFault(pagersim.Fault{Status: http.StatusBadRequest})
+		b.closeSMTP()
+		time.Sleep(4 * time.Minute)
+		b.openSMTP()
+		b.awaitTickets(refuses, missed)
+
+		b.must(h.Stop())
+		time.Sleep(23*time.Hour + 30*time.Minute)
+		h.Start()
+		b.between(15*time.Minute, 25*time.Minute, "the first end", func() bool { return len(b.tickets()) > 2 })
+		b.awaitTickets(refuses, missed, "resolved: No notification to on-call fails", "resolved: The ticket about the missed outage")
+	})
+}
+
+func TestAFurtherRaisePagesOnlyAfterAWhile(t *testing.T) {
+	onOneHost(t, smallFile, func(b *bubble, _ *Host) {
+		raiseAndLower := func() {
+			b.closeSMTP()
+			time.Sleep(3 * time.Minute)
+			b.within(0, "raised", b.state(api.Down))
+			b.openSMTP()
+			b.within(10*time.Minute, "lowered", b.state(api.Degraded))
+		}
+
+		time.Sleep(8 * time.Minute) // the region learns what is usual
+		b.Tenant.Set(mailsim.LateDelivery(30 * time.Second))
+		time.Sleep(5 * time.Minute)
+
+		raiseAndLower()
+		raiseAndLower()
+		b.awaitAlerts(0, b.Pager, api.SubjectDelivery, 1, open)
+
+		time.Sleep(20 * time.Minute)
+		raiseAndLower()
+		if pages := b.Pager.Incidents(); len(pages) != 2 || !strings.Contains(pages[1].Key, "/page-2/") {
+			b.Errorf("want a second page: %+v", pages)
+		}
+	})
+}
+
+func TestAHostWithOverloadedLinksIsStarved(t *testing.T) {
+	inBubble(t, smallFile, func(b *bubble) {
+		setDelay := func(d time.Duration) {
+			for _, peer := range []string{"eu-west", "ap-south"} {
+				b.Network.Delay(b.Hosts["us-east"].Name, b.Hosts[peer].Name, d)
+			}
+		}
+
+		setDelay(4 * time.Second)
+		b.within(3*time.Minute, "starved", func() bool { return strings.Contains(b.drawVotes(), "starved") })
+		setDelay(0)
+		b.awaitAllUp()
+		b.quiet()
+	})
+}
+
+// nodeIn returns a node as the coordinator of a region sees it.
+func (b *bubble) nodeIn(region, name string) api.Node {
+	nodes := b.coordinator(region).Status().Nodes
+	return nodes[slices.IndexFunc(nodes, func(n api.Node) bool { return n.Name == name })]
+}
+
+// Somebody clones a virtual machine.
+func TestAClonedHostIsShown(t *testing.T) {
+	inBubble(t, smallFile+saEast, func(b *bubble) {
+		original := b.Hosts["sa-east"]
+		clone := b.NewHost("clone")
+		b.must(original.Stop())
+		b.must(os.MkdirAll(clone.State, 0o700))
+		b.must(os.CopyFS(clone.State, os.DirFS(original.State)))
+
+		b.Hosts["clone"] = clone
+		original.Start()
+		time.Sleep(2 * time.Minute)
+		clone.Start()
+		b.within(5*time.Minute, "in use twice", func() bool { return b.nodeIn("eu-west", "sa-east").DuplicateKey })
+
+		b.must(clone.Stop())
+		b.awaitAllUp()
+		b.quiet()
+	})
+}
+
+// An old boot number looks like a twin's at first.
+func TestARestoredHostIsNoClone(t *testing.T) {
+	inBubble(t, smallFile, func(b *bubble) {
+		h := b.Hosts["us-east"]
+		backup := b.TempDir()
+		b.must(h.Stop())
+		copyDatabases(b, h.State, backup)
+		for range 4 {
+			h.Start()
+			time.Sleep(30 * time.Second)
+			b.must(h.Stop())
+		}
+
+		copyDatabases(b, backup, h.State)
+		h.Start()
+		time.Sleep(3 * time.Minute)
+		b.awaitAllUp()
+		if n := b.nodeIn("eu-west", "us-east"); n.DuplicateKey {
+			b.Errorf("%+v", n)
+		}
+	})
+}
+
+// A new signing key comes with another file, and one host is forgotten.
+func TestAHostThatTrustsAnotherKeyIsShown(t *testing.T) {
+	inBubble(t, smallFile, func(b *bubble) {
+		signer := b.Hosts["eu-west"]
+		b.must(signer.WriteConfig(withShop(smallFile, "")))
+		invitations, err := signer.Invite(b.Context(), setup.InviteOptions{NewKey: true})
+		b.must(err)
+		b.within(3*time.Minute, "another roster", func() bool { return b.nodeIn("us-east", "eu-west").Roster != "" })
+
+		for _, inv := range invitations {
+			b.must(b.Hosts[inv.Region].Join(inv))
+		}
+		b.within(time.Minute, "all run the new key's version", b.allRun(invitations[0].Bundle.Version))
+		b.awaitAllUp()
+		if n := b.nodeIn("us-east", "eu-west"); n.Roster != "" {
+			b.Errorf("afterwards: %+v", n)
+		}
+	})
+}
+
+func TestADamagedDatabaseIsReplacedAndRefilled(t *testing.T) {
+	inBubble(t, smallFile, func(b *bubble) {
+		b.outageAndBack(2*time.Minute, b.closeSMTP, b.openSMTP)
+
+		h := b.Hosts["us-east"]
+		b.must(h.Stop())
+		databases, err := filepath.Glob(h.StatePath("*.db"))
+		b.must(err)
+		for _, path := range databases {
+			b.must(os.WriteFile(path, bytes.Repeat([]byte("damage"), 1000), 0o600))
+		}
+
+		h.Start()
+		b.awaitAllUp()
+		b.within(0, "the alert's metric", func() bool { return b.hasMetric("us-east", "mailquorum_journal_damaged", 1) })
+		for _, path := range databases {
+			_, err := os.Stat(path + ".damaged")
+			b.must(err)
+		}
+		b.within(5*time.Minute, "refilled", func() bool { return slices.Equal(b.outages("us-east"), b.outages("eu-west")) })
+
+		b.must(h.Stop())
+		h.Start()
+		b.within(time.Minute, "the alert's end", func() bool { return b.hasMetric("us-east", "mailquorum_journal_damaged", 0) })
+	})
+}
+
+// dashboards/testdata tests the alert rule on this metric.
+func TestTheEndOfAServersCertificateIsAMetric(t *testing.T) {
+	onOneHost(t, smallFile, func(b *bubble, _ *Host) {
+		const metric = `mailquorum_submission_certificate_expiry_timestamp_seconds{route="` + Internal + `",service="` + Internal + `",region="eu-west"}`
+		end := time.Now().Add(6 * 24 * time.Hour)
+		cert, err := b.CA.LeafUntil(end, b.Tenant.Hostname())
+		b.must(err)
+		b.must(b.Tenant.UseCertificate(cert))
+
+		b.within(2*time.Minute, "the new end", func() bool { return b.hasMetric("eu-west", metric, uint64(end.Unix())) })
 	})
 }

@@ -19,6 +19,7 @@ import (
 	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/setup"
+	"mailquorum/internal/testing/graphtest"
 )
 
 // withTickets returns a file with the destinations of init: a pager, and an address for tickets.
@@ -268,6 +269,31 @@ func TestAnExpiringCredentialIsOneTicket(t *testing.T) {
 		b.writeClientCert(b.CA.Leaf("canary"))
 		b.apply()
 		b.awaitTickets(expires, "resolved: The secret inside.client-cert was renewed")
+		b.quiet()
+	})
+}
+
+// The secret expires on the 21st day of virtual time.
+func TestAnExpiringOAuthSecretIsOneTicket(t *testing.T) {
+	const account = "  cloud: {username: " + graphtest.User + `, graph: "https://graph.test", ` +
+		`oauth: {method: secret, tenant: "https://graph.test/t", client_id: ` + graphtest.ClientID + ", expires: 2000-01-21}}\n"
+
+	inBubble(t, ticketsFile, func(b *bubble) {
+		const expires = "warning: The secret cloud is valid only until 2000-01-21"
+		l, err := b.Network.Listen("graph.test:443")
+		b.must(err)
+		tenant := graphtest.NewTenant()
+		tenant.CA = b.CA
+		defer tenant.Serve(l, "graph.test")()
+
+		b.writeSecret("cloud", graphtest.ClientSecret)
+		b.edit("accounts:\n", "routes: {cloud: {from: cloud, to: cloud}}\naccounts:\n"+account)
+		b.apply()
+		b.awaitTickets(expires)
+
+		b.edit("2000-01-21", "2000-03-01")
+		b.apply()
+		b.awaitTickets(expires, "resolved: The secret cloud was renewed")
 		b.quiet()
 	})
 }
