@@ -200,6 +200,7 @@ func (e *engine) recordNotice(n incident.Notice) {
 		return
 	}
 	if n.Page {
+		l.Opened = cmp.Or(l.Opened, after) // a blip before the onset may have opened it
 		l.Paged, l.Pages = cmp.Or(l.Paged, after), l.Pages+1
 	}
 }
