@@ -59,11 +59,11 @@ EXIM = TestOutcomesExim
 POSTGRES = TestBooksInPostgres|TestDatabaseAway|TestMovingToPostgresKeepsTheFigures
 PROMETHEUS = TestPromtool|TestDashboardsAndAlerts|TestPushToVictoriaMetrics|TestRealAlertmanager
 OAUTH = TestRealOAuth
-PARTITIONS = TestPartitions
+PARTITIONS = TestPartitions|TestBehindAProxy
 TRUTH_TABLE = TestTruthTable
 TIMING = TestDefaultTiming
 TURNS = TestThirtyDomains
-PACKAGING = TestAnsible|TestImage|TestPackagesAreReproducible|TestLintian
+PACKAGING = TestAnsible|TestUpkeepWithRPM|TestImage|TestPackagesAreReproducible|TestLintian
 
 integration-install:
 	$(LAB)/internet.sh install
@@ -100,7 +100,8 @@ oauth: integration-install ## sign in at a real OpenID Connect server whose refr
 	cd $(LAB)/oidc && npm ci --ignore-scripts --no-audit --no-fund
 	$(REAL) -run '^($(OAUTH))$$'
 
-partitions: integration-install ## cut five regions apart in six ways, around an outage
+partitions: integration-install ## cut five regions apart in six ways, around an outage; and put a region behind a proxy (installs tinyproxy)
+	$(LAB)/install.sh tinyproxy-bin
 	$(REAL) -run '^($(PARTITIONS))$$'
 
 truth-table: LABS = 12
@@ -115,7 +116,7 @@ turns: integration-install ## let 100 domains take turns in virtual time, and 30
 	$(GO) test -timeout 40m ./internal/demo -run TestDomainsTakeTurns -customers 100
 	$(REAL) -run '^($(TURNS))$$'
 
-packaging: integration-install ## run the Ansible playbook, the image, lintian and actionlint, and build the packages twice
+packaging: integration-install ## run the Ansible playbook, the rpm, the image, lintian and actionlint, and build the packages twice
 	$(LAB)/install.sh ansible-core lintian umoci
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yml
 	$(REAL) -run '^($(PACKAGING))$$'

@@ -14,8 +14,9 @@
 # set the clock.
 set -euo pipefail
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
-# What Debian's cloud images have, too. Python is for Ansible. Another list gives another root.
-PACKAGES=systemd,systemd-sysv,dbus,procps,ca-certificates,python3,python3-apt
+# What Debian's cloud images have, too. Python is for Ansible, and rpm and sqlite3 are for the runbook's steps.
+# Another list gives another root.
+PACKAGES=systemd,systemd-sysv,dbus,procps,ca-certificates,python3,python3-apt,rpm,sqlite3
 ROOT=${HOST_ROOT:-/var/cache/mailquorum-test/debian-$(cksum <<<$PACKAGES | cut -d' ' -f1)}
 CONFINED=(setpriv --bounding-set -sys_module,-sys_time,-sys_rawio,-sys_boot,-syslog,-audit_control,-audit_read,-mac_admin,-wake_alarm
 	env -i "PATH=$PATH" HOME=/root LANG=C.UTF-8)

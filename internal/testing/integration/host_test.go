@@ -19,7 +19,7 @@ import (
 var building sync.Mutex
 
 // buildPackage builds one package for this machine, and returns its path. It yields to the labs that run
-// meanwhile. suffix is "deb" or "oci.tar".
+// meanwhile. suffix is "deb", "rpm" or "oci.tar".
 func buildPackage(t *testing.T, version, suffix string) string {
 	t.Helper()
 	building.Lock()

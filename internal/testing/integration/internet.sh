@@ -194,7 +194,7 @@ wipe() {
 
 # enter NAMESPACE COMMAND... becomes the command. The mount is private to it.
 enter() {
-	unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY SSL_CERT_DIR
+	unset {http,https,all,no}_proxy {HTTP,HTTPS,ALL,NO}_PROXY SSL_CERT_DIR
 	LAB_INSIDE=$1 SSL_CERT_FILE=$L/ca.pem exec ip netns exec "$1" \
 		sh -c 'mount --bind "$0" /etc/resolv.conf && exec "$@"' "$L/resolv.conf" "${@:2}"
 }
