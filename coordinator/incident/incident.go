@@ -10,7 +10,7 @@
 //	lasting.go    decides when it has lasted long enough to page, or for a ticket
 //	hold.go       how long all must stay well before any incident closes
 //	blame.go      follows and words the parties at fault
-//	record.go     the proof that nodes gossip, and what a coordinator learns from it
+//	record.go     what a coordinator learns from the proof that nodes gossip
 //	episode.go    trouble without a quorum: regional, our own account, a blind monitor; a route, a change
 //	probation.go  counts the votes, and discounts a region that is often down alone
 //	turns.go      domains that take turns: what holds for those that were not tried

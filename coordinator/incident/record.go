@@ -26,7 +26,7 @@ func (m *Machine) Record() verdict.Record {
 }
 
 // Merge takes another coordinator's record, and returns the notices that this one
-// has missed. An invalid record returns ErrRecord and changes nothing.
+// has missed. An invalid record returns verdict.ErrRecord and changes nothing.
 func (m *Machine) Merge(now time.Time, r verdict.Record) (out []Notice, err error) {
 	if r.Provider != m.s.Record.Provider {
 		return nil, fmt.Errorf("%w: %s is not %s", verdict.ErrRecord, r.Provider, m.s.Record.Provider)
