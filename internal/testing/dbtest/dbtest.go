@@ -23,7 +23,7 @@ import (
 
 const (
 	// nextRelease is the only version whose files -update writes. Raise it after each release.
-	nextRelease = "0.2.0"
+	nextRelease = "0.3.0"
 
 	// refusedRelease had no numbered schemas.
 	refusedRelease = "0.1.0"
