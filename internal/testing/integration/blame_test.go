@@ -140,7 +140,11 @@ var dnsRows = []row{
 }
 
 var tenantRows = []row{
-	{name: "tenant down", fault: "lab tenant down", page: []string{allStop + tenant + "."}, down: allAtTenant},
+	{
+		// Inbound mail "stops" until the scans have timed out, and then it "cannot be read".
+		name: "tenant down", fault: "lab tenant down",
+		page: []string{"from and within customer.test stops at " + tenant + "."}, down: allAtTenant,
+	},
 	{name: "tenant holds", fault: "lab tenant hold", keepsMail: true, page: []string{allStop + tenant + "."}, down: allAtTenant},
 	{name: "tenant SMTP down", fault: "lab tenant smtp-down", page: []string{allStop + tenant + "."}, down: allAtTenant},
 	{name: "tenant defers after the message", fault: "lab tenant defer-data", page: []string{allStop + tenant + "."}, down: allAtTenant},
