@@ -29,6 +29,7 @@ const (
 	NoLink       api.SubjectKind = "no-link"       // to a node that listens
 	NoDisk       api.SubjectKind = "unjournaled"   // of a node
 	OldConfig    api.SubjectKind = "reload-failed" // of a node
+	DuplicateKey api.SubjectKind = "duplicate-key" // of a node
 	Credential   api.SubjectKind = "credential"    // by the name of its secret
 	Refusal      api.SubjectKind = "page-waits"    // of a destination
 	MissedOutage api.SubjectKind = "missed-outage" // by the incident's ID
@@ -40,6 +41,7 @@ var endings = map[api.SubjectKind]string{
 	NoLink:       "No link to %s is missing any more.",
 	NoDisk:       "%s writes its database again, or was removed.",
 	OldConfig:    "%s runs the newest configuration, or was removed.",
+	DuplicateKey: "Only one process uses the key of %s now, or it was removed.",
 	Credential:   "The secret %s was renewed or removed.",
 	Refusal:      "No notification to %s fails any more.",
 	MissedOutage: "The ticket about the missed outage %s has been open for a day.",
@@ -175,6 +177,11 @@ func (v View) findVoteCause(c causes, n Node) {
 }
 
 func (v View) findHostCauses(c causes, n Node) {
+	if n.Report.HasTwin { // twins take each other's links, so their reports are often not fresh
+		c.add(DuplicateKey, n.Name, "Two processes have used the key of %s for five minutes, so its vote comes and goes. "+
+			"Its host was cloned, or the key is stolen.", n.Name)
+	}
+
 	if !n.Fresh {
 		c.addUnknown(n.Name, NoDisk, OldConfig)
 		return

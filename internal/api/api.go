@@ -138,7 +138,7 @@ type Node struct {
 	Age    float64 `json:"age_seconds,omitempty"`
 	Boot   uint64  `json:"boot,omitempty"`
 
-	// DuplicateKey means that two processes have used its key in the last hour.
+	// DuplicateKey means that two processes use its key. It may stay set for an hour afterwards.
 	DuplicateKey bool `json:"duplicate_key,omitempty"`
 
 	Roster string `json:"roster,omitempty"` // hash of its roster, if that differs from ours; its votes then do not count

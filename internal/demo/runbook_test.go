@@ -443,8 +443,8 @@ func (b *bubble) nodeIn(region, name string) api.Node {
 }
 
 // Somebody clones a virtual machine.
-func TestAClonedHostIsShown(t *testing.T) {
-	inBubble(t, smallFile+saEast, func(b *bubble) {
+func TestAClonedHostIsOneTicket(t *testing.T) {
+	inBubble(t, ticketsFile+saEast, func(b *bubble) {
 		original := b.Hosts["sa-east"]
 		clone := b.NewHost("clone")
 		b.must(original.Stop())
@@ -456,8 +456,11 @@ func TestAClonedHostIsShown(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		clone.Start()
 		b.within(5*time.Minute, "in use twice", func() bool { return b.nodeIn("eu-west", "sa-east").DuplicateKey })
+		const twins = "warning: Two processes have used the key of sa-east"
+		b.awaitTickets(twins)
 
 		b.must(clone.Stop())
+		b.awaitTickets(twins, "resolved: Only one process uses the key of sa-east")
 		b.awaitAllUp()
 		b.quiet()
 	})

@@ -42,12 +42,8 @@ func newRefusals() refusals {
 func (n *Node) receiveReport(e wire.Envelope, raw []byte) bool {
 	now := time.Now()
 	n.mu.Lock()
-	entry, err := n.board.Accept(now, e, raw)
+	_, err := n.board.Accept(now, e, raw)
 	switch err {
-	case nil:
-		if entry.Report.HasTwin {
-			n.recordDuplicateKey(now, e.Node, "a node is outbid again and again under its own key")
-		}
 	case wire.ErrRoster:
 		if e.Node == n.Name || n.hasKnownRoster(e) {
 			err = wire.ErrStale // around each version, peers relay old reports, and some reload before us
@@ -55,7 +51,11 @@ func (n *Node) receiveReport(e wire.Envelope, raw []byte) bool {
 			n.recordForeignRoster(now, e)
 		}
 	case wire.ErrDuplicate:
-		n.recordDuplicateKey(now, e.Node, "a node has signed two different reports under one number: the first one counts")
+		if now.Sub(n.refusals.duplicates[e.Node]) > duplicateShown {
+			n.Log.Error("a node has signed two different reports under one number: the first one counts", "from", e.Node,
+				"hint", "two processes use its key, or the key is stolen: stop the other process, or remove the region and invite it again")
+		}
+		n.refusals.duplicates[e.Node] = now
 	}
 	n.mu.Unlock()
 
@@ -64,15 +64,6 @@ func (n *Node) receiveReport(e wire.Envelope, raw []byte) bool {
 		n.notifyReportHeard(now)
 	}
 	return err == nil
-}
-
-// recordDuplicateKey records that a node's key is in use twice, and logs the first sign of it. The caller holds the lock.
-func (n *Node) recordDuplicateKey(now time.Time, name, sign string) {
-	if now.Sub(n.refusals.duplicates[name]) > duplicateShown {
-		n.Log.Error(sign, "from", name, "hint",
-			"two processes use its key, or the key is stolen: stop the other process, or remove the region and invite it again")
-	}
-	n.refusals.duplicates[name] = now
 }
 
 // hasKnownRoster reports whether a report names a roster of the newest bundle, or one before ours.
@@ -153,7 +144,7 @@ type Peer struct {
 	Member        bool          // the mesh believes that it is reachable
 	LinkError     string        // why there is no link to it, if that is known
 	ForeignRoster string        // hash of the roster that it uses now, if that is not ours
-	DuplicateKey  bool          // within the last hour, it had a twin or signed two reports under one number
+	DuplicateKey  bool          // it has a twin, or signed two reports under one number within the last hour
 }
 
 // Peers returns the state of all nodes, this one included, in roster order.
@@ -188,7 +179,7 @@ func (n *Node) Peers(now time.Time) []Peer {
 		if f := n.refusals.rosters[p.Name]; !p.Fresh && now.Sub(f.heard) < n.Timing.Fresh {
 			p.ForeignRoster = f.hash
 		}
-		p.DuplicateKey = now.Sub(n.refusals.duplicates[p.Name]) < duplicateShown
+		p.DuplicateKey = p.Report.HasTwin || now.Sub(n.refusals.duplicates[p.Name]) < duplicateShown
 		peers = append(peers, p)
 	}
 	return peers
