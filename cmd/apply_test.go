@@ -5,18 +5,22 @@
 package cmd
 
 import (
+	"context"
 	"errors"
+	"net"
 	"os"
 	"os/signal"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/demo"
 	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/demo/memnet"
 	"mailquorum/internal/setup"
 )
 
@@ -108,7 +112,7 @@ func mountReadOnly(w *world, dir string) {
 // Each step runs twice, without a terminal. internal/demo has the other tests of clusters.
 func TestCommandsOfAClusterCanBeRepeated(t *testing.T) { onInternet(t, repeatCommands) }
 
-func repeatCommands(eu *host, _ *demo.Internet) {
+func repeatCommands(eu *host, n *demo.Internet) {
 	w := eu.world
 	us := w.newHost("us")
 	sa := w.newHost("sa")
@@ -134,7 +138,7 @@ func repeatCommands(eu *host, _ *demo.Internet) {
 		w.Errorf("region add, repeated: %+v", added)
 	}
 	eu.want(exitUnreachable, "apply --wait 1ms", "no coordinator answers")
-	eu.start()
+	stopEU := eu.start()
 	eu.await("region list", "invited")
 
 	w.Log("sa joins")
@@ -175,7 +179,7 @@ func repeatCommands(eu *host, _ *demo.Internet) {
 	stopUS = startUS()
 	stopUS()
 	w.must(os.Remove("us.join"))
-	startUS()
+	stopUS = startUS()
 
 	w.Log("a new account reaches all, and status accuses nobody")
 	eu.addSpareAccount()
@@ -184,6 +188,18 @@ func repeatCommands(eu *host, _ *demo.Internet) {
 		w.Errorf("after apply:\n%s", status)
 	}
 	sa.want(exitOK, "check from-second", "delivered")
+
+	w.Log("a host that is away is not called lost by one that has just started")
+	stopUS()
+	stopEU()
+	eu.start()
+	eu.await("config check", "us: it is not heard yet")
+	eu.await("config check", "us is silent")
+	startUS()
+	eu.await("config check", "nothing is wrong")
+
+	w.Log("a clone is a fault")
+	eu.wantCloneShown(sa, n.Network)
 
 	w.Log("a removed region stops")
 	eu.edit("  sa: {listen: "+sa.listen+"}\n", "")
@@ -197,6 +213,31 @@ func repeatCommands(eu *host, _ *demo.Internet) {
 	if _, err := os.Stat("us/state"); !errors.Is(err, os.ErrNotExist) {
 		w.Error("us has written to its configuration directory")
 	}
+}
+
+// wantCloneShown runs a copy of another host for a while. h must be a coordinator.
+func (h *host) wantCloneShown(original *host, internet *memnet.Network) {
+	clone := h.newHost("clone")
+	h.must(os.CopyFS(clone.name, os.DirFS(original.name)))
+	h.must(os.Chmod("clone/state/node.key", 0o600))
+
+	own := network
+	network.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		return internet.Dial("clone.test")(ctx, network, onMachine(address))
+	}
+	network.Listen = func(string) (net.Listener, error) { return internet.Listen("clone.test:0") }
+	stop := clone.start()
+	time.Sleep(time.Second)
+	network = own
+
+	h.await("status", "its key is in use twice")
+	h.want(exitFailure, "config check", "the key of "+original.name+" is in use twice")
+	if address := internet.IP("clone.test").String(); !strings.Contains(h.log.String(), `"address":"`+address+`"`) {
+		h.Errorf("the log lacks the clone's address, %s", address)
+	}
+
+	stop()
+	time.Sleep(time.Minute) // the original gets its link back
 }
 
 func TestTheRunbooksStepsInAnOutage(t *testing.T) {

@@ -183,6 +183,8 @@ func findNodeFaults(ctx context.Context, h thisHost) (faults []string) {
 			faults = append(faults, fmt.Sprintf(
 				"%s has no vote (%s): join and start its host and run `mailquorum apply`, or remove the region",
 				g.Name, g.Stage))
+		case g.Awaited:
+			faults = append(faults, g.Name+": "+g.Problem)
 		case !g.Heard:
 			faults = append(faults, fmt.Sprintf(
 				"%s is silent (%s): run `mailquorum config check` there. If it is lost for good, remove it",
@@ -227,6 +229,9 @@ func findStatusFaults(ctx context.Context, own client, name string) (faults []st
 	}
 
 	for _, n := range s.Nodes {
+		if n.DuplicateKey {
+			faults = append(faults, fmt.Sprintf("the key of %s is in use twice: see \"Duplicate key\" in the runbook", n.Name))
+		}
 		for _, t := range n.Troubles {
 			faults = append(faults, fmt.Sprintf("%s: %s. Run `mailquorum check` there", n.Name, t.Text))
 		}

@@ -87,6 +87,7 @@ type Node struct {
 	Self   roster.Node   // its entry in the roster
 	Timing roster.Timing // the roster's, with defaults
 
+	created   time.Time
 	jobs      []Job
 	mesh      atomic.Pointer[mesh.Mesh] // nil before Run
 	seen      *lru.Cache                // SHA-256 of recent messages other than reports and bundles
@@ -123,6 +124,7 @@ func New(cfg Config) (*Node, error) {
 		Config:     cfg,
 		Self:       self,
 		Timing:     cfg.Roster.Timing.WithDefaults(),
+		created:    time.Now(),
 		seen:       seen,
 		reportDue:  make(chan struct{}, 1),
 		board:      wire.NewBoard(cfg.Roster, cfg.Name),
@@ -229,6 +231,9 @@ func (n *Node) MeshStats() mesh.Stats {
 	}
 	return stats
 }
+
+// IsStarting reports whether the node has started or reloaded so recently that it may not have heard every peer.
+func (n *Node) IsStarting(now time.Time) bool { return now.Sub(n.created) < n.Timing.Settle }
 
 // isSettledPeer reports whether p is another node that has joined. This node judges its own links
 // and clock only by those: a joining node may stay away for days.

@@ -124,6 +124,9 @@ type RegionState struct {
 	Version uint64      `json:"version,omitempty"` // of the configuration that it runs; 0: unknown, or none
 	Problem string      `json:"problem,omitempty"` // why it is not heard, or does not run the newest version
 
+	// Awaited means that it is not heard, but the node that tells has only just started or reloaded.
+	Awaited bool `json:"awaited,omitempty"`
+
 	refused   uint64           // the version that it cannot run
 	claim     roster.PublicKey // its host's own key, while it is joining
 	unproven  string           // why its canaries do not show that it works, or ""
@@ -132,13 +135,21 @@ type RegionState struct {
 
 // DescribeRegions returns the state of each node of this node's roster.
 func DescribeRegions(n *node.Node) []RegionState {
-	states := describeNode(n).regionStates(time.Now(), n.Roster)
+	now := time.Now()
+	states := describeNode(n).regionStates(now, n.Roster)
 
 	own := &states[n.Roster.NodeIndex(n.Name)] // its last report may be older than its last reload
 	current := n.ConfigState()
 	own.Heard = true
 	own.Version = current.Running
 	own.Problem = current.Refusal()
+
+	for i, s := range states {
+		if !s.Heard && s.Stage == Member && n.IsStarting(now) {
+			states[i].Awaited = true
+			states[i].Problem = "it is not heard yet, since this host has just started or reloaded: ask again in a moment"
+		}
+	}
 	return states
 }
 
