@@ -252,7 +252,7 @@ func (f *File) Describe() (facts []string) {
 	var teams, speeds []fact
 	for _, s := range f.Services {
 		n := len(f.Voters(s))
-		team := fmt.Sprintf("%s, provider %s, quorum %d of %s; pages go to %s, tickets to %s",
+		team := fmt.Sprintf("%s, in the incidents of %s, quorum %d of %s; pages go to %s, tickets to %s",
 			plural(len(s.Routes), "route"), s.Provider, roster.QuorumSize(n), plural(n, "region"),
 			orNobody(s.Alerts.Page), orNobody(s.Alerts.Ticket))
 		teams = append(teams, fact{s.Name, team})
