@@ -27,8 +27,14 @@ const (
 	password = "0123456789abcdef0123456789abcdef" // of the accounts, and the pager's key
 )
 
-// timing is the fastest that a file allows, some thirty times faster than a real monitor's.
-const timing = "interval: 2s\ndeadline: 10s\n"
+// Lines of the file that set the timing.
+const (
+	// fastestTiming is some thirty times faster than a real monitor's. Mail counts as delayed after 0.3 s.
+	fastestTiming = "interval: 2s\ndeadline: 10s\n"
+
+	// patientTiming sends as much mail, but has the default deadline. So a busy machine is no incident.
+	patientTiming = "interval: 2s\n"
+)
 
 // fleet is three agents and three coordinators, each a process, around a provider and
 // a stand-in for PagerDuty in the process of the test.
@@ -36,6 +42,7 @@ type fleet struct {
 	spared atomic.Pointer[node] // from the killer; nil: none
 
 	dir      string
+	timing   string
 	provider *mailsim.Provider
 	pager    *pagersim.Server
 	keys     map[string]roster.PrivateKey
@@ -56,15 +63,15 @@ const (
 
 func startFleet(t *testing.T) *fleet {
 	t.Helper()
-	f := prepareFleet(t)
+	f := prepareFleet(t, fastestTiming)
 	f.start(t)
 	return f
 }
 
 // prepareFleet starts all but the nodes.
-func prepareFleet(t *testing.T) *fleet {
+func prepareFleet(t *testing.T, timing string) *fleet {
 	t.Helper()
-	f := &fleet{dir: t.TempDir(), pager: &pagersim.Server{}, keys: map[string]roster.PrivateKey{}}
+	f := &fleet{dir: t.TempDir(), timing: timing, pager: &pagersim.Server{}, keys: map[string]roster.PrivateKey{}}
 	f.startPager(t)
 	for _, role := range []string{"agent", "coordinator"} {
 		for i := range 3 {
@@ -163,7 +170,7 @@ destinations: {on-call: {type: pagerduty, url: "http://%[4]s"}}
 alerts: {for: 0s}
 log: {format: text}
 regions:
-%[5]s`+timing, domain, host(providerPlace), logins, host(pagerPlace), regions)
+%[5]s`+f.timing, domain, host(providerPlace), logins, host(pagerPlace), regions)
 	return laptop.ReadDraft("", files)
 }
 

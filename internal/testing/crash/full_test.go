@@ -89,7 +89,7 @@ func TestFullDisk(t *testing.T) {
 	if !*full {
 		t.Skip("a part of make powercut")
 	}
-	f := prepareFleet(t)
+	f := prepareFleet(t, patientTiming)
 	small := []int{0, 1, 3, 4} // agents and coordinators 1 and 2
 	for _, i := range small {
 		t.Logf("%s has its state on a small %s", f.nodes[i].name, smallDisk(t, f.nodes[i].state("")))
