@@ -25,7 +25,7 @@ build: go-version ## build the binary, ./mailquorum
 package: go-version ## build deb, rpm, apk and an OCI image for amd64 and arm64 into dist/ (Linux); ARCHES=amd64 FORMATS=deb builds one
 	deploy/package/build.sh
 
-demo: build ## watch two faults wake nobody, and one page name the gateway (under 2 min)
+demo: build ## watch two faults wake nobody, and one page name the gateway (about 2 min)
 	./mailquorum demo --once
 
 # Some tests wait, so more packages run than there are cores.
@@ -61,7 +61,7 @@ PROMETHEUS = TestPromtool|TestDashboardsAndAlerts|TestPushToVictoriaMetrics|Test
 OAUTH = TestRealOAuth
 PARTITIONS = TestPartitions|TestBehindAProxy
 TRUTH_TABLE = TestTruthTable
-TIMING = TestDefaultTiming
+TIMING = TestDefaultTiming|TestATenthBounces
 TURNS = TestThirtyDomains
 PACKAGING = TestAnsible|TestUpkeepWithRPM|TestImage|TestPackagesAreReproducible|TestLintian
 
@@ -108,11 +108,10 @@ truth-table: LABS = 12
 truth-table: integration-install ## break each party on a domain's path on real servers, and check who is named; make integration plays three more such faults
 	$(REAL) -run '^($(TRUTH_TABLE))$$'
 
-timing: integration-install ## measure the time to the page on real servers, with the default timing
-	$(REAL) -run '^($(TIMING))$$'
+timing: integration-install ## play a held queue, a tenth bounced and faults of the hosts on real servers, with default settings (up to three hours)
+	$(REAL) -timeout 4h -run '^($(TIMING))$$'
 
 turns: integration-install ## let 100 domains take turns in virtual time, and 30 on real servers
-	$(GO) test -timeout 40m ./internal/testing/scenario -run 'TakeTurns|AmongOtherTrouble' -domains 20
 	$(GO) test -timeout 40m ./internal/demo -run TestDomainsTakeTurns -customers 100
 	$(REAL) -run '^($(TURNS))$$'
 
@@ -174,8 +173,8 @@ search: ## run each property test with CHECKS (3000) new random cases
 planted: ## plant serious bugs one at a time, and check that the tests catch each
 	$(GO) run ./internal/testing/planted
 
-SIM ?= -years 2 -trials 100
-sim: ## measure the decision in the simulator, and write docs/decision.md (SIM='-years 40 -trials 400' is finer, and takes over 30 minutes of CPU)
+SIM ?= -years 2 -trials 200
+sim: ## measure the decision in the simulator, and write docs/decision.md (about 45 minutes of CPU; SIM='-trials 20 -years 1' is quicker)
 	$(GO) run ./internal/testing/sim/decision $(SIM) > docs/decision.md.new
 	mv docs/decision.md.new docs/decision.md
 

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
-	"math"
 	"strings"
 	"sync"
 	"testing"
@@ -23,18 +22,12 @@ import (
 // such a restart.
 func TestOpinionsOutliveARestart(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
-		opinion := func() vote.Vote {
-			return w.rawVote()
-		}
 		same := func(want vote.Opinion) {
-			before := opinion()
+			before := w.ballot().Vote
 			w.stop()
 			w.start()
-			if v := opinion(); v.Opinion != vote.Unsettled {
-				w.Errorf("%+v before anybody looked into the mailbox", v)
-			}
-			time.Sleep(time.Second)
-			if after := opinion(); before.Opinion != want || after.Opinion != want || math.Abs(after.Weight-before.Weight) > 1 {
+			time.Sleep(2 * time.Second)
+			if after := w.ballot().Vote; before.Opinion != want || after.Opinion != want || after.Since.Sub(before.Since).Abs() > time.Second {
 				w.Errorf("want %v; before the restart %+v, after it %+v", want, before, after)
 			}
 		}
@@ -69,7 +62,7 @@ func TestABacklogIsNoOutage(t *testing.T) {
 		delivered := w.outcomes()[probes.Delivered]
 		for s := range 120 {
 			time.Sleep(time.Second)
-			v := w.rawVote()
+			v := w.ballot().Vote
 			held := v.Reason == vote.Slow && v.Last.Before(restarted) // that mail was slow indeed
 			if v.Opinion == vote.Down && !held || v.Reason == vote.Overdue {
 				w.Fatalf("after %d s: %+v", s, v)
@@ -115,7 +108,7 @@ func TestAnotherProgramDeletesCanaries(t *testing.T) {
 		var v vote.Vote
 		for s := range 600 {
 			time.Sleep(time.Second)
-			v = w.rawVote()
+			v = w.ballot().Vote
 			if v.Opinion == vote.Down {
 				w.Fatalf("after %d s: %+v", s, v)
 			}
@@ -210,13 +203,12 @@ func TestAnAgentGoesOnAboveTheBootNumberThatPeersKnow(t *testing.T) {
 		if log.count("higher boot number") > 0 {
 			w.Error("logged of one process")
 		}
-		boot, _ := w.agent.node.ReportNumber()
+		boot := w.agent.node.Board().Entry("agent-here").Report.Boot
 		other := wire.Report{Roster: w.roster.Hash(), Boot: boot + 1e9, Seq: 7}
 		w.agent.node.Receive(other.Seal(w.roster.Cluster, "agent-here", wiretest.Key("agent-here")))
 		time.Sleep(time.Minute)
-		boot, _ = w.agent.node.ReportNumber()
-		if e := w.agent.node.Board().Entry("agent-here"); e.Report.Boot != other.Boot+1 || e.Report.Boot != boot {
-			w.Errorf("boot %d is heard, the agent has %d, the other had %d", e.Report.Boot, boot, other.Boot)
+		if e := w.agent.node.Board().Entry("agent-here"); e.Report.Boot != other.Boot+1 {
+			w.Errorf("boot %d is heard, the other had %d", e.Report.Boot, other.Boot)
 		}
 		if n := log.count("level=WARN", "higher boot number"); n != 1 {
 			w.Errorf("logged %d times, want once", n)

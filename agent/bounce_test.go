@@ -46,7 +46,7 @@ func TestABounceIsCountedJournalledAndCleanedUp(t *testing.T) {
 		if c.Reply.Code != 550 || c.Reply.Enhanced != "5.1.1" || c.Stage != probes.StageTransit || c.Resolved.IsZero() {
 			t.Errorf("bounced: %+v", c)
 		}
-		w.within(3*time.Minute, "a vote", func() bool { return w.agent.RouteViews()[0].Vote.Weight > 0 })
+		w.within(3*time.Minute, "a vote", func() bool { return w.hasFailure() })
 		w.within(10*time.Second, "the report is deleted", func() bool { return w.inbox() == 0 })
 		if n := w.metric(`mailquorum_canary_outcomes_total{route="here-mail",service="mail",outcome="bounced"}`); n == "0" || n == "" {
 			t.Errorf("%q bounces counted", n)

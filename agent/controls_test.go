@@ -11,9 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/testnet"
-	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/vote"
 	"mailquorum/probes"
 	"mailquorum/probes/control"
 	"mailquorum/probes/smtp"
@@ -65,7 +64,7 @@ func TestAResolverThatFailsAloneIsNoEvidence(t *testing.T) {
 			t.Errorf("%v: %s", c.Stage, c.Error)
 		}
 		w.within(time.Minute, "the control passes", func() bool { return w.control("nine").Answer == "a.root-servers.net." })
-		if v := w.agent.RouteViews()[0].Vote; v.Weight != 0 {
+		if v := w.ballot().Vote; w.hasFailure() {
 			t.Errorf("evidence: %+v", v)
 		}
 		stop()
@@ -124,9 +123,10 @@ func TestAControlThatFailsWhileMailArrivesIsIgnored(t *testing.T) {
 		cfg.Node.Log = slog.New(slog.NewTextHandler(&log, nil))
 	}, func(w *world) {
 		doubtful := func() bool {
-			w.agent.voter.mu.Lock()
-			defer w.agent.voter.mu.Unlock()
-			return w.agent.voter.region.Local().HasFailingControls(time.Now())
+			w.agent.reporter.mu.Lock()
+			defer w.agent.reporter.mu.Unlock()
+			reason, _ := w.agent.reporter.observer.Abstention(time.Now())
+			return reason == vote.ControlFails
 		}
 		w.provider.SetSMTPDown(true)
 		time.Sleep(20 * time.Minute)
@@ -169,10 +169,7 @@ func TestAFailedConnectionRunsTheControlsAtOnce(t *testing.T) {
 			return dial(ctx, network, address)
 		}
 		cfg.Controls = []control.Target{{Name: "nine", Kind: control.DNS, Address: "9.9.9.9:53"}}
-		alone := &roster.Roster{Cluster: "alone", Services: cfg.Node.Roster.Services, Regions: cfg.Node.Roster.Regions[:1],
-			Timing: roster.Timing{Control: 4 * time.Hour}}
-		wiretest.AddNode(alone, "agent-here", roster.Agent, "here") // with peers but no links it would abstain
-		cfg.Node = newNode(t, alone)
+		cfg.Node.Roster.Timing.Controls = 4 * time.Hour
 	}, func(w *world) {
 		l, err := w.network.Listen("9.9.9.9:53")
 		if err != nil {

@@ -9,8 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"mailquorum/agent/evidence"
+	"mailquorum/agent/observer"
+	"mailquorum/internal/blame"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
 	"mailquorum/probes/smtp"
@@ -22,16 +24,16 @@ func isInbound(s roster.Service) bool { return s.Path != nil && s.Path.Direction
 func factsKey(s roster.Service) string { return "facts/" + s.Name + "/" + s.Digest }
 
 // allFacts yields the facts of each service for which this region has routes, with its index in the roster.
-// The voter's lock guards them.
-func (v *voter) allFacts(yield func(int, *evidence.Facts) bool) {
+// The reporter's lock guards them.
+func (v *reporter) allFacts(yield func(int, *observer.Facts) bool) {
 	for i := range v.node.Roster.Services {
-		if facts := v.region.Facts(i); facts != nil && !yield(i, facts) {
+		if facts := v.observer.Facts(i); facts != nil && !yield(i, facts) {
 			return
 		}
 	}
 }
 
-func (v *voter) loadFacts() error {
+func (v *reporter) loadFacts() error {
 	for i, facts := range v.allFacts {
 		if err := v.journal.loadJSON(factsKey(v.node.Roster.Services[i]), facts); err != nil {
 			return err
@@ -40,7 +42,7 @@ func (v *voter) loadFacts() error {
 	return nil
 }
 
-func (v *voter) saveFacts() {
+func (v *reporter) saveFacts() {
 	for i, facts := range v.allFacts {
 		v.mu.Lock()
 		text, _ := json.Marshal(facts) // plain data cannot fail
@@ -49,22 +51,35 @@ func (v *voter) saveFacts() {
 	}
 }
 
-// addChanges adds the changes that the region has seen to its report.
-func (v *voter) addChanges(now time.Time, report *wire.Report) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+// addFacts adds the changes that the region has seen to its report, and the state of the MX records of each
+// domain in trouble. It asks for the lookups that this waits for. The caller holds the lock.
+func (v *reporter) addFacts(now time.Time, report *wire.Report) {
+	onsets := verdict.Onsets(v.node.Roster, v.result)
 	for i, facts := range v.allFacts {
 		for _, c := range facts.Changes(now, v.node.Timing) {
 			c.At = v.node.WallTime(c.At)
 			report.AddChange(i, c)
 		}
+
+		s := v.node.Roster.Services[i]
+		if !isInbound(s) {
+			continue
+		}
+		onset, isInTrouble := onsets[s.Path.Domain]
+		if mx := facts.ReportMX(i, now, onset, v.node.Timing); isInTrouble || mx.State == blame.Broken {
+			report.MX = append(report.MX, mx)
+		}
+		if facts.NeedsLookup(onset) {
+			v.wantsLookup[i] = true
+			trySend(v.lookupDue)
+		}
 	}
 }
 
-// watchMX looks up the MX records of the domains regularly, and at once when a vote waits for that.
-func (v *voter) watchMX(ctx context.Context, resolver smtp.Resolver) {
-	next := map[int]time.Time{} // by service that takes turns
-	for tick := time.Tick(v.node.Timing.Control / 4); ; {
+// watchMX looks up the MX records of the domains regularly, and at once when their mail is in trouble.
+func (v *reporter) watchMX(ctx context.Context, resolver smtp.Resolver) {
+	next := map[int]time.Time{} // by service
+	for tick := time.Tick(v.node.Timing.Controls); ; {
 		var wg sync.WaitGroup
 		for i, facts := range v.allFacts {
 			s := v.node.Roster.Services[i]
@@ -75,13 +90,10 @@ func (v *voter) watchMX(ctx context.Context, resolver smtp.Resolver) {
 				continue
 			}
 
-			if s.TakesTurns() {
-				next[i] = time.Now().Add(v.node.Roster.IntervalOf(s.Name) / 4)
-			}
+			next[i] = time.Now().Add(min(s.Interval/4, v.node.Timing.Blind))
 			wg.Go(func() { v.lookUpMX(ctx, resolver, s.Path.Domain, facts) })
 		}
 		wg.Wait()
-		v.reportIfChanged()
 
 		wait(ctx, v.node.Timing.Alert) // a resolver that fails at once must not be flooded
 		select {
@@ -93,8 +105,8 @@ func (v *voter) watchMX(ctx context.Context, resolver smtp.Resolver) {
 	}
 }
 
-// takeLookupRequest reports whether a vote on the service has asked for a lookup since the last call.
-func (v *voter) takeLookupRequest(service int) bool {
+// takeLookupRequest reports whether trouble of the service has asked for a lookup since the last call.
+func (v *reporter) takeLookupRequest(service int) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	isWanted := v.wantsLookup[service]
@@ -103,8 +115,8 @@ func (v *voter) takeLookupRequest(service int) bool {
 }
 
 // lookUpMX records a domain's MX records. A lookup that gets no answer changes nothing.
-func (v *voter) lookUpMX(ctx context.Context, resolver smtp.Resolver, domain string, facts *evidence.Facts) {
-	ctx, cancel := context.WithTimeout(ctx, v.node.Timing.Control/6)
+func (v *reporter) lookUpMX(ctx context.Context, resolver smtp.Resolver, domain string, facts *observer.Facts) {
+	ctx, cancel := context.WithTimeout(ctx, v.node.Timing.Negligible)
 	defer cancel()
 
 	began := time.Now()
@@ -115,10 +127,10 @@ func (v *voter) lookUpMX(ctx context.Context, resolver smtp.Resolver, domain str
 		return
 	}
 
-	var exchangers []evidence.Exchanger
+	var exchangers []observer.Exchanger
 	for _, mx := range records {
 		if host := strings.ToLower(strings.TrimSuffix(mx.Host, ".")); host != "" { // a null MX takes no mail (RFC 7505)
-			exchangers = append(exchangers, evidence.Exchanger{Preference: mx.Pref, Host: probes.Clean(host)})
+			exchangers = append(exchangers, observer.Exchanger{Preference: mx.Pref, Host: probes.Clean(host)})
 		}
 	}
 

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"time"
 
 	"mailquorum/internal/vote"
 )
@@ -13,8 +12,7 @@ import (
 type RouteView struct {
 	Route   string    `json:"route"`
 	Service string    `json:"service"`
-	Vote    vote.Vote `json:"vote"`    // after the checks of controls, clock and health
-	Account vote.Vote `json:"account"` // down: a ticket about our own account
+	Newest  vote.Vote `json:"newest"` // how its newest canary has fared, or why its mailbox cannot be read
 	Pending int       `json:"pending"`
 	Oldest  float64   `json:"oldest_pending_seconds"`
 }
@@ -53,8 +51,7 @@ func (a *Agent) RouteViews() []RouteView {
 	out := make([]RouteView, 0, len(a.routes))
 	for _, r := range a.routes {
 		n, oldest := a.state.pending(r)
-		_, outage, account := a.voter.routeVotes(time.Now(), r)
-		out = append(out, RouteView{r.Name, r.Service, outage, account, n, oldest.Seconds()})
+		out = append(out, RouteView{r.Name, r.Service, a.reporter.view(r), n, oldest.Seconds()})
 	}
 	return out
 }

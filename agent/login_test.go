@@ -7,13 +7,12 @@ import (
 
 	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
 )
 
-// The agent does not retry a refused password faster during an incident or for a confirmation, because
+// The agent does not retry a refused password with follow-up canaries, because
 // that could lock the account. A successful login restores the normal pace.
 func TestARefusedLoginKeepsTheInterval(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
@@ -21,13 +20,9 @@ func TestARefusedLoginKeepsTheInterval(t *testing.T) {
 		w.has(2*time.Minute, probes.Delivered)
 		w.provider.RefuseAuth(true)
 		w.has(2*time.Minute, probes.AuthFailed)
-		a.voter.mergeRecord(verdict.Record{Provider: "provider", Opened: 1})
 		sentIn := func(d time.Duration) int {
 			before := len(w.canaries())
-			for range 10 {
-				a.voter.admitRequest("there", 0)
-				time.Sleep(d / 10)
-			}
+			time.Sleep(d)
 			return len(w.canaries()) - before
 		}
 		if n, most := sentIn(3*a.timing.Interval), 4; n > most {
@@ -35,9 +30,8 @@ func TestARefusedLoginKeepsTheInterval(t *testing.T) {
 		}
 		w.provider.Set(mailsim.Hold) // the route stays in trouble
 		w.provider.RefuseAuth(false)
-		time.Sleep(a.timing.Interval + time.Minute)
-		if n := sentIn(3 * a.timing.Interval); n < 11 {
-			t.Errorf("%d canaries in three intervals of an incident, want four in each", n)
+		if n := sentIn(4 * a.timing.Interval); n < 11 {
+			t.Errorf("%d canaries in the first four minutes of held mail, want follow-up canaries", n)
 		}
 	})
 }
@@ -52,20 +46,10 @@ func TestARefusedMailboxStaysRefused(t *testing.T) {
 		w.has(2*time.Minute, probes.Delivered)
 		w.provider.RefuseAuth(true, "canary")
 		w.provider.CutIMAP()
-		account := func() vote.Vote {
-			w.agent.voter.mu.Lock()
-			defer w.agent.voter.mu.Unlock()
-			for _, v := range w.agent.voter.currentVotes(time.Now()) {
-				if v.question == wire.Account {
-					return v.Vote
-				}
-			}
-			return vote.Vote{}
-		}
-		w.within(10*time.Minute, "a vote", func() bool { return account().Opinion == vote.Down })
+		w.within(10*time.Minute, "a refused account", func() bool { return w.ballot().Account.Reason == vote.OwnAccount })
 		for began := time.Now(); time.Since(began) < 30*time.Minute; time.Sleep(time.Second) {
-			if v := account(); v.Opinion != vote.Down {
-				t.Errorf("after %s: %+v", time.Since(began), v)
+			if b := w.ballot(); !b.HasRefusedAccount() {
+				t.Errorf("after %s: %+v", time.Since(began), b)
 				break
 			}
 		}

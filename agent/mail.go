@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
@@ -15,7 +14,7 @@ import (
 
 // SendMail submits a mail to people through an account whose canaries arrive. See the function SendMail.
 func (a *Agent) SendMail(ctx context.Context, to string, compose func(from string) []byte) error {
-	return SendMail(ctx, a.workingRoutes(time.Now()), to, compose)
+	return SendMail(ctx, a.workingRoutes(), to, compose)
 }
 
 // workingRoutes returns the routes whose canaries arrive, if only late. Before them come those of outside
@@ -23,23 +22,23 @@ func (a *Agent) SendMail(ctx context.Context, to string, compose func(from strin
 //
 // It then sorts by how many routes of the sender are in trouble, because an account's mail to itself
 // still arrives while its gateway holds the rest.
-func (a *Agent) workingRoutes(now time.Time) []Route {
+func (a *Agent) workingRoutes() []Route {
 	var outside, arriving []Route
 	troubled := map[string]int{} // routes, by sender
 	for _, r := range a.routes {
-		delivery, _, account := a.voter.routeVotes(now, r)
+		delivery := a.reporter.view(r)
 		if delivery.Opinion != vote.Up {
 			troubled[r.Submit.From]++
 		}
 
 		path := r.service().Path
 		isOutside := path != nil && path.Direction == roster.Inbound
-		isAccepted := delivery.Reason.IsDelay() || delivery.Reason == vote.BouncedBack || delivery.Reason == vote.Unreadable
+		isAccepted := delivery.Reason.IsDelay() || delivery.Reason == vote.BouncedBack || delivery.Reason == vote.Unreadable || delivery.Reason == vote.Junked
 		switch {
-		case account.Reason == vote.OwnAccount:
+		case delivery.Reason == vote.OwnAccount:
 		case isOutside && (delivery.Opinion == vote.Up || isAccepted):
 			outside = append(outside, r.Route)
-		case delivery.Opinion == vote.Up || delivery.Reason == vote.Slow:
+		case delivery.Opinion == vote.Up || delivery.Reason == vote.Slow || delivery.Reason == vote.Junked:
 			arriving = append(arriving, r.Route)
 		}
 	}

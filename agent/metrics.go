@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"time"
 
 	"github.com/VictoriaMetrics/metrics"
 
@@ -54,9 +53,7 @@ func (a *Agent) registerMetrics() {
 	m := a.node.Metrics
 	region := a.node.Self.Region
 	m.Counter("mailquorum_journal_errors_total")
-	for _, result := range []string{"sent", "honoured", "refused", "expired"} {
-		a.counter("mailquorum_confirm_requests_total", result)
-	}
+	a.counter("mailquorum_follow_ups_unpaid_total")
 
 	failures := []probes.Outcome{probes.Failed, probes.AuthFailed, probes.Throttled, probes.Policy, probes.Unknown}
 	for _, box := range a.mailboxes {
@@ -81,7 +78,7 @@ func (a *Agent) registerMetrics() {
 
 // collectServices sets the gauges that the routes of a service share.
 func (a *Agent) collectServices(set telemetry.SetGauge) {
-	opinions := a.voter.reportedOpinions()
+	opinions := a.reporter.reportedOpinions()
 	done := map[string]bool{}
 	for _, r := range a.routes {
 		name := r.service().Name
@@ -91,7 +88,7 @@ func (a *Agent) collectServices(set telemetry.SetGauge) {
 		done[name] = true
 
 		set("mailquorum_service_info", 1, append([]string{name}, r.providerLabels()...)...)
-		set("mailquorum_vote", 1, name, opinions[name].String(), a.node.Self.Region)
+		set("mailquorum_vote", 1, name, opinions[r.serviceIndex].String(), a.node.Self.Region)
 	}
 }
 
@@ -147,12 +144,8 @@ func (r *route) collectGauges(set telemetry.SetGauge) {
 		set("mailquorum_submission_certificate_expiry_timestamp_seconds", float64(status.certExpiry.Unix()), labels...)
 	}
 
-	delivery, _, account := r.agent.voter.routeVotes(time.Now(), r)
-	set("mailquorum_evidence_nats", delivery.Weight, labels...)
-	if delivery.Opinion == vote.Down || delivery.IsSuspicious() {
-		set("mailquorum_route_failure_info", 1, r.failureLabels(delivery)...)
-	} else if account.Reason == vote.OwnAccount {
-		set("mailquorum_route_failure_info", 1, r.failureLabels(account)...)
+	if newest := r.agent.reporter.view(r); newest.Opinion == vote.Down {
+		set("mailquorum_route_failure_info", 1, r.failureLabels(newest)...)
 	}
 }
 
@@ -177,7 +170,7 @@ func (r *route) countSubmission(c probes.Canary) {
 	}
 }
 
-// countOutcome leaves confirmation canaries out of the outcomes and latencies: they would bias both.
+// countOutcome leaves follow-up canaries out of the outcomes and latencies: they would bias both.
 func (r *route) countOutcome(c probes.Canary) {
 	if !c.Confirm {
 		r.counter("mailquorum_canary_outcomes_total", c.Outcome.String()).Inc()

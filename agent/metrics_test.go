@@ -13,8 +13,8 @@ import (
 func TestBug8AFailureShowsInItsOwnSeriesAlone(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		const latencies = `mailquorum_canary_latency_seconds_count{provider="provider",direction="none"}`
-		const evidence = `mailquorum_evidence_nats{route="here-mail",service="mail"}`
-		w.within(10*time.Minute, "all is well", func() bool { return w.metric(latencies) != "0" && w.metric(evidence) == "0" })
+		const up = `mailquorum_vote{service="mail",opinion="up"}`
+		w.within(10*time.Minute, "all is well", func() bool { return w.metric(latencies) != "0" && w.metric(up) == "1" })
 		w.provider.Set(mailsim.Drop) // first delivery stops, then submission fails
 		time.Sleep(time.Minute)
 		measured := w.metric(latencies)
@@ -24,8 +24,8 @@ func TestBug8AFailureShowsInItsOwnSeriesAlone(t *testing.T) {
 		if now := w.metric(latencies); now != measured || now == "0" {
 			t.Errorf("%s latencies after %s arrivals", now, measured)
 		}
-		if w.metric(evidence) == "0" {
-			t.Error("the evidence is as it was before")
+		if w.metric(up) != "" {
+			t.Error("the vote is as it was before")
 		}
 		w.provider.SetSMTPFrozen(false)
 	})

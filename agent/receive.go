@@ -18,7 +18,7 @@ import (
 	"mailquorum/probes/smtp"
 )
 
-// mailbox passes the events of a mailbox to the tracker and the voter. Its handlers run on
+// mailbox passes the events of a mailbox to the tracker and the reporter. Its handlers run on
 // one goroutine and may wait for the disk.
 type mailbox struct {
 	reader.Reader
@@ -32,9 +32,8 @@ type mailbox struct {
 
 func (a *Agent) addMailbox(c reader.Config) error {
 	c.Backoff = cmp.Or(c.Backoff, readBackoff(a.timing))
-	// A failure supports a vote for two intervals. Retry a refused login sooner, or the vote flaps.
-	c.Refused = cmp.Or(c.Refused, min(10*c.Backoff, a.timing.Interval*5/4))
-	c.OtherPoll = cmp.Or(c.OtherPoll, a.timing.Drought/20) // junk must be found before it is overdue
+	c.Refused = cmp.Or(c.Refused, min(10*c.Backoff, a.timing.Upkeep*5/4))
+	c.OtherPoll = cmp.Or(c.OtherPoll, a.timing.FollowUp) // junk must be found before it is overdue
 
 	account := sha256.Sum256([]byte(strings.ToLower(c.Address + "\x00" + c.Username + "\x00" + c.Folder)))
 	m := &mailbox{agent: a, name: c.Name, placesKey: fmt.Sprintf("mailbox/%x", account[:16])}
@@ -57,7 +56,7 @@ func (a *Agent) addMailbox(c reader.Config) error {
 
 // readBackoff returns the longest pause between two attempts to reach a mailbox.
 func readBackoff(t roster.Timing) time.Duration {
-	return min(max(t.Interval/4, time.Second), 30*time.Second)
+	return min(max(t.Upkeep/4, time.Second), 30*time.Second)
 }
 
 func (m *mailbox) run(ctx context.Context) {
@@ -78,7 +77,6 @@ func (m *mailbox) recordSightings(mails []reader.Sighting) (mayDelete []bool) {
 		mayDelete = append(mayDelete, own && m.recordSighting(id, s))
 	}
 
-	a.voter.reportIfChanged()
 	a.state.removeBacklog(ids)
 	return mayDelete
 }
@@ -157,7 +155,7 @@ func (m *mailbox) recordScan(began, unread time.Time) {
 		a.log.Info("mailbox can be read", "mailbox", m.name)
 	}
 	m.lastScan.Set(float64(began.UnixMilli()) / 1000)
-	a.voter.recordScan(now, m.routes, unread, nil)
+	a.reporter.recordLook(now, m.routes, began, unread)
 
 	c := m.resolveCanaries(func(t *tracker) []*flight { return t.resolveOverdue(now, began, unread, m.name) })
 	if !c.Sent.IsZero() {
@@ -182,7 +180,6 @@ func (m *mailbox) recordReset(reason string) {
 func (m *mailbox) resolveCanaries(resolve resolveFunc) (newest probes.Canary) {
 	a := m.agent
 	now := time.Now()
-	defer a.voter.reportIfChanged()
 
 	var batch []probes.Canary
 	flush := func() {
@@ -222,7 +219,7 @@ func (m *mailbox) recordFailure(err *probes.Error) {
 	now := time.Now()
 	a.state.recordScanFailure(now, m.name, err)
 
-	a.voter.recordScan(now, m.routes, time.Time{}, err)
+	a.reporter.recordFailedLook(now, m.routes, err)
 	a.counter("mailquorum_mailbox_errors_total", m.name, err.Outcome.String()).Inc()
 	a.journal.saveFailure(journal.Retrieval, m.name, journal.Failure{
 		Outcome:  err.Outcome,
@@ -233,7 +230,6 @@ func (m *mailbox) recordFailure(err *probes.Error) {
 	})
 
 	a.log.Warn("mailbox cannot be read", "mailbox", m.name, "outcome", err.Outcome.String(), "err", err, "hint", err.Hint)
-	a.voter.reportNow()
 }
 
 // recordFolderFailure records that one folder cannot be read. That is no evidence: canaries still
@@ -265,7 +261,7 @@ func (m *mailbox) serviceIndexes() (services []uint16) {
 	return nil
 }
 
-// finishCanary passes a canary's new outcome to the journal, the voter, the metrics, the log and
+// finishCanary passes a canary's new outcome to the journal, the reporter, the metrics, the log and
 // the trace. It returns the canary.
 func (r *route) finishCanary(fl *flight) probes.Canary {
 	a := r.agent

@@ -12,7 +12,6 @@ import (
 
 	"mailquorum/agent/journal"
 	"mailquorum/internal/demo/mailsim"
-	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
@@ -25,7 +24,9 @@ func idle(t testing.TB, box reader.Config) (*Agent, *journal.Journal) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { j.Close() })
-	a, err := New(Config{Node: newNode(t, wiretest.NewRoster([]string{"mail"}, "here", "there", "beyond")),
+	r := loneRoster("mail")
+	r.Services[0].Routes[0].Name = "here-mail"
+	a, err := New(Config{Node: newNode(t, r),
 		Journal: j, Mailboxes: []reader.Config{box},
 		Routes: []Route{{Name: "here-mail", Service: "mail", To: "canary@mail.test", Mailbox: "canaries", Submit: smtp.Config{From: "canary@mail.test"}}}})
 	if err != nil {
@@ -232,10 +233,11 @@ func TestAnOutageIsNoReasonToAskAllTheTime(t *testing.T) {
 				well := perMinute(5 * time.Minute)
 				w.provider.Set(mailsim.Hold)
 				first := perMinute(time.Minute)
+				early := perMinute(10 * time.Minute) // this one region sends all follow-up canaries
 				rest := perMinute(10 * time.Minute)
 				t.Logf("commands a minute: %d when all is well, %d in the first minute of an outage, %d later", well, first, rest)
-				if first > 400 || rest > 60 {
-					t.Errorf("%d commands in the first minute of an outage, and %d a minute later", first, rest)
+				if first > 400 || early > 90 || rest > 60 {
+					t.Errorf("%d commands in the first minute of an outage, then %d a minute, and %d after ten minutes", first, early, rest)
 				}
 				w.provider.Set(mailsim.Delay(transit))
 				w.provider.Release()

@@ -62,7 +62,7 @@ func TestARefusalAtAnExchangerThatWorkedIsAFailure(t *testing.T) {
 			inWorld(t, toExchanger, func(w *world) {
 				w.has(2*time.Minute, probes.Delivered)
 				w.provider.Set(mailsim.RcptReply(reply))
-				w.within(2*time.Minute, "evidence against it", func() bool { return w.agent.RouteViews()[0].Vote.Weight > 5 })
+				w.within(2*time.Minute, "evidence against it", func() bool { return w.hasFailure() })
 			})
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"mailquorum/agent/observer"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/probes/imap"
@@ -67,11 +68,12 @@ type route struct {
 	Route
 	agent        *Agent
 	mailbox      *mailbox
-	number       int           // in Agent.routes, and in the evidence.Region
-	serviceIndex int           // in the roster
-	isWitness    bool          // see roster.PathRoute
-	slots        chan struct{} // one element for each submission in progress
-	accountSlots chan struct{} // the same, shared by the routes of one account at one server
+	number       int            // in Agent.routes
+	serviceIndex int            // in the roster
+	place        observer.Route // the same, with its index in that service
+	isWitness    bool           // see roster.PathRoute
+	slots        chan struct{}  // one element for each submission in progress
+	accountSlots chan struct{}  // the same, shared by the routes of one account at one server
 	send         SendFunc
 	closeSender  func()
 }
@@ -88,7 +90,11 @@ func (a *Agent) addRoute(c Route) error {
 	if r.serviceIndex < 0 {
 		return fmt.Errorf("the roster has no service %q", c.Service)
 	}
-	if way, _ := r.service().Path.Route(r.Name); way.Witness {
+	r.place = observer.Route{Service: r.serviceIndex, Route: r.service().RouteIndex(c.Name)}
+	if r.place.Route < 0 {
+		return fmt.Errorf("the roster's service %s has no such route", c.Service)
+	}
+	if r.service().Routes[r.place.Route].IsWitness() {
 		r.isWitness = true
 		r.Service = r.Name // its canaries and metrics must not count for the service
 	}
@@ -127,13 +133,13 @@ func (r *route) composeMessage(c probes.Canary) probes.Message {
 }
 
 // takeTurn waits for one of the account's slots, since its routes confirm at the same moment.
-// It gives up after Timing.Confirm: routes that hang must not silence this one. The caller
+// It gives up after Timing.FollowUp: routes that hang must not silence this one. The caller
 // must call release at least once.
 func (r *route) takeTurn(ctx context.Context) (release func(), ok bool) {
 	select {
 	case r.accountSlots <- struct{}{}:
 		return sync.OnceFunc(func() { <-r.accountSlots }), true
-	case <-time.After(r.agent.timing.Confirm):
+	case <-time.After(r.agent.timing.FollowUp):
 	case <-ctx.Done():
 	}
 	return func() {}, false
@@ -190,7 +196,6 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 	if resolved := a.state.recordSubmission(r, fl, res, failure); resolved {
 		r.finishCanary(fl)
 	}
-	a.voter.reportNow()
 }
 
 // stopGrace is how long a submission may continue after the agent is told to stop. An aborted
@@ -226,14 +231,19 @@ func (r *route) arrivalWindow(confirm bool) time.Duration {
 	if stalled := r.agent.state.routeStatus(r).stalled; !stalled.IsZero() && time.Since(stalled) > patience {
 		return 0
 	}
-	return r.agent.timing.Interval / 2
+	return r.agent.timing.Upkeep / 2
 }
 
 const (
-	greylistTries    = 3  // after 1, 2 and 4 intervals; most servers ask for 5 minutes or less
-	greylistWaiting  = 4  // canaries of a route that may wait at a time
-	greylistPatience = 10 // intervals: longer than all tries take
+	greylistTries   = 3 // after 1, 2 and 4 minutes; most servers ask for 5 minutes or less
+	greylistWaiting = 4 // canaries of a route that may wait at a time
 )
+
+// greylistPatience returns for how long an accepted canary shows whether the server greylists: longer than
+// all tries take, and until the route's next turn but one.
+func (r *route) greylistPatience() time.Duration {
+	return max(10*r.agent.timing.Upkeep, 2*r.agent.node.Roster.PeriodOf(r.service().Name))
+}
 
 // greylist distinguishes a server that greylists from one that fails.
 type greylist struct {
@@ -247,12 +257,12 @@ type greylist struct {
 //	none yet                 greylisting
 //	at a later attempt       greylisting
 //	at the first attempt     a failure
-//	over 10 intervals ago    a failure, but one canary at a time tests for greylisting
-func (g *greylist) retryPolicy(now time.Time, interval time.Duration, err error) (mayWait int, fails bool) {
+//	longer ago than patience a failure, but one canary at a time tests for greylisting
+func (g *greylist) retryPolicy(now time.Time, patience time.Duration, err error) (mayWait int, fails bool) {
 	switch {
 	case announcesGreylisting(err), g.accepted.Sent.IsZero():
 		return greylistWaiting, false
-	case now.Sub(g.accepted.AttemptStart()) > greylistPatience*interval:
+	case now.Sub(g.accepted.AttemptStart()) > patience:
 		return 1, true
 	case g.accepted.Greylisted > 0:
 		return greylistWaiting, false
@@ -286,14 +296,14 @@ func (r *route) retryGreylisted(
 	ctx context.Context, fl *flight, before greylist, message smtp.Message, res smtp.Result, err error,
 ) (smtp.Result, error) {
 	a := r.agent
-	mayWait, _ := before.retryPolicy(time.Now(), a.timing.Interval, err)
+	mayWait, _ := before.retryPolicy(time.Now(), r.greylistPatience(), err)
 	if fl.Confirm || !a.state.beginWait(r, mayWait) {
 		return res, r.classifyDeferral(before, err)
 	}
 	defer a.state.endWait(r)
 
 	for try := range greylistTries {
-		pause := a.timing.Interval << try
+		pause := a.timing.Upkeep << try
 		if !r.postponeCanary(fl, time.Now().Add(pause)) {
 			return res, err
 		}
@@ -323,7 +333,7 @@ func (r *route) retryGreylisted(
 // classifyDeferral returns the error of a deferred canary that is not retried.
 func (r *route) classifyDeferral(before greylist, err error) error {
 	e := *probes.AsError(probes.StageNone, err)
-	_, fails := before.retryPolicy(time.Now(), r.agent.timing.Interval, err)
+	_, fails := before.retryPolicy(time.Now(), r.greylistPatience(), err)
 	switch {
 	case fails && e.Outcome == probes.Throttled: // the code of greylisting, from a server that does not greylist
 		e.Outcome = probes.Failed

@@ -14,7 +14,6 @@ import (
 
 	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/secret"
-	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
 
@@ -167,12 +166,12 @@ func TestGreylistedByTheSubstituteOfADeadExchanger(t *testing.T) {
 				w.has(2*time.Minute, probes.Delivered)
 				w.provider.Set(mailsim.RcptReply("451 4.7.1 Greylisted, try again later"))
 				time.Sleep(15 * time.Minute)
-				failed, weight := w.outcomes()[probes.Failed], w.agent.RouteViews()[0].Vote.Weight
-				if dead != (failed > 0) || dead != (weight > 5) {
-					w.Errorf("%v, evidence %v", w.outcomes(), weight)
+				failed, isDown := w.outcomes()[probes.Failed], w.isDown()
+				if dead != (failed > 0) || dead != isDown {
+					w.Errorf("%v, down: %v", w.outcomes(), isDown)
 				}
 				w.provider.Set(mailsim.Normal)
-				w.within(5*time.Minute, "evidence against it", func() bool { return w.agent.RouteViews()[0].Vote.Weight == 0 })
+				w.within(5*time.Minute, "evidence against it", func() bool { return w.isUp() })
 			})
 		})
 	}
@@ -207,7 +206,7 @@ func TestGreylistedIsTriedAgain(t *testing.T) {
 		if first.Latency > time.Second {
 			w.Errorf("latency %v holds the wait", first.Latency)
 		}
-		if v := w.agent.RouteViews()[0].Vote; v.Opinion == vote.Down || v.Weight > 0 {
+		if v := w.ballot().Vote; w.hasFailure() {
 			w.Errorf("greylisting is evidence: %+v", v)
 		}
 		if n := w.outcomes()[probes.Unknown] + w.outcomes()[probes.Lost]; n != 0 {
@@ -225,7 +224,7 @@ func TestGreylistingWithoutEndIsOfTheAccount(t *testing.T) {
 		w.provider.Set(mode)
 		w.has(15*time.Minute, probes.Throttled)
 		time.Sleep(15 * time.Minute)
-		if v := w.agent.RouteViews()[0].Vote; v.Opinion == vote.Down || v.Weight > 0 {
+		if v := w.ballot().Vote; w.hasFailure() {
 			w.Errorf("greylisting is evidence: %+v", v)
 		}
 		if n := w.outcomes()[probes.Failed] + w.outcomes()[probes.Lost]; n != 0 {
@@ -264,7 +263,7 @@ func TestADeadMilterIsNoGreylisting(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.has(3*time.Minute, probes.Delivered)
 		w.provider.Set(mailsim.RcptReply("451 4.7.1 Service unavailable - try again later"))
-		w.within(10*time.Minute, "evidence for an outage", func() bool { return w.agent.RouteViews()[0].Vote.Weight > 7.7 })
+		w.within(10*time.Minute, "evidence for an outage", func() bool { return w.isDown() })
 	})
 }
 
@@ -274,21 +273,21 @@ func TestAServerThatPutsOffAllMailFails(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.has(3*time.Minute, probes.Delivered)
 		w.provider.Set(mailsim.RcptReply(temporaryFailure))
-		down := func() bool { return w.agent.RouteViews()[0].Vote.Weight > 7.7 }
+		down := func() bool { return w.isDown() }
 		w.within(5*time.Minute, "evidence for an outage", down)
 		w.stop()
 		w.start()
 		for range 20 {
 			time.Sleep(time.Minute)
 			if !down() {
-				w.Fatalf("the evidence is gone: %+v, %v", w.agent.RouteViews()[0].Vote, w.outcomes())
+				w.Fatalf("the evidence is gone: %+v, %v", w.ballot().Vote, w.outcomes())
 			}
 		}
 		if n := w.outcomes()[probes.Throttled]; n > 0 {
 			w.Errorf("%d canaries count as throttled", n)
 		}
 		w.provider.Set(mailsim.Normal)
-		w.within(10*time.Minute, "evidence against it", func() bool { return w.agent.RouteViews()[0].Vote.Weight == 0 })
+		w.within(10*time.Minute, "evidence against it", func() bool { return w.isUp() })
 	})
 }
 
@@ -301,7 +300,7 @@ func TestEachCanaryIsGreylisted(t *testing.T) {
 		w.provider.Set(mailsim.Greylist(5 * time.Minute))
 		for range 45 { // well beyond greylistPatience
 			time.Sleep(time.Minute)
-			if v := w.agent.RouteViews()[0].Vote; v.Opinion == vote.Down || v.Weight > 0 {
+			if v := w.ballot().Vote; w.hasFailure() {
 				w.Fatalf("greylisting is evidence: %+v, %v", v, w.outcomes())
 			}
 		}
@@ -309,7 +308,7 @@ func TestEachCanaryIsGreylisted(t *testing.T) {
 			w.Errorf("%v: want 4 of 7 delivered", w.outcomes())
 		}
 		w.provider.Set(mailsim.RcptReply(temporaryFailure))
-		w.within(20*time.Minute, "evidence for an outage", func() bool { return w.agent.RouteViews()[0].Vote.Weight > 7.7 })
+		w.within(20*time.Minute, "evidence for an outage", func() bool { return w.isDown() })
 	})
 }
 
@@ -332,7 +331,7 @@ func TestGreylistRetryPolicy(t *testing.T) {
 		{"it says so", probes.Canary{Sent: now.Add(-time.Minute)}, said, greylistWaiting, false},
 	} {
 		r := &greylist{accepted: c.accepted}
-		if places, fails := r.retryPolicy(now, time.Minute, c.err); places != c.places || fails != c.fails {
+		if places, fails := r.retryPolicy(now, 10*time.Minute, c.err); places != c.places || fails != c.fails {
 			t.Errorf("%s: %d may wait, fails %v", c.name, places, fails)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 // state guards what routes and mailboxes share: the tracker, its flights, and the status of each route
 // and mailbox. It is safe for concurrent use. Others may hold a flight, but read only its ID, Route and Confirm.
 //
-// A mail can arrive before its submission has ended. So state tells the journal and the voter of a canary
+// A mail can arrive before its submission has ended. So state tells the journal and the reporter of a canary
 // under its lock, which keeps the order. It never holds the lock while waiting for the network or the disk.
 type state struct {
 	agent *Agent
@@ -85,6 +85,7 @@ func (s *state) beginSubmission(r *route, c probes.Canary, span trace.Span) (*fl
 	defer s.mu.Unlock()
 	fl := s.tracker.add(c, r.Mailbox)
 	fl.span = span
+	s.agent.reporter.recordCanary(c.Sent, r, c)
 	return fl, s.routes[r.number].greylist
 }
 
@@ -128,7 +129,6 @@ func (s *state) recordSubmission(r *route, fl *flight, res smtp.Result, err *pro
 	fl.setResult(res)
 	status := &s.routes[r.number]
 	status.greylist.recordCanary(fl.Canary)
-	a.voter.recordLogin(r, err)
 	if err == nil || !smtp.IsGreylisted(err) {
 		status.refusal.update(now, err)
 	}
@@ -157,13 +157,11 @@ func (s *state) recordSubmission(r *route, fl *flight, res smtp.Result, err *pro
 		fl.Outcome = probes.InFlight
 		fl.Stage = probes.StageNone
 		status.stalled = cmp.Or(status.stalled, now)
-		a.voter.recordAccepted(now, r, fl.Canary)
+		a.reporter.recordCanary(now, r, fl.Canary)
 	case err.Outcome == probes.Ambiguous:
 		fl.Outcome = probes.Ambiguous
 		fl.Stage = probes.StageData
-		if smtp.UndeliveredOutcome(err.Reply) == probes.Failed { // else its absence is not evidence
-			a.voter.recordOutcome(now, r, fl.Canary)
-		}
+		a.reporter.recordCanary(now, r, fl.Canary)
 	default:
 		s.tracker.setOutcome(fl, now, err.Outcome, err.Stage)
 		resolved = true
@@ -208,7 +206,7 @@ func (s *state) recordSighting(r *route, c probes.Canary, mail reader.Sighting, 
 	return fl, effect
 }
 
-// recordOutcome passes a canary's new outcome to the journal and the voter. It returns the canary, and the
+// recordOutcome passes a canary's new outcome to the journal and the reporter. It returns the canary, and the
 // transcript of its submission.
 func (s *state) recordOutcome(r *route, fl *flight) (probes.Canary, transcript) {
 	s.mu.Lock()
@@ -216,7 +214,7 @@ func (s *state) recordOutcome(r *route, fl *flight) (probes.Canary, transcript) 
 
 	c := fl.Canary
 	s.agent.journal.enqueue(c)
-	s.agent.voter.recordOutcome(time.Now(), r, c)
+	s.agent.reporter.recordCanary(time.Now(), r, c)
 	if c.Outcome.HasArrived() {
 		s.recordArrival(r, c)
 	} else { // it may never come, so it waits in the journal

@@ -243,8 +243,8 @@ func TestTheJournalForgetsWhatIsOld(t *testing.T) {
 
 func TestReadingIsTriedAtThePaceOfTheCanaries(t *testing.T) {
 	for interval, want := range map[time.Duration]time.Duration{2 * time.Second: time.Second, 20 * time.Second: 5 * time.Second,
-		time.Minute: 15 * time.Second, time.Hour: 30 * time.Second} {
-		if got := readBackoff(roster.Timing{Interval: interval}); got != want {
+		time.Minute: 15 * time.Second, time.Hour: 15 * time.Second} {
+		if got := readBackoff(roster.Timing{Interval: interval}.WithDefaults()); got != want {
 			t.Errorf("interval %v: at most %v between two attempts, want %v", interval, got, want)
 		}
 	}

@@ -23,6 +23,7 @@ import (
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
@@ -31,7 +32,7 @@ import (
 
 const worldPassword = "correct horse battery staple 0815"
 
-// world is one agent, whose peers are away, and its provider, in virtual time.
+// world is one agent, which is the only region, and its provider, in virtual time. It sends a canary a minute.
 type world struct {
 	*testing.T
 	provider *mailsim.Provider
@@ -52,7 +53,7 @@ func inWorld(t *testing.T, change func(*Config), tale func(w *world)) {
 	t.Parallel()
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{T: t, network: memnet.NewNetwork(), dir: dir, change: change, roster: wiretest.NewRoster([]string{"mail"}, "here", "there", "beyond")}
+		w := &world{T: t, network: memnet.NewNetwork(), dir: dir, change: change, roster: loneRoster("mail")}
 		ca, err := mailsim.NewCA()
 		if err != nil {
 			t.Fatal(err)
@@ -95,6 +96,10 @@ func (w *world) start() {
 	if w.change != nil {
 		w.change(&cfg)
 	}
+	log := cfg.Node.Log
+	w.roster = withRoutesOf(cfg)
+	cfg.Node = newNode(w, w.roster)
+	cfg.Node.Log = log
 	if w.agent, err = New(cfg); err != nil {
 		w.Fatal(err)
 	}
@@ -124,7 +129,7 @@ func (w *world) canaries() []probes.Canary {
 	return out
 }
 
-// scheduled returns them without the confirmation canaries.
+// scheduled returns them without the follow-up canaries.
 func (w *world) scheduled() []probes.Canary {
 	return slices.DeleteFunc(w.canaries(), func(c probes.Canary) bool { return c.Confirm })
 }
@@ -205,8 +210,40 @@ func newNode(t testing.TB, r *roster.Roster) *node.Node {
 	return n
 }
 
-// rawVote returns the first route's vote before the local checks.
-func (w *world) rawVote() vote.Vote {
-	raw, _, _ := w.agent.voter.routeVotes(time.Now(), w.agent.routes[0])
-	return raw
+// loneRoster returns a roster of the agent alone.
+func loneRoster(services ...string) *roster.Roster {
+	r := wiretest.NewRoster(services, "here")
+	r.Nodes = r.Nodes[:1]
+	r.Timing.Interval = time.Minute
+	return r
 }
+
+// withRoutesOf returns the roster of a configuration's node, with the routes of the configuration. Each
+// region sends one canary a minute on each.
+func withRoutesOf(cfg Config) *roster.Roster {
+	r := *cfg.Node.Roster
+	r.Services = slices.Clone(r.Services)
+	for i := range r.Services {
+		s := &r.Services[i]
+		s.Routes = nil
+		for _, route := range cfg.Routes {
+			if route.Service == s.Name {
+				s.Routes = append(s.Routes, wiretest.Route(route.Name))
+			}
+		}
+		s.Interval = time.Minute / time.Duration(max(1, len(s.Routes))*len(r.Regions))
+	}
+	return &r
+}
+
+// ballot returns the region's view of the first service.
+func (w *world) ballot() verdict.Ballot { return w.agent.node.Judge().Verdicts[0].Ballots[0] }
+
+// isDown reports whether the region's canaries show that no mail gets through.
+func (w *world) isDown() bool { return w.ballot().IsDown() }
+
+// isUp reports whether the region's mail arrives.
+func (w *world) isUp() bool { return w.ballot().Vote.Opinion == vote.Up }
+
+// hasFailure reports whether the region holds any failure against the provider.
+func (w *world) hasFailure() bool { return w.isDown() || w.agent.node.Judge().Verdicts[0].IsInDoubt }

@@ -248,9 +248,9 @@ func fileOfSize(regions, domains int) string {
 func TestConfigCheckRefusesTooManyDomains(t *testing.T) {
 	h := newWorld(t).newHost("eu")
 
-	for regions, limit := range map[int]int{5: 100, 6: 50, 9: 50, 10: 50 / 3} {
+	for regions, limit := range map[int]int{3: 500, 9: 500} {
 		h.write(h.file, fileOfSize(regions, limit))
-		h.want(exitOK, "config check --without-secrets", "take turns; an outage of all is known within")
+		h.want(exitOK, "config check --without-secrets", "an outage of the inbound mail of all 500 domains pages after")
 
 		h.write(h.file, fileOfSize(regions, limit+1))
 		h.want(exitFailure, "config check --without-secrets", "move some to a second monitor")

@@ -83,9 +83,10 @@ func TestInitRefusesAnAccountThatCannotWork(t *testing.T) {
 
 func TestASharedAccountStaysBelowItsLimit(t *testing.T) {
 	h := newWorld(t).newHost("eu")
-	h.want(exitOK, "init --no-check --no-controls --provider google --user a@example.com --password env:PASSWORD --region eu --listen "+h.listen, "every 1m,")
+	h.want(exitOK, "init --no-check --no-controls --provider google --user a@example.com --password env:PASSWORD --region eu --listen "+h.listen, "every 3m10s,")
 	h.addToFile("regions: {eu: {address: " + h.address + "}, us: {}}\n")
-	h.want(exitOK, "region add", "the interval of route example.com-internal changes from 1m0s to 2m0s")
+	h.want(exitOK, "region add")
+	h.want(exitOK, "config check --without-secrets", "sends 455 messages a day, and at most 685; its limit is 700")
 }
 
 // The directories are as the package creates them.

@@ -176,7 +176,7 @@ func writeOpenIncidents(w io.Writer, s api.Status) {
 	var open []api.Incident
 	for _, in := range s.Incidents {
 		if in.State != api.IncidentClosed {
-			open = append(open, s.WithRecovery(in))
+			open = append(open, in)
 		}
 	}
 	if len(open) == 0 {

@@ -50,7 +50,7 @@ type bookkeeper struct {
 
 // run keeps the books until ctx ends.
 func (b *bookkeeper) run(ctx context.Context) {
-	interval := b.Node.Timing.Interval
+	interval := b.Node.Timing.Upkeep
 	var nextRound time.Time
 	for hasFailed := false; ctx.Err() == nil; sleep(ctx, min(interval/4, b.Node.Timing.Settle/4)) {
 		now := time.Now()
@@ -75,7 +75,7 @@ func (b *bookkeeper) run(ctx context.Context) {
 // incident has closed, it also compares store and history.
 func (b *bookkeeper) compareAll(ctx context.Context, now time.Time, isRound bool) error {
 	recent := b.Store.Incidents(1)
-	hasJustClosed := len(recent) > 0 && now.Sub(recent[len(recent)-1].Booked) < b.Node.Timing.Interval
+	hasJustClosed := len(recent) > 0 && now.Sub(recent[len(recent)-1].Booked) < b.Node.Timing.Upkeep
 	if isRound || hasJustClosed {
 		if err := b.loadBooks(now); err != nil {
 			return err
@@ -89,7 +89,7 @@ func (b *bookkeeper) compareAll(ctx context.Context, now time.Time, isRound bool
 		}
 
 		last := b.lastCompared(p.Name, p.Fresh)
-		isDue := now.Sub(last) >= compareIntervals*b.Node.Timing.Interval
+		isDue := now.Sub(last) >= compareIntervals*b.Node.Timing.Upkeep
 		if p.Fresh && (isDue || hasJustClosed) {
 			errs = append(errs, b.compareWith(ctx, p.Name, now, last, isDue))
 		}

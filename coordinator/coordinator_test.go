@@ -19,8 +19,6 @@ import (
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
-	"mailquorum/internal/wire"
-	"mailquorum/probes"
 )
 
 // nobody is a destination that is never called here.
@@ -43,7 +41,7 @@ func coordinator(t testing.TB, st *store.Store) *Coordinator {
 
 func notice(c *Coordinator, kind incident.NoticeKind, at time.Time) incident.Notice {
 	s := api.NewSubject(api.SubjectDelivery, "provider")
-	epoch := c.decider.providers["provider"].machine.Record().VotingEpoch()
+	epoch := c.decider.providers["provider"].machine.Record().Closed + 1
 	state := api.IncidentOpen
 	if kind == incident.NoticeClosed {
 		state = api.IncidentClosed
@@ -166,13 +164,13 @@ func TestStatusBeforeAnythingIsKnown(t *testing.T) {
 }
 
 // decide runs one round of the decider.
-func decide(c *Coordinator, now time.Time, ballots verdict.Source) {
-	c.decider.decideProvider(now, c.decider.providers["provider"], ballots)
+func decide(c *Coordinator, now time.Time, result *verdict.Result) {
+	c.decider.decideProvider(now, c.decider.providers["provider"], result)
 }
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// In the first seconds of an outage, too few regions vote up and none votes down. The state
+// In the first seconds of an outage, too few regions see mail arrive, and none is sure that it fails. The state
 // is then suspected, not unknown.
 func TestStateIsSuspected(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
@@ -181,43 +179,29 @@ func TestStateIsSuspected(t *testing.T) {
 		why  vote.Reason
 		want api.State
 	}{{vote.Overdue, api.Suspected}, {vote.NoData, api.Unknown}} {
-		ballots := make([]verdict.Ballot, 3)
-		for i, g := range c.node.Roster.Regions {
-			ballots[i] = verdict.Ballot{Region: g, Fresh: true, Epoch: 1, Vote: vote.Vote{Opinion: vote.Up}}
-			if i > 0 {
-				ballots[i].Vote = vote.Vote{Reason: x.why}
-			}
-		}
-		decide(c, now, func(q wire.Question, _ string) []verdict.Ballot {
-			if q == wire.Account {
-				return make([]verdict.Ballot, 3)
-			}
-			return ballots
-		})
+		g := newRegions(c.node.Roster)
+		g.observe(now, 0, 0, works)
+		g.observe(now, 1, 0, x.why)
+		g.observe(now, 2, 0, x.why)
+		decide(c, now, g.result(now))
 		if got := c.Status().Services[0]; got.State != x.want {
 			t.Errorf("%v: the state is %s\n%s", x.why, got.State, got.VoteTable)
 		}
 	}
 }
 
-// A region votes up for minutes after the last arrival. If its newest canary was refused, the status
+// A region's last arrival stands until its next turn. If its newest canary was refused, the status
 // shows the refusal instead.
 func TestRefusalsAreNotUp(t *testing.T) {
 	for refused, want := range map[int]api.State{0: api.Up, 1: api.Up, 2: api.Unknown, 3: api.Unknown} {
 		c := coordinator(t, store.NewInMemory())
 		now := time.Now()
-		source := func(q wire.Question, _ string) []verdict.Ballot {
-			ballots := make([]verdict.Ballot, 3)
-			for i, g := range c.node.Roster.Regions {
-				ballots[i] = verdict.Ballot{Region: g, Fresh: true, Epoch: 1}
-				if q == wire.Delivery {
-					ballots[i].Vote.Opinion = vote.Up
-				} else if i < refused {
-					ballots[i].Vote = vote.Vote{Reason: vote.OwnAccount, Stage: probes.StageEnvelope, Code: 550, Enhanced: "5.7.1"}
-				}
-			}
-			return ballots
+		g := newRegions(c.node.Roster)
+		g.observeAll(now.Add(-time.Minute), works)
+		for region := range refused {
+			g.observe(now, region, 0, vote.OwnAccount)
 		}
+		source := g.result(now)
 		decide(c, now, source)
 		got := c.Status().Services[0]
 		if told := strings.Count(got.VoteTable, "550 5.7.1"); got.State != want || told != refused {
@@ -226,7 +210,9 @@ func TestRefusalsAreNotUp(t *testing.T) {
 		if refused > 0 != (got.Account == fmt.Sprintf("canaries refused: 550 5.7.1, in %d of 3 regions", refused)) {
 			t.Errorf("%d of 3 refused: it says %q", refused, got.Account)
 		}
-		decide(c, now.Add(c.node.Timing.Blind), source)
+		for i := range c.node.Timing.Blind / time.Minute {
+			decide(c, now.Add((i+1)*time.Minute), source)
+		}
 		_, alerted := c.Incident("blind/provider/1")
 		if state := c.Status().Services[0].State; alerted != (refused >= 2) || alerted != (state == api.Blind) {
 			t.Errorf("%d of 3 refused for long: the state is %s, blind alert: %v", refused, state, alerted)
@@ -243,19 +229,11 @@ func newNode(t testing.TB, r *roster.Roster, name string) *node.Node {
 	return n
 }
 
-// hearRegions lets the coordinator decide once, with up votes from the first n regions and silence from the others.
+// hearRegions lets the coordinator decide once. Mail arrives in the first n regions, and the others are silent.
 func hearRegions(c *Coordinator, n int) {
-	decide(c, time.Now(), func(wire.Question, string) (ballots []verdict.Ballot) {
-		for i, g := range c.node.Roster.Regions {
-			b := verdict.Ballot{Region: g, Epoch: 1}
-			if i < n {
-				b.Fresh = true
-				b.Vote.Opinion = vote.Up
-			}
-			ballots = append(ballots, b)
-		}
-		return ballots
-	})
+	g := newRegions(c.node.Roster)
+	g.heard = n
+	decide(c, time.Now(), g.observeAll(time.Now(), works))
 }
 
 // The dead-man switch must fire when the monitor is blind, so CheckQuorum must fail then.

@@ -29,7 +29,7 @@ func (c *Coordinator) Days(services []string) map[string][]api.Day {
 
 	now := time.Now().UTC()
 	first := now.Truncate(day).Add(-(daysShown - 1) * day)
-	past, _ := c.overview.days.get(compareIntervals*c.node.Timing.Interval, c.readDays)
+	past, _ := c.overview.days.get(compareIntervals*c.node.Timing.Upkeep, c.readDays)
 
 	out := map[string][]api.Day{}
 	incidents := c.Incidents()

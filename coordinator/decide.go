@@ -17,21 +17,20 @@ import (
 	"mailquorum/internal/wire"
 )
 
-// decider counts the votes and runs the incident machines. Only its loop changes them.
+// decider runs the incident machines. Only its loop changes them.
 type decider struct {
 	*Config
 	notifier *notifier
-	catchUp  func()              // has the history copy the newest canaries; must not block
-	settled  time.Time           // it only listens until then
-	reported chan struct{}       // capacity 1: a report has arrived
-	records  chan verdict.Record // verified records from other nodes
-	skipped  chan api.AlertID    // alerts that other coordinators have abandoned
+	catchUp  func()           // has the history copy the newest canaries; must not block
+	settled  time.Time        // it only listens until then
+	reported chan struct{}    // capacity 1: a report has arrived
+	records  chan wire.Record // of other coordinators
+	skipped  chan api.AlertID // alerts that other coordinators have abandoned
 
-	// mu guards the providers' fields, states and unsteady. It is never held during I/O.
+	// mu guards the providers' fields and states. It is never held during I/O.
 	mu        sync.Mutex
 	providers map[string]*provider // the keys never change
 	states    serviceStates
-	unsteady  map[string]bool // services whose mail comes and goes in the open incident
 }
 
 // provider is the state of one provider.
@@ -39,9 +38,6 @@ type provider struct {
 	machine   *incident.Machine
 	firstDown time.Time // since when some region has voted down
 	saved     time.Time // when a decision last had the machine saved
-
-	unprovenSince  time.Time // since when a quorum has agreed without a certificate
-	unprovenLogged bool
 }
 
 func newDecider(cfg *Config) (*decider, error) {
@@ -52,7 +48,6 @@ func newDecider(cfg *Config) (*decider, error) {
 		reported:  make(chan struct{}, 1),
 		skipped:   make(chan api.AlertID, 256),
 		providers: map[string]*provider{},
-		unsteady:  map[string]bool{},
 		states:    newServiceStates(cfg.Store, cfg.Node.Timing.Blind),
 	}
 
@@ -73,7 +68,7 @@ func newDecider(cfg *Config) (*decider, error) {
 	}
 
 	// A coordinator that joins receives all records of all others at once.
-	d.records = make(chan verdict.Record, len(d.providers)*len(ro.Coordinators()))
+	d.records = make(chan wire.Record, len(d.providers)*len(ro.Coordinators()))
 	return d, nil
 }
 
@@ -90,7 +85,7 @@ func (d *decider) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case rec := <-d.records:
-			d.mergeRecord(time.Now(), rec)
+			d.mergeRecord(rec)
 			continue
 		case alert := <-d.skipped:
 			d.mergeAlert(alert)
@@ -105,9 +100,9 @@ func (d *decider) run(ctx context.Context) {
 
 		time.Sleep(time.Until(last.Add(d.Node.Roster.TallyPause())))
 		last = time.Now()
+		result := d.Node.Judge()
 		for _, p := range d.providers {
-			now := time.Now()
-			d.decideProvider(now, p, verdict.FromBoard(d.Node.Board(), now))
+			d.decideProvider(time.Now(), p, result)
 		}
 	}
 }
@@ -121,16 +116,16 @@ func (d *decider) saveMachines() {
 	}
 }
 
-// decideProvider counts the votes on a provider's services, and acts on the verdicts.
-func (d *decider) decideProvider(now time.Time, p *provider, ballots verdict.Source) {
+// decideProvider acts on the verdicts on a provider's services.
+func (d *decider) decideProvider(now time.Time, p *provider, result *verdict.Result) {
 	m := p.machine
-	isSaveDue := now.Sub(p.saved) >= d.Node.Timing.Report
+	isSaveDue := now.Sub(p.saved) >= d.Node.Timing.Report && (m.IsOpen() || now.Sub(p.saved) >= d.Node.Timing.Glitch)
 	if isSaveDue {
 		p.saved = now
 	}
 
 	d.advanceMachine(m, isSaveDue, func() []incident.Notice {
-		notices := m.Step(now, ballots)
+		notices := m.Step(now, result)
 
 		var firstDown time.Time
 		for _, service := range d.Node.Roster.ServicesOf(m.Subject().Provider()) {
@@ -139,7 +134,7 @@ func (d *decider) decideProvider(now time.Time, p *provider, ballots verdict.Sou
 				d.catchUp() // a page may follow, and should link to the trace of a failed canary
 			}
 			d.states.set(now, service, state)
-			if v, _ := m.Verdicts(service); v.Down > 0 {
+			if m.Verdict(service).Down > 0 {
 				firstDown = cmp.Or(p.firstDown, now)
 			}
 		}
@@ -147,7 +142,6 @@ func (d *decider) decideProvider(now time.Time, p *provider, ballots verdict.Sou
 		return notices
 	})
 
-	d.logUnproven(now, p)
 	if m.IsOpen() { // summary and scope change between notices
 		n := m.Current()
 		apply := func(in api.Incident) api.Incident { return ApplyNotice(in, n) }
@@ -214,7 +208,7 @@ func (d *decider) commitNotices(notices []incident.Notice, machine *store.Machin
 // incidentAfter applies a notice to an incident, and adds the times that only the decider knows.
 func (d *decider) incidentAfter(in api.Incident, n incident.Notice) api.Incident {
 	in = ApplyNotice(in, n)
-	in.Partial = in.Partial || !n.Happened.IsZero() || in.Onset.Before(d.settled)
+	in.Partial = in.Partial || n.IsPartial || in.Onset.Before(d.settled) || d.Node.IsClockWrong()
 	in.Booked = time.Time{}
 	if n.Kind == incident.NoticeClosed {
 		in.Booked = n.At.UTC()
@@ -224,47 +218,21 @@ func (d *decider) incidentAfter(in api.Incident, n incident.Notice) api.Incident
 		if n.Kind == incident.NoticeOpened && n.Happened.IsZero() && !p.firstDown.Before(in.Onset) {
 			in.Voted = p.firstDown
 		}
-		if rec := p.machine.Record(); n.Kind == incident.NoticeClosed && p.machine.Base()+rec.Opened == n.Epoch {
-			in.Ended = rec.Up.ReportTime()
+		if n.Kind == incident.NoticeClosed {
+			in.Ended = n.When().UTC()
 		}
 	}
 	return in
 }
 
-// logUnproven logs once that a quorum agrees but has no certificate. It first waits for
-// Timing.Fresh, because the missing reports may be on their way.
-func (d *decider) logUnproven(now time.Time, s *provider) {
-	err := s.machine.Unproven()
-	if err == nil {
-		s.unprovenSince = time.Time{}
-		s.unprovenLogged = false
-		return
-	}
-
-	s.unprovenSince = cmp.Or(s.unprovenSince, now)
-	if !s.unprovenLogged && now.Sub(s.unprovenSince) >= d.Node.Timing.Fresh {
-		s.unprovenLogged = true
-		d.Node.Log.Error("a quorum of regions agrees but cannot be proven: nothing is decided",
-			"subject", string(s.machine.Subject()), "err", err)
-	}
-}
-
-// receiveRecord verifies another node's record and queues it for the loop.
-func (d *decider) receiveRecord(e wire.Envelope, raw []byte) (forward bool) {
-	var rec verdict.Record
-	if err := wire.Unmarshal(e.Body, &rec); err != nil {
-		d.Node.CountMessage(wire.ErrMalformed)
-		return false
-	}
-	if d.providers[rec.Provider] == nil {
-		return false
-	}
-	if err := rec.Verify(d.Node.Roster); err != nil {
-		d.Node.Log.Warn("ignoring an incident without proof", "from", e.Node, "provider", rec.Provider, "err", err)
+// receiveRecord queues another coordinator's record for the loop.
+func (d *decider) receiveRecord(e wire.Envelope, _ []byte) (forward bool) {
+	var rec wire.Record
+	sender, _ := d.Node.Roster.Node(e.Node)
+	if wire.Unmarshal(e.Body, &rec) != nil || !sender.IsCoordinator() || d.providers[rec.Provider] == nil {
 		return false
 	}
 
-	d.Node.Retain(rec.ToRetained(e.Node, raw))
 	select {
 	case d.records <- rec:
 	default: // queue full: drop; the provider's next record includes this one
@@ -272,15 +240,13 @@ func (d *decider) receiveRecord(e wire.Envelope, raw []byte) (forward bool) {
 	return true
 }
 
-func (d *decider) mergeRecord(now time.Time, rec verdict.Record) {
+func (d *decider) mergeRecord(rec wire.Record) {
 	m := d.providers[rec.Provider].machine
-	d.advanceMachine(m, true, func() []incident.Notice {
-		notices, err := m.Merge(now, rec)
-		if err != nil {
-			d.Node.Log.Warn("cannot merge an incident", "provider", rec.Provider, "err", err)
-			return nil
+	d.advanceMachine(m, false, func() []incident.Notice {
+		if !m.Merge(rec) {
+			d.Node.CountMessage(wire.ErrMalformed)
 		}
-		return notices
+		return nil
 	})
 }
 
@@ -294,10 +260,8 @@ func (d *decider) mergeAlert(alert api.AlertID) {
 }
 
 // publishRecord signs and sends a record, and retains it for nodes that are away.
-func (d *decider) publishRecord(rec verdict.Record) {
-	raw := d.Node.Seal(wire.KindIncident, wire.Marshal(&rec))
-	d.Node.Retain(rec.ToRetained(d.Node.Name, raw))
-	d.Node.Send(roster.Coordinator, raw)
+func (d *decider) publishRecord(rec wire.Record) {
+	gossipSigned(d.Node, d.Node.Seal(wire.KindIncident, wire.Marshal(&rec)))
 }
 
 // publishSaved publishes the record of each provider that has had an incident.
@@ -311,22 +275,10 @@ func (d *decider) publishSaved() {
 
 // The remaining methods answer other goroutines.
 
-func (d *decider) hasOpenIncident() bool {
+func (d *decider) deliveryVerdict(s roster.Service) *verdict.Verdict {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, s := range d.providers {
-		if s.machine.IsOpen() {
-			return true
-		}
-	}
-	return false
-}
-
-func (d *decider) deliveryVerdict(s roster.Service) verdict.Verdict {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	v, _ := d.providers[s.Provider].machine.Verdicts(s.Name)
-	return v
+	return d.providers[s.Provider].machine.Verdict(s.Name)
 }
 
 // skipAlert is incident.Machine.SkipAlert, in the loop.
@@ -337,9 +289,8 @@ func (d *decider) skipAlert(alert api.AlertID) {
 	}
 }
 
-// checkAlert decides whether an action on one of an incident's alerts is still true. For incidents
-// with certificates, a trigger needs a quorum of regions with an opinion. A resolve needs a quorum
-// that has learned of the close.
+// checkAlert decides whether an action on one of an incident's alerts is still true. A delivery
+// incident's trigger needs a quorum of regions that can tell.
 func (d *decider) checkAlert(in api.Incident, action store.Action, alert api.AlertID) notify.Need {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -354,27 +305,13 @@ func (d *decider) checkAlert(in api.Incident, action store.Action, alert api.Ale
 		return notify.Hold
 	case action == store.Resolve && in.Subject.Kind() == api.SubjectUnconfirmed && p.machine.HasUnconfirmedAlert():
 		return notify.Drop // the next alert has the same key
-	case !in.IsDelivery():
+	case !in.IsDelivery() || action == store.Resolve:
 		return notify.Send
-	case action == store.Resolve && alert.Epoch <= p.machine.Base():
-		return notify.Send // the regions have forgotten its epoch
 	}
 
-	epoch := alert.Epoch - p.machine.Base()
-	services := d.Node.Roster.ServicesOf(in.Provider)
-	isOver := !in.Closed.IsZero() || in.Alert != alert.WithPage(0)
-	lacksCertificate := p.machine.Record().Closed < epoch || services == nil
-	if action == store.Resolve && isOver && lacksCertificate {
-		return notify.Send // closed without a certificate, so no region will learn of it
-	}
-
-	for _, service := range services {
-		v, _ := p.machine.Verdicts(service)
-		canTell := v.N > 0 && !v.IsBlind() // only votes on the verdict's epoch count
-		knowsOfClose := v.Epoch > epoch
-		if canTell && (action == store.Trigger || knowsOfClose) {
-			return notify.Send
-		}
+	canTell := func(service string) bool { return !p.machine.Verdict(service).IsBlind() }
+	if slices.ContainsFunc(d.Node.Roster.ServicesOf(in.Provider), canTell) {
+		return notify.Send
 	}
 	return notify.Hold
 }

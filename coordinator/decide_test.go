@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 	"time"
 
@@ -9,59 +10,59 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
-	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )
 
-// TestMissedEnd: one coordinator was down when an outage ended, and another starts empty. Both record
-// the same times as the others, however late they learn of it.
+// One coordinator is cut off while an outage ends. It records the same times as the others, however late it
+// learns of that, and sends no page.
 func TestMissedEnd(t *testing.T) {
-	away, empty := coordinator(t, store.NewInMemory()), coordinator(t, store.NewInMemory())
-	r := away.node.Roster
-	w := wiretest.New(r)
-	node := r.Coordinators()[1].Name
-	w.NodeBoard(node)
-	there, seen := incident.NewMachine(r, "provider"), api.Incident{}
-	round := func(o vote.Opinion) {
-		epoch := there.Record().VotingEpoch()
-		w.Round(5*time.Second, func(roster.Node) []wire.Vote {
-			return []wire.Vote{{Opinion: o, Epoch: epoch, Since: w.Now.UnixMilli()}}
-		})
-		for _, n := range there.Step(w.Now, verdict.FromBoard(w.NodeBoard(node), w.Now)) {
-			seen = ApplyNotice(seen, n)
+	away, there := coordinator(t, store.NewInMemory()), coordinator(t, store.NewInMemory())
+	g := newRegions(away.node.Roster)
+	now := time.Now()
+	for range 6 {
+		now = now.Add(10 * time.Second)
+		result := g.observeAll(now, vote.Refused)
+		decide(away, now, result)
+		decide(there, now, result)
+	}
+	for range 6 * 30 {
+		now = now.Add(10 * time.Second)
+		decide(there, now, g.observeAll(now, works))
+	}
+
+	away.decider.mergeRecord(there.decider.providers["provider"].machine.Record())
+	decide(away, now, g.result(now))
+	want, _ := there.cfg.Store.Incident(firstIncident)
+	got, _ := away.cfg.Store.Incident(firstIncident)
+	isSame := got.Onset.Equal(want.Onset) && got.Closed.Sub(want.Closed).Abs() < time.Second && got.Recovering.Equal(want.Recovering)
+	if want.State != "closed" || got.State != "closed" || !isSame || !reflect.DeepEqual(got.Downtime, want.Downtime) {
+		t.Errorf("%+v\nwant %+v", got, want)
+	}
+	for _, j := range away.cfg.Store.ListJobs(false) {
+		if j.Action == store.Trigger {
+			t.Errorf("a page still waits: %+v", j)
 		}
 	}
-	for range 3 {
-		round(vote.Down)
+}
+
+// On real servers, a third region's last failure came in after the recovery, and made a second downtime of 2 ms.
+func TestALateObservationExtendsTheDowntime(t *testing.T) {
+	c := coordinator(t, store.NewInMemory())
+	g := newRegions(c.node.Roster)
+	now := time.Now()
+	for range 6 {
+		now = now.Add(10 * time.Second)
+		decide(c, now, g.observeAll(now, vote.Refused))
 	}
-	away.decider.mergeRecord(w.Now, there.Record())
-	for i := 0; there.Current().State != api.IncidentClosed; i++ {
-		if round(vote.Up); i > 100 {
-			t.Fatal("it never closes")
-		}
-	}
-	heard := w.Now.Add(30 * time.Minute)
-	for name, c := range map[string]*Coordinator{"away": away, "empty": empty} {
-		c.decider.mergeRecord(heard, there.Record())
-		c.decider.mergeRecord(heard.Add(time.Minute), there.Record())
-		in, _ := c.cfg.Store.Incident("delivery/provider/1")
-		near := func(a, b time.Time) bool { return a.Sub(b).Abs() <= c.node.Timing.Fresh }
-		if in.State != "closed" || !in.Onset.Equal(seen.Onset) || !near(in.Opened, seen.Opened) || !near(in.Closed, seen.Closed) ||
-			!in.Recovering.Equal(seen.Recovering.Truncate(time.Millisecond)) {
-			t.Errorf("%s: %+v\nwant %+v", name, in, seen)
-		}
-		down := in.DowntimeOf("mail")
-		if len(down) != 1 || !down[0].From.Equal(seen.Onset) || !down[0].To.Equal(in.Recovering) {
-			t.Errorf("%s: down %v, %v", name, down, in.Timeline)
-		}
-		for _, j := range c.cfg.Store.ListJobs(false) {
-			if j.Action == store.Resolve && j.Created.Before(heard) {
-				t.Errorf("%s: a page goes by %v", name, j.Created)
-			}
-		}
+	last := now.Add(time.Second)
+
+	now = now.Add(10 * time.Second)
+	decide(c, now, g.observeAll(now, works))
+	decide(c, now, g.observeAll(last, vote.Refused))
+	if in, _ := c.Incident(firstIncident); len(in.Downtime) != 1 || !in.Downtime[0].To.Equal(last.Add(-time.Second)) {
+		t.Errorf("%+v", in.Downtime)
 	}
 }
 
@@ -84,8 +85,7 @@ func TestNewcomerTakesInAllIncidents(t *testing.T) {
 	told := 0
 	for _, n := range r.Coordinators()[1:] {
 		for _, s := range services {
-			rec := verdict.Record{Provider: s}
-			rec.Blinds = 1
+			rec := wire.Record{Provider: s, Episodes: [5]uint64{1}}
 			if c.node.Receive(wire.Seal(r.Cluster, wire.KindIncident, n.Name, wiretest.Key(n.Name), wire.Marshal(&rec))) {
 				told++
 			}
@@ -96,12 +96,27 @@ func TestNewcomerTakesInAllIncidents(t *testing.T) {
 	}
 }
 
-// Merge would refuse it too, but by then the coordinator has retained it and passed it on.
-func TestARecordWithoutProofGoesNoFurther(t *testing.T) {
+// The thief of a coordinator's key says that an outage is over, and that many more have been. The outage stays open.
+func TestARecordCannotEndAnOutage(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
-	forged := verdict.Record{Provider: "provider", Service: "mail", Opened: 7, Closed: 7}
+	g := newRegions(c.node.Roster)
+	now := time.Now()
+	for i := range 12 {
+		if i == 6 {
+			c.decider.mergeRecord(wire.Record{Provider: "provider", Opened: 7, Closed: 7, First: 7, ClosedAt: now.UnixMilli()})
+		}
+		now = now.Add(10 * time.Second)
+		decide(c, now, g.observeAll(now, vote.Refused))
+	}
+	if all := c.Incidents(); len(all) != 1 || all[0].ID != firstIncident || all[0].State != "open" {
+		t.Errorf("%+v", all)
+	}
+}
 
-	forward := c.decider.receiveRecord(wire.Envelope{Node: "coordinator-us", Body: wire.Marshal(&forged)}, nil)
+func TestAnAgentCannotSendARecord(t *testing.T) {
+	c := coordinator(t, store.NewInMemory())
+	forged := wire.Record{Provider: "provider", Opened: 7, Closed: 7}
+	forward := c.decider.receiveRecord(wire.Envelope{Node: "agent-us", Body: wire.Marshal(&forged)}, nil)
 	if forward || len(c.decider.records) > 0 {
 		t.Errorf("forwarded: %v, queued: %d", forward, len(c.decider.records))
 	}

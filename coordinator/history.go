@@ -77,7 +77,7 @@ func (r *replicator) run(ctx context.Context) {
 // replicateJournal copies an agent's journal until ctx ends. It polls four times per probe
 // interval, and fetches a backlog as fast as the disk allows.
 func (r *replicator) replicateJournal(ctx context.Context, agent roster.Node) {
-	pause := r.Node.Timing.Interval / 4
+	pause := r.Node.Timing.Upkeep / 4
 	for first := true; ctx.Err() == nil; first = false {
 		if err := r.pollJournal(ctx, agent, pause); first && ctx.Err() == nil {
 			r.Node.Log.Info("cannot copy an agent's canaries: retrying", "agent", agent.Name, "err", err)

@@ -48,6 +48,8 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 
 	switch n.Kind {
 	case incident.NoticeOpened:
+		in.Closed = time.Time{} // a copy from another history may have had its name
+		in.Ended = time.Time{}
 		in.Opened = n.When()
 		in.Votes = n.Votes
 		in.VoteTable = n.Votes.String()

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,9 +18,7 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
-	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
-	"mailquorum/internal/wire"
 	"mailquorum/probes"
 )
 
@@ -63,7 +60,7 @@ func TestAServiceLeavesInTheMiddleOfItsOutage(t *testing.T) {
 func testServiceLeaves(t *testing.T, remaining string) {
 	st, with := store.NewInMemory(), signed(4, "mail")
 	begin := time.Date(2026, 2, 10, 0, 0, 0, 0, time.UTC)
-	old, _, first := votes(t, st, with, begin.Add(10*time.Minute), vote.Down, 12)
+	old, _, first := votes(t, st, with, begin.Add(10*time.Minute), vote.Refused, 299)
 	opened := first[0]
 	fill(t, old, begin, 60, func(minute int, _ string) probes.Outcome {
 		if minute >= 10 {
@@ -76,7 +73,7 @@ func testServiceLeaves(t *testing.T, remaining string) {
 	r.Services[0].Provider, r.Earlier = remaining, func([8]byte) *roster.Roster { return with }
 	var c *Coordinator
 	for range 2 { // a second start changes nothing
-		c, _, _ = votes(t, st, r, begin.Add(time.Hour), vote.Abstain, 1)
+		c, _, _ = votes(t, st, r, begin.Add(time.Hour), vote.NoData, 1)
 	}
 	c.cfg.History = old.cfg.History
 	old.books.started = begin
@@ -105,7 +102,7 @@ func testServiceLeaves(t *testing.T, remaining string) {
 		t.Errorf("%d resolves, needed: %v, of %s", resolves, c.notifier.checkNeeded(e), e.Source)
 	}
 	// The test's canaries bear no signature, so the report finds and distrusts them.
-	if rep, err := c.Report(in.ID); err != nil || len(rep.NotKnown) == 0 || !strings.HasPrefix(rep.NotKnown[0], "150 rows") {
+	if rep, err := c.Report(in.ID); err != nil || len(rep.NotKnown) == 0 || !strings.HasPrefix(rep.NotKnown[0], "147 rows") {
 		t.Errorf("its report: %+v, %v", rep, err)
 	}
 	all, err := c.SLA(api.Period{Begin: time.Date(2026, time.February, 1, 0, 0, 0, 0, time.UTC), Months: 1}, "")
@@ -124,7 +121,7 @@ func testServiceLeaves(t *testing.T, remaining string) {
 // TestAServiceComesBackAndIsStillDown: the page was resolved when it left, so there is another one, of
 // the same incident. If it works by then, nobody is notified.
 func TestAServiceComesBackAndIsStillDown(t *testing.T) {
-	for _, after := range []vote.Opinion{vote.Down, vote.Up} {
+	for _, after := range []vote.Reason{vote.Refused, works} {
 		with, without, back := signed(4, "mail", "other"), signed(5, "other"), signed(6, "mail", "other")
 		earlier := func(hash [8]byte) *roster.Roster {
 			for _, r := range []*roster.Roster{with, without} {
@@ -137,9 +134,9 @@ func TestAServiceComesBackAndIsStillDown(t *testing.T) {
 		without.Earlier, back.Earlier = earlier, earlier
 		st := store.NewInMemory()
 		now := time.Date(2026, 2, 10, 0, 0, 0, 0, time.UTC)
-		_, now, first := votes(t, st, with, now, vote.Down, 12)
-		votes(t, st, without, now, vote.Abstain, 1)
-		_, now, none := votes(t, st, back, now.Add(time.Minute), vote.Abstain, 30)
+		_, now, first := votes(t, st, with, now, vote.Refused, 12)
+		votes(t, st, without, now, vote.NoData, 1)
+		_, now, none := votes(t, st, back, now.Add(time.Minute), vote.NoData, 30)
 		if len(none) != 0 {
 			t.Errorf("it came back, and nobody can tell: %v", none)
 		}
@@ -148,8 +145,8 @@ func TestAServiceComesBackAndIsStillDown(t *testing.T) {
 			t.Fatalf("notices of the outage: %v", first)
 		}
 		in, _ := st.Incident("delivery/provider/" + fmt.Sprint(first[0].Epoch))
-		if after == vote.Up {
-			if rec := c.decider.providers["provider"].machine.Record(); len(more) != 0 || in.State != "closed" || rec.Open() {
+		if after == works {
+			if rec := c.decider.providers["provider"].machine.Record(); len(more) != 0 || in.State != "closed" || rec.Opened != rec.Closed {
 				t.Errorf("it came back and works: %v, %s, %+v", more, in.State, rec)
 			}
 			continue
@@ -160,35 +157,10 @@ func TestAServiceComesBackAndIsStillDown(t *testing.T) {
 		if j, ok := st.FindJob(store.JobID{Alert: in.Alert, Action: store.Trigger, Revision: more[0].Revision}); !ok || j.State != store.Waiting {
 			t.Errorf("its page: %+v", j)
 		}
-		_, _, end := votes(t, st, back, now, vote.Up, 90)
+		_, _, end := votes(t, st, back, now, works, 90)
 		if _, ok := st.FindJob(store.JobID{Alert: in.Alert, Action: store.Resolve}); !ok || len(end) != 2 || end[1].Kind != incident.NoticeClosed {
 			t.Errorf("its end: %v, resolved: %v", end, ok)
 		}
-	}
-}
-
-// TestAnEndWithoutProofEndsItsPage: people were notified that an incident is over, without a proof.
-// The page is still resolved, although no region votes on a later epoch.
-func TestAnEndWithoutProofEndsItsPage(t *testing.T) {
-	st, with := store.NewInMemory(), signed(4, "mail", "other")
-	c, now, first := votes(t, st, with, time.Date(2026, 2, 10, 0, 0, 0, 0, time.UTC), vote.Down, 12)
-	ballots := make([]verdict.Ballot, 3)
-	for i, g := range with.Regions {
-		ballots[i] = verdict.Ballot{Region: g, Fresh: true, Epoch: first[0].Epoch, Vote: vote.Vote{Opinion: vote.Up}}
-	}
-	e := c.notifier.noticeEvent(first[0])
-	e.Action = store.Resolve
-	if got := c.notifier.checkNeeded(e); got != notify.Hold {
-		t.Errorf("while it is open: %v", got)
-	}
-	for i := range 30 { // these ballots have no signed reports
-		decide(c, now.Add(time.Duration(i)*time.Minute), func(wire.Question, string) []verdict.Ballot { return slices.Clone(ballots) })
-	}
-	if m := c.decider.providers["provider"].machine; m.IsOpen() || !m.Record().Open() {
-		t.Fatalf("it is %s, with the record %+v", m.Current().State, m.Record())
-	}
-	if got := c.notifier.checkNeeded(e); got != notify.Send {
-		t.Errorf("when people were told of its end: %v", got)
 	}
 }
 
@@ -210,14 +182,11 @@ func takeUp(t *testing.T, st *store.Store, r *roster.Roster) *Coordinator {
 	return c
 }
 
-// votes lets all regions vote alike on the first service, every 10 s.
-func votes(t *testing.T, st *store.Store, r *roster.Roster, now time.Time, o vote.Opinion, rounds int) (*Coordinator, time.Time, []incident.Notice) {
+// votes lets the canaries of all regions fare alike on the first service, every 10 s.
+func votes(t *testing.T, st *store.Store, r *roster.Roster, now time.Time, fate vote.Reason, rounds int) (*Coordinator, time.Time, []incident.Notice) {
 	t.Helper()
 	c := takeUp(t, st, r)
-	world := wiretest.New(r)
-	world.Now = now
-	board := world.NodeBoard(c.node.Name)
-	m := c.decider.providers["provider"].machine
+	world := newRegions(r)
 	var all []incident.Notice
 	c.cfg.Observe = func(n incident.Notice) {
 		if n.Subject.Kind() == api.SubjectDelivery {
@@ -225,11 +194,10 @@ func votes(t *testing.T, st *store.Store, r *roster.Roster, now time.Time, o vot
 		}
 	}
 	for range rounds {
-		v := wire.Vote{Opinion: o, Epoch: m.Record().VotingEpoch(), Since: now.UnixMilli()}
-		world.Round(10*time.Second, func(roster.Node) []wire.Vote { return []wire.Vote{v} })
-		decide(c, world.Now, verdict.FromBoard(board, world.Now))
+		now = now.Add(10 * time.Second)
+		decide(c, now, world.observeAll(now, fate))
 	}
-	return c, world.Now, all
+	return c, now, all
 }
 
 // TestHistoryDoesNotEnd: however many tickets came since, an outage is in the account of its

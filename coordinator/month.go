@@ -200,7 +200,7 @@ func (e evaluation) buildAccount(rule sla.Rule, provider string, spans []timelin
 	out.Low, out.High = a.AvailabilityRange()
 	for _, era := range e.eras {
 		if era.Voters != nil {
-			out.Interval = max(out.Interval, era.Interval)
+			out.Interval = max(out.Interval, cmp.Or(era.Service.Interval, era.Interval))
 		}
 	}
 

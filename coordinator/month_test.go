@@ -62,7 +62,7 @@ func inboundThrough(parties ...roster.Party) roster.Service {
 	for i := range parties {
 		route.Crosses = append(route.Crosses, i)
 	}
-	return roster.Service{Name: "in", Combine: roster.All, Path: &roster.Path{Direction: roster.Inbound, Parties: parties, Routes: []roster.PathRoute{route}}}
+	return roster.Service{Name: "in", Path: &roster.Path{Direction: roster.Inbound, Parties: parties, Routes: []roster.PathRoute{route}}}
 }
 
 func TestAnOutsideProviderCostsNoMinute(t *testing.T) {

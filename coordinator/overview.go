@@ -53,9 +53,9 @@ func (c *Coordinator) withMail(st api.Status) api.Status {
 	detailed := st.Detailed()
 	key := strings.Join(detailed, " ")
 	recent, ok := c.overview.recent.find(key, cachedViews).
-		get(c.node.Timing.Interval/12, readServices(c, detailed, c.readRecent))
+		get(c.node.Timing.Upkeep/12, readServices(c, detailed, c.readRecent))
 	lastDay, _ := c.overview.lastDay.find(key, cachedViews).
-		get(c.node.Roster.IntervalOf(detailed...), readServices(c, detailed, c.readLastDay))
+		get(c.node.Timing.Upkeep, readServices(c, detailed, c.readLastDay))
 	st.NoHistory = !ok
 
 	for i := range st.Services {
@@ -68,7 +68,7 @@ func (c *Coordinator) withMail(st api.Status) api.Status {
 		mail := lastDay[s.Name]
 		s.Flow = mail.flows[""]
 		s.Legs = mail.legs
-		s.Interval = c.node.Roster.IntervalOf(s.Name)
+		s.Interval = c.node.Roster.TurnOf(s.Name)
 		if k := slices.IndexFunc(st.Incidents, func(in api.Incident) bool { return in.ID == s.Incident }); k >= 0 {
 			s.Usual = st.Incidents[k].MailByService[s.Name].Usual
 		}
@@ -87,7 +87,7 @@ func (c *Coordinator) withMail(st api.Status) api.Status {
 func addVotedMail(s *api.Service) {
 	for i := range s.Regions {
 		g := &s.Regions[i]
-		g.Flow = api.Flow{LastArrival: g.Vote.Arrived.UTC(), Usual: g.Vote.Recent.Usual}
+		g.Flow = api.Flow{LastArrival: g.Vote.Arrived.UTC(), Usual: g.Vote.Usual}
 		s.Usual = max(s.Usual, g.Usual)
 		noteArrival(&s.Flow, g.LastArrival, 0)
 	}
@@ -113,7 +113,7 @@ func readServices[T any](c *Coordinator, services []string, read func(service st
 }
 
 func (c *Coordinator) readRecent(service string, now time.Time) (rows []history.Row, err error) {
-	from := now.Add(-api.RecentIntervals * c.node.Roster.IntervalOf(service))
+	from := now.Add(-api.RecentIntervals * c.node.Roster.TurnOf(service))
 	_, err = c.cfg.History.ReadCanaries(service, from, now, func(r history.Row) { rows = append(rows, r) })
 	return rows, err
 }
@@ -171,7 +171,10 @@ func (c *Coordinator) readLastDay(service string, now time.Time) (dayOfMail, err
 	out := dayOfMail{flows: map[string]api.Flow{}}
 	for region, arrived := range byRegion {
 		// A young monitor gets finer steps, so that it has a chart too.
-		interval := c.node.Roster.IntervalOf(service)
+		interval := c.node.Roster.TurnOf(service)
+		if region == "" {
+			interval = c.node.Roster.IntervalOf(service)
+		}
 		step := max(2*interval, (now.Sub(byRegion[""][0].Sent) / samplesPerDay).Round(interval))
 		out.flows[region] = summarizeArrivals(arrived, step)
 	}

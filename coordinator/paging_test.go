@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"cmp"
 	"encoding/csv"
 	"errors"
 	"maps"
@@ -23,9 +22,7 @@ import (
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/testnet"
 	"mailquorum/internal/testing/wiretest"
-	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
-	"mailquorum/internal/wire"
 	"mailquorum/probes"
 )
 
@@ -33,8 +30,6 @@ const (
 	firstIncident = "delivery/provider/1"
 	firstAlert    = "mailquorum/test/" + firstIncident
 	secondAlert   = "mailquorum/test/page-2/" + firstIncident
-
-	works = vote.None
 )
 
 // stage is a coordinator that watches the services "in" and "out" of one provider, and sends
@@ -42,9 +37,8 @@ const (
 type stage struct {
 	*testing.T
 	c        *Coordinator
-	world    *wiretest.Cluster
+	world    *regions
 	pd       pagersim.Server
-	since    [2]time.Time    // by service: when its trouble began
 	canaries []probes.Canary // that each region has sent
 }
 
@@ -55,6 +49,7 @@ func playWith(t *testing.T, change func(*Config), script func(*stage)) *stage {
 	s := &stage{}
 	synctest.Test(t, func(t *testing.T) {
 		r := wiretest.NewRoster([]string{"in", "out"}, "eu", "us", "ap")
+		r.Timing = roster.Timing{Glitch: time.Second, ShareHold: 3 * time.Minute} // so that slow mail takes few minutes to play
 		to, err := pagerduty.New(pagerduty.Config{RoutingKey: secret.New("key"), Transport: testnet.Transport{Handler: &s.pd}})
 		if err != nil {
 			t.Fatal(err)
@@ -65,8 +60,7 @@ func playWith(t *testing.T, change func(*Config), script func(*stage)) *stage {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.T, s.world = t, wiretest.New(r)
-		s.world.Now = time.Now()
+		s.T, s.world = t, newRegions(r)
 		go s.c.notifier.pipeline.Run(t.Context())
 		script(s)
 	})
@@ -74,34 +68,18 @@ func playWith(t *testing.T, change func(*Config), script func(*stage)) *stage {
 	return s
 }
 
-// run lets all regions vote alike on the two services for some minutes.
+// run lets the canaries of all regions fare alike on the two services, for some minutes.
 func (s *stage) run(minutes int, in, out vote.Reason) {
-	const step = 10 * time.Second
-	board := s.world.NodeBoard(s.c.node.Name)
 	for round := range 6 * minutes {
-		now := time.Now()
-		var votes []wire.Vote
+		time.Sleep(10 * time.Second)
 		for i, why := range []vote.Reason{in, out} {
-			v := vote.Vote{Opinion: vote.Up}
-			if why == works {
-				s.since[i] = time.Time{}
-			} else {
-				s.since[i] = cmp.Or(s.since[i], now)
-				v = vote.Vote{Opinion: vote.Down, Reason: why, Since: s.since[i], Last: now.Add(step)}
-			}
-			if why == vote.NoData {
-				v = vote.Vote{Reason: why}
-			}
-			votes = append(votes, wire.MakeVote(wire.Delivery, i, s.c.decider.providers["provider"].machine.Record().VotingEpoch(), v, wire.Count{}))
 			if round%6 == 0 {
 				outcome := map[vote.Reason]probes.Outcome{works: probes.Delivered, vote.Slow: probes.Late, vote.Refused: probes.Failed, vote.Missing: probes.Lost}[why]
-				s.canaries = append(s.canaries, probes.Canary{Service: s.world.Roster.Services[i].Name, Route: "route", Sent: now, Outcome: outcome})
+				s.canaries = append(s.canaries, probes.Canary{Service: s.world.roster.Services[i].Name, Route: "route", Sent: time.Now(), Outcome: outcome})
 			}
 		}
-		time.Sleep(step)
 		synctest.Wait()
-		s.world.Round(step, func(roster.Node) []wire.Vote { return votes })
-		decide(s.c, time.Now(), verdict.FromBoard(board, time.Now()))
+		decide(s.c, time.Now(), s.world.observeAll(time.Now(), in, out))
 	}
 	synctest.Wait()
 }
@@ -150,7 +128,7 @@ func TestARaisePagesOnce(t *testing.T) {
 		s.wantAlerts(firstAlert+"/low warning resolved", firstAlert+" critical open")
 		s.run(3, vote.Slow, works) // lowered, and soon raised again
 		s.run(2, vote.Refused, works)
-		s.run(5, works, works)
+		s.run(8, works, works) // the hold has grown
 		s.wantAlerts(firstAlert+"/low warning resolved", firstAlert+" critical resolved")
 	})
 }
@@ -181,8 +159,10 @@ func TestALongOutageResolvesItsSecondPage(t *testing.T) {
 	play(t, func(s *stage) {
 		s.run(11, vote.Refused, works)
 		s.run(2, vote.Refused, vote.Refused)
-		time.Sleep(26 * time.Hour) // the pipeline prunes meanwhile
-		s.world.Now = time.Now()
+		for range 26 * 2 { // the pipeline prunes meanwhile
+			time.Sleep(29 * time.Minute)
+			s.run(1, vote.Refused, vote.Refused)
+		}
 		s.run(2, vote.Refused, vote.Refused)
 		s.wantAlerts(firstAlert+" critical open", secondAlert+" critical open")
 
@@ -228,9 +208,9 @@ func TestASilenceHidesNoOtherService(t *testing.T) {
 
 // copyCanaries puts the canaries of the play into a new history.
 func (s *stage) copyCanaries() {
-	fill(s.T, s.c, s.world.Now, 0, nil)
-	for _, g := range s.world.Roster.Regions {
-		agent := s.world.Roster.Nodes[s.world.Roster.AgentIndex(g.Name)]
+	fill(s.T, s.c, time.Now(), 0, nil)
+	for _, g := range s.world.roster.Regions {
+		agent := s.world.roster.Nodes[s.world.roster.AgentIndex(g.Name)]
 		batch := history.Batch{Node: agent.Name, Upto: int64(len(s.canaries))}
 		for i, x := range s.canaries {
 			x.ID = probes.NewID()
@@ -241,7 +221,7 @@ func (s *stage) copyCanaries() {
 			}
 			batch.Entries = append(batch.Entries, history.Entry{Node: agent, Entry: e, Raw: raw})
 		}
-		if err := s.c.cfg.History.Take(batch, s.world.Now); err != nil {
+		if err := s.c.cfg.History.Take(batch, time.Now()); err != nil {
 			s.Fatal(err)
 		}
 	}
@@ -255,24 +235,24 @@ func TestReportsTellServicesAndLevelsApart(t *testing.T) {
 	}{
 		"both down": {
 			[][2]vote.Reason{{works, vote.Missing}, {vote.Missing, vote.Missing}, {works, vote.Missing}},
-			[]string{"provider (in, out) was down for up to 6 min", "in was down for 2 min", "out was down for 6 min",
-				"| eu | in: accepted, and did not arrive | 2 | 2000-01-01 00:02:00 | 2000-01-01 00:03:00 |",
-				"| eu | out: accepted, and did not arrive | 6 | 2000-01-01 00:00:00 | 2000-01-01 00:05:00 |"},
+			[]string{"provider (in, out) was down for up to 5 min 50 s", "in was down for 1 min 50 s", "out was down for 5 min 50 s",
+				"| eu | in: accepted, and did not arrive | 2 | 2000-01-01 00:02:10 | 2000-01-01 00:03:10 |",
+				"| eu | out: accepted, and did not arrive | 6 | 2000-01-01 00:00:10 | 2000-01-01 00:05:10 |"},
 			nil, map[string]int{"in lost": 6, "out lost": 18},
 		},
 		"one down, one degraded": {
 			[][2]vote.Reason{{vote.Slow, vote.Refused}},
-			[]string{"provider: out was down for 2 min", "in was degraded, but not down."},
+			[]string{"provider: out was down for 1 min 50 s", "in was degraded, but not down."},
 			nil, map[string]int{"in late": 6, "out failed": 6},
 		},
 		"only degraded": {
 			[][2]vote.Reason{{vote.Slow, works}},
 			[]string{"provider: in was slow for 2 min", "6 of 6 delayed", "none lost"},
-			[]string{"was down", "Downtime"}, map[string]int{"in late": 6},
+			[]string{"was down", "Downtime:"}, map[string]int{"in late": 6},
 		},
 		"degraded twice": {
 			[][2]vote.Reason{{vote.Slow, works}, {works, works}, {vote.Slow, works}},
-			[]string{"provider: in was slow on and off for 6 min", "It worked again at 2000-01-01 00:06:10"},
+			[]string{"provider: in was slow on and off for 6 min", "It worked again at 2000-01-01 00:06:30"},
 			[]string{"was down", "failed again"}, map[string]int{"in late": 12},
 		},
 	} {

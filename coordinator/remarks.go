@@ -308,10 +308,27 @@ func (rs *remarks) takeQuota(now time.Time, r store.Remark) bool {
 	return true
 }
 
+// publishSaved shares the recent remarks with nodes that may have missed them. Nobody accepts the signature
+// of a coordinator that was removed, so this one signs those of its silences anew that are not over, and
+// their ends. Otherwise a replacement would page during a maintenance window.
 func (rs *remarks) publishSaved() {
-	for _, r := range rs.Store.ListRemarks() {
-		if time.Since(r.Made) < maxPublishedAge {
-			gossipSigned(rs.Node, r.Raw)
+	now := time.Now()
+	pending := map[string]bool{}
+	all := rs.Store.ListRemarks()
+	for _, r := range all {
+		pending[r.ID] = r.Kind != api.Drill && now.Before(r.Until)
+	}
+
+	for _, r := range all {
+		isRelevant := pending[r.ID] || r.Kind == api.End && pending[r.Of]
+		if !isRelevant && now.Sub(r.Made) >= maxPublishedAge {
+			continue
+		}
+
+		if rs.Node.RetainSigned(r.Raw) {
+			rs.Node.Send(roster.Coordinator, r.Raw)
+		} else if body, err := rs.encodeRemark(r.Remark); err == nil && isRelevant {
+			gossipSigned(rs.Node, rs.Node.Seal(wire.KindRemark, body))
 		}
 	}
 }

@@ -97,7 +97,7 @@ func (c *Coordinator) ListMail(in api.Incident) (api.Report, bool) {
 		return r, false
 	}
 
-	maxAge := c.node.Timing.Interval/12 + time.Duration(min(in.Mail.Sent, maxDetailed))*2*time.Millisecond
+	maxAge := c.node.Timing.Upkeep/12 + time.Duration(min(in.Mail.Sent, maxDetailed))*2*time.Millisecond
 	load := func() (api.Report, error) { return c.readReport(in) }
 	read, ok := c.overview.mail.find(in.ID, cachedIncidents).get(maxAge, load)
 
@@ -172,7 +172,7 @@ func (c *Coordinator) Canaries(id string) (write func(io.Writer) error, err erro
 // rowReader is History.ReadCanaries or History.ReadScheduled.
 type rowReader func(service string, from, to time.Time, f func(history.Row)) (damaged int, err error)
 
-// readMail passes the canaries of an incident's tally to add, and the confirmation canaries if read has them.
+// readMail passes the canaries of an incident's tally to add, and the follow-up canaries if read has them.
 // It takes one service after another, as far as they were sent before until.
 func readMail(read rowReader, in api.Incident, until time.Time, add func(history.Row)) (damaged int, err error) {
 	for _, service := range in.Services {

@@ -22,10 +22,7 @@ import (
 	"mailquorum/coordinator/web"
 	"mailquorum/internal/api"
 	"mailquorum/internal/canarysync"
-	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
-	"mailquorum/internal/verdict"
-	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
 )
@@ -81,15 +78,15 @@ func TestMonthFromHistoryAndIncidents(t *testing.T) {
 	if err != nil || len(all) != 1 {
 		t.Fatalf("%+v, %v", all, err)
 	}
-	// A canary covers two intervals at most: one minute beyond the day is known, too.
-	if a := all[0]; a.Minutes != 28*1440 || a.Down != 30+20+10 || a.Up != 1441-60 || a.Unknown != 28*1440-1441 {
+	// A canary covers two intervals at most: one minute beyond the day is known, too. Ten failures span nine minutes.
+	if a := all[0]; a.Minutes != 28*1440 || a.Down != 30+20+9 || a.Up != 1441-60 || a.Unknown != 28*1440-1441 {
 		t.Errorf("%+v", a)
 	}
 	if a := all[0]; a.Count.Sent != uint32(1440*len(c.node.Roster.Regions)) {
 		t.Errorf("%+v", a.Count)
 	}
 	// Routes know nothing of outages. Each reports the outcomes of its own canaries.
-	routes := []api.RouteMinutes{{Route: "in", Region: "ap", Up: 1431, Down: 10}, {Route: "in", Region: "eu", Up: 1441}, {Route: "in", Region: "us", Up: 1431, Down: 10}}
+	routes := []api.RouteMinutes{{Route: "in", Region: "ap", Up: 1431, Degraded: 1, Down: 9}, {Route: "in", Region: "eu", Up: 1441}, {Route: "in", Region: "us", Up: 1431, Degraded: 1, Down: 9}}
 	for i := range routes {
 		routes[i].Unknown = 28*1440 - 1441
 	}
@@ -109,8 +106,8 @@ func TestMonthFromHistoryAndIncidents(t *testing.T) {
 		t.Errorf("-canaries +summaries:\n%s", diff)
 	}
 	kept := 0
-	if err := c.cfg.History.ReadOutcomes("mail", day, at(24, 0), func(timeline.Canary) { kept++ }); kept != 240*len(c.node.Roster.Regions) || err != nil {
-		t.Errorf("%d canaries of three hours and the one before are kept, %v", kept, err)
+	if err := c.cfg.History.ReadOutcomes("mail", day, at(24, 0), func(timeline.Canary) { kept++ }); kept != 200*len(c.node.Roster.Regions) || err != nil {
+		t.Errorf("%d canaries of three hours and the 60 intervals before are kept, %v", kept, err)
 	}
 	if all, err := c.SLA(api.Period{Begin: time.Date(2100, time.February, 1, 0, 0, 0, 0, time.UTC), Months: 1}, ""); err != nil || len(all) != 0 {
 		t.Errorf("of a month to come: %+v, %v", all, err)
@@ -249,37 +246,20 @@ func TestTableOfCanaries(t *testing.T) {
 	}
 }
 
-// Reports count canaries until the votes that closed the incident, as the incident itself
-// does, and not until this coordinator has seen them.
+// Reports count canaries until the incident closed, and not until this coordinator has learned of that.
 func TestReportsCountWhatIncidentsCount(t *testing.T) {
 	st := store.NewInMemory()
 	c := coordinator(t, st)
-	w := wiretest.New(c.node.Roster)
-	w.Now = time.Now().Add(-time.Hour).Truncate(time.Minute)
-	onset, board := w.Now, w.NodeBoard(c.node.Name)
-	m := incident.NewMachine(c.node.Roster, "provider")
-	for i := 0; i < 100 && m.Record().Closed == 0; i++ {
-		v := wire.Vote{Opinion: vote.Down, Epoch: 1, Since: onset.UnixMilli()}
-		if m.Record().Open() {
-			v.Opinion = vote.Up
-		}
-		w.Round(10*time.Second, func(roster.Node) []wire.Vote { return []wire.Vote{v} })
-		m.Step(w.Now, verdict.FromBoard(board, w.Now))
-	}
-	rec := m.Record()
-	voted := rec.Up.ReportTime()
-	if voted.IsZero() {
-		t.Fatalf("not closed: %+v", rec)
-	}
+	onset := time.Now().Add(-time.Hour).Truncate(time.Minute)
+	closed := onset.Add(150 * time.Second)
 	fill(t, c, onset, 30, func(int, string) probes.Outcome { return probes.Delivered })
-	c.decider.providers["provider"].machine = m
 	n := incident.Notice{Kind: incident.NoticeOpened, Subject: "delivery/provider", Epoch: 1, First: 1, Services: []string{"mail"}, At: onset, Onset: onset}
 	c.decider.commitNotices([]incident.Notice{n}, nil)
-	n.Kind, n.At = incident.NoticeClosed, voted.Add(5*time.Minute)
+	n.Kind, n.At, n.Happened = incident.NoticeClosed, closed.Add(5*time.Minute), closed
 	c.decider.commitNotices([]incident.Notice{n}, nil)
-	want := (int(voted.Sub(onset)/time.Minute) + 1) * len(c.node.Roster.Regions)
+	want := (int(closed.Sub(onset)/time.Minute) + 1) * len(c.node.Roster.Regions)
 	if r, err := c.Report("delivery/provider/1"); err != nil || r.Incident.Mail.Sent != want {
-		t.Errorf("%d canaries until the votes at %s, want %d: %v", r.Incident.Mail.Sent, voted.Sub(onset), want, err)
+		t.Errorf("%d canaries until the close at %s, want %d: %v", r.Incident.Mail.Sent, closed.Sub(onset), want, err)
 	}
 }
 
@@ -347,7 +327,7 @@ func TestTheSLACountsMaintenanceApart(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := coordinator(t, store.NewInMemory())
 			began := time.Now()
-			fill(t, c, began, 60, func(int, string) probes.Outcome { return probes.Failed })
+			fill(t, c, began, 61, func(int, string) probes.Outcome { return probes.Failed })
 			r := api.Remark{ID: "window", Kind: x.kind, Services: strings.Fields(x.service), From: began, Until: began.Add(20 * time.Minute)}
 			c.cfg.Store.Note(store.Change{Remark: &store.Remark{Remark: r}})
 			time.Sleep(time.Hour)
@@ -364,7 +344,7 @@ func TestTheSLACountsMaintenanceApart(t *testing.T) {
 }
 
 // For an hour, one of the service's two routes fails in all regions.
-func TestTheSLAFollowsTheProvidersRuleAndTheServicesCombine(t *testing.T) {
+func TestTheSLAFollowsTheProvidersRuleAndNeedsOnlyOneRoute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := coordinator(t, store.NewInMemory())
 		rule, _ := sla.FindPreset("microsoft")
@@ -386,16 +366,13 @@ func TestTheSLAFollowsTheProvidersRuleAndTheServicesCombine(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 
-		for combine, down := range map[roster.Combine]int{roster.Any: 60, roster.All: 0} {
-			c.node.Roster.Services[0].Provider = "provider"
-			c.node.Roster.Services[0].Combine = combine
-			all, err := c.SLA(api.Period{Begin: began.UTC(), Months: 1}, "")
-			if err != nil {
-				t.Fatal(err)
-			}
-			if a := all[0]; a.Down != down || a.Promise != rule.Promise {
-				t.Errorf("combine %s: %d minutes down, a promise of %v", combine, a.Down, a.Promise)
-			}
+		c.node.Roster.Services[0].Provider = "provider"
+		all, err := c.SLA(api.Period{Begin: began.UTC(), Months: 1}, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if a := all[0]; a.Down != 0 || a.Up < 60 || a.Promise != rule.Promise {
+			t.Errorf("one of two routes delivers: %d minutes down, %d up, a promise of %v", a.Down, a.Up, a.Promise)
 		}
 	})
 }

@@ -104,7 +104,7 @@ func (d *decider) serviceStatus(s roster.Service, incidents []api.Incident) api.
 	defer d.mu.Unlock()
 
 	m := d.providers[s.Provider].machine
-	delivery, account := m.Verdicts(s.Name)
+	v := m.Verdict(s.Name)
 	regions := d.Node.Roster.VotingRegions(s.Name)
 	state := d.states.current[s.Name]
 	out := api.Service{
@@ -118,32 +118,39 @@ func (d *decider) serviceStatus(s roster.Service, incidents []api.Incident) api.
 		Suspects: m.Suspects(s.Name),
 	}
 
-	if delivery.N == 0 { // no votes were counted yet
+	if v.N == 0 { // nothing was judged yet
 		for _, g := range regions {
 			out.Regions = append(out.Regions, api.Region{Name: g.Name})
 		}
 		return out
 	}
 
-	shown := delivery.WithAccountTrouble(account)
-	out.VoteTable = shown.FormatTable()
-	out.Account = account.TroubleSummary()
-	for _, b := range shown.Ballots {
+	now := time.Now()
+	board := d.Node.Board()
+	out.VoteTable = v.Table(now).String()
+	out.Account = v.TroubleSummary()
+	for _, b := range v.Ballots {
+		var age time.Duration
+		if agent := d.Node.Roster.AgentIndex(b.Region.Name); agent >= 0 {
+			age, _ = board.ReportAge(now, board.At(agent))
+		}
+
 		out.Regions = append(out.Regions, api.Region{
 			Name:  b.Region.Name,
 			Fresh: b.Fresh,
-			Age:   b.Age.Seconds(),
+			Age:   age.Seconds(),
 			Vote:  b.Vote,
 			Reply: findScanError(b),
 		})
 	}
 
-	isHit := s.TakesTurns() && out.State == api.Down // also by inference
+	hit, _ := m.ServiceState(s.Name)
+	isHit := hit != "" // also by inference
 	for _, in := range incidents {
 		isOpen := in.Subject == m.Subject() && in.Closed.IsZero()
 		if isOpen && (isHit || slices.Contains(in.Services, s.Name)) {
 			out.Incident = in.ID
-			out.Waits = m.WaitingReason(delivery.At)
+			out.Waits = m.WaitingReason()
 			if out.State != api.Recovering {
 				_, out.Symptom = m.ServiceState(s.Name)
 			}
@@ -166,78 +173,40 @@ func findScanError(b verdict.Ballot) string {
 	return ""
 }
 
-// deriveState combines a service's incidents and verdicts. The caller holds the lock.
+// deriveState combines a service's incidents and its verdict. The caller holds the lock.
 func (d *decider) deriveState(now time.Time, m *incident.Machine, service string) api.State {
 	state, _ := m.ServiceState(service)
-	delivery, account := m.Verdicts(service)
-	v := delivery.WithAccountTrouble(account)
-
-	if state == "" {
-		delete(d.unsteady, service)
-	} else if d.isFlowingAgain(m, v) {
-		return api.Recovering
-	}
-
-	if state != api.Down && v.IsBlind() && m.HasBlindAlert(service) {
+	v := m.Verdict(service)
+	switch {
+	case state != api.Down && v.IsBlind() && m.HasBlindAlert(service):
 		return api.Blind
-	}
-	if state != "" {
+	case state != "":
 		return state
 	}
 
+	isSuspicious := func(b *verdict.Ballot) bool { return b.Vote.IsSuspicious() }
 	switch v.State {
 	case verdict.Up:
 		return api.Up
 	case verdict.Regional:
-		return api.Regional
+		if v.Regional != nil {
+			return api.Regional
+		}
+		return api.Suspected
 	case verdict.Major, verdict.Full:
-		return api.Down
+		return api.Suspected // too short so far for an incident
 	case verdict.Unsettled:
-		if slices.ContainsFunc(v.Ballots, func(b verdict.Ballot) bool { return b.Fresh && b.Vote.IsSuspicious() }) {
+		if v.Down > 0 || v.Count(isSuspicious) > 0 {
 			return api.Suspected
 		}
-		// Right after a close, the regions vote on the old epoch for a moment.
-		if !slices.ContainsFunc(v.Ballots, func(b verdict.Ballot) bool { return b.Fresh && b.Vote.Opinion != vote.Up }) {
-			return api.Up
-		}
 	case verdict.Blind:
-		// After a start, the regions need a while to form an opinion.
+		// After a start, the regions need a while to hear each other.
 		hadTime := v.Abstain > 0 || now.Sub(d.settled) > d.Node.Timing.Blind
-		if hadTime && !m.HasStandingResult(v) {
+		if hadTime && v.Up == 0 {
 			return api.Blind
 		}
 	}
 	return api.Unknown
-}
-
-// isFlowingAgain reports whether a service is still in an outage, although mail has arrived since
-// the last failure in a quorum of regions and no region sees otherwise. The votes follow minutes later.
-// Once failures have followed arrivals, it marks the service as unsteady, and only the votes count.
-func (d *decider) isFlowingAgain(m *incident.Machine, v verdict.Verdict) bool {
-	downSince := m.DownSince(v.Service)
-	if downSince.IsZero() || v.IsLosingMail(verdict.LastingLoss) || d.unsteady[v.Service] {
-		return false
-	}
-
-	var flowing, failing int
-	for _, b := range v.Ballots {
-		x := b.Vote
-		abstains := x.Opinion == vote.Abstain || x.Reason == vote.OwnAccount || x.Reason == vote.NoData
-		arrivesAgain := x.Arrived.After(downSince) && !x.Arrived.Before(x.Last) && x.Reason != vote.Unreadable
-
-		switch {
-		case !b.Fresh || abstains:
-		case x.Opinion == vote.Up || arrivesAgain:
-			flowing++
-		case b.IsDown():
-			failing++
-			refusesSome := !x.Reason.IsDelay() && x.Reason != vote.Unreadable && x.Arrived.After(x.Since)
-			if refusesSome || d.states.current[v.Service].State == api.Recovering {
-				d.unsteady[v.Service] = true
-			}
-		}
-	}
-	return flowing >= v.Q && failing == 0
 }
 
 // serviceStates tracks since when each service has been in its state, also across restarts.

@@ -139,65 +139,47 @@ func TestAnotherRosterIsLoggedOnce(t *testing.T) {
 	}
 	foreign := (&wire.Report{Roster: c.node.Roster.Hash(), Boot: 9}).Seal("another", "agent-ap", wiretest.Key("agent-ap"))
 	c.node.Receive(foreign)
-	c.node.Receive(wire.Seal(c.node.Roster.Cluster, wire.KindConfirm, "nobody", wiretest.Key("nobody"), nil))
+	c.node.Receive(wire.Seal(c.node.Roster.Cluster, wire.KindIncident, "nobody", wiretest.Key("nobody"), nil))
 	want := map[string]uint64{"report of another roster": 5, "bad signature": 1, "unknown node": 1}
 	if got := c.Status().Refused; !maps.Equal(got, want) {
 		t.Errorf("refused %v, want %v", got, want)
 	}
 }
 
-// voteEverywhere has all regions cast a vote, and returns the service after the decision.
-func voteEverywhere(c *Coordinator, w *wiretest.Cluster, v wire.Vote) api.Service {
-	board := w.NodeBoard(c.node.Name)
-	for range 3 {
-		w.Round(5*time.Second, func(roster.Node) []wire.Vote { return []wire.Vote{v} })
+func TestStateHoldsWhileHalfOfTheMailIsRefused(t *testing.T) {
+	c := coordinator(t, store.NewInMemory())
+	g := newRegions(c.node.Roster)
+	now := time.Now()
+	var states []api.State
+	for i := range 120 {
+		now = now.Add(10 * time.Second)
+		fate := works
+		if i < 80 && i%2 == 0 {
+			fate = vote.Refused
+		}
+		decide(c, now, g.observeAll(now, fate))
+		if i >= 30 {
+			states = append(states, c.Status().Services[0].State)
+		}
 	}
-	c.decider.decideProvider(w.Now, c.decider.providers["provider"], verdict.FromBoard(board, w.Now))
-	return c.Status().Services[0]
-}
-
-func TestStateHoldsWhileSomeMailIsRefused(t *testing.T) {
-	// Each word is the mail between two decisions: x is refused, o arrives, and U is an up vote.
-	for mail, want := range map[string]string{
-		"x x o o":       "[down recovering]",
-		"xox o x o x o": "[down]",
-		"xox o U":       "[down recovering]",
-		"x o x o x o":   "[down recovering down]",
-	} {
-		c := coordinator(t, store.NewInMemory())
-		w := wiretest.New(c.node.Roster)
-		v := wire.Vote{Opinion: vote.Down, Epoch: 1, Reason: vote.Refused, Since: w.Now.UnixMilli()}
-		var states []api.State
-		for word := range strings.FieldsSeq(mail) {
-			for _, fate := range word {
-				switch w.Now = w.Now.Add(time.Second); fate {
-				case 'x':
-					v.Last = w.Now.UnixMilli()
-				case 'o':
-					v.Arrived = w.Now.UnixMilli()
-				default:
-					v = wire.Vote{Opinion: vote.Up, Epoch: 1}
-				}
-			}
-			states = append(states, voteEverywhere(c, w, v).State)
-		}
-		if fmt.Sprint(slices.Compact(slices.Clone(states))) != want {
-			t.Errorf("%s: %v, want %s", mail, states, want)
-		}
+	if got := fmt.Sprint(slices.Compact(states)); got != "[down recovering]" {
+		t.Errorf("the states are %s", got)
 	}
 }
 
 func TestUnreadableMailboxShowsItsError(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
-	w := wiretest.New(c.node.Roster)
-	w.Faults = map[string][]wire.Fault{"agent-eu": {{Part: wire.Scan, Name: "inbox", Reason: "connection refused", Services: []uint16{0}}}}
-	g := voteEverywhere(c, w, wire.Vote{Opinion: vote.Down, Epoch: 1, Reason: vote.Unreadable, Since: w.Now.UnixMilli()}).Regions[0]
-	addRecentMail(&g, nil, []history.Row{{Region: "eu", Canary: probes.Canary{Sent: w.Now, Outcome: probes.Failed, Error: "of a submission"}}}, time.Minute)
+	w := newRegions(c.node.Roster)
+	w.faults = map[int][]wire.Fault{0: {{Part: wire.Scan, Name: "inbox", Reason: "connection refused", Services: []uint16{0}}}}
+	now := time.Now()
+	decide(c, now, w.observeAll(now, vote.Unreadable))
+	g := c.Status().Services[0].Regions[0]
+	addRecentMail(&g, nil, []history.Row{{Region: "eu", Canary: probes.Canary{Sent: now, Outcome: probes.Failed, Error: "of a submission"}}}, time.Minute)
 	if g.Reply != "mailbox inbox: connection refused" {
 		t.Errorf("%+v", g)
 	}
-	if _, account := c.decider.providers["provider"].machine.Verdicts("mail"); account.Down > 0 || verdict.RefusalSummary(account) != "" {
-		t.Errorf("our account is blamed:\n%s", account.FormatTable())
+	if v := c.decider.providers["provider"].machine.Verdict("mail"); v.Down != 3 || verdict.RefusalSummary(v) != "" {
+		t.Errorf("our account is blamed: %+v", v)
 	}
 }
 

@@ -20,7 +20,7 @@ func (r *replicator) runRecounts(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-r.caughtUp:
-		case <-time.After(r.Node.Timing.Interval / 4):
+		case <-time.After(r.Node.Timing.Upkeep / 4):
 		}
 
 		before := r.rowsCounted.Load()
@@ -79,7 +79,7 @@ func (r *replicator) recountIncidents(now time.Time) {
 
 // findUncounted returns the regions of an incident whose newest results the history may lack.
 func (r *replicator) findUncounted(in api.Incident, now time.Time) (regions []string) {
-	due := cmp.Or(in.Closed, now.Add(-r.Node.Timing.Interval))
+	due := cmp.Or(in.Closed, now.Add(-r.Node.Timing.Upkeep))
 	for _, region := range votingRegions(r.terms().rosterOf(in), in) {
 		if r.Node.Roster.AgentIndex(region) >= 0 && r.lastSync(region).Before(due) && now.Sub(due) < trackedFor {
 			regions = append(regions, region)

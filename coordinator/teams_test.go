@@ -13,10 +13,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/roster"
-	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
-	"mailquorum/internal/wire"
 )
 
 // team is a destination that records its events.
@@ -279,21 +276,15 @@ func TestAWindowCountsInTheSLAOfItsServices(t *testing.T) {
 func TestTicketsReachOnlyTheTeamOfTheirService(t *testing.T) {
 	for _, kind := range []api.SubjectKind{api.SubjectRegional, api.SubjectAccount} {
 		playTeams(t, nil, func(s *stage, in, out, both *team) {
-			board := s.world.NodeBoard(s.c.node.Name)
+			fate := map[api.SubjectKind]vote.Reason{api.SubjectRegional: vote.Refused, api.SubjectAccount: vote.OwnAccount}[kind]
 			for range 6 * 7 {
 				time.Sleep(10 * time.Second)
-				s.world.Round(10*time.Second, func(agent roster.Node) []wire.Vote {
-					votes := []wire.Vote{{Service: 0, Opinion: vote.Up, Epoch: 1}, {Service: 1, Opinion: vote.Up, Epoch: 1}}
-					switch {
-					case agent.Region != "eu":
-					case kind == api.SubjectRegional:
-						votes[1].Opinion = vote.Down
-					default:
-						votes = append(votes, wire.Vote{Question: wire.Account, Service: 1, Opinion: vote.Down, Epoch: 1, Reason: vote.OwnAccount})
-					}
-					return votes
-				})
-				decide(s.c, time.Now(), verdict.FromBoard(board, time.Now()))
+				now := time.Now()
+				for region, out := range []vote.Reason{fate, works, works} {
+					s.world.observe(now, region, 0, works)
+					s.world.observe(now, region, 1, out)
+				}
+				decide(s.c, now, s.world.result(now))
 			}
 
 			in.want(s)

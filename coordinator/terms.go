@@ -109,12 +109,13 @@ func (l TermsLog) ruleAt(provider string, t time.Time) sla.Rule {
 func (l TermsLog) eras(service string) (eras []timeline.Era) {
 	for _, t := range l {
 		s, _ := t.Roster.Service(service)
-		era := timeline.Era{From: t.From, Service: s, Interval: t.Roster.IntervalOf(service)}
+		era := timeline.Era{From: t.From, Service: s, Interval: t.Roster.PeriodOf(service)}
 		for _, g := range t.Roster.VotingRegions(service) {
 			era.Voters = append(era.Voters, g.Name)
 		}
 
-		takesTurns := s.Path != nil && era.Interval > t.Roster.IntervalOf()
+		// In version 0.2.0, only the outages of domains that were slowed down were inferred.
+		takesTurns := s.Path != nil && (s.HasPace() || era.Interval > t.Roster.IntervalOf())
 		for _, other := range t.Roster.Services {
 			if !takesTurns || other.Name == service || other.Path == nil {
 				continue

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/goccy/go-yaml"
 	"github.com/prometheus/prometheus/promql/parser"
@@ -182,5 +183,30 @@ func TestEveryAlertIsTrueAndHasItsRunbook(t *testing.T) {
 				t.Errorf("%s: summary, description or severity is missing", r.Alert)
 			}
 		}
+	}
+}
+
+// By default a domain's internal mail has one canary in 16 minutes, from one region. A rate over a shorter
+// time, or by region, would leave gaps while all is well.
+func TestHealthyPanelsHaveNoGaps(t *testing.T) {
+	rateOfCanaries := regexp.MustCompile(`sum by \(([^)]*)\) \(rate\(mailquorum_(?:canary|stage|authentication)[^\[]*\[([^\]]*)\]`)
+	found := 0
+	for _, file := range []string{"overview.json", "service.json"} {
+		panels, _ := readDashboard(t, file)
+		for _, p := range panels {
+			for _, target := range p.Targets {
+				for _, m := range rateOfCanaries.FindAllStringSubmatch(target.Expr, -1) {
+					found++
+					window, _ := time.ParseDuration(m[2])
+					showsOnlyFailures := strings.Contains(m[0], `outcome!="delivered"`)
+					if !showsOnlyFailures && (window < 32*time.Minute || strings.Contains(m[1], "region")) {
+						t.Errorf("%s: %s", p.Title, m[0])
+					}
+				}
+			}
+		}
+	}
+	if found < 5 {
+		t.Errorf("only %d rates were found", found)
 	}
 }

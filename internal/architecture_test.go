@@ -21,10 +21,12 @@ const module = "mailquorum/"
 var impure = []string{"net", "net/http", "os", "sync", "log/slog", "database/sql", "go.opentelemetry.io/..."}
 
 var rules = []rule{
-	{"agent/blame", impure, "a name must be the same wherever and whenever it is computed"},
-	{"agent/evidence", impure, "a vote must be the same wherever and whenever it is computed"},
+	{"internal/blame", impure, "a name must be the same wherever and whenever it is computed"},
+	{"internal/observation", impure, "it is a vocabulary"},
+	{"agent/observer", impure, "the simulator must see the same observations as a real agent"},
+	{"agent/pace", impure, "the simulator must send the same canaries as a real agent"},
 	{"internal/verdict", impure, "all coordinators must reach the same verdict from the same reports"},
-	{"coordinator/incident", impure, "merge is a join: no clock and no I/O may enter it"},
+	{"coordinator/incident", impure, "coordinators that know the same must send the same alerts"},
 	{"coordinator/health", impure, "all coordinators must derive the same tickets from the same reports"},
 	{"coordinator/timeline", impure, "coordinators with the same books must give the same figures"},
 	{"coordinator/sla", impure, "an account that is held against a contract can be worked out by hand"},
@@ -175,7 +177,7 @@ func TestDependenciesHaveReasons(t *testing.T) {
 }
 
 func TestPurePackagesHaveNoClock(t *testing.T) {
-	for _, pkg := range []string{"agent/blame", "agent/evidence", "internal/verdict", "coordinator/incident"} {
+	for _, pkg := range []string{"internal/blame", "agent/observer", "agent/pace", "internal/verdict", "coordinator/incident"} {
 		b, err := exec.Command("go", "list", "-f", `{{range .GoFiles}}{{$.Dir}}/{{.}} {{end}}`, module+pkg).Output()
 		if err != nil {
 			t.Fatal(err)

@@ -2,14 +2,12 @@ package journal
 
 import (
 	"database/sql"
-	"math/rand/v2"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
-	"mailquorum/internal/wire"
 	"mailquorum/probes"
 )
 
@@ -58,58 +56,6 @@ func TestCanariesSurviveARestart(t *testing.T) {
 	}
 	if _, ok, err := j.FindCanary(probes.NewID()); ok || err != nil {
 		t.Errorf("a canary that was never sent: %v %v", ok, err)
-	}
-}
-
-func TestCountLeavesConfirmCanariesOut(t *testing.T) {
-	j := open(t, filepath.Join(t.TempDir(), "agent.db"))
-	onset := time.Now()
-	put := func(at time.Time, o probes.Outcome, confirm bool, service string) {
-		if err := j.Save(probes.Canary{ID: probes.NewID(), Service: service, Sent: at, Outcome: o, Confirm: confirm}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, o := range probes.AllOutcomes() {
-		put(onset.Add(time.Second), o, false, "s")
-	}
-	put(onset.Add(-time.Second), probes.Lost, false, "s")
-	put(onset.Add(time.Second), probes.Lost, true, "s")
-	put(onset.Add(time.Second), probes.Lost, false, "other")
-	got, err := j.Count("s", onset)
-	want := wire.Count{Sent: 12, Delivered: 2, Late: 1, Failed: 5, Lost: 1, Pending: 2, Unknown: 1}
-	if err != nil || got != want {
-		t.Errorf("Count = %+v, %v; want %+v", got, err, want)
-	}
-}
-
-// The running count must equal that of a journal which has just been opened.
-func TestCountFollowsChanges(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "agent.db")
-	j := open(t, path)
-	onset := time.Now()
-	canaries := make([]probes.Canary, 30)
-	for i := range canaries {
-		sent := onset.Add(time.Duration(i-5) * time.Second)
-		canaries[i] = probes.Canary{ID: probes.NewID(), Service: []string{"s", "s", "other"}[i%3], Sent: sent, Confirm: i%7 == 0}
-	}
-
-	random := rand.New(rand.NewPCG(1, 1))
-	var got wire.Count
-	for range 150 {
-		c := canaries[random.IntN(len(canaries))]
-		c.Outcome = probes.Outcome(random.IntN(len(probes.AllOutcomes())))
-		err := j.Note(c)
-		if err == nil {
-			got, err = j.Count("s", onset)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-
-	j.Close()
-	if want, err := open(t, path).Count("s", onset); err != nil || got != want || want.Sent < 10 {
-		t.Errorf("the running count is %+v, want %+v (%v)", got, want, err)
 	}
 }
 

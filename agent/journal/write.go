@@ -61,17 +61,9 @@ func (j *Journal) Sync() error {
 	defer j.syncing.Unlock()
 
 	for batch := range slices.Chunk(j.pending.all(), batchSize) {
-		var changes []countChange
-		err := j.Write(func(tx *sql.Tx) (err error) {
-			changes, err = j.writeRows(tx, batch)
-			return err
-		})
+		err := j.Write(func(tx *sql.Tx) error { return writeRows(tx, batch) })
 		if err != nil {
 			return fmt.Errorf("saving canaries: %w", err)
-		}
-
-		for _, c := range changes {
-			c.count.byOutcome[c.outcome] += c.delta
 		}
 		j.pending.removeWritten(batch)
 	}
@@ -84,34 +76,22 @@ VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
 ON CONFLICT(id) DO UPDATE SET outcome = ?4, detail = ?6, crc = ?7, rev = ?8
 WHERE (?4 NOT IN ('in_flight', 'ambiguous'), ?8) > (outcome NOT IN ('in_flight', 'ambiguous'), rev)`
 
-// writeRows returns how the rows change the running counts, once tx is committed.
-func (j *Journal) writeRows(tx *sql.Tx, rows []row) (changes []countChange, err error) {
+func writeRows(tx *sql.Tx, rows []row) error {
 	stmt, err := tx.Prepare(upsert)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer stmt.Close()
 
 	for _, r := range rows {
 		c := &r.canary
-		before, err := j.countRow(tx, c, -1)
-		if err != nil {
-			return nil, err
-		}
-
 		crc := sqlite.Sum(c.ID[:], r.detail)
 		_, err = stmt.Exec(c.ID[:], c.Service, c.Sent.UnixMilli(), c.Outcome.String(), c.Confirm, r.detail, crc, r.rev)
 		if err != nil {
-			return nil, err
+			return err
 		}
-
-		after, err := j.countRow(tx, c, +1)
-		if err != nil {
-			return nil, err
-		}
-		changes = append(changes, slices.Concat(before, after)...)
 	}
-	return changes, nil
+	return nil
 }
 
 // row is one state of a canary.

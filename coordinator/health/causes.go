@@ -144,7 +144,7 @@ func (v View) findOwnCauses(c causes) {
 	findCredentials(c, self)
 	c.addUnknown(v.Self, NoVote, NoLink)
 
-	if !slices.ContainsFunc(self.Report.Votes, func(x wire.Vote) bool { return x.Reason == vote.ControlFails }) {
+	if self.Report.Abstains != vote.ControlFails {
 		silent := v.listMembers(func(n Node) bool { return !n.Fresh })
 		c.add(NoVote, v.Self, "%s has heard no quorum for five minutes: nothing comes from %s. "+
 			"Those hosts are down, or this one is cut off.", v.Self, strings.Join(silent, ", "))
@@ -160,7 +160,7 @@ func (v View) findVoteCause(c causes, n Node) {
 	}
 
 	for i, s := range v.Roster.Services {
-		x, hasVote := n.Report.FindVote(wire.Delivery, i)
+		x, hasVote := n.Report.FindVote(i)
 		isChosen := len(s.Regions) == 0 || slices.Contains(s.Regions, n.Region)
 		isVoter := n.IsAgent() && isChosen
 		lacksVote := !hasVote && n.Report.Config.Reason == ""

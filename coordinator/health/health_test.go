@@ -88,6 +88,7 @@ func TestSilenceEndsNoTicketAboutADisk(t *testing.T) {
 func TestAHostWithoutANetworkLeavesItsTicketToTheOthers(t *testing.T) {
 	s := newStage(t)
 	s.Nodes[0].Report.Votes[0] = wire.Vote{Opinion: vote.Abstain, Reason: vote.ControlFails}
+	s.Nodes[0].Report.Abstains = vote.ControlFails
 	s.Nodes[1].Fresh = false
 	s.Nodes[2].Fresh = false
 	s.run(time.Hour)

@@ -45,12 +45,12 @@ func decodeEntry(id, raw []byte, crc int64) (probes.Canary, error) {
 }
 
 // ReadCanaries calls f with each canary of a service that was sent in [from, to), oldest first,
-// including confirmation canaries. It skips and counts damaged rows.
+// including follow-up canaries. It skips and counts damaged rows.
 func (h *History) ReadCanaries(service string, from, to time.Time, f func(Row)) (damaged int, err error) {
 	return h.readDetailed(inPeriod, service, from, to, f)
 }
 
-// ReadScheduled is ReadCanaries without the confirmation canaries, which in a long outage are nine in ten.
+// ReadScheduled is ReadCanaries without the follow-up canaries.
 func (h *History) ReadScheduled(service string, from, to time.Time, f func(Row)) (damaged int, err error) {
 	return h.readDetailed(`confirm = 0 AND `+inPeriod, service, from, to, f)
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
@@ -14,119 +13,18 @@ import (
 	"mailquorum/probes"
 )
 
-// The parties that an incident names are a label, like its level. They are no part of its key, so they
-// can change without a new page.
-
-// pathOf returns a service's path, or nil.
-func (m *Machine) pathOf(service string) *roster.Path {
-	s, _ := m.roster.Service(service)
-	return s.Path
-}
-
-// updateSuspects follows the parties that the regions name for a member, whose newest failure was at
-// failed. A new name must last while mail keeps failing: votes that linger after a recovery name nobody.
-func (m *Machine) updateSuspects(now time.Time, x *member, failed time.Time) {
-	named := m.pathOf(x.Service).List(m.verdicts[x.Service].Suspects())
-	if x.Suspects == nil {
-		x.Suspects = named
-	}
-	if !slices.Equal(named, x.candidate) {
-		x.candidate = named
-		x.candidateSince = now
-	}
-
-	isNew := named != nil && !slices.Equal(named, x.Suspects)
-	if isNew && failed.Sub(x.candidateSince) >= m.timing.suspectHold() {
-		m.splitDowntime(x, named)
-		x.Suspects = named
-	}
-
-	if d := m.openDowntime(x.Service); d != nil {
-		d.Suspects = x.Suspects
-	}
-}
-
-// Suspects returns the parties that the last Step names for a service's trouble, or for that of its routes.
-// A service that is recovering has none: the votes of its routes end one after the other, and the last ones mislead.
-func (m *Machine) Suspects(service string) []roster.Party {
-	if x := m.findMember(service); x != nil && x.Level != "" {
-		return x.Suspects
-	}
-
-	v := m.routes[service]
-	isOfLastIncident := slices.Contains(m.s.Services, service) && !v.LastFailure().After(m.s.Back)
-	if v.CanOpenIncident() && m.findMember(service) == nil && !isOfLastIncident {
-		return m.pathOf(service).List(v.Suspects())
-	}
-	return nil
-}
-
-// openDowntime returns the service's downtime that still lasts, or nil.
-func (m *Machine) openDowntime(service string) *api.Downtime {
-	isOpen := func(d api.Downtime) bool { return d.Service == service && d.To.IsZero() }
-	if i := slices.IndexFunc(m.s.Downtime, isOpen); i >= 0 {
-		return &m.s.Downtime[i]
-	}
-	return nil
-}
-
-// splitDowntime begins a new downtime if the culprit has changed. A name that only narrows the last one, or
-// corrects an early guess, holds for the downtime so far.
-func (m *Machine) splitDowntime(x *member, named []roster.Party) {
-	d := m.openDowntime(x.Service)
-	isNarrower := !slices.ContainsFunc(named, func(p roster.Party) bool { return !slices.Contains(x.Suspects, p) })
-	if d == nil || isNarrower || x.candidateSince.Sub(d.From) < m.timing.guessWindow() {
-		return
-	}
-
-	d.To = x.candidateSince.UTC()
-	m.s.Downtime = append(m.s.Downtime, api.Downtime{Service: x.Service, From: d.To})
-}
-
-// findings sums up the names and changes that the alert should give.
-func (m *Machine) findings() string {
-	var parts []string
-	for _, x := range m.s.Members {
-		parts = append(parts, fmt.Sprint(x.Suspects))
-	}
-	if m.s.WasWide {
-		parts = append(parts, "all domains")
-	}
-
-	return strings.Join(slices.Concat(sortedSet(parts), m.changeTexts(m.memberServices())), " ")
-}
-
-func (m *Machine) memberServices() (services []string) {
-	for _, x := range m.s.Members {
-		services = append(services, x.Service)
-	}
-	return services
-}
-
-// siblingsOf returns the services of the same domains as these, and these.
-func (m *Machine) siblingsOf(services []string) []string {
-	return slices.DeleteFunc(slices.Clone(m.services), func(sibling string) bool {
-		return !slices.ContainsFunc(services, func(service string) bool {
-			a := m.pathOf(service)
-			b := m.pathOf(sibling)
-			isSameDomain := a != nil && b != nil && a.Domain == b.Domain
-			return service == sibling || isSameDomain
-		})
-	})
-}
-
 // changeTexts words what a quorum has seen change on the paths of these services' domains.
-func (m *Machine) changeTexts(services []string) (texts []string) {
-	for _, service := range m.siblingsOf(services) {
-		for _, c := range m.verdicts[service].Changes() {
-			texts = append(texts, m.describeChange(service, c))
+func changeTexts(w *view, services []string) (texts []string) {
+	for _, service := range w.siblingsOf(services) {
+		for _, c := range w.verdict(service).Changes() {
+			texts = append(texts, describeChange(w, service, c))
 		}
 	}
 	return texts
 }
 
-func (m *Machine) describeChange(service string, c vote.Change) string {
-	path := cmp.Or(m.pathOf(service), &roster.Path{})
+func describeChange(w *view, service string, c vote.Change) string {
+	path := cmp.Or(w.service(service).Path, &roster.Path{})
 	leadsToMailbox := func(records string) bool {
 		return slices.ContainsFunc(strings.Fields(records), func(word string) bool {
 			return path.Owners(strings.TrimSuffix(word, ","))&path.OfKind(roster.Mailbox) != 0
@@ -146,25 +44,34 @@ func (m *Machine) describeChange(service string, c vote.Change) string {
 type culpritGroup struct {
 	verb     string
 	suspects []roster.Party
+	services []string
 	paths    []*roster.Path
 }
 
-const delayedVerb = "is delayed"
+const (
+	delayedVerb = "is delayed"
+	partialVerb = "fails in part"
+)
 
 // culpritTexts says where mail stops, a clause for each group of services: "Mail to example.com stops at
 // Mimecast, or where Microsoft takes it over". It skips services without a path.
-func (m *Machine) culpritTexts(scope []api.Scope) (clauses []string) {
+func culpritTexts(o *outage, scope []api.Scope) (clauses []string) {
 	var groups []*culpritGroup
 	for _, s := range scope {
-		if len(s.Suspects) == 0 || m.pathOf(s.Service) == nil {
+		if len(s.Suspects) == 0 || o.service(s.Service).Path == nil {
 			continue
 		}
 
 		verb := "stops"
-		if s.Level == api.LevelDegraded {
-			verb = delayedVerb
-		} else if s.Unreadable {
+		v := o.verdict(s.Service)
+		switch {
+		case s.Unreadable:
 			verb = "cannot be read"
+		case v.Blockage() != nil || v.Share == nil:
+		case s.Level == api.LevelDegraded && v.Share.Late >= v.Share.Lost:
+			verb = delayedVerb
+		default:
+			verb = partialVerb
 		}
 
 		i := slices.IndexFunc(groups, func(g *culpritGroup) bool {
@@ -174,11 +81,12 @@ func (m *Machine) culpritTexts(scope []api.Scope) (clauses []string) {
 			i = len(groups)
 			groups = append(groups, &culpritGroup{verb: verb, suspects: s.Suspects})
 		}
-		groups[i].paths = append(groups[i].paths, m.pathOf(s.Service))
+		groups[i].services = append(groups[i].services, s.Service)
+		groups[i].paths = append(groups[i].paths, o.service(s.Service).Path)
 	}
 
 	for _, g := range groups {
-		if text := m.wideText(g); text != "" {
+		if text := wideText(o, g); text != "" {
 			clauses = slices.Insert(clauses, 0, text)
 		} else {
 			clauses = append(clauses, describeMail(g.paths)+" "+g.verb+" "+describePlace(g.suspects, g.paths))
@@ -230,12 +138,12 @@ func describePlace(suspects []roster.Party, paths []*roster.Path) string {
 
 // routesClause names the routes that fail. If those are all that the services have, it counts the outside
 // accounts instead.
-func (m *Machine) routesClause(services, routes []string) string {
+func routesClause(w *view, services, routes []string) string {
 	all := 0
 	outside := 0
 	for _, service := range services {
 		n := 0
-		for _, r := range cmp.Or(m.pathOf(service), &roster.Path{}).Routes {
+		for _, r := range cmp.Or(w.service(service).Path, &roster.Path{}).Routes {
 			if !r.Witness {
 				n++
 			}
@@ -257,20 +165,20 @@ func (m *Machine) routesClause(services, routes []string) string {
 }
 
 // contextText says what else is known about the domains of a scope: which of their mail works, and what has changed.
-func (m *Machine) contextText(scope []api.Scope) (text string) {
+func contextText(o *outage, scope []api.Scope) (text string) {
 	var hit, working []string
 	isMXUnchanged := false
 	for _, s := range scope {
 		hit = append(hit, s.Service)
-		isMXUnchanged = isMXUnchanged || m.verdicts[s.Service].IsMXUnchanged()
+		isMXUnchanged = isMXUnchanged || o.verdict(s.Service).MXUnchanged
 	}
 
-	siblings := m.siblingsOf(hit)
+	siblings := o.siblingsOf(hit)
 	for _, p := range prepositions {
 		ofDirection := slices.DeleteFunc(slices.Clone(siblings), func(s string) bool {
-			return m.pathOf(s) == nil || m.pathOf(s).Direction != p.direction
+			return o.service(s).Path == nil || o.service(s).Path.Direction != p.direction
 		})
-		isInDoubt := slices.ContainsFunc(ofDirection, func(s string) bool { return !m.worksSinceOnset(s) })
+		isInDoubt := slices.ContainsFunc(ofDirection, func(s string) bool { return !worksSinceOnset(o, s) })
 		if len(ofDirection) > 0 && !isInDoubt {
 			working = append(working, string(p.direction))
 		}
@@ -280,7 +188,7 @@ func (m *Machine) contextText(scope []api.Scope) (text string) {
 		text = " " + capitalize(verdict.Names(working)) + " mail " + plural(len(working), "works.", "work.")
 	}
 
-	for _, change := range m.changeTexts(hit) {
+	for _, change := range changeTexts(o.view, hit) {
 		text += " " + change
 	}
 	if isMXUnchanged {
@@ -290,20 +198,54 @@ func (m *Machine) contextText(scope []api.Scope) (text string) {
 }
 
 // worksSinceOnset reports whether mail of a service that was sent during the incident has arrived in a quorum.
-func (m *Machine) worksSinceOnset(service string) bool {
-	v := m.verdicts[service]
-	arrived := countUp(v, func(arrived time.Time) bool { return arrived.After(m.s.Onset) })
-	return v.N > 0 && arrived >= v.Q && m.findMember(service) == nil
+func worksSinceOnset(o *outage, service string) bool {
+	v := o.verdict(service)
+	return v.Arrived.After(o.Onset) && v.Trouble() == nil && !v.IsInDoubt && o.findMember(service) == nil
 }
 
-// countUp returns how many regions vote up with a newest arrival that isRecent accepts.
-func countUp(v verdict.Verdict, isRecent func(arrived time.Time) bool) (n int) {
-	for _, b := range v.Ballots {
-		if b.Fresh && b.Vote.Opinion == vote.Up && isRecent(b.Vote.Arrived) {
-			n++
+// wideText words the outage of a group if it hits all domains: "Mimecast refuses mail for all 5 domains
+// tried, of 100". It returns "" otherwise.
+func wideText(o *outage, g *culpritGroup) string {
+	inferred := o.inferredServices()
+	var tried, all []string
+	isRefused := len(g.suspects) == 1 && g.verb != delayedVerb && g.verb != partialVerb
+	for i, service := range g.services {
+		tried = append(tried, g.paths[i].Domain)
+		for _, other := range inferred[service] {
+			all = append(all, o.service(other).Path.Domain)
+		}
+
+		f := o.verdict(service).Trouble()
+		if f == nil || f.Cause.Reason != vote.Refused && f.Cause.Reason != vote.BouncedBack {
+			isRefused = false
 		}
 	}
-	return n
+	if all == nil {
+		return ""
+	}
+
+	count := fmt.Sprintf(" for all %d domains tried, of %d", len(sortedSet(tried)), len(sortedSet(append(all, tried...))))
+	if isRefused {
+		return capitalize(g.suspects[0].String()) + " refuses mail" + count
+	}
+	return "Mail " + g.verb + " " + describePlace(g.suspects, g.paths) + count
+}
+
+// inferredText explains the state of a service for which a member stands in.
+func inferredText(o *outage, tried *member) string {
+	verb := "stops"
+	if tried.Level == api.LevelDegraded {
+		verb = partialVerb
+	}
+	if tried.Suspects != nil {
+		verb += " at " + api.FormatParties(tried.Suspects)
+	}
+
+	domains := 1
+	if f := o.verdict(tried.Service).Trouble(); f != nil {
+		domains = max(1, len(f.Tried))
+	}
+	return fmt.Sprintf("inferred, because mail %s for all %d domains tried", verb, domains)
 }
 
 // refusalText gives a server's reply: "the server mx1.example.net replies 554 5.7.1 listed". It returns "" without one.
@@ -323,11 +265,43 @@ func refusalText(v vote.Vote) string {
 	return text
 }
 
-// routeText words the trouble of some routes of a service, which a quorum sees.
-func (m *Machine) routeText(v verdict.Verdict) string {
-	seen := commonVote(v)
+// routeParties returns the outside provider of a route, and the party next to it on the path. It returns
+// false if the route has no outside end.
+func routeParties(path *roster.Path, route string) (outside, next roster.Party, ok bool) {
+	way, _ := path.Route(route)
+	hops := slices.DeleteFunc(slices.Clone(way.Crosses), path.OfKind(roster.DNS).Has)
+	if len(hops) < 2 {
+		return outside, next, false
+	}
+	if path.Direction == roster.Outbound {
+		slices.Reverse(hops)
+	}
+	return path.Parties[hops[0]], path.Parties[hops[1]], true
+}
+
+// routeSuspects returns the parties at both ends of the routes that fail by themselves. The outside
+// provider stands alone only if the trouble is at its own servers.
+func routeSuspects(w *view, v *verdict.Verdict) (parties []roster.Party) {
+	for _, sh := range v.ByRoute {
+		for _, route := range sh.Routes {
+			outside, next, ok := routeParties(w.service(v.Service).Path, route)
+			if ok && sh.Cause.Reason != vote.Junked {
+				parties = append(parties, outside)
+			}
+			if ok && !sh.IsOutsiders {
+				parties = append(parties, next)
+			}
+		}
+	}
+	slices.SortFunc(parties, roster.Party.Compare)
+	return slices.Compact(parties)
+}
+
+// routeText words a share that fails on some routes of a service. Mail that is lost between two companies
+// is blamed on neither: in real incidents, the outside provider was mostly innocent.
+func routeText(w *view, service string, sh verdict.Share) string {
 	what := "is not delivered, or late,"
-	switch seen.Reason {
+	switch sh.Cause.Reason {
 	case vote.Junked:
 		what = "lands in the junk folder"
 	case vote.Unreachable:
@@ -338,20 +312,33 @@ func (m *Machine) routeText(v verdict.Verdict) string {
 		what = "is refused"
 	}
 
-	routes := plural(len(seen.Routes), "route ", "routes ") + verdict.Names(seen.Routes)
-	text := "Mail of " + v.Service + " " + what + " on " + routes
-	if suspects := m.pathOf(v.Service).List(v.Suspects()); suspects != nil {
-		names := api.FormatParties(suspects)
-		if suspects[len(suspects)-1].Kind == roster.Outside { // each answers for its own route
-			names = strings.Replace(names, " or ", " and ", 1)
-		}
-		text = "Trouble at " + names + ": mail" + strings.TrimPrefix(text, "Mail")
+	mail := "mail"
+	if share := shareText(sh.Failed); sh.Failed < 0.85 {
+		mail = share + " mail"
 	}
-
-	if reply := refusalText(seen); reply != "" {
+	text := mail + " of " + service + " " + what + " on " + plural(len(sh.Routes), "route ", "routes ") + verdict.Names(sh.Routes)
+	if reply := refusalText(sh.Cause); reply != "" {
 		text += "; " + reply
 	}
-	return text + "."
+
+	outside, next, ok := routeParties(w.service(service).Path, sh.Routes[0])
+	switch {
+	case !ok || len(sh.Routes) > 1:
+		return capitalize(text) + "."
+	case sh.IsOutsiders:
+		return fmt.Sprintf("Trouble at %s: %s.", outside, text)
+	}
+	return fmt.Sprintf("Trouble between %s and %s: %s.", outside, next, text)
+}
+
+// recentChanges words the changes that are worth a ticket: those within Timing.Reopen, and an idle exchanger.
+func recentChanges(w *view, v *verdict.Verdict) (texts []string) {
+	for _, c := range v.Changes() {
+		if w.now.Sub(c.At) < w.timing.Reopen || c.Kind == vote.IdleExchanger {
+			texts = append(texts, describeChange(w, v.Service, c))
+		}
+	}
+	return texts
 }
 
 func capitalize(s string) string { return strings.ToUpper(s[:1]) + s[1:] }

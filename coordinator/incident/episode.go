@@ -8,14 +8,12 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/roster"
 	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
 )
 
-// episode is an incident without a certificate: each coordinator sees it by itself.
-// A provider has one of each kind, however many of its services it hits.
+// episode is an incident that is no outage. A provider has one of each kind, however many of its services it hits.
 type episode struct {
 	Epoch    uint64
 	Onset    time.Time
@@ -23,8 +21,17 @@ type episode struct {
 	Notes    []string // that it has told: see condition
 	hold
 
-	since     map[string]time.Time // by service: since when the trouble lasts
-	overSince time.Time            // since when all is well, also after the close
+	Since     map[string]time.Time // by service: since when the trouble lasts
+	OverSince time.Time            // since when all is well, also after the close
+}
+
+// episodeKinds are in the order of state.episodes. The first are also in that of wire.Record.Episodes.
+var episodeKinds = []api.SubjectKind{
+	api.SubjectBlind, api.SubjectRegional, api.SubjectAccount, api.SubjectRoute, api.SubjectChange, api.SubjectUnconfirmed,
+}
+
+func (s *state) episodes() []*episode {
+	return []*episode{&s.Blind, &s.Regional, &s.Account, &s.Route, &s.Change, &s.Unconfirmed}
 }
 
 func (e *episode) isOpen() bool { return len(e.Services) > 0 }
@@ -36,139 +43,142 @@ func (e *episode) endedCount() uint64 {
 	return e.Epoch
 }
 
-// maxSkip bounds the epochs that are taken from another coordinator, so that a liar cannot overflow them.
-const maxSkip = 1 << 40
-
 // skipTo adopts another coordinator's count.
 func (e *episode) skipTo(ended uint64) {
-	if !e.isOpen() && ended <= maxSkip {
+	if !e.isOpen() && ended <= maxEpoch {
 		e.Epoch = max(e.Epoch, ended)
 	}
 }
 
-// relapse records that trouble is back. Later than Timing.Reopen after the last, it is new trouble.
-func (e *episode) relapse(at time.Time, t timing) {
-	if lull := at.Sub(e.overSince); lull < t.Reopen {
-		e.countRelapse(lull, t)
-	} else {
-		e.hold = hold{}
+// forgetTimers makes the episode wait anew.
+func (e *episode) forgetTimers() {
+	e.Since = nil
+	if e.isOpen() {
+		e.OverSince = time.Time{}
 	}
-	e.overSince = time.Time{}
 }
 
-// condition is one service's state with regard to an episode. If neither holds nor over is set, the
-// state is unknown.
+// condition is one service's state with regard to an episode. If neither holds nor isOver is set, the state is unknown.
 type condition struct {
-	verdict     verdict.Verdict
-	holds, over bool
-	wait        time.Duration // how long it must hold
-	notes       []string      // the episode is announced again for each new one
+	holds, isOver bool
+
+	// The observations date some trouble, and show whether it has lasted. Other trouble must hold for wait.
+	since time.Time
+	isDue bool
+	wait  time.Duration
+
+	notes []string // the episode is announced again for each new one
 }
 
-// SkipAlert keeps this machine from giving an episode the key of an alert that another coordinator has opened.
-// It does so for delivery incidents only if the whole monitor has forgotten them: see Base.
-func (m *Machine) SkipAlert(alert api.AlertID) {
-	if alert.Subject == m.Subject() && m.s.Record.Opened == 0 && alert.Epoch <= maxSkip {
-		m.s.Base = max(m.s.Base, alert.Epoch)
-	}
-
-	kinds := []api.SubjectKind{ // in the order of state.episodes
-		api.SubjectBlind, api.SubjectRegional, api.SubjectAccount, api.SubjectRoute, api.SubjectChange,
-	}
-	if i := slices.Index(kinds, alert.Subject.Kind()); i >= 0 {
-		m.s.episodes()[i].skipTo(alert.Epoch)
-	}
-}
-
-func (m *Machine) updateEpisodes(now time.Time) []Notice {
+func (m *Machine) updateEpisodes() []Notice {
 	return slices.Concat(
-		m.updateEpisode(now, &m.s.Regional, api.SubjectRegional, m.regionalCondition),
-		m.updateEpisode(now, &m.s.Blind, api.SubjectBlind, m.blindCondition),
-		m.updateEpisode(now, &m.s.Unconfirmed, api.SubjectUnconfirmed, m.unconfirmedCondition),
-		m.updateEpisode(now, &m.s.Account, api.SubjectAccount, m.accountCondition),
-		m.updateEpisode(now, &m.s.Route, api.SubjectRoute, m.routeCondition),
-		m.updateEpisode(now, &m.s.Change, api.SubjectChange, m.changeCondition))
+		m.s.Regional.update(m, api.SubjectRegional, m.regionalCondition),
+		m.s.Blind.update(m, api.SubjectBlind, m.blindCondition),
+		m.s.Unconfirmed.update(m, api.SubjectUnconfirmed, m.unconfirmedCondition),
+		m.s.Account.update(m, api.SubjectAccount, m.accountCondition),
+		m.s.Route.update(m, api.SubjectRoute, m.routeCondition),
+		m.s.Change.update(m, api.SubjectChange, m.changeCondition))
 }
 
-// regionalCondition holds while a minority votes down. A delivery incident ends it.
-func (m *Machine) regionalCondition(service string) condition {
-	v := m.verdicts[service]
-	inferred, _ := m.inferredState(service) // one region may have tried a domain that the others have not
-	isHit := m.findMember(service) != nil || inferred != ""
-	return condition{
-		verdict: v,
-		holds:   v.State == verdict.Regional && !isHit,
-		over:    v.State == verdict.Up || isHit,
-		wait:    m.timing.Regional,
-	}
-}
-
-// blindCondition holds while IsBlind does. It pages sooner if canaries keep failing in a quorum of
-// regions, unless an outage has paged already.
-func (m *Machine) blindCondition(service string) condition {
-	v := m.verdicts[service].WithAccountTrouble(m.accounts[service])
-	c := condition{verdict: v, holds: m.IsBlind(service), wait: m.timing.Blind}
-	c.over = !c.holds
-
-	isOutage := m.findMember(service) != nil && m.s.Level == api.LevelOutage
-	isFailing := c.holds && !isOutage && v.Failing >= v.Q
-	since := m.failingSince[service]
-	keepsFailing := hasLasted(&since, v.At, isFailing, m.timing.blindWhileFailing())
-	m.failingSince[service] = since
-
-	switch {
-	case keepsFailing:
-		c.wait = 0
-	case countReason(m.accounts[service], vote.OwnAccount) >= v.Q && m.timing.Blind > m.timing.Linger:
-		c.wait = m.timing.blindWhileRefused() // a long interval has made Timing.Blind long, and has passed already
+// shareCondition holds while some shares fail, and is due once one has for Timing.Ticket. Failures from
+// before a blockage are not news after it.
+func (w *view) shareCondition(v *verdict.Verdict, shares []verdict.Share) condition {
+	c := condition{holds: shares != nil, isOver: shares == nil}
+	for _, sh := range shares {
+		c.since = earlier(cmp.Or(c.since, sh.From), sh.From)
+		isStale := slices.ContainsFunc(v.Blockages, func(b verdict.Blockage) bool { return b.Until.After(sh.Until) })
+		c.isDue = c.isDue || sh.Length() >= w.timing.Ticket && !isStale
 	}
 	return c
 }
 
-// countReason returns how many regions give that reason in a fresh report.
-func countReason(v verdict.Verdict, reason vote.Reason) (n int) {
-	for _, b := range v.Ballots {
-		if b.Fresh && b.Vote.Reason == reason {
-			n++
-		}
+// regionalCondition holds while mail fails in a minority of regions. A delivery incident ends it.
+func (m *Machine) regionalCondition(v *verdict.Verdict) condition {
+	if v.Trouble() != nil {
+		return condition{isOver: m.s.findMember(v.Service) != nil || m.s.standIn(v.Service) != nil}
 	}
-	return n
+	return m.shareCondition(v, v.Regional)
+}
+
+// routeCondition holds while mail fails on some routes of a service, and the service itself does not.
+func (m *Machine) routeCondition(v *verdict.Verdict) condition {
+	c := m.shareCondition(v, v.ByRoute)
+	if v.Trouble() != nil && !slices.ContainsFunc(v.ByRoute, func(sh verdict.Share) bool { return sh.IsOutsiders }) {
+		return condition{}
+	}
+	c.isOver = c.isOver && !v.IsAlone()
+	return c
+}
+
+// accountCondition holds while our account is refused in any region.
+func (m *Machine) accountCondition(v *verdict.Verdict) (c condition) {
+	for _, b := range v.Ballots {
+		if !b.HasRefusedAccount() {
+			continue
+		}
+		c.holds = true
+
+		since := b.Account.Since
+		last := b.Account.Last
+		if i := slices.IndexFunc(b.Faults, func(f wire.Fault) bool { return f.Part == wire.Mailbox }); i >= 0 && since.IsZero() {
+			c.wait = m.timing.Ticket // only the region's own clock dates that
+			continue
+		}
+		c.since = earlier(cmp.Or(c.since, since), since)
+		c.isDue = c.isDue || last.Sub(since) >= m.timing.Ticket
+	}
+
+	c.isOver = !c.holds
+	return c
+}
+
+// blindCondition holds while IsBlind does. It pages sooner if canaries fail in a quorum of regions, and
+// neither their networks nor our accounts explain that.
+func (m *Machine) blindCondition(v *verdict.Verdict) condition {
+	holds := m.IsBlind(v.Service)
+	c := condition{holds: holds, isOver: !holds, wait: m.timing.Blind}
+	isUnexplained := func(b *verdict.Ballot) bool {
+		isExplained := b.Vote.Reason == vote.ControlFails || b.Vote.Reason == vote.OwnAccount
+		return b.IsFailing() && m.now.Sub(b.FailingSince) >= m.timing.BlindFailing && !isExplained
+	}
+	if holds && v.Count(isUnexplained) >= v.Q {
+		c.wait = m.timing.Hold
+	}
+	return c
 }
 
 // unconfirmedCondition holds while IsUnconfirmed does.
-func (m *Machine) unconfirmedCondition(service string) condition {
-	s, _ := m.roster.Service(service)
-	holds := m.IsUnconfirmed(service)
-	return condition{verdict: m.verdicts[service], holds: holds, over: !holds, wait: max(m.timing.Blind, s.For)}
+func (m *Machine) unconfirmedCondition(v *verdict.Verdict) condition {
+	holds := m.IsUnconfirmed(v.Service)
+	return condition{holds: holds, isOver: !holds, wait: max(m.timing.Blind, m.service(v.Service).For)}
 }
 
-// IsBlind reports whether a quorum of regions is heard, but could not declare an outage of the service,
-// and no canary arrives. A monitor of one region is not blind while its own network fails: it would
-// page just when that is back.
+// IsBlind reports whether a quorum of regions is heard, but could not declare an outage of the service.
+// It is false while an outage of the same domain has paged, which explains that. A monitor of one region
+// is not blind while its own network fails: it would page just when that is back.
 func (m *Machine) IsBlind(service string) bool {
-	v := m.verdicts[service].WithAccountTrouble(m.accounts[service])
+	v := m.verdict(service)
 	isOffline := v.N == 1 && v.Ballots[0].Vote.Reason == vote.ControlFails
-	if v.IsAlone() || isOffline {
-		return false
-	}
+	return v.N > 0 && v.IsBlind() && !v.IsAlone() && !isOffline && !m.hasPaged(service)
+}
 
-	cannotTell := v.IsBlind() && !m.HasStandingResult(v)
-	cannotProve := v.CanOpenIncident() && !m.IsOpen()
-	return cannotTell || cannotProve
+// hasPaged reports whether an outage of the service's domain lasts, and has paged or is about to.
+func (m *Machine) hasPaged(service string) bool {
+	return m.s.isOpen() && slices.ContainsFunc(m.s.Members, func(x *member) bool {
+		willPage := m.verdict(x.Service).IsBlocked()
+		return (x.Page > 0 && x.Level != "" || willPage) && m.areSiblings(x.Service, service)
+	}) || m.s.standIn(service) != nil
 }
 
 // IsUnconfirmed reports whether no quorum of regions is heard, and the service fails in one whose
 // controls pass. It is false while any canary arrives, and once the service has paged.
 func (m *Machine) IsUnconfirmed(service string) bool {
-	if x := m.findMember(service); x != nil && x.Page > 0 {
-		return false
+	v := m.verdict(service)
+	fails := func(b *verdict.Ballot) bool {
+		isRefused := b.Vote.Reason == vote.OwnAccount
+		return b.IsDown() || isRefused || b.IsFailing() && b.Vote.Reason != vote.ControlFails
 	}
-
-	v := m.verdicts[service]
-	fails := func(b verdict.Ballot) bool {
-		return b.Fresh && b.Vote.Blocked > 0 && b.Vote.Reason != vote.ControlFails
-	}
-	return v.IsAlone() && slices.ContainsFunc(v.Ballots, fails) && !m.HasStandingResult(v)
+	return v.N > 0 && v.IsAlone() && v.Count(fails) > 0 && v.Up == 0 && !m.hasPaged(service)
 }
 
 // HasBlindAlert reports whether an open incident of level blind has hit the service.
@@ -179,135 +189,87 @@ func (m *Machine) HasBlindAlert(service string) bool {
 // HasUnconfirmedAlert reports whether an incident of api.SubjectUnconfirmed is open.
 func (m *Machine) HasUnconfirmedAlert() bool { return m.s.Unconfirmed.isOpen() }
 
-// accountCondition holds while our account is refused in any region.
-func (m *Machine) accountCondition(service string) condition {
-	v := m.accounts[service]
-	return condition{verdict: v, holds: v.Down > 0, over: v.Down == 0, wait: m.timing.Regional}
-}
-
-// routeCondition holds while a quorum sees routes fail that make no outage. It waits, because a fault
-// that hits only some mail looks like that for a while.
-func (m *Machine) routeCondition(service string) condition {
-	v := m.routes[service]
-	isSeen := v.Down >= v.Q
-	return condition{verdict: v, holds: isSeen, over: !isSeen && !v.IsBlind(), wait: m.timing.Regional}
-}
-
 // changeCondition holds while a quorum tells of a recent change.
-func (m *Machine) changeCondition(service string) condition {
-	v := m.verdicts[service]
-	notes := m.recentChanges(v)
-	return condition{
-		verdict: v,
-		holds:   notes != nil,
-		over:    notes == nil && !m.routes[service].IsBlind(),
-		wait:    m.timing.CloseHold,
-		notes:   notes,
-	}
+func (m *Machine) changeCondition(v *verdict.Verdict) condition {
+	notes := recentChanges(m.view, v)
+	return condition{holds: notes != nil, isOver: notes == nil && !v.IsAlone(), wait: m.timing.Change, notes: notes}
 }
 
-// recentChanges words the changes that are worth a ticket: those within Timing.Reopen, and an idle exchanger.
-func (m *Machine) recentChanges(v verdict.Verdict) (texts []string) {
-	for _, c := range v.Changes() {
-		if v.At.Sub(c.At) < m.timing.Reopen || c.Kind == vote.IdleExchanger {
-			texts = append(texts, m.describeChange(v.Service, c))
-		}
-	}
-	return texts
+// survey is the conditions of all services of a provider.
+type survey struct {
+	hit    []*verdict.Verdict
+	notes  []string
+	onset  time.Time // of a service that is due and has news; zero if none is
+	isOver bool      // for all services of the episode
 }
 
-func (m *Machine) listChanges(hit []verdict.Verdict) string {
-	var texts []string
-	for _, v := range hit {
-		texts = append(texts, m.recentChanges(v)...)
+func (e *episode) survey(w *view, check func(*verdict.Verdict) condition) survey {
+	s := survey{isOver: true}
+	for _, service := range w.services {
+		v := w.verdict(service)
+		c := check(v)
+		isKnown := slices.Contains(e.Services, service)
+		if isKnown && !c.isOver {
+			s.isOver = false
+		}
+
+		if c.isOver {
+			delete(e.Since, service)
+		}
+		if !c.holds {
+			continue
+		}
+
+		if e.Since == nil {
+			e.Since = map[string]time.Time{}
+		}
+		e.Since[service] = cmp.Or(e.Since[service], w.now)
+		s.hit = append(s.hit, v)
+		s.notes = append(s.notes, c.notes...)
+
+		hasNewNote := slices.ContainsFunc(c.notes, func(note string) bool { return !slices.Contains(e.Notes, note) })
+		hasWaited := c.wait > 0 && w.now.Sub(e.Since[service]) >= c.wait
+		if (!isKnown || hasNewNote) && (c.isDue || hasWaited) {
+			s.onset = cmp.Or(c.since, e.Since[service])
+		}
 	}
-	return strings.Join(texts, " ")
+	return s
 }
 
-// updateEpisode opens an episode when its condition has lasted for one service, adds
-// later services, and closes it when all have been well for its hold.
-func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind, check func(string) condition) []Notice {
-	if e.since == nil {
-		e.since = map[string]time.Time{}
+// update opens the episode when its condition has lasted for one service, adds later services, and closes
+// it when all have been well for its hold.
+func (e *episode) update(m *Machine, kind api.SubjectKind, check func(*verdict.Verdict) condition) []Notice {
+	w := m.view
+	s := e.survey(w, check)
+	isDue := !s.onset.IsZero()
+	if s.hit != nil && !e.OverSince.IsZero() && (e.isOpen() || isDue) {
+		e.relapse(cmp.Or(s.onset, w.now).Sub(e.OverSince), w.timing)
+		e.OverSince = time.Time{}
 	}
 
-	var hit []verdict.Verdict
-	var notes []string
-	var onset time.Time
-	over := true
-	for _, service := range m.services {
-		c := check(service)
-		known := slices.Contains(e.Services, service)
-		if known && !c.over {
-			over = false
-		}
-
-		if c.over {
-			delete(e.since, service)
-		} else if c.holds {
-			hit = append(hit, c.verdict)
-			notes = append(notes, c.notes...)
-			e.since[service] = cmp.Or(e.since[service], now)
-
-			hasNewNote := slices.ContainsFunc(c.notes, func(note string) bool { return !slices.Contains(e.Notes, note) })
-			hasNews := !known || hasNewNote
-			if hasNews && now.Sub(e.since[service]) >= c.wait {
-				onset = e.since[service]
-			}
-		}
+	first := w.timing.Hold
+	if kind == api.SubjectRegional || kind == api.SubjectRoute {
+		first = w.timing.TicketHold
 	}
 
-	isBack := hit != nil && !e.overSince.IsZero()
-	isDue := !onset.IsZero()
-	if isBack && (e.isOpen() || isDue) {
-		e.relapse(cmp.Or(onset, now), m.timing)
-	}
-
-	n := Notice{
-		Kind:    NoticeJoined,
-		Subject: api.NewSubject(kind, m.s.Record.Provider),
-		State:   api.IncidentOpen,
-		Class:   kind.Level(),
-		At:      now,
-	}
+	var n Notice
 	switch {
 	case isDue:
-		if !e.isOpen() {
-			first := hit[0].FirstFailure(onset.Add(-m.timing.Linger))
-			isAboutFailures := n.Class != api.LevelBlind && kind != api.SubjectChange
-			if isAboutFailures && first.Before(onset) {
-				onset = first // failures come before votes
-			}
-			n.Kind = NoticeOpened
-			e.Epoch++
-			e.Onset = onset
-		}
-
-		for _, v := range hit {
-			e.Services = sortedSet(append(e.Services, v.Service))
-			n.Scope = append(n.Scope, api.Scope{
-				Service:  v.Service,
-				Level:    n.Class,
-				Regions:  v.DownRegions(),
-				Suspects: m.episodeSuspects(v),
-			})
-		}
-		n.Services = slices.Clone(e.Services)
-		n.Votes = hit[0].Table()
-		e.Notes = sortedSet(append(e.Notes, notes...))
-	case e.isOpen() && hasLasted(&e.overSince, now, over, e.duration(n.Class, m.timing)):
-		n.Kind = NoticeClosed
-		n.State = api.IncidentClosed
-		n.Services = e.Services
+		n = e.join(w, kind, s)
+	case e.isOpen() && hasLasted(&e.OverSince, w.now, s.isOver, e.duration(first, w.timing)):
+		n = Notice{Kind: NoticeClosed, State: api.IncidentClosed, Services: e.Services}
 		e.Services = nil
 		e.Notes = nil
 	default:
 		return nil
 	}
 
+	n.Subject = api.NewSubject(kind, w.provider)
+	n.Class = kind.Level()
+	n.At = w.now
 	n.Epoch = e.Epoch
 	n.First = e.Epoch
-	n.Alert = api.AlertID{Cluster: m.roster.Cluster, Subject: n.Subject, Epoch: e.Epoch}
+	n.Alert = api.AlertID{Cluster: w.roster.Cluster, Subject: n.Subject, Epoch: e.Epoch}
 	n.Onset = e.Onset.UTC()
 	n.Page = n.Class == api.LevelBlind && n.Kind != NoticeJoined
 	n.Revision = string(kind)
@@ -315,17 +277,57 @@ func (m *Machine) updateEpisode(now time.Time, e *episode, kind api.SubjectKind,
 		n.Revision += strconv.Itoa(len(n.Services) + len(e.Notes))
 	}
 
-	n.Text = m.episodeText(n, hit, onset)
+	n.Text = episodeText(&m.s.outage, n, s)
 	if kind == api.SubjectChange {
-		n.Summary = strings.TrimSuffix(m.listChanges(hit), ".")
+		n.Summary = strings.TrimSuffix(strings.Join(s.notes, " "), ".")
 	}
 	return []Notice{n}
 }
 
-// episodeSuspects returns the parties that a verdict on routes names. Other episodes name nobody.
-func (m *Machine) episodeSuspects(v verdict.Verdict) []roster.Party {
-	if v.Question != wire.Routes {
-		return nil
+// join opens the episode, or adds the services that are hit now.
+func (e *episode) join(w *view, kind api.SubjectKind, s survey) Notice {
+	n := Notice{Kind: NoticeJoined, State: api.IncidentOpen, Votes: s.hit[0].Table(w.now)}
+	if kind == api.SubjectAccount {
+		n.Votes = s.hit[0].AccountTable(w.now)
 	}
-	return m.pathOf(v.Service).List(v.Suspects())
+	if !e.isOpen() {
+		n.Kind = NoticeOpened
+		e.Epoch++
+		e.Onset = s.onset
+	}
+
+	for _, v := range s.hit {
+		e.Services = sortedSet(append(e.Services, v.Service))
+		scope := api.Scope{Service: v.Service, Level: kind.Level(), Regions: hitRegions(kind, v)}
+		if kind == api.SubjectRoute {
+			scope.Suspects = routeSuspects(w, v)
+		}
+		n.Scope = append(n.Scope, scope)
+	}
+	n.Services = slices.Clone(e.Services)
+	e.Notes = sortedSet(append(e.Notes, s.notes...))
+	return n
+}
+
+// hitRegions returns the regions that see an episode's trouble on a service.
+func hitRegions(kind api.SubjectKind, v *verdict.Verdict) (regions []string) {
+	switch kind {
+	case api.SubjectRegional:
+		for _, sh := range v.Regional {
+			regions = append(regions, sh.Regions...)
+		}
+	case api.SubjectRoute:
+		for _, sh := range v.ByRoute {
+			regions = append(regions, sh.Regions...)
+		}
+	case api.SubjectAccount:
+		for _, b := range v.Ballots {
+			if b.HasRefusedAccount() {
+				regions = append(regions, b.Region.Name)
+			}
+		}
+	default:
+		regions = v.DownRegions()
+	}
+	return sortedSet(regions)
 }

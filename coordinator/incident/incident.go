@@ -1,33 +1,24 @@
-// Package incident turns verdicts into incidents. It is pure: the time and the
-// ballots go in, and notices come out.
+// Package incident turns verdicts into incidents and alerts. It is pure: the time and the verdicts go in,
+// and notices come out.
 //
-// A provider has at most one delivery incident at a time. It opens when a quorum
-// votes down on one of the provider's services, and closes when all services that
-// joined it work again. A [Machine] holds one coordinator's view of one provider:
+// A provider has at most one delivery incident at a time. It opens when mail of one of the provider's
+// services is blocked or a share of it fails, and closes when all services that joined it work again.
+// Whether a blockage pages, and how long mail must flow before the close, follows from the observations
+// alone. So coordinators that know the same send the same alerts, even after a restart.
 //
-//	machine.go    opens and closes the incident
-//	scope.go      follows its services, and sets its level: outage or degraded
-//	lasting.go    decides when it has lasted long enough to page, or for a ticket
-//	hold.go       how long all must stay well before any incident closes
-//	blame.go      follows and words the parties at fault
-//	record.go     what a coordinator learns from the proof that nodes gossip
-//	episode.go    trouble without a quorum: regional, our own account, a blind monitor; a route, a change
-//	probation.go  counts the votes, and discounts a region that is often down alone
-//	turns.go      domains that take turns: what holds for those that were not tried
-//	timing.go     the times that follow from the roster's timing
-//	text.go       the wording
+//	machine.go   one coordinator's view of one provider, and how coordinators agree on an alert's key
+//	course.go    how blockages add up to a page, and how long the hold after them is
+//	outage.go    the delivery incident: its services, their downtime and their suspects
+//	alert.go     what people are told about it, and who is woken
+//	episode.go   other trouble: of one region, account or route; a change; a blind monitor
+//	text.go      the wording of the delivery incident, with blame.go
 package incident
 
 import (
 	"cmp"
-	"encoding/json"
-	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/verdict"
 )
 
 // NoticeKind is what happened to an incident.
@@ -75,6 +66,7 @@ type Notice struct {
 	Onset        time.Time      // the first failure of this epoch
 	Recovered    time.Time      // when mail first flowed again; zero until then
 	Happened     time.Time      // when the change was, if this coordinator learned of it much later
+	IsPartial    bool           // this coordinator has missed a part of the incident
 
 	// Inferred has, for a service of Scope that stands for all domains that take turns, the services of the others.
 	Inferred map[string][]string
@@ -92,58 +84,3 @@ func (n Notice) OpensTicket() bool {
 
 // When returns the notice's time in the time line. Notifications go by At.
 func (n Notice) When() time.Time { return cmp.Or(n.Happened, n.At) }
-
-// Snapshot returns the machine's state as JSON. Store it in one transaction with
-// the notices of the step before it.
-func (m *Machine) Snapshot() []byte {
-	b, err := json.Marshal(m.s)
-	if err != nil {
-		panic("incident: " + err.Error()) // plain data only
-	}
-	return b
-}
-
-// Restore loads a snapshot of the same provider. The machine does not repeat its
-// notices. Timers start again, since nobody watched in between. It returns an
-// error only for a damaged snapshot.
-//
-// If the roster of the saved certificate is no longer known, no agent accepts the record, and
-// the regions vote on epoch 1 again. The machine follows them, but numbers its incidents on:
-// see Base. Its first Step closes an incident that was open.
-func (m *Machine) Restore(snapshot []byte) error {
-	var s state
-	if err := json.Unmarshal(snapshot, &s); err != nil {
-		return fmt.Errorf("restoring %s: %w", m.Subject(), err)
-	}
-
-	hasNil := slices.Contains(s.Members, nil) || slices.Contains(slices.Collect(maps.Values(s.Ledgers)), nil)
-	if hasNil || s.Record.Provider != m.s.Record.Provider {
-		return fmt.Errorf("restoring %s: the snapshot is damaged, or of another provider", m.Subject())
-	}
-
-	m.s = s
-	if s.Record.Down.HasKnownRoster(m.roster) {
-		return nil
-	}
-
-	if m.IsOpen() {
-		m.orphan = NewMachine(m.roster, s.Record.Provider)
-		m.orphan.s = s
-	}
-	m.s = state{
-		Record:      verdict.Record{Provider: s.Record.Provider},
-		Base:        s.Base + s.Epoch,
-		Alone:       s.Alone,
-		Regional:    s.Regional,
-		Blind:       s.Blind,
-		Unconfirmed: s.Unconfirmed,
-		Account:     s.Account,
-		Route:       s.Route,
-		Change:      s.Change,
-	}
-	return nil
-}
-
-// Base returns by how much the epochs of notices are ahead of those of votes and records. It is 0
-// unless Restore has dropped a record, or SkipAlert has found incidents that no record tells of.
-func (m *Machine) Base() uint64 { return m.s.Base }

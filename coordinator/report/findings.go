@@ -52,7 +52,7 @@ func NewFindings(in api.Incident, services ...roster.Service) *Findings {
 }
 
 // Add adds a canary. Add each service's canaries in the order of sending. It ignores
-// confirmation canaries, as the tally does.
+// follow-up canaries, as the tally does.
 func (f *Findings) Add(c history.Row) {
 	if c.Confirm {
 		return

@@ -257,16 +257,18 @@ func methodSection(r api.Report) Section {
 		through := "the service"
 		quorum := fmt.Sprintf("%d of the %d regions to see the service", r.Quorum, r.Voters)
 		if len(r.Incident.Services) > 1 { // each may have its own regions
-			through = "each service that it watches"
+			through = "each service"
 			quorum = "most of a service's regions to see it"
 		}
 
 		s.List = []string{
-			fmt.Sprintf("Each of %d regions sends a test mail through %s every %s, more often during a failure, "+
-				"and tracks it for seven days. Test mails are a sample: other mail may have fared better or worse.",
+			fmt.Sprintf("%d regions take turns to send a test mail through %s, at least every %s and more often after a failure. "+
+				"They track each for seven days. Test mails are a sample: other mail may have fared better or worse.",
 				r.Voters, through, api.FormatDuration(r.Interval)),
 			fmt.Sprintf("An outage needs %s fail at the same time. Once a region finds that its own network fails, "+
 				"it has no vote, and test mails that it cannot send count as unknown.", quorum),
+			"Downtime runs from the first failure that those regions confirm to the last one. Between two test mails nothing is known, " +
+				"so the outage may have lasted longer. While clearly more than an eighth of the mail is refused or lost, the time counts in full.",
 			fmt.Sprintf("An accepted mail is missing if a full mailbox scan does not find it after %s. "+
 				"After the incident, missing mail is called lost.", api.FormatDuration(r.Deadline)),
 		}

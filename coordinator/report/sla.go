@@ -196,9 +196,11 @@ func routeSection(all []api.SLA) Section {
 
 func mailSection(all []api.SLA) Section {
 	s := newTableSection("Test mails",
-		"service", "sent", "on time", "delayed", "not accepted or returned", "lost", "not known", "sent from each region every")
+		"service", "sent", "on time", "delayed", "not accepted or returned", "lost", "not known", "resolution")
 	s.Text = []string{"Delayed mail missed its deadline, or came far later than usual during an incident. " +
-		"Trouble between two test mails goes unnoticed."}
+		"The resolution is the time between two test mails while all is well. Trouble that is shorter may go unnoticed.",
+		"An outage counts from the first failure that most regions confirm to the last one, so it may have lasted longer, but not less long. " +
+			"If only a part of the mail is refused or lost, that time counts as down in full once the part is clearly above an eighth, and as degraded below that."}
 
 	for _, a := range all {
 		c := a.Count

@@ -28,7 +28,7 @@ type Lane struct {
 type Run struct {
 	_           struct{} `cbor:",toarray"`
 	First, Last int64    // when they were sent, since 1970
-	N           int64    // 0: one confirmation canary, which shows a state but is not counted
+	N           int64    // 0: one follow-up canary, which shows a state but is not counted
 	Outcome     probes.Outcome
 	Latency     int64 // of the first
 }

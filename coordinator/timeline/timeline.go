@@ -43,7 +43,7 @@ type Era struct {
 	From     time.Time
 	Service  roster.Service
 	Voters   []string      // none: it was not watched
-	Interval time.Duration // of its slowest route; a result stands for two
+	Interval time.Duration // between the canaries of one route and region; a result stands for two
 
 	// Peers are the services in whose place it is not tried, because they take turns with it.
 	Peers []string
@@ -261,6 +261,7 @@ func (b *builder) addLane(lane int, l Lane, count *wire.Count) api.RouteMinutes 
 		era := b.eraAt(r.First)
 		state := stateOf(outcome, era.Service.Path)
 		stands := 2 * era.Interval.Milliseconds()
+		failsAgain := i+1 < len(l.Runs) && stateOf(l.Runs[i+1].Outcome, era.Service.Path) == Down
 
 		add := func(first, last int64) {
 			end := min(last+stands, next)
@@ -268,10 +269,26 @@ func (b *builder) addLane(lane int, l Lane, count *wire.Count) api.RouteMinutes 
 				return
 			}
 
+			// A failure stands as downtime only as far as it was seen. Version 0.2.0 sent so often that it
+			// let one stand until the next canary, and its months keep their figures.
+			failedUntil := end
+			switch {
+			case state != Down:
+			case era.Service.HasPace() && !(end == next && failsAgain):
+				failedUntil = last
+			default:
+				failedUntil = min(end, b.endOfDowntime(last))
+			}
+
 			sums[state] += end - max(first, b.from)
+			if era.Service.HasPace() {
+				unseen := end - max(failedUntil, first, b.from)
+				sums[state] -= unseen
+				sums[Degraded] += unseen
+			}
 			b.changes = append(b.changes, change{first, lane, state})
-			if state == Down && b.endOfDowntime(last) < end {
-				b.changes = append(b.changes, change{max(first, b.endOfDowntime(last)), lane, Degraded})
+			if failedUntil < end {
+				b.changes = append(b.changes, change{max(first, failedUntil), lane, Degraded})
 			}
 			b.changes = append(b.changes, change{end, lane, Unknown})
 		}
@@ -366,7 +383,7 @@ func (b *builder) judge(from, to int64, lanes []State, m mark) Span {
 func (b *builder) measure(era *Era, lanes []State) State {
 	var regions [states]int
 	for _, region := range era.Voters {
-		regions[b.regionState(region, era.Service.Combine, lanes)]++
+		regions[b.regionState(region, lanes)]++
 	}
 
 	known := len(era.Voters) - regions[Unknown]
@@ -382,17 +399,15 @@ func (b *builder) measure(era *Era, lanes []State) State {
 	return Up
 }
 
-// regionState returns the state of a region's best route with roster.All, and else of its worst.
-func (b *builder) regionState(region string, how roster.Combine, lanes []State) (state State) {
+// regionState returns the state of a region's best route.
+func (b *builder) regionState(region string, lanes []State) (state State) {
 	for i, s := range lanes {
 		switch {
 		case s == Unknown || b.Lanes[i].Region != region:
 		case state == Unknown:
 			state = s
-		case how == roster.All:
-			state = min(state, s)
 		default:
-			state = max(state, s)
+			state = min(state, s)
 		}
 	}
 	return state

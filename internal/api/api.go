@@ -69,7 +69,7 @@ type Status struct {
 
 	Orphaned []OrphanedAlert `json:"orphaned,omitempty"` // people may have to close these
 
-	Interval  time.Duration `json:"interval_ns"`          // between two canaries of a route, unless a daily limit slows it
+	Interval  time.Duration `json:"interval_ns"`          // between two canaries of a direction, unless a daily limit slows it
 	NoHistory bool          `json:"no_history,omitempty"` // the history cannot be read, so each Flow is empty or old
 
 	// Refused counts the messages refused since the start, by the reasons of
@@ -104,7 +104,7 @@ type Service struct {
 	// Received fields do not tell. Like Flow, it comes from the history.
 	Legs map[roster.PartyKind]time.Duration `json:"legs_ns,omitempty"`
 
-	Interval time.Duration `json:"-"` // of its slowest route; only in an overview
+	Interval time.Duration `json:"-"` // between the scheduled canaries of one region; only in an overview
 
 	// Account describes a problem with our own account, which can hide an outage: "canaries
 	// refused: 550 5.7.1, in 3 of 3 regions".

@@ -42,7 +42,7 @@ type Day struct {
 var Sights = []string{"up", "recovering", "slow", "down", "checking", "cannot tell", "waiting", "silent"}
 
 // Sight words the region's vote on a service that is in the given state. A down vote alone would
-// mislead: it also stands for slow mail, and it outlasts the trouble.
+// mislead: it also stands for slow mail.
 func (g Region) Sight(state State) string {
 	v := g.Vote
 	isOnlyLate := state == Degraded && v.Reason.IsDelay()
@@ -67,8 +67,8 @@ func (g Region) Sight(state State) string {
 	return "waiting"
 }
 
-// WithRecovery returns an incident as recovering once all its services are. Their state follows the
-// mail at once, while the incident waits for the votes.
+// WithRecovery returns an incident as recovering once all its services are. A view of one domain
+// lacks the other domains' services, which may keep the incident open.
 func (s Status) WithRecovery(in Incident) Incident {
 	states := map[State]bool{}
 	for _, v := range s.Services {

@@ -27,9 +27,9 @@ const (
 // and by default at least 10 s. A usual latency of 0 is unknown, and by default gives a minute.
 func DelayedAfter(usual time.Duration, t roster.Timing) time.Duration {
 	if usual == 0 {
-		return min(t.Drought, t.Deadline)
+		return min(t.Glitch, t.Deadline)
 	}
-	return min(max(3*usual, t.Negligible()), t.Deadline)
+	return min(max(3*usual, t.Negligible), t.Deadline)
 }
 
 // FateOf classifies a canary. With closed, missing mail is lost.

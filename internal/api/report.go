@@ -94,9 +94,9 @@ type SLA struct {
 	Maintenance int `json:"maintenance"` // announced, and left out
 	Unknown     int `json:"unknown"`
 
-	Count wire.Count `json:"count"` // without confirmation canaries
+	Count wire.Count `json:"count"` // without follow-up canaries
 
-	// Interval is the resolution: the longest time between two canaries of a route and region.
+	// Interval is the resolution: the longest time between two scheduled canaries of the service.
 	Interval time.Duration `json:"interval_ns"`
 
 	Incomplete bool `json:"incomplete,omitempty"` // see CatchingUp

@@ -43,7 +43,7 @@ func TestEntryIsWhatItsAgentSigned(t *testing.T) {
 			t.Errorf("byte %d of %d changed unnoticed", i, len(raw))
 		}
 	}
-	if _, _, err := Open(r, wire.Seal("test", wire.KindConfirm, "a", key, []byte("x"))); !errors.Is(err, wire.ErrMalformed) {
+	if _, _, err := Open(r, wire.Seal("test", wire.KindIncident, "a", key, []byte("x"))); !errors.Is(err, wire.ErrMalformed) {
 		t.Errorf("another kind of message: %v", err)
 	}
 }

@@ -47,9 +47,9 @@ type Account struct {
 	// outage, which they never do while one expired password could explain them. Default: none.
 	Logins map[string]*Login `yaml:"logins,omitempty"`
 
-	// DailyLimit is how many messages each of its logins may send in 24 hours; 0 is no limit. The
-	// routes on which it sends slow down to stay below that, also in an outage. Default: the
-	// provider's, as listed in docs/providers/README.md, or none.
+	// DailyLimit is how many messages each of its logins may send in any 24 hours, and an outside account
+	// may also receive; 0 is no limit. The canaries slow down to stay below that, also in an outage.
+	// Default: 700, or 500 for an outside account and 1000 for a relay; less if its provider allows less.
 	DailyLimit uint64 `yaml:"daily_limit,omitempty"`
 
 	// SMTPTLS is implicit, starttls or plain. A login with plain must stay on this host.

@@ -51,9 +51,8 @@ func (c checker) warnAboutTiming() {
 	if t.Interval > time.Hour {
 		c.warnf("interval", "the interval is %s: a shorter outage may go unnoticed", formatDuration(t.Interval))
 	}
-	if t.Deadline < roster.FastDeadline {
-		c.warnf("deadline", "a deadline below %s is for tests: a short stall of a host or a pager then counts as a failure",
-			formatDuration(roster.FastDeadline))
+	if t.Deadline < time.Minute {
+		c.warnf("deadline", "a deadline below 1m is for tests: mail that is only a little late then counts as missing")
 	}
 }
 
@@ -116,7 +115,7 @@ func (c checker) warnAboutAccounts() {
 	slowest := map[string]time.Duration{} // of the routes on which each account sends
 	for _, s := range c.f.Services {
 		for _, r := range s.Routes {
-			slowest[r.From] = max(slowest[r.From], c.f.IntervalOf(r))
+			slowest[r.From] = max(slowest[r.From], c.f.intervalOf(s, r)*time.Duration(len(c.f.Voters(s))))
 
 			bounces := c.f.bounceAccounts(r, "")
 			if len(bounces) == 0 {
@@ -156,7 +155,7 @@ func (c checker) warnMicrosoftTraps(s *Service, r *Route) {
 	sender := cmp.Or(r.Sender, c.f.Accounts[r.From].Address)
 	from := domainOf(sender)
 	to := domainOf(cmp.Or(r.Recipient, c.f.Accounts[r.To].Address))
-	perDay := len(c.f.Voters(s)) * roster.PerDay(c.f.IntervalOf(r))
+	perDay := int(roster.Day / c.f.intervalOf(s, r))
 
 	switch {
 	case c.f.usesMicrosoftMX(r) && domainOf(cmp.Or(r.ReturnPath, sender)) == to:
@@ -202,7 +201,7 @@ func (c checker) warnWeakQuorum(at string, voters []string) {
 	case n == 1:
 		c.warnf(at, "one region decides alone. A local fault can page you for nothing, and nothing is monitored while the region is down. Use 3 or 5 in production")
 	case n == 2:
-		c.warnf(at, "with 2 regions, both must agree. While one is down or abstains, no outage can open or close. Use 3 or 5 in production")
+		c.warnf(at, "with 2 regions, both must agree. While one is down or abstains, an outage pages only as unconfirmed, after ten minutes. Use 3 or 5 in production")
 	case n%2 == 0:
 		c.warnf(at, "with %d regions the quorum is %d. Only %d may go silent, the same as with %d regions",
 			n, quorum, n-quorum, n-1)
@@ -260,11 +259,11 @@ func (f *File) Describe() (facts []string) {
 	}
 
 	var volumes []fact
-	for _, s := range f.senders() {
-		volumes = append(volumes, fact{"account " + s.account + ": " + s.login, f.describeVolume(s)})
+	for _, l := range f.limits {
+		volumes = append(volumes, fact{"account " + l.account + ": " + l.login, l.describeVolume()})
 	}
 
-	facts = slices.Concat(foldFacts(teams, ": "), f.describeTurns(), foldFacts(speeds, ": "), foldFacts(volumes, " "))
+	facts = slices.Concat(foldFacts(teams, ": "), f.describeGroups(), foldFacts(speeds, ": "), foldFacts(volumes, " "))
 	for _, name := range sortedNames(f.Routes) {
 		if f.usesMicrosoftMX(f.Routes[name]) {
 			facts = append(facts, "route "+name+": Microsoft may throttle a host's address while it is new (451 4.7.500): wait, or add a partner connector for it")

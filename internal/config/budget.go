@@ -5,220 +5,419 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"mailquorum/internal/providers"
 	"mailquorum/internal/roster"
 )
 
-// sender is one login at one server. Providers count their limits for each.
-type sender struct {
-	account string
-	login   string   // "canary@example.com at smtp.example.com"
-	limit   int      // messages a day; 0: none is known
-	routes  []*Route // once for each region in which the login sends on it
+// The daily limits of an account whose file sets none, unless its provider's is lower. They stay below what
+// real providers allow an ordinary user: docs/providers/README.md has their figures.
+const (
+	defaultLimit = 700  // Microsoft's strict outbound spam policy blocks a user at 800
+	outsideLimit = 500  // both to send and to receive
+	relayLimit   = 1000 // of an account without a mailbox, and of mail straight to the MX
+)
+
+const (
+	// usableShare of a limit is for canaries. The rest is left for `mailquorum check` and for tickets by mail.
+	usableShare = 0.98
+
+	// scheduledShare of that is for the schedule. The rest is the reserve, which pays for follow-up canaries.
+	scheduledShare = 2.0 / 3
+
+	// minReserve is the smallest reserve with which a region can confirm anything.
+	minReserve = 2
+
+	// freeReserve is each region's reserve where an account has no limit. It only stops a runaway.
+	freeReserve = 10000
+)
+
+// When a limit binds, the streams on it share it by these weights. Internal mail seldom fails alone, and
+// mail past the gateway matters only once other mail has failed.
+const (
+	internalWeight = 1.0 / 4
+	witnessWeight  = 1.0 / 16
+)
+
+// stream is one schedule: that of a service, or of its route past the gateway.
+type stream struct {
+	service  *Service
+	routes   []*Route
+	weight   float64
+	perDay   float64 // canaries of all regions
+	isFixed  bool    // a limit has had its say
+	slowedBy *limit  // nil if it is as fast as the file asks for
 }
 
-// senders returns the logins that send, sorted.
-func (f *File) senders() (out []*sender) {
-	byLogin := map[string]*sender{}
+// limit is what one login may send, or receive, in a day. Providers count their limits for each login.
+type limit struct {
+	account string
+	verb    string // "sends" or "receives"
+	login   string // "canary@example.com at smtp.example.com"
+	perDay  int    // 0: there is none
+
+	shares  map[*stream]float64 // the part of each stream that counts against it
+	streams []*stream           // the keys of shares, in the order of the file
+	routes  map[*Route]bool
+	regions map[string]bool
+}
+
+// scheduled returns how many scheduled canaries a day count against the limit, if no stream that is not
+// fixed yet has more than level times its weight.
+func (l *limit) scheduled(level float64) (sum float64) {
+	for _, s := range l.streams {
+		perDay := s.perDay
+		if !s.isFixed {
+			perDay = min(perDay, level*s.weight)
+		}
+		sum += l.shares[s] * perDay
+	}
+	return sum
+}
+
+// level returns the highest level at which the schedule stays within its share of the limit.
+func (l *limit) level() float64 {
+	allowed := float64(l.perDay) * usableShare * scheduledShare
+	if l.perDay == 0 || l.scheduled(math.Inf(1)) <= allowed {
+		return math.Inf(1)
+	}
+
+	low := 0.0
+	high := float64(roster.Day/roster.MinInterval) / witnessWeight
+	for range 50 {
+		if middle := (low + high) / 2; l.scheduled(middle) <= allowed {
+			low = middle
+		} else {
+			high = middle
+		}
+	}
+	return low
+}
+
+// usual returns how many canaries a day the schedule takes of the limit.
+func (l *limit) usual() int { return int(math.Ceil(l.scheduled(math.Inf(1)) - 1e-9)) }
+
+// reserve returns how many follow-up canaries each of its regions may send in a day.
+func (l *limit) reserve() int {
+	if l.perDay == 0 {
+		return freeReserve
+	}
+	return (int(float64(l.perDay)*usableShare) - l.usual()) / len(l.regions)
+}
+
+// listStreams returns the schedules of all services, each as fast as the file asks for.
+func (f *File) listStreams() (streams []*stream) {
 	for _, s := range f.Services {
-		for _, region := range f.Voters(s) {
-			for _, r := range s.Routes {
-				from := f.Accounts[r.From]
-				login := from.loginOf(region)
-				key := cmp.Or(login.Username, login.Address) + " at " + cmp.Or(r.MX, hostOf(from.SendServer()))
-				if byLogin[key] == nil {
-					byLogin[key] = &sender{account: r.From, login: key}
+		interval := f.Timing.Interval
+		main := &stream{service: s, weight: 1}
+		if s.Path != nil {
+			d := f.Domains[s.Path.Domain]
+			interval = cmp.Or(d.Interval, interval)
+			if s.Path.Direction == roster.Internal && len(d.Outside) > 0 {
+				main.weight = internalWeight
+			}
+		}
+
+		main.perDay = float64(roster.Day) / float64(interval)
+		streams = append(streams, main)
+		for _, r := range s.Routes {
+			if r.IsWitness {
+				streams = append(streams, &stream{service: s, routes: []*Route{r}, weight: witnessWeight, perDay: main.perDay})
+			} else {
+				main.routes = append(main.routes, r)
+			}
+		}
+	}
+	return streams
+}
+
+// listLimits returns the limits against which the streams count, sorted by login.
+func (f *File) listLimits(streams []*stream) (limits []*limit) {
+	isOutside := map[string]bool{}
+	for _, d := range f.Domains {
+		for _, name := range d.Outside {
+			isOutside[name] = true
+		}
+	}
+
+	byKey := map[string]*limit{}
+	for _, s := range streams {
+		regions := f.Voters(s.service)
+		for _, region := range regions {
+			for _, r := range s.routes {
+				add := func(account, verb, server string, perDay int) {
+					login := f.Accounts[account].loginOf(region)
+					name := strings.ToLower(cmp.Or(login.Username, login.Address) + " at " + server)
+					l := cmp.Or(byKey[name+" "+verb], &limit{account: account, verb: verb, login: name})
+					byKey[name+" "+verb] = l
+					l.addUse(s, r, region, 1/float64(len(regions)*len(s.routes)), perDay)
 				}
-				byLogin[key].addRoute(r, f.dailyLimit(r, login))
+
+				from := f.Accounts[r.From]
+				add(r.From, "sends", cmp.Or(r.MX, hostOf(from.SendServer())), f.sendingLimit(r, region, isOutside[r.From]))
+				if isOutside[r.To] {
+					add(r.To, "receives", hostOf(f.Accounts[r.To].ReadServer()), f.ownLimit(r.To, outsideLimit))
+				}
 			}
 		}
 	}
 
-	for _, key := range sortedNames(byLogin) {
-		out = append(out, byLogin[key])
+	for _, key := range sortedNames(byKey) {
+		limits = append(limits, byKey[key])
 	}
-	return out
+	return limits
 }
 
-// addRoute adds a route. If several accounts name one login, the lowest limit counts.
-func (s *sender) addRoute(r *Route, limit int) {
-	s.routes = append(s.routes, r)
-	isLowest := s.limit == 0 || limit < s.limit
-	if limit > 0 && isLowest {
-		s.limit = limit
+// addUse counts one region's turns on one route. If several accounts name one login, the lowest limit counts.
+func (l *limit) addUse(s *stream, r *Route, region string, share float64, perDay int) {
+	if l.shares == nil {
+		l.shares = map[*stream]float64{}
+		l.routes = map[*Route]bool{}
+		l.regions = map[string]bool{}
+	}
+	if l.shares[s] == 0 {
+		l.streams = append(l.streams, s)
+	}
+
+	l.shares[s] += share
+	l.routes[r] = true
+	l.regions[region] = true
+	if perDay > 0 && (l.perDay == 0 || perDay < l.perDay) {
+		l.perDay = perDay
 	}
 }
 
-// dailyLimit returns the limit of the login with which a route submits, or 0.
-func (f *File) dailyLimit(r *Route, login Login) int {
+// sendingLimit returns the limit of the login with which a region submits on a route, or 0 for none.
+func (f *File) sendingLimit(r *Route, region string, isOutside bool) int {
 	from := f.Accounts[r.From]
+	usual := defaultLimit
 	switch {
 	case r.MX != "": // it does not use the account's server
-		return 0
-	case f.doc.has(entry("accounts", r.From) + ".daily_limit"):
-		return int(min(from.DailyLimit, math.MaxInt32))
+		return f.ownLimit(r.From, relayLimit)
+	case isOutside:
+		usual = outsideLimit
+	case from.ReadServer() == "":
+		usual = relayLimit
 	}
-	return providers.DailyLimit(hostOf(from.SendServer()), login.Username)
+
+	known := providers.DailyLimit(hostOf(from.SendServer()), from.loginOf(region).Username)
+	return f.ownLimit(r.From, min(usual, cmp.Or(known, usual)))
 }
 
-// share returns the canaries a day for each of its routes in each region. A fiftieth of the limit is
-// left for `mailquorum check`, and for tickets by mail.
-func (s *sender) share() int { return (s.limit - s.limit/50) / len(s.routes) }
+// ownLimit returns an account's daily_limit, or usual if the file gives none.
+func (f *File) ownLimit(account string, usual int) int {
+	if f.doc.has(entry("accounts", account) + ".daily_limit") {
+		return int(min(f.Accounts[account].DailyLimit, math.MaxInt32))
+	}
+	return usual
+}
 
-// planPaces slows the routes of each login that has a daily limit, and no others.
+// planPaces gives each service its interval, and each route its reserves. The tightest limit comes first,
+// and what its streams cannot use of other limits goes to the other streams there.
 func (c checker) planPaces() {
-	senders := slices.DeleteFunc(c.f.senders(), func(s *sender) bool { return s.limit == 0 })
-	slices.SortStableFunc(senders, func(a, b *sender) int { return cmp.Compare(a.share(), b.share()) })
+	streams := c.f.listStreams()
+	c.f.limits = c.f.listLimits(streams)
 
-	for _, s := range senders {
-		if s.share() < roster.MinShare {
-			c.errorf(entry("accounts", s.account),
-				"%s may send %d messages a day, but its routes need %d at the least: use more accounts, or raise daily_limit",
-				s.login, s.limit, roster.MinShare*len(s.routes))
-			continue
-		}
-
-		for _, r := range s.routes {
-			if r.Pace.Reserve == 0 { // regions may have logins with different shares
-				c.f.limitPace(r, s.share())
+	levels := map[*limit]float64{}
+	for _, l := range c.f.limits {
+		levels[l] = l.level()
+	}
+	for _, l := range slices.SortedStableFunc(slices.Values(c.f.limits), func(a, b *limit) int { return cmp.Compare(levels[a], levels[b]) }) {
+		level := l.level()
+		for _, s := range l.streams {
+			if !s.isFixed && s.perDay > level*s.weight {
+				s.perDay = float64(roster.Day) / float64(roundInterval(level*s.weight))
+				s.slowedBy = l
 			}
+			s.isFixed = s.isFixed || !math.IsInf(level, 1)
+		}
+	}
+
+	for _, s := range streams {
+		interval := time.Duration(float64(roster.Day) / s.perDay).Round(time.Millisecond)
+		if s.routes[0].IsWitness {
+			s.routes[0].Pace.Interval = interval
+		} else {
+			s.service.Interval = interval
+		}
+	}
+
+	for _, l := range c.f.limits {
+		c.assignReserve(l)
+	}
+}
+
+// roundInterval returns the shortest round interval that gives no more than so many canaries a day.
+func roundInterval(perDay float64) time.Duration {
+	const longest = 365 * roster.Day
+	exact := time.Duration(min(float64(roster.Day)/perDay, float64(longest)))
+
+	step := time.Second
+	switch {
+	case exact > 10*time.Minute:
+		step = time.Minute
+	case exact > time.Minute:
+		step = 10 * time.Second
+	}
+	return (exact + step - 1).Truncate(step)
+}
+
+func (c checker) assignReserve(l *limit) {
+	reserve := roster.Reserve{Name: l.name(), Size: l.reserve()}
+	if reserve.Size < minReserve {
+		needed := math.Ceil(float64((minReserve+1)*len(l.regions)) / (usableShare * (1 - scheduledShare)))
+		c.errorf(entry("accounts", l.account), "%s %s at most %d messages a day, which is too few to confirm a failure: set daily_limit to at least %.0f",
+			l.login, l.verb, l.perDay, needed)
+	}
+
+	for r := range l.routes {
+		// Regions with their own logins may have different limits. The lowest counts for all.
+		if i := slices.IndexFunc(r.Pace.Reserves, func(old roster.Reserve) bool { return old.Name == reserve.Name }); i >= 0 {
+			r.Pace.Reserves[i].Size = min(r.Pace.Reserves[i].Size, reserve.Size)
+		} else {
+			r.Pace.Reserves = append(r.Pace.Reserves, reserve)
 		}
 	}
 }
 
-// limitPace keeps a route within its share of a daily limit.
-func (f *File) limitPace(r *Route, share int) {
-	t := f.Timing
-	t.Interval = r.unlimited
-	pace, isLimited := roster.PlanPace(t, share)
-	if r.Pace.Turns && !isLimited { // it leaves its turns while its mail fails
-		pace = roster.Pace{Interval: t.Interval, Reserve: share - roster.PerDay(t.Interval)}
-	} else if !isLimited {
-		return
-	}
-
-	r.Pace.Interval = pace.Interval
-	r.Pace.Reserve = pace.Reserve
-	if r.Pace.Turns {
-		r.Pace.Account = r.From
-	}
-}
-
-// IntervalOf returns the time between a route's scheduled canaries in each region.
-func (f *File) IntervalOf(r *Route) time.Duration { return cmp.Or(r.Pace.Interval, f.Timing.Interval) }
-
-// paces returns roster.Service.Paces.
-func (s *Service) paces() map[string]roster.Pace {
-	var paces map[string]roster.Pace
-	for _, r := range s.Routes {
-		if r.Pace.Interval == 0 {
-			continue
-		}
-		if paces == nil {
-			paces = map[string]roster.Pace{}
-		}
-		paces[r.Name] = r.Pace
-	}
-	return paces
-}
-
-// notableInterval is the longest interval to which a limit slows routes without a warning.
-const notableInterval = 5 * time.Minute
-
-func (c checker) warnAboutLimits() {
-	warned := map[string]bool{} // an account may have a login in each region
-	for _, s := range c.f.senders() {
-		at := entry("accounts", s.account)
-		interval := c.f.IntervalOf(s.routes[0])
-		known, _ := providers.Find(hostOf(c.f.Accounts[s.account].SendServer()))
-
-		switch {
-		case warned[s.account] || c.has(at+".daily_limit") || s.routes[0].MX != "":
-			continue
-		case interval > max(s.routes[0].unlimited, notableInterval):
-			c.warnf(at, "%s may send %d messages a day, which slows its routes to one canary in %s. If your plan allows more, set daily_limit",
-				s.login, s.limit, formatDuration(interval))
-		case known.Name != "" && len(known.Limits) == 0:
-			c.warnf(at, "the daily limit of %s is not known: look up that of your plan, and set daily_limit", known.Name)
-		}
-		warned[s.account] = true
-	}
-}
-
-// describeVolume says how much a login sends.
-func (f *File) describeVolume(s *sender) string {
-	var usual, most int
-	takesTurns := false
-	for _, r := range s.routes {
-		scheduled := roster.PerDay(f.IntervalOf(r))
-		usual += scheduled
-		switch {
-		case r.Pace.Reserve > 0:
-			most += scheduled + r.Pace.Reserve
-		case r.Pace.Turns:
-			takesTurns = true
-		default:
-			t := f.Timing
-			t.Interval = f.IntervalOf(r)
-			most += t.MostPerDay()
+// DailyLimit returns how many messages an account may send or receive in a day, with all its logins. name is
+// that of a roster.Reserve, such as "inside sends". It returns 0 if there is no limit.
+func (f *File) DailyLimit(name string) (perDay int) {
+	for _, l := range f.limits {
+		if l.name() == name {
+			perDay += l.perDay
 		}
 	}
-
-	limit := "it has no known limit"
-	if s.limit > 0 {
-		limit = fmt.Sprintf("its limit is %d", s.limit)
-	}
-
-	if takesTurns { // its further canaries come from its provider's budget
-		return fmt.Sprintf("sends %d messages a day, and more to confirm a failure; %s", usual, limit)
-	}
-	return fmt.Sprintf("sends %d messages a day, and at most %d; %s", usual, most, limit)
+	return perDay
 }
 
-// Intervals returns the interval of the services' routes for people: "1m", or "1m to 12m".
+func (l *limit) name() string { return l.account + " " + l.verb }
+
+// describeVolume says how much a login sends or receives.
+func (l *limit) describeVolume() string {
+	if l.perDay == 0 {
+		return fmt.Sprintf("%s %s a day, and more to confirm a failure; it has no limit", l.verb, plural(l.usual(), "message"))
+	}
+	most := l.usual() + l.reserve()*len(l.regions)
+	return fmt.Sprintf("%s %s a day, and at most %d; its limit is %d", l.verb, plural(l.usual(), "message"), most, l.perDay)
+}
+
+// Intervals returns the interval of the services for people: "2m", or "2m to 16m".
 func (f *File) Intervals(services ...*Service) string {
-	fastest, slowest := f.intervalRange(services...)
+	byInterval := func(a, b *Service) int { return cmp.Compare(a.Interval, b.Interval) }
+	fastest := slices.MinFunc(services, byInterval).Interval
+	slowest := slices.MaxFunc(services, byInterval).Interval
 	if fastest == slowest {
 		return formatDuration(fastest)
 	}
 	return formatDuration(fastest) + " to " + formatDuration(slowest)
 }
 
-func (f *File) intervalRange(services ...*Service) (fastest, slowest time.Duration) {
-	var intervals []time.Duration
-	for _, s := range services {
-		for _, r := range s.Routes {
-			if !r.IsWitness {
-				intervals = append(intervals, f.IntervalOf(r))
-			}
+// intervalOf returns the time between the scheduled canaries of one route, from all regions together.
+func (f *File) intervalOf(s *Service, r *Route) time.Duration {
+	if r.IsWitness {
+		return r.Pace.Interval
+	}
+	return s.Interval * time.Duration(roster.Service{Routes: s.paces()}.TurnRoutes())
+}
+
+// PagesWithin estimates how long after its start an outage of a service pages at the latest, if mail usually
+// takes seconds. A scheduled canary must meet the outage, which takes half of the interval on average.
+func (f *File) PagesWithin(s *Service) time.Duration { return f.pagesWithin(s, s.Interval) }
+
+func (f *File) pagesWithin(s *Service, interval time.Duration) time.Duration {
+	// Held mail takes longest: the first canary must be overdue, then those that confirm it, or the last one.
+	confirmed := 3*f.Timing.Overdue + 5*f.Timing.FollowUp
+	lasted := *s.Alerts.For + f.Timing.Overdue + 5*f.Timing.FollowUp
+	return interval + max(confirmed, lasted)
+}
+
+func (f *File) describePage(s *Service, interval time.Duration) string {
+	latest := f.pagesWithin(s, interval)
+	return fmt.Sprintf("pages after about %s, and within %s",
+		formatDuration((latest - interval/2 - f.Timing.Overdue/2).Round(10*time.Second)), formatDuration(latest.Round(time.Second)))
+}
+
+// describeSpeed says how soon an outage of a service pages.
+func (f *File) describeSpeed(s *Service) string {
+	every := formatDuration(s.Interval)
+	isSlowed := func(l *limit) bool {
+		return slices.ContainsFunc(l.streams, func(st *stream) bool { return st.service == s && st.slowedBy == l && !st.routes[0].IsWitness })
+	}
+	if slices.ContainsFunc(f.limits, isSlowed) {
+		every += " (daily limits allow no more)"
+	}
+	if len(f.Voters(s)) > 1 {
+		every += ", from the regions in turn"
+	}
+	return fmt.Sprintf("a canary every %s; an outage %s", every, f.describePage(s, s.Interval))
+}
+
+// listGroups returns the services whose mail crosses the same companies in the same direction, if they are several.
+func (f *File) listGroups() (groups [][]*Service) {
+	var r roster.Roster
+	for _, s := range f.Services {
+		r.Services = append(r.Services, roster.Service{Name: s.Name, Provider: s.Provider, Path: s.Path, Routes: s.paces()})
+	}
+
+	for _, indexes := range r.Groups() {
+		var group []*Service
+		for _, i := range indexes {
+			group = append(group, f.Services[i])
+		}
+		if len(group) > 1 {
+			groups = append(groups, group)
 		}
 	}
-	return slices.Min(intervals), slices.Max(intervals)
+	return groups
 }
 
-// KnownWithin estimates how soon an outage of a service is known, if its mail usually takes seconds.
-// Some region's canary must meet the outage, and then all confirm it.
-func (f *File) KnownWithin(s *Service) (refused, held time.Duration) {
-	fastest, _ := f.intervalRange(s)
-	return f.knownWithin(s, fastest)
-}
+// describeGroups says how soon an outage pages that hits all domains of a provider.
+func (f *File) describeGroups() (facts []string) {
+	for _, group := range f.listGroups() {
+		perDay := 0.0
+		for _, s := range group {
+			perDay += float64(roster.Day) / float64(s.Interval)
+		}
 
-func (f *File) knownWithin(s *Service, interval time.Duration) (refused, held time.Duration) {
-	wait := interval / time.Duration(max(1, len(f.Voters(s))))
-	return wait + f.Timing.Drought/2, wait + f.Timing.Drought*3/2
-}
-
-// describeSpeed says how soon an outage of a service is known.
-func (f *File) describeSpeed(s *Service) string {
-	refused, held := f.KnownWithin(s)
-	outage := "an outage"
-	if s.Routes[0].Pace.Turns {
-		outage = "an outage of this domain alone"
+		s := group[0]
+		facts = append(facts, fmt.Sprintf("provider %s: an outage of the %s mail of all %s %s",
+			s.Provider, s.Path.Direction, plural(len(group), "domain"), f.describePage(s, time.Duration(float64(roster.Day)/perDay))))
 	}
+	return facts
+}
 
-	return fmt.Sprintf("a canary every %s from each region; %s is known within about %s if mail is refused, or %s if it is held; it pages once it has lasted %s",
-		f.Intervals(s), outage, formatDuration(refused.Round(time.Second)), formatDuration(held.Round(time.Second)),
-		formatDuration(*s.Alerts.For))
+// notableInterval is the longest to which a limit slows a domain's external mail without a warning.
+const notableInterval = 15 * time.Minute
+
+// warnAboutLimits warns once for each account whose limit makes an outage take long to notice.
+func (c checker) warnAboutLimits() {
+	warned := map[string]bool{} // by account
+	for _, l := range c.f.limits {
+		var slowest *Service
+		for _, s := range l.streams {
+			isSlow := s.weight == 1 && s.service.Interval > max(notableInterval, c.f.Timing.Interval)
+			if s.slowedBy == l && isSlow && (slowest == nil || s.service.Interval > slowest.Interval) {
+				slowest = s.service
+			}
+		}
+
+		if slowest != nil && !warned[l.account] {
+			warned[l.account] = true
+			c.warnf(entry("accounts", l.account), "%s %s at most %d messages a day, so an outage of %s alone %s. If your plan allows more, set daily_limit",
+				l.login, l.verb, l.perDay, slowest.Name, c.f.describePage(slowest, slowest.Interval))
+		}
+	}
+}
+
+// paces returns roster.Service.Routes.
+func (s *Service) paces() (routes []roster.Route) {
+	for _, r := range s.Routes {
+		pace := r.Pace
+		pace.Name = r.Name
+		routes = append(routes, pace)
+	}
+	return routes
 }

@@ -35,9 +35,8 @@ type Domain struct {
 	// hold {tag}, like a route's recipient. Default: the account's address.
 	Address string `yaml:"address,omitempty"`
 
-	// Interval is the time between its canaries in each region, at least 1s. With it the domain takes no
-	// turns. Default: the file's. More than 10 domains of a gateway or mailbox provider take turns, so that
-	// each of 100 has ten times the file's interval.
+	// Interval is the time between the canaries of each of its directions, at least 1s. Daily limits can
+	// make it longer. Default: the file's.
 	Interval time.Duration `yaml:"interval,omitempty"`
 
 	Audience `yaml:",inline"`

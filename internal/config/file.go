@@ -69,12 +69,12 @@ type File struct {
 	// effect with `mailquorum apply`. Default: this host alone.
 	Regions map[string]*Region `yaml:"regions,omitempty"`
 
-	// Interval is the time between the canaries of a route in each region, at least 1s.
-	// Domains that take turns, and the routes of an account with a daily limit, may be slower. Default: 1m.
+	// Interval is the time between the canaries of each direction while all is well, at least 1s. The
+	// regions and the outside accounts take turns. Daily limits make it longer, as the default ones do:
+	// `mailquorum config check` prints the result. Default: 2m.
 	Interval time.Duration `yaml:"interval,omitempty"`
 
-	// Deadline is how long mail may take before it counts as lost, at least 10s. With a shorter
-	// one than the default, the monitor also judges delays and recoveries sooner. Default: 5m.
+	// Deadline is how long mail may take before it counts as lost, at least 10s. Default: 5m.
 	Deadline time.Duration `yaml:"deadline,omitempty"`
 
 	// Zone is the monitor's time zone, such as Europe/London. Pages and reports show it. Times without
@@ -99,7 +99,7 @@ type File struct {
 	HTTP HTTP `yaml:"http,omitempty"`
 
 	// PushMetrics is the http:// or https:// address to which the regions without an address send their
-	// metrics, four times per interval: https://metrics.example.net/api/v1/import/prometheus for VictoriaMetrics.
+	// metrics, every 15 seconds: https://metrics.example.net/api/v1/import/prometheus for VictoriaMetrics.
 	// The optional secret push-metrics holds USER:PASSWORD, or a bearer token. Default: none.
 	PushMetrics string `yaml:"push_metrics,omitempty"`
 
@@ -124,7 +124,8 @@ type File struct {
 	Location *time.Location `yaml:"-"` // of Zone
 	Warnings Problems       `yaml:"-"`
 
-	doc *document
+	doc    *document
+	limits []*limit
 }
 
 // DeadMan is a service such as healthchecks.io or Dead Man's Snitch. Each coordinator sends it empty

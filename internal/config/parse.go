@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"strings"
 
 	"mailquorum/internal/roster"
@@ -55,9 +54,7 @@ func (c checker) checkFile() {
 
 // checkTiming derives the timing, and the pace of each route.
 func (c checker) checkTiming() {
-	usual := roster.DefaultTiming()
-	c.f.Timing = roster.DeriveTiming(cmp.Or(c.f.Interval, usual.Interval), cmp.Or(c.f.Deadline, usual.Deadline))
-	c.planTurns()
+	c.f.Timing = roster.Timing{Interval: c.f.Interval, Deadline: c.f.Deadline}.WithDefaults()
 	c.planPaces()
 }
 

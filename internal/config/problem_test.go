@@ -195,7 +195,6 @@ func TestLimits(t *testing.T) {
 		{"routes:\n" + repeat(1001, "  r%d: {}\n"), "1001 entries: want at most 1000"},
 		{"regions:\n" + repeat(22, "  r%d: {}\n"), "22 entries: want at most 21"},
 		{"alerts: {page: [d0]}\ndestinations:\n" + repeat(17, "  d%d: {type: slack}\n"), "17 entries: want at most 16"},
-		{"routes:\n" + repeat(298, "  r%d: {from: inside, to: inside}\n"), "these make 301 services"},
 	} {
 		problems := goodWith(t, c.part).problems()
 		if len(problems) != 1 || problems[0].Warning || !strings.Contains(problems[0].Text, c.want) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net"
 	"strings"
-	"time"
 
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -66,11 +65,10 @@ type Route struct {
 	Name    string `yaml:"-"`
 	Service string `yaml:"-"`
 
-	IsWitness bool        `yaml:"-"` // it is a domain's bypass
-	Pace      roster.Pace `yaml:"-"` // zero if it has the file's interval and no daily limit
+	IsWitness bool         `yaml:"-"` // it is a domain's bypass
+	Pace      roster.Route `yaml:"-"` // without its name
 
-	path      string        // where its problems are shown
-	unlimited time.Duration // its interval without a daily limit
+	path string // where its problems are shown
 }
 
 func (c checker) expandRoute(name string, r *Route) {

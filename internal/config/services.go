@@ -9,15 +9,16 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// Service is a set of routes that the regions vote on together. It is down in a region when all
-// its routes are.
+// Service is one direction of a domain's mail, or a single route. It is down when mail gets through on
+// none of its routes.
 type Service struct {
 	Name     string
 	Provider string   // its services share their incidents
 	Regions  []string // that watch it; none: all
 	Routes   []*Route
-	Path     *roster.Path // nil unless it is a domain's
-	Audience              // with the defaults filled in, and with the provider's maintenance
+	Interval time.Duration // between its scheduled canaries, within the daily limits
+	Path     *roster.Path  // nil unless it is a domain's
+	Audience               // with the defaults filled in, and with the provider's maintenance
 }
 
 // Audience says who cares about a domain or a route, and when.
@@ -49,8 +50,8 @@ type Alerts struct {
 	Ticket []string `yaml:"ticket,omitempty"`
 
 	// For is how long canaries must show that mail is blocked before that pages. Interruptions
-	// within 30 minutes add up. A shorter one is on the status page and in the books, and notifies
-	// nobody. 0s pages as soon as the regions agree. Default: 2m.
+	// within 30 minutes add up. Shorter interruptions are recorded, but send no
+	// alert. 0s pages as soon as the regions agree. Default: 2m.
 	For *time.Duration `yaml:"for,omitempty"`
 
 	// Slow is the delay that is worth a ticket once it has lasted ten minutes. 0s tells of any
@@ -104,11 +105,10 @@ func (c checker) expandServices() {
 		c.expandRoute(name, f.Routes[name])
 	}
 
-	regions := len(f.Voters(&Service{}))
-	if limit := roster.ServiceLimit(regions); len(f.Services) > limit {
+	if len(f.Services) > roster.MaxServices {
 		c.errorf("domains",
-			"these make %d services, but a monitor of %s can watch %d, or %d domains with outside accounts: move some to a second monitor",
-			len(f.Services), plural(regions, "region"), limit, limit/3)
+			"these make %d services, but a monitor can watch %d, or %d domains with outside accounts: move some to a second monitor",
+			len(f.Services), roster.MaxServices, roster.MaxServices/3)
 	}
 	c.checkDistinctNames()
 }
@@ -190,13 +190,13 @@ func (f *File) RosterService(s *Service) roster.Service {
 		Name:        s.Name,
 		Provider:    s.Provider,
 		Regions:     s.Regions,
-		Combine:     roster.All,
+		Interval:    s.Interval,
+		Routes:      s.paces(),
 		Path:        s.Path,
 		For:         *s.Alerts.For,
 		Slow:        *s.Alerts.Slow,
 		Digest:      digest(routes...),
 		Credentials: f.credentialDomains(s),
-		Paces:       s.paces(),
 	}
 }
 

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-
-	"mailquorum/internal/roster"
 )
 
 // typicalFile is the file that the format was designed for, word for word.
@@ -57,7 +55,7 @@ func TestTypicalFile(t *testing.T) {
 
 	var got []string
 	for _, s := range f.Services {
-		got = append(got, fmt.Sprintf("%s: %q at %s, %d routes, down with %s, %v", s.Name, s.Title, s.Provider, len(s.Routes), f.RosterService(s).Combine, s.Alerts))
+		got = append(got, fmt.Sprintf("%s: %q at %s, %d routes, every %v, %v", s.Name, s.Title, s.Provider, len(s.Routes), s.Interval, s.Alerts))
 	}
 	for _, name := range sortedNames(f.Accounts) {
 		a := f.Accounts[name]
@@ -67,9 +65,9 @@ func TestTypicalFile(t *testing.T) {
 		got = append(got, fmt.Sprintf("%s: %s %q", name, f.Regions[name].Jobs, f.Regions[name].Address))
 	}
 	expectLines(t, append(got, describeRoutes(n)...), `
-		example.com-inbound: "Mail to example.com" at mimecast, 2 routes, down with all, {[on-call room] [room] 2m0s 1m0s}
-		example.com-outbound: "Mail from example.com" at mimecast, 2 routes, down with all, {[on-call room] [room] 2m0s 1m0s}
-		example.com-internal: "Mail within example.com" at mimecast, 1 routes, down with all, {[on-call room] [room] 2m0s 1m0s}
+		example.com-inbound: "Mail to example.com" at mimecast, 2 routes, every 2m20s, {[on-call room] [room] 2m0s 1m0s}
+		example.com-outbound: "Mail from example.com" at mimecast, 2 routes, every 4m0s, {[on-call room] [room] 2m0s 1m0s}
+		example.com-internal: "Mail within example.com" at mimecast, 1 routes, every 16m0s, {[on-call room] [room] 2m0s 1m0s}
 		inside: example.com, mail.example.com:465, mail.example.com:993
 		outside-1: fastmail, smtp.fastmail.com:465, imap.fastmail.com:993
 		outside-2: mailbox.org, smtp.mailbox.org:465, imap.mailbox.org:993
@@ -274,26 +272,26 @@ func TestALimitSlowsOnlyItsAccountsRoutes(t *testing.T) {
 	const ownLogins = ", logins: {us: {username: us@example.com}, ap: {username: ap@example.com}}"
 	for _, c := range []struct {
 		account, more string
-		want          roster.Pace
+		interval      time.Duration
+		reserve       int
 	}{
-		{"username: c@example.com, provider: migadu", "", roster.Pace{}},
-		{"username: c@example.com, provider: migadu, daily_limit: 100", "", roster.Pace{Interval: 90 * time.Minute, Reserve: 16}},
-		{"username: c@gmail.com", "", roster.Pace{Interval: 710 * time.Second, Reserve: 41}},
-		{"username: c@gmail.com", "interval: 30s", roster.Pace{Interval: 710 * time.Second, Reserve: 41}},
-		{"username: c@gmail.com", "interval: 1h", roster.Pace{}},
-		{"username: c@gmail.com, daily_limit: 0", "", roster.Pace{}},
-		{"username: c@icloud.com", "", roster.Pace{Interval: 6 * time.Minute, Reserve: 86}},
-		{"username: c@example.com, provider: google", "", roster.Pace{Interval: 3 * time.Minute, Reserve: 173}},
-		{"username: c@example.com, provider: google" + ownLogins, "", roster.Pace{Interval: time.Minute, Reserve: 520}},
-		{"username: c@outlook.com, oauth: {method: secret, client_id: a}", "", roster.Pace{Interval: time.Minute, Reserve: 1826}},
+		{"username: c@example.com, provider: migadu", "", 190 * time.Second, 77},
+		{"username: c@example.com, provider: migadu", "interval: 30s", 190 * time.Second, 77},
+		{"username: c@example.com, provider: migadu", "interval: 1h", time.Hour, 220},
+		{"username: c@example.com, provider: migadu, daily_limit: 100", "", 23 * time.Minute, 11},
+		{"username: c@example.com, provider: migadu, daily_limit: 5000", "interval: 30s", 30 * time.Second, 673},
+		{"username: c@gmail.com", "", 270 * time.Second, 56},
+		{"username: c@gmail.com, daily_limit: 0", "", 2 * time.Minute, freeReserve},
+		{"username: c@example.com, provider: google" + ownLogins, "", 2 * time.Minute, 446},
 	} {
 		const text = "accounts: {a: {%s}, b: {username: b@example.org, smtp: example.org}}\ndomains: {}\nroutes: {r: {from: a, to: a}, s: {from: b, to: a}}\n%s"
 		f := goodWith(t, fmt.Sprintf(text, c.account, c.more)).parse(t)
-		if got := f.RosterService(f.Services[0]).Paces["r"]; got != c.want {
-			t.Errorf("%s, %s: got %+v, want %+v", c.account, c.more, got, c.want)
+		s := f.RosterService(f.Services[0])
+		if s.Interval != c.interval || s.Routes[0].Reserves[0].Size != c.reserve {
+			t.Errorf("%s, %s: every %v with the reserves %v, want %v and %d", c.account, c.more, s.Interval, s.Routes[0].Reserves, c.interval, c.reserve)
 		}
-		if paces := f.RosterService(f.Services[1]).Paces; paces != nil || c.more == "" && f.Timing.Interval != time.Minute {
-			t.Errorf("%s: another account has the paces %v and the interval %v", c.account, paces, f.Timing.Interval)
+		if relayed := f.Services[1].Interval; c.more == "" && relayed != 140*time.Second {
+			t.Errorf("%s: the relay sends every %v", c.account, relayed)
 		}
 	}
 }

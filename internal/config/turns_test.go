@@ -5,6 +5,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"pgregory.net/rapid"
+
+	"mailquorum/internal/roster"
 )
 
 // manyDomains returns a file with n domains at one mailbox provider. fields gives those of each.
@@ -29,45 +33,61 @@ func manyDomains(regions, n int, fields func(i int) string) []byte {
 
 func behindAcme(int) string { return "gateway: acme" }
 
-func TestTheIntervalOfADomain(t *testing.T) {
-	ownFirst := func(i int) string {
-		if i == 0 {
-			return "gateway: acme, interval: 2m"
-		}
-		return behindAcme(i)
-	}
-	for _, c := range []struct {
-		name        string
-		domains     int
-		fields      func(int) string
-		first, last time.Duration
-	}{
-		{"ten take no turns", 10, behindAcme, time.Minute, time.Minute},
-		{"a hundred", 100, behindAcme, 10 * time.Minute, 10 * time.Minute},
-		{"one has its own", 31, ownFirst, 2 * time.Minute, 3 * time.Minute},
-		{"only the mailbox provider is shared", 30, func(i int) string { return fmt.Sprint("gateway: g", i) }, 3 * time.Minute, 3 * time.Minute},
-	} {
-		f, err := Parse(FileName, manyDomains(3, c.domains, c.fields))
+// Whatever the file says, the schedule and all regions' reserves together stay within each limit.
+func TestNoLimitIsOverspent(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		regions := rapid.IntRange(1, 9).Draw(t, "regions")
+		text := manyDomains(regions, rapid.IntRange(1, 30).Draw(t, "domains"), func(int) string {
+			return "gateway: acme, interval: " + rapid.SampledFrom([]string{"5s", "1m", "2m", "1h"}).Draw(t, "interval")
+		})
+		f, err := Parse(FileName, text)
 		if err != nil {
-			t.Fatalf("%s: %v", c.name, err)
+			t.Fatal(err)
 		}
 
-		first := f.IntervalOf(f.Services[0].Routes[0])
-		last := f.IntervalOf(f.Services[len(f.Services)-1].Routes[0])
-		if first != c.first || last != c.last {
-			t.Errorf("%s: intervals of %v and %v, want %v and %v", c.name, first, last, c.first, c.last)
+		scheduled := map[string]float64{}
+		reserves := map[string]int{}
+		for _, s := range f.Services {
+			for _, r := range s.Routes {
+				for _, reserve := range r.Pace.Reserves {
+					scheduled[reserve.Name] += float64(roster.Day) / float64(f.intervalOf(s, r))
+					reserves[reserve.Name] = reserve.Size
+				}
+			}
+		}
+
+		for name, n := range scheduled {
+			limit := 500.0
+			if strings.HasPrefix(name, "d") {
+				limit = 700
+			}
+			if most := n + float64(regions*reserves[name]); most > limit {
+				t.Fatalf("%s up to %.0f messages a day, want at most %.0f", name, most, limit)
+			}
+		}
+	})
+}
+
+func TestTheDefaultPaceOfADomain(t *testing.T) {
+	f, err := Parse(FileName, manyDomains(3, 1, behindAcme))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []time.Duration{140 * time.Second, 4 * time.Minute, 16 * time.Minute} {
+		if s := f.Services[i]; s.Interval != want {
+			t.Errorf("%s: a canary every %v, want %v", s.Name, s.Interval, want)
 		}
 	}
 }
 
 func TestTheLimitOfDomains(t *testing.T) {
-	for regions, limit := range map[int]int{5: 100, 9: 50, 10: 16} {
+	for regions, limit := range map[int]int{9: 500} {
 		if _, err := Parse(FileName, manyDomains(regions, limit, behindAcme)); err != nil {
 			t.Errorf("%d regions, %d domains: %v", regions, limit, err)
 		}
 
 		_, err := Parse(FileName, manyDomains(regions, limit+1, behindAcme))
-		if want := fmt.Sprintf("or %d domains with outside accounts", limit); err == nil || !strings.Contains(err.Error(), want) {
+		if want := fmt.Sprintf("%d domains", limit); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%d regions, one domain more: %v, want %q", regions, err, want)
 		}
 	}
@@ -83,14 +103,28 @@ func TestAHundredDomainsAreDescribedBriefly(t *testing.T) {
 	text := strings.Join(facts, "\n")
 	t.Log(text)
 	for _, want := range []string{
-		"provider acme: 100 domains take turns; an outage of all is known within about 32s if mail is refused",
-		"an outage of this domain alone is known within about 3m50s if mail is refused, or 4m50s if it is held",
+		"provider acme: an outage of the inbound mail of all 100 domains pages after about 3m",
+		"mail.one.test sends 326 messages a day, and at most 488; its limit is 500",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("it does not say %q", want)
 		}
 	}
-	if len(facts) > 10 {
+	if warnings := fmt.Sprint(f.Warnings); !strings.Contains(warnings, "alone pages after about 1h") || strings.Contains(warnings, "at most 700") {
+		t.Errorf("want a warning about the outside accounts alone, with the time that one domain's outage takes: %s", warnings)
+	}
+	if len(facts) > 16 {
 		t.Errorf("%d lines", len(facts))
+	}
+}
+
+func TestTheSpellingOfALoginDoesNotDoubleItsLimit(t *testing.T) {
+	text := strings.NewReplacer("canary@two.test", "Canary@one.test", "mail.two.test", "mail.one.test").Replace(string(manyDomains(3, 1, behindAcme)))
+	f, err := Parse(FileName, []byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if perDay := roster.Day / f.Services[0].Interval; perDay > 500 {
+		t.Errorf("one login sends %d messages a day", perDay)
 	}
 }

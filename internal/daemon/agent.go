@@ -160,7 +160,7 @@ func (p Prober) submission(n *config.Node, r config.NodeRoute, tokens oauth.Toke
 		TLSConfig: p.tlsConfig(from),
 		Dial:      p.Network.Dial,
 		Resolver:  p.Network.Resolver,
-		Timeout:   min(smtp.DefaultTimeout, n.File.Timing.Interval*9/10),
+		Timeout:   min(smtp.DefaultTimeout, n.File.Timing.Upkeep*9/10),
 	}
 	if r.DKIMKey != nil {
 		c.DKIM = &smtp.DKIM{Domain: domain, Selector: r.DKIMSelector, Key: r.DKIMKey}
@@ -219,7 +219,7 @@ func (p Prober) Mailbox(n *config.Node, a *config.NodeAccount, tokens oauth.Toke
 		Watchdog: min(usualPatience, n.File.Timing.Deadline),
 
 		// A failure supports a vote for two intervals. With a longer pause the vote would flap.
-		Backoff: min(usualPatience, n.File.Timing.Deadline/2, n.File.Timing.Interval),
+		Backoff: min(usualPatience, n.File.Timing.Deadline/2, n.File.Timing.Upkeep),
 	}
 }
 

@@ -95,7 +95,7 @@ func (p *process) openDatabases(ctx context.Context, a *assembly) (err error) {
 		return err
 	}
 
-	a.History.Negligible = min(a.Node.Timing.Negligible(), a.Node.Timing.Deadline)
+	a.History.Negligible = min(a.Node.Timing.Negligible, a.Node.Timing.Deadline)
 	a.databases = append(a.databases, a.History.Writable)
 	a.cleanups = append(a.cleanups, func() { a.History.Close() }) // every write is on disk already
 	return nil

@@ -234,7 +234,7 @@ func (s *supervisor) answerReload() {
 // setup.ErrRemoved.
 func (s *supervisor) awaitReload(ctx context.Context, current *plan) (*plan, error) {
 	poll := time.Tick(requestPoll)
-	retry := time.Tick(current.newest.Roster.Timing.Interval)
+	retry := time.Tick(current.newest.Roster.Timing.WithDefaults().Upkeep)
 	for {
 		isRequested := false
 		select {

@@ -135,7 +135,7 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 			URL:      n.PushURL,
 			Login:    n.PushLogin,
 			Instance: n.Name,
-			Every:    a.Node.Timing.Interval / 4,
+			Every:    a.Node.Timing.Upkeep / 4,
 			Log:      a.log,
 		}
 		a.background = append(a.background, func(ctx context.Context) { a.Node.Metrics.RunPush(ctx, push) })
@@ -154,7 +154,7 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 func (p *process) newNode(a *assembly) (err error) {
 	plan := a.plan
 	cfg := node.Config{
-		Roster:        plan.newest.Roster,
+		Roster:        plan.roster(),
 		Name:          plan.self.Name,
 		Key:           plan.key,
 		Bundles:       plan.latest,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -57,14 +58,14 @@ func describeWait(r *roster.Roster, self roster.Node, peers []node.Peer) string 
 				p = peers[agent]
 			}
 
-			switch v, _ := p.Report.FindVote(wire.Delivery, i); {
+			switch v, _ := p.Report.FindVote(i); {
 			case !p.Fresh:
 				missing = append(missing, g.Name+" ("+cmp.Or(p.LinkError, "not heard yet")+")")
 			case v.Opinion == vote.Abstain:
 				missing = append(missing, g.Name+" ("+v.Reason.String()+")")
-			case v.Reason == vote.Starting && s.TakesTurns(): // others have their turn meanwhile
+			case v.Reason == vote.Starting && slices.ContainsFunc(p.Report.Votes, isUpLike(r, s)): // it waits for its turn
 			case v.Opinion == vote.Unsettled:
-				missing = append(missing, g.Name+" (its first two canaries have not arrived yet)")
+				missing = append(missing, g.Name+" (its first canary has not arrived yet)")
 			}
 		}
 
@@ -73,4 +74,15 @@ func describeWait(r *roster.Roster, self roster.Node, peers []node.Peer) string 
 		}
 	}
 	return ""
+}
+
+// isUpLike returns a test for the up votes on other domains of a service's provider and direction.
+func isUpLike(r *roster.Roster, s roster.Service) func(wire.Vote) bool {
+	return func(v wire.Vote) bool {
+		if v.Opinion != vote.Up || int(v.Service) >= len(r.Services) {
+			return false
+		}
+		other := r.Services[v.Service]
+		return s.Path != nil && other.Path != nil && other.Provider == s.Provider && other.Path.Direction == s.Path.Direction
+	}
 }

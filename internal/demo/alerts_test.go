@@ -44,7 +44,7 @@ func TestDomainsBehindOneGatewayPageOnce(t *testing.T) {
 	file := edited(File, "domains:\n", "domains:\n  shop.test: {account: inside, address: canary@shop.test, outside: [outside-1], gateway: acme}\n")
 	inBubble(t, file, func(b *bubble) {
 		hit := []string{Inbound, Outbound, "shop.test-inbound", "shop.test-outbound"}
-		in := b.outageAndBack(3*time.Minute, func() { b.Gateway.Set(mailsim.Hold) }, func() { b.Gateway.Release() }, hit...)
+		in := b.outageAndBack(6*time.Minute, func() { b.Gateway.Set(mailsim.Hold) }, func() { b.Gateway.Release() }, hit...)
 
 		if !slices.Equal(in.Services, hit) || in.Provider != "acme" {
 			b.Errorf("the incident of %s has hit %v, want acme and %v", in.Provider, in.Services, hit)

@@ -18,8 +18,13 @@ import (
 var (
 	bypassFile     = edited(File, "gateway: acme", "gateway: acme, bypass: canary@tenant.test")
 	oneOutsideFile = edited(File, "outside: [outside-1, outside-2]", "outside: [outside-1]")
-	anyDelayFile   = edited(File, "alerts: {", "alerts: {slow: 0s, ") // by default, held mail is missing before it is a ticket
+	anyDelayFile   = edited(withMoreMail(File), "alerts: {", "alerts: {slow: 0s, ") // by default, held mail is missing before it is a ticket
 )
+
+// withMoreMail lifts a file's daily limits, for the faults that would take hours to show at the default pace.
+func withMoreMail(file string) string {
+	return strings.ReplaceAll(file, "{username:", "{daily_limit: 0, username:") + "interval: 10s\n"
+}
 
 // The suspects, as the alerts name them.
 const (
@@ -31,9 +36,12 @@ const (
 
 // How long a fault lasts.
 const (
-	outageLength = 4 * time.Minute  // a page waits until mail was blocked for two
-	ticketLength = 7 * time.Minute  // a ticket waits for five
-	blindLength  = 12 * time.Minute // a blind page for ten
+	outageLength = 12 * time.Minute // a canary must meet it, and a page waits until mail was blocked for two
+	ticketLength = 18 * time.Minute // a ticket waits for five
+	blindLength  = 18 * time.Minute // a blind page for ten
+
+	// unseen is by how much a downtime may be shorter than its fault. Nothing is known between two canaries.
+	unseen = 7 * time.Minute
 )
 
 // row is a fault on the path, and what must come of it. docs/design/blame.md has the same table.
@@ -49,8 +57,6 @@ type row struct {
 	page    []string // how the only page begins when the fault ends, and further words of it; nil: no page
 	down    named    // the services with downtime
 	tickets []string // words of each ticket; there are no others
-
-	slack time.Duration // by which the downtime may differ from the fault's length; 0: a minute
 }
 
 // named has the suspects by service.
@@ -75,8 +81,10 @@ const (
 	outboundStops = "Mail from example.test stops at "
 	bothStop      = "Mail to and from example.test stops at "
 	allStop       = "Mail to, from and within example.test stops at "
+	tenantGone    = "Mail to and within example.test cannot be read at tenant.test. Mail from example.test stops at tenant.test."
 	atHandover    = "Acme, or where tenant.test takes it over."
 	outsideTicket = "Trouble at outside-1.test: "
+	betweenTicket = "Trouble between outside-1.test and Acme: "
 )
 
 var gatewayRows = []row{
@@ -130,15 +138,15 @@ var gatewayRows = []row{
 		page: []string{outboundStops + "Acme.", "on a blocklist", "zen.spamhaus.org"}, down: named{Outbound: gateway},
 	},
 	{
-		name: "mx1 down", lasts: blindLength, fault: func(b *bubble) { b.must(b.Gateway[0].SetSMTPDown(true)) },
+		name: "mx1 down", file: withMoreMail(File), lasts: 12 * time.Minute, fault: func(b *bubble) { b.must(b.Gateway[0].SetSMTPDown(true)) },
 		tickets: []string{"No mail to example.test comes through mx1.gateway.test"},
 	},
 	{
-		name: "mx1 drops all packets", lasts: blindLength, isPartial: true, fault: func(b *bubble) { b.Gateway[0].SetDown(true) },
+		name: "mx1 drops all packets", file: withMoreMail(File), lasts: 12 * time.Minute, isPartial: true, fault: func(b *bubble) { b.Gateway[0].SetDown(true) },
 		tickets: []string{"No mail to example.test comes through mx1.gateway.test"},
 	},
 	{
-		name: "mx2 holds", file: anyDelayFile, lasts: 4 * time.Minute, isPartial: true, fault: func(b *bubble) { b.Gateway[1].Set(mailsim.Hold, mailsim.In) },
+		name: "mx2 holds", file: anyDelayFile, lasts: 5 * time.Minute, isPartial: true, fault: func(b *bubble) { b.Gateway[1].Set(mailsim.Hold, mailsim.In) },
 		tickets: []string{"Mail to example.test is delayed at " + atHandover},
 	},
 }
@@ -160,7 +168,7 @@ var dnsRows = []row{
 		tickets: []string{"The MX records of example.test changed"},
 	},
 	{
-		name: "leads past the gateway", lasts: outageLength, fault: func(b *bubble) { b.DNS.SetMX(Domain, tenantHost) },
+		name: "leads past the gateway", lasts: 4 * time.Minute, fault: func(b *bubble) { b.DNS.SetMX(Domain, tenantHost) },
 		tickets: []string{"changed from 10 mx1.gateway.test, 10 mx2.gateway.test to 10 mail.tenant.test. Mail now goes past Acme."},
 	},
 }
@@ -170,7 +178,7 @@ var allAtTenant = named{Inbound: tenant, Outbound: tenant, Internal: tenant}
 var tenantRows = []row{
 	{
 		name: "down", down: allAtTenant,
-		page: []string{"Mail from and within example.test stops at tenant.test. Mail to example.test cannot be read at tenant.test."},
+		page: []string{tenantGone},
 		fault: func(b *bubble) {
 			b.closeSMTP()
 			b.must(b.Tenant.SetIMAPDown(true))
@@ -178,8 +186,7 @@ var tenantRows = []row{
 	},
 	{
 		name: "drops all packets", fault: func(b *bubble) { b.Tenant.SetDown(true) }, down: allAtTenant,
-		page:  []string{"Mail to example.test cannot be read at tenant.test. Mail from and within example.test stops at tenant.test."},
-		slack: 2 * time.Minute, // a submission that hangs until the repair counts as a success
+		page: []string{tenantGone},
 	},
 	{name: "holds", fault: setTenant(mailsim.Hold), page: []string{allStop + "tenant.test."}, down: allAtTenant},
 	{name: "SMTP down", fault: (*bubble).closeSMTP, page: []string{allStop + "tenant.test."}, down: allAtTenant},
@@ -197,12 +204,12 @@ var tenantRows = []row{
 		page: []string{inboundStops + atHandover, "mail.tenant.test replies 550 5.7.51"}, down: named{Inbound: either},
 	},
 	{
-		name: "closes the bypass", file: bypassFile, fault: func(b *bubble) { b.Tenant.Set(mailsim.Reject, b.Network.IP("mail.outside-1.test").String()) },
+		name: "closes the bypass", file: withMoreMail(bypassFile), lasts: 8 * time.Minute, fault: func(b *bubble) { b.Tenant.Set(mailsim.Reject, b.Network.IP("mail.outside-1.test").String()) },
 		tickets: []string{"is refused on route example.test-bypass"},
 	},
 	{
 		name: "junks", lasts: blindLength, fault: setTenant(mailsim.Junk, mailsim.In),
-		tickets: []string{"Trouble at " + either + ": mail of example.test-inbound lands in the junk folder", "SPF result on route example.test-from-outside-1 changed from pass to fail"},
+		tickets: []string{"Mail of example.test-inbound lands in the junk folder", "SPF result on route example.test-from-outside-1 changed from pass to fail"},
 	},
 }
 
@@ -211,18 +218,18 @@ var outsideRows = []row{
 	{name: "SMTP down", fault: func(b *bubble) { b.must(b.Outside1.SetSMTPDown(true)) }, tickets: []string{outsideTicket}},
 	{name: "IMAP down", fault: func(b *bubble) { b.must(b.Outside1.SetIMAPDown(true)) }, tickets: []string{outsideTicket}},
 	{
-		name: "IMAP down, short interval", file: File + "interval: 10s\n",
+		name: "IMAP down, short interval", file: withMoreMail(File), lasts: 7 * time.Minute,
 		fault: func(b *bubble) { b.must(b.Outside1.SetIMAPDown(true)) }, tickets: []string{outsideTicket},
 	},
-	{name: "holds", isShort: true, fault: setOutside(mailsim.Hold), tickets: []string{outsideTicket}},
-	{name: "holds outbound mail", fault: setOutside(mailsim.Hold, mailsim.Out), tickets: []string{outsideTicket}},
+	{name: "holds", isShort: true, fault: setOutside(mailsim.Hold), tickets: []string{betweenTicket}},
+	{name: "holds outbound mail", fault: setOutside(mailsim.Hold, mailsim.Out), tickets: []string{betweenTicket}},
 	{
 		name: "down, and the gateway holds",
 		fault: func(b *bubble) {
 			b.must(b.Outside1.SetSMTPDown(true))
 			b.Gateway.Set(mailsim.Hold, mailsim.In)
 		},
-		page: []string{inboundStops}, down: named{Inbound: "outside-2.test, " + either},
+		page: []string{inboundStops}, down: named{Inbound: "outside-2.test, " + either}, isPartial: true,
 	},
 	{
 		name: "suspends us, and the gateway holds",
@@ -230,7 +237,7 @@ var outsideRows = []row{
 			b.Outside1.Set(mailsim.RcptReply("550 5.7.1 account suspended"), mailsim.Out)
 			b.Gateway.Set(mailsim.Hold, mailsim.In)
 		},
-		page: []string{inboundStops}, down: named{Inbound: "outside-2.test, " + either},
+		page: []string{inboundStops}, down: named{Inbound: "outside-2.test, " + either}, tickets: []string{"trouble with the monitor's own account"},
 	},
 	{
 		name: "both down", lasts: blindLength,
@@ -238,10 +245,10 @@ var outsideRows = []row{
 			b.Outside1.SetDown(true)
 			b.Outside2.SetDown(true)
 		},
-		page: []string{"The monitor is blind for example.test-inbound and example.test-outbound", "trouble at outside-1.test and outside-2.test"}, tickets: []string{"Trouble at outside-1.test and outside-2.test: "},
+		page: []string{"The monitor is blind for example.test-inbound and example.test-outbound", "trouble at outside-1.test and outside-2.test"}, tickets: []string{outsideTicket},
 	},
 	{
-		name: "the only one is down", file: oneOutsideFile, lasts: ticketLength - 30*time.Second, // with its recovery, less than a blind page takes
+		name: "the only one is down", file: oneOutsideFile, lasts: 7 * time.Minute, // with its recovery, less than a blind page takes
 		fault: func(b *bubble) { b.Outside1.SetDown(true) }, tickets: []string{outsideTicket},
 	},
 	{
@@ -265,7 +272,6 @@ func TestTruthTable(t *testing.T) {
 }
 
 func (r row) play(b *bubble) {
-	r.slack = cmp.Or(r.slack, time.Minute)
 	if r.lasts == 0 && r.page != nil {
 		r.lasts = outageLength
 	}
@@ -348,6 +354,11 @@ func (r row) checkTickets(b *bubble) {
 	}
 }
 
+// explains reports whether a downtime fits the fault. It may never be longer.
+func (r row) explains(downtime time.Duration) bool {
+	return downtime <= r.lasts && downtime >= r.lasts-unseen
+}
+
 // checkMinutes checks the SLA: a service's own account has all minutes of its downtime, a party that is
 // named alone is charged with them, and several that are named share them.
 func (r row) checkMinutes(b *bubble) {
@@ -355,7 +366,7 @@ func (r row) checkMinutes(b *bubble) {
 	b.must(err)
 
 	check := func(a api.SLA, what string, minutes int, isWanted bool) {
-		if isWanted && (time.Duration(minutes)*time.Minute-r.lasts).Abs() > r.slack || !isWanted && minutes > 0 {
+		if isWanted && !r.explains(time.Duration(minutes)*time.Minute) || !isWanted && minutes > 0 {
 			b.Errorf("%s has %d minutes %s at %q, with the suspects %q", a.Service, minutes, what, a.Provider, r.down[a.Service])
 		}
 	}
@@ -379,7 +390,7 @@ func (r row) checkDowntime(b *bubble) {
 		for _, in := range c.Incidents() {
 			for _, d := range in.Downtime {
 				got[d.Service] += api.FormatParties(d.Suspects)
-				if length := d.To.Sub(d.From); (length - r.lasts).Abs() > r.slack {
+				if length := d.To.Sub(d.From); !r.explains(length) {
 					b.Errorf("at %s, %s was down for %v, want %v", region, d.Service, length, r.lasts)
 				}
 			}

@@ -205,7 +205,7 @@ func (b *bubble) disturbBooks(random *rand.Rand) {
 			restored.Start()
 		},
 		func(*Host) {
-			b.rewrite(func(file string) string { return "interval: 2m\n" + file })
+			b.rewrite(func(file string) string { return strings.Replace(file, "interval: 20s", "interval: 40s", 1) })
 			b.apply()
 		},
 		func(*Host) { // added
@@ -251,7 +251,7 @@ func copyDatabases(b *bubble, from, to string) {
 // A route is removed while its mail is held. All of that is delivered later, when nobody looks for it.
 func TestTheMailOfARemovedRouteIsNotLost(t *testing.T) {
 	const route = "routes:\n  relay: {from: outside-1, to: outside-2}\n"
-	inBubble(t, route+smallFile, func(b *bubble) {
+	inBubble(t, route+edited(smallFile, "outside-1: {", "outside-1: {daily_limit: 0, "), func(b *bubble) {
 		b.Outside1.Set(mailsim.Hold)
 		time.Sleep(8 * time.Minute)
 		b.edit(route, "")
@@ -263,7 +263,7 @@ func TestTheMailOfARemovedRouteIsNotLost(t *testing.T) {
 		in, _ := c.Incident("delivery/outside-1.test/1")
 		accounts, err := c.SLA(thisMonth(), "relay")
 		b.must(err)
-		if m, a := in.Mail, accounts[0]; m.Unknown != m.Sent || m.Sent < 20 || a.Count.Lost+a.Count.Pending > 0 || a.Down < 7 {
+		if m, a := in.Mail, accounts[0]; m.Unknown != m.Sent || m.Sent < 20 || a.Count.Lost+a.Count.Pending > 0 || a.Down < 6 {
 			b.Errorf("the incident counts %+v, and the month %+v with %d minutes down", m, a.Count, a.Down)
 		}
 

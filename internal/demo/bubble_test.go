@@ -36,8 +36,9 @@ func init() {
 }
 
 // smallFile is File with only the service Internal and one control, for the tests that need no more.
-// They take a third of the CPU time.
-var smallFile = edited(File, " outside: [outside-1, outside-2],", "", `, "tls://control-2.test", "tls://control-3.test"`, "")
+// They take a third of the CPU time. It has no daily limit, and each region sends a canary a minute.
+var smallFile = edited(File, "name: demo\n", "name: demo\ninterval: 20s\n", "inside:    {", "inside:    {daily_limit: 0, ",
+	" outside: [outside-1, outside-2],", "", `, "tls://control-2.test", "tls://control-3.test"`, "")
 
 // edited returns a text with the first of each pair replaced by the second. It panics if one is missing.
 func edited(text string, pairs ...string) string {
@@ -196,7 +197,7 @@ func (b *bubble) of(kind incident.NoticeKind, subject api.SubjectKind) []noticed
 // awaitPage waits for a pager's nth alert, counted from 1, and returns it.
 func (b *bubble) awaitPage(pager *pagersim.Server, n int) pagersim.Incident {
 	b.Helper()
-	b.within(4*time.Minute, "page", func() bool { return len(pager.Incidents()) >= n })
+	b.within(6*time.Minute, "page", func() bool { return len(pager.Incidents()) >= n })
 	return pager.Incidents()[n-1]
 }
 

@@ -16,25 +16,30 @@ import (
 // acceptedBy returns how many mails a provider has taken for its mailboxes.
 func acceptedBy(p *Server) int { return len(p.Deliveries()) + p.Queue() }
 
-// The domain's account has the limit of Google Workspace, so its routes run every nine minutes. That
+// The domain's account has a low limit, so its outbound mail has a canary only every ten minutes or so. That
 // slows no other route. An outage is still paged, blamed and closed without waiting for many intervals.
 func TestADailyLimitSlowsOnlyItsAccount(t *testing.T) {
-	file := edited(File, "imap: mail.tenant.test}", "imap: mail.tenant.test, daily_limit: 2000}")
+	file := edited(File, "imap: mail.tenant.test}", "imap: mail.tenant.test, daily_limit: 300}")
 	inBubble(t, file, func(b *bubble) {
-		const interval = 9 * time.Minute
-		sentIn := func(d time.Duration) (outbound, others int) {
-			outbound = -acceptedBy(b.Outside1) - b.Gateway.Queue()
-			others = -acceptedBy(b.Tenant)
-			time.Sleep(d)
-			return outbound + acceptedBy(b.Outside1) + b.Gateway.Queue(), others + acceptedBy(b.Tenant)
+		inbound := b.roster().IntervalOf(Inbound)
+		interval := b.roster().IntervalOf(Outbound)
+		if inbound != 140*time.Second || interval < 9*time.Minute {
+			b.Errorf("an inbound canary every %v, and an outbound one every %v", inbound, interval)
 		}
-		if outbound, others := sentIn(interval); outbound != 3 || others != 3+2*3*9 {
-			b.Errorf("in an interval of health, %d canaries on one outbound route and %d on the inbound and internal ones", outbound, others)
+
+		sentIn := func(d time.Duration) int {
+			count := func() int { return acceptedBy(b.Outside1) + acceptedBy(b.Outside2) + b.Gateway.Queue() }
+			before := count()
+			time.Sleep(d)
+			return count() - before
+		}
+		if outbound := sentIn(3 * interval); outbound != 3 {
+			b.Errorf("%d outbound canaries in three intervals of health", outbound)
 		}
 
 		began := time.Now()
 		b.Gateway.Set(mailsim.Hold, mailsim.Out)
-		b.within(270*time.Second, "known, as config check says", b.state(api.Down, Outbound))
+		b.within(interval+time.Minute, "known", b.state(api.Down, Outbound))
 		page := b.awaitPage(b.Pager, 1)
 		b.Logf("paged after %v", page.Opened.Sub(began))
 		if text := b.Pager.RecordedCalls()[len(b.Pager.RecordedCalls())-1].Payload; !strings.Contains(string(text), "Acme") {
@@ -42,7 +47,7 @@ func TestADailyLimitSlowsOnlyItsAccount(t *testing.T) {
 		}
 
 		time.Sleep(3 * time.Minute)
-		if outbound, _ := sentIn(interval); outbound != 2*3 {
+		if outbound := sentIn(interval); outbound > 20 {
 			b.Errorf("in an interval of the outage, %d canaries on two outbound routes", outbound)
 		}
 
@@ -63,7 +68,7 @@ func TestManyRoutesDoNotPushAProviderOver(t *testing.T) {
 		file += fmt.Sprintf("  r%d: {from: inside, to: inside}\n", i)
 	}
 	alone, _, _ := strings.Cut(smallFile, "regions:")
-	file += edited(alone, "domains:\n  example.test: {account: inside, gateway: acme}\n", "")
+	file += edited(alone, "daily_limit: 0", "daily_limit: 5000", "domains:\n  example.test: {account: inside, gateway: acme}\n", "")
 
 	inWorld(t, file, func(b *bubble) {
 		host := b.NewHost("eu-west")
@@ -81,19 +86,19 @@ func TestManyRoutesDoNotPushAProviderOver(t *testing.T) {
 		}
 		watch(3 * time.Minute)
 		b.Tenant.Set(mailsim.Hold)
-		watch(5 * time.Minute)
+		watch(10 * time.Minute)
 		b.Tenant.Set(mailsim.Normal)
 		b.Tenant.Release()
 		watch(3 * time.Minute)
 
-		const window = int(5 * time.Minute / step)
+		const window = int(time.Minute / step)
 		most := 0
 		for i := range accepted[window:] {
 			most = max(most, accepted[i+window]-accepted[i])
 		}
-		b.Logf("%d mails in the first %v, at most %d in five minutes", accepted[1], step, most)
-		if healthy := 5 * routes; accepted[1] > routes/5 || most <= healthy || 2*most >= 3*healthy {
-			b.Errorf("want at most %d, and between 1 and 1.5 times %d", routes/5, healthy)
+		b.Logf("%d mails in the first %v, at most %d in a minute", accepted[1], step, most)
+		if most > 30 {
+			b.Error("Microsoft 365 would throttle the account")
 		}
 		if pages := b.Pager.Incidents(); len(pages) != 1 {
 			b.Errorf("%d pages", len(pages))

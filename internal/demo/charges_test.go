@@ -79,7 +79,7 @@ func TestTheSLAChargesThePartyThatWasNamed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, tale.file, func(b *bubble) {
-				const minutes = 6
+				const minutes = 20
 				time.Sleep(2 * time.Minute)
 				tale.fault(b)
 				time.Sleep(minutes * time.Minute)
@@ -104,11 +104,12 @@ func TestTheSLAChargesThePartyThatWasNamed(t *testing.T) {
 	}
 }
 
-// describeCharge names the kinds of minutes that an account has. It adds their number if that is far from the fault's.
+// describeCharge names the kinds of minutes that an account has. It adds their number if that is more than
+// the fault's, or far less.
 func describeCharge(a api.SLA, minutes int) string {
 	var words []string
 	add := func(word string, n int) {
-		if n >= minutes-1 && n <= minutes+1 {
+		if n >= minutes*2/3 && n <= minutes {
 			words = append(words, word)
 		} else if n > 0 {
 			words = append(words, fmt.Sprint(n, " ", word))

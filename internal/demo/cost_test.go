@@ -35,7 +35,7 @@ var costDomains = flag.Int("cost", 0, "have TestCost measure so many domains")
 
 const (
 	day        = 24 * time.Hour
-	turn       = 10 * time.Minute // in which each region tries each of 100 domains
+	turn       = 10 * time.Minute // in which each of 100 domains is tried
 	detailDays = 14               // as in package coordinator
 	canaryDays = 100              // the default of history.keep
 	measured   = "eu-west"        // the node whose pages are read
@@ -51,7 +51,8 @@ func TestCost(t *testing.T) {
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 
-	inWorld(t, CustomersFile(*costDomains), func(b *bubble) {
+	file := strings.ReplaceAll(CustomersFile(*costDomains), "{username: canary@outside", "{daily_limit: 20000, username: canary@outside")
+	inWorld(t, file, func(b *bubble) {
 		fmt.Printf("| each node of three, %d domains | measured | aim | load average |\n|---|---|---|---|\n", *costDomains)
 		b.measureHealth()
 		b.measureHistory()
@@ -110,8 +111,8 @@ func (b *bubble) measureHealth() {
 	time.Sleep(turn - 2*time.Minute)
 
 	b.measureSpan("healthy, mail takes 3 s", 3*time.Minute, 5, 150)
-	if !b.isShownByAll(upEverywhere) {
-		b.Fatal("not all regions are up")
+	if !b.state(api.Up, CustomerDomain(1)+"-inbound")() {
+		b.Fatal("the first domain is not up")
 	}
 	b.quiet()
 

@@ -5,6 +5,8 @@ package demo
 import (
 	"testing"
 	"time"
+
+	"mailquorum/probes"
 )
 
 // SmallFile is smallFile for the tests that import the commands.
@@ -13,11 +15,14 @@ var SmallFile = smallFile
 // CountSent returns how many scheduled canaries the agents have journaled since a time.
 func (w *World) CountSent(t *testing.T, since time.Time) (n int) {
 	for _, h := range w.Hosts {
-		c, err := h.Parts().Journal.Count(Internal, since)
+		err := h.Parts().Journal.All(since, time.Now(), func(c probes.Canary) {
+			if c.Service == Internal && !c.Confirm {
+				n++
+			}
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		n += int(c.Sent)
 	}
 	return n
 }

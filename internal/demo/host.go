@@ -42,7 +42,7 @@ type Host struct {
 // the hosts that are in w.Hosts.
 func (w *World) NewHost(name string) *Host {
 	dir := filepath.Join(w.opt.Dir, name)
-	files := setup.Host{File: filepath.Join(dir, config.FileName), State: filepath.Join(dir, "state")}
+	files := setup.Host{File: filepath.Join(dir, config.FileName), State: filepath.Join(dir, "state"), Speed: w.opt.Speed}
 	return &Host{Host: files, Name: name + ".monitor.test", world: w, region: name}
 }
 

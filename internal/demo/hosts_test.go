@@ -293,7 +293,7 @@ func TestAPageEndsThoughTheOnlyCoordinatorLosesItsState(t *testing.T) {
 		b.closeSMTP()
 		b.awaitAlerts(3*time.Minute, b.Pager, api.SubjectDelivery, 2, open)
 		b.openSMTP()
-		b.awaitAlerts(10*time.Minute, b.Pager, api.SubjectDelivery, 2, resolved)
+		b.awaitAlerts(35*time.Minute, b.Pager, api.SubjectDelivery, 2, resolved) // a relapse has a longer hold
 	})
 }
 

@@ -19,7 +19,7 @@ import (
 func TestSilentQueueIsAnOutageAndNothingIsLost(t *testing.T) {
 	inWorld(t, File, func(b *bubble) {
 		b.startCluster()
-		in := b.outageAndBack(3*time.Minute, func() { b.Gateway.Set(mailsim.Hold) }, func() { b.Gateway.Release() }, Inbound, Outbound)
+		in := b.outageAndBack(5*time.Minute, func() { b.Gateway.Set(mailsim.Hold) }, func() { b.Gateway.Release() }, Inbound, Outbound)
 		if got := fmt.Sprint(in.Services); got != fmt.Sprint([]string{Inbound, Outbound}) {
 			b.Errorf("the incident has hit %s, want both directions and no internal mail", got)
 		}

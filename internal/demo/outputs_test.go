@@ -75,7 +75,12 @@ func holdMail(t *testing.T, dir string) (views []view) {
 	if least, most := all-w.CountSent(t, released.Add(-11*time.Second)), all-w.CountSent(t, released.Add(-9*time.Second)); n < least || n > most {
 		t.Errorf("the incident counts %d mails, the agents %d to %d", n, least, most)
 	}
-	want := fmt.Sprintf("%d of %d delayed, by up to 2 min 37 s (usually 0.1 s); none lost", n, n)
+
+	// A mailbox that has had no mail for minutes is not polled, so the release may show a few seconds late.
+	want := takeView(t, w, "eu-west").Incident.MailSummary()
+	if pattern := fmt.Sprintf(`^%d of %d delayed, by up to 2 min (3[7-9]|4[0-2]) s \(usually 0\.[12] s\); none lost$`, n, n); !regexp.MustCompile(pattern).MatchString(want) {
+		t.Errorf("the summary is %q", want)
+	}
 	t.Log(resolve)
 	if !strings.Contains(resolve, want) {
 		t.Errorf("the resolve lacks %q", want)

@@ -87,6 +87,7 @@ func runAtSpeed(ctx context.Context, opt PlayOptions, speed int) (err error) {
 		Dir:     dir,
 		File:    scaledFile(speed),
 		Transit: time.Second / time.Duration(speed),
+		Speed:   speed,
 		Version: opt.Version,
 		Observe: story.AddNotice,
 		Buttons: buttons(),

@@ -38,8 +38,9 @@ func TestTheReportGivesEachPartyItsOwnQueueIDs(t *testing.T) {
 	inBubble(t, edited(File, "gateway: acme", "gateway: acme, bypass: canary@tenant.test"), func(b *bubble) {
 		b.DNS.SetMX(Domain, "mx1.gateway.test", "mx2.gateway.test", "mx2.gateway.test")
 		b.within(15*time.Minute, "the ticket", func() bool { return len(b.Room.Messages()) > 0 })
+		time.Sleep(10 * time.Minute) // mail that arrives clears the new records
 		b.Gateway.Set(mailsim.Hold, mailsim.In)
-		time.Sleep(4 * time.Minute)
+		time.Sleep(9 * time.Minute)
 		b.must(b.Heal())
 		r, text, csv := b.reportOfInbound()
 
@@ -47,7 +48,7 @@ func TestTheReportGivesEachPartyItsOwnQueueIDs(t *testing.T) {
 			`- The test mails point to Acme\.`,
 			`sent past the gateway meanwhile, [1-9]\d* of \d+ arrived on time`,
 			`(?s)## What had changed[^#]*The MX records of example.test changed`,
-			`\|---\|\n\| Acme \| mx[12].gateway.test \| MQ\w+ \| [^|]+ \| [34] min`, // the suspect comes first
+			`\|---\|\n\| Acme \| mx[12].gateway.test \| MQ\w+ \| [^|]+ \| [5-9] min`, // the suspect comes first
 			`\| tenant.test \| mail.tenant.test \| MQ\w+ \|`,
 			`\| outside-1.test \| mail.outside-1.test \| MQ\w+ \|`,
 		} {
@@ -66,7 +67,7 @@ func TestTheReportGivesEachPartyItsOwnQueueIDs(t *testing.T) {
 }
 
 func TestTheReportNamesTheHostThatHeldTheMail(t *testing.T) {
-	inBubble(t, File, func(b *bubble) {
+	inBubble(t, withMoreMail(File), func(b *bubble) { // it takes some thirty canaries to tell the hosts apart
 		b.Gateway[1].Set(mailsim.Hold, mailsim.In)
 		time.Sleep(10 * time.Minute)
 		b.must(b.Heal())

@@ -57,12 +57,12 @@ func TestSlowMailIsATicket(t *testing.T) {
 		b.quiet()
 
 		b.Tenant.Set(mailsim.LateDelivery(70 * time.Second))
-		b.between(10*time.Minute, 13*time.Minute, "ticket", func() bool { return len(b.OtherTeam.Incidents()) > 0 })
+		b.between(10*time.Minute, 15*time.Minute, "ticket", func() bool { return len(b.OtherTeam.Incidents()) > 0 })
 		b.within(0, "degraded", b.state(api.Degraded))
 
 		b.Tenant.Set(mailsim.Normal)
 		b.within(10*time.Minute, "recovering", b.state(api.Recovering))
-		b.between(290*time.Second, 6*time.Minute, "closed", b.hasNoticed(incident.NoticeClosed))
+		b.between(14*time.Minute, 16*time.Minute, "closed", b.hasNoticed(incident.NoticeClosed))
 		b.awaitResolve()
 		b.oneOfEach(b.OtherTeam)
 		b.wantNoPage()
@@ -202,26 +202,6 @@ func TestABlindMonitorPagesSoonerIfNothingExplainsTheFailures(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestARegionThatIsOftenDownAloneIsOnProbation(t *testing.T) {
-	inBubble(t, smallFile, func(b *bubble) {
-		refuse := func(region string) {
-			b.Tenant.Set(mailsim.RcptReply("451 4.3.0 local error"), b.Network.IP(b.Hosts[region].Name).String())
-		}
-
-		for range 4 {
-			refuse("us-east")
-			b.within(5*time.Minute, "down alone", b.state(api.Regional))
-			b.Tenant.Set(mailsim.Normal)
-			b.within(10*time.Minute, "all regions up", func() bool { return b.isShownByAll(upEverywhere) })
-		}
-
-		refuse("us-east")
-		refuse("eu-west")
-		b.within(5*time.Minute, "on probation", func() bool { return strings.Contains(b.drawVotes(), "one of them on probation") })
-		b.quiet()
-	})
 }
 
 func TestTheLossOfOneOfTwoRegionsLeavesOnlyAnUnconfirmedPage(t *testing.T) {
@@ -371,7 +351,7 @@ func TestAnOwnSecretWinsAndIsBoundToItsServers(t *testing.T) {
 func TestTheLossOfAPartOfTheMailPages(t *testing.T) {
 	inBubble(t, oneOutsideFile, func(b *bubble) {
 		b.Gateway[1].Set(mailsim.Drop, mailsim.In)
-		b.awaitAlerts(15*time.Minute, b.Pager, api.SubjectDelivery, 1, open)
+		b.awaitAlerts(45*time.Minute, b.Pager, api.SubjectDelivery, 1, open)
 	})
 }
 
@@ -398,22 +378,23 @@ func TestAFurtherRaisePagesOnlyAfterAWhile(t *testing.T) {
 	onOneHost(t, smallFile, func(b *bubble, _ *Host) {
 		raiseAndLower := func() {
 			b.closeSMTP()
-			time.Sleep(3 * time.Minute)
+			time.Sleep(4 * time.Minute)
 			b.within(0, "raised", b.state(api.Down))
 			b.openSMTP()
 			b.within(10*time.Minute, "lowered", b.state(api.Degraded))
 		}
 
 		time.Sleep(8 * time.Minute) // the region learns what is usual
-		b.Tenant.Set(mailsim.LateDelivery(30 * time.Second))
-		time.Sleep(5 * time.Minute)
+		b.Tenant.Set(mailsim.LateDelivery(70 * time.Second))
+		time.Sleep(8 * time.Minute)
 
 		raiseAndLower()
 		raiseAndLower()
 		b.awaitAlerts(0, b.Pager, api.SubjectDelivery, 1, open)
 
 		time.Sleep(20 * time.Minute)
-		raiseAndLower()
+		b.closeSMTP()
+		time.Sleep(5 * time.Minute) // the late mail still arrives at first
 		if pages := b.Pager.Incidents(); len(pages) != 2 || !strings.Contains(pages[1].Key, "/page-2/") {
 			b.Errorf("want a second page: %+v", pages)
 		}

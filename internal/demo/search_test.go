@@ -32,6 +32,9 @@ func TestSearch(t *testing.T) {
 				random := rand.New(rand.NewPCG(seed, 0))
 				s.do("backup")
 				s.do("wait 1m0s")
+				if seed%2 == 0 {
+					s.do("maintenance 15m0s")
+				}
 				for range 12 {
 					s.do(s.next(random))
 					s.do(fmt.Sprint("wait ", drawPause(random)))

@@ -19,15 +19,15 @@ func TestAnOutageOfTheGatewayIsKnownAndPagedInTime(t *testing.T) {
 	t.Parallel()
 	const moments = 6
 	for mode, limit := range map[mailsim.Mode]struct{ known, paged time.Duration }{
-		mailsim.Reject: {17 * time.Second, 150 * time.Second},
-		mailsim.Hold:   {61 * time.Second, 165 * time.Second},
+		mailsim.Reject: {100 * time.Second, 210 * time.Second},
+		mailsim.Hold:   {170 * time.Second, 240 * time.Second},
 	} {
 		var known, paged atomic.Int64 // sums
 		t.Run(mode.String(), func(t *testing.T) {
 			for i := range moments {
 				t.Run(fmt.Sprint(i), func(t *testing.T) {
 					inBubble(t, File, func(b *bubble) {
-						const step = 70 * time.Second / moments // the regions' inbound canaries are 10 s apart
+						const step = 140 * time.Second / moments // inbound canaries are so far apart
 						time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(4*time.Minute + time.Duration(i)*step)))
 						began := time.Now()
 						b.Gateway.Set(mode, mailsim.In)

@@ -33,13 +33,14 @@ var storyFile = strings.Replace(File, "gateway: acme", "gateway: acme, bypass: c
   acme: {support: "+44 20 7946 0142, contract AC-5501"}
 `
 
-// scaledFile returns storyFile with a real monitor's times, speed times faster.
+// scaledFile returns storyFile with a real monitor's times, speed times faster. Its accounts have no daily
+// limits, which would slow the canaries down again.
 func scaledFile(speed int) string {
 	scale := func(d time.Duration) time.Duration { return d / time.Duration(speed) }
 	usual := roster.DefaultTiming()
 	alerts := fmt.Sprintf("alerts: {for: %v, slow: %v, ", scale(roster.DefaultFor), scale(roster.DefaultSlow))
 	timing := fmt.Sprintf("interval: %v\ndeadline: %v\n", scale(usual.Interval), scale(usual.Deadline))
-	return strings.Replace(storyFile, "alerts: {", alerts, 1) + timing
+	return strings.NewReplacer("alerts: {", alerts, "{username:", "{daily_limit: 0, username:").Replace(storyFile) + timing
 }
 
 const (
@@ -236,14 +237,14 @@ func (s *Story) playSetup(ctx context.Context) {
 
 func (s *Story) playHealthy(ctx context.Context) {
 	s.printHeading("All is well")
-	s.logEventf("%d regions send canaries to, from and within %s, %d of them count the votes",
+	s.logEventf("%d regions send canaries to, from and within %s, %d of them can page",
 		len(s.w.Hosts), Domain, len(s.w.Coordinators()))
 	ok := s.until(ctx, 40*time.Second, func() bool { return s.w.isShownByAll(upEverywhere) })
-	s.must(ok, "all regions vote up")
+	s.must(ok, "mail arrives in all regions")
 	s.pause(ctx, 2*time.Second)
 
 	s.must(len(s.w.Pager.Incidents()) == 0, "nobody is paged while all is well")
-	s.logEventf("all %d regions vote up: %d canaries have reached the tenant so far",
+	s.logEventf("mail arrives in all %d regions: %d canaries have reached the tenant so far",
 		len(s.w.Hosts), len(s.w.Tenant.Deliveries()))
 }
 
@@ -274,14 +275,14 @@ func (s *Story) playOutsideFault(ctx context.Context) {
 	s.w.Outside2.Set(mailsim.Hold)
 	s.logEventf("%s, where we borrow an account, holds all mail", failingOutsider)
 
-	told := s.until(ctx, 40*time.Second, func() bool { return s.w.Room.has("Trouble at " + failingOutsider + ":") })
+	told := s.until(ctx, 60*time.Second, func() bool { return s.w.Room.has("Trouble between " + failingOutsider) })
 	s.must(told, "a ticket names %s", failingOutsider)
 	s.must(s.w.isShownByAll(isUp), "the domain's mail counts as working")
 
 	s.w.Outside2.Release()
 	s.logEventf("it delivers again")
-	back := s.until(ctx, 40*time.Second, func() bool {
-		return s.w.Room.has("No route of") && s.w.isShownByAll(upEverywhere)
+	back := s.until(ctx, 60*time.Second, func() bool {
+		return s.w.Room.has("on all routes again") && s.w.isShownByAll(upEverywhere)
 	})
 	s.must(back, "the ticket is closed")
 	s.must(s.isAllQuiet(), "nobody is paged for an outside provider")

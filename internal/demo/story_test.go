@@ -33,10 +33,11 @@ func TestStory(t *testing.T) {
 		if !slices.ContainsFunc(b.Pager.RecordedCalls(), namesGateway) {
 			b.Errorf("the page does not name the gateway alone: %+v", b.Pager.Incidents())
 		}
-		if first := b.Room.Messages()[0]; !strings.HasPrefix(first, "*warning*: Trouble at "+failingOutsider) {
+		if first := b.Room.Messages()[0]; !strings.HasPrefix(first, "*warning*: Trouble between "+failingOutsider) {
 			b.Errorf("the room's first message is %q, want the ticket", first)
 		}
 
+		time.Sleep(time.Hour) // until most of the recent mail is healthy again
 		b.checkLegs()
 		b.checkReadme(out.String())
 	})

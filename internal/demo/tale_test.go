@@ -43,6 +43,7 @@ var taleFile = trackedFile + MoreRegions
 //	apply                  the configuration changes, on the hosts that can be reached
 //	thief REGION           it stops, and a thief uses its key; "gone" brings it back
 //	clock REGION 1h0m0s    its clock jumps by so much from the truth
+//	maintenance 10m0s      a coordinator records a window of that length, from now on
 //	wait 1m0s              checks the invariants meanwhile
 //	expect 1               so many outages were opened until now
 type tale struct {
@@ -57,15 +58,21 @@ type tale struct {
 	minor  map[string]bool   // nodes that can hear no quorum of regions since then
 	side   map[string]string // by region; empty while they are not cut
 
-	faults    map[string]string    // the region with a fault of its cable, path or disk, or with a thief
-	troubled  map[string]time.Time // by region: when its own trouble was last seen
-	pathFails time.Time            // when a broken path was last seen
-	changed   time.Time            // when the last thing happened
-	outages   int                  // of the provider, so far
-	applies   int
-	backups   map[string]string // directories, by region
-	judged    int               // pages that were found to be justified
+	faults        map[string]string    // the region with a fault of its cable, path or disk, or with a thief
+	troubled      map[string]time.Time // by region: when its own trouble was last seen
+	pathFails     time.Time            // when a broken path was last seen
+	changed       time.Time            // when the last thing happened
+	outages       int                  // of the provider, so far
+	applies       int
+	backups       map[string]string // directories, by region
+	unpaged       []window          // the outages since the last page, and that one
+	windows       []window          // of maintenance, from when all hosts have heard of them
+	hasWrongClock bool              // some host has had one, by which a window may be over
+	judged        int               // pages that were found to be justified
 }
+
+// window is a span of time. It has no end while it lasts.
+type window struct{ from, until time.Time }
 
 func newTale(b *bubble) *tale {
 	return &tale{
@@ -104,10 +111,13 @@ func (s *tale) do(line string) {
 		s.moveFault(f[0], f[1])
 	case "apply":
 		s.change()
+	case "maintenance":
+		s.recordWindow(s.duration(f[1]))
 	case "thief":
 		s.thief(f[1])
 	case "clock":
 		s.Hosts[f[1]].SetClockOffset(s.duration(f[2]))
+		s.hasWrongClock = true
 	case "wait":
 		for end := time.Now().Add(s.duration(f[1])); time.Now().Before(end); time.Sleep(5 * time.Second) {
 			s.check()
@@ -161,11 +171,44 @@ func (s *tale) provider(broken bool) {
 	}
 	if s.broken && !broken {
 		s.mended = time.Now()
+		s.unpaged[len(s.unpaged)-1].until = s.mended
 	}
 	if broken && !s.broken {
 		s.outages++
+		s.unpaged = append(s.unpaged, window{from: time.Now()})
 	}
 	s.broken = broken
+}
+
+// recordWindow has a coordinator record maintenance. The caller makes sure that all hosts can hear it.
+func (s *tale) recordWindow(lasts time.Duration) {
+	now := time.Now()
+	_, err := s.coordinator(regions[2]).AddRemark(api.Remark{Kind: api.Maintenance, Author: "test", From: now, Until: now.Add(lasts)})
+	s.must(err)
+	time.Sleep(5 * time.Second)
+	s.windows = append(s.windows, window{time.Now(), now.Add(lasts)})
+}
+
+// isInMaintenance reports whether t is in a window.
+func (s *tale) isInMaintenance(t time.Time) bool {
+	return slices.ContainsFunc(s.windows, func(w window) bool { return t.After(w.from) && t.Before(w.until) })
+}
+
+// checkPageIsDue verifies that an outage pages neither before alerts.for nor during maintenance. Earlier
+// outages may add up with it.
+func (s *tale) checkPageIsDue(page pagersim.Incident) {
+	var failed time.Duration
+	for _, w := range s.unpaged {
+		failed += cmp.Or(w.until, page.Opened).Sub(w.from)
+	}
+	if failed < roster.DefaultFor {
+		s.Fatalf("a page after %v of failures, before alerts.for: %+v", failed, page)
+	}
+	s.unpaged = s.unpaged[len(s.unpaged)-1:]
+
+	if s.isInMaintenance(page.Opened) && !s.hasWrongClock {
+		s.Fatalf("a page during maintenance: %+v", page)
+	}
 }
 
 // moveFault gives a region the only fault of its kind.
@@ -192,7 +235,9 @@ func (s *tale) moveFault(kind, region string) {
 // change applies a new interval, and with it a new roster. Apply may fail: the tale goes on.
 func (s *tale) change() {
 	s.applies++
-	s.rewrite(func(string) string { return taleFile + fmt.Sprintf("interval: %ds\n", 60-s.applies) })
+	s.rewrite(func(string) string {
+		return edited(taleFile, "interval: 20s", fmt.Sprintf("interval: %dms", 20000-100*s.applies))
+	})
 	if _, err := s.Laptop.Apply(s.Context(), setup.Options{Force: true}); err != nil {
 		s.Log(err)
 	}
@@ -338,6 +383,7 @@ func (s *tale) checkPages() {
 	for _, page := range pages[s.judged:] {
 		switch {
 		case strings.Contains(page.Key, "/delivery/") && len(findAlerts(s.Pager, api.SubjectDelivery)) <= s.outages:
+			s.checkPageIsDue(page)
 		case strings.Contains(page.Key, "/unconfirmed/") && mailFails && len(troubled) > 0:
 		case strings.Contains(page.Key, "/blind/") && len(troubled) > 1:
 		default:
@@ -372,7 +418,8 @@ const (
 // checkOutageIsPaged verifies that a lasting outage has an open page, if a quorum sees the refusals.
 func (s *tale) checkOutageIsPaged() {
 	witnesses := slices.DeleteFunc(s.quorum(), func(region string) bool { return s.faults["path"] == region })
-	isDue := s.broken && time.Since(s.changed) > pagedWithin && len(witnesses) >= roster.QuorumSize(len(regions))
+	isHeldBack := slices.ContainsFunc(s.windows, func(w window) bool { return time.Since(w.until) < time.Minute || s.hasWrongClock })
+	isDue := s.broken && !isHeldBack && time.Since(s.changed) > pagedWithin && len(witnesses) >= roster.QuorumSize(len(regions))
 	if isDue && !slices.ContainsFunc(findAlerts(s.Pager, api.SubjectDelivery), pagersim.Incident.Open) {
 		s.Fatalf("a lasting outage has no open page: %+v\n%s", s.Pager.Incidents(), s.drawVotes())
 	}

@@ -14,9 +14,10 @@ import (
 	"mailquorum/internal/config"
 	"mailquorum/internal/mesh"
 	"mailquorum/internal/node"
+	"mailquorum/internal/observation"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
+	"mailquorum/probes"
 )
 
 // steal lets a thief join the mesh with the key of a host that is stopped.
@@ -107,7 +108,7 @@ func TestAStolenCoordinatorKeySilencesNobodyUnseen(t *testing.T) {
 	})
 }
 
-// speak lets a thief use an agent's key. The thief votes down at the epoch that the others vote on,
+// speak lets a thief use an agent's key. The thief reports a refused canary of each service every second,
 // until end is called.
 func (s *tale) speak(name string, boot uint64) (end func()) {
 	heard := make(chan []byte, 1024)
@@ -122,7 +123,8 @@ func (s *tale) speak(name string, boot uint64) (end func()) {
 	stop, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
-		board, epoch := wire.NewBoard(members, name), uint64(1)
+		board := wire.NewBoard(members, name)
+		var feed observation.Feed
 		tick := time.NewTicker(time.Second)
 		defer tick.Stop()
 		for seq := uint64(1); ; {
@@ -134,12 +136,16 @@ func (s *tale) speak(name string, boot uint64) (end func()) {
 				if err != nil || e.Kind != wire.KindReport {
 					continue
 				}
-				if entry, err := board.Accept(time.Now(), e, raw); err == nil && len(entry.Report.Votes) > 0 {
-					epoch = max(epoch, entry.Report.Votes[0].Epoch)
-				}
+				board.Accept(time.Now(), e, raw)
 			case now := <-tick.C:
-				r := wire.Report{Roster: members.Hash(), Boot: boot, Seq: seq, Wall: now.UnixMilli(), Echo: board.Echo(),
-					Votes: []wire.Vote{{Question: wire.Delivery, Opinion: vote.Down, Epoch: epoch, Reason: vote.Refused, Since: now.UnixMilli(), Weight: 1000}}}
+				for service := range members.Services {
+					feed.Put(observation.Observation{ID: feed.Revision(), Service: service, Sent: now, Known: now,
+						Outcome: probes.Failed, Stage: probes.StageData, Reply: probes.Reply{Code: 451}})
+				}
+				r := wire.Report{Roster: members.Hash(), Boot: boot, Seq: seq, Wall: now.UnixMilli(), Echo: board.Echo(), Revision: feed.Revision()}
+				after := feed.Revision() - min(feed.Revision(), 30)
+				r.Batches = []wire.Batch{wire.MakeBatch(&feed, after, func(t time.Time) time.Time { return t })}
+				r.Batches[0].After = 0 // so that peers take it, whatever they have missed
 				m.Send(r.Seal(members.Cluster, name, key))
 				seq++
 			}

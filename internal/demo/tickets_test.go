@@ -305,7 +305,7 @@ func TestAPagerThatRefusesAndTheOutageThatItMissedAreTickets(t *testing.T) {
 		const missed = "warning: An outage ended before on-call took its page"
 		b.Pager.SetFault(pagersim.Fault{Status: http.StatusBadRequest})
 		b.Gateway.Set(mailsim.Hold)
-		b.within(3*time.Minute, "outage", b.state(api.Down, Inbound, Outbound))
+		b.within(5*time.Minute, "outage", b.state(api.Down, Inbound, Outbound))
 		b.awaitTickets(refuses)
 
 		b.Gateway.Release()

@@ -5,6 +5,7 @@ package demo
 import (
 	"flag"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -14,7 +15,6 @@ import (
 	"mailquorum/internal/config"
 	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/demo/pagersim"
-	"mailquorum/internal/roster"
 )
 
 var customers = flag.Int("customers", 15, "how many domains take turns; make turns has 100")
@@ -29,16 +29,18 @@ func inboundOfCustomers() (services []string) {
 	return services
 }
 
-// Many domains take turns behind one gateway. The last has a team of its own.
+// Many domains take turns behind one gateway. The last has a team of its own. The outside accounts allow 200
+// messages a day for each.
 func TestDomainsTakeTurns(t *testing.T) {
 	skipIfShort(t)
 	last := *customers
 	file := edited(withOtherTeam(CustomersFile(last)), "account: "+Customer(last), "alerts: {page: [other-team]}, account: "+Customer(last))
+	file = strings.ReplaceAll(file, "{username: canary@outside", fmt.Sprintf("{daily_limit: %d, username: canary@outside", 200*last))
 	f, err := config.Parse(config.FileName, []byte(file))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, ownKnown := f.KnownWithin(f.Services[0])
+	ownKnown := f.PagesWithin(f.Services[0])
 
 	inWorld(t, file, func(b *bubble) {
 		b.must(b.StartCluster(b.Context()))
@@ -60,25 +62,30 @@ func (b *bubble) countSent() int {
 	return acceptedBy(b.Tenant) + acceptedBy(b.Outside1) + acceptedBy(b.Outside2) + b.Gateway.Queue()
 }
 
-// tenDomains is how many canaries three regions send in a minute for ten domains.
-const tenDomains = roster.DomainsAtOnce * 5 * 3
+// usualPerMinute returns how many canaries a minute the schedule has.
+func (b *bubble) usualPerMinute() (n float64) {
+	for _, s := range b.roster().Services {
+		n += float64(time.Minute) / float64(s.Interval)
+	}
+	return n
+}
 
 func (b *bubble) playHealthyTurns() {
-	turn := b.roster().IntervalOf(inboundOfCustomers()[0])
-	b.within(turn+time.Minute, "all regions up", func() bool { return b.isShownByAll(upEverywhere) })
+	turn := b.roster().TurnOf(inboundOfCustomers()[0])
+	b.within(turn+time.Minute, "all domains up", b.state(api.Up))
 
-	const minutes = 2
+	const minutes = 10
 	sent := -b.countSent()
 	for range minutes * 6 {
 		time.Sleep(10 * time.Second)
-		if !b.isShownByAll(upEverywhere) {
+		if !b.state(api.Up)() {
 			b.Fatalf("a result does not stand until the next turn:\n%s", b.drawVotes())
 		}
 	}
 	sent += b.countSent()
 	b.Logf("a turn every %v, and %d canaries a minute", turn, sent/minutes)
-	if sent > minutes*tenDomains+3 || sent < minutes*tenDomains-3 {
-		b.Errorf("%d canaries in %d minutes, want those of ten domains", sent, minutes)
+	if usual := minutes * b.usualPerMinute(); math.Abs(float64(sent)-usual) > usual/10 {
+		b.Errorf("%d canaries in %d minutes, want %.0f", sent, minutes, usual)
 	}
 	b.quiet()
 }
@@ -88,7 +95,7 @@ func (b *bubble) playGatewayOutage() {
 	began := time.Now()
 	sent := -b.countSent()
 	b.Gateway.Set(mailsim.RcptReply("554 5.7.1 service unavailable"), mailsim.In)
-	b.within(50*time.Second, "all domains down, as soon as config check says of one", b.state(api.Down, inboundOfCustomers()...))
+	b.within(3*time.Minute, "all domains down", b.state(api.Down, inboundOfCustomers()...))
 
 	for _, pager := range []*pagersim.Server{b.Pager, b.OtherTeam} {
 		page := b.awaitPage(pager, 1)
@@ -102,8 +109,8 @@ func (b *bubble) playGatewayOutage() {
 	time.Sleep(time.Until(began.Add(5 * time.Minute)))
 	sent += b.countSent()
 	b.Logf("%d canaries a minute", sent/5)
-	if 2*sent > 3*5*tenDomains {
-		b.Errorf("%d canaries in five minutes are more than 1.5 times the usual", sent)
+	if float64(sent) > 5*b.usualPerMinute()+100 {
+		b.Errorf("%d canaries in five minutes are a flood", sent)
 	}
 
 	b.must(b.Heal())

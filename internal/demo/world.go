@@ -85,6 +85,7 @@ type Options struct {
 	Dir     string        // for the hosts' directories
 	File    string        // the text of mailquorum.yaml
 	Transit time.Duration // how long each mail server delays healthy mail
+	Speed   int           // see roster.Timing.Speed
 	Version string        // of the program
 
 	Log     io.Writer                              // of all daemons and commands; nil: none

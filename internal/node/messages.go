@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/internal/observation"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wire"
 )
@@ -43,7 +44,7 @@ func (n *Node) Receive(raw []byte) (forward bool) {
 			forward = handle(e, raw)
 		}
 	}
-	return forward || e.Kind == wire.KindConfirm // each agent judges such a request for itself
+	return forward
 }
 
 // markSeen remembers a message and reports whether it is new.
@@ -52,19 +53,17 @@ func (n *Node) markSeen(raw []byte) bool {
 	return !known
 }
 
-// verifyAndRetain checks a message's signature and kind. Every node retains receipts and remarks
-// for coordinators that are away. Jobs retain incident records, because only they can verify them.
+// verifyAndRetain checks a message's signature and kind. Every node retains receipts, records
+// and remarks for coordinators that are away.
 func (n *Node) verifyAndRetain(e wire.Envelope, raw []byte) (retained bool, err error) {
 	if _, err := e.Verify(n.Roster); err != nil {
 		return false, err
 	}
 
 	switch e.Kind {
-	case wire.KindPage, wire.KindRemark:
+	case wire.KindPage, wire.KindRemark, wire.KindIncident:
 		m, err := wire.NewRetained(n.Roster, e, raw)
 		return err == nil && n.Retain(m), err
-	case wire.KindIncident, wire.KindConfirm:
-		return false, nil
 	}
 	return false, wire.ErrKind
 }
@@ -94,7 +93,7 @@ func (n *Node) Retain(m wire.Retained) bool {
 	return n.retained.Put(m)
 }
 
-// RetainSigned retains a signed receipt or remark. It returns false if peers would refuse it, for
+// RetainSigned retains a signed receipt, record or remark. It returns false if peers would refuse it, for
 // example because its signer has left the roster.
 func (n *Node) RetainSigned(raw []byte) bool {
 	e, err := wire.Parse(raw)
@@ -150,35 +149,23 @@ func (n *Node) ReportNow() {
 	}
 }
 
-// ReportNumber returns the boot and sequence number of this node's newest report.
-func (n *Node) ReportNumber() (boot, seq uint64) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.boot, n.seq
-}
-
-// sendReports sends this node's report every Timing.Report, or every Timing.Alert while a job asks
-// for that. A node without votes reports too: the echoes of its reports date those of its peers.
+// sendReports sends this node's report every Timing.Report, and whenever ReportNow asks for one. A node
+// without an agent reports too: the echoes of its reports date those of its peers.
 func (n *Node) sendReports(ctx context.Context) {
-	tick := time.NewTicker(n.Timing.Alert)
-	defer tick.Stop()
+	for {
+		n.sendReport(time.Now())
 
-	var last time.Time
-	for due := true; ; {
-		now := time.Now()
-		periodIsOver := now.Sub(last) >= n.Timing.Report-n.Timing.Alert/2
-		if due || periodIsOver || n.anyJob(func(j Job) bool { return j.ReportsFast(now) }) {
-			last = now
-			n.sendReport(now)
+		// A node that has just started reports often, because no report counts before it was echoed.
+		pause := n.Timing.Report
+		if n.IsStarting(time.Now()) {
+			pause = n.Timing.Alert
 		}
 
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
-			due = false
+		case <-time.After(pause):
 		case <-n.reportDue:
-			due = true
 		}
 	}
 }
@@ -201,14 +188,18 @@ func (n *Node) sendReport(now time.Time) {
 		}
 	}
 
-	n.mesh.Load().Send(n.sealReport(now, &r))
-	if len(r.Votes) > 0 { // for this node's own coordinator
+	var raw []byte
+	if i := slices.IndexFunc(n.jobs, func(j Job) bool { return j.UseFeed != nil }); i >= 0 {
+		n.jobs[i].UseFeed(func(feed *observation.Feed) { raw = n.sealReport(now, &r, feed) })
 		n.notifyReportHeard(now)
+	} else {
+		raw = n.sealReport(now, &r, nil)
 	}
+	n.mesh.Load().Send(raw)
 }
 
-// sealReport numbers and signs this node's report, and puts it on the board.
-func (n *Node) sealReport(now time.Time, r *wire.Report) []byte {
+// sealReport numbers and signs this node's report, and puts it on the board. feed may be nil.
+func (n *Node) sealReport(now time.Time, r *wire.Report, feed *observation.Feed) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if boot, raised := n.board.RaiseBoot(now, n.boot); raised {
@@ -223,8 +214,14 @@ func (n *Node) sealReport(now time.Time, r *wire.Report) []byte {
 	r.Seq = n.seq
 	r.Echo = n.board.Echo()
 	r.HasTwin = n.board.HasTwin(now)
+	r.Cursors = n.exchange.Cursors()
+	if feed != nil {
+		wall := func(t time.Time) time.Time { return n.WallTime(t.Add(clockStep(now, t))) }
+		r.AddObservations(feed, n.Roster.NodeIndex(n.Name), n.freshReports(now), wall)
+	}
 
 	raw := r.Seal(n.Roster.Cluster, n.Name, n.Key)
 	n.board.PutOwn(now, *r, raw)
+	n.takeObservations(&wire.Entry{Node: n.Self, Report: *r, Received: now}, 0)
 	return raw
 }

@@ -26,10 +26,12 @@ import (
 
 	"mailquorum/internal/bundle"
 	"mailquorum/internal/mesh"
+	"mailquorum/internal/observation"
 	"mailquorum/internal/outbound"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
 	"mailquorum/internal/telemetry"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/wire"
 )
 
@@ -72,11 +74,11 @@ type Job struct {
 	NextBoot    func() (uint64, error) // counts this start in the job's database
 	Unwritable  func() bool            // whether the job's database cannot be written
 	Damaged     func() bool            // whether it was found damaged since the start
-	ReportsFast func(time.Time) bool   // whether to report every Timing.Alert, not every Timing.Report
 	ReportHeard func(time.Time)        // called after each accepted report; must not block
 	Handlers    map[wire.Kind]Handler  // for messages other than reports and bundles
 
-	FillReport func(time.Time, *wire.Report)    // adds votes to the node's report; optional
+	FillReport func(time.Time, *wire.Report)    // adds the region's own state to the node's report; optional
+	UseFeed    func(func(*observation.Feed))    // lends the region's observations, under the job's lock; optional
 	Serve      func(peer string, conn net.Conn) // serves connections from DialPeer; optional
 }
 
@@ -95,6 +97,12 @@ type Node struct {
 
 	mu         sync.Mutex
 	board      *wire.Board
+	exchange   *wire.Exchange
+	judge      *verdict.Judge
+	result     *verdict.Result // of the judge; nil before the first
+	judged     time.Time
+	isStale    bool // a report has come since then
+	pruned     time.Time
 	retained   wire.RetainedMessages
 	refusals   refusals
 	boot, seq  uint64 // of its newest report
@@ -128,6 +136,8 @@ func New(cfg Config) (*Node, error) {
 		seen:       seen,
 		reportDue:  make(chan struct{}, 1),
 		board:      wire.NewBoard(cfg.Roster, cfg.Name),
+		exchange:   wire.NewExchange(cfg.Roster),
+		judge:      verdict.NewJudge(cfg.Roster),
 		refusals:   newRefusals(),
 		heartbeats: map[roster.Role]time.Time{},
 	}, nil

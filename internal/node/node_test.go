@@ -77,7 +77,7 @@ func (c *cluster) startNode(t *testing.T, name string) {
 	trust, password, address := &tls.Config{RootCAs: c.provider.RootCAs()}, secret.New("password"), name+"@provider.test"
 	must(agent.New(agent.Config{Node: n, Journal: j, Dial: dial,
 		Mailboxes: []reader.Config{{Name: "inbox", Address: "mail.provider.test:993", TLSConfig: trust, Username: name, Password: password, Dial: dial}},
-		Routes: []agent.Route{{Name: "in", Service: "mail", To: address, Mailbox: "inbox",
+		Routes: []agent.Route{{Name: "mail", Service: "mail", To: address, Mailbox: "inbox",
 			Submit: smtp.Config{Address: "mail.provider.test:465", TLS: probes.Implicit, TLSConfig: trust, Username: name, Password: password, From: address, To: address, Dial: dial}}}}))
 
 	h := must(history.Open(filepath.Join(dir, "history.db"), n.Log))
@@ -96,8 +96,8 @@ func (c *cluster) startNode(t *testing.T, name string) {
 
 func TestThreeNodesWithBothJobsPageOnce(t *testing.T) { playOutage(t, "eu", "us", "ap") }
 
-// The page shows that the coordinator hears its own agent. The resolve shows the reverse: it waits
-// until the agent votes on the next epoch.
+// The page shows that the coordinator hears its own agent. Both jobs
+// share one log of observations.
 func TestOneNodeWithBothJobsPagesOnce(t *testing.T) { playOutage(t, "eu") }
 
 func playOutage(t *testing.T, regions ...string) {

@@ -12,9 +12,8 @@ import (
 )
 
 const (
-	maxClockError   = 500 * time.Millisecond // between two nodes
-	duplicateShown  = time.Hour              // how long Peer.DuplicateKey stays set
-	rosterLogPeriod = time.Hour              // between two warnings that a peer has another roster
+	duplicateShown  = time.Hour // how long Peer.DuplicateKey stays set
+	rosterLogPeriod = time.Hour // between two warnings that a peer has another roster
 )
 
 // refusals remembers refused messages, for the log and the status page.
@@ -42,8 +41,12 @@ func newRefusals() refusals {
 func (n *Node) receiveReport(e wire.Envelope, raw []byte) bool {
 	now := time.Now()
 	n.mu.Lock()
-	_, err := n.board.Accept(now, e, raw)
+	entry, err := n.board.Accept(now, e, raw)
 	switch err {
+	case nil:
+		if age, isKnown := n.board.ReportAge(now, entry); isKnown && age <= n.Timing.Fresh && e.Node != n.Name {
+			n.takeObservations(entry, age)
+		}
 	case wire.ErrRoster:
 		if e.Node == n.Name || n.hasKnownRoster(e) {
 			err = wire.ErrStale // around each version, peers relay old reports, and some reload before us
@@ -217,7 +220,7 @@ func (n *Node) IsClockWrong() bool {
 		if age, known := board.ReportAge(e.Received, e); known {
 			compared++
 			diff := n.WallTime(e.Received).Sub(time.UnixMilli(e.Report.Wall))
-			if diff < -maxClockError || diff > age+maxClockError {
+			if diff < -wire.MaxClockError || diff > age+wire.MaxClockError {
 				differ++
 			}
 		}

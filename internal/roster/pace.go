@@ -2,79 +2,118 @@ package roster
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 	"time"
 )
 
 // Day is the period of a daily limit. Providers count the last 24 hours, not the calendar day.
 const Day = 24 * time.Hour
 
-// Pace is how much each region may send on a route.
-type Pace struct {
-	Interval time.Duration `json:"interval"` // between its scheduled canaries
-	Reserve  int           `json:"reserve"`  // further canaries in any Day; 0: its account has no daily limit
+// SubmitsAtOnce is how many submissions of one account may be under way. That is Microsoft 365's limit.
+const SubmitsAtOnce = 3
 
-	// Turns is set if its domain takes turns with others. Such routes add up the reserves of their Account.
-	Turns   bool   `json:"turns,omitempty"`
-	Account string `json:"account,omitempty"`
+// Route is one way of a service's mail, as the schedule sees it.
+type Route struct {
+	Name string `json:"name"`
+
+	// Interval is set only if the route leads past the gateway. Such a route takes no turns with the
+	// others, and has one canary in each Interval, from all regions together.
+	Interval time.Duration `json:"interval,omitempty"`
+
+	// Reserves pay for its follow-up canaries. Each canary costs one message of each.
+	Reserves []Reserve `json:"reserves,omitempty"`
 }
 
-// DomainsAtOnce is how many domains of a gateway or mailbox provider are tried in each Timing.Interval.
-// If it has more, they take turns.
-const DomainsAtOnce = 10
+// IsWitness reports whether the route leads past the gateway. It helps to name the party at fault, and
+// has no part in the verdict on its service.
+func (r Route) IsWitness() bool { return r.Interval > 0 }
 
-// TakesTurns reports whether the service's domain takes turns with others.
-func (s Service) TakesTurns() bool {
-	for _, p := range s.Paces {
-		if p.Turns {
-			return true
+// Reserve is the part of an account's daily limit that the schedule leaves to one region.
+type Reserve struct {
+	Name string `json:"name"` // routes with the same name draw on the same reserve
+	Size int    `json:"size"` // messages in any Day
+}
+
+// RouteIndex returns the index in Routes of the route with that name, or -1.
+func (s Service) RouteIndex(name string) int {
+	return slices.IndexFunc(s.Routes, func(r Route) bool { return r.Name == name })
+}
+
+// TurnRoutes returns how many routes take turns. They come first in Routes.
+func (s Service) TurnRoutes() int {
+	if i := slices.IndexFunc(s.Routes, Route.IsWitness); i >= 0 {
+		return i
+	}
+	return len(s.Routes)
+}
+
+// HasPace reports whether the service has an Interval and Routes. One in a roster of version 0.2.0 has not.
+func (s Service) HasPace() bool { return s.Interval > 0 }
+
+// Senders returns the indexes in Regions of the regions that take turns at a service. Unlike
+// VotingRegions, that includes those that are joining.
+func (r *Roster) Senders(s Service) (regions []int) {
+	for i, g := range r.Regions {
+		if len(s.Regions) == 0 || slices.Contains(s.Regions, g.Name) {
+			regions = append(regions, i)
 		}
 	}
-	return false
+	return regions
 }
 
-// MinShare is the smallest share of a daily limit with which a route can run.
-const MinShare = 2
-
-// outageReserve is a reserve that pays for one outage, after a day of false suspicions.
-const outageReserve = 32
-
-// PlanPace divides a route's share of a daily limit, in canaries for each region. The schedule gets
-// up to three quarters, and at least half. The rest is the reserve. It returns false if the share is
-// so large that the route can never exceed it. The share must be at least MinShare.
-func PlanPace(t Timing, share int) (Pace, bool) {
-	if share >= t.MostPerDay() {
-		return Pace{}, false
-	}
-
-	scheduled := share - min(max(share/4, outageReserve), share/2)
-
-	const step = 10 * time.Second
-	shortest := Day / time.Duration(scheduled)
-	p := Pace{Interval: t.Interval}
-	if PerDay(t.Interval) > scheduled {
-		p.Interval = (shortest + step - 1).Truncate(step)
-	}
-	p.Reserve = share - PerDay(p.Interval)
-	return p, true
-}
-
-// PerDay returns the most canaries that a schedule sends in a Day.
-func PerDay(interval time.Duration) int { return int((Day + interval - 1) / interval) }
-
-// MostPerDay returns the most canaries that a region sends in a Day on a route without a limit.
-func (t Timing) MostPerDay() int {
-	return OpenSpeedup*PerDay(t.Interval) + ConfirmBurst + PerDay(t.ConfirmEvery())
-}
-
-// IntervalOf returns the interval of the services' slowest route, and at least Timing.Interval. For a
-// domain that takes turns, that is the time between its turns in each region.
+// IntervalOf returns the longest time between two scheduled canaries of any of the services, and at least
+// Timing.Interval. In a roster of version 0.2.0, that is the interval of each route in each region.
 func (r *Roster) IntervalOf(services ...string) time.Duration {
-	interval := cmp.Or(r.Timing.Interval, DefaultTiming().Interval)
+	interval := cmp.Or(r.Timing.Interval, DefaultInterval)
+	if len(services) == 1 {
+		if s, _ := r.Service(services[0]); s.HasPace() {
+			return s.Interval
+		}
+	}
+
 	for _, name := range services {
 		s, _ := r.Service(name)
-		for _, p := range s.Paces {
+		interval = max(interval, s.Interval)
+		for _, p := range s.FormerPaces {
 			interval = max(interval, p.Interval)
 		}
 	}
 	return interval
+}
+
+// TurnOf returns the time between two scheduled canaries of one region on a service.
+func (r *Roster) TurnOf(service string) time.Duration {
+	s, _ := r.Service(service)
+	return r.PeriodOf(service) / time.Duration(max(1, s.TurnRoutes()))
+}
+
+// PeriodOf returns the time between two scheduled canaries of one region on one route of a service.
+func (r *Roster) PeriodOf(service string) time.Duration {
+	s, _ := r.Service(service)
+	if !s.HasPace() {
+		return r.IntervalOf(service)
+	}
+	return s.Interval * time.Duration(len(r.Senders(s))*s.TurnRoutes())
+}
+
+// Groups sorts the services into groups, as indexes into Services. The services of a group differ only in
+// their domain: their mail crosses the same companies in the same direction, so one fault can stop them all.
+func (r *Roster) Groups() (groups [][]int) {
+	byKey := map[string]int{}
+	for i, s := range r.Services {
+		key := s.Name
+		if s.Path != nil {
+			key = fmt.Sprint(s.Path.Direction, " ", s.Provider, " ", s.Path.Companies(), s.TurnRoutes())
+		}
+
+		group, exists := byKey[key]
+		if !exists {
+			group = len(groups)
+			byKey[key] = group
+			groups = append(groups, nil)
+		}
+		groups[group] = append(groups[group], i)
+	}
+	return groups
 }

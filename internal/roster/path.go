@@ -95,6 +95,10 @@ func (p *Path) Route(name string) (PathRoute, bool) {
 	return PathRoute{}, false
 }
 
+// Companies returns the parties without the domain's DNS. Domains with the same companies have the same
+// party at each index.
+func (p *Path) Companies() []Party { return p.List(^p.OfKind(DNS)) }
+
 // List returns the parties of a set, in the order of Parties. It returns nil if p is nil.
 func (p *Path) List(s PartySet) (parties []Party) {
 	if p == nil {

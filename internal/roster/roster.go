@@ -16,24 +16,12 @@ import (
 	"time"
 )
 
-// Size limits. A certificate holds the reports of a quorum of regions, each with votes on all
-// services and echoes of all nodes, and it must fit into one mesh message.
+// Size limits.
 const (
 	MaxRegions  = 21
-	MaxServices = 300 // 100 domains with outside accounts; see ServiceLimit
-	MaxName     = 64  // characters
+	MaxServices = 1500 // 500 domains with outside accounts
+	MaxName     = 64   // characters
 )
-
-// ServiceLimit returns how many services so many regions can watch. A larger quorum leaves less room for each report.
-func ServiceLimit(regions int) int {
-	switch {
-	case regions <= 5:
-		return MaxServices
-	case regions <= 9:
-		return MaxServices / 2
-	}
-	return MaxServices / 6
-}
 
 // nameRule keeps names safe in keys, labels, headers and addresses.
 var nameRule = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$`)
@@ -121,16 +109,7 @@ type Region struct {
 	Domain string `json:"domain,omitempty"` // failure domain (cloud, network); default: the region's name
 }
 
-// Combine decides when a service with several routes is down in a region.
-type Combine string
-
-// The ways to combine the routes of a service.
-const (
-	Any Combine = "any" // down when one route is down (default)
-	All Combine = "all" // down when all routes are down
-)
-
-// Service is a named set of routes that should fail together.
+// Service is one direction of a domain's mail, or a single route.
 type Service struct {
 	Name string `json:"name"`
 
@@ -138,10 +117,13 @@ type Service struct {
 	Provider string `json:"provider"`
 
 	Regions []string `json:"regions,omitempty"` // the regions that vote on it; default: all regions
-	Combine Combine  `json:"combine,omitempty"`
+
+	// Interval is the time between its scheduled canaries. Regions and Routes take turns.
+	Interval time.Duration `json:"interval,omitempty"`
+	Routes   []Route       `json:"routes,omitempty"` // in the order of Path.Routes
 
 	// For is how long its mail must be blocked before that pages. Slow is the delay that is worth a
-	// ticket once it has lasted for Timing.Linger. With 0, people are told as soon as the incident opens.
+	// ticket once it has lasted for Timing.Degraded. With 0, people are told as soon as the incident opens.
 	For  time.Duration `json:"for,omitempty"`
 	Slow time.Duration `json:"slow,omitempty"`
 
@@ -156,9 +138,14 @@ type Service struct {
 	// service's routes are in the same one, and so are all that it does not list.
 	Credentials map[string]string `json:"credentials,omitempty"`
 
-	// Paces holds the pace of each route that has a daily limit, takes turns, or has an interval of its own.
-	// The others have Timing.Interval.
-	Paces map[string]Pace `json:"paces,omitempty"`
+	// FormerPaces holds the routes that a roster of version 0.2.0 slowed down. The history needs them to
+	// give the same figures for past months.
+	FormerPaces map[string]FormerPace `json:"paces,omitempty"`
+}
+
+// FormerPace is how often each region sent on a route in version 0.2.0.
+type FormerPace struct {
+	Interval time.Duration `json:"interval"`
 }
 
 // IsOf reports whether people mean the service by a name: its own, or that of its domain.
@@ -275,6 +262,11 @@ func (r *Roster) IsJoining(region string) bool {
 		}
 	}
 	return false
+}
+
+// RegionIndex returns the region's index in Regions, or -1.
+func (r *Roster) RegionIndex(name string) int {
+	return slices.IndexFunc(r.Regions, func(g Region) bool { return g.Name == name })
 }
 
 // AgentIndex returns the index in Nodes of the region's agent, or -1.

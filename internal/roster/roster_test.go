@@ -2,12 +2,11 @@ package roster
 
 import (
 	"fmt"
+	"os"
 	"reflect"
 	"strings"
 	"testing"
 	"time"
-
-	"pgregory.net/rapid"
 )
 
 // key returns a key that depends on i alone.
@@ -23,7 +22,7 @@ func good() *Roster {
 	return &Roster{
 		Cluster: "acme", Version: 3,
 		Regions:  []Region{{Name: "eu", Domain: "aws"}, {Name: "us"}, {Name: "ap"}},
-		Services: []Service{{Name: "mail", Provider: "mimecast"}, {Name: "eu-only", Provider: "mimecast", Regions: []string{"us", "eu"}, Combine: All}},
+		Services: []Service{{Name: "mail", Provider: "mimecast"}, {Name: "eu-only", Provider: "mimecast", Regions: []string{"us", "eu"}}},
 		Nodes: []Node{
 			{Name: "a1", Role: Agent, Region: "eu", Key: key(1).Public()},
 			{Name: "a2", Role: Agent, Region: "us", Key: key(2).Public()},
@@ -40,13 +39,13 @@ func TestHash(t *testing.T) {
 		"version":     func(r *Roster) { r.Version++ },
 		"domain":      func(r *Roster) { r.Regions[1].Domain = "aws" },
 		"region":      func(r *Roster) { r.Regions = r.Regions[:2] },
-		"combine":     func(r *Roster) { r.Services[0].Combine = All },
+		"interval":    func(r *Roster) { r.Services[0].Interval = time.Hour },
 		"voters":      func(r *Roster) { r.Services[1].Regions = []string{"us"} },
 		"node order":  func(r *Roster) { r.Nodes[0], r.Nodes[1] = r.Nodes[1], r.Nodes[0] },
 		"key":         func(r *Roster) { r.Nodes[0].Key = key(9).Public() },
 		"role":        func(r *Roster) { r.Nodes[0].Role = Coordinator },
 		"credentials": func(r *Roster) { r.Services[0].Credentials = map[string]string{"eu": "x"} },
-		"timing":      func(r *Roster) { r.Timing.CloseHold = time.Hour },
+		"timing":      func(r *Roster) { r.Timing.Speed = 5 },
 	}
 	for name, change := range other {
 		r := good()
@@ -120,31 +119,45 @@ func TestKeys(t *testing.T) {
 	}
 }
 
+// At every speed, the table has a value for each time, and those that depend on each other keep their order.
 func TestTiming(t *testing.T) {
-	def := DefaultTiming()
-	for i, f := range def.fields() {
-		if *f <= 0 {
-			t.Errorf("field %d has no default", i)
-		}
-	}
-	if def != (Timing{}).WithDefaults() {
-		t.Error("a zero timing is not the default one")
-	}
-	rapid.Check(t, func(t *rapid.T) {
-		var a Timing
-		for _, f := range a.fields() {
-			*f = time.Duration(rapid.IntRange(0, 1000).Draw(t, "ns"))
-		}
-		b := a.WithDefaults()
-		for i, f := range a.fields() {
-			if g := *b.fields()[i]; *f != 0 && g != *f || *f == 0 && g != *def.fields()[i] {
-				t.Fatalf("field %d: %v became %v", i, *f, g)
+	for speed := range 61 {
+		x := Timing{Speed: speed}.WithDefaults()
+		for field, value := range reflect.ValueOf(x).Fields() {
+			if d, isTime := value.Interface().(time.Duration); isTime && d <= 0 {
+				t.Errorf("speed %d: %s has no value", speed, field.Name)
 			}
 		}
-		if b.WithDefaults() != b {
-			t.Fatal("not idempotent")
+
+		for rule, holds := range map[string]bool{
+			"a second call changes nothing": x == x.WithDefaults(),
+			"fresh >= 2 * report":           x.Fresh >= 2*x.Report,
+			"alert <= report":               x.Alert <= x.Report,
+			"excuse > controls":             x.Excuse > x.Controls,
+			"window > quiet":                x.Window > x.Quiet,
+			"window > add up + reopen":      x.Window > x.AddUp+x.Reopen,
+		} {
+			if !holds {
+				t.Errorf("speed %d: want %s: %+v", speed, rule, x)
+			}
 		}
-	})
+	}
+}
+
+// The manual lists every time of the table with its value.
+func TestTheTimesAreDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../docs/design/times.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	short := strings.NewReplacer("h0m0s", "h", "m0s", "m")
+	for field, value := range reflect.ValueOf(DefaultTiming()).Fields() {
+		d, isTime := value.Interface().(time.Duration)
+		if row := fmt.Sprintf("| %s | %s |", field.Name, short.Replace(d.String())); isTime && !strings.Contains(string(page), row) {
+			t.Errorf("docs/design/times.md lacks %q", row)
+		}
+	}
 }
 
 func TestNames(t *testing.T) {
@@ -154,36 +167,6 @@ func TestNames(t *testing.T) {
 			t.Errorf("%q: %v", s, !want)
 		}
 	}
-}
-
-func TestDeriveTiming(t *testing.T) {
-	def := DefaultTiming()
-	if got := DeriveTiming(def.Interval, def.Deadline); got != def {
-		t.Errorf("the default interval and deadline give %+v", got)
-	}
-
-	rapid.Check(t, func(t *rapid.T) {
-		draw := func(name string, least time.Duration) time.Duration {
-			return time.Duration(rapid.Int64Range(least.Milliseconds(), 24*time.Hour.Milliseconds()).Draw(t, name)) * time.Millisecond
-		}
-		interval := draw("interval", MinInterval)
-		deadline := draw("deadline", MinDeadline)
-		x := DeriveTiming(interval, deadline)
-
-		for rule, holds := range map[string]bool{
-			"interval and deadline are as set": x.Interval == interval && x.Deadline == deadline,
-			"no time is zero":                  x == x.WithDefaults(),
-			"fresh >= 2 * report":              x.Fresh >= 2*x.Report,
-			"alert <= report":                  x.Alert <= x.Report,
-			"deadline > drought":               x.Deadline > x.Drought,
-			"linger >= fresh":                  x.Linger >= x.Fresh,
-			"blind >= 2 * interval + fresh":    x.Blind >= 2*x.Interval+x.Fresh,
-		} {
-			if !holds {
-				t.Errorf("want %s: %+v", rule, x)
-			}
-		}
-	})
 }
 
 func TestDecodeReversesEncode(t *testing.T) {

@@ -1,130 +1,183 @@
 package roster
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
-// Timing holds the time constants on which all nodes must agree. A zero field means the default.
-// People set only Interval and Deadline: see DeriveTiming.
+// Timing is the table of all times on which the nodes must agree. People set only Interval and Deadline.
+// WithDefaults fills in the others, and docs/design/times.md lists their values.
 type Timing struct {
-	Interval time.Duration `json:"interval"` // between canaries of a route in each region
-	Deadline time.Duration `json:"deadline"` // a canary not seen by then is lost
+	// Interval is the shortest time between two scheduled canaries of a direction, from all regions
+	// together. Daily limits can make Service.Interval longer.
+	Interval time.Duration `json:"interval"`
 
-	// A region with fast mail votes down at the latest when two canaries in a row are absent, one of them
-	// for Drought.
-	Drought time.Duration `json:"drought"`
+	// Deadline is how long a canary may be absent before it is missing.
+	Deadline time.Duration `json:"deadline"`
 
-	Tau       time.Duration `json:"tau"`        // how long the evidence remembers a run of failures
-	Report    time.Duration `json:"report"`     // between reports
-	Alert     time.Duration `json:"alert"`      // between reports during a suspicion or an incident, and between decisions
-	Fresh     time.Duration `json:"fresh"`      // a node whose newest report is older counts as silent
-	Confirm   time.Duration `json:"confirm"`    // between the two confirm requests
-	CloseHold time.Duration `json:"close_hold"` // the verdict up must hold this long before an incident closes
+	// Speed divides all times below, so that the demo and tests on real servers take less long. No
+	// configuration file can set it. Zero means 1.
+	Speed int `json:"speed,omitempty"`
 
-	// Linger has four uses:
-	//   - a region that fell silent while down counts as down for this long
-	//   - an incident stays open for lost mail this long after the last change
-	//   - the share of lost mail is taken over this time
-	//   - an open incident pages again no sooner than this
-	Linger time.Duration `json:"linger"`
+	// Report is the time between two reports of a node.
+	Report time.Duration `json:"-"`
+	// Alert is the time between two decisions of a coordinator.
+	Alert time.Duration `json:"-"`
+	// Fresh is the age of its newest report from which a node counts as silent.
+	Fresh time.Duration `json:"-"`
+	// Rank is how long each coordinator waits for the one before it to send a page.
+	Rank time.Duration `json:"-"`
+	// Settle is how long a coordinator listens after its start, before it decides.
+	Settle time.Duration `json:"-"`
+	// FollowUp is the time between the first canaries after a failure or a recovery.
+	FollowUp time.Duration `json:"-"`
 
-	Regional time.Duration `json:"regional"` // a minority down for this long opens a regional ticket
-	Blind    time.Duration `json:"blind"`    // too few voters for this long sends the page "monitor blind"
-	Rank     time.Duration `json:"rank"`     // how long each coordinator waits for the one before it to page
-	Settle   time.Duration `json:"settle"`   // after start a coordinator listens this long before it decides
-	Reopen   time.Duration `json:"reopen"`   // an incident that reopens sooner is intermittent: its close hold doubles
-	Control  time.Duration `json:"control"`  // controls must have passed this long before a region votes again
+	// Negligible is a delay that bothers nobody, however fast mail usually is.
+	Negligible time.Duration `json:"-"`
+	// Overdue is the longest that a region waits for a canary before it doubts, unless mail is usually slow.
+	Overdue time.Duration `json:"-"`
+	// Glitch is the time within which failures in a row count as one towards a failing share.
+	Glitch time.Duration `json:"-"`
+	// Sample is the shortest time between the canaries that decide whether a share of the mail fails.
+	Sample time.Duration `json:"-"`
+	// Retry is the shortest time between a region's follow-up canaries on a route whose account is refused.
+	Retry time.Duration `json:"-"`
+	// Quiet is the time without a failure that ends a failing share, on routes with few canaries.
+	Quiet time.Duration `json:"-"`
+	// Window is how long nodes keep an observation.
+	Window time.Duration `json:"-"`
+	// Infer is how long the domains that were tried must be blocked before the others are taken to be.
+	Infer time.Duration `json:"-"`
+
+	// Controls is the time between two rounds of control probes.
+	Controls time.Duration `json:"-"`
+	// Excuse is how long before a failed round of controls a region's failures are taken for its own.
+	Excuse time.Duration `json:"-"`
+	// Abstain is how long a region abstains after a failed round of controls, unless its mail arrives.
+	Abstain time.Duration `json:"-"`
+
+	// Ticket is how long the trouble of one region, account, route or host must last before it is a ticket.
+	Ticket time.Duration `json:"-"`
+	// Degraded is how long a share of the mail must be late or fail before that is a ticket.
+	Degraded time.Duration `json:"-"`
+	// Blind is how long too few regions must be able to tell before that pages.
+	Blind time.Duration `json:"-"`
+	// BlindFailing is how long the canaries of a quorum must fail for no known reason before a blind monitor pages.
+	BlindFailing time.Duration `json:"-"`
+	// Change is how long a quorum must report a change of the path before it is a ticket.
+	Change time.Duration `json:"-"`
+	// ChangeMemory is for how long a change of the path is named in the domain's incidents.
+	ChangeMemory time.Duration `json:"-"`
+
+	// AddUp is the time within which short blockages add up to a page.
+	AddUp time.Duration `json:"-"`
+	// Repage is how long after a page a newly failed service only updates that page.
+	Repage time.Duration `json:"-"`
+	// Gather is how long an update of an alert waits, so that services that fail together make one.
+	Gather time.Duration `json:"-"`
+	// Rename is how long new suspects must stand before they replace the old ones.
+	Rename time.Duration `json:"-"`
+	// Guess is the start of a downtime in which new suspects only correct an early guess.
+	Guess time.Duration `json:"-"`
+
+	// Hold is how long mail must flow after a first blockage before the incident closes.
+	Hold time.Duration `json:"-"`
+	// TicketHold is how long a region or route must work before its ticket closes.
+	TicketHold time.Duration `json:"-"`
+	// ShareHold is how long after the end of a failing share the incident closes.
+	ShareHold time.Duration `json:"-"`
+	// MaxHold is the longest that relapses can make a hold.
+	MaxHold time.Duration `json:"-"`
+	// Backlog is how long absent mail keeps an incident open after the last of its mail has come.
+	Backlog time.Duration `json:"-"`
+	// MaxBacklog is the longest that absent mail keeps an incident open after the recovery.
+	MaxBacklog time.Duration `json:"-"`
+	// Reopen is the time within which trouble that comes back is a relapse, and not a new incident.
+	Reopen time.Duration `json:"-"`
+
+	// Upkeep is the unit of the work that decides nothing, such as copying the history. It is at most Interval.
+	Upkeep time.Duration `json:"-"`
 }
 
-// Negligible is a delay that bothers nobody, however fast mail usually is: 10 s by default.
-func (t Timing) Negligible() time.Duration { return t.Drought / 6 }
+// The times of a configuration that sets none.
+const (
+	DefaultInterval = 2 * time.Minute
+	DefaultDeadline = 5 * time.Minute
+	DefaultFor      = 2 * time.Minute // see Service.For
+	DefaultSlow     = time.Minute     // see Service.Slow
+)
 
 // Lower limits of the times that people set.
 const (
 	MinInterval = time.Second      // faster canaries would flood the provider
-	MinDeadline = 10 * time.Second // the nodes' own times would fall below the latency between regions
-
-	// FastDeadline is the shortest deadline that leaves the nodes' own times as they are.
-	FastDeadline = time.Minute
+	MinDeadline = 10 * time.Second // healthy mail would be called missing
 )
 
-// The Service.For and Service.Slow of a configuration that sets none.
-const (
-	DefaultFor  = 2 * time.Minute
-	DefaultSlow = time.Minute
-)
+// networkSpeed is the Speed up to which the times between nodes stay as they are, because a network is no
+// faster in a test.
+const networkSpeed = 5
 
 // DefaultTiming returns the timing of a configuration that sets none.
-func DefaultTiming() Timing {
-	return Timing{
-		Interval:  60 * time.Second,
-		Deadline:  300 * time.Second,
-		Drought:   60 * time.Second,
-		Tau:       30 * time.Second,
-		Report:    5 * time.Second,
-		Alert:     time.Second,
-		Fresh:     20 * time.Second,
-		Confirm:   3 * time.Second,
-		CloseHold: 60 * time.Second,
-		Linger:    10 * time.Minute,
-		Regional:  5 * time.Minute,
-		Blind:     10 * time.Minute,
-		Rank:      4 * time.Second,
-		Settle:    15 * time.Second,
-		Reopen:    time.Hour,
-		Control:   60 * time.Second,
-	}
-}
+func DefaultTiming() Timing { return Timing{}.WithDefaults() }
 
-// DeriveTiming returns the timing for an interval and a deadline, which must be positive. The
-// patience with mail shrinks in proportion to a deadline below the default. The nodes' own times
-// depend on the network, and shrink only below FastDeadline, for the demo and for tests.
-func DeriveTiming(interval, deadline time.Duration) Timing {
-	t := DefaultTiming()
-	shrink(deadline, t.Deadline, &t.Drought, &t.Tau, &t.CloseHold, &t.Linger, &t.Regional, &t.Blind, &t.Reopen, &t.Control)
-	shrink(deadline, FastDeadline, &t.Report, &t.Alert, &t.Fresh, &t.Confirm, &t.Rank, &t.Settle)
-
-	t.Interval = interval
-	t.Deadline = deadline
-	t.Blind = max(t.Blind, 3*interval) // regions have no opinion for two intervals after a start
-	return t
-}
-
-// shrink multiplies each time by part/whole if that is below 1.
-func shrink(part, whole time.Duration, times ...*time.Duration) {
-	factor := min(1, float64(part)/float64(whole))
-	for _, d := range times {
-		*d = time.Duration(float64(*d) * factor).Round(time.Millisecond)
-	}
-}
-
-func (t *Timing) fields() []*time.Duration {
-	return []*time.Duration{&t.Interval, &t.Deadline, &t.Drought, &t.Tau, &t.Report, &t.Alert, &t.Fresh, &t.Confirm,
-		&t.CloseHold, &t.Linger, &t.Regional, &t.Blind, &t.Rank, &t.Settle, &t.Reopen, &t.Control}
-}
-
-// WithDefaults returns t with the default in place of each zero field.
+// WithDefaults returns t with the table's value, divided by Speed, in place of each zero field.
 func (t Timing) WithDefaults() Timing {
-	def := DefaultTiming()
-	for i, f := range t.fields() {
-		if *f == 0 {
-			*f = *def.fields()[i]
-		}
-	}
+	speed := time.Duration(max(t.Speed, 1))
+	network := func(field *time.Duration, d time.Duration) { *field = cmp.Or(*field, min(d, d*networkSpeed/speed)) }
+	mail := func(field *time.Duration, d time.Duration) { *field = cmp.Or(*field, d/speed) }
+
+	t.Interval = cmp.Or(t.Interval, DefaultInterval)
+	t.Deadline = cmp.Or(t.Deadline, DefaultDeadline)
+
+	network(&t.Report, 5*time.Second)
+	network(&t.Alert, time.Second)
+	network(&t.Fresh, 20*time.Second)
+	network(&t.Rank, 4*time.Second)
+	network(&t.Settle, 15*time.Second)
+
+	mail(&t.FollowUp, 3*time.Second)
+	mail(&t.Negligible, 10*time.Second)
+	mail(&t.Overdue, 30*time.Second)
+	mail(&t.Glitch, time.Minute)
+	mail(&t.Sample, 10*time.Second)
+	mail(&t.Retry, 2*time.Minute)
+	mail(&t.Quiet, 2*time.Hour)
+	mail(&t.Window, 6*time.Hour)
+	mail(&t.Infer, time.Minute)
+
+	mail(&t.Controls, 15*time.Second)
+	mail(&t.Excuse, 30*time.Second)
+	mail(&t.Abstain, time.Minute)
+
+	mail(&t.Ticket, 5*time.Minute)
+	mail(&t.Degraded, 10*time.Minute)
+	mail(&t.Blind, 10*time.Minute)
+	mail(&t.BlindFailing, 3*time.Minute)
+	mail(&t.Change, time.Minute)
+	mail(&t.ChangeMemory, 24*time.Hour)
+
+	mail(&t.AddUp, 30*time.Minute)
+	mail(&t.Repage, 10*time.Minute)
+	mail(&t.Gather, 15*time.Second)
+	mail(&t.Rename, 10*time.Second)
+	mail(&t.Guess, 3*time.Minute)
+
+	mail(&t.Hold, time.Minute)
+	mail(&t.TicketHold, 5*time.Minute)
+	mail(&t.ShareHold, 15*time.Minute)
+	mail(&t.MaxHold, 30*time.Minute)
+	mail(&t.Backlog, 10*time.Minute)
+	mail(&t.MaxBacklog, time.Hour)
+	mail(&t.Reopen, time.Hour)
+
+	mail(&t.Upkeep, time.Minute)
+	t.Upkeep = min(t.Upkeep, t.Interval)
 	return t
 }
 
-// Limits on how much agents send beyond one canary per route and interval.
-const (
-	OpenSpeedup   = 4  // times as often, on a route in trouble, while an incident is open
-	ConfirmBurst  = 12 // confirm canaries that a route may send in a burst
-	SubmitsAtOnce = 3  // concurrent submissions of a route; the limit of Microsoft 365 per account
-)
-
-// TallyPause returns the least time between two passes over the votes on all services: between a coordinator's
-// decisions, and between an agent's reports of changes. A pass costs in proportion to the services, and so
-// does the pause, up to Timing.Alert.
+// TallyPause returns the least time between two judgements of all services. A judgement costs in
+// proportion to the services, and so does the pause, up to Timing.Alert at 100 domains.
 func (r *Roster) TallyPause() time.Duration {
-	return r.Timing.WithDefaults().Alert * time.Duration(len(r.Services)) / MaxServices
+	const busy = 300 // services
+	return r.Timing.WithDefaults().Alert * time.Duration(min(len(r.Services), busy)) / busy
 }
-
-// ConfirmEvery returns how often a route earns one more confirm canary.
-func (t Timing) ConfirmEvery() time.Duration { return t.Interval * 5 / 6 }

@@ -226,15 +226,15 @@ func findUnproven(r *roster.Roster, n roster.Node, report wire.Report) string {
 	}
 	works := map[flow]bool{}
 	for i, s := range r.Services {
-		if v, _ := report.FindVote(wire.Delivery, i); s.Path != nil && v.Opinion == vote.Up {
+		if v, _ := report.FindVote(i); s.Path != nil && v.Opinion == vote.Up {
 			works[flow{s.Provider, s.Path.Direction}] = true
 		}
 	}
 
 	for i, s := range r.Services {
-		v, _ := report.FindVote(wire.Delivery, i)
+		v, _ := report.FindVote(i)
 		watches := len(s.Regions) == 0 || slices.Contains(s.Regions, n.Region)
-		isVouchedFor := v.Reason == vote.Starting && s.TakesTurns() && works[flow{s.Provider, s.Path.Direction}]
+		isVouchedFor := v.Reason == vote.Starting && s.Path != nil && works[flow{s.Provider, s.Path.Direction}]
 		if watches && v.Opinion != vote.Up && !isVouchedFor {
 			return fmt.Sprintf("its canaries of %s do not arrive (%s): run `mailquorum check` there",
 				s.Name, cmp.Or(v.Reason.String(), "no data"))

@@ -2,7 +2,6 @@ package setup
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -70,27 +69,16 @@ func (p Previous) WriteDifference(w io.Writer, d *Draft) {
 }
 
 func (p Previous) writeIntervalChanges(w io.Writer, f *config.File) {
-	if was := p.bundle.Roster.Timing.Interval; was != f.Timing.Interval {
-		fmt.Fprintf(w, "the interval changes from %v to %v\n", was, f.Timing.Interval)
-		return
-	}
-
 	var changes []string
 	for _, s := range f.Services {
 		was, existed := p.bundle.Roster.Service(s.Name)
-		if !existed {
-			continue
-		}
-
-		for _, r := range s.Routes {
-			before := cmp.Or(was.Paces[r.Name].Interval, f.Timing.Interval)
-			if after := f.IntervalOf(r); after != before {
-				changes = append(changes, fmt.Sprintf("the interval of route %s changes from %v to %v", r.Name, before, after))
-			}
+		if existed && was.Interval != s.Interval {
+			before := p.bundle.Roster.IntervalOf(s.Name)
+			changes = append(changes, fmt.Sprintf("the interval of %s changes from %v to %v", s.Name, before, s.Interval))
 		}
 	}
 
-	for _, change := range api.Shorten(changes, "the intervals of %d more routes change") {
+	for _, change := range api.Shorten(changes, "the intervals of %d more services change") {
 		fmt.Fprintln(w, change)
 	}
 }
@@ -167,7 +155,7 @@ func fingerprint(n *config.Node, r config.NodeRoute, secrets bundle.Secrets, cer
 	route.Audience = config.Audience{}
 	route.Provider = ""
 	route.Regions = nil
-	route.Pace = roster.Pace{}
+	route.Pace = roster.Route{}
 
 	parts := []any{route}
 	for _, s := range n.File.Services {

@@ -24,6 +24,7 @@ type Draft struct {
 	Certificates map[string][]byte       // by ca_file
 	Inputs       []string                // the files that were read
 	Warnings     config.Problems
+	Speed        int // see Host.Speed
 }
 
 // Overlay holds files in place of those on disk, to try a setup before it is written. Its keys are
@@ -85,6 +86,7 @@ func (h Host) newDraftSource(overlay Overlay) (*draftSource, error) {
 		Secrets:      bundle.Secrets{},
 		Readers:      map[string][]string{},
 		Certificates: map[string][]byte{},
+		Speed:        h.Speed,
 	}
 	s := &draftSource{host: h, overlay: overlay, draft: d}
 

@@ -26,6 +26,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -66,13 +67,20 @@ type Host struct {
 	File   string              // the configuration file, which need not exist; ConfigPath is its directory
 	State  string              // the state directory
 	Getenv func(string) string // finds own secrets and systemd's credentials; nil: none
+
+	// Speed becomes the roster.Timing.Speed of the versions that this host signs. Only the demo and tests set it.
+	Speed int
 }
+
+// SpeedVariable is the environment variable from which NewHost takes Host.Speed, for tests of real processes.
+const SpeedVariable = "MAILQUORUM_TEST_SPEED"
 
 // NewHost returns the host of a configuration file. Its state is in $STATE_DIRECTORY, which systemd sets;
 // else in /var/lib/mailquorum for a file in SystemDir; else in state beside the file.
 func NewHost(file string) Host {
 	state, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":") // a list
 	h := Host{File: file, Getenv: os.Getenv}
+	h.Speed, _ = strconv.Atoi(os.Getenv(SpeedVariable))
 	if h.IsSystem() {
 		state = cmp.Or(state, "/var/lib/mailquorum")
 	}

@@ -112,7 +112,8 @@ func hasSameFiles(b *bundle.Bundle, d *Draft) bool {
 
 // planRoster returns a draft's roster, without its version.
 func planRoster(d *Draft, members Membership) *roster.Roster {
-	r := &roster.Roster{Cluster: d.File.DefaultName(), Timing: d.File.Timing}
+	timing := roster.Timing{Interval: d.File.Timing.Interval, Deadline: d.File.Timing.Deadline, Speed: d.Speed}
+	r := &roster.Roster{Cluster: d.File.DefaultName(), Timing: timing}
 	for _, s := range d.File.Services {
 		r.Services = append(r.Services, d.File.RosterService(s))
 	}

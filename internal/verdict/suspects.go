@@ -1,67 +1,211 @@
 package verdict
 
 import (
+	"math"
 	"slices"
+	"time"
 
+	"mailquorum/internal/blame"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/vote"
+	"mailquorum/probes"
 )
 
-// Suspects returns the parties that the regions in trouble name. It takes a quorum of them to clear a
-// party, so one region can neither clear the culprit nor have another charged alone.
-func (v Verdict) Suspects() (named roster.PartySet) {
-	naming := slices.DeleteFunc(v.downBallots(), func(b *Ballot) bool { return b.Vote.Suspects == 0 })
-	var all roster.PartySet
-	for party := range 8 {
-		suspecting := 0
-		for _, b := range naming {
-			if b.Vote.Suspects.Has(party) {
-				suspecting++
+// nameSuspects applies the rule of package blame to the directions of one domain, or of one group of
+// domains. It returns the suspects of each direction's blockage or share. It also asks for the canaries
+// that would clear a party: those on the routes that have not been tried since the trouble began.
+func nameSuspects(directions []*scope, mx blame.MX) []roster.PartySet {
+	suspects := make([]roster.PartySet, len(directions))
+	onset, weakest, isUrgent := findTrouble(directions)
+	if onset.IsZero() || directions[0].model.Path == nil {
+		return suspects
+	}
+
+	var flows []blame.Flow
+	var owners []int // for each flow, its index in directions; -1 if it has no part in a verdict
+	for i, s := range directions {
+		for route, way := range s.longestPath().Routes {
+			f := s.flowOf(route, weakest)
+			f.Crosses = way.Crosses
+			flows = append(flows, f)
+
+			owners = append(owners, -1)
+			if s.isInTrouble(route) {
+				owners[len(owners)-1] = i
 			}
-		}
-
-		if suspecting > 0 {
-			all |= 1 << party
-		}
-		if suspecting > 0 && len(naming)-suspecting < v.Q {
-			named |= 1 << party
-		}
-	}
-
-	if named == 0 { // each region names another
-		return all
-	}
-	return named
-}
-
-// IsMXUnchanged reports whether a quorum has found the domain's MX records unchanged since the trouble began.
-func (v Verdict) IsMXUnchanged() bool {
-	return len(slices.DeleteFunc(v.downBallots(), func(b *Ballot) bool { return !b.Vote.MXUnchanged })) >= v.Q
-}
-
-// Changes returns the changes that a quorum of regions reports, the oldest first. Each has the time at
-// which the last region of that quorum noticed it.
-func (v Verdict) Changes() (agreed []vote.Change) {
-	for _, b := range v.Ballots {
-		for _, c := range b.Changes {
-			if reports := v.reportsOf(c); len(reports) >= v.Q && !slices.ContainsFunc(agreed, c.IsSame) {
-				slices.SortStableFunc(reports, compareChanges)
-				agreed = append(agreed, reports[v.Q-1])
+			if isUrgent && f.Symptom <= blame.Works && !f.At.After(onset) {
+				s.askWitness(route, onset, weakest)
 			}
 		}
 	}
-	slices.SortStableFunc(agreed, compareChanges)
-	return agreed
-}
 
-func compareChanges(a, b vote.Change) int { return a.At.Compare(b.At) }
-
-// reportsOf returns a change as each region that has seen it tells it.
-func (v Verdict) reportsOf(c vote.Change) (reports []vote.Change) {
-	for _, b := range v.Ballots {
-		if i := slices.IndexFunc(b.Changes, c.IsSame); i >= 0 {
-			reports = append(reports, b.Changes[i])
+	for i, named := range blame.Name(directions[0].model.Path, flows, mx) {
+		if owners[i] >= 0 {
+			suspects[owners[i]] |= named
 		}
 	}
-	return reports
+	return suspects
+}
+
+// longestPath returns the path of the scope's service that has most routes. Only some may have a bypass.
+func (s *scope) longestPath() *roster.Path {
+	path := s.model.Path
+	if len(s.services) == 1 {
+		return s.roster.Services[s.services[0]].Path
+	}
+	for _, service := range s.services {
+		if other := s.roster.Services[service].Path; len(other.Routes) > len(path.Routes) {
+			path = other
+		}
+	}
+	return path
+}
+
+// findTrouble returns from when on a canary can clear a party, or zero if no direction is in trouble. It
+// also returns the smallest share of the mail that fails, and whether any of the trouble is an outage.
+func findTrouble(directions []*scope) (onset time.Time, weakest float64, isUrgent bool) {
+	weakest = 1
+	for _, s := range directions {
+		if s.isBlocked() {
+			onset = later(onset, s.clearingTime(s.lastBlockage().from))
+			isUrgent = true
+		} else if sh := s.wholeShare(); sh != nil {
+			onset = later(onset, s.clearingTime(sh.from))
+			weakest = min(weakest, sh.spell.share(isBad))
+			isUrgent = isUrgent || !sh.losingSince.IsZero()
+		}
+	}
+	return onset, weakest, isUrgent
+}
+
+// clearingTime returns from when on other mail shows that it does not meet a fault. A canary can meet one
+// that began just after it was sent.
+func (s *scope) clearingTime(firstFailure time.Time) time.Time {
+	return firstFailure.Add(s.timing.FollowUp)
+}
+
+// isInTrouble reports whether the scope's blockage or share is on a route.
+func (s *scope) isInTrouble(route int) bool {
+	if s.isBlocked() {
+		return s.routes.Has(route) && !s.isQuorum(s.regionsWhere(route, func(k kind) bool { return k == outsiders || k == ours }))
+	}
+	return s.wholeShare() != nil && s.routes.Has(route) && !s.isSetAsideRoute(route)
+}
+
+func (s *scope) isSetAsideRoute(route int) bool {
+	return slices.ContainsFunc(s.shares, func(sh *share) bool { return sh.isWhole && sh.where == slice{byRoute, route} })
+}
+
+// askWitness asks for canaries on a route until they have cleared its parties, or have failed too.
+func (s *scope) askWitness(route int, since time.Time, share float64) {
+	if share == 1 {
+		s.askOnce(since, 1<<route, Suspecting, -1)
+		return
+	}
+	s.addDoubt(Doubt{Routes: 1 << route, Regions: s.voters, Since: since, MinGap: s.timing.Sample, Urgency: Sampling, Asker: -1})
+}
+
+// flowOf reduces what all regions know about a route to what package blame needs. It takes a quorum to
+// say that a route fails or works, so one region can neither clear the culprit nor have another charged.
+func (s *scope) flowOf(route int, share float64) blame.Flow {
+	isFailure := func(k kind) bool { return k.isFailure() || k == outsiders }
+	failing := s.regionsWhere(route, isFailure)
+	var failures []*sample
+	var since time.Time
+
+	switch sh := s.shareOn(route); {
+	case s.isBlocked() && s.isInTrouble(route):
+		failures = s.lastBlockage().failures
+		since = s.lastBlockage().from
+	case sh != nil:
+		failures = sh.evidence.failures
+		since = sh.from
+	case s.isQuorum(failing):
+		for _, region := range failing.Members() {
+			l := s.regions[region].lanes[route]
+			failures = append(failures, l.newest())
+			since = later(since, l.since)
+		}
+	default:
+		return s.workingFlow(route, share)
+	}
+
+	own := slices.DeleteFunc(slices.Clone(failures), func(c *sample) bool { return c.Route != route })
+	if len(own) > 0 {
+		failures = own
+	}
+	f := symptomOf(commonFailure(failures))
+	f.At = s.clearingTime(since)
+	return f
+}
+
+// shareOn returns the share that fails on a route in a quorum of regions, or nil.
+func (s *scope) shareOn(route int) *share {
+	for _, sh := range s.shares {
+		isOnRoute := sh.where == slice{byRoute, route} || sh.where.attribute == everywhere && sh.question.routes.Has(route)
+		if sh.isFound && isOnRoute && sh.evidence.failures[0].Outcome != probes.Junked {
+			return sh
+		}
+	}
+	return nil
+}
+
+func symptomOf(c *sample) blame.Flow {
+	switch {
+	case c.IsLook:
+		return blame.Flow{Symptom: blame.Unreadable}
+	case !c.Outcome.HasArrived() && isSubmissionFailure(c.Observation):
+		return blame.Flow{Symptom: blame.Unsubmitted}
+	case c.Outcome == probes.Bounced && c.Refusers != 0:
+		return blame.Flow{Symptom: blame.Refused, Refusers: c.Refusers, CitesDNS: probes.CitesDNS(c.Reply.String())}
+	}
+	return blame.Flow{Symptom: blame.Absent}
+}
+
+// workingFlow returns since when a route has shown that a fault which hits that share of the mail spares
+// it. That takes arrivals in a quorum of regions, and so many in a row that three would have failed.
+func (s *scope) workingFlow(route int, share float64) blame.Flow {
+	needed := 1
+	if share < 1 {
+		needed = int(math.Ceil(3 / share))
+	}
+
+	var regions Set
+	for _, c := range slices.Backward(s.samples) {
+		if c.Route != route || !s.voters.Has(c.Region) || c.IsLook {
+			continue
+		}
+
+		isBad, isKnown := s.isFailedOrLate(c)
+		if isBad && share < 1 {
+			break
+		}
+		if isKnown && !isBad && s.regions[c.Region].lanes[route].kind() == arrived {
+			regions |= 1 << c.Region
+			needed--
+		}
+		if needed <= 0 && regions.Len() >= s.quorum {
+			return blame.Flow{Symptom: blame.Works, At: c.at}
+		}
+	}
+	return blame.Flow{}
+}
+
+// askAfterRecovery has each region try the directions that still fail for it, once another one has recovered.
+func askAfterRecovery(directions []*scope) {
+	for _, region := range directions[0].voters.Members() {
+		var recovered time.Time
+		for _, s := range directions {
+			for _, r := range s.regions[region].runs {
+				if r.isComplete {
+					recovered = later(recovered, s.firstArrival(region, r.last()))
+				}
+			}
+		}
+
+		for _, s := range directions {
+			if r := s.regions[region].openRun(); r != nil && recovered.After(r.last()) {
+				s.addDoubt(Doubt{Routes: s.routes, Regions: 1 << region, Since: recovered, Urgency: Suspecting, Asker: region})
+			}
+		}
+	}
 }

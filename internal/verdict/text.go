@@ -13,27 +13,54 @@ import (
 	"mailquorum/probes"
 )
 
-// Table words the verdict for notifications and the status page.
-func (v Verdict) Table() (t api.VoteTable) {
+// Table words the verdict for notifications and the status page. now gives the ages.
+func (v *Verdict) Table(now time.Time) (t api.VoteTable) {
 	for i := range v.Ballots {
-		t.Ballots = append(t.Ballots, v.ballotRow(&v.Ballots[i]))
+		t.Ballots = append(t.Ballots, v.Ballots[i].row(now))
 	}
 
-	t.Sum = fmt.Sprintf("in trouble: %d of %d regions", v.Down, v.N)
-	if v.Question == wire.Delivery {
-		t.Sum += fmt.Sprintf(" (need %d)", v.Q)
-	}
+	t.Sum = fmt.Sprintf("in trouble: %d of %d regions (need %d)", v.Down, v.N, v.Q)
 	if why := v.ShortfallReason(); why != "" {
 		t.Sum += ", " + why
 	}
 	return t
 }
 
-// FormatTable draws the verdict as text; see api.VoteTable.Lines.
-func (v Verdict) FormatTable() string { return v.Table().String() }
+// AccountTable is Table for the trouble with our own accounts.
+func (v *Verdict) AccountTable(now time.Time) (t api.VoteTable) {
+	for _, b := range v.Ballots {
+		row := b.row(now)
+		if f := b.refusedAccount(); b.Fresh && f != nil {
+			row = api.Ballot{Region: row.Region, Mark: "✗", Word: vote.OwnAccount.String(), Note: f.PartName()}
+			row.Age = formatAge(now, time.Unix(f.Since, 0))
+		} else if b.HasRefusedAccount() {
+			b.Vote = b.Account
+			b.Vote.Opinion = vote.Down
+			row = b.row(now)
+		}
+		t.Ballots = append(t.Ballots, row)
+	}
 
-func (v *Verdict) ballotRow(b *Ballot) api.Ballot {
-	age := formatAge(v.At, b.Vote.Since)
+	t.Sum = fmt.Sprintf("in trouble: %d of %d regions", v.Count((*Ballot).HasRefusedAccount), v.N)
+	return t
+}
+
+// HasRefusedAccount reports whether one of our accounts is refused in the region.
+func (b *Ballot) HasRefusedAccount() bool {
+	isMailbox := func(f wire.Fault) bool { return f.Part == wire.Mailbox } // one for bounces has no canaries
+	return b.Fresh && (b.Account.Reason == vote.OwnAccount || slices.ContainsFunc(b.Faults, isMailbox))
+}
+
+// refusedAccount returns the first account of the region that its report calls refused, or nil.
+func (b *Ballot) refusedAccount() *wire.Fault {
+	if i := slices.IndexFunc(b.Faults, wire.Fault.IsAccount); i >= 0 {
+		return &b.Faults[i]
+	}
+	return nil
+}
+
+func (b *Ballot) row(now time.Time) api.Ballot {
+	age := formatAge(now, b.Vote.Since)
 	note := func(mark, word, note, age string) api.Ballot {
 		return api.Ballot{Region: b.Region.Name, Mark: mark, Word: word, Note: note, Age: age}
 	}
@@ -49,18 +76,11 @@ func (v *Verdict) ballotRow(b *Ballot) api.Ballot {
 		}
 	}
 
-	switch opinion := v.effectiveOpinion(b); {
+	switch opinion := b.Vote.Opinion; {
 	case !b.Fresh && b.Vote.Since.IsZero():
 		return note("·", "silent", "never heard", "")
 	case !b.Fresh:
 		return note("·", "silent", "", age)
-	case v.hasOtherEpoch(b):
-		return note("·", "behind", fmt.Sprintf("votes on epoch %d, not %d", b.Epoch, v.Epoch), "")
-	case v.isDiscounted(b):
-		return note("✗", reason, vote.Probation.String(), age)
-	case opinion == vote.Down && !b.IsDown():
-		t := b.refusedAccount()
-		return note("✗", vote.OwnAccount.String(), t.PartName(), formatAge(v.At, time.Unix(t.Since, 0)))
 	case opinion == vote.Down:
 		return failure("✗")
 	case opinion == vote.Up:
@@ -69,8 +89,10 @@ func (v *Verdict) ballotRow(b *Ballot) api.Ballot {
 		return note("–", "abstains", b.abstentionText(), age)
 	case b.Vote.IsSuspicious():
 		return failure("?")
+	case b.IsVouched:
+		return note("·", "waiting", "this domain has not had its turn yet", "")
 	case b.Vote.Reason == vote.Starting:
-		return note("·", "starting", "can vote from "+b.Vote.Since.Add(time.Minute-1).UTC().Format("15:04 MST"), "")
+		return note("·", "starting", "its first canary is under way", "")
 	case b.Vote.Reason == vote.OwnAccount && b.Vote.Stage != probes.StageNone:
 		return failure("·")
 	}
@@ -90,16 +112,24 @@ func (b *Ballot) abstentionText() string {
 
 // ShortfallReason explains a verdict that the number of down votes does not:
 // "too few can tell (2 of 5)", "all in one failure domain". Otherwise it returns "".
-func (v Verdict) ShortfallReason() string {
+func (v *Verdict) ShortfallReason() string {
 	switch {
 	case v.IsBlind():
 		return fmt.Sprintf("too few can tell (%d of %d)", v.CanTell(), v.N)
-	case v.CanOpenIncident() || v.Down < v.Q || v.Question == wire.Account:
+	case v.State != Regional || v.Down < v.Q:
 		return ""
-	case len(v.downBallots()) < v.Down:
-		return "one of them on probation"
 	}
-	return "all in one failure domain"
+
+	var networks []string
+	for _, b := range v.Ballots {
+		if b.IsDown() {
+			networks = append(networks, b.Region.FailureDomain())
+		}
+	}
+	if len(slices.Compact(networks)) == 1 {
+		return "all in one failure domain"
+	}
+	return "not confirmed yet"
 }
 
 // regionGroups lists the regions that share a text, in order of first appearance.
@@ -117,13 +147,13 @@ func (g *regionGroups) add(text, region string) {
 	}
 }
 
-// TroubleSummary describes a verdict on accounts without server texts: "canaries
+// TroubleSummary describes the trouble with our own accounts without server texts: "canaries
 // refused: 550 5.7.1, in 3 of 3 regions". It returns "" if all accounts work.
-func (v Verdict) TroubleSummary() string {
+func (v *Verdict) TroubleSummary() string {
 	var g regionGroups
 	for _, b := range v.Ballots {
-		if b.Fresh && b.Vote.Reason == vote.OwnAccount {
-			g.add(accountText(b.Vote), b.Region.Name)
+		if b.Fresh && b.Account.Reason == vote.OwnAccount {
+			g.add(accountText(b.Account), b.Region.Name)
 		}
 	}
 
@@ -133,9 +163,9 @@ func (v Verdict) TroubleSummary() string {
 	return strings.Join(g.texts, "; ")
 }
 
-// RefusalSummary names the refused accounts in verdicts on accounts, five at most:
+// RefusalSummary names the refused accounts of some services, five at most:
 // "in eu and us, mailbox inbox cannot be read: NO [AUTHENTICATIONFAILED]".
-func RefusalSummary(verdicts ...Verdict) string {
+func RefusalSummary(verdicts ...*Verdict) string {
 	var g regionGroups
 	for _, v := range verdicts {
 		for _, b := range v.Ballots {
@@ -144,8 +174,8 @@ func RefusalSummary(verdicts ...Verdict) string {
 					g.add(t.String(), b.Region.Name)
 				}
 			}
-			if b.IsDown() && b.refusedAccount() == nil {
-				g.add(accountText(b.Vote), b.Region.Name)
+			if b.HasRefusedAccount() && b.refusedAccount() == nil {
+				g.add(accountText(b.Account), b.Region.Name)
 			}
 		}
 	}
@@ -163,11 +193,8 @@ func RefusalSummary(verdicts ...Verdict) string {
 
 func accountText(v vote.Vote) string {
 	what := "canaries refused"
-	switch v.Stage {
-	case probes.StageRetrieve:
+	if v.Stage == probes.StageRetrieve {
 		what = "mailbox cannot be read with our account"
-	case probes.StageNone:
-		return "canaries land in the junk folder"
 	}
 
 	if code := ReplyCode(v); code != "" {

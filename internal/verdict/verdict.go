@@ -1,125 +1,126 @@
-// Package verdict counts votes. It turns the newest reports into one ballot per
-// region, the ballots into a verdict, and a verdict into a certificate that any
-// node can check. It is pure, so all coordinators reach the same verdict. Agents use
-// it to check the record of an incident (record.go), which tells them the epoch.
+// Package verdict judges each direction of mail from the recent observations of all regions. It is pure,
+// and every node runs it: coordinators open incidents from its findings, and agents send follow-up
+// canaries for its doubts. So nodes that know the same agree, and nothing lingers.
 //
-//	N configured regions = D down + U up + A abstaining + S silent or unsettled
-//	q = N/2 + 1
-//	major   D >= q, from two failure domains, all bound to the current epoch
-//	full    major, and U = 0
-//	blind   D + U < q
-//	up      U >= q, and D = 0
+// There are two findings:
 //
-// N comes from the roster, never from the nodes that are alive. A tie declares
-// nothing. level.go decides whether a quorum sees an outage or only a delay.
+//   - Mail is blocked when a quorum of regions has had only failures since its last arrival (blockage.go).
+//   - A share of the mail fails when a sequential test over all regions' canaries says so (share.go).
+//
+// Region, outside account and domain are attributes of a canary. If the failures fall on one value of an
+// attribute, the finding is about that value, and the other canaries are judged without it (locate.go).
+//
+// A quorum is a majority of the regions in the roster, whether they are alive or not, and must span two
+// failure domains. docs/design/verdict.md follows one outage through all of this.
 package verdict
 
 import (
+	"math/bits"
 	"slices"
 	"time"
 
 	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
-	"mailquorum/probes"
 )
 
-// Ballot is one region's vote on one service.
+// Set is a set of regions or routes. Bit i stands for the one with index i in the roster.
+type Set uint32
+
+// Has reports whether the set has that index.
+func (s Set) Has(i int) bool { return s>>i&1 == 1 }
+
+// Len returns the number of members.
+func (s Set) Len() int { return bits.OnesCount32(uint32(s)) }
+
+// Members returns the indexes in ascending order.
+func (s Set) Members() (indexes []int) {
+	for rest := uint32(s); rest != 0; rest &= rest - 1 {
+		indexes = append(indexes, bits.TrailingZeros32(rest))
+	}
+	return indexes
+}
+
+// Finding is trouble that the observations show.
+type Finding struct {
+	// First is when the first canary that failed was sent. From and Until bound the time in which a quorum
+	// saw failures, so a minority of regions cannot stretch it. Between two canaries nothing is known, so
+	// the trouble may have begun earlier and ended later.
+	First, From, Until time.Time
+
+	Regions []string  // that see it, in roster order
+	Routes  []string  // on which it shows, in roster order
+	Cause   vote.Vote // the failure that most of those regions saw last
+
+	// Tried is set if the finding is about all domains of a roster.Roster.Groups entry. It lists the services of
+	// the first few in which it showed. They stand for the others, for which the finding is only inferred.
+	Tried []string
+}
+
+// IsInferred reports whether the finding holds for a service only because like domains were tried.
+func (f Finding) IsInferred(service string) bool {
+	return f.Tried != nil && !slices.Contains(f.Tried, service)
+}
+
+// Length returns for how long a quorum has seen the trouble.
+func (f Finding) Length() time.Duration { return f.Until.Sub(f.From) }
+
+// Blockage is a time in which no mail got through.
+type Blockage struct {
+	Finding
+	IsCurrent bool      // a quorum of regions is heard, and still has only failures
+	Ended     time.Time // when mail had arrived again in a quorum of regions; zero until then
+
+	// Backlog is until when it is worth waiting for mail that was accepted during the blockage and is
+	// still absent. It is zero if there is none, or if the blockage has not ended.
+	Backlog time.Time
+}
+
+// Share is a part of the mail that keeps failing, while other mail arrives.
+type Share struct {
+	Finding
+	Failed float64       // the part of the recent canaries that failed or was late, from 0 to 1
+	Late   float64       // the part that has arrived late
+	Lost   float64       // the part that was refused, or is missing after its deadline
+	Delay  time.Duration // the longest delay that a quorum has seen
+
+	// LosingSince is since when clearly more than an eighth of the mail is refused or missing. It is zero
+	// if that is not so.
+	LosingSince time.Time
+
+	// IsOutsiders is set if the failures are at an outside provider's own servers: we cannot submit mail
+	// there, or cannot read our mailbox.
+	IsOutsiders bool
+}
+
+// Ballot is one region's view of one service.
 type Ballot struct {
-	Region      roster.Region
-	Vote        vote.Vote     // without Fresh, only Since is set: when the region was last heard
-	Epoch       uint64        // the epoch that the vote is bound to
-	Fresh       bool          // the report is younger than Timing.Fresh
-	Age         time.Duration // upper bound on the report's age
-	Count       wire.Count    // the region's canaries in the open incident
-	Credentials string        // the agent's credential domain; all unnamed ones are the same
-	Probation   bool          // the region voted down alone too often
-	Faults      []wire.Fault  // failing controls, and refused accounts and failed scans of this service
+	Region roster.Region
+	Fresh  bool      // it is heard, and this node has all its observations
+	Vote   vote.Vote // without Fresh, only Since is set: when the region was last heard
 
-	Changes []vote.Change // of the service's path
+	// Account is how one of our own accounts was last refused. Its Reason is vote.OwnAccount if one is.
+	Account vote.Vote
 
-	signed signedReport // zero if the report has no vote on the question
-	maxGap uint64       // see maxReportGap
+	// FailingSince is since when its canaries or looks on some route fail, even if it takes that for its own
+	// fault. It is zero if the newest of each route has not.
+	FailingSince time.Time
+
+	IsVouched bool          // it has no result for this domain yet, but its mail of like domains arrives
+	Faults    []wire.Fault  // failing controls, and refused accounts and failed scans of this service
+	Changes   []vote.Change // of the service's path
 }
 
-// Source returns the ballots on a question about a service, as Collect does.
-type Source func(q wire.Question, service string) []Ballot
-
-// FromBoard returns the Source that collects from a board at now.
-func FromBoard(b *wire.Board, now time.Time) Source {
-	return func(q wire.Question, service string) []Ballot { return Collect(b, b.Roster(), q, service, now) }
-}
-
-// Collect returns one ballot for each region that votes on the service, in roster
-// order. A report counts if it is of roster r and younger than Timing.Fresh.
-func Collect(b *wire.Board, r *roster.Roster, q wire.Question, service string, now time.Time) []Ballot {
-	index := r.ServiceIndex(service)
-	if index < 0 {
-		return nil
-	}
-
-	sameRoster := b.Roster() == r || b.Roster().Hash() == r.Hash()
-	fresh := r.Timing.WithDefaults().Fresh
-	gap := maxReportGap(r)
-	voters := r.VotingRegions(service)
-
-	ballots := make([]Ballot, len(voters))
-	for i, region := range voters {
-		ballot := &ballots[i]
-		*ballot = Ballot{Region: region, Vote: vote.Vote{Reason: vote.NoData}, maxGap: gap}
-		agent := r.AgentIndex(region.Name)
-		if agent < 0 || !sameRoster || b.At(agent) == nil {
-			continue
-		}
-
-		e := b.At(agent)
-		age, known := b.ReportAge(now, e)
-		ballot.Age = age
-		if known && age <= fresh {
-			ballot.readReport(r, signedReport{agent, &e.Report, e.Raw}, q, index)
-		} else {
-			ballot.Vote.Since = e.Received
-		}
-	}
-	return ballots
-}
-
-// readReport fills in the ballot from a fresh report.
-func (b *Ballot) readReport(r *roster.Roster, s signedReport, q wire.Question, service int) {
-	b.Fresh = true
-	b.Changes = s.report.ChangesOf(service)
-	b.Credentials = r.Services[service].Credentials[b.Region.Name]
-	for _, t := range s.report.Faults {
-		if t.CanAffect(service) {
-			b.Faults = append(b.Faults, t)
-		}
-	}
-
-	if v, ok := s.report.FindVote(q, service); ok {
-		b.Epoch = v.Epoch
-		b.Count = v.Count
-		b.signed = s
-		if v.Opinion <= vote.Abstain { // a later version may know others
-			b.Vote = v.ToVote()
-		}
-	}
-
-	own, ok := s.report.FindVote(wire.Account, service)
-	if ok && own.Opinion == vote.Down && b.Vote.Opinion == vote.Unsettled {
-		b.Vote.Reason = vote.OwnAccount
-		b.Vote.Since = own.ToVote().Since
-	}
-}
-
-// IsDown reports whether the region votes down now, on whichever epoch.
+// IsDown reports whether the region sees the service's mail fail.
 func (b Ballot) IsDown() bool { return b.Fresh && b.Vote.Opinion == vote.Down }
 
-// refusedAccount returns the first account of the region that is refused, or nil.
-func (b *Ballot) refusedAccount() *wire.Fault {
-	if i := slices.IndexFunc(b.Faults, wire.Fault.IsAccount); i >= 0 {
-		return &b.Faults[i]
-	}
-	return nil
+// IsFailing reports whether FailingSince is set.
+func (b Ballot) IsFailing() bool { return !b.FailingSince.IsZero() }
+
+// isDoubting reports whether the region has failures since its last arrival, but too few to be sure.
+func (b *Ballot) isDoubting() bool {
+	isMute := b.Vote.Reason == vote.OwnAccount || b.Vote.Reason == vote.OutsideFails
+	return b.Vote.Opinion == vote.Unsettled && !b.Vote.Last.IsZero() && !isMute
 }
 
 // State is a verdict in one word.
@@ -127,44 +128,96 @@ type State string
 
 // The states of a verdict.
 const (
-	Up        State = "up"        // a quorum votes up, and no region down
+	Up        State = "up"        // mail arrives in a quorum of regions, and fails in none
 	Unsettled State = "unsettled" // enough regions report, but too few have an opinion
-	Regional  State = "regional"  // too few regions vote down, or all are in one failure domain
-	Major     State = "major"     // a quorum votes down
-	Full      State = "full"      // a quorum votes down, and no region up
+	Regional  State = "regional"  // mail fails in too few regions, or all are in one failure domain
+	Major     State = "major"     // mail fails in a quorum
+	Full      State = "full"      // mail fails in a quorum, and works in no region
 	Blind     State = "blind"     // too many regions are silent or abstain
 )
 
-// Verdict is the tally of one question about one service.
+// Verdict is what the observations say about one service. Its zero value knows nothing.
 type Verdict struct {
-	Question wire.Question
-	Service  string
-	At       time.Time
-	Epoch    uint64 // the epoch that votes must be bound to
-	N, Q     int    // configured regions, and the quorum
-	State    State
-	Ballots  []Ballot // one per configured region, in roster order
+	Service string
+	N, Q    int // voting regions, and the quorum
+	State   State
+	Ballots []Ballot // one for each voting region, in roster order
+	Joining []Ballot // the same for the regions that have no vote yet
 
-	Down, Up, Abstain, Silent int // they add up to N; Silent includes unsettled votes and those on another epoch
+	Down, Up, Abstain, Silent int // they add up to N; Silent includes the regions without an opinion
 
-	Counted     int         // down votes that count towards opening
-	Credentials int         // credential domains of the down votes
-	Failing     int         // regions whose canaries fail, even if they abstain
-	Count       wire.Count  // summed over the fresh ballots
-	Recent      vote.Recent // the same
+	Blockages []Blockage // within Timing.Window, oldest first
+	Share     *Share     // of the mail of all regions and routes; nil if none fails
+	Regional  []Share    // that fail in a minority of regions
+	ByRoute   []Share    // that fail on one route, or land in the junk folder
+
+	IsInDoubt bool      // some canaries have failed, and follow-ups have not cleared that up yet
+	Arrived   time.Time // a quorum of regions has had mail arrive that was sent at this time or later
+
+	Suspects    roster.PartySet // of the service's path: one of them has caused its blockage or share
+	MXUnchanged bool            // a quorum has found the domain's MX records as they were before that
+
+	// A turn that falls on one of these regions or routes says nothing about the others.
+	UnfitRegions, UnfitRoutes Set
 }
 
-// CanTell returns the number of regions with an opinion.
-func (v Verdict) CanTell() int { return v.Down + v.Up }
+// Blockage returns the blockage that has not ended, or nil.
+func (v *Verdict) Blockage() *Blockage {
+	if n := len(v.Blockages); n > 0 && v.Blockages[n-1].Ended.IsZero() {
+		return &v.Blockages[n-1]
+	}
+	return nil
+}
 
-// IsBlind reports whether too few regions have an opinion to open or close an incident.
-func (v Verdict) IsBlind() bool { return v.CanTell() < v.Q }
+// Trouble returns the blockage that has not ended, or else the failing share, or nil.
+func (v *Verdict) Trouble() *Finding {
+	if b := v.Blockage(); b != nil {
+		return &b.Finding
+	}
+	if v.Share != nil {
+		return &v.Share.Finding
+	}
+	return nil
+}
 
-// CanOpenIncident reports whether the down votes suffice to open an incident.
-func (v Verdict) CanOpenIncident() bool { return v.State == Major || v.State == Full }
+// IsBlocked reports whether a quorum of regions sees now that no mail gets through.
+func (v *Verdict) IsBlocked() bool { return v.Blockage() != nil && v.Blockage().IsCurrent }
 
-// DownRegions returns the names of the regions that vote down.
-func (v Verdict) DownRegions() (names []string) {
+// BallotOf returns the ballot of a region, even if that is joining, and whether it has one.
+func (v *Verdict) BallotOf(region string) (Ballot, bool) {
+	for _, ballots := range [][]Ballot{v.Ballots, v.Joining} {
+		if i := slices.IndexFunc(ballots, func(b Ballot) bool { return b.Region.Name == region }); i >= 0 {
+			return ballots[i], true
+		}
+	}
+	return Ballot{}, false
+}
+
+// Count returns the number of voting regions that are heard, and for which is returns true.
+func (v *Verdict) Count(is func(*Ballot) bool) (n int) {
+	for i := range v.Ballots {
+		if b := &v.Ballots[i]; b.Fresh && is(b) {
+			n++
+		}
+	}
+	return n
+}
+
+// CanTell returns the number of regions that would notice an outage.
+func (v *Verdict) CanTell() int { return v.countSettled() + v.Count((*Ballot).isDoubting) }
+
+func (v *Verdict) countSettled() int {
+	return v.Down + v.Up + v.Count(func(b *Ballot) bool { return b.IsVouched })
+}
+
+// IsBlind reports whether too few regions can tell to open or close an incident.
+func (v *Verdict) IsBlind() bool { return v.N == 0 || v.CanTell() < v.Q }
+
+// IsAlone reports whether too few regions are heard to tell the provider's trouble from our own.
+func (v *Verdict) IsAlone() bool { return v.Count(func(*Ballot) bool { return true }) < v.Q }
+
+// DownRegions returns the names of the regions that see the mail fail.
+func (v *Verdict) DownRegions() (names []string) {
 	for _, b := range v.Ballots {
 		if b.IsDown() {
 			names = append(names, b.Region.Name)
@@ -173,184 +226,54 @@ func (v Verdict) DownRegions() (names []string) {
 	return names
 }
 
-// failingWeight is more evidence, in nats, than one failed canary gives.
-const failingWeight = 4.6
-
-// minDomains is how many failure domains must agree, if the voters span that many.
-// It is also how many credential domains must agree on refused logins.
-const minDomains = 2
-
-// CountBallots tallies the ballots of all regions of a service. epoch is the one
-// that is open, or the next to open; votes on the account are bound to none.
-func CountBallots(q wire.Question, service string, epoch uint64, ballots []Ballot, now time.Time) Verdict {
-	v := Verdict{
-		Question: q,
-		Service:  service,
-		At:       now,
-		Epoch:    epoch,
-		N:        len(ballots),
-		Q:        roster.QuorumSize(len(ballots)),
-		Ballots:  ballots,
-	}
-	if q == wire.Delivery {
-		v.discountLogins()
-	}
-
-	unsettled := 0
-	for i := range v.Ballots {
-		b := &v.Ballots[i]
-		switch v.effectiveOpinion(b) {
-		case vote.Up:
-			v.Up++
-		case vote.Down:
-			v.Down++
-		case vote.Abstain:
-			v.Abstain++
-		default:
-			v.Silent++
-			if b.Fresh {
-				unsettled++
+// Changes returns the changes that a quorum of regions reports, the oldest first. Each has the time at
+// which the last region of that quorum noticed it.
+func (v *Verdict) Changes() (agreed []vote.Change) {
+	for _, b := range v.Ballots {
+		for _, c := range b.Changes {
+			if reports := v.reportsOf(c); len(reports) >= v.Q && !slices.ContainsFunc(agreed, c.IsSame) {
+				slices.SortStableFunc(reports, compareChanges)
+				agreed = append(agreed, reports[v.Q-1])
 			}
 		}
-		if !b.Fresh {
-			continue
-		}
+	}
+	slices.SortStableFunc(agreed, compareChanges)
+	return agreed
+}
 
-		v.Count = v.Count.Add(b.Count)
-		v.Recent = v.Recent.Add(b.Vote.Recent)
-		abstainsFailing := b.Vote.Opinion == vote.Abstain && b.Vote.Weight >= failingWeight
-		if b.IsDown() || abstainsFailing {
-			v.Failing++
+func compareChanges(a, b vote.Change) int { return a.At.Compare(b.At) }
+
+// reportsOf returns a change as each region that has seen it tells it.
+func (v *Verdict) reportsOf(c vote.Change) (reports []vote.Change) {
+	for _, b := range v.Ballots {
+		if i := slices.IndexFunc(b.Changes, c.IsSame); i >= 0 {
+			reports = append(reports, b.Changes[i])
 		}
 	}
+	return reports
+}
 
-	down := v.downBallots()
-	v.Counted, _, v.Credentials = countDomains(down)
-	switch quorum := v.isQuorum(down); {
-	case quorum && v.Up == 0:
+// countBallots fills in the counts and the state.
+func (v *Verdict) countBallots() {
+	withOpinion := func(o vote.Opinion) int { return v.Count(func(b *Ballot) bool { return b.Vote.Opinion == o }) }
+	v.Down = withOpinion(vote.Down)
+	v.Up = withOpinion(vote.Up)
+	v.Abstain = withOpinion(vote.Abstain)
+	v.Silent = v.N - v.Down - v.Up - v.Abstain
+
+	isFailing := v.IsBlocked() || v.Share != nil
+	switch {
+	case isFailing && v.Up == 0:
 		v.State = Full
-	case quorum:
+	case isFailing:
 		v.State = Major
-	case v.IsBlind() && v.CanTell()+unsettled >= v.Q:
-		v.State = Unsettled
-	case v.IsBlind():
+	case v.IsBlind() && v.Down+v.Up+withOpinion(vote.Unsettled) < v.Q:
 		v.State = Blind
+	case v.countSettled() < v.Q, v.Down+v.Up == 0:
+		v.State = Unsettled
 	case v.Down > 0:
 		v.State = Regional
 	default:
 		v.State = Up
 	}
-	return v
-}
-
-// discountLogins turns refused logins into trouble with our own account, unless
-// the down votes span two credential domains. One expired password must not page.
-func (v *Verdict) discountLogins() {
-	refused := func(b Ballot) bool { return v.effectiveOpinion(&b) == vote.Down && b.Vote.Stage == probes.StageAuth }
-	_, _, credentials := countDomains(v.downBallots())
-	if credentials >= minDomains || !slices.ContainsFunc(v.Ballots, refused) {
-		return
-	}
-
-	v.Ballots = slices.Clone(v.Ballots)
-	for i := range v.Ballots {
-		if b := &v.Ballots[i]; refused(*b) {
-			b.Vote.Opinion = vote.Unsettled
-			b.Vote.Reason = vote.OwnAccount
-		}
-	}
-}
-
-// effectiveOpinion returns what a ballot counts as. Agents report only bad accounts and routes.
-func (v *Verdict) effectiveOpinion(b *Ballot) vote.Opinion {
-	switch {
-	case !b.Fresh || v.hasOtherEpoch(b):
-		return vote.Unsettled
-	case v.Question == wire.Delivery:
-		return b.Vote.Opinion
-	case b.Vote.Opinion == vote.Down, v.Question == wire.Account && b.refusedAccount() != nil:
-		return vote.Down
-	}
-	return vote.Up
-}
-
-// hasOtherEpoch reports whether the region or this coordinator has missed a close.
-func (v *Verdict) hasOtherEpoch(b *Ballot) bool {
-	hasOpinion := b.Vote.Opinion == vote.Down || b.Vote.Opinion == vote.Up
-	return v.Question == wire.Delivery && hasOpinion && b.Epoch != v.Epoch
-}
-
-// isDiscounted reports whether a region on probation votes down while another votes up.
-func (v *Verdict) isDiscounted(b *Ballot) bool {
-	return b.Probation && v.effectiveOpinion(b) == vote.Down &&
-		slices.ContainsFunc(v.Ballots, func(o Ballot) bool { return o.Fresh && o.Vote.Opinion == vote.Up })
-}
-
-// downBallots returns the down votes that are not discounted.
-func (v *Verdict) downBallots() (out []*Ballot) {
-	for i := range v.Ballots {
-		if b := &v.Ballots[i]; v.effectiveOpinion(b) == vote.Down && !v.isDiscounted(b) {
-			out = append(out, b)
-		}
-	}
-	return out
-}
-
-// isQuorum reports whether these down votes are enough, and from enough domains.
-func (v *Verdict) isQuorum(down []*Ballot) bool {
-	counted, domains, _ := countDomains(down)
-	return counted >= v.Q && domains >= v.neededDomains()
-}
-
-func (v *Verdict) neededDomains() int {
-	isElsewhere := func(b Ballot) bool { return b.Region.FailureDomain() != v.Ballots[0].Region.FailureDomain() }
-	if slices.ContainsFunc(v.Ballots, isElsewhere) {
-		return minDomains
-	}
-	return 1
-}
-
-// countDomains returns how many down votes count towards opening, how many failure
-// domains those span, and how many credential domains all of them span.
-func countDomains(down []*Ballot) (counted, domains, credentials int) {
-	credential := map[string]bool{}
-	for _, b := range down {
-		credential[b.Credentials] = true
-	}
-
-	failure := map[string]bool{}
-	for _, b := range down {
-		if b.Vote.Stage != probes.StageAuth || len(credential) >= minDomains {
-			counted++
-			failure[b.Region.FailureDomain()] = true
-		}
-	}
-	return counted, len(failure), len(credential)
-}
-
-// WithAccountTrouble returns the verdict without the up votes of regions whose
-// newest canary met with a refused account. Such a region still votes up for a few
-// minutes, but it would not see an outage.
-func (v Verdict) WithAccountTrouble(account Verdict) Verdict {
-	var ballots []Ballot
-	for i, own := range account.Ballots {
-		b := v.Ballots[i]
-		junked := own.Vote.Stage == probes.StageNone // the mail still arrives
-		isRefused := own.Vote.Reason == vote.OwnAccount && !junked
-		showsTrouble := b.IsDown() || b.Vote.Opinion == vote.Abstain || b.Vote.IsSuspicious()
-		if !isRefused || showsTrouble {
-			continue
-		}
-
-		if ballots == nil {
-			ballots = slices.Clone(v.Ballots)
-		}
-		ballots[i].Vote = own.Vote
-		ballots[i].Vote.Opinion = vote.Unsettled
-	}
-
-	if ballots == nil {
-		return v
-	}
-	return CountBallots(v.Question, v.Service, v.Epoch, ballots, v.At)
 }

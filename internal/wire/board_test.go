@@ -60,9 +60,9 @@ func TestBoardTellsWhyAReportDoesNotCount(t *testing.T) {
 		{"of another cluster", (&wire.Report{Roster: r.Hash(), Boot: 1, Seq: 1}).Seal("elsewhere", "agent-b", wiretest.Key("agent-b")), wire.ErrSignature},
 		{"of a stranger", message(r, "agent-x", 1, 1, nil), wire.ErrUnknown},
 		{"under another's name", (&wire.Report{Roster: r.Hash(), Boot: 1, Seq: 1}).Seal(r.Cluster, "agent-b", wiretest.Key("agent-c")), wire.ErrSignature},
-		{"two answers to one question", wire.Seal(r.Cluster, wire.KindReport, "agent-b", wiretest.Key("agent-b"),
+		{"with two votes on one service", wire.Seal(r.Cluster, wire.KindReport, "agent-b", wiretest.Key("agent-b"),
 			wire.Marshal(&wire.Report{Roster: r.Hash(), Boot: 1, Seq: 1, Votes: make([]wire.Vote, 2)})), wire.ErrMalformed},
-		{"no report", wire.Seal(r.Cluster, wire.KindConfirm, "agent-b", wiretest.Key("agent-b"), nil), wire.ErrMalformed},
+		{"no report", wire.Seal(r.Cluster, wire.KindIncident, "agent-b", wiretest.Key("agent-b"), nil), wire.ErrMalformed},
 	} {
 		if err := accept(t, b, now, c.raw); !errors.Is(err, c.want) {
 			t.Errorf("a report %s: %v, want %v", c.name, err, c.want)

@@ -18,7 +18,7 @@ type Change struct {
 	At      int64           `cbor:"6,keyasint"`           // Unix milliseconds of the sender's clock
 }
 
-// Limits on the changes in a report. Certificates carry whole reports, so they must stay small.
+// Limits on the changes in a report. Each report repeats them, so they must stay small.
 const (
 	maxChanges = 4
 	maxValue   = 120
@@ -39,18 +39,20 @@ func (r *Report) AddChange(service int, c vote.Change) {
 	r.Changes = r.Changes[:min(len(r.Changes), maxChanges)]
 }
 
-// ChangesOf returns the changes of the service with that roster index, safe to show.
-func (r *Report) ChangesOf(service int) (changes []vote.Change) {
+// ChangesByService returns the changes by the roster index of their service, safe to show. It returns nil
+// if there are none.
+func (r *Report) ChangesByService() (changes map[int][]vote.Change) {
 	for _, c := range r.Changes[:min(len(r.Changes), maxChanges)] {
-		if int(c.Service) == service {
-			changes = append(changes, vote.Change{
-				Kind:  vote.ChangeKind(clip(string(c.Kind), 16)),
-				Route: clip(c.Route, maxValue),
-				Old:   clip(c.Old, maxValue),
-				New:   clip(c.New, maxValue),
-				At:    fromMillis(c.At),
-			})
+		if changes == nil {
+			changes = map[int][]vote.Change{}
 		}
+		changes[int(c.Service)] = append(changes[int(c.Service)], vote.Change{
+			Kind:  vote.ChangeKind(clip(string(c.Kind), 16)),
+			Route: clip(c.Route, maxValue),
+			Old:   clip(c.Old, maxValue),
+			New:   clip(c.New, maxValue),
+			At:    fromMillis(c.At),
+		})
 	}
 	return changes
 }

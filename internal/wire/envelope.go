@@ -16,10 +16,6 @@ import (
 // MaxMessage is the size limit of a message in bytes. It equals the mesh's limit.
 const MaxMessage = 384 << 10
 
-// MaxCertificate bounds a certificate's reports, in bytes: two of them fit into one
-// message of the mesh with an incident's record.
-const MaxCertificate = MaxMessage/2 - 4<<10
-
 // Kind is the type of an envelope's body.
 type Kind uint8
 
@@ -27,10 +23,9 @@ type Kind uint8
 // and counted, so that old nodes survive new ones.
 const (
 	KindReport   Kind = 1 // Report: the newest state of a node
-	KindIncident Kind = 2 // verdict.Record: the join of a subject's counters and certificates
 	KindPage     Kind = 3 // Receipt: a coordinator intends to notify, or has
-	KindConfirm  Kind = 4 // a request to probe now
 	KindBundle   Kind = 6 // bundle.Content, signed with the signing key, whose public half is in place of the node
+	KindIncident Kind = 7 // Record: how far a coordinator has counted a provider's incidents
 
 	KindRemark Kind = 31 // api.Remark as JSON: a note, silence or acknowledgement by a person
 	KindCanary Kind = 32 // canarysync.Entry: copied into the history, never gossiped

@@ -4,11 +4,9 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
-	"mailquorum/probes"
 )
 
 // Worst is a report in which every field takes as much room as it can.
@@ -23,25 +21,13 @@ func Worst(nodes, services int) Report {
 	r.AddFaults(slices.Repeat([]Fault{t}, maxFaults))
 	value := strings.Repeat("v", maxValue)
 	r.Changes = slices.Repeat([]Change{{Service: math.MaxUint16, Kind: vote.ChangeKind("dmarc"), Route: t.Name, Old: value, New: value, At: wall}}, maxChanges)
-	n := uint32(math.MaxUint32)
+	for i := range nodes {
+		r.Cursors = append(r.Cursors, Cursor{Node: uint16(i), Boot: boot, Revision: seq})
+	}
+	r.Revision = seq
 	for s := range services {
-		for q := range questionNames {
-			v := Vote{Question: Question(q), Service: uint16(s), Opinion: vote.Down, Epoch: epoch, Reason: vote.NoData, Stage: probes.StageRetrieve,
-				Code: 559, Enhanced: "5.999.99999", Since: wall, Weight: math.MaxUint16}
-			if Question(q) != Account {
-				v.Suspects = math.MaxUint8
-				v.MXUnchanged = true
-				v.Reply = strings.Repeat("r", maxReply)
-				v.Refuser = t.Name
-			}
-			if Question(q) == Delivery {
-				v.Last, v.Arrived, v.Routes = wall, wall, []string{t.Name}
-				const m = math.MaxUint16
-				v.Recent = vote.Recent{OnTime: m, Delayed: m, Due: m, Lost: m, Backlog: m, Delay: time.Hour, Slowest: time.Hour, Usual: time.Hour}
-				v.Count = Count{Sent: n, Delivered: n, Late: n, Failed: n, Lost: n, Pending: n, Unknown: n}
-			}
-			r.Votes = append(r.Votes, v)
-		}
+		r.Votes = append(r.Votes, Vote{Service: uint16(s), Opinion: vote.Down, Reason: vote.NoData})
+		r.MX = append(r.MX, MX{Service: uint16(s), IsUsual: true})
 	}
 	return r
 }

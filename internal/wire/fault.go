@@ -8,7 +8,7 @@ import (
 )
 
 // Fault is a control that fails, an account of ours that is refused, or a failed scan. The status page
-// and tickets show it. No vote depends on it.
+// and tickets show it. No verdict on delivery depends on it.
 type Fault struct {
 	Part     Part     `cbor:"1,keyasint"`
 	Name     string   `cbor:"2,keyasint"`           // at most roster.MaxName bytes
@@ -31,7 +31,7 @@ const (
 // IsAccount reports whether the fault is a refusal of one of our accounts.
 func (f Fault) IsAccount() bool { return f.Part == Mailbox || f.Part == Route }
 
-// Limits on the faults in a report. Certificates carry whole reports, so they must stay small.
+// Limits on the faults in a report. Each report repeats them, so they must stay small.
 const (
 	maxFaults        = 4
 	maxReason        = 80

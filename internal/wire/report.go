@@ -3,46 +3,25 @@ package wire
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
-	"sort"
 	"strings"
 	"time"
 	"unicode"
 
+	"mailquorum/internal/blame"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
 
-// Question is what a vote answers about a service.
-type Question uint8
-
-// The questions.
-const (
-	Delivery Question = iota // does its mail fail, or is it slow?
-	Account                  // is something wrong with our account there?
-	Routes                   // do some of its routes fail, although it is not down?
-)
-
-var questionNames = [...]string{"delivery", "account", "routes"}
-
-// String returns the question's name.
-func (q Question) String() string {
-	if int(q) < len(questionNames) {
-		return questionNames[q]
-	}
-	return fmt.Sprintf("question(%d)", uint8(q))
-}
-
-// Report is the newest state of one node. Only agents vote. A coordinator reports
+// Report is the newest state of one node. Only agents have observations. A coordinator reports
 // too, so that echoes of its reports tell it how fresh the others are.
 type Report struct {
-	Roster      [8]byte  `cbor:"1,keyasint"`           // roster.Hash
-	Boot        uint64   `cbor:"2,keyasint"`           // grows with each start of the node
-	Seq         uint64   `cbor:"3,keyasint"`           // counts the reports of this boot, from 1
-	Wall        int64    `cbor:"4,keyasint"`           // the sender's clock, in Unix milliseconds
-	Votes       []Vote   `cbor:"5,keyasint,omitempty"` // strictly ascending by (Service, Question)
+	Roster      [8]byte  `cbor:"1,keyasint"`            // roster.Hash
+	Boot        uint64   `cbor:"2,keyasint"`            // grows with each start of the node
+	Seq         uint64   `cbor:"3,keyasint"`            // counts the reports of this boot, from 1
+	Wall        int64    `cbor:"4,keyasint"`            // the sender's clock, in Unix milliseconds
+	Votes       []Vote   `cbor:"15,keyasint,omitempty"` // strictly ascending by Service
 	Echo        []Echo   `cbor:"6,keyasint,omitempty"`
 	Unjournaled bool     `cbor:"7,keyasint,omitempty"` // the node cannot write to its disk, and runs from memory
 	Faults      []Fault  `cbor:"8,keyasint,omitempty"` // see AddFaults
@@ -58,6 +37,17 @@ type Report struct {
 	Expiring []Credential `cbor:"13,keyasint,omitempty"` // see ExpiringCredentials
 
 	HasTwin bool `cbor:"14,keyasint,omitempty"` // see Board.HasTwin
+
+	Revision uint64   `cbor:"16,keyasint,omitempty"` // of the sender's observation.Feed
+	Batches  []Batch  `cbor:"17,keyasint,omitempty"` // see AddObservations
+	Cursors  []Cursor `cbor:"18,keyasint,omitempty"` // see Exchange
+
+	// Abstains says why the sender doubts its own network, clock or process, and AbstainsSince since when,
+	// in Unix milliseconds.
+	Abstains      vote.Reason `cbor:"19,keyasint,omitempty"`
+	AbstainsSince int64       `cbor:"20,keyasint,omitempty"`
+
+	MX []MX `cbor:"21,keyasint,omitempty"` // of the domains whose mail is in trouble
 }
 
 // Credential is a secret of an agent that expires soon, or has expired.
@@ -66,7 +56,7 @@ type Credential struct {
 	NotAfter int64  `cbor:"2,keyasint"` // Unix seconds
 }
 
-// MaxExpiring bounds Report.Expiring, because certificates carry whole reports.
+// MaxExpiring bounds Report.Expiring.
 const MaxExpiring = 4
 
 // ExpiringCredentials returns Expiring so that it is safe to show.
@@ -85,7 +75,7 @@ type Config struct {
 	Reason  string `cbor:"3,keyasint,omitempty"` // for that; at most MaxRefusal bytes
 }
 
-// MaxRefusal bounds Config.Reason, because certificates carry whole reports.
+// MaxRefusal bounds Config.Reason, in bytes.
 const MaxRefusal = 400
 
 // Refusal returns Reason so that it is safe to show.
@@ -99,42 +89,24 @@ func (c Config) Refusal() string {
 	return strings.Map(printable, c.Reason[:min(len(c.Reason), MaxRefusal)])
 }
 
-// Vote is the wire form of a vote.Vote. Times are Unix milliseconds, and 0 if unknown.
+// Vote is how the sender's own canaries of a service fare. It admits a new region, and explains one that
+// cannot tell. No verdict depends on it.
 type Vote struct {
-	Question Question     `cbor:"1,keyasint"`
-	Service  uint16       `cbor:"2,keyasint"` // index into Roster.Services
-	Opinion  vote.Opinion `cbor:"3,keyasint"`
-	Epoch    uint64       `cbor:"4,keyasint"` // the provider's epoch that is open, or the next to open
-	Reason   vote.Reason  `cbor:"5,keyasint,omitempty"`
-	Stage    probes.Stage `cbor:"6,keyasint,omitempty"`
-	Code     uint16       `cbor:"7,keyasint,omitempty"`
-	Enhanced string       `cbor:"8,keyasint,omitempty"` // at most 11 bytes
-	Since    int64        `cbor:"9,keyasint,omitempty"`
-	Weight   uint16       `cbor:"10,keyasint,omitempty"` // in hundredths of a nat
-	Count    Count        `cbor:"11,keyasint,omitzero"`
-	Last     int64        `cbor:"12,keyasint,omitempty"`
-	Arrived  int64        `cbor:"13,keyasint,omitempty"`
-	Recent   vote.Recent  `cbor:"14,keyasint,omitzero"`
-	Routes   []string     `cbor:"15,keyasint,omitempty"` // Seal keeps maxRoutes per report
-
-	Suspects    roster.PartySet `cbor:"16,keyasint,omitempty"`
-	MXUnchanged bool            `cbor:"17,keyasint,omitempty"`
-	Reply       string          `cbor:"18,keyasint,omitempty"` // at most maxReply bytes; Seal keeps maxReplies per report
-	Refuser     string          `cbor:"19,keyasint,omitempty"` // the host that gave it; at most roster.MaxName bytes
-	Blocked     uint32          `cbor:"20,keyasint,omitempty"` // in milliseconds
+	_       struct{} `cbor:",toarray"`
+	Service uint16   // index into Roster.Services
+	Opinion vote.Opinion
+	Reason  vote.Reason
 }
 
-// Limits of a report, because certificates carry it whole.
-const (
-	maxRoutes       = 16 // names
-	maxAccountVotes = 50 // on the question Account
-	maxRouteVotes   = 4  // on the question Routes
-	maxReplies      = 3
-	maxReply        = 160 // bytes
-)
+// MX is what the sender's lookups say about the MX records of an inbound service's domain.
+type MX struct {
+	_       struct{} `cbor:",toarray"`
+	Service uint16   // index into Roster.Services
+	State   blame.MX
+	IsUsual bool // the domain has records, and they have not changed within Timing.ChangeMemory
+}
 
-// Count tallies canaries by outcome. In a vote, it covers a service's scheduled
-// canaries since the onset of the open incident.
+// Count tallies canaries by outcome.
 type Count struct {
 	Sent      uint32 `cbor:"1,keyasint,omitempty" json:"sent"`
 	Delivered uint32 `cbor:"2,keyasint,omitempty" json:"delivered"` // before the deadline, even into junk
@@ -186,61 +158,8 @@ type Echo struct {
 	Seq  uint64
 }
 
-// MakeVote returns the wire form of a vote.
-func MakeVote(q Question, service int, epoch uint64, v vote.Vote, c Count) Vote {
-	millis := func(t time.Time) int64 { return max(0, t.UnixMilli()) }
-	if len(v.Enhanced) > 11 {
-		v.Enhanced = ""
-	}
-
-	return Vote{
-		Question:    q,
-		Service:     uint16(service),
-		Opinion:     v.Opinion,
-		Epoch:       epoch,
-		Reason:      v.Reason,
-		Stage:       v.Stage,
-		Code:        uint16(v.Code),
-		Enhanced:    v.Enhanced,
-		Since:       millis(v.Since),
-		Weight:      uint16(max(0, min(v.Weight*100, math.MaxUint16))),
-		Count:       c,
-		Last:        millis(v.Last),
-		Arrived:     millis(v.Arrived),
-		Recent:      v.Recent,
-		Routes:      v.Routes,
-		Suspects:    v.Suspects,
-		MXUnchanged: v.MXUnchanged,
-		Reply:       clip(v.Reply, maxReply),
-		Refuser:     clip(cmp.Or(v.Remote, v.Reporter), roster.MaxName),
-		Blocked:     uint32(min(v.Blocked.Milliseconds(), math.MaxUint32)),
-	}
-}
-
-// ToVote reverses MakeVote. It cleans the fields that a hostile sender could abuse.
-func (w Vote) ToVote() vote.Vote {
-	routes := slices.Clone(w.Routes[:min(len(w.Routes), maxRoutes)])
-	routes = slices.DeleteFunc(routes, func(name string) bool { return !roster.ValidName(name) })
-
-	return vote.Vote{
-		Opinion:     w.Opinion,
-		Reason:      w.Reason,
-		Stage:       w.Stage,
-		Code:        int(w.Code),
-		Enhanced:    probes.Clean(w.Enhanced),
-		Since:       fromMillis(w.Since),
-		Weight:      float64(w.Weight) / 100,
-		Last:        fromMillis(w.Last),
-		Arrived:     fromMillis(w.Arrived),
-		Recent:      w.Recent,
-		Routes:      routes,
-		Suspects:    w.Suspects,
-		MXUnchanged: w.MXUnchanged,
-		Reply:       clip(w.Reply, maxReply),
-		Remote:      clip(w.Refuser, roster.MaxName),
-		Blocked:     time.Duration(w.Blocked) * time.Millisecond,
-	}
-}
+// AbstentionTime returns AbstainsSince, or the zero time.
+func (r *Report) AbstentionTime() time.Time { return fromMillis(r.AbstainsSince) }
 
 func fromMillis(ms int64) time.Time {
 	if ms <= 0 || ms > 1<<47 { // JSON cannot encode years beyond 9999
@@ -249,56 +168,22 @@ func fromMillis(ms int64) time.Time {
 	return time.UnixMilli(ms).UTC()
 }
 
-// FindVote returns the answer to a question about the service at that index of the
-// roster. The votes must be in order, as Seal and Open leave them.
-func (r *Report) FindVote(q Question, service int) (Vote, bool) {
-	i, ok := sort.Find(len(r.Votes), func(i int) int { // by index: votes are too large to copy for each comparison
-		v := &r.Votes[i]
-		return cmp.Or(cmp.Compare(service, int(v.Service)), cmp.Compare(q, v.Question))
-	})
+// FindVote returns the vote on the service at that index of the roster. The votes must be in order, as
+// Seal and Open leave them.
+func (r *Report) FindVote(service int) (Vote, bool) {
+	i, ok := slices.BinarySearchFunc(r.Votes, Vote{Service: uint16(service)}, compareVotes)
 	if !ok {
 		return Vote{}, false
 	}
 	return r.Votes[i], true
 }
 
-func compareVotes(a, b Vote) int {
-	return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Question, b.Question))
-}
+func compareVotes(a, b Vote) int { return cmp.Compare(a.Service, b.Service) }
 
 // Seal puts the votes in order and signs the report of a node.
 func (r *Report) Seal(cluster, node string, key roster.PrivateKey) []byte {
 	slices.SortStableFunc(r.Votes, compareVotes)
-	r.trimVotes()
 	return Seal(cluster, KindReport, node, key, Marshal(r))
-}
-
-// trimVotes keeps the votes within the limits of a report.
-func (r *Report) trimVotes() {
-	left := map[Question]int{Account: maxAccountVotes, Routes: maxRouteVotes}
-	r.Votes = slices.DeleteFunc(r.Votes, func(v Vote) bool {
-		if v.Question != Account && v.Question != Routes {
-			return false
-		}
-		left[v.Question]--
-		return left[v.Question] < 0
-	})
-
-	room := maxRoutes
-	replies := 0
-	for i := range r.Votes {
-		v := &r.Votes[i]
-		v.Routes = v.Routes[:min(len(v.Routes), room)]
-		room -= len(v.Routes)
-
-		if v.Reply != "" {
-			replies++
-		}
-		if replies > maxReplies || v.Reply == "" {
-			v.Reply = ""
-			v.Refuser = ""
-		}
-	}
 }
 
 // head holds the fields that show whether a report is new.

@@ -16,7 +16,7 @@ import (
 // carries all of them.
 var maxRetained = map[string]int{"delivery": 256, "incident": 512, "remark": 256}
 
-// maxRetainedSize limits a retained receipt or remark, in bytes.
+// maxRetainedSize limits a retained message, in bytes.
 const maxRetainedSize = 8 << 10
 
 // Retained is a message that nodes keep for peers that missed it.
@@ -103,7 +103,7 @@ type Alert struct {
 	Page    uint16 `cbor:"5,keyasint,omitempty"`
 }
 
-// NewRetained derives the key and rank of a receipt or remark whose signature was checked. It
+// NewRetained derives the key and rank of a receipt, record or remark whose signature was checked. It
 // returns ErrUnknown if the signer is not a coordinator, or ErrMalformed.
 func NewRetained(r *roster.Roster, e Envelope, raw []byte) (Retained, error) {
 	if n, ok := r.Node(e.Node); !ok || !n.IsCoordinator() {
@@ -113,6 +113,11 @@ func NewRetained(r *roster.Roster, e Envelope, raw []byte) (Retained, error) {
 		return Retained{}, fmt.Errorf("%w: %d bytes", ErrMalformed, len(raw))
 	}
 
+	if e.Kind == KindIncident {
+		var record Record
+		err := Unmarshal(e.Body, &record)
+		return record.toRetained(e.Node, raw), err
+	}
 	if e.Kind == KindPage {
 		var receipt Receipt
 		err := Unmarshal(e.Body, &receipt)

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,17 +29,15 @@ const (
 // Lines of the file that set the timing.
 const (
 	// fastestTiming is some thirty times faster than a real monitor's. Mail counts as delayed after 0.3 s.
-	fastestTiming = "interval: 2s\ndeadline: 10s\n"
+	fastestTiming = "interval: 1s\ndeadline: 10s\n"
 
 	// patientTiming sends as much mail, but has the default deadline. So a busy machine is no incident.
-	patientTiming = "interval: 2s\n"
+	patientTiming = "interval: 1s\n"
 )
 
 // fleet is three agents and three coordinators, each a process, around a provider and
 // a stand-in for PagerDuty in the process of the test.
 type fleet struct {
-	spared atomic.Pointer[node] // from the killer; nil: none
-
 	dir      string
 	timing   string
 	provider *mailsim.Provider
@@ -141,6 +138,9 @@ func (f *fleet) startProvider(t *testing.T) {
 // readDraft returns the fleet's configuration. Each agent has its own login.
 func (f *fleet) readDraft() (*setup.Draft, error) {
 	laptop := setup.Host{File: filepath.Join(f.dir, config.FileName)}
+	if f.timing == fastestTiming {
+		laptop.Speed = 30
+	}
 	files := setup.Overlay{
 		laptop.ConfigPath("ca.pem"):                     f.provider.CACertPEM(),
 		laptop.ConfigPath(config.SecretsDir, "on-call"): []byte(password),
@@ -163,6 +163,7 @@ func (f *fleet) readDraft() (*setup.Draft, error) {
     smtp: %[2]s
     imap: %[2]s
     ca_file: ca.pem
+    daily_limit: 0
     logins:
 %[3]s
 domains: {%[1]s: {account: inside}}

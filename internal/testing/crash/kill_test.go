@@ -62,9 +62,6 @@ const writesMost = 60
 func (k *killer) run(t *testing.T, kills int) {
 	for k.killed < kills {
 		n := k.f.nodes[k.rng.IntN(len(k.f.nodes))]
-		if n == k.f.spared.Load() {
-			continue
-		}
 
 		var err error
 		// Kill several times in a row, because a process's first writes belong to its startup.
@@ -132,11 +129,7 @@ func (f *fleet) weather(t *testing.T, rng *rand.Rand, stop <-chan struct{}) (out
 			return outages
 		}
 
-		// A restart begins the hold anew, and each relapse makes that longer. So one coordinator must live through it.
-		coordinators := f.nodes[len(f.nodes)/2:]
-		f.spared.Store(coordinators[outages%len(coordinators)])
 		isClosed := within(patience, func() bool { return t.Failed() || len(f.alerts(true)) == 0 })
-		f.spared.Store(nil)
 		if !isClosed {
 			t.Errorf("an outage is over, and its alert still open after %v", patience)
 			return outages

@@ -38,6 +38,7 @@ const (
 	allStop       = "Mail to, from and within customer.test stops at "
 	atHandover    = gateway + ", or where " + tenant + " takes it over."
 	outsideTicket = "Trouble at outside.test: "
+	betweenTicket = "Trouble between outside.test and " + gateway
 	mxTicket      = "The MX records of customer.test changed"
 	idleTicket    = "No mail to customer.test comes through mx1.gateway.test"
 )
@@ -48,6 +49,7 @@ type row struct {
 	name                string
 	before, fault, mend string // shell commands, in which lab is internet.sh; heal follows mend
 
+	isDefault bool // the file keeps the pace that init gives it; else it has no daily limits, and sends more
 	hasBypass bool
 	learns    bool // the regions must first learn which exchangers are usual
 	keepsMail bool // every canary arrives in the end
@@ -67,7 +69,7 @@ var allAtTenant = named{inbound: tenant, outbound: tenant, internal: tenant}
 func TestBlame(t *testing.T) {
 	playRows(t, []row{
 		{
-			name: "gateway holds inbound mail, bypass", fault: "lab gateway hold in", hasBypass: true, keepsMail: true,
+			name: "gateway holds inbound mail, bypass", fault: "lab gateway hold in", isDefault: true, hasBypass: true, keepsMail: true,
 			page: []string{inboundStops + gateway + "."}, down: named{inbound: gateway},
 		},
 		{
@@ -107,12 +109,12 @@ var gatewayRows = []row{
 	},
 	{
 		name: "gateway is listed", fault: "lab outside answer '554 5.7.1 blocked using zen.spamhaus.org' gateway",
-		tickets: []string{"Trouble at outside.test or " + gateway + ": mail of " + outbound + " is refused on route customer.test-to-outside-1; " +
+		tickets: []string{betweenTicket + ": mail of " + outbound + " is refused on route customer.test-to-outside-1; " +
 			"the sending side is on a blocklist: the server mail.outside.test replies 554 5.7.1"},
 	},
 	{
 		name: "gateway junks", fault: "lab gateway junk in",
-		tickets: []string{"Trouble at " + either + ": mail of " + inbound + " lands in the junk folder"},
+		tickets: []string{"Mail of " + inbound + " lands in the junk folder"},
 	},
 	{name: "gateway loses TLS", fault: "lab gateway set smtpd_tls_security_level=none", tickets: []string{"travels further in clear text"}},
 	{name: "mx1 SMTP down", fault: "lab mx1 smtp-down", learns: true, tickets: []string{idleTicket}},
@@ -143,7 +145,7 @@ var tenantRows = []row{
 	{
 		// Inbound mail "stops" until the scans have timed out, and then it "cannot be read".
 		name: "tenant down", fault: "lab tenant down",
-		page: []string{"from and within customer.test stops at " + tenant + "."}, down: allAtTenant,
+		page: []string{"Mail from customer.test stops at " + tenant + "."}, down: allAtTenant,
 	},
 	{name: "tenant holds", fault: "lab tenant hold", keepsMail: true, page: []string{allStop + tenant + "."}, down: allAtTenant},
 	{name: "tenant SMTP down", fault: "lab tenant smtp-down", page: []string{allStop + tenant + "."}, down: allAtTenant},
@@ -151,8 +153,8 @@ var tenantRows = []row{
 }
 
 var outsideRows = []row{
-	{name: "outside holds", fault: "lab outside hold", tickets: []string{outsideTicket}},
-	{name: "outside holds outbound mail", fault: "lab outside hold out", tickets: []string{outsideTicket}},
+	{name: "outside holds", fault: "lab outside hold", tickets: []string{betweenTicket}},
+	{name: "outside holds outbound mail", fault: "lab outside hold out", tickets: []string{betweenTicket}},
 	{name: "outside SMTP down", fault: "lab outside smtp-down", tickets: []string{outsideTicket}},
 	{name: "outside IMAP down", fault: "lab outside imap-down", tickets: []string{outsideTicket}},
 }
@@ -191,8 +193,7 @@ func (r row) play(l *lab) {
 	}
 
 	c.runLines(r.mend)
-	c.heal()
-	c.runLines("for p in outside second tenant gateway; do lab $p release; done") // retries deferred mail
+	c.repair()
 	c.awaitVotes(vote.Up)
 	r.checkOutcome(c)
 }
@@ -224,21 +225,11 @@ func (r row) checkOutcome(c *cluster) {
 }
 
 // startFromInit runs init on the first host, adds two regions and a chat room to its file, and waits until all vote up.
-// The deadline stays the default. With a shorter one, mail counts as delayed after two seconds, which a busy machine can cause.
+// The speed stays the default. With a higher one, mail counts as overdue after two seconds, which a busy machine can cause.
 func (r row) startFromInit(l *lab) *cluster {
 	l.Helper()
-	c := &cluster{lab: l, dir: room(l)}
+	c := &cluster{lab: l, dir: room(l), nodes: map[string]*daemon{}}
 	c.program = build(l, c.dir)
-	enter := func(line string) string {
-		cmd := l.command(placeOf(regions[0]), append([]string{c.program}, strings.Fields(line)...)...)
-		cmd.Dir = c.dir
-		cmd.Env = append(cmd.Env, "PASSWORD="+passwordOf("agent1"), "KEY="+routingKey)
-		return mustRun(l, cmd)
-	}
-	start := func(region string, args ...string) {
-		l.startDaemon(region, l.command(placeOf(region), append([]string{c.program, "run"}, args...)...))
-	}
-
 	file := c.path(config.FileName)
 	line := fmt.Sprintf("init --config %s --region %s --pagerduty-key env:KEY --no-controls --deadline %v", file, regions[0], patience)
 	const account = " --%[1]suser agent1@%[2]s --%[1]spassword env:PASSWORD --%[1]ssmtp %[3]s --%[1]simap %[3]s"
@@ -248,8 +239,8 @@ func (r row) startFromInit(l *lab) *cluster {
 	if r.hasBypass {
 		line += " --bypass agent1@tenant.test"
 	}
-	enter(line)
-	start(regions[0], "--config", file)
+	c.enter(line)
+	c.startRegion(regions[0], "--config", file)
 	l.awaitStatus(regions[0], "answers", func(api.Status) bool { return true })
 
 	alerts := "page: [on-call, room], ticket: [room]"
@@ -257,23 +248,42 @@ func (r row) startFromInit(l *lab) *cluster {
 		alerts += ", slow: 0s"
 	}
 	more := threeRegions + controls
-	if r.learns {
+	var edits []string
+	if !r.isDefault {
 		more += "interval: 10s\n"
+		edits = []string{"{username:", "{daily_limit: 0, username:"}
 	}
 
 	putFile(l.T, c.path(config.SecretsDir, "room"), chatURL)
-	c.writeFile(strings.NewReplacer(
+	c.writeFile(strings.NewReplacer(append(edits,
 		"\ndestinations:\n", "\ndestinations:\n  room: {type: slack, allow: "+labAllow+"}\n",
 		"page: [on-call]}\n", alerts+"}\n"+more,
-	).Replace(getFile(l.T, file)))
-	enter("region add --wait " + patience.String())
+	)...).Replace(getFile(l.T, file)))
+	c.enter("region add --wait " + patience.String())
 	for _, region := range regions[1:3] {
-		start(region, "--join", c.path(region+".join"), "--config", c.path(region, config.FileName))
+		c.joinRegion(region)
 	}
 
-	enter("apply --wait " + patience.String())
+	c.enter("apply --wait " + patience.String())
 	c.awaitVotes(vote.Up)
 	return c
+}
+
+// enter runs a command on the first host, and returns its output.
+func (c *cluster) enter(line string) string {
+	c.Helper()
+	cmd := c.command(placeOf(regions[0]), append([]string{c.program}, strings.Fields(line)...)...)
+	cmd.Dir = c.dir
+	cmd.Env = append(cmd.Env, "PASSWORD="+passwordOf("agent1"), "KEY="+routingKey)
+	return mustRun(c, cmd)
+}
+
+func (c *cluster) startRegion(region string, args ...string) {
+	c.nodes[region] = c.startDaemon(region, c.command(placeOf(region), append([]string{c.program, "run"}, args...)...))
+}
+
+func (c *cluster) joinRegion(region string) {
+	c.startRegion(region, "--join", c.path(region+".join"), "--config", c.path(region, config.FileName))
 }
 
 // runLines runs shell commands, in which lab is internet.sh.

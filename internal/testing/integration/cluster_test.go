@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/config"
@@ -38,6 +39,7 @@ const (
     username: agent1@customer.test
     smtp: mail.tenant.test
     imap: mail.tenant.test
+    daily_limit: 0
     logins: {us-east: {username: agent2@customer.test}, ap-south: {username: agent3@customer.test}}
 routes:
   mail: {from: inside, to: inside}
@@ -49,10 +51,11 @@ routes:
 `
 	onePager = "destinations:\n  on-call: {type: pagerduty}\n"
 
-	// quickTiming has the shortest deadline that leaves the nodes' own times as they are, so a busy node is not silent.
-	quickTiming = "interval: 8s\ndeadline: 1m\n"
+	// quickTiming makes the monitor five times faster: see speedOf. That leaves the times between the nodes as
+	// they are, so a busy node is not silent.
+	quickTiming = "interval: 3s\ndeadline: 1m\n"
 
-	// quickAlerts pages sooner than the default, which does not shrink with the deadline.
+	// quickAlerts pages sooner than the default, which does not shrink with the speed.
 	quickAlerts = "alerts: {" + quickFor + "}\n"
 	quickFor    = "for: 10s"
 
@@ -102,17 +105,23 @@ func passwordOf(username string) string {
 func startCluster(l *lab, file string, more map[string]string) *cluster {
 	l.Helper()
 	c := newCluster(l, file, more)
+	c.start()
+	c.awaitVotes(vote.Up)
+	return c
+}
+
+// start invites and starts all regions, and applies the file.
+func (c *cluster) start() {
+	c.Helper()
 	c.must("region", "add", "--wait", patience.String())
 
 	for region := range c.file.Regions {
-		cmd := l.command(placeOf(region), c.program, "run", "--join", c.path(region+".join"), "--config", c.path(region, config.FileName))
+		cmd := c.command(placeOf(region), c.program, "run", "--join", c.path(region+".join"), "--config", c.path(region, config.FileName))
 		cmd.Env = append(cmd.Env, "OTEL_EXPORTER_OTLP_ENDPOINT=https://traces.service.test")
-		c.nodes[region] = l.startDaemon(region, cmd)
+		c.nodes[region] = c.startDaemon(region, cmd)
 	}
 
 	c.apply()
-	c.awaitVotes(vote.Up)
-	return c
 }
 
 // startSmallCluster starts smallFile in a lab of its own.
@@ -130,7 +139,12 @@ func (c *cluster) writeFile(text string) {
 		c.Fatal(err)
 	}
 	putFile(c.T, c.path(config.FileName), text)
+	c.speed = speedOf(c.file.Timing.Deadline)
+	c.file.Timing = roster.Timing{Interval: c.file.Timing.Interval, Deadline: c.file.Timing.Deadline, Speed: c.speed}.WithDefaults()
 }
+
+// speedOf returns the roster.Timing.Speed that fits a deadline.
+func speedOf(deadline time.Duration) int { return int(roster.DefaultDeadline / deadline) }
 
 // apply applies the file, and wants every region to run it.
 func (c *cluster) apply() {

@@ -46,7 +46,7 @@ var healthyScreen = screen{
 	"The last mail took":                 "mail: 0.001 to 4",
 	"How long a mail takes":              "mail none: 0.001 to 4",
 	marginPanel:                          "mail: 1",
-	"Outcomes per minute":                "delivered: 25 to 65", // three regions, every 4 s
+	"Outcomes per minute":                "delivered: 0.01 to 65", // a mean over 40 minutes, of which few have passed
 	"What each region sees":              "mail {eu-west,us-east,ap-south}: works",
 	"Failing stage and reply":            "",
 	"Latency by region and route":        "{eu-west,us-east,ap-south} mail: 0.001 to 4",

@@ -122,8 +122,14 @@ func flood(b *testing.B, account mailAccount, lost, arrive int) {
 	}
 	took := time.Since(began)
 	cpu = cpuTime(b) - cpu
-	if count, err := j.Count("mail", begin.Add(-time.Minute)); err != nil || int(count.Late) != arrive {
-		b.Errorf("the journal has %+v; %v", count, err)
+	journaled := 0
+	err = j.All(time.Time{}, time.Now(), func(c probes.Canary) {
+		if c.Outcome == probes.Late {
+			journaled++
+		}
+	})
+	if err != nil || journaled != arrive {
+		b.Errorf("the journal has %d late canaries; %v", journaled, err)
 	}
 	stop()
 	if err := <-done; err != nil {

@@ -22,7 +22,7 @@ const composeFile = "../../../deploy/compose.yaml"
 
 // imageFile needs the image's authorities for the provider, and its time zones.
 const imageFile = `accounts:
-  inside: {username: agent1@customer.test, smtp: mail.tenant.test, imap: mail.tenant.test}
+  inside: {daily_limit: 0, username: agent1@customer.test, smtp: mail.tenant.test, imap: mail.tenant.test}
 domains:
   customer.test: {account: inside}
 providers:

@@ -25,10 +25,11 @@ import (
 
 	"mailquorum/internal/demo/mailsim"
 	"mailquorum/internal/demo/pagersim"
+	"mailquorum/internal/setup"
 )
 
-// patience bounds the wait for an expected event. The slowest, a ticket with the default timing, takes seven minutes.
-const patience = 12 * time.Minute
+// patience bounds the wait for an expected event. The slowest, a ticket with the default timing, takes ten minutes.
+const patience = 20 * time.Minute
 
 // center is the place of the lab's servers and of its router. The other places are the hosts mon1 to mon5.
 const center = ""
@@ -50,6 +51,7 @@ type lab struct {
 	otherPager pagersim.Server // at events.eu.pagerduty.com
 	chat       recorder        // at chatURL
 	traces     recorder        // at traces.service.test
+	speed      int             // see roster.Timing.Speed
 }
 
 // startLab starts a lab with some of the mail servers, by default all. It is removed when the test
@@ -71,7 +73,7 @@ func startLab(t *testing.T, servers ...string) *lab {
 func (l *lab) script(args ...string) *exec.Cmd {
 	script, _ := filepath.Abs("internet.sh") // fails only without a working directory
 	cmd := exec.Command(script, args...)
-	cmd.Env = append(os.Environ(), "LAB="+l.name)
+	cmd.Env = append(os.Environ(), "LAB="+l.name, fmt.Sprint(setup.SpeedVariable, "=", l.speed))
 	return cmd
 }
 

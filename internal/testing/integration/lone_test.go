@@ -36,7 +36,7 @@ func startLone(b *testing.B, account mailAccount, routes int, timing string) *lo
 	if account.graph != "" {
 		servers = fmt.Sprintf("graph: %[1]q, oauth: {method: secret, tenant: %[1]q, client_id: %s}", account.graph, graphtest.ClientID)
 	}
-	text := fmt.Sprintf("%shttp: {listen: %q}\naccounts:\n  inside: {username: %q, ca_file: %q, %s}\nroutes:\n", timing, l.http, account.address, account.caFile, servers)
+	text := fmt.Sprintf("%shttp: {listen: %q}\naccounts:\n  inside: {daily_limit: 0, username: %q, ca_file: %q, %s}\nroutes:\n", timing, l.http, account.address, account.caFile, servers)
 	for i := range routes {
 		text += fmt.Sprintf("  route-%d: {from: inside, to: inside}\n", i+1)
 	}

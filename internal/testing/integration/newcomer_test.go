@@ -199,7 +199,7 @@ func (n *newcomer) makeChanges() {
 	n.edit("mon3.monitor.test", "10.0.3.7")
 	n.applyChange("a new address")
 
-	n.edit("\nalerts:", "\n"+quickTiming+"alerts:", "for: 2m", quickFor) // for a shorter test
+	n.edit("\nalerts:", "\n"+quickTiming+"alerts:", "for: 2m", quickFor, "inside: {", "inside: {daily_limit: 0, ") // for a shorter test
 	n.applyChange("another timing")
 	if status := n.awaitVotes(n.hosts, vote.Up); len(status.Services) != 2 {
 		n.Fatalf("want a service for each domain: %s", describeStatus(status))

@@ -87,6 +87,7 @@ http: {listen: "127.0.0.1:%d"}
 accounts:
   inside:
     username: agent1@provider.test
+    daily_limit: 0
     smtp: %q
     imap: %q
     oauth: {method: browser, client_id: canary, scopes: [openid, offline_access], endpoint: "https://%s/token", authorize: "https://%[4]s/auth"}

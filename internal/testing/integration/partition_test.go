@@ -70,7 +70,7 @@ func (p partition) play(c *cluster) {
 	time.Sleep(fresh)
 	c.heal()
 	if p.isBlind {
-		time.Sleep(3 * c.file.Timing.CloseHold) // long enough to close, if anybody could
+		time.Sleep(3 * c.file.Timing.Hold) // long enough to close, if anybody could
 	}
 	awaitOnePage(c.T, outages, p.isBlind)
 	end()

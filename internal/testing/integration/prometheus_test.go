@@ -130,12 +130,13 @@ const watchedFile = `accounts:
     username: agent1@customer.test
     smtp: mail.tenant.test
     imap: mail.tenant.test
+    daily_limit: 0
     logins: {us-east: {username: agent2@customer.test}, ap-south: {username: agent3@customer.test}}
-  other: {username: agent4@customer.test, smtp: mail.tenant.test, imap: mail.tenant.test}
+  other: {daily_limit: 0, username: agent4@customer.test, smtp: mail.tenant.test, imap: mail.tenant.test}
 routes:
   mail: {from: inside, to: inside, provider: mail}
   other: {from: other, to: other, provider: other}
 http: {listen: "0.0.0.0:9310"}
-interval: 4s
+interval: 1333ms
 deadline: 40s
 ` + threeRegions + onePager + controls + quickAlerts

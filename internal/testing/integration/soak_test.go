@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,8 +26,7 @@ func TestSoak(t *testing.T) {
 	}
 	c := startCluster(startLab(t, "tenant"), partedFile, nil)
 
-	var spared atomic.Value // a region
-	stopKilling := c.killAround(&spared)
+	stopKilling := c.killAround()
 	defer stopKilling()
 	outages := 0
 	for end := time.Now().Add(*soakFor); time.Now().Before(end); outages++ {
@@ -37,13 +35,8 @@ func TestSoak(t *testing.T) {
 		c.set("tenant", "smtp-down")
 		c.awaitOutagePages(outages+1, 1)
 		time.Sleep(min(*soakFor/12, time.Minute))
-
-		// A restart begins the hold anew, and each relapse makes that longer. So one coordinator must live through it.
-		coordinators := c.coordinators()
-		spared.Store(coordinators[outages%len(coordinators)])
 		c.heal()
 		c.awaitOutagePages(outages+1, 0)
-		spared.Store("")
 	}
 	t.Logf("%d nodes killed, %d outages", stopKilling(), outages)
 
@@ -68,9 +61,9 @@ func TestSoak(t *testing.T) {
 	c.wantNoDamage()
 }
 
-// killAround kills and starts random nodes, except the spared one. The returned function ends that, and
+// killAround kills and starts random nodes. The returned function ends that, and
 // returns how many it has killed.
-func (c *cluster) killAround(spared *atomic.Value) func() int {
+func (c *cluster) killAround() func() int {
 	stop := make(chan struct{})
 	pause := func(most time.Duration) bool {
 		select {
@@ -85,15 +78,10 @@ func (c *cluster) killAround(spared *atomic.Value) func() int {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for pause(c.file.Timing.Fresh) {
-			region := regions[rand.IntN(len(regions))]
-			if spared.Load() == region {
-				continue
-			}
-
-			d := c.nodes[region]
+			d := c.nodes[regions[rand.IntN(len(regions))]]
 			d.kill()
 			kills++
-			pause(c.file.Timing.Interval / 2)
+			pause(c.file.Timing.Report)
 			if err := d.start(); err != nil {
 				c.Error(err)
 			}

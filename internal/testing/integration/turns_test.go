@@ -4,9 +4,12 @@ package integration
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"mailquorum/internal/api"
 )
 
 // TestThirtyDomains: 30 domains, each with a mailbox of its own, take turns behind one gateway with the
@@ -27,7 +30,13 @@ func TestThirtyDomains(t *testing.T) {
 		file += fmt.Sprintf("  c%d.test: {account: c%[1]d, outside: [outside-1, outside-2], gateway: mimecast}\n", i)
 	}
 
-	c := startCluster(startLab(t), file+threeRegions+onePager+controls, nil)
+	c := newCluster(startLab(t), file+threeRegions+onePager+controls, nil)
+	c.start()
+	for _, region := range c.coordinators() { // the other domains have not had their turn yet
+		c.awaitStatus(region, "sees mail arrive", func(s api.Status) bool {
+			return !s.Starting && slices.ContainsFunc(s.Services, func(s api.Service) bool { return s.State == api.Up })
+		})
+	}
 	c.wantNoPage()
 
 	began := time.Now()

@@ -2,7 +2,6 @@ package outcomes
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -16,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/agent"
 	"mailquorum/internal/config"
 	"mailquorum/internal/daemon"
 	"mailquorum/internal/roster"
@@ -24,6 +22,7 @@ import (
 	"mailquorum/internal/setup"
 	"mailquorum/internal/testing/graphtest"
 	"mailquorum/internal/testing/testnet"
+	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
@@ -43,7 +42,7 @@ type settings struct {
 func (s *settings) write(t *testing.T, p Provider, timing roster.Timing) setup.Host {
 	t.Helper()
 	dir := t.TempDir()
-	h := setup.Host{File: filepath.Join(dir, config.FileName), State: filepath.Join(dir, "state")}
+	h := setup.Host{File: filepath.Join(dir, config.FileName), State: filepath.Join(dir, "state"), Speed: timing.Speed}
 	at := p.Servers()
 
 	accounts, from := s.describeAccounts(at)
@@ -68,7 +67,7 @@ func (s *settings) write(t *testing.T, p Provider, timing roster.Timing) setup.H
 // describeAccounts returns the lines of the accounts, and the name of the one that sends. With SMTP
 // that is a second one with the same login, so that a wrong setting hits only submissions.
 func (s *settings) describeAccounts(at Servers) (lines, from string) {
-	common := fmt.Sprintf("username: %q, ca_file: ca.pem", at.Address)
+	common := fmt.Sprintf("username: %q, ca_file: ca.pem, daily_limit: 0", at.Address)
 	sending := fmt.Sprintf("%s, server_name: %q", common, s.serverName)
 	switch {
 	case s.tokensFrom != "":
@@ -137,6 +136,7 @@ type running struct {
 	provider  Provider
 	timing    roster.Timing
 	neverDown bool
+	judge     func() *verdict.Result
 	handler   http.Handler // of its HTTP server
 }
 
@@ -156,6 +156,7 @@ func (r *running) start(h setup.Host) (stop func()) {
 	select {
 	case parts := <-started:
 		r.handler = parts.Handler
+		r.judge = parts.Node.Judge
 	case err := <-ended:
 		r.Fatal(err)
 	}
@@ -209,12 +210,9 @@ func (r *running) waitForAct(a Act) {
 
 // unmetCondition returns an act's first unmet expectation, or "".
 func (r *running) unmetCondition(a Act) string {
-	var views []agent.RouteView
-	if err := json.Unmarshal([]byte(r.get("/debug/routes")), &views); err != nil || len(views) != 1 {
-		r.Fatal(len(views), err)
-	}
-	if r.neverDown && views[0].Vote.Opinion == vote.Down {
-		r.Fatalf("after %q the region votes down: %+v", a.Switch, views[0].Vote)
+	v := r.judge().Verdicts[0]
+	if r.neverDown && v.Down > 0 {
+		r.Fatalf("after %q the region sees the mail fail: %+v", a.Switch, v.Ballots[0].Vote)
 	}
 
 	metrics := r.get("/metrics")
@@ -224,25 +222,24 @@ func (r *running) unmetCondition(a Act) string {
 	if a.Counter != "" && sumSeries(metrics, a.Counter) <= a.Beyond {
 		return a.Counter + " has not counted"
 	}
-	if v := views[0]; a.Votes != "" && summarizeVotes(v) != a.Votes {
-		return fmt.Sprintf("the votes are %q, want %q: %+v, account %+v", summarizeVotes(v), a.Votes, v.Vote, v.Account)
+	if b := v.Ballots[0]; a.Votes != "" && summarizeVotes(v) != a.Votes {
+		return fmt.Sprintf("the votes are %q, want %q: %+v, account %+v", summarizeVotes(v), a.Votes, b.Vote, b.Account)
 	}
 	return ""
 }
 
-// summarizeVotes puts a region's votes into one word.
-func summarizeVotes(v agent.RouteView) Votes {
-	switch ticket := v.Account.Opinion == vote.Down; {
-	case v.Vote.Opinion == vote.Down && v.Vote.Stage == probes.StageAuth && ticket:
-		return Refused
-	case v.Vote.Opinion == vote.Down && !ticket:
-		return Down
-	case v.Vote.Opinion != vote.Down && ticket:
-		return Ticket
-	case v.Vote.Opinion == vote.Up:
-		return Up
-	case v.Vote.Opinion == vote.Down:
+// summarizeVotes puts the verdict of the only region into one word.
+func summarizeVotes(v *verdict.Verdict) Votes {
+	b := v.Ballots[0]
+	switch ticket := b.HasRefusedAccount() || v.ByRoute != nil; {
+	case b.IsDown() && ticket:
 		return "down, and a ticket"
+	case b.IsDown():
+		return Down
+	case ticket:
+		return Ticket
+	case b.Vote.Opinion == vote.Up:
+		return Up
 	}
 	return Silent
 }

@@ -33,7 +33,7 @@ var graphActs = map[string][]Act{
 // unreadable returns a story in which reading fails for longer than the deadline, and nothing is lost.
 func unreadable(refusal string, votes Votes) Story {
 	return Story{Name: refusal, Acts: []Act{
-		{Switch: "refuse " + refusal, Counter: pending, Beyond: 9, Votes: votes},
+		{Switch: "refuse " + refusal, Counter: pending, Beyond: 4, Votes: votes},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}}
 }
 

@@ -105,9 +105,6 @@ func (s Story) PlayOnProvider(t *testing.T, k Kind) {
 		if i > 0 && a.Switch != "" {
 			p.Set(t, r.expand(a.Switch))
 		}
-		if i > 0 && a.Votes == Up && !k.Exact {
-			a.Votes = "" // recovery needs seven good canaries, too slow in real time
-		}
 		r.waitForAct(a)
 	}
 	stop()
@@ -169,7 +166,7 @@ func readCanaries(j *journal.Journal) (all []probes.Canary, err error) {
 // FastTiming is the timing for real time. A canary has nearly all of an interval to be
 // submitted: the machine may be busy.
 func FastTiming(deadline time.Duration) roster.Timing {
-	return roster.DeriveTiming(deadline/5, deadline)
+	return roster.Timing{Interval: deadline / 5, Deadline: deadline, Speed: int(roster.DefaultDeadline / deadline)}.WithDefaults()
 }
 
 // PlayAll plays every story at the same time, in real time.

@@ -34,11 +34,10 @@ type Votes string
 
 // The summaries.
 const (
-	Up      Votes = "up"      // evidence against an outage
-	Down    Votes = "down"    // full evidence
-	Refused Votes = "refused" // down with stage auth, which counts in two credential domains, and a ticket of the account
-	Ticket  Votes = "ticket"  // of the account, and no evidence for an outage
-	Silent  Votes = "silent"  // neither for nor against
+	Up     Votes = "up"     // evidence against an outage
+	Down   Votes = "down"   // full evidence
+	Ticket Votes = "ticket" // of the account, and no evidence for an outage
+	Silent Votes = "silent" // neither for nor against
 )
 
 const (
@@ -74,7 +73,7 @@ var Stories = []Story{
 		Acts: []Act{{Outcome: probes.Failed, Stage: probes.StageTLS, Counter: `mailquorum_stage_failures_total{provider="mail",direction="none",stage="tls"`, Votes: Down}}},
 
 	{Row: "auth failed", Name: "wrong password", Configure: func(s *settings) { s.password = "has expired" }, Alone: true, // servers then delay all logins from this address
-		Acts: []Act{{Outcome: probes.AuthFailed, Stage: probes.StageAuth, Counter: `mailquorum_stage_failures_total{provider="mail",direction="none",stage="auth"`, Votes: Refused}}},
+		Acts: []Act{{Outcome: probes.AuthFailed, Stage: probes.StageAuth, Counter: `mailquorum_stage_failures_total{provider="mail",direction="none",stage="auth"`, Votes: Ticket}}},
 
 	{Row: "4xx of the system", Name: "queue disk full", Acts: []Act{
 		{Switch: "answer 452 4.3.1 insufficient system storage", Outcome: probes.Failed, Stage: probes.StageEnvelope, Votes: Down}}},
@@ -144,19 +143,19 @@ var Stories = []Story{
 		{Switch: "imap-hang", Outcome: probes.InFlight, Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="failed"`, Votes: Down},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}},
 	{Row: "read side failed", Name: "the inbox fails", Not: map[string]string{Real: fromMailtest}, Acts: []Act{
-		{Switch: "folder inbox fails", Counter: pending, Beyond: 9, Votes: Down},
+		{Switch: "folder inbox fails", Counter: pending, Beyond: 4, Votes: Down},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}},
 	{Row: "read side failed", Name: "reading is throttled", Not: map[string]string{Real: fromMailtest}, NeverDown: true, Acts: []Act{
-		{Switch: "folder inbox throttled", Counter: pending, Beyond: 9, Votes: Ticket},
+		{Switch: "folder inbox throttled", Counter: pending, Beyond: 4, Votes: Ticket},
 		{Switch: "mended", Outcome: probes.Delivered, Votes: Up}}},
 	{Row: "read side failed", Name: "a folder of the file is missing", Configure: func(s *settings) { s.junk = "nowhere" }, Not: map[string]string{Real: fromMailtest},
 		NeverDown: true, May: []probes.Outcome{probes.Delivered}, Acts: []Act{{Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="policy"`, Votes: Ticket}}},
 	{Row: "one folder cannot be read", Name: "the junk folder fails", Not: map[string]string{Real: fromMailtest}, NeverDown: true, Acts: []Act{
-		{Switch: "folder junk fails", Outcome: probes.Delivered, Counter: arrived, Beyond: 9, Votes: Up},
-		{Switch: "junk", Counter: pending, Beyond: 9, Votes: Silent}, // for nearly twice the deadline
+		{Switch: "folder junk fails", Outcome: probes.Delivered, Counter: arrived, Beyond: 4, Votes: Up},
+		{Switch: "junk", Counter: pending, Beyond: 4, Votes: Silent}, // for nearly twice the deadline
 		{Switch: "mended", Outcome: probes.Junked, Votes: Ticket}}},
 	{Row: "one folder cannot be read", Name: "the folder of sent mail fails", Not: map[string]string{Real: fromMailtest}, Acts: []Act{
-		{Switch: "folder sent fails", Outcome: probes.Delivered, Counter: arrived, Beyond: 9, Votes: Up},
+		{Switch: "folder sent fails", Outcome: probes.Delivered, Counter: arrived, Beyond: 4, Votes: Up},
 		{Switch: "drop", Outcome: probes.Lost, Stage: probes.StageTransit, Votes: Down}}},
 	{Row: "we could not parse it", Name: "unknown words", Configure: func(s *settings) { s.gibberish = true }, Not: map[string]string{Real: goodIMAP},
 		Acts: []Act{{Outcome: probes.InFlight, Counter: `mailquorum_mailbox_errors_total{mailbox="box",outcome="unknown"`, Votes: Silent}}},

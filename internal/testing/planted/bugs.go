@@ -10,7 +10,9 @@ type bug struct {
 	run      string // go test -run
 }
 
-var bugs = []bug{
+var bugs = append(ruleBugs(), otherBugs...)
+
+var otherBugs = []bug{
 	{
 		name:     "the journal does not wait for the disk",
 		file:     "internal/sqlite/sqlite.go",
@@ -26,22 +28,6 @@ var bugs = []bug{
 		new:      `{"synchronous", "NORMAL", "1"}`,
 		packages: "./internal/testing/crash",
 		run:      "^TestPowerCut$",
-	},
-	{
-		name: "quorum over the regions that are heard",
-		file: "internal/verdict/verdict.go",
-		old:  `Q:        roster.QuorumSize(len(ballots)),`,
-		new: `Q: func() int {
-		heard := 0
-		for _, b := range ballots {
-			if b.Fresh {
-				heard++
-			}
-		}
-		return roster.QuorumSize(heard)
-	}(),`,
-		packages: "./internal/verdict -rapid.nofailfile",
-		run:      "^TestBug10KillingMembersNeverLowersQ$|^TestMinorityNeverOpens$",
 	},
 	{
 		name:     "an opposite decision does not supersede the page that waits",
@@ -185,24 +171,8 @@ var bugs = []bug{
 		run:      "^TestAnAgentCannotPassOnAnothersEntry$",
 	},
 	{
-		name:     "wiring: the routes of a provider are not pooled",
-		file:     "agent/evidence/region.go",
-		old:      `Pool(pool)`,
-		new:      `_ = pool`,
-		packages: "./agent",
-		run:      "^TestRoutesOfAProviderAddUpTheirFailures$",
-	},
-	{
-		name:     "wiring: failing controls excuse no failure",
-		file:     "agent/evidence/region.go",
-		old:      `l.ExcuseFailures(now)`,
-		new:      `_ = l`,
-		packages: "./agent",
-		run:      "^TestFailuresWhileControlsFailAreNoEvidence$",
-	},
-	{
 		name:     "wiring: an agent is never starved",
-		file:     "agent/vote.go",
+		file:     "agent/report.go",
 		old:      `now.Sub(v.lastTick) > v.node.Timing.Fresh || health > maxMeshHealth`,
 		new:      `health < 0`,
 		packages: "./agent",
@@ -210,7 +180,7 @@ var bugs = []bug{
 	},
 	{
 		name:     "wiring: an agent without links still votes",
-		file:     "agent/vote.go",
+		file:     "agent/report.go",
 		old:      `health > maxMeshHealth`,
 		new:      `health < 0`,
 		packages: "./agent",
@@ -249,18 +219,10 @@ var bugs = []bug{
 		run:      "^TestACoordinatorListensBeforeItDecides$",
 	},
 	{
-		name:     "wiring: a coordinator passes on a record without proof",
-		file:     "coordinator/decide.go",
-		old:      `rec.Verify(d.Node.Roster); err != nil`,
-		new:      `error(nil); err != nil`,
-		packages: "./coordinator",
-		run:      "^TestARecordWithoutProofGoesNoFurther$",
-	},
-	{
 		name:     "wiring: a blind coordinator sends a trigger",
 		file:     "coordinator/decide.go",
-		old:      `canTell := v.N > 0 && !v.IsBlind()`,
-		new:      `canTell := v.N > 0`,
+		old:      `return !p.machine.Verdict(service).IsBlind()`,
+		new:      `return true`,
 		packages: "./coordinator",
 		run:      "^TestATriggerNeedsAQuorumAndAnOpenIncident$",
 	},
@@ -321,76 +283,20 @@ var bugs = []bug{
 		run:      "^TestASilencedServiceThatFailsLaterDoesNotPage$",
 	},
 	{
-		name:     "wiring: the SLA ignores how a service combines its routes",
-		file:     "coordinator/timeline/timeline.go",
-		old:      `era.Service.Combine`,
-		new:      `roster.Any`,
-		packages: "./coordinator",
-		run:      "^TestTheSLAFollowsTheProvidersRuleAndTheServicesCombine$",
-	},
-	{
 		name:     "wiring: the SLA ignores the provider's rule",
 		file:     "coordinator/month.go",
 		old:      `e.Terms.ruleAt(provider,`,
 		new:      `e.Terms.ruleAt(e.service,`,
 		packages: "./coordinator",
-		run:      "^TestTheSLAFollowsTheProvidersRuleAndTheServicesCombine$",
+		run:      "^TestTheSLAFollowsTheProvidersRuleAndNeedsOnlyOneRoute$",
 	},
 	{
-		name:     "wiring: an agent believes a record without proof",
-		file:     "agent/vote.go",
-		old:      `rec.Verify(v.node.Roster); err != nil`,
-		new:      `error(nil); err != nil`,
-		packages: "./agent",
-		run:      "^TestARecordWithoutProofIsIgnored$",
-	},
-	{
-		name:     "wiring: the routes of all providers are pooled",
-		file:     "agent/evidence/region.go",
-		old:      `"provider " + l.service.Provider`,
-		new:      `""`,
-		packages: "./agent",
-		run:      "^TestRoutesOfOtherProvidersAddNothing$",
-	},
-	{
-		name:     "wiring: votes stay in the first epoch",
-		file:     "agent/vote.go",
-		old:      `rec.VotingEpoch(), a.Vote`,
-		new:      `1, a.Vote`,
-		packages: "./agent",
-		run:      "^TestVotesCarryTheIncidentsEpochAndCount$",
-	},
-	{
-		name:     "wiring: votes carry no count of the incident's canaries",
-		file:     "agent/vote.go",
-		old:      `a.question == wire.Delivery && rec.Open()`,
-		new:      `false`,
-		packages: "./agent",
-		run:      "^TestVotesCarryTheIncidentsEpochAndCount$",
-	},
-	{
-		name:     "wiring: a vote ignores how a service combines its routes",
-		file:     "agent/evidence/domain.go",
-		old:      `deliveryVote(now, s.Combine,`,
-		new:      `deliveryVote(now, "",`,
-		packages: "./agent",
-		run:      "^TestAServiceCombinesItsRoutesAsTheRosterSays$",
-	},
-	{
-		name:     "wiring: an agent with failing controls asks for confirmation",
-		file:     "agent/evidence/schedule.go",
-		old:      `&& !g.local.HasFailingControls(now)`,
-		new:      ``,
-		packages: "./agent/evidence",
-		run:      "^TestFailingControlsAskForNoConfirmation$",
-	},
-	{
-		name:     "wiring: the statistics of the routes are never saved",
+		name:     "wiring: what the observer has learned is never saved",
 		file:     "agent/agent.go",
-		old:      `a.voter.saveLearned()`,
+		old:      `a.reporter.saveLearned()`,
 		new:      ``,
 		packages: "./agent",
-		run:      "^TestAStoppingAgentSavesWhatItsRoutesHaveLearned$",
+		run:      "^TestAStoppingAgentSavesWhatItHasLearned$",
 	},
 	{
 		name:     "wiring: a report names no local fault",

@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +26,7 @@ import (
 //	expect [cN] text WORDS ... at KIND CLASS[/SERVICE]
 //
 // It is about coordinator N, by default the first. KIND is a notice's kind, or "any".
+// SERVICE may be a direction of the first domain.
 // CLASS is outage, degraded, regional, account, route or blind, or delivery for the first two.
 // A count or a text is that of the last such notice; the count "downtime" is in seconds.
 type Expectation struct {
@@ -41,7 +43,7 @@ type Expectation struct {
 
 var noticeKinds = []incident.NoticeKind{incident.NoticeOpened, incident.NoticeRecovering, incident.NoticeReopened,
 	incident.NoticeReturned, incident.NoticeClosed, incident.NoticeScope,
-	incident.NoticeJoined, incident.NoticeRaised, incident.NoticeLowered, incident.NoticeLasting, "any"}
+	incident.NoticeJoined, incident.NoticeRaised, incident.NoticeLowered, incident.NoticeLasting, incident.NoticeNamed, "any"}
 
 const unbounded = 1 << 30
 
@@ -85,8 +87,12 @@ func (p *parser) parseExpectation(words []string) (Expectation, error) {
 		return x, bad
 	}
 	x.kind, x.subject = incident.NoticeKind(words[0]), words[1]
-	if _, s, _ := strings.Cut(x.subject, "/"); s != "" && p.s.Roster.ServiceIndex(s) < 0 {
-		return x, fmt.Errorf("expect: no service is named %q", s)
+	if class, word, hasService := strings.Cut(x.subject, "/"); hasService {
+		service, err := p.s.findService(word)
+		if err != nil {
+			return x, fmt.Errorf("expect: %w", err)
+		}
+		x.subject = class + "/" + service
 	}
 	if x.what == "notice" && len(words) == 2 {
 		return x, bad
@@ -153,18 +159,21 @@ type Said struct {
 
 // Result is the outcome of a story.
 type Result struct {
+	// Sent counts the canaries since Begin by service, and MostPerDay the most that each account has sent,
+	// or each outside account has been sent, in any 24 hours: "outside-1 receives".
+	Sent, MostPerDay map[string]int
+
 	Scenario *Scenario
 	Said     []Said
-	Votes    []Voted  // the changes of opinions
+	Votes    []Voted  // with Scenario.Keep: the changes of opinions
 	Unmet    []string // expectations that do not hold, and faults
-	Canaries []Canary // with Scenario.Keep: all but those sent on suspicion, in the order of their sending
+	Canaries []Canary // with Scenario.Keep: all, in the order of their sending
 }
 
 // Voted is an opinion that a region came to.
 type Voted struct {
 	At              time.Time
 	Region, Service int // places in the roster
-	Question        wire.Question
 	Opinion         vote.Opinion
 }
 
@@ -224,14 +233,14 @@ func (r *Result) match(x Expectation) []Said {
 // checkState checks the state expected at this moment.
 func (r *Result) checkState(w *world, x Expectation) {
 	c := w.coordinators[x.coordinator-1]
-	service := 0
+	service := w.s.Roster.Services[0].Name
 	if n := map[string]int{"state": 1, "vote": 2}[x.what]; len(x.words) > n {
-		service = max(0, w.s.Roster.ServiceIndex(x.words[n]))
+		service, _ = w.s.findService(x.words[n])
 	}
-	v, _ := c.machine.Verdicts(w.s.Roster.Services[service].Name)
+	v := c.machine.Verdict(service)
 	if x.what == "state" {
 		if string(v.State) != x.words[0] {
-			r.failExpectation(x, "it is %s:\n%s", v.State, v.FormatTable())
+			r.failExpectation(x, "it is %s:\n%s", v.State, v.Table(w.now))
 		}
 		return
 	}
@@ -242,7 +251,7 @@ func (r *Result) checkState(w *world, x Expectation) {
 				got = "silent"
 			}
 			if len(x.words) < 2 || got != x.words[1] {
-				r.failExpectation(x, "it is %s:\n%s", got, v.FormatTable())
+				r.failExpectation(x, "it is %s:\n%s", got, v.Table(w.now))
 			}
 		}
 	}
@@ -307,8 +316,14 @@ func checkCount(w string, notice Said) string {
 
 // checkInvariants checks the rules for every story. Each coordinator opens an epoch once, then closes
 // it at most once, and never has two open. All use the same name for an incident, even if they missed
-// events.
+// events. No daily limit is exceeded.
 func (r *Result) checkInvariants() {
+	for _, name := range slices.Sorted(maps.Keys(r.MostPerDay)) {
+		if limit := r.Scenario.File.DailyLimit(name); limit > 0 && r.MostPerDay[name] > limit {
+			r.fault("%s %d messages within a day, but its limit is %d", name, r.MostPerDay[name], limit)
+		}
+	}
+
 	type at struct {
 		c int
 		s api.Subject
@@ -323,10 +338,17 @@ func (r *Result) checkInvariants() {
 				r.fault("c%d opens %s/%d after %d", s.Coordinator, s.Subject, s.Epoch, last[k])
 			}
 			open[k], last[k] = s.Epoch, s.Epoch
-			if first, known := names[s.Alert.Key()]; known && first != s.First {
+			if first, known := names[s.Alert.Key()]; known && first != s.First && k.s.Kind() != api.SubjectUnconfirmed {
 				r.fault("%s is of the incident %d, and for c%d of %d", s.Alert.Key(), first, s.Coordinator, s.First)
 			}
 			names[s.Alert.Key()] = s.First
+		case replaced:
+			for other := range open {
+				if other.c == s.Coordinator {
+					delete(open, other)
+					delete(last, other)
+				}
+			}
 		case incident.NoticeClosed:
 			if open[k] != s.Epoch {
 				r.fault("c%d closes %s/%d, while %d is open", s.Coordinator, s.Subject, s.Epoch, open[k])
@@ -335,3 +357,6 @@ func (r *Result) checkInvariants() {
 		}
 	}
 }
+
+// replaced marks the moment at which a coordinator has lost its store.
+const replaced incident.NoticeKind = "replaced"

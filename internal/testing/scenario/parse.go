@@ -3,72 +3,82 @@ package scenario
 import (
 	"errors"
 	"fmt"
+	"math"
+	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/goccy/go-yaml"
-
 	"mailquorum/internal/roster"
-	"mailquorum/internal/testing/wiretest"
 )
 
 // effects are the keywords for events, with the arguments that they take.
 var effects = map[string]string{
-	// The provider, as the regions WHO meet it.
-	"fail":       "stage code status after share", // submissions fail at a stage: fail connect after 10s share 50%; fail envelope 550 5.1.1
-	"hold":       "share",                         // accepted, and delivered only when it ends (mail in flight too)
-	"drop":       "share",                         // accepted, never delivered
-	"slow":       "factor share",                  // x5
-	"bounce":     "code status after share",       // accepted, then a non-delivery report
-	"junk":       "share",                         // delivered into the junk folder
-	"cut":        "share",                         // the reply to DATA is lost, the mail is delivered
-	"unreadable": "stage code status",             // the mailbox cannot be read: unreadable connect; unreadable auth
-	"empty":      "",                              // the mailbox is emptied, its UIDVALIDITY changes
+	// The mail, as the regions WHO meet it.
+	//
+	// With fail, the mailbox provider's submission server fails at a stage: "fail connect after 10s", "fail
+	// envelope 550 5.1.1". If that hits all regions and is not about our account, its MX fails too, so inbound
+	// mail bounces or waits. With a pattern in WHO, it is the submission servers of those routes that fail.
+	"fail":       "stage code status after share",
+	"unreadable": "stage code status",       // the domain's mailbox cannot be read; with a pattern, those of these routes
+	"hold":       "share",                   // accepted, and delivered only when it ends (mail in flight too)
+	"drop":       "share",                   // accepted, never delivered
+	"slow":       "factor share",            // x5
+	"late":       "after upto share",        // delivered later by so much: late after 2m upto 4m
+	"defer":      "share",                   // a later hop answers 4xx, and the one before retries as Postfix does
+	"bounce":     "code status after share", // accepted, and refused by the next hop
+	"junk":       "share",                   // delivered into the junk folder
+	"cut":        "share",                   // the reply to DATA is lost, the mail is delivered
+	"empty":      "",                        // the mailbox is emptied, its UIDVALIDITY changes
+
 	// The regions themselves.
-	"offline": "share",  // its own network: submissions fail, controls fail, the mailbox cannot be read
-	"nodns":   "share",  // its own resolvers: names of the provider and of the controls do not resolve
-	"clock":   "after",  // its clock is wrong by that much: clock 1h
-	"starved": "",       // its event loop is late
-	"stopped": "",       // the agent does not run; it comes back with its learned state
-	"restart": "",       // at that moment
-	"lies":    "value",  // votes down or up, whatever it sees
-	"split":   "value",  // WHO (with their coordinators) cannot talk to the others
-	"reboot":  "number", // coordinator N, or all, restarts from its journal
+	"offline":   "share", // its own network: submissions fail, controls fail, no mailbox can be read
+	"nodns":     "share", // its own resolvers: names of the providers and of the controls do not resolve
+	"blackhole": "share", // like offline, but its controls pass
+	"clock":     "after", // its clock is wrong by that much: clock 1h
+	"starved":   "",      // its event loop is late
+	"stopped":   "",      // the host does not run; it comes back with its databases
+	"restart":   "",      // at that moment
+	"split":     "",      // WHO cannot talk to the others
+
+	// A thief has the region's key. With "down" or "up" he reports a flood of canaries that bounce or arrive.
+	// With "frame", those of the first outside account bounce, and the others arrive.
+	"lies": "value",
+
+	"reboot":  "number", // coordinator N, or all, restarts from its store
+	"replace": "number", // coordinator N starts again without it
 }
 
 type parser struct {
-	s    *Scenario
-	line int
-	day  time.Time
-
-	credentials map[string]string // by region; all services share the map
-	pageAfter   time.Duration     // alerts.for
+	s     *Scenario
+	setup setup
+	line  int
+	day   time.Time
 }
 
 // Parse reads a story. The error names its file and line.
 func Parse(name, text string) (*Scenario, error) {
-	p := &parser{s: &Scenario{Name: name, Text: text, Latency: 4 * time.Second, Seed: 1}, day: wiretest.Start.Truncate(24 * time.Hour)}
-	p.credentials = map[string]string{}
-	p.pageAfter = roster.DefaultFor
+	p := &parser{s: &Scenario{Name: name, Text: text, Seed: 1, Age: 4 * time.Hour}, setup: defaultSetup(), day: Start}
 	p.s.Begin = p.day.Add(9 * time.Hour)
-	p.s.Roster = &roster.Roster{Cluster: "scenario"}
-	lines := strings.Split(text, "\n")
-	// Setup lines apply before events, wherever they appear.
-	for _, late := range []bool{false, true} {
-		for i, l := range lines {
+	p.setLatency(4 * time.Second)
+
+	// The setup applies before all events, wherever its lines are.
+	for _, isEvents := range []bool{false, true} {
+		for i, line := range strings.Split(text, "\n") {
 			p.line = i + 1
-			words := strings.Fields(l)
-			if len(words) == 0 || words[0][0] == '#' {
+			words := strings.Fields(line)
+			if len(words) == 0 || words[0][0] == '#' || slices.Contains(setupWords, words[0]) == isEvents {
 				continue
 			}
-			if err := p.read(words, late); err != nil {
+			if err := p.read(words); err != nil {
 				return nil, fmt.Errorf("%s:%d: %w", name, p.line, err)
 			}
 		}
-		if !late {
-			if err := p.finish(); err != nil {
+
+		if !isEvents {
+			if err := p.finishSetup(); err != nil {
 				return nil, fmt.Errorf("%s: %w", name, err)
 			}
 		}
@@ -76,120 +86,110 @@ func Parse(name, text string) (*Scenario, error) {
 	return p.s, nil
 }
 
-func (p *parser) read(words []string, late bool) error {
-	s := p.s
-	switch words[0] {
-	case "regions", "coordinators", "services", "domain", "timing", "for", "latency", "seed", "day", "begin":
-		if late {
-			return nil
-		}
-		if len(words) < 2 {
-			return fmt.Errorf("%s: of what?", words[0])
-		}
-	case "until", "expect":
-		if !late {
-			return nil
-		}
-	default:
-		if !late {
-			return nil
-		}
-		return p.parseEffect(words)
+var setupWords = strings.Fields("regions coordinators domain domains outside bypass route limit interval for slow latency seed day begin age")
+
+func (p *parser) setLatency(median time.Duration) {
+	p.s.Transit = func(r *rand.Rand, _ time.Time) time.Duration {
+		return time.Duration(float64(median) * math.Exp(0.6*r.NormFloat64()))
 	}
-	var err error
-	switch words[0] {
-	case "regions":
-		for _, w := range words[1:] {
-			w, account, _ := strings.Cut(w, "/")
-			name, domain, _ := strings.Cut(w, "@")
-			s.Roster.Regions = append(s.Roster.Regions, roster.Region{Name: name, Domain: domain})
-			wiretest.AddNode(s.Roster, "agent-"+name, roster.Agent, name)
-			p.credentials[name] = account
-		}
-	case "coordinators":
-		n, err := strconv.Atoi(words[1])
-		if err != nil || n < 1 || n > len(s.Roster.Regions) {
-			return fmt.Errorf("coordinators: want 1 to the number of regions, which come first")
-		}
-		for i := range n {
-			wiretest.AddNode(s.Roster, fmt.Sprintf("coordinator-%d", i+1), roster.Coordinator, s.Roster.Regions[i].Name)
-		}
-	case "services":
-		for _, w := range words[1:] {
-			name, routes, found := strings.Cut(w, "=")
-			if !found {
-				routes = "mx"
-			}
-			s.Roster.Services = append(s.Roster.Services, roster.Service{Name: name, Provider: "provider", Credentials: p.credentials})
-			s.Routes = append(s.Routes, strings.Split(routes, ","))
-		}
-	case "domain":
-		if len(words) != 4 || len(s.Roster.Services) > 0 {
-			return errors.New("domain: want its name, its gateway and its mailbox provider, and no other services")
-		}
-		p.addDomain(words[1], words[2], words[3])
-	case "timing":
-		text := strings.ReplaceAll(strings.Join(words[1:], "\n"), "=", ": ")
-		err = yaml.UnmarshalWithOptions([]byte(text), &s.Roster.Timing, yaml.Strict())
-	case "for":
-		p.pageAfter, err = time.ParseDuration(words[1])
-	case "latency":
-		s.Latency, err = time.ParseDuration(words[1])
-	case "seed":
-		s.Seed, err = strconv.ParseUint(words[1], 10, 64)
-	case "day":
-		if p.day, err = time.Parse(time.DateOnly, words[1]); err == nil {
-			s.Begin = p.day.Add(9 * time.Hour)
-		}
-	case "begin":
-		s.Begin, err = p.time(words[1])
-	case "until":
-		if len(words) != 2 {
-			return fmt.Errorf("until when?")
-		}
+}
+
+func (p *parser) read(words []string) (err error) {
+	s := p.s
+	switch word := words[0]; {
+	case word == "bypass":
+		p.setup.hasBypass = true
+	case word == "route":
+		p.setup.isRoute = true
+		p.setup.outside = 0
+	case len(words) < 2 && (word == "until" || slices.Contains(setupWords, word)):
+		return fmt.Errorf("%s: of what?", word)
+	case slices.Contains(setupWords, word):
+		return p.readSetup(word, words[1:])
+	case word == "until":
 		s.End, err = p.time(words[1])
-	case "expect":
+	case word == "expect":
 		var x Expectation
-		if x, err = p.parseExpectation(words[1:]); err == nil {
-			s.Expectations = append(s.Expectations, x)
-		}
+		x, err = p.parseExpectation(words[1:])
+		s.Expectations = append(s.Expectations, x)
+	default:
+		err = p.parseEffect(words)
 	}
 	return err
 }
 
-// finish fills in the defaults.
-func (p *parser) finish() error {
-	s := p.s
-	if len(s.Roster.Services) == 0 {
-		s.Roster.Services = []roster.Service{{Name: "mail", Provider: "provider", Credentials: p.credentials}}
-		s.Routes = [][]string{{"mx"}}
+func (p *parser) readSetup(word string, args []string) (err error) {
+	u := &p.setup
+	count := func(most int) (n int) {
+		if n, err = strconv.Atoi(args[0]); err != nil || n < 0 || n > most {
+			err = fmt.Errorf("%s: want a number up to %d", word, most)
+		}
+		return n
 	}
-	for i := range s.Roster.Services {
-		s.Roster.Services[i].For = p.pageAfter
-		s.Roster.Services[i].Slow = roster.DefaultSlow
+
+	switch word {
+	case "regions":
+		for _, w := range args {
+			w, login, _ := strings.Cut(w, "/")
+			name, network, _ := strings.Cut(w, "@")
+			u.regions = append(u.regions, regionSetup{name, network, login})
+		}
+	case "coordinators":
+		u.coordinators = count(len(u.regions))
+	case "domain":
+		if len(args) != 3 {
+			return errors.New("domain: want its name, its gateway and its mailbox provider")
+		}
+		u.domain = args[0]
+		u.gateway = strings.TrimPrefix(args[1], "-")
+		u.mailboxes = args[2]
+	case "domains":
+		u.domains = count(roster.MaxServices / 3)
+	case "outside":
+		u.outside = count(roster.MaxOutside)
+	case "limit":
+		u.limit = args[0]
+		u.outsideLimit = args[len(args)-1]
+	case "interval":
+		u.interval = args[0]
+	case "for":
+		u.pageAfter = args[0]
+	case "slow":
+		u.slow = args[0]
+	case "latency":
+		var median time.Duration
+		median, err = time.ParseDuration(args[0])
+		p.setLatency(median)
+	case "seed":
+		p.s.Seed, err = strconv.ParseUint(args[0], 10, 64)
+	case "day":
+		p.day, err = time.Parse(time.DateOnly, args[0])
+		p.s.Begin = p.day.Add(9 * time.Hour)
+	case "begin":
+		p.s.Begin, err = p.time(args[0])
+	case "age":
+		p.s.Age, err = time.ParseDuration(args[0])
 	}
-	if len(s.Roster.Regions) > 0 && len(s.Roster.Coordinators()) == 0 {
-		wiretest.AddNode(s.Roster, "coordinator-1", roster.Coordinator, s.Roster.Regions[0].Name)
-	}
-	s.End = s.Begin.Add(time.Hour)
-	return checkRoster(s.Roster)
+	return err
 }
 
-// checkRoster refuses a setup that no configuration file can give.
-func checkRoster(r *roster.Roster) error {
-	if len(r.Regions) == 0 {
-		return errors.New("regions: at least one region is needed")
+func (p *parser) finishSetup() (err error) {
+	if len(p.setup.regions) == 0 || p.setup.coordinators == 0 {
+		return errors.New("regions: at least one region with a coordinator is needed")
 	}
-	for _, g := range r.Regions {
-		if !roster.ValidName(g.Name) {
-			return fmt.Errorf("regions: %q is not a valid name", g.Name)
+	p.s.End = p.s.Begin.Add(time.Hour)
+	p.s.File, p.s.Roster, err = p.setup.build()
+	return err
+}
+
+// findService returns the name of the service that a word stands for: its name, or a direction of the first domain.
+func (s *Scenario) findService(word string) (string, error) {
+	for _, service := range s.Roster.Services {
+		if service.Name == word || service.Path != nil && string(service.Path.Direction) == word {
+			return service.Name, nil
 		}
 	}
-
-	if t := r.Timing.WithDefaults(); t.Blind < 2*t.Interval+t.Fresh {
-		return fmt.Errorf("timing.blind: %v is shorter than two intervals and timing.fresh", t.Blind)
-	}
-	return nil
+	return "", fmt.Errorf("no service is named %q", word)
 }
 
 // time reads HH:MM[:SS], D/HH:MM[:SS] or +DURATION.
@@ -217,7 +217,7 @@ func (p *parser) time(w string) (time.Time, error) {
 // parseEffect reads TIME[-TIME] [WHO] WHAT.
 func (p *parser) parseEffect(words []string) error {
 	from, to, span := strings.Cut(words[0], "-")
-	e := Effect{Share: 1, Factor: 1, line: p.line, Who: []target{{-1, -1, -1}}}
+	e := Effect{Share: 1, Factor: 1, who: []target{{region: -1}}}
 	var err error
 	if e.From, err = p.time(from); err != nil {
 		return err
@@ -232,8 +232,8 @@ func (p *parser) parseEffect(words []string) error {
 		return fmt.Errorf("%s: it ends before it begins", words[0])
 	}
 	words = words[1:]
-	if len(words) > 0 && effects[words[0]] == "" && !isEffectKind(words[0]) {
-		if e.Who, err = p.parseTargets(words[0]); err != nil {
+	if len(words) > 0 && !isEffectKind(words[0]) {
+		if e.who, err = p.parseTargets(words[0]); err != nil {
 			return err
 		}
 		words = words[1:]
@@ -242,10 +242,41 @@ func (p *parser) parseEffect(words []string) error {
 		return fmt.Errorf("what happens? %q is not known", strings.Join(words, " "))
 	}
 	e.Kind = words[0]
-	if err := p.arguments(&e, words[1:]); err != nil {
+	args := words[1:]
+	var cycle []string
+	if i := slices.Index(args, "cycle"); i >= 0 {
+		args, cycle = args[:i], args[i:]
+	}
+	if err := p.arguments(&e, args); err != nil {
 		return fmt.Errorf("%s: %w", e.Kind, err)
 	}
-	p.s.Effects = append(p.s.Effects, e)
+	return p.addEffect(e, cycle)
+}
+
+// maxCycles bounds how often an effect comes back.
+const maxCycles = 1000
+
+// addEffect adds an effect, or one for each time that it is on if cycle has the words "cycle ON OFF".
+func (p *parser) addEffect(e Effect, cycle []string) error {
+	if cycle == nil {
+		p.s.Effects = append(p.s.Effects, e)
+		return nil
+	}
+
+	bad := errors.New("cycle: want how long it is on, and how long it is off")
+	if len(cycle) != 3 {
+		return bad
+	}
+	on, _ := time.ParseDuration(cycle[1])
+	off, _ := time.ParseDuration(cycle[2])
+	if on <= 0 || off <= 0 || on+off <= 0 || e.To.Sub(e.From)/(on+off) > maxCycles {
+		return bad
+	}
+
+	for part := e; part.From.Before(e.To); part.From = part.From.Add(on + off) {
+		part.To = slices.MinFunc([]time.Time{e.To, part.From.Add(on)}, time.Time.Compare)
+		p.s.Effects = append(p.s.Effects, part)
+	}
 	return nil
 }
 
@@ -265,6 +296,9 @@ func (p *parser) arguments(e *Effect, words []string) error {
 		case w == "after" && slices.Contains(takes, w) && i+1 < len(words):
 			i++
 			e.After, err = time.ParseDuration(words[i])
+		case w == "upto" && slices.Contains(takes, w) && i+1 < len(words):
+			i++
+			e.Upto, err = time.ParseDuration(words[i])
 		case e.Kind == "clock":
 			e.After, err = time.ParseDuration(w)
 		case w[0] == 'x' && slices.Contains(takes, "factor"):
@@ -287,41 +321,50 @@ func (p *parser) arguments(e *Effect, words []string) error {
 	if slices.Contains(takes, "stage") && e.Stage == "" {
 		return fmt.Errorf("at which stage?")
 	}
-	if e.Kind == "lies" && e.Value != "down" && e.Value != "up" {
-		return fmt.Errorf("%q: want down or up", e.Value)
+	if e.Kind == "lies" && e.Value != "down" && e.Value != "up" && e.Value != "frame" {
+		return fmt.Errorf("%q: want down, up or frame", e.Value)
 	}
 	return nil
 }
 
-// parseTargets reads regions with commas, each optionally with :SERVICE[/ROUTE] or :gateway.
-func (p *parser) parseTargets(word string) ([]target, error) {
-	var out []target
-	r := p.s.Roster
+// parseTargets reads regions with commas, each optionally with a colon and the routes.
+func (p *parser) parseTargets(word string) (targets []target, err error) {
 	for w := range strings.SplitSeq(word, ",") {
-		t := target{-1, -1, -1}
-		name, what, hasService := strings.Cut(w, ":")
-		if name != "all" {
-			t.region = slices.IndexFunc(r.Regions, func(g roster.Region) bool { return g.Name == name })
-			if t.region < 0 {
-				return nil, fmt.Errorf("no region, and nothing that can happen, is named %q", name)
+		name, what, hasRoutes := strings.Cut(w, ":")
+		t := target{region: p.s.Roster.RegionIndex(name), isLiteral: strings.HasPrefix(what, "~")}
+		if t.region < 0 && name != "all" {
+			return nil, fmt.Errorf("no region, and nothing that can happen, is named %q", name)
+		}
+
+		if hasRoutes {
+			if t.routes, err = p.selectRoutes(what); err != nil {
+				return nil, err
 			}
 		}
-		if what == "gateway" {
-			out = append(out, p.s.gatewayTargets(t.region)...)
-			continue
-		}
-		if hasService {
-			service, route, hasRoute := strings.Cut(what, "/")
-			if t.service = r.ServiceIndex(service); t.service < 0 {
-				return nil, fmt.Errorf("no service is named %q", service)
-			}
-			if hasRoute {
-				if t.route = slices.Index(p.s.Routes[t.service], route); t.route < 0 {
-					return nil, fmt.Errorf("service %s has no route %q", service, route)
-				}
-			}
-		}
-		out = append(out, t)
+		targets = append(targets, t)
 	}
-	return out, nil
+	return targets, nil
+}
+
+func (p *parser) selectRoutes(word string) (map[string]bool, error) {
+	pattern, isPattern := strings.CutPrefix(word, "~")
+	re, err := regexp.Compile(pattern)
+	if err != nil {
+		return nil, err
+	}
+
+	routes := map[string]bool{}
+	for _, s := range p.s.Roster.Services {
+		for _, r := range s.Routes {
+			way, hasPath := s.Path.Route(r.Name)
+			crossesGateway := word == "gateway" && slices.ContainsFunc(way.Crosses, s.Path.OfKind(roster.Gateway).Has)
+			if isPattern && re.MatchString(r.Name) || crossesGateway || hasPath && word == string(s.Path.Direction) {
+				routes[r.Name] = true
+			}
+		}
+	}
+	if len(routes) == 0 {
+		return nil, fmt.Errorf("%q names no route", word)
+	}
+	return routes, nil
 }

@@ -4,24 +4,20 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"mailquorum/internal/roster"
 )
 
 // TestParseErrors: each mistake is reported with its line.
 func TestParseErrors(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
-		{"", "regions: at least one region is needed"},
-		{"regions EU", `"EU" is not a valid name`},
+		{"", "regions: at least one region with a coordinator is needed"},
+		{"regions EU", `invalid name "EU"`},
 		{"regions", "x:1: regions: of what?"},
-		{"coordinators 2\nregions a b", "x:1: coordinators: want 1 to the number of regions, which come first"},
-		{"regions a\ncoordinators many", "x:2: coordinators: want 1"},
+		{"coordinators 2\nregions a b", "x:1: coordinators: want a number up to 0"},
+		{"regions a\ncoordinators many", "x:2: coordinators: want a number up to 1"},
 		{"regions a\nlatency soon", `x:2: time: invalid duration "soon"`},
 		{"regions a\nseed x", "x:2: strconv.ParseUint"},
-		{"regions a\ntiming blnd=1m", "x:2:"},
-		{"regions a\ntiming interval=10m", "timing.blind: 10m0s is shorter than two intervals"},
 		{"regions a\nbegin noon", `x:2: "noon": want a time HH:MM[:SS], D/HH:MM[:SS] or +DURATION`},
-		{"regions a\nuntil", "x:2: until when?"},
+		{"regions a\nuntil", "x:2: until: of what?"},
 		{"regions a\n25:00 fail connect", `x:2: "25:00": want a time`},
 		{"regions a\n0/10:00 fail connect", `x:2: "0/10:00": want D/HH:MM`},
 		{"regions a\n10:00-09:00 fail connect", "x:2: 10:00-09:00: it ends before it begins"},
@@ -29,15 +25,14 @@ func TestParseErrors(t *testing.T) {
 		{"regions a\n10:00 a", `x:2: what happens? "" is not known`},
 		{"regions a\n10:00 a explode", `x:2: what happens? "explode" is not known`},
 		{"regions a\n10:00 a,b fail connect", `x:2: no region, and nothing that can happen, is named "b"`},
-		{"regions a\n10:00 a:post fail connect", `x:2: no service is named "post"`},
-		{"regions a\n10:00 a:mail/x fail connect", `x:2: service mail has no route "x"`},
+		{"regions a\n10:00 a:post fail connect", `x:2: "post" names no route`},
 		{"regions a\n10:00 fail", "x:2: fail: at which stage?"},
 		{"regions a\n10:00 fail everywhere", `x:2: fail: "everywhere" is not understood; it takes stage code status after share`},
 		{"regions a\n10:00 fail connect after", `x:2: fail: "after" is not understood`},
 		{"regions a\n10:00 fail connect after x", `x:2: fail: time: invalid duration "x"`},
 		{"regions a\n10:00 hold share half", "x:2: hold: strconv.ParseFloat"},
 		{"regions a\n10:00 slow by 5", `x:2: slow: "by" is not understood`},
-		{"regions a\n10:00 a lies often", `x:2: lies: "often": want down or up`},
+		{"regions a\n10:00 a lies often", `x:2: lies: "often": want down, up or frame`},
 		{"regions a\nexpect", `x:2: expect: "" is not understood`},
 		{"regions a\nexpect opened outage", `x:2: expect: "opened outage" is not understood`},
 		{"regions a\nexpect opened outage/post by 10:00", `x:2: expect: no service is named "post"`},
@@ -60,36 +55,33 @@ func TestParse(t *testing.T) {
 	s, err := Parse("x", `# a story
 regions eu@aws/one us ap@gcp
 coordinators 2
-services mail=mx,smtp other
-timing blind=5m close_hold=30s
-latency 7s
+outside 3
+for 5m
 seed 42
 begin 10:30
-11:00-11:30:15 eu,us:mail/smtp fail envelope 451 4.3.0 after 3s share 40%
+11:00-11:30:15 eu,us:outbound fail envelope 451 4.3.0 after 3s share 40%
 2/01:00 slow x5
 +90m us lies down
 until 2/02:00
-expect opened outage/mail within 60s of 11:00
+expect opened outage/outbound within 60s of 11:00
 expect at most 2 pages
 `)
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := s.Roster
-	if len(r.Regions) != 3 || r.Regions[0].Domain != "aws" || r.Services[0].Credentials[r.Regions[0].Name] != "one" || len(r.Coordinators()) != 2 ||
-		r.AgentIndex("us") < 0 || r.Services[0].Name != "mail" || len(s.Routes[0]) != 2 || s.Routes[1][0] != "mx" {
+	if len(r.Regions) != 3 || len(r.Coordinators()) != 2 || len(r.Services) != 3 || r.Services[0].For != 5*time.Minute || s.Seed != 42 {
 		t.Errorf("%+v", r)
 	}
-	if r.Timing != (roster.Timing{Blind: 5 * time.Minute, CloseHold: 30 * time.Second}) || s.Latency != 7*time.Second || s.Seed != 42 {
-		t.Errorf("%+v, %v, %d", r.Timing, s.Latency, s.Seed)
-	}
+
 	e := s.Effects[0]
 	if e.From.Sub(s.Begin) != 30*time.Minute || e.To.Sub(e.From) != 30*time.Minute+15*time.Second || e.Share != 0.4 || e.Code != 451 ||
 		e.Status != "4.3.0" || e.After != 3*time.Second || e.Stage != "envelope" {
 		t.Errorf("%+v", e)
 	}
-	if !e.hasTarget(0, 0, 0) || !e.hasTarget(1, 0, 1) || e.hasTarget(1, 0, 0) || e.hasTarget(2, 0, 1) || e.hasTarget(1, 1, 0) {
-		t.Errorf("%+v", e.Who)
+	const in, out = "example.com-from-outside-3", "example.com-to-outside-3"
+	if e.find(0, in) == nil || e.find(1, out) == nil || e.find(1, in) != nil || e.find(2, out) != nil {
+		t.Errorf("%+v", e.who)
 	}
 	if e = s.Effects[1]; e.From.Sub(s.Begin) != 14*time.Hour+30*time.Minute || e.Factor != 5 || e.at(e.From.Add(-1)) || !e.at(e.From) || !e.at(s.End) {
 		t.Errorf("%+v", e)
@@ -137,7 +129,7 @@ expect state full at 10:05
 
 // FuzzParse: no text makes the parser panic.
 func FuzzParse(f *testing.F) {
-	all, err := LoadStories()
+	all, err := LoadStories("stories")
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -145,7 +137,7 @@ func FuzzParse(f *testing.F) {
 		f.Add(s.Text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if s, err := Parse("fuzz", text); err == nil && (len(s.Roster.Regions) == 0 || len(s.Routes) != len(s.Roster.Services)) {
+		if s, err := Parse("fuzz", text); err == nil && len(s.Roster.Regions) == 0 {
 			t.Fatalf("%+v", s)
 		}
 	})

@@ -1,11 +1,13 @@
 package scenario
 
 import (
-	"encoding/binary"
-	"math"
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
-	"mailquorum/agent/evidence"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
@@ -13,87 +15,102 @@ import (
 type fate struct {
 	err     *probes.Error // the submission fails with it, unless nil
 	took    time.Duration // until the submission has failed or is through
-	arrives time.Time     // in the mailbox; zero: never
-	bounced time.Time     // a non-delivery report arrives; zero: none
-	reply   probes.Reply  // that of the bounce
-	junk    bool
+	transit time.Duration // until it is in the mailbox, or its bounce is
+	isLost  bool
+	bounce  *probes.Reply
+	isJunk  bool
 }
 
 // submission is how long a healthy one takes.
 const submission = 300 * time.Millisecond
 
-// canaryFate decides the fate of a canary that a region sends now.
-func (w *world) canaryFate(region, service, route int) fate {
-	f := fate{took: submission}
-	transit := w.randomTransit()
-	lost := false
-	for i := range w.s.Effects {
-		e := &w.s.Effects[i]
-		if !e.at(w.now) || !e.hasTarget(region, service, route) || e.Share < 1 && w.rand.Float64() >= e.Share {
+// drawFate decides the fate of a canary that a region sends now.
+func (w *world) drawFate(region int, r *route) fate {
+	f := fate{took: submission, transit: max(w.s.Transit(w.rand, w.now), submission)}
+	switch chance := w.rand.Float64(); {
+	case chance < w.s.Failures:
+		f.bounce = &probes.Reply{Code: 554, Enhanced: "5.0.0"}
+	case chance < w.s.Failures+w.s.Losses:
+		f.isLost = true
+	}
+
+	for _, e := range w.active {
+		t := e.find(region, r.name)
+		if t == nil || e.Share < 1 && w.rand.Float64() >= e.Share {
 			continue
 		}
-		reply := probes.Reply{Code: e.Code, Enhanced: e.Status}
-		switch e.Kind {
-		case "fail":
-			stage := stageNamed(e.Stage)
-			return fate{err: &probes.Error{Stage: stage, Outcome: classify(stage, reply), Reply: reply}, took: max(e.After, submission)}
-		case "offline":
-			return fate{err: &probes.Error{Stage: probes.StageConnect, Outcome: probes.Failed}, took: 10 * time.Second}
-		case "nodns":
-			return fate{err: &probes.Error{Stage: probes.StageResolve, Outcome: probes.Failed}, took: 5 * time.Second}
-		case "cut":
-			f.err = &probes.Error{Stage: probes.StageData, Outcome: probes.Ambiguous}
-		case "slow":
-			transit = time.Duration(float64(transit) * e.Factor)
-		case "drop":
-			lost = true
-		case "junk":
-			f.junk = true
-		case "bounce":
-			f.bounced, f.reply, lost = w.now.Add(max(e.After, transit)), reply, true
+		if w.apply(e, t, r, &f); f.err != nil && f.err.Outcome != probes.Ambiguous {
+			return f
 		}
 	}
-	if !lost {
-		f.arrives = w.arrivalAfterHolds(w.now.Add(transit), region, service, route)
-	}
+
+	f.transit = w.arrivalAfterHolds(w.now.Add(f.transit), region, r).Sub(w.now)
 	return f
 }
 
-// randomTransit is how long the healthy provider takes.
-func (w *world) randomTransit() time.Duration {
-	return time.Duration(float64(w.s.Latency) * math.Exp(0.6*w.rand.NormFloat64()))
+// apply lets an effect act on a canary.
+func (w *world) apply(e *Effect, t *target, r *route, f *fate) {
+	reply := probes.Reply{Code: e.Code, Enhanced: e.Status}
+	switch e.Kind {
+	case "fail":
+		stage := stageNamed(e.Stage)
+		err := &probes.Error{Stage: stage, Outcome: classify(stage, reply), Reply: reply}
+		switch {
+		case t.isLiteral || !r.isInbound:
+			f.err = err
+			f.took = max(e.After, submission)
+		case t.region >= 0 || stage == probes.StageAuth || err.Outcome != probes.Failed:
+		case e.Code >= 500:
+			f.bounce = &reply
+		case e.Share < 1:
+			f.transit += w.retryDelay(e)
+		default:
+			f.transit = w.drain(e).Sub(w.now)
+		}
+	case "offline", "blackhole":
+		f.err = &probes.Error{Stage: probes.StageConnect, Outcome: probes.Failed}
+		f.took = 10 * time.Second
+	case "nodns":
+		f.err = &probes.Error{Stage: probes.StageResolve, Outcome: probes.Failed}
+		f.took = 5 * time.Second
+	case "cut":
+		f.err = &probes.Error{Stage: probes.StageData, Outcome: probes.Ambiguous}
+	case "slow":
+		f.transit = time.Duration(float64(f.transit) * e.Factor)
+	case "late":
+		f.transit += e.After + time.Duration(w.rand.Float64()*float64(max(0, e.Upto-e.After)))
+	case "defer":
+		f.transit += w.retryDelay(e)
+	case "drop":
+		f.isLost = true
+	case "junk":
+		f.isJunk = true
+	case "bounce":
+		f.bounce = &reply
+		f.transit = max(e.After, f.transit)
+	}
 }
 
-// learnedState returns a route's state after three healthy days, as the agent saves it across
-// restarts.
-func (w *world) learnedState() []byte {
-	if w.history != nil {
-		return w.history
+// retryDelay returns how long a deferred mail waits at a Postfix with its default settings.
+func (w *world) retryDelay(e *Effect) (delay time.Duration) {
+	for pause := 5 * time.Minute; ; pause = min(2*pause, 4000*time.Second) {
+		delay += pause
+		if !e.at(w.now.Add(delay)) || w.rand.Float64() >= e.Share {
+			return delay
+		}
 	}
-	at := w.s.Begin.Add(-warmup - school)
-	r := evidence.NewRoute("", w.timing, 0, at)
-	for i := 0; i < int(school/w.timing.Interval); i++ {
-		lat := w.randomTransit()
-		at = at.Add(w.timing.Interval)
-		id := probes.ID{15: 1}
-		binary.BigEndian.PutUint64(id[:], uint64(i))
-		r.RecordOutcome(at.Add(lat), evidence.Observation{ID: id, Sent: at, Outcome: probes.Delivered, Latency: lat})
-	}
-	b, err := r.MarshalJSON()
-	if err != nil {
-		panic("scenario: " + err.Error()) // plain data
-	}
-	w.history = b
-	return b
 }
 
-// arrivalAfterHolds moves an arrival to the end of the holds in which it falls; a queue that
-// is let go drains for a minute.
-func (w *world) arrivalAfterHolds(at time.Time, region, service, route int) time.Time {
-	for i := range w.s.Effects {
-		e := &w.s.Effects[i]
-		if e.Kind == "hold" && e.at(at) && e.hasTarget(region, service, route) && (e.Share >= 1 || w.rand.Float64() < e.Share) {
-			return w.arrivalAfterHolds(e.To.Add(time.Duration(w.rand.Float64()*float64(time.Minute))), region, service, route)
+// drain returns when a mail arrives that an effect has held. A queue that is let go drains for a minute.
+func (w *world) drain(e *Effect) time.Time {
+	return e.To.Add(time.Duration(w.rand.Float64() * float64(time.Minute)))
+}
+
+// arrivalAfterHolds moves an arrival to the end of the holds in which it falls.
+func (w *world) arrivalAfterHolds(at time.Time, region int, r *route) time.Time {
+	for _, e := range w.holds {
+		if e.at(at) && e.find(region, r.name) != nil && (e.Share >= 1 || w.rand.Float64() < e.Share) {
+			return w.arrivalAfterHolds(w.drain(e), region, r)
 		}
 	}
 	return at
@@ -108,24 +125,22 @@ func classify(stage probes.Stage, r probes.Reply) probes.Outcome {
 	return o
 }
 
-// mailboxError returns why a region's mailbox of a route cannot be read now, or nil.
-func (w *world) mailboxError(region, service, route int) *probes.Error {
-	for i := range w.s.Effects {
-		e := &w.s.Effects[i]
-		if !e.at(w.now) || !e.hasTarget(region, service, route) {
-			continue
-		}
-		switch e.Kind {
-		case "offline", "nodns":
-			if e.Share >= 1 {
-				return &probes.Error{Stage: probes.StageRetrieve, Outcome: probes.Failed}
+// mailboxError returns why a region cannot read a route's mailbox now, or nil.
+func (w *world) mailboxError(region int, r *route) *probes.Error {
+	for _, e := range w.active {
+		t := e.find(region, r.name)
+		switch {
+		case t == nil:
+		case e.Kind == "offline" || e.Kind == "nodns" || e.Kind == "blackhole":
+			if e.Share >= 0.9 {
+				return &probes.Error{Stage: probes.StageConnect, Outcome: probes.Failed}
 			}
-		case "unreadable":
-			out := probes.Failed
-			if stageNamed(e.Stage) == probes.StageAuth {
-				out = probes.AuthFailed
+		case e.Kind == "unreadable" && (t.isLiteral || !r.isOutbound):
+			err := &probes.Error{Stage: stageNamed(e.Stage), Outcome: probes.Failed, Reply: probes.Reply{Code: e.Code, Enhanced: e.Status}}
+			if err.Stage == probes.StageAuth {
+				err.Outcome = probes.AuthFailed
 			}
-			return &probes.Error{Stage: probes.StageRetrieve, Outcome: out, Reply: probes.Reply{Code: e.Code, Enhanced: e.Status}}
+			return err
 		}
 	}
 	return nil
@@ -133,12 +148,21 @@ func (w *world) mailboxError(region, service, route int) *probes.Error {
 
 // is returns the effect of that kind that a region is under, or nil.
 func (w *world) is(region int, kind string) *Effect {
-	for i := range w.s.Effects {
-		if e := &w.s.Effects[i]; e.Kind == kind && e.at(w.now) && e.hasTarget(region, -1, -1) {
+	for _, e := range w.active {
+		if e.Kind == kind && e.find(region, "") != nil {
 			return e
 		}
 	}
 	return nil
+}
+
+// lie returns the fate that a thief reports.
+func lie(e *Effect, r *route) fate {
+	f := fate{took: submission, transit: time.Second}
+	if e.Value == "down" || e.Value == "frame" && strings.HasSuffix(r.name, "outside-1") {
+		f.bounce = &probes.Reply{Code: 550, Enhanced: "5.1.1"}
+	}
+	return f
 }
 
 func stageNamed(name string) probes.Stage {
@@ -148,4 +172,46 @@ func stageNamed(name string) probes.Stage {
 		}
 	}
 	return probes.StageNone
+}
+
+// listHops returns the providers that a route's mail crosses.
+func listHops(path *roster.Path, route string) (hops []roster.Party) {
+	way, _ := path.Route(route)
+	for _, i := range slices.DeleteFunc(slices.Clone(way.Crosses), path.OfKind(roster.DNS).Has) {
+		hops = append(hops, path.Parties[i])
+	}
+	return hops
+}
+
+// refuser returns the host that refuses a route's mail when it bounces: the first after the sender.
+func refuser(path *roster.Path, route string) string {
+	if hops := listHops(path, route); len(hops) > 1 {
+		return hostOf(hops[1])
+	}
+	return ""
+}
+
+const firstQueueID = 0x4f0000000
+
+// addDetails gives a canary what only reports need. All its time is spent at the hop before the last.
+func addDetails(c *probes.Canary, path *roster.Path, f *flight) {
+	if c.Outcome.IsAccepted() && f.fate.err == nil {
+		c.QueueID = fmt.Sprintf("%X", firstQueueID+f.serial)
+	}
+	if e := f.fate.err; e != nil && e.Outcome == c.Outcome && c.Reply.Code == 0 {
+		c.Error = e.Stage.String() + ": no answer within " + f.fate.took.String()
+	}
+	if !c.Outcome.HasArrived() {
+		return
+	}
+
+	c.Seen = cmp.Or(c.Seen, c.Resolved)
+	for i, party := range listHops(path, c.Route) {
+		id := fmt.Sprintf("%X", firstQueueID+uint64(i)<<32+f.serial)
+		c.Hops = append(c.Hops, probes.Hop{By: hostOf(party), ID: id, At: c.Sent.Truncate(time.Second)})
+	}
+	if last := len(c.Hops) - 1; last > 0 {
+		c.Hops[last].At = c.Seen.Truncate(time.Second)
+		c.Hops[last].Delay = c.Hops[last].At.Sub(c.Hops[0].At)
+	}
 }

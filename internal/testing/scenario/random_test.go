@@ -30,8 +30,8 @@ func TestRandomMishapsPageNobody(t *testing.T) {
 	}
 }
 
-// TestRandomOutagesPageOnce: a hard outage for all, with mishaps around it, opens
-// within a minute, and pages once; it closes after its end.
+// TestRandomOutagesPageOnce: a hard outage for all, with mishaps around it, pages
+// once, and not before alerts.for; it closes after its end.
 func TestRandomOutagesPageOnce(t *testing.T) {
 	for seed := range *seeds {
 		check(t, random(uint64(seed+1), true))
@@ -77,15 +77,13 @@ func random(seed uint64, outage bool) string {
 	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	victims := names[:2]
 	var b strings.Builder
-	fmt.Fprintf(&b, "regions eu@aws us@gcp ap@azure sa@aws af@gcp\ncoordinators %d\nseed %d\nlatency %ds\nbegin 10:00\nuntil 12:30\n",
+	fmt.Fprintf(&b, "regions eu@aws us@gcp ap@azure sa@aws af@gcp\ncoordinators %d\nseed %d\nlatency %ds\nbegin 10:00\nuntil 14:00\n",
 		1+r.IntN(3), seed, 2+r.IntN(6))
 	for range 1 + r.IntN(5) {
 		what := pick("fail connect after 10s", "fail tls", "fail envelope 550 5.1.1", "fail data 451 4.3.0", "fail envelope 451 4.7.1",
 			"fail auth 535 5.7.8", "hold", "drop share 30%", "slow x5", "bounce 550 5.1.1", "junk", "cut", "unreadable connect",
-			"empty", "offline", "offline share 50%", "nodns", "clock 1h", "clock -1h", "starved", "stopped", "restart", "lies down", "lies up")
-		if outage && strings.HasPrefix(what, "lies") {
-			what = "offline"
-		}
+			"empty", "offline", "offline share 50%", "nodns", "clock 1h", "clock -1h", "starved", "stopped", "restart", "lies down", "lies up",
+			"lies frame")
 		from, length := 5+r.IntN(80), 1+r.IntN(30)
 		fmt.Fprintf(&b, "+%dm-+%dm %s %s\n", from, from+length, victims[r.IntN(2)], what)
 	}
@@ -93,7 +91,9 @@ func random(seed uint64, outage bool) string {
 		b.WriteString("expect no page\nexpect no opened outage\n")
 		return b.String()
 	}
-	fmt.Fprintf(&b, "+60m-+80m %s\n", pick("fail connect after 5s", "fail data 451 4.3.0", "fail envelope 550 5.1.1", "fail resolve"))
-	b.WriteString("expect opened delivery within 90s of +60m\nexpect state full at +62m\nexpect closed outage from +80m to +125m\nexpect 1 opened delivery\nexpect 1 pages\nexpect 1 pages within 4m of +60m\nexpect no returned outage\n")
+	wait := 2 + r.IntN(6)
+	fmt.Fprintf(&b, "for %dm\n+60m-+85m %s\n", wait, pick("fail connect after 5s", "fail data 451 4.3.0", "hold", "bounce 550 5.1.1"))
+	fmt.Fprintf(&b, "expect no page before +%dm\nexpect 1 pages within %dm of +60m\n", 60+wait, 8+wait)
+	b.WriteString("expect closed delivery after +85m\nexpect 1 pages\nexpect no returned outage\n")
 	return b.String()
 }

@@ -1,330 +1,354 @@
 package scenario
 
 import (
+	"encoding/binary"
+	"slices"
 	"time"
 
-	"mailquorum/agent/evidence"
+	"mailquorum/agent/observer"
+	"mailquorum/agent/pace"
+	"mailquorum/internal/blame"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/verdict"
-	"mailquorum/internal/vote"
+	"mailquorum/internal/wire"
 	"mailquorum/probes"
 )
 
-// region is one agent: the real evidence.Region, with simulated tracking, scans, controls and reports.
+// region is one agent: the real observer and pacer, with simulated mail, mailboxes and controls.
 type region struct {
-	w       *world
-	i       int
-	name    string // of the agent
-	logic   *evidence.Region
-	routes  [][]*route // by service
-	all     []*route
-	record  verdict.Record
-	stopped bool
-	life    int // counts starts: events of an earlier one are void
-	skew    time.Duration
+	w      *world
+	index  int
+	routes []*route
+	byKey  map[observer.Route]*route
 
-	nextStep time.Time
-	spoken   []vote.Opinion // by service and question
+	observer *observer.Observer
+	pacer    *pace.Pacer
+	saved    observer.Saved
+	journal  []*flight // of the last day, and those that may still arrive
+
+	isStopped  bool
+	life       int // counts starts: the events of an earlier one are void
+	nextStep   time.Time
+	isChecking bool // rounds of controls are planned
 }
 
 // route is one route of a region.
 type route struct {
-	number         int // in region.all
-	service, place int
-	flights        []*flight // newest last
-	learned        []byte
-	retryPause     time.Duration // before the next attempt to read its mailbox; 0 while that works
+	observer.Route
+	name                  string
+	service               *roster.Service
+	isInbound, isOutbound bool
+
+	open       []*flight     // that may still get an outcome
+	retryPause time.Duration // before the next attempt to read its mailbox; 0 while that works
 }
 
 // flight is one canary.
 type flight struct {
-	id      probes.ID
-	sent    time.Time
-	confirm bool
-	outcome probes.Outcome
-	stage   probes.Stage // of the outcome, and the reply to it
-	reply   probes.Reply
-	settled time.Time
-	fate    fate
-	waiting bool // in the mailbox, not yet read
-	gone    bool // swept away unseen
+	probes.Canary
+	route      *route
+	region     int
+	serial     uint64
+	fate       fate
+	isAccepted bool
+	isGone     bool // swept away unseen
 }
 
-// observation returns what the region knows of a canary.
-func (f *flight) observation() evidence.Observation {
-	o := evidence.Observation{ID: f.id, Sent: f.sent, Outcome: f.outcome, Stage: f.stage, Reply: f.reply, Confirm: f.confirm}
-	if f.outcome.HasArrived() {
-		o.Latency = f.settled.Sub(f.sent)
-	}
-	return o
-}
-
-func newRegion(w *world, i int) *region {
-	g := &region{w: w, i: i, name: "agent-" + w.s.Roster.Regions[i].Name, routes: make([][]*route, len(w.s.Routes))}
-	for s, names := range w.s.Routes {
-		for p := range names {
-			r := &route{number: len(g.all), service: s, place: p, learned: w.learnedState()}
-			g.routes[s] = append(g.routes[s], r)
-			g.all = append(g.all, r)
+func newRegion(w *world, index int) *region {
+	g := &region{w: w, index: index, byKey: map[observer.Route]*route{}}
+	for i := range w.s.Roster.Services {
+		s := &w.s.Roster.Services[i]
+		for j, given := range s.Routes {
+			r := &route{Route: observer.Route{Service: i, Route: j}, name: given.Name, service: s}
+			r.isInbound = s.Path != nil && s.Path.Direction == roster.Inbound
+			r.isOutbound = s.Path != nil && s.Path.Direction == roster.Outbound
+			g.routes = append(g.routes, r)
+			g.byKey[r.Route] = r
 		}
 	}
-	g.spoken = make([]vote.Opinion, len(g.routes)*len(questions))
-	g.start()
 	return g
 }
 
 func (g *region) stop() {
-	g.stopped = true
-	g.life++
-	for _, r := range g.all {
-		r.learned, _ = g.logic.Route(r.number).MarshalJSON() // plain data
+	if !g.isStopped {
+		g.isStopped = true
+		g.life++
+		g.saved = g.observer.Save()
 	}
 }
 
-// start starts the agent. It keeps the learned state, replays the outcomes, and goes on tracking open canaries.
+// start starts the agent. It replays its journal, and goes on tracking the open canaries.
 func (g *region) start() {
 	w := g.w
-	if g.stopped {
-		w.cluster.Restart(g.name)
-	}
-	g.stopped = false
+	g.isStopped = false
+	g.isChecking = false
 	g.life++
-	g.record = verdict.Record{Provider: w.provider}
 	g.nextStep = time.Time{}
 
-	var names []evidence.RouteName
-	for _, r := range g.all {
-		names = append(names, evidence.RouteName{Route: w.s.Routes[r.service][r.place], Service: w.s.Roster.Services[r.service].Name})
+	var keys []observer.Route
+	for _, r := range g.routes {
+		keys = append(keys, r.Route)
+		r.retryPause = 0
 	}
-	g.logic = evidence.NewRegion(w.now, w.s.Roster, w.s.Roster.Regions[g.i].Name, names)
-	for _, r := range g.all {
-		g.resumeRoute(r)
-	}
-	g.after(0, g.check)
-}
+	g.observer = observer.New(w.s.Roster, g.index, keys)
+	g.observer.Restore(w.now, g.saved)
+	g.pacer = pace.New(w.now, w.s.Roster, g.index, keys, g.observer.IsUseful)
 
-func (g *region) resumeRoute(r *route) {
-	if err := g.logic.Route(r.number).UnmarshalJSON(r.learned); err != nil {
-		panic("scenario: " + err.Error()) // written by the same program
-	}
-	r.retryPause = 0
-	for _, f := range r.flights {
-		g.logic.Replay(r.number, f.observation())
-	}
-
-	for _, f := range r.flights {
-		if f.outcome.Open() {
-			g.logic.RecordAccepted(g.w.now, r.number, f.id, f.sent)
-		}
-		if f.outcome.Open() || f.outcome == probes.Lost {
-			g.after(0, func() { g.trackCanary(r, f) })
+	for _, f := range g.journal {
+		g.pacer.Replay(f.route.Route, f.Sent, f.Confirm, f.Outcome.HasArrived())
+		g.observer.RecordCanary(w.now, f.route.Route, f.Canary, f.isAccepted)
+		if f.Outcome.Open() || f.Outcome == probes.Lost {
+			g.track(f)
 		}
 	}
+	g.observer.Prune(w.now)
+
+	g.checkControls()
+	g.scanAll()
 }
 
 // after runs a function later, unless the agent stops first.
 func (g *region) after(d time.Duration, do func()) {
 	life := g.life
-	g.w.after(d, func() {
-		if g.life == life && !g.stopped {
+	g.w.after(max(d, 0), func() {
+		if g.life == life {
 			do()
 		}
 	})
 }
 
-// step does what the region plans. It follows each event.
-func (g *region) step() {
+// step does what the pacer and the observer plan.
+func (g *region) step(result *verdict.Result) {
 	w := g.w
-	plan := g.logic.Step(w.now)
+	plan := g.pacer.Step(w.now, result)
 	for _, due := range plan.Canaries {
-		g.send(g.all[due.Route], due.Purpose != evidence.Scheduled)
-	}
-	for _, service := range plan.Requests {
-		g.sendRequest(service)
-	}
-	for _, number := range plan.Scans {
-		g.scan(g.all[number])
-	}
-	if plan.NeedsControls {
-		g.checkControls()
+		g.send(g.byKey[due.Route], due.IsFollowUp)
 	}
 
-	if plan.HasNewVote || g.logic.IsAlert(w.now) && !g.record.Open() {
-		g.updateVotes()
+	looks, next := g.observer.Looks(w.now)
+	for _, key := range looks {
+		g.scan(g.byKey[key])
 	}
-	g.planStep()
-}
-
-func (g *region) planStep() {
-	next := g.logic.Next()
-	if next.Before(g.w.now) {
-		next = g.w.now
-	}
-	if !g.nextStep.IsZero() && !next.Before(g.nextStep) {
-		return
+	if next.IsZero() || plan.Next.Before(next) {
+		next = plan.Next
 	}
 
-	g.nextStep = next
-	g.after(next.Sub(g.w.now), func() {
-		if g.nextStep.Equal(next) {
-			g.nextStep = time.Time{}
-			g.step()
-		}
-	})
-}
-
-// sendRequest asks the other regions to confirm a suspicion.
-func (g *region) sendRequest(service int) {
-	for _, x := range g.w.regions {
-		if x != g && g.w.canHear(x.name, g.name) && x.logic.RecordRequest(g.w.now, g.w.s.Roster.Regions[g.i].Name, service) {
-			x.planStep()
-		}
+	if g.nextStep.IsZero() || next.Before(g.nextStep) {
+		g.nextStep = next
+		g.after(next.Sub(w.now), func() {
+			if g.nextStep.Equal(next) {
+				g.nextStep = time.Time{}
+				g.step(w.viewOf(g.index).result)
+			}
+		})
 	}
 }
 
 // send sends one canary.
-func (g *region) send(r *route, confirm bool) {
+func (g *region) send(r *route, isFollowUp bool) {
 	w := g.w
-	f := &flight{sent: w.now, confirm: confirm, fate: w.canaryFate(g.i, r.service, r.place)}
-	w.serial++
-	for i := range 8 {
-		f.id[i] = byte(w.serial >> (8 * i))
+	f := g.newFlight(r, w.drawFate(g.index, r))
+	f.Confirm = isFollowUp
+	if e := w.is(g.index, "lies"); e != nil {
+		f.fate = lie(e, r)
 	}
-	f.id[8], f.id[9] = byte(g.i), byte(r.service)
-	r.flights = append(r.flights, f)
-	if w.s.Keep && !confirm {
-		w.kept = append(w.kept, kept{f, g.i, r})
+
+	for len(g.journal) > 0 && w.now.Sub(g.journal[0].Sent) > roster.Day {
+		g.journal = g.journal[1:]
 	}
+	g.journal = append(g.journal, f)
+	w.countCanary(f)
+	g.submit(f)
+}
+
+func (g *region) newFlight(r *route, fate fate) *flight {
+	w := g.w
+	w.canaries++
+	f := &flight{route: r, region: g.index, serial: w.canaries, fate: fate}
+	f.Canary = probes.Canary{Route: r.name, Service: r.service.Name, Sent: w.now, Outcome: probes.Ambiguous}
+	binary.BigEndian.PutUint64(f.ID[:], w.canaries)
+	return f
+}
+
+func (g *region) submit(f *flight) {
+	w := g.w
+	g.observer.RecordCanary(w.now, f.route.Route, f.Canary, false)
+	if w.hasDoubts() {
+		w.report()
+	}
+
 	g.after(f.fate.took, func() {
-		g.logic.RecordLogin(r.number, f.fate.err)
 		if e := f.fate.err; e != nil && e.Outcome != probes.Ambiguous {
-			g.setOutcome(r, f, e.Outcome, e.Stage, e.Reply)
+			f.Reply = e.Reply
+			g.setOutcome(f, e.Outcome, e.Stage)
 			return
 		}
-		if f.outcome == probes.InFlight {
-			g.logic.RecordAccepted(w.now, r.number, f.id, f.sent)
-			g.planStep()
+
+		if f.isAccepted = f.fate.err == nil; f.isAccepted {
+			f.Outcome = probes.InFlight
 		}
-		g.trackCanary(r, f)
+		f.route.open = append(f.route.open, f)
+		g.observer.RecordCanary(w.now, f.route.Route, f.Canary, f.isAccepted)
+		g.track(f)
+		if f.fate.isLost || f.fate.transit > w.timing.Negligible { // else no look will be due
+			g.step(w.viewOf(g.index).result)
+		}
 	})
 }
 
-// trackCanary waits for a canary's arrival, bounce and deadline.
-func (g *region) trackCanary(r *route, f *flight) {
+// track waits for a canary's arrival or bounce, and for its deadline.
+func (g *region) track(f *flight) {
 	w := g.w
-	if f.waiting {
-		g.read(r)
-	} else if at := f.fate.arrives; !at.IsZero() {
-		g.after(max(0, at.Sub(w.now)), func() {
-			f.waiting = !f.gone
-			g.read(r)
-		})
+	if !f.fate.isLost {
+		g.after(f.Sent.Add(f.fate.transit).Sub(w.now), func() { g.read(f.route, false) })
 	}
-	if at := f.fate.bounced; !at.IsZero() {
-		g.after(max(0, at.Sub(w.now)), func() { g.setOutcome(r, f, probes.Bounced, probes.StageTransit, f.fate.reply) })
+	if f.fate.isLost || f.fate.transit > w.timing.Deadline {
+		g.after(f.Sent.Add(w.timing.Deadline).Sub(w.now), func() { g.scan(f.route) })
 	}
-	g.after(max(0, f.sent.Add(w.timing.Deadline).Sub(w.now)), func() { g.read(r) })
 }
 
-// read marks the canaries in the route's mailbox as seen, and missing ones past their
-// deadline as lost. An unreadable mailbox yields no outcomes.
-func (g *region) read(r *route) {
+// read gives an outcome to the canaries that are in the route's mailbox. A complete look also finds those
+// that are missing.
+func (g *region) read(r *route, isComplete bool) {
 	w := g.w
-	if r.retryPause > 0 || w.mailboxError(g.i, r.service, r.place) != nil {
+	if r.retryPause > 0 || w.mailboxError(g.index, r) != nil {
 		return
 	}
-	open := g.record.Open()
-	keep := r.flights[:0]
-	due, old, expired := w.now.Add(-w.timing.Deadline), w.now.Add(-2*time.Hour), w.now.Add(-7*24*time.Hour)
-	for _, f := range r.flights {
-		late := !f.sent.After(due)
+
+	r.open = slices.DeleteFunc(r.open, func(f *flight) bool {
+		age := w.now.Sub(f.Sent)
+		isThere := !f.fate.isLost && !f.isGone && age >= f.fate.transit
 		switch {
-		case f.waiting:
-			f.waiting = false
-			switch {
-			case late || f.outcome == probes.Lost:
-				g.setOutcome(r, f, probes.Late, probes.StageTransit, probes.Reply{})
-			case f.fate.junk:
-				g.setOutcome(r, f, probes.Junked, probes.StageNone, probes.Reply{})
-			default:
-				g.setOutcome(r, f, probes.Delivered, probes.StageNone, probes.Reply{})
-			}
-		case f.outcome == probes.InFlight && late:
-			g.logic.RecordScan(w.now, r.number, time.Time{}, nil)
-			g.setOutcome(r, f, probes.Lost, probes.StageTransit, probes.Reply{})
+		case isThere && f.fate.bounce != nil:
+			f.Reply = *f.fate.bounce
+			f.Remote = refuser(r.service.Path, r.name)
+			g.setOutcome(f, probes.Bounced, probes.StageTransit)
+		case isThere && (f.fate.transit > w.timing.Deadline || f.Outcome == probes.Lost):
+			f.Latency = f.fate.transit
+			g.setOutcome(f, probes.Late, probes.StageTransit)
+		case isThere && f.fate.isJunk:
+			f.Latency = f.fate.transit
+			g.setOutcome(f, probes.Junked, probes.StageNone)
+		case isThere:
+			f.Latency = f.fate.transit
+			g.setOutcome(f, probes.Delivered, probes.StageNone)
+		case isComplete && f.Outcome.Open() && age >= w.timing.Deadline:
+			g.setOutcome(f, probes.Lost, probes.StageTransit)
 		}
-		if f.sent.After(expired) && (f.outcome.Open() || f.outcome == probes.Lost || open || f.sent.After(old)) {
-			keep = append(keep, f)
-		}
-	}
-	clear(r.flights[len(keep):])
-	r.flights = keep
+		return isThere || f.isGone || f.fate.isLost && f.Outcome == probes.Lost
+	})
 }
 
-// setOutcome sets an outcome, and passes it to the evidence.
-func (g *region) setOutcome(r *route, f *flight, o probes.Outcome, stage probes.Stage, reply probes.Reply) {
-	f.outcome, f.stage, f.reply, f.settled = o, stage, reply, g.w.now
-	g.logic.RecordOutcome(g.w.now, r.number, f.observation())
-	g.planStep()
-	g.updateVotes()
+func (g *region) setOutcome(f *flight, o probes.Outcome, stage probes.Stage) {
+	f.Outcome = o
+	f.Stage = stage
+	f.Resolved = g.w.now
+	g.observer.RecordCanary(g.w.now, f.route.Route, f.Canary, false)
+	g.reportChange()
+}
+
+// reportChange follows each event of the observer.
+func (g *region) reportChange() {
+	if g.observer.NeedsControls() {
+		g.after(100*time.Millisecond, g.recordControls)
+	}
+	g.w.report()
 }
 
 // emptyMailboxes resets the mailboxes. Canaries in flight to them become unknown.
 func (g *region) emptyMailboxes() {
-	for _, r := range g.all {
-		for _, f := range r.flights {
-			if f.outcome.Open() {
-				f.waiting, f.gone = false, f.waiting
-				g.setOutcome(r, f, probes.Unknown, probes.StageRetrieve, probes.Reply{})
+	for _, r := range g.routes {
+		for _, f := range r.open {
+			if f.Outcome.Open() {
+				f.isGone = true
+				g.setOutcome(f, probes.Unknown, probes.StageRetrieve)
 			}
 		}
 	}
 }
 
-func (g *region) checkControls() {
+// recordControls runs one round of controls.
+func (g *region) recordControls() {
 	w := g.w
 	passed := 3
-	if w.is(g.i, "offline") != nil || w.is(g.i, "nodns") != nil {
+	if w.is(g.index, "offline") != nil || w.is(g.index, "nodns") != nil {
 		passed = 0
 	}
-	g.logic.RecordControls(w.now, passed, 3)
+	g.observer.RecordControls(w.now, passed, 3)
+	w.report()
 }
 
-// scan tries to read a route's mailbox. After a failure it pauses as probes/imap does.
+// checkControls runs a round of controls, and further ones for as long as the region doubts itself.
+func (g *region) checkControls() {
+	g.recordControls()
+	if reason, _ := g.observer.Abstention(g.w.now); reason != 0 && !g.isChecking {
+		g.isChecking = true
+		g.after(g.w.timing.Controls, func() {
+			g.isChecking = false
+			g.checkControls()
+		})
+	}
+}
+
+// scan tries to read a route's mailbox, unless it is waiting to try again.
 func (g *region) scan(r *route) {
 	if r.retryPause == 0 {
 		g.retryScan(r)
 	}
 }
 
+// retryScan reads a route's mailbox. After a failure it pauses as probes/imap does.
 func (g *region) retryScan(r *route) {
-	err := g.w.mailboxError(g.i, r.service, r.place)
-	g.logic.RecordScan(g.w.now, r.number, time.Time{}, err)
-	g.planStep()
-
+	w := g.w
+	err := w.mailboxError(g.index, r)
 	switch {
 	case err == nil:
 		r.retryPause = 0
-		g.read(r)
+		g.read(r, true)
+		g.observer.RecordLook(w.now, r.Route, w.now, time.Time{})
+		g.reportChange()
 		return
 	case err.Outcome == probes.AuthFailed:
-		r.retryPause = min(max(2*r.retryPause, 30*time.Second), g.w.timing.Interval*5/4)
+		r.retryPause = min(max(2*r.retryPause, 30*time.Second), 75*time.Second)
 	default:
-		r.retryPause = min(max(2*r.retryPause, time.Second), 30*time.Second)
+		r.retryPause = min(max(2*r.retryPause, time.Second), 15*time.Second)
 	}
+
+	g.observer.RecordFailedLook(w.now, r.Route, err)
+	g.reportChange()
 	g.after(r.retryPause, func() { g.retryScan(r) })
 }
 
 // scanAll scans each mailbox. A broken connection is noticed at once.
 func (g *region) scanAll() {
-	for _, r := range g.all {
+	for _, r := range g.routes {
 		g.scan(r)
 	}
 }
 
-// check runs the controls and scans each mailbox, again and again.
-func (g *region) check() {
-	g.checkControls()
-	g.scanAll()
-	g.planStep()
-	g.after(g.w.timing.Control/4, g.check)
+// flood has a thief report a canary on each route every few seconds, without sending any.
+func (g *region) flood() {
+	e := g.w.is(g.index, "lies")
+	if e == nil {
+		return
+	}
+	for _, r := range g.routes {
+		g.submit(g.newFlight(r, lie(e, r)))
+	}
+	g.after(7*time.Second, g.flood)
+}
+
+// ownReport returns what the region says of itself. The MX records never change.
+func (g *region) ownReport(onsets map[string]time.Time) verdict.Report {
+	r := verdict.Report{Fresh: true}
+	r.Abstains, r.AbstainsSince = g.observer.Abstention(g.w.now)
+	for i, s := range g.w.s.Roster.Services {
+		if len(onsets) == 0 || s.Path.Direction != roster.Inbound {
+			continue
+		}
+		if _, isAsked := onsets[s.Path.Domain]; isAsked {
+			r.MX = append(r.MX, wire.MX{Service: uint16(i), State: blame.Sound, IsUsual: true})
+		}
+	}
+	return r
 }

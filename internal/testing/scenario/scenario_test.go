@@ -5,12 +5,16 @@
 package scenario
 
 import (
+	"runtime/debug"
 	"testing"
 )
 
+// The stories allocate much and keep little, so collect garbage less often.
+func init() { debug.SetGCPercent(800) }
+
 // TestStories runs every story that comes with the program.
 func TestStories(t *testing.T) {
-	stories, err := LoadStories()
+	stories, err := LoadStories("stories")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"mailquorum/coordinator/incident"
-	"mailquorum/internal/api"
+	"mailquorum/coordinator/timeline"
+	"mailquorum/internal/observation"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
+	"mailquorum/probes"
 )
 
 // world is a story while it runs.
@@ -23,213 +24,382 @@ type world struct {
 	now    time.Time
 	rand   *rand.Rand
 	queue  queue
-	serial uint64
+	serial uint64 // of events
 
-	provider     string
-	cluster      *wiretest.Cluster
-	regions      []*region
-	coordinators []*coordinator
-	result       *Result
+	active, holds []*Effect
+	regions       []*region
+	views         []*view // one for each region, or one for all if the mesh never splits
+	coordinators  []*coordinator
+	result        *Result
 
-	kept    []kept    // with Scenario.Keep
-	history []byte    // the routes' previously learned state
-	asleep  bool      // more reports would change nothing
-	stirred time.Time // newest change of an opinion
-	spoken  time.Time // the newest round
-	due     time.Time // the next decision
+	canaries   uint64
+	flights    []*flight              // since Begin
+	sent       map[string][]time.Time // by reserve, within the last day
+	isReported bool                   // a report is under way
+	isTicking  bool                   // a decision is planned, because a timer may run
+	isOver     bool
 }
 
-// Run runs the story. The same story gives the same result.
+// view is what one node knows.
+type view struct {
+	region  int // -1: all
+	log     *observation.Log
+	judge   *verdict.Judge
+	result  *verdict.Result
+	cursors []cursor // by region
+}
+
+// cursor is how much a node has of one region's observations.
+type cursor struct {
+	life     int
+	revision uint64
+	lost     time.Time // since when it is not heard; zero while it is
+	report   verdict.Report
+}
+
+// meshDelay is how long an observation takes to reach the other nodes.
+const meshDelay = 150 * time.Millisecond
+
+// Run plays the story. The same story gives the same result.
 func (s *Scenario) Run() *Result {
-	w := &world{s: s, timing: s.Roster.Timing.WithDefaults(), now: s.Begin.Add(-warmup), rand: rand.New(rand.NewPCG(s.Seed, 0)),
-		cluster: wiretest.New(s.Roster), result: &Result{Scenario: s}}
-	w.provider = s.Roster.Services[0].Provider
-	w.cluster.Now, w.cluster.Hears, w.cluster.Skew = w.now, w.canHear, map[string]time.Duration{}
-	for i := range s.Roster.Regions {
-		w.regions = append(w.regions, newRegion(w, i))
+	w := &world{
+		s:      s,
+		timing: s.Roster.Timing.WithDefaults(),
+		now:    s.Begin.Add(-s.Age),
+		rand:   rand.New(rand.NewPCG(s.Seed, 0)),
+		result: &Result{Scenario: s, Sent: map[string]int{}, MostPerDay: map[string]int{}},
+		sent:   map[string][]time.Time{},
 	}
-	for i := range s.Roster.Coordinators() {
-		w.coordinators = append(w.coordinators, newCoordinator(w, i))
-	}
-	for i := range s.Effects {
-		w.scheduleEffect(&s.Effects[i])
-	}
-	for _, x := range s.Expectations {
-		if x.what == "state" || x.what == "vote" {
-			w.at(x.from, func() { w.result.checkState(w, x) })
-		}
-	}
-	w.wake()
-	for len(w.queue) > 0 && !w.queue[0].at.After(s.End) {
+	w.populate()
+
+	for len(w.queue) > 0 && !w.queue[0].at.After(s.End) && !w.isOver {
 		e := heap.Pop(&w.queue).(event)
 		w.now = e.at
-		w.cluster.Now = e.at
 		e.do()
 	}
-	w.now = s.End
+
 	w.result.checkExpectations()
-	for _, k := range w.kept {
-		w.result.Canaries = append(w.result.Canaries, k.toCanary(s))
+	for _, f := range w.flights {
+		if s.Keep {
+			w.result.Canaries = append(w.result.Canaries, w.toCanary(f))
+		}
 	}
 	return w.result
 }
 
-// scheduleEffect schedules the actions at an effect's start and end. The world also queries the effect
-// later.
-func (w *world) scheduleEffect(e *Effect) {
-	both := func(begin, end func(g *region)) {
-		for i, f := range []func(*region){begin, end} {
-			at := e.From
-			if i == 1 {
-				at = e.To
-			}
-			w.at(at, func() {
-				for _, g := range w.regions {
-					if e.hasTarget(g.i, -1, -1) {
-						f(g)
-					}
-				}
-				w.wake()
+func (w *world) populate() {
+	ro := w.s.Roster
+	newView := func(region int) *view {
+		return &view{region: region, log: observation.NewLog(len(ro.Services)), judge: verdict.NewJudge(ro), cursors: make([]cursor, len(ro.Regions))}
+	}
+	splits := slices.ContainsFunc(w.s.Effects, func(e Effect) bool { return e.Kind == "split" })
+	for i := range ro.Regions {
+		w.regions = append(w.regions, newRegion(w, i))
+		if splits {
+			w.views = append(w.views, newView(i))
+		}
+	}
+	if !splits {
+		w.views = []*view{newView(-1)}
+	}
+
+	for i := range ro.Coordinators() {
+		w.coordinators = append(w.coordinators, &coordinator{w: w, index: i, machine: w.newMachine()})
+	}
+	for i := range w.s.Effects {
+		w.scheduleEffect(&w.s.Effects[i])
+	}
+	for _, x := range w.s.Expectations {
+		if x.what == "state" || x.what == "vote" {
+			w.at(x.from, func() {
+				w.decide()
+				w.result.checkState(w, x)
 			})
 		}
 	}
-	nothing := func(*region) {}
-	switch e.Kind {
-	case "stopped":
-		both(func(g *region) { g.stop() }, func(g *region) { g.start() })
-	case "restart":
-		both(func(g *region) { g.stop(); g.start() }, nothing)
-	case "empty":
-		both(func(g *region) { g.emptyMailboxes() }, nothing)
-	case "unreadable":
-		both(func(g *region) { g.after(0, g.scanAll) }, nothing)
-	case "clock":
-		both(func(g *region) { g.skew = e.After; w.cluster.Skew[g.name] = e.After }, func(g *region) { g.skew = 0; w.cluster.Skew[g.name] = 0 })
-	case "reboot":
-		w.at(e.From, func() {
-			for i, c := range w.coordinators {
-				if e.Value == "all" || e.Value == fmt.Sprint(i+1) {
-					c.reboot()
+
+	for _, g := range w.regions {
+		g.start()
+	}
+	w.decide()
+	w.prune()
+}
+
+func (w *world) newMachine() *incident.Machine {
+	return incident.NewMachine(w.s.Roster, w.s.Roster.Services[0].Provider)
+}
+
+func (w *world) prune() {
+	for _, v := range w.views {
+		v.log.Prune(w.now.Add(-w.timing.Window))
+	}
+	for _, g := range w.regions {
+		g.observer.Prune(w.now)
+	}
+	w.after(30*time.Minute, w.prune)
+}
+
+// scheduleEffect schedules what happens at an effect's start and end.
+func (w *world) scheduleEffect(e *Effect) {
+	if e.Kind == "hold" {
+		w.holds = append(w.holds, e)
+	}
+
+	for _, isStart := range []bool{true, false} {
+		at := e.To
+		if isStart {
+			at = e.From
+		}
+
+		w.at(at, func() {
+			w.active = slices.DeleteFunc(w.active, func(other *Effect) bool { return other == e })
+			if isStart {
+				w.active = append(w.active, e)
+			}
+			for _, g := range w.regions {
+				if slices.ContainsFunc(e.who, func(t target) bool { return t.region < 0 || t.region == g.index }) {
+					w.affect(g, e, isStart)
 				}
 			}
-			w.wake()
+
+			w.report()
+			w.after(w.timing.Fresh+time.Second, w.decide) // by then, a region that is gone is silent
 		})
-	default:
-		both(nothing, nothing)
 	}
 }
 
-// canHear reports whether one node can reach another. A split separates its regions and their nodes
-// from the rest. A stopped node receives nothing.
-func (w *world) canHear(to, from string) bool {
-	a, b := w.regionIndex(to), w.regionIndex(from)
-	for i := range w.s.Effects {
-		e := &w.s.Effects[i]
-		if e.Kind == "split" && e.at(w.now) && e.hasTarget(a, -1, -1) != e.hasTarget(b, -1, -1) {
-			return false
+// affect lets an effect begin or end in a region.
+func (w *world) affect(g *region, e *Effect, isStart bool) {
+	isNamed := e.Value == "all" || e.Value == fmt.Sprint(g.index+1)
+	switch {
+	case e.Kind == "stopped" && isStart:
+		g.stop()
+	case e.Kind == "stopped" && w.is(g.index, "stopped") == nil, e.Kind == "restart" && isStart && !g.isStopped:
+		g.stop()
+		g.start()
+		if g.index < len(w.coordinators) {
+			w.coordinators[g.index].reboot(true)
 		}
+	case g.isStopped:
+	case e.Kind == "clock":
+		g.observer.SetBadClock(w.now, isStart && e.After.Abs() > wire.MaxClockError)
+	case e.Kind == "starved":
+		g.observer.SetStarved(w.now, isStart)
+	case !isStart:
+	case e.Kind == "empty":
+		g.emptyMailboxes()
+	case e.Kind == "lies":
+		g.flood()
+	case e.Kind == "unreadable" || e.Kind == "blackhole":
+		g.scanAll()
+	case e.Kind == "offline" || e.Kind == "nodns":
+		g.scanAll()
+		g.after(time.Duration(w.rand.Float64()*float64(w.timing.Controls)), g.checkControls)
+	case (e.Kind == "reboot" || e.Kind == "replace") && isNamed && g.index < len(w.coordinators):
+		w.coordinators[g.index].reboot(e.Kind == "reboot")
 	}
-	if n, _ := w.s.Roster.Node(to); n.Role == roster.Agent {
-		return !w.regions[a].stopped
-	}
-	return true
 }
 
-// regionIndex is the place of a node's region.
-func (w *world) regionIndex(node string) int {
-	n, _ := w.s.Roster.Node(node)
-	for i, g := range w.s.Roster.Regions {
-		if g.Name == n.Region {
-			return i
-		}
+// canHear reports whether one region's host hears another's. to may be -1, for a view of all.
+func (w *world) canHear(to, from int) bool {
+	if w.regions[from].isStopped {
+		return false
 	}
-	return -1
-}
-
-// The quiet time before the mesh may sleep, and the report interval while it sleeps.
-const (
-	calm  = time.Minute
-	pulse = 4 * time.Minute
-)
-
-// wake resumes reporting. It runs two rounds at once, so that every node has heard every other.
-func (w *world) wake() {
-	w.stirred = w.now
-	if w.asleep || w.due.IsZero() {
-		w.asleep = false
-		w.round()
-	}
-	w.round()
-	w.scheduleEvaluation()
-}
-
-// scheduleEvaluation asks for the next decision. Reports are sent when something changes, and
-// otherwise as seldom as they may be to stay fresh.
-func (w *world) scheduleEvaluation() {
-	wait := w.timing.Report * 47 / 50 // in step with no schedule
-	if w.asleep {
-		wait = pulse
-	}
-	due := w.now.Add(wait)
-	w.due = due
-	w.at(due, func() {
-		if !w.due.Equal(due) {
-			return // another was planned since
-		}
-		switch {
-		case w.asleep:
-			w.round()
-			w.round()
-		case w.now.Sub(w.spoken)+w.timing.Report < w.timing.Fresh:
-			w.evaluateIncidents()
-		default:
-			w.round()
-		}
-		if !w.isSteady() {
-			w.stirred = w.now
-		}
-		w.asleep = w.now.Sub(w.stirred) > calm
-		w.scheduleEvaluation()
+	return !slices.ContainsFunc(w.active, func(e *Effect) bool {
+		return e.Kind == "split" && (e.find(to, "") == nil) != (e.find(from, "") == nil)
 	})
 }
 
-// round lets all nodes report, and the coordinators decide.
-func (w *world) round() {
-	w.spoken = w.now
-	for _, c := range w.coordinators {
-		w.cluster.SendReport(c.name)
+func (w *world) viewOf(region int) *view { return w.views[region%len(w.views)] }
+
+func (w *world) hasDoubts() bool {
+	return slices.ContainsFunc(w.views, func(v *view) bool { return v.result != nil && len(v.result.Doubts) > 0 })
+}
+
+// report has the changed observations reach the nodes in a moment.
+func (w *world) report() {
+	if !w.isReported {
+		w.isReported = true
+		w.after(max(meshDelay, w.s.Roster.TallyPause()), func() {
+			w.isReported = false
+			w.decide()
+		})
+	}
+}
+
+// decide brings each node's view up to date, and lets agents and coordinators act on it.
+func (w *world) decide() {
+	for _, v := range w.views {
+		w.updateView(v)
 	}
 	for _, g := range w.regions {
-		if !g.stopped {
-			w.cluster.SendReport(g.name, g.currentVotes()...)
+		if !g.isStopped {
+			g.step(w.viewOf(g.index).result)
 		}
 	}
-	w.evaluateIncidents()
-}
 
-func (w *world) evaluateIncidents() {
+	isCalm := true
 	for _, c := range w.coordinators {
-		c.evaluateIncidents()
-	}
-}
-
-// sendReport lets one agent send a new report, and the coordinators decide.
-func (w *world) sendReport(g *region) {
-	if w.asleep {
-		return // wake comes first
-	}
-	w.cluster.SendReport(g.name, g.currentVotes()...)
-	w.evaluateIncidents()
-}
-
-// isSteady reports whether more rounds with the same votes would change nothing.
-func (w *world) isSteady() bool {
-	for _, c := range w.coordinators {
-		if !c.isSteady() {
-			return false
+		if !w.regions[c.index].isStopped && !w.now.Before(w.s.Begin) {
+			c.step()
+			isCalm = isCalm && c.isCalm()
 		}
 	}
-	return true
+
+	if !isCalm && !w.isTicking {
+		w.isTicking = true
+		w.after(w.timing.Report, func() {
+			w.isTicking = false
+			w.decide()
+		})
+	}
+}
+
+func (w *world) updateView(v *view) {
+	onsets := verdict.Onsets(w.s.Roster, v.result)
+	reports := make([]verdict.Report, len(w.regions))
+	for i, g := range w.regions {
+		c := &v.cursors[i]
+		if !w.canHear(v.region, i) {
+			if c.lost.IsZero() {
+				c.lost = w.now
+			}
+			if w.now.Sub(c.lost) > w.timing.Fresh {
+				c.report = verdict.Report{Heard: c.lost}
+			}
+			reports[i] = c.report
+			continue
+		}
+
+		if c.life != g.life {
+			c.revision = 0
+		}
+		for _, e := range g.observer.Feed().After(c.revision) {
+			v.log.Put(*e.Observation)
+		}
+		*c = cursor{life: g.life, revision: g.observer.Feed().Revision(), report: g.ownReport(onsets)}
+		reports[i] = c.report
+	}
+
+	before := v.result
+	v.result = v.judge.Judge(w.now, v.log, reports)
+	if w.s.Keep && v == w.views[0] && before != nil && before != v.result {
+		w.recordVotes(before, v.result)
+	}
+}
+
+func (w *world) recordVotes(before, after *verdict.Result) {
+	for service, v := range after.Verdicts {
+		for region, b := range v.Ballots {
+			if b.Vote.Opinion != before.Verdicts[service].Ballots[region].Vote.Opinion {
+				w.result.Votes = append(w.result.Votes, Voted{w.now, region, service, b.Vote.Opinion})
+			}
+		}
+	}
+}
+
+// countCanary counts a canary against the daily limits, as providers do.
+func (w *world) countCanary(f *flight) {
+	for _, reserve := range f.route.service.Routes[f.route.Route.Route].Reserves {
+		times := append(w.sent[reserve.Name], w.now)
+		for w.now.Sub(times[0]) > roster.Day {
+			times = times[1:]
+		}
+		w.sent[reserve.Name] = times
+		w.result.MostPerDay[reserve.Name] = max(w.result.MostPerDay[reserve.Name], len(times))
+	}
+
+	if !w.now.Before(w.s.Begin) {
+		w.result.Sent[f.Service]++
+		if w.s.Keep || w.s.Expectations != nil {
+			w.flights = append(w.flights, f)
+		}
+	}
+}
+
+// countCanaries adds up all regions' scheduled canaries of a notice's services since its onset.
+func (w *world) countCanaries(n incident.Notice) (c wire.Count) {
+	for _, f := range w.flights {
+		isCounted := !f.Confirm && !f.Sent.Before(n.Onset) && !f.route.service.Routes[f.route.Route.Route].IsWitness()
+		if isCounted && slices.Contains(n.Services, f.Service) {
+			c.Put(f.Outcome, 1)
+		}
+	}
+	return c
+}
+
+// Canary is one that a story has sent, as it was at the end.
+type Canary struct {
+	Region string
+	probes.Canary
+}
+
+// toCanary returns the canary as an agent's journal would store it.
+func (w *world) toCanary(f *flight) Canary {
+	c := f.Canary
+	addDetails(&c, f.route.service.Path, f)
+	if f.route.service.Routes[f.route.Route.Route].IsWitness() {
+		c.Service = c.Route
+	}
+	return Canary{w.s.Roster.Regions[f.region].Name, c}
+}
+
+// ReadOutcomes is history.History.ReadOutcomes for the canaries of a story. It never fails.
+func (r *Result) ReadOutcomes(service string, from, to time.Time, f func(timeline.Canary)) error {
+	for _, c := range r.Canaries {
+		if c.Service == service && !c.Confirm && !c.Sent.Before(from) && c.Sent.Before(to) {
+			f(timeline.Canary{Region: c.Region, Route: c.Route, Sent: c.Sent, Outcome: c.Outcome, Latency: c.Latency})
+		}
+	}
+	return nil
+}
+
+// coordinator runs the real incident code on the host of the region with its index. A story has one provider.
+type coordinator struct {
+	w       *world
+	index   int
+	machine *incident.Machine
+	open    int // episodes and incidents
+}
+
+// reboot restarts the coordinator, with or without its store.
+func (c *coordinator) reboot(hasStore bool) {
+	snapshot := c.machine.Snapshot()
+	c.machine = c.w.newMachine()
+	if !hasStore {
+		c.open = 0
+		c.w.result.Said = append(c.w.result.Said, Said{Coordinator: c.index + 1, Notice: incident.Notice{Kind: replaced, At: c.w.now}})
+	} else if err := c.machine.Restore(snapshot); err != nil {
+		panic("scenario: " + err.Error()) // written by the same program
+	}
+}
+
+// step takes the records of the coordinators that it hears, and decides.
+func (c *coordinator) step() {
+	w := c.w
+	for _, other := range w.coordinators {
+		if other != c && w.canHear(c.index, other.index) {
+			c.machine.Merge(other.machine.Record())
+		}
+	}
+
+	for _, n := range c.machine.Step(w.now, w.viewOf(c.index).result) {
+		switch n.Kind {
+		case incident.NoticeOpened, incident.NoticeReturned:
+			c.open++
+		case incident.NoticeClosed:
+			c.open--
+		}
+		w.result.Said = append(w.result.Said, Said{Coordinator: c.index + 1, Notice: n, Count: w.countCanaries(n)})
+		w.isOver = w.isOver || w.s.EndsPaged && n.Page
+	}
+}
+
+// isCalm reports whether no timer of the coordinator runs, so that the same verdicts would change nothing.
+func (c *coordinator) isCalm() bool {
+	return c.open == 0 && !slices.ContainsFunc(c.w.viewOf(c.index).result.Verdicts, func(v *verdict.Verdict) bool {
+		return v.IsBlind() || v.Count(func(b *verdict.Ballot) bool { return b.Account.Reason == vote.OwnAccount }) > 0
+	})
 }
 
 // event is something to do at a time.
@@ -262,94 +432,4 @@ func (q *queue) Pop() any {
 	e := (*q)[len(*q)-1]
 	*q = (*q)[:len(*q)-1]
 	return e
-}
-
-var questions = []wire.Question{wire.Delivery, wire.Account, wire.Routes}
-
-func opinionNamed(name string) vote.Opinion {
-	var o vote.Opinion
-	if o.UnmarshalText([]byte(name)) != nil {
-		return vote.Unsettled
-	}
-	return o
-}
-
-// coordinator runs the real verdict and incident code. A story has one provider.
-type coordinator struct {
-	w        *world
-	name     string
-	machine  *incident.Machine
-	episodes map[api.Level][]string // the services of each open episode, by class
-}
-
-func newCoordinator(w *world, i int) *coordinator {
-	c := &coordinator{w: w, name: w.s.Roster.Coordinators()[i].Name, machine: incident.NewMachine(w.s.Roster, w.provider), episodes: map[api.Level][]string{}}
-	w.cluster.NodeBoard(c.name)
-	return c
-}
-
-// reboot restarts the coordinator from its snapshot.
-func (c *coordinator) reboot() {
-	snapshot := c.machine.Snapshot()
-	c.machine = incident.NewMachine(c.w.s.Roster, c.w.provider)
-	if err := c.machine.Restore(snapshot); err != nil {
-		panic("scenario: " + err.Error()) // written by the same program
-	}
-	c.w.cluster.Restart(c.name)
-}
-
-// evaluateIncidents decides, and gossips the record to every node that can hear it.
-func (c *coordinator) evaluateIncidents() {
-	w := c.w
-	if w.now.Before(w.s.Begin) {
-		return // the agents warm up
-	}
-	c.recordNotices(c.machine.Step(w.now, verdict.FromBoard(w.cluster.NodeBoard(c.name), w.now)))
-	rec := c.machine.Record()
-	for _, x := range w.coordinators {
-		own := x.machine.Record()
-		if !w.canHear(x.name, c.name) || own.Opened == rec.Opened && own.Closed == rec.Closed && own.Blinds >= rec.Blinds && own.Regionals >= rec.Regionals {
-			continue
-		}
-		notices, err := x.machine.Merge(w.now, rec)
-		if err != nil {
-			w.result.fault("%s refuses a record of %s: %v", x.name, c.name, err)
-		}
-		x.recordNotices(notices)
-	}
-	for _, g := range w.regions {
-		if (rec.Opened > g.record.Opened || rec.Closed > g.record.Closed) && w.canHear(g.name, c.name) && rec.Verify(w.s.Roster) == nil {
-			g.record = verdict.MergeRecords(g.record, rec)
-			g.logic.SetIncident(w.provider, g.record.Open())
-			g.planStep()
-		}
-	}
-}
-
-func (c *coordinator) recordNotices(notices []incident.Notice) {
-	for _, n := range notices {
-		if c.episodes[n.Class] = n.Services; n.Kind == incident.NoticeClosed {
-			delete(c.episodes, n.Class)
-		}
-		c.w.stirred = c.w.now
-		c.w.result.Said = append(c.w.result.Said, Said{Coordinator: slices.Index(c.w.coordinators, c) + 1, Notice: n, Count: c.w.countCanaries(n)})
-	}
-}
-
-// isSteady reports whether no timer runs, so that the same votes would change nothing.
-func (c *coordinator) isSteady() bool {
-	if c.w.now.Before(c.w.s.Begin) {
-		return true
-	}
-	for _, s := range c.w.s.Roster.Services {
-		v, account := c.machine.Verdicts(s.Name)
-		state, _ := c.machine.ServiceState(s.Name)
-		announced := func(class api.Level) bool { return slices.Contains(c.episodes[class], s.Name) }
-		if v.N == 0 || (v.IsBlind() || c.machine.IsBlind(s.Name)) != announced(api.LevelBlind) || (account.Down > 0) != announced(api.LevelAccount) ||
-			(v.State == verdict.Regional) != announced(api.LevelRegional) || v.CanOpenIncident() != (state != "") ||
-			state == api.Degraded || c.machine.Current().Pending != nil {
-			return false
-		}
-	}
-	return true
 }

@@ -1,26 +1,61 @@
+//go:build !race
+
+// Nothing here shares memory, and the race detector makes it thirty times slower.
+
 package sim
 
 import (
-	"runtime"
-	"slices"
+	"runtime/debug"
 	"testing"
 	"time"
+
+	"mailquorum/internal/testing/scenario"
 )
 
-func TestSameSeedSameResult(t *testing.T) {
-	o := Options{World: WorldB(), Seed: 5}
-	a := UntilPage(o, Silent, 6)
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	if b := UntilPage(o, Silent, 6); !slices.Equal(a, b) {
-		t.Errorf("%v, and on one processor %v", a, b)
+func init() { debug.SetGCPercent(800) }
+
+// TestTargets plays a few trials of each promise, and allows for their spread. make sim plays 200, and
+// allows nothing.
+func TestTargets(t *testing.T) {
+	trials := 8
+	slack := 1.6
+	if testing.Short() {
+		trials = 2
+		slack = 2.5
 	}
-	if o.Seed = 6; slices.Equal(a, UntilPage(o, Silent, 6)) {
-		t.Error("another seed gives the same result")
+
+	for _, target := range Targets() {
+		t.Run(target.Name, func(t *testing.T) {
+			all := target.Play(1, trials)
+			for _, miss := range target.Check(all, slack) {
+				t.Error(miss)
+			}
+
+			for _, trial := range all {
+				if trial.Downtime > target.Lasts && target.Before == "" {
+					t.Errorf("%v of downtime, and the fault lasted %v", trial.Downtime, target.Lasts)
+				}
+				if trial.Pages > 0 && trial.Paged < 2*time.Minute {
+					t.Errorf("a page after %v, before alerts.for", trial.Paged)
+				}
+			}
+		})
 	}
 }
 
-func BenchmarkDay(b *testing.B) {
-	for b.Loop() {
-		Healthy(Options{Age: 24 * time.Hour}, 1/365.25)
+func TestAHealthyMonthIsQuietAndCheap(t *testing.T) {
+	y := Healthy("", 1, 30)
+	if y.Pages > 0 || y.Tickets > 1 || y.PerDay("-inbound") > 900 || y.PerDay("") > 1500 {
+		t.Errorf("%d pages, %d tickets; %d inbound messages a day, and %d in all", y.Pages, y.Tickets, y.PerDay("-inbound"), y.PerDay(""))
+	}
+}
+
+func TestTheRealIncidentsCanBePlayed(t *testing.T) {
+	stories, err := scenario.LoadStories("incidents")
+	if err != nil || len(stories) < 36 {
+		t.Fatalf("%d stories: %v", len(stories), err)
+	}
+	if err := PlayIncident(stories[0], 1, 1)[0].Err; err != nil {
+		t.Error(err)
 	}
 }

@@ -5,55 +5,164 @@ import (
 	"time"
 )
 
-// Target is a figure of docs/decision.md that the tests hold too.
+// Target is a case with the figures that it must reach, as means. A zero figure is not asked for.
 type Target struct {
-	Options
-	Refused, Silent float64 // mean seconds until the incident opens, at most
+	Case
+	Page, Ticket, Close time.Duration // at the latest
+	Pages               [2]float64    // at least, and at most
+	OneTicket           bool          // there is one ticket, which names the right thing nine times in ten
 }
 
-// Targets returns the monitors whose speed is promised.
-func Targets() []Target {
-	return []Target{
-		{Options{Regions: 5, Routes: 1}, 9, 49},
-		{Options{Regions: 3, Routes: 1}, 17, 62},
-		{Options{Regions: 3, Routes: 2}, 12, 50},
-		{Options{Regions: 3, Routes: 5}, 6, 36},
-		{Options{Regions: 3, Routes: 5, Separate: true}, 6, 36},
-		{Options{Regions: 5, Routes: 1, Age: 10 * time.Minute}, 9, 65},
-		{Options{Regions: 3, Routes: 1, Age: 10 * time.Minute}, 17, 80},
-		{Options{Regions: 5, Routes: 1, Age: time.Hour}, 9, 49},
-		{Options{Regions: 3, Routes: 1, Age: time.Hour}, 17, 62},
-	}
-}
-
-// The most seconds to the page with three regions and one route, in the mean.
 const (
-	PageIfRefused = 150
-	PageIfSilent  = 165
+	refuse = "all:inbound bounce 554 5.0.0"
+	hold   = "all:inbound hold"
+	lose   = "all:inbound drop"
+
+	minute = time.Minute
+	second = time.Second
 )
 
-// PartlySlow returns the delays that must not page.
-func PartlySlow() []Kind {
-	return []Kind{Slow(0.3, 8), Slow(0.3, 15), Slow(0.3, 45), Slow(0.5, 8), Slow(0.5, 15), Slow(0.5, 45)}
+var (
+	once  = [2]float64{0.98, 1.1}
+	never = [2]float64{0, 0.05}
+)
+
+// Targets returns what the decision promises. Each is about inbound mail, unless its name says otherwise.
+func Targets() []Target {
+	total := func(name, setup, fault string, page time.Duration) Target {
+		return Target{Case: Case{Name: name, Setup: setup, Fault: fault, Lasts: 30 * minute}, Page: page, Pages: once}
+	}
+	beside := func(name, before string, lead time.Duration) Target {
+		t := total("all held, "+name, "", hold, 5*minute)
+		t.Before = before
+		t.Lead = lead
+		return t
+	}
+	share := func(name, fault string, lasts time.Duration) Case {
+		return Case{Name: name, Fault: fault, Lasts: lasts, Watch: 3 * time.Hour, Names: "degraded: Mail to example.com fails in part"}
+	}
+	local := func(name, fault, names string) Target {
+		c := Case{Name: name, Fault: fault, Lasts: 2 * time.Hour, Watch: 2 * time.Hour, Names: names}
+		return Target{Case: c, Ticket: 15 * minute, Pages: never, OneTicket: true}
+	}
+	const fast = "limit 0\ninterval 5s\nage 1h"
+
+	return []Target{
+		{Case: Case{Name: "all refused", Fault: refuse, Lasts: 30 * minute, Watch: time.Hour}, Page: 3*minute + 30*second, Close: 5 * minute, Pages: once},
+		{Case: Case{Name: "all held", Fault: hold, Lasts: 30 * minute, Watch: time.Hour}, Page: 4 * minute, Close: 5 * minute, Pages: once},
+		{Case: share("50 % refused", refuse+" share 50%", 2*time.Hour), Page: 13 * minute, Close: 2 * time.Hour, Pages: once},
+		{Case: share("30 % refused", refuse+" share 30%", 4*time.Hour), Page: 40 * minute, Close: 2 * time.Hour, Pages: once},
+		{Case: share("30 % lost", lose+" share 30%", 4*time.Hour), Page: 40 * minute, Close: 2 * time.Hour, Pages: once},
+		{Case: share("10 % refused", refuse+" share 10%", 12*time.Hour), Ticket: 100 * minute, Close: 2 * time.Hour, Pages: never, OneTicket: true},
+		{Case: share("10 % lost", lose+" share 10%", 12*time.Hour), Ticket: 100 * minute, Close: 2 * time.Hour, Pages: never, OneTicket: true},
+		local("one outside account loses its mail", "all:~from-outside-1 drop", "route: Trouble between Outside-1 and Acme"),
+		local("one region is refused", "b:inbound bounce 554 5.0.0", "regional: "),
+		{Case: Case{Name: "held for 4 minutes in every 25, for four hours", Fault: hold + " cycle 4m 21m", Lasts: 4 * time.Hour, Watch: time.Hour}, Pages: [2]float64{1, 2.5}},
+
+		beside("with one region dead", "c stopped", time.Hour),
+		beside("with one outside account failing", "all:~from-outside-1 drop", time.Hour),
+		beside("after a day of 5 % refused", refuse+" share 5%", 24*time.Hour),
+		beside("after a day of 10 % refused", refuse+" share 10%", 24*time.Hour),
+		total("outbound mail held", "", "all:outbound hold", 5*minute+30*second),
+		total("all held, with one outside mailbox", "outside 1", hold, 5*minute+30*second),
+		total("internal mail held", "", "all:internal hold", 20*minute),
+		total("all refused, no limits, `interval: 5s`", fast, refuse, 2*minute+11*second),
+		total("all held, no limits, `interval: 5s`", fast, hold, 2*minute+27*second),
+	}
 }
 
-// String describes the monitor.
-func (o Options) String() string {
-	s := fmt.Sprintf("%d regions", o.Regions)
-	if o.Regions == 1 {
-		s = "1 region"
+// DomainTargets returns the promises about many domains.
+func DomainTargets() []Target {
+	const generous = "domains 100\nlimit 700 20000\nage 20m"
+	row := func(name, setup, fault string, page time.Duration) Target {
+		return Target{Case: Case{Name: name, Setup: setup, Fault: fault, Lasts: 30 * minute, Spread: 6 * minute}, Page: page, Pages: once}
 	}
-	if o.Domain != nil {
-		s += ", a domain on " + o.Domain.Name
+	return []Target{
+		row("100 domains, default limits: all refused", "domains 100\nage 20m", refuse, 3*minute+30*second),
+		row("100 domains, default limits: all held", "domains 100\nage 20m", hold, 4*minute),
+		row("100 domains, 20,000 a day: all held", generous, hold, 4*minute),
+		row("100 domains, 20,000 a day: one held", generous, "all:~d42.*from hold", 10*minute),
 	}
-	if o.AtOnce {
-		s += ", `for: 0s`"
+}
+
+// FurtherTargets returns cases for which only the number of pages is promised.
+func FurtherTargets() []Target {
+	row := func(name, setup, fault string, lasts time.Duration, pages [2]float64) Target {
+		return Target{Case: Case{Name: name, Setup: setup, Fault: fault, Lasts: lasts, Watch: 3 * time.Hour}, Pages: pages}
 	}
-	if o.Routes > 1 {
-		s += fmt.Sprintf(", %d %s", o.Routes, map[bool]string{false: "routes", true: "services"}[o.Separate])
+	perhaps := [2]float64{0, 1.1}
+	return []Target{
+		row("all refused, one region", "regions a", refuse, 30*minute, once),
+		row("all refused, five regions", "regions a b c d e", refuse, 30*minute, once),
+		row("all refused, nine regions", "regions a b c d e f g h i", refuse, 30*minute, once),
+		row("all held, with a bypass", "bypass", "all:gateway hold", 30*minute, once),
+		row("the mailbox cannot be read", "", "unreadable connect", 30*minute, once),
+		row("refused for a minute", "", refuse, minute, never),
+		row("held for a minute", "", hold, minute, never),
+		row("held for five minutes", "", hold, 5*minute, once),
+		row("held for 90 s in every 11 minutes", "", hold+" cycle 90s 570s", 4*time.Hour, [2]float64{0, 2}),
+		row("all 90 s late", "", "all:inbound late after 90s", 2*time.Hour, never),
+		row("all 10 minutes late", "", "all:inbound late after 10m", 2*time.Hour, once),
+		row("20 % 3 minutes late", "", "all:inbound late after 3m share 20%", 4*time.Hour, never),
+		row("50 % 3 minutes late", "", "all:inbound late after 3m share 50%", 4*time.Hour, never),
+		row("85 % refused", "", refuse+" share 85%", 2*time.Hour, once),
+		row("20 % refused", "", refuse+" share 20%", 4*time.Hour, perhaps),
+		row("5 % refused", "", refuse+" share 5%", 12*time.Hour, never),
+		row("30 % of one outside account refused", "", "all:~from-outside-1 bounce 554 5.0.0 share 30%", 4*time.Hour, never),
 	}
-	if o.Age > 0 {
-		s += fmt.Sprintf(", %g minutes old", o.Age.Minutes())
+}
+
+// Check returns the figures that the trials miss. slack widens each, for a test with few trials: 1 is none.
+func (t Target) Check(trials Trials, slack float64) (missed []string) {
+	within := func(what string, of func(Trial) time.Duration, never, limit time.Duration) {
+		if mean, _ := trials.Times(of, never); limit > 0 && float64(mean) > slack*float64(limit) {
+			missed = append(missed, fmt.Sprintf("%s after %v, want %v", what, mean.Round(time.Second), limit))
+		}
 	}
-	return s
+	within("paged", Paged, t.Lasts, t.Page)
+	within("a ticket", Ticketed, t.Lasts, t.Ticket)
+	within("closed", Closed, t.Watch, t.Close)
+
+	if pages := trials.Mean(Pages); pages < t.Pages[0]/slack || pages > t.Pages[1]*slack {
+		missed = append(missed, fmt.Sprintf("%.2f pages, want %v to %v", pages, t.Pages[0], t.Pages[1]))
+	}
+	if tickets := trials.Mean(Tickets); t.OneTicket && tickets > 1.25*slack {
+		missed = append(missed, fmt.Sprintf("%.2f tickets, want one", tickets))
+	}
+	if right := trials.Mean(NamedRight); t.OneTicket && right < 0.9/slack {
+		missed = append(missed, fmt.Sprintf("%.0f %% of the first tickets name the right thing, want 90 %%", 100*right))
+	}
+
+	for _, trial := range trials {
+		if trial.Err != nil {
+			return append(missed, trial.Err.Error())
+		}
+	}
+	return missed
+}
+
+// Opened returns when the delivery incident opened.
+func Opened(t Trial) time.Duration { return t.Opened }
+
+// Paged returns when the first page went out.
+func Paged(t Trial) time.Duration { return t.Paged }
+
+// Ticketed returns when the first ticket went out.
+func Ticketed(t Trial) time.Duration { return t.Ticketed }
+
+// Closed returns how long after the fault's end the last incident closed.
+func Closed(t Trial) time.Duration { return t.Closed }
+
+// Pages returns the number of pages.
+func Pages(t Trial) int { return t.Pages }
+
+// Tickets returns the number of tickets.
+func Tickets(t Trial) int { return t.Tickets }
+
+// NamedRight returns 1 if the first ticket named the right thing.
+func NamedRight(t Trial) int {
+	if t.IsNamedRight {
+		return 1
+	}
+	return 0
 }

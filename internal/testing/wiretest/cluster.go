@@ -17,6 +17,9 @@ import (
 // Start is when the clock of a Cluster starts.
 var Start = time.Date(2026, 3, 2, 9, 0, 0, 0, time.UTC)
 
+// Interval is that of the services of NewRoster. With three regions, each sends a canary a minute.
+const Interval = 20 * time.Second
+
 // Key returns the private key of the node of that name.
 func Key(node string) roster.PrivateKey {
 	seed := sha256.Sum256([]byte("reporttest " + node))
@@ -29,11 +32,16 @@ func Key(node string) roster.PrivateKey {
 
 // NewRoster returns a roster of the regions and services named, with one agent
 // "agent-<region>" a region and three coordinators (fewer with fewer regions),
-// each region its own failure domain.
+// each region its own failure domain. Each service has one route of its own name.
 func NewRoster(services []string, regions ...string) *roster.Roster {
 	r := &roster.Roster{Cluster: "test"}
 	for _, s := range services {
-		r.Services = append(r.Services, roster.Service{Name: s, Provider: "provider"})
+		r.Services = append(r.Services, roster.Service{
+			Name:     s,
+			Provider: "provider",
+			Interval: Interval,
+			Routes:   []roster.Route{Route(s)},
+		})
 	}
 	for i, g := range regions {
 		r.Regions = append(r.Regions, roster.Region{Name: g})
@@ -43,6 +51,11 @@ func NewRoster(services []string, regions ...string) *roster.Roster {
 		}
 	}
 	return r
+}
+
+// Route returns a route whose account has no daily limit.
+func Route(name string) roster.Route {
+	return roster.Route{Name: name, Reserves: []roster.Reserve{{Name: name + " sends", Size: 10000}}}
 }
 
 // AddNode adds a node with its key and an address that nobody dials.

@@ -1,226 +1,232 @@
-// Command decision measures the decision in the simulator, and prints
-// docs/decision.md. The same flags give the same bytes.
+// Command decision measures the decision in the simulator, and prints docs/decision.md. It exits with 1 if
+// a target is missed.
 package main
 
 import (
 	"flag"
 	"fmt"
+	"os"
+	"regexp"
 	"runtime/debug"
+	"slices"
+	"strings"
 	"time"
 
+	"mailquorum/internal/testing/scenario"
 	"mailquorum/internal/testing/sim"
 )
 
 var (
-	years  = flag.Float64("years", 2, "simulated years of health for the main rows")
-	trials = flag.Int("trials", 100, "outages for each main cell")
-	seed   = flag.Uint64("seed", 7021, "of all randomness")
-)
+	trials = flag.Int("trials", 200, "of each fault")
+	years  = flag.Int("years", 2, "healthy ones")
+	seed   = flag.Uint64("seed", 310000, "the first; the constants were chosen with seeds below 1000")
+	only   = flag.String("only", "", "a pattern for the faults and sections to play")
+	show   = flag.Bool("show", false, "print the notices of the first story of each fault, and nothing else")
 
-// monitors are those that init and `region add` give: without outside accounts a domain has one route, and with two it has five.
-var monitors = []sim.Options{
-	{Regions: 1},
-	{Regions: 3},
-	{Regions: 5},
-	{Regions: 1, Domain: sim.OwnServers},
-	{Regions: 3, Domain: sim.OwnServers},
-	{Regions: 3, Domain: sim.OnMicrosoft},
-	{Regions: 3, Domain: sim.OnWorkspace},
-	{Regions: 3, Domain: sim.GmailOutside},
-}
+	missed []string
+)
 
 func main() {
 	flag.Parse()
 	debug.SetGCPercent(800)
-	fmt.Printf(`# The decision, measured
 
-`+"`make sim`"+` writes this page (-years %g -trials %d -seed %d). `+"`make test` and `make cluster`"+` run a small edition, and fail if a figure
-falls behind. [design/verdict.md](design/verdict.md) and [design/incidents.md](design/incidents.md) explain the rules.
+	fmt.Printf(introduction, *trials, *years, *seed)
+	printTargets()
+	for _, section := range []struct {
+		name  string
+		print func()
+	}{{"years", printYears}, {"domains", printDomains}, {"more", printMore}, {"incidents", printIncidents}} {
+		if isChosen(section.name) && !*show {
+			section.print()
+		}
+	}
+	fmt.Print(caveats)
 
-The simulator drives the agent's and the coordinator's own logic, with default settings, one coordinator and a mesh that takes 150 ms.
-"A domain" is a file as `+"`init`"+` writes it, with a gateway and two outside accounts: five routes. The other monitors have one route, as a domain without outside accounts has.
+	if missed != nil {
+		fmt.Fprintln(os.Stderr, "missed:", strings.Join(missed, "\nmissed: "))
+		os.Exit(1)
+	}
+}
 
-Unless a table names measured delays, the world is an assumption: mail takes 4 s in the median, one mail in 200 takes minutes, and one in 400 fails or is lost.
-Each region's own network fails once a day for a minute, and its controls see four of five such faults.
-`, *years, *trials, *seed)
+func isChosen(name string) bool { return regexp.MustCompile(*only).MatchString(name) }
 
-	printSpeed()
-	printInterruptions()
-	printReplays()
-	printMeasured()
-	printSlowMail()
-	printFalsePages()
-	fmt.Print(`
+const introduction = `# The decision, measured
+
+` + "`make sim`" + ` writes this page (-trials %d -years %d -seed %d), and fails if a target is missed. ` + "`make test`" + ` plays a few trials of each.
+[design/verdict.md](design/verdict.md) explains the rules.
+
+The simulator runs the agents' and coordinators' own logic. Unless a row says otherwise, the monitor has three regions, one domain behind a gateway, two outside
+accounts, no bypass and default settings, and the fault hits inbound mail after a healthy day. Mail takes as long as it does at Microsoft 365, and one canary in 400
+fails for no reason.
+
+## Faults
+
+Times are minutes and seconds: the mean, with the 95th percentile in brackets. A trial without its alert counts with the fault's whole length.
+"Known" is when the incident appears on the status page, and "closed" counts from the end of the fault.
+
+`
+
+const caveats = `
 ## What these figures do not cover
 
 - The [measured delays](../internal/testing/sim/delays/README.md) are of mail that arrived, between two companies' servers. They have no login, no IMAP, no refusal and no loss, and
   none is of a gateway or into Microsoft 365 or Google. How often those fail for a moment is assumed.
 - The replayed mail covers 18 % of its year, so spells are undercounted. In a replay all routes of a domain have the same delay at the same time.
-- Trouble hits all routes of a domain at once. Who is named, and trouble at one party alone, are in [design/blame.md](design/blame.md).
-- The mesh never splits, and no host dies. The stories and the cluster tests have that.
-`)
+- The mesh never splits here. The stories and the cluster tests have that. Who is named is in [design/blame.md](design/blame.md).
+`
+
+const faultsHeader = "| fault | known | pages | paged after | tickets | first ticket after | names the right thing | closed | target |\n|---|---|---|---|---|---|---|---|---|\n"
+
+func printTargets() {
+	fmt.Print(faultsHeader)
+	for _, t := range sim.Targets() {
+		if isChosen(t.Name) {
+			printRow(t, *trials)
+		}
+	}
 }
 
-func seeded(o sim.Options) sim.Options {
-	o.Seed = *seed
-	return o
+func printRow(t sim.Target, n int) {
+	if *show {
+		s, onset := t.Story(*seed)
+		fmt.Printf("%s, from %v:\n%s", t.Name, onset, s.Run())
+		return
+	}
+
+	all := t.Play(*seed, n)
+	times := func(of func(sim.Trial) time.Duration, never time.Duration, isShown bool) string {
+		if !isShown {
+			return ""
+		}
+		mean, p95 := all.Times(of, never)
+		return fmt.Sprintf("%s (%s)", clock(mean), clock(p95))
+	}
+
+	pages := all.Mean(sim.Pages)
+	tickets := all.Mean(sim.Tickets)
+	hasOpened := !slices.ContainsFunc(all, func(t sim.Trial) bool { return t.Opened == 0 })
+	right := ""
+	if t.Names != "" && tickets > 0.5 {
+		right = fmt.Sprintf("%.0f of %d", all.Mean(sim.NamedRight)*float64(n), n)
+	}
+
+	fmt.Printf("| %s | %s | %.2f | %s | %.2f | %s | %s | %s | %s |\n", t.Name, times(sim.Opened, t.Lasts, hasOpened),
+		pages, times(sim.Paged, t.Lasts, pages > 0.5), tickets, times(sim.Ticketed, t.Lasts, tickets > 0.5), right,
+		times(sim.Closed, t.Watch, t.Watch > 0 && pages+tickets > 0.5), describeTarget(t))
+	for _, miss := range t.Check(all, 1) {
+		missed = append(missed, t.Name+": "+miss)
+	}
 }
 
-func printSpeed() {
+func describeTarget(t sim.Target) string {
+	var parts []string
+	for _, limit := range []struct {
+		what string
+		time.Duration
+	}{{"paged", t.Page}, {"a ticket", t.Ticket}, {"closed", t.Close}} {
+		if limit.Duration > 0 {
+			parts = append(parts, limit.what+" "+clock(limit.Duration))
+		}
+	}
+	if parts == nil && t.Pages[0] > 0 {
+		return fmt.Sprintf("%v to %v pages", t.Pages[0], t.Pages[1])
+	}
+	return strings.Join(parts, ", ")
+}
+
+func clock(d time.Duration) string {
+	d = d.Round(time.Second)
+	if d < 0 {
+		return "-" + clock(-d)
+	}
+	return fmt.Sprintf("%d:%02d", d/time.Minute, d%time.Minute/time.Second)
+}
+
+func want(ok bool, format string, args ...any) {
+	if !ok {
+		missed = append(missed, fmt.Sprintf(format, args...))
+	}
+}
+
+func printYears() {
+	y := sim.Healthy("", *seed, 365**years)
 	fmt.Printf(`
-## Known in seconds, paged if it lasts
+## Healthy years
 
-Mean seconds from the onset until the incident opens / until the page, and the page's 95th percentile, of %d outages (%d in the last two columns).
-With `+"`for: 0s`"+` the page goes out as an outage opens.
+The provider works all the time. Each region's own network fails once a day for a minute on average, and its controls see four of five such faults.
 
-| monitor | refused | silent queue | mailbox unreadable | 30 %% refused | 50 %% lost |
-|---|---|---|---|---|---|
-`, *trials, *trials/4)
-	for _, o := range monitors {
-		fmt.Printf("| %v |", o)
-		for _, kind := range []sim.Kind{sim.Refused, sim.Silent, sim.Unreadable, sim.ThirdRefused, sim.HalfLost} {
-			n := *trials
-			if kind.Share < 1 && !kind.Unreadable {
-				n /= 4
-			}
-			fmt.Printf(" %s |", describeSpeed(sim.UntilPage(seeded(o), kind, n)))
-		}
-		fmt.Println()
-	}
-}
+| | measured | target |
+|---|---|---|
+| messages a day: inbound; the whole domain | %d; %d | 900; 1,500 |
+| the most in any 24 hours: sent by the domain's account; by an outside account; to one | %d; %d; %d | 700; 500; 500 |
+| in %d years: incidents; pages; tickets | %d; %d; %d | no page; 6 tickets a year |
+`, y.PerDay("-inbound"), y.PerDay(""), y.MostPerDay["inside-0 sends"], max(y.MostPerDay["outside-1 sends"], y.MostPerDay["outside-2 sends"]),
+		max(y.MostPerDay["outside-1 receives"], y.MostPerDay["outside-2 receives"]), *years, y.Incidents, y.Pages, y.Tickets)
+	want(y.PerDay("-inbound") <= 900 && y.PerDay("") <= 1500, "too much mail")
+	want(y.Pages == 0 && y.Tickets <= 6**years, "healthy years: %d pages, %d tickets", y.Pages, y.Tickets)
 
-func describeSpeed(t sim.Trials) string {
-	var paged sim.Trials
-	for _, l := range t {
-		if l.Pages > 0 {
-			paged = append(paged, l)
-		}
-	}
-	if len(paged) == 0 {
-		return "no page within an hour"
-	}
-
-	text := fmt.Sprintf("%.0f / %.0f; %.0f", paged.Mean(sim.ToOpen), paged.Mean(sim.ToPage), paged.Quantile(0.95, sim.ToPage))
-	if missed := len(t) - len(paged); missed > 0 {
-		text += fmt.Sprintf("; %d not within an hour", missed)
-	}
-	return text
-}
-
-func printInterruptions() {
-	n := *trials / 4
-	fmt.Printf(`
-## Short interruptions
-
-Of %d interruptions each: how many page, if they last 20 s / 60 s / 4 min.
-
-| monitor | SMTP away | queue held | IMAP away |
-|---|---|---|---|
-`, n)
-	for _, o := range monitors[:5] {
-		fmt.Printf("| %v |", o)
-		for _, kind := range []sim.Kind{sim.Refused, sim.Held, sim.Unreadable} {
-			pages := func(lasts time.Duration) int {
-				return sim.Watch(seeded(o), kind, n, lasts, lasts+4*time.Minute).Sum().Pages
-			}
-			fmt.Printf(" %d / %d / %d |", pages(20*time.Second), pages(time.Minute), pages(4*time.Minute))
-		}
-		fmt.Println()
-	}
-}
-
-func printReplays() {
 	fmt.Print(`
 ## A real year
 
-Mail takes as long as it did in 2023 at a list service (groups.io) and at Amazon SES. Nothing else fails. Delays come in short spells, which no independent model has.
+Mail takes as long as it did in 2023 at a list service (groups.io) and at Amazon SES, and nothing else fails. Delays come in short spells, which no independent model has.
+The target is at most 10 pages, and one for each blockage of more than six minutes.
 
-| delays | monitor | incidents | pages | tickets |
+| delays | incidents | pages | tickets | blockages of more than six minutes that paged |
 |---|---|---|---|---|
 `)
-	row := func(provider string, o sim.Options) {
-		o.World = sim.ReplayedWorld(provider)
-		l := sim.Replay(seeded(o))
-		fmt.Printf("| %s | %v | %d | %d | %d |\n", provider, o, l.Incidents, l.Pages+l.Blind, l.Tickets)
-	}
-	row("groupsio", sim.Options{Regions: 3, AtOnce: true})
-	row("groupsio", sim.Options{Regions: 3})
-	row("groupsio", sim.Options{Regions: 1})
-	row("groupsio", sim.Options{Regions: 3, Domain: sim.OwnServers})
-	row("ses", sim.Options{Regions: 3})
-}
-
-func printMeasured() {
-	length := *years / 8
-	fmt.Printf(`
-## Measured delays
-
-Each mail gets a delay from a provider's measured ones, independently; the other faults are the assumed ones. Seconds until a silent queue is known / pages, and
-pages and tickets in %g healthy years.
-
-| delays | 1 region | 3 regions | 3 regions, a domain |
-|---|---|---|---|
-`, length)
-	for _, provider := range sim.Measured {
-		fmt.Printf("| %s |", provider)
-		for _, o := range []sim.Options{{Regions: 1}, {Regions: 3}, {Regions: 3, Domain: sim.OwnServers}} {
-			o.World = sim.MeasuredWorld(provider)
-			t := sim.UntilPage(seeded(o), sim.Silent, *trials/4)
-			l := sim.Healthy(seeded(o), length)
-			fmt.Printf(" %.0f / %.0f; %d and %d |", t.Mean(sim.ToOpen), t.Mean(sim.ToPage), l.Pages+l.Blind, l.Tickets)
-		}
-		fmt.Println()
+	for _, provider := range []string{"groupsio", "ses"} {
+		y := sim.Replay("", provider, *seed)
+		fmt.Printf("| %s | %d | %d | %d | %d of %d |\n", provider, y.Incidents, y.Pages, y.Tickets, y.Blockages-y.Missed, y.Blockages)
+		want(y.Pages <= 10 && y.Missed == 0, "replay of %s: %d pages, %d blockages missed", provider, y.Pages, y.Missed)
 	}
 }
 
-func printSlowMail() {
-	n := *trials / 5
+func printDomains() {
+	n := max(1, *trials/10)
+	fmt.Printf("\n## Many domains\n\nAll are behind one gateway, and share the two outside accounts. Each row has %d trials.\n\n%s", n, faultsHeader)
+	for _, t := range sim.DomainTargets() {
+		printRow(t, n)
+	}
+}
+
+func printMore() {
+	n := max(1, *trials/10)
+	fmt.Printf("\n## Further faults and monitors\n\nEach row has %d trials.\n\n%s", n, faultsHeader)
+	for _, t := range sim.FurtherTargets() {
+		printRow(t, n)
+	}
+}
+
+func printIncidents() {
+	stories, err := scenario.LoadStories("incidents")
+	if err != nil {
+		panic(err)
+	}
+
+	n := max(1, *trials/100)
 	fmt.Printf(`
-## Slow is not down
+## Real incidents
 
-Pages and tickets in %d hours of slow mail, with three regions. If all mail takes minutes, a page is right: until the first arrives, it looks like a silent queue.
+These are public incidents of 2018 to 2026, and some partial faults that are made up. Their files in internal/testing/scenario/incidents give the sources. Where a source has
+no share or delay, that is assumed. "Some mailboxes" is played as if the canary's mailbox were hit, and "some correspondents" as if one outside account were; often neither is.
+No canary meets trouble with "content" or "client only". Each is played %d times.
 
-| | one route | a domain |
-|---|---|---|
+| incident | kind | plays that page | first page after | plays with only a ticket | first ticket after |
+|---|---|---|---|---|---|
 `, n)
-	for _, kind := range []sim.Kind{sim.Slow(0.3, 8), sim.Slow(0.3, 45), sim.Slow(0.5, 45), sim.Slow(1, 5), sim.Slow(1, 15), sim.Slow(1, 60)} {
-		fmt.Printf("| %s |", kind.Name)
-		for _, o := range []sim.Options{{Regions: 3}, {Regions: 3, Domain: sim.OwnServers}} {
-			l := sim.Watch(seeded(o), kind, n, 0, time.Hour).Sum()
-			fmt.Printf(" %d and %d |", l.Pages+l.Blind, l.Tickets)
+	for _, s := range stories {
+		kind, _, _ := strings.Cut(strings.TrimPrefix(s.Text, "# kind: "), "\n")
+		all := sim.PlayIncident(s, *seed, n)
+		paged := slices.DeleteFunc(slices.Clone(all), func(t sim.Trial) bool { return t.Pages == 0 })
+		ticketed := slices.DeleteFunc(all, func(t sim.Trial) bool { return t.Pages > 0 || t.Tickets == 0 })
+
+		mean := func(some sim.Trials, of func(sim.Trial) time.Duration) string {
+			if len(some) == 0 {
+				return ""
+			}
+			mean, _ := some.Times(of, 0)
+			return clock(mean)
 		}
-		fmt.Println()
+		fmt.Printf("| %s | %s | %d | %s | %d | %s |\n", s.Name, kind, len(paged), mean(paged, sim.Paged), len(ticketed), mean(ticketed, sim.Ticketed))
 	}
-}
-
-func printFalsePages() {
-	fmt.Print(`
-## False pages
-
-The provider works all the time. With no page in Y years, the true rate is below 3/Y a year (95 %). One region cannot tell the faults that its controls miss from the provider's.
-
-| monitor | years | incidents | pages | tickets |
-|---|---|---|---|---|
-`)
-	row := func(note string, o sim.Options, years float64) {
-		l := sim.Healthy(seeded(o), years)
-		fmt.Printf("| %v%s | %g | %d | %d | %d |\n", o, note, years, l.Incidents, l.Pages+l.Blind, l.Tickets)
-	}
-	row("", sim.Options{Regions: 1, AtOnce: true}, *years)
-	for _, o := range monitors[:3] {
-		row("", o, *years)
-	}
-	for _, o := range monitors[3:] {
-		row("", o, *years/4)
-	}
-	row(", one always votes down", sim.Options{Regions: 5, Liars: 1}, *years/8)
-	row(", faults of 4 min twice a day, and in two regions once a week", sim.Options{Regions: 5, World: sim.WorldB()}, *years/8)
-
-	fmt.Printf(`
-Three regions page falsely when two of them have a fault at once that their controls do not see. Simulating only the minutes around such faults covers %g years:
-`, *years*50)
-	three := seeded(sim.Options{Regions: 3})
-	pages := sim.AroundFaults(three, 2, *years*50)
-	three.AtOnce = true
-	fmt.Printf("%d pages, and %d with `for: 0s`.\n", pages, sim.AroundFaults(three, 2, *years*50))
 }

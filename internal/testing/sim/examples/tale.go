@@ -4,6 +4,7 @@ import (
 	"embed"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"mailquorum/coordinator"
@@ -16,7 +17,6 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/scenario"
-	"mailquorum/internal/wire"
 	"mailquorum/probes"
 )
 
@@ -122,7 +122,7 @@ func (t tale) buildStore(s *scenario.Scenario, r *scenario.Result) *store.Store 
 // firstDownVote is when the first region voted down.
 func firstDownVote(s *scenario.Scenario, r *scenario.Result, in api.Incident) time.Time {
 	for _, v := range r.Votes {
-		if slices.Contains(in.Services, s.Roster.Services[v.Service].Name) && v.Question == wire.Delivery && v.Opinion.String() == "down" && !v.At.Before(in.Onset) {
+		if slices.Contains(in.Services, s.Roster.Services[v.Service].Name) && v.Opinion.String() == "down" && !v.At.Before(in.Onset) {
 			return v.At
 		}
 	}
@@ -138,7 +138,7 @@ func incidentReport(s *scenario.Scenario, r *scenario.Result, in api.Incident) a
 		case c.Sent.Before(in.Onset) || !c.Sent.Before(in.MailUntil):
 		case slices.Contains(in.Services, c.Service):
 			a.Add(history.Row{Region: c.Region, Canary: c.Canary})
-		case c.Service == "bypass":
+		case strings.HasSuffix(c.Service, "-bypass"):
 			bypass = bypass.Add(in.FateOf(in.Services[0], c.Region, c.Outcome, c.Latency), c.Latency)
 		}
 	}
@@ -150,7 +150,7 @@ func incidentReport(s *scenario.Scenario, r *scenario.Result, in api.Incident) a
 	out.Bypass = bypass
 	out.Cluster, out.Node, out.Now = s.Roster.Cluster, s.Roster.Coordinators()[0].Name, s.End
 	timing := s.Roster.Timing.WithDefaults()
-	out.Quorum, out.Interval, out.Deadline = roster.QuorumSize(len(voters)), timing.Interval, timing.Deadline
+	out.Quorum, out.Interval, out.Deadline = roster.QuorumSize(len(voters)), s.Roster.IntervalOf(in.Services...), timing.Deadline
 	return out
 }
 
@@ -183,15 +183,10 @@ func evaluateMonth(s *scenario.Scenario, r *scenario.Result, st *store.Store) (a
 func readPeriod(s *scenario.Scenario, r *scenario.Result, service roster.Service, from, to time.Time) (p []timeline.Canary) {
 	add := func(c timeline.Canary) { p = append(p, c) }
 	addHealthy := func(from, to time.Time) {
-		interval := s.Roster.Timing.WithDefaults().Interval
-		for at := from; at.Before(to); at = at.Add(interval) {
-			for _, g := range s.Roster.Regions {
-				for _, route := range service.Path.Routes {
-					if !route.Witness {
-						add(timeline.Canary{Region: g.Name, Route: route.Name, Sent: at, Outcome: probes.Delivered})
-					}
-				}
-			}
+		regions := s.Roster.Regions
+		for turn, at := 0, from; at.Before(to); turn, at = turn+1, at.Add(service.Interval) {
+			route := service.Routes[(turn%len(regions)+turn/len(regions))%service.TurnRoutes()]
+			add(timeline.Canary{Region: regions[turn%len(regions)].Name, Route: route.Name, Sent: at, Outcome: probes.Delivered})
 		}
 	}
 

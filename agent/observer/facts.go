@@ -1,0 +1,278 @@
+package observer
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"mailquorum/internal/blame"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/vote"
+	"mailquorum/internal/wire"
+	"mailquorum/probes"
+)
+
+// Facts remembers what is usual about a service's path, and what has changed. Its exported fields are
+// saved as JSON. The zero value knows nothing.
+type Facts struct {
+	Values     map[string]*fact      // by kind and route
+	MX         []Exchanger           // the newest records, sorted
+	Exchangers map[string]*exchanger // by host
+	MXBroken   bool                  // no preferred exchanger has stayed, and no mail has arrived since
+	MXUnproven bool                  // no canary is known to have used the newest records
+
+	lookedUp time.Time // when the last lookup that got an answer began
+}
+
+// fact is one value, and the one before it.
+type fact struct {
+	vote.Change
+
+	candidate string // a new value that has not been seen often enough
+	count     int
+}
+
+// Exchanger is an MX record.
+type Exchanger struct {
+	Preference uint16
+	Host       string // in lower case, without the final dot
+}
+
+// exchanger counts the canaries that came in through an exchanger.
+type exchanger struct {
+	Hits, Of float64 // up to its last hit
+	Misses   float64 // since then
+}
+
+const (
+	settleAfter = 3   // canaries in a row, before a new value counts
+	idleNats    = 9.2 // evidence that an exchanger is idle: a chance of 1 in 10,000
+	suspectNats = 3.7 // that is worth further canaries: a chance of 1 in 40
+	maxCounted  = 200 // canaries; older ones fade
+	noRecords   = "none"
+
+	maxKept = 30 * time.Second // from an exchanger to the mailbox; slower canaries are not counted
+)
+
+// record notes a value. The first one is no change.
+func (f *Facts) record(now time.Time, kind vote.ChangeKind, route, value string, needed int) (hasChanged bool) {
+	key := string(kind) + "/" + route
+	known := f.Values[key]
+	if known == nil {
+		if f.Values == nil {
+			f.Values = map[string]*fact{}
+		}
+		f.Values[key] = &fact{Change: vote.Change{Kind: kind, Route: route, New: value}}
+		return false
+	}
+
+	if value != known.candidate {
+		known.candidate = value
+		known.count = 0
+	}
+	known.count++
+	if value == known.New || known.count < needed {
+		return false
+	}
+	known.Change = vote.Change{Kind: kind, Route: route, Old: known.New, New: value, At: now}
+	return true
+}
+
+// RecordMX records the answer to a lookup that began at that time. A domain may have no records.
+func (f *Facts) RecordMX(began time.Time, records []Exchanger) {
+	records = slices.SortedFunc(slices.Values(records), func(a, b Exchanger) int {
+		return cmp.Or(cmp.Compare(a.Preference, b.Preference), cmp.Compare(a.Host, b.Host))
+	})
+	var texts []string
+	for _, r := range records {
+		texts = append(texts, fmt.Sprint(r.Preference, " ", r.Host))
+	}
+
+	before := f.preferred()
+	f.MX = records
+	f.lookedUp = began
+	if f.record(began, vote.ChangedMX, "", cmp.Or(strings.Join(texts, ", "), noRecords), 1) {
+		f.MXBroken = !slices.ContainsFunc(f.preferred(), func(host string) bool { return slices.Contains(before, host) })
+		f.MXUnproven = true
+		f.Exchangers = nil
+		f.record(began, vote.IdleExchanger, "", "", 1)
+	}
+}
+
+// preferred returns the exchangers that senders try first.
+func (f *Facts) preferred() (hosts []string) {
+	for _, r := range f.MX {
+		if r.Preference == f.MX[0].Preference {
+			hosts = append(hosts, r.Host)
+		}
+	}
+	return hosts
+}
+
+func (f *Facts) mxChange() vote.Change {
+	if known := f.Values[string(vote.ChangedMX)+"/"]; known != nil {
+		return known.Change
+	}
+	return vote.Change{}
+}
+
+// IsExchanger reports whether the newest records name a host.
+func (f *Facts) IsExchanger(host string) bool {
+	host = strings.ToLower(strings.TrimSuffix(host, "."))
+	return slices.ContainsFunc(f.MX, func(r Exchanger) bool { return r.Host == host })
+}
+
+// NeedsLookup reports whether the records were not looked up since a failure began.
+func (f *Facts) NeedsLookup(since time.Time) bool { return f.lookedUp.Before(since) }
+
+// stateOfMX judges the records for failures that began at since. Senders may cache old records, so mail that
+// still arrives clears new ones only if its Received fields show one of them.
+func (f *Facts) stateOfMX(now, since time.Time, t roster.Timing) blame.MX {
+	switch change := f.mxChange(); {
+	case f.MXBroken, change.New == noRecords && change.Old != "":
+		return blame.Broken
+	case f.NeedsLookup(since), f.MXUnproven && now.Sub(change.At) < t.ChangeMemory:
+		return blame.Doubtful
+	}
+	return blame.Sound
+}
+
+// isMXUsual reports whether the domain has records, and they have not changed lately.
+func (f *Facts) isMXUsual(now time.Time, t roster.Timing) bool {
+	return len(f.MX) > 0 && now.Sub(f.mxChange().At) >= t.ChangeMemory
+}
+
+// ReportMX returns what to report about the records of an inbound service's domain, for failures that began at since.
+func (f *Facts) ReportMX(service int, now, since time.Time, t roster.Timing) wire.MX {
+	return wire.MX{Service: uint16(service), State: f.stateOfMX(now, since, t), IsUsual: f.isMXUsual(now, t)}
+}
+
+// IsUnsettled reports whether the newest canary on a route has hinted at a change that further ones must confirm.
+func (f *Facts) IsUnsettled(route string) bool {
+	for _, known := range f.Values {
+		if known.Route == route && known.count > 0 && known.candidate != known.New {
+			return true
+		}
+	}
+	for _, e := range f.Exchangers {
+		if e.idleness() > suspectNats && !e.isIdle() {
+			return true
+		}
+	}
+	return false
+}
+
+// RecordArrival learns from a canary that has arrived. usesMX says that the domain's records have led it there.
+func (f *Facts) RecordArrival(now time.Time, c probes.Canary, usesMX bool) {
+	results := map[vote.ChangeKind]string{
+		vote.ChangedSPF:   c.Auth.SPF,
+		vote.ChangedDKIM:  c.Auth.DKIM,
+		vote.ChangedDMARC: c.Auth.DMARC,
+	}
+	for kind, result := range results {
+		if result != "temperror" {
+			f.record(now, kind, c.Route, cmp.Or(result, noRecords), settleAfter)
+		}
+	}
+	f.record(now, vote.ClearText, c.Route, strconv.Itoa(countClearHops(c)), settleAfter)
+
+	if usesMX && c.Sent.After(f.mxChange().At) {
+		f.MXBroken = false
+		f.recordEntry(now, c.Hops)
+	}
+}
+
+// clearProtocol matches the protocols of a Received field without TLS (RFC 3848).
+var clearProtocol = regexp.MustCompile(`(?i)^(UTF8|E)?SMTPA?$`)
+
+func countClearHops(c probes.Canary) (n int) {
+	for _, h := range c.Hops {
+		if clearProtocol.MatchString(h.With) {
+			n++
+		}
+	}
+	return n
+}
+
+// recordEntry notes through which exchanger a canary came in, if its hops show that. A preferred exchanger
+// is idle if chance cannot explain that it was missed so often.
+func (f *Facts) recordEntry(now time.Time, hops []probes.Hop) {
+	i := slices.IndexFunc(hops, func(h probes.Hop) bool { return f.IsExchanger(h.By) })
+	if i < 0 {
+		return
+	}
+	f.MXUnproven = false
+
+	if entered := hops[i].At; !entered.IsZero() && hops[len(hops)-1].At.Sub(entered) > maxKept {
+		return // a backlog arrives in a burst, which says nothing about the other exchangers
+	}
+	if f.Exchangers == nil {
+		f.Exchangers = map[string]*exchanger{}
+	}
+
+	var idle []string
+	for _, host := range f.preferred() {
+		e := cmp.Or(f.Exchangers[host], &exchanger{})
+		f.Exchangers[host] = e
+		if strings.EqualFold(strings.TrimSuffix(hops[i].By, "."), host) {
+			e.recordHit()
+			continue
+		}
+
+		e.Misses++
+		if e.isIdle() {
+			idle = append(idle, host)
+		}
+	}
+	f.record(now, vote.IdleExchanger, "", strings.Join(idle, ", "), 1)
+}
+
+func (e *exchanger) recordHit() {
+	if !e.isIdle() { // an outage must not lower its usual share
+		e.Of += e.Misses
+	}
+	e.Hits++
+	e.Of++
+	e.Misses = 0
+
+	if e.Of > maxCounted {
+		e.Hits /= 2
+		e.Of /= 2
+	}
+}
+
+func (e *exchanger) isIdle() bool { return e.idleness() > idleNats }
+
+// idleness returns how unlikely its misses are by chance, in nats.
+func (e *exchanger) idleness() float64 {
+	share := e.Hits / (e.Of + 2) // cautious while there are few
+	return -e.Misses * math.Log(1-share)
+}
+
+// Changes returns the changes that are worth telling, the newest first.
+func (f *Facts) Changes(now time.Time, t roster.Timing) (changes []vote.Change) {
+	for _, key := range slices.Sorted(maps.Keys(f.Values)) {
+		c := f.Values[key].Change
+		isNews := !c.At.IsZero() && now.Sub(c.At) < t.ChangeMemory
+		switch c.Kind {
+		case vote.IdleExchanger:
+			isNews = c.New != ""
+		case vote.ClearText:
+			before, _ := strconv.Atoi(c.Old)
+			after, _ := strconv.Atoi(c.New)
+			isNews = isNews && after > before
+		}
+		if isNews {
+			changes = append(changes, c)
+		}
+	}
+
+	slices.SortStableFunc(changes, func(a, b vote.Change) int { return b.At.Compare(a.At) })
+	return changes
+}

@@ -1,0 +1,139 @@
+package observer
+
+import (
+	"encoding/json"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"mailquorum/internal/blame"
+	"mailquorum/internal/roster"
+	"mailquorum/probes"
+)
+
+// history feeds Facts with one canary a minute.
+type history struct {
+	Facts
+	now time.Time
+}
+
+func newHistory(mx ...Exchanger) *history {
+	h := &history{now: time.Date(2026, 3, 2, 9, 0, 0, 0, time.UTC)}
+	h.RecordMX(h.now, mx)
+	return h
+}
+
+func (h *history) arrive(n int, c probes.Canary) {
+	for range n {
+		h.now = h.now.Add(time.Minute)
+		c.Route = "in"
+		c.Sent = h.now
+		h.RecordArrival(h.now, c, true)
+	}
+}
+
+func (h *history) wantTold(t *testing.T, want ...string) {
+	t.Helper()
+	var got []string
+	for _, c := range h.Changes(h.now, roster.DefaultTiming()) {
+		got = append(got, c.Describe("example.com"))
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func through(host, protocol string) probes.Canary {
+	return probes.Canary{Hops: []probes.Hop{{By: "sender.test", With: "ESMTPSA"}, {By: host, With: protocol}, {By: "box.test", With: "LMTP"}}}
+}
+
+func TestAResultMustStayChangedToBeTold(t *testing.T) {
+	withDKIM := func(result string) (c probes.Canary) {
+		c.Auth.DKIM = result
+		return c
+	}
+	h := newHistory()
+	h.arrive(5, withDKIM("pass"))
+	h.arrive(2, withDKIM("fail"))
+	h.arrive(1, withDKIM("pass"))
+	h.arrive(5, withDKIM("temperror"))
+	h.wantTold(t)
+
+	h.arrive(3, withDKIM("fail"))
+	h.wantTold(t, "The DKIM result on route in changed from pass to fail.")
+
+	h.now = h.now.Add(25 * time.Hour)
+	h.wantTold(t)
+}
+
+func TestOnlyTheLossOfTLSIsTold(t *testing.T) {
+	h := newHistory()
+	h.arrive(5, through("mx.test", "ESMTPS"))
+	h.arrive(3, through("mx.test", "ESMTP"))
+	h.wantTold(t, "Mail on route in travels further in clear text: its hops without TLS went from 0 to 1.")
+
+	h.arrive(3, through("mx.test", "ESMTPS"))
+	h.wantTold(t)
+}
+
+func TestAChangeDuringARestartIsTold(t *testing.T) {
+	h := newHistory(Exchanger{10, "mx1.test"}, Exchanger{20, "mx2.test"})
+	saved, _ := json.Marshal(h.Facts)
+	h.Facts = Facts{}
+	if err := json.Unmarshal(saved, &h.Facts); err != nil {
+		t.Fatal(err)
+	}
+
+	h.RecordMX(h.now, []Exchanger{{20, "mx2.test"}, {10, "mx1.test"}})
+	h.wantTold(t)
+	h.RecordMX(h.now, []Exchanger{{10, "mx.new.test"}})
+	h.wantTold(t, "The MX records of example.com changed from 10 mx1.test, 20 mx2.test to 10 mx.new.test.")
+}
+
+func TestNewRecordsAreSuspectUntilMailUsesThem(t *testing.T) {
+	h := newHistory(Exchanger{10, "old.test"})
+	check := func(want blame.MX) {
+		t.Helper()
+		h.RecordMX(h.now, h.MX)
+		if got := h.stateOfMX(h.now, h.now, roster.DefaultTiming()); got != want {
+			t.Errorf("got state %d, want %d", got, want)
+		}
+	}
+
+	check(blame.Sound)
+	h.RecordMX(h.now, []Exchanger{{10, "new.test"}})
+	check(blame.Broken)
+	h.arrive(1, through("old.test", "ESMTPS")) // from the sender's cache
+	check(blame.Doubtful)
+	h.arrive(1, through("new.test", "ESMTPS"))
+	check(blame.Sound)
+}
+
+func TestADeadPreferredExchangerIsTold(t *testing.T) {
+	h := newHistory(Exchanger{10, "mx1.test"}, Exchanger{20, "mx2.test"})
+	h.arrive(30, through("mx1.test", "ESMTPS"))
+	h.arrive(1, through("mx2.test", "ESMTPS"))
+	h.wantTold(t)
+
+	h.arrive(5, through("mx2.test", "ESMTPS"))
+	h.wantTold(t, "No mail to example.com comes through mx1.test any more, although its MX records prefer that host.")
+	h.arrive(1, through("mx1.test", "ESMTPS"))
+	h.wantTold(t)
+}
+
+// A ticket takes a quorum, and two minutes. So one region may err now and then.
+func TestChanceRarelyMakesAnExchangerIdle(t *testing.T) {
+	hosts := []string{"mx1.test", "mx2.test"}
+	h := newHistory(Exchanger{10, hosts[0]}, Exchanger{10, hosts[1]})
+	random := rand.New(rand.NewPCG(1, 2))
+	const canaries = 30 * 24 * 60
+	idle := 0
+	for range canaries {
+		h.arrive(1, through(hosts[random.IntN(2)], "ESMTPS"))
+		idle += len(h.Changes(h.now, roster.DefaultTiming()))
+	}
+	if idle > canaries/2000 {
+		t.Errorf("idle after %d of %d canaries", idle, canaries)
+	}
+}

@@ -1,0 +1,140 @@
+package observer
+
+import (
+	"slices"
+	"time"
+
+	"mailquorum/internal/observation"
+	"mailquorum/internal/vote"
+	"mailquorum/probes"
+)
+
+// local answers "is it me?".
+type local struct {
+	hasControls    bool
+	passed, failed time.Time // the newest round of each kind
+	failingSince   time.Time // the first failed round of the present or last fault
+
+	Faults []span // in which the region's own network failed
+
+	badClockSince, starvedSince time.Time // zero while all is well
+}
+
+// span is a time from From to To.
+type span struct{ From, To time.Time }
+
+// RecordControls records one round of control probes. If most of them have failed, the failures around
+// that time are excused. A total of 0 means that the region has no controls.
+func (o *Observer) RecordControls(now time.Time, passed, total int) {
+	l := &o.local
+	l.hasControls = total > 0
+	switch {
+	case total == 0:
+		l.failed = time.Time{}
+	case 2*passed >= total:
+		l.passed = now
+	default:
+		o.recordFault(now)
+	}
+
+	unchecked := o.unchecked
+	o.unchecked = nil
+	for _, next := range unchecked {
+		o.publish(next)
+	}
+}
+
+// recordFault records that the region's network has just failed. It may go on failing until the next round.
+func (o *Observer) recordFault(now time.Time) {
+	l := &o.local
+	if !o.hasFailingControls(now) {
+		l.failingSince = now
+	}
+	l.failed = now
+
+	fault := span{From: now.Add(-o.timing.Excuse), To: now.Add(o.timing.Controls)}
+	if n := len(l.Faults); n > 0 && !l.Faults[n-1].To.Before(fault.From) {
+		l.Faults[n-1].To = fault.To
+	} else {
+		l.Faults = append(l.Faults, fault)
+	}
+
+	var excused []observation.Observation
+	for _, e := range o.feed.After(0) {
+		if !e.IsExcused && !e.Outcome.HasArrived() && !e.Sent.Before(fault.From) {
+			excused = append(excused, *e.Observation)
+		}
+	}
+	for _, next := range excused {
+		o.publish(next)
+	}
+}
+
+// NeedsControls reports whether a failure waits for a round of controls. The caller should run one now.
+func (o *Observer) NeedsControls() bool { return len(o.unchecked) > 0 }
+
+// needsControls reports whether an observation is of a server that did not answer, and no round of
+// controls has passed since.
+func (l *local) needsControls(o *observation.Observation) bool {
+	isUnanswered := o.Outcome == probes.Failed && (o.Stage <= probes.StageTLS || o.Reply.Code == 0)
+	since := o.Known
+	if o.IsLook {
+		since = o.Sent
+	}
+	return l.hasControls && isUnanswered && l.passed.Before(since)
+}
+
+// excuses reports whether the region's own trouble may have caused what an observation says now.
+func (l *local) excuses(o *observation.Observation) bool {
+	if o.Outcome.HasArrived() {
+		return false
+	}
+
+	isDuring := func(f span) bool { return !o.Sent.Before(f.From) && !o.Sent.After(f.To) }
+	hasFailed := !o.Outcome.Open() || o.Known.After(o.Sent)
+	isAfter := func(since time.Time) bool { return hasFailed && !since.IsZero() && !o.Known.Before(since) }
+	return slices.ContainsFunc(l.Faults, isDuring) || isAfter(l.starvedSince) || isAfter(l.badClockSince) && !isPlainRefusal(o)
+}
+
+// isPlainRefusal reports whether a wrong clock cannot have caused a failure. It can make certificates and
+// tokens invalid, and hide mail from a search.
+func isPlainRefusal(o *observation.Observation) bool {
+	isRefused := o.Outcome == probes.Failed || o.Outcome == probes.Bounced
+	return isRefused && !o.IsLook && o.Stage != probes.StageTLS && o.Stage != probes.StageAuth
+}
+
+func (o *Observer) hasFailingControls(now time.Time) bool {
+	l := &o.local
+	return !l.failed.IsZero() && (l.passed.Before(l.failed) || now.Sub(l.failed) < o.timing.Abstain)
+}
+
+// SetBadClock records whether this node's clock disagrees with most of its peers.
+func (o *Observer) SetBadClock(now time.Time, isBad bool) {
+	setSince(&o.local.badClockSince, now, isBad)
+}
+
+// SetStarved records whether the process or its mesh links are overloaded.
+func (o *Observer) SetStarved(now time.Time, isStarved bool) {
+	setSince(&o.local.starvedSince, now, isStarved)
+}
+
+func setSince(since *time.Time, now time.Time, isOn bool) {
+	if !isOn {
+		*since = time.Time{}
+	} else if since.IsZero() {
+		*since = now
+	}
+}
+
+// Abstention returns why the region doubts itself, and since when. The reason is vote.None if it does not.
+func (o *Observer) Abstention(now time.Time) (vote.Reason, time.Time) {
+	switch l := &o.local; {
+	case o.hasFailingControls(now): // first, since a dead network stalls the mesh links too
+		return vote.ControlFails, l.failingSince
+	case !l.badClockSince.IsZero():
+		return vote.BadClock, l.badClockSince
+	case !l.starvedSince.IsZero():
+		return vote.Starved, l.starvedSince
+	}
+	return vote.None, time.Time{}
+}

@@ -1,0 +1,372 @@
+// Package observer turns what happens to one region's canaries into the observations that the region
+// reports. It is pure: it does no I/O, and the caller passes the time.
+//
+// It decides three things that only the region itself can know: how long mail on a route usually takes
+// (usual.go), whether a failure may be the region's own (local.go), and what has changed on a domain's
+// path (facts.go). Whether there is an outage is left to package verdict.
+//
+// Nothing here is safe for concurrent use.
+package observer
+
+import (
+	"cmp"
+	"encoding/binary"
+	"hash/fnv"
+	"slices"
+	"time"
+
+	"mailquorum/internal/observation"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/verdict"
+	"mailquorum/internal/vote"
+	"mailquorum/probes"
+)
+
+// Route identifies a route by its indexes in roster.Roster.Services and roster.Service.Routes.
+type Route struct{ Service, Route int }
+
+// Observer holds one region's own observations.
+type Observer struct {
+	roster *roster.Roster
+	timing roster.Timing
+	region int
+
+	feed   observation.Feed
+	routes map[Route]*routeState
+	order  []Route        // the keys of routes, as given to New
+	facts  map[int]*Facts // by service
+	local  local
+
+	// unchecked are failures to connect. They wait for a round of controls, which shows whose they are.
+	unchecked []observation.Observation
+}
+
+// routeState is what the region knows about one route.
+type routeState struct {
+	usual   usual
+	awaited []uint64                 // the accepted canaries that have no outcome
+	newest  *observation.Observation // the newest canary with an outcome, or that is overdue
+	look    *observation.Observation // the present run of failed looks
+	asked   time.Time                // when Looks last asked for one
+}
+
+// New returns the observer of the region with that index, which sends on these routes.
+func New(ro *roster.Roster, region int, routes []Route) *Observer {
+	o := &Observer{
+		roster: ro,
+		timing: ro.Timing.WithDefaults(),
+		region: region,
+		routes: map[Route]*routeState{},
+		order:  routes,
+		facts:  map[int]*Facts{},
+	}
+	for _, r := range routes {
+		o.routes[r] = &routeState{}
+		o.facts[r.Service] = &Facts{}
+	}
+	return o
+}
+
+// Feed returns the observations to report. The caller must not change them.
+func (o *Observer) Feed() *observation.Feed { return &o.feed }
+
+// Facts returns what the region knows of a service's path, or nil if it has no route for it.
+func (o *Observer) Facts(service int) *Facts { return o.facts[service] }
+
+// Prune forgets what is older than Timing.Window.
+func (o *Observer) Prune(now time.Time) {
+	before := now.Add(-o.timing.Window)
+	o.feed.Prune(before)
+	o.local.Faults = slices.DeleteFunc(o.local.Faults, func(f span) bool { return f.To.Before(before) })
+}
+
+// RecordCanary records a canary's present state: when it is about to be sent, when it was accepted, and
+// with each outcome. isAwaited says that the provider has accepted it, or has replied to it with a failure
+// after which it may still arrive. Only then does its absence mean anything.
+func (o *Observer) RecordCanary(now time.Time, route Route, c probes.Canary, isAwaited bool) {
+	r := o.routes[route]
+	next := observation.Observation{
+		ID:      binary.BigEndian.Uint64(c.ID[:8]) ^ binary.BigEndian.Uint64(c.ID[8:]),
+		Region:  o.region,
+		Service: route.Service,
+		Route:   route.Route,
+		Sent:    c.AttemptStart(),
+		Known:   c.AttemptStart(),
+		Latency: c.Latency,
+		Overdue: r.usual.overdue(o.timing),
+		Outcome: c.Outcome,
+		Stage:   c.Stage,
+	}
+
+	before, isKnown := o.feed.Find(next.ID)
+	if isKnown {
+		next.Overdue = before.Overdue
+		next.IsExcused = before.IsExcused
+	}
+
+	r.awaited = slices.DeleteFunc(r.awaited, func(id uint64) bool { return id == next.ID })
+	switch {
+	case !c.Outcome.Open():
+		next.Known = cmp.Or(c.Resolved, now)
+	case isAwaited:
+		r.awaited = append(r.awaited, next.ID)
+		next.Known = later(next.Known, before.Known)
+	}
+
+	if c.Outcome.HasArrived() {
+		next.IsExcused = false
+		r.usual.learn(c, o.roster.Services[route.Service].Slow, o.timing)
+	} else if c.Reply.Code >= 400 || c.Outcome == probes.Bounced {
+		next.Reply = c.Reply
+		next.Remote = cmp.Or(c.Remote, c.Reporter)
+		next.Refusers = o.findRefusers(route, c)
+	}
+
+	if !c.Outcome.Open() && (r.newest == nil || !next.Sent.Before(r.newest.Sent)) {
+		r.newest = &next
+	}
+	o.publish(next)
+}
+
+// publish adds an observation to the feed, unless it must wait for the controls.
+func (o *Observer) publish(next observation.Observation) {
+	o.unchecked = slices.DeleteFunc(o.unchecked, func(old observation.Observation) bool { return old.ID == next.ID })
+	next.IsExcused = next.IsExcused || o.local.excuses(&next)
+	if !next.IsExcused && o.local.needsControls(&next) {
+		o.unchecked = append(o.unchecked, next)
+		return
+	}
+	o.feed.Put(next)
+}
+
+// findRefusers returns the hops after the sender that may have refused a canary that bounced. That is the
+// bounce's Remote-MTA, or else its author. An unknown host is the hop after a known author, or else any.
+func (o *Observer) findRefusers(route Route, c probes.Canary) roster.PartySet {
+	path := o.roster.Services[route.Service].Path
+	if path == nil || c.Outcome != probes.Bounced {
+		return 0
+	}
+
+	hops := slices.DeleteFunc(slices.Clone(path.Routes[route.Route].Crosses), path.OfKind(roster.DNS).Has)
+	ownerOf := func(host string) roster.PartySet {
+		gateway := path.OfKind(roster.Gateway)
+		if gateway != 0 && o.inboundFacts(path.Domain).IsExchanger(host) && path.Owners(host) == 0 {
+			return gateway
+		}
+		return path.Owners(host)
+	}
+
+	refusers := ownerOf(cmp.Or(c.Remote, c.Reporter))
+	var all roster.PartySet
+	for i, hop := range hops[1:] {
+		all |= 1 << hop
+		if ownerOf(c.Remote) == 0 && c.Remote != "" && ownerOf(c.Reporter).Has(hops[i]) {
+			refusers |= 1 << hop
+		}
+	}
+
+	if refusers&all == 0 && c.Remote != "" {
+		return all
+	}
+	return refusers & all
+}
+
+func (o *Observer) inboundFacts(domain string) *Facts {
+	for service, facts := range o.facts {
+		if p := o.roster.Services[service].Path; p != nil && p.Domain == domain && p.Direction == roster.Inbound {
+			return facts
+		}
+	}
+	return &Facts{}
+}
+
+// RecordLook records a complete look at a route's mailbox that began at that time. It may have missed
+// mail that was sent before unread. A canary is absent only as of such a look.
+func (o *Observer) RecordLook(now time.Time, route Route, began, unread time.Time) {
+	r := o.routes[route]
+	if r.look != nil {
+		r.look.Latency = max(now.Sub(r.look.Sent), time.Millisecond)
+		o.publishLook(r)
+		r.look = nil
+	}
+
+	for _, id := range r.awaited {
+		c, isKnown := o.feed.Find(id)
+		if !isKnown || c.Sent.Before(unread) || began.Sub(c.Sent) <= c.Overdue {
+			continue
+		}
+
+		c.Known = later(c.Known, began)
+		o.publish(c)
+		if r.newest == nil || !c.Sent.Before(r.newest.Sent) {
+			r.newest = &c
+		}
+	}
+}
+
+// RecordFailedLook records that a route's mailbox cannot be read. Failures of one kind in a row make one observation.
+func (o *Observer) RecordFailedLook(now time.Time, route Route, err *probes.Error) {
+	r := o.routes[route]
+	next := observation.Observation{
+		Region:  o.region,
+		Service: route.Service,
+		Route:   route.Route,
+		IsLook:  true,
+		Sent:    now,
+		Known:   now,
+		Outcome: err.Outcome,
+		Stage:   probes.StageRetrieve,
+		Reply:   probes.Reply{Code: err.Reply.Code, Enhanced: err.Reply.Enhanced},
+	}
+	next.IsExcused = o.local.excuses(&next)
+
+	// After a refused login, a server may also let the next ones time out.
+	isPenalty := r.look != nil && r.look.Outcome == probes.AuthFailed && err.Stage == probes.StageAuth
+	if r.look != nil && (r.look.Outcome == next.Outcome || isPenalty) && r.look.IsExcused == next.IsExcused {
+		r.look.Known = now
+		o.publishLook(r)
+		return
+	}
+
+	if r.look != nil {
+		r.look.Latency = max(now.Sub(r.look.Sent), time.Millisecond)
+		o.publishLook(r)
+	}
+	next.ID = o.lookID(route, now)
+	r.look = &next
+	o.publishLook(r)
+}
+
+func (o *Observer) publishLook(r *routeState) {
+	if before, _ := o.feed.Find(r.look.ID); before.IsExcused {
+		r.look.IsExcused = true
+	}
+	o.publish(*r.look)
+}
+
+func (o *Observer) lookID(route Route, began time.Time) uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(o.roster.Services[route.Service].Routes[route.Route].Name))
+	h.Write(binary.BigEndian.AppendUint64(nil, uint64(began.UnixNano())))
+	return h.Sum64()
+}
+
+// IsUseful reports whether a canary on a route could show anything now. It could not while its mailbox
+// cannot be read, or while the region's own network fails.
+func (o *Observer) IsUseful(route Route) bool {
+	isOffline := o.local.passed.Before(o.local.failed)
+	return o.routes[route].look == nil && !isOffline
+}
+
+// Looks returns the routes whose mailbox should be read now, because a canary's absence would be news. It
+// also returns when to ask again, or zero.
+func (o *Observer) Looks(now time.Time) (due []Route, next time.Time) {
+	for _, route := range o.order {
+		r := o.routes[route]
+		if len(r.awaited) == 0 || r.look != nil {
+			continue
+		}
+
+		at := o.nextLook(route)
+		if at.IsZero() {
+			continue
+		}
+		if at = later(at, r.asked.Add(o.timing.FollowUp)); !at.After(now) {
+			due = append(due, route)
+			r.asked = now
+			at = now.Add(o.timing.FollowUp)
+		}
+		if next.IsZero() || at.Before(next) {
+			next = at
+		}
+	}
+	return due, next
+}
+
+// nextLook returns when one of a route's canaries will be overdue, slow, or absent for twice as long as is known.
+func (o *Observer) nextLook(route Route) (next time.Time) {
+	const margin = 5 * time.Millisecond // reports round their times
+	slow := o.roster.Services[route.Service].Slow
+
+	for _, id := range o.routes[route].awaited {
+		c, isKnown := o.feed.Find(id)
+		absence := c.Known.Sub(c.Sent)
+		wait := max(c.Overdue, 2*absence)
+		if absence <= slow && slow > c.Overdue {
+			wait = min(wait, slow)
+		}
+
+		at := c.Sent.Add(wait + margin)
+		if absence > c.Overdue { // that is no longer urgent, so one look serves many canaries
+			at = later(at, o.routes[route].asked.Add(o.timing.Overdue))
+		}
+		if isKnown && wait < o.timing.Deadline && (next.IsZero() || at.Before(next)) {
+			next = at
+		}
+	}
+	return next
+}
+
+// View returns how a route's newest canary has fared, or why its mailbox cannot be read.
+func (o *Observer) View(route Route) vote.Vote {
+	r := o.routes[route]
+	newest := cmp.Or(r.look, r.newest)
+	switch {
+	case newest == nil:
+		return vote.Vote{Reason: vote.Starting}
+	case newest.Outcome == probes.Unknown:
+		return vote.Vote{Reason: vote.NoData}
+	case newest.Outcome == probes.Delivered:
+		return vote.Vote{Opinion: vote.Up, Arrived: newest.Sent}
+	}
+
+	v := verdict.Describe(newest)
+	v.Opinion = vote.Down
+	if newest.Outcome.Weight() == probes.WeightAccount && newest.Outcome != probes.Junked {
+		v.Reason = vote.OwnAccount
+	}
+	return v
+}
+
+// Saved is what an observer cannot rebuild from the canaries in the journal. It is saved as JSON.
+type Saved struct {
+	Faults []span
+	Looks  map[string][]observation.Observation // by the name of the route, since indexes can change
+}
+
+// Save returns the state for Restore.
+func (o *Observer) Save() Saved {
+	saved := Saved{Faults: slices.Clone(o.local.Faults), Looks: map[string][]observation.Observation{}}
+	for _, e := range o.feed.After(0) {
+		if e.IsLook {
+			name := o.roster.Services[e.Service].Routes[e.Route].Name
+			saved.Looks[name] = append(saved.Looks[name], *e.Observation)
+		}
+	}
+	return saved
+}
+
+// Restore takes the result of Save from before a restart. Call it before any other method.
+func (o *Observer) Restore(now time.Time, saved Saved) {
+	o.local.Faults = saved.Faults
+	for _, route := range o.order {
+		for _, look := range saved.Looks[o.roster.Services[route.Service].Routes[route.Route].Name] {
+			look.Region = o.region
+			look.Service = route.Service
+			look.Route = route.Route
+			if look.Latency == 0 && now.Sub(look.Known) <= o.timing.Retry {
+				o.routes[route].look = &look
+			} else if look.Latency == 0 { // nobody knows what came after
+				look.Latency = max(look.Known.Sub(look.Sent), time.Millisecond)
+			}
+			o.feed.Put(look)
+		}
+	}
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,31 @@
+package observer
+
+import (
+	"testing"
+	"time"
+
+	"mailquorum/internal/roster"
+	"mailquorum/probes"
+)
+
+func TestWhatARouteLearns(t *testing.T) {
+	timing := roster.DefaultTiming()
+	var u usual
+	now := time.Date(2026, 3, 2, 9, 0, 0, 0, time.UTC)
+	expect := func(what string, lasts, latency time.Duration, isFollowUp bool, want time.Duration) {
+		t.Helper()
+		for range lasts / (10 * time.Minute) {
+			now = now.Add(10 * time.Minute)
+			u.learn(probes.Canary{Sent: now, Latency: latency, Confirm: isFollowUp, Outcome: probes.Delivered}, time.Minute, timing)
+		}
+		if got := u.overdue(timing); got != want {
+			t.Errorf("%s: overdue after %v, want %v", what, got, want)
+		}
+	}
+
+	expect("at first", 0, 0, false, timing.Overdue)
+	expect("fast mail", 2*time.Hour, time.Second, false, timing.Negligible)
+	expect("follow-up canaries", roster.Day, 40*time.Second, true, timing.Negligible)
+	expect("a day of slow mail", roster.Day, 70*time.Second, false, timing.Negligible)
+	expect("a second day", roster.Day, 70*time.Second, false, timing.Deadline/2)
+}

@@ -1,0 +1,202 @@
+// Package pace decides when one region sends a canary. It is pure: it does no I/O, and the caller passes
+// the time and the newest result of package verdict.
+//
+// While all is well, the monitor sends one canary for each service and roster.Service.Interval, and regions
+// and routes take turns (turns.go). Each verdict.Doubt adds follow-up canaries: quickly at first, and more
+// slowly as the doubt gets older (followup.go). All canaries beyond the turns are paid from the region's own
+// reserve of each daily limit (reserve.go), so the limits hold even if the regions cannot hear each other.
+//
+// Nothing here is safe for concurrent use. docs/design/pace.md has the figures.
+package pace
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"mailquorum/agent/observer"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/verdict"
+)
+
+// Due is a canary to send.
+type Due struct {
+	observer.Route
+	IsFollowUp bool // it is beyond the schedule, so no statistic counts it
+}
+
+// Plan is what a region must do now.
+type Plan struct {
+	Canaries []Due
+	Unpaid   int       // follow-up canaries that the reserves did not allow
+	Next     time.Time // when Step is due again, unless the result changes first
+}
+
+// Pacer is the schedule and the budget of one region.
+type Pacer struct {
+	roster *roster.Roster
+	timing roster.Timing
+	region int
+
+	lanes    [][]*lane           // by service and route; nil if the region does not send there
+	reserves map[string]*reserve // by name
+	streams  []*stream
+	queue    []planned
+	isNew    bool // before the first Step
+
+	// isUseful reports whether a follow-up canary on a route could show anything.
+	isUseful func(observer.Route) bool
+}
+
+// lane is one route of the region.
+type lane struct {
+	observer.Route
+	reserves []*reserve
+	sent     time.Time // its newest canary
+	arrived  time.Time // the newest that had arrived before the start
+	unpaid   time.Time // the newest follow-up that its reserves did not allow
+}
+
+// planned is a follow-up canary that no doubt asks for.
+type planned struct {
+	at time.Time
+	*lane
+}
+
+// New returns the pacer of the region with that index, which sends on these routes. isUseful says whether
+// a follow-up canary on a route could show anything now; scheduled ones are sent in any case.
+func New(now time.Time, ro *roster.Roster, region int, routes []observer.Route, isUseful func(observer.Route) bool) *Pacer {
+	p := &Pacer{
+		roster:   ro,
+		timing:   ro.Timing.WithDefaults(),
+		region:   region,
+		lanes:    make([][]*lane, len(ro.Services)),
+		reserves: map[string]*reserve{},
+		isNew:    true,
+		isUseful: isUseful,
+	}
+
+	burst := max(minBurst, burstOfAll/len(ro.Regions))
+	for _, r := range routes {
+		s := &ro.Services[r.Service]
+		if p.lanes[r.Service] == nil {
+			p.lanes[r.Service] = make([]*lane, len(s.Routes))
+		}
+
+		l := &lane{Route: r}
+		for _, given := range s.Routes[r.Route].Reserves {
+			p.reserves[given.Name] = cmp.Or(p.reserves[given.Name], &reserve{size: given.Size, burst: burst})
+			l.reserves = append(l.reserves, p.reserves[given.Name])
+		}
+		p.lanes[r.Service][r.Route] = l
+	}
+
+	p.planTurns(now)
+	return p
+}
+
+// lane returns nil if the region does not send on the route.
+func (p *Pacer) lane(service, route int) *lane {
+	if route >= len(p.lanes[service]) {
+		return nil
+	}
+	return p.lanes[service][route]
+}
+
+// Replay takes a canary of the last roster.Day from before the start, so that a restart does not fill up
+// the reserves. Call it before the first Step.
+func (p *Pacer) Replay(route observer.Route, sent time.Time, isFollowUp, hasArrived bool) {
+	l := p.lane(route.Service, route.Route)
+	l.sent = later(l.sent, sent)
+	if hasArrived {
+		l.arrived = later(l.arrived, sent)
+	}
+	for _, r := range l.reserves {
+		if isFollowUp {
+			r.spend(sent, -1)
+		}
+	}
+}
+
+// ReplayRemoved is Replay for a route that the roster no longer has. It may only have been renamed, so a
+// follow-up canary counts against every reserve.
+func (p *Pacer) ReplayRemoved(sent time.Time, isFollowUp bool) {
+	for _, r := range p.reserves {
+		if isFollowUp {
+			r.spend(sent, -1)
+		}
+	}
+}
+
+// Recheck plans one more canary on a route, because its last one has hinted at a change of the path.
+func (p *Pacer) Recheck(now time.Time, route observer.Route) {
+	l := p.lane(route.Service, route.Route)
+	if !slices.ContainsFunc(p.queue, func(c planned) bool { return c.lane == l }) {
+		p.queue = append(p.queue, planned{now.Add(p.timing.Sample), l})
+	}
+}
+
+// Step returns the canaries that are due, and counts them as sent.
+func (p *Pacer) Step(now time.Time, result *verdict.Result) Plan {
+	plan := Plan{Next: now.Add(roster.Day)}
+	if p.isNew {
+		p.isNew = false
+		p.planStart(now)
+	}
+
+	p.takeTurns(now, result, &plan)
+
+	// The most urgent first, since one canary can answer several doubts.
+	for urgency := range slices.Backward(spares[:]) {
+		for _, d := range result.Doubts {
+			if int(d.Urgency) == urgency && d.Regions.Has(p.region) {
+				p.followDoubt(now, d, &plan)
+			}
+		}
+	}
+
+	p.queue = slices.DeleteFunc(p.queue, func(c planned) bool {
+		if c.at.After(now) {
+			plan.wakeBy(c.at)
+			return false
+		}
+		isOvertaken := c.sent.After(c.at)
+		return isOvertaken || p.sendFollowUp(now, []*lane{c.lane}, optional, -1, &plan) != postponed
+	})
+	return plan
+}
+
+func (p *Plan) wakeBy(t time.Time) {
+	if t.Before(p.Next) {
+		p.Next = t
+	}
+}
+
+// startDomains is how many domains of a group get a canary at the start. The others wait for their turn.
+const startDomains = 5
+
+// planStart plans a canary on each route without a recent arrival, so that the region can tell at once.
+func (p *Pacer) planStart(now time.Time) {
+	for _, group := range p.roster.Groups() {
+		started := 0
+		for _, service := range group {
+			period := p.roster.PeriodOf(p.roster.Services[service].Name)
+			before := len(p.queue)
+			for _, l := range p.lanes[service] {
+				if l != nil && (now.Sub(l.arrived) > period || l.sent.After(l.arrived)) && started < startDomains {
+					p.queue = append(p.queue, planned{now.Add(time.Duration(started) * p.timing.FollowUp), l})
+				}
+			}
+			if len(p.queue) > before {
+				started++
+			}
+		}
+	}
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,165 @@
+package pace
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"mailquorum/agent/observer"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/verdict"
+)
+
+const (
+	interval    = 2 * time.Minute
+	reserveSize = 50
+)
+
+var start = wiretest.Start
+
+// newRoster has one service, whose two routes draw on one reserve.
+func newRoster(regions int) *roster.Roster {
+	r := wiretest.NewRoster([]string{"mail"}, strings.Split("abcdefg"[:regions], "")...)
+	reserves := []roster.Reserve{{Name: "inside sends", Size: reserveSize}}
+	r.Services[0].Interval = interval
+	r.Services[0].Routes = []roster.Route{{Name: "one", Reserves: reserves}, {Name: "two", Reserves: reserves}}
+	return r
+}
+
+// region is a pacer with the canaries that it has sent.
+type region struct {
+	*Pacer
+	now  time.Time
+	sent []canary
+}
+
+type canary struct {
+	Due
+	at time.Time
+}
+
+func newRegion(r *roster.Roster, index int) *region {
+	g := &region{now: start}
+	g.restart(r, index)
+	return g
+}
+
+func (g *region) restart(r *roster.Roster, index int) {
+	g.Pacer = New(g.now, r, index, []observer.Route{{Route: 0}, {Route: 1}}, func(observer.Route) bool { return true })
+	for _, c := range g.sent {
+		g.Replay(c.Route, c.at, c.IsFollowUp, false)
+	}
+}
+
+// run lets time pass with one result.
+func (g *region) run(d time.Duration, v verdict.Verdict, doubts ...verdict.Doubt) {
+	end := g.now.Add(d)
+	for g.now.Before(end) {
+		plan := g.Step(g.now, &verdict.Result{Verdicts: []*verdict.Verdict{&v}, Doubts: doubts})
+		for _, due := range plan.Canaries {
+			g.sent = append(g.sent, canary{due, g.now})
+		}
+		g.now = plan.Next
+	}
+	g.now = end
+}
+
+func (g *region) count(from time.Time, isFollowUp bool) (n int) {
+	for _, c := range g.sent {
+		if !c.at.Before(from) && c.IsFollowUp == isFollowUp {
+			n++
+		}
+	}
+	return n
+}
+
+func (g *region) doubt(u verdict.Urgency, asker int) verdict.Doubt {
+	return verdict.Doubt{Services: []int{0}, Routes: 3, Regions: 7, Since: g.now, MinGap: 3 * time.Second, Urgency: u, Asker: asker}
+}
+
+// Without a word between them, the regions send one canary in each interval, and each uses both routes.
+func TestRegionsAndRoutesTakeTurns(t *testing.T) {
+	for regions := 1; regions <= 7; regions++ {
+		r := newRoster(regions)
+		var times []time.Time
+		for i := range regions {
+			g := newRegion(r, i)
+			g.run(time.Duration(4*regions)*interval, verdict.Verdict{})
+
+			var byRoute [2]int
+			for _, c := range g.sent {
+				if !c.IsFollowUp {
+					times = append(times, c.at)
+					byRoute[c.Route.Route]++
+				}
+			}
+			if byRoute != [2]int{2, 2} {
+				t.Errorf("region %d of %d has used the routes %v times", i, regions, byRoute)
+			}
+		}
+
+		slices.SortFunc(times, time.Time.Compare)
+		for i := 1; i < len(times); i++ {
+			if gap := times[i].Sub(times[i-1]); gap != interval {
+				t.Errorf("%d regions: %v between two turns", regions, gap)
+			}
+		}
+	}
+}
+
+func TestOthersStandInForAnUnfitRegion(t *testing.T) {
+	r := newRoster(3)
+	standIns := 0
+	for i := range 2 {
+		g := newRegion(r, i)
+		g.run(time.Second, verdict.Verdict{})
+		g.run(30*interval, verdict.Verdict{UnfitRegions: 1 << 2})
+		standIns += g.count(start.Add(time.Second), true)
+	}
+	if standIns != 10 {
+		t.Errorf("%d canaries in place of ten turns", standIns)
+	}
+}
+
+// Whatever the doubts are, and however often the agent restarts, no day has more follow-ups than the reserve.
+func TestTheReserveHolds(t *testing.T) {
+	r := newRoster(3)
+	rapid.Check(t, func(t *rapid.T) {
+		g := newRegion(r, 0)
+		t.Repeat(map[string]func(*rapid.T){
+			"restart": func(*rapid.T) { g.restart(r, 0) },
+			"doubt": func(t *rapid.T) {
+				d := g.doubt(verdict.Urgency(rapid.IntRange(0, len(spares)-1).Draw(t, "urgency")), rapid.IntRange(-1, 2).Draw(t, "asker"))
+				g.run(rapid.SampledFrom([]time.Duration{time.Minute, 3 * time.Hour}).Draw(t, "lasts"), verdict.Verdict{UnfitRegions: 4}, d)
+			},
+			"": func(t *rapid.T) {
+				if n := g.count(g.now.Add(-roster.Day), true); n > reserveSize {
+					t.Fatalf("%d follow-up canaries in a day", n)
+				}
+			},
+		})
+	})
+}
+
+// One region keeps raising doubts, and so does a share that fails all day. Enough is left to confirm an outage.
+func TestNothingElseUsesUpWhatAnOutageNeeds(t *testing.T) {
+	for name, c := range map[string]struct {
+		urgency verdict.Urgency
+		asker   int
+	}{"a liar": {verdict.Confirming, 1}, "a share": {verdict.Sampling, -1}} {
+		g := newRegion(newRoster(3), 0)
+		for range 100 {
+			g.run(5*time.Minute, verdict.Verdict{}, g.doubt(c.urgency, c.asker))
+		}
+
+		outage := g.now
+		g.run(time.Minute, verdict.Verdict{}, g.doubt(verdict.Confirming, -1))
+		if n := g.count(outage, true); n < 5 {
+			t.Errorf("after %s: %d canaries in the first minute of an outage", name, n)
+		}
+	}
+}

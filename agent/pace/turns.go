@@ -1,0 +1,113 @@
+package pace
+
+import (
+	"cmp"
+	"hash/fnv"
+	"slices"
+	"time"
+
+	"mailquorum/internal/verdict"
+)
+
+// stream is one schedule: that of a service, or of a route past the gateway. Its turns follow the wall
+// clock, so all regions count them alike without asking each other.
+type stream struct {
+	service  int
+	routes   []int
+	regions  []int
+	interval time.Duration
+	phase    time.Duration // by which its turns follow the multiples of the interval
+	rank     int64         // of its domain in the group; it shifts whose turn it is
+
+	next time.Time
+	turn int64 // the number of the turn at next
+}
+
+// planTurns spreads the domains of each group evenly over their interval. Their order is that of a hash,
+// so that the domains of one customer do not follow each other.
+func (p *Pacer) planTurns(now time.Time) {
+	for _, group := range p.roster.Groups() {
+		name := func(service int) string { return p.roster.Services[service].Name }
+		offset := hashFraction(name(group[0]))
+		slices.SortFunc(group, func(a, b int) int { return cmp.Compare(hashFraction(name(a)), hashFraction(name(b))) })
+
+		for rank, service := range group {
+			s := &p.roster.Services[service]
+			if p.lanes[service] == nil {
+				continue
+			}
+
+			add := func(interval time.Duration, routes ...int) {
+				phase := (offset + float64(rank)) / float64(len(group))
+				st := &stream{service: service, routes: routes, regions: p.roster.Senders(*s), interval: interval, rank: int64(rank)}
+				st.phase = time.Duration(phase * float64(interval))
+				st.advance(now)
+				p.streams = append(p.streams, st)
+			}
+
+			add(s.Interval, verdict.Set(1<<s.TurnRoutes()-1).Members()...)
+			for route := s.TurnRoutes(); route < len(s.Routes); route++ {
+				add(s.Routes[route].Interval, route)
+			}
+		}
+	}
+}
+
+func hashFraction(s string) float64 {
+	h := fnv.New64a()
+	h.Write([]byte(s))
+	x := h.Sum64() * 0x9e3779b97f4a7c15 // FNV alone leaves the high bits of short names alike
+	return float64(x>>11) / (1 << 53)
+}
+
+// advance moves on to the first turn after now.
+func (st *stream) advance(now time.Time) {
+	since := time.Duration(now.UnixNano()) - st.phase
+	st.turn = int64(since/st.interval) + 1
+	st.next = now.Add(st.interval - since%st.interval)
+}
+
+// assign returns the region and the route of the present turn. Each region goes through all routes.
+func (st *stream) assign() (region, route int) {
+	turn := st.turn + st.rank
+	n := int64(len(st.regions))
+	return st.regions[turn%n], st.routes[(turn%n+turn/n)%int64(len(st.routes))]
+}
+
+// takeTurns sends the region's own scheduled canaries, and stands in for those that would show nothing.
+func (p *Pacer) takeTurns(now time.Time, result *verdict.Result, plan *Plan) {
+	for _, st := range p.streams {
+		if !st.next.After(now) {
+			region, route := st.assign()
+			if l := p.lane(st.service, route); region == p.region && l != nil {
+				l.sent = now
+				plan.Canaries = append(plan.Canaries, Due{Route: l.Route})
+			}
+			p.standIn(now, st, result.Verdicts[st.service], plan)
+			st.advance(now)
+		}
+		plan.wakeBy(st.next)
+	}
+}
+
+// standIn sends a further canary if the turn has fallen on a region or route that fails by itself. That one
+// keeps its turn, since only its canaries can show that it works again.
+func (p *Pacer) standIn(now time.Time, st *stream, v *verdict.Verdict, plan *Plan) {
+	region, route := st.assign()
+	if v == nil || !v.UnfitRegions.Has(region) && !v.UnfitRoutes.Has(route) || route >= p.roster.Services[st.service].TurnRoutes() {
+		return
+	}
+
+	if v.UnfitRegions.Has(region) {
+		fit := slices.DeleteFunc(slices.Clone(st.regions), v.UnfitRegions.Has)
+		if len(fit) == 0 {
+			return
+		}
+		region = fit[st.turn/int64(len(st.regions))%int64(len(fit))]
+	}
+
+	if region == p.region {
+		routes := verdict.Set(1<<len(st.routes)-1) &^ v.UnfitRoutes
+		p.sendFollowUp(now, p.selectLanes([]int{st.service}, routes), standingIn, -1, plan)
+	}
+}

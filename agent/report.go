@@ -1,0 +1,305 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"mailquorum/agent/observer"
+	"mailquorum/agent/pace"
+	"mailquorum/internal/node"
+	"mailquorum/internal/observation"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/verdict"
+	"mailquorum/internal/vote"
+	"mailquorum/internal/wire"
+	"mailquorum/probes"
+	"mailquorum/probes/smtp"
+)
+
+// maxMeshHealth is the worst mesh health score with which a region still trusts itself.
+const maxMeshHealth = 2
+
+// observerKey names the observer's saved state in the journal.
+const observerKey = "observer/state"
+
+// reporter guards the region's observer and pacer, and connects them to the node's reports. It is safe for
+// concurrent use. The node may be called under its lock, and never calls it under its own.
+type reporter struct {
+	node    *node.Node
+	journal *recorder
+	routes  []*route
+	byPlace map[observer.Route]*route
+	started time.Time
+
+	// Each of these has the capacity 1.
+	changed   chan struct{} // peers should hear of an observation at once
+	stepDue   chan struct{} // the plan may have changed
+	unchecked chan struct{} // a failure waits for a round of controls
+	lookupDue chan struct{} // trouble waits for a lookup of MX records
+
+	mu          sync.Mutex
+	observer    *observer.Observer
+	pacer       *pace.Pacer
+	result      *verdict.Result // of the newest step; nil before the first
+	votes       []wire.Vote     // of the newest report
+	lastTick    time.Time
+	pruned      time.Time
+	wantsLookup map[int]bool // by service
+}
+
+// newReporter restores the region's observations and its spent reserves from the journal.
+func newReporter(n *node.Node, j *recorder, routes []*route) (*reporter, error) {
+	now := time.Now()
+	v := &reporter{
+		node:        n,
+		journal:     j,
+		routes:      routes,
+		byPlace:     map[observer.Route]*route{},
+		started:     now,
+		changed:     make(chan struct{}, 1),
+		stepDue:     make(chan struct{}, 1),
+		unchecked:   make(chan struct{}, 1),
+		lookupDue:   make(chan struct{}, 1),
+		lastTick:    now,
+		wantsLookup: map[int]bool{},
+	}
+
+	var places []observer.Route
+	for _, r := range routes {
+		places = append(places, r.place)
+		v.byPlace[r.place] = r
+	}
+	region := n.Roster.RegionIndex(n.Self.Region)
+	v.observer = observer.New(n.Roster, region, places)
+	v.pacer = pace.New(now, n.Roster, region, places, v.observer.IsUseful)
+
+	var saved observer.Saved
+	if err := j.loadJSON(observerKey, &saved); err != nil {
+		return nil, fmt.Errorf("restoring the observations: %w", err)
+	}
+	v.observer.Restore(now, saved)
+	if err := v.loadFacts(); err != nil {
+		return nil, fmt.Errorf("restoring the facts of the domains: %w", err)
+	}
+	if err := v.replayJournal(now); err != nil {
+		return nil, fmt.Errorf("restoring the observations: %w", err)
+	}
+
+	v.observer.Prune(now)
+	return v, nil
+}
+
+// replayJournal passes the last day's canaries that have an outcome to the observer and the pacer.
+func (v *reporter) replayJournal(now time.Time) error {
+	byName := map[string]*route{}
+	for _, r := range v.routes {
+		byName[r.Name] = r
+	}
+
+	return v.journal.skipDamaged(v.journal.All(now.Add(-roster.Day), now, func(c probes.Canary) {
+		r := byName[c.Route]
+		if r == nil {
+			v.pacer.ReplayRemoved(c.Sent, c.Confirm)
+			return
+		}
+
+		v.pacer.Replay(r.place, c.Sent, c.Confirm, c.Outcome.HasArrived())
+		if !c.Outcome.Open() {
+			r.agent.state.restoreGreylist(r, c)
+			v.observer.RecordCanary(now, r.place, c, false)
+		}
+	}))
+}
+
+// resumeCanary takes a canary that was in flight when the previous process ended.
+func (v *reporter) resumeCanary(now time.Time, r *route, c probes.Canary) {
+	if now.Sub(c.Sent) < v.node.Timing.Window {
+		v.recordCanary(now, r, c)
+	}
+}
+
+// update passes an event to the observer. If the observations have changed, and that is news or mail is in
+// trouble, it has them reported at once.
+func (v *reporter) update(isNews bool, event func(o *observer.Observer)) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+
+	before := v.observer.Feed().Revision()
+	event(v.observer)
+	if v.observer.NeedsControls() {
+		trySend(v.unchecked)
+	}
+	if v.observer.Feed().Revision() != before && (isNews || v.isAlert()) {
+		trySend(v.changed)
+	}
+	trySend(v.stepDue)
+}
+
+// isAlert reports whether the verdict has doubts, or the region has just started. The caller holds the lock.
+func (v *reporter) isAlert() bool {
+	return v.result == nil || len(v.result.Doubts) > 0 || time.Since(v.started) < v.node.Timing.Overdue
+}
+
+// recordCanary records a canary's present state.
+func (v *reporter) recordCanary(now time.Time, r *route, c probes.Canary) {
+	// Mail that was refused after DATA may still arrive. If that refusal was about our own account, or if
+	// there was no reply at all, its absence says nothing.
+	isAwaited := c.Outcome == probes.InFlight ||
+		c.Outcome == probes.Ambiguous && c.Stage == probes.StageData && smtp.UndeliveredOutcome(c.Reply) == probes.Failed
+
+	// Greylisting lets a canary through only at a later attempt. One that gets none says nothing.
+	if c.Outcome == probes.Throttled && c.Greylisted == 0 && announcesGreylisting(&probes.Error{Stage: c.Stage, Reply: c.Reply}) {
+		c.Outcome = probes.Unknown
+	}
+
+	v.update(!c.Outcome.Open() && c.Outcome != probes.Delivered, func(o *observer.Observer) {
+		o.RecordCanary(now, r.place, c, isAwaited)
+		if !c.Outcome.HasArrived() {
+			return
+		}
+
+		facts := o.Facts(r.serviceIndex)
+		facts.RecordArrival(now, c, isInbound(r.service()) && !r.isWitness)
+		if facts.IsUnsettled(r.Name) {
+			v.pacer.Recheck(now, r.place)
+		}
+	})
+}
+
+// recordLook records a look at the routes' mailbox that was complete, except for mail sent before unread.
+func (v *reporter) recordLook(now time.Time, routes []*route, began, unread time.Time) {
+	v.update(true, func(o *observer.Observer) {
+		for _, r := range routes {
+			o.RecordLook(now, r.place, began, unread)
+		}
+	})
+}
+
+func (v *reporter) recordFailedLook(now time.Time, routes []*route, err *probes.Error) {
+	v.update(true, func(o *observer.Observer) {
+		for _, r := range routes {
+			o.RecordFailedLook(now, r.place, err)
+		}
+	})
+}
+
+func (v *reporter) recordControls(passed, total int) {
+	v.update(true, func(o *observer.Observer) { o.RecordControls(time.Now(), passed, total) })
+}
+
+// noteReport follows each report that the node has heard or sent. It may have changed the verdict, and
+// may show that our clock is wrong.
+func (v *reporter) noteReport(now time.Time) {
+	isWrong := v.node.IsClockWrong()
+	v.update(false, func(o *observer.Observer) { o.SetBadClock(now, isWrong) })
+}
+
+// checkHealth makes the region abstain while its ticks come far too late or its mesh links are slow.
+func (v *reporter) checkHealth(now time.Time) {
+	health := v.node.MeshStats().Health
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.observer.SetStarved(now, now.Sub(v.lastTick) > v.node.Timing.Fresh || health > maxMeshHealth)
+	v.lastTick = now
+
+	if now.Sub(v.pruned) >= v.node.Timing.Ticket {
+		v.pruned = now
+		v.observer.Prune(now)
+	}
+}
+
+// step returns the canaries to send, and the routes whose mailboxes to read.
+func (v *reporter) step() (plan pace.Plan, looks []observer.Route) {
+	result := v.node.Judge()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+
+	now := time.Now()
+	v.result = result
+	plan = v.pacer.Step(now, result)
+	looks, next := v.observer.Looks(now)
+	if !next.IsZero() && next.Before(plan.Next) {
+		plan.Next = next
+	}
+	return plan, looks
+}
+
+func (v *reporter) saveLearned() {
+	v.mu.Lock()
+	saved := v.observer.Save()
+	v.mu.Unlock()
+
+	v.journal.saveJSON(observerKey, saved)
+	v.saveFacts()
+}
+
+// view returns how a route's newest canary has fared.
+func (v *reporter) view(r *route) vote.Vote {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.observer.View(r.place)
+}
+
+// useFeed implements node.Job.UseFeed.
+func (v *reporter) useFeed(use func(*observation.Feed)) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	use(v.observer.Feed())
+}
+
+// fillReport adds what the region says of itself to its report.
+func (v *reporter) fillReport(now time.Time, report *wire.Report) {
+	result := v.node.Judge()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+
+	v.result = result
+	reason, since := v.observer.Abstention(now)
+	if reason != vote.None {
+		report.Abstains = reason
+		report.AbstainsSince = v.node.WallTime(since).UnixMilli()
+	}
+
+	for service := range v.allFacts {
+		b, _ := result.Verdicts[service].BallotOf(v.node.Self.Region)
+		own := wire.Vote{Service: uint16(service), Opinion: b.Vote.Opinion, Reason: b.Vote.Reason}
+		switch {
+		case !b.Fresh: // this is its first report
+			own.Reason = vote.Starting
+		case own.Reason == vote.Starting && !b.IsVouched && now.Sub(v.started) > v.node.Timing.Ticket:
+			own.Reason = vote.NoData
+		}
+		report.Votes = append(report.Votes, own)
+	}
+	v.votes = report.Votes
+	v.addFacts(now, report)
+}
+
+// reportedOpinions returns the votes of the newest report, by the index of the service.
+func (v *reporter) reportedOpinions() map[int]vote.Opinion {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+
+	opinions := map[int]vote.Opinion{}
+	for _, own := range v.votes {
+		opinions[int(own.Service)] = own.Opinion
+	}
+	return opinions
+}
+
+// reportChanges has the node report when an observation is news, until ctx ends. It does so at most ten
+// times in Timing.Alert, since a backlog can deliver thousands of canaries in a second.
+func (v *reporter) reportChanges(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-v.changed:
+		}
+
+		v.node.ReportNow()
+		wait(ctx, max(v.node.Timing.Alert/10, v.node.Roster.TallyPause()))
+	}
+}

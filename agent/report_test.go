@@ -1,0 +1,106 @@
+package agent
+
+import (
+	"testing"
+	"time"
+
+	"mailquorum/internal/demo/mailsim"
+	"mailquorum/internal/secret"
+	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/vote"
+	"mailquorum/internal/wire"
+	"mailquorum/probes"
+)
+
+// warmUp waits until the mail arrives.
+func (w *world) warmUp() {
+	w.Helper()
+	time.Sleep(2 * w.agent.timing.Interval)
+	if v := w.ballot().Vote; !w.isUp() {
+		w.Fatalf("the vote is %+v while all is well", v)
+	}
+}
+
+// recordFailure tells the reporter that a canary of the route could not connect.
+func (w *world) recordFailure(r *route) {
+	c := probes.Canary{ID: probes.NewID(), Sent: time.Now(), Outcome: probes.Failed, Stage: probes.StageConnect}
+	w.agent.reporter.recordCanary(time.Now(), r, c)
+}
+
+// Otherwise the region would report an outage as soon as its own network is back.
+func TestFailuresWhileControlsFailAreNoEvidence(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		w.warmUp()
+		w.provider.Set(mailsim.Hold) // so that no follow-up canary clears the doubt
+		w.recordFailure(w.agent.routes[0])
+
+		w.agent.reporter.recordControls(3, 3)
+		time.Sleep(time.Second)
+		if !w.hasFailure() {
+			t.Errorf("the controls pass, but the failure does not count: %+v", w.ballot())
+		}
+
+		w.agent.reporter.recordControls(0, 3)
+		time.Sleep(time.Second)
+		if w.hasFailure() {
+			t.Errorf("the controls fail, but the failure still counts: %+v", w.ballot())
+		}
+	})
+}
+
+// A process that was stopped or had no CPU sees timeouts that are not the provider's.
+func TestAStarvedAgentAbstains(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		// This reporter's node does not run, so only the test ticks, and the mesh has no bad links.
+		v, err := newReporter(newNode(w, w.roster), w.agent.journal, w.agent.routes)
+		if err != nil {
+			w.Fatal(err)
+		}
+
+		timing := w.agent.timing
+		for _, pause := range []time.Duration{timing.Alert, 2 * timing.Fresh, timing.Alert} {
+			time.Sleep(pause)
+			v.checkHealth(time.Now())
+
+			got, _ := v.observer.Abstention(time.Now())
+			if (got == vote.Starved) != (pause > timing.Fresh) {
+				t.Errorf("a tick after %v: %+v", pause, got)
+			}
+		}
+	})
+}
+
+func TestAnAgentWithoutLinksAbstains(t *testing.T) {
+	inWorld(t, func(cfg *Config) {
+		cfg.Node = newNode(t, wiretest.NewRoster([]string{"mail"}, "here", "there", "beyond"))
+	}, func(w *world) {
+		time.Sleep(2 * time.Minute)
+		if v := w.ballot().Vote; v.Opinion != vote.Abstain || v.Reason != vote.Starved {
+			t.Errorf("%+v", v)
+		}
+	})
+}
+
+func TestAReportNamesARefusedAccount(t *testing.T) {
+	inWorld(t, func(cfg *Config) { cfg.Routes[0].Submit.Password = secret.New("expired") }, func(w *world) {
+		time.Sleep(w.agent.timing.Interval)
+
+		var report wire.Report
+		w.agent.fillReport(time.Now(), &report)
+		if len(report.Faults) != 1 || report.Faults[0].Part != wire.Route || report.Faults[0].Name != "here-mail" {
+			t.Errorf("%+v", report.Faults)
+		}
+	})
+}
+
+func TestAStoppingAgentSavesWhatItHasLearned(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		w.warmUp()
+		w.stop()
+		w.start()
+
+		if learned, err := w.journal.LoadLearned(observerKey); learned == nil || err != nil {
+			t.Errorf("learned %q: %v", learned, err)
+		}
+	})
+}

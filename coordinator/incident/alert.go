@@ -1,0 +1,215 @@
+package incident
+
+import (
+	"cmp"
+	"fmt"
+	"hash/crc32"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"mailquorum/internal/api"
+)
+
+// alert is what people were told about the newest epoch. Its timers only space out the updates.
+type alert struct {
+	Alerted api.Level // of the last notification; "" if nobody was told
+	Pages   int
+	Paged   time.Time // the start of the last outage that woke somebody
+
+	ToldScope      []api.Scope // of the last notice
+	ToldFindings   string      // of the last notice that changed the alert
+	ToldRecovering bool
+
+	Lowerings, Renamings, ScopeLines int
+
+	lowerSince, joinSince, nameSince, scopeSince time.Time
+}
+
+// backoff returns the wait before a change that was announced n times before. It starts at first, grows
+// fourfold each time, and ends at Timing.Reopen.
+func (w *view) backoff(first time.Duration, n int) time.Duration {
+	return min(first<<(2*min(uint(n), 5)), w.timing.Reopen)
+}
+
+// announcedRelapses is how many relapses get lines in the time line. After them an incident is known to be intermittent.
+const announcedRelapses = 2
+
+// announceRecovery moves the incident between open and recovering. Delays come and go, so only an outage announces that.
+func (m *Machine) announceRecovery() []Notice {
+	s := &m.s
+	switch works := s.worstLevel() == ""; {
+	case works && s.State == api.IncidentOpen:
+		s.State = api.IncidentRecovering
+		s.Back = m.now
+		if s.Level != api.LevelOutage {
+			return nil
+		}
+
+		s.Recovered = cmp.Or(s.Recovered, s.recoveryTime())
+		s.ToldRecovering = s.Relapses < announcedRelapses
+		if s.ToldRecovering {
+			return []Notice{m.announce(NoticeRecovering, time.Time{})}
+		}
+	case !works && s.State == api.IncidentRecovering:
+		s.State = api.IncidentOpen
+		s.Relapses++
+		if s.ToldRecovering {
+			s.ToldRecovering = false
+			return []Notice{m.announce(NoticeReopened, time.Time{})}
+		}
+	}
+	return nil
+}
+
+// updateAlert raises or lowers the incident, or adds services to its alert.
+func (m *Machine) updateAlert() []Notice {
+	s := &m.s
+	worst := s.worstLevel()
+	hasJoined := slices.ContainsFunc(s.Members, func(x *member) bool {
+		isUntold := x.Level != "" && !x.Told
+		return isUntold || !x.NewOutage.IsZero()
+	})
+	isGathered := hasLasted(&s.joinSince, m.now, hasJoined, m.timing.Gather)
+
+	isLower := s.Level == api.LevelOutage && worst == api.LevelDegraded
+	isLowered := hasLasted(&s.lowerSince, m.now, isLower, m.backoff(m.timing.Gather, s.Lowerings))
+
+	hasNewName := worst != "" && findings(&s.outage) != s.ToldFindings
+	isRenamed := hasLasted(&s.nameSince, m.now, hasNewName, m.backoff(m.timing.FollowUp, s.Renamings))
+
+	switch {
+	case s.Level == api.LevelDegraded && worst == api.LevelOutage:
+		s.Level = api.LevelOutage
+		return []Notice{m.announceAlert(NoticeRaised)}
+	case s.Alerted != s.Level && s.isDue():
+		return []Notice{m.announceAlert(NoticeLasting)}
+	case isLowered:
+		s.Level = api.LevelDegraded
+		s.Lowerings++
+		return []Notice{m.announceAlert(NoticeLowered)}
+	case isGathered:
+		return []Notice{m.announceAlert(NoticeJoined)}
+	case isRenamed && !hasJoined:
+		s.Renamings++
+		return []Notice{m.announceAlert(NoticeNamed)}
+	}
+	return nil
+}
+
+// announceAlert returns a notice that changes the alert, if the incident is due for one. A new outage
+// wakes somebody, unless it began within Timing.Repage of the last one that did.
+func (m *Machine) announceAlert(kind NoticeKind) Notice {
+	s := &m.s
+	var waking []string
+	paged := s.Paged
+	for _, x := range s.Members {
+		if x.NewOutage.Sub(paged) >= m.timing.Repage {
+			waking = append(waking, x.Service)
+			s.Paged = later(s.Paged, x.NewOutage)
+		}
+		x.Told = x.Told || x.Level != ""
+		x.NewOutage = time.Time{}
+	}
+
+	if waking != nil {
+		s.Pages++
+	}
+	waking = m.assignPages(waking)
+
+	s.ToldFindings = findings(&s.outage)
+	s.nameSince = time.Time{}
+	n := m.announce(kind, time.Time{})
+	n.Page = waking != nil
+	n.Waking = waking
+	n.Text += addedUpText(m.view, waking)
+	if s.Pages == 0 {
+		n.Text += pendingText(&s.outage)
+	}
+
+	// A ticket hears nothing of a short outage in between.
+	endsShortOutage := kind == NoticeLowered && s.Alerted != ""
+	isNews := s.isDue() && !endsShortOutage
+	n.Early = !isNews && s.Alerted != api.LevelOutage
+	if !n.Early {
+		s.Alerted = s.Level
+	}
+	return n
+}
+
+// assignPages records which page names each outage first. A further page takes all that are not
+// named yet, so assignPages returns waking with these.
+func (m *Machine) assignPages(waking []string) []string {
+	page := 1
+	if waking != nil {
+		page = m.s.Pages
+	}
+
+	for _, x := range m.s.Members {
+		if x.Level != api.LevelOutage || !x.Due || x.Page > 0 {
+			continue
+		}
+		x.Page = page
+		if page > 1 && !slices.Contains(waking, x.Service) {
+			waking = append(waking, x.Service)
+		}
+	}
+	return waking
+}
+
+// announceScope adds a line to the time line if the scope has differed from the last one for a while. An
+// incident that keeps changing ends up with a line an hour.
+func (m *Machine) announceScope() []Notice {
+	s := &m.s
+	worst := s.worstVerdict()
+	isEvident := s.worstLevel() == s.Level && (worst.IsBlocked() || worst.Share != nil)
+	hasChanged := isEvident && !reflect.DeepEqual(s.scope(), s.ToldScope)
+	if !hasLasted(&s.scopeSince, m.now, hasChanged, m.backoff(m.timing.Overdue, s.ScopeLines)) {
+		return nil
+	}
+
+	s.ScopeLines++
+	return []Notice{m.announce(NoticeScope, time.Time{})}
+}
+
+// announce returns a notice, and remembers it as announced.
+func (m *Machine) announce(kind NoticeKind, happened time.Time) Notice {
+	s := &m.s
+	n := m.Current()
+	n.Kind = kind
+	n.At = m.now
+	n.Happened = happened
+	n.Page = kind == NoticeClosed && n.Pages > 0
+	n.Early = s.Alerted == ""
+	if v := s.worstVerdict(); v.N > 0 {
+		n.Votes = v.Table(m.now)
+	}
+	n.Text = noticeText(&s.outage, n)
+
+	// Coordinators may see different services first, so only a join counts them.
+	n.Revision = fmt.Sprintf("%s-%d", s.Level, s.Lowerings)
+	switch kind {
+	case NoticeNamed:
+		n.Revision += fmt.Sprintf("-%08x", crc32.ChecksumIEEE([]byte(s.ToldFindings)))
+	case NoticeJoined:
+		n.Revision += fmt.Sprintf("-%d-%d-%d", len(s.Members), len(s.Downtime), len(n.Pending))
+	}
+
+	s.ToldScope = n.Scope
+	s.scopeSince = time.Time{}
+	return n
+}
+
+// findings sums up the names and changes that the alert should give.
+func findings(o *outage) string {
+	var parts, services []string
+	for _, x := range o.Members {
+		services = append(services, x.Service)
+		parts = append(parts, fmt.Sprint(x.Suspects))
+	}
+	if o.inferredServices() != nil {
+		parts = append(parts, "all domains")
+	}
+	return strings.Join(slices.Concat(sortedSet(parts), changeTexts(o.view, services)), " ")
+}

@@ -1,0 +1,590 @@
+package incident
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/verdict"
+	"mailquorum/internal/vote"
+	"mailquorum/internal/wire"
+)
+
+// outage is a provider's newest delivery incident: which services it hits, how badly, and who is suspected.
+type outage struct {
+	*view `json:"-"`
+
+	// Of the incident, over all its epochs.
+	First     uint64 // the epoch that names it
+	Began     time.Time
+	Recovered time.Time
+	ReadOnly  bool // it began with mailboxes that could not be read, while sending worked
+	IsPartial bool // this coordinator has missed an earlier epoch
+	Relapses  int
+	Services  []string
+	Downtime  []api.Downtime
+
+	// Of the newest epoch.
+	Epoch   uint64
+	Repeats int               // see api.AlertID; only an incident from version 0.2.0 has any
+	State   api.IncidentState // "" before the first incident
+	Level   api.Level
+	Onset   time.Time // the first failure
+	Opened  time.Time
+	Back    time.Time // the newest recovery
+	Closed  time.Time // of this epoch, or while it is open, of the one before
+	Members []*member
+
+	isHandedOver bool // the last epoch was closed because other suspects have begun a new outage
+}
+
+// member is a service that the newest epoch has hit.
+type member struct {
+	Service  string
+	Level    api.Level // outage, degraded, or "" once its mail flows again
+	Blocked  time.Time // until when its downtime is booked
+	Losing   bool      // its failing share is an outage
+	Suspects []roster.Party
+
+	HitRegions, HitRoutes []string
+	ShareSeen             time.Time // when a share of its mail last failed
+
+	Due       bool      // its outage has lasted long enough to page
+	SlowDue   bool      // its failing share has lasted long enough for a ticket
+	NewOutage time.Time // the start of a due outage that the alert does not name yet
+	Told      bool      // the alert names it
+	Page      int       // the first page that named its outage, from 1; 0: none
+
+	candidate      []roster.Party // that the verdict names now
+	candidateSince time.Time
+}
+
+func (o *outage) isOpen() bool {
+	return o.State == api.IncidentOpen || o.State == api.IncidentRecovering
+}
+
+// findMember returns the service's part in the open incident, or nil.
+func (o *outage) findMember(service string) *member {
+	i := slices.IndexFunc(o.Members, func(x *member) bool { return x.Service == service })
+	if i >= 0 && o.isOpen() {
+		return o.Members[i]
+	}
+	return nil
+}
+
+// isHit reports whether a service belongs in an incident: it is in trouble, or in the hold after a
+// blockage for which no incident was closed yet.
+func (o *outage) isHit(service string) bool {
+	v := o.verdict(service)
+	if v.Share != nil && !v.Share.IsInferred(service) && v.Share.Length() >= o.timing.Glitch {
+		return true
+	}
+	if len(v.Blockages) == 0 {
+		return false
+	}
+
+	c := o.course(service)
+	b := c.newest()
+	isInHold := o.now.Before(c.holdEnd()) && b.Until.After(o.Closed)
+	return !b.IsInferred(service) && (b.IsCurrent || isInHold)
+}
+
+// adopt goes on counting after the incidents that this coordinator has missed.
+func (o *outage) adopt(r wire.Record) {
+	closed := r.ClosedTime()
+	if closed.After(o.now) {
+		closed = o.now
+	}
+
+	first := r.First
+	if first > r.Closed {
+		first = 0 // it names the open epoch
+	}
+	*o = outage{view: o.view, Epoch: r.Closed, First: first, Closed: later(o.Closed, closed), IsPartial: true}
+}
+
+// begin starts the next epoch, for the trouble of a service. Trouble of the same kind and service within
+// Timing.Reopen of a close continues that incident, unless a coordinator that has opened it says otherwise.
+func (o *outage) begin(service string, peers wire.Record) NoticeKind {
+	v := o.verdict(service)
+	c := o.course(service)
+	f := v.Trouble()
+	if v.Blockage() != nil || f == nil {
+		f = &c.blockages[0].Finding
+	}
+	isReadOnly := f.Cause.Reason == vote.Unreadable
+
+	isSoon := o.First > 0 && f.From.Sub(o.Closed) < o.timing.Reopen && !o.isHandedOver
+	isAlike := isReadOnly == o.ReadOnly && slices.Contains(o.Services, service)
+	if o.Services == nil { // it has missed the last incident, and knows only the observations
+		isAlike = c.relapses > 0
+	}
+
+	o.Epoch++
+	first := o.Epoch
+	if peers.Opened == o.Epoch && peers.First > 0 {
+		first = peers.First
+	} else if isSoon && isAlike {
+		first = o.First
+	}
+
+	onset := f.First
+	if !o.isHandedOver {
+		onset = later(onset, earlier(o.Back, f.From))
+	}
+
+	next := outage{view: o.view, First: first, Epoch: o.Epoch, State: api.IncidentOpen, Opened: o.now, Closed: o.Closed}
+	next.Onset = onset.Truncate(time.Second).UTC()
+	if o.isHandedOver {
+		next.Closed = o.Back
+	}
+
+	if first == o.First && o.Services != nil {
+		next.Began = o.Began
+		next.Recovered = o.Recovered
+		next.ReadOnly = o.ReadOnly
+		next.IsPartial = o.IsPartial
+		next.Relapses = o.Relapses + 1
+		next.Services = o.Services
+		next.Downtime = o.Downtime
+		*o = next
+		return NoticeReturned
+	}
+
+	next.Began = next.Onset
+	next.ReadOnly = isReadOnly
+	next.IsPartial = first != next.Epoch
+	*o = next
+	return NoticeOpened
+}
+
+// end closes the epoch.
+func (o *outage) end(at time.Time) {
+	for _, x := range o.Members {
+		o.endDowntime(x, "")
+	}
+	if o.Level == api.LevelOutage {
+		o.Recovered = cmp.Or(o.Recovered, o.recoveryTime())
+	}
+	o.Recovered = cmp.Or(o.Recovered, o.Back)
+	o.State = api.IncidentClosed
+	o.Closed = at
+}
+
+// updateMembers lets each service in trouble join, and updates all members.
+func (o *outage) updateMembers() {
+	for _, service := range o.services {
+		if o.findMember(service) == nil && o.isHit(service) {
+			o.Members = append(o.Members, &member{Service: service, Blocked: o.Closed})
+			o.Services = sortedSet(append(o.Services, service))
+		}
+	}
+
+	for _, x := range o.Members {
+		o.updateLevel(x)
+		o.updateSuspects(x)
+	}
+	for _, x := range o.Members {
+		o.updateDue(x)
+	}
+}
+
+// lastingLoss is the part of the mail that must be lost for a failing share to remain an outage.
+const lastingLoss = 0.1
+
+// updateLevel books a member's downtime, and decides between outage, degraded and working.
+func (o *outage) updateLevel(x *member) {
+	v := o.verdict(x.Service)
+	c := o.course(x.Service)
+	if x.Level == "" && len(c.blockages) > 0 && c.blockages[0].From.After(x.Blocked) {
+		x.Due = false // its last outage was over, although other services have kept the incident open
+	}
+
+	sh := v.Share
+	x.Losing = sh != nil && (!sh.LosingSince.IsZero() || x.Losing && sh.Lost >= lastingLoss)
+	if sh != nil {
+		x.ShareSeen = o.now
+	}
+	if x.Losing && o.openDowntime(x.Service) == nil && !sh.LosingSince.IsZero() {
+		o.book(x, sh.LosingSince, sh.Until)
+	}
+
+	for _, b := range c.blockages {
+		if b.Until.After(x.Blocked) && (b.Ended.IsZero() || o.now.Before(c.holdEnd()) || x.Level != "") {
+			if !x.Losing && b.From.After(x.Blocked) {
+				o.endDowntime(x, x.Level)
+			}
+			o.book(x, b.From, b.Until)
+			x.HitRegions = b.Regions
+			x.HitRoutes = b.Routes
+		}
+	}
+
+	switch {
+	case x.Losing:
+		o.book(x, sh.Until, sh.Until)
+	case v.Blockage() != nil:
+		o.book(x, x.Blocked, x.Blocked)
+	case sh != nil:
+		o.endDowntime(x, api.LevelDegraded)
+	case !v.IsBlind() || !o.isWatched(x.Service) || len(c.blockages) > 0:
+		o.endDowntime(x, "")
+	}
+
+	if f := v.Trouble(); f != nil {
+		x.HitRegions = f.Regions
+		x.HitRoutes = f.Routes
+	}
+}
+
+// book records that a member's mail did not get through in some time. It extends the open downtime, if there is
+// one, or the last one if late observations show that it lasted longer.
+func (o *outage) book(x *member, from, until time.Time) {
+	isLast := func(d api.Downtime) bool { return d.Service == x.Service && d.To.Equal(x.Blocked) && from.Before(d.To) }
+	if i := slices.IndexFunc(o.Downtime, isLast); i >= 0 && o.openDowntime(x.Service) == nil {
+		o.Downtime[i].To = time.Time{}
+	}
+
+	from = later(from, x.Blocked)
+	if o.openDowntime(x.Service) == nil {
+		if x.Level == "" {
+			x.Suspects = nil
+		}
+		if x.Level == api.LevelDegraded && from.Sub(x.Blocked) >= 2*o.timing.Repage {
+			x.Due = false // its mail had got through for so long that this is a new outage
+		}
+		o.Downtime = append(o.Downtime, api.Downtime{Service: x.Service, From: from.UTC()})
+	}
+	x.Level = api.LevelOutage
+	x.Blocked = later(from, until)
+}
+
+// bookUntil books the blockages that had ended when another coordinator closed the incident.
+func (o *outage) bookUntil(closed time.Time) {
+	for _, x := range o.Members {
+		for _, b := range o.verdict(x.Service).Blockages {
+			if b.Until.After(x.Blocked) && b.Until.Before(closed) {
+				if b.From.After(x.Blocked) {
+					o.endDowntime(x, x.Level)
+				}
+				o.book(x, b.From, b.Until)
+			}
+		}
+	}
+}
+
+// endDowntime ends a member's open downtime with its last failure, and gives it a level.
+func (o *outage) endDowntime(x *member, level api.Level) {
+	if d := o.openDowntime(x.Service); d != nil {
+		d.To = later(d.From, x.Blocked).UTC()
+	}
+	if level != api.LevelOutage {
+		x.NewOutage = time.Time{}
+	}
+	x.Level = level
+}
+
+// openDowntime returns the service's downtime that still lasts, or nil.
+func (o *outage) openDowntime(service string) *api.Downtime {
+	for i, d := range slices.Backward(o.Downtime) {
+		if d.Service == service && d.To.IsZero() {
+			return &o.Downtime[i]
+		}
+	}
+	return nil
+}
+
+// lastDowntime returns when the last downtime ended, or zero.
+func (o *outage) lastDowntime() (end time.Time) {
+	for _, d := range o.Downtime {
+		end = later(end, d.To)
+	}
+	return end
+}
+
+// recoveryTime returns when a quorum saw mail arrive again after the last downtime, or else when that ended.
+func (o *outage) recoveryTime() time.Time {
+	end := o.lastDowntime()
+	at := end
+	for _, x := range o.Members {
+		for _, b := range o.verdict(x.Service).Blockages {
+			if b.Until.After(o.Onset) && !b.From.After(end) {
+				at = later(at, b.Ended.UTC())
+			}
+		}
+	}
+	return at
+}
+
+// updateSuspects follows the parties that the verdict names. They are a label, like the level, and no part
+// of the alert's key. A new name must stand for a while, and a service that recovers names nobody new.
+func (o *outage) updateSuspects(x *member) {
+	v := o.verdict(x.Service)
+	named := o.service(x.Service).Path.List(v.Suspects)
+	if x.Level == "" || v.Blockage() != nil && !v.IsBlocked() {
+		named = nil
+	}
+	if x.Suspects == nil {
+		x.Suspects = named
+	}
+	if !slices.Equal(named, x.candidate) {
+		x.candidate = named
+		x.candidateSince = o.now
+	}
+
+	isNew := named != nil && !slices.Equal(named, x.Suspects)
+	if isNew && o.now.Sub(x.candidateSince) >= o.timing.Rename {
+		o.splitDowntime(x, named)
+		x.Suspects = named
+	}
+	if d := o.openDowntime(x.Service); d != nil {
+		d.Suspects = x.Suspects
+	}
+}
+
+// splitDowntime begins a new downtime if the culprit has changed. A name that only narrows the last one, or
+// corrects an early guess, holds for the downtime so far.
+func (o *outage) splitDowntime(x *member, named []roster.Party) {
+	d := o.openDowntime(x.Service)
+	isNarrower := !slices.ContainsFunc(named, func(p roster.Party) bool { return !slices.Contains(x.Suspects, p) })
+	if d == nil || isNarrower || x.Blocked.Sub(d.From) < o.timing.Guess {
+		return
+	}
+
+	d.To = x.Blocked.UTC()
+	o.Downtime = append(o.Downtime, api.Downtime{Service: x.Service, From: d.To})
+}
+
+// updateDue finds out whether a member's trouble has lasted long enough to tell people.
+func (o *outage) updateDue(x *member) {
+	v := o.verdict(x.Service)
+	s := o.service(x.Service)
+	switch {
+	case x.Level == api.LevelOutage && !x.Due && o.hasOutageLasted(x):
+		// A share shows late in a direction with few canaries, so it is no news once its domain has paged.
+		x.Due = !v.IsBlocked() && slices.ContainsFunc(o.Members, func(other *member) bool {
+			return other != x && other.Page > 0 && o.areSiblings(x.Service, other.Service)
+		})
+		for _, other := range o.Members { // a domain's services make one page
+			if other.Level == api.LevelOutage && !other.Due && o.areSiblings(x.Service, other.Service) {
+				other.Due = true
+				other.NewOutage = o.openDowntime(other.Service).From
+			}
+		}
+	case x.Level == api.LevelDegraded && !x.SlowDue && v.Share != nil:
+		if s.Slow == 0 || v.Share.Length() >= o.timing.Degraded {
+			x.SlowDue = true
+			x.Told = false
+		}
+	}
+}
+
+// shareFactor is how many times its For a share must have failed before it pages. Most of the mail still arrives.
+const shareFactor = 2
+
+func (o *outage) hasOutageLasted(x *member) bool {
+	v := o.verdict(x.Service)
+	wait := o.service(x.Service).For
+	if v.IsBlocked() && o.course(x.Service).isDue {
+		return true
+	}
+
+	// The share may have been only late until now, so the loss itself must have lasted too.
+	isLosing := x.Losing && v.Share != nil && x.Blocked.Sub(o.openDowntime(x.Service).From) >= wait
+	return isLosing && v.Share.Length() >= min(shareFactor*wait, wait+o.timing.Degraded)
+}
+
+// handOver reports whether an outage that is due has entirely other suspects than the incident has had,
+// while those are no longer at fault. It is then a new incident, so handOver takes its downtime out of this one.
+func (o *outage) handOver() bool {
+	var former, present []roster.Party
+	var since time.Time
+	for _, d := range o.Downtime {
+		if d.To.IsZero() {
+			present = append(present, d.Suspects...)
+			since = earlier(cmp.Or(since, d.From), d.From)
+		} else if d.To.After(d.From) {
+			former = append(former, d.Suspects...)
+		}
+	}
+
+	isNew := slices.ContainsFunc(o.Members, func(x *member) bool {
+		if x.Level != api.LevelOutage || !slices.Equal(x.Suspects, x.candidate) {
+			return false
+		}
+		b := o.verdict(x.Service).Blockage()
+		return b != nil && b.IsCurrent && b.Length() >= max(o.service(x.Service).For, o.timing.Infer) && b.From.After(o.Began)
+	})
+	isKnown := func(p roster.Party) bool { return slices.Contains(former, p) }
+	if !isNew || former == nil || present == nil || slices.ContainsFunc(present, isKnown) || since.Before(o.lastDowntime()) {
+		return false
+	}
+
+	o.Downtime = slices.DeleteFunc(o.Downtime, func(d api.Downtime) bool { return d.To.IsZero() })
+	o.Services = slices.DeleteFunc(o.Services, func(service string) bool {
+		return !slices.ContainsFunc(o.Downtime, func(d api.Downtime) bool { return d.Service == service })
+	})
+	o.Back = o.lastDowntime()
+	o.isHandedOver = true
+	return true
+}
+
+// worstLevel returns the level of the member that is hit worst, or "" if all work.
+func (o *outage) worstLevel() (level api.Level) {
+	for _, x := range o.Members {
+		if level == "" || x.Level == api.LevelOutage {
+			level = x.Level
+		}
+	}
+	return level
+}
+
+func (o *outage) worstVerdict() *verdict.Verdict {
+	level := o.worstLevel()
+	for _, x := range o.Members {
+		if x.Level == level && o.isWatched(x.Service) {
+			return o.verdict(x.Service)
+		}
+	}
+	return &verdict.Verdict{}
+}
+
+// closeBlocker returns what a recovering incident waits for: something other than time, or else a time.
+func (o *outage) closeBlocker() (blocker string, until time.Time) {
+	until = later(o.holdEnd(), o.backlogEnd())
+	for _, x := range o.Members {
+		v := o.verdict(x.Service)
+		switch {
+		case !o.isWatched(x.Service):
+		case v.IsBlind():
+			return fmt.Sprintf("%d regions to see mail of %s arrive (now %d)", v.Q, v.Service, v.Up), until
+		case v.IsInDoubt && o.now.Sub(until) < o.timing.ShareHold:
+			return "the newest test mails of " + v.Service, until
+		}
+	}
+	return "", until
+}
+
+// holdEnd returns when the holds of all members are over.
+func (o *outage) holdEnd() (end time.Time) {
+	for _, x := range o.Members {
+		end = later(end, o.course(x.Service).holdEnd())
+		if !x.ShareSeen.IsZero() {
+			end = later(end, x.ShareSeen.Add(o.timing.ShareHold))
+		}
+	}
+	return cmp.Or(end, o.Back.Add(o.timing.Hold))
+}
+
+// backlogEnd returns until when absent mail keeps the incident open, or zero.
+func (o *outage) backlogEnd() (end time.Time) {
+	for _, x := range o.Members {
+		for _, b := range o.course(x.Service).blockages {
+			end = later(end, b.Backlog)
+		}
+	}
+	return end
+}
+
+// scope returns what the incident hits now.
+func (o *outage) scope() (out []api.Scope) {
+	for _, x := range o.Members {
+		if x.Level == "" {
+			continue
+		}
+
+		f := o.verdict(x.Service).Trouble()
+		out = append(out, api.Scope{
+			Service:    x.Service,
+			Level:      x.Level,
+			Regions:    sortedSet(x.HitRegions),
+			Routes:     sortedSet(x.HitRoutes),
+			Unreadable: f != nil && f.Cause.Reason == vote.Unreadable,
+			Suspects:   x.Suspects,
+		})
+	}
+	return out
+}
+
+// standIn returns a member whose trouble holds for a service that was not tried, or nil.
+func (o *outage) standIn(service string) *member {
+	if f := o.verdict(service).Trouble(); f != nil && f.IsInferred(service) {
+		if x := o.findMember(f.Tried[0]); x != nil && x.Level != "" {
+			return x
+		}
+	}
+	return nil
+}
+
+// inferredServices implements Notice.Inferred.
+func (o *outage) inferredServices() (inferred map[string][]string) {
+	for _, service := range o.services {
+		if o.standIn(service) == nil {
+			continue
+		}
+		if inferred == nil {
+			inferred = map[string][]string{}
+		}
+		for _, tried := range o.verdict(service).Trouble().Tried {
+			inferred[tried] = append(inferred[tried], service)
+		}
+	}
+	return inferred
+}
+
+// pendingServices returns the members whose trouble is too short so far.
+func (o *outage) pendingServices() (services []string) {
+	for _, x := range o.Members {
+		if x.Level != "" && !x.isDue() {
+			services = append(services, x.Service)
+		}
+	}
+	return services
+}
+
+// isDue reports whether a member is at its level for long enough to tell people.
+func (x *member) isDue() bool {
+	return x.Level == api.LevelOutage && x.Due || x.Level == api.LevelDegraded && x.SlowDue
+}
+
+// isDue reports whether the incident is at its level for long enough to tell people.
+func (o *outage) isDue() bool {
+	return slices.ContainsFunc(o.Members, func(x *member) bool { return x.Level == o.Level && x.isDue() })
+}
+
+// servicesByPage returns the members that the first page has named, and those that a further one has.
+func (o *outage) servicesByPage() (first, further []string) {
+	for _, x := range o.Members {
+		switch {
+		case x.Page == 1:
+			first = append(first, x.Service)
+		case x.Page > 1:
+			further = append(further, x.Service)
+		}
+	}
+	return first, further
+}
+
+// areSiblings reports whether two services are the same, or of the same domain.
+func (w *view) areSiblings(a, b string) bool {
+	p := w.service(a).Path
+	q := w.service(b).Path
+	return a == b || p != nil && q != nil && p.Domain == q.Domain
+}
+
+// siblingsOf returns the services of the same domains as these, and these.
+func (w *view) siblingsOf(services []string) []string {
+	return slices.DeleteFunc(slices.Clone(w.services), func(sibling string) bool {
+		return !slices.ContainsFunc(services, func(service string) bool { return w.areSiblings(service, sibling) })
+	})
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}

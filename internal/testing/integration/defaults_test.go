@@ -1,0 +1,144 @@
+//go:build integration
+
+package integration
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/config"
+	"mailquorum/internal/vote"
+)
+
+// startDefault starts three regions from the file that init writes, with its pace and its daily limits.
+func startDefault(t *testing.T) *cluster {
+	t.Parallel()
+	return row{isDefault: true}.startFromInit(startLab(t))
+}
+
+// TestDefaultTiming plays outages, and faults of the monitor's own hosts, in real time. It prints how long each page takes.
+func TestDefaultTiming(t *testing.T) {
+	t.Run("a held queue", func(t *testing.T) {
+		c := startDefault(t)
+		c.playOutage("lab gateway hold in")
+	})
+
+	t.Run("a blip after a missed outage", func(t *testing.T) {
+		c := startDefault(t)
+		away := c.nodes[regions[2]]
+		away.kill()
+		c.playOutage("lab tenant smtp-down")
+		c.restart(away)
+		c.awaitVotes(vote.Up)
+
+		// The blip lasts until a canary has met it, so that there is something to page for.
+		c.set("tenant", "smtp-down")
+		c.awaitIncident(firstAtGateway, "has returned", func(in api.Incident) bool { return in.Closed.IsZero() })
+		time.Sleep(20 * time.Second)
+		c.repair()
+		c.awaitIncident(firstAtGateway, "is closed", func(in api.Incident) bool { return in.State == api.IncidentClosed })
+		c.awaitOnePage(resolved)
+	})
+
+	t.Run("the window of a lost host", func(t *testing.T) {
+		c := startDefault(t)
+		lost, added := regions[2], regions[3]
+		cmd := c.command(placeOf(lost), c.program, "maintenance", "all", "--for", "1h", "--author", "admin")
+		cmd.Dir = c.path(lost)
+		mustRun(c, cmd)
+		hasWindow := func(s api.Status) bool { return len(s.Silences) > 0 }
+		c.awaitStatus(regions[0], "knows the window", hasWindow)
+		c.awaitStatus(regions[1], "knows the window", hasWindow)
+
+		c.nodes[lost].kill()
+		c.edit("  ap-south: {address: mon3.monitor.test}\n", "")
+		c.enter("apply")
+		c.edit("\nregions:\n", "\nregions:\n  sa-east: {address: mon4.monitor.test}\n")
+		c.enter("region add")
+		c.joinRegion(added)
+		c.enter("apply --wait " + patience.String())
+		c.awaitStatus(added, "knows the window", hasWindow)
+
+		c.set("tenant", "smtp-down")
+		c.awaitIncident(firstAtGateway, "is due", func(in api.Incident) bool { return in.Pages > 0 })
+		time.Sleep(time.Minute)
+		c.wantNoPage()
+	})
+
+	t.Run("apply in an outage", func(t *testing.T) {
+		c := startDefault(t)
+		began := time.Now()
+		c.set("gateway", "hold")
+		c.awaitIncident(firstAtGateway, "is open", func(api.Incident) bool { return true })
+
+		if err := os.Rename(c.path(config.SecretsDir, "outside-2"), c.path(config.SecretsDir, "other")); err != nil {
+			t.Fatal(err)
+		}
+		c.edit("outside-2", "other")
+		c.enter("apply --force")
+		t.Logf("paged after %v", c.awaitOnePage(open).Opened.Sub(began).Round(time.Second))
+		time.Sleep(time.Minute)
+		c.repair()
+		c.awaitOnePage(resolved)
+
+		in := c.awaitIncident(firstAtGateway, "is closed", func(in api.Incident) bool { return in.State == api.IncidentClosed })
+		if down := api.LongestDowntime(in.Downtime, in.Closed); down < 2*time.Minute {
+			t.Errorf("only %v of downtime are recorded: %+v", down, in.Downtime)
+		}
+	})
+}
+
+// TestATenthBounces takes an hour on average, and three at most.
+func TestATenthBounces(t *testing.T) {
+	c := startDefault(t)
+	began := time.Now()
+	c.set("gateway", "set", "smtpd_sender_restrictions=permit_mynetworks,check_client_access randmap:{REJECT"+strings.Repeat(",DUNNO", 9)+"}")
+	within(t, 3*time.Hour, "a ticket", func() string {
+		if len(c.findNews("warning")) == 0 {
+			return "none came"
+		}
+		return ""
+	})
+
+	ticket := c.findNews("warning")[0]
+	t.Logf("after %v: %s", time.Since(began).Round(time.Second), ticket)
+	if !strings.Contains(ticket, "Mail to customer.test fails in part at "+gateway) {
+		t.Error("the first ticket names something else")
+	}
+	c.wantNoPage()
+}
+
+const firstAtGateway = "delivery/" + gateway + "/1"
+
+// playOutage wants one page for a fault, and its resolve after the repair.
+func (c *cluster) playOutage(fault string) {
+	c.Helper()
+	began := time.Now()
+	c.runLines(fault)
+	page := c.awaitOnePage(open)
+	c.Logf("paged after %v: %s", page.Opened.Sub(began).Round(time.Second), page.Summary)
+
+	repaired := time.Now()
+	c.repair()
+	c.Logf("resolved %v after the repair", c.awaitOnePage(resolved).Resolved.Sub(repaired).Round(time.Second))
+}
+
+// repair ends all faults, and has the servers retry their deferred mail.
+func (c *cluster) repair() {
+	c.Helper()
+	c.heal()
+	c.runLines("for p in outside second tenant gateway; do lab $p release; done")
+}
+
+// edit replaces a text wherever the file has it.
+func (c *cluster) edit(old, edited string) {
+	c.Helper()
+	text := getFile(c.T, c.path(config.FileName))
+	if !strings.Contains(text, old) {
+		c.Fatalf("the file lacks %q:\n%s", old, text)
+	}
+	c.writeFile(strings.ReplaceAll(text, old, edited))
+}

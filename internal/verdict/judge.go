@@ -1,0 +1,490 @@
+package verdict
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"mailquorum/internal/blame"
+	"mailquorum/internal/observation"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/vote"
+	"mailquorum/internal/wire"
+)
+
+// Report is what a region says of itself, beside its observations.
+type Report struct {
+	Fresh bool      // it is heard, and this node has all its observations
+	Heard time.Time // when it was last heard, if it is not Fresh; zero: never
+
+	Abstains      vote.Reason // why it doubts its own network, clock or process, if it does
+	AbstainsSince time.Time
+
+	MX      []wire.MX
+	Faults  []wire.Fault
+	Changes map[int][]vote.Change // by index of the service
+}
+
+// ReadReports returns the Report of each region, in roster order. A region is fresh if its newest report
+// is younger than Timing.Fresh, and the exchange has had all its observations within that time.
+func ReadReports(now time.Time, b *wire.Board, x *wire.Exchange) []Report {
+	r := b.Roster()
+	fresh := r.Timing.WithDefaults().Fresh
+	reports := make([]Report, len(r.Regions))
+	for i, region := range r.Regions {
+		agent := r.AgentIndex(region.Name)
+		if agent < 0 || b.At(agent) == nil {
+			continue
+		}
+
+		e := b.At(agent)
+		if age, isKnown := b.ReportAge(now, e); !isKnown || age > fresh || now.Sub(x.Completed(agent)) > fresh {
+			reports[i].Heard = x.Completed(agent)
+			continue
+		}
+		reports[i] = Report{
+			Fresh:         true,
+			Abstains:      e.Report.Abstains,
+			AbstainsSince: e.Report.AbstentionTime(),
+			MX:            e.Report.MX,
+			Faults:        e.Report.Faults,
+			Changes:       e.Report.ChangesByService(),
+		}
+	}
+	return reports
+}
+
+// Result is the judgement of all services at one time. Nobody changes it, so goroutines may share it.
+type Result struct {
+	Verdicts []*Verdict // by index in the roster
+	Doubts   []Doubt
+}
+
+// Onsets returns when the newest trouble began, for each domain in whose own mail it shows. A domain that is
+// only in doubt has the zero time. Agents report on the MX records of these domains. result may be nil.
+func Onsets(r *roster.Roster, result *Result) (onsets map[string]time.Time) {
+	for i, s := range r.Services {
+		if result == nil || s.Path == nil {
+			continue
+		}
+
+		v := result.Verdicts[i]
+		var onset time.Time
+		if f := v.Trouble(); f != nil && !f.IsInferred(s.Name) {
+			onset = f.From
+		} else if !v.IsInDoubt {
+			continue
+		}
+
+		if onsets == nil {
+			onsets = map[string]time.Time{}
+		}
+		onsets[s.Path.Domain] = later(onsets[s.Path.Domain], onset)
+	}
+	return onsets
+}
+
+// Judge judges a roster's services. Its results depend only on the arguments of Judge: it keeps earlier
+// ones only to skip the services whose observations have not changed. It is not safe for concurrent use.
+type Judge struct {
+	roster   *roster.Roster
+	timing   roster.Timing
+	families []*family
+	reports  []Report
+	result   *Result
+}
+
+// family is the groups of the same domains, one for each direction. They witness for each other.
+type family struct {
+	directions []*direction
+	doubts     []Doubt
+}
+
+// direction is a group with its newest judgement.
+type direction struct {
+	*group
+	version uint64    // the sum of its services' versions in the log
+	judged  time.Time // when
+	domains []*scope  // one for each member
+	whole   *scope    // nil if it has only one
+	doubts  []Doubt   // that do not depend on the other directions
+}
+
+// NewJudge returns a judge for the services of a roster, which must all have a pace.
+func NewJudge(r *roster.Roster) *Judge {
+	j := &Judge{roster: r, timing: r.Timing.WithDefaults(), result: &Result{Verdicts: make([]*Verdict, len(r.Services))}}
+	byKey := map[string]*family{}
+	for _, members := range r.Groups() {
+		g := newGroup(r, members)
+		key := g.model.Name
+		if p := g.model.Path; p != nil {
+			key = fmt.Sprint(g.model.Provider, p.Companies())
+		}
+
+		if byKey[key] == nil {
+			byKey[key] = &family{}
+			j.families = append(j.families, byKey[key])
+		}
+		byKey[key].directions = append(byKey[key].directions, &direction{group: g})
+	}
+	return j
+}
+
+func newGroup(r *roster.Roster, members []int) *group {
+	g := &group{model: &r.Services[members[0]], members: members}
+	for _, region := range r.Senders(*g.model) {
+		g.senders |= 1 << region
+		if !r.IsJoining(r.Regions[region].Name) {
+			g.voters |= 1 << region
+		}
+	}
+	g.quorum = roster.QuorumSize(g.voters.Len())
+	g.routes = 1<<g.model.TurnRoutes() - 1
+	return g
+}
+
+// Judge returns the verdicts and doubts. reports has one entry for each region of the roster, and the
+// caller must not change it afterwards. If nothing has changed, the result is the same pointer as before.
+func (j *Judge) Judge(now time.Time, log *observation.Log, reports []Report) *Result {
+	hasNewReports := !slices.EqualFunc(reports, j.reports, isSameReport)
+	j.reports = reports
+
+	var next *Result
+	for _, f := range j.families {
+		hasChanged := false
+		for _, d := range f.directions {
+			var version uint64
+			for _, service := range d.members {
+				version += log.Version(service)
+			}
+
+			// Time alone changes only whether a result still stands.
+			if hasNewReports || version != d.version || d.domains == nil || now.Sub(d.judged) >= j.timing.Ticket {
+				d.version = version
+				d.judged = now
+				j.judgeDirection(now, d, log)
+				hasChanged = true
+			}
+		}
+
+		if hasChanged {
+			if next == nil {
+				next = &Result{Verdicts: slices.Clone(j.result.Verdicts)}
+			}
+			j.judgeFamily(now, f, next.Verdicts)
+		}
+	}
+
+	if next != nil {
+		for _, f := range j.families {
+			next.Doubts = append(next.Doubts, f.doubts...)
+		}
+		next.Doubts = append(next.Doubts, j.askNeighbours()...)
+		j.result = next
+	}
+	return j.result
+}
+
+// askNeighbours asks for canaries in the other families of a provider at which mail is blocked. Their mail
+// crosses other companies too, so nothing is inferred for them, but they need not wait for their turn.
+func (j *Judge) askNeighbours() (doubts []Doubt) {
+	type onset struct {
+		at time.Time
+		*family
+	}
+	onsets := map[string]onset{} // the first of each provider
+	for _, f := range j.families {
+		for _, d := range f.directions {
+			s := d.scopes()[0]
+			first, exists := onsets[d.model.Provider]
+			if s.isBlocked() && (!exists || s.lastBlockage().from.Before(first.at)) {
+				onsets[d.model.Provider] = onset{s.lastBlockage().from, f}
+			}
+		}
+	}
+
+	for _, f := range j.families {
+		for _, d := range f.directions {
+			if first, exists := onsets[d.model.Provider]; exists && first.family != f {
+				s := d.scopes()[0]
+				s.doubts = nil
+				s.askOnce(first.at, s.routes, Recovering, -1)
+				doubts = append(doubts, s.doubts...)
+			}
+		}
+	}
+	return doubts
+}
+
+func isSameReport(a, b Report) bool {
+	isSameFault := func(x, y wire.Fault) bool {
+		return x.Part == y.Part && x.Name == y.Name && x.Reason == y.Reason && slices.Equal(x.Services, y.Services)
+	}
+	return a.Fresh == b.Fresh && a.Heard.Equal(b.Heard) && a.Abstains == b.Abstains && slices.Equal(a.MX, b.MX) &&
+		slices.EqualFunc(a.Faults, b.Faults, isSameFault) && maps.EqualFunc(a.Changes, b.Changes, slices.Equal)
+}
+
+// judgeDirection finds the blockages, shares and doubts of each domain of a group, and of all together.
+func (j *Judge) judgeDirection(now time.Time, d *direction, log *observation.Log) {
+	d.domains = d.domains[:0]
+	for i, service := range d.members {
+		s := &scope{Judge: j, group: d.group, services: d.members[i : i+1]}
+		s.samples = j.readSamples(now, service, log.Of(service))
+		d.domains = append(d.domains, s)
+	}
+
+	known := 0.0
+	if len(d.members) > 1 {
+		j.judgeWhole(d)
+		known = d.whole.knownShare()
+	} else {
+		d.domains[0].findRuns()
+		d.domains[0].findBlockages()
+	}
+
+	// While all domains are in doubt, the follow-up canaries go to others than the one that failed.
+	isGroupInDoubt := d.whole != nil && (d.whole.isInDoubt || d.whole.isBlocked())
+	d.doubts = nil
+	for _, s := range d.domains {
+		s.findShares()
+		if !isGroupInDoubt {
+			s.doubtFailures(max(known, s.knownShare()))
+			s.doubtShares()
+		}
+		if d.whole == nil || !d.whole.isBlocked() {
+			s.doubtBlockage()
+		}
+		if d.whole == nil || !d.whole.isMuteForAll() {
+			s.doubtMuteRoutes()
+		}
+	}
+
+	for _, s := range d.scopes() {
+		d.doubts = append(d.doubts, s.doubts...)
+	}
+}
+
+func (d *direction) scopes() []*scope {
+	if d.whole == nil {
+		return d.domains
+	}
+	return append([]*scope{d.whole}, d.domains...)
+}
+
+// judgeWhole judges the mail of a group's domains together. What that explains is left out of each domain's
+// own judgement, and what a domain's own blockage explains is left out of the group's shares.
+func (j *Judge) judgeWhole(d *direction) {
+	whole := &scope{Judge: j, group: d.group, services: d.members}
+	d.whole = whole
+	for _, s := range d.domains {
+		whole.samples = append(whole.samples, s.samples...)
+	}
+	sortSamples(whole.samples)
+	whole.findRuns()
+	whole.findBlockages()
+
+	for _, s := range d.domains {
+		s.samples = slices.DeleteFunc(s.samples, func(c *sample) bool { return c.isExplained && c.kind != arrived })
+		s.findRuns()
+		s.findBlockages()
+	}
+
+	whole.findShares()
+	whole.shares = slices.DeleteFunc(whole.shares, func(sh *share) bool {
+		isShared := len(sh.tried) >= min(len(d.members), 3)
+		for _, c := range sh.evidence.failures {
+			c.isExplained = c.isExplained || isShared && (sh.isFound || !sh.isWhole || len(d.members) > maxTried)
+		}
+		return !isShared
+	})
+
+	whole.doubtBlockage()
+	whole.doubtFailures(whole.knownShare())
+	whole.doubtShares()
+	if whole.isMuteForAll() {
+		whole.doubtMuteRoutes()
+	}
+}
+
+// isMuteForAll reports whether the newest canaries of a group on some route have not told for several
+// domains in a row, as when an outside account is refused.
+func (s *scope) isMuteForAll() bool {
+	for _, route := range s.routes.Members() {
+		var mute []int
+		for _, c := range slices.Backward(s.samples) {
+			if c.Route != route || c.kind == pending {
+				continue
+			}
+			if !c.kind.isMute() || len(mute) > 1 {
+				break
+			}
+			if !slices.Contains(mute, c.Service) {
+				mute = append(mute, c.Service)
+			}
+		}
+		if len(mute) > 1 {
+			return true
+		}
+	}
+	return false
+}
+
+// judgeFamily names the suspects, and writes the verdicts of a family's services.
+func (j *Judge) judgeFamily(now time.Time, f *family, verdicts []*Verdict) {
+	f.doubts = nil
+	var wholes []*scope
+	byDomain := map[string][]*scope{}
+	var domains []string
+	for _, d := range f.directions {
+		f.doubts = append(f.doubts, d.doubts...)
+		for _, s := range d.scopes() {
+			s.doubts = nil
+		}
+		if d.whole != nil {
+			wholes = append(wholes, d.whole)
+		}
+
+		for _, s := range d.domains {
+			domain := ""
+			if p := j.roster.Services[s.services[0]].Path; p != nil {
+				domain = p.Domain
+			}
+			if byDomain[domain] == nil {
+				domains = append(domains, domain)
+			}
+			byDomain[domain] = append(byDomain[domain], s)
+		}
+	}
+
+	suspects := map[*scope]roster.PartySet{}
+	name := func(directions []*scope, mx blame.MX) {
+		for i, named := range nameSuspects(directions, mx) {
+			if named != 0 {
+				suspects[directions[i]] = named
+			}
+		}
+		askAfterRecovery(directions)
+		for _, s := range directions {
+			f.doubts = append(f.doubts, s.doubts...)
+		}
+	}
+	if wholes != nil {
+		name(wholes, blame.Sound) // the records of several domains do not break together
+	}
+	for _, domain := range domains {
+		name(byDomain[domain], j.stateOfDomain(byDomain[domain]))
+	}
+
+	for _, d := range f.directions {
+		for _, s := range d.domains {
+			verdicts[s.services[0]] = s.verdict(now, d.whole, suspects)
+		}
+	}
+}
+
+func (j *Judge) stateOfDomain(directions []*scope) blame.MX {
+	for _, s := range directions {
+		if p := s.model.Path; p != nil && p.Direction == roster.Inbound {
+			return j.stateOfMX(s.services[0])
+		}
+	}
+	return blame.Doubtful
+}
+
+// stateOfMX returns what a quorum's lookups say about the MX records of an inbound service's domain.
+func (j *Judge) stateOfMX(service int) blame.MX {
+	for _, state := range []blame.MX{blame.Sound, blame.Broken} {
+		if j.isMXAgreed(service, func(mx wire.MX) bool { return mx.State == state }) {
+			return state
+		}
+	}
+	return blame.Doubtful
+}
+
+func (j *Judge) isMXAgreed(service int, is func(wire.MX) bool) bool {
+	agreeing := 0
+	for i, r := range j.reports {
+		says := func(mx wire.MX) bool { return int(mx.Service) == service && is(mx) }
+		if slices.ContainsFunc(r.MX, says) && !j.roster.IsJoining(j.roster.Regions[i].Name) {
+			agreeing++
+		}
+	}
+	return agreeing > 0 && agreeing >= roster.QuorumSize(len(j.roster.VotingRegions(j.roster.Services[service].Name)))
+}
+
+// verdict returns that of the scope's only service. whole is the scope of its group, or nil.
+func (s *scope) verdict(now time.Time, whole *scope, suspects map[*scope]roster.PartySet) *Verdict {
+	service := s.services[0]
+	v := &Verdict{
+		Service:   s.roster.Services[service].Name,
+		N:         s.voters.Len(),
+		Q:         s.quorum,
+		Ballots:   make([]Ballot, 0, s.voters.Len()),
+		IsInDoubt: s.isInDoubt,
+		Arrived:   s.arrivedInQuorum(),
+		Suspects:  suspects[s],
+	}
+	for _, region := range s.senders.Members() {
+		if b := s.ballot(now, region, whole); s.voters.Has(region) {
+			v.Ballots = append(v.Ballots, b)
+		} else {
+			v.Joining = append(v.Joining, b)
+		}
+	}
+	v.UnfitRegions, v.UnfitRoutes = s.findUnfit(v.Ballots)
+
+	s.addFindings(v, service)
+	if whole != nil {
+		whole.addFindings(v, service)
+		regions, routes := whole.findUnfit(v.Ballots)
+		v.UnfitRegions |= regions
+		v.UnfitRoutes |= routes
+		if !s.isBlocked() && (whole.isBlocked() || v.Share != nil && v.Share.Tried != nil) {
+			v.Suspects = suspects[whole]
+		}
+		if !s.isBlocked() && s.wholeShare() == nil {
+			v.Arrived = later(v.Arrived, whole.arrivedInQuorum())
+		}
+	}
+
+	// A blockage that has not ended comes last.
+	slices.SortStableFunc(v.Blockages, func(a, b Blockage) int {
+		if a.Ended.IsZero() != b.Ended.IsZero() {
+			return b.Ended.Compare(a.Ended)
+		}
+		return a.From.Compare(b.From)
+	})
+
+	v.MXUnchanged = s.isMXAgreed(service, func(mx wire.MX) bool { return mx.State == blame.Sound && mx.IsUsual })
+	v.countBallots()
+	return v
+}
+
+func (s *scope) arrivedInQuorum() time.Time {
+	return s.latestOfQuorum(s.eachVoter(func(region int) time.Time { return s.regions[region].arrived }))
+}
+
+// addFindings adds the scope's findings to the verdict of one of its services. A group's blockage holds for
+// a domain that was not tried only once it has lasted a while: a few dead domains in a row may be chance.
+func (s *scope) addFindings(v *Verdict, service int) {
+	for _, b := range s.blockages {
+		if slices.Contains(b.tried, service) || b.until.Sub(b.from) >= min(s.timing.Infer, s.model.For) {
+			v.Blockages = append(v.Blockages, s.exportBlockage(b, service))
+		}
+	}
+
+	for _, sh := range s.shares {
+		isAboutAll := sh.isWhole && sh.where.attribute == everywhere
+		switch {
+		case !sh.isFound, !isAboutAll && !slices.Contains(sh.tried, service):
+		case isAboutAll && v.Share == nil:
+			v.Share = new(s.exportShare(sh, service))
+		case isAboutAll:
+		case sh.where.attribute != byRegion:
+			v.ByRoute = append(v.ByRoute, s.exportShare(sh, service))
+		case s.reports[sh.where.value].Fresh:
+			v.Regional = append(v.Regional, s.exportShare(sh, service))
+		}
+	}
+}

@@ -1,0 +1,217 @@
+package verdict
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// attribute is something in which canaries differ, and on which a fault can therefore fall.
+type attribute uint8
+
+const (
+	everywhere attribute = iota
+	byRegion
+	byRoute // that is, by outside account
+	byDomain
+)
+
+// slice is the canaries with one value of one attribute. The zero slice has all.
+type slice struct {
+	attribute attribute
+	value     int
+}
+
+func (a attribute) of(c *sample) int {
+	switch a {
+	case byRegion:
+		return c.Region
+	case byRoute:
+		return c.Route
+	case byDomain:
+		return c.Service
+	}
+	return 0
+}
+
+func (sl slice) has(c *sample) bool { return sl.attribute.of(c) == sl.value }
+
+// attributes returns those in which the canaries of a question differ.
+func (s *scope) attributes(q question) (all []attribute) {
+	if s.voters.Len() > 1 {
+		all = append(all, byRegion)
+	}
+	if q.routes.Len() > 1 {
+		all = append(all, byRoute)
+	}
+	if len(s.services) > 1 {
+		all = append(all, byDomain)
+	}
+	return all
+}
+
+// The failures fall on a slice if chance explains its part of them less than once in 1/localChance times,
+// and it fails localRatio times as often as the other canaries. For a slice that is all but dead, deadRatio
+// is enough, so that a dead region and a dead outside account are not taken for one failing share.
+const (
+	localRatio = 4
+	deadRatio  = 1.5
+	deadShare  = 0.85
+
+	localChance   = 0.001
+	suspectChance = 0.05 // below it, more canaries must decide about a dead slice
+
+	maxSetAside = 8 // slices of one question
+)
+
+// candidate is a spell of one slice's own trials.
+type candidate struct {
+	slice
+	*spell
+	chance float64
+}
+
+// setAside takes out the trials of the slices on which failures fall, the clearest first. It returns the
+// other trials, and the shares of those slices that still fail. A domain gets none here, because it is
+// also judged by itself.
+func (s *scope) setAside(q question, trials []trial) (rest []trial, located []*share) {
+	for range maxSetAside {
+		if count(trials, isBad) < int(math.Ceil(alarmSum/failureWeight)) {
+			break
+		}
+		candidates := s.findCandidates(q, trials)
+		if candidates == nil {
+			break
+		}
+
+		best := slices.MinFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.chance, b.chance) })
+		for _, c := range candidates {
+			if c.attribute != best.attribute {
+				continue
+			}
+			trials = slices.DeleteFunc(slices.Clone(trials), c.covers)
+			if !c.isOver && c.attribute != byDomain {
+				located = append(located, s.newShare(q, c.spell, c.slice))
+			}
+		}
+	}
+	return trials, located
+}
+
+// covers reports whether a trial is of the candidate's slice and time.
+func (c candidate) covers(t trial) bool {
+	hasEnded := c.isOver && t.at.After(c.trials[len(c.trials)-1].at)
+	return c.has(t.sample) && !t.at.Before(c.trials[0].at) && !hasEnded
+}
+
+// findCandidates returns the spells of single slices that the other trials of their time do not share.
+func (s *scope) findCandidates(q question, trials []trial) (candidates []candidate) {
+	for _, a := range s.attributes(q) {
+		var values []int
+		byValue := map[int][]trial{}
+		for _, t := range trials {
+			value := a.of(t.sample)
+			if byValue[value] == nil {
+				values = append(values, value)
+			}
+			byValue[value] = append(byValue[value], t)
+		}
+
+		for _, value := range values {
+			for _, sp := range s.findSpells(byValue[value]) {
+				if !sp.isAlarmed {
+					continue
+				}
+
+				// An outside account is set aside only if a quorum sees it fail, so that no region can frame it.
+				_, _, isSeen := s.spanOfQuorum(sp.listFailures())
+				c := candidate{slice: slice{a, value}, spell: sp}
+				c.chance = chanceOfSlice(c.slice, sp, trials)
+				if c.chance < localChance && (a != byRoute || isSeen) {
+					candidates = append(candidates, c)
+				}
+			}
+		}
+	}
+	return candidates
+}
+
+// chanceOfSlice returns how likely the slice would have so many of the failures during a spell, if they
+// fell on all canaries alike (Fisher's exact test). It returns 1 if the slice does not fail much more often.
+func chanceOfSlice(sl slice, sp *spell, trials []trial) float64 {
+	from := sp.trials[0].at // its first failure has chosen the time, so it does not count
+	until := sp.trials[len(sp.trials)-1].at
+
+	var in, inBad, out, outBad int
+	for _, t := range trials {
+		bad := 0
+		if t.isBad {
+			bad = 1
+		}
+
+		switch {
+		case !t.at.After(from) || t.at.After(until):
+		case sl.has(t.sample):
+			in++
+			inBad += bad
+		default:
+			out++
+			outBad += bad
+		}
+	}
+
+	ratio := float64(localRatio)
+	if float64(inBad) >= deadShare*float64(in) {
+		ratio = deadRatio
+	}
+	if out == 0 || float64(inBad*out) < ratio*float64(outBad*in) {
+		return 1
+	}
+	return hypergeometricTail(in+out, inBad+outBad, in, inBad)
+}
+
+// mayBeLocal reports whether one slice has so many of a spell's failures that they may yet turn out to be its own.
+func (s *scope) mayBeLocal(q question, sp *spell) bool {
+	for _, a := range s.attributes(q) {
+		failures := map[int]int{}
+		for _, t := range sp.trials {
+			if t.isBad {
+				failures[a.of(t.sample)]++
+			}
+		}
+
+		for value, n := range failures {
+			others := count(sp.trials, func(t trial) bool { return a.of(t.sample) != value })
+			isMost := 5*n >= 4*sp.failures && sp.failures-n < 3 && others > 0 && n < 3*minFailures
+			isAllBad := a != byDomain && sp.failures-n < 2*minFailures && float64(n) >= deadShare*float64(len(sp.trials)-others)
+			if isMost || isAllBad && chanceOfSlice(slice{a, value}, sp, sp.trials) < suspectChance {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// binomialTail returns the chance of at least k hits in n tries that each hit with the probability p.
+func binomialTail(n, k int, p float64) (sum float64) {
+	for i := k; i <= n; i++ {
+		sum += math.Exp(logChoose(n, i) + float64(i)*math.Log(p) + float64(n-i)*math.Log(1-p))
+	}
+	return sum
+}
+
+// hypergeometricTail returns the chance that at least k of n draws are marked, if marked of all items are.
+func hypergeometricTail(all, marked, n, k int) (sum float64) {
+	for i := k; i <= min(n, marked); i++ {
+		sum += math.Exp(logChoose(marked, i) + logChoose(all-marked, n-i) - logChoose(all, n))
+	}
+	return sum
+}
+
+func logChoose(n, k int) float64 {
+	logFactorial := func(x int) float64 {
+		v, _ := math.Lgamma(float64(x + 1))
+		return v
+	}
+	return logFactorial(n) - logFactorial(k) - logFactorial(n-k)
+}

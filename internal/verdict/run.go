@@ -1,0 +1,249 @@
+package verdict
+
+import (
+	"slices"
+	"sort"
+	"time"
+)
+
+// run is the failures of one region between two of its arrivals.
+type run struct {
+	region   int
+	failures []*sample // without those on a route that was failing anyway
+	routes   Set       // on which anything failed
+
+	isComplete bool // it has enough failures, on all routes that can tell
+	isOpen     bool // nothing has arrived since, and the region can still tell
+}
+
+func (r *run) first() time.Time { return r.failures[0].at }
+func (r *run) last() time.Time  { return r.failures[len(r.failures)-1].at }
+
+// hasOnlyLogins reports whether a wrong password would explain the whole run.
+func (r *run) hasOnlyLogins() bool {
+	return !slices.ContainsFunc(r.failures, func(c *sample) bool { return c.kind != login })
+}
+
+// regionState is what one region's samples say.
+type regionState struct {
+	runs     []*run
+	arrivals []*sample // in the order in which they were seen
+	lanes    []lane    // by route
+	arrived  time.Time // when the newest canary that has arrived was sent
+}
+
+// openRun returns the failures since the region's last arrival, or nil.
+func (r *regionState) openRun() *run {
+	if n := len(r.runs); n > 0 && r.runs[n-1].isOpen {
+		return r.runs[n-1]
+	}
+	return nil
+}
+
+// arrivalAfter returns the index in arrivals of the first that was seen after t, or their number.
+func (r *regionState) arrivalAfter(t time.Time) int {
+	return sort.Search(len(r.arrivals), func(i int) bool { return r.arrivals[i].Known.After(t) })
+}
+
+// lane is the newest that one region knows about one route.
+type lane struct {
+	canary *sample   // the newest with a result
+	look   *sample   // the newest failed look, while the mailbox cannot be read
+	since  time.Time // when the first of the canaries was sent that have not arrived since
+	sent   time.Time // when the newest canary was sent, whatever became of it
+}
+
+// newest returns the sample that gives the lane its state, or nil.
+func (l lane) newest() *sample {
+	if l.look != nil {
+		return l.look
+	}
+	return l.canary
+}
+
+func (l lane) kind() kind {
+	if c := l.newest(); c != nil {
+		return c.kind
+	}
+	return pending
+}
+
+func (l *lane) add(c *sample) {
+	if c.IsLook {
+		l.look = c
+		if c.Latency > 0 {
+			l.look = nil
+		}
+		return
+	}
+
+	l.sent = c.at
+	if c.kind == pending {
+		return
+	}
+	if c.kind == arrived && l.look != nil && c.Known.After(l.look.Known) {
+		l.look = nil // its agent was killed before it could report the end
+	}
+	if l.canary == nil || l.canary.kind != c.kind {
+		l.since = c.at
+	}
+	l.canary = c
+}
+
+// findRuns sorts the samples by region, and finds each region's runs.
+func (s *scope) findRuns() {
+	s.regions = make([]regionState, len(s.roster.Regions))
+	own := make([][]*sample, len(s.regions))
+	routes := 0
+	for _, service := range s.services {
+		routes = max(routes, len(s.roster.Services[service].Routes))
+	}
+
+	for _, c := range s.samples {
+		own[c.Region] = append(own[c.Region], c)
+		if r := &s.regions[c.Region]; c.kind == arrived && s.routes.Has(c.Route) {
+			r.arrivals = append(r.arrivals, c)
+			r.arrived = c.at
+		}
+	}
+
+	for region := range s.regions {
+		r := &s.regions[region]
+		r.lanes = make([]lane, routes)
+		slices.SortStableFunc(r.arrivals, func(a, b *sample) int { return a.Known.Compare(b.Known) })
+
+		w := walker{scope: s, regionState: r, region: region}
+		for _, c := range own[region] {
+			r.lanes[c.Route].add(c)
+			if s.routes.Has(c.Route) {
+				w.add(c)
+			}
+		}
+		w.finish()
+	}
+}
+
+// walker goes through one region's samples.
+type walker struct {
+	*scope
+	*regionState
+	region int
+
+	current *run
+	gap     int                // the index of the arrival that ends the current run
+	streaks map[[2]int]*streak // by service and route
+}
+
+// streak counts the runs in which a route has failed since its own mail last arrived.
+type streak struct{ runs, gap int }
+
+// chronicAfter is in how many runs a route must fail, with other mail arriving in between, to be taken as
+// failing anyway. Its failures then do not date a blockage, which they would make far too long.
+const chronicAfter = 3
+
+func (w *walker) add(c *sample) {
+	if c.kind == pending {
+		return
+	}
+	if c.kind == unknown && c.IsExcused {
+		w.current = nil // nothing is known about the time of our own trouble
+		return
+	}
+
+	key := [2]int{c.Service, c.Route}
+	isTimely := c.kind == arrived && c.absence() <= c.Overdue
+	if !isTimely {
+		if gap := w.arrivalAfter(c.at); w.notice(c, gap) {
+			w.addFailure(c, gap, key)
+		}
+	}
+	if c.kind == arrived && len(w.streaks) > 0 {
+		delete(w.streaks, key)
+	}
+}
+
+// notice reports whether a sample failed before the arrival with the index gap, and notes when that showed.
+func (w *walker) notice(c *sample, gap int) bool {
+	if c.kind == refused || c.kind == login {
+		c.noticed = later(c.at, c.Known)
+		if c.IsLook {
+			c.noticed = c.at
+		}
+		return true
+	}
+	if c.kind != absent && c.kind != arrived {
+		return false
+	}
+
+	absence := c.absence()
+	if gap < len(w.arrivals) {
+		absence = min(absence, w.arrivals[gap].Known.Sub(c.at))
+	}
+	patience := w.patience(c, gap)
+	if absence <= patience {
+		return false
+	}
+	c.noticed = c.at.Add(patience)
+	return true
+}
+
+// patience returns how long a canary may be absent before that counts towards a blockage. While the
+// region's mail arrives late, it is twice as long as that takes: slow mail is not blocked.
+func (w *walker) patience(c *sample, gap int) time.Duration {
+	if gap < 2 {
+		return c.Overdue
+	}
+	recent := min(w.arrivals[gap-1].Latency, w.arrivals[gap-2].Latency)
+	return max(c.Overdue, min(2*recent, w.timing.Deadline*9/10))
+}
+
+func (w *walker) addFailure(c *sample, gap int, key [2]int) {
+	if w.current == nil || w.gap != gap {
+		w.current = &run{region: w.region}
+		w.gap = gap
+		w.runs = append(w.runs, w.current)
+	}
+
+	if w.streaks == nil {
+		w.streaks = map[[2]int]*streak{}
+	}
+	st := w.streaks[key]
+	if st == nil {
+		st = &streak{gap: -1}
+		w.streaks[key] = st
+	}
+	if st.gap != gap {
+		st.gap = gap
+		st.runs++
+	}
+
+	r := w.current
+	r.routes |= 1 << c.Route
+	isChronic := st.runs >= chronicAfter && w.scope.routes.Len()*len(w.services) > 1
+	if !isChronic {
+		r.failures = append(r.failures, c)
+	}
+
+	// A lone region has nobody to confirm its failures, so it needs as many as two regions do.
+	needed := max(2, 4/w.quorum)
+	if len(r.failures) >= needed && w.tellingRoutes()&^r.routes == 0 {
+		r.isComplete = true
+	}
+}
+
+// tellingRoutes returns the routes on which the region would see a failure of the service.
+func (w *walker) tellingRoutes() (routes Set) {
+	for _, route := range w.scope.routes.Members() {
+		if k := w.lanes[route].kind(); k != ours && k != outsiders {
+			routes |= 1 << route
+		}
+	}
+	return routes
+}
+
+func (w *walker) finish() {
+	if r := w.current; r != nil && w.gap == len(w.arrivals) {
+		r.isOpen = slices.ContainsFunc(w.scope.routes.Members(), func(route int) bool { return w.lanes[route].kind().isFailure() })
+	}
+	w.runs = slices.DeleteFunc(w.runs, func(r *run) bool { return r.failures == nil })
+}

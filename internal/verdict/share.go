@@ -1,0 +1,382 @@
+package verdict
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"mailquorum/probes"
+)
+
+// The sequential test is a CUSUM chart (Page 1954). It adds up the log-likelihood ratio of each canary,
+// between a service at which faultyShare of the mail fails and one at which healthyShare does.
+const (
+	healthyShare = 0.01
+	faultyShare  = 0.10
+
+	doubtSum = 1.2 // above it, follow-up canaries are sent; twelve good ones after one failure end that
+	alarmSum = 9.0 // four failures close together
+
+	minFailures = 7 // of a finding
+)
+
+var (
+	failureWeight = math.Log(faultyShare / healthyShare)
+	successWeight = math.Log((1 - faultyShare) / (1 - healthyShare))
+)
+
+// A spell is over once so many good canaries have come in a row that lullFailures failures were due among them.
+// Where canaries are few, Timing.Quiet ends it sooner.
+const (
+	lullFailures = 6
+	minLull      = 6
+	maxLull      = 60
+)
+
+// trial is a sample in the sequential test.
+type trial struct {
+	*sample
+	isBad    bool
+	isRepeat bool // it fails right after another failure of any region, or of its own, so one glitch explains both
+}
+
+// spell is the trials from a failure on, until the test has found them harmless or their failures have stopped.
+type spell struct {
+	trials    []trial // from the first failure to the last
+	lull      []trial // the good ones since
+	failures  int
+	sum       float64
+	isAlarmed bool
+	isOver    bool
+}
+
+// recentTrials is how many trials give a spell's present share.
+const recentTrials = 80
+
+// share returns the part of the spell's newest trials for which is returns true.
+func (sp *spell) share(is func(trial) bool) float64 {
+	recent := sp.trials[max(0, len(sp.trials)-recentTrials):]
+	return float64(count(recent, is)) / float64(len(recent))
+}
+
+func isBad(t trial) bool { return t.isBad }
+
+// leastShare returns the part of the spell's newest trials that fails, less one standard deviation. A young
+// spell overstates its share, since it was noticed because its failures came close together.
+func (sp *spell) leastShare() float64 {
+	n := float64(min(len(sp.trials), recentTrials))
+	share := sp.share(isBad)
+	return max(share-math.Sqrt(share*(1-share)/n), healthyShare)
+}
+
+// hasStopped reports whether so many good trials have come since the last failure that the spell is over.
+func (sp *spell) hasStopped(quiet time.Duration) bool {
+	lull := len(sp.lull)
+	if lull > 1 && sp.lull[lull-1].at.Sub(sp.trials[len(sp.trials)-1].at) >= quiet {
+		return true
+	}
+	return lull >= maxLull || lull >= minLull && float64(lull)*sp.leastShare() >= lullFailures
+}
+
+func (sp *spell) listFailures() (failures []*sample) {
+	for _, t := range sp.trials {
+		if t.isBad {
+			failures = append(failures, t.sample)
+		}
+	}
+	return failures
+}
+
+// findSpells runs the sequential test. It returns the spells that reached the alarm, and last the one that
+// is not over, even if that has not.
+func (s *scope) findSpells(trials []trial) (spells []*spell) {
+	var sp *spell
+	var start, end int // of its trials
+	for i, t := range trials {
+		switch {
+		case t.isBad:
+			if sp == nil {
+				sp = &spell{}
+				start = i
+			}
+			if !t.isRepeat || sp.failures == 0 {
+				sp.sum += failureWeight
+			}
+			end = i + 1
+			sp.trials = trials[start:end]
+			sp.lull = nil
+			sp.failures++
+			sp.isAlarmed = sp.isAlarmed || sp.sum >= alarmSum
+		case sp == nil:
+		case !sp.isAlarmed && sp.sum+successWeight <= 0:
+			sp = nil
+		default:
+			sp.sum += successWeight
+			sp.lull = trials[end : i+1]
+			if sp.isAlarmed && sp.hasStopped(s.timing.Quiet) {
+				sp.isOver = true
+				spells = append(spells, sp)
+				sp = nil
+			}
+		}
+	}
+
+	if sp != nil {
+		spells = append(spells, sp)
+	}
+	return spells
+}
+
+// question is one thing that can be wrong with a part of the mail.
+type question struct {
+	routes      Set
+	isOutsiders bool
+	isWhole     bool // it is about the service's delivery, and not about one route
+
+	// answer returns whether the sample is bad, and whether it says anything about the question.
+	answer func(c *sample) (isBad, isKnown bool)
+}
+
+// findShares asks each question of the scope's samples.
+func (s *scope) findShares() {
+	s.ask(question{routes: s.routes, isWhole: true, answer: s.isFailedOrLate})
+	s.ask(question{routes: s.routes, answer: func(c *sample) (bool, bool) {
+		return c.Outcome == probes.Junked, c.kind == arrived
+	}})
+
+	for route := range s.regions[0].lanes {
+		q := question{routes: 1 << route, answer: s.isFailedOrLate}
+		if s.routes.Has(route) {
+			q.isOutsiders = true
+			q.answer = func(c *sample) (bool, bool) { return c.kind == outsiders, c.kind == outsiders || c.kind == arrived }
+		}
+		s.ask(q)
+	}
+}
+
+// isFailedOrLate answers whether a canary was refused, or has taken longer than its service's Slow.
+// A mailbox that is unreadable only briefly says nothing: its canaries show whether mail was late.
+func (s *scope) isFailedOrLate(c *sample) (isBad, isKnown bool) {
+	if c.IsLook && c.Known.Sub(c.Sent) < 2*s.timing.Glitch {
+		return false, false
+	}
+	if c.kind != arrived && c.kind != absent {
+		return c.kind == refused, c.kind == refused
+	}
+	isLate := c.absence() > max(c.Overdue, s.roster.Services[c.Service].Slow) || c.Outcome == probes.Lost
+	return isLate, isLate || c.kind == arrived
+}
+
+// maxPerRound is how often one region counts before a quorum of regions has. So a region that reports
+// thousands of canaries, good or bad, weighs little more than its turns.
+const maxPerRound = 2
+
+// selectTrials returns the trials of a question, or nil if none is bad.
+func (s *scope) selectTrials(q question) (trials []trial) {
+	isAsked := func(c *sample) bool { return !c.isExplained && q.routes.Has(c.Route) && s.voters.Has(c.Region) }
+	first := slices.IndexFunc(s.samples, func(c *sample) bool {
+		isBad, _ := q.answer(c)
+		return isBad && isAsked(c)
+	})
+	if first < 0 {
+		return nil
+	}
+
+	var round Set
+	counts := make([]int, len(s.regions))
+	var glitch time.Time                          // when the present one began
+	glitches := make([]time.Time, len(s.regions)) // the same among each region's own canaries
+	for _, c := range s.samples[first:] {
+		isBad, isKnown := q.answer(c)
+		if !isKnown && isAsked(c) && s.isAwaited(c) {
+			break // mail that arrives is known sooner than mail that does not, so what follows would look too good
+		}
+		if !isKnown || !isAsked(c) || counts[c.Region] >= maxPerRound {
+			continue
+		}
+
+		counts[c.Region]++
+		round |= 1 << c.Region
+		if round.Len() >= s.quorum {
+			round = 0
+			clear(counts)
+		}
+
+		t := trial{sample: c, isBad: isBad}
+		t.isRepeat = isBad && c.at.Sub(later(glitch, glitches[c.Region])) < s.timing.Glitch
+		if !isBad {
+			glitch = time.Time{}
+			glitches[c.Region] = time.Time{}
+		} else if !t.isRepeat {
+			glitch = c.at
+			glitches[c.Region] = c.at
+		}
+		trials = append(trials, t)
+	}
+	return trials
+}
+
+// isAwaited reports whether a canary is overdue, and will soon be known to be late or not.
+func (s *scope) isAwaited(c *sample) bool {
+	newest := s.samples[len(s.samples)-1]
+	soon := min(s.roster.Services[c.Service].Slow, s.timing.Deadline) + s.timing.Overdue
+	return c.kind == absent && newest.at.Sub(c.at) < soon
+}
+
+// share is a spell that is not over, and where it is.
+type share struct {
+	*spell
+	evidence
+	question
+	where slice // zero: all mail of the question
+
+	isFound     bool // else it is only a doubt
+	from, until time.Time
+	losingSince time.Time
+}
+
+// ask sets aside the slices on which a question's failures fall, and then judges the rest.
+func (s *scope) ask(q question) {
+	trials := s.selectTrials(q)
+	if trials == nil {
+		return
+	}
+
+	rest, located := s.setAside(q, trials)
+	var regions Set
+	for _, sh := range located {
+		if sh.where.attribute == byRegion {
+			regions |= 1 << sh.where.value
+		}
+	}
+	if s.isQuorum(regions) { // that is no regional trouble any more
+		rest = slices.DeleteFunc(slices.Clone(trials), func(t trial) bool { return !regions.Has(t.Region) })
+		located = nil
+	}
+	s.shares = append(s.shares, located...)
+
+	spells := s.findSpells(rest)
+	if len(spells) == 0 || spells[len(spells)-1].isOver {
+		return
+	}
+
+	sh := s.newShare(q, spells[len(spells)-1], slice{})
+	sh.isFound = sh.isFound && s.coversDomains(sh.evidence) &&
+		(s.isQuorum(regions) || !s.mayBeLocal(q, sh.spell))
+	if sh.isFound && q.isWhole {
+		sh.losingSince = s.findLoss(sh.trials)
+	}
+	s.shares = append(s.shares, sh)
+}
+
+// newShare dates a spell. Unless it is about one region, it is found only if each region of a quorum has
+// failures of its own, so that it holds without any minority.
+func (s *scope) newShare(q question, sp *spell, where slice) *share {
+	sh := &share{spell: sp, evidence: newEvidence(sp.listFailures()), question: q, where: where}
+	failures := sh.evidence.failures
+	sh.isFound = sp.isAlarmed && len(failures) >= minFailures
+
+	// The first failure may have been chance, long before the others.
+	sh.from = failures[min(1, len(failures)-1)].at
+	sh.until = failures[len(failures)-1].at
+	if where.attribute != byRegion {
+		from, until, isSeen := s.spanOfQuorum(failures)
+		sh.isFound = sh.isFound && isSeen
+		if isSeen {
+			sh.from = later(sh.from, from)
+			sh.until = later(sh.from, until)
+		}
+	}
+	return sh
+}
+
+// spanOfQuorum reports whether each region of a quorum has two of the failures, and from when until when.
+func (s *scope) spanOfQuorum(failures []*sample) (from, until time.Time, isSeen bool) {
+	first := make([]time.Time, len(s.regions))
+	last := make([]time.Time, len(s.regions))
+	var twice Set
+	for _, c := range failures {
+		if first[c.Region].IsZero() {
+			first[c.Region] = c.at
+		} else {
+			twice |= 1 << c.Region
+		}
+		last[c.Region] = c.at
+	}
+	return s.earliestOfQuorum(first), s.latestOfQuorum(last), s.isQuorum(twice)
+}
+
+// Mail is being lost if chance explains less than once in 1/lossChance times how much more than lossShare
+// is gone, and each region of a quorum has lost regionalLoss by itself.
+const (
+	lossShare    = 0.125
+	lossChance   = 0.0002
+	regionalLoss = 0.2
+)
+
+// findLoss returns since when the newest trials show that mail is being lost, or zero. It leaves out the
+// minority that loses least, so that one region's good news cannot prevent a page.
+func (s *scope) findLoss(trials []trial) (since time.Time) {
+	trials = slices.DeleteFunc(slices.Clone(trials), func(t trial) bool { return t.kind == absent && !t.isLost() })
+	for n := 30; n/2 < len(trials); n *= 2 {
+		recent := trials[max(0, len(trials)-n):]
+		type tally struct{ lost, all int }
+		tallies := make([]tally, len(s.regions))
+		var lost []*sample
+		for _, t := range recent {
+			tallies[t.Region].all++
+			if t.isLost() {
+				tallies[t.Region].lost++
+				lost = append(lost, t.sample)
+			}
+		}
+
+		part := func(t tally) float64 { return float64(t.lost) / float64(max(1, t.all)) }
+		slices.SortFunc(tallies, func(a, b tally) int { return cmp.Compare(part(b), part(a)) })
+		var sum tally
+		for _, t := range tallies[:s.quorum] {
+			sum.lost += t.lost
+			sum.all += t.all
+		}
+
+		from, _, isSeen := s.spanOfQuorum(lost)
+		if isSeen && part(tallies[s.quorum-1]) >= regionalLoss && binomialTail(sum.all, sum.lost, lossShare) < lossChance {
+			return from
+		}
+	}
+	return time.Time{}
+}
+
+// exportShare returns a share as it is for one service of the scope.
+func (s *scope) exportShare(sh *share, service int) Share {
+	out := Share{
+		Finding:     s.describe(sh.evidence, service),
+		Failed:      sh.spell.share(isBad),
+		Late:        sh.spell.share(func(t trial) bool { return t.isBad && t.kind == arrived }),
+		Lost:        sh.spell.share(func(t trial) bool { return t.isLost() }),
+		LosingSince: sh.losingSince,
+		IsOutsiders: sh.isOutsiders && commonFailure(sh.evidence.failures).Outcome != probes.Bounced,
+	}
+	out.From = sh.from
+	out.Until = sh.until
+
+	delays := make([]time.Duration, len(s.regions))
+	for _, c := range sh.evidence.failures {
+		if c.kind != refused {
+			delays[c.Region] = max(delays[c.Region], c.absence())
+		}
+	}
+	slices.Sort(delays)
+	out.Delay = delays[len(delays)-min(s.quorum, sh.evidence.regions.Len())]
+	return out
+}
+
+func count(trials []trial, is func(trial) bool) (n int) {
+	for _, t := range trials {
+		if is(t) {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,38 @@
+package wire
+
+import "time"
+
+// Record is the body of a KindIncident message. It says how far its signer has counted a provider's
+// incidents, so that a coordinator that missed some gives the next one the same key as the others. It
+// opens no incident and causes no page: each coordinator judges the observations for itself.
+type Record struct {
+	Provider string `cbor:"1,keyasint"`
+	Opened   uint64 `cbor:"2,keyasint,omitempty"` // the number of the newest delivery incident's alert
+	Closed   uint64 `cbor:"3,keyasint,omitempty"` // of the newest that is resolved
+	First    uint64 `cbor:"4,keyasint,omitempty"` // the number that names the newest incident
+	ClosedAt int64  `cbor:"5,keyasint,omitempty"` // when Closed was resolved, in Unix milliseconds; 0: never
+
+	// Episodes counts the other incidents that have ended: blind, regional, account, route and change.
+	Episodes [5]uint64 `cbor:"6,keyasint"`
+}
+
+// ClosedTime returns ClosedAt, or the zero time.
+func (r Record) ClosedTime() time.Time { return fromMillis(r.ClosedAt) }
+
+// Progress returns the sum of the counters. A record is worth sending when that has grown.
+func (r Record) Progress() uint64 {
+	sum := r.Opened + r.Closed
+	for _, n := range r.Episodes {
+		sum += n
+	}
+	return sum
+}
+
+func (r Record) toRetained(coordinator string, raw []byte) Retained {
+	return Retained{
+		Key:  "incident/" + r.Provider + "/" + coordinator,
+		At:   r.ClosedAt,
+		Rank: []int64{int64(r.Progress())},
+		Raw:  raw,
+	}
+}
