@@ -46,14 +46,14 @@ var healthyScreen = screen{
 	"The last mail took":                 "mail: 0.001 to 4",
 	"How long a mail takes":              "mail none: 0.001 to 4",
 	marginPanel:                          "mail: 1",
-	"Outcomes per minute":                "delivered: 0.01 to 65", // a mean over 40 minutes, of which few have passed
+	"Outcomes per minute":                "delivered: 25 to 65", // three regions, every 4 s
 	"What each region sees":              "mail {eu-west,us-east,ap-south}: works",
 	"Failing stage and reply":            "",
 	"Latency by region and route":        "{eu-west,us-east,ap-south} mail: 0.001 to 4",
 	"Oldest awaited mail":                "{eu-west,us-east,ap-south} mail: 0 to 4",
 	"Stage times":                        "{resolve,connect,tls,auth,envelope,data}: 0 to 4",
 	undeliveredPanel:                     "",
-	"Authentication results per minute":  "{eu-west,us-east,ap-south} mail none spf=pass: some",
+	"Authentication results per minute":  "mail none spf=pass: some",
 	"Days until the certificate expires": "mail: 3649",
 	"Nodes":                              "{eu-west,us-east,ap-south}: answers",
 	"Notifications waiting":              "waiting: 0",
@@ -87,7 +87,7 @@ func TestDashboardsAndAlerts(t *testing.T) {
 		"Failing stage and reply":           "ap-south mail: refused in envelope 554 5.3.0: fails",
 		"Latency by region and route":       "{eu-west,us-east} mail: 0.001 to 4; ap-south mail: some",
 		undeliveredPanel:                    "ap-south mail failed: some",
-		"Authentication results per minute": "{eu-west,us-east} mail none spf=pass: some",
+		"Authentication results per minute": "mail none spf=pass: some",
 	}))
 
 	c.pager.SetFault(pagersim.Fault{Status: http.StatusServiceUnavailable})
@@ -107,7 +107,7 @@ func TestDashboardsAndAlerts(t *testing.T) {
 		"Latency by region and route":       "{eu-west,us-east} mail: some; ap-south mail: 0.001 to 4",
 		"Oldest awaited mail":               "{eu-west,us-east} mail: 10 to 50; ap-south mail: 0 to 4",
 		undeliveredPanel:                    "{eu-west,us-east} mail missing: some",
-		"Authentication results per minute": "ap-south mail none spf=pass: some",
+		"Authentication results per minute": "mail none spf=pass: some",
 		"Notifications waiting":             "waiting: some",
 		notificationsPanel:                  "on-call trigger failed: maybe", // between two retries
 	}))

@@ -97,7 +97,8 @@ var legendLabel = regexp.MustCompile(`\{\{\w+\}\}`)
 // evaluate returns the value or word of each series of a panel, by its name in the legend. It
 // selects the service "mail", and takes rates over the window.
 func (p prometheus) evaluate(pn panel, at time.Time, window string) (map[string]string, error) {
-	variables := strings.NewReplacer("$job", "mailquorum", "$instance", ".+", "$service", "mail", "$__interval", "1s", "$__rate_interval", window, "$__range", window)
+	variables := strings.NewReplacer("$job", "mailquorum", "$instance", ".+", "$service", "mail", "$__interval", "1s", "$__rate_interval", window, "$__range", window,
+		"[40m]", "["+window+"]") // the lab sends a hundred times as often as a real monitor
 	shown := map[string]string{}
 	for _, tg := range pn.Targets {
 		body, err := p.api.get(prometheusAddress, "/api/v1/query?"+url.Values{"query": {variables.Replace(tg.Expr)}, "time": {at.Format(time.RFC3339Nano)}}.Encode())
