@@ -365,8 +365,9 @@ func (o *outage) updateDue(x *member) {
 	switch {
 	case x.Level == api.LevelOutage && !x.Due && o.hasOutageLasted(x):
 		// A share shows late in a direction with few canaries, so it is no news once its domain has paged.
+		// Nor is it when mail that keeps being very late misses its deadline once more.
 		x.Due = !v.IsBlocked() && slices.ContainsFunc(o.Members, func(other *member) bool {
-			return other != x && other.Page > 0 && o.areSiblings(x.Service, other.Service)
+			return (other != x || v.Share.Cause.Reason.IsDelay()) && other.Page > 0 && o.areSiblings(x.Service, other.Service)
 		})
 		for _, other := range o.Members { // a domain's services make one page
 			if other.Level == api.LevelOutage && !other.Due && o.areSiblings(x.Service, other.Service) {
