@@ -15,6 +15,7 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/internal/instant"
 	"mailquorum/internal/observation"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/verdict"
@@ -110,7 +111,7 @@ func (o *Observer) RecordCanary(now time.Time, route Route, c probes.Canary, isA
 		next.Known = cmp.Or(c.Resolved, now)
 	case isAwaited:
 		r.awaited = append(r.awaited, next.ID)
-		next.Known = later(next.Known, before.Known)
+		next.Known = instant.Max(next.Known, before.Known)
 	}
 
 	if c.Outcome.HasArrived() {
@@ -196,7 +197,7 @@ func (o *Observer) RecordLook(now time.Time, route Route, began, unread time.Tim
 			continue
 		}
 
-		c.Known = later(c.Known, began)
+		c.Known = instant.Max(c.Known, began)
 		o.publish(c)
 		if r.newest == nil || !c.Sent.Before(r.newest.Sent) {
 			r.newest = &c
@@ -271,7 +272,7 @@ func (o *Observer) Looks(now time.Time) (due []Route, next time.Time) {
 		if at.IsZero() {
 			continue
 		}
-		if at = later(at, r.asked.Add(o.timing.FollowUp)); !at.After(now) {
+		if at = instant.Max(at, r.asked.Add(o.timing.FollowUp)); !at.After(now) {
 			due = append(due, route)
 			r.asked = now
 			at = now.Add(o.timing.FollowUp)
@@ -298,7 +299,7 @@ func (o *Observer) nextLook(route Route) (next time.Time) {
 
 		at := c.Sent.Add(wait + margin)
 		if absence > c.Overdue { // that is no longer urgent, so one look serves many canaries
-			at = later(at, o.routes[route].asked.Add(o.timing.Overdue))
+			at = instant.Max(at, o.routes[route].asked.Add(o.timing.Overdue))
 		}
 		if isKnown && wait < o.timing.Deadline && (next.IsZero() || at.Before(next)) {
 			next = at
@@ -362,11 +363,4 @@ func (o *Observer) Restore(now time.Time, saved Saved) {
 			o.feed.Put(look)
 		}
 	}
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }

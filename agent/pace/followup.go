@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/internal/instant"
 	"mailquorum/internal/verdict"
 )
 
@@ -82,7 +83,7 @@ func (p *Pacer) selectLanes(services []int, routes verdict.Set) (lanes []*lane) 
 		for _, route := range routes.Members() {
 			if l := p.lane(service, route); l != nil {
 				lanes = append(lanes, l)
-				used[route] = later(used[route], l.sent)
+				used[route] = instant.Max(used[route], l.sent)
 			}
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mailquorum/agent/observer"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/verdict"
 )
@@ -107,9 +108,9 @@ func (p *Pacer) lane(service, route int) *lane {
 // the reserves. Call it before the first Step.
 func (p *Pacer) Replay(route observer.Route, sent time.Time, isFollowUp, hasArrived bool) {
 	l := p.lane(route.Service, route.Route)
-	l.sent = later(l.sent, sent)
+	l.sent = instant.Max(l.sent, sent)
 	if hasArrived {
-		l.arrived = later(l.arrived, sent)
+		l.arrived = instant.Max(l.arrived, sent)
 	}
 	for _, r := range l.reserves {
 		if isFollowUp {
@@ -192,11 +193,4 @@ func (p *Pacer) planStart(now time.Time) {
 			}
 		}
 	}
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }

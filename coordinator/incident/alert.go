@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 )
 
 // alert is what people were told about the newest epoch. Its timers only space out the updates.
@@ -107,7 +108,7 @@ func (m *Machine) announceAlert(kind NoticeKind) Notice {
 	for _, x := range s.Members {
 		if x.NewOutage.Sub(paged) >= m.timing.Repage {
 			waking = append(waking, x.Service)
-			s.Paged = later(s.Paged, x.NewOutage)
+			s.Paged = instant.Max(s.Paged, x.NewOutage)
 		}
 		x.Told = x.Told || x.Level != ""
 		x.NewOutage = time.Time{}

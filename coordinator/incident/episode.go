@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
@@ -85,7 +86,7 @@ func (m *Machine) updateEpisodes() []Notice {
 func (w *view) shareCondition(v *verdict.Verdict, shares []verdict.Share) condition {
 	c := condition{holds: shares != nil, isOver: shares == nil}
 	for _, sh := range shares {
-		c.since = earlier(cmp.Or(c.since, sh.From), sh.From)
+		c.since = instant.Min(cmp.Or(c.since, sh.From), sh.From)
 		isStale := slices.ContainsFunc(v.Blockages, func(b verdict.Blockage) bool { return b.Until.After(sh.Until) })
 		c.isDue = c.isDue || sh.Length() >= w.timing.Ticket && !isStale
 	}
@@ -124,7 +125,7 @@ func (m *Machine) accountCondition(v *verdict.Verdict) (c condition) {
 			c.wait = m.timing.Ticket // only the region's own clock dates that
 			continue
 		}
-		c.since = earlier(cmp.Or(c.since, since), since)
+		c.since = instant.Min(cmp.Or(c.since, since), since)
 		c.isDue = c.isDue || last.Sub(since) >= m.timing.Ticket
 	}
 

@@ -363,11 +363,4 @@ func hasLasted(since *time.Time, now time.Time, holds bool, d time.Duration) boo
 	return now.Sub(*since) >= d
 }
 
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
-}
-
 func sortedSet(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }

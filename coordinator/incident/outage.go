@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
@@ -103,7 +104,7 @@ func (o *outage) adopt(r wire.Record) {
 	if first > r.Closed {
 		first = 0 // it names the open epoch
 	}
-	*o = outage{view: o.view, Epoch: r.Closed, First: first, Closed: later(o.Closed, closed), IsPartial: true}
+	*o = outage{view: o.view, Epoch: r.Closed, First: first, Closed: instant.Max(o.Closed, closed), IsPartial: true}
 }
 
 // begin starts the next epoch, for the trouble of a service. Trouble of the same kind and service within
@@ -133,7 +134,7 @@ func (o *outage) begin(service string, peers wire.Record) NoticeKind {
 
 	onset := f.First
 	if !o.isHandedOver {
-		onset = later(onset, earlier(o.Back, f.From))
+		onset = instant.Max(onset, instant.Min(o.Back, f.From))
 	}
 
 	next := outage{view: o.view, First: first, Epoch: o.Epoch, State: api.IncidentOpen, Opened: o.now, Closed: o.Closed}
@@ -248,7 +249,7 @@ func (o *outage) book(x *member, from, until time.Time) {
 		o.Downtime[i].To = time.Time{}
 	}
 
-	from = later(from, x.Blocked)
+	from = instant.Max(from, x.Blocked)
 	if o.openDowntime(x.Service) == nil {
 		if x.Level == "" {
 			x.Suspects = nil
@@ -259,7 +260,7 @@ func (o *outage) book(x *member, from, until time.Time) {
 		o.Downtime = append(o.Downtime, api.Downtime{Service: x.Service, From: from.UTC()})
 	}
 	x.Level = api.LevelOutage
-	x.Blocked = later(from, until)
+	x.Blocked = instant.Max(from, until)
 }
 
 // bookUntil books the blockages that had ended when another coordinator closed the incident.
@@ -279,7 +280,7 @@ func (o *outage) bookUntil(closed time.Time) {
 // endDowntime ends a member's open downtime with its last failure, and gives it a level.
 func (o *outage) endDowntime(x *member, level api.Level) {
 	if d := o.openDowntime(x.Service); d != nil {
-		d.To = later(d.From, x.Blocked).UTC()
+		d.To = instant.Max(d.From, x.Blocked).UTC()
 	}
 	if level != api.LevelOutage {
 		x.NewOutage = time.Time{}
@@ -300,7 +301,7 @@ func (o *outage) openDowntime(service string) *api.Downtime {
 // lastDowntime returns when the last downtime ended, or zero.
 func (o *outage) lastDowntime() (end time.Time) {
 	for _, d := range o.Downtime {
-		end = later(end, d.To)
+		end = instant.Max(end, d.To)
 	}
 	return end
 }
@@ -312,7 +313,7 @@ func (o *outage) recoveryTime() time.Time {
 	for _, x := range o.Members {
 		for _, b := range o.verdict(x.Service).Blockages {
 			if b.Until.After(o.Onset) && !b.From.After(end) {
-				at = later(at, b.Ended.UTC())
+				at = instant.Max(at, b.Ended.UTC())
 			}
 		}
 	}
@@ -406,7 +407,7 @@ func (o *outage) handOver() bool {
 	for _, d := range o.Downtime {
 		if d.To.IsZero() {
 			present = append(present, d.Suspects...)
-			since = earlier(cmp.Or(since, d.From), d.From)
+			since = instant.Min(cmp.Or(since, d.From), d.From)
 		} else if d.To.After(d.From) {
 			former = append(former, d.Suspects...)
 		}
@@ -455,7 +456,7 @@ func (o *outage) worstVerdict() *verdict.Verdict {
 
 // closeBlocker returns what a recovering incident waits for: something other than time, or else a time.
 func (o *outage) closeBlocker() (blocker string, until time.Time) {
-	until = later(o.holdEnd(), o.backlogEnd())
+	until = instant.Max(o.holdEnd(), o.backlogEnd())
 	for _, x := range o.Members {
 		v := o.verdict(x.Service)
 		switch {
@@ -472,9 +473,9 @@ func (o *outage) closeBlocker() (blocker string, until time.Time) {
 // holdEnd returns when the holds of all members are over.
 func (o *outage) holdEnd() (end time.Time) {
 	for _, x := range o.Members {
-		end = later(end, o.course(x.Service).holdEnd())
+		end = instant.Max(end, o.course(x.Service).holdEnd())
 		if !x.ShareSeen.IsZero() {
-			end = later(end, x.ShareSeen.Add(o.timing.ShareHold))
+			end = instant.Max(end, x.ShareSeen.Add(o.timing.ShareHold))
 		}
 	}
 	return cmp.Or(end, o.Back.Add(o.timing.Hold))
@@ -484,7 +485,7 @@ func (o *outage) holdEnd() (end time.Time) {
 func (o *outage) backlogEnd() (end time.Time) {
 	for _, x := range o.Members {
 		for _, b := range o.course(x.Service).blockages {
-			end = later(end, b.Backlog)
+			end = instant.Max(end, b.Backlog)
 		}
 	}
 	return end
@@ -581,11 +582,4 @@ func (w *view) siblingsOf(services []string) []string {
 	return slices.DeleteFunc(slices.Clone(w.services), func(sibling string) bool {
 		return !slices.ContainsFunc(services, func(service string) bool { return w.areSiblings(service, sibling) })
 	})
-}
-
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
 }

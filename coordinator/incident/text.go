@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
@@ -96,7 +97,7 @@ func describeScope(o *outage, scope []api.Scope) (headline, text string) {
 func recoveredText(o *outage) (text string) {
 	var newest time.Time // a service may have worked last before the newest downtime began
 	for _, d := range o.Downtime {
-		newest = later(newest, d.From)
+		newest = instant.Max(newest, d.From)
 	}
 
 	var working, removed []string
@@ -263,7 +264,7 @@ func firstBlockage(o *outage) time.Time {
 	first := o.Onset
 	for _, x := range o.Members {
 		if all := addedUp(o.view, x.Service); all != nil {
-			first = earlier(first, all[0].First)
+			first = instant.Min(first, all[0].First)
 		}
 	}
 	return first

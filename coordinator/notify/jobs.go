@@ -11,6 +11,7 @@ import (
 
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 )
 
 // resolveTurns is when each round of a resolve is due: at once, and again after 1, 5, 15
@@ -134,7 +135,7 @@ func (d *delivery) alert() AlertAt { return AlertAt{d.job.Alert, d.to.Name()} }
 // because the routes may have changed since the trigger.
 func (p *Pipeline) newJob(now time.Time, row store.Job) (*job, error) {
 	j := &job{Job: row}
-	j.Created = earlier(j.Created, now) // the clock may have been set back
+	j.Created = instant.Min(j.Created, now) // the clock may have been set back
 	if err := json.Unmarshal(row.Event, &j.event); err != nil {
 		return nil, fmt.Errorf("decoding the event: %w", err)
 	}
@@ -209,7 +210,7 @@ func (p *Pipeline) scheduleDelivery(now time.Time, d *delivery) {
 		Multiplier:          2,
 		RandomizationFactor: 0.2,
 	}
-	d.start = later(later(now, p.settled), d.job.Created.Add(d.job.Delay))
+	d.start = instant.Max(instant.Max(now, p.settled), d.job.Created.Add(d.job.Delay))
 	if d.primary == nil {
 		return
 	}
@@ -219,7 +220,7 @@ func (p *Pipeline) scheduleDelivery(now time.Time, d *delivery) {
 	for _, j := range p.jobs {
 		for _, old := range j.deliveries {
 			if old.alert() == d.alert() && old.primary != nil && !old.primary.retryAt.IsZero() {
-				d.start = later(now, old.start)
+				d.start = instant.Max(now, old.start)
 			}
 		}
 	}
@@ -261,7 +262,7 @@ func (p *Pipeline) resolveExpiry(j *job, undelivered bool) time.Time {
 	if j.Round > 0 && j.Round < last {
 		turns = resolveTurns[j.Round+1]
 	}
-	return later(j.Created, p.settled).Add(turns * p.timing.Rank)
+	return instant.Max(j.Created, p.settled).Add(turns * p.timing.Rank)
 }
 
 func (p *Pipeline) finish(id store.JobID, state store.JobState, why string) {

@@ -13,6 +13,7 @@ import (
 
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/verdict"
 )
@@ -172,7 +173,7 @@ func (p *Pipeline) scanOutbox(ctx context.Context, now time.Time) {
 // isDue reports whether t has come. If not, it schedules a scan of the outbox for t.
 func (p *Pipeline) isDue(now, t time.Time) bool {
 	if now.Before(t) {
-		p.nextScan = earlier(p.nextScan, t)
+		p.nextScan = instant.Min(p.nextScan, t)
 	}
 	return !now.Before(t)
 }
@@ -183,9 +184,9 @@ func (p *Pipeline) isDue(now, t time.Time) bool {
 func (p *Pipeline) isSettled(now time.Time, d *delivery) bool {
 	if d.primary != nil {
 		// The primary had no chance while the job was held back.
-		d.start = later(d.start, later(d.held, d.primary.held).Add(standInTurns*p.timing.Rank))
+		d.start = instant.Max(d.start, instant.Max(d.held, d.primary.held).Add(standInTurns*p.timing.Rank))
 		if d.primary.refused {
-			d.start = earlier(d.start, now)
+			d.start = instant.Min(d.start, now)
 		}
 	}
 
@@ -206,14 +207,14 @@ func (p *Pipeline) isMyTurn(now time.Time, d *delivery) bool {
 	expiry := p.intentExpiry(now, d.alert())
 	if d.yieldUntil.IsZero() {
 		rank := CoordinatorRank(d.job.Alert.Key(), p.cfg.Self, p.coordinators)
-		turn := nextTurn(d.start, later(now, d.retryAt), rank, len(p.coordinators), p.timing.Rank)
+		turn := nextTurn(d.start, instant.Max(now, d.retryAt), rank, len(p.coordinators), p.timing.Rank)
 		if !p.isDue(now, turn) {
 			return false
 		}
 		d.yieldUntil = expiry
 	}
 
-	if !p.isDue(now, earlier(d.yieldUntil, expiry)) {
+	if !p.isDue(now, instant.Min(d.yieldUntil, expiry)) {
 		return false
 	}
 	d.yieldUntil = time.Time{}
@@ -236,7 +237,7 @@ func CoordinatorRank(key, self string, coordinators []string) int {
 // start on, the ranks take turns in a cycle. An attempt begins only in the first three
 // quarters of a turn, so that its intent reaches the next coordinator in time.
 func nextTurn(start, t time.Time, rank, ranks int, turn time.Duration) time.Time {
-	t = later(t, start)
+	t = instant.Max(t, start)
 	cycle := turn * time.Duration(ranks)
 	elapsed := t.Sub(start) % cycle
 	mine := turn * time.Duration(rank)
@@ -270,7 +271,7 @@ func (p *Pipeline) isNeeded(now time.Time, d *delivery) bool {
 		p.finish(d.job.JobID, store.Dropped, "no longer true")
 	case Hold:
 		d.held = now
-		p.nextScan = earlier(p.nextScan, now.Add(p.timing.Rank/4))
+		p.nextScan = instant.Min(p.nextScan, now.Add(p.timing.Rank/4))
 	}
 	return need == Send
 }
@@ -421,18 +422,4 @@ func (p *Pipeline) ResolveUnknown(ctx context.Context, e Event) error {
 
 func (p *Pipeline) jobLog(id store.JobID) *slog.Logger {
 	return p.cfg.Log.With("action", string(id.Action), "key", id.Alert.Key(), "revision", id.Revision, "round", id.Round)
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
-
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
 }

@@ -9,6 +9,7 @@ import (
 
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wire"
 )
@@ -134,7 +135,7 @@ func (p *Pipeline) intentExpiry(now time.Time, a AlertAt) (until time.Time) {
 	for _, r := range p.cfg.Store.ListReceipts(a.Alert) {
 		isOthersIntent := r.State == store.Intent && r.Coordinator != p.cfg.Self
 		if isOthersIntent && r.Destination == a.Destination && !r.Seen.After(now) {
-			until = later(until, r.Seen.Add(p.timing.Rank*7/4))
+			until = instant.Max(until, r.Seen.Add(p.timing.Rank*7/4))
 		}
 	}
 	return until
@@ -247,7 +248,7 @@ func (p *Pipeline) lastTriggerEffect(d *delivery) time.Time {
 	senders := map[string]bool{}
 	for _, r := range p.adoptOrphans(p.cfg.Store.ListReceipts(d.job.Alert), d.to) {
 		if r.Destination == d.to.Name() && mayHaveTriggered(r) {
-			last = later(last, r.Seen)
+			last = instant.Max(last, r.Seen)
 			if r.State == store.Sent {
 				senders[r.Coordinator] = true
 			}
@@ -255,10 +256,10 @@ func (p *Pipeline) lastTriggerEffect(d *delivery) time.Time {
 	}
 
 	untilStale := p.timing.Fresh + AttemptLasts(p.timing.Rank)
-	last = earlier(last, d.job.Created.Add(untilStale))
+	last = instant.Min(last, d.job.Created.Add(untilStale))
 	lacksSecondSender := len(senders) == 1 && isDeduplicator(d.to) && len(p.coordinators) > 1
 	if len(senders) == 0 || lacksSecondSender {
-		last = later(last, d.job.Created)
+		last = instant.Max(last, d.job.Created)
 	}
 	return last.Add(untilStale + effectTurns*p.timing.Rank)
 }

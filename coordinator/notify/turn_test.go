@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/internal/instant"
+
 	"pgregory.net/rapid"
 )
 
@@ -45,7 +47,7 @@ func TestTurnsDoNotOverlap(t *testing.T) {
 		mine := 0
 		for rank := range of {
 			next := nextTurn(base, at, rank, of, turn)
-			if next.Before(at) || next.Before(base) || next.Sub(later(at, base)) > turn*time.Duration(of) {
+			if next.Before(at) || next.Before(base) || next.Sub(instant.Max(at, base)) > turn*time.Duration(of) {
 				t.Fatalf("rank %d: at %v comes %v", rank, at.Sub(base), next.Sub(base))
 			}
 			if again := nextTurn(base, next, rank, of, turn); !again.Equal(next) {

@@ -5,15 +5,24 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/internal/instant"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
 
-// ballot returns one region's view of the scope's only service. whole is the scope of its group, or nil.
-func (s *scope) ballot(now time.Time, region int, whole *scope) Ballot {
-	service := s.services[0]
-	report := &s.reports[region]
-	b := Ballot{Region: s.roster.Regions[region], Fresh: report.Fresh}
+// regionView is a scope as one region sees it.
+type regionView struct {
+	*scope
+	region int // index into the roster
+}
+
+func (s *scope) viewOf(region int) *regionView { return &regionView{scope: s, region: region} }
+
+// ballot returns the region's view of the scope's only service. whole is the scope of its group, or nil.
+func (rv *regionView) ballot(now time.Time, whole *scope) Ballot {
+	service := rv.services[0]
+	report := &rv.reports[rv.region]
+	b := Ballot{Region: rv.roster.Regions[rv.region], Fresh: report.Fresh}
 	if !report.Fresh {
 		b.Vote = vote.Vote{Reason: vote.NoData, Since: report.Heard}
 		return b
@@ -26,21 +35,21 @@ func (s *scope) ballot(now time.Time, region int, whole *scope) Ballot {
 		}
 	}
 
-	b.Vote = s.opinion(now, region, service)
-	b.Account = s.refusedAccount(region)
+	b.Vote = rv.opinion(now, service)
+	b.Account = rv.refusedAccount()
 	if whole != nil {
-		all := whole.opinion(now, region, service)
+		all := whole.viewOf(rv.region).opinion(now, service)
 		hasNoResult := b.Vote.Reason == vote.Starting || b.Vote.Reason == vote.NoData
 		switch {
-		case all.Opinion == vote.Down && (whole.isBlocked() || !whole.isDomainsOwn(region)):
+		case all.Opinion == vote.Down && (whole.isBlocked() || !whole.viewOf(rv.region).isDomainsOwn()):
 			b.Vote = all
-		case all.Opinion == vote.Up && (hasNoResult || b.Vote.Opinion != vote.Up && s.isCoveredBy(whole, region)):
+		case all.Opinion == vote.Up && (hasNoResult || b.Vote.Opinion != vote.Up && rv.isCoveredByGroup()):
 			b.Vote = vote.Vote{Reason: vote.Starting}
 			b.IsVouched = true
 		}
 	}
 
-	b.FailingSince = s.failingSince(region)
+	b.FailingSince = rv.failingSince()
 
 	// Mail that arrives proves more than the controls do, and a refusal needs no clock.
 	isProven := report.Abstains == vote.ControlFails && (b.Vote.Opinion == vote.Up || b.IsVouched) && !b.IsFailing()
@@ -53,9 +62,9 @@ func (s *scope) ballot(now time.Time, region int, whole *scope) Ballot {
 }
 
 // failingSince implements Ballot.FailingSince.
-func (s *scope) failingSince(region int) (since time.Time) {
-	for _, route := range s.routes.Members() {
-		l := s.regions[region].lanes[route]
+func (rv *regionView) failingSince() (since time.Time) {
+	for _, route := range rv.routes.Members() {
+		l := rv.regions[rv.region].lanes[route]
 		c := l.newest()
 		if c == nil || !c.kind.isFailure() && (!c.IsExcused || c.kind == arrived) {
 			continue
@@ -65,60 +74,60 @@ func (s *scope) failingSince(region int) (since time.Time) {
 		if c.IsLook {
 			began = c.Sent
 		}
-		since = earlier(cmp.Or(since, began), began)
+		since = instant.Min(cmp.Or(since, began), began)
 	}
 	return since
 }
 
-// isDomainsOwn reports whether a region's trouble in a group is only that of a few domains.
-func (s *scope) isDomainsOwn(region int) bool {
-	if sh := s.shareOf(region); sh != nil {
-		return !s.coversDomains(sh.evidence)
+// isDomainsOwn reports whether the region's trouble in a group is only that of a few domains.
+func (rv *regionView) isDomainsOwn() bool {
+	if sh := rv.ownShare(); sh != nil {
+		return !rv.coversDomains(sh.evidence)
 	}
-	r := s.regions[region].openRun()
-	return r == nil || !s.coversDomains(newEvidence(r.failures))
+	r := rv.regions[rv.region].openRun()
+	return r == nil || !rv.coversDomains(newEvidence(r.failures))
 }
 
-// isCoveredBy reports whether a region's newest failure in a domain was part of its group's trouble.
-func (s *scope) isCoveredBy(whole *scope, region int) bool {
+// isCoveredByGroup reports whether the region's newest failure in a domain was part of its group's trouble.
+func (rv *regionView) isCoveredByGroup() bool {
 	var newest *sample
-	for _, route := range s.routes.Members() {
-		if c := s.regions[region].lanes[route].newest(); c != nil && (newest == nil || c.at.After(newest.at)) {
+	for _, route := range rv.routes.Members() {
+		if c := rv.regions[rv.region].lanes[route].newest(); c != nil && (newest == nil || c.at.After(newest.at)) {
 			newest = c
 		}
 	}
-	return newest != nil && newest.isExplained && !s.isBlocked()
+	return newest != nil && newest.isExplained && !rv.isBlocked()
 }
 
-// shareOf returns the failing share in which a region takes part, or nil. One that is about a single route
+// ownShare returns the failing share in which the region takes part, or nil. One that is about a single route
 // does not count, since mail still arrives on the others.
-func (s *scope) shareOf(region int) *share {
-	for _, sh := range s.shares {
-		if sh.isFound && sh.isWhole && sh.where.attribute != byRoute && sh.evidence.regions.Has(region) {
+func (rv *regionView) ownShare() *share {
+	for _, sh := range rv.shares {
+		if sh.isFound && sh.isWhole && sh.where.attribute != byRoute && sh.evidence.regions.Has(rv.region) {
 			return sh
 		}
 	}
 	return nil
 }
 
-// opinion returns what a region's own samples say.
-func (s *scope) opinion(now time.Time, region, service int) (v vote.Vote) {
-	r := &s.regions[region]
+// opinion returns what the region's own samples say.
+func (rv *regionView) opinion(now time.Time, service int) (v vote.Vote) {
+	r := &rv.regions[rv.region]
 	run := r.openRun()
-	isRefusedLogin := run != nil && run.hasOnlyLogins() && !s.isBlocked()
+	isRefusedLogin := run != nil && run.hasOnlyLogins() && !rv.isBlocked()
 
-	switch sh := s.shareOf(region); {
+	switch sh := rv.ownShare(); {
 	case run != nil && run.isComplete && !isRefusedLogin:
-		v = s.describeOwn(run.failures, region, service)
+		v = rv.describeOwn(run.failures, service)
 		v.Opinion = vote.Down
 	case sh != nil:
-		v = s.describeOwn(sh.evidence.failures, region, service)
+		v = rv.describeOwn(sh.evidence.failures, service)
 		v.Opinion = vote.Down
-	case run != nil && !isRefusedLogin && !s.isSetAside(run.failures[len(run.failures)-1]):
-		v = s.describeOwn(run.failures, region, service)
+	case run != nil && !isRefusedLogin && !rv.isSetAside(run.failures[len(run.failures)-1]):
+		v = rv.describeOwn(run.failures, service)
 		v.Routes = nil
 	default:
-		v = s.standingResult(now, region)
+		v = rv.standingResult(now)
 	}
 
 	v.Arrived = r.arrived
@@ -142,29 +151,29 @@ func medianLatency(arrivals []*sample) time.Duration {
 	return latencies[(len(latencies)-1)/2]
 }
 
-// describeOwn describes a region's part of some failures.
-func (s *scope) describeOwn(failures []*sample, region, service int) vote.Vote {
-	own := slices.DeleteFunc(slices.Clone(failures), func(c *sample) bool { return c.Region != region })
-	f := s.describe(newEvidence(own), service)
+// describeOwn describes the region's part of some failures.
+func (rv *regionView) describeOwn(failures []*sample, service int) vote.Vote {
+	own := slices.DeleteFunc(slices.Clone(failures), func(c *sample) bool { return c.Region != rv.region })
+	f := rv.describe(newEvidence(own), service)
 	f.Cause.Since = f.First
 	f.Cause.Routes = f.Routes
 	return f.Cause
 }
 
 // standingResult returns the vote of a region that has no failures since its last arrival.
-func (s *scope) standingResult(now time.Time, region int) vote.Vote {
-	r := &s.regions[region]
-	turn := s.model.Interval * time.Duration(s.senders.Len())
-	stands := 2*turn + s.timing.Deadline
+func (rv *regionView) standingResult(now time.Time) vote.Vote {
+	r := &rv.regions[rv.region]
+	turn := rv.model.Interval * time.Duration(rv.senders.Len())
+	stands := 2*turn + rv.timing.Deadline
 
 	v := vote.Vote{Reason: vote.Starting}
-	for _, route := range s.routes.Members() {
+	for _, route := range rv.routes.Members() {
 		l := r.lanes[route]
 		switch k := l.kind(); {
 		case (k == arrived || k == absent) && now.Sub(r.arrived) <= stands: // other mail may overtake a canary
 			return vote.Vote{Opinion: vote.Up}
 		case k == ours || k == login:
-			v = s.refusedAccount(region)
+			v = rv.refusedAccount()
 		case k == outsiders && v.Reason != vote.OwnAccount:
 			v = vote.Vote{Reason: vote.OutsideFails, Since: l.since}
 		case k != pending && v.Reason == vote.Starting:
@@ -175,8 +184,8 @@ func (s *scope) standingResult(now time.Time, region int) vote.Vote {
 }
 
 // refusedAccount describes the refusal of one of our accounts in a region that has lasted longest, if any.
-func (s *scope) refusedAccount(region int) (v vote.Vote) {
-	for _, l := range s.regions[region].lanes {
+func (rv *regionView) refusedAccount() (v vote.Vote) {
+	for _, l := range rv.regions[rv.region].lanes {
 		if k := l.kind(); k != ours && k != login {
 			continue
 		}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"mailquorum/internal/instant"
 )
 
 // blockage is a time in which the runs of a quorum of regions overlap.
@@ -33,7 +35,7 @@ func (s *scope) findBlockages() {
 		// The other regions send only after the first failure has shown. It dates the blockage as far as
 		// that wait explains, so that one region cannot date it much earlier.
 		confirming := failures[slices.IndexFunc(failures, func(c *sample) bool { return !c.at.Before(b.from) })]
-		b.from = later(failures[0].at, b.from.Add(-confirming.noticed.Sub(confirming.at)))
+		b.from = instant.Max(failures[0].at, b.from.Add(-confirming.noticed.Sub(confirming.at)))
 
 		b.isCurrent = s.agree(slices.DeleteFunc(slices.Clone(b.runs), func(r *run) bool {
 			return !r.isOpen || !s.reports[r.region].Fresh
@@ -202,14 +204,24 @@ func (s *scope) exportBlockage(b *blockage, service int) Blockage {
 	moved := b.ended
 	for _, c := range s.samplesDuring(b) {
 		if c.kind == arrived {
-			moved = later(moved, c.Known)
+			moved = instant.Max(moved, c.Known)
 		}
 		if c.kind == absent || c.kind == pending {
 			waiting |= 1 << c.Region
 		}
 	}
 	if (waiting & s.voters).Len() >= s.quorum {
-		out.Backlog = earlier(moved.Add(s.timing.Backlog), b.ended.Add(s.timing.MaxBacklog))
+		out.Backlog = instant.Min(moved.Add(s.timing.Backlog), b.ended.Add(s.timing.MaxBacklog))
 	}
 	return out
 }
+
+// lastBlockage returns the newest blockage, or nil.
+func (s *scope) lastBlockage() *blockage {
+	if len(s.blockages) == 0 {
+		return nil
+	}
+	return s.blockages[len(s.blockages)-1]
+}
+
+func (s *scope) isBlocked() bool { return s.lastBlockage() != nil && s.lastBlockage().ended.IsZero() }

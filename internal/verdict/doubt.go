@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"mailquorum/internal/instant"
 )
 
 // Urgency says how much of its reserve a region may spend on a doubt. Package pace has the amounts.
@@ -32,12 +34,21 @@ type Doubt struct {
 	Asker int
 }
 
-func (s *scope) addDoubt(d Doubt) {
-	d.Services = s.services
-	d.Regions &= s.heard()
-	d.MinGap = max(d.MinGap, s.timing.FollowUp)
+// followUps collects the doubts of a scope.
+type followUps struct {
+	*scope
+	doubts *[]Doubt
+}
+
+// followUp returns a collector that appends the scope's doubts to a list.
+func (s *scope) followUp(doubts *[]Doubt) *followUps { return &followUps{scope: s, doubts: doubts} }
+
+func (f *followUps) addDoubt(d Doubt) {
+	d.Services = f.services
+	d.Regions &= f.heard()
+	d.MinGap = max(d.MinGap, f.timing.FollowUp)
 	if d.Regions != 0 && d.Routes != 0 {
-		s.doubts = append(s.doubts, d)
+		*f.doubts = append(*f.doubts, d)
 	}
 }
 
@@ -49,59 +60,49 @@ func askerOf(regions Set) int {
 	return -1
 }
 
-// lastBlockage returns the newest blockage, or nil.
-func (s *scope) lastBlockage() *blockage {
-	if len(s.blockages) == 0 {
-		return nil
-	}
-	return s.blockages[len(s.blockages)-1]
-}
-
-func (s *scope) isBlocked() bool { return s.lastBlockage() != nil && s.lastBlockage().ended.IsZero() }
-
 // recoveryCanaries is how many are sent quickly after a blockage, to see that mail stays up.
 const recoveryCanaries = 8
 
 // doubtBlockage follows the newest blockage: until it pages, until it ends, and through the recovery.
-func (s *scope) doubtBlockage() {
-	b := s.lastBlockage()
+func (f *followUps) doubtBlockage() {
+	b := f.lastBlockage()
 	if b == nil {
 		return
 	}
 
-	d := Doubt{Routes: s.routes, Regions: s.voters, Since: b.from, MinGap: s.timing.Sample, Urgency: Sampling, Asker: -1}
-	wait := s.roster.Services[b.tried[0]].For
+	d := Doubt{Routes: f.routes, Regions: f.voters, Since: b.from, MinGap: f.timing.Sample, Urgency: Sampling, Asker: -1}
+	wait := f.roster.Services[b.tried[0]].For
 	switch {
 	case !b.ended.IsZero():
-		if len(s.samples)-s.indexAt(b.ended) >= recoveryCanaries {
+		if len(f.samples)-f.indexAt(b.ended) >= recoveryCanaries {
 			return
 		}
 		d.Since = b.ended
 		d.MinGap = 0
 	case b.isCurrent && b.until.Sub(b.from) < wait:
-		s.askOnce(b.from.Add(wait), s.routes, Confirming, -1)
+		f.askOnce(b.from.Add(wait), f.routes, Confirming, -1)
 	}
-	s.addDoubt(d)
+	f.addDoubt(d)
 
 	// When mail gets through to one region again, the others look at once. Those few canaries end the
 	// incident, so they are sent even if little of the reserve is left.
 	for _, r := range b.runs {
-		if through := s.firstArrival(r.region, r.last()); b.ended.IsZero() && !through.IsZero() {
-			s.askOnce(through, s.routes, Suspecting, r.region)
+		if through := f.firstArrival(r.region, r.last()); b.ended.IsZero() && !through.IsZero() {
+			f.askOnce(through, f.routes, Suspecting, r.region)
 		}
 	}
 }
 
 // askOnce has each voter send a canary on one of the routes, unless it has since that time.
-func (s *scope) askOnce(since time.Time, routes Set, urgency Urgency, asker int) {
+func (f *followUps) askOnce(since time.Time, routes Set, urgency Urgency, asker int) {
 	d := Doubt{Routes: routes, Since: since, Urgency: urgency, Asker: asker}
-	for _, region := range s.voters.Members() {
-		hasSent := func(route int) bool { return !s.regions[region].lanes[route].sent.Before(since) }
+	for _, region := range f.voters.Members() {
+		hasSent := func(route int) bool { return !f.regions[region].lanes[route].sent.Before(since) }
 		if !slices.ContainsFunc(routes.Members(), hasSent) {
 			d.Regions |= 1 << region
 		}
 	}
-	s.addDoubt(d)
+	f.addDoubt(d)
 }
 
 // surprise is how unlikely the newest failures must be, at the share that is known to fail, to be followed up.
@@ -109,19 +110,19 @@ const surprise = 0.15
 
 // doubtFailures follows up the failures after which no mail has arrived in a quorum of regions. known is
 // the share of the mail that is known to fail anyway.
-func (s *scope) doubtFailures(known float64) {
-	answered := s.latestOfQuorum(s.eachVoter(func(region int) time.Time { return s.regions[region].arrived }))
-	d := Doubt{Routes: s.routes, Regions: s.voters, Urgency: Confirming}
+func (f *followUps) doubtFailures(known float64) {
+	answered := f.latestOfQuorum(f.eachVoter(func(region int) time.Time { return f.regions[region].arrived }))
+	d := Doubt{Routes: f.routes, Regions: f.voters, Urgency: Confirming}
 	var askers Set
 	failures := 0
 
-	for _, region := range (s.voters & s.heard()).Members() {
-		r := s.regions[region].openRun()
+	for _, region := range (f.voters & f.heard()).Members() {
+		r := f.regions[region].openRun()
 		if r == nil {
 			continue
 		}
 		for _, c := range r.failures {
-			if c.isExplained || c.kind == login || c.at.Before(answered) || s.isSetAside(c) {
+			if c.isExplained || c.kind == login || c.at.Before(answered) || f.isSetAside(c) {
 				continue
 			}
 			if failures == 0 || c.noticed.Before(d.Since) {
@@ -136,54 +137,29 @@ func (s *scope) doubtFailures(known float64) {
 	if failures == 0 || math.Pow(known, float64(failures)) > surprise {
 		return
 	}
-	s.isInDoubt = true
+	f.isInDoubt = true
 	if failures == 1 { // most are chance, and one more canary of that region shows it
 		d.Urgency = Suspecting
-		d.MinGap = s.timing.Negligible
+		d.MinGap = f.timing.Negligible
 	}
-	if !s.isQuorum(s.heard()) { // nothing can be confirmed
+	if !f.isQuorum(f.heard()) { // nothing can be confirmed
 		d.Urgency = Sampling
 	}
 	if askers.Len() > 1 {
 		d.Asker = -1
 	}
-	s.addDoubt(d)
-}
-
-// isSetAside reports whether a sample is of a region or route that is known to fail by itself.
-func (s *scope) isSetAside(c *sample) bool {
-	return slices.ContainsFunc(s.shares, func(sh *share) bool {
-		return sh.isWhole && sh.where.attribute != everywhere && sh.where.has(c)
-	})
-}
-
-// wholeShare returns the share that fails of all the scope's mail, or nil.
-func (s *scope) wholeShare() *share {
-	for _, sh := range s.shares {
-		if sh.isFound && sh.isWhole && sh.where.attribute == everywhere {
-			return sh
-		}
-	}
-	return nil
-}
-
-// knownShare returns the part of the mail that is known to fail, or 0.
-func (s *scope) knownShare() float64 {
-	if sh := s.wholeShare(); sh != nil {
-		return min(sh.spell.share(func(t trial) bool { return t.isLost() }), 0.5)
-	}
-	return 0
+	f.addDoubt(d)
 }
 
 // doubtShares samples each spell: steadily while it is undecided, and quickly once its failures seem to have stopped.
-func (s *scope) doubtShares() {
-	for _, sh := range s.shares {
+func (f *followUps) doubtShares() {
+	for _, sh := range f.shares {
 		last := sh.evidence.failures[len(sh.evidence.failures)-1]
 		d := Doubt{
 			Routes:  sh.question.routes,
-			Regions: s.voters,
-			Since:   later(last.at, last.noticed),
-			MinGap:  s.timing.Sample,
+			Regions: f.voters,
+			Since:   instant.Max(last.at, last.noticed),
+			MinGap:  f.timing.Sample,
 			Urgency: Sampling,
 			Asker:   askerOf(sh.evidence.regions),
 		}
@@ -193,7 +169,7 @@ func (s *scope) doubtShares() {
 		if !sh.isAlarmed && sh.sum <= doubtSum {
 			continue
 		}
-		s.isInDoubt = s.isInDoubt || sh.isWhole && sh.where.attribute == everywhere && !sh.isFound
+		f.isInDoubt = f.isInDoubt || sh.isWhole && sh.where.attribute == everywhere && !sh.isFound
 
 		switch {
 		case sh.isAlarmed && len(sh.lull) >= telling:
@@ -201,12 +177,12 @@ func (s *scope) doubtShares() {
 			d.Urgency = Recovering
 			d.MinGap = 0
 			d.narrow(sh.where)
-		case s.isDecided(sh):
+		case f.isDecided(sh):
 			d.Since = sh.from
 			d.Urgency = Following
 			d.narrow(sh.where)
 		}
-		s.addDoubt(d)
+		f.addDoubt(d)
 	}
 }
 
@@ -221,28 +197,28 @@ func (d *Doubt) narrow(sl slice) {
 }
 
 // isDecided reports whether more canaries would not change what people are told about a share.
-func (s *scope) isDecided(sh *share) bool {
+func (f *followUps) isDecided(sh *share) bool {
 	length := sh.until.Sub(sh.from)
 	if !sh.isWhole || sh.where.attribute != everywhere {
-		return sh.isFound && length >= s.timing.Ticket
+		return sh.isFound && length >= f.timing.Ticket
 	}
 
 	if !sh.losingSince.IsZero() {
-		return length >= s.timing.Degraded
+		return length >= f.timing.Degraded
 	}
 	mayBeLosing := sh.spell.share(func(t trial) bool { return t.isLost() }) >= regionalLoss && len(sh.trials) < 4*recentTrials
-	return sh.isFound && length >= s.timing.Degraded && !mayBeLosing
+	return sh.isFound && length >= f.timing.Degraded && !mayBeLosing
 }
 
 // doubtMuteRoutes retries the routes on which a region cannot tell. It also has each region try each route
 // once, because the others may be mute as well. A mailbox that cannot be read is retried by its reader.
-func (s *scope) doubtMuteRoutes() {
-	for route := range s.regions[0].lanes {
+func (f *followUps) doubtMuteRoutes() {
+	for route := range f.regions[0].lanes {
 		var mute Set
 		var since, accountSince time.Time
-		for _, region := range s.senders.Members() {
-			l := s.regions[region].lanes[route]
-			isProving := !s.voters.Has(region) && l.kind() != arrived
+		for _, region := range f.senders.Members() {
+			l := f.regions[region].lanes[route]
+			isProving := !f.voters.Has(region) && l.kind() != arrived
 			if l.canary == nil || l.look != nil || !l.kind().isMute() && !isProving {
 				continue
 			}
@@ -251,18 +227,18 @@ func (s *scope) doubtMuteRoutes() {
 			if since.IsZero() || l.since.Before(since) {
 				since = l.since
 			}
-			if l.kind() != unknown && s.voters.Has(region) && (accountSince.IsZero() || l.since.Before(accountSince)) {
+			if l.kind() != unknown && f.voters.Has(region) && (accountSince.IsZero() || l.since.Before(accountSince)) {
 				accountSince = l.since
 			}
 		}
 
 		if mute != 0 {
-			gap := s.timing.Retry / time.Duration(mute.Len())
-			s.addDoubt(Doubt{Routes: 1 << route, Regions: mute, Since: since, MinGap: gap, Urgency: Recovering, Asker: askerOf(mute)})
+			gap := f.timing.Retry / time.Duration(mute.Len())
+			f.addDoubt(Doubt{Routes: 1 << route, Regions: mute, Since: since, MinGap: gap, Urgency: Recovering, Asker: askerOf(mute)})
 		}
-		for _, other := range s.routes.Members() {
-			if !accountSince.IsZero() && s.routes.Has(route) {
-				s.askOnce(accountSince, 1<<other, Recovering, askerOf(mute))
+		for _, other := range f.routes.Members() {
+			if !accountSince.IsZero() && f.routes.Has(route) {
+				f.askOnce(accountSince, 1<<other, Recovering, askerOf(mute))
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mailquorum/internal/blame"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/observation"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
@@ -80,7 +81,7 @@ func Onsets(r *roster.Roster, result *Result) (onsets map[string]time.Time) {
 		if onsets == nil {
 			onsets = map[string]time.Time{}
 		}
-		onsets[s.Path.Domain] = later(onsets[s.Path.Domain], onset)
+		onsets[s.Path.Domain] = instant.Max(onsets[s.Path.Domain], onset)
 	}
 	return onsets
 }
@@ -129,19 +130,6 @@ func NewJudge(r *roster.Roster) *Judge {
 		byKey[key].directions = append(byKey[key].directions, &direction{group: g})
 	}
 	return j
-}
-
-func newGroup(r *roster.Roster, members []int) *group {
-	g := &group{model: &r.Services[members[0]], members: members}
-	for _, region := range r.Senders(*g.model) {
-		g.senders |= 1 << region
-		if !r.IsJoining(r.Regions[region].Name) {
-			g.voters |= 1 << region
-		}
-	}
-	g.quorum = roster.QuorumSize(g.voters.Len())
-	g.routes = 1<<g.model.TurnRoutes() - 1
-	return g
 }
 
 // Judge returns the verdicts and doubts. reports has one entry for each region of the roster, and the
@@ -208,9 +196,7 @@ func (j *Judge) askNeighbours() (doubts []Doubt) {
 		for _, d := range f.directions {
 			if first, exists := onsets[d.model.Provider]; exists && first.family != f {
 				s := d.scopes()[0]
-				s.doubts = nil
-				s.askOnce(first.at, s.routes, Recovering, -1)
-				doubts = append(doubts, s.doubts...)
+				s.followUp(&doubts).askOnce(first.at, s.routes, Recovering, -1)
 			}
 		}
 	}
@@ -227,6 +213,7 @@ func isSameReport(a, b Report) bool {
 
 // judgeDirection finds the blockages, shares and doubts of each domain of a group, and of all together.
 func (j *Judge) judgeDirection(now time.Time, d *direction, log *observation.Log) {
+	d.doubts = nil
 	d.domains = d.domains[:0]
 	for i, service := range d.members {
 		s := &scope{Judge: j, group: d.group, services: d.members[i : i+1]}
@@ -245,23 +232,19 @@ func (j *Judge) judgeDirection(now time.Time, d *direction, log *observation.Log
 
 	// While all domains are in doubt, the follow-up canaries go to others than the one that failed.
 	isGroupInDoubt := d.whole != nil && (d.whole.isInDoubt || d.whole.isBlocked())
-	d.doubts = nil
 	for _, s := range d.domains {
 		s.findShares()
+		f := s.followUp(&d.doubts)
 		if !isGroupInDoubt {
-			s.doubtFailures(max(known, s.knownShare()))
-			s.doubtShares()
+			f.doubtFailures(max(known, s.knownShare()))
+			f.doubtShares()
 		}
 		if d.whole == nil || !d.whole.isBlocked() {
-			s.doubtBlockage()
+			f.doubtBlockage()
 		}
 		if d.whole == nil || !d.whole.isMuteForAll() {
-			s.doubtMuteRoutes()
+			f.doubtMuteRoutes()
 		}
-	}
-
-	for _, s := range d.scopes() {
-		d.doubts = append(d.doubts, s.doubts...)
 	}
 }
 
@@ -299,11 +282,12 @@ func (j *Judge) judgeWhole(d *direction) {
 		return !isShared
 	})
 
-	whole.doubtBlockage()
-	whole.doubtFailures(whole.knownShare())
-	whole.doubtShares()
+	f := whole.followUp(&d.doubts)
+	f.doubtBlockage()
+	f.doubtFailures(whole.knownShare())
+	f.doubtShares()
 	if whole.isMuteForAll() {
-		whole.doubtMuteRoutes()
+		f.doubtMuteRoutes()
 	}
 }
 
@@ -338,9 +322,6 @@ func (j *Judge) judgeFamily(now time.Time, f *family, verdicts []*Verdict) {
 	var domains []string
 	for _, d := range f.directions {
 		f.doubts = append(f.doubts, d.doubts...)
-		for _, s := range d.scopes() {
-			s.doubts = nil
-		}
 		if d.whole != nil {
 			wholes = append(wholes, d.whole)
 		}
@@ -359,15 +340,12 @@ func (j *Judge) judgeFamily(now time.Time, f *family, verdicts []*Verdict) {
 
 	suspects := map[*scope]roster.PartySet{}
 	name := func(directions []*scope, mx blame.MX) {
-		for i, named := range nameSuspects(directions, mx) {
+		for i, named := range nameSuspects(directions, mx, &f.doubts) {
 			if named != 0 {
 				suspects[directions[i]] = named
 			}
 		}
-		askAfterRecovery(directions)
-		for _, s := range directions {
-			f.doubts = append(f.doubts, s.doubts...)
-		}
+		askAfterRecovery(directions, &f.doubts)
 	}
 	if wholes != nil {
 		name(wholes, blame.Sound) // the records of several domains do not break together
@@ -426,7 +404,7 @@ func (s *scope) verdict(now time.Time, whole *scope, suspects map[*scope]roster.
 		Suspects:  suspects[s],
 	}
 	for _, region := range s.senders.Members() {
-		if b := s.ballot(now, region, whole); s.voters.Has(region) {
+		if b := s.viewOf(region).ballot(now, whole); s.voters.Has(region) {
 			v.Ballots = append(v.Ballots, b)
 		} else {
 			v.Joining = append(v.Joining, b)
@@ -444,7 +422,7 @@ func (s *scope) verdict(now time.Time, whole *scope, suspects map[*scope]roster.
 			v.Suspects = suspects[whole]
 		}
 		if !s.isBlocked() && s.wholeShare() == nil {
-			v.Arrived = later(v.Arrived, whole.arrivedInQuorum())
+			v.Arrived = instant.Max(v.Arrived, whole.arrivedInQuorum())
 		}
 	}
 

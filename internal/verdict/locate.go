@@ -36,15 +36,15 @@ func (a attribute) of(c *sample) int {
 
 func (sl slice) has(c *sample) bool { return sl.attribute.of(c) == sl.value }
 
-// attributes returns those in which the canaries of a question differ.
-func (s *scope) attributes(q question) (all []attribute) {
-	if s.voters.Len() > 1 {
+// attributes returns those in which the canaries of the question differ.
+func (st *shareTest) attributes() (all []attribute) {
+	if st.voters.Len() > 1 {
 		all = append(all, byRegion)
 	}
-	if q.routes.Len() > 1 {
+	if st.question.routes.Len() > 1 {
 		all = append(all, byRoute)
 	}
-	if len(s.services) > 1 {
+	if len(st.services) > 1 {
 		all = append(all, byDomain)
 	}
 	return all
@@ -74,12 +74,12 @@ type candidate struct {
 // setAside takes out the trials of the slices on which failures fall, the clearest first. It returns the
 // other trials, and the shares of those slices that still fail. A domain gets none here, because it is
 // also judged by itself.
-func (s *scope) setAside(q question, trials []trial) (rest []trial, located []*share) {
+func (st *shareTest) setAside(trials []trial) (rest []trial, located []*share) {
 	for range maxSetAside {
 		if count(trials, isBad) < int(math.Ceil(alarmSum/failureWeight)) {
 			break
 		}
-		candidates := s.findCandidates(q, trials)
+		candidates := st.findCandidates(trials)
 		if candidates == nil {
 			break
 		}
@@ -91,7 +91,7 @@ func (s *scope) setAside(q question, trials []trial) (rest []trial, located []*s
 			}
 			trials = slices.DeleteFunc(slices.Clone(trials), c.covers)
 			if !c.isOver && c.attribute != byDomain {
-				located = append(located, s.newShare(q, c.spell, c.slice))
+				located = append(located, st.newShare(c.spell, c.slice))
 			}
 		}
 	}
@@ -105,8 +105,8 @@ func (c candidate) covers(t trial) bool {
 }
 
 // findCandidates returns the spells of single slices that the other trials of their time do not share.
-func (s *scope) findCandidates(q question, trials []trial) (candidates []candidate) {
-	for _, a := range s.attributes(q) {
+func (st *shareTest) findCandidates(trials []trial) (candidates []candidate) {
+	for _, a := range st.attributes() {
 		var values []int
 		byValue := map[int][]trial{}
 		for _, t := range trials {
@@ -118,13 +118,13 @@ func (s *scope) findCandidates(q question, trials []trial) (candidates []candida
 		}
 
 		for _, value := range values {
-			for _, sp := range s.findSpells(byValue[value]) {
+			for _, sp := range st.findSpells(byValue[value]) {
 				if !sp.isAlarmed {
 					continue
 				}
 
 				// An outside account is set aside only if a quorum sees it fail, so that no region can frame it.
-				_, _, isSeen := s.spanOfQuorum(sp.listFailures())
+				_, _, isSeen := st.spanOfQuorum(sp.listFailures())
 				c := candidate{slice: slice{a, value}, spell: sp}
 				c.chance = chanceOfSlice(c.slice, sp, trials)
 				if c.chance < localChance && (a != byRoute || isSeen) {
@@ -171,8 +171,8 @@ func chanceOfSlice(sl slice, sp *spell, trials []trial) float64 {
 }
 
 // mayBeLocal reports whether one slice has so many of a spell's failures that they may yet turn out to be its own.
-func (s *scope) mayBeLocal(q question, sp *spell) bool {
-	for _, a := range s.attributes(q) {
+func (st *shareTest) mayBeLocal(sp *spell) bool {
+	for _, a := range st.attributes() {
 		failures := map[int]int{}
 		for _, t := range sp.trials {
 			if t.isBad {

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"mailquorum/internal/instant"
 )
 
 // run is the failures of one region between two of its arrivals.
@@ -165,7 +167,7 @@ func (w *walker) add(c *sample) {
 // notice reports whether a sample failed before the arrival with the index gap, and notes when that showed.
 func (w *walker) notice(c *sample, gap int) bool {
 	if c.kind == refused || c.kind == login {
-		c.noticed = later(c.at, c.Known)
+		c.noticed = instant.Max(c.at, c.Known)
 		if c.IsLook {
 			c.noticed = c.at
 		}

@@ -2,9 +2,6 @@ package verdict
 
 import (
 	"slices"
-	"time"
-
-	"mailquorum/internal/roster"
 )
 
 // scope is the mail about which a question is asked: that of one service, or that of a whole group of
@@ -18,44 +15,11 @@ type scope struct {
 	regions   []regionState // by index in the roster; set by findRuns
 	blockages []*blockage
 	shares    []*share
-	doubts    []Doubt
 	isInDoubt bool // see Verdict.IsInDoubt
-}
-
-// group holds what the services of a roster.Roster.Groups entry have in common.
-type group struct {
-	model   *roster.Service // the first of them
-	members []int
-	senders Set // the regions that send canaries
-	voters  Set // those of them that have a vote
-	quorum  int
-	routes  Set // those that take turns
 }
 
 // maxTried is in how many domains of a group trouble must show before it is taken for that of all.
 const maxTried = 5
-
-// isQuorum reports whether the regions are enough to decide. They must be in two failure domains, if
-// the voters are.
-func (s *scope) isQuorum(regions Set) bool {
-	regions &= s.voters
-	return regions.Len() >= s.quorum && (s.spansNetworks(regions) || !s.spansNetworks(s.voters))
-}
-
-func (s *scope) spansNetworks(regions Set) bool {
-	return differ(regions, func(i int) string { return s.roster.Regions[i].FailureDomain() })
-}
-
-// spansLogins reports whether some of the regions share no login, so that one expired password cannot
-// explain why all are refused.
-func (s *scope) spansLogins(regions Set) bool {
-	return differ(regions, func(i int) string { return s.model.Credentials[s.roster.Regions[i].Name] })
-}
-
-func differ(regions Set, value func(region int) string) bool {
-	members := regions.Members()
-	return slices.ContainsFunc(members, func(i int) bool { return value(i) != value(members[0]) })
-}
 
 // heard returns the senders that this node hears.
 func (s *scope) heard() (regions Set) {
@@ -65,33 +29,6 @@ func (s *scope) heard() (regions Set) {
 		}
 	}
 	return regions
-}
-
-// earliestOfQuorum returns the time by which a quorum of the regions had its time, or zero.
-func (s *scope) earliestOfQuorum(times []time.Time) time.Time {
-	times = slices.DeleteFunc(times, time.Time.IsZero)
-	if len(times) < s.quorum {
-		return time.Time{}
-	}
-	slices.SortFunc(times, time.Time.Compare)
-	return times[s.quorum-1]
-}
-
-// latestOfQuorum returns the latest time that a quorum of the regions has reached, or zero.
-func (s *scope) latestOfQuorum(times []time.Time) time.Time {
-	if len(times) < s.quorum {
-		return time.Time{}
-	}
-	slices.SortFunc(times, time.Time.Compare)
-	return times[len(times)-s.quorum]
-}
-
-// eachVoter returns one time for each voter.
-func (s *scope) eachVoter(timeOf func(region int) time.Time) (times []time.Time) {
-	for _, region := range s.voters.Members() {
-		times = append(times, timeOf(region))
-	}
-	return times
 }
 
 // evidence is the failures behind a finding.
@@ -135,18 +72,4 @@ func (s *scope) describe(e evidence, service int) Finding {
 		}
 	}
 	return f
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
-}
-
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
 }

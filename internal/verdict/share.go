@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/internal/instant"
 	"mailquorum/probes"
 )
 
@@ -90,7 +91,7 @@ func (sp *spell) listFailures() (failures []*sample) {
 
 // findSpells runs the sequential test. It returns the spells that reached the alarm, and last the one that
 // is not over, even if that has not.
-func (s *scope) findSpells(trials []trial) (spells []*spell) {
+func (st *shareTest) findSpells(trials []trial) (spells []*spell) {
 	var sp *spell
 	var start, end int // of its trials
 	for i, t := range trials {
@@ -114,7 +115,7 @@ func (s *scope) findSpells(trials []trial) (spells []*spell) {
 		default:
 			sp.sum += successWeight
 			sp.lull = trials[end : i+1]
-			if sp.isAlarmed && sp.hasStopped(s.timing.Quiet) {
+			if sp.isAlarmed && sp.hasStopped(st.timing.Quiet) {
 				sp.isOver = true
 				spells = append(spells, sp)
 				sp = nil
@@ -138,10 +139,21 @@ type question struct {
 	answer func(c *sample) (isBad, isKnown bool)
 }
 
+// shareTest asks one question of a scope's samples.
+type shareTest struct {
+	*scope
+	question question
+}
+
 // findShares asks each question of the scope's samples.
 func (s *scope) findShares() {
-	s.ask(question{routes: s.routes, isWhole: true, answer: s.isFailedOrLate})
-	s.ask(question{routes: s.routes, answer: func(c *sample) (bool, bool) {
+	ask := func(q question) {
+		test := shareTest{scope: s, question: q}
+		s.shares = append(s.shares, test.run()...)
+	}
+
+	ask(question{routes: s.routes, isWhole: true, answer: s.isFailedOrLate})
+	ask(question{routes: s.routes, answer: func(c *sample) (bool, bool) {
 		return c.Outcome == probes.Junked, c.kind == arrived
 	}})
 
@@ -151,7 +163,7 @@ func (s *scope) findShares() {
 			q.isOutsiders = true
 			q.answer = func(c *sample) (bool, bool) { return c.kind == outsiders, c.kind == outsiders || c.kind == arrived }
 		}
-		s.ask(q)
+		ask(q)
 	}
 }
 
@@ -172,11 +184,13 @@ func (s *scope) isFailedOrLate(c *sample) (isBad, isKnown bool) {
 // thousands of canaries, good or bad, weighs little more than its turns.
 const maxPerRound = 2
 
-// selectTrials returns the trials of a question, or nil if none is bad.
-func (s *scope) selectTrials(q question) (trials []trial) {
-	isAsked := func(c *sample) bool { return !c.isExplained && q.routes.Has(c.Route) && s.voters.Has(c.Region) }
-	first := slices.IndexFunc(s.samples, func(c *sample) bool {
-		isBad, _ := q.answer(c)
+// selectTrials returns the trials of the question, or nil if none is bad.
+func (st *shareTest) selectTrials() (trials []trial) {
+	isAsked := func(c *sample) bool {
+		return !c.isExplained && st.question.routes.Has(c.Route) && st.voters.Has(c.Region)
+	}
+	first := slices.IndexFunc(st.samples, func(c *sample) bool {
+		isBad, _ := st.question.answer(c)
 		return isBad && isAsked(c)
 	})
 	if first < 0 {
@@ -184,12 +198,12 @@ func (s *scope) selectTrials(q question) (trials []trial) {
 	}
 
 	var round Set
-	counts := make([]int, len(s.regions))
-	var glitch time.Time                          // when the present one began
-	glitches := make([]time.Time, len(s.regions)) // the same among each region's own canaries
-	for _, c := range s.samples[first:] {
-		isBad, isKnown := q.answer(c)
-		if !isKnown && isAsked(c) && s.isAwaited(c) {
+	counts := make([]int, len(st.regions))
+	var glitch time.Time                           // when the present one began
+	glitches := make([]time.Time, len(st.regions)) // the same among each region's own canaries
+	for _, c := range st.samples[first:] {
+		isBad, isKnown := st.question.answer(c)
+		if !isKnown && isAsked(c) && st.isAwaited(c) {
 			break // mail that arrives is known sooner than mail that does not, so what follows would look too good
 		}
 		if !isKnown || !isAsked(c) || counts[c.Region] >= maxPerRound {
@@ -198,13 +212,13 @@ func (s *scope) selectTrials(q question) (trials []trial) {
 
 		counts[c.Region]++
 		round |= 1 << c.Region
-		if round.Len() >= s.quorum {
+		if round.Len() >= st.quorum {
 			round = 0
 			clear(counts)
 		}
 
 		t := trial{sample: c, isBad: isBad}
-		t.isRepeat = isBad && c.at.Sub(later(glitch, glitches[c.Region])) < s.timing.Glitch
+		t.isRepeat = isBad && c.at.Sub(instant.Max(glitch, glitches[c.Region])) < st.timing.Glitch
 		if !isBad {
 			glitch = time.Time{}
 			glitches[c.Region] = time.Time{}
@@ -218,9 +232,9 @@ func (s *scope) selectTrials(q question) (trials []trial) {
 }
 
 // isAwaited reports whether a canary is overdue, and will soon be known to be late or not.
-func (s *scope) isAwaited(c *sample) bool {
-	newest := s.samples[len(s.samples)-1]
-	soon := min(s.roster.Services[c.Service].Slow, s.timing.Deadline) + s.timing.Overdue
+func (st *shareTest) isAwaited(c *sample) bool {
+	newest := st.samples[len(st.samples)-1]
+	soon := min(st.roster.Services[c.Service].Slow, st.timing.Deadline) + st.timing.Overdue
 	return c.kind == absent && newest.at.Sub(c.at) < soon
 }
 
@@ -236,44 +250,43 @@ type share struct {
 	losingSince time.Time
 }
 
-// ask sets aside the slices on which a question's failures fall, and then judges the rest.
-func (s *scope) ask(q question) {
-	trials := s.selectTrials(q)
+// run sets aside the slices on which the question's failures fall, and then judges the rest.
+func (st *shareTest) run() []*share {
+	trials := st.selectTrials()
 	if trials == nil {
-		return
+		return nil
 	}
 
-	rest, located := s.setAside(q, trials)
+	rest, located := st.setAside(trials)
 	var regions Set
 	for _, sh := range located {
 		if sh.where.attribute == byRegion {
 			regions |= 1 << sh.where.value
 		}
 	}
-	if s.isQuorum(regions) { // that is no regional trouble any more
+	if st.isQuorum(regions) { // that is no regional trouble any more
 		rest = slices.DeleteFunc(slices.Clone(trials), func(t trial) bool { return !regions.Has(t.Region) })
 		located = nil
 	}
-	s.shares = append(s.shares, located...)
 
-	spells := s.findSpells(rest)
+	spells := st.findSpells(rest)
 	if len(spells) == 0 || spells[len(spells)-1].isOver {
-		return
+		return located
 	}
 
-	sh := s.newShare(q, spells[len(spells)-1], slice{})
-	sh.isFound = sh.isFound && s.coversDomains(sh.evidence) &&
-		(s.isQuorum(regions) || !s.mayBeLocal(q, sh.spell))
-	if sh.isFound && q.isWhole {
-		sh.losingSince = s.findLoss(sh.trials)
+	sh := st.newShare(spells[len(spells)-1], slice{})
+	sh.isFound = sh.isFound && st.coversDomains(sh.evidence) &&
+		(st.isQuorum(regions) || !st.mayBeLocal(sh.spell))
+	if sh.isFound && st.question.isWhole {
+		sh.losingSince = st.findLoss(sh.trials)
 	}
-	s.shares = append(s.shares, sh)
+	return append(located, sh)
 }
 
 // newShare dates a spell. Unless it is about one region, it is found only if each region of a quorum has
 // failures of its own, so that it holds without any minority.
-func (s *scope) newShare(q question, sp *spell, where slice) *share {
-	sh := &share{spell: sp, evidence: newEvidence(sp.listFailures()), question: q, where: where}
+func (st *shareTest) newShare(sp *spell, where slice) *share {
+	sh := &share{spell: sp, evidence: newEvidence(sp.listFailures()), question: st.question, where: where}
 	failures := sh.evidence.failures
 	sh.isFound = sp.isAlarmed && len(failures) >= minFailures
 
@@ -281,20 +294,20 @@ func (s *scope) newShare(q question, sp *spell, where slice) *share {
 	sh.from = failures[min(1, len(failures)-1)].at
 	sh.until = failures[len(failures)-1].at
 	if where.attribute != byRegion {
-		from, until, isSeen := s.spanOfQuorum(failures)
+		from, until, isSeen := st.spanOfQuorum(failures)
 		sh.isFound = sh.isFound && isSeen
 		if isSeen {
-			sh.from = later(sh.from, from)
-			sh.until = later(sh.from, until)
+			sh.from = instant.Max(sh.from, from)
+			sh.until = instant.Max(sh.from, until)
 		}
 	}
 	return sh
 }
 
 // spanOfQuorum reports whether each region of a quorum has two of the failures, and from when until when.
-func (s *scope) spanOfQuorum(failures []*sample) (from, until time.Time, isSeen bool) {
-	first := make([]time.Time, len(s.regions))
-	last := make([]time.Time, len(s.regions))
+func (st *shareTest) spanOfQuorum(failures []*sample) (from, until time.Time, isSeen bool) {
+	first := make([]time.Time, len(st.regions))
+	last := make([]time.Time, len(st.regions))
 	var twice Set
 	for _, c := range failures {
 		if first[c.Region].IsZero() {
@@ -304,7 +317,7 @@ func (s *scope) spanOfQuorum(failures []*sample) (from, until time.Time, isSeen 
 		}
 		last[c.Region] = c.at
 	}
-	return s.earliestOfQuorum(first), s.latestOfQuorum(last), s.isQuorum(twice)
+	return st.earliestOfQuorum(first), st.latestOfQuorum(last), st.isQuorum(twice)
 }
 
 // Mail is being lost if chance explains less than once in 1/lossChance times how much more than lossShare
@@ -317,12 +330,12 @@ const (
 
 // findLoss returns since when the newest trials show that mail is being lost, or zero. It leaves out the
 // minority that loses least, so that one region's good news cannot prevent a page.
-func (s *scope) findLoss(trials []trial) (since time.Time) {
+func (st *shareTest) findLoss(trials []trial) (since time.Time) {
 	trials = slices.DeleteFunc(slices.Clone(trials), func(t trial) bool { return t.kind == absent && !t.isLost() })
 	for n := 30; n/2 < len(trials); n *= 2 {
 		recent := trials[max(0, len(trials)-n):]
 		type tally struct{ lost, all int }
-		tallies := make([]tally, len(s.regions))
+		tallies := make([]tally, len(st.regions))
 		var lost []*sample
 		for _, t := range recent {
 			tallies[t.Region].all++
@@ -335,17 +348,42 @@ func (s *scope) findLoss(trials []trial) (since time.Time) {
 		part := func(t tally) float64 { return float64(t.lost) / float64(max(1, t.all)) }
 		slices.SortFunc(tallies, func(a, b tally) int { return cmp.Compare(part(b), part(a)) })
 		var sum tally
-		for _, t := range tallies[:s.quorum] {
+		for _, t := range tallies[:st.quorum] {
 			sum.lost += t.lost
 			sum.all += t.all
 		}
 
-		from, _, isSeen := s.spanOfQuorum(lost)
-		if isSeen && part(tallies[s.quorum-1]) >= regionalLoss && binomialTail(sum.all, sum.lost, lossShare) < lossChance {
+		from, _, isSeen := st.spanOfQuorum(lost)
+		if isSeen && part(tallies[st.quorum-1]) >= regionalLoss && binomialTail(sum.all, sum.lost, lossShare) < lossChance {
 			return from
 		}
 	}
 	return time.Time{}
+}
+
+// isSetAside reports whether a sample is of a region or route that is known to fail by itself.
+func (s *scope) isSetAside(c *sample) bool {
+	return slices.ContainsFunc(s.shares, func(sh *share) bool {
+		return sh.isWhole && sh.where.attribute != everywhere && sh.where.has(c)
+	})
+}
+
+// wholeShare returns the share that fails of all the scope's mail, or nil.
+func (s *scope) wholeShare() *share {
+	for _, sh := range s.shares {
+		if sh.isFound && sh.isWhole && sh.where.attribute == everywhere {
+			return sh
+		}
+	}
+	return nil
+}
+
+// knownShare returns the part of the mail that is known to fail, or 0.
+func (s *scope) knownShare() float64 {
+	if sh := s.wholeShare(); sh != nil {
+		return min(sh.spell.share(func(t trial) bool { return t.isLost() }), 0.5)
+	}
+	return 0
 }
 
 // exportShare returns a share as it is for one service of the scope.

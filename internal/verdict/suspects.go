@@ -6,14 +6,15 @@ import (
 	"time"
 
 	"mailquorum/internal/blame"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
 // nameSuspects applies the rule of package blame to the directions of one domain, or of one group of
-// domains. It returns the suspects of each direction's blockage or share. It also asks for the canaries
+// domains. It returns the suspects of each direction's blockage or share. It also appends doubts for the canaries
 // that would clear a party: those on the routes that have not been tried since the trouble began.
-func nameSuspects(directions []*scope, mx blame.MX) []roster.PartySet {
+func nameSuspects(directions []*scope, mx blame.MX, doubts *[]Doubt) []roster.PartySet {
 	suspects := make([]roster.PartySet, len(directions))
 	onset, weakest, isUrgent := findTrouble(directions)
 	if onset.IsZero() || directions[0].model.Path == nil {
@@ -33,7 +34,7 @@ func nameSuspects(directions []*scope, mx blame.MX) []roster.PartySet {
 				owners[len(owners)-1] = i
 			}
 			if isUrgent && f.Symptom <= blame.Works && !f.At.After(onset) {
-				s.askWitness(route, onset, weakest)
+				s.followUp(doubts).askWitness(route, onset, weakest)
 			}
 		}
 	}
@@ -66,10 +67,10 @@ func findTrouble(directions []*scope) (onset time.Time, weakest float64, isUrgen
 	weakest = 1
 	for _, s := range directions {
 		if s.isBlocked() {
-			onset = later(onset, s.clearingTime(s.lastBlockage().from))
+			onset = instant.Max(onset, s.clearingTime(s.lastBlockage().from))
 			isUrgent = true
 		} else if sh := s.wholeShare(); sh != nil {
-			onset = later(onset, s.clearingTime(sh.from))
+			onset = instant.Max(onset, s.clearingTime(sh.from))
 			weakest = min(weakest, sh.spell.share(isBad))
 			isUrgent = isUrgent || !sh.losingSince.IsZero()
 		}
@@ -96,12 +97,12 @@ func (s *scope) isSetAsideRoute(route int) bool {
 }
 
 // askWitness asks for canaries on a route until they have cleared its parties, or have failed too.
-func (s *scope) askWitness(route int, since time.Time, share float64) {
+func (f *followUps) askWitness(route int, since time.Time, share float64) {
 	if share == 1 {
-		s.askOnce(since, 1<<route, Suspecting, -1)
+		f.askOnce(since, 1<<route, Suspecting, -1)
 		return
 	}
-	s.addDoubt(Doubt{Routes: 1 << route, Regions: s.voters, Since: since, MinGap: s.timing.Sample, Urgency: Sampling, Asker: -1})
+	f.addDoubt(Doubt{Routes: 1 << route, Regions: f.voters, Since: since, MinGap: f.timing.Sample, Urgency: Sampling, Asker: -1})
 }
 
 // flowOf reduces what all regions know about a route to what package blame needs. It takes a quorum to
@@ -123,7 +124,7 @@ func (s *scope) flowOf(route int, share float64) blame.Flow {
 		for _, region := range failing.Members() {
 			l := s.regions[region].lanes[route]
 			failures = append(failures, l.newest())
-			since = later(since, l.since)
+			since = instant.Max(since, l.since)
 		}
 	default:
 		return s.workingFlow(route, share)
@@ -191,20 +192,20 @@ func (s *scope) workingFlow(route int, share float64) blame.Flow {
 }
 
 // askAfterRecovery has each region try the directions that still fail for it, once another one has recovered.
-func askAfterRecovery(directions []*scope) {
+func askAfterRecovery(directions []*scope, doubts *[]Doubt) {
 	for _, region := range directions[0].voters.Members() {
 		var recovered time.Time
 		for _, s := range directions {
 			for _, r := range s.regions[region].runs {
 				if r.isComplete {
-					recovered = later(recovered, s.firstArrival(region, r.last()))
+					recovered = instant.Max(recovered, s.firstArrival(region, r.last()))
 				}
 			}
 		}
 
 		for _, s := range directions {
 			if r := s.regions[region].openRun(); r != nil && recovered.After(r.last()) {
-				s.addDoubt(Doubt{Routes: s.routes, Regions: 1 << region, Since: recovered, Urgency: Suspecting, Asker: region})
+				s.followUp(doubts).addDoubt(Doubt{Routes: s.routes, Regions: 1 << region, Since: recovered, Urgency: Suspecting, Asker: region})
 			}
 		}
 	}

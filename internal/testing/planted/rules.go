@@ -8,9 +8,9 @@ type rule struct {
 
 var rules = []rule{
 	{"a blockage needs a quorum", "two-of-five-fail",
-		"internal/verdict/judge.go", "g.quorum = roster.QuorumSize(g.voters.Len())", "g.quorum = 1"},
+		"internal/verdict/group.go", "g.quorum = roster.QuorumSize(g.voters.Len())", "g.quorum = 1"},
 	{"a quorum spans two networks", "local-one-transit",
-		"internal/verdict/scope.go", "(s.spansNetworks(regions) || !s.spansNetworks(s.voters))", "true"},
+		"internal/verdict/group.go", "(g.spansNetworks(regions) || !g.spansNetworks(g.voters))", "true"},
 	{"one refused password is no outage", "password-expires",
 		"internal/verdict/blockage.go", "s.isQuorum(all) && s.spansLogins(all)", "s.isQuorum(all)"},
 	{"a blockage is on all routes", "two-accounts-one-refused",
@@ -26,7 +26,7 @@ var rules = []rule{
 	{"a share of the mail can fail", "a-tenth-bounces",
 		"internal/verdict/share.go", "sh.isFound = sp.isAlarmed && ", "sh.isFound = false && "},
 	{"a share that is lost pages", "a-part-refused",
-		"internal/verdict/share.go", "sh.losingSince = s.findLoss(sh.trials)", "_ = s.findLoss"},
+		"internal/verdict/share.go", "sh.losingSince = st.findLoss(sh.trials)", "_ = st.findLoss"},
 	{"failures may fall on one region or account", "one-outside-account-holds",
 		"internal/verdict/locate.go", "maxSetAside = 8", "maxSetAside = 0"},
 	{"a mailbox that is away briefly is no share", "local-nat",
