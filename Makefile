@@ -77,7 +77,7 @@ release-check: ## run all that the gate (.ci/run) leaves out, even after a failu
 	$(MAKE) -j1 --keep-going $(RELEASE_CHECKS)
 
 cluster: ## play outages and attacks on whole clusters in virtual time, of which make test plays a few, and count false pages; needs only Go
-	$(GO) test -timeout 40m ./internal/demo ./internal/testing/sim
+	$(GO) test -timeout 40m ./internal/demo ./internal/testing/sim/...
 	$(GO) test -run TestOnGraph ./internal/testing/outcomes
 
 race-all: ## run all unit tests under the race detector, with more cases of each property

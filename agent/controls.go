@@ -3,18 +3,13 @@ package agent
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"net"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"mailquorum/internal/node"
 	"mailquorum/probes"
 	"mailquorum/probes/control"
-	"mailquorum/probes/smtp"
 )
 
 // ControlView is the result of checking one control.
@@ -132,36 +127,9 @@ func (c *controls) excuseFailure(err *probes.Error) *probes.Error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out := *err
-	if c.failing && err.Outcome == probes.Failed && err.Reply.Code == 0 {
+	if c.failing && err.IsUnanswered() {
 		out.Outcome = probes.Unknown
 		out.Hint = "most controls fail too, so check this host's network"
-	}
-	return &out
-}
-
-// recheckDNS asks the resolvers among the controls for a name that this host could not resolve, and
-// adds their answers to err. If one of them knows the name, the fault is local and the outcome
-// becomes unknown. It asks for the records that to needs, and blocks for at most control.Timeout.
-func (c *controls) recheckDNS(ctx context.Context, err *probes.Error, to smtp.Config) *probes.Error {
-	var unresolved *net.DNSError
-	if !errors.As(err, &unresolved) || unresolved.Name == "" {
-		return err
-	}
-
-	network := map[smtp.Family]string{"": "ip", smtp.IPv4: "ip4", smtp.IPv6: "ip6"}[to.Family]
-	question := control.Question{
-		Name:       unresolved.Name,
-		Network:    network,
-		Exchangers: strings.EqualFold(unresolved.Name, to.Domain),
-	}
-
-	out := *err
-	for _, answer := range c.checker.Resolve(ctx, c.targets, question) {
-		out.Err = fmt.Errorf("%w; %s", out.Err, probes.Clean(answer.String()))
-		if answer.Err == nil {
-			out.Outcome = probes.Unknown
-			out.Hint = "other resolvers know the name, so this host's resolver is at fault: see /etc/resolv.conf"
-		}
 	}
 	return &out
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -15,7 +16,7 @@ import (
 	"mailquorum/internal/verdict"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
-	"mailquorum/probes/smtp"
+	"mailquorum/probes/control"
 )
 
 func isInbound(s roster.Service) bool { return s.Path != nil && s.Path.Direction == roster.Inbound }
@@ -77,7 +78,7 @@ func (v *reporter) addFacts(now time.Time, report *wire.Report) {
 }
 
 // watchMX looks up the MX records of the domains regularly, and at once when their mail is in trouble.
-func (v *reporter) watchMX(ctx context.Context, resolver smtp.Resolver) {
+func (v *reporter) watchMX(ctx context.Context, check *selfCheck) {
 	next := map[int]time.Time{} // by service
 	for tick := time.Tick(v.node.Timing.Controls); ; {
 		var wg sync.WaitGroup
@@ -91,7 +92,7 @@ func (v *reporter) watchMX(ctx context.Context, resolver smtp.Resolver) {
 			}
 
 			next[i] = time.Now().Add(min(s.Interval/4, v.node.Timing.Blind))
-			wg.Go(func() { v.lookUpMX(ctx, resolver, s.Path.Domain, facts) })
+			wg.Go(func() { v.lookUpMX(ctx, check, s.Path.Domain, facts) })
 		}
 		wg.Wait()
 
@@ -114,27 +115,47 @@ func (v *reporter) takeLookupRequest(service int) bool {
 	return isWanted
 }
 
-// lookUpMX records a domain's MX records. A lookup that gets no answer changes nothing.
-func (v *reporter) lookUpMX(ctx context.Context, resolver smtp.Resolver, domain string, facts *observer.Facts) {
-	ctx, cancel := context.WithTimeout(ctx, v.node.Timing.Negligible)
-	defer cancel()
-
+// lookUpMX records a domain's MX records. A lookup that gets no answer changes nothing. Nor does a change
+// that the controls contradict, since senders do not use this host's resolver.
+func (v *reporter) lookUpMX(ctx context.Context, check *selfCheck, domain string, facts *observer.Facts) {
 	began := time.Now()
-	records, err := resolver.LookupMX(ctx, domain+".") // the dot keeps search domains out
-	dns, isDNS := errors.AsType[*net.DNSError](err)
-	hasNoRecords := isDNS && dns.IsNotFound
-	if err != nil && !hasNoRecords {
+	own, cancel := context.WithTimeout(ctx, v.node.Timing.Negligible)
+	defer cancel()
+	found, err := findExchangers(own, check.resolver, domain)
+	if err != nil {
 		return
 	}
 
-	var exchangers []observer.Exchanger
-	for _, mx := range records {
-		if host := strings.ToLower(strings.TrimSuffix(mx.Host, ".")); host != "" { // a null MX takes no mail (RFC 7505)
-			exchangers = append(exchangers, observer.Exchanger{Preference: mx.Pref, Host: probes.Clean(host)})
-		}
+	v.mu.Lock()
+	before := observer.FormatMX(facts.MX)
+	v.mu.Unlock()
+	question := func(ctx context.Context, r control.Resolver) ([]string, error) {
+		records, err := findExchangers(ctx, r, domain)
+		return observer.FormatMX(records), err
+	}
+	if after := observer.FormatMX(found); before != nil && !slices.Equal(before, after) && check.isDenied(ctx, question, before, after) {
+		return
 	}
 
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	facts.RecordMX(began, exchangers)
+	facts.RecordMX(began, found)
+}
+
+// findExchangers returns a domain's MX records in a fixed order. It is no error if there are none.
+func findExchangers(ctx context.Context, r control.Resolver, domain string) (found []observer.Exchanger, err error) {
+	records, err := r.LookupMX(ctx, domain+".") // the dot keeps search domains out
+	dns, isDNS := errors.AsType[*net.DNSError](err)
+	hasNoRecords := isDNS && dns.IsNotFound
+	if err != nil && !hasNoRecords {
+		return nil, err
+	}
+
+	for _, mx := range records {
+		if host := strings.ToLower(strings.TrimSuffix(mx.Host, ".")); host != "" { // a null MX takes no mail (RFC 7505)
+			found = append(found, observer.Exchanger{Preference: mx.Pref, Host: probes.Clean(host)})
+		}
+	}
+	slices.SortFunc(found, observer.Exchanger.Compare)
+	return found, nil
 }

@@ -15,7 +15,6 @@ import (
 	"mailquorum/internal/telemetry"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
-	"mailquorum/probes/smtp"
 )
 
 // mailbox passes the events of a mailbox to the tracker and the reporter. Its handlers run on
@@ -24,6 +23,7 @@ type mailbox struct {
 	reader.Reader
 	agent     *Agent
 	name      string
+	server    *server
 	routes    []*route         // whose canaries arrive here
 	placesKey string           // under which the journal keeps how far it was read
 	lastScan  *telemetry.Value // Unix seconds; 0: never
@@ -36,7 +36,7 @@ func (a *Agent) addMailbox(c reader.Config) error {
 	c.OtherPoll = cmp.Or(c.OtherPoll, a.timing.FollowUp) // junk must be found before it is overdue
 
 	account := sha256.Sum256([]byte(strings.ToLower(c.Address + "\x00" + c.Username + "\x00" + c.Folder)))
-	m := &mailbox{agent: a, name: c.Name, placesKey: fmt.Sprintf("mailbox/%x", account[:16])}
+	m := &mailbox{agent: a, name: c.Name, server: a.selfCheck.addReader(c), placesKey: fmt.Sprintf("mailbox/%x", account[:16])}
 	if err := a.journal.loadJSON(m.placesKey, &c.Places); err != nil {
 		return err
 	}
@@ -151,9 +151,11 @@ func (m *mailbox) findCanary(id probes.ID) (c probes.Canary, found bool, err err
 func (m *mailbox) recordScan(began, unread time.Time) {
 	a := m.agent
 	now := time.Now()
-	if hasRecovered := a.state.recordScan(m.name); hasRecovered {
+	hasRecovered := a.state.recordScan(m.name)
+	if hasRecovered {
 		a.log.Info("mailbox can be read", "mailbox", m.name)
 	}
+	a.selfCheck.recordAnswer(m.server, hasRecovered)
 	m.lastScan.Set(float64(began.UnixMilli()) / 1000)
 	a.reporter.recordLook(now, m.routes, began, unread)
 
@@ -215,7 +217,7 @@ func (m *mailbox) resolveCanaries(resolve resolveFunc) (newest probes.Canary) {
 // about delivery.
 func (m *mailbox) recordFailure(err *probes.Error) {
 	a := m.agent
-	err = a.controls.recheckDNS(m.ctx, err, smtp.Config{})
+	err = a.selfCheck.diagnose(m.ctx, m.server, err)
 	now := time.Now()
 	a.state.recordScanFailure(now, m.name, err)
 

@@ -68,6 +68,7 @@ type route struct {
 	Route
 	agent        *Agent
 	mailbox      *mailbox
+	server       *server
 	number       int            // in Agent.routes
 	serviceIndex int            // in the roster
 	place        observer.Route // the same, with its index in that service
@@ -82,6 +83,7 @@ func (a *Agent) addRoute(c Route) error {
 	r := &route{
 		Route:        c,
 		agent:        a,
+		server:       a.selfCheck.addSender(c.Submit),
 		number:       len(a.routes),
 		serviceIndex: a.node.Roster.ServiceIndex(c.Service),
 		slots:        make(chan struct{}, roster.SubmitsAtOnce),
@@ -186,10 +188,11 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 	if err == nil {
 		r.mailbox.Expect(r.arrivalWindow(confirm))
 		a.state.recordSubmission(r, fl, res, nil)
+		a.selfCheck.recordAnswer(r.server, !res.Reused)
 		return
 	}
 
-	failure := a.controls.recheckDNS(ctx, probes.AsError(probes.StageNone, err), r.Submit)
+	failure := a.selfCheck.diagnose(ctx, r.server, probes.AsError(probes.StageNone, err))
 	failure = r.judgeRefusal(before, a.controls.excuseFailure(failure))
 	a.log.Warn("submission failed", "route", r.Name, "canary", c.ID.String(), "outcome", failure.Outcome.String(),
 		"err", failure, "egress", res.Egress, "server", res.Server, "hint", failure.Hint)

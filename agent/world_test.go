@@ -77,6 +77,16 @@ func inWorld(t *testing.T, change func(*Config), tale func(w *world)) {
 	})
 }
 
+// noResolver answers nothing. The network of the world resolves the names that it dials.
+type noResolver struct{}
+
+func (noResolver) LookupHost(context.Context, string) ([]string, error) {
+	return nil, errors.ErrUnsupported
+}
+func (noResolver) LookupMX(context.Context, string) ([]*net.MX, error) {
+	return nil, errors.ErrUnsupported
+}
+
 // start starts the agent; stop ends it and closes its journal.
 func (w *world) start() {
 	w.Helper()
@@ -87,7 +97,7 @@ func (w *world) start() {
 	dial := w.network.Dial("agent-here")
 	trust := &tls.Config{RootCAs: w.provider.RootCAs(), CurvePreferences: []tls.CurveID{tls.X25519}} // the post-quantum key exchange only costs CPU time here
 	cfg := Config{Node: newNode(w, w.roster), Journal: w.journal,
-		Dial: dial,
+		Dial: dial, Resolver: noResolver{},
 		Mailboxes: []reader.Config{{Name: "canaries", Address: "mail.provider.test:993", TLSConfig: trust, Username: "canary",
 			Password: secret.New(worldPassword), Dial: dial, Backoff: 10 * time.Second}},
 		Routes: []Route{{Name: "here-mail", Service: "mail", To: "canary@provider.test", Mailbox: "canaries",

@@ -54,6 +54,10 @@ func (e *Error) Error() string {
 	return e.Stage.String() + ": " + msg
 }
 
+// IsUnanswered reports whether the server could not be reached, or has stopped answering. The fault may then
+// be anywhere on the way to it.
+func (e *Error) IsUnanswered() bool { return e.Outcome == Failed && e.Reply.Code == 0 }
+
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 

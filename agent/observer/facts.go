@@ -44,6 +44,19 @@ type Exchanger struct {
 	Host       string // in lower case, without the final dot
 }
 
+// Compare orders records by preference, and then by host.
+func (e Exchanger) Compare(other Exchanger) int {
+	return cmp.Or(cmp.Compare(e.Preference, other.Preference), cmp.Compare(e.Host, other.Host))
+}
+
+// FormatMX returns each record as in a zone file, such as "10 mx.example.net".
+func FormatMX(records []Exchanger) (texts []string) {
+	for _, r := range records {
+		texts = append(texts, fmt.Sprint(r.Preference, " ", r.Host))
+	}
+	return texts
+}
+
 // exchanger counts the canaries that came in through an exchanger.
 type exchanger struct {
 	Hits, Of float64 // up to its last hit
@@ -86,18 +99,11 @@ func (f *Facts) record(now time.Time, kind vote.ChangeKind, route, value string,
 
 // RecordMX records the answer to a lookup that began at that time. A domain may have no records.
 func (f *Facts) RecordMX(began time.Time, records []Exchanger) {
-	records = slices.SortedFunc(slices.Values(records), func(a, b Exchanger) int {
-		return cmp.Or(cmp.Compare(a.Preference, b.Preference), cmp.Compare(a.Host, b.Host))
-	})
-	var texts []string
-	for _, r := range records {
-		texts = append(texts, fmt.Sprint(r.Preference, " ", r.Host))
-	}
-
+	records = slices.SortedFunc(slices.Values(records), Exchanger.Compare)
 	before := f.preferred()
 	f.MX = records
 	f.lookedUp = began
-	if f.record(began, vote.ChangedMX, "", cmp.Or(strings.Join(texts, ", "), noRecords), 1) {
+	if f.record(began, vote.ChangedMX, "", cmp.Or(strings.Join(FormatMX(records), ", "), noRecords), 1) {
 		f.MXBroken = !slices.ContainsFunc(f.preferred(), func(host string) bool { return slices.Contains(before, host) })
 		f.MXUnproven = true
 		f.Exchangers = nil

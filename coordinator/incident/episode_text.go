@@ -93,6 +93,8 @@ func blindText(w *view, names, lasted string, hit []*verdict.Verdict) string {
 			outside = append(outside, p.String())
 		}
 		text += fmt.Sprintf(" No outside account works, because of trouble at %s. Add one at another provider.", verdict.Names(outside))
+	case verdict.PathSummary(v) != "":
+		text += " The fault is on our own hosts: " + verdict.PathSummary(v) + "."
 	case refused != "":
 		text += " Its own account is refused: " + refused + "." + accountAdvice
 	default:

@@ -118,6 +118,7 @@ var reasonTexts = map[vote.Reason]string{
 	vote.Slow:         "mail arrives late",
 	vote.OwnAccount:   "our own account is refused",
 	vote.ControlFails: "its own network fails",
+	vote.BadResolver:  "its own resolver is wrong",
 }
 
 // The results of describeLoss.

@@ -70,13 +70,17 @@ func (h *Host) WriteConfig(text string) error {
 func (h *Host) Network() daemon.Network {
 	w := h.world
 	dial := w.Network.Dial(h.Name)
-	return daemon.Network{
+	n := daemon.Network{
 		Listen: func(address string) (net.Listener, error) { return w.Network.Listen(h.qualify(address)) },
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return dial(ctx, network, h.qualify(address))
 		},
 		RootCAs: w.CA.CertPool(), Resolver: w.DNS,
 	}
+	if w.opt.Wrap != nil {
+		return w.opt.Wrap(h.region, n)
+	}
+	return n
 }
 
 // qualify replaces loopback, or all interfaces, by the host's name.

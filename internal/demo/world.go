@@ -29,6 +29,7 @@ import (
 	"mailquorum/coordinator"
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/web"
+	"mailquorum/internal/daemon"
 	"mailquorum/internal/demo/pagersim"
 	"mailquorum/internal/setup"
 	"mailquorum/probes"
@@ -91,6 +92,9 @@ type Options struct {
 	Log     io.Writer                              // of all daemons and commands; nil: none
 	Observe func(region string, n incident.Notice) // each decision of a coordinator; may be nil
 	Buttons []web.Button                           // on the status pages
+
+	// Wrap gives a host another view of the network, so that it can have faults of its own. It may be nil.
+	Wrap func(region string, n daemon.Network) daemon.Network
 }
 
 // World is a monitor with its surroundings. Its hosts run in the background, but only one goroutine

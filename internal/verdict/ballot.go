@@ -54,7 +54,10 @@ func (rv *regionView) ballot(now time.Time, whole *scope) Ballot {
 	// Mail that arrives proves more than the controls do, and a refusal needs no clock.
 	isProven := report.Abstains == vote.ControlFails && (b.Vote.Opinion == vote.Up || b.IsVouched) && !b.IsFailing()
 	isRefusal := report.Abstains == vote.BadClock && b.Vote.Opinion == vote.Down
-	if report.Abstains != vote.None && !isProven && !isRefusal {
+
+	// The way to one server says nothing about the others, and its failures are no evidence anyway.
+	isElsewhere := report.Abstains.IsPathFault() && (b.Vote.Opinion == vote.Down || b.Vote.Arrived.After(report.AbstainsSince))
+	if report.Abstains != vote.None && !isProven && !isRefusal && !isElsewhere {
 		b.Vote = vote.Vote{Opinion: vote.Abstain, Reason: report.Abstains, Since: report.AbstainsSince, Arrived: b.Vote.Arrived}
 		b.IsVouched = false
 	}

@@ -99,10 +99,13 @@ func (b *Ballot) row(now time.Time) api.Ballot {
 	return note("·", "unsettled", b.Vote.Reason.String(), age)
 }
 
-// abstentionText returns the reason of an abstention, with the controls that fail.
+// abstentionText returns the reason of an abstention, with the controls that fail or with what to check.
 func (b *Ballot) abstentionText() string {
 	var names []string
 	for _, t := range b.Faults {
+		if t.Part == wire.Path {
+			return t.String()
+		}
 		if t.Part == wire.Control && b.Vote.Reason == vote.ControlFails {
 			names = append(names, probes.Clean(t.Name))
 		}
@@ -187,6 +190,22 @@ func RefusalSummary(verdicts ...*Verdict) string {
 	const shown = 5
 	if more := len(g.texts) - shown; more > 0 {
 		g.texts = append(g.texts[:shown], fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(g.texts, "; ")
+}
+
+// PathSummary says which regions abstain because they cannot reach the mail servers, and what to check there.
+// It returns "" if none does.
+func PathSummary(v *Verdict) string {
+	var g regionGroups
+	for _, b := range v.Ballots {
+		if b.Vote.Reason.IsPathFault() {
+			g.add(b.abstentionText(), b.Region.Name)
+		}
+	}
+
+	for i, text := range g.texts {
+		g.texts[i] = "in " + Names(g.regions[i]) + ", " + text
 	}
 	return strings.Join(g.texts, "; ")
 }

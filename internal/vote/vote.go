@@ -54,12 +54,13 @@ const (
 	Starting            // no canary of the region has a result yet
 	Junked              // mail arrives in the junk folder
 	OutsideFails        // each route fails at an outside provider
+	BadResolver         // our resolver disagrees with the controls
 )
 
 var reasonNames = []string{
 	"", "unreachable", "refused", "overdue", "missing", "bounced", "unreadable", "slow",
 	"control probe failed", "bad clock", "starved", "own account", "no data", "starting",
-	"junked", "outside provider fails",
+	"junked", "outside provider fails", "bad resolver",
 }
 
 // String returns the reason as people see it.
@@ -73,6 +74,9 @@ func (r *Reason) UnmarshalText(b []byte) error { return parseName(reasonNames, "
 
 // IsDelay reports whether the provider accepted the mail and may still deliver it.
 func (r Reason) IsDelay() bool { return r == Overdue || r == Missing || r == Slow }
+
+// IsPathFault reports whether the region cannot reach some mail servers through a fault of its own host.
+func (r Reason) IsPathFault() bool { return r == BadResolver }
 
 func nameOf[T ~uint8](names []string, kind string, v T) string {
 	if int(v) < len(names) {

@@ -7,7 +7,7 @@ import (
 	"mailquorum/probes"
 )
 
-// Fault is a control that fails, an account of ours that is refused, or a failed scan. The status page
+// Fault is a control or a path that fails, an account of ours that is refused, or a failed scan. The status page
 // and tickets show it. No verdict on delivery depends on it.
 type Fault struct {
 	Part     Part     `cbor:"1,keyasint"`
@@ -26,10 +26,13 @@ const (
 	Mailbox      // refuses our login, or throttles us
 	Route        // the submission server refuses us, or our mail
 	Scan         // a mailbox cannot be read, and our account is not the cause
+	Path         // this host cannot reach a mail server; the name is a vote.Reason, and the reason says what to check
 )
 
 // IsAccount reports whether the fault is a refusal of one of our accounts.
 func (f Fault) IsAccount() bool { return f.Part == Mailbox || f.Part == Route }
+
+func (f Fault) isOfNetwork() bool { return f.Part == Control || f.Part == Path }
 
 // Limits on the faults in a report. Each report repeats them, so they must stay small.
 const (
@@ -38,10 +41,10 @@ const (
 	maxFaultServices = 4
 )
 
-// CanAffect reports whether the fault concerns the service with that roster index. A failing control
-// concerns all services.
+// CanAffect reports whether the fault concerns the service with that roster index. One of the host's
+// network concerns all services.
 func (f Fault) CanAffect(service int) bool {
-	return f.Part == Control || slices.Contains(f.Services, uint16(service))
+	return f.isOfNetwork() || slices.Contains(f.Services, uint16(service))
 }
 
 // PartName returns the component and its name, such as "mailbox inbox".
@@ -58,6 +61,8 @@ func (f Fault) String() string {
 		s = f.PartName() + " cannot be read"
 	case Route:
 		s = "mail over " + f.PartName() + " is refused"
+	case Path:
+		s = f.PartName()
 	}
 	if f.Reason != "" {
 		s += ": " + probes.Clean(f.Reason)
@@ -67,7 +72,7 @@ func (f Fault) String() string {
 
 // Public is String without the server's text, because the status page may be public.
 func (f Fault) Public() string {
-	if f.Part != Control {
+	if !f.isOfNetwork() {
 		f.Reason = replyCodes.FindString(f.Reason)
 	}
 	return f.String()

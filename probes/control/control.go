@@ -155,68 +155,6 @@ func (c Checker) checkDNS(ctx context.Context, address string) (answer string, e
 	return answer, nil
 }
 
-// Question is a lookup that failed at the system's resolver.
-type Question struct {
-	Name       string
-	Network    string // ip4, ip6, or ip for both
-	Exchangers bool   // MX records also count as an answer
-}
-
-// Answer is one resolver's answer to a Question.
-type Answer struct {
-	Resolver  string   // Target.Name
-	Addresses []string // or mail exchangers
-	Err       error    // nil: it knows the name
-}
-
-// String returns the answer on one line, safe to print.
-func (a Answer) String() string {
-	if a.Err != nil {
-		return a.Resolver + " says " + probes.Clean(a.Err.Error())
-	}
-	return a.Resolver + " says " + probes.Clean(strings.Join(a.Addresses, " "))
-}
-
-// Resolve repeats a failed lookup at each DNS target. If one of them knows the name, the
-// fault is local. It blocks for at most Timeout.
-func (c Checker) Resolve(ctx context.Context, targets []Target, q Question) []Answer {
-	ctx, cancel := context.WithTimeoutCause(ctx, Timeout, fmt.Errorf("no answer within %v", Timeout))
-	defer cancel()
-
-	resolvers := slices.DeleteFunc(slices.Clone(targets), func(t Target) bool { return t.Kind != DNS })
-	answers := make([]Answer, len(resolvers))
-
-	var all sync.WaitGroup
-	for i, t := range resolvers {
-		a := &answers[i]
-		a.Resolver = t.Name
-		all.Go(func() { a.Addresses, a.Err = c.resolve(ctx, t.Address, q) })
-	}
-	all.Wait()
-	return answers
-}
-
-func (c Checker) resolve(ctx context.Context, address string, q Question) (found []string, err error) {
-	r := c.resolver(address)
-	name := strings.TrimSuffix(q.Name, ".") + "." // no search list
-
-	ips, err := r.LookupIP(ctx, q.Network, name)
-	for _, ip := range ips {
-		found = append(found, ip.String())
-	}
-	if len(found) == 0 && q.Exchangers {
-		exchangers, _ := r.LookupMX(ctx, name) // the first error is more useful
-		for _, mx := range exchangers {
-			found = append(found, mx.Host)
-		}
-	}
-
-	if len(found) > 0 {
-		return found, nil
-	}
-	return nil, resolverError(err)
-}
-
 // resolverError drops the server from a DNS error, because package net names the system's
 // resolver there instead of the one we asked.
 func resolverError(err error) error {

@@ -118,7 +118,7 @@ func TestResolvers(t *testing.T) {
 		s.want(Target{"none", DNS, "9.9.9.8:53"}, "", "no such host")
 
 		// One resolver knows the name, so a host that cannot resolve it is at fault.
-		got := s.Resolve(s.Context(), targets, Question{Name: "smtp.provider.test", Network: "ip"})
+		got := s.Ask(s.Context(), targets, Server{Host: "smtp.provider.test"}.Lookup)
 		if len(got) != 2 || got[0].Err != nil || got[0].String() != "nine says 192.0.2.1 192.0.2.2" || got[1].Err == nil || got[1].String() != "one says no such host" {
 			t.Errorf("%v", got)
 		}

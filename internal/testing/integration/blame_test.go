@@ -49,7 +49,8 @@ type row struct {
 	name                string
 	before, fault, mend string // shell commands, in which lab is internet.sh; heal follows mend
 
-	isDefault bool // the file keeps the pace that init gives it; else it has no daily limits, and sends more
+	isDefault bool   // the file keeps the pace that init gives it; else it has no daily limits, and sends more
+	controls  string // the line of the file; default: three TLS servers
 	hasBypass bool
 	learns    bool // the regions must first learn which exchangers are usual
 	keepsMail bool // every canary arrives in the end
@@ -247,7 +248,7 @@ func (r row) startFromInit(l *lab) *cluster {
 	if r.isPartial {
 		alerts += ", slow: 0s"
 	}
-	more := threeRegions + controls
+	more := threeRegions + cmp.Or(r.controls, controls)
 	var edits []string
 	if !r.isDefault {
 		more += "interval: 10s\n"

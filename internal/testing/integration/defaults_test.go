@@ -4,6 +4,7 @@ package integration
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -68,6 +69,23 @@ func TestDefaultTiming(t *testing.T) {
 		c.wantNoPage()
 	})
 
+	t.Run("two regions share a resolver that lies", func(t *testing.T) {
+		t.Parallel()
+		l := startLab(t)
+		l.runLines(honestResolvers)
+		c := row{isDefault: true, controls: "controls: [dns://192.0.2.91, dns://192.0.2.92, dns://192.0.2.93]\n"}.startFromInit(l)
+
+		c.runLines(lyingResolver)
+		c.awaitStatus(regions[0], "shows who abstains", func(s api.Status) bool {
+			return slices.ContainsFunc(s.Services, func(s api.Service) bool { return strings.Count(s.VoteTable, "bad resolver") == 2 })
+		})
+		time.Sleep(3 * time.Minute)
+		c.runLines("nft delete table ip lie")
+		c.awaitVotes(vote.Up)
+		c.wantNoPage()
+		c.awaitStatus(regions[0], "has no incident", func(s api.Status) bool { return len(s.Incidents) == 0 })
+	})
+
 	t.Run("apply in an outage", func(t *testing.T) {
 		c := startDefault(t)
 		began := time.Now()
@@ -90,6 +108,16 @@ func TestDefaultTiming(t *testing.T) {
 		}
 	})
 }
+
+// honestResolvers starts three controls, which know the lab's names and a root server.
+const honestResolvers = `dnsmasq -C /dev/null -x '' -z -R -h -a 192.0.2.91 -a 192.0.2.92 -a 192.0.2.93 --server=192.0.2.53 \
+	--dns-rr=.,2,01610c726f6f742d73657276657273036e657400 --cache-size=0`
+
+// lyingResolver sends the second and third region to a web host, for every name but those of the monitor and its destinations.
+const lyingResolver = `dnsmasq -C /dev/null -x '' -z -R -h -a 192.0.2.80 --address=/#/192.0.2.80 --mx-host=customer.test,parked.test \
+	--server=/monitor.test/pagerduty.com/slack.com/192.0.2.53
+	nft 'add table ip lie; add chain ip lie pre { type nat hook prerouting priority -100; }
+		add rule ip lie pre ip saddr { 10.0.2.2, 10.0.3.2 } ip daddr 192.0.2.53 dnat to 192.0.2.80'`
 
 // TestATenthBounces takes an hour on average, and three at most.
 func TestATenthBounces(t *testing.T) {

@@ -17,7 +17,8 @@ import (
 )
 
 // ServeDNS runs a resolver that uses DNS over TCP (RFC 7766). names maps host names,
-// without a final dot, to their addresses, and "." to the root's name servers. See also
+// without a final dot, to their addresses, or to MX records such as "10 mx.test.", and "." to the
+// root's name servers. See also
 // ReadyDNS.
 func ServeDNS(l net.Listener, names map[string][]string) (stop func()) {
 	return Serve(l, nil, func(c net.Conn) {
@@ -72,6 +73,14 @@ func answerDNS(question []byte, names map[string][]string) ([]byte, error) {
 			body = &dnsmessage.AResource{A: [4]byte(ip.To4())}
 		case q.Type == dnsmessage.TypeAAAA && ip != nil && ip.To4() == nil:
 			body = &dnsmessage.AAAAResource{AAAA: [16]byte(ip)}
+		case q.Type == dnsmessage.TypeMX && ip == nil:
+			var mx dnsmessage.MXResource
+			var host string
+			if _, err := fmt.Sscan(v, &mx.Pref, &host); err != nil {
+				return nil, err
+			}
+			mx.MX = dnsmessage.MustNewName(host)
+			body = &mx
 		case q.Type == dnsmessage.TypeNS && ip == nil:
 			server, err := dnsmessage.NewName(v)
 			if err != nil {

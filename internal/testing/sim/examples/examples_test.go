@@ -9,6 +9,9 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
+
+	"mailquorum/internal/testing/scenario"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -42,6 +45,30 @@ func TestExamplesAreWhatTheCommandWrites(t *testing.T) {
 	for _, f := range files {
 		if !known[f.Name()] {
 			t.Errorf("%s is no example any more", f.Name())
+		}
+	}
+}
+
+// TestAHealthyMonthHasNoUnknownMinute plays a whole February at the default pace and limits, and evaluates its SLA.
+func TestAHealthyMonthHasNoUnknownMinute(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make cluster runs it")
+	}
+	s, err := scenario.Parse("february", "regions eu us ap\ndomain example.com mimecast google\nday 2027-01-31\nbegin 23:00\nuntil +674h\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Keep = true
+	r := s.Run()
+
+	s.Begin = s.Begin.Add(time.Hour)
+	accounts, err := evaluateMonth(s, r, tale{}.buildStore(s, r))
+	if err != nil || len(accounts) != 3 {
+		t.Fatalf("%d directions, %v", len(accounts), err)
+	}
+	for _, a := range accounts {
+		if a.Minutes != 28*24*60 || a.Unknown > 0 || a.Down > 0 {
+			t.Errorf("%s: of %d minutes, %d are unknown and %d down", a.Service, a.Minutes, a.Unknown, a.Down)
 		}
 	}
 }

@@ -1,0 +1,281 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"mailquorum/internal/roster"
+	"mailquorum/internal/vote"
+	"mailquorum/probes"
+	"mailquorum/probes/control"
+	"mailquorum/probes/reader"
+	"mailquorum/probes/smtp"
+)
+
+// selfCheck finds out whether a server's silence is this host's own fault. The controls show only that the
+// network works in general, so it checks the path that failed. It is safe for concurrent use.
+type selfCheck struct {
+	checker  control.Checker
+	targets  []control.Target
+	resolver control.Resolver // the one that canaries use
+	journal  *recorder
+	timing   roster.Timing
+	proven   chan *server // those whose names are due to be compared with the controls
+
+	mu      sync.Mutex
+	servers []*server
+	varied  map[string]time.Time // by host: when the controls last gave other addresses for it, while mail worked
+}
+
+// server is a mail server that routes or mailboxes use. The lock of the selfCheck guards the other fields.
+type server struct {
+	control.Server
+	fault    pathFault
+	compared time.Time // when its addresses were last compared with those of the controls
+}
+
+// pathFault is why this host cannot reach a server. Zero: nothing is known against this host.
+type pathFault struct {
+	reason vote.Reason
+	since  time.Time
+}
+
+// pathAdvice says what to check. Reports have room for 80 bytes of it.
+var pathAdvice = map[vote.Reason]string{
+	vote.BadResolver: "its answers differ from those of the controls: check /etc/resolv.conf",
+}
+
+// variedKey names selfCheck.varied in the journal.
+const variedKey = "selfcheck/varied"
+
+// reference is a server whose addresses are the same everywhere. It shows a resolver that lies about all names,
+// even if the addresses of all mail servers vary.
+var reference = control.Server{Host: "a.root-servers.net", Network: "tcp4"}
+
+func newSelfCheck(cfg Config, j *recorder) (*selfCheck, error) {
+	s := &selfCheck{
+		checker:  control.Checker{Dial: cfg.Dial},
+		targets:  cfg.Controls,
+		resolver: cfg.Resolver,
+		journal:  j,
+		timing:   cfg.Node.Timing,
+		proven:   make(chan *server, len(cfg.Routes)+len(cfg.Mailboxes)),
+		varied:   map[string]time.Time{},
+	}
+	return s, j.loadJSON(variedKey, &s.varied)
+}
+
+// addSender returns the server to which a route submits. Call it only before the agent runs.
+func (s *selfCheck) addSender(c smtp.Config) *server {
+	if c.Domain != "" {
+		return s.add(control.Server{Host: c.Domain, Port: "25", IsDomain: true, Network: c.Family.Network()})
+	}
+	return s.add(describeServer(c.Address, c.Family.Network(), c.TLS, c.TLSConfig))
+}
+
+// addReader is addSender for a mailbox.
+func (s *selfCheck) addReader(c reader.Config) *server {
+	return s.add(describeServer(c.Address, "tcp", cmp.Or(c.TLS, probes.Implicit), c.TLSConfig))
+}
+
+// describeServer takes a host:port, or the URL of Microsoft Graph.
+func describeServer(address, network string, mode probes.TLSMode, config *tls.Config) control.Server {
+	if hostPort, isGraph := probes.GraphServer(address); isGraph {
+		address = hostPort
+		mode = probes.Implicit
+	}
+
+	host, port, _ := net.SplitHostPort(address) // an invalid one fails before anything connects
+	found := control.Server{Host: host, Port: port, Network: network}
+	if mode == probes.Implicit {
+		found.TLS = probes.NewTLSConfig(config, host)
+	}
+	return found
+}
+
+func (s *selfCheck) add(c control.Server) *server {
+	for _, known := range s.servers {
+		if known.String() == c.String() && known.Network == c.Network {
+			return known
+		}
+	}
+	s.servers = append(s.servers, &server{Server: c})
+	return s.servers[len(s.servers)-1]
+}
+
+// diagnose returns the error of an attempt at a server. If the fault is this host's, the outcome is unknown
+// and the hint says what to check. It blocks for at most twice control.Timeout.
+func (s *selfCheck) diagnose(ctx context.Context, to *server, err *probes.Error) *probes.Error {
+	if !err.IsUnanswered() {
+		s.recordFault(to, vote.None)
+		return err
+	}
+
+	out := *err
+	reason := vote.None
+	answers, isWrong := s.checkResolver(ctx, to.Server, err)
+	for _, a := range answers {
+		out.Err = fmt.Errorf("%w; %s", out.Err, a)
+	}
+	if isWrong {
+		reason = vote.BadResolver
+		out.Outcome = probes.Unknown
+		out.Hint = "this host's resolver is at fault, since " + pathAdvice[reason]
+	}
+
+	if ctx.Err() == nil {
+		s.recordFault(to, reason)
+	}
+	return &out
+}
+
+// checkResolver reports whether this host's resolver has caused a failure, with the answers of the controls
+// if they bear on that. Either it lacks a name that they know, or it gives other addresses than they do.
+//
+// Other addresses prove nothing alone: they may always differ, with split DNS or at a large provider. So the
+// name must not have varied while mail worked, and the server must answer where the controls say it is.
+func (s *selfCheck) checkResolver(ctx context.Context, to control.Server, err error) (answers []control.Answer, isWrong bool) {
+	if unresolved, ok := errors.AsType[*net.DNSError](err); ok && unresolved.Name != "" {
+		to.IsDomain = to.IsDomain && strings.EqualFold(unresolved.Name, to.Host)
+		to.Host = unresolved.Name
+		answers = s.checker.Ask(ctx, s.targets, to.Lookup)
+		return answers, slices.ContainsFunc(answers, func(a control.Answer) bool { return a.Err == nil })
+	}
+
+	var isReferenceWrong bool
+	var both sync.WaitGroup
+	both.Go(func() {
+		_, differs := s.compare(ctx, reference)
+		isReferenceWrong = differs && !s.hasVaried(reference)
+	})
+	answers, differs := s.compare(ctx, to)
+	both.Wait()
+	if !differs || s.hasVaried(to) && !isReferenceWrong {
+		return nil, false
+	}
+
+	i := slices.IndexFunc(answers, func(a control.Answer) bool { return a.Err == nil })
+	if i < 0 || !s.checker.Reach(ctx, to, preferIPv4(answers[i].Records)) {
+		return nil, false
+	}
+	return answers, true
+}
+
+// preferIPv4 returns one of some addresses, of the family that nearly every host can reach.
+func preferIPv4(addresses []string) string {
+	return addresses[max(0, slices.IndexFunc(addresses, func(a string) bool { return smtp.FamilyOf(a) == smtp.IPv4 }))]
+}
+
+// compare asks the controls for a server's addresses. It reports whether they have answered, and none of
+// them has an address that this host's resolver gives.
+func (s *selfCheck) compare(ctx context.Context, to control.Server) (answers []control.Answer, differs bool) {
+	ctx, cancel := context.WithTimeout(ctx, control.Timeout)
+	defer cancel()
+	if !slices.ContainsFunc(s.targets, func(t control.Target) bool { return t.Kind == control.DNS }) {
+		return nil, false
+	}
+
+	own, err := to.Lookup(ctx, s.resolver)
+	if err != nil {
+		return nil, false
+	}
+	answers = s.checker.Ask(ctx, s.targets, to.Lookup)
+	agrees := func(a control.Answer) bool {
+		return slices.ContainsFunc(a.Records, func(address string) bool { return slices.Contains(own, address) })
+	}
+	return answers, slices.ContainsFunc(answers, control.Answer.IsDefinite) && !slices.ContainsFunc(answers, agrees)
+}
+
+// variedFor is how long a name counts as varying after the controls have given other addresses for it.
+const variedFor = 7 * roster.Day
+
+func (s *selfCheck) hasVaried(to control.Server) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.varied[to.Host]) < variedFor
+}
+
+// recordAnswer records that a server was reached. A new connection also shows that the resolver is right about it.
+func (s *selfCheck) recordAnswer(to *server, isNewConnection bool) {
+	s.recordFault(to, vote.None)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if isNewConnection && time.Since(to.compared) >= 30*s.timing.Upkeep {
+		to.compared = time.Now()
+		select {
+		case s.proven <- to:
+		default:
+		}
+	}
+}
+
+// learnVariation notes the names that work although the controls give other addresses for them, until ctx ends.
+func (s *selfCheck) learnVariation(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case to := <-s.proven:
+			s.noteIfVaried(ctx, to.Server)
+			s.noteIfVaried(ctx, reference)
+		}
+	}
+}
+
+func (s *selfCheck) noteIfVaried(ctx context.Context, to control.Server) {
+	if _, differs := s.compare(ctx, to); !differs {
+		return
+	}
+
+	s.mu.Lock()
+	s.varied[to.Host] = time.Now()
+	maps.DeleteFunc(s.varied, func(_ string, at time.Time) bool { return time.Since(at) >= variedFor })
+	varied := maps.Clone(s.varied)
+	s.mu.Unlock()
+	s.journal.saveJSON(variedKey, varied)
+}
+
+func (s *selfCheck) recordFault(to *server, reason vote.Reason) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if to.fault.reason != reason {
+		to.fault = pathFault{reason, time.Now()}
+	}
+}
+
+// fault returns why this host cannot reach some server. Its reason is vote.None if there is no such fault.
+func (s *selfCheck) fault() pathFault {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.oldestFault()
+}
+
+// oldestFault implements fault. The caller holds the lock.
+func (s *selfCheck) oldestFault() (oldest pathFault) {
+	for _, known := range s.servers {
+		if f := known.fault; f.reason != vote.None && (oldest.reason == vote.None || f.since.Before(oldest.since)) {
+			oldest = f
+		}
+	}
+	return oldest
+}
+
+// isDenied reports whether the controls contradict a change of some records: at least one still gives the old
+// ones, and none gives the new. It blocks for at most control.Timeout.
+func (s *selfCheck) isDenied(ctx context.Context, q control.Question, before, after []string) bool {
+	answers := s.checker.Ask(ctx, s.targets, q)
+	isGiven := func(records []string) bool {
+		return slices.ContainsFunc(answers, func(a control.Answer) bool { return a.IsDefinite() && slices.Equal(a.Records, records) })
+	}
+	return isGiven(before) && !isGiven(after)
+}

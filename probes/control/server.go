@@ -1,0 +1,133 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+
+	"mailquorum/probes"
+)
+
+// Server is a mail server as an agent finds it and connects to it.
+type Server struct {
+	Host     string // a name or an IP address
+	Port     string
+	IsDomain bool        // Host is a domain, whose preferred MX server is meant
+	Network  string      // tcp4 or tcp6 for one address family; tcp or empty for both
+	TLS      *tls.Config // if the port begins with a handshake; nil if it begins with the server's greeting
+}
+
+// String returns host:port.
+func (s Server) String() string { return net.JoinHostPort(s.Host, s.Port) }
+
+// Resolver is the part of net.Resolver that this package uses. Both methods return when ctx ends.
+type Resolver interface {
+	LookupHost(ctx context.Context, host string) (addresses []string, err error)
+	LookupMX(ctx context.Context, name string) ([]*net.MX, error)
+}
+
+// Lookup returns the server's IP addresses according to a resolver. The error is not nil if there are none.
+func (s Server) Lookup(ctx context.Context, r Resolver) ([]string, error) {
+	if _, err := netip.ParseAddr(s.Host); err == nil {
+		return []string{s.Host}, nil
+	}
+
+	host := s.Host
+	if s.IsDomain {
+		// Without MX records, mail goes to the domain's own address (RFC 5321 section 5.1).
+		if records, _ := r.LookupMX(ctx, host); len(records) > 0 {
+			host = slices.MinFunc(records, func(a, b *net.MX) int { return cmp.Compare(a.Pref, b.Pref) }).Host
+		}
+	}
+
+	addresses, err := r.LookupHost(ctx, host)
+	addresses = slices.DeleteFunc(slices.Clone(addresses), func(address string) bool {
+		isIPv6 := strings.Contains(address, ":")
+		return s.Network == "tcp4" && isIPv6 || s.Network == "tcp6" && !isIPv6
+	})
+	if err == nil && len(addresses) == 0 {
+		err = &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+	}
+	return addresses, err
+}
+
+// Reach reports whether the server answers at an address: with a certificate for its name, or else with the
+// beginning of a greeting. It sends no command, and blocks for at most Timeout.
+func (c Checker) Reach(ctx context.Context, s Server, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+
+	conn, err := c.dialer().Direct(ctx, cmp.Or(s.Network, "tcp"), net.JoinHostPort(address, s.Port))
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+
+	if s.TLS != nil {
+		return tls.Client(conn, probes.NewTLSConfig(s.TLS, s.Host)).HandshakeContext(ctx) == nil
+	}
+	_, err = io.ReadFull(conn, make([]byte, 1))
+	return err == nil
+}
+
+// Answer is what one resolver has said.
+type Answer struct {
+	Resolver string   // Target.Name
+	Records  []string // nil if Err is not
+	Err      error
+}
+
+// IsDefinite reports whether the resolver has given records, or has said that there are none.
+func (a Answer) IsDefinite() bool {
+	dns, isDNS := errors.AsType[*net.DNSError](a.Err)
+	return a.Err == nil || isDNS && dns.IsNotFound
+}
+
+// String returns the answer on one line, safe to print.
+func (a Answer) String() string {
+	if a.Err != nil {
+		return a.Resolver + " says " + probes.Clean(resolverError(a.Err).Error())
+	}
+	return a.Resolver + " says " + probes.Clean(strings.Join(a.Records, " "))
+}
+
+// Question looks up some records at a resolver. Server.Lookup is one.
+type Question func(context.Context, Resolver) (records []string, err error)
+
+// Ask puts a question to each target of the kind DNS. It blocks for at most Timeout.
+func (c Checker) Ask(ctx context.Context, targets []Target, q Question) []Answer {
+	ctx, cancel := context.WithTimeoutCause(ctx, Timeout, fmt.Errorf("no answer within %v", Timeout))
+	defer cancel()
+
+	resolvers := slices.DeleteFunc(slices.Clone(targets), func(t Target) bool { return t.Kind != DNS })
+	answers := make([]Answer, len(resolvers))
+
+	var all sync.WaitGroup
+	for i, t := range resolvers {
+		a := &answers[i]
+		a.Resolver = t.Name
+		all.Go(func() { a.Records, a.Err = q(ctx, rooted{c.resolver(t.Address)}) })
+	}
+	all.Wait()
+	return answers
+}
+
+// rooted is a resolver that does not use this host's search domains.
+type rooted struct{ *net.Resolver }
+
+func (r rooted) LookupHost(ctx context.Context, host string) ([]string, error) {
+	return r.Resolver.LookupHost(ctx, strings.TrimSuffix(host, ".")+".")
+}
+
+func (r rooted) LookupMX(ctx context.Context, name string) ([]*net.MX, error) {
+	return r.Resolver.LookupMX(ctx, strings.TrimSuffix(name, ".")+".")
+}
