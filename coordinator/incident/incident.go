@@ -9,6 +9,7 @@
 //	machine.go   one coordinator's view of one provider, and how coordinators agree on an alert's key
 //	course.go    how blockages add up to a page, and how long the hold after them is
 //	outage.go    the delivery incident: its services, their downtime and their suspects
+//	downtime.go  when its services were down
 //	alert.go     what people are told about it, and who is woken
 //	episode.go   other trouble: of one region, account or route; a change; a blind monitor
 //	text.go      the wording of the delivery incident, with blame.go

@@ -231,6 +231,7 @@ func (o *outage) updateLevel(x *member) {
 		o.book(x, x.Blocked, x.Blocked)
 	case sh != nil:
 		o.endDowntime(x, api.LevelDegraded)
+		o.dropChanceDowntime(x)
 	case !v.IsBlind() || !o.isWatched(x.Service) || len(c.blockages) > 0:
 		o.endDowntime(x, "")
 	}
@@ -239,85 +240,6 @@ func (o *outage) updateLevel(x *member) {
 		x.HitRegions = f.Regions
 		x.HitRoutes = f.Routes
 	}
-}
-
-// book records that a member's mail did not get through in some time. It extends the open downtime, if there is
-// one, or the last one if late observations show that it lasted longer.
-func (o *outage) book(x *member, from, until time.Time) {
-	isLast := func(d api.Downtime) bool { return d.Service == x.Service && d.To.Equal(x.Blocked) && from.Before(d.To) }
-	if i := slices.IndexFunc(o.Downtime, isLast); i >= 0 && o.openDowntime(x.Service) == nil {
-		o.Downtime[i].To = time.Time{}
-	}
-
-	from = instant.Max(from, x.Blocked)
-	if o.openDowntime(x.Service) == nil {
-		if x.Level == "" {
-			x.Suspects = nil
-		}
-		if x.Level == api.LevelDegraded && from.Sub(x.Blocked) >= 2*o.timing.Repage {
-			x.Due = false // its mail had got through for so long that this is a new outage
-		}
-		o.Downtime = append(o.Downtime, api.Downtime{Service: x.Service, From: from.UTC()})
-	}
-	x.Level = api.LevelOutage
-	x.Blocked = instant.Max(from, until)
-}
-
-// bookUntil books the blockages that had ended when another coordinator closed the incident.
-func (o *outage) bookUntil(closed time.Time) {
-	for _, x := range o.Members {
-		for _, b := range o.verdict(x.Service).Blockages {
-			if b.Until.After(x.Blocked) && b.Until.Before(closed) {
-				if b.From.After(x.Blocked) {
-					o.endDowntime(x, x.Level)
-				}
-				o.book(x, b.From, b.Until)
-			}
-		}
-	}
-}
-
-// endDowntime ends a member's open downtime with its last failure, and gives it a level.
-func (o *outage) endDowntime(x *member, level api.Level) {
-	if d := o.openDowntime(x.Service); d != nil {
-		d.To = instant.Max(d.From, x.Blocked).UTC()
-	}
-	if level != api.LevelOutage {
-		x.NewOutage = time.Time{}
-	}
-	x.Level = level
-}
-
-// openDowntime returns the service's downtime that still lasts, or nil.
-func (o *outage) openDowntime(service string) *api.Downtime {
-	for i, d := range slices.Backward(o.Downtime) {
-		if d.Service == service && d.To.IsZero() {
-			return &o.Downtime[i]
-		}
-	}
-	return nil
-}
-
-// lastDowntime returns when the last downtime ended, or zero.
-func (o *outage) lastDowntime() (end time.Time) {
-	for _, d := range o.Downtime {
-		end = instant.Max(end, d.To)
-	}
-	return end
-}
-
-// recoveryTime returns when a quorum saw mail arrive again after the last downtime, or else when that ended.
-func (o *outage) recoveryTime() time.Time {
-	end := o.lastDowntime()
-	at := end
-	for _, x := range o.Members {
-		for _, b := range o.verdict(x.Service).Blockages {
-			if b.Until.After(o.Onset) && !b.From.After(end) {
-				at = instant.Max(at, b.Ended.UTC())
-			}
-		}
-	}
-	return at
 }
 
 // updateSuspects follows the parties that the verdict names. They are a label, like the level, and no part

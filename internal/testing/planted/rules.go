@@ -9,6 +9,8 @@ type rule struct {
 var rules = []rule{
 	{"a blockage needs a quorum", "two-of-five-fail",
 		"internal/verdict/group.go", "g.quorum = roster.QuorumSize(g.voters.Len())", "g.quorum = 1"},
+	{"a share explains a short blockage before it", "half-late-at-first-all",
+		"coordinator/incident/outage.go", "		o.dropChanceDowntime(x)\n", ""},
 	{"a quorum spans two networks", "local-one-transit",
 		"internal/verdict/group.go", "(g.spansNetworks(regions) || !g.spansNetworks(g.voters))", "true"},
 	{"one refused password is no outage", "password-expires",
