@@ -269,11 +269,17 @@ func (o *outage) updateSuspects(x *member) {
 }
 
 // splitDowntime begins a new downtime if the culprit has changed. A name that only narrows the last one, or
-// corrects an early guess, holds for the downtime so far.
+// corrects an early guess, holds for the downtime so far. More suspects do not undo a name that has stood:
+// they appear when the culprit is back, and another party has yet to retry its mail.
 func (o *outage) splitDowntime(x *member, named []roster.Party) {
 	d := o.openDowntime(x.Service)
 	isNarrower := !slices.ContainsFunc(named, func(p roster.Party) bool { return !slices.Contains(x.Suspects, p) })
-	if d == nil || isNarrower || x.Blocked.Sub(d.From) < o.timing.Guess {
+	isWider := !slices.ContainsFunc(x.Suspects, func(p roster.Party) bool { return !slices.Contains(named, p) })
+	early := o.timing.Guess
+	if isWider {
+		early = o.timing.Glitch
+	}
+	if d == nil || isNarrower || x.Blocked.Sub(d.From) < early {
 		return
 	}
 
