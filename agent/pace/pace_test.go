@@ -117,11 +117,36 @@ func TestOthersStandInForAnUnfitRegion(t *testing.T) {
 	for i := range 2 {
 		g := newRegion(r, i)
 		g.run(time.Second, verdict.Verdict{})
-		g.run(30*interval, verdict.Verdict{UnfitRegions: 1 << 2})
+		g.run(30*interval, verdict.Verdict{UnfitRegions: 1 << 2, Tested: start.Add(roster.Day)})
 		standIns += g.count(start.Add(time.Second), true)
 	}
 	if standIns != 10 {
 		t.Errorf("%d canaries in place of ten turns", standIns)
+	}
+}
+
+// A region may fail to send or to read before anybody knows that it is unfit.
+func TestATurnWithoutAResultIsRepeatedOnce(t *testing.T) {
+	later := start.Add(roster.Day)
+	for name, c := range map[string]struct {
+		v    verdict.Verdict
+		want int
+	}{
+		"nothing is sent":       {verdict.Verdict{}, 30},
+		"the result is overdue": {verdict.Verdict{Tested: later, ResultDue: start}, 30},
+		"it may still come":     {verdict.Verdict{Tested: later, ResultDue: later}, 0},
+		"it has come":           {verdict.Verdict{Tested: later}, 0},
+	} {
+		repeated := 0
+		for i := range 3 {
+			g := newRegion(newRoster(3), i)
+			g.run(time.Second, c.v)
+			g.run(30*interval, c.v)
+			repeated += g.count(start.Add(time.Second), true)
+		}
+		if repeated != c.want {
+			t.Errorf("%s: %d of 30 turns are repeated", name, repeated)
+		}
 	}
 }
 

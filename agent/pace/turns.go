@@ -21,6 +21,8 @@ type stream struct {
 
 	next time.Time
 	turn int64 // the number of the turn at next
+
+	watched time.Time // a turn that this region repeats unless it brings a result; zero: none
 }
 
 // planTurns spreads the domains of each group evenly over their interval. Their order is that of a hash,
@@ -86,28 +88,60 @@ func (p *Pacer) takeTurns(now time.Time, result *verdict.Result, plan *Plan) {
 			p.standIn(now, st, result.Verdicts[st.service], plan)
 			st.advance(now)
 		}
+		p.repeatTurn(now, st, result.Verdicts[st.service], plan)
 		plan.wakeBy(st.next)
 	}
 }
 
 // standIn sends a further canary if the turn has fallen on a region or route that fails by itself. That one
-// keeps its turn, since only its canaries can show that it works again.
+// keeps its turn, since only its canaries can show that it works again. Any other turn is watched by one region.
 func (p *Pacer) standIn(now time.Time, st *stream, v *verdict.Verdict, plan *Plan) {
+	st.watched = time.Time{}
 	region, route := st.assign()
-	if v == nil || !v.UnfitRegions.Has(region) && !v.UnfitRoutes.Has(route) || route >= p.roster.Services[st.service].TurnRoutes() {
+	if v == nil || route >= p.roster.Services[st.service].TurnRoutes() {
 		return
 	}
 
-	if v.UnfitRegions.Has(region) {
-		fit := slices.DeleteFunc(slices.Clone(st.regions), v.UnfitRegions.Has)
-		if len(fit) == 0 {
-			return
+	others := slices.DeleteFunc(slices.Clone(st.regions), func(r int) bool { return r == region || v.UnfitRegions.Has(r) })
+	isSubstitute := len(others) > 0 && others[st.turn/int64(len(st.regions))%int64(len(others))] == p.region
+	switch {
+	case v.UnfitRegions.Has(region):
+		if isSubstitute {
+			p.sendStandIn(now, st, v, plan)
 		}
-		region = fit[st.turn/int64(len(st.regions))%int64(len(fit))]
+	case v.UnfitRoutes.Has(route):
+		if region == p.region {
+			p.sendStandIn(now, st, v, plan)
+		}
+	case isSubstitute:
+		st.watched = st.next
+	}
+}
+
+// repeatTurn stands in for a region whose turn has brought no result, before anybody knows what is wrong with it.
+func (p *Pacer) repeatTurn(now time.Time, st *stream, v *verdict.Verdict, plan *Plan) {
+	if st.watched.IsZero() {
+		return
 	}
 
-	if region == p.region {
-		routes := verdict.Set(1<<len(st.routes)-1) &^ v.UnfitRoutes
-		p.sendFollowUp(now, p.selectLanes([]int{st.service}, routes), standingIn, -1, plan)
+	due := st.watched.Add(p.timing.Report)
+	if v.Tested.After(st.watched.Add(-p.timing.Negligible)) { // clocks differ
+		if v.ResultDue.IsZero() {
+			st.watched = time.Time{}
+			return
+		}
+		due = v.ResultDue
 	}
+
+	if due = due.Add(p.timing.Negligible); due.After(now) {
+		plan.wakeBy(due)
+		return
+	}
+	st.watched = time.Time{}
+	p.sendStandIn(now, st, v, plan)
+}
+
+func (p *Pacer) sendStandIn(now time.Time, st *stream, v *verdict.Verdict, plan *Plan) {
+	routes := verdict.Set(1<<len(st.routes)-1) &^ v.UnfitRoutes
+	p.sendFollowUp(now, p.selectLanes([]int{st.service}, routes), standingIn, -1, plan)
 }

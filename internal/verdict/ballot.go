@@ -238,6 +238,20 @@ func (s *scope) findUnfit(ballots []Ballot) (regions, routes Set) {
 	return regions, routes
 }
 
+// findNewestTest implements Verdict.Tested and Verdict.ResultDue.
+func (s *scope) findNewestTest() (sent, resultDue time.Time) {
+	for _, c := range slices.Backward(s.samples) {
+		switch {
+		case c.kind == unknown || !s.routes.Has(c.Route):
+		case c.kind == pending:
+			return c.at, c.at.Add(c.Overdue)
+		default:
+			return c.at, time.Time{}
+		}
+	}
+	return sent, resultDue
+}
+
 // regionsWhere returns the regions whose state on a route is of some kind.
 func (s *scope) regionsWhere(route int, is func(kind) bool) (regions Set) {
 	for _, region := range (s.voters & s.heard()).Members() {

@@ -411,6 +411,7 @@ func (s *scope) verdict(now time.Time, whole *scope, suspects map[*scope]roster.
 		}
 	}
 	v.UnfitRegions, v.UnfitRoutes = s.findUnfit(v.Ballots)
+	v.Tested, v.ResultDue = s.findNewestTest()
 
 	s.addFindings(v, service)
 	if whole != nil {

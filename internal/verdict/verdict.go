@@ -159,6 +159,10 @@ type Verdict struct {
 
 	// A turn that falls on one of these regions or routes says nothing about the others.
 	UnfitRegions, UnfitRoutes Set
+
+	// Tested is when the newest canary was sent that has a result, or may still get one. Without a result,
+	// ResultDue is when that should be known. A turn for which neither comes is repeated by another region.
+	Tested, ResultDue time.Time
 }
 
 // Blockage returns the blockage that has not ended, or nil.

@@ -175,6 +175,8 @@ func (g *region) submit(f *flight) {
 	g.observer.RecordCanary(w.now, f.route.Route, f.Canary, false)
 	if w.hasDoubts() {
 		w.report()
+	} else if f.fate.isLost || max(f.fate.took, f.fate.transit) > w.timing.Negligible { // else its result comes soon enough
+		g.after(w.timing.Report, w.report)
 	}
 
 	g.after(f.fate.took, func() {
