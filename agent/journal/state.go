@@ -103,7 +103,10 @@ func (j *Journal) saveJSON(kind, name string, v any) error {
 	if err != nil {
 		return err
 	}
-	return j.Exec(`REPLACE INTO state VALUES (?, ?, ?, ?)`, kind, name, detail, sqlite.Sum(kind, name, detail))
+	return j.WriteSoon(func(tx *sql.Tx) error {
+		_, err := tx.Exec(`REPLACE INTO state VALUES (?, ?, ?, ?)`, kind, name, detail, sqlite.Sum(kind, name, detail))
+		return err
+	})
 }
 
 // loadJSON decodes a row of the state table into v. A damaged row counts as missing.

@@ -19,7 +19,7 @@ import (
 const maxPending = 8192
 
 // Begin saves the intent to send a canary. The caller may send the mail only if kept is true. On a
-// full or read-only disk Begin returns both true and the error: the intent then waits in memory.
+// full, slow or read-only disk Begin returns both true and the error: the intent then waits in memory.
 func (j *Journal) Begin(c probes.Canary) (kept bool, err error) {
 	if err = j.Save(c); err == nil {
 		return true, nil
@@ -55,13 +55,16 @@ func (j *Journal) Note(cs ...probes.Canary) error {
 // batchSize limits the canaries in one transaction, because other writes wait for it.
 const batchSize = 512
 
-// Sync writes all noted states, and returns nil once they are on disk.
-func (j *Journal) Sync() error {
-	j.syncing.Lock()
-	defer j.syncing.Unlock()
+// Sync writes all noted states, and returns nil once they are on disk. It treats a disk that takes longer
+// than sqlite.Patience like a full one.
+func (j *Journal) Sync() error { return j.syncBy(j.WriteSoon) }
+
+func (j *Journal) syncBy(write func(func(*sql.Tx) error) error) error {
+	j.syncing <- struct{}{}
+	defer func() { <-j.syncing }()
 
 	for batch := range slices.Chunk(j.pending.all(), batchSize) {
-		err := j.Write(func(tx *sql.Tx) error { return writeRows(tx, batch) })
+		err := write(func(tx *sql.Tx) error { return writeRows(tx, batch) })
 		if err != nil {
 			return fmt.Errorf("saving canaries: %w", err)
 		}

@@ -43,7 +43,7 @@ func TestWhatWasSavedOutlivesAKill(t *testing.T) {
 			t.Fatal(err)
 		}
 		next := t.TempDir()
-		j.syncing.Lock() // nothing is written meanwhile
+		j.syncing <- struct{}{} // nothing is written meanwhile
 		files, err := filepath.Glob(filepath.Join(dir, "agent.db*"))
 		for _, f := range files {
 			b, err := os.ReadFile(f)
@@ -54,7 +54,7 @@ func TestWhatWasSavedOutlivesAKill(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		j.syncing.Unlock()
+		<-j.syncing
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -27,6 +27,9 @@ var (
 
 	// ErrDisplaced is the ErrUnwritable of a file that was removed or replaced while it was open.
 	ErrDisplaced = fmt.Errorf("%w until it is opened again", ErrUnwritable)
+
+	// ErrSlow is the ErrUnwritable of Database.WriteSoon.
+	ErrSlow = fmt.Errorf("%w: the disk takes more than %v", ErrUnwritable, Patience)
 )
 
 // diskErrors are the errors of the file system that count as ErrUnwritable.

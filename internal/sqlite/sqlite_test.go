@@ -324,3 +324,30 @@ func TestSumTellsFieldsApart(t *testing.T) {
 		seen[s] = fmt.Sprint(fields)
 	}
 }
+
+func TestWriteSoonGivesUpOnASlowDisk(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "slow.db")
+	synctest.Test(t, func(t *testing.T) {
+		d := open(t, path)
+		began := time.Now()
+		slow := func(tx *sql.Tx) error {
+			time.Sleep(time.Minute)
+			return put(1, "late")(tx)
+		}
+		for _, write := range []func(*sql.Tx) error{slow, put(2, "dropped")} {
+			if err := d.WriteSoon(write); !errors.Is(err, ErrUnwritable) || time.Since(began) != Patience {
+				t.Fatalf("%v after %v", err, time.Since(began))
+			}
+		}
+
+		time.Sleep(2 * time.Minute)
+		if d.Writable() == nil {
+			t.Error("the disk counts as well before any write was quick")
+		}
+		_ = d.WriteSoon(put(3, "a test of the disk"))
+		synctest.Wait()
+		if err := errors.Join(d.Writable(), d.WriteSoon(put(4, "in time"))); err != nil || count(t, d) != 3 {
+			t.Errorf("%v; %d rows", err, count(t, d))
+		}
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"time"
 )
 
 type request struct {
@@ -22,15 +23,44 @@ type request struct {
 // Write blocks as long as the disk does. After ErrUnwritable nothing was saved, and a later Write may
 // succeed. After Close it returns ErrClosed.
 func (d *Database) Write(fn func(*sql.Tx) error) error {
+	return <-d.enqueue(fn)
+}
+
+// Patience is how long WriteSoon waits for the disk.
+const Patience = 10 * time.Second
+
+// WriteSoon is Write for a caller that must go on without its disk. It returns ErrSlow after Patience, and from
+// then on at once, until a commit has been quicker. fn may still run after that, so it must be safe to repeat.
+func (d *Database) WriteSoon(fn func(*sql.Tx) error) error {
+	if d.isSlow.Load() {
+		if d.queued.Load() == 0 {
+			d.enqueue(fn) // it shows whether the disk has recovered
+		}
+		return ErrSlow
+	}
+
+	select {
+	case err := <-d.enqueue(fn):
+		return err
+	case <-time.After(Patience):
+		d.isSlow.Store(true)
+		return ErrSlow
+	}
+}
+
+// enqueue hands a write to writeLoop, and returns the channel of its result.
+func (d *Database) enqueue(fn func(*sql.Tx) error) <-chan error {
 	r := request{fn: fn, done: make(chan error, 1)}
 	d.mu.RLock()
+	defer d.mu.RUnlock()
 	if d.closed {
-		d.mu.RUnlock()
-		return ErrClosed
+		r.done <- ErrClosed
+		return r.done
 	}
+
+	d.queued.Add(1)
 	d.queue <- r
-	d.mu.RUnlock()
-	return <-r.done
+	return r.done
 }
 
 // Exec is Write for a single statement.
@@ -41,11 +71,14 @@ func (d *Database) Exec(query string, args ...any) error {
 	})
 }
 
-// Writable returns nil if the last commit succeeded and the file is still in place. Otherwise it
+// Writable returns nil if the last commit succeeded in time and the file is still in place. Otherwise it
 // returns the reason.
 func (d *Database) Writable() error {
 	if err := d.checkInPlace(); err != nil {
 		return err
+	}
+	if d.isSlow.Load() {
+		return ErrSlow
 	}
 	if err := d.failed.Load(); err != nil {
 		return *err
@@ -81,8 +114,14 @@ func (d *Database) writeLoop() {
 			group = append(group, <-d.queue)
 		}
 
+		began := time.Now()
 		err := Classify(d.commit(group))
 		d.failed.Store(&err)
+		if time.Since(began) < Patience {
+			d.isSlow.Store(false)
+		}
+
+		d.queued.Add(-int32(len(group)))
 		for _, r := range group {
 			r.done <- cmp.Or(r.err, err)
 		}
