@@ -33,6 +33,7 @@ type mailbox struct {
 func (a *Agent) addMailbox(c reader.Config) error {
 	c.Backoff = cmp.Or(c.Backoff, readBackoff(a.timing))
 	c.Refused = cmp.Or(c.Refused, min(10*c.Backoff, a.timing.Upkeep*5/4))
+	c.LoginGap = cmp.Or(c.LoginGap, a.timing.Negligible)
 	c.OtherPoll = cmp.Or(c.OtherPoll, a.timing.FollowUp) // junk must be found before it is overdue
 
 	account := sha256.Sum256([]byte(strings.ToLower(c.Address + "\x00" + c.Username + "\x00" + c.Folder)))
@@ -45,6 +46,7 @@ func (a *Agent) addMailbox(c reader.Config) error {
 		Seen:         m.recordSightings,
 		Kept:         a.journal.sync,
 		Scanned:      m.recordScan,
+		Proven:       m.recordAbsence,
 		Failed:       m.recordFailure,
 		FolderFailed: m.recordFolderFailure,
 		Reset:        m.recordReset,
@@ -147,19 +149,25 @@ func (m *mailbox) findCanary(id probes.ID) (c probes.Canary, found bool, err err
 	return m.agent.journal.FindCanary(id)
 }
 
-// recordScan resolves the canaries that a successful scan should have found.
-func (m *mailbox) recordScan(began, unread time.Time) {
+// recordScan records that the mailbox can be read.
+func (m *mailbox) recordScan(began, _ time.Time) {
 	a := m.agent
-	now := time.Now()
-	hasRecovered := a.state.recordScan(m.name)
+	hasRecovered := a.state.recordScan(m.name, time.Since(began))
 	if hasRecovered {
 		a.log.Info("mailbox can be read", "mailbox", m.name)
 	}
 	a.selfCheck.recordAnswer(m.server, hasRecovered)
 	m.lastScan.Set(float64(began.UnixMilli()) / 1000)
-	a.reporter.recordLook(now, m.routes, began, unread)
+}
 
-	c := m.resolveCanaries(func(t *tracker) []*flight { return t.resolveOverdue(now, began, unread, m.name) })
+// recordAbsence records that the canaries which were not seen were absent at some time. It resolves those
+// that were past their deadline then.
+func (m *mailbox) recordAbsence(asOf, unread time.Time) {
+	a := m.agent
+	now := time.Now()
+	a.reporter.recordLook(now, m.routes, asOf, unread)
+
+	c := m.resolveCanaries(func(t *tracker) []*flight { return t.resolveOverdue(now, asOf, unread, m.name) })
 	if !c.Sent.IsZero() {
 		a.journal.saveFailure(journal.Retrieval, m.name, journal.Failure{
 			Canary:   c.ID.String(),
@@ -213,11 +221,14 @@ func (m *mailbox) resolveCanaries(resolve resolveFunc) (newest probes.Canary) {
 	return newest
 }
 
+// readPatience is longer than a reader waits for an answer.
+const readPatience = time.Minute
+
 // recordFailure records that the mailbox cannot be read. That is evidence about retrieval, never
 // about delivery.
 func (m *mailbox) recordFailure(err *probes.Error) {
 	a := m.agent
-	err = a.selfCheck.diagnose(m.ctx, m.server, err)
+	err = a.selfCheck.diagnose(m.ctx, m.server, time.Now().Add(-readPatience), err)
 	now := time.Now()
 	a.state.recordScanFailure(now, m.name, err)
 

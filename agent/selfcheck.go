@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/net/publicsuffix"
+
 	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/probes"
@@ -22,12 +24,14 @@ import (
 )
 
 // selfCheck finds out whether a server's silence is this host's own fault. The controls show only that the
-// network works in general, so it checks the path that failed. It is safe for concurrent use.
+// network works in general, so it checks the path that failed: this process (stall.go), its resolver, and its
+// ports (ports.go). It is safe for concurrent use.
 type selfCheck struct {
 	checker  control.Checker
 	targets  []control.Target
 	resolver control.Resolver // the one that canaries use
 	journal  *recorder
+	stalls   *stalls
 	timing   roster.Timing
 	proven   chan *server // those whose names are due to be compared with the controls
 
@@ -36,11 +40,32 @@ type selfCheck struct {
 	varied  map[string]time.Time // by host: when the controls last gave other addresses for it, while mail worked
 }
 
-// server is a mail server that routes or mailboxes use. The lock of the selfCheck guards the other fields.
+// server is a mail server that routes or mailboxes use.
 type server struct {
 	control.Server
-	fault    pathFault
-	compared time.Time // when its addresses were last compared with those of the controls
+	use    use
+	owners []string // its domain, and its provider's names
+
+	// The lock of the selfCheck guards these.
+	fault      pathFault
+	failsAlone bool      // it has not answered last, through no fault of this host
+	compared   time.Time // when its addresses were last compared with those of the controls
+	attempt    *attempt  // the newest
+}
+
+// use is what a server is for. A firewall treats the ports of one use alike.
+type use uint8
+
+const (
+	toSubmit use = iota
+	toRead
+	byHTTPS // perhaps through a proxy
+)
+
+func (s *server) addOwner(name string) {
+	if !slices.Contains(s.owners, name) {
+		s.owners = append(s.owners, name)
+	}
 }
 
 // pathFault is why this host cannot reach a server. Zero: nothing is known against this host.
@@ -52,6 +77,7 @@ type pathFault struct {
 // pathAdvice says what to check. Reports have room for 80 bytes of it.
 var pathAdvice = map[vote.Reason]string{
 	vote.BadResolver: "its answers differ from those of the controls: check /etc/resolv.conf",
+	vote.PortsClosed: "unrelated mail servers fell silent together: check the firewall's outgoing ports",
 }
 
 // variedKey names selfCheck.varied in the journal.
@@ -67,6 +93,7 @@ func newSelfCheck(cfg Config, j *recorder) (*selfCheck, error) {
 		targets:  cfg.Controls,
 		resolver: cfg.Resolver,
 		journal:  j,
+		stalls:   &stalls{period: cfg.Node.Timing.Alert},
 		timing:   cfg.Node.Timing,
 		proven:   make(chan *server, len(cfg.Routes)+len(cfg.Mailboxes)),
 		varied:   map[string]time.Time{},
@@ -77,21 +104,22 @@ func newSelfCheck(cfg Config, j *recorder) (*selfCheck, error) {
 // addSender returns the server to which a route submits. Call it only before the agent runs.
 func (s *selfCheck) addSender(c smtp.Config) *server {
 	if c.Domain != "" {
-		return s.add(control.Server{Host: c.Domain, Port: "25", IsDomain: true, Network: c.Family.Network()})
+		return s.add(server{Server: control.Server{Host: c.Domain, Port: "25", IsDomain: true, Network: c.Family.Network()}})
 	}
-	return s.add(describeServer(c.Address, c.Family.Network(), c.TLS, c.TLSConfig))
+	return s.add(describeServer(toSubmit, c.Address, c.Family.Network(), c.TLS, c.TLSConfig))
 }
 
 // addReader is addSender for a mailbox.
 func (s *selfCheck) addReader(c reader.Config) *server {
-	return s.add(describeServer(c.Address, "tcp", cmp.Or(c.TLS, probes.Implicit), c.TLSConfig))
+	return s.add(describeServer(toRead, c.Address, "tcp", cmp.Or(c.TLS, probes.Implicit), c.TLSConfig))
 }
 
 // describeServer takes a host:port, or the URL of Microsoft Graph.
-func describeServer(address, network string, mode probes.TLSMode, config *tls.Config) control.Server {
+func describeServer(u use, address, network string, mode probes.TLSMode, config *tls.Config) server {
 	if hostPort, isGraph := probes.GraphServer(address); isGraph {
 		address = hostPort
 		mode = probes.Implicit
+		u = byHTTPS
 	}
 
 	host, port, _ := net.SplitHostPort(address) // an invalid one fails before anything connects
@@ -99,42 +127,57 @@ func describeServer(address, network string, mode probes.TLSMode, config *tls.Co
 	if mode == probes.Implicit {
 		found.TLS = probes.NewTLSConfig(config, host)
 	}
-	return found
+	return server{Server: found, use: u}
 }
 
-func (s *selfCheck) add(c control.Server) *server {
+func (s *selfCheck) add(c server) *server {
 	for _, known := range s.servers {
 		if known.String() == c.String() && known.Network == c.Network {
 			return known
 		}
 	}
-	s.servers = append(s.servers, &server{Server: c})
-	return s.servers[len(s.servers)-1]
+
+	domain, _ := publicsuffix.EffectiveTLDPlusOne(strings.ToLower(c.Host))
+	c.addOwner(cmp.Or(domain, c.Host))
+	s.servers = append(s.servers, &c)
+	return &c
 }
 
-// diagnose returns the error of an attempt at a server. If the fault is this host's, the outcome is unknown
-// and the hint says what to check. It blocks for at most twice control.Timeout.
-func (s *selfCheck) diagnose(ctx context.Context, to *server, err *probes.Error) *probes.Error {
+// diagnose returns the error of an attempt at a server that began at that time. If the fault is this host's,
+// the outcome is unknown and the hint says what to check. It blocks for at most twice control.Timeout.
+func (s *selfCheck) diagnose(ctx context.Context, to *server, began time.Time, err *probes.Error) *probes.Error {
 	if !err.IsUnanswered() {
 		s.recordFault(to, vote.None)
 		return err
 	}
 
 	out := *err
-	reason := vote.None
+	var areClosed bool
+	var both sync.WaitGroup
+	both.Go(func() { areClosed = s.arePortsClosed(ctx, to) })
 	answers, isWrong := s.checkResolver(ctx, to.Server, err)
+	both.Wait()
 	for _, a := range answers {
 		out.Err = fmt.Errorf("%w; %s", out.Err, a)
 	}
-	if isWrong {
-		reason = vote.BadResolver
-		out.Outcome = probes.Unknown
-		out.Hint = "this host's resolver is at fault, since " + pathAdvice[reason]
-	}
 
-	if ctx.Err() == nil {
-		s.recordFault(to, reason)
+	switch stalled := s.stalls.between(began, time.Now()); {
+	case stalled >= s.timing.Negligible: // that has upset the other checks too
+		out.Hint = fmt.Sprintf("this process has stood still for %v: check the host's load", stalled.Round(time.Second))
+	case isWrong:
+		s.recordFault(to, vote.BadResolver)
+		out.Hint = "this host's resolver is at fault, since " + pathAdvice[vote.BadResolver]
+	case areClosed:
+		s.recordFault(to, vote.PortsClosed)
+		out.Hint = pathAdvice[vote.PortsClosed]
+	default:
+		s.recordFault(to, vote.None)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		to.failsAlone = true
+		return &out
 	}
+	out.Outcome = probes.Unknown
 	return &out
 }
 
@@ -210,7 +253,17 @@ func (s *selfCheck) recordAnswer(to *server, isNewConnection bool) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if isNewConnection && time.Since(to.compared) >= 30*s.timing.Upkeep {
+	to.failsAlone = false
+	if !isNewConnection {
+		return
+	}
+
+	for _, other := range s.servers {
+		if other.Port == to.Port && other.fault.reason == vote.PortsClosed {
+			other.fault = pathFault{}
+		}
+	}
+	if time.Since(to.compared) >= 30*s.timing.Upkeep {
 		to.compared = time.Now()
 		select {
 		case s.proven <- to:

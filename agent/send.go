@@ -83,7 +83,6 @@ func (a *Agent) addRoute(c Route) error {
 	r := &route{
 		Route:        c,
 		agent:        a,
-		server:       a.selfCheck.addSender(c.Submit),
 		number:       len(a.routes),
 		serviceIndex: a.node.Roster.ServiceIndex(c.Service),
 		slots:        make(chan struct{}, roster.SubmitsAtOnce),
@@ -116,8 +115,24 @@ func (a *Agent) addRoute(c Route) error {
 	r.send, r.closeSender = c.NewSender()
 	r.mailbox = a.mailboxes[i]
 	r.mailbox.routes = append(r.mailbox.routes, r)
+	r.server = a.selfCheck.addSender(c.Submit)
+	r.nameOwners()
 	a.routes = append(a.routes, r)
 	return nil
+}
+
+// nameOwners notes the providers of the route's two servers.
+func (r *route) nameOwners() {
+	s := r.service()
+	way, hasPath := s.Path.Route(r.Name)
+	if !hasPath { // its two ends may be at any providers
+		r.server.addOwner(s.Provider)
+		r.mailbox.server.addOwner(s.Provider)
+		return
+	}
+
+	r.server.addOwner(s.Path.Parties[way.Crosses[0]].Name)
+	r.mailbox.server.addOwner(s.Path.Parties[way.Crosses[len(way.Crosses)-1]].Name)
 }
 
 func (r *route) service() roster.Service { return r.agent.node.Roster.Services[r.serviceIndex] }
@@ -176,6 +191,9 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 		return
 	}
 
+	if waited := time.Since(c.Sent); waited >= time.Second {
+		c.Waited = waited
+	}
 	fl, before := a.state.beginSubmission(r, c, span)
 	r.providerCounter("mailquorum_canaries_sent_total", canaryKinds[confirm]).Inc()
 
@@ -192,7 +210,7 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 		return
 	}
 
-	failure := a.selfCheck.diagnose(ctx, r.server, probes.AsError(probes.StageNone, err))
+	failure := a.selfCheck.diagnose(ctx, r.server, c.AttemptStart(), probes.AsError(probes.StageNone, err))
 	failure = r.judgeRefusal(before, a.controls.excuseFailure(failure))
 	a.log.Warn("submission failed", "route", r.Name, "canary", c.ID.String(), "outcome", failure.Outcome.String(),
 		"err", failure, "egress", res.Egress, "server", res.Server, "hint", failure.Hint)

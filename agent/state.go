@@ -45,19 +45,17 @@ type routeStatus struct {
 
 // mailboxStatus is what a mailbox's newest scans have shown.
 type mailboxStatus struct {
-	refusal refusal
-	failure refusal // of the newest scan, whatever its cause
+	refusal  refusal
+	failure  refusal // of the newest scan, whatever its cause
+	isRead   bool    // the newest scan was complete
+	wasSlow  bool    // the newest complete scan
+	slowness refusal // set while several in a row are
 }
 
 func newState(a *Agent, cfg Config, retention time.Duration) *state {
-	t := newTracker(a.timing.Deadline, retention)
-	for _, m := range cfg.Mailboxes {
-		t.recordScanFailure(time.Now(), m.Name) // nobody read it while the agent was down
-	}
-
 	return &state{
 		agent:       a,
-		tracker:     t,
+		tracker:     newTracker(a.timing.Deadline, retention),
 		routes:      make([]routeStatus, len(cfg.Routes)),
 		transcripts: make([]transcripts, len(cfg.Routes)),
 		mailboxes:   map[string]mailboxStatus{},
@@ -154,6 +152,7 @@ func (s *state) recordSubmission(r *route, fl *flight, res smtp.Result, err *pro
 			fl.Transit = max(0, fl.Seen.Sub(fl.Accepted))
 		}
 	case err == nil:
+		s.tracker.excludeOwnTime(fl, a.selfCheck.stalls.between)
 		fl.Outcome = probes.InFlight
 		fl.Stage = probes.StageNone
 		status.stalled = cmp.Or(status.stalled, now)
@@ -241,21 +240,29 @@ func (s *state) recordArrival(r *route, c probes.Canary) {
 	}
 }
 
-// recordScan records that a mailbox was read, and reports whether the scan before had failed.
-func (s *state) recordScan(mailbox string) (hasRecovered bool) {
+// recordScan records a complete scan that took so long. It reports whether that is the first, or follows a failure.
+func (s *state) recordScan(mailbox string, took time.Duration) (hasRecovered bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.mailboxes[mailbox] = mailboxStatus{}
-	previous := s.tracker.scans[mailbox]
-	return previous.failed.After(previous.complete)
+
+	before := s.mailboxes[mailbox]
+	status := mailboxStatus{isRead: true, wasSlow: took >= slowScan}
+	if status.wasSlow && before.wasSlow {
+		status.slowness = refusal{cmp.Or(before.slowness.since, time.Now()), "the provider may throttle the account"}
+	}
+	s.mailboxes[mailbox] = status
+	return !before.isRead
 }
+
+// slowScan is the time from which a scan of a mailbox counts as slow. It usually takes less than a second.
+const slowScan = 30 * time.Second
 
 func (s *state) recordScanFailure(now time.Time, mailbox string, err *probes.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.tracker.recordScanFailure(now, mailbox)
 
 	status := s.mailboxes[mailbox]
+	status.isRead = false
 	status.refusal.update(now, err)
 	status.failure = refusal{cmp.Or(status.failure.since, now), err.Error()}
 	s.mailboxes[mailbox] = status

@@ -9,6 +9,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"mailquorum/internal/instant"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
@@ -23,7 +24,8 @@ const (
 	// maxUnread is how long after its deadline a canary stays open if it may be among messages that
 	// the server lists but does not return. Then its outcome is unknown.
 	maxUnread = time.Hour
-	// clockSkew is how far a server's INTERNALDATE may lie before the submission and still count.
+	// clockSkew is how far a server's date may be off without being wrong. An arrival that we have timed
+	// more closely than that needs no date from the server.
 	clockSkew = 5 * time.Second
 )
 
@@ -35,8 +37,9 @@ type tracker struct {
 	retention time.Duration
 	maxOpen   int
 	byID      map[probes.ID]*flight
-	open      map[string]*openFlights // by route
-	scans     map[string]scanTimes    // by mailbox
+	open      map[string]*openFlights  // by route
+	scans     map[string]scanTimes     // by mailbox
+	offsets   map[string]time.Duration // by mailbox: how far its server's clock is ahead of ours
 }
 
 // flight is a tracked canary.
@@ -61,8 +64,7 @@ type openFlights struct {
 }
 
 type scanTimes struct {
-	failed   time.Time // the last failure
-	complete time.Time // the start of the last successful scan
+	complete time.Time // the last successful scan shows the mailbox as of this time
 	unread   time.Time // that scan may have missed mail sent before this
 }
 
@@ -74,6 +76,7 @@ func newTracker(deadline, retention time.Duration) *tracker {
 		byID:      map[probes.ID]*flight{},
 		open:      map[string]*openFlights{},
 		scans:     map[string]scanTimes{},
+		offsets:   map[string]time.Duration{},
 	}
 }
 
@@ -124,8 +127,23 @@ func (t *tracker) setOutcome(fl *flight, now time.Time, o probes.Outcome, stage 
 
 // setAttemptStart makes a greylisted canary's deadline and latency count from start.
 func (t *tracker) setAttemptStart(fl *flight, start time.Time) {
-	fl.Greylisted = start.Sub(fl.Sent)
+	fl.Greylisted = start.Sub(fl.Sent) - fl.Waited
 	t.updateOpen(fl)
+}
+
+// excludeOwnTime moves an accepted canary's start to when we dialled, and past the time for which this process
+// has stood still since. Less than a second is not worth recording.
+func (t *tracker) excludeOwnTime(fl *flight, stalled func(from, to time.Time) time.Duration) {
+	dialled := fl.Accepted
+	for _, timing := range fl.Timings {
+		dialled = dialled.Add(-timing.Duration)
+	}
+
+	own := dialled.Sub(fl.AttemptStart()) + stalled(dialled, fl.Accepted)
+	if own >= time.Second {
+		fl.Waited += own
+		t.updateOpen(fl)
+	}
 }
 
 // change is the effect of a mail on its canary.
@@ -176,22 +194,39 @@ func (t *tracker) recordSighting(fl *flight, s reader.Sighting) change {
 	return newOutcome
 }
 
-// arrivalTime returns when we saw the mail. If that was late because its mailbox or folder was
-// unreadable, it returns the server's date instead, provided that this is within the deadline.
+// arrivalTime returns when a mail has arrived. That lies between the last look that missed it and its sighting.
+// If those are far apart, our reading may have been slow or down, which is not the mail's time. The server's
+// date then decides. Without a usable one, only the time counts for which the mail was seen to be absent.
 func (t *tracker) arrivalTime(fl *flight, s reader.Sighting) time.Time {
 	start := fl.AttemptStart()
-	scans := t.scans[fl.mailbox]
-	hadRecovered := scans.failed.Before(start) && scans.complete.After(scans.failed)
-	wasReadable := scans.failed.IsZero() || hadRecovered
-	if wasReadable && !s.Belated {
-		return s.At
+	absent := instant.Max(instant.Max(start, fl.Accepted), s.Absent)
+	if scans := t.scans[fl.mailbox]; !start.Before(scans.unread) {
+		absent = instant.Max(absent, scans.complete)
+	}
+	if fl.Outcome == probes.Lost {
+		absent = instant.Max(absent, start.Add(t.deadline))
 	}
 
-	isSeenLate := s.At.Sub(start) > t.deadline || s.At.Sub(s.Internal) > clockSkew
-	if took := s.Internal.Sub(start); isSeenLate && took >= -clockSkew && took <= t.deadline {
-		return s.Internal
+	if s.At.Sub(absent) <= clockSkew {
+		t.learnOffset(fl.mailbox, s)
+		return s.At
 	}
-	return s.At
+	dated := s.Internal.Add(-t.offsets[fl.mailbox])
+	if s.Internal.IsZero() || dated.After(s.At.Add(clockSkew)) {
+		return absent
+	}
+	if dated.After(s.At.Add(-time.Second)) { // the server counts whole seconds
+		return s.At
+	}
+	return instant.Max(absent, dated)
+}
+
+// learnOffset takes a mail that was seen as soon as it had arrived.
+func (t *tracker) learnOffset(mailbox string, s reader.Sighting) {
+	delete(t.offsets, mailbox)
+	if offset := s.Internal.Sub(s.At); !s.Internal.IsZero() && offset.Abs() > 2*clockSkew {
+		t.offsets[mailbox] = offset
+	}
 }
 
 // recordBounce gives an outcome to a canary that is open, lost or unknown.
@@ -208,17 +243,10 @@ func (t *tracker) recordBounce(fl *flight, s reader.Sighting, o probes.Outcome) 
 	return newOutcome
 }
 
-// recordScanFailure records that a mailbox could not be read until now.
-func (t *tracker) recordScanFailure(now time.Time, mailbox string) {
-	s := t.scans[mailbox]
-	s.failed = now
-	t.scans[mailbox] = s
-}
-
 // resolveOverdue records a successful scan. It resolves and returns the canaries that were past
 // their deadline when the scan began. The scan may have missed mail sent before unread.
 func (t *tracker) resolveOverdue(now, began, unread time.Time, mailbox string) (resolved []*flight) {
-	t.scans[mailbox] = scanTimes{t.scans[mailbox].failed, began, unread}
+	t.scans[mailbox] = scanTimes{began, unread}
 
 	for _, o := range t.open {
 		if o.mailbox != mailbox {

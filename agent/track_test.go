@@ -108,46 +108,66 @@ func TestBug9LostMailThatArrivesIsLate(t *testing.T) {
 	want(t, fl, probes.Late)
 }
 
-// A mail that came in time while its mailbox could not be read is not late: the
-// server's date of its arrival decides, where it is plausible.
-func TestWhatArrivedUnreadIsJudgedByTheServersDate(t *testing.T) {
+// A mail has arrived between the last look that missed it and its sighting. The server's date says when.
+func TestOnlyTheTimeThatWasSeenIsTheMails(t *testing.T) {
+	const noDate = -1000
 	for _, c := range []struct {
-		name          string
-		failed, scan  int // of the mailbox; 0: never
-		internal, see int
-		want          probes.Outcome
-		latency       int
+		name                      string
+		scan, poll, date, sighted int // in seconds; a scan or poll at 0 is none
+		want                      probes.Outcome
+		latency                   int
 	}{
-		{"readable all the time", 0, 0, 5, 400, probes.Late, 400},
-		{"unreadable, in time", 100, 0, 5, 400, probes.Delivered, 5},
-		{"unreadable since before it was sent", -9, -20, 5, 400, probes.Delivered, 5},
-		{"unreadable before it was sent, then read", -9, -8, 5, 400, probes.Late, 400},
-		{"unreadable, read again, seen later", 100, 200, 5, 400, probes.Delivered, 5},
-		{"unreadable, late", 100, 0, 301, 400, probes.Late, 400},
-		{"unreadable, at the deadline", 100, 0, 300, 400, probes.Delivered, 300},
-		{"unreadable, the server's clock is a little behind", 100, 0, -5, 400, probes.Delivered, 0},
-		{"unreadable, the server's clock is wrong", 100, 0, -6, 400, probes.Late, 400},
-		{"unreadable, seen in time", 100, 0, 5, 299, probes.Delivered, 5},
+		{"seen at once, whatever the date", 0, 19, 3, 20, probes.Delivered, 20},
+		{"announced after a long wait", 60, 0, 100, 100, probes.Delivered, 100},
+		{"we read it late", 0, 2, 5, 400, probes.Delivered, 5},
+		{"it came late, and we read it later", 0, 2, 301, 400, probes.Late, 301},
+		{"dated when the provider took it, and seen to be absent", 200, 0, 1, 400, probes.Delivered, 200},
+		{"dated like that, and lost meanwhile", 310, 0, 1, 400, probes.Late, 310},
+		{"dated before it was sent", 0, 0, -60, 400, probes.Delivered, 1},
+		{"dated in the future", 30, 0, 500, 400, probes.Delivered, 30},
+		{"without a date", 30, 0, noDate, 400, probes.Delivered, 30},
 	} {
 		f, fl := accepted()
 		if c.scan != 0 {
 			f.resolveOverdue(at(c.scan), at(c.scan), time.Time{}, "box")
 		}
-		if c.failed != 0 {
-			f.recordScanFailure(at(c.failed), "box")
+		s := seen(at(c.sighted), 1, false)
+		s.Absent = at(c.poll)
+		if c.date != noDate {
+			s.Internal = at(c.date)
 		}
-		s := seen(at(c.see), 1, false)
-		s.Internal = at(c.internal)
+
 		f.recordSighting(fl, s)
-		if fl.Outcome != c.want || fl.Latency != time.Duration(c.latency)*time.Second || fl.Transit != max(0, fl.Latency-time.Second) {
+		if fl.Outcome != c.want || fl.Latency != time.Duration(c.latency)*time.Second || fl.Transit != fl.Latency-time.Second {
 			t.Errorf("%s: %v after %v (transit %v), want %v after %d s", c.name, fl.Outcome, fl.Latency, fl.Transit, c.want, c.latency)
 		}
 	}
+}
+
+func TestAServersWrongClockIsLearned(t *testing.T) {
+	for _, offset := range []int{-3600, 40} {
+		f, prompt := accepted()
+		s := seen(at(3), 1, false)
+		s.Internal = at(3 + offset)
+		f.recordSighting(prompt, s)
+
+		fl := f.add(probes.Canary{ID: probes.NewID(), Route: "r", Sent: at(100), Accepted: at(101), Outcome: probes.InFlight}, "box")
+		s = seen(at(250), 2, false)
+		s.Internal = at(120 + offset)
+		if f.recordSighting(fl, s); fl.Latency != 20*time.Second {
+			t.Errorf("with a clock that is off by %d s, the latency is %v", offset, fl.Latency)
+		}
+	}
+}
+
+func TestACanarysClockStartsWhenWeDial(t *testing.T) {
 	f, fl := accepted()
-	f.recordScanFailure(at(100), "box")
-	s := seen(at(400), 1, false) // of a server that gives no date
-	f.recordSighting(fl, s)
-	want(t, fl, probes.Late)
+	fl.Accepted = at(60) // after 40 s for the disk and a token, and a stall of 18 s in the dialogue
+	fl.Timings = []probes.Timing{{Stage: probes.StageConnect, Duration: time.Second}, {Stage: probes.StageData, Duration: 19 * time.Second}}
+	f.excludeOwnTime(fl, func(_, _ time.Time) time.Duration { return 18 * time.Second })
+	if f.recordSighting(fl, seen(at(61), 1, false)); fl.Latency != 3*time.Second {
+		t.Errorf("the latency is %v", fl.Latency)
+	}
 }
 
 func TestJunkIsDeliveredButMisplaced(t *testing.T) {

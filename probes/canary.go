@@ -89,12 +89,14 @@ type Canary struct {
 	Reporter string `json:"reporter,omitempty"` // the host that wrote its bounce
 	Remote   string `json:"remote,omitempty"`   // the host that refused it, by that bounce
 
-	Greylisted time.Duration `json:"greylisted,omitempty"` // Sent to AttemptStart
+	// These two lie between Sent and AttemptStart.
+	Greylisted time.Duration `json:"greylisted,omitempty"` // until the last attempt
+	Waited     time.Duration `json:"waited,omitempty"`     // for this host's own disk or CPU, or for a token
 }
 
-// AttemptStart returns the start of the last attempt, which is later than Sent after
-// greylisting. Latency and deadline are measured from it.
-func (c Canary) AttemptStart() time.Time { return c.Sent.Add(c.Greylisted) }
+// AttemptStart returns the start of the last attempt, which is later than Sent after greylisting or if the
+// agent's own host was slow. Latency and deadline are measured from it.
+func (c Canary) AttemptStart() time.Time { return c.Sent.Add(c.Greylisted + c.Waited) }
 
 // Timing is the duration of one stage, on the agent's monotonic clock.
 type Timing struct {

@@ -28,6 +28,7 @@ const (
 	NoVote       api.SubjectKind = "no-vote"       // of a node
 	NoLink       api.SubjectKind = "no-link"       // to a node that listens
 	NoDisk       api.SubjectKind = "unjournaled"   // of a node
+	SlowHost     api.SubjectKind = "slow-host"     // of a node
 	OldConfig    api.SubjectKind = "reload-failed" // of a node
 	DuplicateKey api.SubjectKind = "duplicate-key" // of a node
 	Credential   api.SubjectKind = "credential"    // by the name of its secret
@@ -40,6 +41,7 @@ var endings = map[api.SubjectKind]string{
 	NoVote:       "%s takes part again, or was removed.",
 	NoLink:       "No link to %s is missing any more.",
 	NoDisk:       "%s writes its database again, or was removed.",
+	SlowHost:     "%s works at its usual speed again, or was removed.",
 	OldConfig:    "%s runs the newest configuration, or was removed.",
 	DuplicateKey: "Only one process uses the key of %s now, or it was removed.",
 	Credential:   "The secret %s was renewed or removed.",
@@ -169,7 +171,10 @@ func (v View) findVoteCause(c causes, n Node) {
 		case x.Reason == vote.Starting, n.Report.Unjournaled && x.Reason == vote.NoData:
 			c.addUnknown(n.Name, NoVote)
 		case x.Opinion == vote.Abstain || x.Reason == vote.NoData || lacksVote:
-			reason := cmp.Or(x.Reason, vote.NoData)
+			reason := cmp.Or(x.Reason, vote.NoData).String()
+			if f, hasAdvice := n.Report.FindFault(wire.Path); hasAdvice {
+				reason = f.String()
+			}
 			c.add(NoVote, n.Name, "%s has had no vote on %s for five minutes: %s.", n.Name, s.Name, reason)
 			return
 		}
@@ -183,13 +188,16 @@ func (v View) findHostCauses(c causes, n Node) {
 	}
 
 	if !n.Fresh {
-		c.addUnknown(n.Name, NoDisk, OldConfig)
+		c.addUnknown(n.Name, NoDisk, SlowHost, OldConfig)
 		return
 	}
 
 	if n.Report.Unjournaled {
 		c.add(NoDisk, n.Name, "%s has not been able to write its database for five minutes. "+
-			"It works from memory: repair the disk before you restart it.", n.Name)
+			"Its disk is full, failing or very slow. It works from memory: repair the disk before you restart it.", n.Name)
+	}
+	if f, isSlow := n.Report.FindFault(wire.Slow); isSlow {
+		c.add(SlowHost, n.Name, "On %s, %s. That is not held against any provider, but an outage may be noticed later.", n.Name, f)
 	}
 	if n.Report.Config.Reason != "" {
 		c.add(OldConfig, n.Name, "%s has not been able to run the newest configuration for five minutes. It says: %s",

@@ -119,6 +119,7 @@ var reasonTexts = map[vote.Reason]string{
 	vote.OwnAccount:   "our own account is refused",
 	vote.ControlFails: "its own network fails",
 	vote.BadResolver:  "its own resolver is wrong",
+	vote.PortsClosed:  "its own mail ports are closed",
 }
 
 // The results of describeLoss.

@@ -56,6 +56,7 @@ func (p *process) addAgent(ctx context.Context, a *assembly) error {
 		Controls:   n.Controls,
 		ControlTLS: &tls.Config{RootCAs: p.Network.RootCAs},
 		Dial:       p.Network.Dial,
+		Pause:      p.Hooks.Pause,
 	})
 	if err != nil {
 		return err

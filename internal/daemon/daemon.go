@@ -70,6 +70,7 @@ type Hooks struct {
 	Started     func(Parts)           // after each start and reload
 	Observe     func(incident.Notice) // each decision of the coordinator
 	ClockOffset func() time.Duration  // makes the node's wall clock wrong
+	Pause       func()                // blocks while the process is to stand still
 	Buttons     []web.Button          // on the status page
 }
 

@@ -70,17 +70,13 @@ func (h *Host) WriteConfig(text string) error {
 func (h *Host) Network() daemon.Network {
 	w := h.world
 	dial := w.Network.Dial(h.Name)
-	n := daemon.Network{
+	return daemon.Network{
 		Listen: func(address string) (net.Listener, error) { return w.Network.Listen(h.qualify(address)) },
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return dial(ctx, network, h.qualify(address))
 		},
 		RootCAs: w.CA.CertPool(), Resolver: w.DNS,
 	}
-	if w.opt.Wrap != nil {
-		return w.opt.Wrap(h.region, n)
-	}
-	return n
 }
 
 // qualify replaces loopback, or all interfaces, by the host's name.
@@ -115,15 +111,20 @@ func (h *Host) Start() {
 		return <-ended
 	}
 
+	run := daemon.Options{
+		Host:    h.Host,
+		Region:  h.region,
+		Version: opt.Version,
+		Stderr:  opt.Log,
+		Network: h.Network(),
+		Hooks:   hooks,
+	}
+	if opt.Adjust != nil {
+		opt.Adjust(h.region, &run)
+	}
+
 	go func() {
-		ended <- daemon.Run(ctx, daemon.Options{
-			Host:    h.Host,
-			Region:  h.region,
-			Version: opt.Version,
-			Stderr:  opt.Log,
-			Network: h.Network(),
-			Hooks:   hooks,
-		})
+		ended <- daemon.Run(ctx, run)
 		h.setParts(daemon.Parts{})
 		signalStart()
 	}()

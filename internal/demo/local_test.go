@@ -6,6 +6,7 @@ import (
 	"context"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -30,8 +31,13 @@ type surroundings struct {
 
 // localFaults are the faults of one host. The zero value has none.
 type localFaults struct {
-	wrongAddress func(host string) string // the host whose address the resolver gives instead, or ""
-	wrongMX      bool                     // the resolver says that all mail goes to parked.test
+	wrongAddress   func(host string) string // the host whose address the resolver gives instead, or ""
+	wrongMX        bool                     // the resolver says that all mail goes to parked.test
+	isResolverDead bool                     // for the names of mail servers
+
+	closedPorts  []string      // packets to them vanish
+	readingPause time.Duration // before each answer of an IMAP server
+	pausedUntil  time.Time     // the agent and its mail connections stand still
 }
 
 func (s *surroundings) set(f localFaults) {
@@ -57,6 +63,12 @@ func (s *surroundings) resolve(host string) string {
 }
 
 func (s *surroundings) LookupHost(ctx context.Context, host string) ([]string, error) {
+	if net.ParseIP(host) != nil {
+		return []string{host}, nil
+	}
+	if s.get().isResolverDead && parkAll(host) != "" {
+		return nil, &net.DNSError{Err: "server misbehaving", Name: host, IsTemporary: true}
+	}
 	return s.world.DNS.LookupHost(ctx, s.resolve(host))
 }
 
@@ -67,14 +79,65 @@ func (s *surroundings) LookupMX(ctx context.Context, domain string) ([]*net.MX, 
 	return s.world.DNS.LookupMX(ctx, domain)
 }
 
-func (s *surroundings) wrap(n daemon.Network) daemon.Network {
-	dial := n.Dial
-	n.Resolver = s
-	n.Dial = func(ctx context.Context, _, address string) (net.Conn, error) {
+func (s *surroundings) adjust(o *daemon.Options) {
+	dial := o.Network.Dial
+	o.Hooks.Pause = s.pause
+	o.Network.Resolver = s
+	o.Network.Dial = func(ctx context.Context, _, address string) (net.Conn, error) {
 		host, port, _ := net.SplitHostPort(address)
-		return dial(ctx, "tcp", net.JoinHostPort(s.resolve(host), port)) // the resolvers speak TCP too
+		if port != "465" && port != "993" {
+			return dial(ctx, "tcp", address) // the resolvers speak TCP too
+		}
+
+		if _, err := s.LookupHost(ctx, host); err != nil {
+			return nil, err
+		}
+		if err := s.awaitOpen(ctx, port); err != nil {
+			return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
+		}
+		conn, err := dial(ctx, "tcp", net.JoinHostPort(s.resolve(host), port))
+		if err != nil {
+			return nil, err
+		}
+		return &mailConn{Conn: conn, surroundings: s, port: port}, nil
 	}
-	return n
+}
+
+func (s *surroundings) pause() { time.Sleep(time.Until(s.get().pausedUntil)) }
+
+func (s *surroundings) isClosed(port string) bool { return slices.Contains(s.get().closedPorts, port) }
+
+// awaitOpen waits until packets to a port get through.
+func (s *surroundings) awaitOpen(ctx context.Context, port string) error {
+	for s.pause(); s.isClosed(port) && ctx.Err() == nil; {
+		time.Sleep(time.Second)
+	}
+	return ctx.Err()
+}
+
+// mailConn is a connection to a mail server that suffers from its host's faults.
+type mailConn struct {
+	net.Conn
+	*surroundings
+	port  string
+	reads int
+}
+
+func (c *mailConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.pause()
+	if c.reads++; c.port == "993" && c.reads > 3 && err == nil { // after the handshake
+		time.Sleep(c.get().readingPause)
+	}
+	if c.port == "993" && c.isClosed(c.port) && err == nil { // a submission that is under way may finish
+		return c.Read(b)
+	}
+	return n, err
+}
+
+func (c *mailConn) Write(b []byte) (int, error) {
+	c.pause()
+	return c.Conn.Write(b)
 }
 
 // parkAll is a resolver that sends the names of all servers to a web host, except those of the monitor itself.
@@ -96,10 +159,10 @@ func inLocalWorld(t *testing.T, file string, prepare, tale func(w *localWorld)) 
 	skipIfShort(t)
 	inWorld(t, file, func(b *bubble) {
 		w := &localWorld{bubble: b, around: map[string]*surroundings{}}
-		for _, region := range []string{"laptop", "eu-west", "us-east", "ap-south"} {
+		for _, region := range []string{"eu-west", "us-east", "ap-south"} {
 			w.around[region] = &surroundings{world: b.World}
 		}
-		b.opt.Wrap = func(region string, n daemon.Network) daemon.Network { return w.around[region].wrap(n) }
+		b.opt.Adjust = func(region string, o *daemon.Options) { w.around[region].adjust(o) }
 
 		records := map[string][]string{".": {"a.root-servers.net."}, Domain: {"10 mx1.gateway.test.", "10 mx2.gateway.test."}}
 		for _, host := range []string{"a.root-servers.net", tenantHost, "mail.outside-1.test", "mail.outside-2.test"} {
@@ -209,5 +272,15 @@ func (w *localWorld) forward(from, to, port string) (stop func()) {
 			client.Close()
 		}()
 		io.Copy(server, client)
+	})
+}
+
+// With one outside account, two silent companies look like closed ports. Here one was silent long before.
+func TestADeadOutsideProviderHidesNoOutage(t *testing.T) {
+	inLocalWorld(t, edited(dnsFile, "[outside-1, outside-2]", "[outside-1]"), nil, func(w *localWorld) {
+		w.must(w.Outside1.SetSMTPDown(true))
+		time.Sleep(9 * time.Minute)
+		w.closeSMTP()
+		w.within(5*time.Minute, "the outage", w.state(api.Down, Outbound))
 	})
 }

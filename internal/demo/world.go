@@ -93,8 +93,9 @@ type Options struct {
 	Observe func(region string, n incident.Notice) // each decision of a coordinator; may be nil
 	Buttons []web.Button                           // on the status pages
 
-	// Wrap gives a host another view of the network, so that it can have faults of its own. It may be nil.
-	Wrap func(region string, n daemon.Network) daemon.Network
+	// Adjust changes the network and the hooks with which a host's daemon runs, so that the host can have faults
+	// of its own. It may be nil.
+	Adjust func(region string, o *daemon.Options)
 }
 
 // World is a monitor with its surroundings. Its hosts run in the background, but only one goroutine

@@ -55,12 +55,13 @@ const (
 	Junked              // mail arrives in the junk folder
 	OutsideFails        // each route fails at an outside provider
 	BadResolver         // our resolver disagrees with the controls
+	PortsClosed         // the mail servers of unrelated companies have fallen silent together
 )
 
 var reasonNames = []string{
 	"", "unreachable", "refused", "overdue", "missing", "bounced", "unreadable", "slow",
 	"control probe failed", "bad clock", "starved", "own account", "no data", "starting",
-	"junked", "outside provider fails", "bad resolver",
+	"junked", "outside provider fails", "bad resolver", "mail ports closed",
 }
 
 // String returns the reason as people see it.
@@ -76,7 +77,7 @@ func (r *Reason) UnmarshalText(b []byte) error { return parseName(reasonNames, "
 func (r Reason) IsDelay() bool { return r == Overdue || r == Missing || r == Slow }
 
 // IsPathFault reports whether the region cannot reach some mail servers through a fault of its own host.
-func (r Reason) IsPathFault() bool { return r == BadResolver }
+func (r Reason) IsPathFault() bool { return r == BadResolver || r == PortsClosed }
 
 func nameOf[T ~uint8](names []string, kind string, v T) string {
 	if int(v) < len(names) {

@@ -27,12 +27,13 @@ const (
 	Route        // the submission server refuses us, or our mail
 	Scan         // a mailbox cannot be read, and our account is not the cause
 	Path         // this host cannot reach a mail server; the name is a vote.Reason, and the reason says what to check
+	Slow         // this process, or its reading of a mailbox, is slow; the name says which
 )
 
 // IsAccount reports whether the fault is a refusal of one of our accounts.
 func (f Fault) IsAccount() bool { return f.Part == Mailbox || f.Part == Route }
 
-func (f Fault) isOfNetwork() bool { return f.Part == Control || f.Part == Path }
+func (f Fault) isOfHost() bool { return f.Part == Control || f.Part == Path || f.Part == Slow }
 
 // Limits on the faults in a report. Each report repeats them, so they must stay small.
 const (
@@ -41,10 +42,10 @@ const (
 	maxFaultServices = 4
 )
 
-// CanAffect reports whether the fault concerns the service with that roster index. One of the host's
-// network concerns all services.
+// CanAffect reports whether the fault concerns the service with that roster index. One of the host
+// itself concerns all services.
 func (f Fault) CanAffect(service int) bool {
-	return f.isOfNetwork() || slices.Contains(f.Services, uint16(service))
+	return f.isOfHost() || slices.Contains(f.Services, uint16(service))
 }
 
 // PartName returns the component and its name, such as "mailbox inbox".
@@ -61,6 +62,8 @@ func (f Fault) String() string {
 		s = f.PartName() + " cannot be read"
 	case Route:
 		s = "mail over " + f.PartName() + " is refused"
+	case Slow:
+		s = f.PartName() + " is slow"
 	case Path:
 		s = f.PartName()
 	}
@@ -72,7 +75,7 @@ func (f Fault) String() string {
 
 // Public is String without the server's text, because the status page may be public.
 func (f Fault) Public() string {
-	if !f.isOfNetwork() {
+	if !f.isOfHost() {
 		f.Reason = replyCodes.FindString(f.Reason)
 	}
 	return f.String()
@@ -89,4 +92,12 @@ func (r *Report) AddFaults(all []Fault) {
 		f.Services = f.Services[:min(len(f.Services), maxFaultServices)]
 		r.Faults = append(r.Faults, f)
 	}
+}
+
+// FindFault returns the report's first fault of a part, and whether it has one.
+func (r *Report) FindFault(p Part) (Fault, bool) {
+	if i := slices.IndexFunc(r.Faults, func(f Fault) bool { return f.Part == p }); i >= 0 {
+		return r.Faults[i], true
+	}
+	return Fault{}, false
 }

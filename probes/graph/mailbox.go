@@ -111,6 +111,7 @@ func (m *Mailbox) Run(ctx context.Context) error {
 
 // watch scans all folders, and polls the inbox between scans, until a request fails or ctx ends.
 func (m *Mailbox) watch(ctx context.Context, scanned func()) *failure {
+	m.recorder.RecordLogin(false)
 	for ctx.Err() == nil {
 		if f := m.scan(ctx); f != nil {
 			return f
@@ -118,9 +119,11 @@ func (m *Mailbox) watch(ctx context.Context, scanned func()) *failure {
 		scanned()
 
 		for last := time.Now(); m.waitForPoll(ctx, last); {
+			began := time.Now()
 			if f := m.readFolder(ctx, m.folders[0]); f != nil {
 				return f
 			}
+			m.recorder.RecordQuiet(began)
 			if m.folders[0].unreadSince().After(last) {
 				m.Scan() // tell the handler before it takes that mail for overdue
 			}
@@ -160,8 +163,12 @@ func (m *Mailbox) waitForPoll(ctx context.Context, lastScan time.Time) bool {
 // scan reads all folders, and reports to the handler whether mail may have stayed unread.
 func (m *Mailbox) scan(ctx context.Context) *failure {
 	m.mu.Lock()
+	isWanted := m.scanWanted
 	m.scanWanted = false
 	m.mu.Unlock()
+	if isWanted && m.recorder.NeedsLogin() {
+		m.startAfresh()
+	}
 
 	m.client.tap.Begin()
 	began := time.Now()
@@ -178,6 +185,20 @@ func (m *Mailbox) scan(ctx context.Context) *failure {
 	m.mu.Unlock()
 	m.recorder.RecordScan(began, unread)
 	return nil
+}
+
+// maxRelisted is the size of a folder up to which listing it again is cheap enough to check an absence.
+const maxRelisted = 200
+
+// startAfresh is Graph's equivalent of a new login: a new connection, and new delta queries.
+func (m *Mailbox) startAfresh() {
+	m.client.close()
+	m.recorder.RecordLogin(true)
+	for _, f := range m.folders {
+		if f.Role != reader.Sent && f.complete && len(f.unread) == 0 && len(f.messages) <= maxRelisted {
+			f.link = ""
+		}
+	}
 }
 
 // scanFolder reads a folder, unless it rests after a failure. It returns a failure that fails the mailbox.

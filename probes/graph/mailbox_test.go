@@ -251,3 +251,25 @@ func TestIncompleteReadingLosesNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestANewQueryFindsWhatAStaleOneHides(t *testing.T) {
+	play(t, "a delta link that shows no change", func(w *world) {
+		m := w.watch()
+		w.Intercept(func(rw http.ResponseWriter, r *http.Request) bool {
+			if !strings.Contains(r.URL.RawQuery, "deltatoken") {
+				return false
+			}
+			fmt.Fprintf(rw, `{"value": [], "@odata.deltaLink": %q}`, w.cfg.Address+r.URL.RequestURI())
+			return true
+		})
+		w.Put("inbox", newCanary(ownKey))
+		sleep(time.Minute)
+		before := len(m.events().seen)
+
+		m.Scan()
+		sleep(time.Second)
+		if e := m.events(); before != 0 || len(e.seen) != 1 || len(e.failures) > 0 {
+			w.Errorf("%d mails were seen before the scan; after it: %+v", before, e)
+		}
+	})
+}

@@ -226,6 +226,13 @@ func (w *wire) closeReason() (bye string, ended error) {
 	return bye, w.guard.CauseOf(w.ended)
 }
 
+// endsWith reports whether the server's last bytes are these.
+func (w *wire) endsWith(text string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return bytes.HasSuffix(w.tail, []byte(text))
+}
+
 // lastReceived returns the server's last bytes, cleaned.
 func (w *wire) lastReceived() string {
 	w.mu.Lock()

@@ -25,6 +25,7 @@ type failure struct {
 	refused      bool // the server answered NO or BAD, and the connection still works
 	noFolder     bool // the server says that the folder does not exist
 	skipsMessage bool // a message broke our parser, and readBatch is isolating it
+	wantsLogin   bool // nothing has failed: the session ends so that a new one checks an absence
 }
 
 func (f *failure) Error() string { return f.probe.Error() }
@@ -99,6 +100,9 @@ func (m *Mailbox) dialFailure(op string, err error) *failure {
 	return providerFailure(op, err, probes.HintOfTLS(err))
 }
 
+// throttledFor is how long after the server has said that it throttles us its silence is taken for more of that.
+const throttledFor = 10 * time.Minute
+
 // classify classifies an error of the library. The library drops the causes of I/O errors,
 // so it gets them from the wire.
 func (s *session) classify(op string, err error) *failure {
@@ -117,6 +121,9 @@ func (s *session) classify(op string, err error) *failure {
 	switch {
 	case isProtocolViolation(ended):
 		return unknownFailure(op, ended, hintHostile)
+	case errors.Is(ended, guard.ErrDeadline) && time.Since(s.m.throttled) < throttledFor:
+		return newFailure(probes.Throttled, op, errTimeout{s.m.cfg.Watchdog},
+			"the provider has said that it throttles the account: close other mail programs that use it")
 	case errors.Is(ended, guard.ErrDeadline):
 		return providerFailure(op, errTimeout{s.m.cfg.Watchdog}, hintOfSilence(s.m.cfg.TLS, op))
 	case bye != "":

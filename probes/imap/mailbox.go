@@ -3,7 +3,7 @@
 //
 // It waits in IDLE, but polls with NOOP while a canary is expected, because IDLE notifications
 // can be late: Dovecot's are by half a second. A canary counts as missing only after a
-// complete scan of all folders (Handler.Scanned).
+// complete scan of all folders by a new login (Handler.Proven).
 package imap
 
 import (
@@ -41,6 +41,7 @@ type Mailbox struct {
 	canList      bool      // false once LIST has failed
 	canQuota     bool      // false once GETQUOTAROOT has failed
 	warnedNoJunk bool
+	throttled    time.Time // when the server last said that it slows us down
 }
 
 // New returns a mailbox that Run watches.
@@ -75,10 +76,15 @@ func (m *Mailbox) Run(ctx context.Context) error {
 
 	usual := newBackoff(time.Second, m.cfg.Backoff)
 	refused := newBackoff(m.cfg.Backoff, m.cfg.Refused)
+	isCheck := false
 	for ctx.Err() == nil {
+		m.recorder.RecordLogin(isCheck)
 		up, err := m.runSession(ctx)
+		isCheck = err.wantsLogin
 		switch {
 		case ctx.Err() != nil:
+		case isCheck:
+			m.cfg.Log.Debug("a canary is absent: logging in again to make sure")
 		case err.lost && up >= stableAfter:
 			// Healthy servers restart and drop idle clients. The next attempt decides.
 			m.cfg.Log.Info("connection lost, connecting again", "err", err)
@@ -209,7 +215,7 @@ func (m *Mailbox) pollPause(age time.Duration) time.Duration {
 
 // saveTranscript keeps the transcript of a failed session.
 func (m *Mailbox) saveTranscript(ctx context.Context, tap *transcript.Tap, f *failure) {
-	if f == nil || ctx.Err() != nil {
+	if f == nil || f.wantsLogin || ctx.Err() != nil {
 		return
 	}
 

@@ -112,6 +112,9 @@ func (s *session) runCommand(op string, budget guard.Budget, command func() erro
 	if err != nil {
 		return s.classify(op, err)
 	}
+	if s.wire.endsWith(" [THROTTLED]\r\n") { // Gmail adds it to the text of each OK
+		s.m.throttled = time.Now()
+	}
 	return nil
 }
 

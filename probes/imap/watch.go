@@ -2,6 +2,7 @@ package imap
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -25,7 +26,9 @@ func (s *session) watchMailbox(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case s.m.takeScanRequest() || !now.Before(s.nextScan):
+		case s.m.takeScanRequest():
+			err = s.scanForAbsence(ctx)
+		case !now.Before(s.nextScan):
 			err = s.scan(ctx)
 		case s.isDeletionDue(s.m.inbox, now):
 			err = s.deleteDue(s.m.inbox)
@@ -54,6 +57,17 @@ func (s *session) watchMailbox(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// scanForAbsence makes a requested scan, or ends the session if that takes a new login.
+func (s *session) scanForAbsence(ctx context.Context) error {
+	if !s.m.recorder.NeedsLogin() {
+		return s.scan(ctx)
+	}
+
+	f := unknownFailure("watching", errors.New("a new login is due"), "")
+	f.wantsLogin = true
+	return f
 }
 
 // untilNextTask returns the time until the next scan, deletion or retry of a fetch.
@@ -101,12 +115,14 @@ func (s *session) otherDue(now time.Time) *folder {
 
 // poll sends NOOP, and scans the inbox if the server announces mail.
 func (s *session) poll(ctx context.Context) error {
+	began := time.Now()
 	if err := s.sendNoop(); err != nil {
 		return err
 	}
 	if s.takeNewMailSignal() {
 		return s.scanFolder(ctx, s.m.inbox, 0)
 	}
+	s.m.recorder.RecordQuiet(began)
 	return s.deleteDue(s.m.inbox)
 }
 

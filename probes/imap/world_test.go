@@ -43,6 +43,7 @@ type world struct {
 	seen   []reader.Sighting
 	scans  []time.Time
 	unread time.Time // from the newest scan
+	proven time.Time // likewise
 	failed []*probes.Error
 	resets []string
 }
@@ -150,6 +151,7 @@ func (w *world) start(change func(*reader.Config)) {
 			defer w.mu.Unlock()
 			w.scans, w.unread = append(w.scans, at), unread
 		},
+		Proven: func(asOf, _ time.Time) { w.mu.Lock(); defer w.mu.Unlock(); w.proven = asOf },
 		Failed: func(err *probes.Error) { w.mu.Lock(); defer w.mu.Unlock(); w.failed = append(w.failed, err) },
 		Reset:  func(why string) { w.mu.Lock(); defer w.mu.Unlock(); w.resets = append(w.resets, why) },
 	})

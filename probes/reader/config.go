@@ -67,6 +67,8 @@ type Config struct {
 	// Refused replaces Backoff after a refusal, so that retries do not lock the account;
 	// default ten times Backoff.
 	Refused time.Duration
+	// LoginGap is the shortest time between two logins that check an absence; default DefaultLoginGap.
+	LoginGap time.Duration
 }
 
 // Place is the read position in a folder.

@@ -16,7 +16,7 @@ type Reader interface {
 	// error at once if the configuration is invalid. Call it only once.
 	Run(ctx context.Context) error
 
-	// Scan requests a complete scan of all folders.
+	// Scan requests a complete scan of all folders, which proves that mail is absent. That may take a new login.
 	Scan()
 
 	// Expect announces a canary that was just accepted and will probably arrive within likely.
@@ -45,10 +45,15 @@ type Handler struct {
 	// deletes nothing while it returns false.
 	Kept func() bool
 
-	// Scanned follows a complete scan of all folders: Seen has received all mail that
-	// arrived before began. If unread is not zero, some messages could not be read, and
+	// Scanned follows a complete scan of all folders: Seen has received all mail that the
+	// server showed as of began. If unread is not zero, some messages could not be read, and
 	// any mail sent before unread may be among them.
 	Scanned func(began, unread time.Time)
+
+	// Proven follows Scanned, and says as of when other mail is certainly absent, since an old
+	// session may show no new mail. That is about began if Reader.Scan has requested the scan,
+	// and may be much earlier otherwise.
+	Proven func(asOf, unread time.Time)
 
 	// Failed receives each failure, with probes.StageRetrieve. The outcome is Failed
 	// (the provider's fault), AuthFailed, Throttled, Policy (no token, or a full mailbox)
@@ -74,6 +79,9 @@ func (h Handler) withDefaults() Handler {
 	}
 	if h.Scanned == nil {
 		h.Scanned = func(_, _ time.Time) {}
+	}
+	if h.Proven == nil {
+		h.Proven = func(_, _ time.Time) {}
 	}
 	if h.Failed == nil {
 		h.Failed = func(*probes.Error) {}

@@ -40,7 +40,6 @@ type Folder struct {
 
 	failingSince time.Time // zero: it works
 	retryAt      time.Time
-	recovered    time.Time // the end of its last failure
 }
 
 // Folders returns the folders that a configuration names: the inbox first, sent mail last.
@@ -83,6 +82,7 @@ type Recorder struct {
 	cfg Config
 	h   Handler
 
+	login            login
 	foreign          time.Time // when the newest canary of another agent, or of a check, arrived
 	vanished         time.Time // when we last noticed that mail vanished unseen
 	warnedNoDeletion bool
@@ -91,6 +91,7 @@ type Recorder struct {
 // NewRecorder returns a recorder for a mailbox.
 func NewRecorder(c Config, h Handler) *Recorder {
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
+	c.LoginGap = cmp.Or(c.LoginGap, DefaultLoginGap)
 	return &Recorder{cfg: c, h: h.withDefaults()}
 }
 
@@ -115,12 +116,18 @@ func (r *Recorder) RecordMail(f *Folder, mails []Sighting) []Owner {
 		s.Folder = f.Name
 		s.Junk = f.Role == Junk
 		s.Sent = f.Role == Sent
-		s.Belated = !f.failingSince.IsZero() || !s.At.After(f.recovered)
+		if f.Role == Inbox && r.login.quiet.Before(s.At) {
+			s.Absent = r.login.quiet
+		}
+		if r.login.hasScanned && f.Role != Sent {
+			r.login.shownMail = Latest(r.login.shownMail, s.At)
+		}
 		s.identify(r.cfg.Senders)
 	}
 
 	owners := make([]Owner, len(mails))
 	for i, isOwn := range r.h.Seen(mails) {
+		r.login.hasFound = r.login.hasFound || isOwn && f.Role != Sent
 		switch s := &mails[i]; {
 		case isOwn && s.canDelete(r.cfg.Senders):
 			owners[i] = Ours
@@ -164,9 +171,6 @@ func (r *Recorder) RecordReset(f *Folder, reason string) {
 func (r *Recorder) RecordFolder(f *Folder, err *probes.Error) (failsMailbox bool) {
 	switch {
 	case err == nil:
-		if !f.failingSince.IsZero() {
-			f.recovered = time.Now()
-		}
 		f.failingSince = time.Time{}
 		return false
 	case f.Role == Inbox, err.Outcome == probes.Throttled:
@@ -187,7 +191,10 @@ func (r *Recorder) RecordFolder(f *Folder, err *probes.Error) (failsMailbox bool
 
 // RecordScan records a scan of all folders. Pass the latest Folder.UnreadBefore as unread.
 func (r *Recorder) RecordScan(began, unread time.Time) {
-	r.h.Scanned(began, Latest(unread, r.vanished))
+	unread = Latest(unread, r.vanished)
+	r.h.Scanned(began, unread)
+	r.h.Proven(r.provenTime(began), unread)
+	r.login.hasScanned = true
 }
 
 // RecordFailure records that the mailbox cannot be read.

@@ -18,7 +18,7 @@ type Sighting struct {
 	UIDValidity uint32    // likewise
 	Internal    time.Time // INTERNALDATE: the server's clock
 	At          time.Time // when the server announced it: our clock, with a monotonic reading
-	Belated     bool      // its folder could not be read before At, so it may have come much earlier
+	Absent      time.Time // when a poll last showed that it was not there; zero if none has
 
 	Size   int64       // RFC822.SIZE in bytes
 	Header []byte      // at most 64 KiB; the handler may keep it

@@ -146,6 +146,10 @@ type imapSession struct {
 	*imapmemserver.UserSession // nil until logged in
 	p                          *Provider
 	a                          *account
+
+	client string              // its IP address
+	folder string              // the selected one
+	next   map[string]imap.UID // by folder: the UIDNEXT that it has shown last
 }
 
 // Login is called by LOGIN and by both SASL mechanisms.
@@ -242,7 +246,12 @@ func (s *imapSession) Select(folder string, options *imap.SelectOptions) (*imap.
 	if code != "" {
 		return nil, &imap.Error{Type: imap.StatusResponseTypeNo, Code: code, Text: "by switch"}
 	}
-	return s.UserSession.Select(folder, options)
+	data, err := s.UserSession.Select(folder, options)
+	if err == nil {
+		s.folder = folder
+		data.UIDNext, _ = s.visibleNext(folder)
+	}
+	return data, err
 }
 
 // Store changes flags and wakes the account's idle sessions.

@@ -79,6 +79,7 @@ type Provider struct {
 	refused      map[string]bool      // logins, by user; "": all
 	egress       map[string]bool      // blocked source addresses
 	folderFaults map[string]imap.ResponseCode
+	stale        staleSessions
 	queue        map[*entry]struct{}
 	lastID       int
 	deliveries   []Delivery
@@ -126,8 +127,8 @@ func (p *Provider) start() error {
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return p.cert.Load(), nil },
 	}
 	p.imapServer = imapserver.New(&imapserver.Options{
-		NewSession: func(*imapserver.Conn) (imapserver.Session, *imapserver.GreetingData, error) {
-			return &imapSession{p: p}, nil, nil
+		NewSession: func(c *imapserver.Conn) (imapserver.Session, *imapserver.GreetingData, error) {
+			return &imapSession{p: p, client: clientOf(c)}, nil, nil
 		},
 		Caps: imapCaps(), TLSConfig: secure, Logger: log.New(io.Discard, "", 0),
 	})

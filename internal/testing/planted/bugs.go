@@ -1,5 +1,7 @@
 package main
 
+import "slices"
+
 // bug replaces the only occurrence of old in file with new. The named tests must then
 // fail.
 type bug struct {
@@ -10,7 +12,7 @@ type bug struct {
 	run      string // go test -run
 }
 
-var bugs = append(ruleBugs(), otherBugs...)
+var bugs = slices.Concat(ruleBugs(), troubleBugs, otherBugs)
 
 var otherBugs = []bug{
 	{
@@ -301,7 +303,7 @@ var otherBugs = []bug{
 	{
 		name:     "wiring: a report names no local fault",
 		file:     "agent/agent.go",
-		old:      `report.AddFaults(a.localFaults())`,
+		old:      `report.AddFaults(faults)`,
 		new:      ``,
 		packages: "./agent",
 		run:      "^TestAReportNamesARefusedAccount$",
