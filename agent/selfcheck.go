@@ -106,7 +106,13 @@ func (s *selfCheck) addSender(c smtp.Config) *server {
 	if c.Domain != "" {
 		return s.add(server{Server: control.Server{Host: c.Domain, Port: "25", IsDomain: true, Network: c.Family.Network()}})
 	}
-	return s.add(describeServer(toSubmit, c.Address, c.Family.Network(), c.TLS, c.TLSConfig))
+
+	found := describeServer(toSubmit, c.Address, c.Family.Network(), c.TLS, c.TLSConfig)
+	if c.TLS == probes.STARTTLS && found.use == toSubmit {
+		found.TLS = probes.NewTLSConfig(c.TLSConfig, found.Host)
+		found.Hello = cmp.Or(c.Hello, "localhost")
+	}
+	return s.add(found)
 }
 
 // addReader is addSender for a mailbox.
@@ -146,7 +152,8 @@ func (s *selfCheck) add(c server) *server {
 // diagnose returns the error of an attempt at a server that began at that time. If the fault is this host's,
 // the outcome is unknown and the hint says what to check. It blocks for at most twice control.Timeout.
 func (s *selfCheck) diagnose(ctx context.Context, to *server, began time.Time, err *probes.Error) *probes.Error {
-	if !err.IsUnanswered() {
+	// Before TLS, a refusal may come from a firewall.
+	if !err.IsUnanswered() && (err.Outcome != probes.Failed || err.Stage > probes.StageTLS) {
 		s.recordFault(to, vote.None)
 		return err
 	}
@@ -219,7 +226,7 @@ func preferIPv4(addresses []string) string {
 }
 
 // compare asks the controls for a server's addresses. It reports whether they have answered, and none of
-// them has an address that this host's resolver gives.
+// them has an address that this host's resolver gives in time.
 func (s *selfCheck) compare(ctx context.Context, to control.Server) (answers []control.Answer, differs bool) {
 	ctx, cancel := context.WithTimeout(ctx, control.Timeout)
 	defer cancel()
@@ -227,13 +234,15 @@ func (s *selfCheck) compare(ctx context.Context, to control.Server) (answers []c
 		return nil, false
 	}
 
-	own, err := to.Lookup(ctx, s.resolver)
-	if err != nil {
-		return nil, false
-	}
+	var own []string
+	var both sync.WaitGroup
+	both.Go(func() { own, _ = to.Lookup(ctx, s.resolver) })
 	answers = s.checker.Ask(ctx, s.targets, to.Lookup)
+	both.Wait()
+
 	agrees := func(a control.Answer) bool {
-		return slices.ContainsFunc(a.Records, func(address string) bool { return slices.Contains(own, address) })
+		isUnknownToBoth := len(own) == 0 && len(a.Records) == 0 && a.IsDefinite()
+		return isUnknownToBoth || slices.ContainsFunc(a.Records, func(address string) bool { return slices.Contains(own, address) })
 	}
 	return answers, slices.ContainsFunc(answers, control.Answer.IsDefinite) && !slices.ContainsFunc(answers, agrees)
 }
@@ -286,7 +295,7 @@ func (s *selfCheck) learnVariation(ctx context.Context) {
 }
 
 func (s *selfCheck) noteIfVaried(ctx context.Context, to control.Server) {
-	if _, differs := s.compare(ctx, to); !differs {
+	if _, differs := s.compare(ctx, to); !differs || ctx.Err() != nil {
 		return
 	}
 

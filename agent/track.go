@@ -136,7 +136,9 @@ func (t *tracker) setAttemptStart(fl *flight, start time.Time) {
 func (t *tracker) excludeOwnTime(fl *flight, stalled func(from, to time.Time) time.Duration) {
 	dialled := fl.Accepted
 	for _, timing := range fl.Timings {
-		dialled = dialled.Add(-timing.Duration)
+		if timing.Stage != probes.StageResolve {
+			dialled = dialled.Add(-timing.Duration)
+		}
 	}
 
 	own := dialled.Sub(fl.AttemptStart()) + stalled(dialled, fl.Accepted)

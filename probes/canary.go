@@ -91,7 +91,7 @@ type Canary struct {
 
 	// These two lie between Sent and AttemptStart.
 	Greylisted time.Duration `json:"greylisted,omitempty"` // until the last attempt
-	Waited     time.Duration `json:"waited,omitempty"`     // for this host's own disk or CPU, or for a token
+	Waited     time.Duration `json:"waited,omitempty"`     // for this host's own disk, CPU or resolver, or for a token
 }
 
 // AttemptStart returns the start of the last attempt, which is later than Sent after greylisting or if the

@@ -34,6 +34,7 @@ type localFaults struct {
 	wrongAddress   func(host string) string // the host whose address the resolver gives instead, or ""
 	wrongMX        bool                     // the resolver says that all mail goes to parked.test
 	isResolverDead bool                     // for the names of mail servers
+	lookupTime     time.Duration            // likewise
 
 	closedPorts  []string      // packets to them vanish
 	readingPause time.Duration // before each answer of an IMAP server
@@ -65,6 +66,11 @@ func (s *surroundings) resolve(host string) string {
 func (s *surroundings) LookupHost(ctx context.Context, host string) ([]string, error) {
 	if net.ParseIP(host) != nil {
 		return []string{host}, nil
+	}
+	select {
+	case <-time.After(s.get().lookupTime):
+	case <-ctx.Done():
+		return nil, ctx.Err()
 	}
 	if s.get().isResolverDead && parkAll(host) != "" {
 		return nil, &net.DNSError{Err: "server misbehaving", Name: host, IsTemporary: true}

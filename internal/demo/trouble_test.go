@@ -38,6 +38,8 @@ var troubles = []trouble{
 	{"throttled reading", withFaults(localFaults{readingPause: 10 * time.Second}), "may throttle the account"},
 	{"lying resolver", withFaults(localFaults{wrongAddress: parkAll, wrongMX: true}), "check /etc/resolv.conf"},
 	{"dead resolver", withFaults(localFaults{isResolverDead: true}), "check /etc/resolv.conf"},
+	{"slow resolver", withFaults(localFaults{lookupTime: 20 * time.Second}), ""},
+	{"silent resolver", withFaults(localFaults{lookupTime: time.Hour}), "check /etc/resolv.conf"},
 	{"closed submission ports", withFaults(localFaults{closedPorts: []string{"25", "465", "587"}}), "check the firewall"},
 	{"closed mail ports", withFaults(localFaults{closedPorts: []string{"25", "465", "587", "993"}}), "check the firewall"},
 }

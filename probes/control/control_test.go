@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"net"
 	"net/http"
 	"strings"
@@ -141,6 +142,38 @@ func TestAllAreCheckedAtOnce(t *testing.T) {
 		}
 		if took := time.Since(began); took != Timeout {
 			t.Errorf("took %v", took)
+		}
+	})
+}
+
+// A firewall may answer in a server's place.
+func TestReachWantsTheServerItself(t *testing.T) {
+	inSite(t, func(s *site) {
+		p, err := mailsim.StartProvider(mailsim.ProviderConfig{Listen: s.net.Listen, SMTPS: "mail.provider.test:465", Submission: "mail.provider.test:587"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer p.Close()
+		defer testnet.Serve(s.listen("firewall.test:587"), nil, func(c net.Conn) { fmt.Fprint(c, "421 outgoing mail is blocked\r\n") })()
+
+		trusted := &tls.Config{RootCAs: p.RootCAs()}
+		for name, c := range map[string]struct {
+			server  Server
+			address string
+			want    bool
+		}{
+			"TLS":                        {Server{Port: "465", TLS: trusted}, "mail.provider.test", true},
+			"TLS, untrusted":             {Server{Port: "465", TLS: &tls.Config{}}, "mail.provider.test", false},
+			"STARTTLS":                   {Server{Port: "587", TLS: trusted, Hello: "agent.test"}, "mail.provider.test", true},
+			"STARTTLS, untrusted":        {Server{Port: "587", TLS: &tls.Config{}, Hello: "agent.test"}, "mail.provider.test", false},
+			"a greeting":                 {Server{Port: "587"}, "mail.provider.test", true},
+			"a refusal in its place":     {Server{Port: "587"}, "firewall.test", false},
+			"nobody listens on the port": {Server{Port: "25"}, "firewall.test", false},
+		} {
+			c.server.Host = "mail.provider.test"
+			if got := s.Reach(s.Context(), c.server, c.address); got != c.want {
+				t.Errorf("%s: reached %v", name, got)
+			}
 		}
 	})
 }

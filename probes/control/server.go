@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"net/smtp"
 	"slices"
 	"strings"
 	"sync"
@@ -22,7 +23,10 @@ type Server struct {
 	Port     string
 	IsDomain bool        // Host is a domain, whose preferred MX server is meant
 	Network  string      // tcp4 or tcp6 for one address family; tcp or empty for both
-	TLS      *tls.Config // if the port begins with a handshake; nil if it begins with the server's greeting
+	TLS      *tls.Config // nil: no certificate is checked
+
+	// Hello is set for SMTP with STARTTLS, and is our name in EHLO. Otherwise TLS begins at once.
+	Hello string
 }
 
 // String returns host:port.
@@ -59,8 +63,8 @@ func (s Server) Lookup(ctx context.Context, r Resolver) ([]string, error) {
 	return addresses, err
 }
 
-// Reach reports whether the server answers at an address: with a certificate for its name, or else with the
-// beginning of a greeting. It sends no command, and blocks for at most Timeout.
+// Reach reports whether the server answers at an address: with a certificate for its name, or else with a
+// friendly greeting in SMTP or IMAP. It does not log in, and blocks for at most Timeout.
 func (c Checker) Reach(ctx context.Context, s Server, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
@@ -72,11 +76,40 @@ func (c Checker) Reach(ctx context.Context, s Server, address string) bool {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 
-	if s.TLS != nil {
-		return tls.Client(conn, probes.NewTLSConfig(s.TLS, s.Host)).HandshakeContext(ctx) == nil
+	switch {
+	case s.TLS == nil:
+		greeting := make([]byte, 3)
+		_, err = io.ReadFull(conn, greeting)
+		return err == nil && (string(greeting) == "220" || string(greeting) == "* O")
+	case s.Hello != "":
+		return s.startTLS(conn) == nil
 	}
-	_, err = io.ReadFull(conn, make([]byte, 1))
-	return err == nil
+	return tls.Client(conn, probes.NewTLSConfig(s.TLS, s.Host)).HandshakeContext(ctx) == nil
+}
+
+// maxDialogue limits the bytes that a server may send up to the end of STARTTLS, certificates included.
+const maxDialogue = 512 << 10
+
+type limitedConn struct {
+	net.Conn
+	r io.Reader
+}
+
+func (c limitedConn) Read(b []byte) (int, error) { return c.r.Read(b) }
+
+func (s Server) startTLS(conn net.Conn) error {
+	client, err := smtp.NewClient(limitedConn{conn, io.LimitReader(conn, maxDialogue)}, s.Host)
+	if err != nil {
+		return err
+	}
+	if err := client.Hello(s.Hello); err != nil {
+		return err
+	}
+	if err := client.StartTLS(probes.NewTLSConfig(s.TLS, s.Host)); err != nil {
+		return err
+	}
+	_ = client.Quit() // only good manners
+	return nil
 }
 
 // Answer is what one resolver has said.
