@@ -18,40 +18,73 @@ type attempt struct {
 	hasAnswer bool // valid once done is closed
 }
 
+func (a *attempt) wait() (hasAnswer bool) {
+	<-a.done
+	return a.hasAnswer
+}
+
 // arePortsClosed reports whether the servers of unrelated companies have fallen silent together with one
 // that has just failed. It blocks for at most control.Timeout, and returns as soon as another company
 // answers on the same port.
 func (s *selfCheck) arePortsClosed(ctx context.Context, failed *server) bool {
 	peers := s.choosePeers(failed)
+	if peers == nil {
+		return false
+	}
+
+	own := s.reach(ctx, failed)
 	type result struct {
 		peer      *server
 		hasAnswer bool
 	}
 	results := make(chan result, len(peers))
 	for _, peer := range peers {
-		go func() { results <- result{peer, s.reach(ctx, peer)} }()
+		a := s.reach(ctx, peer)
+		go func() { results <- result{peer, a.wait()} }()
 	}
 
-	isAnySilent := false
+	var isAnySilent, isAnyAnswer bool
 	for range peers {
 		r := <-results
 		if r.hasAnswer && r.peer.Port == failed.Port {
+			s.recordContrast(failed, own)
 			return false
 		}
-		isAnySilent = isAnySilent || !r.hasAnswer
+		isAnyAnswer = isAnyAnswer || r.hasAnswer
+		isAnySilent = isAnySilent || !r.hasAnswer && !s.failsAlone(r.peer)
 	}
-	return isAnySilent && ctx.Err() == nil
+
+	if isAnyAnswer && !isAnySilent {
+		s.recordContrast(failed, own)
+	}
+	return isAnySilent && !s.failsAlone(failed) && ctx.Err() == nil
+}
+
+// recordContrast records that another company has answered during an attempt at a server.
+func (s *selfCheck) recordContrast(to *server, a *attempt) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	to.contrasted = a
+}
+
+// failsAlone reports whether a server has been silent while another company answered, and has not answered
+// since. It has then not fallen silent together with any other.
+func (s *selfCheck) failsAlone(to *server) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := to.contrasted
+	return a != nil && isClosed(a.done) && !a.hasAnswer
 }
 
 // choosePeers returns one server each of some other companies, which are used for the same as the one that
-// has failed. Those on its port come first. One that was failing by itself before proves nothing.
+// has failed. Those on its port come first.
 func (s *selfCheck) choosePeers(failed *server) (peers []*server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, wantsSamePort := range []bool{true, false} {
 		for _, peer := range s.servers {
 			isTaken := slices.ContainsFunc(peers, peer.isRelated)
-			isFit := peer.use == failed.use && peer.use != byHTTPS && !peer.isRelated(failed) && !peer.failsAlone
+			isFit := peer.use == failed.use && peer.use != byHTTPS && !peer.isRelated(failed)
 			if isFit && !isTaken && wantsSamePort == (peer.Port == failed.Port) && len(peers) < maxPeers {
 				peers = append(peers, peer)
 			}
@@ -65,23 +98,21 @@ func (s *server) isRelated(other *server) bool {
 	return slices.ContainsFunc(s.owners, func(name string) bool { return slices.Contains(other.owners, name) })
 }
 
-// reach reports whether a server answers now.
-func (s *selfCheck) reach(ctx context.Context, to *server) bool {
+// reach returns an attempt at a server that is under way, or has just been made.
+func (s *selfCheck) reach(ctx context.Context, to *server) *attempt {
 	s.mu.Lock()
-	a := to.attempt
-	isNew := a == nil || time.Since(a.began) > s.timing.FollowUp && isClosed(a.done)
-	if isNew {
-		a = &attempt{began: time.Now(), done: make(chan struct{})}
-		to.attempt = a
+	defer s.mu.Unlock()
+	if a := to.attempt; a != nil && (!isClosed(a.done) || time.Since(a.began) <= s.timing.FollowUp) {
+		return a
 	}
-	s.mu.Unlock()
 
-	if isNew {
+	a := &attempt{began: time.Now(), done: make(chan struct{})}
+	to.attempt = a
+	go func() {
 		a.hasAnswer = s.connect(ctx, to.Server)
 		close(a.done)
-	}
-	<-a.done
-	return a.hasAnswer
+	}()
+	return a
 }
 
 func (s *selfCheck) connect(ctx context.Context, to control.Server) bool {

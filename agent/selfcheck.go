@@ -48,9 +48,9 @@ type server struct {
 
 	// The lock of the selfCheck guards these.
 	fault      pathFault
-	failsAlone bool      // it has not answered last, through no fault of this host
 	compared   time.Time // when its addresses were last compared with those of the controls
 	attempt    *attempt  // the newest
+	contrasted *attempt  // the newest during which another company answered; nil once a canary or a reader has got through
 }
 
 // use is what a server is for. A firewall treats the ports of one use alike.
@@ -179,9 +179,6 @@ func (s *selfCheck) diagnose(ctx context.Context, to *server, began time.Time, e
 		out.Hint = pathAdvice[vote.PortsClosed]
 	default:
 		s.recordFault(to, vote.None)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		to.failsAlone = true
 		return &out
 	}
 	out.Outcome = probes.Unknown
@@ -262,7 +259,7 @@ func (s *selfCheck) recordAnswer(to *server, isNewConnection bool) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	to.failsAlone = false
+	to.contrasted = nil
 	if !isNewConnection {
 		return
 	}

@@ -20,9 +20,9 @@ var troubleBugs = []bug{
 	},
 	{
 		name:     "own trouble: the agent waits for its disk",
-		file:     "agent/journal/write.go",
-		old:      `j.syncBy(j.WriteSoon)`,
-		new:      `j.syncBy(j.Write)`,
+		file:     "internal/sqlite/write.go",
+		old:      `const Patience = 10 * time.Second`,
+		new:      `const Patience = 10 * time.Hour`,
 		packages: "./internal/demo",
 		run:      "^TestTroubleInAllRegionsIsOurs$/disk",
 	},
@@ -45,7 +45,7 @@ var troubleBugs = []bug{
 	{
 		name:     "own trouble: closed ports are never suspected",
 		file:     "agent/ports.go",
-		old:      `return isAnySilent && ctx.Err() == nil`,
+		old:      `return isAnySilent && !s.failsAlone(failed)`,
 		new:      `return isAnySilent && false`,
 		packages: "./internal/demo -searches 4",
 		run:      "^TestSearchOwnTrouble$",
@@ -53,10 +53,9 @@ var troubleBugs = []bug{
 	{
 		name: "own trouble: a server that is down is taken for closed ports",
 		file: "agent/ports.go",
-		old: `failed.Port {
+		old: `s.recordContrast(failed, own)
 			return false`,
-		new: `failed.Port {
-			return true`,
+		new:      `return true`,
 		packages: "./internal/demo -searches 10",
 		run:      "^TestSearchOutageBesideOwnTrouble$",
 	},
@@ -79,7 +78,7 @@ var troubleBugs = []bug{
 	{
 		name:     "own trouble: a company that was silent before is taken for closed ports",
 		file:     "agent/ports.go",
-		old:      ` && !peer.failsAlone`,
+		old:      ` && !s.failsAlone(r.peer)`,
 		new:      ``,
 		packages: "./internal/demo",
 		run:      "^TestADeadOutsideProviderHidesNoOutage$",
