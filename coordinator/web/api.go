@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/login"
 )
 
 // endpoint is one operation of the API. A test generates openapi.json from these fields.
@@ -169,11 +170,7 @@ func (s *server) postRemark(w http.ResponseWriter, r *http.Request) error {
 		return nil
 	}
 
-	token, isBearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	hasToken := isBearer && subtle.ConstantTimeCompare([]byte(token), []byte(s.Write.Token.RevealValue())) == 1
-	if user == "" && !hasToken {
-		w.Header().Set("WWW-Authenticate", "Bearer")
-		writeError(w, http.StatusUnauthorized, "want the secret api-token of this coordinator")
+	if user == "" && !s.checkToken(w, r) {
 		return nil
 	}
 
@@ -190,6 +187,27 @@ func (s *server) postRemark(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return writeJSON(w, r, remark)
+}
+
+// checkToken reports whether a request has the token. If not, it answers the request.
+func (s *server) checkToken(w http.ResponseWriter, r *http.Request) bool {
+	err := login.ErrWrong
+	if token, isBearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); isBearer {
+		verify := func() bool {
+			return subtle.ConstantTimeCompare([]byte(token), []byte(s.Write.Token.RevealValue())) == 1
+		}
+		err = s.guard.Check(r, verify, func() string { return "api-token" })
+	}
+
+	switch {
+	case errors.Is(err, login.ErrBusy):
+		w.Header().Set("Retry-After", login.RetryAfter)
+		writeError(w, http.StatusTooManyRequests, err.Error())
+	case err != nil:
+		w.Header().Set("WWW-Authenticate", "Bearer")
+		writeError(w, http.StatusUnauthorized, "want the secret api-token of this coordinator")
+	}
+	return err == nil
 }
 
 func (s *server) getDrill(w http.ResponseWriter, r *http.Request) error {

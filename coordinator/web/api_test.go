@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/secret"
@@ -137,4 +140,29 @@ func TestHooks(t *testing.T) {
 			t.Errorf("%s: %d, want %d", ask, w.Code, want)
 		}
 	}
+}
+
+func TestWrongTokensAreSlowedDownAndLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		remark := func(r api.Remark) (api.Remark, error) { return r, nil }
+		h := Handler(outage(), Options{
+			Write: Write{Token: secret.New("the-token"), Remark: remark},
+			Log:   slog.New(slog.NewTextHandler(&log, nil)),
+		})
+
+		began := time.Now()
+		for i := range 30 {
+			post(h, "", "/api/v1/remarks", "{}", "Authorization", fmt.Sprint("Bearer guess-", i))
+		}
+		if took := time.Since(began); took < 20*time.Second {
+			t.Errorf("30 guesses took %v", took)
+		}
+		if !strings.Contains(log.String(), "login=api-token") || strings.Contains(log.String(), "guess-") {
+			t.Errorf("the log:\n%s", &log)
+		}
+		if w := post(h, "", "/api/v1/remarks", "{}", "Authorization", "Bearer the-token"); w.Code != http.StatusCreated {
+			t.Errorf("the right token gets %d", w.Code)
+		}
+	})
 }

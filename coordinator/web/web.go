@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"html/template"
 	"io"
+	"log/slog"
 	"net/http"
 	"strings"
 	"sync"
@@ -19,6 +20,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
+	"mailquorum/internal/login"
 	"mailquorum/internal/secret"
 )
 
@@ -52,6 +54,7 @@ type Options struct {
 	Write   Write
 	Hooks   map[string]http.Handler // webhooks by destination name, served at /hooks/NAME
 	Buttons []Button                // the demo's buttons on the status page
+	Log     *slog.Logger            // gets the requests with a wrong token
 
 	Services  map[string]ServiceInfo // by name
 	Support   map[string]string      // how to reach a provider, by its name; not public
@@ -100,11 +103,13 @@ type server struct {
 	Options
 	source Source
 	slots  chan struct{} // capacity maxReaders
+	guard  *login.Guard  // of the token
 }
 
 // Handler returns the handler for all paths.
 func Handler(source Source, opt Options) http.Handler {
-	s := &server{opt, source, make(chan struct{}, maxReaders)}
+	guard := login.NewGuard(cmp.Or(opt.Log, slog.New(slog.DiscardHandler)))
+	s := &server{opt, source, make(chan struct{}, maxReaders), guard}
 	mux := http.NewServeMux()
 	mux.Handle("GET /{$}", handler(s.showStatus))
 	mux.Handle("GET /incidents/{id...}", handler(s.showIncident))

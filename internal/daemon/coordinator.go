@@ -127,6 +127,7 @@ func (p *process) addPages(a *assembly) {
 		PublicURL: n.File.HTTP.PublicURL,
 		ByDomain:  n.File.HTTP.PublicByDomain,
 		Buttons:   p.Hooks.Buttons,
+		Log:       a.log,
 		Services:  map[string]web.ServiceInfo{},
 		Support:   map[string]string{},
 		Hooks:     map[string]http.Handler{},
