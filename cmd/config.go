@@ -62,11 +62,13 @@ runs the newest version, reaches the coordinators and hears every region.`,
 			}
 
 			var d *setup.Draft
-			if !h.HasOnlyJoined(h.state) {
+			if h.HasOnlyJoined(h.state) {
+				err = o.checkLogin(cmd, h)
+			} else {
 				d, err = o.checkDraft(cmd, h)
-				if err != nil {
-					return err
-				}
+			}
+			if err != nil {
+				return err
 			}
 
 			isLaptop := d != nil && !d.File.IsAlone() && h.state.Newest == nil
@@ -110,6 +112,8 @@ func (o configCheck) checkDraft(cmd *cobra.Command, h thisHost) (*setup.Draft, e
 		return nil, err
 	}
 
+	d.Warnings = append(d.Warnings, h.WarnOfPlainLogin(d.File)...)
+
 	facts := d.File.Describe()
 	for _, region := range d.Regions() {
 		for _, r := range d.Nodes[region].Routes {
@@ -119,6 +123,20 @@ func (o configCheck) checkDraft(cmd *cobra.Command, h thisHost) (*setup.Draft, e
 		}
 	}
 	return d, o.writeFindings(cmd, d.Warnings, facts)
+}
+
+// checkLogin checks the login of a host whose file is elsewhere.
+func (o configCheck) checkLogin(cmd *cobra.Command, h thisHost) error {
+	f, err := setup.ParseBundle(h.state.Newest)
+	if err != nil {
+		return nil // checkHost says why
+	}
+
+	warnings := h.WarnOfPlainLogin(f)
+	if len(warnings) > 0 {
+		cmd.PrintErrln(warnings)
+	}
+	return failUnless(!o.strict || len(warnings) == 0)
 }
 
 func (o configCheck) writeFindings(cmd *cobra.Command, warnings config.Problems, facts []string) error {

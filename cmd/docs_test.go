@@ -53,6 +53,7 @@ var completions = []string{
   outside: {username: canary@example.org, smtp: mail.example.org, imap: mail.example.org}`,
 	"domains: {example.com: {account: inside, outside: [outside]}}",
 	"destinations: {on-call: {type: pagerduty}}",
+	"alerts: {page: [on-call], ticket: [on-call]}",
 }
 
 // completeExample returns a whole file for an example.

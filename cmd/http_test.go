@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -153,4 +154,32 @@ func TestAWeeklyWindowFromTheFile(t *testing.T) {
 	h.start()
 	h.await("status", "13:00:00Z until")
 	h.await("status", "17:00:00Z, by the configuration file")
+}
+
+func TestConfigCheckWarnsOfALoginWithoutTLS(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.edit("http: {", "http: {url: 'http://mon1.example.test:9311', login_listen: ':9311', ")
+	h.writeUsers("")
+	const ofURL, ofPort = "the login has no TLS at this address", "the login at :9311 has no TLS"
+	wantWarnings := func(want ...string) {
+		t.Helper()
+		_, output := h.try("config check")
+		for _, text := range []string{ofURL, ofPort} {
+			if strings.Contains(output, text) != slices.Contains(want, text) {
+				t.Errorf("want the warnings %q:\n%s", want, output)
+			}
+		}
+	}
+	wantWarnings(ofURL, ofPort)
+
+	h.edit("http://mon1", "https://mon1")
+	wantWarnings(ofPort)
+
+	h.writeUsers("tls_server_config: {cert_file: web.crt, key_file: web.key}\n")
+	wantWarnings()
+
+	h.writeUsers("")
+	h.edit("':9311'", "'127.0.0.1:9311'")
+	wantWarnings()
 }

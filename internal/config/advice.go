@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +19,8 @@ func (c checker) warnUnwiseSettings() {
 	c.warnAboutAlerts()
 	c.warnAboutAccounts()
 	c.warnAboutControls()
+	warnOfUnheardSilences(c)
+	warnOfPlainLogin(c)
 
 	c.warnOpenListener("http.listen", c.f.HTTP.Listen)
 	for name, g := range c.f.Regions {
@@ -46,6 +49,47 @@ func (c checker) warnOpenListener(at, address string) {
 	}
 }
 
+// warnOfPlainLogin warns of each address at which people would log in without TLS. Only a host knows whether
+// its own port has TLS: see setup.Host.WarnOfPlainLogin.
+func warnOfPlainLogin(c checker) {
+	if c.f.HTTP.LoginListen == "" {
+		return
+	}
+
+	links := map[string]string{"http.url": c.f.HTTP.URL}
+	for name, g := range c.f.Regions {
+		if g.Jobs != roster.Agent {
+			links[entry("regions", name)+".url"] = g.URL
+		}
+	}
+	for at, link := range links {
+		if u, err := url.Parse(link); err == nil && u.Scheme == "http" && !isLoopbackHost(u.Hostname()) {
+			c.warnf(at, "the login has no TLS at this address, so passwords cross the network in clear text: "+
+				"use https://, with tls_server_config in web.yml or behind a proxy")
+		}
+	}
+}
+
+// warnOfUnheardSilences warns once of the services that page, but have no destination for tickets.
+func warnOfUnheardSilences(c checker) {
+	var unheard []*Service
+	for _, s := range c.f.Services {
+		if len(s.Alerts.Page) > 0 && len(s.Alerts.Ticket) == 0 {
+			unheard = append(unheard, s)
+		}
+	}
+	if len(unheard) == 0 {
+		return
+	}
+
+	names := unheard[0].Name
+	if len(unheard) > 1 {
+		names += " or of " + plural(len(unheard)-1, "other service")
+	}
+	c.warnf(unheard[0].Routes[0].path,
+		"nobody would hear of a silence of %s, although it stops the pages: name a destination under alerts, as ticket", names)
+}
+
 func (c checker) warnAboutTiming() {
 	t := c.f.Timing
 	if t.Interval > time.Hour {
@@ -58,7 +102,7 @@ func (c checker) warnAboutTiming() {
 
 func (c checker) warnAboutAlerts() {
 	if len(c.f.Destinations) == 0 {
-		c.warnf("destinations", "no destination is configured: incidents are recorded and shown, but nobody is paged")
+		c.warnf("destinations", "no destination is configured: incidents are recorded and shown, but nobody is paged, or told of a silence")
 		return
 	}
 

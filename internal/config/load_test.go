@@ -30,7 +30,7 @@ func TestLinksWorkFromElsewhere(t *testing.T) {
 }
 
 func TestDefaults(t *testing.T) {
-	n := goodWith(t, "").load(t, "eu")
+	n := goodWith(t, "destinations: {on-call: {type: pagerduty}}").load(t, "eu")
 	f := n.File
 	a := n.Accounts["inside"]
 

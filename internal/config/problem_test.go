@@ -65,14 +65,16 @@ func readArchive(t testing.TB, file string) (*txtar.Archive, directory) {
 var topLevelField = regexp.MustCompile(`(?m)^(\w+:).*\n(?: .*\n)*`)
 
 // goodWith returns the directory of testdata/good.txtar. Its file begins with part, and goes on
-// with the top-level fields that part lacks.
+// with the top-level fields that part lacks. A part with its own destinations gets no alerts.
 func goodWith(t testing.TB, part string) directory {
 	t.Helper()
 	_, d := readArchive(t, "testdata/good.txtar")
 
+	has := func(field string) bool { return strings.Contains("\n"+part, "\n"+field) }
 	text := part + "\n"
 	for _, field := range topLevelField.FindAllStringSubmatch(d[FileName], -1) {
-		if !strings.Contains("\n"+part, "\n"+field[1]) {
+		isUnfit := field[1] == "alerts:" && has("destinations:")
+		if !has(field[1]) && !isUnfit {
 			text += field[0]
 		}
 	}
