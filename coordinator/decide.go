@@ -243,15 +243,20 @@ func (d *decider) receiveRecord(e wire.Envelope, _ []byte) (forward bool) {
 func (d *decider) mergeRecord(rec wire.Record) {
 	m := d.providers[rec.Provider].machine
 	d.advanceMachine(m, false, func() []incident.Notice {
-		if !m.Merge(rec) {
+		highest := max(rec.Opened, slices.Max(rec.Episodes[:]))
+		if !isPossibleEpoch(time.Now(), highest) || !m.Merge(rec) {
 			d.Node.CountMessage(wire.ErrMalformed)
 		}
 		return nil
 	})
 }
 
+// isPossibleEpoch limits the numbers that are taken from other coordinators. The limit grows by one each
+// second. A stolen key could count up to a fixed one, and all true numbers would be refused from then on.
+func isPossibleEpoch(now time.Time, epoch uint64) bool { return epoch <= uint64(now.Unix()) }
+
 func (d *decider) mergeAlert(alert api.AlertID) {
-	if p := d.providers[alert.Subject.Provider()]; p != nil {
+	if p := d.providers[alert.Subject.Provider()]; p != nil && isPossibleEpoch(time.Now(), alert.Epoch) {
 		d.advanceMachine(p.machine, true, func() []incident.Notice {
 			p.machine.SkipAlert(alert)
 			return nil

@@ -92,9 +92,42 @@ func newRemarks(cfg *Config, nf *notifier) *remarks {
 		rs.quotas[n.Name] = &quota{}
 	}
 	for _, r := range cfg.Store.ListRemarks() {
-		rs.takeQuota(time.Now(), r)
+		if isSignedByMember(cfg.Node.Roster, r) {
+			rs.takeQuota(time.Now(), r)
+		}
 	}
 	return rs
+}
+
+// isSignedByMember reports whether a key of the roster has signed a saved remark. The signer's name does not
+// show that: a new host may have taken it, and a remark from another coordinator's history may be false.
+func isSignedByMember(ro *roster.Roster, r store.Remark) bool {
+	e, err := wire.Parse(r.Raw)
+	if err == nil {
+		_, err = e.Verify(ro)
+	}
+
+	var signed api.Remark
+	return err == nil && e.Node == r.Signer && json.Unmarshal(e.Body, &signed) == nil && signed.ID == r.ID
+}
+
+// endSilencesOfRemovedHosts ends the silences and maintenance that are not over, and whose signer has left
+// the roster. That host may have been stolen, and nobody can tell its true remarks from the false ones.
+func (rs *remarks) endSilencesOfRemovedHosts() {
+	now := time.Now().UTC().Truncate(time.Second)
+	for _, r := range rs.listSilences() {
+		if r.IsFromFile() || !now.Before(r.Until) || isSignedByMember(rs.Node.Roster, r) {
+			continue
+		}
+
+		rs.Node.Log.Warn("ending a silence or maintenance, because the host that took it was removed",
+			"host", r.Signer, "author", r.Author, "services", r.ServiceNames(), "from", r.From, "until", r.Until,
+			"hint", "enter it again if you still want it")
+		end := api.Remark{ID: strings.ToLower(rand.Text()), Made: now, Kind: api.End, Of: r.ID, Author: "mailquorum"}
+		if err := rs.publishRemark(end); err != nil {
+			rs.Node.Log.Warn("cannot save the end of a silence", "err", err)
+		}
+	}
 }
 
 // AddRemark saves a person's remark and sends it to the other coordinators. It returns the
@@ -309,14 +342,14 @@ func (rs *remarks) takeQuota(now time.Time, r store.Remark) bool {
 }
 
 // publishSaved shares the recent remarks with nodes that may have missed them. Nobody accepts the signature
-// of a coordinator that was removed, so this one signs those of its silences anew that are not over, and
-// their ends. Otherwise a replacement would page during a maintenance window.
+// of a former coordinator, so this one signs anew what still matters: the end of a silence that would hold
+// otherwise, and the silence of a host that has become an agent.
 func (rs *remarks) publishSaved() {
 	now := time.Now()
 	pending := map[string]bool{}
 	all := rs.Store.ListRemarks()
 	for _, r := range all {
-		pending[r.ID] = r.Kind != api.Drill && now.Before(r.Until)
+		pending[r.ID] = r.Kind != api.Drill && now.Before(r.Until) && isSignedByMember(rs.Node.Roster, r)
 	}
 
 	for _, r := range all {

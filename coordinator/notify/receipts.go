@@ -201,16 +201,32 @@ func (p *Pipeline) isMissing(d *delivery) bool {
 // It also does for a ticket that people would see twice.
 func (p *Pipeline) hasTrigger(d *delivery) bool {
 	if d.job.event.Severity == Warning && !isDeduplicator(d.to) {
-		return len(sentReceipts(p.cfg.Store.ListReceipts(d.job.Alert), d.job.JobID, d.to)) > 0
+		return p.hasOneReceipt(d)
 	}
 
 	for _, e := range d.job.event.Earlier {
 		all := p.cfg.Store.ListReceipts(d.job.Alert)
 		if !d.job.event.Severity.IsAbove(e.Severity) && p.isConfirmed(all, e.jobID(), d.to) {
-			return len(sentReceipts(all, d.job.JobID, d.to)) > 0
+			return p.hasOneReceipt(d)
 		}
 	}
 	return p.isConfirmed(p.jobReceipts(d.job), d.job.JobID, d.to)
+}
+
+// hasOneReceipt reports whether any coordinator says that it has sent a trigger. It ignores what a removed
+// coordinator has said in advance, because that host may have been stolen.
+func (p *Pipeline) hasOneReceipt(d *delivery) bool {
+	if len(sentReceipts(p.jobReceipts(d.job), d.job.JobID, d.to)) > 0 {
+		return true
+	}
+
+	return slices.ContainsFunc(sentReceipts(p.cfg.Store.ListReceipts(d.job.Alert), d.job.JobID, d.to), func(r store.Receipt) bool {
+		e, err := wire.Parse(r.Raw)
+		if err == nil {
+			_, err = e.Verify(p.cfg.Roster)
+		}
+		return err == nil
+	})
 }
 
 // hasUnconfirmedReceipt reports whether a missing trigger has another coordinator's receipt,

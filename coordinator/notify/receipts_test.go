@@ -12,6 +12,7 @@ import (
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/demo/pagersim"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/wire"
 )
@@ -313,4 +314,28 @@ func TestNoResolveOvertakesATrigger(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A stolen coordinator says in advance that it has sent a ticket. Then a new host takes its name.
+func TestAReceiptOfARemovedKeyHidesNoTicket(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		chat := &forgetful{name: "remembers"}
+		w.routes = []notify.Route{{To: chat}}
+		thief, honest := w.nodes[0], w.nodes[1]
+		lie := body{Alert: alertID(1).ToWire(), Action: "trigger", Destination: chat.name, State: uint8(store.Sent), Attempt: 1}
+		honest.receive(honest.p, wire.Seal(cluster, wire.KindPage, thief.name, w.keys[thief.name], wire.Marshal(lie)))
+
+		w.stop()
+		w.roster.Nodes[0].Key = roster.GenerateKey().Public()
+		honest.start()
+		sleep(time.Hour)
+
+		ticket := event(alertID(1))
+		ticket.Severity = notify.Warning
+		honest.set(ticket.Alert, notify.Send)
+		honest.store.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), ticket)}})
+		honest.p.Wake()
+		sleep(time.Minute)
+		want(t, "tickets", len(chat.got), 1)
+	})
 }

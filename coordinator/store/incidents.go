@@ -120,16 +120,17 @@ func cloneIncident(in api.Incident) api.Incident {
 	return in
 }
 
+// findIncident prefers an open incident. Only this coordinator opens them, whereas a closed one may be
+// another's false copy, which must not make an alert look over.
 func findIncident(all map[string]api.Incident, id string) (api.Incident, bool) {
-	if in, ok := all[id]; ok {
-		return cloneIncident(in), true
-	}
+	found, ok := all[id]
 	for _, in := range all {
-		if in.HasID(id) {
-			return cloneIncident(in), true
+		isBetter := !ok || in.Closed.IsZero() && !found.Closed.IsZero()
+		if isBetter && in.HasID(id) {
+			found, ok = in, true
 		}
 	}
-	return api.Incident{}, false
+	return cloneIncident(found), ok
 }
 
 // UpdateIncident changes a recent incident, and writes it in the background if it differs.
