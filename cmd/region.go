@@ -41,19 +41,19 @@ func newRegionAdd() *cobra.Command {
 yet. Like apply, it also signs any other change of the file.
 
 Copy NAME.join to its host, and run mailquorum join there. Then mailquorum apply
-admits the hosts. Keep the file private until then: it admits the first host that
-uses it. To revoke it, or to remove any region, delete its line and apply.
+admits the hosts. Keep the file private until then. If two hosts use it, apply admits
+neither. To revoke it, or to remove any region, delete its line and apply.
 
 The first call creates the signing key. A host that ran alone until then becomes
-the first region, and keeps its history. If the key is lost, run this with --new-key
-on one of the hosts, and join the others again. They keep their history too.`,
+the first region, and keeps its history. If the key is lost or stolen, run this with
+--new-key on one of the hosts, join the others again, and apply. They keep their history too.`,
 		RunE: o.run,
 	}
 
 	o.addFlags(cmd)
 	durationFlag(cmd, &o.validity, "expires", 24*time.Hour, "how long a new invitation is valid")
 	cmd.Flags().StringVar(&o.dir, "dir", ".", "`DIRECTORY` for the invitations")
-	cmd.Flags().BoolVar(&o.newKey, "new-key", false, "replace a signing key that is lost")
+	cmd.Flags().BoolVar(&o.newKey, "new-key", false, "replace a signing key that is lost or stolen")
 	return cmd
 }
 
@@ -218,8 +218,8 @@ func tryInvitation(cmd *cobra.Command, h thisHost, inv *setup.Invitation, wait t
 
 	err := setup.TryInvitation(ctx, network.Dial, inv)
 	if errors.Is(err, mesh.ErrRefused) {
-		return fmt.Errorf("the invitation was used, replaced or revoked: get a new one with `mailquorum region add %s`\n%w",
-			inv.Region, err)
+		return fmt.Errorf("the invitation was used, replaced or revoked: get a new one with `mailquorum region add %s`. "+
+			"If that region has a host which is not yours, see Lost host in the runbook\n%w", inv.Region, err)
 	}
 	if err != nil {
 		cmd.PrintErrf("No coordinator answers. One must run, with its TCP port open to this host:\n%v\n\n", err)

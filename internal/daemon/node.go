@@ -67,6 +67,7 @@ type process struct {
 
 	journal  *journal.Journal
 	store    *store.Store
+	claims   node.Claims
 	previous *plan // of the last run that started
 }
 
@@ -157,6 +158,7 @@ func (p *process) newNode(a *assembly) (err error) {
 		Roster:        plan.roster(),
 		Name:          plan.self.Name,
 		Key:           plan.key,
+		Claims:        &p.claims,
 		Bundles:       plan.latest,
 		ConfigState:   p.configState,
 		Expiring:      func() []wire.Credential { return expiringCredentials(plan.node) },

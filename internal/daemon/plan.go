@@ -207,7 +207,9 @@ func (pl *planner) planInCluster(s setup.State) (*plan, error) {
 		return p, nil
 	}
 
-	if s.Running != nil && !bundle.Equal(s.Running, pl.failed) {
+	// The host signed for itself while it was alone. A signing key that was replaced may have been stolen.
+	isTrusted := s.Running.IsSignedBy(s.Newest.Signer) || s.Running.IsSignedBy(s.Key.Public())
+	if isTrusted && !bundle.Equal(s.Running, pl.failed) {
 		n, err := pl.host.Load(s, s.Running)
 		if err == nil && n.Name == self.Name {
 			p.node = n

@@ -477,14 +477,18 @@ func TestAHostThatTrustsAnotherKeyIsShown(t *testing.T) {
 		b.must(signer.WriteConfig(withShop(smallFile, "")))
 		invitations, err := signer.Invite(b.Context(), setup.InviteOptions{NewKey: true})
 		b.must(err)
-		b.within(3*time.Minute, "another roster", func() bool { return b.nodeIn("us-east", "eu-west").Roster != "" })
+		b.within(3*time.Minute, "a refusal", func() bool { return b.nodeIn("us-east", "eu-west").Why == "it does not accept this node's key" })
+		if n := b.nodeIn("eu-west", "us-east"); !n.Joining || n.Fresh {
+			b.Errorf("the host with the new key shows %+v", n)
+		}
 
 		for _, inv := range invitations {
 			b.must(b.Hosts[inv.Region].Join(inv))
 		}
 		b.within(time.Minute, "all run the new key's version", b.allRun(invitations[0].Bundle.Version))
+		b.applyFrom(signer, setup.Options{})
 		b.awaitAllUp()
-		if n := b.nodeIn("us-east", "eu-west"); n.Roster != "" {
+		if n := b.nodeIn("us-east", "eu-west"); !n.Fresh || n.Why != "" {
 			b.Errorf("afterwards: %+v", n)
 		}
 	})

@@ -44,6 +44,7 @@ type Config struct {
 	Metrics  *telemetry.Metrics // nil: a new set
 	Log      *slog.Logger       // nil: discard; New adds the node's name
 	Claim    roster.PublicKey   // goes into each report; nil unless the node is joining
+	Claims   *Claims            // of the joining nodes; nil: a new set
 
 	// Bundles holds the signed configuration that this node spreads. Nil: it spreads none.
 	Bundles *bundle.Latest
@@ -118,6 +119,9 @@ func New(cfg Config) (*Node, error) {
 
 	if cfg.Metrics == nil {
 		cfg.Metrics = telemetry.NewMetrics("")
+	}
+	if cfg.Claims == nil {
+		cfg.Claims = &Claims{}
 	}
 	if cfg.ConfigState == nil {
 		cfg.ConfigState = func() wire.Config { return wire.Config{} }

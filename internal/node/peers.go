@@ -39,6 +39,8 @@ func newRefusals() refusals {
 
 // receiveReport puts a report on the board, and reports whether it was accepted.
 func (n *Node) receiveReport(e wire.Envelope, raw []byte) bool {
+	n.recordClaim(e)
+
 	now := time.Now()
 	n.mu.Lock()
 	entry, err := n.board.Accept(now, e, raw)
@@ -147,7 +149,7 @@ type Peer struct {
 	Member        bool          // the mesh believes that it is reachable
 	LinkError     string        // why there is no link to it, if that is known
 	ForeignRoster string        // hash of the roster that it uses now, if that is not ours
-	DuplicateKey  bool          // it has a twin, or signed two reports under one number within the last hour
+	DuplicateKey  bool          // it has a twin, shares its invitation, or signed two reports under one number within the last hour
 }
 
 // Peers returns the state of all nodes, this one included, in roster order.
@@ -182,7 +184,8 @@ func (n *Node) Peers(now time.Time) []Peer {
 		if f := n.refusals.rosters[p.Name]; !p.Fresh && now.Sub(f.heard) < n.Timing.Fresh {
 			p.ForeignRoster = f.hash
 		}
-		p.DuplicateKey = p.Report.HasTwin || now.Sub(n.refusals.duplicates[p.Name]) < duplicateShown
+		hasSignedTwice := now.Sub(n.refusals.duplicates[p.Name]) < duplicateShown
+		p.DuplicateKey = p.Report.HasTwin || hasSignedTwice || n.Claims.isContested(entry)
 		peers = append(peers, p)
 	}
 	return peers

@@ -48,21 +48,29 @@ func (s *signer) startTrials(ctx context.Context, problems map[string]string) er
 		return err
 	}
 
+	shared := s.findDuplicates(ctx)
 	for _, r := range states {
 		switch {
 		case r.Stage != Invited:
+		case r.duplicate || shared[r.Name]:
+			problems[r.Name] = s.revokeInvitation(r.Name, "two hosts have used its invitation, so neither is admitted")
 		case r.claim == nil:
 			problems[r.Name] = fmt.Sprintf("its host has not called (%s): join and start it, and apply again", r.Problem)
-		case r.duplicate:
-			problems[r.Name] = "two hosts use its invitation: remove the region and apply, then list and add it again"
 		case !bundle.CanSealTo(r.claim) || s.isListed(r.claim):
-			problems[r.Name] = "its host has no key of its own: stop mailquorum there, empty its state directory, and join again"
+			problems[r.Name] = s.revokeInvitation(r.Name, "its host has no key of its own: stop mailquorum there, and empty its state directory")
 		default:
 			fmt.Fprintf(s.Out, "%s has joined with the key %s.\n", r.Name, r.claim)
 			s.members.startTrial(r.Name, r.claim)
 		}
 	}
 	return s.signMembers()
+}
+
+// revokeInvitation takes a joining region out of the next version. It returns why, and what to do.
+func (s *signer) revokeInvitation(region, why string) string {
+	delete(s.members, region)
+	return fmt.Sprintf("%s. The invitation is revoked: run `mailquorum region add %s`, join with the new file, and start the host again",
+		why, region)
 }
 
 func (s *signer) isListed(key roster.PublicKey) bool {
@@ -80,7 +88,7 @@ func (s *signer) endTrials(ctx context.Context, onTrial []string, problems map[s
 	version := s.newest.Version
 	states, err := s.await(ctx, func(r RegionState) bool {
 		switch {
-		case r.refused == version:
+		case r.refused == version, r.Stage == OnTrial && r.duplicate:
 			return true
 		case r.Stage == OnTrial:
 			isProven := r.unproven == "" || s.Force
@@ -99,9 +107,13 @@ func (s *signer) endTrials(ctx context.Context, onTrial []string, problems map[s
 		broken = s.findBrokenLinks(ctx, onTrial)
 	}
 
+	shared := s.findDuplicates(ctx)
 	for _, r := range states {
 		doubt := cmp.Or(broken[r.Name], r.unproven)
 		switch {
+		case r.Stage == OnTrial && (r.duplicate || shared[r.Name]):
+			problems[r.Name] = s.revokeInvitation(r.Name, "two hosts have used its invitation, so neither is admitted. "+
+				"The first was on trial: unless it is yours, change the secrets of this region")
 		case r.Stage != OnTrial || r.Version != version: // its state says why
 		case doubt != "" && !s.Force:
 			problems[r.Name] = doubt + ". Then apply again, or add --force"

@@ -103,10 +103,12 @@ func (h Host) Apply(ctx context.Context, d *Draft, o Options) (Result, error) {
 	if len(moved) > 0 {
 		maps.Copy(problems, s.findBrokenLinks(ctx, moved))
 	}
-	for i, state := range states {
-		states[i].Problem = cmp.Or(problems[state.Name], state.Problem)
+
+	result := s.result(states)
+	for i, r := range result.Regions {
+		result.Regions[i].Problem = cmp.Or(problems[r.Name], r.Problem)
 	}
-	return s.result(states), err
+	return result, err
 }
 
 func (h Host) newSigner(d *Draft, o Options) (*signer, error) {

@@ -23,9 +23,10 @@ import (
 )
 
 const (
-	pollEvery   = 250 * time.Millisecond
-	callTimeout = 20 * time.Second // of a call from the signer, which may include Probe
-	maxCall     = 4 << 20          // bytes of a request or an answer
+	pollEvery    = 250 * time.Millisecond
+	callTimeout  = 20 * time.Second // of a call from the signer, which may include Probe
+	roundTimeout = 3 * time.Second  // of a round of calls, which a host that is off must not hold up
+	maxCall      = 4 << 20          // bytes of a request or an answer
 )
 
 // request is the signer's call to a node that listens. Each connection carries one, and its answer, as JSON.
@@ -332,8 +333,7 @@ func (c *cluster) survey(ctx context.Context) (best []RegionState, err error) {
 		}
 	}
 
-	// A host that is off must not hold up each round.
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
 
 	answers, err := c.callAll(ctx, true, false)
@@ -354,6 +354,22 @@ func (c *cluster) survey(ctx context.Context) (best []RegionState, err error) {
 		return best, nil
 	}
 	return nil, err
+}
+
+// findDuplicates returns the regions whose key or invitation two hosts use. It asks all nodes that listen,
+// because each of the two may have reached only some.
+func (c *cluster) findDuplicates(ctx context.Context) map[string]bool {
+	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
+	defer cancel()
+
+	regions := map[string]bool{}
+	answers, _ := c.callAll(ctx, false, false)
+	for _, a := range answers {
+		for _, name := range a.Duplicates {
+			regions[name] = true
+		}
+	}
+	return regions
 }
 
 func countHeard(states []RegionState) (n int) {

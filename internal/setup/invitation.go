@@ -22,7 +22,7 @@ const invitationFormat = 2
 type Invitation struct {
 	Region string
 	Bundle *bundle.Bundle    // the host trusts its signer from then on
-	Key    roster.PrivateKey // admits the first host that uses it; zero if the region has its host already
+	Key    roster.PrivateKey // admits one host, and none if two use it; zero if the region has its host already
 }
 
 type invitationFileContent struct {
@@ -106,11 +106,17 @@ func ReadInvitationFile(file string) (*Invitation, error) {
 
 // CheckJoin reports whether joining would change the host. The error says why it cannot join.
 func (h Host) CheckJoin(now time.Time, s State, inv *Invitation) (isNew bool, err error) {
-	self, _, isListed := s.Self(s.Newest)
+	// A thief may have signed what the former key has sent since the host joined, so that does not count.
 	known := s.Newest
+	isNewSigner := s.Invitation != nil && !known.IsSignedBy(inv.Bundle.Signer)
+	if isNewSigner {
+		known = s.Invitation.Bundle
+	}
+
+	self, _, isListed := s.Self(known)
 	isKnown := known != nil && known.Version >= inv.Bundle.Version
 	isOtherRegion := isListed && self.Name != inv.Region
-	keepsName := isKnown || self.OwnKey() != nil
+	keepsName := isKnown || isNewSigner || self.OwnKey() != nil
 	hasJoined := isListed && s.Invitation != nil
 
 	invited := inv.Node()

@@ -16,7 +16,7 @@ type InviteOptions struct {
 	Options
 	Regions  []string      // default: those without a host; with NewKey, all
 	Validity time.Duration // of a new invitation
-	NewKey   bool          // replace a signing key that is lost
+	NewKey   bool          // replace a signing key that is lost or stolen
 }
 
 // Invite applies the draft of a file with regions, with invitations for some of them. It does not wait
@@ -32,6 +32,9 @@ func (h Host) Invite(ctx context.Context, d *Draft, o InviteOptions) ([]*Invitat
 	}
 
 	own := s.state.RegionName("")
+	if o.NewKey {
+		own = s.state.Invitation.Region
+	}
 	if own != "" && s.state.Invitation == nil && d.File.Regions[own] == nil {
 		return nil, Result{}, fmt.Errorf("this host is the region %s: list it under regions in %s, as `%[1]s: {address: HOST}`",
 			own, h.File)
@@ -85,6 +88,10 @@ func (s *signer) findLastToInvite(ctx context.Context, mayReplaceKey bool) error
 
 	switch {
 	case s.last != nil:
+		if mayReplaceKey {
+			fmt.Fprintf(s.Out, "The signing key was NOT replaced, because it is still here. To replace it, move %s away, unset $%s, and run this again.\n",
+				s.KeyFile, SigningKeyVariable)
+		}
 		return nil
 	case isMember && !mayReplaceKey && s.isNewKey:
 		return s.missingKeyError()
@@ -95,11 +102,29 @@ func (s *signer) findLastToInvite(ctx context.Context, mayReplaceKey bool) error
 	case s.state.Newest == nil && !s.isNewKey:
 		return fmt.Errorf("%s is missing (to start a new monitor, delete the signing key), and %w",
 			s.appliedPath(), unreachable)
+	case mayReplaceKey:
+		s.distrustFormerKey(time.Now())
+		return nil
 	}
 
 	s.last = s.state.Newest
 	s.members = MembershipOf(s.last)
 	return nil
+}
+
+// distrustFormerKey makes a new signing key follow this host's newest version, which a thief may have signed.
+// Any key in it may be the thief's, so this host is the only member, and all others must join again.
+func (s *signer) distrustFormerKey(now time.Time) {
+	joined := s.state.Invitation
+	s.members = Membership{joined.Region: {Key: s.state.Key.Public()}}
+
+	last := *s.state.Newest
+	last.Rosters = nil
+	last.Roster = &roster.Roster{Cluster: joined.Bundle.Roster.Cluster, Services: last.Roster.Services}
+
+	// No true count reaches the number of seconds since 1970, and from there it cannot overflow.
+	last.Version = min(last.Version, uint64(now.Unix()))
+	s.last = &last
 }
 
 // deliver gives the newest version to this host, if it is the region own, and to the coordinators that answer.
