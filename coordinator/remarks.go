@@ -111,12 +111,22 @@ func isSignedByMember(ro *roster.Roster, r store.Remark) bool {
 	return err == nil && e.Node == r.Signer && json.Unmarshal(e.Body, &signed) == nil && signed.ID == r.ID
 }
 
-// endSilencesOfRemovedHosts ends the silences and maintenance that are not over, and whose signer has left
-// the roster. That host may have been stolen, and nobody can tell its true remarks from the false ones.
+// runOut is within what time a removed host's silence or maintenance must end to be left to run out. A host
+// may be lost and replaced in the middle of a maintenance window, which must then page nobody.
+const runOut = 2 * time.Hour
+
+// staysInForce reports whether a saved remark still counts, whoever has signed it.
+func (rs *remarks) staysInForce(now time.Time, r store.Remark) bool {
+	isNearlyOver := !r.From.After(now) && r.Until.Sub(now) <= runOut
+	return isNearlyOver || isSignedByMember(rs.Node.Roster, r)
+}
+
+// endSilencesOfRemovedHosts ends the long and the future silences and maintenance whose signer has left the
+// roster. That host may have been stolen, and nobody can tell its true remarks from the false ones.
 func (rs *remarks) endSilencesOfRemovedHosts() {
 	now := time.Now().UTC().Truncate(time.Second)
 	for _, r := range rs.listSilences() {
-		if r.IsFromFile() || !now.Before(r.Until) || isSignedByMember(rs.Node.Roster, r) {
+		if r.IsFromFile() || !now.Before(r.Until) || rs.staysInForce(now, r) {
 			continue
 		}
 
@@ -342,14 +352,14 @@ func (rs *remarks) takeQuota(now time.Time, r store.Remark) bool {
 }
 
 // publishSaved shares the recent remarks with nodes that may have missed them. Nobody accepts the signature
-// of a former coordinator, so this one signs anew what still matters: the end of a silence that would hold
-// otherwise, and the silence of a host that has become an agent.
+// of a former coordinator, so this one signs anew what still matters: the silences that stay in force, and
+// their ends. Otherwise a replacement would page during a maintenance window.
 func (rs *remarks) publishSaved() {
 	now := time.Now()
 	pending := map[string]bool{}
 	all := rs.Store.ListRemarks()
 	for _, r := range all {
-		pending[r.ID] = r.Kind != api.Drill && now.Before(r.Until) && isSignedByMember(rs.Node.Roster, r)
+		pending[r.ID] = r.Kind != api.Drill && now.Before(r.Until) && rs.staysInForce(now, r)
 	}
 
 	for _, r := range all {

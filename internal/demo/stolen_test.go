@@ -191,6 +191,26 @@ func TestSilencesEndWithTheHostThatSignedThem(t *testing.T) {
 	})
 }
 
+// A host is lost and replaced in the middle of a window that was entered there.
+func TestAWindowThatIsUnderWayOutlastsItsHost(t *testing.T) {
+	inBubble(t, smallFile, func(b *bubble) {
+		now := time.Now()
+		_, err := b.coordinator("ap-south").AddRemark(api.Remark{Kind: api.Maintenance, Author: "ann", From: now, Until: now.Add(time.Hour)})
+		b.must(err)
+		time.Sleep(time.Minute)
+
+		b.replaceHost()
+		b.closeSMTP()
+		time.Sleep(10 * time.Minute)
+		for region, c := range b.Coordinators() {
+			if len(c.Status().Silences) != 1 {
+				b.Errorf("%s does not know the window", region)
+			}
+		}
+		b.wantNoPage()
+	})
+}
+
 // The first host was a quorum while it was alone. Its key replays the version of that time, and
 // reports an outage under that roster.
 func TestAnOldRosterIsNoQuorum(t *testing.T) {
