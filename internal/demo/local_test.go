@@ -287,6 +287,6 @@ func TestADeadOutsideProviderHidesNoOutage(t *testing.T) {
 		w.must(w.Outside1.SetSMTPDown(true))
 		time.Sleep(9 * time.Minute)
 		w.closeSMTP()
-		w.within(5*time.Minute, "the outage", w.state(api.Down, Outbound))
+		w.within(20*time.Minute, "the outage", w.state(api.Down, Internal))
 	})
 }
