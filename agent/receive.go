@@ -31,6 +31,7 @@ type mailbox struct {
 }
 
 func (a *Agent) addMailbox(c reader.Config) error {
+	c.Keys = a.tagKeys
 	c.Backoff = cmp.Or(c.Backoff, readBackoff(a.timing))
 	c.Refused = cmp.Or(c.Refused, min(10*c.Backoff, a.timing.Upkeep*5/4))
 	c.LoginGap = cmp.Or(c.LoginGap, a.timing.Negligible)

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"html"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -45,7 +46,7 @@ func decodeParts(entity []byte, depth int) (parts []part) {
 	case "base64":
 		body, _ = base64.StdEncoding.AppendDecode(nil, bytes.Join(bytes.Fields(body), nil)) // keeps the valid start
 	case "quoted-printable": // mime/quotedprintable would stop at the first malformed line
-		body = []byte(decodeEscapes(quotedPrintableEscape, softLineBreak.ReplaceAllString(string(body), "")))
+		body = decodeEscapes(quotedPrintable, body)
 	}
 	return []part{{typ, body}}
 }
@@ -70,9 +71,8 @@ func cutParts(body []byte, boundary string) (parts [][]byte) {
 }
 
 var (
-	softLineBreak = regexp.MustCompile(`=[ \t]*\r?\n`)
-	htmlBreak     = regexp.MustCompile(`(?i)<(?:br|/p|/div|/tr|/h\d)\b[^<>]*>`)
-	htmlMarkup    = regexp.MustCompile(`<[^<>]*>`)
+	htmlBreak  = regexp.MustCompile(`(?i)<(?:br|/p|/div|/tr|/h\d)\b[^<>]*>`)
+	htmlMarkup = regexp.MustCompile(`<[^<>]*>`)
 )
 
 // stripHTML returns the text of a page, roughly.
@@ -85,17 +85,53 @@ func stripHTML(page []byte) []byte {
 // (RFC 2045 section 6.8), but some software writes 60 or 64.
 const minBase64Line = 60
 
-var (
-	quotedPrintableEscape = regexp.MustCompile(`=[[:xdigit:]]{2}`)  // RFC 2045 section 6.7
-	xtextEscape           = regexp.MustCompile(`\+[[:xdigit:]]{2}`) // RFC 3461 section 4
+// The signs with which an escape begins.
+const (
+	quotedPrintable = '=' // RFC 2045 section 6.7
+	xtext           = '+' // RFC 3461 section 4
 )
 
-// decodeEscapes replaces each match, a sign and two hexadecimal digits, with its byte.
-func decodeEscapes(escape *regexp.Regexp, s string) string {
-	return escape.ReplaceAllStringFunc(s, func(match string) string {
-		b, _ := hex.DecodeString(match[1:])
-		return string(b)
-	})
+// decodeEscapes replaces each sign and two hexadecimal digits with their byte, and removes the soft line
+// breaks of quoted-printable. It may return text itself.
+func decodeEscapes(sign byte, text []byte) []byte {
+	if bytes.IndexByte(text, sign) < 0 {
+		return text
+	}
+
+	out := make([]byte, 0, len(text))
+	for i := 0; i < len(text); i++ {
+		c := text[i]
+		if c != sign {
+			out = append(out, c)
+			continue
+		}
+
+		rest := text[i+1:]
+		if len(rest) >= 2 && hexDigits[rest[0]] && hexDigits[rest[1]] {
+			out, _ = hex.AppendDecode(out, rest[:2])
+			i += 2
+		} else if n := lineEndLength(rest); sign == quotedPrintable && n > 0 {
+			i += n
+		} else {
+			out = append(out, c)
+		}
+	}
+	return out
+}
+
+var hexDigits = newByteSet("0123456789abcdefABCDEF")
+
+// lineEndLength returns the length of the white space and the line feed with which text begins, or 0.
+func lineEndLength(text []byte) int {
+	for i, c := range text {
+		if c == '\n' {
+			return i + 1
+		}
+		if c != ' ' && c != '\t' && c != '\r' {
+			break
+		}
+	}
+	return 0
 }
 
 // decodeBody decodes a body whose structure is unknown, such as a quoted or forwarded mail. It decodes
@@ -110,17 +146,16 @@ func decodeBody(body []byte) []byte {
 		}
 	}
 
-	for line := range strings.Lines(string(body)) {
-		line = strings.TrimRight(line, " \t\r\n")
-		canBeBase64 := line != "" && (len(encoded) > 0 || len(line) >= minBase64Line)
-		if canBeBase64 && strings.Trim(line, alnum+"+/=") == "" {
+	for line := range bytes.Lines(body) {
+		line = bytes.TrimRight(line, " \t\r\n")
+		canBeBase64 := len(line) > 0 && (len(encoded) > 0 || len(line) >= minBase64Line)
+		if canBeBase64 && isBase64(line) {
 			encoded = append(encoded, line...)
 			continue
 		}
 
 		flush()
-		line = strings.TrimSuffix(line+"\n", "=\n") // a soft line break
-		out = append(out, decodeEscapes(quotedPrintableEscape, line)...)
+		out = append(out, decodeEscapes(quotedPrintable, append(slices.Clip(line), '\n'))...)
 	}
 	flush()
 	return out

@@ -6,8 +6,12 @@ import (
 	"strings"
 )
 
-// maxProse limits the text for people that is searched for a reason, in bytes.
-const maxProse = 32 << 10
+// Limits for a DSN. Every server on a canary's path knows a valid tag, so they bound the cost of its bounce too.
+const (
+	maxProse      = 32 << 10 // bytes of the text for people that is searched for a reason
+	maxStatus     = 8 << 10  // bytes of all status parts; a canary has one recipient, who takes less than 2 KiB
+	maxRecipients = 16       // addresses that are looked for in the text for people
+)
 
 // DSN is a delivery status notification (RFC 3464), usually a bounce. Anybody can send one:
 // trust it only if Key.Verify accepts one of its tags.
@@ -25,10 +29,8 @@ type DSN struct {
 // Failed reports whether the mail bounced for good.
 func (d DSN) Failed() bool { return d.Action == "failed" }
 
-// LooksLikeDSN reports whether a mail with this header may be a DSN, so that its body is
-// worth fetching.
-func LooksLikeDSN(header []byte) bool {
-	h := parseHeader(header)
+// looksLikeDSN reports whether a mail with this header may be a DSN.
+func (h fieldList) looksLikeDSN() bool {
 	if typ, params := h.contentType(); typ == "multipart/report" {
 		kind := strings.ToLower(params["report-type"])
 		return kind == "" || kind == "delivery-status" // not a read receipt or a complaint
@@ -71,6 +73,8 @@ func (h fieldList) referredTags() []string {
 }
 
 // ReadDSN parses the first MaxTextSize bytes of a mail as a DSN, and returns false for other mail.
+// It is too slow for a stranger's mail: call SearchTags first.
+//
 // It decodes the parts once, and looks for tags and the reason in all of them: servers rewrite the
 // returned header, and often give their reason only in the text for people.
 //
@@ -79,11 +83,11 @@ func (h fieldList) referredTags() []string {
 // own recipient (VERP).
 func ReadDSN(mail []byte) (DSN, bool) {
 	mail = mail[:min(len(mail), MaxTextSize)]
-	if !LooksLikeDSN(mail) {
+	header := parseHeader(mail)
+	if !header.looksLikeDSN() {
 		return DSN{}, false
 	}
 
-	header := parseHeader(mail)
 	r := dsnParser{}
 	for _, t := range header.referredTags() {
 		if strings.HasPrefix(t, tagInReturnPath.prefix) {
@@ -125,6 +129,7 @@ func ReadDSN(mail []byte) (DSN, bool) {
 type dsnParser struct {
 	DSN
 	hasStatus    bool     // it has a status part, which may be empty
+	statusBytes  int      // read so far
 	returned     bool     // the header of the returned mail was found
 	returnsOther bool     // that header is not a canary's
 	mentioned    []string // tags from anywhere: the bounce of a reply to the canary has them too
@@ -140,8 +145,10 @@ func (r *dsnParser) readPart(p part) {
 
 	switch p.typ {
 	case "message/delivery-status", "message/global-delivery-status":
+		content := p.content[:min(len(p.content), maxStatus-r.statusBytes)]
 		r.hasStatus = true
-		r.readStatus(p.content)
+		r.statusBytes += len(content)
+		r.readStatus(content)
 	case "message/rfc822", "message/global", "text/rfc822-headers", "message/rfc822-headers", "message/global-headers":
 		r.readHeader(bytes.TrimLeft(p.content, "\r\n"))
 	case "text/html":
@@ -165,7 +172,7 @@ func (r *dsnParser) readStatus(content []byte) {
 		for _, f := range parseHeader(block) {
 			switch f.name {
 			case "original-envelope-id":
-				r.addTags(FindTags(decodeEscapes(xtextEscape, f.value), maxTags))
+				r.addTags(findTagsInXtext(f.value))
 			case "reporting-mta":
 				r.Reporter = typedValue(f.value)
 			case "action":
@@ -173,7 +180,7 @@ func (r *dsnParser) readStatus(content []byte) {
 			case "status":
 				rcpt.Status = parseEnhancedCode(f.value)
 			case "original-recipient":
-				r.mentioned = append(r.mentioned, FindTags(decodeEscapes(xtextEscape, f.value), maxTags)...)
+				r.mentioned = append(r.mentioned, findTagsInXtext(f.value)...)
 			case "final-recipient":
 				rcpt.Recipient = typedValue(f.value)
 			case "remote-mta":
@@ -211,6 +218,10 @@ func (r *dsnParser) readStatus(content []byte) {
 	}
 }
 
+func findTagsInXtext(value string) []string {
+	return FindTags(string(decodeEscapes(xtext, []byte(value))), maxTags)
+}
+
 // typedValue returns the cleaned value of a field such as "rfc822; a@b" (RFC 3464 section 2.1.2).
 func typedValue(value string) string {
 	if _, v, ok := strings.Cut(value, ";"); ok {
@@ -237,7 +248,7 @@ func (r *dsnParser) readText(text []byte) {
 		block, rest := CutHeader(text)
 		r.readHeader(block)
 		if !r.returned && len(r.prose) < maxProse {
-			r.prose = append(r.prose, block[:min(len(block), maxProse)]...)
+			r.prose = append(r.prose, block[:min(len(block), maxProse-len(r.prose))]...)
 			r.prose = append(r.prose, '\n')
 		}
 		text = rest
@@ -278,6 +289,7 @@ func (r *dsnParser) inferAction(header fieldList) bool {
 
 	r.Prose = true
 	r.to = append(r.to, header.values("x-failed-recipients")...)
+	r.to = r.to[:min(len(r.to), maxRecipients)]
 	r.Action = "failed"
 	if delayWords.MatchString(header.get("subject")) || delayWords.Match(r.prose) {
 		r.Action = "delayed"

@@ -64,21 +64,45 @@ func (r Reply) hasCode() bool { return r.Code != 0 || r.Enhanced != "" }
 // recipientText returns the text from the line that names the recipient to the returned mail.
 // It skips a quoted To field, unless only that names the recipient.
 func (r *dsnParser) recipientText(text string) string {
+	lowered := lowerASCII(text)
 	for _, to := range append(r.to, r.Recipient) {
-		if to == "" {
-			continue
-		}
-
-		pattern := regexp.MustCompile(`(?i)(\bto: *<?)?` + regexp.QuoteMeta(strings.ToValidUTF8(to, "\uFFFD")))
-		named := pattern.FindAllStringSubmatchIndex(text, 8)
-		for _, at := range named {
-			if at[2] < 0 || len(named) == 1 {
-				text, _, _ = strings.Cut(text[strings.LastIndexByte(text[:at[0]], '\n')+1:], "\n--")
-				return collapseSpaces(text)
-			}
+		if at := findRecipient(lowered, lowerASCII(to)); at >= 0 {
+			text, _, _ = strings.Cut(text[strings.LastIndexByte(text[:at], '\n')+1:], "\n--")
+			return collapseSpaces(text)
 		}
 	}
 	return ""
+}
+
+// findRecipient returns where text names an address outside of a To field, or -1. It tries the first
+// 8 mentions, and takes a To field if that is the only one.
+func findRecipient(text, address string) int {
+	pieces := strings.SplitN(text, address, 8+1)
+	if address == "" || len(pieces) == 1 {
+		return -1
+	}
+
+	at := 0
+	for _, before := range pieces[:len(pieces)-1] {
+		at += len(before)
+		if len(pieces) == 2 || !toField.MatchString(before[max(0, len(before)-32):]) {
+			return at
+		}
+		at += len(address)
+	}
+	return -1
+}
+
+// toField matches the text before the address in a To field.
+var toField = regexp.MustCompile(`\bto: *<?$`)
+
+// lowerASCII is like strings.ToLower, but moves no byte.
+func lowerASCII(s string) string {
+	b := []byte(s)
+	for i, c := range b {
+		b[i] = lower(c)
+	}
+	return string(b)
 }
 
 // replyPatterns find a negative reply in a sentence, the surest pattern first:

@@ -170,7 +170,7 @@ func TestDiagnostic(t *testing.T) {
 
 func TestUnxtext(t *testing.T) {
 	for in, want := range map[string]string{"a+2Bb+3D": "a+b=", "+": "+", "+g0": "+g0", "x+4": "x+4"} {
-		if got := decodeEscapes(xtextEscape, in); got != want {
+		if got := string(decodeEscapes(xtext, []byte(in))); got != want {
 			t.Errorf("%q: %q, want %q", in, got, want)
 		}
 	}

@@ -1,7 +1,6 @@
 package probes
 
 import (
-	"bytes"
 	"mime"
 	"regexp"
 	"slices"
@@ -12,7 +11,7 @@ import (
 // net/mail it never refuses one: a malformed line must not hide a canary or a bounce.
 const (
 	maxHeaderBytes = 128 << 10 // of the whole header
-	maxFields      = 1000      // header fields
+	maxFields      = 1000      // header fields, malformed ones included
 	maxFieldBytes  = 4 << 10   // of one field's value, unfolded
 )
 
@@ -26,23 +25,49 @@ type fieldList []field
 // skips malformed lines and accepts both CRLF and LF.
 func parseHeader(mail []byte) fieldList {
 	header, _ := CutHeader(mail[:min(len(mail), maxHeaderBytes)])
-	lines := strings.Split(string(header), "\n")
 
 	var fields fieldList
-	for len(lines) > 0 && len(fields) < maxFields {
-		name, first, ok := strings.Cut(lines[0], ":")
-		parts := []string{strings.TrimSuffix(first, "\r")}
-		for lines = lines[1:]; len(lines) > 0 && strings.IndexAny(lines[0], " \t") == 0; lines = lines[1:] {
-			parts = append(parts, strings.TrimLeft(strings.TrimSuffix(lines[0], "\r"), " \t"))
-		}
+	rest := string(header)
+	for n := 0; n < maxFields && rest != ""; n++ {
+		var folded string
+		folded, rest = cutField(rest)
 
+		name, value, ok := strings.Cut(folded, ":")
 		name = strings.TrimRight(name, " \t") // obsolete syntax, RFC 5322 section 4.5
 		if ok && isFieldName(name) {
-			value := strings.Join(parts, " ")
-			fields = append(fields, field{strings.ToLower(name), strings.TrimSpace(value[:min(len(value), maxFieldBytes)])})
+			fields = append(fields, field{strings.ToLower(name), unfold(value)})
 		}
 	}
 	return fields
+}
+
+// cutField splits a header behind its first line and the indented lines that follow that.
+func cutField(header string) (folded, rest string) {
+	for i := 0; i < len(header)-1; i++ {
+		if header[i] == '\n' && header[i+1] != ' ' && header[i+1] != '\t' {
+			return header[:i], header[i+1:]
+		}
+	}
+	return header, ""
+}
+
+// unfold returns the first maxFieldBytes of a value on one line.
+func unfold(folded string) string {
+	value, more, _ := strings.Cut(folded, "\n")
+	value = strings.TrimSuffix(value, "\r")
+
+	if more != "" {
+		joined := []byte(value)
+		for line := range strings.SplitSeq(more, "\n") {
+			if len(joined) >= maxFieldBytes {
+				break
+			}
+			joined = append(joined, ' ')
+			joined = append(joined, strings.TrimLeft(strings.TrimSuffix(line, "\r"), " \t")...)
+		}
+		value = string(joined)
+	}
+	return strings.TrimSpace(value[:min(len(value), maxFieldBytes)])
 }
 
 func isFieldName(name string) bool {
@@ -93,12 +118,18 @@ func (h fieldList) contentType() (typ string, params map[string]string) {
 
 // CutHeader splits at the first empty line, which it drops.
 func CutHeader(b []byte) (header, rest []byte) {
-	at := 0
-	for line := range bytes.Lines(b) {
-		if string(bytes.TrimLeft(line, "\r")) == "\n" {
-			return b[:at], b[at+len(line):]
+	start := 0 // of the line
+	isEmpty := true
+	for i, c := range b {
+		switch {
+		case c == '\n' && isEmpty:
+			return b[:start], b[i+1:]
+		case c == '\n':
+			start = i + 1
+			isEmpty = true
+		case c != '\r':
+			isEmpty = false
 		}
-		at += len(line)
 	}
 	return b, nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -37,7 +38,7 @@ type Message struct {
 // small alphabet, so that no configuration can inject a header field.
 func (m Message) Validate() error {
 	switch {
-	case !strings.HasPrefix(m.Tag, tagInMessage.prefix) || tagPattern.FindString(m.Tag) != m.Tag:
+	case !strings.HasPrefix(m.Tag, tagInMessage.prefix) || !slices.Equal(FindTags(m.Tag, 1), []string{m.Tag}):
 		return errors.New("message: malformed tag")
 	case !ValidAddress(m.From):
 		return fmt.Errorf("message: from: %q is not a plain address", Clean(m.From))

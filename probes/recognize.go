@@ -48,6 +48,13 @@ func TagsIn(header []byte) (tags []string) {
 	return tags
 }
 
+// NeedsText reports whether a mail without a tag in its header may be a canary or a bounce, so that its
+// text is worth fetching and searching.
+func NeedsText(header []byte, senders []string) bool {
+	h := parseHeader(header)
+	return h.looksLikeDSN() || h.looksLikeCanary(senders)
+}
+
 // LooksLikeCanary reports whether a mail without a tag in its header may still be a canary,
 // so that TagsInBody should search it. Some gateways replace the Message-ID and drop unknown
 // fields, and forwarding writes a new header.
@@ -55,7 +62,10 @@ func TagsIn(header []byte) (tags []string) {
 // The mail must come from one of the senders or have a canary's subject. Replies and
 // bounces do not count, although they quote subject and text.
 func LooksLikeCanary(header []byte, senders []string) bool {
-	h := parseHeader(header)
+	return parseHeader(header).looksLikeCanary(senders)
+}
+
+func (h fieldList) looksLikeCanary(senders []string) bool {
 	for _, value := range h.values("auto-submitted") {
 		if !strings.EqualFold(value, "auto-generated") {
 			return false
@@ -64,7 +74,7 @@ func LooksLikeCanary(header []byte, senders []string) bool {
 
 	direct, forwarded := matchSubject(h.get("subject"))
 	if forwarded {
-		return !LooksLikeDSN(header)
+		return !h.looksLikeDSN()
 	}
 
 	typ, _ := h.contentType()
@@ -74,7 +84,7 @@ func LooksLikeCanary(header []byte, senders []string) bool {
 	if h.isFrom(senders) {
 		return true
 	}
-	return direct && !LooksLikeDSN(header)
+	return direct && !h.looksLikeDSN()
 }
 
 // isReply reports whether the mail answers or forwards another one.
@@ -125,10 +135,13 @@ var (
 	replyPrefix   = regexp.MustCompile(`(?i)^(?:re|fwd?):`)
 )
 
+// maxSubject limits the start of a subject that is matched, in bytes. Ours have less than 150 before encoding.
+const maxSubject = 1 << 10
+
 // matchSubject reports whether s is a canary's subject, either direct or forwarded. It
 // ignores the marks of gateways.
 func matchSubject(s string) (direct, forwarded bool) {
-	m := canarySubject.FindStringSubmatch(collapseSpaces(decodeWords(s)))
+	m := canarySubject.FindStringSubmatch(collapseSpaces(decodeWords(s[:min(len(s), maxSubject)])))
 	if m == nil {
 		return false, false
 	}

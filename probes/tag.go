@@ -1,12 +1,14 @@
 package probes
 
 import (
+	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -38,9 +40,6 @@ const (
 	// maxTags limits the tags that are taken from one message.
 	maxTags = 8
 )
-
-// tagPattern matches a tag of any form, in lower case.
-var tagPattern = regexp.MustCompile(`mq(?:1-[0-9a-v]{26}-[0-9a-v]{26}|[tr]-[0-9a-v]{26}-[0-9a-v]{13})`)
 
 // Key authenticates the tags of one agent. It never leaves the agent and prints as "<secret>".
 type Key struct{ secret [sha256.Size]byte }
@@ -104,7 +103,7 @@ func (k Key) Verify(tag string) (ID, bool) {
 	}
 
 	for _, f := range tagForms {
-		if hmac.Equal([]byte(tag), []byte(k.tag(f, id))) {
+		if strings.HasPrefix(tag, f.prefix) && hmac.Equal([]byte(tag), []byte(k.tag(f, id))) {
 			return id, true
 		}
 	}
@@ -113,8 +112,70 @@ func (k Key) Verify(tag string) (ID, bool) {
 
 // FindTags returns the first distinct tags in text, in lower case and at most limit.
 // Anybody may have made them: check them with Key.Verify.
-func FindTags(text string, limit int) []string {
-	return appendTags(nil, tagPattern.FindAllString(strings.ToLower(text), -1), limit)
+func FindTags(text string, limit int) (tags []string) {
+	for tag := range eachTag([]byte(text)) {
+		if len(tags) >= limit {
+			break
+		}
+		tags = appendTags(tags, []string{string(tag)}, limit)
+	}
+	return tags
+}
+
+// eachTag yields all that has the shape of a tag, in lower case. It reuses the slice that it yields.
+func eachTag(text []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		var tag []byte
+		for i := 0; i+macStart < len(text); i++ {
+			if text[i+idStart-1] != '-' || text[i+macStart-1] != '-' || lower(text[i]) != 'm' {
+				continue
+			}
+			n := tagLength(text[i:])
+			if n == 0 {
+				continue
+			}
+
+			tag = tag[:0]
+			for _, c := range text[i : i+n] {
+				tag = append(tag, lower(c))
+			}
+			if !yield(tag) {
+				return
+			}
+			i += n - 1
+		}
+	}
+}
+
+// tagLength returns the length of the tag with which text begins, or 0. The caller has checked the hyphens.
+func tagLength(text []byte) int {
+	for _, f := range tagForms {
+		n := macStart + tagEncoding.EncodedLen(f.mac)
+		hasPrefix := len(text) >= n && bytes.EqualFold(text[:len(f.prefix)], []byte(f.prefix))
+		if hasPrefix && isBase32(text[idStart:][:idChars]) && isBase32(text[macStart:n]) {
+			return n
+		}
+	}
+	return 0
+}
+
+var base32Chars = newByteSet("0123456789abcdefghijklmnopqrstuvABCDEFGHIJKLMNOPQRSTUV")
+
+func isBase32(text []byte) bool {
+	for _, c := range text {
+		if !base32Chars[c] {
+			return false
+		}
+	}
+	return true
+}
+
+// lower returns an ASCII letter in lower case, and any other byte unchanged.
+func lower(c byte) byte {
+	if 'A' <= c && c <= 'Z' {
+		return c + 'a' - 'A'
+	}
+	return c
 }
 
 // appendTags appends the tags that list lacks, until it has limit of them.
@@ -133,7 +194,7 @@ func appendTags(list, tags []string, limit int) []string {
 func NewTagRedactor(text string) Redactor {
 	var secrets []string
 	for _, tag := range FindTags(text, maxTags) {
-		raw, _ := tagEncoding.DecodeString(tag[macStart:]) // tagPattern has checked it
+		raw, _ := tagEncoding.DecodeString(tag[macStart:]) // FindTags has checked it
 		secrets = append(secrets, tag[macStart:], hex.EncodeToString(raw))
 	}
 	return NewRedactor(secrets...)

@@ -4,6 +4,8 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -153,8 +155,8 @@ func FuzzFindTags(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string, limit int) {
 		limit = max(0, min(limit, 20))
 		tags := FindTags(text, limit)
-		if len(tags) > limit {
-			t.Fatalf("%d tags of at most %d", len(tags), limit)
+		if want := appendTags(nil, tagPattern.FindAllString(lowerASCII(text), -1), limit); !slices.Equal(tags, want) {
+			t.Fatalf("found %q, want %q", tags, want)
 		}
 		for _, tag := range tags {
 			if !isTag(tag) || !strings.Contains(strings.ToLower(text), tag) {
@@ -226,6 +228,9 @@ func TestWhatIsShownHasNoWholeTag(t *testing.T) {
 		}
 	}
 }
+
+// tagPattern is the slow twin of eachTag.
+var tagPattern = regexp.MustCompile(`mq(?:1-[0-9a-v]{26}-[0-9a-v]{26}|[tr]-[0-9a-v]{26}-[0-9a-v]{13})`)
 
 func isTag(s string) bool { return s != "" && tagPattern.FindString(s) == s }
 

@@ -145,6 +145,7 @@ func Run(ctx context.Context, opt Options) []Result {
 	var readers sync.WaitGroup
 	for _, mc := range opt.Mailboxes {
 		mc.Senders = agent.SenderAddresses(opt.Routes)
+		mc.Keys = []probes.Key{c.key}
 		box := newMailbox(mc)
 		box.Reader = agent.NewReader(mc, c.newHandler(mc.Name, box))
 		c.mailboxes[mc.Name] = box

@@ -48,7 +48,7 @@ func (w *world) watch() *watched { return w.watchShared(false) }
 func (w *world) watchShared(shared bool) *watched {
 	m := &watched{t: w.T}
 	c := w.cfg
-	m.Mailbox = NewMailbox(reader.Config{Address: c.Address, Username: c.Username, Tokens: c.Tokens, TLSConfig: c.TLSConfig, Dial: c.Dial, Senders: []string{c.Username}, Shared: shared}, reader.Handler{
+	m.Mailbox = NewMailbox(reader.Config{Address: c.Address, Username: c.Username, Tokens: c.Tokens, TLSConfig: c.TLSConfig, Dial: c.Dial, Senders: []string{c.Username}, Keys: []probes.Key{ownKey}, Shared: shared}, reader.Handler{
 		Seen: func(s []reader.Sighting) []bool {
 			m.record(func() { m.log.seen = append(m.log.seen, s...) })
 			return []bool{slices.ContainsFunc(s[0].Tags, func(tag string) bool { _, ok := ownKey.Verify(tag); return ok })}

@@ -156,7 +156,7 @@ func (s *session) deliverMessages(ctx context.Context, f *folder, msgs []message
 			if wantsText && !f.isPostponed(msg.uid) {
 				needText = append(needText, msg.uid)
 			}
-		case probes.LooksLikeDSN(msg.content) || probes.LooksLikeCanary(msg.content, s.m.cfg.Senders):
+		case probes.NeedsText(msg.content, s.m.cfg.Senders):
 			needText = append(needText, msg.uid)
 			tagless = append(tagless, msg.uid)
 		}

@@ -351,8 +351,8 @@ func TestAnotherRegionsBounceIsNotForeignMail(t *testing.T) {
 			"--b\r\nContent-Type: message/rfc822\r\n\r\n"
 		w.put("INBOX", slices.Concat([]byte(head), canary(probes.NewKey([]byte("another region")), 1), []byte("\r\n--b--\r\n")))
 		w.start(nil)
-		if w.last().DSN == nil {
-			t.Fatal("the mail was not read as a bounce")
+		if s := w.last(); len(s.Tags) != 1 || s.DSN != nil {
+			t.Fatalf("want its tag, and nothing else read: %v, %+v", s.Tags, s.DSN)
 		}
 
 		if err := w.p.EmptyFolder("agent1", "INBOX"); err != nil {

@@ -107,7 +107,7 @@ func inScript(t *testing.T, serve func(*script), test func(w *world)) {
 
 func (w *world) config() reader.Config {
 	cfg := reader.Config{Name: "box", Address: host + ":993", Username: "agent1", Password: secret.New("secret-1"),
-		Dial: w.net.Dial("agent.test"), Log: w.logger, Senders: []string{"a@x.test"}}
+		Dial: w.net.Dial("agent.test"), Log: w.logger, Senders: []string{"a@x.test"}, Keys: []probes.Key{ours}}
 	if w.p != nil {
 		cfg.TLSConfig = &tls.Config{RootCAs: w.p.RootCAs()}
 	} else {

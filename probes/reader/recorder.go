@@ -122,7 +122,7 @@ func (r *Recorder) RecordMail(f *Folder, mails []Sighting) []Owner {
 		if r.login.hasScanned && f.Role != Sent {
 			r.login.shownMail = Latest(r.login.shownMail, s.At)
 		}
-		s.identify(r.cfg.Senders)
+		s.identify(r.cfg)
 	}
 
 	owners := make([]Owner, len(mails))

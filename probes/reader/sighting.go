@@ -16,32 +16,41 @@ type Sighting struct {
 
 	UID         uint32    // RFC 9051 section 2.3.1.1
 	UIDValidity uint32    // likewise
-	Internal    time.Time // INTERNALDATE: the server's clock
+	Internal    time.Time // INTERNALDATE: the server's clock; zero unless it is plausible
 	At          time.Time // when the server announced it: our clock, with a monotonic reading
 	Absent      time.Time // when a poll last showed that it was not there; zero if none has
 
 	Size   int64       // RFC822.SIZE in bytes
 	Header []byte      // at most 64 KiB; the handler may keep it
 	Text   []byte      // the start of the whole mail if a canary's header was not enough, else nil
-	Tags   []string    // unverified, from the header or else from the text
-	DSN    *probes.DSN // nil unless the message is a delivery status notification
+	Tags   []string    // unverified, from the header or else from the text; none if DSN is set
+	DSN    *probes.DSN // nil unless the message is a delivery status notification that holds a tag of Config.Keys
 }
 
-// identify sets Tags and DSN from Header and Text. It keeps Text only for a canary.
-func (s *Sighting) identify(senders []string) {
+// identify sets Tags and DSN from Header and Text. It parses the text only if that holds a tag of ours,
+// and keeps it only for a canary.
+func (s *Sighting) identify(c Config) {
 	s.Tags = probes.TagsIn(s.Header)
 	if len(s.Tags) > 0 || s.Text == nil {
 		return
 	}
-	if probes.LooksLikeCanary(s.Header, senders) {
-		s.Tags = probes.TagsInBody(s.Text)
+
+	text := s.Text
+	s.Text = nil
+	if !probes.NeedsText(s.Header, c.Senders) {
+		return
+	}
+	if foreign, isOurs := probes.SearchTags(text, c.Keys); !isOurs {
+		s.Tags = foreign
 		return
 	}
 
-	if d, isDSN := probes.ReadDSN(s.Text); isDSN {
+	if probes.LooksLikeCanary(s.Header, c.Senders) {
+		s.Tags = probes.TagsInBody(text)
+		s.Text = text
+	} else if d, isDSN := probes.ReadDSN(text); isDSN {
 		s.DSN = &d
 	}
-	s.Text = nil
 }
 
 // canDelete reports whether a mail with our tag is the canary itself or a machine-readable
