@@ -48,11 +48,7 @@ func (j *recorder) saveIntent(c probes.Canary) bool {
 }
 
 // enqueue queues a canary's state for the next sync.
-func (j *recorder) enqueue(c probes.Canary) {
-	if err := j.Note(c); err != nil {
-		j.logError("cannot journal an outcome", err)
-	}
-}
+func (j *recorder) enqueue(c probes.Canary) { j.Note(c) }
 
 // sync writes the queued states, and reports whether they are on disk.
 func (j *recorder) sync() bool {
@@ -139,11 +135,7 @@ func (j *recorder) signedEntries(rev int64) (canarysync.Answer, error) {
 	}
 
 	for _, e := range changed {
-		raw, err := e.Seal(j.node.Roster.Cluster, j.node.Name, j.node.Key)
-		if err != nil {
-			return out, err
-		}
-		out.Entries = append(out.Entries, raw)
+		out.Entries = append(out.Entries, e.Seal(j.node.Roster.Cluster, j.node.Name, j.node.Key))
 	}
 	return out, nil
 }

@@ -19,6 +19,8 @@ const (
 	// maxOpen limits the open canaries in memory, about 1 KB each. A mailbox that cannot be read
 	// for days leaves many more: see evictOverdue.
 	maxOpen = 8192
+	// maxCopies limits the locations that a canary remembers, because its tag can be replayed without end.
+	maxCopies = 64
 	// keepArrived is how long an arrived canary stays in memory, to recognise duplicates.
 	keepArrived = 10 * time.Minute
 	// maxUnread is how long after its deadline a canary stays open if it may be among messages that
@@ -163,7 +165,9 @@ func (t *tracker) recordSighting(fl *flight, s reader.Sighting) change {
 	if slices.Contains(fl.copies, at) {
 		return noChange
 	}
-	fl.copies = append(fl.copies, at)
+	if len(fl.copies) < maxCopies {
+		fl.copies = append(fl.copies, at)
+	}
 
 	isOldMail := !s.Internal.IsZero() && !s.Internal.After(fl.Seen)
 	if len(fl.copies) == 1 && fl.Outcome.HasArrived() && isOldMail {

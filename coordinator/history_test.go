@@ -33,10 +33,7 @@ func fetchAnswer(c *Coordinator, agent roster.Node, answer canarysync.Answer) er
 
 // signedAnswer returns an answer with one canary, signed by an agent.
 func signedAnswer(t *testing.T, signer roster.Node, canary probes.Canary) canarysync.Answer {
-	raw, err := canarysync.Entry{Rev: 1, Canary: canary}.Seal("test", signer.Name, wiretest.Key(signer.Name))
-	if err != nil {
-		t.Fatal(err)
-	}
+	raw := canarysync.Entry{Rev: 1, Canary: canary}.Seal("test", signer.Name, wiretest.Key(signer.Name))
 	return canarysync.Answer{Entries: [][]byte{raw}, Upto: 1}
 }
 

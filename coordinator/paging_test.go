@@ -215,10 +215,7 @@ func (s *stage) copyCanaries() {
 		for i, x := range s.canaries {
 			x.ID = probes.NewID()
 			e := canarysync.Entry{Rev: int64(i + 1), Canary: x}
-			raw, err := e.Seal("test", agent.Name, wiretest.Key(agent.Name))
-			if err != nil {
-				s.Fatal(err)
-			}
+			raw := e.Seal("test", agent.Name, wiretest.Key(agent.Name))
 			batch.Entries = append(batch.Entries, history.Entry{Node: agent, Entry: e, Raw: raw})
 		}
 		if err := s.c.cfg.History.Take(batch, time.Now()); err != nil {

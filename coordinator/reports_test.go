@@ -207,10 +207,7 @@ func TestTableOfCanaries(t *testing.T) {
 			Hops: []probes.Hop{{By: "mx.example", ID: "77", At: onset}}, Error: "=1+1", Confirm: i == 2}
 		x.Reply = probes.Reply{Code: 250, Text: "2.6.0 <" + strings.ToUpper(key.Tag(x.ID)) + "@here.example> and " + key.Tag(x.ID) + " queued as 4F2"}
 		e := canarysync.Entry{Rev: int64(i + 1), Canary: x}
-		raw, err := e.Seal("test", agent.Name, wiretest.Key(agent.Name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		raw := e.Seal("test", agent.Name, wiretest.Key(agent.Name))
 		all = append(all, history.Entry{Node: agent, Entry: e, Raw: raw})
 	}
 	if err := c.cfg.History.Take(history.Batch{Node: agent.Name, Entries: all, Upto: 9}, onset); err != nil {

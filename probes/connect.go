@@ -80,7 +80,7 @@ func NewTLSConfig(base *tls.Config, host string) *tls.Config {
 type TLSFacts struct {
 	Version  string    `json:"version,omitempty"`  // "TLS 1.3"
 	Cipher   string    `json:"cipher,omitempty"`   //
-	NotAfter time.Time `json:"notAfter,omitzero"`  // earliest expiry in the server's chain
+	NotAfter time.Time `json:"notAfter,omitzero"`  // earliest plausible expiry in the server's chain
 	Issuer   string    `json:"issuer,omitempty"`   // of the leaf, through Clean
 	Verified bool      `json:"verified,omitempty"` // false without TLS
 	Missing  string    `json:"missing,omitempty"`  // why opportunistic TLS fell back to clear text
@@ -103,7 +103,8 @@ func DescribeHandshake(state tls.ConnectionState, err error) (f TLSFacts) {
 		if i == 0 {
 			f.Issuer = Clean(c.Issuer.String())
 		}
-		if f.NotAfter.IsZero() || c.NotAfter.Before(f.NotAfter) {
+		isEarliest := f.NotAfter.IsZero() || c.NotAfter.Before(f.NotAfter)
+		if isEarliest && !PlausibleTime(c.NotAfter).IsZero() {
 			f.NotAfter = c.NotAfter.In(time.UTC)
 		}
 	}

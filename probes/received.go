@@ -162,7 +162,7 @@ var zones = map[string]string{
 var weekday = regexp.MustCompile(`(?i)^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*$`)
 
 // parseDate returns the date at the start of s in UTC, and the words after it. It returns
-// the zero time if it finds no date.
+// the zero time if it finds no plausible date.
 func parseDate(s string) (at time.Time, rest []string) {
 	words := bareWords(strings.ReplaceAll(s[:min(len(s), 200)], ",", " "))
 	if len(words) > 0 && weekday.MatchString(words[0]) {
@@ -177,7 +177,7 @@ func parseDate(s string) (at time.Time, rest []string) {
 		joined := strings.Join(date, " ")
 		for _, layout := range dateLayouts {
 			if t, err := time.Parse(layout, joined); err == nil {
-				return t.UTC(), words[n:]
+				return PlausibleTime(t), words[n:]
 			}
 		}
 	}

@@ -3,7 +3,6 @@ package journal
 import (
 	"cmp"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -34,22 +33,15 @@ func (j *Journal) Begin(c probes.Canary) (kept bool, err error) {
 
 // Save is Note followed by Sync. States that it fails to write wait for the next Sync.
 func (j *Journal) Save(cs ...probes.Canary) error {
-	if err := j.Note(cs...); err != nil {
-		return err
-	}
+	j.Note(cs...)
 	return j.Sync()
 }
 
 // Note keeps the canaries' current states in memory until the next Sync. It does not block.
-func (j *Journal) Note(cs ...probes.Canary) error {
-	for i := range cs {
-		detail, err := json.Marshal(&cs[i])
-		if err != nil {
-			return fmt.Errorf("encoding canary %v: %w", cs[i].ID, err)
-		}
-		j.pending.add(row{canary: cs[i], detail: detail})
+func (j *Journal) Note(cs ...probes.Canary) {
+	for _, c := range cs {
+		j.pending.add(row{canary: c, detail: c.Encode()})
 	}
-	return nil
 }
 
 // batchSize limits the canaries in one transaction, because other writes wait for it.

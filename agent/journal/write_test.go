@@ -31,8 +31,9 @@ func TestWhatWasSavedOutlivesAKill(t *testing.T) {
 			if rng.IntN(2) == 0 {
 				c.Outcome = unsettled[rng.IntN(2)]
 			}
-			write := []func(...probes.Canary) error{j.Note, j.Save}[rng.IntN(2)]
-			if err := write(c); err != nil {
+			if rng.IntN(2) == 0 {
+				j.Note(c)
+			} else if err := j.Save(c); err != nil {
 				t.Fatal(err)
 			}
 			if was, ok := known[c.ID]; !ok || was.Open() || !c.Outcome.Open() {

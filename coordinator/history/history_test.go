@@ -112,10 +112,7 @@ func (f fleet) entry(t interface {
 	Fatal(...any)
 }, node string, rev int64, c probes.Canary) Entry {
 	t.Helper()
-	raw, err := canarysync.Entry{Rev: rev, Canary: c}.Seal(f.Cluster, node, f.keys[node])
-	if err != nil {
-		t.Fatal(err)
-	}
+	raw := canarysync.Entry{Rev: rev, Canary: c}.Seal(f.Cluster, node, f.keys[node])
 	e, n, err := canarysync.Open(f.Roster, raw)
 	if err != nil {
 		t.Fatal(err)
@@ -159,6 +156,21 @@ func testTheNewestStateCounts(t *testing.T, b *History) {
 
 // The order and repetition of an agent's entries do not change the result, and an arrival is
 // never forgotten.
+func TestAServersValuesCannotLoseAnOutcome(t *testing.T) {
+	everywhere(t, func(t *testing.T, b *History) {
+		c := probes.Canary{ID: probes.NewID(), Route: "r", Service: "mail", Sent: start, Outcome: probes.Late,
+			QueueID: "a\x00b\xff", Folder: strings.Repeat("x", 1<<20), Hops: []probes.Hop{{At: start.AddDate(10_000, 0, 0)}}}
+		if err := b.Take(Batch{Node: "a", Entries: []Entry{newFleet().entry(t, "a", 1, c)}, Upto: 1}, start); err != nil {
+			t.Fatal(err)
+		}
+
+		got, ok, err := b.FindCanary(c.ID)
+		if err != nil || !ok || got.Outcome != probes.Late || got.QueueID != "a\x00b\uFFFD" || got.Folder != "" {
+			t.Errorf("%v with the queue ID %q: %v, %v", got.Outcome, got.QueueID, ok, err)
+		}
+	})
+}
+
 func TestOneOutcomeInAnyOrder(t *testing.T) { everywhere(t, testOneOutcomeInAnyOrder) }
 
 func testOneOutcomeInAnyOrder(t *testing.T, b *History) {

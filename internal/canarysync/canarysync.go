@@ -27,22 +27,12 @@ type body struct {
 	Canary []byte `cbor:"2,keyasint"`
 }
 
-// maxEntry limits a sealed entry, in bytes. A larger one loses its hops, whose size the mail servers
-// control.
-const maxEntry = 16 << 10
+// maxEntry limits a sealed entry, in bytes: the canary, the names and the signature.
+const maxEntry = probes.MaxEncodedCanary + 512
 
 // Seal signs the entry as the agent node of the cluster.
-func (e Entry) Seal(cluster, node string, key roster.PrivateKey) ([]byte, error) {
-	for {
-		c, err := json.Marshal(&e.Canary)
-		if err != nil {
-			return nil, fmt.Errorf("encoding canary %v: %w", e.Canary.ID, err)
-		}
-		if len(c) < maxEntry-512 || e.Canary.Hops == nil {
-			return wire.Seal(cluster, wire.KindCanary, node, key, wire.Marshal(&body{e.Rev, c})), nil
-		}
-		e.Canary.Hops = nil
-	}
+func (e Entry) Seal(cluster, node string, key roster.PrivateKey) []byte {
+	return wire.Seal(cluster, wire.KindCanary, node, key, wire.Marshal(&body{e.Rev, e.Canary.Encode()}))
 }
 
 // Open verifies a sealed entry, and returns it with the agent that signed it. It returns

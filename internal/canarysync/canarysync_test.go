@@ -25,10 +25,7 @@ func TestEntryIsWhatItsAgentSigned(t *testing.T) {
 	r, key := member()
 	e := Entry{Rev: 42, Canary: probes.Canary{ID: probes.NewID(), Service: "mail", Sent: time.Date(2026, 5, 1, 0, 0, 0, 1, time.UTC), Outcome: probes.Late,
 		Reply: probes.Reply{Code: 250}, Hops: []probes.Hop{{From: "mx"}}}}
-	raw, err := e.Seal("test", "a", key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	raw := e.Seal("test", "a", key)
 	got, n, err := Open(r, raw)
 	if err != nil || n.Name != "a" {
 		t.Fatal(n, err)
@@ -51,9 +48,9 @@ func TestEntryIsWhatItsAgentSigned(t *testing.T) {
 func TestLargeEntryGoesWithoutItsHops(t *testing.T) {
 	r, key := member()
 	e := Entry{Canary: probes.Canary{ID: probes.NewID(), Hops: []probes.Hop{{From: strings.Repeat("x", maxEntry)}}}}
-	raw, err := e.Seal("test", "a", key)
-	if err != nil || len(raw) > maxEntry {
-		t.Fatal(len(raw), err)
+	raw := e.Seal("test", "a", key)
+	if len(raw) > maxEntry {
+		t.Fatal(len(raw))
 	}
 	if got, _, err := Open(r, raw); err != nil || got.Canary.Hops != nil || got.Canary.ID != e.Canary.ID {
 		t.Errorf("%+v, %v", got, err)

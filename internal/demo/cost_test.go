@@ -217,9 +217,7 @@ func (s sample) repeat(later time.Duration, outcome probes.Outcome) (batch histo
 		}
 
 		e := history.Entry{Entry: canarysync.Entry{Rev: time.Now().UnixMicro(), Canary: c}, Node: s.node.Self}
-		if e.Raw, err = e.Seal(s.node.Roster.Cluster, s.node.Name, s.node.Key); err != nil {
-			return batch, err
-		}
+		e.Raw = e.Seal(s.node.Roster.Cluster, s.node.Name, s.node.Key)
 		batch.Entries = append(batch.Entries, e)
 	}
 	return batch, nil
@@ -250,7 +248,7 @@ func (b *bubble) skipOutage(until time.Time) {
 			batch, err := s.repeat((n+1)*turn, probes.Lost)
 			b.must(err)
 			for _, e := range batch.Entries {
-				b.must(journals[i].Note(e.Canary))
+				journals[i].Note(e.Canary)
 			}
 			b.must(journals[i].Sync())
 

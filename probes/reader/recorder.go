@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"mailquorum/internal/instant"
 	"mailquorum/probes"
 )
 
@@ -112,6 +113,7 @@ func (r *Recorder) RecordMail(f *Folder, mails []Sighting) []Owner {
 	for i := range mails {
 		s := &mails[i]
 		s.Mailbox = r.cfg.Name
+		s.Internal = probes.PlausibleTime(s.Internal)
 		s.AuthservID = r.cfg.AuthservID
 		s.Folder = f.Name
 		s.Junk = f.Role == Junk
@@ -135,7 +137,7 @@ func (r *Recorder) RecordMail(f *Folder, mails []Sighting) []Owner {
 			owners[i] = Quoted
 		case len(s.Tags) > 0, s.DSN != nil && len(s.DSN.Tags) > 0:
 			owners[i] = OtherAgent
-			r.foreign = Latest(r.foreign, cmp.Or(s.Internal, s.At))
+			r.foreign = Latest(r.foreign, instant.Min(cmp.Or(s.Internal, s.At), s.At))
 		}
 	}
 	return owners

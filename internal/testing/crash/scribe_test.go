@@ -83,10 +83,7 @@ func scribe(dir string) error {
 	})
 	write(ofBooks, func(i int) error {
 		e := canarysync.Entry{Rev: int64(i) + 1, Canary: canary(i, probes.Lost)}
-		raw, err := e.Seal("crash", node.Name, key)
-		if err != nil {
-			return err
-		}
+		raw := e.Seal("crash", node.Name, key)
 		if _, err := wire.Parse(raw); err != nil {
 			return err
 		}
