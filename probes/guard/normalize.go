@@ -61,7 +61,13 @@ func prefixWithSpace(values [][]byte) (out []byte) {
 
 // reader reads structured data (RFC 9051 section 9) from a whole response that was checked
 // by lines.
-type reader struct{ rest []byte }
+type reader struct {
+	rest  []byte
+	depth int // of the open lists
+}
+
+// maxDepth limits nested lists, because each level copies its content. The answers that we ask for have three.
+const maxDepth = 16
 
 // space skips spaces, and reports whether there were any.
 func (r *reader) space() bool {
@@ -118,8 +124,13 @@ func (r *reader) value() (v []byte, ok bool) {
 		}
 		return r.take(end + size), true
 	case '(':
+		if r.depth == maxDepth {
+			return nil, false
+		}
 		r.take(1)
+		r.depth++
 		values, ok := r.values()
+		r.depth--
 		if !ok || !bytes.HasPrefix(r.rest, []byte(")")) {
 			return nil, false
 		}

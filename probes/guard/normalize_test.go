@@ -3,8 +3,11 @@ package guard
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
+
+	"mailquorum/internal/testing/costly"
 )
 
 // Server responses, and the form in which go-imap receives them.
@@ -66,4 +69,12 @@ func TestNormaliseIsSafe(t *testing.T) {
 			t.Fatalf("%q becomes %q, and that %q", s[:n], got, again)
 		}
 	})
+}
+
+// Each level of a list copies its content, so a literal in thousands of levels would take minutes.
+func TestDeepListsAreCheap(t *testing.T) {
+	const depth = 2000
+	literal := "{1000000}\r\n" + strings.Repeat("x", 1_000_000)
+	response := []byte("* LIST " + strings.Repeat("(", depth) + literal + strings.Repeat(")", depth) + "\r\n")
+	costly.Check(t, 100*time.Millisecond, func() { normalizeResponse(response) })
 }
