@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -17,7 +16,7 @@ import (
 )
 
 const (
-	maxMessages = 50_000             // in a folder; each takes about 400 bytes
+	maxMessages = 50_000             // that are remembered of a folder; each takes about 400 bytes
 	maxID       = 256                // bytes; Exchange's have about 150
 	maxAge      = 8 * 24 * time.Hour // older mail is not fetched: canaries are tracked for seven days
 	reportAfter = 5                  // failed fetches of a message, which take at least 30 s
@@ -44,9 +43,9 @@ type folder struct {
 
 // message is an entry of a delta query.
 type message struct {
-	ID       string    `json:"id"`
-	Received time.Time `json:"receivedDateTime"`
-	Removed  *struct{} `json:"@removed"`
+	ID        string
+	Received  time.Time // zero: unknown
+	IsRemoved bool
 
 	listed   time.Time // our clock
 	read     bool
@@ -156,29 +155,39 @@ func (m *Mailbox) listPage(ctx context.Context, f *folder) *failure {
 		}
 		f.previous = nil
 	}
-
-	if len(f.messages) > maxMessages {
-		f.link = ""
-		return &failure{probe: probes.Error{
-			Outcome: probes.Policy,
-			Hint:    "empty the folder",
-			Err:     fmt.Errorf("folder %s has more than %d messages", f.Name, maxMessages),
-		}}
-	}
 	return nil
 }
 
 // deltaPage is an answer to a delta query.
 type deltaPage struct {
-	Value []*message `json:"value"`
-	Next  string     `json:"@odata.nextLink"`
-	Delta string     `json:"@odata.deltaLink"`
+	Value []json.RawMessage `json:"value"`
+	Next  string            `json:"@odata.nextLink"`
+	Delta string            `json:"@odata.deltaLink"`
 }
 
 func (p deltaPage) isValid() bool {
 	hasLink := p.Next != "" || p.Delta != ""
-	isInvalid := func(msg *message) bool { return msg == nil || msg.ID == "" || len(msg.ID) > maxID }
-	return hasLink && p.Value != nil && !slices.ContainsFunc(p.Value, isInvalid)
+	isNull := func(entry json.RawMessage) bool { return string(entry) == "null" }
+	return hasLink && p.Value != nil && !slices.ContainsFunc(p.Value, isNull)
+}
+
+// parseEntry parses an entry of a page, and returns false if it has no usable ID. It leaves out a bad date.
+func parseEntry(raw json.RawMessage) (*message, bool) {
+	var entry struct {
+		ID       string          `json:"id"`
+		Received json.RawMessage `json:"receivedDateTime"`
+		Removed  any             `json:"@removed"`
+	}
+	if json.Unmarshal(raw, &entry) != nil || entry.ID == "" || len(entry.ID) > maxID {
+		return nil, false
+	}
+
+	msg := &message{ID: entry.ID, IsRemoved: entry.Removed != nil}
+	var received time.Time
+	if json.Unmarshal(entry.Received, &received) == nil {
+		msg.Received = probes.PlausibleTime(received)
+	}
+	return msg, true
 }
 
 // isLinkExpired reports whether Graph has forgotten a delta query, or its folder has moved.
@@ -191,14 +200,20 @@ func isLinkExpired(f *failure) bool {
 }
 
 // applyChanges records new and removed messages. Graph also lists changed ones, and repeats itself.
-func (m *Mailbox) applyChanges(f *folder, changes []*message) {
+func (m *Mailbox) applyChanges(f *folder, changes []json.RawMessage) {
 	if len(changes) == 0 {
 		return
 	}
 
-	for _, msg := range changes {
+	for _, raw := range changes {
+		msg, ok := parseEntry(raw)
+		if !ok {
+			m.recorder.RecordSkipped(&f.Folder)
+			continue
+		}
+
 		switch known := f.messages[msg.ID]; {
-		case msg.Removed != nil:
+		case msg.IsRemoved:
 			delete(f.messages, msg.ID)
 			if known == nil || !known.read {
 				m.recorder.RecordVanished(&f.Folder)
@@ -213,8 +228,30 @@ func (m *Mailbox) applyChanges(f *folder, changes []*message) {
 		}
 	}
 
+	if f.forgetOldest() {
+		m.recorder.RecordSkipped(&f.Folder)
+	}
 	f.unread = slices.DeleteFunc(f.unread, func(msg *message) bool { return msg.read || f.messages[msg.ID] != msg })
-	slices.SortStableFunc(f.unread, func(a, b *message) int { return b.Received.Compare(a.Received) })
+	slices.SortStableFunc(f.unread, newestFirst)
+}
+
+func newestFirst(a, b *message) int {
+	return cmp.Or(b.Received, b.listed).Compare(cmp.Or(a.Received, a.listed))
+}
+
+// forgetOldest keeps the folder within maxMessages, and reports whether it forgot an unread message. It
+// makes room for a tenth more, so that it need not sort for each new mail.
+func (f *folder) forgetOldest() (hasSkipped bool) {
+	if len(f.messages) <= maxMessages {
+		return false
+	}
+
+	all := slices.SortedFunc(maps.Values(f.messages), newestFirst)
+	for _, msg := range all[maxMessages-maxMessages/10:] {
+		delete(f.messages, msg.ID)
+		hasSkipped = hasSkipped || !msg.read
+	}
+	return hasSkipped
 }
 
 // fetchUnread fetches the messages that are due. One that Graph withholds stays unread and is
@@ -270,7 +307,7 @@ func (m *Mailbox) emitSighting(f *folder, msg *message, mail []byte) {
 	if hasOurTag && f.Role != reader.Sent {
 		m.update(func() { m.expected = max(0, m.expected-1) })
 	}
-	if owner == reader.Ours {
+	if owner == reader.Ours && len(f.deletions) < maxMessages { // else the next process deletes it
 		msg.due = time.Now().Add(m.cfg.Keep)
 		f.deletions = append(f.deletions, msg)
 	}

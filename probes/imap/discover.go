@@ -31,15 +31,16 @@ var specialUses = []specialUse{
 	},
 }
 
-// findFolders searches for the junk folder and that of sent mail, unless they are known.
+// findFolders searches for the junk folder and that of sent mail, unless they are known. If LIST fails, it
+// rests like the folder that it should have found, and mail counts as unread as if that folder had failed.
 func (s *session) findFolders() error {
 	m := s.m
 	wanted := slices.DeleteFunc(slices.Clone(specialUses), func(use specialUse) bool { return m.hasFolder(use.role) })
-	if !m.canList || len(wanted) == 0 {
+	if m.unlisted.IsResting() || len(wanted) == 0 {
 		return nil
 	}
 
-	m.canList = false // stays false on failure, or a bad LIST would end every session
+	m.unlisted.Role = wanted[0].role
 	var names []string
 	var err error
 	if s.caps.Has(imap.CapSpecialUse) && s.caps.Has(imap.CapListExtended) {
@@ -51,9 +52,13 @@ func (s *session) findFolders() error {
 	}
 	if err != nil {
 		m.cfg.Log.Warn("the list of folders cannot be read: no junk folder is watched unless you name it", "err", err)
+		failsMailbox := m.recorder.RecordFolder(&m.unlisted, asFailure(err).probe)
+		if isRefused(err) && !failsMailbox {
+			return nil
+		}
 		return err
 	}
-	m.canList = true
+	m.recorder.RecordFolder(&m.unlisted, nil)
 
 	for i, name := range names {
 		isWatched := name == m.inbox.Name || slices.ContainsFunc(m.others, func(f *folder) bool { return f.Name == name })
@@ -71,6 +76,14 @@ func (s *session) findFolders() error {
 		m.cfg.Log.Warn("no junk folder found: canaries filed as spam will not be seen")
 	}
 	return nil
+}
+
+// retryFindFolders calls findFolders if LIST has failed.
+func (s *session) retryFindFolders() error {
+	if _, hasFailed := s.m.unlisted.RetryTime(); !hasFailed {
+		return nil
+	}
+	return s.findFolders()
 }
 
 func (m *Mailbox) hasFolder(role reader.Role) bool {

@@ -24,7 +24,7 @@ type failure struct {
 	lost         bool // the connection was closed, without another error
 	refused      bool // the server answered NO or BAD, and the connection still works
 	noFolder     bool // the server says that the folder does not exist
-	skipsMessage bool // a message broke our parser, and readBatch is isolating it
+	skipsMessage bool // a message broke our parser or the server, and readBatch is isolating it
 	wantsLogin   bool // nothing has failed: the session ends so that a new one checks an absence
 }
 

@@ -56,7 +56,8 @@ func (s *session) readBatch(ctx context.Context, f *folder, uids []imap.UID) err
 	}
 
 	f.suspect = uids[0]
-	cause.skipsMessage = cause.probe.Outcome == probes.Unknown && !f.isPostponed(uids[0])
+	mayBeTheMessage := cause.probe.Outcome == probes.Unknown || cause.lost
+	cause.skipsMessage = mayBeTheMessage && !f.isPostponed(uids[0])
 	if len(uids) == 1 {
 		f.suspect = 0
 		s.postponeWithheld(ctx, f, uids[0], cause)
@@ -254,13 +255,13 @@ func (s *session) emitSightings(f *folder, msgs []message, texts map[imap.UID][]
 		case reader.Stranger:
 			f.foreign = true
 		case reader.OtherAgent:
-			f.oldestShared = min(cmp.Or(f.oldestShared, uid), uid)
+			f.leaveForNextProcess(uid)
 		case reader.Ours, reader.Quoted:
 			if f.Role != reader.Sent {
 				s.m.removeExpectation()
 			}
 			if owner == reader.Ours && s.canDelete {
-				f.deletions = append(f.deletions, deletion{uid, time.Now().Add(s.m.cfg.Keep)})
+				f.addDeletion(uid, time.Now().Add(s.m.cfg.Keep))
 			}
 		}
 	}

@@ -12,21 +12,24 @@ import (
 	"mailquorum/probes/reader"
 )
 
+// maxRemembered limits the unread messages of a folder, and its deletions. Each takes at most 32 bytes.
+const maxRemembered = listWindow
+
 // folder is the state of a watched folder. It outlives connections.
 type folder struct {
 	reader.Folder
 	discovered bool // by findFolders, not configured
 
-	validity     uint32     // UIDVALIDITY; 0: never selected
-	last         imap.UID   // all messages up to here were listed
-	next         imap.UID   // UIDNEXT at the last scan
-	unread       []unread   // ascending
-	suspect      imap.UID   // an unread message from here on makes its batch fail; 0: none
-	oldestShared imap.UID   // the oldest canary or bounce of another agent; 0: none
-	foreign      bool       // it held mail other than canaries and their bounces
-	deletions    []deletion // oldest first
-	scanned      bool       // by this process
-	sparse       bool       // the server skipped UIDs before the newest mail
+	validity   uint32     // UIDVALIDITY; 0: never selected
+	last       imap.UID   // all messages up to here were listed
+	next       imap.UID   // UIDNEXT at the last scan
+	unread     []unread   // ascending
+	suspect    imap.UID   // an unread message from here on makes its batch fail; 0: none
+	oldestLeft imap.UID   // the next process must read from here on: see leaveForNextProcess; 0: none
+	foreign    bool       // it held mail other than canaries and their bounces
+	deletions  []deletion // oldest first
+	scanned    bool       // by this process
+	sparse     bool       // the server skipped UIDs before the newest mail
 }
 
 // unread is a message that the server has listed but not returned yet. It may be any mail that
@@ -58,12 +61,45 @@ func (f *folder) nextDeletionTime() (time.Time, bool) {
 	return f.deletions[0].due, true
 }
 
-// addUnread adds newly listed messages, given in ascending order.
-func (f *folder) addUnread(uids []imap.UID, at time.Time) {
+// addUnread adds newly listed messages, given in ascending order. It skips the oldest messages beyond
+// maxRemembered, and reports whether there were any.
+func (f *folder) addUnread(uids []imap.UID, at time.Time) (hasSkipped bool) {
 	for _, uid := range uids {
 		f.unread = append(f.unread, unread{uid: uid, listed: &at})
 		f.advanceTo(uid)
 	}
+
+	excess := len(f.unread) - maxRemembered
+	if excess > 0 {
+		f.leaveForNextProcess(f.unread[0].uid)
+		f.unread = slices.Delete(f.unread, 0, excess)
+	}
+	return excess > 0
+}
+
+// skipToNewest skips all but the last window of UIDs, and reports whether there were more.
+func (f *folder) skipToNewest() (hasSkipped bool) {
+	if f.next <= f.last || f.next-f.last-1 <= listWindow {
+		return false
+	}
+	f.leaveForNextProcess(f.last + 1)
+	f.advanceTo(f.next - 1 - listWindow)
+	return true
+}
+
+// addDeletion schedules a deletion. If too many wait already, the canary stays for the next process.
+func (f *folder) addDeletion(uid imap.UID, due time.Time) {
+	if len(f.deletions) >= maxRemembered {
+		f.leaveForNextProcess(uid)
+		return
+	}
+	f.deletions = append(f.deletions, deletion{uid, due})
+}
+
+// leaveForNextProcess keeps the read position before a message: one of another agent, or one that we have
+// not read or deleted.
+func (f *folder) leaveForNextProcess(uid imap.UID) {
+	f.oldestLeft = min(cmp.Or(f.oldestLeft, uid), uid)
 }
 
 // advanceTo records that all messages up to uid were listed.
@@ -180,8 +216,8 @@ func (m *Mailbox) savePlace(f *folder) {
 	for _, d := range f.deletions {
 		last = min(last, d.uid-1)
 	}
-	if f.oldestShared > 0 {
-		last = min(last, f.oldestShared-1)
+	if f.oldestLeft > 0 {
+		last = min(last, f.oldestLeft-1)
 	}
 
 	m.mu.Lock()

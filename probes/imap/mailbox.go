@@ -37,9 +37,9 @@ type Mailbox struct {
 	// Owned by Run's goroutine, and kept from one connection to the next.
 	recorder     *reader.Recorder
 	inbox        *folder
-	others       []*folder // all but the inbox
-	canList      bool      // false once LIST has failed
-	canQuota     bool      // false once GETQUOTAROOT has failed
+	others       []*folder     // all but the inbox
+	unlisted     reader.Folder // stands for the folders that a failed LIST has not found
+	canQuota     bool          // false once GETQUOTAROOT has failed
 	warnedNoJunk bool
 	throttled    time.Time // when the server last said that it slows us down
 }
@@ -49,7 +49,7 @@ func New(cfg reader.Config, h reader.Handler) *Mailbox {
 	m := &Mailbox{
 		wake:     make(chan struct{}, 1),
 		places:   map[string]reader.Place{},
-		canList:  true,
+		unlisted: reader.Folder{Name: "(the list of folders)"},
 		canQuota: true,
 	}
 	m.cfg, m.err = withDefaults(cfg)
@@ -89,7 +89,7 @@ func (m *Mailbox) Run(ctx context.Context) error {
 			// Healthy servers restart and drop idle clients. The next attempt decides.
 			m.cfg.Log.Info("connection lost, connecting again", "err", err)
 		case err.skipsMessage:
-			m.cfg.Log.Info("cannot parse a message: connecting again to skip it", "err", err)
+			m.cfg.Log.Info("cannot fetch a message: connecting again to skip it", "err", err)
 			sleep(ctx, usual.InitialInterval, nil)
 		default:
 			if up >= stableAfter {

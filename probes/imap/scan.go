@@ -20,6 +20,7 @@ const (
 	batchSize     = 64          // messages that are fetched at a time
 	textBatchSize = 32          // of those, whose text is fetched at a time
 	listWindow    = 150_000     // UIDs that are listed at a time, 40 bytes each
+	maxWindows    = 32          // that are listed in one turn, before the scan skips to the newest mail
 	folderTime    = time.Second // spent fetching before new mail and other folders get a turn
 )
 
@@ -29,6 +30,9 @@ func (s *session) scan(ctx context.Context) error {
 	began := time.Now()
 	s.m.takeScanRequest() // this scan serves any pending request
 
+	if err := s.retryFindFolders(); err != nil {
+		return err
+	}
 	if s.selected != nil {
 		if err := s.poll(ctx); err != nil {
 			return err
@@ -53,7 +57,7 @@ func (s *session) scan(ctx context.Context) error {
 	s.nextScan = time.Now().Add(s.m.cfg.Idle)
 	s.nextStatus = time.Now().Add(s.m.cfg.OtherPoll)
 
-	unread := s.m.inbox.unreadSince()
+	unread := reader.Latest(s.m.inbox.unreadSince(), s.m.unlisted.UnreadBefore(time.Time{}))
 	for _, f := range s.m.others {
 		unread = reader.Latest(unread, f.unreadSince())
 	}
@@ -172,26 +176,9 @@ func (s *session) scanFolder(ctx context.Context, f *folder, next imap.UID) erro
 	before := f.last
 	wasBehind := len(f.unread) > 0
 
-	listed := 0
-	width := imap.UID(listWindow)
-	for more := true; more; {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		list, err := s.newUIDs(f, width)
-		if err != nil {
-			return err
-		}
-
-		if len(list.uids) == 0 {
-			width *= min(4, math.MaxUint32/width) // identifiers may lie far apart
-		} else {
-			width = listWindow
-		}
-		listed += len(list.uids)
-		f.addUnread(list.uids, list.at)
-		f.advanceTo(list.upTo)
-		more = list.more
+	listed, err := s.listNewMessages(ctx, f)
+	if err != nil {
+		return err
 	}
 	if next > 0 {
 		f.advanceTo(next - 1) // notice vanished mail only once
@@ -222,6 +209,45 @@ func (s *session) scanFolder(ctx context.Context, f *folder, next imap.UID) erro
 	}
 	s.m.savePlace(f)
 	return nil
+}
+
+// listNewMessages adds the new messages of the selected folder to its unread ones, and returns their number.
+// Memory and time are bounded whatever the server lists: of too many messages it keeps the newest.
+func (s *session) listNewMessages(ctx context.Context, f *folder) (listed int, err error) {
+	width := imap.UID(listWindow)
+	for windows := 1; ; windows++ {
+		if ctx.Err() != nil {
+			return listed, context.Cause(ctx)
+		}
+		list, err := s.newUIDs(f, width)
+		if err != nil {
+			return listed, err
+		}
+
+		listed += len(list.uids)
+		if f.addUnread(list.uids, list.at) {
+			s.recordSkipped(f)
+		}
+		f.advanceTo(list.upTo)
+		if !list.more {
+			return listed, nil
+		}
+
+		if len(list.uids) == 0 {
+			width *= min(4, math.MaxUint32/width) // identifiers may lie far apart
+		} else {
+			width = listWindow
+		}
+		isEndless := listed >= maxRemembered || windows >= maxWindows
+		if isEndless && f.skipToNewest() {
+			s.recordSkipped(f)
+		}
+	}
+}
+
+func (s *session) recordSkipped(f *folder) {
+	s.m.recorder.RecordSkipped(&f.Folder)
+	s.nextScan = time.Now() // pass it to Handler.Scanned
 }
 
 // detectMissedMail records that UIDs are gone whose mail we never saw, which may include a

@@ -85,7 +85,8 @@ type Recorder struct {
 
 	login            login
 	foreign          time.Time // when the newest canary of another agent, or of a check, arrived
-	vanished         time.Time // when we last noticed that mail vanished unseen
+	missed           time.Time // when we last noticed that mail vanished unseen, or skipped some
+	warnedSkipped    time.Time
 	warnedNoDeletion bool
 }
 
@@ -152,8 +153,23 @@ func (r *Recorder) RecordVanished(f *Folder) bool {
 
 	r.cfg.Log.Warn("mail was deleted before it could be seen: does another mail program clean up here?",
 		"folder", probes.Clean(f.Name))
-	r.vanished = time.Now()
+	r.missed = time.Now()
 	return true
+}
+
+// RecordSkipped records that the reader will never read some of a folder's mail, because there is more
+// than it can remember, or the server lists it wrongly. Any mail that was sent before now counts as unread.
+func (r *Recorder) RecordSkipped(f *Folder) {
+	if f.Role == Sent {
+		return
+	}
+
+	r.missed = time.Now()
+	if time.Since(r.warnedSkipped) > time.Hour {
+		r.warnedSkipped = time.Now()
+		r.cfg.Log.Warn("a folder cannot be listed completely, so some of its mail is skipped: empty it",
+			"folder", probes.Clean(f.Name))
+	}
 }
 
 // RecordReset records that a folder was recreated or emptied.
@@ -193,7 +209,7 @@ func (r *Recorder) RecordFolder(f *Folder, err *probes.Error) (failsMailbox bool
 
 // RecordScan records a scan of all folders. Pass the latest Folder.UnreadBefore as unread.
 func (r *Recorder) RecordScan(began, unread time.Time) {
-	unread = Latest(unread, r.vanished)
+	unread = Latest(unread, r.missed)
 	r.h.Scanned(began, unread)
 	r.h.Proven(r.provenTime(began), unread)
 	r.login.hasScanned = true
