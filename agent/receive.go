@@ -222,8 +222,8 @@ func (m *mailbox) resolveCanaries(resolve resolveFunc) (newest probes.Canary) {
 	return newest
 }
 
-// readPatience is longer than a reader waits for an answer.
-const readPatience = time.Minute
+// readPatience is the longest that a reader waits for an answer.
+const readPatience = 30 * time.Second
 
 // recordFailure records that the mailbox cannot be read. That is evidence about retrieval, never
 // about delivery.

@@ -159,6 +159,12 @@ func (s *selfCheck) diagnose(ctx context.Context, to *server, began time.Time, e
 	}
 
 	out := *err
+	if stalled := s.stalls.between(began, time.Now()); stalled > time.Since(began)/3 {
+		out.Outcome = probes.Unknown
+		out.Hint = fmt.Sprintf("this process has stood still for %v: check the host's load", stalled.Round(time.Second))
+		return &out
+	}
+
 	var areClosed bool
 	var both sync.WaitGroup
 	both.Go(func() { areClosed = s.arePortsClosed(ctx, to) })
@@ -168,9 +174,7 @@ func (s *selfCheck) diagnose(ctx context.Context, to *server, began time.Time, e
 		out.Err = fmt.Errorf("%w; %s", out.Err, a)
 	}
 
-	switch stalled := s.stalls.between(began, time.Now()); {
-	case stalled >= s.timing.Negligible: // that has upset the other checks too
-		out.Hint = fmt.Sprintf("this process has stood still for %v: check the host's load", stalled.Round(time.Second))
+	switch {
 	case isWrong:
 		s.recordFault(to, vote.BadResolver)
 		out.Hint = "this host's resolver is at fault, since " + pathAdvice[vote.BadResolver]

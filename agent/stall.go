@@ -21,8 +21,10 @@ type stalls struct {
 // stall is a time in which a tick was due and did not come.
 type stall struct{ from, to time.Time }
 
-// stallMemory is how long a stall is remembered. No attempt at a server takes longer.
-const stallMemory = 10 * time.Minute
+const (
+	minStall    = time.Second      // a tick that is less late is the scheduler's usual noise
+	stallMemory = 10 * time.Minute // no attempt at a server takes longer
+)
 
 // tick must be called once a period.
 func (s *stalls) tick(now time.Time) {
@@ -35,7 +37,7 @@ func (s *stalls) tick(now time.Time) {
 // all includes a stall that no tick has ended yet: when the process runs again, its time-outs may come first.
 // The caller holds the lock.
 func (s *stalls) all(now time.Time) []stall {
-	if due := s.lastTick.Add(s.period); !s.lastTick.IsZero() && now.Sub(due) > s.period {
+	if due := s.lastTick.Add(s.period); !s.lastTick.IsZero() && now.Sub(due) > minStall {
 		return append(slices.Clip(s.past), stall{due, now})
 	}
 	return s.past
