@@ -56,7 +56,7 @@ var troubleBugs = []bug{
 		old: `s.recordContrast(failed, own)
 			return false`,
 		new:      `return true`,
-		packages: "./internal/demo -searches 10",
+		packages: "./internal/demo -seed 2",
 		run:      "^TestSearchOutageBesideOwnTrouble$",
 	},
 	{
@@ -64,7 +64,7 @@ var troubleBugs = []bug{
 		file:     "probes/reader/login.go",
 		old:      `return r.login.hasScanned && !r.isTrusted() &&`,
 		new:      `return false &&`,
-		packages: "./internal/demo -searches 10",
+		packages: "./internal/demo -seed 3",
 		run:      "^TestSearchOutageBesideOwnTrouble$",
 	},
 	{
