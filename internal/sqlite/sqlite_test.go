@@ -344,9 +344,17 @@ func TestWriteSoonGivesUpOnASlowDisk(t *testing.T) {
 		if d.Writable() == nil {
 			t.Error("the disk counts as well before any write was quick")
 		}
-		_ = d.WriteSoon(put(3, "a test of the disk"))
+		logSize := func() int64 {
+			info, _ := os.Stat(path + "-wal")
+			return info.Size()
+		}
+		before := logSize()
+		_ = d.WriteSoon(func(*sql.Tx) error { return nil })
 		synctest.Wait()
-		if err := errors.Join(d.Writable(), d.WriteSoon(put(4, "in time"))); err != nil || count(t, d) != 3 {
+		if logSize() == before {
+			t.Error("the disk was judged by a commit that wrote nothing")
+		}
+		if err := errors.Join(d.Writable(), d.WriteSoon(put(4, "in time"))); err != nil || count(t, d) != 2 {
 			t.Errorf("%v; %d rows", err, count(t, d))
 		}
 	})

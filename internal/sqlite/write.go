@@ -141,6 +141,12 @@ func (d *Database) commit(group []request) error {
 	}
 	defer func() { _ = tx.Rollback() }() // does nothing after Commit
 
+	if d.isSlow.Load() { // a commit that changes nothing is quick on any disk
+		if err := touch(tx); err != nil {
+			return err
+		}
+	}
+
 	for i, r := range group {
 		if len(group) == 1 {
 			err = r.fn(tx) // the usual case needs no savepoint
@@ -157,6 +163,16 @@ func (d *Database) commit(group []request) error {
 		return nil // rolled back
 	}
 	return tx.Commit()
+}
+
+// touch makes a transaction write the file's first page, without a change.
+func touch(tx *sql.Tx) error {
+	var version int
+	if err := tx.QueryRow("PRAGMA user_version").Scan(&version); err != nil {
+		return err
+	}
+	_, err := tx.Exec(fmt.Sprintf("PRAGMA user_version = %d", version))
+	return err
 }
 
 func inSavepoint(tx *sql.Tx, fn func(*sql.Tx) error) error {
