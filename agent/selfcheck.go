@@ -76,7 +76,7 @@ type pathFault struct {
 
 // pathAdvice says what to check. Reports have room for 80 bytes of it.
 var pathAdvice = map[vote.Reason]string{
-	vote.BadResolver: "its answers differ from those of the controls: check /etc/resolv.conf",
+	vote.BadResolver: "it fails, or disagrees with the controls: check /etc/resolv.conf",
 	vote.PortsClosed: "unrelated mail servers fell silent together: check the firewall's outgoing ports",
 }
 

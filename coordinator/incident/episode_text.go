@@ -82,7 +82,7 @@ const accountAdvice = " Run `mailquorum check` in such a region to see what to f
 
 func blindText(w *view, names, lasted string, hit []*verdict.Verdict) string {
 	v := hit[0]
-	text := fmt.Sprintf("The monitor is blind for %s: for %s, only %d of %d regions can tell, and %d are needed.",
+	text := fmt.Sprintf("The monitor is blind for %s: for %s, too few regions could tell. Now %d of %d can, and %d are needed.",
 		names, lasted, v.CanTell(), v.N, v.Q)
 
 	switch refused := verdict.RefusalSummary(hit...); {

@@ -73,11 +73,7 @@ func (rv *regionView) failingSince() (since time.Time) {
 			continue
 		}
 
-		began := l.since
-		if c.IsLook {
-			began = c.Sent
-		}
-		since = instant.Min(cmp.Or(since, began), began)
+		since = instant.Min(cmp.Or(since, l.began()), l.began())
 	}
 	return since
 }
@@ -178,7 +174,7 @@ func (rv *regionView) standingResult(now time.Time) vote.Vote {
 		case k == ours || k == login:
 			v = rv.refusedAccount()
 		case k == outsiders && v.Reason != vote.OwnAccount:
-			v = vote.Vote{Reason: vote.OutsideFails, Since: l.since}
+			v = vote.Vote{Reason: vote.OutsideFails, Since: l.began()}
 		case k != pending && v.Reason == vote.Starting:
 			v = vote.Vote{Reason: vote.NoData}
 		}

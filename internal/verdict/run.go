@@ -63,6 +63,14 @@ func (l lane) newest() *sample {
 	return l.canary
 }
 
+// began returns since when the lane is in its state.
+func (l lane) began() time.Time {
+	if l.look != nil {
+		return l.look.Sent
+	}
+	return l.since
+}
+
 func (l lane) kind() kind {
 	if c := l.newest(); c != nil {
 		return c.kind
