@@ -69,7 +69,7 @@ func TestTheReportGivesEachPartyItsOwnQueueIDs(t *testing.T) {
 func TestTheReportNamesTheHostThatHeldTheMail(t *testing.T) {
 	inBubble(t, withMoreMail(File), func(b *bubble) { // it takes some thirty canaries to tell the hosts apart
 		b.Gateway[1].Set(mailsim.Hold, mailsim.In)
-		time.Sleep(10 * time.Minute)
+		time.Sleep(15 * time.Minute) // people hear of a share once it has failed for ten
 		b.must(b.Heal())
 		_, text, _ := b.reportOfInbound()
 		b.awaitResolve()
