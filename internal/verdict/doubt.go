@@ -74,6 +74,7 @@ func (f *followUps) doubtBlockage() {
 	wait := f.roster.Services[b.tried[0]].For
 	switch {
 	case !b.ended.IsZero():
+		f.isInDoubt = f.isInDoubt || f.isStillLate()
 		if len(f.samples)-f.indexAt(b.ended) >= recoveryCanaries {
 			return
 		}
@@ -91,6 +92,25 @@ func (f *followUps) doubtBlockage() {
 			f.askOnce(through, f.routes, Suspecting, r.region)
 		}
 	}
+}
+
+// isStillLate reports whether the newest canary whose time is known was late in each region of a quorum. Late
+// mail ends a blockage, but it shows no recovery.
+func (f *followUps) isStillLate() bool {
+	var told, late Set
+	for _, c := range slices.Backward(f.samples) {
+		isBad, isKnown := f.isFailedOrLate(c)
+		if isKnown && !told.Has(c.Region) && f.routes.Has(c.Route) {
+			told |= 1 << c.Region
+			if isBad && c.kind == arrived {
+				late |= 1 << c.Region
+			}
+		}
+		if f.voters&^told == 0 {
+			break
+		}
+	}
+	return f.isQuorum(late)
 }
 
 // askOnce has each voter send a canary on one of the routes, unless it has since that time.
