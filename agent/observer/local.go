@@ -40,6 +40,7 @@ func (o *Observer) RecordControls(now time.Time, passed, total int) {
 	unchecked := o.unchecked
 	o.unchecked = nil
 	for _, next := range unchecked {
+		next.IsExcused = 2*passed < total // however long ago its attempt began, or it would ask for rounds without end
 		o.publish(next)
 	}
 }
