@@ -56,7 +56,7 @@ var troubleBugs = []bug{
 		old: `s.recordContrast(failed, own)
 			return false`,
 		new:      `return true`,
-		packages: "./internal/demo -seed 2",
+		packages: "./internal/demo -seed 7",
 		run:      "^TestSearchOutageBesideOwnTrouble$",
 	},
 	{
