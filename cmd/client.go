@@ -18,6 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mailquorum/internal/api"
 	"mailquorum/internal/config"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
@@ -105,6 +106,16 @@ func (c client) get(ctx context.Context, path string, into any) (raw []byte, err
 		return err
 	})
 	return raw, err
+}
+
+// askTime returns the coordinator's time, in the monitor's zone. The clock of the machine that asks may be wrong.
+func (c client) askTime(ctx context.Context) (time.Time, error) {
+	var status struct {
+		Now  time.Time
+		Zone string
+	}
+	_, err := c.get(ctx, "api/v1/status", &status)
+	return status.Now.In(api.LoadZone(status.Zone)), err
 }
 
 // getStream passes the body at a path to read. The error of a 404 wraps errNotFound.

@@ -36,7 +36,12 @@ func newIncidents() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeIncidents(w, time.Now(), all) })
+
+			now, err := c.askTime(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeIncidents(w, now, all) })
 		},
 	}
 

@@ -2,7 +2,6 @@ package cmd
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"os"
 	osuser "os/user"
@@ -60,13 +59,6 @@ func user() string {
 		return "unknown"
 	}
 	return u.Username
-}
-
-// askTime returns the current time in the monitor's zone.
-func (s *remarkClient) askTime(ctx context.Context) (time.Time, error) {
-	var status struct{ Zone string }
-	_, err := s.get(ctx, "api/v1/status", &status)
-	return time.Now().In(api.LoadZone(status.Zone)), err
 }
 
 // formatZoned formats t in the location of now.
@@ -165,7 +157,7 @@ the end, its alert is sent then. The people who would be alerted are notified no
 limit is 7 days. ` + effect,
 		Args: args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if _, _, err := api.ParseSpan(from, until, length, time.Now()); err != nil {
+			if _, _, err := api.ParseSpan(from, until, length, time.Time{}); err != nil { // checks only the syntax
 				return usageErrorf("--from, --until and --for: %v", err)
 			}
 
@@ -174,7 +166,7 @@ limit is 7 days. ` + effect,
 			if err != nil {
 				return err
 			}
-			now := time.Now().In(api.LoadZone(status.Zone))
+			now := status.Now.In(api.LoadZone(status.Zone))
 
 			r := api.Remark{Kind: kind}
 			if !slices.Equal(args, []string{"all"}) {

@@ -119,7 +119,11 @@ the same figures, today and in a year.`,
   mailquorum report sla example.com --quarter 2026-Q4`,
 		Args: args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, domain []string) error {
-			period, err := choosePeriod(month, quarter, year)
+			now, err := c.askTime(cmd.Context())
+			if err != nil {
+				return err
+			}
+			period, err := choosePeriod(month, quarter, year, now.UTC())
 			if err != nil {
 				return err
 			}
@@ -146,7 +150,7 @@ the same figures, today and in a year.`,
 }
 
 // choosePeriod returns the value of the one flag that is set, or else last month.
-func choosePeriod(month, quarter, year string) (api.Period, error) {
+func choosePeriod(month, quarter, year string, now time.Time) (api.Period, error) {
 	flags := []struct {
 		name, value, example string
 		months               int
@@ -156,7 +160,6 @@ func choosePeriod(month, quarter, year string) (api.Period, error) {
 		{"year", year, "2026", 12},
 	}
 
-	now := time.Now().UTC()
 	chosen := ""
 	for _, flag := range flags {
 		if flag.value == "" {

@@ -3,6 +3,7 @@ package cmd
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"flag"
 	"net"
 	"net/http"
@@ -31,8 +32,8 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// TestScript plays the command lines of testdata/script. In them $UP, $DOWN and
-// $BROKEN are the addresses of coordinators that answer with the files of
+// TestScript plays the command lines of testdata/script. In them $UP, $DOWN, $BROKEN
+// and $AHEAD are the addresses of coordinators that answer with the files of
 // testdata, and $GONE is one where nothing listens.
 func TestScript(t *testing.T) {
 	serve := func(dir string) string {
@@ -47,13 +48,18 @@ func TestScript(t *testing.T) {
 				panic(http.ErrAbortHandler) // the coordinator's history failed
 			}
 		})
+		mux.HandleFunc("POST /api/v1/remarks", func(w http.ResponseWriter, r *http.Request) {
+			var remark json.RawMessage
+			json.NewDecoder(r.Body).Decode(&remark)
+			w.Write(remark)
+		})
 		s := httptest.NewServer(mux)
 		t.Cleanup(s.Close)
 		return s.URL
 	}
 	gone := httptest.NewServer(http.NotFoundHandler())
 	gone.Close()
-	urls := map[string]string{"UP": serve("up"), "DOWN": serve("down"), "BROKEN": serve("broken"), "GONE": gone.URL}
+	urls := map[string]string{"UP": serve("up"), "DOWN": serve("down"), "BROKEN": serve("broken"), "AHEAD": serve("ahead"), "GONE": gone.URL}
 	testscript.Run(t, testscript.Params{
 		Dir:                "testdata/script",
 		RequireUniqueNames: true,
