@@ -169,10 +169,29 @@ func keepWords(text string) template.HTML {
 	return template.HTML(unbreakable.ReplaceAllString(template.HTMLEscapeString(text), `<span class="word">$0</span>`))
 }
 
+// describeAlerts says when an incident's first alert and its last one were sent.
+func describeAlerts(in api.Incident, now time.Time) string {
+	times := in.AlertTimes()
+	if len(times) == 0 {
+		return "no alert was sent"
+	}
+
+	first := formatTime(times[0], now)
+	last := formatTime(times[len(times)-1], now)
+	switch len(times) {
+	case 1:
+		return "alert sent at " + first
+	case 2:
+		return "alert sent at " + first + ", and again at " + last
+	}
+	return fmt.Sprintf("%d alerts sent, the first at %s and the last at %s", len(times), first, last)
+}
+
 var templateFuncs = template.FuncMap{
 	"at":           formatTime,
 	"zoned":        formatZonedTime,
 	"span":         formatSpan,
+	"alerts":       describeAlerts,
 	"latency":      formatLatency,
 	"duration":     wording.FormatDuration,
 	"words":        keepWords,

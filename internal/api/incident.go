@@ -1,6 +1,7 @@
 package api
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -21,6 +22,28 @@ func (in Incident) HasFailedAgain() bool {
 		return isReturn && e.At.After(in.Recovering)
 	}
 	return slices.ContainsFunc(in.Downtime, isDownAgain) || slices.ContainsFunc(in.Timeline, isBack)
+}
+
+// AlertTimes returns when each of its alerts was first sent, oldest first. An incident alerts again if it comes back
+// after its close, or if more mail goes down later.
+func (in Incident) AlertTimes() (times []time.Time) {
+	type alert struct {
+		epoch uint64
+		page  int
+	}
+
+	first := map[alert]time.Time{}
+	for _, e := range in.Timeline {
+		key := alert{e.Epoch, e.Page}
+		if at, isKnown := first[key]; e.What == Paged && (!isKnown || e.At.Before(at)) {
+			first[key] = e.At
+		}
+	}
+
+	if len(first) == 0 && !in.Paged.IsZero() { // some views leave the timeline out
+		return []time.Time{in.Paged}
+	}
+	return slices.SortedFunc(maps.Values(first), time.Time.Compare)
 }
 
 // HasID reports whether an ID is that of the incident, or of one of its later epochs.
