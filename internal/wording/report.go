@@ -135,6 +135,9 @@ func IncidentCause(r api.Report, clock func(time.Time) string) (sentences []stri
 		}
 	}
 	sentences = append(sentences, describeSuspicion(in, r.Now)...)
+	if hasOtherSuspects(in) {
+		sentences = append(sentences, "For the email that is still slow or partly failing, the test messages point to "+FormatParties(in.Suspects)+".")
+	}
 
 	if m := r.Bypass; m.Sent > 0 {
 		const bypass = "Of the test messages that bypassed the gateway in that time, %d of %d arrived on time."
@@ -151,6 +154,18 @@ func IncidentCause(r api.Report, clock func(time.Time) string) (sentences []stri
 		sentences = append(sentences, DescribeAcknowledgement(in, clock)+". That is the time of the first post of its notice.")
 	}
 	return sentences
+}
+
+// hasOtherSuspects reports whether an outage has given way to degraded email, with a suspect that no downtime has.
+func hasOtherSuspects(in api.Incident) bool {
+	var ofDowntime []roster.Party
+	for _, d := range in.Downtime {
+		ofDowntime = append(ofDowntime, d.Suspects...)
+	}
+
+	isOther := func(p roster.Party) bool { return !slices.Contains(ofDowntime, p) }
+	isStillDegraded := isLasting(in) && in.Level == api.LevelDegraded
+	return isStillDegraded && ofDowntime != nil && slices.ContainsFunc(in.Suspects, isOther)
 }
 
 // describeSuspicion says whom the test messages point to, for the downtime that was not attributed afterwards.

@@ -66,7 +66,8 @@ func titleClause(in api.Incident, email string, lasts bool) string {
 		}
 		return past
 	}
-	suspects := FormatParties(in.Suspects)
+	parties := titleSuspects(in, lasts)
+	suspects := FormatParties(parties)
 	span := titleSpan(in)
 
 	switch in.WorstLevel() {
@@ -87,7 +88,7 @@ func titleClause(in api.Incident, email string, lasts bool) string {
 	}
 
 	active, passive := deliveryVerbs(in, lasts)
-	if len(in.Suspects) == 1 && isCompany(in.Suspects[0]) && active != "" {
+	if len(parties) == 1 && isCompany(parties[0]) && active != "" {
 		if strings.Contains(active, "some") || strings.Contains(active, "not") {
 			email = strings.TrimPrefix(email, "all ")
 		}
@@ -95,7 +96,7 @@ func titleClause(in api.Incident, email string, lasts bool) string {
 	}
 
 	place := " at "
-	if len(in.Suspects) == 1 && in.Suspects[0].Kind == roster.DNS {
+	if len(parties) == 1 && parties[0].Kind == roster.DNS {
 		place = " because of "
 	}
 	return strings.TrimPrefix(email, "all ") + " " + passive + span + onlyIf(suspects != "", place+suspects)
@@ -139,6 +140,24 @@ func titleSpan(in api.Incident) string {
 		end = in.Closed
 	}
 	return onlyIf(in.Intermittent, " on and off") + " for " + roughly(api.DurationBetween(in.Onset, end))
+}
+
+// titleSuspects returns the suspects of the downtime that the title is about. Those of the incident may be more,
+// because they include the suspects for email that is only degraded.
+func titleSuspects(in api.Incident, lasts bool) []roster.Party {
+	var suspects []roster.Party
+	for _, d := range in.Downtime {
+		if !lasts || d.To.IsZero() {
+			suspects = append(suspects, d.Suspects...)
+		}
+	}
+
+	// The view of one domain has removed the providers of other domains from the incident's suspects.
+	isCleared := func(p roster.Party) bool { return !slices.Contains(suspects, p) }
+	if narrowed := slices.DeleteFunc(slices.Clone(in.Suspects), isCleared); len(narrowed) > 0 {
+		return narrowed
+	}
+	return in.Suspects
 }
 
 // titleServices returns the services of which the title is true.
