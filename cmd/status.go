@@ -248,7 +248,7 @@ func writeSights(w io.Writer, now time.Time, s api.Service) {
 		v := g.Vote
 		stage := "-"
 		if v.Stage != probes.StageNone {
-			stage = v.Stage.String()
+			stage = v.Stage.Title()
 		}
 
 		sight := s.SightOf(g)

@@ -149,6 +149,14 @@ func AllStages() []Stage {
 	return []Stage{StageResolve, StageConnect, StageTLS, StageAuth, StageEnvelope, StageData, StageTransit, StageRetrieve}
 }
 
+// Title returns the stage's name for the tables that say what each region sees.
+func (s Stage) Title() string {
+	if s == StageTransit {
+		return "delivery"
+	}
+	return s.String()
+}
+
 // String returns the stage's name as used in logs, metrics, journals and reports.
 func (s Stage) String() string {
 	if int(s) < len(stageNames) {

@@ -31,7 +31,7 @@ func wantPage(t *testing.T, f fixed, path string, wants ...string) {
 func TestPagesTellTheOutage(t *testing.T) {
 	f := outage()
 	in := f.status.Incidents[0]
-	wantPage(t, f, "/", wording.Headline(in), wording.MailSummary(in.Tally), "Affected inbound", "accepted, not delivered (stage transit, since 09:58:30)",
+	wantPage(t, f, "/", wording.Headline(in), wording.MailSummary(in.Tally), "Affected inbound", "accepted, not delivered (stage delivery, since 09:58:30)",
 		"us not reporting", "99.93 % uptime over 24 hours", "Runbook", `action="/demo/hold"`, "control web fails: &lt;refused&gt; (for 1 h)")
 	wantPage(t, f, "/incidents/"+in.ID, wording.Headline(in), wording.MailSummary(in.Tally), "3 of 5 &lt;regions&gt;", "0 lost of 9", "The history cannot be read")
 	if code, _, _ := get(t, Handler(whole()), "/incidents/delivery/acme/4"); code != 404 {

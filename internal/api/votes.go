@@ -26,7 +26,7 @@ type Ballot struct {
 // Lines draws the table for a font of fixed width, without line ends:
 //
 //	eu-west   ✗ refused    submit/tls      421 4.7.0     for 2m
-//	us-east   ✗ overdue    transit                       for 1m
+//	us-east   ✗ delayed    delivery                      for 1m
 //	ap-south  – abstains   control probe failed          for 3m
 //	in trouble: 2 of 3 regions (need 2)
 func (t VoteTable) Lines() (lines []string) {

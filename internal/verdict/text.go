@@ -64,7 +64,11 @@ func (b *Ballot) row(now time.Time) api.Ballot {
 	note := func(mark, word, note, age string) api.Ballot {
 		return api.Ballot{Region: b.Region.Name, Mark: mark, Word: word, Note: note, Age: age}
 	}
+
 	reason := cmp.Or(b.Vote.Reason.String(), "down")
+	if b.Vote.Reason == vote.Overdue { // the API and the metrics keep that name
+		reason = "delayed"
+	}
 	failure := func(mark string) api.Ballot {
 		return api.Ballot{
 			Region: b.Region.Name,
@@ -214,7 +218,7 @@ func stageText(s probes.Stage) string {
 	case s < probes.StageTransit && s != probes.StageAuth:
 		return "submit/" + s.String()
 	}
-	return s.String()
+	return s.Title()
 }
 
 // ReplyCode returns a vote's reply code and enhanced status code, as far as it has them.

@@ -12,6 +12,7 @@ import (
 	"mailquorum/internal/observation"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
+	"mailquorum/internal/vote"
 	"mailquorum/probes"
 )
 
@@ -108,6 +109,15 @@ func withMinority(t *rapid.T, honest func(time.Time) bool) (w *world, regions in
 	return w, regions
 }
 
+func TestTheTableCallsHeldMailDelayed(t *testing.T) {
+	held := vote.Vote{Opinion: vote.Down, Reason: vote.Overdue, Stage: probes.StageTransit}
+	v := Verdict{Ballots: []Ballot{{Fresh: true, Vote: held}}}
+
+	if row := v.Table(time.Time{}).Ballots[0]; row.Word != "delayed" || row.Stage != "delivery" {
+		t.Errorf("got %+v", row)
+	}
+}
+
 func TestAMinorityCausesNoFinding(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w, regions := withMinority(t, never)
@@ -189,9 +199,9 @@ func TestTheTableOfABlockage(t *testing.T) {
 	}
 	w.addTurns(3, never)
 
-	const want = `a  ✗ bounced    transit         554 5.0.0     for 5m
-b  ✗ bounced    transit         554 5.0.0     for 4m
-c  ✗ bounced    transit         554 5.0.0     for 4m
+	const want = `a  ✗ bounced    delivery        554 5.0.0     for 5m
+b  ✗ bounced    delivery        554 5.0.0     for 4m
+c  ✗ bounced    delivery        554 5.0.0     for 4m
 d  ✓ up
 e  · silent     never heard
 in trouble: 3 of 5 regions (need 3)
