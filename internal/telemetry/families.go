@@ -97,7 +97,7 @@ var Families = []Family{
 	{"mailquorum_incident_open", Gauge, []string{"service"},
 		"1 while the service has an open or recovering incident: an outage, or degraded."},
 	{"mailquorum_incident_canaries", Gauge, []string{"service", "fate"},
-		"Test messages of the service's newest incident, as in its report: sent, and of those delayed, failed, `awaited` (pending), missing (past the deadline) or lost (still missing at the close)."},
+		"Test messages of the service's newest incident, as in its report: sent, and of those delayed, failed, pending (its label is `awaited`), missing (past the deadline) or lost (still missing at the close)."},
 	{"mailquorum_incident_longest_delay_seconds", Gauge, []string{"service"},
 		"The longest delay of a test message in that incident."},
 	{"mailquorum_peer_heard", Gauge, []string{"node"},
