@@ -75,7 +75,7 @@ func (v *reporter) addFacts(now time.Time, report *wire.Report) {
 		}
 		if facts.NeedsLookup(onset) {
 			v.wantsLookup[i] = true
-			trySend(v.lookupDue)
+			wait.Signal(v.lookupDue)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"mailquorum/agent/observer"
 	"mailquorum/agent/pace"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/wait"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
 )
@@ -123,7 +124,7 @@ func (r *route) sendExtra(ctx context.Context, kind observer.ExtraKind) {
 	if kind == observer.Control {
 		way.To = a.portAddress
 	} else {
-		trySend(r.mailbox.canarySent)
+		wait.Signal(r.mailbox.canarySent)
 	}
 	mail := way.NewMessage(a.tagKey, c, a.node.Roster.Cluster, a.node.Self.Region)
 	err := mail.Validate()
@@ -177,7 +178,7 @@ func (v *reporter) planExtras(now time.Time, plan *pace.Plan) (paid []observer.E
 	}
 
 	if v.observer.Feed().Revision() != before {
-		trySend(v.changed)
+		wait.Signal(v.changed)
 	}
 	return paid
 }

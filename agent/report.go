@@ -132,12 +132,12 @@ func (v *reporter) update(isNews bool, event func(o *observer.Observer)) {
 	before := v.observer.Feed().Revision()
 	event(v.observer)
 	if v.observer.NeedsControls() {
-		trySend(v.unchecked)
+		wait.Signal(v.unchecked)
 	}
 	if v.observer.Feed().Revision() != before && (isNews || v.isAlert()) {
-		trySend(v.changed)
+		wait.Signal(v.changed)
 	}
-	trySend(v.stepDue)
+	wait.Signal(v.stepDue)
 }
 
 // isAlert reports whether the verdict has doubts, or the region has just started. The caller holds the lock.

@@ -91,7 +91,7 @@ func (x *missing) record(c probes.Canary, isOwn bool, t roster.Timing) {
 		x.since = cmp.Or(x.since, now)
 	case c.Outcome.HasArrived() && !x.since.IsZero() && now.Sub(x.looked) >= max(t.Overdue, now.Sub(x.since)/10):
 		x.looked = now
-		trySend(x.lookDue)
+		wait.Signal(x.lookDue)
 	}
 }
 

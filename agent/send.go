@@ -223,7 +223,7 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 		c.Waited = waited
 	}
 	fl, before := a.state.beginSubmission(r, c, span)
-	trySend(r.mailbox.canarySent) // now, so that the login does not count as the mail's time
+	wait.Signal(r.mailbox.canarySent) // now, so that the login does not count as the mail's time
 	r.providerCounter("mailquorum_canaries_sent_total", canaryKinds[confirm]).Inc()
 
 	message := r.WithEnvelope(a.tagKey, mail)

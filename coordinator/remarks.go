@@ -16,6 +16,7 @@ import (
 	"mailquorum/coordinator/terms"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/wait"
 	"mailquorum/internal/wire"
 )
 
@@ -213,7 +214,7 @@ func (rs *remarks) publishRemark(r api.Remark) error {
 
 	gossipSigned(rs.Node, signed.Raw)
 	rs.notifier.announceSilences(now)
-	signal(rs.notifier.drillAdded)
+	wait.Signal(rs.notifier.drillAdded)
 	return err
 }
 
@@ -319,7 +320,7 @@ func (rs *remarks) receiveRemark(e wire.Envelope, raw []byte) (forward bool) {
 	rs.Store.Note(store.Change{Remark: &r})
 	if !r.Until.IsZero() || r.Kind == api.End {
 		rs.notifier.announceSilences(now)
-		signal(rs.notifier.drillAdded)
+		wait.Signal(rs.notifier.drillAdded)
 	}
 	return true
 }

@@ -102,11 +102,3 @@ func (a *Archive) Incident(id string) (api.Incident, bool) {
 	in, ok := a.Store.Incident(id)
 	return a.Terms().Attribute(in), ok
 }
-
-// signal fills a channel of capacity 1, unless it is full.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -63,7 +63,7 @@ func newReplicator(cfg *Config, log func() terms.Log) *replicator {
 // CatchUp has all journals copied and the incidents counted now. It never blocks.
 func (r *replicator) CatchUp() {
 	for _, poll := range r.pollNow {
-		signal(poll)
+		wait.Signal(poll)
 	}
 }
 
@@ -114,7 +114,7 @@ func (r *replicator) pollJournal(ctx context.Context, agent roster.Node, pause t
 
 		r.NoteSync(agent.Region, asked)
 		if urgent {
-			signal(r.caughtUp)
+			wait.Signal(r.caughtUp)
 		}
 
 		select {

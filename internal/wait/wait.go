@@ -1,4 +1,4 @@
-// Package wait has the pause that a context can cut short.
+// Package wait has the pause that a context can cut short, and the signal that wakes a waiting goroutine.
 package wait
 
 import (
@@ -13,5 +13,15 @@ func For(ctx context.Context, d time.Duration) bool {
 		return false
 	case <-time.After(d):
 		return true
+	}
+}
+
+// Signal sends on a buffered channel unless it is full, and reports whether it did. It never blocks.
+func Signal(c chan<- struct{}) bool {
+	select {
+	case c <- struct{}{}:
+		return true
+	default:
+		return false
 	}
 }
