@@ -64,11 +64,17 @@ func isWithinCompany(h Hop, clauses string) bool {
 // innerSuffixes end the names that exist only within a network. Proofpoint uses the last two.
 var innerSuffixes = []string{"internal", "local", "localdomain", "lan", "corp", "filterd", "mdlocal"}
 
+// HasInnerSuffix reports whether a host's name exists only within a network, as "mx1.corp" does.
+func HasInnerSuffix(host string) bool {
+	lastLabel := host[strings.LastIndexByte(host, '.')+1:]
+	return slices.Contains(innerSuffixes, strings.ToLower(lastLabel))
+}
+
 // publicDomain returns the registered domain of a host, or "" for an address or an inner name.
 func publicDomain(host string) string {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	_, notAnAddress := netip.ParseAddr(strings.TrimPrefix(host, "ipv6:"))
-	if notAnAddress == nil || slices.Contains(innerSuffixes, host[strings.LastIndexByte(host, '.')+1:]) {
+	if notAnAddress == nil || HasInnerSuffix(host) {
 		return ""
 	}
 	domain, _ := publicsuffix.EffectiveTLDPlusOne(host) // fails for a single label

@@ -9,6 +9,7 @@ import (
 
 	"mailquorum/internal/blame"
 	"mailquorum/internal/roster"
+	"mailquorum/probes"
 )
 
 // learnGatewayNames adds to the paths, which are by service, the domain of a gateway whose servers are not known by
@@ -60,9 +61,5 @@ func guessGatewayDomains(path *roster.Path, m Mail) (gateway roster.Party, domai
 // isInnerName reports whether a server is named as only its own company would: "localhost", "slot01",
 // "phl-compute-01.internal", or by an IPv6 address, as Google's inner servers are.
 func isInnerName(host string) bool {
-	host = strings.ToLower(host)
-	hasInnerSuffix := slices.ContainsFunc([]string{".internal", ".local", ".localdomain"}, func(suffix string) bool {
-		return strings.HasSuffix(host, suffix)
-	})
-	return hasInnerSuffix || !strings.Contains(host, ".")
+	return probes.HasInnerSuffix(host) || !strings.Contains(host, ".")
 }
