@@ -67,7 +67,9 @@ func (w Network) newDestination(
 	case config.Command:
 		return command.New(command.Config{Name: d.Name, Program: d.Program})
 	}
-	return nil, fmt.Errorf("the type %s is not implemented", d.Type)
+
+	// The check of the file refuses all other types. This stops a new one that was added only there from losing its alerts.
+	return nil, fmt.Errorf("unknown type %q", d.Type)
 }
 
 // PostConfig returns the settings for requests to a secret URL.
