@@ -12,15 +12,21 @@ import (
 	"mailquorum/internal/roster"
 )
 
+// adviser reads a file that has passed all checks. It only warns, and changes nothing.
+type adviser struct {
+	*document
+	f *File
+}
+
 // warnUnwiseSettings warns of what is valid, but probably not meant.
-func (c checker) warnUnwiseSettings() {
+func (c adviser) warnUnwiseSettings() {
 	c.warnAboutTiming()
 	c.warnAboutLimits()
 	c.warnAboutAlerts()
 	c.warnAboutAccounts()
 	c.warnAboutControls()
-	warnOfUnheardSilences(c)
-	warnOfPlainLogin(c)
+	c.warnOfUnheardSilences()
+	c.warnOfPlainLogin()
 
 	c.warnOpenListener("http.listen", c.f.HTTP.Listen)
 	for name, g := range c.f.Regions {
@@ -43,7 +49,7 @@ func (c checker) warnUnwiseSettings() {
 	}
 }
 
-func (c checker) warnAboutOutside(at string, d *Domain) {
+func (c adviser) warnAboutOutside(at string, d *Domain) {
 	hasSender := false
 	for i, name := range d.Outside {
 		a := c.f.Accounts[name]
@@ -59,7 +65,7 @@ func (c checker) warnAboutOutside(at string, d *Domain) {
 	}
 }
 
-func (c checker) warnOpenListener(at, address string) {
+func (c adviser) warnOpenListener(at, address string) {
 	if host, port := splitAddress(address); c.has(at) && isUnspecifiedHost(host) {
 		c.warnf(at, "%s exposes the status page, the metrics and /debug on all interfaces: use 127.0.0.1:%d, with login_listen or metrics_listen",
 			quote(address), port)
@@ -68,7 +74,7 @@ func (c checker) warnOpenListener(at, address string) {
 
 // warnOfPlainLogin warns of each address at which people would log in without TLS. Only a host knows whether
 // its own port has TLS: see setup.Host.WarnOfPlainLogin.
-func warnOfPlainLogin(c checker) {
+func (c adviser) warnOfPlainLogin() {
 	if c.f.HTTP.LoginListen == "" {
 		return
 	}
@@ -88,7 +94,7 @@ func warnOfPlainLogin(c checker) {
 }
 
 // warnOfUnheardSilences warns once of the services that page, but have no destination for tickets.
-func warnOfUnheardSilences(c checker) {
+func (c adviser) warnOfUnheardSilences() {
 	var unheard []*Service
 	for _, s := range c.f.Services {
 		if len(s.Alerts.Page) > 0 && len(s.Alerts.Ticket) == 0 {
@@ -107,7 +113,7 @@ func warnOfUnheardSilences(c checker) {
 		"nobody would be told if the alerts for %s were silenced: list a destination under alerts.ticket", names)
 }
 
-func (c checker) warnAboutTiming() {
+func (c adviser) warnAboutTiming() {
 	t := c.f.Timing
 	if t.Interval > time.Hour {
 		c.warnf("interval", "the interval is %s: a shorter outage may go unnoticed", formatDuration(t.Interval))
@@ -117,7 +123,7 @@ func (c checker) warnAboutTiming() {
 	}
 }
 
-func (c checker) warnAboutAlerts() {
+func (c adviser) warnAboutAlerts() {
 	if len(c.f.Destinations) == 0 {
 		c.warnf("destinations", "no destination is configured: incidents are recorded and shown, but nobody is alerted, or told of a silence")
 		return
@@ -152,7 +158,7 @@ func (c checker) warnAboutAlerts() {
 	}
 }
 
-func (c checker) warnAboutMail(at string, d *Destination) {
+func (c adviser) warnAboutMail(at string, d *Destination) {
 	if domain := domainOf(d.To); c.f.Domains[domain] != nil {
 		c.warnf(at+".to", "%s", WatchedAddressWarning(domain))
 	}
@@ -171,7 +177,7 @@ func WatchedAddressWarning(domain string) string {
 // maxIdle is how long a sender keeps an idle connection.
 const maxIdle = 4 * time.Minute
 
-func (c checker) warnAboutAccounts() {
+func (c adviser) warnAboutAccounts() {
 	used := map[string]bool{}
 	slowest := map[string]time.Duration{} // of the routes on which each account sends
 	for _, s := range c.f.Services {
@@ -210,7 +216,7 @@ func (c checker) warnAboutAccounts() {
 }
 
 // warnMicrosoftTraps warns of routes that Microsoft 365 refuses: see docs/providers/microsoft-365.md.
-func (c checker) warnMicrosoftTraps(s *Service, r *Route) {
+func (c adviser) warnMicrosoftTraps(s *Service, r *Route) {
 	sender := cmp.Or(r.Sender, c.f.Accounts[r.From].Address)
 	from := domainOf(sender)
 	to := domainOf(cmp.Or(r.Recipient, c.f.Accounts[r.To].Address))
@@ -232,7 +238,7 @@ func (f *File) usesMicrosoftMX(r *Route) bool {
 	return strings.HasSuffix(r.MX, ".onmicrosoft.com") || f.Accounts[r.To].Provider == providers.Microsoft.Name
 }
 
-func (c checker) warnAboutControls() {
+func (c adviser) warnAboutControls() {
 	for _, name := range c.f.Voters(&Service{}) {
 		at := "controls"
 		if c.f.Region(name).Controls != nil {
@@ -253,7 +259,7 @@ func (f *File) controlsOf(region string) []string {
 }
 
 // warnWeakQuorum warns if there are too few voters, or too many in one network.
-func (c checker) warnWeakQuorum(at string, voters []string) {
+func (c adviser) warnWeakQuorum(at string, voters []string) {
 	n := len(voters)
 	quorum := roster.QuorumSize(n)
 	switch {

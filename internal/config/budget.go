@@ -431,7 +431,7 @@ func (f *File) describeGroups() (facts []string) {
 const notableInterval = 15 * time.Minute
 
 // warnAboutLimits warns once for each account whose limit makes an outage take long to notice.
-func (c checker) warnAboutLimits() {
+func (c adviser) warnAboutLimits() {
 	warned := map[string]bool{} // by account
 	for _, l := range c.f.limits {
 		var slowest *Service

@@ -57,7 +57,7 @@ type Domain struct {
 	Audience `yaml:",inline"`
 }
 
-func (c checker) expandDomain(name string, d *Domain) {
+func (c expander) expandDomain(name string, d *Domain) {
 	at := entry("domains", name)
 	if !validDomain(name) || name != strings.ToLower(name) {
 		c.errorf(at, "%s is not a domain: expected its name in the DNS, in lower case", quote(name))
@@ -157,7 +157,7 @@ func derivedName(domain, suffix string) string {
 	return domain + "-" + suffix
 }
 
-func (c checker) checkOutside(path, domain string, d *Domain) {
+func (c expander) checkOutside(path, domain string, d *Domain) {
 	c.checkLength(path, len(d.Outside), roster.MaxOutside)
 	c.checkNoRepeats(path, d.Outside)
 	for i, name := range d.Outside {
@@ -176,7 +176,7 @@ func (c checker) checkOutside(path, domain string, d *Domain) {
 }
 
 // checkBypass reports whether the domain has a valid way past its gateway.
-func (c checker) checkBypass(path, domain string, d *Domain, hasSender bool) bool {
+func (c expander) checkBypass(path, domain string, d *Domain, hasSender bool) bool {
 	switch {
 	case d.Bypass == "":
 		return false
@@ -191,7 +191,7 @@ func (c checker) checkBypass(path, domain string, d *Domain, hasSender bool) boo
 }
 
 // checkDomainAddress checks that the domain's canaries go to an address in it.
-func (c checker) checkDomainAddress(at, domain string, d *Domain, inside *Account) {
+func (c expander) checkDomainAddress(at, domain string, d *Domain, inside *Account) {
 	if d.Address != "" {
 		c.checkTaggedAddress(at+".address", d.Address)
 		if domainOf(d.Address) != domain {

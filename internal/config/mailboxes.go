@@ -9,7 +9,7 @@ import (
 )
 
 // checkMailboxes checks a domain's further mailboxes. It returns the names of the valid ones, for File.account.
-func (c checker) checkMailboxes(path, domain string, d *Domain) (names []string) {
+func (c expander) checkMailboxes(path, domain string, d *Domain) (names []string) {
 	c.checkLength(path, len(d.Mailboxes), roster.MaxMailboxes-1)
 
 	inside := c.f.Accounts[d.Account]

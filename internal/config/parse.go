@@ -37,7 +37,7 @@ func (c checker) checkFile() {
 	c.checkReceivers()
 	c.checkDestinations()
 	c.checkDefaultAlerts()
-	c.expandServices()
+	expander{c}.expandServices()
 	c.checkProviders()
 	c.checkSettings()
 	if len(c.problems) > 0 {
@@ -50,7 +50,7 @@ func (c checker) checkFile() {
 	for name, g := range c.f.Regions {
 		c.checkControls(entry("regions", name)+".controls", g.Controls)
 	}
-	c.warnUnwiseSettings()
+	adviser(c).warnUnwiseSettings()
 }
 
 // checkTiming derives the timing, and the pace of each route.

@@ -76,7 +76,7 @@ type Route struct {
 	path          string // where its problems are shown
 }
 
-func (c checker) expandRoute(name string, r *Route) {
+func (c expander) expandRoute(name string, r *Route) {
 	at := entry("routes", name)
 	r.Name = name
 	c.checkName(at, name)
@@ -107,7 +107,7 @@ func (c checker) expandRoute(name string, r *Route) {
 	})
 }
 
-func (c checker) checkMessage(at string, r *Route) {
+func (c expander) checkMessage(at string, r *Route) {
 	if r.Recipient != "" {
 		c.checkTaggedAddress(at+".recipient", r.Recipient)
 	}
@@ -125,7 +125,7 @@ func (c checker) checkMessage(at string, r *Route) {
 	}
 }
 
-func (c checker) checkRouteRegions(path string, regions []string) {
+func (c expander) checkRouteRegions(path string, regions []string) {
 	c.checkNoRepeats(path, regions)
 	for i, name := range regions {
 		g := findNamed(c.document, index(path, i), "region", name, c.f.Regions)
@@ -136,7 +136,7 @@ func (c checker) checkRouteRegions(path string, regions []string) {
 }
 
 // checkSubmission checks that a route's fields fit the server at which it submits.
-func (c checker) checkSubmission(at string, r *Route, from, to *Account) {
+func (c expander) checkSubmission(at string, r *Route, from, to *Account) {
 	checkChoice(c.document, at+".family", &r.Family, "", "ipv4", "ipv6")
 	if r.Recipient != "" && len(to.Logins) > 0 {
 		c.errorf(at+".recipient", "one address cannot reach the mailboxes of several logins: name an account without logins as to")
@@ -159,7 +159,7 @@ func (c checker) checkSubmission(at string, r *Route, from, to *Account) {
 }
 
 // defaultProvider implements the default of Route.Provider.
-func (c checker) defaultProvider(r *Route, from *Account) string {
+func (c expander) defaultProvider(r *Route, from *Account) string {
 	if isRelay := r.MX == "" && from.ReadServer() == ""; isRelay {
 		return from.Provider
 	}

@@ -93,13 +93,17 @@ func (c checker) checkAlerts(at string, a Alerts) {
 	}
 }
 
-func (c checker) checkAudience(at string, a *Audience) {
+// expander turns the domains and routes of a file into its services. The accounts, regions and destinations that they
+// name have been checked before.
+type expander struct{ checker }
+
+func (c expander) checkAudience(at string, a *Audience) {
 	c.checkAlerts(at+".alerts", a.Alerts)
 	c.checkWindows(at+".maintenance", a.Maintenance)
 }
 
 // expandServices turns the domains and routes into services.
-func (c checker) expandServices() {
+func (c expander) expandServices() {
 	f := c.f
 	if len(f.Domains)+len(f.Routes) == 0 && !c.hasFailed("routes") {
 		c.errorf("domains", "there is nothing to monitor: add a line such as `domains: {example.com: {account: NAME}}`")
@@ -121,7 +125,7 @@ func (c checker) expandServices() {
 }
 
 // checkDistinctNames checks that no route has the name of one that a domain gives.
-func (c checker) checkDistinctNames() {
+func (c expander) checkDistinctNames() {
 	services := map[string]bool{}
 	routes := map[string]bool{}
 	for _, s := range c.f.Services {
@@ -143,7 +147,7 @@ const (
 )
 
 // findAccount returns the account that a field names. It returns nil after an error.
-func (c checker) findAccount(path, name string, abilities int) *Account {
+func (c expander) findAccount(path, name string, abilities int) *Account {
 	a := findNamed(c.document, path, "account", name, c.f.Accounts)
 	if a == nil {
 		return nil
@@ -176,7 +180,7 @@ func (c checker) findAccount(path, name string, abilities int) *Account {
 }
 
 // addService fills in a service's defaults and adds it. Its problems are shown at path.
-func (c checker) addService(path string, s *Service) {
+func (c expander) addService(path string, s *Service) {
 	for _, r := range s.Routes {
 		r.Service = s.Name
 		r.path = path

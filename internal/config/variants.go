@@ -57,7 +57,7 @@ func (c checker) checkContent(at, domain string, content Content) {
 
 // addVariants gives a domain's inbound service its further mailboxes and its content canaries. mailboxes is the
 // result of checkMailboxes.
-func (c checker) addVariants(s *Service, domain string, d *Domain, mailboxes []string) {
+func (c expander) addVariants(s *Service, domain string, d *Domain, mailboxes []string) {
 	if len(d.Mailboxes) > 0 {
 		s.Mailboxes = []string{untaggedAddress(cmp.Or(d.Address, c.f.Accounts[d.Account].Address))}
 	}
