@@ -104,29 +104,29 @@ const throttledFor = 10 * time.Minute
 
 // classify classifies an error of the library. The library drops the causes of I/O errors,
 // so it gets them from the wire.
-func (s *session) classify(op string, err error) *failure {
+func (c *connection) classify(op string, err error) *failure {
 	var e *imap.Error
 	if errors.As(err, &e) {
-		f := s.classifyIMAPError(op, e)
+		f := c.classifyIMAPError(op, e)
 		f.refused = e.Type == imap.StatusResponseTypeNo || e.Type == imap.StatusResponseTypeBad
 		return f
 	}
 
-	bye, ended := s.wire.closeReason()
-	if greeting := s.wire.lastReceived(); op == opGreeting && isSMTPGreeting(greeting) {
+	bye, ended := c.wire.closeReason()
+	if greeting := c.wire.lastReceived(); op == opGreeting && isSMTPGreeting(greeting) {
 		return unknownFailure(op, errors.New("not IMAP: "+greeting), hintSMTP)
 	}
 
 	switch {
 	case isProtocolViolation(ended):
 		return unknownFailure(op, ended, hintHostile)
-	case errors.Is(ended, guard.ErrDeadline) && time.Since(s.m.throttled) < throttledFor:
-		return newFailure(probes.Throttled, op, errTimeout{s.m.cfg.Watchdog},
+	case errors.Is(ended, guard.ErrDeadline) && time.Since(c.m.throttled) < throttledFor:
+		return newFailure(probes.Throttled, op, errTimeout{c.m.cfg.Watchdog},
 			"the provider has said that it throttles the account: close other mail programs that use it")
 	case errors.Is(ended, guard.ErrDeadline):
-		return providerFailure(op, errTimeout{s.m.cfg.Watchdog}, hintOfSilence(s.m.cfg.TLS, op))
+		return providerFailure(op, errTimeout{c.m.cfg.Watchdog}, hintOfSilence(c.m.cfg.TLS, op))
 	case bye != "":
-		return classifyRefusal(op, errors.New("BYE "+s.tap.Redact(bye)))
+		return classifyRefusal(op, errors.New("BYE "+c.tap.Redact(bye)))
 	case ended != nil:
 		f := providerFailure(op, ended, "the connection was cut")
 		f.lost = true
@@ -134,28 +134,28 @@ func (s *session) classify(op string, err error) *failure {
 	}
 
 	// The connection did not fail, so the library closed it after a parse error.
-	return unknownFailure(op, errors.New(s.tap.Redact(err.Error())), "our IMAP parser does not understand the server")
+	return unknownFailure(op, errors.New(c.tap.Redact(err.Error())), "our IMAP parser does not understand the server")
 }
 
 // classifyIMAPError classifies a negative answer of the server to a command.
-func (s *session) classifyIMAPError(op string, e *imap.Error) *failure {
-	text := s.tap.Redact(e.Text)
+func (c *connection) classifyIMAPError(op string, e *imap.Error) *failure {
+	text := c.tap.Redact(e.Text)
 	low := strings.ToLower(text)
 	if e.Code != "" {
 		text = fmt.Sprintf("[%s] ", e.Code) + text
 	}
 	err := errors.New(string(e.Type) + " " + text)
 
-	mayBeMissing := s.opening != nil && !strings.EqualFold(s.opening.Name, "INBOX") // there is always an INBOX
+	mayBeMissing := c.opening != nil && !strings.EqualFold(c.opening.Name, "INBOX") // there is always an INBOX
 	missingByCode := e.Code == imap.ResponseCodeNonExistent || e.Code == imap.ResponseCodeTryCreate
 	missingByText := e.Code == "" && mayBeMissing && isFolderMissing(low)
 	if !missingByCode && !missingByText {
 		return classifyRefusal(op, err)
 	}
 
-	f := unknownFailure(op, err, s.hintOfFolder())
+	f := unknownFailure(op, err, c.hintOfFolder())
 	f.noFolder = true
-	if mayBeMissing && !s.opening.discovered {
+	if mayBeMissing && !c.opening.discovered {
 		f.probe.Outcome = reader.FolderMissing
 	}
 	return f
@@ -228,8 +228,8 @@ func (m *Mailbox) hintOfClearText(text string) string {
 }
 
 // hintOfFolder returns advice for a missing folder.
-func (s *session) hintOfFolder() string {
-	f := s.opening
+func (c *connection) hintOfFolder() string {
+	f := c.opening
 	if f == nil {
 		return "there is no such folder: check its name in the configuration"
 	}
