@@ -227,13 +227,13 @@ func (p *Pipeline) scheduleDelivery(now time.Time, d *delivery) {
 }
 
 // isUndelivered reports whether the delivery keeps its job waiting. Stand-ins do not.
-func (p *Pipeline) isUndelivered(d *delivery) bool { return d.primary == nil && p.isMissing(d) }
+func (p *Pipeline) isUndelivered(d *delivery) bool { return d.primary == nil && p.ledger.isMissing(d) }
 
 // finishIfDone finishes a job that has nothing left to do, and reports whether it did. A
 // trigger is retried as long as it is true, a resolve for a day.
 func (p *Pipeline) finishIfDone(now time.Time, j *job) bool {
 	undelivered := slices.ContainsFunc(j.deliveries, p.isUndelivered)
-	sent := sentReceipts(p.jobReceipts(j), j.JobID, nil)
+	sent := sentReceipts(p.ledger.jobReceipts(j), j.JobID, nil)
 
 	switch {
 	case !undelivered && len(sent) > 0:
@@ -289,7 +289,7 @@ func (p *Pipeline) CountWaiting() (n int) {
 			if !p.isUndelivered(d) {
 				return false
 			}
-			isHeldByReceipt := trusting && p.hasUnconfirmedReceipt(d)
+			isHeldByReceipt := trusting && p.ledger.hasUnconfirmedReceipt(d)
 			return !isHeldByReceipt && p.checkNeeded(d) == Send
 		}
 		if slices.ContainsFunc(j.deliveries, isDue) {

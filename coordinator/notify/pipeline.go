@@ -67,6 +67,7 @@ type Pipeline struct {
 	timing       roster.Timing
 	coordinators []string
 	destinations []Destination
+	ledger       ledger
 	wake         chan struct{}
 	results      chan result
 	relearnUntil time.Time // after a start without receipts, it takes its own from the other nodes until then
@@ -93,6 +94,7 @@ func New(cfg Config) (*Pipeline, error) {
 		results:      make(chan result),
 		sending:      map[AlertAt]bool{},
 	}
+	p.ledger = ledger{self: cfg.Self, roster: cfg.Roster, timing: p.timing, store: cfg.Store, destinations: p.destinations}
 	if len(cfg.Store.AllReceipts()) == 0 {
 		p.relearnUntil = time.Now().Add(standInTurns * p.timing.Rank)
 	}
@@ -193,7 +195,7 @@ func (p *Pipeline) isSettled(now time.Time, d *delivery) bool {
 	if !p.isDue(now, d.start) {
 		return false
 	}
-	return d.job.Action == store.Trigger || p.isDue(now, p.lastTriggerEffect(d))
+	return d.job.Action == store.Trigger || p.isDue(now, p.ledger.lastTriggerEffect(d))
 }
 
 // isMyTurn is the second stage. The coordinator waits for its turn, and then for an attempt
@@ -204,7 +206,7 @@ func (p *Pipeline) isMyTurn(now time.Time, d *delivery) bool {
 		return false // the result wakes the pipeline
 	}
 
-	expiry := p.intentExpiry(now, d.alert())
+	expiry := p.ledger.intentExpiry(now, d.alert())
 	if d.yieldUntil.IsZero() {
 		rank := CoordinatorRank(d.job.Alert.Key(), p.cfg.Self, p.coordinators)
 		turn := nextTurn(d.start, instant.Max(now, d.retryAt), rank, len(p.coordinators), p.timing.Rank)
@@ -254,11 +256,11 @@ func nextTurn(start, t time.Time, rank, ranks int, turn time.Duration) time.Time
 // isNeeded is the third stage. It checks that the destination still lacks the notification
 // and that the notification is still true.
 func (p *Pipeline) isNeeded(now time.Time, d *delivery) bool {
-	if !p.isMissing(d) {
+	if !p.ledger.isMissing(d) {
 		return false
 	}
 
-	if d.trustUntil.IsZero() && p.hasUnconfirmedReceipt(d) { // once, because a thief can repeat it
+	if d.trustUntil.IsZero() && p.ledger.hasUnconfirmedReceipt(d) { // once, because a thief can repeat it
 		d.trustUntil = now.Add(trustTurns * p.timing.Rank)
 	}
 	if !p.isDue(now, d.trustUntil) {
@@ -312,7 +314,7 @@ type result struct {
 // send is the fourth stage. It runs in the background, one attempt at a time per alert and
 // destination. The attempt outlives ctx, so that its receipt is not lost in a shutdown.
 func (p *Pipeline) send(ctx context.Context, d *delivery) {
-	receipt := p.nextIntent(d)
+	receipt := p.ledger.nextIntent(d)
 	event := p.prepareEvent(d.to, d.job.event)
 	receipt.Title = TitleChecksum(event.Summary)
 	p.sending[d.alert()] = true

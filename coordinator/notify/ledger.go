@@ -1,0 +1,238 @@
+package notify
+
+import (
+	"slices"
+	"time"
+
+	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/wire"
+)
+
+// ledger tells from the receipts of all coordinators what a destination has got, and what it still needs.
+// It only reads, and is safe for concurrent use.
+type ledger struct {
+	self         string // this coordinator's name
+	roster       *roster.Roster
+	timing       roster.Timing
+	store        *store.Store
+	destinations []Destination
+}
+
+// nextIntent returns the intent for this coordinator's next attempt.
+func (l ledger) nextIntent(d *delivery) store.Receipt {
+	id := store.ReceiptID{JobID: d.job.JobID, Destination: d.to.Name(), Coordinator: l.self}
+	r := store.Receipt{ReceiptID: id, State: store.Intent, Attempt: 1}
+	for _, old := range l.store.ListReceipts(id.Alert) {
+		if old.ReceiptID == id {
+			r.Attempt = old.Attempt + 1
+			// A leftover intent means that the process died during that attempt.
+			r.Maybe = old.Maybe || old.State == store.Intent
+		}
+	}
+	return r
+}
+
+// intentExpiry returns until when other coordinators' intents hold this one back. An intent
+// outlasts its attempt, but not two turns: a sender that dies costs less than one extra turn.
+func (l ledger) intentExpiry(now time.Time, a AlertAt) (until time.Time) {
+	for _, r := range l.store.ListReceipts(a.Alert) {
+		isOthersIntent := r.State == store.Intent && r.Coordinator != l.self
+		if isOthersIntent && r.Destination == a.Destination && !r.Seen.After(now) {
+			until = instant.Max(until, r.Seen.Add(l.timing.Rank*7/4))
+		}
+	}
+	return until
+}
+
+// jobReceipts returns the receipts of a job's alert, except those that came too early to be
+// true. An honest coordinator decides at most Timing.Fresh before this one.
+func (l ledger) jobReceipts(j *job) []store.Receipt {
+	return slices.DeleteFunc(l.store.ListReceipts(j.Alert), func(r store.Receipt) bool {
+		return r.Action == j.Action && r.Coordinator != l.self && r.Seen.Before(j.Created.Add(-l.timing.Fresh))
+	})
+}
+
+// sentReceipts returns the receipts which state that a destination accepted a job, oldest
+// first. A nil destination selects all.
+func sentReceipts(receipts []store.Receipt, id store.JobID, to Destination) (out []store.Receipt) {
+	for _, r := range receipts {
+		isSelected := to == nil || r.Destination == to.Name()
+		if isSelected && r.State == store.Sent && r.JobID == id {
+			out = append(out, r)
+		}
+	}
+	slices.SortStableFunc(out, func(a, b store.Receipt) int { return a.Seen.Compare(b.Seen) })
+	return out
+}
+
+// isConfirmed reports whether a destination has certainly accepted a job. A stolen key can
+// sign false receipts, so a coordinator believes only itself or two others.
+func (l ledger) isConfirmed(receipts []store.Receipt, id store.JobID, to Destination) bool {
+	sent := sentReceipts(receipts, id, to)
+	isOwn := len(sent) == 1 && sent[0].Coordinator == l.self
+	return isOwn || len(sent) >= 2
+}
+
+// isMissing reports whether the destination still needs the notification.
+func (l ledger) isMissing(d *delivery) bool {
+	id := d.job.JobID
+	if id.Action == store.Trigger {
+		if l.hasTrigger(d) {
+			return false
+		}
+		return d.primary == nil || !l.hasTrigger(d.primary)
+	}
+
+	receipts := l.adoptOrphans(l.jobReceipts(d.job), d.to)
+	if !mayHaveAlert(receipts, d.to) {
+		return false
+	}
+	if !isDeduplicator(d.to) { // a repetition would be a second message, so one receipt will do
+		return id.Round == 0 && len(sentReceipts(receipts, id, d.to)) == 0
+	}
+
+	if l.isConfirmed(receipts, id, d.to) {
+		return false
+	}
+	first := store.JobID{Alert: id.Alert, Action: store.Resolve}
+	return id == first || l.isConfirmed(receipts, first, d.to)
+}
+
+// hasTrigger reports whether the destination has accepted the trigger. One receipt will do
+// for an update if the destination certainly knows the alert at that severity: a false
+// receipt could then hide only a change of text.
+// It also does for a ticket that people would see twice.
+func (l ledger) hasTrigger(d *delivery) bool {
+	if d.job.event.Severity == Warning && !isDeduplicator(d.to) {
+		return l.hasOneReceipt(d)
+	}
+
+	for _, e := range d.job.event.Earlier {
+		all := l.store.ListReceipts(d.job.Alert)
+		if !d.job.event.Severity.IsAbove(e.Severity) && l.isConfirmed(all, e.jobID(), d.to) {
+			return l.hasOneReceipt(d)
+		}
+	}
+	return l.isConfirmed(l.jobReceipts(d.job), d.job.JobID, d.to)
+}
+
+// hasOneReceipt reports whether any coordinator says that it has sent a trigger. It ignores what a removed
+// coordinator has said in advance, because that host may have been stolen.
+func (l ledger) hasOneReceipt(d *delivery) bool {
+	if len(sentReceipts(l.jobReceipts(d.job), d.job.JobID, d.to)) > 0 {
+		return true
+	}
+
+	return slices.ContainsFunc(sentReceipts(l.store.ListReceipts(d.job.Alert), d.job.JobID, d.to), func(r store.Receipt) bool {
+		e, err := wire.Parse(r.Raw)
+		if err == nil {
+			_, err = e.Verify(l.roster)
+		}
+		return err == nil
+	})
+}
+
+// hasUnconfirmedReceipt reports whether a missing trigger has another coordinator's receipt,
+// and sending it anyway would show people a second message.
+func (l ledger) hasUnconfirmedReceipt(d *delivery) bool {
+	if d.job.Action != store.Trigger {
+		return false
+	}
+
+	hasReceipt := func(to Destination) bool { return len(sentReceipts(l.jobReceipts(d.job), d.job.JobID, to)) > 0 }
+	if !isDeduplicator(d.to) && hasReceipt(d.to) {
+		return true
+	}
+	return d.primary != nil && hasReceipt(d.primary.to)
+}
+
+// mayHaveTriggered reports whether the receipt is for a trigger that may have arrived.
+func mayHaveTriggered(r store.Receipt) bool {
+	certainlyFailed := r.State == store.Failed && !r.Maybe
+	return r.Action == store.Trigger && !certainlyFailed
+}
+
+func mayHaveAlert(receipts []store.Receipt, to Destination) bool {
+	return slices.ContainsFunc(receipts, func(r store.Receipt) bool {
+		return r.Destination == to.Name() && mayHaveTriggered(r)
+	})
+}
+
+// lastTriggerEffect returns when all triggers of an alert have taken effect, so that a resolve
+// cannot overtake them. A coordinator that is cut off keeps triggering until its votes are
+// stale, unless it has seen enough receipts. Receipts that arrive later than that add no
+// delay, or a stolen key could keep the alert open for ever.
+func (l ledger) lastTriggerEffect(d *delivery) time.Time {
+	var last time.Time
+	senders := map[string]bool{}
+	for _, r := range l.adoptOrphans(l.store.ListReceipts(d.job.Alert), d.to) {
+		if r.Destination == d.to.Name() && mayHaveTriggered(r) {
+			last = instant.Max(last, r.Seen)
+			if r.State == store.Sent {
+				senders[r.Coordinator] = true
+			}
+		}
+	}
+
+	untilStale := l.timing.Fresh + AttemptLasts(l.timing.Rank)
+	last = instant.Min(last, d.job.Created.Add(untilStale))
+	lacksSecondSender := len(senders) == 1 && isDeduplicator(d.to) && len(l.roster.Coordinators()) > 1
+	if len(senders) == 0 || lacksSecondSender {
+		last = instant.Max(last, d.job.Created)
+	}
+	return last.Add(untilStale + effectTurns*l.timing.Rank)
+}
+
+// findAlertByTitle returns the alert that was last sent with that title, or the zero ID.
+func (l ledger) findAlertByTitle(title string) api.AlertID {
+	var last store.Receipt
+	for _, r := range l.store.AllReceipts() {
+		if r.Title == TitleChecksum(title) && !r.Seen.Before(last.Seen) {
+			last = r
+		}
+	}
+	return last.Alert
+}
+
+// listUnresolved returns the alerts that have a selected receipt of a trigger, and none of a resolve.
+func (l ledger) listUnresolved(isSelected func(store.Receipt) bool) (out []AlertAt) {
+	receipts := l.store.AllReceipts()
+	skip := map[AlertAt]bool{}
+	lastResolved := map[api.Subject]uint64{}
+	for _, r := range receipts {
+		if r.Action == store.Resolve && r.State == store.Sent {
+			skip[AlertAt{r.Alert, r.Destination}] = true
+			lastResolved[r.Alert.Subject] = max(lastResolved[r.Alert.Subject], r.Alert.Epoch)
+		}
+	}
+
+	for _, r := range receipts {
+		// Nodes retain only a subject's newest resolve, so an old trigger can come back without its own.
+		isEcho := r.Alert.Epoch < lastResolved[r.Alert.Subject] && r.Seen.Sub(r.At) > l.timing.Reopen
+		a := AlertAt{r.Alert, r.Destination}
+		mayBeOpen := !skip[a] && !isEcho && mayHaveTriggered(r)
+		if mayBeOpen && isSelected(r) {
+			out = append(out, a)
+			skip[a] = true
+		}
+	}
+	return out
+}
+
+// adoptOrphans attributes the receipts of removed destinations, in place, to a Deduplicator
+// that has none. It may be the same service under a new name, and a needless resolve is
+// harmless there.
+func (l ledger) adoptOrphans(receipts []store.Receipt, to Destination) []store.Receipt {
+	if !isDeduplicator(to) || mayHaveAlert(receipts, to) {
+		return receipts
+	}
+	for i, r := range receipts {
+		if !hasDestination(l.destinations, r.Destination) {
+			receipts[i].Destination = to.Name()
+		}
+	}
+	return receipts
+}
