@@ -9,6 +9,7 @@
 //	cluster.go     the signer's calls to the coordinators, and their answers
 //	invitation.go  an invitation, and how a host joins with it
 //	host.go        a host's directories: its key, and the versions that it knows
+//	statedir.go    reads and writes the state directory without following links out of it
 //	refresh.go     the newest refresh tokens, which the daemon and the commands share
 //	secrets.go     what a host runs: the secrets of a version, and its own
 //	faults.go      what is wrong with a host's permissions and links
@@ -24,7 +25,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -35,7 +35,6 @@ import (
 
 	"mailquorum/internal/bundle"
 	"mailquorum/internal/config"
-	"mailquorum/internal/replace"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 )
@@ -120,73 +119,18 @@ func (h Host) ConfigPath(names ...string) string {
 }
 
 // StatePath returns a path in the state directory.
-func (h Host) StatePath(name string) string { return filepath.Join(h.State, name) }
+func (h Host) StatePath(name string) string { return h.stateDir().path(name) }
+
+// OpenState opens a file of the state directory for reading. It follows no link that leaves that directory.
+func (h Host) OpenState(name string) (*os.File, error) { return h.stateDir().open(name) }
+
+func (h Host) stateDir() stateDir { return stateDir(h.State) }
 
 func (h Host) getenv(name string) string {
 	if h.Getenv == nil {
 		return ""
 	}
 	return h.Getenv(name)
-}
-
-// OpenState opens a file of the state directory for reading. The daemon can write there, so it follows no
-// link that leaves it: root's commands would otherwise read the signing key on the daemon's behalf.
-func (h Host) OpenState(name string) (*os.File, error) {
-	root, err := os.OpenRoot(h.State)
-	if err != nil {
-		return nil, err
-	}
-	defer root.Close()
-
-	f, err := root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0) // a pipe must not block
-	if err != nil {
-		return nil, fmt.Errorf("in %s: %w", h.State, err)
-	}
-	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
-		f.Close()
-		return nil, fmt.Errorf("%s is not a regular file", h.StatePath(name))
-	}
-	return f, nil
-}
-
-// readState reads a small file of the state directory.
-func (h Host) readState(name string) ([]byte, error) {
-	f, err := h.OpenState(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, 1<<20))
-}
-
-// writeState replaces a file of the state directory. Like OpenState, it follows no link that leaves it.
-func (h Host) writeState(name string, content []byte) error {
-	dir, err := h.makeStateDir(filepath.Dir(name))
-	if err == nil {
-		defer dir.Close()
-		err = replace.FileIn(dir, filepath.Base(name), content)
-	}
-	if err != nil {
-		return fmt.Errorf("writing %s: %w", h.StatePath(name), err)
-	}
-	return nil
-}
-
-// makeStateDir opens the state directory (".") or one in it, and creates it if necessary.
-func (h Host) makeStateDir(name string) (*os.Root, error) {
-	if err := os.MkdirAll(h.State, 0o700); err != nil {
-		return nil, err
-	}
-	root, err := os.OpenRoot(h.State)
-	if err != nil {
-		return nil, err
-	}
-	defer root.Close()
-
-	if err := root.MkdirAll(name, 0o700); err != nil {
-		return nil, err
-	}
-	return root.OpenRoot(name)
 }
 
 // State is what a host remembers. Each field is zero until it exists.
@@ -201,26 +145,14 @@ type State struct {
 var ErrFormerState = errors.New("it holds the state of mailquorum 0.1, which this release cannot read. " +
 	"Move its content away to start again, or install 0.1 again")
 
-// isFormerState reports whether the state directory has a roster's file, or databases alone, as a node with
-// a hand-written roster left them. Since 0.2, the key and the token come before the databases.
-func (h Host) isFormerState() bool {
-	has := func(pattern string) bool {
-		names, _ := fs.Glob(os.DirFS(h.State), pattern)
-		return len(names) > 0
-	}
-
-	hasOnlyDatabases := has("*.db") && !has(tokenFile) && !has(nodeKeyFile)
-	return has("roster*.yaml") || hasOnlyDatabases
-}
-
 // ReadState reads the state directory, which need not exist. It skips a damaged version, which peers
 // will send again. The error may wrap ErrFormerState.
 func (h Host) ReadState() (s State, err error) {
-	if h.isFormerState() {
+	if h.stateDir().isFormer() {
 		return s, fmt.Errorf("%s: %w", h.State, ErrFormerState)
 	}
 
-	key, err := h.readState(nodeKeyFile)
+	key, err := h.stateDir().read(nodeKeyFile)
 	if err == nil {
 		s.Key, err = roster.ParsePrivateKey(key)
 	}
@@ -231,7 +163,7 @@ func (h Host) ReadState() (s State, err error) {
 		return s, fmt.Errorf("reading this host's key: %w", err)
 	}
 
-	s.Invitation, err = h.readInvitation()
+	s.Invitation, err = h.stateDir().readInvitation()
 	if err != nil {
 		return s, err
 	}
@@ -242,36 +174,13 @@ func (h Host) ReadState() (s State, err error) {
 		trusted = s.Newest.Signer
 	}
 
-	s.Running = h.readBundle(runningFile)
-	for _, b := range []*bundle.Bundle{h.readBundle(newestFile), s.Running} {
+	s.Running = h.stateDir().readBundle(runningFile)
+	for _, b := range []*bundle.Bundle{h.stateDir().readBundle(newestFile), s.Running} {
 		if b.IsSignedBy(trusted) {
 			s.Newest = bundle.Newer(s.Newest, b)
 		}
 	}
 	return s, nil
-}
-
-func (h Host) readInvitation() (*Invitation, error) {
-	content, err := h.readState(invitationFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-
-	var inv *Invitation
-	if err == nil {
-		inv, err = DecodeInvitation(content)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("reading %s: %w. Delete it, and join again with a file from `mailquorum region add`",
-			h.StatePath(invitationFile), err)
-	}
-	return inv, nil
-}
-
-func (h Host) readBundle(name string) *bundle.Bundle {
-	content, _ := h.readState(name)
-	b, _ := bundle.Open(content)
-	return b
 }
 
 // HasOnlyJoined reports whether the host is in a cluster whose file is elsewhere.
@@ -326,10 +235,10 @@ func (h Host) CreateKey(s *State) error {
 	}
 
 	key := roster.GenerateKey()
-	if err := h.writeState(tokenFile, []byte(rand.Text()+"\n")); err != nil {
+	if err := h.stateDir().write(tokenFile, []byte(rand.Text()+"\n")); err != nil {
 		return err
 	}
-	if err := h.writeState(nodeKeyFile, key.Encode()); err != nil {
+	if err := h.stateDir().write(nodeKeyFile, key.Encode()); err != nil {
 		return err
 	}
 
@@ -339,43 +248,36 @@ func (h Host) CreateKey(s *State) error {
 
 // Token returns the token that CreateKey has made, or an empty one if it cannot be read.
 func (h Host) Token() secret.Secret {
-	token, _ := h.readState(tokenFile)
+	token, _ := h.stateDir().read(tokenFile)
 	return secret.New(strings.TrimSpace(string(token)))
 }
 
 // SaveNewest saves the newest version that the host knows.
-func (h Host) SaveNewest(b *bundle.Bundle) error { return h.saveBundle(newestFile, b) }
+func (h Host) SaveNewest(b *bundle.Bundle) error { return h.stateDir().saveBundle(newestFile, b) }
 
 // SaveRunning saves the version that has started, to which the host returns if it cannot run a later one.
-func (h Host) SaveRunning(b *bundle.Bundle) error { return h.saveBundle(runningFile, b) }
-
-func (h Host) saveBundle(name string, b *bundle.Bundle) error {
-	if saved, _ := h.readState(name); string(saved) == string(b.Signed) {
-		return nil
-	}
-	return h.writeState(name, b.Signed)
-}
+func (h Host) SaveRunning(b *bundle.Bundle) error { return h.stateDir().saveBundle(runningFile, b) }
 
 // RequestReload makes this host's daemon reload within seconds, if it runs. See IsReloadPending.
-func (h Host) RequestReload() error { return h.writeState(reloadFile, []byte(rand.Text())) }
+func (h Host) RequestReload() error { return h.stateDir().write(reloadFile, []byte(rand.Text())) }
 
 // AnswerReload records that the daemon has served a ReloadRequest: it has restarted, or refused to.
 func (h Host) AnswerReload(request string) error {
-	if answered, _ := h.readState(reloadedFile); string(answered) == request {
+	if answered, _ := h.stateDir().read(reloadedFile); string(answered) == request {
 		return nil
 	}
-	return h.writeState(reloadedFile, []byte(request))
+	return h.stateDir().write(reloadedFile, []byte(request))
 }
 
 // IsReloadPending reports whether the daemon has yet to answer the last RequestReload.
 func (h Host) IsReloadPending() bool {
-	answered, _ := h.readState(reloadedFile)
+	answered, _ := h.stateDir().read(reloadedFile)
 	return string(answered) != h.ReloadRequest()
 }
 
 // ReloadRequest returns a text that changes with each RequestReload.
 func (h Host) ReloadRequest() string {
-	content, _ := h.readState(reloadFile)
+	content, _ := h.stateDir().read(reloadFile)
 	return string(content)
 }
 

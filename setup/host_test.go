@@ -34,7 +34,7 @@ func TestNoLinkLeadsOutOfTheState(t *testing.T) {
 	}
 
 	must(0, os.Symlink("..", h.StatePath(boundDir)))
-	if err := h.writeState(bindingFile("planted"), nil); err == nil {
+	if err := h.stateDir().write(bindingFile("planted"), nil); err == nil {
 		t.Error("a file is written through a link to a directory")
 	}
 }

@@ -159,7 +159,7 @@ func (h Host) Join(now time.Time, inv *Invitation) (s State, isNew bool, err err
 	if err := h.CreateKey(&s); err != nil {
 		return s, false, err
 	}
-	if err := h.writeState(invitationFile, inv.Encode()); err != nil {
+	if err := h.stateDir().write(invitationFile, inv.Encode()); err != nil {
 		return s, false, err
 	}
 

@@ -19,7 +19,7 @@ type Pings struct {
 
 // ReadPings returns what the daemon has recorded, or the zero value if that cannot be read.
 func (h Host) ReadPings() (p Pings) {
-	content, _ := h.readState(pingsFile)
+	content, _ := h.stateDir().read(pingsFile)
 	if json.Unmarshal(content, &p) != nil {
 		return Pings{}
 	}
@@ -38,7 +38,7 @@ func (h Host) NewPingRecorder(url secret.Secret) func(now time.Time, problem err
 		}
 
 		content, _ := json.Marshal(p) // plain data cannot fail
-		err := h.writeState(pingsFile, content)
+		err := h.stateDir().write(pingsFile, content)
 		if err == nil {
 			saved = p
 		}

@@ -68,7 +68,7 @@ func (f TokenFile) Lock(ctx context.Context) (saved secret.Secret, unlock func()
 
 // openLock opens a file that is never replaced, unlike the token's.
 func (f TokenFile) openLock() (*os.File, error) {
-	dir, err := f.Host.makeStateDir(".")
+	dir, err := f.Host.stateDir().makeDir(".")
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (f TokenFile) openLock() (*os.File, error) {
 
 func (f TokenFile) load() secret.Secret {
 	var saved savedToken
-	content, err := f.Host.readState(f.file(".json"))
+	content, err := f.Host.stateDir().read(f.file(".json"))
 	if err == nil && json.Unmarshal(content, &saved) != nil {
 		err = errors.New("its file is damaged")
 	}
@@ -107,7 +107,7 @@ func (f TokenFile) load() secret.Secret {
 // Save replaces the file, which only its owner can read. It logs a failure.
 func (f TokenFile) Save(newest secret.Secret) {
 	content, _ := json.Marshal(savedToken{f.origin(), newest.RevealValue()}) // strings cannot fail
-	if err := f.Host.writeState(f.file(".json"), content); err != nil {
+	if err := f.Host.stateDir().write(f.file(".json"), content); err != nil {
 		f.Log.Error("cannot save the new refresh token: after a restart the old one may be refused",
 			"secret", f.Name, "err", err)
 	}

@@ -92,15 +92,15 @@ func (h Host) bindSecret(need config.Need, isAlone bool) error {
 	file := bindingFile(need.Name)
 	servers := need.Servers + "\n"
 
-	bound, err := h.readState(file)
+	bound, err := h.stateDir().read(file)
 	switch {
 	case string(bound) == servers:
 		return nil
 	case isAlone:
-		_ = h.writeState(file, []byte(servers)) // it matters only in a cluster, which tries again
+		_ = h.stateDir().write(file, []byte(servers)) // it matters only in a cluster, which tries again
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
-		return h.writeState(file, []byte(servers))
+		return h.stateDir().write(file, []byte(servers))
 	case err != nil:
 		return err
 	}
@@ -174,7 +174,7 @@ func (h Host) Inspect(s State, b *bundle.Bundle) (*config.Node, error) {
 }
 
 func (h Host) checkBinding(need config.Need) error {
-	bound, err := h.readState(bindingFile(need.Name))
+	bound, err := h.stateDir().read(bindingFile(need.Name))
 	if err == nil && string(bound) != need.Servers+"\n" {
 		return config.ErrElsewhere
 	}
