@@ -2,13 +2,9 @@ package mailsim
 
 import (
 	"cmp"
-	"crypto/tls"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
-
-	"github.com/emersion/go-imap/v2"
 )
 
 // Mode is how the provider treats a user's mail. A new mode applies from the next RCPT
@@ -150,98 +146,4 @@ func (p *Provider) modeLocked(selectors ...string) Mode {
 		}
 	}
 	return p.all
-}
-
-// SetPassword changes a user's password. Open sessions go on.
-func (p *Provider) SetPassword(user, password string) error {
-	a, err := p.accountByName(user)
-	if err != nil {
-		return err
-	}
-
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.password = password
-	return nil
-}
-
-// SetSMTPDown closes the SMTP ports and their sessions, or opens the ports again.
-func (p *Provider) SetSMTPDown(down bool) error { return setDown(p.smtpListeners, down) }
-
-// SetIMAPDown does the same to IMAP. Mail is delivered meanwhile.
-func (p *Provider) SetIMAPDown(down bool) error { return setDown(p.imapListeners, down) }
-
-func setDown(listeners []*listener, down bool) error {
-	var errs []error
-	for _, ln := range listeners {
-		errs = append(errs, ln.setDown(down))
-	}
-	return errors.Join(errs...)
-}
-
-// SetSMTPFrozen freezes or resumes the SMTP servers. A frozen server accepts connections
-// and never replies.
-func (p *Provider) SetSMTPFrozen(hang bool) { p.smtpFreezer.set(hang) }
-
-// SetIMAPFrozen does the same to IMAP. Mail is delivered meanwhile.
-func (p *Provider) SetIMAPFrozen(hang bool) { p.imapFreezer.set(hang) }
-
-// RefuseAuth rejects the correct passwords of the given users, or of all users, as in an
-// outage of the provider's identity service.
-func (p *Provider) RefuseAuth(refuse bool, users ...string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-
-	if len(users) == 0 {
-		clear(p.refused)
-		users = []string{""}
-	}
-	for _, u := range users {
-		p.refused[strings.ToLower(u)] = refuse
-	}
-}
-
-func (p *Provider) authRefused(user string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.refused[""] || p.refused[strings.ToLower(user)]
-}
-
-// RefuseFolder answers each SELECT of a folder with NO and a response code. The empty code ends that.
-func (p *Provider) RefuseFolder(folder string, code imap.ResponseCode) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.folderFaults[folder] = code
-}
-
-// BlockEgress answers RCPT from a source address with 451 4.7.500.
-func (p *Provider) BlockEgress(ip string, block bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.egress[ip] = block
-}
-
-func (p *Provider) isEgressBlocked(ip string) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.egress[ip]
-}
-
-// UseCertificate replaces the servers' certificate for new connections. The zero value
-// restores a valid one.
-func (p *Provider) UseCertificate(cert tls.Certificate) error {
-	if len(cert.Certificate) == 0 {
-		return p.issueCertificate()
-	}
-	p.cert.Store(&cert)
-	return nil
-}
-
-// CutIMAP breaks all open IMAP connections; new ones are served.
-func (p *Provider) CutIMAP() {
-	for _, ln := range p.imapListeners {
-		ln.mu.Lock()
-		ln.killLocked()
-		ln.mu.Unlock()
-	}
 }

@@ -85,24 +85,6 @@ func (p *Provider) Put(user, folder string, raw []byte) error {
 	return p.put(a, folder, raw, "", time.Now())
 }
 
-// EmptyFolder expunges all messages of a folder.
-func (p *Provider) EmptyFolder(user, folder string) error {
-	a, err := p.accountByName(user)
-	if err != nil {
-		return err
-	}
-	defer a.notify()
-
-	s := imapmemserver.NewUserSession(a.user)
-	if _, err := s.Select(folder, &imap.SelectOptions{}); err != nil {
-		return err
-	}
-
-	all := imap.UIDSet{imap.UIDRange{Start: 1, Stop: 0}}
-	deleted := &imap.StoreFlags{Op: imap.StoreFlagsAdd, Silent: true, Flags: []imap.Flag{imap.FlagDeleted}}
-	return errors.Join(s.Store(nil, all, deleted, nil), s.Expunge(nil, nil), s.Close())
-}
-
 // RecreateFolder deletes and creates a folder, which changes its UIDVALIDITY. It closes
 // the IMAP sessions of all users.
 func (p *Provider) RecreateFolder(user, folder string) error {
@@ -112,27 +94,6 @@ func (p *Provider) RecreateFolder(user, folder string) error {
 	}
 	defer p.CutIMAP()
 	return errors.Join(a.user.Delete(folder), a.user.Create(folder, nil))
-}
-
-// Count returns the number of messages in a folder.
-func (p *Provider) Count(user, folder string) (int, error) {
-	a, err := p.accountByName(user)
-	if err != nil {
-		return 0, err
-	}
-
-	status, err := a.user.Status(folder, &imap.StatusOptions{NumMessages: true})
-	if err != nil {
-		return 0, err
-	}
-	return int(*status.NumMessages), nil
-}
-
-func (p *Provider) accountByName(user string) (*account, error) {
-	if a := p.accounts[strings.ToLower(user)]; a != nil {
-		return a, nil
-	}
-	return nil, errUnknownUser
 }
 
 // imapCaps returns the server's capabilities. imapserver adds IDLE, SASL-IR and others.
@@ -178,16 +139,6 @@ func (s *imapSession) Close() error {
 		s.a.imapSessions.Add(-1)
 	}
 	return s.UserSession.Close()
-}
-
-// IMAPUse returns how often a user has tried to log in by IMAP, and how many sessions the user has now. Both are 0
-// for an unknown user.
-func (p *Provider) IMAPUse(user string) (logins, sessions int) {
-	a, err := p.accountByName(user)
-	if err != nil {
-		return 0, 0
-	}
-	return int(a.imapLogins.Load()), int(a.imapSessions.Load())
 }
 
 // AuthenticateMechanisms lists the SASL mechanisms.
@@ -266,11 +217,7 @@ func (s *imapSession) List(w *imapserver.ListWriter, ref string, patterns []stri
 
 // Select opens a folder, unless Provider.RefuseFolder forbids it.
 func (s *imapSession) Select(folder string, options *imap.SelectOptions) (*imap.SelectData, error) {
-	s.p.mu.Lock()
-	code := s.p.folderFaults[folder]
-	s.p.mu.Unlock()
-
-	if code != "" {
+	if code := s.p.folderFault(folder); code != "" {
 		return nil, &imap.Error{Type: imap.StatusResponseTypeNo, Code: code, Text: "by switch"}
 	}
 	data, err := s.UserSession.Select(folder, options)

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -15,10 +14,8 @@ import (
 	"net"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/emersion/go-imap/v2"
 	"github.com/emersion/go-imap/v2/imapserver"
 	"github.com/emersion/go-smtp"
 )
@@ -56,36 +53,30 @@ type ProviderConfig struct {
 
 // Provider is a running mail provider. It is safe for concurrent use.
 type Provider struct {
-	cfg      ProviderConfig
-	ca       *CA
-	cert     atomic.Pointer[tls.Certificate]
-	accounts map[string]*account // by lower-case name; fixed
-	running  sync.WaitGroup      // connections, deliveries
-	serving  sync.WaitGroup      // accept loops
-	done     chan struct{}       // closed by Close
+	ports
+	accounts
+	*refusals
 
-	smtpFreezer, imapFreezer     freezer
-	smtpListeners, imapListeners []*listener
-	byService                    map[string]*listener
-	smtpServers                  []*smtp.Server
-	imapServer                   *imapserver.Server
+	cfg     ProviderConfig
+	running sync.WaitGroup // connections, deliveries
+	serving sync.WaitGroup // accept loops
+	done    chan struct{}  // closed by Close
 
-	mu           sync.Mutex
-	closed       bool
-	all          Mode
-	each         map[string]Mode      // by selector: see Set
-	tried        map[string]time.Time // first attempt of each greylisted pair
-	transit      time.Duration        // healthy delivery delay
-	refused      map[string]bool      // logins, by user; "": all
-	egress       map[string]bool      // blocked source addresses
-	folderFaults map[string]imap.ResponseCode
-	suppressed   map[string]bool      // addresses
-	avoided      map[string]time.Time // until when, by host
-	hostBackoff  time.Duration
-	stale        staleSessions
-	queue        map[*entry]struct{}
-	lastID       int
-	deliveries   []Delivery
+	smtpServers []*smtp.Server
+	imapServer  *imapserver.Server
+
+	mu          sync.Mutex
+	closed      bool
+	all         Mode
+	each        map[string]Mode      // by selector: see Set
+	transit     time.Duration        // healthy delivery delay
+	suppressed  map[string]bool      // addresses
+	avoided     map[string]time.Time // until when, by host
+	hostBackoff time.Duration
+	stale       staleSessions
+	queue       map[*entry]struct{}
+	lastID      int
+	deliveries  []Delivery
 }
 
 // StartProvider starts a provider; Close ends it.
@@ -96,21 +87,18 @@ func StartProvider(cfg ProviderConfig) (*Provider, error) {
 		cfg.Listen = func(address string) (net.Listener, error) { return net.Listen("tcp", address) }
 	}
 
+	names := append([]string{cfg.Host, "localhost", "127.0.0.1", "::1"}, cfg.Names...)
 	p := &Provider{
-		cfg:          cfg,
-		ca:           cfg.CA,
-		done:         make(chan struct{}),
-		accounts:     map[string]*account{},
-		byService:    map[string]*listener{},
-		each:         map[string]Mode{},
-		tried:        map[string]time.Time{},
-		transit:      10 * time.Millisecond,
-		refused:      map[string]bool{},
-		suppressed:   map[string]bool{},
-		avoided:      map[string]time.Time{},
-		egress:       map[string]bool{},
-		queue:        map[*entry]struct{}{},
-		folderFaults: map[string]imap.ResponseCode{},
+		cfg:        cfg,
+		ports:      ports{ca: cfg.CA, names: names, byService: map[string]*listener{}},
+		refusals:   newRefusals(),
+		done:       make(chan struct{}),
+		accounts:   accounts{},
+		each:       map[string]Mode{},
+		transit:    10 * time.Millisecond,
+		suppressed: map[string]bool{},
+		avoided:    map[string]time.Time{},
+		queue:      map[*entry]struct{}{},
 	}
 	for _, u := range cfg.Users {
 		p.accounts[strings.ToLower(u.Name)] = newAccount(u)
@@ -190,23 +178,6 @@ func (p *Provider) newSMTP(secure *tls.Config, auth bool) *smtp.Server {
 	return s
 }
 
-// issueCertificate issues the servers' certificate. It creates a CA if there is none.
-func (p *Provider) issueCertificate() (err error) {
-	if p.ca == nil {
-		p.ca, err = NewCA()
-		if err != nil {
-			return err
-		}
-	}
-
-	cert, err := p.ca.Leaf(append([]string{p.cfg.Host, "localhost", "127.0.0.1", "::1"}, p.cfg.Names...)...)
-	if err != nil {
-		return err
-	}
-	p.cert.Store(&cert)
-	return nil
-}
-
 // Close stops the provider, discards its queue and waits for its goroutines. It may be
 // called twice.
 func (p *Provider) Close() error {
@@ -241,23 +212,8 @@ func (p *Provider) Close() error {
 	return errors.Join(errs...)
 }
 
-// RootCAs returns the provider's CA certificate, for tls.Config.RootCAs.
-func (p *Provider) RootCAs() *x509.CertPool { return p.ca.CertPool() }
-
-// CACertPEM returns the provider's CA certificate in PEM.
-func (p *Provider) CACertPEM() []byte { return p.ca.CertPEM() }
-
 // Hostname returns the name in the provider's certificate.
 func (p *Provider) Hostname() string { return p.cfg.Host }
 
 // MailDomain returns the domain for which the provider accepts mail.
 func (p *Provider) MailDomain() string { return p.cfg.Domain }
-
-// Addr returns the host:port of "smtps", "submission", "mx", "imaps" or "imap", or "" if
-// that service is disabled.
-func (p *Provider) Addr(service string) string {
-	if ln := p.byService[service]; ln != nil {
-		return ln.address
-	}
-	return ""
-}

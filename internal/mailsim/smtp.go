@@ -7,7 +7,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/emersion/go-sasl"
 	"github.com/emersion/go-smtp"
@@ -171,18 +170,6 @@ func (p *Provider) isOwnAddress(address string) bool {
 // hasMailbox reports whether mail to an address ends at this provider.
 func (p *Provider) hasMailbox(address string) bool {
 	return p.isOwnAddress(address) && (p.cfg.Relay == nil || p.cfg.Relay.Backend == "")
-}
-
-// passesGreylist reports whether the first attempt of this pair was at least d ago.
-func (p *Provider) passesGreylist(from, to string, d time.Duration) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-
-	pair := from + " " + to
-	if p.tried[pair].IsZero() {
-		p.tried[pair] = time.Now()
-	}
-	return time.Since(p.tried[pair]) >= d
 }
 
 // parseReply parses the argument of RcptReply.

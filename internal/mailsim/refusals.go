@@ -1,0 +1,87 @@
+package mailsim
+
+import (
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/emersion/go-imap/v2"
+)
+
+// refusals is what a provider holds against its clients. It is safe for concurrent use.
+type refusals struct {
+	mu           sync.Mutex
+	refused      map[string]bool      // logins, by user; "": all
+	egress       map[string]bool      // blocked source addresses
+	tried        map[string]time.Time // first attempt of each greylisted pair
+	folderFaults map[string]imap.ResponseCode
+}
+
+func newRefusals() *refusals {
+	return &refusals{
+		refused:      map[string]bool{},
+		egress:       map[string]bool{},
+		tried:        map[string]time.Time{},
+		folderFaults: map[string]imap.ResponseCode{},
+	}
+}
+
+// RefuseAuth rejects the correct passwords of the given users, or of all users, as in an
+// outage of the provider's identity service.
+func (r *refusals) RefuseAuth(refuse bool, users ...string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if len(users) == 0 {
+		clear(r.refused)
+		users = []string{""}
+	}
+	for _, u := range users {
+		r.refused[strings.ToLower(u)] = refuse
+	}
+}
+
+func (r *refusals) authRefused(user string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.refused[""] || r.refused[strings.ToLower(user)]
+}
+
+// RefuseFolder answers each SELECT of a folder with NO and a response code. The empty code ends that.
+func (r *refusals) RefuseFolder(folder string, code imap.ResponseCode) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.folderFaults[folder] = code
+}
+
+// folderFault returns the code with which a folder is refused, or "".
+func (r *refusals) folderFault(folder string) imap.ResponseCode {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.folderFaults[folder]
+}
+
+// BlockEgress answers RCPT from a source address with 451 4.7.500.
+func (r *refusals) BlockEgress(ip string, block bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.egress[ip] = block
+}
+
+func (r *refusals) isEgressBlocked(ip string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.egress[ip]
+}
+
+// passesGreylist reports whether the first attempt of this pair was at least d ago.
+func (r *refusals) passesGreylist(from, to string, d time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	pair := from + " " + to
+	if r.tried[pair].IsZero() {
+		r.tried[pair] = time.Now()
+	}
+	return time.Since(r.tried[pair]) >= d
+}
