@@ -160,10 +160,16 @@ func usualLatency(arrivals []*sample) time.Duration {
 	return latencies[(len(latencies)-1)/2]
 }
 
-// describeOwn describes the region's part of some failures.
+// describeOwn describes the region's part of the failures behind its vote. Those are the same for each domain
+// of a group, and are thousands in a long outage, so it goes through them only once.
 func (rv *regionView) describeOwn(failures []*sample, service int) vote.Vote {
-	own := slices.DeleteFunc(slices.Clone(failures), func(c *sample) bool { return c.Region != rv.region })
-	f := rv.describe(newEvidence(own), service)
+	r := &rv.regions[rv.region]
+	if r.own == nil {
+		own := slices.DeleteFunc(slices.Clone(failures), func(c *sample) bool { return c.Region != rv.region })
+		r.own = new(newEvidence(own))
+	}
+
+	f := rv.describe(*r.own, service)
 	f.Cause.Since = f.First
 	f.Cause.Routes = f.Routes
 	return f.Cause

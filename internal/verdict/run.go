@@ -32,6 +32,7 @@ type regionState struct {
 	arrivals []*sample // in the order in which they were seen
 	lanes    []lane    // by route
 	arrived  time.Time // when the newest canary that has arrived was sent
+	own      *evidence // behind the region's vote; describeOwn sets it
 }
 
 // openRun returns the failures since the region's last arrival, or nil.

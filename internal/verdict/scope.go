@@ -55,6 +55,7 @@ func (s *scope) heard() (regions Set) {
 // evidence is the failures behind a finding.
 type evidence struct {
 	failures  []*sample // in the order of their times
+	common    *sample   // the one that shows the cause: see commonFailure
 	regions   Set
 	routes    Set
 	mailboxes Set
@@ -62,7 +63,7 @@ type evidence struct {
 }
 
 func newEvidence(failures []*sample) evidence {
-	e := evidence{failures: failures}
+	e := evidence{failures: failures, common: commonFailure(failures)}
 	for _, c := range failures {
 		e.regions |= 1 << c.Region
 		e.routes |= 1 << c.Route
@@ -87,7 +88,7 @@ func (s *scope) coversParts(e evidence) bool { return s.countParts(e) >= min(len
 
 // describe returns a finding on one service of the scope, without its times.
 func (s *scope) describe(e evidence, service int) Finding {
-	f := Finding{First: e.failures[0].at, Cause: Describe(commonFailure(e.failures).Observation)}
+	f := Finding{First: e.failures[0].at, Cause: Describe(e.common.Observation)}
 	for _, region := range e.regions.Members() {
 		f.Regions = append(f.Regions, s.roster.Regions[region].Name)
 	}

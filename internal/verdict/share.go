@@ -395,7 +395,7 @@ func (s *scope) exportShare(sh *share, service int) Share {
 		Late:        sh.spell.share(func(t trial) bool { return t.isBad && t.kind == arrived }),
 		Lost:        sh.spell.share(func(t trial) bool { return t.isLost() }),
 		LosingSince: sh.losingSince,
-		IsOutsiders: sh.isOutsiders && commonFailure(sh.evidence.failures).Outcome != probes.Bounced,
+		IsOutsiders: sh.isOutsiders && sh.common.Outcome != probes.Bounced,
 	}
 	out.From = sh.from
 	out.Until = sh.until
