@@ -73,7 +73,7 @@ func TestOpenReversesSign(t *testing.T) {
 	}
 
 	first := &roster.Roster{Cluster: "c", Version: 1}
-	if found := b.Roster.FindByHash(first.Hash()); found == nil || found.Version != 1 {
+	if found := b.Roster.Earlier(first.Hash()); found == nil || found.Version != 1 {
 		t.Errorf("the earlier roster is %+v", found)
 	}
 }
@@ -241,7 +241,7 @@ func FuzzOpen(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if b.Roster.FindByHash(b.Roster.Hash()) == nil {
+		if b.Roster.Earlier(b.Roster.Hash()) == nil {
 			t.Error("no roster")
 		}
 		_, _ = b.Unseal(signer)

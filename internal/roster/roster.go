@@ -91,18 +91,6 @@ func hashOf(text []byte) [8]byte {
 	return [8]byte(sum[:8])
 }
 
-// FindByHash returns the roster of that hash, this one or an earlier one; nil when it is
-// not known.
-func (r *Roster) FindByHash(hash [8]byte) *Roster {
-	if r.Hash() == hash {
-		return r
-	}
-	if r.Earlier == nil {
-		return nil
-	}
-	return r.Earlier(hash)
-}
-
 // Region is a vantage point. Regions vote, agents do not.
 type Region struct {
 	Name   string `json:"name"`
