@@ -32,6 +32,28 @@ func (m *Mesh) Send(msg []byte) {
 	m.sendToLinked(b, nil)
 }
 
+// SendRoutine is Send for a message that is sent every five seconds, and whose loss the next one makes good. If
+// this node has a link to every other node, and all have answered their last ping, the message travels in the next
+// ping, and need not be forwarded. So a link that dies silently loses one such message, and the next goes around it.
+func (m *Mesh) SendRoutine(msg []byte) {
+	var links []*link
+	for _, p := range m.peers {
+		l := p.link.Load()
+		if l == nil || l.pinged.Load() != 0 || l.isSlow() || len(msg) > MaxMessage {
+			m.Send(msg)
+			return
+		}
+		links = append(links, l)
+	}
+
+	b := deflate(msg)
+	m.seen.Add(sha256.Sum256(b), nil)
+	for i, l := range links {
+		m.ping(m.peers[i], l, b)
+		signal(l.hasPinged)
+	}
+}
+
 // sendToLinked sends a message over all links, except back to the peer from which it came, which may be nil.
 // memberlist's own broadcasts took 45 s to reach the last of 50 nodes, and four times the bytes.
 func (m *Mesh) sendToLinked(deflated []byte, from *peer) {
@@ -43,9 +65,9 @@ func (m *Mesh) sendToLinked(deflated []byte, from *peer) {
 	}
 }
 
-// receiveMessage gives a message to Receive, unless it is known, and forwards it. It returns whether it was new.
-// from is the peer on whose link it came, or nil.
-func (m *Mesh) receiveMessage(deflated []byte, from *peer) bool {
+// receiveMessage gives a message to receive, unless it is known, and forwards it if that says so. It returns whether
+// it did. from is the peer on whose link it came, or nil.
+func (m *Mesh) receiveMessage(deflated []byte, from *peer, receive func([]byte) bool) bool {
 	m.receiving.Lock()
 	defer m.receiving.Unlock()
 
@@ -54,7 +76,7 @@ func (m *Mesh) receiveMessage(deflated []byte, from *peer) bool {
 		return false
 	}
 	msg, err := inflate(deflated, MaxMessage)
-	if err != nil || !m.cfg.Receive(msg) {
+	if err != nil || !receive(msg) {
 		return false
 	}
 
@@ -96,7 +118,7 @@ func (m *Mesh) mergeState(b []byte) {
 	}
 
 	for _, msg := range msgs {
-		if len(msg) <= MaxMessage && m.receiveMessage(deflate(msg), nil) {
+		if len(msg) <= MaxMessage && m.receiveMessage(deflate(msg), nil, m.cfg.Receive) {
 			m.count.repaired.Add(1)
 		}
 	}
@@ -136,6 +158,7 @@ func (m *Mesh) memberlistConfig() *memberlist.Config {
 	c.Transport = transport{m}
 	c.Delegate = delegate{m}
 	c.Alive = delegate{m}
+	c.Events = delegate{m}
 	c.Logger = slog.NewLogLogger(m.cfg.Log.Handler(), slog.LevelDebug) // its errors are mostly peers that are down
 
 	c.BindPort = 1
@@ -143,7 +166,9 @@ func (m *Mesh) memberlistConfig() *memberlist.Config {
 	c.RequireNodeNames = false // indirect probes have none
 	c.EnableCompression = false
 
-	c.ProbeInterval = 5 * time.Second
+	c.GossipInterval = 0 // see spreadNews
+	c.ProbeInterval = 10 * time.Second
+	c.SuspicionMult = 3 // a suspect has 30 s or more to answer
 	c.ProbeTimeout = 3 * time.Second
 	c.PushPullInterval = exchangePeriod
 	c.TCPTimeout = 2 * timeout
@@ -180,6 +205,7 @@ func (t transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 
 // WriteToAddress drops a packet that cannot be sent, as UDP does.
 func (t transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
+	t.m.notePacket(b)
 	to := parseAddr(a.Addr)
 	if _, l := t.m.nextHop(t.m.byAddr[to]); l != nil {
 		t.m.enqueue(l, frame{linkFrame, to, t.m.self.addr, b})
@@ -210,7 +236,7 @@ func (t transport) PacketCh() <-chan *memberlist.Packet { return t.m.packets }
 func (t transport) StreamCh() <-chan net.Conn           { return t.m.streams }
 func (t transport) Shutdown() error                     { return nil } // Close has ended everything
 
-// delegate implements memberlist.Delegate and memberlist.AliveDelegate.
+// delegate implements memberlist.Delegate, memberlist.AliveDelegate and memberlist.EventDelegate.
 type delegate struct{ m *Mesh }
 
 func (d delegate) NodeMeta(int) []byte               { return nil }
@@ -218,6 +244,9 @@ func (d delegate) GetBroadcasts(int, int) [][]byte   { return nil }
 func (d delegate) NotifyMsg([]byte)                  {} // readFrames takes these
 func (d delegate) LocalState(bool) []byte            { return d.m.localState() }
 func (d delegate) MergeRemoteState(b []byte, _ bool) { d.m.mergeState(b) }
+func (d delegate) NotifyJoin(*memberlist.Node)       { signal(d.m.hasNews) }
+func (d delegate) NotifyLeave(*memberlist.Node)      { signal(d.m.hasNews) }
+func (d delegate) NotifyUpdate(*memberlist.Node)     { signal(d.m.hasNews) }
 
 // NotifyAlive refuses members that are not in the roster.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {

@@ -53,9 +53,7 @@ func (q *quota) take(n int64) (release func(), ok bool) {
 
 // isPlainPacket reports whether a packet is small, and holds only probes and news of members.
 func isPlainPacket(b []byte) bool {
-	if len(b) > 5 && b[0] == crcMsg {
-		b = b[5:]
-	}
+	b = trimChecksum(b)
 	if len(b) < 2 || len(b) > maxPacket {
 		return false
 	}
@@ -75,6 +73,13 @@ func isPlainPacket(b []byte) bool {
 		start = end
 	}
 	return true
+}
+
+func trimChecksum(packet []byte) []byte {
+	if len(packet) > 5 && packet[0] == crcMsg {
+		return packet[5:]
+	}
+	return packet
 }
 
 func isPlainMessage(b []byte) bool {
