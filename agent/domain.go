@@ -12,6 +12,7 @@ import (
 
 	"mailquorum/agent/observer"
 	"mailquorum/internal/blame"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/verdict"
 	"mailquorum/internal/wait"
@@ -83,7 +84,8 @@ func (v *reporter) addFacts(now time.Time, report *wire.Report) {
 // watchMX looks up the MX records of the domains regularly, and at once when their mail is in trouble.
 func (v *reporter) watchMX(ctx context.Context, check *selfCheck) {
 	next := map[int]time.Time{} // by service
-	for tick := time.Tick(v.node.Timing.Controls); ; {
+	for {
+		tick := time.After(instant.UntilTick(time.Now(), v.node.Timing.Controls))
 		var wg sync.WaitGroup
 		for i, facts := range v.allFacts {
 			s := v.node.Roster.Services[i]
@@ -99,12 +101,13 @@ func (v *reporter) watchMX(ctx context.Context, check *selfCheck) {
 		}
 		wg.Wait()
 
-		wait.For(ctx, v.node.Timing.Alert) // a resolver that fails at once must not be flooded
+		ended := time.Now()
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick:
 		case <-v.lookupDue:
+			wait.For(ctx, v.node.Timing.Alert-time.Since(ended)) // a resolver that fails at once must not be flooded
 		}
 	}
 }

@@ -10,8 +10,10 @@ import (
 
 	"mailquorum/agent/journal"
 	"mailquorum/internal/canarysync"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/node"
 	"mailquorum/internal/sqlite"
+	"mailquorum/internal/wait"
 	"mailquorum/probes"
 )
 
@@ -25,6 +27,7 @@ type recorder struct {
 	*journal.Journal
 	node      *node.Node
 	retention time.Duration
+	queued    chan struct{} // capacity 1: a state waits for the next sync
 
 	mu         sync.Mutex
 	logged     time.Time // when a failure was last logged
@@ -40,6 +43,7 @@ func (j *recorder) saveIntent(c probes.Canary) bool {
 		j.logRecovery()
 	case kept:
 		j.logError("the journal cannot be written: test messages are kept in memory until it can", err)
+		wait.Signal(j.queued)
 	default:
 		j.logError("no test message sent: it could not be journalled first", err)
 		return false
@@ -48,7 +52,23 @@ func (j *recorder) saveIntent(c probes.Canary) bool {
 }
 
 // enqueue queues a canary's state for the next sync.
-func (j *recorder) enqueue(c probes.Canary) { j.Note(c) }
+func (j *recorder) enqueue(c probes.Canary) {
+	j.Note(c)
+	wait.Signal(j.queued)
+}
+
+// keepSynced writes each queued state within syncEvery, until ctx ends. It tries again as often after a failure.
+func (j *recorder) keepSynced(ctx context.Context) {
+	for ctx.Err() == nil {
+		if j.sync() {
+			select {
+			case <-ctx.Done():
+			case <-j.queued:
+			}
+		}
+		wait.For(ctx, instant.UntilTick(time.Now(), syncEvery))
+	}
+}
 
 // sync writes the queued states, and reports whether they are on disk.
 func (j *recorder) sync() bool {

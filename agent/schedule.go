@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 )
@@ -28,9 +29,10 @@ func (a *Agent) runSchedule(ctx context.Context) {
 			a.counter("mailquorum_follow_ups_unpaid_total").Add(plan.Unpaid)
 		}
 
+		untilTick := instant.UntilTick(time.Now(), a.timing.Report) // time alone can change the verdict
 		select {
 		case <-ctx.Done():
-		case <-time.After(time.Until(plan.Next)):
+		case <-time.After(min(time.Until(plan.Next), untilTick)):
 		case <-a.reporter.stepDue:
 			wait.For(ctx, min(pause, time.Until(plan.Next))) // a backlog can deliver thousands of canaries in a second
 		}
@@ -49,6 +51,7 @@ func (r *route) startCanary(ctx context.Context, isFollowUp bool, submissions *s
 		return
 	}
 
+	wait.Signal(r.agent.sending)
 	submissions.Go(func() {
 		defer func() { <-r.slots }()
 		r.sendCanary(ctx, isFollowUp)

@@ -11,11 +11,11 @@ import (
 // stalls notices when this process does not run, because its machine is paused, swapping or overloaded. A
 // time-out then says nothing about a server. It is safe for concurrent use.
 type stalls struct {
-	period time.Duration // of the ticks
+	period time.Duration // of the ticks, unless expect says otherwise
 
-	mu       sync.Mutex
-	lastTick time.Time // zero before the first
-	past     []stall   // oldest first
+	mu   sync.Mutex
+	due  time.Time // of the next tick; zero before the first
+	past []stall   // oldest first
 }
 
 // stall is a time in which a tick was due and did not come.
@@ -31,14 +31,22 @@ func (s *stalls) tick(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.past = slices.DeleteFunc(s.all(now), func(old stall) bool { return now.Sub(old.to) > stallMemory })
-	s.lastTick = now
+	s.due = now.Add(s.period)
+}
+
+// expect sets when the next tick is due, if it will come earlier or later than after one period.
+func (s *stalls) expect(due time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.past = s.all(time.Now())
+	s.due = due
 }
 
 // all includes a stall that no tick has ended yet: when the process runs again, its time-outs may come first.
 // The caller holds the lock.
 func (s *stalls) all(now time.Time) []stall {
-	if due := s.lastTick.Add(s.period); !s.lastTick.IsZero() && now.Sub(due) > minStall {
-		return append(slices.Clip(s.past), stall{due, now})
+	if !s.due.IsZero() && now.Sub(s.due) > minStall {
+		return append(slices.Clip(s.past), stall{s.due, now})
 	}
 	return s.past
 }

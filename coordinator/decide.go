@@ -75,10 +75,9 @@ func newDecider(cfg *Config) (*decider, error) {
 	return d, nil
 }
 
-// run decides every Timing.Alert and soon after each report, until ctx ends.
+// run decides periodically, and soon after each report that matters, until ctx ends.
 func (d *decider) run(ctx context.Context) {
-	untilTick := func() time.Duration { return instant.UntilTick(time.Now(), d.Node.Timing.Alert) }
-	tick := time.NewTimer(untilTick())
+	tick := time.NewTimer(d.untilTick())
 	defer tick.Stop()
 	defer d.saveMachines()
 
@@ -95,21 +94,35 @@ func (d *decider) run(ctx context.Context) {
 			d.mergeAlert(alert)
 			continue
 		case <-tick.C:
-			tick.Reset(untilTick())
 		case <-d.reported:
 			time.Sleep(d.Node.Timing.Alert / 20) // reports come in bursts: decide once
 		}
-		if time.Now().Before(d.settled) {
-			continue
-		}
 
-		time.Sleep(time.Until(last.Add(d.Node.Roster.TallyPause())))
-		last = time.Now()
-		result := d.Node.Judge()
-		for _, p := range d.providers {
-			d.decideProvider(time.Now(), p, result)
+		if !time.Now().Before(d.settled) {
+			time.Sleep(time.Until(last.Add(d.Node.Roster.TallyPause())))
+			last = time.Now()
+			result := d.Node.Judge()
+			for _, p := range d.providers {
+				d.decideProvider(time.Now(), p, result)
+			}
 		}
+		tick.Reset(d.untilTick())
 	}
+}
+
+// untilTick returns the pause before the next decision for which no report asks. The period is Timing.Alert, or
+// Timing.Report while all is calm and no incident waits for its end.
+func (d *decider) untilTick() time.Duration {
+	now := time.Now()
+	isResting := d.Node.IsCalm() && !now.Before(d.settled)
+	for _, p := range d.providers {
+		isResting = isResting && !p.machine.IsOpen()
+	}
+
+	if isResting {
+		return instant.UntilTick(now, d.Node.Timing.Report)
+	}
+	return instant.UntilTick(now, d.Node.Timing.Alert)
 }
 
 // saveMachines saves each machine that has taken a step.

@@ -122,7 +122,7 @@ type supervisor struct {
 
 const (
 	retryPause   = 5 * time.Second        // between attempts to restart with the last good configuration
-	requestPoll  = time.Second            // between looks for Host.RequestReload
+	requestPoll  = 5 * time.Second        // between looks for Host.RequestReload
 	forwardPause = 250 * time.Millisecond // lets a new version leave for the peers before the links close
 )
 

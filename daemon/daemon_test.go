@@ -173,13 +173,13 @@ func TestAReloadIsAnsweredAfterItsResult(t *testing.T) {
 
 		writeFile(r.Host.File, "nonsense")
 		must(0, r.Host.RequestReload())
-		if advance(t, 1); r.Host.IsReloadPending() || r.planner.configState().Reason == "" {
+		if advance(t, 5); r.Host.IsReloadPending() || r.planner.configState().Reason == "" {
 			t.Error("a refusal is not answered")
 		}
 
 		writeFile(r.Host.File, titledFile("slow"))
 		must(0, r.Host.RequestReload())
-		if advance(t, 5); !r.Host.IsReloadPending() {
+		if advance(t, 9); !r.Host.IsReloadPending() {
 			t.Error("answered before the start")
 		}
 		if advance(t, 10); r.Host.IsReloadPending() {

@@ -19,12 +19,18 @@ func Min(a, b time.Time) time.Time {
 	return a
 }
 
-// UntilTick returns the pause before the next round of periodic work. It is shorter than the period by less than
-// a second, so that it ends on a whole second of the clock: all loops that pause so share one wake-up of the
-// process. A period of less than a second stays as it is.
+// UntilTick returns the pause before the next round of periodic work. It shortens the period so that it ends on a
+// whole second of the clock, and on a multiple of five seconds if the period is such a multiple. All loops that
+// pause so share one wake-up of the process. A period of less than a second stays as it is.
 func UntilTick(now time.Time, period time.Duration) time.Duration {
-	if period < time.Second {
+	grain := time.Second
+	switch {
+	case period < time.Second:
 		return period
+	case period%(5*time.Second) == 0:
+		grain = 5 * time.Second
 	}
-	return period - time.Duration(now.Add(period).Nanosecond())
+
+	end := now.Add(period).Round(0)
+	return period - end.Sub(end.Truncate(grain))
 }

@@ -9,10 +9,30 @@ import (
 
 // takeObservations adds those of a fresh report to the log. The caller holds the lock.
 func (n *Node) takeObservations(e *wire.Entry, age time.Duration) {
-	n.isStale = true
 	if wantsMore := n.exchange.Receive(e, age); wantsMore {
 		n.ReportNow() // the sender goes on when it hears how far we are
 	}
+}
+
+// noteReport follows a report that has replaced an earlier one on the board, which may be nil. It returns whether
+// the jobs should look at the verdicts again. The caller holds the lock.
+func (n *Node) noteReport(now time.Time, r *wire.Report, earlier *wire.Entry) (matters bool) {
+	isSkewed := n.WallTime(now).Sub(time.UnixMilli(r.Wall)).Abs() > wire.MaxClockError
+	matters = !n.isCalm(now) || isSkewed || earlier == nil || !r.Repeats(earlier.Report)
+	n.isStale = n.isStale || matters
+	return matters
+}
+
+// IsCalm reports whether all mail arrives everywhere, and no news has come since that was judged. A job that has
+// nothing else to wait for may then do its periodic work every Timing.Report instead of every Timing.Alert.
+func (n *Node) IsCalm() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.isCalm(time.Now())
+}
+
+func (n *Node) isCalm(now time.Time) bool {
+	return n.result != nil && !n.isStale && !n.IsStarting(now) && n.result.IsCalm()
 }
 
 // freshReports returns the newest reports of the other nodes that are heard. The caller holds the lock.

@@ -26,7 +26,8 @@ func (n *Node) Receive(raw []byte) (forward bool) {
 		n.CountMessage(err)
 		return false
 	case e.Kind == wire.KindReport:
-		return n.receiveReport(e, raw)
+		isAccepted, _ := n.receiveReport(e, raw)
+		return isAccepted
 	case e.Kind == wire.KindBundle:
 		return n.receiveBundle(raw)
 	case !n.markSeen(raw):
@@ -45,6 +46,18 @@ func (n *Node) Receive(raw []byte) (forward bool) {
 		}
 	}
 	return forward
+}
+
+// receiveRoutine handles a message that its sender claims to have sent to all nodes. It forwards all but a report
+// that does not matter, so that a thief cannot tell two coordinators different things.
+func (n *Node) receiveRoutine(raw []byte) (forward bool) {
+	e, err := wire.Parse(raw)
+	if err != nil || e.Kind != wire.KindReport {
+		return n.Receive(raw)
+	}
+
+	_, matters := n.receiveReport(e, raw)
+	return matters
 }
 
 // markSeen remembers a message and reports whether it is new.
@@ -201,17 +214,25 @@ func (n *Node) sendReport(now time.Time) {
 	}
 
 	var raw []byte
+	var matters bool
+	seal := func(feed *observation.Feed) { raw, matters = n.sealReport(now, &r, feed) }
 	if i := slices.IndexFunc(n.jobs, func(j Job) bool { return j.UseFeed != nil }); i >= 0 {
-		n.jobs[i].UseFeed(func(feed *observation.Feed) { raw = n.sealReport(now, &r, feed) })
-		n.notifyReportHeard(now)
+		n.jobs[i].UseFeed(seal)
 	} else {
-		raw = n.sealReport(now, &r, nil)
+		seal(nil)
 	}
+
+	if !matters {
+		n.mesh.Load().SendRoutine(raw)
+		return
+	}
+	n.notifyReportHeard(now)
 	n.mesh.Load().Send(raw)
 }
 
-// sealReport numbers and signs this node's report, and puts it on the board. feed may be nil.
-func (n *Node) sealReport(now time.Time, r *wire.Report, feed *observation.Feed) []byte {
+// sealReport numbers and signs this node's report, and puts it on the board. feed may be nil. matters is false
+// for a repetition while all is calm.
+func (n *Node) sealReport(now time.Time, r *wire.Report, feed *observation.Feed) (raw []byte, matters bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if boot, raised := n.board.RaiseBoot(now, n.boot); raised {
@@ -232,8 +253,9 @@ func (n *Node) sealReport(now time.Time, r *wire.Report, feed *observation.Feed)
 		r.AddObservations(feed, n.Roster.NodeIndex(n.Name), n.freshReports(now), wall)
 	}
 
-	raw := r.Seal(n.Roster.Cluster, n.Name, n.Key)
+	raw = r.Seal(n.Roster.Cluster, n.Name, n.Key)
+	matters = n.noteReport(now, r, n.board.Entry(n.Name))
 	n.board.PutOwn(now, *r, raw)
 	n.takeObservations(&wire.Entry{Node: n.Self, Report: *r, Received: now}, 0)
-	return raw
+	return raw, matters
 }

@@ -75,7 +75,7 @@ type Job struct {
 	NextBoot    func() (uint64, error) // counts this start in the job's database
 	Unwritable  func() bool            // whether the job's database cannot be written
 	Damaged     func() bool            // whether it was found damaged since the start
-	ReportHeard func(time.Time)        // called after each accepted report; must not block
+	ReportHeard func(time.Time)        // called after each report, except repetitions while Node.IsCalm; must not block
 	Handlers    map[wire.Kind]Handler  // for messages other than reports and bundles
 
 	FillReport func(time.Time, *wire.Report)    // adds the region's own state to the node's report; optional
@@ -102,7 +102,7 @@ type Node struct {
 	judge      *verdict.Judge
 	result     *verdict.Result // of the judge; nil before the first
 	judged     time.Time
-	isStale    bool // a report has come since then
+	isStale    bool // a report that matters has come since then
 	pruned     time.Time
 	retained   wire.RetainedMessages
 	refusals   refusals
@@ -179,6 +179,8 @@ func (n *Node) Run(ctx context.Context) error {
 		Digest:   n.meshDigest,
 		Serve:    n.serve,
 		Log:      n.Log,
+
+		ReceiveRoutine: n.receiveRoutine,
 	}
 	for _, p := range n.Roster.Nodes {
 		cfg.Peers = append(cfg.Peers, MeshPeer(p))

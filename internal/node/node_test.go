@@ -46,6 +46,7 @@ type cluster struct {
 	provider     *mailsim.Provider
 	pager        pagersim.Server
 	roster       *roster.Roster
+	nodes        []*node.Node
 	coordinators []*coordinator.Coordinator
 }
 
@@ -72,6 +73,7 @@ func startCluster(t *testing.T, regions ...string) *cluster {
 func (c *cluster) startNode(t *testing.T, name string) {
 	dir, dial := t.TempDir(), c.network.Dial(name)
 	n := must(node.New(node.Config{Roster: c.roster, Name: name, Key: wiretest.Key(name), Listener: must(c.network.Listen(name + ":7946")), Dial: dial}))
+	c.nodes = append(c.nodes, n)
 
 	j := must(journal.Open(filepath.Join(dir, "agent.db")))
 	trust, password, address := &tls.Config{RootCAs: c.provider.RootCAs()}, secret.New("password"), name+"@provider.test"

@@ -37,15 +37,17 @@ func newRefusals() refusals {
 	}
 }
 
-// receiveReport puts a report on the board, and reports whether it was accepted.
-func (n *Node) receiveReport(e wire.Envelope, raw []byte) bool {
+// receiveReport puts a report on the board. matters is false if it was refused, or is a repetition while all is calm.
+func (n *Node) receiveReport(e wire.Envelope, raw []byte) (isAccepted, matters bool) {
 	n.recordClaim(e)
 
 	now := time.Now()
 	n.mu.Lock()
+	earlier := n.board.Entry(e.Node)
 	entry, err := n.board.Accept(now, e, raw)
 	switch err {
 	case nil:
+		matters = n.noteReport(now, &entry.Report, earlier)
 		if age, isKnown := n.board.ReportAge(now, entry); isKnown && age <= n.Timing.Fresh && e.Node != n.Name {
 			n.takeObservations(entry, age)
 		}
@@ -65,10 +67,10 @@ func (n *Node) receiveReport(e wire.Envelope, raw []byte) bool {
 	n.mu.Unlock()
 
 	n.CountMessage(err)
-	if err == nil {
+	if matters {
 		n.notifyReportHeard(now)
 	}
-	return err == nil
+	return err == nil, matters
 }
 
 // hasKnownRoster reports whether a report names a roster of the newest bundle, or one before ours.

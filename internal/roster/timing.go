@@ -21,7 +21,7 @@ type Timing struct {
 
 	// Report is the time between two reports of a node.
 	Report time.Duration `json:"-"`
-	// Alert is the time between two decisions of a coordinator.
+	// Alert is the time between two decisions of a coordinator, unless all is calm.
 	Alert time.Duration `json:"-"`
 	// Fresh is the age of its newest report from which a node counts as silent.
 	Fresh time.Duration `json:"-"`

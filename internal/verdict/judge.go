@@ -63,6 +63,13 @@ type Result struct {
 	Doubts   []Doubt
 }
 
+// IsCalm reports whether every region is heard and finds that all mail arrives, and nothing is in doubt.
+func (r *Result) IsCalm() bool {
+	return len(r.Doubts) == 0 && !slices.ContainsFunc(r.Verdicts, func(v *Verdict) bool {
+		return v.Down > 0 || v.countSettled() < v.N || v.Joining != nil || v.IsInDoubt || v.Trouble() != nil
+	})
+}
+
 // Onsets returns when the newest trouble began, for each domain in whose own mail it shows. A domain that is
 // only in doubt has the zero time. Agents report on the MX records of these domains. result may be nil.
 func Onsets(r *roster.Roster, result *Result) (onsets map[string]time.Time) {

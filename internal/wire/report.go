@@ -3,6 +3,7 @@ package wire
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -156,6 +157,17 @@ type Echo struct {
 	Node uint16   // index into Roster.Nodes
 	Boot uint64
 	Seq  uint64
+}
+
+// Repeats reports whether r has no observations and says nothing that an earlier report of its sender has not
+// said. It then only shows that the sender is alive, and what it has heard.
+func (r Report) Repeats(earlier Report) bool {
+	r.Seq = earlier.Seq
+	r.Wall = earlier.Wall
+	r.Echo = earlier.Echo
+	r.Cursors = earlier.Cursors
+	earlier.Batches = nil
+	return reflect.DeepEqual(r, earlier)
 }
 
 // AbstentionTime returns AbstainsSince, or the zero time.

@@ -231,8 +231,8 @@ var otherBugs = []bug{
 	{
 		name:     "wiring: a coordinator decides before it has listened",
 		file:     "coordinator/decide.go",
-		old:      `if time.Now().Before(d.settled) {`,
-		new:      `if false {`,
+		old:      `if !time.Now().Before(d.settled) {`,
+		new:      `if true {`,
 		packages: "./coordinator",
 		run:      "^TestACoordinatorListensBeforeItDecides$",
 	},
