@@ -279,7 +279,7 @@ as expected. Otherwise it keeps running, and you can cause further faults.`,
 }
 
 // version is a variable so that deploy/package/build.sh can set it.
-var version = "0.2.0"
+var version = "0.3.0"
 
 // Version returns the release's number, as MAJOR.MINOR.PATCH.
 func Version() string { return version }
