@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"database/sql"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/url"
 	"os"
@@ -345,5 +346,53 @@ func testQueriesFollowARenamedRoute(t *testing.T, h *History) {
 	}
 	if len(lanes) != 1 || lanes[0].Route != "third" || len(lanes[0].Runs) != 3 {
 		t.Errorf("want one lane with a run for each name: %+v", lanes)
+	}
+}
+
+// With many domains, the canaries of one commit are each of another service, and share few pages.
+func TestACanaryCostsFewBytesOfTheLog(t *testing.T) {
+	const services, known, perCommit, commits = 300, 1200, 4, 25
+	f := newFleet()
+	path := filepath.Join(t.TempDir(), "history.db")
+	open := func() *History {
+		h, err := Open(path, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { h.Close() })
+		return h
+	}
+
+	var rev int64
+	take := func(h *History, canaries int) {
+		batch := Batch{Node: "a", After: rev}
+		for range canaries {
+			rev++
+			service := fmt.Sprintf("customer-%d.test", rev*7%services)
+			c := probes.Canary{ID: probes.NewID(), Service: service, Sent: start.Add(time.Duration(rev) * time.Second), Outcome: probes.Delivered}
+			batch.Entries = append(batch.Entries, Entry{canarysync.Entry{Rev: rev, Canary: c}, f.Nodes[0], make([]byte, 2000)})
+		}
+		batch.Upto = rev
+		if err := h.Take(batch, start); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	h := open()
+	take(h, known)
+	h.Close() // it empties the log
+
+	h = open()
+	for range commits {
+		take(h, perCommit)
+	}
+	log, err := os.Stat(path + "-wal")
+	if err != nil {
+		t.Fatal(err)
+	}
+	each := log.Size() / (commits * perCommit)
+	t.Logf("a canary of 2,000 bytes costs %d", each)
+	if each > 8000 {
+		t.Error("want at most 8,000")
 	}
 }

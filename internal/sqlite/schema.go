@@ -14,7 +14,7 @@ import (
 
 // Schema lists the steps that build a database, each as SQL statements that end in ";\n". A database
 // of version n has had the first n steps. To change a table, append a step: a released step never
-// changes. Version 1 is the schema of mailquorum 0.2.0.
+// changes.
 type Schema []string
 
 // commonTables are part of every file. Each has at most one row. For boot see NextBoot. The row of

@@ -94,6 +94,11 @@ func (d *Database) open() (err error) {
 		return fmt.Errorf("%w: its header names an unknown format", ErrCorrupt)
 	}
 
+	if file.Size() == 0 {
+		if err := initialize(d.path); err != nil {
+			return err
+		}
+	}
 	if writer, err = connect(d.path, "immediate", writerSettings, 1); err != nil {
 		return err
 	}
@@ -112,6 +117,18 @@ func (d *Database) open() (err error) {
 	return nil
 }
 
+// initialize gives an empty file pages of 1 KiB, a quarter of SQLite's default. A commit writes a whole page
+// for each table and index that it touches, and most of ours change a hundred bytes of each.
+// The write-ahead log fixes the size for good.
+func initialize(path string) error {
+	db, err := openPool(path, nil)
+	if err != nil {
+		return err
+	}
+	_, err = db.Exec(`PRAGMA page_size = 1024; PRAGMA journal_mode = WAL`)
+	return errors.Join(err, db.Close())
+}
+
 // setting is a pragma with the value to set and the value that reading it back must return.
 type setting struct{ name, set, want string }
 
@@ -122,7 +139,8 @@ var (
 	writerSettings = []setting{
 		{"journal_mode", "WAL", "wal"},
 		{"synchronous", "FULL", "2"},
-		{"busy_timeout", "5000", "5000"}, // milliseconds
+		{"wal_autocheckpoint", "4000", "4000"}, // pages
+		{"busy_timeout", "5000", "5000"},       // milliseconds
 		{"foreign_keys", "1", "1"},
 		{"trusted_schema", "0", "0"},
 		cache,
