@@ -166,9 +166,14 @@ func (s *Store) wakeWriter() {
 func (s *Store) runWriter() {
 	defer close(s.stopped)
 	for {
+		var retry <-chan time.Time
+		if s.IsUnjournaled() {
+			retry = time.After(retryInterval)
+		}
+
 		select {
 		case <-s.changed:
-		case <-time.After(retryInterval):
+		case <-retry:
 		case <-s.stop:
 			s.flush()
 			return
