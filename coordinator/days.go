@@ -91,6 +91,7 @@ func (c *Coordinator) readDays() (map[string]pastDays, error) {
 	if c.cfg.History == nil {
 		return nil, archive.ErrNoHistory
 	}
+	c.archive.Refresh()
 	if err := c.cfg.History.Summarize(); err != nil {
 		c.node.Log.Debug("the day bars lack the newest test messages", "err", err) // as when the disk is full
 	}

@@ -148,7 +148,9 @@ func (d *decider) decideProvider(now time.Time, p *provider, result *verdict.Res
 		var firstDown time.Time
 		for _, service := range d.Node.Roster.ServicesOf(m.Subject().Provider()) {
 			state := d.deriveState(now, m, service)
-			if state != d.states.current[service].State {
+			before := d.states.current[service].State
+			isFirstResult := before == api.Unknown && state == api.Up
+			if state != before && !isFirstResult {
 				d.catchUp() // a page may follow, and should link to the trace of a failed canary
 			}
 			d.states.set(now, service, state)

@@ -24,6 +24,7 @@ func (c *Coordinator) Latencies(service string, days int) ([]api.Sample, bool) {
 		if c.cfg.History == nil {
 			return nil, archive.ErrNoHistory
 		}
+		c.archive.Refresh()
 		now := time.Now().UTC()
 		return readLatencies(c.cfg.History, service, now.Add(-time.Duration(days)*day), now, step)
 	}

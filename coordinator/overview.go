@@ -116,6 +116,7 @@ func readServices[T any](c *Coordinator, services []string, read func(service st
 			return nil, archive.ErrNoHistory
 		}
 
+		c.archive.Refresh()
 		all = map[string]T{}
 		for _, s := range services {
 			all[s], err = read(s, time.Now().UTC())

@@ -16,6 +16,7 @@ import (
 	"mailquorum/coordinator/terms"
 	"mailquorum/internal/canarysync"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/node"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 	"mailquorum/internal/wire"
@@ -25,6 +26,10 @@ import (
 const (
 	fetchTimeout = 30 * time.Second   // for an agent's answer
 	trackedFor   = 7 * 24 * time.Hour // how long agents track a canary
+
+	// These two count Timing.Upkeep.
+	calmPause = 5  // between two polls of a journal while all is calm
+	calmAfter = 60 // from the close of an incident until all is calm: its mail may still come
 )
 
 // replicator copies the agents' journals into the history, and counts each
@@ -39,6 +44,7 @@ type replicator struct {
 	counting sync.Mutex               // keeps an older tally from replacing a newer one
 
 	rowsCounted atomic.Int64 // by all recounts
+	isCalm      atomic.Bool  // the last recount has found no open or recent incident
 
 	mu           sync.Mutex
 	synced       map[string]time.Time // by region: when the history last had its whole journal
@@ -67,6 +73,27 @@ func (r *replicator) CatchUp() {
 	}
 }
 
+// Refresh copies the journals for a reader, unless that was done within a quarter of Timing.Upkeep. It waits
+// for at most half of Timing.Alert, and not for an agent that is silent.
+func (r *replicator) Refresh() {
+	began := time.Now()
+	timing := r.Node.Timing
+	peers := r.Node.Peers(began)
+	isBehind := func(p node.Peer) bool {
+		synced := r.LastSync(p.Region)
+		return p.IsAgent() && p.Fresh && !synced.IsZero() && began.Sub(synced) > timing.Upkeep/4
+	}
+
+	for _, p := range peers {
+		if isBehind(p) {
+			wait.Signal(r.pollNow[p.Name])
+		}
+	}
+	for slices.ContainsFunc(peers, isBehind) && time.Since(began) < timing.Alert/2 {
+		time.Sleep(timing.Alert / 100)
+	}
+}
+
 func (r *replicator) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, n := range r.Node.Roster.Nodes {
@@ -77,20 +104,19 @@ func (r *replicator) run(ctx context.Context) {
 	wg.Wait()
 }
 
-// replicateJournal copies an agent's journal until ctx ends. It polls four times per probe
-// interval, and fetches a backlog as fast as the disk allows.
+// replicateJournal copies an agent's journal until ctx ends. It fetches a backlog as fast as the disk allows.
 func (r *replicator) replicateJournal(ctx context.Context, agent roster.Node) {
-	pause := r.Node.Timing.Upkeep / 4
 	for first := true; ctx.Err() == nil; first = false {
-		if err := r.pollJournal(ctx, agent, pause); first && ctx.Err() == nil {
+		began := time.Now()
+		if err := r.pollJournal(ctx, agent); first && ctx.Err() == nil {
 			r.Node.Log.Info("cannot copy an agent's test messages: retrying", "agent", agent.Name, "err", err)
 		}
-		wait.For(ctx, pause)
+		wait.For(ctx, r.Node.Timing.Upkeep/4-time.Since(began)) // a connection that broke while idle is replaced at once
 	}
 }
 
 // pollJournal polls an agent over one connection, and returns the error that ended it.
-func (r *replicator) pollJournal(ctx context.Context, agent roster.Node, pause time.Duration) error {
+func (r *replicator) pollJournal(ctx context.Context, agent roster.Node) error {
 	if _, _, err := r.History.Mark(agent.Name); err != nil {
 		return err // do not dial while the database is unavailable
 	}
@@ -102,7 +128,7 @@ func (r *replicator) pollJournal(ctx context.Context, agent roster.Node, pause t
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 
-	for urgent := false; ctx.Err() == nil; {
+	for urgent := true; ctx.Err() == nil; {
 		asked := time.Now()
 		more, err := r.fetchBatch(conn, agent)
 		if err != nil {
@@ -116,16 +142,29 @@ func (r *replicator) pollJournal(ctx context.Context, agent roster.Node, pause t
 		if urgent {
 			wait.Signal(r.caughtUp)
 		}
-
-		select {
-		case <-ctx.Done():
-		case <-r.pollNow[agent.Name]:
-			urgent = true
-		case <-time.After(instant.UntilTick(time.Now(), pause)):
-			urgent = false
-		}
+		urgent = r.awaitPoll(ctx, agent)
 	}
 	return ctx.Err()
+}
+
+// awaitPoll waits until an agent's journal is due to be polled again, and reports whether CatchUp has asked for that.
+// Around an incident, it is due four times per Timing.Upkeep. Otherwise all journals are due together, and rarely:
+// a commit costs the disk far more than the canaries in it.
+func (r *replicator) awaitPoll(ctx context.Context, agent roster.Node) (isUrgent bool) {
+	upkeep := r.Node.Timing.Upkeep
+	for period := time.Now().Truncate(calmPause * upkeep); ; {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-r.pollNow[agent.Name]:
+			return true
+		case <-time.After(instant.UntilTick(time.Now(), upkeep/4)):
+		}
+
+		if !r.isCalm.Load() || !time.Now().Truncate(calmPause*upkeep).Equal(period) {
+			return false
+		}
+	}
 }
 
 // fetchBatch copies the agent's next entries. It reads the mark each time, because another

@@ -11,6 +11,7 @@ import (
 
 	"mailquorum/coordinator/history"
 	"mailquorum/coordinator/store"
+	"mailquorum/internal/api"
 	"mailquorum/internal/canarysync"
 	"mailquorum/internal/node"
 	"mailquorum/internal/roster"
@@ -128,7 +129,38 @@ func TestTheTraceIsThatOfTheFirstFailure(t *testing.T) {
 	}
 }
 
-// Each commit is an fsync, and each agent is asked four times a minute.
+func TestJournalsArePolledRarelyWhileAllIsCalm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newArchive(t)
+		upkeep := a.Node.Timing.Upkeep
+		check := func(when string, want time.Duration) {
+			t.Helper()
+			began := time.Now()
+			a.RecountIncidents(began)
+			a.awaitPoll(t.Context(), agentOf(a, "eu"))
+			if waited := time.Since(began); waited != want {
+				t.Errorf("%s: polled after %v, want %v", when, waited, want)
+			}
+		}
+
+		check("calm", calmPause*upkeep)
+		a.CatchUp()
+		check("after CatchUp", 0)
+
+		in := api.Incident{ID: "mail/1", Onset: time.Now(), Opened: time.Now()}
+		a.Store.Note(store.Change{Incident: &in})
+		check("during an incident", upkeep/4)
+
+		in.Closed = time.Now()
+		a.Store.Note(store.Change{Incident: &in})
+		check("after its close", upkeep/4)
+
+		time.Sleep(calmAfter*upkeep + calmPause*upkeep - upkeep/2)
+		check("calm again", calmPause*upkeep)
+	})
+}
+
+// Each commit is an fsync, and each agent is asked up to four times a minute.
 func TestAnAnswerWithoutNewsIsNotSaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newArchive(t)

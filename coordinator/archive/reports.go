@@ -53,6 +53,7 @@ func (a *Archive) Report(id, domain string) (api.Report, error) {
 
 // incidentOfDomain returns an incident with a new count of its mail: one domain's part of it, or with "" the whole.
 func (a *Archive) incidentOfDomain(id, domain string) (api.Incident, error) {
+	a.Refresh()
 	in, err := a.countedIncident(id)
 	if err != nil || domain == "" {
 		return in, err
@@ -240,6 +241,7 @@ func (a *Archive) SLA(period api.Period, domain string) ([]api.SLA, error) {
 		return nil, fmt.Errorf("%w: no domain or route %q was ever monitored", api.ErrNotFound, domain)
 	}
 
+	a.Refresh()
 	now := time.Now()
 	isIncomplete := a.IsCatchingUp(now)
 	if err := a.History.Summarize(selected...); err != nil {

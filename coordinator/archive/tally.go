@@ -85,6 +85,9 @@ func (r *replicator) RecountIncidents(now time.Time) {
 
 	tracked := now.Add(-trackedFor)
 	incidents, err := r.Store.IncidentsBetween(slices.MinFunc([]time.Time{since, tracked}, time.Time.Compare), now)
+	isRecent := func(in api.Incident) bool { return now.Sub(cmp.Or(in.Closed, now)) < calmAfter*r.Node.Timing.Upkeep }
+	r.isCalm.Store(!slices.ContainsFunc(incidents, isRecent))
+
 	for _, in := range incidents {
 		hasChanged := !cmp.Or(in.Closed, now).Before(since)
 		isIncomplete := !in.Final && (in.Uncounted == nil || !slices.Equal(in.Uncounted, r.findUncounted(in, now)))
