@@ -96,8 +96,8 @@ func TestAHealthyHostWritesAndSendsLittle(t *testing.T) {
 		written := daily(b.sumLogs() - logged)
 		traffic := daily(sent.Load())
 		b.Logf("a host commits %.0f MB a day, and sends %.0f MB to the others", written, traffic)
-		if written > 100 || traffic > 30 {
-			b.Error("want at most 100 MB and 30 MB")
+		if written > 50 || traffic > 30 {
+			b.Error("want at most 50 MB and 30 MB")
 		}
 		b.quiet()
 	})
