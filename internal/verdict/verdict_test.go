@@ -3,6 +3,7 @@ package verdict
 import (
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -76,17 +77,22 @@ func (w *world) addLies(t *rapid.T, region int) {
 }
 
 // judge returns the result, with the first so many regions heard.
-func (w *world) judge(heard int) *Result {
+func (w *world) judge(heard int) *Result { return w.judgeAt(now, heard) }
+
+// judgeAt is judge with only the canaries that were sent before a time.
+func (w *world) judgeAt(at time.Time, heard int) *Result {
 	log := observation.NewLog(1)
 	for _, o := range w.all {
-		log.Put(o)
+		if o.Sent.Before(at) {
+			log.Put(o)
+		}
 	}
 
 	reports := make([]Report, len(w.roster.Regions))
 	for i := range heard {
 		reports[i].Fresh = true
 	}
-	return NewJudge(w.roster).Judge(now, log, reports)
+	return NewJudge(w.roster).Judge(at, log, reports)
 }
 
 func never(time.Time) bool { return false }
@@ -152,16 +158,37 @@ func TestAMinorityHidesNoLoss(t *testing.T) {
 		}
 		w.addLies(t, regions-1)
 
-		// Failures that come in a row by chance may be taken for blockages, which add up to a page as well.
-		v := w.judge(regions).Verdicts[0]
-		var blocked time.Duration
-		for _, b := range v.Blockages {
-			blocked += b.Length()
-		}
-		if blocked < 2*roster.DefaultFor && (v.Share == nil || v.Share.LosingSince.IsZero()) {
-			t.Fatalf("half of the mail bounces in all other regions, and the share is %+v", v.Share)
+		// Enough arrivals in a row end a share for some minutes. That happens by chance, with or without a liar, in a few
+		// of 1,000 moments, so the loss need not show at each.
+		moments := []time.Time{now, now.Add(-15 * time.Minute), now.Add(-30 * time.Minute)}
+		if !slices.ContainsFunc(moments, func(at time.Time) bool { return showsLoss(w.judgeAt(at, regions).Verdicts[0]) }) {
+			t.Fatalf("half of the mail bounces in all other regions, and the share is %+v", w.judge(regions).Verdicts[0].Share)
 		}
 	})
+}
+
+// showsLoss reports whether a verdict pages. Failures that come in a row by chance may be taken for blockages, which add
+// up to a page as well.
+func showsLoss(v *Verdict) bool {
+	var blocked time.Duration
+	for _, b := range v.Blockages {
+		blocked += b.Length()
+	}
+	return blocked >= 2*roster.DefaultFor || v.Share != nil && !v.Share.LosingSince.IsZero()
+}
+
+func TestAFloodOfGoodNewsEndsNoLoss(t *testing.T) {
+	w := newWorld(3)
+	for region := range 2 {
+		w.addTurns(region, func(sent time.Time) bool { return sent.Minute()%2 == region })
+	}
+	for i := range 600 {
+		w.add(now.Add(-time.Duration(i+1)*100*time.Millisecond), 2, i%2, false)
+	}
+
+	if share := w.judge(3).Verdicts[0].Share; share == nil || share.LosingSince.IsZero() {
+		t.Errorf("half of the mail bounces in both other regions, and the share is %+v", share)
+	}
 }
 
 // Other probers have counted their quorum among the members that were still alive.
