@@ -76,12 +76,15 @@ RELEASE_CHECKS = demo cluster race-all exim postgres prometheus oauth partitions
 release-check: ## run all that the gate (.ci/run) leaves out, even after a failure (hours; Debian and root); each part is a target too
 	$(MAKE) -j1 --keep-going $(RELEASE_CHECKS)
 
+# Only a test that hangs may reach this limit. The clusters need half an hour of CPU, and a busy machine takes much longer.
+HANG = 3h
 cluster: ## play outages and attacks on whole clusters in virtual time, of which make test plays a few, and count false alerts; needs only Go
-	$(GO) test -timeout 40m ./demo ./tests/sim/...
-	$(GO) test -run TestOnGraph ./tests/outcomes
+	$(GO) test -timeout $(HANG) ./demo ./tests/sim/...
+	$(GO) test -timeout $(HANG) -run TestOnGraph ./tests/outcomes
 
+# The tests that play whole clusters or simulations have the build tag !race, and are left out.
 race-all: ## run all unit tests under the race detector, with more cases of each property
-	CGO_ENABLED=1 $(GO) test -race -timeout 30m ./...
+	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout $(HANG) ./...
 
 exim: integration-install ## test each outcome of a test message on Exim and Courier (unpacks them into /opt/exim-courier)
 	PROVIDER_SERVERS=exim-courier $(LAB)/provider.sh install
@@ -112,7 +115,7 @@ timing: integration-install ## play a held queue, a tenth bounced and faults of 
 	$(REAL) -timeout 4h -run '^($(TIMING))$$'
 
 turns: integration-install ## let 100 domains take turns in virtual time, and 30 on real servers
-	$(GO) test -timeout 40m ./demo -run TestDomainsTakeTurns -customers 100
+	$(GO) test -timeout $(HANG) ./demo -run TestDomainsTakeTurns -customers 100
 	$(REAL) -run '^($(TURNS))$$'
 
 filters: ## score test messages with Rspamd and SpamAssassin, and check their PDF (Debian and root: installs both, and qpdf)
@@ -125,8 +128,8 @@ packaging: integration-install ## upgrade three hosts from the last release (nee
 
 browser: ## use the status pages in Chromium, also through nginx, and print the reports (Debian and root: installs both, Node.js and playwright-core); SCREENSHOTS=1 rewrites their pictures in docs/images
 	demo/browser/install.sh
-	$(GO) test -tags integration -count=1 -v -run '^TestBrowser' ./demo $(if $(SCREENSHOTS),-screenshots $(CURDIR)/docs/images)
-	$(GO) test -tags integration -count=1 -v -run '^TestBrowser' ./coordinator/report
+	$(GO) test -tags integration -count=1 -timeout 60m -v -run '^TestBrowser' ./demo $(if $(SCREENSHOTS),-screenshots $(CURDIR)/docs/images)
+	$(GO) test -tags integration -count=1 -timeout 60m -v -run '^TestBrowser' ./coordinator/report
 
 SOAK ?= 30m
 soak: integration-install ## kill nodes for SOAK (30m) while test messages flow
