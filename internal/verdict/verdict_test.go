@@ -142,7 +142,9 @@ func TestAMinorityPreventsNoBlockage(t *testing.T) {
 		if !v.IsBlocked() {
 			t.Fatalf("no blockage:\n%s", v.Table(now))
 		}
-		if b := v.Blockage(); b.From.Before(onset.Add(-time.Second)) || b.Length() < 8*time.Minute {
+
+		// A run that begins between the newest failures of two honest regions is a second blockage, until they fail again.
+		if b := v.Blockages[0]; !b.IsCurrent || b.From.Before(onset.Add(-time.Second)) || b.Length() < 8*time.Minute {
 			t.Fatalf("it lasts from %v to %v, and began at %v", b.From, b.Until, onset)
 		}
 	})
