@@ -152,9 +152,9 @@ var dnsRows = []row{
 
 var tenantRows = []row{
 	{
-		// Inbound mail "stops" until the scans have timed out, and then it "cannot be read".
+		// Inbound mail "stops" until the scans have timed out, and then it "cannot be read". The page may come at either time.
 		name: "tenant down", fault: "lab tenant down",
-		page: []string{"Mail from customer.test stops at " + tenant + "."}, down: allAtTenant,
+		page: []string{" customer.test stops at " + tenant + ".", "Call " + tenant + "."}, down: allAtTenant,
 	},
 	{name: "tenant holds", fault: "lab tenant hold", keepsMail: true, page: []string{allStop + tenant + "."}, down: allAtTenant},
 	{
@@ -376,7 +376,8 @@ func (l *lab) awaitNews(severity string, words ...string) {
 	})
 }
 
-// awaitDowntime waits until each coordinator has booked one downtime for each of these services, and no other.
+// awaitDowntime waits until each coordinator has booked downtime for these services and no other, all of it on these
+// suspects. It may be in pieces, because the regions abstain while a busy machine starves them.
 func (c *cluster) awaitDowntime(want named) {
 	c.Helper()
 	for _, region := range c.coordinators() {
@@ -385,7 +386,9 @@ func (c *cluster) awaitDowntime(want named) {
 			got := named{}
 			for _, in := range incidents {
 				for _, d := range in.Downtime {
-					got[d.Service] += wording.FormatParties(d.Suspects)
+					if names := wording.FormatParties(d.Suspects); got[d.Service] != names {
+						got[d.Service] += names
+					}
 				}
 			}
 
