@@ -151,7 +151,7 @@ assert(await desktop.evaluate(() => window.sameDocument && document.querySelecto
 
 await command("wait/2m");
 const facts = [/Since 03:0\d:\d\d UTC/, /Affected acme-inbound Everyone who waits/, /Is mail lost\? No sign of that/, /What to do now.*AC-5501.*queued as \w+/];
-await read("status-outage", "/", /^Mail on the route acme-inbound is stuck/, ...facts, /eu-west accepted, not delivered \(stage transit, since \S+ 250 /);
+await read("status-outage", "/", /^Mail on the route acme-inbound is stuck/, ...facts, /eu-west accepted, not delivered \(stage delivery, since \S+ 250 /);
 assert.match(await readText(phone), /12:0\d your time/);
 const plain = await openDevice({ javaScriptEnabled: false });
 await plain.route(`${baseURL}/`, async route => { // a reload must not interrupt the comparison
