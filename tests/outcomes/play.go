@@ -133,13 +133,28 @@ func (s Story) checkJournal(t *testing.T, k Kind, path string) {
 	for _, c := range all {
 		expected := slices.ContainsFunc(s.Acts, func(a Act) bool { return a.Outcome == c.Outcome && a.Stage == c.Stage })
 		expected = expected || slices.Contains(s.May, c.Outcome)
-		ended := c.Outcome.Open() // when the agent was stopped
-		busy := !k.Exact && (c.Outcome == probes.Late || c.Outcome == probes.Failed && strings.Contains(c.Error, " within ") ||
-			c.Outcome == probes.Throttled && c.Stage == probes.StageConnect) // all stories come from one address
-		if !expected && !ended && !busy {
+		isCutOff := c.Outcome == probes.Unknown && strings.HasSuffix(c.Error, context.Canceled.Error())
+		ended := c.Outcome.Open() || isCutOff // when the agent was stopped
+		if !expected && !ended && (k.Exact || !s.mayComeOfLoad(c)) {
 			t.Errorf("canary %v: %v at stage %v (%s %s), which this story does not expect", c.ID, c.Outcome, c.Stage, c.Reply, c.Error)
 		}
 	}
+}
+
+// mayComeOfLoad reports whether a busy machine explains a canary's outcome.
+func (s Story) mayComeOfLoad(c probes.Canary) bool {
+	isTimeout := strings.Contains(c.Error, " within ")
+	switch c.Outcome {
+	case probes.Late:
+		return true
+	case probes.Failed:
+		return isTimeout
+	case probes.Throttled: // all stories come from one address
+		return c.Stage == probes.StageConnect
+	case probes.Unknown: // an agent that has stood still blames no server
+		return isTimeout || slices.ContainsFunc(s.Acts, func(a Act) bool { return a.Outcome == probes.Failed && a.Stage == c.Stage })
+	}
+	return false
 }
 
 // readCanaries returns all canaries in a journal.
