@@ -241,7 +241,7 @@ func (w *watcher) describeIncident() string {
 			continue
 		}
 		m := all[i].Mail
-		for fate, n := range map[string]int{"sent": m.Sent, "failed": m.Failed, "awaited": m.Awaited, "missing": m.Missing, "delayed": m.Delayed, "lost": m.Lost} {
+		for fate, n := range map[string]int{"sent": m.Sent, "failed": m.Failed, "pending": m.Awaited, "missing": m.Missing, "delayed": m.Delayed, "lost": m.Lost} {
 			highest[fate] = max(highest[fate], float64(n))
 		}
 		if longest := m.Longest.Round(time.Second); longest > 0 {
