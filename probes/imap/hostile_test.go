@@ -47,7 +47,12 @@ func TestServerSays(t *testing.T) {
 		{"BYE as greeting, crowded", func(s *script) { s.say("* BYE Too many connections") }, probes.Throttled},
 		{"no greeting", func(s *script) { s.Close() }, probes.Failed},
 		{"not IMAP", func(s *script) { s.say("220 smtp ready") }, probes.Unknown},
-		{"PREAUTH", func(s *script) { s.say("* PREAUTH welcome") }, probes.Unknown},
+		{"PREAUTH", func(s *script) {
+			s.say("* PREAUTH welcome")
+			for isOpen := true; isOpen; { // the client could notice a hang-up before the greeting
+				_, _, _, isOpen = s.command()
+			}
+		}, probes.Unknown},
 		{"OK to everything", func(s *script) {
 			s.say("* OK ready")
 			for {
