@@ -143,9 +143,17 @@ func deflate(b []byte) []byte {
 	return out.Bytes()
 }
 
+var inflaters = sync.Pool{New: func() any { return flate.NewReader(nil) }}
+
 // inflate fails if the result is longer than limit bytes.
 func inflate(b []byte, limit int64) ([]byte, error) {
-	out, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(b)), limit+1))
+	r := inflaters.Get().(io.Reader)
+	defer inflaters.Put(r)
+	if err := r.(flate.Resetter).Reset(bytes.NewReader(b), nil); err != nil {
+		return nil, err
+	}
+
+	out, err := io.ReadAll(io.LimitReader(r, limit+1))
 	if err == nil && int64(len(out)) > limit {
 		err = errors.New("too long")
 	}
