@@ -54,7 +54,7 @@ type bookkeeper struct {
 // run keeps the books until ctx ends.
 func (b *bookkeeper) run(ctx context.Context) {
 	interval := b.Node.Timing.Upkeep
-	pause := min(interval/4, b.Node.Timing.Settle/4)
+	pause := min(interval/4, b.Node.Timing.Report)
 	var nextRound time.Time
 	for hasFailed := false; ctx.Err() == nil; wait.For(ctx, instant.UntilTick(time.Now(), pause)) {
 		now := time.Now()
