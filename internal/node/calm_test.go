@@ -60,7 +60,8 @@ func TestNewsInAPingIsForwarded(t *testing.T) {
 		c := startCalmCluster(t)
 		eu, us, ap := c.nodes[0], c.nodes[1], c.nodes[2]
 
-		// A thief has the key of ap, and talks only to eu.
+		// A thief has the key of ap, and talks only to eu. An exchange of state with the real ap would spread the lie too.
+		c.network.Cut("ap", "eu", true)
 		self := node.MeshPeer(ap.Self)
 		self.Address = ""
 		thief := must(mesh.Start(mesh.Config{

@@ -83,4 +83,28 @@ var troubleBugs = []bug{
 		packages: "./demo",
 		run:      "^TestADeadOutsideProviderHidesNoOutage$",
 	},
+	{
+		name:     "calm: reports do not go around a dead link",
+		file:     "internal/mesh/gossip.go",
+		old:      `l == nil || l.pinged.Load() != 0 || l.isSlow() ||`,
+		new:      `l == nil ||`,
+		packages: "./internal/node",
+		run:      "^TestALinkThatDiesSilentlySilencesNobody$",
+	},
+	{
+		name:     "calm: news in a ping is not forwarded",
+		file:     "internal/node/messages.go",
+		old:      `_, matters := n.receiveReport(e, raw)`,
+		new:      `n.receiveReport(e, raw); matters := false`,
+		packages: "./internal/node",
+		run:      "^TestNewsInAPingIsForwarded$",
+	},
+	{
+		name:     "calm: gossip never ends",
+		file:     "internal/mesh/news.go",
+		old:      `len(b) > 0 && b[0] != pingMsg && b[0] != ackMsg`,
+		new:      `len(b) > 0`,
+		packages: "./internal/mesh",
+		run:      "^TestGossipEnds$",
+	},
 }
