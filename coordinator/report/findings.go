@@ -23,8 +23,9 @@ const maxFindings = 100
 
 // Findings collects the evidence behind an incident's tally: what went wrong, where, and to which mail.
 type Findings struct {
-	r      api.Report
-	delays []time.Duration
+	r       api.Report
+	delays  []time.Duration
+	relapse []api.Downtime // see api.Incident.Relapse
 
 	services map[string]roster.Service
 	lookups  map[roster.Party][]api.Lookup
@@ -42,6 +43,7 @@ func NewFindings(in api.Incident, services ...roster.Service) *Findings {
 			NotKnown: []string{},
 			Course:   newSlots(in),
 		},
+		relapse:  in.Relapse(),
 		services: map[string]roster.Service{},
 		lookups:  map[roster.Party][]api.Lookup{},
 		hosts:    map[pool]map[string]hostCount{},

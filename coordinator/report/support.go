@@ -19,7 +19,7 @@ import (
 // This file gives each provider's support the test messages that it can trace, under the IDs that it saw.
 
 // maxLookups limits the canaries that a report lists for each provider, direction and fate. An incident may have held
-// mail first, and refused it later.
+// mail first, and refused it later. A relapse gets as many again.
 const maxLookups = 3
 
 // addLookups lists a canary in trouble once for each provider that had it, or that it may have reached.
@@ -128,7 +128,8 @@ func (f *Findings) keepLookup(l api.Lookup) {
 	_, direction := f.r.Incident.DomainOfService(l.Service)
 	alike := 0
 	for _, other := range f.lookups[l.Party] {
-		if _, d := f.r.Incident.DomainOfService(other.Service); d == direction && other.Fate == l.Fate {
+		_, d := f.r.Incident.DomainOfService(other.Service)
+		if d == direction && other.Fate == l.Fate && isOfRelapse(f.relapse, other) == isOfRelapse(f.relapse, l) {
 			alike++
 		}
 	}
@@ -136,6 +137,12 @@ func (f *Findings) keepLookup(l api.Lookup) {
 	if alike < maxLookups {
 		f.lookups[l.Party] = append(f.lookups[l.Party], l)
 	}
+}
+
+// isOfRelapse reports whether a canary belongs to a relapse, which may be nil. The first to fail was sent
+// shortly before the confirmed downtime.
+func isOfRelapse(relapse []api.Downtime, l api.Lookup) bool {
+	return relapse != nil && l.Sent.After(relapse[0].From.Add(-api.Lull))
 }
 
 // listLookups returns the lookups of all providers, the suspects first.
@@ -214,6 +221,13 @@ func WriteSupportCase(r api.Report, provider string) (string, error) {
 	lookups := filter(r.Lookups, func(l api.Lookup) bool { return strings.ToLower(l.Party.Name) == provider })
 	if len(lookups) == 0 {
 		return "", fmt.Errorf("%w: no affected test message can have reached %q: choose %s as the provider", api.ErrInvalid, provider, wording.Or(names))
+	}
+
+	// While mail fails again, the case is about that.
+	relapse := r.Incident.Relapse()
+	newest := filter(lookups, func(l api.Lookup) bool { return isOfRelapse(relapse, l) })
+	if r.Incident.State == api.IncidentOpen && len(newest) > 0 {
+		lookups = newest
 	}
 	return wording.SupportCase(r, lookups), nil
 }

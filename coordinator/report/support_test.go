@@ -49,6 +49,26 @@ func TestACaseWhileTheMailIsStillHeld(t *testing.T) {
 	golden.Check(t, "support-open.txt", supportCase(t, o, ""))
 }
 
+func TestACaseDuringARelapseIsAboutThat(t *testing.T) {
+	o := newOutage("example.com")
+	in := &o.incident
+	in.State, in.Closed, in.Attributions = api.IncidentOpen, time.Time{}, nil
+	in.Downtime = []api.Downtime{
+		{Service: in.Services[0], From: at(11, 0, 0), To: at(11, 10, 0)},
+		{Service: in.Services[0], From: at(11, 10, 0), To: at(11, 20, 0)}, // only the suspects have changed
+		{Service: in.Services[0], From: at(11, 40, 30)},
+	}
+
+	text := supportCase(t, o, "")
+	wantTexts(t, text, " 11:40:30 UTC\n\nWe monitor", " 11:00:00 UTC\nFailed again: ", "<0102-30@amazonses.com>")
+	if strings.Contains(text, "<0102-10@amazonses.com>") {
+		t.Errorf("it asks for a trace of the first interruption:\n%s", text)
+	}
+
+	in.State, in.Closed, in.Downtime[2].To = api.IncidentClosed, at(12, 5, 0), at(12, 0, 0)
+	wantTexts(t, supportCase(t, o, ""), " 11:00:00 UTC\n\nWe monitor", "Failed again: ", "<0102-10@amazonses.com>", "<0102-30@amazonses.com>")
+}
+
 func TestRefusedMailIsNotListedForThoseWhoNeverGotIt(t *testing.T) {
 	for name, x := range map[string]struct {
 		edit          func(*probes.Canary)

@@ -24,6 +24,21 @@ func (in Incident) HasFailedAgain() bool {
 	return slices.ContainsFunc(in.Downtime, isDownAgain) || slices.ContainsFunc(in.Timeline, isBack)
 }
 
+// Lull is the shortest time without downtime that separates two interruptions of an incident.
+const Lull = time.Minute
+
+// Relapse returns the downtime of the newest interruption, oldest first, or nil if there was only one.
+func (in Incident) Relapse() (newest []Downtime) {
+	sorted := slices.SortedStableFunc(slices.Values(in.Downtime), func(a, b Downtime) int { return a.From.Compare(b.From) })
+	for i, d := range sorted {
+		wasNotOver := func(earlier Downtime) bool { return earlier.To.IsZero() || d.From.Sub(earlier.To) < Lull }
+		if i > 0 && !slices.ContainsFunc(sorted[:i], wasNotOver) {
+			newest = sorted[i:]
+		}
+	}
+	return newest
+}
+
 // AlertTimes returns when each of its alerts was first sent, oldest first. An incident alerts again if it comes back
 // after its close, or if more mail goes down later.
 func (in Incident) AlertTimes() (times []time.Time) {

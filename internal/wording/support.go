@@ -16,13 +16,22 @@ import (
 func SupportCase(r api.Report, lookups []api.Lookup) string {
 	in := r.Incident
 	domain, _ := in.DomainOfService(lookups[0].Service)
+	since := in.Onset
+	relapse := in.Relapse()
+	if relapse != nil && in.State == api.IncidentOpen {
+		since = relapse[0].From
+	}
+
 	lines := []string{
-		fmt.Sprintf("Subject: %s: email %s since %s", domain, supportSymptom(in.Mail), supportTime(in.Onset)),
+		fmt.Sprintf("Subject: %s: email %s since %s", domain, supportSymptom(in.Mail), supportTime(since)),
 		"",
 		"We monitor this email with test messages" + onlyIf(r.Voters > 1, fmt.Sprintf(" from %d locations", r.Voters)) + ". All times are UTC.",
 		"",
 		supportLine("Affected", supportAffected(in)),
 		supportLine("First failure", supportTime(in.Onset)),
+	}
+	if relapse != nil {
+		lines = append(lines, supportLine("Failed again", describeRelapse(in, relapse)))
 	}
 
 	switch {
@@ -85,6 +94,16 @@ func supportAffected(in api.Incident) string {
 
 	domain, direction := in.DomainOfService(in.Services[0])
 	return And(list) + onlyIf(direction != "", " of "+domain)
+}
+
+func describeRelapse(in api.Incident, relapse []api.Downtime) string {
+	var list []string
+	for _, d := range relapse {
+		if email := EmailInIncident(in, d.Service); !slices.Contains(list, email) {
+			list = append(list, email)
+		}
+	}
+	return supportTime(relapse[0].From) + ", for " + And(list) + ", after it had worked in between"
 }
 
 // describeLookup returns the lines of one test message.
