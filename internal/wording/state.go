@@ -203,6 +203,11 @@ func summarizeWarnings(domains []api.Domain, who string) (headline, detail strin
 
 // MonitorProblem says that some of the monitor's hosts have a problem. It returns "" if none has.
 func MonitorProblem(st api.Status) string {
+	others := slices.DeleteFunc(slices.Clone(st.Nodes), func(n api.Node) bool { return n.Name == st.Node || n.Joining })
+	if len(others) > 1 && !st.Starting && !slices.ContainsFunc(others, func(n api.Node) bool { return n.Fresh }) {
+		return "This host, " + st.Node + ", hears none of the others. It may be cut off, so ask another host, too."
+	}
+
 	var names []string
 	for _, n := range st.Nodes {
 		if n.HasProblem(st.Starting) {
