@@ -248,7 +248,7 @@ func (t DeliveryTrouble) addedUp() string {
 }
 
 func (t DeliveryTrouble) intermittence() string {
-	return onlyIf(t.Relapses > 0, "Because the trouble comes and goes, mail must flow for "+roughly(t.Hold)+" before the incident closes.")
+	return onlyIf(t.Relapses > 0, "Because the trouble comes and goes, mail must flow for at least "+roughly(t.Hold)+" before the incident closes.")
 }
 
 // recovering words an alert that is sent after mail has begun to flow again, as at the end of a silence.
