@@ -236,7 +236,11 @@ func findUnproven(r *roster.Roster, n roster.Node, report wire.Report) string {
 		v, _ := report.FindVote(i)
 		watches := len(s.Regions) == 0 || slices.Contains(s.Regions, n.Region)
 		isVouchedFor := v.Reason == vote.Starting && s.Path != nil && works[flow{s.Provider, s.Path.Direction}]
-		if watches && v.Opinion != vote.Up && !isVouchedFor {
+		switch {
+		case !watches || v.Opinion == vote.Up || isVouchedFor:
+		case v.Opinion == vote.Abstain:
+			return fmt.Sprintf("it cannot test %s (%s): run `mailquorum check` there", s.Name, v.Reason)
+		default:
 			return fmt.Sprintf("its test messages of %s do not arrive (%s): run `mailquorum check` there",
 				s.Name, cmp.Or(v.Reason.String(), "no data"))
 		}
