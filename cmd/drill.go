@@ -41,7 +41,7 @@ func runDrill(cmd *cobra.Command, s *remarkClient, name string, length time.Dura
 	r := api.Remark{Kind: api.Drill, Services: services, Until: status.Now.Add(length)}
 	err := s.sendRemark(cmd, r, func(stored api.Remark) string {
 		r = stored
-		return fmt.Sprintf("Each coordinator is now sending a test alert for %s. It resolves the alert after %v or later, "+
+		return fmt.Sprintf("Asking each coordinator to send a test alert for %s. It resolves the alert after %v or later, "+
 			"so that the resolve cannot arrive first. Waiting up to %v for the results.", name, length, length+drillGrace)
 	})
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -136,6 +137,9 @@ the same figures, today and in a year.`,
 			}
 			if err != nil {
 				return err
+			}
+			if month+quarter+year == "" {
+				fmt.Fprintf(cmd.ErrOrStderr(), "This is the report for last month. For the present one, add --month %s.\n", now.UTC().Format("2006-01"))
 			}
 			return writeReport(cmd.OutOrStdout(), format, raw, report.NewSLAReport(period, all))
 		},

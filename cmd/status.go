@@ -311,7 +311,7 @@ func writeAbsent(w io.Writer, nodes []api.Node, starting bool) {
 			state = "silent"
 		}
 
-		heard := "never"
+		heard := "not since this host last started or reloaded"
 		if n.Age > 0 {
 			heard = formatAgo(time.Duration(n.Age * float64(time.Second)))
 		}

@@ -82,7 +82,7 @@ func (b *Ballot) row(now time.Time) api.Ballot {
 
 	switch opinion := b.Vote.Opinion; {
 	case !b.Fresh && b.Vote.Since.IsZero():
-		return note("·", "silent", "never heard", "")
+		return note("·", "silent", "not heard lately", "")
 	case !b.Fresh:
 		return note("·", "silent", "", age)
 	case opinion == vote.Down:

@@ -232,7 +232,7 @@ func TestTheTableOfABlockage(t *testing.T) {
 b  ✗ bounced    delivery        554 5.0.0     for 4m
 c  ✗ bounced    delivery        554 5.0.0     for 4m
 d  ✓ up
-e  · silent     never heard
+e  · silent     not heard lately
 in trouble: 3 of 5 regions (need 3)
 `
 	if got := w.judge(4).Verdicts[0].Table(now).String(); got != want {
