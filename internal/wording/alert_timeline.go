@@ -31,7 +31,7 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, j
 	case api.EventLowered:
 		return paragraphOf("Mail is getting through again, but not all of it on time.", headline)
 	case api.EventNamed:
-		isTold := t.changesSince(before) == "" && t.Changes == nil // by an earlier line, which did not update the alert
+		isTold := !t.hasOtherSuspects(before) && t.Changes == nil // by an earlier line, which did not update the alert
 		return paragraphOf(onlyIf(isTold, "The assessment has been updated."), headline, paragraphOf(t.Changes...))
 	case api.EventReopened:
 		return paragraphOf(headline, t.intermittence())
@@ -48,6 +48,15 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, j
 		return headline
 	}
 	return Capitalize(joined.String()) + " has now been affected for long enough to be reported."
+}
+
+// hasOtherSuspects reports whether a fault is new, or has other suspects than earlier.
+func (t DeliveryTrouble) hasOtherSuspects(before mailFaults) bool {
+	return slices.ContainsFunc(t.Faults, func(f MailFault) bool {
+		return !slices.ContainsFunc(before, func(old MailFault) bool {
+			return old.MailFlow == f.MailFlow && slices.Equal(old.Suspects, f.Suspects)
+		})
+	})
 }
 
 // changesSince words how the faults differ from earlier ones. It returns "" if they do not.
