@@ -201,7 +201,13 @@ func (s *tale) checkPageIsDue(page pagersim.Incident) {
 	for _, w := range s.unpaged {
 		failed += cmp.Or(w.until, page.Opened).Sub(w.from)
 	}
-	if failed < roster.DefaultFor {
+
+	// A region whose own path was already broken can date the outage earlier, by the time that a failure takes to show.
+	wait := roster.DefaultFor
+	if s.unpaged[0].from.Before(s.pathFails.Add(settled)) {
+		wait -= roster.Timing{}.WithDefaults().Overdue
+	}
+	if failed < wait {
 		s.Fatalf("a page after %v of failures, before alerts.for: %+v", failed, page)
 	}
 	s.unpaged = s.unpaged[len(s.unpaged)-1:]

@@ -193,6 +193,15 @@ func (s *scope) firstArrival(region int, t time.Time) time.Time {
 	return time.Time{}
 }
 
+// hasLeaked reports whether, during a blockage, a region's mail has arrived and then failed again. That happens when
+// most of the mail fails, but not all. The arrivals that end such a blockage may be luck too.
+func (s *scope) hasLeaked(b *blockage) bool {
+	return slices.ContainsFunc(s.samplesDuring(b), func(c *sample) bool {
+		through := s.firstArrival(c.Region, b.from)
+		return c.isLost() && s.routes.Has(c.Route) && !through.IsZero() && c.at.After(through)
+	})
+}
+
 // exportBlockage returns a blockage as it is for one service of the scope.
 func (s *scope) exportBlockage(b *blockage, service int) Blockage {
 	out := Blockage{Finding: s.describe(b.evidence, service), IsCurrent: b.isCurrent, Ended: b.ended}

@@ -94,6 +94,7 @@ func (f *followUps) doubtBlockage() {
 		if len(f.samples)-f.indexAt(b.ended) >= recoveryCanaries {
 			return
 		}
+		f.isInDoubt = f.isInDoubt || f.hasLeaked(b)
 		d.Since = b.ended
 		d.MinGap = 0
 	case f.isMinor() && b.until.Sub(b.from) >= wait:

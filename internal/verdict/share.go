@@ -169,9 +169,14 @@ func (s *scope) findShares() {
 }
 
 // isFailedOrLate answers whether a canary was refused, or has taken longer than its service's Slow.
-// A mailbox that is unreadable only briefly says nothing: its canaries show whether mail was late.
+// A mailbox that is unreadable only briefly says nothing: its canaries show whether mail was late. Nor does a canary
+// that was delayed where its region could not watch it. If that counted as good, a region that saw the same delay would
+// seem to be the only one in trouble.
 func (s *scope) isFailedOrLate(c *sample) (isBad, isKnown bool) {
 	if c.IsLook && c.Known.Sub(c.Sent) < 2*s.timing.Glitch {
+		return false, false
+	}
+	if c.isUnseen && c.Latency > max(c.Overdue, s.slowOf(c)) {
 		return false, false
 	}
 	if c.kind != arrived && c.kind != absent {

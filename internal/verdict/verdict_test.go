@@ -194,6 +194,43 @@ func TestAFloodOfGoodNewsEndsNoLoss(t *testing.T) {
 }
 
 // Other probers have counted their quorum among the members that were still alive.
+// When most of the mail fails, a blockage ends as soon as a quorum has been lucky once. That is no recovery.
+func TestFailuresAfterTheFirstArrivalKeepTheDoubt(t *testing.T) {
+	for _, failsAgain := range []bool{false, true} {
+		w := newWorld(3)
+		for region := range 3 {
+			w.addTurns(region, since(now.Add(-10*time.Minute)))
+		}
+		w.add(now, 0, 0, false)
+		w.add(now.Add(step), 0, 1, failsAgain)
+		w.add(now.Add(2*step), 1, 0, false)
+
+		v := w.judgeAt(now.Add(3*step), 3).Verdicts[0]
+		if len(v.Blockages) != 1 || v.Blockage() != nil || v.IsInDoubt != failsAgain {
+			t.Errorf("with another failure %v: in doubt %v, after %+v", failsAgain, v.IsInDoubt, v.Blockages)
+		}
+	}
+}
+
+// A relay holds all mail for 20 minutes. Two regions know that the relay is at fault, and one could not find out.
+func TestADelayThatOthersCouldNotWatchIsNotRegional(t *testing.T) {
+	w := newWorld(3)
+	for region := range 3 {
+		w.addTurns(region, never)
+	}
+	for i := range w.all {
+		if o := &w.all[i]; o.Sent.After(now.Add(-20 * time.Minute)) {
+			o.Known = now
+			o.Latency = now.Sub(o.Sent)
+			o.IsExcused = o.Region > 0
+		}
+	}
+
+	if v := w.judge(3).Verdicts[0]; v.Regional != nil {
+		t.Errorf("one region is blamed: %+v", v.Regional)
+	}
+}
+
 func TestSilenceNeverLowersTheQuorum(t *testing.T) {
 	w := newWorld(5)
 	for region := range 2 {
