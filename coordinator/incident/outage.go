@@ -50,6 +50,7 @@ type member struct {
 	Level    api.Level // outage, degraded, or "" once its mail flows again
 	Blocked  time.Time // the time up to which its downtime is recorded
 	Losing   bool      // so much of its mail is lost that it counts as an outage
+	Settled  bool      // its mail has flowed for so long that it alone would not keep the incident open
 	Suspects []roster.Party
 
 	HitRegions, HitRoutes []string
@@ -203,7 +204,7 @@ const lastingLoss = 0.1
 func (o *outage) updateLevel(x *member) {
 	v := o.verdict(x.Service)
 	c := o.course(x.Service)
-	if x.Level == "" && len(c.blockages) > 0 && c.blockages[0].From.After(x.Blocked) {
+	if x.Settled && len(c.blockages) > 0 && c.blockages[0].From.After(x.Blocked) {
 		x.Due = false // its last outage was over, although other services have kept the incident open
 	}
 
@@ -243,6 +244,9 @@ func (o *outage) updateLevel(x *member) {
 		x.HitRegions = f.Regions
 		x.HitRoutes = f.Routes
 	}
+
+	isHeld := o.now.Before(c.holdEnd()) || o.now.Before(x.ShareSeen.Add(o.timing.ShareHold))
+	x.Settled = x.Level == "" && (x.Settled || !isHeld && !v.IsInDoubt)
 }
 
 // updateSuspects copies the verdict's suspects to a member. They are not part of the alert's key, so a change only

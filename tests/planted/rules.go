@@ -29,6 +29,8 @@ var rules = []rule{
 		"internal/roster/timing.go", "t.Negligible = t.Sandbox / 6\n", "t.Deadline = t.Sandbox / 6\n"},
 	{"an outage explains its content canaries", "an-outage-is-not-about-content",
 		"internal/verdict/variants.go", "c.IsLook || c.kind != arrived &&", "c.IsLook || false &&"},
+	{"a relapse during the hold wakes nobody", "relapse-during-the-hold",
+		"coordinator/incident/outage.go", "(x.Settled || !isHeld && !v.IsInDoubt)", "(isHeld || true)"},
 	{"like domains are judged together", "many-domains",
 		"internal/verdict/judge.go", "if len(d.members) > 1 {", "if len(d.members) > 1000 {"},
 	{"a share of the mail can fail", "a-tenth-bounces",
