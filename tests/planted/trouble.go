@@ -28,9 +28,9 @@ var troubleBugs = []bug{
 	},
 	{
 		name:     "own trouble: a stall goes unnoticed",
-		file:     "agent/agent.go",
-		old:      `a.selfCheck.stalls.tick(now)`,
-		new:      ``,
+		file:     "agent/stall.go",
+		old:      `now.Sub(s.due) > minStall`,
+		new:      `now.Sub(s.due) > time.Hour`,
 		packages: "./demo",
 		run:      "^TestTroubleInAllRegionsIsOurs$/starved",
 	},
