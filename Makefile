@@ -6,7 +6,7 @@ export CGO_ENABLED ?= 0
 # Property tests use a fixed seed, so that results repeat; `make search` uses new seeds.
 export RAPID_SEED ?= 1
 
-.PHONY: help go-version build package demo test race lint integration integration-install release-check cluster race-all \
+.PHONY: help go-version build package demo test stories race lint integration integration-install release-check cluster race-all \
 	exim postgres prometheus oauth partitions truth-table timing turns filters packaging browser soak crash powercut bench bench-crowd bench-mesh bench-real fuzz search planted sim examples clean
 
 help: ## list the targets
@@ -33,6 +33,11 @@ demo: build ## show a region's fault that sends no alert, and an outage of the g
 SHORT = GOGC=400 RAPID_CHECKS=30 $(GO) test -short -vet=off -p 4 -timeout 20m
 test: go-version ## run all unit tests; needs only Go
 	$(SHORT) $(if $(WITHOUT),$(filter-out $(WITHOUT:./%=mailquorum/%),$(shell $(GO) list ./...)),./...)
+
+# The gate runs these here instead of in make test, which leaves out their longest tests.
+STORIES = ./tests/scenario ./tests/sim
+stories: ## play all stories of the decision, and a few trials of each of its targets; needs only Go
+	$(GO) test -vet=off -timeout 20m $(STORIES)
 
 # The packages with the most goroutines. The gate runs their tests here instead of in make test, so one
 # whose tests depend on the build tag race is left to make test.
@@ -79,7 +84,7 @@ release-check: ## run all that the gate (.ci/run) leaves out, even after a failu
 # Only a test that hangs may reach this limit. The clusters need half an hour of CPU, and a busy machine takes much longer.
 HANG = 3h
 cluster: ## play outages and attacks on whole clusters in virtual time, of which make test plays a few, and count false alerts; needs only Go
-	$(GO) test -timeout $(HANG) ./demo ./tests/sim/...
+	$(GO) test -timeout $(HANG) ./demo ./tests/sim/examples
 	$(GO) test -timeout $(HANG) -run TestOnGraph ./tests/outcomes
 
 # The tests that play whole clusters or simulations have the build tag !race, and are left out.

@@ -20,6 +20,9 @@ func TestStories(t *testing.T) {
 	}
 	for _, s := range stories {
 		t.Run(s.Name, func(t *testing.T) {
+			if testing.Short() && len(s.Roster.Services) > 30 {
+				t.Skip("make stories runs it")
+			}
 			t.Parallel()
 			r := s.Run()
 			if err := r.Err(); err != nil {

@@ -18,14 +18,16 @@ func init() { debug.SetGCPercent(800) }
 // TestTargets plays a few trials of each promise, and allows for their spread. make sim plays 200, and
 // allows nothing.
 func TestTargets(t *testing.T) {
-	trials := 8
-	slack := 1.6
+	const (
+		trials = 8
+		slack  = 1.6
+	)
+	targets := slices.Concat(Targets(), VariantTargets())
 	if testing.Short() {
-		trials = 2
-		slack = 2.5
+		targets = targets[:2] // the total outages; make stories plays all
 	}
 
-	for _, target := range slices.Concat(Targets(), VariantTargets()) {
+	for _, target := range targets {
 		t.Run(target.Name, func(t *testing.T) {
 			all := target.Play(1, trials)
 			for _, miss := range target.Check(all, slack) {
@@ -45,6 +47,9 @@ func TestTargets(t *testing.T) {
 }
 
 func TestAHealthyMonthIsQuietAndCheap(t *testing.T) {
+	if testing.Short() {
+		t.Skip("make stories runs it")
+	}
 	y := Healthy("", 1, 30)
 	if y.Pages > 0 || y.Tickets > 1 || y.PerDay("-inbound") > 900 || y.PerDay("") > 1500 {
 		t.Errorf("%d pages, %d tickets; %d inbound messages a day, and %d in all", y.Pages, y.Tickets, y.PerDay("-inbound"), y.PerDay(""))

@@ -52,7 +52,7 @@ func isChosen(name string) bool { return regexp.MustCompile(*only).MatchString(n
 
 const introduction = `# The decision, measured
 
-` + "`make sim`" + ` writes this page (-trials %d -years %d -seed %d), and fails if a target is missed. ` + "`make test`" + ` plays a few trials of each.
+` + "`make sim`" + ` writes this page (-trials %d -years %d -seed %d), and fails if a target is missed. ` + "`make stories`" + ` plays a few trials of each.
 [design/verdict.md](design/verdict.md) explains the rules.
 
 The simulator runs the agents' and coordinators' own logic. Unless a row says otherwise, the monitor has three regions, one domain behind a gateway, two outside
