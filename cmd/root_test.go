@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	_ "mailquorum/internal/quiet" // as in the real program
 	"mailquorum/internal/testing/testnet"
 
 	"github.com/google/go-cmp/cmp"
