@@ -5,7 +5,9 @@ package demo
 import (
 	"context"
 	"errors"
+	"io"
 	"io/fs"
+	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -249,6 +251,47 @@ func TestARevokedInvitationAdmitsNobody(t *testing.T) {
 		b.wantVoters(3)
 		b.quiet()
 	})
+}
+
+// On a busy host, a coordinator fails to call the joiner for some seconds, while it changes to the new version.
+// Here the joiner's port is forwarded late, which has the same effect.
+func TestAJoinerIsAdmittedIfCallsFailOnlyAtFirst(t *testing.T) {
+	inBubble(t, smallFile, func(b *bubble) {
+		h := b.joinNewHost("sa-east", b.invite(`  sa-east: {address: sa-east.monitor.test, mesh_listen: ":7000"}`+"\n"))
+		forwarding := time.AfterFunc(15*time.Second, func() { b.forwardPort(h, ":7946", ":7000") })
+		defer forwarding.Stop()
+
+		b.apply()
+		b.wantVoters(4)
+	})
+}
+
+// forwardPort passes the connections to one port of a host on to another, until the test ends.
+func (b *bubble) forwardPort(h *Host, from, to string) {
+	l, err := h.Network().Listen(from)
+	if err != nil {
+		b.Error(err)
+		return
+	}
+	context.AfterFunc(b.Context(), func() { l.Close() })
+
+	pipe := func(dst, src net.Conn) {
+		io.Copy(dst, src)
+		dst.Close()
+	}
+	for {
+		in, err := l.Accept()
+		if err != nil {
+			return
+		}
+		out, err := b.Network.Dial(h.Name)(b.Context(), "tcp", h.Name+to)
+		if err != nil {
+			in.Close()
+			continue
+		}
+		go pipe(in, out)
+		go pipe(out, in)
+	}
 }
 
 func TestAJoinerThatDoesNotWorkIsNotAdmitted(t *testing.T) {

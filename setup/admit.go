@@ -103,11 +103,7 @@ func (s *signer) endTrials(ctx context.Context, onTrial []string, problems map[s
 		return err
 	}
 
-	broken := s.findBrokenLinks(ctx, onTrial)
-	if len(broken) > 0 && wait.For(ctx, 2*time.Second) { // a coordinator refuses calls while it changes to the new version
-		broken = s.findBrokenLinks(ctx, onTrial)
-	}
-
+	broken := s.awaitLinks(ctx, onTrial)
 	shared := s.findDuplicates(ctx)
 	for _, r := range states {
 		doubt := cmp.Or(broken[r.Name], r.unproven)
@@ -123,4 +119,19 @@ func (s *signer) endTrials(ctx context.Context, onTrial []string, problems map[s
 		}
 	}
 	return s.signMembers()
+}
+
+// linkPatience is how long a link may fail before that is reported. A coordinator refuses calls, or does not know the
+// new host's key, until it has changed to the new version. On a busy host that takes some seconds.
+const linkPatience = 30 * time.Second
+
+// awaitLinks waits until the coordinators can call the regions. It returns what is still wrong, by region.
+func (s *signer) awaitLinks(ctx context.Context, regions []string) map[string]string {
+	deadline := time.Now().Add(min(linkPatience, s.Wait))
+	for {
+		broken := s.findBrokenLinks(ctx, regions)
+		if len(broken) == 0 || time.Now().After(deadline) || !wait.For(ctx, 2*time.Second) {
+			return broken
+		}
+	}
 }
