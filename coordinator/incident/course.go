@@ -1,6 +1,7 @@
 package incident
 
 import (
+	"slices"
 	"time"
 
 	"mailquorum/internal/roster"
@@ -18,10 +19,19 @@ type course struct {
 	isDue    bool               // they have added up to the service's For
 	relapses int                // how often the trouble has come back within Timing.Reopen
 	hold     time.Duration      // how long mail must flow after the newest
+
+	paged []verdict.Blockage // all that were due, also in earlier incidents
 }
 
-// followCourse goes through a service's blockages, oldest first.
-func followCourse(all []verdict.Blockage, pageAfter time.Duration, t roster.Timing) (c course) {
+// followCourse goes through a service's blockages, oldest first. pagedBeside are those of the domain's other services that
+// were due. A domain's services share a page, so a blockage during one of those has paged too.
+func followCourse(all, pagedBeside []verdict.Blockage, pageAfter time.Duration, t roster.Timing) (c course) {
+	sharesPage := func(b verdict.Blockage) bool {
+		return slices.ContainsFunc(pagedBeside, func(other verdict.Blockage) bool {
+			return !b.From.After(other.Until) && !other.From.After(b.Until)
+		})
+	}
+
 	var h hold
 	for i, b := range all {
 		if i > 0 {
@@ -31,10 +41,10 @@ func followCourse(all []verdict.Blockage, pageAfter time.Duration, t roster.Timi
 			}
 
 			if lull > c.hold { // the incident closed in between; blockages that have paged do not count again
-				c.blockages = nil
-				if c.isDue {
+				if c.isDue || slices.ContainsFunc(c.blockages, sharesPage) {
 					c.added = nil
 				}
+				c.blockages = nil
 				c.isDue = false
 			}
 			h.relapse(lull, t)
@@ -51,6 +61,9 @@ func followCourse(all []verdict.Blockage, pageAfter time.Duration, t roster.Timi
 			sum += added.Length()
 		}
 		c.isDue = c.isDue || sum >= pageAfter
+		if c.isDue {
+			c.paged = append(c.paged, b)
+		}
 		c.relapses = h.Relapses
 		c.hold = h.duration(t.Hold, t)
 	}

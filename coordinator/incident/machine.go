@@ -73,7 +73,22 @@ func (w *view) service(name string) *roster.Service {
 func (w *view) isWatched(service string) bool { return w.service(service).Provider == w.provider }
 
 func (w *view) course(service string) course {
-	return followCourse(w.verdict(service).Blockages, w.service(service).For, w.timing)
+	follow := func(service string, pagedBeside []verdict.Blockage) course {
+		return followCourse(w.verdict(service).Blockages, pagedBeside, w.service(service).For, w.timing)
+	}
+
+	c := follow(service, nil)
+	if len(c.added) <= len(c.blockages) { // nothing is carried over from an earlier incident
+		return c
+	}
+
+	var pagedBeside []verdict.Blockage
+	for _, sibling := range w.siblingsOf([]string{service}) {
+		if sibling != service {
+			pagedBeside = append(pagedBeside, follow(sibling, nil).paged...)
+		}
+	}
+	return follow(service, pagedBeside)
 }
 
 // state survives a restart in its exported fields. Version 0.2.0 saved those that it had under the same names.
