@@ -109,8 +109,8 @@ func (b *bubble) playGatewayOutage() {
 
 	time.Sleep(time.Until(began.Add(5 * time.Minute)))
 	sent += b.countSent()
-	b.Logf("%d canaries a minute", sent/5)
-	if float64(sent) > 5*b.usualPerMinute()+100 {
+	b.Logf("%d canaries in five minutes, of which %.0f were scheduled", sent, 5*b.usualPerMinute())
+	if float64(sent) > 5*b.usualPerMinute()+60 {
 		b.Errorf("%d canaries in five minutes are a flood", sent)
 	}
 

@@ -275,6 +275,7 @@ func (j *Judge) judgeTree(d *direction, samples [][]*sample, isContent bool, up 
 		if !isContent {
 			s.parts = s.listMailboxes()
 			s.samples = slices.DeleteFunc(s.samples, isOfMailboxAlone)
+			s.tested, s.resultDue = s.findNewestTest()
 		}
 		t.domains = append(t.domains, s)
 	}
@@ -420,6 +421,8 @@ func (s *scope) verdict(now time.Time, whole *scope, suspects map[*scope]roster.
 		IsInDoubt: s.isInDoubt,
 		Arrived:   s.arrivedInQuorum(),
 		Suspects:  suspects[s],
+		Tested:    s.tested,
+		ResultDue: s.resultDue,
 	}
 	for _, region := range s.senders.Members() {
 		if b := s.viewOf(region).ballot(now, whole); s.voters.Has(region) {
@@ -429,7 +432,6 @@ func (s *scope) verdict(now time.Time, whole *scope, suspects map[*scope]roster.
 		}
 	}
 	v.UnfitRegions, v.UnfitRoutes = s.findUnfit(v.Ballots)
-	v.Tested, v.ResultDue = s.findNewestTest()
 
 	s.addFindings(v, service)
 	if whole != nil {

@@ -20,6 +20,9 @@ type scope struct {
 	samples   []*sample // of all its parts, in the order of their times
 	parts     []*scope  // the domains of a group, or the several mailboxes of a domain
 
+	// See Verdict.Tested. A domain has these from all its samples, also those that its group's trouble explains.
+	tested, resultDue time.Time
+
 	regions   []regionState // by index in the roster; set by findRuns
 	blockages []*blockage
 	shares    []*share
