@@ -41,6 +41,7 @@ type Mailbox struct {
 	recorder *reader.Recorder
 	folders  []*folder // the inbox first, sent mail last
 	lastUID  uint32    // numbers the sightings
+	withheld int       // messages that could not be fetched for the first time, since one last could
 }
 
 // NewMailbox returns a mailbox that Run watches. It needs Address (see probes.GraphServer),

@@ -196,6 +196,29 @@ func TestMailbox(t *testing.T) {
 			w.Errorf("%+v", e)
 		}
 	})
+	play(t, "withheld messages in a row fail the mailbox until one is read", func(w *world) {
+		m := w.watch()
+		withheld := []string{w.Put("junkemail", newCanary(ownKey)), w.Put("inbox", newCanary(ownKey))}
+		w.Intercept(func(out http.ResponseWriter, r *http.Request) bool {
+			isWithheld := slices.Contains(withheld, r.PathValue("id"))
+			if isWithheld {
+				graphtest.WriteError(out, r, 403, "ErrorAccessDenied")
+			}
+			return isWithheld
+		})
+		sleep(time.Minute)
+		later := time.Now()
+		sleep(5 * time.Minute)
+		if m.canBeLost(later) {
+			w.Errorf("a scan has succeeded: %+v", m.events())
+		}
+
+		w.Put("inbox", newCanary(ownKey))
+		sleep(2 * time.Minute)
+		if e := m.events(); len(e.seen) != 1 || !m.canBeLost(later) {
+			w.Errorf("no recovery: %+v", e)
+		}
+	})
 }
 
 // While a canary may be in the mailbox unseen, no scan lets the agent call it lost.

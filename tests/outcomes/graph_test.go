@@ -39,8 +39,12 @@ func unreadable(refusal string, votes Votes) Story {
 
 func TestOnGraph(t *testing.T) {
 	t.Parallel()
-	stories := []Story{unreadable("delta 401 InvalidAuthenticationToken", Ticket),
-		unreadable("$value 403 ErrorAccessDenied", Ticket), unreadable("delta 503 ErrorMailboxMoveInProgress", Silent)}
+	stories := []Story{
+		unreadable("delta 401 InvalidAuthenticationToken", Ticket),
+		unreadable("delta 503 ErrorMailboxMoveInProgress", Silent),
+		unreadable("$value 403 ErrorAccessDenied", Ticket),
+		unreadable("$value 500 InternalServerError", Down),
+	}
 	for _, s := range Stories {
 		if acts, ok := graphActs[s.Name]; ok {
 			s.Acts = acts
@@ -50,9 +54,9 @@ func TestOnGraph(t *testing.T) {
 		}
 	}
 	if testing.Short() { // make cluster plays all
-		stories = slices.DeleteFunc(stories, func(s Story) bool {
-			return !slices.Contains([]string{"delivered", "throttled", "bounced", "lost", "bounced for a blocked tenant, and rewritten", "the junk folder fails"}, s.Name)
-		})
+		few := []string{"delivered", "throttled", "bounced", "lost", "bounced for a blocked tenant, and rewritten",
+			"the junk folder fails", "$value 403 ErrorAccessDenied"}
+		stories = slices.DeleteFunc(stories, func(s Story) bool { return !slices.Contains(few, s.Name) })
 	}
 	playInMemory(t, Kind{Name: Graph, Timing: roster.DefaultTiming(), Exact: true, Start: func(t testing.TB, _ bool) Provider {
 		g := &tenant{Tenant: graphtest.NewTenant(), net: memoryNetwork(), stop: map[string]func(){}}
