@@ -9,9 +9,7 @@ import (
 	"errors"
 	"net"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -23,13 +21,6 @@ import (
 	"mailquorum/internal/memnet"
 	"mailquorum/setup"
 )
-
-// The first use of signals starts goroutines that never end, so it must be outside virtual time.
-func init() {
-	hup := make(chan os.Signal, 1)
-	signal.Notify(hup, syscall.SIGHUP)
-	signal.Stop(hup)
-}
 
 // addSpareAccount adds an account to the file of init, with the route from-second to the first.
 func (h *host) addSpareAccount() {

@@ -9,7 +9,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"testing"
 
 	_ "mailquorum/internal/quiet" // as in the real program
@@ -22,6 +24,13 @@ import (
 )
 
 var update = flag.Bool("update", false, "write what is said now over the files that the tests compare with")
+
+// The first use of signals starts goroutines that never end, so it must be outside virtual time.
+func init() {
+	hup := make(chan os.Signal, 1)
+	signal.Notify(hup, syscall.SIGHUP)
+	signal.Stop(hup)
+}
 
 func TestMain(m *testing.M) {
 	net.DefaultResolver.PreferGo = true // init looks up a domain's MX, which must not leave this host
