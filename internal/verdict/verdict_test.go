@@ -143,9 +143,13 @@ func TestAMinorityPreventsNoBlockage(t *testing.T) {
 			t.Fatalf("no blockage:\n%s", v.Table(now))
 		}
 
-		// A run that begins between the newest failures of two honest regions is a second blockage, until they fail again.
-		if b := v.Blockages[0]; !b.IsCurrent || b.From.Before(onset.Add(-time.Second)) || b.Length() < 8*time.Minute {
-			t.Fatalf("it lasts from %v to %v, and began at %v", b.From, b.Until, onset)
+		// A liar can add a blockage of seconds at either end, where only one honest region has failed. None may begin early.
+		if first := v.Blockages[0]; first.From.Before(onset.Add(-time.Second)) {
+			t.Fatalf("a blockage lasts from %v, and the outage began at %v", first.From, onset)
+		}
+		isWhole := func(b Blockage) bool { return b.IsCurrent && b.Length() >= 8*time.Minute }
+		if !slices.ContainsFunc(v.Blockages, isWhole) {
+			t.Fatalf("no blockage covers the outage since %v: %+v", onset, v.Blockages)
 		}
 	})
 }
