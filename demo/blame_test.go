@@ -54,6 +54,7 @@ type row struct {
 
 	isShort   bool // make test plays it too
 	isPartial bool // it hits some mail by chance, so there may be further tickets
+	isBrief   bool // the monitor gets around it within a minute, which may be recorded as an interruption
 
 	page    []string // how a line of the only page begins when the fault ends, and further words of it; nil: no page
 	down    named    // the services with downtime
@@ -401,6 +402,9 @@ func (r row) checkDowntime(b *bubble) {
 		got := named{}
 		for _, in := range c.Incidents() {
 			for _, d := range in.Downtime {
+				if r.isBrief && d.To.Sub(d.From) < time.Minute {
+					continue
+				}
 				got[d.Service] += wording.FormatParties(d.Suspects)
 				if length := d.To.Sub(d.From); !r.explains(length) {
 					b.Errorf("at %s, %s was down for %v, want %v", region, d.Service, length, r.lasts)

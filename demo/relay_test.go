@@ -107,7 +107,7 @@ var relayRows = []row{
 		page: []string{blindFor + "inbound mail of example.test,", "trouble at relay.test"}, tickets: []string{relayTicket},
 	},
 	{name: "the relay holds, two senders", file: twoSendersFile, fault: func(b *bubble) { b.Relay.Set(mailsim.Hold) }, tickets: []string{relayTicket}},
-	{name: "the relay suppresses the address", file: relayFile, fault: func(b *bubble) { b.Relay.Suppress("canary@example.test") }},
+	{name: "the relay suppresses the address", file: relayFile, isBrief: true, fault: func(b *bubble) { b.Relay.Suppress("canary@example.test") }},
 
 	{name: "port 25 is closed at one region", file: relayFile, lasts: portLength, fault: closePorts("us-east"), tickets: []string{"us-east" + portTicket}},
 	{

@@ -66,7 +66,9 @@ func (all *addresses) recordArrival(a *address, sent time.Time) {
 	all.tried = time.Time{}
 }
 
-// step returns a trial for each route that has had a failure since its last one, if that is long enough ago.
+// step returns a trial for each route that has had a failure since its last one, if that is long enough ago. The first
+// trial waits for the second failure in a row, because a single absent message is mostly just slow. It must not wait
+// longer, or a suppressed address would cause an alert.
 func (all *addresses) step(now time.Time) (due []Extra) {
 	isDue := func(failing, tried time.Time) bool {
 		return now.Sub(tried) >= max(all.timing.Retry, now.Sub(cmp.Or(failing, now))/10)
@@ -74,7 +76,8 @@ func (all *addresses) step(now time.Time) (due []Extra) {
 
 	for _, route := range all.order {
 		a := all.routes[route]
-		if !a.failing.IsZero() && a.failed.After(a.tried) && isDue(a.failing, a.tried) && isDue(all.failing, all.tried) {
+		hasFailedTwice := !a.failing.IsZero() && a.failed.After(a.failing)
+		if hasFailedTwice && a.failed.After(a.tried) && isDue(a.failing, a.tried) && isDue(all.failing, all.tried) {
 			a.tried = now
 			all.tried = now
 			due = append(due, Extra{Route: route, Kind: FreshAddress})

@@ -15,9 +15,9 @@ import (
 // ends tells faults of the monitor's own equipment from those of the domain. The monitor has two such ends: the
 // region's port 25, at which outbound canaries arrive, and the outside accounts, which send the inbound ones.
 //
-// When a canary fails, an outside account sends a control canary straight to the port. If that arrives, both ends work,
-// and the failure counts against the domain. If no mail arrives at all, the port may be closed. If only the domain's
-// mail arrives, the outside account is at fault.
+// When an outbound canary fails, or a second inbound one in a row is absent, an outside account sends a control canary
+// straight to the port. If that arrives, both ends work, and the failure counts against the domain. If no mail arrives
+// at all, the port may be closed. If only the domain's mail arrives, the outside account is at fault.
 type ends struct {
 	timing  roster.Timing
 	started time.Time
@@ -65,9 +65,20 @@ type sender struct {
 	route Route // any of its routes
 
 	control       time.Time // when the control canary was sent that has not arrived yet; zero: there is none
+	arrived       time.Time // when the newest canary was sent that has arrived
 	isStarted     bool      // the step that may send its first control canary has run
 	isUnable      bool      // the newest control canary could not be sent
 	hasAskedOther bool      // the domain was asked to mail the port too, beside that control canary
+}
+
+// isSingleAbsence reports whether an absent canary is the first since the sender's mail last arrived, or is older than
+// that mail. One message is often slow, and a control canary for each would use up the reserve that an outage needs.
+func (s *sender) isSingleAbsence(c *observation.Observation) bool {
+	if c.Sent.Before(s.arrived) {
+		return true
+	}
+	s.since = cmp.Or(s.since, c.Sent)
+	return s.since.Equal(c.Sent)
 }
 
 // inquiry tracks the control canaries that check one end, the port or a sender, while canaries through it fail.
@@ -187,7 +198,7 @@ func (e *ends) judge(c *observation.Observation) ruling {
 		isCovered = !e.hasControls || e.port.covers(c, e.timing)
 		from.failing = cmp.Or(from.failing, c.Known)
 	case isNew && s != nil && isAbsent(c):
-		isCovered = s.covers(c, e.timing) || s.isUnable || s.mayHaveMissed(c.Known, c.Known)
+		isCovered = s.isSingleAbsence(c) || s.covers(c, e.timing) || s.isUnable || s.mayHaveMissed(c.Known, c.Known)
 	}
 
 	switch {
@@ -255,6 +266,7 @@ func (e *ends) recordCanary(route Route, c probes.Canary, feed *observation.Feed
 	}
 	if s := e.senders[route]; s != nil {
 		s.since = time.Time{}
+		s.arrived = instant.Max(s.arrived, c.AttemptStart())
 		s.worked = instant.Max(s.worked, instant.Min(c.Seen, c.AttemptStart().Add(e.timing.Glitch)))
 		s.Holding.endAt(c.Seen)
 	}

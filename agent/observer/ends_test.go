@@ -114,6 +114,9 @@ func TestAControlCanaryTellsWhoseFailureItIs(t *testing.T) {
 		{"inbound, only the domain's mail arrives", inbound, kinds{FollowUp: true}, 32 * time.Second, ownEnd},
 	} {
 		w := newEndsWorld()
+		if c.route == inbound {
+			w.lose(inbound, 0) // only the second absence in a row is checked
+		}
 		w.arrives = c.arrives
 		if got := w.lose(c.route, c.after); got != c.want {
 			t.Errorf("%s: the ruling is %d, want %d", c.name, got, c.want)
@@ -121,9 +124,29 @@ func TestAControlCanaryTellsWhoseFailureItIs(t *testing.T) {
 	}
 }
 
+func TestOneSlowMessageTakesNoExtraMail(t *testing.T) {
+	w := newEndsWorld()
+	for range 5 {
+		w.send(inbound)
+		w.wait(time.Minute)
+		w.RecordLook(w.now, inbound, w.now, time.Time{})
+		w.wait(30 * time.Second)
+		if c, _ := w.feed.Find(w.serial); !isAbsent(&c) {
+			t.Fatalf("the absence is not reported: %+v", c)
+		}
+
+		w.deliver(inbound)
+		w.wait(10 * time.Minute)
+	}
+	if len(w.sent) > 0 {
+		t.Errorf("extra mail, by kind: %v", w.sent)
+	}
+}
+
 // The relay holds new mail, but still retries what it had deferred before.
 func TestAnOldControlCanaryClearsNoSender(t *testing.T) {
 	w := newEndsWorld()
+	w.lose(inbound, 0)
 	w.arrives = nil
 	if got := w.lose(inbound, 5*time.Second); got != undecided {
 		t.Fatalf("the ruling is %d", got)
@@ -151,8 +174,11 @@ func TestADayOfOutageTakesFewExtraMails(t *testing.T) {
 
 func TestARestartKeepsWhatIsKnownOfTheEnds(t *testing.T) {
 	w := newEndsWorld()
+	w.lose(inbound, 0)
+	w.arrives = nil
+	w.lose(inbound, 2*time.Minute) // the port seems to be closed
 	w.arrives = map[ExtraKind]bool{FreshAddress: true}
-	w.lose(inbound, 2*time.Minute) // the port seems to be closed, too
+	w.lose(inbound, time.Second)
 
 	for recipient, wantsFirstArrival := range map[string]bool{"canary@mon.test": false, "canary@moved.test": true} {
 		again := New(w.roster, 0, w.order)
