@@ -162,7 +162,7 @@ func (s Said) Words() string { return s.Message.String() + "\n" + s.Text }
 
 // Result is the outcome of a story.
 type Result struct {
-	// Sent counts the canaries since Begin by service, and MostPerDay the most that each account has sent,
+	// Sent counts all messages since Begin by service, and MostPerDay the most that each account has sent,
 	// or each outside account has been sent, in any 24 hours: "outside-1 receives".
 	Sent, MostPerDay map[string]int
 

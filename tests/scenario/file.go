@@ -18,6 +18,7 @@ type setup struct {
 	domain, gateway, mailboxes       string
 	domains, outside, testMailboxes  int
 	hasBypass, isRoute, lacksContent bool
+	hasRelay, hasPort                bool   // the outside ends include a relay; the regions themselves
 	limit                            string // daily_limit of all accounts
 	outsideLimit                     string // of the outside accounts
 
@@ -60,6 +61,14 @@ func (u *setup) text() string {
 		outside = append(outside, name)
 		fmt.Fprintf(&b, "  %s: {username: canary@%[1]s.example, provider: %[1]s, smtp: mx.%[1]s.example, imap: mx.%[1]s.example%s}\n",
 			name, field("daily_limit", u.outsideLimit))
+	}
+	if u.hasRelay {
+		outside = append(outside, relayName)
+		fmt.Fprintf(&b, "  %s: {username: AKIAEXAMPLE, address: canary@%[1]s.example, provider: %[1]s, smtp: mx.%[1]s.example%s}\n",
+			relayName, field("daily_limit", u.outsideLimit))
+	}
+	if u.hasPort {
+		outside = append(outside, "regions")
 	}
 	for i := range u.domains {
 		fmt.Fprintf(&b, "  inside-%d: {username: canary@%s, provider: %s, smtp: mx.%[3]s.example, imap: mx.%[3]s.example%s%s%s}\n",

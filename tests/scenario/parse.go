@@ -37,6 +37,7 @@ var effects = map[string]string{
 	"offline":   "share", // its own network: submissions fail, controls fail, no mailbox can be read
 	"nodns":     "share", // its own resolvers: names of the providers and of the controls do not resolve
 	"blackhole": "share", // like offline, but its controls pass
+	"closed":    "",      // a firewall drops connections to its port 25, and senders retry as Postfix does
 	"clock":     "after", // its clock is wrong by that much: clock 1h
 	"starved":   "",      // its event loop is late
 	"stopped":   "",      // the host does not run; it comes back with its databases
@@ -62,7 +63,8 @@ type parser struct {
 func Parse(name, text string) (*Scenario, error) {
 	p := &parser{s: &Scenario{Name: name, Text: text, Seed: 1, Age: 4 * time.Hour}, setup: defaultSetup(), day: Start}
 	p.s.Begin = p.day.Add(9 * time.Hour)
-	p.setLatency(4 * time.Second)
+	p.s.Transit = lognormal(4 * time.Second)
+	p.s.ControlTransit = lognormal(2 * time.Second)
 
 	// The setup applies before all events, wherever its lines are.
 	for _, isEvents := range []bool{false, true} {
@@ -88,8 +90,9 @@ func Parse(name, text string) (*Scenario, error) {
 
 var setupWords = strings.Fields("regions coordinators domain domains outside mailboxes content sandbox bypass route limit interval for slow latency seed day begin age")
 
-func (p *parser) setLatency(median time.Duration) {
-	p.s.Transit = func(r *rand.Rand, _ time.Time) time.Duration {
+// lognormal returns a Scenario.Transit with that median.
+func lognormal(median time.Duration) func(*rand.Rand, time.Time) time.Duration {
+	return func(r *rand.Rand, _ time.Time) time.Duration {
 		return time.Duration(float64(median) * math.Exp(0.6*r.NormFloat64()))
 	}
 }
@@ -101,7 +104,7 @@ func (p *parser) read(words []string) (err error) {
 		p.setup.hasBypass = true
 	case word == "route":
 		p.setup.isRoute = true
-		p.setup.outside = 0
+		return p.setup.readOutside(nil)
 	case len(words) < 2 && (word == "until" || slices.Contains(setupWords, word)):
 		return fmt.Errorf("%s: of what?", word)
 	case slices.Contains(setupWords, word):
@@ -146,7 +149,7 @@ func (p *parser) readSetup(word string, args []string) (err error) {
 	case "domains":
 		u.domains = count(roster.MaxServices / 3)
 	case "outside":
-		u.outside = count(roster.MaxOutside)
+		return u.readOutside(args)
 	case "mailboxes":
 		u.testMailboxes = count(roster.MaxMailboxes)
 	case "content":
@@ -165,7 +168,7 @@ func (p *parser) readSetup(word string, args []string) (err error) {
 	case "latency":
 		var median time.Duration
 		median, err = time.ParseDuration(args[0])
-		p.setLatency(median)
+		p.s.Transit = lognormal(median)
 	case "seed":
 		p.s.Seed, err = strconv.ParseUint(args[0], 10, 64)
 	case "day":
@@ -177,6 +180,24 @@ func (p *parser) readSetup(word string, args []string) (err error) {
 		p.s.Age, err = time.ParseDuration(args[0])
 	}
 	return err
+}
+
+// readOutside reads the domain's outside ends.
+func (u *setup) readOutside(words []string) error {
+	u.outside, u.hasRelay, u.hasPort = 0, false, false
+	for _, word := range words {
+		switch n, err := strconv.Atoi(word); {
+		case word == relayName:
+			u.hasRelay = true
+		case word == "regions":
+			u.hasPort = true
+		case err != nil || n < 0 || n > roster.MaxOutside:
+			return fmt.Errorf("outside: want relay, regions, or a number up to %d", roster.MaxOutside)
+		default:
+			u.outside = n
+		}
+	}
+	return nil
 }
 
 func (p *parser) finishSetup() (err error) {
@@ -337,7 +358,7 @@ func (p *parser) arguments(e *Effect, words []string) error {
 func (p *parser) parseTargets(word string) (targets []target, err error) {
 	for w := range strings.SplitSeq(word, ",") {
 		name, what, hasRoutes := strings.Cut(w, ":")
-		t := target{region: p.s.Roster.RegionIndex(name), isLiteral: strings.HasPrefix(what, "~")}
+		t := target{region: p.s.Roster.RegionIndex(name), isLiteral: strings.HasPrefix(what, "~") || what == relayName}
 		if t.region < 0 && name != "all" {
 			return nil, fmt.Errorf("no region, and nothing that can happen, is named %q", name)
 		}
@@ -368,6 +389,10 @@ func (p *parser) selectRoutes(word string) (map[string]bool, error) {
 			way, hasPath := s.Path.Route(r.Name)
 			crossesGateway := word == "gateway" && slices.ContainsFunc(way.Crosses, s.Path.OfKind(roster.Gateway).Has)
 			isChosen := isPattern && re.MatchString(r.Name) || crossesGateway || hasPath && word == string(s.Path.Direction)
+			if word == relayName && isSentByRelay(s.Path, i) {
+				isChosen = true
+				routes[controlName(r.Name)] = true
+			}
 
 			for _, v := range s.ListVariants(i) {
 				isInMailbox := hasPath && s.Path.Direction == roster.Inbound && v.Mailbox+1 >= first && v.Mailbox+1 <= max(first, last)

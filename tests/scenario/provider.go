@@ -1,7 +1,6 @@
 package scenario
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -22,6 +21,9 @@ type fate struct {
 	bounce  *probes.Reply
 	isJunk  bool
 }
+
+// isRefused reports whether the first server does not take the mail.
+func (f *fate) isRefused() bool { return f.err != nil && f.err.Outcome != probes.Ambiguous }
 
 // submission is how long a healthy one takes.
 const submission = 300 * time.Millisecond
@@ -45,19 +47,31 @@ func (w *world) drawFate(region int, r *route) fate {
 		f.isLost = true
 	}
 
+	w.applyEffects(region, r, &f)
+	return f
+}
+
+// applyEffects lets all effects act on a message that a region sends now.
+func (w *world) applyEffects(region int, r *route, f *fate) {
 	for _, e := range w.active {
-		t := e.find(region, r.name)
-		if t == nil || e.Share < 1 && w.rand.Float64() >= e.Share {
+		t := e.findRoute(region, r)
+		if t == nil || !w.drawShare(e) {
 			continue
 		}
-		if w.apply(e, t, r, &f); f.err != nil && f.err.Outcome != probes.Ambiguous {
-			return f
+		if w.apply(e, t, r, f); f.isRefused() {
+			return
 		}
 	}
 
-	f.transit = w.arrivalAfterHolds(w.now.Add(f.transit), region, r).Sub(w.now)
-	return f
+	arrival := w.arrivalAfterHolds(w.now.Add(f.transit), region, r)
+	if r.isToPort && f.bounce == nil {
+		arrival = w.arrivalAtPort(arrival, region)
+	}
+	f.transit = arrival.Sub(w.now)
 }
+
+// drawShare reports whether a message is among those that an effect concerns.
+func (w *world) drawShare(e *Effect) bool { return e.Share >= 1 || w.rand.Float64() < e.Share }
 
 // apply lets an effect act on a canary.
 func (w *world) apply(e *Effect, t *target, r *route, f *fate) {
@@ -102,9 +116,15 @@ func (w *world) apply(e *Effect, t *target, r *route, f *fate) {
 	}
 }
 
-// retryDelay returns how long a deferred mail waits at a Postfix with its default settings.
+// The pauses between the attempts of a Postfix with its default settings. Each is twice as long as the one before.
+const (
+	firstRetry   = 5 * time.Minute
+	longestRetry = 4000 * time.Second
+)
+
+// retryDelay returns how long a deferred mail waits.
 func (w *world) retryDelay(e *Effect) (delay time.Duration) {
-	for pause := 5 * time.Minute; ; pause = min(2*pause, 4000*time.Second) {
+	for pause := firstRetry; ; pause = min(2*pause, longestRetry) {
 		delay += pause
 		if !e.at(w.now.Add(delay)) || w.rand.Float64() >= e.Share {
 			return delay
@@ -120,7 +140,7 @@ func (w *world) drain(e *Effect) time.Time {
 // arrivalAfterHolds moves an arrival to the end of the holds in which it falls.
 func (w *world) arrivalAfterHolds(at time.Time, region int, r *route) time.Time {
 	for _, e := range w.holds {
-		if e.at(at) && e.find(region, r.name) != nil && (e.Share >= 1 || w.rand.Float64() < e.Share) {
+		if e.at(at) && e.findRoute(region, r) != nil && w.drawShare(e) {
 			return w.arrivalAfterHolds(w.drain(e), region, r)
 		}
 	}
@@ -138,6 +158,10 @@ func classify(stage probes.Stage, r probes.Reply) probes.Outcome {
 
 // mailboxError returns why a region cannot read a route's mailbox now, or nil.
 func (w *world) mailboxError(region int, r *route) *probes.Error {
+	if r.isToPort {
+		return nil
+	}
+
 	for _, e := range w.active {
 		t := e.find(region, r.name)
 		switch {
@@ -205,7 +229,7 @@ func refuser(path *roster.Path, route string) string {
 const firstQueueID = 0x4f0000000
 
 // addDetails gives a canary what only reports need. All its time is spent at the hop before the last.
-func addDetails(c *probes.Canary, path *roster.Path, f *flight) {
+func (w *world) addDetails(c *probes.Canary, path *roster.Path, f *flight) {
 	if c.Outcome.IsAccepted() && f.fate.err == nil {
 		c.QueueID = fmt.Sprintf("%X", firstQueueID+f.serial)
 	}
@@ -216,10 +240,12 @@ func addDetails(c *probes.Canary, path *roster.Path, f *flight) {
 		return
 	}
 
-	c.Seen = cmp.Or(c.Seen, c.Resolved)
 	for i, party := range listHops(path, c.Route) {
 		id := fmt.Sprintf("%X", firstQueueID+uint64(i)<<32+f.serial)
 		c.Hops = append(c.Hops, probes.Hop{By: hostOf(party), ID: id, At: c.Sent.Truncate(time.Second)})
+		if party.Kind == roster.Monitor {
+			c.Hops[i].By = w.hostOfRegion(f.region)
+		}
 	}
 	if last := len(c.Hops) - 1; last > 0 {
 		c.Hops[last].At = c.Seen.Truncate(time.Second)

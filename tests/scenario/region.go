@@ -25,7 +25,8 @@ type region struct {
 	observer *observer.Observer
 	pacer    *pace.Pacer
 	saved    observer.Saved
-	journal  []*flight // of the last day, and those that may still arrive
+	journal  []*flight        // of the last day, and those that may still arrive
+	extras   []observer.Extra // the control canaries and trials of fresh addresses that it has sent
 
 	isStopped  bool
 	life       int // counts starts: the events of an earlier one are void
@@ -39,10 +40,14 @@ type route struct {
 	name                  string
 	service               *roster.Service
 	isInbound, isOutbound bool
+	isRelayed             bool // the relay sends its mail
+	isToPort              bool // its mail ends at the region's own port 25
+	isControl             bool // see route.control
 
-	open       []*flight     // that may still get an outcome
-	retryPause time.Duration // before the next attempt to read its mailbox; 0 while that works
-	isRefused  bool          // the last such attempt failed at the login
+	lastLatency time.Duration // of the newest arrival
+	open        []*flight     // that may still get an outcome
+	retryPause  time.Duration // before the next attempt to read its mailbox; 0 while that works
+	isRefused   bool          // the last such attempt failed at the login
 }
 
 // variantName returns the name by which a story's patterns know a variant of a route.
@@ -57,6 +62,11 @@ func variantName(route string, v roster.Variant) string {
 }
 
 func (r *route) rosterName() string { return r.service.Routes[r.Route.Route].Name }
+
+// isSentByRelay reports whether the relay sends the mail of a route. path may be nil.
+func isSentByRelay(path *roster.Path, route int) bool {
+	return path != nil && path.Parties[path.Routes[route].Crosses[0]].Name == relayName
+}
 
 func (w *world) deadlineOf(r *route) time.Duration {
 	if r.IsContent {
@@ -85,6 +95,8 @@ func newRegion(w *world, index int) *region {
 				r := &route{Route: observer.Route{Service: i, Route: j, Variant: variant}, name: variantName(given.Name, variant), service: s}
 				r.isInbound = s.Path != nil && s.Path.Direction == roster.Inbound
 				r.isOutbound = s.Path != nil && s.Path.Direction == roster.Outbound
+				r.isRelayed = isSentByRelay(s.Path, j)
+				r.isToPort = s.Path.EndsAtMonitor(j)
 				g.routes = append(g.routes, r)
 				g.byKey[r.Route] = r
 			}
@@ -115,16 +127,22 @@ func (g *region) start() {
 		r.retryPause = 0
 	}
 	g.observer = observer.New(w.s.Roster, g.index, keys)
-	g.observer.Restore(w.now, g.saved, "")
+	g.observer.Restore(w.now, g.saved, g.portAddress())
 	g.pacer = pace.New(w.now, w.s.Roster, g.index, keys, g.observer.IsUseful)
 
 	for _, f := range g.journal {
 		g.pacer.Replay(f.route.Route, f.Sent, f.Confirm, f.Outcome.HasArrived())
 		g.observer.RecordCanary(w.now, f.route.Route, f.Canary, f.isAccepted)
-		if f.Outcome.Open() || f.Outcome == probes.Lost {
+		if f.Outcome.Open() || f.Outcome == probes.Lost || f.IsUnaccounted() {
 			g.track(f)
 		}
 	}
+	for _, x := range g.extras {
+		if w.now.Sub(x.Sent) <= roster.Day {
+			g.pacer.ReplayExtra(x.Route, x.Sent)
+		}
+	}
+	g.observer.RecordStart(w.now)
 	g.observer.Prune(w.now)
 
 	g.checkControls()
@@ -145,8 +163,12 @@ func (g *region) after(d time.Duration, do func()) {
 func (g *region) step(result *verdict.Result) {
 	w := g.w
 	plan := g.pacer.Step(w.now, result)
+	extras := g.planExtras(&plan)
 	for _, due := range plan.Canaries {
 		g.send(g.byKey[due.Route], due.IsFollowUp)
+	}
+	for _, x := range extras {
+		g.sendExtra(x)
 	}
 
 	looks, next := g.observer.Looks(w.now)
@@ -173,6 +195,7 @@ func (g *region) send(r *route, isFollowUp bool) {
 	w := g.w
 	f := g.newFlight(r, w.drawFate(g.index, r))
 	f.Confirm = isFollowUp
+	w.passRelay(r, g.observer.Plus(r.Route), &f.fate)
 	if e := w.is(g.index, "lies"); e != nil {
 		f.fate = lie(e, r)
 	}
@@ -207,7 +230,7 @@ func (g *region) submit(f *flight) {
 	}
 
 	g.after(f.fate.took, func() {
-		if e := f.fate.err; e != nil && e.Outcome != probes.Ambiguous {
+		if e := f.fate.err; f.fate.isRefused() {
 			f.Reply = e.Reply
 			g.setOutcome(f, e.Outcome, e.Stage)
 			return
@@ -255,20 +278,30 @@ func (g *region) read(r *route, isComplete bool) {
 			f.Reply = *f.fate.bounce
 			f.Remote = refuser(r.service.Path, r.rosterName())
 			g.setOutcome(f, probes.Bounced, probes.StageTransit)
-		case isThere && (f.fate.transit > w.deadlineOf(r) || f.Outcome == probes.Lost):
-			f.Latency = f.fate.transit
-			g.setOutcome(f, probes.Late, probes.StageTransit)
-		case isThere && f.fate.isJunk:
-			f.Latency = f.fate.transit
-			g.setOutcome(f, probes.Junked, probes.StageNone)
 		case isThere:
-			f.Latency = f.fate.transit
-			g.setOutcome(f, probes.Delivered, probes.StageNone)
+			g.recordArrival(f)
 		case isComplete && f.Outcome.Open() && age >= w.deadlineOf(r):
-			g.setOutcome(f, probes.Lost, probes.StageTransit)
+			g.setOutcome(f, g.missingOutcome(f), probes.StageTransit)
 		}
-		return isThere || f.isGone || f.fate.isLost && f.Outcome == probes.Lost
+		return isThere || f.isGone || f.fate.isLost && !f.Outcome.Open()
 	})
+}
+
+func (g *region) recordArrival(f *flight) {
+	w := g.w
+	g.excludeClosedPort(f)
+	f.Seen = w.now
+	f.Latency = f.fate.transit - f.Waited
+	f.route.lastLatency = f.Latency
+
+	switch {
+	case f.Latency > w.deadlineOf(f.route) || f.Outcome == probes.Lost:
+		g.setOutcome(f, probes.Late, probes.StageTransit)
+	case f.fate.isJunk:
+		g.setOutcome(f, probes.Junked, probes.StageNone)
+	default:
+		g.setOutcome(f, probes.Delivered, probes.StageNone)
+	}
 }
 
 func (g *region) setOutcome(f *flight, o probes.Outcome, stage probes.Stage) {
@@ -291,7 +324,7 @@ func (g *region) reportChange() {
 func (g *region) emptyMailboxes() {
 	for _, r := range g.routes {
 		for _, f := range r.open {
-			if f.Outcome.Open() {
+			if f.Outcome.Open() && !r.isToPort {
 				f.isGone = true
 				g.setOutcome(f, probes.Unknown, probes.StageRetrieve)
 			}
@@ -329,6 +362,9 @@ func (g *region) scan(r *route) {
 	}
 }
 
+// longestReadPause is the longest time between two attempts to reach a mailbox.
+const longestReadPause = 15 * time.Second
+
 // retryScan reads a route's mailbox. After a failure it pauses as probes/imap does.
 func (g *region) retryScan(r *route) {
 	w := g.w
@@ -344,7 +380,7 @@ func (g *region) retryScan(r *route) {
 	case r.isRefused:
 		r.retryPause = min(max(2*r.retryPause, 30*time.Second), 75*time.Second)
 	default:
-		r.retryPause = min(max(2*r.retryPause, time.Second), 15*time.Second)
+		r.retryPause = min(max(2*r.retryPause, time.Second), longestReadPause)
 	}
 
 	g.observer.RecordFailedLook(w.now, r.Route, err)

@@ -10,7 +10,8 @@
 //	coordinators N                       default 1
 //	domain NAME GATEWAY MAILBOXES        default example.com acme tenant; the gateway "-" is none
 //	domains N                            so many like it, named d00.NAME and so on
-//	outside N                            how many outside accounts, outside-1 and so on; default 2
+//	outside [N] [relay] [regions]        its outside ends: N accounts with a mailbox, named outside-1 and so on, a relay
+//	                                     whose bounces nobody reads, and the regions' own port 25; default 2
 //	bypass                               the domain has a route past the gateway
 //	mailboxes N                          how many test mailboxes the domain has; default 1
 //	content off                          it has no content canaries
@@ -33,7 +34,10 @@
 // A TIME is a clock time HH:MM[:SS] of the first day, D/HH:MM of day D (1 is the first), or +DURATION since
 // the beginning. WHO is "all" (the default), or regions with commas. Each may be followed by :inbound,
 // :outbound or :internal, by :gateway for the routes that cross it, by :content, by :mailboxN or :mailboxN-M for the inbound mail
-// of some mailboxes, counted from 1, or by :~PATTERN for the routes whose names match. WHAT may end in "share P%" of the canaries, and in "cycle ON OFF" if it comes and goes.
+// of some mailboxes, counted from 1, by :relay for all that the relay sends, its control canaries included, or by :~PATTERN for the
+// routes whose names match. WHAT may end in "share P%" of the canaries, and in "cycle ON OFF" if it comes and goes.
+//
+// The agent's check of its own resolver and outgoing ports (agent/selfcheck.go) is not played.
 package scenario
 
 import (
@@ -62,6 +66,9 @@ type Scenario struct {
 
 	// Transit returns how long a healthy canary takes that is sent at some time.
 	Transit func(r *rand.Rand, sent time.Time) time.Duration
+
+	// ControlTransit is the same for a control canary, which goes from its sender straight to a region.
+	ControlTransit func(r *rand.Rand, sent time.Time) time.Duration
 
 	// Sandbox is the median of the further time that a healthy content canary takes.
 	Sandbox time.Duration
@@ -113,6 +120,17 @@ func (e *Effect) find(region int, route string) *target {
 		}
 	}
 	return nil
+}
+
+// findRoute is find for a message. A control canary does not cross the domain's providers, so it meets only the
+// effects that name it, and those on the region's own network.
+func (e *Effect) findRoute(region int, r *route) *target {
+	t := e.find(region, r.name)
+	isOwnNetwork := e.Kind == "offline" || e.Kind == "blackhole" || e.Kind == "nodns"
+	if t != nil && t.routes == nil && r.isControl && !isOwnNetwork {
+		return nil
+	}
+	return t
 }
 
 func (e *Effect) at(now time.Time) bool { return !now.Before(e.From) && now.Before(e.To) }

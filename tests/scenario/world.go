@@ -27,17 +27,19 @@ type world struct {
 	serial uint64 // of events
 
 	active, holds []*Effect
+	closures      []*Effect // see Effect.closesPort
 	regions       []*region
 	views         []*view // one for each region, or one for all if the mesh never splits
 	coordinators  []*coordinator
 	result        *Result
 
-	canaries   uint64
-	flights    []*flight              // since Begin
-	sent       map[string][]time.Time // by reserve, within the last day
-	isReported bool                   // a report is under way
-	isTicking  bool                   // a decision is planned, because a timer may run
-	isOver     bool
+	canaries, extras uint64
+	suppressed       map[address]bool       // by the relay
+	flights          []*flight              // since Begin
+	sent             map[string][]time.Time // by reserve, within the last day
+	isReported       bool                   // a report is under way
+	isTicking        bool                   // a decision is planned, because a timer may run
+	isOver           bool
 }
 
 // view is what one node knows.
@@ -69,6 +71,8 @@ func (s *Scenario) Run() *Result {
 		rand:   rand.New(rand.NewPCG(s.Seed, 0)),
 		result: &Result{Scenario: s, Sent: map[string]int{}, MostPerDay: map[string]int{}},
 		sent:   map[string][]time.Time{},
+
+		suppressed: map[address]bool{},
 	}
 	w.populate()
 
@@ -145,6 +149,9 @@ func (w *world) prune() {
 func (w *world) scheduleEffect(e *Effect) {
 	if e.Kind == "hold" {
 		w.holds = append(w.holds, e)
+	}
+	if e.closesPort() {
+		w.closures = append(w.closures, e)
 	}
 
 	for _, isStart := range []bool{true, false} {
@@ -300,9 +307,9 @@ func (w *world) recordVotes(before, after *verdict.Result) {
 	}
 }
 
-// countCanary counts a canary against the daily limits, as providers do.
-func (w *world) countCanary(f *flight) {
-	for _, reserve := range f.route.service.Routes[f.route.Route.Route].Reserves {
+// countMessage counts a message of a route against the daily limits, as providers do.
+func (w *world) countMessage(r *route) {
+	for _, reserve := range r.service.Routes[r.Route.Route].Reserves {
 		times := append(w.sent[reserve.Name], w.now)
 		for w.now.Sub(times[0]) > roster.Day {
 			times = times[1:]
@@ -312,10 +319,15 @@ func (w *world) countCanary(f *flight) {
 	}
 
 	if !w.now.Before(w.s.Begin) {
-		w.result.Sent[f.Service]++
-		if w.s.Keep || w.s.Expectations != nil {
-			w.flights = append(w.flights, f)
-		}
+		w.result.Sent[r.service.Name]++
+	}
+}
+
+// countCanary counts a canary, and keeps it if the result will need it.
+func (w *world) countCanary(f *flight) {
+	w.countMessage(f.route)
+	if !w.now.Before(w.s.Begin) && (w.s.Keep || w.s.Expectations != nil) {
+		w.flights = append(w.flights, f)
 	}
 }
 
@@ -339,7 +351,7 @@ type Canary struct {
 // toCanary returns the canary as an agent's journal would store it.
 func (w *world) toCanary(f *flight) Canary {
 	c := f.Canary
-	addDetails(&c, f.route.service.Path, f)
+	w.addDetails(&c, f.route.service.Path, f)
 	addIdentifiers(&c, w.s.File, f)
 	if f.IsContent || f.route.service.Routes[f.route.Route.Route].IsWitness() {
 		c.Service = f.route.name

@@ -51,11 +51,14 @@ type Trial struct {
 	Err                     error         // of an invariant
 }
 
-var microsoft = sync.OnceValue(func() Transit { return MeasuredDelays("m365-out") })
+var (
+	microsoft = sync.OnceValue(func() Transit { return MeasuredDelays("m365-out") })
+	amazon    = sync.OnceValue(func() Transit { return MeasuredDelays("ses") })
+)
 
 // parse reads a story, and gives it the usual background.
 func parse(text string, seed uint64) *scenario.Scenario {
-	if !strings.Contains(text, "regions ") {
+	if !strings.Contains("\n"+text, "\nregions ") {
 		text = "regions a b c\n" + text
 	}
 	s, err := scenario.Parse("sim", "age 24h\n"+text)
@@ -69,6 +72,7 @@ func parse(text string, seed uint64) *scenario.Scenario {
 func addBackground(s *scenario.Scenario, seed uint64) {
 	s.Seed = seed
 	s.Transit = microsoft()
+	s.ControlTransit = amazon()
 	s.Failures = 0.002
 	s.Losses = 0.0005
 }

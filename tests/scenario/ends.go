@@ -1,0 +1,170 @@
+package scenario
+
+import (
+	"fmt"
+	"time"
+
+	"mailquorum/agent/observer"
+	"mailquorum/agent/pace"
+	"mailquorum/probes"
+)
+
+// This file plays the monitor's own ends of a path: the relay, the regions' port 25, and the extra mail that checks them.
+// The agent's side follows agent/extra.go and agent/state.go.
+
+// relayName is the name of the relay's account and of its provider.
+const relayName = "relay"
+
+// address is a recipient of the relay's mail. All regions send to the same ones, until they move to a fresh one.
+type address struct {
+	route observer.Route
+	plus  string
+}
+
+// passRelay lets the relay act on a message that it has accepted. Nobody reads its bounces. Once a recipient has
+// been called unknown, it drops all mail to that address.
+func (w *world) passRelay(r *route, plus string, f *fate) {
+	if !r.isRelayed || f.isRefused() {
+		return
+	}
+
+	to := address{r.Route, plus}
+	if w.suppressed[to] {
+		f.isLost = true
+	} else if f.bounce != nil && f.bounce.Enhanced == "5.1.1" {
+		w.after(f.transit, func() { w.suppressed[to] = true })
+	}
+
+	if f.bounce != nil {
+		f.bounce = nil
+		f.isLost = true
+	}
+}
+
+// closesPort reports whether an effect keeps mail from the port 25 of its regions.
+func (e *Effect) closesPort() bool {
+	return e.Kind == "closed" || e.Kind == "stopped" || e.Kind == "offline" || e.Kind == "blackhole"
+}
+
+// arrivalAtPort returns when a message comes in at a region's port, given the time of the first attempt to deliver it.
+func (w *world) arrivalAtPort(at time.Time, region int) time.Time {
+	for pause := firstRetry; w.isPortClosed(at, region); pause = min(2*pause, longestRetry) {
+		at = at.Add(pause)
+	}
+	return at
+}
+
+func (w *world) isPortClosed(at time.Time, region int) bool {
+	for _, e := range w.closures {
+		if e.at(at) && e.find(region, "") != nil && w.drawShare(e) {
+			return true
+		}
+	}
+	return false
+}
+
+// portAddress returns the address at which the region receives outbound mail.
+func (g *region) portAddress() string { return "canary@" + g.w.hostOfRegion(g.index) }
+
+func (w *world) hostOfRegion(region int) string {
+	return w.s.Roster.Regions[region].Name + ".monitor.example"
+}
+
+// excludeClosedPort takes the time for which a canary may have waited for the region's port out of its latency.
+func (g *region) excludeClosedPort(f *flight) {
+	w := g.w
+	waited := f.fate.transit - f.route.lastLatency
+	if f.route.isToPort && waited > w.timing.Negligible && g.observer.MayHaveMetClosedPort(w.now, f.route.Route, f.Canary) {
+		f.Waited = waited
+	}
+}
+
+// missingOutcome returns the outcome of a canary that has missed its deadline. It is not called lost if it may have
+// bounced unseen, or have met the region's closed port.
+func (g *region) missingOutcome(f *flight) probes.Outcome {
+	if f.route.isRelayed || g.observer.MayHaveMetClosedPort(g.w.now, f.route.Route, f.Canary) {
+		return probes.Unknown
+	}
+	return probes.Lost
+}
+
+// planExtras returns the extra mail that the observer wants and the reserves allow. It adds ordinary canaries to the
+// plan instead.
+func (g *region) planExtras(plan *pace.Plan) (paid []observer.Extra) {
+	w := g.w
+	before := g.observer.Feed().Revision()
+	due, next := g.observer.Extras(w.now)
+	plan.WakeBy(next)
+
+	for _, x := range due {
+		switch {
+		case !g.pacer.Pay(w.now, x):
+			g.observer.RecordExtra(w.now, x, false)
+		case x.Kind == observer.FollowUp:
+			plan.Canaries = append(plan.Canaries, pace.Due{Route: x.Route, IsFollowUp: true})
+		default:
+			paid = append(paid, x)
+		}
+	}
+
+	if g.observer.Feed().Revision() != before {
+		w.report()
+	}
+	return paid
+}
+
+// sendExtra sends a control canary, or the trial of a fresh address.
+func (g *region) sendExtra(x observer.Extra) {
+	w := g.w
+	r := g.byKey[x.Route]
+	w.extras++
+	x.Sent = w.now
+	x.Plus = fmt.Sprint(w.extras)
+	g.extras = append(g.extras, x)
+	w.countMessage(r)
+
+	var f fate
+	if x.Kind == observer.Control {
+		r = r.control()
+		f = w.drawControlFate(g.index, r)
+	} else {
+		f = w.drawFate(g.index, r)
+		w.passRelay(r, x.Plus, &f)
+	}
+
+	switch {
+	case f.err != nil:
+		g.after(f.took, func() { g.recordExtra(x, false) })
+	case !f.isLost && f.bounce == nil && !f.isJunk:
+		g.after(f.transit, func() { g.readExtra(x, r) })
+	}
+}
+
+// readExtra finds an extra message that has arrived, as soon as its mailbox can be read.
+func (g *region) readExtra(x observer.Extra, r *route) {
+	if g.w.mailboxError(g.index, r) != nil {
+		g.after(longestReadPause, func() { g.readExtra(x, r) })
+		return
+	}
+	g.recordExtra(x, true)
+}
+
+func (g *region) recordExtra(x observer.Extra, hasArrived bool) {
+	g.observer.RecordExtra(g.w.now, x, hasArrived)
+	g.reportChange()
+}
+
+// control returns the way of the control canaries from a route's sender to the region's port.
+func (r *route) control() *route {
+	return &route{name: controlName(r.rosterName()), isToPort: true, isControl: true}
+}
+
+// controlName returns the name by which effects know the control canaries of a route's sender.
+func controlName(route string) string { return route + "/control" }
+
+// drawControlFate decides the fate of a control canary. It does not cross the domain's providers.
+func (w *world) drawControlFate(region int, r *route) fate {
+	f := fate{took: submission, transit: max(w.s.ControlTransit(w.rand, w.now), submission)}
+	w.applyEffects(region, r, &f)
+	return f
+}
