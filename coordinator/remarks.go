@@ -388,7 +388,6 @@ func (c *Config) listSilences() (out []store.Remark) {
 			r.Until = end
 		}
 		if r.Kind == api.Maintenance || r.Kind == api.Silence {
-			r.Services = c.renames.Services(r.Services)
 			out = append(out, r)
 		}
 	}

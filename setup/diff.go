@@ -63,14 +63,6 @@ func (p Previous) WriteDifference(w io.Writer, d *Draft) {
 	for _, s := range d.File.Services {
 		after[s.Name] = s.Provider + d.File.RosterService(s).Digest
 	}
-	renames := findRenames(p.bundle, d.File)
-	for _, name := range slices.Sorted(maps.Keys(renames)) {
-		fmt.Fprintf(w, "route %s is renamed to %s, and keeps its history\n", renames[name], name)
-		if _, isService := after[name]; isService {
-			delete(before, renames[name])
-			delete(after, name)
-		}
-	}
 	writeChanges(w, "service", before, after, func(a, b string) bool { return a == b })
 
 	p.writeIntervalChanges(w, d.File)

@@ -3,7 +3,6 @@
 //	sketch.go      a first file, before it is written
 //	draft.go       reads the file with its secrets, as each region would
 //	plan.go        derives the next version from the last
-//	renames.go     finds the routes that it has renamed
 //	apply.go       shows the difference (diff.go), signs, and waits for all hosts
 //	invite.go      the same with invitations; admit.go admits their hosts
 //	cluster.go     the signer's calls to the coordinators, and their answers

@@ -77,7 +77,6 @@ func Plan(last *bundle.Bundle, d *Draft, members Membership, key roster.PrivateK
 		next.Rosters = last.Rosters
 		r.Cluster = last.Roster.Cluster
 		r.Version = last.Roster.Version
-		addFormerNames(r, last, d.File)
 	}
 
 	isSameRoster := last != nil && r.Hash() == last.Roster.Hash()

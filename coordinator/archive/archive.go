@@ -45,13 +45,8 @@ type Archive struct {
 
 // New returns an archive that answers from the store and the history as they are. Run keeps them up to date.
 func New(cfg Config) *Archive {
-	renames := cfg.Node.Roster.Renames()
-	if cfg.History != nil {
-		cfg.History.Renames = renames
-	}
-
 	a := &Archive{Config: &cfg}
-	a.bookkeeper = &bookkeeper{Config: &cfg, renames: renames, compared: map[string]time.Time{}, terms: map[string]terms.Terms{}}
+	a.bookkeeper = &bookkeeper{Config: &cfg, compared: map[string]time.Time{}, terms: map[string]terms.Terms{}}
 	a.replicator = newReplicator(&cfg, a.Terms)
 	a.changed = func(since time.Time) {
 		a.noteChange(since)

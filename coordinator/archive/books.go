@@ -42,7 +42,6 @@ const (
 // into the history, copies what the other coordinators' histories have, and brings the result into the store.
 type bookkeeper struct {
 	*Config
-	renames roster.Renames        // of the running roster
 	changed func(since time.Time) // figures from then on may have changed
 
 	mu       sync.Mutex
@@ -324,7 +323,7 @@ func (b *bookkeeper) importRecord(now time.Time, key string) error {
 		var t terms.Terms
 		if json.Unmarshal(r.Body, &t) == nil && t.Roster != nil {
 			b.mu.Lock()
-			b.terms[key] = t.WithPresentNames(b.renames)
+			b.terms[key] = t
 			b.mu.Unlock()
 			b.changed(t.From)
 		}

@@ -233,7 +233,7 @@ func (a *Archive) SLA(period api.Period, domain string) ([]api.SLA, error) {
 	log := a.Terms()
 	var selected []string
 	for _, s := range log.Services() {
-		if domain == "" || s.IsOf(a.renames.Service(domain)) {
+		if domain == "" || s.IsOf(domain) {
 			selected = append(selected, s.Name)
 		}
 	}

@@ -104,9 +104,6 @@ type History struct {
 	// Negligible is the negligible of timeline.Summarize. Set it before the first use.
 	Negligible time.Duration
 
-	// Renames makes the methods that read a service include what it did under earlier names. Set it before the first use.
-	Renames roster.Renames
-
 	backend
 	rowsPerInsert int // PostgreSQL pays per statement, SQLite per placeholder
 }

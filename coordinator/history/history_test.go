@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/url"
@@ -310,42 +309,6 @@ func testAnswers(t *testing.T, b *History) {
 		}
 	}); err != nil || i != len(want) {
 		t.Errorf("%d of %d, %v", i, len(want), err)
-	}
-}
-
-// A route was called first, then second, and is now called third. All queries find it under each of these names.
-func TestQueriesFollowARenamedRoute(t *testing.T) { everywhere(t, testQueriesFollowARenamedRoute) }
-
-func testQueriesFollowARenamedRoute(t *testing.T, h *History) {
-	route := roster.Route{Name: "third", Formerly: []string{"first", "second"}}
-	h.Renames = (&roster.Roster{Services: []roster.Service{{Name: "third", Routes: []roster.Route{route}}}}).Renames()
-
-	f := newFleet()
-	batch := Batch{Node: "a", Upto: 4}
-	for i, name := range []string{"first", "second", "third", "other"} {
-		c := probes.Canary{ID: probes.NewID(), Service: name, Route: name, Sent: start.Add(time.Duration(i) * time.Hour), Outcome: probes.Lost}
-		batch.Entries = append(batch.Entries, f.entry(t, "a", int64(i+1), c))
-	}
-	end := start.Add(24 * time.Hour)
-	if err := errors.Join(h.Take(batch, end), h.Summarize("third")); err != nil {
-		t.Fatal(err)
-	}
-
-	var all, scheduled, outcomes []string
-	_, err1 := h.ReadCanaries("third", start, end, func(r Row) { all = append(all, r.Route) })
-	_, err2 := h.ReadScheduled("third", start, end, func(r Row) { scheduled = append(scheduled, r.Route) })
-	err3 := h.ReadOutcomes("third", start, end, func(c timeline.Canary) { outcomes = append(outcomes, c.Route) })
-	lanes, _, err4 := h.ReadLanes("third", start, end)
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
-		t.Fatal(err)
-	}
-
-	want := []string{"first", "second", "third"}
-	if diff := cmp.Diff([][]string{want, want, want}, [][]string{all, scheduled, outcomes}); diff != "" {
-		t.Errorf("-want +got:\n%s", diff)
-	}
-	if len(lanes) != 1 || lanes[0].Route != "third" || len(lanes[0].Runs) != 3 {
-		t.Errorf("want one lane with a run for each name: %+v", lanes)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"mailquorum/coordinator/timeline"
@@ -57,8 +56,8 @@ func (h *History) ReadScheduled(service string, from, to time.Time, f func(Row))
 }
 
 func (h *History) readDetailed(filter, service string, from, to time.Time, f func(Row)) (damaged int, err error) {
-	clause, args := h.underAnyName(inPeriod, service, from.UnixMilli(), to.UnixMilli())
-	err = h.forEachDetailed(filter+clause, args, func(r *row) {
+	args := []any{service, from.UnixMilli(), to.UnixMilli()}
+	err = h.forEachDetailed(filter+inPeriod, args, func(r *row) {
 		short := r.toTimeline()
 		c, err := decodeEntry(r.ID, r.Raw, r.RawCRC)
 		lacksDetails := err != nil && r.Raw != nil && short.Outcome != probes.Delivered
@@ -80,9 +79,6 @@ func (h *History) readDetailed(filter, service string, from, to time.Time, f fun
 				Latency:  short.Latency,
 			}
 		}
-		if r.Service != service {
-			c.Service = service
-		}
 		f(Row{c, r.Node, r.Region})
 	})
 	return damaged, err
@@ -94,26 +90,8 @@ func (h *History) ReadOutcomes(service string, from, to time.Time, f func(timeli
 	const query = `SELECT region, route, sent, outcome, latency FROM canary WHERE confirm = 0 AND `
 	var r row
 	columns := []any{&r.Region, &r.Route, &r.Sent, &r.Outcome, &r.Latency}
-	clause, args := h.underAnyName(inPeriod, service, from.UnixMilli(), to.UnixMilli())
-	return forEachRow(h.DB(), query+clause, args, columns, func() { f(r.toTimeline()) })
-}
-
-// underAnyName widens `service = $1` in an SQL clause to the service's earlier names. It returns the clause
-// and its arguments, in which from and to are $2 and $3.
-func (h *History) underAnyName(clause, service string, from, to int64) (string, []any) {
-	args := []any{service, from, to}
-	list := "$1"
-	for _, name := range h.Renames.AllNames(service) {
-		if name != service {
-			args = append(args, name)
-			list += fmt.Sprintf(", $%d", len(args))
-		}
-	}
-
-	if len(args) > 3 {
-		clause = strings.Replace(clause, "service = $1", "service IN ("+list+")", 1)
-	}
-	return clause, args
+	args := []any{service, from.UnixMilli(), to.UnixMilli()}
+	return forEachRow(h.DB(), query+inPeriod, args, columns, func() { f(r.toTimeline()) })
 }
 
 const (

@@ -93,7 +93,7 @@ func (h *History) Summarize(services ...string) error {
 	}
 
 	days = slices.DeleteFunc(days, func(d dayOf) bool {
-		return services != nil && !slices.Contains(services, h.Renames.Service(d.service))
+		return services != nil && !slices.Contains(services, d.service)
 	})
 	// markStale locks rows in this order too, so coordinators that share a database cannot deadlock.
 	slices.SortFunc(days, func(a, b dayOf) int {
@@ -184,22 +184,15 @@ func (h *History) readSummaries(clause string, args []any, f func(summary)) (int
 // It skips and counts damaged days.
 func (h *History) ReadLanes(service string, from, to time.Time) (lanes []timeline.Lane, damaged int, err error) {
 	const overlapping = `service = $1 AND start > $2 AND start < $3 ORDER BY start`
-	clause, args := h.underAnyName(overlapping, service, from.UnixMilli()-day, to.UnixMilli())
-	skipped, err := h.readSummaries(clause, args, func(s summary) {
+	args := []any{service, from.UnixMilli() - day, to.UnixMilli()}
+	skipped, err := h.readSummaries(overlapping, args, func(s summary) {
 		var own []timeline.Lane
 		if lanesMode.Unmarshal(s.Lanes, &own) != nil {
 			damaged++
 			return
 		}
-		for i, l := range own {
-			own[i].Route = h.Renames.Route(l.Route)
-		}
 		lanes = timeline.Join(lanes, own)
 	})
-
-	for _, l := range lanes { // on the day of a renaming, its two names come in any order
-		slices.SortStableFunc(l.Runs, func(a, b timeline.Run) int { return cmp.Compare(a.First, b.First) })
-	}
 	return lanes, damaged + skipped, err
 }
 

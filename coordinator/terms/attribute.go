@@ -8,9 +8,8 @@ import (
 // The store keeps an incident as the regions saw it, beside the proofs from its Received fields and a person's decision.
 // Whatever shows an incident to people, or computes a figure from it, must first pass it through Log.Attribute.
 
-// Attribute narrows an incident's suspects by what was learned afterwards, and gives its services their present names.
+// Attribute narrows an incident's suspects by what was learned afterwards.
 func (l Log) Attribute(in api.Incident) api.Incident {
-	in = l.withPresentNames(in)
 	if in.Decision == nil {
 		return attribution.Apply(in, nil)
 	}

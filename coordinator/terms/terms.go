@@ -19,17 +19,11 @@ type Terms struct {
 	Roster  *roster.Roster
 	Rules   map[string]sla.Rule // by provider
 	Windows []Window
-
-	// Roster and Windows have the present names of the services. original is the roster with the names of
-	// its time, or nil.
-	renames  roster.Renames
-	original *roster.Roster
 }
 
-// Running returns the terms of the configuration that has been running since a time. Its roster says how the services
-// of earlier terms are called now.
+// Running returns the terms of the configuration that has been running since a time.
 func Running(since time.Time, ro *roster.Roster, rules map[string]sla.Rule, windows []Window) Terms {
-	return Terms{From: since.UTC().Truncate(time.Millisecond), Roster: ro, Rules: rules, Windows: windows, renames: ro.Renames()}
+	return Terms{From: since.UTC().Truncate(time.Millisecond), Roster: ro, Rules: rules, Windows: windows}
 }
 
 // listWindows returns the windows, with each occurrence of a weekly one up to until. Those begin with the
@@ -70,10 +64,10 @@ func (l Log) At(t time.Time) Terms { return l[l.indexAt(t)] }
 // RosterOf returns the roster under which an incident opened, with the services that it has hit since.
 func (l Log) RosterOf(in api.Incident) *roster.Roster {
 	first := l.indexAt(in.Opened)
-	ro := *l[first].rosterNamedAs(in)
+	ro := *l[first].Roster
 	for _, name := range in.Services {
 		for _, later := range l[first+1:] {
-			if s, ok := later.rosterNamedAs(in).Service(name); ok && ro.ServiceIndex(name) < 0 {
+			if s, ok := later.Roster.Service(name); ok && ro.ServiceIndex(name) < 0 {
 				ro.Services = append(slices.Clip(ro.Services), s)
 			}
 		}

@@ -203,7 +203,7 @@ func (c expander) addService(path string, s *Service) {
 func (f *File) RosterService(s *Service) roster.Service {
 	var routes []any
 	for _, r := range s.Routes {
-		routes = append(routes, r.Name, f.RouteDigest(r))
+		routes = append(routes, r.Name, f.routeDigest(r))
 	}
 	for _, address := range s.Mailboxes {
 		routes = append(routes, address)
@@ -225,9 +225,9 @@ func (f *File) RosterService(s *Service) roster.Service {
 	}
 }
 
-// RouteDigest identifies the path that a route's mail takes. It leaves out the regions' own logins,
+// routeDigest identifies the path that a route's mail takes. It leaves out the regions' own logins,
 // and settings that only concern how an agent talks to the same servers.
-func (f *File) RouteDigest(r *Route) string {
+func (f *File) routeDigest(r *Route) string {
 	from := f.Accounts[r.From]
 	to := f.Accounts[r.To]
 	return digest(from.SendServer(), cmp.Or(r.Sender, from.Address), to.ReadServer(), to.Address,

@@ -17,9 +17,6 @@ const SubmitsAtOnce = 3
 type Route struct {
 	Name string `json:"name"`
 
-	// Formerly has its earlier names, oldest first, unless another route has taken them since. See Renames.
-	Formerly []string `json:"formerly,omitempty"`
-
 	// Interval is set only if the route leads past the gateway. Such a route takes no turns with the
 	// others, and has one canary in each Interval, from all regions together.
 	Interval time.Duration `json:"interval,omitempty"`
