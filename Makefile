@@ -68,7 +68,7 @@ TRUTH_TABLE = TestTruthTable|TestOurOwnEnds
 TIMING = TestDefaultTiming|TestATenthBounces
 TURNS = TestThirtyDomains
 FILTERS = TestSpamFilters
-PACKAGING = TestUpgrade|TestAnsible|TestOneMailboxAndOneRelay|TestUpkeepWithRPM|TestImage|TestPackagesAreReproducible|TestLintian
+PACKAGING = TestAnsible|TestOneMailboxAndOneRelay|TestUpkeepWithRPM|TestImage|TestPackagesAreReproducible|TestLintian
 
 integration-install:
 	$(LAB)/internet.sh install

@@ -62,9 +62,6 @@ func (c *client) defaultToOwnNode(file string) error {
 		own, err = h.runningNode()
 	}
 
-	if errors.Is(err, setup.ErrFormerState) {
-		return err
-	}
 	if errors.As(err, new(config.Problems)) && h.state.Newest == nil {
 		if _, err := parseFile(h.File); err != nil { // no daemon has run with that file
 			return err

@@ -78,14 +78,6 @@ func TestTheMonitorIsNotNamedAfterADomain(t *testing.T) {
 	if !strings.HasPrefix(names[0], "monitor-") || names[0] == names[1] {
 		t.Errorf("the monitors are named %q", names)
 	}
-
-	// This is how release 0.2.0 left a host: its state has the domain's name, and its file has none.
-	former := w.newHost("sa")
-	former.want(exitOK, former.initLine()+" --no-check --name provider.test")
-	former.edit("name: provider.test\n", "")
-	former.start()
-	former.await("status", "provider.test, seen by sa")
-	former.wantPresent(pageFrom(former), "mailquorum/provider.test/")
 }
 
 func TestPageTestMailsTheAddressOfInit(t *testing.T) {
@@ -149,47 +141,4 @@ func TestRootLeavesFilesThatTheServiceCanUse(t *testing.T) {
 	h.write("eu/state/agent.db", "")
 	h.want(exitFailure, "config check", `does not own "eu/state/agent.db": chown -hR`)
 	h.want(exitConfig, "run", "not as root")
-}
-
-func TestASetupOfRelease01GetsOneError(t *testing.T) {
-	commands := []string{
-		"init", "domain add a.test", "run", "apply", "region add us", "region list", "login canary", "status", "check", "transcript", "incidents",
-		"incidents show delivery/a/1", "report incident delivery/a/1", "report support delivery/a/1", "report sla --month 2026-01", "silence all --for 1h",
-		"maintenance all --for 1h", "resume x", "alert test", "config check",
-	}
-	const file = "accounts:\n  - {name: canary, imap: a.test, smtp: a.test, username: a@a.test, password: file:password}\n"
-
-	for name, files := range map[string]map[string]string{
-		"file":                {"mailquorum.yaml": file},
-		"managed host":        {"mailquorum.yaml": file, "state/roster.yaml": "cluster: a\n", "state/node.key": "old", "state/agent.db": "old"},
-		"hand-written roster": {"agent.yaml": "node: a\n", "state/agent.db": "old"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			signer := w.newHost("us")
-			signer.want(exitOK, signer.initLine()+" --no-check")
-			signer.addToFile("regions: {us: {address: " + signer.address + "}, eu: {}}\n")
-			signer.want(exitOK, "region add")
-
-			h := w.newHost("eu")
-			for path, content := range files {
-				w.write("eu/"+path, content)
-			}
-			lines := commands
-			if name != "file" { // a host that joins ignores the file
-				lines = append(lines, "join eu.join", "run --join eu.join")
-			}
-
-			before := w.snapshot()
-			for _, line := range lines {
-				code, output := h.try(line)
-				if code == exitOK || line == "run" && code != exitConfig || strings.Count(output, "mailquorum 0.1") != 1 || strings.Count(output, "\n") > 3 {
-					t.Errorf("%s: exit code %d:\n%s", line, code, output)
-				}
-			}
-			if w.snapshot() != before {
-				t.Error("a file has changed")
-			}
-		})
-	}
 }

@@ -160,7 +160,7 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 func (p *process) newNode(a *assembly) (err error) {
 	plan := a.plan
 	cfg := node.Config{
-		Roster:        plan.roster(),
+		Roster:        plan.newest.Roster,
 		Name:          plan.self.Name,
 		Key:           plan.key,
 		Claims:        &p.claims,

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -42,35 +41,6 @@ func (p *plan) has(job roster.Role) bool {
 	then, _ := p.running.Roster.Node(p.self.Name)
 	hasSecrets := then.OwnKey() != nil
 	return hasSecrets && p.self.Role.Includes(job) && p.node.Region.Jobs.Includes(job)
-}
-
-// roster returns that of the newest version. One that version 0.2.0 has signed has no paces, so each node
-// derives them from the file, until the next `mailquorum apply`.
-func (p *plan) roster() *roster.Roster {
-	signed := p.newest.Roster
-	if !slices.ContainsFunc(signed.Services, func(s roster.Service) bool { return !s.HasPace() }) {
-		return signed
-	}
-
-	r := *signed // with the same hash
-	r.Services = slices.Clone(signed.Services)
-	for i := range r.Services {
-		s := &r.Services[i]
-		s.Interval = roster.DefaultInterval // if the file cannot be run, this node sends nothing anyway
-		s.Routes = []roster.Route{{Name: s.Name}}
-		s.FormerPaces = nil
-		if p.node == nil {
-			continue
-		}
-
-		file := p.node.File
-		if j := slices.IndexFunc(file.Services, func(own *config.Service) bool { return own.Name == s.Name }); j >= 0 {
-			own := file.RosterService(file.Services[j])
-			s.Interval = own.Interval
-			s.Routes = own.Routes
-		}
-	}
-	return &r
 }
 
 // isCurrent reports whether a service of the running version is unchanged in the newest.

@@ -3,23 +3,25 @@
 package demo
 
 import (
+	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/config"
 	"mailquorum/internal/mailsim"
 )
 
 // A domain's routes are named after their outside accounts, so renaming those renames every route.
 func TestARenamedRouteStartsAnew(t *testing.T) {
-	inBubble(t, smallFile, func(b *bubble) {
+	inBubble(t, File, func(b *bubble) {
 		readInbound := func() api.SLA {
 			b.awaitSameBooks()
-			accounts, err := b.coordinator("us-east").SLA(thisMonth(), Inbound)
+			accounts, err := b.coordinator("us-east").SLA(thisMonth(), "")
 			b.must(err)
-			return accounts[0]
+			return accounts[slices.IndexFunc(accounts, func(a api.SLA) bool { return a.Service == Inbound })]
 		}
 
 		time.Sleep(10 * time.Minute)
@@ -32,8 +34,13 @@ func TestARenamedRouteStartsAnew(t *testing.T) {
 			b.Fatalf("there was no outage: %+v", before)
 		}
 
-		b.edit("outside-1: {", "renamed-1: {secret_name: outside-1, ")
-		b.edit("outside-2: {", "renamed-2: {secret_name: outside-2, ")
+		for _, n := range []string{"1", "2"} {
+			password, err := os.ReadFile(b.Laptop.ConfigPath(config.SecretsDir, "outside-"+n))
+			b.must(err)
+			b.writeSecret("renamed-"+n, strings.TrimSpace(string(password)))
+			b.edit("outside-"+n+": {", "renamed-"+n+": {")
+		}
+		b.edit("[outside-1, outside-2]", "[renamed-1, renamed-2]")
 		b.apply()
 		time.Sleep(20 * time.Minute)
 

@@ -71,7 +71,7 @@ type Canary struct {
 
 	// From and To are the addresses of its envelope, and MessageID is the one that it was sent with, in angle brackets.
 	// ArrivedMessageID is set if it arrived with another, because a relay has replaced ours, or if the relay has announced
-	// another. The secret part of an address is redacted. Canaries of 0.2.0 have none of the four.
+	// another. The secret part of an address is redacted.
 	From             string `json:"from,omitempty"`
 	To               string `json:"to,omitempty"`
 	MessageID        string `json:"message_id,omitempty"`

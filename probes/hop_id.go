@@ -2,8 +2,6 @@ package probes
 
 import (
 	"cmp"
-	"encoding/json"
-	"regexp"
 	"strings"
 )
 
@@ -22,23 +20,8 @@ func (h Hop) isExchange() bool {
 	return strings.HasPrefix(with, "microsoft smtp") || with == "mapi"
 }
 
-// exchangeVersion matches what Exchange writes after "id".
-var exchangeVersion = regexp.MustCompile(`^\d{1,2}(?:\.\d+){2,3}$`)
-
 // onlineVersion starts the versions of Exchange Online. Servers on premises have 15.2 or less.
 const onlineVersion = "15.20."
-
-// UnmarshalJSON drops the version of Exchange, which 0.2.0 has stored as an ID.
-func (h *Hop) UnmarshalJSON(text []byte) error {
-	type plain Hop
-	if err := json.Unmarshal(text, (*plain)(h)); err != nil {
-		return err
-	}
-	if h.isExchange() && exchangeVersion.MatchString(h.ID) {
-		h.ID = ""
-	}
-	return nil
-}
 
 // fillIDs corrects the IDs of the servers that have theirs in another field. The hops are oldest first. Each Exchange
 // organization overwrites the network message ID of the one before, so only the last one's hops get it.

@@ -10,7 +10,7 @@ import (
 )
 
 // HopTLS says whether a server got a mail over TLS. It is empty if the Received field cannot tell, if the mail did
-// not come by SMTP, or if it stayed within one company. It is also empty in the hops that 0.2.0 has stored.
+// not come by SMTP, or if it stayed within one company.
 type HopTLS string
 
 // The values of HopTLS that say something.

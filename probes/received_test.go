@@ -2,7 +2,6 @@ package probes
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -66,19 +65,6 @@ func TestParseHopsOfRealServers(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-func TestAStoredHopShowsNoVersion(t *testing.T) {
-	var c Canary
-	stored := `{"hops": [{"by": "a", "with": "mapi", "id": "15.20.7202.018"}, {"by": "b", "with": "Microsoft SMTP Server", "id": "15.1.2507.16"},
-		{"by": "c", "with": "ESMTPS", "id": "15.20.1.1", "tls": "yes"}]}`
-	if err := json.Unmarshal([]byte(stored), &c); err != nil {
-		t.Fatal(err)
-	}
-	want := []Hop{{By: "a", With: "mapi"}, {By: "b", With: "Microsoft SMTP Server"}, {By: "c", With: "ESMTPS", ID: "15.20.1.1", TLS: WithTLS}}
-	if diff := cmp.Diff(want, c.Hops); diff != "" {
-		t.Error(diff)
 	}
 }
 

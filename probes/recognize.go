@@ -16,7 +16,7 @@ var (
 	// idFields hold the Message-ID. Gmail moves an id that it replaces to the second.
 	idFields = []string{"message-id", "x-google-original-message-id"}
 
-	// tagFields hold the tag of the mail itself. Version 0.2.0 also put it into the Message-ID.
+	// tagFields identify the mail itself, unlike the fields in which a reply refers to it.
 	tagFields = append([]string{"x-mailquorum-canary"}, idFields...)
 
 	recipientFields = []string{

@@ -140,17 +140,9 @@ type State struct {
 	Running    *bundle.Bundle // the last that started; an earlier key may have signed it
 }
 
-// ErrFormerState means that release 0.1 has written the state directory.
-var ErrFormerState = errors.New("it holds the state of mailquorum 0.1, which this release cannot read. " +
-	"Move its content away to start again, or install 0.1 again")
-
 // ReadState reads the state directory, which need not exist. It skips a damaged version, which peers
-// will send again. The error may wrap ErrFormerState.
+// will send again.
 func (h Host) ReadState() (s State, err error) {
-	if h.stateDir().isFormer() {
-		return s, fmt.Errorf("%s: %w", h.State, ErrFormerState)
-	}
-
 	key, err := h.stateDir().read(nodeKeyFile)
 	if err == nil {
 		s.Key, err = roster.ParsePrivateKey(key)

@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -47,22 +46,6 @@ func TestAPipeInTheStateDoesNotBlock(t *testing.T) {
 
 	if _, err := h.ReadState(); err == nil || !strings.Contains(err.Error(), "not a regular file") {
 		t.Error(err)
-	}
-}
-
-func TestFormerStateIsRecognised(t *testing.T) {
-	for files, want := range map[string]bool{
-		"roster.yaml node.key token": true,
-		"agent.db":                   true, // a hand-written roster was elsewhere
-		"agent.db token":             false,
-	} {
-		h := newHost(t)
-		for name := range strings.FieldsSeq(files) {
-			writeFile(t, h.StatePath(name), "")
-		}
-		if _, err := h.ReadState(); errors.Is(err, ErrFormerState) != want {
-			t.Errorf("%s: %v", files, err)
-		}
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 	"mailquorum/internal/wait"
 )
 
-// invitationFormat is the version of an invitation's file. Release 0.1 wrote 1.
+// invitationFormat is the version of an invitation's file.
 const invitationFormat = 2
 
 // Invitation makes a host one region of a cluster. It holds no mail password and no pager key.

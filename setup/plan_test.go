@@ -20,8 +20,8 @@ func TestTwoMonitorsOfOneFileHaveDifferentNames(t *testing.T) {
 	}
 }
 
-// Release 0.2.0 named a monitor after its first domain. Its open alerts bear that name.
-func TestAMonitorKeepsTheNameOfItsFirstDomain(t *testing.T) {
+// Open alerts bear the monitor's name, so it stays when its line is removed from the file.
+func TestAMonitorKeepsItsName(t *testing.T) {
 	key := roster.GenerateKey()
 	members := Membership{"eu": {Key: key.Public()}}
 	d := readDraft(t, clusterFile, clusterSecrets)

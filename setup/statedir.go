@@ -79,18 +79,6 @@ func (d stateDir) makeDir(name string) (*os.Root, error) {
 	return root.OpenRoot(name)
 }
 
-// isFormer reports whether the state directory has a roster's file, or databases alone, as a node with
-// a hand-written roster left them. Since 0.2, the key and the token come before the databases.
-func (d stateDir) isFormer() bool {
-	has := func(pattern string) bool {
-		names, _ := fs.Glob(os.DirFS(string(d)), pattern)
-		return len(names) > 0
-	}
-
-	hasOnlyDatabases := has("*.db") && !has(tokenFile) && !has(nodeKeyFile)
-	return has("roster*.yaml") || hasOnlyDatabases
-}
-
 func (d stateDir) readInvitation() (*Invitation, error) {
 	content, err := d.read(invitationFile)
 	if errors.Is(err, fs.ErrNotExist) {

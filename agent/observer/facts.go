@@ -26,9 +26,6 @@ type Facts struct {
 	MXBroken   bool                  // no preferred exchanger has stayed, and no mail has arrived since
 	MXUnproven bool                  // no canary is known to have used the newest records
 
-	// CountsHopTLS is unset in the facts of 0.2.0. That counted the hops without TLS by another rule, so its numbers are dropped.
-	CountsHopTLS bool
-
 	lookedUp time.Time // when the last lookup that got an answer began
 }
 
@@ -198,11 +195,6 @@ func (f *Facts) RecordArrival(now time.Time, c probes.Canary, usesMX bool) {
 
 // recordClearHops notes how many hops of a canary used no TLS.
 func (f *Facts) recordClearHops(now time.Time, c probes.Canary) {
-	if !f.CountsHopTLS {
-		maps.DeleteFunc(f.Values, func(_ string, known *fact) bool { return known.Kind == vote.ClearText })
-		f.CountsHopTLS = true
-	}
-
 	n := 0
 	for _, h := range c.Hops {
 		if h.TLS == probes.WithoutTLS {

@@ -95,15 +95,6 @@ func TestTheLossOfTLSIsToldWhereAServerShowsItInAComment(t *testing.T) {
 	}
 }
 
-func TestAnUpgradeIsNoLossOfTLS(t *testing.T) {
-	h := newHistory()
-	if err := json.Unmarshal([]byte(`{"Values": {"tls/in": {"Kind": "tls", "Route": "in", "New": "0"}}}`), &h.Facts); err != nil {
-		t.Fatal(err)
-	}
-	h.arrive(5, through("mx.test", "Microsoft SMTP Server id 15.2.1.1"))
-	h.wantTold(t)
-}
-
 func TestAChangeDuringARestartIsTold(t *testing.T) {
 	h := newHistory(Exchanger{10, "mx1.test"}, Exchanger{20, "mx2.test"})
 	saved, _ := json.Marshal(h.Facts)

@@ -286,7 +286,8 @@ func incidentRecord(in api.Incident) history.Record {
 		uint64(len(in.Downtime)),
 		^uint64(in.Booked.UnixMilli()),
 		uint64(len(in.Timeline)),
-		uint64(len(in.Notices))<<32 | uint64(crc32.ChecksumIEEE(r.Body)), // one number, as in the ranks of release 0.2
+		uint64(len(in.Notices)),
+		uint64(crc32.ChecksumIEEE(r.Body)),
 	}
 
 	r.Rank = nil

@@ -25,11 +25,11 @@ import (
 // schema serves SQLite, and PostgreSQL after translation by dialect. Table entry holds the
 // agents' signed messages, and mark how far each journal is copied.
 //
-// Step 2 orders the canaries as they are read, so that they need no index, and gives large rows a rowid,
-// without which SQLite pads them. It has all summaries made anew.
+// The canaries are ordered as they are read, so that they need no index. Large rows have a rowid,
+// without which SQLite pads them.
 var schema = sqlite.Schema{`
 CREATE TABLE canary (
-  id      BLOB    PRIMARY KEY,
+  id      BLOB    NOT NULL,
   node    TEXT    NOT NULL,
   region  TEXT    NOT NULL,
   service TEXT    NOT NULL,
@@ -39,49 +39,11 @@ CREATE TABLE canary (
   confirm INTEGER NOT NULL, -- 1: left out of figures
   latency INTEGER NOT NULL, -- milliseconds, 0 unless it arrived
   rev     INTEGER NOT NULL,
-  crc     INTEGER NOT NULL
-) WITHOUT ROWID, STRICT;
-CREATE INDEX canary_time ON canary(service, sent, region, route, outcome, confirm, latency);
-CREATE INDEX canary_age ON canary(sent);
-CREATE TABLE entry (id BLOB PRIMARY KEY, raw BLOB NOT NULL, raw_crc INTEGER NOT NULL) WITHOUT ROWID, STRICT;
-CREATE TABLE mark (node TEXT PRIMARY KEY, rev INTEGER NOT NULL, at INTEGER NOT NULL, crc INTEGER NOT NULL) WITHOUT ROWID, STRICT;
-CREATE TABLE summary (
-  service TEXT    NOT NULL,
-  start   INTEGER NOT NULL, -- of a quarter of an hour, Unix milliseconds
-  region  TEXT    NOT NULL,
-  route   TEXT    NOT NULL,
-  body    BLOB    NOT NULL, -- a summary as CBOR
-  crc     INTEGER NOT NULL,
-  canaries INTEGER NOT NULL,
-  PRIMARY KEY (service, start, region, route)
-) WITHOUT ROWID, STRICT;
-CREATE TABLE progress (id INTEGER PRIMARY KEY, rolled INTEGER NOT NULL, stripped INTEGER NOT NULL, deleted INTEGER NOT NULL, crc INTEGER NOT NULL) WITHOUT ROWID, STRICT;
-CREATE TABLE held (incident TEXT PRIMARY KEY, service TEXT NOT NULL, since INTEGER NOT NULL, until INTEGER NOT NULL) WITHOUT ROWID, STRICT;
-`, `
-CREATE TABLE canary_2 (
-  id      BLOB    NOT NULL,
-  node    TEXT    NOT NULL,
-  region  TEXT    NOT NULL,
-  service TEXT    NOT NULL,
-  route   TEXT    NOT NULL,
-  sent    INTEGER NOT NULL,
-  outcome TEXT    NOT NULL,
-  confirm INTEGER NOT NULL,
-  latency INTEGER NOT NULL,
-  rev     INTEGER NOT NULL,
   crc     INTEGER NOT NULL,
   PRIMARY KEY (service, sent, id)
 ) WITHOUT ROWID, STRICT;
-INSERT INTO canary_2 SELECT * FROM canary ORDER BY service, sent, id;
-CREATE TABLE entry_2 (id BLOB PRIMARY KEY, node TEXT NOT NULL, raw BLOB NOT NULL, raw_crc INTEGER NOT NULL) STRICT;
-INSERT INTO entry_2 SELECT id, node, raw, raw_crc FROM entry JOIN canary USING (id);
-DROP TABLE canary;
-DROP TABLE entry;
-DROP TABLE summary;
-DROP TABLE progress;
-DROP TABLE held;
-ALTER TABLE canary_2 RENAME TO canary;
-ALTER TABLE entry_2 RENAME TO entry;
+CREATE TABLE entry (id BLOB PRIMARY KEY, node TEXT NOT NULL, raw BLOB NOT NULL, raw_crc INTEGER NOT NULL) STRICT;
+CREATE TABLE mark (node TEXT PRIMARY KEY, rev INTEGER NOT NULL, at INTEGER NOT NULL, crc INTEGER NOT NULL) WITHOUT ROWID, STRICT;
 CREATE TABLE summary (
   service  TEXT    NOT NULL,
   start    INTEGER NOT NULL, -- midnight UTC
@@ -95,7 +57,6 @@ CREATE TABLE summary (
 ) STRICT;
 CREATE INDEX summary_day ON summary(start, digest);
 CREATE INDEX summary_stale ON summary(service, start) WHERE stale = 1;
-INSERT INTO summary (service, start, stale, pruned, canaries, digest, crc) SELECT DISTINCT service, sent - sent % 86400000, 1, 0, 0, 0, 0 FROM canary;
 CREATE TABLE record (name TEXT PRIMARY KEY, rank BLOB NOT NULL, crc INTEGER NOT NULL, body BLOB NOT NULL) STRICT;
 `}
 

@@ -2,9 +2,7 @@ package history
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"slices"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -40,38 +38,6 @@ func claim(ctx context.Context, tx pgx.Tx, monitor string) error {
 		return err
 	}
 
-	users, err := listEarlierUsers(ctx, tx)
-	if err != nil {
-		return err
-	}
-	if len(users) > 0 && !slices.Contains(users, monitor) {
-		return takenError{users[len(users)-1]}
-	}
-
 	_, err = tx.Exec(ctx, `INSERT INTO monitor VALUES ($1)`, monitor)
 	return err
-}
-
-// listEarlierUsers returns the monitors that have used a database without an owner, oldest first. Version 0.2.0
-// entered no owner, but it saved each configuration as a record, with the monitor's name in its roster.
-func listEarlierUsers(ctx context.Context, tx pgx.Tx) (names []string, err error) {
-	var hasRecords bool
-	if err := tx.QueryRow(ctx, `SELECT to_regclass('record') IS NOT NULL`).Scan(&hasRecords); err != nil || !hasRecords {
-		return nil, err
-	}
-
-	rows, err := tx.Query(ctx, `SELECT body FROM record WHERE name LIKE 'terms/%' ORDER BY name`)
-	if err != nil {
-		return nil, err
-	}
-
-	var body []byte
-	_, err = pgx.ForEachRow(rows, []any{&body}, func() error {
-		var terms struct{ Roster struct{ Cluster string } }
-		if json.Unmarshal(body, &terms) == nil && terms.Roster.Cluster != "" {
-			names = append(names, terms.Roster.Cluster)
-		}
-		return nil
-	})
-	return names, err
 }

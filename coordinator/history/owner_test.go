@@ -81,26 +81,3 @@ func TestOneOfManyMonitorsGetsAnEmptyDatabase(t *testing.T) {
 		t.Errorf("%d monitors got the database", len(owners))
 	}
 }
-
-// Version 0.2.0 entered no owner. Its database stays with the monitor that has used it, even if another comes first.
-func TestADatabaseWithoutAnOwnerStaysWithItsUser(t *testing.T) {
-	address := newDatabase(t)
-	old := inDatabase(t, address)
-	fillTables(t, old)
-	before := readTables(t, old)
-	terms := Record{Key: "terms/1777593600000/eu-west", Rank: []byte{1}, Body: []byte(`{"Roster":{"cluster":"example.com"}}`)}
-	if err := old.PutRecord(terms); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := old.DB().Exec(`DROP TABLE monitor`); err != nil {
-		t.Fatal(err)
-	}
-
-	connectAs(t, "stranger", address).wantRefusals(t, "example.com")
-
-	user := connectAs(t, "example.com", address)
-	user.wantRefusals(t)
-	if diff := cmp.Diff(before, readTables(t, user.History)); diff != "" {
-		t.Errorf("-before +after:\n%s", diff)
-	}
-}

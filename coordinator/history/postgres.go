@@ -166,7 +166,7 @@ func (d *database) Write(fn func(*sql.Tx) error) error {
 }
 
 // migrate claims the database for a monitor and applies the steps that it lacks, in one transaction. Other coordinators
-// wait meanwhile. It returns a takenError for another monitor's database, and sqlite.ErrVersion for one of 0.1.0 or of a newer version.
+// wait meanwhile. It returns a takenError for another monitor's database, and sqlite.ErrVersion for one of another version.
 func migrate(ctx context.Context, conn *pgx.Conn, monitor string, steps sqlite.Schema) error {
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock($1)`, int64(schemaLock)); err != nil {
@@ -183,11 +183,12 @@ func migrate(ctx context.Context, conn *pgx.Conn, monitor string, steps sqlite.S
 		if err := tx.QueryRow(ctx, `SELECT coalesce(max(version), 0) FROM version`).Scan(&version); err != nil {
 			return err
 		}
-		if err := steps.CheckVersion(version, "configure an empty database, and mailquorum creates new tables"); err != nil {
+		done, err := steps.StepsDone(version, "configure an empty database")
+		if err != nil {
 			return err
 		}
 
-		for i := int(version); i < len(steps); i++ {
+		for i := done; i < len(steps); i++ {
 			if err := applyStep(ctx, tx, i+1, steps[i]); err != nil {
 				return fmt.Errorf("applying step %d of the schema: %w", i+1, err)
 			}
@@ -196,14 +197,14 @@ func migrate(ctx context.Context, conn *pgx.Conn, monitor string, steps sqlite.S
 	})
 }
 
-// applyStep runs a step's statements, and adds its number to the table version.
+// applyStep runs a step's statements, and adds the resulting version to the table version.
 func applyStep(ctx context.Context, tx pgx.Tx, number int, step string) error {
 	for statement := range strings.SplitSeq(dialect.Replace(step), ";\n") {
 		if _, err := tx.Exec(ctx, statement); err != nil {
 			return err
 		}
 	}
-	_, err := tx.Exec(ctx, `INSERT INTO version VALUES ($1)`, number)
+	_, err := tx.Exec(ctx, `INSERT INTO version VALUES ($1)`, sqlite.VersionAfter(number))
 	return err
 }
 

@@ -59,18 +59,17 @@ func TestCoordinatorsShareADatabase(t *testing.T) {
 }
 
 func TestADatabaseOfAnotherVersion(t *testing.T) {
-	const checksum = 1877210001 // the version that 0.1.0 wrote
-	for version, want := range map[int]string{checksum: "0.1.0", len(schema) + 1: "a newer one"} {
+	for _, version := range []int{1, 2, sqlite.VersionAfter(len(schema) + 1)} {
 		address := newDatabase(t)
 		h := inDatabase(t, address)
 		fillTables(t, h)
 		before := readTables(t, h)
-		if _, err := h.DB().Exec(`INSERT INTO version VALUES ($1)`, version); err != nil {
+		if _, err := h.DB().Exec(`UPDATE version SET version = $1`, version); err != nil {
 			t.Fatal(err)
 		}
 
 		_, _, err := inDatabase(t, address).Mark("a")
-		if !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), sqlite.ErrVersion.Error()+": "+want) {
+		if !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), sqlite.ErrVersion.Error()) {
 			t.Errorf("version %d: %v", version, err)
 		}
 		if diff := cmp.Diff(before, readTables(t, h)); diff != "" {

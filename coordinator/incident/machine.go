@@ -91,7 +91,7 @@ func (w *view) course(service string) course {
 	return follow(service, pagedBeside)
 }
 
-// state survives a restart in its exported fields. Version 0.2.0 saved those that it had under the same names.
+// state survives a restart in its exported fields.
 type state struct {
 	outage
 	alert
@@ -267,13 +267,10 @@ func (m *Machine) Snapshot() []byte {
 	return b
 }
 
-// Restore loads a snapshot of the same provider, which may be of version 0.2.0. The machine does not repeat
+// Restore loads a snapshot of the same provider. The machine does not repeat
 // its notices. It returns an error only for a damaged snapshot.
 func (m *Machine) Restore(snapshot []byte) error {
-	var s struct {
-		state
-		Base uint64 // version 0.2.0 added this to the epochs
-	}
+	var s state
 	if err := json.Unmarshal(snapshot, &s); err != nil {
 		return fmt.Errorf("restoring %s: %w", m.Subject(), err)
 	}
@@ -281,10 +278,8 @@ func (m *Machine) Restore(snapshot []byte) error {
 		return fmt.Errorf("restoring %s: the snapshot is damaged", m.Subject())
 	}
 
-	s.Epoch += s.Base
-	s.First += s.Base
 	s.outage.view = m.view
-	m.s = s.state
+	m.s = s
 	return nil
 }
 
@@ -314,7 +309,7 @@ func (m *Machine) Current() Notice {
 	if n.Inferred != nil {
 		n.DomainCount = m.countDomains(slices.Concat(append(slices.Collect(maps.Values(n.Inferred)), o.Services)...))
 	}
-	n.Alert = api.AlertID{Cluster: m.roster.Cluster, Subject: n.Subject, Epoch: n.Epoch, Repeat: o.Repeats}
+	n.Alert = api.AlertID{Cluster: m.roster.Cluster, Subject: n.Subject, Epoch: n.Epoch}
 	return n
 }
 

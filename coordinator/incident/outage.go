@@ -32,7 +32,6 @@ type outage struct {
 
 	// These fields describe the newest epoch, which lasts from one opening to one close.
 	Epoch   uint64
-	Repeats int               // see api.AlertID; only an incident from version 0.2.0 has any
 	State   api.IncidentState // "" before the first incident
 	Level   api.Level
 	Onset   time.Time // the first failure

@@ -92,7 +92,7 @@ type Event struct {
 	Alert     api.AlertID    `json:"alert"`              // its key has at most 250 bytes
 	Revision  string         `json:"revision,omitempty"` // empty if the alert is never updated
 	Incident  string         `json:"incident,omitempty"` // ID of the incident, if there is one
-	Title     string         `json:"title,omitempty"`    // as in wording.Notification; empty in an event of version 0.2.0
+	Title     string         `json:"title,omitempty"`    // as in wording.Notification
 	Summary   string         `json:"summary"`            // one line
 	Body      []string       `json:"body,omitempty"`     // paragraphs
 	Severity  Severity       `json:"severity"`

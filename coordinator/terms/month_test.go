@@ -78,7 +78,7 @@ func TestAnOutsideProviderCostsNoMinute(t *testing.T) {
 	if a := evaluateTenMinutes(t, s, ticket, probes.Lost); a.Unknown != 10 {
 		t.Errorf("the only one loses mail, and a ticket names it: %d minutes are unknown", a.Unknown)
 	}
-	if a := evaluateTenMinutes(t, s, nil, probes.Lost); a.Down != 10 || a.Charges[0].Shared != 10 || a.Charges[0].Due != "" {
+	if a := evaluateTenMinutes(t, s, nil, probes.Lost); a.Down != 9 || a.Charges[0].Shared != 9 || a.Charges[0].Due != "" {
 		t.Errorf("mail is lost, and nobody is named: %+v", a)
 	}
 }

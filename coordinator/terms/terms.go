@@ -122,10 +122,8 @@ func (l Log) Eras(service string) (eras []timeline.Era) {
 			era.Voters = append(era.Voters, g.Name)
 		}
 
-		// In version 0.2.0, only the outages of domains that were slowed down were inferred.
-		takesTurns := s.Path != nil && (s.HasPace() || era.Interval > t.Roster.IntervalOf())
 		for _, other := range t.Roster.Services {
-			if !takesTurns || other.Name == service || other.Path == nil {
+			if s.Path == nil || other.Name == service || other.Path == nil {
 				continue
 			}
 			if other.Provider == s.Provider && other.Path.Direction == s.Path.Direction {

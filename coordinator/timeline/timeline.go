@@ -279,33 +279,25 @@ func (b *builder) addLane(lane int, l Lane, count *wire.Count) api.RouteMinutes 
 
 		add := func(first, last int64) {
 			end := min(last+stands, next)
-			if state != Unknown && era.Service.HasPace() {
+			if state != Unknown {
 				b.due = append(b.due, last+era.Interval.Milliseconds())
 			}
-			if state == Up && era.Service.HasPace() {
+			if state == Up {
 				end = min(end, b.nextBlindness(last))
 			}
 			if end <= max(first, b.from) {
 				return
 			}
 
-			// A failure stands as downtime only as far as it was seen. Version 0.2.0 sent so often that it
-			// let one stand until the next canary, and its months keep their figures.
+			// A failure stands as downtime only as far as it was seen.
 			failedUntil := end
-			switch {
-			case state != Down:
-			case era.Service.HasPace() && !(end == next && failsAgain):
+			if state == Down && !(end == next && failsAgain) {
 				failedUntil = last
-			default:
-				failedUntil = min(end, b.endOfDowntime(last))
 			}
 
-			sums[state] += end - max(first, b.from)
-			if era.Service.HasPace() {
-				unseen := end - max(failedUntil, first, b.from)
-				sums[state] -= unseen
-				sums[Degraded] += unseen
-			}
+			unseen := end - max(failedUntil, first, b.from)
+			sums[state] += end - max(first, b.from) - unseen
+			sums[Degraded] += unseen
 			b.changes = append(b.changes, change{first, lane, state})
 			if failedUntil < end {
 				b.changes = append(b.changes, change{max(first, failedUntil), lane, Degraded})
@@ -328,18 +320,6 @@ func (b *builder) addLane(lane int, l Lane, count *wire.Count) api.RouteMinutes 
 	m.Up = minutes(sums[Down]+sums[Degraded]+sums[Up]) - m.Down - m.Degraded
 	m.Unknown = minutes(b.to-b.from) - m.Up - m.Degraded - m.Down
 	return m
-}
-
-// endOfDowntime returns when the recorded downtime ended in which a canary was sent, or else b.to. The
-// canary's failure does not stand beyond that, so the spans agree with the incident.
-func (b *builder) endOfDowntime(sent int64) int64 {
-	const slack = 1000 // votes and canaries round their times differently
-	for _, m := range b.marks {
-		if m.kind == certified && m.from-slack <= sent && sent <= m.to+slack {
-			return m.to
-		}
-	}
-	return b.to
 }
 
 // sweep goes through the changes, and judges the time between each two.

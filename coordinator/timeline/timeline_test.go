@@ -57,7 +57,7 @@ func TestCanariesAlone(t *testing.T) {
 		".xxl?.    ..",
 		"..xl?.    ..",
 		"......     x")
-	if got, want := show(in), "..xl?..???.."; got != want {
+	if got, want := show(in), "..ll?..???.."; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
@@ -76,7 +76,7 @@ func TestAnIncidentDecidesItsTime(t *testing.T) {
 	// Its coordinators have missed the end.
 	missed := in
 	missed.Lanes = draw("..xxxxx.xx..").Lanes
-	if got, want := show(missed), ".xxxxxx.x?.."; got != want {
+	if got, want := show(missed), ".xxxxxl.x?.."; got != want {
 		t.Errorf("with later failures:\ngot  %s\nwant %s", got, want)
 	}
 
@@ -122,7 +122,7 @@ func TestAConfirmationEndsAFailureButIsNotCounted(t *testing.T) {
 	in.Eras[0].Interval = 10 * time.Minute
 	in.Lanes = Summarize([]Canary{{Region: "r0", Sent: start, Outcome: probes.Failed}, {Region: "r0", Sent: minute(1), Outcome: probes.Delivered, Confirm: true}}, time.Second)
 
-	if got, count := show(in), Build(in).Count; got != "x........." || count != (wire.Count{Sent: 1, Failed: 1}) {
+	if got, count := show(in), Build(in).Count; got != "l........." || count != (wire.Count{Sent: 1, Failed: 1}) {
 		t.Errorf("%s, %+v", got, count)
 	}
 }

@@ -16,7 +16,7 @@ type period struct{ from, to int64 }
 const missedTurns = 2
 
 // markUntested finds the times in which no lane had a result for longer than missedTurns explains. The last
-// result before such a time stands for one interval. Months of version 0.2.0 keep their figures.
+// result before such a time stands for one interval.
 func (b *builder) markUntested() {
 	slices.Sort(b.due)
 	var reach int64 // all before it is done

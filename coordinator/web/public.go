@@ -89,7 +89,7 @@ func newPublicView(source Source, opt Options, domain string) (publicView, error
 		Starting:   st.Starting,
 		NotWatched: st.NotWatched,
 	}
-	if domain != "" { // a monitor of release 0.2 bears the name of its first domain
+	if domain != "" {
 		v.ID = domain
 		v.URL += "domains/" + domain + "/"
 	}

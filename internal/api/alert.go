@@ -23,16 +23,13 @@ type AlertID struct {
 	Subject Subject `json:"subject"`
 	Epoch   uint64  `json:"epoch"`
 
-	// Repeat is how often the epoch was announced before, and closed without proof.
-	Repeat int `json:"repeat,omitempty"`
-
 	// Page counts the epoch's pages from 0. Each is an alert of its own, because PagerDuty
 	// wakes nobody for an update of an acknowledged alert.
 	Page int `json:"page,omitempty"`
 }
 
 // Key returns the key by which destinations merge the alert's events:
-// "mailquorum/CLUSTER/[page-2/][again-1/]SUBJECT/EPOCH". It counts pages from 1, as people do.
+// "mailquorum/CLUSTER/[page-2/]SUBJECT/EPOCH". It counts pages from 1, as people do.
 //
 // Alerts of SubjectUnconfirmed have no EPOCH. Their sender is cut off, so the others must be able to
 // resolve them without knowing it.
@@ -45,9 +42,6 @@ func (a AlertID) Key() string {
 	if a.Page > 0 {
 		key += fmt.Sprintf("page-%d/", a.Page+1)
 	}
-	if a.Repeat > 0 {
-		key += fmt.Sprintf("again-%d/", a.Repeat)
-	}
 	return key + IncidentID(a.Subject, a.Epoch)
 }
 
@@ -57,13 +51,12 @@ func (a AlertID) WithPage(page int) AlertID {
 	return a
 }
 
-// Compare orders alerts by cluster, subject, epoch, repetition and page. It returns -1, 0 or 1.
+// Compare orders alerts by cluster, subject, epoch and page. It returns -1, 0 or 1.
 func (a AlertID) Compare(b AlertID) int {
 	return cmp.Or(
 		cmp.Compare(a.Cluster, b.Cluster),
 		cmp.Compare(a.Subject, b.Subject),
 		cmp.Compare(a.Epoch, b.Epoch),
-		cmp.Compare(a.Repeat, b.Repeat),
 		cmp.Compare(a.Page, b.Page),
 	)
 }
@@ -74,7 +67,6 @@ func (a AlertID) ToWire() wire.Alert {
 		Cluster: a.Cluster,
 		Subject: string(a.Subject),
 		Epoch:   a.Epoch,
-		Repeat:  uint16(a.Repeat),
 		Page:    uint16(a.Page),
 	}
 }
@@ -85,7 +77,6 @@ func AlertFromWire(w wire.Alert) AlertID {
 		Cluster: w.Cluster,
 		Subject: Subject(w.Subject),
 		Epoch:   w.Epoch,
-		Repeat:  int(w.Repeat),
 		Page:    int(w.Page),
 	}
 }

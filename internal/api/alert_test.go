@@ -7,8 +7,6 @@ func TestAlertKeys(t *testing.T) {
 	for want, id := range map[string]AlertID{
 		"mailquorum/acme/delivery/mimecast/12":                {},
 		"mailquorum/acme/page-2/delivery/mimecast/12":         {Page: 1},
-		"mailquorum/acme/again-1/delivery/mimecast/12":        {Repeat: 1},
-		"mailquorum/acme/page-3/again-1/delivery/mimecast/12": {Page: 2, Repeat: 1},
 	} {
 		id.Cluster = "acme"
 		id.Subject = NewSubject(SubjectDelivery, "mimecast")

@@ -48,8 +48,7 @@ type Slot struct {
 	Mail Mail      `json:"mail"`
 }
 
-// Lookup is a canary in trouble, as one provider's support can find it in its logs. Canaries of 0.2.0 have
-// no addresses and no Message-ID.
+// Lookup is a canary in trouble, as one provider's support can find it in its logs.
 type Lookup struct {
 	Party   roster.Party  `json:"party"`
 	Service string        `json:"service"`

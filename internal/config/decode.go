@@ -72,33 +72,9 @@ func (d *document) decode(v any) bool {
 	case len(docs) > 1:
 		return d.reject(nodePosition(docs[1].Body), "a file may hold only one YAML document: remove the --- before this line")
 	}
-	if at, found := findFormerField(docs[0].Body); found {
-		return d.reject(at, "this is a file of mailquorum 0.1, whose format is no longer supported. Move it away and run `mailquorum init`, "+
-			"or rewrite it with `mailquorum config example` as a model")
-	}
 
 	d.decodeValue(docs[0].Body, reflect.ValueOf(v).Elem(), "")
 	return true
-}
-
-// findFormerField returns the position of a top-level field that only files of release 0.1 have.
-func findFormerField(root ast.Node) (position, bool) {
-	mapping, ok := root.(*ast.MappingNode)
-	if !ok {
-		return position{}, false
-	}
-
-	for _, pair := range mapping.Values {
-		switch pair.Key.GetToken().Value {
-		case "mailboxes", "roster", "node", "cluster", "joined", "pages":
-			return nodePosition(pair.Key), true
-		case "accounts":
-			if pair.Value.Type() == ast.SequenceType {
-				return nodePosition(pair.Key), true
-			}
-		}
-	}
-	return position{}, false
 }
 
 // secretFieldName matches the fields in which people might try to write a secret.

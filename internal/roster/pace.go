@@ -84,9 +84,6 @@ func (s Service) TurnRoutes() int {
 	return len(s.Routes)
 }
 
-// HasPace reports whether the service has an Interval and Routes. One in a roster of version 0.2.0 has not.
-func (s Service) HasPace() bool { return s.Interval > 0 }
-
 // Senders returns the indexes in Regions of the regions that take turns at a service. Unlike
 // VotingRegions, that includes those that are joining.
 func (r *Roster) Senders(s Service) (regions []int) {
@@ -99,11 +96,11 @@ func (r *Roster) Senders(s Service) (regions []int) {
 }
 
 // IntervalOf returns the longest time between two scheduled canaries of any of the services, and at least
-// Timing.Interval. In a roster of version 0.2.0, that is the interval of each route in each region.
+// Timing.Interval.
 func (r *Roster) IntervalOf(services ...string) time.Duration {
 	interval := cmp.Or(r.Timing.Interval, DefaultInterval)
 	if len(services) == 1 {
-		if s, _ := r.Service(services[0]); s.HasPace() {
+		if s, _ := r.Service(services[0]); s.Interval > 0 {
 			return s.Interval
 		}
 	}
@@ -111,9 +108,6 @@ func (r *Roster) IntervalOf(services ...string) time.Duration {
 	for _, name := range services {
 		s, _ := r.Service(name)
 		interval = max(interval, s.Interval)
-		for _, p := range s.FormerPaces {
-			interval = max(interval, p.Interval)
-		}
 	}
 	return interval
 }
@@ -127,10 +121,7 @@ func (r *Roster) TurnOf(service string) time.Duration {
 // PeriodOf returns the time between two scheduled canaries of one region on one route of a service.
 func (r *Roster) PeriodOf(service string) time.Duration {
 	s, _ := r.Service(service)
-	if !s.HasPace() {
-		return r.IntervalOf(service)
-	}
-	return s.Interval * time.Duration(len(r.Senders(s))*s.TurnRoutes())
+	return r.IntervalOf(service) * time.Duration(max(1, len(r.Senders(s))*s.TurnRoutes()))
 }
 
 // Groups sorts the services into groups, as indexes into Services. The services of a group differ only in

@@ -131,15 +131,6 @@ type Service struct {
 	// Credentials holds each region's credential domain. Regions that share a login of the
 	// service's routes are in the same one, and so are all that it does not list.
 	Credentials map[string]string `json:"credentials,omitempty"`
-
-	// FormerPaces holds the routes that a roster of version 0.2.0 slowed down. The history needs them to
-	// give the same figures for past months.
-	FormerPaces map[string]FormerPace `json:"paces,omitempty"`
-}
-
-// FormerPace is how often each region sent on a route in version 0.2.0.
-type FormerPace struct {
-	Interval time.Duration `json:"interval"`
 }
 
 // IsOf reports whether people mean the service by a name: its own, or that of its domain.

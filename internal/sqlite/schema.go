@@ -12,9 +12,8 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 )
 
-// Schema lists the steps that build a database, each as SQL statements that end in ";\n". A database
-// of version n has had the first n steps. To change a table, append a step: a released step never
-// changes.
+// Schema lists the steps that build a database, each as SQL statements that end in ";\n". To change a
+// table, append a step: a released step never changes.
 type Schema []string
 
 // commonTables are part of every file. Each has at most one row. For boot see NextBoot. The row of
@@ -24,20 +23,23 @@ CREATE TABLE boot (id INTEGER PRIMARY KEY, value INTEGER NOT NULL, crc INTEGER N
 CREATE TABLE version (id INTEGER PRIMARY KEY, value INTEGER NOT NULL, crc INTEGER NOT NULL) STRICT;
 `
 
-// maxVersion separates versions from the checksums that 0.1.0 stored in their place.
-const maxVersion = 1<<16 - 1
+// retiredVersions is how many version numbers belong to schemas that were given up. They are never
+// used again, so that such a database is refused, and not mistaken for a damaged one.
+const retiredVersions = 2
 
-// CheckVersion returns ErrVersion if a database of that version cannot be migrated to the schema.
-// remedy tells people how to get a new database instead.
-func (s Schema) CheckVersion(found int64, remedy string) error {
+// VersionAfter returns the version of a database that has had so many steps.
+func VersionAfter(steps int) int { return retiredVersions + steps }
+
+// StepsDone returns how many steps a database of that version has had. A new database has version 0.
+// It returns ErrVersion if the schema does not know the version. remedy tells people how to get a new database.
+func (s Schema) StepsDone(version int64, remedy string) (int, error) {
 	switch {
-	case found > maxVersion:
-		return fmt.Errorf("%w: 0.1.0, whose databases cannot be upgraded. It is unchanged: %s", ErrVersion, remedy)
-	case found > int64(len(s)):
-		return fmt.Errorf("%w: a newer one (schema %d, and this version knows %d). It is unchanged: install that version again, or %s",
-			ErrVersion, found, len(s), remedy)
+	case version == 0:
+		return 0, nil
+	case version <= retiredVersions || version > int64(VersionAfter(len(s))):
+		return 0, fmt.Errorf("%w and was left unchanged: either install that version again, or %s", ErrVersion, remedy)
 	}
-	return nil
+	return int(version - retiredVersions), nil
 }
 
 // querier is a pool or a transaction.
@@ -45,25 +47,25 @@ type querier interface {
 	QueryRow(query string, args ...any) *sql.Row
 }
 
-// readVersion returns a file's version, which is 0 if it is new. It returns ErrVersion if the
-// schema does not know the version, and ErrCorrupt if the version is damaged.
-func (s Schema) readVersion(db querier) (int64, error) {
-	const remedy = "move it away, and mailquorum creates a new one"
+// readStepsDone returns how many steps a file has had. It returns ErrVersion if the schema does not
+// know its version, and ErrCorrupt if the version is damaged.
+func (s Schema) readStepsDone(db querier) (int, error) {
+	const remedy = "move the file away to start with an empty one"
 
 	var version, crc int64
 	err := db.QueryRow(`SELECT value, crc FROM version`).Scan(&version, &crc)
 	if err == nil && crc == Sum(version) {
-		return version, s.CheckVersion(version, remedy)
+		return s.StepsDone(version, remedy)
 	}
 	if errors.Is(Classify(err), ErrUnwritable) || errors.Is(Classify(err), ErrLocked) {
 		return 0, err
 	}
 
-	// The header tells a new file and one of 0.1.0, which lack the table, from a damaged one.
+	// The header tells whether a file without that row is new, of another version, or damaged.
 	if err := db.QueryRow(`PRAGMA user_version`).Scan(&version); err != nil || version == 0 {
 		return 0, err
 	}
-	if err := s.CheckVersion(version, remedy); err != nil {
+	if _, err := s.StepsDone(version, remedy); err != nil {
 		return 0, err
 	}
 	return 0, fmt.Errorf("%w: its version cannot be read", ErrCorrupt)
@@ -78,7 +80,7 @@ func (s Schema) refuseOtherVersion(path string) error {
 	}
 	defer db.Close()
 
-	if _, err := s.readVersion(db); errors.Is(err, ErrVersion) {
+	if _, err := s.readStepsDone(db); errors.Is(err, ErrVersion) {
 		return err
 	}
 	return nil
@@ -92,42 +94,43 @@ func (s Schema) migrate(db *sql.DB) error {
 	}
 	defer func() { _ = tx.Rollback() }() // does nothing after Commit
 
-	version, err := s.readVersion(tx)
+	done, err := s.readStepsDone(tx)
 	if err != nil {
 		return err
 	}
-	if version > 0 {
-		if err := s[:version].checkColumns(tx); err != nil {
+	if done > 0 {
+		if err := s[:done].checkColumns(tx); err != nil {
 			return err
 		}
 	}
-	if version == int64(len(s)) {
+	if done == len(s) {
 		return nil
 	}
 
-	if err := s.applySteps(tx, int(version)); err != nil {
+	if err := s.applySteps(tx, done); err != nil {
 		return err
 	}
 	return tx.Commit()
 }
 
-// applySteps applies the steps after a version, and records the new version.
-func (s Schema) applySteps(tx *sql.Tx, version int) error {
-	if version == 0 {
+// applySteps applies the steps after those that are done, and records the new version.
+func (s Schema) applySteps(tx *sql.Tx, done int) error {
+	if done == 0 {
 		if _, err := tx.Exec(commonTables); err != nil {
 			return err
 		}
 	}
-	for i := version; i < len(s); i++ {
+	for i := done; i < len(s); i++ {
 		if _, err := tx.Exec(s[i]); err != nil {
 			return fmt.Errorf("applying step %d of the schema: %w", i+1, err)
 		}
 	}
 
-	if _, err := tx.Exec(`REPLACE INTO version VALUES (1, ?, ?)`, len(s), Sum(len(s))); err != nil {
+	version := VersionAfter(len(s))
+	if _, err := tx.Exec(`REPLACE INTO version VALUES (1, ?, ?)`, version, Sum(version)); err != nil {
 		return err
 	}
-	_, err := tx.Exec(fmt.Sprintf("PRAGMA user_version = %d", len(s)))
+	_, err := tx.Exec(fmt.Sprintf("PRAGMA user_version = %d", version))
 	return err
 }
 

@@ -146,20 +146,26 @@ func copyAsKilled(t *testing.T, path, statement string) string {
 
 func TestAnotherVersionIsLeftUntouched(t *testing.T) {
 	newer := Schema{schema[0], addColumn}
-	const makeOld = `DROP TABLE version; PRAGMA user_version = 106187957`
+	withVersion := func(n int) string {
+		statement := fmt.Sprintf(`UPDATE version SET value = %d, crc = %d; PRAGMA user_version = %[1]d; %[3]s`, n, Sum(n), addColumn)
+		return copyAsKilled(t, createWithRow(t, schema), statement)
+	}
+	const checksumForVersion = `DROP TABLE version; PRAGMA user_version = 106187957`
 
-	for name, c := range map[string]struct{ path, want string }{
-		"newer":         {createWithRow(t, newer), "install that version again"},
-		"newer, killed": {copyAsKilled(t, createWithRow(t, newer), `DELETE FROM item`), "install that version again"},
-		"0.1.0, killed": {copyAsKilled(t, createWithRow(t, schema), makeOld), "0.1.0"},
+	for name, path := range map[string]string{
+		"newer":                 createWithRow(t, newer),
+		"newer, killed":         copyAsKilled(t, createWithRow(t, newer), `DELETE FROM item`),
+		"release 0.1":           copyAsKilled(t, createWithRow(t, schema), checksumForVersion),
+		"0.2 or 0.3, version 1": withVersion(1),
+		"0.2 or 0.3, version 2": withVersion(2),
 	} {
-		before := readFiles(t, c.path)
+		before := readFiles(t, path)
 
-		_, err := OpenOrDefer(c.path, schema)
-		if !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), c.want) {
+		_, err := OpenOrDefer(path, schema)
+		if !errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), "install that version again, or move the file away") {
 			t.Errorf("%s: %v", name, err)
 		}
-		if !maps.Equal(readFiles(t, c.path), before) {
+		if !maps.Equal(readFiles(t, path), before) {
 			t.Errorf("%s: the files have changed", name)
 		}
 	}
@@ -167,7 +173,7 @@ func TestAnotherVersionIsLeftUntouched(t *testing.T) {
 
 // A node refuses a newer version until somebody acts, so damage must not look like one.
 func TestADamagedVersionIsNotANewerOne(t *testing.T) {
-	path := copyAsKilled(t, createWithRow(t, schema), `UPDATE version SET value = value | 2`)
+	path := copyAsKilled(t, createWithRow(t, schema), `UPDATE version SET value = value | 4`)
 	if _, err := Open(path, schema); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("got %v, want ErrCorrupt", err)
 	}

@@ -99,7 +99,7 @@ type Receipt struct {
 	Revision    string `cbor:"9,keyasint,omitempty"`  // of an alert that can be updated
 	Title       uint32 `cbor:"10,keyasint,omitempty"` // CRC-32 of the summary
 
-	Alert Alert `cbor:"11,keyasint"` // field 1 was its key, until 0.1.0
+	Alert Alert `cbor:"11,keyasint"`
 }
 
 // Alert identifies the alert of a receipt. The fields are those of api.AlertID.
@@ -107,7 +107,6 @@ type Alert struct {
 	Cluster string `cbor:"1,keyasint"`
 	Subject string `cbor:"2,keyasint"`
 	Epoch   uint64 `cbor:"3,keyasint"`
-	Repeat  uint16 `cbor:"4,keyasint,omitempty"`
 	Page    uint16 `cbor:"5,keyasint,omitempty"`
 }
 
@@ -146,7 +145,7 @@ func NewRetained(r *roster.Roster, e Envelope, raw []byte) (Retained, error) {
 // stay. Earlier incidents are over and need no page.
 func (r Receipt) toRetained(coordinator string, raw []byte) Retained {
 	a := r.Alert
-	series := fmt.Sprintf("%q/%q/%d/%d", a.Cluster, a.Subject, a.Repeat, a.Page)
+	series := fmt.Sprintf("%q/%q/%d", a.Cluster, a.Subject, a.Page)
 
 	sent := int64(0)
 	if r.State == 3 {

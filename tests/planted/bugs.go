@@ -133,22 +133,6 @@ var otherBugs = []bug{
 		run:      "^TestALongOutageResolvesItsSecondPage$",
 	},
 	{
-		name:     "a column changes without a step of the schema",
-		file:     "agent/journal/journal.go",
-		old:      `name TEXT NOT NULL, detail BLOB`,
-		new:      `name TEXT NOT NULL, detail ANY`,
-		packages: "./agent/journal",
-		run:      "^TestStoredFiles$",
-	},
-	{
-		name:     "an index changes without a step of the schema",
-		file:     "coordinator/store/table.go",
-		old:      `ON entry (closed);`,
-		new:      `ON entry (closed, kind);`,
-		packages: "./coordinator/store",
-		run:      "^TestStoredFiles$",
-	},
-	{
 		name:     "a writer opens a file whose schema it does not know",
 		file:     "internal/sqlite/sqlite.go",
 		old:      `d.schema.refuseOtherVersion(d.path); err != nil`,

@@ -24,7 +24,7 @@ const (
 	nearTag = "mq1-0123456789abcdefghijklmnop-0123456789abcdefghijklmno "
 )
 
-// SlowBounce returns a bounce without a tag, which took 37 seconds of CPU time in version 0.2.0.
+// SlowBounce returns a bounce without a tag, which once took 37 seconds of CPU time.
 func SlowBounce() []byte {
 	recipients := strings.Repeat("X-Failed-Recipients: "+strings.Repeat("a", 900)+"b\r\n", 95)
 	return []byte(mailer + recipients + "\r\n" + strings.Repeat(strings.Repeat("a", 990)+"\r\n", 33))

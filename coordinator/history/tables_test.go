@@ -2,19 +2,12 @@ package history
 
 import (
 	"errors"
-	"log/slog"
 	"testing"
 	"time"
 
 	"mailquorum/internal/sqlite"
-	"mailquorum/internal/testing/dbtest"
 	"mailquorum/probes"
 )
-
-func TestStoredFiles(t *testing.T) {
-	open := func(path string) (*History, error) { return Open(path, slog.New(slog.DiscardHandler)) }
-	dbtest.Database[*History]{Open: open, Fill: fillTables, Read: readTables}.TestStoredFiles(t)
-}
 
 func fillTables(t *testing.T, h *History) {
 	f := newFleet()
