@@ -182,7 +182,7 @@ func writeServiceDetails(w io.Writer, s api.Status, d api.Domain, all bool) {
 			fmt.Fprintf(w, "\n%s: %s. This concerns the monitor's own account, but it can hide an outage.\n", name, v.Account)
 		}
 
-		if v.Waits != "" || v.State == api.Recovering && v.Incident != "" {
+		if v.State == api.Recovering && v.Incident != "" {
 			waits := cmp.Or(v.Waits, "waiting for the regions to confirm the recovery")
 			fmt.Fprintf(w, "\n%s is flowing again. %s stays open, %s.\n", name, v.Incident, waits)
 		}
@@ -192,7 +192,7 @@ func writeServiceDetails(w io.Writer, s api.Status, d api.Domain, all bool) {
 		case v.State == api.Regional: // the vote says why no alert is sent
 			fmt.Fprintf(w, "\n%s:\n%s\n", name, strings.TrimRight(v.VoteTable, "\n"))
 		case s.Starting:
-		case all, !delivers, slices.Contains(v.Warnings, api.WarningUntested):
+		case all, !delivers:
 			writeSights(w, s.Now, v)
 		}
 	}

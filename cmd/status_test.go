@@ -88,6 +88,7 @@ func TestStatusByDomain(t *testing.T) {
 			const fault = "its resolver does not answer"
 			st.Nodes = []api.Node{{Name: "us", Region: "us", Fresh: true, Troubles: []api.Trouble{{Text: fault, Since: st.Now}}}}
 			st.Services[0].Regions[1].Fault = fault
+			st.Services[0].State = api.NotConfirmed
 		}},
 		{"recovering", 1, func(st *api.Status) {
 			holdIncoming(st, 0)

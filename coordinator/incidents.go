@@ -31,6 +31,7 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 		in.DomainNames = n.DomainNames
 	}
 	in.Scope = n.Scope
+	in.Unaffected = n.Unaffected
 	in.Downtime = n.Downtime
 	in.Recovering = n.Recovered
 	if suspects := namedParties(n); suspects != nil {

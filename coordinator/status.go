@@ -156,7 +156,7 @@ func (d *decider) serviceStatus(s roster.Service, incidents []api.Incident) api.
 			current = in
 			out.Incident = in.ID
 			out.Waits = m.WaitingReason()
-			if out.State != api.Recovering {
+			if out.State != api.Recovering && out.State != api.NotConfirmed {
 				_, out.Symptom = m.ServiceState(s.Name)
 			}
 		}
@@ -164,6 +164,9 @@ func (d *decider) serviceStatus(s roster.Service, incidents []api.Incident) api.
 
 	if out.IsFailing() {
 		d.addTrouble(&out, m, current)
+	}
+	if out.State == api.NotConfirmed {
+		out.Onset, _ = m.LacksEvidence(s.Name)
 	}
 	return out
 }
@@ -235,13 +238,10 @@ func effectOf(cause vote.Vote) api.Effect {
 	return api.EffectFailing
 }
 
-// findHostFault returns the fault of a region's own host that hinders the mail of a path, or "". path may be nil.
+// findHostFault describes the fault of a region's own host that hinders the mail of a path, or returns "".
 func findHostFault(b verdict.Ballot, path *roster.Path) string {
-	endsAtRegions := path != nil && path.Crossed()&path.OfKind(roster.Monitor) != 0
-	for _, f := range b.Faults {
-		if f.Part == wire.Path || f.Part == wire.Port && endsAtRegions {
-			return f.Public()
-		}
+	if f := b.HostFault(path); f != nil {
+		return f.Public()
 	}
 	return ""
 }
@@ -267,10 +267,24 @@ func (d *decider) deriveState(now time.Time, m *incident.Machine, service string
 	switch {
 	case state != api.Down && v.IsBlind() && m.HasBlindAlert(service):
 		return api.Blind
-	case state != "":
+	case state == api.Down, state == api.Degraded:
 		return state
 	}
 
+	if _, lacks := m.LacksEvidence(service); lacks {
+		return api.NotConfirmed
+	}
+
+	state = cmp.Or(state, d.stateOfVerdict(now, v))
+	s, _ := d.Node.Roster.Service(service)
+	if state != api.Unknown && state != api.Blind && v.CanTellNow(s.Path) < v.Q {
+		return api.NotConfirmed
+	}
+	return state
+}
+
+// stateOfVerdict returns the state of a service that has no part in an incident.
+func (d *decider) stateOfVerdict(now time.Time, v *verdict.Verdict) api.State {
 	isSuspicious := func(b *verdict.Ballot) bool { return b.Vote.IsSuspicious() }
 	switch v.State {
 	case verdict.Up:

@@ -72,7 +72,7 @@ func (m *Machine) deliveryFacts(leading []string) wording.DeliveryTrouble {
 	var hit []string
 	for _, x := range o.Members {
 		if x.Level == "" {
-			if m.isWatched(x.Service) && o.hasRecovered(x) {
+			if m.isWatched(x.Service) && (o.worstLevel() == "" || o.isConfirmed(x.Service)) {
 				t.Recovered = append(t.Recovered, o.faultOf(x))
 			}
 			continue
@@ -91,7 +91,7 @@ func (m *Machine) deliveryFacts(leading []string) wording.DeliveryTrouble {
 	}
 
 	t.Removed = m.flowsOf(slices.DeleteFunc(slices.Clone(o.Services), m.isWatched))
-	t.Working = workingDirections(o, hit)
+	t.Working, t.Unconfirmed = o.describeOtherMail()
 	t.Changes = changeTexts(m.view, hit)
 	return t
 }
@@ -224,31 +224,6 @@ func (w *view) toldFaults(scope []api.Scope) (faults []wording.MailFault) {
 		faults = append(faults, wording.MailFault{MailFlow: w.flowOf(s.Service), Level: s.Level, Suspects: s.Suspects, Regions: s.Regions, Routes: s.Routes})
 	}
 	return faults
-}
-
-// hasRecovered reports whether mail of a member has arrived since the newest downtime of any member began.
-func (o *outage) hasRecovered(x *member) bool {
-	arrived := o.verdict(x.Service).Arrived
-	return o.worstLevel() == "" || !slices.ContainsFunc(o.Downtime, func(d api.Downtime) bool { return arrived.Before(d.From) })
-}
-
-// workingDirections returns the directions in which all mail of these services' domains works.
-func workingDirections(o *outage, hit []string) (working []roster.Direction) {
-	siblings := o.siblingsOf(hit)
-	for _, direction := range []roster.Direction{roster.Inbound, roster.Outbound, roster.Internal} {
-		ofDirection := slices.DeleteFunc(slices.Clone(siblings), func(s string) bool { return o.flowOf(s).Direction != direction })
-		isInDoubt := slices.ContainsFunc(ofDirection, func(s string) bool { return !worksSinceOnset(o, s) })
-		if len(ofDirection) > 0 && !isInDoubt {
-			working = append(working, direction)
-		}
-	}
-	return working
-}
-
-// worksSinceOnset reports whether mail of a service that was sent during the incident has arrived in a quorum.
-func worksSinceOnset(o *outage, service string) bool {
-	v := o.verdict(service)
-	return v.Arrived.After(o.Onset) && v.Trouble() == nil && !v.IsInDoubt && o.findMember(service) == nil
 }
 
 // alertWait returns how long an outage that has not paged must last before it does, or 0.

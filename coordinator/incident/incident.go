@@ -10,6 +10,7 @@
 //	course.go    how blockages add up to a page, and how long the hold after them is
 //	outage.go    the delivery incident: its services, their downtime and their suspects
 //	downtime.go  when its services were down
+//	working.go   which other mail of its domains may be called working
 //	alert.go     what people are told about it, and who is woken
 //	episode.go   other trouble: of one region, account or route; a change; a blind monitor
 //	facts.go     what package wording needs to word the delivery incident; episode_facts.go has that for other trouble
@@ -20,6 +21,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 
@@ -72,6 +74,7 @@ type Notice struct {
 	IsPartial    bool           // this coordinator has missed a part of the incident
 
 	// As in api.Incident, but DomainCount is how many domains it affects now.
+	Unaffected  []roster.Direction
 	DomainNames map[string]string
 	DomainCount int
 

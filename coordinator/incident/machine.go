@@ -50,8 +50,9 @@ type view struct {
 	timing   roster.Timing
 	provider string
 	services []string
-	result   *verdict.Result // of the last Step; nil before the first
-	now      time.Time       // of the last Step
+	siblings map[string][]string // for each of the services, those of its domain
+	result   *verdict.Result     // of the last Step; nil before the first
+	now      time.Time           // of the last Step
 }
 
 // verdict returns that of a service at the last Step. It knows nothing of a service that the roster lacks.
@@ -83,7 +84,7 @@ func (w *view) course(service string) course {
 	}
 
 	var pagedBeside []verdict.Blockage
-	for _, sibling := range w.siblingsOf([]string{service}) {
+	for _, sibling := range w.siblings[service] {
 		if sibling != service {
 			pagedBeside = append(pagedBeside, follow(sibling, nil).paged...)
 		}
@@ -104,6 +105,7 @@ type state struct {
 // the provider, Step closes the incidents that Restore has found open.
 func NewMachine(ro *roster.Roster, provider string) *Machine {
 	w := &view{Zone: time.UTC, roster: ro, timing: ro.Timing.WithDefaults(), provider: provider, services: ro.ServicesOf(provider)}
+	w.siblings = w.groupSiblings()
 	m := &Machine{view: w}
 	m.s.outage.view = w
 	return m
@@ -297,6 +299,7 @@ func (m *Machine) Current() Notice {
 		IsPartial:    o.IsPartial,
 		Services:     slices.Clone(o.Services),
 		Scope:        o.scope(),
+		Unaffected:   o.Unaffected,
 		Pending:      o.pendingServices(),
 		Inferred:     o.inferredServices(),
 		Downtime:     slices.Clone(o.Downtime),

@@ -40,6 +40,9 @@ type outage struct {
 	Closed  time.Time // of this epoch, or while it is open, of the one before
 	Members []*member
 
+	// Of the directions that have no part in it, Unaffected are known to have worked. Disturbed have had a message fail.
+	Unaffected, Disturbed []roster.Direction
+
 	isHandedOver bool // the last epoch was closed because other suspects have begun a new outage
 }
 
@@ -194,6 +197,7 @@ func (o *outage) updateMembers() {
 	for _, x := range o.Members {
 		o.updateDue(x)
 	}
+	o.updateUnaffected()
 }
 
 // lastingLoss is the part of the mail that must be lost for a failing share to remain an outage.

@@ -150,6 +150,7 @@ func (a audience) isolate(all api.Incident) api.Incident {
 		Services:       in.Services,
 		DomainNames:    maps.Clone(in.DomainNames),
 		Scope:          in.Scope,
+		Unaffected:     in.Unaffected,
 		Downtime:       in.Downtime,
 		Provider:       in.Provider,
 		Suspects:       slices.DeleteFunc(slices.Clone(in.Suspects), isOffPath),

@@ -43,7 +43,7 @@ var customerCases = []struct {
 	{"incoming mail is held", func(customerCase) {}},
 	{"external mail is held", func(c customerCase) { c.alsoAffect(c.out) }},
 	{"all mail is held", func(c customerCase) { c.alsoAffect(c.out); c.alsoAffect(c.internal) }},
-	{"internal mail has not been tested since", func(c customerCase) { c.internal.Regions = nil }},
+	{"internal mail is not confirmed", func(c customerCase) { c.internal.State = api.NotConfirmed }},
 	{"mail is rejected", func(c customerCase) {
 		c.mx.Effect = api.EffectRejected
 		c.in.Mail = api.Mail{Sent: 9, Failed: 9}

@@ -106,7 +106,7 @@ func TestShortInterruptionRaisesNoBanner(t *testing.T) {
 	f := outage()
 	in := &f.status.Incidents[0]
 	in.Pages = 0
-	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"<h1>No lasting problem", "All Systems Operational"}, "Our test messages are arriving", "is delayed", "major_outage", "<entry>")
+	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"<h1>No lasting problem", "Status Unknown"}, "operational", "Our test messages are arriving", "is delayed", "major_outage", "<entry>")
 
 	f.updates = []api.Remark{{ID: "a", Incident: in.ID, At: f.status.Now, Text: "We know."}}
 	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"inbound is delayed", "We know."})

@@ -173,6 +173,10 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 		a.Headline = "Recovering: mail is flowing again for " + a.Affected
 		waits := cmp.Or(v.Waits, "waiting for the regions to confirm the recovery")
 		a.Detail = "The incident closes by itself. It is " + waits + "."
+	case v.State == api.NotConfirmed:
+		a.Headline = "The recovery is not confirmed for " + a.Affected
+		a.Detail = wording.ServiceName(v) + ": " + wording.NotConfirmed(v) + "."
+		return a
 	case !isOfOneDomain: // the times of one domain would mislead
 		return a
 	case v.State == api.Down && v.Extent == api.ExtentAll && !v.LastArrival.IsZero() && sinceArrival > time.Minute:

@@ -76,10 +76,12 @@ func TestPagesTellTheAlertOfARelapse(t *testing.T) {
 func TestEachStateHasAnAnswer(t *testing.T) {
 	for state, want := range map[api.State][2]string{
 		api.Up:        {"Mail is flowing", "Email works"},
-		api.Unknown:   {"There is no result yet for a and c", "We have no current measurements for a and c"},
-		api.Suspected: {"Checking a possible problem with a and c", "Email works"},
+		api.Unknown:   {"There is no result yet for a and c", "We cannot confirm that email works for a and c"},
+		api.Suspected: {"Checking a possible problem with a and c", "No lasting problem is known"},
 		api.Regional:  {"Test messages for a and c fail from some regions", "Email works"},
-		api.Blind:     {"The monitor cannot test a and c", "We have no current measurements for a and c"},
+		api.Blind:     {"The monitor cannot test a and c", "We cannot confirm that email works for a and c"},
+
+		api.NotConfirmed: {"The monitor cannot confirm that mail works for a and c", "We cannot confirm that email works for a and c"},
 	} {
 		f := fixed{status: api.Status{Services: []api.Service{{Name: "a", State: state}, {Name: "b", State: api.Up}, {Name: "c", State: state}}}}
 		wantPage(t, f, "/", want[0])

@@ -63,16 +63,35 @@ func drawCurrentPath(d api.Domain) []domainPath {
 
 // drawIncidentPaths draws the domains that an incident has affected, with the providers that it names.
 func drawIncidentPaths(all []api.Domain, in api.Incident) []domainPath {
-	domains := drawPaths(all, func(s api.Service) directionPath {
+	affected := slices.DeleteFunc(slices.Clone(all), func(d api.Domain) bool {
+		return !slices.ContainsFunc(d.Services, func(s api.Service) bool { return s.IsAffectedBy(in) })
+	})
+
+	return drawPaths(affected, func(s api.Service) directionPath {
 		switch {
 		case !s.IsAffectedBy(in):
-			return drawDirection(s, look{"dot", "not affected"}, nil)
+			return drawDirection(s, lookOfBystander(s, in), nil)
 		case len(in.DowntimeOf(s.Name)) > 0, s.State == api.Down && s.Incident == in.ID:
 			return drawDirection(s, look{"down", "affected"}, suspectsOf(in, s.Name))
 		}
 		return drawDirection(s, look{"slow", "affected"}, suspectsOf(in, s.Name))
 	})
-	return slices.DeleteFunc(domains, func(d domainPath) bool { return d.Tone == "dot" })
+}
+
+// lookOfBystander describes a service that has no part in an incident of its domain.
+func lookOfBystander(s api.Service, in api.Incident) look {
+	isOpen := in.Closed.IsZero()
+	switch {
+	case !in.IsDelivery():
+		return look{"dot", "not a part of this incident"}
+	case isOpen && s.State != api.Up && s.State != api.Regional:
+		return look{"none", wording.NotConfirmed(s)}
+	case slices.Contains(in.Unaffected, s.Direction()):
+		return look{"dot", "not affected"}
+	case isOpen:
+		return look{"dot", "working now"}
+	}
+	return look{"none", "not confirmed"}
 }
 
 // suspectsOf returns the parties that an incident names for a service now, or else for its downtime, or else at all.

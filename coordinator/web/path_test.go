@@ -59,6 +59,8 @@ func TestPagesDrawThePath(t *testing.T) {
 	s.Suspects = nil
 	in.Scope = nil
 	in.Closed = f.status.Now
+	wantPage(t, f, "/incidents/"+in.ID, "Outgoing email not confirmed "+outbound)
+	in.Unaffected = []roster.Direction{roster.Outbound}
 	wantPage(t, f, "/incidents/"+in.ID, "Incoming email affected, usually 9 s "+inbound+" Outgoing email not affected "+outbound)
 
 	s.Suspects = parties[:1]

@@ -72,7 +72,12 @@ var statuspageProgress = map[api.EventKind]string{
 }
 
 // publicStates hides trouble that no quorum has confirmed, and the monitor's own.
-var publicStates = map[api.State]api.State{api.Suspected: api.Up, api.Regional: api.Up, api.Blind: api.Unknown}
+var publicStates = map[api.State]api.State{
+	api.Suspected:    api.Up,
+	api.Regional:     api.Up,
+	api.Blind:        api.Unknown,
+	api.NotConfirmed: api.Unknown,
+}
 
 // newPublicView returns the view of a domain, or of all for "". The error is api.ErrNotFound.
 func newPublicView(source Source, opt Options, domain string) (publicView, error) {
@@ -135,7 +140,7 @@ func hidePrivateStates(st api.Status, public []api.Incident) (_ api.Status, inte
 			p.Effect = s.Effect
 			p.Extent = s.Extent
 		}
-		if s.IsFailing() && p.State == api.Up {
+		if s.State == api.Suspected || s.IsFailing() && !p.IsFailing() {
 			interrupted = append(interrupted, s.Name)
 		}
 		out.Services = append(out.Services, p)
@@ -161,7 +166,7 @@ func (v *publicView) addBanner(a audience, domains []api.Domain, isInterrupted b
 
 	for _, d := range domains {
 		for _, s := range d.Services {
-			c.Email = append(c.Email, wording.EmailOf(s, a.titleOfDomain(d), onset))
+			c.Email = append(c.Email, wording.EmailOf(s, a.titleOfDomain(d)))
 		}
 	}
 
@@ -170,6 +175,9 @@ func (v *publicView) addBanner(a audience, domains []api.Domain, isInterrupted b
 		v.State = domains[0].Worst().State
 	}
 	v.Tone = stateTones[v.State]
+	if v.State == api.Up && isInterrupted {
+		v.Tone = "none"
+	}
 	v.Title, v.Detail = c.Banner()
 }
 
@@ -181,10 +189,10 @@ func (v *publicView) addRows(a audience, domains []api.Domain, interrupted []str
 
 		isInterrupted := slices.ContainsFunc(d.Services, func(s api.Service) bool { return slices.Contains(interrupted, s.Name) })
 		switch state := d.Worst().State; {
-		case state == api.Unknown:
-			line.Text = "not known"
-		case state == api.Up && isInterrupted:
+		case isInterrupted && (state == api.Up || state == api.Unknown):
 			line.look = look{"none", "checking"}
+		case state == api.Unknown:
+			line.Text = "not confirmed"
 		}
 		v.Rows = append(v.Rows, line)
 		return &v.Rows[len(v.Rows)-1]
@@ -218,10 +226,13 @@ func (v *publicView) addDomain(a audience, d api.Domain, incidents []api.Inciden
 	v.Chart = drawLatency(lines, 1, downtimeOf(d, incidents), v.Now)
 }
 
-// publicState shows trouble only if its incident is among the public ones.
+// publicState shows trouble only if its incident is among the public ones. Until then, mail that fails is not called working.
 func publicState(s api.Service, public []api.Incident) api.State {
-	isTrouble := s.State == api.Down || s.State == api.Degraded || s.State == api.Recovering
-	if isTrouble && !slices.ContainsFunc(public, func(in api.Incident) bool { return in.ID == s.Incident }) {
+	isPublic := slices.ContainsFunc(public, func(in api.Incident) bool { return in.ID == s.Incident })
+	switch {
+	case s.IsFailing() && !isPublic:
+		return api.Unknown
+	case s.State == api.Recovering && !isPublic:
 		return api.Up
 	}
 	return cmp.Or(publicStates[s.State], s.State)
@@ -231,24 +242,33 @@ const maxPublicIncidents = 20
 
 // listEmail says how the mail that an incident affects fares now, or how it fared if the trouble is over.
 func (a audience) listEmail(in api.Incident) []wording.Email {
-	var current, past []wording.Email
-	isFailing := false
+	current := a.listCurrentEmail(in)
+	isFailing := func(e wording.Email) bool { return e.State == api.Down || e.State == api.Degraded }
+	if in.State == api.IncidentOpen && slices.ContainsFunc(current, isFailing) {
+		return current
+	}
+
+	var past []wording.Email
 	for _, d := range a.status.Domains() {
 		for _, s := range d.Services {
 			if s.IsAffectedBy(in) {
 				past = append(past, wording.PastEmailOf(s, a.titleOfDomain(d), in))
 			}
-			if s.Incident == in.ID || s.State == api.Up {
-				current = append(current, wording.EmailOf(s, a.titleOfDomain(d), in.Onset))
-				isFailing = isFailing || s.IsFailing()
+		}
+	}
+	return past
+}
+
+// listCurrentEmail says how all mail of the domains fares that an open incident affects.
+func (a audience) listCurrentEmail(in api.Incident) (list []wording.Email) {
+	for _, d := range a.status.Domains() {
+		if slices.ContainsFunc(d.Services, func(s api.Service) bool { return s.Incident == in.ID }) {
+			for _, s := range d.Services {
+				list = append(list, wording.EmailOf(s, a.titleOfDomain(d)))
 			}
 		}
 	}
-
-	if in.State == api.IncidentOpen && isFailing {
-		return current
-	}
-	return past
+	return list
 }
 
 // describeIncident names no provider. A suspect may be innocent, and an outside provider only lends us an account.

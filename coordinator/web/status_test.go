@@ -106,10 +106,6 @@ func TestDomainThatIsDownHasNoGreenRegion(t *testing.T) {
 
 func TestNothingIsGreenBesideAProblem(t *testing.T) {
 	for want, change := range map[string]func(*api.Status){
-		"its host has a problem: port 25 is closed": func(st *api.Status) {
-			st.Services[0].Regions[0].Fault = "port 25 is closed"
-			st.Services[0].Regions[1].Fault = "port 25 is closed"
-		},
 		"A test mailbox is not getting its mail.": func(st *api.Status) {
 			ticket := api.Incident{ID: "mailbox/acme/1", Subject: "mailbox/acme", Level: api.LevelMailbox, State: api.IncidentOpen}
 			ticket.Services = []string{st.Services[0].Name}

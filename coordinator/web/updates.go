@@ -57,5 +57,6 @@ func (a audience) hideOtherDomains(text string) string {
 // each public view.
 func draftUpdate(st api.Status, in api.Incident) string {
 	in = st.WithRecovery(in)
-	return wording.CustomerUpdate(audience{status: st}.listEmail(in), in, formatMinute(in.Onset, st.Now))
+	a := audience{status: st}
+	return wording.CustomerUpdate(a.listEmail(in), a.listCurrentEmail(in), in, formatMinute(in.Onset, st.Now))
 }

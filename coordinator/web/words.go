@@ -27,6 +27,8 @@ var stateTones = map[api.State]string{
 	api.Recovering: "back",
 	api.Blind:      "none",
 	api.Down:       "down",
+
+	api.NotConfirmed: "none",
 }
 
 // toneOf takes a service of api.Status.Domains. Only a healthy one is green.

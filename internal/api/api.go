@@ -34,10 +34,14 @@ const (
 	Recovering State = "recovering" // works again, mail of the outage is still awaited
 	Blind      State = "blind"      // too few regions can tell
 	Down       State = "down"       // a quorum of regions agrees
+
+	// NotConfirmed means that no trouble is proven, but neither is that mail works. Its domain has a delivery incident, and
+	// no test message has arrived since that began, or one has been overdue since. Or too few regions can tell now.
+	NotConfirmed State = "not_confirmed"
 )
 
 // States lists the states from best to worst.
-var States = []State{Up, Unknown, Suspected, Regional, Degraded, Recovering, Blind, Down}
+var States = []State{Up, Unknown, Suspected, Regional, NotConfirmed, Degraded, Recovering, Blind, Down}
 
 // CatchingUp tells people what Status.CatchingUp means.
 const CatchingUp = "This coordinator has not yet copied the past from the others, so incidents and figures may be missing."
@@ -103,7 +107,8 @@ type Service struct {
 	Symptom   string    `json:"symptom,omitempty"`  // what is wrong with its mail in that incident
 	Waits     string    `json:"waits,omitempty"`    // why a recovering incident is still open
 
-	// These describe the trouble of a service that is down or degraded.
+	// These describe the trouble of a service that is down or degraded. One that is not confirmed has the Onset of
+	// its domain's incident, if there is one.
 	Effect Effect    `json:"effect,omitempty"`
 	Extent Extent    `json:"extent,omitempty"` // empty: all of its mail
 	Onset  time.Time `json:"onset,omitzero"`   // when the first test message that failed was sent
@@ -191,6 +196,10 @@ type Incident struct {
 	Downtime []Downtime    `json:"downtime,omitempty"`
 	Pages    int           `json:"pages,omitempty"` // how often its latest epoch has woken somebody
 	Provider string        `json:"provider"`
+
+	// Unaffected are the directions that have worked throughout in the affected domains, as far as they are not among
+	// Services. Any other direction is not confirmed.
+	Unaffected []roster.Direction `json:"unaffected,omitempty"`
 
 	// Read these through DomainOfService and AffectedDomains. DomainNames has only the services whose name does not
 	// show their domain. DomainCount is the most domains that it affected, if it was inferred for some.

@@ -43,15 +43,12 @@ const (
 	ExtentMailboxes Extent = "mailboxes" // some test mailboxes get no mail, and the others do
 )
 
-// Warning is a reason to look at a service, whatever its state. Beside these constants, the Level of each of
+// Warning is a reason to look at a service, whatever its state. Beside WarningDeclared, the Level of each of
 // its open tickets is one.
 type Warning string
 
-// The warnings that have no incident.
-const (
-	WarningDeclared Warning = "declared" // a provider on its path has declared an incident
-	WarningUntested Warning = "untested" // its last test messages arrived, but too few regions can send the next
-)
+// WarningDeclared means that a provider on the service's path has declared an incident.
+const WarningDeclared Warning = "declared"
 
 // Domain is a domain as all screens show it. A single route is a domain of its own.
 type Domain struct {
@@ -124,22 +121,14 @@ func (s Service) listWarnings(tickets []Warning) (all []Warning) {
 		add(true, w)
 	}
 
-	able := 0
-	for _, g := range s.Regions {
-		if sight := s.SightOf(g); sight == SightUp || sight == SightWaiting {
-			able++
-		}
-	}
-
 	add(s.State == Up && len(s.Suspects) > 0, Warning(LevelRoute))
 	add(s.Account != "", Warning(LevelAccount))
-	add(s.State == Up && able < s.Quorum, WarningUntested)
 	add(len(s.Declared) > 0, WarningDeclared)
 	return all
 }
 
 // urgency orders states for a reader: trouble that lasts comes before trouble that ends.
-var urgency = []State{Down, Blind, Degraded, Recovering, Regional, Suspected, Unknown, Up}
+var urgency = []State{Down, Blind, Degraded, NotConfirmed, Recovering, Regional, Suspected, Unknown, Up}
 
 // compareUrgency puts the service first that a reader should see first.
 func compareUrgency(a, b Service) int {

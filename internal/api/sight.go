@@ -71,7 +71,7 @@ func (s Service) qualifyUp(g Region) Sight {
 		return SightImpaired
 	case g.FailingSince.After(g.Vote.Arrived):
 		return SightChecking
-	case s.IsFailing() && !g.Vote.Arrived.After(s.Onset):
+	case (s.IsFailing() || s.State == NotConfirmed) && !g.Vote.Arrived.After(s.Onset):
 		return SightOutdated
 	case s.IsFailing() && votesUp >= s.Quorum:
 		return SightChecking

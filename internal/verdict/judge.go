@@ -290,6 +290,7 @@ func (j *Judge) judgeTree(d *direction, samples [][]*sample, isContent bool, up 
 	}
 
 	root := cmp.Or(t.whole, t.domains[0])
+	root.latest = root.findLatest()
 	root.findAllBlockages()
 	root.findAllShares(up, &d.doubts)
 	return t
@@ -420,6 +421,7 @@ func (s *scope) verdict(now time.Time, whole *scope, suspects map[*scope]roster.
 		Ballots:   make([]Ballot, 0, s.voters.Len()),
 		IsInDoubt: s.isInDoubt,
 		Arrived:   s.arrivedInQuorum(),
+		Latest:    cmp.Or(whole, s).latest,
 		Suspects:  suspects[s],
 		Tested:    s.tested,
 		ResultDue: s.resultDue,

@@ -22,6 +22,7 @@ type scope struct {
 
 	// See Verdict.Tested. A domain has these from all its samples, also those that its group's trouble explains.
 	tested, resultDue time.Time
+	latest            Latest // only of a group, or of a domain that has none
 
 	regions   []regionState // by index in the roster; set by findRuns
 	blockages []*blockage

@@ -159,6 +159,7 @@ type Verdict struct {
 
 	IsInDoubt bool      // some canaries have failed, and follow-ups have not cleared that up yet
 	Arrived   time.Time // a quorum of regions has had mail arrive that was sent at this time or later
+	Latest    Latest
 
 	Suspects    roster.PartySet // of the service's path: one of them has caused its blockage or share
 	MXUnchanged bool            // a quorum has found the domain's MX records as they were before that

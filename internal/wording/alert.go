@@ -27,6 +27,7 @@ type DeliveryTrouble struct {
 	Affected  int         // how many domains it has affected, if that was inferred for some that All lacks
 
 	Working       []roster.Direction // of the affected domains, since the trouble began
+	Unconfirmed   []UnconfirmedMail  // their other directions, apart from those that fail
 	Changes       []string           // sentences about what has changed on their path
 	IsMXUnchanged bool
 
@@ -44,6 +45,12 @@ type DeliveryTrouble struct {
 	AlertAfter    time.Duration // how long it must last to raise an alert; 0 once it has
 
 	IsHandedOver bool // it was closed, because mail now fails at another provider
+}
+
+// UnconfirmedMail is a direction of the affected domains that is known neither to work nor to fail.
+type UnconfirmedMail struct {
+	Direction   roster.Direction
+	LastArrival time.Time // zero if none is known
 }
 
 // Headline says what fails now and where, without the last full stop. It is empty once all mail flows again.
@@ -220,10 +227,23 @@ func (t DeliveryTrouble) context() string {
 	}
 	return paragraphOf(
 		onlyIf(working != nil, Capitalize(working.kind())+" "+byNumber(len(working), "works.", "work.")),
+		t.unconfirmed(),
 		paragraphOf(t.Changes...),
 		onlyIf(t.IsMXUnchanged, "The MX records are unchanged."),
 		flowsAgain(mailFaults(t.Recovered).flows()),
 		noLongerMonitored(t.Removed))
+}
+
+// unconfirmed says which mail is not known to work.
+func (t DeliveryTrouble) unconfirmed() string {
+	const noteworthy = 3 * time.Minute // test messages are minutes apart in health too
+	var sentences []string
+	for _, m := range t.Unconfirmed {
+		silence := t.Now.Sub(m.LastArrival)
+		reason := onlyIf(!m.LastArrival.IsZero() && silence >= noteworthy, ": none has arrived for "+roughly(silence))
+		sentences = append(sentences, Capitalize(string(m.Direction))+" mail could not be confirmed"+reason+".")
+	}
+	return paragraphOf(sentences...)
 }
 
 func flowsAgain(flows MailFlows) string {
@@ -261,7 +281,11 @@ func (t DeliveryTrouble) recovering() Notification {
 
 	subject := t.subject()
 	leads := []string{subject + ": " + t.All.kind() + " is flowing again." + call, subject + ": mail is flowing again." + call}
-	return newNotification("Recovering: "+t.wholeLabel(), leads,
+	wasAffected := func(m UnconfirmedMail) bool { return slices.Contains(t.All.directions(), string(m.Direction)) }
+	if slices.ContainsFunc(t.Unconfirmed, wasAffected) {
+		leads = []string{subject + ": the recovery is not confirmed." + call}
+	}
+	return newNotification("Recovering: "+t.wholeLabel(), leads, t.unconfirmed(),
 		paragraphOf(t.course(), t.downtime()),
 		"The incident stays open until delayed mail has been delivered and new mail keeps arriving. It then closes by itself.",
 		t.Contacts.supportOf(past.firstCalls()...))

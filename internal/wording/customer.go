@@ -21,23 +21,16 @@ type Email struct {
 	State     api.State
 	Effect    api.Effect
 	Extent    api.Extent
-
-	// IsProven means that it is up, and that a test message sent during the trouble of the others has arrived.
-	IsProven bool
 }
 
-// EmailOf returns how a service fares now. title is that of its domain, or its own for a single route. onset is
-// when the trouble of its domain began, or zero.
-func EmailOf(s api.Service, title string, onset time.Time) Email {
-	hasArrivedSince := slices.ContainsFunc(s.Regions, func(g api.Region) bool { return g.Vote.Arrived.After(onset) })
-	return Email{
-		Domain:    title,
-		Direction: s.Direction(),
-		State:     s.State,
-		Effect:    s.Effect,
-		Extent:    s.Extent,
-		IsProven:  s.State == api.Up && hasArrivedSince,
-	}
+// EmailOf returns how a service fares now. title is that of its domain, or its own for a single route.
+func EmailOf(s api.Service, title string) Email {
+	return Email{Domain: title, Direction: s.Direction(), State: s.State, Effect: s.Effect, Extent: s.Extent}
+}
+
+// isUnconfirmed reports whether the mail is known neither to work nor to fail.
+func (e Email) isUnconfirmed() bool {
+	return e.State == api.NotConfirmed || e.State == api.Unknown || e.State == api.Blind
 }
 
 // PastEmailOf returns how a service fared in an incident, by its test messages. A service without any is taken
@@ -209,21 +202,49 @@ func describeEmail(list []Email, tense emailTense, withDomains bool, suffix stri
 	return sentences
 }
 
-// reassure returns a sentence about internal email, if that is proven to work in all troubled domains.
-func reassure(list []Email) []string {
-	isProven := map[string]bool{}
-	for _, e := range list {
-		if e.Direction == roster.Internal && e.IsProven {
-			isProven[e.Domain] = true
+// describeOtherEmail says which other mail of the troubled domains is not confirmed, and that internal email works if it does
+// in all of them.
+func describeOtherEmail(list []Email) (sentences []string) {
+	isTroubled := map[string]bool{}
+	for _, g := range groupEmail(list) {
+		for _, domain := range g.domains {
+			isTroubled[domain] = true
 		}
 	}
 
-	for _, g := range groupEmail(list) {
-		if slices.ContainsFunc(g.domains, func(domain string) bool { return !isProven[domain] }) {
-			return nil
+	var unconfirmed []Email
+	working := 0
+	for _, e := range list {
+		switch {
+		case !isTroubled[e.Domain]:
+		case e.isUnconfirmed():
+			unconfirmed = append(unconfirmed, e)
+		case e.Direction == roster.Internal && e.State == api.Up:
+			working++
 		}
 	}
-	return []string{"Internal email works."}
+
+	if unconfirmed != nil {
+		sentences = append(sentences, cannotConfirm(unconfirmed, "")+".")
+	}
+	if working > 0 && working == len(isTroubled) {
+		sentences = append(sentences, "Internal email works.")
+	}
+	return sentences
+}
+
+// cannotConfirm returns "We cannot confirm that outgoing email works", followed by suffix.
+func cannotConfirm(list []Email, suffix string) string {
+	var adjectives []string
+	for _, d := range api.Directions {
+		if slices.ContainsFunc(list, func(e Email) bool { return e.Direction == d }) {
+			adjectives = append(adjectives, directionAdjectives[d])
+		}
+	}
+	if len(adjectives) == len(api.Directions) {
+		adjectives = nil
+	}
+	return paragraphOf("We cannot confirm that", And(adjectives), "email works", suffix)
 }
 
 // CustomerStatus is what the top of a public view is made from.
@@ -240,7 +261,7 @@ type CustomerStatus struct {
 func (c CustomerStatus) Banner() (headline, detail string) {
 	groups := groupEmail(c.Email)
 	if len(groups) > 0 {
-		headline = strings.Join(append(describeEmail(c.Email, emailNow, c.WithDomains, ""), reassure(c.Email)...), " ")
+		headline = strings.Join(append(describeEmail(c.Email, emailNow, c.WithDomains, ""), describeOtherEmail(c.Email)...), " ")
 		switch {
 		case groups[0].isRecovering:
 			return headline, "Delayed messages may still arrive, in any order."
@@ -252,37 +273,33 @@ func (c CustomerStatus) Banner() (headline, detail string) {
 
 	var unknown []Email
 	for _, e := range c.Email {
-		if e.State == api.Unknown {
+		if e.isUnconfirmed() {
 			unknown = append(unknown, e)
 		}
 	}
 
 	switch {
-	case unknown != nil:
-		return "We have no current measurements" + c.describeUnknown(unknown) + ".", "That does not mean that email is failing."
 	case c.IsInterrupted:
 		return "No lasting problem is known.", "Some of our test messages are held up. If that lasts, we will report it here."
+	case unknown != nil:
+		return c.describeUnknown(unknown) + ".", "We have no current measurements. That does not mean that email is failing."
 	case c.IsPartial:
 		return "Email works, as far as we monitor it.", "Our test messages are arriving."
 	}
 	return "Email works.", "Our test messages are arriving."
 }
 
-// describeUnknown says which mail is not measured. It returns "" if that is all.
+// describeUnknown says which mail is not confirmed, without a full stop.
 func (c CustomerStatus) describeUnknown(unknown []Email) string {
 	if len(unknown) == len(c.Email) {
-		return ""
+		return cannotConfirm(nil, "")
 	}
 
-	var domains, adjectives []string
+	var domains []string
 	for _, e := range unknown {
 		domains = append(domains, e.Domain)
-		adjectives = append(adjectives, directionAdjectives[e.Direction])
 	}
-	if c.WithDomains {
-		return " for " + NameSome(slices.Compact(domains), "domain")
-	}
-	return " for " + And(adjectives) + " email"
+	return cannotConfirm(unknown, onlyIf(c.WithDomains, "for "+NameSome(slices.Compact(domains), "domain")))
 }
 
 // CustomerTitle names an incident by the mail that it affects: "Incoming email is delayed", or once it is over
@@ -305,14 +322,19 @@ func CustomerTitle(list []Email, withDomains, lasts bool, down time.Duration) st
 }
 
 // CustomerUpdate drafts a public update. It names no domain, and is true of each affected one. list is how their
-// mail fares now, or fared if the trouble is over. since is when that began, as "07:29 CET".
-func CustomerUpdate(list []Email, in api.Incident, since string) string {
-	list = generalize(list)
+// mail fares now, or fared if the trouble is over. current is how it fares now. since is when the trouble began, as "07:29 CET".
+func CustomerUpdate(list, current []Email, in api.Incident, since string) string {
 	loss := JudgeLoss(in).Advice
 	if in.State == api.IncidentOpen {
-		return strings.Join(slices.Concat(describeEmail(list, emailSince, false, " since "+since), reassure(list), []string{loss}), " ")
+		trouble := describeEmail(generalize(list), emailSince, false, " since "+since)
+		return strings.Join(slices.Concat(trouble, describeOtherEmail(list), []string{loss}), " ")
 	}
-	return strings.Join(append(describeEmail(list, emailPast, false, ", starting at "+since), "Email is being delivered again.", loss), " ")
+
+	recovery := "Email is being delivered again."
+	if unconfirmed := slices.DeleteFunc(slices.Clone(current), func(e Email) bool { return !e.isUnconfirmed() }); len(unconfirmed) > 0 {
+		recovery = cannotConfirm(unconfirmed, "yet") + "."
+	}
+	return strings.Join(append(describeEmail(generalize(list), emailPast, false, ", starting at "+since), recovery, loss), " ")
 }
 
 // generalize returns the list itself if all its domains fare alike. Otherwise it returns only that some email fails.

@@ -24,6 +24,8 @@ var stateLabels = map[api.State]string{
 	api.Recovering: "recovering",
 	api.Blind:      "cannot test",
 	api.Down:       "outage",
+
+	api.NotConfirmed: "not confirmed",
 }
 
 // StateLabel names a service's state in a word or two. A domain has the label of its worst service.
@@ -69,7 +71,6 @@ var warningSentences = map[api.Warning]string{
 	api.Warning(api.LevelChange):   "Its MX records, authentication results or TLS have changed.",
 	api.Warning(api.LevelAccount):  "An account of the monitor is refused, which can hide an outage.",
 	api.Warning(api.LevelRegional): "Test messages fail from some regions.",
-	api.WarningUntested:            "The last test messages arrived, but too few regions can test now.",
 }
 
 var stateSentences = map[api.State]string{
@@ -77,13 +78,15 @@ var stateSentences = map[api.State]string{
 	api.Unknown:   "The regions have no result for %s yet.",
 	api.Suspected: "Some test messages for %s have failed, and all regions are checking.",
 	api.Regional:  "Test messages for %s fail from some regions.",
+
+	api.NotConfirmed: "The monitor cannot confirm that %s works.",
 }
 
 // DomainState says in whole sentences what is wrong with a domain, without its name. It returns "" for a healthy one.
 func DomainState(d api.Domain) string {
 	var list []Email
 	for _, s := range d.Services {
-		list = append(list, EmailOf(s, "Email", d.Worst().Onset))
+		list = append(list, EmailOf(s, "Email"))
 	}
 	sentences := describeEmail(list, emailNow, false, "")
 
@@ -152,7 +155,7 @@ func StatusHeadline(domains []api.Domain, isPartial bool) (headline, detail stri
 			names = append(names, d.Name)
 		}
 		for _, s := range d.Services {
-			list = append(list, EmailOf(s, d.Name, worst.Onset))
+			list = append(list, EmailOf(s, d.Name))
 		}
 	}
 
@@ -164,6 +167,8 @@ func StatusHeadline(domains []api.Domain, isPartial bool) (headline, detail stri
 		return "There is no result yet for " + who, "The regions are waiting for their first test messages. Mail is flowing for the other domains."
 	case worst.State == api.Unknown:
 		return "Too early to say", "The regions are waiting for their first test messages for " + who + "."
+	case worst.State == api.NotConfirmed:
+		return "The monitor cannot confirm that mail works for " + who, "Too few regions can tell now, or their newest test messages have not arrived."
 	case worst.State == api.Regional:
 		return "Test messages for " + who + " fail from some regions", "Too few regions see it for an outage. Check their networks first."
 	case worst.State == api.Suspected:
@@ -190,9 +195,6 @@ func summarizeWarnings(domains []api.Domain, who string) (headline, detail strin
 	var states []string
 	for _, d := range domains {
 		states = append(states, DomainState(d))
-		if slices.ContainsFunc(d.Services, func(s api.Service) bool { return slices.Contains(s.Warnings, api.WarningUntested) }) {
-			headline = "There is a warning for " + who
-		}
 	}
 
 	if len(slices.Compact(states)) > 1 {
@@ -361,6 +363,36 @@ func RegionSight(s api.Service, g api.Region) string {
 		return "waiting for its next test message"
 	}
 	return "not reporting"
+}
+
+// NotConfirmed labels mail that is not known to work, and says what its regions see: "not confirmed (1 region sees it
+// stuck, 2 cannot tell)".
+func NotConfirmed(s api.Service) string {
+	seeing, unable := 0, 0
+	trouble := "it stuck"
+	for _, g := range s.Regions {
+		switch sight := s.SightOf(g); {
+		case sight == api.SightDown, sight == api.SightSlow, sight == api.SightChecking && g.Vote.IsSuspicious():
+			seeing++
+			if !g.Vote.Reason.IsDelay() {
+				trouble = "it fail"
+			}
+		case sight == api.SightCannotTest, sight == api.SightImpaired, sight == api.SightSilent:
+			unable++
+		}
+	}
+
+	label := stateLabels[api.NotConfirmed]
+	sees := Count(seeing, "region") + byNumber(seeing, " sees ", " see ") + trouble
+	switch {
+	case seeing > 0 && unable > 0:
+		return fmt.Sprintf("%s (%s, %d cannot tell)", label, sees, unable)
+	case seeing > 0:
+		return label + " (" + sees + ")"
+	case unable > 0:
+		return label + " (" + Count(unable, "region") + " cannot tell)"
+	}
+	return label
 }
 
 // NameContact names a suspect as somebody whom one can call.

@@ -1,0 +1,123 @@
+package incident
+
+import (
+	"slices"
+	"time"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
+	"mailquorum/internal/wording"
+)
+
+// LacksEvidence reports whether a service must not be called working at the last Step, because its domain has a delivery
+// incident and no test message confirms that it works. It also returns when that incident began.
+func (m *Machine) LacksEvidence(service string) (onset time.Time, lacks bool) {
+	o := &m.s.outage
+	if !o.isOpen() || !slices.ContainsFunc(o.siblings[service], o.isAffected) || o.isConfirmed(service) {
+		return time.Time{}, false
+	}
+	return o.Onset, true
+}
+
+// isConfirmed is the rule for good news during an incident. A service works only if a message of it or of its group was
+// sent after the incident began and has arrived, and none has been overdue since.
+func (o *outage) isConfirmed(service string) bool {
+	v := o.verdict(service)
+	if !v.Latest.WorksSince(o.Onset) || v.CanTellNow(o.service(service).Path) < v.Q {
+		return false
+	}
+	if x := o.findMember(service); x != nil {
+		return x.Level == ""
+	}
+	return v.Trouble() == nil && !v.IsInDoubt
+}
+
+// isAffected reports whether a service has a part in the open incident, if only by inference.
+func (o *outage) isAffected(service string) bool {
+	return o.findMember(service) != nil || o.standIn(service) != nil
+}
+
+// bystanders returns the services of a direction that have no part in the incident, although their domain has.
+func (o *outage) bystanders(direction roster.Direction) (services []string) {
+	for _, service := range o.services {
+		if o.flowOf(service).Direction == direction && !o.isAffected(service) && slices.ContainsFunc(o.siblings[service], o.isAffected) {
+			services = append(services, service)
+		}
+	}
+	return services
+}
+
+// updateUnaffected finds the directions whose bystanders are confirmed, and have had no failed or overdue message since the
+// incident began. Mail that was held and then released works again, but it may well have been affected.
+func (o *outage) updateUnaffected() {
+	o.Unaffected = nil
+	for _, direction := range api.Directions {
+		services := o.bystanders(direction)
+		hasFailed := func(service string) bool { return o.verdict(service).Latest.HasFailedSince(o.Onset) }
+		if slices.ContainsFunc(services, hasFailed) && !slices.Contains(o.Disturbed, direction) {
+			o.Disturbed = append(o.Disturbed, direction)
+		}
+
+		if services != nil && !slices.Contains(o.Disturbed, direction) && o.listUnconfirmed(services) == nil {
+			o.Unaffected = append(o.Unaffected, direction)
+		}
+	}
+}
+
+func (o *outage) listUnconfirmed(services []string) (unconfirmed []string) {
+	for _, service := range services {
+		if !o.isConfirmed(service) {
+			unconfirmed = append(unconfirmed, service)
+		}
+	}
+	return unconfirmed
+}
+
+// describeOtherMail returns the directions that work in all affected domains, and those in which some mail is not
+// confirmed. It leaves out the directions in which mail fails.
+func (o *outage) describeOtherMail() (working []roster.Direction, unconfirmed []wording.UnconfirmedMail) {
+	for _, direction := range api.Directions {
+		services := o.bystanders(direction)
+		isJoined, isFailing := false, false
+		for _, x := range o.Members {
+			if o.flowOf(x.Service).Direction == direction && o.isWatched(x.Service) {
+				services = append(services, x.Service)
+				isJoined = true
+				isFailing = isFailing || x.Level != ""
+			}
+		}
+
+		switch doubtful := o.listUnconfirmed(services); {
+		case isFailing:
+		case doubtful != nil:
+			mail := wording.UnconfirmedMail{Direction: direction}
+			for _, service := range services {
+				mail.LastArrival = instant.Max(mail.LastArrival, o.verdict(service).Latest.Arrival)
+			}
+			unconfirmed = append(unconfirmed, mail)
+		case services != nil && !isJoined:
+			working = append(working, direction)
+		}
+	}
+	return working, unconfirmed
+}
+
+// groupSiblings maps each of the services to those of its domain, itself included. A single route has only itself.
+func (w *view) groupSiblings() map[string][]string {
+	byDomain := map[string][]string{}
+	for _, service := range w.services {
+		if path := w.service(service).Path; path != nil {
+			byDomain[path.Domain] = append(byDomain[path.Domain], service)
+		}
+	}
+
+	siblings := map[string][]string{}
+	for _, service := range w.services {
+		siblings[service] = []string{service}
+		if path := w.service(service).Path; path != nil {
+			siblings[service] = byDomain[path.Domain]
+		}
+	}
+	return siblings
+}
