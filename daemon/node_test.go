@@ -202,7 +202,7 @@ func TestADatabaseOfAnotherRelease(t *testing.T) {
 			db.Close()
 
 			err := s.start()()
-			if !errors.As(err, new(PermanentError)) || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "move it away") {
+			if !errors.As(err, new(PermanentError)) || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "move the file away") {
 				t.Errorf("%s: ended with %v", file, err)
 			}
 		})
