@@ -252,10 +252,10 @@ func TestTheRunbooksStepsInAnOutage(t *testing.T) {
 			return !in.Acknowledged.IsZero()
 		})
 
-		h.want(exitUsage, "incidents responsible "+id, "name the gateway or the mailbox provider")
-		h.want(exitFailure, "incidents responsible "+id+" acme", `does not pass through "acme": name gateway.test or tenant.test`)
-		h.want(exitOK, "incidents responsible "+id+" tenant.test", "is now recorded as responsible")
-		h.await("incidents show "+id, "named tenant.test as the responsible provider")
+		h.want(exitUsage, "incidents responsible "+id, "name the provider")
+		h.want(exitFailure, "incidents responsible "+id+" acme", `"acme" is not a suspect of this incident: name gateway.test or tenant.test`)
+		h.want(exitOK, "incidents responsible "+id+" tenant.test", "You have named tenant.test as responsible")
+		h.await("incidents show "+id, "named tenant.test as responsible")
 		h.want(exitOK, "incidents responsible "+id+" --withdraw", "is withdrawn")
 
 		n.Gateway.Release()

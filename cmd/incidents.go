@@ -151,8 +151,8 @@ func writeIncident(w io.Writer, i api.Incident) {
 	line("test messages", wording.MailSummary(i.Tally))
 	t.Flush()
 
-	for _, a := range i.Attributions {
-		fmt.Fprintf(w, "\n%s\n", wording.Attribution(a, true))
+	for _, paragraph := range wording.Responsibility(i) {
+		fmt.Fprintf(w, "\n%s\n", paragraph)
 	}
 	if i.VoteTable != "" {
 		fmt.Fprintf(w, "\n%s\n", strings.TrimRight(i.VoteTable, "\n"))

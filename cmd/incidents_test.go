@@ -27,11 +27,11 @@ func TestAnIncidentShowsItsReturn(t *testing.T) {
 }
 
 func TestAnIncidentShowsWhoWasResponsible(t *testing.T) {
-	decision := api.Attribution{Party: roster.Party{Kind: roster.Gateway, Name: "mimecast"}, Basis: api.ByPerson, Author: "ann"}
+	decision := api.Attribution{Party: roster.Party{Kind: roster.Gateway, Name: "mimecast"}, Author: "ann"}
 
 	var out strings.Builder
-	writeIncident(&out, api.Incident{Subject: "delivery/mimecast", Attributions: []api.Attribution{decision}})
-	if !strings.Contains(out.String(), "Mimecast is responsible by the decision of ann") {
+	writeIncident(&out, api.Incident{Subject: "delivery/mimecast", Attribution: &decision})
+	if !strings.Contains(out.String(), "ann has named Mimecast as responsible") {
 		t.Errorf("it says:\n%s", &out)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/providers"
 )
 
 func newIncidentsResponsible() *cobra.Command {
@@ -17,16 +16,21 @@ func newIncidentsResponsible() *cobra.Command {
 		Short: "Name the provider that was responsible for an incident",
 		Long: `Name the provider that was responsible for an incident.
 
-The test messages and their Received headers cannot always tell whether the gateway
-or the mailbox provider stopped the mail. If you know, for example because one of
-them has admitted it, record that here. The downtime then counts against that
-provider's SLA on every host, and the reports mark it as a person's decision.
-Your name and your reason are never shown to the public or to the provider.`,
+The test messages cannot always tell who stopped the mail, and their Received
+headers only suggest it. If you know, for example because a provider has admitted
+it, record that here. The downtime then counts against that provider's SLA on every
+host, and the reports mark it as a person's decision. Your name and your reason are
+never shown to the public or to the provider.
+
+PROVIDER is the gateway, the mailbox provider, or any other suspect: a relay or an
+outside provider by its name, a domain's DNS as dns:DOMAIN, or the monitor's own
+hosts as monitor. If you name the monitor, a relay or an outside provider, the
+minutes become unknown, because the test messages then say nothing about the domain.`,
 		Example: "  mailquorum incidents responsible delivery/mimecast/3 mimecast --text 'admitted in case 4711'",
 		Args:    args(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if hasProvider := len(args) == 2 && args[1] != ""; hasProvider == withdraws {
-				return usageErrorf("name the gateway or the mailbox provider after the incident, or give --withdraw without one")
+				return usageErrorf("name the provider after the incident, or give --withdraw without one")
 			}
 
 			r := api.Remark{Kind: api.Responsible, Incident: args[0]}
@@ -37,8 +41,7 @@ Your name and your reason are never shown to the public or to the provider.`,
 				if withdraws {
 					return fmt.Sprintf("The decision about %s is withdrawn. Reports follow the test messages again.", r.Incident)
 				}
-				return fmt.Sprintf("%s is now recorded as responsible for %s. Reports mark that as a person's decision.",
-					providers.Title(r.Provider), r.Incident)
+				return fmt.Sprintf("You have named %s as responsible for %s. Reports mark that as a person's decision.", r.Party(), r.Incident)
 			})
 		},
 	}

@@ -138,11 +138,11 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 	}
 	r.Services = expandDomains(c.node.Roster, r.Services)
 	if r.Kind == api.Responsible {
-		provider, err := c.resolveProvider(r.Incident, r.Provider)
+		party, err := c.resolveParty(r.Incident, r.Provider)
 		if err != nil {
 			return r, err
 		}
-		r.Provider = provider
+		r.Provider, r.ProviderKind = party.Name, party.Kind
 		r.Made = time.Now().UTC() // of two decisions within a second, the later one must win
 	}
 	if r.Kind == api.Silence || r.Kind == api.Maintenance {
@@ -225,7 +225,7 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 		return nil, fmt.Errorf("expected an author of at most %d bytes", maxAuthor)
 	case len(r.Text) > maxRemarkText:
 		return nil, fmt.Errorf("text: expected at most %d bytes", maxRemarkText)
-	case len(r.Provider) > maxProviderName:
+	case len(r.Provider) > maxProviderName || len(r.ProviderKind) > maxProviderName:
 		return nil, fmt.Errorf("provider: expected at most %d bytes", maxProviderName)
 	case len(r.ID) > 64 || !roster.ValidName(r.ID) || r.Made.IsZero():
 		return nil, errors.New("expected an ID and a creation time")

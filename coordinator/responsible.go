@@ -11,33 +11,41 @@ import (
 	"mailquorum/internal/wording"
 )
 
-// resolveProvider returns the name in the file of the provider that a person means to make responsible for an
-// incident. The error is api.ErrNoIncident or api.ErrInvalid. An empty name, which withdraws a decision, passes.
-func (c *Coordinator) resolveProvider(incident, name string) (string, error) {
+// Candidates returns the parties that a person can make responsible for an incident, whatever was decided before.
+// There are none unless it is an outage or a delay of a domain's mail.
+func (c *Coordinator) Candidates(incident string) []roster.Party {
 	in, ok := c.cfg.Store.Incident(incident)
-	if !ok {
-		return "", api.ErrNoIncident
+	if !ok || !in.IsDelivery() {
+		return nil
 	}
+	return attribution.ListCandidates(in, c.archive.Terms().RosterOf(in))
+}
 
-	providers := attribution.ListProviders(in, c.archive.Terms().RosterOf(in))
-	isMeant := func(p roster.Party) bool {
-		return strings.EqualFold(name, p.Name) || strings.EqualFold(name, p.String())
-	}
-	i := slices.IndexFunc(providers, isMeant)
+// resolveParty returns the party that a person means to make responsible for an incident. The error is
+// api.ErrNoIncident or api.ErrInvalid. An empty name, which withdraws a decision, gives the zero Party.
+func (c *Coordinator) resolveParty(incident, name string) (roster.Party, error) {
+	in, ok := c.cfg.Store.Incident(incident)
+	candidates := c.Candidates(incident)
 	switch {
-	case !in.IsDelivery() || providers == nil:
-		return "", fmt.Errorf("%w: %s is not an outage or a delay of a domain's mail, so there is no provider to choose", api.ErrInvalid, incident)
+	case !ok:
+		return roster.Party{}, api.ErrNoIncident
+	case candidates == nil:
+		return roster.Party{}, fmt.Errorf("%w: %s is not an outage or a delay of a domain's mail, so there is no provider to choose", api.ErrInvalid, incident)
 	case name == "" && (in.Decision == nil || in.Decision.Provider == ""):
-		return "", fmt.Errorf("%w: nobody has named a provider for %s, so there is nothing to withdraw", api.ErrInvalid, incident)
+		return roster.Party{}, fmt.Errorf("%w: nobody has named a provider for %s, so there is nothing to withdraw", api.ErrInvalid, incident)
 	case name == "":
-		return "", nil
-	case i >= 0:
-		return providers[i].Name, nil
+		return roster.Party{}, nil
 	}
 
-	var names []string
-	for _, p := range providers {
-		names = append(names, p.Name)
+	// One company may both host the mailboxes and have our outside account. It is then meant as the former, which comes later.
+	var handles []string
+	for _, p := range slices.Backward(candidates) {
+		if strings.EqualFold(name, p.Handle()) || strings.EqualFold(name, p.String()) {
+			return p, nil
+		}
+		if !slices.Contains(handles, p.Handle()) {
+			handles = slices.Insert(handles, 0, p.Handle())
+		}
 	}
-	return "", fmt.Errorf("%w: the mail of this incident does not pass through %q: name %s", api.ErrInvalid, name, wording.Or(names))
+	return roster.Party{}, fmt.Errorf("%w: %q is not a suspect of this incident: name %s", api.ErrInvalid, name, wording.Or(handles))
 }

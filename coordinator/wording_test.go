@@ -58,18 +58,18 @@ func TestTheEndOfASilenceDoesNotRepeatItsStart(t *testing.T) {
 	})
 }
 
-func TestTheResolveOfAnOutageSaysWhoHeldTheMail(t *testing.T) {
+func TestTheResolveOfAnOutageSaysWhereTheMailWaited(t *testing.T) {
 	playTeams(t, nil, func(s *stage, in, _, _ *team) {
 		s.c.notifier.findIncident = func(id string) (api.Incident, bool) {
 			found, ok := s.c.Incident(id)
-			found.Attributions = []api.Attribution{{Party: roster.Party{Kind: roster.Gateway, Name: "mimecast"}, Basis: api.ByWaitInside}}
+			found.Waits = []api.Wait{{Length: time.Hour, Parties: []roster.Party{{Kind: roster.Gateway, Name: "mimecast"}}}}
 			return found, ok
 		}
 		s.run(3, vote.Refused, works)
 		s.run(5, works, works)
 
 		got := in.newest("outage", store.Resolve)
-		if !strings.HasPrefix(got, "in: mail recovered at") || !strings.Contains(got, "Mimecast held the mail") || strings.Contains(got, "Call") {
+		if !strings.HasPrefix(got, "in: mail recovered at") || !strings.Contains(got, "two servers of Mimecast") || strings.Contains(got, "Call") {
 			s.Errorf("the resolve says:\n%s", got)
 		}
 	})

@@ -60,15 +60,7 @@ type row struct {
 	down    named    // the services with downtime
 	tickets []string // words of each ticket; there are no others
 
-	proved named // those of down whose Received fields leave one suspect after the drain
-}
-
-// charged returns who answers for each service's downtime in the end.
-func (r row) charged() named {
-	all := named{}
-	maps.Copy(all, r.down)
-	maps.Copy(all, r.proved)
-	return all
+	suggested string // to whom the Received fields point after the drain; "": not checked
 }
 
 // named has the suspects by service.
@@ -271,7 +263,7 @@ var outsideRows = []row{
 
 func TestTruthTable(t *testing.T) {
 	t.Parallel()
-	tables := map[string][]row{"gateway": gatewayRows, "dns": dnsRows, "tenant": tenantRows, "outside": outsideRows, "with a relay,": relayRows, "afterwards,": proofRows}
+	tables := map[string][]row{"gateway": gatewayRows, "dns": dnsRows, "tenant": tenantRows, "outside": outsideRows, "with a relay,": relayRows, "afterwards,": suggestionRows}
 	for party, rows := range tables {
 		for _, r := range rows {
 			t.Run(party+" "+r.name, func(t *testing.T) {
@@ -310,6 +302,7 @@ func (r row) play(b *bubble) {
 	}
 	r.checkDowntime(b)
 	r.checkMinutes(b)
+	r.checkSuggestion(b)
 	if b.Failed() {
 		b.Log(strings.Join(b.Room.Messages(), "\n"))
 	}
@@ -380,11 +373,11 @@ func (r row) checkMinutes(b *bubble) {
 
 	check := func(a api.SLA, what string, minutes int, isWanted bool) {
 		if isWanted && !r.explains(time.Duration(minutes)*time.Minute) || !isWanted && minutes > 0 {
-			b.Errorf("%s has %d minutes %s at %q, with the suspects %q", a.Service, minutes, what, a.Provider, r.charged()[a.Service])
+			b.Errorf("%s has %d minutes %s at %q, with the suspects %q", a.Service, minutes, what, a.Provider, r.down[a.Service])
 		}
 	}
 	for _, a := range accounts {
-		suspects := strings.ToLower(r.charged()[a.Service])
+		suspects := strings.ToLower(r.down[a.Service])
 		check(a, "down", a.Down, suspects != "")
 		if r.down == nil && !r.isPartial {
 			check(a, "degraded", a.Degraded, false)
@@ -411,8 +404,8 @@ func (r row) checkDowntime(b *bubble) {
 				}
 			}
 		}
-		if !maps.Equal(got, r.charged()) {
-			b.Errorf("at %s, the downtime names %v, want %v", region, got, r.charged())
+		if !maps.Equal(got, r.down) {
+			b.Errorf("at %s, the downtime names %v, want %v", region, got, r.down)
 		}
 	}
 }

@@ -153,7 +153,7 @@ func (s *story) playOutage(ctx context.Context) error {
 	}
 	s.say("The status page shows that incoming and outgoing email are delayed. Internal email works.")
 
-	return pause(ctx, 6*time.Minute) // the proof takes held mail of both directions, from two regions
+	return pause(ctx, 6*time.Minute) // so that several test messages are held
 }
 
 func (s *story) playRecovery(ctx context.Context) error {
@@ -175,11 +175,11 @@ func (s *story) playRecovery(ctx context.Context) error {
 	}
 	s.say("Test messages during the outage: %s.", wording.MailSummary(s.outage().Tally))
 
-	if err := await(ctx, "the headers show who held the mail", func() bool { return len(s.outage().Attributions) > 0 }); err != nil {
+	if err := await(ctx, "the headers show where the mail waited", func() bool { return len(s.outage().Waits) > 0 }); err != nil {
 		return err
 	}
-	s.say("The incident now says who was responsible:")
-	s.quote(wording.Attribution(s.outage().Attributions[0], false))
+	s.say("The incident now says what the Received headers suggest:")
+	s.quote(wording.Responsibility(s.outage())[0])
 	return nil
 }
 

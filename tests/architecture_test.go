@@ -29,7 +29,7 @@ var rules = []rule{
 	{"coordinator/incident", impure, "coordinators that know the same must send the same alerts"},
 	{"coordinator/health", impure, "all coordinators must derive the same tickets from the same reports"},
 	{"coordinator/timeline", impure, "coordinators with the same books must give the same figures"},
-	{"coordinator/attribution", impure, "coordinators with the same history must charge the same provider"},
+	{"coordinator/attribution", impure, "coordinators with the same history must suggest and charge the same provider"},
 	{"coordinator/terms", impure, "coordinators with the same history must judge each minute by the same configuration"},
 	{"coordinator/sla", impure, "an account that is held against a contract can be worked out by hand"},
 	{"internal/wording", impure, "all coordinators must write the same text from the same facts"},

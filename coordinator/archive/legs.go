@@ -2,6 +2,7 @@ package archive
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"mailquorum/coordinator/history"
@@ -44,8 +45,9 @@ func (a *Archive) ReadLegs(service string, arrived []timeline.Canary, delayedAft
 }
 
 // splitLatency divides the latency of a canary that has arrived among the parties of its route. The gateway
-// gets all hosts between the sender's and the receiver's, so its own need not be known. It returns nil if the
-// Received fields do not fit the route, or if a clock is off by more than their precision.
+// gets all hosts between the sender's and the receiver's, so its own need not be known. The sender's time
+// begins when we send. It returns nil if the Received fields do not fit the route, or if a clock is off by more
+// than their precision.
 func splitLatency(path *roster.Path, c probes.Canary) map[roster.PartyKind]time.Duration {
 	route, ok := path.Route(c.Route)
 	if !ok {
@@ -55,16 +57,19 @@ func splitLatency(path *roster.Path, c probes.Canary) map[roster.PartyKind]time.
 	receiver := route.Crosses[len(route.Crosses)-1]
 
 	owners := blame.FindOwners(path, c.Route, c.Hops)
-	left := 0 // the first hop after the sender's last
+	left := 0 // the first hop after the sender's last; Amazon SES has none
 	for i, o := range owners {
 		if o.Party == sender {
 			left = i + 1
 		}
 	}
+	if left == 0 && len(c.Hops) > 0 && owners[0].Party == blame.Nobody && !strings.Contains(c.Hops[0].By, ".") {
+		left = 1 // Mailgun signs with the name of a container
+	}
 	between := slices.Index(owners[left:], blame.Owner{Party: receiver})
 	hasGateway := path.OfKind(roster.Gateway) != 0
 	missesGateway := hasGateway && between == 0
-	if left == 0 || between < 0 || missesGateway {
+	if between < 0 || missesGateway {
 		return nil
 	}
 	if !hasGateway {

@@ -140,9 +140,9 @@ func (r *replicator) RecountIncident(id string, now time.Time) (api.Incident, er
 		// The history is lost, and may be filling again.
 	default:
 		tally.Hosts = r.describeHosts(in, ro, tally)
-		old := in.Proofs
+		old := in.Waits
 		in.Tally = tally
-		in.Proofs, err = r.findProofs(in, ro, old, now)
+		in.Waits, err = r.findWaits(in, ro, old)
 	}
 	r.Store.SetTally(in)
 	return in, err
@@ -167,27 +167,20 @@ func (r *replicator) describeHosts(in api.Incident, ro *roster.Roster, tally api
 	return findings.DescribeHosts()
 }
 
-// findProofs returns Tally.Proofs for an incident that has its new tally. That takes the details of all its canaries,
-// so until the incident has closed it keeps the old proofs.
-func (r *replicator) findProofs(in api.Incident, ro *roster.Roster, old []api.Proof, now time.Time) (proofs []api.Proof, err error) {
+// findWaits returns Tally.Waits for an incident that has its new tally. That takes the details of its canaries,
+// so until the incident has closed it keeps the old ones.
+func (r *replicator) findWaits(in api.Incident, ro *roster.Roster, old []api.Wait) ([]api.Wait, error) {
 	if !in.IsDelivery() || in.Closed.IsZero() {
 		return old, nil
 	}
 
-	mail := func(yield func(attribution.Mail) bool) {
-		goesOn := true
-		for _, service := range in.Services {
-			from := in.Onset.Add(-report.UsualIntervals * ro.IntervalOf(service))
-			_, failure := r.History.ReadCanaries(service, from, in.Closed, func(row history.Row) {
-				r.rowsCounted.Add(1)
-				goesOn = goesOn && yield(attribution.Mail{Region: row.Region, Canary: row.Canary})
-			})
-			err = cmp.Or(err, failure)
-		}
-	}
-
-	if proofs = attribution.Prove(in, ro, mail, now); err != nil {
+	waits := attribution.NewWaits(in, ro)
+	_, err := readMail(r.History.ReadCanaries, in, detailedUntil(in), func(row history.Row) {
+		r.rowsCounted.Add(1)
+		waits.Add(row.Canary)
+	})
+	if err != nil {
 		return old, err
 	}
-	return proofs, nil
+	return waits.List(), nil
 }

@@ -2,106 +2,78 @@ package attribution
 
 import (
 	"slices"
-	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 )
 
-// Apply returns an incident as people are to see it: its Downtime and Suspects are narrowed by its Decision and its
-// Proofs, and Attributions say how. ro is the roster of its time, and is needed only for an incident with a Decision.
+// Apply returns an incident as people are to see it: its Downtime and Suspects are narrowed by its Decision, and
+// Attribution says how. ro is the roster of its time, and is needed only for an incident with a Decision.
 // The result must not be saved, since a decision can be withdrawn.
 //
-// A person's decision covers the downtime for which the regions left that provider among the suspects. If there is
-// none, the person contradicts the regions, and the decision covers all downtime of mail that crosses the provider.
+// A decision covers the downtime for which the regions left that party among the suspects. If there is none, the
+// person contradicts the regions, and the decision covers all downtime of mail that crosses the party.
 // It never covers a downtime that began after it was made.
 func Apply(in api.Incident, ro *roster.Roster) api.Incident {
-	if in.Decision == nil && in.Proofs == nil {
+	if in.Decision == nil || in.Decision.Provider == "" {
 		return in
 	}
 
-	decided, isDecided := FindProvider(in, ro, decidedName(in))
-	wasKnown := func(d api.Downtime) bool { return isDecided && !d.From.After(in.Decision.Made) }
-	mayBeDecided := func(d api.Downtime) bool { return wasKnown(d) && !isCleared(d, decided) }
-	isContrary := !slices.ContainsFunc(in.Downtime, mayBeDecided)
-	isCovered := func(d api.Downtime) bool {
-		return wasKnown(d) && crosses(ro, d.Service, decided) && (isContrary || mayBeDecided(d))
-	}
-
-	var settled []api.Downtime
-	var overruled []roster.Party
-	for _, d := range in.Downtime {
-		for _, part := range splitByProofs(d, in.Proofs) {
-			if isCovered(d) && !slices.Equal(part.Suspects, []roster.Party{decided}) {
-				if isCleared(part, decided) {
-					overruled = append(overruled, part.Suspects...)
-				}
-				part.Suspects, part.Basis = []roster.Party{decided}, api.ByPerson
-			}
-			settled = append(settled, part)
+	// Mail that was only delayed has no downtime, so the incident's suspects stand for each service.
+	downtime := slices.Clone(in.Downtime)
+	if len(downtime) == 0 {
+		for _, service := range in.Services {
+			downtime = append(downtime, api.Downtime{Service: service, Suspects: in.Suspects})
 		}
 	}
 
+	a := narrow(downtime, *in.Decision, ro)
+	if a.Services == nil {
+		return in
+	}
+	in.Attribution = &a
 	if len(in.Downtime) > 0 {
-		in.Downtime = settled
-		return withAttributions(in, settled, overruled)
+		in.Downtime = downtime
 	}
 
-	// Mail that was only delayed has no downtime to narrow.
-	for _, service := range in.Services {
-		if isCovered(api.Downtime{Service: service}) {
-			settled = append(settled, api.Downtime{Service: service, Suspects: []roster.Party{decided}, Basis: api.ByPerson})
+	// While an undecided downtime lasts, the suspects stay the ones to call about that.
+	isUnsettled := func(d api.Downtime) bool { return d.To.IsZero() && !d.IsDecided }
+	if !slices.ContainsFunc(in.Downtime, isUnsettled) {
+		in.Suspects = listSuspects(api.Incident{Downtime: downtime})
+	}
+	return in
+}
+
+// narrow makes the party of a decision the only suspect of each downtime that the decision covers, and describes that.
+func narrow(downtime []api.Downtime, decision api.Remark, ro *roster.Roster) api.Attribution {
+	party := decision.Party()
+	alone := []roster.Party{party}
+	a := api.Attribution{Party: party, Author: decision.Author, At: decision.Made, Reason: decision.Text}
+
+	wasKnown := func(d api.Downtime) bool { return !d.From.After(decision.Made) }
+	isCleared := func(d api.Downtime) bool { return len(d.Suspects) > 0 && !slices.Contains(d.Suspects, party) }
+	isContrary := !slices.ContainsFunc(downtime, func(d api.Downtime) bool { return wasKnown(d) && !isCleared(d) })
+
+	for i, d := range downtime {
+		isInvolved := slices.Contains(d.Suspects, party) || crosses(ro, d.Service, party)
+		isCovered := wasKnown(d) && isInvolved && (isContrary || !isCleared(d))
+		isNews := !slices.Equal(d.Suspects, alone) || party.IsOurOwnEnd()
+		if !isCovered || !isNews {
+			continue
 		}
-	}
-	if settled == nil && len(in.Suspects) != 1 {
-		for _, p := range in.Proofs {
-			settled = append(settled, api.Downtime{Service: p.Service, Suspects: []roster.Party{p.Party}, Basis: p.Basis})
+
+		if isCleared(d) {
+			a.Overrules = sortParties(append(a.Overrules, d.Suspects...))
 		}
+		a.Services = slices.Compact(slices.Sorted(slices.Values(append(a.Services, d.Service))))
+		downtime[i].Suspects = alone
+		downtime[i].IsDecided = true
 	}
-	if isCleared(api.Downtime{Suspects: in.Suspects}, decided) {
-		overruled = in.Suspects
-	}
-	return withAttributions(in, settled, overruled)
-}
 
-// isCleared reports whether a downtime has suspects, and a party is not among them.
-func isCleared(d api.Downtime, party roster.Party) bool {
-	return len(d.Suspects) > 0 && !slices.Contains(d.Suspects, party)
-}
-
-func sortParties(parties []roster.Party) []roster.Party {
-	return slices.Compact(slices.SortedFunc(slices.Values(parties), roster.Party.Compare))
-}
-
-func decidedName(in api.Incident) string {
-	if in.Decision == nil {
-		return ""
-	}
-	return in.Decision.Provider
-}
-
-// ListProviders returns the gateways and mailbox providers that an incident's mail crosses, sorted. A person can name
-// one of them.
-func ListProviders(in api.Incident, ro *roster.Roster) (providers []roster.Party) {
-	for _, name := range in.Services {
-		if s, _ := ro.Service(name); s.Path != nil {
-			providers = append(providers, s.Path.List(s.Path.Crossed()&s.Path.Select(roster.Party.OwesSLA))...)
-		}
-	}
-	return sortParties(providers)
-}
-
-// FindProvider returns the one of ListProviders that has a name, as the configuration file spells it.
-func FindProvider(in api.Incident, ro *roster.Roster, name string) (roster.Party, bool) {
-	if name != "" {
-		for _, p := range ListProviders(in, ro) {
-			if p.Name == name {
-				return p, true
-			}
-		}
-	}
-	return roster.Party{}, false
+	a.IsPartial = slices.ContainsFunc(downtime, func(d api.Downtime) bool {
+		return slices.Contains(a.Services, d.Service) && !slices.Equal(d.Suspects, alone)
+	})
+	return a
 }
 
 func crosses(ro *roster.Roster, service string, party roster.Party) bool {
@@ -109,76 +81,31 @@ func crosses(ro *roster.Roster, service string, party roster.Party) bool {
 	return s.Path != nil && s.Path.Crossed()&s.Path.SetOf(party) != 0
 }
 
-// splitByProofs cuts a downtime into the parts that have a proof, and those between them. A proof that only repeats
-// what the regions said changes nothing.
-func splitByProofs(d api.Downtime, proofs []api.Proof) (parts []api.Downtime) {
-	rest := d
-	for _, p := range proofs {
-		from, to := instant.Max(p.From, rest.From), p.To
-		if !d.To.IsZero() {
-			to = instant.Min(to, d.To)
-		}
-		isNews := p.Service == d.Service && !slices.Equal(d.Suspects, []roster.Party{p.Party})
-		if !isNews || !from.Before(to) {
-			continue
-		}
-
-		if rest.From.Before(from) {
-			parts = append(parts, until(rest, from))
-		}
-		parts = append(parts, api.Downtime{Service: d.Service, From: from, To: to, Suspects: []roster.Party{p.Party}, Basis: p.Basis})
-		rest.From = to
+// ListCandidates returns the parties that a person can make responsible for an incident, sorted: each of its
+// suspects, those to whom its longest wait points, and the gateways and mailbox providers that its mail crosses.
+// The incident is as the regions saw it, and ro is the roster of its time.
+func ListCandidates(in api.Incident, ro *roster.Roster) []roster.Party {
+	candidates := listSuspects(in)
+	if wait, ok := in.LongestWait(); ok {
+		candidates = append(candidates, wait.PointsTo...)
 	}
-
-	if parts == nil || d.To.IsZero() || rest.From.Before(d.To) {
-		parts = append(parts, rest)
+	for _, name := range in.Services {
+		if s, _ := ro.Service(name); s.Path != nil {
+			candidates = append(candidates, s.Path.List(s.Path.Crossed()&s.Path.Select(roster.Party.OwesSLA))...)
+		}
 	}
-	return parts
+	return sortParties(candidates)
 }
 
-func until(d api.Downtime, to time.Time) api.Downtime {
-	d.To = to
-	return d
-}
-
-// withAttributions fills in Attributions and Suspects from the settled downtime, if any of it was narrowed.
-// While a downtime lasts that is not settled, Suspects stay the ones to call about that.
-func withAttributions(in api.Incident, settled []api.Downtime, overruled []roster.Party) api.Incident {
-	var suspects []roster.Party
-	in.Attributions = nil
-	for _, d := range settled {
+// listSuspects returns everybody whom an incident has suspected at any time, sorted.
+func listSuspects(in api.Incident) []roster.Party {
+	suspects := slices.Clone(in.Suspects)
+	for _, d := range in.Downtime {
 		suspects = append(suspects, d.Suspects...)
-		if d.Basis == "" {
-			continue
-		}
-
-		i := slices.IndexFunc(in.Attributions, func(a api.Attribution) bool { return a.Party == d.Suspects[0] && a.Basis == d.Basis })
-		if i < 0 {
-			i = len(in.Attributions)
-			in.Attributions = append(in.Attributions, newAttribution(in, d, overruled))
-		}
-		a := &in.Attributions[i]
-		a.Services = slices.Compact(slices.Sorted(slices.Values(append(a.Services, d.Service))))
 	}
-
-	for i, a := range in.Attributions {
-		in.Attributions[i].IsPartial = slices.ContainsFunc(settled, func(d api.Downtime) bool {
-			return slices.Contains(a.Services, d.Service) && !slices.Equal(d.Suspects, []roster.Party{a.Party})
-		})
-	}
-
-	isUnsettled := func(d api.Downtime) bool { return d.To.IsZero() && d.Basis == "" }
-	if in.Attributions != nil && !slices.ContainsFunc(settled, isUnsettled) {
-		in.Suspects = sortParties(suspects)
-	}
-	return in
+	return sortParties(suspects)
 }
 
-func newAttribution(in api.Incident, d api.Downtime, overruled []roster.Party) api.Attribution {
-	a := api.Attribution{Party: d.Suspects[0], Basis: d.Basis}
-	if d.Basis == api.ByPerson {
-		a.Author, a.At, a.Reason = in.Decision.Author, in.Decision.Made, in.Decision.Text
-		a.Overrules = sortParties(overruled)
-	}
-	return a
+func sortParties(parties []roster.Party) []roster.Party {
+	return slices.Compact(slices.SortedFunc(slices.Values(parties), roster.Party.Compare))
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -12,138 +13,133 @@ import (
 	"mailquorum/internal/wording"
 )
 
+var twoDirections = &roster.Roster{Services: []roster.Service{
+	newService("inbound", ses, dns, gateway, mailboxes),
+	newService("outbound", mailboxes, gateway, regions),
+}}
+
+func minute(n int) time.Time { return noon.Add(time.Duration(n) * time.Minute) }
+
+// newIncident returns an outage as the regions saw it: both directions were down for an hour, at the gateway or at the
+// mailboxes. Half an hour later, a person names a party.
+func newIncident(named roster.Party) api.Incident {
+	in := api.Incident{Services: []string{"inbound", "outbound"}, Onset: noon, Suspects: []roster.Party{gateway, mailboxes}}
+	for _, service := range in.Services {
+		in.Downtime = append(in.Downtime, api.Downtime{Service: service, From: noon, To: minute(60), Suspects: in.Suspects})
+	}
+	in.Decision = &api.Remark{Provider: named.Name, ProviderKind: named.Kind, Author: "jane", Made: minute(90), Text: "case 4711"}
+	return in
+}
+
 func TestApply(t *testing.T) {
-	proof := func(service string, p roster.Party, from, to int) []api.Proof {
-		return []api.Proof{{Service: service, From: minute(from), To: minute(to), Party: p, Basis: api.ByWaitInside}}
-	}
-	names := func(provider string) *api.Remark {
-		return &api.Remark{Provider: provider, Author: "jane", Made: minute(90)}
-	}
-	const unclear = "outbound 0-60 mimecast or microsoft"
+	const unclear = "mimecast or microsoft"
 
-	for _, test := range []struct {
-		name   string
-		change func(*api.Incident)
-		want   string
+	for name, test := range map[string]struct {
+		named             roster.Party
+		inbound, outbound []roster.Party // the suspects, unless they are the usual ones
+		want              string
 	}{
-		{"nothing was learned", func(*api.Incident) {}, "inbound 0-60 mimecast or microsoft; " + unclear},
-		{
-			"a proof covers a part", func(in *api.Incident) { in.Proofs = proof("inbound", gateway, 10, 40) },
-			"inbound 0-10 mimecast or microsoft; inbound 10-40 mimecast by headers; inbound 40-60 mimecast or microsoft; " + unclear,
+		"a person decides":                        {named: gateway, want: "mimecast by a person; mimecast by a person"},
+		"a decision is withdrawn":                 {want: unclear + "; " + unclear},
+		"a stranger is named":                     {named: roster.Party{Kind: roster.Gateway, Name: "proofpoint"}, want: unclear + "; " + unclear},
+		"the regions had named it alone":          {named: gateway, outbound: []roster.Party{gateway}, want: "mimecast by a person; mimecast"},
+		"the regions knew a part to be another's": {named: gateway, outbound: []roster.Party{mailboxes}, want: "mimecast by a person; microsoft"},
+		"a person contradicts the regions": {
+			named: gateway, inbound: []roster.Party{mailboxes}, outbound: []roster.Party{mailboxes},
+			want: "mimecast by a person; mimecast by a person",
 		},
-		{
-			"a proof adds no downtime", func(in *api.Incident) { in.Proofs = proof("inbound", gateway, -10, 90) },
-			"inbound 0-60 mimecast by headers; " + unclear,
-		},
-		{
-			"a person decides", func(in *api.Incident) { in.Decision = names("mimecast") },
-			"inbound 0-60 mimecast by a person; outbound 0-60 mimecast by a person",
-		},
-		{
-			"a person confirms a proof", func(in *api.Incident) { in.Decision, in.Proofs = names("mimecast"), proof("inbound", gateway, 0, 60) },
-			"inbound 0-60 mimecast by headers; outbound 0-60 mimecast by a person",
-		},
-		{
-			"a person overrules a proof", func(in *api.Incident) { in.Decision, in.Proofs = names("microsoft"), proof("inbound", gateway, 0, 60) },
-			"inbound 0-60 microsoft by a person; outbound 0-60 microsoft by a person",
-		},
-		{
-			"a decision is withdrawn", func(in *api.Incident) { in.Decision, in.Proofs = names(""), proof("inbound", gateway, 0, 60) },
-			"inbound 0-60 mimecast by headers; " + unclear,
-		},
-		{
-			"a decision leaves what the regions knew to be another's", func(in *api.Incident) {
-				in.Decision, in.Downtime[1].Suspects = names("mimecast"), []roster.Party{mailboxes}
-			},
-			"inbound 0-60 mimecast by a person; outbound 0-60 microsoft",
-		},
-		{
-			"a person contradicts the regions", func(in *api.Incident) {
-				in.Decision, in.Downtime = names("mimecast"), in.Downtime[:1]
-				in.Downtime[0].Suspects = []roster.Party{mailboxes}
-			},
-			"inbound 0-60 mimecast by a person",
-		},
-		{
-			"a decision names a stranger", func(in *api.Incident) { in.Decision = names("proofpoint") },
-			"inbound 0-60 mimecast or microsoft; " + unclear,
-		},
+		"the relay":   {named: ses, inbound: []roster.Party{ses, gateway}, want: "ses by a person, excused; " + unclear},
+		"the DNS":     {named: dns, inbound: []roster.Party{dns, gateway}, want: "example.com by a person; " + unclear},
+		"the monitor": {named: regions, outbound: []roster.Party{regions, gateway}, want: unclear + "; regions by a person, excused"},
 	} {
-		stored, untouched := incident(), incident()
-		test.change(&stored)
-		test.change(&untouched)
-
-		if got := describeDowntime(Apply(stored, world{}.roster())); got != test.want {
-			t.Errorf("%s:\n got %q\nwant %q", test.name, got, test.want)
+		build := func() api.Incident {
+			in := newIncident(test.named)
+			for i, suspects := range [][]roster.Party{test.inbound, test.outbound} {
+				if suspects != nil {
+					in.Downtime[i].Suspects = suspects
+				}
+			}
+			return in
 		}
-		if diff := cmp.Diff(untouched, stored); diff != "" {
-			t.Errorf("%s: the stored incident has changed:\n%s", test.name, diff)
+
+		stored := build()
+		if got := describeDowntime(Apply(stored, twoDirections)); got != test.want {
+			t.Errorf("%s:\n got %q\nwant %q", name, got, test.want)
 		}
-	}
-}
-
-func TestAnAttributionSaysWhoDecided(t *testing.T) {
-	delay := incident()
-	delay.Downtime = nil
-
-	for _, in := range []api.Incident{incident(), delay} {
-		in.Decision = &api.Remark{Provider: "mimecast", Author: "jane", Made: minute(90), Text: "case 4711"}
-		in = Apply(in, world{}.roster())
-
-		want := []api.Attribution{{Party: gateway, Basis: api.ByPerson, Services: in.Services, Author: "jane", At: minute(90), Reason: "case 4711"}}
-		if diff := cmp.Diff(want, in.Attributions); diff != "" || !cmp.Equal(in.Suspects, []roster.Party{gateway}) {
-			t.Errorf("the suspects are %v, and the attributions differ:\n%s", in.Suspects, diff)
+		if diff := cmp.Diff(build(), stored); diff != "" {
+			t.Errorf("%s: the stored incident has changed:\n%s", name, diff)
 		}
-	}
-}
-
-func TestADecisionDoesNotDirectALaterOutage(t *testing.T) {
-	in := incident()
-	in.Decision = &api.Remark{Provider: "microsoft", Made: minute(70)}
-	in.Suspects = []roster.Party{gateway}
-	in.Downtime = append(in.Downtime, api.Downtime{Service: "inbound", From: minute(80), Suspects: []roster.Party{gateway, mailboxes}})
-
-	in = Apply(in, world{}.roster())
-	if in.Downtime[0].Basis != api.ByPerson || in.Downtime[2].Basis != "" || !cmp.Equal(in.Suspects, []roster.Party{gateway}) {
-		t.Errorf("the suspects are %v, and the downtime is %+v", in.Suspects, in.Downtime)
-	}
-}
-
-func TestADecisionAgainstTheEvidenceSaysSo(t *testing.T) {
-	in := incident()
-	in.Decision = &api.Remark{Provider: "microsoft", Made: minute(70)}
-	in.Proofs = []api.Proof{{Service: "inbound", From: outage.from, To: outage.to, Party: gateway, Basis: api.ByWaitInside}}
-
-	got := wording.Attribution(Apply(in, world{}.roster()).Attributions[0], false)
-	if !strings.HasSuffix(got, "The measurements point to Mimecast instead.") {
-		t.Error(got)
-	}
-}
-
-func TestAProofDoesNotSpeakForALaterOutage(t *testing.T) {
-	in := incident()
-	in.Proofs = []api.Proof{{Service: "inbound", From: outage.from, To: outage.to, Party: gateway, Basis: api.ByWaitInside}}
-	if a := Apply(in, nil).Attributions[0]; a.IsPartial {
-		t.Errorf("it covers all of its service's downtime: %+v", a)
-	}
-
-	in.Downtime = append(in.Downtime, api.Downtime{Service: "inbound", From: minute(80), Suspects: in.Suspects})
-	if got := wording.Attribution(Apply(in, nil).Attributions[0], false); !strings.Contains(got, "only a part of the downtime") {
-		t.Error(got)
 	}
 }
 
 func describeDowntime(in api.Incident) string {
-	bases := map[api.Basis]string{api.ByWaitInside: " by headers", api.ByPerson: " by a person"}
-
 	var lines []string
 	for _, d := range in.Downtime {
 		var suspects []string
 		for _, p := range d.Suspects {
 			suspects = append(suspects, p.Name)
 		}
-		lines = append(lines, fmt.Sprintf("%s %.0f-%.0f %s%s",
-			d.Service, d.From.Sub(noon).Minutes(), d.To.Sub(noon).Minutes(), strings.Join(suspects, " or "), bases[d.Basis]))
+
+		line := strings.Join(suspects, " or ")
+		if d.IsDecided {
+			line += " by a person"
+		}
+		if d.IsExcused() {
+			line += ", excused"
+		}
+		lines = append(lines, line)
 	}
 	return strings.Join(lines, "; ")
+}
+
+func TestAnAttributionSaysWhoDecided(t *testing.T) {
+	delay := newIncident(gateway)
+	delay.Downtime = nil
+
+	for _, in := range []api.Incident{newIncident(gateway), delay} {
+		in = Apply(in, twoDirections)
+
+		want := &api.Attribution{Party: gateway, Services: in.Services, Author: "jane", At: minute(90), Reason: "case 4711"}
+		if diff := cmp.Diff(want, in.Attribution); diff != "" || !cmp.Equal(in.Suspects, []roster.Party{gateway}) {
+			t.Errorf("the suspects are %v, and the attribution differs:\n%s", in.Suspects, diff)
+		}
+	}
+}
+
+func TestADecisionDoesNotDirectALaterOutage(t *testing.T) {
+	in := newIncident(mailboxes)
+	in.Suspects = []roster.Party{gateway}
+	in.Downtime = append(in.Downtime, api.Downtime{Service: "inbound", From: minute(100), Suspects: []roster.Party{gateway, mailboxes}})
+
+	in = Apply(in, twoDirections)
+	if !in.Downtime[0].IsDecided || in.Downtime[2].IsDecided || !cmp.Equal(in.Suspects, []roster.Party{gateway}) {
+		t.Errorf("the suspects are %v, and the downtime is %+v", in.Suspects, in.Downtime)
+	}
+	if got := wording.Attribution(*in.Attribution, false); !strings.Contains(got, "only a part of the downtime") {
+		t.Error(got)
+	}
+}
+
+func TestADecisionAgainstTheEvidenceSaysSo(t *testing.T) {
+	in := newIncident(mailboxes)
+	for i := range in.Downtime {
+		in.Downtime[i].Suspects = []roster.Party{gateway}
+	}
+
+	got := wording.Attribution(*Apply(in, twoDirections).Attribution, false)
+	if !strings.HasSuffix(got, "The measurements point to Mimecast instead.") {
+		t.Error(got)
+	}
+}
+
+func TestEachSuspectIsACandidate(t *testing.T) {
+	in := newIncident(roster.Party{})
+	in.Downtime[0].Suspects = []roster.Party{ses, dns}
+	in.Downtime[1].Suspects = []roster.Party{regions}
+	in.Suspects = []roster.Party{regions}
+
+	want := "[Amazon SES the monitor's own hosts the DNS of example.com Mimecast Microsoft]"
+	if got := fmt.Sprint(ListCandidates(in, twoDirections)); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
 }

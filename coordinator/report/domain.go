@@ -64,7 +64,7 @@ func (c Counter) NarrowToDomain(in api.Incident, domain string, now time.Time) (
 		}
 	}
 	own.Timeline = listBareEvents(own)
-	own.Attributions = narrowAttributions(in.Attributions, own)
+	own.Attribution = narrowAttribution(in.Attribution, own)
 
 	for _, n := range in.Notices {
 		isOfProvider := func(p roster.Party) bool { return p.Name == n.Provider }
@@ -76,6 +76,7 @@ func (c Counter) NarrowToDomain(in api.Incident, domain string, now time.Time) (
 
 	var err error
 	own.Tally, err = c.CountMail(own, now, in.Uncounted)
+	own.Waits = filter(in.Waits, func(w api.Wait) bool { return isOwn(w.Service) })
 	return own, err
 }
 
@@ -149,14 +150,19 @@ func listBareEvents(in api.Incident) []api.Event {
 	return filter(events, func(e api.Event) bool { return !e.At.IsZero() && !e.At.Before(in.Onset) })
 }
 
-// narrowAttributions returns those that are about an incident's remaining services, without author and reason.
-func narrowAttributions(all []api.Attribution, in api.Incident) (kept []api.Attribution) {
-	for _, a := range all {
-		services := filter(a.Services, func(service string) bool { return slices.Contains(in.Services, service) })
-		isAboutAll := len(a.Services) == 0 && slices.Contains(in.Suspects, a.Party)
-		if len(services) > 0 || isAboutAll {
-			kept = append(kept, api.Attribution{Party: a.Party, Basis: a.Basis, Services: services, IsPartial: a.IsPartial, Overrules: a.Overrules})
-		}
+// narrowAttribution returns a without author and reason, or nil unless it is about an incident's remaining services.
+func narrowAttribution(a *api.Attribution, in api.Incident) *api.Attribution {
+	if a == nil {
+		return nil
 	}
-	return kept
+
+	services := filter(a.Services, func(service string) bool { return slices.Contains(in.Services, service) })
+	if len(services) == 0 {
+		return nil
+	}
+	overrules := filter(a.Overrules, func(p roster.Party) bool {
+		domain, _ := in.DomainOfService(services[0])
+		return p.Kind != roster.DNS || p.Name == domain
+	})
+	return &api.Attribution{Party: a.Party, Services: services, IsPartial: a.IsPartial, Overrules: overrules}
 }

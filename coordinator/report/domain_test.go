@@ -31,7 +31,8 @@ func TestNoFormatShowsAnotherDomainOrANote(t *testing.T) {
 	in := &o.incident
 	in.Suspects = append(in.Suspects, roster.Party{Kind: roster.DNS, Name: "other.example"})
 	in.Scope = []api.Scope{{Service: in.Services[0], Routes: []string{"other.example-from-ses"}}}
-	in.Attributions = append(in.Attributions, api.Attribution{Party: gateway, Basis: api.ByPerson, Services: in.Services, Author: "ann", Reason: "private"})
+	in.Attribution = &api.Attribution{Party: gateway, Services: in.Services, Author: "ann", Reason: "private"}
+	in.Waits = []api.Wait{{Service: in.Services[0], Length: time.Hour, Parties: []roster.Party{gateway}}}
 	in.Notices = append(in.Notices, api.ProviderNotice{Provider: "microsoft", Title: "private", Domains: []string{"other.example"}})
 
 	formats := func(domain string) map[string]string {
@@ -70,42 +71,51 @@ func TestADomainThatWorksAgainIsNotReportedAsDown(t *testing.T) {
 }
 
 func TestWhoWasResponsible(t *testing.T) {
+	const decided = "An administrator has named Mimecast as responsible. That is a person's decision, not a measurement."
 	both := []roster.Party{gateway, tenant}
 	for name, x := range map[string]struct {
 		edit func(*api.Incident)
 		want string
 	}{
-		"proven": {func(*api.Incident) {}, "The Received headers show that Mimecast held the mail: it waited between two of their own servers."},
 		"decided": {
 			func(in *api.Incident) {
-				in.Downtime[0].Basis = api.ByPerson
-				in.Attributions = []api.Attribution{{Party: gateway, Basis: api.ByPerson, Author: "ann", Reason: "They admitted it."}}
+				in.Attribution = &api.Attribution{Party: gateway, Author: "ann", Reason: "They admitted it."}
 			},
-			"An administrator has named Mimecast as responsible. That is a person's decision, not a measurement.",
+			decided,
 		},
-		"proven in part": {
+		"decided in part": {
 			func(in *api.Incident) {
 				in.Downtime = append(in.Downtime, api.Downtime{Service: in.Services[0], From: at(12, 1, 0), To: at(12, 3, 0), Suspects: both})
 			},
-			"The Received headers show that Mimecast held the mail: it waited between two of their own servers. " +
-				"For 2 min of the downtime, the fault may have been at Mimecast or Microsoft. No provider is charged for that time.",
+			decided + " For 2 min of the downtime, the fault may have been at Mimecast or Microsoft. No provider is charged for that time.",
+		},
+		"suggested": {
+			func(in *api.Incident) {
+				in.Attribution, in.Downtime[0].IsDecided, in.Downtime[0].Suspects = nil, false, both
+				in.Waits = []api.Wait{{Service: in.Services[0], Length: time.Hour, Parties: both, PointsTo: both}}
+			},
+			"The mail waited at Mimecast. Either it held the mail, or Microsoft did not accept it. That is what the Received headers suggest. " +
+				"No provider is charged until an administrator names the one that was responsible.",
 		},
 		"unclear": {
-			func(in *api.Incident) { in.Attributions, in.Downtime[0].Basis, in.Downtime[0].Suspects = nil, "", both },
+			func(in *api.Incident) {
+				in.Attribution, in.Downtime[0].IsDecided, in.Downtime[0].Suspects = nil, false, both
+			},
 			"The fault was at Mimecast or Microsoft. The test messages do not show at which, so no provider is charged.",
 		},
-		"named at once": {func(in *api.Incident) { in.Attributions, in.Downtime[0].Basis = nil, "" }, "The test messages point to Mimecast."},
+		"named at once": {func(in *api.Incident) { in.Attribution, in.Downtime[0].IsDecided = nil, false }, "The test messages point to Mimecast."},
 	} {
 		o := newOutage("example.com")
 		o.incident.Notices = nil
 		x.edit(&o.incident)
 		r, _ := o.report(t, "")
+		r.Incident.Waits = o.incident.Waits // the report has counted anew
 		d := NewIncidentReport(r)
 		if got := strings.Join(d.Summary[1].List, " "); got != x.want {
 			t.Errorf("%s: %q, want %q", name, got, x.want)
 		}
 		if name == "decided" {
-			wantTexts(t, markdownOf(d), "by the decision of ann", "They admitted it.")
+			wantTexts(t, markdownOf(d), "ann has named Mimecast", "They admitted it.")
 		}
 	}
 }

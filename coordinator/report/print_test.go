@@ -23,20 +23,15 @@ func TestBrowserPrintsTheSummaryOnOnePage(t *testing.T) {
 	const domain = "mail.a-customer-with-a-rather-long-name.example"
 	var runs []api.Run
 	for day := 1; day <= 31; day++ {
-		basis := api.ByAllNextHops // which has the longest sentence
-		if day == 2 {
-			basis = api.ByPerson
-		}
-		runs = append(runs, downOn(day, 10*day, basis, gateway))
+		runs = append(runs, downOn(day, 10*day, true, gateway))
 	}
-	runs[0] = downOn(1, 10, "", gateway, tenant)
+	runs[0] = downOn(1, 10, false, gateway, tenant)
 	month := newMonth(domain, runs...)
 
 	o := newOutage(domain)
 	in := &o.incident
-	in.Attributions[0].Basis = api.ByAllNextHops
 	in.Acknowledged = at(11, 45, 0)
-	in.Attributions = append(in.Attributions, api.Attribution{Party: tenant, Basis: api.ByPerson, Author: "ann", Reason: strings.Repeat("Why. ", 400)})
+	in.Attribution = &api.Attribution{Party: gateway, IsPartial: true, Author: "ann", Reason: strings.Repeat("Why. ", 400)}
 	in.Services = append(in.Services, domain+"-outbound", domain+"-internal")
 	in.Downtime = append(in.Downtime, api.Downtime{Service: in.Services[1], From: in.Onset, To: in.Recovering, Suspects: []roster.Party{gateway, tenant}})
 	one, _ := o.report(t, "")

@@ -129,14 +129,18 @@ func (d domainAccounts) providerSection() Section {
 	for _, owed := range groupAccounts(d.listOwed(), byProvider) {
 		worst := findWorst(owed)
 		standing := judge(owed)
-		s.addRow(standing.Provider, formatUptime(worst), formatMinutes(worst.Down), standing.FormatTarget(), standing.Met(), standing.Credit())
 
+		shared := 0
 		for _, total := range addUpServices(owed) {
-			unclear = max(unclear, total.Shared)
+			shared = max(shared, total.Shared)
 			if standing.IsUnclear() {
 				unmonitored = max(unmonitored, total.Unknown)
 			}
 		}
+		unclear = max(unclear, shared)
+
+		uptime := formatUptime(worst) + wording.NotAttributed(shared)
+		s.addRow(standing.Provider, uptime, formatMinutes(worst.Down), standing.FormatTarget(), standing.Met(), standing.Credit())
 	}
 
 	isByPerson := func(t trouble) bool { return slices.ContainsFunc(t.runs, wording.IsPersonsDecision) }
@@ -285,14 +289,14 @@ func directionSection(rows []account) Section {
 		}
 
 		standing := judge([]api.SLA{a.SLA})
-		s.addRow(a.email, a.provider, formatUptime(a.SLA), standing.FormatTarget(), standing.Met(), standing.Credit())
+		s.addRow(a.email, a.provider, formatUptime(a.SLA)+wording.NotAttributed(a.Shared), standing.FormatTarget(), standing.Met(), standing.Credit())
 	}
 	return s
 }
 
 func minuteSection(rows []account) Section {
 	s := newTableSection("Minutes",
-		"Email", "Provider", "Total", "Up", "Degraded", "Down", "Down, provider unclear", "Down, not counted", "Maintenance", "Not monitored")
+		"Email", "Provider", "Total", "Up", "Degraded", "Down", "Down, not attributed", "Down, not counted", "Maintenance", "Not monitored")
 	s.Text = []string{"Every minute is counted in exactly one column."}
 	for _, a := range rows {
 		s.addRow(a.email, a.provider, a.Minutes, a.Up, a.Degraded, a.Down, a.Shared, a.Brief, a.Maintenance, a.Unknown)

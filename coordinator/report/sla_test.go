@@ -26,7 +26,7 @@ func monthOfCustomers() (all []api.SLA) {
 	for i, domain := range customers(13) {
 		switch i {
 		case 3:
-			all = append(all, newMonth(domain, downOn(4, 50, "", gateway, tenant))...)
+			all = append(all, newMonth(domain, downOn(4, 50, false, gateway, tenant))...)
 		case 7:
 			all = append(all, troubledMonth(domain)...)
 		default:

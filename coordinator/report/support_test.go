@@ -41,7 +41,7 @@ func TestEachProviderGetsTheIDsThatItSaw(t *testing.T) {
 // That is when a case is opened, and no Received field is known yet.
 func TestACaseWhileTheMailIsStillHeld(t *testing.T) {
 	o := newOutage("example.com")
-	o.incident.State, o.incident.Closed, o.incident.Attributions = api.IncidentOpen, time.Time{}, nil
+	o.incident.State, o.incident.Closed, o.incident.Attribution = api.IncidentOpen, time.Time{}, nil
 	for i := range o.rows[10:] {
 		c := &o.rows[10+i]
 		c.Outcome, c.Hops, c.Latency, c.ArrivedMessageID = probes.InFlight, nil, 0, ""
@@ -52,7 +52,7 @@ func TestACaseWhileTheMailIsStillHeld(t *testing.T) {
 func TestACaseDuringARelapseIsAboutThat(t *testing.T) {
 	o := newOutage("example.com")
 	in := &o.incident
-	in.State, in.Closed, in.Attributions = api.IncidentOpen, time.Time{}, nil
+	in.State, in.Closed, in.Attribution = api.IncidentOpen, time.Time{}, nil
 	in.Downtime = []api.Downtime{
 		{Service: in.Services[0], From: at(11, 0, 0), To: at(11, 10, 0)},
 		{Service: in.Services[0], From: at(11, 10, 0), To: at(11, 20, 0)}, // only the suspects have changed

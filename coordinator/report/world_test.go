@@ -68,8 +68,8 @@ func newOutage(domains ...string) *outage {
 			{At: at(11, 1, 0), What: api.EventOpened, Text: "Mail is stuck for " + all + "."},
 			{At: at(11, 30, 0), What: api.Note, By: "ann", Text: "ann: private, do not tell " + all},
 		},
-		Attributions: []api.Attribution{{Party: gateway, Basis: api.ByWaitInside}},
-		Notices:      []api.ProviderNotice{{Provider: "microsoft", Title: "EX1: some mail is late", Posted: at(11, 40, 0), Domains: domains}},
+		Attribution: &api.Attribution{Party: gateway},
+		Notices:     []api.ProviderNotice{{Provider: "microsoft", Title: "EX1: some mail is late", Posted: at(11, 40, 0), Domains: domains}},
 	}}
 
 	for i, domain := range domains {
@@ -87,9 +87,9 @@ func newOutage(domains ...string) *outage {
 
 		in := &o.incident
 		in.Services = append(in.Services, service)
-		in.Attributions[0].Services = in.Services
+		in.Attribution.Services = in.Services
 		in.Downtime = append(in.Downtime, api.Downtime{
-			Service: service, From: at(11, 2*i, 0), To: at(12, 0, 0), Suspects: []roster.Party{gateway}, Basis: api.ByWaitInside,
+			Service: service, From: at(11, 2*i, 0), To: at(12, 0, 0), Suspects: []roster.Party{gateway}, IsDecided: true,
 		})
 		for minute := -20; minute < 60; minute += 2 {
 			o.send(domain, at(11, minute, 0), minute >= 2*i)
@@ -203,18 +203,18 @@ func newMonth(domain string, runs ...api.Run) []api.SLA {
 	return []api.SLA{inbound, internal}
 }
 
-// downOn returns a run from 11:00 on a day of May. With a basis, its suspect was named afterwards.
-func downOn(day, minutes int, basis api.Basis, suspects ...roster.Party) api.Run {
+// downOn returns a run from 11:00 on a day of May. With isDecided, a person has named its suspect.
+func downOn(day, minutes int, isDecided bool, suspects ...roster.Party) api.Run {
 	from := at(11, 0, 0).AddDate(0, 0, day-16)
 	r := api.Run{From: from, To: from.Add(time.Duration(minutes) * time.Minute), Incident: fmt.Sprint("delivery/mimecast/", day), Suspects: suspects}
-	if basis != "" {
-		r.Attributions = []api.Attribution{{Party: suspects[0], Basis: basis}}
+	if isDecided {
+		r.Decided = suspects[0]
 	}
 	return r
 }
 
 func troubledMonth(domain string) []api.SLA {
-	return newMonth(domain, downOn(4, 12, "", gateway, tenant), downOn(16, 58, api.ByWaitInside, gateway), downOn(25, 30, api.ByPerson, gateway))
+	return newMonth(domain, downOn(4, 12, false, gateway, tenant), downOn(16, 58, false, gateway), downOn(25, 30, true, gateway))
 }
 
 // customers returns the names of many domains.

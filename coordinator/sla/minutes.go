@@ -55,7 +55,7 @@ func AsMeasured(s timeline.Span) State { return State(s.State) }
 // ChargeRule explains ChargedTo in sentences.
 var ChargeRule = []string{
 	"Where mail passes through several providers, a minute is down for one of them only if that provider was responsible. " +
-		"The test messages or their Received headers must show that, or an administrator must have recorded it.",
+		"The test messages must point to it alone, or an administrator must have recorded it.",
 	"If it is still unclear which provider was responsible, the minute is listed apart, and never leads to a claim by itself.",
 }
 

@@ -5,13 +5,13 @@ import (
 	"mailquorum/internal/api"
 )
 
-// The store keeps an incident as the regions saw it, beside the proofs from its Received fields and a person's decision.
+// The store keeps an incident as the regions saw it, beside a person's decision.
 // Whatever shows an incident to people, or computes a figure from it, must first pass it through Log.Attribute.
 
-// Attribute narrows an incident's suspects by what was learned afterwards.
+// Attribute narrows an incident's suspects by a person's decision.
 func (l Log) Attribute(in api.Incident) api.Incident {
 	if in.Decision == nil {
-		return attribution.Apply(in, nil)
+		return in
 	}
 	return attribution.Apply(in, l.RosterOf(in))
 }

@@ -258,30 +258,25 @@ func (e evaluation) buildAccount(rule sla.Rule, provider string, spans []timelin
 		run.Suspects = slices.DeleteFunc(run.Suspects, func(p roster.Party) bool { return p.Kind == roster.DNS && p.Name != out.Domain })
 		slices.SortFunc(run.Suspects, roster.Party.Compare)
 		run.Suspects = slices.Compact(run.Suspects)
-		run.Attributions = e.findAttributions(run)
+		run.Decided = e.findDecided(run)
 		out.Runs = append(out.Runs, run)
 	}
 	return out
 }
 
-// findAttributions returns how the suspects of a run were named afterwards. An inferred run has those of the
+// findDecided returns the suspect of a run that a person has named, or the zero Party. An inferred run has that of the
 // downtime of other domains.
-func (e evaluation) findAttributions(run api.Run) (found []api.Attribution) {
+func (e evaluation) findDecided(run api.Run) roster.Party {
 	i := slices.IndexFunc(e.Incidents, func(in api.Incident) bool { return in.ID == run.Incident })
 	if i < 0 {
-		return nil
+		return roster.Party{}
 	}
 
 	for _, d := range e.Incidents[i].Downtime {
 		isBehindRun := (d.Service == e.service || run.Inferred) && d.From.Before(run.To) && cmp.Or(d.To, e.Now).After(run.From)
-		if !isBehindRun || d.Basis == "" || len(d.Suspects) != 1 || !slices.Contains(run.Suspects, d.Suspects[0]) {
-			continue
-		}
-
-		isSame := func(a api.Attribution) bool { return a.Party == d.Suspects[0] && a.Basis == d.Basis }
-		if !slices.ContainsFunc(found, isSame) {
-			found = append(found, api.Attribution{Party: d.Suspects[0], Basis: d.Basis})
+		if isBehindRun && d.IsDecided && slices.Contains(run.Suspects, d.Suspects[0]) {
+			return d.Suspects[0]
 		}
 	}
-	return found
+	return roster.Party{}
 }

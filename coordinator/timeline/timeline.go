@@ -120,7 +120,8 @@ type markKind uint8
 const (
 	unmarked markKind = iota
 	inIncident
-	excused // the monitor was blind, or an outside provider in trouble: failures and delays prove nothing
+	excused   // the monitor was blind, or an outside provider in trouble: failures and delays prove nothing
+	overruled // a person has said that the test messages show nothing about the domain
 	inferred
 	certified
 )
@@ -158,8 +159,8 @@ func (b *builder) addIncident(in api.Incident) {
 	case in.IsDelivery():
 		b.addMark(inIncident, in.ID, in.Onset, in.Closed, nil)
 		for _, d := range in.DowntimeOf(b.Service) {
-			if isOurOwnEnd := d.Basis != "" && !d.Suspects[0].OwesSLA(); isOurOwnEnd {
-				b.addMark(excused, in.ID, d.From, d.To, nil)
+			if d.IsExcused() {
+				b.addMark(overruled, in.ID, d.From, d.To, nil)
 			} else {
 				b.addMark(certified, in.ID, d.From, d.To, d.Suspects)
 			}
@@ -186,7 +187,7 @@ func (b *builder) inferDowntime(in api.Incident) {
 	isForeign := func(p roster.Party) bool { return !slices.Contains(era.Service.Path.Parties, p) }
 	var shared []api.Downtime
 	for _, d := range in.Downtime {
-		if d.Suspects != nil && !slices.ContainsFunc(d.Suspects, isForeign) && slices.Contains(era.Peers, d.Service) {
+		if d.Suspects != nil && !d.IsExcused() && !slices.ContainsFunc(d.Suspects, isForeign) && slices.Contains(era.Peers, d.Service) {
 			d.To = cmp.Or(d.To, b.To)
 			shared = append(shared, d)
 		}
@@ -373,7 +374,7 @@ func (b *builder) judge(from, to int64, lanes []State, m mark) Span {
 		s.State = Down
 		s.Suspects = m.suspects
 		s.Inferred = m.kind == inferred
-	case m.kind == excused && s.State != Up:
+	case m.kind == overruled, m.kind == excused && s.State != Up:
 		s.State = Unknown
 	case s.State == Up && b.isUntested(from):
 		s.State = Unknown

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 
@@ -68,34 +69,40 @@ type decisionForm struct {
 	Providers []choice
 	IsDecided bool
 	Reason    string // as typed
+
+	// While several are suspected and nobody has decided, one click names a party to whom the Received fields point.
+	Suggested  []choice
+	Suggestion string
 }
 
-// newDecisionForm returns nil if the incident's mail passes through no gateway or mailbox provider.
-func newDecisionForm(root string, st api.Status, in api.Incident) *decisionForm {
-	form := &decisionForm{Action: root + "act/" + in.ID}
-	decided := ""
-	for _, a := range in.Attributions {
-		if a.Basis == api.ByPerson {
-			form.IsDecided = true
-			decided = a.Party.Name
-		}
-	}
-
-	for _, s := range st.Services {
-		if s.Path == nil || !s.IsAffectedBy(in) {
-			continue
-		}
-		for _, p := range s.Path.List(s.Path.Crossed()) {
-			if c := (choice{p.Name, p.String(), p.Name == decided}); p.OwesSLA() && !slices.Contains(form.Providers, c) {
-				form.Providers = append(form.Providers, c)
-			}
-		}
-	}
-
-	if !in.IsDelivery() || form.Providers == nil {
+// newDecisionForm returns nil if nobody can be made responsible for the incident.
+func (s *server) newDecisionForm(root string, in api.Incident) *decisionForm {
+	candidates := s.source.Candidates(in.ID)
+	if candidates == nil {
 		return nil
 	}
+
+	form := &decisionForm{Action: root + "act/" + in.ID, Providers: listParties(candidates)}
+	if in.Decision != nil && in.Decision.Provider != "" {
+		form.IsDecided = true
+		choose(form.Providers, in.Decision.Party().Handle())
+	}
+
+	if wait, ok := in.LongestWait(); ok && !form.IsDecided && len(in.Suspects) > 1 {
+		form.Suggested = listParties(wait.PointsTo)
+		form.Suggestion = wording.Suggestion(wait)
+	}
 	return form
+}
+
+// listParties offers each party once, even a company that plays two parts.
+func listParties(parties []roster.Party) (list []choice) {
+	for _, p := range parties {
+		if c := (choice{Value: p.Handle(), Label: p.String()}); !slices.Contains(list, c) {
+			list = append(list, c)
+		}
+	}
+	return list
 }
 
 // listCoverages offers the incident's mail if there is an incident, then each domain, all, and each single direction.
@@ -152,7 +159,7 @@ func (s *server) newActPage(r *http.Request) (actPage, error) {
 		p.Incident = &in
 		p.Answer = s.answerIncident(p.frame, st, in)
 		p.Draft = draftUpdate(st, in)
-		p.Decision = newDecisionForm(p.Root, st, in)
+		p.Decision = s.newDecisionForm(p.Root, in)
 		p.Readerships = listReaderships(domains, in)
 		p.Updates = updatesOf(in, s.source.Updates())
 		p.Title = p.Answer.Headline

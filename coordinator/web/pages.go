@@ -288,7 +288,7 @@ func (s *server) showIncident(w http.ResponseWriter, r *http.Request) error {
 
 	p.Answer = s.answerIncident(p.frame, st, in)
 	p.Paths = drawIncidentPaths(st.Domains(), in)
-	p.Decision = newDecisionForm(p.Root, st, in)
+	p.Decision = s.newDecisionForm(p.Root, in)
 	p.Title = p.Answer.Headline
 	p.Tone = p.Answer.Tone
 	p.Refresh = 10

@@ -137,7 +137,8 @@ func TestDaysOfADomainAreItsWorst(t *testing.T) {
 func TestIncidentShowsWhoIsResponsible(t *testing.T) {
 	f := domainOutage(1)
 	in := &f.status.Incidents[0]
-	in.Attributions = []api.Attribution{{Party: parties[3], Basis: api.ByPerson, Author: "annika", Reason: "case 4711"}}
+	in.Attribution = &api.Attribution{Party: parties[3], Author: "annika", Reason: "case 4711"}
+	in.Decision = &api.Remark{Provider: parties[3].Name, ProviderKind: parties[3].Kind}
 
 	h := Handler(f, Options{Services: map[string]ServiceInfo{"d0.test-inbound": {DomainName: "d0.test"}}})
 	for _, path := range []string{"/incidents/" + in.ID, actPath} {
@@ -146,7 +147,7 @@ func TestIncidentShowsWhoIsResponsible(t *testing.T) {
 		}, `value="posteo"`)
 	}
 
-	wantPage(t, f, "/incidents/"+in.ID, "Acme is responsible by the decision of annika", "case 4711", "mailquorum incidents responsible "+in.ID)
+	wantPage(t, f, "/incidents/"+in.ID, "annika has named Acme as responsible", "case 4711", "mailquorum incidents responsible "+in.ID)
 	public := readAll(t, h, "/public/") + readAll(t, h, "/public/domains/d0.test/")
 	if strings.Contains(public, "annika") || strings.Contains(public, "4711") {
 		t.Errorf("the decision is public:\n%s", public)

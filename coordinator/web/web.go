@@ -21,6 +21,7 @@ import (
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
 	"mailquorum/internal/login"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 )
 
@@ -36,6 +37,7 @@ type Source interface {
 	Incidents() []api.Incident             // the open ones, then the recent closed ones
 	AllIncidents() ([]api.Incident, error) // in the same order
 	Incident(id string) (api.Incident, bool)
+	Candidates(incident string) []roster.Party // whom a person can make responsible for it
 }
 
 // Reports reads the history, and blocks meanwhile. It returns api.ErrNotFound or a disk error.

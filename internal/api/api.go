@@ -230,10 +230,10 @@ type Incident struct {
 	// Suspects are the parties that it names. Once it is over, they are those of all its downtime.
 	Suspects []roster.Party `json:"suspects,omitempty"`
 
-	// Attributions say why Suspects and the suspects of Downtime were narrowed afterwards. Reports must show them.
-	Attributions []Attribution `json:"attributions,omitempty"`
+	// Attribution is set if a person has narrowed Suspects and the suspects of Downtime. Reports must show it.
+	Attribution *Attribution `json:"attribution,omitempty"`
 
-	// Decision is the newest remark of kind Responsible. It is internal, and people read Attributions instead.
+	// Decision is the newest remark of kind Responsible. It is internal, and people read Attribution instead.
 	Decision *Remark `json:"decision,omitempty"`
 
 	// Notices are the incidents that its suspects declared at about that time, oldest first. They change no figure.
@@ -264,8 +264,8 @@ type Downtime struct {
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to,omitzero"` // zero while it lasts
 
-	Suspects []roster.Party `json:"suspects,omitempty"` // as in Scope
-	Basis    Basis          `json:"basis,omitempty"`    // set if its one suspect was named afterwards
+	Suspects  []roster.Party `json:"suspects,omitempty"` // as in Scope
+	IsDecided bool           `json:"decided,omitempty"`  // a person has named its one suspect
 }
 
 // LongestDowntime returns for how long the service that was down longest has been down, up to now.
@@ -356,6 +356,9 @@ type Remark struct {
 	// Provider is the gateway or mailbox provider that a remark of kind responsible names, as in the file: "mimecast".
 	// An empty one withdraws the earlier decision.
 	Provider string `json:"provider,omitempty"`
+
+	// ProviderKind is the part that Provider plays in the incident's mail. The coordinator fills it in.
+	ProviderKind roster.PartyKind `json:"provider_kind,omitempty"`
 
 	// Of is an ID. For end, it is that of the maintenance or silence; for update, of the one that it corrects.
 	Of string `json:"of,omitempty"`

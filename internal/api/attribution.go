@@ -1,28 +1,19 @@
 package api
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"mailquorum/internal/roster"
 )
 
-// Basis says how a provider came to be named alone after the test messages had left several suspects.
-type Basis string
-
-// The values of Basis.
-const (
-	ByWaitInside  Basis = "wait_inside"   // by the Received fields, the mail waited between two of its own servers
-	ByAllNextHops Basis = "all_next_hops" // by the Received fields, it held mail for several other companies at once
-	ByPerson      Basis = "person"        // somebody has recorded that, for example because the provider admitted it
-)
-
-// Attribution names the provider that is responsible for some of an incident's downtime.
+// Attribution is a person's decision that one party is responsible for some of an incident's downtime.
 type Attribution struct {
 	Party    roster.Party `json:"party"`
-	Basis    Basis        `json:"basis"`
 	Services []string     `json:"services,omitempty"` // whose downtime it is about, sorted
 
-	// Only with ByPerson. They are internal: do not show them to the public or to a provider.
+	// These are internal: do not show them to the public or to a provider.
 	Author string    `json:"author,omitempty"`
 	At     time.Time `json:"at,omitzero"`
 	Reason string    `json:"reason,omitempty"`
@@ -30,15 +21,35 @@ type Attribution struct {
 	// IsPartial is set if some of the downtime of its services has other suspects, or is not settled yet.
 	IsPartial bool `json:"partial,omitempty"`
 
-	// Overrules are the providers that the measurements had named instead, if a person's decision contradicts them.
+	// Overrules are the providers that the measurements had named instead, if the decision contradicts them.
 	Overrules []roster.Party `json:"overrules,omitempty"`
 }
 
-// Proof is a time [From, To) for which the Received fields of a service's mail prove who held it.
-type Proof struct {
-	Service string       `json:"service"`
-	From    time.Time    `json:"from"`
-	To      time.Time    `json:"to"`
-	Party   roster.Party `json:"party"`
-	Basis   Basis        `json:"basis"` // never ByPerson
+// Party returns the party that a remark of kind Responsible names.
+func (r Remark) Party() roster.Party { return roster.Party{Kind: r.ProviderKind, Name: r.Provider} }
+
+// IsExcused reports whether a person has blamed the downtime on the monitor's own end of the path: an outside
+// account, a relay, or the regions' port 25. Nothing is then known about the domain's mail in that time.
+func (d Downtime) IsExcused() bool { return d.IsDecided && d.Suspects[0].IsOurOwnEnd() }
+
+// Wait is the longest time that a test message of one service spent between two of its Received fields. It
+// suggests who held the mail, and charges nobody.
+type Wait struct {
+	Service string        `json:"service"`
+	Length  time.Duration `json:"length_ns"`
+
+	// Parties are those that took part, in the order in which the mail met them. There is one if the mail waited
+	// between its own servers, and two if it waited at a handover. There are more if servers could not be told apart.
+	Parties []roster.Party `json:"parties"`
+
+	// PointsTo are those of Parties that the regions suspect too, or all of them if the regions suspect none.
+	PointsTo []roster.Party `json:"points_to"`
+}
+
+// LongestWait returns the longest of Waits, or false if there is none.
+func (t Tally) LongestWait() (Wait, bool) {
+	if len(t.Waits) == 0 {
+		return Wait{}, false
+	}
+	return slices.MaxFunc(t.Waits, func(a, b Wait) int { return cmp.Compare(a.Length, b.Length) }), true
 }

@@ -127,6 +127,7 @@ type Tally struct {
 	// filled in at the close, and in a Report. It is not for the public.
 	Hosts []string `json:"hosts,omitempty"`
 
-	// Proofs say who held the mail when, as far as the Received fields prove that. They are found at the close.
-	Proofs []Proof `json:"proofs,omitempty"`
+	// Waits has the longest wait of each service whose mail waited a minute or more between two Received fields.
+	// They are found at the close, and are not for the public.
+	Waits []Wait `json:"waits,omitempty"`
 }

@@ -177,8 +177,7 @@ type Run struct {
 	Incident string    `json:"incident,omitempty"` // of the incident that it belongs to
 	Inferred bool      `json:"inferred,omitempty"` // in part from other domains of its gateway, while it was not tried
 
-	// Suspects are the providers that its incident names. Attributions say which of them were named afterwards, and
-	// how. They have only Party and Basis.
-	Suspects     []roster.Party `json:"suspects,omitempty"`
-	Attributions []Attribution  `json:"attributions,omitempty"`
+	// Suspects are the providers that its incident names. Decided is the one of them that a person has named, if any.
+	Suspects []roster.Party `json:"suspects,omitempty"`
+	Decided  roster.Party   `json:"decided,omitzero"`
 }

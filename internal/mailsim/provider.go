@@ -65,18 +65,19 @@ type Provider struct {
 	smtpServers []*smtp.Server
 	imapServer  *imapserver.Server
 
-	mu          sync.Mutex
-	closed      bool
-	all         Mode
-	each        map[string]Mode      // by selector: see Set
-	transit     time.Duration        // healthy delivery delay
-	suppressed  map[string]bool      // addresses
-	avoided     map[string]time.Time // until when, by host
-	hostBackoff time.Duration
-	stale       staleSessions
-	queue       map[*entry]struct{}
-	lastID      int
-	deliveries  []Delivery
+	mu             sync.Mutex
+	closed         bool
+	all            Mode
+	each           map[string]Mode      // by selector: see Set
+	transit        time.Duration        // healthy delivery delay
+	suppressed     map[string]bool      // addresses
+	avoided        map[string]time.Time // until when, by host
+	hostBackoff    time.Duration
+	stampsAttempts bool
+	stale          staleSessions
+	queue          map[*entry]struct{}
+	lastID         int
+	deliveries     []Delivery
 }
 
 // StartProvider starts a provider; Close ends it.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 	"time"
@@ -165,7 +166,7 @@ func (p *Provider) sendTo(host string, e entry) error {
 	if err != nil {
 		return err
 	}
-	if _, err := bytes.NewReader(e.raw).WriteTo(w); err != nil {
+	if _, err := bytes.NewReader(p.stampAttempt(e)).WriteTo(w); err != nil {
 		return err
 	}
 	return w.Close()
@@ -181,4 +182,22 @@ func (p *Provider) Flush() {
 			p.scheduleLocked(e, 0)
 		}
 	}
+}
+
+// StampEachAttempt makes the provider add a Received header when it hands a message over, with the time of
+// that attempt. Gmail does that, so its wait for the next server shows between two of its own headers.
+func (p *Provider) StampEachAttempt() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stampsAttempts = true
+}
+
+// stampAttempt returns a queued message as the next server is to get it.
+func (p *Provider) stampAttempt(e entry) []byte {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.stampsAttempts {
+		return e.raw
+	}
+	return fmt.Appendf(nil, "Received: by out7.%s with SMTP id %s; %s\r\n%s", p.cfg.Domain, e.id, time.Now().Format(time.RFC1123Z), e.raw)
 }

@@ -57,6 +57,20 @@ func (p Party) Compare(other Party) int {
 // OwesSLA reports whether the party is one that the domain's owner pays for mail.
 func (p Party) OwesSLA() bool { return p.Kind == Gateway || p.Kind == Mailbox }
 
+// IsOurOwnEnd reports whether the party only serves the monitor, to send or to receive its canaries.
+func (p Party) IsOurOwnEnd() bool { return p.Kind == Outside || p.Kind == Monitor }
+
+// Handle is the word by which people name the party in a command: "mimecast", "dns:example.com" or "monitor".
+func (p Party) Handle() string {
+	switch p.Kind {
+	case DNS:
+		return "dns:" + p.Name
+	case Monitor:
+		return "monitor"
+	}
+	return p.Name
+}
+
 // MaxOutside is how many outside accounts a domain may have. Its parties then fit into a PartySet.
 const MaxOutside = 5
 

@@ -363,9 +363,7 @@ func ResolvedDetails(in api.Incident, epoch uint64) (paragraphs []string) {
 		return []string{"The trouble has come back since then, and the incident " + in.ID + " is open again."}
 	}
 
-	for _, a := range in.Attributions {
-		paragraphs = append(paragraphs, Attribution(a, true))
-	}
+	paragraphs = Responsibility(in)
 	if in.Mail.Sent > 0 {
 		paragraphs = append(paragraphs, paragraphOf(append([]string{"Test messages: " + MailSummary(in.Tally) + "."}, in.Hosts...)...))
 	}

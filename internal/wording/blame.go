@@ -4,33 +4,60 @@ import (
 	"fmt"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/providers"
 )
 
-// Attribution says who was responsible for an incident's downtime, and how that is known. It names no domain. If
+// Attribution says whom a person has made responsible for an incident's downtime. It names no other domain. If
 // withAuthor is false it names no person either, and leaves out what they wrote, so that it can be sent outside.
 func Attribution(a api.Attribution, withAuthor bool) string {
-	return onlyIf(a.IsPartial, "This is known for only a part of the downtime: ") + describeBasis(a, withAuthor)
+	extent := onlyIf(a.IsPartial, "This is known for only a part of the downtime: ")
+	doubt := onlyIf(a.Overrules != nil, " The measurements point to "+FormatParties(a.Overrules)+" instead.")
+	if !withAuthor {
+		return fmt.Sprintf("%sAn administrator has named %s as responsible. That is a person's decision, not a measurement.%s", extent, a.Party, doubt)
+	}
+
+	reason := onlyIf(a.Reason != "", " The reason given: "+a.Reason)
+	return fmt.Sprintf("%s%s has named %s as responsible. That is a person's decision, not a measurement.%s%s", extent, a.Author, a.Party, doubt, reason)
 }
 
-func describeBasis(a api.Attribution, withAuthor bool) string {
-	doubt := onlyIf(a.Overrules != nil, " The measurements point to "+FormatParties(a.Overrules)+" instead.")
+// Suggestion says where the mail waited longest, and to whom that points.
+func Suggestion(w api.Wait) string {
+	holder, next := w.Parties[0], w.Parties[len(w.Parties)-1]
 	switch {
-	case a.Basis == api.ByPerson && !withAuthor:
-		return fmt.Sprintf("An administrator has named %s as responsible. That is a person's decision, not a measurement.%s", a.Party, doubt)
-	case a.Basis == api.ByPerson:
-		reason := onlyIf(a.Reason != "", " The reason given: "+a.Reason)
-		return fmt.Sprintf("%s is responsible by the decision of %s, not by measurement.%s%s", Capitalize(a.Party.String()), a.Author, doubt, reason)
-	case a.Basis == api.ByWaitInside:
-		return fmt.Sprintf("The Received headers show that %s held the mail: it waited between two of their own servers.", a.Party)
+	case len(w.Parties) == 1:
+		return fmt.Sprintf("The mail waited between two servers of %s, which suggests that it was held there.", holder)
+	case len(w.Parties) > 2:
+		return fmt.Sprintf("The mail waited on its way from %s to %s, which points to %s.", holder, next, FormatParties(w.PointsTo))
+	case len(w.PointsTo) == 2:
+		return fmt.Sprintf("The mail waited at %s. Either it held the mail, or %s did not accept it.", holder, next)
+	case w.PointsTo[0] == holder:
+		return fmt.Sprintf("The mail waited at %s, which suggests that it was held there.", holder)
 	}
-	return fmt.Sprintf("The Received headers show that %s held the mail: incoming and outgoing email waited there at the same time, "+
-		"whichever company it was going to.", a.Party)
+	return fmt.Sprintf("The mail waited at %s, which suggests that %s did not accept it.", holder, next)
 }
+
+// describeWait gives the evidence behind a Suggestion.
+func describeWait(w api.Wait) string {
+	return "The longest wait between two Received headers was " + FormatDuration(w.Length) + "."
+}
+
+// Responsibility returns a paragraph for what a person has decided about an incident, and one for what its Received
+// headers suggest, as far as there is any. It is for the administrators.
+func Responsibility(in api.Incident) (paragraphs []string) {
+	if in.Attribution != nil {
+		paragraphs = append(paragraphs, Attribution(*in.Attribution, true))
+	}
+	if w, ok := in.LongestWait(); ok {
+		isUndecided := in.Attribution == nil && len(in.Suspects) > 1
+		paragraphs = append(paragraphs, paragraphOf(describeWait(w), Suggestion(w), onlyIf(isUndecided, nobodyIsCharged)))
+	}
+	return paragraphs
+}
+
+const nobodyIsCharged = "No provider is charged until an administrator names the one that was responsible."
 
 // DecisionEvent is the line in an incident's timeline for a remark of kind api.Responsible.
 func DecisionEvent(r api.Remark) string {
-	text := fmt.Sprintf("%s named %s as the responsible provider.", r.Author, providers.Title(r.Provider))
+	text := fmt.Sprintf("%s named %s as responsible.", r.Author, r.Party())
 	if r.Provider == "" {
 		text = r.Author + " withdrew the decision about the responsible provider."
 	}

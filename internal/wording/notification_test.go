@@ -106,10 +106,10 @@ func TestAnAlertSaysWhomToCallInItsLead(t *testing.T) {
 	}
 }
 
-func TestAResolveSaysWhoHeldTheMail(t *testing.T) {
+func TestAResolveSaysWhereTheMailWaited(t *testing.T) {
 	in := api.Incident{Epoch: 1, Closed: time.Unix(1, 0)}
-	in.Attributions = []api.Attribution{{Party: roster.Party{Kind: roster.Gateway, Name: "mimecast"}, Basis: api.ByWaitInside}}
-	if got := strings.Join(ResolvedDetails(in, 1), " "); !strings.Contains(got, "Mimecast held the mail") {
+	in.Waits = []api.Wait{{Length: time.Hour, Parties: []roster.Party{{Kind: roster.Gateway, Name: "mimecast"}}}}
+	if got := strings.Join(ResolvedDetails(in, 1), " "); !strings.Contains(got, "two servers of Mimecast") {
 		t.Error(got)
 	}
 

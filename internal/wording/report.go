@@ -129,10 +129,8 @@ func Undelivered(t api.Tally) string {
 // IncidentCause says who was responsible, how that is known, and when the provider admitted it. It names no person.
 func IncidentCause(r api.Report, clock func(time.Time) string) (sentences []string) {
 	in := r.Incident
-	for _, a := range in.Attributions {
-		if sentence := Attribution(a, false); !slices.Contains(sentences, sentence) {
-			sentences = append(sentences, sentence)
-		}
+	if in.Attribution != nil {
+		sentences = append(sentences, Attribution(*in.Attribution, false))
 	}
 	sentences = append(sentences, describeSuspicion(in, r.Now)...)
 	if hasOtherSuspects(in) {
@@ -171,7 +169,7 @@ func hasOtherSuspects(in api.Incident) bool {
 // describeSuspicion says whom the test messages point to, for the downtime that was not attributed afterwards.
 func describeSuspicion(in api.Incident, now time.Time) (sentences []string) {
 	downtime := in.Downtime
-	if !slices.ContainsFunc(downtime, func(d api.Downtime) bool { return len(d.Suspects) > 0 }) && len(in.Attributions) == 0 {
+	if !slices.ContainsFunc(downtime, func(d api.Downtime) bool { return len(d.Suspects) > 0 }) && in.Attribution == nil {
 		downtime = []api.Downtime{{Suspects: in.Suspects}}
 	}
 
@@ -179,7 +177,7 @@ func describeSuspicion(in api.Incident, now time.Time) (sentences []string) {
 	var unclear []api.Downtime
 	for _, d := range downtime {
 		switch {
-		case d.Basis != "":
+		case d.IsDecided:
 		case len(d.Suspects) == 1:
 			named = append(named, d.Suspects...)
 		case len(d.Suspects) > 1:
@@ -191,10 +189,13 @@ func describeSuspicion(in api.Incident, now time.Time) (sentences []string) {
 	if named != nil {
 		sentences = append(sentences, "The test messages point to "+someOf(nameProviders(named))+".")
 	}
+	wait, hasWait := in.LongestWait()
 	candidates := Or(api.Shorten(nameProviders(possible), "one of %d more"))
 	switch {
 	case possible == nil:
-	case named == nil && len(in.Attributions) == 0:
+	case named == nil && in.Attribution == nil && hasWait:
+		sentences = append(sentences, Suggestion(wait), "That is what the Received headers suggest. "+nobodyIsCharged)
+	case named == nil && in.Attribution == nil:
 		sentences = append(sentences, "The fault was at "+candidates+". The test messages do not show at which, so no provider is charged.")
 	default:
 		length := FormatDuration(api.LongestDowntime(unclear, now))
@@ -217,10 +218,11 @@ func nameProviders(parties []roster.Party) (names []string) {
 // which regions saw it.
 func IncidentEvidence(r api.Report) (sentences []string) {
 	in := r.Incident
-	for _, a := range in.Attributions {
-		if a.Author != "" {
-			sentences = append(sentences, Attribution(a, true))
-		}
+	if a := in.Attribution; a != nil && a.Author != "" {
+		sentences = append(sentences, Attribution(*a, true))
+	}
+	if wait, ok := in.LongestWait(); ok {
+		sentences = append(sentences, describeWait(wait)+" "+Suggestion(wait))
 	}
 	sentences = append(sentences, in.Hosts...)
 
@@ -292,7 +294,7 @@ func ReportMilestone(e api.Event) string {
 		return bare
 	}
 	switch e.What {
-	case api.Acknowledged, api.Answered, api.Note, api.Update, api.Responsible:
+	case api.Acknowledged, api.Answered, api.Note, api.Update:
 		return strings.TrimSuffix(Capitalize(string(e.What))+": "+e.Text, ": ")
 	}
 	return cmp.Or(e.Text, Capitalize(string(e.What)))

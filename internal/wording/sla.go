@@ -249,17 +249,20 @@ func ProviderNote(c ProviderCaveats) string {
 	return paragraphOf(
 		"Each provider is charged only with the downtime for which it was responsible.",
 		onlyIf(c.HasDecision, "Some of that was assigned by a person's decision, not by measurement."),
-		onlyIf(c.Unclear > 0, "For "+FormatDuration(c.Unclear)+" of downtime it is unclear who was responsible, so no provider is charged for it."),
+		onlyIf(c.Unclear > 0, "For "+FormatDuration(c.Unclear)+" of downtime it is unclear who was responsible. "+nobodyIsCharged),
 		onlyIf(c.Unmonitored > 0, "The SLA target is for the whole month, and "+FormatDuration(c.Unmonitored)+" could not be monitored."),
 		onlyIf(c.HasTarget && c.IsRunning, "The month is not complete, so the result and the credit may still change."),
 		onlyIf(c.HasTarget, CreditNote),
 	)
 }
 
-// IsPersonsDecision reports whether a person has named the provider of a run.
-func IsPersonsDecision(r api.Run) bool {
-	return slices.ContainsFunc(r.Attributions, func(a api.Attribution) bool { return a.Basis == api.ByPerson })
+// NotAttributed follows the uptime of a provider that is among the suspects of so many minutes. It is empty for none.
+func NotAttributed(minutes int) string {
+	return onlyIf(minutes > 0, " ("+FormatDuration(time.Duration(minutes)*time.Minute)+" not attributed)")
 }
+
+// IsPersonsDecision reports whether a person has named the provider of a run.
+func IsPersonsDecision(r api.Run) bool { return r.Decided != roster.Party{} }
 
 // RunsCause says who was responsible for the runs of one incident. provider is the one that answers for their
 // service if they name nobody, or "".
@@ -267,11 +270,9 @@ func RunsCause(runs []api.Run, provider string) string {
 	var sentences []string
 	var explained, named, possible []roster.Party
 	for _, r := range runs {
-		for _, a := range r.Attributions {
-			explained = append(explained, a.Party)
-			if sentence := Attribution(a, false); !slices.Contains(sentences, sentence) {
-				sentences = append(sentences, sentence)
-			}
+		if IsPersonsDecision(r) && !slices.Contains(explained, r.Decided) {
+			explained = append(explained, r.Decided)
+			sentences = append(sentences, Attribution(api.Attribution{Party: r.Decided}, false))
 		}
 		if len(r.Suspects) > 1 {
 			possible = append(possible, r.Suspects...)
@@ -300,6 +301,6 @@ func RunsCause(runs []api.Run, provider string) string {
 
 // RunState says what a run counts as. isCharge means that it is of the account of one provider among several.
 func RunState(r api.Run, isCharge bool) string {
-	state := cmp.Or(map[string]string{"shared": "down, provider unclear", "unknown": "not monitored"}[r.State], r.State)
+	state := cmp.Or(map[string]string{"shared": "down, not attributed", "unknown": "not monitored"}[r.State], r.State)
 	return state + onlyIf(r.Inferred, ", inferred") + onlyIf(isCharge && IsPersonsDecision(r), ", by a person's decision")
 }

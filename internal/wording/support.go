@@ -44,12 +44,6 @@ func SupportCase(r api.Report, lookups []api.Lookup) string {
 	}
 	lines = append(lines, supportLine("Test messages", MailSummary(in.Tally)), "")
 
-	for _, a := range in.Attributions {
-		isProof := a.Basis != api.ByPerson && a.Party.Name == lookups[0].Party.Name
-		if sentence := Attribution(a, false); isProof && !slices.Contains(lines, sentence) {
-			lines = append(lines, sentence)
-		}
-	}
 	lines = append(lines, "Please run a message trace for the messages below, and tell us what happened to them and why.",
 		"They may include extra test messages that were sent because of the problem, and are not counted above.")
 

@@ -13,6 +13,7 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wording"
 )
@@ -62,7 +63,7 @@ type row struct {
 	down    named    // the services with downtime
 	tickets []string // words of each ticket; there are no others
 
-	proved string // the provider whom the Received fields leave as the only suspect after the drain
+	suggested string // a provider to whom the Received fields point after the drain
 }
 
 // named has the suspects by service.
@@ -84,7 +85,7 @@ func TestBlame(t *testing.T) {
 		{name: "outside down", fault: "lab outside down", tickets: []string{outsideTicket}},
 		{
 			name: "gateway holds all mail", fault: "lab gateway hold", keepsMail: true,
-			page: []string{gateway}, down: named{inbound: either, outbound: either}, proved: gateway,
+			page: []string{gateway}, down: named{inbound: either, outbound: either}, suggested: gateway,
 		},
 	})
 }
@@ -159,7 +160,7 @@ var tenantRows = []row{
 	{name: "tenant holds", fault: "lab tenant hold", keepsMail: true, page: []string{allStop + tenant + "."}, down: allAtTenant},
 	{
 		name: "tenant holds inbound mail", fault: "lab tenant hold in", keepsMail: true,
-		page: []string{tenant}, down: named{inbound: either}, proved: tenant,
+		page: []string{tenant}, down: named{inbound: either}, suggested: tenant,
 	},
 	{name: "tenant SMTP down", fault: "lab tenant smtp-down", page: []string{allStop + tenant + "."}, down: allAtTenant},
 	{name: "tenant defers after the message", fault: "lab tenant defer-data", page: []string{allStop + tenant + "."}, down: allAtTenant},
@@ -228,10 +229,9 @@ func (r row) checkOutcome(c *cluster) {
 		return
 	}
 
-	if r.proved == "" {
-		c.wantCulpritsKept(r.down)
-	} else {
-		c.awaitProof(r.proved, r.down)
+	c.wantCulpritsKept(r.down)
+	if r.suggested != "" {
+		c.awaitSuggestion(r.suggested)
 	}
 	for _, ticket := range c.findNews("warning") {
 		isWanted := slices.ContainsFunc(r.tickets, func(words string) bool { return strings.Contains(ticket, words) })
@@ -427,23 +427,22 @@ func (c *cluster) wantCulpritsKept(want named) {
 	}
 }
 
-// awaitProof waits until each coordinator charges one provider with the first downtime of each service, and checks
-// that no downtime clears it.
-func (c *cluster) awaitProof(culprit string, down named) {
+// awaitSuggestion waits until the longest wait points to a provider at each coordinator, and charges nobody.
+func (c *cluster) awaitSuggestion(culprit string) {
 	c.Helper()
-	want := named{}
-	for service := range down {
-		want[service] = culprit
+	isSuggested := func(in api.Incident) bool {
+		wait, _ := in.LongestWait()
+		isCulprit := func(p roster.Party) bool { return p.Name == culprit }
+		return in.Final && in.Attribution == nil && slices.ContainsFunc(wait.PointsTo, isCulprit)
 	}
 
 	for _, region := range c.coordinators() {
-		within(c.T, patience, fmt.Sprintf("in %s, the Received fields name %s", region, culprit), func() string {
+		within(c.T, patience, fmt.Sprintf("in %s, the Received fields point to %s", region, culprit), func() string {
 			incidents, err := fetch[[]api.Incident](c.lab, region, "/api/v1/incidents")
-			if err != nil || !slices.ContainsFunc(incidents, func(in api.Incident) bool { return in.Final && in.Attributions != nil }) {
+			if err != nil || !slices.ContainsFunc(incidents, isSuggested) {
 				return fmt.Sprintf("%+v %v", incidents, err)
 			}
 			return ""
 		})
 	}
-	c.wantCulpritsKept(want)
 }

@@ -16,20 +16,20 @@ var bugs = slices.Concat(ruleBugs(), troubleBugs, endsBugs, otherBugs)
 
 var otherBugs = []bug{
 	{
-		name:     "a wait between two companies is charged to the gateway",
-		file:     "coordinator/attribution/gateway.go",
-		old:      `if hasWitness && !isRefuted {`,
-		new:      `if hasWitness || !isRefuted {`,
+		name:     "a wait for the next company is taken for one inside Google",
+		file:     "coordinator/attribution/wait.go",
+		old:      `before.first == s.last && isLastOfItsCompany`,
+		new:      `before.first > s.last && isLastOfItsCompany`,
 		packages: "./coordinator/attribution",
-		run:      "^TestProve$",
+		run:      "^TestWhatTheHeadersSuggest$",
 	},
 	{
-		name:     "the servers' clocks are believed",
-		file:     "coordinator/attribution/clocks.go",
-		old:      `return hop.At.Add(-(b.least + b.most) / 2), true`,
-		new:      `return hop.At, true`,
+		name:     "impossible dates in Received fields are believed",
+		file:     "coordinator/attribution/wait.go",
+		old:      `; isImpossible {`,
+		new:      `; isImpossible && false {`,
 		packages: "./coordinator/attribution",
-		run:      "^TestProve$",
+		run:      "^TestWhatTheHeadersSuggest$",
 	},
 	{
 		name:     "the journal does not wait for the disk",

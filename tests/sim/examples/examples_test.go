@@ -54,6 +54,8 @@ func TestTheGatewayOwesACredit(t *testing.T) {
 	mimecast, reflexion := tales[0], tales[1]
 	undecided := mimecast
 	undecided.remarks = nil
+	unconfirmed := reflexion
+	unconfirmed.remarks = nil
 
 	for _, test := range []struct {
 		tale
@@ -62,6 +64,7 @@ func TestTheGatewayOwesACredit(t *testing.T) {
 		{reflexion, []string{"reflexion", "reflexion"}},
 		{mimecast, []string{"mimecast", "mimecast"}},
 		{undecided, nil},
+		{unconfirmed, nil},
 	} {
 		s, r, err := test.play()
 		if err != nil {

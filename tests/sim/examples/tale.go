@@ -3,7 +3,6 @@ package main
 import (
 	"embed"
 	"fmt"
-	"iter"
 	"slices"
 	"time"
 
@@ -40,10 +39,18 @@ var tales = []tale{
 		{Kind: api.Acknowledged, Incident: "delivery/mimecast/1", At: time.Date(2013, 5, 16, 12, 15, 0, 0, time.UTC), Author: "jane", Text: "first post on Twitter"},
 		{
 			Kind: api.Responsible, Incident: "delivery/mimecast/1", At: time.Date(2013, 5, 16, 14, 25, 0, 0, time.UTC), Author: "jane",
-			Provider: "mimecast", Text: "Mimecast has admitted a failure of network hardware in its UK data centre.",
+			Provider: "mimecast", ProviderKind: roster.Gateway, Text: "Mimecast has admitted a failure of network hardware in its UK data centre.",
 		},
 	}},
-	{name: "reflexion"},
+	{name: "reflexion", remarks: []api.Remark{
+		confirmReflexion("delivery/reflexion/1", time.Date(2026, 5, 18, 16, 30, 0, 0, time.UTC)),
+		confirmReflexion("delivery/reflexion/2", time.Date(2026, 5, 19, 8, 58, 0, 0, time.UTC)),
+	}},
+}
+
+// confirmReflexion is the click with which an administrator confirms what the Received fields suggest.
+func confirmReflexion(incident string, at time.Time) api.Remark {
+	return api.Remark{Kind: api.Responsible, Incident: incident, At: at, Author: "jane", Provider: "reflexion", ProviderKind: roster.Gateway}
 }
 
 // example is a document with the name of its file.
@@ -131,7 +138,7 @@ func (t tale) buildStore(s *scenario.Scenario, r *scenario.Result) *store.Store 
 	counter := report.Counter{Roster: s.Roster, Read: r.ReadOutcomes}
 	for _, in := range st.Incidents(1000) {
 		in.Tally, _ = counter.CountMail(in, s.End, nil) // reading a result cannot fail
-		in.Proofs = attribution.Prove(in, s.Roster, listMail(r), s.End)
+		in.Waits = findWaits(s, r, in)
 		st.UpdateIncident(in.ID, func(api.Incident) api.Incident { return in })
 	}
 	for i, m := range t.remarks {
@@ -149,14 +156,14 @@ func listIncidents(s *scenario.Scenario, st *store.Store) (all []api.Incident) {
 	return all
 }
 
-func listMail(r *scenario.Result) iter.Seq[attribution.Mail] {
-	return func(yield func(attribution.Mail) bool) {
-		for _, c := range r.Canaries {
-			if !yield(attribution.Mail{Region: c.Region, Canary: c.Canary}) {
-				return
-			}
+func findWaits(s *scenario.Scenario, r *scenario.Result, in api.Incident) []api.Wait {
+	waits := attribution.NewWaits(in, s.Roster)
+	for _, c := range r.Canaries {
+		if !c.Sent.Before(in.Onset) && c.Sent.Before(in.MailUntil) {
+			waits.Add(c.Canary)
 		}
 	}
+	return waits.List()
 }
 
 // moveWaitsToSenders lets the gateway stamp each mail when it was delivered, and not when it was sent.
