@@ -257,6 +257,8 @@ func TestTheRunbooksStepsInAnOutage(t *testing.T) {
 		h.want(exitOK, "incidents responsible "+id+" tenant.test", "You have named tenant.test as responsible")
 		h.await("incidents show "+id, "named tenant.test as responsible")
 		h.want(exitOK, "incidents responsible "+id+" --withdraw", "is withdrawn")
+		h.want(exitUsage, "incidents false-alarm "+id, "with --text")
+		h.want(exitFailure, "incidents false-alarm "+id+" --text mistake", "is still open", "mailquorum silence ")
 
 		n.Gateway.Release()
 		h.await("status", "stays open, waiting")

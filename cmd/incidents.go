@@ -46,7 +46,7 @@ func newIncidents() *cobra.Command {
 	}
 
 	addQueryFlags(list, &c, &output)
-	list.AddCommand(newIncidentsShow(), newIncidentsAck(), newIncidentsNote(), newIncidentsResponsible())
+	list.AddCommand(newIncidentsShow(), newIncidentsAck(), newIncidentsNote(), newIncidentsResponsible(), newIncidentsFalseAlarm())
 	return list
 }
 
@@ -108,15 +108,22 @@ func writeIncidents(w io.Writer, now time.Time, all []api.Incident) {
 	fmt.Fprintln(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tLASTED\tSENT\tDELAYED\tFAILED\tMISSING\tLOST\tPENDING")
 	for _, i := range all {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\n",
-			i.ID, i.WorstLevel(), i.State, formatTime(i.Onset), formatTime(i.Opened), incidentDuration(now, i),
+			i.ID, i.WorstLevel(), describeState(i), formatTime(i.Onset), formatTime(i.Opened), incidentDuration(now, i),
 			i.Mail.Sent, i.Mail.Delayed, i.Mail.Failed, i.Mail.Missing, i.Mail.Lost, i.Mail.Awaited)
 	}
 	t.Flush()
 }
 
+func describeState(i api.Incident) string {
+	if i.IsFalseAlarm() {
+		return "false alarm"
+	}
+	return string(i.State)
+}
+
 // writeIncident writes everything about one incident.
 func writeIncident(w io.Writer, i api.Incident) {
-	state := i.State
+	state := describeState(i)
 	if i.Intermittent {
 		state += ", intermittent"
 	}
@@ -175,7 +182,7 @@ func nameEvent(kind api.EventKind) string {
 	if kind == api.Paged {
 		return "alerted"
 	}
-	return string(kind)
+	return strings.ReplaceAll(string(kind), "_", " ")
 }
 
 // lastReturn returns the event at which an incident last came back after its close, or the zero Event.

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/json"
@@ -143,6 +144,8 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 			return r, err
 		}
 		r.Provider, r.ProviderKind = party.Name, party.Kind
+	}
+	if r.Kind == api.Responsible || r.Kind == api.FalseAlarm {
 		r.Made = time.Now().UTC() // of two decisions within a second, the later one must win
 	}
 	if r.Kind == api.Silence || r.Kind == api.Maintenance {
@@ -239,6 +242,10 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 		if lacksIncident || r.Kind == api.Note && r.Text == "" {
 			return nil, errors.New("expected an incident, and a text for a note")
 		}
+	case api.FalseAlarm:
+		if lacksIncident || strings.TrimSpace(r.Text) == "" && !r.Withdraws {
+			return nil, errors.New("a false alarm needs an incident, and a text that says why it was one")
+		}
 	case api.Update:
 		if lacksIncident || r.Text == "" && r.Of == "" {
 			return nil, errors.New("an update needs a text, and the incident that it is about")
@@ -260,7 +267,7 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 			return nil, errors.New("expected the ID of the silence or maintenance to end")
 		}
 	default:
-		return nil, fmt.Errorf("kind %q: expected acknowledged, answered, note, responsible, update, maintenance, silence, end or %s", r.Kind, api.Drill)
+		return nil, fmt.Errorf("kind %q: expected acknowledged, answered, note, responsible, false_alarm, update, maintenance, silence, end or %s", r.Kind, api.Drill)
 	}
 	return json.Marshal(r)
 }
@@ -289,7 +296,7 @@ func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
 	if !ok {
 		return api.ErrNoIncident
 	}
-	if err := rs.checkUpdate(r, in); err != nil {
+	if err := cmp.Or(rs.checkUpdate(r, in), checkFalseAlarm(r, in)); err != nil {
 		return err
 	}
 

@@ -47,6 +47,9 @@ func (rs *remarks) checkUpdate(r api.Remark, in api.Incident) error {
 	if !in.IsDelivery() {
 		return fmt.Errorf("%w: the public view shows only outages and delays", api.ErrInvalid)
 	}
+	if in.IsFalseAlarm() {
+		return fmt.Errorf("%w: the public view does not show this incident, because it is marked as a false alarm", api.ErrInvalid)
+	}
 	for _, service := range r.Services {
 		if _, known := rs.Node.Roster.Service(service); !known {
 			return fmt.Errorf("%w: there is no domain %q: `mailquorum status` lists them", api.ErrInvalid, service)

@@ -49,6 +49,7 @@ func (c Counter) NarrowToDomain(in api.Incident, domain string, now time.Time) (
 		Closed:       in.Closed,
 		Ended:        in.Ended,
 
+		FalseAlarm:     in.BareFalseAlarm(),
 		Intermittent:   in.Intermittent,
 		OnlyUnreadable: in.OnlyUnreadable,
 		DomainNames:    map[string]string{},

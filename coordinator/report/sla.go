@@ -16,7 +16,8 @@ import (
 // get a page for a manager, and the details.
 func NewSLAReport(period api.Period, all []api.SLA) Document {
 	d := Document{Title: "SLA report for " + wording.PeriodName(period), About: describeBasis(all)}
-	switch domains := groupByDomain(all); {
+	domains := groupByDomain(all)
+	switch {
 	case !slices.ContainsFunc(all, isMeasured):
 		d.Summary = []Section{{Title: "Overview", Text: []string{"Nothing was measured in that time."}}}
 	case len(domains) > 1:
@@ -28,6 +29,7 @@ func NewSLAReport(period api.Period, all []api.SLA) Document {
 		d.Summary = []Section{domain.providerSection(), domain.chartSection(period), domain.incidentSection(incidentsShown)}
 		d.Details = domain.listDetails()
 	}
+	d.Summary = append(d.Summary, falseAlarmSections(domains)...)
 	return d
 }
 

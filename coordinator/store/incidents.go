@@ -206,6 +206,7 @@ func (s *Store) putIncident(in api.Incident, events []api.Event) {
 	in.Acknowledged = old.Acknowledged
 	in.Notices = old.Notices
 	in.Decision = old.Decision
+	in.FalseAlarm = old.FalseAlarm
 	in.Answered = old.Answered
 	in.AnsweredBy = old.AnsweredBy
 	if known { // a recount may have overtaken the caller
@@ -301,13 +302,21 @@ func applyRemark(in *api.Incident, r Remark) {
 		}
 	case api.Responsible:
 		e.Text = wording.DecisionEvent(r.Remark)
-		if old := in.Decision; old == nil || cmp.Or(r.Made.Compare(old.Made), cmp.Compare(r.ID, old.ID)) > 0 {
-			in.Decision = &r.Remark
-		}
+		keepNewest(&in.Decision, r.Remark)
+	case api.FalseAlarm:
+		e.Text = wording.FalseAlarmEvent(r.Remark)
+		keepNewest(&in.FalseAlarm, r.Remark)
 	}
 
 	if !hasEvent(in.Timeline, e) { // another coordinator's version may have it
 		in.Timeline = append(in.Timeline, e)
+	}
+}
+
+// keepNewest sets *kept to r, unless it has a newer remark. All coordinators keep the same, in whatever order they arrive.
+func keepNewest(kept **api.Remark, r api.Remark) {
+	if old := *kept; old == nil || cmp.Or(r.Made.Compare(old.Made), cmp.Compare(r.ID, old.ID)) > 0 {
+		*kept = &r
 	}
 }
 

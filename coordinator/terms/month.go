@@ -63,7 +63,11 @@ func (m Month) Evaluate(s roster.Service) (accounts []api.SLA, err error) {
 	}
 	if own := e.evaluateWhole(isCharged); own.Minutes > 0 {
 		own.Charges = accounts
-		return []api.SLA{own}, nil
+		accounts = []api.SLA{own}
+	}
+
+	for i, a := range accounts {
+		accounts[i].FalseAlarms = m.listFalseAlarms(s, a)
 	}
 	return accounts, nil
 }

@@ -73,7 +73,11 @@ func Build(in Input) Timeline {
 	b := builder{Input: in, from: in.From.UnixMilli(), to: in.To.UnixMilli()}
 	b.Share = cmp.Or(b.Share, 0.5)
 	for _, incident := range in.Incidents {
+		first := len(b.marks)
 		b.addIncident(incident)
+		for i := first; i < len(b.marks) && incident.IsFalseAlarm(); i++ {
+			b.marks[i] = mark{from: b.marks[i].from, to: b.marks[i].to, kind: overruled}
+		}
 	}
 
 	t := Timeline{Routes: []api.RouteMinutes{}}

@@ -42,10 +42,10 @@ func (a audience) has(service string) bool {
 }
 
 // selectIncidents returns the newest public incidents, reduced to the audience's services. An incident is
-// public once it has lasted long enough for an alert, or a person has written an update.
+// public once it has lasted long enough for an alert, or a person has written an update. A false alarm is not.
 func (a audience) selectIncidents(all []api.Incident) (public []api.Incident) {
 	for _, in := range all {
-		if !in.IsDelivery() || len(public) == maxPublicIncidents {
+		if !in.IsDelivery() || in.IsFalseAlarm() || len(public) == maxPublicIncidents {
 			continue
 		}
 		in = a.withInferred(in)
@@ -162,6 +162,7 @@ func (a audience) isolate(all api.Incident) api.Incident {
 		Acknowledged:   in.Acknowledged,
 		Recovering:     in.Recovering,
 		Closed:         in.Closed,
+		FalseAlarm:     in.BareFalseAlarm(),
 		Intermittent:   in.Intermittent,
 		OnlyUnreadable: in.OnlyUnreadable,
 		Tally:          api.Tally{Mail: in.Mail, MailUntil: in.MailUntil, Uncounted: in.Uncounted, Final: in.Final},

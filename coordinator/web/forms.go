@@ -88,7 +88,7 @@ func (s *server) newDecisionForm(root string, in api.Incident) *decisionForm {
 		choose(form.Providers, in.Decision.Party().Handle())
 	}
 
-	if wait, ok := in.LongestWait(); ok && !form.IsDecided && len(in.Suspects) > 1 {
+	if wait, ok := in.LongestWait(); ok && !form.IsDecided && !in.IsFalseAlarm() && len(in.Suspects) > 1 {
 		form.Suggested = listParties(wait.PointsTo)
 		form.Suggestion = wording.Suggestion(wait)
 	}
@@ -267,6 +267,9 @@ func parseRemark(form url.Values, incident string, now time.Time) (r api.Remark,
 	case api.Responsible:
 		r.Incident = incident
 		r.Provider = form.Get("provider")
+	case api.FalseAlarm:
+		r.Incident = incident
+		r.Withdraws = form.Has("withdraws")
 	case api.End:
 		r.Of = form.Get("of")
 	default:

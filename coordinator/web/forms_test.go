@@ -102,6 +102,7 @@ func TestFormsMakeRemarksOfTheUser(t *testing.T) {
 		{actPath, "kind=silence&services=a+b+&for=2d", "../../../", api.Remark{Kind: api.Silence, Services: []string{"a", "b"}, From: now, Until: now.Add(48 * time.Hour)}},
 		{"/act/", "kind=maintenance&services=a&from=22:00&until=02:00", "../", api.Remark{Kind: api.Maintenance, Services: []string{"a"}, From: now.Add(12 * time.Hour), Until: now.Add(16 * time.Hour)}},
 		{actPath, "kind=responsible&provider=acme&text=why", "../../../incidents/" + id, api.Remark{Kind: api.Responsible, Incident: id, Provider: "acme", Text: "why"}},
+		{actPath, "kind=false_alarm&text=why", "../../../incidents/" + id, api.Remark{Kind: api.FalseAlarm, Incident: id, Text: "why"}},
 		{"/act/", "kind=end&of=x", "../", api.Remark{Kind: api.End, Of: "x"}},
 		{"/api/v1/remarks", `{"kind": "end", "of": "x", "author": "eve"}`, "", api.Remark{Kind: api.End, Of: "x"}},
 	} {
@@ -133,6 +134,9 @@ func TestWritesNeedALoginAndOurOwnSite(t *testing.T) {
 				t.Errorf("%s, %s: status %d", path, name, w.Code)
 			}
 		}
+	}
+	if w := post(h, "", actPath, "kind=false_alarm&text=why"); w.Code != http.StatusForbidden {
+		t.Errorf("a false alarm without a login: status %d", w.Code)
 	}
 	if len(*taken) > 0 {
 		t.Errorf("taken: %+v", *taken)

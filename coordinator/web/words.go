@@ -83,6 +83,7 @@ var eventLooks = map[api.EventKind]look{
 	api.Acknowledged:    {"dot", "Acknowledged by the provider"},
 	api.EventNamed:      {"dot", "Provider identified"},
 	api.Responsible:     {"dot", "Decision on the responsible provider"},
+	api.FalseAlarm:      {"dot", "Decision on a false alarm"},
 	api.Note:            {"dot", "Note"},
 	api.Update:          {"dot", "Public update"},
 	api.EventRecovering: {"back", "Recovery confirmed"},

@@ -236,6 +236,9 @@ type Incident struct {
 	// Decision is the newest remark of kind Responsible. It is internal, and people read Attribution instead.
 	Decision *Remark `json:"decision,omitempty"`
 
+	// FalseAlarm is the newest remark of that kind. It may withdraw the mark, so ask IsFalseAlarm. It is internal.
+	FalseAlarm *Remark `json:"false_alarm,omitempty"`
+
 	// Notices are the incidents that its suspects declared at about that time, oldest first. They change no figure.
 	Notices []ProviderNotice `json:"notices,omitempty"`
 
@@ -360,6 +363,9 @@ type Remark struct {
 	// ProviderKind is the part that Provider plays in the incident's mail. The coordinator fills it in.
 	ProviderKind roster.PartyKind `json:"provider_kind,omitempty"`
 
+	// Withdraws is set if a remark of kind FalseAlarm takes the mark back.
+	Withdraws bool `json:"withdraws,omitempty"`
+
 	// Of is an ID. For end, it is that of the maintenance or silence; for update, of the one that it corrects.
 	Of string `json:"of,omitempty"`
 }
@@ -403,6 +409,7 @@ const (
 	Answered     = "answered"     // by the person who was paged
 	Note         = "note"
 	Responsible  = "responsible" // names the provider that is responsible for an incident; Text gives the reason
+	FalseAlarm   = "false_alarm" // marks a closed incident as one; Text gives the reason
 	Update       = "update"      // public; a correction without a text withdraws it
 	Maintenance  = "maintenance" // announced by the provider: counted apart
 	Silence      = "silence"

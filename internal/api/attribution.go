@@ -53,3 +53,24 @@ func (t Tally) LongestWait() (Wait, bool) {
 	}
 	return slices.MaxFunc(t.Waits, func(a, b Wait) int { return cmp.Compare(a.Length, b.Length) }), true
 }
+
+// IsFalseAlarm reports whether a person has marked the incident as a false alarm. It is then not public, and the
+// time from its onset to its close is unknown.
+func (in Incident) IsFalseAlarm() bool {
+	return in.FalseAlarm != nil && !in.FalseAlarm.Withdraws && in.IsDelivery() && !in.Closed.IsZero()
+}
+
+// BareFalseAlarm returns FalseAlarm without its author and reason, for a view that must not show them.
+func (in Incident) BareFalseAlarm() *Remark {
+	if !in.IsFalseAlarm() {
+		return nil
+	}
+	return &Remark{Kind: FalseAlarm}
+}
+
+// OverruledIncident is a false alarm in an SLA account.
+type OverruledIncident struct {
+	Incident string    `json:"incident"`
+	From     time.Time `json:"from"`    // its onset
+	Minutes  int       `json:"minutes"` // of the account's unknown ones
+}

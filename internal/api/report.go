@@ -151,6 +151,8 @@ type SLA struct {
 	Rule    []string `json:"rule"`              // in words, a sentence each
 	Runs    []Run    `json:"runs"`              // the first 1000, oldest first
 
+	FalseAlarms []OverruledIncident `json:"false_alarms,omitempty"` // oldest first; not in Charges
+
 	Routes []RouteMinutes `json:"routes"` // by route and region
 
 	// Charges has an account for the gateway and one for the mailbox provider, each under its own rule. A

@@ -41,8 +41,11 @@ func describeWait(w api.Wait) string {
 }
 
 // Responsibility returns a paragraph for what a person has decided about an incident, and one for what its Received
-// headers suggest, as far as there is any. It is for the administrators.
+// headers suggest, as far as there is any. It is for the administrators. Nobody is responsible for a false alarm.
 func Responsibility(in api.Incident) (paragraphs []string) {
+	if in.IsFalseAlarm() {
+		return []string{falseAlarm}
+	}
 	if in.Attribution != nil {
 		paragraphs = append(paragraphs, Attribution(*in.Attribution, true))
 	}
@@ -61,8 +64,19 @@ func DecisionEvent(r api.Remark) string {
 	if r.Provider == "" {
 		text = r.Author + " withdrew the decision about the responsible provider."
 	}
-	if r.Text != "" {
-		text += " The reason given: " + r.Text
-	}
-	return text
+	return text + onlyIf(r.Text != "", " The reason given: "+r.Text)
 }
+
+// FalseAlarmEvent is the line in an incident's timeline for a remark of kind api.FalseAlarm.
+func FalseAlarmEvent(r api.Remark) string {
+	text := r.Author + " marked this incident as a false alarm."
+	if r.Withdraws {
+		text = r.Author + " withdrew the mark of a false alarm."
+	}
+	return text + onlyIf(r.Text != "", " The reason given: "+r.Text)
+}
+
+const falseAlarm = "An administrator has marked this incident as a false alarm. It is not public, and its minutes count as unknown."
+
+// FalseAlarmNote introduces the false alarms in an SLA report.
+const FalseAlarmNote = "An administrator has marked these incidents as false alarms. Their minutes count as neither up nor down."

@@ -18,6 +18,7 @@ const (
 	updateCorrected   = "corrected"
 	updateWithdrawn   = "withdrawn"
 	decisionWithdrawn = "undecided"
+	markWithdrawn     = "unmarked"
 )
 
 // FormOutcome returns the key in Confirmations for a remark that was saved.
@@ -29,6 +30,8 @@ func FormOutcome(r api.Remark) string {
 		return updateCorrected
 	case r.Kind == api.Responsible && r.Provider == "":
 		return decisionWithdrawn
+	case r.Kind == api.FalseAlarm && r.Withdraws:
+		return markWithdrawn
 	}
 	return r.Kind
 }
@@ -43,6 +46,8 @@ var Confirmations = map[string]string{
 	updateWithdrawn:   "The public update was withdrawn.",
 	api.Responsible:   "Your decision was recorded. Reports mark it as a person's decision.",
 	decisionWithdrawn: "The decision about the responsible provider was withdrawn.",
+	api.FalseAlarm:    "The incident was marked as a false alarm.",
+	markWithdrawn:     "The mark of a false alarm was withdrawn.",
 	api.Silence:       "The silence was saved.",
 	api.Maintenance:   "The maintenance was saved.",
 	api.End:           "The silence or maintenance was ended.",

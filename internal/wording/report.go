@@ -129,6 +129,9 @@ func Undelivered(t api.Tally) string {
 // IncidentCause says who was responsible, how that is known, and when the provider admitted it. It names no person.
 func IncidentCause(r api.Report, clock func(time.Time) string) (sentences []string) {
 	in := r.Incident
+	if in.IsFalseAlarm() {
+		return []string{falseAlarm}
+	}
 	if in.Attribution != nil {
 		sentences = append(sentences, Attribution(*in.Attribution, false))
 	}
