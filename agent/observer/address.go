@@ -68,7 +68,7 @@ func (all *addresses) recordArrival(a *address, sent time.Time) {
 
 // step returns a trial for each route that has had a failure since its last one, if that is long enough ago. The first
 // trial waits for the second failure in a row, because a single absent message is mostly just slow. It must not wait
-// longer, or a suppressed address would cause an alert.
+// longer, or a suppressed address would cause an alert. A content canary is overdue only after minutes, so one is enough.
 func (all *addresses) step(now time.Time) (due []Extra) {
 	isDue := func(failing, tried time.Time) bool {
 		return now.Sub(tried) >= max(all.timing.Retry, now.Sub(cmp.Or(failing, now))/10)
@@ -76,8 +76,8 @@ func (all *addresses) step(now time.Time) (due []Extra) {
 
 	for _, route := range all.order {
 		a := all.routes[route]
-		hasFailedTwice := !a.failing.IsZero() && a.failed.After(a.failing)
-		if hasFailedTwice && a.failed.After(a.tried) && isDue(a.failing, a.tried) && isDue(all.failing, all.tried) {
+		isSuspect := !a.failing.IsZero() && (a.failed.After(a.failing) || route.IsContent)
+		if isSuspect && a.failed.After(a.tried) && isDue(a.failing, a.tried) && isDue(all.failing, all.tried) {
 			a.tried = now
 			all.tried = now
 			due = append(due, Extra{Route: route, Kind: FreshAddress})
