@@ -54,7 +54,9 @@ type row struct {
 
 	isShort   bool // make test plays it too
 	isPartial bool // it hits some mail by chance, so there may be further tickets
-	isBrief   bool // the monitor gets around it within a minute, which may be recorded as an interruption
+
+	// suppressed is how long the regions may take to leave an address that the relay suppresses. That time may be recorded too.
+	suppressed time.Duration
 
 	page    []string // how a line of the only page begins when the fault ends, and further words of it; nil: no page
 	down    named    // the services with downtime
@@ -372,7 +374,7 @@ func (r row) checkMinutes(b *bubble) {
 	b.must(err)
 
 	check := func(a api.SLA, what string, minutes int, isWanted bool) {
-		if isWanted && !r.explains(time.Duration(minutes)*time.Minute) || !isWanted && minutes > 0 {
+		if isWanted && !r.explains(time.Duration(minutes)*time.Minute) || !isWanted && minutes > int(r.suppressed.Minutes()) {
 			b.Errorf("%s has %d minutes %s at %q, with the suspects %q", a.Service, minutes, what, a.Provider, r.down[a.Service])
 		}
 	}
@@ -395,7 +397,7 @@ func (r row) checkDowntime(b *bubble) {
 		got := named{}
 		for _, in := range c.Incidents() {
 			for _, d := range in.Downtime {
-				if r.isBrief && d.To.Sub(d.From) < time.Minute {
+				if d.To.Sub(d.From) < r.suppressed {
 					continue
 				}
 				got[d.Service] += wording.FormatParties(d.Suspects)

@@ -84,8 +84,8 @@ var relayRows = []row{
 		page: []string{bothStop + either + "."}, down: named{Inbound: either, Outbound: either},
 	},
 	{
-		name: "the gateway refuses all", file: relayFile, fault: setGateway(mailsim.RcptReply("550 5.7.1 no")),
-		page: []string{"Mail ", "replies 550 5.7.1 no"}, down: named{Inbound: anyOfThree, Outbound: either},
+		name: "the gateway refuses all", file: relayFile, fault: setGateway(mailsim.RcptReply("550 5.7.1 no")), suppressed: 3 * time.Minute,
+		page: []string{bothStop + "Acme.", "replies 550 5.7.1 no"}, down: named{Inbound: gateway, Outbound: gateway},
 	},
 	{
 		name: "the gateway knows no user, and the relay suppresses the address", file: relayFile,
@@ -107,7 +107,7 @@ var relayRows = []row{
 		page: []string{blindFor + "inbound mail of example.test,", "trouble at relay.test"}, tickets: []string{relayTicket},
 	},
 	{name: "the relay holds, two senders", file: twoSendersFile, fault: func(b *bubble) { b.Relay.Set(mailsim.Hold) }, tickets: []string{relayTicket}},
-	{name: "the relay suppresses the address", file: relayFile, isBrief: true, fault: func(b *bubble) { b.Relay.Suppress("canary@example.test") }},
+	{name: "the relay suppresses the address", file: relayFile, suppressed: 45 * time.Second, fault: func(b *bubble) { b.Relay.Suppress("canary@example.test") }},
 
 	{name: "port 25 is closed at one region", file: relayFile, lasts: portLength, fault: closePorts("us-east"), tickets: []string{"us-east" + portTicket}},
 	{

@@ -9,6 +9,8 @@
 //  4. The fewest parties that explain all failures are named. If several answers are equally short, all are.
 //     Refusals and absent mail are explained apart: a blocklist may refuse the gateway for weeks, and
 //     that must not make it answer for mail that somebody else holds.
+//  5. A relay's bounces may go unread. If a party refuses the domain's other mail, and the relay's mail through
+//     that party has been absent since the same time, it is taken to refuse all mail.
 //
 // docs/design/blame.md has the truth table, and the pairs of faults that look like one.
 package blame
@@ -45,6 +47,8 @@ type Flow struct {
 
 	Refusers roster.PartySet // with Refused: who may run the host that refused; none: unknown
 	CitesDNS bool            // with Refused: the reply is about SPF, DKIM, DMARC or the sender's domain
+
+	MayBounceUnseen bool // a relay sends its mail, so absent mail may have been refused
 }
 
 // MX is what lookups of the domain's MX records show.
@@ -61,6 +65,7 @@ const (
 // domain, whose path gives the parties.
 func Name(path *roster.Path, flows []Flow, mx MX) []roster.PartySet {
 	d := domain{path, flows, mx}
+	flows = d.withUnseenRefusals()
 	suspects := make([]roster.PartySet, len(flows))
 	bySymptom := map[Symptom][]roster.PartySet{}
 	var certain []roster.PartySet // failures that show where they are
@@ -127,6 +132,34 @@ type domain struct {
 func (d domain) dns() roster.PartySet { return d.OfKind(roster.DNS) }
 
 func (d domain) isInbound(f Flow) bool { return d.Parties[f.Crosses[0]].Kind == roster.Outside }
+
+// together is the time within which two flows must have begun to fail, to be taken for one fault.
+const together = 5 * time.Minute
+
+// withUnseenRefusals returns the flows, with those as refused whose mail meets a party that refuses all mail.
+func (d domain) withUnseenRefusals() []Flow {
+	flows := slices.Clone(d.flows)
+	for i, f := range d.flows {
+		if f.Symptom != Absent || !f.MayBounceUnseen {
+			continue
+		}
+
+		for _, quoted := range d.flows {
+			isOneRefuser := quoted.Symptom == Refused && bits.OnesCount8(uint8(quoted.Refusers)) == 1
+			isOnPath := quoted.Refusers&setOf(f.Crosses[1:]) != 0
+			if isOneRefuser && isOnPath && quoted.At.Sub(f.At).Abs() <= together && !d.passesMail(quoted.Refusers, f.At) {
+				flows[i].Symptom = Refused
+				flows[i].Refusers = quoted.Refusers
+			}
+		}
+	}
+	return flows
+}
+
+// passesMail reports whether mail that was sent after some time has crossed a party, and arrived.
+func (d domain) passesMail(party roster.PartySet, since time.Time) bool {
+	return slices.ContainsFunc(d.flows, func(f Flow) bool { return f.Symptom == Works && f.At.After(since) && setOf(f.Crosses)&party != 0 })
+}
 
 // suspect returns the parties that could explain one flow's symptom.
 func (d domain) suspect(f Flow) roster.PartySet {

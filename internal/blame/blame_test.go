@@ -271,6 +271,27 @@ func TestARefusalDoesNotExplainAbsentMail(t *testing.T) {
 	}
 }
 
+func TestAServerThatRefusesAllMailIsNamedWithOneRelay(t *testing.T) {
+	s := newSetup("O", "G", false)
+	inbound, outbound := slices.Index(s.routes, "ODGT"), slices.Index(s.routes, "TGDO")
+	for name, c := range map[string]struct {
+		change func(flows []Flow)
+		want   string
+	}{
+		"both directions fail together":  {func([]Flow) {}, "G"},
+		"the refusals began long before": {func(f []Flow) { f[outbound].At = onset.Add(-time.Hour) }, "OGT"},
+		"a bounce would have been read":  {func(f []Flow) { f[inbound].MayBounceUnseen = false }, "OGT"},
+		"the refuser is not known":       {func(f []Flow) { f[outbound].Refusers |= 1 }, "OGT"},
+	} {
+		flows, mx := s.observe(fault{'G', "holds", "inbound"}, fault{'G', "refuses T", ""})
+		flows[inbound].MayBounceUnseen = true
+		c.change(flows)
+		if got := s.named(flows, mx); got != c.want {
+			t.Errorf("%s: it names %s, want %s", name, got, c.want)
+		}
+	}
+}
+
 func BenchmarkName(b *testing.B) {
 	s := setups[0]
 	path := s.path()

@@ -27,6 +27,7 @@ func nameSuspects(directions []*scope, mx blame.MX, doubts *[]Doubt) []roster.Pa
 		for route, way := range s.longestPath().Routes {
 			f := s.flowOf(route, weakest)
 			f.Crosses = way.Crosses
+			f.MayBounceUnseen = route < len(s.model.Routes) && s.model.Routes[route].MaySuppress
 			flows = append(flows, f)
 
 			owners = append(owners, -1)
