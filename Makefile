@@ -187,8 +187,8 @@ search: ## run each property test with CHECKS (3000) new random cases, and each 
 planted: ## plant serious bugs one at a time, and check that the tests catch each
 	$(GO) run ./tests/planted
 
-SIM ?= -years 2 -trials 200
-sim: ## measure the decision in the simulator, and write docs/decision.md (about 80 minutes of CPU; SIM='-trials 20 -years 1' is quicker)
+SIM ?= -days 730 -trials 200
+sim: ## measure the decision in the simulator, and write docs/decision.md (about 80 minutes of CPU; SIM='-trials 20 -days 30' is quicker)
 	$(GO) run ./tests/sim/decision $(SIM) > docs/decision.md.new
 	mv docs/decision.md.new docs/decision.md
 

@@ -148,10 +148,6 @@ func writeIncident(w io.Writer, i api.Incident) {
 		line("notice", fmt.Sprintf("%s, by %s: %s (%s)", formatTime(n.Posted), n.ProviderTitle(), n.Title, n.Link))
 	}
 	line("recovering", formatTime(i.Recovering))
-	back := lastReturn(i)
-	if !back.At.IsZero() {
-		line("came back", formatTime(back.At)+", as "+api.IncidentID(i.Subject, back.Epoch))
-	}
 	line("closed", formatTime(i.Closed))
 	line("resolved", formatTime(i.Resolved))
 	line("affected regions", strings.Join(i.RegionsHit(), ", "))
@@ -163,9 +159,6 @@ func writeIncident(w io.Writer, i api.Incident) {
 	}
 	if i.VoteTable != "" {
 		fmt.Fprintf(w, "\n%s\n", strings.TrimRight(i.VoteTable, "\n"))
-	}
-	if back.VoteTable != "" {
-		fmt.Fprintf(w, "\nwhen it came back:\n%s\n", strings.TrimRight(back.VoteTable, "\n"))
 	}
 
 	if len(i.Timeline) > 0 {
@@ -183,16 +176,6 @@ func nameEvent(kind api.EventKind) string {
 		return "alerted"
 	}
 	return strings.ReplaceAll(string(kind), "_", " ")
-}
-
-// lastReturn returns the event at which an incident last came back after its close, or the zero Event.
-func lastReturn(i api.Incident) (last api.Event) {
-	for _, e := range i.Timeline {
-		if e.What == api.EventReturned {
-			last = e
-		}
-	}
-	return last
 }
 
 // formatTime formats t in UTC, or returns "-" if it is zero.

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -47,7 +49,7 @@ func notice(c *Coordinator, kind incident.NoticeKind, at time.Time) incident.Not
 	if kind == incident.NoticeClosed {
 		state = api.IncidentClosed
 	}
-	return incident.Notice{Kind: kind, Subject: s, Epoch: epoch, First: epoch, Alert: api.AlertID{Cluster: c.node.Roster.Cluster, Subject: s, Epoch: epoch}, At: at,
+	return incident.Notice{Kind: kind, Subject: s, Epoch: epoch, Alert: api.AlertID{Cluster: c.node.Roster.Cluster, Subject: s, Epoch: epoch}, At: at,
 		State: state, Class: api.LevelOutage, Revision: "outage-0", Pages: 1, Services: []string{"mail"},
 		Onset: at.Add(-time.Minute), Votes: api.VoteTable{Ballots: []api.Ballot{{Region: "eu", Mark: "✗", Word: "overdue"}}}, Page: true, Text: "Mail stops.",
 		Message: wording.Notification{Summary: "mail is down"}}
@@ -101,32 +103,28 @@ func TestDecisionIsKeptWithItsPage(t *testing.T) {
 	}
 }
 
-// TestWhatReturnsIsOneIncidentWithASecondPage: an incident that reopens soon keeps its name and time
-// line. It sends a new page, because the first was resolved.
-func TestWhatReturnsIsOneIncidentWithASecondPage(t *testing.T) {
+func TestNewTroubleLeavesAClosedIncidentAlone(t *testing.T) {
 	st := store.NewInMemory()
 	c := coordinator(t, st)
 	now := time.Now()
-	n := notice(c, incident.NoticeOpened, now)
 	m := snapshotMachine(c.decider.providers["provider"].machine)
-	for i, kind := range []incident.NoticeKind{incident.NoticeOpened, incident.NoticeClosed, incident.NoticeReturned} {
-		n.Kind, n.At = kind, now.Add(time.Duration(i)*time.Minute)
-		if kind == incident.NoticeReturned {
-			n.Epoch, n.Intermittent = n.Epoch+1, true
-			n.Alert = api.AlertID{Cluster: c.node.Roster.Cluster, Subject: n.Subject, Epoch: n.Epoch}
-		}
-		c.decider.commitNotices([]incident.Notice{n}, m)
-	}
+	c.decider.commitNotices([]incident.Notice{notice(c, incident.NoticeOpened, now), notice(c, incident.NoticeClosed, now.Add(time.Minute))}, m)
+	closed := st.Incidents(1)[0]
+
+	n := notice(c, incident.NoticeOpened, now.Add(2*time.Minute))
+	n.Epoch++
+	n.Alert.Epoch++
+	c.decider.commitNotices([]incident.Notice{n}, m)
+
 	all := st.Incidents(9)
-	if len(all) != 1 {
-		t.Fatalf("%d incidents", len(all))
+	if len(all) != 2 || all[0].Alert != n.Alert || all[0].State != "open" || !reflect.DeepEqual(all[1], closed) {
+		t.Fatalf("%+v", all)
 	}
-	if in := all[0]; in.ID != "delivery/provider/"+fmt.Sprint(n.First) || in.State != "open" || !in.Closed.IsZero() || !in.Intermittent || in.Alert != n.Alert || len(in.Timeline) != 3 {
-		t.Errorf("%+v", in)
+	late := c.notifier.amend(notify.Event{Action: store.Resolve, Incident: closed.ID, Alert: closed.Alert})
+	if !slices.Contains(late.Body, wording.FailedAgain(all[0])) {
+		t.Errorf("a late resolve hides the new trouble: %q", late.Body)
 	}
-	if in, ok := st.Incident("delivery/provider/" + fmt.Sprint(n.Epoch)); !ok || in.ID != all[0].ID {
-		t.Errorf("by its newest epoch it is %+v", in)
-	}
+
 	triggers := map[api.AlertID]bool{}
 	for _, j := range st.ListJobs(false) {
 		if j.Action == store.Trigger {

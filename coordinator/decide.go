@@ -165,7 +165,7 @@ func (d *decider) decideProvider(now time.Time, p *provider, result *verdict.Res
 	if m.IsOpen() { // summary and scope change between notices
 		n := m.Current()
 		apply := func(in api.Incident) api.Incident { return ApplyNotice(in, n) }
-		d.Store.UpdateIncident(api.IncidentID(n.Subject, n.First), apply)
+		d.Store.UpdateIncident(api.IncidentID(n.Subject, n.Epoch), apply)
 	}
 }
 
@@ -201,7 +201,7 @@ func (d *decider) commitNotices(notices []incident.Notice, machine *store.Machin
 	}
 
 	for i, n := range notices {
-		before, _ := d.Store.Incident(api.IncidentID(n.Subject, n.First))
+		before, _ := d.Store.Incident(api.IncidentID(n.Subject, n.Epoch))
 		in := d.incidentAfter(before, n)
 		change := store.Change{Incident: &in, Events: TimelineEvents(n), Jobs: d.notifier.noticeJobs(n)}
 		if i == len(notices)-1 {
@@ -316,13 +316,13 @@ func (d *decider) skipAlert(alert api.AlertID) {
 
 // checkAlert decides whether an action on one of an incident's alerts is still true. A delivery
 // incident's trigger needs a quorum of regions that can tell.
-func (d *decider) checkAlert(in api.Incident, action store.Action, alert api.AlertID) notify.Need {
+func (d *decider) checkAlert(in api.Incident, action store.Action) notify.Need {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
 	p := d.providers[in.Provider]
 	switch {
-	case action == store.Trigger && (!in.Closed.IsZero() || in.Epoch > alert.Epoch):
+	case action == store.Trigger && !in.Closed.IsZero():
 		return notify.Drop
 	case p == nil:
 		return notify.Send

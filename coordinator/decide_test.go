@@ -103,7 +103,7 @@ func TestARecordCannotEndAnOutage(t *testing.T) {
 	now := time.Now()
 	for i := range 12 {
 		if i == 6 {
-			c.decider.mergeRecord(wire.Record{Provider: "provider", Opened: 7, Closed: 7, First: 7, ClosedAt: now.UnixMilli()})
+			c.decider.mergeRecord(wire.Record{Provider: "provider", Opened: 7, Closed: 7, ClosedAt: now.UnixMilli()})
 		}
 		now = now.Add(10 * time.Second)
 		decide(c, now, g.observeAll(now, vote.Refused))
@@ -126,21 +126,18 @@ func TestATriggerNeedsAQuorumAndAnOpenIncident(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
 	open := ApplyNotice(api.Incident{}, notice(c, incident.NoticeOpened, time.Now()))
 	closed := ApplyNotice(open, notice(c, incident.NoticeClosed, time.Now()))
-	returned := open
-	returned.Epoch++
 
 	for name, x := range map[string]struct {
 		in    api.Incident
 		heard int // regions of three
 		want  notify.Need
 	}{
-		"open":             {open, 2, notify.Send},
-		"open, but blind":  {open, 1, notify.Hold},
-		"closed":           {closed, 3, notify.Drop},
-		"in a later epoch": {returned, 3, notify.Drop},
+		"open":            {open, 2, notify.Send},
+		"open, but blind": {open, 1, notify.Hold},
+		"closed":          {closed, 3, notify.Drop},
 	} {
 		hearRegions(c, x.heard)
-		if got := c.decider.checkAlert(x.in, store.Trigger, open.Alert); got != x.want {
+		if got := c.decider.checkAlert(x.in, store.Trigger); got != x.want {
 			t.Errorf("%s: %v, want %v", name, got, x.want)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 // ApplyNotice returns the incident after a notice. For the first notice, pass a zero Incident.
 func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
-	in.ID = api.IncidentID(n.Subject, n.First)
+	in.ID = api.IncidentID(n.Subject, n.Epoch)
 	in.Subject = n.Subject
 	in.Provider = n.Subject.Provider()
 	in.Epoch = n.Epoch
@@ -45,9 +45,6 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 		in.Opened = n.When()
 		in.Votes = n.Votes
 		in.VoteTable = n.Votes.String()
-	case incident.NoticeReturned:
-		in.Closed = time.Time{}
-		in.Ended = time.Time{}
 	case incident.NoticeClosed:
 		in.Closed = n.When()
 	}
@@ -80,7 +77,7 @@ func namedParties(n incident.Notice) (parties []roster.Party) {
 
 // TimelineEvents returns the lines that a notice adds to its incident's timeline.
 func TimelineEvents(n incident.Notice) []api.Event {
-	e := api.Event{At: n.When(), What: api.EventKind(n.Kind), Text: n.Text, Epoch: n.Epoch}
+	e := api.Event{At: n.When(), What: api.EventKind(n.Kind), Text: n.Text}
 	if noticeAction(n) == store.Trigger {
 		e.Revision = n.Revision
 	}
@@ -106,7 +103,7 @@ func alertNotice(in api.Incident) incident.Notice {
 		Message:  wording.StillOpen(in),
 	}
 	for _, e := range in.Timeline {
-		if e.Revision != "" && e.Epoch == in.Epoch {
+		if e.Revision != "" {
 			n.Early = false
 			n.At = e.At
 			n.Revision = e.Revision

@@ -83,7 +83,7 @@ func testServiceLeaves(t *testing.T, remaining string) {
 		t.Fatal(err)
 	}
 
-	in, ok := st.Incident(api.IncidentID(opened.Subject, opened.First))
+	in, ok := st.Incident(api.IncidentID(opened.Subject, opened.Epoch))
 	if !ok || in.State != "closed" || in.Provider != "provider" || len(in.Timeline) != 2 || !strings.Contains(in.Timeline[1].Text, "removed from the configuration during the incident") {
 		t.Fatalf("%+v", in)
 	}
@@ -120,7 +120,7 @@ func testServiceLeaves(t *testing.T, remaining string) {
 }
 
 // TestAServiceComesBackAndIsStillDown: the page was resolved when it left, so there is another one, of
-// the same incident. If it works by then, nobody is notified.
+// a new incident. If it works by then, nobody is notified.
 func TestAServiceComesBackAndIsStillDown(t *testing.T) {
 	for _, after := range []vote.Reason{vote.Refused, works} {
 		with, without, back := signed(4, "mail", "other"), signed(5, "other"), signed(6, "mail", "other")
@@ -152,7 +152,11 @@ func TestAServiceComesBackAndIsStillDown(t *testing.T) {
 			}
 			continue
 		}
-		if len(more) != 1 || more[0].Kind != incident.NoticeReturned || in.State != "open" || in.Alert != more[0].Alert || in.Alert == first[0].Alert || in.Alert.Epoch != in.Epoch {
+		if in.State != "closed" {
+			t.Errorf("the first incident is %s", in.State)
+		}
+		in, _ = st.Incident(api.IncidentID(in.Subject, in.Epoch+1))
+		if len(more) != 1 || more[0].Kind != incident.NoticeOpened || in.State != "open" || in.Alert != more[0].Alert {
 			t.Fatalf("it came back and is down: %+v, %+v", more, in)
 		}
 		if j, ok := st.FindJob(store.JobID{Alert: in.Alert, Action: store.Trigger, Revision: more[0].Revision}); !ok || j.State != store.Waiting {
@@ -220,15 +224,9 @@ func TestHistoryDoesNotEnd(t *testing.T) {
 	n := notice(c, incident.NoticeOpened, begin.Add(61*time.Minute))
 	n.Onset = begin.Add(60 * time.Minute)
 	c.decider.commitNotices([]incident.Notice{n}, nil)
-	back := n // closed, and back under the next epoch
-	n.Kind, n.At = incident.NoticeClosed, begin.Add(120*time.Minute)
+	n.Kind, n.At = incident.NoticeClosed, begin.Add(180*time.Minute)
+	n.Downtime = []api.Downtime{{Service: "mail", From: n.Onset, To: n.At}}
 	c.decider.commitNotices([]incident.Notice{n}, nil)
-	back.Kind, back.At, back.Onset = incident.NoticeReturned, begin.Add(121*time.Minute), begin.Add(120*time.Minute)
-	back.Epoch, back.Alert = n.Epoch+1, api.AlertID{Cluster: c.node.Roster.Cluster, Subject: n.Subject, Epoch: n.Epoch + 1}
-	c.decider.commitNotices([]incident.Notice{back}, nil)
-	back.Downtime = []api.Downtime{{Service: "mail", From: n.Onset, To: n.At}, {Service: "mail", From: back.Onset, To: begin.Add(180 * time.Minute)}}
-	back.Kind, back.At = incident.NoticeClosed, begin.Add(180*time.Minute)
-	c.decider.commitNotices([]incident.Notice{back}, nil)
 
 	const tickets = 1100 // more than memory holds
 	for i := range tickets {
@@ -256,12 +254,12 @@ func TestHistoryDoesNotEnd(t *testing.T) {
 		h.ServeHTTP(w, httptest.NewRequest("GET", path, nil))
 		return w
 	}
-	for _, path := range []string{"/api/v1/incidents/delivery/provider/1", "/api/v1/incidents/delivery/provider/2", "/incidents/delivery/provider/1", "/api/v1/reports/delivery/provider/1"} {
+	for _, path := range []string{"/api/v1/incidents/delivery/provider/1", "/incidents/delivery/provider/1", "/api/v1/reports/delivery/provider/1"} {
 		if w := get(path); w.Code != http.StatusOK {
 			t.Errorf("%s: %d", path, w.Code)
 		}
 	}
-	if code := get("/api/v1/incidents/delivery/provider/3").Code; code != http.StatusNotFound {
+	if code := get("/api/v1/incidents/delivery/provider/2").Code; code != http.StatusNotFound {
 		t.Errorf("one that never was: %d", code)
 	}
 	seen, last := 0, ""

@@ -292,7 +292,7 @@ func (nf *notifier) checkNeeded(e notify.Event) notify.Need {
 	if e.Action == store.Resolve && isCounting {
 		return notify.Hold
 	}
-	return nf.decider.checkAlert(in, e.Action, e.Alert)
+	return nf.decider.checkAlert(in, e.Action)
 }
 
 // amend brings an event up to date as it is being sent: a trigger gets the present state, and a resolve what has become
@@ -314,7 +314,10 @@ func (nf *notifier) amend(e notify.Event) notify.Event {
 	}
 
 	if e.Action == store.Resolve {
-		e.Body = slices.Concat(e.Body, wording.ResolvedDetails(in, e.Alert.Epoch))
+		e.Body = slices.Concat(e.Body, wording.ResolvedDetails(in))
+		if next, ok := nf.Store.Incident(api.IncidentID(in.Subject, in.Epoch+1)); ok && next.Closed.IsZero() {
+			e.Body = append(e.Body, wording.FailedAgain(next))
+		}
 	} else if text, votes, ok := nf.decider.describeAlert(e.Alert, e.Services); ok {
 		e.SetText(text)
 		e.Votes = votes
@@ -342,7 +345,7 @@ func (nf *notifier) sendReminders(ctx context.Context) {
 
 	for _, in := range nf.Store.Incidents(0) {
 		for _, alert := range pageAlerts(in.Alert, in.Pages) {
-			if nf.decider.checkAlert(in, store.Trigger, alert) == notify.Send {
+			if nf.decider.checkAlert(in, store.Trigger) == notify.Send {
 				nf.pipeline.SendReminder(ctx, alert)
 			}
 		}

@@ -26,7 +26,7 @@ func TestRemarksReachTheIncidentEverywhere(t *testing.T) {
 	}
 	here, there := coordinator(t, st), coordinator(t, store.NewInMemory())
 	opened := notice(here, incident.NoticeOpened, time.Now())
-	id := api.IncidentID(opened.Subject, opened.First)
+	id := api.IncidentID(opened.Subject, opened.Epoch)
 	here.decider.commitNotices([]incident.Notice{opened}, nil)
 	at := time.Now().Add(-time.Hour).UTC().Truncate(time.Second)
 	said, err := here.AddRemark(api.Remark{Kind: api.Acknowledged, Incident: id, At: at, Author: "ann"})
@@ -76,7 +76,7 @@ func TestImpossibleTimesAreRefused(t *testing.T) {
 	opened := notice(c, incident.NoticeOpened, now)
 	c.decider.commitNotices([]incident.Notice{opened}, nil)
 	for at, fits := range map[time.Time]bool{now.Add(16 * time.Hour): false, now.AddDate(-6, 0, 0): false, now.Add(-2 * time.Hour): true, now: true} {
-		_, err := c.AddRemark(api.Remark{Kind: api.Acknowledged, Incident: api.IncidentID(opened.Subject, opened.First), At: at, Author: "ann"})
+		_, err := c.AddRemark(api.Remark{Kind: api.Acknowledged, Incident: api.IncidentID(opened.Subject, opened.Epoch), At: at, Author: "ann"})
 		if fits != (err == nil) || !fits && !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("%v: %v", at, err)
 		}

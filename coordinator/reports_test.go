@@ -254,7 +254,7 @@ func TestReportsCountWhatIncidentsCount(t *testing.T) {
 	onset := time.Now().Add(-time.Hour).Truncate(time.Minute)
 	closed := onset.Add(150 * time.Second)
 	fill(t, c, onset, 30, func(int, string) probes.Outcome { return probes.Delivered })
-	n := incident.Notice{Kind: incident.NoticeOpened, Subject: "delivery/provider", Epoch: 1, First: 1, Services: []string{"mail"}, At: onset, Onset: onset}
+	n := incident.Notice{Kind: incident.NoticeOpened, Subject: "delivery/provider", Epoch: 1, Services: []string{"mail"}, At: onset, Onset: onset}
 	c.decider.commitNotices([]incident.Notice{n}, nil)
 	n.Kind, n.At, n.Happened = incident.NoticeClosed, closed.Add(5*time.Minute), closed
 	c.decider.commitNotices([]incident.Notice{n}, nil)

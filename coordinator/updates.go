@@ -56,7 +56,7 @@ func (rs *remarks) checkUpdate(r api.Remark, in api.Incident) error {
 		}
 	}
 
-	isCorrected := func(u api.Remark) bool { return u.ID == r.Of && in.HasID(u.Incident) }
+	isCorrected := func(u api.Remark) bool { return u.ID == r.Of && u.Incident == in.ID }
 	if r.Of != "" && !slices.ContainsFunc(correctUpdates(rs.Store.ListRemarks()), isCorrected) {
 		return fmt.Errorf("%w: this incident has no update %q", api.ErrNotFound, r.Of)
 	}

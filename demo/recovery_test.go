@@ -49,8 +49,8 @@ func TestARecoveryBlamesNobodyElse(t *testing.T) {
 	}
 }
 
-// TestAnIncidentThatReturnsSaysSo: whoever is paged for the second outage must not take the first one's evidence for it.
-func TestAnIncidentThatReturnsSaysSo(t *testing.T) {
+// Whoever is paged for the second outage must not take the first one's evidence for it.
+func TestASecondIncidentHasItsOwnEvidence(t *testing.T) {
 	skipIfShort(t)
 	inBubble(t, fileWithBypass, func(b *bubble) {
 		b.Gateway.Set(mailsim.Hold)
@@ -62,15 +62,15 @@ func TestAnIncidentThatReturnsSaysSo(t *testing.T) {
 		b.awaitResolve()
 
 		b.Gateway.Set(mailsim.Reject, mailsim.In)
-		if page := b.awaitPage(b.Pager, 2); !b.hasPagerHeard("this continues the incident delivery/acme/1.") {
+		if page := b.awaitPage(b.Pager, 2); !b.hasPagerHeard("report support delivery/acme/2") {
 			b.Errorf("the page: %s", page.Summary)
 		}
 
 		r, err := b.coordinator("eu-west").Report("delivery/acme/2", "")
 		b.must(err)
-		for _, fate := range []api.Fate{api.FateDelayed, api.FateFailed} {
-			if !slices.ContainsFunc(r.Lookups, func(l api.Lookup) bool { return l.Fate == fate }) {
-				b.Errorf("support gets no mail that is %s: %+v", fate, r.Lookups)
+		for fate, isWanted := range map[api.Fate]bool{api.FateDelayed: false, api.FateFailed: true} {
+			if slices.ContainsFunc(r.Lookups, func(l api.Lookup) bool { return l.Fate == fate }) != isWanted {
+				b.Errorf("mail that is %s is wanted for support: %v, but it gets %+v", fate, isWanted, r.Lookups)
 			}
 		}
 	})

@@ -104,18 +104,19 @@ func TestShortInterruptionsAddUp(t *testing.T) {
 
 		interrupt()
 		interrupt()
-		b.awaitAlerts(0, b.Pager, api.SubjectDelivery, 1, open)
+		if n := len(b.Pager.Incidents()); n != 1 || !b.hasPagerHeard("These short interruptions add up to an alert.") {
+			b.Errorf("want one alert that says why, got %+v", b.Pager.Incidents())
+		}
 	})
 }
 
-func TestAReturnedOutageStaysOpenForHalfAnHourAtMost(t *testing.T) {
+func TestASecondOutageStaysOpenForHalfAnHourAtMost(t *testing.T) {
 	onOneHost(t, smallFile, func(b *bubble, _ *Host) {
 		b.outageAndBack(2*time.Minute, b.closeSMTP, b.openSMTP)
 		time.Sleep(18 * time.Minute)
 
 		b.closeSMTP()
 		b.awaitPage(b.Pager, 2)
-		b.within(0, "returned", b.hasNoticed(incident.NoticeReturned))
 
 		b.openSMTP()
 		b.between(30*time.Minute, 33*time.Minute, "resolve", func() bool { return !b.Pager.Incidents()[1].Open() })

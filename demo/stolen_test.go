@@ -124,8 +124,7 @@ func TestANodeKeyAloneOpensItsHostsSecrets(t *testing.T) {
 	})
 }
 
-// A stolen coordinator records the provider's next incidents as closed. The second outage continues the
-// first incident, so its alert has the number of a false one.
+// A stolen coordinator records the provider's next incidents as closed. The next outages page all the same.
 func TestFalseHistoryStopsNoPage(t *testing.T) {
 	inBubble(t, smallFile, func(b *bubble) {
 		longAgo := time.Now().AddDate(-2, 0, 0)
@@ -148,7 +147,7 @@ func TestFalseHistoryStopsNoPage(t *testing.T) {
 func TestAFalseCountCausesNoSecondAlert(t *testing.T) {
 	inBubble(t, smallFile, func(b *bubble) {
 		for _, count := range []uint64{uint64(time.Now().Unix()), 1 << 40} {
-			record := wire.Record{Provider: "acme", Opened: count, Closed: count, First: count, ClosedAt: math.MaxInt64}
+			record := wire.Record{Provider: "acme", Opened: count, Closed: count, ClosedAt: math.MaxInt64}
 			b.sendAs("ap-south", wire.KindIncident, wire.Marshal(&record))
 			time.Sleep(10 * time.Second)
 		}
@@ -231,7 +230,7 @@ func TestAnOldRosterIsNoQuorum(t *testing.T) {
 		m := b.callAs(region, old.Key, func([]byte) bool { return false })
 		cluster := old.Newest.Roster.Cluster
 		m.Send(old.Newest.Signed)
-		m.Send(wire.Seal(cluster, wire.KindIncident, region, old.Key, wire.Marshal(&wire.Record{Provider: "acme", Opened: 1, First: 1})))
+		m.Send(wire.Seal(cluster, wire.KindIncident, region, old.Key, wire.Marshal(&wire.Record{Provider: "acme", Opened: 1})))
 		var feed observation.Feed
 		for seq := range uint64(300) {
 			now := time.Now()

@@ -38,7 +38,7 @@ func TestRunbookHasASection(t *testing.T) {
 		}
 	}
 	for notice, section := range map[incident.NoticeKind]string{
-		incident.NoticeOpened: "outage", incident.NoticeRecovering: "recovering", incident.NoticeReopened: "reopened", incident.NoticeReturned: "reopened",
+		incident.NoticeOpened: "outage", incident.NoticeRecovering: "recovering", incident.NoticeReopened: "reopened",
 		incident.NoticeClosed: "closed", incident.NoticeScope: "outage", incident.NoticeJoined: "outage",
 		incident.NoticeRaised: "degraded", incident.NoticeLowered: "degraded", incident.NoticeNamed: "whom do i call",
 	} {

@@ -269,7 +269,7 @@ func newRecord(key string, v any) history.Record {
 }
 
 // incidentRecord ranks a coordinator's version of an incident. The best is that of the first to close it
-// among those that saw all of it. So one that comes back later changes no figure. The tally is left
+// among those that saw all of it. One that learns of the close later has not, so it changes nothing. The tally is left
 // out, since each coordinator counts it from the canaries.
 func incidentRecord(in api.Incident) history.Record {
 	in.Tally = api.Tally{}
@@ -281,9 +281,7 @@ func incidentRecord(in api.Incident) history.Record {
 	}
 
 	criteria := []uint64{
-		in.Epoch,
 		sawAll,
-		uint64(len(in.Downtime)),
 		^uint64(in.Booked.UnixMilli()),
 		uint64(len(in.Timeline)),
 		uint64(len(in.Notices)),

@@ -13,7 +13,7 @@ import (
 	"mailquorum/internal/instant"
 )
 
-// alert is what people were told about the newest epoch. Its timers only space out the updates.
+// alert is what people were told about the newest incident. Its timers only space out the updates.
 type alert struct {
 	Alerted api.Level // of the last notification; "" if nobody was told
 	Pages   int

@@ -1,73 +1,144 @@
 package incident
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
+	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/verdict"
 )
 
 // course sums up a service's recent blockages: whether they have lasted long enough to page, and how long mail must
-// flow before the incident closes. It depends on the verdict alone, so a coordinator that has missed them, or has just
-// started, finds the same as the others.
+// flow before the incident closes. It follows from the verdict, so a coordinator that has missed them, or has just
+// started, finds the same as the others. Only their suspects are remembered. A coordinator that lacks those may find a
+// longer hold, which then ends with the others' close.
 type course struct {
 	// blockages follow each other so closely that no incident closed between them. The last is the newest.
 	blockages []verdict.Blockage
 
-	added    []verdict.Blockage // those that count towards a page: within Timing.AddUp, and not paged in an earlier incident
-	isDue    bool               // they have added up to the service's For
-	relapses int                // how often the trouble has come back within Timing.Reopen
-	hold     time.Duration      // how long mail must flow after the newest
+	added     []verdict.Blockage // those that count towards a page: within Timing.AddUp, and not paged in an earlier incident
+	isDue     bool               // they have added up to the service's For
+	isRelapse bool               // the newest follows an alert with a suspect in common, so its hold has grown
+	hold      time.Duration      // how long mail must flow after the newest
 
 	paged []verdict.Blockage // all that were due, also in earlier incidents
 }
 
+// course returns that of a service.
+func (o *outage) course(service string) course {
+	all := o.verdict(service).Blockages
+	c := o.followCourse(service, nil)
+	if len(all) < 2 || len(c.paged) == len(all) { // the domain's other services can add nothing
+		return c
+	}
+
+	var pagedBeside []verdict.Blockage
+	for _, sibling := range o.siblings[service] {
+		if sibling != service {
+			pagedBeside = append(pagedBeside, o.followCourse(sibling, nil).paged...)
+		}
+	}
+	return o.followCourse(service, pagedBeside)
+}
+
 // followCourse goes through a service's blockages, oldest first. pagedBeside are those of the domain's other services that
 // were due. A domain's services share a page, so a blockage during one of those has paged too.
-func followCourse(all, pagedBeside []verdict.Blockage, pageAfter time.Duration, t roster.Timing) (c course) {
+func (o *outage) followCourse(service string, pagedBeside []verdict.Blockage) (c course) {
 	sharesPage := func(b verdict.Blockage) bool {
 		return slices.ContainsFunc(pagedBeside, func(other verdict.Blockage) bool {
 			return !b.From.After(other.Until) && !other.From.After(b.Until)
 		})
 	}
 
+	all := o.verdict(service).Blockages
+	var alerted []verdict.Blockage // with a page of their own, or a shared one
 	var h hold
 	for i, b := range all {
-		if i > 0 {
-			lull := time.Duration(0)
-			if ended := all[i-1].Ended; !ended.IsZero() {
-				lull = b.From.Sub(ended)
+		var lull time.Duration
+		if i > 0 && !all[i-1].Ended.IsZero() {
+			lull = b.From.Sub(all[i-1].Ended)
+		}
+
+		followsLastClose := i > 0 && all[i-1].Until.Before(o.Closed) && b.Until.After(o.Closed)
+		if lull > c.hold || followsLastClose { // the incident closed in between; blockages that have paged do not count again
+			if c.isDue || slices.ContainsFunc(c.blockages, sharesPage) {
+				c.added = nil
 			}
-
-			if lull > c.hold { // the incident closed in between; blockages that have paged do not count again
-				if c.isDue || slices.ContainsFunc(c.blockages, sharesPage) {
-					c.added = nil
-				}
-				c.blockages = nil
-				c.isDue = false
-			}
-			h.relapse(lull, t)
+			c.blockages = nil
+			c.isDue = false
 		}
 
-		c.blockages = append(c.blockages, b)
-		c.added = append(c.added, b)
-		for b.From.Sub(c.added[0].Until) > t.AddUp {
-			c.added = c.added[1:]
+		if c.isRelapse = o.isRelapse(service, b, alerted); c.isRelapse {
+			h.relapse(lull, o.timing)
+		} else {
+			h = hold{}
 		}
+		c.hold = h.duration(o.timing.Hold, o.timing)
 
-		var sum time.Duration
-		for _, added := range c.added {
-			sum += added.Length()
+		c.add(b, o.service(service).For, o.timing)
+		if c.isDue || sharesPage(b) {
+			alerted = append(alerted, b)
 		}
-		c.isDue = c.isDue || sum >= pageAfter
-		if c.isDue {
-			c.paged = append(c.paged, b)
-		}
-		c.relapses = h.Relapses
-		c.hold = h.duration(t.Hold, t)
 	}
 	return c
+}
+
+// add takes the next blockage, and finds out whether it makes the course due.
+func (c *course) add(b verdict.Blockage, pageAfter time.Duration, t roster.Timing) {
+	c.blockages = append(c.blockages, b)
+	c.added = append(c.added, b)
+	for b.From.Sub(c.added[0].Until) > t.AddUp {
+		c.added = c.added[1:]
+	}
+
+	var sum time.Duration
+	for _, added := range c.added {
+		sum += added.Length()
+	}
+	c.isDue = c.isDue || sum >= pageAfter
+	if c.isDue {
+		c.paged = append(c.paged, b)
+	}
+}
+
+// isRelapse reports whether a blockage has begun within Timing.Reopen of one that alerted, and has a suspect in common with it.
+// Where no suspects are known, as on a single route, anybody may be at fault.
+func (o *outage) isRelapse(service string, b verdict.Blockage, alerted []verdict.Blockage) bool {
+	for _, earlier := range slices.Backward(alerted) {
+		if b.From.Sub(cmp.Or(earlier.Ended, earlier.Until)) >= o.timing.Reopen {
+			break
+		}
+
+		former, present := o.suspectsOf(service, earlier), o.suspectsOf(service, b)
+		isFormer := func(p roster.Party) bool { return slices.Contains(former, p) }
+		if former == nil || present == nil || slices.ContainsFunc(present, isFormer) {
+			return true
+		}
+	}
+	return false
+}
+
+// suspectsOf returns the parties that were named for most of a blockage, or nil. One that was only inferred for the
+// service has the suspects of the services that were tried.
+func (o *outage) suspectsOf(service string, b verdict.Blockage) (suspects []roster.Party) {
+	services := []string{service}
+	if b.IsInferred(service) {
+		services = b.Tried
+	}
+
+	var longest time.Duration
+	for _, d := range slices.Concat(o.Earlier, o.Downtime) {
+		if !slices.Contains(services, d.Service) {
+			continue
+		}
+		if overlap := instant.Min(cmp.Or(d.To, o.now), b.Until).Sub(instant.Max(d.From, b.From)); overlap >= longest {
+			longest = overlap
+			suspects = d.Suspects
+		}
+	}
+	return suspects
 }
 
 // newest returns the newest blockage, or nil.

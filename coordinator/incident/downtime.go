@@ -59,8 +59,8 @@ func (o *outage) endDowntime(x *member, level api.Level) {
 // mail is known to fail. Before that was known, a few failures in a row looked like a blockage.
 func (o *outage) dropChanceDowntime(x *member) {
 	o.Downtime = slices.DeleteFunc(o.Downtime, func(d api.Downtime) bool {
-		isOfEpoch := d.Service == x.Service && d.To.After(o.Onset)
-		return isOfEpoch && x.Page == 0 && d.To.Sub(d.From) < o.timing.Glitch
+		hasEnded := d.Service == x.Service && d.To.After(o.Onset)
+		return hasEnded && x.Page == 0 && d.To.Sub(d.From) < o.timing.Glitch
 	})
 }
 

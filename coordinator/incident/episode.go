@@ -298,7 +298,6 @@ func (e *episode) update(m *Machine, kind api.SubjectKind) []Notice {
 	n.Class = kind.Level()
 	n.At = w.now
 	n.Epoch = e.Epoch
-	n.First = e.Epoch
 	n.Alert = api.AlertID{Cluster: w.roster.Cluster, Subject: n.Subject, Epoch: e.Epoch}
 	n.Onset = e.Onset.UTC()
 	n.Page = n.Class == api.LevelBlind && n.Kind != NoticeJoined

@@ -57,7 +57,7 @@ func (m *Machine) episodeEnding(kind api.SubjectKind, services []string) wording
 	case !slices.ContainsFunc(services, m.isWatched):
 		return wording.TroubleRemoved(mail)
 	case kind == api.SubjectRegional && slices.ContainsFunc(services, isMember):
-		return wording.TroubleSpread(mail, api.IncidentID(m.Subject(), m.s.First))
+		return wording.TroubleSpread(mail, api.IncidentID(m.Subject(), m.s.Epoch))
 	}
 	return wording.TroubleOver(kind, mail)
 }

@@ -7,7 +7,6 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/blame"
-	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/verdict"
 	"mailquorum/internal/wording"
@@ -44,7 +43,7 @@ func (o *outage) votes() api.VoteTable {
 func (m *Machine) deliveryFacts(leading []string) wording.DeliveryTrouble {
 	o := &m.s.outage
 	t := wording.DeliveryTrouble{
-		Incident:     api.IncidentID(m.Subject(), o.First),
+		Incident:     api.IncidentID(m.Subject(), o.Epoch),
 		Level:        o.Level,
 		Provider:     m.providerParty(),
 		Domains:      m.countDomains(m.services),
@@ -55,7 +54,7 @@ func (m *Machine) deliveryFacts(leading []string) wording.DeliveryTrouble {
 		Onset:        o.Onset,
 		Back:         o.Back,
 		Downtime:     api.LongestDowntime(o.Downtime, m.now),
-		HasReturned:  o.Epoch != o.First,
+		FollowsAlert: slices.ContainsFunc(o.Members, func(x *member) bool { return o.course(x.Service).isRelapse }),
 		Relapses:     o.Relapses,
 		Hold:         longestHold(o),
 		Within:       m.timing.AddUp,
@@ -84,9 +83,9 @@ func (m *Machine) deliveryFacts(leading []string) wording.DeliveryTrouble {
 
 		hit = append(hit, x.Service)
 		t.IsMXUnchanged = t.IsMXUnchanged || m.verdict(x.Service).MXUnchanged
-		if all := addedUp(m.view, x.Service); all != nil && x.Due {
-			t.Interruptions = max(t.Interruptions, len(all))
-			t.Onset = instant.Min(t.Onset, all[0].First) // perhaps in an earlier epoch
+		if all := addedUp(o, x.Service); len(all) > t.Interruptions && x.Due {
+			t.Interruptions = len(all)
+			t.FirstInterruption = all[0].First
 		}
 	}
 
@@ -237,9 +236,9 @@ func alertWait(o *outage) (shortest time.Duration) {
 }
 
 // addedUp returns the blockages of a service if it takes several of them to page.
-func addedUp(w *view, service string) []verdict.Blockage {
-	c := w.course(service)
-	if len(c.added) < 2 || c.newest().Length() >= w.service(service).For || !w.verdict(service).IsBlocked() {
+func addedUp(o *outage, service string) []verdict.Blockage {
+	c := o.course(service)
+	if len(c.added) < 2 || c.newest().Length() >= o.service(service).For || !o.verdict(service).IsBlocked() {
 		return nil
 	}
 	return c.added

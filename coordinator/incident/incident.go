@@ -3,6 +3,7 @@
 //
 // A provider has at most one delivery incident at a time. It opens when mail of one of the provider's
 // services is blocked or a share of it fails, and closes when all services that joined it work again.
+// A closed incident stays closed, and new trouble is a new incident with the next number.
 // Whether a blockage pages, and how long mail must flow before the close, follows from the observations
 // alone. So coordinators that know the same send the same alerts, even after a restart.
 //
@@ -31,7 +32,6 @@ type NoticeKind string
 // The kinds of notice. Subjects other than Delivery are only opened, joined and closed.
 const (
 	NoticeOpened     = NoticeKind(api.EventOpened)
-	NoticeReturned   = NoticeKind(api.EventReturned)   // opened again soon after its close, with a new epoch and alert
 	NoticeLasting    = NoticeKind(api.EventLasting)    // it has lasted long enough to tell people
 	NoticeJoined     = NoticeKind(api.EventJoined)     // another service is hit
 	NoticeNamed      = NoticeKind(api.EventNamed)      // it names other parties, or has a change to tell
@@ -47,9 +47,8 @@ const (
 type Notice struct {
 	Kind    NoticeKind
 	Subject api.Subject
-	Epoch   uint64
-	First   uint64      // the epoch that names the incident: Epoch, or an earlier one if it has returned
-	Alert   api.AlertID // of the first page of its epoch
+	Epoch   uint64      // the number of the incident
+	Alert   api.AlertID // of its first page
 	At      time.Time
 	Early   bool                 // the trouble is too short so far: the notice only extends the time line
 	Page    bool                 // the notice wakes somebody, or closes an alert that did
@@ -61,14 +60,14 @@ type Notice struct {
 	State        api.IncidentState
 	Class        api.Level
 	Revision     string         // differs after each join, raise or lowering, alike at all coordinators
-	Pages        int            // how often this epoch of a delivery incident has woken somebody
-	Intermittent bool           // it has come back
+	Pages        int            // how often a delivery incident has woken somebody
+	Intermittent bool           // its mail has failed again before the close
 	Services     []string       // all that it has hit, sorted
 	Scope        []api.Scope    // what it hits now
 	Pending      []string       // the services of Scope whose trouble is too short so far to tell their people
 	Downtime     []api.Downtime // when services were down
 	Summary      string         // what fails now, without details; of a delivery incident, an account or a change
-	Onset        time.Time      // the first failure of this epoch
+	Onset        time.Time      // the first failure
 	Recovered    time.Time      // when mail first flowed again; zero until then
 	Happened     time.Time      // when the change was, if this coordinator learned of it much later
 	IsPartial    bool           // this coordinator has missed a part of the incident
@@ -81,13 +80,13 @@ type Notice struct {
 	// Inferred has, for a service of Scope that stands for all domains that take turns, the services of the others.
 	Inferred map[string][]string
 
-	// The services whose outage the epoch's first page has named, and those that only a further one has.
+	// The services whose outage the first page has named, and those that only a further one has.
 	OnFirstPage, OnFurtherPages []string
 }
 
-// OpensTicket reports whether the notice is the first that tells of its epoch, and wakes nobody.
+// OpensTicket reports whether the notice is the first that tells of its incident, and wakes nobody.
 func (n Notice) OpensTicket() bool {
-	isFirst := n.Kind == NoticeOpened || n.Kind == NoticeReturned || n.Kind == NoticeLasting
+	isFirst := n.Kind == NoticeOpened || n.Kind == NoticeLasting
 	wakes := n.Class == api.LevelOutage || n.Class == api.LevelBlind
 	return isFirst && !n.Early && !wakes
 }

@@ -27,13 +27,10 @@ import (
 //	│ open │                                     │ recovering │                            │ closed │
 //	│      │◀────────────────────────────────────│            │                            │        │
 //	└──────┘      one fails again: reopened      └────────────┘                            └────────┘
-//	    ▲                                                                                      │
-//	    └──────────────────────────────────────────────────────────────────────────────────────┘
-//	      new trouble, in a new epoch: opened, or returned if the same trouble is back soon
 //
-// It also closes at once if another coordinator has closed it, if the roster drops its services, or if
-// entirely other suspects have begun a new outage. The notices lasting, joined, named, raised, lowered and
-// scope leave the state as it is.
+// New trouble after the close opens the next incident. An incident also closes at once if another coordinator has
+// closed it, if the roster drops its services, or if entirely other suspects have begun a new outage. The notices
+// lasting, joined, named, raised, lowered and scope leave the state as it is.
 type Machine struct {
 	*view
 	s state
@@ -72,25 +69,6 @@ func (w *view) service(name string) *roster.Service {
 }
 
 func (w *view) isWatched(service string) bool { return w.service(service).Provider == w.provider }
-
-func (w *view) course(service string) course {
-	follow := func(service string, pagedBeside []verdict.Blockage) course {
-		return followCourse(w.verdict(service).Blockages, pagedBeside, w.service(service).For, w.timing)
-	}
-
-	c := follow(service, nil)
-	if len(c.added) <= len(c.blockages) { // nothing is carried over from an earlier incident
-		return c
-	}
-
-	var pagedBeside []verdict.Blockage
-	for _, sibling := range w.siblings[service] {
-		if sibling != service {
-			pagedBeside = append(pagedBeside, follow(sibling, nil).paged...)
-		}
-	}
-	return follow(service, pagedBeside)
-}
 
 // state survives a restart in its exported fields.
 type state struct {
@@ -144,7 +122,7 @@ func (m *Machine) Step(now time.Time, result *verdict.Result) (out []Notice) {
 	return append(out, m.updateEpisodes()...)
 }
 
-// open opens an epoch if a service is in trouble. It takes the number that other coordinators use.
+// open opens an incident if a service is in trouble. It takes the number that other coordinators use.
 func (m *Machine) open() []Notice {
 	o := &m.s.outage
 	if m.peers.Closed > o.Epoch {
@@ -156,11 +134,11 @@ func (m *Machine) open() []Notice {
 		return nil
 	}
 
-	kind := o.begin(m.services[i], m.peers)
+	o.begin(m.services[i])
 	o.updateMembers()
 	o.Level = cmp.Or(o.worstLevel(), api.LevelOutage)
 	m.s.alert = alert{}
-	return slices.Concat([]Notice{m.announceAlert(kind)}, m.announceRecovery())
+	return slices.Concat([]Notice{m.announceAlert(NoticeOpened)}, m.announceRecovery())
 }
 
 // follow moves the open incident on.
@@ -182,7 +160,7 @@ func (m *Machine) follow() []Notice {
 	return out
 }
 
-// isClosedElsewhere reports whether another coordinator has closed this epoch. That is believed only if our
+// isClosedElsewhere reports whether another coordinator has closed this incident. That is believed only if our
 // own observations show no trouble that has lasted since we opened it, so a stolen key cannot end an outage.
 func (m *Machine) isClosedElsewhere() bool {
 	o := &m.s.outage
@@ -197,7 +175,7 @@ func (m *Machine) isClosedElsewhere() bool {
 	})
 }
 
-// close closes the epoch. happened is when another coordinator did, or zero.
+// close closes the incident. happened is when another coordinator did, or zero.
 func (m *Machine) close(happened time.Time) Notice {
 	o := &m.s.outage
 	if !happened.IsZero() {
@@ -209,14 +187,14 @@ func (m *Machine) close(happened time.Time) Notice {
 
 	o.end(cmp.Or(happened, m.now))
 	n := m.announce(NoticeClosed, happened)
-	n.IsPartial = n.IsPartial || !happened.IsZero()
+	n.IsPartial = !happened.IsZero()
 	return n
 }
 
 // Record returns the numbers of this coordinator's newest incidents. The others use them to give an alert the same key.
 func (m *Machine) Record() wire.Record {
 	o := &m.s.outage
-	r := wire.Record{Provider: m.provider, Opened: o.Epoch, Closed: o.Epoch, First: o.First}
+	r := wire.Record{Provider: m.provider, Opened: o.Epoch, Closed: o.Epoch}
 	if o.isOpen() {
 		r.Closed--
 	}
@@ -236,7 +214,7 @@ const maxEpoch = 1 << 40
 // Merge takes another coordinator's record of the same provider. The next Step acts on it. It returns
 // false, and changes nothing, if the record is malformed.
 func (m *Machine) Merge(r wire.Record) bool {
-	if r.Provider != m.provider || r.Opened > maxEpoch || r.Opened-r.Closed > 1 || r.First > r.Opened {
+	if r.Provider != m.provider || r.Opened > maxEpoch || r.Opened-r.Closed > 1 {
 		return false
 	}
 
@@ -253,7 +231,7 @@ func (m *Machine) Merge(r wire.Record) bool {
 // open incident alone.
 func (m *Machine) SkipAlert(alert api.AlertID) {
 	if o := &m.s.outage; alert.Subject == m.Subject() && !o.isOpen() && alert.Epoch > o.Epoch && alert.Epoch <= maxEpoch {
-		o.adopt(wire.Record{Opened: alert.Epoch, Closed: alert.Epoch, First: alert.Epoch})
+		o.adopt(wire.Record{Opened: alert.Epoch, Closed: alert.Epoch})
 	}
 	if i := slices.Index(episodeKinds, alert.Subject.Kind()); i >= 0 {
 		m.s.episodes()[i].skipTo(alert.Epoch)
@@ -291,12 +269,10 @@ func (m *Machine) Current() Notice {
 	n := Notice{
 		Subject:      m.Subject(),
 		Epoch:        o.Epoch,
-		First:        o.First,
 		State:        o.State,
 		Class:        o.Level,
 		Pages:        m.s.Pages,
 		Intermittent: o.Relapses > 0,
-		IsPartial:    o.IsPartial,
 		Services:     slices.Clone(o.Services),
 		Scope:        o.scope(),
 		Unaffected:   o.Unaffected,

@@ -18,35 +18,31 @@ import (
 type outage struct {
 	*view `json:"-"`
 
-	// These fields describe the whole incident. One that returns soon after its close keeps them, and gets a new epoch.
-	First     uint64 // the epoch that names it
-	Began     time.Time
-	Recovered time.Time
-	ReadOnly  bool // it began with mailboxes that could not be read, while sending worked
-	IsPartial bool // this coordinator has missed an earlier epoch
-	Relapses  int
-	Services  []string
-	Downtime  []api.Downtime
+	Epoch uint64            // its number
+	State api.IncidentState // "" before the first incident
+	Level api.Level
 
+	Onset     time.Time // the first failure
+	Opened    time.Time
+	Recovered time.Time // the first recovery
+	Back      time.Time // the newest recovery
+	Closed    time.Time // of this incident, or while it is open, of the one before
+	Relapses  int       // how often its mail has failed again before the close
+
+	Services    []string
 	MostDomains int `json:",omitempty"` // that it has affected, if that was inferred for some
 
-	// These fields describe the newest epoch, which lasts from one opening to one close.
-	Epoch   uint64
-	State   api.IncidentState // "" before the first incident
-	Level   api.Level
-	Onset   time.Time // the first failure
-	Opened  time.Time
-	Back    time.Time // the newest recovery
-	Closed  time.Time // of this epoch, or while it is open, of the one before
-	Members []*member
+	Downtime []api.Downtime
+	Earlier  []api.Downtime // of the closed incidents within Timing.Window; their suspects decide how long the hold is
+	Members  []*member
 
 	// Of the directions that have no part in it, Unaffected are known to have worked. Disturbed have had a message fail.
 	Unaffected, Disturbed []roster.Direction
 
-	isHandedOver bool // the last epoch was closed because other suspects have begun a new outage
+	isHandedOver bool // it was closed because other suspects have begun a new outage
 }
 
-// member is a service that the newest epoch has hit.
+// member is a service that the incident has hit.
 type member struct {
 	Service  string
 	Level    api.Level // outage, degraded, or "" once its mail flows again
@@ -91,11 +87,13 @@ func (o *outage) isHit(service string) bool {
 	if len(v.Blockages) == 0 {
 		return false
 	}
+	if last := v.Blockages[len(v.Blockages)-1]; !last.IsCurrent && !last.Until.After(o.Closed) {
+		return false
+	}
 
 	c := o.course(service)
 	b := c.newest()
-	isInHold := o.now.Before(c.holdEnd()) && b.Until.After(o.Closed)
-	return !b.IsInferred(service) && (b.IsCurrent || isInHold)
+	return !b.IsInferred(service) && (b.IsCurrent || o.now.Before(c.holdEnd()))
 }
 
 // adopt takes over another coordinator's incident number, after this one has missed some incidents.
@@ -105,70 +103,34 @@ func (o *outage) adopt(r wire.Record) {
 		closed = o.now
 	}
 
-	first := r.First
-	if first > r.Closed {
-		first = 0 // it names the open epoch
-	}
-	*o = outage{view: o.view, Epoch: r.Closed, First: first, Closed: instant.Max(o.Closed, closed), IsPartial: true}
+	*o = outage{view: o.view, Epoch: r.Closed, Closed: instant.Max(o.Closed, closed), Earlier: o.recentDowntime()}
 }
 
-// begin starts the next epoch, for the trouble of a service. Trouble of the same kind and service within
-// Timing.Reopen of a close continues that incident, unless a coordinator that has opened it says otherwise.
-func (o *outage) begin(service string, peers wire.Record) NoticeKind {
+// begin opens the next incident, for the trouble of a service.
+func (o *outage) begin(service string) {
 	v := o.verdict(service)
-	c := o.course(service)
 	f := v.Trouble()
 	if v.Blockage() != nil || f == nil {
-		f = &c.blockages[0].Finding
-	}
-	isReadOnly := f.Cause.Reason == vote.Unreadable
-
-	isSoon := o.First > 0 && f.From.Sub(o.Closed) < o.timing.Reopen && !o.isHandedOver
-	isAlike := isReadOnly == o.ReadOnly && slices.Contains(o.Services, service)
-	if o.Services == nil { // it has missed the last incident, and knows only the observations
-		isAlike = c.relapses > 0
+		f = &o.course(service).blockages[0].Finding
 	}
 
-	o.Epoch++
-	first := o.Epoch
-	if peers.Opened == o.Epoch && peers.First > 0 {
-		first = peers.First
-	} else if isSoon && isAlike {
-		first = o.First
-	}
-
+	next := outage{view: o.view, Epoch: o.Epoch + 1, State: api.IncidentOpen, Opened: o.now, Closed: o.Closed, Earlier: o.recentDowntime()}
 	onset := f.First
-	if !o.isHandedOver {
-		onset = instant.Max(onset, instant.Min(o.Back, f.From))
-	}
-
-	next := outage{view: o.view, First: first, Epoch: o.Epoch, State: api.IncidentOpen, Opened: o.now, Closed: o.Closed}
-	next.Onset = onset.Truncate(time.Second).UTC()
 	if o.isHandedOver {
 		next.Closed = o.Back
+	} else {
+		onset = instant.Max(onset, instant.Min(o.Back, f.From))
 	}
-
-	if first == o.First && o.Services != nil {
-		next.Began = o.Began
-		next.Recovered = o.Recovered
-		next.ReadOnly = o.ReadOnly
-		next.IsPartial = o.IsPartial
-		next.Relapses = o.Relapses + 1
-		next.Services = o.Services
-		next.MostDomains = o.MostDomains
-		next.Downtime = o.Downtime
-		*o = next
-		return NoticeReturned
-	}
-
-	next.Began = next.Onset
-	next.ReadOnly = isReadOnly
-	next.IsPartial = first != next.Epoch
+	next.Onset = onset.Truncate(time.Second).UTC()
 	*o = next
-	return NoticeOpened
 }
 
-// end closes the epoch.
+// recentDowntime returns Earlier for the next incident.
+func (o *outage) recentDowntime() []api.Downtime {
+	return slices.DeleteFunc(slices.Concat(o.Earlier, o.Downtime), func(d api.Downtime) bool { return o.now.Sub(d.To) > o.timing.Window })
+}
+
+// end closes the incident.
 func (o *outage) end(at time.Time) {
 	for _, x := range o.Members {
 		o.endDowntime(x, "")
@@ -359,7 +321,7 @@ func (o *outage) handOver() bool {
 			return false
 		}
 		b := o.verdict(x.Service).Blockage()
-		return b != nil && b.IsCurrent && b.Length() >= max(o.service(x.Service).For, o.timing.Infer) && b.From.After(o.Began)
+		return b != nil && b.IsCurrent && b.Length() >= max(o.service(x.Service).For, o.timing.Infer) && b.From.After(o.Onset)
 	})
 	isKnown := func(p roster.Party) bool { return slices.Contains(former, p) }
 	if !isNew || former == nil || present == nil || slices.ContainsFunc(present, isKnown) || since.Before(o.lastDowntime()) {

@@ -143,7 +143,6 @@ func (s *Store) merge(disk tables) {
 	}
 
 	for id, saved := range disk.incidents.rows {
-		s.incidentIDs[saved.Alert] = id
 		in, ok := s.incidents.rows[id]
 		if !ok {
 			s.incidents.load(id, saved)

@@ -58,19 +58,19 @@ func (s *Store) IncidentsBetween(from, to time.Time) ([]api.Incident, error) {
 	return all, nil
 }
 
-// Incident returns the incident with that ID. It may read the disk. An incident that closed
-// and returned is also found under its later epochs, which its alerts use.
+// Incident returns the incident with that ID. It may read the disk.
 func (s *Store) Incident(id string) (api.Incident, bool) {
 	s.mu.Lock()
-	in, ok := findIncident(s.incidents.rows, id)
+	in, ok := s.incidents.rows[id]
+	in = cloneIncident(in)
 	s.mu.Unlock()
 	if ok {
 		return in, true
 	}
 
-	subject, _ := api.ParseIncidentID(id)
-	old, _ := s.readEvicted(`instr(id, ?) > 0`, string(subject)+"/") // unreadable counts as not found
-	return findIncident(old, id)
+	old, _ := s.readEvicted(`id = json_quote(?)`, id) // unreadable counts as not found
+	in, ok = old[id]
+	return in, ok
 }
 
 // readEvicted reads the incidents that match an SQL condition, unless memory has them all.
@@ -105,7 +105,6 @@ func (s *Store) evictIncidents() {
 	for _, in := range slices.SortedFunc(maps.Values(s.incidents.rows), byClose) {
 		if len(s.incidents.rows) > incidentsKept && !in.Closed.IsZero() && !s.incidents.dirty[in.ID] {
 			delete(s.incidents.rows, in.ID)
-			delete(s.incidentIDs, in.Alert)
 		}
 	}
 }
@@ -122,33 +121,20 @@ func cloneIncident(in api.Incident) api.Incident {
 	return in
 }
 
-// findIncident prefers an open incident. Only this coordinator opens them, whereas a closed one may be
-// another's false copy, which must not make an alert look over.
-func findIncident(all map[string]api.Incident, id string) (api.Incident, bool) {
-	found, ok := all[id]
-	for _, in := range all {
-		isBetter := !ok || in.Closed.IsZero() && !found.Closed.IsZero()
-		if isBetter && in.HasID(id) {
-			found, ok = in, true
-		}
-	}
-	return cloneIncident(found), ok
-}
-
 // UpdateIncident changes a recent incident, and writes it in the background if it differs.
 // update runs under the store's lock, and must not modify the incident's slices in place.
 func (s *Store) UpdateIncident(id string, update func(api.Incident) api.Incident) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if old, ok := findIncident(s.incidents.rows, id); ok {
-		if in := update(old); !reflect.DeepEqual(in, old) {
+	if old, ok := s.incidents.rows[id]; ok {
+		if in := update(cloneIncident(old)); !reflect.DeepEqual(in, old) {
 			s.incidents.put(in.ID, in)
 			s.wakeWriter()
 		}
 	}
 }
 
-// SetTally saves the tally of an incident of any age, unless that has returned meanwhile.
+// SetTally saves the tally of an incident of any age.
 func (s *Store) SetTally(counted api.Incident) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -159,7 +145,7 @@ func (s *Store) SetTally(counted api.Incident) {
 	}
 
 	isNews := !isRecent || !reflect.DeepEqual(in.Tally, counted.Tally)
-	if in.Alert == counted.Alert && isNews {
+	if isNews {
 		in.Tally = counted.Tally
 		in.Final = in.Final && !in.Closed.IsZero()
 		s.incidents.put(in.ID, in)
@@ -184,13 +170,12 @@ func (s *Store) ReplaceIncident(in api.Incident) bool {
 	}
 	byID := func(a, b Remark) int { return cmp.Compare(a.ID, b.ID) }
 	for _, r := range slices.SortedFunc(maps.Values(s.remarks.rows), byID) {
-		if in.HasID(r.Incident) {
+		if r.Incident == in.ID {
 			applyRemark(&in, r)
 		}
 	}
 
 	s.incidents.put(in.ID, in)
-	s.incidentIDs[in.Alert] = in.ID
 	s.wakeWriter()
 	return true
 }
@@ -214,21 +199,18 @@ func (s *Store) putIncident(in api.Incident, events []api.Event) {
 		in.Final = old.Final && !in.Closed.IsZero()
 	}
 
-	if !known || in.Alert != old.Alert {
-		// A new epoch begins. Its receipts and remarks may have arrived first.
-		in.Resolved = time.Time{}
+	if !known { // its receipts and remarks may have arrived first
 		for _, r := range s.listReceipts(in.Alert) {
 			applyReceipt(&in, r)
 		}
 		for _, r := range s.remarks.rows {
-			if in.HasID(r.Incident) && !old.HasID(r.Incident) {
+			if r.Incident == in.ID {
 				applyRemark(&in, r)
 			}
 		}
 	}
 
 	s.incidents.put(in.ID, in)
-	s.incidentIDs[in.Alert] = in.ID
 }
 
 // IsOfTicket reports whether the receipt is for a notification about an incident that wakes nobody.
@@ -245,7 +227,7 @@ func applyReceipt(in *api.Incident, r Receipt) {
 		return
 	}
 
-	e := api.Event{At: r.At, What: api.Paged, Epoch: r.Alert.Epoch, By: r.Coordinator, Via: r.Destination}
+	e := api.Event{At: r.At, What: api.Paged, By: r.Coordinator, Via: r.Destination}
 	e.Text = "by " + e.By + " through " + e.Via
 	if r.Alert.Page > 0 {
 		e.Page = r.Alert.Page + 1
@@ -254,14 +236,12 @@ func applyReceipt(in *api.Incident, r Receipt) {
 
 	isSame := func(o api.Event) bool {
 		isSameKind := o.What == e.What || o.What == api.Paged && e.What == api.Ticketed // an update of an alert is no ticket
-		return isSameKind && o.Epoch == e.Epoch && o.By == e.By && o.Via == e.Via && o.Page == e.Page
+		return isSameKind && o.By == e.By && o.Via == e.Via && o.Page == e.Page
 	}
 
 	if r.Action == Resolve {
 		e.What = api.Resolved
-		if r.Alert.WithPage(0) == in.Alert {
-			setEarliest(&in.Resolved, r.At)
-		}
+		setEarliest(&in.Resolved, r.At)
 	} else if r.IsOfTicket() {
 		e.What = api.Ticketed
 	} else if setEarliest(&in.Paged, r.At) {
@@ -279,15 +259,15 @@ func (s *Store) addRemark(r Remark) {
 	}
 
 	s.remarks.put(r.ID, r)
-	if in, ok := findIncident(s.incidents.rows, r.Incident); ok {
+	if in, ok := s.incidents.rows[r.Incident]; ok {
+		in = cloneIncident(in)
 		applyRemark(&in, r)
 		s.incidents.put(in.ID, in)
 	}
 }
 
 func applyRemark(in *api.Incident, r Remark) {
-	_, epoch := api.ParseIncidentID(r.Incident)
-	e := api.Event{At: r.At, What: api.EventKind(r.Kind), Epoch: epoch, By: r.Author, Text: "by " + r.Author}
+	e := api.Event{At: r.At, What: api.EventKind(r.Kind), By: r.Author, Text: "by " + r.Author}
 	if r.Text != "" {
 		e.Text += ": " + r.Text
 	}

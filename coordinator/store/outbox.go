@@ -274,6 +274,6 @@ func (s *Store) Prune(before time.Time) {
 
 // incidentOf returns the recent incident to which an alert belongs, whichever page it is.
 func (s *Store) incidentOf(alert api.AlertID) (api.Incident, bool) {
-	in, ok := s.incidents.rows[s.incidentIDs[alert.WithPage(0)]]
+	in, ok := s.incidents.rows[api.IncidentID(alert.Subject, alert.Epoch)]
 	return in, ok
 }

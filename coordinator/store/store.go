@@ -73,11 +73,10 @@ type Store struct {
 
 	mu sync.Mutex
 	tables
-	incidentIDs map[api.AlertID]string // by the alert of an epoch's first page
-	db          *sqlite.Database       // nil while the file cannot be opened
-	waiting     []chan error           // callers of Commit
-	writeErr    error                  // result of the last write
-	damage      []string
+	db       *sqlite.Database // nil while the file cannot be opened
+	waiting  []chan error     // callers of Commit
+	writeErr error            // result of the last write
+	damage   []string
 
 	changed chan struct{} // capacity 1; wakes the writer
 	stop    chan struct{}
@@ -86,7 +85,7 @@ type Store struct {
 
 // NewInMemory returns a store without a file.
 func NewInMemory() *Store {
-	return &Store{log: slog.New(slog.DiscardHandler), incidentIDs: map[api.AlertID]string{}}
+	return &Store{log: slog.New(slog.DiscardHandler)}
 }
 
 // commitTimeout is how long Commit waits for a disk that does not answer.

@@ -49,27 +49,27 @@ func TestPagesTellTheOutage(t *testing.T) {
 	wantPage(t, f, "/public/", "inbound is being delivered again", "Who was affected", "inbound was delayed")
 }
 
-func TestPagesTellTheAlertOfARelapse(t *testing.T) {
+func TestPagesTellFurtherAlerts(t *testing.T) {
 	f := outage()
 	in := &f.status.Incidents[0]
 	wantPage(t, f, "/", "no alert was sent")
 
-	alert := func(minutesAgo time.Duration, epoch uint64, page int) {
+	alert := func(minutesAgo time.Duration, page int) {
 		at := f.status.Now.Add(-minutesAgo * time.Minute)
 		in.Timeline = append(in.Timeline,
-			api.Event{At: at.Add(time.Second), What: api.Paged, Epoch: epoch, Page: page, Via: "chat"},
-			api.Event{At: at, What: api.Paged, Epoch: epoch, Page: page, Via: "pager"})
+			api.Event{At: at.Add(time.Second), What: api.Paged, Page: page, Via: "chat"},
+			api.Event{At: at, What: api.Paged, Page: page, Via: "pager"})
 	}
 
 	in.Paged = f.status.Now.Add(-50 * time.Minute)
-	alert(50, 3, 0)
+	alert(50, 0)
 	wantPage(t, f, "/", "alert sent at 09:10:00<")
 
-	alert(20, 4, 0)
+	alert(20, 2)
 	wantPage(t, f, "/", "alert sent at 09:10:00, and again at 09:40:00<")
 	wantPage(t, f, "/incidents/"+in.ID, "alert sent at 09:10:00, and again at 09:40:00<")
 
-	alert(5, 4, 2)
+	alert(5, 3)
 	wantPage(t, f, "/", "3 alerts sent, the first at 09:10:00 and the last at 09:55:00<")
 }
 

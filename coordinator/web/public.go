@@ -65,7 +65,6 @@ type publicMaintenance struct {
 
 // statuspageProgress has the status of an incident after the events that change it.
 var statuspageProgress = map[api.EventKind]string{
-	api.EventReturned:   "investigating",
 	api.EventReopened:   "investigating",
 	api.EventRecovering: "monitoring",
 	api.EventClosed:     "resolved",

@@ -11,7 +11,7 @@ import (
 
 // updatesOf returns the updates that people have written about an incident.
 func updatesOf(in api.Incident, all []api.Remark) []api.Remark {
-	return slices.DeleteFunc(slices.Clone(all), func(r api.Remark) bool { return !in.HasID(r.Incident) })
+	return slices.DeleteFunc(slices.Clone(all), func(r api.Remark) bool { return r.Incident != in.ID })
 }
 
 // writtenUpdates returns those that are meant for the audience, oldest first.

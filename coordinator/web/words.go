@@ -70,7 +70,6 @@ var eventLooks = map[api.EventKind]look{
 	api.Began:           {"slow", "The problem begins"},
 	api.Voted:           {"slow", "A region notices it"},
 	api.EventOpened:     {"down", "Incident declared"},
-	api.EventReturned:   {"down", "The problem is back"},
 	api.EventReopened:   {"down", "The problem is back"},
 	api.EventJoined:     {"down", "More email is affected"},
 	api.EventLasting:    {"down", "It has lasted long enough for an alert"},

@@ -3,8 +3,6 @@ package api
 import (
 	"cmp"
 	"fmt"
-	"path"
-	"strconv"
 
 	"mailquorum/internal/wire"
 )
@@ -23,7 +21,7 @@ type AlertID struct {
 	Subject Subject `json:"subject"`
 	Epoch   uint64  `json:"epoch"`
 
-	// Page counts the epoch's pages from 0. Each is an alert of its own, because PagerDuty
+	// Page counts the incident's pages from 0. Each is an alert of its own, because PagerDuty
 	// wakes nobody for an update of an acknowledged alert.
 	Page int `json:"page,omitempty"`
 }
@@ -45,7 +43,7 @@ func (a AlertID) Key() string {
 	return key + IncidentID(a.Subject, a.Epoch)
 }
 
-// WithPage returns the alert of another page of the same epoch. The first page is 0.
+// WithPage returns the alert of another page of the same incident. The first page is 0.
 func (a AlertID) WithPage(page int) AlertID {
 	a.Page = page
 	return a
@@ -81,15 +79,8 @@ func AlertFromWire(w wire.Alert) AlertID {
 	}
 }
 
-// IncidentID returns the name under which people find the incident of an epoch: "SUBJECT/EPOCH".
+// IncidentID returns the name under which people find an incident: "SUBJECT/EPOCH".
 func IncidentID(s Subject, epoch uint64) string { return fmt.Sprintf("%s/%d", s, epoch) }
-
-// ParseIncidentID reads an ID from a URL, a command line or a remark. The epoch is 0, which no
-// incident has, if the ID does not end in a number.
-func ParseIncidentID(id string) (s Subject, epoch uint64) {
-	epoch, _ = strconv.ParseUint(path.Base(id), 10, 64)
-	return Subject(path.Dir(id)), epoch
-}
 
 // DrillResult is one entry of GET /api/v1/drills/<ID of the remark>: what became of one coordinator's page
 // at one destination.

@@ -184,17 +184,17 @@ type Trouble struct {
 
 // Incident is an opened subject, from its onset to its close.
 type Incident struct {
-	ID       string        `json:"id"`              // "<subject>/<epoch>", the epoch with which it began
+	ID       string        `json:"id"`              // "<subject>/<epoch>"
 	Subject  Subject       `json:"subject"`         // the kind of trouble and the provider: "delivery/mimecast"
-	Epoch    uint64        `json:"epoch"`           // the latest; it grows when the incident closes and returns
-	Alert    AlertID       `json:"alert"`           // of the first page of its latest epoch
+	Epoch    uint64        `json:"epoch"`           // its number, counted for each subject
+	Alert    AlertID       `json:"alert"`           // of its first page
 	Key      string        `json:"key"`             // of that alert, as destinations show it
 	State    IncidentState `json:"state"`           // open, recovering, closed
 	Level    Level         `json:"level"`           // now
 	Services []string      `json:"services"`        // all that it has hit, sorted
 	Scope    []Scope       `json:"scope,omitempty"` // what it hits now
 	Downtime []Downtime    `json:"downtime,omitempty"`
-	Pages    int           `json:"pages,omitempty"` // how often its latest epoch has woken somebody
+	Pages    int           `json:"pages,omitempty"` // how often it has woken somebody
 	Provider string        `json:"provider"`
 
 	// Unaffected are the directions that have worked throughout in the affected domains, as far as they are not among
@@ -218,7 +218,7 @@ type Incident struct {
 	Closed       time.Time `json:"closed,omitzero"`
 	Ended        time.Time `json:"ended,omitzero"`         // time of the closing votes; later canaries do not count
 	Resolved     time.Time `json:"resolved,omitzero"`      // the resolve was accepted by the paging service
-	Intermittent bool      `json:"intermittent,omitempty"` // it came back
+	Intermittent bool      `json:"intermittent,omitempty"` // its mail failed again before it closed
 
 	Votes     VoteTable `json:"votes,omitzero"` // the vote that opened it
 	VoteTable string    `json:"vote_table"`     // that vote as text
@@ -328,12 +328,11 @@ type Event struct {
 	What EventKind `json:"what"` // opened, paged, scope, recovering, closed, resolved ...
 	Text string    `json:"text,omitempty"`
 
-	Epoch     uint64 `json:"epoch,omitempty"`      // the epoch that it belongs to
 	Revision  string `json:"revision,omitempty"`   // of the alert, if this line changed it
 	VoteTable string `json:"vote_table,omitempty"` // the vote table, if it changed
 	By        string `json:"by,omitempty"`         // the coordinator that sent a notification, or the author of a remark
 	Via       string `json:"via,omitempty"`        // the destination of a notification
-	Page      int    `json:"page,omitempty"`       // the number of a notification, from the epoch's second page on
+	Page      int    `json:"page,omitempty"`       // the number of a notification, from the second page on
 }
 
 // Values of Event.What for notifications. The others are the kinds of notices and remarks.

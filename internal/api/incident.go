@@ -17,10 +17,7 @@ func (in Incident) DowntimeOf(service string) []Downtime {
 // and went, that time is their end.
 func (in Incident) HasFailedAgain() bool {
 	isDownAgain := func(d Downtime) bool { return d.From.After(in.Recovering) }
-	isBack := func(e Event) bool {
-		isReturn := e.What == EventReopened || e.What == EventReturned
-		return isReturn && e.At.After(in.Recovering)
-	}
+	isBack := func(e Event) bool { return e.What == EventReopened && e.At.After(in.Recovering) }
 	return slices.ContainsFunc(in.Downtime, isDownAgain) || slices.ContainsFunc(in.Timeline, isBack)
 }
 
@@ -39,19 +36,12 @@ func (in Incident) Relapse() (newest []Downtime) {
 	return newest
 }
 
-// AlertTimes returns when each of its alerts was first sent, oldest first. An incident alerts again if it comes back
-// after its close, or if more mail goes down later.
+// AlertTimes returns when each of its alerts was first sent, oldest first. An incident alerts again if more mail goes down later.
 func (in Incident) AlertTimes() (times []time.Time) {
-	type alert struct {
-		epoch uint64
-		page  int
-	}
-
-	first := map[alert]time.Time{}
+	first := map[int]time.Time{} // by page
 	for _, e := range in.Timeline {
-		key := alert{e.Epoch, e.Page}
-		if at, isKnown := first[key]; e.What == Paged && (!isKnown || e.At.Before(at)) {
-			first[key] = e.At
+		if at, isKnown := first[e.Page]; e.What == Paged && (!isKnown || e.At.Before(at)) {
+			first[e.Page] = e.At
 		}
 	}
 
@@ -59,14 +49,6 @@ func (in Incident) AlertTimes() (times []time.Time) {
 		return []time.Time{in.Paged}
 	}
 	return slices.SortedFunc(maps.Values(first), time.Time.Compare)
-}
-
-// HasID reports whether an ID is that of the incident, or of one of its later epochs.
-func (in Incident) HasID(id string) bool {
-	subject, epoch := ParseIncidentID(id)
-	_, first := ParseIncidentID(in.ID)
-	isLaterEpoch := subject == in.Subject && first < epoch && epoch <= in.Epoch
-	return id == in.ID || isLaterEpoch
 }
 
 // IsDelivery reports whether a quorum has declared the incident: it is an outage or degraded.
@@ -120,7 +102,7 @@ func (in Incident) Milestones() (out []Event) {
 
 	told := map[Event]bool{}
 	for _, e := range all {
-		alert := Event{What: e.What, Epoch: e.Epoch, Page: e.Page, Via: e.Via}
+		alert := Event{What: e.What, Page: e.Page, Via: e.Via}
 		last := len(out) - 1
 		switch {
 		case e.At.IsZero(), e.What == Resolved:

@@ -96,7 +96,6 @@ type EventKind string
 // The changes of an incident. Package incident explains each as a kind of notice.
 const (
 	EventOpened     EventKind = "opened"
-	EventReturned   EventKind = "returned"
 	EventLasting    EventKind = "lasting"
 	EventJoined     EventKind = "joined"
 	EventNamed      EventKind = "named"

@@ -94,7 +94,7 @@ type Timing struct {
 	Backlog time.Duration `json:"-"`
 	// MaxBacklog is the longest that absent mail keeps an incident open after the recovery.
 	MaxBacklog time.Duration `json:"-"`
-	// Reopen is the time within which trouble that comes back is a relapse, and not a new incident.
+	// Reopen is the time within which trouble that comes back is a relapse, which lengthens the hold.
 	Reopen time.Duration `json:"-"`
 
 	// Sandbox is how long a canary with an attachment may be absent before it is missing: see ForContent.

@@ -7,16 +7,15 @@ import "time"
 // opens no incident and causes no page: each coordinator judges the observations for itself.
 type Record struct {
 	Provider string `cbor:"1,keyasint"`
-	Opened   uint64 `cbor:"2,keyasint,omitempty"` // the number of the newest delivery incident's alert
+	Opened   uint64 `cbor:"2,keyasint,omitempty"` // the number of the newest delivery incident
 	Closed   uint64 `cbor:"3,keyasint,omitempty"` // of the newest that is resolved
-	First    uint64 `cbor:"4,keyasint,omitempty"` // the number that names the newest incident
-	ClosedAt int64  `cbor:"5,keyasint,omitempty"` // when Closed was resolved, in Unix milliseconds; 0: never
+	ClosedAt int64  `cbor:"4,keyasint,omitempty"` // when Closed was resolved, in Unix milliseconds; 0: never
 
 	// Episodes counts the other incidents that have ended: blind, regional, account, route and change.
-	Episodes [5]uint64 `cbor:"6,keyasint"`
+	Episodes [5]uint64 `cbor:"5,keyasint"`
 
 	// Tickets does the same for the kinds that came later: content and mailbox.
-	Tickets [2]uint64 `cbor:"7,keyasint"`
+	Tickets [2]uint64 `cbor:"6,keyasint"`
 }
 
 // ClosedTime returns ClosedAt, or the zero time.

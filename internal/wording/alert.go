@@ -36,13 +36,14 @@ type DeliveryTrouble struct {
 	Back     time.Time // when mail last began to flow again
 	Downtime time.Duration
 
-	HasReturned bool          // the incident was closed, and is open again
-	Relapses    int           // how often the trouble has come back
-	Hold        time.Duration // how long mail must flow before the incident closes
+	FollowsAlert bool          // trouble with a suspect in common has raised an alert lately
+	Relapses     int           // how often the trouble has come back during the incident
+	Hold         time.Duration // how long mail must flow before the incident closes
 
-	Interruptions int           // how many it took to raise the alert, if no single one was long enough
-	Within        time.Duration // the time in which they add up
-	AlertAfter    time.Duration // how long it must last to raise an alert; 0 once it has
+	Interruptions     int           // how many it took to raise the alert, if no single one was long enough
+	FirstInterruption time.Time     // which may belong to an earlier incident
+	Within            time.Duration // the time in which they add up
+	AlertAfter        time.Duration // how long it must last to raise an alert; 0 once it has
 
 	IsHandedOver bool // it was closed, because mail now fails at another provider
 }
@@ -259,16 +260,19 @@ func (t DeliveryTrouble) course() string {
 	return paragraphOf(
 		"The first failure was at "+t.Onset.In(t.Now.Location()).Format("2006-01-02 15:04:05 MST")+".",
 		t.addedUp(),
-		onlyIf(t.HasReturned, "The trouble has come back, so this continues the incident "+t.Incident+"."),
 		t.intermittence())
 }
 
 func (t DeliveryTrouble) addedUp() string {
-	return onlyIf(t.Interruptions > 1, fmt.Sprintf("Mail was interrupted %d times within %s.", t.Interruptions, roughly(t.Within)))
+	if t.Interruptions < 2 {
+		return ""
+	}
+	return fmt.Sprintf("Mail was interrupted %d times within %s, first at %s. These short interruptions add up to an alert.",
+		t.Interruptions, roughly(t.Within), timeOfDay(t.FirstInterruption, t.Now))
 }
 
 func (t DeliveryTrouble) intermittence() string {
-	return onlyIf(t.Relapses > 0, "Because the trouble comes and goes, mail must flow for at least "+roughly(t.Hold)+" before the incident closes.")
+	return onlyIf(t.Relapses > 0 || t.FollowsAlert, "Because the trouble comes and goes, mail must flow for at least "+roughly(t.Hold)+" before the incident closes.")
 }
 
 // recovering words an alert that is sent after mail has begun to flow again, as at the end of a silence.
@@ -313,9 +317,6 @@ func (t DeliveryTrouble) Resolved() Notification {
 
 // past says when the trouble began that a resolve ends.
 func (t DeliveryTrouble) past() string {
-	if t.HasReturned {
-		return fmt.Sprintf("The trouble had come back at %s, as a part of the incident %s.", timeOfDay(t.Onset, t.Now), t.Incident)
-	}
 	return paragraphOf("The trouble began at "+timeOfDay(t.Onset, t.Now)+".", t.relapses())
 }
 
@@ -357,17 +358,18 @@ func (t DeliveryTrouble) closing() string {
 }
 
 // ResolvedDetails returns paragraphs for the end of an incident that are known only when it is sent: what became of
-// the test messages, who held the mail, and whether the trouble is back. epoch is that of the alert that ends.
-func ResolvedDetails(in api.Incident, epoch uint64) (paragraphs []string) {
-	if in.Epoch > epoch && in.Closed.IsZero() {
-		return []string{"The trouble has come back since then, and the incident " + in.ID + " is open again."}
-	}
-
+// the test messages, and who held the mail.
+func ResolvedDetails(in api.Incident) (paragraphs []string) {
 	paragraphs = Responsibility(in)
 	if in.Mail.Sent > 0 {
 		paragraphs = append(paragraphs, paragraphOf(append([]string{"Test messages: " + MailSummary(in.Tally) + "."}, in.Hosts...)...))
 	}
 	return paragraphs
+}
+
+// FailedAgain returns a paragraph for the end of an incident that is sent so late that the next one is open.
+func FailedAgain(next api.Incident) string {
+	return "There has been new trouble since then, and the incident " + next.ID + " is open."
 }
 
 // Abandoned ends an alert for which no coordinator has an incident any more.

@@ -15,11 +15,11 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, j
 	waiting := onlyIf(t.AlertAfter > 0, "No alert is sent unless it lasts "+roughly(t.AlertAfter)+".")
 
 	switch event {
-	case api.EventOpened, api.EventReturned:
+	case api.EventOpened:
 		if len(faults) == 0 {
 			return Capitalize(t.All.String()) + " was interrupted."
 		}
-		return paragraphOf(faults.whereItStops(), paragraphOf(faults.evidence()...), t.intermittence(), waiting)
+		return paragraphOf(faults.whereItStops(), paragraphOf(faults.evidence()...), waiting)
 	case api.EventLasting:
 		lasted := "The outage has lasted long enough for an alert."
 		if t.Level == api.LevelDegraded {

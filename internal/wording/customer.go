@@ -399,7 +399,6 @@ func CustomerOutcome(in api.Incident) string {
 var CustomerEvents = map[api.EventKind]string{
 	api.Began:           "The problem began.",
 	api.EventOpened:     "Our monitoring confirmed the problem.",
-	api.EventReturned:   "The problem is back.",
 	api.EventReopened:   "The problem is back.",
 	api.EventRaised:     "The problem has become worse.",
 	api.EventLowered:    "Email is getting through again, but not all of it on time.",

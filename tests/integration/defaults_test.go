@@ -37,10 +37,11 @@ func TestDefaultTiming(t *testing.T) {
 
 		// The blip lasts until a canary has met it, so that there is something to page for.
 		c.set("tenant", "smtp-down")
-		c.awaitIncident(firstAtGateway, "has returned", func(in api.Incident) bool { return in.Closed.IsZero() })
+		const second = "delivery/" + gateway + "/2"
+		c.awaitIncident(second, "is open", func(in api.Incident) bool { return in.Closed.IsZero() })
 		time.Sleep(20 * time.Second)
 		c.repair()
-		c.awaitIncident(firstAtGateway, "is closed", func(in api.Incident) bool { return in.State == api.IncidentClosed })
+		c.awaitIncident(second, "is closed", func(in api.Incident) bool { return in.State == api.IncidentClosed })
 		c.awaitOnePage(resolved)
 	})
 

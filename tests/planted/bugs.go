@@ -128,7 +128,7 @@ var otherBugs = []bug{
 		name:     "the receipts of a second page are pruned while its incident is open",
 		file:     "coordinator/store/outbox.go",
 		old:      `in, ok := s.incidentOf(alert)`,
-		new:      `in, ok := s.incidents.rows[s.incidentIDs[alert]]`,
+		new:      `in, ok := s.incidentOf(alert); ok = ok && alert.Page == 0`,
 		packages: "./coordinator",
 		run:      "^TestALongOutageResolvesItsSecondPage$",
 	},
@@ -231,7 +231,7 @@ var otherBugs = []bug{
 	{
 		name:     "wiring: the trigger of a closed incident is still true",
 		file:     "coordinator/decide.go",
-		old:      `(!in.Closed.IsZero() || in.Epoch > alert.Epoch)`,
+		old:      `action == store.Trigger && !in.Closed.IsZero()`,
 		new:      `false`,
 		packages: "./coordinator",
 		run:      "^TestATriggerNeedsAQuorumAndAnOpenIncident$",

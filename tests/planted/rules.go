@@ -9,8 +9,6 @@ type rule struct {
 var rules = []rule{
 	{"a blockage needs a quorum", "two-of-five-fail",
 		"internal/verdict/group.go", "g.quorum = roster.QuorumSize(g.voters.Len())", "g.quorum = 1"},
-	{"a share explains a short blockage before it", "half-late-at-first-all",
-		"coordinator/incident/outage.go", "		o.dropChanceDowntime(x)\n", ""},
 	{"a quorum spans two networks", "local-one-transit",
 		"internal/verdict/group.go", "(g.spansNetworks(regions) || !g.spansNetworks(g.voters))", "true"},
 	{"one refused password is no outage", "password-expires",
@@ -58,7 +56,7 @@ var rules = []rule{
 	{"short blockages add up", "short-and-often",
 		"coordinator/incident/course.go", "sum += added.Length()", "sum = added.Length()"},
 	{"the hold grows with each relapse", "mimecast-2019",
-		"coordinator/incident/course.go", "h.relapse(lull, t)", ""},
+		"coordinator/incident/course.go", "h.relapse(lull, o.timing)", ""},
 	{"other suspects are a new incident", "another-company-fails",
 		"coordinator/incident/machine.go", "if o.handOver() {", "if false {"},
 	{"an outage does not also page as blind", "refusal-with-a-bad-clock",

@@ -28,7 +28,7 @@ import (
 // It is about coordinator N, by default the first. KIND is a notice's kind, or "any".
 // SERVICE may be a direction of the first domain.
 // CLASS is outage, degraded, regional, account, route, content, mailbox or blind, or delivery for the first two.
-// A count or a text is that of the last such notice; the count "downtime" is in seconds.
+// A count or a text is that of the last such notice.
 type Expectation struct {
 	line        int
 	text        string
@@ -42,7 +42,7 @@ type Expectation struct {
 }
 
 var noticeKinds = []incident.NoticeKind{incident.NoticeOpened, incident.NoticeRecovering, incident.NoticeReopened,
-	incident.NoticeReturned, incident.NoticeClosed, incident.NoticeScope,
+	incident.NoticeClosed, incident.NoticeScope,
 	incident.NoticeJoined, incident.NoticeRaised, incident.NoticeLowered, incident.NoticeLasting, incident.NoticeNamed, "any"}
 
 const unbounded = 1 << 30
@@ -297,16 +297,13 @@ func (r *Result) checkExpectations() {
 
 // checkCount checks one FIELD=N, FIELD>N or FIELD<N.
 func checkCount(w string, notice Said) string {
-	c, downtime := notice.Count, time.Duration(0)
-	for _, d := range notice.Downtime {
-		downtime += d.To.Sub(d.From)
-	}
+	c := notice.Count
 	i := strings.IndexAny(w, "=><")
 	if i < 0 {
 		return w + ": want FIELD=N, FIELD>N or FIELD<N"
 	}
 	got, ok := map[string]uint32{"sent": c.Sent, "delivered": c.Delivered, "late": c.Late, "failed": c.Failed, "lost": c.Lost,
-		"pending": c.Pending, "unknown": c.Unknown, "downtime": uint32(downtime.Seconds())}[w[:i]]
+		"pending": c.Pending, "unknown": c.Unknown}[w[:i]]
 	n, err := strconv.Atoi(w[i+1:])
 	switch {
 	case !ok || err != nil:
@@ -317,9 +314,8 @@ func checkCount(w string, notice Said) string {
 	return ""
 }
 
-// checkInvariants checks the rules for every story. Each coordinator opens an epoch once, then closes
-// it at most once, and never has two open. All use the same name for an incident, even if they missed
-// events. No daily limit is exceeded, and each notice passes checkWords.
+// checkInvariants checks the rules for every story. Each coordinator opens an incident once, then closes
+// it at most once, and never has two open. It says nothing of one that is closed. No daily limit is exceeded, and each notice passes checkWords.
 func (r *Result) checkInvariants() {
 	for _, name := range slices.Sorted(maps.Keys(r.MostPerDay)) {
 		if limit := r.Scenario.File.DailyLimit(name); limit > 0 && r.MostPerDay[name] > limit {
@@ -332,8 +328,7 @@ func (r *Result) checkInvariants() {
 		s api.Subject
 	}
 	open, last := map[at]uint64{}, map[at]uint64{}
-	lines := map[at]string{}     // the newest of the timeline
-	names := map[string]uint64{} // the epoch with which the incident began, by the key of each epoch
+	lines := map[at]string{} // the newest of the timeline
 	for _, s := range r.Said {
 		k := at{s.Coordinator, s.Subject}
 		if fault := checkWords(s, lines[k]); fault != "" && s.Kind != replaced {
@@ -342,15 +337,11 @@ func (r *Result) checkInvariants() {
 		lines[k] = s.Text
 
 		switch s.Kind {
-		case incident.NoticeOpened, incident.NoticeReturned:
+		case incident.NoticeOpened:
 			if open[k] != 0 || s.Epoch <= last[k] {
 				r.fault("c%d opens %s/%d after %d", s.Coordinator, s.Subject, s.Epoch, last[k])
 			}
 			open[k], last[k] = s.Epoch, s.Epoch
-			if first, known := names[s.Alert.Key()]; known && first != s.First && k.s.Kind() != api.SubjectUnconfirmed {
-				r.fault("%s is of the incident %d, and for c%d of %d", s.Alert.Key(), first, s.Coordinator, s.First)
-			}
-			names[s.Alert.Key()] = s.First
 		case replaced:
 			for other := range open {
 				if other.c == s.Coordinator {
@@ -363,6 +354,10 @@ func (r *Result) checkInvariants() {
 				r.fault("c%d closes %s/%d, while %d is open", s.Coordinator, s.Subject, s.Epoch, open[k])
 			}
 			open[k] = 0
+		default:
+			if open[k] != s.Epoch {
+				r.fault("c%d changes %s/%d, which is not open", s.Coordinator, s.Subject, s.Epoch)
+			}
 		}
 	}
 }

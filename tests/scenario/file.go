@@ -28,7 +28,7 @@ type setup struct {
 type regionSetup struct{ name, network, login string }
 
 func defaultSetup() setup {
-	return setup{coordinators: 1, domain: "example.com", gateway: "acme", mailboxes: "tenant", domains: 1, outside: 2}
+	return setup{coordinators: 1, domain: "example.com", gateway: "acme", mailboxes: "tenant", domains: 1, hasRelay: true, hasPort: true}
 }
 
 // domainName returns that of the nth domain, counted from 0. Of several, each has a number.

@@ -94,7 +94,7 @@ expect at most 2 pages
 // TestExpectationsFail: a failed expectation is reported with its line and the actual notices.
 func TestExpectationsFail(t *testing.T) {
 	s, err := Parse("x", `regions eu us ap
-10:00-10:10 fail data 554 5.3.0
+10:00-10:10 fail data 451 4.3.0
 begin 09:55
 until 10:20
 expect no page

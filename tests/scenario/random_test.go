@@ -94,6 +94,6 @@ func random(seed uint64, outage bool) string {
 	wait := 2 + r.IntN(6)
 	fmt.Fprintf(&b, "for %dm\n+60m-+85m %s\n", wait, pick("fail connect after 5s", "fail data 451 4.3.0", "hold", "bounce 550 5.1.1"))
 	fmt.Fprintf(&b, "expect no page before +%dm\nexpect 1 pages within %dm of +60m\n", 60+wait, 8+wait)
-	b.WriteString("expect closed delivery after +85m\nexpect 1 pages\nexpect no returned outage\n")
+	b.WriteString("expect closed delivery after +85m\nexpect 1 pages\n")
 	return b.String()
 }

@@ -5,19 +5,20 @@
 //
 // The first lines describe a configuration file, from which the roster is built as for a real monitor:
 //
-//	# a comment: the story
-//	regions NAME[@NETWORK][/LOGIN] ...   required; a region with a LOGIN has its own at the mailbox provider
-//	coordinators N                       default 1
-//	domain NAME GATEWAY MAILBOXES        default example.com acme tenant; the gateway "-" is none
-//	domains N                            so many like it, named d00.NAME and so on
-//	outside [N] [relay] [regions]        its outside ends: N accounts with a mailbox, named outside-1 and so on, a relay
-//	                                     whose bounces nobody reads, and the regions' own port 25; default 2
-//	bypass                               the domain has a route past the gateway
-//	mailboxes N                          how many test mailboxes the domain has; default 1
-//	content off                          it has no content canaries
-//	route                                instead of a domain, the single route "mail"
-//	limit N [OUTSIDE]                    daily_limit of the domain's account, and of the outside ones
-//	interval D, for D, slow D            as in the file
+//		# a comment: the story
+//		regions NAME[@NETWORK][/LOGIN] ...   required; a region with a LOGIN has its own at the mailbox provider
+//		coordinators N                       default 1
+//		domain NAME GATEWAY MAILBOXES        default example.com acme tenant; the gateway "-" is none
+//		domains N                            so many like it, named d00.NAME and so on
+//		outside [N] [relay] [regions]        its outside ends: N accounts with a mailbox, named outside-1 and so on, a relay
+//		                                     whose bounces nobody reads, and the regions' own port 25; default relay regions,
+//	                                    as in the README
+//		bypass                               the domain has a route past the gateway
+//		mailboxes N                          how many test mailboxes the domain has; default 1
+//		content off                          it has no content canaries
+//		route                                instead of a domain, the single route "mail"
+//		limit N [OUTSIDE]                    daily_limit of the domain's account, and of the outside ones
+//		interval D, for D, slow D            as in the file
 //
 // Further lines set the scene:
 //

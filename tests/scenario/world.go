@@ -400,7 +400,7 @@ func (c *coordinator) step() {
 
 	for _, n := range c.machine.Step(w.now, w.viewOf(c.index).result) {
 		switch n.Kind {
-		case incident.NoticeOpened, incident.NoticeReturned:
+		case incident.NoticeOpened:
 			c.open++
 		case incident.NoticeClosed:
 			c.open--

@@ -1,9 +1,9 @@
 // Package sim measures the decision. It plays many stories of package scenario, each with another seed,
 // and says how soon people were told what. docs/decision.md has the figures.
 //
-// Unless a case says otherwise, its monitor has three regions, one domain behind a gateway, two outside
-// accounts and default settings, and has run for a healthy day. Mail takes as long as it does at Microsoft
-// 365, and one canary in 400 fails for no reason.
+// Unless a case says otherwise, its monitor has the README's file: three regions, one domain behind a gateway,
+// one relay, the regions' own port 25, and default settings. It has run for a healthy day. Mail takes as long as it
+// does at Microsoft 365, and one canary in 400 fails for no reason.
 package sim
 
 import (
@@ -47,8 +47,7 @@ type Trial struct {
 	Closed                  time.Duration // from the fault's end
 	Pages, Tickets          int
 	IsNamedRight            bool
-	Downtime                time.Duration // of the service that was down longest
-	Err                     error         // of an invariant
+	Err                     error // of an invariant
 }
 
 var (
@@ -107,7 +106,6 @@ func (c Case) judge(r *scenario.Result, onset time.Time) Trial {
 		case since < 0:
 		case n.Kind == incident.NoticeClosed:
 			t.Closed = since - c.Lasts
-			t.Downtime = max(t.Downtime, api.LongestDowntime(n.Downtime, n.At))
 		case n.Page:
 			t.Pages++
 			t.Paged = cmp.Or(t.Paged, since)
@@ -193,8 +191,7 @@ func (y *Year) add(r *scenario.Result) {
 	}
 
 	for _, n := range r.Said {
-		isOpening := n.Kind == incident.NoticeOpened || n.Kind == incident.NoticeReturned
-		if isOpening && n.Subject.Kind() == api.SubjectDelivery {
+		if n.Kind == incident.NoticeOpened && n.Subject.Kind() == api.SubjectDelivery {
 			y.Incidents++
 		}
 		if n.Page && n.Kind != incident.NoticeClosed {

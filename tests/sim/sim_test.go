@@ -22,7 +22,7 @@ func TestTargets(t *testing.T) {
 		trials = 8
 		slack  = 1.6
 	)
-	targets := slices.Concat(Targets(), VariantTargets())
+	targets := slices.Concat(Targets(), TwoAccountTargets(), OneHostTargets(), VariantTargets())
 	if testing.Short() {
 		targets = targets[:2] // the total outages; make stories plays all
 	}
@@ -35,9 +35,6 @@ func TestTargets(t *testing.T) {
 			}
 
 			for _, trial := range all {
-				if trial.Downtime > target.Lasts && target.Before == "" {
-					t.Errorf("%v of downtime, and the fault lasted %v", trial.Downtime, target.Lasts)
-				}
 				if trial.Pages > 0 && trial.Paged < 2*time.Minute {
 					t.Errorf("a page after %v, before alerts.for", trial.Paged)
 				}

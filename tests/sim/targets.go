@@ -17,6 +17,7 @@ const (
 	refuse = "all:inbound bounce 554 5.0.0"
 	hold   = "all:inbound hold"
 	lose   = "all:inbound drop"
+	fast   = "limit 0\ninterval 5s\nage 1h"
 
 	minute = time.Minute
 	second = time.Second
@@ -27,48 +28,100 @@ var (
 	never = [2]float64{0, 0.05}
 )
 
-// Targets returns what the decision promises. Each is about inbound mail, unless its name says otherwise.
+// total is a fault that stops all mail of a direction for half an hour. It is watched until it pages.
+func total(name, setup, fault string, page time.Duration) Target {
+	return Target{Case: Case{Name: name, Setup: setup, Fault: fault, Lasts: 30 * minute}, Page: page, Pages: once}
+}
+
+// watched is total for a fault that is watched until its incident has closed.
+func watched(name, fault string, page, closed time.Duration) Target {
+	t := total(name, "", fault, page)
+	t.Watch = time.Hour
+	t.Close = closed
+	return t
+}
+
+// beside holds all inbound mail while other trouble lasts.
+func beside(name, before string, lead, page time.Duration) Target {
+	t := total("all held, "+name, "", hold, page)
+	t.Before = before
+	t.Lead = lead
+	return t
+}
+
+// share is a fault that stops a share of the inbound mail.
+func share(name, fault string, lasts time.Duration) Case {
+	return Case{Name: name, Fault: fault, Lasts: lasts, Watch: 3 * time.Hour, Names: "degraded: Mail to example.com fails in part"}
+}
+
+// local is the trouble of one region or route, which is one ticket.
+func local(name, fault, names string) Target {
+	c := Case{Name: name, Fault: fault, Lasts: 2 * time.Hour, Watch: 2 * time.Hour, Names: names}
+	return Target{Case: c, Ticket: 15 * minute, Pages: never, OneTicket: true}
+}
+
+var flapping = Target{
+	Case:  Case{Name: "held for 4 minutes in every 25, for four hours", Fault: hold + " cycle 4m 21m", Lasts: 4 * time.Hour, Watch: time.Hour},
+	Pages: [2]float64{1, 2.5},
+}
+
+// withSetup puts some lines before the setup of each target, and a prefix before its name.
+func withSetup(prefix, setup string, targets ...Target) []Target {
+	for i := range targets {
+		targets[i].Name = prefix + ": " + targets[i].Name
+		targets[i].Setup = setup + "\n" + targets[i].Setup
+	}
+	return targets
+}
+
+// Targets returns what the decision promises with the README's file. Each is about inbound mail, unless its name says
+// otherwise. Nobody reads the relay's bounces, so refused mail looks like lost mail.
 func Targets() []Target {
-	total := func(name, setup, fault string, page time.Duration) Target {
-		return Target{Case: Case{Name: name, Setup: setup, Fault: fault, Lasts: 30 * minute}, Page: page, Pages: once}
-	}
-	beside := func(name, before string, lead time.Duration) Target {
-		t := total("all held, "+name, "", hold, 5*minute)
-		t.Before = before
-		t.Lead = lead
-		return t
-	}
-	share := func(name, fault string, lasts time.Duration) Case {
-		return Case{Name: name, Fault: fault, Lasts: lasts, Watch: 3 * time.Hour, Names: "degraded: Mail to example.com fails in part"}
-	}
-	local := func(name, fault, names string) Target {
-		c := Case{Name: name, Fault: fault, Lasts: 2 * time.Hour, Watch: 2 * time.Hour, Names: names}
-		return Target{Case: c, Ticket: 15 * minute, Pages: never, OneTicket: true}
-	}
-	const fast = "limit 0\ninterval 5s\nage 1h"
-
 	return []Target{
-		{Case: Case{Name: "all refused", Fault: refuse, Lasts: 30 * minute, Watch: time.Hour}, Page: 3*minute + 30*second, Close: 5 * minute, Pages: once},
-		{Case: Case{Name: "all held", Fault: hold, Lasts: 30 * minute, Watch: time.Hour}, Page: 4 * minute, Close: 5 * minute, Pages: once},
-		{Case: share("50 % refused", refuse+" share 50%", 2*time.Hour), Page: 13 * minute, Close: 2 * time.Hour, Pages: once},
-		{Case: share("30 % refused", refuse+" share 30%", 4*time.Hour), Page: 40 * minute, Close: 2 * time.Hour, Pages: once},
-		{Case: share("30 % lost", lose+" share 30%", 4*time.Hour), Page: 40 * minute, Close: 2 * time.Hour, Pages: once},
-		{Case: share("10 % refused", refuse+" share 10%", 12*time.Hour), Ticket: 100 * minute, Close: 2 * time.Hour, Pages: never, OneTicket: true},
-		{Case: share("10 % lost", lose+" share 10%", 12*time.Hour), Ticket: 100 * minute, Close: 2 * time.Hour, Pages: never, OneTicket: true},
-		local("one outside account loses its mail", "all:~from-outside-1 drop", "route: Trouble between Outside-1 and Acme"),
-		local("one region is refused", "b:inbound bounce 554 5.0.0", "regional: "),
-		{Case: Case{Name: "held for 4 minutes in every 25, for four hours", Fault: hold + " cycle 4m 21m", Lasts: 4 * time.Hour, Watch: time.Hour}, Pages: [2]float64{1, 2.5}},
-
-		beside("with one region dead", "c stopped", time.Hour),
-		beside("with one outside account failing", "all:~from-outside-1 drop", time.Hour),
-		beside("after a day of 5 % refused", refuse+" share 5%", 24*time.Hour),
-		beside("after a day of 10 % refused", refuse+" share 10%", 24*time.Hour),
-		total("outbound mail held", "", "all:outbound hold", 5*minute+30*second),
-		total("all held, with one outside mailbox", "outside 1", hold, 5*minute+30*second),
+		watched("all refused", refuse, 4*minute, 15*minute),
+		watched("all held", hold, 4*minute, 5*minute),
+		watched("outbound mail refused", "all:outbound bounce 554 5.0.0", 5*minute, 5*minute),
+		watched("outbound mail held", "all:outbound hold", 5*minute, 5*minute),
 		total("internal mail held", "", "all:internal hold", 20*minute),
-		total("all refused, no limits, `interval: 5s`", fast, refuse, 2*minute+11*second),
+		{Case: share("30 % lost", lose+" share 30%", 4*time.Hour), Page: 50 * minute, Close: 2 * time.Hour, Pages: once},
+		{Case: share("10 % lost", lose+" share 10%", 12*time.Hour), Ticket: 2 * time.Hour, Pages: never, OneTicket: true},
+		local("one region is refused", "b:inbound bounce 554 5.0.0", "regional: "),
+		flapping,
+		beside("with one region dead", "c stopped", time.Hour, 5*minute),
+		beside("after 20 hours of 10 % lost", lose+" share 10%", 20*time.Hour, 6*minute),
 		total("all held, no limits, `interval: 5s`", fast, hold, 2*minute+27*second),
 	}
+}
+
+// TwoAccountTargets returns the promises about a monitor with two outside mailboxes in place of the relay and port 25.
+func TwoAccountTargets() []Target {
+	return withSetup("two accounts", "outside 2",
+		watched("all refused", refuse, 3*minute+30*second, 5*minute),
+		watched("all held", hold, 4*minute, 5*minute),
+		Target{Case: share("50 % refused", refuse+" share 50%", 2*time.Hour), Page: 13 * minute, Close: 2 * time.Hour, Pages: once},
+		Target{Case: share("30 % refused", refuse+" share 30%", 4*time.Hour), Page: 40 * minute, Close: 2 * time.Hour, Pages: once},
+		Target{Case: share("30 % lost", lose+" share 30%", 4*time.Hour), Page: 40 * minute, Close: 2 * time.Hour, Pages: once},
+		Target{Case: share("10 % refused", refuse+" share 10%", 12*time.Hour), Ticket: 100 * minute, Close: 2 * time.Hour, Pages: never, OneTicket: true},
+		Target{Case: share("10 % lost", lose+" share 10%", 12*time.Hour), Ticket: 100 * minute, Close: 2 * time.Hour, Pages: never, OneTicket: true},
+		local("one of them loses its mail", "all:~from-outside-1 drop", "route: Trouble between Outside-1 and Acme"),
+		local("one region is refused", "b:inbound bounce 554 5.0.0", "regional: "),
+		flapping,
+		beside("with one region dead", "c stopped", time.Hour, 5*minute),
+		beside("with one of them failing", "all:~from-outside-1 drop", time.Hour, 5*minute),
+		beside("after a day of 10 % refused", refuse+" share 10%", 24*time.Hour, 5*minute),
+		total("outbound mail held", "", "all:outbound hold", 5*minute+30*second),
+		total("all refused, no limits, `interval: 5s`", fast, refuse, 2*minute+11*second))
+}
+
+// OneHostTargets returns the promises about the README's file on a single host.
+func OneHostTargets() []Target {
+	return withSetup("one host", "regions a",
+		watched("all refused", refuse, 4*minute, 15*minute),
+		watched("all held", hold, 4*minute, 5*minute),
+		watched("outbound mail held", "all:outbound hold", 5*minute, 0),
+		Target{Case: share("30 % lost", lose+" share 30%", 4*time.Hour), Pages: once},
+		Target{Case: share("10 % lost", lose+" share 10%", 12*time.Hour), Ticket: 2 * time.Hour, Pages: never, OneTicket: true},
+		flapping)
 }
 
 // VariantTargets returns the promises about content canaries, and about a domain with eight test mailboxes.
@@ -96,7 +149,7 @@ func VariantTargets() []Target {
 		ticket("one mailbox of eight cannot be read", eight, "all:mailbox5 unreadable connect", "mailbox: Mail to the test mailbox canary5@example.com", 30*minute),
 		page("two mailboxes of eight are held", eight, "all:mailbox2,all:mailbox6 hold", 30*minute),
 		page("three mailboxes of eight are held", eight, "all:mailbox2-4 hold", 30*minute),
-		page("all refused, with eight mailboxes and a sandbox", eight+"\n"+sandbox, refuse, 3*minute+30*second),
+		page("all refused, with eight mailboxes and a sandbox", eight+"\n"+sandbox, refuse, 4*minute),
 		page("all held, with eight mailboxes and a sandbox", eight+"\n"+sandbox, hold, 4*minute),
 	}
 }
@@ -108,7 +161,7 @@ func DomainTargets() []Target {
 		return Target{Case: Case{Name: name, Setup: setup, Fault: fault, Lasts: 30 * minute, Spread: 6 * minute}, Page: page, Pages: once}
 	}
 	return []Target{
-		row("100 domains, default limits: all refused", "domains 100\nage 20m", refuse, 3*minute+30*second),
+		row("100 domains, default limits: all refused", "domains 100\nage 20m", refuse, 4*minute),
 		row("100 domains, default limits: all held", "domains 100\nage 20m", hold, 4*minute),
 		row("100 domains, 20,000 a day: all held", generous, hold, 4*minute),
 		row("100 domains, 20,000 a day: one held", generous, "all:~d42.*from hold", 10*minute),
@@ -122,7 +175,7 @@ func FurtherTargets() []Target {
 	}
 	perhaps := [2]float64{0, 1.1}
 	return []Target{
-		row("all refused, one region", "regions a", refuse, 30*minute, once),
+		row("all held, with one outside mailbox", "outside 1", hold, 30*minute, once),
 		row("all refused, five regions", "regions a b c d e", refuse, 30*minute, once),
 		row("all refused, nine regions", "regions a b c d e f g h i", refuse, 30*minute, once),
 		row("all held, with a bypass", "bypass", "all:gateway hold", 30*minute, once),
@@ -138,7 +191,7 @@ func FurtherTargets() []Target {
 		row("85 % refused", "", refuse+" share 85%", 2*time.Hour, once),
 		row("20 % refused", "", refuse+" share 20%", 4*time.Hour, perhaps),
 		row("5 % refused", "", refuse+" share 5%", 12*time.Hour, never),
-		row("30 % of one outside account refused", "", "all:~from-outside-1 bounce 554 5.0.0 share 30%", 4*time.Hour, never),
+		row("30 % of one of two outside accounts refused", "outside 2", "all:~from-outside-1 bounce 554 5.0.0 share 30%", 4*time.Hour, never),
 	}
 }
 

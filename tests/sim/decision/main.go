@@ -17,7 +17,7 @@ import (
 
 var (
 	trials = flag.Int("trials", 200, "of each fault")
-	years  = flag.Int("years", 2, "healthy ones")
+	days   = flag.Int("days", 730, "of each healthy monitor")
 	seed   = flag.Uint64("seed", 310000, "the first; the constants were chosen with seeds below 1000")
 	only   = flag.String("only", "", "a pattern for the faults and sections to play")
 	show   = flag.Bool("show", false, "print the notices of the first story of each fault, and nothing else")
@@ -29,13 +29,14 @@ func main() {
 	flag.Parse()
 	debug.SetGCPercent(800)
 
-	fmt.Printf(introduction, *trials, *years, *seed)
-	printTargets()
+	fmt.Printf(introduction, *trials, *days, *seed)
+	printRows(sim.Targets(), *trials)
+	printOtherMonitors()
 	printVariants()
 	for _, section := range []struct {
 		name  string
 		print func()
-	}{{"years", printYears}, {"domains", printDomains}, {"more", printMore}, {"incidents", printIncidents}} {
+	}{{"years", printYears}, {"replay", printReplay}, {"domains", printDomains}, {"more", printMore}, {"incidents", printIncidents}} {
 		if isChosen(section.name) && !*show {
 			section.print()
 		}
@@ -52,11 +53,11 @@ func isChosen(name string) bool { return regexp.MustCompile(*only).MatchString(n
 
 const introduction = `# The decision, measured
 
-` + "`make sim`" + ` writes this page (-trials %d -years %d -seed %d), and fails if a target is missed. ` + "`make stories`" + ` plays a few trials of each.
+` + "`make sim`" + ` writes this page (-trials %d -days %d -seed %d), and fails if a target is missed. ` + "`make stories`" + ` plays a few trials of each.
 [design/verdict.md](design/verdict.md) explains the rules.
 
-The simulator runs the agents' and coordinators' own logic. Unless a row says otherwise, the monitor has three regions, one domain behind a gateway, two outside
-accounts, no bypass and default settings, and the fault affects inbound mail after a healthy day. Mail takes as long as it does at Microsoft 365, and one test message in 400
+The simulator runs the agents' and coordinators' own logic. Unless a row says otherwise, the monitor has the README's file: three regions, one domain behind a gateway,
+one relay whose bounces nobody reads, the regions' own port 25, no bypass and default settings. The fault affects inbound mail after a healthy day. Mail takes as long as it does at Microsoft 365, and one test message in 400
 fails for no reason.
 
 ## Faults
@@ -72,28 +73,35 @@ const caveats = `
 - The [measured delays](../tests/sim/delays/README.md) are of mail that arrived, between two companies' servers. They have no login, no IMAP, no refusal and no loss, and
   none is of a gateway or into Microsoft 365 or Google. How often those fail for a moment is assumed.
 - The replayed mail covers 18 % of its year, so spells are undercounted. In a replay all routes of a domain have the same delay at the same time.
+- A host's check of its own resolver and outgoing ports is not played. A single host therefore mistakes more of its own trouble for an outage than a real one does.
 - The mesh never splits here. The stories and the cluster tests have that. Who is named is in [design/blame.md](design/blame.md).
 `
 
 const faultsHeader = "| fault | known | alerts | alerted after | tickets | first ticket after | names the right cause | closed | target |\n|---|---|---|---|---|---|---|---|---|\n"
 
-func printTargets() {
+// printRows prints a table with those of the targets that are chosen.
+func printRows(targets []sim.Target, n int) {
 	fmt.Print(faultsHeader)
-	for _, t := range sim.Targets() {
-		if isChosen(t.Name) {
-			printRow(t, *trials)
-		}
-	}
-}
-
-func printVariants() {
-	n := max(1, *trials/2)
-	fmt.Printf("\n## Content, and several mailboxes\n\nA sandbox delays the test messages with a link and an attachment by its median, and one in 20 by nearly three times that. Each row has %d trials.\n\n%s", n, faultsHeader)
-	for _, t := range sim.VariantTargets() {
+	for _, t := range targets {
 		if isChosen(t.Name) {
 			printRow(t, n)
 		}
 	}
+}
+
+func printOtherMonitors() {
+	n := max(1, *trials/2)
+	fmt.Printf("\n## Two outside accounts\n\nTwo mailboxes at other providers replace the relay and the regions' port 25. Each row has %d trials.\n\n", n)
+	printRows(sim.TwoAccountTargets(), n)
+
+	fmt.Printf("\n## One host\n\nThis is the README's file with a single region. Each row has %d trials.\n\n", n)
+	printRows(sim.OneHostTargets(), n)
+}
+
+func printVariants() {
+	n := max(1, *trials/2)
+	fmt.Printf("\n## Content, and several mailboxes\n\nA sandbox delays the test messages with a link and an attachment by its median, and one in 20 by nearly three times that. Each row has %d trials.\n\n", n)
+	printRows(sim.VariantTargets(), n)
 }
 
 func printRow(t sim.Target, n int) {
@@ -159,7 +167,7 @@ func want(ok bool, format string, args ...any) {
 }
 
 func printYears() {
-	y := sim.Healthy("", *seed, 365**years)
+	y := sim.Healthy("", *seed, *days)
 	fmt.Printf(`
 ## Healthy years
 
@@ -168,20 +176,26 @@ The provider works all the time. Each region's own network fails once a day for 
 | | measured | target |
 |---|---|---|
 | messages a day: inbound; the whole domain | %d; %d | 900; 1,500 |
-| the most in any 24 hours: sent by the domain's account; by an outside account; to one | %d; %d; %d | 700; 500; 500 |
+| the most in any 24 hours: sent by the domain's account; by the relay | %d; %d | 700; 500 |
 | in %d days: incidents; alerts; tickets | %d; %d; %d | no alert; 6 tickets a year |
-`, y.PerDay("-inbound"), y.PerDay(""), y.MostPerDay["inside-0 sends"], max(y.MostPerDay["outside-1 sends"], y.MostPerDay["outside-2 sends"]),
-		max(y.MostPerDay["outside-1 receives"], y.MostPerDay["outside-2 receives"]), y.Days, y.Incidents, y.Pages, y.Tickets)
+`, y.PerDay("-inbound"), y.PerDay(""), y.MostPerDay["inside-0 sends"], y.MostPerDay["relay sends"], y.Days, y.Incidents, y.Pages, y.Tickets)
 	want(y.PerDay("-inbound") <= 900 && y.PerDay("") <= 1500, "too much mail")
-	want(y.Pages == 0 && y.Tickets <= 6**years, "healthy years: %d alerts, %d tickets", y.Pages, y.Tickets)
+	want(y.Pages == 0 && y.Tickets <= 6*((*days+364)/365), "healthy years: %d alerts, %d tickets", y.Pages, y.Tickets)
 
-	slow := sim.Healthy("sandbox 5m\nmailboxes 8", *seed, 365**years)
-	plain := sim.Healthy("content off", *seed, 365**years)
+	slow := sim.Healthy("sandbox 5m\nmailboxes 8", *seed, *days)
 	fmt.Printf("| the same with eight mailboxes and a sandbox of 5 minutes | %d; %d; %d, and %d of those about content or a mailbox | no alert; none of those |\n",
 		slow.Incidents, slow.Pages, slow.Tickets, slow.VariantTickets)
-	fmt.Printf("| the same with one mailbox and no test messages with an attachment | %d; %d; %d | |\n", plain.Incidents, plain.Pages, plain.Tickets)
 	want(slow.Pages == 0 && slow.VariantTickets == 0, "healthy years with a sandbox: %d alerts, %d tickets", slow.Pages, slow.VariantTickets)
 
+	two := sim.Healthy("outside 2", *seed, *days)
+	fmt.Printf("| the same with two outside accounts | %d; %d; %d | no alert |\n", two.Incidents, two.Pages, two.Tickets)
+	want(two.Pages == 0, "healthy years with two outside accounts: %d alerts", two.Pages)
+
+	one := sim.Healthy("regions a", *seed, *days)
+	fmt.Printf("| the same on one host | %d; %d; %d | |\n", one.Incidents, one.Pages, one.Tickets)
+}
+
+func printReplay() {
 	fmt.Print(`
 ## A real year
 
@@ -200,7 +214,7 @@ The target is at most 10 alerts, and one for each blockage of more than six minu
 
 func printDomains() {
 	n := max(1, *trials/10)
-	fmt.Printf("\n## Many domains\n\nAll are behind one gateway, and share the two outside accounts. Each row has %d trials.\n\n%s", n, faultsHeader)
+	fmt.Printf("\n## Many domains\n\nAll are behind one gateway, and share the relay. Each row has %d trials.\n\n%s", n, faultsHeader)
 	for _, t := range sim.DomainTargets() {
 		printRow(t, n)
 	}

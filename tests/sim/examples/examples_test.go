@@ -97,7 +97,7 @@ func TestAHealthyMonthHasNoUnknownMinute(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make cluster runs it")
 	}
-	s, err := scenario.Parse("february", "regions eu us ap\ndomain example.com mimecast google\nday 2027-01-31\nbegin 23:00\nuntil +674h\n")
+	s, err := scenario.Parse("february", "regions eu us ap\noutside 2\ndomain example.com mimecast google\nday 2027-01-31\nbegin 23:00\nuntil +674h\n")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -124,13 +124,13 @@ func (t tale) buildStore(s *scenario.Scenario, r *scenario.Result) *store.Store 
 		if n.Coordinator != 1 {
 			continue
 		}
-		was, _ := st.Incident(api.IncidentID(n.Subject, n.First))
+		was, _ := st.Incident(api.IncidentID(n.Subject, n.Epoch))
 		in := coordinator.ApplyNotice(was, n.Notice)
 		if n.Kind == incident.NoticeOpened {
 			in.Voted = firstDownVote(s, r, in)
 		}
 		st.Note(store.Change{Incident: &in, Events: coordinator.TimelineEvents(n.Notice)})
-		if action := map[incident.NoticeKind]store.Action{incident.NoticeOpened: store.Trigger, incident.NoticeReturned: store.Trigger, incident.NoticeLasting: store.Trigger, incident.NoticeClosed: store.Resolve}[n.Kind]; n.Page && action != "" {
+		if action := map[incident.NoticeKind]store.Action{incident.NoticeOpened: store.Trigger, incident.NoticeLasting: store.Trigger, incident.NoticeClosed: store.Resolve}[n.Kind]; n.Page && action != "" {
 			st.Note(store.Change{Receipts: []store.Receipt{{State: store.Sent, Attempt: 1, At: n.At.Add(time.Second),
 				ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: n.Alert, Action: action}, Destination: "pagerduty", Coordinator: s.Roster.Coordinators()[0].Name}}}})
 		}
