@@ -23,7 +23,7 @@ var suggestionRows = []row{
 	{name: "the gateway held all mail", isShort: true, fault: setGateway(mailsim.Hold), page: []string{""}, down: bothAtEither, suggested: gateway},
 	{
 		name: "the gateway held all mail, one outside account", file: oneOutsideFile, fault: setGateway(mailsim.Hold),
-		page: []string{""}, down: bothAtEither, suggested: gateway,
+		page: []string{""}, down: named{Inbound: "outside-1.test, " + either, Outbound: "outside-1.test, " + either}, suggested: gateway,
 	},
 	{
 		name: "the gateway held all mail, with a relay", file: relayFile, fault: setGateway(mailsim.Hold),
