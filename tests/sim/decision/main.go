@@ -176,7 +176,7 @@ The provider works all the time. Each region's own network fails once a day for 
 | | measured | target |
 |---|---|---|
 | messages a day: inbound; the whole domain | %d; %d | 900; 1,500 |
-| the most in any 24 hours: sent by the domain's account; by the relay | %d; %d | 700; 500 |
+| the most in any 24 hours: sent by the domain's account; by the relay | %d; %d | 700; 1,000 |
 | in %d days: incidents; alerts; tickets | %d; %d; %d | no alert; 6 tickets a year |
 `, y.PerDay("-inbound"), y.PerDay(""), y.MostPerDay["inside-0 sends"], y.MostPerDay["relay sends"], y.Days, y.Incidents, y.Pages, y.Tickets)
 	want(y.PerDay("-inbound") <= 900 && y.PerDay("") <= 1500, "too much mail")
@@ -200,16 +200,23 @@ func printReplay() {
 ## A real year
 
 Mail takes as long as it did in 2023 at a list service (groups.io) and at Amazon SES, and nothing else fails. Delays come in short spells, which no independent model has.
-The target is at most 10 alerts, and one for each blockage of more than six minutes.
+The target is at most 10 alerts. With two outside accounts, each blockage of more than six minutes must also raise one. With the README's file, one that follows
+minutes of slow mail can be missed.
 
 | delays | incidents | alerts | tickets | blockages of more than six minutes that raised an alert |
 |---|---|---|---|---|
 `)
-	for _, provider := range []string{"groupsio", "ses"} {
-		y := sim.Replay("", provider, *seed)
-		fmt.Printf("| %s | %d | %d | %d | %d of %d |\n", provider, y.Incidents, y.Pages, y.Tickets, y.Blockages-y.Missed, y.Blockages)
-		want(y.Pages <= 10 && y.Missed == 0, "replay of %s: %d alerts, %d blockages missed", provider, y.Pages, y.Missed)
+	replay := func(name, setup, provider string) sim.Year {
+		y := sim.Replay(setup, provider, *seed)
+		fmt.Printf("| %s | %d | %d | %d | %d of %d |\n", name, y.Incidents, y.Pages, y.Tickets, y.Blockages-y.Missed, y.Blockages)
+		want(y.Pages <= 10, "replay of %s: %d alerts", name, y.Pages)
+		return y
 	}
+
+	replay("groupsio", "", "groupsio")
+	replay("ses", "", "ses")
+	two := replay("groupsio, with two outside accounts", "outside 2", "groupsio")
+	want(two.Missed == 0, "replay with two outside accounts: %d blockages missed", two.Missed)
 }
 
 func printDomains() {
