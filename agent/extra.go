@@ -162,6 +162,7 @@ func isInInbox(s reader.Sighting) bool { return s.DSN == nil && !s.Junk }
 // plan instead. The caller holds the lock.
 func (v *reporter) planExtras(now time.Time, plan *pace.Plan) (paid []observer.Extra) {
 	before := v.observer.Feed().Revision()
+	defer v.saveJudged()
 	due, next := v.observer.Extras(now)
 	plan.WakeBy(next)
 

@@ -174,10 +174,15 @@ func (r *route) countSubmission(c probes.Canary) {
 
 // countOutcome leaves follow-up canaries out of the outcomes and latencies: they would bias both.
 func (r *route) countOutcome(c probes.Canary) {
+	hasWaitedForUs := c.Outcome.HasArrived() && c.SetAside == probes.ExcusePort
+	if hasWaitedForUs && !c.HasFailed {
+		c.Outcome = probes.Delivered
+	}
+
 	if !c.Confirm {
 		r.counter("mailquorum_canary_outcomes_total", c.Outcome.String()).Inc()
 	}
-	if c.Outcome.HasArrived() && !c.Confirm {
+	if c.Outcome.HasArrived() && !c.Confirm && !hasWaitedForUs {
 		r.providerHistogram("mailquorum_canary_latency_seconds").Update(c.Latency.Seconds())
 		r.providerHistogram("mailquorum_canary_transit_seconds").Update(c.Transit.Seconds())
 	}

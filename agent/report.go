@@ -131,6 +131,7 @@ func (v *reporter) update(isNews bool, event func(o *observer.Observer)) {
 
 	before := v.observer.Feed().Revision()
 	event(v.observer)
+	v.saveJudged()
 	if v.observer.NeedsControls() {
 		wait.Signal(v.unchecked)
 	}
@@ -138,6 +139,23 @@ func (v *reporter) update(isNews bool, event func(o *observer.Observer)) {
 		wait.Signal(v.changed)
 	}
 	wait.Signal(v.stepDue)
+}
+
+// saveJudged journals the canaries and failed looks whose judgement has changed. The caller holds the lock.
+func (v *reporter) saveJudged() {
+	for _, c := range v.observer.TakeJudged() {
+		v.journal.enqueue(c)
+	}
+}
+
+// saveCanary journals a canary's present state with the region's judgement, and returns that.
+func (v *reporter) saveCanary(c probes.Canary) probes.Canary {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+
+	c = v.observer.WithJudgement(c)
+	v.journal.enqueue(c)
+	return c
 }
 
 // isAlert reports whether the verdict has doubts, or the region has just started. The caller holds the lock.

@@ -115,7 +115,7 @@ func (s *state) setAttemptStart(fl *flight, start time.Time) bool {
 		return false
 	}
 	s.tracker.setAttemptStart(fl, start)
-	s.agent.journal.enqueue(fl.Canary)
+	s.agent.reporter.saveCanary(fl.Canary)
 	return true
 }
 
@@ -169,7 +169,7 @@ func (s *state) recordSubmission(r *route, fl *flight, res smtp.Result, err *pro
 		resolved = true
 	}
 
-	a.journal.enqueue(fl.Canary)
+	a.reporter.saveCanary(fl.Canary)
 	r.countSubmission(fl.Canary)
 	r.traceSubmission(fl.span, fl.Canary, err)
 	fl.span = nil
@@ -196,7 +196,6 @@ func (s *state) recordSighting(r *route, c probes.Canary, mail reader.Sighting, 
 	if mail.DSN == nil {
 		if r.mailbox.isPort {
 			mail.Absent = mail.At // we are the server, so we know when it came
-			s.excludeClosedPort(r, fl, mail.At)
 		}
 		effect = s.tracker.recordSighting(fl, mail)
 	} else {
@@ -207,19 +206,9 @@ func (s *state) recordSighting(r *route, c probes.Canary, mail reader.Sighting, 
 		fl.Altered = altered
 	}
 	if effect == newCopy {
-		s.agent.journal.enqueue(fl.Canary)
+		s.agent.reporter.saveCanary(fl.Canary)
 	}
 	return fl, effect
-}
-
-// excludeClosedPort takes the time for which a canary may have waited for our own port out of its latency, which
-// is then that of the canary before. The caller holds the lock.
-func (s *state) excludeClosedPort(r *route, fl *flight, arrived time.Time) {
-	waited := arrived.Sub(fl.AttemptStart()) - s.routes[r.number].lastLatency
-	if !fl.Outcome.HasArrived() && waited > s.agent.timing.Negligible && s.agent.reporter.mayHaveMetClosedPort(r, fl.Canary) {
-		fl.Waited += waited
-		s.tracker.updateOpen(fl)
-	}
 }
 
 // doubtLoss makes a lost canary unknown, if something else than a loss may explain it. The caller holds the lock.
@@ -242,9 +231,9 @@ func (s *state) recordOutcome(r *route, fl *flight) (probes.Canary, transcript) 
 	defer s.mu.Unlock()
 
 	s.doubtLoss(r, fl)
-	c := fl.Canary
-	s.agent.journal.enqueue(c)
-	s.agent.reporter.recordCanary(time.Now(), r, c)
+	s.agent.reporter.recordCanary(time.Now(), r, fl.Canary)
+	c := s.agent.reporter.saveCanary(fl.Canary)
+	fl.HasFailed, fl.SetAside = c.HasFailed, c.SetAside
 	if c.Outcome.HasArrived() {
 		s.recordArrival(r, c)
 	} else { // it may never come, so it waits in the journal
@@ -259,7 +248,9 @@ func (s *state) recordArrival(r *route, c probes.Canary) {
 
 	status := &s.routes[r.number]
 	status.lastArrival = c.Seen
-	status.lastLatency = c.Latency
+	if c.SetAside != probes.ExcusePort {
+		status.lastLatency = c.Latency
+	}
 	if c.Transit < imap.Patience {
 		status.stalled = time.Time{}
 	}

@@ -93,6 +93,15 @@ type Canary struct {
 	Error   string  `json:"error,omitempty"`    // on one line, without secrets
 	QueueID string  `json:"queue_id,omitempty"` // from the final reply
 
+	// The region that sent it judges it, and the history's figures rest on that. HasFailed means that it was refused, or
+	// was absent for longer than its route usually takes. SetAside names the trouble of our own that may explain its fate,
+	// and it is then no failure. Both are set only if it had already failed when our port 25 was closed.
+	HasFailed bool   `json:"failed,omitempty"`
+	SetAside  Excuse `json:"set_aside,omitempty"`
+
+	// IsLook marks a record that is not a mail: the route's mailbox could not be read from Sent on, for as long as Latency.
+	IsLook bool `json:"look,omitempty"`
+
 	Folder  string      `json:"folder,omitempty"`  // where it was seen
 	Copies  int         `json:"copies,omitempty"`  // sightings; more than one is a duplicate
 	Altered []string    `json:"changes,omitempty"` // the result of Message.Altered
@@ -118,6 +127,19 @@ func (c Canary) AttemptStart() time.Time { return c.Sent.Add(c.Greylisted + c.Wa
 // IsUnaccounted reports whether the canary was accepted and has not arrived by its deadline, but cannot be called
 // lost: it may have bounced where nobody reads, or have met our own closed port.
 func (c Canary) IsUnaccounted() bool { return c.Outcome == Unknown && c.Stage == StageTransit }
+
+// Excuse is trouble of the monitor's own, for which a region sets a canary aside. The empty value is none.
+type Excuse string
+
+// The excuses.
+const (
+	ExcuseNetwork Excuse = "network" // the region's controls failed
+	ExcuseClock   Excuse = "clock"   // its clock was wrong
+	ExcuseHost    Excuse = "host"    // its process stood still, or its resolver or firewall was at fault
+	ExcusePort    Excuse = "port"    // its port 25 may have been closed to the mail
+	ExcuseAccount Excuse = "account" // a server refused our login, quota or sender
+	ExcuseOutside Excuse = "outside" // our relay or outside account did not do its part
+)
 
 // Timing is the duration of one stage, on the agent's monotonic clock.
 type Timing struct {

@@ -98,6 +98,18 @@ func (l *local) excuses(o *observation.Observation) bool {
 	return slices.ContainsFunc(l.Faults, isDuring) || isAfter(l.starvedSince) || isAfter(l.badClockSince) && !isPlainRefusal(o)
 }
 
+// excuse names the trouble for which an observation is excused.
+func (l *local) excuse(o *observation.Observation) probes.Excuse {
+	switch {
+	case spans(l.Faults).overlap(o.Sent, o.Known):
+	case !l.badClockSince.IsZero():
+		return probes.ExcuseClock
+	case !l.starvedSince.IsZero():
+		return probes.ExcuseHost
+	}
+	return probes.ExcuseNetwork
+}
+
 // isPlainRefusal reports whether a wrong clock cannot have caused a failure. It can make certificates and
 // tokens invalid, and hide mail from a search.
 func isPlainRefusal(o *observation.Observation) bool {

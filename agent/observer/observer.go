@@ -12,6 +12,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"hash/fnv"
+	"maps"
 	"slices"
 	"time"
 
@@ -50,6 +51,12 @@ type Observer struct {
 
 	// undecided are failures that wait for a control canary, which shows whether our own end has caused them.
 	undecided []observation.Observation
+
+	// judged has the canaries and failed looks whose judgement may still change, by the ID of their observation.
+	judged   map[uint64]*probes.Canary
+	rejudged []probes.Canary // for TakeJudged
+
+	loginRefused map[int]time.Time // by service: when a server last refused our password
 }
 
 // routeState is what the region knows about one route.
@@ -60,6 +67,9 @@ type routeState struct {
 	newest  *observation.Observation // the newest canary with an outcome, or that is overdue
 	look    *observation.Observation // the present run of failed looks
 	asked   time.Time                // when Looks last asked for one
+
+	lookFailed time.Time     // when the newest look failed
+	latency    time.Duration // of the newest arrival
 
 	isUnreadable bool // the newest look has failed, even if its run has ended with RecordRest
 }
@@ -75,6 +85,9 @@ func New(ro *roster.Roster, region int, routes []Route) *Observer {
 		facts:     map[int]*Facts{},
 		ends:      newEnds(ro, routes),
 		addresses: newAddresses(ro, routes),
+
+		judged:       map[uint64]*probes.Canary{},
+		loginRefused: map[int]time.Time{},
 	}
 	timings := map[bool]*roster.Timing{false: &o.timing, true: new(o.timing.ForContent())}
 	usuals := map[Route]*usual{}
@@ -97,6 +110,7 @@ func (o *Observer) Facts(service int) *Facts { return o.facts[service] }
 func (o *Observer) Prune(now time.Time) {
 	before := now.Add(-o.timing.Window)
 	o.feed.Prune(before)
+	maps.DeleteFunc(o.judged, func(_ uint64, c *probes.Canary) bool { return c.Sent.Add(c.Latency).Before(before) })
 	o.local.Faults = slices.DeleteFunc(o.local.Faults, func(f span) bool { return f.To.Before(before) })
 	for _, from := range o.ends.Sources {
 		from.Unreached.prune(before.Add(-roster.Day)) // a restart replays the canaries of a day
@@ -109,8 +123,9 @@ func (o *Observer) Prune(now time.Time) {
 // after which it may still arrive. Only then does its absence mean anything.
 func (o *Observer) RecordCanary(now time.Time, route Route, c probes.Canary, isAwaited bool) {
 	r := o.routes[route]
+	c = o.beginJudging(route, c)
 	next := observation.Observation{
-		ID:      binary.BigEndian.Uint64(c.ID[:8]) ^ binary.BigEndian.Uint64(c.ID[8:]),
+		ID:      observationID(c),
 		Region:  o.region,
 		Service: route.Service,
 		Route:   route.Route,
@@ -144,6 +159,7 @@ func (o *Observer) RecordCanary(now time.Time, route Route, c probes.Canary, isA
 
 	if c.Outcome.HasArrived() {
 		next.IsExcused = false
+		r.latency = c.Latency
 		r.usual.learn(c, o.slowOf(route), *r.timing)
 	} else if c.Reply.Code >= 400 || c.Outcome == probes.Bounced {
 		next.Reply = c.Reply
@@ -161,6 +177,10 @@ func (o *Observer) RecordCanary(now time.Time, route Route, c probes.Canary, isA
 		o.ends.recordCanary(route, c, &o.feed)
 		o.reviewEnds(before)
 	}
+}
+
+func observationID(c probes.Canary) uint64 {
+	return binary.BigEndian.Uint64(c.ID[:8]) ^ binary.BigEndian.Uint64(c.ID[8:])
 }
 
 // publish adds an observation to the feed, unless it must wait for the controls or for a control canary.
@@ -183,6 +203,7 @@ func (o *Observer) publish(next observation.Observation) {
 		next.Refusers = o.ownParty(&next)
 	}
 	o.feed.Put(next)
+	o.judge(&next)
 }
 
 // findRefusers returns the hops after the sender that may have refused a canary that bounced. That is the
@@ -255,6 +276,7 @@ func (o *Observer) RecordLook(now time.Time, route Route, began, unread time.Tim
 func (o *Observer) RecordFailedLook(now time.Time, route Route, err *probes.Error) {
 	r := o.routes[route]
 	r.isUnreadable = true
+	r.lookFailed = now
 	next := observation.Observation{
 		Region:  o.region,
 		Service: route.Service,

@@ -163,13 +163,13 @@ func classify(s *roster.Service, o *observation.Observation, isMXBroken bool) ki
 		return unknown
 	case o.Outcome.Open() && o.Known.Sub(o.Sent) <= o.Overdue:
 		return pending
-	case o.Outcome == probes.AuthFailed && s.Credentials != nil && !isAtOutsider(s, o):
+	case o.Outcome == probes.AuthFailed && s.Credentials != nil && !IsAtOutsider(s, o):
 		return login
 	case o.Outcome.Weight() == probes.WeightAccount:
 		return ours
 	case s.Path.EndsAtMonitor(o.Route) && o.Refusers == s.Path.OwnEnd(o.Route):
 		return closed
-	case isAtOutsider(s, o) && !isMXBroken: // a sender may refuse mail for a domain that does not exist
+	case IsAtOutsider(s, o) && !isMXBroken: // a sender may refuse mail for a domain that does not exist
 		return outsiders
 	case o.Outcome.Open(), o.Outcome == probes.Lost:
 		return absent
@@ -177,9 +177,9 @@ func classify(s *roster.Service, o *observation.Observation, isMXBroken bool) ki
 	return refused
 }
 
-// isAtOutsider reports whether a failure happened at an outside provider's own servers. A receiver that
+// IsAtOutsider reports whether a failure happened at an outside provider's own servers. A receiver that
 // refuses the domain's mail counts as that only if there is no second one to compare it with.
-func isAtOutsider(s *roster.Service, o *observation.Observation) bool {
+func IsAtOutsider(s *roster.Service, o *observation.Observation) bool {
 	switch {
 	case s.Path == nil:
 		return false
