@@ -209,10 +209,10 @@ func (v *reporter) recordClosedPort(since time.Time) {
 	v.update(true, func(o *observer.Observer) { o.RecordClosedPort(time.Now(), since) })
 }
 
-func (v *reporter) plus(r *route) string {
+func (v *reporter) choosePlus(r *route, id probes.ID) string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.observer.Plus(r.place)
+	return v.observer.ChoosePlus(r.place, id)
 }
 
 func (v *reporter) mayHaveMetClosedPort(r *route, c probes.Canary) bool {

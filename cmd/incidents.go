@@ -36,12 +36,7 @@ func newIncidents() *cobra.Command {
 			if err != nil {
 				return err
 			}
-
-			now, err := c.askTime(cmd.Context())
-			if err != nil {
-				return err
-			}
-			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeIncidents(w, now, all) })
+			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeIncidents(w, all) })
 		},
 	}
 
@@ -98,17 +93,17 @@ func (c client) noIncident(ctx context.Context, id string, err error) error {
 }
 
 // writeIncidents writes a line per incident.
-func writeIncidents(w io.Writer, now time.Time, all []api.Incident) {
+func writeIncidents(w io.Writer, all []api.Incident) {
 	if len(all) == 0 {
 		fmt.Fprintln(w, "no incidents")
 		return
 	}
 
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tLASTED\tSENT\tDELAYED\tFAILED\tMISSING\tLOST\tPENDING")
+	fmt.Fprintln(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tDOWNTIME\tSENT\tDELAYED\tFAILED\tMISSING\tLOST\tPENDING")
 	for _, i := range all {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\n",
-			i.ID, i.WorstLevel(), describeState(i), formatTime(i.Onset), formatTime(i.Opened), incidentDuration(now, i),
+			i.ID, i.WorstLevel(), describeState(i), formatTime(i.Onset), formatTime(i.Opened), formatDowntime(i),
 			i.Mail.Sent, i.Mail.Delayed, i.Mail.Failed, i.Mail.Missing, i.Mail.Lost, i.Mail.Awaited)
 	}
 	t.Flush()
@@ -147,9 +142,10 @@ func writeIncident(w io.Writer, i api.Incident) {
 	for _, n := range i.Notices {
 		line("notice", fmt.Sprintf("%s, by %s: %s (%s)", formatTime(n.Posted), n.ProviderTitle(), n.Title, n.Link))
 	}
-	line("recovering", formatTime(i.Recovering))
+	line("working again", formatTime(i.Recovering))
 	line("closed", formatTime(i.Closed))
 	line("resolved", formatTime(i.Resolved))
+	line("downtime", formatDowntime(i))
 	line("affected regions", strings.Join(i.RegionsHit(), ", "))
 	line("test messages", wording.MailSummary(i.Tally))
 	t.Flush()
@@ -193,15 +189,10 @@ func byNodeSuffix(node string) string {
 	return " by " + node
 }
 
-// incidentDuration returns the time from onset to close, or until now.
-func incidentDuration(now time.Time, i api.Incident) string {
-	if i.Onset.IsZero() {
-		return "-"
+// formatDowntime returns an incident's longest downtime, or "-".
+func formatDowntime(i api.Incident) string {
+	if down := i.Longest().Downtime; down > 0 {
+		return wording.FormatDuration(down)
 	}
-
-	end := now
-	if !i.Closed.IsZero() {
-		end = i.Closed
-	}
-	return max(0, api.DurationBetween(i.Onset, end)).String()
+	return "-"
 }

@@ -210,7 +210,7 @@ func writeOpenIncidents(w io.Writer, s api.Status, domains []api.Domain) {
 	}
 
 	fmt.Fprintln(w)
-	writeIncidents(w, s.Now, open)
+	writeIncidents(w, open)
 	for _, in := range open {
 		fmt.Fprintf(w, "\n%s\nConcerns: %s\nTest messages: %s\n", wording.Headline(in), wording.AffectedDomains(domains, in), wording.MailSummary(in.Tally))
 	}

@@ -53,7 +53,7 @@ func holdIncoming(st *api.Status, firstTested int) {
 		}
 
 		in.Services = append(in.Services, s.Name)
-		in.Downtime = append(in.Downtime, api.Downtime{Service: s.Name, From: onset})
+		in.Suspicions = append(in.Suspicions, api.Suspicion{Service: s.Name, From: onset})
 		for k := range s.Regions {
 			s.Regions[k].Vote = vote.Vote{Opinion: vote.Down, Reason: vote.Overdue, Since: onset}
 		}

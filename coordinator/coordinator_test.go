@@ -84,7 +84,7 @@ func TestDecisionIsKeptWithItsPage(t *testing.T) {
 	}
 	in.Mail = api.Mail{Sent: 9, OnTime: 8, Missing: 1}
 	st.UpdateIncident(in.ID, func(api.Incident) api.Incident { return in })
-	if got := c.notifier.amend(e).Details["test_mails"]; got != "1 of 9 missing" {
+	if got := c.notifier.amend(e).Details["test_mails"]; got != "1 of 9 not arrived" {
 		t.Errorf("the page says of the canaries: %v", got)
 	}
 	if c.notifier.checkNeeded(e) != notify.Hold {

@@ -37,7 +37,7 @@ func TestMissedEnd(t *testing.T) {
 	want, _ := there.cfg.Store.Incident(firstIncident)
 	got, _ := away.cfg.Store.Incident(firstIncident)
 	isSame := got.Onset.Equal(want.Onset) && got.Closed.Sub(want.Closed).Abs() < time.Second && got.Recovering.Equal(want.Recovering)
-	if want.State != "closed" || got.State != "closed" || !isSame || !reflect.DeepEqual(got.Downtime, want.Downtime) {
+	if want.State != "closed" || got.State != "closed" || !isSame || !reflect.DeepEqual(got.Suspicions, want.Suspicions) {
 		t.Errorf("%+v\nwant %+v", got, want)
 	}
 	for _, j := range away.cfg.Store.ListJobs(false) {
@@ -61,8 +61,8 @@ func TestALateObservationExtendsTheDowntime(t *testing.T) {
 	now = now.Add(10 * time.Second)
 	decide(c, now, g.observeAll(now, works))
 	decide(c, now, g.observeAll(last, vote.Refused))
-	if in, _ := c.Incident(firstIncident); len(in.Downtime) != 1 || !in.Downtime[0].To.Equal(last.Add(-time.Second)) {
-		t.Errorf("%+v", in.Downtime)
+	if in, _ := c.Incident(firstIncident); len(in.Suspicions) != 1 || !in.Suspicions[0].To.Equal(last.Add(-time.Second)) {
+		t.Errorf("%+v", in.Suspicions)
 	}
 }
 

@@ -23,6 +23,7 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 	in.State = n.State
 	in.Level = n.Class
 	in.Intermittent = n.Intermittent
+	in.HadShare = in.HadShare || n.HadShare
 	in.Pages = n.Pages
 	in.Summary = n.Summary
 	in.Services = n.Services
@@ -32,7 +33,7 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 	}
 	in.Scope = n.Scope
 	in.Unaffected = n.Unaffected
-	in.Downtime = n.Downtime
+	in.Suspicions = n.Suspicions
 	in.Recovering = n.Recovered
 	if suspects := namedParties(n); suspects != nil {
 		in.Suspects = suspects
@@ -61,13 +62,13 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 	return in
 }
 
-// namedParties returns the suspects of a notice's scope, or else of its downtime.
+// namedParties returns the suspects of a notice's scope, or else of its suspicions.
 func namedParties(n incident.Notice) (parties []roster.Party) {
 	for _, s := range n.Scope {
 		parties = append(parties, s.Suspects...)
 	}
 	if parties == nil {
-		for _, d := range n.Downtime {
+		for _, d := range n.Suspicions {
 			parties = append(parties, d.Suspects...)
 		}
 	}

@@ -103,7 +103,7 @@ func testServiceLeaves(t *testing.T, remaining string) {
 		t.Errorf("%d resolves, needed: %v, of %s", resolves, c.notifier.checkNeeded(e), e.Source)
 	}
 	// The test's canaries bear no signature, so the report finds and distrusts them.
-	if rep, err := c.Report(in.ID, ""); err != nil || len(rep.NotKnown) == 0 || !strings.HasPrefix(rep.NotKnown[0], "147 rows") {
+	if rep, err := c.Report(in.ID, ""); err != nil || len(rep.NotKnown) == 0 || !strings.HasPrefix(rep.NotKnown[0], "150 rows") {
 		t.Errorf("its report: %+v, %v", rep, err)
 	}
 	all, err := c.SLA(api.Period{Begin: time.Date(2026, time.February, 1, 0, 0, 0, 0, time.UTC), Months: 1}, "")
@@ -111,7 +111,7 @@ func testServiceLeaves(t *testing.T, remaining string) {
 	for i < len(all) && all[i].Service != "mail" {
 		i++
 	}
-	if err != nil || i == len(all) || all[i].Down != 50 || all[i].Provider != "provider" || !all[i].To.Equal(begin.Add(time.Hour)) {
+	if err != nil || i == len(all) || all[i].Down != 49 || all[i].Provider != "provider" || !all[i].To.Equal(begin.Add(time.Hour)) {
 		t.Errorf("its month: %+v, %v", all, err)
 	}
 	if all, err := c.SLA(api.Period{Begin: time.Date(2026, time.March, 1, 0, 0, 0, 0, time.UTC), Months: 1}, ""); err != nil || len(all) != 1 || all[0].Service != "other" {
@@ -217,7 +217,7 @@ func TestHistoryDoesNotEnd(t *testing.T) {
 	begin := time.Date(2026, 2, 10, 0, 0, 0, 0, time.UTC)
 	fill(t, c, begin, 240, func(minute int, _ string) probes.Outcome {
 		if minute >= 60 && minute < 180 {
-			return probes.Late
+			return probes.Failed
 		}
 		return probes.Delivered
 	})
@@ -225,7 +225,7 @@ func TestHistoryDoesNotEnd(t *testing.T) {
 	n.Onset = begin.Add(60 * time.Minute)
 	c.decider.commitNotices([]incident.Notice{n}, nil)
 	n.Kind, n.At = incident.NoticeClosed, begin.Add(180*time.Minute)
-	n.Downtime = []api.Downtime{{Service: "mail", From: n.Onset, To: n.At}}
+	n.Suspicions = []api.Suspicion{{Service: "mail", From: n.Onset, To: n.At}}
 	c.decider.commitNotices([]incident.Notice{n}, nil)
 
 	const tickets = 1100 // more than memory holds
@@ -245,7 +245,7 @@ func TestHistoryDoesNotEnd(t *testing.T) {
 	}
 
 	all, err := c.SLA(api.Period{Begin: time.Date(2026, time.February, 1, 0, 0, 0, 0, time.UTC), Months: 1}, "")
-	if err != nil || len(all) != 1 || all[0].Down != 120 || all[0].Degraded != 0 || len(all[0].Runs) < 2 || all[0].Runs[1].Incident != "delivery/provider/1" {
+	if err != nil || len(all) != 1 || all[0].Down != 120 || all[0].Degraded != 0 || len(all[0].Runs) < 3 || all[0].Runs[2].Incident != "delivery/provider/1" {
 		t.Errorf("its month: %+v, %v", all, err)
 	}
 	h := web.Handler(c, web.Options{Reports: c})

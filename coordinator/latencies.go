@@ -37,7 +37,7 @@ func readLatencies(h *history.History, service string, from, to time.Time, step 
 	for start := from.Truncate(step); start.Before(to); start = start.Add(step) {
 		latencies = latencies[:0]
 		err := h.ReadOutcomes(service, start, start.Add(step), func(x timeline.Canary) {
-			if x.Outcome.HasArrived() {
+			if x.Outcome.HasArrived() && !x.Confirm && x.SetAside == "" {
 				latencies = append(latencies, max(x.Latency, time.Millisecond))
 			}
 		})

@@ -14,6 +14,7 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
+	"mailquorum/probes"
 )
 
 const samplesPerDay = 96
@@ -29,7 +30,7 @@ const (
 type overviewCaches struct {
 	recent  cacheSet[map[string][]history.Row]
 	lastDay cacheSet[map[string]dayOfMail]
-	days    cache[map[string]pastDays]
+	days    cache[map[string][]timeline.Span]
 	mail    cacheSet[api.Report] // by incident
 
 	allDays   cache[map[string][]api.Day]
@@ -142,7 +143,8 @@ func addRecentMail(g *api.Region, path *roster.Path, rows []history.Row, delayed
 			continue
 		}
 
-		fate := api.FateOf(r.Outcome, r.Latency, delayedAfter, false)
+		fate := timeline.NewCanary(r.Region, r.Canary).Fate(delayedAfter, false)
+		isRefused := !r.Outcome.IsAccepted() || r.Outcome == probes.Bounced
 		if !r.Confirm {
 			g.Recent = append(g.Recent, api.Canary{Sent: r.Sent, Fate: fate, Latency: r.Latency, QueueID: r.QueueID})
 		}
@@ -152,9 +154,9 @@ func addRecentMail(g *api.Region, path *roster.Path, rows []history.Row, delayed
 			noteArrival(&g.Flow, r.Seen, r.Latency)
 		case r.Sent.Before(g.Vote.Since) || g.Vote.Since.IsZero():
 		case g.Vote.Reason == vote.Unreadable: // no submission explains that
-		case !g.Vote.Reason.IsDelay() && fate == api.FateFailed:
+		case !g.Vote.Reason.IsDelay() && isRefused:
 			g.Reply = cmp.Or(r.Error, r.Reply.String())
-		case g.Vote.Reason.IsDelay() && fate != api.FateFailed:
+		case g.Vote.Reason.IsDelay() && !isRefused:
 			g.Reply = cmp.Or(g.Reply, describeAcceptance(path, r))
 		}
 	}
@@ -181,6 +183,9 @@ func (c *Coordinator) readLastDay(service string, now time.Time) (dayOfMail, err
 	byRegion := map[string][]timeline.Canary{}
 	calm := map[string][]timeline.Canary{}
 	err := c.cfg.History.ReadOutcomes(service, now.Add(-day), now, func(x timeline.Canary) {
+		if x.Confirm || x.SetAside != "" {
+			return
+		}
 		if x.Outcome.HasArrived() {
 			byRegion[""] = append(byRegion[""], x)
 			byRegion[x.Region] = append(byRegion[x.Region], x)

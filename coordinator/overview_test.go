@@ -47,25 +47,28 @@ func TestDays(t *testing.T) {
 		c := coordinator(t, store.NewInMemory())
 		began := time.Now() // a midnight
 		at := func(hour int) time.Time { return began.Add(time.Duration(hour) * time.Hour) }
-		fill(t, c, at(23), 26*60-1, func(int, string) probes.Outcome { return probes.Delivered })
+		fill(t, c, at(23), 26*60, func(minute int, _ string) probes.Outcome {
+			if minute >= 30 && minute < 180 {
+				return probes.Bounced
+			}
+			return probes.Delivered
+		})
 		note := func(in api.Incident) {
 			in.Subject = "delivery/provider"
 			in.Services = []string{"mail"}
 			c.cfg.Store.Note(store.Change{Incident: &in})
 		}
-		note(api.Incident{ID: "night", Onset: at(23), Closed: at(27), Downtime: []api.Downtime{{Service: "mail", From: at(23), To: at(26)}}})
-		note(api.Incident{ID: "slow", Onset: at(40), Closed: at(49), Downtime: []api.Downtime{{Service: "other", From: at(40), To: at(49)}}})
+		note(api.Incident{ID: "night", Onset: at(24), Closed: at(27)})
 
-		time.Sleep(100 * time.Hour)
+		time.Sleep(76 * time.Hour)
 		c.Days([]string{"mail"})
-		note(api.Incident{ID: "open", Onset: at(99), Downtime: []api.Downtime{{Service: "mail", From: at(99)}}})
+		note(api.Incident{ID: "short", Onset: at(40), Closed: at(49)}) // it shows at once
 
 		want := []api.Day{
-			{Start: at(0), State: api.Down, Watched: time.Hour, Down: time.Hour, Incident: "night"},
+			{Start: at(0), State: api.Down, Watched: 59 * time.Minute, Unknown: time.Minute, Down: 30 * time.Minute, Incident: "night"},
 			{Start: at(24), State: api.Down, Watched: day, Down: 2 * time.Hour, Incident: "night"},
-			{Start: at(48), State: api.Degraded, Watched: 58*time.Minute + 20*time.Second, Incident: "slow"},
-			{Start: at(72), State: api.Unknown},
-			{Start: at(96), State: api.Down, Watched: time.Hour, Down: time.Hour, Incident: "open"},
+			{Start: at(48), State: api.Degraded, Watched: 59 * time.Minute, Unknown: day - 59*time.Minute, Incident: "short"},
+			{Start: at(72), State: api.Unknown, Unknown: 4 * time.Hour},
 		}
 		days := c.Days([]string{"mail"})["mail"]
 		if diff := cmp.Diff(want, days[len(days)-len(want):]); diff != "" || len(days) != daysShown {

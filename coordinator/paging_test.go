@@ -214,6 +214,10 @@ func (s *stage) copyCanaries() {
 		batch := history.Batch{Node: agent.Name, Upto: int64(len(s.canaries))}
 		for i, x := range s.canaries {
 			x.ID = probes.NewID()
+			x.HasFailed = x.Outcome != probes.Delivered
+			if x.Outcome == probes.Late {
+				x.Latency = 40 * time.Second
+			}
 			e := canarysync.Entry{Rev: int64(i + 1), Canary: x}
 			raw := e.Seal("test", agent.Name, wiretest.Key(agent.Name))
 			batch.Entries = append(batch.Entries, history.Entry{Node: agent, Entry: e, Raw: raw})
@@ -232,24 +236,24 @@ func TestReportsTellServicesAndLevelsApart(t *testing.T) {
 	}{
 		"both down": {
 			[][2]vote.Reason{{works, vote.Missing}, {vote.Missing, vote.Missing}, {works, vote.Missing}},
-			[]string{"in and out: email did not get through for 5 minutes", "in was down for 1 min 50 s", "out was down for 5 min 50 s",
-				"| eu | in: accepted, and did not arrive | 2 | 2000-01-01 00:02:10 | 2000-01-01 00:03:10 |",
-				"| eu | out: accepted, and did not arrive | 6 | 2000-01-01 00:00:10 | 2000-01-01 00:05:10 |"},
+			[]string{"in and out: email did not get through for 6 minutes", "in was down from 00:02 to 00:04 (2 minutes).", "out was down from 00:00 to 00:06 (6 minutes).",
+				"| eu | in: accepted, and has not arrived | 2 | 2000-01-01 00:02:10 | 2000-01-01 00:03:10 |",
+				"| eu | out: accepted, and has not arrived | 6 | 2000-01-01 00:00:10 | 2000-01-01 00:05:10 |"},
 			nil, map[string]int{"in lost": 6, "out lost": 18},
 		},
 		"one down, one degraded": {
 			[][2]vote.Reason{{vote.Slow, vote.Refused}},
-			[]string{"# out: email did not get through for 110 seconds", "in was degraded, but not down."},
+			[]string{"# out: email did not get through for 2 minutes", "in had some failures, but no downtime"},
 			nil, map[string]int{"in late": 6, "out failed": 6},
 		},
 		"only degraded": {
 			[][2]vote.Reason{{vote.Slow, works}},
-			[]string{"in: email was delayed for 2 minutes", "6 of 6 delayed", "none lost"},
+			[]string{"in: email was delayed for 3 minutes", "6 of 6 delayed", "none lost"},
 			[]string{"was down", "Downtime:"}, map[string]int{"in late": 6},
 		},
 		"degraded twice": {
 			[][2]vote.Reason{{vote.Slow, works}, {works, works}, {vote.Slow, works}},
-			[]string{"in: email was delayed on and off for 6 minutes", "It worked again at 2000-01-01 00:06:30"},
+			[]string{"in: email was delayed on and off for 5 minutes", "in was slow or partly failing from 00:00 to 00:05."},
 			[]string{"was down", "failed again"}, map[string]int{"in late": 12},
 		},
 	} {

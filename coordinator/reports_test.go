@@ -24,7 +24,6 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/canarysync"
 	"mailquorum/internal/testing/wiretest"
-	"mailquorum/internal/wire"
 	"mailquorum/internal/wording"
 	"mailquorum/probes"
 )
@@ -50,7 +49,7 @@ func fillTimed(tb testing.TB, c *Coordinator, from time.Time, minutes int, fate 
 		for i := range minutes {
 			outcome, latency := fate(i, region.Name)
 			all = append(all, history.Entry{Node: n, Raw: []byte{0}, Entry: canarysync.Entry{Rev: int64(i + 1), Canary: probes.Canary{ID: probes.NewID(), Route: "in", Service: "mail",
-				Sent: from.Add(time.Duration(i) * time.Minute), Outcome: outcome, Latency: latency}}})
+				Sent: from.Add(time.Duration(i) * time.Minute), Outcome: outcome, Latency: latency, HasFailed: outcome != probes.Delivered || latency > time.Minute}}})
 		}
 		if err := bk.Take(history.Batch{Node: n.Name, Entries: all, Upto: int64(minutes)}, from); err != nil {
 			tb.Fatal(err)
@@ -58,7 +57,7 @@ func fillTimed(tb testing.TB, c *Coordinator, from time.Time, minutes int, fate 
 	}
 }
 
-// The history has one day of February. It includes an incident that returned, and ten
+// The history has one day of February. It includes an incident with two interruptions, and ten
 // minutes of refused mail without an incident.
 func TestMonthFromHistoryAndIncidents(t *testing.T) {
 	st := store.NewInMemory()
@@ -67,13 +66,13 @@ func TestMonthFromHistoryAndIncidents(t *testing.T) {
 	day := time.Date(2026, 2, 10, 0, 0, 0, 0, time.UTC)
 	at := func(h, m int) time.Time { return day.Add(time.Duration(h)*time.Hour + time.Duration(m)*time.Minute) }
 	fill(t, c, day, 1440, func(minute int, region string) probes.Outcome {
-		if minute >= 1200 && minute < 1210 && region != "eu" {
+		isInIncident := minute >= 360 && minute < 390 || minute >= 480 && minute < 500
+		if isInIncident || minute >= 1200 && minute < 1210 && region != "eu" {
 			return probes.Failed
 		}
 		return probes.Delivered
 	})
 	in := api.Incident{ID: "delivery/provider/1", Subject: "delivery/provider", Services: []string{"mail"}, Onset: at(6, 0), Opened: at(6, 1), Closed: at(9, 0), State: "closed"}
-	in.Downtime = []api.Downtime{{Service: "mail", From: at(6, 0), To: at(6, 30)}, {Service: "other", From: at(6, 0), To: at(7, 0)}, {Service: "mail", From: at(8, 0), To: at(8, 20)}}
 	if err := st.Commit(store.Change{Incident: &in}); err != nil {
 		t.Fatal(err)
 	}
@@ -81,20 +80,15 @@ func TestMonthFromHistoryAndIncidents(t *testing.T) {
 	if err != nil || len(all) != 1 {
 		t.Fatalf("%+v, %v", all, err)
 	}
-	// The last canary covers one interval of 20 s, so the day's last minute is unknown. Ten failures span nine minutes.
-	if a := all[0]; a.Minutes != 28*1440 || a.Down != 30+20+9 || a.Up != 1439-60 || a.Unknown != 28*1440-1439 {
+	// The last arrival before a gap stands for one interval of 20 s. So the day's last minute is unknown, and the one before each interruption.
+	if a := all[0]; a.Minutes != 28*1440 || a.Down != 30+20+10 || a.Up != 1437-60 || a.Unknown != 28*1440-1437 {
 		t.Errorf("%+v", a)
 	}
-	if a := all[0]; a.Count.Sent != uint32(1440*len(c.node.Roster.Regions)) {
+	if a := all[0]; a.Count.Sent != 1440*len(c.node.Roster.Regions) {
 		t.Errorf("%+v", a.Count)
 	}
-	// Routes know nothing of outages. Each reports the outcomes of its own canaries.
-	routes := []api.RouteMinutes{{Route: "in", Region: "ap", Up: 1431, Degraded: 1, Down: 9}, {Route: "in", Region: "eu", Up: 1441}, {Route: "in", Region: "us", Up: 1431, Degraded: 1, Down: 9}}
-	for i := range routes {
-		routes[i].Unknown = 28*1440 - 1441
-	}
-	if diff := cmp.Diff(routes, all[0].Routes); diff != "" {
-		t.Errorf("routes (-want +got):\n%s", diff)
+	if r, err := c.Report(in.ID, ""); err != nil || r.Incident.Longest().Downtime != 50*time.Minute || !r.Incident.Recovering.Equal(at(8, 20)) {
+		t.Errorf("the incident has %+v, %v", r.Incident.Longest(), err)
 	}
 
 	// The result is the same long after the canaries are deleted. The incident's canaries remain.
@@ -117,7 +111,43 @@ func TestMonthFromHistoryAndIncidents(t *testing.T) {
 	}
 }
 
-// Mail takes two minutes, which is within its deadline. The month shows that as the incident does,
+// The spans of a past day are kept with its summary. A region's messages that are copied late must still change them.
+func TestSavedSpansFollowTheMessages(t *testing.T) {
+	c := coordinator(t, store.NewInMemory())
+	day := time.Date(2026, 2, 10, 0, 0, 0, 0, time.UTC)
+	fill(t, c, day, 60, func(int, string) probes.Outcome { return probes.Delivered })
+
+	measure := func(read func(string, time.Time, time.Time) ([]timeline.Lane, error)) (down int) {
+		meter := c.archive.NewMeter(time.Now())
+		meter.Read = read
+		spans, err := meter.Measure("mail", day, day.Add(24*time.Hour))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return int(timeline.Days(spans)[0].Down / time.Minute)
+	}
+	unread := func(string, time.Time, time.Time) ([]timeline.Lane, error) {
+		return nil, errors.New("the day was measured again")
+	}
+	if measure(c.archive.ReadLanes) != 0 || measure(unread) != 0 {
+		t.Error("a healthy day has downtime")
+	}
+
+	for _, region := range c.node.Roster.Regions {
+		n := c.node.Roster.Nodes[c.node.Roster.AgentIndex(region.Name)]
+		look := probes.Canary{ID: probes.NewID(), Service: "mail", Route: "in", IsLook: true, HasFailed: true, Outcome: probes.Failed}
+		look.Sent, look.Latency = day.Add(-10*time.Minute), 15*time.Minute // it begins on the day before
+		entry := history.Entry{Node: n, Raw: []byte{0}, Entry: canarysync.Entry{Rev: 99, Canary: look}}
+		if err := c.cfg.History.Take(history.Batch{Node: n.Name, Entries: []history.Entry{entry}, Upto: 99}, day); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if first, second := measure(c.archive.ReadLanes), measure(unread); first != 5 || second != 5 {
+		t.Errorf("%d minutes of downtime, and then %d; want 5", first, second)
+	}
+}
+
+// Mail takes two minutes, which is within its deadline. Nothing arrives in the first two. The month shows that as the incident does,
 // also once only summaries are left.
 func TestDelaysCountAsDegraded(t *testing.T) {
 	st := store.NewInMemory()
@@ -129,9 +159,9 @@ func TestDelaysCountAsDegraded(t *testing.T) {
 		}
 		return probes.Delivered, time.Second
 	})
-	in := api.Incident{ID: firstIncident, Subject: "delivery/provider", Services: []string{"mail"}, Onset: day.Add(20 * time.Minute), Closed: day.Add(40 * time.Minute), State: "closed"}
+	in := api.Incident{ID: firstIncident, Subject: "delivery/provider", Services: []string{"mail"}, Onset: day.Add(20 * time.Minute), Closed: day.Add(40 * time.Minute), State: "closed", HadShare: true}
 	st.Note(store.Change{Incident: &in})
-	if in, err := c.archive.RecountIncident(in.ID, in.Closed); err != nil || !strings.HasPrefix(wording.MailSummary(in.Tally), "30 of 30 delayed, by up to 2 min (usually 1 s)") {
+	if in, err := c.archive.RecountIncident(in.ID, c.archive.NewMeter(in.Closed)); err != nil || !strings.HasPrefix(wording.MailSummary(in.Tally), "30 of 30 delayed, by up to 2 min (usually 1 s)") {
 		t.Errorf("%s, %v", wording.MailSummary(in.Tally), err)
 	}
 	for range 2 {
@@ -139,7 +169,7 @@ func TestDelaysCountAsDegraded(t *testing.T) {
 		if err = errors.Join(err, c.archive.Prune(t.Context(), day.Add(2*c.cfg.Keep))); err != nil {
 			t.Fatal(err)
 		}
-		if a := all[0]; a.Degraded != 10 || a.Count != (wire.Count{Sent: 180, Delivered: 150, Late: 30}) || a.Runs[1].Incident != in.ID {
+		if a := all[0]; a.Down != 2 || a.Degraded != 7 || a.Count != (api.Mail{Sent: 180, OnTime: 150, Delayed: 30, Longest: 2 * time.Minute}) || a.Runs[2].Incident != in.ID {
 			t.Errorf("%+v", a)
 		}
 	}
@@ -230,7 +260,7 @@ func TestTableOfCanaries(t *testing.T) {
 	}
 	want := []string{"2026-03-02T12:00:00.000Z", agent.Name, "in", all[1].Canary.ID.String(), "", "2026-03-02T12:00:01.000Z", "4F2", "lost", "none", "", "",
 		"250 2.6.0 <<secret>@here.example> and <secret> queued as 4F2", "'=1+1", "2026-03-02T12:00:00.000Z mx.example 77", "mail", "scheduled",
-		"mail", "", "a@here.example", "'=b@there.example", "<1@here.example>", ""}
+		"mail", "", "a@here.example", "'=b@there.example", "<1@here.example>", "", "false", ""}
 	if got := rows[2][slices.Index(rows[0], "purpose")]; got != "confirmation" {
 		t.Errorf("a confirmation canary is marked %q", got)
 	}
@@ -280,7 +310,7 @@ func TestAResolveWaitsForTheFinalCount(t *testing.T) {
 			t.Errorf("need %d, %q; want %d, %q", c.notifier.checkNeeded(e), e.Body, need, says)
 		}
 	}
-	check(0, notify.Hold, "3 of 3 missing; the count is incomplete.")
+	check(0, notify.Hold, "3 of 3 not arrived; the count is incomplete.")
 	check(time.Hour, notify.Send, "the count is incomplete.")
 	noteSyncs(c, now)
 	check(0, notify.Send, "3 of 3 lost.")

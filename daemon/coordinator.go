@@ -97,13 +97,10 @@ func (p *process) openDatabases(ctx context.Context, a *assembly, former *histor
 		return err
 	}
 
-	a.History.Negligible = negligibleDelay(a.Node.Timing)
 	a.databases = append(a.databases, a.History.Writable)
 	a.cleanups = append(a.cleanups, func() { a.History.Close() }) // every write is on disk already
 	return nil
 }
-
-func negligibleDelay(t roster.Timing) time.Duration { return min(t.Negligible, t.Deadline) }
 
 // databaseUser describes this monitor to PostgreSQL. If the database belongs to another monitor, this one goes on
 // alerting and keeps its history in the file. former is that file if it is open already, and else nil.
@@ -133,7 +130,6 @@ func (p *process) openFormerHistory(a *assembly) (*history.History, error) {
 	if err != nil {
 		return nil, err
 	}
-	former.Negligible = negligibleDelay(a.Node.Timing)
 	a.cleanups = append(a.cleanups, func() { former.Close() })
 	return former, nil
 }
@@ -222,7 +218,6 @@ func slaRules(f *config.File) map[string]sla.Rule {
 		terms := provider.SLA
 		r, _ := sla.FindPreset(terms.Like) // parsing has checked the name
 		r.Promise = cmp.Or(terms.Promise, r.Promise)
-		r.Share = cmp.Or(terms.Share/100, r.Share)
 		r.Granularity = cmp.Or(terms.Granularity, r.Granularity)
 		r.Shortest = cmp.Or(terms.Shortest, r.Shortest)
 		r.Zone = cmp.Or(terms.Location, r.Zone)

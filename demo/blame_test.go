@@ -396,7 +396,7 @@ func (r row) checkDowntime(b *bubble) {
 	for region, c := range b.Coordinators() {
 		got := named{}
 		for _, in := range c.Incidents() {
-			for _, d := range in.Downtime {
+			for _, d := range in.Suspicions {
 				if d.To.Sub(d.From) < r.suppressed {
 					continue
 				}

@@ -102,7 +102,7 @@ func (b *bubble) books(c *coordinator.Coordinator) string {
 
 	var text strings.Builder
 	for _, in := range incidents {
-		fmt.Fprintf(&text, "%s: %s; %v to %v; down %v; %s; %d lines\n", in.ID, wording.Title(in), in.Onset, in.Closed, in.Downtime, wording.MailSummary(in.Tally), len(in.Timeline))
+		fmt.Fprintf(&text, "%s: %s; %v to %v; down %v; %s; %d lines\n", in.ID, wording.Title(in), in.Onset, in.Closed, in.Spans, wording.MailSummary(in.Tally), len(in.Timeline))
 	}
 	for _, a := range accounts { // a report of several domains has no details
 		b.must(report.NewSLAReport(thisMonth(), []api.SLA{a}).Markdown(&text))
@@ -266,7 +266,7 @@ func TestTheMailOfARemovedRouteIsNotLost(t *testing.T) {
 		in, _ := c.Incident("delivery/outside-1.test/1")
 		accounts, err := c.SLA(thisMonth(), "relay")
 		b.must(err)
-		if m, a := in.Mail, accounts[0]; m.Unknown != m.Sent || m.Sent < 20 || a.Count.Lost+a.Count.Pending > 0 || a.Down < 6 {
+		if m, a := in.Mail, accounts[0]; m.Unknown != m.Sent || m.Sent < 20 || a.Count.Lost+a.Count.Awaited > 0 || a.Down < 6 {
 			b.Errorf("the incident counts %+v, and the month %+v with %d minutes down", m, a.Count, a.Down)
 		}
 

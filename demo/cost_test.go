@@ -287,7 +287,6 @@ func (b *bubble) measureHistory() {
 
 	h := b.openHistory(filepath.Join(b.opt.Dir, "day.db"))
 	defer h.Close()
-	h.Negligible = b.Hosts[measured].Parts().History.Negligible
 	for n := range day / turn {
 		for _, s := range samples {
 			batch, err := s.repeat(n*turn, probes.Delivered)

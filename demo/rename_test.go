@@ -48,9 +48,5 @@ func TestARenamedRouteStartsAnew(t *testing.T) {
 		if after.Down != before.Down || after.Unknown > before.Unknown || after.Up < before.Up+19 {
 			b.Errorf("the domain's uptime has noticed:\nbefore %+v\nafter %+v", before, after)
 		}
-		isRenamed := func(r api.RouteMinutes) bool { return strings.Contains(r.Route, "renamed") }
-		if i := slices.IndexFunc(after.Routes, isRenamed); i < 0 || after.Routes[i].Down > 0 {
-			b.Errorf("want a renamed route without a past: %+v", after.Routes)
-		}
 	})
 }

@@ -7,12 +7,15 @@ import (
 
 	"mailquorum/internal/observation"
 	"mailquorum/internal/roster"
+	"mailquorum/probes"
 )
 
 // addresses gets a relay's mail past its suppression list. After one hard bounce, a relay may accept all mail to that
 // address and drop it, so an outage would never end. While a route fails, the region therefore tries fresh plus
 // addresses (RFC 5233) beside its canaries, and moves to the first at which mail arrives. The failure of such a trial
 // counts for nothing, since the domain may not know plus addresses.
+//
+// If the reserve cannot pay for a trial, every second canary of the route goes to a fresh address instead.
 type addresses struct {
 	timing  roster.Timing
 	routes  map[Route]*address
@@ -32,6 +35,9 @@ type address struct {
 	failed  time.Time // when the newest canary was sent that has failed
 	arrived time.Time // when the newest canary was sent that has arrived, or when the route moved
 	tried   time.Time
+
+	isUnpaid  bool // the newest trial could not be sent
+	hasVaried bool // the newest canary went to a fresh address in its place
 }
 
 func newAddresses(ro *roster.Roster, routes []Route) *addresses {
@@ -62,6 +68,7 @@ func (all *addresses) record(c *observation.Observation) {
 func (all *addresses) recordArrival(a *address, sent time.Time) {
 	a.arrived = sent
 	a.failing = time.Time{}
+	a.isUnpaid = false
 	all.failing = time.Time{}
 	all.tried = time.Time{}
 }
@@ -88,11 +95,37 @@ func (all *addresses) step(now time.Time) (due []Extra) {
 
 // recordTrial moves a route that still fails to the address of a trial that has arrived.
 func (all *addresses) recordTrial(now time.Time, route Route, plus string, hasArrived bool) {
-	if a := all.routes[route]; hasArrived && !a.failing.IsZero() {
+	a := all.routes[route]
+	a.isUnpaid = plus == ""
+	if hasArrived && !a.failing.IsZero() {
 		a.plus = plus
 		all.version++
 		all.recordArrival(a, now)
 	}
+}
+
+// recordCanary moves a route that still fails to the fresh address of a canary that has arrived.
+func (all *addresses) recordCanary(route Route, c probes.Canary) {
+	if a := all.routes[route]; a != nil && c.Outcome.HasArrived() && c.Plus == freshPlus(c.ID) && c.Plus != a.plus {
+		all.recordTrial(c.AttemptStart(), route, c.Plus, true)
+	}
+}
+
+func freshPlus(id probes.ID) string { return id.String()[:6] }
+
+// ChoosePlus returns the suffix of the address for a route's next canary, which has that ID. It is that of Plus,
+// unless the canary has to take the place of a trial.
+func (o *Observer) ChoosePlus(route Route, id probes.ID) string {
+	a := o.addresses.routes[route]
+	if a == nil {
+		return ""
+	}
+
+	a.hasVaried = a.isUnpaid && !a.hasVaried
+	if a.hasVaried {
+		return freshPlus(id)
+	}
+	return a.plus
 }
 
 // Plus returns the suffix of the address to which a route's canaries go now, or "" for the plain address.

@@ -29,7 +29,7 @@ func newEndsWorld() *endsWorld {
 		path := &roster.Path{Direction: d, Parties: parties, HasControl: true, Routes: []roster.PathRoute{{Name: string(d), Crosses: crosses}}}
 		return roster.Service{Provider: "tenant", Path: path, Routes: []roster.Route{{Name: string(d), MaySuppress: d == roster.Inbound}}}
 	}
-	ro := &roster.Roster{Services: []roster.Service{service(roster.Inbound, 0, 2), service(roster.Outbound, 2, 1)}}
+	ro := &roster.Roster{Regions: []roster.Region{{Name: "eu"}}, Services: []roster.Service{service(roster.Inbound, 0, 2), service(roster.Outbound, 2, 1)}}
 
 	w := &endsWorld{
 		Observer: New(ro, 0, []Route{inbound, outbound}),

@@ -41,8 +41,7 @@ func (o *Observer) beginJudging(route Route, c probes.Canary) probes.Canary {
 	r := o.routes[route]
 	c = o.WithJudgement(c)
 
-	// A canary that had its outcome before this process began keeps its judgement.
-	if isReplayed := !c.Outcome.Open() && c.Resolved.Before(o.ends.started); !isReplayed {
+	if !o.isReplayed(c) { // else it keeps its judgement
 		hasWaited := c.Outcome.HasArrived() && c.Latency-r.latency > o.timing.Negligible
 		if hasWaited && o.MayHaveMetClosedPort(c.Seen, route, c) {
 			c.SetAside = probes.ExcusePort
@@ -56,6 +55,11 @@ func (o *Observer) beginJudging(route Route, c probes.Canary) probes.Canary {
 		c.Outcome = probes.Delivered
 	}
 	return c
+}
+
+// isReplayed reports whether a canary had its outcome before this process began.
+func (o *Observer) isReplayed(c probes.Canary) bool {
+	return !c.Outcome.Open() && c.Resolved.Before(o.ends.started)
 }
 
 // judge updates the judgement of the canary or the look that an observation is about.

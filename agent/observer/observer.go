@@ -170,6 +170,9 @@ func (o *Observer) RecordCanary(now time.Time, route Route, c probes.Canary, isA
 	if !c.Outcome.Open() && (r.newest == nil || !next.Sent.Before(r.newest.Sent)) {
 		r.newest = &next
 	}
+	if !o.isReplayed(c) {
+		o.addresses.recordCanary(route, c)
+	}
 	o.publish(next)
 
 	if c.Outcome.HasArrived() {

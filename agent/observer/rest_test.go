@@ -9,7 +9,7 @@ import (
 )
 
 func TestAFailedLookEndsWhenTheMailboxRests(t *testing.T) {
-	ro := &roster.Roster{Services: []roster.Service{{
+	ro := &roster.Roster{Regions: []roster.Region{{Name: "eu"}}, Services: []roster.Service{{
 		Routes:    []roster.Route{{Name: "in"}},
 		Mailboxes: []string{"one@example.test", "two@example.test"},
 	}}}

@@ -44,6 +44,8 @@ type bookkeeper struct {
 	*Config
 	changed func(since time.Time) // figures from then on may have changed
 
+	measuredOn time.Time // the day on which run last measured the past; only run uses it
+
 	mu       sync.Mutex
 	compared map[string]time.Time   // by coordinator: when; none since it was last away
 	terms    map[string]terms.Terms // by key
@@ -61,7 +63,7 @@ func (b *bookkeeper) run(ctx context.Context) {
 		err := b.compareAll(ctx, now, isRound)
 		if err == nil && isRound {
 			nextRound = now.Add(CompareIntervals * interval)
-			err = b.Prune(ctx, now)
+			err = errors.Join(b.Prune(ctx, now), b.measurePastDays(ctx, now))
 		}
 
 		if err != nil && !hasFailed && ctx.Err() == nil {
@@ -321,6 +323,9 @@ func (b *bookkeeper) importRecord(now time.Time, key string) error {
 	case strings.HasPrefix(key, termsPrefix):
 		var t terms.Terms
 		if json.Unmarshal(r.Body, &t) == nil && t.Roster != nil {
+			if indexed, err := roster.Decode(t.Roster.Encode()); err == nil { // it finds its services and its hash faster
+				t.Roster = indexed
+			}
 			b.mu.Lock()
 			b.terms[key] = t
 			b.mu.Unlock()
@@ -367,6 +372,23 @@ func (b *bookkeeper) Terms() terms.Log {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return terms.NewLog(append(slices.Collect(maps.Values(b.terms)), b.runningTerms()))
+}
+
+// measurePastDays has the spans of the last days saved, once a day, so that no report has to measure a year at once.
+func (b *bookkeeper) measurePastDays(ctx context.Context, now time.Time) error {
+	today := now.Truncate(roster.Day)
+	if today.Equal(b.measuredOn) {
+		return nil
+	}
+
+	meter := b.newMeter(b.Terms(), now)
+	for _, s := range b.Node.Roster.Services {
+		if _, err := meter.Measure(s.Name, today.Add(-history.ResolvedAfter-2*roster.Day), today.Add(-roster.Day)); err != nil || ctx.Err() != nil {
+			return err
+		}
+	}
+	b.measuredOn = today
+	return nil
 }
 
 // Prune deletes old canaries, except those of incidents.

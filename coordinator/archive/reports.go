@@ -11,7 +11,6 @@ import (
 	"mailquorum/coordinator/history"
 	"mailquorum/coordinator/report"
 	"mailquorum/coordinator/terms"
-	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 )
@@ -43,7 +42,7 @@ func (a *Archive) Report(id, domain string) (api.Report, error) {
 		}
 	}
 
-	r.Bypass, err = a.countBypass(in)
+	r.Bypass, err = a.counterFor(in, a.NewMeter(time.Now())).CountWitnesses(in)
 	if err != nil {
 		return r, err
 	}
@@ -59,27 +58,7 @@ func (a *Archive) incidentOfDomain(id, domain string) (api.Incident, error) {
 		return in, err
 	}
 
-	return a.counterFor(in, a.Terms().RosterOf(in)).NarrowToDomain(in, domain, time.Now())
-}
-
-// countBypass counts the canaries that were sent past the gateway while an incident's mail was in trouble.
-func (a *Archive) countBypass(in api.Incident) (m api.Mail, err error) {
-	ro := a.Terms().RosterOf(in)
-	for _, name := range in.Services {
-		s, _ := ro.Service(name)
-		if s.Path == nil {
-			continue
-		}
-
-		for _, route := range s.Path.Routes {
-			if route.Witness { // it is journalled under its own name
-				err = errors.Join(err, a.History.ReadOutcomes(route.Name, in.Onset, in.MailUntil, func(x timeline.Canary) {
-					m = m.Add(in.FateOf(name, x.Region, x.Outcome, x.Latency), x.Latency)
-				}))
-			}
-		}
-	}
-	return m, err
+	return a.counterFor(in, a.NewMeter(time.Now())).NarrowToDomain(in, domain, time.Now())
 }
 
 // findChanges returns what the tickets about an incident's domains say has changed, from a day before its onset on.
@@ -120,7 +99,7 @@ const MaxDetailed = 12_000
 // detailedUntil returns the end of the part of an incident whose canaries a report reads.
 func detailedUntil(in api.Incident) time.Time {
 	if in.Mail.Sent <= MaxDetailed {
-		return cmp.Or(in.Ended, in.Closed, time.Now())
+		return in.MailUntil
 	}
 	return in.Onset.Add(in.MailUntil.Sub(in.Onset) / time.Duration(in.Mail.Sent) * MaxDetailed)
 }
@@ -130,11 +109,7 @@ func (a *Archive) ReadReport(in api.Incident) (api.Report, error) {
 	ro := a.Terms().RosterOf(in)
 	findings := report.NewFindings(in, ro.Services...)
 	until := detailedUntil(in)
-	read := a.History.ReadScheduled
-	if domains, _ := in.AffectedDomains(); len(domains) == 1 { // a support case may need the follow-up canaries
-		read = a.History.ReadCanaries
-	}
-	damaged, err := readMail(read, in, until, findings.Add)
+	damaged, err := readMail(a.History, in, until, findings.Add)
 
 	r := findings.BuildReport(VotingRegions(ro, in))
 	if damaged > 0 {
@@ -168,7 +143,7 @@ func (a *Archive) Canaries(id, domain string) (write func(io.Writer) error, err 
 
 	return func(w io.Writer) error {
 		table := report.NewCanaryTable(w, in)
-		damaged, err := readMail(a.History.ReadCanaries, in, cmp.Or(in.Ended, in.Closed, time.Now()), table.Add)
+		damaged, err := readMail(a.History, in, in.MailUntil, table.Add)
 		if damaged > 0 {
 			a.Node.Log.Warn("the CSV lacks damaged test messages", "incident", id, "messages", damaged)
 		}
@@ -176,18 +151,10 @@ func (a *Archive) Canaries(id, domain string) (write func(io.Writer) error, err 
 	}, nil
 }
 
-// rowReader is History.ReadCanaries or History.ReadScheduled.
-type rowReader func(service string, from, to time.Time, f func(history.Row)) (damaged int, err error)
-
-// readMail passes the canaries of an incident's tally to add, and the follow-up canaries if read has them.
-// It takes one service after another, as far as they were sent before until.
-func readMail(read rowReader, in api.Incident, until time.Time, add func(history.Row)) (damaged int, err error) {
+// readMail passes an incident's canaries to add, one service after another, as far as they were sent before until.
+func readMail(h *history.History, in api.Incident, until time.Time, add func(history.Row)) (damaged int, err error) {
 	for _, service := range in.Services {
-		n, err := read(service, in.Onset, until, func(row history.Row) {
-			if row.Confirm || row.Sent.Before(in.MailUntil) {
-				add(row)
-			}
-		})
+		n, err := h.ReadCanaries(service, in.Onset, until, add)
 		damaged += n
 		if err != nil {
 			return damaged, err
@@ -219,7 +186,7 @@ func (a *Archive) countedIncident(id string) (api.Incident, error) {
 		return in, nil
 	}
 
-	in, err := a.RecountIncident(id, time.Now())
+	in, err := a.RecountIncident(id, a.NewMeter(time.Now()))
 	return a.Terms().Attribute(in), err
 }
 
@@ -244,10 +211,7 @@ func (a *Archive) SLA(period api.Period, domain string) ([]api.SLA, error) {
 	a.Refresh()
 	now := time.Now()
 	isIncomplete := a.IsCatchingUp(now)
-	if err := a.History.Summarize(selected...); err != nil {
-		a.Node.Log.Warn("the SLA report lacks the newest test messages", "err", err) // as when the disk is full
-		isIncomplete = true
-	}
+	meter := a.NewMeter(now)
 
 	out := []api.SLA{}
 	for i := range period.Months {
@@ -256,6 +220,7 @@ func (a *Archive) SLA(period api.Period, domain string) ([]api.SLA, error) {
 			Now:     now,
 			Terms:   log,
 			Remarks: a.ListMaintenance(),
+			Measure: meter.Measure,
 			Read:    a.ReadLanes,
 		}
 		accounts, err := a.evaluateMonth(m, selected)
@@ -266,7 +231,7 @@ func (a *Archive) SLA(period api.Period, domain string) ([]api.SLA, error) {
 	}
 
 	for i := range out {
-		out[i].Incomplete = isIncomplete
+		out[i].Incomplete = isIncomplete || meter.IsBehind
 	}
 	return out, nil
 }
@@ -288,13 +253,4 @@ func (a *Archive) evaluateMonth(m terms.Month, services []string) (out []api.SLA
 		out = append(out, accounts...)
 	}
 	return out, nil
-}
-
-// ReadLanes returns the summaries of a service's canaries in [from, to). It logs those that are damaged.
-func (a *Archive) ReadLanes(service string, from, to time.Time) ([]timeline.Lane, error) {
-	lanes, damaged, err := a.History.ReadLanes(service, from, to)
-	if damaged > 0 {
-		a.Node.Log.Warn("summaries in the history are damaged: their days count as unknown", "service", service, "days", damaged)
-	}
-	return lanes, err
 }

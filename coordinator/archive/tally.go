@@ -50,7 +50,8 @@ func (r *replicator) readOutcomes(service string, from, to time.Time, f func(tim
 
 // counterFor returns the counter of an incident's mail. It leaves out the mail of earlier incidents, so
 // that their delay is not taken for usual.
-func (r *replicator) counterFor(in api.Incident, ro *roster.Roster) report.Counter {
+func (r *replicator) counterFor(in api.Incident, meter *Meter) report.Counter {
+	ro := meter.Terms.RosterOf(in)
 	lead := report.UsualIntervals * ro.IntervalOf(in.Services...)
 	earlier, err := r.Store.IncidentsBetween(in.Onset.Add(-lead), in.Onset)
 
@@ -64,7 +65,7 @@ func (r *replicator) counterFor(in api.Incident, ro *roster.Roster) report.Count
 			}
 		})
 	}
-	return report.Counter{Roster: ro, Read: read}
+	return report.Counter{Roster: ro, Read: read, Measure: meter.measureWithIncidents}
 }
 
 // noteChange has the incidents counted again that ended after a time.
@@ -79,7 +80,7 @@ func (r *replicator) noteChange(since time.Time) {
 // RecountIncidents counts the incidents that are open, whose canaries have changed, or that lacked a region's.
 func (r *replicator) RecountIncidents(now time.Time) {
 	r.mu.Lock()
-	since := cmp.Or(r.changedSince, now)
+	since := cmp.Or(r.changedSince, now).Add(-r.Node.Timing.ShareHold) // the next messages show how its last minutes count
 	r.changedSince = time.Time{}
 	r.mu.Unlock()
 
@@ -88,11 +89,12 @@ func (r *replicator) RecountIncidents(now time.Time) {
 	isRecent := func(in api.Incident) bool { return now.Sub(cmp.Or(in.Closed, now)) < calmAfter*r.Node.Timing.Upkeep }
 	r.isCalm.Store(!slices.ContainsFunc(incidents, isRecent))
 
+	meter := r.newMeter(r.terms(), now)
 	for _, in := range incidents {
 		hasChanged := !cmp.Or(in.Closed, now).Before(since)
 		isIncomplete := !in.Final && (in.Uncounted == nil || !slices.Equal(in.Uncounted, r.findUncounted(in, now)))
 		if hasChanged || isIncomplete {
-			_, failure := r.RecountIncident(in.ID, now)
+			_, failure := r.RecountIncident(in.ID, meter)
 			err = cmp.Or(err, failure)
 		}
 	}
@@ -116,7 +118,8 @@ func (r *replicator) findUncounted(in api.Incident, now time.Time) (regions []st
 
 // RecountIncident saves and returns an incident with a new tally. If the history cannot be read,
 // it marks the old tally as incomplete. It returns api.ErrNoIncident for an unknown ID.
-func (r *replicator) RecountIncident(id string, now time.Time) (api.Incident, error) {
+func (r *replicator) RecountIncident(id string, meter *Meter) (api.Incident, error) {
+	now := meter.Now
 	r.counting.Lock()
 	defer r.counting.Unlock()
 
@@ -125,12 +128,13 @@ func (r *replicator) RecountIncident(id string, now time.Time) (api.Incident, er
 		return in, api.ErrNoIncident
 	}
 
+	spans := in.Spans
 	var uncounted []string
 	if !in.Final { // a restart takes nothing away
 		uncounted = r.findUncounted(in, now)
 	}
 	ro := r.terms().RosterOf(in)
-	tally, err := r.counterFor(in, ro).CountMail(in, now, uncounted)
+	tally, err := r.counterFor(in, meter).CountMail(in, now, uncounted)
 
 	switch {
 	case err != nil && !in.Final:
@@ -145,6 +149,9 @@ func (r *replicator) RecountIncident(id string, now time.Time) (api.Incident, er
 		in.Waits, err = r.findWaits(in, ro, old)
 	}
 	r.Store.SetTally(in)
+	if in.IsDelivery() && !slices.Equal(in.Spans, spans) {
+		r.Changed()
+	}
 	return in, err
 }
 
@@ -160,7 +167,7 @@ func (r *replicator) describeHosts(in api.Incident, ro *roster.Roster, tally api
 
 	in.Tally = tally
 	findings := report.NewFindings(in, ro.Services...)
-	if _, err := readMail(r.History.ReadScheduled, in, detailedUntil(in), findings.Add); err != nil {
+	if _, err := readMail(r.History, in.WithMeasuredTimes(), detailedUntil(in), findings.Add); err != nil {
 		r.Node.Log.Warn("cannot compare the hosts of an incident", "incident", in.ID, "err", err)
 		return nil
 	}
@@ -175,7 +182,7 @@ func (r *replicator) findWaits(in api.Incident, ro *roster.Roster, old []api.Wai
 	}
 
 	waits := attribution.NewWaits(in, ro)
-	_, err := readMail(r.History.ReadCanaries, in, detailedUntil(in), func(row history.Row) {
+	_, err := readMail(r.History, in.WithMeasuredTimes(), detailedUntil(in), func(row history.Row) {
 		r.rowsCounted.Add(1)
 		waits.Add(row.Canary)
 	})

@@ -7,54 +7,54 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// Apply returns an incident as people are to see it: its Downtime and Suspects are narrowed by its Decision, and
+// Apply returns an incident as people are to see it: its Suspicions and Suspects are narrowed by its Decision, and
 // Attribution says how. ro is the roster of its time, and is needed only for an incident with a Decision.
 // The result must not be saved, since a decision can be withdrawn.
 //
-// A decision covers the downtime for which the regions left that party among the suspects. If there is none, the
-// person contradicts the regions, and the decision covers all downtime of mail that crosses the party.
-// It never covers a downtime that began after it was made.
+// A decision covers the times for which the regions left that party among the suspects. If there is none, the
+// person contradicts the regions, and the decision covers all times of mail that crosses the party.
+// It never covers a suspicion that began after it was made.
 func Apply(in api.Incident, ro *roster.Roster) api.Incident {
 	if in.Decision == nil || in.Decision.Provider == "" {
 		return in
 	}
 
-	// Mail that was only delayed has no downtime, so the incident's suspects stand for each service.
-	downtime := slices.Clone(in.Downtime)
-	if len(downtime) == 0 {
+	// Mail that was only delayed has no suspicion, so the incident's suspects stand for each service.
+	suspicions := slices.Clone(in.Suspicions)
+	if len(suspicions) == 0 {
 		for _, service := range in.Services {
-			downtime = append(downtime, api.Downtime{Service: service, Suspects: in.Suspects})
+			suspicions = append(suspicions, api.Suspicion{Service: service, Suspects: in.Suspects})
 		}
 	}
 
-	a := narrow(downtime, *in.Decision, ro)
+	a := narrow(suspicions, *in.Decision, ro)
 	if a.Services == nil {
 		return in
 	}
 	in.Attribution = &a
-	if len(in.Downtime) > 0 {
-		in.Downtime = downtime
+	if len(in.Suspicions) > 0 {
+		in.Suspicions = suspicions
 	}
 
-	// While an undecided downtime lasts, the suspects stay the ones to call about that.
-	isUnsettled := func(d api.Downtime) bool { return d.To.IsZero() && !d.IsDecided }
-	if !slices.ContainsFunc(in.Downtime, isUnsettled) {
-		in.Suspects = listSuspects(api.Incident{Downtime: downtime})
+	// While an undecided suspicion lasts, the suspects stay the ones to call about that.
+	isUnsettled := func(d api.Suspicion) bool { return d.To.IsZero() && !d.IsDecided }
+	if !slices.ContainsFunc(in.Suspicions, isUnsettled) {
+		in.Suspects = listSuspects(api.Incident{Suspicions: suspicions})
 	}
 	return in
 }
 
-// narrow makes the party of a decision the only suspect of each downtime that the decision covers, and describes that.
-func narrow(downtime []api.Downtime, decision api.Remark, ro *roster.Roster) api.Attribution {
+// narrow makes the party of a decision the only suspect of each suspicion that the decision covers, and describes that.
+func narrow(suspicions []api.Suspicion, decision api.Remark, ro *roster.Roster) api.Attribution {
 	party := decision.Party()
 	alone := []roster.Party{party}
 	a := api.Attribution{Party: party, Author: decision.Author, At: decision.Made, Reason: decision.Text}
 
-	wasKnown := func(d api.Downtime) bool { return !d.From.After(decision.Made) }
-	isCleared := func(d api.Downtime) bool { return len(d.Suspects) > 0 && !slices.Contains(d.Suspects, party) }
-	isContrary := !slices.ContainsFunc(downtime, func(d api.Downtime) bool { return wasKnown(d) && !isCleared(d) })
+	wasKnown := func(d api.Suspicion) bool { return !d.From.After(decision.Made) }
+	isCleared := func(d api.Suspicion) bool { return len(d.Suspects) > 0 && !slices.Contains(d.Suspects, party) }
+	isContrary := !slices.ContainsFunc(suspicions, func(d api.Suspicion) bool { return wasKnown(d) && !isCleared(d) })
 
-	for i, d := range downtime {
+	for i, d := range suspicions {
 		isInvolved := slices.Contains(d.Suspects, party) || crosses(ro, d.Service, party)
 		isCovered := wasKnown(d) && isInvolved && (isContrary || !isCleared(d))
 		isNews := !slices.Equal(d.Suspects, alone) || party.IsOurOwnEnd()
@@ -66,11 +66,11 @@ func narrow(downtime []api.Downtime, decision api.Remark, ro *roster.Roster) api
 			a.Overrules = sortParties(append(a.Overrules, d.Suspects...))
 		}
 		a.Services = slices.Compact(slices.Sorted(slices.Values(append(a.Services, d.Service))))
-		downtime[i].Suspects = alone
-		downtime[i].IsDecided = true
+		suspicions[i].Suspects = alone
+		suspicions[i].IsDecided = true
 	}
 
-	a.IsPartial = slices.ContainsFunc(downtime, func(d api.Downtime) bool {
+	a.IsPartial = slices.ContainsFunc(suspicions, func(d api.Suspicion) bool {
 		return slices.Contains(a.Services, d.Service) && !slices.Equal(d.Suspects, alone)
 	})
 	return a
@@ -100,7 +100,7 @@ func ListCandidates(in api.Incident, ro *roster.Roster) []roster.Party {
 // listSuspects returns everybody whom an incident has suspected at any time, sorted.
 func listSuspects(in api.Incident) []roster.Party {
 	suspects := slices.Clone(in.Suspects)
-	for _, d := range in.Downtime {
+	for _, d := range in.Suspicions {
 		suspects = append(suspects, d.Suspects...)
 	}
 	return sortParties(suspects)

@@ -25,7 +25,7 @@ func minute(n int) time.Time { return noon.Add(time.Duration(n) * time.Minute) }
 func newIncident(named roster.Party) api.Incident {
 	in := api.Incident{Services: []string{"inbound", "outbound"}, Onset: noon, Suspects: []roster.Party{gateway, mailboxes}}
 	for _, service := range in.Services {
-		in.Downtime = append(in.Downtime, api.Downtime{Service: service, From: noon, To: minute(60), Suspects: in.Suspects})
+		in.Suspicions = append(in.Suspicions, api.Suspicion{Service: service, From: noon, To: minute(60), Suspects: in.Suspects})
 	}
 	in.Decision = &api.Remark{Provider: named.Name, ProviderKind: named.Kind, Author: "jane", Made: minute(90), Text: "case 4711"}
 	return in
@@ -56,7 +56,7 @@ func TestApply(t *testing.T) {
 			in := newIncident(test.named)
 			for i, suspects := range [][]roster.Party{test.inbound, test.outbound} {
 				if suspects != nil {
-					in.Downtime[i].Suspects = suspects
+					in.Suspicions[i].Suspects = suspects
 				}
 			}
 			return in
@@ -74,7 +74,7 @@ func TestApply(t *testing.T) {
 
 func describeDowntime(in api.Incident) string {
 	var lines []string
-	for _, d := range in.Downtime {
+	for _, d := range in.Suspicions {
 		var suspects []string
 		for _, p := range d.Suspects {
 			suspects = append(suspects, p.Name)
@@ -94,7 +94,7 @@ func describeDowntime(in api.Incident) string {
 
 func TestAnAttributionSaysWhoDecided(t *testing.T) {
 	delay := newIncident(gateway)
-	delay.Downtime = nil
+	delay.Suspicions = nil
 
 	for _, in := range []api.Incident{newIncident(gateway), delay} {
 		in = Apply(in, twoDirections)
@@ -109,11 +109,11 @@ func TestAnAttributionSaysWhoDecided(t *testing.T) {
 func TestADecisionDoesNotDirectALaterOutage(t *testing.T) {
 	in := newIncident(mailboxes)
 	in.Suspects = []roster.Party{gateway}
-	in.Downtime = append(in.Downtime, api.Downtime{Service: "inbound", From: minute(100), Suspects: []roster.Party{gateway, mailboxes}})
+	in.Suspicions = append(in.Suspicions, api.Suspicion{Service: "inbound", From: minute(100), Suspects: []roster.Party{gateway, mailboxes}})
 
 	in = Apply(in, twoDirections)
-	if !in.Downtime[0].IsDecided || in.Downtime[2].IsDecided || !cmp.Equal(in.Suspects, []roster.Party{gateway}) {
-		t.Errorf("the suspects are %v, and the downtime is %+v", in.Suspects, in.Downtime)
+	if !in.Suspicions[0].IsDecided || in.Suspicions[2].IsDecided || !cmp.Equal(in.Suspects, []roster.Party{gateway}) {
+		t.Errorf("the suspects are %v, and the downtime is %+v", in.Suspects, in.Suspicions)
 	}
 	if got := wording.Attribution(*in.Attribution, false); !strings.Contains(got, "only a part of the downtime") {
 		t.Error(got)
@@ -122,8 +122,8 @@ func TestADecisionDoesNotDirectALaterOutage(t *testing.T) {
 
 func TestADecisionAgainstTheEvidenceSaysSo(t *testing.T) {
 	in := newIncident(mailboxes)
-	for i := range in.Downtime {
-		in.Downtime[i].Suspects = []roster.Party{gateway}
+	for i := range in.Suspicions {
+		in.Suspicions[i].Suspects = []roster.Party{gateway}
 	}
 
 	got := wording.Attribution(*Apply(in, twoDirections).Attribution, false)
@@ -134,8 +134,8 @@ func TestADecisionAgainstTheEvidenceSaysSo(t *testing.T) {
 
 func TestEachSuspectIsACandidate(t *testing.T) {
 	in := newIncident(roster.Party{})
-	in.Downtime[0].Suspects = []roster.Party{ses, dns}
-	in.Downtime[1].Suspects = []roster.Party{regions}
+	in.Suspicions[0].Suspects = []roster.Party{ses, dns}
+	in.Suspicions[1].Suspects = []roster.Party{regions}
 	in.Suspects = []roster.Party{regions}
 
 	want := "[Amazon SES the monitor's own hosts the DNS of example.com Mimecast Microsoft]"

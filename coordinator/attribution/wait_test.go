@@ -125,7 +125,7 @@ func TestWhatTheHeadersSuggest(t *testing.T) {
 func TestTheLongestWaitIsKeptAndChargesNobody(t *testing.T) {
 	ro := &roster.Roster{Services: []roster.Service{newService("mail", ses, gateway, mailboxes)}}
 	both := []roster.Party{gateway, mailboxes}
-	in := api.Incident{Services: []string{"mail"}, Suspects: both, Downtime: []api.Downtime{{Service: "mail", From: noon, Suspects: both}}}
+	in := api.Incident{Services: []string{"mail"}, Suspects: both, Suspicions: []api.Suspicion{{Service: "mail", From: noon, Suspects: both}}}
 
 	waits := NewWaits(in, ro)
 	for _, held := range []string{"5m", "20m", "10m"} {
@@ -136,7 +136,7 @@ func TestTheLongestWaitIsKeptAndChargesNobody(t *testing.T) {
 		t.Errorf("got %+v, want one wait of 20 minutes", in.Waits)
 	}
 
-	if in = Apply(in, ro); in.Attribution != nil || len(in.Suspects) != 2 || len(in.Downtime[0].Suspects) != 2 {
+	if in = Apply(in, ro); in.Attribution != nil || len(in.Suspects) != 2 || len(in.Suspicions[0].Suspects) != 2 {
 		t.Errorf("the headers have narrowed the suspects: %+v", in)
 	}
 }

@@ -125,7 +125,7 @@ func TestAMissedOutageIsATicketForADay(t *testing.T) {
 		s.addReceipt("b", store.Trigger, page, store.Failed)
 		s.addReceipt("c", store.Trigger, page, state)
 		s.Incidents = append(s.Incidents, api.Incident{
-			ID: api.IncidentID(page.Subject, page.Epoch), Subject: page.Subject, Alert: page, Downtime: []api.Downtime{{Service: "mail"}}, Closed: s.now,
+			ID: api.IncidentID(page.Subject, page.Epoch), Subject: page.Subject, Alert: page, Suspicions: []api.Suspicion{{Service: "mail"}}, Closed: s.now,
 		})
 		s.run(10 * time.Second)
 	}

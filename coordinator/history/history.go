@@ -29,17 +29,22 @@ import (
 // without which SQLite pads them.
 var schema = sqlite.Schema{`
 CREATE TABLE canary (
-  id      BLOB    NOT NULL,
-  node    TEXT    NOT NULL,
-  region  TEXT    NOT NULL,
-  service TEXT    NOT NULL,
-  route   TEXT    NOT NULL,
-  sent    INTEGER NOT NULL, -- Unix milliseconds, by the agent's clock
-  outcome TEXT    NOT NULL,
-  confirm INTEGER NOT NULL, -- 1: left out of figures
-  latency INTEGER NOT NULL, -- milliseconds, 0 unless it arrived
-  rev     INTEGER NOT NULL,
-  crc     INTEGER NOT NULL,
+  id        BLOB    NOT NULL,
+  node      TEXT    NOT NULL,
+  region    TEXT    NOT NULL,
+  service   TEXT    NOT NULL,
+  route     TEXT    NOT NULL,
+  mailbox   TEXT    NOT NULL,
+  sent      INTEGER NOT NULL, -- Unix milliseconds, by the agent's clock
+  outcome   TEXT    NOT NULL,
+  confirm   INTEGER NOT NULL, -- 1: a follow-up
+  look      INTEGER NOT NULL, -- 1: not a mail, but a time in which the mailbox could not be read
+  failed    INTEGER NOT NULL, -- 1: its region counts it as a failure
+  set_aside TEXT    NOT NULL, -- why its region does not count it
+  waited    INTEGER NOT NULL, -- milliseconds until its last attempt
+  latency   INTEGER NOT NULL, -- milliseconds, 0 unless it arrived
+  rev       INTEGER NOT NULL,
+  crc       INTEGER NOT NULL,
   PRIMARY KEY (service, sent, id)
 ) WITHOUT ROWID, STRICT;
 CREATE TABLE entry (id BLOB PRIMARY KEY, node TEXT NOT NULL, raw BLOB NOT NULL, raw_crc INTEGER NOT NULL) STRICT;
@@ -53,6 +58,8 @@ CREATE TABLE summary (
   digest   INTEGER NOT NULL,
   crc      INTEGER NOT NULL, -- of body
   body     BLOB,             -- a summary as CBOR
+  measured INTEGER NOT NULL DEFAULT 0, -- a checksum of the spans, and of all that they were measured from
+  spans    BLOB,
   PRIMARY KEY (service, start)
 ) STRICT;
 CREATE INDEX summary_day ON summary(start, digest);
@@ -62,9 +69,6 @@ CREATE TABLE record (name TEXT PRIMARY KEY, rank BLOB NOT NULL, crc INTEGER NOT 
 
 // History is safe for concurrent use. Its methods block on the disk or the database.
 type History struct {
-	// Negligible is the negligible of timeline.Summarize. Set it before the first use.
-	Negligible time.Duration
-
 	backend
 	rowsPerInsert int // PostgreSQL pays per statement, SQLite per placeholder
 }
@@ -198,7 +202,8 @@ func putCanaries(tx *sql.Tx, rows []row) error {
 	}
 
 	upsert := `INSERT INTO canary VALUES ` + sqlPlaceholders(len(args), len(args)/len(rows)) + ` ON CONFLICT (service, sent, id)
-		DO UPDATE SET region = excluded.region, route = excluded.route, outcome = excluded.outcome,
+		DO UPDATE SET region = excluded.region, route = excluded.route, mailbox = excluded.mailbox, outcome = excluded.outcome,
+		  look = excluded.look, failed = excluded.failed, set_aside = excluded.set_aside, waited = excluded.waited,
 		  confirm = excluded.confirm, latency = excluded.latency, rev = excluded.rev, crc = excluded.crc
 		WHERE canary.node = excluded.node AND ` + isBetterSQL + ` RETURNING id`
 
@@ -237,31 +242,34 @@ type row struct {
 	ID                           []byte
 	Node, Region, Service, Route string
 	Sent                         int64 // Unix milliseconds
-	Outcome                      string
-	Confirm, Latency, Rev, CRC   int64
+	Mailbox, Outcome, SetAside   string
+	Confirm, Look, Failed        int64 // 0 or 1
+	Waited, Latency, Rev, CRC    int64
 
 	Raw    []byte
 	RawCRC int64
 }
 
 func newRow(e Entry) row {
-	c := e.Canary
+	c := timeline.NewCanary(e.Node.Region, e.Canary)
+	bit := map[bool]int64{true: 1}
 	r := row{
-		ID:      c.ID[:],
-		Node:    e.Node.Name,
-		Region:  e.Node.Region,
-		Service: c.Service,
-		Route:   c.Route,
-		Sent:    c.Sent.UnixMilli(),
-		Outcome: c.Outcome.String(),
-		Rev:     e.Rev,
-		Raw:     e.Raw,
-	}
-	if c.Confirm {
-		r.Confirm = 1
-	}
-	if c.Outcome.HasArrived() {
-		r.Latency = c.Latency.Milliseconds()
+		ID:       e.Canary.ID[:],
+		Node:     e.Node.Name,
+		Region:   c.Region,
+		Service:  e.Canary.Service,
+		Route:    c.Route,
+		Mailbox:  c.Mailbox,
+		Sent:     c.Sent.UnixMilli(),
+		Outcome:  c.Outcome.String(),
+		Confirm:  bit[c.Confirm],
+		Look:     bit[c.IsLook],
+		Failed:   bit[c.HasFailed],
+		SetAside: string(c.SetAside),
+		Waited:   c.Waited.Milliseconds(),
+		Latency:  c.Latency.Milliseconds(),
+		Rev:      e.Rev,
+		Raw:      e.Raw,
 	}
 
 	r.CRC = sqlite.Sum(r.fields()...)
@@ -271,7 +279,10 @@ func newRow(e Entry) row {
 
 // fields returns the columns of table canary before crc.
 func (r *row) fields() []any {
-	return []any{r.ID, r.Node, r.Region, r.Service, r.Route, r.Sent, r.Outcome, r.Confirm, r.Latency, r.Rev}
+	return []any{
+		r.ID, r.Node, r.Region, r.Service, r.Route, r.Mailbox, r.Sent,
+		r.Outcome, r.Confirm, r.Look, r.Failed, r.SetAside, r.Waited, r.Latency, r.Rev,
+	}
 }
 
 func (r *row) isIntact() bool {
@@ -284,10 +295,17 @@ func (r *row) toTimeline() timeline.Canary {
 	return timeline.Canary{
 		Region:  r.Region,
 		Route:   r.Route,
+		Mailbox: r.Mailbox,
 		Sent:    time.UnixMilli(r.Sent).UTC(),
-		Outcome: parseOutcome(r.Outcome),
+		Waited:  time.Duration(r.Waited) * time.Millisecond,
 		Latency: time.Duration(r.Latency) * time.Millisecond,
-		Confirm: r.Confirm == 1,
+		Result: timeline.Result{
+			Outcome:   parseOutcome(r.Outcome),
+			Confirm:   r.Confirm == 1,
+			IsLook:    r.Look == 1,
+			HasFailed: r.Failed == 1,
+			SetAside:  probes.Excuse(r.SetAside),
+		},
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -287,24 +286,10 @@ func testAnswers(t *testing.T, b *History) {
 		t.Errorf("all: -want +got:\n%s", diff)
 	}
 
-	got = nil
-	if _, err := b.ReadScheduled("mail", from, to, func(r Row) { got = append(got, r.Canary) }); err != nil {
-		t.Error(err)
-	}
-	scheduled := slices.DeleteFunc(slices.Clone(want), func(c probes.Canary) bool { return c.Confirm })
-	if diff := cmp.Diff(scheduled, got); diff != "" || len(scheduled) == len(want) {
-		t.Errorf("scheduled: -want +got:\n%s", diff)
-	}
-
 	i := 0
-	next := func() probes.Canary {
-		if i++; want[i-1].Confirm {
-			i++
-		}
-		return want[i-1]
-	}
 	if err := b.ReadOutcomes("mail", from, to, func(c timeline.Canary) {
-		if w := next(); c.Outcome != w.Outcome || !c.Sent.Equal(w.Sent) || c.Region != "ra" || c.Route != "r" {
+		i++
+		if w := want[i-1]; c.Outcome != w.Outcome || c.Confirm != w.Confirm || !c.Sent.Equal(w.Sent) || c.Region != "ra" || c.Route != "r" {
 			t.Errorf("%+v, want %+v", c, w)
 		}
 	}); err != nil || i != len(want) {

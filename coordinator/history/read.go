@@ -47,17 +47,8 @@ func decodeEntry(id, raw []byte, crc int64) (probes.Canary, error) {
 // ReadCanaries calls f with each canary of a service that was sent in [from, to), oldest first,
 // including follow-up canaries. It skips and counts damaged rows.
 func (h *History) ReadCanaries(service string, from, to time.Time, f func(Row)) (damaged int, err error) {
-	return h.readDetailed(``, service, from, to, f)
-}
-
-// ReadScheduled is ReadCanaries without the follow-up canaries.
-func (h *History) ReadScheduled(service string, from, to time.Time, f func(Row)) (damaged int, err error) {
-	return h.readDetailed(`confirm = 0 AND `, service, from, to, f)
-}
-
-func (h *History) readDetailed(filter, service string, from, to time.Time, f func(Row)) (damaged int, err error) {
 	args := []any{service, from.UnixMilli(), to.UnixMilli()}
-	err = h.forEachDetailed(filter+inPeriod, args, func(r *row) {
+	err = h.forEachDetailed(`look = 0 AND `+inPeriod, args, func(r *row) {
 		short := r.toTimeline()
 		c, err := decodeEntry(r.ID, r.Raw, r.RawCRC)
 		lacksDetails := err != nil && r.Raw != nil && short.Outcome != probes.Delivered
@@ -77,6 +68,9 @@ func (h *History) readDetailed(filter, service string, from, to time.Time, f fun
 				Accepted: short.Sent,
 				Seen:     short.Sent.Add(short.Latency),
 				Latency:  short.Latency,
+
+				HasFailed: short.HasFailed,
+				SetAside:  short.SetAside,
 			}
 		}
 		f(Row{c, r.Node, r.Region})
@@ -84,23 +78,26 @@ func (h *History) readDetailed(filter, service string, from, to time.Time, f fun
 	return damaged, err
 }
 
-// ReadOutcomes calls f with each scheduled canary of a service that was sent in [from, to),
-// oldest first. It is faster than ReadCanaries, because it reads no details.
+// ReadOutcomes calls f with each canary of a service that was sent in [from, to), oldest first,
+// including follow-up canaries. It is faster than ReadCanaries, because it reads no details.
 func (h *History) ReadOutcomes(service string, from, to time.Time, f func(timeline.Canary)) error {
-	const query = `SELECT region, route, sent, outcome, latency FROM canary WHERE confirm = 0 AND `
-	var r row
-	columns := []any{&r.Region, &r.Route, &r.Sent, &r.Outcome, &r.Latency}
-	args := []any{service, from.UnixMilli(), to.UnixMilli()}
-	return forEachRow(h.DB(), query+inPeriod, args, columns, func() { f(r.toTimeline()) })
+	return forEachCanary(h.DB(), service, from.UnixMilli(), to.UnixMilli(), func(r *row) {
+		if r.Look == 0 {
+			f(r.toTimeline())
+		}
+	})
 }
 
 const (
-	rowColumns = `canary.id, canary.node, region, service, route, sent, outcome, confirm, latency, rev, crc`
+	rowColumns = `canary.id, canary.node, region, service, route, mailbox, sent, outcome, confirm, look, failed, set_aside, waited, latency, rev, crc`
 	inPeriod   = `service = $1 AND sent >= $2 AND sent < $3 ORDER BY sent, canary.id`
 )
 
 func (r *row) columns() []any {
-	return []any{&r.ID, &r.Node, &r.Region, &r.Service, &r.Route, &r.Sent, &r.Outcome, &r.Confirm, &r.Latency, &r.Rev, &r.CRC}
+	return []any{
+		&r.ID, &r.Node, &r.Region, &r.Service, &r.Route, &r.Mailbox, &r.Sent,
+		&r.Outcome, &r.Confirm, &r.Look, &r.Failed, &r.SetAside, &r.Waited, &r.Latency, &r.Rev, &r.CRC,
+	}
 }
 
 // forEachCanary calls f with a service's canaries in [from, to), without their entries. f must not keep the pointer.

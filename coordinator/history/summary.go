@@ -25,8 +25,8 @@ const (
 	day  = 24 * hour
 )
 
-// summary is one day of one service, from midnight UTC. It is kept for ever, and all figures beyond an
-// incident's come from it. So they stay the same when the canaries are deleted.
+// summary is one day of one service, from midnight UTC. It is kept for ever, and all downtime is
+// measured from it. So they stay the same when the canaries are deleted.
 type summary struct {
 	_        struct{} `cbor:",toarray"`
 	Service  string
@@ -69,7 +69,7 @@ func markStale(tx *sql.Tx, rows []row) error {
 		}
 		last = d
 
-		_, err := tx.Exec(`INSERT INTO summary VALUES ($1, $2, 1, 0, 0, 0, 0, NULL)
+		_, err := tx.Exec(`INSERT INTO summary (service, start, stale, pruned, canaries, digest, crc, body) VALUES ($1, $2, 1, 0, 0, 0, 0, NULL)
 			ON CONFLICT (service, start) DO UPDATE SET stale = 1, pruned = 0 WHERE summary.stale = 0`, d.service, d.start)
 		if err != nil {
 			return err
@@ -84,17 +84,13 @@ func (h *History) listDays(query string, args ...any) (days []dayOf, err error) 
 	return days, err
 }
 
-// Summarize brings the summaries of these services up to date, or of all without a name. It reads
-// the canaries of each day that has changed.
-func (h *History) Summarize(services ...string) error {
+// Summarize brings the summaries up to date. It reads the canaries of each day that has changed.
+func (h *History) Summarize() error {
 	days, err := h.listDays(`SELECT service, start FROM summary WHERE stale = 1`)
 	if err != nil {
 		return err
 	}
 
-	days = slices.DeleteFunc(days, func(d dayOf) bool {
-		return services != nil && !slices.Contains(services, d.service)
-	})
 	// markStale locks rows in this order too, so coordinators that share a database cannot deadlock.
 	slices.SortFunc(days, func(a, b dayOf) int {
 		return cmp.Or(cmp.Compare(a.service, b.service), cmp.Compare(a.start, b.start))
@@ -139,14 +135,14 @@ func (h *History) summarizeDay(tx *sql.Tx, d dayOf) error {
 		return err
 	}
 
-	s.Lanes = wire.Marshal(timeline.Summarize(canaries, h.Negligible))
+	s.Lanes = wire.Marshal(timeline.Summarize(canaries))
 	return putSummary(tx, s, `summary.canaries <= excluded.canaries`) // else some have been deleted since
 }
 
 // putSummary saves a summary, and replaces an old one on a condition.
 func putSummary(tx *sql.Tx, s summary, condition string) error {
 	body := wire.Marshal(&s)
-	_, err := tx.Exec(`INSERT INTO summary VALUES ($1, $2, 0, 0, $3, $4, $5, $6) ON CONFLICT (service, start)
+	_, err := tx.Exec(`INSERT INTO summary (service, start, stale, pruned, canaries, digest, crc, body) VALUES ($1, $2, 0, 0, $3, $4, $5, $6) ON CONFLICT (service, start)
 		DO UPDATE SET canaries = excluded.canaries, digest = excluded.digest, crc = excluded.crc, body = excluded.body
 		WHERE `+condition,
 		s.Service, s.Start, s.Canaries, s.digest(), sqlite.Sum(body), body)

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"mailquorum/coordinator/timeline"
+	"mailquorum/internal/api"
 	"mailquorum/internal/wire"
 	"mailquorum/probes"
 )
@@ -78,9 +79,9 @@ func testForget(t *testing.T, h *History) {
 		}
 	}
 	for _, service := range []string{"mail", "other"} {
-		line := timeline.Build(timeline.Input{From: start, To: dayNumber(10), Eras: []timeline.Era{{}}, Lanes: readLanes(t, h, service)})
-		if line.Count != (wire.Count{Sent: 20, Delivered: 10, Lost: 10}) {
-			t.Errorf("%s: %+v", service, line.Count)
+		count := timeline.CountScheduled(readLanes(t, h, service), start, dayNumber(10))
+		if count != (api.Mail{Sent: 20, OnTime: 10, Lost: 10}) {
+			t.Errorf("%s: %+v", service, count)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package incident
 
 import (
-	"cmp"
 	"fmt"
 	"hash/crc32"
 	"reflect"
@@ -48,13 +47,14 @@ func (m *Machine) announceRecovery() []Notice {
 			return nil
 		}
 
-		s.Recovered = cmp.Or(s.Recovered, s.recoveryTime())
+		s.Recovered = s.recoveryTime()
 		s.ToldRecovering = s.Relapses < announcedRelapses
 		if s.ToldRecovering {
 			return []Notice{m.announce(NoticeRecovering, time.Time{})}
 		}
 	case !works && s.State == api.IncidentRecovering:
 		s.State = api.IncidentOpen
+		s.Recovered = time.Time{}
 		s.Relapses++
 		if s.ToldRecovering {
 			s.ToldRecovering = false
@@ -206,7 +206,7 @@ func (m *Machine) announce(kind NoticeKind, happened time.Time, joined ...string
 	case NoticeNamed:
 		n.Revision += fmt.Sprintf("-%08x", crc32.ChecksumIEEE([]byte(s.ToldFindings)))
 	case NoticeJoined:
-		n.Revision += fmt.Sprintf("-%d-%d-%d", len(s.Members), len(s.Downtime), len(n.Pending))
+		n.Revision += fmt.Sprintf("-%d-%d-%d", len(s.Members), len(s.Suspicions), len(n.Pending))
 	}
 
 	s.ToldScope = n.Scope

@@ -129,7 +129,7 @@ func (o *outage) suspectsOf(service string, b verdict.Blockage) (suspects []rost
 	}
 
 	var longest time.Duration
-	for _, d := range slices.Concat(o.Earlier, o.Downtime) {
+	for _, d := range slices.Concat(o.Earlier, o.Suspicions) {
 		if !slices.Contains(services, d.Service) {
 			continue
 		}

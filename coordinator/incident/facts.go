@@ -53,7 +53,6 @@ func (m *Machine) deliveryFacts(leading []string) wording.DeliveryTrouble {
 		Now:          m.now.In(m.Zone),
 		Onset:        o.Onset,
 		Back:         o.Back,
-		Downtime:     api.LongestDowntime(o.Downtime, m.now),
 		FollowsAlert: slices.ContainsFunc(o.Members, func(x *member) bool { return o.course(x.Service).isRelapse }),
 		Relapses:     o.Relapses,
 		Hold:         longestHold(o),

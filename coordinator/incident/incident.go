@@ -9,8 +9,8 @@
 //
 //	machine.go   one coordinator's view of one provider, and how coordinators agree on an alert's key
 //	course.go    how blockages add up to a page, and how long the hold after them is
-//	outage.go    the delivery incident: its services, their downtime and their suspects
-//	downtime.go  when its services were down
+//	outage.go    the delivery incident: its services and their suspects
+//	suspicion.go who was suspected when; package timeline measures the downtime
 //	working.go   which other mail of its domains may be called working
 //	alert.go     what people are told about it, and who is woken
 //	episode.go   other trouble: of one region, account or route; a change; a blind monitor
@@ -59,18 +59,19 @@ type Notice struct {
 
 	State        api.IncidentState
 	Class        api.Level
-	Revision     string         // differs after each join, raise or lowering, alike at all coordinators
-	Pages        int            // how often a delivery incident has woken somebody
-	Intermittent bool           // its mail has failed again before the close
-	Services     []string       // all that it has hit, sorted
-	Scope        []api.Scope    // what it hits now
-	Pending      []string       // the services of Scope whose trouble is too short so far to tell their people
-	Downtime     []api.Downtime // when services were down
-	Summary      string         // what fails now, without details; of a delivery incident, an account or a change
-	Onset        time.Time      // the first failure
-	Recovered    time.Time      // when mail first flowed again; zero until then
-	Happened     time.Time      // when the change was, if this coordinator learned of it much later
-	IsPartial    bool           // this coordinator has missed a part of the incident
+	Revision     string          // differs after each join, raise or lowering, alike at all coordinators
+	Pages        int             // how often a delivery incident has woken somebody
+	Intermittent bool            // its mail has failed again before the close
+	HadShare     bool            // a share of its mail was late or failed at some time
+	Services     []string        // all that it has hit, sorted
+	Scope        []api.Scope     // what it hits now
+	Pending      []string        // the services of Scope whose trouble is too short so far to tell their people
+	Suspicions   []api.Suspicion // when services were down
+	Summary      string          // what fails now, without details; of a delivery incident, an account or a change
+	Onset        time.Time       // the first failure
+	Recovered    time.Time       // when mail worked again; zero while it fails
+	Happened     time.Time       // when the change was, if this coordinator learned of it much later
+	IsPartial    bool            // this coordinator has missed a part of the incident
 
 	// As in api.Incident, but DomainCount is how many domains it affects now.
 	Unaffected  []roster.Direction

@@ -179,7 +179,7 @@ func (m *Machine) isClosedElsewhere() bool {
 func (m *Machine) close(happened time.Time) Notice {
 	o := &m.s.outage
 	if !happened.IsZero() {
-		o.bookUntil(happened)
+		o.suspectUntil(happened)
 	}
 	if m.now.Sub(happened) <= m.timing.Fresh || happened.Before(o.Onset) {
 		happened = time.Time{}
@@ -273,12 +273,13 @@ func (m *Machine) Current() Notice {
 		Class:        o.Level,
 		Pages:        m.s.Pages,
 		Intermittent: o.Relapses > 0,
+		HadShare:     slices.ContainsFunc(o.Members, func(x *member) bool { return !x.ShareSeen.IsZero() }),
 		Services:     slices.Clone(o.Services),
 		Scope:        o.scope(),
 		Unaffected:   o.Unaffected,
 		Pending:      o.pendingServices(),
 		Inferred:     o.inferredServices(),
-		Downtime:     slices.Clone(o.Downtime),
+		Suspicions:   slices.Clone(o.Suspicions),
 		Onset:        o.Onset,
 		Recovered:    o.Recovered,
 	}

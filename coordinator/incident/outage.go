@@ -24,7 +24,7 @@ type outage struct {
 
 	Onset     time.Time // the first failure
 	Opened    time.Time
-	Recovered time.Time // the first recovery
+	Recovered time.Time // when mail worked again; zero while it fails
 	Back      time.Time // the newest recovery
 	Closed    time.Time // of this incident, or while it is open, of the one before
 	Relapses  int       // how often its mail has failed again before the close
@@ -32,9 +32,9 @@ type outage struct {
 	Services    []string
 	MostDomains int `json:",omitempty"` // that it has affected, if that was inferred for some
 
-	Downtime []api.Downtime
-	Earlier  []api.Downtime // of the closed incidents within Timing.Window; their suspects decide how long the hold is
-	Members  []*member
+	Suspicions []api.Suspicion
+	Earlier    []api.Suspicion // of the closed incidents within Timing.Window; their suspects decide how long the hold is
+	Members    []*member
 
 	// Of the directions that have no part in it, Unaffected are known to have worked. Disturbed have had a message fail.
 	Unaffected, Disturbed []roster.Direction
@@ -46,7 +46,7 @@ type outage struct {
 type member struct {
 	Service  string
 	Level    api.Level // outage, degraded, or "" once its mail flows again
-	Blocked  time.Time // the time up to which its downtime is recorded
+	Blocked  time.Time // its newest failure in a suspicion
 	Losing   bool      // so much of its mail is lost that it counts as an outage
 	Settled  bool      // its mail has flowed for so long that it alone would not keep the incident open
 	Suspects []roster.Party
@@ -103,7 +103,7 @@ func (o *outage) adopt(r wire.Record) {
 		closed = o.now
 	}
 
-	*o = outage{view: o.view, Epoch: r.Closed, Closed: instant.Max(o.Closed, closed), Earlier: o.recentDowntime()}
+	*o = outage{view: o.view, Epoch: r.Closed, Closed: instant.Max(o.Closed, closed), Earlier: o.recentSuspicions()}
 }
 
 // begin opens the next incident, for the trouble of a service.
@@ -114,7 +114,7 @@ func (o *outage) begin(service string) {
 		f = &o.course(service).blockages[0].Finding
 	}
 
-	next := outage{view: o.view, Epoch: o.Epoch + 1, State: api.IncidentOpen, Opened: o.now, Closed: o.Closed, Earlier: o.recentDowntime()}
+	next := outage{view: o.view, Epoch: o.Epoch + 1, State: api.IncidentOpen, Opened: o.now, Closed: o.Closed, Earlier: o.recentSuspicions()}
 	onset := f.First
 	if o.isHandedOver {
 		next.Closed = o.Back
@@ -125,15 +125,15 @@ func (o *outage) begin(service string) {
 	*o = next
 }
 
-// recentDowntime returns Earlier for the next incident.
-func (o *outage) recentDowntime() []api.Downtime {
-	return slices.DeleteFunc(slices.Concat(o.Earlier, o.Downtime), func(d api.Downtime) bool { return o.now.Sub(d.To) > o.timing.Window })
+// recentSuspicions returns Earlier for the next incident.
+func (o *outage) recentSuspicions() []api.Suspicion {
+	return slices.DeleteFunc(slices.Concat(o.Earlier, o.Suspicions), func(d api.Suspicion) bool { return o.now.Sub(d.To) > o.timing.Window })
 }
 
 // end closes the incident.
 func (o *outage) end(at time.Time) {
 	for _, x := range o.Members {
-		o.endDowntime(x, "")
+		o.endSuspicion(x, "")
 	}
 	if o.Level == api.LevelOutage {
 		o.Recovered = cmp.Or(o.Recovered, o.recoveryTime())
@@ -165,7 +165,7 @@ func (o *outage) updateMembers() {
 // lastingLoss is the part of the mail that must be lost for a failing share to remain an outage.
 const lastingLoss = 0.1
 
-// updateLevel books a member's downtime, and decides between outage, degraded and working.
+// updateLevel records when a member was blocked, and decides between outage, degraded and working.
 func (o *outage) updateLevel(x *member) {
 	v := o.verdict(x.Service)
 	c := o.course(x.Service)
@@ -178,16 +178,16 @@ func (o *outage) updateLevel(x *member) {
 	if sh != nil {
 		x.ShareSeen = o.now
 	}
-	if x.Losing && o.openDowntime(x.Service) == nil && !sh.LosingSince.IsZero() {
-		o.book(x, sh.LosingSince, sh.Until)
+	if x.Losing && o.openSuspicion(x.Service) == nil && !sh.LosingSince.IsZero() {
+		o.suspect(x, sh.LosingSince, sh.Until)
 	}
 
 	for _, b := range c.blockages {
 		if b.Until.After(x.Blocked) && (b.Ended.IsZero() || o.now.Before(c.holdEnd()) || x.Level != "") {
 			if !x.Losing && b.From.After(x.Blocked) {
-				o.endDowntime(x, x.Level)
+				o.endSuspicion(x, x.Level)
 			}
-			o.book(x, b.From, b.Until)
+			o.suspect(x, b.From, b.Until)
 			x.HitRegions = b.Regions
 			x.HitRoutes = b.Routes
 		}
@@ -195,14 +195,14 @@ func (o *outage) updateLevel(x *member) {
 
 	switch {
 	case x.Losing:
-		o.book(x, sh.Until, sh.Until)
+		o.suspect(x, sh.Until, sh.Until)
 	case v.Blockage() != nil:
-		o.book(x, x.Blocked, x.Blocked)
+		o.suspect(x, x.Blocked, x.Blocked)
 	case sh != nil:
-		o.endDowntime(x, api.LevelDegraded)
-		o.dropChanceDowntime(x)
+		o.endSuspicion(x, api.LevelDegraded)
+		o.dropChanceSuspicions(x)
 	case !v.IsBlind() || !o.isWatched(x.Service) || len(c.blockages) > 0:
-		o.endDowntime(x, "")
+		o.endSuspicion(x, "")
 	}
 
 	if f := v.Trouble(); f != nil {
@@ -232,20 +232,20 @@ func (o *outage) updateSuspects(x *member) {
 
 	isNew := named != nil && !slices.Equal(named, x.Suspects)
 	if isNew && o.now.Sub(x.candidateSince) >= o.timing.Rename {
-		o.splitDowntime(x, named)
+		o.splitSuspicion(x, named)
 		x.Suspects = named
 	}
-	if d := o.openDowntime(x.Service); d != nil {
+	if d := o.openSuspicion(x.Service); d != nil {
 		d.Suspects = x.Suspects
 	}
 }
 
-// splitDowntime ends the open downtime and begins a new one when the suspects change, so that each is charged only with
-// its own time. It does not split if the new suspects are some of the old ones, or if the downtime has only just begun:
+// splitSuspicion ends the open suspicion and begins a new one when the suspects change, so that each is charged only with
+// its own time. It does not split if the new suspects are some of the old ones, or if the suspicion has only just begun:
 // they then hold for all of it. If suspects are only added, it splits sooner. That happens when the culprit is back and
 // another party has yet to retry its mail, and the earlier time must stay with the culprit.
-func (o *outage) splitDowntime(x *member, named []roster.Party) {
-	d := o.openDowntime(x.Service)
+func (o *outage) splitSuspicion(x *member, named []roster.Party) {
+	d := o.openSuspicion(x.Service)
 	isNarrower := !slices.ContainsFunc(named, func(p roster.Party) bool { return !slices.Contains(x.Suspects, p) })
 	isWider := !slices.ContainsFunc(x.Suspects, func(p roster.Party) bool { return !slices.Contains(named, p) })
 	early := o.timing.Guess
@@ -257,7 +257,7 @@ func (o *outage) splitDowntime(x *member, named []roster.Party) {
 	}
 
 	d.To = x.Blocked.UTC()
-	o.Downtime = append(o.Downtime, api.Downtime{Service: x.Service, From: d.To})
+	o.Suspicions = append(o.Suspicions, api.Suspicion{Service: x.Service, From: d.To})
 }
 
 // updateDue finds out whether a member's trouble has lasted long enough to tell people.
@@ -275,7 +275,7 @@ func (o *outage) updateDue(x *member) {
 		for _, other := range o.Members { // a domain's services make one page
 			if other.Level == api.LevelOutage && !other.Due && o.areSiblings(x.Service, other.Service) {
 				other.Due = true
-				other.NewOutage = o.openDowntime(other.Service).From
+				other.NewOutage = o.openSuspicion(other.Service).From
 			}
 		}
 	case x.Level == api.LevelDegraded && !x.SlowDue && v.Share != nil:
@@ -298,16 +298,16 @@ func (o *outage) hasOutageLasted(x *member) bool {
 	}
 
 	// The share may have been only late until now, so the loss itself must have lasted too.
-	isLosing := x.Losing && v.Share != nil && x.Blocked.Sub(o.openDowntime(x.Service).From) >= wait
+	isLosing := x.Losing && v.Share != nil && x.Blocked.Sub(o.openSuspicion(x.Service).From) >= wait
 	return isLosing && v.Share.Length() >= min(shareFactor*wait, wait+o.timing.Degraded)
 }
 
 // handOver reports whether the incident's suspects have recovered, and entirely different ones have caused a new outage
-// that is due for a page. That is a new incident, so handOver removes its downtime from this one.
+// that is due for a page. That is a new incident, so handOver removes its suspicion from this one.
 func (o *outage) handOver() bool {
 	var former, present []roster.Party
 	var since time.Time
-	for _, d := range o.Downtime {
+	for _, d := range o.Suspicions {
 		if d.To.IsZero() {
 			present = append(present, d.Suspects...)
 			since = instant.Min(cmp.Or(since, d.From), d.From)
@@ -324,15 +324,15 @@ func (o *outage) handOver() bool {
 		return b != nil && b.IsCurrent && b.Length() >= max(o.service(x.Service).For, o.timing.Infer) && b.From.After(o.Onset)
 	})
 	isKnown := func(p roster.Party) bool { return slices.Contains(former, p) }
-	if !isNew || former == nil || present == nil || slices.ContainsFunc(present, isKnown) || since.Before(o.lastDowntime()) {
+	if !isNew || former == nil || present == nil || slices.ContainsFunc(present, isKnown) || since.Before(o.lastSuspicionEnd()) {
 		return false
 	}
 
-	o.Downtime = slices.DeleteFunc(o.Downtime, func(d api.Downtime) bool { return d.To.IsZero() })
+	o.Suspicions = slices.DeleteFunc(o.Suspicions, func(d api.Suspicion) bool { return d.To.IsZero() })
 	o.Services = slices.DeleteFunc(o.Services, func(service string) bool {
-		return !slices.ContainsFunc(o.Downtime, func(d api.Downtime) bool { return d.Service == service })
+		return !slices.ContainsFunc(o.Suspicions, func(d api.Suspicion) bool { return d.Service == service })
 	})
-	o.Back = o.lastDowntime()
+	o.Back = o.lastSuspicionEnd()
 	o.isHandedOver = true
 	return true
 }

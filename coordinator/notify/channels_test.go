@@ -64,8 +64,7 @@ func sampleEvents() []notify.Event {
 	update.Earlier = []notify.Event{alert}
 
 	trouble.All = wording.MailFlows{inbound.MailFlow, outbound.MailFlow}
-	trouble.Downtime = 8 * time.Minute
-	trouble.Now = onset.Add(trouble.Downtime)
+	trouble.Now = onset.Add(8 * time.Minute)
 	resolve := event("delivery/mimecast", "outage", notify.Critical, trouble.Resolved())
 	resolve.Action = store.Resolve
 	resolve.Earlier = update.Versions()

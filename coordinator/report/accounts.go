@@ -2,12 +2,12 @@ package report
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
 	"mailquorum/coordinator/sla"
 	"mailquorum/internal/api"
-	"mailquorum/internal/wire"
 	"mailquorum/internal/wording"
 )
 
@@ -58,7 +58,7 @@ func addUp(accounts []api.SLA) api.SLA {
 	for _, month := range groupAccounts(accounts, byMonth) {
 		total.Minutes += month[0].Minutes
 		total.Unknown += month[0].Minutes
-		total.Count = total.Count.Add(month[0].Count)
+		total.Count = total.Count.Plus(month[0].Count)
 		total.Interval = max(total.Interval, month[0].Interval)
 		for _, a := range month {
 			total.Down += a.Down
@@ -79,7 +79,17 @@ func uptimeOf(a api.SLA) (float64, bool) {
 	return 100 * float64(counted-a.Down) / float64(counted), true
 }
 
+// formatUptime returns an uptime, with the time that it leaves out if that is more than a little.
 func formatUptime(a api.SLA) string {
+	unknown := wording.UnknownTime(time.Duration(a.Unknown)*time.Minute, time.Duration(a.Minutes)*time.Minute)
+	if _, isMeasured := uptimeOf(a); isMeasured && unknown != "" {
+		return formatPercent(a) + " (" + unknown + ")"
+	}
+	return formatPercent(a)
+}
+
+// formatPercent is formatUptime for places that have the unknown time beside it anyway.
+func formatPercent(a api.SLA) string {
 	if percent, ok := uptimeOf(a); ok {
 		return wording.Percentage(percent)
 	}
@@ -103,9 +113,9 @@ func findWorst(accounts []api.SLA) api.SLA {
 	})
 }
 
-func (d domainAccounts) countMail() (count wire.Count) {
+func (d domainAccounts) countMail() (count api.Mail) {
 	for _, total := range addUpServices(d.accounts) {
-		count = count.Add(total.Count)
+		count = count.Plus(total.Count)
 	}
 	return count
 }
@@ -195,7 +205,7 @@ func (d domainAccounts) listTroubles() (troubles []trouble) {
 			t := &troubles[i]
 			t.services = append(t.services, service[0])
 			t.runs = append(t.runs, runs...)
-			t.down = max(t.down, addUpRuns(runs, sla.ClassDown)+addUpRuns(runs, sla.ClassBrief))
+			t.down = max(t.down, addUpDowntime(runs))
 			t.degraded = max(t.degraded, addUpRuns(runs, sla.ClassDegraded))
 			if runs[0].From.Before(t.from) {
 				t.from = runs[0].From
@@ -212,12 +222,30 @@ func groupTroubledRuns(accounts []api.SLA) map[string][]api.Run {
 	groups := map[string][]api.Run{}
 	for _, a := range accounts {
 		for _, r := range a.Runs {
-			if r.Incident != "" || r.State == string(sla.ClassDown) {
+			if r.Incident != "" && r.State != string(sla.ClassUnknown) || r.State == string(sla.ClassDown) || r.Down > 0 {
 				groups[r.Incident] = append(groups[r.Incident], r)
 			}
 		}
 	}
 	return groups
+}
+
+// addUpDowntime returns for how long mail was down, whether the SLA counts that or not.
+func addUpDowntime(runs []api.Run) time.Duration {
+	sum := addUpRuns(runs, sla.ClassDown) + addUpRuns(runs, sla.ClassBrief)
+	for _, r := range runs {
+		sum += time.Duration(r.Down) * time.Minute
+	}
+	return sum
+}
+
+// lostIn returns the downtime in [from, to) that stands for a failing share. That of a run is spread evenly over it.
+func lostIn(runs []api.Run, from, to time.Time) (sum time.Duration) {
+	for _, r := range runs {
+		part := overlap([]api.Run{r}, sla.ClassDegraded, from, to).Minutes() / r.To.Sub(r.From).Minutes()
+		sum += time.Duration(math.Round(part*float64(r.Down))) * time.Minute
+	}
+	return sum
 }
 
 func addUpRuns(runs []api.Run, class sla.Class) (sum time.Duration) {

@@ -31,16 +31,16 @@ func (c Counter) NarrowToDomain(in api.Incident, domain string, now time.Time) (
 	domain, _ = in.DomainOfService(services[0])
 	isOnPath := func(p roster.Party) bool { return first.Path.SetOf(p) != 0 }
 	own := api.Incident{
-		ID:       in.ID,
-		Subject:  in.Subject,
-		Epoch:    in.Epoch,
-		State:    in.State,
-		Level:    in.Level,
-		Provider: in.Provider,
-		Services: services,
-		Scope:    filter(in.Scope, func(s api.Scope) bool { return isOwn(s.Service) }),
-		Downtime: filter(in.Downtime, func(d api.Downtime) bool { return isOwn(d.Service) }),
-		Suspects: filter(in.Suspects, isOnPath),
+		ID:         in.ID,
+		Subject:    in.Subject,
+		Epoch:      in.Epoch,
+		State:      in.State,
+		Level:      in.Level,
+		Provider:   in.Provider,
+		Services:   services,
+		Scope:      filter(in.Scope, func(s api.Scope) bool { return isOwn(s.Service) }),
+		Suspicions: filter(in.Suspicions, func(d api.Suspicion) bool { return isOwn(d.Service) }),
+		Suspects:   filter(in.Suspects, isOnPath),
 
 		Onset:        in.Onset,
 		Opened:       in.Opened,
@@ -53,6 +53,7 @@ func (c Counter) NarrowToDomain(in api.Incident, domain string, now time.Time) (
 		Intermittent:   in.Intermittent,
 		OnlyUnreadable: in.OnlyUnreadable,
 		DomainNames:    map[string]string{},
+		HadShare:       in.HadShare,
 		Tally:          in.Tally, // to find the onset; it is replaced below
 	}
 	for _, service := range services {
@@ -64,7 +65,6 @@ func (c Counter) NarrowToDomain(in api.Incident, domain string, now time.Time) (
 			return api.Incident{}, err
 		}
 	}
-	own.Timeline = listBareEvents(own)
 	own.Attribution = narrowAttribution(in.Attribution, own)
 
 	for _, n := range in.Notices {
@@ -78,6 +78,8 @@ func (c Counter) NarrowToDomain(in api.Incident, domain string, now time.Time) (
 	var err error
 	own.Tally, err = c.CountMail(own, now, in.Uncounted)
 	own.Waits = filter(in.Waits, func(w api.Wait) bool { return isOwn(w.Service) })
+	own = own.WithMeasuredTimes()
+	own.Timeline = listBareEvents(own)
 	return own, err
 }
 
@@ -96,19 +98,15 @@ func filter[T any](list []T, isWanted func(T) bool) (kept []T) {
 func (c Counter) adoptOwnCourse(in *api.Incident) error {
 	var failures []time.Time
 	err := c.readFates(*in, in.MailUntil, func(_ string, x timeline.Canary, fate api.Fate) {
-		if fate != api.FateOnTime && (failures == nil || x.Sent.Before(failures[0])) {
+		if fate != api.FateOnTime && fate != api.FateSetAside && (failures == nil || x.Sent.Before(failures[0])) {
 			failures = []time.Time{x.Sent.UTC()}
 		}
 	})
 
 	var suspects []roster.Party
-	var lastEnd time.Time
-	for _, d := range in.Downtime {
+	for _, d := range in.Suspicions {
 		failures = append(failures, d.From)
 		suspects = append(suspects, d.Suspects...)
-		if d.To.After(lastEnd) {
-			lastEnd = d.To
-		}
 	}
 	if len(failures) > 0 {
 		in.Onset = slices.MinFunc(failures, time.Time.Compare)
@@ -126,13 +124,7 @@ func (c Counter) adoptOwnCourse(in *api.Incident) error {
 		in.State = api.IncidentRecovering
 	}
 
-	if len(in.Downtime) > 0 {
-		in.Intermittent = slices.ContainsFunc(in.Services, func(service string) bool { return len(in.DowntimeOf(service)) > 1 })
-		in.Recovering = time.Time{}
-		if in.State != api.IncidentOpen {
-			in.Recovering = lastEnd
-		}
-	}
+	in.Intermittent = slices.ContainsFunc(in.Services, func(service string) bool { return in.FiguresOf(service).Interruptions > 1 })
 	if in.Recovering.Before(in.Onset) {
 		in.Recovering = time.Time{}
 	}

@@ -4,13 +4,16 @@ import (
 	"encoding/json"
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"mailquorum/coordinator/history"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/golden"
+	"mailquorum/probes"
 )
 
 func TestTheReportOfOneDomain(t *testing.T) {
@@ -61,10 +64,19 @@ func TestNoFormatShowsAnotherDomainOrANote(t *testing.T) {
 func TestADomainThatWorksAgainIsNotReportedAsDown(t *testing.T) {
 	o := newOutage("down.example", "back.example")
 	in := &o.incident
-	in.State, in.Closed, in.Recovering, in.Downtime[0].To = api.IncidentOpen, time.Time{}, time.Time{}, time.Time{}
+	in.State, in.Closed, in.Recovering, in.Suspicions[0].To = api.IncidentOpen, time.Time{}, time.Time{}, time.Time{}
 	in.Scope = []api.Scope{{Service: in.Services[0], Level: api.LevelOutage}}
 
-	for domain, want := range map[string]string{"down.example": "has been down for 7 h.", "back.example": "It worked again at 2026-05-16 12:00:00"} {
+	o.rows = slices.DeleteFunc(o.rows, func(c history.Row) bool { return c.Service == in.Services[0] })
+	for minute := -20; minute < 7*60; minute += 2 {
+		o.send("down.example", at(11, minute, 0), minute >= 0)
+		o.send("back.example", at(12, 30+minute, 0), false)
+		if c := &o.rows[len(o.rows)-2]; c.HasFailed {
+			c.Outcome = probes.InFlight
+		}
+	}
+
+	for domain, want := range map[string]string{"down.example": "has been down since 11:00 (7 hours).", "back.example": "was held from 11:02 to 12:00 (58 minutes)."} {
 		r, _ := o.report(t, domain)
 		wantTexts(t, markdownOf(NewIncidentReport(r)), want)
 	}
@@ -85,13 +97,13 @@ func TestWhoWasResponsible(t *testing.T) {
 		},
 		"decided in part": {
 			func(in *api.Incident) {
-				in.Downtime = append(in.Downtime, api.Downtime{Service: in.Services[0], From: at(12, 1, 0), To: at(12, 3, 0), Suspects: both})
+				in.Suspicions = append(in.Suspicions, api.Suspicion{Service: in.Services[0], From: at(12, 1, 0), To: at(12, 3, 0), Suspects: both})
 			},
-			decided + " For 2 min of the downtime, the fault may have been at Mimecast or Microsoft. No provider is charged for that time.",
+			decided + " For a part of the downtime, the fault may have been at Mimecast or Microsoft. No provider is charged for that time.",
 		},
 		"suggested": {
 			func(in *api.Incident) {
-				in.Attribution, in.Downtime[0].IsDecided, in.Downtime[0].Suspects = nil, false, both
+				in.Attribution, in.Suspicions[0].IsDecided, in.Suspicions[0].Suspects = nil, false, both
 				in.Waits = []api.Wait{{Service: in.Services[0], Length: time.Hour, Parties: both, PointsTo: both}}
 			},
 			"The mail waited at Mimecast. Either it held the mail, or Microsoft did not accept it. That is what the Received headers suggest. " +
@@ -99,11 +111,11 @@ func TestWhoWasResponsible(t *testing.T) {
 		},
 		"unclear": {
 			func(in *api.Incident) {
-				in.Attribution, in.Downtime[0].IsDecided, in.Downtime[0].Suspects = nil, false, both
+				in.Attribution, in.Suspicions[0].IsDecided, in.Suspicions[0].Suspects = nil, false, both
 			},
 			"The fault was at Mimecast or Microsoft. The test messages do not show at which, so no provider is charged.",
 		},
-		"named at once": {func(in *api.Incident) { in.Attribution, in.Downtime[0].IsDecided = nil, false }, "The test messages point to Mimecast."},
+		"named at once": {func(in *api.Incident) { in.Attribution, in.Suspicions[0].IsDecided = nil, false }, "The test messages point to Mimecast."},
 	} {
 		o := newOutage("example.com")
 		o.incident.Notices = nil

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"mailquorum/coordinator/history"
+	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -23,9 +25,10 @@ const maxFindings = 100
 
 // Findings collects the evidence behind an incident's tally: what went wrong, where, and to which mail.
 type Findings struct {
-	r       api.Report
-	delays  []time.Duration
-	relapse []api.Downtime // see api.Incident.Relapse
+	r           api.Report
+	delays      []time.Duration
+	unaccounted int        // see probes.Canary.IsUnaccounted
+	relapse     []api.Span // see api.Incident.Relapse
 
 	services map[string]roster.Service
 	lookups  map[roster.Party][]api.Lookup
@@ -54,8 +57,7 @@ func NewFindings(in api.Incident, services ...roster.Service) *Findings {
 	return f
 }
 
-// Add adds a canary. Add each service's canaries in the order of sending. A follow-up canary counts nowhere,
-// as in the tally. It may become a lookup, because a domain that takes turns with many has few other canaries.
+// Add adds a canary. Add each service's canaries in the order of sending.
 func (f *Findings) Add(c history.Row) {
 	listed := api.Canary{
 		ID:      c.ID,
@@ -64,8 +66,11 @@ func (f *Findings) Add(c history.Row) {
 		Route:   c.Route,
 		Sent:    c.Sent.UTC(),
 		QueueID: c.QueueID,
-		Fate:    f.r.Incident.FateOf(c.Service, c.Region, c.Outcome, c.Latency),
+		Fate:    fateIn(f.r.Incident, c.Service, timeline.NewCanary(c.Region, c.Canary)),
 		Latency: c.Latency.Truncate(time.Millisecond),
+
+		IsFollowUp: c.Confirm,
+		SetAside:   c.SetAside,
 	}
 	if listed.Fate != api.FateOnTime {
 		listed.From = c.From
@@ -75,21 +80,20 @@ func (f *Findings) Add(c history.Row) {
 	}
 
 	visits := findVisits(f.services[c.Service].Path, c)
-	if listed.Fate != api.FateOnTime {
+	if listed.Fate != api.FateOnTime && listed.Fate != api.FateSetAside {
 		f.addLookups(c, listed, visits)
-	}
-	if c.Confirm {
-		return
 	}
 
 	f.r.Canaries = keepOldest(f.r.Canaries, listed, maxCanaries)
 	countInSlot(f.r.Course, listed)
-	if len(c.Hops) > 0 {
+	if len(c.Hops) > 0 && !c.Confirm && listed.Fate != api.FateSetAside { // follow-ups would skew the comparison
 		f.countHosts(listed, visits)
 	}
 
 	switch {
 	case listed.Fate == api.FateOnTime:
+	case listed.Fate == api.FateSetAside:
+		f.addFailure(c, probes.StageNone, findRefusal(c))
 	case listed.Fate == api.FateDelayed:
 		c.Outcome = probes.Late
 		f.delays = append(f.delays, listed.Latency)
@@ -98,7 +102,11 @@ func (f *Findings) Add(c history.Row) {
 			listed.Hops = c.Hops
 			f.r.Slowest = &listed
 		}
-	case c.Outcome == probes.Lost || c.Outcome.Open():
+	case c.Outcome == probes.Lost, c.Outcome.Open(), listed.Fate == api.FateMissing:
+		if c.IsUnaccounted() {
+			c.Outcome = probes.Lost
+			f.unaccounted++
+		}
 		f.addFailure(c, probes.StageTransit, "")
 		f.r.Missing = keepOldest(f.r.Missing, listed, maxMissing)
 	default:
@@ -125,18 +133,26 @@ func keepOldest(list []api.Canary, c api.Canary, limit int) []api.Canary {
 
 // addFailure groups a canary with those of its service that failed in the same way in the same region.
 func (f *Findings) addFailure(c history.Row, stage probes.Stage, reply string) {
+	if c.HasFailed {
+		c.SetAside = ""
+	}
+	if c.SetAside != "" { // the excuse says all
+		c.Outcome = probes.Unknown
+	}
+
 	i := slices.IndexFunc(f.r.Findings, func(g api.Finding) bool {
 		isSameSource := g.Service == c.Service && g.Region == c.Region
-		return isSameSource && g.Stage == stage && g.Outcome == c.Outcome
+		return isSameSource && g.Stage == stage && g.Outcome == c.Outcome && g.SetAside == c.SetAside
 	})
 	if i < 0 {
 		i = len(f.r.Findings)
 		f.r.Findings = append(f.r.Findings, api.Finding{
-			Service: c.Service,
-			Region:  c.Region,
-			Stage:   stage,
-			Outcome: c.Outcome,
-			First:   c.Sent.UTC(),
+			Service:  c.Service,
+			Region:   c.Region,
+			Stage:    stage,
+			Outcome:  c.Outcome,
+			SetAside: c.SetAside,
+			First:    c.Sent.UTC(),
 		})
 	}
 
@@ -163,14 +179,22 @@ func (f *Findings) BuildReport(voters []string) api.Report {
 	for _, region := range voters {
 		if slices.Contains(in.Uncounted, region) {
 			r.NotKnown = append(r.NotKnown, "The newest results of "+region+" have not been copied.")
-		} else if in.MailByRegion[region].Sent == 0 {
-			r.NotKnown = append(r.NotKnown, "There is no scheduled test message from "+region+" in that time.")
+		} else if m := in.MailByRegion[region]; m.Sent+m.SetAside == 0 {
+			r.NotKnown = append(r.NotKnown, "There is no test message from "+region+" in that time.")
 		}
 	}
 
 	if n := in.Mail.Unknown; n > 0 {
 		r.NotKnown = append(r.NotKnown, formatCount(n, "test message has", "test messages have")+
-			" an unknown outcome: the mailbox could not be read, or the monitor failed.")
+			" an unknown outcome.")
+	}
+	if n := f.unaccounted; n > 0 {
+		r.NotKnown = append(r.NotKnown, formatCount(n, "test message has", "test messages have")+
+			" not arrived. The monitor would not have seen a bounce, or may have missed the delivery, so it cannot tell whether mail was lost.")
+	}
+	if n := in.Mail.SetAside; n > 0 {
+		r.NotKnown = append(r.NotKnown, formatCount(n, "further test message was", "further test messages were")+
+			" set aside and not counted, because the monitor had trouble of its own.")
 	}
 	if n := in.Mail.Awaited; n > 0 {
 		r.NotKnown = append(r.NotKnown, formatCount(n, "test message is", "test messages are")+
@@ -180,8 +204,8 @@ func (f *Findings) BuildReport(voters []string) api.Report {
 }
 
 // CanaryTable writes canaries as CSV, with the addresses, times and IDs that a provider's support
-// needs. The column "purpose" is "scheduled" or "confirmation"; notifications and incident
-// reports count only the scheduled canaries.
+// needs. The column "purpose" is "scheduled" or "confirmation", and "set_aside" has the
+// probes.Excuse of a canary that counts against nobody.
 type CanaryTable struct {
 	csv      *csv.Writer
 	incident api.Incident
@@ -193,7 +217,7 @@ func NewCanaryTable(w io.Writer, in api.Incident) CanaryTable {
 	_ = t.csv.Write([]string{ // Flush returns the error
 		"sent", "monitor", "route", "test_message", "server", "accepted", "queue_id",
 		"outcome", "stage", "arrived", "latency_s", "reply", "error", "received", "service", "purpose",
-		"domain", "direction", "sender", "recipient", "message_id", "delivered_message_id",
+		"domain", "direction", "sender", "recipient", "message_id", "delivered_message_id", "failed", "set_aside",
 	})
 	return t
 }
@@ -220,6 +244,7 @@ func (t CanaryTable) Add(c history.Row) {
 		c.Outcome.String(), c.Stage.String(), formatMillis(c.Seen), latency,
 		sanitizeCell(c.Reply.String()), sanitizeCell(c.Error), sanitizeCell(strings.Join(hops, "; ")), c.Service, purpose,
 		domain, string(direction), defuseFormula(c.From), defuseFormula(c.To), defuseFormula(c.MessageID), defuseFormula(c.ArrivedMessageID),
+		strconv.FormatBool(c.HasFailed), sanitizeCell(string(c.SetAside)),
 	})
 }
 

@@ -27,13 +27,13 @@ func buildReport(state api.IncidentState, rows []history.Row, uncounted ...strin
 	}
 	read := func(_ string, from, to time.Time, f func(timeline.Canary)) error {
 		for _, c := range rows {
-			if !c.Confirm && !c.Sent.Before(from) && c.Sent.Before(to) {
-				f(timeline.Canary{Region: c.Region, Route: c.Route, Sent: c.Sent, Outcome: c.Outcome, Latency: c.Latency})
+			if !c.Sent.Before(from) && c.Sent.Before(to) {
+				f(timeline.NewCanary(c.Region, c.Canary))
 			}
 		}
 		return nil
 	}
-	in.Tally, _ = Counter{&roster.Roster{}, read}.CountMail(in, now, uncounted)
+	in.Tally, _ = Counter{Roster: &roster.Roster{}, Read: read}.CountMail(in, now, uncounted)
 	f := NewFindings(in)
 	for _, c := range rows {
 		if !c.Sent.Before(start) && c.Sent.Before(in.MailUntil) {
@@ -57,6 +57,7 @@ func TestFindings(t *testing.T) {
 	}
 	add(3, "r2", probes.Lost, 0, probes.Canary{QueueID: "4F2", Reply: probes.Reply{Code: 250, Text: "queued as 4F2"}})
 	add(3, "r3", probes.Failed, 0, probes.Canary{Confirm: true})
+	add(3, "r3", probes.AuthFailed, 0, probes.Canary{Error: "535", SetAside: probes.ExcuseAccount})
 	add(4, "r1", probes.Delivered, 7*time.Second, probes.Canary{})
 	r := buildReport("closed", rows)
 	minute := func(n int) time.Time { return start.Add(time.Duration(n) * time.Minute) }
@@ -65,13 +66,16 @@ func TestFindings(t *testing.T) {
 			{Region: "r1", Stage: probes.StageData, Outcome: probes.Failed, Reply: "452 newest", Canaries: 2, First: minute(0), Last: minute(1)},
 			{Region: "r2", Stage: probes.StageConnect, Outcome: probes.Failed, Reply: "connect: refused", Canaries: 1, First: minute(1), Last: minute(1)},
 			{Region: "r2", Stage: probes.StageTransit, Outcome: probes.Late, Canaries: 20, First: minute(2), Last: minute(2)},
-			{Region: "r2", Stage: probes.StageTransit, Outcome: probes.Lost, QueueID: "4F2", Canaries: 1, First: minute(3), Last: minute(3)}},
+			{Region: "r2", Stage: probes.StageTransit, Outcome: probes.Lost, QueueID: "4F2", Canaries: 1, First: minute(3), Last: minute(3)},
+			{Region: "r3", Outcome: probes.Failed, Canaries: 1, First: minute(3), Last: minute(3)},
+			{Region: "r3", Outcome: probes.Unknown, SetAside: probes.ExcuseAccount, Reply: "535", Canaries: 1, First: minute(3), Last: minute(3)}},
 		Voters: 3, Median: 10 * time.Minute,
 		Slowest:  &api.Canary{Region: "r2", Sent: minute(2), Fate: api.FateDelayed, Latency: 20 * time.Minute, Hops: []probes.Hop{{By: "mx"}}},
 		Missing:  []api.Canary{{Region: "r2", Sent: minute(3), Fate: api.FateLost, QueueID: "4F2"}},
-		NotKnown: []string{"There is no scheduled test message from r3 in that time."},
+		NotKnown: []string{"1 further test message was set aside and not counted, because the monitor had trouble of its own."},
 	}
 	regions := map[string]api.Mail{"r1": {Sent: 2, Failed: 2}, "r2": {Sent: 22, Delayed: 20, Failed: 1, Lost: 1, Longest: 20 * time.Minute}}
+	regions["r3"] = api.Mail{Sent: 1, Failed: 1, SetAside: 1}
 	if !cmp.Equal(regions, r.Incident.MailByRegion) || !r.Incident.LastDelayed.Equal(minute(22)) {
 		t.Errorf("%+v", r.Incident.Tally)
 	}
@@ -112,11 +116,11 @@ func TestMailSummary(t *testing.T) {
 		"2 of 2 delayed, by up to 2 min 37 s; none lost":                 buildReport("closed", []history.Row{fast, held, held, well, underWay}),
 		"1 of 1 delayed, by up to 2 min 37 s; none known to be lost":     buildReport("recovering", []history.Row{held}),
 		"2 of 2 on time; none lost":                                      buildReport("closed", []history.Row{slow, held, well}),
-		"1 of 3 missing; 1 of 3 still pending":                           buildReport("open", []history.Row{lost, well, underWay}),
-		"1 of 1 lost":                                                    buildReport("closed", []history.Row{lost, well}),
-		"1 of 1 missing; the count is incomplete":                        buildReport("closed", []history.Row{lost}, "r1"),
-		"1 of 1 still pending; none known to be lost":                    buildReport("closed", []history.Row{row(0, probes.InFlight, 0), well}),
-		"1 of 1 not accepted or bounced; none lost":                      buildReport("closed", []history.Row{row(0, probes.Failed, 0)}),
+		"1 of 3 not arrived; 1 of 3 still pending":                       buildReport("open", []history.Row{lost, well, underWay}),
+		"1 of 1 lost": buildReport("closed", []history.Row{lost, well}),
+		"1 of 1 not arrived; the count is incomplete": buildReport("closed", []history.Row{lost}, "r1"),
+		"1 of 1 still pending; none known to be lost": buildReport("closed", []history.Row{row(0, probes.InFlight, 0), well}),
+		"1 of 1 not accepted or bounced; none lost":   buildReport("closed", []history.Row{row(0, probes.Failed, 0)}),
 		"none counted": buildReport("closed", nil),
 	} {
 		if got := wording.MailSummary(r.Incident.Tally); got != want {

@@ -23,7 +23,7 @@ func NewIncidentReport(r api.Report) Document {
 	}
 
 	clock := func(t time.Time) string { return formatLocalTime(r, t) }
-	d.Summary = []Section{{Title: "What happened", List: wording.IncidentCourse(in, r.Now, clock)}}
+	d.Summary = []Section{{Title: "What happened", List: wording.IncidentCourse(in, r.Now)}}
 	if cause := wording.IncidentCause(r, clock); len(cause) > 0 {
 		d.Summary = append(d.Summary, Section{Title: "Who was responsible", List: cause})
 	}
@@ -45,10 +45,15 @@ func incidentFigures(r api.Report) []Figure {
 	in := r.Incident
 	onset := in.Onset.In(r.Now.Location())
 	figures := []Figure{{"Started", onset.Format("15:04 MST"), onset.Format("Monday, 2 January 2006")}}
-	if down := api.LongestDowntime(in.Downtime, r.Now); down > 0 && !in.Onset.IsZero() {
-		figure := Figure{Label: "Downtime", Value: wording.FormatDuration(down), Note: "confirmed by most regions"}
-		if slices.ContainsFunc(in.Downtime, func(d api.Downtime) bool { return d.To.IsZero() }) {
+	if f := in.Longest(); f.Downtime > 0 {
+		figure := Figure{Label: "Downtime", Value: wording.FormatDuration(f.Downtime)}
+		switch {
+		case f.Recovered.IsZero():
 			figure.Note = "so far"
+		case f.Unknown > 0:
+			figure.Note = "and " + wording.FormatDuration(f.Unknown) + " not monitored"
+		case len(in.Services) > 1:
+			figure.Note = "of " + wording.EmailInIncident(in, f.Service)
 		}
 		figures = append(figures, figure)
 	}
@@ -145,19 +150,15 @@ func domainSection(r api.Report, domains []string) Section {
 	s := newTableSection("Affected domains", "Domain", "Downtime", "Test messages", "On time", "Delayed", "Not delivered")
 	for _, domain := range domains {
 		var m api.Mail
-		var down []api.Downtime
+		var down time.Duration
 		for _, service := range in.Services {
 			if name, _ := in.DomainOfService(service); name == domain {
 				m = m.Plus(in.MailByService[service])
-				down = append(down, in.DowntimeOf(service)...)
+				down = max(down, in.FiguresOf(service).Downtime)
 			}
 		}
 
-		length := "none"
-		if len(down) > 0 {
-			length = wording.FormatDuration(api.LongestDowntime(down, r.Now))
-		}
-		s.addRow(domain, length, m.Sent, m.OnTime, m.Delayed, m.Sent-m.OnTime-m.Delayed)
+		s.addRow(domain, formatMinutes(int(down/time.Minute)), m.Sent, m.OnTime, m.Delayed, m.Sent-m.OnTime-m.Delayed)
 		s.linkRow(WithDomain("reports/"+in.ID, domain))
 	}
 	return s
@@ -220,10 +221,10 @@ func failureSection(r api.Report) Section {
 	switch m := r.Incident.Mail; {
 	case r.Incident.OnlyUnreadable:
 		s.Text = []string{"The mailbox could not be read, so deliveries could not be checked. Sending worked throughout."}
-	case m.Sent == 0:
+	case m.Sent+m.SetAside == 0:
 		s.Text = []string{"The history has no data for this incident."}
 	case m.OnTime == m.Sent:
-		s.Text = []string{"Each scheduled test message arrived on time. The CSV also lists the extra ones that were sent to confirm a failure."}
+		s.Text = []string{"Each test message that counts arrived on time."}
 	}
 	return s
 }
@@ -240,12 +241,12 @@ func timelineSection(r api.Report) Section {
 func mailTableSection(r api.Report) Section {
 	in := r.Incident
 	s := newTableSection("What became of the test messages",
-		"Region", "Sent", "On time", "Delayed", "Not accepted or bounced", "Pending", "Missing", "Lost", "Unknown")
+		"Region", "Sent", "On time", "Delayed", "Not accepted or bounced", "Pending", "Not arrived", "Lost", "Unknown", "Set aside")
 	s.Text = []string{fmt.Sprintf("These test messages were sent from %s until %s.",
 		formatLocalTime(r, in.Onset), formatLocalTime(r, in.MailUntil))}
 
 	add := func(name string, m api.Mail) {
-		s.addRow(name, m.Sent, m.OnTime, m.Delayed, m.Failed, m.Awaited, m.Missing, m.Lost, m.Unknown)
+		s.addRow(name, m.Sent, m.OnTime, m.Delayed, m.Failed, m.Awaited, m.Missing, m.Lost, m.Unknown, m.SetAside)
 	}
 	for _, region := range slices.Sorted(maps.Keys(in.MailByRegion)) {
 		add(region, in.MailByRegion[region])

@@ -24,8 +24,9 @@ func story() api.Report {
 	all := api.Mail{Sent: 500, OnTime: 339, Delayed: 120, Failed: 40, Lost: 1, Longest: 258 * time.Minute, Usual: 4 * time.Second, DelayedAfter: 12 * time.Second}
 	tally := api.Tally{Mail: all, MailByService: map[string]api.Mail{"mail": all}, MailUntil: at(14, 0, 0), LastDelayed: at(15, 20, 0), Final: true,
 		MailByRegion: map[string]api.Mail{"r1": {Sent: 100, OnTime: 60, Failed: 40}, "r2": {Sent: 300, OnTime: 179, Delayed: 120, Lost: 1}, "r3": {Sent: 100, OnTime: 100}}}
+	tally.Spans = []api.Span{{Service: "mail", From: at(11, 0, 0), To: at(14, 0, 5), State: api.Down, Minutes: 180, Down: 180}}
 	return api.Report{Cluster: "example", Node: "c1", Now: at(18, 0, 0),
-		Incident: api.Incident{ID: "delivery/acme/3", Subject: "delivery/acme", Downtime: []api.Downtime{{Service: "mail", From: at(11, 0, 0), To: at(14, 0, 5)}}, Tally: tally, State: "closed", Services: []string{"mail"}, Provider: "acme", Onset: at(11, 0, 0), Voted: at(11, 0, 12),
+		Incident: api.Incident{ID: "delivery/acme/3", Subject: "delivery/acme", Suspicions: []api.Suspicion{{Service: "mail", From: at(11, 0, 0), To: at(14, 0, 5)}}, Tally: tally, State: "closed", Services: []string{"mail"}, Provider: "acme", Onset: at(11, 0, 0), Voted: at(11, 0, 12),
 			Opened: at(11, 0, 20), Paged: at(11, 0, 24), PagedBy: "c2", Recovering: at(14, 0, 5), Closed: at(15, 30, 0),
 			VoteTable: "r1   ✗ refused    submit/connect                1m ago\n", Timeline: []api.Event{
 				{At: at(11, 0, 20), What: "opened", Text: "mail is down: 3 of 5 regions agree (3 needed)."},
@@ -84,7 +85,7 @@ func TestIncidentShowsTheMonitorsZone(t *testing.T) {
 
 func TestIncidentOfWhichNothingIsKnown(t *testing.T) {
 	var b bytes.Buffer
-	r := api.Report{Incident: api.Incident{ID: "delivery/acme/1", Subject: "delivery/acme", Downtime: []api.Downtime{{Service: "mail"}}, Services: []string{"mail"}, Onset: at(11, 0, 0)}}
+	r := api.Report{Incident: api.Incident{ID: "delivery/acme/1", Subject: "delivery/acme", Suspicions: []api.Suspicion{{Service: "mail"}}, Services: []string{"mail"}, Onset: at(11, 0, 0)}}
 	if err := NewIncidentReport(r).Markdown(&b); err != nil {
 		t.Fatal(err)
 	}
@@ -93,18 +94,30 @@ func TestIncidentOfWhichNothingIsKnown(t *testing.T) {
 	}
 }
 
-// Durations match the times shown, regardless of fractions of a second.
-func TestSpansAreThoseOfTheTimesShown(t *testing.T) {
-	r := story()
-	r.Incident.Onset, r.Incident.Recovering = at(11, 0, 0).Add(900*time.Millisecond), at(11, 0, 55).Add(100*time.Millisecond)
-	r.Incident.Downtime = []api.Downtime{{Service: "mail", From: r.Incident.Onset, To: r.Incident.Recovering}}
-	r.Incident.Timeline = []api.Event{{At: r.Incident.Recovering, What: "recovering"}}
-	var b bytes.Buffer
-	if err := NewIncidentReport(r).Markdown(&b); err != nil {
-		t.Fatal(err)
+// A reader must be able to get each length from the times beside it, or else be told why not.
+func TestHowFiguresAreWorded(t *testing.T) {
+	span := func(state api.State, from, to, down int) api.Span {
+		return api.Span{Service: "mail", From: at(11, from, 50), To: at(11, to, 10), State: state, Minutes: to - from, Down: down}
 	}
-	if s := b.String(); !strings.Contains(s, "did not get through for 55 seconds") || !strings.Contains(s, "2026-05-16 11:00:55, 55 s after the first failure") || !strings.Contains(s, "| 2026-05-16 11:00:55 | 55 s |") {
-		t.Error(s)
+	unreadable := span(api.Down, 0, 9, 9)
+	unreadable.IsUnreadable = true
+	lapse := span(api.Unknown, 4, 13, 0)
+	lapse.From = at(11, 4, 10)
+
+	for want, spans := range map[string][]api.Span{
+		"mail was down from 11:00 to 11:09 (9 minutes).":                                                  {span(api.Down, 0, 9, 9)},
+		"mail was impossible to read from 11:00 to 11:09 (9 minutes).":                                    {unreadable},
+		"mail was down for 7 minutes in 2 interruptions, between 11:00 and 11:12.":                        {span(api.Down, 0, 4, 4), span(api.Down, 9, 12, 3)},
+		"mail was down for 4 minutes between 11:00 and 11:13. For 9 minutes, too few regions could tell.": {span(api.Down, 0, 4, 4), lapse},
+		"mail was slow or partly failing from 11:00 to 11:50. The share that was refused or never arrived counts as 15 minutes of downtime.": {
+			span(api.Degraded, 0, 50, 15),
+		},
+	} {
+		in := story().Incident
+		in.Spans = spans
+		if got := wording.IncidentFigures(in.WithMeasuredTimes(), at(18, 0, 0)); len(got) != 1 || got[0] != want {
+			t.Errorf("%q, want %q", got, want)
+		}
 	}
 }
 
@@ -148,7 +161,7 @@ func TestWhatWentWrongIsReading(t *testing.T) {
 
 // If only reading failed, no test mail counts as failed.
 func TestTheFirstFailureNeedsNoFailedMail(t *testing.T) {
-	if got := NewIncidentReport(api.Report{Incident: api.Incident{OnlyUnreadable: true, Onset: at(11, 0, 0)}}).Summary[0].List[0]; got != "The first failure was at 2026-05-16 11:00:00." {
+	if got := NewIncidentReport(api.Report{Incident: api.Incident{OnlyUnreadable: true, Onset: at(11, 0, 0)}}).Summary[0].List[0]; got != "The first failure was at 11:00." {
 		t.Error(got)
 	}
 }
@@ -161,14 +174,14 @@ func TestBlindnessIsNoFailure(t *testing.T) {
 	if err := NewIncidentReport(r).Markdown(&b); err != nil {
 		t.Fatal(err)
 	}
-	if s := b.String(); strings.Contains(s, "first failure") || strings.Contains(s, "It was seen from") || !strings.Contains(s, "From 2026-05-16 11:00:00 on, too few regions could send and read test messages.") {
+	if s := b.String(); strings.Contains(s, "first failure") || strings.Contains(s, "It was seen from") || !strings.Contains(s, "From 11:00 on, too few regions could send and read test messages.") {
 		t.Error(s)
 	}
 }
 
 // TestTitleTellsWhetherItWorks: while an incident is open, and after it works again.
 func TestTitleTellsWhetherItWorks(t *testing.T) {
-	r := api.Report{Incident: api.Incident{Subject: "delivery/acme", Downtime: []api.Downtime{{Service: "mail"}}, Services: []string{"mail"}, Provider: "acme", State: "open"}}
+	r := api.Report{Incident: api.Incident{Subject: "delivery/acme", Suspicions: []api.Suspicion{{Service: "mail"}}, Services: []string{"mail"}, Provider: "acme", State: "open"}}
 	for reading, says := range map[bool]map[string]string{
 		false: {"open": "mail: email is not getting through", "recovering": "mail: email did not get through"},
 		true:  {"open": "mail: email cannot be read", "recovering": "mail: email could not be read"},

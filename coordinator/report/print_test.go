@@ -33,7 +33,7 @@ func TestBrowserPrintsTheSummaryOnOnePage(t *testing.T) {
 	in.Acknowledged = at(11, 45, 0)
 	in.Attribution = &api.Attribution{Party: gateway, IsPartial: true, Author: "ann", Reason: strings.Repeat("Why. ", 400)}
 	in.Services = append(in.Services, domain+"-outbound", domain+"-internal")
-	in.Downtime = append(in.Downtime, api.Downtime{Service: in.Services[1], From: in.Onset, To: in.Recovering, Suspects: []roster.Party{gateway, tenant}})
+	in.Suspicions = append(in.Suspicions, api.Suspicion{Service: in.Services[1], From: in.Onset, To: in.Recovering, Suspects: []roster.Party{gateway, tenant}})
 	one, _ := o.report(t, "")
 	one.Month = month
 	one.Bypass = api.Mail{Sent: 4, OnTime: 4}

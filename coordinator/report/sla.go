@@ -105,7 +105,7 @@ func formatMinutes(n int) string {
 // listUsersFigures returns the figures that name no provider.
 func (d domainAccounts) listUsersFigures() []Figure {
 	worst := findWorst(d.accounts)
-	uptime := Figure{Label: "Uptime", Value: formatUptime(worst), Note: "no downtime"}
+	uptime := Figure{Label: "Uptime", Value: formatPercent(worst), Note: "no downtime"}
 	if worst.Down > 0 {
 		uptime.Note = formatMinutes(worst.Down) + " of downtime"
 	}
@@ -183,7 +183,7 @@ func (d domainAccounts) drawColumn(from, to time.Time) Column {
 		covered := max(0, min(a.To.Sub(from), to.Sub(from))-max(0, a.From.Sub(from)))
 		monitored += covered - overlap(a.Runs, sla.ClassUnknown, from, to)
 		degraded += overlap(a.Runs, sla.ClassDegraded, from, to) + overlap(a.Runs, sla.ClassBrief, from, to)
-		down = max(down, overlap(a.Runs, sla.ClassDown, from, to))
+		down = max(down, overlap(a.Runs, sla.ClassDown, from, to)+lostIn(a.Runs, from, to))
 	}
 
 	switch {
@@ -273,9 +273,6 @@ func (d domainAccounts) listDetails() []Section {
 		details = append(details, all)
 	}
 	details = append(details, runSection(rows), mailSection(own))
-	if routes := routeSection(own); len(routes.Table.Rows) > 0 {
-		details = append(details, routes)
-	}
 	return append(details, ruleSections(rows)...)
 }
 
@@ -306,27 +303,15 @@ func minuteSection(rows []account) Section {
 	return s
 }
 
-func routeSection(rows []account) Section {
-	s := newTableSection("Minutes of each route, as each region saw it", "Email", "Route", "Region", "Up", "Degraded", "Down", "Not monitored")
-	s.Text = []string{"These minutes follow the latest test message of each route, and do not count against the SLA target. " +
-		"One route can be down while email works, and mail that an outage delayed counts as degraded here."}
-	for _, a := range rows {
-		for _, r := range a.Routes {
-			s.addRow(a.email, r.Route, r.Region, r.Up, r.Degraded, r.Down, r.Unknown)
-		}
-	}
-	return s
-}
-
 func mailSection(rows []account) Section {
 	s := newTableSection("Test messages",
-		"Email", "Sent", "On time", "Delayed", "Not accepted or bounced", "Lost", "Pending or unknown", "Sent every")
+		"Email", "Sent", "On time", "Delayed", "Not accepted or bounced", "Not arrived", "Lost", "Pending or unknown", "Set aside", "Sent every")
 	s.Notes = wording.SamplingNotes
 
 	counted := map[string]bool{} // a month has a row for each provider that the service had, and each has all canaries
 	for _, a := range rows {
 		if c := a.Count; !counted[a.email] {
-			s.addRow(a.email, c.Sent, c.Delivered, c.Late, c.Failed, c.Lost, c.Pending+c.Unknown, wording.FormatDuration(a.Interval))
+			s.addRow(a.email, c.Sent, c.OnTime, c.Delayed, c.Failed, c.Missing, c.Lost, c.Awaited+c.Unknown, c.SetAside, wording.FormatDuration(a.Interval))
 		}
 		counted[a.email] = true
 	}

@@ -7,7 +7,6 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/testing/golden"
-	"mailquorum/internal/wire"
 	"mailquorum/internal/wording"
 )
 
@@ -54,23 +53,22 @@ func TestThePublicMonthNamesNoProvider(t *testing.T) {
 
 func TestSLAOfSingleRoutes(t *testing.T) {
 	all := []api.SLA{
-		{Service: "uk", Provider: "acme", Minutes: 43200, Up: 43156, Down: 44, Promise: 99.9, Verdict: "broken", Due: "25 % of the month's fee",
-			Routes: []api.RouteMinutes{{Route: "in", Region: "eu", Up: 43000, Degraded: 20, Down: 80, Unknown: 100}}},
+		{Service: "uk", Provider: "acme", Minutes: 43200, Up: 43156, Down: 44, Promise: 99.9, Verdict: "broken", Due: "25 % of the month's fee"},
 		{Service: "new", Provider: "acme", Minutes: 1000, Up: 99, Down: 1, Unknown: 900, Promise: 99.9, Verdict: "undetermined"},
 		{Service: "unseen", Minutes: 1000, Unknown: 1000, High: 100},
 		{Service: "de", Provider: "other", Minutes: 43200, Up: 43200, Verdict: "not given",
-			Count: wire.Count{Sent: 100, Delivered: 90, Late: 4, Failed: 3, Lost: 1, Pending: 1, Unknown: 1}},
+			Count: api.Mail{Sent: 100, OnTime: 90, Delayed: 4, Failed: 3, Lost: 1, Awaited: 1, Unknown: 1}},
 	}
 	wantTexts(t, markdownOf(NewSLAReport(may, all)),
 		"| uk | 99.89 % | 44 min | none counted | Acme 99.9 % | No, missed by Acme | Acme: 25 % of the month's fee |",
-		"| new | 99 % | 1 min | none counted | Acme 99.9 % | Unclear | none |",
+		"| new | 99 % (15 h not monitored) | 1 min | none counted | Acme 99.9 % | Unclear | none |",
 		"| unseen | not measured |",
 		"| de | 100 % | none | 95.91 % | not set | - | - |")
 
-	wantTexts(t, markdownOf(NewSLAReport(may, all[:1])), "| uk | in | eu | 43000 | 20 | 80 | 100 |", "| uk | Acme | 43200 | 43156 | 0 | 44 | 0 | 0 | 0 | 0 |")
+	wantTexts(t, markdownOf(NewSLAReport(may, all[:1])), "| uk | Acme | 43200 | 43156 | 0 | 44 | 0 | 0 | 0 | 0 |")
 	wantTexts(t, markdownOf(NewSLAReport(may, all[1:2])), "15 h not monitored", "The SLA target is for the whole month")
 	wantTexts(t, markdownOf(NewSLAReport(may, all[2:3])), "Nothing was measured")
-	wantTexts(t, markdownOf(NewSLAReport(may, all[3:])), "94 of 98, 4 of them late; 2 more pending or unknown", "| de | 100 | 90 | 4 | 3 | 1 | 2 |")
+	wantTexts(t, markdownOf(NewSLAReport(may, all[3:])), "94 of 98, 4 of them late; 2 more pending or unknown", "| de | 100 | 90 | 4 | 3 | 0 | 1 | 2 | 0 |")
 
 	for percent, want := range map[float64]string{99.89999: "99.89 %", 99.99999: "99.999 %", 99.9: "99.9 %", 100: "100 %"} {
 		if got := wording.Percentage(percent); got != want {
@@ -89,7 +87,7 @@ func TestAMonthThatIsNotOverSaysSo(t *testing.T) {
 }
 
 func TestAChangeOfProviderCountsNoTestMessageTwice(t *testing.T) {
-	before := api.SLA{Service: "uk", Provider: "old", From: may.Begin, Minutes: 1000, Unknown: 600, Down: 10, Count: wire.Count{Sent: 50, Delivered: 50}}
+	before := api.SLA{Service: "uk", Provider: "old", From: may.Begin, Minutes: 1000, Unknown: 600, Down: 10, Count: api.Mail{Sent: 50, OnTime: 50}}
 	after := before
 	after.Provider, after.Unknown, after.Down = "new", 400, 0
 

@@ -139,9 +139,9 @@ func (f *Findings) keepLookup(l api.Lookup) {
 	}
 }
 
-// isOfRelapse reports whether a canary belongs to a relapse, which may be nil. The first to fail was sent
-// shortly before the confirmed downtime.
-func isOfRelapse(relapse []api.Downtime, l api.Lookup) bool {
+// isOfRelapse reports whether a canary belongs to a relapse, which may be nil. The first to fail may have
+// been sent a moment before the downtime began.
+func isOfRelapse(relapse []api.Span, l api.Lookup) bool {
 	return relapse != nil && l.Sent.After(relapse[0].From.Add(-api.Lull))
 }
 

@@ -42,6 +42,7 @@ func TestEachProviderGetsTheIDsThatItSaw(t *testing.T) {
 func TestACaseWhileTheMailIsStillHeld(t *testing.T) {
 	o := newOutage("example.com")
 	o.incident.State, o.incident.Closed, o.incident.Attribution = api.IncidentOpen, time.Time{}, nil
+	o.rows = o.rows[:40]
 	for i := range o.rows[10:] {
 		c := &o.rows[10+i]
 		c.Outcome, c.Hops, c.Latency, c.ArrivedMessageID = probes.InFlight, nil, 0, ""
@@ -53,19 +54,20 @@ func TestACaseDuringARelapseIsAboutThat(t *testing.T) {
 	o := newOutage("example.com")
 	in := &o.incident
 	in.State, in.Closed, in.Attribution = api.IncidentOpen, time.Time{}, nil
-	in.Downtime = []api.Downtime{
-		{Service: in.Services[0], From: at(11, 0, 0), To: at(11, 10, 0)},
-		{Service: in.Services[0], From: at(11, 10, 0), To: at(11, 20, 0)}, // only the suspects have changed
-		{Service: in.Services[0], From: at(11, 40, 30)},
+	for i := range o.rows {
+		if c := &o.rows[i]; c.Sent.Before(at(11, 40, 0)) && c.HasFailed { // the first interruption ends at 11:20
+			c.Latency = max(time.Second, at(11, 20, 0).Sub(c.Sent))
+			c.HasFailed = c.Latency > time.Second
+		}
 	}
 
 	text := supportCase(t, o, "")
-	wantTexts(t, text, " 11:40:30 UTC\n\nWe monitor", " 11:00:00 UTC\nFailed again: ", "<0102-30@amazonses.com>")
+	wantTexts(t, text, " 11:40:00 UTC\n\nWe monitor", " 11:00:00 UTC\nFailed again: ", "<0102-30@amazonses.com>")
 	if strings.Contains(text, "<0102-10@amazonses.com>") {
 		t.Errorf("it asks for a trace of the first interruption:\n%s", text)
 	}
 
-	in.State, in.Closed, in.Downtime[2].To = api.IncidentClosed, at(12, 5, 0), at(12, 0, 0)
+	in.State, in.Closed = api.IncidentClosed, at(12, 5, 0)
 	wantTexts(t, supportCase(t, o, ""), " 11:00:00 UTC\n\nWe monitor", "Failed again: ", "<0102-10@amazonses.com>", "<0102-30@amazonses.com>")
 }
 
@@ -105,13 +107,13 @@ func TestACaseIsAboutOneDomain(t *testing.T) {
 	wantTexts(t, htmlOf(t, page, "../"), `href="../support/delivery/mimecast/1?domain=b.example"`)
 }
 
-func TestFollowUpsServeACaseAndCountNowhere(t *testing.T) {
+func TestAnIncidentCountsItsFollowUps(t *testing.T) {
 	o := newOutage("example.com")
 	for i := range o.rows {
 		o.rows[i].Confirm = true
 	}
 	wantTexts(t, supportCase(t, o, ""), "<0102-10@amazonses.com>")
-	if r, _ := o.report(t, ""); len(r.Canaries)+len(r.Findings) > 0 {
+	if r, _ := o.report(t, ""); len(r.Canaries) != 30 || r.Incident.Mail.Delayed != 30 || !r.Canaries[0].IsFollowUp {
 		t.Errorf("%+v", r)
 	}
 }

@@ -2,6 +2,7 @@ package report
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -13,14 +14,17 @@ import (
 // UsualIntervals is how many probe intervals before the onset give the usual latency.
 const UsualIntervals = 60
 
-// Counter counts the mail of incidents. Nothing else does: the regions' votes only decide.
+// Counter works out the figures of incidents. Nothing else does: the regions' votes only decide.
 type Counter struct {
 	Roster *roster.Roster // of the incident's time
 	// Read has the contract of history.History.ReadOutcomes.
 	Read func(service string, from, to time.Time, f func(timeline.Canary)) error
+
+	// Measure returns a service's spans of [from, to) with their incidents, as timeline.Assign does.
+	Measure func(service roster.Service, from, to time.Time) ([]timeline.Span, error)
 }
 
-// CountMail returns an incident's tally, or the error of Read. uncounted lists the regions whose
+// CountMail returns an incident's tally, or the error of Read or Measure. uncounted lists the regions whose
 // newest results Read lacks. Coordinators with the same canaries get the same result.
 func (c Counter) CountMail(in api.Incident, now time.Time, uncounted []string) (api.Tally, error) {
 	in.Tally = api.Tally{
@@ -29,6 +33,13 @@ func (c Counter) CountMail(in api.Incident, now time.Time, uncounted []string) (
 		Uncounted:     uncounted,
 		Final:         !in.Closed.IsZero() && len(uncounted) == 0,
 	}
+
+	spans, err := c.measure(in, now)
+	if err != nil {
+		return api.Tally{}, err
+	}
+	in.Spans = spans
+	in.Onset = in.WithMeasuredTimes().Onset
 
 	for _, service := range in.Services {
 		before, err := c.readBefore(service, in.Onset)
@@ -46,7 +57,6 @@ func (c Counter) CountMail(in api.Incident, now time.Time, uncounted []string) (
 		in.Mail.DelayedAfter = max(in.Mail.DelayedAfter, m.DelayedAfter)
 	}
 
-	var err error
 	in.MailUntil, err = c.findTroubleEnd(in, now)
 	if err != nil {
 		return api.Tally{}, err
@@ -60,17 +70,53 @@ func (c Counter) CountMail(in api.Incident, now time.Time, uncounted []string) (
 		in.Mail = in.Mail.Add(fate, x.Latency)
 		in.MailByService[service] = in.MailByService[service].Add(fate, x.Latency)
 		in.MailByRegion[x.Region] = in.MailByRegion[x.Region].Add(fate, x.Latency)
-		if arrived := x.Sent.Add(x.Latency); fate == api.FateDelayed && arrived.After(in.LastDelayed) {
+		if arrived := x.Sent.Add(x.Waited + x.Latency); fate == api.FateDelayed && arrived.After(in.LastDelayed) {
 			in.LastDelayed = arrived
 		}
 	})
 	return in.Tally, err
 }
 
-// readBefore returns the mail that arrived shortly before an onset.
+// measure returns the spans of a delivery incident's services.
+func (c Counter) measure(in api.Incident, now time.Time) (all []api.Span, err error) {
+	for _, name := range in.Services {
+		if service, exists := c.Roster.Service(name); exists && in.IsDelivery() {
+			spans, err := c.Measure(service, in.Onset.Add(-timeline.Lead), cmp.Or(in.Closed, now))
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, timeline.SpansOf(in, name, spans, now)...)
+		}
+	}
+	return all, nil
+}
+
+// fateIn returns the fate of one of an incident's canaries. The missing mail of an uncounted region may have arrived,
+// and so is not lost.
+func fateIn(in api.Incident, service string, x timeline.Canary) api.Fate {
+	isOver := !in.Closed.IsZero() && !slices.Contains(in.Uncounted, x.Region)
+	return x.Fate(in.MailByService[service].DelayedAfter, isOver)
+}
+
+// CountWitnesses counts the canaries that were sent past the gateway while an incident's mail was in trouble.
+func (c Counter) CountWitnesses(in api.Incident) (m api.Mail, err error) {
+	for _, name := range in.Services {
+		s, _ := c.Roster.Service(name)
+		for _, route := range s.Routes {
+			if route.IsWitness() { // it is journalled under its own name
+				err = errors.Join(err, c.Read(route.Name, in.Onset, in.MailUntil, func(x timeline.Canary) {
+					m = m.Add(fateIn(in, name, x), x.Latency)
+				}))
+			}
+		}
+	}
+	return m, err
+}
+
+// readBefore returns the scheduled mail that arrived shortly before an onset.
 func (c Counter) readBefore(service string, onset time.Time) (before []timeline.Canary, err error) {
 	err = c.Read(service, onset.Add(-UsualIntervals*c.Roster.IntervalOf(service)), onset, func(x timeline.Canary) {
-		if x.Sent.Add(x.Latency).Before(onset) {
+		if x.Sent.Add(x.Latency).Before(onset) && !x.Confirm {
 			before = append(before, x)
 		}
 	})
@@ -91,17 +137,22 @@ func (c Counter) findTroubleEnd(in api.Incident, now time.Time) (end time.Time, 
 		// Some mail is always on its way, and the history learns of arrivals a little later.
 		isYoung := now.Sub(x.Sent) < in.Mail.DelayedAfter+c.Roster.IntervalOf()
 		underWay := fate == api.FateAwaited && in.State != api.IncidentOpen && isYoung
-		if fate != api.FateOnTime && !underWay && !x.Sent.Before(end) {
+		if fate != api.FateOnTime && (fate != api.FateSetAside || !in.IsDelivery() || isInSpan(in, x.Sent)) && !underWay && !x.Sent.Before(end) {
 			end = x.Sent.Add(time.Millisecond)
 		}
 	})
 	return cmp.Or(end, limit), err
 }
 
+// isInSpan reports whether some of an incident's mail was down, degraded or unknown at a time.
+func isInSpan(in api.Incident, t time.Time) bool {
+	return slices.ContainsFunc(in.Spans, func(s api.Span) bool { return !t.Before(s.From) && (s.To.IsZero() || t.Before(s.To)) })
+}
+
 func (c Counter) readFates(in api.Incident, until time.Time, f func(service string, x timeline.Canary, fate api.Fate)) error {
 	for _, service := range in.Services {
 		err := c.Read(service, in.Onset, until, func(x timeline.Canary) {
-			f(service, x, in.FateOf(service, x.Region, x.Outcome, x.Latency))
+			f(service, x, fateIn(in, service, x))
 		})
 		if err != nil {
 			return err

@@ -12,7 +12,6 @@ import (
 	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/wire"
 	"mailquorum/probes"
 )
 
@@ -72,11 +71,13 @@ func newOutage(domains ...string) *outage {
 		Notices:     []api.ProviderNotice{{Provider: "microsoft", Title: "EX1: some mail is late", Posted: at(11, 40, 0), Domains: domains}},
 	}}
 
+	o.roster.Regions = []roster.Region{{Name: "eu"}}
 	for i, domain := range domains {
 		service, route := domain+"-inbound", domain+"-from-ses"
 		o.roster.Services = append(o.roster.Services, roster.Service{
-			Name:   service,
-			Routes: []roster.Route{{Name: route, MaySuppress: true}},
+			Name:     service,
+			Interval: 2 * time.Minute,
+			Routes:   []roster.Route{{Name: route, MaySuppress: true}},
 			Path: &roster.Path{
 				Domain: domain, Direction: roster.Inbound,
 				Parties: []roster.Party{relay, {Kind: roster.DNS, Name: domain}, gateway, tenant},
@@ -88,11 +89,11 @@ func newOutage(domains ...string) *outage {
 		in := &o.incident
 		in.Services = append(in.Services, service)
 		in.Attribution.Services = in.Services
-		in.Downtime = append(in.Downtime, api.Downtime{
+		in.Suspicions = append(in.Suspicions, api.Suspicion{
 			Service: service, From: at(11, 2*i, 0), To: at(12, 0, 0), Suspects: []roster.Party{gateway}, IsDecided: true,
 		})
-		for minute := -20; minute < 60; minute += 2 {
-			o.send(domain, at(11, minute, 0), minute >= 2*i)
+		for minute := -20; minute < 70; minute += 2 {
+			o.send(domain, at(11, minute, 0), minute >= 2*i && minute < 60)
 		}
 	}
 	return o
@@ -117,17 +118,31 @@ func (o *outage) send(domain string, sent time.Time, isHeld bool) {
 		From: "monitor@sender.example", To: "test@" + domain,
 		MessageID: fmt.Sprintf("<ours-%d@sender.example>", n), ArrivedMessageID: fmt.Sprintf("<0102-%d@amazonses.com>", n),
 		Sent: sent, Accepted: sent, Seen: left.Add(time.Second), Latency: left.Sub(sent) + time.Second,
-		Outcome: probes.Delivered, Server: "192.0.2.1:587", QueueID: fmt.Sprint("0102-", n), Hops: probes.ParseHops([]byte(header)),
+		HasFailed: isHeld, Outcome: probes.Delivered, Server: "192.0.2.1:587", QueueID: fmt.Sprint("0102-", n), Hops: probes.ParseHops([]byte(header)),
 	}})
+}
+
+// measure measures each domain by itself, since they do not fail together.
+func (o *outage) measure(service roster.Service, from, to time.Time) ([]timeline.Span, error) {
+	var canaries []timeline.Canary
+	for _, c := range o.rows {
+		if c.Service == service.Name {
+			canaries = append(canaries, timeline.NewCanary(c.Region, c.Canary))
+		}
+	}
+
+	lanes := map[string][]timeline.Lane{service.Name: timeline.Summarize(canaries)}
+	spans := timeline.Measure(timeline.Input{Roster: &o.roster, Lanes: lanes, From: from, To: to, Now: at(18, 0, 0)})
+	return timeline.Assign(spans[service.Name], service, []api.Incident{o.incident}), nil
 }
 
 // report does what a coordinator does, and returns the facts and the CSV.
 func (o *outage) report(t *testing.T, domain string) (r api.Report, csv string) {
 	t.Helper()
-	counter := Counter{&o.roster, func(service string, from, to time.Time, f func(timeline.Canary)) error {
+	counter := Counter{Roster: &o.roster, Measure: o.measure, Read: func(service string, from, to time.Time, f func(timeline.Canary)) error {
 		for _, c := range o.rows {
-			if c.Service == service && !c.Confirm && !c.Sent.Before(from) && c.Sent.Before(to) {
-				f(timeline.Canary{Region: c.Region, Route: c.Route, Sent: c.Sent, Outcome: c.Outcome, Latency: c.Latency})
+			if c.Service == service && !c.Sent.Before(from) && c.Sent.Before(to) {
+				f(timeline.NewCanary(c.Region, c.Canary))
 			}
 		}
 		return nil
@@ -142,6 +157,8 @@ func (o *outage) report(t *testing.T, domain string) (r api.Report, csv string) 
 	if err != nil {
 		t.Fatal(err)
 	}
+
+	in = in.WithMeasuredTimes()
 
 	var text strings.Builder
 	table := NewCanaryTable(&text, in)
@@ -192,14 +209,14 @@ func newMonth(domain string, runs ...api.Run) []api.SLA {
 	inbound := account(roster.Inbound, "", func(api.Run) sla.State { return sla.Down })
 	inbound.Charges = []api.SLA{chargeOf(gateway), chargeOf(tenant)}
 	inbound.Interval = 2 * time.Minute
-	inbound.Count = wire.Count{Sent: 22320, Delivered: 22320}
+	inbound.Count = api.Mail{Sent: 22320, OnTime: 22320}
 	if len(runs) > 0 {
-		inbound.Count = wire.Count{Sent: 22320, Delivered: 22270, Late: 30, Failed: 14, Lost: 1, Pending: 2, Unknown: 3}
+		inbound.Count = api.Mail{Sent: 22320, OnTime: 22270, Delayed: 30, Failed: 14, Lost: 1, Awaited: 2, Unknown: 3}
 	}
 
 	internal := account(roster.Internal, "microsoft", func(api.Run) sla.State { return sla.Up })
 	internal.Interval = 16 * time.Minute
-	internal.Count = wire.Count{Sent: 2790, Delivered: 2790}
+	internal.Count = api.Mail{Sent: 2790, OnTime: 2790}
 	return []api.SLA{inbound, internal}
 }
 

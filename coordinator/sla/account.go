@@ -8,13 +8,17 @@ import (
 // State is the measured state of one minute.
 type State uint8
 
-// The states of a minute. The first four are those of package timeline.
+// The states of a minute. The first five are those of package timeline.
 const (
 	Unknown State = iota
 	Up
 	Degraded
+	Losing // degraded, and it stands for mail that was refused or never arrived
 	Down
-	Shared // down, and the provider is one of several that may be at fault
+
+	// The provider is one of several that may be at fault.
+	SharedLosing
+	Shared
 )
 
 // Span is the period [From, To).
@@ -34,7 +38,7 @@ const (
 	ClassUnknown     Class = "unknown"
 )
 
-// Run is a period whose minutes have the same class.
+// Run is a period whose minutes have the same class. A degraded one may have minutes that count as downtime.
 type Run struct {
 	Span
 	Class Class
@@ -46,7 +50,7 @@ type Account struct {
 	Minutes     int
 	Up          int
 	Degraded    int
-	Down        int // counted against the promise
+	Down        int // counted against the promise; it includes those that stand for a failing share
 	Shared      int // down, perhaps through another party
 	Brief       int // down, and not counted: too short
 	Maintenance int // announced, and left out
@@ -80,6 +84,12 @@ func ComputeAccount(r Rule, from time.Time, minutes []State, announced []Span) A
 			a.Brief++
 		case s == Shared:
 			c = ClassShared
+			a.Shared++
+		case s == Losing:
+			c = ClassDegraded
+			a.Down++
+		case s == SharedLosing:
+			c = ClassDegraded
 			a.Shared++
 		case s == Up:
 			c = ClassUp

@@ -22,7 +22,10 @@ func TestChargedTo(t *testing.T) {
 		"or its own free accounts": {timeline.Down, []roster.Party{outside, tenant}, Shared},
 		"nobody named":             {timeline.Down, nil, Shared},
 		"another named":            {timeline.Down, []roster.Party{gateway}, Up},
-		"delayed":                  {timeline.Degraded, nil, Up},
+		"delayed":                  {timeline.Degraded, nil, Degraded},
+		"delayed by another":       {timeline.Degraded, []roster.Party{gateway}, Up},
+		"a share":                  {timeline.Losing, []roster.Party{tenant}, Losing},
+		"a share, one of two":      {timeline.Losing, []roster.Party{gateway, tenant}, SharedLosing},
 		"not measured":             {timeline.Unknown, nil, Unknown},
 	} {
 		if got := ChargedTo(tenant.Name)(timeline.Span{State: x.state, Suspects: x.suspects}); got != x.want {

@@ -2,51 +2,21 @@ package sla
 
 import (
 	"slices"
-	"time"
 
 	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/roster"
 )
 
-// Minutes returns the state of each whole minute of a timeline. judge gives a span's state. A minute is down
-// if more than half of it was. It is shared if that takes shared time too, and degraded if it takes
-// degraded time. Otherwise it is up, unless more than half of it is unknown.
-func Minutes(spans []timeline.Span, judge func(timeline.Span) State) []State {
-	if len(spans) == 0 {
-		return nil
-	}
-
-	from := spans[0].From
-	out := make([]State, spans[len(spans)-1].To.Sub(from)/time.Minute)
-	var sums [Shared + 1]time.Duration
+// Minutes returns the state of each whole minute of some spans, which must begin at a full minute. judge gives a span's
+// state. A minute has the state that holds at its end, so each span gets as many as timeline.Span.Minutes says.
+func Minutes(spans []timeline.Span, judge func(timeline.Span) State) (minutes []State) {
 	for _, s := range spans {
 		state := judge(s)
-		to := s.To.Sub(from)
-		for at := s.From.Sub(from); at < to; {
-			end := min(to, at.Truncate(time.Minute)+time.Minute)
-			sums[state] += end - at
-			if end%time.Minute == 0 {
-				out[at/time.Minute] = judgeMinute(sums)
-				clear(sums[:])
-			}
-			at = end
+		for range s.Minutes() {
+			minutes = append(minutes, state)
 		}
 	}
-	return out
-}
-
-func judgeMinute(sums [Shared + 1]time.Duration) State {
-	var sum time.Duration
-	for _, state := range []State{Down, Shared, Degraded} {
-		sum += sums[state]
-		if sum > time.Minute/2 {
-			return state
-		}
-	}
-	if sums[Unknown] > time.Minute/2 {
-		return Unknown
-	}
-	return Up
+	return minutes
 }
 
 // AsMeasured judges a span as the service's users had it, whoever was at fault.
@@ -66,14 +36,16 @@ func ChargedTo(provider string) func(timeline.Span) State {
 
 	return func(s timeline.Span) State {
 		namesOnlyOthers := len(s.Suspects) > 0 && !slices.ContainsFunc(s.Suspects, isProvider)
+		isUnclear := len(s.Suspects) == 0 || slices.ContainsFunc(s.Suspects, isOther)
+
 		switch {
-		case s.State == timeline.Unknown:
-			return Unknown
-		case s.State != timeline.Down || namesOnlyOthers:
+		case namesOnlyOthers:
 			return Up
-		case len(s.Suspects) == 0 || slices.ContainsFunc(s.Suspects, isOther):
+		case isUnclear && s.State == timeline.Down:
 			return Shared
+		case isUnclear && s.State == timeline.Losing:
+			return SharedLosing
 		}
-		return Down
+		return AsMeasured(s)
 	}
 }

@@ -16,7 +16,6 @@ type Rule struct {
 	Promise     float64        // availability in percent; 0: no promise
 	Granularity time.Duration  // a period of this length is down as a whole or not at all; at least a minute
 	Shortest    time.Duration  // shorter runs of downtime are not counted
-	Share       float64        // a minute is down when more than this share of the regions that can tell fail
 	Maintenance time.Duration  // announced maintenance is left out, up to this much in a month
 	Zone        *time.Location `json:"-"` // in which the month begins and ends
 	Credits     []Credit       // the lowest availability first
@@ -56,7 +55,7 @@ type Credit struct {
 
 // PlainRule counts every minute, and promises nothing.
 func PlainRule() Rule {
-	return Rule{Granularity: time.Minute, Share: 0.5, Maintenance: 31 * 24 * time.Hour, Zone: time.UTC}
+	return Rule{Granularity: time.Minute, Maintenance: 31 * 24 * time.Hour, Zone: time.UTC}
 }
 
 // FindPreset returns the rule of that name: plain, microsoft, google or mimecast.
@@ -104,12 +103,11 @@ func FindPreset(name string) (Rule, bool) {
 // Describe explains the rule in sentences.
 func (r Rule) Describe() []string {
 	out := append(slices.Clone(r.Terms),
-		"A minute is down when an outage covers more than half of it. "+
-			"An outage must be confirmed by most regions, and lasts from the first failure to the first recovery.",
-		fmt.Sprintf("It is also down when the latest test message was refused, bounced or lost "+
-			"in more than %s %% of the regions with a result. "+
-			"It is degraded when that message was delayed or worse in as many regions, "+
-			"and not monitored when too few regions have a result.", formatNumber(100*r.Share)))
+		"Email is down while the test messages of most regions are refused or overdue, or while they cannot read the mailbox, if that lasts a minute. "+
+			"It counts from the first failed message until one arrives again. Each minute counts as it was at its end.",
+		"Email is degraded while some of it is late or fails in most regions. "+
+			"If a share of it is refused or never arrives, that share of the minutes counts as down.",
+		"A minute is not monitored if too few regions could tell, as when their own network, port or account was in trouble.")
 
 	if r.Granularity > time.Minute {
 		out = append(out, fmt.Sprintf("The month is divided into periods of %d minutes. "+
@@ -129,9 +127,9 @@ func (r Rule) Describe() []string {
 		out = append(out, "Maintenance counts like any other time.")
 	}
 
-	available := "Degraded minutes count as uptime."
+	available := "The other degraded minutes count as uptime."
 	if r.Granularity > time.Minute || r.Shortest > time.Minute {
-		available = "Degraded minutes count as uptime, and so does downtime that is not counted."
+		available = "The other degraded minutes count as uptime, and so does downtime that is not counted."
 	}
 	out = append(out, available,
 		"Minutes that were not monitored are left out of the uptime. The SLA counts as met or missed only if they cannot change that.")

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"mailquorum/coordinator/timeline"
-	"mailquorum/internal/api"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -187,18 +186,24 @@ func TestCreditsAtTheirBorders(t *testing.T) {
 func TestAnOutageOverSummerTimesEnd(t *testing.T) {
 	r := PlainRule()
 	r.Zone = zone(t, "Europe/Berlin")
-	outage := api.Incident{Subject: "delivery/acme", Services: []string{"mail"}, Downtime: []api.Downtime{
-		{Service: "mail", From: time.Date(2026, 10, 25, 0, 30, 0, 0, time.UTC), To: time.Date(2026, 10, 25, 1, 30, 0, 0, time.UTC)},   // 02:30 in summer to 02:30 in winter
-		{Service: "mail", From: time.Date(2026, 10, 31, 22, 50, 0, 0, time.UTC), To: time.Date(2026, 10, 31, 23, 20, 0, 0, time.UTC)}, // 10 minutes of October, 20 of November
-	}}
+	times := []time.Time{
+		time.Date(2026, 9, 1, 0, 0, 0, 0, time.UTC),
+		time.Date(2026, 10, 25, 0, 30, 0, 0, time.UTC), time.Date(2026, 10, 25, 1, 30, 0, 0, time.UTC), // 02:30 in summer to 02:30 in winter
+		time.Date(2026, 10, 31, 22, 50, 0, 0, time.UTC), time.Date(2026, 10, 31, 23, 20, 0, 0, time.UTC), // 10 minutes of October, 20 of November
+		time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC),
+	}
+	var spans []timeline.Span
+	for i, to := range times[1:] {
+		spans = append(spans, timeline.Span{From: times[i], To: to, State: []timeline.State{timeline.Unknown, timeline.Down}[i%2]})
+	}
+
 	for _, c := range []struct {
 		month         time.Month
 		minutes, down int
 		runs          int
 	}{{10, 31*1440 + 60, 70, 2}, {11, 30 * 1440, 20, 1}} {
 		from, to := r.Month(2026, c.month)
-		line := timeline.Build(timeline.Input{Service: "mail", From: from, To: to, Eras: []timeline.Era{{}}, Incidents: []api.Incident{outage}})
-		a := ComputeAccount(r, from, Minutes(line.Spans, AsMeasured), nil)
+		a := ComputeAccount(r, from, Minutes(timeline.Clip(spans, from, to), AsMeasured), nil)
 		down := 0
 		for _, run := range a.Runs {
 			if run.Class == ClassDown {
@@ -271,7 +276,7 @@ func TestMinutesOfSpans(t *testing.T) {
 		at = at.Add(x.seconds * time.Second)
 	}
 
-	if diff := cmp.Diff([]State{Up, Down, Up, Degraded, Unknown}, Minutes(spans, AsMeasured)); diff != "" {
+	if diff := cmp.Diff([]State{Up, Down, Up, Unknown, Up}, Minutes(spans, AsMeasured)); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}
 }
@@ -305,8 +310,8 @@ func TestWords(t *testing.T) {
 	plain := strings.Join(r.Describe(), " ")
 	r.Shortest = 5 * time.Minute
 	if low, _ := ComputeAccount(r, time.Time{}, []State{Up, Degraded, Down, Up}, nil).AvailabilityRange(); low != 100 ||
-		!strings.Contains(strings.Join(r.Describe(), " "), "Degraded minutes count as uptime, and so does downtime that is not counted.") ||
-		!strings.Contains(plain, "Degraded minutes count as uptime.") {
+		!strings.Contains(strings.Join(r.Describe(), " "), "The other degraded minutes count as uptime, and so does downtime that is not counted.") ||
+		!strings.Contains(plain, "The other degraded minutes count as uptime.") {
 		t.Errorf("available %v %%, by the words %q", low, r.Describe())
 	}
 	if _, ok := FindPreset("nobody"); ok {

@@ -8,8 +8,9 @@ import (
 // The store keeps an incident as the regions saw it, beside a person's decision.
 // Whatever shows an incident to people, or computes a figure from it, must first pass it through Log.Attribute.
 
-// Attribute narrows an incident's suspects by a person's decision.
+// Attribute narrows an incident's suspects by a person's decision, and gives it its measured start and recovery.
 func (l Log) Attribute(in api.Incident) api.Incident {
+	in = in.WithMeasuredTimes()
 	if in.Decision == nil {
 		return in
 	}

@@ -22,8 +22,9 @@ type Month struct {
 	Incidents []api.Incident
 	Remarks   []api.Remark // of kind api.Maintenance
 
-	// Read returns a service's canaries of [from, to), or more.
-	Read func(service string, from, to time.Time) ([]timeline.Lane, error)
+	// Measure returns a service's spans of [from, to), as Meter.Measure does. Read returns its canaries of that time, or more.
+	Measure func(service string, from, to time.Time) ([]timeline.Span, error)
+	Read    func(service string, from, to time.Time) ([]timeline.Lane, error)
 }
 
 // Margin returns the month with a day at each end, which covers it in every time zone.
@@ -36,19 +37,24 @@ func (m Month) Services() []roster.Service {
 	return m.Terms.Between(m.Begin, m.Begin.AddDate(0, 1, 0)).Services()
 }
 
-// Evaluate returns a service's account, or the error of Read. A service that is not charged by parties has one
+// Evaluate returns a service's account, or the error of Measure or Read. A service that is not charged by parties has one
 // for each provider that it has had. There is none if the month has not begun.
 func (m Month) Evaluate(s roster.Service) (accounts []api.SLA, err error) {
 	from, to := m.Margin()
-	e := evaluation{Month: m, service: s.Name, path: s.Path, eras: m.Terms.Between(from, to).Eras(s.Name)}
-	e.lanes, err = m.Read(s.Name, from, to)
+	e := evaluation{Month: m, service: s.Name, path: s.Path, watches: m.Terms.Between(from, to).listWatches(s.Name)}
+
+	spans, err := m.Measure(s.Name, from, to)
 	if err != nil {
+		return nil, err
+	}
+	e.spans = timeline.Assign(spans, s, m.Incidents)
+	if e.lanes, err = m.Read(s.Name, from, to); err != nil {
 		return nil, err
 	}
 
 	var providers []string
-	for _, era := range m.Terms.Between(m.Begin, m.Begin.AddDate(0, 1, 0)).Eras(s.Name) {
-		for _, provider := range liableProviders(era.Service) {
+	for _, w := range m.Terms.Between(m.Begin, m.Begin.AddDate(0, 1, 0)).listWatches(s.Name) {
+		for _, provider := range liableProviders(w.service) {
 			if !slices.Contains(providers, provider) {
 				providers = append(providers, provider)
 			}
@@ -67,7 +73,7 @@ func (m Month) Evaluate(s roster.Service) (accounts []api.SLA, err error) {
 	}
 
 	for i, a := range accounts {
-		accounts[i].FalseAlarms = m.listFalseAlarms(s, a)
+		accounts[i].FalseAlarms = m.listFalseAlarms(a)
 	}
 	return accounts, nil
 }
@@ -92,7 +98,8 @@ type evaluation struct {
 	Month
 	service string
 	path    *roster.Path // nil for a single route
-	eras    []timeline.Era
+	watches []watch
+	spans   []timeline.Span
 	lanes   []timeline.Lane
 }
 
@@ -115,32 +122,26 @@ func (e evaluation) evaluateFor(provider string, isCharge bool) api.SLA {
 		return api.SLA{}
 	}
 
-	t := timeline.Build(timeline.Input{
-		Service:   e.service,
-		From:      from,
-		To:        to,
-		Eras:      e.eras,
-		Lanes:     e.lanes,
-		Incidents: e.Incidents,
-		Share:     rule.Share,
-	})
+	spans := timeline.Clip(e.spans, from, to)
 
 	judge := sla.AsMeasured
 	if isCharge {
 		judge = sla.ChargedTo(provider)
 	}
-	minutes := sla.Minutes(t.Spans, judge)
+	minutes := sla.Minutes(spans, judge)
 	e.clearOthersMinutes(provider, from, minutes)
 
 	windows := clipSpans(e.maintenance(provider, to), e.measuredSince(provider, from, minutes))
-	out := e.buildAccount(rule, provider, t.Spans, sla.ComputeAccount(rule, from, minutes, windows))
+	account := sla.ComputeAccount(rule, from, minutes, windows)
+
+	out := e.buildAccount(rule, provider, account)
+	out.Runs = e.listRuns(spans, judge, account.Runs)
 	out.From = from
 	out.To = to
 	if isCharge {
 		out.Rule = append(out.Rule, sla.ChargeRule...)
 	} else {
-		out.Count = t.Count
-		out.Routes = t.Routes
+		out.Count = timeline.CountScheduled(e.lanes, from, to)
 	}
 	return out
 }
@@ -148,11 +149,11 @@ func (e evaluation) evaluateFor(provider string, isCharge bool) api.SLA {
 // watchedUntil returns when the service was removed, or else now.
 func (e evaluation) watchedUntil() time.Time {
 	end := e.Now
-	for _, era := range slices.Backward(e.eras) {
-		if era.Voters != nil {
+	for _, w := range slices.Backward(e.watches) {
+		if w.exists {
 			break
 		}
-		end = era.From
+		end = w.from
 	}
 	return end
 }
@@ -160,12 +161,12 @@ func (e evaluation) watchedUntil() time.Time {
 // clearOthersMinutes makes the minutes unknown in which a provider did not carry the service's mail.
 func (e evaluation) clearOthersMinutes(provider string, from time.Time, minutes []sla.State) {
 	end := len(minutes)
-	for i, era := range slices.Backward(e.eras) {
-		begin := min(max(0, int(era.From.Sub(from)/time.Minute)), end)
+	for i, w := range slices.Backward(e.watches) {
+		begin := min(max(0, int(w.from.Sub(from)/time.Minute)), end)
 		if i == 0 {
 			begin = 0
 		}
-		if provider != "" && !slices.Contains(liableProviders(era.Service), provider) {
+		if provider != "" && !slices.Contains(liableProviders(w.service), provider) {
 			clear(minutes[begin:end])
 		}
 		end = begin
@@ -212,15 +213,13 @@ func (e evaluation) maintenance(provider string, until time.Time) []sla.Span {
 	return spans
 }
 
-// buildAccount words an account, and links its periods to incidents.
-func (e evaluation) buildAccount(rule sla.Rule, provider string, spans []timeline.Span, a sla.Account) api.SLA {
+// buildAccount words an account.
+func (e evaluation) buildAccount(rule sla.Rule, provider string, a sla.Account) api.SLA {
 	verdict, due := rule.EvaluatePromise(a)
 	out := api.SLA{
 		Domain:      e.service,
 		Service:     e.service,
 		Provider:    provider,
-		Runs:        []api.Run{},
-		Routes:      []api.RouteMinutes{},
 		Minutes:     a.Minutes,
 		Up:          a.Up,
 		Degraded:    a.Degraded,
@@ -239,33 +238,48 @@ func (e evaluation) buildAccount(rule sla.Rule, provider string, spans []timelin
 		out.Direction = e.path.Direction
 	}
 	out.Low, out.High = a.AvailabilityRange()
-	for _, era := range e.eras {
-		if era.Voters != nil {
-			out.Interval = max(out.Interval, cmp.Or(era.Service.Interval, era.Interval))
-		}
-	}
-
-	for _, r := range a.Runs[:min(len(a.Runs), maxRuns)] {
-		run := api.Run{From: r.From, To: r.To, State: string(r.Class)}
-		first, _ := slices.BinarySearchFunc(spans, r.From, func(s timeline.Span, t time.Time) int {
-			return s.To.Compare(t.Add(time.Nanosecond))
-		})
-		for _, s := range spans[first:] {
-			if !s.From.Before(r.To) || r.Class == sla.ClassMaintenance || r.Class == sla.ClassUnknown {
-				break
-			}
-			run.Incident = cmp.Or(run.Incident, s.Incident)
-			run.Inferred = run.Inferred || s.Inferred
-			run.Suspects = append(run.Suspects, s.Suspects...)
-		}
-
-		run.Suspects = slices.DeleteFunc(run.Suspects, func(p roster.Party) bool { return p.Kind == roster.DNS && p.Name != out.Domain })
-		slices.SortFunc(run.Suspects, roster.Party.Compare)
-		run.Suspects = slices.Compact(run.Suspects)
-		run.Decided = e.findDecided(run)
-		out.Runs = append(out.Runs, run)
+	for _, w := range e.watches {
+		out.Interval = max(out.Interval, w.service.Interval)
 	}
 	return out
+}
+
+// listRuns links an account's periods to their incidents. It divides a period in which one incident follows another.
+func (e evaluation) listRuns(spans []timeline.Span, judge func(timeline.Span) sla.State, periods []sla.Run) []api.Run {
+	runs := []api.Run{}
+	for _, r := range periods[:min(len(periods), maxRuns)] {
+		runs = append(runs, api.Run{From: r.From, To: r.To, State: string(r.Class)})
+
+		for _, s := range timeline.Clip(spans, r.From, r.To) {
+			if s.Minutes() == 0 || r.Class == sla.ClassMaintenance {
+				continue
+			}
+
+			last := &runs[len(runs)-1]
+			if start := s.From.Truncate(time.Minute).In(r.From.Location()); s.Incident != last.Incident && start.After(last.From) {
+				last.To = start
+				runs = append(runs, api.Run{From: start, To: r.To, State: string(r.Class)})
+			}
+			addToRun(&runs[len(runs)-1], s, judge(s))
+		}
+	}
+
+	for i := range runs {
+		slices.SortFunc(runs[i].Suspects, roster.Party.Compare)
+		runs[i].Suspects = slices.Compact(runs[i].Suspects)
+		runs[i].Decided = e.findDecided(runs[i])
+	}
+	return runs
+}
+
+func addToRun(run *api.Run, s timeline.Span, state sla.State) {
+	run.Incident = s.Incident
+	run.Inferred = run.Inferred || s.IsInferred
+	run.Unreadable = run.Unreadable || s.IsUnreadable
+	run.Suspects = append(run.Suspects, s.Suspects...)
+	if state == sla.Losing && run.State == string(sla.ClassDegraded) {
+		run.Down += s.Minutes()
+	}
 }
 
 // findDecided returns the suspect of a run that a person has named, or the zero Party. An inferred run has that of the
@@ -276,7 +290,7 @@ func (e evaluation) findDecided(run api.Run) roster.Party {
 		return roster.Party{}
 	}
 
-	for _, d := range e.Incidents[i].Downtime {
+	for _, d := range e.Incidents[i].Suspicions {
 		isBehindRun := (d.Service == e.service || run.Inferred) && d.From.Before(run.To) && cmp.Or(d.To, e.Now).After(run.From)
 		if isBehindRun && d.IsDecided && slices.Contains(run.Suspects, d.Suspects[0]) {
 			return d.Suspects[0]

@@ -17,10 +17,13 @@ var (
 	monthStart = time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC)
 	acme       = roster.Party{Kind: roster.Gateway, Name: "acme"}
 	outsider   = roster.Party{Kind: roster.Outside, Name: "free"}
+
+	delivered = timeline.Result{Outcome: probes.Delivered}
+	lost      = timeline.Result{Outcome: probes.Lost, HasFailed: true}
 )
 
 // evaluateTenMinutes returns the account of a service each of whose routes has one outcome for ten minutes.
-func evaluateTenMinutes(t *testing.T, s roster.Service, incidents []api.Incident, outcomes ...probes.Outcome) api.SLA {
+func evaluateTenMinutes(t *testing.T, s roster.Service, incidents []api.Incident, outcomes ...timeline.Result) api.SLA {
 	t.Helper()
 	a := evaluateUnder(t, Log{termsOf(monthStart, s)}, incidents, outcomes...)
 	if len(a) != 1 {
@@ -35,25 +38,30 @@ func termsOf(from time.Time, services ...roster.Service) Terms {
 	return Terms{From: from, Roster: &roster.Roster{Regions: []roster.Region{{Name: "eu"}}, Services: services}, Rules: map[string]sla.Rule{acme.Name: rule}}
 }
 
-func evaluateUnder(t *testing.T, terms Log, incidents []api.Incident, outcomes ...probes.Outcome) []api.SLA {
+func evaluateUnder(t *testing.T, terms Log, incidents []api.Incident, outcomes ...timeline.Result) []api.SLA {
 	t.Helper()
 	var canaries []timeline.Canary
 	for minute := range 10 {
 		for route, o := range outcomes {
 			sent := monthStart.Add(time.Duration(minute) * time.Minute)
-			canaries = append(canaries, timeline.Canary{Region: "eu", Route: string(rune('a' + route)), Sent: sent, Outcome: o})
+			canaries = append(canaries, timeline.Canary{Region: "eu", Route: string(rune('a' + route)), Sent: sent, Result: o})
 		}
 	}
 
-	m := Month{Begin: monthStart, Now: monthStart.Add(10 * time.Minute), Terms: terms, Incidents: incidents,
-		Read: func(string, time.Time, time.Time) ([]timeline.Lane, error) {
-			return timeline.Summarize(canaries, 0), nil
-		}}
+	m := monthOf(terms, monthStart.Add(10*time.Minute), canaries)
+	m.Incidents = incidents
 	accounts, err := m.Evaluate(m.Services()[0])
 	if err != nil {
 		t.Fatal(err)
 	}
 	return accounts
+}
+
+// monthOf returns the month in which one service has had these canaries.
+func monthOf(terms Log, now time.Time, canaries []timeline.Canary) Month {
+	read := func(string, time.Time, time.Time) ([]timeline.Lane, error) { return timeline.Summarize(canaries), nil }
+	meter := Meter{Terms: terms, Now: now, Read: read}
+	return Month{Begin: monthStart, Now: now, Terms: terms, Measure: meter.Measure, Read: read}
 }
 
 // inboundThrough returns a service whose mail crosses these parties.
@@ -62,23 +70,20 @@ func inboundThrough(parties ...roster.Party) roster.Service {
 	for i := range parties {
 		route.Crosses = append(route.Crosses, i)
 	}
-	return roster.Service{Name: "in", Path: &roster.Path{Direction: roster.Inbound, Parties: parties, Routes: []roster.PathRoute{route}}}
+	return roster.Service{Name: "in", Interval: time.Minute, Path: &roster.Path{Direction: roster.Inbound, Parties: parties, Routes: []roster.PathRoute{route}}}
 }
 
 func TestAnOutsideProviderCostsNoMinute(t *testing.T) {
 	s := inboundThrough(outsider, acme)
-	ticket := []api.Incident{{Subject: api.NewSubject(api.SubjectRoute, "acme"), Services: []string{"in"}, Onset: monthStart, Suspects: []roster.Party{outsider}}}
+	setAside := timeline.Result{Outcome: probes.Failed, SetAside: probes.ExcuseOutside}
 
-	if a := evaluateTenMinutes(t, s, nil, probes.Late, probes.Delivered); a.Up != 10 {
-		t.Errorf("one of two delivers late: %d minutes are up", a.Up)
+	if a := evaluateTenMinutes(t, s, nil, lost, delivered); a.Up != 10 {
+		t.Errorf("one of two loses its mail: %d minutes are up", a.Up)
 	}
-	if a := evaluateTenMinutes(t, s, nil, probes.Failed); a.Unknown != 10 {
-		t.Errorf("the only one accepts no mail: %d minutes are unknown", a.Unknown)
+	if a := evaluateTenMinutes(t, s, nil, setAside); a.Unknown != 10 || a.Count != (api.Mail{SetAside: 10}) {
+		t.Errorf("the only one accepts no mail: %d minutes are unknown, and the count is %+v", a.Unknown, a.Count)
 	}
-	if a := evaluateTenMinutes(t, s, ticket, probes.Lost); a.Unknown != 10 {
-		t.Errorf("the only one loses mail, and a ticket names it: %d minutes are unknown", a.Unknown)
-	}
-	if a := evaluateTenMinutes(t, s, nil, probes.Lost); a.Down != 9 || a.Charges[0].Shared != 9 || a.Charges[0].Due != "" {
+	if a := evaluateTenMinutes(t, s, nil, lost); a.Down != 10 || a.Charges[0].Shared != 10 || a.Charges[0].Due != "" {
 		t.Errorf("mail is lost, and nobody is named: %+v", a)
 	}
 }
@@ -88,11 +93,11 @@ func TestTheGatewayOfARemovedDomainPaysNotForOthers(t *testing.T) {
 	tenant := roster.Party{Kind: roster.Mailbox, Name: "tenant"}
 	incidents := []api.Incident{{
 		Subject: "delivery/acme", Services: []string{"in"}, Onset: monthStart,
-		Downtime: []api.Downtime{{Service: "in", From: monthStart, Suspects: []roster.Party{tenant}}},
+		Suspicions: []api.Suspicion{{Service: "in", From: monthStart, Suspects: []roster.Party{tenant}}},
 	}}
 
 	terms := Log{termsOf(monthStart, inboundThrough(outsider, acme, tenant)), termsOf(monthStart.Add(8 * time.Minute))}
-	a := evaluateUnder(t, terms, incidents, probes.Lost)[0]
+	a := evaluateUnder(t, terms, incidents, lost)[0]
 	if a.Minutes != 8 || len(a.Charges) != 2 || a.Charges[0].Up != 8 || a.Charges[0].Due != "" || a.Charges[1].Provider != tenant.Name || a.Charges[1].Down != 8 {
 		t.Errorf("%+v", a)
 	}
@@ -104,19 +109,19 @@ func TestAMinuteIsJudgedByTheConfigurationOfItsTime(t *testing.T) {
 		{Services: []string{"in"}, From: monthStart, Until: monthStart.Add(2 * time.Minute)},
 		{Services: []string{"in"}, From: monthStart.Add(7 * time.Minute), Until: monthStart.Add(time.Hour)},
 	}
-	want := evaluateUnder(t, Log{first}, nil, probes.Delivered)
+	want := evaluateUnder(t, Log{first}, nil, delivered)
 
 	// Next month the file has another gateway, more regions, a weaker promise, and no window.
 	later := termsOf(monthStart.AddDate(0, 1, 3), inboundThrough(outsider, roster.Party{Kind: roster.Gateway, Name: "other"}))
 	later.Roster.Regions = []roster.Region{{Name: "eu"}, {Name: "us"}, {Name: "ap"}}
 	later.Rules[acme.Name], _ = sla.FindPreset("google")
-	if diff := cmp.Diff(want, evaluateUnder(t, Log{first, later}, nil, probes.Delivered)); diff != "" || want[0].Up != 5 {
+	if diff := cmp.Diff(want, evaluateUnder(t, Log{first, later}, nil, delivered)); diff != "" || want[0].Up != 5 {
 		t.Errorf("%d minutes were up; -then +later:\n%s", want[0].Up, diff)
 	}
 
 	// The same edit after six minutes cancels the second window. Two regions of three have measured nothing since.
 	later.From = monthStart.Add(6 * time.Minute)
-	a := evaluateUnder(t, Log{first, later}, nil, probes.Delivered)[0]
+	a := evaluateUnder(t, Log{first, later}, nil, delivered)[0]
 	if a.Maintenance != 2 || a.Up != 4 || a.Unknown != 4 || len(a.Charges) != 2 || a.Charges[0].Unknown != 4 || a.Charges[1].Up != 0 {
 		t.Errorf("%+v", a)
 	}
@@ -128,17 +133,15 @@ func TestAWindowBeforeTheFirstCanaryChangesNothing(t *testing.T) {
 	evaluate := func(hasEarlierMail bool, windows ...api.Remark) api.SLA {
 		var canaries []timeline.Canary
 		if hasEarlierMail {
-			canaries = []timeline.Canary{{Region: "eu", Route: "a", Sent: monthStart.Add(-time.Hour), Outcome: probes.Delivered}}
+			canaries = []timeline.Canary{{Region: "eu", Route: "a", Sent: monthStart.Add(-time.Hour), Result: delivered}}
 		}
 		for minute := range 60 {
 			sent := began.Add(time.Duration(minute) * time.Minute)
-			canaries = append(canaries, timeline.Canary{Region: "eu", Route: "a", Sent: sent, Outcome: probes.Delivered})
+			canaries = append(canaries, timeline.Canary{Region: "eu", Route: "a", Sent: sent, Result: delivered})
 		}
 
-		read := func(string, time.Time, time.Time) ([]timeline.Lane, error) {
-			return timeline.Summarize(canaries, 0), nil
-		}
-		m := Month{Begin: monthStart, Now: began.Add(time.Hour), Terms: terms, Remarks: windows, Read: read}
+		m := monthOf(terms, began.Add(time.Hour), canaries)
+		m.Remarks = windows
 		accounts, err := m.Evaluate(m.Services()[0])
 		if err != nil {
 			t.Fatal(err)

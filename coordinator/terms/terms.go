@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"mailquorum/coordinator/sla"
-	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 )
@@ -113,26 +112,20 @@ func (l Log) ruleAt(provider string, t time.Time) sla.Rule {
 	return sla.PlainRule()
 }
 
-// Eras returns how a service was watched under each of the terms.
-func (l Log) Eras(service string) (eras []timeline.Era) {
+// listWatches returns how a service was monitored under each of the terms.
+func (l Log) listWatches(service string) (all []watch) {
 	for _, t := range l {
-		s, _ := t.Roster.Service(service)
-		era := timeline.Era{From: t.From, Service: s, Interval: t.Roster.PeriodOf(service)}
-		for _, g := range t.Roster.VotingRegions(service) {
-			era.Voters = append(era.Voters, g.Name)
-		}
-
-		for _, other := range t.Roster.Services {
-			if s.Path == nil || other.Name == service || other.Path == nil {
-				continue
-			}
-			if other.Provider == s.Provider && other.Path.Direction == s.Path.Direction {
-				era.Peers = append(era.Peers, other.Name)
-			}
-		}
-		eras = append(eras, era)
+		s, exists := t.Roster.Service(service)
+		all = append(all, watch{t.From, s, exists})
 	}
-	return eras
+	return all
+}
+
+// watch is how a service was monitored from some time on.
+type watch struct {
+	from    time.Time
+	service roster.Service
+	exists  bool
 }
 
 // Maintenance returns a service's windows, without those of other providers on its path. An edit that

@@ -9,41 +9,90 @@ import (
 	"mailquorum/probes"
 )
 
-// Canary is as much of a canary as the books need.
+// Canary is as much of a canary as any figure needs. Its fields are those of probes.Canary.
 type Canary struct {
 	Region, Route string
+	Mailbox       string // "": the first
 	Sent          time.Time
-	Outcome       probes.Outcome
-	Latency       time.Duration // 0 unless it has arrived
-	Confirm       bool          // sent on suspicion
+	Waited        time.Duration // from Sent until its last attempt began
+	Latency       time.Duration // 0 unless it has arrived, or is a look
+	Result
 }
 
-// Lane is the canaries of one route and region, in short.
+// Result is what became of a canary, and how its region has judged that.
+type Result struct {
+	_         struct{} `cbor:",toarray"`
+	Outcome   probes.Outcome
+	Confirm   bool
+	IsLook    bool
+	HasFailed bool
+	SetAside  probes.Excuse
+}
+
+// NewCanary returns the part of a region's canary that figures need, with times in whole milliseconds.
+func NewCanary(region string, c probes.Canary) Canary {
+	short := Canary{
+		Region:  region,
+		Route:   c.Route,
+		Mailbox: c.Mailbox,
+		Sent:    c.Sent.Truncate(time.Millisecond).UTC(),
+		Waited:  c.AttemptStart().Sub(c.Sent).Truncate(time.Millisecond),
+		Result:  Result{Outcome: c.Outcome, Confirm: c.Confirm, IsLook: c.IsLook, HasFailed: c.HasFailed, SetAside: c.SetAside},
+	}
+	if c.Outcome.HasArrived() || c.IsLook {
+		short.Latency = c.Latency.Truncate(time.Millisecond)
+	}
+	return short
+}
+
+// isTimely reports whether the mail has arrived in its usual time.
+func (r Result) isTimely() bool { return r.Outcome.HasArrived() && !r.HasFailed && r.SetAside == "" }
+
+// Fate returns what became of the canary as people see it. Mail that took longer than delayedAfter is delayed, even if
+// it was not overdue. With isOver, mail that is still missing is lost.
+func (c Canary) Fate(delayedAfter time.Duration, isOver bool) api.Fate {
+	switch o := c.Outcome; {
+	case c.SetAside != "" && !c.HasFailed:
+		return api.FateSetAside
+	case o.HasArrived() && (c.HasFailed || o == probes.Late || c.Latency > delayedAfter):
+		return api.FateDelayed
+	case o.HasArrived():
+		return api.FateOnTime
+	case o.Open():
+		return api.FateAwaited
+	case o == probes.Lost && isOver:
+		return api.FateLost
+	case o == probes.Lost, o == probes.Unknown && c.HasFailed:
+		return api.FateMissing
+	case o == probes.Unknown:
+		return api.FateUnknown
+	}
+	return api.FateFailed
+}
+
+// Lane is the canaries of one region on one route to one mailbox, in short.
 type Lane struct {
-	_             struct{} `cbor:",toarray"`
-	Region, Route string
-	Runs          []Run // oldest first
+	_                      struct{} `cbor:",toarray"`
+	Region, Route, Mailbox string
+	Runs                   []Run
 }
 
 // Run is canaries that followed each other at even distances, and fared alike. Times are in milliseconds.
 type Run struct {
 	_           struct{} `cbor:",toarray"`
-	First, Last int64    // when they were sent, since 1970
-	N           int64    // 0: one follow-up canary, which shows a state but is not counted
-	Outcome     probes.Outcome
-	Latency     int64 // of the first
+	First, Last int64    // when their attempts began, since 1970
+	N           int64
+	Latency     int64 // 0 for mail that arrived in its usual time
+	Result      Result
 }
 
-// gap returns the mean distance between the run's canaries, or 0 for one.
-func (r Run) gap() int64 { return (r.Last - r.First) / max(1, r.N-1) }
+// sent returns when the run's nth canary was sent, counted from 0.
+func (r Run) sent(n int64) int64 { return r.First + n*(r.Last-r.First)/max(1, r.N-1) }
 
-// isContinuedAt reports whether a canary sent at t keeps the run's distances even, to within a tenth.
+// isContinuedAt reports whether a canary sent at t keeps the run's distances even, to within a second.
 func (r Run) isContinuedAt(t int64) bool {
-	gap := t - r.Last
-	if r.N == 1 {
-		return gap > 0
-	}
-	return r.N > 1 && 10*max(gap-r.gap(), r.gap()-gap) <= r.gap()
+	offset := t - r.sent(r.N)
+	return t > r.Last && (r.N == 1 || max(offset, -offset) <= 1000)
 }
 
 // countBefore returns how many of the run's canaries were sent before t.
@@ -57,53 +106,47 @@ func (r Run) countBefore(t int64) int64 {
 	return 1 + (t-1-r.First)*(r.N-1)/(r.Last-r.First)
 }
 
-// Summarize returns the lanes of some canaries, which must be sorted by sending time. A healthy day takes
-// a few runs. It keeps each latency that could count as a delay: those above negligible, and above three
-// times the lane's lower quartile.
-func Summarize(canaries []Canary, negligible time.Duration) []Lane {
-	byLane := map[[2]string][]Canary{}
+// Summarize returns the lanes of some canaries, which must be sorted by sending time. They keep all that Measure
+// needs. The scheduled canaries of a healthy day take one run in each lane.
+func Summarize(canaries []Canary) (lanes []Lane) {
+	type schedule struct {
+		lane    int
+		confirm bool
+	}
+	byName := map[[3]string]int{}
+	newest := map[schedule]int{} // the index of its run
+
 	for _, c := range canaries {
-		key := [2]string{c.Route, c.Region}
-		byLane[key] = append(byLane[key], c)
+		name := [3]string{c.Route, c.Region, c.Mailbox}
+		if _, exists := byName[name]; !exists {
+			byName[name] = len(lanes)
+			lanes = append(lanes, Lane{Region: c.Region, Route: c.Route, Mailbox: c.Mailbox})
+		}
+		l := &lanes[byName[name]]
+
+		sent := c.Sent.Add(c.Waited).UnixMilli()
+		next := Run{First: sent, Last: sent, N: 1, Result: c.Result}
+		if !c.isTimely() {
+			next.Latency = c.Latency.Milliseconds()
+		}
+
+		key := schedule{byName[name], c.Confirm}
+		i, exists := newest[key]
+		if exists && l.Runs[i].Result == next.Result && l.Runs[i].Latency == next.Latency && l.Runs[i].isContinuedAt(sent) {
+			l.Runs[i].Last = sent
+			l.Runs[i].N++
+			continue
+		}
+		newest[key] = len(l.Runs)
+		l.Runs = append(l.Runs, next)
 	}
 
-	var lanes []Lane
-	for key, own := range byLane {
-		timely := max(negligible, 3*quantile(own, 4))
-		lanes = append(lanes, Lane{Route: key[0], Region: key[1], Runs: findRuns(own, timely)})
-	}
 	slices.SortFunc(lanes, compareLanes)
 	return lanes
 }
 
 func compareLanes(a, b Lane) int {
-	return cmp.Or(cmp.Compare(a.Route, b.Route), cmp.Compare(a.Region, b.Region))
-}
-
-func findRuns(canaries []Canary, timely time.Duration) (runs []Run) {
-	for _, c := range canaries {
-		sent := c.Sent.UnixMilli()
-		next := Run{First: sent, Last: sent, N: 1, Outcome: c.Outcome, Latency: c.Latency.Milliseconds()}
-		last := &Run{}
-		if len(runs) > 0 {
-			last = &runs[len(runs)-1]
-		}
-
-		isTimely := max(last.Latency, next.Latency) <= timely.Milliseconds()
-		isAlike := len(runs) > 0 && last.Outcome == c.Outcome && isTimely
-		switch {
-		case c.Confirm && (isAlike || c.Outcome.Open()):
-		case c.Confirm:
-			next.N = 0
-			runs = append(runs, next)
-		case isAlike && last.isContinuedAt(sent):
-			last.Last = next.Last
-			last.N++
-		default:
-			runs = append(runs, next)
-		}
-	}
-	return runs
+	return cmp.Or(cmp.Compare(a.Route, b.Route), cmp.Compare(a.Region, b.Region), cmp.Compare(a.Mailbox, b.Mailbox))
 }
 
 // Join appends later lanes to earlier ones, and returns the result.
@@ -111,24 +154,46 @@ func Join(earlier, later []Lane) []Lane {
 	for _, l := range later {
 		i, found := slices.BinarySearchFunc(earlier, l, compareLanes)
 		if !found {
-			earlier = slices.Insert(earlier, i, Lane{Region: l.Region, Route: l.Route})
+			earlier = slices.Insert(earlier, i, Lane{Region: l.Region, Route: l.Route, Mailbox: l.Mailbox})
 		}
 		earlier[i].Runs = append(earlier[i].Runs, l.Runs...)
 	}
 	return earlier
 }
 
+// CountScheduled counts the scheduled canaries that were sent in [from, to). Follow-ups are sent because something has
+// failed, so they would skew every percentage.
+func CountScheduled(lanes []Lane, from, to time.Time) (mail api.Mail) {
+	for _, l := range lanes {
+		for _, r := range l.Runs {
+			n := r.countBefore(to.UnixMilli()) - r.countBefore(from.UnixMilli())
+			if n > 0 && !r.Result.Confirm && !r.Result.IsLook {
+				c := Canary{Result: r.Result, Latency: time.Duration(r.Latency) * time.Millisecond}
+				mail = mail.AddSeveral(int(n), c.Fate(0, true), c.Latency)
+			}
+		}
+	}
+	return mail
+}
+
 // Usual returns how long mail usually takes: the median of the slowest route's canaries that met their
 // deadline. It returns 0 if there are none.
 func Usual(canaries []Canary) (usual time.Duration) {
-	byRoute := map[string][]Canary{}
+	byRoute := map[string][]time.Duration{}
 	for _, c := range canaries {
-		byRoute[c.Route] = append(byRoute[c.Route], c)
+		if c.showsUsual() {
+			byRoute[c.Route] = append(byRoute[c.Route], max(c.Latency, time.Millisecond))
+		}
 	}
-	for _, own := range byRoute {
-		usual = max(usual, quantile(own, 2))
+	for _, latencies := range byRoute {
+		slices.Sort(latencies)
+		usual = max(usual, latencies[(len(latencies)-1)/2])
 	}
 	return usual
+}
+
+func (c Canary) showsUsual() bool {
+	return c.Outcome.HasArrived() && c.Outcome != probes.Late && c.SetAside == ""
 }
 
 // usualCanaries is how many arrivals it takes to tell people what is usual.
@@ -138,7 +203,7 @@ const usualCanaries = 10
 func ShowsUsual(canaries []Canary) bool {
 	n := 0
 	for _, c := range canaries {
-		if c.Outcome.HasArrived() && c.Outcome != probes.Late {
+		if c.showsUsual() {
 			n++
 		}
 	}
@@ -153,20 +218,4 @@ func (c Canary) IsInTrouble(service string, incidents []api.Incident) bool {
 		isDuring := !c.Sent.Before(in.Onset) && (end.IsZero() || c.Sent.Before(end))
 		return isDuring && in.IsDelivery() && slices.Contains(in.Services, service)
 	})
-}
-
-// quantile returns the latency below which one nth of the canaries lie that met their deadline, or 0.
-func quantile(canaries []Canary, n int) time.Duration {
-	var latencies []time.Duration
-	for _, c := range canaries {
-		if c.Outcome.HasArrived() && c.Outcome != probes.Late {
-			latencies = append(latencies, max(c.Latency, time.Millisecond))
-		}
-	}
-	if latencies == nil {
-		return 0
-	}
-
-	slices.Sort(latencies)
-	return latencies[(len(latencies)-1)/n]
 }

@@ -1,20 +1,25 @@
-// Package timeline turns a service's canaries and incidents into spans and counts. Day bars and SLA
-// accounts only add them up, and an incident's downtime is its spans. It is pure, so coordinators
-// with the same books give the same figures.
+// Package timeline measures downtime from the test messages alone. Incidents, day bars and SLA accounts all take
+// their figures from [Measure]. Alerts have no part in it: they rightly wait, grow patient and merge, and a report must not.
+// The package is pure, so coordinators with the same history give the same figures.
 //
-// A moment is down if an incident has recorded that. It is also down if the newest canaries have failed in
-// most regions, which covers times without a coordinator. What too few regions have measured is unknown.
+// The rules, in the order in which they decide:
+//
+//   - A region is failing from the first of two failed messages in a row until its own next arrival, and while it cannot
+//     read the mailbox. Mail is down while most regions are failing, if that lasts a minute (failing.go).
+//   - The time is unknown while too few regions can tell: they are silent, or have set their messages aside.
+//   - Mail is degraded while some of it is late or fails in most regions (share.go).
+//   - It is up as long as messages keep arriving, and unknown otherwise.
+//
+// The same rules apply to all messages of a group of like domains, which inherit the result. [Assign] then adds the
+// incidents, and whom they suspect.
 package timeline
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/wire"
-	"mailquorum/probes"
 )
 
 // State is what is known of a service's mail at some time.
@@ -25,447 +30,155 @@ const (
 	Unknown State = iota
 	Up
 	Degraded
+	Losing // degraded, and part of the time that stands for the mail that was refused or never arrived
 	Down
-	states
 )
 
 // Span is a time [From, To) with one state.
 type Span struct {
-	From, To time.Time
-	State    State
+	From, To     time.Time
+	State        State
+	IsInferred   bool // the messages of like domains show it, and the domain's own do not
+	IsUnreadable bool // it is down only because the mailbox could not be read
+
+	// Assign sets these.
 	Incident string         // the ID of the delivery incident in which it lies, or ""
-	Suspects []roster.Party // that the incident has named for it, if it is down
-	Inferred bool           // it is down because other domains of its gateway were, while it was not tried
+	Suspects []roster.Party // whom that names for it, if mail is in trouble
 }
 
-// Era is how a service was watched from some time on.
-type Era struct {
-	From     time.Time
-	Service  roster.Service
-	Voters   []string      // none: it was not watched
-	Interval time.Duration // between the canaries of one route and region; a result stands for two
-
-	// Peers are the services in whose place it is not tried, because they take turns with it.
-	Peers []string
+// Minutes returns the span's length as all reports give it: the difference of its two times as a clock without
+// seconds shows them. The lengths of adjoining spans therefore add up.
+func (s Span) Minutes() int {
+	return int(api.Span{From: s.From, To: s.To}.Length() / time.Minute)
 }
 
-// Input is all that is known of a service.
+// Input is all that Measure needs.
 type Input struct {
-	Service   string
-	From, To  time.Time
-	Eras      []Era  // at least one, oldest first; the first also holds before its time
-	Lanes     []Lane // from two intervals before From on
-	Incidents []api.Incident
+	Roster *roster.Roster    // of that time
+	Lanes  map[string][]Lane // of each service of one group of the roster, at least from Margin before From to Margin after To
 
-	// Share is the share of the regions with a result, above which their failures count. Default: half.
-	Share float64
+	From, To time.Time
+	Now      time.Time // nothing is known of later times
 }
 
-// Timeline is a service's past.
-type Timeline struct {
-	Spans  []Span             // from Input.From to Input.To, without gaps
-	Count  wire.Count         // of the scheduled canaries
-	Routes []api.RouteMinutes // by route and region
+// Margin returns how far before and after a time a message of a service can still affect its state.
+func Margin(ro *roster.Roster, service string) time.Duration {
+	return max(ro.Timing.WithDefaults().Window, 3*ro.TurnOf(service))
 }
 
-// Build returns the timeline. Its cost grows with the number of runs and incidents, not with the time.
-func Build(in Input) Timeline {
-	b := builder{Input: in, from: in.From.UnixMilli(), to: in.To.UnixMilli()}
-	b.Share = cmp.Or(b.Share, 0.5)
-	for _, incident := range in.Incidents {
-		first := len(b.marks)
-		b.addIncident(incident)
-		for i := first; i < len(b.marks) && incident.IsFalseAlarm(); i++ {
-			b.marks[i] = mark{from: b.marks[i].from, to: b.marks[i].to, kind: overruled}
-		}
+// Measure returns the spans of each service from Input.From to Input.To, without gaps. Its cost grows with the number of messages.
+func Measure(in Input) map[string][]Span {
+	byService := map[string]*mail{}
+	for service, lanes := range in.Lanes {
+		byService[service] = readMail(in, service, lanes)
 	}
 
-	t := Timeline{Routes: []api.RouteMinutes{}}
-	for i, l := range in.Lanes {
-		t.Routes = append(t.Routes, b.addLane(i, l, &t.Count))
+	var group findings
+	if len(byService) > 1 {
+		group = mergeGroup(byService).measure()
 	}
-	b.markUntested()
-	t.Spans = b.sweep()
-	return t
+
+	spans := map[string][]Span{}
+	for service, m := range byService {
+		own := m.measure()
+		own.down = own.down.without(m.findLulls(own.down, union(group.down, group.unreadable)))
+		spans[service] = paint(period{in.From.UnixMilli(), in.To.UnixMilli()}, own, group)
+	}
+	return spans
 }
 
-// builder holds times as Unix milliseconds.
-type builder struct {
-	Input
-	from, to int64
-	changes  []change
-	marks    []mark
-	delays   []api.Incident // that have delayed the service's mail
-	blindAt  []int64        // when the monitor became unable to test
-	due      []int64        // when a lane's next result was due, but may not have come
-	untested []period       // sorted; see markUntested
+// findings are the times for which some messages show each kind of trouble. They may overlap.
+type findings struct {
+	down, unreadable periods
+	blind            periods // too few regions could tell
+	degraded, losing periods
+	silent           periods // no message arrived although some were due
 }
 
-// change is the moment from which a lane has a state, or at which a mark or an era begins or ends.
-type change struct {
-	at    int64
-	lane  int // or noLane
-	state State
+func (m *mail) measure() (f findings) {
+	m.markLocalFailures()
+
+	regions := m.followRegions()
+	f.down = m.findDowntime(regions)
+	f.unreadable = m.findUnreadable(regions)
+	f.blind = m.findBlindness(regions)
+	f.silent = m.findSilence(regions.events)
+	f.degraded, f.losing = m.findShares(f.down)
+	return f
 }
 
-const noLane = -1
-
-// mark is what an incident says about a time.
-type mark struct {
-	from, to int64
-	kind     markKind
-	incident string
-	suspects []roster.Party
-}
-
-// markKind orders marks: the greatest decides.
-type markKind uint8
-
-const (
-	unmarked markKind = iota
-	inIncident
-	excused   // the monitor was blind, or an outside provider in trouble: failures and delays prove nothing
-	overruled // a person has said that the test messages show nothing about the domain
-	inferred
-	certified
-)
-
-func (b *builder) eraAt(t int64) *Era {
-	i := len(b.Eras) - 1
-	for i > 0 && b.Eras[i].From.UnixMilli() > t {
-		i--
-	}
-	return &b.Eras[i]
-}
-
-func (b *builder) addMark(kind markKind, incident string, from, to time.Time, suspects []roster.Party) {
-	m := mark{
-		from:     from.UnixMilli(),
-		to:       cmp.Or(to, b.To).UnixMilli(),
-		kind:     kind,
-		incident: incident,
-		suspects: suspects,
-	}
-	if m.from < b.to && m.to > b.from {
-		b.marks = append(b.marks, m)
-		b.changes = append(b.changes, change{at: m.from, lane: noLane}, change{at: m.to, lane: noLane})
-	}
-}
-
-func (b *builder) addIncident(in api.Incident) {
-	isOutside := slices.ContainsFunc(in.Suspects, func(p roster.Party) bool { return p.Kind == roster.Outside })
-	if in.IsDelivery() {
-		b.inferDowntime(in)
-	}
-
-	switch {
-	case !slices.Contains(in.Services, b.Service):
-	case in.IsDelivery():
-		b.addMark(inIncident, in.ID, in.Onset, in.Closed, nil)
-		for _, d := range in.DowntimeOf(b.Service) {
-			if d.IsExcused() {
-				b.addMark(overruled, in.ID, d.From, d.To, nil)
-			} else {
-				b.addMark(certified, in.ID, d.From, d.To, d.Suspects)
-			}
-		}
-		if in.MailByService[b.Service].Delayed > 0 {
-			b.delays = append(b.delays, in)
-		}
-	case isOutside || in.Subject.Kind() == api.SubjectBlind:
-		b.addMark(excused, "", in.Onset, in.Closed, nil)
-		if in.Subject.Kind() == api.SubjectBlind {
-			b.blindAt = append(b.blindAt, in.Onset.UnixMilli())
-		}
-	}
-}
-
-// inferDowntime marks the times in which two peers were down at parties of this service's path, unless
-// a canary of its own that was sent then has arrived in time.
-func (b *builder) inferDowntime(in api.Incident) {
-	era := b.eraAt(in.Onset.UnixMilli())
-	if era.Peers == nil || era.Service.Path == nil {
-		return
-	}
-
-	isForeign := func(p roster.Party) bool { return !slices.Contains(era.Service.Path.Parties, p) }
-	var shared []api.Downtime
-	for _, d := range in.Downtime {
-		if d.Suspects != nil && !d.IsExcused() && !slices.ContainsFunc(d.Suspects, isForeign) && slices.Contains(era.Peers, d.Service) {
-			d.To = cmp.Or(d.To, b.To)
-			shared = append(shared, d)
-		}
-	}
-
-	for _, d := range findOverlaps(shared) {
-		if !b.hasArrival(d.From.UnixMilli(), d.To.UnixMilli(), in.Mail.DelayedAfter) {
-			b.addMark(inferred, in.ID, d.From, d.To, d.Suspects)
-		}
-	}
-}
-
-// findOverlaps returns the times that at least two of the downtimes cover.
-func findOverlaps(all []api.Downtime) (overlaps []api.Downtime) {
-	slices.SortStableFunc(all, func(a, b api.Downtime) int { return a.From.Compare(b.From) })
-	var reach time.Time // of the earlier ones
-	for _, d := range all {
-		end := slices.MinFunc([]time.Time{reach, d.To}, time.Time.Compare)
-		reach = slices.MaxFunc([]time.Time{reach, d.To}, time.Time.Compare)
-
-		last := len(overlaps) - 1
-		switch {
-		case !end.After(d.From):
-		case last < 0 || overlaps[last].To.Before(d.From):
-			overlaps = append(overlaps, api.Downtime{From: d.From, To: end, Suspects: d.Suspects})
-		case !end.After(overlaps[last].To):
-		case slices.Equal(d.Suspects, overlaps[last].Suspects):
-			overlaps[last].To = end
-		default:
-			overlaps = append(overlaps, api.Downtime{From: overlaps[last].To, To: end, Suspects: d.Suspects})
-		}
-	}
-	return overlaps
-}
-
-// hasArrival reports whether a canary was sent in [from, to) that arrived within a latency, and before to.
-func (b *builder) hasArrival(from, to int64, within time.Duration) bool {
-	return slices.ContainsFunc(b.Lanes, func(l Lane) bool {
-		return slices.ContainsFunc(l.Runs, func(r Run) bool {
-			isTimely := r.Outcome.HasArrived() && r.Latency <= within.Milliseconds()
-			return isTimely && r.countBefore(to-within.Milliseconds()) > r.countBefore(from)
-		})
+// findLulls returns the parts of a domain's own downtime in which its group worked again. A domain that takes turns with
+// many may not be tried for hours, so its downtime goes on only if one of its messages has failed in that time.
+func (m *mail) findLulls(own, group periods) periods {
+	return own.without(group).keep(func(p period) bool {
+		followsGroup := group.contains(p.from - 1)
+		return followsGroup && !slices.ContainsFunc(m.sentIn(p), func(c message) bool { return c.HasFailed })
 	})
 }
 
-// outcomeOf returns a run's outcome, which is late if an incident has delayed it.
-func (b *builder) outcomeOf(r Run) probes.Outcome {
-	isDelayed := func(in api.Incident) bool {
-		isDuring := r.Last >= in.Onset.UnixMilli() && r.First < in.MailUntil.UnixMilli()
-		return isDuring && r.Latency > in.MailByService[b.Service].DelayedAfter.Milliseconds()
+// paint turns a domain's own findings and those of its group into spans.
+func paint(whole period, own, group findings) (spans []Span) {
+	layers := []struct { // the first that has a time decides
+		periods
+		Span
+	}{
+		{own.down, Span{State: Down}},
+		{own.unreadable, Span{State: Down, IsUnreadable: true}},
+		{group.down, Span{State: Down, IsInferred: true}},
+		{group.unreadable, Span{State: Down, IsUnreadable: true, IsInferred: true}},
+		{union(own.blind, group.blind), Span{State: Unknown}},
+		{group.losing.within(own.degraded), Span{State: Losing}},
+		{group.losing, Span{State: Losing, IsInferred: true}},
+		{own.losing.without(group.degraded), Span{State: Losing}},
+		{own.degraded, Span{State: Degraded}},
+		{group.degraded, Span{State: Degraded, IsInferred: true}},
+		{union(own.silent, group.silent), Span{State: Unknown}},
+		{periods{whole}, Span{State: Up}},
 	}
-	if r.Outcome.HasArrived() && slices.ContainsFunc(b.delays, isDelayed) {
-		return probes.Late
+
+	rest := periods{whole}
+	for _, l := range layers {
+		for _, p := range rest.within(l.periods) {
+			l.From, l.To = time.UnixMilli(p.from).UTC(), time.UnixMilli(p.to).UTC()
+			spans = append(spans, l.Span)
+		}
+		rest = rest.without(l.periods)
 	}
-	return r.Outcome
+
+	slices.SortFunc(spans, func(a, b Span) int { return a.From.Compare(b.From) })
+	return Append(nil, spans...)
 }
 
-// stateOf returns Unknown for open outcomes and for trouble with our own account. It also does for inbound
-// mail that an outside provider has not accepted, which never came near the domain.
-func stateOf(o probes.Outcome, path *roster.Path) State {
-	switch {
-	case o == probes.Late:
-		return Degraded
-	case o.HasArrived():
-		return Up
-	case o == probes.Failed && path != nil && path.Direction == roster.Inbound:
-		return Unknown
-	case o == probes.Failed || o == probes.Bounced || o == probes.Lost:
-		return Down
-	}
-	return Unknown
-}
-
-// addLane adds a lane's changes and counts its canaries. Each canary stands until the next, for two intervals at most.
-func (b *builder) addLane(lane int, l Lane, count *wire.Count) api.RouteMinutes {
-	var sums [states]int64
-	for i, r := range l.Runs {
-		outcome := b.outcomeOf(r)
-		count.Put(outcome, uint32(r.countBefore(b.to)-r.countBefore(b.from)))
-
-		next := b.to
-		if i+1 < len(l.Runs) {
-			next = min(next, l.Runs[i+1].First)
-		}
-
-		era := b.eraAt(r.First)
-		state := stateOf(outcome, era.Service.Path)
-		stands := 2 * era.Interval.Milliseconds()
-		failsAgain := i+1 < len(l.Runs) && stateOf(l.Runs[i+1].Outcome, era.Service.Path) == Down
-
-		add := func(first, last int64) {
-			end := min(last+stands, next)
-			if state != Unknown {
-				b.due = append(b.due, last+era.Interval.Milliseconds())
-			}
-			if state == Up {
-				end = min(end, b.nextBlindness(last))
-			}
-			if end <= max(first, b.from) {
-				return
-			}
-
-			// A failure stands as downtime only as far as it was seen.
-			failedUntil := end
-			if state == Down && !(end == next && failsAgain) {
-				failedUntil = last
-			}
-
-			unseen := end - max(failedUntil, first, b.from)
-			sums[state] += end - max(first, b.from) - unseen
-			sums[Degraded] += unseen
-			b.changes = append(b.changes, change{first, lane, state})
-			if failedUntil < end {
-				b.changes = append(b.changes, change{max(first, failedUntil), lane, Degraded})
-			}
-			b.changes = append(b.changes, change{end, lane, Unknown})
-		}
-
-		if r.gap() <= stands {
-			add(r.First, r.Last)
-			continue
-		}
-		for k := range r.N {
-			add(r.First+k*r.gap(), r.First+k*r.gap())
-		}
-	}
-
-	minutes := func(ms int64) int { return int((ms + 30_000) / 60_000) }
-	m := api.RouteMinutes{Route: l.Route, Region: l.Region, Down: minutes(sums[Down])}
-	m.Degraded = minutes(sums[Down]+sums[Degraded]) - m.Down
-	m.Up = minutes(sums[Down]+sums[Degraded]+sums[Up]) - m.Down - m.Degraded
-	m.Unknown = minutes(b.to-b.from) - m.Up - m.Degraded - m.Down
-	return m
-}
-
-// sweep goes through the changes, and judges the time between each two.
-func (b *builder) sweep() (spans []Span) {
-	for _, era := range b.Eras {
-		b.changes = append(b.changes, change{at: era.From.UnixMilli(), lane: noLane})
-	}
-	b.changes = append(b.changes, change{at: b.to, lane: noLane})
-	slices.SortStableFunc(b.changes, func(x, y change) int { return cmp.Compare(x.at, y.at) })
-
-	lanes := make([]State, len(b.Lanes))
-	at := b.from
-	top := b.markAt(at)
-	for _, c := range b.changes {
-		if end := min(c.at, b.to); end > at {
-			spans = appendSpan(spans, b.judge(at, end, lanes, top))
-			at = end
-		}
-
-		if c.lane == noLane {
-			top = b.markAt(at)
-		} else {
-			lanes[c.lane] = c.state
+// Append adds later spans to a list. One that continues the last extends it.
+func Append(spans []Span, later ...Span) []Span {
+	for _, s := range later {
+		if n := len(spans); n > 0 && spans[n-1].isContinuedBy(s) {
+			spans[n-1].To = s.To
+		} else if s.From.Before(s.To) {
+			spans = append(spans, s)
 		}
 	}
 	return spans
 }
 
-// markAt returns the mark that decides at t.
-func (b *builder) markAt(t int64) (top mark) {
-	for _, m := range b.marks {
-		winsTie := m.kind == top.kind && m.incident < top.incident
-		isAbove := m.kind > top.kind || winsTie
-		if m.from <= t && t < m.to && isAbove {
-			top = m
+func (s Span) isContinuedBy(next Span) bool {
+	isSameState := s.State == next.State && s.IsInferred == next.IsInferred && s.IsUnreadable == next.IsUnreadable
+	isSameCause := s.Incident == next.Incident && slices.Equal(s.Suspects, next.Suspects)
+	return s.To.Equal(next.From) && isSameState && isSameCause
+}
+
+// Clip returns the parts of some spans that lie in [from, to).
+func Clip(spans []Span, from, to time.Time) (clipped []Span) {
+	for _, s := range spans {
+		if s.From.Before(from) {
+			s.From = from
+		}
+		if s.To.After(to) {
+			s.To = to
+		}
+		if s.From.Before(s.To) {
+			clipped = append(clipped, s)
 		}
 	}
-	return top
-}
-
-func (b *builder) judge(from, to int64, lanes []State, m mark) Span {
-	s := Span{
-		From:     time.UnixMilli(from).UTC(),
-		To:       time.UnixMilli(to).UTC(),
-		State:    b.measure(b.eraAt(from), lanes),
-		Incident: m.incident,
-	}
-
-	switch {
-	case m.kind >= inferred:
-		s.State = Down
-		s.Suspects = m.suspects
-		s.Inferred = m.kind == inferred
-	case m.kind == overruled, m.kind == excused && s.State != Up:
-		s.State = Unknown
-	case s.State == Up && b.isUntested(from):
-		s.State = Unknown
-	}
-	return s
-}
-
-// measure returns the state that the voters' newest canaries show.
-func (b *builder) measure(era *Era, lanes []State) State {
-	var regions [states]int
-	for _, region := range era.Voters {
-		regions[b.regionState(region, lanes)]++
-	}
-
-	known := len(era.Voters) - regions[Unknown]
-	limit := b.Share * float64(known)
-	switch {
-	case known < roster.QuorumSize(len(era.Voters)):
-		return Unknown
-	case float64(regions[Down]) > limit:
-		return Down
-	case float64(regions[Down]+regions[Degraded]) > limit:
-		return Degraded
-	}
-	return Up
-}
-
-// regionState returns the state of a region's best route.
-func (b *builder) regionState(region string, lanes []State) (state State) {
-	for i, s := range lanes {
-		switch {
-		case s == Unknown || b.Lanes[i].Region != region:
-		case state == Unknown:
-			state = s
-		default:
-			state = min(state, s)
-		}
-	}
-	return state
-}
-
-// appendSpan adds the next span, or extends the last one.
-func appendSpan(spans []Span, s Span) []Span {
-	if len(spans) == 0 {
-		return append(spans, s)
-	}
-
-	last := &spans[len(spans)-1]
-	isAlike := last.State == s.State && last.Incident == s.Incident && last.Inferred == s.Inferred
-	if !isAlike || !slices.Equal(last.Suspects, s.Suspects) {
-		return append(spans, s)
-	}
-	last.To = s.To
-	return spans
-}
-
-// Days adds up the spans by days, from the first span on. That must begin at a midnight, UTC.
-func (t Timeline) Days() (days []api.Day) {
-	const length = 24 * time.Hour
-	for _, s := range t.Spans {
-		for start := s.From.Truncate(length); start.Before(s.To); start = start.Add(length) {
-			if len(days) == 0 || days[len(days)-1].Start.Before(start) {
-				days = append(days, api.Day{Start: start, State: api.Unknown})
-			}
-
-			begin := max(api.DurationBetween(start, s.From), 0)
-			end := min(api.DurationBetween(start, s.To), length)
-			addToDay(&days[len(days)-1], s, end-begin)
-		}
-	}
-	return days
-}
-
-func addToDay(d *api.Day, s Span, lasted time.Duration) {
-	if s.State != Unknown {
-		d.Watched += lasted
-	}
-
-	switch {
-	case s.State == Down:
-		d.Down += lasted
-		d.State = api.Down
-		d.Incident = cmp.Or(s.Incident, d.Incident)
-	case s.Incident != "" && d.State != api.Down:
-		d.State = api.Degraded
-		d.Incident = cmp.Or(d.Incident, s.Incident)
-	case s.State != Unknown && d.State == api.Unknown:
-		d.State = api.Up
-	}
+	return clipped
 }

@@ -1,173 +1,332 @@
 package timeline
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/wire"
 	"mailquorum/probes"
 )
 
-var start = time.Date(2026, 5, 1, 0, 0, 0, 0, time.UTC)
+var noon = time.Date(2026, 5, 18, 12, 0, 0, 0, time.UTC)
 
-func minute(n int) time.Time { return start.Add(time.Duration(n) * time.Minute) }
+func minute(n int) time.Time { return noon.Add(time.Duration(n) * time.Minute) }
 
-var letters = map[rune]probes.Outcome{'.': probes.Delivered, 'l': probes.Late, 'x': probes.Failed, '?': probes.Unknown}
+// A drawing has a line for each lane, and a character for each minute:
+//
+//	.  a message that arrives at once     x  one that is refused       a  one that is set aside
+//	l  one that is 90 s late              h  one that is held until the first ^ or . of its line
+//	p  like h, but the region's port was closed after it had failed    u  the mailbox cannot be read
+//
+// A line begins with its region, and may go on with /ROUTE and @DOMAIN, up to a bar.
+type drawing []string
 
-// draw returns an input in which each region sends a canary a minute. Its row has their letters, or a space for none.
-func draw(rows ...string) Input {
-	in := Input{Service: "mail", From: start, To: minute(len(rows[0])), Eras: []Era{{Interval: time.Minute}}}
-	var all []Canary
-	for i, row := range rows {
-		region := fmt.Sprint("r", i)
-		in.Eras[0].Voters = append(in.Eras[0].Voters, region)
-		for n, letter := range row {
-			if letter != ' ' {
-				all = append(all, Canary{Region: region, Route: "in", Sent: minute(n), Outcome: letters[letter], Latency: time.Second})
-			}
+func (d drawing) input() Input {
+	ro := &roster.Roster{}
+	canaries := map[string][]Canary{}
+	length := 0
+
+	for _, line := range d {
+		name, marks, _ := strings.Cut(line, "|")
+		name, domain, _ := strings.Cut(strings.TrimSpace(name), "@")
+		domain = cmp.Or(domain, "mail")
+		region, route, _ := strings.Cut(name, "/")
+		length = max(length, len(marks))
+
+		if ro.RegionIndex(region) < 0 {
+			ro.Regions = append(ro.Regions, roster.Region{Name: region})
 		}
+		if ro.ServiceIndex(domain) < 0 {
+			ro.Services = append(ro.Services, roster.Service{Name: domain, Interval: time.Minute, Slow: time.Minute})
+		}
+		canaries[domain] = append(canaries[domain], readMarks(region, route, marks)...)
 	}
-	in.Lanes = Summarize(all, 10*time.Second)
+
+	in := Input{Roster: ro, Lanes: map[string][]Lane{}, From: noon, To: minute(length), Now: minute(length)}
+	for domain, own := range canaries {
+		slices.SortStableFunc(own, func(a, b Canary) int { return a.Sent.Compare(b.Sent) })
+		in.Lanes[domain] = Summarize(own)
+	}
 	return in
 }
 
-// show returns a letter for each minute: unknown, up, degraded, down, or inferred.
-func show(in Input) (text string) {
-	for _, s := range Build(in).Spans {
-		for range s.To.Sub(s.From) / time.Minute {
-			if s.Inferred {
-				text += "i"
-			} else {
-				text += string("?.lx"[s.State])
-			}
+func readMarks(region, route, marks string) (canaries []Canary) {
+	for i, mark := range marks {
+		c := Canary{Region: region, Route: route, Sent: minute(i), Result: Result{Outcome: probes.Delivered, HasFailed: true}}
+		switch mark {
+		case '.':
+			c.HasFailed = false
+		case 'x':
+			c.Outcome = probes.Bounced
+		case 'a':
+			c.Result = Result{Outcome: probes.Failed, SetAside: probes.ExcuseNetwork}
+		case 'l':
+			c.Latency = 90 * time.Second
+		case 'h', 'p':
+			c.Latency = time.Duration(strings.IndexAny(marks[i:]+".", "^.")) * time.Minute
+			c.SetAside = map[rune]probes.Excuse{'p': probes.ExcusePort}[mark]
+		case 'u':
+			c.Outcome, c.IsLook, c.Latency = probes.Failed, true, time.Minute
+		default:
+			continue
 		}
+		canaries = append(canaries, c)
+	}
+	return canaries
+}
+
+// draw returns a character for each minute: ? unknown, . up, ~ degraded, % losing, # down, U unreadable, i down by inference.
+func draw(spans []Span) (text string) {
+	for _, s := range spans {
+		mark := string("?.~%#"[s.State])
+		if s.IsUnreadable {
+			mark = "U"
+		} else if s.IsInferred && s.State == Down {
+			mark = "i"
+		}
+		text += strings.Repeat(mark, s.Minutes())
 	}
 	return text
 }
 
-func TestCanariesAlone(t *testing.T) {
-	in := draw(
-		".xxl?.    ..",
-		"..xl?.    ..",
-		"......     x")
-	if got, want := show(in), "..ll?..???.."; got != want {
-		t.Errorf("got  %s\nwant %s", got, want)
-	}
-}
-
-func TestAnIncidentDecidesItsTime(t *testing.T) {
-	in := draw("..xxxx..xx..")
-	in.Incidents = []api.Incident{
-		{ID: "delivery/acme/1", Subject: "delivery/acme", Services: []string{"mail"}, Onset: minute(1), Closed: minute(7),
-			Downtime: []api.Downtime{{Service: "mail", From: minute(1), To: minute(5)}, {Service: "other", From: minute(0), To: minute(7)}}},
-		{Subject: "blind/acme", Services: []string{"mail"}, Onset: minute(9), Closed: minute(11)},
-	}
-	if got, want := show(in), ".xxxxl..x?.."; got != want {
-		t.Errorf("got  %s\nwant %s", got, want)
-	}
-
-	// Its coordinators have missed the end.
-	missed := in
-	missed.Lanes = draw("..xxxxx.xx..").Lanes
-	if got, want := show(missed), ".xxxxxl.x?.."; got != want {
-		t.Errorf("with later failures:\ngot  %s\nwant %s", got, want)
-	}
-
-	want := []api.Day{{Start: start, State: api.Down, Watched: 11 * time.Minute, Down: 5 * time.Minute, Incident: "delivery/acme/1"}}
-	if diff := cmp.Diff(want, Build(in).Days()); diff != "" {
-		t.Errorf("-want +got:\n%s", diff)
-	}
-}
-
-func TestDowntimeIsInferredForADomainThatWasNotTried(t *testing.T) {
-	gateway := []roster.Party{{Kind: roster.Gateway, Name: "acme"}}
-	down := func(service string, from, to int, suspects []roster.Party) api.Downtime {
-		return api.Downtime{Service: service, From: minute(from), To: minute(to), Suspects: suspects}
-	}
-	both := []api.Downtime{down("a", 2, 7, gateway), down("b", 3, 8, gateway)}
-
+func TestMeasure(t *testing.T) {
 	for name, x := range map[string]struct {
-		canaries  string
-		downtimes []api.Downtime
-		want      string
+		mail drawing
+		want string // for the domain of the first line
 	}{
-		"two others":          {".        .", both, "...iiii..."},
-		"only one":            {".        .", both[:1], ".........."},
-		"at another party":    {".        .", []api.Downtime{both[0], down("b", 3, 8, []roster.Party{{Kind: roster.Mailbox, Name: "its own"}})}, ".........."},
-		"its own has arrived": {".   .    .", both, ".........."},
+		"healthy regions take turns": {drawing{
+			"a|.  .  .  .  ",
+			"b|.. .  .  .  ",
+			"c|  .  .  .  .",
+		}, "............"},
+		"it counts from the first failure in any region until most regions have had an arrival": {drawing{
+			"a|...x  x  .  .",
+			"b|... x  x  . .",
+			"c|...  x  x  ..",
+		}, "...#######..."},
+		"held mail ends it when it arrives": {drawing{
+			"a|..hh      ^..",
+			"b|.. hh     ^..",
+			"c|..        ...",
+		}, "..########..."},
+		"single failures are not downtime": {drawing{
+			"a|..x.....",
+			"b|..x.....",
+			"c|..x.....",
+		}, "........"},
+		"a minority changes nothing": {drawing{
+			"a|..xxxxxxxxxx..",
+			"b|..............",
+			"c|..............",
+		}, ".............."},
+		"the arrivals of a minority do not end it": {drawing{
+			"a|..xxxxxxxxxx..",
+			"b|..xxxxxxxxxx..",
+			"c|..............",
+		}, "..##########.."},
+		"messages that are set aside are unknown": {drawing{
+			"a|..aaaaaa..",
+			"b|..aaaaaa..",
+			"c|..........",
+		}, "..??????.."},
+		"one failing region is not up if the others cannot tell": {drawing{
+			"a|..xxxxxx..",
+			"b|...  a  ..",
+			"c|...   a ..",
+		}, "..??????.."},
+		"hosts that are off measure nothing": {drawing{
+			"a|..          ..",
+			"b|..          ..",
+			"c|..          ..",
+		}, "..??????????.."},
+		"two hosts reboot in turn, and the third still sees the outage": {drawing{
+			"a|..hhh  h  h  h ^..",
+			"b|..ppp  a  a  a ^..",
+			"c|..pppp   a  a  ^..",
+		}, "..#############..."},
+		"if all have lapsed, the rest is unknown": {drawing{
+			"a|..ppp a  a  a  ^..",
+			"b|..ppp a  a  a  ^..",
+			"c|..ppp a  a  a  ^..",
+		}, "..####?????????..."},
+		"a refusal does not last while its regions are off": {drawing{
+			"a|..xxx            ..",
+			"b|..xxx            ..",
+			"c|..xxx..............",
+		}, "..###.....???????.."},
+		"a mailbox that cannot be read": {drawing{
+			"a|..uuuu..",
+			"b|..uuuu..",
+			"c|........",
+		}, "..UUUU.."},
+		"late mail is degraded": {drawing{
+			"a|..l l l l l l ...",
+			"b|.. l l l l l l...",
+			"c|..l l l l l l ...",
+		}, "..~~~~~~~~~~....."},
+		"a share counts in proportion": {drawing{
+			"a|..x..x..x..x..x....",
+		}, "..~~%~~%~~%~~%?...."},
+		"one route's trouble is not the domain's": {drawing{
+			"a/o|..xx xx xx xx..",
+			"a/s|..  .  .  .  ..",
+		}, "..??.??.??.??.."},
+		"a domain inherits its group's downtime": {drawing{
+			"a@0|.                   ",
+			"a@1|. x               . ",
+			"a@2| . x        .       ",
+			"a@3|    x x      .      ",
+			"a@4|     x x      .     ",
+			"a@5|        xxxx   ...  ",
+		}, ".?iiiiiiiiii????????"},
+		"but not that of one other domain": {drawing{
+			"a@0|.  .  .  .  .",
+			"a@1|.xx xx xx xx.",
+		}, ".??.??.??.??."},
 	} {
-		in := draw(x.canaries)
-		in.Eras[0].Interval = 10 * time.Minute
-		in.Eras[0].Peers = []string{"a", "b"}
-		in.Eras[0].Service.Path = &roster.Path{Parties: gateway}
-		in.Incidents = []api.Incident{{Subject: "delivery/acme", Services: []string{"a", "b"}, Onset: minute(2), Closed: minute(9), Downtime: x.downtimes}}
-		in.Incidents[0].Mail.DelayedAfter = 10 * time.Second
-
-		if got := show(in); got != x.want {
-			t.Errorf("%s:\ngot  %s\nwant %s", name, got, x.want)
+		in := x.mail.input()
+		if got := draw(Measure(in)[in.Roster.Services[0].Name]); got != x.want {
+			t.Errorf("%s:\n%s\ngot  %s\nwant %s", name, strings.Join(x.mail, "\n"), got, x.want)
 		}
 	}
 }
 
-// With a long interval, one failure would otherwise be minutes of downtime.
-func TestAConfirmationEndsAFailureButIsNotCounted(t *testing.T) {
-	in := draw("x         ")
-	in.Eras[0].Interval = 10 * time.Minute
-	in.Lanes = Summarize([]Canary{{Region: "r0", Sent: start, Outcome: probes.Failed}, {Region: "r0", Sent: minute(1), Outcome: probes.Delivered, Confirm: true}}, time.Second)
-
-	if got, count := show(in), Build(in).Count; got != "l........." || count != (wire.Count{Sent: 1, Failed: 1}) {
-		t.Errorf("%s, %+v", got, count)
+func TestADomainsDowntimeEndsWithItsGroups(t *testing.T) {
+	for own, want := range map[string]string{
+		"..xx        .": "..####.......",
+		"..xx    x   .": "..##########.",
+	} {
+		in := drawing{"a@0|" + own, "a@1|..xxxx......."}.input()
+		in.Roster.Services[0].Interval = 10 * time.Minute
+		if got := draw(Measure(in)["0"]); got != want {
+			t.Errorf("%s\ngot  %s\nwant %s", own, got, want)
+		}
 	}
 }
 
-func TestAHealthyDayIsOneRun(t *testing.T) {
-	var all []Canary
-	for i := range 1440 {
-		jitter := time.Duration(i%7) * 100 * time.Millisecond
-		all = append(all, Canary{Sent: minute(i).Add(jitter), Outcome: probes.Delivered, Latency: time.Second + 9*jitter})
+func drawMail(t *rapid.T, regions string, marks string) (d drawing) {
+	for _, region := range regions {
+		line := rapid.StringOfN(rapid.RuneFrom([]rune(marks)), 40, 40, -1).Draw(t, "line")
+		d = append(d, fmt.Sprintf("%c|%s", region, line))
 	}
-	if runs := Summarize(all, 10*time.Second)[0].Runs; len(runs) != 1 || runs[0].N != 1440 {
-		t.Errorf("%+v", runs)
-	}
+	return d
 }
 
-// Runs give the same timeline as single canaries. Its spans leave no gap, and the parts add up to the whole.
-func TestRunsLoseNothing(t *testing.T) {
+func TestSpansCoverTheTimeAndDoNotDependOnWhereItIsCut(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		row := rapid.StringOfN(rapid.SampledFrom([]rune("....lx?   ")), 40, 40, 40)
-		rows := []string{row.Draw(t, "a"), row.Draw(t, "b"), row.Draw(t, "c")}
-		in := draw(rows...)
+		in := drawMail(t, "abc", "....  xxhlapu").input()
+		whole := Measure(in)["mail"]
 
-		single := in
-		single.Lanes = nil
-		for n := range 40 {
-			var column []string
-			for _, r := range rows {
-				column = append(column, fmt.Sprintf("%*s", n+1, r[n:n+1]))
-			}
-			single.Lanes = Join(single.Lanes, draw(column...).Lanes)
-		}
+		before, after := in, in
+		before.To = minute(rapid.IntRange(1, 39).Draw(t, "cut"))
+		after.From = before.To
+		joined := Append(Measure(before)["mail"], Measure(after)["mail"]...)
 
-		whole := Build(in)
-		if diff := cmp.Diff(Build(single), whole); diff != "" {
-			t.Fatalf("-canaries +runs:\n%s", diff)
-		}
-
-		early, late := in, in
-		early.To = minute(rapid.IntRange(1, 39).Draw(t, "cut"))
-		late.From = early.To
-		if show(early)+show(late) != show(in) || len(show(in)) != 40 || Build(early).Count.Add(Build(late).Count) != whole.Count {
-			t.Fatalf("%s + %s is not %s", show(early), show(late), show(in))
-		}
-		if slices.ContainsFunc(whole.Routes, func(r api.RouteMinutes) bool { return r.Up+r.Degraded+r.Down+r.Unknown != 40 || r.Unknown < 0 }) {
-			t.Fatalf("%+v", whole.Routes)
+		if len(draw(whole)) != 40 || draw(joined) != draw(whole) {
+			t.Fatalf("whole  %s\njoined %s", draw(whole), draw(joined))
 		}
 	})
+}
+
+func TestNoMinorityAndNoExcuseCausesDowntime(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		in := slices.Concat(drawMail(t, "ab", ". xhlapu"), drawMail(t, "cde", ". a")).input()
+		if got := draw(Measure(in)["mail"]); strings.ContainsAny(got, "#U%~") {
+			t.Fatal(got)
+		}
+	})
+}
+
+func TestUpNeedsAnArrival(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		in := drawMail(t, "abc", " xau").input()
+		if got := draw(Measure(in)["mail"]); strings.Contains(got, ".") {
+			t.Fatal(got)
+		}
+	})
+}
+
+func TestASummaryKeepsEachCanary(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		_, marks, _ := strings.Cut(drawMail(t, "a", ".....  xla")[0], "|")
+		var want api.Mail
+		canaries := readMarks("a", "", marks)
+		for i := range canaries {
+			canaries[i].Confirm = rapid.Bool().Draw(t, "follow-up")
+			if c := canaries[i]; !c.Confirm && c.Sent.Before(minute(25)) {
+				want = want.Add(c.Fate(time.Hour, true), c.Latency)
+			}
+		}
+
+		if got := CountScheduled(Summarize(canaries), noon, minute(25)); got != want {
+			t.Fatalf("got %+v, want %+v", got, want)
+		}
+	})
+}
+
+func TestAHealthyDayTakesOneRunInEachLane(t *testing.T) {
+	lanes := Summarize(readMarks("a", "", strings.Repeat(".  ", 480)))
+	if len(lanes) != 1 || len(lanes[0].Runs) != 1 {
+		t.Errorf("%+v", lanes)
+	}
+}
+
+func TestAssign(t *testing.T) {
+	gateway, tenant := roster.Party{Kind: roster.Gateway, Name: "acme"}, roster.Party{Kind: roster.Mailbox, Name: "tenant"}
+	incident := func(id string, onset, closed int, suspicions ...api.Suspicion) api.Incident {
+		return api.Incident{ID: id, Subject: "delivery/acme", Services: []string{"mail"}, Onset: minute(onset), Closed: minute(closed), Suspicions: suspicions}
+	}
+	first := incident("1", 4, 12, api.Suspicion{Service: "mail", From: minute(4), Suspects: []roster.Party{gateway}}, api.Suspicion{Service: "mail", From: minute(6), Suspects: []roster.Party{tenant}})
+	second := incident("2", 10, 16)
+
+	spans := Measure(drawing{"a|..xxxxxxxxxxxx....xx.."}.input())["mail"]
+	var got []string
+	for _, s := range Assign(spans, roster.Service{Name: "mail"}, []api.Incident{second, first}) {
+		got = append(got, fmt.Sprint(draw([]Span{s}), s.Incident, s.Suspects))
+	}
+
+	// The first has the downtime before its onset. The second takes over before the first has closed.
+	want := "..[] ####1[Acme] ####1[tenant] ####2[] ..2[] ..[] ##[] ..[]"
+	if !strings.EqualFold(strings.Join(got, " "), want) {
+		t.Errorf("got  %s\nwant %s", strings.Join(got, " "), want)
+	}
+}
+
+func TestAnIncidentsFiguresAreTheMinutesOfItsDay(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		in := drawMail(t, "abc", "...  xxhlapu").input()
+		in.From = noon.Truncate(24 * time.Hour)
+		incident := api.Incident{ID: "1", Subject: "delivery/acme", Services: []string{"mail"}, Onset: noon, Closed: in.To, HadShare: true}
+
+		spans := Assign(Measure(in)["mail"], roster.Service{Name: "mail"}, []api.Incident{incident})
+		incident.Spans = SpansOf(incident, "mail", spans, in.Now)
+		if day, figures := Days(spans)[0], incident.FiguresOf("mail"); day.Down != figures.Downtime {
+			t.Fatalf("the day has %v, and the incident %v", day.Down, figures.Downtime)
+		}
+	})
+}
+
+// BenchmarkMeasure measures a day of 100 domains that each send a message every four minutes.
+func BenchmarkMeasure(b *testing.B) {
+	var d drawing
+	for domain := range 100 {
+		for i, region := range "abc" {
+			d = append(d, fmt.Sprintf("%c@%d|%s%s", region, domain, strings.Repeat(" ", 4*i), strings.Repeat(".           ", 120)))
+		}
+	}
+
+	in := d.input()
+	for i := range in.Roster.Services {
+		in.Roster.Services[i].Interval = 4 * time.Minute
+	}
+	for b.Loop() {
+		Measure(in)
+	}
 }

@@ -22,7 +22,7 @@ type shelf struct{ incident string }
 func (s shelf) Report(id, _ string) (api.Report, error) {
 	switch id {
 	case s.incident:
-		return api.Report{Incident: api.Incident{ID: id, Subject: "delivery/acme", Downtime: []api.Downtime{{Service: "mail"}}, Services: []string{"mail <b>"}, State: "open"}}, nil
+		return api.Report{Incident: api.Incident{ID: id, Subject: "delivery/acme", Suspicions: []api.Suspicion{{Service: "mail"}}, Services: []string{"mail <b>"}, State: "open"}}, nil
 	case "broken":
 		return api.Report{}, errors.New("the disk is gone")
 	}

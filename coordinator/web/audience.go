@@ -63,13 +63,13 @@ func (a audience) selectIncidents(all []api.Incident) (public []api.Incident) {
 }
 
 // withInferred adds the services that an outage is taken to affect, although it was not their turn to be tried.
-// They get the downtime of the first that was. After the close, only their days tell of it.
+// They get the downtime of the same mail of a domain that was. After the close, only their days tell of it.
 func (a audience) withInferred(in api.Incident) api.Incident {
-	if len(in.Downtime) == 0 {
+	if len(in.Suspicions) == 0 {
 		return in
 	}
 
-	model := in.DowntimeOf(in.Downtime[0].Service)
+	tried := in.Services
 	for _, s := range a.status.Services {
 		isOfDay := slices.ContainsFunc(a.days[s.Name], func(d api.Day) bool { return d.Incident == in.ID })
 		isAffected := s.Incident == in.ID || isOfDay
@@ -81,12 +81,22 @@ func (a audience) withInferred(in api.Incident) api.Incident {
 		if s.Incident == in.ID {
 			in.Scope = append(slices.Clip(in.Scope), api.Scope{Service: s.Name, Level: api.LevelOutage})
 		}
-		for _, d := range model {
-			d.Service = s.Name
-			in.Downtime = append(slices.Clip(in.Downtime), d)
+		for _, span := range in.SpansOf(findLike(in, tried, s.Direction())) {
+			span.Service, span.IsInferred = s.Name, true
+			in.Spans = append(slices.Clip(in.Spans), span)
 		}
 	}
 	return in
+}
+
+// findLike returns the first of an incident's services with that direction, or "".
+func findLike(in api.Incident, services []string, direction roster.Direction) string {
+	for _, service := range services {
+		if _, d := in.DomainOfService(service); d == direction {
+			return service
+		}
+	}
+	return ""
 }
 
 // reduce returns an incident as if it had affected only the audience's services.
@@ -98,14 +108,9 @@ func (a audience) reduce(in api.Incident) api.Incident {
 
 	in.Services = services
 	in.Scope = slices.DeleteFunc(slices.Clone(in.Scope), func(s api.Scope) bool { return !a.has(s.Service) })
-	in.Downtime = slices.DeleteFunc(slices.Clone(in.Downtime), func(d api.Downtime) bool { return !a.has(d.Service) })
+	in.Suspicions = slices.DeleteFunc(slices.Clone(in.Suspicions), func(d api.Suspicion) bool { return !a.has(d.Service) })
 
-	if len(in.Downtime) > 0 {
-		first := slices.MinFunc(in.Downtime, func(a, b api.Downtime) int { return a.From.Compare(b.From) })
-		if first.From.After(in.Opened) { // it spread to them later
-			in.Onset = first.From
-		}
-	}
+	in.Spans = slices.DeleteFunc(slices.Clone(in.Spans), func(s api.Span) bool { return !a.has(s.Service) })
 
 	in.Timeline = slices.Clone(in.Timeline)
 	for i, e := range in.Timeline {
@@ -125,7 +130,7 @@ func (a audience) reduce(in api.Incident) api.Incident {
 	for _, s := range services {
 		in.Mail = in.Mail.Plus(in.MailByService[s])
 	}
-	return in
+	return in.WithMeasuredTimes()
 }
 
 // isolate is reduce for administrators, who see all fields. Of an incident that other domains share, it keeps only
@@ -151,7 +156,7 @@ func (a audience) isolate(all api.Incident) api.Incident {
 		DomainNames:    maps.Clone(in.DomainNames),
 		Scope:          in.Scope,
 		Unaffected:     in.Unaffected,
-		Downtime:       in.Downtime,
+		Suspicions:     in.Suspicions,
 		Provider:       in.Provider,
 		Suspects:       slices.DeleteFunc(slices.Clone(in.Suspects), isOffPath),
 		Onset:          in.Onset,
@@ -165,7 +170,7 @@ func (a audience) isolate(all api.Incident) api.Incident {
 		FalseAlarm:     in.BareFalseAlarm(),
 		Intermittent:   in.Intermittent,
 		OnlyUnreadable: in.OnlyUnreadable,
-		Tally:          api.Tally{Mail: in.Mail, MailUntil: in.MailUntil, Uncounted: in.Uncounted, Final: in.Final},
+		Tally:          api.Tally{Spans: in.Spans, Mail: in.Mail, MailUntil: in.MailUntil, Uncounted: in.Uncounted, Final: in.Final},
 	}
 	maps.DeleteFunc(own.DomainNames, func(service, _ string) bool { return !slices.Contains(own.Services, service) })
 	if in.IsDelivery() {

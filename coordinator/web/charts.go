@@ -93,7 +93,7 @@ type series struct {
 }
 
 // drawLatency draws the last days. One day begins with its first sample. It returns nil if no mail has arrived.
-func drawLatency(lines []series, days int, downtime []api.Downtime, now time.Time) *latencyChart {
+func drawLatency(lines []series, days int, downtime []api.Span, now time.Time) *latencyChart {
 	low := len(latencyGrid) - 2
 	high := 0
 	age := time.Minute
@@ -156,10 +156,10 @@ func drawLatency(lines []series, days int, downtime []api.Downtime, now time.Tim
 	return c
 }
 
-func downtimeOf(d api.Domain, incidents []api.Incident) (out []api.Downtime) {
+func downtimeOf(d api.Domain, incidents []api.Incident) (out []api.Span) {
 	for _, in := range incidents {
 		for _, s := range d.Services {
-			out = append(out, in.DowntimeOf(s.Name)...)
+			out = append(out, slices.DeleteFunc(in.SpansOf(s.Name), func(s api.Span) bool { return s.State != api.Down })...)
 		}
 	}
 	return out
@@ -170,7 +170,7 @@ type daysChart struct {
 	Days      int
 	Bars      []dayBar
 	Uptime    string // in percent, rounded down; empty if nothing was monitored
-	Monitored string // for how long
+	Monitored string // for how long, and for how long not if that is more than a little
 }
 
 // dayBar stands for one day, or for several quiet ones in a row. That keeps the page of many domains small.
@@ -246,12 +246,13 @@ func worstDays(services [][]api.Day) (worst []api.Day) {
 func lowestUptime(services [][]api.Day, least time.Duration) (uptime, monitored string) {
 	lowest := math.Inf(1)
 	for _, days := range services {
-		var watched, down time.Duration
+		var watched, down, unknown time.Duration
 		for _, d := range days {
 			watched += d.Watched
 			down += d.Down
+			unknown += d.Unknown
 		}
-		if watched < least {
+		if watched == 0 || watched < least {
 			continue
 		}
 
@@ -260,6 +261,9 @@ func lowestUptime(services [][]api.Day, least time.Duration) (uptime, monitored 
 			lowest = share
 			uptime = fmt.Sprint(share)
 			monitored = formatRoughly(watched)
+			if gap := wording.UnknownTime(unknown, watched+unknown); gap != "" {
+				monitored += "; " + gap
+			}
 		}
 	}
 	return uptime, monitored

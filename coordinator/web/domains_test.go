@@ -153,6 +153,7 @@ func TestDomainThatWasNotTriedHearsOfTheOutage(t *testing.T) {
 	s.Incident = ""
 	in.State = api.IncidentClosed
 	in.Closed = f.status.Now
+	in.Spans = []api.Span{{Service: in.Services[0], From: in.Closed.Add(-time.Minute), To: in.Closed, State: api.Down, Minutes: 1, Down: 1}}
 	wantTexts(t, readAll(t, PublicHandler(f, opt), "/domains/d0.test/"), nil, "We know.", "Incoming email was")
 	wantTexts(t, readAll(t, PublicHandler(pastOutage{f}, opt), "/domains/d0.test/"), []string{"Incoming email was disrupted for 1 min", "We know."}, "d1.test")
 }

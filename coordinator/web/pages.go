@@ -305,6 +305,7 @@ func (p *incidentPage) addCanaries(r api.Report) {
 		{api.FateFailed, m.Failed, r.Canaries},
 		{api.FateDelayed, m.Delayed, r.Canaries},
 		{api.FateUnknown, m.Unknown, r.Canaries},
+		{api.FateSetAside, m.SetAside, r.Canaries},
 		{api.FateOnTime, m.OnTime, r.Canaries},
 	} {
 		if list.Count > 0 {

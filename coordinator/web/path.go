@@ -71,7 +71,7 @@ func drawIncidentPaths(all []api.Domain, in api.Incident) []domainPath {
 		switch {
 		case !s.IsAffectedBy(in):
 			return drawDirection(s, lookOfBystander(s, in), nil)
-		case len(in.DowntimeOf(s.Name)) > 0, s.State == api.Down && s.Incident == in.ID:
+		case len(in.SuspicionsOf(s.Name)) > 0, s.State == api.Down && s.Incident == in.ID:
 			return drawDirection(s, look{"down", "affected"}, suspectsOf(in, s.Name))
 		}
 		return drawDirection(s, look{"slow", "affected"}, suspectsOf(in, s.Name))
@@ -94,7 +94,7 @@ func lookOfBystander(s api.Service, in api.Incident) look {
 	return look{"none", "not confirmed"}
 }
 
-// suspectsOf returns the parties that an incident names for a service now, or else for its downtime, or else at all.
+// suspectsOf returns the parties that an incident names for a service now, or else has named for it, or else at all.
 func suspectsOf(in api.Incident, service string) (suspects []roster.Party) {
 	for _, s := range in.Scope {
 		if s.Service == service {
@@ -102,11 +102,11 @@ func suspectsOf(in api.Incident, service string) (suspects []roster.Party) {
 		}
 	}
 
-	downtime := in.DowntimeOf(service)
-	if len(downtime) == 0 {
+	suspicions := in.SuspicionsOf(service)
+	if len(suspicions) == 0 {
 		return in.Suspects
 	}
-	for _, d := range downtime {
+	for _, d := range suspicions {
 		suspects = append(suspects, d.Suspects...)
 	}
 	slices.SortFunc(suspects, roster.Party.Compare)

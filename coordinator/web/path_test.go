@@ -40,7 +40,7 @@ func domainOutage(domains int) fixed {
 	in.Services = []string{s.Name}
 	in.Suspects = s.Suspects
 	in.Scope = []api.Scope{{Service: s.Name, Level: api.LevelOutage, Suspects: s.Suspects}}
-	in.Downtime = []api.Downtime{{Service: s.Name, From: in.Onset, Suspects: s.Suspects}}
+	in.Suspicions = []api.Suspicion{{Service: s.Name, From: in.Onset, Suspects: s.Suspects}}
 	return f
 }
 

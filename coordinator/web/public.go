@@ -288,7 +288,7 @@ func (a audience) describeIncident(in api.Incident, withDomains bool) publicInci
 
 	var down time.Duration
 	if !in.Closed.IsZero() {
-		down = api.LongestDowntime(in.Downtime, in.Closed)
+		down = in.Longest().Downtime
 	}
 	p.Headline = wording.CustomerTitle(a.listEmail(in), withDomains, p.Lasts, down)
 

@@ -61,10 +61,16 @@ var fateMarks = map[api.Fate]string{
 	api.FateMissing: "lost",
 	api.FateLost:    "lost",
 	api.FateUnknown: "unknown",
+
+	api.FateSetAside: "unknown",
 }
 
 // fateNames has the fates that people know by another name.
-var fateNames = map[api.Fate]string{api.FateAwaited: "pending", api.FateMissing: "overdue"}
+var fateNames = map[api.Fate]string{
+	api.FateAwaited:  "pending",
+	api.FateMissing:  "not arrived",
+	api.FateSetAside: "set aside, because the monitor had trouble of its own",
+}
 
 var eventLooks = map[api.EventKind]look{
 	api.Began:           {"slow", "The problem begins"},
@@ -198,6 +204,7 @@ var templateFuncs = template.FuncMap{
 	"duration":       wording.FormatDuration,
 	"words":          keepWords,
 	"join":           func(names []string) string { return strings.Join(names, ", ") },
+	"figures":        wording.IncidentFigures,
 	"mailSummary":    wording.MailSummary,
 	"loss":           wording.JudgeLoss,
 	"responsibility": wording.Responsibility,

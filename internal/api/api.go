@@ -3,7 +3,6 @@
 package api
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -184,18 +183,18 @@ type Trouble struct {
 
 // Incident is an opened subject, from its onset to its close.
 type Incident struct {
-	ID       string        `json:"id"`              // "<subject>/<epoch>"
-	Subject  Subject       `json:"subject"`         // the kind of trouble and the provider: "delivery/mimecast"
-	Epoch    uint64        `json:"epoch"`           // its number, counted for each subject
-	Alert    AlertID       `json:"alert"`           // of its first page
-	Key      string        `json:"key"`             // of that alert, as destinations show it
-	State    IncidentState `json:"state"`           // open, recovering, closed
-	Level    Level         `json:"level"`           // now
-	Services []string      `json:"services"`        // all that it has hit, sorted
-	Scope    []Scope       `json:"scope,omitempty"` // what it hits now
-	Downtime []Downtime    `json:"downtime,omitempty"`
-	Pages    int           `json:"pages,omitempty"` // how often it has woken somebody
-	Provider string        `json:"provider"`
+	ID         string        `json:"id"`              // "<subject>/<epoch>"
+	Subject    Subject       `json:"subject"`         // the kind of trouble and the provider: "delivery/mimecast"
+	Epoch      uint64        `json:"epoch"`           // its number, counted for each subject
+	Alert      AlertID       `json:"alert"`           // of its first page
+	Key        string        `json:"key"`             // of that alert, as destinations show it
+	State      IncidentState `json:"state"`           // open, recovering, closed
+	Level      Level         `json:"level"`           // now
+	Services   []string      `json:"services"`        // all that it has hit, sorted
+	Scope      []Scope       `json:"scope,omitempty"` // what it hits now
+	Suspicions []Suspicion   `json:"suspicions,omitempty"`
+	Pages      int           `json:"pages,omitempty"` // how often it has woken somebody
+	Provider   string        `json:"provider"`
 
 	// Unaffected are the directions that have worked throughout in the affected domains, as far as they are not among
 	// Services. Any other direction is not confirmed.
@@ -214,11 +213,12 @@ type Incident struct {
 	Answered     time.Time `json:"answered,omitzero"` // somebody acknowledged the page
 	AnsweredBy   string    `json:"answered_by,omitempty"`
 	Acknowledged time.Time `json:"acknowledged,omitzero"` // by the provider, as a person typed it in
-	Recovering   time.Time `json:"recovering,omitzero"`   // when mail first flowed again
+	Recovering   time.Time `json:"recovering,omitzero"`   // when mail worked again after the last trouble
 	Closed       time.Time `json:"closed,omitzero"`
 	Ended        time.Time `json:"ended,omitzero"`         // time of the closing votes; later canaries do not count
 	Resolved     time.Time `json:"resolved,omitzero"`      // the resolve was accepted by the paging service
 	Intermittent bool      `json:"intermittent,omitempty"` // its mail failed again before it closed
+	HadShare     bool      `json:"had_share,omitempty"`    // at some time, a share of its mail was late or failed
 
 	Votes     VoteTable `json:"votes,omitzero"` // the vote that opened it
 	VoteTable string    `json:"vote_table"`     // that vote as text
@@ -227,10 +227,10 @@ type Incident struct {
 	DownRegions    []string `json:"down_regions,omitempty"`    // regions that voted down at any time, sorted
 	OnlyUnreadable bool     `json:"only_unreadable,omitempty"` // mail could be sent, but the mailbox could not be read
 
-	// Suspects are the parties that it names. Once it is over, they are those of all its downtime.
+	// Suspects are the parties that it names. Once it is over, they are those of all its Suspicions.
 	Suspects []roster.Party `json:"suspects,omitempty"`
 
-	// Attribution is set if a person has narrowed Suspects and the suspects of Downtime. Reports must show it.
+	// Attribution is set if a person has narrowed Suspects and the suspects of Suspicions. Reports must show it.
 	Attribution *Attribution `json:"attribution,omitempty"`
 
 	// Decision is the newest remark of kind Responsible. It is internal, and people read Attribution instead.
@@ -261,8 +261,9 @@ type Scope struct {
 	Suspects []roster.Party `json:"suspects,omitempty"` // one of them is at fault; none for a service without a path
 }
 
-// Downtime is a time in which a quorum saw that a service's mail did not get through.
-type Downtime struct {
+// Suspicion says whom the regions suspected at a time in which they saw a service's mail blocked. Its times are those
+// of the alert, and give no downtime: Tally.Spans has that.
+type Suspicion struct {
 	Service string    `json:"service"`
 	From    time.Time `json:"from"`
 	To      time.Time `json:"to,omitzero"` // zero while it lasts
@@ -271,22 +272,12 @@ type Downtime struct {
 	IsDecided bool           `json:"decided,omitempty"`  // a person has named its one suspect
 }
 
-// LongestDowntime returns for how long the service that was down longest has been down, up to now.
-func LongestDowntime(all []Downtime, now time.Time) (longest time.Duration) {
-	sums := map[string]time.Duration{}
-	for _, d := range all {
-		sums[d.Service] += DurationBetween(d.From, cmp.Or(d.To, now))
-		longest = max(longest, sums[d.Service])
-	}
-	return longest
-}
-
 // WorstLevel returns the level of the incident at its worst.
 func (in Incident) WorstLevel() Level {
 	switch {
 	case !in.IsDelivery():
 		return in.Subject.Kind().Level()
-	case len(in.Downtime) > 0:
+	case len(in.Suspicions) > 0:
 		return LevelOutage
 	}
 	return LevelDegraded

@@ -30,7 +30,7 @@ func (r Remark) Party() roster.Party { return roster.Party{Kind: r.ProviderKind,
 
 // IsExcused reports whether a person has blamed the downtime on the monitor's own end of the path: an outside
 // account, a relay, or the regions' port 25. Nothing is then known about the domain's mail in that time.
-func (d Downtime) IsExcused() bool { return d.IsDecided && d.Suspects[0].IsOurOwnEnd() }
+func (d Suspicion) IsExcused() bool { return d.IsDecided && d.Suspects[0].IsOurOwnEnd() }
 
 // Wait is the longest time that a test message of one service spent between two of its Received fields. It
 // suggests who held the mail, and charges nobody.
@@ -54,8 +54,8 @@ func (t Tally) LongestWait() (Wait, bool) {
 	return slices.MaxFunc(t.Waits, func(a, b Wait) int { return cmp.Compare(a.Length, b.Length) }), true
 }
 
-// IsFalseAlarm reports whether a person has marked the incident as a false alarm. It is then not public, and the
-// time from its onset to its close is unknown.
+// IsFalseAlarm reports whether a person has marked the incident as a false alarm. It is then not public, and its
+// downtime and degraded time count as unknown.
 func (in Incident) IsFalseAlarm() bool {
 	return in.FalseAlarm != nil && !in.FalseAlarm.Withdraws && in.IsDelivery() && !in.Closed.IsZero()
 }

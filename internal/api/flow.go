@@ -33,6 +33,7 @@ type Day struct {
 	Start    time.Time
 	State    State         // at its worst: Down, Degraded, Up, or Unknown if it was not watched
 	Watched  time.Duration // the time whose state is known
+	Unknown  time.Duration // the rest, up to now
 	Down     time.Duration // its downtime
 	Incident string        // the ID of its worst incident
 }

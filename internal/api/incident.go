@@ -4,36 +4,11 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"mailquorum/probes"
 )
 
-// DowntimeOf returns the downtimes of one service.
-func (in Incident) DowntimeOf(service string) []Downtime {
-	return slices.DeleteFunc(slices.Clone(in.Downtime), func(d Downtime) bool { return d.Service != service })
-}
-
-// HasFailedAgain reports whether trouble followed Incident.Recovering. For delays that came
-// and went, that time is their end.
-func (in Incident) HasFailedAgain() bool {
-	isDownAgain := func(d Downtime) bool { return d.From.After(in.Recovering) }
-	isBack := func(e Event) bool { return e.What == EventReopened && e.At.After(in.Recovering) }
-	return slices.ContainsFunc(in.Downtime, isDownAgain) || slices.ContainsFunc(in.Timeline, isBack)
-}
-
-// Lull is the shortest time without downtime that separates two interruptions of an incident.
-const Lull = time.Minute
-
-// Relapse returns the downtime of the newest interruption, oldest first, or nil if there was only one.
-func (in Incident) Relapse() (newest []Downtime) {
-	sorted := slices.SortedStableFunc(slices.Values(in.Downtime), func(a, b Downtime) int { return a.From.Compare(b.From) })
-	for i, d := range sorted {
-		wasNotOver := func(earlier Downtime) bool { return earlier.To.IsZero() || d.From.Sub(earlier.To) < Lull }
-		if i > 0 && !slices.ContainsFunc(sorted[:i], wasNotOver) {
-			newest = sorted[i:]
-		}
-	}
-	return newest
+// SuspicionsOf returns the suspicions about one service, oldest first.
+func (in Incident) SuspicionsOf(service string) []Suspicion {
+	return slices.DeleteFunc(slices.Clone(in.Suspicions), func(d Suspicion) bool { return d.Service != service })
 }
 
 // AlertTimes returns when each of its alerts was first sent, oldest first. An incident alerts again if more mail goes down later.
@@ -53,13 +28,6 @@ func (in Incident) AlertTimes() (times []time.Time) {
 
 // IsDelivery reports whether a quorum has declared the incident: it is an outage or degraded.
 func (in Incident) IsDelivery() bool { return in.Subject.Kind() == SubjectDelivery }
-
-// FateOf classifies one of the incident's canaries as its tally does. The missing mail of an
-// uncounted region may have arrived, and so is not lost.
-func (in Incident) FateOf(service, region string, o probes.Outcome, latency time.Duration) Fate {
-	isFinal := !in.Closed.IsZero() && !slices.Contains(in.Uncounted, region)
-	return FateOf(o, latency, in.MailByService[service].DelayedAfter, isFinal)
-}
 
 // RegionsHit returns, sorted, the regions that voted down, that had mail fail or go missing, or
 // that had a quarter of it delayed. A few delays happen in health too.

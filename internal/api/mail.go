@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"mailquorum/internal/roster"
-	"mailquorum/probes"
 )
 
 // Fate is a canary's outcome as people see it.
@@ -16,9 +15,13 @@ const (
 	FateDelayed Fate = "delayed" // arrived far later than usual, before or after its deadline
 	FateFailed  Fate = "failed"  // never accepted, or bounced
 	FateAwaited Fate = "pending" // accepted; no mailbox scan has missed it after its deadline
-	FateMissing Fate = "missing" // absent after its deadline
-	FateLost    Fate = "lost"    // still missing after its incident has closed
-	FateUnknown Fate = "unknown" // the mailbox could not be read, or the monitor failed
+	FateMissing Fate = "missing" // it has not arrived by its deadline
+	FateLost    Fate = "lost"    // still missing after its incident has closed, although a bounce would have been seen
+	FateUnknown Fate = "unknown" // it may have come and gone unseen, or the monitor stopped while it was being sent
+
+	// FateSetAside means that its region had trouble of its own, or that our own account or relay refused it.
+	// It counts against nobody.
+	FateSetAside Fate = "set aside"
 )
 
 // DelayedAfter returns the latency above which mail counts as delayed: three times the usual one,
@@ -30,26 +33,7 @@ func DelayedAfter(usual time.Duration, t roster.Timing) time.Duration {
 	return min(max(3*usual, t.Negligible), t.Deadline)
 }
 
-// FateOf classifies a canary. With closed, missing mail is lost.
-func FateOf(o probes.Outcome, latency, delayedAfter time.Duration, closed bool) Fate {
-	switch {
-	case o == probes.Late, o.HasArrived() && latency.Truncate(time.Millisecond) > delayedAfter: // the history's precision
-		return FateDelayed
-	case o.HasArrived():
-		return FateOnTime
-	case o.Open():
-		return FateAwaited
-	case o == probes.Lost && closed:
-		return FateLost
-	case o == probes.Lost:
-		return FateMissing
-	case o == probes.Unknown:
-		return FateUnknown
-	}
-	return FateFailed
-}
-
-// Mail counts scheduled canaries by Fate. The fates add up to Sent.
+// Mail counts canaries by Fate. The fates add up to Sent, apart from the canaries that were set aside.
 type Mail struct {
 	Sent    int `json:"sent"`
 	OnTime  int `json:"on_time"`
@@ -60,6 +44,8 @@ type Mail struct {
 	Lost    int `json:"lost"`
 	Unknown int `json:"unknown"`
 
+	SetAside int `json:"set_aside"`
+
 	Longest time.Duration `json:"longest_ns,omitempty"` // latency of the slowest delayed canary
 
 	// Usual is the slowest route's median latency before the incident, or 0 if that is unknown.
@@ -69,25 +55,32 @@ type Mail struct {
 }
 
 // Add returns the count with one more canary.
-func (m Mail) Add(f Fate, latency time.Duration) Mail {
-	m.Sent++
+func (m Mail) Add(f Fate, latency time.Duration) Mail { return m.AddSeveral(1, f, latency) }
+
+// AddSeveral returns the count with n more canaries that have fared alike.
+func (m Mail) AddSeveral(n int, f Fate, latency time.Duration) Mail {
 	switch f {
+	case FateSetAside:
+		m.SetAside += n
+		return m
 	case FateOnTime:
-		m.OnTime++
+		m.OnTime += n
 	case FateDelayed:
-		m.Delayed++
+		m.Delayed += n
 		m.Longest = max(m.Longest, latency)
 	case FateFailed:
-		m.Failed++
+		m.Failed += n
 	case FateAwaited:
-		m.Awaited++
+		m.Awaited += n
 	case FateMissing:
-		m.Missing++
+		m.Missing += n
 	case FateLost:
-		m.Lost++
+		m.Lost += n
 	default:
-		m.Unknown++
+		m.Unknown += n
 	}
+
+	m.Sent += n
 	return m
 }
 
@@ -103,16 +96,21 @@ func (m Mail) Plus(n Mail) Mail {
 		Lost:    m.Lost + n.Lost,
 		Unknown: m.Unknown + n.Unknown,
 
+		SetAside: m.SetAside + n.SetAside,
+
 		Longest:      max(m.Longest, n.Longest),
 		Usual:        max(m.Usual, n.Usual),
 		DelayedAfter: max(m.DelayedAfter, n.DelayedAfter),
 	}
 }
 
-// Tally is what became of an incident's mail. The coordinator counts it from its history, and
-// every output shows this one count. It covers the scheduled canaries from the onset to the last
-// one in trouble, so that the wait for the close does not dilute it.
+// Tally is what became of an incident's mail. The coordinator works it out from its history, and every
+// output shows these figures. The counts cover all canaries, follow-ups too, from the start to the last
+// one in trouble, so that the wait for the close does not dilute them.
 type Tally struct {
+	// Spans are the times in which each service's mail was down, degraded or unknown. Read them through Incident.FiguresOf.
+	Spans []Span `json:"spans,omitempty"`
+
 	Mail          Mail            `json:"mail"`
 	MailByService map[string]Mail `json:"mail_by_service,omitempty"`
 	MailByRegion  map[string]Mail `json:"mail_by_region,omitempty"`

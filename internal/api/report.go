@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"mailquorum/internal/roster"
-	"mailquorum/internal/wire"
 	"mailquorum/probes"
 )
 
@@ -86,15 +85,16 @@ type Finding struct {
 	Service  string         `json:"service"`
 	Region   string         `json:"region"`
 	Stage    probes.Stage   `json:"stage"`
-	Outcome  probes.Outcome `json:"outcome"`            // late for all delayed mail
-	Reply    string         `json:"reply,omitempty"`    // the server's latest reply, or our error
-	QueueID  string         `json:"queue_id,omitempty"` // of the first canary that the provider accepted
+	Outcome  probes.Outcome `json:"outcome"`             // late for all delayed mail
+	SetAside probes.Excuse  `json:"set_aside,omitempty"` // why the region does not count them
+	Reply    string         `json:"reply,omitempty"`     // the server's latest reply, or our error
+	QueueID  string         `json:"queue_id,omitempty"`  // of the first canary that the provider accepted
 	Canaries int            `json:"canaries"`
 	First    time.Time      `json:"first"` // when the first of them was sent
 	Last     time.Time      `json:"last"`
 }
 
-// Canary is one of an incident's scheduled canaries.
+// Canary is one of an incident's canaries.
 type Canary struct {
 	ID      probes.ID     `json:"id"`
 	Service string        `json:"service"`
@@ -105,6 +105,9 @@ type Canary struct {
 	Latency time.Duration `json:"latency_ns,omitempty"` // if it has arrived
 	QueueID string        `json:"queue_id,omitempty"`   // as the provider confirmed it
 	Hops    []probes.Hop  `json:"hops,omitempty"`       // only in Report.Slowest
+
+	IsFollowUp bool          `json:"follow_up,omitempty"` // it was sent beyond the schedule, because something had failed
+	SetAside   probes.Excuse `json:"set_aside,omitempty"` // the trouble of our own that may explain its fate
 
 	// These are as in probes.Canary, and empty for mail that was on time.
 	From             string `json:"from,omitempty"`
@@ -130,13 +133,13 @@ type SLA struct {
 	Minutes     int `json:"minutes"`
 	Up          int `json:"up"`
 	Degraded    int `json:"degraded"`
-	Down        int `json:"down"`
+	Down        int `json:"down"`        // with the minutes that stand for a failing share of the mail
 	Shared      int `json:"shared"`      // only in Charges: down, through this provider or another party
 	Brief       int `json:"brief"`       // down, and not counted by the rule
 	Maintenance int `json:"maintenance"` // announced, and left out
 	Unknown     int `json:"unknown"`
 
-	Count wire.Count `json:"count"` // without follow-up canaries
+	Count Mail `json:"count"` // without follow-up canaries
 
 	// Interval is the resolution: the longest time between two scheduled canaries of the service.
 	Interval time.Duration `json:"interval_ns"`
@@ -153,22 +156,9 @@ type SLA struct {
 
 	FalseAlarms []OverruledIncident `json:"false_alarms,omitempty"` // oldest first; not in Charges
 
-	Routes []RouteMinutes `json:"routes"` // by route and region
-
 	// Charges has an account for the gateway and one for the mailbox provider, each under its own rule. A
-	// minute is down there only if that provider was named alone. They lack Count and Routes.
+	// minute is down there only if that provider was named alone. They lack Count.
 	Charges []SLA `json:"charges,omitempty"`
-}
-
-// RouteMinutes classifies a month's minutes by the latest canary of one route and region. It
-// applies no quorum, rule or maintenance, so a route can be down while its service is up.
-type RouteMinutes struct {
-	Route    string `json:"route"`
-	Region   string `json:"region"`
-	Up       int    `json:"up"`
-	Degraded int    `json:"degraded"`
-	Down     int    `json:"down"`
-	Unknown  int    `json:"unknown"`
 }
 
 // Run is a period in which a service was not up.
@@ -182,4 +172,8 @@ type Run struct {
 	// Suspects are the providers that its incident names. Decided is the one of them that a person has named, if any.
 	Suspects []roster.Party `json:"suspects,omitempty"`
 	Decided  roster.Party   `json:"decided,omitzero"`
+
+	// Down is how many minutes of a degraded run count as downtime: the share of the mail that was refused or never arrived.
+	Down       int  `json:"down,omitempty"`
+	Unreadable bool `json:"unreadable,omitempty"` // it is down only because the mailbox could not be read
 }

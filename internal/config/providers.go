@@ -86,10 +86,6 @@ type SLA struct {
 	// Shortest is the shortest continuous downtime that counts. Default: all downtime counts.
 	Shortest time.Duration `yaml:"shortest,omitempty"`
 
-	// Share is a percentage of the regions with results. A minute is down if test messages fail in more regions than
-	// that. Default: 50.
-	Share float64 `yaml:"share,omitempty"`
-
 	// Maintenance is how much announced maintenance is excluded per month. 0s excludes
 	// none. Default: the preset's.
 	Maintenance *time.Duration `yaml:"maintenance,omitempty"`
@@ -205,7 +201,7 @@ func (c checker) checkWindow(at string, w *Window) {
 func (c checker) checkSLA(at string, s *SLA) {
 	checkChoice(c.document, at+".like", &s.Like, "plain", "plain", "microsoft", "google", "mimecast")
 
-	percentages := map[string]float64{at + ".promise": s.Promise, at + ".share": s.Share}
+	percentages := map[string]float64{at + ".promise": s.Promise}
 	for i, due := range s.Credits {
 		credit := index(at+".credits", i)
 		percentages[credit+".below"] = due.Below

@@ -77,7 +77,7 @@ type Timing struct {
 	Gather time.Duration `json:"-"`
 	// Rename is how long new suspects must stand before they replace the old ones.
 	Rename time.Duration `json:"-"`
-	// Guess is the start of a downtime in which new suspects only correct an early guess.
+	// Guess is the start of a blockage in which new suspects only correct an early guess.
 	Guess time.Duration `json:"-"`
 	// Together is the time within which a gateway's holds for several next hops must begin or end, to be taken for one.
 	Together time.Duration `json:"-"`

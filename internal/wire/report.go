@@ -12,7 +12,6 @@ import (
 	"mailquorum/internal/blame"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/vote"
-	"mailquorum/probes"
 )
 
 // Report is the newest state of one node. Only agents have observations. A coordinator reports
@@ -105,49 +104,6 @@ type MX struct {
 	Service uint16   // index into Roster.Services
 	State   blame.MX
 	IsUsual bool // the domain has records, and they have not changed within Timing.ChangeMemory
-}
-
-// Count tallies canaries by outcome.
-type Count struct {
-	Sent      uint32 `cbor:"1,keyasint,omitempty" json:"sent"`
-	Delivered uint32 `cbor:"2,keyasint,omitempty" json:"delivered"` // before the deadline, even into junk
-	Late      uint32 `cbor:"3,keyasint,omitempty" json:"late"`
-	Failed    uint32 `cbor:"4,keyasint,omitempty" json:"failed"` // never accepted, or bounced
-	Lost      uint32 `cbor:"5,keyasint,omitempty" json:"lost"`
-	Pending   uint32 `cbor:"6,keyasint,omitempty" json:"pending"` // in flight
-	Unknown   uint32 `cbor:"7,keyasint,omitempty" json:"unknown"`
-}
-
-// Add returns the sum of two counts.
-func (c Count) Add(d Count) Count {
-	return Count{
-		Sent:      c.Sent + d.Sent,
-		Delivered: c.Delivered + d.Delivered,
-		Late:      c.Late + d.Late,
-		Failed:    c.Failed + d.Failed,
-		Lost:      c.Lost + d.Lost,
-		Pending:   c.Pending + d.Pending,
-		Unknown:   c.Unknown + d.Unknown,
-	}
-}
-
-// Put adds n canaries of one outcome.
-func (c *Count) Put(o probes.Outcome, n uint32) {
-	c.Sent += n
-	switch o {
-	case probes.Delivered, probes.Junked:
-		c.Delivered += n
-	case probes.Late:
-		c.Late += n
-	case probes.Lost:
-		c.Lost += n
-	case probes.InFlight, probes.Ambiguous:
-		c.Pending += n
-	case probes.Unknown:
-		c.Unknown += n
-	default:
-		c.Failed += n
-	}
 }
 
 // Echo is the newest report that the sender has seen of another node. It bounds

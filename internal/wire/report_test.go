@@ -65,20 +65,6 @@ func TestSealPutsVotesInOrder(t *testing.T) {
 	})
 }
 
-func TestCountAdd(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		g := rapid.Custom(func(t *rapid.T) wire.Count {
-			n := rapid.Uint32Max(1 << 20)
-			return wire.Count{Sent: n.Draw(t, "sent"), Delivered: n.Draw(t, "delivered"), Late: n.Draw(t, "late"), Failed: n.Draw(t, "failed"),
-				Lost: n.Draw(t, "lost"), Pending: n.Draw(t, "pending"), Unknown: n.Draw(t, "unknown")}
-		})
-		a, b, c := g.Draw(t, "a"), g.Draw(t, "b"), g.Draw(t, "c")
-		if a.Add(b) != b.Add(a) || a.Add(b).Add(c) != a.Add(b.Add(c)) || a.Add(wire.Count{}) != a {
-			t.Fatal("not a sum")
-		}
-	})
-}
-
 // FuzzParse: no input causes a panic between the mesh and a board. Every accepted report is signed.
 func FuzzParse(f *testing.F) {
 	r := wiretest.NewRoster([]string{"mail"}, "a", "b")

@@ -31,10 +31,9 @@ type DeliveryTrouble struct {
 	Changes       []string           // sentences about what has changed on their path
 	IsMXUnchanged bool
 
-	Now      time.Time // its zone is that of all times in the texts
-	Onset    time.Time // the first failure that this alert is about
-	Back     time.Time // when mail last began to flow again
-	Downtime time.Duration
+	Now   time.Time // its zone is that of all times in the texts
+	Onset time.Time // the first failure that this alert is about
+	Back  time.Time // when mail last began to flow again
 
 	FollowsAlert bool          // trouble with a suspect in common has raised an alert lately
 	Relapses     int           // how often the trouble has come back during the incident
@@ -290,13 +289,9 @@ func (t DeliveryTrouble) recovering() Notification {
 		leads = []string{subject + ": the recovery is not confirmed." + call}
 	}
 	return newNotification("Recovering: "+t.wholeLabel(), leads, t.unconfirmed(),
-		paragraphOf(t.course(), t.downtime()),
+		t.course(),
 		"The incident stays open until delayed mail has been delivered and new mail keeps arriving. It then closes by itself.",
 		t.Contacts.supportOf(past.firstCalls()...))
-}
-
-func (t DeliveryTrouble) downtime() string {
-	return onlyIf(t.Downtime > 0, "The confirmed downtime is "+roughly(t.Downtime)+onlyIf(t.Relapses > 0, " in total")+".")
 }
 
 // Resolved words the end of the incident. It speaks of the past, and so stays true if it is sent late.
@@ -312,7 +307,7 @@ func (t DeliveryTrouble) Resolved() Notification {
 
 	at := timeOfDay(cmp.Or(t.Back, t.Now), t.Now)
 	leads := []string{fmt.Sprintf("%s: %s recovered at %s.", subject, t.All.kind(), at), fmt.Sprintf("%s: mail recovered at %s.", subject, at)}
-	return newNotification(title, leads, t.past()).adding(t.downtime())
+	return newNotification(title, leads, t.past())
 }
 
 // past says when the trouble began that a resolve ends.
@@ -352,15 +347,18 @@ func (t DeliveryTrouble) closing() string {
 	case len(t.Removed) == len(t.All):
 		return Capitalize(t.All.String()) + " was removed from the configuration during the incident. Whether it flows again is not known."
 	case t.IsHandedOver:
-		return paragraphOf(t.downtime(), "Mail has failed again, but another provider is at fault, so that is a new incident.")
+		return "Mail has failed again, but another provider is at fault, so that is a new incident."
 	}
-	return paragraphOf("The incident is over.", t.downtime(), t.relapses())
+	return paragraphOf("The incident is over.", t.relapses())
 }
 
 // ResolvedDetails returns paragraphs for the end of an incident that are known only when it is sent: what became of
-// the test messages, and who held the mail.
+// the test messages, for how long mail was down, and who held it.
 func ResolvedDetails(in api.Incident) (paragraphs []string) {
-	paragraphs = Responsibility(in)
+	if f := in.Longest(); f.Downtime > 0 {
+		paragraphs = append(paragraphs, "The downtime was "+roughly(f.Downtime)+onlyIf(f.Interruptions > 1, " in total")+".")
+	}
+	paragraphs = append(paragraphs, Responsibility(in)...)
 	if in.Mail.Sent > 0 {
 		paragraphs = append(paragraphs, paragraphOf(append([]string{"Test messages: " + MailSummary(in.Tally) + "."}, in.Hosts...)...))
 	}

@@ -36,7 +36,7 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, j
 	case api.EventReopened:
 		return paragraphOf(headline, t.intermittence())
 	case api.EventRecovering:
-		return paragraphOf(Capitalize(t.allMail())+" is flowing again.", t.downtime())
+		return paragraphOf(Capitalize(t.allMail()) + " is flowing again.")
 	case api.EventClosed:
 		return t.closing()
 	}

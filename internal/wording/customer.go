@@ -38,7 +38,7 @@ func (e Email) isUnconfirmed() bool {
 func PastEmailOf(s api.Service, title string, in api.Incident) Email {
 	m := cmp.Or(in.MailByService[s.Name], in.Mail)
 	e := Email{Domain: title, Direction: s.Direction(), State: api.Down, Effect: in.EffectOn(m)}
-	if m.OnTime > 0 && 4*m.OnTime >= m.Sent {
+	if in.FiguresOf(s.Name).IsMeasured && in.FiguresOf(s.Name).Interruptions == 0 && m.OnTime > 0 && 4*m.OnTime >= m.Sent {
 		e.Extent = api.ExtentSome
 	}
 	return e

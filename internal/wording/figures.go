@@ -29,7 +29,7 @@ func MailSummary(t api.Tally) string {
 	}
 
 	add(m.Lost, "lost")
-	add(m.Missing, "missing")
+	add(m.Missing, "not arrived")
 	add(m.Failed, "not accepted or bounced")
 	add(m.Delayed, delayed)
 	add(m.Awaited, "still pending")

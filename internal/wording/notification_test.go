@@ -21,7 +21,9 @@ func sampleNotifications(domain, host, company string) []Notification {
 	trouble := Trouble{Mail: MailFlows{inbound}, Since: now.Add(-11 * time.Minute), Now: now}
 	in := api.Incident{ID: "delivery/" + company + "/3", Subject: api.NewSubject(api.SubjectDelivery, company), Level: api.LevelOutage,
 		Services: []string{domain + "-inbound"}, Suspects: []roster.Party{gateway}, Onset: trouble.Since}
-	in.Downtime = []api.Downtime{{Service: in.Services[0], From: in.Onset, To: now}}
+	in.Suspicions = []api.Suspicion{{Service: in.Services[0], From: in.Onset, To: now}}
+	minutes := int(now.Sub(in.Onset) / time.Minute)
+	in.Spans = []api.Span{{Service: in.Services[0], From: in.Onset, To: now, State: api.Down, Minutes: minutes, Down: minutes}}
 	missed := in
 	missed.Closed = now
 

@@ -39,68 +39,116 @@ func EmailInIncident(in api.Incident, service string) string {
 	return reportAdjectives[direction] + " email"
 }
 
-// IncidentCourse tells a manager what happened, in at most eight sentences. clock formats a time.
-func IncidentCourse(in api.Incident, now time.Time, clock func(time.Time) string) []string {
-	after := func(t time.Time) string {
-		return fmt.Sprintf("%s, %s after the first failure", clock(t), FormatDuration(api.DurationBetween(in.Onset, t)))
-	}
+// IncidentCourse tells a manager what happened, in at most eight sentences. Its times are in the location of now.
+func IncidentCourse(in api.Incident, now time.Time) []string {
+	out := IncidentFigures(in, now)
 
-	out := []string{"The first failure was at " + clock(in.Onset) + "."}
-	if in.WorstLevel() == api.LevelBlind {
-		out[0] = "From " + clock(in.Onset) + " on, too few regions could send and read test messages."
-	}
-	out = append(out, describeExtent(in, now)...)
-
-	if !in.Recovering.IsZero() {
-		out = append(out, "It worked again at "+after(in.Recovering)+onlyIf(in.HasFailedAgain(), ", and failed again")+".")
-	}
 	switch {
 	case in.Closed.IsZero() && in.State != api.IncidentRecovering:
 		out = append(out, "The incident is still open: "+strings.TrimSuffix(Headline(in), ".")+".")
 	case in.Closed.IsZero():
 		out = append(out, "Email is working now. The incident stays open until it is clear that this lasts.")
-	case in.HasFailedAgain():
-		out = append(out, "It was finally over by "+after(in.Closed)+".")
-	case !in.Recovering.IsZero() && in.LastDelayed.After(in.Recovering):
-		out = append(out, "The last delayed test message arrived at "+after(in.LastDelayed)+".")
+	case !in.Recovering.IsZero() && in.LastDelayed.Truncate(time.Minute).After(in.Recovering):
+		out = append(out, "The backlog had been delivered by "+clockSince(in.Onset, in.LastDelayed, now)+".")
 	}
 	return append(out, "Test messages: "+MailSummary(in.Tally)+".")
 }
 
-// describeExtent says which email was down for how long, or which domains were affected if there are many.
-func describeExtent(in api.Incident, now time.Time) (sentences []string) {
+// clockSince words a time of an incident in the location of now: "11:05". It has its date too, unless that is the date of the start.
+func clockSince(start, t, now time.Time) string {
+	start, t = start.In(now.Location()), t.In(now.Location())
+	if start.Format(time.DateOnly) != t.Format(time.DateOnly) {
+		return t.Format("15:04 on 2 January")
+	}
+	return t.Format("15:04")
+}
+
+// IncidentFigures says what happened to each kind of email, or to the one that was down longest if there are many.
+// Its times are in the location of now.
+func IncidentFigures(in api.Incident, now time.Time) (sentences []string) {
 	const mostServices = 3
+	clock := func(t time.Time) string { return clockSince(in.Onset, t, now) }
 	domains, affected := in.AffectedDomains()
+
 	switch {
 	case affected > len(domains):
-		return []string{fmt.Sprintf("It affected %d domains. Test messages confirmed that for %s.", affected, someOf(domains))}
+		sentences = []string{fmt.Sprintf("It affected %d domains. Test messages confirmed that for %s.", affected, someOf(domains))}
 	case len(in.Services) > mostServices:
-		return []string{fmt.Sprintf("It affected %s: %s.", Count(affected, "domain"), someOf(domains))}
-	case in.WorstLevel() != api.LevelOutage:
-		return nil
+		sentences = []string{fmt.Sprintf("It affected %s: %s.", Count(affected, "domain"), someOf(domains))}
+	}
+
+	until := onlyIf(!in.Recovering.IsZero(), " It worked again at "+clock(in.Recovering)+".")
+	switch {
+	case in.WorstLevel() == api.LevelBlind:
+		return append(sentences, "From "+clock(in.Onset)+" on, too few regions could send and read test messages."+until)
+	case !in.Longest().IsMeasured:
+		return append(sentences, "The first failure was at "+clock(in.Onset)+"."+until+onlyIf(in.WorstLevel() == api.LevelOutage, " "+noDowntime(in)))
+	case sentences != nil:
+		return append(sentences, describeFigures(in, in.Longest(), now)+" No other email was down for longer.")
 	}
 
 	for _, service := range in.Services {
-		email := EmailInIncident(in, service)
-		if _, direction := in.DomainOfService(service); direction != "" {
-			email = Capitalize(email)
-		}
+		sentences = append(sentences, describeFigures(in, in.FiguresOf(service), now))
+	}
+	return sentences
+}
 
-		down := in.DowntimeOf(service)
-		length := FormatDuration(api.LongestDowntime(down, now))
-		switch {
-		case len(down) == 0:
-			sentences = append(sentences, email+" was degraded, but not down.")
-		case down[len(down)-1].To.IsZero():
-			sentences = append(sentences, email+" has been down for "+length+".")
-		default:
-			sentences = append(sentences, email+" was down for "+length+".")
-		}
+func noDowntime(in api.Incident) string {
+	if unknown := in.Longest().Unknown; unknown > 0 {
+		return "For " + roughly(unknown) + ", too few regions could tell whether email was down."
+	}
+	if in.Mail.Sent == 0 {
+		return "The downtime has not been measured."
+	}
+	return "The test messages show no downtime of a minute or more" + onlyIf(in.Closed.IsZero(), " so far") + "."
+}
+
+// describeFigures says what happened to one service of an incident: "Incoming email was held from 10:53 to 11:05 (12 minutes)."
+// Its times are in the location of now.
+func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
+	email := EmailInIncident(in, f.Service)
+	if _, direction := in.DomainOfService(f.Service); direction != "" {
+		email = Capitalize(email)
+	}
+	unknown := onlyIf(f.Unknown > 0, "For "+roughly(f.Unknown)+", too few regions could tell.")
+	if !f.IsMeasured {
+		return paragraphOf(email+" had some failures, but no downtime of a minute or more was seen.", unknown)
 	}
 
-	const rule = "Downtime is counted from the first to the last failed test message, and the SLA rounds it to whole minutes."
-	isHeld := in.Mail.Delayed > 0 && in.Mail.Failed == 0 && !in.OnlyUnreadable
-	return append(sentences, onlyIf(isHeld, "Mail was accepted but not delivered in that time. ")+rule)
+	from := clockSince(in.Onset, f.Start, now)
+	verb, when := " was ", " from "+from+" to "+clockSince(in.Onset, f.Recovered, now)
+	if f.Recovered.IsZero() {
+		verb, when = " has been ", " since "+from
+	}
+
+	m := in.MailByService[f.Service]
+	state := "down"
+	switch {
+	case f.Interruptions == 0:
+		share := onlyIf(f.Share > 0, "The share that was refused or never arrived counts as "+roughly(f.Share)+" of downtime.")
+		return paragraphOf(email+verb+"slow or partly failing"+when+".", share, unknown)
+	case f.Unreadable == f.Downtime && f.Downtime > 0:
+		state = "impossible to read"
+	case m.Delayed > 0 && m.Failed+m.Missing+m.Lost == 0 && f.Unreadable == 0:
+		state = "held"
+	}
+
+	// One interruption explains itself, if its two times give its length.
+	length := api.Span{From: f.Start, To: cmp.Or(f.Recovered, now)}.Length()
+	sentence := email + verb + state + when + " (" + roughly(f.Downtime) + ")."
+	if f.Recovered.IsZero() && f.Interruptions == 1 && f.Unknown+f.Share == 0 && length-f.Downtime <= time.Minute {
+		length = f.Downtime // it was measured a moment ago
+	}
+	if length != f.Downtime {
+		sentence = email + verb + state + " for " + roughly(f.Downtime) + onlyIf(f.Interruptions > 1, fmt.Sprintf(" in %d interruptions,", f.Interruptions)) +
+			strings.Replace(strings.Replace(when, " from ", " between ", 1), " to ", " and ", 1) + "."
+	}
+
+	return paragraphOf(sentence,
+		onlyIf(f.Unreadable > 0 && f.Unreadable < f.Downtime, "For "+roughly(f.Unreadable)+" of that, the mailbox could not be read."),
+		onlyIf(f.Share > 0, Capitalize(roughly(f.Share))+" of that stand for the share that failed while other email arrived."),
+		onlyIf(f.Inferred > 0, "For "+roughly(f.Inferred)+" of that, the downtime is inferred from other domains with the same providers."),
+		unknown)
 }
 
 // Undelivered says in a few words what became of the test messages that have not arrived: "1 lost, 2 pending".
@@ -112,7 +160,7 @@ func Undelivered(t api.Tally) string {
 		}
 	}
 	add(t.Mail.Lost, "lost")
-	add(t.Mail.Missing, "missing")
+	add(t.Mail.Missing, "not arrived")
 	add(t.Mail.Failed, "not accepted or bounced")
 	add(t.Mail.Awaited, "pending")
 	add(t.Mail.Unknown, "unknown")
@@ -135,7 +183,7 @@ func IncidentCause(r api.Report, clock func(time.Time) string) (sentences []stri
 	if in.Attribution != nil {
 		sentences = append(sentences, Attribution(*in.Attribution, false))
 	}
-	sentences = append(sentences, describeSuspicion(in, r.Now)...)
+	sentences = append(sentences, describeSuspicion(in)...)
 	if hasOtherSuspects(in) {
 		sentences = append(sentences, "For the email that is still slow or partly failing, the test messages point to "+FormatParties(in.Suspects)+".")
 	}
@@ -160,7 +208,7 @@ func IncidentCause(r api.Report, clock func(time.Time) string) (sentences []stri
 // hasOtherSuspects reports whether an outage has given way to degraded email, with a suspect that no downtime has.
 func hasOtherSuspects(in api.Incident) bool {
 	var ofDowntime []roster.Party
-	for _, d := range in.Downtime {
+	for _, d := range in.Suspicions {
 		ofDowntime = append(ofDowntime, d.Suspects...)
 	}
 
@@ -170,22 +218,20 @@ func hasOtherSuspects(in api.Incident) bool {
 }
 
 // describeSuspicion says whom the test messages point to, for the downtime that was not attributed afterwards.
-func describeSuspicion(in api.Incident, now time.Time) (sentences []string) {
-	downtime := in.Downtime
-	if !slices.ContainsFunc(downtime, func(d api.Downtime) bool { return len(d.Suspects) > 0 }) && in.Attribution == nil {
-		downtime = []api.Downtime{{Suspects: in.Suspects}}
+func describeSuspicion(in api.Incident) (sentences []string) {
+	suspicions := in.Suspicions
+	if !slices.ContainsFunc(suspicions, func(d api.Suspicion) bool { return len(d.Suspects) > 0 }) && in.Attribution == nil {
+		suspicions = []api.Suspicion{{Suspects: in.Suspects}}
 	}
 
 	var named, possible []roster.Party
-	var unclear []api.Downtime
-	for _, d := range downtime {
+	for _, d := range suspicions {
 		switch {
 		case d.IsDecided:
 		case len(d.Suspects) == 1:
 			named = append(named, d.Suspects...)
 		case len(d.Suspects) > 1:
 			possible = append(possible, d.Suspects...)
-			unclear = append(unclear, d)
 		}
 	}
 
@@ -201,8 +247,7 @@ func describeSuspicion(in api.Incident, now time.Time) (sentences []string) {
 	case named == nil && in.Attribution == nil:
 		sentences = append(sentences, "The fault was at "+candidates+". The test messages do not show at which, so no provider is charged.")
 	default:
-		length := FormatDuration(api.LongestDowntime(unclear, now))
-		sentences = append(sentences, "For "+length+" of the downtime, the fault may have been at "+candidates+". No provider is charged for that time.")
+		sentences = append(sentences, "For a part of the downtime, the fault may have been at "+candidates+". No provider is charged for that time.")
 	}
 	return sentences
 }
@@ -249,11 +294,15 @@ func IncidentEvidence(r api.Report) (sentences []string) {
 // FailureKind says in a few words how some test messages failed.
 func FailureKind(f api.Finding) string {
 	at := onlyIf(f.Stage != probes.StageNone, " ("+f.Stage.String()+")")
+	if f.SetAside != "" {
+		return "set aside: " + DescribeExcuse(f.SetAside)
+	}
+
 	switch f.Outcome {
 	case probes.Late:
 		return "delayed"
 	case probes.Lost:
-		return "accepted, and did not arrive"
+		return "accepted, and has not arrived"
 	case probes.Bounced:
 		return "accepted, and bounced"
 	case probes.InFlight:
@@ -272,6 +321,18 @@ func FailureKind(f api.Finding) string {
 		return "server not reached" + at
 	}
 	return "not accepted" + at // or no answer came
+}
+
+// DescribeExcuse says why a region has set a test message aside.
+func DescribeExcuse(e probes.Excuse) string {
+	return cmp.Or(map[probes.Excuse]string{
+		probes.ExcuseNetwork: "the region's own network failed",
+		probes.ExcuseClock:   "the region's clock was wrong",
+		probes.ExcuseHost:    "the monitor's host was at fault",
+		probes.ExcusePort:    "the monitor's port 25 may have been closed",
+		probes.ExcuseAccount: "the monitor's account was refused",
+		probes.ExcuseOutside: "the monitor's relay or outside account failed",
+	}[e], "the monitor had trouble of its own")
 }
 
 // bareMilestones are the lines of a timeline from which the texts were removed.
@@ -312,21 +373,26 @@ func ReportArguments(r api.Report) string {
 func IncidentMethod(r api.Report) (sentences []string) {
 	in := r.Incident
 	if r.Voters > 0 {
-		quorum := fmt.Sprintf("%d of the %d regions", r.Quorum, r.Voters)
-		if len(in.Services) > 1 { // each may have its own regions
-			quorum = "most regions"
+		quorum := fmt.Sprintf("%d of the %d regions have each", r.Quorum, r.Voters)
+		switch {
+		case r.Voters == 1:
+			quorum = "the monitor has"
+		case len(in.Services) > 1: // each may have its own regions
+			quorum = "most regions have each"
 		}
 
 		sentences = []string{
 			fmt.Sprintf("The monitor sends test messages from %s, at least every %s and more often after a failure. "+
 				"It tracks each for seven days. Test messages are a sample: other mail may have fared better or worse.",
 				Count(r.Voters, "region"), FormatDuration(r.Interval)),
-			"An outage must be seen from " + quorum + " at the same time. A region whose own network fails is left out, " +
-				"and the test messages that it cannot send count as unknown.",
-			"Downtime runs from the first failure that those regions confirm to the last one. Between two test messages nothing is known, " +
-				"so the outage may have lasted longer. While clearly more than an eighth of the mail is refused or lost, the time counts in full.",
-			"An accepted message is missing if a full scan of the mailbox does not find it after " + FormatDuration(r.Deadline) +
-				". If it is still missing after the incident, it counts as lost.",
+			"Email is down while " + quorum + " had two test messages in a row refused or overdue, or cannot read the mailbox, " +
+				"if that lasts a minute. It counts from the first failure until a message arrives again, in whole minutes as a clock shows them. " +
+				"Between two test messages nothing is known, so the outage may have begun a little earlier.",
+			"If only a share of the email is refused or never arrives, that share of the time counts as downtime.",
+			"A region sets a test message aside if its own network, port or account may explain the failure. " +
+				"Such a message counts against nobody, and time in which too few regions could tell is neither up nor down.",
+			"An accepted message has not arrived if a full scan of the mailbox does not find it after " + FormatDuration(r.Deadline) +
+				". If that is still so after the incident, and a bounce would have been seen, it counts as lost.",
 		}
 	}
 
@@ -337,6 +403,6 @@ func IncidentMethod(r api.Report) (sentences []string) {
 		}
 	}
 
-	return append(sentences, "The figures count the scheduled test messages from the start of the incident to the last affected one. "+
-		"This command lists them, and the extra ones that were sent to confirm a failure: mailquorum report incident "+ReportArguments(r)+" --format csv")
+	return append(sentences, "The counts are of all test messages from the start of the incident to the last affected one, "+
+		"including the extra ones that were sent to confirm a failure. This command lists them: mailquorum report incident "+ReportArguments(r)+" --format csv")
 }

@@ -11,7 +11,6 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
-	"mailquorum/internal/wire"
 )
 
 // This file has the words of an SLA report, which a manager reads.
@@ -26,10 +25,9 @@ const (
 
 // SamplingNotes say what test messages can and cannot show.
 var SamplingNotes = []string{
-	"Only scheduled test messages are counted. One is delayed if it missed its deadline, or took far longer than usual during an incident. " +
-		"Trouble that is shorter than the time between two of them may go unnoticed.",
-	"An outage counts from the first failure that most regions confirm to the last one, so it may have lasted longer. " +
-		"If only a part of the mail is refused or lost, that time counts as down once the part is clearly above an eighth, and as degraded below that.",
+	"Only scheduled test messages are counted here. One is delayed if it was overdue, which usually means 30 seconds. " +
+		"Those that the monitor's own trouble may have stopped are set aside, and count against nobody.",
+	"Trouble that is shorter than the time between two test messages may go unnoticed, and an outage may have begun up to that much earlier.",
 }
 
 // PeriodName returns "November 2026", "October to December 2026" or "2026".
@@ -60,18 +58,24 @@ func Percentage(percent float64) string {
 
 // DeliveredShare returns the share of the test messages that arrived, and the count behind it. Those whose outcome is
 // pending or unknown are no part of the share, and the count says so.
-func DeliveredShare(c wire.Count) (share, count string) {
-	delivered := c.Delivered + c.Late
-	settled := delivered + c.Failed + c.Lost
+func DeliveredShare(m api.Mail) (share, count string) {
+	delivered := m.OnTime + m.Delayed
+	settled := delivered + m.Failed + m.Missing + m.Lost
 	if settled == 0 {
 		return "none counted", ""
 	}
 
-	count = fmt.Sprintf("%d of %d", delivered, settled) + onlyIf(c.Late > 0, fmt.Sprintf(", %d of them late", c.Late))
-	if open := c.Pending + c.Unknown; open > 0 {
+	count = fmt.Sprintf("%d of %d", delivered, settled) + onlyIf(m.Delayed > 0, fmt.Sprintf(", %d of them late", m.Delayed))
+	if open := m.Awaited + m.Unknown; open > 0 {
 		count += fmt.Sprintf("; %d more pending or unknown", open)
 	}
 	return Percentage(100 * float64(delivered) / float64(settled)), count
+}
+
+// UnknownTime returns what must stand beside an uptime if more than 1 % of the time is unknown: "2 h 5 min not monitored".
+// Otherwise it returns "".
+func UnknownTime(unknown, whole time.Duration) string {
+	return onlyIf(100*unknown > whole, FormatDuration(unknown)+" not monitored")
 }
 
 // EmailOfAccounts names the services of one domain, to begin a line: "Incoming and outgoing email".
@@ -302,5 +306,6 @@ func RunsCause(runs []api.Run, provider string) string {
 // RunState says what a run counts as. isCharge means that it is of the account of one provider among several.
 func RunState(r api.Run, isCharge bool) string {
 	state := cmp.Or(map[string]string{"shared": "down, not attributed", "unknown": "not monitored"}[r.State], r.State)
+	state += onlyIf(r.Down > 0, "; "+Count(r.Down, "minute")+" down, for the share that failed") + onlyIf(r.Unreadable, ", mailbox not readable")
 	return state + onlyIf(r.Inferred, ", inferred") + onlyIf(isCharge && IsPersonsDecision(r), ", by a person's decision")
 }

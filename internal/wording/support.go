@@ -37,15 +37,17 @@ func SupportCase(r api.Report, lookups []api.Lookup) string {
 	switch {
 	case in.State == api.IncidentOpen:
 		lines = append(lines, supportLine("Status", "still failing at "+supportTime(r.Now)))
-	case !in.Recovering.IsZero() && !in.HasFailedAgain():
+	case !in.Recovering.IsZero():
 		lines = append(lines, supportLine("Working again", supportTime(in.Recovering)))
 	case !in.Closed.IsZero():
 		lines = append(lines, supportLine("Over by", supportTime(in.Closed)))
 	}
+	if f := in.Longest(); f.Downtime > 0 {
+		lines = append(lines, supportLine("Downtime", roughly(f.Downtime)+onlyIf(f.Recovered.IsZero(), " so far")+onlyIf(len(in.Services) > 1, ", of "+EmailInIncident(in, f.Service))))
+	}
 	lines = append(lines, supportLine("Test messages", MailSummary(in.Tally)), "")
 
-	lines = append(lines, "Please run a message trace for the messages below, and tell us what happened to them and why.",
-		"They may include extra test messages that were sent because of the problem, and are not counted above.")
+	lines = append(lines, "Please run a message trace for the examples below, and tell us what happened to them and why.")
 
 	for i, l := range lookups {
 		lines = append(lines, "", fmt.Sprintf("Message %d (%s)", i+1, EmailInIncident(in, l.Service)))
@@ -90,7 +92,7 @@ func supportAffected(in api.Incident) string {
 	return And(list) + onlyIf(direction != "", " of "+domain)
 }
 
-func describeRelapse(in api.Incident, relapse []api.Downtime) string {
+func describeRelapse(in api.Incident, relapse []api.Span) string {
 	var list []string
 	for _, d := range relapse {
 		if email := EmailInIncident(in, d.Service); !slices.Contains(list, email) {
@@ -149,5 +151,5 @@ func describeResult(l api.Lookup) string {
 	case api.FateUnknown:
 		return "not seen to arrive; we cannot tell whether it was lost"
 	}
-	return "not delivered so far"
+	return "has not arrived"
 }

@@ -107,7 +107,8 @@ func titleClause(in api.Incident, email string, lasts bool) string {
 func deliveryVerbs(in api.Incident, lasts bool) (active, passive string) {
 	m := in.Mail
 	isDelay := m.Delayed > 0 && m.Failed+m.Lost+m.Missing == 0
-	isDegraded := in.WorstLevel() == api.LevelDegraded || lasts && in.Level == api.LevelDegraded
+	isShare := in.Longest().IsMeasured && in.Longest().Interruptions == 0
+	isDegraded := in.WorstLevel() == api.LevelDegraded || lasts && in.Level == api.LevelDegraded || !lasts && isShare
 
 	switch {
 	case in.OnlyUnreadable && !isDegraded && lasts:
@@ -126,27 +127,29 @@ func deliveryVerbs(in api.Incident, lasts bool) (active, passive string) {
 	return "did not deliver", "did not get through"
 }
 
-// titleSpan says how long a closed incident lasted: " for 8 minutes". That is the longest downtime, if it had any.
+// titleSpan says how long a closed incident lasted: " for 8 minutes". That is the longest downtime, unless mail was only degraded.
 func titleSpan(in api.Incident) string {
-	if in.Closed.IsZero() {
-		return ""
-	}
-	if down := api.LongestDowntime(in.Downtime, in.Closed); down > 0 {
-		return " for " + roughly(down) + onlyIf(in.Intermittent, " in total")
-	}
+	f := in.Longest()
+	length := api.Span{From: in.Onset, To: cmp.Or(in.Recovering, in.Closed)}.Length()
 
-	end := cmp.Or(in.Recovering, in.Closed)
-	if in.HasFailedAgain() {
-		end = in.Closed
+	switch {
+	case in.Closed.IsZero():
+		return ""
+	case f.Interruptions > 0 && f.Downtime > 0:
+		return " for " + roughly(f.Downtime) + onlyIf(f.Interruptions > 1 || f.Share > 0, " in total")
+	case in.WorstLevel() == api.LevelOutage && !f.IsMeasured: // too briefly, or too few regions could tell
+		return onlyIf(f.Unknown == 0 && in.Mail.Sent > 0, " briefly")
+	case length == 0:
+		return " briefly"
 	}
-	return onlyIf(in.Intermittent, " on and off") + " for " + roughly(api.DurationBetween(in.Onset, end))
+	return onlyIf(in.Intermittent, " on and off") + " for " + roughly(length)
 }
 
 // titleSuspects returns the suspects of the downtime that the title is about. Those of the incident may be more,
 // because they include the suspects for email that is only degraded.
 func titleSuspects(in api.Incident, lasts bool) []roster.Party {
 	var suspects []roster.Party
-	for _, d := range in.Downtime {
+	for _, d := range in.Suspicions {
 		if !lasts || d.To.IsZero() {
 			suspects = append(suspects, d.Suspects...)
 		}
@@ -166,7 +169,7 @@ func titleServices(in api.Incident, lasts bool) []string {
 		if lasts {
 			return !slices.ContainsFunc(in.Scope, func(s api.Scope) bool { return s.Service == service && s.Level == in.Level })
 		}
-		return len(in.DowntimeOf(service)) == 0
+		return in.FiguresOf(service).Downtime == 0
 	})
 	if len(services) == 0 {
 		return in.Services

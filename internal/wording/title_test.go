@@ -34,12 +34,12 @@ func TestTitleAndReportNameTheSameSuspects(t *testing.T) {
 		{"recovering", api.IncidentRecovering, api.LevelOutage, now, false},
 	} {
 		in := api.Incident{
-			Subject:  "delivery/mimecast",
-			State:    c.state,
-			Level:    c.level,
-			Services: []string{"a.test-inbound", "a.test-outbound"},
-			Suspects: both,
-			Downtime: []api.Downtime{{Service: "a.test-inbound", From: now.Add(-time.Hour), To: c.downUntil, Suspects: both[:1]}},
+			Subject:    "delivery/mimecast",
+			State:      c.state,
+			Level:      c.level,
+			Services:   []string{"a.test-inbound", "a.test-outbound"},
+			Suspects:   both,
+			Suspicions: []api.Suspicion{{Service: "a.test-inbound", From: now.Add(-time.Hour), To: c.downUntil, Suspects: both[:1]}},
 		}
 
 		cause := strings.Join(IncidentCause(api.Report{Incident: in, Now: now}, time.Time.String), " ")

@@ -385,7 +385,7 @@ func (c *cluster) awaitDowntime(want named) {
 			incidents, err := fetch[[]api.Incident](c.lab, region, "/api/v1/incidents")
 			got := named{}
 			for _, in := range incidents {
-				for _, d := range in.Downtime {
+				for _, d := range in.Suspicions {
 					if names := wording.FormatParties(d.Suspects); got[d.Service] != names {
 						got[d.Service] += names
 					}
@@ -412,7 +412,7 @@ func (c *cluster) wantCulpritsKept(want named) {
 
 		first := named{}
 		for _, in := range incidents {
-			for _, d := range in.Downtime {
+			for _, d := range in.Suspicions {
 				names := wording.FormatParties(d.Suspects)
 				c.Logf("%s: %s was down from %s for %v, at %s", region, d.Service, d.From.Format("15:04:05.000"), d.To.Sub(d.From), names)
 				first[d.Service] = cmp.Or(first[d.Service], names)

@@ -104,8 +104,8 @@ func TestDefaultTiming(t *testing.T) {
 		c.awaitOnePage(resolved)
 
 		in := c.awaitIncident(firstAtGateway, "is closed", func(in api.Incident) bool { return in.State == api.IncidentClosed })
-		if down := api.LongestDowntime(in.Downtime, in.Closed); down < 2*time.Minute {
-			t.Errorf("only %v of downtime are recorded: %+v", down, in.Downtime)
+		if down := in.Longest().Downtime; down < 2*time.Minute {
+			t.Errorf("only %v of downtime are recorded: %+v", down, in.Suspicions)
 		}
 	})
 }

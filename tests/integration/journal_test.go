@@ -73,7 +73,9 @@ func (c *cluster) journal(agent string) map[probes.ID]probes.Canary {
 		if !ok || err != nil {
 			c.Fatalf("canary %v: %v", id, err)
 		}
-		out[id] = canary
+		if !canary.IsLook {
+			out[id] = canary
+		}
 	}
 	return out
 }

@@ -173,7 +173,9 @@ func readCanaries(j *journal.Journal) (all []probes.Canary, err error) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, c)
+		if !c.IsLook {
+			all = append(all, c)
+		}
 	}
 	return all, rows.Err()
 }

@@ -70,15 +70,6 @@ func (w *world) hostOfRegion(region int) string {
 	return w.s.Roster.Regions[region].Name + ".monitor.example"
 }
 
-// excludeClosedPort takes the time for which a canary may have waited for the region's port out of its latency.
-func (g *region) excludeClosedPort(f *flight) {
-	w := g.w
-	waited := f.fate.transit - f.route.lastLatency
-	if f.route.isToPort && waited > w.timing.Negligible && g.observer.MayHaveMetClosedPort(w.now, f.route.Route, f.Canary) {
-		f.Waited = waited
-	}
-}
-
 // missingOutcome returns the outcome of a canary that has missed its deadline. It is not called lost if it may have
 // bounced unseen, or have met the region's closed port.
 func (g *region) missingOutcome(f *flight) probes.Outcome {

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"mailquorum/coordinator/incident"
+	"mailquorum/coordinator/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/vote"
-	"mailquorum/internal/wire"
 )
 
 // Expectation is one condition on the coordinators' notices:
@@ -154,7 +154,7 @@ func (p *parser) parseStateExpectation(x Expectation, words []string) (Expectati
 type Said struct {
 	Coordinator int
 	incident.Notice
-	Count wire.Count // the regions' canaries since the onset
+	Count api.Mail // the regions' canaries since the onset
 }
 
 // Words returns all that people read of the notice: its notification, and then its line in the timeline.
@@ -171,6 +171,8 @@ type Result struct {
 	Votes    []Voted  // with Scenario.Keep: the changes of opinions
 	Unmet    []string // expectations that do not hold, and faults
 	Canaries []Canary // with Scenario.Keep: all, in the order of their sending
+
+	history map[string][]timeline.Canary // with Scenario.Keep: by service, also those from before Begin
 }
 
 // Voted is an opinion that a region came to.
@@ -302,13 +304,13 @@ func checkCount(w string, notice Said) string {
 	if i < 0 {
 		return w + ": want FIELD=N, FIELD>N or FIELD<N"
 	}
-	got, ok := map[string]uint32{"sent": c.Sent, "delivered": c.Delivered, "late": c.Late, "failed": c.Failed, "lost": c.Lost,
-		"pending": c.Pending, "unknown": c.Unknown}[w[:i]]
+	got, ok := map[string]int{"sent": c.Sent, "delivered": c.OnTime, "late": c.Delayed, "failed": c.Failed, "lost": c.Lost,
+		"pending": c.Awaited, "unknown": c.Unknown}[w[:i]]
 	n, err := strconv.Atoi(w[i+1:])
 	switch {
 	case !ok || err != nil:
 		return w + ": no such figure"
-	case w[i] == '=' && int(got) != n, w[i] == '>' && int(got) <= n, w[i] == '<' && int(got) >= n:
+	case w[i] == '=' && got != n, w[i] == '>' && got <= n, w[i] == '<' && got >= n:
 		return fmt.Sprintf("%s is %d", w[:i], got)
 	}
 	return ""

@@ -44,10 +44,9 @@ type route struct {
 	isToPort              bool // its mail ends at the region's own port 25
 	isControl             bool // see route.control
 
-	lastLatency time.Duration // of the newest arrival
-	open        []*flight     // that may still get an outcome
-	retryPause  time.Duration // before the next attempt to read its mailbox; 0 while that works
-	isRefused   bool          // the last such attempt failed at the login
+	open       []*flight     // that may still get an outcome
+	retryPause time.Duration // before the next attempt to read its mailbox; 0 while that works
+	isRefused  bool          // the last such attempt failed at the login
 }
 
 // variantName returns the name by which a story's patterns know a variant of a route.
@@ -109,6 +108,7 @@ func (g *region) stop() {
 	if !g.isStopped {
 		g.isStopped = true
 		g.life++
+		g.storeJudged()
 		g.saved = g.observer.Save(g.w.now)
 	}
 }
@@ -162,6 +162,7 @@ func (g *region) after(d time.Duration, do func()) {
 // step does what the pacer and the observer plan.
 func (g *region) step(result *verdict.Result) {
 	w := g.w
+	g.storeJudged()
 	plan := g.pacer.Step(w.now, result)
 	extras := g.planExtras(&plan)
 	for _, due := range plan.Canaries {
@@ -195,7 +196,8 @@ func (g *region) send(r *route, isFollowUp bool) {
 	w := g.w
 	f := g.newFlight(r, w.drawFate(g.index, r))
 	f.Confirm = isFollowUp
-	w.passRelay(r, g.observer.Plus(r.Route), &f.fate)
+	f.Plus = g.observer.ChoosePlus(r.Route, f.ID)
+	w.passRelay(r, f.Plus, &f.fate)
 	if e := w.is(g.index, "lies"); e != nil {
 		f.fate = lie(e, r)
 	}
@@ -204,6 +206,9 @@ func (g *region) send(r *route, isFollowUp bool) {
 		g.journal = g.journal[1:]
 	}
 	g.journal = append(g.journal, f)
+	if w.s.Keep {
+		w.history[f.ID] = f
+	}
 	w.countCanary(f)
 	g.submit(f)
 }
@@ -216,7 +221,7 @@ func (g *region) newFlight(r *route, fate fate) *flight {
 	if r.Mailbox > 0 {
 		f.Mailbox = fmt.Sprint("mailbox", r.Mailbox+1)
 	}
-	binary.BigEndian.PutUint64(f.ID[:], w.canaries)
+	binary.LittleEndian.PutUint64(f.ID[:], w.canaries) // a fresh address is named after its first bytes
 	return f
 }
 
@@ -289,10 +294,8 @@ func (g *region) read(r *route, isComplete bool) {
 
 func (g *region) recordArrival(f *flight) {
 	w := g.w
-	g.excludeClosedPort(f)
 	f.Seen = w.now
-	f.Latency = f.fate.transit - f.Waited
-	f.route.lastLatency = f.Latency
+	f.Latency = f.fate.transit
 
 	switch {
 	case f.Latency > w.deadlineOf(f.route) || f.Outcome == probes.Lost:
@@ -309,6 +312,8 @@ func (g *region) setOutcome(f *flight, o probes.Outcome, stage probes.Stage) {
 	f.Stage = stage
 	f.Resolved = g.w.now
 	g.observer.RecordCanary(g.w.now, f.route.Route, f.Canary, false)
+	g.storeJudged()
+	f.Canary = g.observer.WithJudgement(f.Canary)
 	g.reportChange()
 }
 

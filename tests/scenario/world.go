@@ -9,6 +9,7 @@ import (
 
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/timeline"
+	"mailquorum/internal/api"
 	"mailquorum/internal/observation"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/verdict"
@@ -35,6 +36,7 @@ type world struct {
 
 	canaries, extras uint64
 	suppressed       map[address]bool       // by the relay
+	history          map[probes.ID]*flight  // with Scenario.Keep: all canaries and runs of failed looks
 	flights          []*flight              // since Begin
 	sent             map[string][]time.Time // by reserve, within the last day
 	isReported       bool                   // a report is under way
@@ -73,6 +75,7 @@ func (s *Scenario) Run() *Result {
 		sent:   map[string][]time.Time{},
 
 		suppressed: map[address]bool{},
+		history:    map[probes.ID]*flight{},
 	}
 	w.populate()
 
@@ -83,6 +86,7 @@ func (s *Scenario) Run() *Result {
 	}
 
 	w.result.checkExpectations()
+	w.result.history = w.listHistory()
 	for _, f := range w.flights {
 		if s.Keep {
 			w.result.Canaries = append(w.result.Canaries, w.toCanary(f))
@@ -332,11 +336,11 @@ func (w *world) countCanary(f *flight) {
 }
 
 // countCanaries adds up all regions' scheduled canaries of a notice's services since its onset.
-func (w *world) countCanaries(n incident.Notice) (c wire.Count) {
+func (w *world) countCanaries(n incident.Notice) (c api.Mail) {
 	for _, f := range w.flights {
 		isCounted := !f.Confirm && !f.IsContent && !f.Sent.Before(n.Onset) && !f.route.service.Routes[f.route.Route.Route].IsWitness()
 		if isCounted && slices.Contains(n.Services, f.Service) {
-			c.Put(f.Outcome, 1)
+			c = c.Add(timeline.Canary{Result: timeline.Result{Outcome: f.Outcome}}.Fate(0, true), 0)
 		}
 	}
 	return c
@@ -357,16 +361,6 @@ func (w *world) toCanary(f *flight) Canary {
 		c.Service = f.route.name
 	}
 	return Canary{w.s.Roster.Regions[f.region].Name, c}
-}
-
-// ReadOutcomes is history.History.ReadOutcomes for the canaries of a story. It never fails.
-func (r *Result) ReadOutcomes(service string, from, to time.Time, f func(timeline.Canary)) error {
-	for _, c := range r.Canaries {
-		if c.Service == service && !c.Confirm && !c.Sent.Before(from) && c.Sent.Before(to) {
-			f(timeline.Canary{Region: c.Region, Route: c.Route, Sent: c.Sent, Outcome: c.Outcome, Latency: c.Latency})
-		}
-	}
-	return nil
 }
 
 // coordinator runs the real incident code on the host of the region with its index. A story has one provider.

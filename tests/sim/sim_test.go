@@ -43,6 +43,24 @@ func TestTargets(t *testing.T) {
 	}
 }
 
+// TestDowntime plays a few trials of the faults that take little CPU. Their mean may miss its target by a tenth and a minute.
+func TestDowntime(t *testing.T) {
+	for i, truth := range Truths {
+		if truth.Trials > 0 || truth.IsFigure || testing.Short() && i > 0 {
+			continue
+		}
+
+		t.Run(truth.Name, func(t *testing.T) {
+			if !truth.IsUnseen {
+				truth.Least, truth.Most = 0.9*truth.Least-1, 1.1*truth.Most+1
+			}
+			if in, _ := truth.Play(1, 4); !truth.IsMet(in) {
+				t.Errorf("%+v", in)
+			}
+		})
+	}
+}
+
 func TestAHealthyMonthIsQuietAndCheap(t *testing.T) {
 	if testing.Short() {
 		t.Skip("make stories runs it")

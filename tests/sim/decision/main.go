@@ -36,7 +36,7 @@ func main() {
 	for _, section := range []struct {
 		name  string
 		print func()
-	}{{"years", printYears}, {"replay", printReplay}, {"domains", printDomains}, {"more", printMore}, {"incidents", printIncidents}} {
+	}{{"downtime", printDowntime}, {"years", printYears}, {"replay", printReplay}, {"domains", printDomains}, {"more", printMore}, {"incidents", printIncidents}} {
 		if isChosen(section.name) && !*show {
 			section.print()
 		}

@@ -135,7 +135,13 @@ func (t tale) buildStore(s *scenario.Scenario, r *scenario.Result) *store.Store 
 				ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: n.Alert, Action: action}, Destination: "pagerduty", Coordinator: s.Roster.Coordinators()[0].Name}}}})
 		}
 	}
+	meter := r.NewMeter()
 	counter := report.Counter{Roster: s.Roster, Read: r.ReadOutcomes}
+	counter.Measure = func(service roster.Service, from, to time.Time) ([]timeline.Span, error) {
+		spans, err := meter.Measure(service.Name, from, to)
+		return timeline.Assign(spans, service, st.Incidents(1000)), err
+	}
+
 	for _, in := range st.Incidents(1000) {
 		in.Tally, _ = counter.CountMail(in, s.End, nil) // reading a result cannot fail
 		in.Waits = findWaits(s, r, in)
@@ -151,7 +157,7 @@ func (t tale) buildStore(s *scenario.Scenario, r *scenario.Result) *store.Store 
 // listIncidents returns the incidents as people see them, newest first.
 func listIncidents(s *scenario.Scenario, st *store.Store) (all []api.Incident) {
 	for _, in := range st.Incidents(1000) {
-		all = append(all, attribution.Apply(in, s.Roster))
+		all = append(all, terms.Log{{Roster: s.Roster}}.Attribute(in))
 	}
 	return all
 }
@@ -216,13 +222,17 @@ func evaluateMonth(s *scenario.Scenario, r *scenario.Result, st *store.Store) (a
 		rules[party.Name] = rule
 	}
 
-	m := terms.Month{
-		Begin: time.Date(s.Begin.Year(), s.Begin.Month(), 1, 0, 0, 0, 0, time.UTC), Now: s.Begin.AddDate(0, 1, 0),
-		Terms: terms.Log{{Roster: s.Roster, Rules: rules}}, Incidents: listIncidents(s, st),
+	meter := terms.Meter{
+		Terms: terms.Log{{Roster: s.Roster, Rules: rules}},
+		Now:   s.Begin.AddDate(0, 1, 0),
 		Read: func(name string, from, to time.Time) ([]timeline.Lane, error) {
 			service, _ := s.Roster.Service(name)
-			return timeline.Summarize(readPeriod(s, r, service, from, to), 10*time.Second), nil
+			return timeline.Summarize(readPeriod(s, r, service, from, to)), nil
 		},
+	}
+	m := terms.Month{
+		Begin: time.Date(s.Begin.Year(), s.Begin.Month(), 1, 0, 0, 0, 0, time.UTC), Now: meter.Now,
+		Terms: meter.Terms, Incidents: listIncidents(s, st), Measure: meter.Measure, Read: meter.Read,
 	}
 	for _, service := range m.Services() {
 		own, err := m.Evaluate(service)
@@ -242,20 +252,21 @@ func madeUpContract() sla.Rule {
 	return rule
 }
 
-// readPeriod returns a service's canaries in [from, to). Outside the story, all are delivered.
+// readPeriod returns a service's canaries in [from, to), or more. Outside the story, all are delivered.
 func readPeriod(s *scenario.Scenario, r *scenario.Result, service roster.Service, from, to time.Time) (p []timeline.Canary) {
-	add := func(c timeline.Canary) { p = append(p, c) }
-	addHealthy := func(from, to time.Time) {
-		regions := s.Roster.Regions
-		for turn, at := 0, from; at.Before(to); turn, at = turn+1, at.Add(service.Interval) {
-			route := service.Routes[(turn%len(regions)+turn/len(regions))%service.TurnRoutes()]
-			add(timeline.Canary{Region: regions[turn%len(regions)].Name, Route: route.Name, Sent: at, Outcome: probes.Delivered})
+	lastWhole := s.End.Add(-time.Minute) // later canaries may still be on their way
+	p = slices.Clone(r.History(service.Name, s.Begin, lastWhole))
+
+	regions := s.Roster.Regions
+	for at := from.Truncate(service.Interval); at.Before(to); at = at.Add(service.Interval) {
+		turn := int(at.UnixNano() / int64(service.Interval))
+		route := service.Routes[(turn%len(regions)+turn/len(regions))%service.TurnRoutes()]
+		if at.Before(s.Begin) || !at.Before(lastWhole) {
+			delivered := timeline.Result{Outcome: probes.Delivered}
+			p = append(p, timeline.Canary{Region: regions[turn%len(regions)].Name, Route: route.Name, Sent: at, Result: delivered})
 		}
 	}
 
-	lastWhole := s.End.Add(-time.Minute) // later canaries may still be on their way
-	addHealthy(from, s.Begin)
-	_ = r.ReadOutcomes(service.Name, s.Begin, lastWhole, add) // it never fails
-	addHealthy(lastWhole, to)
+	slices.SortStableFunc(p, func(a, b timeline.Canary) int { return a.Sent.Compare(b.Sent) })
 	return p
 }

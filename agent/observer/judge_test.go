@@ -1,0 +1,92 @@
+package observer
+
+import (
+	"testing"
+	"time"
+
+	"mailquorum/probes"
+)
+
+// absent looks for a canary until it has been absent for that long, and returns its judgement.
+func (w *endsWorld) absent(route Route, c probes.Canary, d time.Duration) probes.Canary {
+	for w.now.Sub(c.Sent) < d {
+		w.wait(5 * time.Second)
+		w.RecordLook(w.now, route, w.now, time.Time{})
+	}
+	w.wait(2 * time.Second)
+	return w.WithJudgement(c)
+}
+
+// resolve gives a canary its outcome now, and returns its judgement.
+func (w *endsWorld) resolve(route Route, c probes.Canary, o probes.Outcome, stage probes.Stage) probes.Canary {
+	c.Outcome, c.Stage, c.Resolved = o, stage, w.now
+	if o.HasArrived() {
+		c.Seen, c.Latency = w.now, w.now.Sub(c.Sent)
+	}
+	w.RecordCanary(w.now, route, c, false)
+	w.wait(2 * time.Second)
+	return w.WithJudgement(c)
+}
+
+func TestTheJudgementThatIsStored(t *testing.T) {
+	for name, x := range map[string]struct {
+		play      func(w *endsWorld) probes.Canary
+		hasFailed bool
+		setAside  probes.Excuse
+	}{
+		"a little slow": {play: func(w *endsWorld) probes.Canary {
+			c := w.absent(outbound, w.send(outbound), 20*time.Second)
+			return w.resolve(outbound, c, probes.Delivered, probes.StageNone)
+		}},
+		"overdue": {hasFailed: true, play: func(w *endsWorld) probes.Canary {
+			return w.absent(outbound, w.send(outbound), time.Minute)
+		}},
+		"refused by the domain's provider": {hasFailed: true, play: func(w *endsWorld) probes.Canary {
+			return w.resolve(outbound, w.send(outbound), probes.Failed, probes.StageData)
+		}},
+		"refused by our relay": {setAside: probes.ExcuseOutside, play: func(w *endsWorld) probes.Canary {
+			return w.resolve(inbound, w.send(inbound), probes.Failed, probes.StageData)
+		}},
+		"our password is wrong": {setAside: probes.ExcuseAccount, play: func(w *endsWorld) probes.Canary {
+			return w.resolve(outbound, w.send(outbound), probes.AuthFailed, probes.StageAuth)
+		}},
+		"the controls fail just afterwards": {setAside: probes.ExcuseNetwork, play: func(w *endsWorld) probes.Canary {
+			c := w.resolve(outbound, w.send(outbound), probes.Failed, probes.StageConnect)
+			w.RecordControls(w.now, 0, 3)
+			return w.WithJudgement(c)
+		}},
+		"it waits for our closed port": {setAside: probes.ExcusePort, play: func(w *endsWorld) probes.Canary {
+			c := w.send(outbound)
+			w.RecordClosedPort(w.now, w.now)
+			return w.resolve(outbound, w.absent(outbound, c, 3*time.Minute), probes.Delivered, probes.StageNone)
+		}},
+		"it had failed before the port was closed": {hasFailed: true, setAside: probes.ExcusePort, play: func(w *endsWorld) probes.Canary {
+			c := w.absent(outbound, w.send(outbound), time.Minute)
+			w.RecordClosedPort(w.now, w.now)
+			return w.resolve(outbound, w.absent(outbound, c, 3*time.Minute), probes.Delivered, probes.StageNone)
+		}},
+	} {
+		if c := x.play(newEndsWorld()); c.HasFailed != x.hasFailed || c.SetAside != x.setAside {
+			t.Errorf("%s: failed %v, set aside %q; want %v, %q", name, c.HasFailed, c.SetAside, x.hasFailed, x.setAside)
+		}
+	}
+}
+
+func TestAMailboxThatCannotBeReadIsStored(t *testing.T) {
+	for outcome, want := range map[probes.Outcome]probes.Excuse{probes.Failed: "", probes.AuthFailed: probes.ExcuseAccount} {
+		w := newEndsWorld()
+		w.TakeJudged()
+
+		for range 20 {
+			w.RecordFailedLook(w.now, inbound, &probes.Error{Outcome: outcome})
+			w.wait(5 * time.Second)
+		}
+		w.RecordLook(w.now, inbound, w.now, time.Time{})
+
+		stored := w.TakeJudged()
+		last := stored[len(stored)-1]
+		if len(stored) > 5 || last.ID != stored[0].ID || !last.IsLook || last.Latency != 100*time.Second || last.SetAside != want || last.HasFailed != (want == "") {
+			t.Errorf("%v: %d records, the last %+v", outcome, len(stored), last)
+		}
+	}
+}

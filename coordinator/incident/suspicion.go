@@ -1,0 +1,99 @@
+package incident
+
+import (
+	"slices"
+	"time"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
+)
+
+// suspect records that a member's mail did not get through between two times. It extends the open suspicion, if there
+// is one, or the last one if late observations show that it lasted longer.
+func (o *outage) suspect(x *member, from, until time.Time) {
+	isLast := func(d api.Suspicion) bool {
+		return d.Service == x.Service && d.To.Equal(x.Blocked) && from.Before(d.To)
+	}
+	if i := slices.IndexFunc(o.Suspicions, isLast); i >= 0 && o.openSuspicion(x.Service) == nil {
+		o.Suspicions[i].To = time.Time{}
+	}
+
+	from = instant.Max(from, x.Blocked)
+	if o.openSuspicion(x.Service) == nil {
+		if x.Level == "" {
+			x.Suspects = nil
+		}
+		if x.Level == api.LevelDegraded && from.Sub(x.Blocked) >= 2*o.timing.Repage {
+			x.Due = false // its mail had got through for so long that this is a new outage
+		}
+		o.Suspicions = append(o.Suspicions, api.Suspicion{Service: x.Service, From: from.UTC()})
+	}
+	x.Level = api.LevelOutage
+	x.Blocked = instant.Max(from, until)
+}
+
+// suspectUntil records the blockages that had ended when another coordinator closed the incident.
+func (o *outage) suspectUntil(closed time.Time) {
+	for _, x := range o.Members {
+		for _, b := range o.verdict(x.Service).Blockages {
+			if b.Until.After(x.Blocked) && b.Until.Before(closed) {
+				if b.From.After(x.Blocked) {
+					o.endSuspicion(x, x.Level)
+				}
+				o.suspect(x, b.From, b.Until)
+			}
+		}
+	}
+}
+
+// endSuspicion ends a member's open suspicion with its last failure, and gives it a level.
+func (o *outage) endSuspicion(x *member, level api.Level) {
+	if d := o.openSuspicion(x.Service); d != nil {
+		d.To = instant.Max(d.From, x.Blocked).UTC()
+	}
+	if level != api.LevelOutage {
+		x.NewOutage = time.Time{}
+	}
+	x.Level = level
+}
+
+// dropChanceSuspicions removes the very short suspicions of a member that has never paged, once a share of its
+// mail is known to fail. Before that was known, a few failures in a row looked like a blockage.
+func (o *outage) dropChanceSuspicions(x *member) {
+	o.Suspicions = slices.DeleteFunc(o.Suspicions, func(d api.Suspicion) bool {
+		hasEnded := d.Service == x.Service && d.To.After(o.Onset)
+		return hasEnded && x.Page == 0 && d.To.Sub(d.From) < o.timing.Glitch
+	})
+}
+
+// openSuspicion returns the service's suspicion that still lasts, or nil.
+func (o *outage) openSuspicion(service string) *api.Suspicion {
+	for i, d := range slices.Backward(o.Suspicions) {
+		if d.Service == service && d.To.IsZero() {
+			return &o.Suspicions[i]
+		}
+	}
+	return nil
+}
+
+// lastSuspicionEnd returns when the last suspicion ended, or zero.
+func (o *outage) lastSuspicionEnd() (end time.Time) {
+	for _, d := range o.Suspicions {
+		end = instant.Max(end, d.To)
+	}
+	return end
+}
+
+// recoveryTime returns when a quorum saw mail arrive again after the last suspicion, or else when that ended.
+func (o *outage) recoveryTime() time.Time {
+	end := o.lastSuspicionEnd()
+	at := end
+	for _, x := range o.Members {
+		for _, b := range o.verdict(x.Service).Blockages {
+			if b.Until.After(o.Onset) && !b.From.After(end) {
+				at = instant.Max(at, b.Ended.UTC())
+			}
+		}
+	}
+	return at
+}

@@ -1,0 +1,235 @@
+package timeline
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sort"
+)
+
+// event is the arrival of any message, or the sending of one that failed or was set aside.
+type event struct {
+	at     int64
+	kind   eventKind
+	region string
+	isHeld bool // it failed, and its late arrival shows that the mail was stuck until then
+}
+
+type eventKind uint8
+
+const (
+	arrival eventKind = iota
+	setAside
+	failure
+)
+
+// regions is what each voting region has seen.
+type regions struct {
+	events []event // of all regions, in the order of time
+
+	// These have one set for each voter.
+	failing    []periods
+	lapsed     []periods // it had been failing, and could not tell since
+	unreadable []periods
+	telling    []periods
+}
+
+func (m *mail) followRegions() (r regions) {
+	r.events = m.listEvents()
+	byRegion := map[string][]event{}
+	for _, e := range r.events {
+		byRegion[e.region] = append(byRegion[e.region], e)
+	}
+
+	for _, region := range m.voters {
+		failing, lapsed := m.findFailing(byRegion[region])
+		r.failing = append(r.failing, failing)
+		r.lapsed = append(r.lapsed, m.endAtAnyArrival(lapsed, r.events))
+		r.unreadable = append(r.unreadable, m.findLooks(region, true))
+		r.telling = append(r.telling, union(failing, m.findTelling(byRegion[region]).without(m.findLooks(region, false))))
+	}
+	return r
+}
+
+func (m *mail) listEvents() []event {
+	events := make([]event, 0, len(m.messages))
+	for _, c := range m.messages {
+		switch {
+		case c.isLocal:
+		case c.HasFailed:
+			events = append(events, event{c.sent, failure, c.region, c.Outcome.HasArrived() && c.SetAside == ""})
+		case c.SetAside != "":
+			events = append(events, event{at: c.sent, kind: setAside, region: c.region})
+		}
+		if c.Outcome.HasArrived() && c.arrival() < m.window.to {
+			events = append(events, event{at: c.arrival(), kind: arrival, region: c.region})
+		}
+	}
+
+	slices.SortFunc(events, func(a, b event) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.kind, b.kind)) })
+	return events
+}
+
+// nextAt returns the time of the event after the one with that index, or else the end of what is known.
+func (m *mail) nextAt(events []event, i int) int64 {
+	if i+1 < len(events) {
+		return events[i+1].at
+	}
+	return m.window.to
+}
+
+// findFailing returns when a region was failing: from the first of two failures in a row until its next arrival.
+// If it misses its next turn, or sets its messages aside, it no longer knows. That time has lapsed, unless held
+// mail shows that the trouble went on.
+func (m *mail) findFailing(events []event) (failing, lapsed periods) {
+	for first := 0; first < len(events); first++ {
+		end, failures, isHeld := first, 0, false
+		for ; end < len(events) && events[end].kind != arrival; end++ {
+			if events[end].kind == failure {
+				failures++
+			}
+		}
+
+		for i, hasBegun := first, false; i < end && failures >= 2; i++ {
+			e, next := events[i], m.nextAt(events, i)
+			hasBegun = hasBegun || e.kind == failure
+			isHeld = isHeld || e.isHeld
+
+			known := e.at
+			switch {
+			case !hasBegun:
+				continue
+			case isHeld, e.kind == failure && next-e.at <= m.turn()+m.grace():
+				known = next
+			case e.kind == failure:
+				known += m.interval
+			}
+			failing.add(e.at, known)
+			lapsed.add(known, next)
+		}
+		first = end
+	}
+	return failing, lapsed
+}
+
+// endAtAnyArrival ends each period when mail arrives in any region, and after Timing.Backoff at the latest.
+func (m *mail) endAtAnyArrival(all periods, events []event) (ended periods) {
+	for _, p := range all {
+		to := min(p.to, p.from+m.timing.Backoff.Milliseconds())
+		for _, e := range events[indexAt(events, p.from):indexAt(events, to)] {
+			if e.kind == arrival {
+				to = min(to, e.at)
+			}
+		}
+		ended.add(p.from, to)
+	}
+	return ended
+}
+
+// indexAt returns the index of the first event at or after t.
+func indexAt(events []event, t int64) int {
+	return sort.Search(len(events), func(i int) bool { return events[i].at >= t })
+}
+
+// findTelling returns when a region could tell. A result stands for two of its turns, or until it sets a message aside.
+func (m *mail) findTelling(events []event) (telling periods) {
+	for i, e := range events {
+		if e.kind != setAside {
+			telling.add(e.at, min(m.nextAt(events, i), e.at+2*m.turn()+m.grace()))
+		}
+	}
+	return telling
+}
+
+// findLooks returns when a region could not read the mailbox, and either counts that as a failure or has set it aside.
+// Of a service's several mailboxes it takes two, and of a group's domains it takes five.
+func (m *mail) findLooks(region string, hasFailed bool) periods {
+	byPart := map[string]periods{}
+	for _, look := range m.looks {
+		if look.HasFailed == hasFailed && look.region == region {
+			part := m.partOf(look)
+			byPart[part] = union(byPart[part], periods{{look.sent, look.arrival()}})
+		}
+	}
+	return covered(min(m.fewParts(), m.parts), slices.Collect(maps.Values(byPart))...)
+}
+
+// fewParts returns how many of the domains of a group, or of the mailboxes of a service, are more than one's own trouble.
+func (m *mail) fewParts() int {
+	if m.isGroup {
+		return widespread
+	}
+	return 2
+}
+
+// findDowntime returns when most regions were failing. A region that has lapsed, as after a reboot, still counts while
+// another is failing and no mail arrives anywhere.
+func (m *mail) findDowntime(r regions) periods {
+	var counted []periods
+	for i := range r.failing {
+		counted = append(counted, union(r.failing[i], r.lapsed[i]))
+	}
+
+	down := covered(m.quorum(), counted...).within(union(r.failing...))
+	return m.backdate(down, r.events, failure).keep(func(p period) bool {
+		return p.to-p.from >= m.minute() && m.failsInParts(widespread, m.sentIn(p))
+	})
+}
+
+// findUnreadable returns when most regions were failing or could not read the mailbox, and some could not read it.
+func (m *mail) findUnreadable(r regions) periods {
+	var counted []periods
+	for i := range r.failing {
+		counted = append(counted, union(r.failing[i], r.unreadable[i]))
+	}
+
+	down := covered(m.quorum(), counted...).within(union(r.unreadable...))
+	return down.keep(func(p period) bool { return p.to-p.from >= m.minute() })
+}
+
+// findBlindness returns when fewer than a quorum of regions could tell.
+func (m *mail) findBlindness(r regions) periods {
+	blind := periods{m.window}.without(covered(m.quorum(), r.telling...))
+	return m.backdate(blind, r.events, failure, setAside)
+}
+
+// backdate lets each period begin with the first event of these kinds after the last arrival in any region. It does not
+// reach across a time in which nobody tried.
+func (m *mail) backdate(all periods, events []event, kinds ...eventKind) periods {
+	var earlier []periods
+	for _, p := range all {
+		from := p.from
+		for _, e := range slices.Backward(events[:indexAt(events, p.from)]) {
+			if e.kind == arrival || from-e.at > m.turn()+m.grace() {
+				break
+			}
+			if slices.Contains(kinds, e.kind) {
+				from = e.at
+			}
+		}
+		earlier = append(earlier, periods{{from, p.to}})
+	}
+	return union(earlier...)
+}
+
+// findSilence returns when no message arrived for longer than the turns of a minority of regions explain. The last
+// arrival before such a time stands for one interval.
+func (m *mail) findSilence(events []event) (silent periods) {
+	limit := int64(m.senders-m.quorum()+1)*m.interval + m.grace()
+	last := m.window.from - limit - 1
+
+	for _, e := range events {
+		if e.kind != arrival {
+			continue
+		}
+		if e.at-last > limit {
+			silent.add(last+m.interval, e.at)
+		}
+		last = e.at
+	}
+
+	if m.window.to-last > limit {
+		silent.add(last+m.interval, m.window.to)
+	}
+	return silent
+}

@@ -1,0 +1,80 @@
+package timeline
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+)
+
+// period is the time [from, to) in Unix milliseconds.
+type period struct{ from, to int64 }
+
+// periods is a set of times. Its periods are sorted, and neither overlap nor touch.
+type periods []period
+
+// covered returns the times that at least n of the sets have.
+func covered(n int, sets ...periods) (out periods) {
+	type edge struct {
+		at   int64
+		step int
+	}
+	var edges []edge
+	for _, set := range sets {
+		for _, p := range set {
+			edges = append(edges, edge{p.from, 1}, edge{p.to, -1})
+		}
+	}
+	slices.SortFunc(edges, func(a, b edge) int { return cmp.Compare(a.at, b.at) })
+
+	depth := 0
+	for i, e := range edges {
+		depth += e.step
+		if depth >= n && i+1 < len(edges) {
+			out.add(e.at, edges[i+1].at)
+		}
+	}
+	return out
+}
+
+func union(sets ...periods) periods { return covered(1, sets...) }
+
+// add adds a period that begins no earlier than those before. It ignores an empty one.
+func (all *periods) add(from, to int64) {
+	last := len(*all) - 1
+	switch {
+	case to <= from:
+	case last >= 0 && from <= (*all)[last].to:
+		(*all)[last].to = max((*all)[last].to, to)
+	default:
+		*all = append(*all, period{from, to})
+	}
+}
+
+// within returns the times that another set has too.
+func (all periods) within(other periods) periods { return covered(2, all, other) }
+
+// without returns the times that another set lacks.
+func (all periods) without(other periods) periods {
+	if len(all) == 0 {
+		return nil
+	}
+
+	var rest periods
+	from := all[0].from
+	for _, p := range other {
+		rest.add(from, p.from)
+		from = p.to
+	}
+	rest.add(from, all[len(all)-1].to)
+	return all.within(rest)
+}
+
+// keep returns the periods that isWanted accepts.
+func (all periods) keep(isWanted func(period) bool) periods {
+	return slices.DeleteFunc(slices.Clone(all), func(p period) bool { return !isWanted(p) })
+}
+
+func (all periods) contains(t int64) bool {
+	i := sort.Search(len(all), func(i int) bool { return all[i].to > t })
+	return i < len(all) && all[i].from <= t
+}

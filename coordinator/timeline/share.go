@@ -1,0 +1,104 @@
+package timeline
+
+import "slices"
+
+// A region is troubled from the first to the last of at least troubledBursts failures, as long as no more than
+// troubledGap good messages lie between two of them. That finds most of a time in which a tenth of the mail fails, and
+// hardly ever the odd failure of a healthy day. Failures in a row within a minute are one burst.
+const (
+	troubledBursts = 3
+	troubledGap    = 20
+)
+
+// findShares returns when most regions were troubled, apart from the downtime. Losing is the part of that time that
+// stands for mail that was refused or never arrived, as far as most regions have lost mail.
+//
+// Each such message stands for the time since the message before it. So the time is in proportion to the share,
+// although follow-ups come faster after a failure.
+func (m *mail) findShares(down periods) (degraded, losing periods) {
+	sample := make([]message, 0, len(m.messages))
+	for _, c := range m.messages {
+		isAnothersTrouble := c.isLocal && m.isGroup
+		if (c.isTimely() || c.HasFailed) && !isAnothersTrouble && !down.contains(c.sent) {
+			sample = append(sample, c)
+		}
+	}
+
+	var slowOrLossy, lossy []periods
+	for _, region := range m.voters {
+		slowOrLossy = append(slowOrLossy, m.findTroubled(sample, region, m.isSlowOrLost))
+		lossy = append(lossy, m.findTroubled(sample, region, message.isLost))
+	}
+	degraded = covered(m.quorum(), slowOrLossy...).keep(m.isWidespread)
+
+	for i, c := range sample {
+		if c.isLost() && i > 0 {
+			losing.add(max(sample[i-1].sent, c.sent-m.interval), c.sent)
+		}
+	}
+	return degraded, losing.within(degraded).within(covered(m.quorum(), lossy...))
+}
+
+// isLost reports whether a message was refused, or has not arrived by its deadline.
+func (c message) isLost() bool { return c.HasFailed && !c.Outcome.HasArrived() && !c.Outcome.Open() }
+
+// isSlowOrLost reports whether a message counts towards a failing share.
+func (m *mail) isSlowOrLost(c message) bool {
+	return c.HasFailed && (!c.Outcome.HasArrived() || c.latency > m.slow)
+}
+
+func (m *mail) findTroubled(sample []message, region string, isBad func(message) bool) (troubled periods) {
+	var first, burst int64
+	bursts, good := 0, 0
+
+	for _, c := range sample {
+		switch {
+		case c.region != region:
+			continue
+		case !isBad(c):
+			good++
+			continue
+		case bursts == 0, good > troubledGap, c.sent-burst > m.timing.Quiet.Milliseconds():
+			first, burst, bursts = c.sent, c.sent, 1
+		case good > 0, c.sent-burst >= m.minute():
+			burst = c.sent
+			bursts++
+		}
+
+		good = 0
+		if bursts >= troubledBursts {
+			troubled.add(first, c.sent+1)
+		}
+	}
+	return troubled
+}
+
+// isWidespread reports whether the failures of a period are not just those of one outside account or mailbox, or of a
+// few domains of a group.
+func (m *mail) isWidespread(p period) bool {
+	messages := slices.Clone(m.sentIn(p))
+	for i := range messages {
+		messages[i].isLocal = messages[i].isLocal && m.isGroup
+	}
+
+	routeOf := func(c message) string { return c.route }
+	return m.failsInParts(m.fewParts(), messages) && !m.failsMostlyAtOne(messages, routeOf) && !m.failsMostlyAtOne(messages, m.partOf)
+}
+
+// failsMostlyAtOne reports whether more than three quarters of the failures have one value of an attribute, although
+// the messages have several.
+func (m *mail) failsMostlyAtOne(messages []message, attribute func(message) string) bool {
+	failures := map[string]int{}
+	all, most := 0, 0
+	for _, c := range messages {
+		switch value := attribute(c); {
+		case c.isTimely():
+			failures[value] += 0
+		case m.isSlowOrLost(c) && !c.isLocal:
+			failures[value]++
+			all++
+			most = max(most, failures[value])
+		}
+	}
+	return len(failures) > 1 && 4*most > 3*all
+}
