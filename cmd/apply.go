@@ -59,7 +59,7 @@ func (o *applyFlags) prepare(cmd *cobra.Command) (thisHost, *setup.Draft, error)
 	}
 
 	o.Try = func(ctx context.Context, t setup.Trial) error {
-		run := checkRun{host: &h.Host, node: t.Node, routes: t.Routes, deadline: o.Wait, omitHops: true}
+		run := checkRun{host: &h.Host, node: t.Node, routes: t.Routes, deadline: o.Wait, isOfApply: true}
 		run.heading = "\nSending a test message on each new or changed route:"
 		var hasSent bool
 		run.onResults = func(results []check.Result) { hasSent = len(results) > 0 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -24,6 +25,7 @@ import (
 	"mailquorum/internal/config"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
+	"mailquorum/probes"
 	"mailquorum/probes/control"
 	"mailquorum/probes/oauth"
 	"mailquorum/setup"
@@ -130,12 +132,12 @@ func routeNames(n *config.Node) (names []string) {
 
 // checkRun sends one canary on some routes of a region.
 type checkRun struct {
-	host     *setup.Host   // saves rotated refresh tokens; nil while the setup is only tried
-	sketch   *setup.Sketch // gets them then; may be nil
-	node     *config.Node
-	routes   []string // none: all, and the controls
-	deadline time.Duration
-	omitHops bool // of each canary, in a table
+	host      *setup.Host   // saves rotated refresh tokens; nil while the setup is only tried
+	sketch    *setup.Sketch // gets them then; may be nil
+	node      *config.Node
+	routes    []string // none: all, and the controls
+	deadline  time.Duration
+	isOfApply bool // it leaves out the hops, and what only other hosts can try
 
 	heading   string               // a line before the first canary, left out if all routes are skipped
 	onResults func([]check.Result) // called before they are written; may be nil
@@ -242,7 +244,7 @@ func (c checkRun) write(cmd *cobra.Command, out io.Writer, output string) (int, 
 
 	reception := c.planReception(cmd.Context())
 	routes, mailboxes, err := prober.Build(c.node, func(r config.NodeRoute) bool {
-		return c.isWanted(cmd, r) && reception.allows(cmd, c.node, r)
+		return c.isWanted(cmd, r) && c.canReceive(cmd, reception, r)
 	})
 	if err != nil {
 		return exitFailure, err
@@ -295,7 +297,7 @@ func (c checkRun) write(cmd *cobra.Command, out io.Writer, output string) (int, 
 	case "json":
 		return check.WriteJSON(out, results, controls)
 	case "brief":
-		return check.WriteBrief(out, results), nil
+		return check.WriteBrief(out, results, c.describeRefusedLogin), nil
 	case "nagios":
 		return check.WriteNagios(out, results, controls), nil
 	}
@@ -306,12 +308,35 @@ func (c checkRun) write(cmd *cobra.Command, out io.Writer, output string) (int, 
 	if opt.Progress != nil {
 		fmt.Fprintln(out)
 	}
-	if c.omitHops {
+	if c.isOfApply {
 		for i := range results {
 			results[i].Hops = nil
 		}
 	}
 	return check.Table(out, results, controls), nil
+}
+
+// describeRefusedLogin says which server has refused which account. It returns "" for any other failure.
+func (c checkRun) describeRefusedLogin(result check.Result) string {
+	i := slices.IndexFunc(c.node.Routes, func(r config.NodeRoute) bool { return r.Name == result.Route })
+	if i < 0 || result.Outcome != probes.AuthFailed {
+		return ""
+	}
+
+	account := c.node.Accounts[c.node.Routes[i].From]
+	server := account.SendServer()
+	if result.Stage == probes.StageRetrieve {
+		account = c.node.Accounts[c.node.Routes[i].To]
+		server = account.ReadServer()
+	}
+	if account.OAuth != nil {
+		return "The login of " + account.Username + " is refused."
+	}
+
+	if host, _, err := net.SplitHostPort(server); err == nil {
+		server = host
+	}
+	return server + " rejects the password of " + account.Username + "."
 }
 
 func newTranscript() *cobra.Command {

@@ -77,3 +77,15 @@ func TestCheckTellsDomainsFromRoutes(t *testing.T) {
 		c.want(exitFailure, "check example.com --config missing.yaml", "missing.yaml")
 	})
 }
+
+func TestANameThatDoesNotResolvePointsToTheResolver(t *testing.T) {
+	unresolved := serverReport{Host: "smtp.postmarkapp.com", Ports: []portReport{{Port: "587", err: &net.DNSError{IsNotFound: true}}}}
+	reached := serverReport{Host: "mail.example.com", Ports: []portReport{{Port: "465", Open: true}}}
+
+	for _, servers := range [][]serverReport{{unresolved}, {reached, unresolved}} {
+		advice := domainReport{Servers: servers}.adviseOnPorts()
+		if got := strings.Join(advice, " "); got != "This host cannot look up smtp.postmarkapp.com. Check its resolver." {
+			t.Errorf("with %d servers, the advice is %q", len(servers), got)
+		}
+	}
+}

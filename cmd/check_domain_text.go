@@ -114,9 +114,20 @@ func (s serverReport) openPort() string {
 	return ""
 }
 
+// isResolved reports whether this host could look up the server's name.
+func (s serverReport) isResolved() bool { return !errors.As(s.Ports[0].err, new(*net.DNSError)) }
+
+// adviseOnLookup blames the resolver, because the user has not typed the server's name.
+func (s serverReport) adviseOnLookup() string {
+	return "This host cannot look up " + s.Host + ". Check its resolver."
+}
+
 // adviseOnPorts says which ports are blocked for this host, and how to do without them.
 func (r domainReport) adviseOnPorts() (advice []string) {
 	blocked := r.findBlockedPorts()
+	if !slices.ContainsFunc(r.Servers, serverReport.isResolved) && len(r.Servers) > 0 {
+		return []string{r.Servers[0].adviseOnLookup()}
+	}
 	if !slices.ContainsFunc(r.Servers, func(s serverReport) bool { return s.openPort() != "" }) {
 		return []string{"No server answers, so outgoing connections from this host seem to be blocked. Allow outgoing ports 587 and 993, and 443 for Graph and OAuth, " +
 			"or run the monitor on another host."}
@@ -140,6 +151,8 @@ func (r domainReport) adviseOnPorts() (advice []string) {
 			advice = append(advice, fmt.Sprintf("Use %s, since port %s does not answer. `mailquorum init` does that by itself.",
 				net.JoinHostPort(s.Host, open), usual.Port))
 		case s.Use == useMX:
+		case !s.isResolved():
+			advice = append(advice, s.adviseOnLookup())
 		case !slices.Contains(blocked, usual.Port):
 			hint := probes.HintOfDial(net.JoinHostPort(s.Host, usual.Port), usual.err)
 			advice = append(advice, fmt.Sprintf("%s cannot be reached: %s.", s.Host, cmp.Or(hint, usual.Error)))

@@ -19,9 +19,10 @@ import (
 // reception is how a check gets the canaries that go to a region's own host. With none of its fields set,
 // the check listens itself, with a key that it throws away.
 type reception struct {
-	obstacle string           // why those routes cannot be tried here, or ""
-	key      *probes.Key      // the host's
-	daemon   *receiver.Client // if it has the port
+	obstacle    string           // why those routes cannot be tried here, or ""
+	isElsewhere bool             // the obstacle is that this machine is not the region's host
+	key         *probes.Key      // the host's
+	daemon      *receiver.Client // if it has the port
 }
 
 // findReceiver returns the account that stands for a region's own host, or nil.
@@ -51,6 +52,7 @@ func (c checkRun) planReception(ctx context.Context) (r reception) {
 
 	nodeKey, isHost := host.KeyOf(c.node)
 	if !isHost {
+		r.isElsewhere = true
 		r.obstacle = fmt.Sprintf("only the host of %s can receive its test messages. Run `mailquorum check` there", c.node.Name)
 		return r
 	}
@@ -87,12 +89,15 @@ func (c checkRun) validateReception(ctx context.Context) error {
 	return nil
 }
 
-// allows reports whether a route can be tried. It says so if it cannot.
-func (r reception) allows(cmd *cobra.Command, n *config.Node, route config.NodeRoute) bool {
-	if r.obstacle == "" || !endsAtHost(n, route) {
+// canReceive reports whether the canary of a route can be received here. It says so if it cannot. Apply does not mention
+// the other regions' hosts, because it waits for their first test messages anyway.
+func (c checkRun) canReceive(cmd *cobra.Command, r reception, route config.NodeRoute) bool {
+	if r.obstacle == "" || !endsAtHost(c.node, route) {
 		return true
 	}
-	cmd.PrintErrf("%s was skipped: %s.\n", route.Name, r.obstacle)
+	if !c.isOfApply || !r.isElsewhere {
+		cmd.PrintErrf("%s was skipped: %s.\n", route.Name, r.obstacle)
+	}
 	return false
 }
 

@@ -29,8 +29,9 @@ func TestCheckOfARouteToThisHost(t *testing.T) {
 		h.writeFileWithRegions(internet, "receiver: {name: "+machine+"}\nhttp: {listen: '"+h.listen+"'}\n")
 
 		h.Log("before any daemon has run, it listens itself; a canary that arrives overrules the private address")
-		output := h.want(exitOK, "check "+toRegions, toRegions+"  delivered", "none is needed", machine+". IN MX 10 "+machine+".")
+		output := h.want(exitOK, "check "+toRegions, toRegions+"  delivered")
 		h.wantAbsent(output, "private")
+		h.wantAbsent(output, "MX record")
 
 		h.Log("the relay must reach this host too, which one in its sandbox does not")
 		h.want(exitOK, "check", "control-from-outside-1.test  delivered")

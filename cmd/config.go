@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -235,8 +237,9 @@ func findNodeFaults(ctx context.Context, h thisHost) (faults []string) {
 		} else {
 			faults = append(faults, findStatusFaults(status, own.base, self.Name)...)
 		}
+		faults = append(faults, findLoginFaults(ctx, h, n.File.HTTP.LoginListen)...)
 		if n.File.DeadMan != nil {
-			faults = append(faults, findDeadManFaults(h.ReadPings())...)
+			faults = append(faults, findDeadManFaults(h.ReadPings(), n.File.Location)...)
 		}
 	}
 	if err := checkReady(ctx, own, status.Starting); err != nil {
@@ -245,9 +248,29 @@ func findNodeFaults(ctx context.Context, h thisHost) (faults []string) {
 	return faults
 }
 
+// findLoginFaults finds a login port that the running daemon has left closed. address may be empty.
+func findLoginFaults(ctx context.Context, h thisHost, address string) []string {
+	if address == "" {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	if conn, err := network.Dialer().Direct(ctx, "tcp", address); err == nil {
+		conn.Close()
+		return nil
+	}
+
+	closed := "the login at " + address + " is closed, because " + setup.LoginFile
+	if _, err := os.Stat(h.ConfigPath(setup.LoginFile)); errors.Is(err, fs.ErrNotExist) {
+		return []string{closed + " is missing, and `apply` does not copy it. Put it beside the configuration file, and reload the service"}
+	}
+	return []string{closed + " was missing or faulty at the start. Reload the service. If it stays closed, the log says why"}
+}
+
 // findDeadManFaults finds a dead-man switch that this host does not reach. Services such as healthchecks.io
 // begin to watch only after the first ping, so one that was never reached alerts nobody.
-func findDeadManFaults(p setup.Pings) []string {
+func findDeadManFaults(p setup.Pings, zone *time.Location) []string {
 	const advice = "Fix that, and check the URL in the secret " + config.DeadManSecret
 	switch {
 	case !p.WasReached && p.Problem == "":
@@ -257,7 +280,7 @@ func findDeadManFaults(p setup.Pings) []string {
 			"so it may not alert you if the monitor stops: %s. %s", p.Problem, advice)}
 	case p.Problem != "":
 		return []string{fmt.Sprintf("the dead-man switch has not been reached from this host since %s: %s. %s",
-			p.Since.Format("2006-01-02 15:04 MST"), p.Problem, advice)}
+			p.Since.In(zone).Format("2006-01-02 15:04 MST"), p.Problem, advice)}
 	}
 	return nil
 }

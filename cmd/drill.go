@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,6 +12,7 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/wait"
+	"mailquorum/internal/wording"
 )
 
 const (
@@ -41,14 +41,13 @@ func runDrill(cmd *cobra.Command, s *remarkClient, name string, length time.Dura
 	r := api.Remark{Kind: api.Drill, Services: services, Until: status.Now.Add(length)}
 	err := s.sendRemark(cmd, r, func(stored api.Remark) string {
 		r = stored
-		return fmt.Sprintf("Asking each coordinator to send a test alert for %s. It resolves the alert after %v or later, "+
-			"so that the resolve cannot arrive first. Waiting up to %v for the results.", name, length, length+drillGrace)
+		return "Asking each coordinator to send a test alert for " + name + "."
 	})
 	if err != nil {
 		return err
 	}
 
-	results, err := awaitDrill(cmd.Context(), s.client, r.ID, length+drillGrace)
+	results, err := awaitDrill(cmd, s.client, r.ID, length)
 	if cmd.Context().Err() != nil {
 		return errors.New("interrupted: the test continues, and the coordinators will resolve their alerts automatically")
 	}
@@ -65,12 +64,26 @@ func runDrill(cmd *cobra.Command, s *remarkClient, name string, length time.Dura
 	return failUnless(!slices.ContainsFunc(results, api.DrillResult.IsIncomplete))
 }
 
-// awaitDrill returns the results once they are complete, or after the limit.
-func awaitDrill(ctx context.Context, c client, id string, limit time.Duration) (results []api.DrillResult, err error) {
-	end := time.Now().Add(limit)
+// awaitDrill returns the results once they are complete, or drillGrace after the drill's end. Meanwhile it says which
+// destinations have accepted an alert.
+func awaitDrill(cmd *cobra.Command, c client, id string, length time.Duration) (results []api.DrillResult, err error) {
+	ending := "It resolves itself in a minute or two."
+	if length > drillLength {
+		ending = "It resolves itself after " + wording.FormatDuration(length) + "."
+	}
+
+	ctx := cmd.Context()
+	end := time.Now().Add(length + drillGrace)
+	isTold := map[string]bool{}
 	for {
 		if _, err := c.get(ctx, "api/v1/drills/"+id, &results); err != nil {
 			return nil, err
+		}
+		for _, r := range results {
+			if r.Trigger == api.Accepted && !isTold[r.Destination] {
+				isTold[r.Destination] = true
+				fmt.Fprintf(cmd.OutOrStdout(), "Sent to %s: accepted. %s\n", replaceUnprintable(r.Destination), ending)
+			}
 		}
 
 		isComplete := !slices.ContainsFunc(results, api.DrillResult.IsIncomplete)

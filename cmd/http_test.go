@@ -106,7 +106,7 @@ func TestAFaultyLoginFileIsRefusedAndStopsNoPaging(t *testing.T) {
 	t.Setenv("MAILQUORUM_LOGIN", "ann:sesame")
 	h.want(exitFailure, "silence all --from 2026-01-02T10:00 --for 4h"+remote, "expected an end in the future")
 	h.want(exitOK, "maintenance all --from 2099-03-06T22:00 --until 02:00 --author eve"+remote, "from Fri 2099-03-06 22:00 JST until Sat 2099-03-07 02:00 JST")
-	h.await("status", "from 2099-03-06 13:00:00Z until 2099-03-06 17:00:00Z, by ann")
+	h.await("status", "from 2099-03-06 22:00:00 JST until 2099-03-07 02:00:00 JST, by ann")
 
 	stop()
 	h.write("eu/web.yml", "")
@@ -152,8 +152,8 @@ func TestAWeeklyWindowFromTheFile(t *testing.T) {
 	h.want(exitOK, h.initLine()+" --no-check")
 	h.addToFile("zone: Asia/Tokyo\nproviders: {provider.test: {maintenance: [{from: Sat 22:00, until: '02:00'}]}}\n")
 	h.start()
-	h.await("status", "13:00:00Z until")
-	h.await("status", "17:00:00Z, by the configuration file")
+	h.await("status", "22:00:00 JST until")
+	h.await("status", "02:00:00 JST, by the configuration file")
 }
 
 func TestConfigCheckWarnsOfALoginWithoutTLS(t *testing.T) {

@@ -36,7 +36,12 @@ func newIncidents() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeIncidents(w, all) })
+
+			now, err := c.askTime(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeIncidents(w, all, now.Location()) })
 		},
 	}
 
@@ -59,7 +64,12 @@ func newIncidentsShow() *cobra.Command {
 			if err != nil {
 				return c.noIncident(cmd.Context(), args[0], err)
 			}
-			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeIncident(w, in) })
+
+			now, err := c.askTime(cmd.Context())
+			if err != nil {
+				return err
+			}
+			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeIncident(w, in, now.Location()) })
 		},
 	}
 
@@ -93,7 +103,7 @@ func (c client) noIncident(ctx context.Context, id string, err error) error {
 }
 
 // writeIncidents writes a line per incident.
-func writeIncidents(w io.Writer, all []api.Incident) {
+func writeIncidents(w io.Writer, all []api.Incident, zone *time.Location) {
 	if len(all) == 0 {
 		fmt.Fprintln(w, "no incidents")
 		return
@@ -103,7 +113,7 @@ func writeIncidents(w io.Writer, all []api.Incident) {
 	fmt.Fprintln(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tDOWNTIME\tSENT\tDELAYED\tFAILED\tMISSING\tLOST\tPENDING")
 	for _, i := range all {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\n",
-			i.ID, i.WorstLevel(), describeState(i), formatTime(i.Onset), formatTime(i.Opened), formatDowntime(i),
+			i.ID, i.WorstLevel(), describeState(i), formatTime(i.Onset, zone), formatTime(i.Opened, zone), formatDowntime(i),
 			i.Mail.Sent, i.Mail.Delayed, i.Mail.Failed, i.Mail.Missing, i.Mail.Lost, i.Mail.Awaited)
 	}
 	t.Flush()
@@ -117,7 +127,8 @@ func describeState(i api.Incident) string {
 }
 
 // writeIncident writes everything about one incident.
-func writeIncident(w io.Writer, i api.Incident) {
+func writeIncident(w io.Writer, i api.Incident, zone *time.Location) {
+	at := func(t time.Time) string { return formatTime(t, zone) }
 	state := describeState(i)
 	if i.Intermittent {
 		state += ", intermittent"
@@ -134,17 +145,17 @@ func writeIncident(w io.Writer, i api.Incident) {
 	line("services", i.ServiceNames())
 	line("provider", i.Provider)
 	line("key", i.Key)
-	line("began", formatTime(i.Onset))
-	line("opened", formatTime(i.Opened))
-	line("alerted", strings.TrimSpace(formatTime(i.Paged)+byNodeSuffix(i.PagedBy)))
-	line("answered", strings.TrimSpace(formatTime(i.Answered)+byNodeSuffix(i.AnsweredBy)))
-	line("acknowledged", formatTime(i.Acknowledged))
+	line("began", at(i.Onset))
+	line("opened", at(i.Opened))
+	line("alerted", strings.TrimSpace(at(i.Paged)+byNodeSuffix(i.PagedBy)))
+	line("answered", strings.TrimSpace(at(i.Answered)+byNodeSuffix(i.AnsweredBy)))
+	line("acknowledged", at(i.Acknowledged))
 	for _, n := range i.Notices {
-		line("notice", fmt.Sprintf("%s, by %s: %s (%s)", formatTime(n.Posted), n.ProviderTitle(), n.Title, n.Link))
+		line("notice", fmt.Sprintf("%s, by %s: %s (%s)", at(n.Posted), n.ProviderTitle(), n.Title, n.Link))
 	}
-	line("working again", formatTime(i.Recovering))
-	line("closed", formatTime(i.Closed))
-	line("resolved", formatTime(i.Resolved))
+	line("working again", at(i.Recovering))
+	line("closed", at(i.Closed))
+	line("resolved", at(i.Resolved))
 	line("downtime", formatDowntime(i))
 	line("affected regions", strings.Join(i.RegionsHit(), ", "))
 	line("test messages", wording.MailSummary(i.Tally))
@@ -154,13 +165,13 @@ func writeIncident(w io.Writer, i api.Incident) {
 		fmt.Fprintf(w, "\n%s\n", paragraph)
 	}
 	if i.VoteTable != "" {
-		fmt.Fprintf(w, "\n%s\n", strings.TrimRight(i.VoteTable, "\n"))
+		fmt.Fprintf(w, "\nWhen the incident opened:\n%s\n", strings.TrimRight(i.VoteTable, "\n"))
 	}
 
 	if len(i.Timeline) > 0 {
 		fmt.Fprintln(w)
 		for _, e := range i.Milestones() {
-			fmt.Fprintf(t, "%s\t%s\t%s\n", formatTime(e.At), nameEvent(e.What), strings.ReplaceAll(e.Text, "\n", "; "))
+			fmt.Fprintf(t, "%s\t%s\t%s\n", at(e.At), nameEvent(e.What), strings.ReplaceAll(e.Text, "\n", "; "))
 		}
 		t.Flush()
 	}
@@ -174,12 +185,12 @@ func nameEvent(kind api.EventKind) string {
 	return strings.ReplaceAll(string(kind), "_", " ")
 }
 
-// formatTime formats t in UTC, or returns "-" if it is zero.
-func formatTime(t time.Time) string {
+// formatTime formats t in a zone, or returns "-" if it is zero.
+func formatTime(t time.Time, zone *time.Location) string {
 	if t.IsZero() {
 		return "-"
 	}
-	return t.UTC().Format("2006-01-02 15:04:05Z")
+	return t.In(zone).Format("2006-01-02 15:04:05 MST")
 }
 
 func byNodeSuffix(node string) string {

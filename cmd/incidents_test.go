@@ -3,6 +3,7 @@ package cmd
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
@@ -12,7 +13,7 @@ func TestAnIncidentShowsWhoWasResponsible(t *testing.T) {
 	decision := api.Attribution{Party: roster.Party{Kind: roster.Gateway, Name: "mimecast"}, Author: "ann"}
 
 	var out strings.Builder
-	writeIncident(&out, api.Incident{Subject: "delivery/mimecast", Attribution: &decision})
+	writeIncident(&out, api.Incident{Subject: "delivery/mimecast", Attribution: &decision}, time.UTC)
 	if !strings.Contains(out.String(), "ann has named Mimecast as responsible") {
 		t.Errorf("it says:\n%s", &out)
 	}

@@ -226,8 +226,8 @@ func addPathComments(w *domainWizard) {
 
 	switch senders {
 	case 0:
-		s.AddLine("\n# To monitor inbound mail, add a relay under accounts, its password as secrets/relay, and `outside: [relay]` to the domain:")
-		s.AddLine("#   relay: {username: NAME, address: canary@example.net, smtp: smtp.example.net}")
+		s.AddAccountComment("To monitor inbound mail, add this relay, its password as secrets/relay, and `outside: [relay]` to the domain:")
+		s.AddAccountComment("relay: {username: NAME, address: canary@example.net, smtp: smtp.example.net}")
 	case 1:
 		s.AddLine("\n# With one sender, an alert cannot always say whether the sender or the domain is at fault.")
 		s.AddLine("# Add a second one under accounts and in outside, at a third provider.")

@@ -28,7 +28,7 @@ func TestInitWritesOnlyWhatWorks(t *testing.T) {
 	h := newWorld(t).newHost("eu")
 	before := h.snapshot()
 	h.want(exitUsage, "init --listen "+h.listen, "--user: an answer is needed")
-	h.want(exitFailure, h.initLine()+" --password env:SECOND", "nothing was written")
+	h.want(exitFailure, h.initLine()+" --password env:SECOND", "✗ 127.0.0.1 rejects the password of canary@provider.test.", "nothing was written")
 	h.want(exitUsage, h.initLine()+" --no-check --pagerduty-key env:PASSWORD", "has 32 characters")
 	h.want(exitUsage, h.initLine()+" --no-check --region EU", "such as eu")
 	h.want(exitUsage, h.initLine()+" --dead-man env:PASSWORD", "expected an https:// URL")
@@ -89,6 +89,15 @@ func TestPageTestMailsTheAddressOfInit(t *testing.T) {
 		n, err := h.provider.Count("second", mailsim.Inbox)
 		return err == nil && n == 2
 	})
+}
+
+func TestTheCommentedRelayWorksWhereItStands(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.edit("# relay: {", "relay: {")
+	h.edit("    account: inside\n", "    account: inside\n    outside: [relay]\n")
+	h.write("eu/secrets/relay", testPassword)
+	h.want(exitOK, "config check --without-secrets", "from-relay")
 }
 
 func TestInitRefusesAnAccountThatCannotWork(t *testing.T) {

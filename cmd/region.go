@@ -94,10 +94,10 @@ func (o *regionAddFlags) run(cmd *cobra.Command, names []string) error {
 		setup.Result
 		Invitations []invitationEntry `json:"invitations"`
 	}{result, written})
-	return writeOutput(cmd.OutOrStdout(), o.output, raw, func(w io.Writer) { o.writeAdvice(w, h, written) })
+	return writeOutput(cmd.OutOrStdout(), o.output, raw, func(w io.Writer) { o.writeAdvice(w, h, written, d.File.Location) })
 }
 
-func (o *regionAddFlags) writeAdvice(w io.Writer, h thisHost, written []invitationEntry) {
+func (o *regionAddFlags) writeAdvice(w io.Writer, h thisHost, written []invitationEntry, zone *time.Location) {
 	switch {
 	case o.DryRun:
 		fmt.Fprintln(w, "This was a dry run: nothing was changed.")
@@ -112,7 +112,7 @@ func (o *regionAddFlags) writeAdvice(w io.Writer, h thisHost, written []invitati
 		if e.Expires.IsZero() {
 			fmt.Fprintf(w, "Wrote %s. That region already has a host, and only that host can use it.\n", e.File)
 		} else {
-			fmt.Fprintf(w, "Wrote %s. Keep it private: it admits one host until %s.\n", e.File, formatTime(e.Expires))
+			fmt.Fprintf(w, "Wrote %s. Keep it private: it admits one host until %s.\n", e.File, formatTime(e.Expires, zone))
 		}
 	}
 

@@ -68,9 +68,9 @@ this provider saw. The text is about one domain, and has none of your notes.`,
   mailquorum report support delivery/mimecast/3 --domain example.com --provider microsoft`,
 		Args: args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var r api.Report
-			if _, err := c.get(cmd.Context(), report.WithDomain("api/v1/reports/"+args[0], domain), &r); err != nil {
-				return c.explainMissingReport(cmd.Context(), args[0], domain, err)
+			r, err := c.readSupportReport(cmd, args[0], domain)
+			if err != nil {
+				return err
 			}
 
 			text, err := report.WriteSupportCase(r, provider)
@@ -83,9 +83,26 @@ this provider saw. The text is about one domain, and has none of your notes.`,
 	}
 
 	c.addFlags(cmd, time.Minute)
-	cmd.Flags().StringVar(&domain, "domain", "", "the `DOMAIN` of the case; needed if the incident affected several")
+	cmd.Flags().StringVar(&domain, "domain", "", "the `DOMAIN` of the case; default: the first that the incident affected")
 	cmd.Flags().StringVar(&provider, "provider", "", "the provider's `NAME`; default: the one to call first")
 	return cmd
+}
+
+// readSupportReport returns the report on one domain. Without a name it takes the incident's first, and names the others on
+// standard error, so that they do not end up in the case.
+func (c client) readSupportReport(cmd *cobra.Command, id, domain string) (r api.Report, err error) {
+	if _, err := c.get(cmd.Context(), report.WithDomain("api/v1/reports/"+id, domain), &r); err != nil {
+		return r, c.explainMissingReport(cmd.Context(), id, domain, err)
+	}
+
+	domains, _ := r.Incident.AffectedDomains()
+	if domain != "" || len(domains) < 2 {
+		return r, nil
+	}
+
+	const note = "This text is about %s. The incident also affected %s: choose another domain with --domain."
+	cmd.PrintErrln(replaceUnprintable(fmt.Sprintf(note, domains[0], wording.And(api.Shorten(domains[1:], "%d more")))))
+	return c.readSupportReport(cmd, id, domains[0])
 }
 
 // explainMissingReport says whether the incident or the domain was not found. It returns other errors as they are.

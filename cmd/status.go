@@ -87,12 +87,13 @@ func selectDomains(all []api.Domain) (shown []api.Domain, rest string) {
 // writeStatus writes a line per domain, followed by everything that needs attention. withRegions adds what
 // the regions see of healthy mail too.
 func writeStatus(w io.Writer, s api.Status, withRegions bool) {
+	s.Now = s.Now.In(api.LoadZone(s.Zone))
 	domains := s.Domains()
 	shown, rest := selectDomains(domains)
 	headline, _ := wording.StatusHeadline(domains, len(s.NotWatched) > 0)
 
 	fmt.Fprintln(w, strings.TrimSpace(headline+". "+wording.MonitorProblem(s)))
-	fmt.Fprintf(w, "%s, seen by %s at %s\n", s.Cluster, s.Node, s.Now.UTC().Format(time.RFC3339))
+	fmt.Fprintf(w, "%s, seen by %s at %s\n", s.Cluster, s.Node, formatTime(s.Now, s.Now.Location()))
 	fmt.Fprintf(w, "configuration: version %d\n\n", s.ConfigVersion)
 	writeDomains(w, s, shown)
 	fmt.Fprint(w, rest)
@@ -102,7 +103,7 @@ func writeStatus(w io.Writer, s api.Status, withRegions bool) {
 			strings.Join(s.NotWatched, "\n"))
 	}
 	if s.Starting {
-		fmt.Fprintln(w, "\nThis coordinator has just started or reloaded, and is still collecting the regions' results. Ask again in a moment.")
+		fmt.Fprintln(w, "\nStarting. Ask again in 20 seconds.")
 	}
 
 	writeProblems(w, shown)
@@ -110,7 +111,7 @@ func writeStatus(w io.Writer, s api.Status, withRegions bool) {
 		writeServiceDetails(w, s, d, withRegions)
 	}
 	writeOpenIncidents(w, s, domains)
-	writeSilences(w, domains, s.Silences)
+	writeSilences(w, domains, s.Silences, s.Now.Location())
 	for _, l := range s.Orphaned {
 		fmt.Fprintf(w, "\nThe alert for %s may stay open at %s, which is no longer configured. "+
 			"Unless you only renamed that destination, resolve the alert there by hand.\n", l.Incident, l.Destination)
@@ -185,6 +186,8 @@ func writeServiceDetails(w io.Writer, s api.Status, d api.Domain, all bool) {
 		if v.State == api.Recovering && v.Incident != "" {
 			waits := cmp.Or(v.Waits, "waiting for the regions to confirm the recovery")
 			fmt.Fprintf(w, "\n%s is flowing again. %s stays open, %s.\n", name, v.Incident, waits)
+		} else if v.State == api.NotConfirmed && v.Waits != "" {
+			fmt.Fprintf(w, "\n%s stays open, %s.\n", v.Incident, v.Waits)
 		}
 
 		delivers := v.State == api.Up || v.State == api.Recovering
@@ -210,14 +213,14 @@ func writeOpenIncidents(w io.Writer, s api.Status, domains []api.Domain) {
 	}
 
 	fmt.Fprintln(w)
-	writeIncidents(w, open)
+	writeIncidents(w, open, s.Now.Location())
 	for _, in := range open {
 		fmt.Fprintf(w, "\n%s\nConcerns: %s\nTest messages: %s\n", wording.Headline(in), wording.AffectedDomains(domains, in), wording.MailSummary(in.Tally))
 	}
 }
 
 // writeSilences lists the silences and maintenance windows.
-func writeSilences(w io.Writer, domains []api.Domain, remarks []api.Remark) {
+func writeSilences(w io.Writer, domains []api.Domain, remarks []api.Remark, zone *time.Location) {
 	for _, q := range remarks {
 		why := ""
 		if q.Text != "" {
@@ -226,7 +229,7 @@ func writeSilences(w io.Writer, domains []api.Domain, remarks []api.Remark) {
 
 		coverage := wording.NameCoverage(domains, q)
 		fmt.Fprintf(w, "\n%s of %s from %s until %s, by %s%s\nto end it early: %s\n",
-			q.Kind, coverage, formatTime(q.From), formatTime(q.Until), q.Author, why, q.EndHint())
+			q.Kind, coverage, formatTime(q.From, zone), formatTime(q.Until, zone), q.Author, why, q.EndHint())
 	}
 }
 

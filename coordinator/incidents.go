@@ -26,6 +26,7 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 	in.HadShare = in.HadShare || n.HadShare
 	in.Pages = n.Pages
 	in.Summary = n.Summary
+	in.Lead = n.Lead
 	in.Services = n.Services
 	in.DomainCount = max(in.DomainCount, n.DomainCount)
 	if n.DomainNames != nil { // a service that has left the roster has none

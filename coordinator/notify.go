@@ -133,7 +133,7 @@ func (nf *notifier) noticeEvent(n incident.Notice) notify.Event {
 		"runbook":    nf.runbookHint(e.Class),
 	}
 	if !n.Onset.IsZero() {
-		e.Details["onset"] = n.Onset.UTC().Format(time.RFC3339)
+		e.Details["onset"] = n.Onset.In(nf.Zone).Format(time.RFC3339)
 	}
 
 	trace := nf.findTrace(cmp.Or(e.Services...), n.Onset)

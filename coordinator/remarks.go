@@ -301,8 +301,9 @@ func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
 	}
 
 	if earliest := in.Onset.Add(-maxBeforeOnset); r.At.Before(earliest) || r.At.After(now.Add(maxClockSkew)) {
+		const layout = "2006-01-02 15:04 MST"
 		return fmt.Errorf("%w: %s is outside this incident: expected a time between %s and now (include the date if it was not today)",
-			api.ErrInvalid, r.At.UTC().Format(time.RFC3339), earliest.UTC().Format(time.RFC3339))
+			api.ErrInvalid, r.At.In(rs.Zone).Format(layout), earliest.In(rs.Zone).Format(layout))
 	}
 	return nil
 }

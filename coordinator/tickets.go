@@ -22,6 +22,7 @@ func (c *Coordinator) watchHealth(ctx context.Context) {
 			Self:      nf.Node.Name,
 			Roster:    nf.Node.Roster,
 			Receipts:  nf.Store.AllReceipts(),
+			Zone:      nf.Zone,
 			Incidents: nf.Store.Incidents(incidentsShown),
 
 			HasReadFeeds: c.feeds.HasRead,

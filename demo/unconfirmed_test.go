@@ -64,7 +64,8 @@ func TestMailThatTooFewRegionsCanJudgeIsNotConfirmed(t *testing.T) {
 		const banner = "We cannot confirm that outgoing email works. Internal email works."
 		b.wantText(publicView, "Outgoing email not confirmed", "Incoming email is delayed. "+banner)
 		b.wantText("/act/delivery/acme/1", banner)
-		b.wantText("/", "Outgoing email not confirmed")
+		b.wantText("/", "Outgoing email not confirmed", "example.test: inbound mail is stuck. Call Acme first. Mail to example.test stops at",
+			"If it is not theirs, try relay.test, then tenant.test.")
 		b.wantText(incidentPage, "Outgoing email not confirmed (1 region sees it stuck, 2 cannot tell)", "Internal email not affected")
 		b.wantText("/metrics", `service="`+Outbound+`",state="not_confirmed"} 1`)
 		if components := b.readText(publicView + "api/v2/components.json"); strings.Count(components, `"operational"`) != 1 {

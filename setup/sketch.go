@@ -21,13 +21,14 @@ import (
 type Sketch struct {
 	Host Host
 
-	original string // the file that it adds to; "": it is a new one
-	accounts []entry
-	domain   entry
-	receiver string     // the public name of a new file's host
-	rest     string     // the text at the end of a new file
-	files    Overlay    // that it names
-	rotating sync.Mutex // guards files during a check
+	original      string // the file that it adds to; "": it is a new one
+	accounts      []entry
+	belowAccounts string // comments in a new file
+	domain        entry
+	receiver      string     // the public name of a new file's host
+	rest          string     // the text at the end of a new file
+	files         Overlay    // that it names
+	rotating      sync.Mutex // guards files during a check
 }
 
 // NewSketch returns an empty sketch of a host's file.
@@ -60,6 +61,9 @@ func (s *Sketch) RemoveAccountsOf(other *Sketch) {
 
 // AddLine adds a line at the end of a new file.
 func (s *Sketch) AddLine(format string, args ...any) { s.rest += fmt.Sprintf(format+"\n", args...) }
+
+// AddAccountComment adds a comment below the accounts of a new file, indented like them.
+func (s *Sketch) AddAccountComment(text string) { s.belowAccounts += "  # " + text + "\n" }
 
 // SetDomain sets the sketch's only domain.
 func (s *Sketch) SetDomain(name string, d config.Domain) {
@@ -100,6 +104,7 @@ func (s *Sketch) Text() (string, error) {
 	for _, account := range s.accounts {
 		text += "  " + account.flowStyle() + "\n"
 	}
+	text += s.belowAccounts
 	if s.receiver != "" {
 		text += "\n# This host receives the outbound test messages, on port 25.\nreceiver: " + NewFields("name", s.receiver).String() + "\n"
 	}

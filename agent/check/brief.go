@@ -5,24 +5,25 @@ import (
 	"io"
 )
 
-// WriteBrief writes one line for each canary that was delivered, with its warning, and the Table of the others.
-// It returns the same exit code as Table.
-func WriteBrief(w io.Writer, results []Result) int {
-	var failed []Result
+// WriteBrief writes a line for each canary that was delivered, with its warning. Of each other it writes what went wrong, and
+// what to do. summarize returns a sentence that precedes a failure, or "". The exit code is that of Table.
+func WriteBrief(w io.Writer, results []Result, summarize func(Result) string) int {
 	for _, r := range results {
-		if !r.OK {
-			failed = append(failed, r)
-			continue
+		switch summary := summarize(r); {
+		case r.OK:
+			fmt.Fprintf(w, "  ✓ %s: delivered in %s\n", r.Route, round(r.Latency))
+		case summary != "":
+			fmt.Fprintf(w, "  ✗ %s\n    %s failed at %s\n", summary, r.Route, r.Error)
+		default:
+			fmt.Fprintf(w, "  ✗ %s failed at %s\n", r.Route, r.Error)
 		}
 
-		fmt.Fprintf(w, "  ✓ %s: delivered in %s\n", r.Route, round(r.Latency))
+		if r.Hint != "" {
+			fmt.Fprintf(w, "    what to do: %s\n", r.Hint)
+		}
 		if r.Warning != "" {
 			fmt.Fprintf(w, "Warning: %s\n", r.Warning)
 		}
 	}
-
-	if len(failed) == 0 {
-		return 0
-	}
-	return Table(w, failed, nil)
+	return exitCode(results, nil)
 }

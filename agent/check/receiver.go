@@ -144,7 +144,7 @@ func (f nameFacts) judge() Name {
 	}
 
 	if !f.hasMX && f.target == f.host && len(f.reached) > 0 {
-		n.Record = f.host + " has an address and no MX record, so none is needed. If you want one, publish: " + f.record()
+		n.Record = "" // its address is enough (RFC 5321 section 5.1)
 	}
 	return n
 }

@@ -117,7 +117,7 @@ func (a *Archive) ReadReport(in api.Incident) (api.Report, error) {
 	}
 	if in.Mail.Sent > MaxDetailed {
 		const cut = "The counts are of all test messages, but the chart and the lists end at %s. The CSV has all."
-		r.NotKnown = append(r.NotKnown, fmt.Sprintf(cut, until.UTC().Format("2006-01-02 15:04 MST")))
+		r.NotKnown = append(r.NotKnown, fmt.Sprintf(cut, until.In(a.Zone).Format("2006-01-02 15:04 MST")))
 	}
 	if a.IsCatchingUp(time.Now()) {
 		r.NotKnown = append(r.NotKnown, api.CatchingUp)
@@ -232,6 +232,7 @@ func (a *Archive) SLA(period api.Period, domain string) ([]api.SLA, error) {
 
 	for i := range out {
 		out[i].Incomplete = isIncomplete || meter.IsBehind
+		out[i].Zone = a.Zone.String()
 	}
 	return out, nil
 }

@@ -10,6 +10,7 @@
 package health
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -50,6 +51,7 @@ func IsKind(k api.SubjectKind) bool { return slices.Contains(Kinds(), k) }
 type View struct {
 	Self      string
 	Roster    *roster.Roster
+	Zone      *time.Location  // of the times in tickets; default: UTC
 	Nodes     []Node          // in the order of the roster
 	Receipts  []store.Receipt // of all notifications
 	Incidents []api.Incident  // the recent ones
@@ -300,7 +302,7 @@ func (v View) findMissedOutages(now time.Time, c causes) {
 		}
 
 		if missed := v.findMissedDestinations(in); missed != nil {
-			text := wording.OutageMissed(in, missed)
+			text := wording.OutageMissed(in, missed, cmp.Or(v.Zone, time.UTC))
 			c[api.NewSubject(MissedOutage, in.ID)] = cause{text: text, incident: in, services: in.Services}
 		}
 	}

@@ -68,6 +68,7 @@ type Notice struct {
 	Pending      []string        // the services of Scope whose trouble is too short so far to tell their people
 	Suspicions   []api.Suspicion // when services were down
 	Summary      string          // what fails now, without details; of a delivery incident, an account or a change
+	Lead         string          // of a delivery incident: what is broken, and whom to call
 	Onset        time.Time       // the first failure
 	Recovered    time.Time       // when mail worked again; zero while it fails
 	Happened     time.Time       // when the change was, if this coordinator learned of it much later

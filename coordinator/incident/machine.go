@@ -284,7 +284,9 @@ func (m *Machine) Current() Notice {
 		Recovered:    o.Recovered,
 	}
 	n.OnFirstPage, n.OnFurtherPages = o.servicesByPage()
-	n.Summary = wording.DeliveryTrouble{Faults: o.faults(n.Inferred)}.Headline()
+	trouble := wording.DeliveryTrouble{Faults: o.faults(n.Inferred)}
+	n.Summary = trouble.Headline()
+	n.Lead = trouble.Lead()
 	n.DomainNames = m.domainNames(o.Services)
 	if n.Inferred != nil {
 		n.DomainCount = m.countDomains(slices.Concat(append(slices.Collect(maps.Values(n.Inferred)), o.Services)...))

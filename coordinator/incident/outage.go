@@ -2,7 +2,6 @@ package incident
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 	"mailquorum/internal/verdict"
 	"mailquorum/internal/vote"
 	"mailquorum/internal/wire"
+	"mailquorum/internal/wording"
 )
 
 // outage is a provider's newest delivery incident: which services it hits, how badly, and who is suspected.
@@ -365,7 +365,7 @@ func (o *outage) closeBlocker() (blocker string, until time.Time) {
 		switch {
 		case !o.isWatched(x.Service):
 		case v.IsBlind():
-			return fmt.Sprintf("%d regions to see %s arrive (now %d)", v.Q, o.flowsOf([]string{v.Service}), v.Up), until
+			return wording.NextTestMessage(o.flowOf(x.Service).Direction), until
 		case v.IsInDoubt && o.now.Sub(until) < o.timing.ShareHold:
 			return "the newest test messages for " + o.flowsOf([]string{v.Service}).String(), until
 		}

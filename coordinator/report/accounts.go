@@ -176,7 +176,7 @@ func (d domainAccounts) listStandings() (standings wording.SLAStandings) {
 func findRunningEnd(all []api.SLA) (end time.Time) {
 	for _, a := range all {
 		if isRunning(a) && a.To.After(end) {
-			end = a.To
+			end = a.To.In(api.LoadZone(a.Zone))
 		}
 	}
 	return end

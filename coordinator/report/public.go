@@ -10,6 +10,7 @@ import (
 // NewPublicSLAReport presents what the users of one domain had. titles has its services, by name; the other
 // accounts are left out. It names no provider, contract, route, region or incident.
 func NewPublicSLAReport(period api.Period, all []api.SLA, titles map[string]string) Document {
+	all = localizeRuns(all)
 	var domain domainAccounts
 	for _, a := range all {
 		if titles[a.Service] != "" && isMeasured(a) {

@@ -15,6 +15,7 @@ import (
 // NewSLAReport presents the accounts of a period. Those of several domains get one row for each. Those of one domain
 // get a page for a manager, and the details.
 func NewSLAReport(period api.Period, all []api.SLA) Document {
+	all = localizeRuns(all)
 	d := Document{Title: "SLA report for " + wording.PeriodName(period), About: describeBasis(all)}
 	domains := groupByDomain(all)
 	switch {
@@ -346,7 +347,7 @@ func runSection(rows []account) Section {
 	return s
 }
 
-// formatMinute keeps the time zone of the rule.
+// formatMinute keeps the time zone: see localizeRuns.
 func formatMinute(t time.Time) string { return t.Format("2006-01-02 15:04 MST") }
 
 // ruleSections gives the sentences that all rules share once, and then the others of each provider.

@@ -42,6 +42,7 @@ type answer struct {
 	Now      time.Time
 	Root     string
 	CanAct   bool
+	Where    string // the mail stops, if the headline does not say that
 	Affected string // the domains
 	Users    []string
 	Contacts []contact // one of them is at fault; call the first one first
@@ -154,6 +155,10 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 		Contacts: s.listContacts(in),
 		Links:    s.source.IncidentLinks(in),
 	}
+	if in.State == api.IncidentOpen && in.Lead != "" {
+		a.Headline = in.Lead
+		a.Where = wording.Headline(in) + "."
+	}
 	for _, name := range in.Services {
 		a.Users = appendNew(a.Users, s.Services[name].Users)
 	}
@@ -170,10 +175,12 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 	sinceArrival := min(st.Now.Sub(v.LastArrival), st.Now.Sub(in.Onset))
 	switch {
 	case v.State == api.Recovering:
+		a.Where = ""
 		a.Headline = "Recovering: mail is flowing again for " + a.Affected
 		waits := cmp.Or(v.Waits, "waiting for the regions to confirm the recovery")
 		a.Detail = "The incident closes by itself. It is " + waits + "."
 	case v.State == api.NotConfirmed:
+		a.Where = ""
 		a.Headline = "The recovery is not confirmed for " + a.Affected
 		a.Detail = wording.ServiceName(v) + ": " + wording.NotConfirmed(v) + "."
 		return a

@@ -71,7 +71,7 @@ func TestPagesNameWhomToCall(t *testing.T) {
 	f := domainOutage(1)
 	f.status.Services[2].Suspects = parties[3:]
 	f.status.Incidents[0].Suspects = parties[3:]
-	wantPage(t, f, "/", "Acme: may be at fault", "Microsoft: may be at fault", "Contact Acme first. If the problem is not theirs, contact Microsoft: 555 0100.")
+	wantPage(t, f, "/", "Acme: may be at fault", "Microsoft: may be at fault", "Contact Acme first. If it is not theirs, try Microsoft (555 0100).")
 
 	f.status.Incidents[0].Suspects = parties[2:3]
 	wantPage(t, f, "/", "Contact the DNS provider of d0.test. Send")

@@ -78,7 +78,7 @@ var eventLooks = map[api.EventKind]look{
 	api.EventOpened:     {"down", "Incident declared"},
 	api.EventReopened:   {"down", "The problem is back"},
 	api.EventJoined:     {"down", "More email is affected"},
-	api.EventLasting:    {"down", "It has lasted long enough for an alert"},
+	api.EventLasting:    {"down", "Alert or ticket due"},
 	api.EventRaised:     {"down", "Now an outage"},
 	api.EventLowered:    {"slow", "Mail arrives, but late"},
 	api.EventScope:      {"slow", "Change"},

@@ -106,7 +106,7 @@ if (scene === "domain") {
   await pressButton("Hold the mail");
   await advanceTo("down");
   await command("wait/2m");
-  const marked = [/^Mail to and from example.test stops at Acme/, /Affected example.test seen/, /Contact Acme: \+44/, /gateway · 1 s Acme: at fault/];
+  const marked = [/^example.test: inbound and outbound mail is stuck/, /Mail to and from example.test stops at Acme/, /Affected example.test seen/, /Contact Acme: \+44/, /gateway · 1 s Acme: at fault/];
   await read("status-path", "/", ...marked);
   await read("incident-path", incident, ...marked);
   await desktop.goto("/public/");

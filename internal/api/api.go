@@ -247,6 +247,7 @@ type Incident struct {
 	Partial bool      `json:"partial,omitempty"` // it started, or was cut off, during the incident
 
 	Summary string `json:"summary,omitempty"` // what fails now; see wording.Headline
+	Lead    string `json:"lead,omitempty"`    // the same in few words, with whom to call; only of a delivery incident
 	Tally
 }
 

@@ -3,6 +3,7 @@ package api
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -78,13 +79,21 @@ func (in Incident) Milestones() (out []Event) {
 			out = append(out, e)
 		case told[alert]: // by another coordinator
 		case last >= 0 && out[last].What == e.What:
-			out[last].Text += ", " + e.Via
+			out[last].Text = strings.Replace(out[last].Text, " and ", ", ", 1) + " and " + e.Via
 			told[alert] = true
 		default:
-			e.Text = "through " + e.Via
+			e.Text = "to " + e.Via
 			out = append(out, e)
 			told[alert] = true
 		}
 	}
-	return out
+	return dropAnnouncements(out)
+}
+
+// dropAnnouncements removes each line that says only that a notification is due, if that was sent at about that time.
+func dropAnnouncements(lines []Event) []Event {
+	return slices.DeleteFunc(slices.Clone(lines), func(due Event) bool {
+		isSent := func(e Event) bool { return e.Via != "" && e.At.Sub(due.At).Abs() < time.Minute }
+		return due.What == EventLasting && due.Text == "" && slices.ContainsFunc(lines, isSent)
+	})
 }

@@ -128,7 +128,8 @@ type SLA struct {
 	Service  string    `json:"service"`
 	Provider string    `json:"provider"`
 	From     time.Time `json:"from"`
-	To       time.Time `json:"to"` // now, while the month lasts
+	To       time.Time `json:"to"`             // now, while the month lasts
+	Zone     string    `json:"zone,omitempty"` // the monitor's, in which reports show times; the rule says in which the month begins
 
 	Minutes     int `json:"minutes"`
 	Up          int `json:"up"`

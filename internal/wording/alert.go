@@ -56,6 +56,32 @@ type UnconfirmedMail struct {
 // Headline says what fails now and where, without the last full stop. It is empty once all mail flows again.
 func (t DeliveryTrouble) Headline() string { return t.worstFirst().headline() }
 
+// Lead says what is broken and whom to call, as briefly as the summary of an alert: "Inbound mail is stuck for 2 domains.
+// Call Mimecast first." It needs only the faults, and is empty once all mail flows again.
+func (t DeliveryTrouble) Lead() string {
+	faults := t.worstFirst()
+	if len(faults) == 0 {
+		return ""
+	}
+
+	worst := faults.atWorstLevel()
+	flows, effect := worst.flows(), worst.commonEffect().short
+	if affected, _ := worst.countDomains(); affected > 1 {
+		return fmt.Sprintf("%s %s for %s. %s", Capitalize(flows.kind()), effect, flows.count(affected), worst.whomToCall())
+	}
+	return fmt.Sprintf("%s: %s %s. %s", flows.subject(), flows.kind(), effect, worst.whomToCall())
+}
+
+// atWorstLevel takes faults with the worst first.
+func (faults mailFaults) atWorstLevel() mailFaults {
+	return slices.DeleteFunc(slices.Clone(faults), func(f MailFault) bool { return f.Level != faults[0].Level })
+}
+
+// NextTestMessage names what a recovering incident waits for while too few regions can tell.
+func NextTestMessage(d roster.Direction) string {
+	return paragraphOf("the next", string(d), "test message")
+}
+
 func (t DeliveryTrouble) worstFirst() mailFaults {
 	rank := map[api.Level]int{api.LevelDegraded: 1}
 	return slices.SortedStableFunc(slices.Values(t.Faults), func(a, b MailFault) int { return rank[a.Level] - rank[b.Level] })
@@ -70,7 +96,7 @@ func (t DeliveryTrouble) Alert() Notification {
 
 	leading := mailFaults(t.Leading)
 	if len(leading) == 0 {
-		leading = slices.DeleteFunc(slices.Clone(faults), func(f MailFault) bool { return f.Level != faults[0].Level })
+		leading = faults.atWorstLevel()
 	}
 
 	title := "Outage: " + t.label(leading)

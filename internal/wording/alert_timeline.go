@@ -9,6 +9,7 @@ import (
 
 // TimelineLine says what has changed in the incident with an event. before holds the faults as they were at the last
 // event: only their MailFlow, Level, Suspects, Regions and Routes. joined is the mail that the event adds to the alert.
+// The line is empty if the trouble has merely lasted long enough: that of the alert or ticket follows.
 func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, joined MailFlows) string {
 	faults := t.worstFirst()
 	headline := onlyIf(len(faults) > 0, faults.headline()+".")
@@ -21,11 +22,7 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, j
 		}
 		return paragraphOf(faults.whereItStops(), paragraphOf(faults.evidence()...), waiting)
 	case api.EventLasting:
-		lasted := "The outage has lasted long enough for an alert."
-		if t.Level == api.LevelDegraded {
-			lasted = "The trouble has lasted long enough for a ticket."
-		}
-		return paragraphOf(lasted, t.addedUp(), t.changesSince(before))
+		return paragraphOf(t.addedUp(), t.changesSince(before))
 	case api.EventRaised:
 		return paragraphOf("This is now an outage.", headline, waiting)
 	case api.EventLowered:

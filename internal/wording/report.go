@@ -338,10 +338,14 @@ func DescribeExcuse(e probes.Excuse) string {
 // bareMilestones are the lines of a timeline from which the texts were removed.
 var bareMilestones = map[api.EventKind]string{
 	api.EventOpened:     "The monitor opened an incident.",
+	api.EventLasting:    "An alert or a ticket was due.",
 	api.Acknowledged:    "The provider acknowledged the incident.",
 	api.EventRecovering: "Mail was flowing again.",
 	api.EventClosed:     "The monitor closed the incident.",
 }
+
+// remarkVerbs introduce the words of a person.
+var remarkVerbs = map[api.EventKind]string{api.Update: "told the users", api.Note: "noted"}
 
 // ReportMilestone words an event of Incident.Milestones for a report.
 func ReportMilestone(e api.Event) string {
@@ -349,13 +353,16 @@ func ReportMilestone(e api.Event) string {
 	case api.Began, api.Voted, api.Drained:
 		return Capitalize(e.Text) + "."
 	case api.Paged:
-		return "An alert was sent " + e.Text + "."
+		return "Alert sent " + e.Text + "."
 	case api.Ticketed:
-		return "A ticket was sent " + e.Text + "."
+		return "Ticket sent " + e.Text + "."
 	}
 
 	if bare, ok := bareMilestones[e.What]; ok && e.Text == "" {
 		return bare
+	}
+	if words, ok := strings.CutPrefix(e.Text, "by "+e.By+": "); ok && remarkVerbs[e.What] != "" {
+		return e.By + " " + remarkVerbs[e.What] + ": " + words
 	}
 	switch e.What {
 	case api.Acknowledged, api.Answered, api.Note, api.Update:

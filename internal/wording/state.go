@@ -342,6 +342,10 @@ func RegionSight(s api.Service, g api.Region) string {
 		reason = "the login to the test mailbox fails"
 	}
 
+	if g.Fresh && g.Vote.Reason == vote.CannotReceive && g.Fault == "" { // other mail may well reach the port
+		return "not delivered; cannot rule out this host's own port 25, which may have been closed earlier, as by a reload"
+	}
+
 	switch s.SightOf(g) {
 	case api.SightUp:
 		return "healthy"

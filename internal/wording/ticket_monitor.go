@@ -131,10 +131,10 @@ func DestinationFailing(name string) Notification {
 }
 
 // OutageMissed is about an outage that ended before these destinations accepted its alert.
-func OutageMissed(in api.Incident, destinations []string) Notification {
+func OutageMissed(in api.Incident, destinations []string, zone *time.Location) Notification {
 	return monitorTicket("An outage was missed: "+incidentFlows(in, in.Services).subject(),
 		"An outage ended before its alert reached "+someOf(destinations)+".", "Read the incident, and fix the integration.",
-		fmt.Sprintf("%s. It began at %s.", Title(in), in.Onset.UTC().Format("2006-01-02 15:04 MST")),
+		fmt.Sprintf("%s. It began at %s.", Title(in), in.Onset.In(zone).Format("2006-01-02 15:04 MST")),
 		fmt.Sprintf("Perhaps nobody knows of it. Run `mailquorum incidents show %s`.", in.ID))
 }
 

@@ -24,7 +24,7 @@ func checkWords(s Said, lastLine string) string {
 	call := whomToCall.FindStringIndex(summary)
 
 	switch {
-	case s.Message.Title == "" || summary == "" || s.Text == "":
+	case s.Message.Title == "" || summary == "" || s.Text == "" && s.Kind != incident.NoticeLasting:
 		return "a text is empty"
 	case utf8.RuneCountInString(summary) > wording.MaxSummary:
 		return "the summary is too long"
@@ -32,7 +32,7 @@ func checkWords(s Said, lastLine string) string {
 		return "the start of the summary does not say whom to call"
 	case privateWords.MatchString(s.Words()):
 		return "it has the word " + privateWords.FindString(s.Words())
-	case s.Text == lastLine && s.Kind != incident.NoticeOpened:
+	case s.Text != "" && s.Text == lastLine && s.Kind != incident.NoticeOpened:
 		return "the timeline repeats its last line"
 	}
 	return ""
