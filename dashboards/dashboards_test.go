@@ -15,6 +15,7 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"mailquorum/internal/api"
 	"mailquorum/internal/telemetry"
 )
 
@@ -186,27 +187,29 @@ func TestEveryAlertIsTrueAndHasItsRunbook(t *testing.T) {
 	}
 }
 
-// By default a domain's internal mail has one canary in 16 minutes, from one region. A rate over a shorter
-// time, or by region, would leave gaps while all is well.
-func TestHealthyPanelsHaveNoGaps(t *testing.T) {
-	rateOfCanaries := regexp.MustCompile(`sum by \(([^)]*)\) \(rate\(mailquorum_(?:canary|stage|authentication)[^\[]*\[([^\]]*)\]`)
-	found := 0
-	for _, file := range []string{"overview.json", "service.json"} {
-		panels, _ := readDashboard(t, file)
-		for _, p := range panels {
-			for _, target := range p.Targets {
-				for _, m := range rateOfCanaries.FindAllStringSubmatch(target.Expr, -1) {
-					found++
-					window, _ := time.ParseDuration(m[2])
-					showsOnlyFailures := strings.Contains(m[0], `outcome!="delivered"`)
-					if !showsOnlyFailures && (window < 32*time.Minute || strings.Contains(m[1], "region")) {
-						t.Errorf("%s: %s", p.Title, m[0])
-					}
-				}
+// A mean over a long time stays green during an outage, and turns red after it.
+func TestNoGraphLooksBackFurtherThanFiveMinutes(t *testing.T) {
+	window := regexp.MustCompile(`\[(\d+\w)\]`)
+	for _, file := range []string{"overview.json", "service.json", "monitor.json"} {
+		_, all := readDashboard(t, file)
+		for _, m := range window.FindAllStringSubmatch(all, -1) {
+			if length, err := time.ParseDuration(m[1]); err != nil || length > 5*time.Minute {
+				t.Errorf("%s has a query over %s", file, m[1])
 			}
 		}
 	}
-	if found < 5 {
-		t.Errorf("only %d rates were found", found)
+}
+
+// A state that a panel does not know would leave a gap, or let another coordinator's state stand for it.
+func TestPanelsKnowEveryState(t *testing.T) {
+	for _, file := range []string{"overview.json", "service.json"} {
+		panels, _ := readDashboard(t, file)
+		for _, p := range panels {
+			for _, state := range api.States {
+				if strings.HasPrefix(p.Title, "State") && !strings.Contains(p.Targets[0].Expr, `state="`+string(state)+`"`) {
+					t.Errorf("%s: panel %q lacks the state %s", file, p.Title, state)
+				}
+			}
+		}
 	}
 }

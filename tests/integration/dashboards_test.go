@@ -29,10 +29,12 @@ func (s screen) with(changes screen) screen {
 }
 
 const (
-	incidentPanel      = "Test messages of the newest incident"
-	notificationsPanel = "Notifications in this time range"
-	undeliveredPanel   = "Messages not delivered by the deadline, per minute"
-	marginPanel        = "Regions to spare above the quorum"
+	incidentPanel       = "Test messages of the newest incident"
+	notificationsPanel  = "Notifications in this time range"
+	undeliveredPanel    = "Messages not delivered by the deadline, in five minutes"
+	outcomesPanel       = "Test messages in five minutes"
+	authenticationPanel = "Authentication results in five minutes"
+	marginPanel         = "Regions to spare above the quorum"
 )
 
 var healthyScreen = screen{
@@ -46,14 +48,14 @@ var healthyScreen = screen{
 	"Latest delivery time":               "mail: 0.001 to 4",
 	"Delivery time":                      "mail none: 0.001 to 4",
 	marginPanel:                          "mail: 1",
-	"Outcomes per minute":                "delivered: 25 to 65", // three regions, every 4 s
+	outcomesPanel:                        "delivered: 4 to 11", // three regions, every 4 s, for 10 s
 	"What each region sees":              "mail {eu-west,us-east,ap-south}: works",
 	"Failing stage and reply":            "",
 	"Latency by region and route":        "{eu-west,us-east,ap-south} mail: 0.001 to 4",
 	"Oldest pending message":             "{eu-west,us-east,ap-south} mail: 0 to 4",
 	"Stage times":                        "{resolve,connect,tls,auth,envelope,data}: 0 to 4",
 	undeliveredPanel:                     "",
-	"Authentication results per minute":  "mail none spf=pass: some",
+	authenticationPanel:                  "mail none spf=pass: some",
 	"Days until the certificate expires": "mail: 3649",
 	"Nodes":                              "{eu-west,us-east,ap-south}: answers",
 	"Notifications waiting":              "waiting: 0",
@@ -78,16 +80,16 @@ func TestDashboardsAndAlerts(t *testing.T) {
 	counters := w.listCounters()
 
 	w.awaitRefusal("one region is refused", "554 5.3.0 system failure", []string{"agent3"}, healthyScreen.with(screen{
-		"Alerts":                            "MailquorumRegional mail: 1",
-		"State":                             "mail: Regional trouble",
-		"Services":                          "work: 0; do not, or cannot tell: 1",
-		"States over time":                  "mail: Regional trouble",
-		"Outcomes per minute":               "delivered: 15 to 45; failed: some",
-		"What each region sees":             "mail {eu-west,us-east}: works; mail ap-south: fails",
-		"Failing stage and reply":           "ap-south mail: refused in envelope 554 5.3.0: fails",
-		"Latency by region and route":       "{eu-west,us-east} mail: 0.001 to 4; ap-south mail: some",
-		undeliveredPanel:                    "ap-south mail failed: some",
-		"Authentication results per minute": "mail none spf=pass: some",
+		"Alerts":                      "MailquorumRegional mail: 1",
+		"State":                       "mail: Regional trouble",
+		"Services":                    "work: 0; do not, or cannot tell: 1",
+		"States over time":            "mail: Regional trouble",
+		outcomesPanel:                 "delivered: 2 to 8; failed: some",
+		"What each region sees":       "mail {eu-west,us-east}: works; mail ap-south: fails",
+		"Failing stage and reply":     "ap-south mail: refused in envelope 554 5.3.0: fails",
+		"Latency by region and route": "{eu-west,us-east} mail: 0.001 to 4",
+		undeliveredPanel:              "ap-south mail failed: some",
+		authenticationPanel:           "mail none spf=pass: some",
 	}))
 
 	c.pager.SetFault(pagersim.Fault{Status: http.StatusServiceUnavailable})
@@ -95,21 +97,22 @@ func TestDashboardsAndAlerts(t *testing.T) {
 	c.set("tenant", "hold", "agent1")
 	c.set("tenant", "drop", "agent2")
 	w.await("an outage in two regions, and the pager is down", healthyScreen.with(screen{
-		"Alerts":                            "MailquorumOutage mail: 1; MailquorumPageWaits: 1",
-		"Incidents":                         "mail: 1",
-		"State":                             "mail: DOWN",
-		"Services":                          "work: 0; do not, or cannot tell: 1",
-		"States over time":                  "mail: DOWN",
-		"Outcomes per minute":               "{delivered,missing}: some",
-		incidentPanel:                       "{sent,pending,missing}: some; lost: 0; {failed,delayed,longest delay}: maybe",
-		"What each region sees":             "mail {eu-west,us-east}: fails; mail ap-south: works",
-		"Failing stage and reply":           "{eu-west,us-east} mail: (overdue|missing) in transit: fails",
-		"Latency by region and route":       "{eu-west,us-east} mail: some; ap-south mail: 0.001 to 4",
-		"Oldest pending message":            "{eu-west,us-east} mail: 10 to 50; ap-south mail: 0 to 4",
-		undeliveredPanel:                    "{eu-west,us-east} mail missing: some",
-		"Authentication results per minute": "mail none spf=pass: some",
-		"Notifications waiting":             "waiting: some",
-		notificationsPanel:                  "on-call trigger failed: maybe", // between two retries
+		"Alerts":                      "MailquorumOutage mail: 1; MailquorumPageWaits: 1",
+		"Incidents":                   "mail: 1",
+		"State":                       "mail: DOWN",
+		"Services":                    "work: 0; do not, or cannot tell: 1",
+		"States over time":            "mail: DOWN",
+		outcomesPanel:                 "{delivered,missing,overdue}: some",
+		"Delivery time":               "mail none: 0.001 to 4; oldest overdue: some",
+		incidentPanel:                 "{sent,pending,missing}: some; lost: 0; {failed,delayed,longest delay}: maybe",
+		"What each region sees":       "mail {eu-west,us-east}: fails; mail ap-south: works",
+		"Failing stage and reply":     "{eu-west,us-east} mail: (overdue|missing) in transit: fails",
+		"Latency by region and route": "ap-south mail: 0.001 to 4",
+		"Oldest pending message":      "{eu-west,us-east} mail: 10 to 50; ap-south mail: 0 to 4",
+		undeliveredPanel:              "{eu-west,us-east} mail missing: some",
+		authenticationPanel:           "mail none spf=pass: some",
+		"Notifications waiting":       "waiting: some",
+		notificationsPanel:            "on-call trigger failed: maybe", // between two retries
 	}))
 	c.pager.SetFault(pagersim.Fault{})
 	w.awaitTotal(notificationsPanel, "on-call trigger {failed,sent}: some; on-call resolve .*: maybe")
@@ -121,22 +124,22 @@ func TestDashboardsAndAlerts(t *testing.T) {
 	w.awaitTotal(notificationsPanel, "on-call {trigger,resolve} sent: some; .* failed: maybe")
 
 	w.awaitRefusal("our own account is refused", "550 5.7.1 blocked", []string{"agent1", "agent2", "agent3"}, healthyScreen.with(screen{
-		"Alerts":                            "MailquorumBlind mail: 1; MailquorumAccount mail {eu-west,us-east,ap-south}: 1",
-		"State":                             "mail: Cannot test",
-		"Services":                          "work: 0; do not, or cannot tell: 1",
-		"States over time":                  "mail: Cannot test",
-		"Time since the last arrival":       "mail: 8 to 600",
-		"Latest delivery time":              "mail: some",
-		"Delivery time":                     "",
-		marginPanel:                         "mail: -2",
-		"Outcomes per minute":               "policy: some",
-		"What each region sees":             "mail {eu-west,us-east,ap-south}: own account",
-		"Failing stage and reply":           "{eu-west,us-east,ap-south} mail: own account in envelope 550 5.7.1: fails",
-		"Latency by region and route":       "{eu-west,us-east,ap-south} mail: some",
-		"Stage times":                       "{resolve,connect,tls,auth}: 0 to 4",
-		undeliveredPanel:                    "{eu-west,us-east,ap-south} mail policy: some",
-		"Authentication results per minute": "",
-		notificationsPanel:                  "on-call trigger sent: maybe",
+		"Alerts":                      "MailquorumBlind mail: 1; MailquorumAccount mail {eu-west,us-east,ap-south}: 1",
+		"State":                       "mail: Cannot test",
+		"Services":                    "work: 0; do not, or cannot tell: 1",
+		"States over time":            "mail: Cannot test",
+		"Time since the last arrival": "mail: 8 to 600",
+		"Latest delivery time":        "mail: some",
+		"Delivery time":               "",
+		marginPanel:                   "mail: -2",
+		outcomesPanel:                 "policy: some",
+		"What each region sees":       "mail {eu-west,us-east,ap-south}: own account",
+		"Failing stage and reply":     "{eu-west,us-east,ap-south} mail: own account in envelope 550 5.7.1: fails",
+		"Latency by region and route": "",
+		"Stage times":                 "{resolve,connect,tls,auth}: 0 to 4",
+		undeliveredPanel:              "{eu-west,us-east,ap-south} mail policy: some",
+		authenticationPanel:           "",
+		notificationsPanel:            "on-call trigger sent: maybe",
 	}))
 	for _, series := range w.listCounters() {
 		if !slices.Contains(counters, series) {
@@ -153,7 +156,7 @@ func TestDashboardsAndAlerts(t *testing.T) {
 	w.await("one node is dead", two.with(screen{
 		"Alerts":                "MailquorumNode{Down,Silent} ap-south: 1",
 		marginPanel:             "mail: 0",
-		"Outcomes per minute":   "delivered: 15 to 45",
+		outcomesPanel:           "delivered: 2 to 8",
 		"What each region sees": "mail {eu-west,us-east}: works; mail ap-south: silent",
 		"Nodes":                 "{eu-west,us-east}: answers; ap-south: NO ANSWER",
 		"Nodes by version":      ".+: 2",

@@ -62,6 +62,10 @@ type panel struct {
 				Options map[string]struct{ Text string }
 			}
 		}
+		Overrides []struct {
+			Matcher    struct{ Options string }
+			Properties []struct{ Value json.RawMessage }
+		}
 	}
 }
 
@@ -98,7 +102,7 @@ var legendLabel = regexp.MustCompile(`\{\{\w+\}\}`)
 // selects the service "mail", and takes rates over the window.
 func (p prometheus) evaluate(pn panel, at time.Time, window string) (map[string]string, error) {
 	variables := strings.NewReplacer("$job", "mailquorum", "$instance", ".+", "$service", "mail", "$__interval", "1s", "$__rate_interval", window, "$__range", window,
-		"[40m]", "["+window+"]") // the lab sends a hundred times as often as a real monitor
+		"[5m]", "["+window+"]") // the lab sends a hundred times as often as a real monitor
 	shown := map[string]string{}
 	for _, tg := range pn.Targets {
 		body, err := p.api.get(prometheusAddress, "/api/v1/query?"+url.Values{"query": {variables.Replace(tg.Expr)}, "time": {at.Format(time.RFC3339Nano)}}.Encode())

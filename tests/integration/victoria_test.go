@@ -24,8 +24,8 @@ func TestPushToVictoriaMetrics(t *testing.T) {
 	}
 	w := &watcher{cluster: c, prometheus: prometheus{c.client(center)}, panels: readPanels(t)}
 	w.await("health", want.with(screen{
-		"Nodes by version":    ".+: 4",
-		"Outcomes per minute": "delivered: 35 to 85",
-		"Mesh links":          "{eu-west,us-east,ap-south,sa-east}: 3",
+		"Nodes by version": ".+: 4",
+		outcomesPanel:      "delivered: 5 to 15",
+		"Mesh links":       "{eu-west,us-east,ap-south,sa-east}: 3",
 	}))
 }
