@@ -139,7 +139,7 @@ func TestADrillFromInit(t *testing.T) {
 	var out buffer
 	var wg sync.WaitGroup
 	wg.Go(func() { run(ctx, strings.Fields("alert test provider.test"), &out, &out) })
-	h.until("the drill has begun", func() bool { return strings.Contains(out.String(), "Waiting up to") })
+	h.until("the drill has begun", func() bool { return strings.Contains(out.String(), "Sent to on-call: accepted. It resolves itself") })
 	interrupt()
 	wg.Wait()
 	if !strings.Contains(out.String(), "the test continues") {
