@@ -3,6 +3,7 @@
 package cmd
 
 import (
+	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -37,7 +38,7 @@ controls: ["tls://control-1.test"]
 receiver: {name: mon1.monitor.test}
 `
 
-// site is a monitor of one host in virtual time, on which the commands run.
+// site is a monitor in virtual time, with the host on which the commands run.
 type site struct {
 	*testing.T
 	*demo.World
@@ -58,18 +59,25 @@ func onSite(t *testing.T, file string, story func(s site)) {
 			t.Fatal(err)
 		}
 
-		s := site{t, w, w.NewHost("mon1")}
+		s := site{T: t, World: w}
 		defer func() {
 			network = daemon.Network{}
 			s.must(w.Close())
 			time.Sleep(2 * time.Minute) // the last timers run out
 		}()
 
-		w.Hosts["mon1"] = s.host
-		s.must(s.host.WriteConfig(file))
+		if strings.Contains(file, "\nregions:") {
+			s.must(w.StartCluster(t.Context()))
+			s.host = w.Hosts["eu-west"]
+		} else {
+			s.host = w.NewHost("mon1")
+			w.Hosts["mon1"] = s.host
+			s.must(s.host.WriteConfig(file))
+			s.host.Start()
+		}
+
 		t.Setenv("MAILQUORUM_CONFIG", s.host.File)
 		network = s.host.Network()
-		s.host.Start()
 		s.await("mail flows", func() bool { code, _ := s.run("status"); return code == exitOK })
 		story(s)
 	})
@@ -140,12 +148,6 @@ var troubles = map[string]func(s site){
 		s.SetPortClosed(s.host.Name, true)
 		s.awaitMessage("cannot receive mail")
 	},
-	"the host reaches neither its control nor the mail servers": func(s site) {
-		for _, server := range []string{"control-1.test", "mail.tenant.test", "mail.relay.test"} {
-			s.Network.Cut(s.host.Name, server, true)
-		}
-		s.awaitMessage("The monitor cannot test")
-	},
 	"the pager misses an outage": func(s site) {
 		s.Pager.SetFault(pagersim.Fault{Status: http.StatusServiceUnavailable})
 		s.Gateway.Set(mailsim.Hold)
@@ -166,13 +168,19 @@ func TestQuotedCommandsWork(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			onSite(t, twoDomains, func(s site) {
 				cause(s)
-				for _, line := range findQuotedCommands(strings.Join(s.Room.Messages(), "\n")) {
-					s.wantToWork(line)
-					tried = append(tried, nameCommand(line))
-				}
+				tried = append(tried, s.tryQuotedCommands()...)
 			})
 		})
 	}
+
+	t.Run("mail fails while two of three regions are gone", func(t *testing.T) {
+		onSite(t, demo.File, func(s site) {
+			s.must(errors.Join(s.Hosts["us-east"].Stop(), s.Hosts["ap-south"].Stop()))
+			s.Tenant.Set(mailsim.Hold)
+			s.awaitMessage("Unconfirmed outage")
+			tried = append(tried, s.tryQuotedCommands()...)
+		})
+	})
 	if t.Failed() || tried == nil {
 		return
 	}
@@ -191,6 +199,15 @@ func TestQuotedCommandsWork(t *testing.T) {
 			}
 		}
 	}
+}
+
+// tryQuotedCommands runs each command that the chat room has seen, and returns their names.
+func (s site) tryQuotedCommands() (names []string) {
+	for _, line := range findQuotedCommands(strings.Join(s.Room.Messages(), "\n")) {
+		s.wantToWork(line)
+		names = append(names, nameCommand(line))
+	}
+	return names
 }
 
 func findQuotedCommands(text string) (lines []string) {
@@ -248,7 +265,7 @@ func TestTimesAreInTheZoneOfTheFile(t *testing.T) {
 }
 
 func TestConfigCheckFindsAClosedLogin(t *testing.T) {
-	onSite(t, twoDomains+"http: {login_listen: \":9311\"}\n", func(s site) {
+	onSite(t, twoDomains+"http: {login_listen: \":9311\", url: \"https://mon1.monitor.test:9311\"}\n", func(s site) {
 		s.want("config check", "✗ the login at :9311 is closed, because web.yml is missing")
 
 		const login = "basic_auth_users: {ann: $2y$04$2UoDRGqnRaBQxbPMXOVSBOmYMkYlK0hsBdP0Ny9tKj1k2Q0pYQh8y}\n"

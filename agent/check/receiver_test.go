@@ -37,8 +37,8 @@ func TestInspectName(t *testing.T) {
 		zone            zone
 		record, problem string
 	}{
-		{zone{"in.test. A": public}, "none is needed. If you want one, publish: in.test. IN MX 10 in.test.", ""},
-		{zone{"in.test. A": "10.0.0.1 2001:db8::1"}, "none is needed", ""},
+		{zone{"in.test. A": public}, "", ""},
+		{zone{"in.test. A": "10.0.0.1 2001:db8::1"}, "", ""},
 		{zone{"in.test. A": public, "in.test. MX": "IN.test."}, "leads to this host", ""},
 		{zone{"in.test. A": public, "in.test. MX": "mx.test.", "mx.test. A": public}, "leads to this host", ""},
 		{zone{"in.test. MX": "mon.test.", "mon.test. A": public}, "leads to this host", ""},
@@ -46,13 +46,13 @@ func TestInspectName(t *testing.T) {
 		{zone{}, "IN MX 10", "has no address"},
 		{zone{"in.test. MX": "in.test."}, "IN MX 10", "has no address"},
 		{zone{"mon.test. A": public}, "in.test. IN MX 10 mon.test.", "neither an address nor an MX record"},
-		{zone{"in.test. A": "10.0.0.1 127.0.1.1 100.64.0.1 fd00::1"}, "IN MX 10", "only private addresses"},
+		{zone{"in.test. A": "10.0.0.1 127.0.1.1 100.64.0.1 fd00::1"}, "", "only private addresses"},
 		{zone{"in.test. A": public, "in.test. MX": "."}, "in.test. IN MX 10 in.test.", "null MX"},
 		{zone{"in.test. A": public, "in.test. MX": "gateway.test.", "gateway.test. A": "192.0.2.2"}, "IN MX 10 in.test.", "leads to gateway.test"},
 	} {
 		n := InspectName(t.Context(), c.zone, "in.test", "mon.test")
 		isSound := c.problem == ""
-		if !strings.Contains(n.Record, c.record) || !strings.Contains(n.Problem, c.problem) || isSound != (n.Problem == "") || isSound != (n.Hint == "") {
+		if !strings.Contains(n.Record, c.record) || (n.Record == "") != (c.record == "") || !strings.Contains(n.Problem, c.problem) || isSound != (n.Problem == "") || isSound != (n.Hint == "") {
 			t.Errorf("%v: got %+v, want %q and %q", c.zone, n, c.record, c.problem)
 		}
 	}
