@@ -180,8 +180,9 @@ fuzz: ## run each fuzz target for FUZZTIME
 
 CHECKS ?= 3000
 TALES ?= 20
-search: ## run each property test with CHECKS (3000) new random cases, and each search on whole clusters with TALES (20) seeds from SEED (1)
-	$(GO) test -count=1 -timeout 0 ./demo -run '^TestSearch' -searches $(TALES) -seed $(or $(SEED),1)
+DAYS ?= 20
+search: ## run each property test with CHECKS (3000) new random cases, and each search on whole clusters with TALES (20) seeds, or DAYS (20) for whole days, from SEED (1)
+	$(GO) test -count=1 -timeout 0 ./demo -run '^TestSearch' -searches $(TALES) -days $(DAYS) -seed $(or $(SEED),1)
 	RAPID_SEED=0 RAPID_CHECKS=$(CHECKS) $(GO) test -count=1 -timeout 0 $$(grep -rl --include='*_test.go' pgregory.net/rapid . | xargs -n1 dirname | sort -u)
 
 planted: ## plant serious bugs one at a time, and check that the tests catch each

@@ -71,14 +71,22 @@ func TestTales(t *testing.T) {
 		name := strings.TrimSuffix(f.Name(), ".txt")
 		t.Run(name, func(t *testing.T) {
 			play(t, func(s *tale) {
-				for line := range strings.Lines(string(text)) {
-					if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
-						s.do(line)
-					}
+				for _, line := range taleLines(string(text)) {
+					s.do(line)
 				}
 			}, "go test ./demo -run TestTales/"+name+" -v")
 		})
 	}
+}
+
+// taleLines returns the lines of a saved tale, without its comments.
+func taleLines(text string) (lines []string) {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			lines = append(lines, line)
+		}
+	}
+	return lines
 }
 
 // play runs a tale in a new world and repairs all faults. On failure it logs how to replay the tale.
