@@ -139,6 +139,9 @@ const (
 	ExcusePort    Excuse = "port"    // its port 25 may have been closed to the mail
 	ExcuseAccount Excuse = "account" // a server refused our login, quota or sender
 	ExcuseOutside Excuse = "outside" // our relay or outside account did not do its part
+
+	// ExcuseSuppressed means that the relay seems to have dropped it, because mail to a fresh address arrived meanwhile.
+	ExcuseSuppressed Excuse = "suppressed"
 )
 
 // Timing is the duration of one stage, on the agent's monotonic clock.

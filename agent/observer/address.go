@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"mailquorum/internal/instant"
 	"mailquorum/internal/observation"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -35,6 +36,8 @@ type address struct {
 	failed  time.Time // when the newest canary was sent that has failed
 	arrived time.Time // when the newest canary was sent that has arrived, or when the route moved
 	tried   time.Time
+
+	trials []time.Time // when those since the last arrival were sent
 
 	isUnpaid  bool // the newest trial could not be sent
 	hasVaried bool // the newest canary went to a fresh address in its place
@@ -68,6 +71,7 @@ func (all *addresses) record(c *observation.Observation) {
 func (all *addresses) recordArrival(a *address, sent time.Time) {
 	a.arrived = sent
 	a.failing = time.Time{}
+	a.trials = nil
 	a.isUnpaid = false
 	all.failing = time.Time{}
 	all.tried = time.Time{}
@@ -86,6 +90,7 @@ func (all *addresses) step(now time.Time) (due []Extra) {
 		isSuspect := !a.failing.IsZero() && (a.failed.After(a.failing) || route.IsContent)
 		if isSuspect && a.failed.After(a.tried) && isDue(a.failing, a.tried) && isDue(all.failing, all.tried) {
 			a.tried = now
+			a.trials = append(a.trials, now)
 			all.tried = now
 			due = append(due, Extra{Route: route, Kind: FreshAddress})
 		}
@@ -93,21 +98,60 @@ func (all *addresses) step(now time.Time) (due []Extra) {
 	return due
 }
 
-// recordTrial moves a route that still fails to the address of a trial that has arrived.
-func (all *addresses) recordTrial(now time.Time, route Route, plus string, hasArrived bool) {
-	a := all.routes[route]
-	a.isUnpaid = plus == ""
+// recordTrial takes the fate of a mail to a fresh address. If that has arrived and the route still fails, the route moves there.
+func (o *Observer) recordTrial(now time.Time, trial Extra, hasArrived bool) {
+	all := o.addresses
+	a := all.routes[trial.Route]
+
+	a.isUnpaid = trial.Plus == ""
+	if a.isUnpaid && len(a.trials) > 0 {
+		a.trials = a.trials[:len(a.trials)-1]
+	}
+
 	if hasArrived && !a.failing.IsZero() {
-		a.plus = plus
+		o.excuseSuppressed(trial, a)
+		a.plus = trial.Plus
 		all.version++
 		all.recordArrival(a, now)
 	}
 }
 
-// recordCanary moves a route that still fails to the fresh address of a canary that has arrived.
-func (all *addresses) recordCanary(route Route, c probes.Canary) {
-	if a := all.routes[route]; a != nil && c.Outcome.HasArrived() && c.Plus == freshPlus(c.ID) && c.Plus != a.plus {
-		all.recordTrial(c.AttemptStart(), route, c.Plus, true)
+// excuseSuppressed sets aside the absent canaries to an address that the route is about to leave. Those from before the
+// last trial that failed still count, because mail to a fresh address did not get through then either. If they
+// were only held, their arrival takes the excuse back.
+func (o *Observer) excuseSuppressed(trial Extra, a *address) {
+	since := a.failing
+	for _, sent := range a.trials {
+		if sent.Before(trial.Sent.Add(-o.timing.Negligible)) {
+			since = sent
+		}
+	}
+
+	var absent []*probes.Canary
+	for id, c := range o.judged {
+		seen, _ := o.feed.Find(id)
+		isAbsent := c.Outcome.Open() || c.Outcome == probes.Lost || c.IsUnaccounted()
+		switch {
+		case routeOf(&seen) != trial.Route || seen.ID == 0 || !isAbsent:
+		case c.Plus == a.plus:
+			absent = append(absent, c)
+		case c.Sent.Before(trial.Sent): // it took the place of a trial
+			since = instant.Max(since, c.Sent)
+		}
+	}
+
+	for _, c := range absent {
+		if !c.AttemptStart().Before(since) && c.SetAside == "" {
+			c.HasFailed, c.SetAside = false, probes.ExcuseSuppressed
+			o.rejudged = append(o.rejudged, *c)
+		}
+	}
+}
+
+// recordVariedCanary takes a canary's outcome, in case it has taken the place of a trial.
+func (o *Observer) recordVariedCanary(route Route, c probes.Canary) {
+	if a := o.addresses.routes[route]; a != nil && c.Outcome.HasArrived() && c.Plus == freshPlus(c.ID) && c.Plus != a.plus {
+		o.recordTrial(c.AttemptStart(), Extra{Route: route, Kind: FreshAddress, Sent: c.Sent, Plus: c.Plus}, true)
 	}
 }
 

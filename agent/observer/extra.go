@@ -45,7 +45,7 @@ func (o *Observer) RecordExtra(now time.Time, x Extra, hasArrived bool) {
 	before := o.ends.summary()
 	switch {
 	case x.Kind == FreshAddress:
-		o.addresses.recordTrial(now, x.Route, x.Plus, hasArrived)
+		o.recordTrial(now, x, hasArrived)
 	case x.Kind == Control && hasArrived:
 		o.ends.recordControl(now, o.ends.senders[x.Route], x.Sent)
 	case x.Kind == Control:

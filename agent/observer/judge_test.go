@@ -50,6 +50,19 @@ func TestTheJudgementThatIsStored(t *testing.T) {
 		"our password is wrong": {setAside: probes.ExcuseAccount, play: func(w *endsWorld) probes.Canary {
 			return w.resolve(outbound, w.send(outbound), probes.AuthFailed, probes.StageAuth)
 		}},
+		"the relay drops the mail to its address": {setAside: probes.ExcuseSuppressed, play: func(w *endsWorld) probes.Canary {
+			w.arrives[FreshAddress] = true
+			c := w.absent(inbound, w.send(inbound), time.Minute)
+			w.absent(inbound, w.send(inbound), time.Minute)
+			return w.WithJudgement(c)
+		}},
+		"mail to a fresh address had failed too": {hasFailed: true, play: func(w *endsWorld) probes.Canary {
+			c := w.absent(inbound, w.send(inbound), time.Minute)
+			w.absent(inbound, w.send(inbound), time.Minute)
+			w.arrives[FreshAddress] = true
+			w.absent(inbound, w.send(inbound), 3*time.Minute)
+			return w.WithJudgement(c)
+		}},
 		"the controls fail just afterwards": {setAside: probes.ExcuseNetwork, play: func(w *endsWorld) probes.Canary {
 			c := w.resolve(outbound, w.send(outbound), probes.Failed, probes.StageConnect)
 			w.RecordControls(w.now, 0, 3)

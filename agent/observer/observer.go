@@ -171,7 +171,7 @@ func (o *Observer) RecordCanary(now time.Time, route Route, c probes.Canary, isA
 		r.newest = &next
 	}
 	if !o.isReplayed(c) {
-		o.addresses.recordCanary(route, c)
+		o.recordVariedCanary(route, c)
 	}
 	o.publish(next)
 

@@ -326,12 +326,13 @@ func FailureKind(f api.Finding) string {
 // DescribeExcuse says why a region has set a test message aside.
 func DescribeExcuse(e probes.Excuse) string {
 	return cmp.Or(map[probes.Excuse]string{
-		probes.ExcuseNetwork: "the region's own network failed",
-		probes.ExcuseClock:   "the region's clock was wrong",
-		probes.ExcuseHost:    "the monitor's host was at fault",
-		probes.ExcusePort:    "the monitor's port 25 may have been closed",
-		probes.ExcuseAccount: "the monitor's account was refused",
-		probes.ExcuseOutside: "the monitor's relay or outside account failed",
+		probes.ExcuseNetwork:    "the region's own network failed",
+		probes.ExcuseClock:      "the region's clock was wrong",
+		probes.ExcuseHost:       "the monitor's host was at fault",
+		probes.ExcusePort:       "the monitor's port 25 may have been closed",
+		probes.ExcuseAccount:    "the monitor's account was refused",
+		probes.ExcuseOutside:    "the monitor's relay or outside account failed",
+		probes.ExcuseSuppressed: "the monitor's relay was dropping the mail to that address",
 	}[e], "the monitor had trouble of its own")
 }
 
