@@ -37,6 +37,7 @@ CREATE TABLE canary (
   mailbox   TEXT    NOT NULL,
   sent      INTEGER NOT NULL, -- Unix milliseconds, by the agent's clock
   outcome   TEXT    NOT NULL,
+  stage     INTEGER NOT NULL, -- a probes.Stage
   confirm   INTEGER NOT NULL, -- 1: a follow-up
   look      INTEGER NOT NULL, -- 1: not a mail, but a time in which the mailbox could not be read
   failed    INTEGER NOT NULL, -- 1: its region counts it as a failure
@@ -203,7 +204,7 @@ func putCanaries(tx *sql.Tx, rows []row) error {
 
 	upsert := `INSERT INTO canary VALUES ` + sqlPlaceholders(len(args), len(args)/len(rows)) + ` ON CONFLICT (service, sent, id)
 		DO UPDATE SET region = excluded.region, route = excluded.route, mailbox = excluded.mailbox, outcome = excluded.outcome,
-		  look = excluded.look, failed = excluded.failed, set_aside = excluded.set_aside, waited = excluded.waited,
+		  stage = excluded.stage, look = excluded.look, failed = excluded.failed, set_aside = excluded.set_aside, waited = excluded.waited,
 		  confirm = excluded.confirm, latency = excluded.latency, rev = excluded.rev, crc = excluded.crc
 		WHERE canary.node = excluded.node AND ` + isBetterSQL + ` RETURNING id`
 
@@ -238,13 +239,13 @@ func sqlPlaceholders(n, width int) string {
 
 // row is a canary as it is stored, with its signed entry if that is kept.
 type row struct {
-	_                            struct{} `cbor:",toarray"`
-	ID                           []byte
-	Node, Region, Service, Route string
-	Sent                         int64 // Unix milliseconds
-	Mailbox, Outcome, SetAside   string
-	Confirm, Look, Failed        int64 // 0 or 1
-	Waited, Latency, Rev, CRC    int64
+	_                                struct{} `cbor:",toarray"`
+	ID                               []byte
+	Node, Region, Service, Route     string
+	Sent                             int64 // Unix milliseconds
+	Mailbox, Outcome, SetAside       string
+	Confirm, Look, Failed            int64 // 0 or 1
+	Stage, Waited, Latency, Rev, CRC int64
 
 	Raw    []byte
 	RawCRC int64
@@ -262,6 +263,7 @@ func newRow(e Entry) row {
 		Mailbox:  c.Mailbox,
 		Sent:     c.Sent.UnixMilli(),
 		Outcome:  c.Outcome.String(),
+		Stage:    int64(c.Stage),
 		Confirm:  bit[c.Confirm],
 		Look:     bit[c.IsLook],
 		Failed:   bit[c.HasFailed],
@@ -281,7 +283,7 @@ func newRow(e Entry) row {
 func (r *row) fields() []any {
 	return []any{
 		r.ID, r.Node, r.Region, r.Service, r.Route, r.Mailbox, r.Sent,
-		r.Outcome, r.Confirm, r.Look, r.Failed, r.SetAside, r.Waited, r.Latency, r.Rev,
+		r.Outcome, r.Stage, r.Confirm, r.Look, r.Failed, r.SetAside, r.Waited, r.Latency, r.Rev,
 	}
 }
 
@@ -301,6 +303,7 @@ func (r *row) toTimeline() timeline.Canary {
 		Latency: time.Duration(r.Latency) * time.Millisecond,
 		Result: timeline.Result{
 			Outcome:   parseOutcome(r.Outcome),
+			Stage:     probes.Stage(r.Stage),
 			Confirm:   r.Confirm == 1,
 			IsLook:    r.Look == 1,
 			HasFailed: r.Failed == 1,

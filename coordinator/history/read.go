@@ -89,14 +89,14 @@ func (h *History) ReadOutcomes(service string, from, to time.Time, f func(timeli
 }
 
 const (
-	rowColumns = `canary.id, canary.node, region, service, route, mailbox, sent, outcome, confirm, look, failed, set_aside, waited, latency, rev, crc`
+	rowColumns = `canary.id, canary.node, region, service, route, mailbox, sent, outcome, stage, confirm, look, failed, set_aside, waited, latency, rev, crc`
 	inPeriod   = `service = $1 AND sent >= $2 AND sent < $3 ORDER BY sent, canary.id`
 )
 
 func (r *row) columns() []any {
 	return []any{
 		&r.ID, &r.Node, &r.Region, &r.Service, &r.Route, &r.Mailbox, &r.Sent,
-		&r.Outcome, &r.Confirm, &r.Look, &r.Failed, &r.SetAside, &r.Waited, &r.Latency, &r.Rev, &r.CRC,
+		&r.Outcome, &r.Stage, &r.Confirm, &r.Look, &r.Failed, &r.SetAside, &r.Waited, &r.Latency, &r.Rev, &r.CRC,
 	}
 }
 

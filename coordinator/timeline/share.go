@@ -1,6 +1,10 @@
 package timeline
 
-import "slices"
+import (
+	"slices"
+
+	"mailquorum/probes"
+)
 
 // A region is troubled from the first to the last of at least troubledBursts failures, as long as no more than
 // troubledGap good messages lie between two of them. That finds most of a time in which a tenth of the mail fails, and
@@ -40,7 +44,10 @@ func (m *mail) findShares(down periods) (degraded, losing periods) {
 }
 
 // isLost reports whether a message was refused, or has not arrived by its deadline.
-func (c message) isLost() bool { return c.HasFailed && !c.Outcome.HasArrived() && !c.Outcome.Open() }
+func (c message) isLost() bool {
+	mayHaveArrived := c.Outcome.Open() || c.Outcome == probes.Unknown && !c.isUnaccounted()
+	return c.HasFailed && !c.Outcome.HasArrived() && !mayHaveArrived
+}
 
 // isSlowOrLost reports whether a message counts towards a failing share.
 func (m *mail) isSlowOrLost(c message) bool {

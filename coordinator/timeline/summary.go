@@ -2,6 +2,7 @@ package timeline
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -23,6 +24,7 @@ type Canary struct {
 type Result struct {
 	_         struct{} `cbor:",toarray"`
 	Outcome   probes.Outcome
+	Stage     probes.Stage
 	Confirm   bool
 	IsLook    bool
 	HasFailed bool
@@ -37,7 +39,7 @@ func NewCanary(region string, c probes.Canary) Canary {
 		Mailbox: c.Mailbox,
 		Sent:    c.Sent.Truncate(time.Millisecond).UTC(),
 		Waited:  c.AttemptStart().Sub(c.Sent).Truncate(time.Millisecond),
-		Result:  Result{Outcome: c.Outcome, Confirm: c.Confirm, IsLook: c.IsLook, HasFailed: c.HasFailed, SetAside: c.SetAside},
+		Result:  Result{Outcome: c.Outcome, Stage: c.Stage, Confirm: c.Confirm, IsLook: c.IsLook, HasFailed: c.HasFailed, SetAside: c.SetAside},
 	}
 	if c.Outcome.HasArrived() || c.IsLook {
 		short.Latency = c.Latency.Truncate(time.Millisecond)
@@ -47,6 +49,11 @@ func NewCanary(region string, c probes.Canary) Canary {
 
 // isTimely reports whether the mail has arrived in its usual time.
 func (r Result) isTimely() bool { return r.Outcome.HasArrived() && !r.HasFailed && r.SetAside == "" }
+
+// isUnaccounted is probes.Canary.IsUnaccounted.
+func (r Result) isUnaccounted() bool {
+	return probes.Canary{Outcome: r.Outcome, Stage: r.Stage}.IsUnaccounted()
+}
 
 // Fate returns what became of the canary as people see it. Mail that took longer than delayedAfter is delayed, even if
 // it was not overdue. With isOver, mail that is still missing is lost.
@@ -62,7 +69,7 @@ func (c Canary) Fate(delayedAfter time.Duration, isOver bool) api.Fate {
 		return api.FateAwaited
 	case o == probes.Lost && isOver:
 		return api.FateLost
-	case o == probes.Lost, o == probes.Unknown && c.HasFailed:
+	case o == probes.Lost, c.isUnaccounted():
 		return api.FateMissing
 	case o == probes.Unknown:
 		return api.FateUnknown
@@ -82,7 +89,7 @@ type Run struct {
 	_           struct{} `cbor:",toarray"`
 	First, Last int64    // when their attempts began, since 1970
 	N           int64
-	Latency     int64 // 0 for mail that arrived in its usual time
+	Latency     int64 // 0 for mail that arrived in its usual time, unless it was sent while late mail was on its way
 	Result      Result
 }
 
@@ -115,6 +122,7 @@ func Summarize(canaries []Canary) (lanes []Lane) {
 	}
 	byName := map[[3]string]int{}
 	newest := map[schedule]int{} // the index of its run
+	var heldUntil int64          // when the last of the late mail so far has arrived
 
 	for _, c := range canaries {
 		name := [3]string{c.Route, c.Region, c.Mailbox}
@@ -126,8 +134,12 @@ func Summarize(canaries []Canary) (lanes []Lane) {
 
 		sent := c.Sent.Add(c.Waited).UnixMilli()
 		next := Run{First: sent, Last: sent, N: 1, Result: c.Result}
-		if !c.isTimely() {
+		// The last messages of a hold are released before they are overdue. Their arrival, not their sending, ends it.
+		if !c.isTimely() || sent < heldUntil {
 			next.Latency = c.Latency.Milliseconds()
+		}
+		if c.HasFailed && c.Outcome.HasArrived() {
+			heldUntil = max(heldUntil, sent+next.Latency)
 		}
 
 		key := schedule{byName[name], c.Confirm}
@@ -169,7 +181,7 @@ func CountScheduled(lanes []Lane, from, to time.Time) (mail api.Mail) {
 			n := r.countBefore(to.UnixMilli()) - r.countBefore(from.UnixMilli())
 			if n > 0 && !r.Result.Confirm && !r.Result.IsLook {
 				c := Canary{Result: r.Result, Latency: time.Duration(r.Latency) * time.Millisecond}
-				mail = mail.AddSeveral(int(n), c.Fate(0, true), c.Latency)
+				mail = mail.AddSeveral(int(n), c.Fate(math.MaxInt64, true), c.Latency)
 			}
 		}
 	}

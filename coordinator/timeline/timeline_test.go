@@ -271,6 +271,18 @@ func TestASummaryKeepsEachCanary(t *testing.T) {
 	})
 }
 
+func TestAMessageThatIsReleasedInTimeDoesNotEndAHoldEarly(t *testing.T) {
+	canaries := readMarks("a", "", ".hhh^.")
+	released := Canary{Region: "a", Sent: minute(4).Add(-25 * time.Second), Latency: 25 * time.Second, Result: Result{Outcome: probes.Delivered}}
+
+	for _, r := range Summarize(slices.Insert(canaries, 4, released))[0].Runs {
+		if r.First == released.Sent.UnixMilli() && r.Latency == released.Latency.Milliseconds() {
+			return
+		}
+	}
+	t.Error("the summary has lost the time of its arrival")
+}
+
 func TestAHealthyDayTakesOneRunInEachLane(t *testing.T) {
 	lanes := Summarize(readMarks("a", "", strings.Repeat(".  ", 480)))
 	if len(lanes) != 1 || len(lanes[0].Runs) != 1 {
