@@ -210,10 +210,23 @@ func (d *dayTale) checkAccount(truth serviceTruth, account api.SLA) {
 	d.Logf("%s was broken %v; %d min of that are certain, and the account has %d down", truth.service, truth.outages, demanded, down)
 	for _, problem := range slices.Sorted(maps.Keys(wrong)) {
 		d.Errorf("%s: the account of %s, for %s", problem, truth.service, formatMinutes(wrong[problem]))
+		d.logMessages(truth, wrong[problem][0].from)
 	}
 	if down != account.Down+account.Brief {
 		d.Errorf("the account of %s has %d minutes down, but its runs have %d", truth.service, account.Down+account.Brief, down)
 	}
+}
+
+// logMessages lists a service's messages of the quarter of an hour before a time, and of the five minutes after.
+func (d *dayTale) logMessages(truth serviceTruth, at time.Time) {
+	var lines []string
+	for _, m := range truth.messages {
+		if (window{at.Add(-15 * time.Minute), at.Add(5 * time.Minute)}).contains(m.Sent) {
+			lines = append(lines, fmt.Sprintf("%s %-8s %s after %v, failed: %v, set aside: %q",
+				clockTime(m.Sent), m.region, m.Outcome, m.Latency.Round(time.Second), m.HasFailed, m.SetAside))
+		}
+	}
+	d.Log(strings.Join(lines, "\n"))
 }
 
 // checkIncidentDowntime verifies that each incident has the very minutes that the account gives it, and so is as true

@@ -62,10 +62,10 @@ func TestAReportOfOneDomainShowsNothingOfAnother(t *testing.T) {
 
 		var r api.Report
 		b.must(json.Unmarshal([]byte(b.askAsAnn("eu-west", "/api/v1/reports/"+id+"?domain="+own, nil)), &r))
-		scheduled := strings.Count(b.askAsAnn("eu-west", "/api/v1/canaries/"+id+"?domain="+own, nil), ",scheduled,")
+		listed := strings.Count(b.askAsAnn("eu-west", "/api/v1/canaries/"+id+"?domain="+own, nil), "\n") - 1
 		page := b.askAsAnn("eu-west", "/reports/"+id+"?domain="+own, nil)
-		if sent := r.Incident.Mail.Sent; sent == 0 || sent != scheduled || !strings.Contains(page, fmt.Sprintf("<dd>%d of %[1]d</dd>", sent)) {
-			b.Errorf("%d test messages are counted and %d listed:\n%s", sent, scheduled, page)
+		if sent := r.Incident.Mail.Sent; sent == 0 || sent != listed || !strings.Contains(page, fmt.Sprintf("<dd>%d of %[1]d</dd>", sent)) {
+			b.Errorf("%d test messages are counted and %d listed:\n%s", sent, listed, page)
 		}
 		if _, err := b.coordinator("eu-west").Report(id, "third.test"); !errors.Is(err, api.ErrNotFound) {
 			b.Errorf("a domain that it lacks: %v", err)

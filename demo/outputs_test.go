@@ -160,6 +160,18 @@ func (v view) check(t *testing.T) {
 	says("incidents", v.run("incidents", "show", heldID), wording.Headline(in), wording.MailSummary(in.Tally), strings.Join(in.RegionsHit(), ", "))
 	says("report", v.run("report", "incident", heldID), wording.Headline(in), "Test messages: "+wording.MailSummary(in.Tally))
 
+	// One outage has one length, wherever it is read.
+	if down := in.Longest().Downtime; !in.Closed.IsZero() {
+		minutes := fmt.Sprintf(" %d min", down/time.Minute)
+		for _, path := range pages[1:] {
+			says(path, html.UnescapeString(tags.ReplaceAllString(v.bodies[path], " ")), minutes)
+		}
+		says("incidents", v.run("incidents", "show", heldID), "downtime"+minutes)
+		if down < 2*time.Minute || down > 3*time.Minute || v.Month[0].Down != int(down/time.Minute) {
+			t.Errorf("%s: %v of downtime, and %d minutes in the SLA", v.Node, down, v.Month[0].Down)
+		}
+	}
+
 	m := in.Mail
 	for fate, n := range map[string]int{"sent": m.Sent, "delayed": m.Delayed, "awaited": m.Awaited, "missing": m.Missing, "lost": m.Lost} {
 		says("metrics", v.bodies["/metrics"], fmt.Sprintf(`mailquorum_incident_canaries{service=%q,fate=%q} %d `, demo.Internal, fate, n))

@@ -138,7 +138,9 @@ func (b *bubble) countCanaries(service string) (outcomes map[probes.Outcome]int,
 		b.must(h.Parts().Journal.All(time.Time{}, time.Now(), func(c probes.Canary) {
 			if c.Service == service {
 				outcomes[c.Outcome]++
-				longest = max(longest, c.Latency)
+				if c.SetAside == "" {
+					longest = max(longest, c.Latency)
+				}
 			}
 		}))
 	}
@@ -206,7 +208,7 @@ func TestMailThatMayHaveMetOurClosedPortIsUnknown(t *testing.T) {
 				b.awaitAllUp()
 				b.noDowntime(Outbound)
 				if _, longest := b.countCanaries(Outbound); longest > time.Minute {
-					b.Errorf("a canary has a latency of %v, which it spent waiting for us", longest)
+					b.Errorf("a canary counts with a latency of %v, which it spent waiting for us", longest)
 				}
 			})
 		})
