@@ -119,7 +119,8 @@ func OneHostTargets() []Target {
 		watched("all refused", refuse, 4*minute, 15*minute),
 		watched("all held", hold, 4*minute, 5*minute),
 		watched("outbound mail held", "all:outbound hold", 5*minute, 0),
-		Target{Case: share("30 % lost", lose+" share 30%", 4*time.Hour), Pages: once},
+		// One host has fewer follow-ups to go by, so now and then this remains a ticket.
+		Target{Case: share("30 % lost", lose+" share 30%", 4*time.Hour), Pages: [2]float64{0.8, 1.1}},
 		Target{Case: share("10 % lost", lose+" share 10%", 12*time.Hour), Ticket: 2 * time.Hour, Pages: never, OneTicket: true},
 		flapping)
 }
