@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -230,8 +231,8 @@ func (s *story) addNotice(_ string, n incident.Notice) {
 	}
 
 	s.notices = append(s.notices, n)
-	if s.isOver {
-		s.say("%s", n.Text)
+	if text := cmp.Or(n.Text, n.Message.Summary); s.isOver && text != "" {
+		s.say("%s", text)
 	}
 }
 
