@@ -35,6 +35,8 @@ func (c *Coordinator) resolveParty(incident, name string) (roster.Party, error) 
 		return roster.Party{}, fmt.Errorf("%w: nobody has named a provider for %s, so there is nothing to withdraw", api.ErrInvalid, incident)
 	case name == "":
 		return roster.Party{}, nil
+	case in.IsFalseAlarm():
+		return roster.Party{}, fmt.Errorf("%w: %s is marked as a false alarm: withdraw the mark before you name a provider", api.ErrInvalid, incident)
 	}
 
 	// One company may both host the mailboxes and have our outside account. It is then meant as the former, which comes later.

@@ -62,6 +62,14 @@ func TestAPersonMarksAFalseAlarm(t *testing.T) {
 		wantText("/incidents/"+id, true, "ann marked this incident as a false alarm. The reason given: "+reason)
 		wantText("/reports/"+id+"?domain="+Domain, true, "An administrator has marked this incident as a false alarm.")
 		wantText("/reports/"+id+"?domain="+Domain, false, reason)
+		wantText("/reports/"+id, true, Domain+": false alarm about incoming email")
+		if in, _ := b.coordinator("ap-south").Incident(id); in.Longest().Downtime > 0 {
+			b.Errorf("a false alarm has %v of downtime", in.Longest().Downtime)
+		}
+		_, err = b.coordinator("us-east").AddRemark(api.Remark{Kind: api.Responsible, Incident: id, Author: "ann", Provider: "acme"})
+		if !errors.Is(err, api.ErrInvalid) {
+			b.Errorf("a provider was made responsible for a false alarm: %v", err)
+		}
 		if days := b.coordinator("ap-south").Days([]string{Inbound})[Inbound]; days[len(days)-1].Down > 0 || days[len(days)-1].Incident != "" {
 			b.Errorf("the day's bar still shows it: %+v", days[len(days)-1])
 		}

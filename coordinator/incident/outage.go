@@ -252,6 +252,9 @@ func (o *outage) splitSuspicion(x *member, named []roster.Party) {
 	if isWider {
 		early = o.timing.Glitch
 	}
+	if f := o.verdict(x.Service).Trouble(); f != nil && f.Cause.Reason == vote.Unreadable {
+		isNarrower = false // a mailbox that fails now does not show who stopped the mail before
+	}
 	if d == nil || isNarrower || x.Blocked.Sub(d.From) < early {
 		return
 	}

@@ -52,7 +52,7 @@ func incidentFigures(r api.Report) []Figure {
 			figure.Note = "so far"
 		case f.Unknown > 0:
 			figure.Note = "and " + wording.FormatDuration(f.Unknown) + " not monitored"
-		case len(in.Services) > 1:
+		case !in.HasOneDowntime():
 			figure.Note = "of " + wording.EmailInIncident(in, f.Service)
 		}
 		figures = append(figures, figure)
@@ -232,8 +232,11 @@ func failureSection(r api.Report) Section {
 func timelineSection(r api.Report) Section {
 	s := newTableSection("Timeline", "Time", "After", "Event")
 	for _, e := range r.Incident.Milestones() {
-		after := wording.FormatDuration(api.DurationBetween(r.Incident.Onset, e.At))
-		s.addRow(formatLocalTime(r, e.At), after, wording.ReportMilestone(e))
+		after := api.DurationBetween(r.Incident.Onset, e.At)
+		if after >= time.Hour { // it is shown without seconds, so it is rounded like a downtime
+			after = api.Span{From: r.Incident.Onset, To: e.At}.Length()
+		}
+		s.addRow(formatLocalTime(r, e.At), wording.FormatDuration(after), wording.ReportMilestone(e))
 	}
 	return s
 }

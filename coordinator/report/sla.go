@@ -142,7 +142,7 @@ func (d domainAccounts) providerSection() Section {
 		}
 		unclear = max(unclear, shared)
 
-		uptime := formatUptime(worst) + wording.NotAttributed(shared)
+		uptime := wording.WithUnattributed(formatUptime(worst), shared)
 		s.addRow(standing.Provider, uptime, formatMinutes(worst.Down), standing.FormatTarget(), standing.Met(), standing.Credit())
 	}
 
@@ -289,7 +289,7 @@ func directionSection(rows []account) Section {
 		}
 
 		standing := judge([]api.SLA{a.SLA})
-		s.addRow(a.email, a.provider, formatUptime(a.SLA)+wording.NotAttributed(a.Shared), standing.FormatTarget(), standing.Met(), standing.Credit())
+		s.addRow(a.email, a.provider, wording.WithUnattributed(formatUptime(a.SLA), a.Shared), standing.FormatTarget(), standing.Met(), standing.Credit())
 	}
 	return s
 }

@@ -214,7 +214,12 @@ func WriteSupportCase(r api.Report, provider string) (string, error) {
 	}
 
 	names := listContacts(r)
-	if len(names) == 0 {
+	switch {
+	case r.Incident.IsFalseAlarm():
+		return "", fmt.Errorf("%w: this incident is marked as a false alarm: withdraw the mark before you open a case", api.ErrInvalid)
+	case len(names) == 0 && r.Incident.OnlyUnreadable:
+		return "", fmt.Errorf("%w: the mailbox could not be read, which no message trace shows: send the incident's report instead", api.ErrInvalid)
+	case len(names) == 0:
 		return "", fmt.Errorf("%w: %s", api.ErrInvalid, nothingToTrace)
 	}
 	provider = strings.ToLower(cmp.Or(provider, names[0]))

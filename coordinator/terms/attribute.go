@@ -1,6 +1,8 @@
 package terms
 
 import (
+	"slices"
+
 	"mailquorum/coordinator/attribution"
 	"mailquorum/internal/api"
 )
@@ -9,8 +11,15 @@ import (
 // Whatever shows an incident to people, or computes a figure from it, must first pass it through Log.Attribute.
 
 // Attribute narrows an incident's suspects by a person's decision, and gives it its measured start and recovery.
+// The downtime of a false alarm becomes unknown time, as in the SLA.
 func (l Log) Attribute(in api.Incident) api.Incident {
 	in = in.WithMeasuredTimes()
+	if in.IsFalseAlarm() {
+		in.Spans = slices.Clone(in.Spans)
+		for i, s := range in.Spans {
+			in.Spans[i] = api.Span{Service: s.Service, From: s.From, To: s.To, State: api.Unknown, Minutes: s.Minutes}
+		}
+	}
 	if in.Decision == nil {
 		return in
 	}

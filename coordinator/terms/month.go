@@ -244,7 +244,8 @@ func (e evaluation) buildAccount(rule sla.Rule, provider string, a sla.Account) 
 	return out
 }
 
-// listRuns links an account's periods to their incidents. It divides a period in which one incident follows another.
+// listRuns links an account's periods to their incidents. It divides a period in which one incident follows another,
+// or of which only a part is down because the mailbox could not be read.
 func (e evaluation) listRuns(spans []timeline.Span, judge func(timeline.Span) sla.State, periods []sla.Run) []api.Run {
 	runs := []api.Run{}
 	for _, r := range periods[:min(len(periods), maxRuns)] {
@@ -256,7 +257,8 @@ func (e evaluation) listRuns(spans []timeline.Span, judge func(timeline.Span) sl
 			}
 
 			last := &runs[len(runs)-1]
-			if start := s.From.Truncate(time.Minute).In(r.From.Location()); s.Incident != last.Incident && start.After(last.From) {
+			isOther := s.Incident != last.Incident || s.IsUnreadable != last.Unreadable
+			if start := s.From.Truncate(time.Minute).In(r.From.Location()); isOther && start.After(last.From) {
 				last.To = start
 				runs = append(runs, api.Run{From: start, To: r.To, State: string(r.Class)})
 			}

@@ -46,7 +46,7 @@ func TestPagesTellTheOutage(t *testing.T) {
 	f = outage()
 	f.status.Services[0].State, f.status.Services[0].Waits = api.Recovering, "waiting until 10:08 UTC for it to stay up"
 	wantPage(t, f, "/", "Recovering: mail is flowing again for inbound", "It is waiting until 10:08 UTC", "inbound: email did not get through")
-	wantPage(t, f, "/public/", "inbound is being delivered again", "Who was affected", "inbound was delayed")
+	wantPage(t, f, "/public/", "inbound is being delivered again", "Who was affected", "inbound was disrupted")
 }
 
 func TestPagesTellFurtherAlerts(t *testing.T) {

@@ -44,6 +44,7 @@ type publicIncident struct {
 	Services, Users           []string // the services' IDs, and who is affected
 	Outage, Lasts             bool
 	HadPauses                 bool // mail has worked for a while in between
+	HasChanged                bool // mail has both stopped and been unreadable, so neither has lasted since Onset
 	Onset, Recovering, Closed time.Time
 	Updates                   []publicUpdate // newest first
 	Latest                    *publicUpdate  // the newest that a person has written
@@ -156,7 +157,7 @@ func (v *publicView) addBanner(a audience, domains []api.Domain, isInterrupted b
 	if len(lasting) > 0 {
 		onset = slices.MaxFunc(lasting, func(a, b publicIncident) int { return a.Onset.Compare(b.Onset) }).Onset
 	}
-	if len(lasting) == 1 {
+	if len(lasting) == 1 && !lasting[0].HasChanged {
 		c.Since = formatMinute(onset, v.Now)
 		if lasting[0].HadPauses {
 			c.Since += ", on and off"
@@ -281,6 +282,7 @@ func (a audience) describeIncident(in api.Incident, withDomains bool) publicInci
 		Outage:     in.WorstLevel() == api.LevelOutage,
 		Lasts:      in.State == api.IncidentOpen,
 		HadPauses:  in.Intermittent,
+		HasChanged: !in.OnlyUnreadable && slices.ContainsFunc(in.Scope, func(s api.Scope) bool { return s.Unreadable }),
 		Onset:      in.Onset,
 		Recovering: in.Recovering,
 		Closed:     in.Closed,

@@ -17,17 +17,22 @@ const (
 	EffectBounced    Effect = "bounced"    // accepted, and then sent back
 	EffectUnreadable Effect = "unreadable" // the mailboxes cannot be read
 	EffectFailing    Effect = "failing"    // it does not get through in another way, such as a 4xx reply
-	EffectDisrupted  Effect = "disrupted"  // no test message shows how
+	EffectDisrupted  Effect = "disrupted"  // no test message shows how, or it is partly late and partly failing
 )
 
 // EffectOn judges by some of the incident's test messages what it has done to that mail.
 func (in Incident) EffectOn(m Mail) Effect {
+	gone, late := m.Failed+m.Lost, m.Delayed+m.Awaited+m.Missing
+	if !in.Closed.IsZero() { // held mail has been released by now
+		gone, late = gone+m.Missing, late-m.Missing
+	}
+
 	switch {
 	case in.OnlyUnreadable:
 		return EffectUnreadable
-	case m.Failed+m.Lost > m.Delayed+m.Awaited+m.Missing:
+	case gone > late:
 		return EffectFailing
-	case m.Delayed+m.Awaited+m.Missing > 0:
+	case late > 3*gone:
 		return EffectDelayed
 	}
 	return EffectDisrupted

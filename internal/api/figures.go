@@ -104,6 +104,12 @@ func (in Incident) Longest() (longest Figures) {
 	return longest
 }
 
+// HasOneDowntime reports whether all of the incident's services have the same downtime.
+func (in Incident) HasOneDowntime() bool {
+	longest := in.Longest().Downtime
+	return !slices.ContainsFunc(in.Services, func(service string) bool { return in.FiguresOf(service).Downtime != longest })
+}
+
 // WithMeasuredTimes returns the incident as people are to see it. Onset and Recovering are then those of its
 // figures, and no longer the times at which the alert took notice.
 func (in Incident) WithMeasuredTimes() Incident {

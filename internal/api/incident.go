@@ -52,13 +52,15 @@ const (
 )
 
 // Milestones returns the timeline for people, oldest first. It adds the onset, the first vote and
-// the last delayed mail. It has one line for all receipts of a page, and none for a resolve.
+// the last delayed mail, and dates the last recovery at Recovering, because the alert may notice it much later.
+// It has one line for all receipts of a page, and none for a resolve.
 func (in Incident) Milestones() (out []Event) {
 	all := append([]Event{
 		{At: in.Onset, What: Began, Text: in.OnsetLabel()},
 		{At: in.Voted, What: Voted, Text: "the first region sees mail fail"},
 	}, in.Timeline...)
 	if in.State != IncidentOpen {
+		dateRecovery(all, in.Recovering)
 		all = append(all, Event{At: in.LastDelayed, What: Drained, Text: "the last delayed mail arrives"})
 	}
 
@@ -96,4 +98,21 @@ func dropAnnouncements(lines []Event) []Event {
 		isSent := func(e Event) bool { return e.Via != "" && e.At.Sub(due.At).Abs() < time.Minute }
 		return due.What == EventLasting && due.Text == "" && slices.ContainsFunc(lines, isSent)
 	})
+}
+
+// dateRecovery moves the last recovery among some events to a time, unless the trouble was confirmed only after that.
+func dateRecovery(events []Event, at time.Time) {
+	last := -1
+	for i, e := range events {
+		switch {
+		case e.Via != "":
+		case e.What == EventRecovering:
+			last = i
+		case (e.What == EventOpened || e.What == EventReopened) && e.At.After(at):
+			return
+		}
+	}
+	if last >= 0 {
+		events[last].At = at
+	}
 }

@@ -90,7 +90,7 @@ func (t DeliveryTrouble) changesSince(before mailFaults) string {
 		onlyIf(worse != nil, Capitalize(worse.flows().String())+" is now down."),
 		onlyIf(better != nil, Capitalize(better.flows().String())+" is getting through again, but not all of it on time."),
 		onlyIf(renamed != nil, renamed.headline()+"."),
-		strings.Replace(moved.confirmation(), "Confirmed", "Now confirmed", 1),
+		strings.Replace(moved.confirmation(), "Confirmed", "Now confirmed for "+moved.flows().String(), 1),
 		onlyIf(left != nil, Capitalize(left.String())+" is no longer failing."),
 		noLongerMonitored(removed))
 }

@@ -406,7 +406,7 @@ func IncidentMethod(r api.Report) (sentences []string) {
 
 	for _, service := range api.Shorten(slices.Sorted(maps.Keys(in.MailByService)), "%d") {
 		if m, ok := in.MailByService[service]; ok {
-			rule := fmt.Sprintf("For %s, a test message is delayed if it takes more than %s.", EmailInIncident(in, service), FormatLatency(m.DelayedAfter))
+			rule := fmt.Sprintf("For %s, a test message is delayed if it takes more than %s, or if its region found it overdue.", EmailInIncident(in, service), FormatLatency(m.DelayedAfter))
 			sentences = append(sentences, rule+onlyIf(m.Usual > 0, " Before the incident, the median of its slowest route was "+FormatLatency(m.Usual)+"."))
 		}
 	}

@@ -260,9 +260,18 @@ func ProviderNote(c ProviderCaveats) string {
 	)
 }
 
-// NotAttributed follows the uptime of a provider that is among the suspects of so many minutes. It is empty for none.
-func NotAttributed(minutes int) string {
-	return onlyIf(minutes > 0, " ("+FormatDuration(time.Duration(minutes)*time.Minute)+" not attributed)")
+// WithUnattributed adds to a provider's uptime the minutes in which it is one of several suspects, if there are any.
+// They join the remark in brackets that the uptime may end with.
+func WithUnattributed(uptime string, minutes int) string {
+	if minutes == 0 {
+		return uptime
+	}
+
+	remark := FormatDuration(time.Duration(minutes)*time.Minute) + " not attributed)"
+	if open, hasRemark := strings.CutSuffix(uptime, ")"); hasRemark {
+		return open + "; " + remark
+	}
+	return uptime + " (" + remark
 }
 
 // IsPersonsDecision reports whether a person has named the provider of a run.

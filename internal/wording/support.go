@@ -43,7 +43,7 @@ func SupportCase(r api.Report, lookups []api.Lookup) string {
 		lines = append(lines, supportLine("Over by", supportTime(in.Closed)))
 	}
 	if f := in.Longest(); f.Downtime > 0 {
-		lines = append(lines, supportLine("Downtime", roughly(f.Downtime)+onlyIf(f.Recovered.IsZero(), " so far")+onlyIf(len(in.Services) > 1, ", of "+EmailInIncident(in, f.Service))))
+		lines = append(lines, supportLine("Downtime", roughly(f.Downtime)+onlyIf(f.Recovered.IsZero(), " so far")+onlyIf(!in.HasOneDowntime(), ", of "+EmailInIncident(in, f.Service))))
 	}
 	lines = append(lines, supportLine("Test messages", MailSummary(in.Tally)), "")
 

@@ -31,6 +31,9 @@ func Title(in api.Incident) string {
 	if confirmed, affected := in.AffectedDomains(); affected > len(confirmed) {
 		subject = flows.count(affected)
 	}
+	if in.IsFalseAlarm() {
+		return subject + ": false alarm about " + strings.TrimPrefix(titleEmail(flows), "all ")
+	}
 	return subject + ": " + titleClause(in, titleEmail(flows), lasts)
 }
 
