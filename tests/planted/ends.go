@@ -37,8 +37,8 @@ var endsBugs = []bug{
 	{
 		name:     "own end: a suppressed address is kept",
 		file:     "agent/observer/address.go",
-		old:      `a.plus = plus`,
-		new:      `_ = plus`,
+		old:      `a.plus = trial.Plus`,
+		new:      `_ = trial.Plus`,
 		packages: "./demo",
 		run:      "^TestTruthTable$/the_relay_suppresses_the_address$",
 	},
