@@ -89,7 +89,7 @@ type Run struct {
 	_           struct{} `cbor:",toarray"`
 	First, Last int64    // when their attempts began, since 1970
 	N           int64
-	Latency     int64 // 0 for mail that arrived in its usual time, unless it was sent while late mail was on its way
+	Latency     int64 // 0 for mail that arrived in its usual time, unless it was sent at the end of some trouble
 	Result      Result
 }
 
@@ -122,7 +122,8 @@ func Summarize(canaries []Canary) (lanes []Lane) {
 	}
 	byName := map[[3]string]int{}
 	newest := map[schedule]int{} // the index of its run
-	var heldUntil int64          // when the last of the late mail so far has arrived
+	var heldUntil int64          // when the last of the late mail so far has arrived, or the first after a failure
+	followsFailure := false
 
 	for _, c := range canaries {
 		name := [3]string{c.Route, c.Region, c.Mailbox}
@@ -134,13 +135,14 @@ func Summarize(canaries []Canary) (lanes []Lane) {
 
 		sent := c.Sent.Add(c.Waited).UnixMilli()
 		next := Run{First: sent, Last: sent, N: 1, Result: c.Result}
-		// The last messages of a hold are released before they are overdue. Their arrival, not their sending, ends it.
-		if !c.isTimely() || sent < heldUntil {
+		// The last messages of an outage get through before they are overdue. Their arrival, not their sending, ends it.
+		if !c.isTimely() || followsFailure || sent < heldUntil {
 			next.Latency = c.Latency.Milliseconds()
 		}
-		if c.HasFailed && c.Outcome.HasArrived() {
+		if (c.HasFailed || followsFailure) && c.Outcome.HasArrived() {
 			heldUntil = max(heldUntil, sent+next.Latency)
 		}
+		followsFailure = c.HasFailed || followsFailure && !c.Outcome.HasArrived()
 
 		key := schedule{byName[name], c.Confirm}
 		i, exists := newest[key]
