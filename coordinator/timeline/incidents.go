@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 )
 
@@ -16,20 +17,25 @@ const Lead = time.Hour
 // person has decided: the trouble of a false alarm is unknown, and so is downtime that our own relay or hosts have caused.
 //
 // An incident has the time from its onset to its close, and the trouble that runs into its onset. Where two overlap,
-// the later one has it. The spans should begin Lead before the time of interest.
+// the earlier one has the time until its recovery, and the later one the rest. The spans should begin Lead before the
+// time of interest.
 func Assign(spans []Span, service roster.Service, incidents []api.Incident) []Span {
 	incidents = slices.DeleteFunc(slices.Clone(incidents), func(in api.Incident) bool {
 		return !in.IsDelivery() || findModel(in, service) == ""
 	})
-	slices.SortFunc(incidents, func(a, b api.Incident) int { return cmp.Or(a.Onset.Compare(b.Onset), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(incidents, func(a, b api.Incident) int { return cmp.Or(a.Opened.Compare(b.Opened), cmp.Compare(a.ID, b.ID)) })
 
+	var taken time.Time // by the earlier incidents
 	for _, in := range incidents {
 		if len(spans) == 0 {
 			break
 		}
 		first, end := spans[0].From, spans[len(spans)-1].To
-		from, to := findStart(spans, in), cmp.Or(in.Closed, end)
-		if !from.Before(end) || !to.After(first) {
+		from, to := instant.Max(findStart(spans, in), taken), cmp.Or(findEnd(spans, in), end)
+		if !in.Closed.IsZero() && slices.Contains(in.Services, service.Name) {
+			taken = instant.Max(taken, in.Recovering)
+		}
+		if !from.Before(instant.Min(to, end)) || !to.After(first) {
 			continue
 		}
 
@@ -74,6 +80,19 @@ func findStart(spans []Span, in api.Incident) time.Time {
 		start = s.From
 	}
 	return start
+}
+
+// findEnd returns when an incident closed, or zero if it is open. If new downtime had begun by then, which the regions had
+// not agreed on yet, it returns the start of that: it is the next incident's.
+func findEnd(spans []Span, in api.Incident) time.Time {
+	end := in.Closed
+	for _, s := range slices.Backward(Clip(spans, cmp.Or(in.Recovering, in.Closed), in.Closed)) {
+		if s.State != Down || !s.To.Equal(end) {
+			return end
+		}
+		end = s.From
+	}
+	return in.Closed
 }
 
 // isTroubleOf reports whether a span is of the kind of trouble that an incident has seen. The failures of a short outage
