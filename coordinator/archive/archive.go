@@ -18,6 +18,7 @@ import (
 	"mailquorum/coordinator/terms"
 	"mailquorum/internal/api"
 	"mailquorum/internal/node"
+	"mailquorum/internal/wait"
 )
 
 // Config configures an Archive. Only History and Former may be nil.
@@ -50,6 +51,7 @@ func New(cfg Config) *Archive {
 	a.replicator = newReplicator(&cfg, a.Terms)
 	a.changed = func(since time.Time) {
 		a.noteChange(since)
+		wait.Signal(a.caughtUp) // a copied incident has no figures until it is counted
 		cfg.Changed()
 	}
 	return a

@@ -79,8 +79,7 @@ func (b *bookkeeper) run(ctx context.Context) {
 // compareAll compares the books with each coordinator that is due. In a round, and for a while after an
 // incident has closed, it also compares store and history.
 func (b *bookkeeper) compareAll(ctx context.Context, now time.Time, isRound bool) error {
-	recent := b.Store.Incidents(1)
-	hasJustClosed := len(recent) > 0 && now.Sub(recent[len(recent)-1].Booked) < b.Node.Timing.Upkeep
+	hasJustClosed := now.Sub(b.Store.LastBooked()) < b.Node.Timing.Upkeep
 	if isRound || hasJustClosed {
 		if err := b.Load(now); err != nil {
 			return err

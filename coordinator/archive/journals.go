@@ -40,7 +40,7 @@ type replicator struct {
 	traces failedTraces
 
 	pollNow  map[string]chan struct{} // by agent, capacity 1; the keys never change
-	caughtUp chan struct{}            // capacity 1: a poll that CatchUp asked for is done
+	caughtUp chan struct{}            // capacity 1: a poll that CatchUp asked for is done, or something was copied
 	counting sync.Mutex               // keeps an older tally from replacing a newer one
 
 	rowsCounted atomic.Int64 // by all recounts

@@ -38,6 +38,18 @@ func (s *Store) Incidents(closed int) []api.Incident {
 	return out
 }
 
+// LastBooked returns the newest time at which a coordinator has closed one of the incidents in memory, or zero.
+func (s *Store) LastBooked() (last time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, in := range s.incidents.rows {
+		if in.Booked.After(last) {
+			last = in.Booked
+		}
+	}
+	return last
+}
+
 // IncidentsBetween returns all incidents that overlap a period, in the order of Incidents.
 // It may read the disk.
 func (s *Store) IncidentsBetween(from, to time.Time) ([]api.Incident, error) {
