@@ -159,6 +159,7 @@ func (o *Observer) RecordCanary(now time.Time, route Route, c probes.Canary, isA
 
 	if c.Outcome.HasArrived() {
 		next.IsExcused = false
+		next.HasWaited = c.SetAside == probes.ExcusePort
 		r.latency = c.Latency
 		r.usual.learn(c, o.slowOf(route), *r.timing)
 	} else if c.Reply.Code >= 400 || c.Outcome == probes.Bounced {

@@ -32,6 +32,8 @@ func (s *scope) findLatest() (l Latest) {
 	for _, c := range s.samples {
 		switch {
 		case !s.voters.Has(c.Region) || !s.routes.Has(c.Route):
+		case c.HasWaited: // it may have passed the provider long ago
+			l.Arrival = instant.Max(l.Arrival, c.Known)
 		case c.kind == arrived:
 			l.Delivered = c.at
 			l.Arrival = instant.Max(l.Arrival, c.Known)

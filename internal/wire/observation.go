@@ -31,6 +31,7 @@ type Observation struct {
 	Refusers  roster.PartySet `cbor:"16,keyasint,omitempty"`
 	Mailbox   uint8           `cbor:"17,keyasint,omitempty"`
 	IsContent bool            `cbor:"18,keyasint,omitempty"`
+	HasWaited bool            `cbor:"19,keyasint,omitempty"`
 }
 
 // Limits of an observation's texts, in bytes.
@@ -91,6 +92,7 @@ func encodeObservation(o *observation.Observation, sent time.Time) Observation {
 		Stage:     o.Stage,
 		IsLook:    o.IsLook,
 		IsExcused: o.IsExcused,
+		HasWaited: o.HasWaited,
 		Code:      uint16(o.Reply.Code),
 		Enhanced:  clip(o.Reply.Enhanced, maxEnhanced),
 		Text:      clip(o.Reply.Text, maxReply),
@@ -125,6 +127,7 @@ func (w Observation) decode(r *roster.Roster, region int, skew time.Duration, no
 		Variant:   variant,
 		IsLook:    w.IsLook,
 		IsExcused: w.IsExcused,
+		HasWaited: w.HasWaited,
 		Sent:      sent,
 		Known:     sent.Add(since(w.Known)),
 		Latency:   since(w.Latency),
