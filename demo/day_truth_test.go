@@ -180,21 +180,16 @@ func (s serviceTruth) mayBeUnknown(minute window) bool {
 	return len(allRegions)-s.countHindered(minute) < roster.QuorumSize(len(allRegions)) || s.isAfterLastTrial(minute)
 }
 
-// isAfterLastTrial reports whether a minute is among the last of a refusal, and had mail to an address that the relay
-// had suppressed. Only a fresh address shows that the refusal lasts, and a region tries one every Timing.Retry.
+// isAfterLastTrial reports whether a minute is among the last of a refusal, and follows mail to an address that the relay
+// had suppressed. Only a fresh address shows that the refusal lasts, and the schedule alone tries one in every second round.
 func (s serviceTruth) isAfterLastTrial(minute window) bool {
-	retry := roster.Timing{}.WithDefaults().Retry
 	isEnding := slices.ContainsFunc(s.standstills(), func(o window) bool {
-		last := max(retry, o.until.Sub(o.from)/10)
-		return minute.overlaps(window{o.until.Add(-last), o.until})
+		return minute.overlaps(window{o.until.Add(-2 * s.round), o.until})
 	})
 
-	for _, m := range s.messages {
-		if isEnding && minute.contains(m.Sent) && m.SetAside == probes.ExcuseSuppressed {
-			return true
-		}
-	}
-	return false
+	return isEnding && slices.ContainsFunc(s.messages, func(m sentMessage) bool {
+		return m.SetAside == probes.ExcuseSuppressed && window{minute.from.Add(-s.round), minute.until}.contains(m.Sent)
+	})
 }
 
 // certainOutages returns the times that the monitor must not count as up.
