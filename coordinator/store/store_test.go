@@ -229,6 +229,21 @@ func TestOldIncidentsAreReadFromTheJournal(t *testing.T) {
 }
 
 // Joining receipts obeys the laws of a join.
+// The coordinators compare an incident soon after its close, even if a ticket has opened since.
+func TestLastBookedLooksAtAllIncidents(t *testing.T) {
+	s := open(t, filepath.Join(t.TempDir(), "store.db"))
+	defer shut(t, s)
+
+	outage, ticket := incidentOf(1), incidentOf(2)
+	outage.State, outage.Closed, outage.Booked = api.IncidentClosed, t0.Add(time.Hour), t0.Add(time.Hour)
+	commit(t, s, Change{Incident: outage})
+	commit(t, s, Change{Incident: ticket})
+
+	if got := s.LastBooked(); !got.Equal(outage.Booked) {
+		t.Errorf("got %v, want %v", got, outage.Booked)
+	}
+}
+
 func TestReceiptsAreAJoin(t *testing.T) {
 	receipt := rapid.Custom(func(t *rapid.T) Receipt {
 		return Receipt{

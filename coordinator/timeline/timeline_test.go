@@ -283,6 +283,17 @@ func TestAMessageThatIsReleasedInTimeDoesNotEndAHoldEarly(t *testing.T) {
 	t.Error("the summary has lost the time of its arrival")
 }
 
+// A message that is still trying to connect at the repair arrives within its usual time.
+func TestTheLastAttemptOfARefusalEndsItWhenItArrives(t *testing.T) {
+	in := drawing{"a|.xxxx  ."}.input()
+	last := Canary{Region: "a", Sent: minute(5).Add(-10 * time.Second), Latency: 25 * time.Second, Result: Result{Outcome: probes.Delivered}}
+	in.Lanes["mail"] = Summarize(slices.Insert(readMarks("a", "", ".xxxx  ."), 5, last))
+
+	if got, want := draw(Measure(in)["mail"]), ".####"; !strings.HasPrefix(got, want+".") {
+		t.Errorf("got %s, want it to begin with %s", got, want)
+	}
+}
+
 func TestAHealthyDayTakesOneRunInEachLane(t *testing.T) {
 	lanes := Summarize(readMarks("a", "", strings.Repeat(".  ", 480)))
 	if len(lanes) != 1 || len(lanes[0].Runs) != 1 {
@@ -308,6 +319,30 @@ func TestAssign(t *testing.T) {
 	want := "..[] ####1[Acme] ####1[tenant] ####2[] ..2[] ..[] ##[] ..[]"
 	if !strings.EqualFold(strings.Join(got, " "), want) {
 		t.Errorf("got  %s\nwant %s", strings.Join(got, " "), want)
+	}
+}
+
+// Mail fails again at 12:08, and the regions agree on that only after the first incident has closed at 12:09.
+func TestDowntimeThatRunsIntoACloseIsTheNextIncidents(t *testing.T) {
+	incident := func(id string, onset, opened, recovered, closed int) api.Incident {
+		return api.Incident{
+			ID: id, Subject: "delivery/acme", Services: []string{"mail"},
+			Onset: minute(onset), Opened: minute(opened), Recovering: minute(recovered), Closed: minute(closed),
+		}
+	}
+	first, second := incident("1", 2, 3, 6, 9), incident("2", 8, 10, 14, 15)
+	spans := Measure(drawing{"a|..xxxx..xxxxxx.."}.input())["mail"]
+
+	for _, known := range [][]api.Incident{{first}, {first, second}} {
+		down := map[string]int{}
+		for _, s := range Assign(spans, roster.Service{Name: "mail"}, known) {
+			if s.State == Down {
+				down[s.Incident] += s.Minutes()
+			}
+		}
+		if down["1"] != 4 || down["2"] != 6*(len(known)-1) {
+			t.Errorf("with %d incidents, their minutes are %v", len(known), down)
+		}
 	}
 }
 

@@ -197,7 +197,6 @@ func TestAFloodOfGoodNewsEndsNoLoss(t *testing.T) {
 	}
 }
 
-// Other probers have counted their quorum among the members that were still alive.
 // When most of the mail fails, a blockage ends as soon as a quorum has been lucky once. That is no recovery.
 func TestFailuresAfterTheFirstArrivalKeepTheDoubt(t *testing.T) {
 	for _, failsAgain := range []bool{false, true} {
@@ -235,6 +234,24 @@ func TestADelayThatOthersCouldNotWatchIsNotRegional(t *testing.T) {
 	}
 }
 
+// Mail that has waited for a region's own port may have passed the provider before the outage began.
+func TestMailThatHasWaitedIsNoGoodNews(t *testing.T) {
+	onset := now.Add(-10 * time.Minute)
+	for _, hasWaited := range []bool{false, true} {
+		w := newWorld(3)
+		for region := range 3 {
+			w.addTurns(region, since(onset))
+		}
+		w.add(now, 0, 0, false)
+		w.all[len(w.all)-1].HasWaited = hasWaited
+
+		if works := w.judgeAt(now.Add(step), 3).Verdicts[0].Latest.WorksSince(onset); works == hasWaited {
+			t.Errorf("if the arrival has waited (%v), mail is said to work: %v", hasWaited, works)
+		}
+	}
+}
+
+// Other probers have counted their quorum among the members that were still alive.
 func TestSilenceNeverLowersTheQuorum(t *testing.T) {
 	w := newWorld(5)
 	for region := range 2 {
