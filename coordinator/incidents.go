@@ -24,6 +24,7 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 	in.Level = n.Class
 	in.Intermittent = n.Intermittent
 	in.HadShare = in.HadShare || n.HadShare
+	in.WasSuperseded = n.WasSuperseded
 	in.Pages = n.Pages
 	in.Summary = n.Summary
 	in.Lead = n.Lead

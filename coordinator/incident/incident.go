@@ -74,6 +74,8 @@ type Notice struct {
 	Happened     time.Time       // when the change was, if this coordinator learned of it much later
 	IsPartial    bool            // this coordinator has missed a part of the incident
 
+	WasSuperseded bool // it has closed because entirely other suspects have begun an outage
+
 	// As in api.Incident, but DomainCount is how many domains it affects now.
 	Unaffected  []roster.Direction
 	DomainNames map[string]string

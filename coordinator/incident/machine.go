@@ -188,6 +188,7 @@ func (m *Machine) close(happened time.Time) Notice {
 	o.end(cmp.Or(happened, m.now))
 	n := m.announce(NoticeClosed, happened)
 	n.IsPartial = !happened.IsZero()
+	n.WasSuperseded = o.isHandedOver
 	return n
 }
 

@@ -54,6 +54,7 @@ func (c Counter) NarrowToDomain(in api.Incident, domain string, now time.Time) (
 		OnlyUnreadable: in.OnlyUnreadable,
 		DomainNames:    map[string]string{},
 		HadShare:       in.HadShare,
+		WasSuperseded:  in.WasSuperseded,
 		Tally:          in.Tally, // to find the onset; it is replaced below
 	}
 	for _, service := range services {

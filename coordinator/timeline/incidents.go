@@ -17,24 +17,20 @@ const Lead = time.Hour
 // person has decided: the trouble of a false alarm is unknown, and so is downtime that our own relay or hosts have caused.
 //
 // An incident has the time from its onset to its close, and the trouble that runs into its onset. Where two overlap,
-// the earlier one has the time until its recovery, and the later one the rest. The spans should begin Lead before the
-// time of interest.
+// the earlier one keeps its time, so a later incident never changes it. The spans should begin Lead before the time
+// of interest.
 func Assign(spans []Span, service roster.Service, incidents []api.Incident) []Span {
 	incidents = slices.DeleteFunc(slices.Clone(incidents), func(in api.Incident) bool {
 		return !in.IsDelivery() || findModel(in, service) == ""
 	})
 	slices.SortFunc(incidents, func(a, b api.Incident) int { return cmp.Or(a.Opened.Compare(b.Opened), cmp.Compare(a.ID, b.ID)) })
 
-	var taken time.Time // by the earlier incidents
 	for _, in := range incidents {
 		if len(spans) == 0 {
 			break
 		}
 		first, end := spans[0].From, spans[len(spans)-1].To
-		from, to := instant.Max(findStart(spans, in), taken), cmp.Or(findEnd(spans, in), end)
-		if !in.Closed.IsZero() && slices.Contains(in.Services, service.Name) {
-			taken = instant.Max(taken, in.Recovering)
-		}
+		from, to := findStart(spans, in), cmp.Or(findEnd(spans, in), end)
 		if !from.Before(instant.Min(to, end)) || !to.After(first) {
 			continue
 		}
@@ -83,7 +79,8 @@ func findStart(spans []Span, in api.Incident) time.Time {
 }
 
 // findEnd returns when an incident closed, or zero if it is open. If new downtime had begun by then, which the regions had
-// not agreed on yet, it returns the start of that: it is the next incident's.
+// not agreed on yet, it returns the start of that: it is the next incident's. If the incident was closed because other
+// suspects had begun an outage, the downtime since its own suspects recovered is that outage's too.
 func findEnd(spans []Span, in api.Incident) time.Time {
 	end := in.Closed
 	for _, s := range slices.Backward(Clip(spans, cmp.Or(in.Recovering, in.Closed), in.Closed)) {
@@ -91,6 +88,9 @@ func findEnd(spans []Span, in api.Incident) time.Time {
 			return end
 		}
 		end = s.From
+	}
+	if in.WasSuperseded {
+		return end
 	}
 	return in.Closed
 }
@@ -107,7 +107,7 @@ func assignSpan(s Span, service roster.Service, in api.Incident) (parts []Span) 
 	isTrouble := isTroubleOf(in, s)
 
 	switch isOfAll := s.IsInferred || in.DomainCount > 0; {
-	case model != service.Name && !(isTrouble && isOfAll), !isTrouble && s.State > Up:
+	case s.Incident != "", model != service.Name && !(isTrouble && isOfAll), !isTrouble && s.State > Up:
 		return []Span{s}
 	case isTrouble && in.IsFalseAlarm():
 		return []Span{{From: s.From, To: s.To, Incident: in.ID}}

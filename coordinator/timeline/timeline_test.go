@@ -307,6 +307,7 @@ func TestAssign(t *testing.T) {
 		return api.Incident{ID: id, Subject: "delivery/acme", Services: []string{"mail"}, Onset: minute(onset), Closed: minute(closed), Suspicions: suspicions}
 	}
 	first := incident("1", 4, 12, api.Suspicion{Service: "mail", From: minute(4), Suspects: []roster.Party{gateway}}, api.Suspicion{Service: "mail", From: minute(6), Suspects: []roster.Party{tenant}})
+	first.Recovering, first.WasSuperseded = minute(10), true
 	second := incident("2", 10, 16)
 
 	spans := Measure(drawing{"a|..xxxxxxxxxxxx....xx.."}.input())["mail"]
@@ -344,6 +345,26 @@ func TestDowntimeThatRunsIntoACloseIsTheNextIncidents(t *testing.T) {
 			t.Errorf("with %d incidents, their minutes are %v", len(known), down)
 		}
 	}
+}
+
+// Coordinators can differ on the onset of an incident for as long as it is open.
+func TestALaterIncidentNeverChangesAClosedOne(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		in := drawMail(t, "abc", "..  xxxhlapu").input()
+		at := func(name string, from, to int) time.Time { return minute(rapid.IntRange(from, to).Draw(t, name)) }
+		first := api.Incident{
+			ID: "1", Subject: "delivery/acme", Services: []string{"mail"}, WasSuperseded: rapid.Bool().Draw(t, "superseded"),
+			Onset: noon, Opened: minute(1), Recovering: at("recovered", 2, 15), Closed: at("closed", 16, 20),
+		}
+		second := api.Incident{ID: "2", Subject: first.Subject, Services: first.Services, Onset: at("onset", 2, 25), Opened: minute(25)}
+
+		spansOfFirst := func(known ...api.Incident) []api.Span {
+			return SpansOf(first, "mail", Assign(Measure(in)["mail"], roster.Service{Name: "mail"}, known), in.Now)
+		}
+		if alone, followed := spansOfFirst(first), spansOfFirst(first, second); !slices.Equal(alone, followed) {
+			t.Fatalf("alone    %v\nfollowed %v", alone, followed)
+		}
+	})
 }
 
 func TestAnIncidentsFiguresAreTheMinutesOfItsDay(t *testing.T) {

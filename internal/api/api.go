@@ -220,6 +220,9 @@ type Incident struct {
 	Intermittent bool      `json:"intermittent,omitempty"` // its mail failed again before it closed
 	HadShare     bool      `json:"had_share,omitempty"`    // at some time, a share of its mail was late or failed
 
+	// WasSuperseded is set if it closed because entirely other suspects had begun an outage, which is the next incident.
+	WasSuperseded bool `json:"superseded,omitempty"`
+
 	Votes     VoteTable `json:"votes,omitzero"` // the vote that opened it
 	VoteTable string    `json:"vote_table"`     // that vote as text
 	Timeline  []Event   `json:"timeline,omitempty"`
