@@ -187,10 +187,20 @@ func (m *mail) findUnreadable(r regions) periods {
 	return down.keep(func(p period) bool { return p.to-p.from >= m.minute() })
 }
 
-// findBlindness returns when fewer than a quorum of regions could tell.
+// findBlindness returns when fewer than a quorum of regions could tell. Each such time lasts until the next arrival in any
+// region, because a failure shows that a region can tell again, but not that mail works.
 func (m *mail) findBlindness(r regions) periods {
 	blind := periods{m.window}.without(covered(m.quorum(), r.telling...))
-	return m.backdate(blind, r.events, failure, setAside)
+
+	var extended periods
+	for _, p := range blind {
+		next := indexAt(r.events, p.to)
+		for next < len(r.events) && r.events[next].kind != arrival {
+			next++
+		}
+		extended.add(p.from, m.nextAt(r.events, next-1))
+	}
+	return m.backdate(extended, r.events, failure, setAside)
 }
 
 // backdate lets each period begin with the first event of these kinds after the last arrival in any region. It does not

@@ -198,6 +198,19 @@ func TestMeasure(t *testing.T) {
 	}
 }
 
+// A failure shows that a region can tell again, but not that mail works.
+func TestUnknownTimeEndsWithAnArrival(t *testing.T) {
+	in := drawing{
+		"a|..xxxxxx..",
+		"b|..aaaax ..",
+		"c|..aaaaaa..",
+	}.input()
+	in.Roster.Services[0].Interval = 4 * time.Minute
+	if got, want := draw(Measure(in)["mail"]), "..??????.."; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestADomainsDowntimeEndsWithItsGroups(t *testing.T) {
 	for own, want := range map[string]string{
 		"..xx        .": "..####.......",
