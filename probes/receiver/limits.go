@@ -104,9 +104,10 @@ func (p *port) admit(c *conn) (evicted *conn) {
 		evicted = c
 	}
 
-	// One address that floods us must not make all mail doubtful. But behind a proxy, all senders share an address.
-	isFlood := crowds[evicted.source] >= maxConnsPerSource && len(p.known) > 0 && !p.known[evicted.source]
-	if evicted.standing() != stranger && !isFlood {
+	// Trouble excuses an outage, so a stranger must not be able to cause it. A private address may be that of a proxy,
+	// which strangers share with real senders.
+	mayBeProxy := evicted.address.IsPrivate() || evicted.address.IsLoopback()
+	if evicted == c || evicted.standing() == familiar && !mayBeProxy {
 		p.reportTrouble(fmt.Errorf("too many connections to this host's mail server: one from %s was closed", evicted.address))
 	}
 	return evicted

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -44,21 +45,28 @@ func TestAFloodFromOneAddressHarmsNobody(t *testing.T) {
 	})
 }
 
-// Behind Docker's proxy, all connections come from one address.
-func TestAFloodFromASendersAddressFails(t *testing.T) {
-	for _, hasDelivered := range []bool{false, true} {
-		inWorld(t, func(w *world) {
-			if hasDelivered {
-				w.deliver("stranger0.test")
-			}
-			w.takeEvents()
-			w.flood(maxConnsPerSource+1, 1)
-			w.wantEvents("failed")
-		})
+// Behind Docker's proxy, all connections come from one private address.
+func TestOnlyAKnownSenderThatIsTurnedAwayIsTrouble(t *testing.T) {
+	for _, x := range []struct {
+		address            string
+		isKnown, isTrouble bool
+	}{{"192.0.2.1", true, true}, {"192.0.2.1", false, false}, {"172.17.0.1", true, false}} {
+		hasTrouble := false
+		p := newPort(nil, func(error) { hasTrouble = true })
+		address := netip.MustParseAddr(x.address)
+		source := netip.PrefixFrom(address, address.BitLen())
+		p.known[source] = x.isKnown
+
+		for range maxConnsPerSource + 1 {
+			p.admit(&conn{port: p, address: address, source: source, since: time.Now()})
+		}
+		if hasTrouble != x.isTrouble {
+			t.Errorf("%+v: got %v", x, hasTrouble)
+		}
 	}
 }
 
-func TestAFloodFromManyAddresses(t *testing.T) {
+func TestAFloodFromManyAddressesHarmsNobody(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.deliver("gateway.test")
 		w.takeEvents()
@@ -71,20 +79,12 @@ func TestAFloodFromManyAddresses(t *testing.T) {
 			t.Errorf("it holds %d connections of strangers, want %d", n, maxConns-2)
 		}
 		w.Scan()
-		w.wantEvents("failed") // once, and it proves nothing meanwhile
-		if e := w.firstFailure(); e.Outcome != probes.Unknown || e.Hint == "" {
-			t.Errorf("wrong failure: %+v", e)
-		}
+		w.wantEvents("scanned proven")
 
 		familiar.send(newCanary(key).Bytes(), 250)
 		sending.send(newCanary(key).Bytes(), 250)
 		w.deliver("another.test")
-		w.takeEvents()
-
-		time.Sleep(troublePause)
-		w.wantEvents("failed") // for the connections that were closed since the first failure
-		time.Sleep(troublePause)
-		w.wantEvents("scanned proven")
+		w.wantNoFailure()
 	})
 }
 
@@ -116,10 +116,20 @@ func TestAMessageIsNeverEvicted(t *testing.T) {
 
 		w.takeEvents()
 		w.dial("gateway.test").want(421)
-		w.wantEvents("failed")
+		w.dial("gateway.test").want(421)
+		w.Scan()
+		w.wantEvents("failed") // once, and it proves nothing meanwhile
+		if e := w.firstFailure(); e.Outcome != probes.Unknown || e.Hint == "" {
+			t.Errorf("wrong failure: %+v", e)
+		}
 		if n := countOpen(senders); n != len(senders) {
 			t.Errorf("only %d are left", n)
 		}
+
+		time.Sleep(troublePause)
+		w.wantEvents("failed") // for the connection that was refused since the first failure
+		time.Sleep(troublePause)
+		w.wantEvents("scanned proven")
 	})
 }
 

@@ -41,7 +41,7 @@ const (
 //
 // While it listens, it reports a complete scan at once whenever one is requested. It reports a failure
 // with the outcome probes.Unknown instead while it cannot listen, and while its limits keep out
-// connections that may be a real sender's. The next scan says that this is over.
+// a real sender's connections. The next scan says that this is over.
 type Receiver struct {
 	storeless
 	cfg        reader.Config
@@ -212,7 +212,7 @@ func (r *Receiver) recordMail(mail reader.Sighting) error {
 	return errNoCanary
 }
 
-// reportTrouble notes that a limit has kept out what may have been a real sender. It does not block.
+// reportTrouble notes that a limit has kept out a real sender. It does not block.
 func (r *Receiver) reportTrouble(err error) {
 	select {
 	case r.troubles <- err:
