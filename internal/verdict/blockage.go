@@ -211,13 +211,14 @@ func (s *scope) exportBlockage(b *blockage, service int) Blockage {
 		return out
 	}
 
-	var waiting Set // only mail that a quorum still waits for keeps the incident open
+	var waiting Set // only mail that a quorum still waits for keeps the incident open, and a relay's may have bounced unseen
 	moved := b.ended
 	for _, c := range s.samplesDuring(b) {
 		if c.kind == arrived {
 			moved = instant.Max(moved, c.Known)
 		}
-		if c.kind == absent || c.kind == pending {
+		mayHaveBounced := s.roster.Services[c.Service].Routes[c.Route].MaySuppress
+		if (c.kind == absent || c.kind == pending) && !mayHaveBounced {
 			waiting |= 1 << c.Region
 		}
 	}
