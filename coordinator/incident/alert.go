@@ -220,6 +220,9 @@ func findings(o *outage) string {
 	for _, x := range o.Members {
 		services = append(services, x.Service)
 		parts = append(parts, fmt.Sprint(x.Suspects))
+		if o.isUntested(x) {
+			parts = append(parts, "cannot tell")
+		}
 	}
 	if o.inferredServices() != nil {
 		parts = append(parts, "all domains")

@@ -135,6 +135,7 @@ func (o *outage) faultOf(x *member) wording.MailFault {
 		f.IsBlocked = true
 		f.BlockedFor = api.DurationBetween(b.From, o.now)
 	case b != nil || sh == nil:
+		f.IsUntested = o.isUntested(x)
 	case sh.BlockedMailboxes > 0:
 		f.Cause = sh.Cause
 		f.Mailboxes = len(s.Mailboxes)
@@ -150,6 +151,12 @@ func (o *outage) faultOf(x *member) wording.MailFault {
 		f.Delay, f.Deadline = sh.Delay, o.timing.Deadline
 	}
 	return f
+}
+
+// isUntested reports whether a member's mail was in trouble, and too few regions can tell whether it still is.
+func (o *outage) isUntested(x *member) bool {
+	v := o.verdict(x.Service)
+	return x.Level != "" && v.IsBlind() && !v.IsBlocked() && v.Share == nil
 }
 
 // callFirst returns whom to call about a member. Without suspects, all that its mail crosses are candidates.

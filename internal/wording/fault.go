@@ -19,7 +19,9 @@ type MailFault struct {
 	Level api.Level // outage or degraded
 	Cause vote.Vote // the failure that most regions saw last
 
-	// At most one of the following groups is set. With none, too few regions can tell whether the mail still fails.
+	// At most one of the following groups is set. With none, the first regions have seen the mail work again.
+
+	IsUntested bool // too few regions can tell whether the mail still fails
 
 	IsBlocked  bool
 	BlockedFor time.Duration
@@ -93,6 +95,9 @@ func (f MailFault) effect() mailEffect {
 func (f MailFault) observed() (clauses []string) {
 	switch f.effect() {
 	case effectUnsure:
+		if f.IsUntested {
+			return []string{"the monitor cannot tell, because too few regions can test it"}
+		}
 		return []string{"too few regions have seen it work yet"}
 	case effectMailboxes:
 		return []string{"test messages to " + someOf(f.StuckMailboxes) + " " + fateOfMessages(f.Cause)}
