@@ -136,7 +136,9 @@ func (r *route) sendExtra(ctx context.Context, kind observer.ExtraKind) {
 	case err != nil && ctx.Err() == nil:
 		a.log.Warn("a message that checks the sender was not accepted", "route", r.Name, "to", probes.Clean(mail.To), "err", err)
 		a.recordExtra(c.ID, false)
-	case err == nil && kind == observer.FreshAddress && !c.IsContent:
+	case err == nil && kind == observer.Control:
+		a.reporter.recordControlSent(c.Sent)
+	case err == nil && !c.IsContent:
 		r.mailbox.Expect(a.timing.Overdue)
 	}
 }
@@ -193,10 +195,20 @@ func (v *reporter) recordExtra(e extra, hasArrived bool) (hasMoved bool) {
 	return hasMoved
 }
 
+func (v *reporter) recordControlSent(sent time.Time) {
+	v.update(false, func(o *observer.Observer) { o.RecordControlSent(sent) })
+}
+
+func (v *reporter) emptyReserves() []pace.EmptyReserve {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.pacer.EmptyReserves(time.Now())
+}
+
 // recordStart follows the replay of the journal. sent has the times of the last day's extra mail, by route.
-func (v *reporter) recordStart(sent map[string][]time.Time) {
+func (v *reporter) recordStart(sent map[string][]time.Time, isPortKept bool) {
 	v.update(false, func(o *observer.Observer) {
-		o.RecordStart(time.Now())
+		o.RecordStart(time.Now(), isPortKept)
 		for _, r := range v.routes {
 			for _, at := range sent[r.Name] {
 				v.pacer.ReplayExtra(r.place, at)

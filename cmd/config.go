@@ -311,7 +311,9 @@ func findStatusFaults(s api.Status, base, name string) (faults []string) {
 			faults = append(faults, fmt.Sprintf("the key of %s is in use twice: see \"Duplicate key\" in the runbook", n.Name))
 		}
 		for _, t := range n.Troubles {
-			faults = append(faults, fmt.Sprintf("%s: %s. Run `mailquorum check` there", n.Name, t.Text))
+			if !t.IsReserve {
+				faults = append(faults, fmt.Sprintf("%s: %s. Run `mailquorum check` there", n.Name, t.Text))
+			}
 		}
 	}
 

@@ -92,7 +92,7 @@ func nodeStatus(p node.Peer, ro *roster.Roster) api.Node {
 		out.ConfigRefusal = p.Report.Config.Refusal()
 		for _, f := range p.Report.Faults {
 			if f.Part != wire.Scan { // the region's vote shows it
-				out.Troubles = append(out.Troubles, api.Trouble{Text: f.Public(), Since: time.Unix(f.Since, 0).UTC()})
+				out.Troubles = append(out.Troubles, api.Trouble{Text: f.Public(), Since: time.Unix(f.Since, 0).UTC(), IsReserve: f.Part == wire.Reserve})
 			}
 		}
 	}

@@ -47,12 +47,21 @@ func (p *process) addAgent(ctx context.Context, a *assembly) error {
 		return err
 	}
 
+	var portAddress string
+	for i, m := range mailboxes {
+		if m.Protocol == probes.Receiver {
+			portAddress = m.Address
+			mailboxes[i].Listen = p.port.listen
+		}
+	}
+
 	a.mailboxes = mailboxes
 	a.Agent, err = agent.New(agent.Config{
 		Node:       a.Node,
 		Journal:    p.journal,
 		Routes:     routes,
 		Mailboxes:  mailboxes,
+		IsPortKept: p.port.keepAt(portAddress),
 		Tracer:     traces,
 		Resolver:   p.Network.Resolver,
 		Controls:   n.Controls,

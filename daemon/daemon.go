@@ -103,7 +103,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 
 	planner := &planner{host: o.Host, region: o.Region}
-	process := &process{Options: o, configState: planner.configState}
+	process := &process{Options: o, configState: planner.configState, port: keptPort{network: o.Network}}
 	s := &supervisor{Options: o, planner: planner, run: process.runNode}
 	return errors.Join(s.serve(ctx), process.close())
 }

@@ -71,6 +71,7 @@ type process struct {
 	journal  *journal.Journal
 	store    *store.Store
 	claims   node.Claims
+	port     keptPort
 	previous *plan // of the last run that started
 }
 
@@ -129,6 +130,8 @@ func (p *process) assemble(ctx context.Context, a *assembly) error {
 		if err := p.addAgent(ctx, a); err != nil {
 			return err
 		}
+	} else {
+		p.port.close()
 	}
 	if a.plan.has(roster.Coordinator) {
 		if err := p.addCoordinator(ctx, a); err != nil {
@@ -210,6 +213,7 @@ func (p *process) openJournal(log *slog.Logger) (err error) {
 }
 
 func (p *process) close() (err error) {
+	p.port.close()
 	if p.journal != nil {
 		err = p.journal.Close()
 	}

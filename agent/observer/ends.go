@@ -17,7 +17,8 @@ import (
 //
 // When an outbound canary fails, or a second inbound one in a row is absent, an outside account sends a control canary
 // straight to the port. If that arrives, both ends work, and the failure counts against the domain. If no mail arrives
-// at all, the port may be closed. If only the domain's mail arrives, the outside account is at fault.
+// at all, the port may be closed. If only the domain's mail arrives, the outside account is at fault. If no control canary
+// can be sent, nothing speaks against the port: the failure counts, and our own hosts stay among the suspects.
 type ends struct {
 	timing  roster.Timing
 	started time.Time
@@ -29,6 +30,7 @@ type ends struct {
 	hasControls bool
 	port        inquiry
 	heard       time.Time // when the newest mail came in at the port
+	accepted    time.Time // when the newest control canary was sent that its sender has accepted
 	waiting     time.Time // since when a failed canary waits for mail at the port; zero: none does
 	silent      time.Time // since when nothing comes in although it should; zero: mail does
 	anyRoute    Route     // any one key of toPort
@@ -42,6 +44,7 @@ type SavedEnds struct {
 	Sources   map[string]*source // by the name of the company
 	Listened  time.Time          // when the port was last known to listen
 	IsFailing bool               // outbound mail had been shown to fail then
+	Unchecked spans              // outbound mail of these times has failed, and no control canary could be sent
 }
 
 // source is a company whose servers deliver to the port.
@@ -152,7 +155,7 @@ func newEnds(ro *roster.Roster, routes []Route) *ends {
 }
 
 func (e *ends) save(now time.Time) SavedEnds {
-	saved := SavedEnds{Recipient: e.Recipient, Sources: map[string]*source{}, Listened: now}
+	saved := SavedEnds{Recipient: e.Recipient, Sources: map[string]*source{}, Listened: now, Unchecked: slices.Clone(e.Unchecked)}
 	saved.IsFailing = !e.port.since.IsZero() && e.port.worked.After(e.port.since)
 	for name, s := range e.Sources {
 		saved.Sources[name] = &source{HasArrived: s.HasArrived, Unreached: slices.Clone(s.Unreached), Holding: slices.Clone(s.Holding)}
@@ -169,6 +172,7 @@ func (e *ends) restore(now time.Time, saved SavedEnds, recipient string) {
 
 	e.Listened = saved.Listened
 	e.IsFailing = saved.IsFailing
+	e.Unchecked = saved.Unchecked
 	for name, s := range e.Sources {
 		if old := saved.Sources[name]; old != nil {
 			*s = *old
@@ -195,7 +199,7 @@ func (e *ends) judge(c *observation.Observation) ruling {
 	isCovered := true
 	switch {
 	case isNew && from != nil && (isAbsent(c) || isRefused(c)):
-		isCovered = !e.hasControls || e.port.covers(c, e.timing)
+		isCovered = e.isUnchecked(c) || e.port.covers(c, e.timing)
 		from.failing = cmp.Or(from.failing, c.Known)
 	case isNew && s != nil && isAbsent(c):
 		isCovered = s.isSingleAbsence(c) || s.covers(c, e.timing) || s.isUnable || s.mayHaveMissed(c.Known, c.Known)
@@ -208,6 +212,11 @@ func (e *ends) judge(c *observation.Observation) ruling {
 		return counts
 	}
 	return undecided
+}
+
+// isUnchecked reports whether an observation is of mail to the port, at a time when no control canary could check the port.
+func (e *ends) isUnchecked(c *observation.Observation) bool {
+	return e.toPort[routeOf(c)] != nil && (!e.hasControls || e.Unchecked.overlap(c.Sent, c.Sent))
 }
 
 // isOwn reports whether an observation is of a failure or a delay in a time in which our end of its route did not work.
@@ -249,6 +258,7 @@ func (e *ends) recordArrival(now time.Time, from *source) {
 	e.heard = now
 	e.waiting = time.Time{}
 	e.silent = time.Time{}
+	e.Unchecked.endAt(now)
 	e.port.confirm(now)
 }
 
@@ -348,14 +358,30 @@ func (e *ends) step(now time.Time) (due []Extra, next time.Time) {
 		}
 	}
 
-	if !e.waiting.IsZero() && hasCome(e.waiting.Add(e.timing.Glitch)) {
-		from := instant.Min(cmp.Or(e.port.wanted, e.waiting), e.waiting)
-		e.recordClosure(from, now, slices.Collect(maps.Values(e.Sources))...)
-		e.silent = cmp.Or(e.silent, from)
-		e.waiting = time.Time{}
-		e.port.wanted = time.Time{}
+	isSending := slices.ContainsFunc(e.order, func(s *sender) bool { return !s.control.IsZero() })
+	if !e.waiting.IsZero() && (!isSending && !e.isControlMissing() || hasCome(e.waiting.Add(e.timing.Glitch))) {
+		e.giveUpPort(now)
 	}
 	return due, next
+}
+
+// isControlMissing reports whether a control canary was accepted for the present wait, and nothing has come in since.
+func (e *ends) isControlMissing() bool {
+	return e.accepted.After(e.heard) && e.waiting.Sub(e.accepted) <= e.timing.Glitch
+}
+
+// giveUpPort stops waiting for mail at the port. That is taken to be closed only if a control canary is missing.
+func (e *ends) giveUpPort(now time.Time) {
+	from := instant.Min(cmp.Or(e.port.wanted, e.waiting), e.waiting)
+	switch {
+	case e.isControlMissing():
+		e.recordClosure(from, now, slices.Collect(maps.Values(e.Sources))...)
+		e.silent = cmp.Or(e.silent, from)
+	case !e.port.wanted.IsZero():
+		e.Unchecked.add(span{from, now.Add(e.port.gap(now, e.timing))})
+	}
+	e.waiting = time.Time{}
+	e.port.wanted = time.Time{}
 }
 
 // giveUpControl stops waiting for a sender's control canary. The sender is taken to hold mail if other mail has reached

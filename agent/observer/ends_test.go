@@ -19,6 +19,7 @@ type endsWorld struct {
 	*Observer
 	now     time.Time
 	arrives map[ExtraKind]bool
+	refuses bool // the relay accepts no extra mail
 	sent    map[ExtraKind]int
 	serial  uint64
 }
@@ -50,7 +51,13 @@ func (w *endsWorld) wait(d time.Duration) {
 		due, _ := w.Extras(w.now)
 		for _, x := range due {
 			w.sent[x.Kind]++
+			if x.Kind == Control && !w.refuses {
+				w.RecordControlSent(w.now)
+			}
+
 			switch {
+			case w.refuses && x.Kind != FollowUp:
+				w.RecordExtra(w.now, x, false)
 			case w.arrives[x.Kind] && x.Kind == FollowUp:
 				w.deliver(x.Route)
 			case w.arrives[x.Kind]:
@@ -120,6 +127,48 @@ func TestAControlCanaryTellsWhoseFailureItIs(t *testing.T) {
 		w.arrives = c.arrives
 		if got := w.lose(c.route, c.after); got != c.want {
 			t.Errorf("%s: the ruling is %d, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestAControlCanaryThatWasNotSentExcusesNothing(t *testing.T) {
+	w := newEndsWorld()
+	w.refuses = true
+	for range 3 {
+		got := w.lose(outbound, 2*time.Second)
+		if c, _ := w.feed.Find(w.serial); got != counts || !c.IsUnchecked {
+			t.Fatalf("the ruling is %d for %+v", got, c)
+		}
+	}
+
+	unchecked := w.serial
+	w.refuses = false
+	w.wait(10 * time.Minute)
+	w.lose(outbound, 2*time.Second)
+	w.RecordLook(w.now, outbound, w.now, time.Time{})
+	for id, want := range map[uint64]bool{unchecked: true, w.serial: false} {
+		if c, _ := w.feed.Find(id); c.IsUnchecked != want {
+			t.Errorf("after a control canary has arrived: %+v, want IsUnchecked %v", c, want)
+		}
+	}
+}
+
+func TestOnlyAPortThatStayedOpenExcusesNothingAfterAStart(t *testing.T) {
+	for _, x := range []struct {
+		isPortKept bool
+		pause      time.Duration
+		isExcused  bool
+	}{{true, time.Second, false}, {true, 5 * time.Minute, true}, {false, time.Second, true}} {
+		w := newEndsWorld()
+		c := w.send(outbound)
+		now := w.now.Add(x.pause)
+
+		again := New(w.roster, 0, w.order)
+		again.Restore(now, w.Save(w.now), "canary@mon.test")
+		again.RecordCanary(now, outbound, c, true)
+		again.RecordStart(now, x.isPortKept)
+		if got := again.MayHaveMetClosedPort(now, outbound, c); got != x.isExcused {
+			t.Errorf("%+v: got %v", x, got)
 		}
 	}
 }

@@ -54,6 +54,12 @@ func (o *Observer) RecordExtra(now time.Time, x Extra, hasArrived bool) {
 	o.reviewEnds(before)
 }
 
+// RecordControlSent records that the sender has accepted a Control that was sent at that time. Only the absence of such
+// a message is a sign that the port is closed.
+func (o *Observer) RecordControlSent(sent time.Time) {
+	o.ends.accepted = instant.Max(o.ends.accepted, sent)
+}
+
 // RecordClosedPort records that the region's port has turned a sender away, or could not listen, since a time.
 func (o *Observer) RecordClosedPort(now, since time.Time) {
 	before := o.ends.summary()
@@ -72,13 +78,15 @@ func (o *Observer) RecordClosedPort(now, since time.Time) {
 	o.reviewEnds(before)
 }
 
-// RecordStart records that the port listens again after a restart. Call it once the canaries of the journal are recorded.
+// RecordStart records that the port answers again after a restart or a reload. Call it once the canaries of the journal
+// are recorded. isPortKept says that the port has stayed open meanwhile, so that senders only had to wait for the greeting.
 //
-// A moment's break does not count in an outage that was already confirmed. Otherwise each new version of the
-// configuration would blind the monitor for as long as senders may stay away.
-func (o *Observer) RecordStart(now time.Time) {
+// A moment's break does not count in an outage that was already confirmed. Otherwise an upgrade would blind the monitor
+// for as long as senders may stay away.
+func (o *Observer) RecordStart(now time.Time, isPortKept bool) {
 	e := o.ends
-	if isBrief := now.Sub(e.Listened) <= o.timing.Negligible; !isBrief || !e.IsFailing {
+	pause := now.Sub(e.Listened)
+	if isHarmless := isPortKept && pause <= o.timing.Glitch || e.IsFailing && pause <= o.timing.Negligible; !isHarmless {
 		o.RecordClosedPort(now, cmp.Or(e.Listened, now))
 	}
 }
@@ -111,6 +119,7 @@ type endsSummary struct {
 }
 
 func (e *ends) summary() (s endsSummary) {
+	s.spans = len(e.Unchecked)
 	for _, from := range e.Sources {
 		if from.HasArrived {
 			s.arrived++

@@ -112,6 +112,7 @@ func (o *Observer) Prune(now time.Time) {
 	o.feed.Prune(before)
 	maps.DeleteFunc(o.judged, func(_ uint64, c *probes.Canary) bool { return c.Sent.Add(c.Latency).Before(before) })
 	o.local.Faults = slices.DeleteFunc(o.local.Faults, func(f span) bool { return f.To.Before(before) })
+	o.ends.Unchecked.prune(before)
 	for _, from := range o.ends.Sources {
 		from.Unreached.prune(before.Add(-roster.Day)) // a restart replays the canaries of a day
 		from.Holding.prune(before.Add(-roster.Day))
@@ -206,6 +207,7 @@ func (o *Observer) publish(next observation.Observation) {
 	case ownEnd:
 		next.Refusers = o.ownParty(&next)
 	}
+	next.IsUnchecked = o.ends.isUnchecked(&next)
 	o.feed.Put(next)
 	o.judge(&next)
 }

@@ -140,6 +140,23 @@ func (p *Pacer) Pay(now time.Time, x observer.Extra) bool {
 	return true
 }
 
+// EmptyReserve is a reserve that no longer pays for the follow-up canaries with which an outage is found.
+type EmptyReserve struct {
+	Name  string
+	Since time.Time // its newest spending
+}
+
+// EmptyReserves returns them in the order of their names.
+func (p *Pacer) EmptyReserves(now time.Time) (empty []EmptyReserve) {
+	for name, r := range p.reserves {
+		if n := len(r.spent); n > 0 && !r.allows(now, spares[verdict.Suspecting], -1) {
+			empty = append(empty, EmptyReserve{name, r.spent[n-1].at})
+		}
+	}
+	slices.SortFunc(empty, func(a, b EmptyReserve) int { return cmp.Compare(a.Name, b.Name) })
+	return empty
+}
+
 // ReplayExtra is Replay for an observer.Extra that was no canary of the route.
 func (p *Pacer) ReplayExtra(route observer.Route, sent time.Time) {
 	for _, r := range p.lane(route).reserves {

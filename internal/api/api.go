@@ -175,10 +175,12 @@ type Node struct {
 	Troubles    []Trouble `json:"troubles,omitempty"`    // local problems that are not the provider's
 }
 
-// Trouble is a control that fails, or an account of ours that is refused.
+// Trouble is a control that fails, an account of ours that is refused, or a reserve that is empty.
 type Trouble struct {
 	Text  string    `json:"text"` // "control web fails: connection refused"
 	Since time.Time `json:"since"`
+
+	IsReserve bool `json:"reserve,omitempty"` // it is an empty reserve, which fills again by itself within a day
 }
 
 // Incident is an opened subject, from its onset to its close.

@@ -49,6 +49,7 @@ type Flow struct {
 	CitesDNS bool            // with Refused: the reply is about SPF, DKIM, DMARC or the sender's domain
 
 	MayBounceUnseen bool // a relay sends its mail, so absent mail may have been refused
+	IsPortOpen      bool // control canaries have shown that the regions' own port is not the cause of its failures
 }
 
 // MX is what lookups of the domain's MX records show.
@@ -71,7 +72,7 @@ func Name(path *roster.Path, flows []Flow, mx MX) []roster.PartySet {
 	var certain []roster.PartySet // failures that show where they are
 	for i, f := range flows {
 		suspects[i] = d.suspect(f)
-		if path.HasControl { // the regions report no failure that their own port may have caused
+		if f.IsPortOpen {
 			suspects[i] &^= path.OfKind(roster.Monitor)
 		}
 		if f.Symptom == Refused || f.Symptom == Absent {

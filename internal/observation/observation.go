@@ -25,6 +25,9 @@ type Observation struct {
 	IsExcused bool // the region's own network, clock or process was in trouble, so only an arrival counts
 	HasWaited bool // it has arrived, but may have waited for the region's port, so it was really sent before Sent
 
+	// IsUnchecked is set for mail to the region's own port while no control canary could show that the port is open.
+	IsUnchecked bool
+
 	// Sent is when the submission began, or when the first look failed.
 	Sent time.Time
 

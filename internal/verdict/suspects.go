@@ -138,7 +138,21 @@ func (s *scope) flowOf(route int, share float64) blame.Flow {
 	}
 	f := symptomOf(commonFailure(failures))
 	f.At = s.clearingTime(since)
+	f.IsPortOpen = s.isPortOpen(failures)
 	return f
+}
+
+// isPortOpen reports whether a quorum of regions has checked its own port for all of its failures. A later check does not
+// make up for one that was missed, because a server that has found the port closed stays away for a while.
+func (s *scope) isPortOpen(failures []*sample) bool {
+	var failing, unchecked Set
+	for _, c := range failures {
+		failing |= 1 << c.Region
+		if c.IsUnchecked {
+			unchecked |= 1 << c.Region
+		}
+	}
+	return unchecked == 0 || s.isQuorum(failing&^unchecked)
 }
 
 // shareOn returns the share that fails on a route in a quorum of regions, or nil.

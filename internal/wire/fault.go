@@ -29,13 +29,14 @@ const (
 	Path         // this host cannot reach a mail server; the name is a vote.Reason, and the reason says what to check
 	Slow         // this process, or its reading of a mailbox, is slow; the name says which
 	Port         // mail does not seem to reach this host's own receiver; the name is the port
+	Reserve      // a daily limit allows no more mail beyond the schedule; the name is that of the roster.Reserve
 )
 
 // IsAccount reports whether the fault is a refusal of one of our accounts.
 func (f Fault) IsAccount() bool { return f.Part == Mailbox || f.Part == Route }
 
 func (f Fault) isOfHost() bool {
-	return f.Part == Control || f.Part == Path || f.Part == Slow || f.Part == Port
+	return f.Part == Control || f.Part == Path || f.Part == Slow || f.Part == Port || f.Part == Reserve
 }
 
 // Limits on the faults in a report. Each report repeats them, so they must stay small.
@@ -69,6 +70,8 @@ func (f Fault) String() string {
 		s = f.PartName() + " is slow"
 	case Port:
 		s = f.PartName() + " seems to be closed"
+	case Reserve:
+		s = "the daily limit on what " + f.PartName() + " has no reserve left for follow-up messages, so an alert would come later than usual"
 	case Path:
 		s = f.PartName()
 	}

@@ -32,6 +32,8 @@ type Observation struct {
 	Mailbox   uint8           `cbor:"17,keyasint,omitempty"`
 	IsContent bool            `cbor:"18,keyasint,omitempty"`
 	HasWaited bool            `cbor:"19,keyasint,omitempty"`
+
+	IsUnchecked bool `cbor:"20,keyasint,omitempty"`
 }
 
 // Limits of an observation's texts, in bytes.
@@ -100,6 +102,8 @@ func encodeObservation(o *observation.Observation, sent time.Time) Observation {
 		Refusers:  o.Refusers,
 		Mailbox:   uint8(o.Mailbox),
 		IsContent: o.IsContent,
+
+		IsUnchecked: o.IsUnchecked,
 	}
 }
 
@@ -120,22 +124,23 @@ func (w Observation) decode(r *roster.Roster, region int, skew time.Duration, no
 
 	since := func(ms uint32) time.Duration { return min(time.Duration(ms)*time.Millisecond, now.Sub(sent)) }
 	return observation.Observation{
-		ID:        w.ID,
-		Region:    region,
-		Service:   int(w.Service),
-		Route:     int(w.Route),
-		Variant:   variant,
-		IsLook:    w.IsLook,
-		IsExcused: w.IsExcused,
-		HasWaited: w.HasWaited,
-		Sent:      sent,
-		Known:     sent.Add(since(w.Known)),
-		Latency:   since(w.Latency),
-		Overdue:   time.Duration(w.Overdue) * time.Millisecond,
-		Outcome:   w.Outcome,
-		Stage:     w.Stage,
-		Reply:     probes.Reply{Code: int(w.Code), Enhanced: clip(w.Enhanced, maxEnhanced), Text: clip(w.Text, maxReply)},
-		Remote:    clip(w.Remote, maxHost),
-		Refusers:  w.Refusers,
+		ID:          w.ID,
+		Region:      region,
+		Service:     int(w.Service),
+		Route:       int(w.Route),
+		Variant:     variant,
+		IsLook:      w.IsLook,
+		IsExcused:   w.IsExcused,
+		HasWaited:   w.HasWaited,
+		IsUnchecked: w.IsUnchecked,
+		Sent:        sent,
+		Known:       sent.Add(since(w.Known)),
+		Latency:     since(w.Latency),
+		Overdue:     time.Duration(w.Overdue) * time.Millisecond,
+		Outcome:     w.Outcome,
+		Stage:       w.Stage,
+		Reply:       probes.Reply{Code: int(w.Code), Enhanced: clip(w.Enhanced, maxEnhanced), Text: clip(w.Text, maxReply)},
+		Remote:      clip(w.Remote, maxHost),
+		Refusers:    w.Refusers,
 	}, true
 }

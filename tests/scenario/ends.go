@@ -36,6 +36,9 @@ func (w *world) passRelay(r *route, plus string, f *fate) {
 	}
 
 	if f.bounce != nil {
+		if !f.isLost {
+			w.result.HardBounces++
+		}
 		f.bounce = nil
 		f.isLost = true
 	}
@@ -90,6 +93,7 @@ func (g *region) planExtras(plan *pace.Plan) (paid []observer.Extra) {
 	for _, x := range due {
 		switch {
 		case !g.pacer.Pay(w.now, x):
+			plan.Unpaid++
 			g.observer.RecordExtra(w.now, x, false)
 		case x.Kind == observer.FollowUp:
 			plan.Canaries = append(plan.Canaries, pace.Due{Route: x.Route, IsFollowUp: true})
@@ -121,6 +125,10 @@ func (g *region) sendExtra(x observer.Extra) {
 	} else {
 		f = w.drawFate(g.index, r)
 		w.passRelay(r, x.Plus, &f)
+	}
+
+	if x.Kind == observer.Control && f.err == nil {
+		g.after(f.took, func() { g.observer.RecordControlSent(x.Sent) })
 	}
 
 	switch {

@@ -166,6 +166,9 @@ type Result struct {
 	// or each outside account has been sent, in any 24 hours: "outside-1 receives".
 	Sent, MostPerDay map[string]int
 
+	Unpaid      int // follow-up canaries that the reserves did not allow, since Begin
+	HardBounces int // of the relay's messages; its operator holds them against the account
+
 	Scenario *Scenario
 	Said     []Said
 	Votes    []Voted  // with Scenario.Keep: the changes of opinions

@@ -42,6 +42,7 @@ var effects = map[string]string{
 	"starved":   "",      // its event loop is late
 	"stopped":   "",      // the host does not run; it comes back with its databases
 	"restart":   "",      // at that moment
+	"reload":    "",      // likewise, but its port 25 stays open
 	"split":     "",      // WHO cannot talk to the others
 
 	// A thief has the region's key. With "down" or "up" he reports a flood of canaries that bounce or arrive.

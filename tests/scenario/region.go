@@ -114,7 +114,7 @@ func (g *region) stop() {
 }
 
 // start starts the agent. It replays its journal, and goes on tracking the open canaries.
-func (g *region) start() {
+func (g *region) start(isPortKept bool) {
 	w := g.w
 	g.isStopped = false
 	g.isChecking = false
@@ -142,7 +142,7 @@ func (g *region) start() {
 			g.pacer.ReplayExtra(x.Route, x.Sent)
 		}
 	}
-	g.observer.RecordStart(w.now)
+	g.observer.RecordStart(w.now, isPortKept)
 	g.observer.Prune(w.now)
 
 	g.checkControls()
@@ -165,6 +165,9 @@ func (g *region) step(result *verdict.Result) {
 	g.storeJudged()
 	plan := g.pacer.Step(w.now, result)
 	extras := g.planExtras(&plan)
+	if !g.w.now.Before(g.w.s.Begin) {
+		g.w.result.Unpaid += plan.Unpaid
+	}
 	for _, due := range plan.Canaries {
 		g.send(g.byKey[due.Route], due.IsFollowUp)
 	}

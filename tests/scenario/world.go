@@ -127,7 +127,7 @@ func (w *world) populate() {
 	}
 
 	for _, g := range w.regions {
-		g.start()
+		g.start(false)
 	}
 	w.decide()
 	w.prune()
@@ -187,9 +187,9 @@ func (w *world) affect(g *region, e *Effect, isStart bool) {
 	switch {
 	case e.Kind == "stopped" && isStart:
 		g.stop()
-	case e.Kind == "stopped" && w.is(g.index, "stopped") == nil, e.Kind == "restart" && isStart && !g.isStopped:
+	case e.Kind == "stopped" && w.is(g.index, "stopped") == nil, (e.Kind == "restart" || e.Kind == "reload") && isStart && !g.isStopped:
 		g.stop()
-		g.start()
+		g.start(e.Kind == "reload")
 		if g.index < len(w.coordinators) {
 			w.coordinators[g.index].reboot(true)
 		}

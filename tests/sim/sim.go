@@ -36,6 +36,9 @@ type Case struct {
 
 	Before string        // WHO WHAT that lasts from Lead before the fault until the story ends
 	Lead   time.Duration // default: an hour
+	Lull   time.Duration // if it is set, Before lasts for Lead only, and ends so long before the fault
+
+	During string // WHO WHAT that happens once, two minutes after the fault's start
 
 	// Names is how a line of the first ticket must begin, after its class, to name the right thing: "route: Trouble between".
 	Names string
@@ -46,6 +49,7 @@ type Trial struct {
 	Opened, Paged, Ticketed time.Duration
 	Closed                  time.Duration // from the fault's end
 	Pages, Tickets          int
+	HardBounces             int // of the relay's messages
 	IsNamedRight            bool
 	Err                     error // of an invariant
 }
@@ -81,8 +85,15 @@ func (c Case) Story(seed uint64) (s *scenario.Scenario, onset time.Time) {
 	start := time.Duration(rand.New(rand.NewPCG(seed, 1)).Int64N(int64(cmp.Or(c.Spread, 48*time.Minute)))).Truncate(time.Millisecond)
 	text := c.Setup + "\n"
 	if c.Before != "" {
-		text += fmt.Sprintf("+%v %s\n", start, c.Before)
-		start += cmp.Or(c.Lead, time.Hour)
+		lead, end := cmp.Or(c.Lead, time.Hour), ""
+		if c.Lull > 0 {
+			end = fmt.Sprint("-+", start+lead)
+		}
+		text += fmt.Sprintf("+%v%s %s\n", start, end, c.Before)
+		start += lead + c.Lull
+	}
+	if c.During != "" {
+		text += fmt.Sprintf("+%v %s\n", start+2*time.Minute, c.During)
 	}
 
 	s = parse(text+fmt.Sprintf("+%v-+%v %s\nuntil +%v\n", start, start+c.Lasts, c.Fault, start+c.Lasts+c.Watch), seed)
@@ -99,7 +110,7 @@ func (c Case) Play(first uint64, n int) Trials {
 }
 
 func (c Case) judge(r *scenario.Result, onset time.Time) Trial {
-	t := Trial{Err: r.Err()}
+	t := Trial{Err: r.Err(), HardBounces: r.HardBounces}
 	for _, n := range r.Said {
 		since := n.At.Sub(onset)
 		switch {
@@ -171,6 +182,7 @@ func (all Trials) Mean(of func(Trial) int) (mean float64) {
 type Year struct {
 	Days                      int
 	Incidents, Pages, Tickets int
+	Unpaid                    int            // see scenario.Result
 	VariantTickets            int            // those about content or a mailbox
 	Sent, MostPerDay          map[string]int // see scenario.Result
 	Missed                    int            // replayed blockages of more than LongBlockage that did not page
@@ -179,6 +191,7 @@ type Year struct {
 
 func (y *Year) add(r *scenario.Result) {
 	y.Days += int(r.Scenario.End.Sub(r.Scenario.Begin) / roster.Day)
+	y.Unpaid += r.Unpaid
 	if y.Sent == nil {
 		y.Sent = map[string]int{}
 		y.MostPerDay = map[string]int{}

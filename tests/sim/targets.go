@@ -14,10 +14,13 @@ type Target struct {
 }
 
 const (
-	refuse = "all:inbound bounce 554 5.0.0"
-	hold   = "all:inbound hold"
-	lose   = "all:inbound drop"
-	fast   = "limit 0\ninterval 5s\nage 1h"
+	refuse  = "all:inbound bounce 554 5.0.0"
+	hold    = "all:inbound hold"
+	holdOut = "all:outbound hold"
+	lose    = "all:inbound drop"
+	fast    = "limit 0\ninterval 5s\nage 1h"
+
+	pauseRelay = "all:relay fail envelope 554 5.0.0"
 
 	minute = time.Minute
 	second = time.Second
@@ -65,6 +68,12 @@ var flapping = Target{
 	Pages: [2]float64{1, 2.5},
 }
 
+// afterFlapping holds the mail of one direction, two hours after all mail has stopped and flowed by turns for an hour.
+func afterFlapping(direction, fault string) Target {
+	name := direction + " mail held, two hours after an hour in which all was held for 100 s in every 210"
+	return Target{Case: Case{Name: name, Fault: fault, Lasts: time.Hour, Before: "all:gateway hold cycle 100s 110s", Lull: 2 * time.Hour}, Pages: once}
+}
+
 // withSetup puts some lines before the setup of each target, and a prefix before its name.
 func withSetup(prefix, setup string, targets ...Target) []Target {
 	for i := range targets {
@@ -78,10 +87,12 @@ func withSetup(prefix, setup string, targets ...Target) []Target {
 // otherwise. Nobody reads the relay's bounces, so refused mail looks like lost mail.
 func Targets() []Target {
 	return []Target{
-		watched("all refused", refuse, 4*minute, 15*minute),
+		watched("all refused", refuse, 4*minute, 5*minute),
 		watched("all held", hold, 4*minute, 5*minute),
 		watched("outbound mail refused", "all:outbound bounce 554 5.0.0", 5*minute, 5*minute),
-		watched("outbound mail held", "all:outbound hold", 5*minute, 5*minute),
+		watched("outbound mail held", holdOut, 5*minute, 5*minute),
+		{Case: Case{Name: "outbound mail held, while the relay is paused", Fault: holdOut, Lasts: 30 * minute, Before: pauseRelay}, Page: 7 * minute, Pages: once},
+		{Case: Case{Name: "outbound mail held, and all hosts reload", Fault: holdOut, Lasts: 30 * minute, During: "reload"}, Page: 7 * minute, Pages: once},
 		total("internal mail held", "", "all:internal hold", 20*minute),
 		{Case: share("30 % lost", lose+" share 30%", 4*time.Hour), Page: 50 * minute, Close: 2 * time.Hour, Pages: once},
 		{Case: share("10 % lost", lose+" share 10%", 12*time.Hour), Ticket: 2 * time.Hour, Pages: never, OneTicket: true},
@@ -109,16 +120,16 @@ func TwoAccountTargets() []Target {
 		beside("with one region dead", "c stopped", time.Hour, 5*minute),
 		beside("with one of them failing", "all:~from-outside-1 drop", time.Hour, 5*minute),
 		beside("after a day of 10 % refused", refuse+" share 10%", 24*time.Hour, 5*minute),
-		total("outbound mail held", "", "all:outbound hold", 5*minute+30*second),
+		total("outbound mail held", "", holdOut, 5*minute+30*second),
 		total("all refused, no limits, `interval: 5s`", fast, refuse, 2*minute+11*second))
 }
 
 // OneHostTargets returns the promises about the README's file on a single host.
 func OneHostTargets() []Target {
 	return withSetup("one host", "regions a",
-		watched("all refused", refuse, 4*minute, 15*minute),
+		watched("all refused", refuse, 4*minute, 5*minute),
 		watched("all held", hold, 4*minute, 5*minute),
-		watched("outbound mail held", "all:outbound hold", 5*minute, 0),
+		watched("outbound mail held", holdOut, 5*minute, 0),
 		// One host has fewer follow-ups to go by, so now and then this remains a ticket.
 		Target{Case: share("30 % lost", lose+" share 30%", 4*time.Hour), Pages: [2]float64{0.8, 1.1}},
 		Target{Case: share("10 % lost", lose+" share 10%", 12*time.Hour), Ticket: 2 * time.Hour, Pages: never, OneTicket: true},
@@ -180,6 +191,8 @@ func FurtherTargets() []Target {
 		row("all refused, five regions", "regions a b c d e", refuse, 30*minute, once),
 		row("all refused, nine regions", "regions a b c d e f g h i", refuse, 30*minute, once),
 		row("all held, with a bypass", "bypass", "all:gateway hold", 30*minute, once),
+		afterFlapping("inbound", hold),
+		afterFlapping("outbound", holdOut),
 		row("the mailbox cannot be read", "", "unreadable connect", 30*minute, once),
 		row("refused for a minute", "", refuse, minute, never),
 		row("held for a minute", "", hold, minute, never),

@@ -36,7 +36,7 @@ func main() {
 	for _, section := range []struct {
 		name  string
 		print func()
-	}{{"downtime", printDowntime}, {"years", printYears}, {"replay", printReplay}, {"domains", printDomains}, {"more", printMore}, {"incidents", printIncidents}} {
+	}{{"downtime", printDowntime}, {"years", printYears}, {"replay", printReplay}, {"domains", printDomains}, {"more", printMore}, {"bounces", printBounces}, {"incidents", printIncidents}} {
 		if isChosen(section.name) && !*show {
 			section.print()
 		}
@@ -177,8 +177,10 @@ The provider works all the time. Each region's own network fails once a day for 
 |---|---|---|
 | messages a day: inbound; the whole domain | %d; %d | 900; 1,500 |
 | the most in any 24 hours: sent by the domain's account; by the relay | %d; %d | 700; 1,000 |
+| follow-up messages that a reserve did not allow, a day | %.1f | |
 | in %d days: incidents; alerts; tickets | %d; %d; %d | no alert; 6 tickets a year |
-`, y.PerDay("-inbound"), y.PerDay(""), y.MostPerDay["inside-0 sends"], y.MostPerDay["relay sends"], y.Days, y.Incidents, y.Pages, y.Tickets)
+`, y.PerDay("-inbound"), y.PerDay(""), y.MostPerDay["inside-0 sends"], y.MostPerDay["relay sends"],
+		float64(y.Unpaid)/float64(y.Days), y.Days, y.Incidents, y.Pages, y.Tickets)
 	want(y.PerDay("-inbound") <= 900 && y.PerDay("") <= 1500, "too much mail")
 	want(y.Pages == 0 && y.Tickets <= 6*((*days+364)/365), "healthy years: %d alerts, %d tickets", y.Pages, y.Tickets)
 
@@ -220,10 +222,23 @@ minutes of slow mail can be missed.
 }
 
 func printDomains() {
-	n := max(1, *trials/10)
+	n := max(min(*trials, 20), *trials/10) // fewer miss the targets by chance
 	fmt.Printf("\n## Many domains\n\nAll are behind one gateway, and share the relay. Each row has %d trials.\n\n%s", n, faultsHeader)
 	for _, t := range sim.DomainTargets() {
 		printRow(t, n)
+	}
+}
+
+func printBounces() {
+	n := max(1, *trials/10)
+	fmt.Printf("\n## Hard bounces at the relay\n\nThe gateway refuses all inbound mail. Amazon SES reviews an account at which 5 %% of the messages bounce. Each row has %d trials.\n\n", n)
+	fmt.Print("| the refusal lasts | with 554 5.0.0 | with 550 5.1.1, after which the relay suppresses the address |\n|---|---|---|\n")
+	for _, lasts := range []time.Duration{6 * time.Minute, 3 * time.Hour} {
+		count := func(reply string) float64 {
+			c := sim.Case{Fault: "all:inbound bounce " + reply, Lasts: lasts, Watch: time.Hour}
+			return c.Play(*seed, n).Mean(func(t sim.Trial) int { return t.HardBounces })
+		}
+		fmt.Printf("| %.0f minutes | %.0f | %.0f |\n", lasts.Minutes(), count("554 5.0.0"), count("550 5.1.1"))
 	}
 }
 
