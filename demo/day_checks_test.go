@@ -19,7 +19,7 @@ import (
 	"mailquorum/probes"
 )
 
-// checkAll makes the four checks of a day. They judge only what the API shows. Whether an alert was sent is not among them.
+// checkAll makes the checks of a day. They judge only what the API shows, and what the pager has received.
 func (d *dayTale) checkAll() {
 	d.checkEqualFigures()
 
@@ -33,6 +33,8 @@ func (d *dayTale) checkAll() {
 		d.checkAccount(truth, account)
 		d.checkIncidentDowntime(truth, account, figures.Incidents)
 		d.checkGoodNews(truth)
+		d.checkNames(truth, figures.Incidents)
+		d.checkAlerts(truth)
 	}
 	if len(figures.Accounts) != len(allServices) {
 		d.Errorf("the SLA report has %d accounts, want one for each direction", len(figures.Accounts))
@@ -185,7 +187,7 @@ func (d *dayTale) checkAccount(truth serviceTruth, account api.SLA) {
 		switch {
 		case isDownRun(run):
 			down++
-			if !slices.ContainsFunc(possible, minute.overlaps) {
+			if !slices.ContainsFunc(possible, minute.overlaps) && !d.mayBeOurPort(truth, minute, run.Suspects) {
 				problem = "false downtime"
 			}
 		case !isCertain:

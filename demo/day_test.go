@@ -42,6 +42,8 @@ type dayTale struct {
 	applies int
 	started time.Time // when a host last started or reloaded
 
+	reservesRead time.Time // when status was last read for empty reserves
+
 	goodNews   []goodNews
 	closed     map[closedKey][]closedVersion // oldest first
 	closedRead time.Time                     // when those were last read
@@ -193,6 +195,7 @@ func (d *dayTale) watch(lasts time.Duration) {
 		time.Sleep(min(15*time.Second, time.Until(end)))
 		d.recordGoodNews()
 		d.recordClosedIncidents()
+		d.recordEmptyReserves()
 	}
 }
 

@@ -56,6 +56,7 @@ const (
 	hostReloads
 	portIsClosed
 	relayIsPaused
+	reserveIsEmpty // as status says it
 )
 
 func (t *truth) beginOutage(party string, services []string) {
@@ -95,6 +96,28 @@ func (w window) overlaps(v window) bool    { return w.from.Before(v.until) && v.
 func (w window) covers(v window) bool      { return !v.from.Before(w.from) && !v.until.After(w.until) }
 func (w window) String() string            { return clockTime(w.from) + " to " + clockTime(w.until) }
 
+// countRegions returns how many regions had an own fault of one of these kinds in some time.
+func (t *truth) countRegions(w window, kinds ...ownFaultKind) int {
+	regions := map[string]bool{}
+	for _, f := range t.ownFaults {
+		if slices.Contains(kinds, f.kind) && f.overlaps(w) {
+			regions[f.region] = true
+		}
+	}
+	return len(regions)
+}
+
+// uncheckedClosures returns the times in which mail may have waited for a port that a firewall had closed, while no control
+// message could show that.
+func (t *truth) uncheckedClosures(round time.Duration) (closures []window) {
+	for _, f := range t.ownFaults {
+		if f.kind == portIsClosed && t.countRegions(f.window, relayIsPaused, reserveIsEmpty) > 0 {
+			closures = append(closures, window{f.from.Add(-transit), f.until.Add(round)})
+		}
+	}
+	return closures
+}
+
 // sentMessage is a test message, as the journal of its region has it at the end of the day.
 type sentMessage struct {
 	probes.Canary
@@ -126,7 +149,9 @@ func (t *truth) ofService(service string, interval time.Duration, timing roster.
 	}
 
 	for _, f := range t.ownFaults {
-		if service != Internal || f.kind == hostIsOff || f.kind == hostReloads {
+		isOfHost := f.kind == hostIsOff || f.kind == hostReloads
+		isOfPath := f.kind == portIsClosed && service != Internal || f.kind == relayIsPaused && service == Inbound
+		if isOfHost || isOfPath {
 			s.own = append(s.own, f)
 		}
 	}
@@ -159,14 +184,17 @@ func (s serviceTruth) standstills() (parts []window) {
 
 // countHindered returns how many regions may have been unable to tell in some time, through a fault of our own.
 //
-// Each of those faults closes port 25 or stops the control messages. Outbound mail is then set aside for as long as
-// servers may stay away from a host, and inbound mail until the relay has retried the control message. After
-// that, a region has no opinion until its next turn.
+// After port 25 was closed, outbound mail is set aside for as long as servers may stay away from a host, and inbound
+// mail until the relay has retried the control message. A reload leaves the port open. After each fault, a region has no
+// opinion until its next turn.
 func (s serviceTruth) countHindered(w window) int {
-	aftermath := s.round + map[string]time.Duration{Inbound: firstRetry, Outbound: s.timing.Backoff}[s.service]
-
 	hindered := map[string]bool{}
 	for _, f := range s.own {
+		aftermath := s.round
+		if f.kind != hostReloads {
+			aftermath += map[string]time.Duration{Inbound: firstRetry, Outbound: s.timing.Backoff}[s.service]
+		}
+
 		// The fault also takes the result of a message that was under way.
 		if w.overlaps(window{f.from.Add(-failureShows), f.until.Add(aftermath)}) {
 			hindered[f.region] = true
