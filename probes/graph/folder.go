@@ -19,8 +19,6 @@ const (
 	maxMessages = 50_000             // that are remembered of a folder; each takes about 400 bytes
 	maxID       = 256                // bytes; Exchange's have about 150
 	maxAge      = 8 * 24 * time.Hour // older mail is not fetched: canaries are tracked for seven days
-	reportAfter = 5                  // failed fetches of a message, which take at least 30 s
-	failAfter   = 2                  // withheld messages in a row, after which the mailbox counts as unreadable
 	relistAfter = 3                  // server errors in a row for one link, whose state at Graph may be broken
 
 	// Each step in a folder ends after this many requests or this time. A backlog must neither
@@ -271,8 +269,7 @@ func (f *folder) forgetOldest() (hasSkipped bool) {
 }
 
 // fetchUnread fetches the messages that are due. One that Graph withholds stays unread and is
-// retried less and less often, so that it does not block the others. If Graph withholds one message
-// after another, as it does without the permission to read them, every scan fails until one is read.
+// retried less and less often, so that it does not block the others.
 func (m *Mailbox) fetchUnread(ctx context.Context, f *folder) *failure {
 	defer func() { f.unread = slices.DeleteFunc(f.unread, func(msg *message) bool { return msg.read }) }()
 
@@ -287,28 +284,17 @@ func (m *Mailbox) fetchUnread(ctx context.Context, f *folder) *failure {
 
 		res, failed := m.client.call(ctx, http.MethodGet, m.messageURL(msg)+"/$value", nil)
 		if failed == nil && len(res.body) > 0 {
-			m.withheld = 0
+			m.withheld = withheld{}
 			m.emitSighting(f, msg, msg.Received, res.body)
 			continue
 		}
 
-		if failed == nil || failed.status() == http.StatusNotFound { // too new, or the next page will say that it is gone
-			msg.postpone()
-			continue
-		}
-
-		if !msg.wasWithheld {
-			msg.wasWithheld = true
-			m.withheld++
-		}
-		if m.withheld >= failAfter {
-			return failed // the message stays due
-		}
-
 		msg.postpone()
 		switch {
-		case failed.status() == http.StatusForbidden && m.withheld == 0: // other mail has been read since
-		case failed.status() == 0, failed.probe.Outcome != probes.Failed, msg.failures == reportAfter:
+		case failed == nil, failed.status() == http.StatusNotFound: // too new, or the next page will say that it is gone
+		case failed.isAboutMessage():
+			m.recordWithheld(f, msg, failed)
+		default:
 			return failed
 		}
 	}

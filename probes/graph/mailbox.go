@@ -41,7 +41,7 @@ type Mailbox struct {
 	recorder *reader.Recorder
 	folders  []*folder // the inbox first, sent mail last
 	lastUID  uint32    // numbers the sightings
-	withheld int       // messages that could not be fetched for the first time, since one last could
+	withheld withheld
 }
 
 // NewMailbox returns a mailbox that Run watches. It needs Address (see probes.GraphServer),
@@ -180,6 +180,9 @@ func (m *Mailbox) scan(ctx context.Context) *failure {
 			return f
 		}
 		unread = reader.Latest(unread, folder.unreadSince())
+	}
+	if f := m.checkWithheld(); f != nil {
+		return f
 	}
 
 	m.mu.Lock()

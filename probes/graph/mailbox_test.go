@@ -192,12 +192,13 @@ func TestMailbox(t *testing.T) {
 		sleep(time.Minute)
 		later := time.Now()
 		sleep(5 * time.Minute)
-		if e := m.events(); len(e.seen) != 1 || len(e.failures) != 1 || !m.canBeLost(later) {
+		if e := m.events(); len(e.seen) != 1 || len(e.failures) > 0 || !m.canBeLost(later) {
 			w.Errorf("%+v", e)
 		}
 	})
 	play(t, "withheld messages in a row fail the mailbox until one is read", func(w *world) {
 		m := w.watch()
+		m.Expect(30 * time.Second)
 		withheld := []string{w.Put("junkemail", newCanary(ownKey)), w.Put("inbox", newCanary(ownKey))}
 		w.Intercept(func(out http.ResponseWriter, r *http.Request) bool {
 			isWithheld := slices.Contains(withheld, r.PathValue("id"))

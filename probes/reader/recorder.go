@@ -88,6 +88,7 @@ type Recorder struct {
 	missed           time.Time // when we last noticed that mail vanished unseen, or skipped some
 	hasRested        bool      // since the last complete scan
 	warnedSkipped    time.Time
+	warnedWithheld   time.Time
 	warnedNoDeletion bool
 }
 
@@ -192,6 +193,14 @@ func (r *Recorder) RecordSkipped(f *Folder) {
 		r.warnedSkipped = time.Now()
 		r.cfg.Log.Warn("a folder cannot be listed completely, so some of its mail is skipped: empty it",
 			"folder", probes.Clean(f.Name))
+	}
+}
+
+// WarnWithheld logs, at most once an hour, that the server lists a message but does not return it.
+func (r *Recorder) WarnWithheld(f *Folder, reason string) {
+	if time.Since(r.warnedWithheld) > time.Hour {
+		r.warnedWithheld = time.Now()
+		r.cfg.Log.Warn("the server does not return a message, so it is skipped for now", "folder", probes.Clean(f.Name), "reason", reason)
 	}
 }
 

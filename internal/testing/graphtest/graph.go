@@ -92,7 +92,7 @@ func (t *Tenant) openMailbox() {
 		writeJSON(w, http.StatusOK, map[string]string{"id": "AAMkAGI2"})
 	})
 	t.handle("GET", "mailFolders/{folder}/messages/delta", t.listChanges)
-	t.handle("GET", "messages/{id}/$value", func(w http.ResponseWriter, r *http.Request) { w.Write(t.messages[r.PathValue("id")].mime) })
+	t.handle("GET", "messages/{id}/$value", t.getMIME)
 	remove := func(w http.ResponseWriter, r *http.Request) {
 		t.remove(r.PathValue("id"))
 		w.WriteHeader(http.StatusNoContent)
@@ -144,6 +144,18 @@ func (t *Tenant) handle(method, path string, h http.HandlerFunc) {
 			h(w, r)
 		}
 	})
+}
+
+// Unconvertible is a mail that Graph lists, but never returns as MIME (LogicLabs-OU/OpenArchiver, issue 487).
+const Unconvertible = "From: someone@elsewhere.test\r\nContent-Type: application/pkcs7-mime; smime-type=signed-data\r\n\r\nMIAGCSqG\r\n"
+
+func (t *Tenant) getMIME(w http.ResponseWriter, r *http.Request) {
+	mime := t.messages[r.PathValue("id")].mime
+	if string(mime) == Unconvertible {
+		WriteError(w, r, http.StatusInternalServerError, "ErrorMimeContentConversionFailed")
+		return
+	}
+	w.Write(mime)
 }
 
 func (t *Tenant) listIssues(w http.ResponseWriter, r *http.Request) {
