@@ -29,6 +29,7 @@ type mailbox struct {
 	placesKey string           // under which the journal keeps how far it was read
 	lastScan  *telemetry.Value // Unix seconds; 0: never; nil if the mailbox may rest
 	ctx       context.Context  // set by run
+	login     loginCheck
 
 	// See rest.go.
 	canarySent chan struct{} // capacity 1
@@ -55,6 +56,10 @@ func (a *Agent) addMailbox(c reader.Config) error {
 	if err := a.journal.loadJSON(m.placesKey, &c.Places); err != nil {
 		return err
 	}
+	m.login.account = c
+	if err := a.journal.loadJSON(m.workedKey(), &m.login.hasWorked); err != nil {
+		return err
+	}
 
 	m.Reader = NewReader(c, reader.Handler{
 		Seen:               m.recordSightings,
@@ -62,6 +67,7 @@ func (a *Agent) addMailbox(c reader.Config) error {
 		Kept:               a.journal.sync,
 		Scanned:            m.recordScan,
 		Proven:             m.recordAbsence,
+		ConfirmSecret:      m.confirmSecret,
 		Failed:             m.recordFailure,
 		FolderFailed:       m.recordFolderFailure,
 		Reset:              m.recordReset,
@@ -198,6 +204,7 @@ func (m *mailbox) recordScan(began, _ time.Time) {
 	}
 	if !m.isPort {
 		a.selfCheck.recordAnswer(m.server, hasRecovered)
+		m.recordLogin()
 	}
 	if m.lastScan != nil {
 		m.lastScan.Set(float64(began.UnixMilli()) / 1000)

@@ -40,6 +40,10 @@ type Error struct {
 	Reply     Reply   // zero if the server did not reply
 	Hint      string  // advice for the user; may be empty
 	Err       error   // never holds a secret
+
+	// RefusesLogin is set, with the outcome Failed, if a mailbox's server refuses a login without a reason that we
+	// understand, although the secret is right. The server may be failing, or the mailbox's settings may have changed.
+	RefusesLogin bool
 }
 
 // Error returns the failure on one line.
@@ -56,7 +60,9 @@ func (e *Error) Error() string {
 
 // IsUnanswered reports whether the server could not be reached, or has stopped answering. The fault may then
 // be anywhere on the way to it.
-func (e *Error) IsUnanswered() bool { return e.Outcome == Failed && e.Reply.Code == 0 }
+func (e *Error) IsUnanswered() bool {
+	return e.Outcome == Failed && e.Reply.Code == 0 && !e.RefusesLogin
+}
 
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }

@@ -142,6 +142,8 @@ func (o *Observer) findExcuse(seen *observation.Observation) probes.Excuse {
 		return o.local.excuse(seen)
 	case seen.Outcome.Weight() == probes.WeightAccount, isPenalty, isGreylisted:
 		return probes.ExcuseAccount
+	case seen.RefusesLogin && path == nil: // a single route has no suspects, so its provider would be charged
+		return probes.ExcuseAccount
 	case seen.Outcome == probes.Unknown:
 		return probes.ExcuseHost
 	case path.EndsAtMonitor(seen.Route) && seen.Refusers == path.OwnEnd(seen.Route):

@@ -293,12 +293,19 @@ func (o *Observer) RecordFailedLook(now time.Time, route Route, err *probes.Erro
 		Stage:   probes.StageRetrieve,
 		Reply:   probes.Reply{Code: err.Reply.Code, Enhanced: err.Reply.Enhanced},
 	}
+	if err.RefusesLogin {
+		next.RefusesLogin = true
+		next.Reply = err.Reply
+	}
 	next.IsExcused = o.local.excuses(&next)
 
 	// After a refused login, a server may also let the next ones time out.
 	isPenalty := r.look != nil && r.look.Outcome == probes.AuthFailed && err.Stage == probes.StageAuth
 	if r.look != nil && (r.look.Outcome == next.Outcome || isPenalty) && r.look.IsExcused == next.IsExcused {
 		r.look.Known = now
+		if r.look.RefusesLogin || next.RefusesLogin { // a proxy may refuse connections and logins by turns
+			r.look.RefusesLogin, r.look.Reply = next.RefusesLogin, next.Reply
+		}
 		o.publishLook(r)
 		return
 	}

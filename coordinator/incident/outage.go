@@ -219,6 +219,9 @@ func (o *outage) updateLevel(x *member) {
 func (o *outage) updateSuspects(x *member) {
 	v := o.verdict(x.Service)
 	named := o.service(x.Service).Path.List(v.Suspects)
+	if f := v.Trouble(); named != nil && f != nil && f.Cause.RefusesLogin {
+		named = append(named, roster.MailboxSettings)
+	}
 	if x.Level == "" || v.Blockage() != nil && !v.IsBlocked() {
 		named = nil
 	}

@@ -29,7 +29,6 @@ func (c Counter) NarrowToDomain(in api.Incident, domain string, now time.Time) (
 
 	first, _ := c.Roster.Service(services[0])
 	domain, _ = in.DomainOfService(services[0])
-	isOnPath := func(p roster.Party) bool { return first.Path.SetOf(p) != 0 }
 	own := api.Incident{
 		ID:         in.ID,
 		Subject:    in.Subject,
@@ -40,7 +39,7 @@ func (c Counter) NarrowToDomain(in api.Incident, domain string, now time.Time) (
 		Services:   services,
 		Scope:      filter(in.Scope, func(s api.Scope) bool { return isOwn(s.Service) }),
 		Suspicions: filter(in.Suspicions, func(d api.Suspicion) bool { return isOwn(d.Service) }),
-		Suspects:   filter(in.Suspects, isOnPath),
+		Suspects:   filter(in.Suspects, first.Path.MaySuspect),
 
 		Onset:        in.Onset,
 		Opened:       in.Opened,

@@ -22,6 +22,18 @@ func Minutes(spans []timeline.Span, judge func(timeline.Span) State) (minutes []
 // AsMeasured judges a span as the service's users had it, whoever was at fault.
 func AsMeasured(s timeline.Span) State { return State(s.State) }
 
+// ChargedToOnly judges spans as they count for a provider that carries the mail alone. That is as measured, unless the test
+// mailbox's own settings may be the cause.
+func ChargedToOnly(provider string) func(timeline.Span) State {
+	charged := ChargedTo(provider)
+	return func(s timeline.Span) State {
+		if slices.Contains(s.Suspects, roster.MailboxSettings) {
+			return charged(s)
+		}
+		return AsMeasured(s)
+	}
+}
+
 // ChargeRule explains ChargedTo in sentences.
 var ChargeRule = []string{
 	"Where mail passes through several providers, a minute is down for one of them only if that provider was responsible. " +

@@ -127,6 +127,8 @@ func (e evaluation) evaluateFor(provider string, isCharge bool) api.SLA {
 	judge := sla.AsMeasured
 	if isCharge {
 		judge = sla.ChargedTo(provider)
+	} else if provider != "" {
+		judge = sla.ChargedToOnly(provider)
 	}
 	minutes := sla.Minutes(spans, judge)
 	e.clearOthersMinutes(provider, from, minutes)

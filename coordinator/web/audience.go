@@ -143,7 +143,7 @@ func (a audience) isolate(all api.Incident) api.Incident {
 
 	isOffPath := func(p roster.Party) bool {
 		return !slices.ContainsFunc(a.status.Services, func(s api.Service) bool {
-			return s.Path != nil && slices.Contains(s.Path.Parties, p)
+			return s.Path.MaySuspect(p)
 		})
 	}
 	own := api.Incident{

@@ -28,12 +28,13 @@ type Symptom uint8
 
 // The symptoms.
 const (
-	Unknown     Symptom = iota // no result, or trouble with our own account
-	Works                      // it arrives as usual
-	Unsubmitted                // the sender's server cannot be reached, or refuses it
-	Unreadable                 // the receiver's mailbox cannot be read
-	Refused                    // a later hop refuses it
-	Absent                     // it does not arrive, or late; or it bounces and nobody is known to have refused it
+	Unknown      Symptom = iota // no result, or trouble with our own account
+	Works                       // it arrives as usual
+	Unsubmitted                 // the sender's server cannot be reached, or refuses it
+	Unreadable                  // the receiver's mailbox cannot be read
+	Refused                     // a later hop refuses it
+	Absent                      // it does not arrive, or late; or it bounces and nobody is known to have refused it
+	LoginRefused                // like Unreadable, but the mailbox's own settings may be the cause, so it explains no other failure
 )
 
 // Flow is the state of one route.
@@ -74,7 +75,7 @@ func Name(path *roster.Path, flows []Flow, mx MX) []roster.PartySet {
 		if path.HasControl { // the regions report no failure that their own port may have caused
 			suspects[i] &^= path.OfKind(roster.Monitor)
 		}
-		if f.Symptom == Refused || f.Symptom == Absent {
+		if f.Symptom == Refused || f.Symptom == Absent || f.Symptom == LoginRefused {
 			bySymptom[f.Symptom] = append(bySymptom[f.Symptom], suspects[i])
 		} else if suspects[i] != 0 {
 			certain = append(certain, suspects[i])
@@ -95,7 +96,7 @@ func Name(path *roster.Path, flows []Flow, mx MX) []roster.PartySet {
 // CallFirst returns the suspect to call first, or false if there is none. That is the gateway if it is among them: its
 // queue shows at once whether it holds the mail itself, or the next hop does not take it.
 func CallFirst(suspects []roster.Party) (roster.Party, bool) {
-	for _, kind := range []roster.PartyKind{roster.Gateway, roster.Mailbox, roster.DNS, roster.Outside, roster.Monitor} {
+	for _, kind := range []roster.PartyKind{roster.Gateway, roster.Mailbox, roster.DNS, roster.Outside, roster.Monitor, roster.Settings} {
 		if i := slices.IndexFunc(suspects, func(p roster.Party) bool { return p.Kind == kind }); i >= 0 {
 			return suspects[i], true
 		}
@@ -170,7 +171,7 @@ func (d domain) suspect(f Flow) roster.PartySet {
 			return 1<<f.Crosses[0] | crossed&d.dns()
 		}
 		return 1 << f.Crosses[0]
-	case Unreadable:
+	case Unreadable, LoginRefused:
 		return 1 << f.Crosses[len(f.Crosses)-1]
 	case Refused:
 		suspects := d.refusersAndHopBefore(f)

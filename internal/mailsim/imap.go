@@ -123,6 +123,10 @@ func (s *imapSession) Login(username, password string) error {
 		a.imapLogins.Add(1)
 	}
 
+	if refusal := s.p.refusalOfIMAPLogin(); refusal != nil {
+		return refusal
+	}
+
 	a := s.p.authenticateUser(username, password)
 	if a == nil {
 		return imapserver.ErrAuthFailed

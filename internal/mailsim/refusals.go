@@ -15,6 +15,7 @@ type refusals struct {
 	egress       map[string]bool      // blocked source addresses
 	tried        map[string]time.Time // first attempt of each greylisted pair
 	folderFaults map[string]imap.ResponseCode
+	imapRefusal  *imap.Error // of every IMAP login; nil: none
 }
 
 func newRefusals() *refusals {
@@ -39,6 +40,23 @@ func (r *refusals) RefuseAuth(refuse bool, users ...string) {
 	for _, u := range users {
 		r.refused[strings.ToLower(u)] = refuse
 	}
+}
+
+// RefuseIMAPLogins answers every IMAP login with NO, a response code unless that is empty, and a text. An empty text ends that.
+func (r *refusals) RefuseIMAPLogins(code imap.ResponseCode, text string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	r.imapRefusal = nil
+	if text != "" {
+		r.imapRefusal = &imap.Error{Type: imap.StatusResponseTypeNo, Code: code, Text: text}
+	}
+}
+
+func (r *refusals) refusalOfIMAPLogin() *imap.Error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.imapRefusal
 }
 
 func (r *refusals) authRefused(user string) bool {

@@ -25,6 +25,9 @@ type Observation struct {
 	IsExcused bool // the region's own network, clock or process was in trouble, so only an arrival counts
 	HasWaited bool // it has arrived, but may have waited for the region's port, so it was really sent before Sent
 
+	// RefusesLogin is set for a look at a server that refuses the login although the secret is right. Reply has its words.
+	RefusesLogin bool
+
 	// Sent is when the submission began, or when the first look failed.
 	Sent time.Time
 

@@ -28,7 +28,13 @@ const (
 	DNS     PartyKind = "dns"     // the domain's records
 	Gateway PartyKind = "gateway"
 	Mailbox PartyKind = "mailbox" // the provider of the domain's mailboxes
+
+	// Settings stands for those of the test mailbox. It is in no Path: an incident adds it to the suspects of a refused login.
+	Settings PartyKind = "settings"
 )
+
+// MailboxSettings is the only party of the kind Settings.
+var MailboxSettings = Party{Kind: Settings, Name: "settings"}
 
 // Party is somebody whom one can call about a fault.
 type Party struct {
@@ -43,13 +49,15 @@ func (p Party) String() string {
 		return "the DNS of " + p.Name
 	case p.Kind == Monitor:
 		return "the monitor's own hosts"
+	case p.Kind == Settings:
+		return "the test mailbox's own settings"
 	}
 	return providers.Title(p.Name)
 }
 
 // Compare orders parties by kind, as inbound mail meets them, and then by name.
 func (p Party) Compare(other Party) int {
-	kinds := []PartyKind{Outside, Monitor, DNS, Gateway, Mailbox}
+	kinds := []PartyKind{Outside, Monitor, DNS, Gateway, Mailbox, Settings}
 	byKind := cmp.Compare(slices.Index(kinds, p.Kind), slices.Index(kinds, other.Kind))
 	return cmp.Or(byKind, cmp.Compare(p.Name, other.Name))
 }
@@ -58,9 +66,11 @@ func (p Party) Compare(other Party) int {
 func (p Party) OwesSLA() bool { return p.Kind == Gateway || p.Kind == Mailbox }
 
 // IsOurOwnEnd reports whether the party only serves the monitor, to send or to receive its canaries.
-func (p Party) IsOurOwnEnd() bool { return p.Kind == Outside || p.Kind == Monitor }
+func (p Party) IsOurOwnEnd() bool {
+	return p.Kind == Outside || p.Kind == Monitor || p.Kind == Settings
+}
 
-// Handle is the word by which people name the party in a command: "mimecast", "dns:example.com" or "monitor".
+// Handle is the word by which people name the party in a command: "mimecast", "dns:example.com", "monitor" or "settings".
 func (p Party) Handle() string {
 	switch p.Kind {
 	case DNS:
@@ -153,6 +163,11 @@ func (p *Path) List(s PartySet) (parties []Party) {
 // SetOf reverses List. It skips parties that the path lacks.
 func (p *Path) SetOf(parties ...Party) (s PartySet) {
 	return p.Select(func(party Party) bool { return slices.Contains(parties, party) })
+}
+
+// MaySuspect reports whether a party can be a suspect for the path's mail. It returns false if p is nil.
+func (p *Path) MaySuspect(party Party) bool {
+	return p != nil && (party == MailboxSettings || slices.Contains(p.Parties, party))
 }
 
 // OfKind returns the parties of a kind.

@@ -223,6 +223,7 @@ func Describe(o *observation.Observation) vote.Vote {
 		v.Stage = probes.StageTransit
 	case o.IsLook:
 		v.Reason = vote.Unreadable
+		v.RefusesLogin = o.RefusesLogin
 		v.Last = o.Known
 	case o.Outcome == probes.Failed && isUnanswered:
 		v.Reason = vote.Unreachable
@@ -234,7 +235,7 @@ func Describe(o *observation.Observation) vote.Vote {
 	case o.Outcome == probes.AuthFailed:
 		v.Stage = probes.StageAuth
 	case o.Outcome.Weight() == probes.WeightAccount:
-	case v.Reason == vote.Refused || v.Reason == vote.BouncedBack:
+	case v.Reason == vote.Refused || v.Reason == vote.BouncedBack || v.RefusesLogin:
 		v.Reply = o.Reply.String()
 		v.Remote = o.Remote
 	}

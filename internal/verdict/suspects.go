@@ -154,6 +154,8 @@ func (s *scope) shareOn(route int) *share {
 
 func symptomOf(c *sample) blame.Flow {
 	switch {
+	case c.RefusesLogin:
+		return blame.Flow{Symptom: blame.LoginRefused}
 	case c.IsLook:
 		return blame.Flow{Symptom: blame.Unreadable}
 	case !c.Outcome.HasArrived() && isSubmissionFailure(c.Observation):

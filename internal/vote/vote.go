@@ -115,6 +115,9 @@ type Vote struct {
 
 	Reply  string `json:"reply,omitempty"`  // of the newest refusal, with its codes
 	Remote string `json:"remote,omitempty"` // the host that gave it, or that wrote the bounce
+
+	// RefusesLogin is set with Unreadable if the mailbox's server refuses a login whose secret is right.
+	RefusesLogin bool `json:"refuses_login,omitempty"`
 }
 
 // IsSuspicious reports whether canaries fail, but too few for a down vote.

@@ -32,6 +32,8 @@ type Observation struct {
 	Mailbox   uint8           `cbor:"17,keyasint,omitempty"`
 	IsContent bool            `cbor:"18,keyasint,omitempty"`
 	HasWaited bool            `cbor:"19,keyasint,omitempty"`
+
+	RefusesLogin bool `cbor:"25,keyasint,omitempty"`
 }
 
 // Limits of an observation's texts, in bytes.
@@ -100,6 +102,8 @@ func encodeObservation(o *observation.Observation, sent time.Time) Observation {
 		Refusers:  o.Refusers,
 		Mailbox:   uint8(o.Mailbox),
 		IsContent: o.IsContent,
+
+		RefusesLogin: o.RefusesLogin,
 	}
 }
 
@@ -137,5 +141,7 @@ func (w Observation) decode(r *roster.Roster, region int, skew time.Duration, no
 		Reply:     probes.Reply{Code: int(w.Code), Enhanced: clip(w.Enhanced, maxEnhanced), Text: clip(w.Text, maxReply)},
 		Remote:    clip(w.Remote, maxHost),
 		Refusers:  w.Refusers,
+
+		RefusesLogin: w.RefusesLogin && w.IsLook,
 	}, true
 }

@@ -185,7 +185,9 @@ func (faults mailFaults) whomToCall() string {
 	return callOne(calls[0], faults.isUnclear() || len(calls) > 1)
 }
 
-func isCompany(p roster.Party) bool { return p.Kind != roster.DNS && p.Kind != roster.Monitor }
+func isCompany(p roster.Party) bool {
+	return p.Kind != roster.DNS && p.Kind != roster.Monitor && p.Kind != roster.Settings
+}
 
 func callOne(p roster.Party, hasOthers bool) string {
 	first := onlyIf(hasOthers, " first")
@@ -233,6 +235,8 @@ func whyToCall(f MailFault) string {
 		return fmt.Sprintf("The test messages do not show yet who is at fault. Start with %s, which this mail passes through.", first)
 	case len(others) == 0:
 		return fmt.Sprintf("The test messages point to %s alone.", first)
+	case slices.Contains(others, roster.MailboxSettings):
+		return fmt.Sprintf("Call %s first, unless somebody has changed the test mailbox's settings. If other users can read their mail by IMAP, check those settings.", first)
 	case first.Kind == roster.Gateway:
 		reason = fmt.Sprintf("Call %s first: its queue and logs show at once whether the fault is its own, or that of the server before or after it.", first)
 	default:

@@ -55,6 +55,7 @@ var (
 	effectUnsent     = mailEffect{"cannot be sent", "cannot be sent, because the server cannot be reached", "stops"}
 	effectNoLogin    = mailEffect{"fails at the login", "fails, because the login is refused", "stops"}
 	effectUnreadable = mailEffect{"cannot be read", "cannot be read from the mailbox", "cannot be read"}
+	effectRefusal    = mailEffect{"cannot be read", "cannot be read, because the mailbox server refuses logins", "cannot be read"}
 	effectMailboxes  = mailEffect{"is stuck for some mailboxes", "is stuck for some mailboxes", "is stuck"}
 	effectDelayed    = mailEffect{"is delayed", "arrives late", "is delayed"}
 	effectSomeLost   = mailEffect{"is partly missing", "is accepted, but not all of it is delivered", "fails in part"}
@@ -77,6 +78,8 @@ func (f MailFault) effect() mailEffect {
 		return effectUnsure
 	case reason.IsDelay():
 		return effectStuck
+	case f.Cause.RefusesLogin:
+		return effectRefusal
 	case reason == vote.Unreadable:
 		return effectUnreadable
 	case f.Cause.Stage == probes.StageAuth:
@@ -111,6 +114,9 @@ func (f MailFault) observed() (clauses []string) {
 	}
 	if f.Cause.Stage == probes.StageAuth {
 		clauses = append(clauses, "regions with different logins are affected, but check the monitor's own passwords too")
+	} else if f.effect() == effectRefusal {
+		clauses = append(clauses, "this login has worked before, and the same credentials still work for sending",
+			"the server may be failing, or the test mailbox's own settings may no longer allow IMAP")
 	} else if f.effect() == effectUnreadable {
 		clauses = append(clauses, "the monitor cannot tell whether new mail arrives")
 	}
@@ -326,6 +332,8 @@ func (faults mailFaults) place() string {
 		return fmt.Sprintf("at %s, or where %s takes it over", suspects[0], suspects[1])
 	case isHandover && direction == roster.Outbound:
 		return fmt.Sprintf("at %s, or where %s hands it over", suspects[0], suspects[1])
+	case len(suspects) == 2 && suspects[1] == roster.MailboxSettings:
+		return fmt.Sprintf("at %s, or because of %s", suspects[0], suspects[1])
 	}
 	return "at " + FormatParties(suspects)
 }

@@ -406,6 +406,8 @@ func NameContact(p roster.Party) string {
 		return "the DNS provider of " + p.Name
 	case roster.Monitor:
 		return "whoever runs the monitor's hosts"
+	case roster.Settings:
+		return "whoever manages the test mailbox"
 	}
 	return p.String()
 }

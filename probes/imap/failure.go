@@ -25,6 +25,8 @@ type failure struct {
 	noFolder     bool // the server says that the folder does not exist
 	skipsMessage bool // a message broke our parser or the server, and readBatch is isolating it
 	wantsLogin   bool // nothing has failed: the session ends so that a new one checks an absence
+
+	unexplained string // the server's words, if it refuses the login with neither a response code nor a known phrase
 }
 
 func (f *failure) Error() string { return f.probe.Error() }
@@ -180,8 +182,22 @@ func classifyRefusal(op string, err error) *failure {
 		if hint == "" {
 			f.probe.Hint = hintOfLogin(strings.ToLower(text))
 		}
+		if hint == "" && !strings.HasPrefix(text, "NO [") {
+			f.unexplained = text
+		}
 	}
 	return f
+}
+
+// refusalOfRightSecret returns the error for an unexplained refusal of a login whose secret is right.
+func (f *failure) refusalOfRightSecret() *probes.Error {
+	e := *f.probe
+	e.Outcome = probes.Failed
+	e.RefusesLogin = true
+	e.Temporary = true
+	e.Reply.Text = f.unexplained
+	e.Hint = "the same secret works for SMTP: the mailbox server may be failing, or IMAP may have been switched off for this mailbox"
+	return &e
 }
 
 func isFolderMissing(low string) bool {

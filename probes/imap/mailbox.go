@@ -98,6 +98,10 @@ func (m *Mailbox) Run(ctx context.Context) error {
 			if up >= stableAfter {
 				usual.Reset()
 			}
+			if err.unexplained != "" && m.recorder.ConfirmSecret() {
+				err.probe = err.refusalOfRightSecret()
+			}
+
 			pauses := refused
 			if err.probe.Outcome.Weight() != probes.WeightAccount {
 				refused.Reset()

@@ -60,6 +60,10 @@ type Handler struct {
 	// and may be much earlier otherwise.
 	Proven func(asOf, unread time.Time)
 
+	// ConfirmSecret is asked when the server refuses a login without a reason that we understand. It reports whether that
+	// login has worked before, and another server accepts its secret now. It may take seconds.
+	ConfirmSecret func() bool
+
 	// Failed receives each failure, with probes.StageRetrieve. The outcome is Failed
 	// (the provider's fault), AuthFailed, Throttled, Policy (no token, or a full mailbox)
 	// or Unknown (not evidence).
@@ -90,6 +94,9 @@ func (h Handler) withDefaults() Handler {
 	}
 	if h.Proven == nil {
 		h.Proven = func(_, _ time.Time) {}
+	}
+	if h.ConfirmSecret == nil {
+		h.ConfirmSecret = func() bool { return false }
 	}
 	if h.Failed == nil {
 		h.Failed = func(*probes.Error) {}

@@ -260,6 +260,9 @@ func atRetrieve(err *probes.Error) *probes.Error {
 	return &e
 }
 
+// ConfirmSecret reports whether the secret of a refused login is known to be right.
+func (r *Recorder) ConfirmSecret() bool { return r.h.ConfirmSecret() }
+
 // MayDelete reports whether the outcomes of all seen canaries are on disk.
 func (r *Recorder) MayDelete() bool { return r.h.Kept() }
 

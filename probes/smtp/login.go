@@ -12,6 +12,16 @@ import (
 	"mailquorum/probes"
 )
 
+// LogIn logs in as Send does, and quits without sending a message. It blocks as long as Send, and returns the same errors.
+// cfg must be valid.
+func LogIn(ctx context.Context, cfg Config) error {
+	s, _, err := dialAndSubmit(ctx, cfg, Message{}, nil)
+	if s != nil {
+		s.close()
+	}
+	return err
+}
+
 // OffersLogin reports whether the server on a new connection offers AUTH after STARTTLS (RFC 4954 section 3).
 // It sends no name and no password, so it accepts any certificate. It blocks until the server has answered
 // or ctx ends, and closes conn.

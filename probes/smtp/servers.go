@@ -182,7 +182,7 @@ func (s *session) tryServers(ctx context.Context, targets []target, message Mess
 	var down string // the server of failure, if it was at fault
 	for i, t := range targets {
 		err := s.open(ctx, targets[i:])
-		if err == nil {
+		if err == nil && message.Content != nil { // LogIn has no message
 			err = s.sendMessage(message)
 		}
 		res, e := s.buildResult(ctx, err)
