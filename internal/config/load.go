@@ -197,10 +197,11 @@ func (l loader) loadRoute(route *Route) NodeRoute {
 		from.LogsIn = true
 	}
 
-	r := NodeRoute{Route: *route, Bounces: l.node.File.bounceAccounts(route, l.node.Name)}
+	r := NodeRoute{Route: *route}
 	r.Sender = cmp.Or(r.Sender, from.Address)
 	r.Recipient = cmp.Or(r.Recipient, l.useAccount(r.To).Address)
 	r.avoidAllowRules(from)
+	r.Bounces = l.node.File.bounceAccounts(&r.Route, l.node.Name)
 	for _, name := range append([]string{r.To}, r.Bounces...) {
 		a := l.useAccount(name)
 		a.IsRead = true

@@ -325,7 +325,30 @@ content: `+content))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := n.Routes[1]; r.Sender != "canary+content@example.net" || r.Recipient != "canary@example.com" {
+	if r := n.Routes[1]; r.Sender != "canary-content@example.net" || r.Recipient != "canary@example.com" {
 		t.Errorf("a relay sends content from %s to %s", r.Sender, r.Recipient)
+	}
+}
+
+// A filter that ignores plus suffixes must still tell the content canaries from the plain ones.
+func TestARelaySendsContentFromAnotherLocalPart(t *testing.T) {
+	f, err := Parse(FileName, []byte(`accounts:
+  inside: {username: canary@example.com, provider: migadu}
+  relay: {username: key, address: ops+canary@example.net, smtp: smtp.example.net}
+  bounces: {username: ops+canary@example.net, imap: imap.example.net}
+domains:
+  example.com: {account: inside, outside: [relay]}
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, err := f.Load("", NoSecrets{})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	plain, content := n.Routes[0], n.Routes[1]
+	if content.Sender != "ops-content@example.net" || len(content.Bounces) > 0 || len(plain.Bounces) != 1 {
+		t.Errorf("content comes from %s, with bounces in %v; those of plain mail are in %v", content.Sender, content.Bounces, plain.Bounces)
 	}
 }

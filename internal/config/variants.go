@@ -27,14 +27,14 @@ type Content struct {
 	Interval time.Duration `yaml:"interval,omitempty"`
 
 	// Recipient is an alias of the domain's account that no allow rule names. It can be set only for a domain.
-	// Default: the account's address with +content before the @. A relay uses the plain address, and adds
-	// +content to its own instead.
+	// Default: the account's address with +content before the @. A relay uses the plain address, and sends
+	// from its own with -content before the @ instead. With an alias, it sends from its usual address.
 	Recipient string `yaml:"recipient,omitempty"`
 }
 
 const (
 	defaultContentInterval = 29 * time.Minute
-	contentDetail          = "content" // of the plus address
+	contentDetail          = "content" // added to the local part of an address
 )
 
 // checkContent checks the content settings of a domain, or of the file if domain is "".
@@ -96,11 +96,16 @@ func (r Route) variant(name string, v roster.Variant) *Route {
 
 // avoidAllowRules gives a content route a sender or a recipient that an allow rule for the plain canaries does not
 // name. A relay may send as any address of its domain, and would suppress a recipient that the domain refuses.
+//
+// The relay gets another local part and not a plus address. Rspamd ignores a plus suffix, so when it greylists a PDF, it
+// would defer the plain canaries too.
 func (r *NodeRoute) avoidAllowRules(from *NodeAccount) {
 	switch {
 	case !r.Variant.IsContent, r.hasOwnAddress:
 	case from.IsRelay():
-		r.Sender = probes.WithPlus(r.Sender, contentDetail)
+		local, domain, _ := strings.Cut(r.Sender, "@")
+		local, _, _ = strings.Cut(local, "+")
+		r.Sender = local + "-" + contentDetail + "@" + domain
 	case !strings.Contains(r.Recipient, probes.TagMark):
 		r.Recipient = probes.WithPlus(r.Recipient, contentDetail)
 	}
