@@ -24,7 +24,6 @@ const maxSpamScore = 1
 // TestSpamFilters scores plain and content canaries with the rules that Debian ships, without any network test.
 func TestSpamFilters(t *testing.T) {
 	t.Parallel()
-	mustRun(t, exec.Command("./install.sh", "rspamd", "spamassassin", "qpdf"))
 	scoreByRspamd := startRspamd(t)
 
 	for i := range 6 {

@@ -112,6 +112,21 @@ func (l *lab) startDaemon(name string, cmd *exec.Cmd) *daemon {
 	return d
 }
 
+// startServer starts a further server at the center, and waits until it listens at an address.
+func (l *lab) startServer(address string, args ...string) {
+	l.Helper()
+	l.startDaemon(args[0], l.command(center, args...))
+	within(l.T, patience, args[0]+" listens", func() string {
+		return describeError(l.enter(center, func() error {
+			conn, err := net.Dial("tcp4", address)
+			if err != nil {
+				return err
+			}
+			return conn.Close()
+		}))
+	})
+}
+
 // restart starts a daemon that has ended.
 func (l *lab) restart(d *daemon) {
 	l.Helper()

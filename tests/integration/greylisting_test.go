@@ -1,0 +1,84 @@
+//go:build integration
+
+package integration
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/vote"
+)
+
+// TestRspamdGreylistsOurPDF lets the gateway greylist each mail with an attachment. That must not delay the plain canaries.
+func TestRspamdGreylistsOurPDF(t *testing.T) {
+	t.Parallel()
+	l := startLab(t)
+	log := l.startGreylistingRspamd()
+	c := startCluster(l, readmeFile, nil)
+	c.set("gateway", "set", "smtpd_milters=inet:127.0.0.1:11332", "smtpd_peername_lookup=yes")
+
+	c.try("check", "customer.test-content-from-relay", "--deadline", "15s") // the schedule would take half an hour
+	within(t, patience, "Rspamd greylists the PDF", func() string { return findMissing(getFile(t, log), "(soft reject)") })
+	c.must("check", "customer.test-from-relay")
+
+	// The greylisting lasts for five minutes, and the relay then retries.
+	within(t, patience, "the relay delivers the PDF", func() string {
+		if queued := c.set("outside", "queue"); queued != "0" {
+			return queued + " mails are queued"
+		}
+		return ""
+	})
+	c.awaitVotes(vote.Up)
+	c.wantNoPage()
+
+	incidents, err := fetch[[]api.Incident](c.lab, regions[0], "/api/v1/incidents")
+	if news := c.findNews(""); err != nil || len(incidents)+len(news) > 0 {
+		t.Errorf("incidents %+v, messages %q, error %v", incidents, news, err)
+	}
+}
+
+// startGreylistingRspamd starts Rspamd as a milter on port 11332, and returns the path of its log. It gives an attachment
+// five points, and greylists from four.
+func (l *lab) startGreylistingRspamd() (log string) {
+	l.Helper()
+	dir := l.path("rspamd")
+	settings := map[string]string{
+		"redis.conf":            `servers = "127.0.0.1";`,
+		"groups.conf":           "symbols { HAS_ATTACHMENT { weight = 5; } }",
+		"worker-normal.inc":     "count = 1;",
+		"worker-controller.inc": "enabled = false;",
+		"options.inc":           `disable_hyperscan = true; dns { nameserver = ["192.0.2.53"]; }`,
+	}
+	for _, needsInternet := range []string{"rbl", "fuzzy_check", "asn", "phishing"} {
+		settings[needsInternet+".conf"] = "enabled = false;"
+	}
+
+	if err := os.MkdirAll(filepath.Join(dir, "local.d"), 0o700); err != nil {
+		l.Fatal(err)
+	}
+	for name, text := range settings {
+		putFile(l.T, filepath.Join(dir, "local.d", name), text+"\n")
+	}
+	mustRun(l, exec.Command("chown", "-R", "_rspamd:", dir))
+
+	rspamd := []string{"rspamd", "--no-fork", "--user=_rspamd", "--group=_rspamd"}
+	for _, variable := range []string{"LOCAL_CONFDIR", "DBDIR", "RUNDIR", "LOGDIR"} {
+		rspamd = append(rspamd, "--var="+variable+"="+dir)
+	}
+	l.startServer("127.0.0.1:6379", "redis-server", "--bind", "127.0.0.1", "--save", "", "--dir", dir)
+	l.startServer("127.0.0.1:11332", rspamd...)
+
+	// Its port is open before its rules are loaded.
+	within(l.T, patience, "Rspamd scans mail", func() string {
+		out, err := l.command(center, "rspamc", "--connect", "127.0.0.1:11333", "/etc/resolv.conf").CombinedOutput()
+		if findMissing(string(out), "Score:") != "" {
+			return fmt.Sprint(string(out), err)
+		}
+		return ""
+	})
+	return filepath.Join(dir, "rspamd.log")
+}
