@@ -75,6 +75,7 @@ func newReporter(n *node.Node, j *recorder, routes []*route, portAddress string)
 	}
 	region := n.Roster.RegionIndex(n.Self.Region)
 	v.observer = observer.New(n.Roster, region, places)
+	v.observer.IsSettingUp = n.IsSettingUp
 	v.pacer = pace.New(now, n.Roster, region, places, v.observer.IsUseful)
 
 	var saved observer.Saved

@@ -205,6 +205,7 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 
 	c := r.NewCanary(time.Now())
 	c.Confirm = confirm
+	c.IsSetup = a.node.IsSettingUp(r.serviceIndex)
 	c.Plus = a.reporter.choosePlus(r, c.ID)
 	c.Outcome = probes.Ambiguous // without a stage, an intent: after a crash the mail may or may not have left
 	span := startTrace(a.tracer, &c)

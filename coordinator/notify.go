@@ -304,7 +304,7 @@ func (nf *notifier) amend(e notify.Event) notify.Event {
 	}
 
 	// These end before their mail is settled, or are about other mail than the tally counts.
-	if slices.Contains([]api.Level{api.LevelRoute, api.LevelChange, api.LevelContent, api.LevelMailbox}, in.Level) {
+	if slices.Contains([]api.Level{api.LevelRoute, api.LevelChange, api.LevelContent, api.LevelMailbox, api.LevelSetup}, in.Level) {
 		in.Tally = api.Tally{}
 	}
 	if in.Mail.Sent > 0 {

@@ -83,5 +83,5 @@ func (g *regions) result(now time.Time) *verdict.Result {
 		reports[region] = verdict.Report{Fresh: true, Faults: g.faults[region]}
 	}
 	g.log.Prune(now.Add(-time.Hour))
-	return g.judge.Judge(now, g.log, reports)
+	return g.judge.Judge(now, g.log, reports, nil)
 }

@@ -269,6 +269,8 @@ func (d *decider) deriveState(now time.Time, m *incident.Machine, service string
 		return api.Blind
 	case state == api.Down, state == api.Degraded:
 		return state
+	case v.IsSettingUp:
+		return api.Unknown
 	}
 
 	if _, lacks := m.LacksEvidence(service); lacks {

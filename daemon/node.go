@@ -71,6 +71,7 @@ type process struct {
 	journal  *journal.Journal
 	store    *store.Store
 	claims   node.Claims
+	setups   *node.Setups
 	previous *plan // of the last run that started
 }
 
@@ -164,6 +165,7 @@ func (p *process) newNode(a *assembly) (err error) {
 		Name:          plan.self.Name,
 		Key:           plan.key,
 		Claims:        &p.claims,
+		Setups:        p.loadSetups(a.log),
 		Bundles:       plan.latest,
 		ConfigState:   p.configState,
 		Expiring:      func() []wire.Credential { return expiringCredentials(plan.node) },
@@ -188,6 +190,22 @@ func (p *process) newNode(a *assembly) (err error) {
 
 	a.Node, err = node.New(cfg)
 	return err
+}
+
+// loadSetups returns which mail has worked, and reads that from the disk the first time. Without it the node still starts,
+// because the other nodes and the last day's test messages tell it again.
+func (p *process) loadSetups(log *slog.Logger) *node.Setups {
+	if p.setups != nil {
+		return p.setups
+	}
+
+	saved, readErr := p.Host.ReadWorked()
+	setups, err := node.LoadSetups(saved, p.Host.SaveWorked)
+	if err = errors.Join(readErr, err); err != nil {
+		log.Error("cannot read which mail has worked: learning it again", "err", err)
+	}
+	p.setups = setups
+	return setups
 }
 
 // openJournal opens the journal, unless it is open and sound.

@@ -259,7 +259,7 @@ func TestARegionCountsAsAReceiverOnlyAfterItsFirstArrival(t *testing.T) {
 
 		time.Sleep(15 * time.Minute)
 		b.noDowntime(Outbound)
-		if !b.Room.has("no outbound test message has ever arrived there") {
+		if !b.Room.has(setupTicket) {
 			b.Errorf("nobody is told:\n%s", strings.Join(b.Room.Messages(), "\n"))
 		}
 

@@ -27,7 +27,7 @@ func TestRunbookHasASection(t *testing.T) {
 		}
 		sections[current] += line + "\n"
 	}
-	for _, subject := range []api.Level{api.LevelOutage, api.LevelDegraded, api.LevelAccount, api.LevelRegional, api.LevelBlind, api.LevelRoute, api.LevelChange, api.LevelContent, api.LevelMailbox} {
+	for _, subject := range []api.Level{api.LevelOutage, api.LevelDegraded, api.LevelAccount, api.LevelRegional, api.LevelBlind, api.LevelRoute, api.LevelChange, api.LevelContent, api.LevelMailbox, api.LevelSetup} {
 		if !strings.Contains(sections[string(subject)], "\nDo") {
 			t.Errorf("no section on %q that says what to do", subject)
 		}

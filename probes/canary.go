@@ -63,6 +63,9 @@ type Canary struct {
 	// IsContent is set if it has HTML, a link and an attachment, as business mail has.
 	IsContent bool `json:"content,omitempty"`
 
+	// IsSetup is set if it was sent while its direction of mail had never worked. Its failure is then no outage.
+	IsSetup bool `json:"setup,omitempty"`
+
 	// Mailbox is the account to which it was sent, if that is a further mailbox of its domain.
 	Mailbox string `json:"mailbox,omitempty"`
 
@@ -139,6 +142,9 @@ const (
 	ExcusePort    Excuse = "port"    // its port 25 may have been closed to the mail
 	ExcuseAccount Excuse = "account" // a server refused our login, quota or sender
 	ExcuseOutside Excuse = "outside" // our relay or outside account did not do its part
+
+	// ExcuseSetup means that it was late or failed while its direction of mail was being set up.
+	ExcuseSetup Excuse = "setup"
 
 	// ExcuseSuppressed means that the relay seems to have dropped it, because mail to a fresh address arrived meanwhile.
 	ExcuseSuppressed Excuse = "suppressed"

@@ -13,6 +13,7 @@
 //	secrets.go     what a host runs: the secrets of a version, and its own
 //	faults.go      what is wrong with a host's permissions and links
 //	pings.go       whether a host has reached its dead-man switch
+//	worked.go      which directions of mail have worked
 //	network.go     finds a mail server's port, and this host's address
 //
 // A monitor of one host signs with that host's key, and trusts its file. A host of a cluster ignores
@@ -60,6 +61,7 @@ const (
 	reloadFile     = "reload"     // a change of its content asks the daemon to reload
 	reloadedFile   = "reloaded"   // the last of those requests that the daemon has answered
 	pingsFile      = "dead-man"   // how the pings of the dead-man switch fare
+	workedFile     = "worked"     // the directions of mail that have worked, and so are no longer being set up
 	boundDir       = "bound"      // for each own secret, the servers that it is bound to
 )
 

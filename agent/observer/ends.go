@@ -196,7 +196,9 @@ func (e *ends) judge(c *observation.Observation) ruling {
 	switch {
 	case isNew && from != nil && (isAbsent(c) || isRefused(c)):
 		isCovered = !e.hasControls || e.port.covers(c, e.timing)
-		from.failing = cmp.Or(from.failing, c.Known)
+		if !c.IsSetup { // mail that has never reached any region says nothing about this one's port
+			from.failing = cmp.Or(from.failing, c.Known)
+		}
 	case isNew && s != nil && isAbsent(c):
 		isCovered = s.isSingleAbsence(c) || s.covers(c, e.timing) || s.isUnable || s.mayHaveMissed(c.Known, c.Known)
 	}

@@ -84,6 +84,7 @@ func (o *Observer) judge(seen *observation.Observation) {
 	} else {
 		o.judgeAbsence(c, seen, limit)
 	}
+	o.setSetupAside(c, seen)
 
 	if c.HasFailed != hadFailed || c.SetAside != excuse {
 		o.rejudged = append(o.rejudged, *c)
@@ -121,6 +122,15 @@ func (o *Observer) judgeArrival(c *probes.Canary, seen *observation.Observation,
 		c.SetAside = ""
 	}
 	setFailed(c, isLate)
+}
+
+// setSetupAside keeps a canary that has failed or was late from counting, if its direction was being set up.
+func (o *Observer) setSetupAside(c *probes.Canary, seen *observation.Observation) {
+	isLate := c.Outcome.HasArrived() && !c.IsContent && c.Latency > o.roster.Services[seen.Service].SetupLimit(o.timing)
+	if c.IsSetup && (c.HasFailed || isLate && c.SetAside == "") {
+		c.HasFailed = false
+		c.SetAside = probes.ExcuseSetup
+	}
 }
 
 // setFailed sets HasFailed of a canary that has its excuse. A port that closes cannot undo that mail was overdue before.
@@ -194,6 +204,10 @@ func (o *Observer) judgeLook(seen *observation.Observation) {
 	}
 	if seen.Mailbox > 0 {
 		look.Mailbox = s.Mailboxes[seen.Mailbox]
+	}
+
+	if seen.IsSetup {
+		look.SetAside = cmp.Or(look.SetAside, probes.ExcuseSetup)
 	}
 
 	stored := cmp.Or(o.judged[seen.ID], &probes.Canary{})

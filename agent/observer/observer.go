@@ -34,6 +34,9 @@ func routeOf(o *observation.Observation) Route { return Route{o.Service, o.Route
 
 // Observer holds one region's own observations.
 type Observer struct {
+	// IsSettingUp reports whether the service with that index has never worked. By default, all have.
+	IsSettingUp func(service int) bool
+
 	roster *roster.Roster
 	timing roster.Timing
 	region int
@@ -77,6 +80,8 @@ type routeState struct {
 // New returns the observer of the region with that index, which sends on these routes.
 func New(ro *roster.Roster, region int, routes []Route) *Observer {
 	o := &Observer{
+		IsSettingUp: func(int) bool { return false },
+
 		roster:    ro,
 		timing:    ro.Timing.WithDefaults(),
 		region:    region,
@@ -130,6 +135,7 @@ func (o *Observer) RecordCanary(now time.Time, route Route, c probes.Canary, isA
 		Service: route.Service,
 		Route:   route.Route,
 		Variant: route.Variant,
+		IsSetup: c.IsSetup,
 		Sent:    c.AttemptStart(),
 		Known:   c.AttemptStart(),
 		Latency: c.Latency,
@@ -287,6 +293,7 @@ func (o *Observer) RecordFailedLook(now time.Time, route Route, err *probes.Erro
 		Route:   route.Route,
 		Variant: route.Variant,
 		IsLook:  true,
+		IsSetup: o.IsSettingUp(route.Service),
 		Sent:    now,
 		Known:   now,
 		Outcome: err.Outcome,
@@ -297,7 +304,7 @@ func (o *Observer) RecordFailedLook(now time.Time, route Route, err *probes.Erro
 
 	// After a refused login, a server may also let the next ones time out.
 	isPenalty := r.look != nil && r.look.Outcome == probes.AuthFailed && err.Stage == probes.StageAuth
-	if r.look != nil && (r.look.Outcome == next.Outcome || isPenalty) && r.look.IsExcused == next.IsExcused {
+	if r.look != nil && (r.look.Outcome == next.Outcome || isPenalty) && r.look.IsExcused == next.IsExcused && r.look.IsSetup == next.IsSetup {
 		r.look.Known = now
 		o.publishLook(r)
 		return

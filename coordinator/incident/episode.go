@@ -31,11 +31,11 @@ type episode struct {
 // episodeKinds are in the order of state.episodes. The first are also in that of wire.Record.Counts.
 var episodeKinds = []api.SubjectKind{
 	api.SubjectBlind, api.SubjectRegional, api.SubjectAccount, api.SubjectRoute, api.SubjectChange,
-	api.SubjectContent, api.SubjectMailbox, api.SubjectUnconfirmed,
+	api.SubjectContent, api.SubjectMailbox, api.SubjectSetup, api.SubjectUnconfirmed,
 }
 
 func (s *state) episodes() []*episode {
-	return []*episode{&s.Blind, &s.Regional, &s.Account, &s.Route, &s.Change, &s.Content, &s.Mailbox, &s.Unconfirmed}
+	return []*episode{&s.Blind, &s.Regional, &s.Account, &s.Route, &s.Change, &s.Content, &s.Mailbox, &s.Setup, &s.Unconfirmed}
 }
 
 func (e *episode) isOpen() bool { return len(e.Services) > 0 }
@@ -84,7 +84,8 @@ func (m *Machine) updateEpisodes() []Notice {
 		m.s.Route.update(m, api.SubjectRoute),
 		m.s.Change.update(m, api.SubjectChange),
 		m.s.Content.update(m, api.SubjectContent),
-		m.s.Mailbox.update(m, api.SubjectMailbox))
+		m.s.Mailbox.update(m, api.SubjectMailbox),
+		m.s.Setup.update(m, api.SubjectSetup))
 }
 
 // conditionOf returns the check of a kind of episode. No check changes the machine.
@@ -104,6 +105,8 @@ func (m *Machine) conditionOf(kind api.SubjectKind) func(*verdict.Verdict) condi
 		return m.changeCondition
 	case api.SubjectContent:
 		return m.contentCondition
+	case api.SubjectSetup:
+		return m.setupCondition
 	}
 	return m.mailboxCondition
 }
@@ -161,6 +164,15 @@ func (m *Machine) accountCondition(v *verdict.Verdict) (c condition) {
 	return c
 }
 
+// setupCondition holds while the mail of a direction that has never worked fails or is late. It is over once that has worked.
+func (m *Machine) setupCondition(v *verdict.Verdict) condition {
+	f := v.SetupTrouble
+	if f == nil || m.s.standIn(v.Service) != nil {
+		return condition{isOver: !v.IsSettingUp}
+	}
+	return condition{holds: true, since: f.First, isDue: m.now.Sub(f.First) >= m.timing.Ticket}
+}
+
 // blindCondition holds while IsBlind does. It pages sooner if canaries fail in a quorum of regions, and
 // neither their networks nor our accounts explain that.
 func (m *Machine) blindCondition(v *verdict.Verdict) condition {
@@ -184,11 +196,12 @@ func (m *Machine) unconfirmedCondition(v *verdict.Verdict) condition {
 
 // IsBlind reports whether a quorum of regions is heard, but could not declare an outage of the service.
 // It is false while an outage of the same domain has paged, which explains that. A monitor of one region
-// is not blind while its own network fails: it would page just when that is back.
+// is not blind while its own network fails: it would page just when that is back. Nobody relies on a service
+// that is being set up.
 func (m *Machine) IsBlind(service string) bool {
 	v := m.verdict(service)
 	isOffline := v.N == 1 && v.Ballots[0].Vote.Reason == vote.ControlFails
-	return v.N > 0 && v.IsBlind() && !v.IsAlone() && !isOffline && !m.hasPaged(service)
+	return v.N > 0 && v.IsBlind() && !v.IsAlone() && !isOffline && !v.IsSettingUp && !m.hasPaged(service)
 }
 
 // hasPaged reports whether an outage of the service's domain lasts, and has paged or is about to.
@@ -200,14 +213,14 @@ func (m *Machine) hasPaged(service string) bool {
 }
 
 // IsUnconfirmed reports whether no quorum of regions is heard, and the service fails in one whose
-// controls pass. It is false while any canary arrives, and once the service has paged.
+// controls pass. It is false while any canary arrives, while the service is being set up, and once it has paged.
 func (m *Machine) IsUnconfirmed(service string) bool {
 	v := m.verdict(service)
 	fails := func(b *verdict.Ballot) bool {
 		isRefused := b.Vote.Reason == vote.OwnAccount
 		return b.IsDown() || isRefused || b.IsFailing() && b.Vote.Reason != vote.ControlFails
 	}
-	return v.N > 0 && v.IsAlone() && v.Count(fails) > 0 && v.Up == 0 && !m.hasPaged(service)
+	return v.N > 0 && v.IsAlone() && v.Count(fails) > 0 && v.Up == 0 && !v.IsSettingUp && !m.hasPaged(service)
 }
 
 // HasBlindAlert reports whether an open incident of level blind has hit the service.
@@ -386,6 +399,8 @@ func hitRegions(kind api.SubjectKind, v *verdict.Verdict) (regions []string) {
 		for _, m := range v.Mailboxes {
 			regions = append(regions, m.Regions...)
 		}
+	case api.SubjectSetup:
+		regions = slices.Clone(v.SetupTrouble.Regions)
 	case api.SubjectAccount:
 		for _, b := range v.Ballots {
 			if b.HasRefusedAccount() {

@@ -78,6 +78,8 @@ func (w *view) episodeText(kind api.SubjectKind, e *episode, s survey) wording.N
 		return t.ContentTicket(wording.ContentFault{Cause: trouble.Cause, IsShare: v.Content.IsShare, IsWide: trouble.Tried != nil, Filters: w.filtersOf(v)})
 	case api.SubjectMailbox:
 		return t.MailboxTicket(w.mailboxFaults(s))
+	case api.SubjectSetup:
+		return t.SetupTicket(w.setupFaults(s.hit))
 	case api.SubjectChange:
 		return t.ChangeTicket(s.notes)
 	case api.SubjectUnconfirmed:
@@ -103,6 +105,14 @@ func (w *view) routeFaults(hit []*verdict.Verdict) (faults []wording.RouteFault)
 			}
 			faults = append(faults, f)
 		}
+	}
+	return faults
+}
+
+func (w *view) setupFaults(hit []*verdict.Verdict) (faults []wording.SetupFault) {
+	for _, v := range hit {
+		slow := w.service(v.Service).SetupLimit(w.timing)
+		faults = append(faults, wording.SetupFault{MailFlow: w.flowOf(v.Service), Cause: v.SetupTrouble.Cause, Slow: slow})
 	}
 	return faults
 }

@@ -76,7 +76,7 @@ type state struct {
 	alert
 	Stepped time.Time // the last Step
 
-	Regional, Blind, Unconfirmed, Account, Route, Change, Content, Mailbox episode
+	Regional, Blind, Unconfirmed, Account, Route, Change, Content, Mailbox, Setup episode
 }
 
 // NewMachine returns the machine of a provider that has had no incident. If the roster no longer has

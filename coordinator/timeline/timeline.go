@@ -4,6 +4,7 @@
 //
 // The rules, in the order in which they decide:
 //
+//   - The time in which a direction was being set up is unknown (setup.go).
 //   - A region is failing from the first of two failed messages in a row until its own next arrival, and while it cannot
 //     read the mailbox. Mail is down while most regions are failing, if that lasts a minute (failing.go).
 //   - The time is unknown while too few regions can tell: they are silent, or have set their messages aside.
@@ -74,8 +75,8 @@ func Measure(in Input) map[string][]Span {
 	}
 
 	var group findings
-	if len(byService) > 1 {
-		group = mergeGroup(byService).measure()
+	if working := withoutSetups(byService); len(working) > 1 {
+		group = mergeGroup(working).measure()
 	}
 
 	spans := map[string][]Span{}
@@ -89,6 +90,7 @@ func Measure(in Input) map[string][]Span {
 
 // findings are the times for which some messages show each kind of trouble. They may overlap.
 type findings struct {
+	setup            periods
 	down, unreadable periods
 	blind            periods // too few regions could tell
 	degraded, losing periods
@@ -99,6 +101,7 @@ func (m *mail) measure() (f findings) {
 	m.markLocalFailures()
 
 	regions := m.followRegions()
+	f.setup = m.findSetup()
 	f.down = m.findDowntime(regions)
 	f.unreadable = m.findUnreadable(regions)
 	f.blind = m.findBlindness(regions)
@@ -122,6 +125,7 @@ func paint(whole period, own, group findings) (spans []Span) {
 		periods
 		Span
 	}{
+		{own.setup, Span{State: Unknown}},
 		{own.down, Span{State: Down}},
 		{own.unreadable, Span{State: Down, IsUnreadable: true}},
 		{group.down, Span{State: Down, IsInferred: true}},

@@ -24,6 +24,7 @@ func minute(n int) time.Time { return noon.Add(time.Duration(n) * time.Minute) }
 //	.  a message that arrives at once     x  one that is refused       a  one that is set aside
 //	l  one that is 90 s late              h  one that is held until the first ^ or . of its line
 //	p  like h, but the region's port was closed after it had failed    u  the mailbox cannot be read
+//	s  one that fails during the setup    S  one that is 90 s late during the setup
 //
 // A line begins with its region, and may go on with /ROUTE and @DOMAIN, up to a bar.
 type drawing []string
@@ -67,6 +68,10 @@ func readMarks(region, route, marks string) (canaries []Canary) {
 			c.Outcome = probes.Bounced
 		case 'a':
 			c.Result = Result{Outcome: probes.Failed, SetAside: probes.ExcuseNetwork}
+		case 's':
+			c.Result = Result{Outcome: probes.Lost, SetAside: probes.ExcuseSetup}
+		case 'S':
+			c.HasFailed, c.SetAside, c.Latency = false, probes.ExcuseSetup, 90*time.Second
 		case 'l':
 			c.Latency = 90 * time.Second
 		case 'h', 'p':
@@ -105,6 +110,26 @@ func TestMeasure(t *testing.T) {
 			"a|.  .  .  .  ",
 			"b|.. .  .  .  ",
 			"c|  .  .  .  .",
+		}, "............"},
+		"a setup is unknown, although its mail arrives late": {drawing{
+			"a|SSSSSS......",
+			"b|SSSSSS......",
+			"c|SSSSSS......",
+		}, "??????......"},
+		"a message that one region marks later begins no setup": {drawing{
+			"a|......s.....",
+			"b|............",
+			"c|............",
+		}, "............"},
+		"a domain that is being set up inherits no downtime": {drawing{
+			"a@new|       s    ",
+			"a@one|...xxx......",
+			"a@two|...xxx......",
+		}, "????????????"},
+		"a domain that is being set up makes no time of its group unknown": {drawing{
+			"a@one|............",
+			"a@two|............",
+			"a@new| s s s s s s",
 		}, "............"},
 		"it counts from the first failure in any region until most regions have had an arrival": {drawing{
 			"a|...x  x  .  .",

@@ -18,6 +18,7 @@ const (
 	SubjectChange   SubjectKind = "change"
 	SubjectContent  SubjectKind = "content"
 	SubjectMailbox  SubjectKind = "mailbox"
+	SubjectSetup    SubjectKind = "setup"
 
 	// SubjectUnconfirmed is the blindness of a host that hears no quorum. Its level is LevelBlind.
 	SubjectUnconfirmed SubjectKind = "unconfirmed"
@@ -25,7 +26,7 @@ const (
 
 // HasIncidents reports whether the alerts of that kind belong to incidents.
 func (k SubjectKind) HasIncidents() bool {
-	levels := []Level{LevelOutage, LevelDegraded, LevelAccount, LevelRegional, LevelBlind, LevelChange, LevelContent, LevelMailbox, LevelRoute}
+	levels := []Level{LevelOutage, LevelDegraded, LevelAccount, LevelRegional, LevelBlind, LevelChange, LevelContent, LevelMailbox, LevelSetup, LevelRoute}
 	return slices.Contains(levels, k.Level())
 }
 
@@ -74,6 +75,7 @@ const (
 	LevelChange   Level = "change"   // MX records, authentication results or TLS have changed
 	LevelContent  Level = "content"  // only mail with a link and an attachment fails
 	LevelMailbox  Level = "mailbox"  // mail to one of a domain's test mailboxes fails
+	LevelSetup    Level = "setup"    // mail of a newly added domain has never worked
 
 	// LevelRoute means that a route fails or lands in junk, although its service is not down. It is often
 	// an outside provider's trouble.

@@ -12,6 +12,7 @@ func (n *Node) takeObservations(e *wire.Entry, age time.Duration) {
 	if wantsMore := n.exchange.Receive(e, age); wantsMore {
 		n.ReportNow() // the sender goes on when it hears how far we are
 	}
+	n.learnSetups(&e.Report)
 }
 
 // noteReport follows a report that has replaced an earlier one on the board, which may be nil. It returns whether
@@ -74,7 +75,7 @@ func (n *Node) Judge() *verdict.Result {
 		log.Prune(now.Add(-n.Timing.Window))
 	}
 
-	n.result = n.judge.Judge(now, log, verdict.ReadReports(now, n.board, n.exchange))
+	n.result = n.judge.Judge(now, log, verdict.ReadReports(now, n.board, n.exchange), n.settingUp)
 	n.judged = now
 	n.isStale = false
 	return n.result

@@ -248,6 +248,9 @@ func (n *Node) sealReport(now time.Time, r *wire.Report, feed *observation.Feed)
 	r.Echo = n.board.Echo()
 	r.HasTwin = n.board.HasTwin(now)
 	r.Cursors = n.exchange.Cursors()
+	for _, service := range n.settingUp {
+		r.SettingUp = append(r.SettingUp, uint16(service))
+	}
 	if feed != nil {
 		wall := func(t time.Time) time.Time { return n.WallTime(t.Add(clockStep(now, t))) }
 		r.AddObservations(feed, n.Roster.NodeIndex(n.Name), n.freshReports(now), wall)

@@ -45,6 +45,7 @@ type Config struct {
 	Log      *slog.Logger       // nil: discard; New adds the node's name
 	Claim    roster.PublicKey   // goes into each report; nil unless the node is joining
 	Claims   *Claims            // of the joining nodes; nil: a new set
+	Setups   *Setups            // which mail has worked; nil: none so far
 
 	// Bundles holds the signed configuration that this node spreads. Nil: it spreads none.
 	Bundles *bundle.Latest
@@ -96,6 +97,8 @@ type Node struct {
 	seen      *lru.Cache                // SHA-256 of recent messages other than reports and bundles
 	reportDue chan struct{}             // capacity 1
 
+	setupsChanged chan struct{} // capacity 1
+
 	mu         sync.Mutex
 	board      *wire.Board
 	exchange   *wire.Exchange
@@ -104,6 +107,7 @@ type Node struct {
 	judged     time.Time
 	isStale    bool // a report that matters has come since then
 	pruned     time.Time
+	settingUp  []int // the services that Setups lists; a change replaces the slice
 	retained   wire.RetainedMessages
 	refusals   refusals
 	boot, seq  uint64 // of its newest report
@@ -122,6 +126,9 @@ func New(cfg Config) (*Node, error) {
 	}
 	if cfg.Claims == nil {
 		cfg.Claims = &Claims{}
+	}
+	if cfg.Setups == nil {
+		cfg.Setups = &Setups{}
 	}
 	if cfg.ConfigState == nil {
 		cfg.ConfigState = func() wire.Config { return wire.Config{} }
@@ -144,6 +151,9 @@ func New(cfg Config) (*Node, error) {
 		judge:      verdict.NewJudge(cfg.Roster),
 		refusals:   newRefusals(),
 		heartbeats: map[roster.Role]time.Time{},
+
+		settingUp:     cfg.Setups.list(cfg.Roster),
+		setupsChanged: make(chan struct{}, 1),
 	}, nil
 }
 
@@ -205,6 +215,7 @@ func (n *Node) Run(ctx context.Context) error {
 		n.Log.Info(string(j.Role)+" started", "region", n.Self.Region, "boot", n.boot)
 		wg.Go(func() { j.Run(ctx) })
 	}
+	wg.Go(func() { n.saveSetups(ctx) })
 	n.sendReports(ctx)
 	wg.Wait()
 	return m.Close()

@@ -23,6 +23,7 @@ type Observation struct {
 
 	IsLook    bool
 	IsExcused bool // the region's own network, clock or process was in trouble, so only an arrival counts
+	IsSetup   bool // its service had never worked when it began: see Setups
 	HasWaited bool // it has arrived, but may have waited for the region's port, so it was really sent before Sent
 
 	// Sent is when the submission began, or when the first look failed.

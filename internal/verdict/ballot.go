@@ -186,7 +186,7 @@ func (rv *regionView) standingResult(now time.Time) vote.Vote {
 	for _, route := range rv.routes.Members() {
 		l := r.lanes[route]
 		switch k := l.kind(); {
-		case (k == arrived || k == absent) && now.Sub(r.arrived) <= stands: // other mail may overtake a canary
+		case (k == arrived || k == absent) && now.Sub(r.arrived) <= stands+l.newest().allowance: // other mail may overtake a canary
 			return vote.Vote{Opinion: vote.Up}
 		case k == ours || k == login:
 			v = rv.refusedAccount()
@@ -195,6 +195,9 @@ func (rv *regionView) standingResult(now time.Time) vote.Vote {
 			v = vote.Vote{Reason: vote.OutsideFails, Since: l.began()}
 		case k == closed && v.Reason != vote.OwnAccount:
 			v = vote.Vote{Reason: vote.CannotReceive, Since: l.began()}
+		case k == unproven && v.Reason != vote.OwnAccount:
+			v = Describe(l.newest().Observation)
+			v.Since = l.began()
 		case k != pending && v.Reason == vote.Starting:
 			v = vote.Vote{Reason: vote.NoData}
 		}

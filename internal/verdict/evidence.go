@@ -51,7 +51,7 @@ func (s *scope) findLatest() (l Latest) {
 // the monitor's own account or relay did not accept was never under way.
 func (c *sample) isStuck() bool {
 	isOverdue := !c.IsLook && c.Outcome.IsAccepted() && c.Known.Sub(c.Sent) > c.Overdue
-	return isOverdue || c.kind == refused || c.Outcome == probes.Bounced
+	return isOverdue || c.kind == refused || c.kind == unproven || c.Outcome == probes.Bounced
 }
 
 // HostFault returns the fault of the region's own host that hinders the mail of a path, or nil. path may be nil.

@@ -102,6 +102,7 @@ type Judge struct {
 	contentTiming roster.Timing
 	families      []*family
 	reports       []Report
+	settingUp     []int
 	result        *Result
 }
 
@@ -125,8 +126,19 @@ type direction struct {
 // tree is the scopes of a group.
 type tree struct {
 	domains []*scope // one for each member
-	whole   *scope   // nil if it has only one
+	whole   *scope   // of the members that have worked; nil unless there are several
 }
+
+// working returns the scope of the members that have worked, or nil if none has.
+func (t tree) working() *scope {
+	if i := slices.IndexFunc(t.domains, func(s *scope) bool { return !s.isSettingUp }); i >= 0 {
+		return cmp.Or(t.whole, t.domains[i])
+	}
+	return nil
+}
+
+// main returns the scope that speaks for the group.
+func (t tree) main() *scope { return cmp.Or(t.working(), t.domains[0]) }
 
 // NewJudge returns a judge for the services of a roster, which must all have a pace.
 func NewJudge(r *roster.Roster) *Judge {
@@ -149,11 +161,13 @@ func NewJudge(r *roster.Roster) *Judge {
 	return j
 }
 
-// Judge returns the verdicts and doubts. reports has one entry for each region of the roster, and the
-// caller must not change it afterwards. If nothing has changed, the result is the same pointer as before.
-func (j *Judge) Judge(now time.Time, log *observation.Log, reports []Report) *Result {
-	hasNewReports := !slices.EqualFunc(reports, j.reports, isSameReport)
+// Judge returns the verdicts and doubts. reports has one entry for each region of the roster. settingUp is the result of
+// observation.Setups.List. The caller must change neither afterwards. If nothing has changed, the result is the same
+// pointer as before.
+func (j *Judge) Judge(now time.Time, log *observation.Log, reports []Report, settingUp []int) *Result {
+	hasNewReports := !slices.EqualFunc(reports, j.reports, isSameReport) || !slices.Equal(settingUp, j.settingUp)
 	j.reports = reports
+	j.settingUp = settingUp
 
 	var next *Result
 	for _, f := range j.families {
@@ -201,7 +215,7 @@ func (j *Judge) askNeighbours() (doubts []Doubt) {
 	onsets := map[string]onset{} // the first of each provider
 	for _, f := range j.families {
 		for _, d := range f.directions {
-			s := d.scopes()[0]
+			s := d.main()
 			first, exists := onsets[d.model.Provider]
 			if s.isBlocked() && (!exists || s.lastBlockage().from.Before(first.at)) {
 				onsets[d.model.Provider] = onset{s.lastBlockage().from, f}
@@ -211,8 +225,8 @@ func (j *Judge) askNeighbours() (doubts []Doubt) {
 
 	for _, f := range j.families {
 		for _, d := range f.directions {
-			if first, exists := onsets[d.model.Provider]; exists && first.family != f {
-				s := d.scopes()[0]
+			if first, exists := onsets[d.model.Provider]; exists && first.family != f && d.working() != nil {
+				s := d.main()
 				s.followUp(&doubts).askOnce(first.at, s.routes, Recovering, -1)
 			}
 		}
@@ -244,6 +258,13 @@ func (j *Judge) judgeDirection(now time.Time, d *direction, log *observation.Log
 		})
 	}
 	d.tree = j.judgeTree(d, plain, false, above{})
+	for _, s := range d.domains {
+		if s.isSettingUp {
+			s.followSetup(d.working(), &d.doubts)
+		} else {
+			s.askAfterSetup(&d.doubts)
+		}
+	}
 
 	d.content = tree{}
 	if hasContent {
@@ -252,7 +273,7 @@ func (j *Judge) judgeDirection(now time.Time, d *direction, log *observation.Log
 		}
 
 		// Plain mail that is in trouble needs the reserves, and its trouble hides that of the content.
-		d.content = j.judgeTree(d, content, true, above{isBlocked: d.scopes()[0].isUnsteady(now)})
+		d.content = j.judgeTree(d, content, true, above{isBlocked: d.main().isUnsteady(now)})
 		for i, s := range d.domains {
 			s.askFirstMailbox(d.content.domains[i], &d.doubts)
 		}
@@ -269,38 +290,48 @@ func (j *Judge) judgeTree(d *direction, samples [][]*sample, isContent bool, up 
 		return s
 	}
 
-	for i := range d.members {
+	whole := newScope(nil)
+	for i, service := range d.members {
 		s := newScope(d.members[i : i+1])
 		s.samples = samples[i]
+		_, s.isSettingUp = slices.BinarySearch(j.settingUp, service)
 		if !isContent {
 			s.parts = s.listMailboxes()
 			s.samples = slices.DeleteFunc(s.samples, isOfMailboxAlone)
 			s.tested, s.resultDue = s.findNewestTest()
 		}
 		t.domains = append(t.domains, s)
-	}
-
-	if len(d.members) > 1 {
-		t.whole = newScope(d.members)
-		t.whole.parts = t.domains
-		for _, s := range t.domains {
-			t.whole.samples = append(t.whole.samples, s.samples...)
+		if !s.isSettingUp {
+			whole.services = append(whole.services, service)
+			whole.parts = append(whole.parts, s)
 		}
-		sortSamples(t.whole.samples)
 	}
 
-	root := cmp.Or(t.whole, t.domains[0])
-	root.latest = root.findLatest()
-	root.findAllBlockages()
-	root.findAllShares(up, &d.doubts)
+	if len(whole.parts) > 1 {
+		t.whole = whole
+		for _, s := range whole.parts {
+			whole.samples = append(whole.samples, s.samples...)
+		}
+		sortSamples(whole.samples)
+	}
+
+	judgeRoot := func(root *scope, up above) {
+		root.latest = root.findLatest()
+		root.findAllBlockages()
+		root.findAllShares(up, &d.doubts)
+	}
+	if working := t.working(); working != nil {
+		judgeRoot(working, up)
+	}
+
+	// Many domains may be waiting for the same refused account, so only the first of them retries it.
+	for _, s := range t.domains {
+		if s.isSettingUp {
+			judgeRoot(s, up)
+			up.isMute = up.isMute || s.failsAtOwnEnds()
+		}
+	}
 	return t
-}
-
-func (d *direction) scopes() []*scope {
-	if d.whole == nil {
-		return d.domains
-	}
-	return append([]*scope{d.whole}, d.domains...)
 }
 
 // isMuteForAll reports whether a route has given no usable result for several of a group's domains in a row, as when an
@@ -425,6 +456,12 @@ func (s *scope) verdict(now time.Time, whole *scope, suspects map[*scope]roster.
 		Suspects:  suspects[s],
 		Tested:    s.tested,
 		ResultDue: s.resultDue,
+
+		IsSettingUp:  s.isSettingUp,
+		SetupTrouble: s.describeSetup(service),
+	}
+	if s.isSettingUp { // that the other domains work is no good news about this one
+		v.Latest = s.latest
 	}
 	for _, region := range s.senders.Members() {
 		if b := s.viewOf(region).ballot(now, whole); s.voters.Has(region) {
@@ -444,7 +481,7 @@ func (s *scope) verdict(now time.Time, whole *scope, suspects map[*scope]roster.
 		if !s.isBlocked() && (whole.isBlocked() || v.Share != nil && v.Share.Tried != nil) {
 			v.Suspects = suspects[whole]
 		}
-		if !s.isBlocked() && s.wholeShare() == nil {
+		if !s.isBlocked() && s.wholeShare() == nil && !s.isSettingUp {
 			v.Arrived = instant.Max(v.Arrived, whole.arrivedInQuorum())
 		}
 	}

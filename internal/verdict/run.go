@@ -203,10 +203,10 @@ func (w *walker) notice(c *sample, gap int) bool {
 // region's mail arrives late, it is twice as long as that takes: slow mail is not blocked.
 func (w *walker) patience(c *sample, gap int) time.Duration {
 	if gap < 2 {
-		return c.Overdue
+		return max(c.Overdue, c.allowance)
 	}
 	recent := min(w.arrivals[gap-1].Latency, w.arrivals[gap-2].Latency)
-	return max(c.Overdue, min(2*recent, w.timing.Deadline*9/10))
+	return max(c.Overdue, c.allowance, min(2*recent, w.timing.Deadline*9/10))
 }
 
 func (w *walker) addFailure(c *sample, gap int, key [3]int) {

@@ -17,6 +17,7 @@ type kind uint8
 const (
 	pending   kind = iota // nothing yet: it is under way, or was told to try again
 	arrived               // it is in the mailbox, though perhaps late or in the junk folder
+	unproven              // it is absent or was refused, but was sent while its direction had never worked
 	absent                // it was accepted, and is not in the mailbox when it should be
 	refused               // it was refused or has bounced, or the mailbox cannot be read
 	login                 // our password was refused; that is an outage only if several logins are
@@ -48,6 +49,10 @@ type sample struct {
 
 	isUnseen bool // it has arrived, but the region could not see for how long it was absent
 
+	// allowance is for how long it may be absent, if all mail of its service takes minutes: see allowForSlowMail. It is
+	// 0 otherwise. overstay is then for how long a canary that has missed its deadline has been absent by now.
+	allowance, overstay time.Duration
+
 	// isExplained is set if a finding accounts for it. Further findings leave it out.
 	isExplained bool
 }
@@ -60,11 +65,13 @@ func (c *sample) absence() time.Duration {
 	if c.kind == arrived {
 		return c.Latency
 	}
-	return c.Known.Sub(c.Sent)
+	return max(c.Known.Sub(c.Sent), c.overstay)
 }
 
 // isLost reports whether the sample's mail was refused, or is missing after its deadline.
-func (c *sample) isLost() bool { return c.kind == refused || c.Outcome == probes.Lost }
+func (c *sample) isLost() bool {
+	return c.kind == refused || c.Outcome == probes.Lost && c.kind != unproven && c.overstay >= c.allowance
+}
 
 // maxLookSamples is how many moments stand for one run of failed looks.
 const maxLookSamples = 24
@@ -116,9 +123,11 @@ func (j *Judge) readSamples(now time.Time, service int, all []*observation.Obser
 		if c.kind == absent && slices.ContainsFunc(blindSpots, c.isHiddenBy) {
 			c.kind = unknown // the mailbox's server may have been down for the sender too
 		}
+		j.discountSetup(c)
 		sorted[i] = c
 	}
 	sortSamples(sorted)
+	j.allowForSlowMail(now, s, sorted)
 	return sorted
 }
 

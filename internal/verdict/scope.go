@@ -22,12 +22,15 @@ type scope struct {
 
 	// See Verdict.Tested. A domain has these from all its samples, also those that its group's trouble explains.
 	tested, resultDue time.Time
-	latest            Latest // only of a group, or of a domain that has none
+	latest            Latest // only of a group, or of a domain that has no part in one
 
 	regions   []regionState // by index in the roster; set by findRuns
 	blockages []*blockage
 	shares    []*share
 	isInDoubt bool // see Verdict.IsInDoubt
+
+	isSettingUp   bool      // it is one domain's, and has never worked
+	setupFailures []*sample // see Verdict.SetupTrouble
 }
 
 const allMailboxes = ^Set(0)

@@ -10,6 +10,8 @@
 // Region, outside account, domain, mailbox and content are attributes of a canary. If the failures fall on one value of an
 // attribute, the finding is about that value, and the other canaries are judged without it (locate.go, scope.go).
 //
+// The trouble of a direction that has never worked is neither of the two (setup.go).
+//
 // A quorum is a majority of the regions in the roster, whether they are alive or not, and must span two
 // failure domains. docs/design/verdict.md follows one outage through all of this.
 package verdict
@@ -156,6 +158,11 @@ type Verdict struct {
 	ByRoute   []Share    // that fail on one route, or land in the junk folder
 	Mailboxes []Mailbox  // that fail by themselves, in roster order
 	Content   Content
+
+	// IsSettingUp is set while the service has never worked. Its own failures then make no finding but SetupTrouble, which is
+	// nil until two of its canaries have failed or were late.
+	IsSettingUp  bool
+	SetupTrouble *Finding
 
 	IsInDoubt bool      // some canaries have failed, and follow-ups have not cleared that up yet
 	Arrived   time.Time // a quorum of regions has had mail arrive that was sent at this time or later

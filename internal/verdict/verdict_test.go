@@ -92,7 +92,7 @@ func (w *world) judgeAt(at time.Time, heard int) *Result {
 	for i := range heard {
 		reports[i].Fresh = true
 	}
-	return NewJudge(w.roster).Judge(at, log, reports)
+	return NewJudge(w.roster).Judge(at, log, reports, nil)
 }
 
 func never(time.Time) bool { return false }

@@ -32,6 +32,7 @@ type Observation struct {
 	Mailbox   uint8           `cbor:"17,keyasint,omitempty"`
 	IsContent bool            `cbor:"18,keyasint,omitempty"`
 	HasWaited bool            `cbor:"19,keyasint,omitempty"`
+	IsSetup   bool            `cbor:"20,keyasint,omitempty"`
 }
 
 // Limits of an observation's texts, in bytes.
@@ -92,6 +93,7 @@ func encodeObservation(o *observation.Observation, sent time.Time) Observation {
 		Stage:     o.Stage,
 		IsLook:    o.IsLook,
 		IsExcused: o.IsExcused,
+		IsSetup:   o.IsSetup,
 		HasWaited: o.HasWaited,
 		Code:      uint16(o.Reply.Code),
 		Enhanced:  clip(o.Reply.Enhanced, maxEnhanced),
@@ -127,6 +129,7 @@ func (w Observation) decode(r *roster.Roster, region int, skew time.Duration, no
 		Variant:   variant,
 		IsLook:    w.IsLook,
 		IsExcused: w.IsExcused,
+		IsSetup:   w.IsSetup,
 		HasWaited: w.HasWaited,
 		Sent:      sent,
 		Known:     sent.Add(since(w.Known)),

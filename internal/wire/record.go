@@ -14,8 +14,8 @@ type Record struct {
 	// Episodes counts the other incidents that have ended: blind, regional, account, route and change.
 	Episodes [5]uint64 `cbor:"5,keyasint"`
 
-	// Tickets does the same for the kinds that came later: content and mailbox.
-	Tickets [2]uint64 `cbor:"6,keyasint"`
+	// Tickets does the same for the kinds that came later: content, mailbox and setup.
+	Tickets [3]uint64 `cbor:"6,keyasint"`
 }
 
 // ClosedTime returns ClosedAt, or the zero time.

@@ -48,6 +48,9 @@ type Report struct {
 	AbstainsSince int64       `cbor:"20,keyasint,omitempty"`
 
 	MX []MX `cbor:"21,keyasint,omitempty"` // of the domains whose mail is in trouble
+
+	// SettingUp are the services that have never worked as far as the sender knows, as ascending indexes into Roster.Services.
+	SettingUp []uint16 `cbor:"25,keyasint,omitempty"`
 }
 
 // Credential is a secret of an agent that expires soon, or has expired.

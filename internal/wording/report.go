@@ -332,6 +332,7 @@ func DescribeExcuse(e probes.Excuse) string {
 		probes.ExcusePort:       "the monitor's port 25 may have been closed",
 		probes.ExcuseAccount:    "the monitor's account was refused",
 		probes.ExcuseOutside:    "the monitor's relay or outside account failed",
+		probes.ExcuseSetup:      "this mail was being set up, and had not worked yet",
 		probes.ExcuseSuppressed: "the monitor's relay may have been dropping the mail to that address",
 	}[e], "the monitor had trouble of its own")
 }

@@ -169,6 +169,43 @@ func (t Trouble) MailboxTicket(faults []MailboxFault) Notification {
 	).adding("Check that the mailbox still exists.")
 }
 
+// SetupFault is the trouble of a direction of mail that has never worked.
+type SetupFault struct {
+	MailFlow
+	Cause vote.Vote
+	Slow  time.Duration // one message that arrives within this time ends the setup
+}
+
+func (f SetupFault) fate() string {
+	switch f.Cause.Reason {
+	case vote.Slow:
+		return "have arrived late"
+	case vote.NoData:
+		return "have no result"
+	}
+	return fateOfMessages(f.Cause)
+}
+
+// SetupTicket words the trouble of newly added domains. faults must not be empty.
+func (t Trouble) SetupTicket(faults []SetupFault) Notification {
+	var evidence []string
+	mayBeGreylisted := false
+	for _, f := range faults {
+		evidence = append(evidence, fmt.Sprintf("Test messages for %s %s.", MailFlows{f.MailFlow}, f.fate()))
+		mayBeGreylisted = mayBeGreylisted || f.Direction == roster.Inbound && f.Cause.Reason.IsDelay()
+	}
+
+	details := []string{paragraphOf(append(api.Shorten(evidence, "The status page has %d more."), t.began())...)}
+	if mayBeGreylisted {
+		details = append(details, "A common cause is greylisting at the gateway, which delays each message from a relay. Exempt the relay's return path from it.")
+	}
+	details = append(details, "This mail has not worked since it was added to the monitor, so no alert is sent for it, and no downtime is counted. "+
+		fmt.Sprintf("That changes once a test message arrives within %s, or ten have arrived at all.", FormatDuration(faults[0].Slow)))
+
+	return newNotification("The setup does not work yet: "+t.Mail.label(), t.about(t.Mail.kind()+" is being set up, and does not work yet."), details...).
+		adding("Run `mailquorum check` to see where it fails.")
+}
+
 // ChangeTicket words changes on the path of the mail. changes are sentences, and must not be empty.
 func (t Trouble) ChangeTicket(changes []string) Notification {
 	leads := t.about("something has changed on the path of the mail.")
@@ -212,6 +249,7 @@ func TroubleOver(kind api.SubjectKind, mail MailFlows) Notification {
 		api.SubjectRoute:       "mail is arriving normally on all routes again.",
 		api.SubjectContent:     "mail with links or attachments is arriving again, or is no longer tested.",
 		api.SubjectMailbox:     "mail is reaching all test mailboxes again.",
+		api.SubjectSetup:       "test messages have arrived, so the setup is over. From now on, an outage raises an alert.",
 		api.SubjectChange:      "nothing more has changed on the path of the mail.",
 		api.SubjectAccount:     "the monitor can use its accounts again.",
 	}[kind]

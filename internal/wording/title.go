@@ -86,6 +86,8 @@ func titleClause(in api.Incident, email string, lasts bool) string {
 		return "email with links or attachments " + tense("is not arriving", "did not arrive") + " intact" + span
 	case api.LevelMailbox:
 		return "email to a test mailbox " + tense("is failing", "failed") + span
+	case api.LevelSetup:
+		return strings.TrimPrefix(email, "all ") + tense(" is being set up, and does not work yet", " did not work while it was being set up") + span
 	case api.LevelRoute:
 		return "some " + strings.TrimPrefix(email, "all ") + tense(" is failing", " failed") + span + onlyIf(suspects != "", " at "+suspects)
 	}

@@ -30,7 +30,7 @@ var rules = []rule{
 	{"a relapse during the hold wakes nobody", "relapse-during-the-hold",
 		"coordinator/incident/outage.go", "(x.Settled || !isHeld && !v.IsInDoubt)", "(isHeld || true)"},
 	{"like domains are judged together", "many-domains",
-		"internal/verdict/judge.go", "if len(d.members) > 1 {", "if len(d.members) > 1000 {"},
+		"internal/verdict/judge.go", "if len(whole.parts) > 1 {", "if len(whole.parts) > 1000 {"},
 	{"a share of the mail can fail", "a-tenth-bounces",
 		"internal/verdict/share.go", "sh.isFound = sp.isAlarmed && ", "sh.isFound = false && "},
 	{"a share that is lost pages", "a-part-refused",
@@ -60,7 +60,7 @@ var rules = []rule{
 	{"other suspects are a new incident", "another-company-fails",
 		"coordinator/incident/machine.go", "if o.handOver() {", "if false {"},
 	{"an outage does not also page as blind", "refusal-with-a-bad-clock",
-		"coordinator/incident/episode.go", " && !isOffline && !m.hasPaged(service)", " && !isOffline"},
+		"coordinator/incident/episode.go", " && !isOffline && !v.IsSettingUp && !m.hasPaged(service)", " && !isOffline && !v.IsSettingUp"},
 }
 
 func ruleBugs() (all []bug) {

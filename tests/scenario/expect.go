@@ -27,7 +27,7 @@ import (
 //
 // It is about coordinator N, by default the first. KIND is a notice's kind, or "any".
 // SERVICE may be a direction of the first domain.
-// CLASS is outage, degraded, regional, account, route, content, mailbox or blind, or delivery for the first two.
+// CLASS is outage, degraded, regional, account, route, content, mailbox, setup or blind, or delivery for the first two.
 // A count or a text is that of the last such notice.
 type Expectation struct {
 	line        int

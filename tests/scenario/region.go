@@ -127,6 +127,7 @@ func (g *region) start() {
 		r.retryPause = 0
 	}
 	g.observer = observer.New(w.s.Roster, g.index, keys)
+	g.observer.IsSettingUp = w.isSettingUp
 	g.observer.Restore(w.now, g.saved, g.portAddress())
 	g.pacer = pace.New(w.now, w.s.Roster, g.index, keys, g.observer.IsUseful)
 
@@ -218,6 +219,7 @@ func (g *region) newFlight(r *route, fate fate) *flight {
 	w.canaries++
 	f := &flight{route: r, region: g.index, serial: w.canaries, fate: fate}
 	f.Canary = probes.Canary{Route: r.rosterName(), Service: r.service.Name, IsContent: r.IsContent, Sent: w.now, Outcome: probes.Ambiguous}
+	f.IsSetup = w.isSettingUp(r.Service)
 	if r.Mailbox > 0 {
 		f.Mailbox = fmt.Sprint("mailbox", r.Mailbox+1)
 	}

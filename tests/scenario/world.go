@@ -34,6 +34,9 @@ type world struct {
 	coordinators  []*coordinator
 	result        *Result
 
+	setups    observation.Setups // the same on all nodes
+	settingUp []int              // what that lists
+
 	canaries, extras uint64
 	suppressed       map[address]bool       // by the relay
 	history          map[probes.ID]*flight  // with Scenario.Keep: all canaries and runs of failed looks
@@ -97,6 +100,7 @@ func (s *Scenario) Run() *Result {
 
 func (w *world) populate() {
 	ro := w.s.Roster
+	w.settingUp = w.setups.List(ro)
 	newView := func(region int) *view {
 		return &view{region: region, log: observation.NewLog(len(ro.Services)), judge: verdict.NewJudge(ro), cursors: make([]cursor, len(ro.Regions))}
 	}
@@ -129,7 +133,7 @@ func (w *world) populate() {
 	for _, g := range w.regions {
 		g.start()
 	}
-	w.decide()
+	w.after(0, w.decide) // after the effects that are there from the start
 	w.prune()
 }
 
@@ -294,11 +298,22 @@ func (w *world) updateView(v *view) {
 		reports[i] = c.report
 	}
 
+	for _, service := range w.settingUp {
+		if w.setups.Learn(&w.s.Roster.Services[service], w.timing, v.log.Of(service)) {
+			w.settingUp = w.setups.List(w.s.Roster)
+		}
+	}
+
 	before := v.result
-	v.result = v.judge.Judge(w.now, v.log, reports)
+	v.result = v.judge.Judge(w.now, v.log, reports, w.settingUp)
 	if w.s.Keep && v == w.views[0] && before != nil && before != v.result {
 		w.recordVotes(before, v.result)
 	}
+}
+
+func (w *world) isSettingUp(service int) bool {
+	_, isListed := slices.BinarySearch(w.settingUp, service)
+	return isListed
 }
 
 func (w *world) recordVotes(before, after *verdict.Result) {
@@ -407,7 +422,7 @@ func (c *coordinator) step() {
 // isCalm reports whether no timer of the coordinator runs, so that the same verdicts would change nothing.
 func (c *coordinator) isCalm() bool {
 	return c.open == 0 && !slices.ContainsFunc(c.w.viewOf(c.index).result.Verdicts, func(v *verdict.Verdict) bool {
-		return v.IsBlind() || v.Count(func(b *verdict.Ballot) bool { return b.Account.Reason == vote.OwnAccount }) > 0
+		return v.IsBlind() || v.SetupTrouble != nil || v.Count(func(b *verdict.Ballot) bool { return b.Account.Reason == vote.OwnAccount }) > 0
 	})
 }
 

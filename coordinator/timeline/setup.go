@@ -1,0 +1,44 @@
+package timeline
+
+import "mailquorum/probes"
+
+// findSetup returns the time in which a service was being set up. The regions set aside each message that is late or
+// fails meanwhile. A setup never begins again, so it takes all the time before the first message that counts.
+func (m *mail) findSetup() (setup periods) {
+	end, isSetup := m.window.to, false
+	for _, c := range m.messages {
+		if c.HasFailed || c.isTimely() {
+			end = c.sent
+			break
+		}
+		isSetup = isSetup || c.SetAside == probes.ExcuseSetup
+	}
+
+	if isSetup {
+		setup.add(m.window.from, end)
+	}
+	return setup
+}
+
+// withoutSetups returns the mail that can show how a group fares: that of each service after its setup. It leaves out the
+// services that are still being set up.
+func withoutSetups(byService map[string]*mail) map[string]*mail {
+	working := map[string]*mail{}
+	for service, m := range byService {
+		rest := *m
+		for _, p := range m.findSetup() {
+			rest.messages = m.sentIn(period{p.to, m.window.to})
+			rest.looks = nil
+			for _, look := range m.looks {
+				if look.sent >= p.to {
+					rest.looks = append(rest.looks, look)
+				}
+			}
+		}
+
+		if len(rest.messages) > 0 || len(m.messages) == 0 {
+			working[service] = &rest
+		}
+	}
+	return working
+}
