@@ -7,7 +7,7 @@ export CGO_ENABLED ?= 0
 export RAPID_SEED ?= 1
 
 .PHONY: help go-version build package demo test stories race lint integration integration-install release-check cluster race-all \
-	exim postgres prometheus oauth partitions truth-table timing turns filters imap-proxy packaging browser soak crash powercut bench bench-crowd bench-mesh bench-real fuzz search planted sim examples clean
+	exim postgres prometheus oauth partitions truth-table timing turns filters imap-proxy postgrey packaging browser soak crash powercut bench bench-crowd bench-mesh bench-real fuzz search planted sim examples clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -68,6 +68,7 @@ TRUTH_TABLE = TestTruthTable|TestOurOwnEnds
 TIMING = TestDefaultTiming|TestATenthBounces
 TURNS = TestThirtyDomains
 FILTERS = TestSpamFilters|TestRspamdGreylistsOurPDF
+POSTGREY = TestPostgreyOnTheFirstDay
 IMAP_PROXY = TestADeadServerBehindPerdition
 PACKAGING = TestAnsible|TestOneMailboxAndOneRelay|TestUpkeepWithRPM|TestImage|TestPackagesAreReproducible|TestLintian
 
@@ -76,9 +77,9 @@ integration-install:
 	$(LAB)/host.sh install
 
 integration: integration-install ## play outages and kills on real servers, and the package on three hosts (Debian and root: installs Postfix, Dovecot, dnsmasq and nftables, and a small Debian into /var/cache/mailquorum-test)
-	$(REAL) -skip '^($(EXIM)|$(POSTGRES)|$(PROMETHEUS)|$(OAUTH)|$(PARTITIONS)|$(TRUTH_TABLE)|$(TIMING)|$(TURNS)|$(FILTERS)|$(IMAP_PROXY)|$(PACKAGING)|TestSoak|TestCrowd)$$'
+	$(REAL) -skip '^($(EXIM)|$(POSTGRES)|$(PROMETHEUS)|$(OAUTH)|$(PARTITIONS)|$(TRUTH_TABLE)|$(TIMING)|$(TURNS)|$(FILTERS)|$(IMAP_PROXY)|$(POSTGREY)|$(PACKAGING)|TestSoak|TestCrowd)$$'
 
-RELEASE_CHECKS = demo cluster race-all exim postgres prometheus oauth partitions truth-table timing turns filters imap-proxy packaging browser crash powercut soak search fuzz planted sim
+RELEASE_CHECKS = demo cluster race-all exim postgres prometheus oauth partitions truth-table timing turns filters imap-proxy postgrey packaging browser crash powercut soak search fuzz planted sim
 release-check: ## run all that the gate (.ci/run) leaves out, even after a failure (hours; Debian and root); each part is a target too
 	$(MAKE) -j1 --keep-going $(RELEASE_CHECKS)
 
@@ -131,6 +132,10 @@ filters: integration-install ## score test messages with Rspamd and SpamAssassin
 imap-proxy: integration-install ## stop Dovecot behind an IMAP proxy (installs perdition)
 	$(LAB)/install.sh perdition
 	$(REAL) -run '^($(IMAP_PROXY))$$'
+
+postgrey: integration-install ## start a monitor behind a gateway that greylists each message of the relay (installs postgrey; about half an hour)
+	$(LAB)/install.sh postgrey
+	$(REAL) -timeout 2h -run '^($(POSTGREY))$$'
 
 packaging: integration-install ## upgrade three hosts from the last release (needs a full clone); run the Ansible playbook, three regions that receive mail, the rpm, the image, lintian and actionlint, and build the packages twice
 	$(LAB)/install.sh ansible-core lintian umoci

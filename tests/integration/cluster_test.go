@@ -110,10 +110,10 @@ func startCluster(l *lab, file string, more map[string]string) *cluster {
 	return c
 }
 
-// start invites and starts all regions, and applies the file.
-func (c *cluster) start() {
+// start invites and starts all regions, and applies the file. flags are for both commands.
+func (c *cluster) start(flags ...string) {
 	c.Helper()
-	c.must("region", "add", "--wait", patience.String())
+	c.must(append([]string{"region", "add", "--wait", patience.String()}, flags...)...)
 
 	for region := range c.file.Regions {
 		cmd := c.command(placeOf(region), c.program, "run", "--join", c.path(region+".join"), "--config", c.path(region, config.FileName))
@@ -121,7 +121,7 @@ func (c *cluster) start() {
 		c.nodes[region] = c.startDaemon(region, cmd)
 	}
 
-	c.apply()
+	c.apply(flags...)
 }
 
 // startSmallCluster starts smallFile in a lab of its own.
@@ -147,9 +147,9 @@ func (c *cluster) writeFile(text string) {
 func speedOf(deadline time.Duration) int { return int(roster.DefaultDeadline / deadline) }
 
 // apply applies the file, and wants every region to run it.
-func (c *cluster) apply() {
+func (c *cluster) apply(flags ...string) {
 	c.Helper()
-	c.Logf("apply:\n%s", c.must("apply", "--wait", patience.String()))
+	c.Logf("apply:\n%s", c.must(append([]string{"apply", "--wait", patience.String()}, flags...)...))
 }
 
 // try runs the program beside the file, and returns its output and its exit code.

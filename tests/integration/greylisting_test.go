@@ -3,11 +3,16 @@
 package integration
 
 import (
+	"bufio"
 	"fmt"
+	"math/rand/v2"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/vote"
@@ -81,4 +86,73 @@ func (l *lab) startGreylistingRspamd() (log string) {
 		return ""
 	})
 	return filepath.Join(dir, "rspamd.log")
+}
+
+// TestPostgreyOnTheFirstDay starts a new monitor behind a gateway that greylists with postgrey's defaults. The relay gives each
+// message an envelope sender of its own, as Amazon SES does, so each waits for a retry. The setup ends with the tenth.
+func TestPostgreyOnTheFirstDay(t *testing.T) {
+	t.Parallel()
+	l := startLab(t)
+	dir := l.path("postgrey")
+	mustRun(t, exec.Command("install", "-d", "-o", "postgrey", dir))
+	l.startServer("127.0.0.1:10023", "postgrey", "--inet=127.0.0.1:10023", "--dbdir="+dir)
+	l.set("gateway", "set", "smtpd_recipient_restrictions=permit_mynetworks,check_policy_service inet:127.0.0.1:10023")
+
+	go serveFreshSenders(l.listen("127.0.0.1:10024"))
+	l.set("outside", "set", "sender_canonical_classes=envelope_sender", "sender_canonical_maps=tcp:127.0.0.1:10024")
+
+	c := newCluster(l, readmeFile, nil)
+	c.start("--force") // no inbound test message arrives while the commands wait
+	c.awaitNews("warning", "inbound mail is being set up", "greylisting")
+	within(t, time.Hour, "the setup is over", func() string {
+		c.wantNoPage()
+		return findMissing(strings.Join(c.findNews(""), "\n"), "the setup is over")
+	})
+
+	// Trouble that is only a lasting delay has a ticket of its own, but not before the setup is over.
+	var tickets int
+	for _, news := range c.findNews("") {
+		t.Log(news)
+		if strings.Contains(news, "the setup is over") {
+			break
+		}
+		if marks, _, _ := strings.Cut(news, ": "); !strings.Contains(marks, "update") {
+			tickets++
+		}
+	}
+	if tickets != 1 {
+		t.Errorf("%d tickets, want one", tickets)
+	}
+
+	// The greylisting goes on after the setup, and must not raise an alert then either.
+	countArrivals := func() int { return strings.Count(getFile(t, c.lab.path("tenant/log/delivery.log")), "stored mail") }
+	c.awaitDeliveries(countArrivals() + 4)
+	c.wantNoPage()
+}
+
+// serveFreshSenders is a tcp_table(5) that maps the relay's senders to a new address each time, until the listener is closed.
+// The address has no digits, because postgrey ignores those.
+func serveFreshSenders(listener net.Listener) {
+	for {
+		conn, err := listener.Accept()
+		if err != nil {
+			return
+		}
+
+		go func() {
+			defer conn.Close()
+			for requests := bufio.NewScanner(conn); requests.Scan(); {
+				if !strings.HasPrefix(requests.Text(), "get agent1") {
+					fmt.Fprintln(conn, "500 no such key")
+					continue
+				}
+
+				local := make([]byte, 16)
+				for i := range local {
+					local[i] = 'a' + rand.N[byte](26)
+				}
+				fmt.Fprintf(conn, "200 %s@outside.test\n", local)
+			}
+		}()
+	}
 }
