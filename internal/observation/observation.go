@@ -23,10 +23,14 @@ type Observation struct {
 
 	IsLook    bool
 	IsExcused bool // the region's own network, clock or process was in trouble, so only an arrival counts
+	IsSetup   bool // its service had never worked when it began: see Setups
 	HasWaited bool // it has arrived, but may have waited for the region's port, so it was really sent before Sent
 
 	// IsUnchecked is set for mail to the region's own port while no control canary could show that the port is open.
 	IsUnchecked bool
+
+	// RefusesLogin is set for a look at a server that refuses the login although the secret is right. Reply has its words.
+	RefusesLogin bool
 
 	// Sent is when the submission began, or when the first look failed.
 	Sent time.Time

@@ -32,8 +32,10 @@ type Observation struct {
 	Mailbox   uint8           `cbor:"17,keyasint,omitempty"`
 	IsContent bool            `cbor:"18,keyasint,omitempty"`
 	HasWaited bool            `cbor:"19,keyasint,omitempty"`
+	IsSetup   bool            `cbor:"20,keyasint,omitempty"`
 
-	IsUnchecked bool `cbor:"20,keyasint,omitempty"`
+	RefusesLogin bool `cbor:"21,keyasint,omitempty"`
+	IsUnchecked  bool `cbor:"22,keyasint,omitempty"`
 }
 
 // Limits of an observation's texts, in bytes.
@@ -94,6 +96,7 @@ func encodeObservation(o *observation.Observation, sent time.Time) Observation {
 		Stage:     o.Stage,
 		IsLook:    o.IsLook,
 		IsExcused: o.IsExcused,
+		IsSetup:   o.IsSetup,
 		HasWaited: o.HasWaited,
 		Code:      uint16(o.Reply.Code),
 		Enhanced:  clip(o.Reply.Enhanced, maxEnhanced),
@@ -103,7 +106,8 @@ func encodeObservation(o *observation.Observation, sent time.Time) Observation {
 		Mailbox:   uint8(o.Mailbox),
 		IsContent: o.IsContent,
 
-		IsUnchecked: o.IsUnchecked,
+		IsUnchecked:  o.IsUnchecked,
+		RefusesLogin: o.RefusesLogin,
 	}
 }
 
@@ -124,23 +128,26 @@ func (w Observation) decode(r *roster.Roster, region int, skew time.Duration, no
 
 	since := func(ms uint32) time.Duration { return min(time.Duration(ms)*time.Millisecond, now.Sub(sent)) }
 	return observation.Observation{
-		ID:          w.ID,
-		Region:      region,
-		Service:     int(w.Service),
-		Route:       int(w.Route),
-		Variant:     variant,
-		IsLook:      w.IsLook,
-		IsExcused:   w.IsExcused,
-		HasWaited:   w.HasWaited,
-		IsUnchecked: w.IsUnchecked,
-		Sent:        sent,
-		Known:       sent.Add(since(w.Known)),
-		Latency:     since(w.Latency),
-		Overdue:     time.Duration(w.Overdue) * time.Millisecond,
-		Outcome:     w.Outcome,
-		Stage:       w.Stage,
-		Reply:       probes.Reply{Code: int(w.Code), Enhanced: clip(w.Enhanced, maxEnhanced), Text: clip(w.Text, maxReply)},
-		Remote:      clip(w.Remote, maxHost),
-		Refusers:    w.Refusers,
+		ID:        w.ID,
+		Region:    region,
+		Service:   int(w.Service),
+		Route:     int(w.Route),
+		Variant:   variant,
+		IsLook:    w.IsLook,
+		IsExcused: w.IsExcused,
+		IsSetup:   w.IsSetup,
+		HasWaited: w.HasWaited,
+		Sent:      sent,
+		Known:     sent.Add(since(w.Known)),
+		Latency:   since(w.Latency),
+		Overdue:   time.Duration(w.Overdue) * time.Millisecond,
+		Outcome:   w.Outcome,
+		Stage:     w.Stage,
+		Reply:     probes.Reply{Code: int(w.Code), Enhanced: clip(w.Enhanced, maxEnhanced), Text: clip(w.Text, maxReply)},
+		Remote:    clip(w.Remote, maxHost),
+		Refusers:  w.Refusers,
+
+		RefusesLogin: w.RefusesLogin && w.IsLook,
+		IsUnchecked:  w.IsUnchecked,
 	}, true
 }

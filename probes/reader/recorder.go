@@ -88,6 +88,7 @@ type Recorder struct {
 	missed           time.Time // when we last noticed that mail vanished unseen, or skipped some
 	hasRested        bool      // since the last complete scan
 	warnedSkipped    time.Time
+	warnedWithheld   time.Time
 	warnedNoDeletion bool
 }
 
@@ -195,6 +196,14 @@ func (r *Recorder) RecordSkipped(f *Folder) {
 	}
 }
 
+// WarnWithheld logs, at most once an hour, that the server lists a message but does not return it.
+func (r *Recorder) WarnWithheld(f *Folder, reason string) {
+	if time.Since(r.warnedWithheld) > time.Hour {
+		r.warnedWithheld = time.Now()
+		r.cfg.Log.Warn("the server does not return a message, so it is skipped for now", "folder", probes.Clean(f.Name), "reason", reason)
+	}
+}
+
 // RecordReset records that a folder was recreated or emptied.
 func (r *Recorder) RecordReset(f *Folder, reason string) {
 	if f.Role != Sent {
@@ -250,6 +259,9 @@ func atRetrieve(err *probes.Error) *probes.Error {
 	e.Stage = probes.StageRetrieve
 	return &e
 }
+
+// ConfirmSecret reports whether the secret of a refused login is known to be right.
+func (r *Recorder) ConfirmSecret() bool { return r.h.ConfirmSecret() }
 
 // MayDelete reports whether the outcomes of all seen canaries are on disk.
 func (r *Recorder) MayDelete() bool { return r.h.Kept() }
