@@ -41,6 +41,7 @@ func (v *reporter) loadFacts() error {
 		if err := v.journal.loadJSON(factsKey(v.node.Roster.Services[i]), facts); err != nil {
 			return err
 		}
+		facts.ForgetFuture(time.Now())
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"mailquorum/agent/observer"
 	"mailquorum/agent/pace"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 	"mailquorum/probes"
@@ -43,7 +44,13 @@ type controlAddress struct {
 
 func newExtras(j *recorder) (*extras, error) {
 	x := &extras{awaited: map[probes.ID]extra{}, controls: map[*route]controlAddress{}, sent: map[string][]time.Time{}}
-	return x, j.loadJSON(extrasKey, &x.sent)
+	err := j.loadJSON(extrasKey, &x.sent)
+	for _, times := range x.sent {
+		for i, sent := range times {
+			times[i] = instant.Min(sent, time.Now()) // the clock may have been set back
+		}
+	}
+	return x, err
 }
 
 // begin records a mail that is about to be sent. It returns the mail, and what to save under extrasKey.

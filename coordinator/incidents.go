@@ -7,6 +7,7 @@ import (
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
@@ -50,6 +51,7 @@ func ApplyNotice(in api.Incident, n incident.Notice) api.Incident {
 		in.VoteTable = n.Votes.String()
 	case incident.NoticeClosed:
 		in.Closed = n.When()
+		in.Opened = instant.Min(in.Opened, n.At) // the clock may have been set back
 	}
 
 	if in.Onset.IsZero() || n.Onset.Before(in.Onset) {

@@ -328,7 +328,7 @@ func newServiceStates(st *store.Store, maxGap time.Duration) serviceStates {
 // so that all services share a write to the disk.
 func (ss serviceStates) set(now time.Time, service string, state api.State) {
 	saved := ss.saved[service]
-	isRecent := now.Sub(saved.Seen) <= ss.maxGap
+	isRecent := !saved.Seen.After(now) && now.Sub(saved.Seen) <= ss.maxGap
 	s := ss.current[service]
 
 	if s.State != state {

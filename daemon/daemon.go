@@ -233,10 +233,11 @@ func (s *supervisor) answerReload() {
 	_ = s.Host.AnswerReload(s.request) // the command gives up, and points to the log
 }
 
-// awaitReload waits until a reload yields another plan. It returns nil when ctx ends. Its only error is
+// awaitReload waits until a reload yields another plan, or the clock is set back. It returns nil when ctx ends. Its only error is
 // setup.ErrRemoved.
 func (s *supervisor) awaitReload(ctx context.Context, current *plan) (*plan, error) {
 	retry := time.Tick(current.newest.Roster.Timing.WithDefaults().Upkeep)
+	clock := newClockWatch(s.Hooks.ClockOffset)
 	for {
 		isRequested := false
 		select {
@@ -246,6 +247,13 @@ func (s *supervisor) awaitReload(ctx context.Context, current *plan) (*plan, err
 			s.log.Info("received SIGHUP")
 			isRequested = true
 		case <-time.After(instant.UntilTick(time.Now(), requestPoll)):
+			if step := clock.stepBack(); step > maxStepBack {
+				// What the node knows now lies in the future. A start corrects such times, so that is done in one place.
+				s.log.Warn("the clock was set back: starting again", "by", step.Round(time.Second))
+				s.Notify("RELOADING=1")
+				return current, nil
+			}
+
 			request := s.Host.ReloadRequest()
 			if request == s.request || request == "" {
 				continue

@@ -79,25 +79,28 @@ func skipIfShort(t *testing.T) {
 func inWorld(t *testing.T, file string, tale func(b *bubble)) {
 	t.Parallel()
 	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		b := &bubble{T: t}
-		opt := Options{Dir: dir, File: file, Transit: time.Second, Version: "test", Observe: b.addNotice}
-		if *showLogs {
-			opt.Log = os.Stderr
-		}
+	synctest.Test(t, func(t *testing.T) { playIn(t, dir, file, tale) })
+}
 
-		var err error
-		b.World, err = NewWorld(opt)
-		b.must(err)
-		defer func() {
-			if err := b.Close(); err != nil {
-				t.Error(err)
-			}
-			time.Sleep(2 * time.Minute) // the last timers run out
-			synctest.Wait()
-		}()
-		tale(b)
-	})
+// playIn is inWorld for a test that is in virtual time already. dir holds the hosts' disks.
+func playIn(t *testing.T, dir, file string, tale func(b *bubble)) {
+	b := &bubble{T: t}
+	opt := Options{Dir: dir, File: file, Transit: time.Second, Version: "test", Observe: b.addNotice}
+	if *showLogs {
+		opt.Log = os.Stderr
+	}
+
+	var err error
+	b.World, err = NewWorld(opt)
+	b.must(err)
+	defer func() {
+		if err := b.Close(); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(2 * time.Minute) // the last timers run out
+		synctest.Wait()
+	}()
+	tale(b)
 }
 
 func (b *bubble) startCluster() {

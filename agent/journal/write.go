@@ -68,7 +68,7 @@ func (j *Journal) syncBy(write func(func(*sql.Tx) error) error) error {
 // upsert applies the rule of row.canReplace.
 const upsert = `INSERT INTO canary (id, service, sent, outcome, confirm, detail, crc, rev)
 VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
-ON CONFLICT(id) DO UPDATE SET outcome = ?4, detail = ?6, crc = ?7, rev = ?8
+ON CONFLICT(id) DO UPDATE SET sent = ?3, outcome = ?4, detail = ?6, crc = ?7, rev = ?8
 WHERE (?4 NOT IN ('in_flight', 'ambiguous'), ?8) > (outcome NOT IN ('in_flight', 'ambiguous'), rev)`
 
 func writeRows(tx *sql.Tx, rows []row) error {

@@ -481,12 +481,17 @@ func (o *Observer) Save(now time.Time) Saved {
 func (o *Observer) Restore(now time.Time, saved Saved, recipient string) {
 	o.local.Faults = saved.Faults
 	o.ends.restore(now, saved.Ends, recipient)
+	o.forgetFuture(now)
 	for _, route := range o.order {
 		if a := o.addresses.routes[route]; a != nil {
 			a.plus = saved.Pluses[o.routeName(route)]
 		}
 
 		for _, look := range saved.Looks[o.routeName(route)] {
+			if look.Known.After(now) { // the clock was set back
+				continue
+			}
+
 			look.Region = o.region
 			look.Service = route.Service
 			look.Route = route.Route

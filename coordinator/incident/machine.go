@@ -100,6 +100,9 @@ func (m *Machine) Verdict(service string) *verdict.Verdict { return m.verdict(se
 
 // Step takes the newest verdicts, and returns the new notices in order.
 func (m *Machine) Step(now time.Time, result *verdict.Result) (out []Notice) {
+	if m.result == nil {
+		m.s.forgetFuture(now)
+	}
 	if now.Sub(m.s.Stepped) > m.timing.BlindFailing { // the coordinator was stopped, so its timers prove nothing
 		for _, e := range m.s.episodes() {
 			e.forgetTimers()

@@ -1,0 +1,36 @@
+package observer
+
+import (
+	"slices"
+	"time"
+
+	"mailquorum/internal/instant"
+)
+
+// endBy ends the spans that were recorded before the clock was set back, so that they excuse nothing that is still to come.
+// A span may rightly end up to ahead after now.
+func (all *spans) endBy(now time.Time, ahead time.Duration) {
+	*all = slices.DeleteFunc(*all, func(s span) bool { return s.From.After(now) })
+	for i, s := range *all {
+		if s.To.Sub(now) > ahead {
+			(*all)[i].To = now
+		}
+	}
+}
+
+// forgetFuture removes the restored excuses that lie in the future.
+func (o *Observer) forgetFuture(now time.Time) {
+	(*spans)(&o.local.Faults).endBy(now, o.timing.Controls)
+	o.ends.Listened = instant.Min(o.ends.Listened, now)
+	for _, from := range o.ends.Sources {
+		from.Unreached.endBy(now, o.timing.Backoff)
+		from.Holding.endBy(now, forever)
+	}
+}
+
+// ForgetFuture dates no change later than now. Call it after loading the facts: the clock may have been set back.
+func (f *Facts) ForgetFuture(now time.Time) {
+	for _, known := range f.Values {
+		known.At = instant.Min(known.At, now)
+	}
+}

@@ -1,0 +1,36 @@
+package incident
+
+import (
+	"time"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
+)
+
+// forgetFuture moves each time of a restored state that is later than now to now. The clock may have been set back since
+// the state was saved, and new trouble would then be taken for a part of an incident that has already closed.
+func (s *state) forgetFuture(now time.Time) {
+	limit := func(times ...*time.Time) {
+		for _, t := range times {
+			if t.After(now) {
+				*t = now.UTC()
+			}
+		}
+	}
+
+	limit(&s.Onset, &s.Opened, &s.Recovered, &s.Back, &s.Closed, &s.Paged)
+	for _, all := range [][]api.Suspicion{s.Suspicions, s.Earlier} {
+		for i := range all {
+			limit(&all[i].From, &all[i].To)
+		}
+	}
+	for _, x := range s.Members {
+		limit(&x.Blocked, &x.ShareSeen, &x.NewOutage)
+	}
+	for _, e := range s.episodes() {
+		limit(&e.Onset, &e.OverSince)
+		for service, since := range e.Since {
+			e.Since[service] = instant.Min(since, now)
+		}
+	}
+}
