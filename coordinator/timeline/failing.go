@@ -187,20 +187,23 @@ func (m *mail) findUnreadable(r regions) periods {
 	return down.keep(func(p period) bool { return p.to-p.from >= m.minute() })
 }
 
-// findBlindness returns when fewer than a quorum of regions could tell. Each such time lasts until the next arrival in any
-// region, because a failure shows that a region can tell again, but not that mail works.
+// findBlindness returns when fewer than a quorum of regions could tell.
 func (m *mail) findBlindness(r regions) periods {
 	blind := periods{m.window}.without(covered(m.quorum(), r.telling...))
+	return m.backdate(blind, r.events, failure, setAside)
+}
 
-	var extended periods
-	for _, p := range blind {
-		next := indexAt(r.events, p.to)
-		for next < len(r.events) && r.events[next].kind != arrival {
+// untilArrival returns the time from the end of each period to the next arrival in any region. A failure shows that a
+// region can tell again, but not that mail works.
+func (m *mail) untilArrival(all periods, events []event) (waits periods) {
+	for _, p := range all {
+		next := indexAt(events, p.to)
+		for next < len(events) && events[next].kind != arrival {
 			next++
 		}
-		extended.add(p.from, m.nextAt(r.events, next-1))
+		waits.add(p.to, m.nextAt(events, next-1))
 	}
-	return m.backdate(extended, r.events, failure, setAside)
+	return waits
 }
 
 // backdate lets each period begin with the first event of these kinds after the last arrival in any region. It does not

@@ -94,7 +94,7 @@ type findings struct {
 	down, unreadable periods
 	blind            periods // too few regions could tell
 	degraded, losing periods
-	silent           periods // no message arrived although some were due
+	silent           periods // no message arrived although some were due, or none has since too few regions could tell
 }
 
 func (m *mail) measure() (f findings) {
@@ -105,7 +105,7 @@ func (m *mail) measure() (f findings) {
 	f.down = m.findDowntime(regions)
 	f.unreadable = m.findUnreadable(regions)
 	f.blind = m.findBlindness(regions)
-	f.silent = m.findSilence(regions.events)
+	f.silent = union(m.findSilence(regions.events), m.untilArrival(f.blind, regions.events))
 	f.degraded, f.losing = m.findShares(f.down)
 	return f
 }
