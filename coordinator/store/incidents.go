@@ -180,16 +180,25 @@ func (s *Store) ReplaceIncident(in api.Incident) bool {
 	if len(in.Notices) < len(old.Notices) { // the other coordinator may not read that feed
 		in.Notices = old.Notices
 	}
-	byID := func(a, b Remark) int { return cmp.Compare(a.ID, b.ID) }
-	for _, r := range slices.SortedFunc(maps.Values(s.remarks.rows), byID) {
-		if r.Incident == in.ID {
-			applyRemark(&in, r)
-		}
-	}
+	s.applyReceiptsAndRemarks(&in)
 
 	s.incidents.put(in.ID, in)
 	s.wakeWriter()
 	return true
+}
+
+// applyReceiptsAndRemarks adds those that the store has of an incident. They may have arrived before this version of it.
+func (s *Store) applyReceiptsAndRemarks(in *api.Incident) {
+	for _, r := range s.listReceipts(in.Alert) {
+		applyReceipt(in, r)
+	}
+
+	byID := func(a, b Remark) int { return cmp.Compare(a.ID, b.ID) }
+	for _, r := range slices.SortedFunc(maps.Values(s.remarks.rows), byID) {
+		if r.Incident == in.ID {
+			applyRemark(in, r)
+		}
+	}
 }
 
 func (s *Store) putIncident(in api.Incident, events []api.Event) {
@@ -209,17 +218,8 @@ func (s *Store) putIncident(in api.Incident, events []api.Event) {
 	if known { // a recount may have overtaken the caller
 		in.Tally = old.Tally
 		in.Final = old.Final && !in.Closed.IsZero()
-	}
-
-	if !known { // its receipts and remarks may have arrived first
-		for _, r := range s.listReceipts(in.Alert) {
-			applyReceipt(&in, r)
-		}
-		for _, r := range s.remarks.rows {
-			if r.Incident == in.ID {
-				applyRemark(&in, r)
-			}
-		}
+	} else {
+		s.applyReceiptsAndRemarks(&in)
 	}
 
 	s.incidents.put(in.ID, in)

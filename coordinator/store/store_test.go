@@ -228,7 +228,20 @@ func TestOldIncidentsAreReadFromTheJournal(t *testing.T) {
 	}
 }
 
-// Joining receipts obeys the laws of a join.
+func TestAReplacedIncidentKeepsItsReceipts(t *testing.T) {
+	s := open(t, filepath.Join(t.TempDir(), "store.db"))
+	defer shut(t, s)
+
+	closed := *incidentOf(1)
+	closed.State, closed.Closed = api.IncidentClosed, t0.Add(time.Hour)
+	commit(t, s, Change{Incident: new(closed), Receipts: []Receipt{sent(closed.Alert, Resolve, "c1")}})
+	s.ReplaceIncident(closed)
+
+	if got, _ := s.Incident(closed.ID); len(got.Timeline) != 1 || got.Resolved.IsZero() {
+		t.Errorf("it was resolved at %v, with the timeline %v", got.Resolved, got.Timeline)
+	}
+}
+
 // The coordinators compare an incident soon after its close, even if a ticket has opened since.
 func TestLastBookedLooksAtAllIncidents(t *testing.T) {
 	s := open(t, filepath.Join(t.TempDir(), "store.db"))
