@@ -39,6 +39,22 @@ func (d *dayTale) checkAll() {
 	if len(figures.Accounts) != len(allServices) {
 		d.Errorf("the SLA report has %d accounts, want one for each direction", len(figures.Accounts))
 	}
+	if d.Failed() {
+		d.logFigures(figures)
+	}
+}
+
+// logFigures lists the times of the incidents, and the minutes that are not up.
+func (d *dayTale) logFigures(f figures) {
+	for _, in := range f.Incidents {
+		d.Logf("%s of %v: onset %s, opened %s, recovering %s, closed %s", in.ID, in.Services,
+			clockTime(in.Onset), clockTime(in.Opened), clockTime(in.Recovering), clockTime(in.Closed))
+	}
+	for _, account := range f.Accounts {
+		for _, run := range account.Runs {
+			d.Logf("%s is %s from %v %s", account.Service, run.State, window{run.From, run.To}, run.Incident)
+		}
+	}
 }
 
 // readJournals returns the test messages of all regions, oldest first.
@@ -259,6 +275,7 @@ func (d *dayTale) checkIncidentDowntime(truth serviceTruth, account api.SLA, inc
 		slices.SortFunc(got, func(a, b window) int { return a.from.Compare(b.from) })
 		if !slices.Equal(got, want) {
 			d.Errorf("two downtimes: %s of %s has %s, and the account %s", in.ID, truth.service, formatMinutes(got), formatMinutes(want))
+			d.logMessages(truth, in.Closed)
 		}
 	}
 }

@@ -372,7 +372,7 @@ func (o *outage) closeBlocker() (blocker string, until time.Time) {
 		case !o.isWatched(x.Service):
 		case v.IsBlind():
 			return wording.NextTestMessage(o.flowOf(x.Service).Direction), until
-		case v.IsInDoubt && o.now.Sub(until) < o.timing.ShareHold:
+		case (v.IsInDoubt || v.AwaitsMail) && o.now.Sub(until) < o.timing.ShareHold:
 			return "the newest test messages for " + o.flowsOf([]string{v.Service}).String(), until
 		}
 	}

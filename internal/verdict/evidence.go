@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"slices"
 	"time"
 
 	"mailquorum/internal/instant"
@@ -45,6 +46,26 @@ func (s *scope) findLatest() (l Latest) {
 		}
 	}
 	return l
+}
+
+// awaitsMail reports whether a canary has been sent since mail last arrived anywhere, or each region of a quorum has sent
+// two since its own last arrival. Either may be the start of downtime that no finding shows yet.
+func (s *scope) awaitsMail() bool {
+	var once, twice Set
+	for _, c := range s.samples {
+		isCounted := s.voters.Has(c.Region) && s.routes.Has(c.Route) && !c.IsLook && !c.isExplained
+		if c.kind == arrived || c.kind.isMute() || !isCounted || s.isSetAside(c) || !s.firstArrival(c.Region, c.at).IsZero() {
+			continue
+		}
+
+		hasArrival := func(region int) bool { return !s.firstArrival(region, c.at).IsZero() }
+		if !slices.ContainsFunc(s.voters.Members(), hasArrival) {
+			return true
+		}
+		twice |= once & (1 << c.Region)
+		once |= 1 << c.Region
+	}
+	return s.isQuorum(twice)
 }
 
 // isStuck reports whether a sample that has not arrived was refused or is overdue, whoever is to blame. A canary that

@@ -457,6 +457,7 @@ func (s *scope) verdict(now time.Time, whole *scope, suspects map[*scope]roster.
 		Tested:    s.tested,
 		ResultDue: s.resultDue,
 
+		AwaitsMail:   s.awaitsMail(),
 		IsSettingUp:  s.isSettingUp,
 		SetupTrouble: s.describeSetup(service),
 	}

@@ -168,6 +168,9 @@ type Verdict struct {
 	Arrived   time.Time // a quorum of regions has had mail arrive that was sent at this time or later
 	Latest    Latest
 
+	// AwaitsMail is set while the service's newest canaries have not arrived, even if they are not overdue yet.
+	AwaitsMail bool
+
 	Suspects    roster.PartySet // of the service's path: one of them has caused its blockage or share
 	MXUnchanged bool            // a quorum has found the domain's MX records as they were before that
 
