@@ -249,7 +249,7 @@ func TroubleOver(kind api.SubjectKind, mail MailFlows) Notification {
 		api.SubjectRoute:       "mail is arriving normally on all routes again.",
 		api.SubjectContent:     "mail with links or attachments is arriving again, or is no longer tested.",
 		api.SubjectMailbox:     "mail is reaching all test mailboxes again.",
-		api.SubjectSetup:       "test messages have arrived, so the setup is over. From now on, an outage raises an alert.",
+		api.SubjectSetup:       "the setup is over, so an outage now raises an alert.",
 		api.SubjectChange:      "nothing more has changed on the path of the mail.",
 		api.SubjectAccount:     "the monitor can use its accounts again.",
 	}[kind]
