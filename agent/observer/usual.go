@@ -12,6 +12,11 @@ import (
 const (
 	usualCanaries = 200 // the newest, from which a route learns
 	youngCanaries = 3   // with fewer, it also learns from follow-ups, and takes mail to be slow
+
+	// Until a route has had provenCanaries on its schedule, it takes one for held up that was heldFactor times as slow as
+	// its fastest.
+	provenCanaries = 20
+	heldFactor     = 5
 )
 
 // usual is how long mail on a route takes.
@@ -19,12 +24,33 @@ type usual struct {
 	latencies []time.Duration // oldest first
 	slowSince time.Time       // since when every canary has been slow; zero if the newest was not
 	limit     time.Duration   // the cached result of overdue; 0: none
+
+	scheduled int           // how many scheduled canaries have arrived, up to provenCanaries
+	fastest   time.Duration // of all canaries until then
 }
 
-// learn takes a canary that has arrived. Follow-up canaries are sent because of trouble, so they would
+// learn takes a canary that has arrived.
+//
+// A new route cannot tell slow mail from trouble, and people do try a new monitor with a fault. But trouble never makes
+// mail faster, so the route forgets the delays that a fast canary shows to be unusual.
+func (u *usual) learn(c probes.Canary, slow time.Duration, t roster.Timing) {
+	u.add(c, slow, t)
+	if u.scheduled == provenCanaries {
+		return
+	}
+
+	if !c.Confirm {
+		u.scheduled++
+	}
+	u.fastest = min(cmp.Or(u.fastest, c.Latency), c.Latency)
+	u.latencies = slices.DeleteFunc(u.latencies, func(d time.Duration) bool { return d > max(t.Overdue, heldFactor*u.fastest) })
+	u.limit = 0
+}
+
+// add keeps a canary's latency if that is usual. Follow-up canaries are sent because of trouble, so they would
 // teach the route that trouble is usual. So would canaries that take longer than slow, unless all have
 // done so for Timing.ChangeMemory.
-func (u *usual) learn(c probes.Canary, slow time.Duration, t roster.Timing) {
+func (u *usual) add(c probes.Canary, slow time.Duration, t roster.Timing) {
 	isYoung := len(u.latencies) < youngCanaries
 	if c.Outcome == probes.Late || c.Confirm && !isYoung {
 		return

@@ -29,3 +29,19 @@ func TestWhatARouteLearns(t *testing.T) {
 	expect("a day of slow mail", roster.Day, 70*time.Second, false, timing.Negligible)
 	expect("a second day", roster.Day, 70*time.Second, false, timing.Deadline/2)
 }
+
+func TestANewRouteForgetsMailThatWasHeld(t *testing.T) {
+	timing := roster.DefaultTiming()
+	var u usual
+	for range 5 {
+		u.learn(probes.Canary{Latency: 45 * time.Second, Outcome: probes.Delivered}, time.Minute, timing)
+	}
+	if got := u.overdue(timing); got != 135*time.Second {
+		t.Errorf("mail that has always been slow is overdue after %v", got)
+	}
+
+	u.learn(probes.Canary{Latency: 3 * time.Second, Confirm: true, Outcome: probes.Delivered}, time.Minute, timing)
+	if got := u.overdue(timing); got != timing.Overdue {
+		t.Errorf("after one fast follow-up, mail is overdue after %v", got)
+	}
+}
