@@ -26,6 +26,7 @@ type stream struct {
 	turn int64 // the number of the turn at next
 
 	watched time.Time // a turn that this region repeats unless it brings a result; zero: none
+	missed  *lane     // of the newest turn, if that could show nothing and there is no other region to repeat it
 }
 
 // planTurns spreads the domains of each group evenly over their interval. Their order is that of a hash,
@@ -98,12 +99,25 @@ func (p *Pacer) takeTurns(now time.Time, result *verdict.Result, plan *Plan) {
 			if l := p.lane(route); region == p.region && l != nil {
 				l.sent = now
 				plan.Canaries = append(plan.Canaries, Due{Route: l.Route})
+				st.missed = nil
+				if len(st.regions) == 1 && !st.isContent && !p.isUseful(l.Route) {
+					st.missed = l
+				}
 			}
 			p.standIn(now, st, result.Verdicts[st.service], plan)
 			st.advance(now)
 		}
 		p.repeatTurn(now, st, result.Verdicts[st.service], plan)
+		p.repeatMissedTurn(now, st, plan)
 		plan.WakeBy(st.next)
+	}
+}
+
+// repeatMissedTurn has the only region send a canary as soon as its network is back. It could not tell until its next
+// turn otherwise, and would wake somebody for that.
+func (p *Pacer) repeatMissedTurn(now time.Time, st *stream, plan *Plan) {
+	if st.missed != nil && p.isUseful(st.missed.Route) && p.sendFollowUp(now, []*lane{st.missed}, standingIn, -1, plan) != postponed {
+		st.missed = nil
 	}
 }
 
