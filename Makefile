@@ -36,7 +36,7 @@ test: go-version ## run all unit tests; needs only Go
 
 # The gate runs these here instead of in make test, which leaves out their longest tests.
 STORIES = ./tests/scenario ./tests/sim
-stories: ## play all stories of the decision, and a few trials of each of its targets; needs only Go
+stories: ## play all stories of the decision with three seeds each, and a few trials of each of its targets; needs only Go
 	$(GO) test -vet=off -timeout 20m $(STORIES)
 
 # The packages with the most goroutines. The gate runs their tests here instead of in make test, so one
@@ -192,8 +192,9 @@ fuzz: ## run each fuzz target for FUZZTIME
 CHECKS ?= 3000
 TALES ?= 20
 DAYS ?= 20
-search: ## run each property test with CHECKS (3000) new random cases, and each search on whole clusters with TALES (20) seeds, or DAYS (20) for whole days, from SEED (1)
+search: ## run each property test with CHECKS (3000) new random cases, and each story and each search on whole clusters with TALES (20) seeds, or DAYS (20) for whole days, from SEED (1)
 	$(GO) test -count=1 -timeout 0 ./demo -run '^TestSearch' -searches $(TALES) -days $(DAYS) -seed $(or $(SEED),1)
+	$(GO) test -count=1 -timeout 0 ./tests/scenario -run '^TestStories$$' -plays $(TALES) -seed $(or $(SEED),1)
 	RAPID_SEED=0 RAPID_CHECKS=$(CHECKS) $(GO) test -count=1 -timeout 0 $$(grep -rl --include='*_test.go' pgregory.net/rapid . | xargs -n1 dirname | sort -u)
 
 planted: ## plant serious bugs one at a time, and check that the tests catch each

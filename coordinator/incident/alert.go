@@ -219,7 +219,9 @@ func findings(o *outage) string {
 	var parts, services []string
 	for _, x := range o.Members {
 		services = append(services, x.Service)
-		parts = append(parts, fmt.Sprint(x.Suspects))
+		if x.Level != "" || x.Suspects != nil { // an interruption may be over before anybody is suspected
+			parts = append(parts, fmt.Sprint(x.Suspects))
+		}
 		if o.isUntested(x) {
 			parts = append(parts, "cannot tell")
 		}

@@ -96,6 +96,12 @@ func (c *course) add(b verdict.Blockage, pageAfter time.Duration, t roster.Timin
 	var sum time.Duration
 	for _, added := range c.added {
 		sum += added.Length()
+
+		// The last messages of an interruption arrive before they are overdue. So one that is clearly over counts until
+		// mail arrived again.
+		if !added.Ended.IsZero() && b.From.Sub(added.Ended) >= t.Glitch {
+			sum += min(added.Ended.Sub(added.Until), t.Overdue)
+		}
 	}
 	c.isDue = c.isDue || sum >= pageAfter
 	if c.isDue {

@@ -242,7 +242,7 @@ type survey struct {
 	hit    []*verdict.Verdict
 	notes  []string
 	onset  time.Time // of a service that is due and has news; zero if none is
-	isOver bool      // for all services of the episode
+	isOver bool      // for all services of the episode, and no other is about to join it
 }
 
 func (e *episode) survey(w *view, check func(*verdict.Verdict) condition) survey {
@@ -251,7 +251,7 @@ func (e *episode) survey(w *view, check func(*verdict.Verdict) condition) survey
 		v := w.verdict(service)
 		c := check(v)
 		isKnown := slices.Contains(e.Services, service)
-		if isKnown && !c.isOver {
+		if c.holds || isKnown && !c.isOver {
 			s.isOver = false
 		}
 

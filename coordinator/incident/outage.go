@@ -211,7 +211,7 @@ func (o *outage) updateLevel(x *member) {
 	}
 
 	isHeld := o.now.Before(c.holdEnd()) || o.now.Before(x.ShareSeen.Add(o.timing.ShareHold))
-	x.Settled = x.Level == "" && (x.Settled || !isHeld && !v.IsInDoubt)
+	x.Settled = x.Level == "" && (x.Settled || !isHeld && !v.IsInDoubt && !v.AwaitsMail)
 }
 
 // updateSuspects copies the verdict's suspects to a member. They are not part of the alert's key, so a change only
@@ -311,12 +311,13 @@ func (o *outage) hasOutageLasted(x *member) bool {
 // handOver reports whether the incident's suspects have recovered, and entirely different ones have caused a new outage
 // that is due for a page. That is a new incident, so handOver removes its suspicion from this one.
 func (o *outage) handOver() bool {
+	since := o.presentOutageStart()
+	isPresent := func(d api.Suspicion) bool { return d.To.IsZero() || d.To.After(since) }
+
 	var former, present []roster.Party
-	var since time.Time
 	for _, d := range o.Suspicions {
-		if d.To.IsZero() {
+		if isPresent(d) {
 			present = append(present, d.Suspects...)
-			since = instant.Min(cmp.Or(since, d.From), d.From)
 		} else if d.To.After(d.From) {
 			former = append(former, d.Suspects...)
 		}
@@ -330,11 +331,11 @@ func (o *outage) handOver() bool {
 		return b != nil && b.IsCurrent && b.Length() >= max(o.service(x.Service).For, o.timing.Infer) && b.From.After(o.Onset)
 	})
 	isKnown := func(p roster.Party) bool { return slices.Contains(former, p) }
-	if !isNew || former == nil || present == nil || slices.ContainsFunc(present, isKnown) || since.Before(o.lastSuspicionEnd()) {
+	if !isNew || former == nil || present == nil || slices.ContainsFunc(present, isKnown) {
 		return false
 	}
 
-	o.Suspicions = slices.DeleteFunc(o.Suspicions, func(d api.Suspicion) bool { return d.To.IsZero() })
+	o.Suspicions = slices.DeleteFunc(o.Suspicions, isPresent)
 	o.Services = slices.DeleteFunc(o.Services, func(service string) bool {
 		return !slices.ContainsFunc(o.Suspicions, func(d api.Suspicion) bool { return d.Service == service })
 	})

@@ -76,6 +76,19 @@ func (o *outage) openSuspicion(service string) *api.Suspicion {
 	return nil
 }
 
+// presentOutageStart returns since when some suspicion has always been open, or now if none is. A change of the
+// suspects is a new start.
+func (o *outage) presentOutageStart() time.Time {
+	since := o.now
+	byStart := func(a, b api.Suspicion) int { return a.From.Compare(b.From) }
+	for _, d := range slices.Backward(slices.SortedFunc(slices.Values(o.Suspicions), byStart)) {
+		if d.To.IsZero() || d.To.After(since) {
+			since = d.From
+		}
+	}
+	return since
+}
+
 // lastSuspicionEnd returns when the last suspicion ended, or zero.
 func (o *outage) lastSuspicionEnd() (end time.Time) {
 	for _, d := range o.Suspicions {

@@ -28,7 +28,7 @@ func (s *scope) findBlockages() {
 		}
 		sortSamples(failures)
 		b.evidence = newEvidence(failures)
-		if !s.coversParts(b.evidence) || s.mayBeChance(b) {
+		if !s.coversParts(b.evidence) || s.hasUnconfirmedPart(b) || s.mayBeChance(b) {
 			continue
 		}
 
@@ -52,6 +52,20 @@ func (s *scope) findBlockages() {
 			c.isExplained = true
 		}
 	}
+}
+
+// hasUnconfirmedPart reports whether a group has only a few domains, and one of them has had a single failure. One slow
+// message must not make a domain part of another's outage.
+func (s *scope) hasUnconfirmedPart(b *blockage) bool {
+	if len(s.services) >= maxTried {
+		return false
+	}
+
+	counts := map[int]int{}
+	for _, c := range b.failures {
+		counts[c.Service]++
+	}
+	return slices.ContainsFunc(s.services, func(service int) bool { return counts[service] < 2 })
 }
 
 // agree reports whether the runs are those of a quorum. Refused logins count only if the regions do not
@@ -173,7 +187,7 @@ func (s *scope) indexAt(t time.Time) int {
 // samplesDuring returns the samples of a blockage's time, with the mail that was under way when it began.
 func (s *scope) samplesDuring(b *blockage) []*sample {
 	first := s.indexAt(b.from.Add(-s.timing.Overdue))
-	for first > 0 && s.samples[first-1].kind == refused { // earlier refusals belong to it too, though late arrivals kept them out of a run
+	for first > 0 && s.samples[first-1].hasFailed() { // the failures that led up to it would otherwise look like a failing share
 		first--
 	}
 

@@ -48,22 +48,23 @@ func (s *scope) findLatest() (l Latest) {
 	return l
 }
 
-// awaitsMail reports whether a canary has been sent since mail last arrived anywhere, or each region of a quorum has sent
-// two since its own last arrival. Either may be the start of downtime that no finding shows yet.
+// awaitsMail reports whether the newest canary has not arrived, or the newest two of each region of a quorum. Either may
+// be the start of downtime that no finding shows yet. Older mail that arrives meanwhile does not rule that out.
 func (s *scope) awaitsMail() bool {
-	var once, twice Set
-	for _, c := range s.samples {
-		isCounted := s.voters.Has(c.Region) && s.routes.Has(c.Route) && !c.IsLook && !c.isExplained
-		if c.kind == arrived || c.kind.isMute() || !isCounted || s.isSetAside(c) || !s.firstArrival(c.Region, c.at).IsZero() {
-			continue
-		}
-
-		hasArrival := func(region int) bool { return !s.firstArrival(region, c.at).IsZero() }
-		if !slices.ContainsFunc(s.voters.Members(), hasArrival) {
+	var answered, once, twice Set
+	for _, c := range slices.Backward(s.samples) {
+		isCounted := s.voters.Has(c.Region) && s.routes.Has(c.Route) && !answered.Has(c.Region)
+		switch {
+		case !isCounted:
+		case c.kind == arrived:
+			answered |= 1 << c.Region
+		case c.IsLook, c.isExplained, c.kind.isMute(), s.isSetAside(c):
+		case answered == 0:
 			return true
+		default:
+			twice |= once & (1 << c.Region)
+			once |= 1 << c.Region
 		}
-		twice |= once & (1 << c.Region)
-		once |= 1 << c.Region
 	}
 	return s.isQuorum(twice)
 }

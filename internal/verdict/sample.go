@@ -68,6 +68,9 @@ func (c *sample) absence() time.Duration {
 	return max(c.Known.Sub(c.Sent), c.overstay)
 }
 
+// hasFailed reports whether the sample was refused, or has been overdue.
+func (c *sample) hasFailed() bool { return c.kind == refused || !c.noticed.IsZero() }
+
 // isLost reports whether the sample's mail was refused, or is missing after its deadline.
 func (c *sample) isLost() bool {
 	return c.kind == refused || c.Outcome == probes.Lost && c.kind != unproven && c.overstay >= c.allowance

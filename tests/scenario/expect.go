@@ -20,6 +20,7 @@ import (
 //	expect [cN] no KIND CLASS[/SERVICE] [before TIME | after TIME]
 //	expect [cN] [at most] COUNT KIND CLASS[/SERVICE]
 //	expect [cN] no page | COUNT pages | no ticket | COUNT tickets
+//	expect [cN] onset from TIME to TIME
 //	expect [cN] state STATE [SERVICE] at TIME
 //	expect [cN] vote REGION OPINION [SERVICE] at TIME
 //	expect [cN] count FIELD=N|FIELD>N|FIELD<N ... at KIND CLASS[/SERVICE]
@@ -28,7 +29,7 @@ import (
 // It is about coordinator N, by default the first. KIND is a notice's kind, or "any".
 // SERVICE may be a direction of the first domain.
 // CLASS is outage, degraded, regional, account, route, content, mailbox, setup or blind, or delivery for the first two.
-// A count or a text is that of the last such notice.
+// A count or a text is that of the last such notice. An onset is the first failure that a delivery incident gives.
 type Expectation struct {
 	line        int
 	text        string
@@ -79,7 +80,7 @@ func (p *parser) parseExpectation(words []string) (Expectation, error) {
 			x.what, x.least = "notice", 1
 		}
 	}
-	if len(words) > 0 && slices.Contains([]string{"page", "pages", "ticket", "tickets"}, words[0]) {
+	if len(words) > 0 && slices.Contains([]string{"page", "pages", "ticket", "tickets", "onset"}, words[0]) {
 		x.kind = incident.NoticeKind(strings.TrimSuffix(words[0], "s"))
 		return x, p.parseTimeRange(&x, words[1:], bad)
 	}
@@ -208,7 +209,8 @@ func (r *Result) String() string {
 
 // clock is a time as the language writes it.
 func (r *Result) clock(t time.Time) string {
-	first := r.Scenario.Begin.Truncate(24 * time.Hour)
+	t = t.Add(-r.Scenario.shift)
+	first := r.Scenario.Begin.Add(-r.Scenario.shift).Truncate(24 * time.Hour)
 	return fmt.Sprintf("%d/%s", t.Sub(first)/(24*time.Hour)+1, t.Format("15:04:05"))
 }
 
@@ -230,6 +232,9 @@ func (r *Result) match(x Expectation) []Said {
 			of = s.Page && s.Kind != incident.NoticeClosed
 		} else if x.kind == "ticket" {
 			of = s.OpensTicket()
+		} else if x.kind == "onset" {
+			of = s.Kind == incident.NoticeOpened && s.Subject.Kind() == api.SubjectDelivery
+			s.At = s.Onset
 		}
 		if s.Coordinator == x.coordinator && of {
 			out = append(out, s)

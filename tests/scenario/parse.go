@@ -89,7 +89,7 @@ func Parse(name, text string) (*Scenario, error) {
 	return p.s, nil
 }
 
-var setupWords = strings.Fields("regions coordinators domain domains outside mailboxes content sandbox bypass route limit interval for slow latency seed day begin age")
+var setupWords = strings.Fields("regions coordinators domain domains outside mailboxes content sandbox bypass route limit interval for slow latency day begin age")
 
 // lognormal returns a Scenario.Transit with that median.
 func lognormal(median time.Duration) func(*rand.Rand, time.Time) time.Duration {
@@ -170,8 +170,6 @@ func (p *parser) readSetup(word string, args []string) (err error) {
 		var median time.Duration
 		median, err = time.ParseDuration(args[0])
 		p.s.Transit = lognormal(median)
-	case "seed":
-		p.s.Seed, err = strconv.ParseUint(args[0], 10, 64)
 	case "day":
 		p.day, err = time.Parse(time.DateOnly, args[0])
 		p.s.Begin = p.day.Add(9 * time.Hour)

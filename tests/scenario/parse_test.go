@@ -15,7 +15,6 @@ func TestParseErrors(t *testing.T) {
 		{"coordinators 2\nregions a b", "x:1: coordinators: want a number up to 0"},
 		{"regions a\ncoordinators many", "x:2: coordinators: want a number up to 1"},
 		{"regions a\nlatency soon", `x:2: time: invalid duration "soon"`},
-		{"regions a\nseed x", "x:2: strconv.ParseUint"},
 		{"regions a\nbegin noon", `x:2: "noon": want a time HH:MM[:SS], D/HH:MM[:SS] or +DURATION`},
 		{"regions a\nuntil", "x:2: until: of what?"},
 		{"regions a\n25:00 fail connect", `x:2: "25:00": want a time`},
@@ -57,7 +56,6 @@ regions eu@aws/one us ap@gcp
 coordinators 2
 outside 3
 for 5m
-seed 42
 begin 10:30
 11:00-11:30:15 eu,us:outbound fail envelope 451 4.3.0 after 3s share 40%
 2/01:00 slow x5
@@ -70,7 +68,7 @@ expect at most 2 pages
 		t.Fatal(err)
 	}
 	r := s.Roster
-	if len(r.Regions) != 3 || len(r.Coordinators()) != 2 || len(r.Services) != 3 || r.Services[0].For != 5*time.Minute || s.Seed != 42 {
+	if len(r.Regions) != 3 || len(r.Coordinators()) != 2 || len(r.Services) != 3 || r.Services[0].For != 5*time.Minute {
 		t.Errorf("%+v", r)
 	}
 

@@ -26,7 +26,7 @@ func TestSameStorySameBytes(t *testing.T) {
 // the provider or of their own making, nobody is paged.
 func TestRandomMishapsPageNobody(t *testing.T) {
 	for seed := range *seeds {
-		check(t, random(uint64(seed+1), false))
+		check(t, uint64(seed+1), false)
 	}
 }
 
@@ -34,14 +34,15 @@ func TestRandomMishapsPageNobody(t *testing.T) {
 // once, and not before alerts.for; it closes after its end.
 func TestRandomOutagesPageOnce(t *testing.T) {
 	for seed := range *seeds {
-		check(t, random(uint64(seed+1), true))
+		check(t, uint64(seed+1), true)
 	}
 }
 
 // check runs a random story. On failure it prints the smallest failing story, so that it can be saved.
-func check(t *testing.T, text string) {
+func check(t *testing.T, seed uint64, hasOutage bool) {
 	t.Helper()
-	fails := func(text string) error { return parse(t, "random", text).Run().Err() }
+	text := random(seed, hasOutage)
+	fails := func(text string) error { return parse(t, "random", text).Vary(seed).Run().Err() }
 	err := fails(text)
 	if err == nil {
 		return
@@ -56,7 +57,7 @@ func check(t *testing.T, text string) {
 		lines = less
 	}
 	text = strings.Join(lines, "\n")
-	t.Errorf("%v\nkeep this story:\n%s\n%s", err, text, parse(t, "random", text).Run())
+	t.Errorf("%v\nkeep this story, which fails with the seed %d:\n%s\n%s", err, seed, text, parse(t, "random", text).Vary(seed).Run())
 }
 
 func parse(t *testing.T, name, text string) *Scenario {
@@ -77,8 +78,8 @@ func random(seed uint64, outage bool) string {
 	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	victims := names[:2]
 	var b strings.Builder
-	fmt.Fprintf(&b, "regions eu@aws us@gcp ap@azure sa@aws af@gcp\ncoordinators %d\nseed %d\nlatency %ds\nbegin 10:00\nuntil 14:00\n",
-		1+r.IntN(3), seed, 2+r.IntN(6))
+	fmt.Fprintf(&b, "regions eu@aws us@gcp ap@azure sa@aws af@gcp\ncoordinators %d\nlatency %ds\nbegin 10:00\nuntil 14:00\n",
+		1+r.IntN(3), 2+r.IntN(6))
 	for range 1 + r.IntN(5) {
 		what := pick("fail connect after 10s", "fail tls", "fail envelope 550 5.1.1", "fail data 451 4.3.0", "fail envelope 451 4.7.1",
 			"fail auth 535 5.7.8", "hold", "drop share 30%", "slow x5", "bounce 550 5.1.1", "junk", "cut", "unreadable connect",

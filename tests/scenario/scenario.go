@@ -1,7 +1,8 @@
 // Package scenario plays stories against the monitor, and checks its notices. A story is a text file. It
 // gives the monitor's configuration, what happens to the mail and to the regions over time, and the notices
 // that must and must not follow. It runs in simulated time through the code that decides: the packages
-// observer, pace, verdict and incident. The same text gives the same result, byte for byte.
+// observer, pace, verdict and incident. A story has no seed of its own: it must hold with any seed, and wherever it falls in
+// the schedule (see [Scenario.Vary]). The same text and seed give the same result, byte for byte.
 //
 // The first lines describe a configuration file, from which the roster is built as for a real monitor:
 //
@@ -24,7 +25,6 @@
 //
 //	latency DURATION                     median transit of healthy mail, default 4s (lognormal, sigma 0.6)
 //	sandbox DURATION                     median of the further time that content canaries take, default 0s (the same)
-//	seed N                               default 1
 //	day YYYY-MM-DD                       the first day
 //	begin HH:MM                          default 09:00
 //	age DURATION                         how long the monitor has run by then, default 4h
@@ -79,6 +79,34 @@ type Scenario struct {
 
 	Keep      bool // the result has every canary
 	EndsPaged bool // the story ends early, with the first page
+
+	shift time.Duration // how much later than in the text everything happens
+}
+
+// maxShift is longer than the longest round of the default schedule, which is that of the content canaries.
+const maxShift = 2 * time.Hour
+
+// Vary returns a copy of the story with that seed. The seed also moves the whole story to another point of the schedule.
+// Its result still prints the times of the text, except inside the notices.
+func (s *Scenario) Vary(seed uint64) *Scenario {
+	shift := time.Duration(rand.New(rand.NewPCG(seed, 3)).Int64N(int64(maxShift))).Truncate(time.Second)
+	varied := *s
+	varied.Seed = seed
+	varied.shift += shift
+	varied.Begin, varied.End = s.Begin.Add(shift), s.End.Add(shift)
+
+	varied.Effects = nil
+	for _, e := range s.Effects {
+		e.From, e.To = e.From.Add(shift), e.To.Add(shift)
+		varied.Effects = append(varied.Effects, e)
+	}
+
+	varied.Expectations = nil
+	for _, x := range s.Expectations {
+		x.from, x.to = x.from.Add(shift), x.to.Add(shift)
+		varied.Expectations = append(varied.Expectations, x)
+	}
+	return &varied
 }
 
 // Effect is something that happens to some regions' routes for a while.

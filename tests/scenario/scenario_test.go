@@ -5,6 +5,8 @@
 package scenario
 
 import (
+	"flag"
+	"fmt"
 	"runtime/debug"
 	"testing"
 )
@@ -12,24 +14,33 @@ import (
 // The stories allocate much and keep little, so collect garbage less often.
 func init() { debug.SetGCPercent(800) }
 
-// TestStories runs every story that comes with the program.
+var (
+	plays     = flag.Uint64("plays", 3, "how often TestStories plays each story; with -short, once")
+	firstSeed = flag.Uint64("seed", 1, "the seed of the first play")
+)
+
+// TestStories plays every story that comes with the program, with several seeds and starting times.
 func TestStories(t *testing.T) {
 	stories, err := LoadStories("stories")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, s := range stories {
-		t.Run(s.Name, func(t *testing.T) {
-			if testing.Short() && len(s.Roster.Services) > 30 {
-				t.Skip("make stories runs it")
+		for i := range *plays {
+			if testing.Short() && (i > 0 || len(s.Roster.Services) > 30) {
+				break // make stories plays it
 			}
-			t.Parallel()
-			r := s.Run()
-			if err := r.Err(); err != nil {
-				t.Errorf("%v\n%s", err, r)
-			} else if testing.Verbose() {
-				t.Logf("\n%s", r)
-			}
-		})
+
+			t.Run(fmt.Sprintf("%s/seed-%d", s.Name, *firstSeed+i), func(t *testing.T) {
+				t.Parallel()
+				r := s.Vary(*firstSeed + i).Run()
+				if err := r.Err(); err != nil {
+					t.Errorf("%v\n%s", err, r)
+				} else if testing.Verbose() {
+					t.Logf("\n%s", r)
+				}
+			})
+		}
 	}
 }

@@ -58,9 +58,7 @@ func printIncidents() {
 	byKind := map[string]*fates{}
 	for _, s := range stories {
 		kind, _, _ := strings.Cut(strings.TrimPrefix(s.Text, "# kind: "), "\n")
-		all := sim.PlayIncident(s, *seed, n)
-		paged := slices.DeleteFunc(slices.Clone(all), func(t sim.Trial) bool { return t.Pages == 0 })
-		ticketed := slices.DeleteFunc(all, func(t sim.Trial) bool { return t.Pages > 0 || t.Tickets == 0 })
+		paged, ticketed := splitByNotification(sim.PlayIncident(s, *seed, n))
 		fmt.Fprintf(&rows, "| %s | %s | %d | %s | %d | %s |\n",
 			s.Name, kind, len(paged), meanTime(paged, sim.Paged), len(ticketed), meanTime(ticketed, sim.Ticketed))
 
@@ -79,6 +77,18 @@ func printIncidents() {
 
 	fmt.Print("\nHere is each of them, and some partial faults that are made up.\n\n",
 		"| incident | kind | plays with an alert | first alert after | plays with only a ticket | first ticket after |\n|---|---|---|---|---|---|\n", rows.String())
+}
+
+// splitByNotification returns the trials with an alert, and those with only a ticket.
+func splitByNotification(all sim.Trials) (paged, ticketed sim.Trials) {
+	for _, t := range all {
+		if t.Pages > 0 {
+			paged = append(paged, t)
+		} else if t.Tickets > 0 {
+			ticketed = append(ticketed, t)
+		}
+	}
+	return paged, ticketed
 }
 
 func meanTime(trials sim.Trials, of func(sim.Trial) time.Duration) string {

@@ -36,7 +36,10 @@ func main() {
 	for _, section := range []struct {
 		name  string
 		print func()
-	}{{"downtime", printDowntime}, {"years", printYears}, {"replay", printReplay}, {"domains", printDomains}, {"more", printMore}, {"bounces", printBounces}, {"incidents", printIncidents}} {
+	}{
+		{"downtime", printDowntime}, {"years", printYears}, {"replay", printReplay}, {"domains", printDomains},
+		{"more", printMore}, {"chance", printChance}, {"bounces", printBounces}, {"incidents", printIncidents},
+	} {
 		if isChosen(section.name) && !*show {
 			section.print()
 		}
@@ -131,6 +134,10 @@ func printRow(t sim.Target, n int) {
 	fmt.Printf("| %s | %s | %.2f | %s | %.2f | %s | %s | %s | %s |\n", t.Name, times(sim.Opened, t.Lasts, hasOpened),
 		pages, times(sim.Paged, t.Lasts, pages > 0.5), tickets, times(sim.Ticketed, t.Lasts, tickets > 0.5), right,
 		times(sim.Closed, t.Watch, t.Watch > 0 && pages+tickets > 0.5), describeTarget(t))
+	checkTarget(t, all)
+}
+
+func checkTarget(t sim.Target, all sim.Trials) {
 	for _, miss := range t.Check(all, 1) {
 		missed = append(missed, t.Name+": "+miss)
 	}
@@ -247,5 +254,25 @@ func printMore() {
 	fmt.Printf("\n## Other faults and monitors\n\nEach row has %d trials.\n\n%s", n, faultsHeader)
 	for _, t := range sim.FurtherTargets() {
 		printRow(t, n)
+	}
+}
+
+func printChance() {
+	n := max(min(*trials, 20), *trials/5)
+	fmt.Printf(`
+## Faults that are found by chance
+
+These are shorter than the time between two test messages, or affect few of them. Each row has %d trials, and its times are the means of the trials beside them.
+
+| fault | trials with an alert | first alert after | trials with only a ticket | first ticket after | trials with neither | alerts; tickets in the mean |
+|---|---|---|---|---|---|---|
+`, n)
+
+	for _, t := range sim.ChanceTargets() {
+		all := t.Play(*seed, n)
+		paged, ticketed := splitByNotification(all)
+		fmt.Printf("| %s | %d | %s | %d | %s | %d | %.2f; %.2f |\n", t.Name, len(paged), meanTime(paged, sim.Paged),
+			len(ticketed), meanTime(ticketed, sim.Ticketed), n-len(paged)-len(ticketed), all.Mean(sim.Pages), all.Mean(sim.Tickets))
+		checkTarget(t, all)
 	}
 }
