@@ -110,11 +110,11 @@ func writeIncidents(w io.Writer, all []api.Incident, zone *time.Location) {
 	}
 
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tDOWNTIME\tSENT\tDELAYED\tFAILED\tMISSING\tLOST\tPENDING")
+	fmt.Fprintln(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tDOWNTIME\tSENT\tDELAYED\tFAILED\tMISSING\tLOST\tPENDING\tUNKNOWN")
 	for _, i := range all {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\n",
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\n",
 			i.ID, i.WorstLevel(), describeState(i), formatTime(i.Onset, zone), formatTime(i.Opened, zone), formatDowntime(i),
-			i.Mail.Sent, i.Mail.Delayed, i.Mail.Failed, i.Mail.Missing, i.Mail.Lost, i.Mail.Awaited)
+			i.Mail.Sent, i.Mail.Delayed, i.Mail.Failed, i.Mail.Missing, i.Mail.Lost, i.Mail.Awaited, i.Mail.Unknown)
 	}
 	t.Flush()
 }
