@@ -22,8 +22,13 @@ func SupportCase(r api.Report, lookups []api.Lookup) string {
 		since = relapse[0].From
 	}
 
+	when := "since " + supportTime(since)
+	if in.State != api.IncidentOpen {
+		when = "on " + since.UTC().Format("2006-01-02 from 15:04:05 UTC")
+	}
+
 	lines := []string{
-		fmt.Sprintf("Subject: %s: email %s since %s", domain, supportSymptom(in.Mail), supportTime(since)),
+		fmt.Sprintf("Subject: %s: email %s %s", domain, supportSymptom(in.Mail), when),
 		"",
 		"We monitor this email with test messages" + onlyIf(r.Voters > 1, fmt.Sprintf(" from %d locations", r.Voters)) + ". All times are UTC.",
 		"",
