@@ -159,7 +159,8 @@ func TestApplyDuringAnOutageKeepsItsOnePage(t *testing.T) {
 		}
 
 		b.applyFrom(b.Laptop, setup.Options{Force: true})
-		b.within(5*time.Minute, "both domains down", b.state(api.Down))
+		b.within(5*time.Minute, "the first domain is still down", b.state(api.Down, Internal))
+		b.within(time.Minute, "the new one is being set up", b.state(api.Unknown, "shop.test-internal"))
 		time.Sleep(2 * time.Minute)
 		if pages := b.Pager.Incidents(); len(pages) != 1 || !pages[0].Open() || len(b.of(incident.NoticeClosed, api.SubjectDelivery)) > 0 {
 			b.Fatalf("the incident has not gone on: %+v", pages)
