@@ -92,6 +92,7 @@ func (f *followUps) doubtBlockage() {
 	case !b.ended.IsZero():
 		f.isInDoubt = f.isInDoubt || f.isStillLate()
 		if len(f.samples)-f.indexAt(b.ended) >= recoveryCanaries {
+			f.watchForRelapse(b, wait)
 			return
 		}
 		f.isInDoubt = f.isInDoubt || f.hasLeaked(b)
@@ -110,6 +111,15 @@ func (f *followUps) doubtBlockage() {
 		if through := f.firstArrival(r.region, r.last()); b.ended.IsZero() && !through.IsZero() {
 			f.askOnce(through, f.routes, Suspecting, r.region)
 		}
+	}
+}
+
+// watchForRelapse keeps sending a few canaries after a blockage that was too short to page. The schedule alone would miss
+// most of the next interruption, so that the two would not add up.
+func (f *followUps) watchForRelapse(b *blockage, pageAfter time.Duration) {
+	watched := f.samples[len(f.samples)-1].at.Sub(b.ended)
+	if b.until.Sub(b.from) < pageAfter && watched < f.timing.Ticket && !f.isMinor() {
+		f.addDoubt(Doubt{Routes: f.routes, Regions: f.voters, Since: b.ended, MinGap: f.timing.Overdue, Urgency: Sampling, Asker: -1})
 	}
 }
 

@@ -57,6 +57,8 @@ var rules = []rule{
 		"coordinator/incident/course.go", "sum += added.Length()", "sum = added.Length()"},
 	{"a new route does not learn trouble", "stalls-in-the-first-minutes",
 		"agent/observer/usual.go", "provenCanaries = 20", "provenCanaries = 0"},
+	{"a short blockage is watched for a relapse", "short-stalls",
+		"internal/verdict/doubt.go", "f.watchForRelapse(b, wait)", ""},
 	{"a single host tests as soon as its network is back", "alone-and-offline",
 		"agent/pace/turns.go", "st.missed = l", "st.missed = nil"},
 	{"a backlog is no recovery", "only-the-backlog-arrives",

@@ -62,7 +62,7 @@ type parser struct {
 
 // Parse reads a story. The error names its file and line.
 func Parse(name, text string) (*Scenario, error) {
-	p := &parser{s: &Scenario{Name: name, Text: text, Seed: 1, Age: 4 * time.Hour}, setup: defaultSetup(), day: Start}
+	p := &parser{s: &Scenario{Name: name, Text: text, Seed: 1, Age: 4 * time.Hour, Drain: time.Minute}, setup: defaultSetup(), day: Start}
 	p.s.Begin = p.day.Add(9 * time.Hour)
 	p.s.Transit = lognormal(4 * time.Second)
 	p.s.ControlTransit = lognormal(2 * time.Second)
@@ -89,7 +89,7 @@ func Parse(name, text string) (*Scenario, error) {
 	return p.s, nil
 }
 
-var setupWords = strings.Fields("regions coordinators domain domains outside mailboxes content sandbox bypass route limit interval for slow latency day begin age")
+var setupWords = strings.Fields("regions coordinators domain domains outside mailboxes content sandbox drain bypass route limit interval for slow latency day begin age")
 
 // lognormal returns a Scenario.Transit with that median.
 func lognormal(median time.Duration) func(*rand.Rand, time.Time) time.Duration {
@@ -157,6 +157,8 @@ func (p *parser) readSetup(word string, args []string) (err error) {
 		u.lacksContent = args[0] == "off"
 	case "sandbox":
 		p.s.Sandbox, err = time.ParseDuration(args[0])
+	case "drain":
+		p.s.Drain, err = time.ParseDuration(args[0])
 	case "limit":
 		u.limit = args[0]
 		u.outsideLimit = args[len(args)-1]

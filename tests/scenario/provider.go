@@ -132,9 +132,9 @@ func (w *world) retryDelay(e *Effect) (delay time.Duration) {
 	}
 }
 
-// drain returns when a mail arrives that an effect has held. A queue that is let go drains for a minute.
+// drain returns when a mail arrives that an effect has held.
 func (w *world) drain(e *Effect) time.Time {
-	return e.To.Add(time.Duration(w.rand.Float64() * float64(time.Minute)))
+	return e.To.Add(time.Duration(w.rand.Float64() * float64(w.s.Drain)))
 }
 
 // arrivalAfterHolds moves an arrival to the end of the holds in which it falls.

@@ -25,6 +25,7 @@
 //
 //	latency DURATION                     median transit of healthy mail, default 4s (lognormal, sigma 0.6)
 //	sandbox DURATION                     median of the further time that content canaries take, default 0s (the same)
+//	drain DURATION                       how long a queue takes to empty after a hold, default 1m
 //	day YYYY-MM-DD                       the first day
 //	begin HH:MM                          default 09:00
 //	age DURATION                         how long the monitor has run by then, default 4h
@@ -73,6 +74,9 @@ type Scenario struct {
 
 	// Sandbox is the median of the further time that a healthy content canary takes.
 	Sandbox time.Duration
+
+	// Drain is the time within which held mail arrives once it is released.
+	Drain time.Duration
 
 	// Failures and Losses are the shares of healthy canaries that are refused, or vanish, for no reason.
 	Failures, Losses float64

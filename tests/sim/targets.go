@@ -219,7 +219,7 @@ func ChanceTargets() []Target {
 		return Target{Case: Case{Name: name, Setup: setup, Fault: fault, Lasts: lasts, Watch: 3 * time.Hour}, Pages: [2]float64{0, mostPages}}
 	}
 
-	young := row("held for 100 s in every 210, from a monitor's first minutes", "age 15s", stalls, time.Hour, 2.5)
+	young := row("held for 100 s in every 210, from a monitor's first minutes", "age 15s\ndrain 3s", stalls, time.Hour, 2.5)
 	young.Spread = 7 * minute
 
 	spent := row("a single route fails in two of three regions, after it has failed on and off in one", "route", "a,b fail tls", 20*minute, 1.1)
@@ -227,12 +227,14 @@ func ChanceTargets() []Target {
 
 	return []Target{
 		young,
-		row("held for 100 s in every 210, after a healthy day", "", stalls, time.Hour, 2.5),
+		row("held for 100 s in every 210, after a healthy day", "drain 3s", stalls, time.Hour, 2.5),
 		row("held for 2 minutes in every 9, in all directions", "", "hold cycle 2m 7m", 2*time.Hour, 2.5),
 		row("refused for 100 s in every 7 minutes, with two outside accounts", "outside 2", refuse+" cycle 100s 320s", 3*time.Hour, 2.5),
 		row("three of five regions cannot submit mail for 5 minutes in every 9", five, "a,b,c fail connect after 10s cycle 5m 4m", time.Hour, 2.5),
 		spent,
 		row("60 % refused for 30 minutes, with five regions and two outside accounts", five+"\noutside 2", refuse+" share 60%", 30*minute, 1.5),
+		row("50 % refused for four hours", "", refuse+" share 50%", 4*time.Hour, 1.5),
+		row("50 % lost in all directions", "", "drop share 50%", time.Hour, 1.5),
 		row("20 % lost in all directions, with two outside accounts", "outside 2", "drop share 20%", 2*time.Hour, 1.5),
 		row("the mailbox provider defers 25 % for ten hours", "", "fail data 451 4.3.0 share 25%", 10*time.Hour, 2),
 		row("one region loses 30 % of its connections for ten hours", "", "a fail connect share 30%", 10*time.Hour, 0.1),
