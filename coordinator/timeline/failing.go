@@ -171,9 +171,12 @@ func (m *mail) findDowntime(r regions) periods {
 	}
 
 	down := covered(m.quorum(), counted...).within(union(r.failing...))
-	return m.backdate(down, r.events, failure).keep(func(p period) bool {
+	down = m.backdate(down, r.events, failure).keep(func(p period) bool {
 		return p.to-p.from >= m.minute() && m.failsInParts(widespread, m.sentIn(p))
 	})
+
+	// Failures before and after a time in which no region was failing, and most could not tell, say nothing about it.
+	return down.without(covered(m.quorum(), r.lapsed...).without(union(r.failing...)))
 }
 
 // findUnreadable returns when most regions were failing or could not read the mailbox, and some could not read it.

@@ -223,6 +223,20 @@ func TestMeasure(t *testing.T) {
 	}
 }
 
+// The relay is paused in the middle of an outage. Only held mail can show that the outage went on meanwhile.
+func TestAnExcuseWithinAnOutageIsUnknown(t *testing.T) {
+	for marks, want := range map[string]string{
+		"..xxxaaaaxxx..": "..###????###..",
+		"..hhhaaaahhh..": "..##########..",
+	} {
+		in := drawing{"a|" + marks, "b|" + marks, "c|" + marks}.input()
+		in.Roster.Services[0].Interval = 2 * time.Minute
+		if got := draw(Measure(in)["mail"]); got != want {
+			t.Errorf("%s: got %s, want %s", marks, got, want)
+		}
+	}
+}
+
 // A failure shows that a region can tell again, but not that mail works.
 func TestUnknownTimeEndsWithAnArrival(t *testing.T) {
 	in := drawing{
