@@ -62,6 +62,7 @@ func TestAPersonMarksAFalseAlarm(t *testing.T) {
 		wantText("/incidents/"+id, true, "ann marked this incident as a false alarm. The reason given: "+reason)
 		wantText("/reports/"+id+"?domain="+Domain, true, "An administrator has marked this incident as a false alarm.")
 		wantText("/reports/"+id+"?domain="+Domain, false, reason)
+		wantText("/reports/"+id, false, "too few regions could tell whether")
 		wantText("/reports/"+id, true, Domain+": false alarm about incoming email")
 		if in, _ := b.coordinator("ap-south").Incident(id); in.Longest().Downtime > 0 {
 			b.Errorf("a false alarm has %v of downtime", in.Longest().Downtime)

@@ -94,6 +94,9 @@ func IncidentFigures(in api.Incident, now time.Time) (sentences []string) {
 }
 
 func noDowntime(in api.Incident) string {
+	if in.IsFalseAlarm() {
+		return "No downtime is counted, because the incident was marked as a false alarm."
+	}
 	if unknown := in.Longest().Unknown; unknown > 0 {
 		return "For " + roughly(unknown) + ", too few regions could tell whether email was down."
 	}

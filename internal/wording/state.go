@@ -97,7 +97,7 @@ func DomainState(d api.Domain) string {
 		}
 	}
 	for _, s := range api.SortByUrgency([]api.Domain{d}) {
-		if format, ok := stateSentences[s.State]; ok {
+		if format, ok := stateSentences[s.State]; ok && !(s.State == api.Unknown && hasSetupTicket(s)) {
 			mail := nameDirections(d, func(other api.Service) bool { return other.State == s.State })
 			add(fmt.Sprintf(format, "its "+mail))
 		}
@@ -111,6 +111,10 @@ func DomainState(d api.Domain) string {
 		}
 	}
 	return strings.Join(sentences, " ")
+}
+
+func hasSetupTicket(s api.Service) bool {
+	return slices.Contains(s.Warnings, api.Warning(api.LevelSetup))
 }
 
 func describeWarning(s api.Service, w api.Warning) string {
@@ -164,6 +168,8 @@ func StatusHeadline(domains []api.Domain, isPartial bool) (headline, detail stri
 	switch {
 	case StateLabel(worst) == stateLabels[api.Blind]:
 		return "The monitor cannot test " + who, "Too few regions can send or read test messages, so an outage would go unnoticed. Fix the regions first."
+	case worst.State == api.Unknown && slices.ContainsFunc(domains[0].Services, hasSetupTicket):
+		return "The setup of " + domains[0].Name + " does not work yet", "No alert is sent for mail that has never worked. Run `mailquorum check` to see where it fails."
 	case worst.State == api.Unknown && len(names) < len(domains):
 		return "There is no result yet for " + who, "The regions are waiting for their first test messages. Mail is flowing for the other domains."
 	case worst.State == api.Unknown:
