@@ -18,18 +18,26 @@ import (
 type domainAccounts struct {
 	name     string
 	accounts []api.SLA // never empty; none is wholly unknown, unless all are
+
+	unmeasured []api.SLA // one for each service that accounts lacks altogether
 }
 
 // groupByDomain keeps the order in which the domains appear.
 func groupByDomain(all []api.SLA) (domains []domainAccounts) {
 	for _, accounts := range groupAccounts(all, func(a api.SLA) string { return cmp.Or(a.Domain, a.Service) }) {
-		d := domainAccounts{name: cmp.Or(accounts[0].Domain, accounts[0].Service), accounts: filter(accounts, isMeasured)}
-		if d.accounts == nil {
-			d.accounts = accounts
-		}
-		domains = append(domains, d)
+		domains = append(domains, newDomainAccounts(cmp.Or(accounts[0].Domain, accounts[0].Service), accounts))
 	}
 	return domains
+}
+
+func newDomainAccounts(name string, all []api.SLA) domainAccounts {
+	measured := filter(all, isMeasured)
+	if measured == nil {
+		return domainAccounts{name: name, accounts: all}
+	}
+
+	unmeasured := filter(addUpServices(all), func(total api.SLA) bool { return !isMeasured(total) })
+	return domainAccounts{name: name, accounts: measured, unmeasured: unmeasured}
 }
 
 // groupAccounts groups accounts by a key, in the order in which the keys appear.
@@ -104,12 +112,12 @@ func addUpServices(accounts []api.SLA) (totals []api.SLA) {
 	return totals
 }
 
-// findWorst returns the total of the service with the lowest uptime.
+// findWorst returns the total of the service with the lowest uptime. Of equal ones, it takes that of which least is known.
 func findWorst(accounts []api.SLA) api.SLA {
 	return slices.MinFunc(addUpServices(accounts), func(a, b api.SLA) int {
 		x, _ := uptimeOf(a)
 		y, _ := uptimeOf(b)
-		return cmp.Or(cmp.Compare(x, y), cmp.Compare(b.Shared, a.Shared), cmp.Compare(a.Unknown, b.Unknown))
+		return cmp.Or(cmp.Compare(x, y), cmp.Compare(b.Shared, a.Shared), cmp.Compare(b.Unknown, a.Unknown))
 	})
 }
 

@@ -11,9 +11,9 @@ import (
 // accounts are left out. It names no provider, contract, route, region or incident.
 func NewPublicSLAReport(period api.Period, all []api.SLA, titles map[string]string) Document {
 	all = localizeRuns(all)
-	var domain domainAccounts
+	var shown []api.SLA
 	for _, a := range all {
-		if titles[a.Service] != "" && isMeasured(a) {
+		if titles[a.Service] != "" {
 			a.Service = titles[a.Service]
 			a.Direction = ""
 			a.Charges = nil
@@ -21,12 +21,13 @@ func NewPublicSLAReport(period api.Period, all []api.SLA, titles map[string]stri
 			for i := range a.Runs {
 				a.Runs[i].Inferred = false // that tells of other domains
 			}
-			domain.accounts = append(domain.accounts, a)
+			shown = append(shown, a)
 		}
 	}
 
+	domain := newDomainAccounts("", shown)
 	d := Document{Title: "Uptime report for " + wording.PeriodName(period), About: describeBasis(domain.accounts)}
-	if domain.accounts == nil {
+	if !slices.ContainsFunc(shown, isMeasured) {
 		d.Summary = []Section{{Title: "Overview", Text: []string{"Nothing was measured in that time."}}}
 		return d
 	}

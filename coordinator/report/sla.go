@@ -86,7 +86,7 @@ func overviewSection(period api.Period, domains []domainAccounts) Section {
 		standings := d.listStandings()
 		hasUnclear = hasUnclear || standings.HasUnclear()
 
-		s.addRow(d.name, formatUptime(worst), formatMinutes(worst.Down), share, standings.Targets(), standings.Met(), standings.Credits())
+		s.addRow(d.name, formatUptime(worst)+wording.Unmeasured(d.unmeasured), formatMinutes(worst.Down), share, standings.Targets(), standings.Met(), standings.Credits())
 		s.linkRow(WithDomain("sla/"+period.String(), d.name))
 	}
 
@@ -113,6 +113,7 @@ func (d domainAccounts) listUsersFigures() []Figure {
 	if worst.Unknown > 0 {
 		uptime.Note += "; " + formatMinutes(worst.Unknown) + " not monitored"
 	}
+	uptime.Note += wording.Unmeasured(d.unmeasured)
 
 	share, count := wording.DeliveredShare(d.countMail())
 	return []Figure{uptime, {"Test messages delivered", share, count}}

@@ -51,6 +51,21 @@ func TestThePublicMonthNamesNoProvider(t *testing.T) {
 	}
 }
 
+func TestOneDirectionsUptimeHidesNoOthersUnknownTime(t *testing.T) {
+	all := []api.SLA{
+		{Domain: "new.test", Service: "in", Direction: "inbound", Minutes: 1000, Unknown: 1000},
+		{Domain: "new.test", Service: "out", Direction: "outbound", Minutes: 1000, Up: 700, Unknown: 300},
+		{Domain: "new.test", Service: "own", Direction: "internal", Minutes: 1000, Up: 1000},
+		{Service: "other", Minutes: 1000, Up: 1000},
+	}
+	for _, accounts := range [][]api.SLA{all[:3], all} {
+		wantTexts(t, markdownOf(NewSLAReport(may, accounts)), "5 h not monitored", "incoming email was not measured at all")
+	}
+
+	titles := map[string]string{"in": "Incoming email", "own": "Internal email"}
+	wantTexts(t, markdownOf(NewPublicSLAReport(may, all, titles)), "incoming email was not measured at all")
+}
+
 func TestSLAOfSingleRoutes(t *testing.T) {
 	all := []api.SLA{
 		{Service: "uk", Provider: "acme", Minutes: 43200, Up: 43156, Down: 44, Promise: 99.9, Verdict: "broken", Due: "25 % of the month's fee"},

@@ -78,6 +78,14 @@ func UnknownTime(unknown, whole time.Duration) string {
 	return onlyIf(100*unknown > whole, FormatDuration(unknown)+" not monitored")
 }
 
+// Unmeasured returns what must follow a domain's uptime if that leaves out these services, or "" if there are none.
+func Unmeasured(accounts []api.SLA) string {
+	if len(accounts) == 0 {
+		return ""
+	}
+	return "; " + strings.ToLower(EmailOfAccounts(accounts)) + " was not measured at all"
+}
+
 // EmailOfAccounts names the services of one domain, to begin a line: "Incoming and outgoing email".
 func EmailOfAccounts(accounts []api.SLA) string {
 	var adjectives []string
