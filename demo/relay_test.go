@@ -34,6 +34,8 @@ const (
 	portTicket  = " cannot receive mail"
 	blindFor    = "The monitor cannot test "
 
+	ownHostsOrEither = "the monitor's own hosts, " + either
+
 	portLength = 30 * time.Minute // each region must have had its outbound turn, and a ticket waits for five minutes
 )
 
@@ -127,7 +129,8 @@ var relayRows = []row{
 	},
 	{
 		name: "port 25 is closed at all, and the relay is down", file: relayFile, lasts: portLength, isPartial: true,
-		fault: both(closePorts(allRegions...), stopRelay), page: []string{blindFor},
+		fault: both(closePorts(allRegions...), stopRelay), // no control message can show that the port is closed
+		page:  []string{outboundStops + ownHostsOrEither + "."}, down: named{Outbound: ownHostsOrEither},
 	},
 }
 
