@@ -16,6 +16,7 @@ import (
 	"mailquorum/coordinator"
 	"mailquorum/coordinator/sla"
 	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 	"mailquorum/probes"
 )
 
@@ -386,7 +387,8 @@ func (d *dayTale) checkClosedIncidents(messages []sentMessage) {
 		for i, now := range versions[1:] {
 			then := versions[i]
 			isLateResult := func(m sentMessage) bool {
-				isOwn := window{then.incident.Onset.Add(-transit), then.incident.Closed}.contains(m.Sent)
+				onset := instant.Min(then.incident.Onset, now.incident.Onset) // a late arrival can take back the excuse of its first message
+				isOwn := window{onset.Add(-transit), then.incident.Closed}.contains(m.Sent)
 				return isOwn && !m.Resolved.Before(then.at.Add(-closeSettles)) // the journal has only the last of its results
 			}
 
