@@ -124,6 +124,22 @@ func TestTheTableCallsHeldMailDelayed(t *testing.T) {
 	}
 }
 
+func TestFailuresInARowMayBeChanceWhileAShareFails(t *testing.T) {
+	for _, hasShare := range []bool{false, true} {
+		w := newWorld(3)
+		for region := range 3 {
+			w.addTurns(region, func(sent time.Time) bool {
+				turn := int(sent.Sub(start) / (3 * step))
+				return now.Sub(sent) <= time.Minute || hasShare && turn%3 == region
+			})
+		}
+
+		if isBlocked := w.judge(3).Verdicts[0].IsBlocked(); isBlocked == hasShare {
+			t.Errorf("a third of the mail was failing before: %v, and it is blocked: %v", hasShare, isBlocked)
+		}
+	}
+}
+
 func TestAMinorityCausesNoFinding(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w, regions := withMinority(t, never)

@@ -16,6 +16,22 @@ var bugs = slices.Concat(ruleBugs(), troubleBugs, endsBugs, otherBugs)
 
 var otherBugs = []bug{
 	{
+		name:     "verdict: failures in a row are never taken for chance",
+		file:     "internal/verdict/blockage.go",
+		old:      ` || s.mayBeChance(b)`,
+		new:      ``,
+		packages: "./internal/verdict",
+		run:      "TestFailuresInARowMayBeChanceWhileAShareFails",
+	},
+	{
+		name:     "observer: a new route learns held mail as usual",
+		file:     "agent/observer/usual.go",
+		old:      `provenCanaries = 20`,
+		new:      `provenCanaries = 0`,
+		packages: "./agent/observer",
+		run:      "TestANewRouteForgetsMailThatWasHeld",
+	},
+	{
 		name:     "a wait for the next company is taken for one inside Google",
 		file:     "coordinator/attribution/wait.go",
 		old:      `before.first == s.last && isLastOfItsCompany`,
