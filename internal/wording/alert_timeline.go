@@ -44,7 +44,7 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, j
 	if joined == nil {
 		return headline
 	}
-	return Capitalize(joined.String()) + " has now been affected for long enough to be reported."
+	return paragraphOf(Capitalize(joined.String())+" has now been affected for long enough to be reported.", t.addedUp())
 }
 
 // hasOtherSuspects reports whether a fault is new, or has other suspects than earlier.
