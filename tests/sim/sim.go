@@ -171,11 +171,12 @@ func (all Trials) Times(of func(Trial) time.Duration, never time.Duration) (mean
 }
 
 // Mean returns the mean of a count.
-func (all Trials) Mean(of func(Trial) int) (mean float64) {
+func (all Trials) Mean(of func(Trial) int) float64 {
+	sum := 0
 	for _, t := range all {
-		mean += float64(of(t)) / float64(len(all))
+		sum += of(t)
 	}
-	return mean
+	return float64(sum) / float64(len(all))
 }
 
 // Year is what people were told while no fault was played.
