@@ -89,7 +89,7 @@ func Parse(name, text string) (*Scenario, error) {
 	return p.s, nil
 }
 
-var setupWords = strings.Fields("regions coordinators domain domains outside mailboxes content sandbox drain bypass route limit interval for slow latency day begin age")
+var setupWords = strings.Fields("regions coordinators domain domains outside mailboxes content sandbox drain bypass route limit interval for slow latency day begin age worked")
 
 // lognormal returns a Scenario.Transit with that median.
 func lognormal(median time.Duration) func(*rand.Rand, time.Time) time.Duration {
@@ -103,6 +103,8 @@ func (p *parser) read(words []string) (err error) {
 	switch word := words[0]; {
 	case word == "bypass":
 		p.setup.hasBypass = true
+	case word == "worked":
+		s.HasWorked = true
 	case word == "route":
 		p.setup.isRoute = true
 		return p.setup.readOutside(nil)

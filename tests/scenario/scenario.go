@@ -29,6 +29,7 @@
 //	day YYYY-MM-DD                       the first day
 //	begin HH:MM                          default 09:00
 //	age DURATION                         how long the monitor has run by then, default 4h
+//	worked                               all mail has worked before that, so none is being set up
 //	until TIME                           the end
 //	TIME[-TIME] [WHO] WHAT               something happens, for a while or from then on: see effects
 //	expect ...                           see Expectation
@@ -81,6 +82,7 @@ type Scenario struct {
 	// Failures and Losses are the shares of healthy canaries that are refused, or vanish, for no reason.
 	Failures, Losses float64
 
+	HasWorked bool // no direction is being set up at the start
 	Keep      bool // the result has every canary
 	EndsPaged bool // the story ends early, with the first page
 

@@ -100,7 +100,13 @@ func (s *Scenario) Run() *Result {
 
 func (w *world) populate() {
 	ro := w.s.Roster
+	if w.s.HasWorked {
+		for _, service := range w.setups.List(ro) {
+			w.setups.End(&ro.Services[service])
+		}
+	}
 	w.settingUp = w.setups.List(ro)
+
 	newView := func(region int) *view {
 		return &view{region: region, log: observation.NewLog(len(ro.Services)), judge: verdict.NewJudge(ro), cursors: make([]cursor, len(ro.Regions))}
 	}

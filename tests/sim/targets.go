@@ -173,8 +173,9 @@ func DomainTargets() []Target {
 		return Target{Case: Case{Name: name, Setup: setup, Fault: fault, Lasts: 30 * minute, Spread: 6 * minute}, Page: page, Pages: once}
 	}
 	return []Target{
-		row("100 domains, default limits: all refused", "domains 100\nage 20m", refuse, 4*minute),
-		row("100 domains, default limits: all held", "domains 100\nage 20m", hold, 4*minute),
+		row("100 domains, default limits: all refused", "domains 100\nage 20m\nworked", refuse, 4*minute),
+		row("100 domains, default limits: all held", "domains 100\nage 20m\nworked", hold, 4*minute),
+		row("100 domains, default limits: all held, while most are still being set up", "domains 100\nage 20m", hold, 0),
 		row("100 domains, 20,000 a day: all held", generous, hold, 4*minute),
 		row("100 domains, 20,000 a day: one held", generous, "all:~d42.*from hold", 10*minute),
 	}
