@@ -226,6 +226,9 @@ func ChanceTargets() []Target {
 	spent := row("a single route fails in two of three regions, after it has failed on and off in one", "route", "a,b fail tls", 20*minute, 1.1)
 	spent.Before, spent.Lead, spent.Lull = "a fail tls cycle 10m 50m", 4*time.Hour, minute
 
+	mixed := row("a single route is refused in one region, and loses half of its mail in another", "route", "b drop share 50%", time.Hour, 1.5)
+	mixed.Before, mixed.Lead = "a fail data 451", second
+
 	return []Target{
 		young,
 		row("held for 100 s in every 210, after a healthy day", "drain 3s", stalls, time.Hour, 2.5),
@@ -241,6 +244,7 @@ func ChanceTargets() []Target {
 		row("one region loses 30 % of its connections for ten hours", "", "a fail connect share 30%", 10*time.Hour, 0.1),
 		row("half of the mail takes 4 minutes, for 20 minutes", "", "all:inbound late after 4m share 50%", 20*minute, 0.25),
 		row("a sandbox of 3 minutes takes 10 more", "sandbox 3m", "all:content late after 10m", 4*time.Hour, 0),
+		mixed,
 	}
 }
 
