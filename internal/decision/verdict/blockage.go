@@ -208,11 +208,13 @@ func (s *scope) firstArrival(region int, t time.Time) time.Time {
 }
 
 // hasLeaked reports whether, during a blockage, a region's mail has arrived and then failed again. That happens when
-// most of the mail fails, but not all. The arrivals that end such a blockage may be luck too.
+// most of the mail fails, but not all. The arrivals that end such a blockage may be luck too. Overdue mail counts
+// before its deadline, since that is all that shows of a refusal if nobody reads the relay's bounces.
 func (s *scope) hasLeaked(b *blockage) bool {
 	return slices.ContainsFunc(s.samplesDuring(b), func(c *sample) bool {
 		through := s.firstArrival(c.Region, b.from)
-		return c.isLost() && s.routes.Has(c.Route) && !through.IsZero() && c.at.After(through)
+		hasFailed := c.kind == refused || c.kind == absent
+		return hasFailed && s.routes.Has(c.Route) && !through.IsZero() && !c.at.Before(through)
 	})
 }
 

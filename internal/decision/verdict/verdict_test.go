@@ -231,6 +231,30 @@ func TestFailuresAfterTheFirstArrivalKeepTheDoubt(t *testing.T) {
 	}
 }
 
+// Behind a relay whose bounces nobody reads, a refused message is only overdue. Its deadline comes long after the
+// incident would have closed.
+func TestOverdueMailAfterTheFirstArrivalKeepsTheDoubt(t *testing.T) {
+	for outcome, isInDoubt := range map[probes.Outcome]bool{probes.Delivered: false, probes.InFlight: true} {
+		w := newWorld(3)
+		for region := range 3 {
+			w.addTurns(region, since(now.Add(-10*time.Minute)))
+		}
+		w.add(now, 0, 0, false)
+		w.add(now.Add(step), 1, 0, false)
+		w.add(now.Add(time.Second), 0, 1, false)
+		if followUp := &w.all[len(w.all)-1]; outcome == probes.InFlight {
+			followUp.Outcome = outcome
+			followUp.Latency = 0
+			followUp.Known = now.Add(time.Minute)
+		}
+
+		v := w.judgeAt(now.Add(time.Minute), 3).Verdicts[0]
+		if len(v.Blockages) != 1 || v.Blockage() != nil || v.IsInDoubt != isInDoubt {
+			t.Errorf("the follow-up is %v: in doubt %v, after %+v", outcome, v.IsInDoubt, v.Blockages)
+		}
+	}
+}
+
 // A relay holds all mail for 20 minutes. Two regions know that the relay is at fault, and one could not find out.
 func TestADelayThatOthersCouldNotWatchIsNotRegional(t *testing.T) {
 	w := newWorld(3)
