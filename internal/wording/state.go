@@ -328,7 +328,7 @@ var sightReasons = map[vote.Reason]string{
 	vote.Starved:       "its host is overloaded",
 	vote.OutsideFails:  "the outside provider fails",
 	vote.BadResolver:   "its DNS resolver fails",
-	vote.PortsClosed:   "its outgoing mail ports are blocked",
+	vote.PortsClosed:   "it cannot connect to the mail servers of several companies", // a firewall, or certificates that it does not trust
 	vote.CannotReceive: "mail does not reach its port 25",
 }
 
