@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -63,8 +64,9 @@ var relayRows = []row{
 // TestOurOwnEnds plays the faults of the truth table that nobody should hear of.
 func TestOurOwnEnds(t *testing.T) {
 	t.Parallel()
+	const suppression = "the relay suppresses the address"
 	for name, fault := range map[string]func(*cluster){
-		"the relay suppresses the address": func(c *cluster) {
+		suppression: func(c *cluster) {
 			c.runLines(`lab outside set 'smtpd_data_restrictions=check_recipient_access regexp:{{/^agent1@customer/ DISCARD}}'`)
 			for _, region := range c.agents() {
 				within(c.T, patience, region+" moves to a fresh address", func() string {
@@ -94,6 +96,12 @@ func TestOurOwnEnds(t *testing.T) {
 			c.wantNoAlert()
 
 			incidents, err := fetch[[]api.Incident](c.lab, regions[0], "/api/v1/incidents")
+			if name == suppression {
+				// A region tries a fresh address after its second failure, and that failure can also open an incident.
+				incidents = slices.DeleteFunc(incidents, func(in api.Incident) bool {
+					return in.State == api.IncidentClosed && in.Longest().Downtime == 0
+				})
+			}
 			if news := c.findNews(""); err != nil || len(incidents)+len(news) > 0 {
 				t.Errorf("incidents %+v, messages %q, error %v", incidents, news, err)
 			}
