@@ -58,6 +58,10 @@ func TestSilenceAfterThrottlingIsOurAccounts(t *testing.T) {
 	inScript(t, func(s *script) {
 		noops := 0
 		s.serve(func(tag, name, _ string) bool {
+			if name == "CAPABILITY" { // the library asks after the login, at the same time as our first NOOP
+				s.say("* CAPABILITY %s\r\n%s OK Success [THROTTLED]", s.caps, tag)
+				return true
+			}
 			if name != "NOOP" {
 				return false
 			}
