@@ -33,7 +33,7 @@ func TestConfigCheckKnowsWhetherTheDeadManSwitchWasReached(t *testing.T) {
 
 	h.Log("another URL has yet to be reached")
 	startWith("/planted-wrong")
-	h.await("config check", "404")
+	h.await("config check", "if the monitor stops: HTTP status 404") // the old URL's 404 shows until the daemon has started
 	output := h.want(exitFailure, "config check", "✗ the dead-man switch has never been reached")
 	h.wantAbsent(output+h.read("eu/state/dead-man"), "planted")
 }
