@@ -60,7 +60,7 @@ func TestOneMailboxAndOneRelay(t *testing.T) {
 	h := n.hosts[1]
 	beside := h.run("mailquorum check")
 	t.Log(beside)
-	if missing := findMissing(beside, "mon2.monitor.test. IN MX 10 mon2.monitor.test.", "customer.test-to-regions"); missing != "" {
+	if missing := findMissing(beside, "mon2.monitor.test  (the monitor's own hosts)", "customer.test-to-regions"); missing != "" {
 		t.Errorf("check beside the daemon: %s", missing)
 	}
 	h.show("set -o pipefail; systemd-analyze security --threshold=14 mailquorum | tail -1") // in tenths
