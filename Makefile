@@ -214,7 +214,7 @@ planted: ## plant serious bugs one at a time, and check that the tests catch eac
 	$(GO) run ./tests/planted
 
 SIM ?= -days 730 -trials 200
-sim: ## measure the decision in the simulator, and write docs/decision.md (about 80 minutes of CPU; SIM='-trials 20 -days 30' is quicker)
+sim: ## measure the decision in the simulator, and write docs/decision.md (about two hours of CPU; SIM='-trials 20 -days 30' is quicker)
 	$(GO) run ./tests/sim/decision $(SIM) > docs/decision.md.new
 	mv docs/decision.md.new docs/decision.md
 
