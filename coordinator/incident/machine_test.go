@@ -139,6 +139,32 @@ func TestAnOutageThatReturnsIsANewIncidentWithALongerHold(t *testing.T) {
 	s.expect("10 delivery/acme/2 opened", "12 delivery/acme/2 lasting!", "15 delivery/acme/2 recovering", "25 delivery/acme/2 closed!")
 }
 
+// The first alert is still open and has long been acknowledged, so an update of it would wake nobody.
+func TestMailThatStopsAgainHoursLaterAlertsAgain(t *testing.T) {
+	slow := func(v *verdict.Verdict, now time.Time) {
+		v.Share = &verdict.Share{Finding: finding(5, now, "eu", "us", "ap")}
+	}
+	doubt := func(v *verdict.Verdict, _ time.Time) { v.IsInDoubt = true }
+
+	for name, faults := range map[string][]fault{
+		"its mail is slow":                    {blocked("a", 1, 10), during("a", 5, 120, slow)},
+		"it is in doubt, and another is slow": {blocked("a", 1, 10), during("a", 5, 120, doubt), during("b", 5, 120, slow)},
+	} {
+		for stop := 110; stop < 140; stop++ { // during the delays, during the hold after them, and after the close
+			s := newStage(t)
+			s.runUntil(stop-1, faults...)
+			s.transitions = nil
+
+			s.restart()
+			s.runUntil(stop+9, append(faults, blocked("a", stop, stop+10))...)
+			alerts := slices.DeleteFunc(s.transitions, func(n Transition) bool { return !n.IsAlert })
+			if len(alerts) != 1 || !alerts[0].At.Equal(minute(stop+2)) {
+				t.Errorf("%s: an outage from minute %d raises %d alerts, want one after two minutes", name, stop, len(alerts))
+			}
+		}
+	}
+}
+
 func TestRestartsNeitherRepeatNorLoseAnything(t *testing.T) {
 	s := newStage(t)
 	for i := range 30 {
