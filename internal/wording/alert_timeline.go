@@ -29,8 +29,10 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, j
 	case api.EventLowered:
 		return paragraphOf("Mail is getting through again, but not all of it on time.", headline)
 	case api.EventNamed:
-		isTold := !t.hasOtherSuspects(before) && t.Changes == nil // by an earlier line, which did not update the alert
-		return paragraphOf(onlyIf(isTold, "The assessment has been updated."), headline, paragraphOf(t.Changes...))
+		if !t.hasOtherSuspects(before) && t.Changes == nil { // the headline alone would only repeat an earlier line
+			return paragraphOf("The assessment has been updated.", headline, paragraphOf(faults.evidence()...))
+		}
+		return paragraphOf(headline, paragraphOf(t.Changes...))
 	case api.EventReopened:
 		return paragraphOf(headline, t.intermittence())
 	case api.EventRecovering:

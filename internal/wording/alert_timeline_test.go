@@ -1,6 +1,7 @@
 package wording
 
 import (
+	"strings"
 	"testing"
 
 	"mailquorum/internal/api"
@@ -24,7 +25,21 @@ func TestAnUpdateOfTheAlertDoesNotRepeatTheLastLine(t *testing.T) {
 
 	last := DeliveryTrouble{Faults: []MailFault{narrowed}}.TimelineLine(api.EventScope, []MailFault{first}, nil)
 	next := DeliveryTrouble{Faults: []MailFault{moved}}.TimelineLine(api.EventNamed, []MailFault{narrowed}, nil)
-	if want := "The assessment has been updated. " + last; next != want {
-		t.Errorf("got %q, want %q", next, want)
+	if want := "The assessment has been updated. " + last; !strings.HasPrefix(next, want) {
+		t.Errorf("got %q, want it to begin with %q", next, want)
+	}
+}
+
+func TestTheTimelineSaysWhenTheMonitorCanNoLongerTell(t *testing.T) {
+	fault := MailFault{MailFlow: MailFlow{Domain: "example.com", Direction: roster.Inbound}, Level: api.LevelOutage}
+	before := []MailFault{fault}
+
+	for _, isUntested := range []bool{true, false} {
+		fault.IsUntested = isUntested
+		fault.IsBlocked = !isUntested
+		line := DeliveryTrouble{Faults: []MailFault{fault}}.TimelineLine(api.EventNamed, before, nil)
+		if strings.Contains(line, "The monitor cannot tell") != isUntested {
+			t.Errorf("untested is %v, and the line is %q", isUntested, line)
+		}
 	}
 }
