@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"mailquorum/internal/api"
@@ -95,24 +96,35 @@ func TestTheRunbooksBackupRestoresALoneHost(t *testing.T) {
 
 func TestTheRunbooksBackupRestoresAHostOfACluster(t *testing.T) {
 	skipWithoutSQLite(t)
-	inBubble(t, smallFile, func(b *bubble) {
-		x := b.newBackupTale(b.Hosts["us-east"])
-		x.run(x.backup)
+	skipIfShort(t)
+	t.Parallel()
 
-		b.rewrite(func(file string) string { return withShop(file, "") })
-		version := b.apply().Version
-		x.loseHost()
-		x.restoreHost()
-		b.within(time.Minute, "all run the newest version", b.allRun(version))
-
-		b.Log("the restore also works on a host that still has its files")
-		b.must(x.host.Stop())
-		x.restoreHost()
-		b.within(time.Minute, "all run the newest version", b.allRun(version))
-		b.awaitSameHistory()
-		if n := b.nodeIn("eu-west", "us-east"); n.DuplicateKey || !n.Fresh {
-			b.Errorf("%+v", n)
-		}
-		b.wantNoAlert()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		// A restored host takes its boot number from the clock, which must be past 2025. Virtual time begins in 2000.
+		time.Sleep(time.Until(time.Date(2027, time.January, 4, 9, 0, 0, 0, time.UTC)))
+		playIn(t, dir, smallFile, restoreAHostTwice)
 	})
+}
+
+func restoreAHostTwice(b *bubble) {
+	b.startCluster()
+	x := b.newBackupTale(b.Hosts["us-east"])
+	x.run(x.backup)
+
+	b.rewrite(func(file string) string { return withShop(file, "") })
+	version := b.apply().Version
+	x.loseHost()
+	x.restoreHost()
+	b.within(time.Minute, "all run the newest version", b.allRun(version))
+
+	b.Log("the restore also works on a host that still has its files")
+	b.must(x.host.Stop())
+	x.restoreHost()
+	b.within(time.Minute, "all run the newest version", b.allRun(version))
+	b.awaitSameHistory()
+	if n := b.nodeIn("eu-west", "us-east"); n.DuplicateKey || !n.Fresh {
+		b.Errorf("%+v", n)
+	}
+	b.wantNoAlert()
 }
