@@ -68,6 +68,19 @@ func (b *bubble) awaitOutboundAlert(disturb func(*bubble)) string {
 	return text
 }
 
+// countExcuses returns how many canaries of a service the hosts have set aside, by reason.
+func (b *bubble) countExcuses(service string) map[string]int {
+	counts := map[string]int{}
+	for _, h := range b.Hosts {
+		b.must(h.Parts().Journal.All(time.Time{}, time.Now(), func(c probes.Canary) {
+			if c.Service == service && c.SetAside != "" {
+				counts[string(c.SetAside)]++
+			}
+		}))
+	}
+	return counts
+}
+
 // Port 25 is open in all of these. Each outage is played twice, since an excuse used to last for an hour.
 func TestNoOutboundOutageIsExcusedWithoutEvidence(t *testing.T) {
 	t.Parallel()
@@ -94,6 +107,9 @@ func TestNoOutboundOutageIsExcusedWithoutEvidence(t *testing.T) {
 						b.Errorf("the alert says %s, want the suspects %q", alert, x.suspects)
 					}
 					time.Sleep(4 * time.Minute) // a ticket about the port would be sent by now
+				}
+				if excuses := b.countExcuses(Outbound); len(excuses) > 0 {
+					b.Errorf("test messages were set aside: %v", excuses)
 				}
 				if b.Room.has(portTicket) {
 					b.Errorf("a ticket blames a port that is open:\n%s", strings.Join(b.Room.Messages(), "\n"))

@@ -102,6 +102,9 @@ func TestWhatTheHeadersSuggest(t *testing.T) {
 		"the mail store has an inner name": {way: fromSES, stamps: mimecast + exchange + "1h store7", want: "1 h: " + inside},
 		"a server's clock is a day ahead":  {way: fromSES, stamps: mimecast + "24h relay.mimecast.com 1h" + exchange, want: atGateway},
 		"a server's clock is a day behind": {way: fromSES, stamps: mimecast + "-24h relay.mimecast.com 1h" + exchange, want: atGateway},
+		"a wrong clock is not where the mail waited": {
+			way: fromSES, stamps: "24h" + mimecast + "0s" + exchange + "1h db1pr01mb.eurprd01.prod.outlook.com", want: "1 h: " + inside,
+		},
 		"nobody knows whose server it is": {
 			way: fromSES, stamps: "mx.unknown.example 1h" + exchange,
 			want: "1 h: The mail waited on its way from Amazon SES to Microsoft, which points to Amazon SES, Mimecast or Microsoft.",
