@@ -120,23 +120,20 @@ const lyingResolver = `dnsmasq -C /dev/null -x '' -z -R -h -a 192.0.2.80 --addre
 	nft 'add table ip lie; add chain ip lie pre { type nat hook prerouting priority -100; }
 		add rule ip lie pre ip saddr { 10.0.2.2, 10.0.3.2 } ip daddr 192.0.2.53 dnat to 192.0.2.80'`
 
-// TestATenthBounces takes an hour on average, and three at most.
+// TestATenthBounces takes an hour on average, and three at most. Postfix draws the bounces at random, so the first ones
+// may fall on one region, which then gets a ticket first. make sim limits how often that happens.
 func TestATenthBounces(t *testing.T) {
 	c := startDefault(t)
 	began := time.Now()
 	c.set("gateway", "set", "smtpd_sender_restrictions=permit_mynetworks,check_client_access randmap:{REJECT"+strings.Repeat(",DUNNO", 9)+"}")
-	within(t, 3*time.Hour, "a ticket", func() string {
-		if len(c.findNews("warning")) == 0 {
-			return "none came"
+	within(t, 3*time.Hour, "a ticket about the gateway", func() string {
+		if tickets := strings.Join(c.findNews("warning"), "\n"); !strings.Contains(tickets, "Mail to customer.test fails in part at "+gateway) {
+			return "none is among these: " + tickets
 		}
 		return ""
 	})
 
-	ticket := c.findNews("warning")[0]
-	t.Logf("after %v: %s", time.Since(began).Round(time.Second), ticket)
-	if !strings.Contains(ticket, "Mail to customer.test fails in part at "+gateway) {
-		t.Error("the first ticket names something else")
-	}
+	t.Logf("after %v: %q", time.Since(began).Round(time.Second), c.findNews("warning"))
 	c.wantNoAlert()
 }
 
