@@ -3,77 +3,30 @@
 package cluster
 
 import (
-	"archive/zip"
-	"flag"
+	"encoding/json"
 	"fmt"
-	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
-	"testing/fstest"
+	"testing/synctest"
 	"time"
 
+	gocmp "github.com/google/go-cmp/cmp"
+
+	"mailquorum/agent/journal"
+	"mailquorum/coordinator/records/history"
+	"mailquorum/coordinator/records/store"
+	"mailquorum/coordinator/records/terms"
+	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
-	"mailquorum/tests/fake/mailsim"
+	"mailquorum/probes"
 )
 
-var release = flag.String("release", "", "have TestSaveARelease save the file and the history of this `VERSION`")
-
-// savedAt is when a saved history ends. Virtual time begins two hours earlier.
-var savedAt = time.Date(2000, 1, 1, 2, 0, 0, 0, time.UTC)
-
-// describePast returns the figures that an upgrade must not change.
-func (b *bubble) describePast() (text string) {
-	for _, in := range b.coordinator("eu-west").Incidents() {
-		text += fmt.Sprintln(in.ID, "from", in.Onset.UTC(), "closed", in.Closed.UTC(), "suspects", in.Suspects, "messages", in.Mail.Sent)
-	}
-
-	accounts, err := b.coordinator("eu-west").SLA(thisMonth(), "")
-	b.must(err)
-	for _, a := range accounts {
-		text += fmt.Sprintln(a.Service, "down", a.Down)
-		for _, charge := range a.Charges {
-			text += fmt.Sprintln(" ", charge.Provider, "down", charge.Down, "shared", charge.Shared)
-		}
-	}
-	return text
-}
-
-// TestSaveARelease plays an outage and a person's decision on one host, for TestEachReleaseCarriesOver.
-func TestSaveARelease(t *testing.T) {
-	if *release == "" {
-		t.Skip("it runs once for each release, with -release VERSION")
-	}
-
-	inWorld(t, ReadmeFile, func(b *bubble) {
-		h := b.startAlone("receiver: {name: eu-west.monitor.test}\n" + ReadmeFile)
-		time.Sleep(20 * time.Minute)
-		b.Gateway.Set(mailsim.Hold)
-		time.Sleep(10 * time.Minute)
-		b.Gateway.Release()
-		b.awaitResolve()
-		_, err := b.coordinator("eu-west").AddRemark(api.Remark{Kind: api.Responsible, Incident: "delivery/mimecast/1", Provider: "mimecast", Author: "ann"})
-		b.must(err)
-		time.Sleep(time.Until(savedAt))
-
-		files := fstest.MapFS{"past.txt": {Data: []byte(b.describePast())}}
-		b.must(h.Stop())
-		for _, path := range []string{h.File, h.StatePath("history.db")} {
-			data, err := os.ReadFile(path)
-			b.must(err)
-			files[filepath.Base(path)] = &fstest.MapFile{Data: data, Mode: 0o644}
-		}
-
-		out, err := os.Create(filepath.Join("testdata", "releases", *release+".zip"))
-		b.must(err)
-		archive := zip.NewWriter(out)
-		b.must(archive.AddFS(files))
-		b.must(archive.Close())
-		b.must(out.Close())
-	})
-}
-
-// A host starts with nothing but the file and the history of an earlier release.
+// Three hosts are upgraded while an alert is open. This version must read their databases as the release that wrote them
+// did, and serve the same past. Only the downtime may differ, because it is measured anew.
 func TestEachReleaseCarriesOver(t *testing.T) {
 	paths, _ := filepath.Glob("testdata/releases/*.zip")
 	if len(paths) == 0 {
@@ -82,30 +35,202 @@ func TestEachReleaseCarriesOver(t *testing.T) {
 
 	for _, path := range paths {
 		t.Run(filepath.Base(path), func(t *testing.T) {
-			inWorld(t, ReadmeFile, func(b *bubble) {
-				saved, err := zip.OpenReader(path)
-				b.must(err)
-				defer saved.Close()
-				read := func(name string) []byte {
-					data, err := fs.ReadFile(saved, name)
-					b.must(err)
-					return data
-				}
+			onSavedDay(t, savedAt, func(b *bubble) {
+				b.loadRelease(path)
+				b.wantAsSaved("stored.txt", b.describeStoredPast())
 
-				time.Sleep(time.Until(savedAt.Add(time.Hour)))
-				h := b.NewHost("eu-west")
-				b.Hosts["eu-west"] = h
-				b.must(h.WriteConfig(string(read("mailquorum.yaml"))))
-				b.must(os.MkdirAll(h.State, 0o700))
-				b.must(os.WriteFile(h.StatePath("history.db"), read("history.db"), 0o600))
-				h.Start()
-				b.awaitAllUp()
+				b.startAll()
 				time.Sleep(5 * time.Minute)
-
-				if got, want := b.describePast(), string(read("past.txt")); got != want {
-					b.Errorf("the past is now\n%s\nbut it was\n%s", got, want)
+				for _, region := range allRegions {
+					b.wantAsSaved("served.txt", b.describeServedPast(region))
 				}
+				b.wantNoAlert()
 			})
 		})
 	}
+}
+
+// onSavedDay runs a tale in a world with januaryFile that has no hosts yet, from some time on.
+func onSavedDay(t *testing.T, from time.Time, tale func(b *bubble)) {
+	t.Parallel()
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(from))
+		playIn(t, dir, januaryFile, tale)
+	})
+}
+
+func (b *bubble) stopAll() {
+	for _, h := range b.Hosts {
+		b.must(h.Stop())
+	}
+}
+
+func (b *bubble) startAll() {
+	for _, h := range b.Hosts {
+		if h.Start(); h.Parts().Coordinator == nil {
+			b.Fatalf("%s does not start: %v", h.Name, h.Stop())
+		}
+	}
+}
+
+func (b *bubble) wantAsSaved(name, got string) {
+	b.Helper()
+	want, err := os.ReadFile(filepath.Join(b.opt.Dir, name))
+	b.must(err)
+	if diff := gocmp.Diff(strings.Split(string(want), "\n"), strings.Split(got, "\n")); diff != "" {
+		b.Errorf("%s (-the release +this version):\n%.4000s", name, diff)
+	}
+}
+
+// describeStoredPast lists what the databases of the stopped hosts hold. Like describeServedPast, it spells out each
+// field, so that a later version may add some.
+func (b *bubble) describeStoredPast() string {
+	var text strings.Builder
+	log := slog.New(slog.DiscardHandler)
+	for _, region := range allRegions {
+		say := func(table, line string) { fmt.Fprintln(&text, region, table, line) }
+		h := b.Hosts[region]
+
+		j, err := journal.Open(h.StatePath("agent.db"))
+		b.must(err)
+		b.must(j.All(time.Time{}, savedAt, func(c probes.Canary) { say("journal", describeMessage(c)) }))
+		b.must(j.Close())
+
+		past, err := history.Open(h.StatePath("history.db"), log)
+		b.must(err)
+		b.listHistory(past, say)
+		b.must(past.Close())
+
+		st, err := store.Open(h.StatePath("coordinator.db"), log)
+		b.must(err)
+		b.listStore(st, say)
+		b.must(st.Close())
+	}
+	return text.String()
+}
+
+func (b *bubble) listHistory(past *history.History, say func(table, line string)) {
+	damaged, err := past.ReadAll(savedDay, savedAt, func(r history.Row) { say("message", r.Region+" "+describeMessage(r.Canary)) })
+	b.must(err)
+	say("damaged", fmt.Sprint(damaged))
+
+	for _, service := range allServices {
+		b.must(past.ReadOutcomes(service, savedDay, savedAt, func(c timeline.Canary) {
+			say("row", fmt.Sprint(c.Sent.UnixMilli(), " ", c.Outcome, " ", c.Stage, " ", c.SetAside))
+		}))
+
+		lanes, damaged, err := past.ReadLanes(service, savedDay, savedAt)
+		b.must(err)
+		say("damaged", fmt.Sprint(damaged))
+		for _, l := range lanes {
+			for _, r := range l.Runs {
+				x := r.Result
+				say("summary", fmt.Sprintf("%s %s %d from %d to %d latency=%d outcome=%v stage=%v follow-up=%t unreadable=%t failed=%t excuse=%s",
+					l.Region, l.Route, r.N, r.First, r.Last, r.Latency, x.Outcome, x.Stage, x.Confirm, x.IsLook, x.HasFailed, x.SetAside))
+			}
+		}
+	}
+}
+
+func (b *bubble) listStore(st *store.Store, say func(table, line string)) {
+	incidents, err := st.IncidentsBetween(time.Time{}, savedAt)
+	b.must(err)
+	for _, in := range incidents {
+		say("incident", describeIncident(in))
+	}
+	for _, r := range st.ListRemarks() {
+		fields, err := json.Marshal(r.Remark)
+		b.must(err)
+		say("remark", fmt.Sprint(r.Signer, " ", len(r.Raw), " ", string(fields)))
+	}
+	for _, j := range st.ListJobs(true) {
+		say("notification", fmt.Sprint(j.Alert.Key(), " ", j.Action, " ", j.Revision, " ", j.Round, " ", j.State, " ", j.Created.Unix()))
+	}
+	for _, r := range st.AllReceipts() {
+		say("receipt", fmt.Sprint(r.Alert.Key(), " ", r.Action, " ", r.Coordinator, " ", r.Destination, " ", r.State == store.Sent))
+	}
+}
+
+func describeMessage(c probes.Canary) string {
+	return fmt.Sprintf("%v %s sent=%d latency=%v outcome=%v stage=%v reply=%q follow-up=%t content=%t unreadable=%t failed=%t excuse=%s hops=%d",
+		c.ID, c.Route, c.Sent.UnixMilli(), c.Latency, c.Outcome, c.Stage, c.Reply.Text, c.Confirm, c.IsContent, c.IsLook, c.HasFailed, c.SetAside, len(c.Hops))
+}
+
+func describeIncident(in api.Incident) string {
+	text := fmt.Sprintf("%s %s %s of %v alerts=%d false-alarm=%t", in.ID, in.State, in.Level, in.Services, in.Alerts, in.IsFalseAlarm())
+	for _, t := range []time.Time{in.Opened, in.Alerted, in.Answered, in.Acknowledged, in.Closed, in.Resolved} {
+		text += fmt.Sprint(" ", t.Unix())
+	}
+	for _, s := range in.Suspicions {
+		text += fmt.Sprintf("\n  %s from %d to %d", s.Service, s.From.Unix(), s.To.Unix())
+		for _, p := range s.Suspects {
+			text += fmt.Sprint(" ", p.Kind, "/", p.Name)
+		}
+	}
+	for _, e := range sortTimeline(in).Timeline {
+		text += fmt.Sprintf("\n  %d %s %s", e.At.Unix(), e.What, e.Text)
+	}
+	return text
+}
+
+func (b *bubble) readJanuary(region string) []api.SLA {
+	accounts, err := b.coordinator(region).SLA(api.MonthOf(savedDay), "")
+	b.must(err)
+	return accounts
+}
+
+// describeServedPast lists what a running host says of January, apart from the downtime, and the silences to come.
+func (b *bubble) describeServedPast(region string) string {
+	var lines []string
+	c := b.coordinator(region)
+	for _, in := range c.Incidents() {
+		if in.Opened.Month() == savedDay.Month() {
+			lines = append(lines, describeIncident(in))
+		}
+	}
+	for _, r := range slices.Concat(c.Updates(), c.Status().Silences) {
+		lines = append(lines, fmt.Sprint(r.Kind, " ", r.ID, " ", r.Text, " ", r.Services, " ", r.Until.Unix()))
+	}
+
+	for _, a := range b.readJanuary(region) {
+		m := a.Count
+		lines = append(lines, fmt.Sprintf("%s sent=%d on-time=%d late=%d failed=%d lost=%d", a.Service, m.Sent, m.OnTime, m.Delayed, m.Failed, m.Lost))
+		for _, charge := range append(a.Charges, a) {
+			lines = append(lines, fmt.Sprintf("  %s promise=%v maintenance=%d", charge.Provider, charge.Promise, charge.Maintenance))
+		}
+	}
+	return strings.Join(append(lines, b.describeTerms(region)...), "\n")
+}
+
+// describeTerms lists the SLA rules and the windows of each configuration that a host's history has of January.
+func (b *bubble) describeTerms(region string) (lines []string) {
+	past := b.Hosts[region].Parts().History
+	ranks, err := past.ListRanks()
+	b.must(err)
+
+	for key := range ranks {
+		if !strings.HasPrefix(key, "terms/") {
+			continue
+		}
+		record, err := past.ReadRecord(key)
+		b.must(err)
+		t, err := new(terms.Pool).Decode(record.Body)
+		b.must(err)
+		if t.From.Month() != savedDay.Month() {
+			continue
+		}
+
+		for provider, r := range t.Rules {
+			lines = append(lines, fmt.Sprintln(key, provider, r.Promise, r.Granularity, r.Shortest, r.Maintenance, r.Zone, r.Credits, r.Terms))
+		}
+		for _, w := range t.Windows {
+			lines = append(lines, fmt.Sprintln(key, w.Services, w.Provider, w.From.Unix(), w.Until.Unix(), w.Weekly.Zone, w.Weekly.Start, w.Weekly.End, w.Text))
+		}
+		for _, service := range allServices {
+			lines = append(lines, fmt.Sprintln(key, service, t.IntervalOf(service)))
+		}
+	}
+	slices.Sort(lines)
+	return lines
 }
