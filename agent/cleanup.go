@@ -20,8 +20,9 @@ type cleanup struct {
 
 // failedDeletions are the attempts in one folder since the last that has succeeded.
 type failedDeletions struct {
-	First, Last time.Time
-	Reason      string // of the last
+	First  time.Time `json:"First"`
+	Last   time.Time `json:"Last"`
+	Reason string    `json:"Reason"` // of the last
 }
 
 func (m *mailbox) cleanupKey() string { return m.placesKey + "/cleanup" }

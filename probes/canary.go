@@ -160,20 +160,30 @@ type Timing struct {
 type Stage uint8
 
 // The stages of a canary. Resolve to Data belong to the submission, Transit is
-// the provider's own time, Retrieve is the read side (IMAP).
+// the provider's own time, Retrieve is the read side (IMAP). The history stores these numbers, so they never change.
 const (
-	StageNone     Stage = iota
-	StageResolve        // DNS of the submission host
-	StageConnect        // TCP, and the server's greeting
-	StageTLS            // handshake, or STARTTLS and handshake
-	StageAuth           // SASL
-	StageEnvelope       // MAIL FROM and RCPT TO
-	StageData           // DATA to the final reply
-	StageTransit        // final reply to DATA until the mail is in the mailbox
-	StageRetrieve       // the IMAP side: connect, login, select, fetch
+	StageNone     Stage = 0
+	StageResolve  Stage = 1 // DNS of the submission host
+	StageConnect  Stage = 2 // TCP, and the server's greeting
+	StageTLS      Stage = 3 // handshake, or STARTTLS and handshake
+	StageAuth     Stage = 4 // SASL
+	StageEnvelope Stage = 5 // MAIL FROM and RCPT TO
+	StageData     Stage = 6 // DATA to the final reply
+	StageTransit  Stage = 7 // final reply to DATA until the mail is in the mailbox
+	StageRetrieve Stage = 8 // the IMAP side: connect, login, select, fetch
 )
 
-var stageNames = [...]string{"none", "resolve", "connect", "tls", "auth", "envelope", "data", "transit", "retrieve"}
+var stageNames = [...]string{
+	StageNone:     "none",
+	StageResolve:  "resolve",
+	StageConnect:  "connect",
+	StageTLS:      "tls",
+	StageAuth:     "auth",
+	StageEnvelope: "envelope",
+	StageData:     "data",
+	StageTransit:  "transit",
+	StageRetrieve: "retrieve",
+}
 
 // AllStages returns all stages except StageNone, in order.
 func AllStages() []Stage {
@@ -213,24 +223,37 @@ func (s *Stage) UnmarshalText(b []byte) error {
 // Outcome is the result of a canary.
 type Outcome uint8
 
-// The outcomes. Outcome.Weight defines how each counts as evidence.
+// The outcomes. Outcome.Weight defines how each counts as evidence. The history stores these numbers, so they never
+// change, and a new outcome takes the next one.
 const (
-	InFlight   Outcome = iota // accepted by the provider, not seen yet, deadline not passed
-	Delivered                 // in the inbox, intact, before the deadline
-	Failed                    // the provider refused it or was unreachable; see Canary.Stage
-	AuthFailed                // credentials refused: the provider's fault only when two credential domains see it
-	Throttled                 // 4.7.x, "too many", greylisted: self-inflicted
-	Policy                    // 5.7.x: reputation or policy, not an outage
-	Ambiguous                 // the reply to the message was lost or 4xx: it may still arrive
-	Late                      // arrived after the deadline, or after it was called lost
-	Junked                    // delivered, but into the junk folder
-	Bounced                   // a non-delivery report came back
-	Lost                      // missing in a complete scan that began after the deadline
-	Unknown                   // undecidable: the mailbox was unreadable or emptied, or we failed
+	InFlight   Outcome = 0  // accepted by the provider, not seen yet, deadline not passed
+	Delivered  Outcome = 1  // in the inbox, intact, before the deadline
+	Failed     Outcome = 2  // the provider refused it or was unreachable; see Canary.Stage
+	AuthFailed Outcome = 3  // credentials refused: the provider's fault only when two credential domains see it
+	Throttled  Outcome = 4  // 4.7.x, "too many", greylisted: self-inflicted
+	Policy     Outcome = 5  // 5.7.x: reputation or policy, not an outage
+	Ambiguous  Outcome = 6  // the reply to the message was lost or 4xx: it may still arrive
+	Late       Outcome = 7  // arrived after the deadline, or after it was called lost
+	Junked     Outcome = 8  // delivered, but into the junk folder
+	Bounced    Outcome = 9  // a non-delivery report came back
+	Lost       Outcome = 10 // missing in a complete scan that began after the deadline
+	Unknown    Outcome = 11 // undecidable: the mailbox was unreadable or emptied, or we failed
 )
 
-var outcomeNames = [...]string{"in_flight", "delivered", "failed", "auth_failed", "throttled", "policy",
-	"ambiguous", "late", "junked", "bounced", "lost", "unknown"}
+var outcomeNames = [...]string{
+	InFlight:   "in_flight",
+	Delivered:  "delivered",
+	Failed:     "failed",
+	AuthFailed: "auth_failed",
+	Throttled:  "throttled",
+	Policy:     "policy",
+	Ambiguous:  "ambiguous",
+	Late:       "late",
+	Junked:     "junked",
+	Bounced:    "bounced",
+	Lost:       "lost",
+	Unknown:    "unknown",
+}
 
 // AllOutcomes lists all outcomes.
 func AllOutcomes() []Outcome {

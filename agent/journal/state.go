@@ -61,8 +61,8 @@ func (j *Journal) LoadLearned(name string) (data []byte, err error) {
 
 // tagKey is a key with which the agent tags its canaries, or once did.
 type tagKey struct {
-	Key     []byte
-	Retired time.Time // zero for the current key
+	Key     []byte    `json:"Key"`
+	Retired time.Time `json:"Retired"` // zero for the current key
 }
 
 // TagKeys saves key as the current tag key and returns it, followed by the keys that were in use

@@ -40,25 +40,25 @@ type ends struct {
 
 // SavedEnds is what a region remembers of its own ends across a restart.
 type SavedEnds struct {
-	Recipient string             // the address at the port; if it changes, the other fields are discarded
-	Sources   map[string]*source // by the name of the company
-	Listened  time.Time          // when the port was last known to listen
-	IsFailing bool               // outbound mail had been shown to fail then
-	Unchecked spans              // outbound mail of these times has failed, and no control canary could be sent
+	Recipient string             `json:"Recipient"` // the address at the port; if it changes, the other fields are discarded
+	Sources   map[string]*source `json:"Sources"`   // by the name of the company
+	Listened  time.Time          `json:"Listened"`  // when the port was last known to listen
+	IsFailing bool               `json:"IsFailing"` // outbound mail had been shown to fail then
+	Unchecked spans              `json:"Unchecked"` // outbound mail of these times has failed, and no control canary could be sent
 }
 
 // source is a company whose servers deliver to the port.
 type source struct {
-	HasArrived bool
+	HasArrived bool `json:"HasArrived"`
 
 	// Unreached are the times in which the company may not have tried to deliver, because it had found the port closed.
 	// The last one may end in the future, since servers wait a while before they try again.
-	Unreached spans
+	Unreached spans `json:"Unreached"`
 
 	// Holding are the times in which the company, as an outside sender, did not deliver its control canaries.
-	Holding spans
+	Holding spans `json:"Holding"`
 
-	Dropped []droppedCanary // by the company as an outside sender, which was shown to lose mail
+	Dropped []droppedCanary `json:"Dropped"` // by the company as an outside sender, which was shown to lose mail
 
 	failing time.Time // when its mail first failed in this process
 }

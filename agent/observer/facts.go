@@ -20,11 +20,11 @@ import (
 // Facts remembers what is usual about a service's path, and what has changed. Its exported fields are
 // saved as JSON. The zero value knows nothing.
 type Facts struct {
-	Values     map[string]*fact      // by kind and route
-	MX         []Exchanger           // the newest records, sorted
-	Exchangers map[string]*exchanger // by host
-	MXBroken   bool                  // no preferred exchanger has stayed, and no mail has arrived since
-	MXUnproven bool                  // no canary is known to have used the newest records
+	Values     map[string]*fact      `json:"Values"`     // by kind and route
+	MX         []Exchanger           `json:"MX"`         // the newest records, sorted
+	Exchangers map[string]*exchanger `json:"Exchangers"` // by host
+	MXBroken   bool                  `json:"MXBroken"`   // no preferred exchanger has stayed, and no mail has arrived since
+	MXUnproven bool                  `json:"MXUnproven"` // no canary is known to have used the newest records
 
 	lookedUp time.Time // when the last lookup that got an answer began
 }
@@ -39,8 +39,8 @@ type fact struct {
 
 // Exchanger is an MX record.
 type Exchanger struct {
-	Preference uint16
-	Host       string // in lower case, without the final dot
+	Preference uint16 `json:"Preference"`
+	Host       string `json:"Host"` // in lower case, without the final dot
 }
 
 // Compare orders records by preference, and then by host.
@@ -58,8 +58,9 @@ func FormatMX(records []Exchanger) (texts []string) {
 
 // exchanger counts the canaries that came in through an exchanger.
 type exchanger struct {
-	Hits, Of float64 // canaries through it, and through any exchanger, up to its newest one
-	Misses   float64 // canaries through other exchangers since then
+	Hits   float64 `json:"Hits"`   // canaries through it
+	Of     float64 `json:"Of"`     // canaries through any exchanger, up to the newest one through this
+	Misses float64 `json:"Misses"` // canaries through other exchangers since then
 }
 
 const (

@@ -22,7 +22,10 @@ type local struct {
 }
 
 // span is a time from From to To.
-type span struct{ From, To time.Time }
+type span struct {
+	From time.Time `json:"From"`
+	To   time.Time `json:"To"`
+}
 
 // RecordControls records one round of control probes. If most of them have failed, the failures around
 // that time are excused. A total of 0 means that the region has no controls.

@@ -71,8 +71,8 @@ func (s *sender) reviewLoss(now time.Time, route Route, feed *observation.Feed, 
 
 // droppedCanary is a canary that its sender has probably lost.
 type droppedCanary struct {
-	ID   uint64 // of its observation
-	Sent time.Time
+	ID   uint64    `json:"ID"` // of its observation
+	Sent time.Time `json:"Sent"`
 }
 
 func (s *source) hasDropped(c *observation.Observation) bool {

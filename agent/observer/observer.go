@@ -454,10 +454,10 @@ func (o *Observer) View(route Route) vote.Vote {
 
 // Saved is what an observer cannot rebuild from the canaries in the journal. It is saved as JSON.
 type Saved struct {
-	Faults []span
-	Looks  map[string][]observation.Observation // by the name of the route, since indexes can change
-	Ends   SavedEnds
-	Pluses map[string]string // likewise: see Plus
+	Faults []span                               `json:"Faults"`
+	Looks  map[string][]observation.Observation `json:"Looks"` // by the name of the route, since indexes can change
+	Ends   SavedEnds                            `json:"Ends"`
+	Pluses map[string]string                    `json:"Pluses"` // likewise: see Plus
 }
 
 // Save returns the state for Restore.

@@ -14,15 +14,17 @@ import (
 
 // alert is what people were told about the newest incident. Its timers only space out the updates.
 type alert struct {
-	Alerted    api.Level // of the last notification; "" if nobody was told
-	Alerts     int
-	LastWaking time.Time // the start of the last outage that woke somebody
+	Alerted    api.Level `json:"Alerted"` // of the last notification; "" if nobody was told
+	Alerts     int       `json:"Alerts"`
+	LastWaking time.Time `json:"LastWaking"` // the start of the last outage that woke somebody
 
-	ToldScope      []api.Scope // of the last transition
-	ToldFindings   string      // of the last transition that changed the alert
-	ToldRecovering bool
+	ToldScope      []api.Scope `json:"ToldScope"`    // of the last transition
+	ToldFindings   string      `json:"ToldFindings"` // of the last transition that changed the alert
+	ToldRecovering bool        `json:"ToldRecovering"`
 
-	Lowerings, Renamings, ScopeLines int
+	Lowerings  int `json:"Lowerings"`
+	Renamings  int `json:"Renamings"`
+	ScopeLines int `json:"ScopeLines"`
 
 	lowerSince, joinSince, nameSince, scopeSince time.Time
 }

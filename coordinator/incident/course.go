@@ -166,8 +166,8 @@ func (c course) holdEnd() time.Time {
 // hold is the rule by which incidents of all kinds close: all must stay well for a time that grows when
 // the trouble comes back.
 type hold struct {
-	Relapses int           // how often it came back
-	Lull     time.Duration // the longest time for which it seemed to be over
+	Relapses int           `json:"Relapses"` // how often it came back
+	Lull     time.Duration `json:"Lull"`     // the longest time for which it seemed to be over
 }
 
 // relapse records that the trouble is back after a lull. After Timing.Reopen, it is new trouble.

@@ -17,14 +17,14 @@ import (
 // episode is an incident about other trouble than an outage, such as one failing region, a refused account or a changed
 // MX record. A provider has at most one of each kind, however many of its services are affected.
 type episode struct {
-	Epoch    uint64
-	Onset    time.Time
-	Services []string // that it has hit; empty while it is not open
-	Notes    []string // the details that were announced; a new one is announced again
+	Epoch    uint64    `json:"Epoch"`
+	Onset    time.Time `json:"Onset"`
+	Services []string  `json:"Services"` // that it has hit; empty while it is not open
+	Notes    []string  `json:"Notes"`    // the details that were announced; a new one is announced again
 	hold
 
-	Since     map[string]time.Time // by service: since when the trouble lasts
-	OverSince time.Time            // since when all is well, also after the close
+	Since     map[string]time.Time `json:"Since"`     // by service: since when the trouble lasts
+	OverSince time.Time            `json:"OverSince"` // since when all is well, also after the close
 }
 
 // completeEpisodes returns one episode for each of episodeKinds: the saved one, or else a new one.

@@ -74,9 +74,9 @@ func (w *view) isWatched(service string) bool { return w.service(service).Provid
 type state struct {
 	outage
 	alert
-	Stepped time.Time // the last Step
+	Stepped time.Time `json:"Stepped"` // the last Step
 
-	Episodes map[api.SubjectKind]*episode // one for each of episodeKinds
+	Episodes map[api.SubjectKind]*episode `json:"Episodes"` // one for each of episodeKinds
 }
 
 // NewMachine returns the machine of a provider that has had no incident. If the roster no longer has

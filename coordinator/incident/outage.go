@@ -18,47 +18,49 @@ import (
 type outage struct {
 	*view `json:"-"`
 
-	Epoch uint64            // its number
-	State api.IncidentState // "" before the first incident
-	Level api.Level
+	Epoch uint64            `json:"Epoch"` // its number
+	State api.IncidentState `json:"State"` // "" before the first incident
+	Level api.Level         `json:"Level"`
 
-	Onset     time.Time // the first failure
-	Opened    time.Time
-	Recovered time.Time // when mail worked again; zero while it fails
-	Back      time.Time // the newest recovery
-	Closed    time.Time // of this incident, or while it is open, of the one before
-	Relapses  int       // how often its mail has failed again before the close
+	Onset     time.Time `json:"Onset"` // the first failure
+	Opened    time.Time `json:"Opened"`
+	Recovered time.Time `json:"Recovered"` // when mail worked again; zero while it fails
+	Back      time.Time `json:"Back"`      // the newest recovery
+	Closed    time.Time `json:"Closed"`    // of this incident, or while it is open, of the one before
+	Relapses  int       `json:"Relapses"`  // how often its mail has failed again before the close
 
-	Services    []string
-	MostDomains int `json:",omitempty"` // that it has affected, if that was inferred for some
+	Services    []string `json:"Services"`
+	MostDomains int      `json:"MostDomains,omitempty"` // that it has affected, if that was inferred for some
 
-	Suspicions []api.Suspicion
-	Earlier    []api.Suspicion // of the closed incidents within Timing.Window; their suspects decide how long the hold is
-	Members    []*member
+	Suspicions []api.Suspicion `json:"Suspicions"`
+	Earlier    []api.Suspicion `json:"Earlier"` // of the closed incidents within Timing.Window; their suspects decide how long the hold is
+	Members    []*member       `json:"Members"`
 
 	// Of the directions that have no part in it, Unaffected are known to have worked. Disturbed have had a message fail.
-	Unaffected, Disturbed []roster.Direction
+	Unaffected []roster.Direction `json:"Unaffected"`
+	Disturbed  []roster.Direction `json:"Disturbed"`
 
 	isHandedOver bool // it was closed because other suspects have begun a new outage
 }
 
 // member is a service that the incident has hit.
 type member struct {
-	Service  string
-	Level    api.Level // outage, degraded, or "" once its mail flows again
-	Blocked  time.Time // its newest failure in a suspicion
-	Losing   bool      // so much of its mail is lost that it counts as an outage
-	Settled  bool      // its mail has flowed for so long that it alone would not keep the incident open
-	Suspects []roster.Provider
+	Service  string            `json:"Service"`
+	Level    api.Level         `json:"Level"`   // outage, degraded, or "" once its mail flows again
+	Blocked  time.Time         `json:"Blocked"` // its newest failure in a suspicion
+	Losing   bool              `json:"Losing"`  // so much of its mail is lost that it counts as an outage
+	Settled  bool              `json:"Settled"` // its mail has flowed for so long that it alone would not keep the incident open
+	Suspects []roster.Provider `json:"Suspects"`
 
-	HitRegions, HitRoutes []string
-	ShareSeen             time.Time // when a share of its mail last failed
+	HitRegions []string  `json:"HitRegions"`
+	HitRoutes  []string  `json:"HitRoutes"`
+	ShareSeen  time.Time `json:"ShareSeen"` // when a share of its mail last failed
 
-	Due         bool      // its outage has lasted long enough to alert
-	SlowDue     bool      // its failing share has lasted long enough for a ticket
-	NewOutage   time.Time // the start of a due outage that the alert does not name yet
-	Told        bool      // the alert names it
-	AlertNumber int       // the first alert that named its outage, from 1; 0: none
+	Due         bool      `json:"Due"`         // its outage has lasted long enough to alert
+	SlowDue     bool      `json:"SlowDue"`     // its failing share has lasted long enough for a ticket
+	NewOutage   time.Time `json:"NewOutage"`   // the start of a due outage that the alert does not name yet
+	Told        bool      `json:"Told"`        // the alert names it
+	AlertNumber int       `json:"AlertNumber"` // the first alert that named its outage, from 1; 0: none
 
 	candidate      []roster.Provider // the suspects of the newest verdict; they replace Suspects after Timing.Rename
 	candidateSince time.Time

@@ -15,8 +15,9 @@ const (
 // Weekly is a time of each week. It follows the wall clock of its zone, so it lasts an hour more or less
 // when the clocks change. The zero value means none.
 type Weekly struct {
-	Zone       string        // such as Europe/London
-	Start, End time.Duration // on the wall clock, since Sunday 00:00; End may be in the next week
+	Zone  string        `json:"Zone"`  // such as Europe/London
+	Start time.Duration `json:"Start"` // on the wall clock, since Sunday 00:00; End may be in the next week
+	End   time.Duration `json:"End"`
 }
 
 // IsWeekly reports whether a text begins with a day of the week.

@@ -22,10 +22,12 @@ type MeasuredDay struct {
 
 // storedSpan is a timeline.Span as Measure returns it. Times are Unix milliseconds.
 type storedSpan struct {
-	_                        struct{} `cbor:",toarray"`
-	From, To                 int64
-	State                    timeline.State
-	IsInferred, IsUnreadable bool
+	_            struct{}       `cbor:",toarray"`
+	From         int64          `cbor:"0"`
+	To           int64          `cbor:"1"`
+	State        timeline.State `cbor:"2"`
+	IsInferred   bool           `cbor:"3"`
+	IsUnreadable bool           `cbor:"4"`
 }
 
 // PutSpans saves the spans of some days with their summaries. It skips a day that has none.

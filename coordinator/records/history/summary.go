@@ -28,12 +28,12 @@ const (
 // summary is one day of one service, from midnight UTC. It is kept for ever, and all downtime is
 // measured from it. So they stay the same when the canaries are deleted.
 type summary struct {
-	_        struct{} `cbor:",toarray"`
-	Service  string
-	Start    int64
-	Canaries int64
-	Hours    [24]int64 // the sums of their checksums: equal if two histories have the same
-	Lanes    []byte    // []timeline.Lane as CBOR
+	_        struct{}  `cbor:",toarray"`
+	Service  string    `cbor:"0"`
+	Start    int64     `cbor:"1"`
+	Canaries int64     `cbor:"2"`
+	Hours    [24]int64 `cbor:"3"` // the sums of their checksums: equal if two histories have the same
+	Lanes    []byte    `cbor:"4"` // []timeline.Lane as CBOR
 }
 
 func (s summary) digest() (sum int64) {
@@ -43,11 +43,11 @@ func (s summary) digest() (sum int64) {
 	return sum
 }
 
-// How far a day's canaries are pruned.
+// How far a day's canaries are pruned. The column pruned stores these numbers.
 const (
-	whole    = iota
-	stripped // timely ones have no signed entry
-	deleted
+	whole    = 0
+	stripped = 1 // timely ones have no signed entry
+	deleted  = 2
 )
 
 // lanesMode allows for a day in which each canary is a run.

@@ -13,19 +13,19 @@ import (
 // Rule defines downtime and credits. The presets follow published terms, but the user's
 // contract prevails.
 type Rule struct {
-	Promise     float64        // availability in percent; 0: no promise
-	Granularity time.Duration  // a period of this length is down as a whole or not at all; at least a minute
-	Shortest    time.Duration  // shorter runs of downtime are not counted
-	Maintenance time.Duration  // announced maintenance is left out, up to this much in a month
-	Zone        *time.Location `json:"-"` // in which the month begins and ends
-	Credits     []Credit       // the lowest availability first
-	Terms       []string       // sentences on a preset's source, its differences, and the deadline for claims
+	Promise     float64        `json:"Promise"`     // availability in percent; 0: no promise
+	Granularity time.Duration  `json:"Granularity"` // a period of this length is down as a whole or not at all; at least a minute
+	Shortest    time.Duration  `json:"Shortest"`    // shorter runs of downtime are not counted
+	Maintenance time.Duration  `json:"Maintenance"` // announced maintenance is left out, up to this much in a month
+	Zone        *time.Location `json:"-"`           // in which the month begins and ends
+	Credits     []Credit       `json:"Credits"`     // the lowest availability first
+	Terms       []string       `json:"Terms"`       // sentences on a preset's source, its differences, and the deadline for claims
 }
 
 // storedRule is a Rule with the name of its zone.
 type storedRule struct {
 	plainRule
-	Zone string
+	Zone string `json:"Zone"`
 }
 
 type plainRule Rule
@@ -49,8 +49,8 @@ func (r *Rule) UnmarshalJSON(text []byte) (err error) {
 
 // Credit is the compensation that is due below an availability in percent.
 type Credit struct {
-	Below float64
-	Due   string
+	Below float64 `json:"Below"`
+	Due   string  `json:"Due"`
 }
 
 // PlainRule counts every minute, and promises nothing.

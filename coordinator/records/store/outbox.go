@@ -33,10 +33,10 @@ const (
 
 // JobID identifies a notification. All coordinators derive the same ID.
 type JobID struct {
-	Alert    api.AlertID
-	Action   Action
-	Revision string // of a trigger; empty if the alert is never updated
-	Round    int    // 0, or the number of a resolve's repetition
+	Alert    api.AlertID `json:"Alert"`
+	Action   Action      `json:"Action"`
+	Revision string      `json:"Revision"` // of a trigger; empty if the alert is never updated
+	Round    int         `json:"Round"`    // 0, or the number of a resolve's repetition
 }
 
 func (a JobID) compare(b JobID) int {
@@ -50,15 +50,15 @@ func (a JobID) compare(b JobID) int {
 // known job changes nothing, unless an open alert returns to an earlier revision.
 type Job struct {
 	JobID
-	Event     json.RawMessage // opaque to the store
-	Created   time.Time       // when it was decided
-	Delay     time.Duration   // it is due at Created + Delay
-	KeepUntil time.Time       // Prune treats the alert as open until then; optional
+	Event     json.RawMessage `json:"Event"`     // opaque to the store
+	Created   time.Time       `json:"Created"`   // when it was decided
+	Delay     time.Duration   `json:"Delay"`     // it is due at Created + Delay
+	KeepUntil time.Time       `json:"KeepUntil"` // Prune treats the alert as open until then; optional
 
 	// The store sets these fields.
-	Seq   int // orders the jobs of one alert
-	State JobState
-	Why   string // explains State to people
+	Seq   int      `json:"Seq"` // orders the jobs of one alert
+	State JobState `json:"State"`
+	Why   string   `json:"Why"` // explains State to people
 }
 
 // ListJobs returns the waiting jobs, or all jobs, oldest first.
@@ -148,23 +148,23 @@ const (
 // ReceiptID identifies a receipt. Each coordinator has one per job and destination.
 type ReceiptID struct {
 	JobID
-	Destination string
-	Coordinator string
+	Destination string `json:"Destination"`
+	Coordinator string `json:"Coordinator"`
 }
 
 // Receipt is a coordinator's signed statement about its latest attempt to send one
 // notification to one destination.
 type Receipt struct {
 	ReceiptID
-	State   ReceiptState
-	Attempt uint32    // counts from 1
-	Maybe   bool      // the destination may have accepted an attempt that failed
-	Title   uint32    // CRC-32 of the summary as it was sent
-	At      time.Time // by the signer's clock
-	Raw     []byte    // the signed message
-	Seen    time.Time // when this coordinator received it, by its own clock
+	State   ReceiptState `json:"State"`
+	Attempt uint32       `json:"Attempt"` // counts from 1
+	Maybe   bool         `json:"Maybe"`   // the destination may have accepted an attempt that failed
+	Title   uint32       `json:"Title"`   // CRC-32 of the summary as it was sent
+	At      time.Time    `json:"At"`      // by the signer's clock
+	Raw     []byte       `json:"Raw"`     // the signed message
+	Seen    time.Time    `json:"Seen"`    // when this coordinator received it, by its own clock
 
-	FirstSummary string `json:",omitempty"` // with which the alert was opened at the destination
+	FirstSummary string `json:"FirstSummary,omitempty"` // with which the alert was opened at the destination
 }
 
 // isNewerThan orders the versions of a receipt: Sent wins, then the later attempt, then the

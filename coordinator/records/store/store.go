@@ -22,23 +22,23 @@ import (
 
 // Machine is the saved state of one subject's incident machine, opaque to the store.
 type Machine struct {
-	Subject  string
-	Snapshot []byte
+	Subject  string `json:"Subject"`
+	Snapshot []byte `json:"Snapshot"`
 }
 
 // ServiceState is the state that the status page shows for a service.
 type ServiceState struct {
-	Service string
-	State   api.State
-	Since   time.Time // when the service entered the state
-	Seen    time.Time // when the state was last confirmed
+	Service string    `json:"Service"`
+	State   api.State `json:"State"`
+	Since   time.Time `json:"Since"` // when the service entered the state
+	Seen    time.Time `json:"Seen"`  // when the state was last confirmed
 }
 
 // Remark is a person's remark with the signed message that carries it.
 type Remark struct {
 	api.Remark
-	Signer string // the coordinator that signed Raw
-	Raw    []byte
+	Signer string `json:"Signer"` // the coordinator that signed Raw
+	Raw    []byte `json:"Raw"`
 }
 
 // Change is the effect of one decision. It reaches the disk as a whole or not at all.

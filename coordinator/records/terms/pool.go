@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/coordinator/records/sla"
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/cluster/roster"
 )
@@ -37,10 +36,8 @@ func (p *Pool) Add(c Configuration) Terms {
 // Decode is Add for a Configuration in JSON. It fails if that is malformed, or has no roster.
 func (p *Pool) Decode(text []byte) (Terms, error) {
 	var saved struct {
-		From    time.Time
-		Roster  *json.RawMessage
-		Rules   map[string]sla.Rule
-		Windows []Window
+		Configuration
+		Roster *json.RawMessage `json:"Roster"` // roster.Decode checks it
 	}
 	if err := json.Unmarshal(text, &saved); err != nil {
 		return Terms{}, err
@@ -53,7 +50,8 @@ func (p *Pool) Decode(text []byte) (Terms, error) {
 	if err != nil {
 		return Terms{}, err
 	}
-	return p.Add(Configuration{From: saved.From, Roster: ro, Rules: saved.Rules, Windows: saved.Windows}), nil
+	saved.Configuration.Roster = ro
+	return p.Add(saved.Configuration), nil
 }
 
 // share returns the pool's one copy of a value.

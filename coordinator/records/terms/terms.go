@@ -16,10 +16,10 @@ import (
 // Configuration is the file of some time, as far as figures depend on it. The history keeps each as JSON,
 // so that a minute is judged by the configuration of its time.
 type Configuration struct {
-	From    time.Time // when a coordinator first ran it
-	Roster  *roster.Roster
-	Rules   map[string]sla.Rule // by provider
-	Windows []Window
+	From    time.Time           `json:"From"` // when a coordinator first ran it
+	Roster  *roster.Roster      `json:"Roster"`
+	Rules   map[string]sla.Rule `json:"Rules"` // by provider
+	Windows []Window            `json:"Windows"`
 }
 
 // Terms is a Configuration in the compact form in which it stays in memory. A Pool makes it. Its parts are shared,

@@ -9,11 +9,12 @@ import (
 // Window is planned maintenance from the configuration file. It acts like a remark of kind
 // api.Maintenance, but no remark can end it.
 type Window struct {
-	Services    []string // at least one
-	Provider    string   // that has announced it; "": it counts in the SLA of all
-	From, Until time.Time
-	Weekly      api.Weekly `json:",omitzero"` // in place of From and Until
-	Text        string
+	Services []string   `json:"Services"` // at least one
+	Provider string     `json:"Provider"` // that has announced it; "": it counts in the SLA of all
+	From     time.Time  `json:"From"`
+	Until    time.Time  `json:"Until"`
+	Weekly   api.Weekly `json:"Weekly,omitzero"` // in place of From and Until
+	Text     string     `json:"Text"`
 }
 
 func (w Window) isWeekly() bool { return w.Weekly != api.Weekly{} }

@@ -22,13 +22,13 @@ type Canary struct {
 
 // Result is what became of a canary, and how its region has judged that.
 type Result struct {
-	_         struct{} `cbor:",toarray"`
-	Outcome   probes.Outcome
-	Stage     probes.Stage
-	Confirm   bool
-	IsLook    bool
-	HasFailed bool
-	SetAside  probes.Excuse
+	_         struct{}       `cbor:",toarray"`
+	Outcome   probes.Outcome `cbor:"0"`
+	Stage     probes.Stage   `cbor:"1"`
+	Confirm   bool           `cbor:"2"`
+	IsLook    bool           `cbor:"3"`
+	HasFailed bool           `cbor:"4"`
+	SetAside  probes.Excuse  `cbor:"5"`
 }
 
 // NewCanary returns the part of a region's canary that figures need, with times in whole milliseconds.
@@ -79,18 +79,21 @@ func (c Canary) Fate(delayedAfter time.Duration, isOver bool) api.Fate {
 
 // Lane is the canaries of one region on one route to one mailbox, in short.
 type Lane struct {
-	_                      struct{} `cbor:",toarray"`
-	Region, Route, Mailbox string
-	Runs                   []Run
+	_       struct{} `cbor:",toarray"`
+	Region  string   `cbor:"0"`
+	Route   string   `cbor:"1"`
+	Mailbox string   `cbor:"2"`
+	Runs    []Run    `cbor:"3"`
 }
 
 // Run is canaries that followed each other at even distances, and fared alike. Times are in milliseconds.
 type Run struct {
-	_           struct{} `cbor:",toarray"`
-	First, Last int64    // when their attempts began, since 1970
-	N           int64
-	Latency     int64 // 0 for mail that arrived in its usual time, unless it was sent at the end of some trouble
-	Result      Result
+	_       struct{} `cbor:",toarray"`
+	First   int64    `cbor:"0"` // when their attempts began, since 1970
+	Last    int64    `cbor:"1"`
+	N       int64    `cbor:"2"`
+	Latency int64    `cbor:"3"` // 0 for mail that arrived in its usual time, unless it was sent at the end of some trouble
+	Result  Result   `cbor:"4"`
 }
 
 // sent returns when the run's nth canary was sent, counted from 0.

@@ -26,13 +26,13 @@ import (
 // State is what is known of a service's mail at some time.
 type State uint8
 
-// The states.
+// The states. The history stores these numbers.
 const (
-	Unknown State = iota
-	Up
-	Degraded
-	Losing // degraded, and part of the time that stands for the mail that was refused or never arrived
-	Down
+	Unknown  State = 0
+	Up       State = 1
+	Degraded State = 2
+	Losing   State = 3 // degraded, and part of the time that stands for the mail that was refused or never arrived
+	Down     State = 4
 )
 
 // Span is a time [From, To) with one state.

@@ -34,8 +34,8 @@ func (r Route) IsWitness() bool { return r.Interval > 0 }
 
 // Variant is how a canary differs from the others of its route. The zero value is plain mail to the first mailbox.
 type Variant struct {
-	Mailbox   int  // index into Service.Mailboxes
-	IsContent bool // it has HTML, a link and an attachment; such mail goes only to the first mailbox
+	Mailbox   int  `json:"Mailbox"`   // index into Service.Mailboxes
+	IsContent bool `json:"IsContent"` // it has HTML, a link and an attachment; such mail goes only to the first mailbox
 }
 
 // MaxMailboxes is how many test mailboxes a domain may have.

@@ -15,46 +15,46 @@ import (
 // Observation is what one region has seen of one canary so far. If IsLook is set, it is a
 // run of failed looks at a route's mailbox instead.
 type Observation struct {
-	ID      uint64 // unique in its region; a later observation with the same ID replaces this one
-	Region  int    // index into roster.Roster.Regions
-	Service int    // index into roster.Roster.Services
-	Route   int    // index into roster.Service.Routes
+	ID      uint64 `json:"ID"`      // unique in its region; a later observation with the same ID replaces this one
+	Region  int    `json:"Region"`  // index into roster.Roster.Regions
+	Service int    `json:"Service"` // index into roster.Roster.Services
+	Route   int    `json:"Route"`   // index into roster.Service.Routes
 	roster.Variant
 
-	IsLook    bool
-	IsExcused bool // the region's own network, clock or process was in trouble, so only an arrival counts
-	IsSetup   bool // its service had never worked when it began: see Setups
-	HasWaited bool // it has arrived, but may have waited for the region's port, so it was really sent before Sent
+	IsLook    bool `json:"IsLook"`
+	IsExcused bool `json:"IsExcused"` // the region's own network, clock or process was in trouble, so only an arrival counts
+	IsSetup   bool `json:"IsSetup"`   // its service had never worked when it began: see Setups
+	HasWaited bool `json:"HasWaited"` // it has arrived, but may have waited for the region's port, so it was really sent before Sent
 
 	// IsUnchecked is set for mail to the region's own port while no control canary could show that the port is open.
-	IsUnchecked bool
+	IsUnchecked bool `json:"IsUnchecked"`
 
 	// RefusesLogin is set for a look at a server that refuses the login although the secret is right. Reply has its words.
-	RefusesLogin bool
+	RefusesLogin bool `json:"RefusesLogin"`
 
 	// Sent is when the submission began, or when the first look failed.
-	Sent time.Time
+	Sent time.Time `json:"Sent"`
 
 	// Known is when the outcome was known, or when the newest look failed. While the outcome is open, it
 	// is when the newest complete look began that did not find the canary; before that it is Sent.
-	Known time.Time
+	Known time.Time `json:"Known"`
 
 	// Latency is how long the canary took to arrive, or how long it took until the mailbox could be read
 	// again. It is 0 until then.
-	Latency time.Duration
+	Latency time.Duration `json:"Latency"`
 
 	// Overdue is how long the region expects mail on this route to take at most.
-	Overdue time.Duration
+	Overdue time.Duration `json:"Overdue"`
 
-	Outcome probes.Outcome
-	Stage   probes.Stage // where it failed
-	Reply   probes.Reply // of the server that refused it, if any
+	Outcome probes.Outcome `json:"Outcome"`
+	Stage   probes.Stage   `json:"Stage"` // where it failed
+	Reply   probes.Reply   `json:"Reply"` // of the server that refused it, if any
 
 	// Remote is the host that refused a canary that has bounced, or else the host that wrote the bounce.
 	// Refusers are the providers on the path that may have refused it; none if the bounce does not tell. It is
 	// roster.Path.OwnEnd if the region has found that end at fault, also for a canary that is absent or late.
-	Remote   string
-	Refusers roster.ProviderSet
+	Remote   string             `json:"Remote"`
+	Refusers roster.ProviderSet `json:"Refusers"`
 }
 
 func compare(a, b *Observation) int {

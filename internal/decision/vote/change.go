@@ -19,10 +19,11 @@ const (
 
 // Change says that a fact has a new value.
 type Change struct {
-	Kind     ChangeKind
-	Route    string // empty for a fact of the domain
-	Old, New string
-	At       time.Time // when the region noticed it
+	Kind  ChangeKind `json:"Kind"`
+	Route string     `json:"Route"` // empty for a fact of the domain
+	Old   string     `json:"Old"`
+	New   string     `json:"New"`
+	At    time.Time  `json:"At"` // when the region noticed it
 }
 
 // IsSame reports whether two regions tell of the same change.

@@ -22,7 +22,12 @@ const (
 	Abstain // the region doubts its own network, clock or process
 )
 
-var opinionNames = []string{"unsettled", "up", "down", "abstain"}
+var opinionNames = []string{
+	Unsettled: "unsettled",
+	Up:        "up",
+	Down:      "down",
+	Abstain:   "abstain",
+}
 
 // String returns the opinion's name.
 func (o Opinion) String() string { return nameOf(opinionNames, "opinion", o) }
@@ -60,10 +65,27 @@ const (
 	CannotReceive        // mail may not reach our own port 25
 )
 
+// reasonNames are stored with each incident, so they never change.
 var reasonNames = []string{
-	"", "unreachable", "refused", "overdue", "missing", "bounced", "unreadable", "slow",
-	"control probe failed", "bad clock", "starved", "own account", "no data", "starting",
-	"junked", "outside provider fails", "bad resolver", "mail ports closed", "cannot receive mail",
+	None:          "",
+	Unreachable:   "unreachable",
+	Refused:       "refused",
+	Overdue:       "overdue",
+	Missing:       "missing",
+	BouncedBack:   "bounced",
+	Unreadable:    "unreadable",
+	Slow:          "slow",
+	ControlFails:  "control probe failed",
+	BadClock:      "bad clock",
+	Starved:       "starved",
+	OwnAccount:    "own account",
+	NoData:        "no data",
+	Starting:      "starting",
+	Junked:        "junked",
+	OutsideFails:  "outside provider fails",
+	BadResolver:   "bad resolver",
+	PortsClosed:   "mail ports closed",
+	CannotReceive: "cannot receive mail",
 }
 
 // String returns the reason as people see it.
