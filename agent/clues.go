@@ -46,6 +46,9 @@ func (s *state) keepBounce(r *route, mail reader.Sighting) (isFirst bool) {
 	return isFirst
 }
 
+// handshakeMemory is for how long a failed TLS handshake is shown as a possible cause of missing mail.
+const handshakeMemory = time.Hour
+
 // handshakeFailure returns the newest failed TLS handshake at this host's port, if it is recent and came after some time.
 // It returns zero for any other mailbox.
 func (m *mailbox) handshakeFailure(after time.Time) refusal {
@@ -55,7 +58,7 @@ func (m *mailbox) handshakeFailure(after time.Time) refusal {
 	}
 
 	f := port.LastHandshakeFailure()
-	if !f.At.After(after) || time.Since(f.At) > m.agent.timing.Backoff {
+	if !f.At.After(after) || time.Since(f.At) > m.agent.timing.Scale(handshakeMemory) {
 		return refusal{}
 	}
 	return refusal{since: f.At, reason: f.Reason, hint: f.Hint}

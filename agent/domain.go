@@ -82,11 +82,17 @@ func (v *reporter) addFacts(now time.Time, report *wire.Report) {
 	}
 }
 
+// mxCheckPeriod is how often the agent checks whether the lookup of some MX records is due.
+const mxCheckPeriod = 15 * time.Second
+
+// maxMXAge is the longest time between two lookups of a domain's MX records.
+const maxMXAge = 10 * time.Minute
+
 // watchMX looks up the MX records of the domains regularly, and at once when their mail is in trouble.
 func (v *reporter) watchMX(ctx context.Context, check *selfCheck) {
 	next := map[int]time.Time{} // by service
 	for {
-		tick := time.After(instant.UntilTick(time.Now(), v.node.Timing.Controls))
+		tick := time.After(instant.UntilTick(time.Now(), v.node.Timing.Scale(mxCheckPeriod)))
 		var wg sync.WaitGroup
 		for i, facts := range v.allFacts {
 			s := v.node.Roster.Services[i]
@@ -97,7 +103,7 @@ func (v *reporter) watchMX(ctx context.Context, check *selfCheck) {
 				continue
 			}
 
-			next[i] = time.Now().Add(min(s.Interval/4, v.node.Timing.Blind))
+			next[i] = time.Now().Add(min(s.Interval/4, v.node.Timing.Scale(maxMXAge)))
 			wg.Go(func() { v.lookUpMX(ctx, check, s.Path.Domain, facts) })
 		}
 		wg.Wait()
@@ -108,7 +114,7 @@ func (v *reporter) watchMX(ctx context.Context, check *selfCheck) {
 			return
 		case <-tick:
 		case <-v.lookupDue:
-			wait.For(ctx, v.node.Timing.Alert-time.Since(ended)) // a resolver that fails at once must not be flooded
+			wait.For(ctx, v.node.Timing.Tick-time.Since(ended)) // a resolver that fails at once must not be flooded
 		}
 	}
 }
@@ -122,11 +128,14 @@ func (v *reporter) takeLookupRequest(service int) bool {
 	return isWanted
 }
 
+// mxTimeout is how long the host's resolver may take to give the MX records.
+const mxTimeout = 10 * time.Second
+
 // lookUpMX records a domain's MX records. A lookup that gets no answer changes nothing. Nor does a change
 // that the controls contradict, since senders do not use this host's resolver.
 func (v *reporter) lookUpMX(ctx context.Context, check *selfCheck, domain string, facts *observer.Facts) {
 	began := time.Now()
-	own, cancel := context.WithTimeout(ctx, v.node.Timing.Negligible)
+	own, cancel := context.WithTimeout(ctx, v.node.Timing.Scale(mxTimeout))
 	defer cancel()
 	found, err := findExchangers(own, check.resolver, domain)
 	if err != nil {

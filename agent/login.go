@@ -37,6 +37,9 @@ func (m *mailbox) recordLogin() {
 	m.login = loginCheck{account: m.login.account, hasWorked: true}
 }
 
+// acceptedPause is the time between two logins at a submission server that accepts the secret.
+const acceptedPause = 5 * time.Minute
+
 // confirmSecret implements reader.Handler.ConfirmSecret. It sends no mail, and may block for one SMTP dialogue.
 func (m *mailbox) confirmSecret() bool {
 	a, l := m.agent, &m.login
@@ -49,7 +52,7 @@ func (m *mailbox) confirmSecret() bool {
 	switch {
 	case err == nil:
 		l.isAccepted = true
-		l.due = time.Now().Add(a.timing.Ticket)
+		l.due = time.Now().Add(a.timing.Scale(acceptedPause))
 	case err.Outcome == probes.AuthFailed, err.Outcome == probes.Policy:
 		l.isAccepted = false
 		l.due = time.Now().Add(refusedPause)

@@ -98,11 +98,15 @@ func (s *server) isRelated(other *server) bool {
 	return slices.ContainsFunc(s.owners, func(name string) bool { return slices.Contains(other.owners, name) })
 }
 
+// attemptReuse is for how long the result of an attempt at a server is used again, so that failures at one moment
+// share it.
+const attemptReuse = 3 * time.Second
+
 // reach returns an attempt at a server that is under way, or has just been made.
 func (s *selfCheck) reach(ctx context.Context, to *server) *attempt {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if a := to.attempt; a != nil && (!isClosed(a.done) || time.Since(a.began) <= s.timing.FollowUp) {
+	if a := to.attempt; a != nil && (!isClosed(a.done) || time.Since(a.began) <= s.timing.Scale(attemptReuse)) {
 		return a
 	}
 

@@ -38,14 +38,21 @@ type mailbox struct {
 	endReading context.CancelFunc // nil unless the mailbox may rest
 }
 
+// The defaults of a reader. reader.Config describes them.
+const (
+	inboxPoll = 250 * time.Millisecond
+	otherPoll = 3 * time.Second // junk must be found before it is overdue
+	loginGap  = 10 * time.Second
+)
+
 func (a *Agent) addMailbox(c reader.Config) error {
 	c.Keys = a.tagKeys
 	c.Logins = &a.logins
-	c.Poll = cmp.Or(c.Poll, max(a.timing.Negligible/40, 50*time.Millisecond)) // 250 ms, unless times are sped up
+	c.Poll = cmp.Or(c.Poll, max(a.timing.Scale(inboxPoll), 50*time.Millisecond))
 	c.Backoff = cmp.Or(c.Backoff, readBackoff(a.timing))
 	c.Refused = cmp.Or(c.Refused, min(10*c.Backoff, a.timing.Upkeep*5/4))
-	c.LoginGap = cmp.Or(c.LoginGap, a.timing.Negligible)
-	c.OtherPoll = cmp.Or(c.OtherPoll, a.timing.FollowUp) // junk must be found before it is overdue
+	c.LoginGap = cmp.Or(c.LoginGap, a.timing.Scale(loginGap))
+	c.OtherPoll = cmp.Or(c.OtherPoll, a.timing.Scale(otherPoll))
 
 	account := sha256.Sum256([]byte(strings.ToLower(c.Address + "\x00" + c.Username + "\x00" + c.Folder)))
 	m := &mailbox{agent: a, name: c.Name, isPort: c.Protocol == probes.Receiver, placesKey: fmt.Sprintf("mailbox/%x", account[:16])}

@@ -159,9 +159,12 @@ func (v *reporter) saveCanary(c probes.Canary) probes.Canary {
 	return c
 }
 
+// watchfulStart is for how long after its start a region looks at the verdict as often as if that had doubts.
+const watchfulStart = 30 * time.Second
+
 // isAlert reports whether the verdict has doubts, or the region has just started. The caller holds the lock.
 func (v *reporter) isAlert() bool {
-	return v.result == nil || len(v.result.Doubts) > 0 || time.Since(v.started) < v.node.Timing.Overdue
+	return v.result == nil || len(v.result.Doubts) > 0 || time.Since(v.started) < v.node.Timing.Scale(watchfulStart)
 }
 
 // recordCanary records a canary's present state.
@@ -226,6 +229,9 @@ func (v *reporter) noteReport(now time.Time) {
 	v.update(false, func(o *observer.Observer) { o.SetBadClock(now, isWrong) })
 }
 
+// prunePeriod is how often the observer drops its old observations.
+const prunePeriod = 5 * time.Minute
+
 // checkHealth makes the region abstain while its ticks come far too late or its mesh links are slow.
 func (v *reporter) checkHealth(now time.Time) {
 	health := v.node.MeshStats().Health
@@ -234,7 +240,7 @@ func (v *reporter) checkHealth(now time.Time) {
 	v.observer.SetStarved(now, now.Sub(v.lastTick) > v.node.Timing.Fresh || health > maxMeshHealth)
 	v.lastTick = now
 
-	if now.Sub(v.pruned) >= v.node.Timing.Ticket {
+	if now.Sub(v.pruned) >= v.node.Timing.Scale(prunePeriod) {
 		v.pruned = now
 		v.observer.Prune(now)
 	}
@@ -283,6 +289,9 @@ func (v *reporter) useFeed(use func(*observation.Feed)) {
 	use(v.observer.Feed())
 }
 
+// maxStartup is for how long a region without any result says that it is starting. Then it says that it has no data.
+const maxStartup = 5 * time.Minute
+
 // fillReport adds what the region says of itself to its report.
 func (v *reporter) fillReport(now time.Time, report *wire.Report) {
 	result := v.node.Judge()
@@ -302,7 +311,7 @@ func (v *reporter) fillReport(now time.Time, report *wire.Report) {
 		switch {
 		case !b.Fresh: // this is its first report
 			own.Reason = vote.Starting
-		case own.Reason == vote.Starting && !b.IsVouched && now.Sub(v.started) > v.node.Timing.Ticket:
+		case own.Reason == vote.Starting && !b.IsVouched && now.Sub(v.started) > v.node.Timing.Scale(maxStartup):
 			own.Reason = vote.NoData
 		}
 		report.Votes = append(report.Votes, own)
@@ -324,7 +333,7 @@ func (v *reporter) reportedOpinions() map[int]vote.Opinion {
 }
 
 // reportChanges has the node report when an observation is news, until ctx ends. It does so at most ten
-// times in Timing.Alert, since a backlog can deliver thousands of canaries in a second.
+// times in Timing.Tick, since a backlog can deliver thousands of canaries in a second.
 func (v *reporter) reportChanges(ctx context.Context) {
 	for {
 		select {
@@ -334,6 +343,6 @@ func (v *reporter) reportChanges(ctx context.Context) {
 		}
 
 		v.node.ReportNow()
-		wait.For(ctx, max(v.node.Timing.Alert/10, v.node.Roster.TallyPause()))
+		wait.For(ctx, max(v.node.Timing.Tick/10, v.node.Roster.TallyPause()))
 	}
 }

@@ -58,7 +58,7 @@ func TestAStarvedAgentAbstains(t *testing.T) {
 		}
 
 		timing := w.agent.timing
-		for _, pause := range []time.Duration{timing.Alert, 2 * timing.Fresh, timing.Alert} {
+		for _, pause := range []time.Duration{timing.Tick, 2 * timing.Fresh, timing.Tick} {
 			time.Sleep(pause)
 			v.checkHealth(time.Now())
 

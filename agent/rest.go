@@ -44,7 +44,7 @@ func (m *mailbox) runOnDemand(ctx context.Context) error {
 // refusalPause returns how long to leave a mailbox alone that has refused our account for some time. The pause
 // doubles, so a single refusal is over before it makes a ticket, and a wrong password costs four logins an hour.
 func refusalPause(lasted time.Duration, t roster.Timing) time.Duration {
-	return min(max(lasted, t.Ticket/5), 3*t.Ticket)
+	return min(max(lasted, t.Scale(time.Minute)), t.Scale(15*time.Minute))
 }
 
 // awaitCanary blocks until the mailbox has an open canary, or missing mail may have come. It returns false if ctx ends first.
@@ -78,6 +78,9 @@ func (r *route) noteOutcome(c probes.Canary) {
 	}
 }
 
+// minRestingScanGap is the shortest time between two scans of a resting mailbox for its missing mail.
+const minRestingScanGap = 30 * time.Second
+
 // record asks for a look when mail arrives elsewhere, less often the longer the mail has been missing.
 func (x *missing) record(c probes.Canary, isOwn bool, t roster.Timing) {
 	x.mu.Lock()
@@ -89,7 +92,7 @@ func (x *missing) record(c probes.Canary, isOwn bool, t roster.Timing) {
 		x.since = time.Time{}
 	case isOwn && (c.Outcome == probes.Lost || c.IsUnaccounted()):
 		x.since = cmp.Or(x.since, now)
-	case c.Outcome.HasArrived() && !x.since.IsZero() && now.Sub(x.looked) >= max(t.Overdue, now.Sub(x.since)/10):
+	case c.Outcome.HasArrived() && !x.since.IsZero() && now.Sub(x.looked) >= max(t.Scale(minRestingScanGap), now.Sub(x.since)/10):
 		x.looked = now
 		wait.Signal(x.lookDue)
 	}
@@ -104,6 +107,9 @@ func (m *mailbox) hasOpenCanary() bool {
 	})
 }
 
+// restCheckPeriod is how often a mailbox that is being read checks whether it may rest.
+const restCheckPeriod = 10 * time.Second
+
 // readUntilDone runs the reader until the server refuses our account, or until no canary has been open for
 // Timing.Negligible. In that time the reader deletes those that it has seen. What is left goes at the next turn.
 func (m *mailbox) readUntilDone(ctx context.Context) error {
@@ -113,7 +119,7 @@ func (m *mailbox) readUntilDone(ctx context.Context) error {
 	defer m.endReading()
 
 	wasOpen := true
-	for tick := time.Tick(m.agent.timing.Negligible); ; {
+	for tick := time.Tick(m.agent.timing.Scale(restCheckPeriod)); ; {
 		select {
 		case err := <-ended:
 			return err

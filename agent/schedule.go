@@ -13,7 +13,7 @@ import (
 // runSchedule does what the pacer and the observer plan until ctx ends, then waits for the submissions in progress.
 func (a *Agent) runSchedule(ctx context.Context) {
 	var submissions sync.WaitGroup
-	pause := max(a.timing.Alert/100, a.node.Roster.TallyPause())
+	pause := max(a.timing.Tick/100, a.node.Roster.TallyPause())
 	for ctx.Err() == nil {
 		plan, extras, looks := a.reporter.step()
 		for _, due := range plan.Canaries {

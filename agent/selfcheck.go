@@ -95,7 +95,7 @@ func newSelfCheck(cfg Config, j *recorder) (*selfCheck, error) {
 		targets:  cfg.Controls,
 		resolver: cfg.Resolver,
 		journal:  j,
-		stalls:   &stalls{period: cfg.Node.Timing.Alert},
+		stalls:   &stalls{period: cfg.Node.Timing.Tick},
 		timing:   cfg.Node.Timing,
 		proven:   make(chan *server, len(cfg.Routes)+len(cfg.Mailboxes)),
 		varied:   map[string]time.Time{},

@@ -176,14 +176,17 @@ func (r *route) composeMessage(c probes.Canary) probes.Message {
 	return r.NewMessage(r.agent.tagKey, c, r.agent.node.Roster.Cluster, r.agent.node.Self.Region)
 }
 
+// slotWait is the longest that a route waits for the other routes of its account.
+const slotWait = 3 * time.Second
+
 // takeTurn waits for one of the account's slots, since its routes confirm at the same moment.
-// It gives up after Timing.FollowUp: routes that hang must not silence this one. The caller
+// It gives up after slotWait: routes that hang must not silence this one. The caller
 // must call release at least once.
 func (r *route) takeTurn(ctx context.Context) (release func(), ok bool) {
 	select {
 	case r.accountSlots <- struct{}{}:
 		return sync.OnceFunc(func() { <-r.accountSlots }), true
-	case <-time.After(r.agent.timing.FollowUp):
+	case <-time.After(r.agent.timing.Scale(slotWait)):
 	case <-ctx.Done():
 	}
 	return func() {}, false

@@ -31,6 +31,10 @@ func newSweeper(c *Coordinator) *sweeper {
 	return s
 }
 
+// abandonedAfter is for how long a coordinator must hear a quorum, and an alert must lack an open incident, before the
+// coordinator resolves that alert.
+const abandonedAfter = 10 * time.Minute
+
 // sweep is called once a minute.
 func (s *sweeper) sweep(ctx context.Context) {
 	now := time.Now()
@@ -42,7 +46,7 @@ func (s *sweeper) sweep(ctx context.Context) {
 
 	s.skipRecordedEpochs()
 	s.resolveUnconfirmed(ctx, now)
-	if wait := s.node.Timing.Blind; now.Sub(s.heardSince) >= wait {
+	if wait := s.node.Timing.Scale(abandonedAfter); now.Sub(s.heardSince) >= wait {
 		s.resolveAbandoned(now, s.notifier.pipeline.UnresolvedAlerts(now.Add(-wait)))
 	}
 }
@@ -72,8 +76,11 @@ func (s *sweeper) resolveAbandoned(now time.Time, alerts []api.AlertID) {
 	}
 }
 
+// resolveAgainAfter is how often the alerts that a missing coordinator may have sent are resolved.
+const resolveAgainAfter = time.Hour
+
 // resolveUnconfirmed ends the unconfirmed alerts that a missing coordinator may have sent. It has no
-// receipts for them, so it resolves their keys on the off chance: every Timing.Reopen, and once more
+// receipts for them, so it resolves their keys on the off chance: every resolveAgainAfter, and once more
 // when that coordinator is back or removed.
 func (s *sweeper) resolveUnconfirmed(ctx context.Context, now time.Time) {
 	t := s.node.Timing
@@ -105,7 +112,7 @@ func (s *sweeper) resolveUnconfirmed(ctx context.Context, now time.Time) {
 
 	s.resolveAt = time.Time{}
 	if isMissing {
-		s.resolveAt = now.Add(t.Reopen)
+		s.resolveAt = now.Add(t.Scale(resolveAgainAfter))
 	}
 }
 

@@ -17,7 +17,6 @@ import (
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/canarysync"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/wiretest"
@@ -31,6 +30,9 @@ const (
 	firstAlert    = "mailquorum/test/" + firstIncident
 	secondAlert   = "mailquorum/test/alert-2/" + firstIncident
 )
+
+// slowShows is for how many minutes mail must be slow before an incident opens.
+const slowShows = 5
 
 // stage is a coordinator that watches the services "in" and "out" of one provider, and sends
 // everything to the PagerDuty stand-in. Its clock is virtual, and starts at 2000-01-01 00:00.
@@ -49,7 +51,6 @@ func playWith(t *testing.T, change func(*Config), script func(*stage)) *stage {
 	s := &stage{}
 	synctest.Test(t, func(t *testing.T) {
 		r := wiretest.NewRoster([]string{"in", "out"}, "eu", "us", "ap")
-		r.Timing = roster.Timing{Glitch: time.Second, ShareHold: 3 * time.Minute} // so that slow mail takes few minutes to play
 		to, err := pagerduty.New(pagerduty.Config{RoutingKey: secret.New("key"), Transport: testnet.Transport{Handler: &s.pd}})
 		if err != nil {
 			t.Fatal(err)
@@ -122,13 +123,13 @@ func TestTwoServicesAreOneAlert(t *testing.T) {
 
 func TestARaiseAlertsOnce(t *testing.T) {
 	play(t, func(s *stage) {
-		s.run(2, vote.Slow, works)
+		s.run(slowShows, vote.Slow, works)
 		s.wantAlerts(firstAlert + "/low warning open")
 		s.run(2, vote.Refused, works)
 		s.wantAlerts(firstAlert+"/low warning resolved", firstAlert+" critical open")
-		s.run(3, vote.Slow, works) // lowered, and soon raised again
+		s.run(slowShows, vote.Slow, works) // lowered, and soon raised again
 		s.run(2, vote.Refused, works)
-		s.run(8, works, works) // the hold has grown
+		s.run(20, works, works) // the hold after slow mail is long
 		s.wantAlerts(firstAlert+"/low warning resolved", firstAlert+" critical resolved")
 	})
 }
@@ -230,39 +231,40 @@ func (s *stage) copyCanaries() {
 
 func TestReportsTellServicesAndLevelsApart(t *testing.T) {
 	for name, x := range map[string]struct {
-		phases    [][2]vote.Reason // of "in" and "out", two minutes each
+		minutes   int              // of each phase
+		phases    [][2]vote.Reason // of "in" and "out"
 		says, not []string
 		troubled  map[string]int // lines of the CSV
 	}{
 		"both down": {
-			[][2]vote.Reason{{works, vote.Missing}, {vote.Missing, vote.Missing}, {works, vote.Missing}},
+			2, [][2]vote.Reason{{works, vote.Missing}, {vote.Missing, vote.Missing}, {works, vote.Missing}},
 			[]string{"in and out: email did not get through for 6 minutes", "in was down from 00:02 to 00:04 (2 minutes).", "out was down from 00:00 to 00:06 (6 minutes).",
 				"| eu | in: accepted, and has not arrived | 2 | 2000-01-01 00:02:10 | 2000-01-01 00:03:10 |",
 				"| eu | out: accepted, and has not arrived | 6 | 2000-01-01 00:00:10 | 2000-01-01 00:05:10 |"},
 			nil, map[string]int{"in lost": 6, "out lost": 18},
 		},
 		"one down, one degraded": {
-			[][2]vote.Reason{{vote.Slow, vote.Refused}},
-			[]string{"# out: email did not get through for 2 minutes", "in had some failures, but no downtime"},
-			nil, map[string]int{"in late": 6, "out failed": 6},
+			slowShows, [][2]vote.Reason{{vote.Slow, vote.Refused}},
+			[]string{"# out: email did not get through for 5 minutes", "in was slow or partly failing from 00:00 to 00:04."},
+			nil, map[string]int{"in late": 15, "out failed": 15},
 		},
 		"only degraded": {
-			[][2]vote.Reason{{vote.Slow, works}},
-			[]string{"in: email was delayed for 3 minutes", "6 of 6 delayed", "none lost"},
-			[]string{"was down", "Downtime:"}, map[string]int{"in late": 6},
+			slowShows, [][2]vote.Reason{{vote.Slow, works}},
+			[]string{"in: email was delayed for 4 minutes", "15 of 15 delayed", "none lost"},
+			[]string{"was down", "Downtime:"}, map[string]int{"in late": 15},
 		},
 		"degraded twice": {
-			[][2]vote.Reason{{vote.Slow, works}, {works, works}, {vote.Slow, works}},
-			[]string{"in: email was delayed on and off for 5 minutes", "in was slow or partly failing from 00:00 to 00:05."},
-			[]string{"was down", "failed again"}, map[string]int{"in late": 12},
+			slowShows, [][2]vote.Reason{{vote.Slow, works}, {works, works}, {vote.Slow, works}},
+			[]string{"in: email was delayed on and off for 14 minutes", "in was slow or partly failing from 00:00 to 00:14."},
+			[]string{"was down", "failed again"}, map[string]int{"in late": 30},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := play(t, func(s *stage) {
 				for _, p := range x.phases {
-					s.run(2, p[0], p[1])
+					s.run(x.minutes, p[0], p[1])
 				}
-				s.run(11, works, works)
+				s.run(20, works, works)
 			})
 			s.copyCanaries()
 			noteSyncs(s.c, time.Now())

@@ -277,7 +277,7 @@ func TestACoordinatorListensBeforeItDecides(t *testing.T) {
 			t.Error("it has decided while it should listen")
 		}
 
-		time.Sleep(2 * c.node.Timing.Alert)
+		time.Sleep(2 * c.node.Timing.Tick)
 		if !hasDecided() {
 			t.Error("it does not decide")
 		}

@@ -42,6 +42,9 @@ type provider struct {
 	saved     time.Time // when a decision last had the machine saved
 }
 
+// maxRestart is the longest restart across which a service keeps its "up since".
+const maxRestart = 10 * time.Minute
+
 func newDecider(cfg *Config) (*decider, error) {
 	ro := cfg.Node.Roster
 	d := &decider{
@@ -50,7 +53,7 @@ func newDecider(cfg *Config) (*decider, error) {
 		reported:  make(chan struct{}, 1),
 		skipped:   make(chan api.AlertID, 256),
 		providers: map[string]*provider{},
-		states:    newServiceStates(cfg.Store, cfg.Node.Timing.Blind),
+		states:    newServiceStates(cfg.Store, cfg.Node.Timing.Scale(maxRestart)),
 	}
 
 	for _, s := range ro.Services {
@@ -95,7 +98,7 @@ func (d *decider) run(ctx context.Context) {
 			continue
 		case <-tick.C:
 		case <-d.reported:
-			time.Sleep(d.Node.Timing.Alert / 20) // reports come in bursts: decide once
+			time.Sleep(d.Node.Timing.Tick / 20) // reports come in bursts: decide once
 		}
 
 		if !time.Now().Before(d.settled) {
@@ -110,7 +113,7 @@ func (d *decider) run(ctx context.Context) {
 	}
 }
 
-// untilTick returns the pause before the next decision for which no report asks. The period is Timing.Alert, or
+// untilTick returns the pause before the next decision for which no report asks. The period is Timing.Tick, or
 // Timing.Report while all is calm and no incident waits for its end.
 func (d *decider) untilTick() time.Duration {
 	now := time.Now()
@@ -122,7 +125,7 @@ func (d *decider) untilTick() time.Duration {
 	if isResting {
 		return instant.UntilTick(now, d.Node.Timing.Report)
 	}
-	return instant.UntilTick(now, d.Node.Timing.Alert)
+	return instant.UntilTick(now, d.Node.Timing.Tick)
 }
 
 // saveMachines saves each machine that has taken a step.
@@ -134,10 +137,13 @@ func (d *decider) saveMachines() {
 	}
 }
 
+// calmSavePeriod is how often a machine without an open incident is saved.
+const calmSavePeriod = time.Minute
+
 // decideProvider acts on the verdicts on a provider's services.
 func (d *decider) decideProvider(now time.Time, p *provider, result *verdict.Result) {
 	m := p.machine
-	isSaveDue := now.Sub(p.saved) >= d.Node.Timing.Report && (m.IsOpen() || isInAnotherPeriod(now, p.saved, d.Node.Timing.Glitch))
+	isSaveDue := now.Sub(p.saved) >= d.Node.Timing.Report && (m.IsOpen() || isInAnotherPeriod(now, p.saved, d.Node.Timing.Scale(calmSavePeriod)))
 	if isSaveDue {
 		p.saved = now
 	}

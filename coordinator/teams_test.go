@@ -90,9 +90,9 @@ func TestATeamThatIsAlertedLaterGetsNoSecondAlert(t *testing.T) {
 	playTeams(t, nil, func(s *stage, in, out, _ *team) {
 		s.run(11, vote.Refused, works)
 		s.run(2, vote.Refused, vote.Refused)
-		s.run(3, vote.Slow, vote.Slow) // lowered, and raised again
+		s.run(slowShows, vote.Slow, vote.Slow) // lowered, and raised again
 		s.run(2, vote.Refused, vote.Refused)
-		s.run(8, works, works)
+		s.run(20, works, works)
 
 		in.want(s, "outage", "resolve")
 		out.want(s, "outage", "resolve")
@@ -110,7 +110,7 @@ func TestADegradedServiceIsATicketDuringAnothersOutage(t *testing.T) {
 	for _, apart := range []int{0, 2} {
 		playTeams(t, nil, func(s *stage, in, out, both *team) {
 			s.run(apart, vote.Refused, works)
-			s.run(3, vote.Refused, vote.Slow)
+			s.run(slowShows, vote.Refused, vote.Slow)
 			if in.worst() != notify.Critical || both.worst() != notify.Critical || out.worst() != notify.Warning {
 				s.Errorf("in: %s, both: %s, out: %s", in.worst(), both.worst(), out.worst())
 			}

@@ -82,7 +82,7 @@ func TestTheTimelineTellsATicketFromAnAlert(t *testing.T) {
 			return len(slices.DeleteFunc(in.Milestones(), func(e api.Event) bool { return e.What != kind }))
 		}
 
-		s.run(2, vote.Slow, works)
+		s.run(slowShows, vote.Slow, works)
 		if count(api.Ticketed) != 1 || count(api.Alerted) != 0 {
 			s.Errorf("degraded mail gives %d tickets and %d alerts", count(api.Ticketed), count(api.Alerted))
 		}

@@ -23,7 +23,7 @@ func (o *Observer) forgetFuture(now time.Time) {
 	(*spans)(&o.local.Faults).endBy(now, o.timing.Controls)
 	o.ends.Listened = instant.Min(o.ends.Listened, now)
 	for _, from := range o.ends.Sources {
-		from.Unreached.endBy(now, o.timing.Backoff)
+		from.Unreached.endBy(now, o.timing.Scale(hostBackoff))
 		from.Holding.endBy(now, forever)
 	}
 }

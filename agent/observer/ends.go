@@ -38,6 +38,14 @@ type ends struct {
 	SavedEnds
 }
 
+const (
+	// controlTimeout is how long a control canary may take. Mail that takes longer does not show that its sender works.
+	controlTimeout = time.Minute
+
+	// hostBackoff is how long a mail server may wait before it tries a host again that it has found down.
+	hostBackoff = time.Hour
+)
+
 // SavedEnds is what a region remembers of its own ends across a restart.
 type SavedEnds struct {
 	Recipient string             `json:"Recipient"` // the address at the port; if it changes, the other fields are discarded
@@ -265,7 +273,7 @@ func (s *source) mayHaveMissed(from, to time.Time) bool {
 func (e *ends) recordArrival(now time.Time, from *source) {
 	if !from.HasArrived {
 		from.HasArrived = true
-		from.Unreached = spans{{To: now.Add(e.timing.Backoff)}}
+		from.Unreached = spans{{To: now.Add(e.timing.Scale(hostBackoff))}}
 	}
 
 	e.heard = now
@@ -289,12 +297,12 @@ func (e *ends) recordCanary(route Route, c probes.Canary, feed *observation.Feed
 	}
 	if s := e.senders[route]; s != nil {
 		s.arrived = instant.Max(s.arrived, c.AttemptStart())
-		if c.Latency > e.timing.Glitch && s.Holding.overlap(c.Seen, c.Seen) {
+		if c.Latency > e.timing.Scale(controlTimeout) && s.Holding.overlap(c.Seen, c.Seen) {
 			return // late mail does not show that the sender has recovered
 		}
 
 		s.since = time.Time{}
-		s.worked = instant.Max(s.worked, instant.Min(c.Seen, c.AttemptStart().Add(e.timing.Glitch)))
+		s.worked = instant.Max(s.worked, instant.Min(c.Seen, c.AttemptStart().Add(e.timing.Scale(controlTimeout))))
 		s.Holding.endAt(c.Seen)
 		s.reviewLoss(c.Seen, route, feed, e.timing)
 	}
@@ -316,7 +324,7 @@ func (e *ends) recordControl(now time.Time, s *sender, sent time.Time) {
 	e.recordArrival(now, s.source)
 	s.Unreached.endAt(now)
 	s.isUnable = false
-	if now.Sub(sent) > e.timing.Glitch {
+	if now.Sub(sent) > e.timing.Scale(controlTimeout) {
 		return
 	}
 
@@ -326,10 +334,10 @@ func (e *ends) recordControl(now time.Time, s *sender, sent time.Time) {
 }
 
 // recordClosure records that the port may have been closed in some time, for some sources. Mail servers
-// remember a host that was down, and try it again only after Timing.Backoff at the latest.
+// remember a host that was down, and try it again only after hostBackoff at the latest.
 func (e *ends) recordClosure(from, to time.Time, sources ...*source) {
 	for _, s := range sources {
-		s.Unreached.add(span{from, to.Add(e.timing.Backoff)})
+		s.Unreached.add(span{from, to.Add(e.timing.Scale(hostBackoff))})
 	}
 }
 
@@ -377,13 +385,13 @@ func (e *ends) step(now time.Time) (due []Extra, next time.Time) {
 			e.waiting = cmp.Or(e.waiting, s.control)
 			due = append(due, Extra{Route: e.anyRoute, Kind: FollowUp})
 		}
-		if isPortOpen && hasCome(s.control.Add(e.timing.Overdue)) || hasCome(s.control.Add(e.timing.Glitch)) {
+		if isPortOpen && hasCome(s.control.Add(e.timing.Overdue)) || hasCome(s.control.Add(e.timing.Scale(controlTimeout))) {
 			e.giveUpControl(now, s, isPortOpen)
 		}
 	}
 
 	isSending := slices.ContainsFunc(e.order, func(s *sender) bool { return !s.control.IsZero() })
-	if !e.waiting.IsZero() && (!isSending && !e.isControlMissing() || hasCome(e.waiting.Add(e.timing.Glitch))) {
+	if !e.waiting.IsZero() && (!isSending && !e.isControlMissing() || hasCome(e.waiting.Add(e.timing.Scale(controlTimeout)))) {
 		e.giveUpPort(now)
 	}
 	return due, next
@@ -391,7 +399,7 @@ func (e *ends) step(now time.Time) (due []Extra, next time.Time) {
 
 // isControlMissing reports whether a control canary was accepted for the present wait, and nothing has come in since.
 func (e *ends) isControlMissing() bool {
-	return e.accepted.After(e.heard) && e.waiting.Sub(e.accepted) <= e.timing.Glitch
+	return e.accepted.After(e.heard) && e.waiting.Sub(e.accepted) <= e.timing.Scale(controlTimeout)
 }
 
 // giveUpPort stops waiting for mail at the port. That is taken to be closed only if a control canary is missing.

@@ -84,6 +84,9 @@ func (o *Observer) RecordClosedPort(now, since time.Time) {
 	o.reviewEnds(before)
 }
 
+// greetingPatience is how long a sender that has connected to our port is sure to wait for the greeting.
+const greetingPatience = time.Minute
+
 // RecordStart records that the port answers again after a restart or a reload. Call it once the canaries of the journal
 // are recorded. isPortKept says that the port has stayed open meanwhile, so that senders only had to wait for the greeting.
 //
@@ -92,7 +95,7 @@ func (o *Observer) RecordClosedPort(now, since time.Time) {
 func (o *Observer) RecordStart(now time.Time, isPortKept bool) {
 	e := o.ends
 	pause := now.Sub(e.Listened)
-	if isHarmless := isPortKept && pause <= o.timing.Glitch || e.IsFailing && pause <= o.timing.Negligible; !isHarmless {
+	if isHarmless := isPortKept && pause <= o.timing.Scale(greetingPatience) || e.IsFailing && pause <= o.timing.Negligible; !isHarmless {
 		o.RecordClosedPort(now, cmp.Or(e.Listened, now))
 	}
 }

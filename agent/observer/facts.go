@@ -137,13 +137,16 @@ func (f *Facts) IsExchanger(host string) bool {
 // NeedsLookup reports whether the records were not looked up since a failure began.
 func (f *Facts) NeedsLookup(since time.Time) bool { return f.lookedUp.Before(since) }
 
+// changeMemory is for how long a change of the path is named in the domain's incidents.
+const changeMemory = 24 * time.Hour
+
 // stateOfMX judges the records for failures that began at since. Senders may cache old records, so mail that
 // still arrives clears new ones only if its Received fields show one of them.
 func (f *Facts) stateOfMX(now, since time.Time, t roster.Timing) blame.MX {
 	switch change := f.mxChange(); {
 	case f.MXBroken, change.New == noRecords && change.Old != "":
 		return blame.Broken
-	case f.NeedsLookup(since), f.MXUnproven && now.Sub(change.At) < t.ChangeMemory:
+	case f.NeedsLookup(since), f.MXUnproven && now.Sub(change.At) < t.Scale(changeMemory):
 		return blame.Doubtful
 	}
 	return blame.Sound
@@ -151,7 +154,7 @@ func (f *Facts) stateOfMX(now, since time.Time, t roster.Timing) blame.MX {
 
 // isMXUsual reports whether the domain has records, and they have not changed lately.
 func (f *Facts) isMXUsual(now time.Time, t roster.Timing) bool {
-	return len(f.MX) > 0 && now.Sub(f.mxChange().At) >= t.ChangeMemory
+	return len(f.MX) > 0 && now.Sub(f.mxChange().At) >= t.Scale(changeMemory)
 }
 
 // ReportMX returns what to report about the records of an inbound service's domain, for failures that began at since.
@@ -265,7 +268,7 @@ func (e *exchanger) idleness() float64 {
 func (f *Facts) Changes(now time.Time, t roster.Timing) (changes []vote.Change) {
 	for _, key := range slices.Sorted(maps.Keys(f.Values)) {
 		c := f.Values[key].Change
-		isNews := !c.At.IsZero() && now.Sub(c.At) < t.ChangeMemory
+		isNews := !c.At.IsZero() && now.Sub(c.At) < t.Scale(changeMemory)
 		switch c.Kind {
 		case vote.IdleExchanger:
 			isNews = c.New != ""

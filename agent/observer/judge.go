@@ -144,7 +144,7 @@ func (o *Observer) findExcuse(seen *observation.Observation) probes.Excuse {
 	path := o.roster.Services[seen.Service].Path
 
 	// Servers slow down a client that guesses passwords, until its logins time out.
-	isPenalty := seen.Stage == probes.StageAuth && seen.Sent.Sub(o.loginRefused[seen.Service]) <= o.timing.Ticket
+	isPenalty := seen.Stage == probes.StageAuth && seen.Sent.Sub(o.loginRefused[seen.Service]) <= o.timing.Scale(verdict.LoginPenalty)
 	isGreylisted := seen.Outcome == probes.Unknown && seen.Reply.Code != 0
 
 	switch {
@@ -181,6 +181,9 @@ func (o *Observer) isAtOutsider(seen *observation.Observation) bool {
 	return verdict.IsAtOutsider(s, seen) && !isMXBroken
 }
 
+// lookSavePeriod is how often the record of a mailbox that stays unreadable is stored anew.
+const lookSavePeriod = 30 * time.Second
+
 // judgeLook keeps a record of a run of failed looks at one of the domain's own mailboxes. Servers drop connections all
 // the time, so a short run gets none.
 func (o *Observer) judgeLook(seen *observation.Observation) {
@@ -216,7 +219,7 @@ func (o *Observer) judgeLook(seen *observation.Observation) {
 	look.SetAside = cmp.Or(stored.SetAside, look.SetAside)
 	look.HasFailed = look.SetAside == ""
 
-	hasGrown := length-stored.Latency >= o.timing.Overdue || seen.Latency > stored.Latency
+	hasGrown := length-stored.Latency >= o.timing.Scale(lookSavePeriod) || seen.Latency > stored.Latency
 	if !stored.IsLook || hasGrown || look.SetAside != stored.SetAside {
 		o.judged[seen.ID] = &look
 		o.rejudged = append(o.rejudged, look)

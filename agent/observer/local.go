@@ -49,6 +49,9 @@ func (o *Observer) RecordControls(now time.Time, passed, total int) {
 	}
 }
 
+// faultLead is how long before a failed round of controls a region's failures are taken for its own.
+const faultLead = 30 * time.Second
+
 // recordFault records that the region's network has just failed. It may go on failing until the next round.
 func (o *Observer) recordFault(now time.Time) {
 	l := &o.local
@@ -57,7 +60,7 @@ func (o *Observer) recordFault(now time.Time) {
 	}
 	l.failed = now
 
-	fault := span{From: now.Add(-o.timing.Excuse), To: now.Add(o.timing.Controls)}
+	fault := span{From: now.Add(-o.timing.Scale(faultLead)), To: now.Add(o.timing.Controls)}
 	if n := len(l.Faults); n > 0 && !l.Faults[n-1].To.Before(fault.From) {
 		l.Faults[n-1].To = fault.To
 	} else {
@@ -120,9 +123,12 @@ func isPlainRefusal(o *observation.Observation) bool {
 	return isRefused && !o.IsLook && o.Stage != probes.StageTLS && o.Stage != probes.StageAuth
 }
 
+// abstention is how long a region abstains after a failed round of controls, unless its mail arrives.
+const abstention = time.Minute
+
 func (o *Observer) hasFailingControls(now time.Time) bool {
 	l := &o.local
-	return !l.failed.IsZero() && (l.passed.Before(l.failed) || now.Sub(l.failed) < o.timing.Abstain)
+	return !l.failed.IsZero() && (l.passed.Before(l.failed) || now.Sub(l.failed) < o.timing.Scale(abstention))
 }
 
 // SetBadClock records whether this node's clock disagrees with most of its peers.

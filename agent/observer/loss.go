@@ -14,10 +14,15 @@ import (
 const (
 	seriesLength = 10 // finds a loss of 30 % in 97 of 100 cases
 	longestGap   = 4  // absent canaries in a row that such a loss explains
-	gapsToCheck  = 2  // within Timing.Backoff
+	gapsToCheck  = 2  // within gapWindow
+
+	gapWindow   = time.Hour       // in which absent canaries count towards a series
+	minGapAge   = time.Minute     // a canary that is absent for less may only be slow
+	seriesWait  = 2 * time.Minute // for the last message of a series
+	seriesValid = 6 * time.Hour   // how long the result of a series stands
 )
 
-// lossCheck is the newest series of one sender. Its result stands for Timing.Window.
+// lossCheck is the newest series of one sender.
 type lossCheck struct {
 	began, asked          time.Time // its first message, and its newest
 	sent, failed, arrived int       // failed: not accepted, or not paid for
@@ -25,8 +30,8 @@ type lossCheck struct {
 
 // showsLoss reports whether the series is over, and only a part of what the sender accepted has arrived.
 func (l *lossCheck) showsLoss(now time.Time, t roster.Timing) bool {
-	isOver := l.sent == seriesLength && now.Sub(l.asked) >= t.Retry
-	return isOver && now.Sub(l.began) < t.Window && l.arrived > 0 && l.arrived < l.sent-l.failed
+	isOver := l.sent == seriesLength && now.Sub(l.asked) >= t.Scale(seriesWait)
+	return isOver && now.Sub(l.began) < t.Scale(seriesValid) && l.arrived > 0 && l.arrived < l.sent-l.failed
 }
 
 // nextMessage returns when the next message of the series is due, or zero.
@@ -49,21 +54,21 @@ func (l *lossCheck) record(x Extra, hasArrived bool) {
 // reviewLoss follows an arrival on one of a sender's routes. It begins a series if one is needed, or sets the route's
 // scattered losses aside if the last one has shown that the sender loses mail.
 func (s *sender) reviewLoss(now time.Time, route Route, feed *observation.Feed, t roster.Timing) {
-	if now.Sub(s.absent) > t.Backoff {
+	if now.Sub(s.absent) > t.Scale(gapWindow) {
 		return
 	}
 
 	switch {
 	case s.check.showsLoss(now, t) && !s.mayHaveMissed(s.check.began, s.check.asked):
-		for _, c := range slices.Concat(findGaps(feed, route, now.Add(-t.Backoff))...) {
+		for _, c := range slices.Concat(findGaps(feed, route, now.Add(-t.Scale(gapWindow)))...) {
 			if !s.hasDropped(c) {
 				s.Dropped = append(s.Dropped, droppedCanary{c.ID, c.Sent})
 			}
 		}
 
-	case now.Sub(s.check.began) >= t.Window:
-		isYoung := func(gap []*observation.Observation) bool { return now.Sub(gap[0].Sent) < t.Glitch }
-		if len(slices.DeleteFunc(findGaps(feed, route, now.Add(-t.Backoff)), isYoung)) >= gapsToCheck {
+	case now.Sub(s.check.began) >= t.Scale(seriesValid):
+		isYoung := func(gap []*observation.Observation) bool { return now.Sub(gap[0].Sent) < t.Scale(minGapAge) }
+		if len(slices.DeleteFunc(findGaps(feed, route, now.Add(-t.Scale(gapWindow))), isYoung)) >= gapsToCheck {
 			s.check = lossCheck{began: now}
 		}
 	}

@@ -477,6 +477,9 @@ func (o *Observer) Save(now time.Time) Saved {
 	return saved
 }
 
+// maxLookBreak is the longest restart across which a mailbox is taken to have stayed unreadable.
+const maxLookBreak = 2 * time.Minute
+
 // Restore takes the result of Save from before a restart. Call it before any other method. recipient is the address
 // at which the region's port gets mail, or "".
 func (o *Observer) Restore(now time.Time, saved Saved, recipient string) {
@@ -497,7 +500,7 @@ func (o *Observer) Restore(now time.Time, saved Saved, recipient string) {
 			look.Service = route.Service
 			look.Route = route.Route
 			look.Variant = route.Variant
-			if look.Latency == 0 && now.Sub(look.Known) <= o.timing.Retry {
+			if look.Latency == 0 && now.Sub(look.Known) <= o.timing.Scale(maxLookBreak) {
 				o.routes[route].look = &look
 				o.routes[route].isUnreadable = true
 			} else if look.Latency == 0 { // nobody knows what came after

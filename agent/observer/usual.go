@@ -17,6 +17,8 @@ const (
 	// its fastest.
 	provenCanaries = 20
 	heldFactor     = 5
+
+	slowBecomesUsual = 24 * time.Hour // how long all mail must be slow before a route learns that
 )
 
 // usual is how long mail on a route takes.
@@ -49,7 +51,7 @@ func (u *usual) learn(c probes.Canary, slow time.Duration, t roster.Timing) {
 
 // add keeps a canary's latency if that is usual. Follow-up canaries are sent because of trouble, so they would
 // teach the route that trouble is usual. So would canaries that take longer than slow, unless all have
-// done so for Timing.ChangeMemory.
+// done so for slowBecomesUsual.
 func (u *usual) add(c probes.Canary, slow time.Duration, t roster.Timing) {
 	isYoung := len(u.latencies) < youngCanaries
 	if c.Outcome == probes.Late || c.Confirm && !isYoung {
@@ -61,7 +63,7 @@ func (u *usual) add(c probes.Canary, slow time.Duration, t roster.Timing) {
 	} else {
 		u.slowSince = cmp.Or(u.slowSince, c.Sent)
 	}
-	if !u.slowSince.IsZero() && c.Sent.Sub(u.slowSince) < t.ChangeMemory {
+	if !u.slowSince.IsZero() && c.Sent.Sub(u.slowSince) < t.Scale(slowBecomesUsual) {
 		return
 	}
 

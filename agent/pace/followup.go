@@ -139,7 +139,7 @@ func (p *Pacer) sendFollowUp(now time.Time, lanes []*lane, spared float64, asker
 			result = max(result, unpaid)
 			continue
 		}
-		if slices.ContainsFunc(l.reserves, func(r *reserve) bool { return r.isBusy(now.Add(-p.timing.Glitch)) }) {
+		if slices.ContainsFunc(l.reserves, func(r *reserve) bool { return r.isBusy(now.Add(-p.timing.Scale(burstWindow))) }) {
 			result = postponed
 			plan.WakeBy(now.Add(p.timing.FollowUp))
 			continue

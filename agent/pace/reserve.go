@@ -33,14 +33,15 @@ const (
 // Microsoft 365 throttles an account that sends more than 30 messages a minute. All regions together stay
 // below that with their follow-up canaries, unless there are many regions.
 const (
-	burstOfAll = 24
-	minBurst   = 6 // of one region
+	burstWindow = time.Minute
+	burstOfAll  = 24
+	minBurst    = 6 // of one region
 )
 
 // reserve counts follow-up canaries as a provider counts mail: over the last 24 hours.
 type reserve struct {
 	size  int
-	burst int // the most that it pays for within Timing.Glitch
+	burst int // the most that it pays for within burstWindow
 	spent []spending
 }
 

@@ -29,10 +29,18 @@ type alert struct {
 	lowerSince, joinSince, nameSince, scopeSince time.Time
 }
 
+// A change must stand for a while before people are told of it.
+const (
+	gatherWait    = 15 * time.Second // a service that joins, or a lower level; services that fail together then make one update
+	newsWait      = 3 * time.Second  // another assessment of the same services
+	scopeWait     = 30 * time.Second // other regions or routes, which get only a line in the timeline
+	maxUpdateWait = time.Hour        // any of these, however often it has changed before
+)
+
 // backoff returns the wait before a change that was announced n times before. It starts at first, grows
-// fourfold each time, and ends at Timing.Reopen.
+// fourfold each time, and ends at maxUpdateWait.
 func (w *view) backoff(first time.Duration, n int) time.Duration {
-	return min(first<<(2*min(uint(n), 5)), w.timing.Reopen)
+	return min(first<<(2*min(uint(n), 5)), w.timing.Scale(maxUpdateWait))
 }
 
 // announcedRelapses is how many relapses get lines in the time line. After them an incident is known to be intermittent.
@@ -71,13 +79,13 @@ func (m *Machine) updateAlert() []Transition {
 	s := &m.s
 	worst := s.worstLevel()
 	hasJoined := slices.ContainsFunc(s.Members, (*member).isJoining)
-	isGathered := hasLasted(&s.joinSince, m.now, hasJoined, m.timing.Gather)
+	isGathered := hasLasted(&s.joinSince, m.now, hasJoined, m.timing.Scale(gatherWait))
 
 	isLower := s.Level == api.LevelOutage && worst == api.LevelDegraded
-	isLowered := hasLasted(&s.lowerSince, m.now, isLower, m.backoff(m.timing.Gather, s.Lowerings))
+	isLowered := hasLasted(&s.lowerSince, m.now, isLower, m.backoff(m.timing.Scale(gatherWait), s.Lowerings))
 
 	hasNewName := worst != "" && findings(&s.outage) != s.ToldFindings
-	isRenamed := hasLasted(&s.nameSince, m.now, hasNewName, m.backoff(m.timing.FollowUp, s.Renamings))
+	isRenamed := hasLasted(&s.nameSince, m.now, hasNewName, m.backoff(m.timing.Scale(newsWait), s.Renamings))
 
 	switch {
 	case s.Level == api.LevelDegraded && worst == api.LevelOutage:
@@ -104,14 +112,17 @@ func (x *member) isJoining() bool {
 	return isUntold || !x.NewOutage.IsZero()
 }
 
+// realertAfter is how long after an alert a newly failed service only updates that alert.
+const realertAfter = 10 * time.Minute
+
 // announceAlert returns a transition that changes the alert, if the incident is due for one. A new outage
-// wakes somebody, unless it began within Timing.Realert of the last one that did.
+// wakes somebody, unless it began within realertAfter of the last one that did.
 func (m *Machine) announceAlert(kind TransitionKind) Transition {
 	s := &m.s
 	var waking, joined []string
 	lastWaking := s.LastWaking
 	for _, x := range s.Members {
-		if x.NewOutage.Sub(lastWaking) >= m.timing.Realert {
+		if x.NewOutage.Sub(lastWaking) >= m.timing.Scale(realertAfter) {
 			waking = append(waking, x.Service)
 			s.LastWaking = instant.Max(s.LastWaking, x.NewOutage)
 		}
@@ -173,7 +184,7 @@ func (m *Machine) announceScope() []Transition {
 	worst := s.worstVerdict()
 	isEvident := s.worstLevel() == s.Level && (worst.IsBlocked() || worst.Share != nil)
 	hasChanged := isEvident && !reflect.DeepEqual(s.scope(), s.ToldScope)
-	if !hasLasted(&s.scopeSince, m.now, hasChanged, m.backoff(m.timing.Overdue, s.ScopeLines)) {
+	if !hasLasted(&s.scopeSince, m.now, hasChanged, m.backoff(m.timing.Scale(scopeWait), s.ScopeLines)) {
 		return nil
 	}
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/verdict"
@@ -68,10 +69,13 @@ func routeSuspects(w *view, v *verdict.Verdict) (providers []roster.Provider) {
 	return slices.Compact(providers)
 }
 
-// recentChanges words the changes that are worth a ticket: those within Timing.Reopen, and an idle exchanger.
+// recentChange is the age up to which a change of the path is worth a ticket.
+const recentChange = time.Hour
+
+// recentChanges words the changes that are worth a ticket: those within recentChange, and an idle exchanger.
 func recentChanges(w *view, v *verdict.Verdict) (texts []string) {
 	for _, c := range v.Changes() {
-		if w.now.Sub(c.At) < w.timing.Reopen || c.Kind == vote.IdleExchanger {
+		if w.now.Sub(c.At) < w.timing.Scale(recentChange) || c.Kind == vote.IdleExchanger {
 			texts = append(texts, describeChange(w, v.Service, c))
 		}
 	}

@@ -10,6 +10,19 @@ import (
 	"mailquorum/internal/instant"
 )
 
+// addUpWindow is the time within which short blockages add up to an alert.
+const addUpWindow = 30 * time.Minute
+
+// Before an incident closes, all must stay well for a time that is called its hold.
+const (
+	firstHold  = time.Minute      // after a first blockage
+	ticketHold = 5 * time.Minute  // after the trouble of a region or route
+	shareHold  = 15 * time.Minute // after a failing share
+	maxHold    = 30 * time.Minute // the longest that relapses can make it
+
+	relapseWindow = time.Hour // trouble that comes back within this time is a relapse, which lengthens the hold
+)
+
 // course sums up a service's recent blockages: whether they have lasted long enough to alert, and how long mail must
 // flow before the incident closes. It follows from the verdict, so a coordinator that has missed them, or has just
 // started, finds the same as the others. Only their suspects are remembered. A coordinator that lacks those may find a
@@ -18,7 +31,7 @@ type course struct {
 	// blockages follow each other so closely that no incident closed between them. The last is the newest.
 	blockages []verdict.Blockage
 
-	added     []verdict.Blockage // those that count towards an alert: within Timing.AddUp, and not alerted in an earlier incident
+	added     []verdict.Blockage // those that count towards an alert: within addUpWindow, and not alerted in an earlier incident
 	isDue     bool               // they have added up to the service's For
 	isRelapse bool               // the newest follows an alert with a suspect in common, so its hold has grown
 	hold      time.Duration      // how long mail must flow after the newest
@@ -75,7 +88,7 @@ func (o *outage) followCourse(service string, alertedBeside []verdict.Blockage) 
 		} else {
 			h = hold{}
 		}
-		c.hold = h.duration(o.timing.Hold, o.timing)
+		c.hold = h.duration(o.timing.Scale(firstHold), o.timing)
 
 		c.add(b, o.service(service).For, o.timing)
 		if c.isDue || sharesAlert(b) {
@@ -85,11 +98,14 @@ func (o *outage) followCourse(service string, alertedBeside []verdict.Blockage) 
 	return c
 }
 
+// clearLull is for how long mail must flow between two blockages before the first is clearly over.
+const clearLull = time.Minute
+
 // add takes the next blockage, and finds out whether it makes the course due.
 func (c *course) add(b verdict.Blockage, alertAfter time.Duration, t roster.Timing) {
 	c.blockages = append(c.blockages, b)
 	c.added = append(c.added, b)
-	for b.From.Sub(c.added[0].Until) > t.AddUp {
+	for b.From.Sub(c.added[0].Until) > t.Scale(addUpWindow) {
 		c.added = c.added[1:]
 	}
 
@@ -99,7 +115,7 @@ func (c *course) add(b verdict.Blockage, alertAfter time.Duration, t roster.Timi
 
 		// The last messages of an interruption arrive before they are overdue. So one that is clearly over counts until
 		// mail arrived again.
-		if !added.Ended.IsZero() && b.From.Sub(added.Ended) >= t.Glitch {
+		if !added.Ended.IsZero() && b.From.Sub(added.Ended) >= t.Scale(clearLull) {
 			sum += min(added.Ended.Sub(added.Until), t.Overdue)
 		}
 	}
@@ -109,11 +125,11 @@ func (c *course) add(b verdict.Blockage, alertAfter time.Duration, t roster.Timi
 	}
 }
 
-// isRelapse reports whether a blockage has begun within Timing.Reopen of one that alerted, and has a suspect in common with it.
+// isRelapse reports whether a blockage has begun within relapseWindow of one that alerted, and has a suspect in common with it.
 // Where no suspects are known, as on a single route, anybody may be at fault.
 func (o *outage) isRelapse(service string, b verdict.Blockage, alerted []verdict.Blockage) bool {
 	for _, earlier := range slices.Backward(alerted) {
-		if b.From.Sub(cmp.Or(earlier.Ended, earlier.Until)) >= o.timing.Reopen {
+		if b.From.Sub(cmp.Or(earlier.Ended, earlier.Until)) >= o.timing.Scale(relapseWindow) {
 			break
 		}
 
@@ -170,21 +186,21 @@ type hold struct {
 	Lull     time.Duration `json:"Lull"`     // the longest time for which it seemed to be over
 }
 
-// relapse records that the trouble is back after a lull. After Timing.Reopen, it is new trouble.
+// relapse records that the trouble is back after a lull. After relapseWindow, it is new trouble.
 func (h *hold) relapse(lull time.Duration, t roster.Timing) {
-	if lull >= t.Reopen {
+	if lull >= t.Scale(relapseWindow) {
 		*h = hold{}
 		return
 	}
 
 	h.Relapses++
-	if lull <= t.MaxHold { // a longer lull is ignored, since the hold is never that long
+	if lull <= t.Scale(maxHold) { // a longer lull is ignored, since the hold is never that long
 		h.Lull = max(h.Lull, lull)
 	}
 }
 
 // duration returns how long all must stay well. Each relapse doubles the first hold, and it covers twice
-// the longest lull, up to Timing.MaxHold.
+// the longest lull, up to maxHold.
 func (h hold) duration(first time.Duration, t roster.Timing) time.Duration {
-	return min(max(first<<min(uint(h.Relapses), 5), 2*h.Lull), t.MaxHold)
+	return min(max(first<<min(uint(h.Relapses), 5), 2*h.Lull), t.Scale(maxHold))
 }

@@ -142,6 +142,9 @@ func (m *Machine) setupCondition(v *verdict.Verdict) condition {
 	return condition{holds: true, since: f.First, isDue: m.now.Sub(f.First) >= m.timing.Ticket}
 }
 
+// unexplainedWait is how long the canaries of a quorum must fail for no known reason before a blind monitor alerts.
+const unexplainedWait = 3 * time.Minute
+
 // blindCondition holds while IsBlind does. It alerts sooner if canaries fail in a quorum of regions, and
 // neither their networks nor our accounts explain that.
 func (m *Machine) blindCondition(v *verdict.Verdict) condition {
@@ -149,10 +152,10 @@ func (m *Machine) blindCondition(v *verdict.Verdict) condition {
 	c := condition{holds: holds, isOver: !holds, wait: m.timing.Blind}
 	isUnexplained := func(b *verdict.Ballot) bool {
 		isExplained := b.Vote.Reason == vote.ControlFails || b.Vote.Reason == vote.OwnAccount
-		return b.IsFailing() && m.now.Sub(b.FailingSince) >= m.timing.BlindFailing && !isExplained
+		return b.IsFailing() && m.now.Sub(b.FailingSince) >= m.timing.Scale(unexplainedWait) && !isExplained
 	}
 	if holds && v.Count(isUnexplained) >= v.Q {
-		c.wait = m.timing.Hold
+		c.wait = m.timing.Scale(time.Minute)
 	}
 	return c
 }
@@ -201,10 +204,13 @@ func (m *Machine) HasBlindAlert(service string) bool {
 // HasUnconfirmedAlert reports whether an incident of api.SubjectUnconfirmed is open.
 func (m *Machine) HasUnconfirmedAlert() bool { return m.s.Episodes[api.SubjectUnconfirmed].isOpen() }
 
+// changeWait is how long a quorum must report a change of the path before that is a ticket.
+const changeWait = time.Minute
+
 // changeCondition holds while a quorum tells of a recent change.
 func (m *Machine) changeCondition(v *verdict.Verdict) condition {
 	notes := recentChanges(m.view, v)
-	return condition{holds: notes != nil, isOver: notes == nil && !v.IsAlone(), wait: m.timing.Change, notes: notes}
+	return condition{holds: notes != nil, isOver: notes == nil && !v.IsAlone(), wait: m.timing.Scale(changeWait), notes: notes}
 }
 
 // survey is the conditions of all services of a provider.

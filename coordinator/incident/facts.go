@@ -56,7 +56,7 @@ func (m *Machine) deliveryFacts(leading []string) wording.DeliveryTrouble {
 		FollowsAlert: slices.ContainsFunc(o.Members, func(x *member) bool { return o.course(x.Service).isRelapse }),
 		Relapses:     o.Relapses,
 		Hold:         longestHold(o),
-		Within:       m.timing.AddUp,
+		Within:       m.timing.Scale(addUpWindow),
 		IsHandedOver: o.isHandedOver,
 	}
 	if m.s.Alerts == 0 {
@@ -256,9 +256,9 @@ func addedUp(o *outage, service string) []verdict.Blockage {
 // longestHold returns how long mail must flow before the incident closes.
 func longestHold(o *outage) (longest time.Duration) {
 	for _, x := range o.Members {
-		longest = max(longest, o.course(x.Service).hold, o.timing.Hold)
+		longest = max(longest, o.course(x.Service).hold, o.timing.Scale(firstHold))
 		if !x.ShareSeen.IsZero() {
-			longest = max(longest, o.timing.ShareHold)
+			longest = max(longest, o.timing.Scale(shareHold))
 		}
 	}
 	return longest

@@ -167,10 +167,10 @@ func TraitsOf(name api.SubjectKind) Traits {
 }
 
 // shortHold suits trouble whose end is clear.
-func shortHold(t roster.Timing) time.Duration { return t.Hold }
+func shortHold(t roster.Timing) time.Duration { return t.Scale(firstHold) }
 
 // longHold suits trouble that comes and goes.
-func longHold(t roster.Timing) time.Duration { return t.TicketHold }
+func longHold(t roster.Timing) time.Duration { return t.Scale(ticketHold) }
 
 func regionalRegions(v *verdict.Verdict) []string { return regionsOfShares(v.Regional) }
 

@@ -99,12 +99,15 @@ func (m *Machine) IsOpen() bool { return m.s.isOpen() }
 // Verdict returns that of a service at the last Step. It is empty before the first.
 func (m *Machine) Verdict(service string) *verdict.Verdict { return m.verdict(service) }
 
+// maxStepGap is the longest time between two steps across which the timers of the episodes keep running.
+const maxStepGap = 3 * time.Minute
+
 // Step takes the newest verdicts, and returns the new transitions in order.
 func (m *Machine) Step(now time.Time, result *verdict.Result) (out []Transition) {
 	if m.result == nil {
 		m.s.forgetFuture(now)
 	}
-	if now.Sub(m.s.Stepped) > m.timing.BlindFailing { // the coordinator was stopped, so its timers prove nothing
+	if now.Sub(m.s.Stepped) > m.timing.Scale(maxStepGap) { // the coordinator was stopped, so its timers prove nothing
 		for _, e := range m.s.Episodes {
 			e.forgetTimers()
 		}

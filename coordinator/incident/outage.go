@@ -62,7 +62,7 @@ type member struct {
 	Told        bool      `json:"Told"`        // the alert names it
 	AlertNumber int       `json:"AlertNumber"` // the first alert that named its outage, from 1; 0: none
 
-	candidate      []roster.Provider // the suspects of the newest verdict; they replace Suspects after Timing.Rename
+	candidate      []roster.Provider // the suspects of the newest verdict; they replace Suspects after renameWait
 	candidateSince time.Time
 }
 
@@ -79,11 +79,14 @@ func (o *outage) findMember(service string) *member {
 	return nil
 }
 
+// minShare is how long a share of the mail must fail before it opens an incident.
+const minShare = time.Minute
+
 // isHit reports whether a service belongs in an incident: it is in trouble, or in the hold after a
 // blockage for which no incident was closed yet.
 func (o *outage) isHit(service string) bool {
 	v := o.verdict(service)
-	if v.Share != nil && !v.Share.IsInferred(service) && v.Share.Length() >= o.timing.Glitch {
+	if v.Share != nil && !v.Share.IsInferred(service) && v.Share.Length() >= o.timing.Scale(minShare) {
 		return true
 	}
 	if len(v.Blockages) == 0 {
@@ -212,12 +215,15 @@ func (o *outage) updateLevel(x *member) {
 		x.HitRoutes = f.Routes
 	}
 
-	isHeld := o.now.Before(c.holdEnd()) || o.now.Before(x.ShareSeen.Add(o.timing.ShareHold))
+	isHeld := o.now.Before(c.holdEnd()) || o.now.Before(x.ShareSeen.Add(o.timing.Scale(shareHold)))
 	x.Settled = x.Level == "" && (x.Settled || !isHeld && !v.IsInDoubt && !v.AwaitsMail)
 }
 
+// renameWait is how long new suspects must stand before they replace the old ones.
+const renameWait = 10 * time.Second
+
 // updateSuspects copies the verdict's suspects to a member. They are not part of the alert's key, so a change only
-// updates the alert. New suspects replace the old ones after Timing.Rename, and not while the service recovers.
+// updates the alert. New suspects replace the old ones after renameWait, and not while the service recovers.
 func (o *outage) updateSuspects(x *member) {
 	v := o.verdict(x.Service)
 	named := o.service(x.Service).Path.List(v.Suspects)
@@ -236,7 +242,7 @@ func (o *outage) updateSuspects(x *member) {
 	}
 
 	isNew := named != nil && !slices.Equal(named, x.Suspects)
-	if isNew && o.now.Sub(x.candidateSince) >= o.timing.Rename {
+	if isNew && o.now.Sub(x.candidateSince) >= o.timing.Scale(renameWait) {
 		o.splitSuspicion(x, named)
 		x.Suspects = named
 	}
@@ -244,6 +250,12 @@ func (o *outage) updateSuspects(x *member) {
 		d.Suspects = x.Suspects
 	}
 }
+
+// At the start of a suspicion, new suspects only correct an early guess.
+const (
+	guessPeriod      = 3 * time.Minute
+	widerGuessPeriod = time.Minute // if they include the old ones
+)
 
 // splitSuspicion ends the open suspicion and begins a new one when the suspects change, so that each is charged only with
 // its own time. It does not split if the new suspects are some of the old ones, or if the suspicion has only just begun:
@@ -253,9 +265,9 @@ func (o *outage) splitSuspicion(x *member, named []roster.Provider) {
 	d := o.openSuspicion(x.Service)
 	isNarrower := !slices.ContainsFunc(named, func(p roster.Provider) bool { return !slices.Contains(x.Suspects, p) })
 	isWider := !slices.ContainsFunc(x.Suspects, func(p roster.Provider) bool { return !slices.Contains(named, p) })
-	early := o.timing.Guess
+	early := o.timing.Scale(guessPeriod)
 	if isWider {
-		early = o.timing.Glitch
+		early = o.timing.Scale(widerGuessPeriod)
 	}
 	if f := o.verdict(x.Service).Trouble(); f != nil && f.Cause.Reason == vote.Unreadable {
 		isNarrower = false // a mailbox that fails now does not show who stopped the mail before
@@ -310,6 +322,10 @@ func (o *outage) hasOutageLasted(x *member) bool {
 	return isLosing && v.Share.Length() >= min(shareFactor*wait, wait+o.timing.Degraded)
 }
 
+// minHandOver is how long an outage with other suspects must last before it is a new incident, however short
+// alerts.for is.
+const minHandOver = time.Minute
+
 // handOver reports whether the incident's suspects have recovered, and entirely different ones have caused a new outage
 // that is due for an alert. That is a new incident, so handOver removes its suspicion from this one.
 func (o *outage) handOver() bool {
@@ -330,7 +346,7 @@ func (o *outage) handOver() bool {
 			return false
 		}
 		b := o.verdict(x.Service).Blockage()
-		return b != nil && b.IsCurrent && b.Length() >= max(o.service(x.Service).For, o.timing.Infer) && b.From.After(o.Onset)
+		return b != nil && b.IsCurrent && b.Length() >= max(o.service(x.Service).For, o.timing.Scale(minHandOver)) && b.From.After(o.Onset)
 	})
 	isKnown := func(p roster.Provider) bool { return slices.Contains(former, p) }
 	if !isNew || former == nil || present == nil || slices.ContainsFunc(present, isKnown) {
@@ -366,6 +382,9 @@ func (o *outage) worstVerdict() *verdict.Verdict {
 	return &verdict.Verdict{}
 }
 
+// maxDoubtWait is the longest that the newest test messages keep an incident open after its hold.
+const maxDoubtWait = 15 * time.Minute
+
 // closeBlocker returns what a recovering incident waits for: something other than time, or else a time.
 func (o *outage) closeBlocker() (blocker string, until time.Time) {
 	until = instant.Max(o.holdEnd(), o.backlogEnd())
@@ -375,7 +394,7 @@ func (o *outage) closeBlocker() (blocker string, until time.Time) {
 		case !o.isWatched(x.Service):
 		case v.IsBlind():
 			return wording.NextTestMessage(o.flowOf(x.Service).Direction), until
-		case (v.IsInDoubt || v.AwaitsMail) && o.now.Sub(until) < o.timing.ShareHold:
+		case (v.IsInDoubt || v.AwaitsMail) && o.now.Sub(until) < o.timing.Scale(maxDoubtWait):
 			return "the newest test messages for " + o.flowsOf([]string{v.Service}).String(), until
 		}
 	}
@@ -387,10 +406,10 @@ func (o *outage) holdEnd() (end time.Time) {
 	for _, x := range o.Members {
 		end = instant.Max(end, o.course(x.Service).holdEnd())
 		if !x.ShareSeen.IsZero() {
-			end = instant.Max(end, x.ShareSeen.Add(o.timing.ShareHold))
+			end = instant.Max(end, x.ShareSeen.Add(o.timing.Scale(shareHold)))
 		}
 	}
-	return cmp.Or(end, o.Back.Add(o.timing.Hold))
+	return cmp.Or(end, o.Back.Add(o.timing.Scale(firstHold)))
 }
 
 // backlogEnd returns until when absent mail keeps the incident open, or zero.

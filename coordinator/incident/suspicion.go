@@ -38,9 +38,9 @@ func (o *outage) suspect(x *member, from, until time.Time) {
 func (o *outage) isNewOutage(x *member, from time.Time) bool {
 	lull := from.Sub(x.Blocked)
 	if x.Level == api.LevelDegraded {
-		return lull >= 2*o.timing.Realert
+		return lull >= 2*o.timing.Scale(realertAfter)
 	}
-	return x.Level == "" && lull > o.timing.MaxHold
+	return x.Level == "" && lull > o.timing.Scale(maxHold)
 }
 
 // suspectUntil records the blockages that had ended when another coordinator closed the incident.
@@ -68,12 +68,15 @@ func (o *outage) endSuspicion(x *member, level api.Level) {
 	x.Level = level
 }
 
+// chanceSuspicion is the length below which a blockage may be a few failures of a share that came in a row.
+const chanceSuspicion = time.Minute
+
 // dropChanceSuspicions removes the very short suspicions of a member that has never alerted, once a share of its
 // mail is known to fail. Before that was known, a few failures in a row looked like a blockage.
 func (o *outage) dropChanceSuspicions(x *member) {
 	o.Suspicions = slices.DeleteFunc(o.Suspicions, func(d api.Suspicion) bool {
 		hasEnded := d.Service == x.Service && d.To.After(o.Onset)
-		return hasEnded && x.AlertNumber == 0 && d.To.Sub(d.From) < o.timing.Glitch
+		return hasEnded && x.AlertNumber == 0 && d.To.Sub(d.From) < o.timing.Scale(chanceSuspicion)
 	})
 }
 

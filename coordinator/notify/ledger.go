@@ -208,6 +208,9 @@ func (l ledger) findFirstSummary(a AlertAt) string {
 	return first.FirstSummary
 }
 
+// echoAge is the age from which the receipt of an earlier alert is taken for a repetition by another node.
+const echoAge = time.Hour
+
 // listUnresolved returns the alerts that have a selected receipt of a trigger, and none of a resolve.
 func (l ledger) listUnresolved(isSelected func(store.Receipt) bool) (out []AlertAt) {
 	receipts := l.store.AllReceipts()
@@ -222,7 +225,7 @@ func (l ledger) listUnresolved(isSelected func(store.Receipt) bool) (out []Alert
 
 	for _, r := range receipts {
 		// Nodes retain only a subject's newest resolve, so an old trigger can come back without its own.
-		isEcho := r.Alert.Epoch < lastResolved[r.Alert.Subject] && r.Seen.Sub(r.At) > l.timing.Reopen
+		isEcho := r.Alert.Epoch < lastResolved[r.Alert.Subject] && r.Seen.Sub(r.At) > l.timing.Scale(echoAge)
 		a := AlertAt{r.Alert, r.Destination}
 		mayBeOpen := !skip[a] && !isEcho && mayHaveTriggered(r)
 		if mayBeOpen && isSelected(r) {

@@ -74,7 +74,7 @@ func (r *replicator) CatchUp() {
 }
 
 // Refresh copies the journals for a reader, unless that was done within a quarter of Timing.Upkeep. It waits
-// for at most half of Timing.Alert, and not for an agent that is silent.
+// for at most half of Timing.Tick, and not for an agent that is silent.
 func (r *replicator) Refresh() {
 	began := time.Now()
 	timing := r.Node.Timing
@@ -89,8 +89,8 @@ func (r *replicator) Refresh() {
 			wait.Signal(r.pollNow[p.Name])
 		}
 	}
-	for slices.ContainsFunc(peers, isBehind) && time.Since(began) < timing.Alert/2 {
-		time.Sleep(timing.Alert / 100)
+	for slices.ContainsFunc(peers, isBehind) && time.Since(began) < timing.Tick/2 {
+		time.Sleep(timing.Tick / 100)
 	}
 }
 

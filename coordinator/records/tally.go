@@ -77,10 +77,14 @@ func (r *replicator) noteChange(since time.Time) {
 	}
 }
 
+// recountLead is for how long after its close an incident is counted again. The next messages show how its last
+// minutes count.
+const recountLead = 15 * time.Minute
+
 // RecountIncidents counts the incidents that are open, whose canaries have changed, or that lacked a region's.
 func (r *replicator) RecountIncidents(now time.Time) {
 	r.mu.Lock()
-	since := cmp.Or(r.changedSince, now).Add(-r.Node.Timing.ShareHold) // the next messages show how its last minutes count
+	since := cmp.Or(r.changedSince, now).Add(-r.Node.Timing.Scale(recountLead))
 	r.changedSince = time.Time{}
 	r.mu.Unlock()
 

@@ -28,7 +28,7 @@ const (
 // and by default at least 10 s. A usual latency of 0 is unknown, and by default gives a minute.
 func DelayedAfter(usual time.Duration, t roster.Timing) time.Duration {
 	if usual == 0 {
-		return min(t.Glitch, t.Deadline)
+		return min(t.Scale(time.Minute), t.Deadline)
 	}
 	return min(max(3*usual, t.Negligible), t.Deadline)
 }

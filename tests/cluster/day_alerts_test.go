@@ -46,7 +46,7 @@ func (d *dayTale) mayStaySilent(truth serviceTruth, w window) bool {
 	case truth.service == Inbound:
 		return d.countRegions(w, relayIsPaused) > 0
 	}
-	return isMost(d.countRegions(window{w.from.Add(-truth.timing.Backoff), w.until}, hostIsOff, portIsClosed))
+	return isMost(d.countRegions(window{w.from.Add(-hostBackoff), w.until}, hostIsOff, portIsClosed))
 }
 
 // recordEmptyReserves adds to the truth what status says of the reserves.

@@ -201,8 +201,7 @@ func (d *dayTale) watch(lasts time.Duration) {
 
 // awaitCalm waits until each delivery incident has closed, and has been read once more after that.
 func (d *dayTale) awaitCalm() {
-	timing := d.roster().Timing.WithDefaults()
-	limit := time.Now().Add(timing.MaxBacklog + timing.MaxHold)
+	limit := time.Now().Add(90 * time.Minute) // the longest wait for a backlog, and the longest hold
 
 	d.watch(5 * time.Minute) // the last fault may not have opened its incident yet
 	for d.hasOpenIncident() {

@@ -28,6 +28,9 @@ const (
 
 	// firstRetry is how long the simulated servers wait before they try deferred mail again.
 	firstRetry = 5 * time.Minute
+
+	// hostBackoff is for how long the monitor allows a server to stay away from a host that it has found down.
+	hostBackoff = time.Hour
 )
 
 // truth is what really happened in a day.
@@ -192,7 +195,7 @@ func (s serviceTruth) countHindered(w window) int {
 	for _, f := range s.own {
 		aftermath := s.round
 		if f.kind != hostReloads {
-			aftermath += map[string]time.Duration{Inbound: firstRetry, Outbound: s.timing.Backoff}[s.service]
+			aftermath += map[string]time.Duration{Inbound: firstRetry, Outbound: hostBackoff}[s.service]
 		}
 
 		// The fault also takes the result of a message that was under way.

@@ -70,7 +70,7 @@ func (p partition) play(c *cluster) {
 	time.Sleep(fresh)
 	c.heal()
 	if p.isBlind {
-		time.Sleep(3 * c.file.Timing.Hold) // long enough to close, if anybody could
+		time.Sleep(c.file.Timing.Scale(3 * time.Minute)) // long enough to close, if anybody could
 	}
 	awaitOneAlert(c.T, outages, p.isBlind)
 	end()

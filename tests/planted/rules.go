@@ -36,7 +36,7 @@ var rules = []rule{
 	{"failures may fall on one region or account", "one-outside-account-holds",
 		"internal/decision/verdict/locate.go", "maxSetAside = 8", "maxSetAside = 0"},
 	{"a mailbox that is away briefly is no share", "local-nat",
-		"internal/decision/verdict/share.go", "c.Known.Sub(c.Sent) < 2*s.timing.Glitch", "false"},
+		"internal/decision/verdict/share.go", "c.Known.Sub(c.Sent) < s.timing.Scale(minUnreadable)", "false"},
 	{"a failure is followed up", "postmark",
 		"internal/decision/verdict/doubt.go", "if failures == 0 || math.Pow", "if failures >= 0 || math.Pow"},
 	{"trouble tests the other directions", "gmail-2020",

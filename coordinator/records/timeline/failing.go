@@ -5,6 +5,12 @@ import (
 	"maps"
 	"slices"
 	"sort"
+	"time"
+)
+
+const (
+	minDowntime = time.Minute // a shorter interruption is not counted as downtime
+	maxLapse    = time.Hour   // for how long a region that has fallen silent during an outage still counts as failing
 )
 
 // event is the arrival of any message, or the sending of one that failed or was set aside.
@@ -112,10 +118,10 @@ func (m *mail) findFailing(events []event) (failing, lapsed periods) {
 	return failing, lapsed
 }
 
-// endAtAnyArrival ends each period when mail arrives in any region, and after Timing.Backoff at the latest.
+// endAtAnyArrival ends each period when mail arrives in any region, and after maxLapse at the latest.
 func (m *mail) endAtAnyArrival(all periods, events []event) (ended periods) {
 	for _, p := range all {
-		to := min(p.to, p.from+m.timing.Backoff.Milliseconds())
+		to := min(p.to, p.from+m.scale(maxLapse))
 		for _, e := range events[indexAt(events, p.from):indexAt(events, to)] {
 			if e.kind == arrival {
 				to = min(to, e.at)
@@ -172,7 +178,7 @@ func (m *mail) findDowntime(r regions) periods {
 
 	down := covered(m.quorum(), counted...).within(union(r.failing...))
 	down = m.backdate(down, r.events, failure).keep(func(p period) bool {
-		return p.to-p.from >= m.minute() && m.failsInParts(widespread, m.sentIn(p))
+		return p.to-p.from >= m.scale(minDowntime) && m.failsInParts(widespread, m.sentIn(p))
 	})
 
 	// Failures before and after a time in which no region was failing, and most could not tell, say nothing about it.
@@ -187,7 +193,7 @@ func (m *mail) findUnreadable(r regions) periods {
 	}
 
 	down := covered(m.quorum(), counted...).within(union(r.unreadable...))
-	return down.keep(func(p period) bool { return p.to-p.from >= m.minute() })
+	return down.keep(func(p period) bool { return p.to-p.from >= m.scale(minDowntime) })
 }
 
 // findBlindness returns when fewer than a quorum of regions could tell.

@@ -128,10 +128,14 @@ func (m *mail) quorum() int { return roster.QuorumSize(len(m.voters)) }
 // turn returns the time between two scheduled messages of one region.
 func (m *mail) turn() int64 { return m.interval * int64(m.senders) }
 
-// grace returns by how much a scheduled message may be late without having missed its turn.
-func (m *mail) grace() int64 { return max(m.interval/2, m.timing.Overdue.Milliseconds()) }
+// minGrace is by how much a scheduled message may be late, however short the interval is.
+const minGrace = 30 * time.Second
 
-func (m *mail) minute() int64 { return int64(m.timing.Glitch / time.Millisecond) }
+// grace returns by how much a scheduled message may be late without having missed its turn.
+func (m *mail) grace() int64 { return max(m.interval/2, m.scale(minGrace)) }
+
+// scale returns one of the package's times in milliseconds.
+func (m *mail) scale(d time.Duration) int64 { return m.timing.Scale(d).Milliseconds() }
 
 // sentIn returns the messages that were sent in a period.
 func (m *mail) sentIn(p period) []message {

@@ -2,16 +2,20 @@ package timeline
 
 import (
 	"slices"
+	"time"
 
 	"mailquorum/probes"
 )
 
 // A region is troubled from the first to the last of at least troubledBursts failures, as long as no more than
 // troubledGap good messages lie between two of them. That finds most of a time in which a tenth of the mail fails, and
-// hardly ever the odd failure of a healthy day. Failures in a row within a minute are one burst.
+// hardly ever the odd failure of a healthy day.
 const (
 	troubledBursts = 3
 	troubledGap    = 20
+
+	burstLength = time.Minute   // failures in a row within this time are one burst
+	maxBurstGap = 2 * time.Hour // bursts that are further apart do not belong together
 )
 
 // findShares returns when most regions were troubled, apart from the downtime. Losing is the part of that time that
@@ -65,9 +69,9 @@ func (m *mail) findTroubled(sample []message, region string, isBad func(message)
 		case !isBad(c):
 			good++
 			continue
-		case bursts == 0, good > troubledGap, c.sent-burst > m.timing.Quiet.Milliseconds():
+		case bursts == 0, good > troubledGap, c.sent-burst > m.scale(maxBurstGap):
 			first, burst, bursts = c.sent, c.sent, 1
-		case good > 0, c.sent-burst >= m.minute():
+		case good > 0, c.sent-burst >= m.scale(burstLength):
 			burst = c.sent
 			bursts++
 		}

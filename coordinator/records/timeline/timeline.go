@@ -62,9 +62,12 @@ type Input struct {
 	Now      time.Time // nothing is known of later times
 }
 
+// minMargin covers the longest time over which the rules connect two messages, if there are many.
+const minMargin = 6 * time.Hour
+
 // Margin returns how far before and after a time a message of a service can still affect its state.
 func Margin(ro *roster.Roster, service string) time.Duration {
-	return max(ro.Timing.WithDefaults().Window, 3*ro.TurnOf(service))
+	return max(ro.Timing.Scale(minMargin), 3*ro.TurnOf(service))
 }
 
 // Measure returns the spans of each service from Input.From to Input.To, without gaps. Its cost grows with the number of messages.

@@ -3,6 +3,7 @@ package timeline
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -99,6 +100,21 @@ func draw(spans []Span) (text string) {
 		text += strings.Repeat(mark, s.Minutes())
 	}
 	return text
+}
+
+// The times by which alerts and tickets are decided can be tuned without changing any report.
+func TestDowntimeDependsOnNoTimeOfTheAlerts(t *testing.T) {
+	in := drawing{"a|...xxx....x.x.x.x   ..", "b|...xxx.....x.x.x.   ..", "c|...xx       ........."}.input()
+	want := draw(Measure(in)["mail"])
+
+	for field, value := range reflect.ValueOf(&in.Roster.Timing).Elem().Fields() {
+		if field.Tag.Get("json") == "-" {
+			value.SetInt(int64(time.Hour))
+		}
+	}
+	if got := draw(Measure(in)["mail"]); got != want {
+		t.Errorf("with an hour for each time: %s, want %s", got, want)
+	}
 }
 
 func TestMeasure(t *testing.T) {

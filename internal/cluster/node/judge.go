@@ -25,7 +25,7 @@ func (n *Node) noteReport(now time.Time, r *wire.Report, earlier *wire.Entry) (m
 }
 
 // IsCalm reports whether all mail arrives everywhere, and no news has come since that was judged. A job that has
-// nothing else to wait for may then do its periodic work every Timing.Report instead of every Timing.Alert.
+// nothing else to wait for may then do its periodic work every Timing.Report instead of every Timing.Tick.
 func (n *Node) IsCalm() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -56,6 +56,9 @@ func clockStep(now, t time.Time) time.Duration {
 	return step
 }
 
+// prunePeriod is how often a node drops its old observations.
+const prunePeriod = 5 * time.Minute
+
 // Judge returns the verdicts on all services, from the observations that this node has now. Both jobs call
 // it, and share the work. With many services the result may be up to roster.Roster.TallyPause old.
 func (n *Node) Judge() *verdict.Result {
@@ -64,13 +67,13 @@ func (n *Node) Judge() *verdict.Result {
 
 	now := time.Now()
 	age := now.Sub(n.judged)
-	isCurrent := age < n.Roster.TallyPause() || !n.isStale && age < n.Timing.Alert
+	isCurrent := age < n.Roster.TallyPause() || !n.isStale && age < n.Timing.Tick
 	if n.result != nil && isCurrent {
 		return n.result
 	}
 
 	log := n.exchange.Log()
-	if now.Sub(n.pruned) >= n.Timing.Ticket {
+	if now.Sub(n.pruned) >= n.Timing.Scale(prunePeriod) {
 		n.pruned = now
 		log.Prune(now.Add(-n.Timing.Window))
 	}

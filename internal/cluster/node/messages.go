@@ -183,7 +183,7 @@ func (n *Node) sendReports(ctx context.Context) {
 		// A node that has just started reports often, because no report counts before it was echoed.
 		pause := n.Timing.Report
 		if n.IsStarting(time.Now()) {
-			pause = n.Timing.Alert
+			pause = n.Timing.Tick
 		}
 
 		select {

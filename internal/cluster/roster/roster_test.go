@@ -132,10 +132,7 @@ func TestTiming(t *testing.T) {
 		for rule, holds := range map[string]bool{
 			"a second call changes nothing": x == x.WithDefaults(),
 			"fresh >= 2 * report":           x.Fresh >= 2*x.Report,
-			"alert <= report":               x.Alert <= x.Report,
-			"excuse > controls":             x.Excuse > x.Controls,
-			"window > quiet":                x.Window > x.Quiet,
-			"window > add up + reopen":      x.Window > x.AddUp+x.Reopen,
+			"tick <= report":                x.Tick <= x.Report,
 		} {
 			if !holds {
 				t.Errorf("speed %d: want %s: %+v", speed, rule, x)

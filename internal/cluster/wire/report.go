@@ -122,7 +122,7 @@ type MX struct {
 	_       struct{} `cbor:",toarray"`
 	Service uint16   // index into Roster.Services
 	State   blame.MX
-	IsUsual bool // the domain has records, and they have not changed within Timing.ChangeMemory
+	IsUsual bool // the domain has records, and they have not changed within a day
 }
 
 // Echo is the newest report that the sender has seen of another node. It bounds

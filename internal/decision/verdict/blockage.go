@@ -218,6 +218,12 @@ func (s *scope) hasLeaked(b *blockage) bool {
 	})
 }
 
+// Mail that is still absent after a blockage keeps the incident open for some time.
+const (
+	backlogWait    = 10 * time.Minute // after the last of the held mail has come
+	maxBacklogWait = time.Hour        // after the end of the blockage
+)
+
 // exportBlockage returns a blockage as it is for one service of the scope.
 func (s *scope) exportBlockage(b *blockage, service int) Blockage {
 	out := Blockage{Finding: s.describe(b.evidence, service), IsCurrent: b.isCurrent, Ended: b.ended}
@@ -239,7 +245,7 @@ func (s *scope) exportBlockage(b *blockage, service int) Blockage {
 		}
 	}
 	if (waiting & s.voters).Len() >= s.quorum {
-		out.Backlog = instant.Min(moved.Add(s.timing.Backlog), b.ended.Add(s.timing.MaxBacklog))
+		out.Backlog = instant.Min(moved.Add(s.timing.Scale(backlogWait)), b.ended.Add(s.timing.Scale(maxBacklogWait)))
 	}
 	return out
 }

@@ -47,12 +47,15 @@ type followUps struct {
 // followUp returns a collector that appends the scope's doubts to a list.
 func (s *scope) followUp(doubts *[]Doubt) *followUps { return &followUps{scope: s, doubts: doubts} }
 
+// mailboxGap is the shortest time between the follow-ups for one of a domain's several mailboxes.
+const mailboxGap = 30 * time.Second
+
 func (f *followUps) addDoubt(d Doubt) {
 	if f.isContent { // failing content canaries open at most a ticket
 		d.Urgency = min(d.Urgency, Recovering)
 	}
 	if f.mailboxes != allMailboxes { // several may be in doubt at once, and none of them is urgent
-		d.MinGap = max(d.MinGap, f.timing.Overdue)
+		d.MinGap = max(d.MinGap, f.timing.Scale(mailboxGap))
 	}
 
 	d.Services = f.services
@@ -129,12 +132,18 @@ func (f *followUps) findDatingRoutes(b *blockage) Set {
 	return cmp.Or(routes, f.routes)
 }
 
+// After a short blockage, canaries are sent relapseGap apart for relapseWatch.
+const (
+	relapseWatch = 5 * time.Minute
+	relapseGap   = 30 * time.Second
+)
+
 // watchForRelapse keeps sending a few canaries after a blockage that was too short to alert. The schedule alone would miss
 // most of the next interruption, so that the two would not add up.
 func (f *followUps) watchForRelapse(b *blockage, alertAfter time.Duration) {
 	watched := f.samples[len(f.samples)-1].at.Sub(b.ended)
-	if b.until.Sub(b.from) < alertAfter && watched < f.timing.Ticket && !f.isMinor() {
-		f.addDoubt(Doubt{Routes: f.routes, Regions: f.voters, Since: b.ended, MinGap: f.timing.Overdue, Urgency: Sampling, Asker: -1})
+	if b.until.Sub(b.from) < alertAfter && watched < f.timing.Scale(relapseWatch) && !f.isMinor() {
+		f.addDoubt(Doubt{Routes: f.routes, Regions: f.voters, Since: b.ended, MinGap: f.timing.Scale(relapseGap), Urgency: Sampling, Asker: -1})
 	}
 }
 

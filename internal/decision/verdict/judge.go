@@ -161,6 +161,9 @@ func NewJudge(r *roster.Roster) *Judge {
 	return j
 }
 
+// maxResultAge is after how long a service is judged again although nothing new is known.
+const maxResultAge = 5 * time.Minute
+
 // Judge returns the verdicts and doubts. reports has one entry for each region of the roster. settingUp is the result of
 // observation.Setups.List. The caller must change neither afterwards. If nothing has changed, the result is the same
 // pointer as before.
@@ -179,7 +182,7 @@ func (j *Judge) Judge(now time.Time, log *observation.Log, reports []Report, set
 			}
 
 			// Without new observations, the passing of time can only make an old result expire.
-			if hasNewReports || version != d.version || d.domains == nil || now.Sub(d.judged) >= j.timing.Ticket {
+			if hasNewReports || version != d.version || d.domains == nil || now.Sub(d.judged) >= j.timing.Scale(maxResultAge) {
 				d.version = version
 				d.judged = now
 				j.judgeDirection(now, d, log)
@@ -506,11 +509,14 @@ func (s *scope) arrivedInQuorum() time.Time {
 	return s.latestOfQuorum(s.eachVoter(func(region int) time.Time { return s.regions[region].arrived }))
 }
 
+// inferAfter is how long the domains that were tried must be blocked before the others of their group are taken to be.
+const inferAfter = time.Minute
+
 // addFindings adds the scope's findings to the verdict of one of its services. A group's blockage holds for
 // a domain that was not tried only once it has lasted a while: a few dead domains in a row may be chance.
 func (s *scope) addFindings(v *Verdict, service int) {
 	for _, b := range s.blockages {
-		if slices.Contains(b.tried, service) || b.until.Sub(b.from) >= min(s.timing.Infer, s.model.For) {
+		if slices.Contains(b.tried, service) || b.until.Sub(b.from) >= min(s.timing.Scale(inferAfter), s.model.For) {
 			v.Blockages = append(v.Blockages, s.exportBlockage(b, service))
 		}
 	}

@@ -79,6 +79,9 @@ func (c *sample) isLost() bool {
 // maxLookSamples is how many moments stand for one run of failed looks.
 const maxLookSamples = 24
 
+// LoginPenalty is for how long a server may slow us down after a wrong password.
+const LoginPenalty = 5 * time.Minute
+
 // readSamples returns a service's observations as samples, in the order of their times.
 func (j *Judge) readSamples(now time.Time, service int, all []*observation.Observation) []*sample {
 	s := &j.roster.Services[service]
@@ -101,7 +104,7 @@ func (j *Judge) readSamples(now time.Time, service int, all []*observation.Obser
 		}
 
 		// Servers slow down a client that guesses passwords, until its logins time out or get "454 4.7.0".
-		isPenalty := c.kind == refused && o.Stage == probes.StageAuth && o.Sent.Sub(refusedLogins[o.Region]) <= j.timing.Ticket
+		isPenalty := c.kind == refused && o.Stage == probes.StageAuth && o.Sent.Sub(refusedLogins[o.Region]) <= j.timing.Scale(LoginPenalty)
 		switch {
 		case isPenalty:
 			c.kind = ours

@@ -30,12 +30,15 @@ func (j *Judge) discountSetup(c *sample) {
 	}
 }
 
+// maxAllowance is the longest that slow mail may be absent before it counts as blocked or lost.
+const maxAllowance = time.Hour
+
 // allowForSlowMail keeps a setup that has ended with ten late messages from turning into an outage. If each of a service's
 // known arrivals has taken more than half the deadline, as behind a gateway that greylists every message, its mail is
 // neither blocked nor lost before three times the fastest of them. It still counts as late.
 func (j *Judge) allowForSlowMail(now time.Time, s *roster.Service, samples []*sample) {
 	const fewest = 3
-	arrivals, allowance := 0, j.timing.Backoff
+	arrivals, allowance := 0, j.timing.Scale(maxAllowance)
 	for _, c := range samples {
 		if c.kind != arrived || c.IsContent || c.Route >= s.TurnRoutes() {
 			continue

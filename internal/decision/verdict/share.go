@@ -20,6 +20,8 @@ const (
 	alarmSum = 9.0 // four failures close together
 
 	minFailures = 7 // of a finding
+
+	glitchLength = time.Minute // failures in a row within this time count as one
 )
 
 var (
@@ -28,18 +30,19 @@ var (
 )
 
 // A spell is over once so many good canaries have come in a row that lullFailures failures were due among them.
-// Where canaries are few, Timing.Quiet ends it sooner.
+// Where canaries are few, quietEnd ends it sooner.
 const (
 	lullFailures = 6
 	minLull      = 6
 	maxLull      = 60
+	quietEnd     = 2 * time.Hour // without a failure
 )
 
 // trial is a sample in the sequential test.
 type trial struct {
 	*sample
 	isBad    bool
-	isRepeat bool // it failed within Timing.Glitch of another failure, so the two count as one
+	isRepeat bool // it failed within glitchLength of another failure, so the two count as one
 }
 
 // spell is a series of trials that begins with a failure. It ends when enough good trials show that the failures were
@@ -116,7 +119,7 @@ func (st *shareTest) findSpells(trials []trial) (spells []*spell) {
 		default:
 			sp.sum += successWeight
 			sp.lull = trials[end : i+1]
-			if sp.isAlarmed && sp.hasStopped(st.timing.Quiet) {
+			if sp.isAlarmed && sp.hasStopped(st.timing.Scale(quietEnd)) {
 				sp.isOver = true
 				spells = append(spells, sp)
 				sp = nil
@@ -176,12 +179,15 @@ func (s *scope) isOutsidersFault(c *sample) (isBad, isKnown bool) {
 	return c.kind == outsiders, c.kind == outsiders
 }
 
+// minUnreadable is for how long a mailbox must be unreadable before that counts towards a failing share.
+const minUnreadable = 2 * time.Minute
+
 // isFailedOrLate answers whether a canary was refused, or has taken longer than its service's Slow.
 // A mailbox that is unreadable only briefly says nothing: its canaries show whether mail was late. Nor does a canary
 // that was delayed where its region could not watch it. If that counted as good, a region that saw the same delay would
 // seem to be the only one in trouble.
 func (s *scope) isFailedOrLate(c *sample) (isBad, isKnown bool) {
-	if c.IsLook && c.Known.Sub(c.Sent) < 2*s.timing.Glitch {
+	if c.IsLook && c.Known.Sub(c.Sent) < s.timing.Scale(minUnreadable) {
 		return false, false
 	}
 	if c.isUnseen && c.Latency > max(c.Overdue, s.slowOf(c)) {
@@ -232,7 +238,7 @@ func (st *shareTest) selectTrials() (trials []trial) {
 		}
 
 		t := trial{sample: c, isBad: isBad}
-		t.isRepeat = isBad && c.at.Sub(instant.Max(glitch, glitches[c.Region])) < st.timing.Glitch
+		t.isRepeat = isBad && c.at.Sub(instant.Max(glitch, glitches[c.Region])) < st.timing.Scale(glitchLength)
 		if !isBad {
 			glitch = time.Time{}
 			glitches[c.Region] = time.Time{}

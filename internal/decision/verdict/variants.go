@@ -83,10 +83,14 @@ func (s *scope) explainsContent(c *sample) bool {
 		len(s.services) == 1 && slices.ContainsFunc(s.parts, isInMailbox)
 }
 
+// unsteadyAfterBlockage is for how long after a blockage the content canaries get no follow-ups, since it may come
+// back.
+const unsteadyAfterBlockage = 30 * time.Minute
+
 // isUnsteady reports whether a share of the scope's mail fails, or whether a blockage may yet come back.
 func (s *scope) isUnsteady(now time.Time) bool {
 	b := s.lastBlockage()
-	return s.wholeShare() != nil || s.isBlocked() || b != nil && now.Sub(b.ended) < s.timing.MaxHold
+	return s.wholeShare() != nil || s.isBlocked() || b != nil && now.Sub(b.ended) < s.timing.Scale(unsteadyAfterBlockage)
 }
 
 // askFirstMailbox asks for plain canaries to a domain's first mailbox when its content canaries fail. They all go
@@ -153,14 +157,17 @@ func (s *scope) findContentRefusal(content *scope) *ContentRefusal {
 	return nil
 }
 
+// accountTroubleSpan is how close a refusal of plain mail must be to that of a content canary to have the same cause.
+const accountTroubleSpan = 5 * time.Minute
+
 // acceptsPlainMailAround reports whether a content canary's sender has accepted the next plain canary, and has refused
-// neither the one before, nor any within Timing.Ticket. Otherwise the whole account was in trouble.
+// neither the one before, nor any within accountTroubleSpan. Otherwise the whole account was in trouble.
 func (s *scope) acceptsPlainMailAround(content *sample) bool {
 	var before, after *sample
 	for _, c := range s.samples {
 		switch {
 		case c.Route != content.Route, c.IsLook, c.kind == pending, c.kind == unknown:
-		case c.kind.isOwnEnd() && c.at.Sub(content.at).Abs() <= s.timing.Ticket:
+		case c.kind.isOwnEnd() && c.at.Sub(content.at).Abs() <= s.timing.Scale(accountTroubleSpan):
 			return false
 		case c.at.Before(content.at):
 			before = c
@@ -173,7 +180,7 @@ func (s *scope) acceptsPlainMailAround(content *sample) bool {
 		return false
 	}
 	if before == nil { // the monitor is new, or the plain canaries of that time are forgotten
-		return after.at.Sub(content.at) <= s.timing.Ticket
+		return after.at.Sub(content.at) <= s.timing.Scale(accountTroubleSpan)
 	}
 	return !before.kind.isOwnEnd()
 }
