@@ -218,7 +218,7 @@ func (d *decider) commitTransitions(transitions []incident.Transition, machine *
 		if err := d.Store.Commit(change); err != nil {
 			log.Error("a decision is not on disk", "err", err)
 		}
-		log.Info("transition", "epoch", n.Epoch, "alert", n.IsAlert, "summary", n.Message.Summary, "text", n.Text)
+		log.Info("transition", "epoch", n.Epoch, "alert", n.IsAlert, "reason", string(n.Reason), "summary", n.Message.Summary, "text", n.Text)
 		if in.WorstLevel() == api.LevelOutage && before.WorstLevel() != api.LevelOutage {
 			d.Node.Metrics.Counter("mailquorum_incidents_total", in.Provider).Inc()
 		}

@@ -9,20 +9,21 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/instant"
+	"mailquorum/internal/wording"
 )
 
 // alert is what people were told about the newest incident. Its timers only space out the updates.
 type alert struct {
 	Alerted    api.Level `json:"Alerted"` // of the last notification; "" if nobody was told
 	Alerts     int       `json:"Alerts"`
-	LastWaking time.Time `json:"LastWaking"` // the start of the last outage that woke somebody
+	LastWaking time.Time `json:"LastWaking"` // when it last woke somebody: the time of the newest failure, on which all coordinators agree
 
 	ToldScope      []api.Scope `json:"ToldScope"`    // of the last transition
 	ToldFindings   string      `json:"ToldFindings"` // of the last transition that changed the alert
 	ToldRecovering bool        `json:"ToldRecovering"`
 
 	Lowerings  int `json:"Lowerings"`
+	Worsenings int `json:"Worsenings"` // how often a direction that it had named got worse again
 	Renamings  int `json:"Renamings"`
 	ScopeLines int `json:"ScopeLines"`
 
@@ -60,7 +61,7 @@ func (m *Machine) announceRecovery() []Transition {
 		s.Recovered = s.recoveryTime()
 		s.ToldRecovering = s.Relapses < announcedRelapses
 		if s.ToldRecovering {
-			return []Transition{m.announce(TransitionRecovering, time.Time{})}
+			return []Transition{m.announce(TransitionRecovering, time.Time{}, wording.News{})}
 		}
 	case !works && s.State == api.IncidentRecovering:
 		s.State = api.IncidentOpen
@@ -68,7 +69,7 @@ func (m *Machine) announceRecovery() []Transition {
 		s.Relapses++
 		if s.ToldRecovering {
 			s.ToldRecovering = false
-			return []Transition{m.announce(TransitionReopened, time.Time{})}
+			return []Transition{m.announce(TransitionReopened, time.Time{}, wording.News{})}
 		}
 	}
 	return nil
@@ -78,7 +79,7 @@ func (m *Machine) announceRecovery() []Transition {
 func (m *Machine) updateAlert() []Transition {
 	s := &m.s
 	worst := s.worstLevel()
-	hasJoined := slices.ContainsFunc(s.Members, (*member).isJoining)
+	hasJoined := slices.ContainsFunc(s.Members, m.isJoining)
 	isGathered := hasLasted(&s.joinSince, m.now, hasJoined, m.timing.Scale(gatherWait))
 
 	isLower := s.Level == api.LevelOutage && worst == api.LevelDegraded
@@ -106,42 +107,69 @@ func (m *Machine) updateAlert() []Transition {
 	return nil
 }
 
-// isJoining reports whether the alert has yet to tell of the member's trouble.
-func (x *member) isJoining() bool {
-	isUntold := x.Level != "" && !x.Told
-	return isUntold || !x.NewOutage.IsZero()
+// severity is how an alert describes a direction, from the best to the worst. The numbers are stored.
+type severity uint8
+
+const (
+	working  severity = 0
+	pending  severity = 1 // its trouble is too short so far to tell people
+	degraded severity = 2
+	losing   severity = 3 // much of its mail is lost
+	stopped  severity = 4
+)
+
+func (o *outage) severityOf(x *member) severity {
+	switch {
+	case x.Level == "":
+		return working
+	case !x.isDue():
+		return pending
+	case x.Level == api.LevelDegraded:
+		return degraded
+	case x.Losing && o.verdict(x.Service).Blockage() == nil:
+		return losing
+	}
+	return stopped
 }
 
-// realertAfter is how long after an alert a newly failed service only updates that alert.
-const realertAfter = 10 * time.Minute
+// isJoining reports whether a member is worse than the alert says, or has a reason to wake somebody.
+func (m *Machine) isJoining(x *member) bool { return m.s.severityOf(x) > x.Told || m.reasonOf(x) != "" }
 
-// announceAlert returns a transition that changes the alert, if the incident is due for one. A new outage
-// wakes somebody, unless it began within realertAfter of the last one that did.
+// announceAlert returns a transition that changes the alert, if the incident is due for one. It wakes somebody if
+// any member has a reason to.
 func (m *Machine) announceAlert(kind TransitionKind) Transition {
 	s := &m.s
-	var waking, joined []string
-	lastWaking := s.LastWaking
-	for _, x := range s.Members {
-		if x.NewOutage.Sub(lastWaking) >= m.timing.Scale(realertAfter) {
-			waking = append(waking, x.Service)
-			s.LastWaking = instant.Max(s.LastWaking, x.NewOutage)
-		}
-		if x.isJoining() {
-			joined = append(joined, x.Service)
-		}
-		x.Told = x.Told || x.Level != ""
-		x.NewOutage = time.Time{}
-	}
-
-	if waking != nil {
+	var reason Reason
+	wokenAt := s.LastWaking
+	if i := slices.IndexFunc(s.Members, func(x *member) bool { return m.reasonOf(x).wakes() }); i >= 0 {
+		reason, wokenAt = m.reasonOf(s.Members[i]), s.Members[i].trouble.until
 		s.Alerts++
 	}
-	waking = m.assignAlertNumbers(waking)
+
+	var waking []string
+	var news wording.News
+	for _, x := range s.Members {
+		switch {
+		case !m.isJoining(x) || !x.isDue():
+		case m.reasonOf(x) == LongStop, m.reasonOf(x) == EndlessStop:
+			news.Stopped = append(news.Stopped, m.flowOf(x.Service))
+			news.StoppedFor = x.trouble.stopLength()
+		case x.Told > pending:
+			news.Worse = append(news.Worse, m.flowOf(x.Service))
+		default:
+			news.Joined = append(news.Joined, m.flowOf(x.Service))
+		}
+		if m.tell(x, reason.wakes()) {
+			waking = append(waking, x.Service)
+		}
+	}
+	s.LastWaking = wokenAt
 
 	s.ToldFindings = findings(&s.outage)
 	s.nameSince = time.Time{}
-	n := m.announce(kind, time.Time{}, joined...)
-	n.IsAlert = waking != nil
+	n := m.announce(kind, time.Time{}, news)
+	n.IsAlert = reason.wakes()
+	n.Reason = reason
 	n.Waking = waking
 	if n.IsAlert && s.Alerts > 1 {
 		n.Message = m.deliveryFacts(waking).Alert()
@@ -157,24 +185,26 @@ func (m *Machine) announceAlert(kind TransitionKind) Transition {
 	return n
 }
 
-// assignAlertNumbers records, for each outage that is due, the number of the first alert that names it. A second or later alert
-// names all outages that none has named yet, so assignAlertNumbers adds their services to waking, and returns that.
-func (m *Machine) assignAlertNumbers(waking []string) []string {
-	number := 1
-	if waking != nil {
-		number = m.s.Alerts
-	}
+// tell records that the alert now describes a member, and reports whether somebody is woken for it. A waking is for each
+// outage that nobody was woken for yet, so that two directions which fail together wake somebody once.
+func (m *Machine) tell(x *member, isWaking bool) (isWokenFor bool) {
+	isNews := m.reasonOf(x) != ""
+	isWokenFor = isWaking && (isNews || x.trouble.hasLasted && x.Past.isNewStop(x.trouble))
+	x.Past.add(x.trouble, isNews || isWaking, m.timing)
 
-	for _, x := range m.s.Members {
-		if x.Level != api.LevelOutage || !x.Due || x.AlertNumber > 0 {
-			continue
-		}
-		x.AlertNumber = number
-		if number > 1 && !slices.Contains(waking, x.Service) {
-			waking = append(waking, x.Service)
+	severity := m.s.severityOf(x)
+	if severity > x.Told && x.AlertNumber > 0 {
+		m.s.Worsenings++
+	}
+	x.Told = severity
+
+	if isNews && x.AlertNumber == 0 {
+		x.AlertNumber = 1
+		if isWaking {
+			x.AlertNumber = m.s.Alerts
 		}
 	}
-	return waking
+	return isWokenFor
 }
 
 // announceScope adds a line to the time line if the scope has differed from the last one for a while. An
@@ -189,11 +219,11 @@ func (m *Machine) announceScope() []Transition {
 	}
 
 	s.ScopeLines++
-	return []Transition{m.announce(TransitionScope, time.Time{})}
+	return []Transition{m.announce(TransitionScope, time.Time{}, wording.News{})}
 }
 
-// announce returns a transition, and remembers it as announced. joined are the services that it adds to the alert.
-func (m *Machine) announce(kind TransitionKind, happened time.Time, joined ...string) Transition {
+// announce returns a transition, and remembers it as announced.
+func (m *Machine) announce(kind TransitionKind, happened time.Time, news wording.News) Transition {
 	s := &m.s
 	n := m.Current()
 	n.Kind = kind
@@ -205,7 +235,7 @@ func (m *Machine) announce(kind TransitionKind, happened time.Time, joined ...st
 
 	s.MostDomains = max(s.MostDomains, n.DomainCount)
 	facts := m.deliveryFacts(nil)
-	n.Text = facts.TimelineLine(api.EventKind(kind), m.toldFaults(s.ToldScope), m.flowsOf(joined))
+	n.Text = facts.TimelineLine(api.EventKind(kind), m.toldFaults(s.ToldScope), news)
 	if kind == TransitionClosed {
 		n.Message = facts.Resolved()
 	} else {
@@ -214,7 +244,7 @@ func (m *Machine) announce(kind TransitionKind, happened time.Time, joined ...st
 
 	// The revision must be the same at all coordinators. They may see different services fail first, so only the
 	// revision of a join includes the number of services.
-	n.Revision = fmt.Sprintf("%s-%d", s.Level, s.Lowerings)
+	n.Revision = fmt.Sprintf("%s-%d", s.Level, s.Lowerings+s.Worsenings)
 	switch kind {
 	case TransitionNamed:
 		n.Revision += fmt.Sprintf("-%08x", crc32.ChecksumIEEE([]byte(s.ToldFindings)))
@@ -234,6 +264,9 @@ func findings(o *outage) string {
 		services = append(services, x.Service)
 		if x.Level != "" || x.Suspects != nil { // an interruption may be over before anybody is suspected
 			parts = append(parts, fmt.Sprint(x.Suspects))
+		}
+		if o.severityOf(x) == losing {
+			parts = append(parts, string(o.flowOf(x.Service).Direction)+" in part")
 		}
 		if o.isUntested(x) {
 			parts = append(parts, "cannot tell")

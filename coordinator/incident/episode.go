@@ -146,7 +146,7 @@ func (m *Machine) setupCondition(v *verdict.Verdict) condition {
 const unexplainedWait = 3 * time.Minute
 
 // blindCondition holds while IsBlind does. It alerts sooner if canaries fail in a quorum of regions, and
-// neither their networks nor our accounts explain that.
+// neither their networks, our accounts nor an open incident explain that.
 func (m *Machine) blindCondition(v *verdict.Verdict) condition {
 	holds := m.IsBlind(v.Service)
 	c := condition{holds: holds, isOver: !holds, wait: m.timing.Blind}
@@ -154,7 +154,7 @@ func (m *Machine) blindCondition(v *verdict.Verdict) condition {
 		isExplained := b.Vote.Reason == vote.ControlFails || b.Vote.Reason == vote.OwnAccount
 		return b.IsFailing() && m.now.Sub(b.FailingSince) >= m.timing.Scale(unexplainedWait) && !isExplained
 	}
-	if holds && v.Count(isUnexplained) >= v.Q {
+	if holds && v.Count(isUnexplained) >= v.Q && m.s.findMember(v.Service) == nil {
 		c.wait = m.timing.Scale(time.Minute)
 	}
 	return c

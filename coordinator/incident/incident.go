@@ -12,7 +12,8 @@
 //	outage.go    the delivery incident: its services and their suspects
 //	suspicion.go who was suspected when; package timeline measures the downtime
 //	working.go   which other mail of its domains may be called working
-//	alert.go     what people are told about it, and who is woken
+//	waking.go    when it wakes somebody
+//	alert.go     what people are told about it, and when its alert is updated
 //	episode.go   other trouble: of one region, account or route; a change; a blind monitor
 //	kinds.go     the table of the kinds of other trouble
 //	facts.go     what package wording needs to word the delivery incident; episode_facts.go has that for other trouble
@@ -53,6 +54,7 @@ type Transition struct {
 	At      time.Time
 	Early   bool                 // the trouble is too short so far: the transition only extends the time line
 	IsAlert bool                 // the transition wakes somebody, or closes an alert that did
+	Reason  Reason               // why a delivery incident wakes somebody
 	Waking  []string             // the services whose outage wakes somebody
 	Text    string               // what has changed, for the timeline
 	Message wording.Notification // the whole state, for the alert or ticket

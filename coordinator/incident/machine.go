@@ -145,6 +145,7 @@ func (m *Machine) open() []Transition {
 	o.updateMembers()
 	o.Level = cmp.Or(o.worstLevel(), api.LevelOutage)
 	m.s.alert = alert{}
+	m.updateTroubles()
 	return slices.Concat([]Transition{m.announceAlert(TransitionOpened)}, m.announceRecovery())
 }
 
@@ -160,6 +161,7 @@ func (m *Machine) follow() []Transition {
 		return []Transition{m.close(time.Time{})}
 	}
 
+	m.updateTroubles()
 	out := slices.Concat(m.announceRecovery(), m.updateAlert(), m.announceScope())
 	if blocker, until := o.closeBlocker(); o.State == api.IncidentRecovering && blocker == "" && !m.now.Before(until) {
 		out = append(out, m.close(time.Time{}))
@@ -193,7 +195,7 @@ func (m *Machine) close(happened time.Time) Transition {
 	}
 
 	o.end(cmp.Or(happened, m.now))
-	n := m.announce(TransitionClosed, happened)
+	n := m.announce(TransitionClosed, happened, wording.News{})
 	n.IsPartial = !happened.IsZero()
 	n.WasSuperseded = o.isHandedOver
 	return n
@@ -268,6 +270,13 @@ func (m *Machine) Restore(snapshot []byte) error {
 	}
 	if slices.Contains(s.Members, nil) {
 		return fmt.Errorf("restoring %s: the snapshot is damaged", m.Subject())
+	}
+
+	for _, x := range s.Members {
+		if x.AlertNumber > 0 && x.Past.Outage.IsZero() { // saved by version 0.4.0, whose alert must not be sent again
+			x.Past = past{Outage: x.Blocked, LongStop: x.Blocked, KnownStop: x.Blocked}
+			x.Told = stopped
+		}
 	}
 
 	s.outage.view = m.view

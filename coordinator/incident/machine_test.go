@@ -81,6 +81,9 @@ func (s *stage) runUntil(last int, faults ...fault) {
 			for _, apply := range faults {
 				apply(v, now)
 			}
+			if v.Arrived = now; v.IsBlocked() {
+				v.Arrived = v.Blockage().From
+			}
 			result.Verdicts = append(result.Verdicts, v)
 		}
 		s.transitions = append(s.transitions, s.machine.Step(now, &result)...)

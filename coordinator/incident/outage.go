@@ -49,18 +49,19 @@ type member struct {
 	Level    api.Level         `json:"Level"`   // outage, degraded, or "" once its mail flows again
 	Blocked  time.Time         `json:"Blocked"` // its newest failure in a suspicion
 	Losing   bool              `json:"Losing"`  // so much of its mail is lost that it counts as an outage
-	Settled  bool              `json:"Settled"` // its mail has flowed for so long that it alone would not keep the incident open
 	Suspects []roster.Provider `json:"Suspects"`
 
 	HitRegions []string  `json:"HitRegions"`
 	HitRoutes  []string  `json:"HitRoutes"`
 	ShareSeen  time.Time `json:"ShareSeen"` // when a share of its mail last failed
 
-	Due         bool      `json:"Due"`         // its outage has lasted long enough to alert
-	SlowDue     bool      `json:"SlowDue"`     // its failing share has lasted long enough for a ticket
-	NewOutage   time.Time `json:"NewOutage"`   // the start of a due outage that the alert does not name yet
-	Told        bool      `json:"Told"`        // the alert names it
-	AlertNumber int       `json:"AlertNumber"` // the first alert that named its outage, from 1; 0: none
+	Due         bool     `json:"Due"`     // its outage has lasted long enough to alert, or continues one that has
+	SlowDue     bool     `json:"SlowDue"` // its failing share has lasted long enough for a ticket
+	Past        past     `json:"Past"`
+	Told        severity `json:"ToldSeverity"` // what the alert last said of it
+	AlertNumber int      `json:"AlertNumber"`  // the first alert that named its outage, from 1; 0: none
+
+	trouble trouble // at the last Step
 
 	candidate      []roster.Provider // the suspects of the newest verdict; they replace Suspects after renameWait
 	candidateSince time.Time
@@ -160,9 +161,7 @@ func (o *outage) updateMembers() {
 	for _, x := range o.Members {
 		o.updateLevel(x)
 		o.updateSuspects(x)
-	}
-	for _, x := range o.Members {
-		o.updateDue(x)
+		x.SlowDue = x.SlowDue || o.hasShareLasted(x)
 	}
 	o.updateUnaffected()
 }
@@ -174,9 +173,6 @@ const lastingLoss = 0.1
 func (o *outage) updateLevel(x *member) {
 	v := o.verdict(x.Service)
 	c := o.course(x.Service)
-	if x.Settled && len(c.blockages) > 0 && c.blockages[0].From.After(x.Blocked) {
-		x.Due = false // its last outage was over, although other services have kept the incident open
-	}
 
 	sh := v.Share
 	x.Losing = sh != nil && (!sh.LosingSince.IsZero() || x.Losing && sh.Lost >= lastingLoss)
@@ -214,9 +210,6 @@ func (o *outage) updateLevel(x *member) {
 		x.HitRegions = f.Regions
 		x.HitRoutes = f.Routes
 	}
-
-	isHeld := o.now.Before(c.holdEnd()) || o.now.Before(x.ShareSeen.Add(o.timing.Scale(shareHold)))
-	x.Settled = x.Level == "" && (x.Settled || !isHeld && !v.IsInDoubt && !v.AwaitsMail)
 }
 
 // renameWait is how long new suspects must stand before they replace the old ones.
@@ -280,46 +273,10 @@ func (o *outage) splitSuspicion(x *member, named []roster.Provider) {
 	o.Suspicions = append(o.Suspicions, api.Suspicion{Service: x.Service, From: d.To})
 }
 
-// updateDue finds out whether a member's trouble has lasted long enough to tell people.
-func (o *outage) updateDue(x *member) {
-	v := o.verdict(x.Service)
-	s := o.service(x.Service)
-	switch {
-	case x.Level == api.LevelOutage && !x.Due && o.hasOutageLasted(x):
-		// Two cases are marked as due without a new alert, if the domain has alerted already. One is a failing share in
-		// another direction, which shows late because that has few canaries. The other is very late mail that misses
-		// its deadline once more.
-		x.Due = !v.IsBlocked() && slices.ContainsFunc(o.Members, func(other *member) bool {
-			return (other != x || v.Share.Cause.Reason.IsDelay()) && other.AlertNumber > 0 && o.areSiblings(x.Service, other.Service)
-		})
-		for _, other := range o.Members { // a domain's services make one alert
-			if other.Level == api.LevelOutage && !other.Due && o.areSiblings(x.Service, other.Service) {
-				other.Due = true
-				other.NewOutage = o.openSuspicion(other.Service).From
-			}
-		}
-	case x.Level == api.LevelDegraded && !x.SlowDue && v.Share != nil:
-		if s.Slow == 0 || v.Share.Length() >= o.timing.Degraded {
-			x.SlowDue = true
-			x.Told = false
-		}
-	}
-}
-
-// shareFactor multiplies alerts.for for a failing share. That may wait longer than a blockage, since most of the mail
-// still arrives.
-const shareFactor = 2
-
-func (o *outage) hasOutageLasted(x *member) bool {
-	v := o.verdict(x.Service)
-	wait := o.service(x.Service).For
-	if v.IsBlocked() && o.course(x.Service).isDue {
-		return true
-	}
-
-	// The share may have been only late until now, so the loss itself must have lasted too.
-	isLosing := x.Losing && v.Share != nil && x.Blocked.Sub(o.openSuspicion(x.Service).From) >= wait
-	return isLosing && v.Share.Length() >= min(shareFactor*wait, wait+o.timing.Degraded)
+// hasShareLasted reports whether a member has been degraded for long enough to open a ticket.
+func (o *outage) hasShareLasted(x *member) bool {
+	share := o.verdict(x.Service).Share
+	return x.Level == api.LevelDegraded && share != nil && (o.service(x.Service).Slow == 0 || share.Length() >= o.timing.Degraded)
 }
 
 // minHandOver is how long an outage with other suspects must last before it is a new incident, however short

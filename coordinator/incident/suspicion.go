@@ -23,24 +23,10 @@ func (o *outage) suspect(x *member, from, until time.Time) {
 		if x.Level == "" {
 			x.Suspects = nil
 		}
-		if o.isNewOutage(x, from) {
-			x.Due = false
-		}
 		o.Suspicions = append(o.Suspicions, api.Suspicion{Service: x.Service, From: from.UTC()})
 	}
 	x.Level = api.LevelOutage
 	x.Blocked = instant.Max(from, until)
-}
-
-// isNewOutage reports whether a member's mail had got through for so long that a failure needs an alert of its own.
-// Slow mail, a small failing share or a doubt can keep the incident open for hours, and an update of its old alert
-// would wake nobody.
-func (o *outage) isNewOutage(x *member, from time.Time) bool {
-	lull := from.Sub(x.Blocked)
-	if x.Level == api.LevelDegraded {
-		return lull >= 2*o.timing.Scale(realertAfter)
-	}
-	return x.Level == "" && lull > o.timing.Scale(maxHold)
 }
 
 // suspectUntil records the blockages that had ended when another coordinator closed the incident.
@@ -61,9 +47,6 @@ func (o *outage) suspectUntil(closed time.Time) {
 func (o *outage) endSuspicion(x *member, level api.Level) {
 	if d := o.openSuspicion(x.Service); d != nil {
 		d.To = instant.Max(d.From, x.Blocked).UTC()
-	}
-	if level != api.LevelOutage {
-		x.NewOutage = time.Time{}
 	}
 	x.Level = level
 }

@@ -3,15 +3,25 @@ package wording
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/duration"
 )
 
+// News is what an update adds to an alert.
+type News struct {
+	Joined MailFlows // the alert did not tell of their trouble before
+	Worse  MailFlows // it did, but that has got worse
+
+	Stopped    MailFlows // has stopped for so long that somebody is woken again
+	StoppedFor time.Duration
+}
+
 // TimelineLine says what has changed in the incident with an event. before holds the faults as they were at the last
-// event: only their MailFlow, Level, Suspects, Regions and Routes. joined is the mail that the event adds to the alert.
+// event: only their MailFlow, Level, Suspects, Regions and Routes.
 // The line is empty if the trouble has merely lasted long enough: that of the alert or ticket follows.
-func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, joined MailFlows) string {
+func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, news News) string {
 	faults := t.worstFirst()
 	headline := onlyIf(len(faults) > 0, faults.headline()+".")
 	waiting := onlyIf(t.AlertAfter > 0, "No alert is sent unless it lasts "+duration.Format(t.AlertAfter, duration.Words)+".")
@@ -41,13 +51,20 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, j
 		return t.closing()
 	}
 
+	if news.Stopped != nil {
+		return Capitalize(news.Stopped.String()) + " has stopped for " + duration.Format(news.StoppedFor, duration.Words) + ", which raises a further alert."
+	}
 	if changes := t.changesSince(before); changes != "" {
 		return changes
 	}
-	if joined == nil {
+	if news.Worse != nil {
+		worse := slices.DeleteFunc(faults, func(f MailFault) bool { return !slices.Contains(news.Worse, f.MailFlow) })
+		return paragraphOf("The trouble has got worse.", paragraphOf(worse.evidence()...))
+	}
+	if news.Joined == nil {
 		return headline
 	}
-	return paragraphOf(Capitalize(joined.String())+" has now been affected for long enough to be reported.", t.addedUp())
+	return paragraphOf(Capitalize(news.Joined.String())+" has now been affected for long enough to be reported.", t.addedUp())
 }
 
 // hasOtherSuspects reports whether a fault is new, or has other suspects than earlier.

@@ -120,7 +120,7 @@ func (rv *regionView) opinion(now time.Time, service int) (v vote.Vote) {
 	case run != nil && run.isComplete && !isRefusedLogin:
 		v = rv.describeOwn(run.failures, service)
 		v.Opinion = vote.Down
-	case sh != nil:
+	case sh != nil && !rv.failsAtOwnEnd():
 		v = rv.describeOwn(sh.evidence.failures, service)
 		v.Opinion = vote.Down
 	case run != nil && !isRefusedLogin && !rv.isSetAside(run.failures[len(run.failures)-1]):
@@ -133,6 +133,15 @@ func (rv *regionView) opinion(now time.Time, service int) (v vote.Vote) {
 	v.Arrived = r.arrived
 	v.Usual = usualLatency(r.arrivals)
 	return v
+}
+
+// failsAtOwnEnd reports whether the region's newest result on each route is trouble with our own account, relay or port.
+// It then cannot tell whether a share of the mail still fails.
+func (rv *regionView) failsAtOwnEnd() bool {
+	return !slices.ContainsFunc(rv.routes.Members(), func(route int) bool {
+		k := rv.regions[rv.region].lanes[route].kind()
+		return !k.isOwnEnd() && k != login
+	})
 }
 
 // How many arrivals give vote.Vote.Usual.

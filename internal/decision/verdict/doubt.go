@@ -188,7 +188,7 @@ func (f *followUps) doubtFailures(known float64) {
 	answered := f.latestOfQuorum(f.eachVoter(func(region int) time.Time { return f.regions[region].arrived }))
 	d := Doubt{Routes: f.routes, Regions: f.voters, Urgency: Confirming}
 	var askers Set
-	failures := 0
+	var noticed []time.Time
 
 	for _, region := range (f.voters & f.heard()).Members() {
 		r := f.regions[region].openRun()
@@ -199,28 +199,30 @@ func (f *followUps) doubtFailures(known float64) {
 			if c.isExplained || c.kind == login || c.at.Before(answered) || f.isSetAside(c) {
 				continue
 			}
-			if failures == 0 || c.noticed.Before(d.Since) {
-				d.Since = c.noticed
-				d.Asker = region
-			}
 			askers |= 1 << region
-			failures++
+			noticed = append(noticed, c.noticed)
 		}
 	}
 
-	if failures == 0 || math.Pow(known, float64(failures)) > surprise {
+	needed := 1
+	for math.Pow(known, float64(needed)) > surprise {
+		needed++
+	}
+	if len(noticed) < needed {
 		return
 	}
+
+	// Follow-ups slow down as a doubt gets older, so its age counts from the failure that has raised it.
+	slices.SortFunc(noticed, time.Time.Compare)
+	d.Since = noticed[needed-1]
+	d.Asker = askerOf(askers)
 	f.isInDoubt = true
-	if failures == 1 { // most are chance, and one more canary of that region shows it
+	if len(noticed) == 1 { // most are chance, and one more canary of that region shows it
 		d.Urgency = Suspecting
 		d.MinGap = min(f.timing.Negligible, f.timing.Sample)
 	}
 	if !f.isQuorum(f.heard()) { // nothing can be confirmed
 		d.Urgency = Sampling
-	}
-	if askers.Len() > 1 {
-		d.Asker = -1
 	}
 	f.addDoubt(d)
 }

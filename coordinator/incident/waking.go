@@ -1,0 +1,186 @@
+package incident
+
+import (
+	"time"
+
+	"mailquorum/internal/api"
+	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/instant"
+)
+
+// This file decides when the trouble of a direction wakes somebody: promises 1 and 4 of docs/promises.md.
+
+const (
+	// longStop is how long mail must have stopped altogether to be worse than any other outage.
+	longStop = 10 * time.Minute
+
+	// troubleMemory is for how long trouble that comes back is no worse than before. A stop that lasts as long wakes
+	// somebody all the same.
+	troubleMemory = 30 * time.Minute
+
+	// attentionSpan is for how long a person who was woken is taken to be watching the incident.
+	attentionSpan = 10 * time.Minute
+)
+
+// Reason says why the trouble of a direction is news. The empty reason means that it is not.
+type Reason string
+
+// The reasons. All but JoinsAlert wake somebody.
+const (
+	FirstOutage Reason = "first outage"             // of its incident
+	NewOutage   Reason = "new outage"               // the direction had none in the half hour before
+	LongStop    Reason = "stopped for ten minutes"  // it had no such stop in the half hour before
+	EndlessStop Reason = "stopped for half an hour" // and nobody was woken for that stop yet
+	JoinsAlert  Reason = "joins the alert"          // a new outage that began while somebody was watching
+)
+
+func (r Reason) wakes() bool { return r != "" && r != JoinsAlert }
+
+// trouble is what the verdict says now about a direction that has an outage. It is zero for any other.
+type trouble struct {
+	from, until time.Time // the outage's first and newest failure
+	hasLasted   bool      // long enough to alert
+
+	stopFrom time.Time // since when no mail at all has arrived; zero while some does
+	worked   time.Time // when the newest mail was sent that has arrived in most regions
+}
+
+func (t trouble) stopLength() time.Duration {
+	if t.stopFrom.IsZero() {
+		return 0
+	}
+	return t.until.Sub(t.stopFrom)
+}
+
+// past is how bad a direction has been during the incident. Each time is that of the newest failure of its kind, or zero.
+type past struct {
+	Outage    time.Time `json:"Outage"`    // an outage that had lasted long enough to alert
+	LongStop  time.Time `json:"LongStop"`  // a stop that had lasted for longStop
+	KnownStop time.Time `json:"KnownStop"` // a stop for which somebody was woken, or that joined the alert
+}
+
+// nextAlert says whether a direction's trouble wakes somebody. lastWaking is when its incident last did, or zero.
+//
+// For example, a third of the mail vanishes, and somebody is woken at 09:40. All mail stops at 11:00, which wakes them
+// again at 11:10. It returns at 11:20, and stops again at 11:40. That is no worse than before, so they sleep until 12:10.
+func nextAlert(before past, now trouble, lastWaking time.Time, t roster.Timing) Reason {
+	isWatched := func(began time.Time) bool { return began.Sub(lastWaking) < t.Scale(attentionSpan) }
+	isFirstLongStop := now.stopFrom.Sub(before.LongStop) > t.Scale(troubleMemory)
+
+	switch {
+	case !now.hasLasted:
+		return ""
+	case lastWaking.IsZero():
+		return FirstOutage
+	case before.isNewOutage(now, t) && isWatched(now.from):
+		return JoinsAlert
+	case before.isNewOutage(now, t):
+		return NewOutage
+	case !before.isNewStop(now):
+		return ""
+	case now.stopLength() >= t.Scale(troubleMemory):
+		return EndlessStop
+	case now.stopLength() >= t.Scale(longStop) && isFirstLongStop && !isWatched(now.stopFrom):
+		return LongStop
+	}
+	return ""
+}
+
+// isNewOutage reports whether the direction had no outage in the half hour before this one. Trouble is new only if mail has
+// worked in between: neither a time in which the regions could not tell, nor the arrival of an old message, divides it.
+func (p past) isNewOutage(now trouble, t roster.Timing) bool {
+	return now.from.Sub(p.Outage) > t.Scale(troubleMemory) && !now.worked.Before(p.Outage)
+}
+
+// isNewStop reports whether mail has stopped, and nobody was woken for that stop yet.
+func (p past) isNewStop(now trouble) bool {
+	return now.stopFrom.After(p.KnownStop) && !now.worked.Before(p.KnownStop)
+}
+
+// add records the present trouble. isKnown says that somebody is woken for it now, or is watching.
+func (p *past) add(now trouble, isKnown bool, t roster.Timing) {
+	if !now.hasLasted {
+		return
+	}
+
+	p.Outage = now.until
+	if now.stopLength() >= t.Scale(longStop) {
+		p.LongStop = now.until
+	}
+	if !now.stopFrom.IsZero() && (isKnown || !p.isNewStop(now)) {
+		p.KnownStop = now.until
+	}
+}
+
+// updateTroubles gives each member its present trouble, and the reason for which that is news. Trouble that is no news goes
+// into the member's past at once, and other trouble when it is announced.
+func (m *Machine) updateTroubles() {
+	o := &m.s.outage
+	for _, x := range o.Members {
+		o.addMissedOutages(x)
+		x.trouble = o.troubleOf(x)
+		x.Due = x.trouble.hasLasted || !x.Past.isNewOutage(x.trouble, o.timing) && x.Level == api.LevelOutage
+	}
+
+	// The directions of a domain make one alert: when one has lasted, so have the others that are down then.
+	for _, x := range o.Members {
+		for _, other := range o.Members {
+			if m.reasonOf(x) != "" && other.Level == api.LevelOutage && !other.Due && o.areSiblings(x.Service, other.Service) {
+				other.trouble.hasLasted, other.Due = true, true
+			}
+		}
+	}
+
+	for _, x := range o.Members {
+		if m.reasonOf(x) == "" {
+			x.Past.add(x.trouble, false, o.timing)
+		}
+	}
+}
+
+func (m *Machine) reasonOf(x *member) Reason {
+	return nextAlert(x.Past, x.trouble, m.s.LastWaking, m.timing)
+}
+
+func (o *outage) troubleOf(x *member) trouble {
+	if x.Level != api.LevelOutage {
+		return trouble{}
+	}
+
+	v := o.verdict(x.Service)
+	t := trouble{from: o.openSuspicion(x.Service).From, until: x.Blocked, hasLasted: o.hasOutageLasted(x), worked: v.Arrived}
+	if v.IsBlocked() {
+		t.stopFrom = v.Blockage().From
+		for _, b := range v.Ballots { // a blockage takes only most regions
+			t.stopFrom = instant.Max(t.stopFrom, b.Vote.Arrived)
+		}
+	}
+	return t
+}
+
+// addMissedOutages extends a member's past by the blockages that have continued its outage while this coordinator was
+// away. Otherwise it would wake somebody for a relapse that is no news to the others.
+func (o *outage) addMissedOutages(x *member) {
+	for _, b := range o.course(x.Service).due {
+		isContinuation := b.Until.After(x.Past.Outage) && b.From.Sub(x.Past.Outage) <= o.timing.Scale(troubleMemory)
+		if isContinuation && !b.Ended.IsZero() {
+			x.Past.add(trouble{from: b.From, until: b.Until, hasLasted: true, stopFrom: b.From, worked: b.From}, false, o.timing)
+		}
+	}
+}
+
+// shareFactor multiplies alerts.for for a failing share. That may wait longer than a blockage, since most of the mail
+// still arrives.
+const shareFactor = 2
+
+func (o *outage) hasOutageLasted(x *member) bool {
+	v := o.verdict(x.Service)
+	wait := o.service(x.Service).For
+	if v.IsBlocked() && o.course(x.Service).isDue {
+		return true
+	}
+
+	// The share may have been only late until now, so the loss itself must have lasted too.
+	isLosing := x.Losing && v.Share != nil && x.Blocked.Sub(o.openSuspicion(x.Service).From) >= wait
+	return isLosing && v.Share.Length() >= min(shareFactor*wait, wait+o.timing.Degraded)
+}
