@@ -147,7 +147,7 @@ func TestSavedSpansFollowTheMessages(t *testing.T) {
 	}
 }
 
-// Mail takes two minutes, which is within its deadline. Nothing arrives in the first two. The month shows that as the incident does,
+// Mail takes two minutes, which is within its deadline. Nothing arrives in the first two, but that is no downtime. The month shows that as the incident does,
 // also once only summaries are left.
 func TestDelaysCountAsDegraded(t *testing.T) {
 	st := store.NewInMemory()
@@ -169,8 +169,8 @@ func TestDelaysCountAsDegraded(t *testing.T) {
 		if err = errors.Join(err, c.records.Prune(t.Context(), day.Add(2*c.cfg.Keep))); err != nil {
 			t.Fatal(err)
 		}
-		if a := all[0]; a.Down != 2 || a.Degraded != 7 || a.Count != (api.Mail{Sent: 180, OnTime: 150, Delayed: 30, Longest: 2 * time.Minute}) || a.Runs[2].Incident != in.ID {
-			t.Errorf("%+v", a)
+		if a := all[0]; a.Down != 0 || a.Degraded != 9 || a.Count != (api.Mail{Sent: 180, OnTime: 150, Delayed: 30, Longest: 2 * time.Minute}) || a.Runs[len(a.Runs)-2].Incident != in.ID {
+			t.Errorf("the account is %+v, want 9 minutes degraded in the incident, and none down", a)
 		}
 	}
 }

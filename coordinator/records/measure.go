@@ -86,7 +86,7 @@ func (m *Meter) basisOf(start time.Time) int64 {
 
 	rosters, margin := m.Terms.DescribeDay(start)
 	reach := (margin + roster.Day - 1).Truncate(roster.Day)
-	inputs := []any{rosters}
+	inputs := []any{int64(timeline.RuleVersion), rosters}
 	for day := start.Add(-reach); !day.After(start.Add(reach)); day = day.Add(roster.Day) {
 		inputs = append(inputs, m.digests[day.UnixMilli()])
 	}

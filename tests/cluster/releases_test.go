@@ -43,10 +43,27 @@ func TestEachReleaseCarriesOver(t *testing.T) {
 				time.Sleep(5 * time.Minute)
 				for _, region := range allRegions {
 					b.wantAsSaved("served.txt", b.describeServedPast(region))
+					b.wantSlowSpellNotDown(region)
 				}
 				b.wantNoAlert()
 			})
 		})
+	}
+}
+
+// wantSlowSpellNotDown shows that a host has measured the past anew. Version 0.4.0 has saved some minutes of that time as down.
+func (b *bubble) wantSlowSpellNotDown(region string) {
+	for _, account := range b.readJanuary(region) {
+		for _, run := range account.Runs {
+			if isDownRun(run) && slowSpell.overlaps(window{run.From, run.To}) {
+				b.Errorf("%s counts %v as downtime of %s, although mail was only slow", region, window{run.From, run.To}, account.Service)
+			}
+		}
+	}
+
+	slow, _ := b.coordinator(region).Incident("delivery/mimecast/1")
+	if minutes := downMinutes(slow, Inbound); minutes != nil {
+		b.Errorf("at %s, the incident of the slow mail has %s of downtime, want none", region, formatMinutes(minutes))
 	}
 }
 

@@ -104,7 +104,8 @@ func FindPreset(name string) (Rule, bool) {
 func (r Rule) Describe() []string {
 	out := append(slices.Clone(r.Terms),
 		"Email is down while the test messages of most regions are refused or overdue, or while they cannot read the mailbox, if that lasts a minute. "+
-			"It counts from the first failed message until one arrives again. Each minute counts as it was at its end.",
+			"It counts from the first failed message until one arrives again. A time in which all mail arrived within two minutes is not downtime, "+
+			"unless the mailbox could not be read. Each minute counts as it was at its end.",
 		"Email is degraded while some of it is late or fails in most regions. "+
 			"If a share of it is refused or never arrives, that share of the minutes counts as down.",
 		"A minute is not monitored if too few regions could tell, as when their own network, port or account was in trouble.")

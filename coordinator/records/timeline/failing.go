@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	minDowntime = time.Minute // a shorter interruption is not counted as downtime
-	maxLapse    = time.Hour   // for how long a region that has fallen silent during an outage still counts as failing
+	minDowntime = time.Minute     // a shorter interruption is not counted as downtime
+	maxSlow     = 2 * time.Minute // mail that arrives within this time is slow, and not down
+	maxLapse    = time.Hour       // for how long a region that has fallen silent during an outage still counts as failing
 )
 
 // event is the arrival of any message, or the sending of one that failed or was set aside.
@@ -178,11 +179,28 @@ func (m *mail) findDowntime(r regions) periods {
 
 	down := covered(m.quorum(), counted...).within(union(r.failing...))
 	down = m.backdate(down, r.events, failure).keep(func(p period) bool {
-		return p.to-p.from >= m.scale(minDowntime) && m.failsInParts(widespread, m.sentIn(p))
+		return p.to-p.from >= m.scale(minDowntime) && m.failsInParts(widespread, m.sentIn(p)) && m.hasStopped(p)
 	})
 
 	// Failures before and after a time in which no region was failing, and most could not tell, say nothing about it.
 	return down.without(covered(m.quorum(), r.lapsed...).without(union(r.failing...)))
+}
+
+// hasStopped reports whether two messages of a period were refused, or have waited for longer than maxSlow. When mail
+// turns slow, nothing arrives for a minute either, and a single message may be lost by chance.
+func (m *mail) hasStopped(p period) bool {
+	stopped := 0
+	for _, c := range m.sentIn(p) {
+		waited := m.window.to - c.sent
+		if c.Outcome.HasArrived() {
+			waited = c.latency
+		}
+		isRefused := !c.Outcome.HasArrived() && !c.Outcome.Open()
+		if c.HasFailed && (isRefused || waited > m.scale(maxSlow)) {
+			stopped++
+		}
+	}
+	return stopped >= 2
 }
 
 // findUnreadable returns when most regions were failing or could not read the mailbox, and some could not read it.

@@ -6,7 +6,8 @@
 //
 //   - The time in which a direction was being set up is unknown (setup.go).
 //   - A region is failing from the first of two failed messages in a row until its own next arrival, and while it cannot
-//     read the mailbox. Mail is down while most regions are failing, if that lasts a minute (failing.go).
+//     read the mailbox. Mail is down while most regions are failing, if that lasts a minute. A time in which all mail
+//     arrived within two minutes is not down (failing.go).
 //   - The time is unknown while too few regions can tell: they are silent, or have set their messages aside.
 //   - Mail is degraded while some of it is late or fails in most regions (share.go).
 //   - It is up as long as messages keep arriving, and unknown otherwise.
@@ -22,6 +23,10 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/roster"
 )
+
+// RuleVersion numbers the rules of Measure. Raise it with each change of their results: coordinators then drop the spans
+// that they have saved, and measure the past anew.
+const RuleVersion = 2
 
 // State is what is known of a service's mail at some time.
 type State uint8

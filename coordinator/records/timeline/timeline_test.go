@@ -122,6 +122,11 @@ func TestMeasure(t *testing.T) {
 		mail drawing
 		want string // for the domain of the first line
 	}{
+		"mail that arrives within two minutes is not down": {drawing{
+			"a|...llllllll....",
+			"b|...llllllll....",
+			"c|...llllllll....",
+		}, "...~~~~~~~....."},
 		"healthy regions take turns": {drawing{
 			"a|.  .  .  .  ",
 			"b|.. .  .  .  ",
