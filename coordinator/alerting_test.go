@@ -325,6 +325,40 @@ func TestMaintenanceSilencesOnlyFromItsStart(t *testing.T) {
 	})
 }
 
+// The pager once got a critical alert that said "mail is flowing again".
+func TestGoodNewsAtTheEndOfAWindowWakesNobody(t *testing.T) {
+	for name, x := range map[string]struct {
+		after vote.Reason // the fate of the mail just after the window
+		want  []string
+	}{
+		"mail keeps flowing": {works, nil},
+		"it fails again":     {vote.Refused, []string{firstAlert + " critical resolved"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			play(t, func(s *stage) {
+				r, err := s.c.AddRemark(api.Remark{Kind: api.Maintenance, Until: time.Now().Add(10 * time.Minute), Author: "ann"})
+				if err != nil {
+					s.Fatal(err)
+				}
+				announcement := "mailquorum/test/silence/" + r.ID + "/1 info open"
+
+				s.run(1, works, works)
+				s.run(3, vote.Refused, works)
+				s.run(1, vote.Missing, works) // mail that is still missing keeps the incident open
+				s.run(6, works, works)
+				if in, _ := s.c.Incident(firstIncident); in.State != api.IncidentRecovering {
+					s.Fatalf("after the window the incident is %s, want it recovering", in.State)
+				}
+				s.wantAlerts(announcement)
+
+				s.run(1, x.after, works)
+				s.run(30, works, works)
+				s.wantAlerts(append([]string{announcement}, x.want...)...)
+			})
+		})
+	}
+}
+
 // The first service is not silenced, but it has alerted already.
 func TestASilencedServiceThatFailsLaterDoesNotAlert(t *testing.T) {
 	play(t, func(s *stage) {

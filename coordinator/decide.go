@@ -346,6 +346,19 @@ func (d *decider) checkAlert(in api.Incident, action store.Action) notify.Need {
 	return notify.Hold
 }
 
+// selectDown returns those of some services that have an outage in a provider's open incident.
+func (d *decider) selectDown(provider string, services []string) (down []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	for _, service := range services {
+		if p := d.providers[provider]; p != nil && p.machine.IsDown(service) {
+			down = append(down, service)
+		}
+	}
+	return down
+}
+
 // describeAlert is incident.Machine.Describe, for any provider.
 func (d *decider) describeAlert(alert api.AlertID, services []string) (wording.Notification, api.VoteTable, bool) {
 	d.mu.Lock()

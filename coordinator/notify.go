@@ -260,8 +260,7 @@ func (nf *notifier) buildLinks(to linkTarget) (out []notify.Link) {
 	return out
 }
 
-// checkNeeded answers the pipeline's third stage. A silence holds a trigger back, so an
-// incident that outlasts the silence alerts at its end.
+// checkNeeded answers the pipeline's third stage.
 func (nf *notifier) checkNeeded(e notify.Event) notify.Need {
 	if kind := e.Alert.Subject.Kind(); e.Class == notify.Silence || kind == api.SubjectTest || health.IsKind(kind) {
 		return notify.Send // its resolve supersedes its trigger
@@ -274,8 +273,7 @@ func (nf *notifier) checkNeeded(e notify.Event) notify.Need {
 	if !ok {
 		return notify.Hold
 	}
-	if now := time.Now(); e.Action == store.Trigger && in.Closed.IsZero() && nf.areSilenced(now, e.Services) {
-		nf.announceSilences(now) // it may have begun since the last reminders
+	if e.Action == store.Trigger && in.Closed.IsZero() && nf.mustWait(e, in) {
 		return notify.Hold
 	}
 
@@ -285,6 +283,23 @@ func (nf *notifier) checkNeeded(e notify.Event) notify.Need {
 		return notify.Hold
 	}
 	return nf.decider.checkAlert(in, e.Action)
+}
+
+// mustWait reports whether a trigger of an open incident is held back. Each waits for the end of a silence. An outage's
+// alert also waits while mail flows, since good news wakes nobody (promise 3). The close drops what is still waiting.
+func (nf *notifier) mustWait(e notify.Event, in api.Incident) bool {
+	services := e.Services
+	isAlerted := func(service string) bool { return !slices.Contains(e.Degraded, service) }
+	if e.Class == string(api.LevelOutage) && slices.ContainsFunc(services, isAlerted) {
+		services = nf.decider.selectDown(in.Provider, services)
+	}
+
+	now := time.Now()
+	mustWait := nf.areSilenced(now, services) // also if there are none
+	if mustWait && len(services) > 0 {
+		nf.announceSilences(now) // it may have begun since the last reminders
+	}
+	return mustWait
 }
 
 // amend brings an event up to date as it is being sent: a trigger gets the present state, and a resolve what has become

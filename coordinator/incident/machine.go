@@ -336,6 +336,12 @@ func (m *Machine) ServiceState(service string) (api.State, string) {
 	return stateOf(x.Level), o.faultOf(x).Symptom()
 }
 
+// IsDown reports whether a service has an outage in the open incident, if only by inference.
+func (m *Machine) IsDown(service string) bool {
+	isDown := func(x *member) bool { return x != nil && x.Level == api.LevelOutage }
+	return isDown(m.s.findMember(service)) || isDown(m.s.standIn(service))
+}
+
 func stateOf(level api.Level) api.State {
 	if level == api.LevelOutage {
 		return api.Down
