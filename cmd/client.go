@@ -132,23 +132,27 @@ func (c client) getStream(ctx context.Context, path string, read func(body io.Re
 	})
 }
 
-// post sends v as JSON and decodes the answer. The error of a refusal quotes the coordinator.
+// post sends v as JSON and decodes the answer. The error of a refusal quotes the coordinator. With
+// api.ErrNotSaved, the answer is decoded too.
 func (c client) post(ctx context.Context, path string, v, into any) error {
 	body, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
 
-	var refused error
+	var answered error
 	err = c.do(ctx, http.MethodPost, path, body, func(resp *http.Response) error {
+		if resp.StatusCode == http.StatusAccepted {
+			answered = api.ErrNotSaved
+		}
 		if resp.StatusCode/100 == 2 {
 			return json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(into)
 		}
 
-		refused = fmt.Errorf("the coordinator refuses: %s", readRefusal(resp))
+		answered = fmt.Errorf("the coordinator refuses: %s", readRefusal(resp))
 		return nil
 	})
-	return cmp.Or(err, refused)
+	return cmp.Or(err, answered)
 }
 
 // readRefusal returns the reason that an answer gives, or else its status.

@@ -2,6 +2,7 @@ package cmd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	osuser "os/user"
@@ -44,7 +45,11 @@ func (s *remarkClient) sendRemark(cmd *cobra.Command, r api.Remark, done func(ap
 	r.Author = cmp.Or(s.author, os.Getenv("SUDO_USER"), os.Getenv("USER"), user())
 	r.Text = cmp.Or(r.Text, s.text)
 	var out api.Remark
-	if err := s.post(cmd.Context(), "api/v1/remarks", r, &out); err != nil {
+	switch err := s.post(cmd.Context(), "api/v1/remarks", r, &out); {
+	case errors.Is(err, api.ErrNotSaved):
+		defer fmt.Fprintln(cmd.ErrOrStderr(), "Warning: this has taken effect, but the host cannot write it to its disk yet. "+
+			"It keeps trying. Check the disk before you restart the host.")
+	case err != nil:
 		return err
 	}
 
@@ -152,8 +157,8 @@ func newSilence(kind, short, effect string) *cobra.Command {
 		Short: short,
 		Long: short + `.
 
-No alerts are sent for the service during that time. If an incident is still open at
-the end, its alert is sent then. The people who would be alerted are notified now. The
+No alerts are sent for the service during that time. If mail is still failing at
+the end, the alert is sent then. The people who would be alerted are notified now. The
 limit is 7 days. ` + effect,
 		Args: args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

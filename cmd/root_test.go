@@ -60,6 +60,9 @@ func TestScript(t *testing.T) {
 		mux.HandleFunc("POST /api/v1/remarks", func(w http.ResponseWriter, r *http.Request) {
 			var remark json.RawMessage
 			json.NewDecoder(r.Body).Decode(&remark)
+			if strings.Contains(string(remark), "the disk is full") {
+				w.WriteHeader(http.StatusAccepted)
+			}
 			w.Write(remark)
 		})
 		s := httptest.NewServer(mux)

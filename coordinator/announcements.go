@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"fmt"
 	"slices"
 
 	"mailquorum/internal/api"
@@ -24,14 +23,4 @@ func (c *Config) listAnnouncements() (open []api.Remark) {
 // isOpenAnnouncement reports whether an announcement has that ID, and has not been ended.
 func (c *Config) isOpenAnnouncement(id string) bool {
 	return slices.ContainsFunc(c.listAnnouncements(), func(r api.Remark) bool { return r.ID == id })
-}
-
-// checkReaders refuses a public text for a domain that is not monitored, since no view would show it.
-func (rs *remarks) checkReaders(r api.Remark) error {
-	for _, service := range r.Services {
-		if _, known := rs.Node.Roster.Service(service); !known {
-			return fmt.Errorf("%w: there is no domain %q: `mailquorum status` lists them", api.ErrInvalid, service)
-		}
-	}
-	return nil
 }

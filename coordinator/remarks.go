@@ -26,12 +26,10 @@ const (
 	maxAuthor        = 100  // bytes
 	maxProviderName  = 253  // bytes, as a host name
 	maxRemarkText    = 2000 // bytes
-	maxRemarks       = 2000 // per other coordinator
-	maxSilences      = 50   // per other coordinator; each counts until a day after its end
 	maxSilenceLength = 7 * 24 * time.Hour
 	maxClockSkew     = 5 * time.Minute
 	maxBeforeOnset   = 24 * time.Hour       // a provider may acknowledge before we notice
-	maxPublishedAge  = 400 * 24 * time.Hour // older remarks are not sent again at a start
+	maxPublishedAge  = 400 * 24 * time.Hour // older remarks are not offered to the other nodes again at a start
 )
 
 // windowRemark derives the same ID at all coordinators. Its underscore is not valid in the ID of a
@@ -58,24 +56,17 @@ type remarks struct {
 	entering sync.Mutex // lets publishWindow take one window at a time
 
 	mu     sync.Mutex
-	quotas map[string]*quota // by coordinator
-}
-
-// quota counts the remarks that one coordinator has signed, so that a stolen key cannot crowd
-// out the remarks of the others.
-type quota struct {
-	remarks     int
-	silenceEnds []time.Time
+	quotas map[string]quota // by coordinator
 }
 
 func newRemarks(cfg *Config, nf *notifier) *remarks {
-	rs := &remarks{Config: cfg, notifier: nf, quotas: map[string]*quota{}}
+	rs := &remarks{Config: cfg, notifier: nf, quotas: map[string]quota{}}
 	for _, n := range cfg.Node.Roster.Coordinators() {
-		rs.quotas[n.Name] = &quota{}
+		rs.quotas[n.Name] = quota{}
 	}
 	for _, r := range cfg.Store.ListRemarks() {
-		if isSignedByMember(cfg.Node.Roster, r) {
-			rs.takeQuota(time.Now(), r)
+		if q := rs.quotas[r.Signer]; q != nil && r.Kind != api.End && isSignedByMember(cfg.Node.Roster, r) {
+			q.add(r.Made, r.Remark)
 		}
 	}
 	return rs
@@ -123,8 +114,8 @@ func (rs *remarks) endSilencesOfRemovedHosts() {
 }
 
 // AddRemark saves a person's remark and sends it to the other coordinators. It returns the
-// remark with its ID and times filled in. The error is api.ErrInvalid, api.ErrNotFound, or a
-// disk error, in which case the remark still takes effect. For a silence or maintenance that
+// remark with its ID and times filled in. The error is api.ErrInvalid, api.ErrNotFound, or
+// api.ErrNotSaved, in which case the remark still takes effect. For a silence or maintenance that
 // exists already, it returns the existing one.
 func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 	now := time.Now().UTC().Truncate(time.Second)
@@ -214,7 +205,16 @@ func (rs *remarks) publishRemark(r api.Remark) error {
 	}
 
 	signed := store.Remark{Remark: r, Signer: rs.Node.Name, Raw: rs.Node.Seal(wire.KindRemark, body)}
-	err = rs.Store.Commit(store.Change{Remark: &signed})
+	if _, err := wire.NewRetained(rs.Node.Roster, wire.Envelope{Kind: wire.KindRemark, Node: signed.Signer, Body: body}, signed.Raw); err != nil {
+		return fmt.Errorf("%w: this is too large for the other hosts: shorten the text, or name fewer domains at once", api.ErrInvalid)
+	}
+	if err := rs.takeQuota(now, signed); err != nil {
+		return err
+	}
+
+	if err = rs.Store.Commit(store.Change{Remark: &signed}); err != nil {
+		err = fmt.Errorf("%w: %w", api.ErrNotSaved, err)
+	}
 	rs.Node.Log.Info("remark added",
 		"kind", r.Kind, "author", r.Author, "incident", r.Incident, "services", r.ServiceNames(), "until", r.Until)
 
@@ -224,7 +224,8 @@ func (rs *remarks) publishRemark(r api.Remark) error {
 	return err
 }
 
-// encodeRemark returns a remark as JSON, or an error if its fields are invalid.
+// encodeRemark returns a remark as JSON, or an error if its fields are invalid. Sender and receiver both call it, so it
+// must not depend on the configuration, which they may run in different versions.
 func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 	switch {
 	case r.Author == "" || len(r.Author) > maxAuthor:
@@ -235,7 +236,7 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 		return nil, fmt.Errorf("provider: expected at most %d bytes", maxProviderName)
 	case len(r.ID) > 64 || !roster.ValidName(r.ID) || r.Made.IsZero():
 		return nil, errors.New("expected an ID and a creation time")
-	case len(r.Services) > len(rs.Node.Roster.Services):
+	case len(r.Services) > roster.MaxServices:
 		return nil, errors.New("expected a list of different services, or none for all")
 	}
 
@@ -261,10 +262,8 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 			return nil, errors.New("an announcement has no incident and no times: it is shown from now until it is ended")
 		}
 	case api.Maintenance, api.Silence, api.Drill:
-		for _, service := range r.Services {
-			if _, known := rs.Node.Roster.Service(service); !known {
-				return nil, fmt.Errorf("there is no domain or service %q: `mailquorum status` lists them", service)
-			}
+		if i := slices.IndexFunc(r.Services, func(service string) bool { return !roster.ValidName(service) }); i >= 0 {
+			return nil, errNoService(r.Services[i])
 		}
 		if !r.From.Before(r.Until) || r.Until.Sub(r.From) > maxSilenceLength {
 			return nil, errors.New("expected an end after the start, and at most 7 days between them")
@@ -282,14 +281,20 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 	return json.Marshal(r)
 }
 
-// checkTarget checks the incident or silence that a remark refers to. Remarks from other
+func errNoService(name string) error {
+	return fmt.Errorf("there is no domain or service %q: `mailquorum status` lists them", name)
+}
+
+// checkTarget checks the services, incident or silence that a remark refers to. Remarks from other
 // coordinators skip this, because they can arrive before their target.
 func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
 	if r.Kind == api.Silence && !now.Before(r.Until) {
 		return fmt.Errorf("%w: this silence would be over already: expected an end in the future", api.ErrInvalid)
 	}
-	if r.Kind == api.Announcement {
-		return rs.checkReaders(r)
+	for _, service := range r.Services {
+		if _, known := rs.Node.Roster.Service(service); !known {
+			return fmt.Errorf("%w: %w", api.ErrInvalid, errNoService(service))
+		}
 	}
 	if r.Kind == api.End && !rs.isOpenAnnouncement(r.Of) {
 		pending := rs.pendingSilences(now)
@@ -334,7 +339,10 @@ func (rs *remarks) receiveRemark(e wire.Envelope, raw []byte) (forward bool) {
 	}
 
 	now := time.Now()
-	if rs.Store.HasRemark(r.ID) || r.Made.After(now.Add(maxClockSkew)) || !rs.takeQuota(now, r) {
+	if rs.Store.HasRemark(r.ID) || r.Made.After(now.Add(maxClockSkew)) {
+		return false
+	}
+	if !rs.hasEnded(r.ID) && rs.takeQuota(now, r) != nil { // the end of a window may overtake it
 		return false
 	}
 
@@ -346,25 +354,27 @@ func (rs *remarks) receiveRemark(e wire.Envelope, raw []byte) (forward bool) {
 	return true
 }
 
-// takeQuota counts a remark against its signer's quota. It returns false if there is no room.
-func (rs *remarks) takeQuota(now time.Time, r store.Remark) bool {
+// receiveCopied takes a window from another coordinator's history as if it had come by gossip. That brings only the
+// newest remarks to a host that was away.
+func (rs *remarks) receiveCopied(r store.Remark) {
+	if e, err := wire.Parse(r.Raw); err == nil && e.Kind == wire.KindRemark && isSignedByMember(rs.Node.Roster, r) {
+		rs.receiveRemark(e, r.Raw)
+	}
+}
+
+// takeQuota counts a remark against its signer's quota. The error is api.ErrInvalid.
+func (rs *remarks) takeQuota(now time.Time, r store.Remark) error {
+	isOpen := map[string]bool{}
+	for _, open := range slices.Concat(rs.pendingSilences(now), rs.listAnnouncements()) {
+		isOpen[open.ID] = true
+	}
+
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-
-	q := rs.quotas[r.Signer]
-	if q == nil || q.remarks >= maxRemarks {
-		return false
+	if q := rs.quotas[r.Signer]; q != nil {
+		return q.take(now, r.Remark, isOpen)
 	}
-	if !r.Until.IsZero() {
-		q.silenceEnds = slices.DeleteFunc(q.silenceEnds, func(end time.Time) bool { return now.Sub(end) >= 24*time.Hour })
-		if len(q.silenceEnds) >= maxSilences {
-			return false
-		}
-		q.silenceEnds = append(q.silenceEnds, r.Until)
-	}
-
-	q.remarks++
-	return true
+	return fmt.Errorf("%w: %s is no coordinator", api.ErrInvalid, r.Signer)
 }
 
 // publishSaved shares the recent remarks with nodes that may have missed them. Nobody accepts the signature
@@ -384,10 +394,14 @@ func (rs *remarks) publishSaved() {
 			continue
 		}
 
-		if rs.Node.RetainSigned(r.Raw) {
+		switch isAccepted := rs.Node.RetainSigned(r.Raw); {
+		case !isRelevant: // the histories bring it, and it would count against its signer's quota once more
+		case isAccepted:
 			rs.Node.Send(roster.Coordinator, r.Raw)
-		} else if body, err := rs.encodeRemark(r.Remark); err == nil && isRelevant {
-			gossipSigned(rs.Node, rs.Node.Seal(wire.KindRemark, body))
+		default:
+			if body, err := rs.encodeRemark(r.Remark); err == nil {
+				gossipSigned(rs.Node, rs.Node.Seal(wire.KindRemark, body))
+			}
 		}
 	}
 }

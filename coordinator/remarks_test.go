@@ -156,18 +156,18 @@ func TestPeopleAreToldOfASilence(t *testing.T) {
 	if !hear(api.Remark{ID: "again", Made: now.Add(time.Minute), Kind: api.End, Of: r.ID, Author: "root"}) || len(c.Status().Silences) != 0 {
 		t.Error("a later end keeps the silence up")
 	}
-	for i := range 100 {
+	for i := range maxOpenWindows + 10 {
 		hear(api.Remark{ID: "flood-" + fmt.Sprint(uint64(i)), Made: now, Kind: api.Silence, From: now, Until: now.Add(time.Hour), Author: "root"})
 	}
-	if n := jobs(store.Trigger); n != 1+maxSilences {
-		t.Errorf("told of %d silences", n)
+	if n := jobs(store.Trigger); n != 1+maxOpenWindows {
+		t.Errorf("people are told of %d silences, want %d", n, 1+maxOpenWindows)
 	}
 	// A flood of notes once crowded out the votes and people's own remarks.
-	for i := range 2 * maxRemarks {
-		hear(api.Remark{ID: "note-" + fmt.Sprint(uint64(i)), Made: now, Kind: api.Note, Incident: "x", At: now, Text: "x", Author: "root"})
+	for i := range maxDailyRemarks + 10 { // a thief gains nothing by dating them back
+		hear(api.Remark{ID: "note-" + fmt.Sprint(uint64(i)), Made: now.AddDate(0, 0, -i), Kind: api.Note, Incident: "x", At: now, Text: "x", Author: "root"})
 	}
-	if n := len(c.cfg.Store.ListRemarks()); n != maxRemarks+2 { // the first two are ann's
-		t.Errorf("%d remarks kept", n)
+	if n := len(c.cfg.Store.ListRemarks()); n != 2+maxOpenWindows+maxDailyRemarks { // the first two are ann's
+		t.Errorf("%d remarks are kept, want %d", n, 2+maxOpenWindows+maxDailyRemarks)
 	}
 	thief = c.node.Roster.Coordinators()[2].Name
 	if !hear(api.Remark{ID: "honest", Made: now, Kind: api.Silence, From: now, Until: now.Add(time.Hour), Author: "bob"}) {

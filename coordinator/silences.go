@@ -18,39 +18,52 @@ import (
 // It returns the open alerts.
 func (nf *notifier) announceSilences(now time.Time) (open []api.AlertID) {
 	for _, r := range nf.listSilences() {
-		e := nf.silenceEvent(now, r)
+		alert := nf.silenceAlert(r)
+		_, isAnnounced := nf.Store.FindJob(store.JobID{Alert: alert, Action: store.Trigger})
 		switch {
-		case r.IsActive(now):
-			trigger := notify.TriggerJob(now, e)
+		case r.IsActive(now) && !isAnnounced:
+			trigger := notify.TriggerJob(now, nf.silenceEvent(now, r))
 			trigger.KeepUntil = r.Until
 			nf.addJobs(trigger)
-			open = append(open, e.Alert)
-		case !now.Before(r.Until):
-			nf.resolveSilence(now, e, r)
+		case !now.Before(r.Until) && nf.needsResolve(alert):
+			nf.resolveSilence(now, nf.silenceEvent(now, r), r)
+		}
+
+		if r.IsActive(now) {
+			open = append(open, alert)
 		}
 	}
 	return open
+}
+
+func (nf *notifier) silenceAlert(r store.Remark) api.AlertID {
+	return api.AlertID{Cluster: nf.Node.Roster.Cluster, Subject: api.NewSubject(api.SubjectSilence, r.ID), Epoch: 1}
+}
+
+// needsResolve reports whether the start of a silence or maintenance was announced, and its end was not.
+func (nf *notifier) needsResolve(alert api.AlertID) bool {
+	_, isAnnounced := nf.Store.FindJob(store.JobID{Alert: alert, Action: store.Trigger})
+	_, isResolved := nf.Store.FindJob(store.JobID{Alert: alert, Action: store.Resolve})
+	return isAnnounced && !isResolved
 }
 
 // resolveRemovedWindows resolves the announcements of windows that the file no longer has.
 func (nf *notifier) resolveRemovedWindows(now time.Time) {
 	listed := map[api.AlertID]bool{}
 	for _, r := range nf.listSilences() {
-		listed[nf.silenceEvent(now, r).Alert] = true
+		listed[nf.silenceAlert(r)] = true
 	}
 
 	for _, j := range nf.Store.ListJobs(true) {
 		var e notify.Event
-		if j.Alert.Subject.Kind() == api.SubjectSilence && !listed[j.Alert] && json.Unmarshal(j.Event, &e) == nil {
+		if j.Alert.Subject.Kind() == api.SubjectSilence && !listed[j.Alert] && nf.needsResolve(j.Alert) && json.Unmarshal(j.Event, &e) == nil {
 			nf.resolveSilence(now, e, store.Remark{Remark: api.Remark{Kind: api.Maintenance, Services: e.Services}})
 		}
 	}
 }
 
 func (nf *notifier) silenceEvent(now time.Time, r store.Remark) notify.Event {
-	cluster := nf.Node.Roster.Cluster
-	alert := api.AlertID{Cluster: cluster, Subject: api.NewSubject(api.SubjectSilence, r.ID), Epoch: 1}
-	e := notify.NewEvent(now, alert, notify.Silence, cluster, nf.silenceFacts(now, r).Started())
+	e := notify.NewEvent(now, nf.silenceAlert(r), notify.Silence, nf.Node.Roster.Cluster, nf.silenceFacts(now, r).Started())
 	e.Services = r.Services
 	e.Details = map[string]any{"silence": r.ID, "author": r.Author, "reason": r.Text}
 
@@ -90,13 +103,8 @@ func (nf *notifier) silenceFacts(now time.Time, r store.Remark) wording.SilenceF
 	return facts
 }
 
-// resolveSilence announces the end of a silence or maintenance, once. e has announced its start.
+// resolveSilence announces the end of a silence or maintenance. e has announced its start.
 func (nf *notifier) resolveSilence(now time.Time, e notify.Event, r store.Remark) {
-	_, isAnnounced := nf.Store.FindJob(store.JobID{Alert: e.Alert, Action: store.Trigger})
-	if _, isResolved := nf.Store.FindJob(store.JobID{Alert: e.Alert, Action: store.Resolve}); isResolved || !isAnnounced {
-		return
-	}
-
 	facts := nf.silenceFacts(now, r)
 	for _, end := range nf.Store.ListRemarks() {
 		if end.Kind == api.End && end.Of == r.ID && end.Made.Equal(r.Until) {

@@ -50,9 +50,6 @@ func (rs *remarks) checkUpdate(r api.Remark, in api.Incident) error {
 	if in.IsFalseAlarm() {
 		return fmt.Errorf("%w: the public view does not show this incident, because it is marked as a false alarm", api.ErrInvalid)
 	}
-	if err := rs.checkReaders(r); err != nil {
-		return err
-	}
 
 	isCorrected := func(u api.Remark) bool { return u.ID == r.Of && u.Incident == in.ID }
 	if r.Of != "" && !slices.ContainsFunc(correctUpdates(rs.Store.ListRemarks()), isCorrected) {

@@ -34,6 +34,7 @@ type Config struct {
 	Zone        *time.Location      // in which people read times
 
 	ListMaintenance func() []api.Remark // returns the maintenance that people have entered
+	ReceiveWindow   func(store.Remark)  // checks and takes a silence or maintenance of the history that has not ended
 	Changed         func()              // is called when past figures may have changed; it must not block
 }
 

@@ -45,7 +45,9 @@ type syncer struct {
 	*Config
 	changed func(since time.Time) // figures from then on may have changed
 
-	measuredOn time.Time // the day on which run last measured the past; only run uses it
+	// Only run uses these two.
+	measuredOn time.Time // the day on which it last measured the past
+	remarks    int       // how many the store had when they were last entered into the history
 
 	running func() terms.Terms
 
@@ -84,14 +86,15 @@ func (s *syncer) run(ctx context.Context) {
 	}
 }
 
-// compareAll compares the history with each coordinator that is due. In a round, and for a while after an
-// incident has closed, it also compares store and history.
+// compareAll compares the history with each coordinator that is due. In a round, after a new remark, and for a while
+// after an incident has closed, it also compares store and history.
 func (s *syncer) compareAll(ctx context.Context, now time.Time, isRound bool) error {
 	hasJustClosed := now.Sub(s.Store.LastRecorded()) < s.Node.Timing.Upkeep
-	if isRound || hasJustClosed {
+	if remarks := s.Store.CountRemarks(); isRound || hasJustClosed || remarks != s.remarks {
 		if err := s.Load(now); err != nil {
 			return err
 		}
+		s.remarks = remarks
 	}
 
 	var errs []error
@@ -233,10 +236,14 @@ func (s *syncer) exchangeRecords(now time.Time) error {
 			err = errors.Join(err, s.History.PutRecord(r))
 		}
 	}
+	var windows []store.Remark
 	for key, rank := range ranks {
 		if bytes.Compare(rank, own[key].Rank) > 0 {
-			err = errors.Join(err, s.importRecord(now, key))
+			err = errors.Join(err, s.importRecord(now, key, &windows))
 		}
+	}
+	for _, w := range windows { // last, since other remarks may have ended them
+		s.ReceiveWindow(w)
 	}
 
 	return errors.Join(err, s.enterTerms())
@@ -309,8 +316,9 @@ func incidentRecord(in api.Incident) history.Record {
 }
 
 // importRecord brings a record of the history into the store, or into b.terms. It skips what it cannot
-// read, which a later release may have written.
-func (s *syncer) importRecord(now time.Time, key string) error {
+// read, which a later release may have written. A silence or maintenance that may still hold is only added to windows,
+// because its signature and its limits must be checked.
+func (s *syncer) importRecord(now time.Time, key string, windows *[]store.Remark) error {
 	r, err := s.History.ReadRecord(key)
 	if err != nil {
 		return err
@@ -325,10 +333,13 @@ func (s *syncer) importRecord(now time.Time, key string) error {
 		}
 
 	case strings.HasPrefix(key, remarkPrefix):
-		// A silence that still holds comes by gossip, which checks its signature and its limits.
 		var remark store.Remark
-		if json.Unmarshal(r.Body, &remark) == nil && key == remarkPrefix+remark.ID && remark.Until.Before(now) {
+		switch {
+		case json.Unmarshal(r.Body, &remark) != nil || key != remarkPrefix+remark.ID:
+		case remark.Until.Before(now):
 			s.Store.Note(store.Change{Remark: &remark})
+		default:
+			*windows = append(*windows, remark)
 		}
 
 	case strings.HasPrefix(key, termsPrefix):
@@ -356,7 +367,7 @@ func (s *syncer) enterTerms() error {
 	if err := s.History.PutRecord(r); err != nil {
 		return err
 	}
-	return s.importRecord(t.From, r.Key)
+	return s.importRecord(t.From, r.Key, nil)
 }
 
 func (s *syncer) runningConfiguration() terms.Configuration {

@@ -212,6 +212,11 @@ func (s *server) postRemark(w http.ResponseWriter, r *http.Request) error {
 
 	remark.Author = cmp.Or(user, remark.Author)
 	remark, err := s.Write.Remark(remark)
+	if errors.Is(err, api.ErrNotSaved) {
+		w.Header().Set("Content-Type", "application/json; charset=utf-8")
+		w.WriteHeader(http.StatusAccepted)
+		return json.NewEncoder(w).Encode(remark)
+	}
 	if err != nil {
 		return err
 	}

@@ -45,6 +45,16 @@ func (s shelf) Canaries(id, _ string) (func(io.Writer) error, error) {
 }
 
 // A table is whole or ends in an error.
+func TestARemarkThatIsNotSavedIsAccepted(t *testing.T) {
+	remark := func(r api.Remark) (api.Remark, error) { return api.Remark{ID: "k1"}, api.ErrNotSaved }
+	h := Handler(outage(), Options{Write: Write{Token: secret.New("the-token"), Remark: remark}})
+
+	w := post(h, "", "/api/v1/remarks", "{}", "Authorization", "Bearer the-token")
+	if w.Code != http.StatusAccepted || !strings.Contains(w.Body.String(), `"k1"`) {
+		t.Errorf("the answer is %d %s, want 202 with the remark", w.Code, w.Body)
+	}
+}
+
 func TestCanariesAreWhole(t *testing.T) {
 	s := httptest.NewServer(Handler(outage(), Options{Reports: shelf{"delivery/acme/1"}}))
 	defer s.Close()

@@ -246,10 +246,13 @@ func (s *server) postForm(w http.ResponseWriter, r *http.Request) error {
 		remark, err = s.Write.Remark(remark)
 	}
 
+	outcome := wording.FormOutcome(remark)
 	switch {
 	case errors.Is(err, api.ErrInvalid), errors.Is(err, api.ErrNotFound):
 		p.refuse(r.PostForm, err)
 		return renderTemplate(w, http.StatusBadRequest, "act.tmpl", p)
+	case errors.Is(err, api.ErrNotSaved):
+		outcome = wording.NotSaved
 	case err != nil:
 		return err
 	}
@@ -258,7 +261,7 @@ func (s *server) postForm(w http.ResponseWriter, r *http.Request) error {
 	if remark.Incident != "" {
 		next += "incidents/" + remark.Incident
 	}
-	redirect(w, next+"?"+url.Values{"done": {wording.FormOutcome(remark)}, "id": {remark.ID}}.Encode())
+	redirect(w, next+"?"+url.Values{"done": {outcome}, "id": {remark.ID}}.Encode())
 	return nil
 }
 

@@ -81,6 +81,8 @@ func describe(t *testing.T) []byte {
 		op := map[string]any{"summary": e.about, "responses": map[string]any{code: map[string]any{"description": e.about, "content": answer},
 			"default": map[string]any{"description": "An error: a JSON object whose field error says what it is"}}}
 		if e.body != nil {
+			const notSaved = "It has taken effect, but the coordinator cannot write it to its disk yet"
+			op["responses"].(map[string]any)["202"] = map[string]any{"description": notSaved, "content": answer}
 			op["requestBody"] = map[string]any{"required": true, "content": content(e.body)}
 			op["security"] = []any{map[string]any{"token": []any{}}}
 		}

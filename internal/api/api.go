@@ -20,6 +20,9 @@ var (
 	ErrNoIncident = fmt.Errorf("%w: no such incident", ErrNotFound)
 )
 
+// ErrNotSaved means that a remark is in effect, but not on the coordinator's disk yet. The API answers with status 202.
+var ErrNotSaved = errors.New("it is in effect, but this host cannot save it yet")
+
 // State is the state of a service.
 type State string
 

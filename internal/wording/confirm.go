@@ -22,6 +22,9 @@ const (
 	markWithdrawn     = "unmarked"
 )
 
+// NotSaved is the key in Confirmations for any remark that is in effect, but not on the disk yet.
+const NotSaved = "not_saved"
+
 // FormOutcome returns the key in Confirmations for a remark that was saved.
 func FormOutcome(r api.Remark) string {
 	switch {
@@ -53,6 +56,7 @@ var Confirmations = map[string]string{
 	markWithdrawn:     "The mark of a false alarm was withdrawn.",
 	api.Announcement:  "Your announcement was published on the public status page and in its feed.",
 	announcementEnded: "The announcement was ended.",
+	NotSaved:          "This has taken effect, but the host could not write it to its disk. It will try again. Check the disk before you restart the host.",
 	api.Silence:       "The silence was saved.",
 	api.Maintenance:   "The maintenance was saved.",
 	api.End:           "The silence or maintenance was ended.",

@@ -168,7 +168,7 @@ func TestSilencesEndWithTheHostThatSignedThem(t *testing.T) {
 			b.must(err)
 		}
 		add("ap-south", api.Silence, now)
-		for range 49 { // all that its quota allows
+		for range 49 {
 			add("ap-south", api.Maintenance, now.Add(week))
 		}
 		add("eu-west", api.Maintenance, now.Add(2*week))

@@ -271,6 +271,9 @@ func (s *Store) addRemark(r Remark) {
 	}
 
 	s.remarks.put(r.ID, r)
+	i, _ := slices.BinarySearchFunc(s.sortedRemarks, r, compareRemarks)
+	s.sortedRemarks = slices.Insert(s.sortedRemarks, i, r)
+
 	if in, ok := s.incidents.rows[r.Incident]; ok {
 		in = cloneIncident(in)
 		applyRemark(&in, r)

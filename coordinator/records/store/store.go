@@ -78,6 +78,8 @@ type Store struct {
 	writeErr error            // result of the last write
 	damage   []string
 
+	sortedRemarks []Remark // for ListRemarks, which each alert and each page calls
+
 	changed chan struct{} // capacity 1; wakes the writer
 	stop    chan struct{}
 	stopped chan struct{}
@@ -167,9 +169,19 @@ func (s *Store) ServiceStates() map[string]ServiceState {
 func (s *Store) ListRemarks() []Remark {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.SortedFunc(maps.Values(s.remarks.rows), func(a, b Remark) int {
-		return cmp.Or(a.Made.Compare(b.Made), cmp.Compare(a.ID, b.ID))
-	})
+	if len(s.sortedRemarks) != len(s.remarks.rows) { // some were read from the disk
+		s.sortedRemarks = slices.SortedFunc(maps.Values(s.remarks.rows), compareRemarks)
+	}
+	return slices.Clone(s.sortedRemarks)
+}
+
+func compareRemarks(a, b Remark) int { return cmp.Or(a.Made.Compare(b.Made), cmp.Compare(a.ID, b.ID)) }
+
+// CountRemarks returns how many remarks the store has. It never deletes one.
+func (s *Store) CountRemarks() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.remarks.rows)
 }
 
 // HasRemark reports whether the store has a remark with that ID.
