@@ -144,9 +144,6 @@ func TestAnOutageThatReturnsIsANewIncidentWithALongerHold(t *testing.T) {
 
 // The first alert is still open and has long been acknowledged, so an update of it would wake nobody.
 func TestMailThatStopsAgainHoursLaterAlertsAgain(t *testing.T) {
-	slow := func(v *verdict.Verdict, now time.Time) {
-		v.Share = &verdict.Share{Finding: finding(5, now, "eu", "us", "ap")}
-	}
 	doubt := func(v *verdict.Verdict, _ time.Time) { v.IsInDoubt = true }
 
 	for name, faults := range map[string][]fault{
