@@ -45,6 +45,7 @@ const (
 
 // Truths are the rows of the table of downtime in docs/decision.md.
 var Truths = []Truth{
+	{Name: "40 to 90 s late for 20 minutes", Faults: []Spell{{0, 20, "all:inbound late after 40s upto 90s"}}, Watch: time.Hour, Most: 0.2},
 	{Name: "held for 5 minutes", Faults: []Spell{{0, 5, allHeld}}, Watch: time.Hour, Least: 3, Most: 6},
 	{Name: "held for 10", Faults: []Spell{{0, 10, allHeld}}, Watch: time.Hour, Least: 8, Most: 11},
 	{Name: "held for 30", Faults: []Spell{{0, 30, allHeld}}, Watch: 2 * time.Hour, Least: 28, Most: 31},

@@ -38,10 +38,19 @@ type Case struct {
 	Lead   time.Duration // default: an hour
 	Lull   time.Duration // if it is set, Before lasts for Lead only, and ends so long before the fault
 
+	// Earlier are faults that follow each other, and end when Fault begins. Trial counts only what comes after them.
+	Earlier []Phase
+
 	During string // WHO WHAT that happens once, two minutes after the fault's start
 
 	// Names is how a line of the first ticket must begin, after its class, to name the right thing: "route: Trouble between".
 	Names string
+}
+
+// Phase is a fault that leads up to another.
+type Phase struct {
+	Fault string // WHO WHAT
+	Lasts time.Duration
 }
 
 // Trial is what people were told in one story. Times are from the fault's start, and 0 if it never happened.
@@ -49,7 +58,8 @@ type Trial struct {
 	Opened, Alerted, Ticketed time.Duration
 	Closed                    time.Duration // from the fault's end
 	Alerts, Tickets           int
-	HardBounces               int // of the relay's messages
+	IsResolvedEarly           bool // an alert was resolved while the fault lasted
+	HardBounces               int  // of the relay's messages
 	IsNamedRight              bool
 	Err                       error // of an invariant
 }
@@ -92,12 +102,16 @@ func (c Case) Story(seed uint64) (s *scenario.Scenario, onset time.Time) {
 		text += fmt.Sprintf("+%v%s %s\n", start, end, c.Before)
 		start += lead + c.Lull
 	}
+	for _, p := range c.Earlier {
+		text += fmt.Sprintf("+%v-+%v %s\n", start, start+p.Lasts, p.Fault)
+		start += p.Lasts
+	}
 	if c.During != "" {
 		text += fmt.Sprintf("+%v %s\n", start+2*time.Minute, c.During)
 	}
 
 	s = parse(text+fmt.Sprintf("+%v-+%v %s\nuntil +%v\n", start, start+c.Lasts, c.Fault, start+c.Lasts+c.Watch), seed)
-	s.EndsAtAlert = c.Watch == 0 && c.Before == ""
+	s.EndsAtAlert = c.Watch == 0 && c.Before == "" && c.Earlier == nil
 	return s, s.Begin.Add(start)
 }
 
@@ -117,6 +131,7 @@ func (c Case) judge(r *scenario.Result, onset time.Time) Trial {
 		case since < 0:
 		case n.Kind == incident.TransitionClosed:
 			t.Closed = since - c.Lasts
+			t.IsResolvedEarly = t.IsResolvedEarly || n.IsAlert && since < c.Lasts
 		case n.IsAlert:
 			t.Alerts++
 			t.Alerted = cmp.Or(t.Alerted, since)

@@ -22,7 +22,7 @@ func TestTargets(t *testing.T) {
 		trials = 8
 		slack  = 1.6
 	)
-	targets := slices.Concat(Targets(), TwoAccountTargets(), OneHostTargets(), VariantTargets())
+	targets := slices.Concat(Targets(), TwoAccountTargets(), OneHostTargets(), VariantTargets(), WakingTargets())
 	if testing.Short() {
 		targets = targets[:2] // the total outages; make stories plays all
 	}

@@ -29,6 +29,10 @@ const (
 var (
 	once  = [2]float64{0.98, 1.1}
 	never = [2]float64{0, 0.05}
+
+	// Heavy trouble may look like a long stop at times, which wakes somebody once more. It is heavy if half or more of the
+	// mail fails, but not all of it, or if all of it is minutes late.
+	onceOrTwice = [2]float64{0.98, 2}
 )
 
 // total is a fault that stops all mail of a direction for half an hour. It is watched until it alerts.
@@ -104,12 +108,36 @@ func Targets() []Target {
 	}
 }
 
+// WakingTargets returns the cases of promise 4: when an open alert wakes somebody again, and when it does not.
+func WakingTargets() []Target {
+	const slow = "all:inbound late after 90s"
+	again := func(name string, within time.Duration, earlier ...Phase) Target {
+		return Target{Case: Case{Name: name, Earlier: earlier, Fault: hold, Lasts: 3 * time.Hour}, Alert: within, Alerts: [2]float64{0.98, 2}}
+	}
+	count := func(name, fault string, lasts time.Duration, alerts [2]float64) Target {
+		return Target{Case: Case{Name: name, Fault: fault, Lasts: lasts, Watch: time.Hour}, Alerts: alerts}
+	}
+	return []Target{
+		again("30 % lost for two hours, and then all held", 20*minute, Phase{lose + " share 30%", 2 * time.Hour}),
+		again("held, then 90 s late for three hours, then held again", 10*minute, Phase{hold, 15 * minute}, Phase{slow, 3 * time.Hour}),
+		again("held for 15 minutes, slow for 25, then held for hours", 40*minute, Phase{hold, 15 * minute}, Phase{slow, 25 * minute}),
+		count("held for three hours", hold, 3*time.Hour, [2]float64{1, 1}),
+		flapping,
+		count("60 % lost for four hours", lose+" share 60%", 4*time.Hour, onceOrTwice),
+		count("85 % refused for two hours", refuse+" share 85%", 2*time.Hour, onceOrTwice),
+		count("a third bounces for ten hours", refuse+" share 33%", 10*time.Hour, once),
+
+		// The relay then drops mail by itself, which is set aside. So the failing share is found late, and the first alert may close.
+		count("the same, and the relay suppresses each address that has bounced", "all:inbound bounce 550 5.1.1 share 33%", 10*time.Hour, [2]float64{0.98, 3}),
+	}
+}
+
 // TwoAccountTargets returns the promises about a monitor with two outside mailboxes in place of the relay and port 25.
 func TwoAccountTargets() []Target {
 	return withSetup("two accounts", "outside 2",
 		watched("all refused", refuse, 3*minute+30*second, 5*minute),
 		watched("all held", hold, 4*minute, 5*minute),
-		Target{Case: share("50 % refused", refuse+" share 50%", 2*time.Hour), Alert: 13 * minute, Close: 2 * time.Hour, Alerts: once},
+		Target{Case: share("50 % refused", refuse+" share 50%", 2*time.Hour), Alert: 13 * minute, Close: 2 * time.Hour, Alerts: onceOrTwice},
 		Target{Case: share("30 % refused", refuse+" share 30%", 4*time.Hour), Alert: 40 * minute, Close: 2 * time.Hour, Alerts: once},
 		Target{Case: share("30 % lost", lose+" share 30%", 4*time.Hour), Alert: 40 * minute, Close: 2 * time.Hour, Alerts: once},
 		Target{Case: share("10 % refused", refuse+" share 10%", 12*time.Hour), Ticket: 100 * minute, Close: 2 * time.Hour, Alerts: never, OneTicket: true},
@@ -200,10 +228,9 @@ func FurtherTargets() []Target {
 		row("held for five minutes", "", hold, 5*minute, once),
 		row("held for 90 s in every 11 minutes", "", hold+" cycle 90s 570s", 4*time.Hour, [2]float64{0, 2}),
 		row("all 90 s late", "", "all:inbound late after 90s", 2*time.Hour, never),
-		row("all 10 minutes late", "", "all:inbound late after 10m", 2*time.Hour, once),
+		row("all 10 minutes late", "", "all:inbound late after 10m", 2*time.Hour, onceOrTwice),
 		row("20 % 3 minutes late", "", "all:inbound late after 3m share 20%", 4*time.Hour, never),
 		row("50 % 3 minutes late", "", "all:inbound late after 3m share 50%", 4*time.Hour, never),
-		row("85 % refused", "", refuse+" share 85%", 2*time.Hour, once),
 		row("20 % refused", "", refuse+" share 20%", 4*time.Hour, perhaps),
 		row("5 % refused", "", refuse+" share 5%", 12*time.Hour, never),
 		row("30 % of one of two outside accounts refused", "outside 2", "all:~from-outside-1 bounce 554 5.0.0 share 30%", 4*time.Hour, never),

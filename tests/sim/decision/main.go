@@ -31,6 +31,7 @@ func main() {
 
 	fmt.Printf(introduction, *trials, *days, *seed)
 	printRows(sim.Targets(), *trials)
+	printWakings()
 	printOtherMonitors()
 	printVariants()
 	for _, section := range []struct {
@@ -89,6 +90,35 @@ func printRows(targets []sim.Target, n int) {
 		if isChosen(t.Name) {
 			printRow(t, n)
 		}
+	}
+}
+
+func printWakings() {
+	n := max(1, *trials/2)
+	fmt.Printf(`
+## Who is woken again
+
+These are the cases of [promise 4](promises.md). Where faults follow each other, the figures count from the start of the last. Each row has %d trials.
+The minutes of downtime are [further down](#downtime).
+
+| inbound mail | woken after | wakings | trials with an alert that was resolved before the trouble was over | target |
+|---|---|---|---|---|
+`, n)
+
+	for _, t := range sim.WakingTargets() {
+		if !isChosen(t.Name) && !isChosen("wakings") {
+			continue
+		}
+		if *show {
+			printRow(t, n)
+			continue
+		}
+
+		all := t.Play(*seed, n)
+		mean, p95 := all.Times(sim.Alerted, t.Lasts)
+		early := slices.DeleteFunc(slices.Clone(all), func(t sim.Trial) bool { return !t.IsResolvedEarly })
+		fmt.Printf("| %s | %s (%s) | %.2f | %d | %s |\n", t.Name, clock(mean), clock(p95), all.Mean(sim.Alerts), len(early), describeTarget(t))
+		checkTarget(t, all)
 	}
 }
 
