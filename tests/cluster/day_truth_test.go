@@ -227,7 +227,7 @@ func (s serviceTruth) isAfterLastTrial(minute window) bool {
 //
 // An outage is certain once most regions have sent two messages into it, a minute before its end. The schedule alone
 // achieves that in two rounds. It then counts from the first of these messages to the repair. If a region was hindered, it takes
-// two messages from every region, and counts from when each has sent one.
+// two messages from every region, and counts from when each has sent one. A short hold counts only if it was more than slow mail.
 func (s serviceTruth) certainOutages() (certain []window) {
 	for _, o := range s.standstills() {
 		tested := window{o.from, o.until.Add(-shortestDowntime)}
@@ -249,7 +249,7 @@ func (s serviceTruth) certainOutages() (certain []window) {
 		if s.countHindered(o) > 0 {
 			needed, dating = len(allRegions), len(allRegions)
 		}
-		if len(seconds) < needed && tested.until.Sub(tested.from) < 2*s.round {
+		if (len(seconds) < needed || s.countStopped(o) < 2) && tested.until.Sub(tested.from) < 2*s.round {
 			continue
 		}
 
@@ -320,4 +320,14 @@ func (s serviceTruth) mayLookUp(at, onset time.Time) bool {
 		return window{began, at}.covers(underWay) && !isDisturbed
 	}
 	return slices.ContainsFunc(s.messages, hasArrived) && !slices.ContainsFunc(s.messages, hasFailed) && at.Sub(began) < s.round+failureShows
+}
+
+// countStopped returns how many messages of some time have failed, or have waited for over two minutes (promise 5).
+func (s serviceTruth) countStopped(w window) (n int) {
+	for _, m := range s.messages {
+		if w.contains(m.Sent) && (!m.Outcome.HasArrived() || m.Latency > 2*time.Minute) {
+			n++
+		}
+	}
+	return n
 }

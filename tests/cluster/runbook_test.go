@@ -393,7 +393,7 @@ func TestAFurtherRaiseAlertsOnlyAfterAWhile(t *testing.T) {
 		raiseAndLower()
 		b.awaitAlerts(0, b.Pager, api.SubjectDelivery, 1, open)
 
-		time.Sleep(20 * time.Minute)
+		time.Sleep(31 * time.Minute)
 		b.closeSMTP()
 		time.Sleep(5 * time.Minute) // the late mail still arrives at first
 		if alerts := b.Pager.Incidents(); len(alerts) != 2 || !strings.Contains(alerts[1].Key, "/alert-2/") {

@@ -144,6 +144,7 @@ func (b *bubble) playOwnOutages(knownWithin time.Duration) {
 		b.Errorf("the first team is alerted for a silenced domain, or for that of another team: %+v", alerts)
 	}
 
+	time.Sleep(10 * time.Minute) // so that it gets an alert of its own
 	fail(7)
 	wantAlert(b.Pager, 7)
 	if !b.state(api.Up, CustomerDomain(1)+"-inbound")() {
