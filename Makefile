@@ -205,8 +205,10 @@ fuzz: ## run each fuzz target for FUZZTIME
 CHECKS ?= 3000
 TALES ?= 20
 DAYS ?= 20
-search: ## run each property test with CHECKS (3000) new random cases, and each story and each search on whole clusters with TALES (20) seeds, or DAYS (20) for whole days, from SEED (1)
+LONG_DAYS ?= 300
+search: ## run each property test with CHECKS (3000) new random cases, and each story and each search on whole clusters with TALES (20) seeds, or DAYS (20) for whole days and LONG_DAYS (300) in the simulator, from SEED (1)
 	$(GO) test -count=1 -timeout 0 ./tests/cluster -run '^TestSearch' -searches $(TALES) -days $(DAYS) -seed $(or $(SEED),1)
+	$(GO) test -count=1 -timeout 0 ./tests/sim -run '^TestSearchPromises$$' -days $(LONG_DAYS) -seed $(or $(SEED),1)
 	$(GO) test -count=1 -timeout 0 ./tests/scenario -run '^TestStories$$' -plays $(TALES) -seed $(or $(SEED),1)
 	RAPID_SEED=0 RAPID_CHECKS=$(CHECKS) $(GO) test -count=1 -timeout 0 $$(grep -rl --include='*_test.go' pgregory.net/rapid . | xargs -n1 dirname | sort -u)
 

@@ -4,10 +4,12 @@ package cluster
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/wording"
 	"mailquorum/tests/fake/pagersim"
 )
@@ -18,20 +20,48 @@ const (
 	alertLimit = 12 * time.Minute
 )
 
-// checkAlerts verifies that each long outage has caused an alert in time, or that one was open already.
+// checkAlerts verifies that each long outage has woken somebody in time (promises 1 and 4).
 func (d *dayTale) checkAlerts(truth serviceTruth) {
-	for _, o := range truth.outages {
+	for i, o := range truth.outages {
 		due := window{o.from, o.from.Add(alertLimit)}
-		if truth.service == Internal || o.until.Sub(o.from) < longOutage || d.mayStaySilent(truth, due) {
+		needed := o.from.Add(longOutage)
+		for _, w := range d.windows {
+			if w.overlaps(due) {
+				needed = instant.Max(needed, w.until.Add(time.Minute))
+				due.until = instant.Max(due.until, needed)
+			}
+		}
+		if truth.service == Internal || o.until.Before(needed) || d.mayStaySilent(truth, due) {
 			continue
 		}
 
-		isOpen := func(alert pagersim.Incident) bool {
-			return !alert.Opened.After(due.until) && (alert.Open() || alert.Resolved.After(due.from))
+		// An alert that is open already does only if somebody is still watching, or if this mail has only just failed before.
+		isRelapse := i > 0 && o.from.Sub(truth.outages[i-1].until) < 30*time.Minute+truth.round
+		tellsOfIt := func(alert pagersim.Incident) bool {
+			wasOpen := alert.Opened.Before(o.from) && (alert.Open() || alert.Resolved.After(o.from))
+			return due.contains(alert.Opened) || wasOpen && (isRelapse || o.from.Sub(alert.Opened) < 10*time.Minute)
 		}
-		if !slices.ContainsFunc(d.Pager.Incidents(), isOpen) {
-			d.Errorf("no alert: %s was broken from %v, and the pager has %+v", truth.service, o, d.Pager.Incidents())
+		if !slices.ContainsFunc(d.Pager.Incidents(), tellsOfIt) {
+			d.Errorf("nobody is woken: %s was broken from %v, and the pager has %+v", truth.service, o, d.Pager.Incidents())
 			d.logMessages(truth, o.from.Add(longOutage))
+		}
+	}
+}
+
+// checkNobodyIsWokenInVain verifies that no alert was opened during a window, or with good news (promise 3).
+func (d *dayTale) checkNobodyIsWokenInVain() {
+	for _, alert := range d.Pager.Incidents() {
+		if alert.Severity != "critical" {
+			continue
+		}
+
+		if strings.Contains(alert.Summary, "If it fails again") {
+			d.Errorf("promise 3: good news wakes somebody at %s: %s", clockTime(alert.Opened), alert.Summary)
+		}
+		for _, w := range d.windows {
+			if (window{w.from.Add(transit), w.until}).contains(alert.Opened) {
+				d.Errorf("promise 10: somebody is woken at %s, in the window from %v: %s", clockTime(alert.Opened), w, alert.Summary)
+			}
 		}
 	}
 }

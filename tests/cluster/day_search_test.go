@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-var dayCount = flag.Int("days", 1, "how many random days TestSearchDays plays")
+var dayCount = flag.Int("days", 1, "how many random days TestSearchDays and TestSearchCommands play")
 
 // TestSearchDays plays random days with the README's file and the default timing. A day has three
 // troubles in a row: faults of the providers, faults of our own, and both at once. The checks are in
@@ -69,13 +69,16 @@ type plannedEvent struct {
 
 // drawDay returns the lines of a day. Faults overlap only within one trouble, so no provider has two at once.
 // Days are short, because an hour with an open incident takes several times the CPU time of a calm one.
-func drawDay(seed uint64) (lines []string) {
+func drawDay(seed uint64) []string {
 	p := &dayPlan{Rand: rand.New(rand.NewPCG(seed, 45))}
 	p.end = p.between(4*time.Minute, 20*time.Minute) // the longest interval is 16 minutes
 	for range 3 {
 		p.addTrouble(p.end + p.between(time.Minute, 12*time.Minute))
 	}
+	return p.listLines()
+}
 
+func (p *dayPlan) listLines() (lines []string) {
 	slices.SortStableFunc(p.events, func(a, b plannedEvent) int { return cmp.Compare(a.at, b.at) })
 	var now time.Duration
 	for _, e := range p.events {

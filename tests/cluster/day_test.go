@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/internal/api"
 	"mailquorum/setup"
 	"mailquorum/tests/fake/mailsim"
 )
@@ -33,6 +34,10 @@ var allServices = []string{Inbound, Outbound, Internal}
 //	start REGION           its host is back
 //	close REGION           a firewall drops the packets to its port 25; "open" ends that
 //	apply                  the file changes, so that all hosts reload
+//	maintenance REGION 9m  somebody enters a window for all mail at that host, from now on; or a "silence"
+//	plan REGION 50         likewise so many windows in the weeks to come
+//	announce REGION 300    likewise so many announcements, and their ends
+//	resume REGION          ends the newest window
 //	wait 1m0s              looks at the API meanwhile
 //
 // Each fault must be repaired before the last line.
@@ -43,6 +48,9 @@ type dayTale struct {
 	started time.Time // when a host last started or reloaded
 
 	reservesRead time.Time // when status was last read for empty reserves
+
+	accepted []api.Remark // the windows that commands have entered, and that nobody has ended
+	windows  []window     // in which no alert may be sent
 
 	goodNews   []goodNews
 	closed     map[closedKey][]closedVersion // oldest first
@@ -63,7 +71,12 @@ func playDay(t *testing.T, lines []string, again string) {
 			d.do(line)
 		}
 		d.awaitCalm()
-		d.checkAll()
+		d.checkNobodyIsWokenInVain()
+		if d.windows == nil {
+			d.checkAll()
+		} else {
+			d.checkWithWindows()
+		}
 	})
 }
 
@@ -101,6 +114,8 @@ func (d *dayTale) do(line string) {
 		d.endOwnFault(portIsClosed, f[1])
 	case "apply":
 		d.reload()
+	case "maintenance", "silence", "plan", "announce", "resume":
+		d.command(f[0], f[1], f[2])
 	case "wait":
 		lasts, err := time.ParseDuration(f[1])
 		d.must(err)
@@ -196,6 +211,7 @@ func (d *dayTale) watch(lasts time.Duration) {
 		d.recordGoodNews()
 		d.recordClosedIncidents()
 		d.recordEmptyReserves()
+		d.checkCommandsHold()
 	}
 }
 

@@ -1,0 +1,31 @@
+package main
+
+// promiseBugs each break one of docs/promises.md. A search must find them, without a story that was written for the case.
+var promiseBugs = []bug{
+	searchedInSimulator("promise 1: a stop alerts only when it has lasted a quarter of an hour",
+		"coordinator/incident/waking.go", "case !now.hasLasted:\n\t\treturn \"\"", "case now.until.Sub(now.from) < 15*time.Minute:\n\t\treturn \"\""),
+	searchedInSimulator("promise 2: a monitor that cannot test waits for an hour",
+		"coordinator/incident/episode.go", "isOver: !holds, wait: m.timing.Blind}", "isOver: !holds, wait: time.Hour}"),
+	searchedInSimulator("promise 3: one region is a quorum",
+		"internal/decision/verdict/group.go", "g.quorum = roster.QuorumSize(g.voters.Len())", "g.quorum = 1"),
+	searchedInClusters("promise 3: an alert that a window has held back is sent although mail flows",
+		"coordinator/notify.go", "services = nf.decider.selectDown(in.Provider, services)", ""),
+	searchedInSimulator("promise 4: partly lost mail that stops is no worse",
+		"coordinator/incident/waking.go", "\t\treturn LongStop\n", "\t\treturn \"\"\n"),
+	searchedInSimulator("promise 4: one stop wakes somebody again and again",
+		"coordinator/incident/waking.go", "\t\tp.KnownStop = now.until\n", ""),
+	searchedInSimulator("promise 5: slow mail is downtime",
+		"coordinator/records/timeline/failing.go", " && m.hasStopped(p)", ""),
+	searchedInSimulator("promise 9: follow-up messages ignore the daily limit",
+		"agent/pace/reserve.go", "return size-float64(all+1) >= spared*size && float64(asked) < perAsker*size", "return size >= 0"),
+	searchedInClusters("promise 10: a host takes only 50 windows from another",
+		"coordinator/remarks.go", "if !rs.hasEnded(r.ID) && rs", "if len(rs.pendingSilences(now)) >= 50 || !rs.hasEnded(r.ID) && rs"),
+}
+
+func searchedInSimulator(name, file, old, new string) bug {
+	return bug{name: name, file: file, old: old, new: new, packages: "./tests/sim -days 60", run: "^TestSearchPromises$"}
+}
+
+func searchedInClusters(name, file, old, new string) bug {
+	return bug{name: name, file: file, old: old, new: new, packages: "./tests/cluster -days 12", run: "^TestSearchCommands$"}
+}
