@@ -29,7 +29,7 @@ var privateWords = []struct {
 	{wholeWords(`hits?`), "affected"},
 	{wholeWords(`mend(s|ed|ing)?`), "fix"},
 	{wholeWords(`awaited`), "pending"},
-	{wholeWords(`promis(e|es|ed)`), "SLA target"},
+	{wholeWords(`promised|(its|their|provider's) promises?`), "SLA target"}, // promises are what mailquorum makes
 	{wholeWords(`part(y|ies)`), "provider"},
 	{wholeWords(`exchangers?`), "MX server"},
 	{wholeWords(`time lines?`), "timeline"},
