@@ -112,7 +112,7 @@ func writeStatus(w io.Writer, s api.Status, withRegions bool) {
 		writeServiceDetails(w, s, d, withRegions)
 	}
 	writeOpenIncidents(w, s, domains)
-	writeSilences(w, domains, s.Silences, s.Now.Location())
+	writeSilences(w, domains, s)
 	writeAnnouncements(w, domains, s)
 	for _, l := range s.Orphaned {
 		fmt.Fprintf(w, "\nThe alert for %s may stay open at %s, which is no longer configured. "+
@@ -222,8 +222,10 @@ func writeOpenIncidents(w io.Writer, s api.Status, domains []api.Domain) {
 }
 
 // writeSilences lists the silences and maintenance windows.
-func writeSilences(w io.Writer, domains []api.Domain, remarks []api.Remark, zone *time.Location) {
-	for _, q := range remarks {
+func writeSilences(w io.Writer, domains []api.Domain, s api.Status) {
+	zone := s.Now.Location()
+	next, later := s.NextSilences()
+	for _, q := range next {
 		why := ""
 		if q.Text != "" {
 			why = ": " + q.Text
@@ -232,6 +234,9 @@ func writeSilences(w io.Writer, domains []api.Domain, remarks []api.Remark, zone
 		coverage := wording.NameCoverage(domains, q)
 		fmt.Fprintf(w, "\n%s of %s from %s until %s, by %s%s\nto end it early: %s\n",
 			q.Kind, coverage, formatTime(q.From, zone), formatTime(q.Until, zone), q.Author, why, q.EndHint())
+	}
+	if later > 0 {
+		fmt.Fprintf(w, "\nand %s, which --output json lists\n", wording.Count(later, "later window"))
 	}
 }
 

@@ -136,3 +136,19 @@ func TestTheStatusOfManyDomainsIsShort(t *testing.T) {
 		t.Errorf("it says:\n%s", text)
 	}
 }
+
+func TestPlannedWindowsDoNotHideASilence(t *testing.T) {
+	st := healthyStatus(1)
+	for week := 500; week > 0; week-- {
+		from := st.Now.AddDate(0, 0, 7*week)
+		st.Silences = append(st.Silences, api.Remark{ID: fmt.Sprint("week", week), Kind: api.Maintenance, From: from, Until: from.Add(time.Hour)})
+	}
+	st.Silences = append(st.Silences, api.Remark{ID: "now", Kind: api.Silence, From: st.Now, Until: st.Now.Add(time.Hour)})
+
+	var out strings.Builder
+	writeStatus(&out, st, false)
+	before, after, _ := strings.Cut(out.String(), "resume now\n")
+	if strings.Contains(before, "resume") || !strings.Contains(after, "resume week1\n") || !strings.Contains(after, "490 later windows") {
+		t.Errorf("it says:\n%s", &out)
+	}
+}

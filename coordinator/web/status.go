@@ -155,10 +155,14 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 // addCallouts adds what a reader must know beside the state of the mail.
 func (p *statusPage) addCallouts(r *http.Request, domains []api.Domain) {
 	p.MonitorProblem = wording.MonitorProblem(p.Status)
-	for _, q := range p.Status.Silences {
+	next, later := p.Status.NextSilences()
+	for _, q := range next {
 		if isConfirmed := p.Done != "" && q.ID == r.FormValue("id"); !isConfirmed {
 			p.Pauses = append(p.Pauses, describePause(domains, q, p.Now))
 		}
+	}
+	if later > 0 {
+		p.Pauses = append(p.Pauses, "This page leaves out "+wording.Count(later, "later window")+".")
 	}
 	for _, r := range p.Status.Announcements {
 		p.Announcements = append(p.Announcements, wording.Announcement(domains, r, formatMinute(r.Made, p.Now)))

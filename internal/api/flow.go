@@ -60,6 +60,22 @@ const (
 	detailedDomains = 2
 )
 
+// maxPlannedShown is how many windows that have not begun an overview lists.
+const maxPlannedShown = 10
+
+// NextSilences returns the silences and maintenance windows that an overview lists, the earliest first: all that have
+// begun, and the next few. later is the number of the others.
+func (s Status) NextSilences() (next []Remark, later int) {
+	byStart := slices.SortedStableFunc(slices.Values(s.Silences), func(a, b Remark) int { return a.From.Compare(b.From) })
+
+	begun := 0
+	for begun < len(byStart) && !byStart[begun].From.After(s.Now) {
+		begun++
+	}
+	shown := min(begun+maxPlannedShown, len(byStart))
+	return byStart[:shown], len(byStart) - shown
+}
+
 // Detailed returns the services whose mail is read from the history and drawn. Of a few, these are all.
 // Of more, they are those of the domains in the worst trouble, so that the cost does not grow with their number.
 func (s Status) Detailed() (names []string) {
