@@ -68,7 +68,7 @@ func describeEnd(r api.Remark) string {
 	if r.Withdraws {
 		return wording.Confirmations[wording.FormOutcome(r)]
 	}
-	return "ended: alerts are on again"
+	return "ended: alerts are on again, unless another silence or maintenance holds them back"
 }
 
 func writeAnnouncements(w io.Writer, domains []api.Domain, s api.Status) {

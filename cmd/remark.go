@@ -158,8 +158,8 @@ func newSilence(kind, short, effect string) *cobra.Command {
 		Long: short + `.
 
 No alerts are sent for the service during that time. If mail is still failing at
-the end, the alert is sent then. The people who would be alerted are notified now. The
-limit is 7 days. ` + effect,
+the end, the alert is sent then. The people who would be alerted are notified when it
+begins. The limit is 7 days. ` + effect,
 		Args: args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, _, err := api.ParseSpan(from, until, length, time.Time{}); err != nil { // checks only the syntax
@@ -183,8 +183,12 @@ limit is 7 days. ` + effect,
 			}
 
 			return s.sendRemark(cmd, r, func(r api.Remark) string {
-				return fmt.Sprintf("%s of %s from %s until %s\nto end it early: mailquorum resume %s",
-					kind, wording.NameCoverage(status.Domains(), r), formatZoned(r.From, now), formatZoned(r.Until, now), r.ID)
+				hint := "to end it early: mailquorum resume " + r.ID
+				if !now.Before(r.Until) {
+					hint = "it is over already, so it changes only the reports"
+				}
+				return fmt.Sprintf("%s of %s from %s until %s\n%s",
+					kind, wording.NameCoverage(status.Domains(), r), formatZoned(r.From, now), formatZoned(r.Until, now), hint)
 			})
 		},
 	}
@@ -202,7 +206,7 @@ func newResume() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "resume ID",
 		Short: "End a silence or maintenance early",
-		Long: `Ends a silence or maintenance: alerts for open incidents are then sent immediately.
+		Long: `Ends a silence or maintenance. If mail is still failing, its alert is then sent immediately.
 mailquorum status lists the IDs.`,
 		Args: args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

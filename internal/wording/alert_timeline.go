@@ -52,7 +52,7 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, n
 	}
 
 	if news.Stopped != nil {
-		return Capitalize(news.Stopped.String()) + " has stopped for " + duration.Format(news.StoppedFor, duration.Words) + ", which raises a further alert."
+		return Capitalize(news.Stopped.String()) + " has stopped for at least " + duration.Format(news.StoppedFor, duration.Words) + ", which raises a further alert."
 	}
 	if changes := t.changesSince(before); changes != "" {
 		return changes
