@@ -25,7 +25,7 @@ func (s *state) forgetFuture(now time.Time) {
 		}
 	}
 	for _, x := range s.Members {
-		limit(&x.Blocked, &x.ShareSeen, &x.Past.Outage, &x.Past.LongStop, &x.Past.KnownStop)
+		limit(&x.Blocked, &x.ShareSeen, &x.Past.Outage, &x.Past.LongStop, &x.Past.KnownStop, &x.Past.StopSeen)
 	}
 	for _, e := range s.Episodes {
 		limit(&e.Onset, &e.OverSince)

@@ -57,6 +57,7 @@ type past struct {
 	Outage    time.Time `json:"Outage"`    // an outage that had lasted long enough to alert
 	LongStop  time.Time `json:"LongStop"`  // a stop that had lasted for longStop
 	KnownStop time.Time `json:"KnownStop"` // a stop for which somebody was woken, or that joined the alert
+	StopSeen  time.Time `json:"StopSeen"`  // at the moment when the newest stop was recognized
 }
 
 // nextAlert says whether a direction's trouble wakes somebody. lastWaking is when its incident last did, or zero.
@@ -66,6 +67,9 @@ type past struct {
 func nextAlert(before past, now trouble, lastWaking time.Time, t roster.Timing) Reason {
 	isWatched := func(began time.Time) bool { return began.Sub(lastWaking) < t.Scale(attentionSpan) }
 	isFirstLongStop := now.stopFrom.Sub(before.LongStop) > t.Scale(troubleMemory)
+
+	// While mail is being lost, the first failures of a stop may be chance. So it begins, for the watcher, when it is recognized.
+	isWatchedStop := !before.StopSeen.Before(now.stopFrom) && isWatched(before.StopSeen)
 
 	switch {
 	case !now.hasLasted:
@@ -80,7 +84,7 @@ func nextAlert(before past, now trouble, lastWaking time.Time, t roster.Timing) 
 		return ""
 	case now.stopLength() >= t.Scale(troubleMemory):
 		return EndlessStop
-	case now.stopLength() >= t.Scale(longStop) && isFirstLongStop && !isWatched(now.stopFrom):
+	case now.stopLength() >= t.Scale(longStop) && isFirstLongStop && !isWatchedStop:
 		return LongStop
 	}
 	return ""
@@ -104,6 +108,9 @@ func (p *past) add(now trouble, isKnown bool, t roster.Timing) {
 	}
 
 	p.Outage = now.until
+	if now.stopFrom.After(p.StopSeen) {
+		p.StopSeen = now.until
+	}
 	if now.stopLength() >= t.Scale(longStop) {
 		p.LongStop = now.until
 	}

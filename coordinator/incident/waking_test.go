@@ -36,6 +36,7 @@ func TestWhoIsWoken(t *testing.T) {
 	// Its past, which ended at some minute.
 	var healthy past
 	hadLoss := func(until int) past { return past{Outage: minute(until)} }
+	hadLossAndSawStop := func(seen, until int) past { return past{Outage: minute(until), StopSeen: minute(seen)} }
 	hadStop := func(until int) past { return past{Outage: minute(until), KnownStop: minute(until)} }
 	hadLongStop := func(until int) past {
 		return past{Outage: minute(until), LongStop: minute(until), KnownStop: minute(until)}
@@ -65,8 +66,10 @@ func TestWhoIsWoken(t *testing.T) {
 		{"a loss is back later", hadLoss(60), loss(91, 120), false, NewOutage},
 		{"a loss becomes a stop", hadLoss(128), lossThenStop(0, 120, 129), false, ""},
 		{"a loss has become a stop for ten minutes", hadLoss(129), lossThenStop(0, 120, 130), false, LongStop},
-		{"a loss becomes a stop while somebody is watching", hadLoss(23), lossThenStop(0, 14, 24), false, ""},
-		{"that stop lasts half an hour", hadLoss(43), lossThenStop(0, 14, 44), false, EndlessStop},
+		{"a loss becomes a stop while somebody is watching", hadLossAndSawStop(14, 21), lossThenStop(0, 12, 22), false, ""},
+		{"that stop lasts half an hour", hadLossAndSawStop(14, 41), lossThenStop(0, 12, 42), false, EndlessStop},
+		{"a stop can be told from the loss only when nobody is watching", hadLossAndSawStop(17, 21), lossThenStop(0, 12, 22), false, LongStop},
+		{"somebody has watched an earlier stop", hadLossAndSawStop(8, 129), lossThenStop(0, 120, 130), false, LongStop},
 
 		{"the first stop lasts ten minutes", hadStop(9), withoutLull(stop(0, 10)), false, ""},
 		{"a short stop becomes a loss", hadStop(8), loss(8, 30), false, ""},
