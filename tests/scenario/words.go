@@ -32,7 +32,7 @@ func checkWords(s Said, lastLine string) string {
 		return "the start of the summary does not say whom to call"
 	case privateWords.MatchString(s.Words()):
 		return "it has the word " + privateWords.FindString(s.Words())
-	case s.Text != "" && s.Text == lastLine && s.Kind != incident.TransitionOpened:
+	case s.Text != "" && s.Text == lastLine && s.Kind != incident.TransitionOpened && !s.IsAlert: // a second waking is news
 		return "the timeline repeats its last line"
 	}
 	return ""
