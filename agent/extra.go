@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -64,6 +65,9 @@ func (x *extras) begin(r *route, kind observer.ExtraKind) (probes.Canary, map[st
 	if kind.IsToPort() && !x.controls[r].isAwaited {
 		c.Plus = x.controls[r].plus
 	}
+	if kind == observer.OldAddress {
+		c.Plus = ""
+	}
 	if kind == observer.Control {
 		x.controls[r] = controlAddress{plus: c.Plus, isAwaited: true}
 	}
@@ -89,7 +93,7 @@ func (x *extras) findContentTrial(id probes.ID) (sent time.Time, found bool) {
 	defer x.mu.Unlock()
 
 	e, found := x.awaited[id]
-	return e.sent, found && e.kind == observer.FreshAddress && e.route.Variant.IsContent
+	return e.sent, found && e.kind.IsTrial() && e.route.Variant.IsContent
 }
 
 // hasTrial reports whether a trial of a fresh address that was sent after some time is under way to a mailbox.
@@ -98,7 +102,7 @@ func (x *extras) hasTrial(m *mailbox, after time.Time) bool {
 	defer x.mu.Unlock()
 
 	for _, e := range x.awaited {
-		if e.kind == observer.FreshAddress && e.route.mailbox == m && e.sent.After(after) {
+		if e.kind.IsTrial() && e.route.mailbox == m && e.sent.After(after) {
 			return true
 		}
 	}
@@ -145,7 +149,7 @@ func (r *route) sendExtra(ctx context.Context, kind observer.ExtraKind) {
 		a.recordExtra(c.ID, false)
 	case err == nil && kind == observer.Control:
 		a.reporter.recordControlSent(c.Sent)
-	case err == nil && kind == observer.FreshAddress && !c.IsContent:
+	case err == nil && kind.IsTrial() && !c.IsContent:
 		r.mailbox.Expect(a.timing.Overdue)
 	}
 }
@@ -159,7 +163,7 @@ func (a *Agent) recordExtra(id probes.ID, hasArrived bool) bool {
 
 	if hasMoved := a.reporter.recordExtra(e, hasArrived); hasMoved {
 		a.log.Warn("mail arrives at a fresh plus address and not at the usual one, so test messages now go there",
-			"route", e.route.Name, "to", probes.WithPlus(e.route.To, e.plus), "hint", "look for the usual address in the relay's suppression list")
+			"route", e.route.Name, "to", probes.WithPlus(e.route.To, e.plus), "hint", "the usual address is tried again, and a ticket follows if it still gets no mail")
 	}
 	return true
 }
@@ -180,7 +184,7 @@ func (v *reporter) planExtras(now time.Time, plan *pace.Plan) (paid []observer.E
 		case !v.pacer.Pay(now, x):
 			plan.Unpaid++
 			v.observer.RecordExtra(now, x, false)
-		case x.Kind == observer.FollowUp:
+		case x.Kind.IsCanary():
 			plan.Canaries = append(plan.Canaries, pace.Due{Route: x.Route, IsFollowUp: true})
 		default:
 			paid = append(paid, x)
@@ -226,6 +230,22 @@ func (v *reporter) recordStart(sent map[string][]time.Time, isPortKept bool) {
 
 func (v *reporter) recordClosedPort(since time.Time) {
 	v.update(true, func(o *observer.Observer) { o.RecordClosedPort(time.Now(), since) })
+}
+
+// addressTrouble returns since when the mail to a route's plain address stays away although a plus address works, or zero.
+func (v *reporter) addressTrouble(r *route) refusal {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	reason := fmt.Sprintf("test messages to %s do not arrive, but those to %s do", r.To, probes.WithPlus(r.To, v.observer.Plus(r.place)))
+	return refusal{since: v.observer.AddressTrouble(r.place), reason: reason}
+}
+
+// spaceTrouble returns the server's word that a mailbox is full, or zero.
+func (v *reporter) spaceTrouble(m *mailbox) refusal {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	r := v.observer.SpaceTrouble(m.name)
+	return refusal{since: r.Since, reason: r.Reason, hint: r.Hint}
 }
 
 func (v *reporter) choosePlus(r *route, id probes.ID) string {

@@ -1,65 +1,295 @@
 package agent
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
 	"slices"
+	"sync"
 	"time"
 
+	"mailquorum/agent/observer"
+	"mailquorum/internal/secret"
+	"mailquorum/internal/wait"
 	"mailquorum/probes"
+	"mailquorum/probes/imap"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
+
+// Every login of the agent passes through this file. The observer holds one back while its password is being refused,
+// and learns from each result whether the account works.
+
+// fingerprint returns a value that changes when a login's name or password does. It has only 16 bits, so the journal
+// cannot give the password away.
+func (a *Agent) fingerprint(username string, password secret.Secret) string {
+	h := fnv.New32a()
+	fmt.Fprintf(h, "%s\x00%s\x00%s", a.tagKey.Mailbox(), username, password.RevealValue())
+	return fmt.Sprintf("%04x", h.Sum32()>>16)
+}
+
+// declareAccounts tells the observer which accounts the routes use, and which of them log in with a password.
+func (a *Agent) declareAccounts(o *observer.Observer) {
+	for _, r := range a.routes {
+		names := observer.Accounts{Sender: r.Account}
+		if !r.mailbox.isPort {
+			names.Mailbox = r.Mailbox
+		}
+		o.UseAccounts(r.place, names)
+		if r.Account != "" && r.Submit.Tokens == nil {
+			o.UsePassword(r.Account, a.fingerprint(r.Submit.Username, r.Submit.Password))
+		}
+	}
+
+	for _, m := range a.mailboxes {
+		if !m.isPort && m.config.Tokens == nil {
+			o.UsePassword(m.name, a.fingerprint(m.config.Username, m.config.Password))
+		}
+	}
+}
+
+func (v *reporter) beginLogin(l observer.Login) (next time.Time) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.observer.BeginLogin(time.Now(), l)
+}
+
+func (v *reporter) wasRefused(l observer.Login) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.observer.WasRefused(l)
+}
+
+func (v *reporter) recordLogin(l observer.Login, err *probes.Error) {
+	v.update(false, func(o *observer.Observer) { o.RecordLogin(time.Now(), l, err) })
+}
+
+// loginTrouble returns the refusal that has broken a login, also before a restart, or zero.
+func (v *reporter) loginTrouble(l observer.Login) refusal {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	r := v.observer.LoginTrouble(l)
+	return refusal{since: r.Since, reason: r.Reason, hint: r.Hint}
+}
+
+// logInToSend runs a dialogue that begins with a login of the route's account, unless that must be held back. After a
+// refusal, only one runs at a time.
+func (r *route) logInToSend(ctx context.Context, dialogue func() error) error {
+	v := r.agent.reporter
+	login := observer.Login{Account: r.Account}
+	if r.Account == "" {
+		return dialogue()
+	}
+
+	if v.wasRefused(login) {
+		select {
+		case r.loginTurn <- struct{}{}:
+			defer func() { <-r.loginTurn }()
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	if next := v.beginLogin(login); !next.IsZero() {
+		return &probes.Error{
+			Stage:   probes.StageAuth,
+			Outcome: probes.AuthFailed,
+			Err:     errors.New("not tried, because the server has just refused the password"),
+			Hint:    fmt.Sprintf("too many wrong passwords get a host banned, so the next try is in %v", time.Until(next).Round(time.Second)),
+		}
+	}
+
+	err := dialogue()
+	v.recordLogin(login, probes.AsError(probes.StageNone, err))
+	return err
+}
+
+func (m *mailbox) login() observer.Login { return observer.Login{Account: m.name, IsReading: true} }
+
+// awaitLogin blocks until the mailbox may log in, or until ctx ends.
+func (m *mailbox) awaitLogin(ctx context.Context) {
+	for ctx.Err() == nil {
+		next := m.agent.reporter.beginLogin(m.login())
+		if next.IsZero() {
+			return
+		}
+		wait.For(ctx, min(time.Until(next), m.agent.timing.Scale(loginGap))) // the other kind of login can change that time
+	}
+}
+
+// recordLogin records that the mailbox's server has accepted a login.
+func (m *mailbox) recordLogin() {
+	m.agent.reporter.recordLogin(m.login(), nil)
+	if m.secret.recordLogin() {
+		m.agent.journal.saveJSON(m.workedKey(), true)
+	}
+}
+
+// An open IMAP session goes on working when its server's certificate has expired, or its password has been changed. So a new
+// login is made at each server every loginPeriod. If it fails, it is tried again after each of loginRetries.
+const loginPeriod = 10 * time.Minute
+
+var loginRetries = []time.Duration{3 * time.Second, 30 * time.Second}
+
+// watchLogins makes those logins at one server until ctx ends. Its mailboxes take turns.
+func (a *Agent) watchLogins(ctx context.Context, mailboxes []*mailbox) {
+	// All regions choose the same moments, so that they find a fault together.
+	period := a.timing.Scale(loginPeriod)
+	h := fnv.New64a()
+	h.Write([]byte(mailboxes[0].config.Address))
+	offset := time.Duration(h.Sum64() % uint64(period))
+
+	for turn := 0; wait.For(ctx, time.Until(time.Now().Add(-offset).Truncate(period).Add(period+offset))); turn++ {
+		open := slices.DeleteFunc(slices.Clone(mailboxes), func(m *mailbox) bool { return !a.state.mailboxStatus(m.name).isRead })
+		if len(open) == 0 {
+			continue
+		}
+
+		tried := open[turn%len(open)]
+		err := tried.tryNewLogin(ctx)
+		for _, m := range open {
+			isAffected := err != nil && (m == tried || err.Outcome.Weight() != probes.WeightAccount)
+			if isAffected && ctx.Err() == nil {
+				m.endSession(err)
+			}
+		}
+	}
+}
+
+// listWatchedServers returns the IMAP mailboxes that keep a session open, by server.
+func (a *Agent) listWatchedServers() map[*server][]*mailbox {
+	byServer := map[*server][]*mailbox{}
+	for _, m := range a.mailboxes {
+		if _, isIMAP := m.Reader.(*imap.Mailbox); isIMAP && !m.mayRest() {
+			byServer[m.server] = append(byServer[m.server], m)
+		}
+	}
+	return byServer
+}
+
+// tryNewLogin logs in beside the open session. It returns the last failure if all tries have failed, and otherwise nil.
+func (m *mailbox) tryNewLogin(ctx context.Context) *probes.Error {
+	a := m.agent
+	for try := 0; ; try++ {
+		m.awaitLogin(ctx)
+		tls, err := imap.LogIn(ctx, m.config, m.confirmSecret)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err == nil:
+			m.recordSession(tls)
+			return nil
+		}
+
+		a.reporter.recordLogin(m.login(), err)
+		a.log.Warn("a new login has failed, while the open session goes on", "mailbox", m.name, "err", err, "hint", err.Hint)
+		if try == len(loginRetries) {
+			return err
+		}
+		wait.For(ctx, a.timing.Scale(loginRetries[try]))
+	}
+}
+
+// recordSession records that an IMAP login has worked.
+func (m *mailbox) recordSession(tls probes.TLSFacts) {
+	m.recordLogin()
+	m.agent.selfCheck.recordCertificate(m.server, tls)
+}
+
+// endSession makes the reader give up its session, because new logins keep failing with that error.
+func (m *mailbox) endSession(err *probes.Error) {
+	select {
+	case m.loginsFail <- err:
+	default:
+	}
+}
+
+// readWhileLoginsWork runs the reader until ctx ends. After endSession it runs it anew, so that its own logins show
+// whether the mailbox can be read.
+func (m *mailbox) readWhileLoginsWork(ctx context.Context) error {
+	for {
+		session, end := context.WithCancel(ctx)
+		ended := make(chan error, 1)
+		go func() { ended <- m.Run(session) }()
+
+		select {
+		case err := <-ended:
+			end()
+			return err
+		case failure := <-m.loginsFail:
+			end()
+			<-ended
+			if failure.Outcome == probes.AuthFailed { // the reader's own login will be held back
+				m.recordFailure(failure)
+			}
+		}
+	}
+}
 
 // An IMAP proxy whose mailbox server is dead answers each login with NO, in words of its own and without a response
 // code. Some servers refuse a wrong password in the same way. So if a login that has worked is refused like that, we log
 // in at the account's submission server. If that accepts the same secret, our password is not the cause.
 
-// loginCheck is what a mailbox knows about its secret. Only the reader's goroutine uses it.
-type loginCheck struct {
-	account   reader.Config
+// secretCheck is what a mailbox knows about its secret. It is safe for concurrent use.
+type secretCheck struct {
+	mu        sync.Mutex
 	hasWorked bool // the mailbox has been read, also before a restart
 
-	// These hold until the mailbox is read again.
+	// These hold until a login works again.
 	isAccepted bool      // by the submission server
 	due        time.Time // of the next login there
 }
 
-// refusedPause is the time between two logins at a submission server that refuses the secret too. Wrong passwords lock an account.
-const refusedPause = time.Hour
+// The time between two logins at a submission server that accepts the secret, and at one that refuses it too.
+const (
+	acceptedPause = 5 * time.Minute
+	refusedPause  = time.Hour
+)
 
-// workedKey returns the key under which the journal keeps loginCheck.hasWorked.
+// workedKey returns the key under which the journal keeps secretCheck.hasWorked.
 func (m *mailbox) workedKey() string { return m.placesKey + "/worked" }
 
-// recordLogin records that the mailbox can be read.
-func (m *mailbox) recordLogin() {
-	if !m.login.hasWorked {
-		m.agent.journal.saveJSON(m.workedKey(), true)
-	}
-	m.login = loginCheck{account: m.login.account, hasWorked: true}
+// recordLogin reports whether that is the first login that has ever worked.
+func (s *secretCheck) recordLogin() (isFirst bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isFirst = !s.hasWorked
+	s.hasWorked, s.isAccepted, s.due = true, false, time.Time{}
+	return isFirst
 }
 
-// acceptedPause is the time between two logins at a submission server that accepts the secret.
-const acceptedPause = 5 * time.Minute
+func (s *secretCheck) result() (isAccepted, isDue bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.isAccepted, s.hasWorked && !time.Now().Before(s.due)
+}
+
+func (s *secretCheck) record(isAccepted bool, pause time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.isAccepted, s.due = isAccepted, time.Now().Add(pause)
+}
 
 // confirmSecret implements reader.Handler.ConfirmSecret. It sends no mail, and may block for one SMTP dialogue.
 func (m *mailbox) confirmSecret() bool {
-	a, l := m.agent, &m.login
-	i := slices.IndexFunc(a.routes, func(r *route) bool { return r.logsInAs(l.account) })
-	if !l.hasWorked || i < 0 || time.Now().Before(l.due) {
-		return l.isAccepted
+	a := m.agent
+	i := slices.IndexFunc(a.routes, func(r *route) bool { return r.logsInAs(m.config) })
+	isAccepted, isDue := m.secret.result()
+	if !isDue || i < 0 {
+		return isAccepted
 	}
 
-	err := probes.AsError(probes.StageAuth, smtp.LogIn(m.ctx, a.routes[i].Submit))
+	r := a.routes[i]
+	err := probes.AsError(probes.StageAuth, r.logInToSend(m.ctx, func() error { return smtp.LogIn(m.ctx, r.Submit) }))
+	pause := a.timing.Upkeep // the server has not judged the secret
 	switch {
 	case err == nil:
-		l.isAccepted = true
-		l.due = time.Now().Add(a.timing.Scale(acceptedPause))
+		isAccepted, pause = true, a.timing.Scale(acceptedPause)
 	case err.Outcome == probes.AuthFailed, err.Outcome == probes.Policy:
-		l.isAccepted = false
-		l.due = time.Now().Add(refusedPause)
-	default: // the server has not judged the secret
-		l.due = time.Now().Add(a.timing.Upkeep)
+		isAccepted, pause = false, refusedPause
 	}
-	return l.isAccepted
+	m.secret.record(isAccepted, pause)
+	return isAccepted
 }
 
 // logsInAs reports whether the route submits by SMTP with the user name and the secret of a mailbox.

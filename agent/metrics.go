@@ -7,6 +7,7 @@ import (
 
 	"github.com/VictoriaMetrics/metrics"
 
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/telemetry"
 	"mailquorum/probes"
@@ -174,7 +175,7 @@ func (r *route) countSubmission(c probes.Canary) {
 
 // countOutcome leaves follow-up canaries out of the outcomes and latencies: they would bias both.
 func (r *route) countOutcome(c probes.Canary) {
-	hasWaitedForUs := c.Outcome.HasArrived() && c.SetAside == probes.ExcusePort
+	hasWaitedForUs := c.Outcome.HasArrived() && c.SetAside == excuse.Port
 	if hasWaitedForUs && !c.HasFailed {
 		c.Outcome = probes.Delivered
 	}

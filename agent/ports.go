@@ -57,7 +57,9 @@ func (s *selfCheck) arePortsClosed(ctx context.Context, failed *server) bool {
 	if isAnyAnswer && !isAnySilent {
 		s.recordContrast(failed, own)
 	}
-	return isAnySilent && !s.failsAlone(failed) && ctx.Err() == nil
+
+	// Once the others have fallen silent too, an earlier failure of this server proves nothing: it may be back by now.
+	return isAnySilent && !(isAnyAnswer && s.failsAlone(failed)) && ctx.Err() == nil
 }
 
 // recordContrast records that another company has answered during an attempt at a server.
@@ -76,18 +78,24 @@ func (s *selfCheck) failsAlone(to *server) bool {
 	return a != nil && isClosed(a.done) && !a.hasAnswer
 }
 
-// choosePeers returns one server each of some other companies, which are used for the same as the one that
-// has failed. Those on its port come first.
+// choosePeers returns one server each of some other companies than that of the one that has failed. A firewall is most
+// likely to stop those on the same port too, and then those of the same use, so they come first.
 func (s *selfCheck) choosePeers(failed *server) (peers []*server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, wantsSamePort := range []bool{true, false} {
-		for _, peer := range s.servers {
-			isTaken := slices.ContainsFunc(peers, peer.isRelated)
-			isFit := peer.use == failed.use && peer.use != byHTTPS && !peer.isRelated(failed)
-			if isFit && !isTaken && wantsSamePort == (peer.Port == failed.Port) && len(peers) < maxPeers {
-				peers = append(peers, peer)
-			}
+
+	distance := func(peer *server) int {
+		switch {
+		case peer.Port == failed.Port:
+			return 0
+		case peer.use == failed.use:
+			return 1
+		}
+		return 2
+	}
+	for _, peer := range slices.SortedStableFunc(slices.Values(s.servers), func(a, b *server) int { return distance(a) - distance(b) }) {
+		if !peer.isRelated(failed) && !slices.ContainsFunc(peers, peer.isRelated) && len(peers) < maxPeers {
+			peers = append(peers, peer)
 		}
 	}
 	return peers

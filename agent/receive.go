@@ -29,8 +29,11 @@ type mailbox struct {
 	placesKey string           // under which the journal keeps how far it was read
 	lastScan  *telemetry.Value // Unix seconds; 0: never; nil if the mailbox may rest
 	ctx       context.Context  // set by run
-	login     loginCheck
+	config    reader.Config
+	secret    secretCheck
 	cleanup   cleanup
+
+	loginsFail chan *probes.Error // capacity 1: see endSession
 
 	// See rest.go.
 	canarySent chan struct{} // capacity 1
@@ -56,6 +59,7 @@ func (a *Agent) addMailbox(c reader.Config) error {
 
 	account := sha256.Sum256([]byte(strings.ToLower(c.Address + "\x00" + c.Username + "\x00" + c.Folder)))
 	m := &mailbox{agent: a, name: c.Name, isPort: c.Protocol == probes.Receiver, placesKey: fmt.Sprintf("mailbox/%x", account[:16])}
+	m.loginsFail = make(chan *probes.Error, 1)
 	m.canarySent = make(chan struct{}, 1)
 	m.missing.lookDue = make(chan struct{}, 1)
 	if !m.isPort {
@@ -64,8 +68,8 @@ func (a *Agent) addMailbox(c reader.Config) error {
 	if err := a.journal.loadJSON(m.placesKey, &c.Places); err != nil {
 		return err
 	}
-	m.login.account = c
-	if err := a.journal.loadJSON(m.workedKey(), &m.login.hasWorked); err != nil {
+	m.config = c
+	if err := a.journal.loadJSON(m.workedKey(), &m.secret.hasWorked); err != nil {
 		return err
 	}
 	m.cleanup.folders = map[string]failedDeletions{}
@@ -79,8 +83,10 @@ func (a *Agent) addMailbox(c reader.Config) error {
 		Kept:               a.journal.sync,
 		Scanned:            m.recordScan,
 		Proven:             m.recordAbsence,
+		AwaitLogin:         m.awaitLogin,
+		LoggedIn:           m.recordSession,
 		ConfirmSecret:      m.confirmSecret,
-		Failed:             m.recordFailure,
+		Failed:             m.recordReaderFailure,
 		FolderFailed:       m.recordFolderFailure,
 		Deleted:            m.recordDeletion,
 		Reset:              m.recordReset,
@@ -97,7 +103,7 @@ func readBackoff(t roster.Timing) time.Duration {
 
 func (m *mailbox) run(ctx context.Context) {
 	m.ctx = ctx
-	read := m.Run
+	read := m.readWhileLoginsWork
 	if m.mayRest() {
 		read = m.runOnDemand
 	}
@@ -221,6 +227,8 @@ func (m *mailbox) recordScan(began, _ time.Time) {
 	}
 	if !m.isPort {
 		a.selfCheck.recordAnswer(m.server, hasRecovered)
+	}
+	if !m.isPort && hasRecovered { // Graph has no login of its own
 		m.recordLogin()
 	}
 	if m.lastScan != nil {
@@ -292,15 +300,20 @@ func (m *mailbox) resolveCanaries(resolve resolveFunc) (newest probes.Canary) {
 // readPatience is the longest that a reader waits for an answer.
 const readPatience = 30 * time.Second
 
-// recordFailure records that the mailbox cannot be read. That is evidence about retrieval, never
-// about delivery.
-func (m *mailbox) recordFailure(err *probes.Error) {
-	a := m.agent
+// recordReaderFailure implements reader.Handler.Failed.
+func (m *mailbox) recordReaderFailure(err *probes.Error) {
 	if m.isPort {
 		m.recordClosedPort(err)
 		return
 	}
+	m.agent.reporter.recordLogin(m.login(), err)
+	m.recordFailure(err)
+}
 
+// recordFailure records that the mailbox cannot be read. That is evidence about retrieval, never
+// about delivery.
+func (m *mailbox) recordFailure(err *probes.Error) {
+	a := m.agent
 	err = a.selfCheck.diagnose(m.ctx, m.server, time.Now().Add(-readPatience), err)
 	now := time.Now()
 	a.state.recordScanFailure(now, m.name, err)

@@ -3,6 +3,7 @@ package agent
 import (
 	"slices"
 
+	"mailquorum/internal/cluster/roster"
 	"mailquorum/probes"
 )
 
@@ -11,6 +12,10 @@ import (
 // fault of ours explains that a later hop refuses two senders, and only our own server's policy is about
 // our account.
 func (r *route) bounceOutcome(d *probes.DSN) probes.Outcome {
+	if r.isTenantBlocked(d.Reply) {
+		return probes.Bounced
+	}
+
 	isLaterHop := d.Remote != "" || r.isLaterProvider(d.Reporter)
 	hasSecondSender := slices.ContainsFunc(r.agent.routes, func(other *route) bool {
 		return other.serviceIndex == r.serviceIndex && other.Submit.From != r.Submit.From && other.place.Variant == r.place.Variant
@@ -41,13 +46,22 @@ func (r *route) isLaterProvider(host string) bool {
 	return owners != 0 && !owners.Has(way.Crosses[0])
 }
 
-// judgeRefusal corrects the outcome of a submission straight to the MX. Such a route has no account there, so
-// a policy that refuses it after it has worked is a failure of the mail.
+// isTenantBlocked reports whether a reply stops the mail of all the domain's users. At an outside account, the same
+// reply stops only ours.
+func (r *route) isTenantBlocked(reply probes.Reply) bool {
+	path := r.service().Path
+	return path != nil && path.Direction != roster.Inbound && probes.BlocksTenant(reply.String())
+}
+
+// judgeRefusal corrects the outcome of a submission that seems to be about our account, and is a failure of the mail. That
+// is so if the whole tenant is blocked. It is also so if a policy refuses a route straight to the MX after it has worked,
+// since such a route has no account there.
 func (r *route) judgeRefusal(before greylist, err *probes.Error) *probes.Error {
 	byWords, _ := probes.ClassifyRefusal(err.Stage, err.Reply.String())
 	isPolicy := err.Outcome == probes.Policy && byWords == probes.Policy &&
 		probes.ConcernOf(err.Reply) == probes.ConcernsMail
-	if r.Submit.Domain == "" || before.accepted.Sent.IsZero() || !isPolicy {
+	isRefusedByMX := r.Submit.Domain != "" && !before.accepted.Sent.IsZero() && isPolicy
+	if !isRefusedByMX && !r.isTenantBlocked(err.Reply) {
 		return err
 	}
 

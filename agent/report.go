@@ -52,7 +52,8 @@ type reporter struct {
 }
 
 // newReporter restores the region's observations and its spent reserves from the journal.
-func newReporter(n *node.Node, j *recorder, routes []*route, portAddress string) (*reporter, error) {
+func newReporter(a *Agent) (*reporter, error) {
+	n, j, routes := a.node, a.journal, a.routes
 	now := time.Now()
 	v := &reporter{
 		node:        n,
@@ -76,13 +77,14 @@ func newReporter(n *node.Node, j *recorder, routes []*route, portAddress string)
 	region := n.Roster.RegionIndex(n.Self.Region)
 	v.observer = observer.New(n.Roster, region, places)
 	v.observer.IsSettingUp = n.IsSettingUp
+	a.declareAccounts(v.observer)
 	v.pacer = pace.New(now, n.Roster, region, places, v.observer.IsUseful)
 
 	var saved observer.Saved
 	if err := j.loadJSON(observerKey, &saved); err != nil {
 		return nil, fmt.Errorf("restoring the observations: %w", err)
 	}
-	v.observer.Restore(now, saved, portAddress)
+	v.observer.Restore(now, saved, a.portAddress)
 	if err := v.loadFacts(); err != nil {
 		return nil, fmt.Errorf("restoring the facts of the domains: %w", err)
 	}
@@ -105,11 +107,11 @@ func (v *reporter) replayJournal(now time.Time) error {
 	return v.journal.skipDamaged(v.journal.All(now.Add(-roster.Day), now, func(c probes.Canary) {
 		r := byTrack[trackOf(c)]
 		if r == nil {
-			v.pacer.ReplayRemoved(c.Sent, c.Confirm)
+			v.pacer.ReplayRemoved(c.Sent, pace.HasUsedReserve(c))
 			return
 		}
 
-		v.pacer.Replay(r.place, c.Sent, c.Confirm, c.Outcome.HasArrived())
+		v.pacer.Replay(r.place, c.Sent, pace.HasUsedReserve(c), c.Outcome.HasArrived())
 		if !c.Outcome.Open() {
 			r.agent.state.restoreGreylist(r, c)
 			v.observer.RecordCanary(now, r.place, c, false)
@@ -117,9 +119,10 @@ func (v *reporter) replayJournal(now time.Time) error {
 	}))
 }
 
-// resumeCanary takes a canary that was in flight when the previous process ended.
+// resumeCanary takes a canary that was in flight when the previous process ended. One to our own port may have
+// been waiting for us, however old it is.
 func (v *reporter) resumeCanary(now time.Time, r *route, c probes.Canary) {
-	if now.Sub(c.Sent) < v.node.Timing.Window {
+	if now.Sub(c.Sent) < v.node.Timing.Window || r.mailbox.isPort {
 		v.recordCanary(now, r, c)
 	}
 }
@@ -254,6 +257,7 @@ func (v *reporter) step() (plan pace.Plan, extras []observer.Extra, looks []obse
 
 	now := time.Now()
 	v.result = result
+	v.observer.RecordVerdict(result)
 	plan = v.pacer.Step(now, result)
 	extras = v.planExtras(now, &plan)
 	looks, next := v.observer.Looks(now)

@@ -52,7 +52,7 @@ func TestFailuresWhileControlsFailAreNoEvidence(t *testing.T) {
 func TestAStarvedAgentAbstains(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		// This reporter's node does not run, so only the test ticks, and the mesh has no bad links.
-		v, err := newReporter(newNode(w, w.roster), w.agent.journal, w.agent.routes, "")
+		v, err := newReporter(&Agent{node: newNode(w, w.roster), journal: w.agent.journal, routes: w.agent.routes})
 		if err != nil {
 			w.Fatal(err)
 		}

@@ -24,15 +24,16 @@ func (m *mailbox) mayRest() bool {
 	return len(m.routes) > 0 && !slices.ContainsFunc(m.routes, isFirst) && !slices.ContainsFunc(m.agent.routes, bouncesHere)
 }
 
-// runOnDemand reads the mailbox whenever it has an open canary, until ctx ends.
+// runOnDemand reads the mailbox whenever it has an open canary or has refused us, until ctx ends.
 func (m *mailbox) runOnDemand(ctx context.Context) error {
 	a := m.agent
 	for {
 		m.recordRest()
-		if since := a.state.mailboxStatus(m.name).refusal.since; !since.IsZero() {
+		since := a.state.mailboxStatus(m.name).refusal.since
+		if !since.IsZero() {
 			wait.For(ctx, refusalPause(time.Since(since), a.timing))
 		}
-		if !m.awaitCanary(ctx) {
+		if ctx.Err() != nil || since.IsZero() && !m.awaitCanary(ctx) {
 			return nil
 		}
 		if err := m.readUntilDone(ctx); err != nil {
@@ -42,9 +43,9 @@ func (m *mailbox) runOnDemand(ctx context.Context) error {
 }
 
 // refusalPause returns how long to leave a mailbox alone that has refused our account for some time. The pause
-// doubles, so a single refusal is over before it makes a ticket, and a wrong password costs four logins an hour.
+// doubles, so a single refusal is over before it makes a ticket, and a repair shows within ten minutes.
 func refusalPause(lasted time.Duration, t roster.Timing) time.Duration {
-	return min(max(lasted, t.Scale(time.Minute)), t.Scale(15*time.Minute))
+	return min(max(lasted, t.Scale(time.Minute)), t.Scale(8*time.Minute))
 }
 
 // awaitCanary blocks until the mailbox has an open canary, or missing mail may have come. It returns false if ctx ends first.

@@ -48,6 +48,7 @@ type server struct {
 
 	// The lock of the selfCheck guards these.
 	fault      pathFault
+	expiring   refusal   // set while its certificate has less than a tenth of its life left
 	compared   time.Time // when its addresses were last compared with those of the controls
 	attempt    *attempt  // the newest
 	contrasted *attempt  // the newest during which another company answered; nil once a canary or a reader has got through
@@ -59,7 +60,7 @@ type use uint8
 const (
 	toSubmit use = iota
 	toRead
-	byHTTPS // perhaps through a proxy
+	byHTTPS
 )
 
 func (s *server) addOwner(name string) {
@@ -131,7 +132,7 @@ func describeServer(u use, address string, mode probes.TLSMode, config *tls.Conf
 	}
 
 	host, port, _ := net.SplitHostPort(address) // an invalid one fails before anything connects
-	found := control.Server{Host: host, Port: port}
+	found := control.Server{Host: host, Port: port, IsHTTPS: u == byHTTPS}
 	if mode == probes.Implicit {
 		found.TLS = probes.NewTLSConfig(config, host)
 	}
@@ -287,6 +288,31 @@ func (s *selfCheck) recordAnswer(to *server, isNewConnection bool) {
 		default:
 		}
 	}
+}
+
+// recordCertificate takes the facts of a connection to a server, which are zero if there was no handshake.
+func (s *selfCheck) recordCertificate(to *server, tls probes.TLSFacts) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case !tls.Verified:
+	case tls.Expiring.IsZero():
+		to.expiring = refusal{}
+	default:
+		to.expiring = refusal{since: cmp.Or(to.expiring.since, time.Now()), reason: probes.ExpiryWarning(to.String(), tls.Expiring)}
+	}
+}
+
+// listExpiring returns copies of the servers whose certificate expires soon.
+func (s *selfCheck) listExpiring() (servers []server) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, known := range s.servers {
+		if !known.expiring.since.IsZero() {
+			servers = append(servers, *known)
+		}
+	}
+	return servers
 }
 
 // learnVariation notes the names that work although the controls give other addresses for them, until ctx ends.

@@ -20,6 +20,7 @@ import (
 type Route struct {
 	Name     string
 	Service  string          // in the roster
+	Account  string          // name of the account that logs in to send; "": none does
 	To       string          // recipient address; it may hold probes.TagMark
 	Mailbox  string          // name of the mailbox in which its canaries arrive
 	Bounces  []string        // names of the mailboxes in which its bounces arrive
@@ -99,6 +100,7 @@ type route struct {
 	isWitness    bool           // see roster.PathRoute
 	slots        chan struct{}  // one element for each submission in progress
 	accountSlots chan struct{}  // the same, shared by the routes of one account at one server
+	loginTurn    chan struct{}  // capacity 1, shared likewise: see logInToSend
 	send         SendFunc
 	closeSender  func()
 }
@@ -112,6 +114,7 @@ func (a *Agent) addRoute(c Route) error {
 		serviceIndex: a.node.Roster.ServiceIndex(c.Service),
 		slots:        make(chan struct{}, roster.SubmitsAtOnce),
 		accountSlots: make(chan struct{}, roster.SubmitsAtOnce),
+		loginTurn:    make(chan struct{}, 1),
 	}
 	if r.serviceIndex < 0 {
 		return fmt.Errorf("the roster has no service %q", c.Service)
@@ -133,7 +136,7 @@ func (a *Agent) addRoute(c Route) error {
 	for _, other := range a.routes {
 		isSameAccount := other.Submit.Username == c.Submit.Username && other.Submit.Address == c.Submit.Address
 		if isSameAccount && c.Submit.Username != "" {
-			r.accountSlots = other.accountSlots
+			r.accountSlots, r.loginTurn = other.accountSlots, other.loginTurn
 		}
 	}
 
@@ -265,10 +268,15 @@ func withGracePeriod(parent context.Context, grace time.Duration) (ctx context.C
 	}
 }
 
-func (r *route) submit(ctx context.Context, message smtp.Message) (smtp.Result, error) {
-	ctx, done := withGracePeriod(ctx, stopGrace)
-	defer done()
-	return r.send(ctx, message, nil)
+func (r *route) submit(ctx context.Context, message smtp.Message) (res smtp.Result, err error) {
+	err = r.logInToSend(ctx, func() error {
+		ctx, done := withGracePeriod(ctx, stopGrace)
+		defer done()
+		res, err = r.send(ctx, message, nil)
+		return err
+	})
+	r.agent.selfCheck.recordCertificate(r.server, res.TLS)
+	return res, err
 }
 
 // arrivalWindow returns how long the mailbox should poll for a new canary. It is 0 while the route

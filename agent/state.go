@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"mailquorum/agent/journal"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/probes"
 	"mailquorum/probes/imap"
 	"mailquorum/probes/reader"
@@ -250,7 +251,7 @@ func (s *state) recordArrival(r *route, c probes.Canary) {
 	status := &s.routes[r.number]
 	status.lastArrival = c.Seen
 	status.bounce = refusal{}
-	if c.SetAside != probes.ExcusePort {
+	if c.SetAside != excuse.Port {
 		status.lastLatency = c.Latency
 	}
 	if c.Transit < imap.Patience {

@@ -253,6 +253,10 @@ func (c checkRun) write(cmd *cobra.Command, out io.Writer, output string) (int, 
 		mailboxes[i].Log = nil // the results say it all
 	}
 
+	if c.host != nil {
+		c.host.RecordCheck()
+	}
+
 	opt := check.Options{
 		Routes:    routes,
 		Mailboxes: mailboxes,

@@ -23,9 +23,10 @@ host, and the reports mark it as a person's decision. Your name and your reason 
 never shown to the public or to the provider.
 
 PROVIDER is the gateway, the mailbox provider, or any other suspect: a relay or an
-outside provider by its name, a domain's DNS as dns:DOMAIN, or the monitor's own
-hosts as monitor. If you name the monitor, a relay or an outside provider, the
-minutes become unknown, because the test messages then say nothing about the domain.`,
+outside provider by its name, a domain's DNS as dns:DOMAIN, the monitor's own hosts
+as monitor, or your own tenant as tenant, if Microsoft has blocked it. If you name
+the monitor, a relay or an outside provider, the minutes become unknown, because
+the test messages then say nothing about the domain.`,
 		Example: "  mailquorum incidents responsible delivery/mimecast/3 mimecast --text 'admitted in case 4711'",
 		Args:    args(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -5,6 +5,7 @@ import (
 
 	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
@@ -64,6 +65,7 @@ func (g *regions) observe(now time.Time, region, service int, fate vote.Reason) 
 	}
 
 	o.Sent = now.Add(-took)
+	o.Excuse = excuse.Find(excuse.Case{Observation: &o, Service: &g.roster.Services[service]})
 	g.log.Put(o)
 }
 

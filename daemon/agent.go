@@ -48,6 +48,7 @@ func (p *process) addAgent(ctx context.Context, a *assembly) error {
 
 	var portAddress string
 	for i, m := range mailboxes {
+		mailboxes[i].LastCheck = p.Host.LastCheck
 		if m.Protocol == probes.Receiver {
 			portAddress = m.Address
 			mailboxes[i].Listen = p.port.listen
@@ -128,15 +129,16 @@ func (p Prober) Build(n *config.Node, isWanted func(config.NodeRoute) bool) ([]a
 	var routes []agent.Route
 	for _, r := range wanted {
 		from := n.Accounts[r.From]
-		protocol := from.SendProtocol()
+		protocol, account := from.SendProtocol(), r.From
 		if r.MX != "" {
-			protocol = probes.SMTPAndIMAP
+			protocol, account = probes.SMTPAndIMAP, ""
 		}
 
 		routes = append(routes, agent.Route{
 			Protocol:   protocol,
 			Name:       r.Name,
 			Service:    r.Service,
+			Account:    account,
 			Base:       r.Base,
 			Variant:    r.Variant,
 			Link:       r.Link,

@@ -1,6 +1,7 @@
 package probes
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -103,6 +104,12 @@ var blocks = sync.OnceValue(func() []block {
 	}
 })
 
+// tenantBlock matches the codes with which Microsoft 365 stops the outbound mail of all of a tenant's users.
+var tenantBlock = regexp.MustCompile(`^(550 )?5\.7\.(705|708|750|232|233)\b`)
+
+// BlocksTenant reports whether a reply, as Reply.String gives it, is Microsoft's block of a whole tenant.
+func BlocksTenant(reply string) bool { return tenantBlock.MatchString(reply) }
+
 // refusalsOfBlocks returns the blocks as rows of the table of refusals.
 func refusalsOfBlocks() (rows []refusal) {
 	for _, b := range blocks() {
@@ -114,10 +121,13 @@ func refusalsOfBlocks() (rows []refusal) {
 // ExplainBlock returns the likely cause of a refusal with what to do, or "" if none is known. The reply is a
 // Reply.String that is already known to be about our own account. It may be cut short, or have only its codes.
 func ExplainBlock(reply string) string {
+	if strings.HasPrefix(reply, "5.") { // a bounce may give only the enhanced code
+		reply = "550 " + reply
+	}
 	line := refusalLine(StageEnvelope, reply)
 	matches := func(b block) bool {
 		_, enhanced, hasCodes := strings.Cut(b.codes, " ")
-		return hasCodes && (reply == b.codes || reply == enhanced) || b.pattern.MatchString(line)
+		return hasCodes && (reply == b.codes || reply == "550 "+enhanced) || b.pattern.MatchString(line)
 	}
 
 	if i := slices.IndexFunc(blocks(), matches); i >= 0 {

@@ -131,24 +131,9 @@ func (c Canary) AttemptStart() time.Time { return c.Sent.Add(c.Greylisted + c.Wa
 // lost: it may have bounced where nobody reads, or have met our own closed port.
 func (c Canary) IsUnaccounted() bool { return c.Outcome == Unknown && c.Stage == StageTransit }
 
-// Excuse is trouble of the monitor's own, for which a region sets a canary aside. The empty value is none.
+// Excuse is trouble of the monitor's own, for which a region sets a canary aside. The empty value is none, and
+// package excuse defines the others.
 type Excuse string
-
-// The excuses.
-const (
-	ExcuseNetwork Excuse = "network" // the region's controls failed
-	ExcuseClock   Excuse = "clock"   // its clock was wrong
-	ExcuseHost    Excuse = "host"    // its process stood still, or its resolver or firewall was at fault
-	ExcusePort    Excuse = "port"    // its port 25 may have been closed to the mail
-	ExcuseAccount Excuse = "account" // a server refused our login, quota or sender
-	ExcuseOutside Excuse = "outside" // our relay or outside account did not do its part
-
-	// ExcuseSetup means that it was late or failed while its direction of mail was being set up.
-	ExcuseSetup Excuse = "setup"
-
-	// ExcuseSuppressed means that the relay seems to have dropped it, because mail to a fresh address arrived meanwhile.
-	ExcuseSuppressed Excuse = "suppressed"
-)
 
 // Timing is the duration of one stage, on the agent's monotonic clock.
 type Timing struct {

@@ -17,7 +17,7 @@ func ConcernOf(r Reply) Concern {
 	switch _, hint := ClassifyBounce(r); hint {
 	case "", hintRelay:
 		return ConcernsMail
-	case hintFull:
+	case HintOfFullMailbox:
 		return ConcernsMailbox
 	}
 	return ConcernsSender

@@ -76,7 +76,7 @@ func NewTLSConfig(base *tls.Config, host string) *tls.Config {
 	}
 }
 
-// TLSFacts describes the TLS connection of a submission.
+// TLSFacts describes the TLS connection to a mail server.
 type TLSFacts struct {
 	Version  string    `json:"version,omitempty"`  // "TLS 1.3"
 	Cipher   string    `json:"cipher,omitempty"`   //
@@ -84,6 +84,14 @@ type TLSFacts struct {
 	Issuer   string    `json:"issuer,omitempty"`   // of the leaf, through Clean
 	Verified bool      `json:"verified,omitempty"` // false without TLS
 	Missing  string    `json:"missing,omitempty"`  // why opportunistic TLS fell back to clear text
+
+	// Expiring is when the server's own certificate expires, if it has less than a tenth of its life left.
+	Expiring time.Time `json:"-"`
+}
+
+// ExpiryWarning returns a clause about the certificate of a server, given as host:port, that ends at TLSFacts.Expiring.
+func ExpiryWarning(server string, end time.Time) string {
+	return fmt.Sprintf("the certificate of %s expires on %s. Renew it, and reload the server", server, end.Format("2006-01-02 at 15:04 MST"))
 }
 
 // DescribeHandshake returns the facts of a handshake that ended with err. They describe a rejected
@@ -102,6 +110,9 @@ func DescribeHandshake(state tls.ConnectionState, err error) (f TLSFacts) {
 	for i, c := range chain {
 		if i == 0 {
 			f.Issuer = Clean(c.Issuer.String())
+			if f.Verified && time.Until(c.NotAfter) < c.NotAfter.Sub(c.NotBefore)/10 {
+				f.Expiring = c.NotAfter.In(time.UTC)
+			}
 		}
 		isEarliest := f.NotAfter.IsZero() || c.NotAfter.Before(f.NotAfter)
 		if isEarliest && !PlausibleTime(c.NotAfter).IsZero() {

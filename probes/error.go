@@ -64,6 +64,22 @@ func (e *Error) IsUnanswered() bool {
 	return e.Outcome == Failed && e.Reply.Code == 0 && !e.RefusesLogin
 }
 
+// ShowsWorkingSecret reports whether a failure came after a working login, or although the secret is known to be right.
+func (e *Error) ShowsWorkingSecret() bool {
+	return e.RefusesLogin || e.Stage > StageAuth && e.Stage < StageRetrieve
+}
+
+// Reason returns the server's reply, or else the cause. It may be empty.
+func (e *Error) Reason() string {
+	if e.Reply == (Reply{}) && e.Err != nil {
+		return e.Err.Error()
+	}
+	return e.Reply.String()
+}
+
+// IsMailboxFull reports whether the server says that a mailbox is over its quota.
+func (e *Error) IsMailboxFull() bool { return e.Outcome == Policy && e.Hint == HintOfFullMailbox }
+
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
@@ -145,8 +161,10 @@ func wordPairPattern(a, b string) string {
 	return `\b(` + a + `)\b[^.]*\b(` + b + `)\b|\b(` + b + `)\b[^.]*\b(` + a + `)\b`
 }
 
+// HintOfFullMailbox is the advice for a test mailbox that is over its quota.
+const HintOfFullMailbox = "the test mailbox is full: empty it, or raise its quota"
+
 const (
-	hintFull    = "the test mailbox is full: empty it"
 	hintCrowded = "the account has too many connections (Gmail allows 15 for IMAP, Dovecot 10 from one address): close mail programs that use it too, or share it with fewer agents"
 	hintLimit   = "the account has reached a provider limit: send or connect less often, or have the limit raised"
 	hintAccount = "the provider has blocked the account, or not activated it: sign in on its website, or ask its support"
@@ -181,7 +199,7 @@ var refusals = sync.OnceValue(func() []refusal {
 
 		// Limits of our account, plan or address.
 		newRefusal(Throttled, "", `gr[ea]y.?list`), // RFC 6647
-		newRefusal(Policy, hintFull,
+		newRefusal(Policy, HintOfFullMailbox,
 			`mail ?(box|folder|dir) .{0,30}(full|quota|storage|size)`, `full mailbox`,
 			`over ?quota([^]]|$)`, `over \w+ quota`, `(exceeded|exhausted)( \w+)? storage`, `out of storage`),
 		newRefusal(Throttled, hintLimit,
@@ -195,7 +213,7 @@ var refusals = sync.OnceValue(func() []refusal {
 		newRefusal(Failed, "", `^\w+ \d+ \d\.3\.\d+ .*too many`), // RFC 3463: x.3 is the mail system
 		newRefusal(Throttled, hintCrowded, `too many .*connections`, `simultaneous`, `maximum number of connections`),
 		newRefusal(Throttled, hintLimit, `too many`),
-		newRefusal(Policy, hintFull, `quota exceeded`, `^\w+ \d+ [45]\.2\.2\b`),
+		newRefusal(Policy, HintOfFullMailbox, `quota exceeded`, `^\w+ \d+ [45]\.2\.2\b`),
 
 		// Our login, account or sender.
 		newRefusal(Policy, "the account requires an app password: create one for the test account",
@@ -238,7 +256,7 @@ var refusals = sync.OnceValue(func() []refusal {
 		newRefusal(AuthFailed, "", `\[authenticationfailed\]`, `^auth (432|53[458])\b`),
 		newRefusal(Throttled, "another program holds the mailbox: close mail programs that read it too", `\[inuse\]`),
 		newRefusal(Throttled, hintLimit, `\[limit\]`),
-		newRefusal(Policy, hintFull, `\[overquota\]`),
+		newRefusal(Policy, HintOfFullMailbox, `\[overquota\]`),
 		newRefusal(Unknown, "another program deleted mail meanwhile", `\[expungeissued\]`),
 		newRefusal(Unknown, "the server does not understand our command", `\[(clientbug|cannot)\]`),
 		newRefusal(Failed, "", `\[(unavailable|serverbug|corruption)\]`, `^tls `, `^auth 454\b`, `^auth \d+ \d\.[34]\.`),

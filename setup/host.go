@@ -30,6 +30,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -58,6 +59,7 @@ const (
 	invitationFile = "invitation" // makes this a host of a cluster, and names the signer that it trusts
 	newestFile     = "newest"     // the newest version that the host knows
 	runningFile    = "running"    // the last version that started
+	checkedFile    = "checked"    // when `mailquorum check` last began, in RFC 3339
 	reloadFile     = "reload"     // a change of its content asks the daemon to reload
 	reloadedFile   = "reloaded"   // the last of those requests that the daemon has answered
 	pingsFile      = "dead-man"   // how the pings of the dead-man switch fare
@@ -250,6 +252,21 @@ func (h Host) SaveNewest(b *bundle.Bundle) error { return h.stateDir().saveBundl
 
 // SaveRunning saves the version that has started, to which the host returns if it cannot run a later one.
 func (h Host) SaveRunning(b *bundle.Bundle) error { return h.stateDir().saveBundle(runningFile, b) }
+
+// RecordCheck tells this host's daemon that a check begins. A check deletes its test messages, and the daemon would take
+// that for another mail program. It does nothing on a host that has never run, and a failure costs the check nothing.
+func (h Host) RecordCheck() {
+	if _, err := os.Stat(h.StatePath(nodeKeyFile)); err == nil {
+		_ = h.stateDir().write(checkedFile, []byte(time.Now().UTC().Format(time.RFC3339)))
+	}
+}
+
+// LastCheck returns the time of the last RecordCheck, or zero.
+func (h Host) LastCheck() time.Time {
+	content, _ := h.stateDir().read(checkedFile)
+	at, _ := time.Parse(time.RFC3339, string(content))
+	return at
+}
 
 // RequestReload makes this host's daemon reload within seconds, if it runs. See IsReloadPending.
 func (h Host) RequestReload() error { return h.stateDir().write(reloadFile, []byte(rand.Text())) }

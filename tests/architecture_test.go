@@ -22,6 +22,7 @@ var impure = []string{"net", "net/http", "os", "sync", "log/slog", "database/sql
 
 var rules = []rule{
 	{"internal/decision/blame", impure, "a name must be the same wherever and whenever it is computed"},
+	{"internal/decision/excuse", impure, "the simulator must find the same excuses as an agent"},
 	{"internal/decision/observation", impure, "it is a vocabulary"},
 	{"agent/observer", impure, "the simulator must see the same observations as a real agent"},
 	{"agent/pace", impure, "the simulator must send the same canaries as a real agent"},

@@ -39,7 +39,7 @@ func warnOfRoles(ctx context.Context, opt Options, results []Result) {
 			if roles := graph.TenantWideRoles(token); len(roles) > 0 {
 				mu.Lock()
 				defer mu.Unlock()
-				res.Warning = strings.TrimPrefix(res.Warning+". Also, "+rolesWarning(user, roles), ". Also, ")
+				res.addWarning(rolesWarning(user, roles))
 			}
 		})
 	}

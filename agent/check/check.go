@@ -67,7 +67,7 @@ type Result struct {
 	Folder    string            `json:"folder,omitempty"`
 	Hops      []probes.Hop      `json:"hops,omitempty"`
 	Providers map[string]string `json:"providers,omitempty"`      // who runs the servers of the hops, by host, where known
-	Warning   string            `json:"warning,omitempty"`        // the mail took another path than the file says, or a token opens too much
+	Warning   string            `json:"warning,omitempty"`        // about the mail's path, a token that opens too much, or a certificate
 	Auth      string            `json:"authentication,omitempty"` // the receiver's checks: "spf=pass dkim=pass dmarc=pass"
 	Altered   []string          `json:"altered,omitempty"`        // the header fields and body parts that changed in transit
 	MX        string            `json:"mx,omitempty"`             // of a route to this host: a sentence about its MX record
@@ -111,12 +111,15 @@ type mailbox struct {
 	err        atomic.Pointer[probes.Error] // nil after a successful scan
 	ready      chan struct{}                // closed after the first result that is final
 	readyOnce  sync.Once
+	address    string                          // of its server
+	tls        atomic.Pointer[probes.TLSFacts] // of its newest IMAP login
 }
 
 func newMailbox(c reader.Config) *mailbox {
 	return &mailbox{
 		isReceiver: c.Protocol == probes.Receiver,
 		where:      "mailbox " + c.Name + " at " + c.Address,
+		address:    c.Address,
 		ready:      make(chan struct{}),
 	}
 }
@@ -194,12 +197,35 @@ func Run(ctx context.Context, opt Options) []Result {
 	}
 	wg.Wait()
 	warnOfRoles(ctx, opt, results)
+	c.warnOfCertificates(results)
 
 	// Give the mailboxes a moment to delete the canaries.
 	time.Sleep(200 * time.Millisecond)
 	stop()
 	readers.Wait()
 	return results
+}
+
+// warnOfCertificates adds a warning for each server whose certificate has less than a tenth of its life left, at the first
+// route that uses it. The results are those of Options.Routes.
+func (c *run) warnOfCertificates(results []Result) {
+	isWarned := map[string]bool{}
+	warn := func(res *Result, server string, tls *probes.TLSFacts) {
+		if tls != nil && !tls.Expiring.IsZero() && !isWarned[server] {
+			isWarned[server] = true
+			res.addWarning(probes.ExpiryWarning(server, tls.Expiring))
+		}
+	}
+
+	for i, r := range c.opt.Routes {
+		m := c.mailboxes[r.Mailbox]
+		warn(&results[i], cmp.Or(r.Submit.Domain, r.Submit.Address), &results[i].TLS)
+		warn(&results[i], m.address, m.tls.Load())
+	}
+}
+
+func (r *Result) addWarning(clause string) {
+	r.Warning = strings.TrimPrefix(r.Warning+". Also, "+clause, ". Also, ")
 }
 
 func (c *run) newReader(mc reader.Config, h reader.Handler) reader.Reader {
@@ -238,6 +264,7 @@ func (c *run) newHandler(name string, m *mailbox) reader.Handler {
 			}
 			return time.Time{}
 		},
+		LoggedIn: func(tls probes.TLSFacts) { m.tls.Store(&tls) },
 		Scanned: func(_, unread time.Time) {
 			m.unread.Store(&unread)
 			m.recordScan(nil)

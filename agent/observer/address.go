@@ -2,10 +2,11 @@ package observer
 
 import (
 	"cmp"
-	"maps"
+	"slices"
 	"time"
 
 	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/instant"
 	"mailquorum/probes"
@@ -17,11 +18,18 @@ import (
 // counts for nothing, since the domain may not know plus addresses.
 //
 // If the reserve cannot pay for a trial, every second canary of the route goes to a fresh address instead.
+//
+// A move can be chance, and it can hide a rule at the gateway that matches only the plain address. So the region tries
+// the plain address again after each move. If that mail arrives, the route goes back. Otherwise somebody is told.
 type addresses struct {
 	timing  roster.Timing
 	routes  map[Route]*address
 	order   []Route
-	version int // counts the moves
+	version int // counts the changes that must be saved
+
+	// suppressed has the canaries that were absent when their route left their address: when each was sent, by the ID of
+	// its observation.
+	suppressed map[uint64]time.Time
 
 	// With many domains behind one gateway, all routes fail together. These times space out the trials of all routes,
 	// so that only one fresh address is tried at a time.
@@ -41,10 +49,22 @@ type address struct {
 
 	isUnpaid  bool // the newest trial could not be sent
 	hasVaried bool // the newest canary went to a fresh address in its place
+
+	moved  time.Time // when the route last moved, unless the plain address was then shown to get no mail
+	prompt time.Time // when the newest canary was sent that has arrived before it was overdue
+	old    oldAddress
+}
+
+// oldAddress tracks the tries of the plain address, while a route uses another.
+type oldAddress struct {
+	absent   []uint64  // the observations that were set aside at the move
+	tries    int       // in a row, while the route itself has had no failure
+	tried    time.Time // the newest; it lies ahead while the next is postponed
+	dropping time.Time // since when the plain address is known to get no mail; zero: that is not known
 }
 
 func newAddresses(ro *roster.Roster, routes []Route) *addresses {
-	all := &addresses{timing: ro.Timing.WithDefaults(), routes: map[Route]*address{}}
+	all := &addresses{timing: ro.Timing.WithDefaults(), routes: map[Route]*address{}, suppressed: map[uint64]time.Time{}}
 	for _, r := range routes {
 		if ro.Services[r.Service].Routes[r.Route].MaySuppress {
 			all.routes[r] = &address{}
@@ -58,11 +78,15 @@ func newAddresses(ro *roster.Roster, routes []Route) *addresses {
 func (all *addresses) record(c *observation.Observation) {
 	a := all.routes[routeOf(c)]
 	switch {
-	case a == nil, !c.Sent.After(a.arrived):
+	case a == nil, !c.Sent.After(a.arrived), c.Excuse == excuse.Full: // a trial would only bounce too
 	case c.Outcome.HasArrived():
 		all.recordArrival(a, c.Sent)
-	case (isAbsent(c) || isRefused(c)) && c.Sent.After(a.failed):
+		if c.Latency <= c.Overdue {
+			a.prompt = c.Sent
+		}
+	case (c.IsAbsent() || c.IsRefused()) && c.Sent.After(a.failed):
 		a.failed = c.Sent
+		a.old.tries = 0
 		a.failing = cmp.Or(a.failing, c.Sent)
 		all.failing = cmp.Or(all.failing, c.Sent)
 	}
@@ -98,6 +122,10 @@ func (all *addresses) step(now time.Time) (due []Extra) {
 	return due
 }
 
+// steadyAfter is the time within which a second move shows that the route loses mail at any address. Such a move excuses
+// nothing, and the plain address is tried only once the moves have stopped for as long.
+const steadyAfter = time.Hour
+
 // recordTrial takes the fate of a mail to a fresh address. If that has arrived and the route still fails, the route moves there.
 func (o *Observer) recordTrial(now time.Time, trial Extra, hasArrived bool) {
 	all := o.addresses
@@ -109,17 +137,25 @@ func (o *Observer) recordTrial(now time.Time, trial Extra, hasArrived bool) {
 	}
 
 	if hasArrived && !a.failing.IsZero() {
-		o.excuseSuppressed(trial, a)
+		a.old = oldAddress{dropping: a.old.dropping}
+		if steady := o.timing.Scale(steadyAfter); now.Sub(a.moved) >= steady {
+			a.old.absent = o.findSuppressed(trial, a)
+		} else {
+			a.old.tried = now.Add(steady)
+		}
+
 		a.plus = trial.Plus
+		a.moved = now
 		all.version++
 		all.recordArrival(a, now)
+		o.setSuppressed(a.old.absent, true)
 	}
 }
 
-// excuseSuppressed sets aside the absent canaries to an address that the route is about to leave. Those from before the
+// findSuppressed returns the absent canaries to an address that the route is about to leave. Those from before the
 // last trial that failed still count, because mail to a fresh address did not get through then either. If they
 // were only held, their arrival takes the excuse back.
-func (o *Observer) excuseSuppressed(trial Extra, a *address) {
+func (o *Observer) findSuppressed(trial Extra, a *address) (ids []uint64) {
 	since := a.failing
 	for _, sent := range a.trials {
 		if sent.Before(trial.Sent.Add(-o.timing.Negligible)) {
@@ -141,11 +177,87 @@ func (o *Observer) excuseSuppressed(trial Extra, a *address) {
 	}
 
 	for _, c := range absent {
-		if !c.AttemptStart().Before(since) && c.SetAside == "" {
-			c.HasFailed, c.SetAside = false, probes.ExcuseSuppressed
-			o.rejudged = append(o.rejudged, *c)
+		if !c.AttemptStart().Before(since) {
+			ids = append(ids, observationID(*c))
 		}
 	}
+	slices.Sort(ids) // the simulator must not depend on the order of a map
+	return ids
+}
+
+// setSuppressed records whether the relay seems to have dropped some canaries, and publishes them again.
+func (o *Observer) setSuppressed(ids []uint64, isSuppressed bool) {
+	for _, id := range ids {
+		delete(o.addresses.suppressed, id)
+		if c, isKnown := o.feed.Find(id); isKnown {
+			if isSuppressed {
+				o.addresses.suppressed[id] = c.Sent
+			}
+			o.publish(o.newestState(c))
+		}
+	}
+}
+
+// Once the plain address is known to get no mail, the pause between two tries doubles, up to maxOldAddressPause.
+const maxOldAddressPause = 6 * time.Hour
+
+// retryOldAddresses returns the mail that is due to the plain addresses of the routes that have moved. One message can be
+// lost by chance. So it takes two that stay away, while a canary that was sent with the second one has arrived.
+func (o *Observer) retryOldAddresses(now time.Time, hasCome func(time.Time) bool) (due []Extra) {
+	for _, route := range o.addresses.order {
+		a := o.addresses.routes[route]
+		if a.plus == "" || !a.failing.IsZero() {
+			continue
+		}
+
+		old := &a.old
+		isKnown := !old.dropping.IsZero()
+		pause := 2 * o.routes[route].timing.Overdue
+		if isKnown || old.tries == 0 {
+			pause = max(pause, o.timing.Retry, min(old.tried.Sub(cmp.Or(old.dropping, old.tried)), o.timing.Scale(maxOldAddressPause)))
+		}
+
+		switch {
+		case !hasCome(old.tried.Add(pause)):
+		case isKnown || old.tries < 2:
+			old.tries++
+			old.tried = now
+			due = append(due, Extra{Route: route, Kind: OldAddress})
+			if !isKnown && old.tries == 2 {
+				due = append(due, Extra{Route: route, Kind: FollowUp})
+			}
+		case !a.prompt.Before(old.tried):
+			old.dropping = now
+			old.absent = nil
+			a.moved = time.Time{}
+			o.addresses.version++
+		}
+	}
+	return due
+}
+
+// recordOldAddress takes the fate of a mail to a route's plain address. If it has arrived, the route goes back there.
+func (o *Observer) recordOldAddress(x Extra, hasArrived bool) {
+	a := o.addresses.routes[x.Route]
+	switch {
+	case a.plus == "":
+	case !hasArrived: // it was not sent
+		a.old.tries = 0
+	default:
+		o.setSuppressed(a.old.absent, false)
+		a.plus = ""
+		a.old = oldAddress{}
+		o.addresses.version++
+	}
+}
+
+// AddressTrouble returns since when the mail to a route's plain address stays away, while that to its plus address arrives.
+// It returns zero if that is not so.
+func (o *Observer) AddressTrouble(route Route) time.Time {
+	if a := o.addresses.routes[route]; a != nil {
+		return a.old.dropping
+	}
+	return time.Time{}
 }
 
 // recordVariedCanary takes a canary's outcome, in case it has taken the place of a trial.
@@ -180,12 +292,14 @@ func (o *Observer) Plus(route Route) string {
 	return ""
 }
 
-// savePluses returns the suffixes by the name of the route.
-func (o *Observer) savePluses() map[string]string {
-	pluses := map[string]string{}
+// saveAddresses returns Saved.Pluses and Saved.Dropping.
+func (o *Observer) saveAddresses() (pluses map[string]string, dropping map[string]time.Time) {
+	pluses, dropping = map[string]string{}, map[string]time.Time{}
 	for route, a := range o.addresses.routes {
-		pluses[o.routeName(route)] = a.plus
+		if a.plus != "" {
+			pluses[o.routeName(route)] = a.plus
+			dropping[o.routeName(route)] = a.old.dropping
+		}
 	}
-	maps.DeleteFunc(pluses, func(_, plus string) bool { return plus == "" })
-	return pluses
+	return pluses, dropping
 }

@@ -24,7 +24,11 @@ func (o *Observer) forgetFuture(now time.Time) {
 	o.ends.Listened = instant.Min(o.ends.Listened, now)
 	for _, from := range o.ends.Sources {
 		from.Unreached.endBy(now, o.timing.Scale(hostBackoff))
+		from.Avoiding.endBy(now, o.timing.Scale(hostBackoff))
 		from.Holding.endBy(now, forever)
+	}
+	for _, a := range o.accounts.byName {
+		a.forgetFuture(now)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/instant"
 	"mailquorum/probes"
@@ -20,8 +21,9 @@ import (
 // at all, the port may be closed. If only the domain's mail arrives, the outside account is at fault. If no control canary
 // can be sent, nothing speaks against the port: the failure counts, and our own hosts stay among the suspects.
 type ends struct {
-	timing  roster.Timing
-	started time.Time
+	timing    roster.Timing
+	started   time.Time
+	isRunning bool // RecordStart has been called
 
 	toPort  map[Route]*source // the routes that end at the port
 	senders map[Route]*sender // the inbound routes whose account can mail the port
@@ -50,18 +52,22 @@ const (
 type SavedEnds struct {
 	Recipient string             `json:"Recipient"` // the address at the port; if it changes, the other fields are discarded
 	Sources   map[string]*source `json:"Sources"`   // by the name of the company
-	Listened  time.Time          `json:"Listened"`  // when the port was last known to listen
-	IsFailing bool               `json:"IsFailing"` // outbound mail had been shown to fail then
+	Listened  time.Time          `json:"Listened"`  // when the agent was last known to run
 	Unchecked spans              `json:"Unchecked"` // outbound mail of these times has failed, and no control canary could be sent
 }
 
 // source is a company whose servers deliver to the port.
 type source struct {
 	HasArrived bool `json:"HasArrived"`
+	IsInDoubt  bool `json:"IsInDoubt"` // its mail is overdue or fails, by the newest verdict
 
 	// Unreached are the times in which the company may not have tried to deliver, because it had found the port closed.
 	// The last one may end in the future, since servers wait a while before they try again.
 	Unreached spans `json:"Unreached"`
+
+	// Avoiding are the times in which the company may be staying away because the host has restarted, although its mail
+	// was overdue before that. Its failures then count, and our own hosts are among the suspects.
+	Avoiding spans `json:"Avoiding"`
 
 	// Holding are the times in which the company, as an outside sender, did not deliver its control canaries.
 	Holding spans `json:"Holding"`
@@ -169,11 +175,12 @@ func newEnds(ro *roster.Roster, routes []Route) *ends {
 
 func (e *ends) save(now time.Time) SavedEnds {
 	saved := SavedEnds{Recipient: e.Recipient, Sources: map[string]*source{}, Listened: now, Unchecked: slices.Clone(e.Unchecked)}
-	saved.IsFailing = !e.port.since.IsZero() && e.port.worked.After(e.port.since)
 	for name, s := range e.Sources {
 		saved.Sources[name] = &source{
 			HasArrived: s.HasArrived,
+			IsInDoubt:  s.IsInDoubt,
 			Unreached:  slices.Clone(s.Unreached),
+			Avoiding:   slices.Clone(s.Avoiding),
 			Holding:    slices.Clone(s.Holding),
 			Dropped:    slices.Clone(s.Dropped),
 		}
@@ -184,12 +191,11 @@ func (e *ends) save(now time.Time) SavedEnds {
 func (e *ends) restore(now time.Time, saved SavedEnds, recipient string) {
 	e.started = now
 	e.Recipient = recipient
+	e.Listened = saved.Listened
 	if saved.Recipient != recipient {
 		return
 	}
 
-	e.Listened = saved.Listened
-	e.IsFailing = saved.IsFailing
 	e.Unchecked = saved.Unchecked
 	for name, s := range e.Sources {
 		if old := saved.Sources[name]; old != nil {
@@ -198,69 +204,50 @@ func (e *ends) restore(now time.Time, saved SavedEnds, recipient string) {
 	}
 }
 
-// ruling says whether a failure counts against the domain, or was caused by the monitor's own port or sender.
-type ruling uint8
-
-const (
-	counts    ruling = iota // against the domain, if it is a failure at all
-	undecided               // a control canary must tell
-	ownEnd
-)
-
-// judge rules on an observation. One that is undecided asks for a control canary.
-func (e *ends) judge(c *observation.Observation) ruling {
+// needsControl reports whether a failure must wait for a control canary, and asks for one if so.
+func (e *ends) needsControl(c *observation.Observation) bool {
 	route := routeOf(c)
 	from := e.toPort[route]
 	s := e.senders[route]
-	isNew := !c.Known.Before(e.started) && !c.IsExcused
+	if c.Known.Before(e.started) || excuse.DoubtsRegion(c) || c.Excuse == excuse.Full || c.Excuse == excuse.Suppressed {
+		return false
+	}
 
 	isCovered := true
 	switch {
-	case isNew && from != nil && (isAbsent(c) || isRefused(c)):
-		isCovered = e.isUnchecked(c) || e.port.covers(c, e.timing)
+	case from != nil && (c.IsAbsent() || c.IsRefused()):
+		isCovered = e.lacksControls(c) || e.port.covers(c, e.timing)
 		if !c.IsSetup { // mail that has never reached any region says nothing about this one's port
 			from.failing = cmp.Or(from.failing, c.Known)
 		}
-	case isNew && s != nil && isAbsent(c):
+	case s != nil && c.IsAbsent():
 		isCovered = s.isSingleAbsence(c) || s.covers(c, e.timing) || s.isUnable || s.mayHaveMissed(c.Known, c.Known)
 		s.absent = instant.Max(s.absent, c.Sent)
 	}
 
-	switch {
-	case e.isOwn(c):
-		return ownEnd
-	case isCovered:
-		return counts
-	}
-	return undecided
+	// A failure that is set aside anyway need not wait. Its control canary only shows when the end works again.
+	return !isCovered && c.Excuse != excuse.Port && c.Excuse != excuse.Outside
 }
 
-// isUnchecked reports whether an observation is of mail to the port, at a time when no control canary could check the port.
+// lacksControls reports whether no control canary could check the port at the time at which a canary was sent.
+func (e *ends) lacksControls(c *observation.Observation) bool {
+	return !e.hasControls || e.Unchecked.overlap(c.Sent, c.Sent)
+}
+
+// isUnchecked returns observation.Observation.IsUnchecked.
 func (e *ends) isUnchecked(c *observation.Observation) bool {
-	return e.toPort[routeOf(c)] != nil && (!e.hasControls || e.Unchecked.overlap(c.Sent, c.Sent))
+	from := e.toPort[routeOf(c)]
+	return from != nil && (e.lacksControls(c) || from.Avoiding.overlap(c.Sent, c.Sent))
 }
 
-// isOwn reports whether an observation is of a failure or a delay in a time in which our end of its route did not work.
-func (e *ends) isOwn(c *observation.Observation) bool {
-	route := routeOf(c)
-	if from := e.toPort[route]; from != nil {
-		return (isAbsent(c) || isRefused(c)) && from.mayHaveMissed(c.Sent, c.Known)
+// addBroken sets whether our end of a canary's route was broken while the canary was under way.
+func (e *ends) addBroken(b *excuse.Broken, c *observation.Observation) {
+	if from := e.toPort[routeOf(c)]; from != nil {
+		b.Port = from.mayHaveMissed(c.Sent, c.Known)
 	}
-
-	s := e.senders[route]
-	isLate := c.Outcome.HasArrived() && c.Latency > c.Overdue
-	return s != nil && (isAbsent(c) || isLate) && (s.Holding.overlap(c.Sent, c.Known) || s.hasDropped(c))
-}
-
-// isAbsent reports whether an accepted canary is not where it should be by now.
-func isAbsent(c *observation.Observation) bool {
-	return c.Outcome == probes.Lost || c.Outcome == probes.InFlight && c.Known.Sub(c.Sent) > c.Overdue
-}
-
-// isRefused reports whether a canary was refused for a reason that may lie with its recipient. The first server
-// does that too, if it cannot find the recipient's domain.
-func isRefused(c *observation.Observation) bool {
-	return c.Outcome == probes.Bounced || c.Outcome == probes.Failed && c.Stage == probes.StageEnvelope
+	if s := e.senders[routeOf(c)]; s != nil {
+		b.Sender = s.Holding.overlap(c.Sent, c.Known) || s.hasDropped(c)
+	}
 }
 
 // mayHaveMissed reports whether the company's mail may have failed to reach the port between two times because the port
@@ -291,6 +278,7 @@ func (e *ends) recordCanary(route Route, c probes.Canary, feed *observation.Feed
 	if from := e.toPort[route]; from != nil {
 		e.port = inquiry{asked: e.port.asked, confirmed: e.port.confirmed}
 		e.recordArrival(c.Seen, from)
+		from.Avoiding.endAt(c.Seen)
 		if from.Unreached.overlap(c.Seen, c.Seen) && !e.hasStraggler(from, c.AttemptStart(), feed) {
 			from.Unreached.endAt(c.Seen)
 		}

@@ -86,6 +86,15 @@ func (w *endsWorld) deliver(route Route) {
 	w.RecordCanary(w.now, route, c, false)
 }
 
+// ruling is what a region says of a missing canary.
+type ruling string
+
+const (
+	counts    ruling = "it counts"
+	undecided ruling = "it waits for a control canary"
+	ownEnd    ruling = "it is set aside"
+)
+
 // lose sends a canary that does not arrive, and returns what the region says of it after a while.
 func (w *endsWorld) lose(route Route, after time.Duration) ruling {
 	w.send(route)
@@ -95,9 +104,9 @@ func (w *endsWorld) lose(route Route, after time.Duration) ruling {
 	w.wait(after)
 
 	switch c, _ := w.feed.Find(id); {
-	case !isAbsent(&c):
+	case !c.IsAbsent():
 		return undecided
-	case c.Refusers != 0:
+	case c.Excuse != "":
 		return ownEnd
 	}
 	return counts
@@ -126,7 +135,7 @@ func TestAControlCanaryTellsWhoseFailureItIs(t *testing.T) {
 		}
 		w.arrives = c.arrives
 		if got := w.lose(c.route, c.after); got != c.want {
-			t.Errorf("%s: the ruling is %d, want %d", c.name, got, c.want)
+			t.Errorf("%s: the ruling is %q, want %q", c.name, got, c.want)
 		}
 	}
 }
@@ -137,7 +146,7 @@ func TestAControlCanaryThatWasNotSentExcusesNothing(t *testing.T) {
 	for range 3 {
 		got := w.lose(outbound, 2*time.Second)
 		if c, _ := w.feed.Find(w.serial); got != counts || !c.IsUnchecked {
-			t.Fatalf("the ruling is %d for %+v", got, c)
+			t.Fatalf("the ruling is %q for %+v", got, c)
 		}
 	}
 
@@ -180,7 +189,7 @@ func TestOneSlowMessageTakesNoExtraMail(t *testing.T) {
 		w.wait(time.Minute)
 		w.RecordLook(w.now, inbound, w.now, time.Time{})
 		w.wait(30 * time.Second)
-		if c, _ := w.feed.Find(w.serial); !isAbsent(&c) {
+		if c, _ := w.feed.Find(w.serial); !c.IsAbsent() {
 			t.Fatalf("the absence is not reported: %+v", c)
 		}
 
@@ -216,12 +225,12 @@ func TestAnOldControlCanaryClearsNoSender(t *testing.T) {
 	w.lose(inbound, 0)
 	w.arrives = nil
 	if got := w.lose(inbound, 5*time.Second); got != undecided {
-		t.Fatalf("the ruling is %d", got)
+		t.Fatalf("the ruling is %q", got)
 	}
 
 	w.RecordExtra(w.now, Extra{Route: inbound, Kind: Control, Sent: w.now.Add(-10 * time.Minute)}, true)
 	w.wait(time.Minute)
-	if c, _ := w.feed.Find(w.serial); c.Refusers == 0 {
+	if c, _ := w.feed.Find(w.serial); c.Excuse == "" {
 		t.Errorf("the absence counts against the domain: %+v", c)
 	}
 }
@@ -231,7 +240,7 @@ func TestADayOfOutageTakesFewExtraMails(t *testing.T) {
 	w := newEndsWorld()
 	for end := w.now.Add(roster.Day); w.now.Before(end); w.Prune(w.now) {
 		if got := w.lose(inbound, 5*time.Minute); got != counts {
-			t.Fatalf("at %v, the ruling is %d", w.now, got)
+			t.Fatalf("at %v, the ruling is %q", w.now, got)
 		}
 	}
 	if w.sent[Control] > 30 || w.sent[FreshAddress] > 45 || w.sent[FreshAddress] < 10 {

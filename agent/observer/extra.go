@@ -5,8 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
-	"mailquorum/internal/decision/observation"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/instant"
 	"mailquorum/probes"
 )
@@ -24,24 +23,41 @@ type Extra struct {
 // ExtraKind says what an Extra is for.
 type ExtraKind uint8
 
-// The kinds. Only the first is a canary of its route, and gives an observation.
+// The kinds.
 const (
-	FollowUp     ExtraKind = iota // an ordinary canary, to see whether mail comes in at the region's port
+	FollowUp     ExtraKind = iota // an ordinary canary, which shows whether a part of the monitor works
 	Control                       // from the route's sender to the region's port
 	FreshAddress                  // on the route, but to a plus address that was never used
 	LossCheck                     // like a Control, but one of a series that shows whether the sender loses a part of its mail
+	OldAddress                    // on the route, but to the plain address that it has left
+	LoginRetry                    // an ordinary canary in place of one whose login was refused, so it costs nothing
 )
+
+// IsCanary reports whether mail of this kind is a canary of its route, and gives an observation.
+func (k ExtraKind) IsCanary() bool { return k == FollowUp || k == LoginRetry }
+
+// IsTrial reports whether mail of this kind goes to another address of the route's mailbox.
+func (k ExtraKind) IsTrial() bool { return k == FreshAddress || k == OldAddress }
 
 // IsToPort reports whether mail of this kind goes to the region's port instead of the route's recipient.
 func (k ExtraKind) IsToPort() bool { return k == Control || k == LossCheck }
 
 // Extras returns the mail to send now, and when to ask again, or zero. The caller reports the fate of each that
-// arrives or cannot be sent, except a FollowUp, with RecordExtra.
+// arrives or cannot be sent, except a canary, with RecordExtra.
 func (o *Observer) Extras(now time.Time) (due []Extra, next time.Time) {
 	before := o.ends.summary()
 	due, next = o.ends.step(now)
 	o.reviewEnds(before)
-	return append(due, o.addresses.step(now)...), next
+
+	hasCome := func(at time.Time) bool {
+		if at.After(now) {
+			next = instant.Min(cmp.Or(next, at), at)
+		}
+		return !at.After(now)
+	}
+	trials := o.addresses.step(now)
+	due = slices.Concat(due, o.checkSpace(now, trials), trials, o.retryOldAddresses(now, hasCome), o.retryLogins(now, hasCome))
+	return due, next
 }
 
 // RecordExtra records that an Extra has arrived, or that it was not accepted.
@@ -50,6 +66,8 @@ func (o *Observer) RecordExtra(now time.Time, x Extra, hasArrived bool) {
 	switch {
 	case x.Kind == FreshAddress:
 		o.recordTrial(now, x, hasArrived)
+	case x.Kind == OldAddress:
+		o.recordOldAddress(x, hasArrived)
 	case x.Kind == LossCheck:
 		o.ends.senders[x.Route].check.record(x, hasArrived)
 	case x.Kind == Control && hasArrived:
@@ -84,22 +102,6 @@ func (o *Observer) RecordClosedPort(now, since time.Time) {
 	o.reviewEnds(before)
 }
 
-// greetingPatience is how long a sender that has connected to our port is sure to wait for the greeting.
-const greetingPatience = time.Minute
-
-// RecordStart records that the port answers again after a restart or a reload. Call it once the canaries of the journal
-// are recorded. isPortKept says that the port has stayed open meanwhile, so that senders only had to wait for the greeting.
-//
-// A moment's break does not count in an outage that was already confirmed. Otherwise an upgrade would blind the monitor
-// for as long as senders may stay away.
-func (o *Observer) RecordStart(now time.Time, isPortKept bool) {
-	e := o.ends
-	pause := now.Sub(e.Listened)
-	if isHarmless := isPortKept && pause <= o.timing.Scale(greetingPatience) || e.IsFailing && pause <= o.timing.Negligible; !isHarmless {
-		o.RecordClosedPort(now, cmp.Or(e.Listened, now))
-	}
-}
-
 // MayHaveMetClosedPort reports whether a canary may have been kept from the region's port, up to now, through
 // our own fault. It is false on other routes.
 func (o *Observer) MayHaveMetClosedPort(now time.Time, route Route, c probes.Canary) bool {
@@ -119,7 +121,15 @@ func (o *Observer) PortTrouble() (since time.Time, hasWorked bool) {
 }
 
 // EndsVersion returns a value that changes whenever the result of Save must be written to disk at once.
-func (o *Observer) EndsVersion() any { return [2]any{o.ends.summary(), o.addresses.version} }
+func (o *Observer) EndsVersion() any {
+	inDoubt := 0
+	for _, from := range o.ends.Sources {
+		if from.IsInDoubt {
+			inDoubt++
+		}
+	}
+	return [4]any{o.ends.summary(), inDoubt, o.addresses.version, o.accounts.version}
+}
 
 // endsSummary changes with each conclusion about the ends that concerns canaries which were already judged.
 type endsSummary struct {
@@ -134,7 +144,7 @@ func (e *ends) summary() (s endsSummary) {
 		if from.HasArrived {
 			s.arrived++
 		}
-		for _, sp := range slices.Concat(from.Unreached, from.Holding) {
+		for _, sp := range slices.Concat(from.Unreached, from.Avoiding, from.Holding) {
 			s.spans++
 			// A checksum, not a length: the units differ on purpose, so that a span that only moves changes it too.
 			s.checksum += sp.To.UnixNano() - sp.From.Unix()
@@ -145,21 +155,10 @@ func (e *ends) summary() (s endsSummary) {
 
 // reviewEnds judges the undecided observations again, and all others too if the summary has changed.
 func (o *Observer) reviewEnds(before endsSummary) {
-	again := slices.Clone(o.undecided)
-	if o.ends.summary() != before {
-		for _, e := range o.feed.After(0) {
-			isHeld := func(c observation.Observation) bool { return c.ID == e.ID }
-			if o.ends.isOwn(e.Observation) && e.Refusers != o.ownProvider(e.Observation) && !slices.ContainsFunc(again, isHeld) {
-				again = append(again, *e.Observation)
-			}
-		}
-	}
-	for _, c := range again {
+	for _, c := range slices.Clone(o.undecided) {
 		o.publish(c)
 	}
-}
-
-// ownProvider returns the provider at our own end of an observation's route.
-func (o *Observer) ownProvider(c *observation.Observation) roster.ProviderSet {
-	return o.roster.Services[c.Service].Path.OwnEnd(c.Route)
+	if o.ends.summary() != before {
+		o.review(func(b excuse.Broken) bool { return b.Port || b.Sender })
+	}
 }

@@ -7,15 +7,14 @@ import (
 	"time"
 
 	"mailquorum/internal/cluster/roster"
-	"mailquorum/internal/decision/blame"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
-	"mailquorum/internal/decision/verdict"
 	"mailquorum/probes"
 )
 
 // Observations are forgotten after some hours, but reports are written months later. So the region also stores with each
 // canary what only it can know: whether the canary has failed, or was set aside as the region's own trouble. This file
-// turns each observation into that judgement.
+// copies that from each observation to its canary.
 
 // TakeJudged returns the canaries whose judgement has changed since the last call, and the records of failed looks that
 // are new or have grown. The caller must store them, in this order.
@@ -44,12 +43,12 @@ func (o *Observer) beginJudging(route Route, c probes.Canary) probes.Canary {
 	if !o.isReplayed(c) { // else it keeps its judgement
 		hasWaited := c.Outcome.HasArrived() && c.Latency-r.latency > o.timing.Negligible
 		if hasWaited && o.MayHaveMetClosedPort(c.Seen, route, c) {
-			c.SetAside = probes.ExcusePort
+			c.SetAside = excuse.Port
 		}
 		o.judged[observationID(c)] = new(c)
 	}
 
-	if c.SetAside == probes.ExcusePort && c.Outcome.HasArrived() && c.Latency > r.latency {
+	if c.SetAside == excuse.Port && c.Outcome.HasArrived() && c.Latency > r.latency {
 		c.Waited += c.Latency - r.latency
 		c.Latency = r.latency
 		c.Outcome = probes.Delivered
@@ -64,9 +63,6 @@ func (o *Observer) isReplayed(c probes.Canary) bool {
 
 // judge updates the judgement of the canary or the look that an observation is about.
 func (o *Observer) judge(seen *observation.Observation) {
-	if seen.Outcome == probes.AuthFailed {
-		o.loginRefused[seen.Service] = seen.Known
-	}
 	if seen.IsLook {
 		o.judgeLook(seen)
 		return
@@ -77,108 +73,35 @@ func (o *Observer) judge(seen *observation.Observation) {
 		return
 	}
 
-	hadFailed, excuse := c.HasFailed, c.SetAside
-	limit := max(seen.Overdue, o.routes[routeOf(seen)].timing.Overdue)
-	if c.Outcome.HasArrived() {
-		o.judgeArrival(c, seen, limit)
-	} else {
-		o.judgeAbsence(c, seen, limit)
+	hadFailed, earlier := c.HasFailed, c.SetAside
+	if o.isWorthStoring(c, seen) {
+		// A port that closes cannot undo that mail was overdue before.
+		c.HasFailed = seen.Excuse == "" || seen.Excuse == excuse.Port && hadFailed
+		c.SetAside = seen.Excuse
+	} else if c.Outcome.HasArrived() {
+		c.HasFailed, c.SetAside = false, ""
 	}
-	o.setSetupAside(c, seen)
 
-	if c.HasFailed != hadFailed || c.SetAside != excuse {
+	if c.HasFailed != hadFailed || c.SetAside != earlier {
 		o.rejudged = append(o.rejudged, *c)
-	}
-	if c.Outcome.HasArrived() && !c.HasFailed && c.SetAside == "" && !hadFailed && excuse == "" {
+	} else if c.Outcome.HasArrived() && !c.HasFailed && c.SetAside == "" {
 		delete(o.judged, seen.ID) // nothing can change that
 	}
 }
 
-// judgeAbsence judges a canary that has not arrived. An excuse stays once it is found.
-func (o *Observer) judgeAbsence(c *probes.Canary, seen *observation.Observation, limit time.Duration) {
-	isRefused := !seen.Outcome.Open() && seen.Outcome != probes.Unknown
-	isOverdue := seen.Outcome.Open() && seen.Known.Sub(seen.Sent) > limit
-	wasNotSent := seen.Outcome == probes.Unknown && seen.Stage > probes.StageNone && seen.Stage < probes.StageTransit
-
-	if isRefused || isOverdue || wasNotSent {
-		c.SetAside = cmp.Or(c.SetAside, o.findExcuse(seen))
-		setFailed(c, true)
-	}
-}
-
-// judgeArrival judges a canary that has arrived. The mailbox's server dates an arrival, so a delay counts even if the
-// region had trouble meanwhile, unless the mail had to wait for the region or for an outside provider.
-func (o *Observer) judgeArrival(c *probes.Canary, seen *observation.Observation, limit time.Duration) {
-	isLate := c.Latency > limit
-	endsAtMonitor := o.roster.Services[seen.Service].Path.EndsAtMonitor(seen.Route)
-
+// isWorthStoring reports whether a canary was refused, could not be sent, or has been absent for long enough to count in
+// a report. The verdict doubts a fast route after ten seconds, but reports allow every route Timing.Overdue.
+func (o *Observer) isWorthStoring(c *probes.Canary, seen *observation.Observation) bool {
+	limit := max(seen.Overdue, o.routes[routeOf(seen)].timing.Overdue)
 	switch {
-	case !isLate:
-		c.SetAside = ""
-	case c.SetAside == probes.ExcuseOutside, c.SetAside != "" && endsAtMonitor:
-	case o.isAtOutsider(seen):
-		c.SetAside = probes.ExcuseOutside
-	default:
-		c.SetAside = ""
+	case c.Outcome.HasArrived() && seen.Excuse == excuse.Setup && !c.IsContent:
+		return c.Latency > min(limit, o.roster.Services[seen.Service].SetupLimit(o.timing))
+	case c.Outcome.HasArrived():
+		return c.Latency > limit
+	case seen.Outcome.Open():
+		return seen.Known.Sub(seen.Sent) > limit || seen.Excuse == excuse.Suppressed
 	}
-	setFailed(c, isLate)
-}
-
-// setSetupAside keeps a canary that has failed or was late from counting, if its direction was being set up.
-func (o *Observer) setSetupAside(c *probes.Canary, seen *observation.Observation) {
-	isLate := c.Outcome.HasArrived() && !c.IsContent && c.Latency > o.roster.Services[seen.Service].SetupLimit(o.timing)
-	if c.IsSetup && (c.HasFailed || isLate && c.SetAside == "") {
-		c.HasFailed = false
-		c.SetAside = probes.ExcuseSetup
-	}
-}
-
-// setFailed sets HasFailed of a canary that has its excuse. A port that closes cannot undo that mail was overdue before.
-func setFailed(c *probes.Canary, isFailure bool) {
-	hadFailedBefore := c.HasFailed && c.SetAside == probes.ExcusePort
-	c.HasFailed = isFailure && (c.SetAside == "" || hadFailedBefore)
-}
-
-// findExcuse returns the trouble of our own that may explain a failure, or "".
-func (o *Observer) findExcuse(seen *observation.Observation) probes.Excuse {
-	path := o.roster.Services[seen.Service].Path
-
-	// Servers slow down a client that guesses passwords, until its logins time out.
-	isPenalty := seen.Stage == probes.StageAuth && seen.Sent.Sub(o.loginRefused[seen.Service]) <= o.timing.Scale(verdict.LoginPenalty)
-	isGreylisted := seen.Outcome == probes.Unknown && seen.Reply.Code != 0
-
-	switch {
-	case seen.IsExcused:
-		return o.local.excuse(seen)
-	case seen.Outcome.Weight() == probes.WeightAccount, isPenalty, isGreylisted:
-		return probes.ExcuseAccount
-	case seen.RefusesLogin && path == nil: // a single route has no suspects, so its provider would be charged
-		return probes.ExcuseAccount
-	case seen.Outcome == probes.Unknown:
-		return probes.ExcuseHost
-	case path.EndsAtMonitor(seen.Route) && seen.Refusers == path.OwnEnd(seen.Route):
-		return probes.ExcusePort
-	case o.isAtOutsider(seen):
-		return probes.ExcuseOutside
-	}
-	return ""
-}
-
-// isAtOutsider reports whether our relay or outside account may have caused a failure or a delay.
-func (o *Observer) isAtOutsider(seen *observation.Observation) bool {
-	s := &o.roster.Services[seen.Service]
-
-	// A server whose mailbox cannot be read may not have accepted mail either.
-	if s.Path != nil && s.Path.Direction == roster.Outbound && !s.Path.EndsAtMonitor(seen.Route) {
-		isInTransit := seen.Outcome.IsAccepted() && seen.Outcome != probes.Bounced
-		if isInTransit && o.routes[routeOf(seen)].lookFailed.After(seen.Sent) {
-			return true
-		}
-	}
-
-	// A sender may refuse the mail for a domain that does not exist.
-	isMXBroken := o.facts[seen.Service].stateOfMX(seen.Known, seen.Sent, o.timing) == blame.Broken
-	return verdict.IsAtOutsider(s, seen) && !isMXBroken
+	return seen.Outcome != probes.Unknown || seen.IsUnsubmitted()
 }
 
 // lookSavePeriod is how often the record of a mailbox that stays unreadable is stored anew.
@@ -194,9 +117,8 @@ func (o *Observer) judgeLook(seen *observation.Observation) {
 		return
 	}
 
-	id := sha256.Sum256(fmt.Append(nil, o.roster.Regions[o.region].Name, " ", seen.ID))
 	look := probes.Canary{
-		ID:       probes.ID(id[:probes.IDSize]),
+		ID:       o.recordID(seen.ID),
 		Service:  s.Name,
 		Route:    s.Routes[seen.Route].Name,
 		IsLook:   true,
@@ -205,18 +127,13 @@ func (o *Observer) judgeLook(seen *observation.Observation) {
 		Outcome:  probes.Failed,
 		Stage:    probes.StageRetrieve,
 		Reply:    seen.Reply,
-		SetAside: o.findExcuse(seen),
+		SetAside: seen.Excuse,
 	}
 	if seen.Mailbox > 0 {
 		look.Mailbox = s.Mailboxes[seen.Mailbox]
 	}
 
-	if seen.IsSetup {
-		look.SetAside = cmp.Or(look.SetAside, probes.ExcuseSetup)
-	}
-
 	stored := cmp.Or(o.judged[seen.ID], &probes.Canary{})
-	look.SetAside = cmp.Or(stored.SetAside, look.SetAside)
 	look.HasFailed = look.SetAside == ""
 
 	hasGrown := length-stored.Latency >= o.timing.Scale(lookSavePeriod) || seen.Latency > stored.Latency
@@ -224,4 +141,10 @@ func (o *Observer) judgeLook(seen *observation.Observation) {
 		o.judged[seen.ID] = &look
 		o.rejudged = append(o.rejudged, look)
 	}
+}
+
+// recordID returns the ID in the journal of a record that is no canary. key is unique in the region.
+func (o *Observer) recordID(key uint64) probes.ID {
+	id := sha256.Sum256(fmt.Append(nil, o.roster.Regions[o.region].Name, " ", key))
+	return probes.ID(id[:probes.IDSize])
 }

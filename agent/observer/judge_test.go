@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/probes"
 )
 
@@ -44,13 +45,13 @@ func TestTheJudgementThatIsStored(t *testing.T) {
 		"refused by the domain's provider": {hasFailed: true, play: func(w *endsWorld) probes.Canary {
 			return w.resolve(outbound, w.send(outbound), probes.Failed, probes.StageData)
 		}},
-		"refused by our relay": {setAside: probes.ExcuseOutside, play: func(w *endsWorld) probes.Canary {
+		"refused by our relay": {setAside: excuse.Outside, play: func(w *endsWorld) probes.Canary {
 			return w.resolve(inbound, w.send(inbound), probes.Failed, probes.StageData)
 		}},
-		"our password is wrong": {setAside: probes.ExcuseAccount, play: func(w *endsWorld) probes.Canary {
+		"our password is wrong": {setAside: excuse.Account, play: func(w *endsWorld) probes.Canary {
 			return w.resolve(outbound, w.send(outbound), probes.AuthFailed, probes.StageAuth)
 		}},
-		"the relay drops the mail to its address": {setAside: probes.ExcuseSuppressed, play: func(w *endsWorld) probes.Canary {
+		"the relay drops the mail to its address": {setAside: excuse.Suppressed, play: func(w *endsWorld) probes.Canary {
 			w.arrives[FreshAddress] = true
 			c := w.absent(inbound, w.send(inbound), time.Minute)
 			w.absent(inbound, w.send(inbound), time.Minute)
@@ -63,17 +64,17 @@ func TestTheJudgementThatIsStored(t *testing.T) {
 			w.absent(inbound, w.send(inbound), 3*time.Minute)
 			return w.WithJudgement(c)
 		}},
-		"the controls fail just afterwards": {setAside: probes.ExcuseNetwork, play: func(w *endsWorld) probes.Canary {
+		"the controls fail just afterwards": {setAside: excuse.Network, play: func(w *endsWorld) probes.Canary {
 			c := w.resolve(outbound, w.send(outbound), probes.Failed, probes.StageConnect)
 			w.RecordControls(w.now, 0, 3)
 			return w.WithJudgement(c)
 		}},
-		"it waits for our closed port": {setAside: probes.ExcusePort, play: func(w *endsWorld) probes.Canary {
+		"it waits for our closed port": {setAside: excuse.Port, play: func(w *endsWorld) probes.Canary {
 			c := w.send(outbound)
 			w.RecordClosedPort(w.now, w.now)
 			return w.resolve(outbound, w.absent(outbound, c, 3*time.Minute), probes.Delivered, probes.StageNone)
 		}},
-		"it had failed before the port was closed": {hasFailed: true, setAside: probes.ExcusePort, play: func(w *endsWorld) probes.Canary {
+		"it had failed before the port was closed": {hasFailed: true, setAside: excuse.Port, play: func(w *endsWorld) probes.Canary {
 			c := w.absent(outbound, w.send(outbound), time.Minute)
 			w.RecordClosedPort(w.now, w.now)
 			return w.resolve(outbound, w.absent(outbound, c, 3*time.Minute), probes.Delivered, probes.StageNone)
@@ -86,7 +87,7 @@ func TestTheJudgementThatIsStored(t *testing.T) {
 }
 
 func TestAMailboxThatCannotBeReadIsStored(t *testing.T) {
-	for outcome, want := range map[probes.Outcome]probes.Excuse{probes.Failed: "", probes.AuthFailed: probes.ExcuseAccount} {
+	for outcome, want := range map[probes.Outcome]probes.Excuse{probes.Failed: "", probes.AuthFailed: excuse.Account} {
 		w := newEndsWorld()
 		w.TakeJudged()
 

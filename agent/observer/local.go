@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/probes"
@@ -44,7 +45,9 @@ func (o *Observer) RecordControls(now time.Time, passed, total int) {
 	unchecked := o.unchecked
 	o.unchecked = nil
 	for _, next := range unchecked {
-		next.IsExcused = 2*passed < total // even if it began long before this round; else it would keep asking for rounds
+		if 2*passed < total { // even if it began long before this round; else it would keep asking for rounds
+			next.Excuse = excuse.Network
+		}
 		o.publish(next)
 	}
 }
@@ -69,7 +72,7 @@ func (o *Observer) recordFault(now time.Time) {
 
 	var excused []observation.Observation
 	for _, e := range o.feed.After(0) {
-		if !e.IsExcused && !e.Outcome.HasArrived() && !e.Sent.Before(fault.From) {
+		if e.Excuse != excuse.Network && !e.Outcome.HasArrived() && !e.Sent.Before(fault.From) {
 			excused = append(excused, *e.Observation)
 		}
 	}
@@ -92,35 +95,15 @@ func (l *local) needsControls(o *observation.Observation) bool {
 	return l.hasControls && isUnanswered && l.passed.Before(since)
 }
 
-// excuses reports whether the region's own trouble may have caused what an observation says now.
-func (l *local) excuses(o *observation.Observation) bool {
-	if o.Outcome.HasArrived() {
-		return false
-	}
-
+// addBroken sets the parts of the host that were broken when a canary was sent, or when it failed.
+func (l *local) addBroken(b *excuse.Broken, o *observation.Observation) {
 	isDuring := func(f span) bool { return !o.Sent.Before(f.From) && !o.Sent.After(f.To) }
-	hasFailed := !o.Outcome.Open() || o.Known.After(o.Sent)
-	isAfter := func(since time.Time) bool { return hasFailed && !since.IsZero() && !o.Known.Before(since) }
-	return slices.ContainsFunc(l.Faults, isDuring) || isAfter(l.starvedSince) || isAfter(l.badClockSince) && !isPlainRefusal(o)
-}
+	hasResult := !o.Outcome.Open() || o.Known.After(o.Sent)
+	isAfter := func(since time.Time) bool { return hasResult && !since.IsZero() && !o.Known.Before(since) }
 
-// excuse names the trouble for which an observation is excused.
-func (l *local) excuse(o *observation.Observation) probes.Excuse {
-	switch {
-	case spans(l.Faults).overlap(o.Sent, o.Known):
-	case !l.badClockSince.IsZero():
-		return probes.ExcuseClock
-	case !l.starvedSince.IsZero():
-		return probes.ExcuseHost
-	}
-	return probes.ExcuseNetwork
-}
-
-// isPlainRefusal reports whether a wrong clock cannot have caused a failure. It can make certificates and
-// tokens invalid, and hide mail from a search.
-func isPlainRefusal(o *observation.Observation) bool {
-	isRefused := o.Outcome == probes.Failed || o.Outcome == probes.Bounced
-	return isRefused && !o.IsLook && o.Stage != probes.StageTLS && o.Stage != probes.StageAuth
+	b.Network = slices.ContainsFunc(l.Faults, isDuring)
+	b.Clock = isAfter(l.badClockSince)
+	b.Process = isAfter(l.starvedSince)
 }
 
 // abstention is how long a region abstains after a failed round of controls, unless its mail arrives.

@@ -25,7 +25,7 @@ func TestOneRoundOfControlsSettlesAFailure(t *testing.T) {
 		}
 
 		o.RecordControls(now, passed, 3)
-		if all := o.Feed().After(0); o.NeedsControls() || len(all) != 1 || all[0].IsExcused != wantsExcuse {
+		if all := o.Feed().After(0); o.NeedsControls() || len(all) != 1 || (all[0].Excuse != "") != wantsExcuse {
 			t.Errorf("%d controls pass: it asks for another round: %v; observations %+v", passed, o.NeedsControls(), all)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
 )
 
@@ -89,7 +90,7 @@ func (s *source) hasDropped(c *observation.Observation) bool {
 func findGaps(feed *observation.Feed, route Route, since time.Time) (gaps [][]*observation.Observation) {
 	var canaries []*observation.Observation
 	for _, e := range feed.After(0) {
-		if routeOf(e.Observation) == route && !e.IsLook && !e.IsExcused {
+		if routeOf(e.Observation) == route && !e.IsLook && !excuse.DoubtsRegion(e.Observation) {
 			canaries = append(canaries, e.Observation)
 		}
 	}
@@ -99,7 +100,7 @@ func findGaps(feed *observation.Feed, route Route, since time.Time) (gaps [][]*o
 	isBacklog := false
 	for _, c := range canaries {
 		switch {
-		case isAbsent(c):
+		case c.IsAbsent():
 			gap = append(gap, c)
 		case c.Outcome.HasArrived() && c.Latency > c.Overdue:
 			isBacklog = true

@@ -2,21 +2,26 @@
 // reports. It is pure: it does no I/O, and the caller passes the time.
 //
 // It decides what only the region itself can know: how long mail on a route usually takes (usual.go), whether a
-// failure may be the region's own (local.go) or that of our own end of the path (ends.go), whether a relay drops
-// the mail to an address (address.go), and what has changed on a domain's path (facts.go). Whether there is an outage is left to package verdict.
+// part of the monitor is broken, and what has changed on a domain's path (facts.go). Those parts are the host (local.go and
+// restart.go), its port 25 and the outside senders (ends.go), the accounts (accounts.go), and the addresses that a relay
+// may suppress (address.go). Package excuse says which failures they explain, and package verdict whether there is an outage.
 //
 // Nothing here is safe for concurrent use.
 package observer
 
 import (
 	"cmp"
+	"crypto/tls"
 	"encoding/binary"
+	"errors"
 	"hash/fnv"
 	"maps"
 	"slices"
 	"time"
 
 	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/blame"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
@@ -48,6 +53,7 @@ type Observer struct {
 	local     local
 	ends      *ends
 	addresses *addresses
+	accounts  accounts
 
 	// unchecked are failures to connect. They wait for a round of controls, which shows whose they are.
 	unchecked []observation.Observation
@@ -58,18 +64,17 @@ type Observer struct {
 	// judged has the canaries and failed looks whose judgement may still change, by the ID of their observation.
 	judged   map[uint64]*probes.Canary
 	rejudged []probes.Canary // for TakeJudged
-
-	loginRefused map[int]time.Time // by service: when a server last refused our password
 }
 
 // routeState is what the region knows about one route.
 type routeState struct {
-	timing  *roster.Timing
-	usual   *usual                   // shared by all mailboxes
-	awaited []uint64                 // the accepted canaries that have no outcome
-	newest  *observation.Observation // the newest canary with an outcome, or that is overdue
-	look    *observation.Observation // the present run of failed looks
-	asked   time.Time                // when Looks last asked for one
+	timing   *roster.Timing
+	usual    *usual // shared by all mailboxes
+	accounts Accounts
+	awaited  []uint64                 // the accepted canaries that have no outcome
+	newest   *observation.Observation // the newest canary with an outcome, or that is overdue
+	look     *observation.Observation // the present run of failed looks
+	asked    time.Time                // when Looks last asked for one
 
 	lookFailed time.Time     // when the newest look failed
 	latency    time.Duration // of the newest arrival
@@ -90,9 +95,9 @@ func New(ro *roster.Roster, region int, routes []Route) *Observer {
 		facts:     map[int]*Facts{},
 		ends:      newEnds(ro, routes),
 		addresses: newAddresses(ro, routes),
+		accounts:  accounts{byName: map[string]*account{}},
 
-		judged:       map[uint64]*probes.Canary{},
-		loginRefused: map[int]time.Time{},
+		judged: map[uint64]*probes.Canary{},
 	}
 	timings := map[bool]*roster.Timing{false: &o.timing, true: new(o.timing.ForContent())}
 	usuals := map[Route]*usual{}
@@ -118,8 +123,13 @@ func (o *Observer) Prune(now time.Time) {
 	maps.DeleteFunc(o.judged, func(_ uint64, c *probes.Canary) bool { return c.Sent.Add(c.Latency).Before(before) })
 	o.local.Faults = slices.DeleteFunc(o.local.Faults, func(f span) bool { return f.To.Before(before) })
 	o.ends.Unchecked.prune(before)
+	maps.DeleteFunc(o.addresses.suppressed, func(_ uint64, sent time.Time) bool { return sent.Before(before) })
+	for _, a := range o.accounts.byName {
+		a.Full.prune(before.Add(-roster.Day))
+	}
 	for _, from := range o.ends.Sources {
 		from.Unreached.prune(before.Add(-roster.Day)) // a restart replays the canaries of a day
+		from.Avoiding.prune(before.Add(-roster.Day))
 		from.Holding.prune(before.Add(-roster.Day))
 		from.Dropped = slices.DeleteFunc(from.Dropped, func(d droppedCanary) bool { return d.Sent.Before(before.Add(-roster.Day)) })
 	}
@@ -130,6 +140,7 @@ func (o *Observer) Prune(now time.Time) {
 // after which it may still arrive. Only then does its absence mean anything.
 func (o *Observer) RecordCanary(now time.Time, route Route, c probes.Canary, isAwaited bool) {
 	r := o.routes[route]
+	o.ends.recordBeforeStart(c)
 	c = o.beginJudging(route, c)
 	next := observation.Observation{
 		ID:      observationID(c),
@@ -144,16 +155,23 @@ func (o *Observer) RecordCanary(now time.Time, route Route, c probes.Canary, isA
 		Overdue: r.usual.overdue(*r.timing),
 		Outcome: c.Outcome,
 		Stage:   c.Stage,
+		Excuse:  c.SetAside,
 	}
 
-	if c.IsUnaccounted() {
+	switch {
+	case c.IsUnaccounted():
 		next.Outcome = probes.Lost // it counts as absent, even if it may have bounced unseen
+	case c.Outcome == probes.Unknown && c.HasFailed:
+		next.Outcome = probes.InFlight // its mailbox was emptied, but that cannot undo that it was overdue before
+	}
+	if c.SetAside == excuse.Suppressed {
+		o.addresses.suppressed[next.ID] = next.Sent
 	}
 
 	before, isKnown := o.feed.Find(next.ID)
 	if isKnown {
 		next.Overdue = before.Overdue
-		next.IsExcused = before.IsExcused
+		next.Excuse = before.Excuse
 	}
 
 	r.awaited = slices.DeleteFunc(r.awaited, func(id uint64) bool { return id == next.ID })
@@ -166,8 +184,7 @@ func (o *Observer) RecordCanary(now time.Time, route Route, c probes.Canary, isA
 	}
 
 	if c.Outcome.HasArrived() {
-		next.IsExcused = false
-		next.HasWaited = c.SetAside == probes.ExcusePort
+		next.HasWaited = c.SetAside == excuse.Port
 		r.latency = c.Latency
 		r.usual.learn(c, o.slowOf(route), *r.timing)
 	} else if c.Reply.Code >= 400 || c.Outcome == probes.Bounced {
@@ -181,6 +198,7 @@ func (o *Observer) RecordCanary(now time.Time, route Route, c probes.Canary, isA
 	}
 	if !o.isReplayed(c) {
 		o.recordVariedCanary(route, c)
+		o.recordSpace(now, route, c)
 	}
 	o.publish(next)
 
@@ -200,23 +218,57 @@ func (o *Observer) publish(next observation.Observation) {
 	isReplaced := func(old observation.Observation) bool { return old.ID == next.ID }
 	o.unchecked = slices.DeleteFunc(o.unchecked, isReplaced)
 	o.undecided = slices.DeleteFunc(o.undecided, isReplaced)
-	next.IsExcused = next.IsExcused || o.local.excuses(&next)
-	if !next.IsExcused && o.local.needsControls(&next) {
+	next.Excuse = excuse.Find(o.caseOf(&next))
+	if !excuse.DoubtsRegion(&next) && o.local.needsControls(&next) {
 		o.unchecked = append(o.unchecked, next)
 		return
 	}
 
 	o.addresses.record(&next)
-	switch o.ends.judge(&next) {
-	case undecided:
+	if o.ends.needsControl(&next) {
 		o.undecided = append(o.undecided, next)
 		return
-	case ownEnd:
-		next.Refusers = o.ownProvider(&next)
 	}
 	next.IsUnchecked = o.ends.isUnchecked(&next)
 	o.feed.Put(next)
 	o.judge(&next)
+}
+
+// caseOf adds to an observation which parts of the monitor were broken at its time.
+func (o *Observer) caseOf(seen *observation.Observation) excuse.Case {
+	r := o.routes[routeOf(seen)]
+	c := excuse.Case{Observation: seen, Service: &o.roster.Services[seen.Service]}
+	c.IsMXBroken = o.facts[seen.Service].stateOfMX(seen.Known, seen.Sent, o.timing) == blame.Broken
+
+	o.local.addBroken(&c.Broken, seen)
+	o.ends.addBroken(&c.Broken, seen)
+	o.accounts.addBroken(&c.Broken, r.accounts, seen)
+	c.Broken.Receiver = r.lookFailed.After(seen.Sent) && !r.lookFailed.After(seen.Known)
+	_, c.Broken.Address = o.addresses.suppressed[seen.ID]
+	return c
+}
+
+// review publishes the observations again whose excuse has changed, because a part has just been found broken.
+// isAffected selects them by their broken parts.
+func (o *Observer) review(isAffected func(excuse.Broken) bool) {
+	var changed []observation.Observation
+	for _, e := range o.feed.After(0) {
+		if c := o.caseOf(e.Observation); isAffected(c.Broken) && excuse.Find(c) != e.Excuse {
+			changed = append(changed, *e.Observation)
+		}
+	}
+
+	for _, next := range changed {
+		o.publish(o.newestState(next))
+	}
+}
+
+// newestState returns the state of a published observation that waits for a control canary, or else the observation itself.
+func (o *Observer) newestState(c observation.Observation) observation.Observation {
+	if i := slices.IndexFunc(o.undecided, func(held observation.Observation) bool { return held.ID == c.ID }); i >= 0 {
+		return o.undecided[i]
+	}
+	return c
 }
 
 // findRefusers returns the hops after the sender that may have refused a canary that bounced. That is the
@@ -307,11 +359,14 @@ func (o *Observer) RecordFailedLook(now time.Time, route Route, err *probes.Erro
 		next.RefusesLogin = true
 		next.Reply = err.Reply
 	}
-	next.IsExcused = o.local.excuses(&next)
+	_, next.HasBadCertificate = errors.AsType[*tls.CertificateVerificationError](err)
+	if err.IsMailboxFull() {
+		o.recordFull(now, r.accounts.Mailbox, err.Reason())
+	}
+	next.Excuse = excuse.Find(o.caseOf(&next))
 
-	// After a refused login, a server may also let the next ones time out.
-	isPenalty := r.look != nil && r.look.Outcome == probes.AuthFailed && err.Stage == probes.StageAuth
-	if r.look != nil && (r.look.Outcome == next.Outcome || isPenalty) && r.look.IsExcused == next.IsExcused && r.look.IsSetup == next.IsSetup {
+	if r.look != nil && o.continues(r.look, &next) {
+		r.look.HasBadCertificate = next.HasBadCertificate
 		r.look.Known = now
 		if r.look.RefusesLogin || next.RefusesLogin { // a proxy may refuse connections and logins by turns
 			r.look.RefusesLogin, r.look.Reply = next.RefusesLogin, next.Reply
@@ -329,6 +384,14 @@ func (o *Observer) RecordFailedLook(now time.Time, route Route, err *probes.Erro
 	o.publishLook(r)
 }
 
+// continues reports whether a failed look belongs to the run before it. While our account is refused, the server may also
+// let logins time out, and that is still the same trouble.
+func (o *Observer) continues(run, next *observation.Observation) bool {
+	published, _ := o.feed.Find(run.ID)
+	isSameFailure := run.Outcome == next.Outcome || next.Excuse == excuse.Account && next.Outcome != probes.AuthFailed
+	return isSameFailure && cmp.Or(published.Excuse, run.Excuse) == next.Excuse && run.IsSetup == next.IsSetup
+}
+
 // RecordRest records that nobody looks at a route's mailbox for a while. A run of failed looks ends with its last one.
 func (o *Observer) RecordRest(route Route) {
 	if r := o.routes[route]; r.look != nil {
@@ -339,8 +402,8 @@ func (o *Observer) RecordRest(route Route) {
 }
 
 func (o *Observer) publishLook(r *routeState) {
-	if before, _ := o.feed.Find(r.look.ID); before.IsExcused {
-		r.look.IsExcused = true
+	if before, _ := o.feed.Find(r.look.ID); before.Excuse != "" {
+		r.look.Excuse = before.Excuse
 	}
 	o.publish(*r.look)
 }
@@ -410,9 +473,7 @@ func (o *Observer) nextLook(route Route) (next time.Time) {
 
 	for _, id := range r.awaited {
 		c, isKnown := o.feed.Find(id)
-		if i := slices.IndexFunc(o.undecided, func(held observation.Observation) bool { return held.ID == id }); i >= 0 {
-			c = o.undecided[i]
-		}
+		c = o.newestState(c)
 
 		absence := c.Known.Sub(c.Sent)
 		wait := max(c.Overdue, 2*absence)
@@ -435,6 +496,12 @@ func (o *Observer) nextLook(route Route) (next time.Time) {
 func (o *Observer) View(route Route) vote.Vote {
 	r := o.routes[route]
 	newest := cmp.Or(r.look, r.newest)
+	if newest != nil {
+		if published, isKnown := o.feed.Find(newest.ID); isKnown {
+			newest.Excuse = published.Excuse
+		}
+	}
+
 	switch {
 	case newest == nil:
 		return vote.Vote{Reason: vote.Starting}
@@ -446,7 +513,7 @@ func (o *Observer) View(route Route) vote.Vote {
 
 	v := verdict.Describe(newest)
 	v.Opinion = vote.Down
-	if newest.Outcome.Weight() == probes.WeightAccount && newest.Outcome != probes.Junked {
+	if excuse.EffectOf(newest.Excuse) == excuse.AccountFails && !newest.Outcome.HasArrived() {
 		v.Reason = vote.OwnAccount
 	}
 	return v
@@ -454,20 +521,24 @@ func (o *Observer) View(route Route) vote.Vote {
 
 // Saved is what an observer cannot rebuild from the canaries in the journal. It is saved as JSON.
 type Saved struct {
-	Faults []span                               `json:"Faults"`
-	Looks  map[string][]observation.Observation `json:"Looks"` // by the name of the route, since indexes can change
-	Ends   SavedEnds                            `json:"Ends"`
-	Pluses map[string]string                    `json:"Pluses"` // likewise: see Plus
+	Faults   []span                               `json:"Faults"`
+	Looks    map[string][]observation.Observation `json:"Looks"` // by the name of the route, since indexes can change
+	Ends     SavedEnds                            `json:"Ends"`
+	Pluses   map[string]string                    `json:"Pluses"`   // likewise: see Plus
+	Dropping map[string]time.Time                 `json:"Dropping"` // likewise: see AddressTrouble
+
+	Accounts map[string]account `json:"Accounts"` // by name
 }
 
 // Save returns the state for Restore.
 func (o *Observer) Save(now time.Time) Saved {
 	saved := Saved{
-		Faults: slices.Clone(o.local.Faults),
-		Looks:  map[string][]observation.Observation{},
-		Ends:   o.ends.save(now),
-		Pluses: o.savePluses(),
+		Faults:   slices.Clone(o.local.Faults),
+		Looks:    map[string][]observation.Observation{},
+		Ends:     o.ends.save(now),
+		Accounts: o.accounts.save(),
 	}
+	saved.Pluses, saved.Dropping = o.saveAddresses()
 	for _, e := range o.feed.After(0) {
 		if e.IsLook {
 			name := o.routeName(routeOf(e.Observation))
@@ -480,15 +551,17 @@ func (o *Observer) Save(now time.Time) Saved {
 // maxLookBreak is the longest restart across which a mailbox is taken to have stayed unreadable.
 const maxLookBreak = 2 * time.Minute
 
-// Restore takes the result of Save from before a restart. Call it before any other method. recipient is the address
-// at which the region's port gets mail, or "".
+// Restore takes the result of Save from before a restart. Call it before any other method but UseAccounts. recipient
+// is the address at which the region's port gets mail, or "".
 func (o *Observer) Restore(now time.Time, saved Saved, recipient string) {
 	o.local.Faults = saved.Faults
 	o.ends.restore(now, saved.Ends, recipient)
+	o.accounts.restore(saved.Accounts)
 	o.forgetFuture(now)
 	for _, route := range o.order {
 		if a := o.addresses.routes[route]; a != nil {
 			a.plus = saved.Pluses[o.routeName(route)]
+			a.old.dropping = instant.Min(saved.Dropping[o.routeName(route)], now)
 		}
 
 		for _, look := range saved.Looks[o.routeName(route)] {
@@ -500,6 +573,7 @@ func (o *Observer) Restore(now time.Time, saved Saved, recipient string) {
 			look.Service = route.Service
 			look.Route = route.Route
 			look.Variant = route.Variant
+			look.Excuse = cmp.Or(look.Excuse, excuse.Find(o.caseOf(&look))) // version 0.4.0 has saved none
 			if look.Latency == 0 && now.Sub(look.Known) <= o.timing.Scale(maxLookBreak) {
 				o.routes[route].look = &look
 				o.routes[route].isUnreadable = true

@@ -16,8 +16,10 @@ import (
 
 	"mailquorum/agent/observer"
 	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/instant"
+	"mailquorum/probes"
 )
 
 // Due is a canary to send.
@@ -101,6 +103,12 @@ func (p *Pacer) lane(route observer.Route) *lane {
 	return nil
 }
 
+// HasUsedReserve reports whether a canary was a follow-up that a provider may have counted. One that failed at the login of a
+// refused account never left.
+func HasUsedReserve(c probes.Canary) bool {
+	return c.Confirm && !(c.SetAside == excuse.Account && c.Stage > probes.StageNone && c.Stage <= probes.StageAuth)
+}
+
 // Replay takes a canary of the last roster.Day from before the start, so that a restart does not fill up
 // the reserves. Call it before the first Step.
 func (p *Pacer) Replay(route observer.Route, sent time.Time, isFollowUp, hasArrived bool) {
@@ -129,11 +137,15 @@ func (p *Pacer) ReplayRemoved(sent time.Time, isFollowUp bool) {
 // Pay charges an observer.Extra to the reserves of its route, and reports whether they have allowed it.
 func (p *Pacer) Pay(now time.Time, x observer.Extra) bool {
 	spared := spares[verdict.Suspecting]
-	if x.Kind == observer.LossCheck { // no alert waits for it
+	l := p.lane(x.Route)
+	switch x.Kind {
+	case observer.LossCheck, observer.OldAddress: // no alert waits for it
 		spared = spares[verdict.Recovering]
+	case observer.LoginRetry: // the canary whose place it takes was counted, but never sent
+		l.sent = now
+		return true
 	}
 
-	l := p.lane(x.Route)
 	if slices.ContainsFunc(l.reserves, func(r *reserve) bool { return !r.allows(now, spared, -1) }) {
 		return false
 	}

@@ -26,7 +26,7 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
-	"mailquorum/internal/wording"
+	"mailquorum/internal/decision/excuse"
 )
 
 // Facts is what a coordinator knows about the time from From until Status.Now. It still has all names.
@@ -232,7 +232,7 @@ func (r *report) describeMessage(row history.Row) string {
 		result += ", COUNTED AS A FAILURE"
 	}
 	if row.SetAside != "" {
-		result += ", SET ASIDE because " + wording.DescribeExcuse(row.SetAside)
+		result += ", SET ASIDE because " + excuse.Describe(row.SetAside)
 	}
 	return fmt.Sprintf("%s, %s: %s", mail, r.masker.name("region", row.Region), result)
 }

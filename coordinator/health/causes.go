@@ -35,6 +35,7 @@ const (
 	DuplicateKey api.SubjectKind = "duplicate-key" // of a node
 	Credential   api.SubjectKind = "credential"    // by the name of its secret
 	Cleanup      api.SubjectKind = "cleanup"       // by the name of the mailbox's account
+	Address      api.SubjectKind = "address"       // by the domain
 	Refusal      api.SubjectKind = "page-waits"    // of a destination
 	MissedOutage api.SubjectKind = "missed-outage" // by the incident's ID
 	Declared     api.SubjectKind = "declared"      // by the provider, and a digest of its notice's ID
@@ -48,7 +49,7 @@ const (
 
 // Kinds returns all kinds of cause, sorted.
 func Kinds() []api.SubjectKind {
-	return []api.SubjectKind{Cleanup, ClosedPort, Credential, Declared, DuplicateKey, MissedOutage, NoLink, NoVote, Refusal, OldConfig, SlowHost, NoDisk}
+	return []api.SubjectKind{Address, Cleanup, ClosedPort, Credential, Declared, DuplicateKey, MissedOutage, NoLink, NoVote, Refusal, OldConfig, SlowHost, NoDisk}
 }
 
 // IsKind reports whether k is a kind of cause.
@@ -123,7 +124,7 @@ func (v View) findCauses(now time.Time, tickets []Ticket) causes {
 			findCredentials(c, n)
 		}
 	}
-	v.findCleanups(c, tickets)
+	v.findMailboxCauses(c, tickets)
 	v.findMissingLinks(c)
 	v.findRefusals(now, c)
 	v.findMissedOutages(now, c)
@@ -254,20 +255,24 @@ func findCredentials(c causes, n Node) {
 	}
 }
 
-// findCleanups finds the mailboxes in which some region cannot delete its canaries. Their tickets stay as they are while
-// more urgent faults may have pushed that out of a report.
-func (v View) findCleanups(c causes, tickets []Ticket) {
+// findMailboxCauses finds the mailboxes in which some region cannot delete its canaries, and those whose plain address gets
+// no mail. Their tickets stay as they are while more urgent faults may have pushed that out of a report.
+func (v View) findMailboxCauses(c causes, tickets []Ticket) {
 	isUnsure := slices.ContainsFunc(v.Nodes, func(n Node) bool { return n.Fresh && n.Report.MayOmitFaults() })
 	for _, t := range tickets {
-		if isUnsure && t.isOpen() && t.Alert.Subject.Kind() == Cleanup {
+		if kind := t.Alert.Subject.Kind(); isUnsure && t.isOpen() && (kind == Cleanup || kind == Address) {
 			c[t.Alert.Subject] = cause{}
 		}
 	}
 
 	for _, n := range v.Nodes {
 		for _, f := range n.Report.Faults {
-			if name := probes.Clean(f.Name); f.Part == wire.Cleanup && n.Fresh && !n.Joining {
+			switch name := probes.Clean(f.Name); {
+			case !n.Fresh || n.Joining:
+			case f.Part == wire.Cleanup:
 				c.add(Cleanup, name, wording.CannotDelete(name, n.Name, probes.Clean(f.Reason)))
+			case f.Part == wire.Address:
+				c.add(Address, name, wording.AddressGetsNoMail(name, probes.Clean(f.Reason)))
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/wording"
+	"mailquorum/probes"
 )
 
 // episode is an incident about other trouble than an outage, such as one failing region, a refused account or a changed
@@ -145,11 +146,22 @@ func (m *Machine) setupCondition(v *verdict.Verdict) condition {
 // unexplainedWait is how long the canaries of a quorum must fail for no known reason before a blind monitor alerts.
 const unexplainedWait = 3 * time.Minute
 
+// lastLoginWait is how much longer a blind monitor waits if its login is refused. A refused password is tried again after
+// ten minutes, and nobody should be woken just before that try works.
+const lastLoginWait = 30 * time.Second
+
 // blindCondition holds while IsBlind does. It alerts sooner if canaries fail in a quorum of regions, and
 // neither their networks, our accounts nor an open incident explain that.
 func (m *Machine) blindCondition(v *verdict.Verdict) condition {
 	holds := m.IsBlind(v.Service)
 	c := condition{holds: holds, isOver: !holds, wait: m.timing.Blind}
+	failsAtLogin := func(b *verdict.Ballot) bool {
+		return b.Account.Stage == probes.StageAuth || b.Account.Stage == probes.StageRetrieve
+	}
+	if v.Count(failsAtLogin) > 0 {
+		c.wait += m.timing.Scale(lastLoginWait)
+	}
+
 	isUnexplained := func(b *verdict.Ballot) bool {
 		isExplained := b.Vote.Reason == vote.ControlFails || b.Vote.Reason == vote.OwnAccount
 		return b.IsFailing() && m.now.Sub(b.FailingSince) >= m.timing.Scale(unexplainedWait) && !isExplained

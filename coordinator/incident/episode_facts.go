@@ -240,6 +240,7 @@ func (w *view) refusalsIn(b verdict.Ballot) (found []wording.AccountRefusal) {
 		r := wording.AccountRefusal{
 			Account:   w.Contacts.Account(name, b.Region.Name),
 			IsReading: f.Part == wire.Mailbox,
+			IsFull:    f.IsFullMailbox(),
 			IsLogin:   refusedLogin.MatchString(f.Reason),
 			Reply:     probes.Clean(f.Reason),
 		}

@@ -220,8 +220,12 @@ const renameWait = 10 * time.Second
 func (o *outage) updateSuspects(x *member) {
 	v := o.verdict(x.Service)
 	named := o.service(x.Service).Path.List(v.Suspects)
-	if f := v.Trouble(); named != nil && f != nil && f.Cause.RefusesLogin {
+	switch f := v.Trouble(); {
+	case named == nil || f == nil:
+	case f.Cause.RefusesLogin:
 		named = append(named, roster.MailboxSettings)
+	case f.Cause.BlocksTenant:
+		named = append(named, roster.OwnTenant)
 	}
 	if x.Level == "" || v.Blockage() != nil && !v.IsBlocked() {
 		named = nil

@@ -133,7 +133,7 @@ func keepOldest(list []api.Canary, c api.Canary, limit int) []api.Canary {
 
 // addFailure groups a canary with those of its service that failed in the same way in the same region.
 func (f *Findings) addFailure(c history.Row, stage probes.Stage, reply string) {
-	if c.HasFailed {
+	if c.HasFailed && !c.Outcome.HasArrived() {
 		c.SetAside = ""
 	}
 	if c.SetAside != "" { // the excuse says all

@@ -13,6 +13,7 @@ import (
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/wording"
 	"mailquorum/probes"
 )
@@ -57,7 +58,7 @@ func TestFindings(t *testing.T) {
 	}
 	add(3, "r2", probes.Lost, 0, probes.Canary{QueueID: "4F2", Reply: probes.Reply{Code: 250, Text: "queued as 4F2"}})
 	add(3, "r3", probes.Failed, 0, probes.Canary{Confirm: true})
-	add(3, "r3", probes.AuthFailed, 0, probes.Canary{Error: "535", SetAside: probes.ExcuseAccount})
+	add(3, "r3", probes.AuthFailed, 0, probes.Canary{Error: "535", SetAside: excuse.Account})
 	add(4, "r1", probes.Delivered, 7*time.Second, probes.Canary{})
 	r := buildReport("closed", rows)
 	minute := func(n int) time.Time { return start.Add(time.Duration(n) * time.Minute) }
@@ -68,7 +69,7 @@ func TestFindings(t *testing.T) {
 			{Region: "r2", Stage: probes.StageTransit, Outcome: probes.Late, Canaries: 20, First: minute(2), Last: minute(2)},
 			{Region: "r2", Stage: probes.StageTransit, Outcome: probes.Lost, QueueID: "4F2", Canaries: 1, First: minute(3), Last: minute(3)},
 			{Region: "r3", Outcome: probes.Failed, Canaries: 1, First: minute(3), Last: minute(3)},
-			{Region: "r3", Outcome: probes.Unknown, SetAside: probes.ExcuseAccount, Reply: "535", Canaries: 1, First: minute(3), Last: minute(3)}},
+			{Region: "r3", Outcome: probes.Unknown, SetAside: excuse.Account, Reply: "535", Canaries: 1, First: minute(3), Last: minute(3)}},
 		Voters: 3, Median: 10 * time.Minute,
 		Slowest:  &api.Canary{Region: "r2", Sent: minute(2), Fate: api.FateDelayed, Latency: 20 * time.Minute, Hops: []probes.Hop{{By: "mx"}}},
 		Missing:  []api.Canary{{Region: "r2", Sent: minute(3), Fate: api.FateLost, QueueID: "4F2"}},

@@ -187,7 +187,7 @@ func (faults mailFaults) whomToCall() string {
 }
 
 func isCompany(p roster.Provider) bool {
-	return p.Kind != roster.DNS && p.Kind != roster.Monitor && p.Kind != roster.Settings
+	return p.Kind != roster.DNS && p.Kind != roster.Monitor && p.Kind != roster.Settings && p.Kind != roster.Tenant
 }
 
 func callOne(p roster.Provider, hasOthers bool) string {
@@ -252,6 +252,8 @@ func whyToCall(f MailFault) string {
 		return fmt.Sprintf("The test messages point to %s alone.", first)
 	case slices.Contains(others, roster.MailboxSettings):
 		return fmt.Sprintf("Call %s first, unless somebody has changed the test mailbox's settings. If other users can read their mail by IMAP, check those settings.", first)
+	case slices.Contains(others, roster.OwnTenant):
+		return fmt.Sprintf("%s has blocked the tenant on purpose, so no provider is charged until an administrator says who was responsible.", first)
 	case first.Kind == roster.Gateway:
 		reason = fmt.Sprintf("Call %s first: its queue and logs show at once whether the fault is its own, or that of the server before or after it.", first)
 	default:

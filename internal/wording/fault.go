@@ -123,6 +123,12 @@ func (f MailFault) observed() (clauses []string) {
 	if reply := serverReply(f.Cause); reply != "" {
 		clauses = append(clauses, reply)
 	}
+	if f.Cause.BlocksTenant {
+		clauses = append(clauses, probes.ExplainBlock(f.Cause.Reply))
+	}
+	if f.Cause.HasBadCertificate {
+		clauses = append(clauses, "the certificate of the mailbox's server is not valid, so mail programs cannot connect either")
+	}
 	if f.Cause.Stage == probes.StageAuth {
 		clauses = append(clauses, "regions with different logins are affected, but check the monitor's own passwords too")
 	} else if f.effect() == effectRefusal {
@@ -363,6 +369,8 @@ func (faults mailFaults) place() string {
 		return fmt.Sprintf("at %s, or where %s hands it over", suspects[0], suspects[1])
 	case len(suspects) == 2 && suspects[1] == roster.MailboxSettings:
 		return fmt.Sprintf("at %s, or because of %s", suspects[0], suspects[1])
+	case len(suspects) == 2 && suspects[1] == roster.OwnTenant:
+		return fmt.Sprintf("at %s, which has blocked the whole tenant", suspects[0])
 	}
 	return "at " + FormatProviders(suspects)
 }

@@ -10,6 +10,7 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/duration"
 	"mailquorum/probes"
 )
@@ -302,7 +303,7 @@ func IncidentEvidence(r api.Report) (sentences []string) {
 func FailureKind(f api.Finding) string {
 	at := onlyIf(f.Stage != probes.StageNone, " ("+f.Stage.String()+")")
 	if f.SetAside != "" {
-		return "set aside: " + DescribeExcuse(f.SetAside)
+		return "set aside: " + excuse.Describe(f.SetAside)
 	}
 
 	switch f.Outcome {
@@ -328,20 +329,6 @@ func FailureKind(f api.Finding) string {
 		return "server not reached" + at
 	}
 	return "not accepted" + at // or no answer came
-}
-
-// DescribeExcuse says why a region has set a test message aside.
-func DescribeExcuse(e probes.Excuse) string {
-	return cmp.Or(map[probes.Excuse]string{
-		probes.ExcuseNetwork:    "the region's own network failed",
-		probes.ExcuseClock:      "the region's clock was wrong",
-		probes.ExcuseHost:       "the monitor's host was at fault",
-		probes.ExcusePort:       "the monitor's port 25 may have been closed",
-		probes.ExcuseAccount:    "the monitor's account was refused",
-		probes.ExcuseOutside:    "the monitor's relay or outside account failed",
-		probes.ExcuseSetup:      "this mail was being set up, and had not worked yet",
-		probes.ExcuseSuppressed: "the monitor's relay may have been dropping the mail to that address",
-	}[e], "the monitor had trouble of its own")
 }
 
 // bareMilestones are the lines of a timeline from which the texts were removed.

@@ -405,6 +405,8 @@ func NameContact(p roster.Provider) string {
 		return "whoever runs the monitor's hosts"
 	case roster.Settings:
 		return "whoever manages the test mailbox"
+	case roster.Tenant:
+		return "whoever manages the tenant"
 	}
 	return p.String()
 }

@@ -19,6 +19,7 @@ type AccountRefusal struct {
 	IsLogin   bool   // the credentials are refused
 	Reply     string // the server's, or only its codes; may be empty
 	Hint      string // what the reply means and what to do, as a clause; may be empty
+	IsFull    bool   // its mailbox is over its quota
 	IsGone    bool   // mail to its address fails too
 }
 
@@ -33,6 +34,8 @@ func (r AccountRefusal) Headline() string {
 	provider := cmp.Or(r.Provider().String(), "the provider")
 	address := cmp.Or(r.Account.Address, "the monitor's account")
 	switch {
+	case r.IsFull:
+		return fmt.Sprintf("the test mailbox %s is full", address)
 	case r.IsGone:
 		return fmt.Sprintf("the test mailbox %s no longer works at %s", address, provider)
 	case r.IsLogin && r.Account.Secret != "":
@@ -47,6 +50,8 @@ func (r AccountRefusal) Headline() string {
 
 func (r AccountRefusal) action() string {
 	switch {
+	case r.IsFull:
+		return "Empty it, or raise its quota."
 	case r.IsGone:
 		return "Restore it, or remove it from the configuration."
 	case r.Hint != "":
@@ -63,6 +68,9 @@ func (r AccountRefusal) action() string {
 
 // shortAction is action for a summary that has little room.
 func (r AccountRefusal) shortAction() string {
+	if r.IsFull {
+		return "Empty it."
+	}
 	if r.IsLogin && !r.IsGone && r.Hint == "" && r.Account.Secret != "" {
 		return "Update secrets/" + r.Account.Secret + "."
 	}
@@ -78,7 +86,7 @@ func (t Trouble) refusalDetails(refusals []AccountRefusal) []string {
 		evidence = append(evidence, paragraphOf(
 			fmt.Sprintf("In %s, %s.", someOf(r.Regions), r.Headline()),
 			onlyIf(r.Reply != "", "The reply is: "+strings.TrimRight(r.Reply, ".")+"."),
-			onlyIf(r.IsGone, "The login fails, and so does mail to that address, so the mailbox has probably been deleted."),
+			onlyIf(r.IsGone && !r.IsFull, "The login fails, and so does mail to that address, so the mailbox has probably been deleted."),
 			onlyIf(r.IsReading && r.IsLogin && !r.IsGone && r.Hint == "", "If that mailbox was deleted, restore it or remove it from the configuration."),
 			onlyIf(!slices.Contains(hints, r.Hint), asSentence(r.Hint))))
 		hints = append(hints, r.Hint)
@@ -88,7 +96,8 @@ func (t Trouble) refusalDetails(refusals []AccountRefusal) []string {
 	}
 
 	return append(api.Shorten(evidence, "The status page has %d more."),
-		"Run `mailquorum check` in "+refusals[0].Regions[0]+" to try the account.",
+		"Run `mailquorum check` in "+refusals[0].Regions[0]+" to try the account."+
+			onlyIf(refusals[0].IsLogin, " If the server no longer answers, it has either banned this host or is down."),
 		t.Contacts.supportOf(providers...))
 }
 
@@ -163,7 +172,7 @@ func (t Trouble) CannotTestAlert(u Untestable) Notification {
 	state := fmt.Sprintf("The monitor cannot test %s, and would miss an outage now. Testing works in %d of its %s, and must work in %d. %s",
 		t.Mail, u.Able, Count(u.Regions, "region"), u.Needed, t.began())
 	byHand := onlyIf(u.Failing > 0, fmt.Sprintf("Test messages fail in %d of %s. ", u.Failing, Count(u.Regions, "region"))) +
-		"Real mail may be fine. Send a message by hand to find out."
+		"The monitor cannot tell whether real mail works. Send a message by hand to find out."
 
 	leads := []string{"The monitor cannot test " + t.Mail.subject() + ": " + cause, "The monitor cannot test: " + cause}
 	details = slices.Concat([]string{state}, details, []string{byHand})

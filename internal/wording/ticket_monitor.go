@@ -136,6 +136,17 @@ func CannotDelete(account, host, why string) Notification {
 		"Mail is still being tested. Allow the account to delete mail, or have a retention policy empty the mailbox.")
 }
 
+// AddressGetsNoMail is about a domain whose test messages have moved to a plus address. seen is a clause with both addresses.
+func AddressGetsNoMail(domain, seen string) Notification {
+	return monitorTicket("The test address gets no mail: "+domain, "The usual test address of "+domain+" gets no mail from the relay.",
+		"Check your mail rules, and the relay's suppression list.",
+		asSentence(seen)+" The monitor now tests with the second address.",
+		"Either a rule at the gateway or the mailbox provider stops the first address and misses plus addresses, "+
+			"or the relay has put it on its suppression list after a bounce. "+
+			"If you are holding the test messages on purpose, make the rule match plus addresses too. "+
+			"Otherwise remove the rule, or the entry in that list. The monitor tries the first address again at least every six hours.")
+}
+
 // LoginClosed is about a host that runs the configuration without its login port.
 func LoginClosed(host string) Notification {
 	return monitorTicket("A monitor host's login is closed: "+host, "Nobody can log in at the monitor host "+host+".",
@@ -223,6 +234,7 @@ var monitorEndings = map[api.SubjectKind]string{
 	"duplicate-key": "Only one process is using the key of %s now, or that host was removed.",
 	"credential":    "The secret %s was renewed or removed.",
 	"cleanup":       "Deleting test messages from the mailbox of the account %s no longer fails.",
+	"address":       "The usual test address of %s is getting mail again, or was removed.",
 	"page-waits":    "Notifications to %s are no longer failing.",
 	"missed-outage": "The ticket about the missed outage %s closes after a day.",
 	"declared":      "%s no longer reports the incident, or has reported it for a week.",

@@ -23,6 +23,7 @@ type Server struct {
 	Port     string
 	IsDomain bool        // Host is a domain, whose preferred MX server is meant
 	OnlyIPv4 bool        // Lookup leaves out its IPv6 addresses
+	IsHTTPS  bool        // it is reached through the proxy, if there is one
 	TLS      *tls.Config // nil: no certificate is checked
 
 	// Hello is set for SMTP with STARTTLS, and is our name in EHLO. Otherwise TLS begins at once.
@@ -68,7 +69,11 @@ func (c Checker) Reach(ctx context.Context, s Server, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 
-	conn, err := c.dialer().Direct(ctx, "tcp", net.JoinHostPort(address, s.Port))
+	dial := c.dialer().Direct
+	if s.IsHTTPS {
+		dial = c.dialer().Tunnel
+	}
+	conn, err := dial(ctx, "tcp", net.JoinHostPort(address, s.Port))
 	if err != nil {
 		return false
 	}

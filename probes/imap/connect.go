@@ -46,36 +46,36 @@ func (m *Mailbox) connect(ctx context.Context, tap *transcript.Tap) (*wire, erro
 
 	g := guard.New(conn, guard.Handshake, deadline)
 	release := g.WatchContext(ctx)
-	top, err := m.setUpTLS(g, tap)
+	top, facts, err := m.setUpTLS(g, tap)
 	if err != nil {
 		release()
 		conn.Close()
 		return nil, err
 	}
-	return &wire{Conn: g.WrapIMAP(tap.Conn(top)), guard: g, release: release}, nil
+	return &wire{Conn: g.WrapIMAP(tap.Conn(top)), guard: g, release: release, tls: facts}, nil
 }
 
-func (m *Mailbox) setUpTLS(g *guard.Conn, tap *transcript.Tap) (net.Conn, error) {
+func (m *Mailbox) setUpTLS(g *guard.Conn, tap *transcript.Tap) (_ net.Conn, facts probes.TLSFacts, _ error) {
 	switch m.cfg.TLS {
 	case probes.Plain:
-		return g, nil
+		return g, facts, nil
 	case probes.STARTTLS:
 		if err := m.startTLS(tap.Conn(g)); err != nil {
-			return nil, err
+			return nil, facts, err
 		}
 	}
 
 	tc := tls.Client(g, m.cfg.TLSConfig)
 	if err := tc.Handshake(); err != nil { // ends with the guard
-		return nil, m.dialFailure(opTLS, g.CauseOf(err))
+		return nil, facts, m.dialFailure(opTLS, g.CauseOf(err))
 	}
 
-	state := tc.ConnectionState()
-	tap.Note("%s, %s", tls.VersionName(state.Version), tls.CipherSuiteName(state.CipherSuite))
+	facts = probes.DescribeHandshake(tc.ConnectionState(), nil)
+	tap.Note("%s, %s", facts.Version, facts.Cipher)
 	if m.cfg.TLS == probes.STARTTLS {
-		return greetingConn{tc, strings.NewReader(ownGreeting)}, nil
+		return greetingConn{tc, strings.NewReader(ownGreeting)}, facts, nil
 	}
-	return tc, nil
+	return tc, facts, nil
 }
 
 // ownGreeting is the greeting that the library reads after STARTTLS. It has no capabilities,
@@ -170,6 +170,7 @@ type wire struct {
 	net.Conn
 	guard   *guard.Conn
 	release func() bool // detaches the guard from the context
+	tls     probes.TLSFacts
 
 	mu     sync.Mutex
 	ended  error  // first error before the library closed it

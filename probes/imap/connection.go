@@ -76,6 +76,22 @@ func (c *connection) sendID() error {
 	return err
 }
 
+// greetAndLogIn reads the greeting, and logs in.
+func (c *connection) greetAndLogIn(ctx context.Context) error {
+	if err := c.runCommand(opGreeting, guard.IMAPReply, c.client.WaitGreeting); err != nil {
+		return err
+	}
+	if c.client.State() != imap.ConnStateNotAuthenticated {
+		return unknownFailure(opGreeting, errors.New("the server sent PREAUTH"),
+			"a server that skips the login is not supported")
+	}
+
+	if err := c.fetchCapabilities(); err != nil {
+		return err
+	}
+	return c.login(ctx)
+}
+
 // login logs in with a token or the password. It retries once with a new token, because a
 // token can be revoked before it expires.
 func (c *connection) login(ctx context.Context) error {

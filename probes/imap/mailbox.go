@@ -14,8 +14,10 @@ import (
 	"time"
 
 	"github.com/cenkalti/backoff/v5"
+	"github.com/emersion/go-imap/v2/imapclient"
 
 	"mailquorum/probes"
+	"mailquorum/probes/guard"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/transcript"
 )
@@ -79,6 +81,7 @@ func (m *Mailbox) Run(ctx context.Context) error {
 	refused := newBackoff(m.cfg.Backoff, m.cfg.Refused)
 	isCheck := false
 	for ctx.Err() == nil {
+		m.recorder.AwaitLogin(ctx)
 		endTurn := m.cfg.Logins.Await(ctx, m.cfg.Address)
 		m.recorder.RecordLogin(isCheck)
 		up, err := m.runSession(ctx, endTurn)
@@ -115,6 +118,34 @@ func (m *Mailbox) Run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// LogIn opens a new connection, logs in as Run does, and logs out. It touches no mail, and may be called while Run has a
+// session. confirmSecret is as in reader.Handler. Each step blocks for at most Config.Watchdog. The error is one that
+// Handler.Failed would get.
+func LogIn(ctx context.Context, cfg reader.Config, confirmSecret func() bool) (probes.TLSFacts, *probes.Error) {
+	m := New(cfg, reader.Handler{})
+	if m.err != nil {
+		return probes.TLSFacts{}, probes.AsError(probes.StageRetrieve, m.err)
+	}
+
+	tap := transcript.New(transcript.IMAP)
+	w, err := m.connect(ctx, tap)
+	if err == nil {
+		defer w.release()
+		c := connection{m: m, wire: w, tap: tap, client: imapclient.New(w, nil)}
+		defer c.client.Close()
+		if err = c.greetAndLogIn(ctx); err == nil {
+			_ = c.runCommand("logout", guard.IMAPReply, func() error { return c.client.Logout().Wait() }) // only good manners
+			return w.tls, nil
+		}
+	}
+
+	f := asFailure(err)
+	if f.unexplained != "" && confirmSecret() {
+		return probes.TLSFacts{}, f.refusalOfRightSecret()
+	}
+	return probes.TLSFacts{}, f.probe
 }
 
 func newBackoff(first, limit time.Duration) *backoff.ExponentialBackOff {

@@ -2,14 +2,12 @@ package imap
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"time"
 
 	"github.com/emersion/go-imap/v2"
 	"github.com/emersion/go-imap/v2/imapclient"
 
-	"mailquorum/probes/guard"
 	"mailquorum/probes/transcript"
 )
 
@@ -98,20 +96,10 @@ func (s *session) takeNewMailSignal() bool {
 
 // begin reads the greeting, logs in and reads the server's capabilities.
 func (s *session) begin(ctx context.Context) error {
-	if err := s.runCommand(opGreeting, guard.IMAPReply, s.client.WaitGreeting); err != nil {
+	if err := s.greetAndLogIn(ctx); err != nil {
 		return err
 	}
-	if s.client.State() != imap.ConnStateNotAuthenticated {
-		return unknownFailure(opGreeting, errors.New("the server sent PREAUTH"),
-			"a server that skips the login is not supported")
-	}
-
-	if err := s.fetchCapabilities(); err != nil {
-		return err
-	}
-	if err := s.login(ctx); err != nil {
-		return err
-	}
+	s.m.recorder.RecordLoggedIn(s.wire.tls)
 
 	// After the login the library sends CAPABILITY from its own goroutine, and hangs if
 	// we are in IDLE by then. After a NOOP, fetchCapabilities waits for that command.

@@ -230,7 +230,7 @@ func (s *session) checkQuota() error {
 		for name, least := range minFreeQuota {
 			if r, ok := root.Resources[name]; ok && r.Limit > 0 && r.Limit-r.Usage < least {
 				return newFailure(probes.Policy, "quota", fmt.Errorf("the mailbox is full: %s %d of %d", name, r.Usage, r.Limit),
-					"empty the mailbox, or raise its quota: no test message can arrive")
+					probes.HintOfFullMailbox)
 			}
 		}
 	}

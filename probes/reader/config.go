@@ -54,6 +54,9 @@ type Config struct {
 	// Shared says that other agents delete their canaries here, so mail that vanishes unseen
 	// does not count as unread. Default: only for a day after one of their canaries was seen.
 	Shared bool
+	// LastCheck returns when `mailquorum check` last began on this host, or zero. It deletes its canaries too, often
+	// before we see them. The function may be nil.
+	LastCheck func() time.Time
 	// Places are the FolderPlaces of the previous process. Default: read all mail.
 	Places map[string]Place
 

@@ -60,6 +60,11 @@ type Handler struct {
 	// and may be much earlier otherwise.
 	Proven func(asOf, unread time.Time)
 
+	// AwaitLogin comes before each connection to an IMAP server. It blocks while the login must be held back, or until ctx
+	// ends. LoggedIn follows if the login has worked.
+	AwaitLogin func(ctx context.Context)
+	LoggedIn   func(probes.TLSFacts)
+
 	// ConfirmSecret is asked when the server refuses a login without a reason that we understand. It reports whether that
 	// login has worked before, and another server accepts its secret now. It may take seconds.
 	ConfirmSecret func() bool
@@ -98,6 +103,12 @@ func (h Handler) withDefaults() Handler {
 	}
 	if h.Proven == nil {
 		h.Proven = func(_, _ time.Time) {}
+	}
+	if h.AwaitLogin == nil {
+		h.AwaitLogin = func(context.Context) {}
+	}
+	if h.LoggedIn == nil {
+		h.LoggedIn = func(probes.TLSFacts) {}
 	}
 	if h.ConfirmSecret == nil {
 		h.ConfirmSecret = func() bool { return false }

@@ -2,6 +2,7 @@ package reader
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"time"
 
@@ -169,8 +170,12 @@ func (r *Recorder) attachmentDeadline(f *Folder, tags []string) time.Time {
 }
 
 // RecordVanished records that mail left a folder before we saw it, and reports whether that counts as
-// unread. It does not if other agents delete their canaries here, or if it may have happened while nobody was reading.
+// unread. It does not if other agents or a check delete their canaries here,
+// or if it may have happened while nobody was reading.
 func (r *Recorder) RecordVanished(f *Folder) bool {
+	if r.cfg.LastCheck != nil {
+		r.foreign = Latest(r.foreign, instant.Min(r.cfg.LastCheck(), time.Now()))
+	}
 	if f.Role == Sent || r.hasRested || r.cfg.Shared || time.Since(r.foreign) <= sharedFor {
 		return false
 	}
@@ -259,6 +264,12 @@ func atRetrieve(err *probes.Error) *probes.Error {
 	e.Stage = probes.StageRetrieve
 	return &e
 }
+
+// AwaitLogin blocks while a login must be held back, or until ctx ends.
+func (r *Recorder) AwaitLogin(ctx context.Context) { r.h.AwaitLogin(ctx) }
+
+// RecordLoggedIn records that the server has accepted a login.
+func (r *Recorder) RecordLoggedIn(tls probes.TLSFacts) { r.h.LoggedIn(tls) }
 
 // ConfirmSecret reports whether the secret of a refused login is known to be right.
 func (r *Recorder) ConfirmSecret() bool { return r.h.ConfirmSecret() }

@@ -73,10 +73,33 @@ func (d *dayTale) mayStaySilent(truth serviceTruth, w window) bool {
 	switch {
 	case isMost(d.countRegions(w, hostIsOff)), d.countRegions(w, reserveIsEmpty) > 0:
 		return true
+	case d.countRegions(window{w.from.Add(-loginRetry), w.until}, passwordIsWrong, serversAreCut, mailboxIsFull, loginsFail) > 0:
+		return d.hasAlert(window{w.from, w.until.Add(loginRetry)}) // it may be the one that the monitor cannot test
 	case truth.service == Inbound:
 		return d.countRegions(w, relayIsPaused) > 0
 	}
 	return isMost(d.countRegions(window{w.from.Add(-hostBackoff), w.until}, hostIsOff, portIsClosed))
+}
+
+// hasAlert reports whether an alert was open at some moment of a time.
+func (d *dayTale) hasAlert(w window) bool {
+	return slices.ContainsFunc(d.Pager.Incidents(), func(alert pagersim.Incident) bool {
+		return alert.Opened.Before(w.until) && (alert.Open() || alert.Resolved.After(w.from))
+	})
+}
+
+// longExcuse is the time after which trouble of our own must have woken somebody: a turn, the ten minutes of promise 2, and
+// a turn of the second region.
+const longExcuse = 25 * time.Minute
+
+// checkNoExcuseIsSilent verifies that somebody was woken for each long time in which no region could test (promises 2 and 7).
+func (d *dayTale) checkNoExcuseIsSilent() {
+	for _, f := range d.ownFaults {
+		stopsAllTests := slices.Contains([]ownFaultKind{passwordIsWrong, mailboxIsFull, serversAreCut, loginsFail}, f.kind)
+		if stopsAllTests && f.until.Sub(f.from) >= longExcuse && !d.hasAlert(window{f.from, f.from.Add(longExcuse)}) {
+			d.Errorf("nobody is woken although %s could not test from %v", f.region, f.window)
+		}
+	}
 }
 
 // recordEmptyReserves adds to the truth what status says of the reserves.

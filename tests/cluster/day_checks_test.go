@@ -23,6 +23,7 @@ import (
 // checkAll makes the checks of a day. They judge only what the API shows, and what the pager has received.
 func (d *dayTale) checkAll() {
 	d.checkEqualFigures()
+	d.checkNoExcuseIsSilent()
 
 	messages := d.readJournals()
 	d.checkFaultsStoppedMail(messages)

@@ -32,6 +32,54 @@ func TestSearchDays(t *testing.T) {
 	}
 }
 
+// doubtfulFaults could each be taken for the provider's trouble or for ours. Each has a line that begins it, and one that ends it.
+var doubtfulFaults = [][2]string{
+	{"password changed", "password works"},
+	{"mailbox full", "mailbox works"},
+	{"servers cut", "servers work"},
+	{"logins fail", "logins work"},
+	{"tenant blocks", "tenant works"},
+	{"crash", "start"}, // of all hosts, for hours
+}
+
+// TestSearchDoubtfulDays is TestSearchDays for days with one of doubtfulFaults. The gateway has a real outage before that
+// fault, during it and after it.
+func TestSearchDoubtfulDays(t *testing.T) {
+	t.Parallel()
+	for i := range max(*dayCount, len(doubtfulFaults)) {
+		seed := *firstOf + uint64(i)
+		fault := doubtfulFaults[seed%uint64(len(doubtfulFaults))]
+		t.Run(fmt.Sprint(fault[0], " seed-", seed), func(t *testing.T) {
+			playDay(t, drawDoubtfulDay(seed, fault), fmt.Sprintf("go test ./tests/cluster -run 'TestSearchDoubtfulDays/seed-%d$' -seed %[1]d -v", seed))
+		})
+	}
+}
+
+func drawDoubtfulDay(seed uint64, fault [2]string) []string {
+	p := &dayPlan{Rand: rand.New(rand.NewPCG(seed, 58))}
+	addOutage := func(at time.Duration) time.Duration {
+		fault := "gateway " + p.oneOf("holds ", "holds ", "refuses ") + p.oneOf("inbound", "outbound", "all")
+		return p.add(at, p.between(4*time.Minute, 14*time.Minute), fault, "gateway works")
+	}
+
+	firstEnd := addOutage(p.between(5*time.Minute, 20*time.Minute))
+	at := firstEnd + p.between(time.Minute, 15*time.Minute)
+	lasts := p.between(5*time.Minute, 40*time.Minute)
+	if fault[0] == "crash" {
+		addOutage(at)
+		at += p.between(time.Minute, 4*time.Minute)
+		for _, region := range allRegions {
+			p.add(at, lasts*20, "crash "+region, "start "+region)
+		}
+	} else {
+		p.add(at, lasts, fault[0], fault[1])
+		addOutage(p.between(firstEnd+30*time.Second, at+lasts))
+	}
+
+	addOutage(p.end + p.between(time.Minute, 20*time.Minute))
+	return p.listLines()
+}
+
 //go:embed testdata/days
 var savedDays embed.FS
 

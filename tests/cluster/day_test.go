@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/emersion/go-imap/v2"
+
 	"mailquorum/internal/api"
 	"mailquorum/setup"
 	"mailquorum/tests/fake/mailsim"
@@ -26,6 +28,11 @@ var allServices = []string{Inbound, Outbound, Internal}
 //	gateway down           its packets vanish
 //	tenant holds MAIL      likewise; it also "refuses inbound", and can be "down"
 //	tenant closed          it refuses SMTP connections
+//	tenant blocks          it refuses all outbound mail with 550 5.7.705
+//	password changed       the test mailbox has another one; "password works" restores it
+//	mailbox full           the tenant refuses all mail to the test mailbox; "mailbox works" empties it
+//	servers cut            no host reaches the tenant or the relay; "servers work" ends that
+//	logins fail            the tenant takes no new IMAP login, while open sessions go on; "logins work" ends that
 //	dns fails              the domain has no MX record
 //	relay paused           it refuses the mail of our account
 //	PROVIDER works            the gateway, tenant, dns or relay is repaired; deferred mail waits for its retry
@@ -96,6 +103,10 @@ func (d *dayTale) do(line string) {
 		}
 	case "relay":
 		d.pauseRelay(f[1] == "paused")
+	case "password", "mailbox", "servers":
+		d.setOwnPart(f[0], !strings.HasPrefix(f[1], "work"))
+	case "logins":
+		d.failLogins(f[1] == "fail")
 	case "leave", "crash":
 		d.beginOwnFault(hostIsOff, f[1])
 		d.Hosts[f[1]].SetDown(f[0] == "crash")
@@ -155,6 +166,9 @@ func (d *dayTale) breakProvider(provider, how, mail string) (services []string) 
 		d.Gateway.SetDown(true)
 	case "tenant holds", "tenant refuses":
 		d.Tenant.Set(modes[how], selectors...)
+	case "tenant blocks":
+		d.Tenant.Set(mailsim.RcptReply(tenantBlock), mailsim.Out)
+		return []string{Outbound}
 	case "tenant closed":
 		d.closeSMTP()
 	case "tenant down":
@@ -176,6 +190,9 @@ func (d *dayTale) repairProvider(provider string) {
 		d.Tenant.SetDown(false)
 		d.openSMTP()
 		d.Tenant.Release()
+		if d.isOwnFault(mailboxIsFull) {
+			d.fillMailbox(true)
+		}
 	}
 	d.endOutage(provider)
 }
@@ -187,6 +204,38 @@ func (d *dayTale) pauseRelay(isPaused bool) {
 	} else {
 		d.Relay.Release()
 		d.endOwnFault(relayIsPaused, allRegions...)
+	}
+}
+
+// setOwnPart breaks a part of the monitor in all regions, or repairs it.
+func (d *dayTale) setOwnPart(part string, isBroken bool) {
+	var kind ownFaultKind
+	switch part {
+	case "password":
+		kind = passwordIsWrong
+		d.changePassword(isBroken)
+	case "mailbox":
+		kind = mailboxIsFull
+		d.fillMailbox(isBroken)
+	case "servers":
+		kind = serversAreCut
+		d.cutFromServers(isBroken)
+	}
+
+	if isBroken {
+		d.beginOwnFault(kind, allRegions...)
+	} else {
+		d.endOwnFault(kind, allRegions...)
+	}
+}
+
+func (d *dayTale) failLogins(isFailing bool) {
+	if isFailing {
+		d.Tenant.RefuseIMAPLogins(imap.ResponseCodeUnavailable, "try again later")
+		d.beginOwnFault(loginsFail, allRegions...)
+	} else {
+		d.Tenant.RefuseIMAPLogins("", "")
+		d.endOwnFault(loginsFail, allRegions...)
 	}
 }
 

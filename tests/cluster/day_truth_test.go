@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/instant"
 	"mailquorum/probes"
 )
@@ -28,6 +29,9 @@ const (
 
 	// firstRetry is how long the simulated servers wait before they try deferred mail again.
 	firstRetry = 5 * time.Minute
+
+	// loginRetry is how long the monitor may take to notice that a password works again, or that new logins fail.
+	loginRetry = 11 * time.Minute
 
 	// hostBackoff is for how long the monitor allows a server to stay away from a host that it has found down.
 	hostBackoff = time.Hour
@@ -60,6 +64,10 @@ const (
 	portIsClosed
 	relayIsPaused
 	reserveIsEmpty // as status says it
+	passwordIsWrong
+	mailboxIsFull
+	serversAreCut
+	loginsFail // that is the tenant's fault, but mail still flows
 )
 
 func (t *truth) beginOutage(provider string, services []string) {
@@ -84,6 +92,10 @@ func (t *truth) beginOwnFault(kind ownFaultKind, regions ...string) {
 	for _, region := range regions {
 		t.ownFaults = append(t.ownFaults, ownFault{window{from: time.Now()}, kind, region})
 	}
+}
+
+func (t *truth) isOwnFault(kind ownFaultKind) bool {
+	return slices.ContainsFunc(t.ownFaults, func(f ownFault) bool { return f.kind == kind && f.until.IsZero() })
 }
 
 func (t *truth) endOwnFault(kind ownFaultKind, regions ...string) {
@@ -154,7 +166,8 @@ func (t *truth) ofService(service string, interval time.Duration, timing roster.
 	for _, f := range t.ownFaults {
 		isOfHost := f.kind == hostIsOff || f.kind == hostReloads
 		isOfPath := f.kind == portIsClosed && service != Internal || f.kind == relayIsPaused && service == Inbound
-		if isOfHost || isOfPath {
+		isOfMailbox := (f.kind == mailboxIsFull || f.kind == loginsFail) && service != Outbound
+		if isOfHost || isOfPath || isOfMailbox || f.kind == passwordIsWrong || f.kind == serversAreCut {
 			s.own = append(s.own, f)
 		}
 	}
@@ -194,7 +207,11 @@ func (s serviceTruth) countHindered(w window) int {
 	hindered := map[string]bool{}
 	for _, f := range s.own {
 		aftermath := s.round
-		if f.kind != hostReloads {
+		switch f.kind {
+		case hostReloads, serversAreCut, loginsFail, mailboxIsFull:
+		case passwordIsWrong:
+			aftermath += loginRetry
+		default:
 			aftermath += map[string]time.Duration{Inbound: firstRetry, Outbound: hostBackoff}[s.service]
 		}
 
@@ -219,7 +236,7 @@ func (s serviceTruth) isAfterLastTrial(minute window) bool {
 	})
 
 	return isEnding && slices.ContainsFunc(s.messages, func(m sentMessage) bool {
-		return m.SetAside == probes.ExcuseSuppressed && window{minute.from.Add(-s.round), minute.until}.contains(m.Sent)
+		return m.SetAside == excuse.Suppressed && window{minute.from.Add(-s.round), minute.until}.contains(m.Sent)
 	})
 }
 
@@ -269,6 +286,12 @@ func (s serviceTruth) certainOutages() (certain []window) {
 // one that has bounced. That is tried after a pause and another failure, which may take another round. If a fault of
 // our own delays the proof, the same time is allowed again after it, but the fault itself is no downtime.
 func (s serviceTruth) possibleDowntime() (possible []window) {
+	for _, f := range s.own {
+		if f.kind == loginsFail {
+			possible = append(possible, window{f.from, f.until.Add(time.Minute)})
+		}
+	}
+
 	for _, o := range s.outages {
 		limit := s.round + transit
 		if s.service == Inbound {

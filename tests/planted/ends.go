@@ -5,7 +5,7 @@ var endsBugs = []bug{
 	{
 		name:     "own end: a failure does not wait for the control canary",
 		file:     "agent/observer/ends.go",
-		old:      `isCovered = e.isUnchecked(c) || e.port.covers(c, e.timing)`,
+		old:      `isCovered = e.lacksControls(c) || e.port.covers(c, e.timing)`,
 		new:      `isCovered = true`,
 		packages: "./tests/cluster",
 		run:      "^TestTruthTable$/port_25_is_closed_at_all$",

@@ -48,7 +48,7 @@ var rules = []rule{
 	{"others stand in for a region", "others-stand-in",
 		"agent/pace/turns.go", "p.standIn(now, st, result.Verdicts[st.service], plan)", ""},
 	{"a region's own trouble excuses its failures", "two-regions-offline",
-		"internal/decision/verdict/sample.go", "case o.IsExcused, o.Outcome", "case o.Outcome"},
+		"internal/decision/excuse/excuse.go", "c.Broken.Network && ", "false && "},
 	{"an alert waits for alerts.for", "for-an-hour",
 		"coordinator/incident/course.go", "sum >= alertAfter", "sum >= 0"},
 	{"short blockages add up", "short-and-often",

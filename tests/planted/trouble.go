@@ -45,7 +45,7 @@ var troubleBugs = []bug{
 	{
 		name:     "own trouble: closed ports are never suspected",
 		file:     "agent/ports.go",
-		old:      `return isAnySilent && !s.failsAlone(failed)`,
+		old:      `return isAnySilent && !(isAnyAnswer && s.failsAlone(failed))`,
 		new:      `return isAnySilent && false`,
 		packages: "./tests/cluster -searches 4",
 		run:      "^TestSearchOwnTrouble$",

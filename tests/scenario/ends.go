@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"mailquorum/agent/observer"
@@ -95,7 +96,7 @@ func (g *region) planExtras(plan *pace.Plan) (paid []observer.Extra) {
 		case !g.pacer.Pay(w.now, x):
 			plan.Unpaid++
 			g.observer.RecordExtra(w.now, x, false)
-		case x.Kind == observer.FollowUp:
+		case x.Kind.IsCanary():
 			plan.Canaries = append(plan.Canaries, pace.Due{Route: x.Route, IsFollowUp: true})
 		default:
 			paid = append(paid, x)
@@ -114,7 +115,13 @@ func (g *region) sendExtra(x observer.Extra) {
 	r := g.byKey[x.Route]
 	w.extras++
 	x.Sent = w.now
-	x.Plus = fmt.Sprint(w.extras)
+	if x.Kind != observer.OldAddress {
+		x.Plus = fmt.Sprint(w.extras)
+	}
+	since := g.observer.AddressTrouble(x.Route)
+	if !since.IsZero() && w.now.Sub(since) >= w.timing.Ticket/2 && !slices.Contains(w.result.AddressTickets, since) {
+		w.result.AddressTickets = append(w.result.AddressTickets, since) // if this try fails too, the ticket is sent
+	}
 	g.extras = append(g.extras, x)
 	w.countMessage(r)
 

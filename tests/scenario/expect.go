@@ -167,6 +167,10 @@ type Result struct {
 	// or each outside account has been sent, in any 24 hours: "outside-1 receives".
 	Sent, MostPerDay map[string]int
 
+	// AddressTickets has the times since which some region has found a plain address to get no mail, for long enough to
+	// open a ticket.
+	AddressTickets []time.Time
+
 	Unpaid      int // follow-up canaries that the reserves did not allow, since Begin
 	HardBounces int // of the relay's messages; its operator holds them against the account
 

@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -38,6 +39,7 @@ type region struct {
 type route struct {
 	observer.Route
 	name                  string
+	accounts              observer.Accounts
 	service               *roster.Service
 	isInbound, isOutbound bool
 	isRelayed             bool // the relay sends its mail
@@ -96,12 +98,29 @@ func newRegion(w *world, index int) *region {
 				r.isOutbound = s.Path != nil && s.Path.Direction == roster.Outbound
 				r.isRelayed = isSentByRelay(s.Path, j)
 				r.isToPort = s.Path.EndsAtMonitor(j)
+				r.accounts = w.accountsOf(given.Name, variant)
 				g.routes = append(g.routes, r)
 				g.byKey[r.Route] = r
 			}
 		}
 	}
 	return g
+}
+
+// accountsOf returns the accounts of a route, as an agent finds them in the file.
+func (w *world) accountsOf(route string, v roster.Variant) (names observer.Accounts) {
+	for _, s := range w.s.File.Services {
+		for _, r := range slices.Concat(s.Routes, s.Variants) {
+			if cmp.Or(r.Base, r.Name) != route || r.Variant != v {
+				continue
+			}
+			names.Sender = r.From
+			if !w.s.File.Accounts[r.To].IsRegions {
+				names.Mailbox = r.To
+			}
+		}
+	}
+	return names
 }
 
 func (g *region) stop() {
@@ -128,11 +147,15 @@ func (g *region) start(isPortKept bool) {
 	}
 	g.observer = observer.New(w.s.Roster, g.index, keys)
 	g.observer.IsSettingUp = w.isSettingUp
+	for _, r := range g.routes {
+		g.observer.UseAccounts(r.Route, r.accounts)
+		g.observer.UsePassword(r.accounts.Sender, "always the same")
+	}
 	g.observer.Restore(w.now, g.saved, g.portAddress())
 	g.pacer = pace.New(w.now, w.s.Roster, g.index, keys, g.observer.IsUseful)
 
 	for _, f := range g.journal {
-		g.pacer.Replay(f.route.Route, f.Sent, f.Confirm, f.Outcome.HasArrived())
+		g.pacer.Replay(f.route.Route, f.Sent, pace.HasUsedReserve(f.Canary), f.Outcome.HasArrived())
 		g.observer.RecordCanary(w.now, f.route.Route, f.Canary, f.isAccepted)
 		if f.Outcome.Open() || f.Outcome == probes.Lost || f.IsUnaccounted() {
 			g.track(f)
@@ -164,6 +187,7 @@ func (g *region) after(d time.Duration, do func()) {
 func (g *region) step(result *verdict.Result) {
 	w := g.w
 	g.storeJudged()
+	g.observer.RecordVerdict(result)
 	plan := g.pacer.Step(w.now, result)
 	extras := g.planExtras(&plan)
 	if !g.w.now.Before(g.w.s.Begin) {
@@ -195,10 +219,16 @@ func (g *region) step(result *verdict.Result) {
 	}
 }
 
+// errHeldBack is the result of a canary that is not sent, because its password has just been refused.
+var errHeldBack = &probes.Error{Stage: probes.StageAuth, Outcome: probes.AuthFailed}
+
 // send sends one canary.
 func (g *region) send(r *route, isFollowUp bool) {
 	w := g.w
 	f := g.newFlight(r, w.drawFate(g.index, r))
+	if !g.observer.BeginLogin(w.now, observer.Login{Account: r.accounts.Sender}).IsZero() {
+		f.fate = fate{err: errHeldBack}
+	}
 	f.Confirm = isFollowUp
 	f.Plus = g.observer.ChoosePlus(r.Route, f.ID)
 	w.passRelay(r, f.Plus, &f.fate)
@@ -240,6 +270,9 @@ func (g *region) submit(f *flight) {
 	}
 
 	g.after(f.fate.took, func() {
+		if f.fate.err != errHeldBack {
+			g.observer.RecordLogin(w.now, observer.Login{Account: f.route.accounts.Sender}, f.fate.err)
+		}
 		if e := f.fate.err; f.fate.isRefused() {
 			f.Reply = e.Reply
 			g.setOutcome(f, e.Outcome, e.Stage)

@@ -199,6 +199,7 @@ type Year struct {
 	Days                       int
 	Incidents, Alerts, Tickets int
 	Unpaid                     int            // see scenario.Result
+	AddressTickets             int            // see scenario.Result
 	VariantTickets             int            // those about content or a mailbox
 	Sent, MostPerDay           map[string]int // see scenario.Result
 	Missed                     int            // replayed blockages of more than LongBlockage that did not alert
@@ -208,6 +209,7 @@ type Year struct {
 func (y *Year) add(r *scenario.Result) {
 	y.Days += int(r.Scenario.End.Sub(r.Scenario.Begin) / roster.Day)
 	y.Unpaid += r.Unpaid
+	y.AddressTickets += len(r.AddressTickets)
 	if y.Sent == nil {
 		y.Sent = map[string]int{}
 		y.MostPerDay = map[string]int{}

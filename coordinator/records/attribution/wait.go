@@ -33,9 +33,9 @@ func NewWaits(in api.Incident, ro *roster.Roster) *Waits {
 	return &Waits{incident: in, roster: ro, longest: map[string]api.Wait{}}
 }
 
-// Add looks at one canary of the incident. It ignores one that has not arrived.
+// Add looks at one canary of the incident. It ignores one that has not arrived, or that may have waited for the monitor.
 func (w *Waits) Add(c probes.Canary) {
-	if !c.Outcome.HasArrived() || c.Latency < minWait {
+	if !c.Outcome.HasArrived() || c.Latency < minWait || c.SetAside != "" {
 		return
 	}
 

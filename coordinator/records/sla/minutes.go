@@ -23,11 +23,11 @@ func Minutes(spans []timeline.Span, judge func(timeline.Span) State) (minutes []
 func AsMeasured(s timeline.Span) State { return State(s.State) }
 
 // ChargedToOnly judges spans as they count for a provider that carries the mail alone. That is as measured, unless the test
-// mailbox's own settings may be the cause.
+// mailbox's own settings or the tenant itself may be the cause.
 func ChargedToOnly(provider string) func(timeline.Span) State {
 	charged := ChargedTo(provider)
 	return func(s timeline.Span) State {
-		if slices.Contains(s.Suspects, roster.MailboxSettings) {
+		if slices.Contains(s.Suspects, roster.MailboxSettings) || slices.Contains(s.Suspects, roster.OwnTenant) {
 			return charged(s)
 		}
 		return AsMeasured(s)

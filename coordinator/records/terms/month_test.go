@@ -10,6 +10,7 @@ import (
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/probes"
 )
 
@@ -75,7 +76,7 @@ func inboundThrough(providers ...roster.Provider) roster.Service {
 
 func TestAnOutsideProviderCostsNoMinute(t *testing.T) {
 	s := inboundThrough(outsider, acme)
-	setAside := timeline.Result{Outcome: probes.Failed, SetAside: probes.ExcuseOutside}
+	setAside := timeline.Result{Outcome: probes.Failed, SetAside: excuse.Outside}
 
 	if a := evaluateTenMinutes(t, s, nil, lost, delivered); a.Up != 10 {
 		t.Errorf("one of two loses its mail: %d minutes are up", a.Up)

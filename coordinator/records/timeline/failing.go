@@ -39,6 +39,7 @@ type regions struct {
 	lapsed     []periods // it had been failing, and could not tell since
 	unreadable []periods
 	telling    []periods
+	off        []periods // it did not run, and no mailbox shows that its mail was held meanwhile
 }
 
 func (m *mail) followRegions() (r regions) {
@@ -49,7 +50,11 @@ func (m *mail) followRegions() (r regions) {
 	}
 
 	for _, region := range m.voters {
-		failing, lapsed := m.findFailing(byRegion[region])
+		failing, lapsed, held := m.findFailing(byRegion[region])
+		off := m.findPauses(region).without(held)
+		failing, lapsed = failing.without(off), union(lapsed, failing.within(off))
+
+		r.off = append(r.off, off)
 		r.failing = append(r.failing, failing)
 		r.lapsed = append(r.lapsed, m.endAtAnyArrival(lapsed, r.events))
 		r.unreadable = append(r.unreadable, m.findLooks(region, true))
@@ -87,8 +92,8 @@ func (m *mail) nextAt(events []event, i int) int64 {
 
 // findFailing returns when a region was failing: from the first of two failures in a row until its next arrival.
 // If it misses its next turn, or sets its messages aside, it no longer knows. That time has lapsed, unless held
-// mail shows that the trouble went on.
-func (m *mail) findFailing(events []event) (failing, lapsed periods) {
+// mail shows that the trouble went on. held is the part of failing for which such mail shows it.
+func (m *mail) findFailing(events []event) (failing, lapsed, held periods) {
 	for first := 0; first < len(events); first++ {
 		end, failures, isHeld := first, 0, false
 		for ; end < len(events) && events[end].kind != arrival; end++ {
@@ -113,10 +118,29 @@ func (m *mail) findFailing(events []event) (failing, lapsed periods) {
 			}
 			failing.add(e.at, known)
 			lapsed.add(known, next)
+			if isHeld {
+				held.add(e.at, next)
+			}
 		}
 		first = end
 	}
-	return failing, lapsed
+	return failing, lapsed, held
+}
+
+// findPauses returns when a region did not run.
+func (m *mail) findPauses(region string) periods {
+	var all []periods
+	for _, pause := range m.pauses {
+		if pause.region == region {
+			all = append(all, periods{{pause.sent, pause.arrival()}})
+		}
+	}
+	return union(all...)
+}
+
+// findStandstills returns when too many regions did not run for a quorum to be left.
+func (m *mail) findStandstills(r regions) periods {
+	return covered(len(m.voters)-m.quorum()+1, r.off...)
 }
 
 // endAtAnyArrival ends each period when mail arrives in any region, and after maxLapse at the latest.
@@ -211,7 +235,8 @@ func (m *mail) findUnreadable(r regions) periods {
 	}
 
 	down := covered(m.quorum(), counted...).within(union(r.unreadable...))
-	return down.keep(func(p period) bool { return p.to-p.from >= m.scale(minDowntime) })
+	down = down.keep(func(p period) bool { return p.to-p.from >= m.scale(minDowntime) })
+	return down.without(covered(len(m.voters), r.off...))
 }
 
 // findBlindness returns when fewer than a quorum of regions could tell.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/excuse"
 )
 
 // mail is the messages that are measured together: those of one service, or those of a group. All its times are in
@@ -16,6 +17,7 @@ type mail struct {
 	window   period    // in which they were sent
 	messages []message // in the order of sending, without those that have no result yet
 	looks    []message // the runs of failed looks
+	pauses   []message // the times in which a region did not run
 
 	voters   []string
 	senders  int   // how many regions take turns
@@ -74,8 +76,12 @@ func readMail(in Input, service string, lanes []Lane) *mail {
 
 func (m *mail) addRun(from *source, r *Run) {
 	if r.Result.IsLook {
+		list := &m.looks
+		if r.Result.SetAside == excuse.Off {
+			list = &m.pauses
+		}
 		for n := range r.N {
-			m.looks = append(m.looks, message{Result: &r.Result, source: from, sent: r.sent(n), latency: r.Latency})
+			*list = append(*list, message{Result: &r.Result, source: from, sent: r.sent(n), latency: r.Latency})
 		}
 		return
 	}
@@ -102,7 +108,7 @@ func (m *mail) sortMessages() {
 func mergeGroup(byService map[string]*mail) *mail {
 	services := slices.Sorted(maps.Keys(byService))
 	group := *byService[services[0]]
-	group.messages, group.looks = nil, nil
+	group.messages, group.looks, group.pauses = nil, nil, nil
 	group.parts = len(services)
 	group.isGroup = true
 
@@ -110,6 +116,7 @@ func mergeGroup(byService map[string]*mail) *mail {
 		m := byService[service]
 		group.messages = append(group.messages, m.messages...)
 		group.looks = append(group.looks, m.looks...)
+		group.pauses = append(group.pauses, m.pauses...)
 		group.window = period{max(group.window.from, m.window.from), min(group.window.to, m.window.to)}
 		group.interval = max(group.interval, m.interval)
 		if len(m.voters) > len(group.voters) {

@@ -1,6 +1,6 @@
 package timeline
 
-import "mailquorum/probes"
+import "mailquorum/internal/decision/excuse"
 
 // findSetup returns the time in which a service was being set up. The regions set aside each message that is late or
 // fails meanwhile. A setup never begins again, so it takes all the time before the first message that counts.
@@ -11,7 +11,7 @@ func (m *mail) findSetup() (setup periods) {
 			end = c.sent
 			break
 		}
-		isSetup = isSetup || c.SetAside == probes.ExcuseSetup
+		isSetup = isSetup || c.SetAside == excuse.Setup
 	}
 
 	if isSetup {

@@ -59,7 +59,7 @@ func (r Result) isUnaccounted() bool {
 // it was not overdue. With isOver, mail that is still missing is lost.
 func (c Canary) Fate(delayedAfter time.Duration, isOver bool) api.Fate {
 	switch o := c.Outcome; {
-	case c.SetAside != "" && !c.HasFailed:
+	case c.SetAside != "" && (!c.HasFailed || o.HasArrived()): // it may have waited for our own port
 		return api.FateSetAside
 	case o.HasArrived() && (c.HasFailed || o == probes.Late || c.Latency > delayedAfter):
 		return api.FateDelayed

@@ -8,7 +8,7 @@
 //   - A region is failing from the first of two failed messages in a row until its own next arrival, and while it cannot
 //     read the mailbox. Mail is down while most regions are failing, if that lasts a minute. A time in which all mail
 //     arrived within two minutes is not down (failing.go).
-//   - The time is unknown while too few regions can tell: they are silent, or have set their messages aside.
+//   - The time is unknown while too few regions can tell: they do not run, are silent, or have set their messages aside.
 //   - Mail is degraded while some of it is late or fails in most regions (share.go).
 //   - It is up as long as messages keep arriving, and unknown otherwise.
 //
@@ -114,6 +114,7 @@ func (m *mail) measure() (f findings) {
 	f.unreadable = m.findUnreadable(regions)
 	f.blind = m.findBlindness(regions)
 	f.silent = union(m.findSilence(regions.events), m.untilArrival(f.blind, regions.events))
+	f.blind = union(f.blind, m.findStandstills(regions))
 	f.degraded, f.losing = m.findShares(f.down)
 	return f
 }

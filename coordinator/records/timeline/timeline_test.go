@@ -13,6 +13,7 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/probes"
 )
 
@@ -68,16 +69,16 @@ func readMarks(region, route, marks string) (canaries []Canary) {
 		case 'x':
 			c.Outcome = probes.Bounced
 		case 'a':
-			c.Result = Result{Outcome: probes.Failed, SetAside: probes.ExcuseNetwork}
+			c.Result = Result{Outcome: probes.Failed, SetAside: excuse.Network}
 		case 's':
-			c.Result = Result{Outcome: probes.Lost, SetAside: probes.ExcuseSetup}
+			c.Result = Result{Outcome: probes.Lost, SetAside: excuse.Setup}
 		case 'S':
-			c.HasFailed, c.SetAside, c.Latency = false, probes.ExcuseSetup, 90*time.Second
+			c.HasFailed, c.SetAside, c.Latency = false, excuse.Setup, 90*time.Second
 		case 'l':
 			c.Latency = 90 * time.Second
 		case 'h', 'p':
 			c.Latency = time.Duration(strings.IndexAny(marks[i:]+".", "^.")) * time.Minute
-			c.SetAside = map[rune]probes.Excuse{'p': probes.ExcusePort}[mark]
+			c.SetAside = map[rune]probes.Excuse{'p': excuse.Port}[mark]
 		case 'u':
 			c.Outcome, c.IsLook, c.Latency = probes.Failed, true, time.Minute
 		default:

@@ -31,7 +31,14 @@ const (
 
 	// Settings stands for those of the test mailbox. It is in no Path: an incident adds it to the suspects of a refused login.
 	Settings ProviderKind = "settings"
+
+	// Tenant stands for the domain's owner, as a customer of the mailbox provider. It is in no Path either: an incident adds
+	// it to the suspects if that provider blocks the whole tenant.
+	Tenant ProviderKind = "tenant"
 )
+
+// OwnTenant is the only provider of the kind Tenant.
+var OwnTenant = Provider{Kind: Tenant, Name: "tenant"}
 
 // MailboxSettings is the only provider of the kind Settings.
 var MailboxSettings = Provider{Kind: Settings, Name: "settings"}
@@ -51,13 +58,15 @@ func (p Provider) String() string {
 		return "the monitor's own hosts"
 	case p.Kind == Settings:
 		return "the test mailbox's own settings"
+	case p.Kind == Tenant:
+		return "the tenant itself"
 	}
 	return providers.Title(p.Name)
 }
 
 // Compare orders providers by kind, as inbound mail meets them, and then by name.
 func (p Provider) Compare(other Provider) int {
-	kinds := []ProviderKind{Outside, Monitor, DNS, Gateway, Mailbox, Settings}
+	kinds := []ProviderKind{Outside, Monitor, DNS, Gateway, Mailbox, Settings, Tenant}
 	byKind := cmp.Compare(slices.Index(kinds, p.Kind), slices.Index(kinds, other.Kind))
 	return cmp.Or(byKind, cmp.Compare(p.Name, other.Name))
 }
@@ -70,7 +79,8 @@ func (p Provider) IsOurOwnEnd() bool {
 	return p.Kind == Outside || p.Kind == Monitor || p.Kind == Settings
 }
 
-// Handle is the word by which people name the provider in a command: "mimecast", "dns:example.com", "monitor" or "settings".
+// Handle is the word by which people name the provider in a command: "mimecast", "dns:example.com", "monitor",
+// "settings" or "tenant".
 func (p Provider) Handle() string {
 	switch p.Kind {
 	case DNS:
@@ -167,7 +177,7 @@ func (p *Path) SetOf(providers ...Provider) (s ProviderSet) {
 
 // MaySuspect reports whether a provider can be a suspect for the path's mail. It returns false if p is nil.
 func (p *Path) MaySuspect(provider Provider) bool {
-	return p != nil && (provider == MailboxSettings || slices.Contains(p.Providers, provider))
+	return p != nil && (provider == MailboxSettings || provider == OwnTenant || slices.Contains(p.Providers, provider))
 }
 
 // OfKind returns the providers of a kind.

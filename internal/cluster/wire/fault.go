@@ -23,20 +23,25 @@ type Part uint8
 
 // The parts.
 const (
-	Control Part = iota + 1
-	Mailbox      // refuses our login, or throttles us
-	Route        // the submission server refuses us, or our mail
-	Scan         // a mailbox cannot be read, and our account is not the cause
-	Path         // this host cannot reach a mail server; the name is a vote.Reason, and the reason says what to check
-	Slow         // this process, or its reading of a mailbox, is slow; the name says which
-	Port         // mail does not seem to reach this host's own receiver; the name is the port
-	Reserve      // a daily limit allows no more mail beyond the schedule; the name is that of the roster.Reserve
-	Cleanup      // old canaries in a mailbox cannot be deleted
-	Clue         // what may have stopped a route's mail; a stranger may have written the reason, so no notification may quote it
+	Control     Part = iota + 1
+	Mailbox          // refuses our login, throttles us, or is full
+	Route            // the submission server refuses us, or our mail
+	Scan             // a mailbox cannot be read, and our account is not the cause
+	Path             // this host cannot reach a mail server; the name is a vote.Reason, and the reason says what to check
+	Slow             // this process, or its reading of a mailbox, is slow; the name says which
+	Port             // mail does not seem to reach this host's own receiver; the name is the port
+	Reserve          // a daily limit allows no more mail beyond the schedule; the name is that of the roster.Reserve
+	Cleanup          // old canaries in a mailbox cannot be deleted
+	Clue             // what may have stopped a route's mail; a stranger may have written the reason, so no notification may quote it
+	Address          // a relay's mail arrives only at a plus address; the name is the domain, and the reason has both addresses
+	Certificate      // of a mail server, expires soon; the name is that server, and the reason is a whole clause
 )
 
 // IsAccount reports whether the fault is a refusal of one of our accounts.
 func (f Fault) IsAccount() bool { return f.Part == Mailbox || f.Part == Route }
+
+// IsFullMailbox reports whether the fault is a mailbox that is over its quota.
+func (f Fault) IsFullMailbox() bool { return f.Part == Mailbox && f.Hint == probes.HintOfFullMailbox }
 
 func (f Fault) isOfHost() bool {
 	return f.Part == Control || f.Part == Path || f.Part == Slow || f.Part == Port || f.Part == Reserve
@@ -66,6 +71,13 @@ func (f Fault) String() string {
 	switch f.Part {
 	case Mailbox, Scan:
 		s = f.PartName() + " cannot be read"
+		if f.IsFullMailbox() {
+			s = f.PartName() + " is full"
+		}
+	case Address:
+		s = f.PartName() + ": test messages arrive only at a plus address, so a rule or the relay's suppression list stops the plain one"
+	case Certificate:
+		return probes.Clean(f.Reason)
 	case Route:
 		s = "mail over " + f.PartName() + " is refused"
 	case Slow:
@@ -87,7 +99,7 @@ func (f Fault) String() string {
 
 // Public is String without the server's text, because the status page may be public.
 func (f Fault) Public() string {
-	if !f.isOfHost() {
+	if !f.isOfHost() && f.Part != Certificate {
 		f.Reason = replyCodes.FindString(f.Reason)
 	}
 	return f.String()

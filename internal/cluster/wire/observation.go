@@ -23,7 +23,6 @@ type Observation struct {
 	Outcome   probes.Outcome     `cbor:"8,keyasint,omitempty"`
 	Stage     probes.Stage       `cbor:"9,keyasint,omitempty"`
 	IsLook    bool               `cbor:"10,keyasint,omitempty"`
-	IsExcused bool               `cbor:"11,keyasint,omitempty"`
 	Code      uint16             `cbor:"12,keyasint,omitempty"`
 	Enhanced  string             `cbor:"13,keyasint,omitempty"` // at most maxEnhanced bytes
 	Text      string             `cbor:"14,keyasint,omitempty"` // at most maxReply bytes
@@ -36,6 +35,9 @@ type Observation struct {
 
 	RefusesLogin bool `cbor:"21,keyasint,omitempty"`
 	IsUnchecked  bool `cbor:"22,keyasint,omitempty"`
+
+	Excuse            probes.Excuse `cbor:"23,keyasint,omitempty"` // at most maxExcuse bytes
+	HasBadCertificate bool          `cbor:"24,keyasint,omitempty"`
 }
 
 // Limits of an observation's texts, in bytes.
@@ -43,6 +45,7 @@ const (
 	maxEnhanced = 11
 	maxReply    = probes.MaxServerText
 	maxHost     = 100
+	maxExcuse   = 16
 )
 
 // Batch holds all changes of the sender's observation.Feed after one revision, up to and including another.
@@ -72,7 +75,7 @@ func MakeBatch(feed *observation.Feed, after uint64, wall func(time.Time) time.T
 	size := 0
 	for _, e := range feed.After(after) {
 		w := encodeObservation(e.Observation, wall(e.Sent))
-		size += plainSize + len(w.Enhanced) + len(w.Text) + len(w.Remote)
+		size += plainSize + len(w.Enhanced) + len(w.Text) + len(w.Remote) + len(w.Excuse)
 		if size > maxBatchSize {
 			b.Upto = e.Revision - 1
 			break
@@ -95,7 +98,7 @@ func encodeObservation(o *observation.Observation, sent time.Time) Observation {
 		Outcome:   o.Outcome,
 		Stage:     o.Stage,
 		IsLook:    o.IsLook,
-		IsExcused: o.IsExcused,
+		Excuse:    o.Excuse,
 		IsSetup:   o.IsSetup,
 		HasWaited: o.HasWaited,
 		Code:      uint16(o.Reply.Code),
@@ -106,8 +109,9 @@ func encodeObservation(o *observation.Observation, sent time.Time) Observation {
 		Mailbox:   uint8(o.Mailbox),
 		IsContent: o.IsContent,
 
-		IsUnchecked:  o.IsUnchecked,
-		RefusesLogin: o.RefusesLogin,
+		IsUnchecked:       o.IsUnchecked,
+		RefusesLogin:      o.RefusesLogin,
+		HasBadCertificate: o.HasBadCertificate,
 	}
 }
 
@@ -134,7 +138,7 @@ func (w Observation) decode(r *roster.Roster, region int, skew time.Duration, no
 		Route:     int(w.Route),
 		Variant:   variant,
 		IsLook:    w.IsLook,
-		IsExcused: w.IsExcused,
+		Excuse:    probes.Excuse(clip(string(w.Excuse), maxExcuse)),
 		IsSetup:   w.IsSetup,
 		HasWaited: w.HasWaited,
 		Sent:      sent,
@@ -147,7 +151,8 @@ func (w Observation) decode(r *roster.Roster, region int, skew time.Duration, no
 		Remote:    clip(w.Remote, maxHost),
 		Refusers:  w.Refusers,
 
-		RefusesLogin: w.RefusesLogin && w.IsLook,
-		IsUnchecked:  w.IsUnchecked,
+		RefusesLogin:      w.RefusesLogin && w.IsLook,
+		IsUnchecked:       w.IsUnchecked,
+		HasBadCertificate: w.HasBadCertificate && w.IsLook,
 	}, true
 }

@@ -28,13 +28,14 @@ type Symptom uint8
 
 // The symptoms.
 const (
-	Unknown      Symptom = iota // no result, or trouble with our own account
-	Works                       // it arrives as usual
-	Unsubmitted                 // the sender's server cannot be reached, or refuses it
-	Unreadable                  // the receiver's mailbox cannot be read
-	Refused                     // a later hop refuses it
-	Absent                      // it does not arrive, or late; or it bounces and nobody is known to have refused it
-	LoginRefused                // like Unreadable, but the mailbox's own settings may be the cause, so it explains no other failure
+	Unknown       Symptom = iota // no result, or trouble with our own account
+	Works                        // it arrives as usual
+	Unsubmitted                  // the sender's server cannot be reached, or refuses it
+	Unreadable                   // the receiver's mailbox cannot be read
+	Refused                      // a later hop refuses it
+	Absent                       // it does not arrive, or late; or it bounces and nobody is known to have refused it
+	LoginRefused                 // like Unreadable, but the mailbox's own settings may be the cause, so it explains no other failure
+	TenantBlocked                // the sender's provider refuses all outbound mail of the tenant, which explains no other failure either
 )
 
 // Flow is the state of one route.
@@ -76,7 +77,7 @@ func Name(path *roster.Path, flows []Flow, mx MX) []roster.ProviderSet {
 		if f.IsPortOpen {
 			suspects[i] &^= path.OfKind(roster.Monitor)
 		}
-		if f.Symptom == Refused || f.Symptom == Absent || f.Symptom == LoginRefused {
+		if f.Symptom == Refused || f.Symptom == Absent || f.Symptom == LoginRefused || f.Symptom == TenantBlocked {
 			bySymptom[f.Symptom] = append(bySymptom[f.Symptom], suspects[i])
 		} else if suspects[i] != 0 {
 			certain = append(certain, suspects[i])
@@ -171,6 +172,8 @@ func (d domain) suspect(f Flow) roster.ProviderSet {
 		if d.mx == Broken && d.isInbound(f) { // a sender may refuse mail for a domain that does not exist
 			return 1<<f.Crosses[0] | crossed&d.dns()
 		}
+		return 1 << f.Crosses[0]
+	case TenantBlocked:
 		return 1 << f.Crosses[0]
 	case Unreadable, LoginRefused:
 		return 1 << f.Crosses[len(f.Crosses)-1]

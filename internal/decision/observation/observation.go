@@ -22,15 +22,21 @@ type Observation struct {
 	roster.Variant
 
 	IsLook    bool `json:"IsLook"`
-	IsExcused bool `json:"IsExcused"` // the region's own network, clock or process was in trouble, so only an arrival counts
 	IsSetup   bool `json:"IsSetup"`   // its service had never worked when it began: see Setups
 	HasWaited bool `json:"HasWaited"` // it has arrived, but may have waited for the region's port, so it was really sent before Sent
 
-	// IsUnchecked is set for mail to the region's own port while no control canary could show that the port is open.
+	// Excuse is the trouble of our own that may explain its fate, or "". The region decides that with excuse.Find.
+	Excuse probes.Excuse `json:"Excuse"`
+
+	// IsUnchecked is set for mail to the region's own port while that port may be the cause of a failure, and nothing
+	// shows that it is: no control canary could be sent, or the host has restarted while such mail was overdue.
 	IsUnchecked bool `json:"IsUnchecked"`
 
 	// RefusesLogin is set for a look at a server that refuses the login although the secret is right. Reply has its words.
 	RefusesLogin bool `json:"RefusesLogin"`
+
+	// HasBadCertificate is set for a look at a server whose certificate has expired, or is otherwise not accepted.
+	HasBadCertificate bool `json:"HasBadCertificate"`
 
 	// Sent is when the submission began, or when the first look failed.
 	Sent time.Time `json:"Sent"`
@@ -51,10 +57,29 @@ type Observation struct {
 	Reply   probes.Reply   `json:"Reply"` // of the server that refused it, if any
 
 	// Remote is the host that refused a canary that has bounced, or else the host that wrote the bounce.
-	// Refusers are the providers on the path that may have refused it; none if the bounce does not tell. It is
-	// roster.Path.OwnEnd if the region has found that end at fault, also for a canary that is absent or late.
+	// Refusers are the providers on the path that may have refused it; none if the bounce does not tell.
 	Remote   string             `json:"Remote"`
 	Refusers roster.ProviderSet `json:"Refusers"`
+}
+
+// IsAbsent reports whether an accepted canary is not where it should be by now.
+func (o *Observation) IsAbsent() bool {
+	return o.Outcome == probes.Lost || o.Outcome == probes.InFlight && o.Known.Sub(o.Sent) > o.Overdue
+}
+
+// IsRefused reports whether a canary was refused for a reason that may lie with its recipient. The first server
+// does that too, if it cannot find the recipient's domain.
+func (o *Observation) IsRefused() bool {
+	return o.Outcome == probes.Bounced || o.Outcome == probes.Failed && o.Stage == probes.StageEnvelope
+}
+
+// IsUnsubmitted reports whether the sender's server did not accept a canary. One that it refused after
+// DATA may still arrive, so its outcome stays open.
+func (o *Observation) IsUnsubmitted() bool {
+	if o.Outcome.Open() {
+		return o.Reply.Code >= 400
+	}
+	return o.Stage != probes.StageNone && o.Stage < probes.StageTransit
 }
 
 func compare(a, b *Observation) int {

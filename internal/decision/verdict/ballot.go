@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
 	"mailquorum/probes"
@@ -70,7 +71,7 @@ func (rv *regionView) failingSince() (since time.Time) {
 	for _, route := range rv.routes.Members() {
 		l := rv.regions[rv.region].lanes[route]
 		c := l.newest()
-		if c == nil || !c.kind.isFailure() && (!c.IsExcused || c.kind == arrived) {
+		if c == nil || !c.kind.isFailure() && (!excuse.DoubtsRegion(c.Observation) || c.kind == arrived) {
 			continue
 		}
 
@@ -241,6 +242,10 @@ func (rv *regionView) refusedAccount() (v vote.Vote) {
 		found.Reason = vote.OwnAccount
 		found.Reply = ""
 		found.AccountReply = c.Reply
+		if c.isHeldBack() && l.tried != nil && l.tried.Outcome == probes.AuthFailed {
+			found.AccountReply = l.tried.Reply
+			found.Code, found.Enhanced = l.tried.Reply.Code, l.tried.Reply.Enhanced
+		}
 		found.Routes = []string{rv.roster.Services[c.Service].Routes[c.Route].Name}
 		found.Since = l.since
 		found.Stage = c.Stage

@@ -300,7 +300,7 @@ func (j *Judge) judgeTree(d *direction, samples [][]*sample, isContent bool, up 
 		_, s.isSettingUp = slices.BinarySearch(j.settingUp, service)
 		if !isContent {
 			s.parts = s.listMailboxes()
-			s.samples = slices.DeleteFunc(s.samples, isOfMailboxAlone)
+			s.samples = slices.DeleteFunc(s.samples, s.isOfMailboxAlone)
 			s.tested, s.resultDue = s.findNewestTest()
 		}
 		t.domains = append(t.domains, s)

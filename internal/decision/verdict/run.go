@@ -5,6 +5,7 @@ import (
 	"sort"
 	"time"
 
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/instant"
 )
 
@@ -52,6 +53,7 @@ func (r *regionState) arrivalAfter(t time.Time) int {
 type lane struct {
 	canary *sample   // the newest with a result
 	look   *sample   // the newest failed look, while the mailbox cannot be read
+	tried  *sample   // likewise, but not one that was held back; it may be nil
 	since  time.Time // when the first of the canaries was sent that have not arrived since
 	sent   time.Time // when the newest canary was sent, whatever became of it
 }
@@ -99,6 +101,9 @@ func (l *lane) add(c *sample) {
 		l.since = c.at
 	}
 	l.canary = c
+	if !c.isHeldBack() {
+		l.tried = c
+	}
 }
 
 // findRuns sorts the samples by region, and finds each region's runs.
@@ -157,7 +162,7 @@ func (w *walker) add(c *sample) {
 	if c.kind == pending {
 		return
 	}
-	if c.kind == unknown && c.IsExcused {
+	if c.kind == unknown && excuse.DoubtsRegion(c.Observation) {
 		w.current = nil // the region itself was at fault, so its run cannot continue across this time
 		return
 	}
@@ -177,7 +182,7 @@ func (w *walker) add(c *sample) {
 // notice reports whether a sample had failed before the region's next arrival, whose index is gap. If so, it records in
 // the sample when the failure became visible.
 func (w *walker) notice(c *sample, gap int) bool {
-	if c.kind == refused || c.kind == login {
+	if c.kind == refused || c.kind == login && !w.mayHaveWorked(c) {
 		c.noticed = instant.Max(c.at, c.Known)
 		if c.IsLook {
 			c.noticed = c.at
@@ -198,6 +203,15 @@ func (w *walker) notice(c *sample, gap int) bool {
 	}
 	c.noticed = c.at.Add(patience)
 	return true
+}
+
+// firstLoginRetry is a little more than the time after which a region tries a refused password again.
+const firstLoginRetry = 6 * time.Minute
+
+// mayHaveWorked reports whether a canary was not sent at all, in the first minutes after its password was refused. Later
+// ones count as refused, because the region has tried the password again by then.
+func (w *walker) mayHaveWorked(c *sample) bool {
+	return c.isHeldBack() && c.at.Sub(w.lanes[c.Route].since) < w.timing.Scale(firstLoginRetry)
 }
 
 // patience returns how long a canary may be absent before that counts towards a blockage. While the

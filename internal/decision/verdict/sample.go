@@ -6,6 +6,7 @@ import (
 
 	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/blame"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/probes"
@@ -76,18 +77,19 @@ func (c *sample) isLost() bool {
 	return c.kind == refused || c.Outcome == probes.Lost && c.kind != unproven && c.overstay >= c.allowance
 }
 
+// isHeldBack reports whether a canary was not sent at all, because its account's password had just been refused.
+func (c *sample) isHeldBack() bool {
+	return c.Outcome == probes.AuthFailed && !c.IsLook && c.Reply.Code == 0
+}
+
 // maxLookSamples is how many moments stand for one run of failed looks.
 const maxLookSamples = 24
-
-// LoginPenalty is for how long a server may slow us down after a wrong password.
-const LoginPenalty = 5 * time.Minute
 
 // readSamples returns a service's observations as samples, in the order of their times.
 func (j *Judge) readSamples(now time.Time, service int, all []*observation.Observation) []*sample {
 	s := &j.roster.Services[service]
 	isMXBroken := j.stateOfMX(service) == blame.Broken
 	samples := make([]sample, 0, len(all))
-	var refusedLogins map[int]time.Time // by region
 	var blindSpots []*observation.Observation
 
 	for _, o := range all {
@@ -96,19 +98,7 @@ func (j *Judge) readSamples(now time.Time, service int, all []*observation.Obser
 		if o.IsContent {
 			deadline = j.contentTiming.Deadline
 		}
-		if o.Outcome == probes.AuthFailed {
-			if refusedLogins == nil {
-				refusedLogins = map[int]time.Time{}
-			}
-			refusedLogins[o.Region] = o.Known
-		}
-
-		// Servers slow down a client that guesses passwords, until its logins time out or get "454 4.7.0".
-		isPenalty := c.kind == refused && o.Stage == probes.StageAuth && o.Sent.Sub(refusedLogins[o.Region]) <= j.timing.Scale(LoginPenalty)
-		switch {
-		case isPenalty:
-			c.kind = ours
-		case c.kind == pending && o.Outcome.Open() && now.Sub(o.Sent) > deadline+j.timing.Overdue: // no look was complete
+		if c.kind == pending && o.Excuse == "" && now.Sub(o.Sent) > deadline+j.timing.Overdue { // no look was complete
 			c.kind = unknown
 		}
 
@@ -125,10 +115,7 @@ func (j *Judge) readSamples(now time.Time, service int, all []*observation.Obser
 	sorted := make([]*sample, len(samples))
 	for i := range samples {
 		c := &samples[i]
-		c.isUnseen = c.kind == arrived && (c.IsExcused || c.Refusers != 0 || slices.ContainsFunc(blindSpots, c.isHiddenBy))
-		if c.kind == absent && slices.ContainsFunc(blindSpots, c.isHiddenBy) {
-			c.kind = unknown // the mailbox's server may have been down for the sender too
-		}
+		c.isUnseen = c.kind == arrived && (c.Excuse != "" || slices.ContainsFunc(blindSpots, c.isHiddenBy))
 		j.discountSetup(c)
 		sorted[i] = c
 	}
@@ -165,57 +152,45 @@ func (j *Judge) appendLooks(samples []sample, c sample) []sample {
 	return samples
 }
 
-// classify returns the kind of an observation on a service.
+// classify returns the kind of an observation on a service. The region has decided whether a failure is our own trouble.
+// Only two things that take several regions overrule it: logins that are refused although they share no password, and
+// MX records that a quorum finds broken.
 func classify(s *roster.Service, o *observation.Observation, isMXBroken bool) kind {
 	switch {
 	case o.IsContent && o.Outcome == probes.Junked: // that is how a filter stops such mail
 		return refused
 	case o.Outcome.HasArrived():
 		return arrived
-	case o.Outcome == probes.Unknown && o.Reply.Code != 0 && !o.IsExcused: // greylisted
+	}
+
+	switch excuse.EffectOf(o.Excuse) {
+	case excuse.Ignored:
 		return pending
-	case o.IsExcused, o.Outcome == probes.Unknown:
+	case excuse.CannotTell:
 		return unknown
+	case excuse.CannotReceive:
+		return closed
+	case excuse.Unproven:
+		return unproven
+	case excuse.AccountFails:
+		isLogin := o.Outcome != probes.Throttled && o.Outcome != probes.Policy
+		if isLogin && s.Credentials != nil && !excuse.IsAtOutsider(s, o) {
+			return login
+		}
+		return ours
+	case excuse.OutsideFails:
+		if !isMXBroken {
+			return outsiders
+		}
+	}
+
+	switch {
 	case o.Outcome.Open() && o.Known.Sub(o.Sent) <= o.Overdue:
 		return pending
-	case o.Outcome == probes.AuthFailed && s.Credentials != nil && !IsAtOutsider(s, o):
-		return login
-	case o.Outcome.Weight() == probes.WeightAccount:
-		return ours
-	case s.Path.EndsAtMonitor(o.Route) && o.Refusers == s.Path.OwnEnd(o.Route):
-		return closed
-	case IsAtOutsider(s, o) && !isMXBroken: // a sender may refuse mail for a domain that does not exist
-		return outsiders
 	case o.Outcome.Open(), o.Outcome == probes.Lost:
 		return absent
 	}
 	return refused
-}
-
-// IsAtOutsider reports whether a failure happened at an outside provider's own servers. A receiver that
-// refuses the domain's mail counts as that only if there is no second one to compare it with.
-func IsAtOutsider(s *roster.Service, o *observation.Observation) bool {
-	switch {
-	case s.Path == nil:
-		return false
-	case s.Path.Direction == roster.Inbound:
-		return !o.IsLook && (isSubmissionFailure(o) || o.Refusers == s.Path.OwnEnd(o.Route))
-	case s.Path.Direction == roster.Outbound:
-		hasOneReceiver := !slices.ContainsFunc(s.Path.Routes, func(r roster.PathRoute) bool {
-			return !s.Path.OwnEnd(o.Route).Has(r.Crosses[len(r.Crosses)-1])
-		})
-		return o.IsLook || o.Refusers == s.Path.OwnEnd(o.Route) && hasOneReceiver
-	}
-	return false
-}
-
-// isSubmissionFailure reports whether the sender's server did not accept a canary. One that it refused after
-// DATA may still arrive, so its outcome stays open.
-func isSubmissionFailure(o *observation.Observation) bool {
-	if o.Outcome.Open() {
-		return o.Reply.Code >= 400
-	}
-	return o.Stage != probes.StageNone && o.Stage < probes.StageTransit
 }
 
 // Describe returns the reason, stage and reply of an observation whose mail has failed or is late.
@@ -229,7 +204,7 @@ func Describe(o *observation.Observation) vote.Vote {
 		return vote.Vote{Reason: vote.Slow, Stage: probes.StageTransit, Last: o.Sent}
 	case o.Outcome == probes.Lost:
 		return vote.Vote{Reason: vote.Missing, Stage: probes.StageTransit, Last: o.Sent}
-	case o.Outcome.Open() && !isSubmissionFailure(o):
+	case o.Outcome.Open() && !o.IsUnsubmitted():
 		return vote.Vote{Reason: vote.Overdue, Stage: probes.StageTransit, Last: o.Sent}
 	case o.Outcome.Open():
 		v.Stage = probes.StageData
@@ -239,6 +214,7 @@ func Describe(o *observation.Observation) vote.Vote {
 	case o.IsLook:
 		v.Reason = vote.Unreadable
 		v.RefusesLogin = o.RefusesLogin
+		v.HasBadCertificate = o.HasBadCertificate
 		v.Last = o.Known
 	case o.Outcome == probes.Failed && isUnanswered:
 		v.Reason = vote.Unreachable

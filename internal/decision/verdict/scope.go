@@ -96,6 +96,7 @@ func (s *scope) coversParts(e evidence) bool { return s.countParts(e) >= min(len
 // describe returns a finding on one service of the scope, without its times.
 func (s *scope) describe(e evidence, service int) Finding {
 	f := Finding{First: e.failures[0].at, Cause: Describe(e.common.Observation)}
+	f.Cause.BlocksTenant = s.blocksTenant(e.common)
 	for _, region := range e.regions.Members() {
 		f.Regions = append(f.Regions, s.roster.Regions[region].Name)
 	}

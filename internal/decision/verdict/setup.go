@@ -6,6 +6,7 @@ import (
 
 	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
 	"mailquorum/probes"
@@ -25,8 +26,6 @@ func (j *Judge) discountSetup(c *sample) {
 		c.kind = ours
 	case c.kind.isFailure(), c.kind == closed && !slices.ContainsFunc(j.reports[c.Region].Faults, isPortFault):
 		c.kind = unproven
-	case c.kind == arrived:
-		c.isUnseen = true
 	}
 }
 
@@ -97,7 +96,7 @@ func (s *scope) followSetup(working *scope, doubts *[]Doubt) {
 // reason that its region does not know.
 func (s *scope) showsSetupTrouble(c *sample) bool {
 	isOver := c.IsLook && c.Latency > 0
-	isTrouble := c.kind == unproven || c.kind == arrived || c.kind == unknown && !c.IsExcused
+	isTrouble := c.kind == unproven || c.kind == arrived || c.kind == unknown && !excuse.DoubtsRegion(c.Observation)
 	return isTrouble && !isOver && s.voters.Has(c.Region) && s.routes.Has(c.Route)
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/instant"
 	"mailquorum/probes"
 )
@@ -174,7 +175,7 @@ func (s *scope) findShares() {
 // isOutsidersFault answers whether a canary has failed at an outside provider's own servers, or was late because of them.
 func (s *scope) isOutsidersFault(c *sample) (isBad, isKnown bool) {
 	if c.kind == arrived {
-		return c.Refusers != 0 && c.Latency > s.slowOf(c) && IsAtOutsider(&s.roster.Services[c.Service], c.Observation), true
+		return c.Excuse == excuse.Outside && c.Latency > s.slowOf(c), true
 	}
 	return c.kind == outsiders, c.kind == outsiders
 }

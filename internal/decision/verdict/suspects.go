@@ -136,10 +136,19 @@ func (s *scope) flowOf(route int, share float64) blame.Flow {
 	if len(own) > 0 {
 		failures = own
 	}
-	f := symptomOf(commonFailure(failures))
+	common := commonFailure(failures)
+	f := symptomOf(common)
+	if s.blocksTenant(common) {
+		f = blame.Flow{Symptom: blame.TenantBlocked}
+	}
 	f.At = s.clearingTime(since)
 	f.IsPortOpen = s.isPortOpen(failures)
 	return f
+}
+
+// blocksTenant reports whether the domain's own provider has refused a canary because it blocks the whole tenant.
+func (s *scope) blocksTenant(c *sample) bool {
+	return s.model.Path != nil && s.model.Path.Direction != roster.Inbound && probes.BlocksTenant(c.Reply.String())
 }
 
 // isPortOpen reports whether a quorum of regions has checked its own port for all of its failures. A later check does not
@@ -172,7 +181,7 @@ func symptomOf(c *sample) blame.Flow {
 		return blame.Flow{Symptom: blame.LoginRefused}
 	case c.IsLook:
 		return blame.Flow{Symptom: blame.Unreadable}
-	case !c.Outcome.HasArrived() && isSubmissionFailure(c.Observation):
+	case !c.Outcome.HasArrived() && c.IsUnsubmitted():
 		return blame.Flow{Symptom: blame.Unsubmitted}
 	case c.Outcome == probes.Bounced && c.Refusers != 0:
 		return blame.Flow{Symptom: blame.Refused, Refusers: c.Refusers, CitesDNS: probes.CitesDNS(c.Reply.String())}

@@ -161,7 +161,11 @@ func (v *Verdict) TroubleSummary() string {
 	var g regionGroups
 	for _, b := range v.Ballots {
 		if b.Fresh && b.Account.Reason == vote.OwnAccount {
-			g.add(accountText(b.Account), b.Region.Name)
+			text := accountText(b.Account)
+			if slices.ContainsFunc(b.Faults, wire.Fault.IsFullMailbox) {
+				text = "the test mailbox is full"
+			}
+			g.add(text, b.Region.Name)
 		}
 	}
 

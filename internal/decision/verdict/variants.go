@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
 	"mailquorum/probes"
@@ -57,9 +58,12 @@ func (s *scope) listMailboxes() (parts []*scope) {
 	return parts
 }
 
-// isOfMailboxAlone reports whether a sample says only that the region cannot look into a further mailbox. It can
-// still tell how the domain fares.
-func isOfMailboxAlone(c *sample) bool {
+// isOfMailboxAlone reports whether a sample says only that one of a domain's several mailboxes is full, or that the region
+// cannot look into a further one. It can still tell how the domain fares.
+func (s *scope) isOfMailboxAlone(c *sample) bool {
+	if c.Excuse == excuse.Full && c.kind != arrived {
+		return s.parts != nil
+	}
 	return c.Mailbox > 0 && (c.IsLook && c.kind.isMute() || c.kind == unknown)
 }
 

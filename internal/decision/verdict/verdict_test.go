@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/testing/wiretest"
@@ -265,7 +266,9 @@ func TestADelayThatOthersCouldNotWatchIsNotRegional(t *testing.T) {
 		if o := &w.all[i]; o.Sent.After(now.Add(-20 * time.Minute)) {
 			o.Known = now
 			o.Latency = now.Sub(o.Sent)
-			o.IsExcused = o.Region > 0
+			if o.Region > 0 {
+				o.Excuse = excuse.Network
+			}
 		}
 	}
 

@@ -143,6 +143,12 @@ type Vote struct {
 
 	// RefusesLogin is set with Unreadable if the mailbox's server refuses a login whose secret is right.
 	RefusesLogin bool `json:"refuses_login,omitempty"`
+
+	// BlocksTenant is set if the domain's own provider refuses the mail of the whole tenant: see probes.BlocksTenant.
+	BlocksTenant bool `json:"blocks_tenant,omitempty"`
+
+	// HasBadCertificate is set with Unreadable if the certificate of the mailbox's server is not accepted.
+	HasBadCertificate bool `json:"bad_certificate,omitempty"`
 }
 
 // IsSuspicious reports whether canaries fail, but too few for a down vote.

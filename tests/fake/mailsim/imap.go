@@ -129,6 +129,7 @@ func (s *imapSession) Login(username, password string) error {
 
 	a := s.p.authenticateUser(username, password)
 	if a == nil {
+		s.p.recordWrongLogin()
 		return imapserver.ErrAuthFailed
 	}
 	s.a = a

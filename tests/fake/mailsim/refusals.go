@@ -1,6 +1,7 @@
 package mailsim
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,6 +19,9 @@ type refusals struct {
 	imapRefusal  *imap.Error // of every IMAP login; nil: none
 	sender       string      // the return path that is refused; "": none
 	keepsMail    bool
+
+	refusesSMTP bool        // every login of the submission server
+	wrongLogins []time.Time // when a password was refused
 }
 
 func newRefusals() *refusals {
@@ -85,6 +89,32 @@ func (r *refusals) refusalOfIMAPLogin() *imap.Error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.imapRefusal
+}
+
+// RefuseSMTPLogins rejects every password at the submission server, while IMAP still accepts it, or ends that.
+func (r *refusals) RefuseSMTPLogins(refuse bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.refusesSMTP = refuse
+}
+
+func (r *refusals) isSMTPRefused() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.refusesSMTP
+}
+
+// WrongLogins returns when a password was refused, by SMTP or IMAP, oldest first. That is what fail2ban counts.
+func (r *refusals) WrongLogins() []time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.wrongLogins)
+}
+
+func (r *refusals) recordWrongLogin() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.wrongLogins = append(r.wrongLogins, time.Now())
 }
 
 func (r *refusals) authRefused(user string) bool {

@@ -64,7 +64,8 @@ func (s *smtpSession) AuthMechanisms() []string {
 func (s *smtpSession) Auth(mech string) (sasl.Server, error) {
 	login := func(username, password string) error {
 		a := s.p.authenticateUser(username, password)
-		if a == nil {
+		if a == nil || s.p.isSMTPRefused() {
+			s.p.recordWrongLogin()
 			return smtp.ErrAuthFailed
 		}
 		s.user = a.name

@@ -35,25 +35,21 @@ Held mail is held in both directions. The targets are for inbound mail.
 	}
 
 	months := max(1, min(6, *days/30))
-	printHealthyMonths(fmt.Sprintf("a healthy month: the worst of %d", months), "", months)
-	printHealthyMonths("the same on one host, without its self-check", "regions a", months)
+	printHealthyMonths(fmt.Sprintf("a healthy month: the worst of %d", months), months)
 }
 
-func printHealthyMonths(name, setup string, n int) {
+func printHealthyMonths(name string, n int) {
 	worst := map[roster.Direction]sim.Minutes{}
 	for i := range n {
-		for direction, m := range sim.HealthyMonth(setup, *seed+uint64(i)) {
+		for direction, m := range sim.HealthyMonth("", *seed+uint64(i)) {
 			w := worst[direction]
 			worst[direction] = sim.Minutes{Down: max(w.Down, m.Down), Degraded: max(w.Degraded, m.Degraded), Unknown: max(w.Unknown, m.Unknown)}
 		}
 	}
 
-	target := ""
-	if setup == "" {
-		target = fmt.Sprintf("none, and at most %d unknown, in each direction", sim.HealthyUnknown)
-		for _, d := range api.Directions {
-			want(worst[d].Down == 0 && worst[d].Unknown <= sim.HealthyUnknown, "a healthy month of %s mail: %+v", d, worst[d])
-		}
+	target := fmt.Sprintf("none, and at most %d unknown, in each direction", sim.HealthyUnknown)
+	for _, d := range api.Directions {
+		want(worst[d].Down == 0 && worst[d].Unknown <= sim.HealthyUnknown, "a healthy month of %s mail: %+v", d, worst[d])
 	}
 
 	in := worst[roster.Inbound]

@@ -230,8 +230,11 @@ The provider works all the time. Each region's own network fails once a day for 
 	fmt.Printf("| the same with two outside accounts | %d; %d; %d | no alert |\n", two.Incidents, two.Alerts, two.Tickets)
 	want(two.Alerts == 0, "healthy years with two outside accounts: %d alerts", two.Alerts)
 
-	one := sim.Healthy("regions a", *seed, *days)
-	fmt.Printf("| the same on one host | %d; %d; %d | |\n", one.Incidents, one.Alerts, one.Tickets)
+	fmt.Printf("| tickets that the test address gets no mail, with the README's file | %d | none |\n", y.AddressTickets)
+	want(y.AddressTickets == 0, "healthy years: %d tickets about the address", y.AddressTickets)
+	fmt.Print(`
+A single host relies on its self-check, which the simulator lacks. So its healthy month is [measured through the daemon](measurements.md#a-healthy-month-on-one-host).
+`)
 }
 
 func printReplay() {
