@@ -6,7 +6,7 @@ export CGO_ENABLED ?= 0
 # Property tests use a fixed seed, so that results repeat; `make search` uses new seeds.
 export RAPID_SEED ?= 1
 
-.PHONY: help go-version build package demo test stories race lint integration integration-install release-check cluster race-all \
+.PHONY: help go-version build package demo test stories race lint integration integration-install release-check cluster healthy-month race-all \
 	exim postgres prometheus oauth partitions truth-table timing turns filters imap-proxy postgrey powershell packaging vulnerabilities browser soak crash powercut bench bench-crowd bench-mesh bench-real fuzz search planted sim examples clean
 
 help: ## list the targets
@@ -89,6 +89,9 @@ HANG = 3h
 cluster: ## play outages and attacks on whole clusters in virtual time, of which make test plays a few, and count false alerts; needs only Go
 	$(GO) test -timeout $(HANG) ./tests/cluster ./demo ./tests/sim/examples
 	$(GO) test -timeout $(HANG) -run TestOnGraph ./tests/outcomes
+
+healthy-month: ## count the false alerts of 30 healthy days on one host, through the daemon (a quarter of an hour of CPU)
+	$(GO) test -count=1 -timeout $(HANG) -v -run '^TestAHealthyMonthOnOneHost$$' ./tests/cluster -healthy-days 30 -seed $(or $(SEED),1)
 
 # The tests that play whole clusters or simulations have the build tag !race, and are left out.
 race-all: ## run all unit tests under the race detector, with more cases of each property

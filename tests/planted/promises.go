@@ -1,5 +1,7 @@
 package main
 
+import "strings"
+
 // promiseBugs each break one of docs/promises.md. A search must find them, without a story that was written for the case.
 var promiseBugs = []bug{
 	searchedInSimulator("promise 1: a stop alerts only when it has lasted a quarter of an hour",
@@ -16,6 +18,12 @@ var promiseBugs = []bug{
 		"coordinator/incident/waking.go", "\t\tp.KnownStop = now.until\n", ""),
 	searchedInSimulator("promise 5: slow mail is downtime",
 		"coordinator/records/timeline/failing.go", " && m.hasStopped(p)", ""),
+	searchedOnDoubtfulDays("promise 6: a full test mailbox excuses nothing", "mailbox full",
+		"internal/decision/excuse/excuse.go", "return c.Broken.Space && ", "return false && "),
+	searchedOnDoubtfulDays("promise 6: hosts that reach no mail server blame the provider", "servers cut",
+		"agent/ports.go", "if !peer.isRelated(failed) && ", "if peer.use == failed.use && !peer.isRelated(failed) && "),
+	searchedOnDoubtfulDays("promise 7: no new login is ever made", "logins fail",
+		"agent/login.go", "const loginPeriod = 10 * time.Minute", "const loginPeriod = 1000 * time.Hour"),
 	searchedInSimulator("promise 9: follow-up messages ignore the daily limit",
 		"agent/pace/reserve.go", "return size-float64(all+1) >= spared*size && float64(asked) < perAsker*size", "return size >= 0"),
 	searchedInClusters("promise 10: a host takes only 50 windows from another",
@@ -28,4 +36,9 @@ func searchedInSimulator(name, file, old, new string) bug {
 
 func searchedInClusters(name, file, old, new string) bug {
 	return bug{name: name, file: file, old: old, new: new, packages: "./tests/cluster -days 12", run: "^TestSearchCommands$"}
+}
+
+func searchedOnDoubtfulDays(name, fault, file, old, new string) bug {
+	run := "^TestSearchDoubtfulDays$/" + strings.ReplaceAll(fault, " ", "_")
+	return bug{name: name, file: file, old: old, new: new, packages: "./tests/cluster -days 18", run: run}
 }
