@@ -113,6 +113,9 @@ func (w *world) read(path string) string {
 // snapshot returns all files with their content.
 func (w *world) snapshot() (all string) {
 	filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
+		if filepath.Base(path) == "checked" { // it only tells the daemon when test messages were last sent
+			return nil
+		}
 		if all += path + "\n"; err == nil && d.Type().IsRegular() {
 			all += w.read(path)
 		}
