@@ -145,10 +145,17 @@ func (v *reporter) update(isNews bool, event func(o *observer.Observer)) {
 	wait.Signal(v.stepDue)
 }
 
-// saveJudged journals the canaries and failed looks whose judgement has changed. The caller holds the lock.
+// saveJudged journals the canaries and failed looks whose judgement has changed, and marks the traces of overdue mail.
+// The caller holds the lock.
 func (v *reporter) saveJudged() {
 	for _, c := range v.observer.TakeJudged() {
 		v.journal.enqueue(c)
+		if !c.HasFailed || !c.Outcome.Open() || c.IsLook {
+			continue
+		}
+		if r := findRoute(v.routes, c); r != nil {
+			r.traceOverdue(time.Now(), c)
+		}
 	}
 }
 
@@ -284,6 +291,12 @@ func (v *reporter) view(r *route) vote.Vote {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.observer.View(r.place)
+}
+
+func (v *reporter) usualLatency(r *route) time.Duration {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.observer.UsualLatency(r.place)
 }
 
 // useFeed implements node.Job.UseFeed.

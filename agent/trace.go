@@ -4,13 +4,18 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
+	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
 	"mailquorum/probes"
 )
 
@@ -20,7 +25,10 @@ import (
 //	  connect  ├──┤                    and a page links to the trace while the mail is still awaited
 //	  ...         ├──┤
 //	  data           ├──┤
+//	  overdue           ├────┤         an error, as soon as the region counts the mail as failed
 //	  transit           ├──────────┤   follows with the outcome, even after a restart
+//	    hop mx1         ├───────┤      one for each Received field
+//	    hop mx2                 ├──┤
 func startTrace(tracer trace.Tracer, c *probes.Canary) trace.Span {
 	ctx, span := tracer.Start(context.Background(), "canary", trace.WithTimestamp(c.Sent), canaryAttributes(*c))
 	carrier := propagation.MapCarrier{}
@@ -61,6 +69,18 @@ func (r *route) traceSubmission(root trace.Span, c probes.Canary, err *probes.Er
 	}
 }
 
+// traceOverdue marks the trace of an accepted canary that has not arrived in time. Its root span has been exported by then.
+func (r *route) traceOverdue(now time.Time, c probes.Canary) {
+	_, span := r.agent.tracer.Start(traceOf(c), "overdue", trace.WithTimestamp(cmp.Or(c.Accepted, c.Sent)), canaryAttributes(c))
+	span.SetStatus(codes.Error, "not arrived")
+	span.SetAttributes(attribute.String("error.type", "overdue"))
+	span.End(trace.WithTimestamp(now))
+}
+
+func traceOf(c probes.Canary) context.Context {
+	return propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": c.Trace})
+}
+
 // traceTransit adds the outcome of an accepted canary to its trace. A lost canary that arrives
 // later gets a second span.
 func (r *route) traceTransit(c probes.Canary) {
@@ -68,22 +88,58 @@ func (r *route) traceTransit(c probes.Canary) {
 		return
 	}
 
-	ctx := propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": c.Trace})
-	began := trace.WithTimestamp(cmp.Or(c.Accepted, c.Resolved))
-	_, span := r.agent.tracer.Start(ctx, probes.StageTransit.String(), began, canaryAttributes(c))
+	began := cmp.Or(c.Accepted, c.Resolved)
+	ctx, span := r.agent.tracer.Start(traceOf(c), probes.StageTransit.String(), trace.WithTimestamp(began), canaryAttributes(c))
+	defer span.End(trace.WithTimestamp(c.Resolved))
+	if !span.IsRecording() {
+		return
+	}
 
-	if span.IsRecording() {
-		span.SetAttributes(r.serverAttributes(c.Server)...)
-		span.SetAttributes(
-			attribute.String("mailquorum.outcome", c.Outcome.String()),
-			attribute.Int("mailquorum.hops", len(c.Hops)),
-			attribute.StringSlice("mailquorum.altered", c.Altered),
-		)
-		if c.Outcome != probes.Delivered {
-			setSpanError(span, c.Outcome, c.Reply, c.Error)
+	span.SetAttributes(r.serverAttributes(c.Server)...)
+	span.SetAttributes(
+		attribute.String("mailquorum.outcome", c.Outcome.String()),
+		attribute.Int("mailquorum.hops", len(c.Hops)),
+		attribute.StringSlice("mailquorum.altered", c.Altered),
+	)
+
+	// An incident counts mail as late long before its deadline.
+	lateAfter := api.DelayedAfter(r.agent.reporter.usualLatency(r), r.agent.timing)
+	isLate := c.HasFailed || c.SetAside == "" && !c.IsContent && c.Latency > lateAfter
+	if c.Outcome != probes.Delivered {
+		setSpanError(span, c.Outcome, c.Reply, c.Error)
+	} else if isLate {
+		setSpanError(span, probes.Late, probes.Reply{}, "")
+	}
+	if c.Outcome.HasArrived() {
+		r.traceHops(ctx, c, began)
+	}
+}
+
+// traceHops adds a span for each Received field, which lasts until the next server had the mail. The spans stay within
+// the transit. A server whose clock is wrong gets a span without length, and the time goes to the server before it.
+func (r *route) traceHops(ctx context.Context, c probes.Canary, began time.Time) {
+	const precision = 2 * time.Second // the fields have whole seconds, and clocks differ a little
+
+	starts := make([]time.Time, len(c.Hops)) // zero: the clock is wrong
+	reached := c.Sent
+	for i, hop := range c.Hops {
+		if !hop.At.Before(reached.Add(-precision)) && !hop.At.After(c.Resolved.Add(precision)) {
+			reached = instant.Max(reached, hop.At)
+			starts[i] = instant.Min(instant.Max(reached, began), c.Resolved)
 		}
 	}
-	span.End(trace.WithTimestamp(c.Resolved))
+
+	until := c.Resolved
+	for i, hop := range slices.Backward(c.Hops) {
+		from := cmp.Or(starts[i], until)
+		_, span := r.agent.tracer.Start(ctx, strings.TrimSpace("hop "+hop.By), trace.WithTimestamp(from), trace.WithAttributes(
+			attribute.String("server.address", hop.By),
+			attribute.String("mailquorum.queue_id", hop.ID),
+			attribute.Bool("mailquorum.clock_is_wrong", starts[i].IsZero()),
+		))
+		span.End(trace.WithTimestamp(until))
+		until = from
+	}
 }
 
 func canaryAttributes(c probes.Canary) trace.SpanStartOption {

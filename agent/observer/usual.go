@@ -71,6 +71,15 @@ func (u *usual) add(c probes.Canary, slow time.Duration, t roster.Timing) {
 	u.limit = 0
 }
 
+// UsualLatency returns the median of a route's usual latencies, or 0 before its first arrival.
+func (o *Observer) UsualLatency(route Route) time.Duration {
+	sorted := slices.Sorted(slices.Values(o.routes[route].usual.latencies))
+	if len(sorted) == 0 {
+		return 0
+	}
+	return sorted[(len(sorted)-1)/2]
+}
+
 // overdue returns after how long a canary is overdue. That is the time within which 98 % of the mail arrives,
 // kept between Timing.Negligible and Timing.Overdue, or three times the median if that is longer.
 func (u *usual) overdue(t roster.Timing) time.Duration {

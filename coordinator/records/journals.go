@@ -247,7 +247,8 @@ func (f *failedTraces) update(c probes.Canary) {
 	defer f.mu.Unlock()
 
 	traceparent := strings.Split(c.Trace, "-") // version, trace ID, parent ID, flags
-	if len(traceparent) != 4 || c.Outcome == probes.Delivered || c.Outcome == probes.Junked {
+	isFine := !c.HasFailed && (c.Outcome.Open() || c.Outcome == probes.Delivered || c.Outcome == probes.Junked)
+	if len(traceparent) != 4 || isFine {
 		delete(f.byService[c.Service], c.ID)
 		return
 	}

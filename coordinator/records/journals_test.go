@@ -116,7 +116,10 @@ func TestTheTraceIsThatOfTheFirstFailure(t *testing.T) {
 	see(-time.Minute, "earlier", probes.Lost)
 	see(0, "arrived", probes.InFlight, probes.Delivered)
 	see(2*time.Second, "second", probes.Failed)
-	see(time.Second, "first", probes.InFlight)
+	see(0, "on its way", probes.InFlight)
+	traces.update(probes.Canary{
+		ID: probes.NewID(), Service: "mail", Sent: onset.Add(time.Second), Outcome: probes.InFlight, HasFailed: true, Trace: "00-first-00f0-01",
+	})
 	if got := traces.firstSince("mail", onset); got != "first" {
 		t.Errorf("the trace is %q", got)
 	}

@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -21,7 +22,7 @@ func StartTracing(
 	ctx context.Context, node, region, version string, log *slog.Logger,
 ) (_ *sdktrace.TracerProvider, flush func(), err error) {
 	res := resource.NewSchemaless(
-		attribute.String("service.name", "mailquorum"),
+		attribute.String("service.name", cmp.Or(os.Getenv("OTEL_SERVICE_NAME"), "mailquorum")),
 		attribute.String("service.instance.id", node),
 		attribute.String("service.version", version),
 		attribute.String("mailquorum.region", region),
@@ -33,7 +34,7 @@ func StartTracing(
 		if err != nil {
 			return nil, nil, fmt.Errorf("setting up the OTLP exporter: %w", err)
 		}
-		opts = append(opts, sdktrace.WithBatcher(exp))
+		opts = append(opts, sdktrace.WithBatcher(&loggedExporter{SpanExporter: exp, log: log}))
 	} else {
 		opts = append(opts, sdktrace.WithSampler(sdktrace.NeverSample()))
 	}
@@ -47,6 +48,40 @@ func StartTracing(
 		}
 	}
 	return provider, flush, nil
+}
+
+// exportLogPause is the shortest time between two log lines about traces that were not accepted.
+const exportLogPause = time.Hour
+
+// loggedExporter tells the log when the collector does not take the spans. The SDK calls it from one goroutine at a time.
+type loggedExporter struct {
+	sdktrace.SpanExporter
+	log *slog.Logger
+
+	warned    time.Time
+	isFailing bool // according to the log
+	dropped   int  // spans, since the last warning
+}
+
+// ExportSpans never returns an error, because the SDK could only report it again.
+func (e *loggedExporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
+	err := e.SpanExporter.ExportSpans(ctx, spans)
+	if err == nil {
+		if e.isFailing {
+			e.log.Info("the collector accepts the traces again")
+		}
+		e.isFailing = false
+		return nil
+	}
+
+	e.dropped += len(spans)
+	if time.Since(e.warned) >= exportLogPause {
+		reason, _, _ := strings.Cut(err.Error(), "body:") // the collector's reply may quote our credentials
+		e.log.Warn("cannot send traces to the collector", "err", strings.TrimRight(reason, " (:"), "spans", e.dropped,
+			"hint", "check OTEL_EXPORTER_OTLP_ENDPOINT and OTEL_EXPORTER_OTLP_HEADERS; this is logged at most once an hour")
+		e.warned, e.isFailing, e.dropped = time.Now(), true, 0
+	}
+	return nil
 }
 
 // tracesWanted also checks OTEL_SDK_DISABLED, which the Go SDK ignores.

@@ -1,10 +1,13 @@
 package telemetry
 
 import (
+	"bytes"
 	"context"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
 )
@@ -62,5 +65,39 @@ func TestTracesAreExportedOnlyWhenAskedFor(t *testing.T) {
 				t.Error("the span has no identity: the canary could carry no traceparent")
 			}
 		})
+	}
+}
+
+func TestARefusingCollectorIsLoggedOnce(t *testing.T) {
+	var isNamed atomic.Bool
+	collector := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		isNamed.Store(bytes.Contains(body, []byte("mail-eu")))
+		http.Error(w, "unknown key "+r.Header.Get("Api-Key"), http.StatusUnauthorized)
+	}))
+	defer collector.Close()
+	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", collector.URL)
+	t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", "api-key=hunter2")
+	t.Setenv("OTEL_SERVICE_NAME", "mail-eu")
+
+	var log strings.Builder
+	provider, flush, err := StartTracing(t.Context(), "agent-1", "eu", "test", slog.New(slog.NewTextHandler(&log, nil)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 3 {
+		_, span := provider.Tracer("test").Start(t.Context(), "canary")
+		span.End()
+		if err := provider.ForceFlush(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	flush()
+
+	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "401") || strings.Contains(got, "hunter2") {
+		t.Errorf("the log is %q, want one line with the status 401, and without the key", got)
+	}
+	if !isNamed.Load() {
+		t.Error("the spans lack the name in OTEL_SERVICE_NAME")
 	}
 }
