@@ -262,7 +262,7 @@ func TestTheRunbooksStepsInAnOutage(t *testing.T) {
 	onInternet(t, func(h *host, n *cluster.Internet) {
 		h.want(exitOK, h.initInside()+firstOutside+secondOutside+pastGateway)
 		h.start()
-		h.await("status", "1 up")
+		h.await("status", "1 working")
 
 		n.Gateway.Set(mailsim.Hold)
 		h.await("incidents", id)
@@ -270,12 +270,13 @@ func TestTheRunbooksStepsInAnOutage(t *testing.T) {
 		h.await("report incident "+id+" --format csv", ",MQ") // a queue ID
 		h.want(exitOK, "report incident "+id+" --format html", "<html", "gateway.test")
 
-		h.want(exitOK, "incidents ack "+id, "acknowledged by the provider")
+		h.want(exitOK, "incidents note "+id+" --provider-confirmed-at now", "the provider confirmed it at")
 		h.until("the incident has the acknowledgement", func() bool {
 			var in api.Incident
 			h.wantJSON("incidents show "+id, &in)
 			return !in.Acknowledged.IsZero()
 		})
+		h.want(exitOK, "incidents note "+id+" --provider-confirmed-at none", "withdrawn")
 
 		h.want(exitUsage, "incidents responsible "+id, "name the provider")
 		h.want(exitFailure, "incidents responsible "+id+" acme", `"acme" is not a suspect of this incident: name gateway.test or tenant.test`)

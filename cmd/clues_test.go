@@ -65,7 +65,7 @@ func TestAnUnverifiedBounceIsOnlyForTheOperator(t *testing.T) {
 		defer s.repeat(func() { _ = s.Tenant.Put("canary", mailsim.Inbox, []byte(bounce)) })()
 
 		time.Sleep(15 * time.Minute)
-		s.wantWithout(s.want("status", "healthy"), word)
+		s.wantWithout(s.want("status", "Mail is working"), word)
 		if news := s.Room.Messages(); len(news) > 0 {
 			s.Errorf("forged bounces have caused %q", news)
 		}

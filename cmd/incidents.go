@@ -42,12 +42,17 @@ func newIncidents() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) { writeIncidents(w, all, now.Location()) })
+			return writeOutput(cmd.OutOrStdout(), output, raw, func(w io.Writer) {
+				writeIncidents(w, all, now.Location())
+				if len(all) > 0 {
+					fmt.Fprintln(w, "\nThe counts of test messages include the follow-ups.")
+				}
+			})
 		},
 	}
 
 	addQueryFlags(list, &c, &output)
-	list.AddCommand(newIncidentsShow(), newIncidentsAck(), newIncidentsNote(), newIncidentsResponsible(), newIncidentsFalseAlarm())
+	list.AddCommand(newIncidentsShow(), newIncidentsNote(), newIncidentsResponsible(), newIncidentsFalseAlarm())
 	return list
 }
 
@@ -111,11 +116,11 @@ func writeIncidents(w io.Writer, all []api.Incident, zone *time.Location) {
 	}
 
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tDOWNTIME\tSENT\tDELAYED\tFAILED\tMISSING\tLOST\tPENDING\tUNKNOWN")
+	fmt.Fprintln(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tDOWNTIME\tMESSAGES\tLATE\tNOT ARRIVED\tREFUSED\tLOST")
 	for _, i := range all {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\n",
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\n",
 			i.ID, i.WorstLevel(), describeState(i), formatTime(i.Onset, zone), formatTime(i.Opened, zone), formatDowntime(i),
-			i.Mail.Sent, i.Mail.Delayed, i.Mail.Failed, i.Mail.Missing, i.Mail.Lost, i.Mail.Awaited, i.Mail.Unknown)
+			i.Mail.Counted(), i.Mail.Delayed, i.Mail.NotArrived(), i.Mail.Failed, i.Mail.Lost)
 	}
 	t.Flush()
 }
@@ -124,6 +129,9 @@ func describeState(i api.Incident) string {
 	if i.IsFalseAlarm() {
 		return "false alarm"
 	}
+	if i.State == api.IncidentRecovering {
+		return "closing"
+	}
 	return string(i.State)
 }
 
@@ -131,8 +139,8 @@ func describeState(i api.Incident) string {
 func writeIncident(w io.Writer, i api.Incident, zone *time.Location) {
 	at := func(t time.Time) string { return formatTime(t, zone) }
 	state := describeState(i)
-	if i.Intermittent {
-		state += ", intermittent"
+	if i.HadPauses() {
+		state += ", on and off"
 	}
 	fmt.Fprintf(w, "%s  %s\n%s\n\n", i.ID, state, wording.Headline(i))
 
@@ -149,8 +157,8 @@ func writeIncident(w io.Writer, i api.Incident, zone *time.Location) {
 	line("began", at(i.Onset))
 	line("opened", at(i.Opened))
 	line("alerted", strings.TrimSpace(at(i.Alerted)+byNodeSuffix(i.AlertedBy)))
-	line("answered", strings.TrimSpace(at(i.Answered)+byNodeSuffix(i.AnsweredBy)))
-	line("acknowledged", at(i.Acknowledged))
+	line("alert acknowledged", strings.TrimSpace(at(i.Answered)+byNodeSuffix(i.AnsweredBy)))
+	line("provider confirmed", at(i.Acknowledged))
 	for _, n := range i.Notices {
 		line("notice", fmt.Sprintf("%s, by %s: %s (%s)", at(n.Posted), n.ProviderTitle(), n.Title, n.Link))
 	}
@@ -180,6 +188,12 @@ func writeIncident(w io.Writer, i api.Incident, zone *time.Location) {
 
 // nameEvent returns the word for a kind of event.
 func nameEvent(kind api.EventKind) string {
+	switch kind {
+	case api.EventRecovering:
+		return "working again"
+	case api.Acknowledged:
+		return "confirmed"
+	}
 	return strings.ReplaceAll(string(kind), "_", " ")
 }
 

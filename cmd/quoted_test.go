@@ -277,16 +277,12 @@ func TestConfigCheckFindsAClosedLogin(t *testing.T) {
 	})
 }
 
-func TestAnAlertNamesGreylistingOnlyIfThatExplainsIt(t *testing.T) {
-	const cause = "the likely cause is greylisting"
+func TestAnAlertSuggestsNoGreylistingForMailThatHasBeenPrompt(t *testing.T) {
 	onSite(t, twoDomains, func(s site) {
 		s.Gateway.Set(mailsim.LateDelivery(6*time.Minute), mailsim.In)
-		s.awaitMessage(cause)
-
-		s.Gateway.Set(mailsim.Hold)
-		s.awaitMessage("inbound and outbound")
-		if messages := s.Room.Messages(); strings.Contains(messages[len(messages)-1], cause) {
-			s.Errorf("greylisting does not hold outbound mail:\n%s", messages[len(messages)-1])
+		s.awaitMessage("Call ")
+		if messages := strings.Join(s.Room.Messages(), "\n"); strings.Contains(messages, "greylisting") {
+			s.Errorf("got these messages, want no word of greylisting:\n%s", messages)
 		}
 	})
 }

@@ -16,7 +16,7 @@ import (
 	"mailquorum/internal/wording"
 )
 
-// remarkClient sends a person's remark: an acknowledgement, note, silence or maintenance window.
+// remarkClient sends a person's remark: a note, silence or maintenance window.
 type remarkClient struct {
 	client
 	tokenRef string
@@ -71,63 +71,32 @@ func formatZoned(t, now time.Time) string {
 	return t.In(now.Location()).Format("Mon 2006-01-02 15:04 MST")
 }
 
-func newIncidentsAck() *cobra.Command {
-	var s remarkClient
-	var at string
-	var isMine bool
-	cmd := &cobra.Command{
-		Use:     "ack delivery/PROVIDER/N",
-		Short:   "Record that the provider has acknowledged an incident, or that you are working on it",
-		Example: "  mailquorum incidents ack delivery/mimecast/3 --at 12:15 --text 'status page, first post'",
-		Args:    args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			now, err := s.askTime(cmd.Context())
-			if err != nil {
-				return err
-			}
-
-			r := api.Remark{Kind: api.Acknowledged, Incident: args[0]}
-			r.At, err = api.ParsePast(at, now)
-			if err != nil {
-				return usageErrorf("--at: %v", err)
-			}
-
-			by := "the provider"
-			if isMine {
-				r.Kind = api.Answered
-				by = "you"
-			}
-
-			return s.sendRemark(cmd, r, func(r api.Remark) string {
-				return fmt.Sprintf("%s: acknowledged by %s at %s", r.Incident, by, formatZoned(r.At, now))
-			})
-		},
-	}
-
-	s.addFlags(cmd)
-	cmd.Flags().StringVar(&at, "at", "",
-		`when, as 12:15 (the last) or "2026-11-20 12:15", in the monitor's zone; default: now`)
-	cmd.Flags().BoolVar(&isMine, "mine", false, "you acknowledge it, not the provider")
-	return cmd
-}
-
 func newIncidentsNote() *cobra.Command {
 	var s remarkClient
 	var isPublic bool
-	var corrects string
+	var corrects, confirmed string
 	var services []string
 	cmd := &cobra.Command{
 		Use:   "note delivery/PROVIDER/N TEXT...",
 		Short: "Add a note to the timeline of an incident, or an update to its public view",
-		Args:  args(cobra.MinimumNArgs(2)),
+		Example: `  mailquorum incidents note delivery/mimecast/3 "Case 4711 is open."
+  mailquorum incidents note delivery/mimecast/3 --public "We have called the provider."
+  mailquorum incidents note delivery/mimecast/3 --provider-confirmed-at 12:15 "on its status page"`,
+		Args: args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := api.Remark{Kind: api.Note, Incident: args[0], Text: strings.Join(args[1:], " "), Of: corrects}
 			r.Services = services
 			switch {
+			case !isPublic && (corrects != "" || services != nil):
+				return usageErrorf("--corrects and --domain need --public")
+			case confirmed != "" && isPublic:
+				return usageErrorf("--provider-confirmed-at is only for the report: tell your users in a second command, with --public")
+			case confirmed != "":
+				return s.sendConfirmation(cmd, r, confirmed)
+			case len(args) < 2:
+				return usageErrorf("the text is missing: write it after the incident's ID")
 			case isPublic:
 				r.Kind = api.Update
-			case corrects != "" || services != nil:
-				return usageErrorf("--corrects and --domain need --public")
 			}
 
 			return s.sendRemark(cmd, r, func(r api.Remark) string {
@@ -145,7 +114,29 @@ func newIncidentsNote() *cobra.Command {
 		"show it only to the users of this `DOMAIN`; default: to all affected domains")
 	cmd.Flags().StringVar(&corrects, "corrects", "",
 		"replace the text of the update with this `ID`; an empty text withdraws it")
+	cmd.Flags().StringVar(&confirmed, "provider-confirmed-at", "",
+		"record for the report the `TIME` at which the provider confirmed its outage: now, 12:15 or \"2026-11-20 12:15\"; "+
+			"give it again to correct it, or none to withdraw it")
 	return cmd
+}
+
+// sendConfirmation turns a note into the record of when the provider confirmed the incident. at is a time, or "none".
+func (s *remarkClient) sendConfirmation(cmd *cobra.Command, r api.Remark, at string) error {
+	r.Kind = api.Acknowledged
+	if r.Withdraws = at == "none"; r.Withdraws {
+		return s.sendRemark(cmd, r, func(r api.Remark) string { return r.Incident + ": the provider's confirmation is withdrawn" })
+	}
+
+	now, err := s.askTime(cmd.Context())
+	if err != nil {
+		return err
+	}
+	if r.At, err = api.ParsePast(at, now); err != nil {
+		return usageErrorf("--provider-confirmed-at: %v, or now, or none to withdraw it", err)
+	}
+	return s.sendRemark(cmd, r, func(r api.Remark) string {
+		return fmt.Sprintf("%s: the report now says that the provider confirmed it at %s. This is not public.", r.Incident, formatZoned(r.At, now))
+	})
 }
 
 // newSilence returns the command silence or maintenance.

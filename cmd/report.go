@@ -141,7 +141,7 @@ the same figures, today and in a year.`,
 			if err != nil {
 				return err
 			}
-			period, err := choosePeriod(month, quarter, year, now.UTC())
+			period, err := choosePeriod(month, quarter, year, now)
 			if err != nil {
 				return err
 			}
@@ -156,7 +156,7 @@ the same figures, today and in a year.`,
 				return err
 			}
 			if month+quarter+year == "" {
-				fmt.Fprintf(cmd.ErrOrStderr(), "This is the report for last month. For the present one, add --month %s.\n", now.UTC().Format("2006-01"))
+				fmt.Fprintf(cmd.ErrOrStderr(), "This is the report for last month. For the present one, add --month %s.\n", now.Format("2006-01"))
 			}
 			return writeReport(cmd.OutOrStdout(), format, raw, report.NewSLAReport(period, all))
 		},
@@ -193,7 +193,7 @@ func choosePeriod(month, quarter, year string, now time.Time) (api.Period, error
 			return api.Period{}, usageErrorf("give only one of --month, --quarter and --year")
 		case err != nil || period.Months != flag.months:
 			return api.Period{}, usageErrorf("--%s %q: expected a %[1]s such as %[3]s", flag.name, flag.value, flag.example)
-		case period.Begin.After(now):
+		case period.BeginIn(now.Location()).After(now):
 			return api.Period{}, usageErrorf("--%s %s: this %[1]s has not begun", flag.name, flag.value)
 		}
 		chosen = flag.value

@@ -37,7 +37,7 @@ func newStatus() *cobra.Command {
 		Short: "Show the state of the domains and of the monitor's hosts",
 		Long: `Shows a line for each domain, the troubled ones first, and then whatever needs attention.
 With a domain it shows only that one, and what each region sees of it.
-Exits 0 if all mail is flowing, 1 if not, and 3 if the coordinator does not answer.`,
+Exits 0 if all mail is working, 1 if not, and 3 if the coordinator does not answer.`,
 		Args: args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, domain []string) error {
 			path := "api/v1/status"
@@ -143,7 +143,7 @@ func writeDomains(w io.Writer, s api.Status, domains []api.Domain) {
 
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
 			d.Name, wording.StateLabel(worst), lasted, formatAge(s.Now, flow.LastArrival),
-			formatKnownLatency(flow.Latency), formatKnownLatency(flow.Usual), formatSightCounts(d, s.Starting))
+			formatKnownLatency(flow.Latency), formatKnownLatency(flow.Usual), formatSightCounts(worst, s.Starting))
 	}
 	t.Flush()
 }
@@ -187,7 +187,7 @@ func writeServiceDetails(w io.Writer, s api.Status, d api.Domain, all bool) {
 
 		if v.State == api.Recovering && v.Incident != "" {
 			waits := cmp.Or(v.Waits, "waiting for the regions to confirm the recovery")
-			fmt.Fprintf(w, "\n%s is flowing again. %s stays open, %s.\n", name, v.Incident, waits)
+			fmt.Fprintf(w, "\n%s is working again. %s stays open, %s.\n", name, v.Incident, waits)
 		} else if v.State == api.NotConfirmed && v.Waits != "" {
 			fmt.Fprintf(w, "\n%s stays open, %s.\n", v.Incident, v.Waits)
 		}
@@ -369,24 +369,12 @@ func writeRefused(w io.Writer, refused map[string]uint64) {
 		strings.Join(parts, ", "))
 }
 
-// formatSightCounts counts the regions by what they see: "2 down, 1 cannot test (2 of 3 decide)".
-func formatSightCounts(d api.Domain, starting bool) string {
+// formatSightCounts counts the regions by what they see of a service: "2 stuck, 1 unknown (2 of 3 decide)".
+func formatSightCounts(s api.Service, starting bool) string {
 	if starting {
 		return "not counted yet"
 	}
-
-	count := map[api.Sight]int{}
-	for _, sight := range d.RegionSights() {
-		count[sight]++
-	}
-
-	var parts []string
-	for _, sight := range api.Sights {
-		if n := count[sight]; n > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", n, sight))
-		}
-	}
-	return fmt.Sprintf("%s (%d of %d decide)", strings.Join(parts, ", "), d.Worst().Quorum, d.Worst().N)
+	return fmt.Sprintf("%s (%d of %d decide)", wording.CountRegions(s), s.Quorum, s.N)
 }
 
 func formatKnownLatency(d time.Duration) string {

@@ -43,7 +43,7 @@ func holdIncoming(st *api.Status, firstTested int) {
 	for i := 0; i < len(st.Services); i += 3 {
 		s := &st.Services[i]
 		s.State = api.Down
-		s.Effect = api.EffectDelayed
+		s.Condition = api.Stuck
 		s.Incident = in.ID
 		s.Onset = onset
 		s.Since = onset
@@ -97,7 +97,7 @@ func TestStatusByDomain(t *testing.T) {
 		}},
 		{"only internal email", 1, func(st *api.Status) {
 			st.Services = st.Services[2:]
-			st.NotWatched = []string{"External email of d0.test is not monitored."}
+			st.NotWatched = []string{"Only mail within d0.test is monitored."}
 		}},
 		{"starting", 1, func(st *api.Status) {
 			st.Starting = true
@@ -132,7 +132,7 @@ func TestTheStatusOfManyDomainsIsShort(t *testing.T) {
 	var out strings.Builder
 	writeStatus(&out, st, false)
 	text := out.String()
-	if !strings.Contains(text, "d200.test") || !strings.Contains(text, "285 domains (outage: 85, healthy: 200)") || strings.Count(text, "\n") > 60 {
+	if !strings.Contains(text, "d200.test") || !strings.Contains(text, "285 domains (85 stuck, 200 working)") || strings.Count(text, "\n") > 60 {
 		t.Errorf("it says:\n%s", text)
 	}
 }

@@ -41,7 +41,7 @@ func TestTheFirstWeek(t *testing.T) {
 	const id = "delivery/acme/1"
 	onSite(t, trialFile, func(s site) {
 		s.want("config check "+s.Laptop.File, "alerts go to tickets (with a ticket's severity")
-		s.Log(s.want("status", "healthy"))
+		s.Log(s.want("status", "Mail is working"))
 
 		s.Gateway.Set(mailsim.Hold, mailsim.In)
 		time.Sleep(7 * time.Minute)

@@ -106,7 +106,7 @@ func TestTwoServicesAreOneAlert(t *testing.T) {
 			play(t, func(s *stage) {
 				s.run(apart, vote.Refused, works)
 				s.run(2, vote.Refused, vote.Refused)
-				if calls := s.pd.RecordedCalls(); len(calls) == 0 || !strings.Contains(string(calls[len(calls)-1].Payload), "in and out: mail is being rejected") {
+				if calls := s.pd.RecordedCalls(); len(calls) == 0 || !strings.Contains(string(calls[len(calls)-1].Payload), "in and out: mail is refused") {
 					s.Errorf("the alert does not name both: %+v", s.pd.Incidents())
 				}
 				s.run(5, works, vote.Refused)
@@ -238,24 +238,24 @@ func TestReportsTellServicesAndLevelsApart(t *testing.T) {
 	}{
 		"both down": {
 			2, [][2]vote.Reason{{works, vote.Missing}, {vote.Missing, vote.Missing}, {works, vote.Missing}},
-			[]string{"in and out: email did not get through for 6 minutes", "in was down from 00:02 to 00:04 (2 minutes).", "out was down from 00:00 to 00:06 (6 minutes).",
-				"| eu | in: accepted, and has not arrived | 2 | 2000-01-01 00:02:10 | 2000-01-01 00:03:10 |",
-				"| eu | out: accepted, and has not arrived | 6 | 2000-01-01 00:00:10 | 2000-01-01 00:05:10 |"},
+			[]string{"in and out: mail was stuck for 6 minutes", "in was stuck from 00:02 to 00:04 (2 minutes).", "out was stuck from 00:00 to 00:06 (6 minutes).",
+				"| eu | in: not arrived | 2 | 2000-01-01 00:02:10 | 2000-01-01 00:03:10 |",
+				"| eu | out: not arrived | 6 | 2000-01-01 00:00:10 | 2000-01-01 00:05:10 |"},
 			nil, map[string]int{"in lost": 6, "out lost": 18},
 		},
 		"one down, one degraded": {
 			slowShows, [][2]vote.Reason{{vote.Slow, vote.Refused}},
-			[]string{"# out: email did not get through for 5 minutes", "in was slow or partly failing from 00:00 to 00:04."},
+			[]string{"# out: mail was refused for 5 minutes", "in was delayed from 00:00 to 00:04."},
 			nil, map[string]int{"in late": 15, "out failed": 15},
 		},
 		"only degraded": {
 			slowShows, [][2]vote.Reason{{vote.Slow, works}},
-			[]string{"in: email was delayed for 4 minutes", "15 of 15 delayed", "none lost"},
+			[]string{"in: mail was delayed for 4 minutes", "15 of 15 late", "none lost"},
 			[]string{"was down", "Downtime:"}, map[string]int{"in late": 15},
 		},
 		"degraded twice": {
 			slowShows, [][2]vote.Reason{{vote.Slow, works}, {works, works}, {vote.Slow, works}},
-			[]string{"in: email was delayed on and off for 14 minutes", "in was slow or partly failing from 00:00 to 00:14."},
+			[]string{"in: mail was delayed for 14 minutes", "in was delayed from 00:00 to 00:14."},
 			[]string{"was down", "failed again"}, map[string]int{"in late": 30},
 		},
 	} {
@@ -325,7 +325,7 @@ func TestMaintenanceSilencesOnlyFromItsStart(t *testing.T) {
 	})
 }
 
-// The pager once got a critical alert that said "mail is flowing again".
+// The pager once got a critical alert that said "mail is working again".
 func TestGoodNewsAtTheEndOfAWindowWakesNobody(t *testing.T) {
 	for name, x := range map[string]struct {
 		after vote.Reason // the fate of the mail just after the window

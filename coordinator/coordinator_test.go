@@ -84,7 +84,7 @@ func TestDecisionIsKeptWithItsAlert(t *testing.T) {
 	}
 	in.Mail = api.Mail{Sent: 9, OnTime: 8, Missing: 1}
 	st.UpdateIncident(in.ID, func(api.Incident) api.Incident { return in })
-	if got := c.notifier.amend(e).Details["test_mails"]; got != "1 of 9 not arrived" {
+	if got := c.notifier.amend(e).Details["test_mails"]; got != "1 of 9 not arrived; follow-ups included" {
 		t.Errorf("the alert says of the canaries: %v", got)
 	}
 	if c.notifier.checkNeeded(e) != notify.Hold {

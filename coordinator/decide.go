@@ -360,12 +360,12 @@ func (d *decider) selectDown(provider string, services []string) (down []string)
 }
 
 // describeAlert is incident.Machine.Describe, for any provider.
-func (d *decider) describeAlert(alert api.AlertID, services []string) (wording.Notification, api.VoteTable, bool) {
+func (d *decider) describeAlert(alert api.AlertID, services []string, onset time.Time) (wording.Notification, api.VoteTable, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
 	if p := d.providers[alert.Subject.Provider()]; p != nil {
-		return p.machine.Describe(alert, services)
+		return p.machine.Describe(alert, services, onset)
 	}
 	return wording.Notification{}, api.VoteTable{}, false
 }

@@ -59,6 +59,9 @@ func collectService(set telemetry.SetGauge, s api.Service) {
 		set.Bool("mailquorum_service_state", s.State == state, s.Name, string(state))
 	}
 
+	if s.IsFailing() {
+		set("mailquorum_service_trouble", 1, s.Name, string(s.Condition))
+	}
 	for _, p := range s.Suspects {
 		set("mailquorum_service_suspect", 1, s.Name, p.Name, string(p.Kind))
 	}

@@ -313,18 +313,20 @@ func (nf *notifier) amend(e notify.Event) notify.Event {
 	if !incident.TraitsOf(in.Subject.Kind()).HasTally {
 		in.Tally = api.Tally{}
 	}
+	details := map[string]any{}
+	maps.Copy(details, e.Details)
+	details["onset"] = in.Onset.In(nf.Zone).Format(time.RFC3339)
 	if in.Mail.Sent > 0 {
-		details := map[string]any{"test_mails": wording.MailSummary(in.Tally)}
-		maps.Copy(details, e.Details)
-		e.Details = details
+		details["test_mails"] = wording.MailSummary(in.Tally)
 	}
+	e.Details = details
 
 	if e.Action == store.Resolve {
-		e.Body = slices.Concat(e.Body, wording.ResolvedDetails(in))
+		e.Body = slices.Concat(e.Body, wording.ResolvedDetails(in, time.Now().In(nf.Zone)))
 		if next, ok := nf.Store.Incident(api.IncidentID(in.Subject, in.Epoch+1)); ok && next.Closed.IsZero() {
 			e.Body = append(e.Body, wording.FailedAgain(next))
 		}
-	} else if text, votes, ok := nf.decider.describeAlert(e.Alert, e.Services); ok {
+	} else if text, votes, ok := nf.decider.describeAlert(e.Alert, e.Services, in.Onset); ok {
 		e.SetText(text)
 		e.Votes = votes
 	}

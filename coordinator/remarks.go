@@ -122,6 +122,9 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 	r.ID = strings.ToLower(rand.Text())
 	r.Made = now
 
+	if r.Kind == api.Answered {
+		return r, fmt.Errorf("%w: acknowledge an alert in PagerDuty, which then tells the monitor", api.ErrInvalid)
+	}
 	if r.At.IsZero() && r.Incident != "" {
 		r.At = now
 	}
@@ -136,7 +139,7 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 		}
 		r.Provider, r.ProviderKind = provider.Name, provider.Kind
 	}
-	if r.Kind == api.Responsible || r.Kind == api.FalseAlarm {
+	if r.Kind == api.Responsible || r.Kind == api.FalseAlarm || r.Kind == api.Acknowledged {
 		r.Made = time.Now().UTC() // of two decisions within a second, the later one must win
 	}
 	if r.Kind == api.End {
@@ -276,7 +279,7 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 			return nil, errors.New("expected the ID of the announcement, silence or maintenance to end")
 		}
 	default:
-		return nil, fmt.Errorf("kind %q: expected acknowledged, answered, note, responsible, false_alarm, update, announcement, maintenance, silence, end or %s", r.Kind, api.Drill)
+		return nil, fmt.Errorf("kind %q: expected acknowledged, note, responsible, false_alarm, update, announcement, maintenance, silence, end or %s", r.Kind, api.Drill)
 	}
 	return json.Marshal(r)
 }
@@ -313,6 +316,9 @@ func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
 	in, ok := rs.Store.Incident(r.Incident)
 	if !ok {
 		return api.ErrNoIncident
+	}
+	if r.Kind == api.Acknowledged && r.Withdraws && in.Acknowledged.IsZero() {
+		return fmt.Errorf("%w: no confirmation of the provider is recorded for this incident", api.ErrInvalid)
 	}
 	if err := cmp.Or(rs.checkUpdate(r, in), checkFalseAlarm(r, in)); err != nil {
 		return err

@@ -161,7 +161,7 @@ func TestDelaysCountAsDegraded(t *testing.T) {
 	})
 	in := api.Incident{ID: firstIncident, Subject: "delivery/provider", Services: []string{"mail"}, Onset: day.Add(20 * time.Minute), Closed: day.Add(40 * time.Minute), State: "closed", HadShare: true}
 	st.Note(store.Change{Incident: &in})
-	if in, err := c.records.RecountIncident(in.ID, c.records.NewMeter(in.Closed)); err != nil || !strings.HasPrefix(wording.MailSummary(in.Tally), "30 of 30 delayed, by up to 2 min (usually 1 s)") {
+	if in, err := c.records.RecountIncident(in.ID, c.records.NewMeter(in.Closed)); err != nil || !strings.HasPrefix(wording.MailSummary(in.Tally), "30 of 30 late, by up to 2 min (usually 1 s)") {
 		t.Errorf("%s, %v", wording.MailSummary(in.Tally), err)
 	}
 	for range 2 {
@@ -310,12 +310,12 @@ func TestAResolveWaitsForTheFinalCount(t *testing.T) {
 			t.Errorf("need %d, %q; want %d, %q", c.notifier.checkNeeded(e), e.Body, need, says)
 		}
 	}
-	check(0, notify.Hold, "3 of 3 not arrived; the count is incomplete.")
-	check(time.Hour, notify.Send, "the count is incomplete.")
+	check(0, notify.Hold, "3 of 3 not arrived; the count is incomplete; follow-ups included.")
+	check(time.Hour, notify.Send, "the count is incomplete; follow-ups included.")
 	noteSyncs(c, now)
-	check(0, notify.Send, "3 of 3 lost.")
+	check(0, notify.Send, "3 of 3 lost; follow-ups included.")
 	noteSyncs(c, time.Time{}) // a restart
-	check(0, notify.Send, "3 of 3 lost.")
+	check(0, notify.Send, "3 of 3 lost; follow-ups included.")
 }
 
 // The history is ahead of the last count. Both pages show that count, and viewers share one reading.

@@ -66,7 +66,7 @@ func describeUnwatched(services []roster.Service) (sentences []string) {
 
 	for _, s := range services {
 		if s.Path != nil && !hasOutside[s.Path.Domain] {
-			const unwatched = "External email of %s is not monitored, so a problem with its MX records, DNS or gateway would go unnoticed."
+			const unwatched = "Only mail within %s is monitored, so a problem with its MX records, DNS or gateway would go unnoticed."
 			sentences = append(sentences, fmt.Sprintf(unwatched, s.Path.Domain))
 		}
 	}
@@ -198,8 +198,10 @@ func (d *decider) addTrouble(s *api.Service, m *incident.Machine, in api.Inciden
 	}
 
 	if v.Trouble() != nil {
+		s.Condition = v.Condition()
 		describeTrouble(s, v)
 	} else {
+		s.Condition = in.ConditionOf(s.Name)
 		s.Effect = in.EffectOn(in.Mail)
 		s.Onset = cmp.Or(in.Onset, s.Since)
 	}

@@ -190,7 +190,7 @@ func TestDomainWithoutOutsideAccountIsNotWatched(t *testing.T) {
 		{Path: &roster.Path{Domain: "inner.test", Direction: roster.Internal}},
 		{Name: "single-route"},
 	})
-	if len(got) != 1 || !strings.Contains(got[0], "External email of inner.test is not monitored") {
+	if len(got) != 1 || !strings.Contains(got[0], "Only mail within inner.test is monitored") {
 		t.Errorf("got %q, want one sentence about inner.test", got)
 	}
 }

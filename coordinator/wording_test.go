@@ -69,7 +69,7 @@ func TestTheResolveOfAnOutageSaysWhereTheMailWaited(t *testing.T) {
 		s.run(5, works, works)
 
 		got := in.newest("outage", store.Resolve)
-		if !strings.HasPrefix(got, "in: mail recovered at") || !strings.Contains(got, "two servers of Mimecast") || strings.Contains(got, "Call") {
+		if !strings.HasPrefix(got, "in: mail has recovered") || !strings.Contains(got, "two servers of Mimecast") || strings.Contains(got, "Call") {
 			s.Errorf("the resolve says:\n%s", got)
 		}
 	})

@@ -221,7 +221,6 @@ func slaRules(f *config.File) map[string]sla.Rule {
 		r.Promise = cmp.Or(terms.Promise, r.Promise)
 		r.Granularity = cmp.Or(terms.Granularity, r.Granularity)
 		r.Shortest = cmp.Or(terms.Shortest, r.Shortest)
-		r.Zone = cmp.Or(terms.Location, r.Zone)
 		if terms.Maintenance != nil {
 			r.Maintenance = *terms.Maintenance
 		}

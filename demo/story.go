@@ -130,7 +130,7 @@ func (s *story) playOutage(ctx context.Context) error {
 	if err := cluster.Await(ctx, "only internal mail works", bothAreDown); err != nil {
 		return err
 	}
-	s.say("The status page shows that incoming and outgoing email are delayed. Internal email works.")
+	s.say("The status page shows that inbound and outbound mail is stuck, and that internal mail works.")
 
 	return pause(ctx, 6*time.Minute) // so that several test messages are held
 }
@@ -146,7 +146,7 @@ func (s *story) playRecovery(ctx context.Context) error {
 	if err := s.expectAlerts(1); err != nil {
 		return err
 	}
-	s.say("Mail is flowing again, and the alert is resolved.")
+	s.say("Mail is working again, and the alert is resolved.")
 
 	isCounted := func() bool { in := s.outage(); return in.Final && in.Mail.Sent > 0 && in.Mail.Lost == 0 }
 	if err := cluster.Await(ctx, "no test message is lost", isCounted); err != nil {

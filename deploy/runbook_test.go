@@ -53,7 +53,7 @@ func TestRunbookHasASection(t *testing.T) {
 		}
 	}
 	for r := vote.None + 1; !strings.HasPrefix(r.String(), "reason("); r++ {
-		if !strings.Contains(sections["reading the table of regions"], "\n| "+r.String()+" |") {
+		if table := sections["reading the table of regions"]; !strings.Contains(table, "\n| "+r.String()+" |") && !strings.Contains(table, "`"+r.String()+"`") {
 			t.Errorf("the reason %q is not explained", r)
 		}
 	}

@@ -139,6 +139,7 @@ func (w *view) routeFaults(hit []*verdict.Verdict) (faults []wording.RouteFault)
 	for _, v := range hit {
 		for _, sh := range v.ByRoute {
 			f := wording.RouteFault{MailFlow: w.flowOf(v.Service), Routes: sh.Routes, Cause: sh.Cause, Failed: sh.Failed, IsAtOutside: sh.IsOutsiders}
+			f.Condition = sh.Condition()
 			if len(sh.Routes) == 1 {
 				f.Outside, f.Next, _ = routeProviders(w.service(v.Service).Path, sh.Routes[0])
 			}

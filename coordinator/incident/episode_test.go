@@ -109,9 +109,9 @@ func TestDescribeFollowsTheTicket(t *testing.T) {
 	for _, c := range []struct {
 		minute int
 		want   string
-	}{{9, "Trouble in some regions"}, {11, "Recovering"}, {20, ""}} {
+	}{{9, "Trouble in some regions"}, {11, "Closing"}, {20, ""}} {
 		s.runUntil(c.minute, regional("a", 0, 10))
-		text, _, ok := s.machine.Describe(s.transitions[0].Alert, nil)
+		text, _, ok := s.machine.Describe(s.transitions[0].Alert, nil, time.Time{})
 		if got, _, _ := strings.Cut(text.Title, ":"); got != c.want || ok != (c.want != "") {
 			t.Errorf("minute %d: got %q, %t; want %q", c.minute, got, ok, c.want)
 		}

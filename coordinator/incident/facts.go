@@ -14,8 +14,8 @@ import (
 
 // Describe words an open alert as things stand at the last Step, with the regions' votes. A notification can wait for
 // hours, as during a silence, and must not repeat what was true when it was decided. services are those that a further
-// alert is about. Describe returns false if the alert is not open, or if nothing newer is known.
-func (m *Machine) Describe(id api.AlertID, services []string) (wording.Notification, api.VoteTable, bool) {
+// alert is about. onset is the start of the incident as its downtime has it. Describe returns false if the alert is not open, or if nothing newer is known.
+func (m *Machine) Describe(id api.AlertID, services []string, onset time.Time) (wording.Notification, api.VoteTable, bool) {
 	o := &m.s.outage
 	switch {
 	case m.result == nil:
@@ -25,7 +25,9 @@ func (m *Machine) Describe(id api.AlertID, services []string) (wording.Notificat
 		if id.Sequence == 0 {
 			services = nil
 		}
-		return m.deliveryFacts(services).Alert(), o.votes(), true
+		facts := m.deliveryFacts(services)
+		facts.Onset = onset
+		return facts.Alert(), o.votes(), true
 	}
 	return wording.Notification{}, api.VoteTable{}, false
 }
@@ -52,18 +54,13 @@ func (m *Machine) deliveryFacts(leading []string) wording.DeliveryTrouble {
 		Affected:     o.MostDomains,
 		Now:          m.now.In(m.Zone),
 		Onset:        o.Onset,
-		Back:         o.Back,
-		FollowsAlert: slices.ContainsFunc(o.Members, func(x *member) bool { return o.course(x.Service).isRelapse }),
-		Relapses:     o.Relapses,
+		IsRelapse:    o.Relapses > 0 || slices.ContainsFunc(o.Members, func(x *member) bool { return o.course(x.Service).isRelapse }),
 		Hold:         longestHold(o),
 		Within:       m.timing.Scale(addUpWindow),
 		IsHandedOver: o.isHandedOver,
 	}
 	if m.s.Alerts == 0 {
 		t.AlertAfter = alertWait(o)
-	}
-	if o.Level == api.LevelOutage {
-		t.Back = cmp.Or(o.recoveryTime(), o.Back)
 	}
 
 	t.Faults = o.faults(o.inferredServices())
@@ -117,6 +114,7 @@ func (o *outage) faultOf(x *member) wording.MailFault {
 	f := wording.MailFault{
 		MailFlow:   o.flowOf(x.Service),
 		Level:      x.Level,
+		Condition:  v.Condition(),
 		Suspects:   x.Suspects,
 		CallFirst:  o.callFirst(x),
 		Regions:    sortedSet(x.HitRegions),
@@ -129,15 +127,13 @@ func (o *outage) faultOf(x *member) wording.MailFault {
 		}
 	}
 
-	isOtherSender := func(r roster.Route) bool { return !r.MaySuppress && slices.Contains(f.Routes, r.Name) }
-	f.IsSentByRelays = len(f.Routes) > 0 && !slices.ContainsFunc(s.Routes, isOtherSender)
-
 	switch b, sh := v.Blockage(), v.Share; {
 	case b != nil && b.IsCurrent:
 		f.Cause = b.Cause
 		f.IsBlocked = true
 		f.BlockedFor = api.DurationBetween(b.From, o.now)
 	case b != nil || sh == nil:
+		f.Condition = api.NotKnown
 		f.IsUntested = o.isUntested(x)
 	case sh.BlockedMailboxes > 0:
 		f.Cause = sh.Cause
@@ -150,8 +146,8 @@ func (o *outage) faultOf(x *member) wording.MailFault {
 	default:
 		f.Cause = sh.Cause
 		f.IsShare = true
-		f.Failed, f.Late, f.Lost = sh.Failed, sh.Late, sh.Lost
-		f.Delay, f.Deadline = sh.Delay, o.timing.Deadline
+		f.Failed, f.Lost = sh.Failed, sh.Lost
+		f.Delay = sh.Delay
 	}
 	return f
 }

@@ -362,7 +362,7 @@ func (m *Machine) Suspects(service string) []roster.Provider {
 }
 
 // WaitingReason explains what keeps a recovering incident open: "waiting until 12:34 UTC for test messages
-// that are still missing". In other states it returns "".
+// that have not arrived". In other states it returns "".
 func (m *Machine) WaitingReason() string {
 	o := &m.s.outage
 	if o.State != api.IncidentRecovering {
@@ -374,9 +374,9 @@ func (m *Machine) WaitingReason() string {
 		return "waiting for " + blocker
 	}
 
-	what := "mail to keep flowing"
+	what := "mail to keep working"
 	if !o.backlogEnd().Before(until) {
-		what = "test messages that are still missing" // no figure: only api.Tally counts
+		what = "test messages that have not arrived" // no figure: only api.Tally counts
 	}
 	return fmt.Sprintf("waiting until %s for %s", until.Add(time.Minute-1).In(m.Zone).Format("15:04 MST"), what)
 }

@@ -355,7 +355,7 @@ func (o *outage) closeBlocker() (blocker string, until time.Time) {
 		case !o.isWatched(x.Service):
 		case v.IsBlind():
 			return wording.NextTestMessage(o.flowOf(x.Service).Direction), until
-		case (v.IsInDoubt || v.AwaitsMail) && o.now.Sub(until) < o.timing.Scale(maxDoubtWait):
+		case (v.IsInDoubt || v.AwaitsMail) && !o.now.Before(until) && o.now.Sub(until) < o.timing.Scale(maxDoubtWait):
 			return "the newest test messages for " + o.flowsOf([]string{v.Service}).String(), until
 		}
 	}

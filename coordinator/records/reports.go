@@ -216,7 +216,7 @@ func (rs *Records) SLA(period api.Period, domain string) ([]api.SLA, error) {
 	out := []api.SLA{}
 	for i := range period.Months {
 		m := terms.Month{
-			Begin:   period.Begin.AddDate(0, i, 0),
+			Begin:   period.BeginIn(rs.Zone).AddDate(0, i, 0),
 			Now:     now,
 			Terms:   log,
 			Remarks: rs.ListMaintenance(),

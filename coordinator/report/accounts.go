@@ -96,12 +96,31 @@ func formatUptime(a api.SLA) string {
 	return formatPercent(a)
 }
 
-// formatPercent is formatUptime for places that have the unknown time beside it anyway.
+// formatPercent is formatUptime for places that have the unknown time beside it anyway. The uptime is a range while the
+// provider is one of several suspects for some minutes.
 func formatPercent(a api.SLA) string {
-	if percent, ok := uptimeOf(a); ok {
-		return wording.Percentage(percent)
+	high, isMeasured := uptimeOf(a)
+	a.Down += a.Shared
+	low, _ := uptimeOf(a)
+
+	switch {
+	case !isMeasured:
+		return "not measured"
+	case a.Shared > 0:
+		return wording.Percentage(low) + " to " + wording.Percentage(high)
 	}
-	return "not measured"
+	return wording.Percentage(high)
+}
+
+// formatDowntime returns the downtime that goes with formatPercent.
+func formatDowntime(a api.SLA) string {
+	switch {
+	case a.Shared == 0:
+		return formatMinutes(a.Down)
+	case a.Down == 0:
+		return "up to " + formatMinutes(a.Shared)
+	}
+	return formatMinutes(a.Down) + " to " + formatMinutes(a.Down+a.Shared)
 }
 
 // addUpServices returns the total of each service.
@@ -119,6 +138,30 @@ func findWorst(accounts []api.SLA) api.SLA {
 		y, _ := uptimeOf(b)
 		return cmp.Or(cmp.Compare(x, y), cmp.Compare(b.Shared, a.Shared), cmp.Compare(b.Unknown, a.Unknown))
 	})
+}
+
+// findRange is findWorst for the accounts of one provider. Its Shared is what the undecided minutes of any service can add.
+func findRange(owed []api.SLA) api.SLA {
+	worst := findWorst(owed)
+	for _, total := range addUpServices(owed) {
+		worst.Shared = max(worst.Shared, total.Down+total.Shared-worst.Down)
+	}
+	return worst
+}
+
+// listUndecided returns a command for each incident that has downtime with several suspects.
+func listUndecided(domains ...domainAccounts) (commands []string) {
+	for _, d := range domains {
+		for _, a := range d.listOwed() {
+			for _, r := range a.Runs {
+				command := "mailquorum incidents responsible " + r.Incident + " PROVIDER"
+				if r.State == string(sla.ClassShared) && r.Incident != "" && !slices.Contains(commands, command) {
+					commands = append(commands, command)
+				}
+			}
+		}
+	}
+	return api.Shorten(commands, "and likewise for %d more incidents")
 }
 
 func (d domainAccounts) countMail() (count api.Mail) {

@@ -162,13 +162,12 @@ func courseSection(r api.Report) (Section, bool) {
 
 	m := r.Incident.Mail
 	title := "Test messages by the time of sending"
-	chart := Chart{Legend: []Series{{"On time", "ok"}, {"Delayed", "slow"}, {"Not delivered", "bad"}, {"Pending or unknown", "none"}}}
+	chart := Chart{Legend: []Series{{"On time", "ok"}, {"Late", "slow"}, {"Refused or lost", "bad"}, {"Not arrived", "none"}}}
 	bars := func(m api.Mail) []Bar {
-		undelivered := m.Failed + m.Missing + m.Lost
-		return []Bar{{"bad", float64(undelivered)}, {"slow", float64(m.Delayed)}, {"none", float64(m.Awaited + m.Unknown)}, {"ok", float64(m.OnTime)}}
+		return []Bar{{"bad", float64(m.Failed + m.Lost)}, {"slow", float64(m.Delayed)}, {"none", float64(m.NotArrived())}, {"ok", float64(m.OnTime)}}
 	}
 
-	if m.Delayed > 0 && m.OnTime+m.Delayed == m.Sent {
+	if m.Delayed > 0 && m.OnTime+m.Delayed == m.Counted() {
 		unit := time.Minute
 		title = "Delay by the time of sending"
 		chart = Chart{Unit: " min", Legend: []Series{{"Longest delay of a test message", "slow"}}}

@@ -75,7 +75,7 @@ func (c Counter) adoptOwnCourse(in *api.Incident) error {
 		in.Suspects = slices.Compact(suspects)
 	}
 
-	in.Intermittent = slices.ContainsFunc(in.Services, func(service string) bool { return in.FiguresOf(service).Interruptions > 1 })
+	in.Intermittent = in.HadPauses()
 	if in.Recovering.Before(in.Onset) {
 		in.Recovering = time.Time{}
 	}

@@ -76,7 +76,7 @@ func TestADomainThatWorksAgainIsNotReportedAsDown(t *testing.T) {
 		}
 	}
 
-	for domain, want := range map[string]string{"down.example": "has been down since 11:00 (7 hours).", "back.example": "was held from 11:02 to 12:00 (58 minutes)."} {
+	for domain, want := range map[string]string{"down.example": "has been stuck since 11:00 (7 hours).", "back.example": "was stuck from 11:02 to 12:00 (58 minutes)."} {
 		r, _ := o.report(t, domain)
 		wantTexts(t, markdownOf(NewIncidentReport(r)), want)
 	}
@@ -106,7 +106,7 @@ func TestWhoWasResponsible(t *testing.T) {
 				in.Attribution, in.Suspicions[0].IsDecided, in.Suspicions[0].Suspects = nil, false, both
 				in.Waits = []api.Wait{{Service: in.Services[0], Length: time.Hour, Providers: both, PointsTo: both}}
 			},
-			"The mail waited at Mimecast. Either it held the mail, or Microsoft did not accept it. That is what the Received headers suggest. " +
+			"The mail waited at Mimecast. Either it was stuck there, or Microsoft did not accept it. That is what the Received headers suggest. " +
 				"No provider is charged until an administrator names the one that was responsible.",
 		},
 		"unclear": {

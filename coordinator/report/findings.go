@@ -185,8 +185,8 @@ func (f *Findings) BuildReport(voters []string) api.Report {
 	}
 
 	if n := in.Mail.Unknown; n > 0 {
-		r.NotKnown = append(r.NotKnown, formatCount(n, "test message has", "test messages have")+
-			" an unknown outcome.")
+		r.NotKnown = append(r.NotKnown, formatCount(n, "test message is", "test messages are")+
+			" not counted, because the monitor may have missed the arrival.")
 	}
 	if n := f.unaccounted; n > 0 {
 		r.NotKnown = append(r.NotKnown, formatCount(n, "test message has", "test messages have")+
@@ -194,11 +194,11 @@ func (f *Findings) BuildReport(voters []string) api.Report {
 	}
 	if n := in.Mail.SetAside; n > 0 {
 		r.NotKnown = append(r.NotKnown, formatCount(n, "further test message was", "further test messages were")+
-			" set aside and not counted, because the monitor had trouble of its own.")
+			" not counted, because the monitor had trouble of its own.")
 	}
 	if n := in.Mail.Awaited; n > 0 {
-		r.NotKnown = append(r.NotKnown, formatCount(n, "test message is", "test messages are")+
-			" still pending, and may yet arrive or be lost.")
+		r.NotKnown = append(r.NotKnown, formatCount(n, "test message has", "test messages have")+
+			" not arrived yet, and may still be on the way.")
 	}
 	return r
 }

@@ -73,7 +73,7 @@ func TestFindings(t *testing.T) {
 		Voters: 3, Median: 10 * time.Minute,
 		Slowest:  &api.Canary{Region: "r2", Sent: minute(2), Fate: api.FateDelayed, Latency: 20 * time.Minute, Hops: []probes.Hop{{By: "mx"}}},
 		Missing:  []api.Canary{{Region: "r2", Sent: minute(3), Fate: api.FateLost, QueueID: "4F2"}},
-		NotKnown: []string{"1 further test message was set aside and not counted, because the monitor had trouble of its own."},
+		NotKnown: []string{"1 further test message was not counted, because the monitor had trouble of its own."},
 	}
 	regions := map[string]api.Mail{"r1": {Sent: 2, Failed: 2}, "r2": {Sent: 22, Delayed: 20, Failed: 1, Lost: 1, Longest: 20 * time.Minute}}
 	regions["r3"] = api.Mail{Sent: 1, Failed: 1, SetAside: 1}
@@ -113,20 +113,22 @@ func TestMailSummary(t *testing.T) {
 	held, lost := row(0, probes.Delivered, 157*time.Second), row(0, probes.Lost, 0)
 	well, underWay := row(5*time.Minute, probes.Delivered, 2*time.Second), row(time.Hour-time.Second, probes.InFlight, 0)
 	for want, r := range map[string]api.Report{
-		"2 of 2 delayed, by up to 2 min 37 s (usually 0.1 s); none lost": buildReport("closed", append(slices.Repeat([]history.Row{fast}, 10), held, held, well, underWay)),
-		"2 of 2 delayed, by up to 2 min 37 s; none lost":                 buildReport("closed", []history.Row{fast, held, held, well, underWay}),
-		"1 of 1 delayed, by up to 2 min 37 s; none known to be lost":     buildReport("recovering", []history.Row{held}),
-		"2 of 2 on time; none lost":                                      buildReport("closed", []history.Row{slow, held, well}),
-		"1 of 3 not arrived; 1 of 3 still pending":                       buildReport("open", []history.Row{lost, well, underWay}),
-		"1 of 1 lost": buildReport("closed", []history.Row{lost, well}),
-		"1 of 1 not arrived; the count is incomplete": buildReport("closed", []history.Row{lost}, "r1"),
-		"1 of 1 still pending; none known to be lost": buildReport("closed", []history.Row{row(0, probes.InFlight, 0), well}),
-		"1 of 1 not accepted or bounced; none lost":   buildReport("closed", []history.Row{row(0, probes.Failed, 0)}),
-		"none counted": buildReport("closed", nil),
+		"2 of 2 late, by up to 2 min 37 s (usually 0.1 s); none lost": buildReport("closed", append(slices.Repeat([]history.Row{fast}, 10), held, held, well, underWay)),
+		"2 of 2 late, by up to 2 min 37 s; none lost":                 buildReport("closed", []history.Row{fast, held, held, well, underWay}),
+		"1 of 1 late, by up to 2 min 37 s":                            buildReport("recovering", []history.Row{held}),
+		"2 of 2 on time; none lost":                                   buildReport("closed", []history.Row{slow, held, well}),
+		"2 of 3 not arrived":                                          buildReport("open", []history.Row{lost, well, underWay}),
+		"1 of 1 lost":                                                 buildReport("closed", []history.Row{lost, well}),
+		"1 of 1 not arrived; the count is incomplete":                 buildReport("closed", []history.Row{lost}, "r1"),
+		"1 of 1 not arrived":                                          buildReport("closed", []history.Row{row(0, probes.InFlight, 0), well}),
+		"1 of 1 refused":                                              buildReport("closed", []history.Row{row(0, probes.Failed, 0)}),
 	} {
-		if got := wording.MailSummary(r.Incident.Tally); got != want {
+		if got := wording.MailSummary(r.Incident.Tally); got != want+"; follow-ups included" {
 			t.Errorf("%q, want %q", got, want)
 		}
+	}
+	if got := wording.MailSummary(api.Tally{}); got != "none counted" {
+		t.Errorf("without test messages: got %q, want none counted", got)
 	}
 	if got := buildReport("closed", []history.Row{fast, held}).Incident.RegionsHit(); !cmp.Equal(got, []string{"r1"}) {
 		t.Errorf("r1 never voted, but its mail was held: hit %v", got)
@@ -134,7 +136,7 @@ func TestMailSummary(t *testing.T) {
 }
 
 func TestOneIsNotMany(t *testing.T) {
-	for n, want := range map[int]string{1: "1 test message is still pending,", 2: "2 test messages are still pending,"} {
+	for n, want := range map[int]string{1: "1 test message has not arrived yet,", 2: "2 test messages have not arrived yet,"} {
 		r := buildReport("open", slices.Repeat([]history.Row{row(0, probes.InFlight, 0)}, n))
 		if !strings.HasPrefix(r.NotKnown[len(r.NotKnown)-1], want) {
 			t.Errorf("%d: %q", n, r.NotKnown)

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"mailquorum/internal/api"
@@ -31,7 +32,7 @@ func NewIncidentReport(r api.Report) Document {
 	if chart, ok := courseSection(r); ok {
 		d.Summary = append(d.Summary, chart)
 	}
-	if month := groupByDomain(r.Month); len(month) == 1 && month[0].hasTarget() {
+	if month := groupByDomain(localizeRuns(r.Month)); len(month) == 1 && month[0].hasTarget() {
 		s := month[0].providerSection()
 		s.Title = "SLA for " + month[0].accounts[0].From.Format("January 2006")
 		d.Summary = append(d.Summary, s)
@@ -60,13 +61,13 @@ func incidentFigures(r api.Report) []Figure {
 	}
 
 	m := in.Mail
-	if m.Sent == 0 {
+	if m.Counted() == 0 {
 		return figures
 	}
 	figures = append(figures, Figure{
 		Label: "Test messages delivered",
-		Value: fmt.Sprintf("%d of %d", m.OnTime+m.Delayed, m.Sent),
-		Note:  wording.Undelivered(in.Tally),
+		Value: fmt.Sprintf("%d of %d", m.OnTime+m.Delayed, m.Counted()),
+		Note:  strings.TrimPrefix(wording.Undelivered(m)+"; follow-ups included", "; "),
 	})
 	if m.Delayed > 0 {
 		figure := Figure{Label: "Longest delay", Value: duration.Format(m.Longest, duration.Precise)}
@@ -127,7 +128,7 @@ func incidentDetails(r api.Report) (details []Section) {
 
 	unknown := Section{Title: "What is not known", List: slices.Clone(r.NotKnown)}
 	if in.Acknowledged.IsZero() && len(in.Notices) == 0 && in.WorstLevel() == api.LevelOutage {
-		unknown.List = append(unknown.List, "Nobody has noted whether the provider acknowledged the incident.")
+		unknown.List = append(unknown.List, "Nobody has noted whether the provider confirmed the problem.")
 	}
 	if len(r.NotKnown) == 0 && in.Mail.Sent > 0 {
 		unknown.Text = []string{"Every test message of that time is accounted for."}
@@ -148,7 +149,7 @@ func incidentDetails(r api.Report) (details []Section) {
 // domainSection has a row for each domain of an incident.
 func domainSection(r api.Report, domains []string) Section {
 	in := r.Incident
-	s := newTableSection("Affected domains", "Domain", "Downtime", "Test messages", "On time", "Delayed", "Not delivered")
+	s := newTableSection("Affected domains", "Domain", "Downtime", "Test messages", "On time", "Late", "Refused, not arrived or lost")
 	for _, domain := range domains {
 		var m api.Mail
 		var down time.Duration
@@ -159,7 +160,7 @@ func domainSection(r api.Report, domains []string) Section {
 			}
 		}
 
-		s.addRow(domain, formatMinutes(int(down/time.Minute)), m.Sent, m.OnTime, m.Delayed, m.Sent-m.OnTime-m.Delayed)
+		s.addRow(domain, formatMinutes(int(down/time.Minute)), m.Counted(), m.OnTime, m.Delayed, m.Counted()-m.OnTime-m.Delayed)
 		s.linkRow(WithDomain("reports/"+in.ID, domain))
 	}
 	return s
@@ -242,16 +243,20 @@ func timelineSection(r api.Report) Section {
 	return s
 }
 
+// fateColumns are the heads of the figures of fateCells.
+var fateColumns = []string{"On time", "Late", "Not arrived", "Refused", "Lost", "Not counted"}
+
+func fateCells(m api.Mail) []any {
+	return []any{m.OnTime, m.Delayed, m.NotArrived(), m.Failed, m.Lost, m.NotCounted()}
+}
+
 func mailTableSection(r api.Report) Section {
 	in := r.Incident
-	s := newTableSection("What became of the test messages",
-		"Region", "Sent", "On time", "Delayed", "Not accepted or bounced", "Pending", "Not arrived", "Lost", "Unknown", "Set aside")
-	s.Text = []string{fmt.Sprintf("These test messages were sent from %s until %s.",
+	s := newTableSection("What became of the test messages", append([]string{"Region"}, fateColumns...)...)
+	s.Text = []string{fmt.Sprintf("These test messages were sent from %s until %s, follow-ups included.",
 		formatLocalTime(r, in.Onset), formatLocalTime(r, in.MailUntil))}
 
-	add := func(name string, m api.Mail) {
-		s.addRow(name, m.Sent, m.OnTime, m.Delayed, m.Failed, m.Awaited, m.Missing, m.Lost, m.Unknown, m.SetAside)
-	}
+	add := func(name string, m api.Mail) { s.addRow(append([]any{name}, fateCells(m)...)...) }
 	for _, region := range slices.Sorted(maps.Keys(in.MailByRegion)) {
 		add(region, in.MailByRegion[region])
 	}
@@ -271,11 +276,11 @@ func mailTableSection(r api.Report) Section {
 // missingSection lists the mail to ask the provider about.
 func missingSection(r api.Report) Section {
 	s := newTableSection("Test messages that have not arrived", "Sent", "Region", "Test message", "Accepted as", "State")
-	if n := r.Incident.Mail.Lost + r.Incident.Mail.Missing + r.Incident.Mail.Awaited; n > len(r.Missing) {
+	if n := r.Incident.Mail.Lost + r.Incident.Mail.NotArrived(); n > len(r.Missing) {
 		s.Text = []string{fmt.Sprintf("These are the first %d of %d.", len(r.Missing), n)}
 	}
 	for _, c := range r.Missing {
-		s.addRow(formatLocalTime(r, c.Sent), c.Region, c.ID.String(), c.QueueID, string(c.Fate))
+		s.addRow(formatLocalTime(r, c.Sent), c.Region, c.ID.String(), c.QueueID, wording.FateWord(c.Fate))
 	}
 	return s
 }

@@ -105,11 +105,11 @@ func TestHowFiguresAreWorded(t *testing.T) {
 	lapse.From = at(11, 4, 10)
 
 	for want, spans := range map[string][]api.Span{
-		"mail was down from 11:00 to 11:09 (9 minutes).":                                                  {span(api.Down, 0, 9, 9)},
-		"mail was impossible to read from 11:00 to 11:09 (9 minutes).":                                    {unreadable},
-		"mail was down for 7 minutes in 2 interruptions, between 11:00 and 11:12.":                        {span(api.Down, 0, 4, 4), span(api.Down, 9, 12, 3)},
-		"mail was down for 4 minutes between 11:00 and 11:13. For 9 minutes, too few regions could tell.": {span(api.Down, 0, 4, 4), lapse},
-		"mail was slow or partly failing from 11:00 to 11:50. The share that was refused or never arrived counts as 15 minutes of downtime.": {
+		"mail was stuck from 11:00 to 11:09 (9 minutes).":                                                  {span(api.Down, 0, 9, 9)},
+		"mail could not be read from 11:00 to 11:09 (9 minutes).":                                          {unreadable},
+		"mail was stuck for 7 minutes in 2 interruptions, between 11:00 and 11:12.":                        {span(api.Down, 0, 4, 4), span(api.Down, 9, 12, 3)},
+		"mail was stuck for 4 minutes between 11:00 and 11:13. For 9 minutes, too few regions could tell.": {span(api.Down, 0, 4, 4), lapse},
+		"mail was delayed from 11:00 to 11:50. The share that was refused or never arrived counts as 15 minutes of downtime.": {
 			span(api.Degraded, 0, 50, 15),
 		},
 	} {
@@ -183,8 +183,8 @@ func TestBlindnessIsNoFailure(t *testing.T) {
 func TestTitleTellsWhetherItWorks(t *testing.T) {
 	r := api.Report{Incident: api.Incident{Subject: "delivery/acme", Suspicions: []api.Suspicion{{Service: "mail"}}, Services: []string{"mail"}, Provider: "acme", State: "open"}}
 	for reading, says := range map[bool]map[string]string{
-		false: {"open": "mail: email is not getting through", "recovering": "mail: email did not get through"},
-		true:  {"open": "mail: email cannot be read", "recovering": "mail: email could not be read"},
+		false: {"open": "mail: mail is stuck", "recovering": "mail: mail was stuck"},
+		true:  {"open": "mail: mail cannot be read", "recovering": "mail: mail could not be read"},
 	} {
 		for state, want := range says {
 			if r.Incident.OnlyUnreadable, r.Incident.State = reading, api.IncidentState(state); wording.Title(r.Incident) != want {

@@ -118,7 +118,7 @@ func (f *Findings) DescribeHosts() (sentences []string) {
 			elsewhere = others[0]
 		}
 
-		const sentence = "At %s, %s delayed test messages (%s) went through %s. Of the %d that went through %s, %s delayed."
+		const sentence = "At %s, %s late test messages (%s) went through %s. Of the %d that went through %s, %s late."
 		email := wording.EmailOfDomain(f.r.Incident.DomainOfService(p.service))
 		sentences = append(sentences, fmt.Sprintf(sentence, p.provider, held, email, host, whole.all-hosts[host].all, elsewhere, heldElsewhere))
 	}

@@ -56,8 +56,8 @@ func TestAHostIsNamedOnlyIfChanceCannotExplainIt(t *testing.T) {
 		hosts []hostCount // of mx0, mx1, ...
 		want  []string
 	}{
-		{[]hostCount{{68, 0}, {44, 44}}, []string{"At Mimecast, all 44 delayed test messages (in) went through mx1.mimecast.com. Of the 68 that went through mx0.mimecast.com, none was delayed."}},
-		{[]hostCount{{30, 1}, {44, 44}, {38, 0}}, []string{"At Mimecast, 44 of 45 delayed test messages (in) went through mx1.mimecast.com. Of the 68 that went through its other servers, 1 was delayed."}},
+		{[]hostCount{{68, 0}, {44, 44}}, []string{"At Mimecast, all 44 late test messages (in) went through mx1.mimecast.com. Of the 68 that went through mx0.mimecast.com, none was late."}},
+		{[]hostCount{{30, 1}, {44, 44}, {38, 0}}, []string{"At Mimecast, 44 of 45 late test messages (in) went through mx1.mimecast.com. Of the 68 that went through its other servers, 1 was late."}},
 		{[]hostCount{{68, 0}, {44, 3}}, nil},
 		{[]hostCount{{68, 20}, {44, 24}}, nil},
 		{[]hostCount{{2, 0}, {44, 44}}, nil},

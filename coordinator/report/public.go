@@ -32,7 +32,7 @@ func NewPublicSLAReport(period api.Period, all []api.SLA, titles map[string]stri
 		return d
 	}
 
-	uptimes := newTableSection("Uptime", "Email", "Uptime", "Downtime", "Maintenance", "Not monitored")
+	uptimes := newTableSection("Uptime", "Mail", "Uptime", "Downtime", "Maintenance", "Not monitored")
 	uptimes.Notes = []string{wording.UptimeNote}
 	for _, total := range addUpServices(domain.accounts) {
 		uptimes.addRow(total.Service, formatPercent(total), formatMinutes(total.Down), formatMinutes(total.Maintenance), formatMinutes(total.Unknown))
@@ -40,7 +40,7 @@ func NewPublicSLAReport(period api.Period, all []api.SLA, titles map[string]stri
 
 	rows := domain.listRows()
 	periods := runSection(rows)
-	periods.Table = periods.Table.with("Email", "From", "Until", "Minutes", "Counts as")
+	periods.Table = periods.Table.with("Mail", "From", "Until", "Minutes", "Counts as")
 
 	d.Figures = domain.listUsersFigures()
 	d.Summary = []Section{uptimes, domain.chartSection(period)}

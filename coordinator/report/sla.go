@@ -71,7 +71,7 @@ func (d *Document) OfferPeriods(chosen api.Period, domain string, now time.Time)
 func overviewSection(period api.Period, domains []domainAccounts) Section {
 	s := newTableSection("Domains", "Domain", "Uptime", "Downtime", "Test messages delivered", "SLA target", "SLA met?", "Credit")
 	s.Notes = []string{
-		wording.UptimeNote,
+		wording.UptimeNote + " The share of test messages is without follow-ups.",
 		"Each domain has a report of its own, with a chart and its incidents: mailquorum report sla DOMAIN. " + wording.CreditNote,
 	}
 
@@ -94,6 +94,7 @@ func overviewSection(period api.Period, domains []domainAccounts) Section {
 	if hasUnclear {
 		s.Notes = append(s.Notes, wording.UnclearNote)
 	}
+	s.Notes = append(s.Notes, wording.HowToDecide(listUndecided(domains...))...)
 	return s
 }
 
@@ -132,20 +133,15 @@ func (d domainAccounts) providerSection() Section {
 	s := newTableSection("Providers", "Provider", "Uptime", "Downtime", "SLA target", "SLA met?", "Credit")
 	var unclear, unmonitored int
 	for _, owed := range groupAccounts(d.listOwed(), byProvider) {
-		worst := findWorst(owed)
+		worst := findRange(owed)
 		standing := judge(owed)
-
-		shared := 0
 		for _, total := range addUpServices(owed) {
-			shared = max(shared, total.Shared)
+			unclear = max(unclear, total.Shared)
 			if standing.IsUnclear() {
 				unmonitored = max(unmonitored, total.Unknown)
 			}
 		}
-		unclear = max(unclear, shared)
-
-		uptime := wording.WithUnattributed(formatUptime(worst), shared)
-		s.addRow(standing.Provider, uptime, formatMinutes(worst.Down), standing.FormatTarget(), standing.Met(), standing.Credit())
+		s.addRow(standing.Provider, formatUptime(worst), formatDowntime(worst), standing.FormatTarget(), standing.Met(), standing.Credit())
 	}
 
 	isByPerson := func(t trouble) bool { return slices.ContainsFunc(t.runs, wording.IsPersonsDecision) }
@@ -156,6 +152,7 @@ func (d domainAccounts) providerSection() Section {
 		HasTarget:   d.hasTarget(),
 		IsRunning:   !findRunningEnd(d.accounts).IsZero(),
 	})}
+	s.Notes = append(s.Notes, wording.HowToDecide(listUndecided(d))...)
 	return s
 }
 
@@ -168,10 +165,10 @@ func (d domainAccounts) chartSection(period api.Period) Section {
 	chart := Chart{
 		Description: title,
 		Unit:        " min",
-		Legend:      []Series{{"Healthy", "ok"}, {"Degraded", "slow"}, {"Downtime", "bad"}, {"Not monitored", "none"}},
+		Legend:      []Series{{"Working", "ok"}, {"Degraded", "slow"}, {"Downtime", "bad"}, {"Not monitored", "none"}},
 	}
 
-	begin := time.Date(period.Begin.Year(), period.Begin.Month(), 1, 0, 0, 0, 0, d.accounts[0].From.Location())
+	begin := period.BeginIn(d.accounts[0].From.Location())
 	for from := begin; from.Before(begin.AddDate(0, period.Months, 0)); from = from.AddDate(0, months, days) {
 		column := d.drawColumn(from, from.AddDate(0, months, days))
 		column.Label = from.Format(format)
@@ -239,7 +236,7 @@ func (d domainAccounts) incidentSection(limit int) Section {
 // account is a row of the details.
 type account struct {
 	api.SLA
-	email    string // "Incoming email"
+	email    string // "Inbound mail"
 	provider string // "Mimecast"
 	isCharge bool
 }
@@ -280,7 +277,7 @@ func (d domainAccounts) listDetails() []Section {
 }
 
 func directionSection(rows []account) Section {
-	s := newTableSection("Uptime by direction", "Email", "Provider", "Uptime", "SLA target", "SLA met?", "Credit")
+	s := newTableSection("Uptime by direction", "Mail", "Provider", "Uptime", "SLA target", "SLA met?", "Credit")
 	s.Notes = []string{wording.UptimeNote}
 	for _, a := range rows {
 		if a.Provider == "" {
@@ -291,14 +288,14 @@ func directionSection(rows []account) Section {
 		}
 
 		standing := judge([]api.SLA{a.SLA})
-		s.addRow(a.email, a.provider, wording.WithUnattributed(formatUptime(a.SLA), a.Shared), standing.FormatTarget(), standing.Met(), standing.Credit())
+		s.addRow(a.email, a.provider, formatUptime(a.SLA), standing.FormatTarget(), standing.Met(), standing.Credit())
 	}
 	return s
 }
 
 func minuteSection(rows []account) Section {
 	s := newTableSection("Minutes",
-		"Email", "Provider", "Total", "Up", "Degraded", "Down", "Down, not attributed", "Down, not counted", "Maintenance", "Not monitored")
+		"Mail", "Provider", "Total", "Up", "Degraded", "Down", "Down, undecided", "Down, not counted", "Maintenance", "Not monitored")
 	s.Text = []string{"Every minute is counted in exactly one column."}
 	for _, a := range rows {
 		s.addRow(a.email, a.provider, a.Minutes, a.Up, a.Degraded, a.Down, a.Shared, a.Brief, a.Maintenance, a.Unknown)
@@ -307,15 +304,13 @@ func minuteSection(rows []account) Section {
 }
 
 func mailSection(rows []account) Section {
-	s := newTableSection("Test messages",
-		"Email", "Sent", "On time", "Delayed", "Not accepted or bounced", "Not arrived", "Lost", "Pending or unknown", "Set aside", "Sent every")
+	s := newTableSection("Test messages", slices.Concat([]string{"Mail"}, fateColumns, []string{"Sent every"})...)
 	s.Notes = wording.SamplingNotes
 
 	counted := map[string]bool{} // a month has a row for each provider that the service had, and each has all canaries
 	for _, a := range rows {
-		if c := a.Count; !counted[a.email] {
-			s.addRow(a.email, c.Sent, c.OnTime, c.Delayed, c.Failed, c.Missing, c.Lost, c.Awaited+c.Unknown, c.SetAside,
-				duration.Format(a.Interval, duration.Short))
+		if !counted[a.email] {
+			s.addRow(slices.Concat([]any{a.email}, fateCells(a.Count), []any{duration.Format(a.Interval, duration.Short)})...)
 		}
 		counted[a.email] = true
 	}
@@ -326,7 +321,7 @@ func mailSection(rows []account) Section {
 const runsShown = 100
 
 func runSection(rows []account) Section {
-	s := newTableSection("When email was not healthy", "Email", "Provider", "From", "Until", "Minutes", "Counts as", "Incident")
+	s := newTableSection("Outages and other periods", "Mail", "Provider", "From", "Until", "Minutes", "Counts as", "Incident")
 	for _, a := range rows {
 		for _, r := range a.Runs[:min(len(a.Runs), runsShown)] {
 			if r.State == string(sla.ClassUnknown) && a.isCharge {
@@ -345,7 +340,7 @@ func runSection(rows []account) Section {
 	}
 
 	if len(s.Table.Rows) == 0 {
-		s.Text = []string{"Email was healthy the whole time."}
+		s.Text = []string{"Mail was working the whole time."}
 	}
 	return s
 }

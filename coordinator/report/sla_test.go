@@ -59,7 +59,7 @@ func TestOneDirectionsUptimeHidesNoOthersUnknownTime(t *testing.T) {
 		{Service: "other", Minutes: 1000, Up: 1000},
 	}
 	for _, accounts := range [][]api.SLA{all[:3], all} {
-		wantTexts(t, markdownOf(NewSLAReport(may, accounts)), "5 h not monitored", "incoming email was not measured at all")
+		wantTexts(t, markdownOf(NewSLAReport(may, accounts)), "5 h not monitored", "inbound mail was not measured at all")
 	}
 
 	titles := map[string]string{"in": "Incoming email", "own": "Internal email"}
@@ -76,14 +76,14 @@ func TestSLAOfSingleRoutes(t *testing.T) {
 	}
 	wantTexts(t, markdownOf(NewSLAReport(may, all)),
 		"| uk | 99.89 % | 44 min | none counted | Acme 99.9 % | No, missed by Acme | Acme: 25 % of the month's fee |",
-		"| new | 99 % (15 h not monitored) | 1 min | none counted | Acme 99.9 % | Unclear | none |",
+		"| new | 99 % (15 h not monitored) | 1 min | none counted | Acme 99.9 % | Unclear | unclear |",
 		"| unseen | not measured |",
 		"| de | 100 % | none | 95.91 % | not set | - | - |")
 
 	wantTexts(t, markdownOf(NewSLAReport(may, all[:1])), "| uk | Acme | 43200 | 43156 | 0 | 44 | 0 | 0 | 0 | 0 |")
 	wantTexts(t, markdownOf(NewSLAReport(may, all[1:2])), "15 h not monitored", "The SLA target is for the whole month")
 	wantTexts(t, markdownOf(NewSLAReport(may, all[2:3])), "Nothing was measured")
-	wantTexts(t, markdownOf(NewSLAReport(may, all[3:])), "94 of 98, 4 of them late; 2 more pending or unknown", "| de | 100 | 90 | 4 | 3 | 0 | 1 | 2 | 0 |")
+	wantTexts(t, markdownOf(NewSLAReport(may, all[3:])), "94 of 98 without follow-ups, 4 of them late", "| de | 90 | 4 | 1 | 3 | 1 | 1 |")
 
 	for percent, want := range map[float64]string{99.89999: "99.89 %", 99.99999: "99.999 %", 99.9: "99.9 %", 100: "100 %"} {
 		if got := wording.Percentage(percent); got != want {
@@ -107,8 +107,8 @@ func TestAChangeOfProviderCountsNoTestMessageTwice(t *testing.T) {
 	after.Provider, after.Unknown, after.Down = "new", 400, 0
 
 	text := markdownOf(NewSLAReport(may, []api.SLA{before, after}))
-	wantTexts(t, text, "**99 %** (10 min of downtime)", "(50 of 50)")
-	if strings.Count(text, "| uk | 50 | 50 |") != 1 {
+	wantTexts(t, text, "**99 %** (10 min of downtime)", "(50 of 50 without follow-ups)")
+	if strings.Count(text, "| uk | 50 | 0 |") != 1 {
 		t.Error(text)
 	}
 }

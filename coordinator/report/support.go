@@ -163,7 +163,7 @@ func (f *Findings) listLookups() []api.Lookup {
 func traceSection(r api.Report) Section {
 	s := newTableSection("Where the test messages were", "Provider", "Server", "Queue ID", "Received", "Until the next server", "State")
 	s.Text = []string{"These are the first affected test messages, by their Received headers and by each server's own clock. " +
-		"A message also waits at a healthy server while the next one defers it."}
+		"A message also waits at a working server while the next one defers it."}
 	s.Notes = []string{"This command writes the text for a support case: mailquorum report support " + wording.ReportArguments(r)}
 
 	for _, l := range r.Lookups {
@@ -176,7 +176,7 @@ func traceSection(r api.Report) Section {
 		if longest.Kept > 0 {
 			kept = duration.Format(longest.Kept, duration.Short)
 		}
-		s.addRow(l.Provider, longest.Host, longest.ID, formatLocalTime(r, longest.At), kept, l.Fate)
+		s.addRow(l.Provider, longest.Host, longest.ID, formatLocalTime(r, longest.At), kept, wording.FateWord(l.Fate))
 	}
 	return s
 }
@@ -218,7 +218,7 @@ func WriteSupportCase(r api.Report, provider string) (string, error) {
 	switch {
 	case r.Incident.IsFalseAlarm():
 		return "", fmt.Errorf("%w: this incident is marked as a false alarm: withdraw the mark before you open a case", api.ErrInvalid)
-	case len(names) == 0 && r.Incident.OnlyUnreadable:
+	case r.Incident.OnlyUnreadable:
 		return "", fmt.Errorf("%w: the mailbox could not be read, which no message trace shows: send the incident's report instead", api.ErrInvalid)
 	case len(names) == 0:
 		return "", fmt.Errorf("%w: %s", api.ErrInvalid, nothingToTrace)
@@ -238,7 +238,7 @@ func WriteSupportCase(r api.Report, provider string) (string, error) {
 	return wording.SupportCase(r, lookups), nil
 }
 
-const nothingToTrace = "no test message of this incident has failed or been delayed so far, so there is none to trace"
+const nothingToTrace = "no test message of this incident has failed or been late so far, so there is none to trace"
 
 // NewSupportPage presents WriteSupportCase in a browser, and has its error about the provider. For an incident of several
 // domains, it offers them.

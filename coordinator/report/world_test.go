@@ -197,7 +197,7 @@ func newMonth(domain string, runs ...api.Run) []api.SLA {
 		verdict, due := rule.EvaluatePromise(sum)
 		a.Minutes, a.Up, a.Down, a.Shared = sum.Minutes, sum.Up, sum.Down, sum.Shared
 		a.Low, a.High = sum.AvailabilityRange()
-		a.Promise, a.Verdict, a.Due, a.Rule = rule.Promise, string(verdict), due, rule.Describe()
+		a.Promise, a.Verdict, a.Due, a.Rule = rule.Promise, string(verdict), due, rule.Describe(time.UTC)
 		return a
 	}
 	chargeOf := func(provider roster.Provider) api.SLA {

@@ -7,7 +7,7 @@ import (
 	"mailquorum/internal/api"
 )
 
-// localizeRuns returns copies of the accounts, whose runs have their times in the monitor's zone.
+// localizeRuns returns copies of the accounts, which have their times in the monitor's zone.
 func localizeRuns(all []api.SLA) []api.SLA {
 	if len(all) == 0 {
 		return all
@@ -19,6 +19,7 @@ func localizeRunsIn(all []api.SLA, zone *time.Location) []api.SLA {
 	all = slices.Clone(all)
 	for i := range all {
 		a := &all[i]
+		a.From, a.To = a.From.In(zone), a.To.In(zone)
 		a.Charges = localizeRunsIn(a.Charges, zone)
 		a.Runs = slices.Clone(a.Runs)
 		for k := range a.Runs {

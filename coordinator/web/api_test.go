@@ -81,7 +81,7 @@ func TestReports(t *testing.T) {
 		path, want string
 		code       int
 	}{
-		{"/reports/delivery/acme/1", "mail &lt;b&gt;: email is not getting through", 200},
+		{"/reports/delivery/acme/1", "mail &lt;b&gt;: mail is stuck", 200},
 		{"/api/v1/reports/delivery/acme/1", `"id": "delivery/acme/1"`, 200},
 		{"/api/v1/reports/delivery/acme/2", "not found", 404},
 		{"/api/v1/reports/broken", "the disk is gone", 500},

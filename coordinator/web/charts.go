@@ -189,16 +189,11 @@ var dayBars = map[api.State]dayBar{
 }
 
 // drawDays takes the same days of some services. It draws the worst of each day, and gives the lowest uptime.
-// The public gets no links to incidents, and no uptime before the first day is over: a few minutes would decide it.
+// The public gets no links to incidents.
 func drawDays(services [][]api.Day, isPublic bool) (c daysChart) {
 	days := worstDays(services)
 	c.Days = len(days)
-
-	least := time.Minute
-	if isPublic {
-		least = 24 * time.Hour
-	}
-	c.Uptime, c.Monitored = lowestUptime(services, least)
+	c.Uptime, c.Monitored = lowestUptime(services)
 
 	for x := 0; x < len(days); x += c.Bars[len(c.Bars)-1].Width {
 		d := days[x]
@@ -243,8 +238,8 @@ func worstDays(services [][]api.Day) (worst []api.Day) {
 }
 
 // lowestUptime returns the uptime of the service that has the lowest, and the time that it is a share of. It
-// leaves out those that were monitored for less than the least time.
-func lowestUptime(services [][]api.Day, least time.Duration) (uptime, monitored string) {
+// leaves out those that were monitored for less than a day, because a few minutes would decide their uptime.
+func lowestUptime(services [][]api.Day) (uptime, monitored string) {
 	lowest := math.Inf(1)
 	for _, days := range services {
 		var watched, down, unknown time.Duration
@@ -253,7 +248,7 @@ func lowestUptime(services [][]api.Day, least time.Duration) (uptime, monitored 
 			down += d.Down
 			unknown += d.Unknown
 		}
-		if watched == 0 || watched < least {
+		if watched < 24*time.Hour {
 			continue
 		}
 

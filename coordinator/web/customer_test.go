@@ -23,7 +23,7 @@ type customerCase struct {
 
 func (c customerCase) alsoAffect(s *api.Service) {
 	s.State = api.Down
-	s.Effect = api.EffectDelayed
+	s.Condition = api.Stuck
 	s.Incident = c.in.ID
 	c.in.Services = append(c.in.Services, s.Name)
 }
@@ -40,22 +40,26 @@ var customerCases = []struct {
 	name   string
 	change func(customerCase)
 }{
-	{"incoming mail is held", func(customerCase) {}},
-	{"external mail is held", func(c customerCase) { c.alsoAffect(c.out) }},
-	{"all mail is held", func(c customerCase) { c.alsoAffect(c.out); c.alsoAffect(c.internal) }},
-	{"internal mail is not confirmed", func(c customerCase) { c.internal.State = api.NotConfirmed }},
-	{"mail is rejected", func(c customerCase) {
-		c.mx.Effect = api.EffectRejected
+	{"incoming mail is stuck", func(customerCase) {}},
+	{"incoming and outgoing mail is stuck", func(c customerCase) { c.alsoAffect(c.out) }},
+	{"all mail is stuck", func(c customerCase) { c.alsoAffect(c.out); c.alsoAffect(c.internal) }},
+	{"internal mail is unknown", func(c customerCase) { c.internal.State = api.NotConfirmed }},
+	{"mail is refused", func(c customerCase) {
+		c.mx.Condition = api.Refused
 		c.in.Mail = api.Mail{Sent: 9, Failed: 9}
+	}},
+	{"two faults at once", func(c customerCase) {
+		c.alsoAffect(c.out)
+		c.out.Condition = api.Refused
 	}},
 	{"a share of the mail vanishes", func(c customerCase) {
 		c.mx.State = api.Degraded
-		c.mx.Effect = api.EffectFailing
+		c.mx.Condition = api.PartlyFailing
 		c.mx.Extent = api.ExtentSome
 		c.in.Mail = api.Mail{Sent: 9, OnTime: 6, Missing: 3}
 	}},
 	{"too short for an alert", func(c customerCase) { c.in.Alerts = 0 }},
-	{"recovering", func(c customerCase) {
+	{"working again", func(c customerCase) {
 		c.mx.State = api.Recovering
 		c.in.Mail = api.Mail{Sent: 9, Delayed: 7, Awaited: 2, Longest: time.Minute}
 	}},

@@ -24,7 +24,7 @@ func twoCustomers() (fixed, Options) {
 	in.MailByService = map[string]api.Mail{slow: {Sent: 4, Awaited: 4}, down: {Sent: 5, Failed: 5}}
 	f.status.Services[2].State = api.Degraded
 	f.status.Services[2].Effect = api.EffectDelayed
-	f.status.Services[5].Effect = api.EffectBounced
+	f.status.Services[5].Condition = api.Refused
 	f.status.Services[2].Incident = in.ID
 	f.status.Services[5].Incident = in.ID
 
@@ -77,9 +77,9 @@ func TestDomainSeesNothingOfAnother(t *testing.T) {
 
 	h := PublicHandler(f, opt)
 	wantTexts(t, readAll(t, h, "/domains/d0.test/"),
-		[]string{"Incoming email is delayed", "no need to resend", "It hits another domain and d0.test. &lt;b&gt;", "<title>Maintenance: internal email of d0.test</title>"},
-		"d1.test", "bounc", "Only for", "Maintenance: outgoing", "a reason", "annika")
-	wantTexts(t, readAll(t, h, "/domains/d1.test/"), []string{"Incoming email is bouncing", "refused or bounced", "Only for the other"}, "d0.test", "is delayed", "no need to resend")
+		[]string{"Incoming email is stuck", "Not known yet", "It hits another domain and d0.test. &lt;b&gt;", "<title>Maintenance: internal email of d0.test</title>"},
+		"d1.test", "refused", "Only for", "Maintenance: outgoing", "a reason", "annika")
+	wantTexts(t, readAll(t, h, "/domains/d1.test/"), []string{"Incoming email is refused", "must be sent again", "Only for the other"}, "d0.test", "is stuck", "Not known yet")
 }
 
 func TestPublicByDomainHasNoListOfDomains(t *testing.T) {
@@ -99,16 +99,16 @@ func TestShortInterruptionRaisesNoBanner(t *testing.T) {
 	f := outage()
 	in := &f.status.Incidents[0]
 	in.Alerts = 0
-	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"<h1>No lasting problem", ">checking<"}, `<tr class="up">`, "Our test messages are arriving", "is delayed", `<tr class="down">`, "<entry>")
+	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"<h1>No lasting problem", ">unknown: checking<"}, `<tr class="up">`, "Our test messages are arriving", "is stuck", `<tr class="down">`, "<entry>")
 
 	f.updates = []api.Remark{{ID: "a", Incident: in.ID, At: f.status.Now, Text: "We know."}}
-	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"inbound is delayed", "We know."})
+	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"inbound is stuck", "We know."})
 
 	// A delay never pages, but its ticket makes it public.
 	f.updates = nil
 	f.status.Services[0].State = api.Degraded
 	in.Timeline[0].Revision = "1"
-	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"<h1>inbound is delayed"})
+	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"<h1>inbound is stuck"})
 }
 
 func TestPublicDocumentsCanBeCached(t *testing.T) {
@@ -140,7 +140,7 @@ func TestDomainThatWasNotTriedHearsOfTheOutage(t *testing.T) {
 	f.updates = []api.Remark{{ID: "a", Incident: in.ID, At: f.status.Now, Text: "We know."}}
 	s := &f.status.Services[2]
 	s.State = api.Down
-	wantTexts(t, readAll(t, PublicHandler(f, opt), "/domains/d0.test/"), []string{"<h1>Incoming email is delayed", "We know.", "We cannot tell whether any email is lost"}, "d1.test")
+	wantTexts(t, readAll(t, PublicHandler(f, opt), "/domains/d0.test/"), []string{"<h1>Incoming email is stuck", "We know.", "Not known yet"}, "d1.test")
 
 	s.State = api.Up
 	s.Incident = ""
@@ -148,5 +148,5 @@ func TestDomainThatWasNotTriedHearsOfTheOutage(t *testing.T) {
 	in.Closed = f.status.Now
 	in.Spans = []api.Span{{Service: in.Services[0], From: in.Closed.Add(-time.Minute), To: in.Closed, State: api.Down, Minutes: 1, Down: 1}}
 	wantTexts(t, readAll(t, PublicHandler(f, opt), "/domains/d0.test/"), nil, "We know.", "Incoming email was")
-	wantTexts(t, readAll(t, PublicHandler(pastOutage{f}, opt), "/domains/d0.test/"), []string{"Incoming email was disrupted for 1 min", "We know."}, "d1.test")
+	wantTexts(t, readAll(t, PublicHandler(pastOutage{f}, opt), "/domains/d0.test/"), []string{"Incoming email was stuck for 1 min", "We know."}, "d1.test")
 }

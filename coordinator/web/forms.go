@@ -38,6 +38,7 @@ type actPage struct {
 	Answer   answer        // of the incident
 	Decision *decisionForm // nil if there is no provider to choose
 
+	Domain    string   // that the link was about, or the only one; may be empty
 	Coverages []choice // what a silence or maintenance can be for
 	Pauses    []openRemark
 
@@ -171,6 +172,11 @@ func (s *server) newActPage(r *http.Request) (actPage, error) {
 
 	p.Coverages = listCoverages(domains, p.Incident)
 	p.Domains = listCoverages(domains, nil)[:len(domains)+1] // without the single directions
+	for _, d := range domains {
+		if len(domains) == 1 || d.Name == r.URL.Query().Get("domain") {
+			p.Domain = d.Name
+		}
+	}
 	if domain := r.URL.Query().Get("domain"); domain != "" {
 		choose(p.Domains, domain)
 		choose(p.Coverages, domain)
@@ -290,6 +296,7 @@ func parseRemark(form url.Values, incident string, now time.Time) (r api.Remark,
 		r.Of = form.Get("of")
 	default:
 		r.Incident = incident
+		r.Withdraws = form.Has("withdraws")
 		r.At, err = api.ParsePast(form.Get("at"), now)
 	}
 	return r, err

@@ -66,15 +66,15 @@ func TestFormsConfirmWhatTheyDid(t *testing.T) {
 	for body, want := range map[string]string{
 		"kind=silence&services=d0.test&for=1h":     "The silence was saved. No alerts are sent for d0.test from 10:00 UTC until 11:00 UTC",
 		"kind=maintenance&services=d0.test&for=1h": "The maintenance was saved.",
-		"kind=end&of=x":                  "was ended",
-		"kind=answered":                  "working on this incident",
-		"kind=acknowledged":              "acknowledgement was recorded",
-		"kind=note&text=x":               "note was added",
-		"kind=update&text=x":             "was published",
-		"kind=update&text=x&of=u":        "was corrected",
-		"kind=update&of=u":               "update was withdrawn",
-		"kind=responsible&provider=acme": "decision was recorded",
-		"kind=responsible&provider=":     "responsible provider was withdrawn",
+		"kind=end&of=x":                   "was ended",
+		"kind=acknowledged&withdraws=yes": "confirmation was withdrawn",
+		"kind=acknowledged":               "confirmation was recorded",
+		"kind=note&text=x":                "note was added",
+		"kind=update&text=x":              "was published",
+		"kind=update&text=x&of=u":         "was corrected",
+		"kind=update&of=u":                "update was withdrawn",
+		"kind=responsible&provider=acme":  "decision was recorded",
+		"kind=responsible&provider=":      "responsible provider was withdrawn",
 	} {
 		next := strings.TrimPrefix(post(h, "ann", actPath, body).Header().Get("Location"), "../../..")
 		if done := regexp.MustCompile(`callout done.*`).FindString(getAs(h, "ann", next)); !strings.Contains(done, want) {
@@ -86,7 +86,7 @@ func TestFormsConfirmWhatTheyDid(t *testing.T) {
 func TestFormsOfferDomains(t *testing.T) {
 	h := Handler(inferredOutage(), Options{})
 	wantTexts(t, getAs(h, "ann", "/act/?domain=d3.test"), []string{`<option value="d3.test" selected>d3.test<`, `<option value="">All domains`})
-	wantTexts(t, getAs(h, "ann", actPath), []string{"This incident: incoming email of 12 domains"})
+	wantTexts(t, getAs(h, "ann", actPath), []string{"This incident: inbound mail of 12 domains"})
 }
 
 func TestFormsMakeRemarksOfTheUser(t *testing.T) {
@@ -96,7 +96,7 @@ func TestFormsMakeRemarksOfTheUser(t *testing.T) {
 		path, body, next string
 		want             api.Remark
 	}{
-		{actPath, "kind=answered&author=eve", "../../../incidents/" + id, api.Remark{Kind: api.Answered, Incident: id}},
+		{actPath, "kind=note&text=a&author=eve", "../../../incidents/" + id, api.Remark{Kind: api.Note, Incident: id, Text: "a"}},
 		{actPath, "kind=note&text=a%0D%0Ab", "../../../incidents/" + id, api.Remark{Kind: api.Note, Incident: id, Text: "a\nb"}},
 		{actPath, "kind=acknowledged&at=09:45", "../../../incidents/" + id, api.Remark{Kind: api.Acknowledged, Incident: id, At: now.Add(-15 * time.Minute)}},
 		{actPath, "kind=silence&services=a+b+&for=2d", "../../../", api.Remark{Kind: api.Silence, Services: []string{"a", "b"}, From: now, Until: now.Add(48 * time.Hour)}},
@@ -188,4 +188,10 @@ func TestLinksWorkUnderAnyPath(t *testing.T) {
 	if !seen[actPath] || !seen["/incidents/delivery/acme/3"] || !seen["/public/"] || !seen["/paper.css"] {
 		t.Errorf("only these pages were reached: %v", seen)
 	}
+}
+
+func TestWithoutALoginTheMenuLeadsToCommands(t *testing.T) {
+	h := Handler(inferredOutage(), Options{})
+	wantTexts(t, getAs(h, "", "/act/?domain=d3.test"), []string{"mailquorum maintenance d3.test --from", "mailquorum announce d3.test"}, "<form")
+	wantTexts(t, getAs(h, "", actPath), []string{"mailquorum incidents note delivery/acme/3 --public", "mailquorum silence DOMAIN"}, "<form")
 }

@@ -177,15 +177,18 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 	switch {
 	case v.State == api.Recovering:
 		a.Where = ""
-		a.Headline = "Recovering: mail is flowing again for " + a.Affected
+		a.Headline = "Mail is working again for " + a.Affected
 		waits := cmp.Or(v.Waits, "waiting for the regions to confirm the recovery")
 		a.Detail = "The incident closes by itself. It is " + waits + "."
 	case v.State == api.NotConfirmed:
 		a.Where = ""
-		a.Headline = "The recovery is not confirmed for " + a.Affected
-		a.Detail = wording.ServiceName(v) + ": " + wording.NotConfirmed(v) + "."
+		a.Headline = "It is unknown whether mail works again for " + a.Affected
+		a.Detail = "What the regions see of " + wording.EmailOfDomain(v.Domain(), v.Direction()) + ": " + wording.CountRegions(v) + "."
 		return a
 	case !isOfOneDomain: // the times of one domain would mislead
+		return a
+	case v.Condition == api.Refused && v.Symptom != "":
+		a.Detail = wording.Capitalize(v.Symptom) + "."
 		return a
 	case v.State == api.Down && v.Extent == api.ExtentAll && !v.LastArrival.IsZero() && sinceArrival > time.Minute:
 		a.Detail = fmt.Sprintf("%s: no test message has arrived in the last %s.",
@@ -199,18 +202,18 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 	}
 
 	if v.Path == nil || v.Path.Direction == roster.Internal { // otherwise the queue ID is the sender's
-		a.QueueID = findOldestHeld(v, st.Now)
+		a.QueueID = findOldestHeld(v, in.Onset, st.Now)
 	}
 	return a
 }
 
-// findOldestHeld returns the queue ID of the oldest recent canary that a provider holds, or "".
-func findOldestHeld(v api.Service, now time.Time) (queueID string) {
+// findOldestHeld returns the queue ID of the oldest recent canary that a provider has held since an onset, or "".
+func findOldestHeld(v api.Service, onset, now time.Time) (queueID string) {
 	oldest := now
 	for _, g := range v.Regions {
 		for _, c := range g.Recent {
 			isHeld := c.Fate == api.FateAwaited || c.Fate == api.FateMissing
-			if isHeld && c.Sent.Before(oldest) && g.Vote.Reason.IsDelay() {
+			if isHeld && c.Sent.Before(oldest) && !c.Sent.Before(onset) && g.Vote.Reason.IsDelay() {
 				oldest = c.Sent
 				queueID = c.QueueID
 			}
@@ -305,19 +308,14 @@ func (s *server) showIncident(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (p *incidentPage) addCanaries(r api.Report) {
-	m := r.Incident.Mail
-	for _, list := range []fateList{
-		{api.FateLost, m.Lost, r.Missing},
-		{api.FateMissing, m.Missing, r.Missing},
-		{api.FateAwaited, m.Awaited, r.Missing},
-		{api.FateFailed, m.Failed, r.Canaries},
-		{api.FateDelayed, m.Delayed, r.Canaries},
-		{api.FateUnknown, m.Unknown, r.Canaries},
-		{api.FateSetAside, m.SetAside, r.Canaries},
-		{api.FateOnTime, m.OnTime, r.Canaries},
-	} {
-		if list.Count > 0 {
-			hasOtherFate := func(c api.Canary) bool { return c.Fate != list.Fate }
+	for _, count := range wording.CountFates(r.Incident.Mail) {
+		list := fateList{Fate: count.Fate, Count: count.N, Canaries: r.Canaries}
+		if count.Fate == api.FateLost || count.Fate == api.FateMissing {
+			list.Canaries = r.Missing
+		}
+
+		hasOtherFate := func(c api.Canary) bool { return wording.FateWord(c.Fate) != wording.FateWord(count.Fate) }
+		if count.N > 0 {
 			list.Canaries = slices.DeleteFunc(slices.Clone(list.Canaries), hasOtherFate)
 			p.Fates = append(p.Fates, list)
 		}

@@ -31,9 +31,9 @@ func wantPage(t *testing.T, f fixed, path string, wants ...string) {
 func TestPagesTellTheOutage(t *testing.T) {
 	f := outage()
 	in := f.status.Incidents[0]
-	wantPage(t, f, "/", wording.Headline(in), wording.MailSummary(in.Tally), "Affected inbound", "accepted, not delivered (stage delivery, since 09:58:30)",
-		"us not reporting", "99.93 % uptime over 24 hours", "Runbook", `action="/demo/hold"`, "control web fails: &lt;refused&gt; (for 1 h)")
-	wantPage(t, f, "/incidents/"+in.ID, wording.Headline(in), wording.MailSummary(in.Tally), "3 of 5 &lt;regions&gt;", "0 lost of 9", "The history cannot be read")
+	wantPage(t, f, "/", wording.Headline(in), wording.MailSummary(in.Tally), "Affected inbound", "eu stuck (stage delivery, since 09:58:30)",
+		"us unknown: not reporting", "99.93 % uptime over 24 hours", "Runbook", `action="/demo/hold"`, "control web fails: &lt;refused&gt; (for 1 h)")
+	wantPage(t, f, "/incidents/"+in.ID, wording.Headline(in), wording.MailSummary(in.Tally), "3 of 5 &lt;regions&gt;", "9 test messages", "The history cannot be read")
 	if code, _, _ := get(t, Handler(whole()), "/incidents/delivery/acme/4"); code != 404 {
 		t.Errorf("an unknown incident answers %d", code)
 	}
@@ -45,8 +45,8 @@ func TestPagesTellTheOutage(t *testing.T) {
 
 	f = outage()
 	f.status.Services[0].State, f.status.Services[0].Waits = api.Recovering, "waiting until 10:08 UTC for it to stay up"
-	wantPage(t, f, "/", "Recovering: mail is flowing again for inbound", "It is waiting until 10:08 UTC", "inbound: email did not get through")
-	wantPage(t, f, "/public/", "inbound is being delivered again", "Who was affected", "inbound was disrupted")
+	wantPage(t, f, "/", "Mail is working again for inbound", "It is waiting until 10:08 UTC", "inbound: mail was stuck")
+	wantPage(t, f, "/public/", "inbound is working again", "Who was affected", "inbound was stuck")
 }
 
 func TestPagesTellFurtherAlerts(t *testing.T) {
@@ -75,13 +75,13 @@ func TestPagesTellFurtherAlerts(t *testing.T) {
 
 func TestEachStateHasAnAnswer(t *testing.T) {
 	for state, want := range map[api.State][2]string{
-		api.Up:        {"Mail is flowing", "Email works"},
-		api.Unknown:   {"There is no result yet for a and c", "We cannot confirm that email works for a and c"},
+		api.Up:        {"Mail is working", "Email works"},
+		api.Unknown:   {"There is no result yet for a and c", "It is unknown whether email works for a and c"},
 		api.Suspected: {"Checking a possible problem with a and c", "No lasting problem is known"},
 		api.Regional:  {"Test messages for a and c fail from some regions", "Email works"},
-		api.Blind:     {"The monitor cannot test a and c", "We cannot confirm that email works for a and c"},
+		api.Blind:     {"The monitor cannot test a and c", "It is unknown whether email works for a and c"},
 
-		api.NotConfirmed: {"The monitor cannot confirm that mail works for a and c", "We cannot confirm that email works for a and c"},
+		api.NotConfirmed: {"It is unknown whether mail works for a and c", "It is unknown whether email works for a and c"},
 	} {
 		f := fixed{status: api.Status{Services: []api.Service{{Name: "a", State: state}, {Name: "b", State: api.Up}, {Name: "c", State: state}}}}
 		wantPage(t, f, "/", want[0])
@@ -120,12 +120,12 @@ func TestLatencyLineBreaksWhereNoMailArrived(t *testing.T) {
 func TestGoodNewsSaysWhatHasChanged(t *testing.T) {
 	change := api.Incident{ID: "change/acme/1", Subject: "change/acme", Services: []string{"a"}, Level: api.LevelChange, State: api.IncidentOpen, Summary: "The MX records of a.test changed"}
 	f := fixed{status: api.Status{Services: []api.Service{{Name: "a", State: api.Up}}, Incidents: []api.Incident{change}}}
-	wantPage(t, f, "/", "<h1>Mail is flowing, with a warning for a", "The MX records of a.test changed", `hero slow`)
+	wantPage(t, f, "/", "<h1>Mail is working, with a warning for a", "The MX records of a.test changed", `hero slow`)
 }
 
 func TestGoodNewsSaysWhatIsNotWatched(t *testing.T) {
 	const sentence = "Mail between a.test and the outside is not watched."
 	f := fixed{status: api.Status{Services: []api.Service{{Name: "a", State: api.Up}}, NotWatched: []string{sentence}}}
-	wantPage(t, f, "/", "<title>Mail is flowing, as far as it is monitored", "<h1>Mail is flowing, as far as it is monitored", sentence)
+	wantPage(t, f, "/", "<title>Mail is working, as far as it is monitored", "<h1>Mail is working, as far as it is monitored", sentence)
 	wantPage(t, f, "/public/", "<title>Email works, as far as we monitor it", "<h1>Email works, as far as we monitor it", sentence)
 }

@@ -3,6 +3,7 @@ package web
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"mailquorum/internal/api"
@@ -23,7 +24,6 @@ type domainPath struct {
 type directionPath struct {
 	look
 	Name     string
-	Usual    time.Duration
 	Stops    []stop
 	suspects []roster.Provider
 }
@@ -55,10 +55,10 @@ const openDomains = 2
 // pathTones orders the tones of directions, worst first.
 var pathTones = []string{"down", "slow", "back", "none", "up", "dot"}
 
-// drawCurrentPath draws a domain as it is now. It returns nothing for a single route.
+// drawCurrentPath draws a domain as it is now, without the states that the page has above. It returns nothing for a single route.
 func drawCurrentPath(d api.Domain) []domainPath {
 	return drawPaths([]api.Domain{d}, func(s api.Service) directionPath {
-		return drawDirection(s, look{toneOf(s), wording.EffectLabel(s)}, s.Suspects)
+		return drawDirection(s, look{Tone: toneOf(s)}, s.Suspects)
 	})
 }
 
@@ -86,13 +86,13 @@ func lookOfBystander(s api.Service, in api.Incident) look {
 	case !in.IsDelivery():
 		return look{"dot", "not a part of this incident"}
 	case isOpen && s.State != api.Up && s.State != api.Regional:
-		return look{"none", wording.NotConfirmed(s)}
+		return look{"none", string(api.NotKnown)}
 	case slices.Contains(in.Unaffected, s.Direction()):
 		return look{"dot", "not affected"}
 	case isOpen:
-		return look{"dot", "working now"}
+		return look{"dot", string(api.Working)}
 	}
-	return look{"none", "not confirmed"}
+	return look{"none", string(api.NotKnown)}
 }
 
 // suspectsOf returns the providers that an incident names for a service now, or else has named for it, or else at all.
@@ -132,7 +132,7 @@ func drawPaths(all []api.Domain, draw func(api.Service) directionPath) (domains 
 		if len(worst.suspects) > 0 {
 			d.Text = "problem at " + wording.FormatProviders(worst.suspects)
 		} else if len(d.Directions) == 1 {
-			d.Text += "; only internal email is monitored"
+			d.Text = strings.TrimPrefix(d.Text+"; only internal mail is monitored", "; ")
 		}
 		domains = append(domains, d)
 	}
@@ -154,7 +154,7 @@ func drawDirection(s api.Service, state look, suspects []roster.Provider) direct
 		mark.Text = "may be at fault"
 	}
 
-	d := directionPath{look: state, Name: nameLine(s), Usual: s.Usual, suspects: suspects}
+	d := directionPath{look: state, Name: nameLine(s), suspects: suspects}
 	for _, provider := range s.Path.List(s.Path.Crossed()) {
 		if len(d.Stops) == 0 || d.Stops[len(d.Stops)-1].Role != roles[provider.Kind] {
 			d.Stops = append(d.Stops, stop{Role: roles[provider.Kind]})

@@ -51,7 +51,7 @@ func TestPagesDrawThePath(t *testing.T) {
 	)
 	f := domainOutage(1)
 	in := &f.status.Incidents[0]
-	wantPage(t, f, "/", "d0.test problem at Acme Incoming email delayed, usually 9 s "+inbound+" Outgoing email healthy "+outbound+" Internal email healthy mailboxes Microsoft")
+	wantPage(t, f, "/", "d0.test problem at Acme Inbound mail "+inbound+" Outbound mail "+outbound+" Internal mail mailboxes Microsoft")
 
 	// A closed incident keeps its marks.
 	s := &f.status.Services[2]
@@ -59,9 +59,9 @@ func TestPagesDrawThePath(t *testing.T) {
 	s.Suspects = nil
 	in.Scope = nil
 	in.Closed = f.status.Now
-	wantPage(t, f, "/incidents/"+in.ID, "Outgoing email not confirmed "+outbound)
+	wantPage(t, f, "/incidents/"+in.ID, "Outbound mail unknown "+outbound)
 	in.Unaffected = []roster.Direction{roster.Outbound}
-	wantPage(t, f, "/incidents/"+in.ID, "Incoming email affected, usually 9 s "+inbound+" Outgoing email not affected "+outbound)
+	wantPage(t, f, "/incidents/"+in.ID, "Inbound mail affected "+inbound+" Outbound mail not affected "+outbound)
 
 	s.Suspects = providers[:1]
 	wantPage(t, f, "/", "Some test messages fail on one route, at Posteo.", "Posteo: at faultFastmail")

@@ -32,13 +32,21 @@ type publicView struct {
 // LastMonth returns a time in the month before.
 func (v publicView) LastMonth() time.Time { return v.Now.AddDate(0, 0, -v.Now.Day()) }
 
+// Aftermath returns the incidents of the last day that are over, but whose mail has not all arrived. Readers must not
+// miss those behind a green headline.
+func (v publicView) Aftermath() []publicIncident {
+	return slices.DeleteFunc(slices.Clone(v.Incidents), func(in publicIncident) bool {
+		return !in.HasGaps || in.Closed.IsZero() || v.Now.Sub(in.Closed) > 24*time.Hour
+	})
+}
+
 type publicIncident struct {
 	ID, Headline, Outcome string
 	Loss                  wording.LossAnswer
 	Users                 []string // who is affected
 	Lasts                 bool
 	HadPauses             bool // mail has worked for a while in between
-	HasChanged            bool // mail has both stopped and been unreadable, so neither has lasted since Onset
+	HasGaps               bool // some test messages were refused or lost, or have not arrived
 	Onset, Closed         time.Time
 	Updates               []publicUpdate // newest first
 	Latest                *publicUpdate  // the newest that a person has written
@@ -86,7 +94,8 @@ func newPublicView(source Source, opt Options, domain string) (publicView, error
 
 	a := audience{status: st, about: opt.Services, domain: domain, updates: source.Updates()}
 	a.days = source.Days(serviceNames(st.Services))
-	incidents := a.selectIncidents(source.Incidents())
+	all := source.Incidents()
+	incidents := a.selectIncidents(all)
 
 	var interrupted []string
 	a.status, interrupted = hidePrivateStates(st, incidents)
@@ -100,7 +109,7 @@ func newPublicView(source Source, opt Options, domain string) (publicView, error
 	v.addBanner(a, domains, len(interrupted) > 0)
 	v.addRows(a, domains, interrupted)
 	if len(domains) == 1 {
-		v.addDomain(a, domains[0], incidents)
+		v.addDomain(a, domains[0], incidents, all)
 	}
 	return v, nil
 }
@@ -120,7 +129,7 @@ func hidePrivateStates(st api.Status, public []api.Incident) (_ api.Status, inte
 		}
 		if p.State == s.State {
 			p.Since = s.Since
-			p.Effect = s.Effect
+			p.Condition = s.Condition
 			p.Extent = s.Extent
 		}
 		if s.State == api.Suspected || s.IsFailing() && !p.IsFailing() {
@@ -135,18 +144,6 @@ func hidePrivateStates(st api.Status, public []api.Incident) (_ api.Status, inte
 func (v *publicView) addBanner(a audience, domains []api.Domain, isInterrupted bool) {
 	c := wording.CustomerStatus{WithDomains: len(domains) > 1, IsInterrupted: isInterrupted, IsPartial: len(v.NotWatched) > 0}
 	c.HasAnnouncement = len(v.Announcements) > 0
-
-	var onset time.Time
-	lasting := slices.DeleteFunc(slices.Clone(v.Incidents), func(in publicIncident) bool { return !in.Closed.IsZero() })
-	if len(lasting) > 0 {
-		onset = slices.MaxFunc(lasting, func(a, b publicIncident) int { return a.Onset.Compare(b.Onset) }).Onset
-	}
-	if len(lasting) == 1 && !lasting[0].HasChanged {
-		c.Since = formatMinute(onset, v.Now)
-		if lasting[0].HadPauses {
-			c.Since += ", on and off"
-		}
-	}
 
 	for _, d := range domains {
 		for _, s := range d.Services {
@@ -174,9 +171,11 @@ func (v *publicView) addRows(a audience, domains []api.Domain, interrupted []str
 		isInterrupted := slices.ContainsFunc(d.Services, func(s api.Service) bool { return slices.Contains(interrupted, s.Name) })
 		switch state := d.Worst().State; {
 		case isInterrupted && (state == api.Up || state == api.Unknown):
-			line.look = look{"none", "checking"}
+			line.look = look{"none", wording.StateLabel(api.Service{State: api.Suspected})}
+		case state == api.Recovering:
+			line.Text = string(api.Working)
 		case state == api.Unknown:
-			line.Text = "not confirmed"
+			line.Text = string(api.NotKnown)
 		}
 		v.Rows = append(v.Rows, line)
 		return &v.Rows[len(v.Rows)-1]
@@ -190,14 +189,14 @@ func (v *publicView) addRows(a audience, domains []api.Domain, interrupted []str
 			add(a.titleOfDomain(d), d)
 		default:
 			for _, s := range d.Services {
-				add(nameLine(s), api.Domain{Services: []api.Service{s}})
+				add(wording.PublicMailName(s.Direction()), api.Domain{Services: []api.Service{s}})
 			}
 		}
 	}
 }
 
-// addDomain adds what the view has if it is about only one domain.
-func (v *publicView) addDomain(a audience, d api.Domain, incidents []api.Incident) {
+// addDomain adds what the view has if it is about only one domain. Of all incidents, only some are public.
+func (v *publicView) addDomain(a audience, d api.Domain, public, all []api.Incident) {
 	v.Site = "Email status: " + a.titleOfDomain(d)
 	if v.Domain == "" {
 		v.OnlyDomain = d.Name
@@ -205,9 +204,30 @@ func (v *publicView) addDomain(a audience, d api.Domain, incidents []api.Inciden
 
 	var lines []series
 	for i, s := range d.Services {
-		lines = append(lines, series{v.Rows[i].Name, s.Samples})
+		lines = append(lines, series{v.Rows[i].Name, withoutFalseAlarms(s, all)})
 	}
-	v.Chart = drawLatency(lines, 1, downtimeOf(d, incidents), v.Now)
+	v.Chart = drawLatency(lines, 1, downtimeOf(d, public), v.Now)
+}
+
+// withoutFalseAlarms returns a service's delivery times with a gap for each false alarm, in which only test messages were slow.
+func withoutFalseAlarms(s api.Service, incidents []api.Incident) []api.Sample {
+	samples := slices.Clone(s.Samples)
+	var reach time.Duration // of a sample, to either side
+	if len(samples) > 1 {
+		reach = samples[1].At.Sub(samples[0].At) / 2
+	}
+
+	for _, in := range incidents {
+		if !in.IsFalseAlarm() || !s.IsAffectedBy(in) {
+			continue
+		}
+		for i, sample := range samples {
+			if sample.At.After(in.Onset.Add(-reach)) && sample.At.Before(in.Closed.Add(reach)) {
+				samples[i].Latency = 0
+			}
+		}
+	}
+	return samples
 }
 
 // publicState shows trouble only if its incident is among the public ones. Until then, mail that fails is not called working.
@@ -258,15 +278,15 @@ func (a audience) listCurrentEmail(in api.Incident) (list []wording.Email) {
 // describeIncident names no provider. A suspect may be innocent, and an outside provider only lends us an account.
 func (a audience) describeIncident(in api.Incident, withDomains bool) publicIncident {
 	p := publicIncident{
-		ID:         a.incidentID(in),
-		Outcome:    wording.CustomerOutcome(in),
-		Loss:       wording.JudgeLoss(in),
-		Users:      describeUsers(in, a.about),
-		Lasts:      in.State == api.IncidentOpen,
-		HadPauses:  in.Intermittent,
-		HasChanged: !in.OnlyUnreadable && slices.ContainsFunc(in.Scope, func(s api.Scope) bool { return s.Unreadable }),
-		Onset:      in.Onset,
-		Closed:     in.Closed,
+		ID:        a.incidentID(in),
+		Outcome:   wording.CustomerOutcome(in),
+		Loss:      wording.JudgeLoss(in),
+		Users:     describeUsers(in, a.about),
+		Lasts:     in.State == api.IncidentOpen,
+		HadPauses: in.HadPauses(),
+		HasGaps:   in.Mail.Failed+in.Mail.Lost+in.Mail.NotArrived() > 0,
+		Onset:     in.Onset,
+		Closed:    in.Closed,
 	}
 
 	var down time.Duration
@@ -318,7 +338,7 @@ func (a audience) listMaintenance(domains []api.Domain) (list []publicMaintenanc
 		m.ID = q.From.UTC().Format("20060102T150405")
 		if len(q.Services) > 0 {
 			m.ID = services[0] + m.ID
-			m.Name = "Maintenance: " + wording.NameCoverage(domains, api.Remark{Services: services})
+			m.Name = "Maintenance: " + wording.NamePublicCoverage(domains, api.Remark{Services: services})
 		}
 		list = append(list, m)
 	}

@@ -67,7 +67,7 @@ func TestPublicViewLeaksNothing(t *testing.T) {
 	st.NotWatched = nil
 	s.Path.Domain = "a.test"
 	s.Incident = in.ID
-	s.Effect = api.EffectDelayed
+	s.Condition = api.Stuck
 	s.Path.Direction = roster.Inbound
 	in.Alerts = 1
 	s.Samples[0] = api.Sample{At: st.Now, Latency: time.Second}
@@ -105,7 +105,7 @@ func TestFeed(t *testing.T) {
 	}
 	err := xml.Unmarshal([]byte(body), &feed)
 	if err != nil || feed.ID != "urn:mailquorum:c" || fmt.Sprint(feed.Entries) != "[urn:mailquorum:c:delivery-acme-3]" || feed.Updated != "2026-11-22T10:00:00Z" ||
-		!strings.Contains(feed.Content, "refused or bounced") || !strings.Contains(body, "https://status.test/#delivery-acme-3") {
+		!strings.Contains(feed.Content, "were refused") || !strings.Contains(body, "https://status.test/#delivery-acme-3") {
 		t.Errorf("%v\n%s", err, body)
 	}
 }
@@ -129,4 +129,19 @@ func TestCrowdSharesOneRendering(t *testing.T) {
 			t.Errorf("rendered %d times in ten seconds", source.calls)
 		}
 	})
+}
+
+func TestThePublicChartHasNoFalseAlarm(t *testing.T) {
+	f := outage()
+	now := f.status.Now
+	s, in := &f.status.Services[0], &f.status.Incidents[0]
+	s.State, s.Incident = api.Up, ""
+	in.State, in.Onset, in.Closed = api.IncidentClosed, now.Add(-32*time.Minute), now.Add(-28*time.Minute)
+	for i, latency := range []time.Duration{time.Second, 777 * time.Second, time.Second} {
+		s.Samples = append(s.Samples, api.Sample{At: now.Add(time.Duration(15*i-45) * time.Minute), Latency: latency})
+	}
+
+	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"[1000,777000,1000]", `<details class="card" id="chart">`})
+	in.FalseAlarm = &api.Remark{Kind: api.FalseAlarm}
+	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"[1000,0,1000]"}, "777000")
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"mailquorum/internal/api"
@@ -26,13 +27,17 @@ type statusPage struct {
 	MonitorProblem string
 }
 
+// IsAtTop reports whether an incident has one of the page's Answers.
+func (p statusPage) IsAtTop(id string) bool {
+	return slices.ContainsFunc(p.Answers, func(a answer) bool { return a.Incident != nil && a.Incident.ID == id })
+}
+
 // row is the line of a domain, or of one direction of its mail.
 type row struct {
 	look
-	Name, Link  string
-	Detail      string
-	IsDirection bool
-	Days        daysChart
+	Name, Link string
+	Detail     string
+	Days       daysChart
 
 	Usual time.Duration
 	Last  time.Duration // the latency of the last message, while mail is slow or Usual is not known yet
@@ -41,6 +46,7 @@ type row struct {
 // domainPart is what only the page of one domain has.
 type domainPart struct {
 	Name     string
+	Warnings string // unless the top of the page has them
 	Paths    []domainPath
 	Services []serviceCard // the troubled ones first
 	Periods  []chartPeriod
@@ -60,7 +66,6 @@ var chartPeriods = []chartPeriod{{Days: 1, Name: "Day"}, {Days: 7, Name: "Week"}
 // serviceCard shows what each region sees of a service.
 type serviceCard struct {
 	api.Service
-	look
 	Title  string
 	Now    time.Time
 	Recent timeAxis
@@ -133,21 +138,21 @@ func (s *server) showStatus(w http.ResponseWriter, r *http.Request) error {
 	p.addCallouts(r, domains)
 
 	days := s.source.Days(serviceNames(st.Services))
-	for _, d := range domains {
-		line := newRow(d, days, false)
-		line.Text = wording.StateLabel(d.Worst())
-		line.Detail = wording.DomainState(d)
-		if r.FormValue("domain") == "" {
-			line.Link = "?domain=" + d.Name
+	if len(domains) == 1 {
+		p.Rows = listDirections(domains[0], days)
+		p.Domain = s.describeDomain(r, st, domains[0])
+		if warnings := wording.DomainWarnings(domains[0]); !strings.Contains(p.Answers[0].Detail, warnings) {
+			p.Domain.Warnings = warnings
 		}
-		p.Rows = append(p.Rows, line)
+		return renderTemplate(w, http.StatusOK, "status.tmpl", p)
 	}
 
-	if len(domains) == 1 {
-		p.Rows = append(p.Rows, listDirections(domains[0], days)...)
-		p.Domain = s.describeDomain(r, st, domains[0])
-	} else {
-		p.Counts = wording.CountDomains(domains)
+	p.Counts = wording.CountDomains(domains)
+	for _, d := range domains {
+		line := newRow(d, days, false)
+		line.Detail = wording.DomainState(d)
+		line.Link = "?domain=" + d.Name
+		p.Rows = append(p.Rows, line)
 	}
 	return renderTemplate(w, http.StatusOK, "status.tmpl", p)
 }
@@ -183,7 +188,7 @@ func newRow(d api.Domain, days map[string][]api.Day, isPublic bool) row {
 
 	worst := d.Worst()
 	line := row{
-		look:  look{toneOf(worst), wording.EffectLabel(worst)},
+		look:  look{toneOf(worst), wording.StateLabel(worst)},
 		Name:  d.Name,
 		Days:  drawDays(all, isPublic),
 		Usual: d.Flow().Usual,
@@ -194,20 +199,16 @@ func newRow(d api.Domain, days map[string][]api.Day, isPublic bool) row {
 	return line
 }
 
-// listDirections returns a line for each service of a domain, and none for a single route.
+// listDirections returns a line for each service of a domain.
 func listDirections(d api.Domain, days map[string][]api.Day) (rows []row) {
 	for _, v := range d.Services {
-		if v.Path != nil {
-			line := newRow(api.Domain{Name: nameLine(v), Services: []api.Service{v}}, days, false)
-			line.IsDirection = true
-			rows = append(rows, line)
-		}
+		rows = append(rows, newRow(api.Domain{Name: nameLine(v), Services: []api.Service{v}}, days, false))
 	}
 	return rows
 }
 
 // nameLine names a service where its domain is known.
-func nameLine(v api.Service) string { return cmp.Or(wording.EmailName(v.Direction()), v.Name) }
+func nameLine(v api.Service) string { return cmp.Or(wording.MailName(v.Direction()), v.Name) }
 
 func (s *server) describeDomain(r *http.Request, st api.Status, d api.Domain) *domainPart {
 	part := &domainPart{Name: d.Name, Paths: drawCurrentPath(d), Periods: slices.Clone(chartPeriods)}
@@ -215,7 +216,6 @@ func (s *server) describeDomain(r *http.Request, st api.Status, d api.Domain) *d
 		recent := api.RecentIntervals * max(st.Interval, v.Interval)
 		card := serviceCard{
 			Service: v,
-			look:    look{toneOf(v), wording.EffectLabel(v)},
 			Title:   nameLine(v),
 			Now:     st.Now,
 			Recent:  timeAxis{st.Now.Add(-recent), st.Now},

@@ -33,7 +33,7 @@ func inferredOutage() fixed {
 	for i := range 12 {
 		s := &f.status.Services[3*i+2]
 		s.State = api.Down
-		s.Effect = api.EffectDelayed
+		s.Condition = api.Stuck
 		s.Incident = in.ID
 		s.Onset = in.Onset
 		if i >= 6 {
@@ -50,9 +50,9 @@ func TestOverviewHasARowForEachDomain(t *testing.T) {
 		t.Fatalf("%d rows", len(rows))
 	}
 
-	wantTexts(t, rows[0], []string{`href="?domain=d99.test"`, "outage", "Incoming email is delayed.", "<rect", "100 %", "9 s"})
-	wantTexts(t, rows[1], []string{`href="?domain=d0.test"`, "healthy"})
-	wantTexts(t, body, []string{"100 domains", "outage: 1, healthy: 99"})
+	wantTexts(t, rows[0], []string{`href="?domain=d99.test"`, "stuck", "Inbound mail is stuck.", "<rect", "100 %", "9 s"})
+	wantTexts(t, rows[1], []string{`href="?domain=d0.test"`, "working"})
+	wantTexts(t, body, []string{"100 domains", "1 stuck, 99 working"})
 }
 
 func TestDomainHasChartsOfThreePeriods(t *testing.T) {
@@ -81,7 +81,7 @@ func TestStatusOfADomainHasNothingOfAnother(t *testing.T) {
 
 	h := Handler(f, opt)
 	_, page, _ := get(t, h, "/?domain=d0.test")
-	wantTexts(t, page, []string{"No alerts are sent for internal email of d0.test", "incidents/delivery/acme/3"}, "d1.test")
+	wantTexts(t, page, []string{"No alerts are sent for internal mail of d0.test", "incidents/delivery/acme/3"}, "d1.test")
 
 	var st api.Status
 	_, body, _ := get(t, h, "/api/v1/status?domain=d0.test")
@@ -93,9 +93,9 @@ func TestStatusOfADomainHasNothingOfAnother(t *testing.T) {
 
 func TestAllAffectedDomainsAreCounted(t *testing.T) {
 	f := inferredOutage()
-	wantPage(t, f, "/", "12 domains (6 confirmed by test messages)", "outage: 12")
+	wantPage(t, f, "/", "12 domains (6 confirmed by test messages)", "12 stuck")
 	wantPage(t, f, "/incidents/delivery/acme/3", "12 domains (6 confirmed by test messages)")
-	wantPage(t, f, "/public/", "<h1>Incoming email is delayed for 12 domains.")
+	wantPage(t, f, "/public/", "<h1>Incoming email is stuck for 12 domains.")
 }
 
 func TestDomainThatIsDownHasNoGreenRegion(t *testing.T) {
@@ -120,7 +120,7 @@ func TestNothingIsGreenBesideAProblem(t *testing.T) {
 		wantPage(t, f, "/", `class="hero up"`)
 
 		change(&f.status)
-		wantPage(t, f, "/", want, `class="hero slow"`, "d0.test warning", "The monitor itself has a problem on the host agent-eu.")
+		wantPage(t, f, "/", want, `class="hero slow"`, "working: with a warning", "The monitor itself has a problem on the host agent-eu.")
 	}
 }
 

@@ -59,18 +59,11 @@ var fateMarks = map[api.Fate]string{
 	api.FateDelayed: "late",
 	api.FateFailed:  "failed",
 	api.FateAwaited: "wait",
-	api.FateMissing: "lost",
+	api.FateMissing: "wait",
 	api.FateLost:    "lost",
 	api.FateUnknown: "unknown",
 
 	api.FateSetAside: "unknown",
-}
-
-// fateNames has the fates that people know by another name.
-var fateNames = map[api.Fate]string{
-	api.FateAwaited:  "pending",
-	api.FateMissing:  "not arrived",
-	api.FateSetAside: "set aside, because the monitor had trouble of its own",
 }
 
 var eventLooks = map[api.EventKind]look{
@@ -78,21 +71,21 @@ var eventLooks = map[api.EventKind]look{
 	api.Voted:           {"slow", "A region notices it"},
 	api.EventOpened:     {"down", "Incident declared"},
 	api.EventReopened:   {"down", "The problem is back"},
-	api.EventJoined:     {"down", "More email is affected"},
+	api.EventJoined:     {"down", "More mail is affected"},
 	api.EventLasting:    {"down", "Alert or ticket due"},
 	api.EventRaised:     {"down", "Now an outage"},
-	api.EventLowered:    {"slow", "Mail arrives, but late"},
+	api.EventLowered:    {"slow", "No longer an outage"},
 	api.EventScope:      {"slow", "Change"},
 	api.Alerted:         {"dot", "Alert sent"},
 	api.Ticketed:        {"dot", "Ticket sent"},
 	api.Answered:        {"dot", "Alert acknowledged"},
-	api.Acknowledged:    {"dot", "Acknowledged by the provider"},
+	api.Acknowledged:    {"dot", "Confirmed"},
 	api.EventNamed:      {"dot", "Provider identified"},
 	api.Responsible:     {"dot", "Decision on the responsible provider"},
 	api.FalseAlarm:      {"dot", "Decision on a false alarm"},
 	api.Note:            {"dot", "Note"},
 	api.Update:          {"dot", "Public update"},
-	api.EventRecovering: {"back", "Recovery confirmed"},
+	api.EventRecovering: {"back", "Working again"},
 	api.Drained:         {"back", "Backlog delivered"},
 	api.EventClosed:     {"up", "Incident closed"},
 }
@@ -205,6 +198,6 @@ var templateFuncs = template.FuncMap{
 	"isOpen":         isOpen,
 	"minute":         formatMinute,
 	"sentence":       func(text string) string { return wording.Capitalize(strings.TrimSuffix(text, ".")) + "." },
-	"fate":           func(f api.Fate) string { return cmp.Or(fateNames[f], string(f)) },
+	"fate":           wording.FateWord,
 	"mark":           func(f api.Fate) string { return fateMarks[f] },
 }

@@ -113,9 +113,10 @@ type Service struct {
 
 	// These describe the trouble of a service that is down or degraded. One that is not confirmed has the Onset of
 	// its domain's incident, if there is one.
-	Effect Effect    `json:"effect,omitempty"`
-	Extent Extent    `json:"extent,omitempty"` // empty: all of its mail
-	Onset  time.Time `json:"onset,omitzero"`   // when the first test message that failed was sent
+	Condition Condition `json:"condition,omitempty"` // what people read; Effect and Extent are for programs
+	Effect    Effect    `json:"effect,omitempty"`
+	Extent    Extent    `json:"extent,omitempty"` // empty: all of its mail
+	Onset     time.Time `json:"onset,omitzero"`   // when the first test message that failed was sent
 
 	// Declared lists the providers that have declared an incident about its mail. Only an overview has it.
 	Declared []string `json:"declared,omitempty"`
@@ -218,9 +219,9 @@ type Incident struct {
 	Opened       time.Time `json:"opened"`         // declared by the quorum
 	Alerted      time.Time `json:"alerted,omitzero"`
 	AlertedBy    string    `json:"alerted_by,omitempty"`
-	Answered     time.Time `json:"answered,omitzero"` // somebody acknowledged the alert
+	Answered     time.Time `json:"answered,omitzero"` // somebody acknowledged the alert in PagerDuty
 	AnsweredBy   string    `json:"answered_by,omitempty"`
-	Acknowledged time.Time `json:"acknowledged,omitzero"` // by the provider, as a person typed it in
+	Acknowledged time.Time `json:"acknowledged,omitzero"` // when the provider confirmed it, as a person typed that in
 	Recovering   time.Time `json:"recovering,omitzero"`   // when mail worked again after the last trouble
 	Closed       time.Time `json:"closed,omitzero"`
 	Ended        time.Time `json:"ended,omitzero"`         // time of the closing votes; later canaries do not count
@@ -246,6 +247,9 @@ type Incident struct {
 
 	// Decision is the newest remark of kind Responsible. It is internal, and people read Attribution instead.
 	Decision *Remark `json:"decision,omitempty"`
+
+	// Confirmation is the newest remark of kind Acknowledged. It is internal, and people read Acknowledged instead.
+	Confirmation *Remark `json:"confirmation,omitempty"`
 
 	// FalseAlarm is the newest remark of that kind. It may withdraw the mark, so ask IsFalseAlarm. It is internal.
 	FalseAlarm *Remark `json:"false_alarm,omitempty"`
@@ -365,7 +369,8 @@ type Remark struct {
 	// ProviderKind is the part that Provider plays in the incident's mail. The coordinator fills it in.
 	ProviderKind roster.ProviderKind `json:"provider_kind,omitempty"`
 
-	// Withdraws is set if a remark of kind FalseAlarm takes the mark back. The coordinator also sets it for the End of an announcement.
+	// Withdraws is set if a remark of kind FalseAlarm or Acknowledged takes the earlier one back.
+	// The coordinator also sets it for the End of an announcement.
 	Withdraws bool `json:"withdraws,omitempty"`
 
 	// Of is an ID. For end, it is that of the announcement, maintenance or silence; for update, of the one that it corrects.
@@ -407,8 +412,8 @@ func (r Remark) EndHint() string {
 
 // The kinds of Remark.
 const (
-	Acknowledged = "acknowledged" // by the provider
-	Answered     = "answered"     // by the person who was alerted
+	Acknowledged = "acknowledged" // At is when the provider confirmed the problem; the newest remark counts
+	Answered     = "answered"     // somebody has acknowledged the alert in PagerDuty; people cannot add it
 	Note         = "note"
 	Responsible  = "responsible"  // names the provider that is responsible for an incident; Text gives the reason
 	FalseAlarm   = "false_alarm"  // marks a closed incident as one; Text gives the reason

@@ -97,7 +97,7 @@ func (in *Incident) sumUpServices() {
 // narrowTimeline returns the times and kinds of the events that mark an incident's course. If other domains share
 // the incident, a change of its level may be theirs, and is left out.
 func narrowTimeline(all []Event, isShared bool) (own []Event) {
-	kinds := []EventKind{EventOpened, EventReopened, Answered, Acknowledged, EventRecovering, EventClosed}
+	kinds := []EventKind{EventOpened, EventReopened, EventRecovering, EventClosed}
 	if !isShared {
 		kinds = append(kinds, EventRaised, EventLowered)
 	}

@@ -104,6 +104,11 @@ func (in Incident) Longest() (longest Figures) {
 	return longest
 }
 
+// HadPauses reports whether some of the incident's mail stopped, worked for a while, and stopped again.
+func (in Incident) HadPauses() bool {
+	return slices.ContainsFunc(in.Services, func(service string) bool { return in.FiguresOf(service).Interruptions > 1 })
+}
+
 // HasOneDowntime reports whether all of the incident's services have the same downtime.
 func (in Incident) HasOneDowntime() bool {
 	longest := in.Longest().Downtime

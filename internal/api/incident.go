@@ -61,10 +61,13 @@ func (in Incident) Milestones() (out []Event) {
 	}, in.Timeline...)
 	if in.State != IncidentOpen {
 		dateRecovery(all, in.Recovering)
-		all = append(all, Event{At: in.LastDelayed, What: Drained, Text: "the last delayed mail arrives"})
+		all = append(all, Event{At: in.LastDelayed, What: Drained, Text: "the last late message arrives"})
 	}
 
 	for i, e := range all {
+		if e.What == Acknowledged && !e.At.Equal(in.Acknowledged) {
+			all[i].Text += " (later corrected or withdrawn)"
+		}
 		if e.Via != "" && e.At.Before(in.Opened) && in.Opened.Sub(e.At) < time.Second {
 			all[i].At = in.Opened.Add(time.Nanosecond) // another coordinator has decided a moment sooner
 		}

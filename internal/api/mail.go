@@ -6,7 +6,7 @@ import (
 	"mailquorum/internal/cluster/roster"
 )
 
-// Fate is a canary's outcome as people see it.
+// Fate is a canary's outcome in the API and the CSV. wording.FateWord has the words for people.
 type Fate string
 
 // The fates.
@@ -53,6 +53,15 @@ type Mail struct {
 	Usual        time.Duration `json:"usual_ns,omitempty"`
 	DelayedAfter time.Duration `json:"delayed_after_ns,omitempty"`
 }
+
+// NotArrived returns how many were accepted, and have neither arrived nor are known to be lost.
+func (m Mail) NotArrived() int { return m.Awaited + m.Missing }
+
+// NotCounted returns how many say nothing about the provider, because the monitor had trouble of its own.
+func (m Mail) NotCounted() int { return m.Unknown + m.SetAside }
+
+// Counted returns how many do say something about the provider.
+func (m Mail) Counted() int { return m.Sent - m.Unknown }
 
 // Add returns the count with one more canary.
 func (m Mail) Add(f Fate, latency time.Duration) Mail { return m.AddSeveral(1, f, latency) }

@@ -36,6 +36,11 @@ func MonthOf(t time.Time) Period {
 	return Period{time.Date(t.Year(), t.Month(), 1, 0, 0, 0, 0, time.UTC), 1}
 }
 
+// BeginIn returns the period's first midnight in a time zone.
+func (p Period) BeginIn(zone *time.Location) time.Time {
+	return time.Date(p.Begin.Year(), p.Begin.Month(), 1, 0, 0, 0, 0, zone)
+}
+
 // String returns the form that ParsePeriod reads.
 func (p Period) String() string {
 	switch p.Months {

@@ -129,7 +129,7 @@ type SLA struct {
 	Provider string    `json:"provider"`
 	From     time.Time `json:"from"`
 	To       time.Time `json:"to"`             // now, while the month lasts
-	Zone     string    `json:"zone,omitempty"` // the monitor's, in which reports show times; the rule says in which the month begins
+	Zone     string    `json:"zone,omitempty"` // the monitor's, in which the month begins, and reports show times
 
 	Minutes     int `json:"minutes"`
 	Up          int `json:"up"`

@@ -1,8 +1,6 @@
 package api
 
 import (
-	"slices"
-
 	"mailquorum/internal/decision/vote"
 )
 
@@ -23,19 +21,10 @@ const (
 	SightWaiting    Sight = "waiting"
 )
 
-// Sights lists all sights, the one that tells a reader most first.
-var Sights = []Sight{
-	SightDown, SightSlow, SightChecking, SightImpaired, SightCannotTest,
-	SightSilent, SightRecovering, SightOutdated, SightUp, SightWaiting,
-}
-
 // SightOf returns what one of the service's regions sees. The vote alone would mislead: down also stands for slow
 // mail, and up stands until the region's next result.
 func (s Service) SightOf(g Region) Sight {
 	v := g.Vote
-	isOnlyLate := s.State == Degraded && v.Reason.IsDelay()
-	isSlow := v.Reason == vote.Slow || isOnlyLate
-
 	switch {
 	case !g.Fresh:
 		return SightSilent
@@ -45,7 +34,7 @@ func (s Service) SightOf(g Region) Sight {
 		return SightCannotTest
 	case s.State == Recovering && !v.Arrived.Before(v.Last):
 		return SightRecovering
-	case v.Opinion == vote.Down && isSlow:
+	case v.Opinion == vote.Down && (v.Reason == vote.Slow || s.State == Degraded && v.Reason.IsDelay()):
 		return SightSlow
 	case v.Opinion == vote.Down:
 		return SightDown
@@ -79,22 +68,16 @@ func (s Service) qualifyUp(g Region) Sight {
 	return SightUp
 }
 
-// RegionSights returns what each region sees of the domain, by the region's name. In trouble that is what it
-// sees of the worst service.
-func (d Domain) RegionSights() map[string]Sight {
-	services := d.Services
-	if worst := d.Worst(); worst.State != Up {
-		services = []Service{worst}
-	}
-
-	sights := map[string]Sight{}
-	for _, s := range services {
-		for _, g := range s.Regions {
-			old, isKnown := sights[g.Name]
-			if sight := s.SightOf(g); !isKnown || slices.Index(Sights, sight) < slices.Index(Sights, old) {
-				sights[g.Name] = sight
-			}
+// ConditionIn returns how the service's mail fares for one of its regions.
+func (s Service) ConditionIn(g Region) Condition {
+	switch s.SightOf(g) {
+	case SightUp, SightRecovering:
+		return Working
+	case SightSlow, SightDown:
+		if s.Condition == Delayed || s.Condition == PartlyFailing { // a region's own few messages do not show a share
+			return s.Condition
 		}
+		return ConditionOfFailure(g.Vote.Reason)
 	}
-	return sights
+	return NotKnown
 }

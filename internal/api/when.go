@@ -31,8 +31,11 @@ func ParseDate(s string, zone *time.Location) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// ParsePast reads when something happened. A bare time means the last one, and "" gives the zero time.
+// ParsePast reads when something happened. A bare time means the last one, and "" or "now" gives the zero time.
 func ParsePast(s string, now time.Time) (time.Time, error) {
+	if strings.EqualFold(strings.TrimSpace(s), "now") {
+		s = ""
+	}
 	t, isBare, err := parseTime(s, now)
 	if isBare && t.After(now) {
 		t, _, err = parseTime(s, now.AddDate(0, 0, -1))

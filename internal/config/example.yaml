@@ -18,7 +18,7 @@ routes:
 providers:
   mimecast:
     support: "+44 20 7946 0142, contract AC-5501"
-    sla: {like: mimecast, zone: Europe/London}
+    sla: {like: mimecast}
     maintenance:
       - {from: "2027-03-06 22:00", until: "2027-03-07 02:00", text: new firewalls}
 

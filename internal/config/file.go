@@ -84,7 +84,7 @@ type File struct {
 	// Deadline is how long mail may take before it counts as lost, at least 10s. Default: 5m.
 	Deadline time.Duration `yaml:"deadline,omitempty"`
 
-	// Zone is the monitor's time zone, such as Europe/London. Pages, alerts, reports and commands show times in this zone.
+	// Zone is the monitor's time zone, such as Europe/London. Pages, alerts, reports and commands show times in this zone, and the months of an SLA begin in it.
 	// It also applies to times without an offset in this file, in commands and in forms. Default: UTC.
 	Zone string `yaml:"zone,omitempty"`
 

@@ -92,14 +92,11 @@ type SLA struct {
 	// none. Default: the preset's.
 	Maintenance *time.Duration `yaml:"maintenance,omitempty"`
 
-	// Zone is the time zone in which months begin, such as Europe/London. Default: UTC.
+	// Zone no longer acts. Default: none, since months begin in the `zone` at the top of the file.
 	Zone string `yaml:"zone,omitempty"`
 
 	// Credits are owed when the provider misses its SLA target. Default: the preset's.
 	Credits []Credit `yaml:"credits,omitempty"`
-
-	// Location is Zone after loading.
-	Location *time.Location `yaml:"-"`
 }
 
 // Credit is owed when a month's uptime falls below a threshold.
@@ -227,7 +224,9 @@ func (c checker) checkSLA(at string, s *SLA) {
 		}
 	}
 
-	s.Location = c.checkZone(at+".zone", s.Zone)
+	if s.Zone != "" {
+		c.warnf(at+".zone", "this setting no longer acts, because all months begin in the `zone` at the top of the file: remove it")
+	}
 }
 
 // checkZone loads a time zone. It returns UTC for "", and after an error.

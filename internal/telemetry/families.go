@@ -92,6 +92,8 @@ var Families = []Family{
 		"1 for the region's opinion on the service: up, down, suspicious (a few failures), account (our own is refused), abstain, unsettled, or silent (no fresh report). The others are absent."},
 	{"mailquorum_quorum_regions", Gauge, []string{"service"},
 		"Regions that must agree before an outage is declared."},
+	{"mailquorum_service_trouble", Gauge, []string{"service", "condition"},
+		"1 while the service is down or degraded. Absent otherwise. The condition is delayed, partly failing, stuck, refused or cannot be read."},
 	{"mailquorum_service_suspect", Gauge, []string{"service", "party", "kind"},
 		"1 while this provider is suspected of causing a problem with a domain's service, or with some of its routes. Absent otherwise. The kind is outside, dns, gateway or mailbox."},
 	{"mailquorum_incident_open", Gauge, []string{"service"},

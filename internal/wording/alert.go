@@ -34,11 +34,9 @@ type DeliveryTrouble struct {
 
 	Now   time.Time // its zone is that of all times in the texts
 	Onset time.Time // the first failure that this alert is about
-	Back  time.Time // when mail last began to flow again
 
-	FollowsAlert bool          // trouble with a suspect in common has raised an alert lately
-	Relapses     int           // how often the trouble has come back during the incident
-	Hold         time.Duration // how long mail must flow before the incident closes
+	IsRelapse bool          // the trouble has come back, or follows an alert with a suspect in common
+	Hold      time.Duration // how long mail must flow before the incident closes
 
 	Interruptions     int           // how many it took to raise the alert, if no single one was long enough
 	FirstInterruption time.Time     // which may belong to an earlier incident
@@ -66,7 +64,7 @@ func (t DeliveryTrouble) Lead() string {
 	}
 
 	worst := faults.atWorstLevel()
-	flows, effect := worst.flows(), worst.commonEffect().short
+	flows, effect := worst.flows(), worst.predicate()
 	if affected, _ := worst.countDomains(); affected > 1 {
 		return fmt.Sprintf("%s %s for %s. %s", Capitalize(flows.kind()), effect, flows.count(affected), worst.whomToCall())
 	}
@@ -106,10 +104,10 @@ func (t DeliveryTrouble) Alert() Notification {
 	}
 
 	since := timeOfDay(t.Onset, t.Now)
-	details := slices.Concat([]string{faults.whereItStops()}, faults.evidence(), []string{t.context(), faults.greylisting(), t.course()}, t.advice(faults))
+	details := slices.Concat([]string{faults.whereItStops()}, faults.evidence(), []string{t.context(), t.course()}, t.advice(faults))
 	n := newNotification(title, t.leads(leading, since), details...)
 	if !strings.Contains(n.Summary, since) {
-		n = n.adding("The trouble began at " + since + ".")
+		n = n.adding("It began at " + since + ".")
 	}
 	return n
 }
@@ -125,7 +123,7 @@ func (t DeliveryTrouble) label(faults mailFaults) string {
 // leads returns ways to say what is broken and whom to call, the fullest first.
 func (t DeliveryTrouble) leads(faults mailFaults, since string) (leads []string) {
 	flows := faults.flows()
-	effect := faults.commonEffect().short
+	effect := faults.predicate()
 	affected, confirmed := faults.countDomains()
 
 	var problems []string
@@ -288,25 +286,25 @@ func (t DeliveryTrouble) unconfirmed() string {
 	for _, m := range t.Unconfirmed {
 		silence := t.Now.Sub(m.LastArrival)
 		reason := onlyIf(!m.LastArrival.IsZero() && silence >= noteworthy, ": none has arrived for "+duration.Format(silence, duration.Words))
-		sentences = append(sentences, Capitalize(string(m.Direction))+" mail could not be confirmed"+reason+".")
+		sentences = append(sentences, "It is unknown whether "+string(m.Direction)+" mail works"+reason+".")
 	}
 	return paragraphOf(sentences...)
 }
 
 func flowsAgain(flows MailFlows) string {
-	return onlyIf(flows != nil, Capitalize(flows.String())+" is flowing again.")
+	return onlyIf(flows != nil, Capitalize(flows.String())+" is working again.")
 }
 
 func noLongerMonitored(flows MailFlows) string {
 	return onlyIf(flows != nil, Capitalize(flows.String())+" was removed from the configuration, and is no longer monitored.")
 }
 
-// course says when the trouble began, and whether it comes and goes.
+// course says when the trouble began, and what it takes to end it.
 func (t DeliveryTrouble) course() string {
 	return paragraphOf(
-		"The first failure was at "+t.Onset.In(t.Now.Location()).Format("2006-01-02 15:04:05 MST")+".",
+		"The trouble began at "+t.Onset.In(t.Now.Location()).Format("2006-01-02 15:04:05 MST")+".",
 		t.addedUp(),
-		t.intermittence())
+		t.longHold())
 }
 
 func (t DeliveryTrouble) addedUp() string {
@@ -317,9 +315,8 @@ func (t DeliveryTrouble) addedUp() string {
 		t.Interruptions, duration.Format(t.Within, duration.Words), timeOfDay(t.FirstInterruption, t.Now))
 }
 
-func (t DeliveryTrouble) intermittence() string {
-	return onlyIf(t.Relapses > 0 || t.FollowsAlert,
-		"Because the trouble comes and goes, mail must flow for at least "+duration.Format(t.Hold, duration.Words)+" before the incident closes.")
+func (t DeliveryTrouble) longHold() string {
+	return onlyIf(t.IsRelapse, "The incident closes once mail has worked for "+duration.Format(t.Hold, duration.Words)+".")
 }
 
 // recovering words an alert that is sent after mail has begun to flow again, as at the end of a silence.
@@ -331,14 +328,14 @@ func (t DeliveryTrouble) recovering() Notification {
 	}
 
 	subject := t.subject()
-	leads := []string{subject + ": " + t.All.kind() + " is flowing again." + call, subject + ": mail is flowing again." + call}
+	leads := []string{subject + ": " + t.All.kind() + " is working again." + call, subject + ": mail is working again." + call}
 	wasAffected := func(m UnconfirmedMail) bool { return slices.Contains(t.All.directions(), string(m.Direction)) }
 	if slices.ContainsFunc(t.Unconfirmed, wasAffected) {
-		leads = []string{subject + ": the recovery is not confirmed." + call}
+		leads = []string{subject + ": it is unknown whether mail works again." + call}
 	}
-	return newNotification("Recovering: "+t.wholeLabel(), leads, t.unconfirmed(),
+	return newNotification("Closing: "+t.wholeLabel(), leads, t.unconfirmed(),
 		t.course(),
-		"The incident stays open until delayed mail has been delivered and new mail keeps arriving. It then closes by itself.",
+		"The incident stays open until the backlog has been delivered and new mail keeps arriving. It then closes by itself.",
 		t.Contacts.supportOf(past.firstCalls()...))
 }
 
@@ -353,14 +350,8 @@ func (t DeliveryTrouble) Resolved() Notification {
 		return newNotification("Closed: "+t.wholeLabel(), []string{subject + ": this incident is closed, but mail has failed at another provider."}, t.closing())
 	}
 
-	at := timeOfDay(cmp.Or(t.Back, t.Now), t.Now)
-	leads := []string{fmt.Sprintf("%s: %s recovered at %s.", subject, t.All.kind(), at), fmt.Sprintf("%s: mail recovered at %s.", subject, at)}
-	return newNotification(title, leads, t.past())
-}
-
-// past says when the trouble began that a resolve ends.
-func (t DeliveryTrouble) past() string {
-	return paragraphOf("The trouble began at "+timeOfDay(t.Onset, t.Now)+".", t.relapses())
+	leads := []string{subject + ": " + t.All.kind() + " has recovered.", subject + ": mail has recovered."}
+	return newNotification(title, leads)
 }
 
 // isWide reports whether the incident has affected more domains than were tested.
@@ -386,10 +377,6 @@ func (t DeliveryTrouble) allMail() string {
 	return t.All.String()
 }
 
-func (t DeliveryTrouble) relapses() string {
-	return onlyIf(t.Relapses > 0 && t.Level == api.LevelOutage, "It came back "+byNumber(t.Relapses, "once.", fmt.Sprintf("%d times.", t.Relapses)))
-}
-
 func (t DeliveryTrouble) closing() string {
 	switch {
 	case len(t.Removed) == len(t.All):
@@ -397,14 +384,17 @@ func (t DeliveryTrouble) closing() string {
 	case t.IsHandedOver:
 		return "Mail has failed again, but another provider is at fault, so that is a new incident."
 	}
-	return paragraphOf("The incident is over.", t.relapses())
+	return "The incident is over."
 }
 
-// ResolvedDetails returns paragraphs for the end of an incident that are known only when it is sent: what became of
-// the test messages, for how long mail was down, and who held it.
-func ResolvedDetails(in api.Incident) (paragraphs []string) {
-	if f := in.Longest(); f.Downtime > 0 {
-		paragraphs = append(paragraphs, "The downtime was "+duration.Format(f.Downtime, duration.Words)+onlyIf(f.Interruptions > 1, " in total")+".")
+// ResolvedDetails returns paragraphs for the end of an incident that are known only when it is sent: when and for how long
+// mail was down, what became of the test messages, and who held them. Its times are in the location of now.
+func ResolvedDetails(in api.Incident, now time.Time) (paragraphs []string) {
+	if f := in.Longest(); in.IsDelivery() {
+		paragraphs = append(paragraphs, paragraphOf(
+			"The trouble began at "+timeOfDay(in.Onset, now)+onlyIf(!in.Recovering.IsZero(), ", and ended at "+timeOfDay(in.Recovering, now))+".",
+			onlyIf(f.Downtime > 0, "The downtime was "+duration.Format(f.Downtime, duration.Words)+
+				onlyIf(f.Interruptions > 1, fmt.Sprintf(", in %d interruptions", f.Interruptions))+".")))
 	}
 	paragraphs = append(paragraphs, Responsibility(in)...)
 	if in.Mail.Sent > 0 {

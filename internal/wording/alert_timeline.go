@@ -37,16 +37,16 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, n
 	case api.EventRaised:
 		return paragraphOf("This is now an outage.", headline, waiting)
 	case api.EventLowered:
-		return paragraphOf("Mail is getting through again, but not all of it on time.", headline)
+		return paragraphOf("This is no longer an outage.", headline)
 	case api.EventNamed:
 		if !t.hasOtherSuspects(before) && t.Changes == nil { // the headline alone would only repeat an earlier line
 			return paragraphOf("The assessment has been updated.", headline, paragraphOf(faults.evidence()...))
 		}
 		return paragraphOf(headline, paragraphOf(t.Changes...))
 	case api.EventReopened:
-		return paragraphOf(headline, t.intermittence())
+		return paragraphOf(headline, t.longHold())
 	case api.EventRecovering:
-		return paragraphOf(Capitalize(t.allMail()) + " is flowing again.")
+		return paragraphOf(Capitalize(t.allMail()) + " is working again.")
 	case api.EventClosed:
 		return t.closing()
 	}
@@ -74,6 +74,14 @@ func (t DeliveryTrouble) hasOtherSuspects(before mailFaults) bool {
 			return old.MailFlow == f.MailFlow && slices.Equal(old.Suspects, f.Suspects)
 		})
 	})
+}
+
+// nowIs says what has become of the mail of some faults, or returns "" if there are none.
+func (faults mailFaults) nowIs() string {
+	if faults == nil {
+		return ""
+	}
+	return "Now " + faults.flows().String() + " " + faults.predicate() + "."
 }
 
 // changesSince words how the faults differ from earlier ones. It returns "" if they do not.
@@ -107,8 +115,8 @@ func (t DeliveryTrouble) changesSince(before mailFaults) string {
 
 	return paragraphOf(
 		onlyIf(joined != nil, Capitalize(joined.flows().String())+" is now affected too."),
-		onlyIf(worse != nil, Capitalize(worse.flows().String())+" is now down."),
-		onlyIf(better != nil, Capitalize(better.flows().String())+" is getting through again, but not all of it on time."),
+		worse.nowIs(),
+		better.nowIs(),
 		onlyIf(renamed != nil, renamed.headline()+"."),
 		strings.Replace(moved.confirmation(), "Confirmed", "Now confirmed for "+moved.flows().String(), 1),
 		onlyIf(left != nil, Capitalize(left.String())+" is no longer failing."),

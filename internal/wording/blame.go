@@ -25,13 +25,13 @@ func Suggestion(w api.Wait) string {
 	holder, next := w.Providers[0], w.Providers[len(w.Providers)-1]
 	switch {
 	case len(w.Providers) == 1:
-		return fmt.Sprintf("The mail waited between two servers of %s, which suggests that it was held there.", holder)
+		return fmt.Sprintf("The mail waited between two servers of %s, which suggests that it was stuck there.", holder)
 	case len(w.Providers) > 2:
 		return fmt.Sprintf("The mail waited on its way from %s to %s, which points to %s.", holder, next, FormatProviders(w.PointsTo))
 	case len(w.PointsTo) == 2:
-		return fmt.Sprintf("The mail waited at %s. Either it held the mail, or %s did not accept it.", holder, next)
+		return fmt.Sprintf("The mail waited at %s. Either it was stuck there, or %s did not accept it.", holder, next)
 	case w.PointsTo[0] == holder:
-		return fmt.Sprintf("The mail waited at %s, which suggests that it was held there.", holder)
+		return fmt.Sprintf("The mail waited at %s, which suggests that it was stuck there.", holder)
 	}
 	return fmt.Sprintf("The mail waited at %s, which suggests that %s did not accept it.", holder, next)
 }

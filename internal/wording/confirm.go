@@ -20,6 +20,7 @@ const (
 	decisionWithdrawn = "undecided"
 	announcementEnded = "announcement-ended"
 	markWithdrawn     = "unmarked"
+	timeWithdrawn     = "unacknowledged"
 )
 
 // NotSaved is the key in Confirmations for any remark that is in effect, but not on the disk yet.
@@ -36,6 +37,8 @@ func FormOutcome(r api.Remark) string {
 		return decisionWithdrawn
 	case r.Kind == api.FalseAlarm && r.Withdraws:
 		return markWithdrawn
+	case r.Kind == api.Acknowledged && r.Withdraws:
+		return timeWithdrawn
 	case r.Kind == api.End && r.Withdraws:
 		return announcementEnded
 	}
@@ -44,8 +47,8 @@ func FormOutcome(r api.Remark) string {
 
 // Confirmations say what a form has done. Each stays true however long the page is left open.
 var Confirmations = map[string]string{
-	api.Answered:      "You were recorded as working on this incident. To stop an escalation, acknowledge the alert in your pager too.",
-	api.Acknowledged:  "The provider's acknowledgement was recorded.",
+	api.Acknowledged:  "The time of the provider's confirmation was recorded.",
+	timeWithdrawn:     "The time of the provider's confirmation was withdrawn.",
 	api.Note:          "Your note was added to the timeline.",
 	api.Update:        "Your update was published on the public status page and in its feed.",
 	updateCorrected:   "The public update was corrected.",

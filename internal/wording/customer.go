@@ -17,16 +17,18 @@ import (
 
 // Email is how one direction of one domain's mail fares, or that of a single route.
 type Email struct {
-	Domain    string           // the title or name of the domain or route
-	Direction roster.Direction // "" for a single route
-	State     api.State
-	Effect    api.Effect
-	Extent    api.Extent
+	Domain            string           // the title or name of the domain or route
+	Direction         roster.Direction // "" for a single route
+	State             api.State
+	Condition         api.Condition // while it is down or degraded
+	IsOfSomeMailboxes bool
 }
 
 // EmailOf returns how a service fares now. title is that of its domain, or its own for a single route.
 func EmailOf(s api.Service, title string) Email {
-	return Email{Domain: title, Direction: s.Direction(), State: s.State, Effect: s.Effect, Extent: s.Extent}
+	e := Email{Domain: title, Direction: s.Direction(), State: s.State, Condition: conditionOf(s)}
+	e.IsOfSomeMailboxes = s.Extent == api.ExtentMailboxes
+	return e
 }
 
 // isUnconfirmed reports whether the mail is known neither to work nor to fail.
@@ -34,147 +36,73 @@ func (e Email) isUnconfirmed() bool {
 	return e.State == api.NotConfirmed || e.State == api.Unknown || e.State == api.Blind
 }
 
-// PastEmailOf returns how a service fared in an incident, by its test messages. A service without any is taken
-// to have fared like the others.
+// PastEmailOf returns how a service fared in an incident.
 func PastEmailOf(s api.Service, title string, in api.Incident) Email {
-	m := cmp.Or(in.MailByService[s.Name], in.Mail)
-	e := Email{Domain: title, Direction: s.Direction(), State: api.Down, Effect: in.EffectOn(m)}
-	if in.FiguresOf(s.Name).IsMeasured && in.FiguresOf(s.Name).Interruptions == 0 && m.OnTime > 0 && 4*m.OnTime >= m.Sent {
-		e.Extent = api.ExtentSome
-	}
-	return e
+	return Email{Domain: title, Direction: s.Direction(), State: api.Down, Condition: in.ConditionOf(s.Name)}
 }
 
-// emailTense selects a form of emailPredicates.
-type emailTense int
+var pluralVerbs = strings.NewReplacer("is ", "are ", "was ", "were ")
 
-const (
-	emailNow emailTense = iota
-	emailSince
-	emailPast
-)
-
-var emailPredicates = map[api.Effect][3]string{
-	api.EffectDelayed:    {"is delayed", "has been delayed", "was delayed"},
-	api.EffectRejected:   {"is being rejected", "has been rejected", "was rejected"},
-	api.EffectBounced:    {"is bouncing", "has been bouncing", "was bouncing"},
-	api.EffectDisrupted:  {"is disrupted", "has been disrupted", "was disrupted"},
-	api.EffectFailing:    {"is not getting through", "has not been getting through", "did not get through"},
-	api.EffectUnreadable: {"cannot be retrieved", "has been impossible to retrieve", "could not be retrieved"},
-}
-
-var pluralVerbs = strings.NewReplacer("is ", "are ", "has ", "have ", "was ", "were ")
-
-// emailKind is what domains have in common that share a sentence.
-type emailKind struct {
-	directions   string // as in "incoming and outgoing"; empty for single routes
-	isRecovering bool
-	effect       api.Effect
-	extent       api.Extent
-}
-
+// emailGroup is the mail that shares a sentence.
 type emailGroup struct {
-	emailKind
-	domains []string
+	directions        []roster.Direction
+	condition         api.Condition // working if it is recovering
+	isOfSomeMailboxes bool
+	domains           []string
 }
 
-var directionAdjectives = map[roster.Direction]string{
-	roster.Inbound:  "incoming",
-	roster.Outbound: "outgoing",
-	roster.Internal: "internal",
-}
-
-// EmailName returns "Incoming email" and so on, or "" for a single route.
-func EmailName(d roster.Direction) string {
-	if d == "" {
-		return ""
-	}
-	return Capitalize(directionAdjectives[d]) + " email"
+func (g emailGroup) faresLike(other emailGroup) bool {
+	return g.condition == other.condition && g.isOfSomeMailboxes == other.isOfSomeMailboxes
 }
 
 // groupEmail groups the troubled mail, in the order of the list. What still fails comes before what recovers.
 func groupEmail(list []Email) (groups []emailGroup) {
-	type part struct {
-		domain string
-		kind   emailKind
-	}
-	var parts []part
-	directions := map[part][]string{}
+	var ofOneDomain []emailGroup
 	for _, e := range list {
-		p := part{domain: e.Domain}
-		switch e.State {
-		case api.Down, api.Degraded:
-			p.kind = emailKind{effect: cmp.Or(e.Effect, api.EffectFailing), extent: e.Extent}
-		case api.Recovering:
-			p.kind = emailKind{isRecovering: true}
-		default:
+		g := emailGroup{condition: e.Condition, isOfSomeMailboxes: e.IsOfSomeMailboxes, domains: []string{e.Domain}}
+		if e.State == api.Recovering {
+			g.condition = api.Working
+		} else if e.State != api.Down && e.State != api.Degraded {
 			continue
 		}
 
-		if directions[p] == nil {
-			parts = append(parts, p)
-		}
-		directions[p] = append(directions[p], directionAdjectives[e.Direction])
-	}
-
-	for _, p := range parts {
-		kind := p.kind
-		kind.directions = And(slices.Compact(slices.SortedFunc(slices.Values(directions[p]), compareAdjectives)))
-		i := slices.IndexFunc(groups, func(g emailGroup) bool { return g.emailKind == kind })
+		i := slices.IndexFunc(ofOneDomain, func(other emailGroup) bool { return other.domains[0] == e.Domain && other.faresLike(g) })
 		if i < 0 {
-			i = len(groups)
-			groups = append(groups, emailGroup{emailKind: kind})
+			i = len(ofOneDomain)
+			ofOneDomain = append(ofOneDomain, g)
 		}
-		groups[i].domains = append(groups[i].domains, p.domain)
+		ofOneDomain[i].directions = append(ofOneDomain[i].directions, e.Direction)
 	}
 
-	failing := slices.DeleteFunc(slices.Clone(groups), func(g emailGroup) bool { return g.isRecovering })
-	return append(failing, slices.DeleteFunc(groups, func(g emailGroup) bool { return !g.isRecovering })...)
-}
+	for _, g := range ofOneDomain {
+		i := slices.IndexFunc(groups, func(other emailGroup) bool { return other.faresLike(g) && slices.Equal(other.directions, g.directions) })
+		if i < 0 {
+			groups = append(groups, g)
+		} else {
+			groups[i].domains = append(groups[i].domains, g.domains...)
+		}
+	}
 
-func compareAdjectives(a, b string) int {
-	order := []string{"incoming", "outgoing", "internal"}
-	return slices.Index(order, a) - slices.Index(order, b)
+	rank := map[api.Condition]int{api.Working: 1}
+	slices.SortStableFunc(groups, func(a, b emailGroup) int { return rank[a.condition] - rank[b.condition] })
+	return groups
 }
 
 // clause words a group without a full stop.
-func (g emailGroup) clause(tense emailTense, withDomains bool) string {
-	predicate := emailPredicates[g.effect][tense]
-	if g.isRecovering {
-		predicate = "is being delivered again"
-	}
-
-	if g.directions == "" {
-		if len(g.domains) > 1 {
-			predicate = pluralVerbs.Replace(predicate)
-		}
-		if g.extent != api.ExtentAll {
-			predicate += " in part"
-		}
-		return NameSome(g.domains, "route") + " " + predicate
-	}
-
-	subject := g.directions + " email"
+func (r reader) clause(g emailGroup, isPast, withDomains bool) string {
+	fares := predicate(g.condition, isPast) + onlyIf(g.condition == api.Working, " again")
+	domains := NameSome(g.domains, "domain")
 	switch {
-	case g.directions == "incoming, outgoing and internal":
-		subject = "email"
-	case g.directions == "incoming and outgoing" && tense != emailSince:
-		subject = "external email"
-	}
-	if g.extent == api.ExtentSome {
-		subject = "some " + subject
-	}
-
-	text := Capitalize(subject) + " " + predicate
-	switch {
-	case g.extent == api.ExtentMailboxes && withDomains:
-		return text + " for some mailboxes of " + NameSome(g.domains, "domain")
-	case g.extent == api.ExtentMailboxes:
-		return text + " for some mailboxes"
+	case g.directions[0] == "" && len(g.domains) > 1:
+		return NameSome(g.domains, "route") + " " + pluralVerbs.Replace(fares)
+	case g.directions[0] == "":
+		return g.domains[0] + " " + fares
+	case g.isOfSomeMailboxes:
+		fares += " for some mailboxes" + onlyIf(withDomains, " of "+domains)
 	case withDomains:
-		return text + " for " + NameSome(g.domains, "domain")
+		fares += " for " + domains
 	}
-	return text
+	return Capitalize(r.name(g.directions...)) + " " + fares
 }
 
 // NameSome returns up to three names as in a sentence. Of more it returns their number with the noun: "12 domains".
@@ -188,17 +116,13 @@ func NameSome(names []string, noun string) string {
 // maxEmailClauses is how many kinds of trouble a text describes.
 const maxEmailClauses = 3
 
-// describeEmail returns a sentence for each kind of trouble. suffix follows each that is not about a recovery.
-func describeEmail(list []Email, tense emailTense, withDomains bool, suffix string) (sentences []string) {
+// describe returns a sentence for each kind of trouble.
+func (r reader) describe(list []Email, isPast, withDomains bool) (sentences []string) {
 	for i, g := range groupEmail(list) {
-		switch {
-		case i == maxEmailClauses:
+		if i == maxEmailClauses {
 			return append(sentences, "Other domains are affected too.")
-		case g.isRecovering:
-			sentences = append(sentences, g.clause(tense, withDomains)+".")
-		default:
-			sentences = append(sentences, g.clause(tense, withDomains)+suffix+".")
 		}
+		sentences = append(sentences, r.clause(g, isPast, withDomains)+".")
 	}
 	return sentences
 }
@@ -234,18 +158,13 @@ func describeOtherEmail(list []Email) (sentences []string) {
 	return sentences
 }
 
-// cannotConfirm returns "We cannot confirm that outgoing email works", followed by suffix.
+// cannotConfirm returns "It is unknown whether outgoing email works", followed by suffix.
 func cannotConfirm(list []Email, suffix string) string {
-	var adjectives []string
-	for _, d := range api.Directions {
-		if slices.ContainsFunc(list, func(e Email) bool { return e.Direction == d }) {
-			adjectives = append(adjectives, directionAdjectives[d])
-		}
+	var directions []roster.Direction
+	for _, e := range list {
+		directions = append(directions, e.Direction)
 	}
-	if len(adjectives) == len(api.Directions) {
-		adjectives = nil
-	}
-	return paragraphOf("We cannot confirm that", And(adjectives), "email works", suffix)
+	return paragraphOf("It is unknown whether", public.name(directions...), "works", suffix)
 }
 
 // CustomerStatus is what the top of a public view is made from.
@@ -254,24 +173,22 @@ type CustomerStatus struct {
 
 	Email       []Email // the troubled domains first
 	WithDomains bool    // the view is of several domains, and so names them
-	Since       string  // when the trouble began, as "07:29 CET"; empty if there are several such times
 
 	IsInterrupted bool // some test messages are in trouble, but too briefly for an incident
 	IsPartial     bool // some domain's external email is not monitored
 }
 
-// Banner returns the headline of a public view, and the sentences below it.
+// Banner returns the headline of a public view, which is one sentence, and the sentences below it.
 func (c CustomerStatus) Banner() (headline, detail string) {
-	groups := groupEmail(c.Email)
-	if len(groups) > 0 {
-		headline = strings.Join(append(describeEmail(c.Email, emailNow, c.WithDomains, ""), describeOtherEmail(c.Email)...), " ")
-		switch {
-		case groups[0].isRecovering:
-			return headline, "Delayed messages may still arrive, in any order."
-		case c.Since == "":
-			return headline, "The incidents below have the details."
+	if trouble := public.describe(c.Email, false, c.WithDomains); trouble != nil {
+		headline, rest := trouble[0], trouble[1:]
+		for _, g := range groupEmail(c.Email)[1:] {
+			if !c.WithDomains && g.condition != api.Working { // each of a domain's directions that fails belongs in it
+				headline = strings.TrimSuffix(headline, ".") + ", and " + strings.ToLower(rest[0])
+				rest = rest[1:]
+			}
 		}
-		return headline, strings.Join(describeEmail(c.Email, emailSince, c.WithDomains, " since "+c.Since), " ")
+		return headline, paragraphOf(slices.Concat(rest, describeOtherEmail(c.Email))...)
 	}
 
 	var unknown []Email
@@ -285,9 +202,9 @@ func (c CustomerStatus) Banner() (headline, detail string) {
 	case c.HasAnnouncement && unknown == nil && !c.IsInterrupted:
 		return "Please read our announcement.", "Our test messages are arriving, but they do not show every problem."
 	case c.HasAnnouncement && c.IsInterrupted:
-		return "Please read our announcement.", "Some of our test messages are held up."
+		return "Please read our announcement.", "Some of our test messages have not arrived."
 	case c.IsInterrupted:
-		return "No lasting problem is known.", "Some of our test messages are held up. If that lasts, we will report it here."
+		return "No lasting problem is known.", "Some of our test messages have not arrived. If that lasts, we will report it here."
 	case unknown != nil:
 		return c.describeUnknown(unknown) + ".", "We have no current measurements. That does not mean that email is failing."
 	case c.IsPartial:
@@ -309,15 +226,10 @@ func (c CustomerStatus) describeUnknown(unknown []Email) string {
 	return cannotConfirm(unknown, onlyIf(c.WithDomains, "for "+NameSome(slices.Compact(domains), "domain")))
 }
 
-// CustomerTitle names an incident by the mail that it affects: "Incoming email is delayed", or once it is over
-// "Incoming email was delayed for 8 min". down is 0 if that is not known.
+// CustomerTitle names an incident by the mail that it affects: "Incoming email is stuck", or once it is over
+// "Incoming email was stuck for 8 min". down is 0 if that is not known.
 func CustomerTitle(list []Email, withDomains, lasts bool, down time.Duration) string {
-	tense := emailPast
-	if lasts {
-		tense = emailNow
-	}
-
-	sentences := describeEmail(list, tense, withDomains, "")
+	sentences := public.describe(list, !lasts, withDomains)
 	title := cmp.Or(strings.TrimSuffix(strings.Join(sentences, " "), "."), "Email was affected")
 	switch {
 	case lasts || down == 0:
@@ -331,35 +243,29 @@ func CustomerTitle(list []Email, withDomains, lasts bool, down time.Duration) st
 // CustomerUpdate drafts a public update. It names no domain, and is true of each affected one. list is how their
 // mail fares now, or fared if the trouble is over. current is how it fares now. since is when the trouble began, as "07:29 CET".
 func CustomerUpdate(list, current []Email, in api.Incident, since string) string {
-	loss := JudgeLoss(in).Advice
-	if in.State == api.IncidentOpen {
-		trouble := describeEmail(generalize(list), emailSince, false, " since "+since)
-		return strings.Join(slices.Concat(trouble, describeOtherEmail(list), []string{loss}), " ")
+	sentences := append(public.describe(generalize(list), in.State != api.IncidentOpen, false), "The problem began at "+since+".")
+	unconfirmed := slices.DeleteFunc(slices.Clone(current), func(e Email) bool { return !e.isUnconfirmed() })
+	switch {
+	case in.State == api.IncidentOpen:
+		sentences = append(sentences, describeOtherEmail(list)...)
+	case len(unconfirmed) > 0:
+		sentences = append(sentences, cannotConfirm(unconfirmed, "again")+".")
+	default:
+		sentences = append(sentences, "Email is working again.")
 	}
-
-	recovery := "Email is being delivered again."
-	if unconfirmed := slices.DeleteFunc(slices.Clone(current), func(e Email) bool { return !e.isUnconfirmed() }); len(unconfirmed) > 0 {
-		recovery = cannotConfirm(unconfirmed, "yet") + "."
-	}
-	return strings.Join(append(describeEmail(generalize(list), emailPast, false, ", starting at "+since), recovery, loss), " ")
+	return paragraphOf(append(sentences, JudgeLoss(in).Advice)...)
 }
 
-// generalize returns the list itself if all its domains fare alike. Otherwise it returns only that some email fails.
+// generalize returns the list itself if all its domains fare alike. Otherwise it returns only that email is partly failing.
 func generalize(list []Email) []Email {
 	groups := groupEmail(list)
-	isAlike := !slices.ContainsFunc(groups, func(g emailGroup) bool { return !slices.Equal(g.domains, groups[0].domains) })
-	if isAlike {
+	if !slices.ContainsFunc(groups, func(g emailGroup) bool { return !slices.Equal(g.domains, groups[0].domains) }) {
 		return list
-	}
-
-	effect := groups[0].effect
-	if slices.ContainsFunc(groups, func(g emailGroup) bool { return !g.isRecovering && g.effect != effect }) {
-		effect = api.EffectFailing
 	}
 
 	var general []Email
 	for _, d := range api.Directions {
-		general = append(general, Email{Direction: d, State: api.Down, Effect: effect, Extent: api.ExtentSome})
+		general = append(general, Email{Direction: d, State: api.Down, Condition: api.PartlyFailing})
 	}
 	return general
 }
@@ -370,27 +276,22 @@ type LossAnswer struct {
 	Advice string // whole sentences, which can stand alone
 }
 
-// JudgeLoss answers by an incident's test messages. Mail that is held is not missing, however long it waits.
+// JudgeLoss answers by an incident's test messages. A queue that is held looks like one that is thrown away, so it says
+// "No" only once the trouble is over and all of them have arrived.
 func JudgeLoss(in api.Incident) LossAnswer {
-	m := in.Mail
-	cannotSee := in.OnlyUnreadable || in.WorstLevel() == api.LevelBlind
-	isOvertaken := in.State != api.IncidentOpen || m.OnTime > m.Missing
-
-	switch {
+	switch m := in.Mail; {
 	case m.Lost > 0:
-		return LossAnswer{"Yes, some", "Some of our test messages never arrived. If a message is missing, it must be sent again."}
+		return LossAnswer{"Yes, some", "Some of our test messages are lost. If a message has not arrived, it must be sent again."}
 	case m.Failed > 0:
-		return LossAnswer{"Some may need resending", "Some of our test messages were refused or bounced. If a message bounces, it must be sent again."}
-	case m.Missing > 0 && isOvertaken:
-		return LossAnswer{"Not known yet", "Some of our test messages have not arrived yet."}
-	case m.Sent == 0, m.Unknown > 0, m.Awaited > 0 && cannotSee:
+		return LossAnswer{"Some may need resending", "Some of our test messages were refused. A message whose sender gets a bounce must be sent again."}
+	case m.NotArrived() > 0 && in.State != api.IncidentOpen:
+		return LossAnswer{"Not known yet", "Some of our test messages have not arrived, so some email may be lost."}
+	case in.State == api.IncidentOpen, len(in.Uncounted) > 0:
+		return LossAnswer{"Not known yet", "We do not know yet whether any email is lost."}
+	case m.Counted() == 0, m.Unknown > 0:
 		return LossAnswer{"Not known", "We cannot tell whether any email is lost."}
-	case in.Final && m.Awaited == 0:
-		return LossAnswer{"No", "All of our test messages arrived."}
-	case m.Awaited+m.Missing+m.Delayed == 0:
-		return LossAnswer{"No sign of that", "There is no sign that any email is lost."}
 	}
-	return LossAnswer{"No sign of that", "There is no sign that any email is lost, and no need to resend it."}
+	return LossAnswer{"No", "All of our test messages arrived."}
 }
 
 // CustomerOutcome says what has become of an incident's mail: the longest delay, and the Advice of JudgeLoss.
@@ -408,9 +309,7 @@ var CustomerEvents = map[api.EventKind]string{
 	api.EventOpened:     "Our monitoring confirmed the problem.",
 	api.EventReopened:   "The problem is back.",
 	api.EventRaised:     "The problem has become worse.",
-	api.EventLowered:    "Email is getting through again, but not all of it on time.",
-	api.Answered:        "Our team is working on it.",
-	api.Acknowledged:    "The email provider has confirmed the problem.",
-	api.EventRecovering: "Email is being delivered again.",
+	api.EventLowered:    "The problem has eased, but it is not over.",
+	api.EventRecovering: "Email is working again.",
 	api.EventClosed:     "The incident is resolved.",
 }

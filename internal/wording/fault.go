@@ -17,8 +17,9 @@ import (
 // MailFault is what is wrong with the mail of one service. It has only rough figures, because api.Tally counts the mail.
 type MailFault struct {
 	MailFlow
-	Level api.Level // outage or degraded
-	Cause vote.Vote // the failure that most regions saw last
+	Level     api.Level     // outage or degraded
+	Condition api.Condition // never working
+	Cause     vote.Vote     // the failure that most regions saw last
 
 	// At most one of the following groups is set. With none, the first regions have seen the mail work again.
 
@@ -30,9 +31,9 @@ type MailFault struct {
 	StuckMailboxes []string // the addresses of the test mailboxes that get no mail
 	Mailboxes      int      // how many the domain has
 
-	IsShare            bool
-	Failed, Late, Lost float64       // shares of the recent test messages, from 0 to 1; Failed includes the others
-	Delay, Deadline    time.Duration // the longest delay, and the one after which mail counts as missing
+	IsShare      bool
+	Failed, Lost float64       // shares of the recent test messages, from 0 to 1; Failed includes the lost and the late ones
+	Delay        time.Duration // the longest
 
 	Suspects  []roster.Provider // one of them is at fault; none for a single route, or while nothing is known
 	CallFirst roster.Provider
@@ -42,82 +43,55 @@ type MailFault struct {
 	Routes     []string // on which they see it
 	AllRoutes  int      // of the service, without a bypass
 	Inferred   []string // the domains that were not tested, and for which this one stands
-
-	IsSentByRelays bool // all of Routes begin at a relay
 }
 
-// mailEffect is what happens to mail, as three predicates of "mail".
-type mailEffect struct {
-	short string // for a summary
-	long  string // for the evidence
-	place string // before "at" and the suspects
-}
-
-var (
-	effectStuck      = mailEffect{"is stuck", "is accepted but not delivered", "stops"}
-	effectRejected   = mailEffect{"is being rejected", "is being rejected", "stops"}
-	effectBouncing   = mailEffect{"is bouncing", "is bouncing", "stops"}
-	effectUnsent     = mailEffect{"cannot be sent", "cannot be sent, because the server cannot be reached", "stops"}
-	effectNoTLS      = mailEffect{"cannot be sent", "cannot be sent, because the TLS handshake with the server fails", "stops"}
-	effectNoLogin    = mailEffect{"fails at the login", "fails, because the login is refused", "stops"}
-	effectUnreadable = mailEffect{"cannot be read", "cannot be read from the mailbox", "cannot be read"}
-	effectRefusal    = mailEffect{"cannot be read", "cannot be read, because the mailbox server refuses logins", "cannot be read"}
-	effectMailboxes  = mailEffect{"is stuck for some mailboxes", "is stuck for some mailboxes", "is stuck"}
-	effectDelayed    = mailEffect{"is delayed", "arrives late", "is delayed"}
-	effectSomeLost   = mailEffect{"is partly missing", "is accepted, but not all of it is delivered", "fails in part"}
-	effectSomeFail   = mailEffect{"is partly failing", "does not always get through", "fails in part"}
-	effectUnsure     = mailEffect{"may still be failing", "may still be failing", "stops"}
-	effectMixed      = mailEffect{short: "is failing"}
-)
-
-func (f MailFault) effect() mailEffect {
-	switch reason := f.Cause.Reason; {
-	case f.StuckMailboxes != nil:
-		return effectMailboxes
-	case f.IsShare && f.Late >= f.Lost && f.Level == api.LevelDegraded:
-		return effectDelayed
-	case f.IsShare && reason.IsDelay():
-		return effectSomeLost
-	case f.IsShare && reason != vote.Unreadable:
-		return effectSomeFail
-	case !f.IsBlocked && !f.IsShare:
-		return effectUnsure
-	case reason.IsDelay():
-		return effectStuck
-	case f.Cause.RefusesLogin:
-		return effectRefusal
-	case reason == vote.Unreadable:
-		return effectUnreadable
-	case f.Cause.Stage == probes.StageAuth:
-		return effectNoLogin
-	case isHandshakeFailure(f.Cause):
-		return effectNoTLS
-	case reason == vote.Unreachable:
-		return effectUnsent
-	case reason == vote.BouncedBack:
-		return effectBouncing
+// predicate says what happens to the mail: "is stuck".
+func (f MailFault) predicate() string {
+	if f.Condition == api.NotKnown {
+		return "may still be failing"
 	}
-	return effectRejected
+	return predicate(f.Condition, false)
+}
+
+// explained is the predicate with its reason, where the server's reply does not give that.
+func (f MailFault) explained() string {
+	var reason string
+	switch {
+	case !f.IsBlocked:
+	case f.Cause.RefusesLogin:
+		reason = "the mailbox server refuses logins"
+	case f.Condition != api.Refused:
+	case f.Cause.Stage == probes.StageAuth:
+		reason = "the login fails"
+	case isHandshakeFailure(f.Cause):
+		reason = "the TLS handshake with the server fails"
+	case f.Cause.Reason == vote.Unreachable:
+		reason = "the server cannot be reached"
+	case f.Cause.Reason == vote.BouncedBack:
+		reason = "it comes back as a bounce"
+	}
+	return f.predicate() + onlyIf(reason != "", ": "+reason)
 }
 
 // observed returns clauses about what the test messages show.
 func (f MailFault) observed() (clauses []string) {
-	switch f.effect() {
-	case effectUnsure:
-		if f.IsUntested {
-			return []string{"the monitor cannot tell, because too few regions can test it"}
-		}
+	switch {
+	case f.IsUntested:
+		return []string{"the monitor cannot tell, because too few regions can test it"}
+	case f.Condition == api.NotKnown:
 		return []string{"too few regions have seen it work yet"}
-	case effectMailboxes:
+	case f.StuckMailboxes != nil:
 		return []string{"test messages to " + someOf(f.StuckMailboxes) + " " + fateOfMessages(f.Cause)}
-	case effectStuck:
+	case f.Condition == api.Stuck:
 		return []string{"no test message sent in the last " + duration.Format(f.BlockedFor, duration.Words) + " has arrived"}
-	case effectDelayed:
-		return []string{shareOfMessages(f.Failed) + " are delayed" + slowestDelay(f.Delay)}
-	case effectSomeLost:
-		return []string{shareOfMessages(f.Failed) + " are late, or still missing after " + duration.Format(f.Deadline, duration.Words)}
-	case effectSomeFail:
-		clauses = append(clauses, shareOfMessages(f.Lost)+" have failed")
+	case f.Condition == api.Delayed && f.IsBlocked:
+		return []string{"all recent test messages are late"}
+	case f.Condition == api.Delayed:
+		return []string{shareOfMessages(f.Failed) + " are late" + slowestDelay(f.Delay)}
+	case f.IsShare && f.Cause.Reason.IsDelay():
+		return []string{shareOfMessages(f.Failed) + " are late, or have not arrived"}
+	case f.IsShare && f.Cause.Reason != vote.Unreadable:
+		clauses = append(clauses, shareOfMessages(f.Lost)+" were refused")
 	}
 
 	if reply := serverReply(f.Cause); reply != "" {
@@ -131,24 +105,24 @@ func (f MailFault) observed() (clauses []string) {
 	}
 	if f.Cause.Stage == probes.StageAuth {
 		clauses = append(clauses, "regions with different logins are affected, but check the monitor's own passwords too")
-	} else if f.effect() == effectRefusal {
+	} else if f.Cause.RefusesLogin {
 		clauses = append(clauses, "this login has worked before, and the same credentials still work for sending",
 			"the server may be failing, or the test mailbox's own settings may no longer allow IMAP")
-	} else if f.effect() == effectUnreadable {
+	} else if f.Cause.Reason == vote.Unreadable {
 		clauses = append(clauses, "the monitor cannot tell whether new mail arrives")
 	}
 	return clauses
 }
 
-// Symptom describes the fault as a clause that names no domain: "mail is bouncing; the server replies 554 5.7.1".
+// Symptom describes the fault as a clause that names no domain: "mail is refused; the server replies 554 5.7.1".
 func (f MailFault) Symptom() string {
-	return strings.Join(append([]string{"mail " + f.effect().long}, f.observed()...), "; ")
+	return strings.Join(append([]string{"mail " + f.explained()}, f.observed()...), "; ")
 }
 
 // InferredSymptom is Symptom for a domain that was not tested, because the fault showed in so many others.
 func (f MailFault) InferredSymptom(tested int) string {
 	where := onlyIf(f.Suspects != nil, " at "+FormatProviders(f.Suspects))
-	return fmt.Sprintf("inferred, because mail %s%s for all %s that were tested", f.effect().place, where, Count(tested, "domain"))
+	return fmt.Sprintf("inferred, because mail %s%s for all %s that were tested", f.predicate(), where, Count(tested, "domain"))
 }
 
 // slowestDelay gives a round lower bound of the longest delay.
@@ -201,7 +175,7 @@ func isHandshakeFailure(cause vote.Vote) bool {
 func fateOfMessages(cause vote.Vote) string {
 	switch {
 	case cause.Reason == vote.Junked:
-		return "have landed in the junk folder"
+		return "are in junk"
 	case cause.Reason == vote.Unreadable:
 		return "could not be checked, because the mailbox cannot be read"
 	case isHandshakeFailure(cause):
@@ -211,7 +185,7 @@ func fateOfMessages(cause vote.Vote) string {
 	case cause.Reason.IsDelay():
 		return "have not arrived"
 	}
-	return strings.TrimSuffix("have been rejected: "+serverReply(cause), ": ")
+	return strings.TrimSuffix("were refused: "+serverReply(cause), ": ")
 }
 
 // mailFaults are the faults of several services.
@@ -249,26 +223,14 @@ func (faults mailFaults) countDomains() (affected, confirmed int) {
 
 // evidence has a paragraph for each thing that happens to the mail, with the regions that see it.
 func (faults mailFaults) evidence() (paragraphs []string) {
-	for _, group := range faults.groupBy(func(f MailFault) string { return f.effect().long }) {
-		sentences := []string{Capitalize(group.flows().String()) + " " + group[0].effect().long + "."}
+	for _, group := range faults.groupBy(MailFault.explained) {
+		sentences := []string{Capitalize(group.flows().String()) + " " + group[0].explained() + "."}
 		for _, clause := range group[0].observed() {
 			sentences = append(sentences, Capitalize(clause)+".")
 		}
 		paragraphs = append(paragraphs, paragraphOf(append(sentences, group.confirmation())...))
 	}
 	return paragraphs
-}
-
-// greylisting returns a paragraph if greylisting would explain all the faults: only inbound mail from relays is affected,
-// and it takes over a minute. Otherwise it returns "".
-func (faults mailFaults) greylisting() string {
-	for _, f := range faults {
-		isLate := f.effect() == effectStuck || f.IsShare && f.Cause.Reason.IsDelay() && f.Delay > time.Minute
-		if !isLate || !f.IsSentByRelays || f.Direction != roster.Inbound {
-			return ""
-		}
-	}
-	return "These test messages come from a relay. If your users' mail arrives on time, the likely cause is greylisting: exempt the relay's return path from it."
 }
 
 // confirmation says which regions see the faults, and on which routes.
@@ -301,28 +263,28 @@ func (faults mailFaults) confirmation() string {
 	return text + "."
 }
 
-// headline says where mail stops, in sentences without the last full stop: "Mail to example.com stops at Mimecast,
+// headline says where mail stops, in sentences without the last full stop: "Mail to example.com is stuck at Mimecast,
 // or where Microsoft takes it over". It holds no reply, address or region.
 func (faults mailFaults) headline() string {
 	var clauses []string
 	for _, group := range faults.groupBy(func(f MailFault) string {
-		return fmt.Sprint(f.effect().place, f.Suspects, f.Mailboxes, f.Direction == "")
+		return fmt.Sprint(f.predicate(), f.Suspects, f.Mailboxes, f.Direction == "")
 	}) {
 		f := group[0]
 		affected, confirmed := group.countDomains()
 		switch {
 		case f.Suspects == nil:
-			clauses = append(clauses, Capitalize(group.flows().String())+" "+group.commonEffect().short)
+			clauses = append(clauses, Capitalize(group.flows().String())+" "+group.predicate())
 		case affected > confirmed:
 			const wide = "For %d domains (%d confirmed), %s %s %s"
-			clauses = slices.Insert(clauses, 0, fmt.Sprintf(wide, affected, confirmed, group.flows().kind(), f.effect().place, group.place()))
-		case f.effect() == effectMailboxes:
+			clauses = slices.Insert(clauses, 0, fmt.Sprintf(wide, affected, confirmed, group.flows().kind(), f.predicate(), group.place()))
+		case f.StuckMailboxes != nil:
 			for _, f := range group {
-				const stuck = "Mail to %d of %d test mailboxes is stuck for %s, %s"
-				clauses = append(clauses, fmt.Sprintf(stuck, len(f.StuckMailboxes), f.Mailboxes, f.Domain, group.place()))
+				const partly = "Mail to %s is partly failing %s: %d of %d test mailboxes get none"
+				clauses = append(clauses, fmt.Sprintf(partly, f.Domain, group.place(), len(f.StuckMailboxes), f.Mailboxes))
 			}
 		default:
-			clauses = append(clauses, mailToAndFrom(group.flows())+" "+f.effect().place+" "+group.place())
+			clauses = append(clauses, mailToAndFrom(group.flows())+" "+f.predicate()+" "+group.place())
 		}
 	}
 	return strings.Join(api.Shorten(clauses, "There are %d more such faults"), ". ")
@@ -333,11 +295,16 @@ func (faults mailFaults) whereItStops() string {
 	return onlyIf(slices.ContainsFunc(faults, func(f MailFault) bool { return f.Suspects != nil }), faults.headline()+".")
 }
 
-func (faults mailFaults) commonEffect() mailEffect {
-	if slices.ContainsFunc(faults, func(f MailFault) bool { return f.effect() != faults[0].effect() }) {
-		return effectMixed
+// predicate says what happens to the mail of all the faults: "is stuck", or "is stuck or refused".
+func (faults mailFaults) predicate() string {
+	var all []string
+	for _, group := range faults.groupBy(MailFault.predicate) {
+		all = append(all, group[0].predicate())
 	}
-	return faults[0].effect()
+	if strings.HasPrefix(all[0], "is ") {
+		return strings.ReplaceAll(strings.Join(all, " or "), " or is ", " or ")
+	}
+	return strings.Join(all, " or ")
 }
 
 // mailToAndFrom names the mail of some domains: "Mail to and from example.com".

@@ -2,6 +2,7 @@ package wording
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -10,46 +11,39 @@ import (
 	"mailquorum/internal/duration"
 )
 
-// MailSummary says what became of the test messages: "12 of 12 delayed, by up to 2 min 37 s (usually 0.1 s); none
-// lost". It names no region, and so is fit for the public.
+// MailSummary says what became of an incident's test messages: "12 of 12 late, by up to 2 min 37 s (usually 0.1 s); none
+// lost; follow-ups included". It names no region, and so is fit for the public.
 func MailSummary(t api.Tally) string {
 	m := t.Mail
-	if m.Sent == 0 {
+	if m.Counted() == 0 {
 		return "none counted"
 	}
 
 	var parts []string
-	add := func(n int, what string) {
-		if n > 0 {
-			parts = append(parts, fmt.Sprintf("%d of %d %s", n, m.Sent, what))
+	for _, c := range CountFates(m) {
+		part := fmt.Sprintf("%d of %d %s", c.N, m.Counted(), FateWord(c.Fate))
+		switch {
+		case c.N == 0, c.Fate == api.FateOnTime && c.N < m.Counted():
+			continue
+		case c.Fate == api.FateSetAside:
+			part = fmt.Sprintf("%d more %s", c.N, FateWord(c.Fate))
+		case c.Fate == api.FateDelayed:
+			part += ", by up to " + duration.Format(m.Longest, duration.Precise) +
+				onlyIf(m.Usual > 0, " (usually "+duration.Format(m.Usual, duration.Precise)+")")
 		}
-	}
-	delayed := "delayed, by up to " + duration.Format(m.Longest, duration.Precise)
-	if m.Usual > 0 {
-		delayed += " (usually " + duration.Format(m.Usual, duration.Precise) + ")"
+		parts = append(parts, part)
 	}
 
-	add(m.Lost, "lost")
-	add(m.Missing, "not arrived")
-	add(m.Failed, "not accepted or bounced")
-	add(m.Delayed, delayed)
-	add(m.Awaited, "still pending")
-	add(m.Unknown, "with unknown outcome")
-	if parts == nil {
-		add(m.OnTime, "on time")
-	}
-
-	switch {
-	case m.Lost+m.Missing > 0:
-	case t.Final && m.Awaited+m.Unknown == 0:
+	if t.Final && m.OnTime+m.Delayed == m.Sent {
 		parts = append(parts, "none lost")
-	default:
-		parts = append(parts, "none known to be lost")
+	}
+	if m.NotArrived() > 0 && slices.ContainsFunc(t.Spans, func(s api.Span) bool { return s.IsUnreadable && s.To.IsZero() }) {
+		parts = append(parts, "they may have arrived unseen, since the mailbox cannot be read")
 	}
 	if len(t.Uncounted) > 0 {
 		parts = append(parts, "the count is incomplete")
 	}
-	return strings.Join(parts, "; ")
+	return strings.Join(append(parts, "follow-ups included"), "; ")
 }
 
 // FormatProviders names suspects: "Mimecast", "Mimecast or Microsoft", "A, B or C".
@@ -61,7 +55,7 @@ func FormatProviders(providers []roster.Provider) string {
 	return Or(names)
 }
 
-// DescribeAcknowledgement returns "Detected at 11:00, acknowledged by Mimecast at 12:15", or "" for an incident without
+// DescribeAcknowledgement returns "Detected at 11:00, confirmed by Mimecast at 12:15", or "" for an incident without
 // a notice. The second time is that of the earliest notice, unless a person has recorded one.
 func DescribeAcknowledgement(in api.Incident, format func(time.Time) string) string {
 	if len(in.Notices) == 0 {
@@ -72,5 +66,5 @@ func DescribeAcknowledgement(in api.Incident, format func(time.Time) string) str
 	if !in.Acknowledged.IsZero() {
 		by, at = "the provider", in.Acknowledged
 	}
-	return "Detected at " + format(in.Opened) + ", acknowledged by " + by + " at " + format(at)
+	return "Detected at " + format(in.Opened) + ", confirmed by " + by + " at " + format(at)
 }

@@ -98,12 +98,12 @@ func TestAnAlertSaysWhomToCallInItsLead(t *testing.T) {
 					first := roster.Provider{Kind: roster.Mailbox, Name: fmt.Sprint(name, i%providers)}
 					flow := MailFlow{fmt.Sprint(name, i/3, ".example"), []roster.Direction{roster.Inbound, roster.Outbound, roster.Internal}[i%3]}
 					trouble.Faults = append(trouble.Faults, MailFault{MailFlow: flow, Level: api.LevelOutage, Cause: vote.Vote{Reason: vote.Refused},
-						IsBlocked: true, Suspects: []roster.Provider{trouble.Provider, first}, CallFirst: first})
+						Condition: api.Refused, IsBlocked: true, Suspects: []roster.Provider{trouble.Provider, first}, CallFirst: first})
 				}
 
 				summary := []rune(trouble.Alert().Summary)
 				lead := string(summary[:min(len(summary), MaxLead)])
-				if len(summary) > MaxSummary || !strings.Contains(lead, "is being rejected") || !strings.Contains(lead, ". Call X") || !strings.Contains(lead, "x0") {
+				if len(summary) > MaxSummary || !strings.Contains(lead, "is refused") || !strings.Contains(lead, ". Call X") || !strings.Contains(lead, "x0") {
 					t.Errorf("%d domains at %d providers: %s", domains, providers, string(summary))
 				}
 			}
@@ -114,7 +114,7 @@ func TestAnAlertSaysWhomToCallInItsLead(t *testing.T) {
 func TestAResolveSaysWhereTheMailWaited(t *testing.T) {
 	in := api.Incident{Epoch: 1, Closed: time.Unix(1, 0)}
 	in.Waits = []api.Wait{{Length: time.Hour, Providers: []roster.Provider{{Kind: roster.Gateway, Name: "mimecast"}}}}
-	if got := strings.Join(ResolvedDetails(in), " "); !strings.Contains(got, "two servers of Mimecast") {
+	if got := strings.Join(ResolvedDetails(in, in.Closed), " "); !strings.Contains(got, "two servers of Mimecast") {
 		t.Error(got)
 	}
 }

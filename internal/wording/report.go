@@ -17,15 +17,13 @@ import (
 
 // This file has the sentences of an incident report. Its readers may not know the monitor.
 
-var reportAdjectives = map[roster.Direction]string{roster.Inbound: "incoming", roster.Outbound: "outgoing", roster.Internal: "internal"}
-
-// EmailOfDomain names a service within a sentence: "incoming email of example.com". A single route has no direction,
+// EmailOfDomain names a service within a sentence: "inbound mail of example.com". A single route has no direction,
 // and keeps its name.
 func EmailOfDomain(domain string, direction roster.Direction) string {
 	if direction == "" {
 		return domain
 	}
-	return reportAdjectives[direction] + " email of " + domain
+	return operators.name(direction) + " of " + domain
 }
 
 // EmailInIncident is EmailOfDomain for one of an incident's services. It leaves out the domain if the incident has only one.
@@ -38,7 +36,7 @@ func EmailInIncident(in api.Incident, service string) string {
 	if direction == "" || slices.ContainsFunc(in.Services, isOfOther) {
 		return EmailOfDomain(domain, direction)
 	}
-	return reportAdjectives[direction] + " email"
+	return operators.name(direction)
 }
 
 // IncidentCourse tells a manager what happened, in at most eight sentences. Its times are in the location of now.
@@ -49,7 +47,7 @@ func IncidentCourse(in api.Incident, now time.Time) []string {
 	case in.Closed.IsZero() && in.State != api.IncidentRecovering:
 		out = append(out, "The incident is still open: "+strings.TrimSuffix(Headline(in), ".")+".")
 	case in.Closed.IsZero():
-		out = append(out, "Email is working now. The incident stays open until it is clear that this lasts.")
+		out = append(out, "Mail is working now. The incident stays open until it is clear that this lasts.")
 	case !in.Recovering.IsZero() && in.LastDelayed.Truncate(time.Minute).After(in.Recovering):
 		out = append(out, "The backlog had been delivered by "+clockSince(in.Onset, in.LastDelayed, now)+".")
 	}
@@ -108,7 +106,7 @@ func noDowntime(in api.Incident) string {
 	return "The test messages show no downtime of a minute or more" + onlyIf(in.Closed.IsZero(), " so far") + "."
 }
 
-// describeFigures says what happened to one service of an incident: "Incoming email was held from 10:53 to 11:05 (12 minutes)."
+// describeFigures says what happened to one service of an incident: "Inbound mail was stuck from 10:53 to 11:05 (12 minutes)."
 // Its times are in the location of now.
 func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 	email := EmailInIncident(in, f.Service)
@@ -121,31 +119,30 @@ func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 	}
 
 	from := clockSince(in.Onset, f.Start, now)
-	verb, when := " was ", " from "+from+" to "+clockSince(in.Onset, f.Recovered, now)
-	if f.Recovered.IsZero() {
-		verb, when = " has been ", " since "+from
+	isOver := !f.Recovered.IsZero()
+	fared := email + " " + predicate(in.ConditionOf(f.Service), isOver)
+	if f.Unreadable > 0 && f.Unreadable < f.Downtime { // no single word is true of the whole time
+		fared = email + " " + predicate("down", isOver)
+	}
+	when := " from " + from + " to " + clockSince(in.Onset, f.Recovered, now)
+	if !isOver {
+		fared = strings.NewReplacer(" is ", " has been ", " cannot be read", " has been impossible to read").Replace(fared)
+		when = " since " + from
 	}
 
-	m := in.MailByService[f.Service]
-	state := "down"
-	switch {
-	case f.Interruptions == 0:
+	if f.Interruptions == 0 {
 		share := onlyIf(f.Share > 0, "The share that was refused or never arrived counts as "+duration.Format(f.Share, duration.Words)+" of downtime.")
-		return paragraphOf(email+verb+"slow or partly failing"+when+".", share, unknown)
-	case f.Unreadable == f.Downtime && f.Downtime > 0:
-		state = "impossible to read"
-	case m.Delayed > 0 && m.Failed+m.Missing+m.Lost == 0 && f.Unreadable == 0:
-		state = "held"
+		return paragraphOf(fared+when+".", share, unknown)
 	}
 
 	// One interruption explains itself, if its two times give its length.
 	length := api.Span{From: f.Start, To: cmp.Or(f.Recovered, now)}.Length()
-	sentence := email + verb + state + when + " (" + duration.Format(f.Downtime, duration.Words) + ")."
+	sentence := fared + when + " (" + duration.Format(f.Downtime, duration.Words) + ")."
 	if f.Recovered.IsZero() && f.Interruptions == 1 && f.Unknown+f.Share == 0 && length-f.Downtime <= time.Minute {
 		length = f.Downtime // it was measured a moment ago
 	}
 	if length != f.Downtime {
-		sentence = email + verb + state + " for " + duration.Format(f.Downtime, duration.Words) +
+		sentence = fared + " for " + duration.Format(f.Downtime, duration.Words) +
 			onlyIf(f.Interruptions > 1, fmt.Sprintf(" in %d interruptions,", f.Interruptions)) +
 			strings.Replace(strings.Replace(when, " from ", " between ", 1), " to ", " and ", 1) + "."
 	}
@@ -159,27 +156,16 @@ func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 		unknown)
 }
 
-// Undelivered says in a few words what became of the test messages that have not arrived: "1 lost, 2 pending".
-func Undelivered(t api.Tally) string {
+// Undelivered says in a few words what became of the test messages that have not arrived: "1 lost, 2 refused". It returns
+// "" if all have.
+func Undelivered(m api.Mail) string {
 	var parts []string
-	add := func(n int, what string) {
-		if n > 0 {
-			parts = append(parts, fmt.Sprint(n, " ", what))
+	for _, c := range CountFates(m) {
+		if c.N > 0 && (c.Fate == api.FateLost || c.Fate == api.FateMissing || c.Fate == api.FateFailed) {
+			parts = append(parts, fmt.Sprint(c.N, " ", FateWord(c.Fate)))
 		}
 	}
-	add(t.Mail.Lost, "lost")
-	add(t.Mail.Missing, "not arrived")
-	add(t.Mail.Failed, "not accepted or bounced")
-	add(t.Mail.Awaited, "pending")
-	add(t.Mail.Unknown, "unknown")
-
-	switch {
-	case parts != nil:
-		return strings.Join(parts, ", ")
-	case t.Final:
-		return "none lost"
-	}
-	return "none known to be lost"
+	return strings.Join(parts, ", ")
 }
 
 // IncidentCause says who was responsible, how that is known, and when the provider admitted it. It names no person.
@@ -193,7 +179,7 @@ func IncidentCause(r api.Report, clock func(time.Time) string) (sentences []stri
 	}
 	sentences = append(sentences, describeSuspicion(in)...)
 	if hasOtherSuspects(in) {
-		sentences = append(sentences, "For the email that is still slow or partly failing, the test messages point to "+FormatProviders(in.Suspects)+".")
+		sentences = append(sentences, "For the mail that is still delayed or partly failing, the test messages point to "+FormatProviders(in.Suspects)+".")
 	}
 
 	if m := r.Bypass; m.Sent > 0 {
@@ -204,7 +190,7 @@ func IncidentCause(r api.Report, clock func(time.Time) string) (sentences []stri
 	if !in.Acknowledged.IsZero() {
 		since := duration.Format(api.DurationBetween(in.Onset, in.Acknowledged), duration.Short)
 		since = onlyIf(in.Acknowledged.After(in.Onset), ", "+since+" after the first failure")
-		sentences = append(sentences, "The provider acknowledged it at "+clock(in.Acknowledged)+since+".")
+		sentences = append(sentences, "The provider confirmed it at "+clock(in.Acknowledged)+since+".")
 	} else if len(in.Notices) > 0 && in.Opened.Before(in.Onset) { // it was detected in another domain
 		sentences = append(sentences, in.Notices[0].ProviderTitle()+" posted a notice at "+clock(in.Notices[0].Posted)+".")
 	} else if len(in.Notices) > 0 {
@@ -303,40 +289,38 @@ func IncidentEvidence(r api.Report) (sentences []string) {
 func FailureKind(f api.Finding) string {
 	at := onlyIf(f.Stage != probes.StageNone, " ("+f.Stage.String()+")")
 	if f.SetAside != "" {
-		return "set aside: " + excuse.Describe(f.SetAside)
+		return "not counted: " + excuse.Describe(f.SetAside)
 	}
 
 	switch f.Outcome {
 	case probes.Late:
-		return "delayed"
-	case probes.Lost:
-		return "accepted, and has not arrived"
+		return "late"
+	case probes.Lost, probes.InFlight:
+		return "not arrived"
 	case probes.Bounced:
-		return "accepted, and bounced"
-	case probes.InFlight:
-		return "accepted, still pending"
+		return "refused: it came back as a bounce"
 	case probes.Ambiguous:
-		return "perhaps accepted, still pending"
+		return "not arrived: it may not have been accepted"
 	case probes.Unknown:
-		return "unknown" + at
+		return "not counted" + at
 	case probes.AuthFailed:
-		return "login refused"
+		return "refused at the login"
 	case probes.Throttled, probes.Policy:
 		return "refused by policy" + at
 	}
 
 	if f.Stage == probes.StageResolve || f.Stage == probes.StageConnect || f.Stage == probes.StageTLS {
-		return "server not reached" + at
+		return "refused: the server was not reached" + at
 	}
-	return "not accepted" + at // or no answer came
+	return "refused" + at // or no answer came
 }
 
 // bareMilestones are the lines of a timeline from which the texts were removed.
 var bareMilestones = map[api.EventKind]string{
 	api.EventOpened:     "The monitor opened an incident.",
 	api.EventLasting:    "An alert or a ticket was due.",
-	api.Acknowledged:    "The provider acknowledged the incident.",
-	api.EventRecovering: "Mail was flowing again.",
+	api.Acknowledged:    "The provider confirmed the problem.",
+	api.EventRecovering: "Mail was working again.",
 	api.EventClosed:     "The monitor closed the incident.",
 }
 
@@ -361,7 +345,9 @@ func ReportMilestone(e api.Event) string {
 		return e.By + " " + remarkVerbs[e.What] + ": " + words
 	}
 	switch e.What {
-	case api.Acknowledged, api.Answered, api.Note, api.Update:
+	case api.Acknowledged:
+		return "Confirmed " + e.Text
+	case api.Answered, api.Note, api.Update:
 		return strings.TrimSuffix(Capitalize(string(e.What))+": "+e.Text, ": ")
 	}
 	return cmp.Or(e.Text, Capitalize(string(e.What)))
@@ -388,20 +374,20 @@ func IncidentMethod(r api.Report) (sentences []string) {
 			fmt.Sprintf("The monitor sends test messages from %s, at least every %s and more often after a failure. "+
 				"It tracks each for seven days. Test messages are a sample: other mail may have fared better or worse.",
 				Count(r.Voters, "region"), duration.Format(r.Interval, duration.Short)),
-			"Email is down while " + quorum + " had two test messages in a row refused or overdue, or cannot read the mailbox, " +
+			"Email is down while " + quorum + " had two test messages in a row that were refused or did not arrive in time, or cannot read the mailbox, " +
 				"if that lasts a minute. It counts from the first failure until a message arrives again, in whole minutes as a clock shows them. " +
 				"Between two test messages nothing is known, so the outage may have begun a little earlier.",
 			"If only a share of the email is refused or never arrives, that share of the time counts as downtime.",
-			"A region sets a test message aside if its own network, port or account may explain the failure. " +
-				"Such a message counts against nobody, and time in which too few regions could tell is neither up nor down.",
-			"An accepted message has not arrived if a full scan of the mailbox does not find it after " + duration.Format(r.Deadline, duration.Short) +
-				". If that is still so after the incident, and a bounce would have been seen, it counts as lost.",
+			"A test message is not counted if the monitor's own network, port or account may explain its failure. " +
+				"Time in which too few regions could tell is neither up nor down.",
+			"An accepted message is lost if a full scan of the mailbox does not find it after " + duration.Format(r.Deadline, duration.Short) +
+				", nor after the incident, and a bounce would have been seen.",
 		}
 	}
 
 	for _, service := range api.Shorten(slices.Sorted(maps.Keys(in.MailByService)), "%d") {
 		if m, ok := in.MailByService[service]; ok {
-			rule := fmt.Sprintf("For %s, a test message is delayed if it takes more than %s, or if its region found it overdue.",
+			rule := fmt.Sprintf("For %s, a test message is late if it takes more than %s, or much longer than its region expects.",
 				EmailInIncident(in, service), duration.Format(m.DelayedAfter, duration.Precise))
 			sentences = append(sentences, rule+onlyIf(m.Usual > 0,
 				" Before the incident, the median of its slowest route was "+duration.Format(m.Usual, duration.Precise)+"."))
@@ -409,5 +395,5 @@ func IncidentMethod(r api.Report) (sentences []string) {
 	}
 
 	return append(sentences, "The counts are of all test messages from the start of the incident to the last affected one, "+
-		"including the extra ones that were sent to confirm a failure. This command lists them: mailquorum report incident "+ReportArguments(r)+" --format csv")
+		"including the follow-ups, which are sent to confirm a failure. This command lists them: mailquorum report incident "+ReportArguments(r)+" --format csv")
 }

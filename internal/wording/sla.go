@@ -19,15 +19,15 @@ import (
 // The small print of an SLA report.
 const (
 	UptimeNote = "Uptime is the share of the monitored time in which email was not down. Announced maintenance is left out. " +
-		"A domain's uptime is the lowest of its incoming, outgoing and internal email."
+		"A domain's uptime is that of its worst direction."
 	CreditNote  = "Credits are estimates, and your contract prevails."
 	UnclearNote = `"Unclear" means that the result depends on time that was not monitored, or on downtime for which no provider has been named.`
 )
 
 // SamplingNotes say what test messages can and cannot show.
 var SamplingNotes = []string{
-	"Only scheduled test messages are counted here. One is delayed if it was overdue, which usually means 30 seconds. " +
-		"Those that the monitor's own trouble may have stopped are set aside, and count against nobody.",
+	"These are the scheduled test messages, without follow-ups. One is late if it takes much longer than usual, and at least 30 seconds. " +
+		"One is not counted if the monitor's own trouble may have stopped it.",
 	"Trouble that is shorter than the time between two test messages may go unnoticed, and an outage may have begun up to that much earlier.",
 }
 
@@ -57,19 +57,16 @@ func Percentage(percent float64) string {
 	return strconv.FormatFloat(math.Floor(percent*scale+1e-6)/scale, 'f', -1, 64) + " %"
 }
 
-// DeliveredShare returns the share of the test messages that arrived, and the count behind it. Those whose outcome is
-// pending or unknown are no part of the share, and the count says so.
+// DeliveredShare returns the share of the scheduled test messages that arrived, and the count behind it. Those that may
+// still be on their way are no part of it.
 func DeliveredShare(m api.Mail) (share, count string) {
 	delivered := m.OnTime + m.Delayed
-	settled := delivered + m.Failed + m.Missing + m.Lost
+	settled := m.Counted() - m.Awaited
 	if settled == 0 {
 		return "none counted", ""
 	}
 
-	count = fmt.Sprintf("%d of %d", delivered, settled) + onlyIf(m.Delayed > 0, fmt.Sprintf(", %d of them late", m.Delayed))
-	if open := m.Awaited + m.Unknown; open > 0 {
-		count += fmt.Sprintf("; %d more pending or unknown", open)
-	}
+	count = fmt.Sprintf("%d of %d without follow-ups", delivered, settled) + onlyIf(m.Delayed > 0, fmt.Sprintf(", %d of them late", m.Delayed))
 	return Percentage(100 * float64(delivered) / float64(settled)), count
 }
 
@@ -87,18 +84,16 @@ func Unmeasured(accounts []api.SLA) string {
 	return "; " + strings.ToLower(EmailOfAccounts(accounts)) + " was not measured at all"
 }
 
-// EmailOfAccounts names the services of one domain, to begin a line: "Incoming and outgoing email".
+// EmailOfAccounts names the services of one domain, to begin a line: "Inbound and outbound mail".
 func EmailOfAccounts(accounts []api.SLA) string {
-	var adjectives []string
-	for _, direction := range []roster.Direction{roster.Inbound, roster.Outbound, roster.Internal} {
-		if slices.ContainsFunc(accounts, func(a api.SLA) bool { return a.Direction == direction }) {
-			adjectives = append(adjectives, reportAdjectives[direction])
-		}
+	var flows MailFlows
+	for _, a := range accounts {
+		flows = append(flows, MailFlow{Direction: a.Direction})
 	}
-	if adjectives == nil {
+	if flows.directions() == nil {
 		return accounts[0].Service
 	}
-	return Capitalize(And(adjectives)) + " email"
+	return Capitalize(flows.kind())
 }
 
 // SLAMonth is how a provider did in one month. If it has neither met nor missed its target, that is unclear.
@@ -157,6 +152,8 @@ func (s SLAStanding) Credit() string {
 		return ""
 	case len(due) == 0 && s.isMissed():
 		return "see the contract"
+	case len(due) == 0 && s.IsUnclear():
+		return "unclear"
 	case len(due) == 0:
 		return "none"
 	case len(due) > 1:
@@ -233,6 +230,8 @@ func (all SLAStandings) Credits() string {
 		return strings.Join(due, "; ")
 	case slices.ContainsFunc(all, SLAStanding.isMissed):
 		return "see the contract"
+	case all.HasUnclear():
+		return "unclear"
 	}
 	return onlyIf(slices.ContainsFunc(all, SLAStanding.hasTarget), "none")
 }
@@ -244,6 +243,9 @@ func (all SLAStandings) CreditFigure() (answer, providers string) {
 	}
 	if slices.ContainsFunc(all, SLAStanding.isMissed) {
 		return "Unknown", "see the contract"
+	}
+	if all.HasUnclear() {
+		return "Unclear", ""
 	}
 	return "None", ""
 }
@@ -262,25 +264,19 @@ func ProviderNote(c ProviderCaveats) string {
 	return paragraphOf(
 		"Each provider is charged only with the downtime for which it was responsible.",
 		onlyIf(c.HasDecision, "Some of that was assigned by a person's decision, not by measurement."),
-		onlyIf(c.Unclear > 0, "For "+duration.Format(c.Unclear, duration.Short)+" of downtime it is unclear who was responsible. "+nobodyIsCharged),
+		onlyIf(c.Unclear > 0, "For "+duration.Format(c.Unclear, duration.Short)+" of downtime it is not decided who was responsible, so each suspect's uptime is a range."),
 		onlyIf(c.Unmonitored > 0, "The SLA target is for the whole month, and "+duration.Format(c.Unmonitored, duration.Short)+" could not be monitored."),
 		onlyIf(c.HasTarget && c.IsRunning, "The month is not complete, so the result and the credit may still change."),
 		onlyIf(c.HasTarget, CreditNote),
 	)
 }
 
-// WithUnattributed adds to a provider's uptime the minutes in which it is one of several suspects, if there are any.
-// They join the remark in brackets that the uptime may end with.
-func WithUnattributed(uptime string, minutes int) string {
-	if minutes == 0 {
-		return uptime
+// HowToDecide returns a paragraph with the commands that name the responsible providers, or none if there are no commands.
+func HowToDecide(commands []string) []string {
+	if len(commands) == 0 {
+		return nil
 	}
-
-	remark := duration.Format(time.Duration(minutes)*time.Minute, duration.Short) + " not attributed)"
-	if open, hasRemark := strings.CutSuffix(uptime, ")"); hasRemark {
-		return open + "; " + remark
-	}
-	return uptime + " (" + remark
+	return []string{"To name the provider that was responsible, run: " + strings.Join(commands, "; ")}
 }
 
 // IsPersonsDecision reports whether a person has named the provider of a run.
@@ -323,7 +319,7 @@ func RunsCause(runs []api.Run, provider string) string {
 
 // RunState says what a run counts as. isCharge means that it is of the account of one provider among several.
 func RunState(r api.Run, isCharge bool) string {
-	state := cmp.Or(map[string]string{"shared": "down, not attributed", "unknown": "not monitored"}[r.State], r.State)
+	state := cmp.Or(map[string]string{"shared": "down, undecided", "unknown": "not monitored"}[r.State], r.State)
 	state += onlyIf(r.Down > 0, "; "+Count(r.Down, "minute")+" down, for the share that failed") + onlyIf(r.Unreadable, ", mailbox not readable")
 	return state + onlyIf(r.Inferred, ", inferred") + onlyIf(isCharge && IsPersonsDecision(r), ", by a person's decision")
 }

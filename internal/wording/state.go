@@ -15,92 +15,50 @@ import (
 
 // This file is for the status page and `mailquorum status`. Its services come from api.Status.Domains.
 
-var stateLabels = map[api.State]string{
-	api.Up:         "healthy",
-	api.Unknown:    "no result yet",
-	api.Suspected:  "checking",
-	api.Regional:   "regional problem",
-	api.Degraded:   "degraded",
-	api.Recovering: "recovering",
-	api.Blind:      "cannot test",
-	api.Down:       "outage",
-
-	api.NotConfirmed: "not confirmed",
-}
-
-// StateLabel names a service's state in a word or two. A domain has the label of its worst service.
-func StateLabel(s api.Service) string {
-	switch {
-	case s.State == api.Up && !s.IsHealthy():
-		return "warning"
-	case s.State == api.Down && s.Extent != api.ExtentAll:
-		return "partial outage"
-	case s.State == api.Unknown && s.Account != "":
-		return stateLabels[api.Blind]
-	}
-	return stateLabels[s.State]
-}
-
-var effectLabels = map[api.Effect]string{
-	api.EffectDelayed:    "delayed",
-	api.EffectRejected:   "rejected",
-	api.EffectBounced:    "bouncing",
-	api.EffectFailing:    "failing",
-	api.EffectDisrupted:  "disrupted",
-	api.EffectUnreadable: "cannot be retrieved",
-}
-
-// EffectLabel is StateLabel, but says of a failing service what happens to its mail: "delayed".
-func EffectLabel(s api.Service) string {
-	effect := effectLabels[cmp.Or(s.Effect, api.EffectFailing)]
-	switch {
-	case !s.IsFailing():
-		return StateLabel(s)
-	case s.Extent == api.ExtentMailboxes:
-		return effect + " for some mailboxes"
-	case s.Extent == api.ExtentSome:
-		return "partly " + strings.Replace(effect, "cannot be retrieved", "inaccessible", 1)
-	}
-	return effect
-}
-
 var stateSentences = map[api.State]string{
 	api.Blind:     "The monitor cannot test %s.",
 	api.Unknown:   "The regions have no result for %s yet.",
 	api.Suspected: "Some test messages for %s have failed, and all regions are checking.",
 	api.Regional:  "Test messages for %s fail from some regions.",
 
-	api.NotConfirmed: "The monitor cannot confirm that %s works.",
+	api.NotConfirmed: "It is unknown whether %s works.",
 }
 
 // DomainState says in whole sentences what is wrong with a domain, without its name. It returns "" for a healthy one.
 func DomainState(d api.Domain) string {
 	var list []Email
 	for _, s := range d.Services {
-		list = append(list, EmailOf(s, "Email"))
+		list = append(list, EmailOf(s, "Mail"))
 	}
-	sentences := describeEmail(list, emailNow, false, "")
+	sentences := operators.describe(list, false, false)
 
-	add := func(sentence string) {
-		if !slices.Contains(sentences, sentence) {
-			sentences = append(sentences, sentence)
-		}
-	}
 	for _, s := range api.SortByUrgency([]api.Domain{d}) {
 		if format, ok := stateSentences[s.State]; ok && !(s.State == api.Unknown && hasSetupTicket(s)) {
-			mail := nameDirections(d, func(other api.Service) bool { return other.State == s.State })
-			add(fmt.Sprintf(format, "its "+mail))
+			mail := operators.nameOf(d, func(other api.Service) bool { return other.State == s.State })
+			sentences = appendNew(sentences, fmt.Sprintf(format, "its "+mail))
 		}
 	}
+	return paragraphOf(append(sentences, DomainWarnings(d))...)
+}
+
+// DomainWarnings is the part of DomainState that no state shows, such as an open ticket.
+func DomainWarnings(d api.Domain) string {
+	var sentences []string
 	for _, s := range d.Services {
 		for _, w := range s.Warnings {
-			isSaid := w == api.Warning(api.LevelRegional) && s.State == api.Regional
-			if !isSaid {
-				add(describeWarning(s, w))
+			if isSaid := w == api.Warning(api.LevelRegional) && s.State == api.Regional; !isSaid {
+				sentences = appendNew(sentences, describeWarning(s, w))
 			}
 		}
 	}
-	return strings.Join(sentences, " ")
+	return paragraphOf(sentences...)
+}
+
+func appendNew(list []string, text string) []string {
+	if slices.Contains(list, text) {
+		return list
+	}
+	return append(list, text)
 }
 
 func hasSetupTicket(s api.Service) bool {
@@ -121,18 +79,18 @@ func describeWarning(s api.Service, w api.Warning) string {
 	return wordsOf(api.SubjectKind(w)).warning
 }
 
-// nameDirections returns "incoming and outgoing email" for some services of a domain, or "email" for all.
-func nameDirections(d api.Domain, isMeant func(api.Service) bool) string {
-	var adjectives []string
+// nameOf returns "inbound and outbound mail" for some services of a domain, or only the noun for all.
+func (r reader) nameOf(d api.Domain, isMeant func(api.Service) bool) string {
+	var directions []roster.Direction
 	for _, s := range d.Services {
 		if isMeant(s) {
-			adjectives = append(adjectives, directionAdjectives[s.Direction()])
+			directions = append(directions, s.Direction())
 		}
 	}
-	if len(adjectives) == len(d.Services) {
-		return "email"
+	if len(directions) == len(d.Services) {
+		return r.noun
 	}
-	return And(adjectives) + " email"
+	return r.name(directions...)
 }
 
 // StatusHeadline sums up some domains, the troubled ones first, by those that have the label of the first. isPartial
@@ -156,27 +114,27 @@ func StatusHeadline(domains []api.Domain, isPartial bool) (headline, detail stri
 
 	who := NameSome(names, "domain")
 	switch {
-	case StateLabel(worst) == stateLabels[api.Blind]:
-		return "The monitor cannot test " + who, "Too few regions can send or read test messages, so an outage would go unnoticed. Fix the regions first."
+	case StateLabel(worst) == stateWords[api.Blind]:
+		return "The monitor cannot test " + who, "Too few regions can send or read test messages, so an outage would go unnoticed. Check the monitor's own hosts and accounts."
 	case worst.State == api.Unknown && slices.ContainsFunc(domains[0].Services, hasSetupTicket):
 		return "The setup of " + domains[0].Name + " does not work yet", "No alert is sent for mail that has never worked. Run `mailquorum check` to see where it fails."
 	case worst.State == api.Unknown && len(names) < len(domains):
-		return "There is no result yet for " + who, "The regions are waiting for their first test messages. Mail is flowing for the other domains."
+		return "There is no result yet for " + who, "The regions are waiting for their first test messages. Mail is working for the other domains."
 	case worst.State == api.Unknown:
 		return "Too early to say", "The regions are waiting for their first test messages for " + who + "."
 	case worst.State == api.NotConfirmed:
-		return "The monitor cannot confirm that mail works for " + who, "Too few regions can tell now, or their newest test messages have not arrived."
+		return "It is unknown whether mail works for " + who, "Too few regions can tell now, or their newest test messages have not arrived."
 	case worst.State == api.Regional:
 		return "Test messages for " + who + " fail from some regions", "Too few regions see it for an outage. Check their networks first."
 	case worst.State == api.Suspected:
 		return "Checking a possible problem with " + who, "Some test messages have failed or are late. All regions are sending more."
 	case worst.State != api.Up:
-		return strings.TrimSuffix(strings.Join(describeEmail(list, emailNow, true, ""), " "), "."), ""
+		return strings.TrimSuffix(strings.Join(operators.describe(list, false, true), " "), "."), ""
 	case !worst.IsHealthy():
 		return summarizeWarnings(domains[:len(names)], who)
 	}
 
-	headline = "Mail is flowing"
+	headline = "Mail is working"
 	if isPartial {
 		headline += ", as far as it is monitored"
 	}
@@ -188,7 +146,7 @@ func StatusHeadline(domains []api.Domain, isPartial bool) (headline, detail stri
 
 // summarizeWarnings takes domains that are up, and have warnings.
 func summarizeWarnings(domains []api.Domain, who string) (headline, detail string) {
-	headline = "Mail is flowing, with a warning for " + who
+	headline = "Mail is working, with a warning for " + who
 	var states []string
 	for _, d := range domains {
 		states = append(states, DomainState(d))
@@ -223,34 +181,46 @@ func MonitorProblem(st api.Status) string {
 	return "The monitor itself has a problem on " + Count(len(names), "host") + "."
 }
 
-// ServiceName names a service by its mail: "Incoming email of example.com". A single route has only its own name.
+// ServiceName names a service by its mail: "Inbound mail of example.com". A single route has only its own name.
 func ServiceName(s api.Service) string {
 	if s.Path == nil {
 		return s.Name
 	}
-	return EmailName(s.Direction()) + " of " + s.Domain()
+	return MailName(s.Direction()) + " of " + s.Domain()
 }
 
-// CountDomains counts domains by their labels, the worst first: "outage: 12, healthy: 1".
+// CountDomains counts domains by their labels, the worst first: "12 stuck, 1 working".
 func CountDomains(domains []api.Domain) string {
 	var labels []string
 	counts := map[string]int{}
 	for _, d := range domains {
 		label := StateLabel(d.Worst())
+		if word, reason, hasReason := strings.Cut(label, ": "); hasReason {
+			label = word + " (" + reason + ")"
+		}
 		if counts[label]++; counts[label] == 1 {
 			labels = append(labels, label)
 		}
 	}
 
 	for i, label := range labels {
-		labels[i] = fmt.Sprintf("%s: %d", label, counts[label])
+		labels[i] = fmt.Sprintf("%d %s", counts[label], label)
 	}
 	return strings.Join(labels, ", ")
 }
 
-// NameCoverage says which mail a silence or maintenance covers: "example.com", "incoming email of example.com" or
+// NameCoverage says which mail a silence or maintenance covers: "example.com", "inbound mail of example.com" or
 // "all domains". It gives a service that the domains lack by its name.
 func NameCoverage(domains []api.Domain, r api.Remark) string {
+	return operators.nameCoverage(domains, r)
+}
+
+// NamePublicCoverage is NameCoverage for the public view.
+func NamePublicCoverage(domains []api.Domain, r api.Remark) string {
+	return public.nameCoverage(domains, r)
+}
+
+func (who reader) nameCoverage(domains []api.Domain, r api.Remark) string {
 	if len(r.Services) == 0 {
 		return "all domains"
 	}
@@ -268,7 +238,7 @@ func NameCoverage(domains []api.Domain, r api.Remark) string {
 			continue
 		}
 
-		kind := strings.TrimPrefix(nameDirections(d, isCovered)+" of ", "email of ")
+		kind := strings.TrimPrefix(who.nameOf(d, isCovered)+" of ", who.noun+" of ")
 		if names[kind] == nil {
 			kinds = append(kinds, kind)
 		}
@@ -316,12 +286,7 @@ func AffectedDomains(domains []api.Domain, in api.Incident) string {
 
 var sightReasons = map[vote.Reason]string{
 	vote.Unreachable:   "the server cannot be reached",
-	vote.Refused:       "mail is refused",
-	vote.Overdue:       "accepted, not delivered",
-	vote.Missing:       "accepted, not delivered",
-	vote.BouncedBack:   "mail bounces",
-	vote.Unreadable:    "the mailbox cannot be read",
-	vote.Slow:          "mail arrives late",
+	vote.BouncedBack:   "it comes back as a bounce",
 	vote.OwnAccount:    "the monitor's account is refused",
 	vote.ControlFails:  "its own network fails",
 	vote.BadClock:      "its clock is wrong",
@@ -332,32 +297,31 @@ var sightReasons = map[vote.Reason]string{
 	vote.CannotReceive: "mail does not reach its port 25",
 }
 
-// RegionSight says what one region sees of a service.
+// RegionSight says what one region sees of a service: its condition, and often a reason.
 func RegionSight(s api.Service, g api.Region) string {
-	reason := cmp.Or(sightReasons[g.Vote.Reason], g.Fault, g.Vote.Reason.String())
+	return because(s.ConditionIn(g), explainSight(s, g))
+}
+
+func explainSight(s api.Service, g api.Region) string {
+	reason := sightReasons[g.Vote.Reason]
 	if g.Vote.Reason == vote.OwnAccount && g.Vote.Stage == probes.StageRetrieve {
 		reason = "the login to the test mailbox fails"
 	}
-
 	if g.Fresh && g.Vote.Reason == vote.CannotReceive && g.Fault == "" { // other mail may well reach the port
-		return "not delivered; cannot rule out this host's own port 25, which may have been closed earlier, as by a reload"
+		return "mail has not arrived, but this host's own port 25 may have been closed earlier, as by a restart"
 	}
 
 	switch s.SightOf(g) {
-	case api.SightUp:
-		return "healthy"
-	case api.SightRecovering:
-		return "mail is arriving again"
-	case api.SightSlow:
-		return sightReasons[vote.Slow]
-	case api.SightDown:
+	case api.SightUp, api.SightRecovering:
+		return ""
+	case api.SightSlow, api.SightDown:
 		return reason
 	case api.SightChecking:
-		return "checking: " + cmp.Or(reason, "not all test messages arrive")
+		return "checking"
 	case api.SightImpaired:
-		return "its host has a problem: " + g.Fault
+		return "its host has a problem, " + g.Fault
 	case api.SightCannotTest:
-		return "cannot test: " + reason
+		return cmp.Or(reason, g.Fault, g.Vote.Reason.String())
 	case api.SightOutdated:
 		return "not tested since the problem began"
 	case api.SightWaiting:
@@ -366,34 +330,20 @@ func RegionSight(s api.Service, g api.Region) string {
 	return "not reporting"
 }
 
-// NotConfirmed labels mail that is not known to work, and says what its regions see: "not confirmed (1 region sees it
-// stuck, 2 cannot tell)".
-func NotConfirmed(s api.Service) string {
-	seeing, unable := 0, 0
-	trouble := "it stuck"
+// CountRegions counts a service's regions by what they see: "1 stuck, 2 unknown".
+func CountRegions(s api.Service) string {
+	count := map[api.Condition]int{}
 	for _, g := range s.Regions {
-		switch sight := s.SightOf(g); {
-		case sight == api.SightDown, sight == api.SightSlow, sight == api.SightChecking && g.Vote.IsSuspicious():
-			seeing++
-			if !g.Vote.Reason.IsDelay() {
-				trouble = "it fail"
-			}
-		case sight == api.SightCannotTest, sight == api.SightImpaired, sight == api.SightSilent:
-			unable++
-		}
+		count[s.ConditionIn(g)]++
 	}
 
-	label := stateLabels[api.NotConfirmed]
-	sees := Count(seeing, "region") + byNumber(seeing, " sees ", " see ") + trouble
-	switch {
-	case seeing > 0 && unable > 0:
-		return fmt.Sprintf("%s (%s, %d cannot tell)", label, sees, unable)
-	case seeing > 0:
-		return label + " (" + sees + ")"
-	case unable > 0:
-		return label + " (" + Count(unable, "region") + " cannot tell)"
+	var parts []string
+	for _, c := range []api.Condition{api.Stuck, api.Refused, api.Unreadable, api.PartlyFailing, api.Delayed, api.NotKnown, api.Working} {
+		if count[c] > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", count[c], c))
+		}
 	}
-	return label
+	return strings.Join(parts, ", ")
 }
 
 // NameContact names a suspect as somebody whom one can call.

@@ -29,7 +29,7 @@ func SupportCase(r api.Report, lookups []api.Lookup) string {
 	}
 
 	lines := []string{
-		fmt.Sprintf("Subject: %s: email %s %s", domain, supportSymptom(in.Mail), when),
+		fmt.Sprintf("Subject: %s: mail %s %s", domain, in.ConditionOf(lookups[0].Service), when),
 		"",
 		"We monitor this email with test messages" + onlyIf(r.Voters > 1, fmt.Sprintf(" from %d locations", r.Voters)) + ". All times are UTC.",
 		"",
@@ -50,6 +50,7 @@ func SupportCase(r api.Report, lookups []api.Lookup) string {
 	}
 	if f := in.Longest(); f.Downtime > 0 {
 		lines = append(lines, supportLine("Downtime", duration.Format(f.Downtime, duration.Words)+onlyIf(f.Recovered.IsZero(), " so far")+
+			onlyIf(f.Interruptions > 1, fmt.Sprintf(" in %d interruptions", f.Interruptions))+
 			onlyIf(!in.HasOneDowntime(), ", of "+EmailInIncident(in, f.Service))))
 	}
 	lines = append(lines, supportLine("Test messages", MailSummary(in.Tally)), "")
@@ -75,18 +76,6 @@ func supportLine(label, value string) string {
 		}
 		return r
 	}, value))
-}
-
-func supportSymptom(m api.Mail) string {
-	switch {
-	case m.Failed+m.Missing+m.Lost+m.Awaited+m.Delayed == 0:
-		return "not working"
-	case m.Failed+m.Missing+m.Lost+m.Awaited == 0:
-		return "delayed"
-	case m.Delayed > 0:
-		return "delayed or not delivered"
-	}
-	return "not delivered"
 }
 
 func supportAffected(in api.Incident) string {
@@ -151,13 +140,13 @@ func describeStay(s api.Stay) string {
 func describeResult(l api.Lookup) string {
 	switch l.Fate {
 	case api.FateDelayed:
-		return "delivered after " + duration.Format(l.Latency, duration.Precise)
+		return "late, delivered after " + duration.Format(l.Latency, duration.Precise)
 	case api.FateFailed:
-		return "not accepted or bounced"
+		return "refused"
 	case api.FateLost:
-		return "never delivered"
+		return "lost"
 	case api.FateUnknown:
-		return "not seen to arrive; we cannot tell whether it was lost"
+		return "not counted: we cannot tell whether it arrived"
 	}
-	return "has not arrived"
+	return "not arrived"
 }

@@ -35,9 +35,10 @@ func (t Trouble) about(clause string) []string {
 // RouteFault is mail that fails on some routes of a service, while it gets through on others.
 type RouteFault struct {
 	MailFlow
-	Routes []string
-	Cause  vote.Vote
-	Failed float64 // the share of the recent test messages on those routes, from 0 to 1
+	Routes    []string
+	Condition api.Condition // delayed or partly failing
+	Cause     vote.Vote
+	Failed    float64 // the share of the recent test messages on those routes, from 0 to 1
 
 	// Outside is the provider at the far end, and Next the domain's provider that exchanges mail with it. Both are zero
 	// if there is no single such pair.
@@ -45,18 +46,18 @@ type RouteFault struct {
 	IsAtOutside   bool // the failures are at the outside provider's own servers
 }
 
+// nearlyAll is the share of failures from which a route counts as not working at all. Its recent messages include some from
+// before the trouble.
+const nearlyAll = 0.85
+
 func (f RouteFault) predicate() string {
-	switch f.Cause.Reason {
-	case vote.Junked:
-		return "lands in the junk folder"
-	case vote.Unreachable:
-		return "cannot be sent"
-	case vote.Unreadable:
-		return "cannot be read"
-	case vote.Refused, vote.BouncedBack:
-		return "is being rejected"
+	switch {
+	case f.Cause.Reason == vote.Junked:
+		return "lands in junk"
+	case f.Condition != api.Delayed && f.Failed >= nearlyAll:
+		return predicate(api.ConditionOfFailure(f.Cause.Reason), false)
 	}
-	return "is late or missing"
+	return predicate(f.Condition, false)
 }
 
 // evidence blames mail that is lost between two companies on neither: in real incidents, the outside provider was
@@ -73,7 +74,8 @@ func (f RouteFault) evidence() string {
 	}
 
 	reply := serverReply(f.Cause)
-	return paragraphOf(text, onlyIf(f.Failed < 0.85, Capitalize(shareOfMessages(f.Failed))+" are affected."), onlyIf(reply != "", Capitalize(reply)+"."))
+	return paragraphOf(text, onlyIf(f.Failed < nearlyAll, Capitalize(shareOfMessages(f.Failed))+" are affected."),
+		onlyIf(f.Cause.Reason == vote.Unreachable, "The server cannot be reached."), onlyIf(reply != "", Capitalize(reply)+"."))
 }
 
 // RouteTicket words trouble on single routes. faults must not be empty, and the summary is about the first.
@@ -84,7 +86,7 @@ func (t Trouble) RouteTicket(faults []RouteFault) Notification {
 		far = " from " + f.Outside.String()
 	}
 
-	title := "Some mail is failing: " + t.Mail.label()
+	title := "Trouble on a route: " + t.Mail.label()
 	problem := fmt.Sprintf("mail%s %s.", far, f.predicate())
 	action := fmt.Sprintf("Look for it in the message trace of %s.", f.Next)
 	contacts := []roster.Provider{f.Next, f.Outside}
@@ -92,14 +94,14 @@ func (t Trouble) RouteTicket(faults []RouteFault) Notification {
 	switch {
 	case f.Cause.Reason == vote.Junked:
 		title = "Mail lands in junk: " + t.Mail.label()
-		problem = MailFlows{f.MailFlow}.kind() + " lands in the junk folder."
+		problem = MailFlows{f.MailFlow}.kind() + " lands in junk."
 		action = "Check SPF, DKIM and DMARC with `mailquorum check`."
 	case f.Outside.Name == "":
 		problem = fmt.Sprintf("%s %s on %s.", MailFlows{f.MailFlow}.kind(), f.predicate(), Count(len(f.Routes), "route"))
 		action = "Run `mailquorum check` to see where it fails."
 	case f.IsAtOutside:
 		title = fmt.Sprintf("Trouble at %s: %s", f.Outside, t.Mail.label())
-		problem = fmt.Sprintf("test messages%s are failing at its own servers.", far)
+		problem = fmt.Sprintf("mail%s %s at its own servers.", far, f.predicate())
 		action = "Check its status page, and replace the account if this lasts."
 		contacts = contacts[1:]
 		outlook = "This does not count as an outage of the domain. But if no test message gets through on any route, an alert will say that the monitor cannot test."
@@ -129,7 +131,7 @@ type ContentFault struct {
 func (t Trouble) ContentTicket(f ContentFault) Notification {
 	fate := fateOfMessages(f.Cause)
 	if f.Cause.Reason.IsDelay() {
-		fate = "have been held back, or delivered without the PDF"
+		fate = "have not arrived, or have arrived without the PDF"
 	}
 
 	problem := onlyIf(f.IsShare, "some ") + "mail with links or attachments is not arriving intact."
@@ -309,7 +311,7 @@ func PathChange(c vote.Change, domain string, bypassed []roster.Provider) string
 // that will end it.
 func TroubleEasing(over Notification) Notification {
 	_, label, _ := strings.Cut(over.Title, ": ")
-	over.Title = squeeze("Recovering: "+label, MaxLead)
+	over.Title = squeeze("Closing: "+label, MaxLead)
 	return over.adding("This closes by itself if it stays that way.")
 }
 

@@ -19,7 +19,7 @@ type kindWords struct {
 
 // titleFacts are the parts from which a title is made.
 type titleFacts struct {
-	email    string // "incoming email"
+	mail     string // "inbound mail"
 	suspects string // "Mimecast or Microsoft"; may be empty
 	span     string // " for 8 minutes"; empty until the incident has closed
 	lasts    bool
@@ -60,7 +60,7 @@ var wordsByKind = map[api.SubjectKind]kindWords{
 	},
 	api.SubjectRoute: {
 		title: func(f titleFacts) string {
-			return "some " + f.email + f.tense(" is failing", " failed") + f.span + onlyIf(f.suspects != "", " at "+f.suspects)
+			return f.mail + f.tense(" has", " had") + " trouble on a route" + f.span + onlyIf(f.suspects != "", " at "+f.suspects)
 		},
 		warning: "Some test messages fail on one route.",
 		over:    "mail is arriving normally on all routes again.",
@@ -83,14 +83,14 @@ var wordsByKind = map[api.SubjectKind]kindWords{
 	},
 	api.SubjectMailbox: {
 		title: func(f titleFacts) string {
-			return "email to a test mailbox " + f.tense("is failing", "failed") + f.span
+			return "mail to a test mailbox " + f.tense("is failing", "failed") + f.span
 		},
 		warning: "A test mailbox is not getting its mail.",
 		over:    "mail is reaching all test mailboxes again.",
 	},
 	api.SubjectSetup: {
 		title: func(f titleFacts) string {
-			return f.email + f.tense(" is being set up, and does not work yet", " did not work while it was being set up") + f.span
+			return f.mail + f.tense(" is being set up, and does not work yet", " did not work while it was being set up") + f.span
 		},
 		warning: "Some of its mail is being set up, and has not worked yet. No alert is sent for that mail.",
 		over:    "the setup is over, so an outage now raises an alert.",
@@ -98,7 +98,7 @@ var wordsByKind = map[api.SubjectKind]kindWords{
 }
 
 func cannotTestTitle(f titleFacts) string {
-	return "the monitor " + f.tense("cannot", "could not") + " test " + f.email + f.span
+	return "the monitor " + f.tense("cannot", "could not") + " test " + f.mail + f.span
 }
 
 // wordsOf returns the sentences of a kind. Any that is missing, as in a history from another release, only names the kind.

@@ -3,7 +3,6 @@ package wording
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/roster"
@@ -19,23 +18,24 @@ func Headline(in api.Incident) string {
 	return Title(in)
 }
 
-// Title names the incident by its domains, what happened, who did it and for how long: "example.com: Mimecast delayed
-// external email for 8 minutes". It names only the providers that are suspected.
+// Title names the incident by its domains, what happened, who did it and for how long: "example.com: inbound mail
+// was stuck for 8 minutes at Mimecast". It names only the providers that are suspected.
 func Title(in api.Incident) string {
 	lasts := isLasting(in)
 	if lasts && wordsByKind[in.Subject.Kind()].isTitledBySummary && in.Summary != "" {
 		return in.Summary
 	}
 
-	flows := incidentFlows(in, titleServices(in, lasts))
+	services := titleServices(in, lasts)
+	flows := incidentFlows(in, services)
 	subject := flows.subject()
 	if confirmed, affected := in.AffectedDomains(); affected > len(confirmed) {
 		subject = flows.count(affected)
 	}
 	if in.IsFalseAlarm() {
-		return subject + ": false alarm about " + strings.TrimPrefix(titleEmail(flows), "all ")
+		return subject + ": false alarm about " + flows.name()
 	}
-	return subject + ": " + titleClause(in, titleEmail(flows), lasts)
+	return subject + ": " + titleClause(in, services, flows.name(), lasts)
 }
 
 func isLasting(in api.Incident) bool { return in.Closed.IsZero() && in.State != api.IncidentRecovering }
@@ -48,69 +48,36 @@ func incidentFlows(in api.Incident, services []string) (flows MailFlows) {
 	return flows
 }
 
-// titleEmail names the affected mail as its users do.
-func titleEmail(flows MailFlows) string {
-	directions := strings.Join(flows.directions(), " ")
-	return paragraphOf(map[string]string{
-		"inbound":                   "incoming",
-		"outbound":                  "outgoing",
-		"internal":                  "internal",
-		"inbound outbound":          "external",
-		"inbound internal":          "incoming and internal",
-		"outbound internal":         "outgoing and internal",
-		"inbound outbound internal": "all",
-	}[directions], "email")
+// name is kind, but only "mail" for all three directions.
+func (flows MailFlows) name() string {
+	var directions []roster.Direction
+	for _, f := range flows {
+		directions = append(directions, f.Direction)
+	}
+	return operators.name(directions...)
 }
 
-// titleClause is the part of a title after its colon.
-func titleClause(in api.Incident, email string, lasts bool) string {
+// titleClause is the part of a title after its colon. Of the services, the one that was down longest gives the condition.
+func titleClause(in api.Incident, services []string, mail string, lasts bool) string {
 	providers := titleSuspects(in, lasts)
 	suspects := FormatProviders(providers)
 	span := titleSpan(in)
-
 	if !in.IsDelivery() {
-		facts := titleFacts{email: strings.TrimPrefix(email, "all "), suspects: suspects, span: span, lasts: lasts}
-		return wordsOf(in.Subject.Kind()).title(facts)
+		return wordsOf(in.Subject.Kind()).title(titleFacts{mail: mail, suspects: suspects, span: span, lasts: lasts})
 	}
 
-	active, passive := deliveryVerbs(in, lasts)
-	if len(providers) == 1 && isCompany(providers[0]) && active != "" {
-		if strings.Contains(active, "some") || strings.Contains(active, "not") {
-			email = strings.TrimPrefix(email, "all ")
+	var worst string
+	for _, service := range services {
+		if worst == "" || in.FiguresOf(service).Downtime > in.FiguresOf(worst).Downtime {
+			worst = service
 		}
-		return suspects + " " + active + " " + email + span
 	}
 
 	place := " at "
 	if len(providers) == 1 && providers[0].Kind == roster.DNS {
 		place = " because of "
 	}
-	return strings.TrimPrefix(email, "all ") + " " + passive + span + onlyIf(suspects != "", place+suspects)
-}
-
-// deliveryVerbs says what a provider did to the mail, and what happened to the mail. The first is empty if only the
-// second will do. They claim a mere delay only if the test messages show that none failed.
-func deliveryVerbs(in api.Incident, lasts bool) (active, passive string) {
-	m := in.Mail
-	isDelay := m.Delayed > 0 && m.Failed+m.Lost+m.Missing == 0
-	isShare := in.Longest().IsMeasured && in.Longest().Interruptions == 0
-	isDegraded := in.WorstLevel() == api.LevelDegraded || lasts && in.Level == api.LevelDegraded || !lasts && isShare
-
-	switch {
-	case in.OnlyUnreadable && !isDegraded && lasts:
-		return "", "cannot be read"
-	case in.OnlyUnreadable && !isDegraded:
-		return "", "could not be read"
-	case lasts && isDegraded:
-		return "", "is slow or partly failing"
-	case lasts:
-		return "is not delivering", "is not getting through"
-	case isDelay:
-		return "delayed", "was delayed"
-	case isDegraded:
-		return "delayed or failed to deliver some", "was slow or partly failing"
-	}
-	return "did not deliver", "did not get through"
+	return mail + " " + predicate(in.ConditionOf(worst), !lasts) + span + onlyIf(suspects != "", place+suspects)
 }
 
 // titleSpan says how long a closed incident lasted: " for 8 minutes". That is the longest downtime, unless mail was only degraded.
@@ -128,7 +95,7 @@ func titleSpan(in api.Incident) string {
 	case length == 0:
 		return " briefly"
 	}
-	return onlyIf(in.Intermittent, " on and off") + " for " + duration.Format(length, duration.Words)
+	return " for " + duration.Format(length, duration.Words)
 }
 
 // titleSuspects returns the suspects of the downtime that the title is about. Those of the incident may be more,

@@ -7,9 +7,9 @@
 //	alert          what wakes somebody, and never "page"; a ticket can wait until the morning
 //	status page    what a browser shows
 //	provider       a company on the path of the mail
-//	uptime, affected, pending, bounced, SLA target, history, timeline, fix, MX server
+//	uptime, affected, SLA target, history, timeline, fix, MX server
 //
-// A text gives the effect first, then the cause, and then what to do, in whole sentences.
+// vocabulary.go has the words for what happens to mail. A text gives the effect first, then the cause, and then what to do, in whole sentences.
 package wording
 
 import (

@@ -211,11 +211,11 @@ var tenantRows = []row{
 	},
 	{
 		name: "closes the bypass", file: withMoreMail(bypassFile), lasts: 8 * time.Minute, fault: func(b *bubble) { b.Tenant.Set(mailsim.Reject, b.Network.IP("mail.outside-1.test").String()) },
-		tickets: []string{"is being rejected on the route example.test-bypass"},
+		tickets: []string{"is refused on the route example.test-bypass"},
 	},
 	{
 		name: "junks", lasts: blindLength, fault: setTenant(mailsim.Junk, mailsim.In),
-		tickets: []string{"Inbound mail of example.test lands in the junk folder", "SPF result on route example.test-from-outside-1 changed from pass to fail"},
+		tickets: []string{"Inbound mail of example.test lands in junk", "SPF result on route example.test-from-outside-1 changed from pass to fail"},
 	},
 }
 
@@ -326,6 +326,9 @@ func (b *bubble) newsOf(severity string) (first, all []string) {
 	return first, all
 }
 
+// anyStop hides whether mail is stuck or refused, since the tables are about where it stops.
+var anyStop = strings.NewReplacer(" is stuck at ", " stops at ", " is refused at ", " stops at ")
+
 func (r row) checkAlert(b *bubble) {
 	if r.alert == nil {
 		return
@@ -339,7 +342,7 @@ func (r row) checkAlert(b *bubble) {
 		return
 	}
 
-	alert := texts[len(texts)-1]
+	alert := anyStop.Replace(texts[len(texts)-1])
 	if !strings.Contains(alert, "\n"+r.alert[0]) || slices.ContainsFunc(r.alert, func(words string) bool { return !strings.Contains(alert, words) }) {
 		b.Errorf("the alert is %q, want %q", alert, r.alert)
 	}

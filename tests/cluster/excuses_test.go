@@ -59,8 +59,8 @@ func (b *bubble) awaitOutboundAlert(disturb func(*bubble)) string {
 	var text string
 	b.within(9*time.Minute-time.Since(began), "the alert", func() bool {
 		for _, call := range b.Pager.RecordedCalls()[earlier:] {
-			if call.Effect == "opened" && strings.Contains(string(call.Payload), outboundStops) {
-				text = string(call.Payload)
+			if payload := anyStop.Replace(string(call.Payload)); call.Effect == "opened" && strings.Contains(payload, outboundStops) {
+				text = payload
 			}
 		}
 		return text != ""

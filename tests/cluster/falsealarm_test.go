@@ -28,7 +28,7 @@ func TestAPersonMarksAFalseAlarm(t *testing.T) {
 			b.Helper()
 			for _, view := range []string{"/public/", "/public/domains/" + Domain + "/"} {
 				wantText(view+"feed.atom", isWanted, "<entry")
-				wantText(view, isWanted, "was delayed")
+				wantText(view, isWanted, "was stuck")
 				wantText(view, false, reason)
 			}
 		}
@@ -63,7 +63,7 @@ func TestAPersonMarksAFalseAlarm(t *testing.T) {
 		wantText("/reports/"+id+"?domain="+Domain, true, "An administrator has marked this incident as a false alarm.")
 		wantText("/reports/"+id+"?domain="+Domain, false, reason)
 		wantText("/reports/"+id, false, "too few regions could tell whether")
-		wantText("/reports/"+id, true, Domain+": false alarm about incoming email")
+		wantText("/reports/"+id, true, Domain+": false alarm about inbound mail")
 		if in, _ := b.coordinator("ap-south").Incident(id); in.Longest().Downtime > 0 {
 			b.Errorf("a false alarm has %v of downtime", in.Longest().Downtime)
 		}
@@ -80,7 +80,7 @@ func TestAPersonMarksAFalseAlarm(t *testing.T) {
 		if marked.Down > 0 || marked.Unknown < measured.Unknown+measured.Down || accounts[Inbound+" at acme"].Shared > 0 || len(marked.FalseAlarms) != 1 {
 			b.Fatalf("measured %+v\nmarked %+v", measured, marked)
 		}
-		row := fmt.Sprintf("| %s | Incoming email | %d min | %s |", Domain, marked.FalseAlarms[0].Minutes, id)
+		row := fmt.Sprintf("| %s | Inbound mail | %d min | %s |", Domain, marked.FalseAlarms[0].Minutes, id)
 		if marked.FalseAlarms[0].Minutes < measured.Down || !strings.Contains(text, row) {
 			b.Errorf("the SLA report does not list the %d minutes", measured.Down)
 		}

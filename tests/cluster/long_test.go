@@ -44,7 +44,7 @@ func TestDroppedMailIsLostAndSaidSo(t *testing.T) {
 		in := b.outageAndBack(3*time.Minute, func() { b.Tenant.Set(mailsim.Drop) }, func() {
 			b.Tenant.Set(mailsim.Normal)
 			b.within(15*time.Minute, "what it waits for", func() bool {
-				return b.IsShownByAll(func(s api.Service) bool { return strings.HasSuffix(s.Waits, "still missing") })
+				return b.IsShownByAll(func(s api.Service) bool { return strings.HasSuffix(s.Waits, "have not arrived") })
 			})
 			b.between(9*time.Minute, 16*time.Minute, "closed", b.hasTransition(incident.TransitionClosed))
 		})

@@ -89,7 +89,7 @@ func TestADeclaredIncidentIsOneTicket(t *testing.T) {
 		b.apply()
 		time.Sleep(5 * time.Minute)
 		b.awaitTickets(declared)
-		b.wantOnPage("/", "Mail is flowing", `href="https://status.provider.test/incidents/a1"`, "New spam filter", "!Mail was late")
+		b.wantOnPage("/", "Mail is working", `href="https://status.provider.test/incidents/a1"`, "New spam filter", "!Mail was late")
 		b.wantNotInPublic("Webmail", Domain)
 
 		page.summary.Store(nil)
@@ -123,7 +123,7 @@ func TestOurIncidentLinksTheProvidersNotice(t *testing.T) {
 
 		in := b.coordinator(measured).Incidents()[0]
 		detected := "Detected at " + in.Opened.UTC().Format(time.TimeOnly)
-		b.wantOnPage("/", detected+", acknowledged by Acme at "+posted, "https://status.provider.test/incidents/a1")
+		b.wantOnPage("/", detected+", confirmed by Acme at "+posted, "https://status.provider.test/incidents/a1")
 		b.wantNotInPublic("queues are growing", Domain)
 		b.wantNotInPublic("has confirmed", Domain)
 
@@ -137,14 +137,14 @@ func TestOurIncidentLinksTheProvidersNotice(t *testing.T) {
 
 		r, err := b.coordinator("us-east").Report(in.ID, "")
 		b.must(err)
-		if text := b.markdown(report.NewIncidentReport(r)); !strings.Contains(text, "acknowledged by Acme at 2000-01-01 "+posted) {
+		if text := b.markdown(report.NewIncidentReport(r)); !strings.Contains(text, "confirmed by Acme at 2000-01-01 "+posted) {
 			b.Error("the report lacks the acknowledgement")
 		}
 
 		now := time.Now().UTC()
 		_, err = b.coordinator(measured).AddRemark(api.Remark{Kind: api.Acknowledged, Incident: in.ID, Author: "ann", At: now})
 		b.must(err)
-		b.wantOnPage("/incidents/"+in.ID, "acknowledged by the provider at "+now.Format(time.TimeOnly), "/incidents/a1", "!"+"Acme at "+posted)
+		b.wantOnPage("/incidents/"+in.ID, "confirmed by the provider at "+now.Format(time.TimeOnly), "/incidents/a1", "!"+"Acme at "+posted)
 	})
 }
 

@@ -55,20 +55,20 @@ func holdMail(t *testing.T, dir string) (views []view) {
 	}
 	time.Sleep(4 * time.Minute)
 	w.Tenant.Set(mailsim.Hold)
-	const fault = "Internal mail of example.test is accepted but not delivered."
+	const fault = "Internal mail of example.test is stuck."
 	if alert := awaitMessage(t, w, ""); !strings.Contains(alert, fault) {
 		t.Errorf("the alert says %q", alert)
 	}
 	time.Sleep(20 * time.Second)
 	during := takeView(t, w, "eu-west")
-	if wording.Headline(during.Incident) != "Mail within example.test stops at tenant.test" || during.Incident.Mail.Awaited == 0 {
+	if wording.Headline(during.Incident) != "Mail within example.test is stuck at tenant.test" || during.Incident.Mail.Awaited == 0 {
 		t.Fatalf("during the outage: %+v", during.Incident)
 	}
 	first := during.Missing[0].Sent
 	time.Sleep(time.Until(first.Add(157 * time.Second)))
 	released := time.Now()
 	w.Tenant.Release()
-	resolve := awaitMessage(t, w, " recovered at ")
+	resolve := awaitMessage(t, w, " has recovered")
 	time.Sleep(20 * time.Second)
 
 	// By the agents' own journals, so many mails waited for more than 10 s, give or take a second.
@@ -79,7 +79,7 @@ func holdMail(t *testing.T, dir string) (views []view) {
 
 	// A mailbox that has had no mail for minutes is not polled, so the release may show a few seconds late.
 	want := wording.MailSummary(takeView(t, w, "eu-west").Incident.Tally)
-	if pattern := fmt.Sprintf(`^%d of %d delayed, by up to 2 min (3[7-9]|4[0-2]) s \(usually 0\.[12] s\); none lost$`, n, n); !regexp.MustCompile(pattern).MatchString(want) {
+	if pattern := fmt.Sprintf(`^%d of %d late, by up to 2 min (3[7-9]|4[0-2]) s \(usually 0\.[12] s\); none lost; follow-ups included$`, n, n); !regexp.MustCompile(pattern).MatchString(want) {
 		t.Errorf("the summary is %q", want)
 	}
 	t.Log(resolve)

@@ -57,7 +57,7 @@ func TestUsersAreTold(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 
 		draft := find(`(?s)id="update".*?required>(.*?)<`)
-		if !strings.HasPrefix(draft, "Incoming and outgoing email has been delayed since ") || !strings.HasSuffix(draft, "no need to resend it.") {
+		if !strings.HasPrefix(draft, "Incoming and outgoing email is stuck. The problem began at ") || !strings.HasSuffix(draft, "We do not know yet whether any email is lost.") {
 			b.Errorf("the draft is %q", draft)
 		}
 		b.askAsAnn("eu-west", act, url.Values{"kind": {"update"}, "text": {draft + wrong}})

@@ -352,7 +352,7 @@ func TestStatusDuringAndAfterARefusal(t *testing.T) {
 		time.Sleep(15 * time.Minute)
 		b.Gateway.Set(mailsim.Reject, mailsim.In)
 		b.within(10*time.Minute, "the alert", b.isAlerted)
-		if state := wording.DomainState(domain()); !strings.Contains(state, "Incoming email is not getting through") {
+		if state := wording.DomainState(domain()); !strings.Contains(state, "Inbound mail is stuck") {
 			b.Errorf("while mail bounces: %s", state)
 		}
 

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -91,10 +92,14 @@ func (b *bubble) startAll() {
 	}
 }
 
+// ruleZone finds the time zone of an SLA rule, which 0.4.0 has stored, and which no longer acts.
+var ruleZone = regexp.MustCompile(`(?m)^(terms/.*s) (UTC|Europe/London) \[`)
+
 func (b *bubble) wantAsSaved(name, got string) {
 	b.Helper()
 	want, err := os.ReadFile(filepath.Join(b.opt.Dir, name))
 	b.must(err)
+	want = ruleZone.ReplaceAll(want, []byte("$1 ["))
 	if diff := gocmp.Diff(strings.Split(string(want), "\n"), strings.Split(got, "\n")); diff != "" {
 		b.Errorf("%s (-the release +this version):\n%.4000s", name, diff)
 	}
@@ -239,7 +244,7 @@ func (b *bubble) describeTerms(region string) (lines []string) {
 		}
 
 		for provider, r := range t.Rules {
-			lines = append(lines, fmt.Sprintln(key, provider, r.Promise, r.Granularity, r.Shortest, r.Maintenance, r.Zone, r.Credits, r.Terms))
+			lines = append(lines, fmt.Sprintln(key, provider, r.Promise, r.Granularity, r.Shortest, r.Maintenance, r.Credits, r.Terms))
 		}
 		for _, w := range t.Windows {
 			lines = append(lines, fmt.Sprintln(key, w.Services, w.Provider, w.From.Unix(), w.Until.Unix(), w.Weekly.Zone, w.Weekly.Start, w.Weekly.End, w.Text))

@@ -75,8 +75,8 @@ func TestTheReportNamesTheHostThatHeldTheMail(t *testing.T) {
 		b.awaitResolve()
 		time.Sleep(30 * time.Second)
 
-		want := regexp.MustCompile(`At Acme, all \d+ delayed test messages \(incoming email of example.test\) went through mx2.gateway.test\. ` +
-			`Of the \d+ that went through mx1.gateway.test, none was delayed\.`)
+		want := regexp.MustCompile(`At Acme, all \d+ late test messages \(inbound mail of example.test\) went through mx2.gateway.test\. ` +
+			`Of the \d+ that went through mx1.gateway.test, none was late\.`)
 		if !want.MatchString(text) {
 			b.Errorf("the report lacks %s", want)
 		}

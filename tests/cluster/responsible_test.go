@@ -119,7 +119,7 @@ func TestAPersonNamesTheResponsibleProvider(t *testing.T) {
 // TestTheHeadersSuggestAndAPersonDecides plays the README's setup, in which three providers are suspected.
 func TestTheHeadersSuggestAndAPersonDecides(t *testing.T) {
 	const id, minutes = "delivery/acme/1", 20
-	const suggestion = "The mail waited at Acme. Either it held the mail, or tenant.test did not accept it."
+	const suggestion = "The mail waited at Acme. Either it was stuck there, or tenant.test did not accept it."
 	inBubble(t, relayFile+contracts, func(b *bubble) {
 		wantText := func(what, text, want string) {
 			b.Helper()
@@ -151,7 +151,8 @@ func TestTheHeadersSuggestAndAPersonDecides(t *testing.T) {
 
 		accounts, text := b.chargedMinutes()
 		atGateway := accounts[Inbound+" at acme"]
-		wantText("the SLA report", text, fmt.Sprintf("| Acme | 100 %% (%d min not attributed) | none |", atGateway.Shared))
+		wantText("the SLA report", text, fmt.Sprintf(" %% to 100 %% | up to %d min |", atGateway.Shared))
+		wantText("the SLA report", text, "mailquorum incidents responsible delivery/acme/1 PROVIDER")
 		if got := describeCharge(atGateway, minutes); got != "shared" {
 			b.Errorf("before anybody has decided, the gateway's minutes are %q", got)
 		}

@@ -74,15 +74,15 @@ func TestMailThatTooFewRegionsCanJudgeIsNotConfirmed(t *testing.T) {
 		b.within(0, "not confirmed", b.state(api.NotConfirmed, Outbound))
 		b.within(0, "internal mail works", b.state(api.Up, Internal))
 
-		if !b.Room.has("Internal mail works. Outbound mail could not be confirmed: none has arrived for ") {
+		if !b.Room.has("Internal mail works. It is unknown whether outbound mail works: none has arrived for ") {
 			b.Errorf("the room has %q", b.Room.Messages())
 		}
-		const banner = "We cannot confirm that outgoing email works. Internal email works."
-		b.wantText(publicView, "Outgoing email not confirmed", "Incoming email is not getting through. "+banner)
+		const banner = "It is unknown whether outgoing email works. Internal email works."
+		b.wantText(publicView, "Outgoing email unknown", "Incoming email is stuck. "+banner)
 		b.wantText("/act/delivery/acme/1", banner)
-		b.wantText("/", "Outgoing email not confirmed", "example.test: inbound mail is stuck. Call Acme first. Mail to example.test stops at",
+		b.wantText("/", "Outbound mail unknown", "example.test: inbound mail is stuck. Call Acme first. Mail to example.test is stuck at",
 			"If it is not theirs, try relay.test, then tenant.test.")
-		b.wantText(incidentPage, "Outgoing email not confirmed (1 region sees it stuck, 2 cannot tell)", "Internal email not affected")
+		b.wantText(incidentPage, "Outbound mail unknown", "Internal mail not affected")
 		b.wantText("/metrics", `service="`+Outbound+`",state="not_confirmed"} 1`)
 		if isUp := b.readPublicRows("eu-west"); isUp[Inbound] || isUp[Outbound] || !isUp[Internal] {
 			b.Errorf("want only internal email to be shown as working: %v", isUp)
@@ -94,7 +94,7 @@ func TestMailThatTooFewRegionsCanJudgeIsNotConfirmed(t *testing.T) {
 		}
 		b.Gateway.Release()
 		b.awaitResolve()
-		b.wantText(incidentPage, "Outgoing email not confirmed", "Internal email not affected")
+		b.wantText(incidentPage, "Outbound mail unknown", "Internal mail not affected")
 	})
 }
 
@@ -107,7 +107,7 @@ func TestOldVotesAreNoGoodNews(t *testing.T) {
 
 		for range 10 {
 			b.wantNoGoodNews(Outbound, time.Minute)
-			b.wantText(publicView, "Outgoing email not confirmed", "We cannot confirm that outgoing email works.")
+			b.wantText(publicView, "Outgoing email unknown", "It is unknown whether outgoing email works.")
 		}
 	})
 }
@@ -126,7 +126,7 @@ func TestAReloadDoesNotMakeHeldMailHealthy(t *testing.T) {
 
 		for range 10 {
 			b.wantNoGoodNews(Outbound, time.Minute)
-			if page := b.readText(publicView); strings.Contains(page, "Outgoing email healthy") {
+			if page := b.readText(publicView); strings.Contains(page, "Outgoing email working") {
 				b.Fatal(page)
 			}
 		}

@@ -119,12 +119,12 @@ var gatewayRows = []row{
 	},
 	{
 		name: "gateway is listed", fault: "lab outside answer '554 5.7.1 blocked using zen.spamhaus.org' gateway",
-		tickets: []string{betweenTicket + ": outbound mail of customer.test is being rejected on the route customer.test-to-outside-1. " +
+		tickets: []string{betweenTicket + ": outbound mail of customer.test is refused on the route customer.test-to-outside-1. " +
 			"The sending side is on a blocklist: the server mail.outside.test replies 554 5.7.1"},
 	},
 	{
 		name: "gateway junks", fault: "lab gateway junk in",
-		tickets: []string{"Inbound mail of customer.test lands in the junk folder"},
+		tickets: []string{"Inbound mail of customer.test lands in junk"},
 	},
 	{name: "gateway loses TLS", fault: "lab gateway set smtpd_tls_security_level=none", tickets: []string{"travels further in clear text"}},
 	{name: "mx1 SMTP down", fault: "lab mx1 smtp-down", learns: true, tickets: []string{idleTicket}},
@@ -365,11 +365,14 @@ func (l *lab) findNews(severity string) (texts []string) {
 	return texts
 }
 
+// anyStop hides whether mail is stuck or refused, since the tables are about where it stops.
+var anyStop = strings.NewReplacer(" is stuck at ", " stops at ", " is refused at ", " stops at ")
+
 // awaitNews waits for a message of a severity that holds all these words.
 func (l *lab) awaitNews(severity string, words ...string) {
 	l.Helper()
 	within(l.T, patience, fmt.Sprintf("a %s message with %q", severity, words), func() string {
-		if !slices.ContainsFunc(l.findNews(severity), func(text string) bool { return findMissing(text, words...) == "" }) {
+		if !slices.ContainsFunc(l.findNews(severity), func(text string) bool { return findMissing(anyStop.Replace(text), words...) == "" }) {
 			return "none came"
 		}
 		return ""

@@ -29,10 +29,8 @@ func (s screen) with(changes screen) screen {
 }
 
 const (
-	incidentPanel       = "Test messages of the newest incident"
+	incidentPanel       = "Test messages of the newest incident, follow-ups included"
 	notificationsPanel  = "Notifications in this time range"
-	undeliveredPanel    = "Messages not delivered by the deadline, in five minutes"
-	outcomesPanel       = "Test messages in five minutes"
 	authenticationPanel = "Authentication results in five minutes"
 	marginPanel         = "Regions to spare above the quorum"
 )
@@ -40,21 +38,18 @@ const (
 var healthyScreen = screen{
 	"Alerts":                             "",
 	"Incidents":                          "",
-	"State":                              "mail: Works",
-	"Services":                           "work: 1; do not, or cannot tell: 0",
-	"Who is at fault":                    "", // a single route has no providers
-	"States over time":                   "mail: Works",
+	"State":                              "mail: working",
+	"Services":                           "working: 1; other: 0",
+	"Suspects":                           "", // a single route has no providers
+	"States over time":                   "mail: working",
 	"Time since the last arrival":        "mail: 0 to 8",
 	"Latest delivery time":               "mail: 0.001 to 4",
 	"Delivery time":                      "mail none: 0.001 to 4",
 	marginPanel:                          "mail: 1",
-	outcomesPanel:                        "delivered: 4 to 11", // three regions, every 4 s, for 10 s
-	"What each region sees":              "mail {eu-west,us-east,ap-south}: works",
+	"What each region sees":              "mail {eu-west,us-east,ap-south}: working",
 	"Failing stage and reply":            "",
-	"Latency by region and route":        "{eu-west,us-east,ap-south} mail: 0.001 to 4",
-	"Oldest pending message":             "{eu-west,us-east,ap-south} mail: 0 to 4",
+	"Delivery time by region":        "{eu-west,us-east,ap-south}: 0.001 to 4",
 	"Stage times":                        "{resolve,connect,tls,auth,envelope,data}: 0 to 4",
-	undeliveredPanel:                     "",
 	authenticationPanel:                  "mail none spf=pass: some",
 	"Days until the certificate expires": "mail: 3649",
 	"Nodes":                              "{eu-west,us-east,ap-south}: answers",
@@ -81,14 +76,12 @@ func TestDashboardsAndAlerts(t *testing.T) {
 
 	w.awaitRefusal("one region is refused", "554 5.3.0 system failure", []string{"agent3"}, healthyScreen.with(screen{
 		"Alerts":                      "MailquorumRegional mail: 1",
-		"State":                       "mail: Regional trouble",
-		"Services":                    "work: 0; do not, or cannot tell: 1",
-		"States over time":            "mail: Regional trouble",
-		outcomesPanel:                 "delivered: 2 to 8; failed: some",
-		"What each region sees":       "mail {eu-west,us-east}: works; mail ap-south: fails",
-		"Failing stage and reply":     "ap-south mail: refused in envelope 554 5.3.0: fails",
-		"Latency by region and route": "{eu-west,us-east} mail: 0.001 to 4",
-		undeliveredPanel:              "ap-south mail failed: some",
+		"State":                       "mail: working: not from all regions",
+		"Services":                    "working: 0; other: 1",
+		"States over time":            "mail: working: not from all regions",
+		"What each region sees":       "mail {eu-west,us-east}: working; mail ap-south: failing",
+		"Failing stage and reply":     "ap-south mail: envelope 554 5.3.0: failing",
+		"Delivery time by region": "{eu-west,us-east}: 0.001 to 4",
 		authenticationPanel:           "mail none spf=pass: some",
 	}))
 
@@ -99,17 +92,14 @@ func TestDashboardsAndAlerts(t *testing.T) {
 	w.await("an outage in two regions, and the pager is down", healthyScreen.with(screen{
 		"Alerts":                      "MailquorumOutage mail: 1; MailquorumPageWaits: 1",
 		"Incidents":                   "mail: 1",
-		"State":                       "mail: DOWN",
-		"Services":                    "work: 0; do not, or cannot tell: 1",
-		"States over time":            "mail: DOWN",
-		outcomesPanel:                 "{delivered,missing,overdue}: some",
-		"Delivery time":               "mail none: 0.001 to 4; oldest overdue: some",
-		incidentPanel:                 "{sent,pending,missing}: some; lost: 0; {failed,delayed,longest delay}: maybe",
-		"What each region sees":       "mail {eu-west,us-east}: fails; mail ap-south: works",
-		"Failing stage and reply":     "{eu-west,us-east} mail: (overdue|missing) in transit: fails",
-		"Latency by region and route": "ap-south mail: 0.001 to 4",
-		"Oldest pending message":      "{eu-west,us-east} mail: 10 to 50; ap-south mail: 0 to 4",
-		undeliveredPanel:              "{eu-west,us-east} mail missing: some",
+		"State":                       "mail: stuck",
+		"Services":                    "working: 0; other: 1",
+		"States over time":            "mail: stuck",
+		"Delivery time":               "mail none: 0.001 to 4",
+		incidentPanel:                 "{sent,not arrived}: some; lost: 0; {refused,late,longest delay}: maybe",
+		"What each region sees":       "mail {eu-west,us-east}: stuck; mail ap-south: working",
+		"Failing stage and reply":     "{eu-west,us-east} mail: transit: failing",
+		"Delivery time by region": "ap-south: 0.001 to 4",
 		authenticationPanel:           "mail none spf=pass: some",
 		"Notifications waiting":       "waiting: some",
 		notificationsPanel:            "on-call trigger failed: maybe", // between two retries
@@ -118,26 +108,23 @@ func TestDashboardsAndAlerts(t *testing.T) {
 	w.awaitTotal(notificationsPanel, "on-call trigger {failed,sent}: some; on-call resolve .*: maybe")
 
 	c.set("tenant", "release")
-	w.awaitTotal(incidentPanel, "{sent,delayed,lost,longest delay}: some; {pending,missing}: 0; failed: maybe")
+	w.awaitTotal(incidentPanel, "{sent,late,lost,longest delay}: some; not arrived: 0; refused: maybe")
 	w.await("recovery", healthyScreen)
-	w.awaitTotal(undeliveredPanel, "eu-west mail {missing,late}: some; us-east mail missing: some; ap-south mail failed: some; .*: maybe")
 	w.awaitTotal(notificationsPanel, "on-call {trigger,resolve} sent: some; .* failed: maybe")
 
 	w.awaitRefusal("our own account is refused", "550 5.7.1 blocked", []string{"agent1", "agent2", "agent3"}, healthyScreen.with(screen{
 		"Alerts":                      "MailquorumBlind mail: 1; MailquorumAccount mail {eu-west,us-east,ap-south}: 1",
-		"State":                       "mail: Cannot test",
-		"Services":                    "work: 0; do not, or cannot tell: 1",
-		"States over time":            "mail: Cannot test",
+		"State":                       "mail: unknown: cannot test",
+		"Services":                    "working: 0; other: 1",
+		"States over time":            "mail: unknown: cannot test",
 		"Time since the last arrival": "mail: 8 to 600",
 		"Latest delivery time":        "mail: some",
 		"Delivery time":               "",
 		marginPanel:                   "mail: -2",
-		outcomesPanel:                 "policy: some",
-		"What each region sees":       "mail {eu-west,us-east,ap-south}: own account",
-		"Failing stage and reply":     "{eu-west,us-east,ap-south} mail: own account in envelope 550 5.7.1: fails",
-		"Latency by region and route": "",
+		"What each region sees":       "mail {eu-west,us-east,ap-south}: unknown: its own account",
+		"Failing stage and reply":     "{eu-west,us-east,ap-south} mail: envelope 550 5.7.1: failing",
+		"Delivery time by region": "",
 		"Stage times":                 "{resolve,connect,tls,auth}: 0 to 4",
-		undeliveredPanel:              "{eu-west,us-east,ap-south} mail policy: some",
 		authenticationPanel:           "",
 		notificationsPanel:            "on-call trigger sent: maybe",
 	}))
@@ -156,8 +143,7 @@ func TestDashboardsAndAlerts(t *testing.T) {
 	w.await("one node is dead", two.with(screen{
 		"Alerts":                "MailquorumNode{Down,Silent} ap-south: 1",
 		marginPanel:             "mail: 0",
-		outcomesPanel:           "delivered: 2 to 8",
-		"What each region sees": "mail {eu-west,us-east}: works; mail ap-south: silent",
+		"What each region sees": "mail {eu-west,us-east}: working; mail ap-south: unknown: not reporting",
 		"Nodes":                 "{eu-west,us-east}: answers; ap-south: NO ANSWER",
 		"Nodes by version":      ".+: 2",
 		"Reports":               "{eu-west,us-east}: heard; ap-south: silent",
@@ -244,7 +230,7 @@ func (w *watcher) describeIncident() string {
 			continue
 		}
 		m := all[i].Mail
-		for fate, n := range map[string]int{"sent": m.Sent, "failed": m.Failed, "pending": m.Awaited, "missing": m.Missing, "delayed": m.Delayed, "lost": m.Lost} {
+		for fate, n := range map[string]int{"sent": m.Sent, "refused": m.Failed, "not arrived": m.NotArrived(), "late": m.Delayed, "lost": m.Lost} {
 			highest[fate] = max(highest[fate], float64(n))
 		}
 		if longest := m.Longest.Round(time.Second); longest > 0 {

@@ -62,10 +62,6 @@ type panel struct {
 				Options map[string]struct{ Text string }
 			}
 		}
-		Overrides []struct {
-			Matcher    struct{ Options string }
-			Properties []struct{ Value json.RawMessage }
-		}
 	}
 }
 

@@ -25,7 +25,6 @@ func TestPushToVictoriaMetrics(t *testing.T) {
 	w := &watcher{cluster: c, prometheus: prometheus{c.client(center)}, panels: readPanels(t)}
 	w.await("health", want.with(screen{
 		"Nodes by version": ".+: 4",
-		outcomesPanel:      "delivered: 5 to 15",
 		"Mesh links":       "{eu-west,us-east,ap-south,sa-east}: 3",
 	}))
 }

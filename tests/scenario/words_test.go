@@ -23,7 +23,7 @@ func TestWhatThePersonOnCallReads(t *testing.T) {
 	for name, story := range map[string]string{
 		"held":            "09:00-09:10 all:gateway hold",
 		"held-bypass":     "bypass\n09:00-09:10 all:gateway hold",
-		"twelve-domains":  "domains 12\n09:00-09:10 all:gateway hold\nexpect text 12 domains: inbound and outbound mail recovered at closed outage",
+		"twelve-domains":  "domains 12\n09:00-09:10 all:gateway hold\nexpect text 12 domains: inbound and outbound mail has recovered at closed outage",
 		"joined":          "09:00-09:30 all:inbound bounce 554 5.7.1\n09:05-09:30 all:outbound hold\n09:20-09:25 all:internal fail connect",
 		"slow-then-down":  "09:00-09:25 all:inbound late after 70s upto 80s\n09:25-09:35 all:inbound bounce 554 5.7.1",
 		"comes-back":      "09:00-09:05 all:inbound hold\n09:30-09:35 all:inbound hold",

@@ -58,7 +58,7 @@ func beside(name, before string, lead, alert time.Duration) Target {
 
 // share is a fault that stops a share of the inbound mail.
 func share(name, fault string, lasts time.Duration) Case {
-	return Case{Name: name, Fault: fault, Lasts: lasts, Watch: 3 * time.Hour, Names: "degraded: Mail to example.com fails in part"}
+	return Case{Name: name, Fault: fault, Lasts: lasts, Watch: 3 * time.Hour, Names: "degraded: Mail to example.com is partly failing"}
 }
 
 // local is the trouble of one region or route, which is one ticket.

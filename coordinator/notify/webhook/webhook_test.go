@@ -100,9 +100,9 @@ func Verify(key secret.Secret, header string, body []byte, now time.Time, tolera
 }
 
 func TestNewsGoesIntoTheDescription(t *testing.T) {
-	e := notify.Event{Action: store.Resolve, FirstSummary: "Mail is stuck.", Summary: "Mail is flowing again.", Body: []string{"None was lost."}}
+	e := notify.Event{Action: store.Resolve, FirstSummary: "Mail is stuck.", Summary: "Mail is working again.", Body: []string{"None was lost."}}
 	got := new(Destination).message(e).CommonAnnotations
-	if got["summary"] != "Mail is stuck." || got["description"] != "Mail is flowing again.\nNone was lost." {
+	if got["summary"] != "Mail is stuck." || got["description"] != "Mail is working again.\nNone was lost." {
 		t.Errorf("%q", got)
 	}
 }

@@ -61,9 +61,9 @@ func TestWhatTheHeadersSuggest(t *testing.T) {
 		mimecast = " uk-mta-1.uk.mimecast.lan "
 		exchange = " am1pepf.mail.protection.outlook.com am1pr01ca.outlook.office365.com am1pr01mb.eurprd01.prod.outlook.com "
 
-		atGateway = "1 h: The mail waited at Mimecast. Either it held the mail, or Microsoft did not accept it."
-		atGoogle  = "1 h: The mail waited at Google. Either it held the mail, or Mimecast did not accept it."
-		inside    = "The mail waited between two servers of Microsoft, which suggests that it was held there."
+		atGateway = "1 h: The mail waited at Mimecast. Either it was stuck there, or Microsoft did not accept it."
+		atGoogle  = "1 h: The mail waited at Google. Either it was stuck there, or Mimecast did not accept it."
+		inside    = "The mail waited between two servers of Microsoft, which suggests that it was stuck there."
 	)
 	fromSES := []roster.Provider{ses, dns, gateway, mailboxes}
 	fromGmail := []roster.Provider{gmail, dns, gateway, mailboxes}
@@ -87,11 +87,11 @@ func TestWhatTheHeadersSuggest(t *testing.T) {
 		},
 		"the regions have cleared the receiver": {
 			way: []roster.Provider{mailboxes, gateway, regions}, suspects: []roster.Provider{gateway, mailboxes}, stamps: exchange + mimecast + "1h mon1.example.net",
-			want: "1 h: The mail waited at Mimecast, which suggests that it was held there.",
+			want: "1 h: The mail waited at Mimecast, which suggests that it was stuck there.",
 		},
 		"SES adds no header": {
 			way: fromSES, stamps: "1h" + mimecast + exchange,
-			want: "1 h: The mail waited at Amazon SES. Either it held the mail, or Mimecast did not accept it.",
+			want: "1 h: The mail waited at Amazon SES. Either it was stuck there, or Mimecast did not accept it.",
 		},
 		"inside the mailbox provider": {way: fromSES, stamps: mimecast + exchange + "1h db1pr01mb.eurprd01.prod.outlook.com", want: "1 h: " + inside},
 		"a front end is 20 seconds slow": {

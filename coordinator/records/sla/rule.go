@@ -3,7 +3,6 @@
 package sla
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,38 +12,12 @@ import (
 // Rule defines downtime and credits. The presets follow published terms, but the user's
 // contract prevails.
 type Rule struct {
-	Promise     float64        `json:"Promise"`     // availability in percent; 0: no promise
-	Granularity time.Duration  `json:"Granularity"` // a period of this length is down as a whole or not at all; at least a minute
-	Shortest    time.Duration  `json:"Shortest"`    // shorter runs of downtime are not counted
-	Maintenance time.Duration  `json:"Maintenance"` // announced maintenance is left out, up to this much in a month
-	Zone        *time.Location `json:"-"`           // in which the month begins and ends
-	Credits     []Credit       `json:"Credits"`     // the lowest availability first
-	Terms       []string       `json:"Terms"`       // sentences on a preset's source, its differences, and the deadline for claims
-}
-
-// storedRule is a Rule with the name of its zone.
-type storedRule struct {
-	plainRule
-	Zone string `json:"Zone"`
-}
-
-type plainRule Rule
-
-// MarshalJSON encodes the rule, for the history.
-func (r Rule) MarshalJSON() ([]byte, error) {
-	return json.Marshal(storedRule{plainRule(r), r.Zone.String()})
-}
-
-// UnmarshalJSON reverses MarshalJSON. It fails for an unknown zone.
-func (r *Rule) UnmarshalJSON(text []byte) (err error) {
-	var stored storedRule
-	if err := json.Unmarshal(text, &stored); err != nil {
-		return err
-	}
-
-	*r = Rule(stored.plainRule)
-	r.Zone, err = time.LoadLocation(stored.Zone)
-	return err
+	Promise     float64       `json:"Promise"`     // availability in percent; 0: no promise
+	Granularity time.Duration `json:"Granularity"` // a period of this length is down as a whole or not at all; at least a minute
+	Shortest    time.Duration `json:"Shortest"`    // shorter runs of downtime are not counted
+	Maintenance time.Duration `json:"Maintenance"` // announced maintenance is left out, up to this much in a month
+	Credits     []Credit      `json:"Credits"`     // the lowest availability first
+	Terms       []string      `json:"Terms"`       // sentences on a preset's source, its differences, and the deadline for claims
 }
 
 // Credit is the compensation that is due below an availability in percent.
@@ -55,7 +28,7 @@ type Credit struct {
 
 // PlainRule counts every minute, and promises nothing.
 func PlainRule() Rule {
-	return Rule{Granularity: time.Minute, Maintenance: 31 * 24 * time.Hour, Zone: time.UTC}
+	return Rule{Granularity: time.Minute, Maintenance: 31 * 24 * time.Hour}
 }
 
 // FindPreset returns the rule of that name: plain, microsoft, google or mimecast.
@@ -101,9 +74,9 @@ func FindPreset(name string) (Rule, bool) {
 }
 
 // Describe explains the rule in sentences.
-func (r Rule) Describe() []string {
+func (r Rule) Describe(zone *time.Location) []string {
 	out := append(slices.Clone(r.Terms),
-		"Email is down while the test messages of most regions are refused or overdue, or while they cannot read the mailbox, if that lasts a minute. "+
+		"Email is down while the test messages of most regions are refused or do not arrive in time, or while they cannot read the mailbox, if that lasts a minute. "+
 			"It counts from the first failed message until one arrives again. A time in which all mail arrived within two minutes is not downtime, "+
 			"unless the mailbox could not be read. Each minute counts as it was at its end.",
 		"Email is degraded while some of it is late or fails in most regions. "+
@@ -137,7 +110,7 @@ func (r Rule) Describe() []string {
 
 	if r.Promise > 0 {
 		out = append(out, fmt.Sprintf("The SLA target is an uptime of %s %% in each calendar month, in the time zone %s.",
-			formatNumber(r.Promise), r.Zone))
+			formatNumber(r.Promise), zone))
 	}
 	return out
 }
@@ -146,12 +119,4 @@ func (r Rule) minutes(d time.Duration) int { return int(d / time.Minute) }
 
 func formatNumber(f float64) string {
 	return strings.TrimSuffix(strings.TrimRight(fmt.Sprintf("%.4f", f), "0"), ".")
-}
-
-// Month returns the start and end of a month in the rule's time zone. Daylight saving time
-// can change its length by an hour.
-func (r Rule) Month(year int, month time.Month) (from, to time.Time) {
-	from = time.Date(year, month, 1, 0, 0, 0, 0, r.Zone)
-	to = time.Date(year, month+1, 1, 0, 0, 0, 0, r.Zone)
-	return from, to
 }

@@ -14,9 +14,10 @@ import (
 	"pgregory.net/rapid"
 )
 
-// month is the rule's month with all minutes up but those that paint changes.
-func month(r Rule, year int, m time.Month, paint func(from time.Time, set func(at time.Time, n int, s State))) (time.Time, []State) {
-	from, to := r.Month(year, m)
+// month is a month with all minutes up but those that paint changes.
+func month(year int, m time.Month, paint func(from time.Time, set func(at time.Time, n int, s State))) (time.Time, []State) {
+	from := time.Date(year, m, 1, 0, 0, 0, 0, time.UTC)
+	to := from.AddDate(0, 1, 0)
 	out := make([]State, int(to.Sub(from)/time.Minute))
 	for i := range out {
 		out[i] = Up
@@ -39,7 +40,6 @@ func zone(t *testing.T, name string) *time.Location {
 
 // Months worked out by hand.
 func TestMonths(t *testing.T) {
-	berlin := zone(t, "Europe/Berlin")
 	with := func(name string, change func(*Rule)) Rule {
 		r, ok := FindPreset(name)
 		if !ok {
@@ -66,10 +66,6 @@ func TestMonths(t *testing.T) {
 			want: Account{Minutes: 28 * 1440, Up: 28 * 1440}, verdict: NoPromise},
 		"February of a leap year": {rule: with("plain", same), year: 2028, month: 2, paint: nothing,
 			want: Account{Minutes: 29 * 1440, Up: 29 * 1440}, verdict: NoPromise},
-		"summer time begins: an hour less": {rule: with("plain", func(r *Rule) { r.Zone = berlin }), year: 2026, month: 3, paint: nothing,
-			want: Account{Minutes: 31*1440 - 60, Up: 31*1440 - 60}, verdict: NoPromise},
-		"summer time ends: an hour more": {rule: with("plain", func(r *Rule) { r.Zone = berlin }), year: 2026, month: 10, paint: nothing,
-			want: Account{Minutes: 31*1440 + 60, Up: 31*1440 + 60}, verdict: NoPromise},
 		"a leap second is no minute": {rule: with("plain", same), year: 2016, month: 12, paint: nothing,
 			want: Account{Minutes: 31 * 1440, Up: 31 * 1440}, verdict: NoPromise},
 		// 99.9 % of 43,200 minutes leaves 43.2: 43 are within, 44 are not.
@@ -124,7 +120,7 @@ func TestMonths(t *testing.T) {
 			},
 			want: Account{Minutes: 43200, Up: 43200 - 7, Down: 5, Brief: 2}},
 	} {
-		from, minutes := month(c.rule, c.year, c.month, c.paint)
+		from, minutes := month(c.year, c.month, c.paint)
 		var announced []Span
 		if c.announced != nil {
 			announced = c.announced(from)
@@ -185,7 +181,6 @@ func TestCreditsAtTheirBorders(t *testing.T) {
 // and its minutes are those of real time.
 func TestAnOutageOverSummerTimesEnd(t *testing.T) {
 	r := PlainRule()
-	r.Zone = zone(t, "Europe/Berlin")
 	times := []time.Time{
 		time.Date(2026, 9, 1, 0, 0, 0, 0, time.UTC),
 		time.Date(2026, 10, 25, 0, 30, 0, 0, time.UTC), time.Date(2026, 10, 25, 1, 30, 0, 0, time.UTC), // 02:30 in summer to 02:30 in winter
@@ -202,7 +197,8 @@ func TestAnOutageOverSummerTimesEnd(t *testing.T) {
 		minutes, down int
 		runs          int
 	}{{10, 31*1440 + 60, 70, 2}, {11, 30 * 1440, 20, 1}} {
-		from, to := r.Month(2026, c.month)
+		from := time.Date(2026, c.month, 1, 0, 0, 0, 0, zone(t, "Europe/Berlin"))
+		to := from.AddDate(0, 1, 0)
 		a := ComputeAccount(r, from, Minutes(timeline.Clip(spans, from, to), AsMeasured), nil)
 		down := 0
 		for _, run := range a.Runs {
@@ -283,14 +279,13 @@ func TestMinutesOfSpans(t *testing.T) {
 
 func TestARuleIsKeptAsItWas(t *testing.T) {
 	want, _ := FindPreset("mimecast")
-	want.Zone = zone(t, "Europe/Berlin")
 
 	var got Rule
 	text, err := json.Marshal(want)
 	if err := errors.Join(err, json.Unmarshal(text, &got)); err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(want, got, cmp.Transformer("name", (*time.Location).String)); diff != "" {
+	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}
 }
@@ -299,7 +294,7 @@ func TestWords(t *testing.T) {
 	for _, name := range []string{"plain", "microsoft", "google", "mimecast"} {
 		r, _ := FindPreset(name)
 		r.Granularity, r.Shortest = 5*time.Minute, 10*time.Minute
-		for _, s := range r.Describe() {
+		for _, s := range r.Describe(time.UTC) {
 			if !strings.HasSuffix(s, ".") || strings.Contains(s, "%!") {
 				t.Errorf("%s: %q", name, s)
 			}
@@ -307,12 +302,12 @@ func TestWords(t *testing.T) {
 	}
 	// The description matches the calculation.
 	r := PlainRule()
-	plain := strings.Join(r.Describe(), " ")
+	plain := strings.Join(r.Describe(time.UTC), " ")
 	r.Shortest = 5 * time.Minute
 	if low, _ := ComputeAccount(r, time.Time{}, []State{Up, Degraded, Down, Up}, nil).AvailabilityRange(); low != 100 ||
-		!strings.Contains(strings.Join(r.Describe(), " "), "The other degraded minutes count as uptime, and so does downtime that is not counted.") ||
+		!strings.Contains(strings.Join(r.Describe(time.UTC), " "), "The other degraded minutes count as uptime, and so does downtime that is not counted.") ||
 		!strings.Contains(plain, "The other degraded minutes count as uptime.") {
-		t.Errorf("available %v %%, by the words %q", low, r.Describe())
+		t.Errorf("available %v %%, by the words %q", low, r.Describe(time.UTC))
 	}
 	if _, ok := FindPreset("nobody"); ok {
 		t.Error("a preset of nobody")

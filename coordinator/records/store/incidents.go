@@ -210,6 +210,7 @@ func (s *Store) putIncident(in api.Incident, events []api.Event) {
 	}
 	in.Resolved = old.Resolved
 	in.Acknowledged = old.Acknowledged
+	in.Confirmation = old.Confirmation
 	in.Notices = old.Notices
 	in.Decision = old.Decision
 	in.FalseAlarm = old.FalseAlarm
@@ -289,8 +290,18 @@ func applyRemark(in *api.Incident, r Remark) {
 
 	switch r.Kind {
 	case api.Acknowledged:
-		e.Text = "by the provider; noted " + e.Text
-		setEarliest(&in.Acknowledged, r.At)
+		if r.Withdraws {
+			e.What = api.Note
+			e.Text = "by " + r.Author + ": The time of the provider's confirmation is withdrawn." + strings.TrimRight(" "+r.Text, " ")
+		} else {
+			e.Text = "by the provider; noted " + e.Text
+		}
+
+		keepNewest(&in.Confirmation, r.Remark)
+		in.Acknowledged = in.Confirmation.At
+		if in.Confirmation.Withdraws {
+			in.Acknowledged = time.Time{}
+		}
 	case api.Answered:
 		if setEarliest(&in.Answered, r.At) {
 			in.AnsweredBy = r.Author

@@ -16,7 +16,7 @@ const maxRuns = 1000
 
 // Month is all that is needed for the SLA accounts of a month.
 type Month struct {
-	Begin     time.Time // its first midnight, UTC; each provider's rule has its own time zone
+	Begin     time.Time // its first midnight, in the monitor's time zone
 	Now       time.Time
 	Terms     Log
 	Incidents []api.Incident
@@ -27,9 +27,10 @@ type Month struct {
 	Read    func(service string, from, to time.Time) ([]timeline.Lane, error)
 }
 
-// Margin returns the month with a day at each end, which covers it in every time zone.
+// Margin returns the whole UTC days that cover the month in every time zone.
 func (m Month) Margin() (from, to time.Time) {
-	return m.Begin.AddDate(0, 0, -1), m.Begin.AddDate(0, 1, 1)
+	begin := api.MonthOf(m.Begin).Begin
+	return begin.AddDate(0, 0, -1), begin.AddDate(0, 1, 1)
 }
 
 // Services returns the services that were watched in the month.
@@ -114,9 +115,9 @@ func (e evaluation) evaluateWhole(isCharged bool) api.SLA {
 // evaluateFor applies a provider's rule to all minutes, or with isCharge to those for which it was named.
 func (e evaluation) evaluateFor(provider string, isCharge bool) api.SLA {
 	rule := e.Terms.ruleAt(provider, e.Begin.AddDate(0, 1, 0))
-	from, to := rule.Month(e.Begin.Year(), e.Begin.Month())
+	from, to := e.Begin, e.Begin.AddDate(0, 1, 0)
 	if end := e.watchedUntil().Truncate(time.Minute); end.Before(to) {
-		to = end.In(rule.Zone)
+		to = end.In(from.Location())
 	}
 	if !from.Before(to) {
 		return api.SLA{}
@@ -231,7 +232,7 @@ func (e evaluation) buildAccount(rule sla.Rule, provider string, a sla.Account) 
 		Maintenance: a.Maintenance,
 		Unknown:     a.Unknown,
 		Promise:     rule.Promise,
-		Rule:        rule.Describe(),
+		Rule:        rule.Describe(e.Begin.Location()),
 		Verdict:     string(verdict),
 		Due:         due,
 	}

@@ -14,6 +14,36 @@ import (
 	"mailquorum/probes"
 )
 
+// Condition returns the word for the service's Trouble, or "" if it has none.
+func (v *Verdict) Condition() api.Condition {
+	switch {
+	case v.Blockage() != nil:
+		return api.ConditionOfFailure(v.Blockage().Cause.Reason)
+	case v.Share != nil:
+		return v.Share.Condition()
+	}
+	return ""
+}
+
+// Condition returns the word for the share. It is delayed only if mail has been seen to arrive late.
+func (s *Share) Condition() api.Condition {
+	if s.BlockedMailboxes == 0 && s.Late > 0 && s.Late >= s.Lost {
+		return api.Delayed
+	}
+	return api.PartlyFailing
+}
+
+// ballotWords has the reasons of a vote that people know by another name.
+var ballotWords = map[vote.Reason]string{
+	vote.None:        "failing",
+	vote.Overdue:     "not arrived",
+	vote.Missing:     "not arrived",
+	vote.Slow:        "late",
+	vote.BouncedBack: "refused",
+	vote.Unreadable:  "cannot be read",
+	vote.Junked:      "in junk",
+}
+
 // Table words the verdict for notifications and the status page. now gives the ages.
 func (v *Verdict) Table(now time.Time) (t api.VoteTable) {
 	for i := range v.Ballots {
@@ -66,15 +96,11 @@ func (b *Ballot) row(now time.Time) api.Ballot {
 		return api.Ballot{Region: b.Region.Name, Mark: mark, Word: word, Note: note, Age: age}
 	}
 
-	reason := cmp.Or(b.Vote.Reason.String(), "down")
-	if b.Vote.Reason == vote.Overdue { // the API and the metrics keep that name
-		reason = "delayed"
-	}
 	failure := func(mark string) api.Ballot {
 		return api.Ballot{
 			Region: b.Region.Name,
 			Mark:   mark,
-			Word:   reason,
+			Word:   cmp.Or(ballotWords[b.Vote.Reason], b.Vote.Reason.String()),
 			Stage:  stageText(b.Vote.Stage),
 			Code:   ReplyCode(b.Vote),
 			Age:    age,
@@ -89,7 +115,7 @@ func (b *Ballot) row(now time.Time) api.Ballot {
 	case opinion == vote.Down:
 		return failure("✗")
 	case opinion == vote.Up:
-		return note("✓", "up", "", "")
+		return note("✓", string(api.Working), "", "")
 	case opinion == vote.Abstain:
 		return note("–", "abstains", b.abstentionText(), age)
 	case b.Vote.IsSuspicious():

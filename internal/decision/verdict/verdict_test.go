@@ -116,11 +116,11 @@ func withMinority(t *rapid.T, honest func(time.Time) bool) (w *world, regions in
 	return w, regions
 }
 
-func TestTheTableCallsHeldMailDelayed(t *testing.T) {
+func TestTheTableSaysThatHeldMailHasNotArrived(t *testing.T) {
 	held := vote.Vote{Opinion: vote.Down, Reason: vote.Overdue, Stage: probes.StageTransit}
 	v := Verdict{Ballots: []Ballot{{Fresh: true, Vote: held}}}
 
-	if row := v.Table(time.Time{}).Ballots[0]; row.Word != "delayed" || row.Stage != "delivery" {
+	if row := v.Table(time.Time{}).Ballots[0]; row.Word != "not arrived" || row.Stage != "delivery" {
 		t.Errorf("got %+v", row)
 	}
 }
@@ -329,10 +329,10 @@ func TestTheTableOfABlockage(t *testing.T) {
 	}
 	w.addTurns(3, never)
 
-	const want = `a  ✗ bounced    delivery        554 5.0.0     for 5m
-b  ✗ bounced    delivery        554 5.0.0     for 4m
-c  ✗ bounced    delivery        554 5.0.0     for 4m
-d  ✓ up
+	const want = `a  ✗ refused    delivery        554 5.0.0     for 5m
+b  ✗ refused    delivery        554 5.0.0     for 4m
+c  ✗ refused    delivery        554 5.0.0     for 4m
+d  ✓ working
 e  · silent     not heard lately
 in trouble: 3 of 5 regions (need 3)
 `

@@ -50,6 +50,18 @@ async function read(name, path, ...patterns) {
   }
 }
 
+// readRegions unfolds what each region sees on the status page, and checks it on both devices.
+async function readRegions(name, pattern) {
+  for (const page of [desktop, phone]) {
+    await page.goto("/");
+    assert.doesNotMatch(await readText(page), pattern);
+    await page.click("#regions > summary");
+    await photograph(page, page === phone ? `${name}-phone` : name);
+    assert.match(await readText(page), pattern);
+    assert.deepEqual(await page.evaluate(findFlaws), [], name);
+  }
+}
+
 const documented = ["status-domains", "status-path", "status-ok", "status-outage", "status-outage-phone", "incident", "public-ok-phone", "public-outage", "public-domain-phone"];
 
 async function photograph(page, name) {
@@ -70,18 +82,18 @@ const incident = "/incidents/delivery/acme/1";
 
 if (scene === "many") {
   await command("wait/40m");
-  await read("status-domains-ok", "/", /^Mail is flowing/, /12 domains healthy: 12/);
+  await read("status-domains-ok", "/", /^Mail is working/, /12 domains 12 working/);
   await pressButton("Hold the mail");
   await command("wait/5m");
-  await read("status-domains", "/", /Affected 12 domains/, /12 domains outage: 12/);
-  await read("public-domains", "/public/", /^External email is delayed for 12 domains/);
+  await read("status-domains", "/", /Affected 12 domains/, /12 domains 12 stuck/);
+  await read("public-domains", "/public/", /^Incoming and outgoing email is stuck for 12 domains/);
   await read("incident-domains", `/incidents/${(await readStatus()).incidents[0].id}`, /Affected 12 domains/);
 
   const { services, incidents } = await readStatus();
   const untested = services.find(s => s.state === "down" && !incidents[0].services.includes(s.name)).path.domain;
-  await read("status-untested", `/?domain=${untested}`, /External email is delayed/);
-  assert.equal(await count(desktop, ".trouble .sign.up"), 0);
-  await read("public-untested", `/public/domains/${untested}/`, /^External email is delayed/);
+  await read("status-untested", `/?domain=${untested}`, /Inbound mail stuck/);
+  assert.equal(await count(desktop, "#service-" + untested.replaceAll(".", "\\.") + "-inbound .sign.up"), 0);
+  await read("public-untested", `/public/domains/${untested}/`, /^Incoming and outgoing email is stuck/);
   assert.deepEqual(errors, []);
   await browser.close();
   process.exit();
@@ -89,17 +101,17 @@ if (scene === "many") {
 
 if (scene === "domain") {
   await command("wait/45m"); // ten test messages show what is usual
-  await read("status-path-ok", "/", /^Mail is flowing/, /Incoming email healthy, usually 3(\.\d)? s outside · 1 s .* gateway · 1 s Acme mailboxes · 1 s/);
+  await read("status-path-ok", "/", /^Mail is working/, /Inbound mail outside · 1 s .* gateway · 1 s Acme mailboxes · 1 s/);
   await pressButton("Hold the mail");
   await advanceTo("down");
   await command("wait/2m");
-  const marked = [/^example.test: inbound and outbound mail is stuck/, /Mail to and from example.test stops at Acme/, /Affected example.test seen/, /Contact Acme: \+44/, /gateway · 1 s Acme: at fault/];
+  const marked = [/^example.test: inbound and outbound mail is stuck/, /Mail to and from example.test is stuck at Acme/, /Affected example.test seen/, /Contact Acme: \+44/, /gateway · 1 s Acme: at fault/];
   await read("status-path", "/", ...marked);
   await read("incident-path", incident, ...marked);
   await desktop.goto("/public/");
   assert.doesNotMatch(await readText(desktop), /acme|outside-|tenant|gateway/i);
 
-  const text = "Mail from and to outside is delayed. We have called the provider, and will write again at 04:00.";
+  const text = "Mail from and to outside is stuck. We have called the provider, and will write again at 04:00.";
   const remark = { kind: "update", incident: "delivery/acme/1", author: "ann", text };
   assert((await fetch(`${baseURL}/api/v1/remarks`, { method: "POST", headers: { Authorization: "Bearer demo-demo-demo-demo" }, body: JSON.stringify(remark) })).ok);
   await command("wait/10s");
@@ -117,13 +129,13 @@ await read("status-first", "/", /Too early to say/, /no result yet/);
 
 await command("seed/");
 await command("wait/17m");
-await read("status-ok", "/", /^Mail is flowing/, /usually [\d.]+ s/, /arrived \d+ (s|min).* ago, and took 3(\.\d)? s/, /100 %/);
+await read("status-ok", "/", /^Mail is working/, /usually [\d.]+ s/, /100 %/);
 assert.equal(await count(desktop, ".latency .line"), 5);
 assert.equal(await desktop.locator(".days .plot rect").evaluateAll(all => all.reduce((days, bar) => days + bar.width.baseVal.value, 0)), 90);
 assert.equal(await phone.evaluate(() => getComputedStyle(document.body).backgroundColor), "rgb(14, 18, 23)");
 await read("status-week", "/?domain=acme-inbound&days=7", /Median delivery time, last 7 days/);
 await read("status-90-days", "/?domain=acme-inbound&days=90", /Median delivery time, last 90 days/);
-await read("status-several-ok", "/several", /^Mail is flowing/, /office-relay/);
+await read("status-several-ok", "/several", /^Mail is working/, /office-relay/);
 await read("public-ok", "/public/", /^Email works/, /Mail from outside/, /100 %/);
 
 // The page follows an outage without a reload, and keeps the chart that the reader has opened.
@@ -136,8 +148,9 @@ await desktop.waitForSelector(".hero.down");
 assert(await desktop.evaluate(() => window.sameDocument && document.querySelector(".zoom[open] .u-legend").innerText.includes("eu-west")));
 
 await command("wait/2m");
-const facts = [/Since 03:0\d:\d\d UTC/, /Affected acme-inbound Everyone who waits/, /Is mail lost\? No sign of that/, /What to do now.*AC-5501.*queued as \w+/];
-await read("status-outage", "/", /^acme-inbound: mail is stuck\. Call Acme/, ...facts, /eu-west accepted, not delivered \(stage delivery, since \S+ 250 /);
+const facts = [/Since 03:0\d:\d\d UTC/, /Affected acme-inbound Everyone who waits/, /Is mail lost\? Not known yet/, /What to do now.*AC-5501.*queued as \w+/];
+await readRegions("status-regions", /eu-west stuck \(stage delivery, since \S+ 250 /);
+await read("status-outage", "/", /^acme-inbound: mail is stuck\. Call Acme/, ...facts);
 assert.match(await readText(phone), /12:0\d your time/);
 const plain = await openDevice({ javaScriptEnabled: false });
 await plain.route(`${baseURL}/`, async route => { // a reload must not interrupt the comparison
@@ -152,18 +165,18 @@ assert.equal(await plain.evaluate(() => getComputedStyle(document.querySelector(
 assert.deepEqual(await plain.evaluate(findFlaws), []);
 await photograph(plain, "status-print");
 await plain.close();
-await read("status-several", "/several", /^acme-inbound: mail is stuck/, /acme-inbound outage.*office-relay healthy/);
-await read("incident-open", incident, ...facts, /The problem begins.*Incident declared.*Alert sent/, /\d+ pending/);
-await read("public-outage", "/public/", /^Mail from outside is delayed/, /began 03:0\d/, /Everyone who waits/, /No sign of that/);
+await read("status-several", "/several", /^acme-inbound: mail is stuck/, /acme-inbound stuck.*office-relay working/);
+await read("incident-open", incident, ...facts, /The problem begins.*Incident declared.*Alert sent/, /\d+ not arrived/);
+await read("public-outage", "/public/", /^Mail from outside is stuck/, /began 03:0\d/, /Everyone who waits/, /Not known yet/);
 
 await pressButton("Release it");
 await advanceTo("recovering", 40);
 await command("wait/30s");
-await read("status-recovering", "/", /^Recovering/);
+await read("status-recovering", "/", /^Mail is working again/);
 assert(!(await advanceTo("up")).has("down"));
 await command("wait/1m");
 const { mail } = (await readStatus()).incidents.find(i => incident.endsWith(i.id));
-await read("incident", incident, /was delayed for \d min/, /Was mail lost\? No /, new RegExp(`0 lost of ${mail.sent} `), /Alert sent.*Incident closed/);
+await read("incident", incident, /was stuck for \d min/, /Was mail lost\? No /, new RegExp(`${mail.sent} test messages `), /Alert sent.*Incident closed/);
 assert.equal(await count(desktop, "#mail tbody tr"), mail.sent);
 assert.equal(await count(desktop, ".marks use"), mail.sent);
 assert.match(await desktop.innerText(".waterfall .slow"), /mx\d\.gateway\.test → mail\.tenant\.test\s+\d min/);
@@ -171,24 +184,36 @@ assert.match(await desktop.innerText(".waterfall .slow"), /mx\d\.gateway\.test �
 await command("mode/answer 452 4.3.1 <b>insufficient system storage");
 await advanceTo("down");
 await command("wait/2m");
-await read("status-refused", "/", /mail is refused \(stage envelope.*452 4\.3\.1 <b>insufficient system storage/);
-await read("public-refused", "/public/", /is not getting through/);
+await read("status-refused", "/", /mail is refused/);
+await readRegions("status-refused-regions", /eu-west refused \(stage envelope.*452 4\.3\.1 <b>insufficient system storage/);
+await read("public-refused", "/public/", /is refused/);
 await command("mode/normal");
 await advanceTo("recovering", 100);
 
 await command("mode/late 90s");
 await advanceTo("degraded");
 await command("wait/3m");
-await read("status-slow", "/", /mail arrives late/, /took 1 min 33 s/);
+await read("status-slow", "/", /mail is delayed/, /took 1 min 33 s/);
 await command("mode/normal");
 await advanceTo("recovering");
 
 await advanceTo("up");
+await command("mode/drop");
+await advanceTo("down");
+await command("wait/8m");
+await read("status-loss", "/", /mail is stuck/, /Is mail lost\? Not known yet/);
+await read("public-loss", "/public/", /is stuck/, /Is email lost\? Not known yet/);
+await command("mode/normal");
+await advanceTo("recovering", 100);
+await advanceTo("up");
+await read("public-lost", "/public/", /^Email works/, /must be sent again/);
+
 await command("isolate/ap-south");
 await command("mode/answer 550 5.7.1 this account is blocked");
 await command("wait/12m"); // until it alerts
 await advanceTo("blind");
-await read("status-blind", "/", /^The monitor cannot test/, /ap-south not reporting/);
+await read("status-blind", "/", /^The monitor cannot test/);
+await readRegions("status-blind-regions", /ap-south unknown: not reporting/);
 await read("incident-blind", `/incidents/${(await readStatus()).incidents.find(i => i.level === "blind").id}`, /Concerns acme-inbound/);
 assert.deepEqual(errors, []);
 

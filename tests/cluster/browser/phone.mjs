@@ -46,21 +46,20 @@ await phone.goto(runbook);
 assert.deepEqual((await phone.evaluate(findFlaws)).filter(flaw => flaw.startsWith("too wide")), []);
 assert(await phone.evaluate(() => Math.abs(document.querySelector("#outage").getBoundingClientRect().top) < 50), "the link does not lead to its section");
 await phone.goto(incident);
-await expectPage(phone, /^example.test: inbound and outbound mail is stuck/, /Mail to and from example.test stops at Acme/, /Since 11:0\d:\d\d CET/, /Contact Acme first: \+44 20 7946 0142/);
-await press("button", "I am on it");
-await expectPage(phone, /Who is on it ann/);
+await expectPage(phone, /^example.test: inbound and outbound mail is stuck/, /Mail to and from example.test is stuck at Acme/, /Since 11:0\d:\d\d CET/, /Contact Acme first: \+44 20 7946 0142/);
+assert.doesNotMatch(await readText(phone), /on it/);
 
 // Tell the users, who read it at another coordinator, without a login.
 await press("link", "Note, silence, tell the users");
 await expectPage(phone, /You act as ann/);
 if (pictures) await writePicture(phone, `${pictures}/act-phone.png`);
 const draft = await phone.locator("#update textarea").inputValue();
-assert.match(draft, /^Incoming and outgoing email has been delayed since 11:0\d.*no sign that any email is lost/);
+assert.match(draft, /^Incoming and outgoing email is stuck\. The problem began at 11:0\d.*do not know yet whether any email is lost/);
 await phone.locator("#update textarea").fill(`${draft} We have called the provider.`);
 await press("button", "Publish");
 const visitor = await openPhone();
 await visitor.goto(`${other}/status/domains/example.test/`);
-await expectPage(visitor, /since 11:0\d.*We have called the provider\./);
+await expectPage(visitor, /began at 11:0\d.*We have called the provider\./);
 assert.doesNotMatch(await readText(visitor), /\bann\b/);
 
 await phone.goto(act);
@@ -71,7 +70,7 @@ if (pictures && process.env.ALL_PICTURES) await writePicture(phone, `${pictures}
 await phone.goto(act);
 await phone.locator("#acknowledged [name=at]").fill("11:02");
 await press("button", "Record it");
-await expectPage(phone, /Ticket 4711 at Acme/, /They acknowledged it at 11:02/);
+await expectPage(phone, /Ticket 4711 at Acme/, /They confirmed the problem at 11:02/);
 
 await phone.goto(act);
 await phone.locator("#silence [name=for]").fill("2d");
@@ -82,7 +81,7 @@ await phone.locator("#maintenance [name=from]").fill("22:00");
 await phone.locator("#maintenance [name=until]").fill("02:00");
 await press("button", "Plan it");
 await phone.goto(`${other}/mail`);
-await expectPage(phone, /incoming and outgoing email of example.test from .* until 17 Dec, 11:\S+ CET \(silence by ann/, /example.test from 22:00 CET until 16 Dec, 02:00 CET \(maintenance by ann/);
+await expectPage(phone, /inbound and outbound mail of example.test from .* until 17 Dec, 11:\S+ CET \(silence by ann/, /example.test from 22:00 CET until 16 Dec, 02:00 CET \(maintenance by ann/);
 assert.deepEqual(errors, []);
 
 // Without a login, or from another site, each write fails.
