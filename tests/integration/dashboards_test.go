@@ -48,7 +48,7 @@ var healthyScreen = screen{
 	marginPanel:                          "mail: 1",
 	"What each region sees":              "mail {eu-west,us-east,ap-south}: working",
 	"Failing stage and reply":            "",
-	"Delivery time by region":        "{eu-west,us-east,ap-south}: 0.001 to 4",
+	"Delivery time by region":            "{eu-west,us-east,ap-south}: 0.001 to 4",
 	"Stage times":                        "{resolve,connect,tls,auth,envelope,data}: 0 to 4",
 	authenticationPanel:                  "mail none spf=pass: some",
 	"Days until the certificate expires": "mail: 3649",
@@ -75,14 +75,14 @@ func TestDashboardsAndAlerts(t *testing.T) {
 	counters := w.listCounters()
 
 	w.awaitRefusal("one region is refused", "554 5.3.0 system failure", []string{"agent3"}, healthyScreen.with(screen{
-		"Alerts":                      "MailquorumRegional mail: 1",
-		"State":                       "mail: working: not from all regions",
-		"Services":                    "working: 0; other: 1",
-		"States over time":            "mail: working: not from all regions",
-		"What each region sees":       "mail {eu-west,us-east}: working; mail ap-south: failing",
-		"Failing stage and reply":     "ap-south mail: envelope 554 5.3.0: failing",
+		"Alerts":                  "MailquorumRegional mail: 1",
+		"State":                   "mail: working: not from all regions",
+		"Services":                "working: 0; other: 1",
+		"States over time":        "mail: working: not from all regions",
+		"What each region sees":   "mail {eu-west,us-east}: working; mail ap-south: failing",
+		"Failing stage and reply": "ap-south mail: envelope 554 5.3.0: failing",
 		"Delivery time by region": "{eu-west,us-east}: 0.001 to 4",
-		authenticationPanel:           "mail none spf=pass: some",
+		authenticationPanel:       "mail none spf=pass: some",
 	}))
 
 	c.pager.SetFault(pagersim.Fault{Status: http.StatusServiceUnavailable})
@@ -90,19 +90,19 @@ func TestDashboardsAndAlerts(t *testing.T) {
 	c.set("tenant", "hold", "agent1")
 	c.set("tenant", "drop", "agent2")
 	w.await("an outage in two regions, and the pager is down", healthyScreen.with(screen{
-		"Alerts":                      "MailquorumOutage mail: 1; MailquorumPageWaits: 1",
-		"Incidents":                   "mail: 1",
-		"State":                       "mail: stuck",
-		"Services":                    "working: 0; other: 1",
-		"States over time":            "mail: stuck",
-		"Delivery time":               "mail none: 0.001 to 4",
-		incidentPanel:                 "{sent,not arrived}: some; lost: 0; {refused,late,longest delay}: maybe",
-		"What each region sees":       "mail {eu-west,us-east}: stuck; mail ap-south: working",
-		"Failing stage and reply":     "{eu-west,us-east} mail: transit: failing",
+		"Alerts":                  "MailquorumOutage mail: 1; MailquorumPageWaits: 1",
+		"Incidents":               "mail: 1",
+		"State":                   "mail: stuck",
+		"Services":                "working: 0; other: 1",
+		"States over time":        "mail: stuck",
+		"Delivery time":           "mail none: 0.001 to 4",
+		incidentPanel:             "{sent,not arrived}: some; lost: 0; {refused,late,longest delay}: maybe",
+		"What each region sees":   "mail {eu-west,us-east}: stuck; mail ap-south: working",
+		"Failing stage and reply": "{eu-west,us-east} mail: transit: failing",
 		"Delivery time by region": "ap-south: 0.001 to 4",
-		authenticationPanel:           "mail none spf=pass: some",
-		"Notifications waiting":       "waiting: some",
-		notificationsPanel:            "on-call trigger failed: maybe", // between two retries
+		authenticationPanel:       "mail none spf=pass: some",
+		"Notifications waiting":   "waiting: some",
+		notificationsPanel:        "on-call trigger failed: maybe", // between two retries
 	}))
 	c.pager.SetFault(pagersim.Fault{})
 	w.awaitTotal(notificationsPanel, "on-call trigger {failed,sent}: some; on-call resolve .*: maybe")
@@ -123,7 +123,7 @@ func TestDashboardsAndAlerts(t *testing.T) {
 		marginPanel:                   "mail: -2",
 		"What each region sees":       "mail {eu-west,us-east,ap-south}: unknown: its own account",
 		"Failing stage and reply":     "{eu-west,us-east,ap-south} mail: envelope 550 5.7.1: failing",
-		"Delivery time by region": "",
+		"Delivery time by region":     "",
 		"Stage times":                 "{resolve,connect,tls,auth}: 0 to 4",
 		authenticationPanel:           "",
 		notificationsPanel:            "on-call trigger sent: maybe",
