@@ -14,7 +14,8 @@ import (
 
 // Describe words an open alert as things stand at the last Step, with the regions' votes. A notification can wait for
 // hours, as during a silence, and must not repeat what was true when it was decided. services are those that a further
-// alert is about. onset is the start of the incident as its downtime has it. Describe returns false if the alert is not open, or if nothing newer is known.
+// alert is about. onset is the start of the incident as its downtime has it.
+// Describe returns false if the alert is not open, or if nothing newer is known.
 func (m *Machine) Describe(id api.AlertID, services []string, onset time.Time) (wording.Notification, api.VoteTable, bool) {
 	o := &m.s.outage
 	switch {

@@ -58,7 +58,7 @@ func TestAnOutageAlertsAfterTheClockWasSetBack(t *testing.T) {
 				b.within(7*time.Minute, "an alert", func() bool { return len(findAlerts(b.Pager, api.SubjectDelivery)) > 0 })
 				b.restart("eu-west")
 				time.Sleep(10 * time.Minute)
-				if !b.Pager.Incidents()[0].Open() || b.Room.has("flowing again") {
+				if !b.Pager.Incidents()[0].Open() || b.Room.has("working again") {
 					b.Fatalf("the outage is called over:\n%s", strings.Join(b.Room.Messages(), "\n\n"))
 				}
 

@@ -134,7 +134,7 @@ func TestOneStuckMailboxIsATicketAndTwoAlert(t *testing.T) {
 		b.Tenant.Set(mailsim.Hold, "c006")
 		b.within(time.Hour, "alert", b.isAlerted)
 		time.Sleep(time.Minute)
-		row{alert: []string{"Mail to 2 of 8 test mailboxes is stuck"}, down: named{}}.checkAlert(b)
+		row{alert: []string{"Mail to example.test is partly failing", "2 of 8 test mailboxes get none"}, down: named{}}.checkAlert(b)
 
 		b.must(b.Heal())
 		b.awaitResolve()

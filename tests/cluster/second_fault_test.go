@@ -4,7 +4,6 @@ package cluster
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -21,9 +20,7 @@ func TestASecondFaultDoesNotRewriteTheFirst(t *testing.T) {
 		time.Sleep(13 * time.Minute)
 		b.must(b.Tenant.SetIMAPDown(true))
 		time.Sleep(8 * time.Minute)
-		if page := b.askAsAnn("eu-west", "/public/", nil); strings.Contains(page, "impossible to retrieve since") {
-			b.Errorf("the mailbox was readable when the incident began:\n%s", page)
-		}
+		b.wantText("/public/", "Incoming and internal email cannot be read, and outgoing email is stuck.")
 
 		b.Gateway.Release()
 		time.Sleep(5 * time.Minute)

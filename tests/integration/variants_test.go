@@ -48,6 +48,6 @@ var variantRows = []row{
 	{
 		name: "tenant holds three of eight mailboxes", file: withEightMailboxes(twoSendersFile), isPartial: true,
 		fault: "for user in agent3 agent5 agent8; do lab tenant hold $user; done",
-		alert: []string{"of 8 test mailboxes is stuck for customer.test"},
+		alert: []string{"of 8 test mailboxes get none"},
 	},
 }
