@@ -268,6 +268,9 @@ func (faults mailFaults) confirmation() string {
 func (faults mailFaults) headline() string {
 	var clauses []string
 	for _, group := range faults.groupBy(func(f MailFault) string {
+		if f.Condition == api.Refused { // a relay's mail is stuck where other mail is refused, so the two share a sentence
+			f.Condition = api.Stuck
+		}
 		return fmt.Sprint(f.predicate(), f.Suspects, f.Mailboxes, f.Direction == "")
 	}) {
 		f := group[0]
@@ -277,14 +280,14 @@ func (faults mailFaults) headline() string {
 			clauses = append(clauses, Capitalize(group.flows().String())+" "+group.predicate())
 		case affected > confirmed:
 			const wide = "For %d domains (%d confirmed), %s %s %s"
-			clauses = slices.Insert(clauses, 0, fmt.Sprintf(wide, affected, confirmed, group.flows().kind(), f.predicate(), group.place()))
+			clauses = slices.Insert(clauses, 0, fmt.Sprintf(wide, affected, confirmed, group.flows().kind(), group.predicate(), group.place()))
 		case f.StuckMailboxes != nil:
 			for _, f := range group {
 				const partly = "Mail to %s is partly failing %s: %d of %d test mailboxes get none"
 				clauses = append(clauses, fmt.Sprintf(partly, f.Domain, group.place(), len(f.StuckMailboxes), f.Mailboxes))
 			}
 		default:
-			clauses = append(clauses, mailToAndFrom(group.flows())+" "+f.predicate()+" "+group.place())
+			clauses = append(clauses, mailToAndFrom(group.flows())+" "+group.predicate()+" "+group.place())
 		}
 	}
 	return strings.Join(api.Shorten(clauses, "There are %d more such faults"), ". ")

@@ -153,7 +153,7 @@ var gatewayRows = []row{
 	},
 	{
 		name: "mx2 holds", file: anyDelayFile, lasts: 5 * time.Minute, isPartial: true, fault: func(b *bubble) { b.Gateway[1].Set(mailsim.Hold, mailsim.In) },
-		tickets: []string{"Mail to example.test is delayed at " + atHandover},
+		tickets: []string{"Mail to example.test is partly failing at " + atHandover},
 	},
 }
 
@@ -327,7 +327,8 @@ func (b *bubble) newsOf(severity string) (first, all []string) {
 }
 
 // anyStop hides whether mail is stuck or refused, since the tables are about where it stops.
-var anyStop = strings.NewReplacer(" is stuck at ", " stops at ", " is refused at ", " stops at ")
+var anyStop = strings.NewReplacer(" is stuck at ", " stops at ", " is refused at ", " stops at ",
+	" is stuck or refused at ", " stops at ", " is refused or stuck at ", " stops at ")
 
 func (r row) checkAlert(b *bubble) {
 	if r.alert == nil {

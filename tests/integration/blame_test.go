@@ -366,7 +366,8 @@ func (l *lab) findNews(severity string) (texts []string) {
 }
 
 // anyStop hides whether mail is stuck or refused, since the tables are about where it stops.
-var anyStop = strings.NewReplacer(" is stuck at ", " stops at ", " is refused at ", " stops at ")
+var anyStop = strings.NewReplacer(" is stuck at ", " stops at ", " is refused at ", " stops at ",
+	" is stuck or refused at ", " stops at ", " is refused or stuck at ", " stops at ")
 
 // awaitNews waits for a message of a severity that holds all these words.
 func (l *lab) awaitNews(severity string, words ...string) {
