@@ -110,7 +110,10 @@ var relayRows = []row{
 		alert: []string{blindFor + "inbound mail of example.test,", "trouble at relay.test"}, tickets: []string{relayTicket},
 	},
 	{name: "the relay holds, two senders", file: twoSendersFile, fault: func(b *bubble) { b.Relay.Set(mailsim.Hold) }, tickets: []string{relayTicket}},
-	{name: "the relay suppresses the address", file: relayFile, suppressed: 45 * time.Second, fault: func(b *bubble) { b.Relay.Suppress("canary@example.test") }},
+	{
+		name: "the relay suppresses the address", file: relayFile, suppressed: 45 * time.Second,
+		fault: func(b *bubble) { b.Relay.Suppress("canary@example.test") }, tickets: []string{"The test address gets no mail"},
+	},
 
 	{name: "port 25 is closed at one region", file: relayFile, lasts: portLength, fault: closePorts("us-east"), tickets: []string{"us-east" + portTicket}},
 	{

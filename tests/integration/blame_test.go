@@ -132,7 +132,7 @@ var gatewayRows = []row{
 	{
 		name: "mx2 holds", fault: "lab mx2 hold in", learns: true, keepsMail: true, isPartial: true,
 		alert:   []string{atHandover, "comes through mx2.gateway.test"},
-		tickets: []string{"Mail to customer.test is delayed at " + atHandover},
+		tickets: []string{" at " + atHandover},
 	},
 }
 

@@ -61,7 +61,7 @@ var relayRows = []row{
 	},
 }
 
-// TestOurOwnEnds plays the faults of the truth table that nobody should hear of.
+// TestOurOwnEnds plays the faults of the truth table that should wake nobody.
 func TestOurOwnEnds(t *testing.T) {
 	t.Parallel()
 	const suppression = "the relay suppresses the address"
@@ -96,13 +96,16 @@ func TestOurOwnEnds(t *testing.T) {
 			c.wantNoAlert()
 
 			incidents, err := fetch[[]api.Incident](c.lab, regions[0], "/api/v1/incidents")
+			news := c.findNews("")
 			if name == suppression {
+				news = slices.DeleteFunc(news, func(text string) bool { return strings.Contains(text, "The test address gets no mail") })
+
 				// A region tries a fresh address after its second failure, and that failure can also open an incident.
 				incidents = slices.DeleteFunc(incidents, func(in api.Incident) bool {
 					return in.State == api.IncidentClosed && in.Longest().Downtime == 0
 				})
 			}
-			if news := c.findNews(""); err != nil || len(incidents)+len(news) > 0 {
+			if err != nil || len(incidents)+len(news) > 0 {
 				t.Errorf("incidents %+v, messages %q, error %v", incidents, news, err)
 			}
 		})
