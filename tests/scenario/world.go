@@ -350,7 +350,9 @@ func (w *world) countMessage(r *route) {
 
 // countCanary counts a canary, and keeps it if the result will need it.
 func (w *world) countCanary(f *flight) {
-	w.countMessage(f.route)
+	if e := f.fate.err; e == nil || e.Outcome != probes.AuthFailed { // without a login, nothing is sent
+		w.countMessage(f.route)
+	}
 	if !w.now.Before(w.s.Begin) && (w.s.Keep || w.s.Expectations != nil) {
 		w.flights = append(w.flights, f)
 	}

@@ -4,6 +4,7 @@ package sim
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -186,7 +187,7 @@ func (p *playedDay) checkAlertSaysStop(stop fault) {
 	}
 
 	mail := map[roster.Direction]string{roster.Inbound: "to", roster.Outbound: "from"}[stop.direction]
-	if !strings.Contains(text, mail+" example.com stops") && !strings.Contains(text, "to and from example.com stops") {
+	if !regexp.MustCompile("(" + mail + "|to and from) example.com is (stuck|refused)").MatchString(text) {
 		p.Errorf("promise 4: at +%v the alert does not say that mail has stopped: %v\n%s", at, stop, text)
 	}
 }
@@ -211,7 +212,7 @@ func (p *playedDay) checkBlindnessWakes(f fault) {
 		return
 	}
 
-	limit := tenMinutes + 5*minute
+	limit := tenMinutes + 6*minute // see the limits of promise 2
 	if !p.isFirstTrouble(f) {
 		limit += p.noticeTime(f)
 	}
