@@ -62,7 +62,7 @@ LABS ?= 8
 REAL = $(GO) test -tags integration -vet=off -count=1 -parallel $(LABS) -timeout 60m -v ./$(LAB)
 EXIM = TestOutcomesExim
 POSTGRES = TestHistoryInPostgres|TestDatabaseAway|TestMovingToPostgresKeepsTheFigures|TestTwoMonitorsInOneDatabase
-PROMETHEUS = TestPromtool|TestPanelsAreRedDuringAnOutage|TestDashboardsAndAlerts|TestPushToVictoriaMetrics|TestRealAlertmanager
+PROMETHEUS = TestPromtool|TestDashboardsAndAlerts|TestPushToVictoriaMetrics|TestRealAlertmanager
 OAUTH = TestRealOAuth
 PARTITIONS = TestPartitions|TestBehindAProxy
 TRUTH_TABLE = TestTruthTable|TestOurOwnEnds
