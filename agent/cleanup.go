@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

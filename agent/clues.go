@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/receiver"
@@ -65,7 +64,7 @@ func (m *mailbox) handshakeFailure(after time.Time) refusal {
 }
 
 // listClues returns the clues of the routes whose mail is missing. statuses are by route.number.
-func (a *Agent) listClues(statuses []routeStatus) (clues []wire.Fault) {
+func (a *Agent) listClues(statuses []routeStatus) (clues []vote.Fault) {
 	for _, r := range a.routes {
 		status := statuses[r.number]
 		clue := status.bounce
@@ -74,7 +73,7 @@ func (a *Agent) listClues(statuses []routeStatus) (clues []wire.Fault) {
 		}
 
 		if !clue.since.IsZero() && a.reporter.view(r).Opinion == vote.Down {
-			clues = append(clues, a.newFault(wire.Clue, r.Name, clue))
+			clues = append(clues, a.newFault(vote.PartClue, r.Name, clue))
 		}
 	}
 	return clues

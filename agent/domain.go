@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"mailquorum/agent/observer"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/blame"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 	"mailquorum/probes"
 	"mailquorum/probes/control"

@@ -10,8 +10,8 @@ import (
 
 	"mailquorum/agent/observer"
 	"mailquorum/agent/pace"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
@@ -104,14 +103,14 @@ func TestRefusal(t *testing.T) {
 func TestAFailedScanIsToldWhileItLasts(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.has(2*time.Minute, probes.Delivered)
-		faultsWith := func(down bool) []wire.Fault {
+		faultsWith := func(down bool) []vote.Fault {
 			if err := w.provider.SetIMAPDown(down); err != nil {
 				t.Error(err)
 			}
 			time.Sleep(5 * time.Minute)
 			return w.agent.localFaults()
 		}
-		if all := faultsWith(true); len(all) != 1 || all[0].Part != wire.Scan || !all[0].CanAffect(0) || !strings.Contains(all[0].Reason, "refused") {
+		if all := faultsWith(true); len(all) != 1 || all[0].Part != vote.PartScan || !all[0].CanAffect(0) || !strings.Contains(all[0].Reason, "refused") {
 			t.Errorf("while the port is closed: %+v", all)
 		}
 		if all := faultsWith(false); len(all) != 0 {

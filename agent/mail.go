@@ -6,9 +6,9 @@ import (
 	"errors"
 	"slices"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/probes/smtp"
 )

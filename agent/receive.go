@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mailquorum/agent/journal"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/telemetry"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"

@@ -3,7 +3,7 @@ package agent
 import (
 	"slices"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

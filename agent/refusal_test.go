@@ -8,7 +8,7 @@ import (
 	"github.com/foxcpp/go-mockdns"
 
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
 	"mailquorum/probes/smtp"

@@ -87,7 +87,7 @@ func TestAReportNamesARefusedAccount(t *testing.T) {
 
 		var report wire.Report
 		w.agent.fillReport(time.Now(), &report)
-		if len(report.Faults) != 1 || report.Faults[0].Part != wire.Route || report.Faults[0].Name != "here-mail" {
+		if len(report.Faults) != 1 || report.Faults[0].Part != vote.PartRoute || report.Faults[0].Name != "here-mail" {
 			t.Errorf("%+v", report.Faults)
 		}
 	})

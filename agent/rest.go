@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 	"mailquorum/probes"
 )

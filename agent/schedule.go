@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/net/publicsuffix"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/probes/control"
 	"mailquorum/probes/reader"

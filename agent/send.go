@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mailquorum/agent/observer"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 	"mailquorum/probes"
 	"mailquorum/probes/imap"

@@ -18,9 +18,9 @@ import (
 
 	"mailquorum/agent/journal"
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"

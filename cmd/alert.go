@@ -22,9 +22,9 @@ import (
 	"mailquorum/coordinator/records/store"
 	"mailquorum/daemon"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 	"mailquorum/internal/wording"
 )

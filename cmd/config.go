@@ -16,9 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/setup"
 )
 

@@ -12,9 +12,9 @@ import (
 	"golang.org/x/net/publicsuffix"
 
 	"mailquorum/agent/check"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
 	"mailquorum/internal/providers"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/setup"
 )

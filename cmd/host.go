@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
 	"mailquorum/setup"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 func TestAnIncidentShowsWhoWasResponsible(t *testing.T) {

@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"mailquorum/agent"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
 	"mailquorum/internal/providers"
 	"mailquorum/internal/replace"
+	"mailquorum/internal/roster"
 	"mailquorum/probes/control"
 	"mailquorum/setup"
 )

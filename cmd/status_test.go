@@ -10,8 +10,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 )
 
 // healthyStatus has domains named d0.test and so on. The services of each are incoming, outgoing and internal.
@@ -43,7 +44,7 @@ func holdIncoming(st *api.Status, firstTested int) {
 	for i := 0; i < len(st.Services); i += 3 {
 		s := &st.Services[i]
 		s.State = api.Down
-		s.Condition = api.Stuck
+		s.Condition = verdict.Stuck
 		s.Incident = in.ID
 		s.Onset = onset
 		s.Since = onset

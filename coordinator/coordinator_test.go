@@ -17,9 +17,9 @@ import (
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/internal/wording"
 )
@@ -51,7 +51,7 @@ func transition(c *Coordinator, kind incident.TransitionKind, at time.Time) inci
 	}
 	return incident.Transition{Kind: kind, Subject: s, Epoch: epoch, Alert: api.AlertID{Cluster: c.node.Roster.Cluster, Subject: s, Epoch: epoch}, At: at,
 		State: state, Class: api.LevelOutage, Revision: "outage-0", Alerts: 1, Services: []string{"mail"},
-		Onset: at.Add(-time.Minute), Votes: api.VoteTable{Ballots: []api.Ballot{{Region: "eu", Mark: "✗", Word: "overdue"}}}, IsAlert: true, Text: "Mail stops.",
+		Onset: at.Add(-time.Minute), Votes: vote.Table{Ballots: []vote.Row{{Region: "eu", Mark: "✗", Word: "overdue"}}}, IsAlert: true, Text: "Mail stops.",
 		Message: wording.Notification{Summary: "mail is down"}}
 }
 

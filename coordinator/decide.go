@@ -12,10 +12,11 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 
@@ -360,14 +361,14 @@ func (d *decider) selectDown(provider string, services []string) (down []string)
 }
 
 // describeAlert is incident.Machine.Describe, for any provider.
-func (d *decider) describeAlert(alert api.AlertID, services []string, onset time.Time) (wording.Notification, api.VoteTable, bool) {
+func (d *decider) describeAlert(alert api.AlertID, services []string, onset time.Time) (wording.Notification, vote.Table, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
 	if p := d.providers[alert.Subject.Provider()]; p != nil {
 		return p.machine.Describe(alert, services, onset)
 	}
-	return wording.Notification{}, api.VoteTable{}, false
+	return wording.Notification{}, vote.Table{}, false
 }
 
 // isStillBlind reports whether the alert of a blind or unconfirmed incident is still true.

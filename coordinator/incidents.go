@@ -7,8 +7,8 @@ import (
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 

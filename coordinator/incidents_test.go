@@ -16,8 +16,8 @@ import (
 	"mailquorum/coordinator/records/store"
 	"mailquorum/coordinator/web"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 func TestGaugeNamesTheSuspect(t *testing.T) {

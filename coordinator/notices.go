@@ -9,7 +9,7 @@ import (
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/statusfeed"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // A provider's notice is linked to an incident of ours if it was first posted at about the same time.

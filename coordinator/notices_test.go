@@ -9,7 +9,7 @@ import (
 	"mailquorum/coordinator/records/store"
 	"mailquorum/coordinator/statusfeed"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 func TestAHundredTenantsAreOneDeclaration(t *testing.T) {

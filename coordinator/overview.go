@@ -12,8 +12,8 @@ import (
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

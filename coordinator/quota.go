@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // The limits on the remarks of one coordinator, which keep a stolen key from filling the disks. Each group of remarks

@@ -3,12 +3,11 @@ package coordinator
 import (
 	"time"
 
-	"mailquorum/internal/cluster/roster"
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
@@ -22,7 +21,7 @@ type regions struct {
 	judge  *verdict.Judge
 	ids    uint64
 	heard  int                  // how many of the regions, from the first
-	faults map[int][]wire.Fault // by region
+	faults map[int][]vote.Fault // by region
 }
 
 func newRegions(r *roster.Roster) *regions {

@@ -16,8 +16,8 @@ import (
 	"mailquorum/coordinator/records/store"
 	"mailquorum/coordinator/records/terms"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 )
 

@@ -13,8 +13,8 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"mailquorum/coordinator/records/attribution"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 

@@ -10,10 +10,9 @@ import (
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/cluster/roster"
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
@@ -93,11 +92,11 @@ func nodeStatus(p node.Peer, ro *roster.Roster) api.Node {
 		out.ConfigRefusal = p.Report.Config.Refusal()
 		for _, f := range p.Report.Faults {
 			switch f.Part {
-			case wire.Scan: // the region's vote shows it
-			case wire.Clue:
+			case vote.PartScan: // the region's vote shows it
+			case vote.PartClue:
 				out.Clues = append(out.Clues, api.Trouble{Text: f.String(), Since: time.Unix(f.Since, 0).UTC()})
 			default:
-				out.Troubles = append(out.Troubles, api.Trouble{Text: f.Public(), Since: time.Unix(f.Since, 0).UTC(), IsReserve: f.Part == wire.Reserve})
+				out.Troubles = append(out.Troubles, api.Trouble{Text: f.Public(), Since: time.Unix(f.Since, 0).UTC(), IsReserve: f.Part == vote.PartReserve})
 			}
 		}
 	}
@@ -266,9 +265,9 @@ func findScanError(b verdict.Ballot) string {
 	for _, f := range b.Faults {
 		switch {
 		case b.Vote.Reason != vote.Unreadable && b.Vote.Stage != probes.StageRetrieve:
-		case f.Part == wire.Scan:
+		case f.Part == vote.PartScan:
 			return f.PartName() + ": " + probes.Clean(f.Reason)
-		case f.Part == wire.Mailbox:
+		case f.Part == vote.PartMailbox:
 			return f.Public()
 		}
 	}

@@ -14,10 +14,10 @@ import (
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
 )
@@ -170,7 +170,7 @@ func TestStateHoldsWhileHalfOfTheMailIsRefused(t *testing.T) {
 func TestUnreadableMailboxShowsItsError(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
 	w := newRegions(c.node.Roster)
-	w.faults = map[int][]wire.Fault{0: {{Part: wire.Scan, Name: "inbox", Reason: "connection refused", Services: []uint16{0}}}}
+	w.faults = map[int][]vote.Fault{0: {{Part: vote.PartScan, Name: "inbox", Reason: "connection refused", Services: []uint16{0}}}}
 	now := time.Now()
 	decide(c, now, w.observeAll(now, vote.Unreadable))
 	g := c.Status().Services[0].Regions[0]

@@ -10,8 +10,8 @@ import (
 	"mailquorum/coordinator/records/store"
 	"mailquorum/coordinator/records/terms"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 )
 
 // newest returns the summary and the body of the last event of a class and action that the team has got.

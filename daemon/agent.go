@@ -14,12 +14,12 @@ import (
 
 	"mailquorum/agent"
 	"mailquorum/internal/config"
-	"mailquorum/internal/outbound"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/telemetry"
 	"mailquorum/internal/wait"
 	"mailquorum/probes"
 	"mailquorum/probes/oauth"
+	"mailquorum/probes/outbound"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 	"mailquorum/setup"

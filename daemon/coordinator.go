@@ -17,8 +17,8 @@ import (
 	"mailquorum/coordinator/records/store"
 	"mailquorum/coordinator/records/terms"
 	"mailquorum/coordinator/web"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
 )
 
 // addCoordinator adds the coordinator's job to a node.

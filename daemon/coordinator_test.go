@@ -13,10 +13,10 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/records/store"
-	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/bundle"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
+	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/setup"
@@ -77,7 +77,7 @@ func TestEveryDestinationGetsTheLinks(t *testing.T) {
 		http.Error(w, r.Header.Get("Authorization"), http.StatusUnauthorized)
 	}))
 	defer srv.Close()
-	e := notify.Event{Action: store.Trigger, Summary: "in and out refuse mail", Services: []string{"out", "in"}, Votes: api.VoteTable{Sum: "eu refused"}}
+	e := notify.Event{Action: store.Trigger, Summary: "in and out refuse mail", Services: []string{"out", "in"}, Votes: vote.Table{Sum: "eu refused"}}
 	e.Body = []string{"The server replies 554."}
 	common := []string{e.Summary, e.Body[0]}
 	for _, kind := range []string{"status", "runbook", "dashboard", "trace"} {

@@ -34,9 +34,9 @@ import (
 	"mailquorum/internal/cluster/node"
 	"mailquorum/internal/config"
 	"mailquorum/internal/instant"
-	"mailquorum/internal/outbound"
 	"mailquorum/internal/sqlite"
 	"mailquorum/internal/wait"
+	"mailquorum/probes/outbound"
 	"mailquorum/probes/smtp"
 	"mailquorum/setup"
 )

@@ -17,8 +17,8 @@ import (
 	"mailquorum/coordinator/notify/slack"
 	"mailquorum/coordinator/notify/teams"
 	"mailquorum/coordinator/notify/webhook"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/wait"
 )

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 
 	"mailquorum/internal/cluster/bundle"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
 	"mailquorum/setup"
 )
 

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/time/rate"
 
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
 	"mailquorum/setup"
 )

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/tests/cluster"
 	"mailquorum/tests/fake/testnet"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mailquorum/internal/cluster/bundle"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 )
 

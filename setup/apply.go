@@ -16,9 +16,9 @@ import (
 
 	"mailquorum/internal/cluster/bundle"
 	"mailquorum/internal/cluster/mesh"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
 	"mailquorum/internal/replace"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 )
 

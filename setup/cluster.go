@@ -16,10 +16,10 @@ import (
 	"mailquorum/internal/cluster/bundle"
 	"mailquorum/internal/cluster/mesh"
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/vote"
-	"mailquorum/internal/outbound"
+	"mailquorum/internal/roster"
+	"mailquorum/probes/outbound"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/bundle"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 )
 

@@ -35,8 +35,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mailquorum/internal/cluster/bundle"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 )
 

@@ -11,9 +11,9 @@ import (
 	"mailquorum/internal/cluster/bundle"
 	"mailquorum/internal/cluster/mesh"
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/cluster/roster"
-	"mailquorum/internal/outbound"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
+	"mailquorum/probes/outbound"
 )
 
 // invitationFormat is the version of an invitation's file.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mailquorum/internal/cluster/mesh"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // InviteOptions configure Invite.

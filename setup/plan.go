@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"mailquorum/internal/cluster/bundle"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
 )
 
 // Membership holds the nodes that a version is to list, by region. Only their keys, Joining and

@@ -11,9 +11,9 @@ import (
 	"sync"
 
 	"mailquorum/internal/config"
-	"mailquorum/internal/outbound"
 	"mailquorum/internal/providers"
 	"mailquorum/probes"
+	"mailquorum/probes/outbound"
 	"mailquorum/probes/smtp"
 )
 

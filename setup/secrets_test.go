@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"mailquorum/internal/cluster/bundle"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/tests/fake/mailsim"
 )

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 )
 
 // The mail of a region whose controls fail may well arrive.

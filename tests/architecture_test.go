@@ -110,9 +110,29 @@ func TestWhoMayImportWhom(t *testing.T) {
 	}
 }
 
-// TestLayers checks that imports lead downwards. All other packages, which are those in internal and probes, are the bottom.
+// layers lists the folders from the top to the bottom. A package may import only those of its own folder and of the
+// folders below. The small packages in internal that are not listed are the bottom.
+var layers = []string{
+	"demo",
+	"tests/...",
+	"internal/testing/...",
+	"cmd/...",
+	"daemon",
+	"setup",
+	"coordinator/...",
+	"agent/...",
+	"internal/config",
+	"internal/wording",
+	"internal/api",
+	"internal/cluster/...",
+	"internal/telemetry",
+	"internal/decision/...",
+	"internal/roster",
+	"probes/...",
+}
+
+// TestLayers checks that imports lead downwards, so that no two folders import each other.
 func TestLayers(t *testing.T) {
-	layers := []string{"demo", "tests/...", "cmd/...", "daemon", "setup", "coordinator/...", "agent/..."}
 	depth := func(pkg string) int {
 		if i := slices.IndexFunc(layers, func(pattern string) bool { return covers(module+pattern, pkg) }); i >= 0 {
 			return i
@@ -120,11 +140,19 @@ func TestLayers(t *testing.T) {
 		return len(layers)
 	}
 
-	for pkg, list := range imports(t) {
+	all := imports(t)
+	for pkg, list := range all {
 		for _, imp := range list {
 			if strings.HasPrefix(pkg, module) && depth(imp) < depth(pkg) {
 				t.Errorf("%s imports %s, which stands above it", pkg, imp)
 			}
+		}
+	}
+
+	// Go refuses a circle of packages, so the bottom needs no order as long as each of its folders has only one.
+	for pkg := range all {
+		if depth(pkg) == len(layers) && strings.HasPrefix(pkg, module+"internal/") && strings.Count(pkg, "/") > 2 {
+			t.Errorf("the folder of %s has several packages: give it a place in layers", pkg)
 		}
 	}
 }

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"mailquorum/agent"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/providers"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/receiver"

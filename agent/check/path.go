@@ -3,8 +3,8 @@ package check
 import (
 	"fmt"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/blame"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mailquorum/agent"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"

@@ -10,10 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/blame"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
@@ -158,8 +157,8 @@ func (f *Facts) isMXUsual(now time.Time, t roster.Timing) bool {
 }
 
 // ReportMX returns what to report about the records of an inbound service's domain, for failures that began at since.
-func (f *Facts) ReportMX(service int, now, since time.Time, t roster.Timing) wire.MX {
-	return wire.MX{Service: uint16(service), State: f.stateOfMX(now, since, t), IsUsual: f.isMXUsual(now, t)}
+func (f *Facts) ReportMX(service int, now, since time.Time, t roster.Timing) vote.MX {
+	return vote.MX{Service: uint16(service), State: f.stateOfMX(now, since, t), IsUsual: f.isMXUsual(now, t)}
 }
 
 // IsUnsettled reports whether the newest canary on a route has hinted at a change that further ones must confirm.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/blame"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 	"mailquorum/probes"
 )

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
+	"mailquorum/internal/roster"
 )
 
 // A sender that loses only a part of its mail passes most control canaries, and would leave the loss with the domain.

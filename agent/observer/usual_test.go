@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"mailquorum/agent/observer"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 
 	"mailquorum/agent/observer"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 )
 

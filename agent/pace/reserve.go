@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/roster"
 )
 
 // spares is the part of a reserve that each urgency leaves for the more urgent ones. So days of partial

@@ -24,9 +24,9 @@ import (
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
 	"mailquorum/internal/decision/excuse"
+	"mailquorum/internal/roster"
 )
 
 // Facts is what a coordinator knows about the time from From until Status.Now. It still has all names.

@@ -17,9 +17,9 @@ import (
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 	"mailquorum/probes"
 )
@@ -190,12 +190,12 @@ func (v View) findVoteCause(c causes, n Node) {
 func (v View) describeIdle(n Node, service int, reason vote.Reason) wording.IdleRegion {
 	r := wording.IdleRegion{Host: n.Name, Mail: incident.FlowOf(v.Roster, v.Roster.Services[service].Name), Reason: reason}
 	for _, f := range n.Report.Faults {
-		if f.Part == wire.Control {
+		if f.Part == vote.PartControl {
 			r.Controls = append(r.Controls, probes.Clean(f.Name))
 			r.Error = probes.Clean(f.Reason)
 		}
 	}
-	if f, hasPathFault := n.Report.FindFault(wire.Path); hasPathFault && n.Report.Abstains.IsPathFault() {
+	if f, hasPathFault := n.Report.FindFault(vote.PartPath); hasPathFault && n.Report.Abstains.IsPathFault() {
 		r.Reason = n.Report.Abstains
 		r.Error = ""
 		if f.Hint != "" { // else the reason is only general advice
@@ -227,10 +227,10 @@ func (v View) findHostCauses(c causes, n Node) {
 	if n.Report.Unjournaled {
 		c.add(NoDisk, n.Name, wording.DiskFailing(n.Name))
 	}
-	if f, isSlow := n.Report.FindFault(wire.Slow); isSlow {
+	if f, isSlow := n.Report.FindFault(vote.PartSlow); isSlow {
 		c.add(SlowHost, n.Name, wording.HostSlow(n.Name, f.String()))
 	}
-	if f, isClosed := n.Report.FindFault(wire.Port); isClosed {
+	if f, isClosed := n.Report.FindFault(vote.PartPort); isClosed {
 		c.add(ClosedPort, n.Name, wording.PortClosed(n.Name, probes.Clean(f.Reason), probes.Clean(f.Hint)))
 	}
 	if n.Report.Config.Reason != "" {
@@ -269,9 +269,9 @@ func (v View) findMailboxCauses(c causes, tickets []Ticket) {
 		for _, f := range n.Report.Faults {
 			switch name := probes.Clean(f.Name); {
 			case !n.Fresh || n.Joining:
-			case f.Part == wire.Cleanup:
+			case f.Part == vote.PartCleanup:
 				c.add(Cleanup, name, wording.CannotDelete(name, n.Name, probes.Clean(f.Reason)))
-			case f.Part == wire.Address:
+			case f.Part == vote.PartAddress:
 				c.add(Address, name, wording.AddressGetsNoMail(name, probes.Clean(f.Reason)))
 			}
 		}

@@ -7,9 +7,9 @@ import (
 
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 )
 
 // stage is the coordinator a of three healthy regions, with its outbox.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 )
 
 // addUpWindow is the time within which short blockages add up to an alert.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
@@ -122,7 +121,7 @@ func (m *Machine) accountCondition(v *verdict.Verdict) (c condition) {
 
 		since := b.Account.Since
 		last := b.Account.Last
-		if i := slices.IndexFunc(b.Faults, func(f wire.Fault) bool { return f.Part == wire.Mailbox }); i >= 0 && since.IsZero() {
+		if i := slices.IndexFunc(b.Faults, func(f vote.Fault) bool { return f.Part == vote.PartMailbox }); i >= 0 && since.IsZero() {
 			c.wait = m.timing.Ticket // only the region's own clock dates that
 			continue
 		}

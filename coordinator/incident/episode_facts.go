@@ -7,16 +7,15 @@ import (
 	"strings"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 	"mailquorum/probes"
 )
 
 // describeEpisode is Describe for the alerts of episodes.
-func (m *Machine) describeEpisode(id api.AlertID) (text wording.Notification, votes api.VoteTable, ok bool) {
+func (m *Machine) describeEpisode(id api.AlertID) (text wording.Notification, votes vote.Table, ok bool) {
 	kind := findKind(id.Subject.Kind())
 	e := m.s.Episodes[id.Subject.Kind()]
 	if kind == nil || !e.isOpen() || e.Epoch != id.Epoch {
@@ -42,7 +41,7 @@ func (m *Machine) describeEpisode(id api.AlertID) (text wording.Notification, vo
 	return text, votes, false
 }
 
-func (w *view) episodeVotes(kind *episodeKind, s survey) api.VoteTable {
+func (w *view) episodeVotes(kind *episodeKind, s survey) vote.Table {
 	if kind.votes != nil {
 		return kind.votes(s.hit[0], w.now)
 	}
@@ -186,7 +185,7 @@ func (w *view) untestable(hit []*verdict.Verdict) wording.Untestable {
 		Regions:       v.N,
 		Failing:       v.Count((*verdict.Ballot).IsFailing),
 		CannotReceive: because(vote.CannotReceive) > v.N-v.Q,
-		HostFaults:    verdict.PathSummary(v),
+		HostFaults:    v.PathSummary(api.Names),
 		Refusals:      w.refusals(hit),
 	}
 	if path := w.service(v.Service).Path; because(vote.OutsideFails) >= v.Q {
@@ -235,12 +234,12 @@ func (w *view) refusalsIn(b verdict.Ballot) (found []wording.AccountRefusal) {
 		}
 
 		name := f.Name
-		if f.Part == wire.Route {
+		if f.Part == vote.PartRoute {
 			name = w.Contacts.Routes[f.Name].From
 		}
 		r := wording.AccountRefusal{
 			Account:   w.Contacts.Account(name, b.Region.Name),
-			IsReading: f.Part == wire.Mailbox,
+			IsReading: f.Part == vote.PartMailbox,
 			IsFull:    f.IsFullMailbox(),
 			IsLogin:   refusedLogin.MatchString(f.Reason),
 			Reply:     probes.Clean(f.Reason),

@@ -6,9 +6,10 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/blame"
 	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 
@@ -16,7 +17,7 @@ import (
 // hours, as during a silence, and must not repeat what was true when it was decided. services are those that a further
 // alert is about. onset is the start of the incident as its downtime has it.
 // Describe returns false if the alert is not open, or if nothing newer is known.
-func (m *Machine) Describe(id api.AlertID, services []string, onset time.Time) (wording.Notification, api.VoteTable, bool) {
+func (m *Machine) Describe(id api.AlertID, services []string, onset time.Time) (wording.Notification, vote.Table, bool) {
 	o := &m.s.outage
 	switch {
 	case m.result == nil:
@@ -30,15 +31,15 @@ func (m *Machine) Describe(id api.AlertID, services []string, onset time.Time) (
 		facts.Onset = onset
 		return facts.Alert(), o.votes(), true
 	}
-	return wording.Notification{}, api.VoteTable{}, false
+	return wording.Notification{}, vote.Table{}, false
 }
 
 // votes returns those on the service that is hit worst, or none if it has left the roster.
-func (o *outage) votes() api.VoteTable {
+func (o *outage) votes() vote.Table {
 	if v := o.worstVerdict(); v.N > 0 {
 		return v.Table(o.now)
 	}
-	return api.VoteTable{}
+	return vote.Table{}
 }
 
 // deliveryFacts returns the state of the newest delivery incident. leading are the services that its summary is about,
@@ -134,7 +135,7 @@ func (o *outage) faultOf(x *member) wording.MailFault {
 		f.IsBlocked = true
 		f.BlockedFor = api.DurationBetween(b.From, o.now)
 	case b != nil || sh == nil:
-		f.Condition = api.NotKnown
+		f.Condition = verdict.NotKnown
 		f.IsUntested = o.isUntested(x)
 	case sh.BlockedMailboxes > 0:
 		f.Cause = sh.Cause

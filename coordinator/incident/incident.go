@@ -24,7 +24,8 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 
@@ -58,7 +59,7 @@ type Transition struct {
 	Waking  []string             // the services whose outage wakes somebody
 	Text    string               // what has changed, for the timeline
 	Message wording.Notification // the whole state, for the alert or ticket
-	Votes   api.VoteTable        // on the service that is hit worst
+	Votes   vote.Table           // on the service that is hit worst
 
 	State        api.IncidentState
 	Class        api.Level

@@ -4,8 +4,9 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 
@@ -20,7 +21,7 @@ type episodeKind struct {
 
 	summary  func(*view, survey) string                      // the headline while it is open; default: its title
 	suspects func(*view, *verdict.Verdict) []roster.Provider // default: none
-	votes    func(*verdict.Verdict, time.Time) api.VoteTable // default: the regions' votes on the mail
+	votes    func(*verdict.Verdict, time.Time) vote.Table    // default: the regions' votes on the mail
 
 	notesLine      func(notes []string) string // the timeline's line for new notes of the condition; default: the ticket's text
 	opensWithNotes bool                        // notesLine also words the first line

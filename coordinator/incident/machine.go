@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 

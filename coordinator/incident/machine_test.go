@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 )
 
 // These tests give a machine verdicts that are made by hand. The stories of tests/scenario derive them from test messages.

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 

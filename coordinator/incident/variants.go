@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
 )
 
@@ -49,13 +49,13 @@ func (m *Machine) mailboxCondition(v *verdict.Verdict) (c condition) {
 // hasRefusedMailbox reports whether some region is refused access to the test mailbox with that address.
 func (w *view) hasRefusedMailbox(v *verdict.Verdict, address string) bool {
 	return slices.ContainsFunc(v.Ballots, func(b verdict.Ballot) bool {
-		return b.Fresh && slices.ContainsFunc(b.Faults, func(f wire.Fault) bool {
-			return f.Part == wire.Mailbox && w.Contacts.Account(f.Name, b.Region.Name).Address == address
+		return b.Fresh && slices.ContainsFunc(b.Faults, func(f vote.Fault) bool {
+			return f.Part == vote.PartMailbox && w.Contacts.Account(f.Name, b.Region.Name).Address == address
 		})
 	})
 }
 
 // hasMailboxTicket reports whether a fault is a refused access to a test mailbox that already has a ticket.
-func (m *Machine) hasMailboxTicket(f wire.Fault) bool {
-	return f.Part == wire.Mailbox && slices.Contains(m.s.Episodes[api.SubjectMailbox].Notes, m.Contacts.Accounts[f.Name].Address)
+func (m *Machine) hasMailboxTicket(f vote.Fault) bool {
+	return f.Part == vote.PartMailbox && slices.Contains(m.s.Episodes[api.SubjectMailbox].Notes, m.Contacts.Accounts[f.Name].Address)
 }

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 )
 
 // This file decides when the trouble of a direction wakes somebody: promises 1 and 4 of docs/promises.md.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/roster"
 )
 
 // Each row is one moment of an incident that has woken somebody at minute 5, unless it says otherwise.

@@ -24,8 +24,8 @@ import (
 	"mailquorum/coordinator/notify/webhook"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/golden"
 	"mailquorum/internal/wording"
@@ -56,7 +56,7 @@ func sampleEvents() []notify.Event {
 
 	alert := event("delivery/mimecast", "outage", notify.Critical, trouble.Alert())
 	for _, region := range inbound.Regions {
-		alert.Votes.Ballots = append(alert.Votes.Ballots, api.Ballot{Region: region, Mark: "✗", Word: "overdue", Stage: "transit", Age: "for 2m"})
+		alert.Votes.Ballots = append(alert.Votes.Ballots, vote.Row{Region: region, Mark: "✗", Word: "overdue", Stage: "transit", Age: "for 2m"})
 	}
 
 	trouble.Faults = append(trouble.Faults, outbound)

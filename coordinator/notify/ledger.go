@@ -6,9 +6,9 @@ import (
 
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 )
 
 // ledger tells from the receipts of all coordinators what a destination has got, and what it still needs.

@@ -41,6 +41,7 @@ import (
 
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/wording"
 )
 
@@ -106,7 +107,7 @@ type Event struct {
 	Except    string         `json:"except,omitempty"`    // a destination that does not get this ticket, which is about it
 	Class     string         `json:"class,omitempty"`     // outage, degraded, blind ... or Silence
 	At        time.Time      `json:"at"`                  // when it was decided
-	Votes     api.VoteTable  `json:"votes,omitzero"`      // on the service that is hit worst
+	Votes     vote.Table     `json:"votes,omitzero"`      // on the service that is hit worst
 	Details   map[string]any `json:"details,omitempty"`   // for people
 	Links     []Link         `json:"links,omitempty"`
 

@@ -10,8 +10,8 @@ import (
 
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/roster"
 )
 
 // maxReceipts limits the receipts that are kept per coordinator.

@@ -11,8 +11,8 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/pagerduty"
 	"mailquorum/coordinator/records/store"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/tests/fake/pagersim"
 )

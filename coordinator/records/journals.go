@@ -16,9 +16,9 @@ import (
 	"mailquorum/coordinator/records/terms"
 	"mailquorum/internal/cluster/canarysync"
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 	"mailquorum/probes"
 )

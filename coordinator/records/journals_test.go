@@ -14,8 +14,8 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/canarysync"
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
 )

@@ -7,8 +7,8 @@ import (
 
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/timeline"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/blame"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

@@ -6,7 +6,7 @@ import (
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/terms"
 	"mailquorum/coordinator/records/timeline"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
 )
 

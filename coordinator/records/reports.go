@@ -12,7 +12,7 @@ import (
 	"mailquorum/coordinator/records/terms"
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // ErrNoHistory is the error of whatever needs the history, if there is none.

@@ -23,8 +23,8 @@ import (
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/canarysync"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 )
 

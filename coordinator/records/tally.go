@@ -11,8 +11,8 @@ import (
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // NarrowToDomain returns what a domain's customer may see of an incident whose mail has been counted, with the domain's

@@ -11,7 +11,7 @@ import (
 
 	"mailquorum/coordinator/records/history"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/golden"
 	"mailquorum/probes"
 )

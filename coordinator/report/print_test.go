@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 var prints = flag.String("prints", "", "keep the PDF files of TestBrowserPrintsTheSummaryOnOnePage in this directory")

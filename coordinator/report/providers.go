@@ -9,8 +9,8 @@ import (
 
 	"mailquorum/coordinator/records/history"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/blame"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 	"mailquorum/probes"
 )

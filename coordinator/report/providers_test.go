@@ -9,7 +9,7 @@ import (
 
 	"mailquorum/coordinator/records/history"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

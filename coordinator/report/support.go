@@ -10,9 +10,9 @@ import (
 
 	"mailquorum/coordinator/records/history"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/blame"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 	"mailquorum/probes"
 )

@@ -8,7 +8,7 @@ import (
 
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // UsualIntervals is how many probe intervals before the onset give the usual latency.

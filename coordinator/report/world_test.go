@@ -11,7 +11,7 @@ import (
 	"mailquorum/coordinator/records/sla"
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

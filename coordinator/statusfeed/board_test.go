@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/outbound"
+	"mailquorum/probes/outbound"
 	"mailquorum/tests/fake/mailsim"
 	"mailquorum/tests/fake/memnet"
 )

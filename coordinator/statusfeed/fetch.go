@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/outbound"
+	"mailquorum/probes/outbound"
 )
 
 const (

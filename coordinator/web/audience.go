@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // audience selects what the readers of one view may learn: those of one domain, or of all.

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/verdict"
 )
 
 // customerCase is the outage of d0.test's incoming mail, which a case of TestCustomerTexts changes.
@@ -23,7 +24,7 @@ type customerCase struct {
 
 func (c customerCase) alsoAffect(s *api.Service) {
 	s.State = api.Down
-	s.Condition = api.Stuck
+	s.Condition = verdict.Stuck
 	s.Incident = c.in.ID
 	c.in.Services = append(c.in.Services, s.Name)
 }
@@ -45,16 +46,16 @@ var customerCases = []struct {
 	{"all mail is stuck", func(c customerCase) { c.alsoAffect(c.out); c.alsoAffect(c.internal) }},
 	{"internal mail is unknown", func(c customerCase) { c.internal.State = api.NotConfirmed }},
 	{"mail is refused", func(c customerCase) {
-		c.mx.Condition = api.Refused
+		c.mx.Condition = verdict.Refused
 		c.in.Mail = api.Mail{Sent: 9, Failed: 9}
 	}},
 	{"two faults at once", func(c customerCase) {
 		c.alsoAffect(c.out)
-		c.out.Condition = api.Refused
+		c.out.Condition = verdict.Refused
 	}},
 	{"a share of the mail vanishes", func(c customerCase) {
 		c.mx.State = api.Degraded
-		c.mx.Condition = api.PartlyFailing
+		c.mx.Condition = verdict.PartlyFailing
 		c.mx.Extent = api.ExtentSome
 		c.in.Mail = api.Mail{Sent: 9, OnTime: 6, Missing: 3}
 	}},

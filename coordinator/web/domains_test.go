@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/verdict"
 )
 
 // twoCustomers has an incident that stops the inbound mail of d1.test, and delays that of d0.test.
@@ -24,7 +25,7 @@ func twoCustomers() (fixed, Options) {
 	in.MailByService = map[string]api.Mail{slow: {Sent: 4, Awaited: 4}, down: {Sent: 5, Failed: 5}}
 	f.status.Services[2].State = api.Degraded
 	f.status.Services[2].Effect = api.EffectDelayed
-	f.status.Services[5].Condition = api.Refused
+	f.status.Services[5].Condition = verdict.Refused
 	f.status.Services[2].Incident = in.ID
 	f.status.Services[5].Incident = in.ID
 

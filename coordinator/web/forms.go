@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 

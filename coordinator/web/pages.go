@@ -9,9 +9,10 @@ import (
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/blame"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 
@@ -187,7 +188,7 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 		return a
 	case !isOfOneDomain: // the times of one domain would mislead
 		return a
-	case v.Condition == api.Refused && v.Symptom != "":
+	case v.Condition == verdict.Refused && v.Symptom != "":
 		a.Detail = wording.Capitalize(v.Symptom) + "."
 		return a
 	case v.State == api.Down && v.Extent == api.ExtentAll && !v.LastArrival.IsZero() && sinceArrival > time.Minute:

@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 )
 
@@ -86,13 +87,13 @@ func lookOfBystander(s api.Service, in api.Incident) look {
 	case !in.IsDelivery():
 		return look{"dot", "not a part of this incident"}
 	case isOpen && s.State != api.Up && s.State != api.Regional:
-		return look{"none", string(api.NotKnown)}
+		return look{"none", string(verdict.NotKnown)}
 	case slices.Contains(in.Unaffected, s.Direction()):
 		return look{"dot", "not affected"}
 	case isOpen:
-		return look{"dot", string(api.Working)}
+		return look{"dot", string(verdict.Working)}
 	}
-	return look{"none", string(api.NotKnown)}
+	return look{"none", string(verdict.NotKnown)}
 }
 
 // suspectsOf returns the providers that an incident names for a service now, or else has named for it, or else at all.

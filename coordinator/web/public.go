@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/wording"
 )
 
@@ -173,9 +174,9 @@ func (v *publicView) addRows(a audience, domains []api.Domain, interrupted []str
 		case isInterrupted && (state == api.Up || state == api.Unknown):
 			line.look = look{"none", wording.StateLabel(api.Service{State: api.Suspected})}
 		case state == api.Recovering:
-			line.Text = string(api.Working)
+			line.Text = string(verdict.Working)
 		case state == api.Unknown:
-			line.Text = string(api.NotKnown)
+			line.Text = string(verdict.NotKnown)
 		}
 		v.Rows = append(v.Rows, line)
 		return &v.Rows[len(v.Rows)-1]

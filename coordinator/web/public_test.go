@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/roster"
 )
 
 // taint writes "private" into every text below v, also in fields that are added later.
@@ -67,7 +68,7 @@ func TestPublicViewLeaksNothing(t *testing.T) {
 	st.NotWatched = nil
 	s.Path.Domain = "a.test"
 	s.Incident = in.ID
-	s.Condition = api.Stuck
+	s.Condition = verdict.Stuck
 	s.Path.Direction = roster.Inbound
 	in.Alerts = 1
 	s.Samples[0] = api.Sample{At: st.Now, Latency: time.Second}

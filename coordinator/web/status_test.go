@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 )
 
@@ -33,7 +34,7 @@ func inferredOutage() fixed {
 	for i := range 12 {
 		s := &f.status.Services[3*i+2]
 		s.State = api.Down
-		s.Condition = api.Stuck
+		s.Condition = verdict.Stuck
 		s.Incident = in.ID
 		s.Onset = in.Onset
 		if i >= 6 {

@@ -21,8 +21,8 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/login"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 )
 

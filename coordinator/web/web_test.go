@@ -13,8 +13,9 @@ import (
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
@@ -61,7 +62,7 @@ func outage() fixed {
 		Key: "mailquorum/c/delivery/acme/3", Onset: now.Add(-time.Minute), Opened: now, Tally: api.Tally{Mail: api.Mail{Sent: 9, OnTime: 3, Failed: 2, Awaited: 4}},
 		Timeline: []api.Event{{At: now, What: "opened", Text: "3 of 5 <regions>"}}, VoteTable: "eu ✗ overdue"}
 	return fixed{status: api.Status{Cluster: "c", Node: "coord-1", Now: now, Incidents: []api.Incident{in},
-		Services: []api.Service{{Name: "inbound", Provider: "acme", State: api.Down, Condition: api.Stuck, N: 5, Quorum: 3, Incident: in.ID, VoteTable: in.VoteTable,
+		Services: []api.Service{{Name: "inbound", Provider: "acme", State: api.Down, Condition: verdict.Stuck, N: 5, Quorum: 3, Incident: in.ID, VoteTable: in.VoteTable,
 			Regions: []api.Region{
 				{Name: "eu", Fresh: true, Vote: vote.Vote{Opinion: vote.Down, Reason: vote.Overdue, Stage: probes.StageTransit, Since: now.Add(-90 * time.Second)}},
 				{Name: "us", Fresh: false, Vote: vote.Vote{Opinion: vote.Down}},

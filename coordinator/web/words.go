@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/duration"
 	"mailquorum/internal/wording"
 )
@@ -141,7 +140,7 @@ func shortNames(names []string) string {
 	if len(names) > shown+1 {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
 	}
-	return verdict.Names(names)
+	return api.Names(names)
 }
 
 // formatLatency returns a dash for 0, which means unknown.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // SplitServiceName returns the domain and the direction that a service's name shows: "example.com-inbound". Any other

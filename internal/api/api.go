@@ -9,8 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 )
 
 // Errors that the API returns with status 400 (ErrInvalid) or 404.
@@ -113,10 +114,10 @@ type Service struct {
 
 	// These describe the trouble of a service that is down or degraded. One that is not confirmed has the Onset of
 	// its domain's incident, if there is one.
-	Condition Condition `json:"condition,omitempty"` // what people read; Effect and Extent are for programs
-	Effect    Effect    `json:"effect,omitempty"`
-	Extent    Extent    `json:"extent,omitempty"` // empty: all of its mail
-	Onset     time.Time `json:"onset,omitzero"`   // when the first test message that failed was sent
+	Condition verdict.Condition `json:"condition,omitempty"` // what people read; Effect and Extent are for programs
+	Effect    Effect            `json:"effect,omitempty"`
+	Extent    Extent            `json:"extent,omitempty"` // empty: all of its mail
+	Onset     time.Time         `json:"onset,omitzero"`   // when the first test message that failed was sent
 
 	// Declared lists the providers that have declared an incident about its mail. Only an overview has it.
 	Declared []string `json:"declared,omitempty"`
@@ -232,9 +233,9 @@ type Incident struct {
 	// WasSuperseded is set if it closed because entirely other suspects had begun an outage, which is the next incident.
 	WasSuperseded bool `json:"superseded,omitempty"`
 
-	Votes     VoteTable `json:"votes,omitzero"` // the vote that opened it
-	VoteTable string    `json:"vote_table"`     // that vote as text
-	Timeline  []Event   `json:"timeline,omitempty"`
+	Votes     vote.Table `json:"votes,omitzero"` // the vote that opened it
+	VoteTable string     `json:"vote_table"`     // that vote as text
+	Timeline  []Event    `json:"timeline,omitempty"`
 
 	DownRegions    []string `json:"down_regions,omitempty"`    // regions that voted down at any time, sorted
 	OnlyUnreadable bool     `json:"only_unreadable,omitempty"` // mail could be sent, but the mailbox could not be read
@@ -313,6 +314,15 @@ func Shorten(list []string, more string) []string {
 	}
 	const kept = MaxListed - 1
 	return append(list[:kept:kept], fmt.Sprintf(more, len(list)-kept))
+}
+
+// Names joins a list as people do: "a", "a and b", "a, b and c".
+func Names(list []string) string {
+	list = Shorten(list, "%d more")
+	if len(list) < 2 {
+		return strings.Join(list, "")
+	}
+	return strings.Join(list[:len(list)-1], ", ") + " and " + list[len(list)-1]
 }
 
 // DurationBetween subtracts two times in whole seconds, so that the result matches the times

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // Attribution is a person's decision that one provider is responsible for some of an incident's downtime.

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // ForCustomer returns what one domain's customer may see of an incident. paths has that domain's services by name,

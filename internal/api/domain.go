@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // Effect is what a service's trouble does to its mail.

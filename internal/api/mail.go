@@ -3,7 +3,7 @@ package api
 import (
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // Fate is a canary's outcome in the API and the CSV. wording.FateWord has the words for people.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 )
 
@@ -69,15 +70,15 @@ func (s Service) qualifyUp(g Region) Sight {
 }
 
 // ConditionIn returns how the service's mail fares for one of its regions.
-func (s Service) ConditionIn(g Region) Condition {
+func (s Service) ConditionIn(g Region) verdict.Condition {
 	switch s.SightOf(g) {
 	case SightUp, SightRecovering:
-		return Working
+		return verdict.Working
 	case SightSlow, SightDown:
-		if s.Condition == Delayed || s.Condition == PartlyFailing { // a region's own few messages do not show a share
+		if s.Condition == verdict.Delayed || s.Condition == verdict.PartlyFailing { // a region's own few messages do not show a share
 			return s.Condition
 		}
-		return ConditionOfFailure(g.Vote.Reason)
+		return verdict.ConditionOfFailure(g.Vote.Reason)
 	}
-	return NotKnown
+	return verdict.NotKnown
 }

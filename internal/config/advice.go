@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/duration"
 	"mailquorum/internal/providers"
+	"mailquorum/internal/roster"
 )
 
 // adviser reads a file that has passed all checks. It only warns, and changes nothing.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/duration"
 	"mailquorum/internal/providers"
+	"mailquorum/internal/roster"
 )
 
 // The daily limits of an account whose file sets none, unless its provider's is lower. They stay below what

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

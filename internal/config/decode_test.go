@@ -6,7 +6,7 @@ import (
 	"testing"
 	"unicode"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // FuzzParse feeds any bytes to Parse and Load. Nothing panics, each problem has a place in the file and

@@ -16,7 +16,7 @@ import (
 	_ "embed"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // Names and defaults that users see.

@@ -18,8 +18,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/providers"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/probes/control"
 	"mailquorum/probes/oauth"

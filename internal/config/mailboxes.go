@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // checkMailboxes checks a domain's further mailboxes. It returns the names of the valid ones, for File.account.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 func TestAPlainAddressUsesTheDomainsApplication(t *testing.T) {

@@ -3,7 +3,7 @@ package config
 import (
 	"strings"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/probes/control"
 )
 

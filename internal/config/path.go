@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/net/publicsuffix"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/providers"
+	"mailquorum/internal/roster"
 )
 
 // domainProviders returns a path without routes: the providers that a domain's mail crosses.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // RegionsAccount stands for the monitor's own hosts in a domain's list of outside accounts. An account of

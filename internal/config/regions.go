@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // Region is one host of the monitor.

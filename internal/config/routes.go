@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // Route is one mail path: a region submits a test message with one account, and waits for it in the mailbox of

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/providers"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // manyDomains returns a file with n domains at one mailbox provider. fields gives those of each.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

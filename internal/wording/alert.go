@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 )
 
 // DeliveryTrouble is the state of an incident in which mail does not get through, or is late.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // The timeline names new suspects first, and the alert follows some seconds later. By then other regions may see the fault.

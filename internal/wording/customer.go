@@ -8,8 +8,9 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 )
 
 // This file is for the people whose mail it is. Its sentences name no provider, host or address. They promise
@@ -20,7 +21,7 @@ type Email struct {
 	Domain            string           // the title or name of the domain or route
 	Direction         roster.Direction // "" for a single route
 	State             api.State
-	Condition         api.Condition // while it is down or degraded
+	Condition         verdict.Condition // while it is down or degraded
 	IsOfSomeMailboxes bool
 }
 
@@ -46,7 +47,7 @@ var pluralVerbs = strings.NewReplacer("is ", "are ", "was ", "were ")
 // emailGroup is the mail that shares a sentence.
 type emailGroup struct {
 	directions        []roster.Direction
-	condition         api.Condition // working if it is recovering
+	condition         verdict.Condition // working if it is recovering
 	isOfSomeMailboxes bool
 	domains           []string
 }
@@ -61,7 +62,7 @@ func groupEmail(list []Email) (groups []emailGroup) {
 	for _, e := range list {
 		g := emailGroup{condition: e.Condition, isOfSomeMailboxes: e.IsOfSomeMailboxes, domains: []string{e.Domain}}
 		if e.State == api.Recovering {
-			g.condition = api.Working
+			g.condition = verdict.Working
 		} else if e.State != api.Down && e.State != api.Degraded {
 			continue
 		}
@@ -83,14 +84,14 @@ func groupEmail(list []Email) (groups []emailGroup) {
 		}
 	}
 
-	rank := map[api.Condition]int{api.Working: 1}
+	rank := map[verdict.Condition]int{verdict.Working: 1}
 	slices.SortStableFunc(groups, func(a, b emailGroup) int { return rank[a.condition] - rank[b.condition] })
 	return groups
 }
 
 // clause words a group without a full stop.
 func (r reader) clause(g emailGroup, isPast, withDomains bool) string {
-	fares := predicate(g.condition, isPast) + onlyIf(g.condition == api.Working, " again")
+	fares := predicate(g.condition, isPast) + onlyIf(g.condition == verdict.Working, " again")
 	domains := NameSome(g.domains, "domain")
 	switch {
 	case g.directions[0] == "" && len(g.domains) > 1:
@@ -183,7 +184,7 @@ func (c CustomerStatus) Banner() (headline, detail string) {
 	if trouble := public.describe(c.Email, false, c.WithDomains); trouble != nil {
 		headline, rest := trouble[0], trouble[1:]
 		for _, g := range groupEmail(c.Email)[1:] {
-			if !c.WithDomains && g.condition != api.Working { // each of a domain's directions that fails belongs in it
+			if !c.WithDomains && g.condition != verdict.Working { // each of a domain's directions that fails belongs in it
 				headline = strings.TrimSuffix(headline, ".") + ", and " + strings.ToLower(rest[0])
 				rest = rest[1:]
 			}
@@ -265,7 +266,7 @@ func generalize(list []Email) []Email {
 
 	var general []Email
 	for _, d := range api.Directions {
-		general = append(general, Email{Direction: d, State: api.Down, Condition: api.PartlyFailing})
+		general = append(general, Email{Direction: d, State: api.Down, Condition: verdict.PartlyFailing})
 	}
 	return general
 }

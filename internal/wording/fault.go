@@ -8,18 +8,19 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
 // MailFault is what is wrong with the mail of one service. It has only rough figures, because api.Tally counts the mail.
 type MailFault struct {
 	MailFlow
-	Level     api.Level     // outage or degraded
-	Condition api.Condition // never working
-	Cause     vote.Vote     // the failure that most regions saw last
+	Level     api.Level         // outage or degraded
+	Condition verdict.Condition // never working
+	Cause     vote.Vote         // the failure that most regions saw last
 
 	// At most one of the following groups is set. With none, the first regions have seen the mail work again.
 
@@ -47,7 +48,7 @@ type MailFault struct {
 
 // predicate says what happens to the mail: "is stuck".
 func (f MailFault) predicate() string {
-	if f.Condition == api.NotKnown {
+	if f.Condition == verdict.NotKnown {
 		return "may still be failing"
 	}
 	return predicate(f.Condition, false)
@@ -60,7 +61,7 @@ func (f MailFault) explained() string {
 	case !f.IsBlocked:
 	case f.Cause.RefusesLogin:
 		reason = "the mailbox server refuses logins"
-	case f.Condition != api.Refused:
+	case f.Condition != verdict.Refused:
 	case f.Cause.Stage == probes.StageAuth:
 		reason = "the login fails"
 	case isHandshakeFailure(f.Cause):
@@ -78,15 +79,15 @@ func (f MailFault) observed() (clauses []string) {
 	switch {
 	case f.IsUntested:
 		return []string{"the monitor cannot tell, because too few regions can test it"}
-	case f.Condition == api.NotKnown:
+	case f.Condition == verdict.NotKnown:
 		return []string{"too few regions have seen it work yet"}
 	case f.StuckMailboxes != nil:
 		return []string{"test messages to " + someOf(f.StuckMailboxes) + " " + fateOfMessages(f.Cause)}
-	case f.Condition == api.Stuck:
+	case f.Condition == verdict.Stuck:
 		return []string{"no test message sent in the last " + duration.Format(f.BlockedFor, duration.Words) + " has arrived"}
-	case f.Condition == api.Delayed && f.IsBlocked:
+	case f.Condition == verdict.Delayed && f.IsBlocked:
 		return []string{"all recent test messages are late"}
-	case f.Condition == api.Delayed:
+	case f.Condition == verdict.Delayed:
 		return []string{shareOfMessages(f.Failed) + " are late" + slowestDelay(f.Delay)}
 	case f.IsShare && f.Cause.Reason.IsDelay():
 		return []string{shareOfMessages(f.Failed) + " are late, or have not arrived"}
@@ -268,8 +269,8 @@ func (faults mailFaults) confirmation() string {
 func (faults mailFaults) headline() string {
 	var clauses []string
 	for _, group := range faults.groupBy(func(f MailFault) string {
-		if f.Condition == api.Refused { // a relay's mail is stuck where other mail is refused, so the two share a sentence
-			f.Condition = api.Stuck
+		if f.Condition == verdict.Refused { // a relay's mail is stuck where other mail is refused, so the two share a sentence
+			f.Condition = verdict.Stuck
 		}
 		return fmt.Sprint(f.predicate(), f.Suspects, f.Mailboxes, f.Direction == "")
 	}) {

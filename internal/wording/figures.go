@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 )
 
 // MailSummary says what became of an incident's test messages: "12 of 12 late, by up to 2 min 37 s (usually 0.1 s); none

@@ -8,8 +8,8 @@ import (
 	"unicode/utf8"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 )
 
 // The limits of Notification.Summary, in characters. A locked phone shows about MaxLead of them, and an SMS holds MaxSummary.

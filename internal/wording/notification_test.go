@@ -8,8 +8,9 @@ import (
 	"unicode/utf8"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/golden"
 	"mailquorum/probes"
 )
@@ -98,7 +99,7 @@ func TestAnAlertSaysWhomToCallInItsLead(t *testing.T) {
 					first := roster.Provider{Kind: roster.Mailbox, Name: fmt.Sprint(name, i%providers)}
 					flow := MailFlow{fmt.Sprint(name, i/3, ".example"), []roster.Direction{roster.Inbound, roster.Outbound, roster.Internal}[i%3]}
 					trouble.Faults = append(trouble.Faults, MailFault{MailFlow: flow, Level: api.LevelOutage, Cause: vote.Vote{Reason: vote.Refused},
-						Condition: api.Refused, IsBlocked: true, Suspects: []roster.Provider{trouble.Provider, first}, CallFirst: first})
+						Condition: verdict.Refused, IsBlocked: true, Suspects: []roster.Provider{trouble.Provider, first}, CallFirst: first})
 				}
 
 				summary := []rune(trouble.Alert().Summary)

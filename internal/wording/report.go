@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

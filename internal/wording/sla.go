@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 )
 
 // This file has the words of an SLA report, which a manager reads.

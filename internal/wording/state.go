@@ -7,9 +7,10 @@ import (
 	"strings"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/providers"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
@@ -332,13 +333,13 @@ func explainSight(s api.Service, g api.Region) string {
 
 // CountRegions counts a service's regions by what they see: "1 stuck, 2 unknown".
 func CountRegions(s api.Service) string {
-	count := map[api.Condition]int{}
+	count := map[verdict.Condition]int{}
 	for _, g := range s.Regions {
 		count[s.ConditionIn(g)]++
 	}
 
 	var parts []string
-	for _, c := range []api.Condition{api.Stuck, api.Refused, api.Unreadable, api.PartlyFailing, api.Delayed, api.NotKnown, api.Working} {
+	for _, c := range []verdict.Condition{verdict.Stuck, verdict.Refused, verdict.Unreadable, verdict.PartlyFailing, verdict.Delayed, verdict.NotKnown, verdict.Working} {
 		if count[c] > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", count[c], c))
 		}

@@ -8,9 +8,10 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 )
 
 // Trouble is what the tickets about mail, and the alert that the monitor cannot test, have in common.
@@ -36,7 +37,7 @@ func (t Trouble) about(clause string) []string {
 type RouteFault struct {
 	MailFlow
 	Routes    []string
-	Condition api.Condition // delayed or partly failing
+	Condition verdict.Condition // delayed or partly failing
 	Cause     vote.Vote
 	Failed    float64 // the share of the recent test messages on those routes, from 0 to 1
 
@@ -54,8 +55,8 @@ func (f RouteFault) predicate() string {
 	switch {
 	case f.Cause.Reason == vote.Junked:
 		return "lands in junk"
-	case f.Condition != api.Delayed && f.Failed >= nearlyAll:
-		return predicate(api.ConditionOfFailure(f.Cause.Reason), false)
+	case f.Condition != verdict.Delayed && f.Failed >= nearlyAll:
+		return predicate(verdict.ConditionOfFailure(f.Cause.Reason), false)
 	}
 	return predicate(f.Condition, false)
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // AccountRefusal is a provider's refusal of one of the monitor's own accounts.

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/duration"
+	"mailquorum/internal/roster"
 )
 
 // Headline says what fails while the incident is open, and is its Title afterwards. That of an outage or of degraded

@@ -5,20 +5,21 @@ import (
 	"slices"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/roster"
 )
 
 // One fault has one name. This file maps the values of the API, the CSV and the metrics to the words that people read.
 
-// stateWords has the states in which mail is not known to fail. One that does has its api.Condition.
+// stateWords has the states in which mail is not known to fail. One that does has its verdict.Condition.
 var stateWords = map[api.State]string{
-	api.Up:           because(api.Working, ""),
-	api.Recovering:   because(api.Working, "the incident is closing"),
-	api.Regional:     because(api.Working, "not from all regions"),
-	api.Suspected:    because(api.NotKnown, "checking"),
-	api.Unknown:      because(api.NotKnown, "no result yet"),
-	api.NotConfirmed: because(api.NotKnown, ""),
-	api.Blind:        because(api.NotKnown, "cannot test"),
+	api.Up:           because(verdict.Working, ""),
+	api.Recovering:   because(verdict.Working, "the incident is closing"),
+	api.Regional:     because(verdict.Working, "not from all regions"),
+	api.Suspected:    because(verdict.NotKnown, "checking"),
+	api.Unknown:      because(verdict.NotKnown, "no result yet"),
+	api.NotConfirmed: because(verdict.NotKnown, ""),
+	api.Blind:        because(verdict.NotKnown, "cannot test"),
 }
 
 var fateWords = map[api.Fate]string{
@@ -33,7 +34,7 @@ var fateWords = map[api.Fate]string{
 }
 
 // because returns a condition with its reason, which may be empty: "unknown: checking".
-func because(c api.Condition, reason string) string {
+func because(c verdict.Condition, reason string) string {
 	return string(c) + onlyIf(reason != "", ": "+reason)
 }
 
@@ -43,7 +44,7 @@ func StateLabel(s api.Service) string {
 	case s.IsFailing():
 		return string(conditionOf(s))
 	case s.State == api.Up && !s.IsHealthy():
-		return because(api.Working, "with a warning")
+		return because(verdict.Working, "with a warning")
 	case s.State == api.Unknown && s.Account != "":
 		return stateWords[api.Blind]
 	}
@@ -51,7 +52,7 @@ func StateLabel(s api.Service) string {
 }
 
 // conditionOf takes a service that is failing. A coordinator of an earlier release does not say how.
-func conditionOf(s api.Service) api.Condition { return cmp.Or(s.Condition, api.Stuck) }
+func conditionOf(s api.Service) verdict.Condition { return cmp.Or(s.Condition, verdict.Stuck) }
 
 // FateWord says what has become of a test message.
 func FateWord(f api.Fate) string { return fateWords[f] }
@@ -75,11 +76,11 @@ func CountFates(m api.Mail) []FateCount {
 }
 
 // predicate makes a condition follow its subject: "is stuck", or in the past "was stuck".
-func predicate(c api.Condition, isPast bool) string {
+func predicate(c verdict.Condition, isPast bool) string {
 	switch {
-	case c == api.Unreadable && isPast:
+	case c == verdict.Unreadable && isPast:
 		return "could not be read"
-	case c == api.Unreadable:
+	case c == verdict.Unreadable:
 		return string(c)
 	case isPast:
 		return "was " + string(c)

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"mailquorum/internal/outbound"
 	"mailquorum/probes"
+	"mailquorum/probes/outbound"
 )
 
 // Kind is how a target is checked.

@@ -19,10 +19,10 @@ import (
 	"net/url"
 	"time"
 
-	"mailquorum/internal/outbound"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
 	"mailquorum/probes/oauth"
+	"mailquorum/probes/outbound"
 	"mailquorum/probes/transcript"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/internal/outbound"
 	"mailquorum/probes"
+	"mailquorum/probes/outbound"
 	"mailquorum/probes/reader"
 )
 

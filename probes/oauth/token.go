@@ -16,8 +16,8 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
-	"mailquorum/internal/outbound"
 	"mailquorum/internal/secret"
+	"mailquorum/probes/outbound"
 )
 
 const (

@@ -11,9 +11,9 @@ import (
 	"syscall"
 	"time"
 
-	"mailquorum/internal/outbound"
 	"mailquorum/probes"
 	"mailquorum/probes/guard"
+	"mailquorum/probes/outbound"
 )
 
 // Resolver is the part of net.Resolver that a submission uses. Both methods

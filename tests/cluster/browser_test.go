@@ -21,8 +21,8 @@ import (
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/web"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/tests/fake/mailsim"
 )

@@ -22,7 +22,7 @@ import (
 	"mailquorum/coordinator"
 	"mailquorum/coordinator/incident"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/tests/fake/pagersim"
 	"mailquorum/tests/fake/testnet"
 )

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/tests/fake/mailsim"
 )
 

@@ -18,9 +18,9 @@ import (
 	"mailquorum/internal/cluster/bundle"
 	"mailquorum/internal/cluster/mesh"
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/observation"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/setup"
 )

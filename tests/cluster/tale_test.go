@@ -17,7 +17,7 @@ import (
 	"mailquorum/coordinator/incident"
 	"mailquorum/daemon"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/setup"
 	"mailquorum/tests/fake/pagersim"
 )

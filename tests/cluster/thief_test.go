@@ -13,10 +13,10 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/mesh"
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/config"
 	"mailquorum/internal/decision/observation"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

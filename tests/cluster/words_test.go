@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/wording"
 	"mailquorum/tests/fake/mailsim"
 )
@@ -39,16 +40,16 @@ func TestAFaultHasOneNameEverywhere(t *testing.T) {
 	for name, x := range map[string]struct {
 		mode       mailsim.Mode
 		mail       string
-		word       api.Condition
+		word       verdict.Condition
 		isLost     string // the answer during the fault
 		wasLost    string // and after it
 		directions [2]string
 	}{
-		"a hold":       {mailsim.Hold, mailsim.In, api.Stuck, "Not known yet", "No ", [2]string{"inbound", "Incoming"}},
-		"a total loss": {mailsim.Drop, mailsim.In, api.Stuck, "Not known yet", "Not known yet", [2]string{"inbound", "Incoming"}},
-		"a held queue": {mailsim.Hold, mailsim.Out, api.Stuck, "Not known yet", "No ", [2]string{"outbound", "Outgoing"}},
+		"a hold":       {mailsim.Hold, mailsim.In, verdict.Stuck, "Not known yet", "No ", [2]string{"inbound", "Incoming"}},
+		"a total loss": {mailsim.Drop, mailsim.In, verdict.Stuck, "Not known yet", "Not known yet", [2]string{"inbound", "Incoming"}},
+		"a held queue": {mailsim.Hold, mailsim.Out, verdict.Stuck, "Not known yet", "No ", [2]string{"outbound", "Outgoing"}},
 		"a refusal": {
-			mailsim.RcptReply("550 5.3.0 no"), mailsim.Out, api.Refused, "Some may need resending", "Some may need resending",
+			mailsim.RcptReply("550 5.3.0 no"), mailsim.Out, verdict.Refused, "Some may need resending", "Some may need resending",
 			[2]string{"outbound", "Outgoing"},
 		},
 	} {

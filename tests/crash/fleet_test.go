@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
 	"mailquorum/setup"
 	"mailquorum/tests/fake/mailsim"
 	"mailquorum/tests/fake/pagersim"

@@ -16,8 +16,8 @@ import (
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/canarysync"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

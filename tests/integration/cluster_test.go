@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 )
 
 // regions are the names that a test's file may use. The first is at mon1, and so on.

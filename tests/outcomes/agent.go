@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"mailquorum/daemon"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
 	"mailquorum/setup"

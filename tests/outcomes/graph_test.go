@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/tests/fake/graphtest"
 )

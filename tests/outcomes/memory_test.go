@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/tests/fake/memnet"
 	"mailquorum/tests/fake/testnet"
 )

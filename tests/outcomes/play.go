@@ -16,7 +16,7 @@ import (
 
 	"mailquorum/agent/journal"
 	"mailquorum/daemon"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
 	"mailquorum/probes"
 )

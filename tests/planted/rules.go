@@ -22,7 +22,7 @@ var rules = []rule{
 	{"a second mailbox alerts", "one-mailbox-then-two",
 		"internal/decision/verdict/variants.go", "len(blocked) < 2 ||", "len(blocked) < 3 ||"},
 	{"content has the times of a sandbox", "slow-sandbox",
-		"internal/cluster/roster/timing.go", "t.Negligible = t.Sandbox / 6\n", "t.Deadline = t.Sandbox / 6\n"},
+		"internal/roster/timing.go", "t.Negligible = t.Sandbox / 6\n", "t.Deadline = t.Sandbox / 6\n"},
 	{"an outage explains its content canaries", "an-outage-is-not-about-content",
 		"internal/decision/verdict/variants.go", "c.IsLook || c.kind != arrived &&", "c.IsLook || false &&"},
 	{"a relapse during the hold wakes nobody", "relapse-during-the-hold",

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/config"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 )
 

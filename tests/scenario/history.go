@@ -7,7 +7,7 @@ import (
 
 	"mailquorum/coordinator/records/terms"
 	"mailquorum/coordinator/records/timeline"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // storeJudged does what an agent's journal does with the region's judgements.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // effects are the keywords for events, with the arguments that they take.

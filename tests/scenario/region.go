@@ -9,10 +9,10 @@ import (
 
 	"mailquorum/agent/observer"
 	"mailquorum/agent/pace"
-	"mailquorum/internal/cluster/roster"
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/blame"
 	"mailquorum/internal/decision/verdict"
+	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
@@ -466,7 +466,7 @@ func (g *region) ownReport(onsets map[string]time.Time) verdict.Report {
 			continue
 		}
 		if _, isAsked := onsets[s.Path.Domain]; isAsked {
-			r.MX = append(r.MX, wire.MX{Service: uint16(i), State: blame.Sound, IsUsual: true})
+			r.MX = append(r.MX, vote.MX{Service: uint16(i), State: blame.Sound, IsUsual: true})
 		}
 	}
 	return r
@@ -474,7 +474,7 @@ func (g *region) ownReport(onsets map[string]time.Time) verdict.Report {
 
 // refusedMailboxes returns the further test mailboxes that refuse the region's login. Unlike the first mailbox, they
 // show that only in the region's report.
-func (g *region) refusedMailboxes() (faults []wire.Fault) {
+func (g *region) refusedMailboxes() (faults []vote.Fault) {
 	for _, r := range g.routes {
 		if !r.isRefused || r.Mailbox == 0 {
 			continue
@@ -482,7 +482,7 @@ func (g *region) refusedMailboxes() (faults []wire.Fault) {
 
 		for name, account := range g.w.s.File.Accounts {
 			if account.Username == r.service.Mailboxes[r.Mailbox] {
-				faults = append(faults, wire.Fault{Part: wire.Mailbox, Name: name, Reason: "NO [AUTHENTICATIONFAILED]", Services: []uint16{uint16(r.Service)}})
+				faults = append(faults, vote.Fault{Part: vote.PartMailbox, Name: name, Reason: "NO [AUTHENTICATIONFAILED]", Services: []uint16{uint16(r.Service)}})
 			}
 		}
 	}

@@ -10,11 +10,11 @@ import (
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

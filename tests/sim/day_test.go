@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 var (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/records/timeline"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/tests/scenario"
 )
 

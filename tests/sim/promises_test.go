@@ -13,7 +13,7 @@ import (
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/tests/scenario"
 )
 

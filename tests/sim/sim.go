@@ -19,7 +19,7 @@ import (
 
 	"mailquorum/coordinator/incident"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/tests/scenario"
 )
 

@@ -14,6 +14,7 @@ import (
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/vote"
 )
 
 func script(t *testing.T, body string) *Destination {
@@ -30,7 +31,7 @@ func script(t *testing.T, body string) *Destination {
 }
 
 func event() notify.Event {
-	return notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1}, Summary: "line one\nSNEAKY=1", Severity: notify.Critical, Votes: api.VoteTable{Sum: "3 of 5"}}
+	return notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1}, Summary: "line one\nSNEAKY=1", Severity: notify.Critical, Votes: vote.Table{Sum: "3 of 5"}}
 }
 
 func TestProgramGetsTheEvent(t *testing.T) {

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"mailquorum/coordinator/notify/post"
-	"mailquorum/internal/outbound"
 	"mailquorum/internal/secret"
+	"mailquorum/probes/outbound"
 )
 
 // nearby is a connection to 127.0.0.1.

@@ -22,9 +22,9 @@ import (
 	"time"
 
 	"mailquorum/coordinator/notify"
-	"mailquorum/internal/outbound"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
+	"mailquorum/probes/outbound"
 )
 
 const (

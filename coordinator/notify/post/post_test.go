@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"mailquorum/coordinator/notify"
-	"mailquorum/internal/outbound"
 	"mailquorum/internal/secret"
+	"mailquorum/probes/outbound"
 	"mailquorum/tests/fake/memnet"
 )
 

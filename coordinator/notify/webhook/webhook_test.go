@@ -18,6 +18,7 @@ import (
 	"mailquorum/coordinator/notify/post"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
+	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/secret"
 )
 
@@ -42,7 +43,7 @@ func TestMessageAndSignature(t *testing.T) {
 	}
 	e := notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1}, Summary: "outage: mx", Severity: notify.Critical, Source: "example", Component: "mx",
 		Class: "outage", At: time.Date(2026, 11, 22, 10, 0, 0, 0, time.UTC), Details: map[string]any{"onset": "10:00"},
-		Votes: api.VoteTable{Ballots: []api.Ballot{{Region: "eu-west", Mark: "✗", Word: "down"}}, Sum: "1 of 3"},
+		Votes: vote.Table{Ballots: []vote.Row{{Region: "eu-west", Mark: "✗", Word: "down"}}, Sum: "1 of 3"},
 		Links: []notify.Link{{Href: "https://status.example/1"}}}
 	for _, a := range []store.Action{store.Trigger, store.Resolve} {
 		e.Action = a

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // Apply returns an incident as people are to see it: its Suspicions and Suspects are narrowed by its Decision, and

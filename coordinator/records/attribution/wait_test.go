@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/duration"
 	"mailquorum/internal/providers"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 	"mailquorum/probes"
 )

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // Query asks another history for a page of one of its lists. The next page begins after the last item.

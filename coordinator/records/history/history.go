@@ -17,7 +17,7 @@ import (
 
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/cluster/canarysync"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
 	"mailquorum/probes"
 )

@@ -18,7 +18,7 @@ import (
 
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/cluster/canarysync"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
 )

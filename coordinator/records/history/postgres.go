@@ -18,9 +18,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"mailquorum/internal/outbound"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/sqlite"
+	"mailquorum/probes/outbound"
 )
 
 // dialect translates the schema from SQLite to PostgreSQL.

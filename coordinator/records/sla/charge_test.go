@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"mailquorum/coordinator/records/timeline"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 func TestChargedTo(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"mailquorum/coordinator/records/timeline"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // Minutes returns the state of each whole minute of some spans, which must begin at a full minute. judge gives a span's

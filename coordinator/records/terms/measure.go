@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/records/timeline"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // Meter measures services day by day, each time by the roster that was in force then. All figures come from whole

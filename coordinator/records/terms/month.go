@@ -8,7 +8,7 @@ import (
 	"mailquorum/coordinator/records/sla"
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // maxRuns limits the periods that an account lists.

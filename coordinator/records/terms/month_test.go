@@ -9,8 +9,8 @@ import (
 	"mailquorum/coordinator/records/sla"
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/excuse"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

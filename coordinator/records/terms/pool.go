@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/records/timeline"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // Pool makes Terms that share their equal parts. A monitor keeps the terms of all its past, and most changes of the

@@ -10,7 +10,7 @@ import (
 
 	"mailquorum/coordinator/records/sla"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // Configuration is the file of some time, as far as figures depend on it. The history keeps each as JSON,

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 )
 
 // Lead is how long before its onset an incident's trouble can have begun. The regions need a while to agree.

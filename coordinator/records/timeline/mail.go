@@ -7,8 +7,8 @@ import (
 	"sort"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/excuse"
+	"mailquorum/internal/roster"
 )
 
 // mail is the messages that are measured together: those of one service, or those of a group. All its times are in

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // RuleVersion numbers the rules of Measure. Raise it with each change of their results: coordinators then drop the spans

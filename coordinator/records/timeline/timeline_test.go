@@ -12,8 +12,8 @@ import (
 	"pgregory.net/rapid"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/excuse"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

@@ -14,8 +14,8 @@ import (
 	"slices"
 	"sync"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/roster"
 )
 
 // Size limits in bytes.

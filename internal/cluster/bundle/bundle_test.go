@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/roster"
 )
 
 var (

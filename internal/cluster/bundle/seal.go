@@ -14,7 +14,7 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"golang.org/x/crypto/ssh"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 )
 

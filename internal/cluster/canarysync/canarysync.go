@@ -10,8 +10,8 @@ import (
 	"fmt"
 	"io"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

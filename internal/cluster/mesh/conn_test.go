@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mailquorum/internal/outbound"
+	"mailquorum/probes/outbound"
 	"mailquorum/tests/fake/proxytest"
 )
 

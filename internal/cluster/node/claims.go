@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"sync"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/roster"
 )
 
 // Claims remembers which hosts have used each invitation, by the keys that their reports claim. It must

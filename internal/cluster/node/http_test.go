@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 )
 

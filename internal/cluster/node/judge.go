@@ -78,8 +78,37 @@ func (n *Node) Judge() *verdict.Result {
 		log.Prune(now.Add(-n.Timing.Window))
 	}
 
-	n.result = n.judge.Judge(now, log, verdict.ReadReports(now, n.board, n.exchange), n.settingUp)
+	n.result = n.judge.Judge(now, log, readReports(now, n.board, n.exchange), n.settingUp)
 	n.judged = now
 	n.isStale = false
 	return n.result
+}
+
+// readReports returns the Report of each region, in roster order. A region is fresh if its newest report
+// is younger than Timing.Fresh, and the exchange has had all its observations within that time.
+func readReports(now time.Time, b *wire.Board, x *wire.Exchange) []verdict.Report {
+	r := b.Roster()
+	fresh := r.Timing.WithDefaults().Fresh
+	reports := make([]verdict.Report, len(r.Regions))
+	for i, region := range r.Regions {
+		agent := r.AgentIndex(region.Name)
+		if agent < 0 || b.At(agent) == nil {
+			continue
+		}
+
+		e := b.At(agent)
+		if age, isKnown := b.ReportAge(now, e); !isKnown || age > fresh || now.Sub(x.Completed(agent)) > fresh {
+			reports[i].Heard = x.Completed(agent)
+			continue
+		}
+		reports[i] = verdict.Report{
+			Fresh:         true,
+			Abstains:      e.Report.Abstains,
+			AbstainsSince: e.Report.AbstentionTime(),
+			MX:            e.Report.MX,
+			Faults:        e.Report.Faults,
+			Changes:       e.Report.ChangesByService(),
+		}
+	}
+	return reports
 }

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/observation"
+	"mailquorum/internal/roster"
 )
 
 // maxSeen is how many messages a node remembers in order to drop repetitions.

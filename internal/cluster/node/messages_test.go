@@ -12,7 +12,7 @@ import (
 
 	"mailquorum/internal/cluster/bundle"
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/tests/fake/memnet"
 )

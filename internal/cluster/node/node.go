@@ -27,13 +27,13 @@ import (
 
 	"mailquorum/internal/cluster/bundle"
 	"mailquorum/internal/cluster/mesh"
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/decision/verdict"
-	"mailquorum/internal/outbound"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
 	"mailquorum/internal/telemetry"
+	"mailquorum/probes/outbound"
 )
 
 // Config describes a node. Roster, Name and Key are required.
@@ -309,7 +309,7 @@ func (n *Node) serve(peer string, conn net.Conn) {
 }
 
 func (n *Node) registerMetrics() {
-	telemetry.RegisterMesh(n.Metrics, n.MeshStats)
+	registerMeshMetrics(n.Metrics, n.MeshStats)
 	for _, result := range wire.AllResults() {
 		n.Metrics.Counter("mailquorum_reports_total", result)
 	}
@@ -338,4 +338,16 @@ func (n *Node) Boot() uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.boot
+}
+
+// registerMeshMetrics registers the metrics of the links to other nodes. read is called at each scrape.
+func registerMeshMetrics(m *telemetry.Metrics, read func() mesh.Stats) {
+	m.GaugeFunc("mailquorum_mesh_members", func() float64 { return float64(read().Members) })
+	m.GaugeFunc("mailquorum_mesh_health_score", func() float64 { return float64(read().Health) })
+	m.CounterFunc("mailquorum_mesh_bytes_total", func() float64 { return float64(read().BytesIn) }, "in")
+	m.CounterFunc("mailquorum_mesh_bytes_total", func() float64 { return float64(read().BytesOut) }, "out")
+	m.CounterFunc("mailquorum_mesh_repaired_total", func() float64 { return float64(read().Repaired) })
+	m.GaugeFunc("mailquorum_mesh_links", func() float64 { return float64(read().Links) })
+	m.CounterFunc("mailquorum_mesh_dropped_total", func() float64 { return float64(read().Dropped) }, "queue")
+	m.CounterFunc("mailquorum_mesh_dropped_total", func() float64 { return float64(read().Strangers) }, "stranger")
 }

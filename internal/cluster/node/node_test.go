@@ -21,7 +21,7 @@ import (
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/cluster/node"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/roster"
 )
 
 const (

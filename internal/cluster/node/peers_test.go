@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mailquorum/internal/cluster/bundle"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/observation"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // maxSentTimes is how many of its own reports a node remembers. That covers four minutes at one report

@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 )
 

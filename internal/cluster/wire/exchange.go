@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/observation"
+	"mailquorum/internal/roster"
 )
 
 // MaxClockError is by how much the clocks of two nodes may differ before one of them is wrong.

@@ -8,9 +8,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/observation"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
 )

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
@@ -19,8 +19,8 @@ func Worst(nodes, services int) Report {
 		r.Echo = append(r.Echo, Echo{Node: uint16(i), Boot: boot, Seq: seq})
 	}
 	text := strings.Repeat("s", probes.MaxServerText)
-	t := Fault{Part: Mailbox, Name: strings.Repeat("n", roster.MaxName), Reason: text, Hint: text, Since: since, Services: slices.Repeat([]uint16{math.MaxUint16}, maxFaultServices)}
-	r.AddFaults(slices.Repeat([]Fault{t}, maxFaults))
+	t := vote.Fault{Part: vote.PartMailbox, Name: strings.Repeat("n", roster.MaxName), Reason: text, Hint: text, Since: since, Services: slices.Repeat([]uint16{math.MaxUint16}, maxFaultServices)}
+	r.AddFaults(slices.Repeat([]vote.Fault{t}, maxFaults))
 	value := strings.Repeat("v", maxValue)
 	r.Changes = slices.Repeat([]Change{{Service: math.MaxUint16, Kind: vote.ChangeKind("dmarc"), Route: t.Name, Old: value, New: value, At: wall}}, maxChanges)
 	for i := range nodes {
@@ -29,7 +29,7 @@ func Worst(nodes, services int) Report {
 	r.Revision = seq
 	for s := range services {
 		r.Votes = append(r.Votes, Vote{Service: uint16(s), Opinion: vote.Down, Reason: vote.NoData})
-		r.MX = append(r.MX, MX{Service: uint16(s), IsUsual: true})
+		r.MX = append(r.MX, vote.MX{Service: uint16(s), IsUsual: true})
 	}
 	return r
 }

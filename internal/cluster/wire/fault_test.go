@@ -1,6 +1,10 @@
 package wire
 
-import "testing"
+import (
+	"testing"
+
+	"mailquorum/internal/decision/vote"
+)
 
 // TestPublic: a server that repeated a password in its reply had it on the status page.
 func TestPublic(t *testing.T) {
@@ -9,7 +13,7 @@ func TestPublic(t *testing.T) {
 		"login: NO [AUTHENTICATIONFAILED] hunter2 is bad": "mailbox inbox cannot be read: login: NO [AUTHENTICATIONFAILED]",
 		"hunter2": "mailbox inbox cannot be read",
 	} {
-		if got := (Fault{Part: Mailbox, Name: "inbox", Reason: said}).Public(); got != want {
+		if got := (vote.Fault{Part: vote.PartMailbox, Name: "inbox", Reason: said}).Public(); got != want {
 			t.Errorf("%q: %q, want %q", said, got, want)
 		}
 	}

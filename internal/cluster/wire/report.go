@@ -9,24 +9,23 @@ import (
 	"time"
 	"unicode"
 
-	"mailquorum/internal/cluster/roster"
-	"mailquorum/internal/decision/blame"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 )
 
 // Report is the newest state of one node. Only agents have observations. A coordinator reports
 // too, so that echoes of its reports tell it how fresh the others are.
 type Report struct {
-	Roster      [8]byte  `cbor:"1,keyasint"`            // roster.Hash
-	Boot        uint64   `cbor:"2,keyasint"`            // grows with each start of the node
-	Seq         uint64   `cbor:"3,keyasint"`            // counts the reports of this boot, from 1
-	Wall        int64    `cbor:"4,keyasint"`            // the sender's clock, in Unix milliseconds
-	Votes       []Vote   `cbor:"15,keyasint,omitempty"` // strictly ascending by Service
-	Echo        []Echo   `cbor:"6,keyasint,omitempty"`
-	Unjournaled bool     `cbor:"7,keyasint,omitempty"` // the node cannot write to its disk, and runs from memory
-	Faults      []Fault  `cbor:"8,keyasint,omitempty"` // see AddFaults
-	Config      Config   `cbor:"9,keyasint,omitzero"`
-	Changes     []Change `cbor:"11,keyasint,omitempty"` // see AddChange
+	Roster      [8]byte      `cbor:"1,keyasint"`            // roster.Hash
+	Boot        uint64       `cbor:"2,keyasint"`            // grows with each start of the node
+	Seq         uint64       `cbor:"3,keyasint"`            // counts the reports of this boot, from 1
+	Wall        int64        `cbor:"4,keyasint"`            // the sender's clock, in Unix milliseconds
+	Votes       []Vote       `cbor:"15,keyasint,omitempty"` // strictly ascending by Service
+	Echo        []Echo       `cbor:"6,keyasint,omitempty"`
+	Unjournaled bool         `cbor:"7,keyasint,omitempty"` // the node cannot write to its disk, and runs from memory
+	Faults      []vote.Fault `cbor:"8,keyasint,omitempty"` // see AddFaults
+	Config      Config       `cbor:"9,keyasint,omitzero"`
+	Changes     []Change     `cbor:"11,keyasint,omitempty"` // see AddChange
 
 	// Claim is a joining node's own public key, to replace that of its invitation.
 	Claim []byte `cbor:"10,keyasint,omitempty"`
@@ -49,7 +48,7 @@ type Report struct {
 	Abstains      vote.Reason `cbor:"19,keyasint,omitempty"`
 	AbstainsSince int64       `cbor:"20,keyasint,omitempty"`
 
-	MX []MX `cbor:"21,keyasint,omitempty"` // of the domains whose mail is in trouble
+	MX []vote.MX `cbor:"21,keyasint,omitempty"` // of the domains whose mail is in trouble
 
 	// SettingUp are the services that have never worked as far as the sender knows, as ascending indexes into Roster.Services.
 	SettingUp []uint16 `cbor:"25,keyasint,omitempty"`
@@ -115,14 +114,6 @@ type Vote struct {
 	Service uint16   // index into Roster.Services
 	Opinion vote.Opinion
 	Reason  vote.Reason
-}
-
-// MX is what the sender's lookups say about the MX records of an inbound service's domain.
-type MX struct {
-	_       struct{} `cbor:",toarray"`
-	Service uint16   // index into Roster.Services
-	State   blame.MX
-	IsUsual bool // the domain has records, and they have not changed within a day
 }
 
 // Echo is the newest report that the sender has seen of another node. It bounds

@@ -8,10 +8,10 @@ import (
 
 	"pgregory.net/rapid"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
 )

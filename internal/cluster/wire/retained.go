@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // maxRetained limits the retained messages by the first part of their key. Every exchange of state

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 func TestTheDigestShowsAMissedMessage(t *testing.T) {

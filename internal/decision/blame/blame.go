@@ -20,7 +20,7 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // Symptom is what becomes of a flow's mail.

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // setup is a domain with its routes. The providers are O and S (outside), D (the DNS), G (the gateway) and T (the tenant).

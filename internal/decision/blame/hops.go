@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

@@ -11,8 +11,8 @@ package excuse
 import (
 	"slices"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/observation"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

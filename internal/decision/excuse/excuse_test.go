@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/observation"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // setupArrivals is how many messages end a setup, however long they took.

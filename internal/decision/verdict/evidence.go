@@ -4,10 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
@@ -77,10 +76,10 @@ func (c *sample) isStuck() bool {
 }
 
 // HostFault returns the fault of the region's own host that hinders the mail of a path, or nil. path may be nil.
-func (b Ballot) HostFault(path *roster.Path) *wire.Fault {
+func (b Ballot) HostFault(path *roster.Path) *vote.Fault {
 	endsAtRegions := path != nil && path.Crossed()&path.OfKind(roster.Monitor) != 0
 	for i, f := range b.Faults {
-		if f.Part == wire.Path || f.Part == wire.Port && endsAtRegions {
+		if f.Part == vote.PartPath || f.Part == vote.PartPort && endsAtRegions {
 			return &b.Faults[i]
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // group holds what the services of a roster.Roster.Groups entry have in common.

@@ -7,12 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/blame"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 )
 
 // Report is what a region says of itself, beside its observations.
@@ -23,38 +22,9 @@ type Report struct {
 	Abstains      vote.Reason // why it doubts its own network, clock or process, if it does
 	AbstainsSince time.Time
 
-	MX      []wire.MX
-	Faults  []wire.Fault
+	MX      []vote.MX
+	Faults  []vote.Fault
 	Changes map[int][]vote.Change // by index of the service
-}
-
-// ReadReports returns the Report of each region, in roster order. A region is fresh if its newest report
-// is younger than Timing.Fresh, and the exchange has had all its observations within that time.
-func ReadReports(now time.Time, b *wire.Board, x *wire.Exchange) []Report {
-	r := b.Roster()
-	fresh := r.Timing.WithDefaults().Fresh
-	reports := make([]Report, len(r.Regions))
-	for i, region := range r.Regions {
-		agent := r.AgentIndex(region.Name)
-		if agent < 0 || b.At(agent) == nil {
-			continue
-		}
-
-		e := b.At(agent)
-		if age, isKnown := b.ReportAge(now, e); !isKnown || age > fresh || now.Sub(x.Completed(agent)) > fresh {
-			reports[i].Heard = x.Completed(agent)
-			continue
-		}
-		reports[i] = Report{
-			Fresh:         true,
-			Abstains:      e.Report.Abstains,
-			AbstainsSince: e.Report.AbstentionTime(),
-			MX:            e.Report.MX,
-			Faults:        e.Report.Faults,
-			Changes:       e.Report.ChangesByService(),
-		}
-	}
-	return reports
 }
 
 // Result is the judgement of all services at one time. Nobody changes it, so goroutines may share it.
@@ -238,7 +208,7 @@ func (j *Judge) askNeighbours() (doubts []Doubt) {
 }
 
 func isSameReport(a, b Report) bool {
-	isSameFault := func(x, y wire.Fault) bool {
+	isSameFault := func(x, y vote.Fault) bool {
 		return x.Part == y.Part && x.Name == y.Name && x.Reason == y.Reason && slices.Equal(x.Services, y.Services)
 	}
 	return a.Fresh == b.Fresh && a.Heard.Equal(b.Heard) && a.Abstains == b.Abstains && slices.Equal(a.MX, b.MX) &&
@@ -428,17 +398,17 @@ func (j *Judge) stateOfDomain(directions []*scope) blame.MX {
 // stateOfMX returns what a quorum's lookups say about the MX records of an inbound service's domain.
 func (j *Judge) stateOfMX(service int) blame.MX {
 	for _, state := range []blame.MX{blame.Sound, blame.Broken} {
-		if j.isMXAgreed(service, func(mx wire.MX) bool { return mx.State == state }) {
+		if j.isMXAgreed(service, func(mx vote.MX) bool { return mx.State == state }) {
 			return state
 		}
 	}
 	return blame.Doubtful
 }
 
-func (j *Judge) isMXAgreed(service int, is func(wire.MX) bool) bool {
+func (j *Judge) isMXAgreed(service int, is func(vote.MX) bool) bool {
 	agreeing := 0
 	for i, r := range j.reports {
-		says := func(mx wire.MX) bool { return int(mx.Service) == service && is(mx) }
+		says := func(mx vote.MX) bool { return int(mx.Service) == service && is(mx) }
 		if slices.ContainsFunc(r.MX, says) && !j.roster.IsJoining(j.roster.Regions[i].Name) {
 			agreeing++
 		}
@@ -500,7 +470,7 @@ func (s *scope) verdict(now time.Time, whole *scope, suspects map[*scope]roster.
 	})
 
 	s.addMailboxes(v)
-	v.MXUnchanged = s.isMXAgreed(service, func(mx wire.MX) bool { return mx.State == blame.Sound && mx.IsUsual })
+	v.MXUnchanged = s.isMXAgreed(service, func(mx vote.MX) bool { return mx.State == blame.Sound && mx.IsUsual })
 	v.countBallots()
 	return v
 }

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/blame"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

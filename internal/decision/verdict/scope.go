@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 )
 
 // scope is the mail about which a question is asked: that of a whole group of services which differ only in their

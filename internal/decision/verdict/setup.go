@@ -4,11 +4,10 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 
@@ -19,7 +18,7 @@ import (
 // discountSetup keeps a sample from counting against its service, if it was sent while that was being set up.
 // A region sets outbound mail aside until the first has reached it, but only a fault in its report shows a closed port.
 func (j *Judge) discountSetup(c *sample) {
-	isPortFault := func(f wire.Fault) bool { return f.Part == wire.Port }
+	isPortFault := func(f vote.Fault) bool { return f.Part == vote.PartPort }
 	switch {
 	case !c.IsSetup:
 	case c.kind == login:

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/blame"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

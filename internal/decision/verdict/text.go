@@ -7,31 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/duration"
 	"mailquorum/probes"
 )
-
-// Condition returns the word for the service's Trouble, or "" if it has none.
-func (v *Verdict) Condition() api.Condition {
-	switch {
-	case v.Blockage() != nil:
-		return api.ConditionOfFailure(v.Blockage().Cause.Reason)
-	case v.Share != nil:
-		return v.Share.Condition()
-	}
-	return ""
-}
-
-// Condition returns the word for the share. It is delayed only if mail has been seen to arrive late.
-func (s *Share) Condition() api.Condition {
-	if s.BlockedMailboxes == 0 && s.Late > 0 && s.Late >= s.Lost {
-		return api.Delayed
-	}
-	return api.PartlyFailing
-}
 
 // ballotWords has the reasons of a vote that people know by another name.
 var ballotWords = map[vote.Reason]string{
@@ -45,7 +24,7 @@ var ballotWords = map[vote.Reason]string{
 }
 
 // Table words the verdict for notifications and the status page. now gives the ages.
-func (v *Verdict) Table(now time.Time) (t api.VoteTable) {
+func (v *Verdict) Table(now time.Time) (t vote.Table) {
 	for i := range v.Ballots {
 		t.Ballots = append(t.Ballots, v.Ballots[i].row(now))
 	}
@@ -58,11 +37,11 @@ func (v *Verdict) Table(now time.Time) (t api.VoteTable) {
 }
 
 // AccountTable is Table for the trouble with our own accounts.
-func (v *Verdict) AccountTable(now time.Time) (t api.VoteTable) {
+func (v *Verdict) AccountTable(now time.Time) (t vote.Table) {
 	for _, b := range v.Ballots {
 		row := b.row(now)
 		if f := b.refusedAccount(); b.Fresh && f != nil {
-			row = api.Ballot{Region: row.Region, Mark: "✗", Word: vote.OwnAccount.String(), Note: f.PartName()}
+			row = vote.Row{Region: row.Region, Mark: "✗", Word: vote.OwnAccount.String(), Note: f.PartName()}
 			row.Age = formatAge(now, time.Unix(f.Since, 0))
 		} else if b.HasRefusedAccount() {
 			b.Vote = b.Account
@@ -78,26 +57,26 @@ func (v *Verdict) AccountTable(now time.Time) (t api.VoteTable) {
 
 // HasRefusedAccount reports whether one of our accounts is refused in the region.
 func (b *Ballot) HasRefusedAccount() bool {
-	isMailbox := func(f wire.Fault) bool { return f.Part == wire.Mailbox } // one for bounces has no canaries
+	isMailbox := func(f vote.Fault) bool { return f.Part == vote.PartMailbox } // one for bounces has no canaries
 	return b.Fresh && (b.Account.Reason == vote.OwnAccount || slices.ContainsFunc(b.Faults, isMailbox))
 }
 
 // refusedAccount returns the first account of the region that its report calls refused, or nil.
-func (b *Ballot) refusedAccount() *wire.Fault {
-	if i := slices.IndexFunc(b.Faults, wire.Fault.IsAccount); i >= 0 {
+func (b *Ballot) refusedAccount() *vote.Fault {
+	if i := slices.IndexFunc(b.Faults, vote.Fault.IsAccount); i >= 0 {
 		return &b.Faults[i]
 	}
 	return nil
 }
 
-func (b *Ballot) row(now time.Time) api.Ballot {
+func (b *Ballot) row(now time.Time) vote.Row {
 	age := formatAge(now, b.Vote.Since)
-	note := func(mark, word, note, age string) api.Ballot {
-		return api.Ballot{Region: b.Region.Name, Mark: mark, Word: word, Note: note, Age: age}
+	note := func(mark, word, note, age string) vote.Row {
+		return vote.Row{Region: b.Region.Name, Mark: mark, Word: word, Note: note, Age: age}
 	}
 
-	failure := func(mark string) api.Ballot {
-		return api.Ballot{
+	failure := func(mark string) vote.Row {
+		return vote.Row{
 			Region: b.Region.Name,
 			Mark:   mark,
 			Word:   cmp.Or(ballotWords[b.Vote.Reason], b.Vote.Reason.String()),
@@ -115,7 +94,7 @@ func (b *Ballot) row(now time.Time) api.Ballot {
 	case opinion == vote.Down:
 		return failure("✗")
 	case opinion == vote.Up:
-		return note("✓", string(api.Working), "", "")
+		return note("✓", string(Working), "", "")
 	case opinion == vote.Abstain:
 		return note("–", "abstains", b.abstentionText(), age)
 	case b.Vote.IsSuspicious():
@@ -134,10 +113,10 @@ func (b *Ballot) row(now time.Time) api.Ballot {
 func (b *Ballot) abstentionText() string {
 	var names []string
 	for _, t := range b.Faults {
-		if t.Part == wire.Path {
+		if t.Part == vote.PartPath {
 			return t.String()
 		}
-		if t.Part == wire.Control && b.Vote.Reason == vote.ControlFails {
+		if t.Part == vote.PartControl && b.Vote.Reason == vote.ControlFails {
 			names = append(names, probes.Clean(t.Name))
 		}
 	}
@@ -188,7 +167,7 @@ func (v *Verdict) TroubleSummary() string {
 	for _, b := range v.Ballots {
 		if b.Fresh && b.Account.Reason == vote.OwnAccount {
 			text := accountText(b.Account)
-			if slices.ContainsFunc(b.Faults, wire.Fault.IsFullMailbox) {
+			if slices.ContainsFunc(b.Faults, vote.Fault.IsFullMailbox) {
 				text = "the test mailbox is full"
 			}
 			g.add(text, b.Region.Name)
@@ -202,8 +181,8 @@ func (v *Verdict) TroubleSummary() string {
 }
 
 // PathSummary says which regions abstain because they cannot reach the mail servers, and what to check there.
-// It returns "" if none does.
-func PathSummary(v *Verdict) string {
+// It returns "" if none does. listNames joins the names of regions.
+func (v *Verdict) PathSummary(listNames func([]string) string) string {
 	var g regionGroups
 	for _, b := range v.Ballots {
 		if b.Vote.Reason.IsPathFault() {
@@ -212,7 +191,7 @@ func PathSummary(v *Verdict) string {
 	}
 
 	for i, text := range g.texts {
-		g.texts[i] = "in " + Names(g.regions[i]) + ", " + text
+		g.texts[i] = "in " + listNames(g.regions[i]) + ", " + text
 	}
 	return strings.Join(g.texts, "; ")
 }
@@ -230,15 +209,6 @@ func accountText(v vote.Vote) string {
 		return what
 	}
 	return what + " at " + stageText(v.Stage)
-}
-
-// Names joins a list as people do: "a", "a and b", "a, b and c".
-func Names(list []string) string {
-	list = api.Shorten(list, "%d more")
-	if len(list) < 2 {
-		return strings.Join(list, "")
-	}
-	return strings.Join(list[:len(list)-1], ", ") + " and " + list[len(list)-1]
 }
 
 // stageText names the leg and stage of a failure. A login can fail on either leg.

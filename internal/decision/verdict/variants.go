@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
 

@@ -21,9 +21,8 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
-	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 )
 
 // Set is a set of regions or routes. Bit i stands for the one with index i in the roster.
@@ -113,7 +112,7 @@ type Ballot struct {
 	FailingSince time.Time
 
 	IsVouched bool          // it has no result for this domain yet, but its mail to the group's other domains arrives
-	Faults    []wire.Fault  // failing controls, and refused accounts and failed scans of this service
+	Faults    []vote.Fault  // failing controls, and refused accounts and failed scans of this service
 	Changes   []vote.Change // of the service's path
 }
 

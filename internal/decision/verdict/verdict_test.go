@@ -10,10 +10,10 @@ import (
 
 	"pgregory.net/rapid"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/decision/observation"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
 )

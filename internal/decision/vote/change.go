@@ -2,6 +2,8 @@ package vote
 
 import (
 	"time"
+
+	"mailquorum/internal/decision/blame"
 )
 
 // ChangeKind is a fact about a service's path that regions watch.
@@ -29,4 +31,12 @@ type Change struct {
 // IsSame reports whether two regions tell of the same change.
 func (c Change) IsSame(other Change) bool {
 	return c.Kind == other.Kind && c.Route == other.Route && c.New == other.New
+}
+
+// MX is what the sender's lookups say about the MX records of an inbound service's domain.
+type MX struct {
+	_       struct{} `cbor:",toarray"`
+	Service uint16   // index into Roster.Services
+	State   blame.MX
+	IsUsual bool // the domain has records, and they have not changed within a day
 }

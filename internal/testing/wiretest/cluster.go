@@ -10,8 +10,9 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/internal/cluster/roster"
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/roster"
 )
 
 // Start is when the clock of a Cluster starts.
@@ -70,7 +71,7 @@ type Cluster struct {
 	Now    time.Time
 	Hears  func(to, from string) bool // nil: everybody hears everybody
 	Skew   map[string]time.Duration   // of nodes' wall clocks
-	Faults map[string][]wire.Fault    // by node: its faults
+	Faults map[string][]vote.Fault    // by node: its faults
 
 	hash      [8]byte
 	keys      []roster.PrivateKey

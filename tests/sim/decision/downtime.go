@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/tests/sim"
 )
 

@@ -16,7 +16,7 @@ import (
 	"mailquorum/coordinator/records/timeline"
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
-	"mailquorum/internal/cluster/roster"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/tests/scenario"
 )

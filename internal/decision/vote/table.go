@@ -1,4 +1,4 @@
-package api
+package vote
 
 import (
 	"cmp"
@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// VoteTable is a verdict in words: each region's ballot, and their sum. The zero value has no lines.
-type VoteTable struct {
-	Ballots []Ballot `json:"ballots"` // in roster order
-	Sum     string   `json:"sum"`     // "in trouble: 2 of 3 regions (need 2)"
+// Table is a verdict in words: each region's ballot, and their sum. The zero value has no lines.
+type Table struct {
+	Ballots []Row  `json:"ballots"` // in roster order
+	Sum     string `json:"sum"`     // "in trouble: 2 of 3 regions (need 2)"
 }
 
-// Ballot is one region's row of a VoteTable.
-type Ballot struct {
+// Row is one region's row of a Table.
+type Row struct {
 	Region string `json:"region"`
 	Mark   string `json:"mark"`            // ✓ up, ✗ down, ? suspicious, – abstains, · no opinion
 	Word   string `json:"word"`            // the opinion or its reason: "refused"
@@ -29,11 +29,11 @@ type Ballot struct {
 //	us-east   ✗ delayed    delivery                      for 1m
 //	ap-south  – abstains   control probe failed          for 3m
 //	in trouble: 2 of 3 regions (need 2)
-func (t VoteTable) Lines() (lines []string) {
-	region := t.columnWidth(0, func(b Ballot) string { return b.Region })
-	word := t.columnWidth(11, func(b Ballot) string { return b.Word })
-	stage := t.columnWidth(16, func(b Ballot) string { return b.Stage })
-	code := t.columnWidth(14, func(b Ballot) string { return b.Code })
+func (t Table) Lines() (lines []string) {
+	region := t.columnWidth(0, func(b Row) string { return b.Region })
+	word := t.columnWidth(11, func(b Row) string { return b.Word })
+	stage := t.columnWidth(16, func(b Row) string { return b.Stage })
+	code := t.columnWidth(14, func(b Row) string { return b.Code })
 
 	for _, b := range t.Ballots {
 		detail := cmp.Or(b.Note, fmt.Sprintf("%-*s%s", stage, b.Stage, b.Code))
@@ -47,7 +47,7 @@ func (t VoteTable) Lines() (lines []string) {
 }
 
 // columnWidth returns the width of a column's longest text and two spaces, or the minimum.
-func (t VoteTable) columnWidth(minimum int, text func(Ballot) string) int {
+func (t Table) columnWidth(minimum int, text func(Row) string) int {
 	width := minimum
 	for _, b := range t.Ballots {
 		width = max(width, len(text(b))+2)
@@ -56,7 +56,7 @@ func (t VoteTable) columnWidth(minimum int, text func(Ballot) string) int {
 }
 
 // String returns the lines, each with its line end.
-func (t VoteTable) String() string {
+func (t Table) String() string {
 	var text strings.Builder
 	for _, line := range t.Lines() {
 		text.WriteString(line + "\n")

@@ -143,7 +143,7 @@ func TestTiming(t *testing.T) {
 
 // The manual lists every time of the table with its value.
 func TestTheTimesAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/design/times.md")
+	page, err := os.ReadFile("../../docs/design/times.md")
 	if err != nil {
 		t.Fatal(err)
 	}
