@@ -8,6 +8,7 @@ import (
 
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/records"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/node"
@@ -17,14 +18,27 @@ import (
 // sweeper resolves the alerts of coordinators that are gone, or have lost their state. It acts only
 // while it hears a quorum, and so knows what is true.
 type sweeper struct {
-	*Coordinator
-	heardSince   time.Time // a quorum, without a break
-	missingSince time.Time // some coordinator, without a break
-	resolveAt    time.Time // when unconfirmed alerts are resolved next; zero: no need
+	cfg         *Config
+	node        *node.Node
+	decider     *decider
+	records     *records.Records
+	pipeline    *notify.Pipeline
+	checkQuorum func() error // returns nil while this coordinator hears a quorum of regions
+
+	heardSince   time.Time // since when this coordinator has heard a quorum without interruption
+	missingSince time.Time // since when some other coordinator has been missing without interruption
+	resolveAt    time.Time // when unconfirmed alerts are resolved next, or zero if there is no need
 }
 
 func newSweeper(c *Coordinator) *sweeper {
-	s := &sweeper{Coordinator: c}
+	s := &sweeper{
+		cfg:         &c.cfg,
+		node:        c.node,
+		decider:     c.decider,
+		records:     c.records,
+		pipeline:    c.notifier.pipeline,
+		checkQuorum: c.CheckQuorum,
+	}
 	if c.cfg.LostCoordinator {
 		s.resolveAt = time.Now()
 	}
@@ -38,7 +52,7 @@ const abandonedAfter = 10 * time.Minute
 // sweep is called once a minute.
 func (s *sweeper) sweep(ctx context.Context) {
 	now := time.Now()
-	if s.CheckQuorum() != nil {
+	if s.checkQuorum() != nil {
 		s.heardSince = time.Time{}
 		return
 	}
@@ -47,14 +61,14 @@ func (s *sweeper) sweep(ctx context.Context) {
 	s.skipRecordedEpochs()
 	s.resolveUnconfirmed(ctx, now)
 	if wait := s.node.Timing.Scale(abandonedAfter); now.Sub(s.heardSince) >= wait {
-		s.resolveAbandoned(now, s.notifier.pipeline.UnresolvedAlerts(now.Add(-wait)))
+		s.resolveAbandoned(now, s.pipeline.UnresolvedAlerts(now.Add(-wait)))
 	}
 }
 
 // skipRecordedEpochs keeps new incidents from taking the names of those that were copied from other histories.
 func (s *sweeper) skipRecordedEpochs() {
 	seen := map[api.Subject]bool{}
-	for _, in := range s.Incidents() {
+	for _, in := range s.records.Incidents() {
 		if !seen[in.Subject] && !in.Closed.IsZero() {
 			s.decider.skipAlert(in.Alert)
 		}
@@ -72,7 +86,7 @@ func (s *sweeper) resolveAbandoned(now time.Time, alerts []api.AlertID) {
 		}
 
 		s.decider.skipAlert(alert)
-		s.notifier.pipeline.Resolve(s.abandonedEvent(now, alert))
+		s.pipeline.Resolve(s.abandonedEvent(now, alert))
 	}
 }
 
@@ -104,7 +118,7 @@ func (s *sweeper) resolveUnconfirmed(ctx context.Context, now time.Time) {
 		subject := api.NewSubject(api.SubjectUnconfirmed, provider)
 		e := s.abandonedEvent(now, api.AlertID{Cluster: s.node.Roster.Cluster, Subject: subject})
 		e.Services = s.node.Roster.ServicesOf(provider)
-		if err := s.notifier.pipeline.ResolveUnknown(ctx, e); err != nil {
+		if err := s.pipeline.ResolveUnknown(ctx, e); err != nil {
 			s.node.Log.Debug("cannot resolve an unconfirmed alert", "provider", provider, "err", err)
 			return // and try again
 		}

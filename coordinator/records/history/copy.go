@@ -162,7 +162,7 @@ func (h *History) CopyCanaries(ask Source, until, now time.Time) (changed time.T
 		return changed, err
 	}
 
-	c := copier{History: h, ask: ask, until: until.UnixMilli(), resolved: now.Add(-ResolvedAfter).UnixMilli()}
+	c := copier{history: h, ask: ask, until: until.UnixMilli(), resolved: now.Add(-ResolvedAfter).UnixMilli()}
 	for before := now.UnixMilli(); ; {
 		p, err := ask(Query{List: listDays, To: before})
 		if err != nil || len(p.Days) == 0 {
@@ -186,7 +186,7 @@ func (h *History) CopyCanaries(ask Source, until, now time.Time) (changed time.T
 
 // copier is one call of CopyCanaries.
 type copier struct {
-	*History
+	history         *History
 	ask             Source
 	until, resolved int64
 	changed         time.Time
@@ -194,7 +194,7 @@ type copier struct {
 
 func (c *copier) copyDay(start int64) error {
 	own := map[string]summary{}
-	if _, err := c.readSummaries(`start = $1`, []any{start}, func(s summary) { own[s.Service] = s }); err != nil {
+	if _, err := c.history.readSummaries(`start = $1`, []any{start}, func(s summary) { own[s.Service] = s }); err != nil {
 		return err
 	}
 
@@ -248,7 +248,7 @@ func (c *copier) copySummary(own, other summary) error {
 	}
 
 	c.noteChange(other.Start)
-	return c.Write(func(tx *sql.Tx) error {
+	return c.history.Write(func(tx *sql.Tx) error {
 		return putSummary(tx, other, `(summary.canaries, summary.digest) < (excluded.canaries, excluded.digest)`)
 	})
 }
@@ -277,7 +277,7 @@ func (c *copier) copyHours(service string, from, to int64) error {
 		}
 
 		c.noteChange(from)
-		if err := c.Write(func(tx *sql.Tx) error { return c.putRows(tx, p.Canaries) }); err != nil {
+		if err := c.history.Write(func(tx *sql.Tx) error { return c.history.putRows(tx, p.Canaries) }); err != nil {
 			return err
 		}
 	}

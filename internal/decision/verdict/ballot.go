@@ -13,7 +13,7 @@ import (
 
 // regionView is a scope as one region sees it.
 type regionView struct {
-	*scope
+	scope  *scope
 	region int // index into the roster
 }
 
@@ -21,9 +21,10 @@ func (s *scope) viewOf(region int) *regionView { return &regionView{scope: s, re
 
 // ballot returns the region's view of the scope's only service. whole is the scope of its group, or nil.
 func (rv *regionView) ballot(now time.Time, whole *scope) Ballot {
-	service := rv.services[0]
-	report := &rv.reports[rv.region]
-	b := Ballot{Region: rv.roster.Regions[rv.region], Fresh: report.Fresh}
+	s := rv.scope
+	service := s.services[0]
+	report := &s.reports[rv.region]
+	b := Ballot{Region: s.roster.Regions[rv.region], Fresh: report.Fresh}
 	if !report.Fresh {
 		b.Vote = vote.Vote{Reason: vote.NoData, Since: report.Heard}
 		return b
@@ -68,8 +69,8 @@ func (rv *regionView) ballot(now time.Time, whole *scope) Ballot {
 
 // failingSince returns when the region's present failures began, on the route that has failed longest, or zero.
 func (rv *regionView) failingSince() (since time.Time) {
-	for _, route := range rv.routes.Members() {
-		l := rv.regions[rv.region].lanes[route]
+	for _, route := range rv.scope.routes.Members() {
+		l := rv.scope.regions[rv.region].lanes[route]
 		c := l.newest()
 		if c == nil || !c.kind.isFailure() && (!excuse.DoubtsRegion(c.Observation) || c.kind == arrived) {
 			continue
@@ -82,28 +83,30 @@ func (rv *regionView) failingSince() (since time.Time) {
 
 // isDomainsOwn reports whether the region's failures are in too few of a group's domains to be about the whole group.
 func (rv *regionView) isDomainsOwn() bool {
+	s := rv.scope
 	if sh := rv.ownShare(); sh != nil {
-		return !rv.coversParts(sh.evidence)
+		return !s.coversParts(sh.evidence)
 	}
-	r := rv.regions[rv.region].openRun()
-	return r == nil || !rv.coversParts(newEvidence(r.failures))
+	r := s.regions[rv.region].openRun()
+	return r == nil || !s.coversParts(newEvidence(r.failures))
 }
 
 // isCoveredByGroup reports whether the region's newest failure in a domain was part of its group's trouble.
 func (rv *regionView) isCoveredByGroup() bool {
+	s := rv.scope
 	var newest *sample
-	for _, route := range rv.routes.Members() {
-		if c := rv.regions[rv.region].lanes[route].newest(); c != nil && (newest == nil || c.at.After(newest.at)) {
+	for _, route := range s.routes.Members() {
+		if c := s.regions[rv.region].lanes[route].newest(); c != nil && (newest == nil || c.at.After(newest.at)) {
 			newest = c
 		}
 	}
-	return newest != nil && newest.isExplained && !rv.isBlocked()
+	return newest != nil && newest.isExplained && !s.isBlocked()
 }
 
 // ownShare returns the failing share in which the region takes part, or nil. One that is about a single route
 // does not count, since mail still arrives on the others.
 func (rv *regionView) ownShare() *share {
-	for _, sh := range rv.shares {
+	for _, sh := range rv.scope.shares {
 		if sh.isFound && sh.isWhole && sh.where.attribute != byRoute && sh.evidence.regions.Has(rv.region) {
 			return sh
 		}
@@ -113,9 +116,10 @@ func (rv *regionView) ownShare() *share {
 
 // opinion returns what the region's own samples say.
 func (rv *regionView) opinion(now time.Time, service int) (v vote.Vote) {
-	r := &rv.regions[rv.region]
+	s := rv.scope
+	r := &s.regions[rv.region]
 	run := r.openRun()
-	isRefusedLogin := run != nil && run.hasOnlyLogins() && !rv.isBlocked()
+	isRefusedLogin := run != nil && run.hasOnlyLogins() && !s.isBlocked()
 
 	switch sh := rv.ownShare(); {
 	case run != nil && run.isComplete && !isRefusedLogin:
@@ -124,7 +128,7 @@ func (rv *regionView) opinion(now time.Time, service int) (v vote.Vote) {
 	case sh != nil && !rv.failsAtOwnEnd():
 		v = rv.describeOwn(sh.evidence.failures, service)
 		v.Opinion = vote.Down
-	case run != nil && !isRefusedLogin && !rv.isSetAside(run.failures[len(run.failures)-1]):
+	case run != nil && !isRefusedLogin && !s.isSetAside(run.failures[len(run.failures)-1]):
 		v = rv.describeOwn(run.failures, service)
 		v.Routes = nil
 	default:
@@ -139,8 +143,8 @@ func (rv *regionView) opinion(now time.Time, service int) (v vote.Vote) {
 // failsAtOwnEnd reports whether the region's newest result on each route is trouble with our own account, relay or port.
 // It then cannot tell whether a share of the mail still fails.
 func (rv *regionView) failsAtOwnEnd() bool {
-	return !slices.ContainsFunc(rv.routes.Members(), func(route int) bool {
-		k := rv.regions[rv.region].lanes[route].kind()
+	return !slices.ContainsFunc(rv.scope.routes.Members(), func(route int) bool {
+		k := rv.scope.regions[rv.region].lanes[route].kind()
 		return !k.isOwnEnd() && k != login
 	})
 }
@@ -173,13 +177,13 @@ func usualLatency(arrivals []*sample) time.Duration {
 // describeOwn describes the region's part of the failures behind its vote. Those are the same for each domain
 // of a group, and are thousands in a long outage, so it goes through them only once.
 func (rv *regionView) describeOwn(failures []*sample, service int) vote.Vote {
-	r := &rv.regions[rv.region]
+	r := &rv.scope.regions[rv.region]
 	if r.own == nil {
 		own := slices.DeleteFunc(slices.Clone(failures), func(c *sample) bool { return c.Region != rv.region })
 		r.own = new(newEvidence(own))
 	}
 
-	f := rv.describe(*r.own, service)
+	f := rv.scope.describe(*r.own, service)
 	f.Cause.Since = f.First
 	f.Cause.Routes = f.Routes
 	return f.Cause
@@ -188,12 +192,13 @@ func (rv *regionView) describeOwn(failures []*sample, service int) vote.Vote {
 // standingResult returns the vote of a region that has had no failure since its last arrival. An arrival counts only
 // for a limited time.
 func (rv *regionView) standingResult(now time.Time) vote.Vote {
-	r := &rv.regions[rv.region]
-	turn := rv.model.Interval * time.Duration(rv.senders.Len())
-	stands := 2*turn + rv.timing.Deadline
+	s := rv.scope
+	r := &s.regions[rv.region]
+	turn := s.model.Interval * time.Duration(s.senders.Len())
+	stands := 2*turn + s.timing.Deadline
 
 	v := vote.Vote{Reason: vote.Starting}
-	for _, route := range rv.routes.Members() {
+	for _, route := range s.routes.Members() {
 		l := r.lanes[route]
 		switch k := l.kind(); {
 		case (k == arrived || k == absent) && now.Sub(r.arrived) <= stands+l.newest().allowance: // other mail may overtake a canary
@@ -220,19 +225,20 @@ func (rv *regionView) standingResult(now time.Time) vote.Vote {
 // isOnlySlow reports whether the outside sender of a lane delays mail, but still delivers it within its deadline.
 // Its mail then still shows that the domain works.
 func (rv *regionView) isOnlySlow(l lane, now time.Time) bool {
-	arrivals := rv.regions[rv.region].arrivals
+	s := rv.scope
+	arrivals := s.regions[rv.region].arrivals
 	if len(arrivals) == 0 || l.look != nil || !l.canary.Outcome.Open() {
 		return false
 	}
 
 	last := arrivals[len(arrivals)-1]
-	wasSlow := last.Latency > last.Overdue && last.Latency < rv.timing.Deadline
-	return wasSlow && now.Sub(l.since) < rv.timing.Deadline
+	wasSlow := last.Latency > last.Overdue && last.Latency < s.timing.Deadline
+	return wasSlow && now.Sub(l.since) < s.timing.Deadline
 }
 
 // refusedAccount describes the refusal of one of our accounts in a region that has lasted longest, if any.
 func (rv *regionView) refusedAccount() (v vote.Vote) {
-	for _, l := range rv.regions[rv.region].lanes {
+	for _, l := range rv.scope.regions[rv.region].lanes {
 		if k := l.kind(); k != ours && k != login {
 			continue
 		}
@@ -246,7 +252,7 @@ func (rv *regionView) refusedAccount() (v vote.Vote) {
 			found.AccountReply = l.tried.Reply
 			found.Code, found.Enhanced = l.tried.Reply.Code, l.tried.Reply.Enhanced
 		}
-		found.Routes = []string{rv.roster.Services[c.Service].Routes[c.Route].Name}
+		found.Routes = []string{rv.scope.roster.Services[c.Service].Routes[c.Route].Name}
 		found.Since = l.since
 		found.Stage = c.Stage
 		if c.IsLook {

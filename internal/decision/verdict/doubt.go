@@ -40,7 +40,7 @@ type Doubt struct {
 
 // followUps collects the doubts of a scope.
 type followUps struct {
-	*scope
+	scope  *scope
 	doubts *[]Doubt
 }
 
@@ -51,18 +51,19 @@ func (s *scope) followUp(doubts *[]Doubt) *followUps { return &followUps{scope: 
 const mailboxGap = 30 * time.Second
 
 func (f *followUps) addDoubt(d Doubt) {
-	if f.isContent { // failing content canaries open at most a ticket
+	s := f.scope
+	if s.isContent { // failing content canaries open at most a ticket
 		d.Urgency = min(d.Urgency, Recovering)
 	}
-	if f.mailboxes != allMailboxes { // several may be in doubt at once, and none of them is urgent
-		d.MinGap = max(d.MinGap, f.timing.Scale(mailboxGap))
+	if s.mailboxes != allMailboxes { // several may be in doubt at once, and none of them is urgent
+		d.MinGap = max(d.MinGap, s.timing.Scale(mailboxGap))
 	}
 
-	d.Services = f.services
-	d.Mailboxes = f.mailboxes
-	d.IsContent = f.isContent
-	d.Regions &= f.heard()
-	d.MinGap = max(d.MinGap, f.timing.FollowUp)
+	d.Services = s.services
+	d.Mailboxes = s.mailboxes
+	d.IsContent = s.isContent
+	d.Regions &= s.heard()
+	d.MinGap = max(d.MinGap, s.timing.FollowUp)
 	if d.Regions != 0 && d.Routes != 0 {
 		*f.doubts = append(*f.doubts, d)
 	}
@@ -81,28 +82,29 @@ const recoveryCanaries = 8
 
 // doubtBlockage follows the newest blockage: until it alerts, until it ends, and through the recovery.
 func (f *followUps) doubtBlockage() {
-	b := f.lastBlockage()
+	s := f.scope
+	b := s.lastBlockage()
 	if b == nil {
 		return
 	}
 
-	d := Doubt{Routes: f.routes, Regions: f.voters, Since: b.from, MinGap: f.timing.Sample, Urgency: Sampling, Asker: -1}
-	wait := f.roster.Services[b.tried[0]].For
-	if f.isMinor() {
-		wait = f.timing.Ticket
+	d := Doubt{Routes: s.routes, Regions: s.voters, Since: b.from, MinGap: s.timing.Sample, Urgency: Sampling, Asker: -1}
+	wait := s.roster.Services[b.tried[0]].For
+	if s.isMinor() {
+		wait = s.timing.Ticket
 	}
 
 	switch {
 	case !b.ended.IsZero():
-		f.isInDoubt = f.isInDoubt || f.isStillLate()
-		if len(f.samples)-f.indexAt(b.ended) >= recoveryCanaries {
+		s.isInDoubt = s.isInDoubt || f.isStillLate()
+		if len(s.samples)-s.indexAt(b.ended) >= recoveryCanaries {
 			f.watchForRelapse(b, wait)
 			return
 		}
-		f.isInDoubt = f.isInDoubt || f.hasLeaked(b)
+		s.isInDoubt = s.isInDoubt || s.hasLeaked(b)
 		d.Since = b.ended
 		d.MinGap = 0
-	case f.isMinor() && b.until.Sub(b.from) >= wait:
+	case s.isMinor() && b.until.Sub(b.from) >= wait:
 		d.Urgency = Following
 	case b.isCurrent && b.until.Sub(b.from) < wait:
 		f.askOnce(b.from.Add(wait), f.findDatingRoutes(b), Confirming, -1)
@@ -112,8 +114,8 @@ func (f *followUps) doubtBlockage() {
 	// When mail gets through to one region again, the others look at once. Those few canaries end the
 	// incident, so they are sent even if little of the reserve is left.
 	for _, r := range b.runs {
-		if through := f.firstArrival(r.region, r.last()); b.ended.IsZero() && !through.IsZero() {
-			f.askOnce(through, f.routes, Suspecting, r.region)
+		if through := s.firstArrival(r.region, r.last()); b.ended.IsZero() && !through.IsZero() {
+			f.askOnce(through, s.routes, Suspecting, r.region)
 		}
 	}
 }
@@ -121,7 +123,7 @@ func (f *followUps) doubtBlockage() {
 // findDatingRoutes returns the routes on which a further failure would lengthen a blockage. It leaves out those that
 // were failing before it, unless that leaves none.
 func (f *followUps) findDatingRoutes(b *blockage) Set {
-	routes := f.routes
+	routes := f.scope.routes
 	for _, r := range b.runs {
 		var counted Set
 		for _, c := range r.failures {
@@ -129,7 +131,7 @@ func (f *followUps) findDatingRoutes(b *blockage) Set {
 		}
 		routes &= counted
 	}
-	return cmp.Or(routes, f.routes)
+	return cmp.Or(routes, f.scope.routes)
 }
 
 // After a short blockage, canaries are sent relapseGap apart for relapseWatch.
@@ -141,36 +143,38 @@ const (
 // watchForRelapse keeps sending a few canaries after a blockage that was too short to alert. The schedule alone would miss
 // most of the next interruption, so that the two would not add up.
 func (f *followUps) watchForRelapse(b *blockage, alertAfter time.Duration) {
-	watched := f.samples[len(f.samples)-1].at.Sub(b.ended)
-	if b.until.Sub(b.from) < alertAfter && watched < f.timing.Scale(relapseWatch) && !f.isMinor() {
-		f.addDoubt(Doubt{Routes: f.routes, Regions: f.voters, Since: b.ended, MinGap: f.timing.Scale(relapseGap), Urgency: Sampling, Asker: -1})
+	s := f.scope
+	watched := s.samples[len(s.samples)-1].at.Sub(b.ended)
+	if b.until.Sub(b.from) < alertAfter && watched < s.timing.Scale(relapseWatch) && !s.isMinor() {
+		f.addDoubt(Doubt{Routes: s.routes, Regions: s.voters, Since: b.ended, MinGap: s.timing.Scale(relapseGap), Urgency: Sampling, Asker: -1})
 	}
 }
 
 // isStillLate reports whether the newest canary whose time is known was late in each region of a quorum. Late
 // mail ends a blockage, but it shows no recovery.
 func (f *followUps) isStillLate() bool {
+	s := f.scope
 	var told, late Set
-	for _, c := range slices.Backward(f.samples) {
-		isBad, isKnown := f.isFailedOrLate(c)
-		if isKnown && !told.Has(c.Region) && f.routes.Has(c.Route) {
+	for _, c := range slices.Backward(s.samples) {
+		isBad, isKnown := s.isFailedOrLate(c)
+		if isKnown && !told.Has(c.Region) && s.routes.Has(c.Route) {
 			told |= 1 << c.Region
 			if isBad && c.kind == arrived {
 				late |= 1 << c.Region
 			}
 		}
-		if f.voters&^told == 0 {
+		if s.voters&^told == 0 {
 			break
 		}
 	}
-	return f.isQuorum(late)
+	return s.isQuorum(late)
 }
 
 // askOnce has each voter send a canary on one of the routes, unless it has since that time.
 func (f *followUps) askOnce(since time.Time, routes Set, urgency Urgency, asker int) {
 	d := Doubt{Routes: routes, Since: since, Urgency: urgency, Asker: asker}
-	for _, region := range f.voters.Members() {
-		hasSent := func(route int) bool { return !f.regions[region].lanes[route].sent.Before(since) }
+	for _, region := range f.scope.voters.Members() {
+		hasSent := func(route int) bool { return !f.scope.regions[region].lanes[route].sent.Before(since) }
 		if !slices.ContainsFunc(routes.Members(), hasSent) {
 			d.Regions |= 1 << region
 		}
@@ -185,18 +189,19 @@ const surprise = 0.15
 // doubtFailures follows up the failures after which no mail has arrived in a quorum of regions. known is
 // the share of the mail that is known to fail anyway.
 func (f *followUps) doubtFailures(known float64) {
-	answered := f.latestOfQuorum(f.eachVoter(func(region int) time.Time { return f.regions[region].arrived }))
-	d := Doubt{Routes: f.routes, Regions: f.voters, Urgency: Confirming}
+	s := f.scope
+	answered := s.latestOfQuorum(s.eachVoter(func(region int) time.Time { return s.regions[region].arrived }))
+	d := Doubt{Routes: s.routes, Regions: s.voters, Urgency: Confirming}
 	var askers Set
 	var noticed []time.Time
 
-	for _, region := range (f.voters & f.heard()).Members() {
-		r := f.regions[region].openRun()
+	for _, region := range (s.voters & s.heard()).Members() {
+		r := s.regions[region].openRun()
 		if r == nil {
 			continue
 		}
 		for _, c := range r.failures {
-			if c.isExplained || c.kind == login || c.at.Before(answered) || f.isSetAside(c) {
+			if c.isExplained || c.kind == login || c.at.Before(answered) || s.isSetAside(c) {
 				continue
 			}
 			askers |= 1 << region
@@ -216,12 +221,12 @@ func (f *followUps) doubtFailures(known float64) {
 	slices.SortFunc(noticed, time.Time.Compare)
 	d.Since = noticed[needed-1]
 	d.Asker = askerOf(askers)
-	f.isInDoubt = true
+	s.isInDoubt = true
 	if len(noticed) == 1 { // most are chance, and one more canary of that region shows it
 		d.Urgency = Suspecting
-		d.MinGap = min(f.timing.Negligible, f.timing.Sample)
+		d.MinGap = min(s.timing.Negligible, s.timing.Sample)
 	}
-	if !f.isQuorum(f.heard()) { // nothing can be confirmed
+	if !s.isQuorum(s.heard()) { // nothing can be confirmed
 		d.Urgency = Sampling
 	}
 	f.addDoubt(d)
@@ -230,13 +235,14 @@ func (f *followUps) doubtFailures(known float64) {
 // doubtShares asks for canaries for each share that may be failing: steadily while the test is undecided, and quickly
 // once the failures seem to have stopped.
 func (f *followUps) doubtShares() {
-	for _, sh := range f.shares {
+	s := f.scope
+	for _, sh := range s.shares {
 		last := sh.evidence.failures[len(sh.evidence.failures)-1]
 		d := Doubt{
 			Routes:  sh.question.routes,
-			Regions: f.voters,
+			Regions: s.voters,
 			Since:   instant.Max(last.at, last.noticed),
-			MinGap:  f.timing.Sample,
+			MinGap:  s.timing.Sample,
 			Urgency: Sampling,
 			Asker:   askerOf(sh.evidence.regions),
 		}
@@ -244,10 +250,10 @@ func (f *followUps) doubtShares() {
 		// telling is how many good canaries in a row hint at a recovery. At the present share, two failures would be
 		// expected among those canaries and the failure before them.
 		telling := int(math.Ceil(2/sh.leastShare())) - 1
-		if !sh.isAlarmed && (sh.sum <= doubtSum || f.isMinor() && sh.spell.failures == 1) {
+		if !sh.isAlarmed && (sh.sum <= doubtSum || s.isMinor() && sh.spell.failures == 1) {
 			continue
 		}
-		f.isInDoubt = f.isInDoubt || sh.isWhole && sh.where.attribute == everywhere && !sh.isFound
+		s.isInDoubt = s.isInDoubt || sh.isWhole && sh.where.attribute == everywhere && !sh.isFound
 
 		switch {
 		case sh.isAlarmed && len(sh.lull) >= telling:
@@ -276,28 +282,30 @@ func (d *Doubt) narrow(sl slice) {
 
 // isDecided reports whether more canaries would not change what people are told about a share.
 func (f *followUps) isDecided(sh *share) bool {
+	s := f.scope
 	length := sh.until.Sub(sh.from)
 	if !sh.isWhole || sh.where.attribute != everywhere {
-		return sh.isFound && length >= f.timing.Ticket
+		return sh.isFound && length >= s.timing.Ticket
 	}
 
 	if !sh.losingSince.IsZero() {
-		return length >= f.timing.Degraded
+		return length >= s.timing.Degraded
 	}
 	mayBeLosing := sh.spell.share(func(t trial) bool { return t.isLost() }) >= regionalLoss && len(sh.trials) < 4*recentTrials
-	return sh.isFound && length >= f.timing.Degraded && !mayBeLosing
+	return sh.isFound && length >= s.timing.Degraded && !mayBeLosing
 }
 
 // doubtMuteRoutes retries the routes that give a region no usable result, as when our account is refused. It also has
 // each region try each route once, because the same may be true of the others. A mailbox that cannot be read needs no
 // canary, since its reader retries it.
 func (f *followUps) doubtMuteRoutes() {
-	for route := range f.regions[0].lanes {
+	s := f.scope
+	for route := range s.regions[0].lanes {
 		var mute Set
 		var since, accountSince time.Time
-		for _, region := range f.senders.Members() {
-			l := f.regions[region].lanes[route]
-			isProving := !f.voters.Has(region) && l.kind() != arrived
+		for _, region := range s.senders.Members() {
+			l := s.regions[region].lanes[route]
+			isProving := !s.voters.Has(region) && l.kind() != arrived
 			if l.canary == nil || l.look != nil || !l.kind().isMute() && !isProving {
 				continue
 			}
@@ -306,17 +314,17 @@ func (f *followUps) doubtMuteRoutes() {
 			if since.IsZero() || l.since.Before(since) {
 				since = l.since
 			}
-			if l.kind() != unknown && f.voters.Has(region) && (accountSince.IsZero() || l.since.Before(accountSince)) {
+			if l.kind() != unknown && s.voters.Has(region) && (accountSince.IsZero() || l.since.Before(accountSince)) {
 				accountSince = l.since
 			}
 		}
 
 		if mute != 0 {
-			gap := f.timing.Retry / time.Duration(mute.Len())
+			gap := s.timing.Retry / time.Duration(mute.Len())
 			f.addDoubt(Doubt{Routes: 1 << route, Regions: mute, Since: since, MinGap: gap, Urgency: Recovering, Asker: askerOf(mute)})
 		}
-		for _, other := range f.routes.Members() {
-			if !accountSince.IsZero() && f.routes.Has(route) {
+		for _, other := range s.routes.Members() {
+			if !accountSince.IsZero() && s.routes.Has(route) {
 				f.askOnce(accountSince, 1<<other, Recovering, askerOf(mute))
 			}
 		}
@@ -327,10 +335,11 @@ func (f *followUps) doubtMuteRoutes() {
 // region sees neither a run of failures nor working mail. If that leaves no quorum until the next turn, an alert would
 // say that the monitor cannot test.
 func (f *followUps) doubtOvertakenRefusals() {
-	d := Doubt{Routes: f.routes, MinGap: f.timing.Sample, Urgency: Suspecting, Asker: -1}
-	for _, region := range f.voters.Members() {
-		r := &f.regions[region]
-		for _, route := range f.routes.Members() {
+	s := f.scope
+	d := Doubt{Routes: s.routes, MinGap: s.timing.Sample, Urgency: Suspecting, Asker: -1}
+	for _, region := range s.voters.Members() {
+		r := &s.regions[region]
+		for _, route := range s.routes.Members() {
 			l := r.lanes[route]
 			isNewest := l.look == nil && l.kind() == refused && l.sent.Equal(l.canary.at) && l.sent.After(r.arrived)
 			if isNewest && r.arrivalAfter(l.sent) < len(r.arrivals) {
@@ -340,7 +349,7 @@ func (f *followUps) doubtOvertakenRefusals() {
 		}
 	}
 
-	if !f.isQuorum(f.voters &^ d.Regions) {
+	if !s.isQuorum(s.voters &^ d.Regions) {
 		f.addDoubt(d)
 	}
 }

@@ -67,13 +67,18 @@ func Onsets(r *roster.Roster, result *Result) (onsets map[string]time.Time) {
 // Judge judges a roster's services. Its results depend only on the arguments of Judge: it keeps earlier
 // ones only to skip the services whose observations have not changed. It is not safe for concurrent use.
 type Judge struct {
-	roster        *roster.Roster
+	*monitor
 	timing        roster.Timing
 	contentTiming roster.Timing
 	families      []*family
-	reports       []Report
 	settingUp     []int
 	result        *Result
+}
+
+// monitor holds the regions, and what each of them says of itself. A Judge shares it with its scopes.
+type monitor struct {
+	roster  *roster.Roster
+	reports []Report // by index in the roster
 }
 
 // family is the inbound, outbound and internal mail of one group of domains. They are judged together, because mail
@@ -112,7 +117,11 @@ func (t tree) main() *scope { return cmp.Or(t.working(), t.domains[0]) }
 
 // NewJudge returns a judge for the services of a roster, which must all have a pace.
 func NewJudge(r *roster.Roster) *Judge {
-	j := &Judge{roster: r, timing: r.Timing.WithDefaults(), result: &Result{Verdicts: make([]*Verdict, len(r.Services))}}
+	j := &Judge{
+		monitor: &monitor{roster: r},
+		timing:  r.Timing.WithDefaults(),
+		result:  &Result{Verdicts: make([]*Verdict, len(r.Services))},
+	}
 	j.contentTiming = j.timing.ForContent()
 	byKey := map[string]*family{}
 	for _, members := range r.Groups() {
@@ -256,7 +265,7 @@ func (j *Judge) judgeDirection(now time.Time, d *direction, log *observation.Log
 // judgeTree judges the samples of a group's members, together and apart.
 func (j *Judge) judgeTree(d *direction, samples [][]*sample, isContent bool, up above) (t tree) {
 	newScope := func(services []int) *scope {
-		s := &scope{Judge: j, group: d.group, timing: &j.timing, services: services, mailboxes: allMailboxes, isContent: isContent}
+		s := &scope{monitor: j.monitor, group: d.group, timing: &j.timing, services: services, mailboxes: allMailboxes, isContent: isContent}
 		if isContent {
 			s.timing = &j.contentTiming
 		}
@@ -405,15 +414,15 @@ func (j *Judge) stateOfMX(service int) blame.MX {
 	return blame.Doubtful
 }
 
-func (j *Judge) isMXAgreed(service int, is func(vote.MX) bool) bool {
+func (m *monitor) isMXAgreed(service int, is func(vote.MX) bool) bool {
 	agreeing := 0
-	for i, r := range j.reports {
+	for i, r := range m.reports {
 		says := func(mx vote.MX) bool { return int(mx.Service) == service && is(mx) }
-		if slices.ContainsFunc(r.MX, says) && !j.roster.IsJoining(j.roster.Regions[i].Name) {
+		if slices.ContainsFunc(r.MX, says) && !m.roster.IsJoining(m.roster.Regions[i].Name) {
 			agreeing++
 		}
 	}
-	return agreeing > 0 && agreeing >= roster.QuorumSize(len(j.roster.VotingRegions(j.roster.Services[service].Name)))
+	return agreeing > 0 && agreeing >= roster.QuorumSize(len(m.roster.VotingRegions(m.roster.Services[service].Name)))
 }
 
 // verdict returns that of the scope's only service. whole is the scope of its group, or nil.

@@ -44,15 +44,16 @@ func (sl slice) has(c *sample) bool { return sl.attribute.of(c) == sl.value }
 
 // attributes returns those in which the canaries of the question differ.
 func (st *shareTest) attributes() (all []attribute) {
-	if st.voters.Len() > 1 {
+	s := st.scope
+	if s.voters.Len() > 1 {
 		all = append(all, byRegion)
 	}
 	if st.question.routes.Len() > 1 {
 		all = append(all, byRoute)
 	}
-	if len(st.services) > 1 {
+	if len(s.services) > 1 {
 		all = append(all, byDomain)
-	} else if st.parts != nil {
+	} else if s.parts != nil {
 		all = append(all, byMailbox)
 	}
 	return all

@@ -128,7 +128,7 @@ func (s *scope) findRuns() {
 		r.lanes = make([]lane, routes)
 		slices.SortStableFunc(r.arrivals, func(a, b *sample) int { return a.Known.Compare(b.Known) })
 
-		w := walker{scope: s, regionState: r, region: region, latencies: recentLatencies(r.arrivals)}
+		w := walker{scope: s, results: r, region: region, latencies: recentLatencies(r.arrivals)}
 		for _, c := range own[region] {
 			r.lanes[c.Route].add(c)
 			if s.routes.Has(c.Route) {
@@ -141,8 +141,8 @@ func (s *scope) findRuns() {
 
 // walker goes through one region's samples in the order of their times, and groups its failures into runs.
 type walker struct {
-	*scope
-	*regionState
+	scope     *scope
+	results   *regionState
 	region    int
 	latencies []time.Duration // how long the region's mail was taking, by the number of arrivals so far
 
@@ -170,7 +170,7 @@ func (w *walker) add(c *sample) {
 	key := [3]int{c.Service, c.Route, c.Mailbox}
 	isTimely := c.kind == arrived && c.absence() <= c.Overdue
 	if !isTimely {
-		if gap := w.arrivalAfter(c.at); w.notice(c, gap) {
+		if gap := w.results.arrivalAfter(c.at); w.notice(c, gap) {
 			w.addFailure(c, gap, key)
 		}
 	}
@@ -194,8 +194,8 @@ func (w *walker) notice(c *sample, gap int) bool {
 	}
 
 	absence := c.absence()
-	if gap < len(w.arrivals) {
-		absence = min(absence, w.arrivals[gap].Known.Sub(c.at))
+	if gap < len(w.results.arrivals) {
+		absence = min(absence, w.results.arrivals[gap].Known.Sub(c.at))
 	}
 	patience := w.patience(c, gap)
 	if absence <= patience {
@@ -211,13 +211,13 @@ const firstLoginRetry = 6 * time.Minute
 // mayHaveWorked reports whether a canary was not sent at all, in the first minutes after its password was refused. Later
 // ones count as refused, because the region has tried the password again by then.
 func (w *walker) mayHaveWorked(c *sample) bool {
-	return c.isHeldBack() && c.at.Sub(w.lanes[c.Route].since) < w.timing.Scale(firstLoginRetry)
+	return c.isHeldBack() && c.at.Sub(w.results.lanes[c.Route].since) < w.scope.timing.Scale(firstLoginRetry)
 }
 
 // patience returns how long a canary may be absent before that counts towards a blockage. While the
 // region's mail arrives late, it is twice as long as that takes: slow mail is not blocked.
 func (w *walker) patience(c *sample, gap int) time.Duration {
-	return max(c.Overdue, c.allowance, min(2*w.latencies[gap], w.timing.Deadline*9/10))
+	return max(c.Overdue, c.allowance, min(2*w.latencies[gap], w.scope.timing.Deadline*9/10))
 }
 
 // recentLatencies returns, for the first 0, 1, 2 and so on of the arrivals, the shorter latency of the two that were
@@ -240,10 +240,11 @@ func recentLatencies(arrivals []*sample) []time.Duration {
 }
 
 func (w *walker) addFailure(c *sample, gap int, key [3]int) {
+	s := w.scope
 	if w.current == nil || w.gap != gap {
 		w.current = &run{region: w.region}
 		w.gap = gap
-		w.runs = append(w.runs, w.current)
+		w.results.runs = append(w.results.runs, w.current)
 	}
 
 	if w.streaks == nil {
@@ -261,13 +262,13 @@ func (w *walker) addFailure(c *sample, gap int, key [3]int) {
 
 	r := w.current
 	r.routes |= 1 << c.Route
-	isChronic := st.runs >= chronicAfter && w.scope.routes.Len()*max(1, len(w.parts)) > 1
+	isChronic := st.runs >= chronicAfter && s.routes.Len()*max(1, len(s.parts)) > 1
 	if !isChronic {
 		r.failures = append(r.failures, c)
 	}
 
 	// A lone region has nobody to confirm its failures, so it needs as many as two regions do.
-	needed := max(2, 4/w.quorum)
+	needed := max(2, 4/s.quorum)
 	if len(r.failures) >= needed && w.tellingRoutes()&^r.routes == 0 {
 		r.isComplete = true
 	}
@@ -276,7 +277,7 @@ func (w *walker) addFailure(c *sample, gap int, key [3]int) {
 // tellingRoutes returns the routes on which the region would see a failure of the service.
 func (w *walker) tellingRoutes() (routes Set) {
 	for _, route := range w.scope.routes.Members() {
-		if !w.lanes[route].kind().isOwnEnd() {
+		if !w.results.lanes[route].kind().isOwnEnd() {
 			routes |= 1 << route
 		}
 	}
@@ -284,8 +285,8 @@ func (w *walker) tellingRoutes() (routes Set) {
 }
 
 func (w *walker) finish() {
-	if r := w.current; r != nil && w.gap == len(w.arrivals) {
-		r.isOpen = slices.ContainsFunc(w.scope.routes.Members(), func(route int) bool { return w.lanes[route].kind().isFailure() })
+	if r := w.current; r != nil && w.gap == len(w.results.arrivals) {
+		r.isOpen = slices.ContainsFunc(w.scope.routes.Members(), func(route int) bool { return w.results.lanes[route].kind().isFailure() })
 	}
-	w.runs = slices.DeleteFunc(w.runs, func(r *run) bool { return r.failures == nil })
+	w.results.runs = slices.DeleteFunc(w.results.runs, func(r *run) bool { return r.failures == nil })
 }

@@ -11,7 +11,7 @@ import (
 // domain, that of one service, or that of one of its mailboxes. The same rules judge all three, and they judge the
 // content canaries apart from the plain ones.
 type scope struct {
-	*Judge
+	*monitor
 	*group
 	timing    *roster.Timing
 	services  []int // indexes into the roster

@@ -120,7 +120,7 @@ func (st *shareTest) findSpells(trials []trial) (spells []*spell) {
 		default:
 			sp.sum += successWeight
 			sp.lull = trials[end : i+1]
-			if sp.isAlarmed && sp.hasStopped(st.timing.Scale(quietEnd)) {
+			if sp.isAlarmed && sp.hasStopped(st.scope.timing.Scale(quietEnd)) {
 				sp.isOver = true
 				spells = append(spells, sp)
 				sp = nil
@@ -146,7 +146,7 @@ type question struct {
 
 // shareTest asks one question of a scope's samples.
 type shareTest struct {
-	*scope
+	scope    *scope
 	question question
 }
 
@@ -207,10 +207,11 @@ const maxPerRound = 2
 
 // selectTrials returns the trials of the question, or nil if none is bad.
 func (st *shareTest) selectTrials() (trials []trial) {
+	s := st.scope
 	isAsked := func(c *sample) bool {
-		return !c.isExplained && st.question.routes.Has(c.Route) && st.voters.Has(c.Region)
+		return !c.isExplained && st.question.routes.Has(c.Route) && s.voters.Has(c.Region)
 	}
-	first := slices.IndexFunc(st.samples, func(c *sample) bool {
+	first := slices.IndexFunc(s.samples, func(c *sample) bool {
 		isBad, _ := st.question.answer(c)
 		return isBad && isAsked(c)
 	})
@@ -219,10 +220,10 @@ func (st *shareTest) selectTrials() (trials []trial) {
 	}
 
 	var round Set
-	counts := make([]int, len(st.regions))
-	var glitch time.Time                           // when the present one began
-	glitches := make([]time.Time, len(st.regions)) // the same among each region's own canaries
-	for _, c := range st.samples[first:] {
+	counts := make([]int, len(s.regions))
+	var glitch time.Time                          // when the present one began
+	glitches := make([]time.Time, len(s.regions)) // the same among each region's own canaries
+	for _, c := range s.samples[first:] {
 		isBad, isKnown := st.question.answer(c)
 		if !isKnown && isAsked(c) && st.isAwaited(c) {
 			break // mail that arrives is known sooner than mail that does not, so what follows would look too good
@@ -233,13 +234,13 @@ func (st *shareTest) selectTrials() (trials []trial) {
 
 		counts[c.Region]++
 		round |= 1 << c.Region
-		if round.Len() >= st.quorum {
+		if round.Len() >= s.quorum {
 			round = 0
 			clear(counts)
 		}
 
 		t := trial{sample: c, isBad: isBad}
-		t.isRepeat = isBad && c.at.Sub(instant.Max(glitch, glitches[c.Region])) < st.timing.Scale(glitchLength)
+		t.isRepeat = isBad && c.at.Sub(instant.Max(glitch, glitches[c.Region])) < s.timing.Scale(glitchLength)
 		if !isBad {
 			glitch = time.Time{}
 			glitches[c.Region] = time.Time{}
@@ -254,8 +255,9 @@ func (st *shareTest) selectTrials() (trials []trial) {
 
 // isAwaited reports whether a canary is overdue, and will soon be known to be late or not.
 func (st *shareTest) isAwaited(c *sample) bool {
-	newest := st.samples[len(st.samples)-1]
-	soon := min(st.slowOf(c), st.timing.Deadline) + st.timing.Overdue
+	s := st.scope
+	newest := s.samples[len(s.samples)-1]
+	soon := min(s.slowOf(c), s.timing.Deadline) + s.timing.Overdue
 	return c.kind == absent && newest.at.Sub(c.at) < soon
 }
 
@@ -273,6 +275,7 @@ type share struct {
 
 // run sets aside the slices on which the question's failures fall, and then judges the rest.
 func (st *shareTest) run() []*share {
+	s := st.scope
 	trials := st.selectTrials()
 	if trials == nil {
 		return nil
@@ -285,7 +288,7 @@ func (st *shareTest) run() []*share {
 			regions |= 1 << sh.where.value
 		}
 	}
-	if st.isQuorum(regions) { // that is no regional trouble any more
+	if s.isQuorum(regions) { // that is no regional trouble any more
 		rest = slices.DeleteFunc(slices.Clone(trials), func(t trial) bool { return !regions.Has(t.Region) })
 		located = nil
 	}
@@ -296,8 +299,8 @@ func (st *shareTest) run() []*share {
 	}
 
 	sh := st.newShare(spells[len(spells)-1], slice{})
-	sh.isFound = sh.isFound && st.coversParts(sh.evidence) &&
-		(st.isQuorum(regions) || !st.mayBeLocal(sh.spell))
+	sh.isFound = sh.isFound && s.coversParts(sh.evidence) &&
+		(s.isQuorum(regions) || !st.mayBeLocal(sh.spell))
 	if sh.isFound && st.question.isWhole {
 		sh.losingSince = st.findLoss(sh.trials)
 	}
@@ -327,8 +330,9 @@ func (st *shareTest) newShare(sp *spell, where slice) *share {
 
 // spanOfQuorum reports whether each region of a quorum has two of the failures, and from when until when.
 func (st *shareTest) spanOfQuorum(failures []*sample) (from, until time.Time, isSeen bool) {
-	first := make([]time.Time, len(st.regions))
-	last := make([]time.Time, len(st.regions))
+	s := st.scope
+	first := make([]time.Time, len(s.regions))
+	last := make([]time.Time, len(s.regions))
 	var twice Set
 	for _, c := range failures {
 		if first[c.Region].IsZero() {
@@ -338,7 +342,7 @@ func (st *shareTest) spanOfQuorum(failures []*sample) (from, until time.Time, is
 		}
 		last[c.Region] = c.at
 	}
-	return st.earliestOfQuorum(first), st.latestOfQuorum(last), st.isQuorum(twice)
+	return s.earliestOfQuorum(first), s.latestOfQuorum(last), s.isQuorum(twice)
 }
 
 // Mail is being lost if chance explains less than once in 1/lossChance times how much more than lossShare
@@ -352,11 +356,12 @@ const (
 // findLoss returns since when the newest trials show that mail is being lost, or zero. It leaves out the
 // minority that loses least, so that one region's good news cannot prevent an alert.
 func (st *shareTest) findLoss(trials []trial) (since time.Time) {
+	s := st.scope
 	trials = slices.DeleteFunc(slices.Clone(trials), func(t trial) bool { return t.kind == absent && !t.isLost() })
 	for n := 30; n/2 < len(trials); n *= 2 {
 		recent := trials[max(0, len(trials)-n):]
 		type tally struct{ lost, all int }
-		tallies := make([]tally, len(st.regions))
+		tallies := make([]tally, len(s.regions))
 		var lost []*sample
 		for _, t := range recent {
 			tallies[t.Region].all++
@@ -369,13 +374,13 @@ func (st *shareTest) findLoss(trials []trial) (since time.Time) {
 		part := func(t tally) float64 { return float64(t.lost) / float64(max(1, t.all)) }
 		slices.SortFunc(tallies, func(a, b tally) int { return cmp.Compare(part(b), part(a)) })
 		var sum tally
-		for _, t := range tallies[:st.quorum] {
+		for _, t := range tallies[:s.quorum] {
 			sum.lost += t.lost
 			sum.all += t.all
 		}
 
 		from, _, isSeen := st.spanOfQuorum(lost)
-		if isSeen && part(tallies[st.quorum-1]) >= regionalLoss && binomialTail(sum.all, sum.lost, lossShare) < lossChance {
+		if isSeen && part(tallies[s.quorum-1]) >= regionalLoss && binomialTail(sum.all, sum.lost, lossShare) < lossChance {
 			return from
 		}
 	}

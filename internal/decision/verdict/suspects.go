@@ -104,7 +104,7 @@ func (f *followUps) askWitness(route int, since time.Time, share float64) {
 		f.askOnce(since, 1<<route, Suspecting, -1)
 		return
 	}
-	f.addDoubt(Doubt{Routes: 1 << route, Regions: f.voters, Since: since, MinGap: f.timing.Sample, Urgency: Sampling, Asker: -1})
+	f.addDoubt(Doubt{Routes: 1 << route, Regions: f.scope.voters, Since: since, MinGap: f.scope.timing.Sample, Urgency: Sampling, Asker: -1})
 }
 
 // flowOf reduces what all regions know about a route to what package blame needs. It takes a quorum to

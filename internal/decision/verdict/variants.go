@@ -48,7 +48,7 @@ type Mailbox struct {
 // listMailboxes returns a scope for each of the domain's mailboxes, or nil if it has only one.
 func (s *scope) listMailboxes() (parts []*scope) {
 	for mailbox := range s.service().Mailboxes {
-		parts = append(parts, &scope{Judge: s.Judge, group: s.group, timing: s.timing, services: s.services, mailboxes: 1 << mailbox})
+		parts = append(parts, &scope{monitor: s.monitor, group: s.group, timing: s.timing, services: s.services, mailboxes: 1 << mailbox})
 	}
 	for _, c := range s.samples {
 		if parts != nil {
