@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 	"mailquorum/tests/fake/mailsim"
 )
 
 func TestABounceResolvesAnOpenCanary(t *testing.T) {
 	now := time.Date(2024, 1, 16, 10, 0, 0, 0, time.UTC)
-	report := reader.Sighting{At: now, DSN: &probes.DSN{Action: "failed", Status: "5.1.1", Reporter: "mx.test", Reply: probes.Reply{Code: 550, Enhanced: "5.1.1"}}}
+	report := reader.Sighting{At: now, DSN: &message.DSN{Action: "failed", Status: "5.1.1", Reporter: "mx.test", Reply: probes.Reply{Code: 550, Enhanced: "5.1.1"}}}
 	for _, o := range probes.AllOutcomes() {
 		f := newTracker(time.Minute, time.Hour)
 		fl := f.add(probes.Canary{ID: probes.ID{1}, Outcome: o}, "box")
@@ -188,7 +189,7 @@ func TestWhatWasAlteredIsNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := w.has(time.Minute, probes.Delivered)
-		if want := []string{"Subject", probes.BodyAdded}; !slices.Equal(got.Altered, want) {
+		if want := []string{"Subject", message.BodyAdded}; !slices.Equal(got.Altered, want) {
 			t.Errorf("altered: %q, want %q", got.Altered, want)
 		}
 		if n := w.metric(`mailquorum_canary_altered_total{provider="provider",direction="none"}`); n != "1" {

@@ -159,7 +159,7 @@ func (m *mailbox) recordSighting(id probes.ID, s reader.Sighting) (mayDelete boo
 
 	var altered []string
 	if s.DSN == nil && !s.LacksAttachment() { // compare outside the lock: the message may be large
-		altered = r.composeMessage(c).Altered(s.Header, s.Text)
+		altered = r.composeMessage(c).Altered(s.Fields(), s.Text)
 	}
 
 	switch fl, effect := a.state.recordSighting(r, c, s, altered); effect {

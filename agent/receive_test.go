@@ -12,6 +12,7 @@ import (
 
 	"mailquorum/agent/journal"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 	"mailquorum/tests/fake/mailsim"
@@ -54,7 +55,7 @@ func TestMailsMayGoOnceTheirOutcomesAreOnDisk(t *testing.T) {
 	theirs := probes.NewKey([]byte("somebody else's")).Tag(lost[0].ID)
 	stranger := reader.Sighting{Mailbox: "canaries", Folder: "INBOX", UID: 4, UIDValidity: 1, At: time.Now()}
 	bounce := own(5, lost[1])
-	bounce.DSN, bounce.Tags = &probes.DSN{Tags: bounce.Tags, Action: "failed", Status: "5.1.1"}, nil
+	bounce.DSN, bounce.Tags = &message.DSN{Tags: bounce.Tags, Action: "failed", Status: "5.1.1"}, nil
 
 	got := a.mailboxes[0].recordSightings([]reader.Sighting{own(1, lost[0]), own(2, lost[0]), mail(3, theirs), stranger, bounce, own(6, lost[1])})
 	if want := []bool{true, true, false, false, true, true}; !slices.Equal(got, want) {

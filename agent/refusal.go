@@ -5,13 +5,14 @@ import (
 
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 )
 
 // bounceOutcome returns the outcome of a canary that has bounced. A refusal is a failure of the mail, unless
 // it is about our login, quota or sender. The facts decide that before the words of the reply do: no
 // fault of ours explains that a later hop refuses two senders, and only our own server's policy is about
 // our account.
-func (r *route) bounceOutcome(d *probes.DSN) probes.Outcome {
+func (r *route) bounceOutcome(d *message.DSN) probes.Outcome {
 	if r.isTenantBlocked(d.Reply) {
 		return probes.Bounced
 	}

@@ -11,6 +11,7 @@ import (
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/smtp"
 	"mailquorum/tests/fake/mailsim"
 )
@@ -22,15 +23,15 @@ func TestFactsDecideABounceBeforeItsWords(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		senders []string
-		dsn     probes.DSN
+		dsn     message.DSN
 		want    probes.Outcome
 	}{
-		{"our own server's policy", []string{"a"}, probes.DSN{Reply: policy}, probes.Policy},
-		{"a later hop's policy", []string{"a"}, probes.DSN{Reply: policy, Remote: "mx.test"}, probes.Bounced},
-		{"a later hop refuses our only sender", []string{"a"}, probes.DSN{Reply: sender, Remote: "mx.test"}, probes.Policy},
-		{"a second sender can overrule that", []string{"a", "b"}, probes.DSN{Reply: sender, Remote: "mx.test"}, probes.Bounced},
-		{"our mailbox is full", []string{"a", "b"}, probes.DSN{Reply: full, Remote: "mx.test"}, probes.Policy},
-		{"no reply", []string{"a"}, probes.DSN{}, probes.Bounced},
+		{"our own server's policy", []string{"a"}, message.DSN{Reply: policy}, probes.Policy},
+		{"a later hop's policy", []string{"a"}, message.DSN{Reply: policy, Remote: "mx.test"}, probes.Bounced},
+		{"a later hop refuses our only sender", []string{"a"}, message.DSN{Reply: sender, Remote: "mx.test"}, probes.Policy},
+		{"a second sender can overrule that", []string{"a", "b"}, message.DSN{Reply: sender, Remote: "mx.test"}, probes.Bounced},
+		{"our mailbox is full", []string{"a", "b"}, message.DSN{Reply: full, Remote: "mx.test"}, probes.Policy},
+		{"no reply", []string{"a"}, message.DSN{}, probes.Bounced},
 	} {
 		a := &Agent{node: &node.Node{}}
 		a.node.Roster = &roster.Roster{Services: []roster.Service{{Name: "mail"}}}

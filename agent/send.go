@@ -13,6 +13,7 @@ import (
 	"mailquorum/internal/wait"
 	"mailquorum/probes"
 	"mailquorum/probes/imap"
+	"mailquorum/probes/message"
 	"mailquorum/probes/smtp"
 )
 
@@ -54,8 +55,8 @@ type track struct {
 func trackOf(c probes.Canary) track { return track{c.Route, c.Mailbox, c.IsContent} }
 
 // NewMessage returns the mail for a canary. The same arguments give the same mail.
-func (r Route) NewMessage(key probes.Key, c probes.Canary, cluster, region string) probes.Message {
-	return probes.Message{
+func (r Route) NewMessage(key probes.Key, c probes.Canary, cluster, region string) message.Message {
+	return message.Message{
 		Canary:  c,
 		Tag:     key.Tag(c.ID),
 		From:    r.Submit.From,
@@ -69,11 +70,11 @@ func (r Route) NewMessage(key probes.Key, c probes.Canary, cluster, region strin
 
 // WithEnvelope returns the mail ready for submission. The envelope's ID and return path identify
 // the canary in a bounce.
-func (r Route) WithEnvelope(key probes.Key, m probes.Message) smtp.Message {
+func (r Route) WithEnvelope(key probes.Key, m message.Message) smtp.Message {
 	return smtp.Message{Content: m.Bytes(), From: r.returnPath(key, m), To: m.To, ID: m.Tag}
 }
 
-func (r Route) returnPath(key probes.Key, m probes.Message) string {
+func (r Route) returnPath(key probes.Key, m message.Message) string {
 	return cmp.Or(probes.WithTag(r.ReturnPath, key.ReturnTag(m.Canary.ID)), m.From)
 }
 
@@ -175,7 +176,7 @@ func findRoute(routes []*route, c probes.Canary) *route {
 	return nil
 }
 
-func (r *route) composeMessage(c probes.Canary) probes.Message {
+func (r *route) composeMessage(c probes.Canary) message.Message {
 	return r.NewMessage(r.agent.tagKey, c, r.agent.node.Roster.Cluster, r.agent.node.Self.Region)
 }
 

@@ -205,9 +205,9 @@ func (t *tracker) recordSighting(fl *flight, s reader.Sighting) change {
 	}
 	fl.Seen = s.At
 	fl.Folder = s.Folder
-	fl.Hops = probes.ParseHops(s.Header)
-	fl.ArrivedMessageID = probes.ReplacedMessageID(s.Header, fl.ID)
-	fl.Auth, _ = probes.ParseAuthResults(s.Header, s.AuthservID)
+	fl.Hops = s.Fields().Hops()
+	fl.ArrivedMessageID = s.Fields().ReplacedMessageID(fl.ID)
+	fl.Auth, _ = s.Fields().AuthResults(s.AuthservID)
 
 	arrived := t.arrivalTime(fl, s)
 	fl.Latency = max(0, arrived.Sub(fl.AttemptStart()))

@@ -1,6 +1,5 @@
-// Package probes defines a canary, its stages and its outcomes. It builds the canary's
-// message and parses the mail that comes back. It does no I/O: the packages smtp, imap
-// and control do that, and return the types of this package.
+// Package probes defines a canary, its stages and its outcomes. It does no I/O: the packages smtp, imap and control do
+// that, and return the types of this package. Package message builds a canary's mail, and parses what comes back.
 package probes
 
 import (

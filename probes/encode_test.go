@@ -75,15 +75,6 @@ func TestEncodeLeavesOutOnlyTheBadField(t *testing.T) {
 }
 
 func TestImplausibleDatesAreLeftOut(t *testing.T) {
-	for _, date := range []string{
-		"Fri, 31 Dec 9999 23:59:59 -1200", "1 Jan 0000 00:00:00 +1200", "1 Jan 1601 00:00:00 +0000", "1 Jan 2500 00:00:00 +0000",
-	} {
-		hops := ParseHops([]byte("Received: by odd; " + date + "\r\nReceived: by mx; 1 Jan 2026 00:00:00 +0000\r\n"))
-		if len(hops) != 2 || hops[0].At.IsZero() || hops[1] != (Hop{By: "odd"}) {
-			t.Errorf("%s: %+v", date, hops)
-		}
-	}
-
 	facts := DescribeHandshake(tls.ConnectionState{PeerCertificates: []*x509.Certificate{{NotAfter: year10000}}}, nil)
 	if !facts.NotAfter.IsZero() || !facts.Verified {
 		t.Errorf("%+v", facts)

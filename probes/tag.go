@@ -14,6 +14,9 @@ import (
 	"strings"
 )
 
+// IDChars is the length of a canary's identifier in a tag.
+const IDChars = 26
+
 // tagForm is one of the three forms of a tag. A tag is "<prefix>-<id>-<mac>", and the MAC
 // covers prefix and identifier. The MAC is secret: with it anybody can fake a delivery.
 type tagForm struct {
@@ -21,24 +24,30 @@ type tagForm struct {
 	mac    int    // bytes of the MAC
 }
 
+// The prefixes of a tag, which say where in the mail it stands.
+const (
+	MessagePrefix   = "mq1" // in a header field or in the text
+	RecipientPrefix = "mqt" // in the recipient's address
+	ReturnPrefix    = "mqr" // in the return path
+)
+
 // The forms for addresses have a shorter MAC, because a local part holds only 64 characters
 // (RFC 5321 section 4.5.3.1.1). The return path has a form of its own, so that a bounce
 // sent there cannot pass for the canary.
 var (
-	tagInMessage    = tagForm{"mq1", 16}
-	tagInRecipient  = tagForm{"mqt", 8}
-	tagInReturnPath = tagForm{"mqr", 8}
+	tagInMessage    = tagForm{MessagePrefix, 16}
+	tagInRecipient  = tagForm{RecipientPrefix, 8}
+	tagInReturnPath = tagForm{ReturnPrefix, 8}
 
 	tagForms = [...]tagForm{tagInMessage, tagInRecipient, tagInReturnPath}
 )
 
 const (
 	idStart  = len("mq1-")
-	idChars  = 26
-	macStart = idStart + idChars + 1
+	macStart = idStart + IDChars + 1
 
-	// maxTags limits the tags that are taken from one message.
-	maxTags = 8
+	// MaxTags limits the tags that are taken from one message.
+	MaxTags = 8
 )
 
 // Key authenticates the tags of one agent. It never leaves the agent and prints as "<secret>".
@@ -108,7 +117,7 @@ func (k Key) Verify(tag string) (ID, bool) {
 		return ID{}, false
 	}
 
-	id, err := ParseID(tag[idStart:][:idChars])
+	id, err := ParseID(tag[idStart:][:IDChars])
 	if err != nil {
 		return ID{}, false
 	}
@@ -124,17 +133,17 @@ func (k Key) Verify(tag string) (ID, bool) {
 // FindTags returns the first distinct tags in text, in lower case and at most limit.
 // Anybody may have made them: check them with Key.Verify.
 func FindTags(text string, limit int) (tags []string) {
-	for tag := range eachTag([]byte(text)) {
+	for tag := range EachTag([]byte(text)) {
 		if len(tags) >= limit {
 			break
 		}
-		tags = appendTags(tags, []string{string(tag)}, limit)
+		tags = AppendTags(tags, []string{string(tag)}, limit)
 	}
 	return tags
 }
 
-// eachTag yields all that has the shape of a tag, in lower case. It reuses the slice that it yields.
-func eachTag(text []byte) iter.Seq[[]byte] {
+// EachTag yields all that has the shape of a tag, in lower case. It reuses the slice that it yields.
+func EachTag(text []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		var tag []byte
 		for i := 0; i+macStart < len(text); i++ {
@@ -163,22 +172,15 @@ func tagLength(text []byte) int {
 	for _, f := range tagForms {
 		n := macStart + tagEncoding.EncodedLen(f.mac)
 		hasPrefix := len(text) >= n && bytes.EqualFold(text[:len(f.prefix)], []byte(f.prefix))
-		if hasPrefix && isBase32(text[idStart:][:idChars]) && isBase32(text[macStart:n]) {
+		if hasPrefix && isBase32(text[idStart:][:IDChars]) && isBase32(text[macStart:n]) {
 			return n
 		}
 	}
 	return 0
 }
 
-var base32Chars = newByteSet("0123456789abcdefghijklmnopqrstuvABCDEFGHIJKLMNOPQRSTUV")
-
 func isBase32(text []byte) bool {
-	for _, c := range text {
-		if !base32Chars[c] {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(text, func(c byte) bool { return (c < '0' || c > '9') && (lower(c) < 'a' || lower(c) > 'v') })
 }
 
 // lower returns an ASCII letter in lower case, and any other byte unchanged.
@@ -189,8 +191,8 @@ func lower(c byte) byte {
 	return c
 }
 
-// appendTags appends the tags that list lacks, until it has limit of them.
-func appendTags(list, tags []string, limit int) []string {
+// AppendTags appends the tags that list lacks, until it has limit of them.
+func AppendTags(list, tags []string, limit int) []string {
 	for _, tag := range tags {
 		if len(list) < limit && !slices.Contains(list, tag) {
 			list = append(list, tag)
@@ -204,7 +206,7 @@ func appendTags(list, tags []string, limit int) []string {
 // on its own, and the hexadecimal form of a MAC's bytes.
 func NewTagRedactor(text string) Redactor {
 	var secrets []string
-	for _, tag := range FindTags(text, maxTags) {
+	for _, tag := range FindTags(text, MaxTags) {
 		raw, _ := tagEncoding.DecodeString(tag[macStart:]) // FindTags has checked it
 		secrets = append(secrets, tag[macStart:], hex.EncodeToString(raw))
 	}
@@ -229,12 +231,12 @@ func hideTags(text string) string {
 
 // longRuns returns the runs of the alphabet's characters that can hold a long MAC.
 func longRuns(text, alphabet string) (runs []string) {
-	for len(text) >= idChars {
+	for len(text) >= IDChars {
 		n := 0
 		for n < len(text) && strings.IndexByte(alphabet, text[n]) >= 0 {
 			n++
 		}
-		if n >= idChars {
+		if n >= IDChars {
 			runs = append(runs, text[:n])
 		}
 		text = text[max(n, 1):]
@@ -250,11 +252,11 @@ func hideMACs(text string) string {
 		text = macOfTag.ReplaceAllString(text, "$1$2$3"+redacted)
 	}
 
-	if !slices.ContainsFunc(longRuns(text, alnum), func(run string) bool { return len(run) == idChars }) {
+	if !slices.ContainsFunc(longRuns(text, alnum), func(run string) bool { return len(run) == IDChars }) {
 		return text
 	}
 	return idOrMAC.ReplaceAllStringFunc(text, func(match string) string {
-		if len(match) > idChars {
+		if len(match) > IDChars {
 			return match
 		}
 		return redacted
@@ -274,7 +276,7 @@ var (
 
 		var forms []string
 		for _, f := range tagForms {
-			begin := f.prefix + fold + hyphen + char + fmt.Sprintf("{%d}", idChars) + fold + hyphen
+			begin := f.prefix + fold + hyphen + char + fmt.Sprintf("{%d}", IDChars) + fold + hyphen
 			forms = append(forms, `(`+begin+`)`+char+fmt.Sprintf("{1,%d}", tagEncoding.EncodedLen(f.mac)))
 		}
 		return regexp.MustCompile(`(?i)` + strings.Join(forms, "|"))

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode"
+	"unicode/utf8"
 
 	"pgregory.net/rapid"
 )
@@ -155,7 +157,7 @@ func FuzzFindTags(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string, limit int) {
 		limit = max(0, min(limit, 20))
 		tags := FindTags(text, limit)
-		if want := appendTags(nil, tagPattern.FindAllString(lowerASCII(text), -1), limit); !slices.Equal(tags, want) {
+		if want := AppendTags(nil, tagPattern.FindAllString(strings.Map(lowerRune, text), -1), limit); !slices.Equal(tags, want) {
 			t.Fatalf("found %q, want %q", tags, want)
 		}
 		for _, tag := range tags {
@@ -211,7 +213,7 @@ func TestWhatIsShownHasNoWholeTag(t *testing.T) {
 		} {
 			got := Clean(c.text)
 			plain := strings.ToLower(strings.NewReplacer(`\x0d\x0a\x09`, "", `=\x0d\x0a`, "", " ", "").Replace(got))
-			if strings.Contains(plain, mac[:6]) || macOfTag.MatchString(got) || len(FindTags(string(decodeBody([]byte(got))), 1)) > 0 {
+			if strings.Contains(plain, mac[:6]) || macOfTag.MatchString(got) || len(FindTags(plain, 1)) > 0 {
 				t.Errorf("%s, %s: %s", form.prefix, name, got)
 			}
 			if strings.HasPrefix(name, "base64") && !strings.Contains(got, redacted) {
@@ -248,10 +250,12 @@ func TestCleanHidesAMACWithoutItsTag(t *testing.T) {
 	}
 }
 
-func TestBounceHidesAShortMAC(t *testing.T) {
-	tag := testKey.ReturnTag(ID{1})
-	d, ok := ReadDSN([]byte("Return-Path: <>\nFrom: MAILER-DAEMON@x.test\nTo: <a+" + tag + "@y.test>\n\n550 5.1.1 unknown " + tag[macStart:] + "\n"))
-	if !ok || d.Reply.Text != "unknown <secret>" {
-		t.Errorf("%v, %+v", ok, d)
+var testKey = NewKey([]byte("0123456789abcdef0123456789abcdef"))
+
+// lowerRune lowers only ASCII letters, as FindTags does.
+func lowerRune(r rune) rune {
+	if r < utf8.RuneSelf {
+		return unicode.ToLower(r)
 	}
+	return r
 }

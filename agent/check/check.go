@@ -20,6 +20,7 @@ import (
 	"mailquorum/internal/providers"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/receiver"
 	"mailquorum/probes/smtp"
@@ -99,7 +100,7 @@ type inFlight struct {
 
 	sent      time.Time
 	recipient string
-	bounce    atomic.Pointer[probes.UnverifiedBounce] // the newest that names the recipient
+	bounce    atomic.Pointer[message.UnverifiedBounce] // the newest that names the recipient
 }
 
 // mailbox is a mailbox with the result of its newest scan.
@@ -431,7 +432,7 @@ func (c *run) waitForMailbox(ctx context.Context, name string) *probes.Error {
 
 // waitForCanary waits for the canary's arrival.
 func (c *run) waitForCanary(
-	ctx context.Context, r agent.Route, message probes.Message, sub smtp.Result, fl *inFlight, res *Result,
+	ctx context.Context, r agent.Route, message message.Message, sub smtp.Result, fl *inFlight, res *Result,
 ) {
 	c.mailboxes[r.Mailbox].Expect(c.opt.Deadline)
 	select {
@@ -503,7 +504,7 @@ func hintOfRelay(r agent.Route) string {
 }
 
 // recordArrival completes the result of a canary that has arrived.
-func (c *run) recordArrival(res *Result, r agent.Route, message probes.Message, accepted time.Time, s reader.Sighting) {
+func (c *run) recordArrival(res *Result, r agent.Route, message message.Message, accepted time.Time, s reader.Sighting) {
 	var transit time.Duration
 	if !accepted.IsZero() {
 		transit = max(0, s.At.Sub(accepted))
@@ -512,10 +513,10 @@ func (c *run) recordArrival(res *Result, r agent.Route, message probes.Message, 
 	res.Latency = s.At.Sub(message.Canary.Sent)
 
 	res.Folder = s.Folder
-	res.Hops = probes.ParseHops(s.Header)
-	res.Altered = message.Altered(s.Header, s.Text)
+	res.Hops = s.Fields().Hops()
+	res.Altered = message.Altered(s.Fields(), s.Text)
 	res.comparePath(c.opt.Paths)
-	auth, _ := probes.ParseAuthResults(s.Header, s.AuthservID)
+	auth, _ := s.Fields().AuthResults(s.AuthservID)
 	res.Auth = auth.String()
 
 	res.Outcome = probes.Delivered
@@ -545,7 +546,7 @@ func (c *run) recordArrival(res *Result, r agent.Route, message probes.Message, 
 }
 
 // bounceError describes a bounce.
-func bounceError(d *probes.DSN) *probes.Error {
+func bounceError(d *message.DSN) *probes.Error {
 	by := cmp.Or(d.Reporter, "a mail system") // a report in prose does not name it in a field
 	e := &probes.Error{
 		Stage: probes.StageTransit,

@@ -8,6 +8,7 @@ import (
 
 	"mailquorum/agent"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 )
 
 func TestAuthenticationIsShown(t *testing.T) {
@@ -57,9 +58,9 @@ func TestControlsAreShown(t *testing.T) {
 
 func TestAHopWithoutTLSIsMarked(t *testing.T) {
 	var out strings.Builder
-	writeHops(&out, Result{Hops: probes.ParseHops([]byte(`Received: from out.mimecast.com by mx.example.org with Microsoft SMTP Server id 15.2.1.1
+	writeHops(&out, Result{Hops: message.ParseHeader([]byte(`Received: from out.mimecast.com by mx.example.org with Microsoft SMTP Server id 15.2.1.1
 Received: from smtp.example.net by relay.mimecast.com with ESMTP with STARTTLS id uk-mta-1
-`))})
+`)).Hops()})
 	if got := out.String(); !strings.Contains(got, "relay.mimecast.com\n") || !strings.Contains(got, "mx.example.org  (no TLS recorded)\n") {
 		t.Error(got)
 	}
@@ -68,12 +69,12 @@ Received: from smtp.example.net by relay.mimecast.com with ESMTP with STARTTLS i
 // The page about redirects shows what check prints for a canary that went through a tenant and back.
 func TestHopsOfARedirect(t *testing.T) {
 	var out strings.Builder
-	writeHops(&out, Result{Route: "tenant", Hops: probes.ParseHops([]byte(`Received: from EUR01.outbound.protection.outlook.com by mx.example.org (Postfix) with ESMTPS id 2; Tue, 1 Dec 2026 11:00:43 +0100
+	writeHops(&out, Result{Route: "tenant", Hops: message.ParseHeader([]byte(`Received: from EUR01.outbound.protection.outlook.com by mx.example.org (Postfix) with ESMTPS id 2; Tue, 1 Dec 2026 11:00:43 +0100
 Received: from AM1PEPF01.prod.outlook.com (2603:10a6::1) by
  AM9PR01.prod.outlook.com (2603:10a6::2) with Microsoft SMTP Server id 15.20.1; Tue, 1 Dec 2026 10:00:02 +0000
 Received: from smtp.example.org (192.0.2.1) by AM1PEPF01.mail.protection.outlook.com (10.1.1.1) via Frontend Transport; Tue, 1 Dec 2026 10:00:01 +0000
 Received: by smtp.example.org (Postfix) with ESMTPSA id 1; Tue, 1 Dec 2026 11:00:00 +0100
-`))})
+`)).Hops()})
 	if page, err := os.ReadFile("../../docs/providers/redirect.md"); !strings.Contains(string(page), "```"+out.String()+"```") {
 		t.Error(out.String(), err)
 	}

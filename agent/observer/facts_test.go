@@ -11,6 +11,7 @@ import (
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wording"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 )
 
 // history feeds Facts with one canary a minute.
@@ -46,9 +47,9 @@ func (h *history) wantTold(t *testing.T, want ...string) {
 }
 
 func through(host, protocol string) probes.Canary {
-	return probes.Canary{Hops: probes.ParseHops([]byte("Received: by box.test with LMTP\n" +
+	return probes.Canary{Hops: message.ParseHeader([]byte("Received: by box.test with LMTP\n" +
 		"Received: from sender.test by " + host + " with " + protocol + "\n" +
-		"Received: from monitor by sender.test with ESMTPSA\n"))}
+		"Received: from monitor by sender.test with ESMTPSA\n")).Hops()}
 }
 
 func TestAResultMustStayChangedToBeTold(t *testing.T) {

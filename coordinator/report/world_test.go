@@ -13,6 +13,7 @@ import (
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 )
 
 // This file has the outage and the month that the golden files show.
@@ -118,7 +119,7 @@ func (o *outage) send(domain string, sent time.Time, isHeld bool) {
 		From: "monitor@sender.example", To: "test@" + domain,
 		MessageID: fmt.Sprintf("<ours-%d@sender.example>", n), ArrivedMessageID: fmt.Sprintf("<0102-%d@amazonses.com>", n),
 		Sent: sent, Accepted: sent, Seen: left.Add(time.Second), Latency: left.Sub(sent) + time.Second,
-		HasFailed: isHeld, Outcome: probes.Delivered, Server: "192.0.2.1:587", QueueID: fmt.Sprint("0102-", n), Hops: probes.ParseHops([]byte(header)),
+		HasFailed: isHeld, Outcome: probes.Delivered, Server: "192.0.2.1:587", QueueID: fmt.Sprint("0102-", n), Hops: message.ParseHeader([]byte(header)).Hops(),
 	}})
 }
 

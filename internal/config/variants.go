@@ -10,6 +10,7 @@ import (
 	"mailquorum/internal/duration"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 )
 
 // Content configures the inbound test messages that look like business mail, with HTML, a link and a small PDF.
@@ -41,7 +42,7 @@ const (
 // checkContent checks the content settings of a domain, or of the file if domain is "".
 func (c checker) checkContent(at, domain string, content Content) {
 	c.checkInterval(at+".interval", content.Interval)
-	if err := probes.ValidateLink(content.Link); content.Link != "" && err != nil {
+	if err := message.ValidateLink(content.Link); content.Link != "" && err != nil {
 		c.errorf(at+".link", "%v", err)
 	}
 

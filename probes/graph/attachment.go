@@ -8,6 +8,7 @@ import (
 
 	"mailquorum/internal/instant"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 )
 
 // Safe Attachments with Dynamic Delivery first delivers a mail with a placeholder. Microsoft says that a second mail
@@ -20,7 +21,7 @@ const (
 )
 
 // waitForAttachment schedules the next fetch of a message. It returns false if its deadline has passed, or too many wait.
-func (f *folder) waitForAttachment(msg *message, deadline time.Time) bool {
+func (f *folder) waitForAttachment(msg *item, deadline time.Time) bool {
 	isNew := msg.waitUntil.IsZero()
 	if !time.Now().Before(deadline) || isNew && len(f.waiting) >= maxWaiting {
 		return false
@@ -38,7 +39,7 @@ func (f *folder) waitForAttachment(msg *message, deadline time.Time) bool {
 // other canary.
 func (m *Mailbox) fetchWaiting(ctx context.Context, f *folder) *failure {
 	defer func() {
-		f.waiting = slices.DeleteFunc(f.waiting, func(msg *message) bool { return msg.waitUntil.IsZero() })
+		f.waiting = slices.DeleteFunc(f.waiting, func(msg *item) bool { return msg.waitUntil.IsZero() })
 	}()
 
 	more := newTurn()
@@ -53,7 +54,7 @@ func (m *Mailbox) fetchWaiting(ctx context.Context, f *folder) *failure {
 
 		msg.listed = time.Now()
 		res, failed := m.client.call(ctx, http.MethodGet, m.messageURL(msg)+"/$value", nil)
-		if failed == nil && probes.HasPDF(res.body) {
+		if failed == nil && message.HasPDF(res.body) {
 			m.emitSighting(f, msg, time.Time{}, res.body) // its date is that of the placeholder
 			continue
 		}

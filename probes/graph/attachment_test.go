@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 	"mailquorum/tests/fake/graphtest"
@@ -26,7 +27,7 @@ func attachmentDeadline(id probes.ID) time.Time {
 }
 
 func newContentCanary() []byte {
-	return probes.Message{Canary: probes.Canary{ID: contentID, IsContent: true}, Tag: ownKey.Tag(contentID), From: graphtest.User,
+	return message.Message{Canary: probes.Canary{ID: contentID, IsContent: true}, Tag: ownKey.Tag(contentID), From: graphtest.User,
 		To: graphtest.User, Cluster: "c", Region: "r", Date: time.Now(), Link: "https://x.test/"}.Bytes()
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 )
 
@@ -31,18 +32,18 @@ const (
 type folder struct {
 	reader.Folder
 
-	link      string              // the next request of the delta query; empty: start again
-	failures  int                 // server errors in a row for link
-	complete  bool                // link is a deltaLink, so all messages were listed
-	messages  map[string]*message // by ID
-	previous  map[string]*message // from before the query started again, until it is complete
-	unread    []*message          // newest first
-	deletions []*message          // oldest first
-	waiting   []*message          // content canaries that lack their attachment
+	link      string           // the next request of the delta query; empty: start again
+	failures  int              // server errors in a row for link
+	complete  bool             // link is a deltaLink, so all messages were listed
+	messages  map[string]*item // by ID
+	previous  map[string]*item // from before the query started again, until it is complete
+	unread    []*item          // newest first
+	deletions []*item          // oldest first
+	waiting   []*item          // content canaries that lack their attachment
 }
 
-// message is an entry of a delta query.
-type message struct {
+// item is an entry of a delta query.
+type item struct {
 	ID        string
 	Received  time.Time // zero: unknown
 	IsRemoved bool
@@ -57,13 +58,13 @@ type message struct {
 }
 
 // postpone counts a failed fetch, and doubles the pause before the next one.
-func (msg *message) postpone() {
+func (msg *item) postpone() {
 	msg.failures++
 	msg.due = time.Now().Add(time.Second << min(msg.failures, 12))
 }
 
 // isDue reports whether the time for the next fetch, or for the deletion, has come.
-func (msg *message) isDue() bool { return !time.Now().Before(msg.due) }
+func (msg *item) isDue() bool { return !time.Now().Before(msg.due) }
 
 // unreadSince returns the time before which sent mail may be here unread, or zero.
 func (f *folder) unreadSince() (t time.Time) {
@@ -81,7 +82,7 @@ func (f *folder) isBehind() bool {
 	if f.IsResting() {
 		return false
 	}
-	return !f.complete || slices.ContainsFunc(f.unread, (*message).isDue) || f.isDeletionDue()
+	return !f.complete || slices.ContainsFunc(f.unread, (*item).isDue) || f.isDeletionDue()
 }
 
 func (f *folder) isDeletionDue() bool { return len(f.deletions) > 0 && f.deletions[0].isDue() }
@@ -155,14 +156,14 @@ func (m *Mailbox) listPage(ctx context.Context, f *folder) *failure {
 
 	if f.link == "" {
 		f.previous = f.messages
-		f.messages = map[string]*message{}
+		f.messages = map[string]*item{}
 		f.unread = nil
 	}
 	m.applyChanges(f, page.Value)
 	f.link = link
 	f.complete = page.Next == ""
 	if f.complete {
-		if slices.ContainsFunc(slices.Collect(maps.Values(f.previous)), func(msg *message) bool { return !msg.read }) {
+		if slices.ContainsFunc(slices.Collect(maps.Values(f.previous)), func(msg *item) bool { return !msg.read }) {
 			m.recorder.RecordVanished(&f.Folder)
 		}
 		f.previous = nil
@@ -184,7 +185,7 @@ func (p deltaPage) isValid() bool {
 }
 
 // parseEntry parses an entry of a page, and returns false if it has no usable ID. It leaves out a bad date.
-func parseEntry(raw json.RawMessage) (*message, bool) {
+func parseEntry(raw json.RawMessage) (*item, bool) {
 	var entry struct {
 		ID       string          `json:"id"`
 		Received json.RawMessage `json:"receivedDateTime"`
@@ -194,7 +195,7 @@ func parseEntry(raw json.RawMessage) (*message, bool) {
 		return nil, false
 	}
 
-	msg := &message{ID: entry.ID, IsRemoved: entry.Removed != nil}
+	msg := &item{ID: entry.ID, IsRemoved: entry.Removed != nil}
 	var received time.Time
 	if json.Unmarshal(entry.Received, &received) == nil {
 		msg.Received = probes.PlausibleTime(received)
@@ -245,11 +246,11 @@ func (m *Mailbox) applyChanges(f *folder, changes []json.RawMessage) {
 	if f.forgetOldest() {
 		m.recorder.RecordSkipped(&f.Folder)
 	}
-	f.unread = slices.DeleteFunc(f.unread, func(msg *message) bool { return msg.read || f.messages[msg.ID] != msg })
+	f.unread = slices.DeleteFunc(f.unread, func(msg *item) bool { return msg.read || f.messages[msg.ID] != msg })
 	slices.SortStableFunc(f.unread, newestFirst)
 }
 
-func newestFirst(a, b *message) int {
+func newestFirst(a, b *item) int {
 	return cmp.Or(b.Received, b.listed).Compare(cmp.Or(a.Received, a.listed))
 }
 
@@ -271,7 +272,7 @@ func (f *folder) forgetOldest() (hasSkipped bool) {
 // fetchUnread fetches the messages that are due. One that Graph withholds stays unread and is
 // retried less and less often, so that it does not block the others.
 func (m *Mailbox) fetchUnread(ctx context.Context, f *folder) *failure {
-	defer func() { f.unread = slices.DeleteFunc(f.unread, func(msg *message) bool { return msg.read }) }()
+	defer func() { f.unread = slices.DeleteFunc(f.unread, func(msg *item) bool { return msg.read }) }()
 
 	more := newTurn()
 	for _, msg := range f.unread {
@@ -301,12 +302,12 @@ func (m *Mailbox) fetchUnread(ctx context.Context, f *folder) *failure {
 	return nil
 }
 
-func (m *Mailbox) messageURL(msg *message) string {
+func (m *Mailbox) messageURL(msg *item) string {
 	return m.client.userURL("/messages/" + url.PathEscape(msg.ID))
 }
 
 // emitSighting passes a message to the recorder and schedules our canary for deletion, or for another look.
-func (m *Mailbox) emitSighting(f *folder, msg *message, received time.Time, mail []byte) {
+func (m *Mailbox) emitSighting(f *folder, msg *item, received time.Time, mail []byte) {
 	msg.read = true
 	m.lastUID++
 	s := reader.Sighting{
@@ -314,9 +315,9 @@ func (m *Mailbox) emitSighting(f *folder, msg *message, received time.Time, mail
 		Internal: received,
 		At:       msg.listed,
 		Size:     int64(len(mail)),
-		Text:     mail[:min(len(mail), probes.MaxTextSize)],
+		Text:     mail[:min(len(mail), message.MaxTextSize)],
 	}
-	s.Header, _ = probes.CutHeader(s.Text)
+	s.Header, _ = message.CutHeader(s.Text)
 
 	seen := []reader.Sighting{s}
 	owner := m.recorder.RecordMail(&f.Folder, seen)[0]
@@ -334,7 +335,7 @@ func (m *Mailbox) emitSighting(f *folder, msg *message, received time.Time, mail
 	}
 }
 
-func (m *Mailbox) addDeletion(f *folder, msg *message) {
+func (m *Mailbox) addDeletion(f *folder, msg *item) {
 	if len(f.deletions) < maxMessages { // else the next process deletes it
 		msg.due = time.Now().Add(m.cfg.Keep)
 		f.deletions = append(f.deletions, msg)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 	"mailquorum/tests/fake/graphtest"
 )
@@ -91,8 +92,8 @@ func TestMailbox(t *testing.T) {
 		if len(seen) != 2 || !seen[0].Sent || seen[1].Sent || w.Count("inbox")+w.Count("sentitems") != 0 || !m.events().unread.IsZero() {
 			w.Fatalf("%+v", m.events())
 		}
-		auth, _ := probes.ParseAuthResults(seen[1].Header, "")
-		server, kept := probes.SlowestHop(probes.ParseHops(seen[1].Header))
+		auth, _ := message.ParseHeader(seen[1].Header).AuthResults("")
+		server, kept := probes.SlowestHop(message.ParseHeader(seen[1].Header).Hops())
 		if took := seen[1].At.Sub(res.Accepted); took > 5500*time.Millisecond || server != "transport.provider.test" || kept != 5*time.Second || auth.String() != "spf=pass dkim=none" {
 			w.Error(took, server, kept, auth)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/oauth"
 	"mailquorum/probes/smtp"
 	"mailquorum/tests/fake/graphtest"
@@ -62,7 +63,7 @@ func sleep(d time.Duration) {
 
 func newCanary(key probes.Key) []byte {
 	id := probes.NewID()
-	return probes.Message{Canary: probes.Canary{ID: id}, Tag: key.Tag(id), From: graphtest.User, To: graphtest.User, Cluster: "c", Region: "r", Date: time.Now()}.Bytes()
+	return message.Message{Canary: probes.Canary{ID: id}, Tag: key.Tag(id), From: graphtest.User, To: graphtest.User, Cluster: "c", Region: "r", Date: time.Now()}.Bytes()
 }
 
 // send sends a canary and checks its outcome. InFlight means accepted.

@@ -36,7 +36,7 @@ func (f *failure) isAboutMessage() bool {
 }
 
 // recordWithheld records a failed fetch of a message.
-func (m *Mailbox) recordWithheld(f *folder, msg *message, failed *failure) {
+func (m *Mailbox) recordWithheld(f *folder, msg *item, failed *failure) {
 	w := &m.withheld
 	if !msg.wasWithheld {
 		msg.wasWithheld = true
@@ -53,7 +53,7 @@ func (m *Mailbox) recordWithheld(f *folder, msg *message, failed *failure) {
 }
 
 // mayBeExpected reports whether a canary may arrive any moment, and the message is new enough to be that canary.
-func (m *Mailbox) mayBeExpected(msg *message) bool {
+func (m *Mailbox) mayBeExpected(msg *item) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -82,5 +82,5 @@ func (m *Mailbox) checkWithheld() *failure {
 
 // hasUntried reports whether a message still waits for its first fetch.
 func (f *folder) hasUntried() bool {
-	return !f.IsResting() && slices.ContainsFunc(f.unread, func(msg *message) bool { return msg.failures == 0 })
+	return !f.IsResting() && slices.ContainsFunc(f.unread, func(msg *item) bool { return msg.failures == 0 })
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 	"mailquorum/tests/fake/mailsim"
 )
@@ -24,7 +25,7 @@ func attachmentDeadline(id probes.ID) time.Time {
 }
 
 func contentCanary(k probes.Key) []byte {
-	return probes.Message{Canary: probes.Canary{ID: contentID, IsContent: true}, Tag: k.Tag(contentID), From: "a@x.test",
+	return message.Message{Canary: probes.Canary{ID: contentID, IsContent: true}, Tag: k.Tag(contentID), From: "a@x.test",
 		To: "b@x.test", Cluster: "c", Region: "r", Date: time.Unix(0, 0), Link: "https://x.test/"}.Bytes()
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"mailquorum/probes"
 	"mailquorum/probes/guard"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 )
 
@@ -26,14 +27,14 @@ var (
 	}
 	textSection = &imap.FetchItemBodySection{
 		Peek:    true,
-		Partial: &imap.SectionPartial{Size: probes.MaxTextSize},
+		Partial: &imap.SectionPartial{Size: message.MaxTextSize},
 	}
 )
 
 const maxHeader = 64 << 10 // bytes
 
-// message is the fetched part of a message.
-type message struct {
+// fetched is the fetched part of a message.
+type fetched struct {
 	uid      imap.UID
 	internal time.Time
 	size     int64
@@ -98,7 +99,7 @@ func withheldFailure(text string) *failure {
 // fetchHeaders returns the headers of messages in ascending order. A missing message that is no
 // longer listed was deleted. It requests the others once more, because go-imap mistakes an
 // unsolicited FETCH with flags for the answer and drops the real one.
-func (s *session) fetchHeaders(ctx context.Context, f *folder, uids []imap.UID) (msgs []message, err error) {
+func (s *session) fetchHeaders(ctx context.Context, f *folder, uids []imap.UID) (msgs []fetched, err error) {
 	ask := imap.UIDSetNum(uids...)
 	for range 2 {
 		more, err := s.fetch(ask, headerSection)
@@ -110,10 +111,10 @@ func (s *session) fetchHeaders(ctx context.Context, f *folder, uids []imap.UID) 
 				msgs = append(msgs, m)
 			}
 		}
-		slices.SortFunc(msgs, func(a, b message) int { return cmp.Compare(a.uid, b.uid) })
+		slices.SortFunc(msgs, func(a, b fetched) int { return cmp.Compare(a.uid, b.uid) })
 
 		left := slices.DeleteFunc(slices.Clone(uids), func(uid imap.UID) bool {
-			return slices.ContainsFunc(msgs, func(m message) bool { return m.uid == uid })
+			return slices.ContainsFunc(msgs, func(m fetched) bool { return m.uid == uid })
 		})
 		if len(left) == 0 {
 			return msgs, nil
@@ -147,16 +148,16 @@ func (s *session) fetchHeaders(ctx context.Context, f *folder, uids []imap.UID) 
 // deliverMessages fetches texts where needed and passes the messages to the handler. Bounces,
 // canaries without a tag and our content canaries need their text. Altered and sampled canaries get it
 // too, except on a retry.
-func (s *session) deliverMessages(ctx context.Context, f *folder, msgs []message) error {
+func (s *session) deliverMessages(ctx context.Context, f *folder, msgs []fetched) error {
 	var needText, mustHaveText []imap.UID
 	for _, msg := range msgs {
-		tags := probes.TagsIn(msg.content)
+		tags := message.TagsIn(msg.content)
 		switch {
-		case s.m.recorder.IsContent(&f.Folder, tags), len(tags) == 0 && probes.NeedsText(msg.content, s.m.cfg.Senders):
+		case s.m.recorder.IsContent(&f.Folder, tags), len(tags) == 0 && message.NeedsText(msg.content, s.m.cfg.Senders):
 			needText = append(needText, msg.uid)
 			mustHaveText = append(mustHaveText, msg.uid)
 		case len(tags) > 0:
-			wantsText := probes.IsSampled(tags[0]) || probes.BodyDiffers(msg.content, msg.size)
+			wantsText := message.IsSampled(tags[0]) || message.BodyDiffers(msg.content, msg.size)
 			if wantsText && !f.isPostponed(msg.uid) {
 				needText = append(needText, msg.uid)
 			}
@@ -177,11 +178,11 @@ func (s *session) deliverMessages(ctx context.Context, f *folder, msgs []message
 	for _, uid := range mustHaveText {
 		if texts[uid] == nil {
 			s.postponeWithheld(ctx, f, uid, withheldFailure("the server does not return the text of a message"))
-			msgs = slices.DeleteFunc(msgs, func(m message) bool { return m.uid == uid })
+			msgs = slices.DeleteFunc(msgs, func(m fetched) bool { return m.uid == uid })
 		}
 	}
 
-	if slices.ContainsFunc(msgs, func(m message) bool { return f.isPostponed(m.uid) }) {
+	if slices.ContainsFunc(msgs, func(m fetched) bool { return f.isPostponed(m.uid) }) {
 		f.retryPostponed() // the server has recovered
 	}
 	s.emitSightings(f, msgs, texts)
@@ -189,7 +190,7 @@ func (s *session) deliverMessages(ctx context.Context, f *folder, msgs []message
 }
 
 // fetch returns one part of each message in the set, and skips messages that come without it.
-func (s *session) fetch(set imap.UIDSet, part *imap.FetchItemBodySection) (msgs []message, err error) {
+func (s *session) fetch(set imap.UIDSet, part *imap.FetchItemBodySection) (msgs []fetched, err error) {
 	opts := &imap.FetchOptions{
 		UID:          true,
 		InternalDate: true,
@@ -209,7 +210,7 @@ func (s *session) fetch(set imap.UIDSet, part *imap.FetchItemBodySection) (msgs 
 }
 
 // readMessage reads one FETCH response and reports whether it has a UID and content.
-func readMessage(data *imapclient.FetchMessageData, limit int64) (msg message, ok bool) {
+func readMessage(data *imapclient.FetchMessageData, limit int64) (msg fetched, ok bool) {
 	for item := data.Next(); item != nil; item = data.Next() {
 		switch item := item.(type) {
 		case imapclient.FetchItemDataUID:
@@ -230,7 +231,7 @@ func readMessage(data *imapclient.FetchMessageData, limit int64) (msg message, o
 }
 
 // emitSightings passes messages to the recorder and schedules our canaries for deletion.
-func (s *session) emitSightings(f *folder, msgs []message, texts map[imap.UID][]byte) {
+func (s *session) emitSightings(f *folder, msgs []fetched, texts map[imap.UID][]byte) {
 	if len(msgs) == 0 {
 		return
 	}

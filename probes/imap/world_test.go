@@ -18,6 +18,7 @@ import (
 
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 	"mailquorum/tests/fake/mailsim"
 	"mailquorum/tests/fake/memnet"
@@ -193,7 +194,7 @@ func (w *world) after(d time.Duration) {
 
 func canary(k probes.Key, n byte) []byte {
 	id := probes.ID{n}
-	return probes.Message{Canary: probes.Canary{ID: id}, Tag: k.Tag(id), From: "a@x.test", To: "b@x.test", Cluster: "c",
+	return message.Message{Canary: probes.Canary{ID: id}, Tag: k.Tag(id), From: "a@x.test", To: "b@x.test", Cluster: "c",
 		Region: "r", Date: time.Unix(0, 0)}.Bytes()
 }
 

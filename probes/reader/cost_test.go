@@ -8,6 +8,7 @@ import (
 
 	"mailquorum/internal/testing/costly"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 )
 
 const (
@@ -25,16 +26,16 @@ var (
 
 // read does with a mail what a reader and its agent do, and returns the sighting.
 func read(mail []byte) Sighting {
-	s := Sighting{Text: mail[:min(len(mail), probes.MaxTextSize)]}
-	s.Header, _ = probes.CutHeader(s.Text)
+	s := Sighting{Text: mail[:min(len(mail), message.MaxTextSize)]}
+	s.Header, _ = message.CutHeader(s.Text)
 	s.identify(testConfig)
 
 	for _, tag := range s.Tags {
 		if _, ok := ownKey.Verify(tag); ok {
 			s.canDelete(testConfig.Senders)
-			probes.ParseHops(s.Header)
-			probes.ParseAuthResults(s.Header, "")
-			probes.Message{Tag: tag}.Altered(s.Header, s.Text)
+			s.Fields().Hops()
+			s.Fields().AuthResults("")
+			message.Message{Tag: tag}.Altered(s.Fields(), s.Text)
 			break
 		}
 	}
@@ -72,7 +73,7 @@ func TestAReplayedTagHasABoundedCost(t *testing.T) {
 // own inputs are too short to be expensive.
 func FuzzCost(f *testing.F) {
 	for _, mail := range costly.Mails() {
-		header, text := probes.CutHeader(mail)
+		header, text := message.CutHeader(mail)
 		f.Add(string(header[:min(len(header), 120)]), string(header[max(0, len(header)-60):]), uint8(0),
 			string(text[:min(len(text), 120)]), string(text[max(0, len(text)-60):]))
 	}

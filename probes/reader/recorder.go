@@ -8,6 +8,7 @@ import (
 
 	"mailquorum/internal/instant"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 )
 
 const (
@@ -130,7 +131,7 @@ func (r *Recorder) RecordMail(f *Folder, mails []Sighting) []Owner {
 		}
 		s.identify(r.cfg)
 		s.AttachmentDeadline = r.attachmentDeadline(f, s.Tags)
-		s.HasAttachment = s.IsContent() && probes.HasPDF(s.Text)
+		s.HasAttachment = s.IsContent() && message.HasPDF(s.Text)
 	}
 
 	owners := make([]Owner, len(mails))

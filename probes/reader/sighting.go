@@ -3,7 +3,7 @@ package reader
 import (
 	"time"
 
-	"mailquorum/probes"
+	"mailquorum/probes/message"
 )
 
 // Sighting is a message from any sender, found in a watched folder.
@@ -20,16 +20,27 @@ type Sighting struct {
 	At          time.Time // when the server announced it: our clock, with a monotonic reading
 	Absent      time.Time // when a poll last showed that it was not there; zero if none has
 
-	Size   int64       // RFC822.SIZE in bytes
-	Header []byte      // at most 64 KiB; the handler may keep it
-	Text   []byte      // the start of the whole mail if a canary's header was not enough, else nil
-	Tags   []string    // unverified, from the header or else from the text; none if DSN is set
-	DSN    *probes.DSN // nil unless the message is a delivery status notification that holds a tag of Config.Keys
+	Size   int64        // RFC822.SIZE in bytes
+	Header []byte       // at most 64 KiB; the handler may keep it
+	Text   []byte       // the start of the whole mail if a canary's header was not enough, else nil
+	Tags   []string     // unverified, from the header or else from the text; none if DSN is set
+	DSN    *message.DSN // nil unless the message is a delivery status notification that holds a tag of Config.Keys
 
-	Unverified *probes.UnverifiedBounce // nil unless the message looks like a bounce, and holds nobody's tag
+	Unverified *message.UnverifiedBounce // nil unless the message looks like a bounce, and holds nobody's tag
 
 	AttachmentDeadline time.Time // see Handler; zero unless this is the arrival of a content canary of ours
-	HasAttachment      bool      // of such a canary: see probes.HasPDF
+	HasAttachment      bool      // of such a canary: see message.HasPDF
+
+	fields message.Header // Header, once Fields has parsed it
+}
+
+// Fields returns the parsed header. It parses Header only at the first call, and a later copy of the sighting keeps
+// the result.
+func (s *Sighting) Fields() message.Header {
+	if s.fields == nil {
+		s.fields = message.ParseHeader(s.Header)
+	}
+	return s.fields
 }
 
 // IsContent reports whether the message is a content canary of ours, and neither its bounce nor its sent copy.
@@ -43,31 +54,31 @@ func (s *Sighting) LacksAttachment() bool { return s.IsContent() && !s.HasAttach
 // identify sets Tags, DSN and Unverified from Header and Text. It parses the whole text only if that holds a tag of ours,
 // and keeps it only for a canary.
 func (s *Sighting) identify(c Config) {
-	s.Tags = probes.TagsIn(s.Header)
+	s.Tags = message.TagsIn(s.Header)
 	if len(s.Tags) > 0 || s.Text == nil {
 		return
 	}
 
 	text := s.Text
 	s.Text = nil
-	if !probes.NeedsText(s.Header, c.Senders) {
+	if !message.NeedsText(s.Header, c.Senders) {
 		return
 	}
-	if foreign, isOurs := probes.SearchTags(text, c.Keys); !isOurs {
+	if foreign, isOurs := message.SearchTags(text, c.Keys); !isOurs {
 		s.Tags = foreign
 		if len(foreign) > 0 || s.Sent {
 			return
 		}
-		if b, isBounce := probes.ReadUnverifiedBounce(text); isBounce {
+		if b, isBounce := message.ReadUnverifiedBounce(text); isBounce {
 			s.Unverified = &b
 		}
 		return
 	}
 
-	if probes.LooksLikeCanary(s.Header, c.Senders) {
-		s.Tags = probes.TagsInBody(text)
+	if message.LooksLikeCanary(s.Header, c.Senders) {
+		s.Tags = message.TagsInBody(text)
 		s.Text = text
-	} else if d, isDSN := probes.ReadDSN(text); isDSN {
+	} else if d, isDSN := message.ReadDSN(text); isDSN {
 		s.DSN = &d
 	}
 }
@@ -78,5 +89,5 @@ func (s *Sighting) canDelete(senders []string) bool {
 	if s.DSN != nil {
 		return !s.DSN.Prose
 	}
-	return !probes.HasQuotedCanary(s.Header, senders)
+	return !message.HasQuotedCanary(s.Header, senders)
 }

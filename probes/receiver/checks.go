@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 )
 
@@ -59,7 +60,7 @@ func newChecks(c reader.Config) *checks {
 
 // keep keeps a mail if it is the canary of a check, and reports whether it is.
 func (c *checks) keep(mail reader.Sighting) bool {
-	if _, isCheck := probes.SearchTags(mail.Text, c.keys); !isCheck {
+	if _, isCheck := message.SearchTags(mail.Text, c.keys); !isCheck {
 		return false
 	}
 

@@ -23,6 +23,7 @@ import (
 	"github.com/emersion/go-smtp"
 
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 )
 
@@ -206,7 +207,7 @@ func (r *Receiver) recordMail(mail reader.Sighting) error {
 
 	// A check may have the port while the daemon is stopped, or the daemon may be unable to read its journal.
 	// A bounce would then be held against the domain.
-	if _, hasOurTag := probes.SearchTags(mail.Text, r.cfg.Keys); hasOurTag {
+	if _, hasOurTag := message.SearchTags(mail.Text, r.cfg.Keys); hasOurTag {
 		return errTryLater
 	}
 	return errNoCanary

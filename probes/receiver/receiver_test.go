@@ -17,6 +17,7 @@ import (
 	"github.com/emersion/go-smtp"
 
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 	"mailquorum/tests/fake/mailsim"
 	"mailquorum/tests/fake/testnet"
@@ -34,10 +35,10 @@ func TestACanaryIsKeptBeforeItIsAccepted(t *testing.T) {
 		if !s.At.Equal(time.Now()) || !s.Internal.IsZero() || !s.Absent.IsZero() || s.Mailbox != "regions" {
 			t.Errorf("wrong times or mailbox: %+v", s)
 		}
-		if altered := m.Altered(s.Header, s.Text); altered != nil || probes.BodyDiffers(s.Header, s.Size) {
+		if altered := m.Altered(s.Fields(), s.Text); altered != nil || message.BodyDiffers(s.Header, s.Size) {
 			t.Errorf("the canary counts as altered: %v", altered)
 		}
-		if hops := probes.ParseHops(s.Header); len(hops) != 1 || hops[0].From != "gateway.test" || hops[0].By != host || hops[0].With != "ESMTP" {
+		if hops := s.Fields().Hops(); len(hops) != 1 || hops[0].From != "gateway.test" || hops[0].By != host || hops[0].With != "ESMTP" {
 			t.Errorf("wrong hops: %+v", hops)
 		}
 
@@ -60,7 +61,7 @@ func TestACanaryIsKeptBeforeItIsAccepted(t *testing.T) {
 func TestWhichMailIsAccepted(t *testing.T) {
 	inWorld(t, func(w *world) {
 		m := newCanary(key)
-		_, body := probes.CutHeader(m.Bytes())
+		_, body := message.CutHeader(m.Bytes())
 		banner := strings.Repeat("<b>This mail comes from outside.</b>", 500) + "\r\n"
 
 		for _, c := range []struct {
@@ -159,7 +160,7 @@ func (w *world) sendWithTLS(config *tls.Config) {
 	w.must(c.SendMail("canary@example.com", []string{recipient}, bytes.NewReader(newCanary(key).Bytes())))
 
 	w.wantNoFailure()
-	if hops := probes.ParseHops(w.seen[0].Header); hops[0].With != "ESMTPS" {
+	if hops := message.ParseHeader(w.seen[0].Header).Hops(); hops[0].With != "ESMTPS" {
 		w.Errorf("the Received field does not show TLS: %+v", hops)
 	}
 }
@@ -241,13 +242,13 @@ func TestOnlyACheckOfThisHostGetsItsCanaries(t *testing.T) {
 		}
 
 		// Any server on the way can replay the tag.
-		large := pad(m.Bytes(), probes.MaxTextSize)
-		for range 2 * maxKeptBytes / probes.MaxTextSize {
+		large := pad(m.Bytes(), message.MaxTextSize)
+		for range 2 * maxKeptBytes / message.MaxTextSize {
 			c := w.begin("gateway.test")
 			c.send(large, 250)
 			c.Close()
 		}
-		if state, err := daemon.Fetch(w.Context(), 0); err != nil || len(state.Mails) > maxKeptBytes/probes.MaxTextSize {
+		if state, err := daemon.Fetch(w.Context(), 0); err != nil || len(state.Mails) > maxKeptBytes/message.MaxTextSize {
 			t.Errorf("it keeps %d large mails (%v)", len(state.Mails), err)
 		}
 

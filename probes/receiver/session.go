@@ -15,6 +15,7 @@ import (
 	"github.com/emersion/go-smtp"
 
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 )
 
@@ -123,13 +124,13 @@ func (s *session) receivedField() string {
 
 // readMail reads a message to its end, and keeps only its start.
 func readMail(r io.Reader) (reader.Sighting, error) {
-	text, err := io.ReadAll(io.LimitReader(r, probes.MaxTextSize))
+	text, err := io.ReadAll(io.LimitReader(r, message.MaxTextSize))
 	if err != nil {
 		return reader.Sighting{}, err
 	}
 	rest, err := io.Copy(io.Discard, r)
 
-	_, body := probes.CutHeader(text)
+	_, body := message.CutHeader(text)
 	header := slices.Clone(text[:min(len(text)-len(body), maxHeaderSize)])
 	return reader.Sighting{Size: int64(len(text)) + rest, Header: header, Text: text}, err
 }

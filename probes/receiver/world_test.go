@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 	"mailquorum/tests/fake/memnet"
 )
@@ -139,9 +140,9 @@ func (w *world) must(err error) {
 	}
 }
 
-func newCanary(k probes.Key) probes.Message {
+func newCanary(k probes.Key) message.Message {
 	c := probes.Canary{ID: probes.NewID(), Sent: time.Now()}
-	return probes.Message{Canary: c, Tag: k.Tag(c.ID), From: "canary@example.com", To: recipient, Cluster: "test", Region: "here"}
+	return message.Message{Canary: c, Tag: k.Tag(c.ID), From: "canary@example.com", To: recipient, Cluster: "test", Region: "here"}
 }
 
 // client is the other end of a connection.

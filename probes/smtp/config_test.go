@@ -25,6 +25,7 @@ import (
 
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 )
 
 func TestAMisconfiguredRouteIsNeverEvidence(t *testing.T) {
@@ -123,7 +124,7 @@ func TestSignatures(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := probes.ID{1}
-	letter := probes.Message{Canary: probes.Canary{ID: id, Sent: time.Now()}, Tag: probes.NewKey(nil).Tag(id), From: "a@example.org", To: "b@example.com",
+	letter := message.Message{Canary: probes.Canary{ID: id, Sent: time.Now()}, Tag: probes.NewKey(nil).Tag(id), From: "a@example.org", To: "b@example.com",
 		Cluster: "c", Region: "r"}
 	for record, key := range map[string]crypto.Signer{
 		"v=DKIM1; k=ed25519; p=" + base64.StdEncoding.EncodeToString(ed.Public().(ed25519.PublicKey)): ed,

@@ -8,6 +8,7 @@ import (
 
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/smtp"
 	"mailquorum/tests/fake/mailsim"
 	"mailquorum/tests/fake/memnet"
@@ -27,7 +28,7 @@ func ExampleSend() {
 
 	key := probes.NewKey([]byte("the agent's seed"))
 	canary := probes.Canary{ID: probes.NewID(), Sent: time.Now()}
-	letter := probes.Message{
+	letter := message.Message{
 		Canary: canary, Tag: key.Tag(canary.ID), Cluster: "prod", Region: "eu-west",
 		From: "canary@provider.test", To: "canary+eu-west@provider.test",
 	}

@@ -73,7 +73,7 @@ func (s *oauthSite) send(t *testing.T, auth ...string) (Result, *probes.Error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	res, e := Send(t.Context(), s.cfg, message, nil)
+	res, e := Send(t.Context(), s.cfg, testMail, nil)
 	if err := <-done; err != nil {
 		t.Error("the server:", err)
 	}
@@ -189,7 +189,7 @@ func TestARevokedTokenIsReplacedAtOnce(t *testing.T) {
 			}
 			done <- nil
 		}()
-		if _, err := Send(t.Context(), s.cfg, message, nil); err != nil {
+		if _, err := Send(t.Context(), s.cfg, testMail, nil); err != nil {
 			t.Error(err)
 		}
 		if err := <-done; err != nil {
@@ -209,7 +209,7 @@ func TestATokenThatWasNotShownIsKept(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := Send(t.Context(), s.cfg, message, nil); err == nil || err.(*probes.Error).Outcome != probes.AuthFailed {
+			if _, err := Send(t.Context(), s.cfg, testMail, nil); err == nil || err.(*probes.Error).Outcome != probes.AuthFailed {
 				t.Errorf("want auth_failed, got %v", err)
 			}
 			<-done
@@ -245,7 +245,7 @@ func TestATokenThatCannotBeHadIsOurs(t *testing.T) {
 					s.answer.Store(&c.answer)
 				}
 				s.net.Cut("agent.test", "login.test", c.cut)
-				res, err := Send(t.Context(), s.cfg, message, nil)
+				res, err := Send(t.Context(), s.cfg, testMail, nil)
 				e, ok := err.(*probes.Error)
 				if !ok || e.Outcome != c.outcome || e.Stage != probes.StageAuth || len(res.Timings) > 0 || e.Hint == "" {
 					t.Errorf("%v, %+v", err, res)

@@ -17,7 +17,7 @@ import (
 
 const host = "mail.provider.test"
 
-var message = Message{Content: []byte("Message-ID: <tok-1@x>\r\nSubject: canary\r\n\r\nhi\r\n.\r\n..dots\r\n")}
+var testMail = Message{Content: []byte("Message-ID: <tok-1@x>\r\nSubject: canary\r\n\r\nhi\r\n.\r\n..dots\r\n")}
 
 // site is a provider on an in-memory network.
 type site struct {
@@ -52,7 +52,7 @@ func inBubble(t *testing.T, f func(t *testing.T)) { t.Helper(); synctest.Test(t,
 func send(t *testing.T, ctx context.Context, cfg Config) (Result, *probes.Error) {
 	t.Helper()
 	var told []probes.Timing
-	res, err := Send(ctx, cfg, message, func(x probes.Timing) { told = append(told, x) })
+	res, err := Send(ctx, cfg, testMail, func(x probes.Timing) { told = append(told, x) })
 	checkResult(t, cfg, res, err, told)
 	if err == nil {
 		return res, nil

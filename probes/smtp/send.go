@@ -37,7 +37,7 @@ type Result struct {
 
 // Message is a mail with its envelope.
 type Message struct {
-	Content  []byte // from probes.Message.Bytes
+	Content  []byte // from message.Message.Bytes
 	From, To string // return path and recipient of this message; empty: those of the Config
 
 	// ID is the ENVID for a server that offers DSN (RFC 3461 section 4.4). A bounce returns

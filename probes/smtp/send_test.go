@@ -43,7 +43,7 @@ func newKeptSite(t *testing.T, keep Keep) *keptSite {
 func (k *keptSite) send(t *testing.T, reused bool) (Result, *probes.Error) {
 	t.Helper()
 	var told []probes.Timing
-	res, err := k.sender.Send(t.Context(), message, func(x probes.Timing) { told = append(told, x) })
+	res, err := k.sender.Send(t.Context(), testMail, func(x probes.Timing) { told = append(told, x) })
 	checkResult(t, k.site.cfg, res, err, told)
 	if res.Reused != reused {
 		t.Errorf("reused: %v, want %v (%v)\n%s", res.Reused, reused, err, res.Dialogue)
@@ -158,7 +158,7 @@ func TestA421InTheIdleTimeIsNoAnswer(t *testing.T) {
 			t.Fatal(err)
 		}
 		k := NewSender(cfg, Keep{})
-		if _, err := k.Send(t.Context(), message, nil); err != nil {
+		if _, err := k.Send(t.Context(), testMail, nil); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-done; err != nil {
@@ -169,7 +169,7 @@ func TestA421InTheIdleTimeIsNoAnswer(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range 2 {
-			if res, err := k.Send(t.Context(), message, nil); err != nil || res.Reused != (i == 1) {
+			if res, err := k.Send(t.Context(), testMail, nil); err != nil || res.Reused != (i == 1) {
 				t.Errorf("%d: %v, reused %v", i, err, res.Reused)
 			}
 		}
@@ -198,7 +198,7 @@ func TestHangingUpAfterAMailIsNoAnswer(t *testing.T) {
 							playOn(conn, nil, append([]string{"greet", "envelope", "message", "S 250 ok"}, parting...))
 						}
 					}()
-					if res, err := k.Send(t.Context(), message, nil); err != nil || res.Reused {
+					if res, err := k.Send(t.Context(), testMail, nil); err != nil || res.Reused {
 						t.Errorf("%v, reused %v", err, res.Reused)
 					}
 				}
@@ -244,7 +244,7 @@ func TestAKeptServerThatFailsMakesRoom(t *testing.T) {
 		s.two(t, []string{"greet", "envelope", "message", "S 250 ok", "C RSET", "S 250 ok", mailFrom, "S 451 4.3.0 queue is down", "quit"}, takesIt)
 		k := NewSender(s.cfg, Keep{})
 		for _, server := range []string{"a.test", "b.test"} {
-			res, err := k.Send(t.Context(), message, nil)
+			res, err := k.Send(t.Context(), testMail, nil)
 			if err != nil || res.Server != s.net.IP(server).String() {
 				t.Errorf("%v, taken by %s, want %s", err, res.Server, server)
 			}
@@ -265,7 +265,7 @@ func TestSendersWaitForEachOther(t *testing.T) {
 		var all sync.WaitGroup
 		for range 8 {
 			all.Go(func() {
-				if _, err := k.sender.Send(t.Context(), message, nil); err != nil {
+				if _, err := k.sender.Send(t.Context(), testMail, nil); err != nil {
 					t.Error(err)
 				}
 			})
@@ -274,7 +274,7 @@ func TestSendersWaitForEachOther(t *testing.T) {
 		ctx, cancel := context.WithTimeoutCause(t.Context(), 500*time.Millisecond, boss)
 		defer cancel()
 		time.Sleep(100 * time.Millisecond)
-		if _, err := k.sender.Send(ctx, message, nil); !errors.Is(err, boss) || err.(*probes.Error).Outcome != probes.Unknown {
+		if _, err := k.sender.Send(ctx, testMail, nil); !errors.Is(err, boss) || err.(*probes.Error).Outcome != probes.Unknown {
 			t.Errorf("who does not wait: %v", err)
 		}
 		all.Wait()
@@ -282,7 +282,7 @@ func TestSendersWaitForEachOther(t *testing.T) {
 			t.Errorf("%d connections", n)
 		}
 		k.sender.Close()
-		if _, err := k.sender.Send(t.Context(), message, nil); err == nil || err.(*probes.Error).Outcome != probes.Unknown {
+		if _, err := k.sender.Send(t.Context(), testMail, nil); err == nil || err.(*probes.Error).Outcome != probes.Unknown {
 			t.Errorf("after Close: %v", err)
 		}
 	})
@@ -295,7 +295,7 @@ func TestACancelledMessageEndsTheConnection(t *testing.T) {
 		k.p.Set(mailsim.RcptDelay(time.Minute))
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
-		if _, err := k.sender.Send(ctx, message, nil); err == nil || err.(*probes.Error).Outcome != probes.Unknown {
+		if _, err := k.sender.Send(ctx, testMail, nil); err == nil || err.(*probes.Error).Outcome != probes.Unknown {
 			t.Errorf("cancelled: %v", err)
 		}
 		k.p.Set(mailsim.Normal)
@@ -348,7 +348,7 @@ func TestOpportunisticTLS(t *testing.T) {
 						done <- err
 					}
 				}()
-				res, err := Send(t.Context(), s.cfg, message, nil)
+				res, err := Send(t.Context(), s.cfg, testMail, nil)
 				e := probes.AsError(probes.StageNone, err)
 				l.Close()
 				for err := range done {
@@ -391,8 +391,8 @@ func BenchmarkSubmission(b *testing.B) {
 	kept := NewSender(cfg, Keep{})
 	defer kept.Close()
 	for name, send := range map[string]func() error{
-		"one connection each": func() error { _, err := Send(b.Context(), cfg, message, nil); return err },
-		"kept connection":     func() error { _, err := kept.Send(b.Context(), message, nil); return err },
+		"one connection each": func() error { _, err := Send(b.Context(), cfg, testMail, nil); return err },
+		"kept connection":     func() error { _, err := kept.Send(b.Context(), testMail, nil); return err },
 	} {
 		b.Run(name, func(b *testing.B) {
 			before := cpu(b)

@@ -22,7 +22,7 @@ import (
 // Only a server that offers DSN gets the envelope id, and the request to return only the header in a
 // bounce.
 func TestTheEnvelopeOfAMessage(t *testing.T) {
-	m := message
+	m := testMail
 	m.From, m.To, m.ID = "back+x@provider.test", "agent2+y@provider.test", "mq1-x"
 	for name, script := range map[string][]string{
 		"with DSN": {"S 220 scripted", "C EHLO eu-west.canary.test", "S 250-scripted\\r\\n250 DSN", "C MAIL FROM:<back+x@provider.test> RET=HDRS ENVID=mq1-x",
@@ -41,7 +41,7 @@ func TestTheEnvelopeOfAMessage(t *testing.T) {
 					t.Fatal(err)
 				}
 				k := NewSender(cfg, Keep{})
-				for i, m := range []Message{m, message} { // the second has nothing of the first
+				for i, m := range []Message{m, testMail} { // the second has nothing of the first
 					if _, err := k.Send(t.Context(), m, nil); err != nil {
 						t.Errorf("message %d: %v", i, err)
 					}
@@ -148,7 +148,7 @@ func checkNoSecret(t *testing.T, cfg Config, res Result, e *probes.Error) {
 // A server that quotes only the MAC of a tag gets it into neither the error nor the transcript.
 func TestAQuotedMACIsRedacted(t *testing.T) {
 	key, id := probes.NewKey([]byte("seed")), probes.ID{1}
-	m := Message{Content: message.Content, ID: key.Tag(id), From: key.ReturnTag(id) + "@a.test", To: key.RecipientTag(id) + "@b.test"}
+	m := Message{Content: testMail.Content, ID: key.Tag(id), From: key.ReturnTag(id) + "@a.test", To: key.RecipientTag(id) + "@b.test"}
 	for _, tag := range []string{m.ID, key.ReturnTag(id), key.RecipientTag(id)} {
 		inBubble(t, func(t *testing.T) {
 			mac := strings.Split(tag, "-")[2]

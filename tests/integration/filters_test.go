@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 )
 
 // maxSpamScore leaves room for a sender's reputation: Rspamd greylists from 4 points, and SpamAssassin marks from 5.
@@ -56,7 +57,7 @@ func TestSpamFilters(t *testing.T) {
 func deliveredCanary(wording byte, isContent bool) []byte {
 	c := probes.Canary{ID: probes.NewID(), IsContent: isContent, Sent: time.Now()}
 	copy(c.ID[:], bytes.Repeat([]byte{wording}, 4))
-	m := probes.Message{
+	m := message.Message{
 		Canary: c, Tag: probes.NewKey([]byte("key")).Tag(c.ID), From: "canary@example.net", To: "canary@example.com",
 		Cluster: "prod", Region: "eu-west", Link: "https://www.example.com/",
 	}

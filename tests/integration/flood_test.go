@@ -27,6 +27,7 @@ import (
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
 	"mailquorum/probes/imap"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 )
@@ -68,7 +69,7 @@ func flood(b *testing.B, account mailAccount, lost, arrive int) {
 	for i := range cs {
 		cs[i] = probes.Canary{ID: probes.NewID(), Route: "flood", Service: "mail", Sent: begin, Accepted: begin, Resolved: begin, Outcome: probes.Lost}
 		if i < arrive {
-			mails[i] = probes.Message{Canary: cs[i], Tag: tags.Tag(cs[i].ID), From: account.address, To: account.address, Cluster: "test", Region: "here", Date: begin}.Bytes()
+			mails[i] = message.Message{Canary: cs[i], Tag: tags.Tag(cs[i].ID), From: account.address, To: account.address, Cluster: "test", Region: "here", Date: begin}.Bytes()
 		}
 	}
 	if err := j.Save(cs...); err != nil {

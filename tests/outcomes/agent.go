@@ -22,6 +22,7 @@ import (
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/setup"
 	"mailquorum/tests/fake/graphtest"
 	"mailquorum/tests/fake/testnet"
@@ -92,7 +93,7 @@ func (s *settings) describeAccounts(at Servers) (lines, from string) {
 // strangersMail returns another agent's canary and a person's message.
 func strangersMail(address string) []string {
 	id := probes.NewID()
-	canary := probes.Message{Canary: probes.Canary{ID: id}, Tag: probes.NewKey([]byte("somebody else's")).Tag(id), From: address, To: address,
+	canary := message.Message{Canary: probes.Canary{ID: id}, Tag: probes.NewKey([]byte("somebody else's")).Tag(id), From: address, To: address,
 		Cluster: "other", Region: "there", Date: time.Now()}
 	return []string{string(canary.Bytes()), strings.ReplaceAll("From: <anna@provider.test>\nTo: <ben@provider.test>\nSubject: lunch\n\nAt noon?\n", "\n", "\r\n")}
 }

@@ -6,6 +6,7 @@ import (
 
 	"mailquorum/internal/config"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 )
 
 // addIdentifiers gives a canary the addresses and Message-IDs that an agent would record. Amazon SES replaces ours.
@@ -26,7 +27,7 @@ func addIdentifiers(c *probes.Canary, file *config.File, f *flight) {
 			if mailbox := file.Accounts[cmp.Or(c.Mailbox, r.To)]; mailbox != nil && (c.To == "" || c.Mailbox != "") {
 				c.To = cmp.Or(mailbox.Address, mailbox.Username)
 			}
-			c.MessageID = probes.Message{From: c.From, Canary: *c}.ID()
+			c.MessageID = message.Message{From: c.From, Canary: *c}.ID()
 			if sender.Provider == "ses" && c.QueueID != "" {
 				c.ArrivedMessageID = fmt.Sprintf("<0102%012x-000000@eu-west-1.amazonses.com>", f.serial)
 			}

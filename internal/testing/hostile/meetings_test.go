@@ -16,6 +16,7 @@ import (
 	"mailquorum/internal/secret"
 	"mailquorum/probes"
 	"mailquorum/probes/imap"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 	"mailquorum/probes/smtp"
 	"mailquorum/tests/fake/mailsim"
@@ -145,7 +146,7 @@ func reads(s server, want probes.Outcome) meeting {
 func findsBehind(mails ...string) meeting {
 	return func(t *testing.T) {
 		key := probes.NewKey([]byte("ours"))
-		canary := probes.Message{Canary: probes.Canary{ID: probes.ID{1}}, Tag: key.Tag(probes.ID{1}), From: "a@x.test", To: "b@x.test", Cluster: "c", Region: "r", Date: time.Unix(0, 0)}
+		canary := message.Message{Canary: probes.Canary{ID: probes.ID{1}}, Tag: key.Tag(probes.ID{1}), From: "a@x.test", To: "b@x.test", Cluster: "c", Region: "r", Date: time.Unix(0, 0)}
 		var deleted []string
 		scene(t, holds(append(mails[:len(mails):len(mails)], string(canary.Bytes())), &deleted), func(t *testing.T, n *memnet.Network, _ *tls.Config) {
 			scanned := make(chan struct{}, 1)
@@ -155,8 +156,8 @@ func findsBehind(mails ...string) meeting {
 					Seen: func(mails []reader.Sighting) []bool {
 						own := make([]bool, len(mails))
 						for i, m := range mails {
-							probes.ParseHops(m.Header)
-							probes.ParseAuthResults(m.Header, "")
+							message.ParseHeader(m.Header).Hops()
+							message.ParseHeader(m.Header).AuthResults("")
 							for _, tag := range m.Tags {
 								_, own[i] = key.Verify(tag)
 							}

@@ -10,6 +10,7 @@ import (
 	"github.com/emersion/go-smtp"
 
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/tests/fake/mailsim"
 	"mailquorum/tests/fake/memnet"
 )
@@ -43,7 +44,7 @@ func Example() {
 }
 
 // hopsOf reads the trace of a message as the product does.
-func hopsOf(message string) []probes.Hop {
-	header, _, _ := strings.Cut(message, "\r\n\r\n")
-	return probes.ParseHops([]byte(header + "\r\n\r\n"))
+func hopsOf(mail string) []probes.Hop {
+	header, _, _ := strings.Cut(mail, "\r\n\r\n")
+	return message.ParseHeader([]byte(header + "\r\n\r\n")).Hops()
 }

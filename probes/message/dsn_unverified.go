@@ -1,8 +1,10 @@
-package probes
+package message
 
 import (
 	"slices"
 	"strings"
+
+	"mailquorum/probes"
 )
 
 // Anybody can send a bounce without a tag, so much less of it is read than of one with a tag. The limits are in bytes.
@@ -16,7 +18,7 @@ const (
 // the header, from which Microsoft Graph may have dropped our field. Anybody can forge one, so it must not change an
 // outcome, and its reply must not reach a notification or the public view.
 type UnverifiedBounce struct {
-	Reply Reply // why the mail has failed; zero if no reason was found
+	Reply probes.Reply // why the mail has failed; zero if no reason was found
 
 	recipients []string // through baseAddress; at most maxRecipients
 }
@@ -28,7 +30,7 @@ func (b UnverifiedBounce) Names(address string) bool {
 
 // String returns a clause for the operator, which says that the bounce is unverified before it quotes the reply.
 func (b UnverifiedBounce) String() string {
-	if b.Reply == (Reply{}) {
+	if b.Reply == (probes.Reply{}) {
 		return "an unverified bounce names the recipient, and gives no reason"
 	}
 	return "an unverified bounce says: " + b.Reply.String()
@@ -37,7 +39,7 @@ func (b UnverifiedBounce) String() string {
 // ReadUnverifiedBounce parses the start of a mail that has no tag. It returns false unless the mail says that the delivery
 // to some address has failed for good. It is cheap enough for a stranger's mail.
 func ReadUnverifiedBounce(mail []byte) (UnverifiedBounce, bool) {
-	header := parseHeader(mail)
+	header := ParseHeader(mail)
 	if !header.looksLikeDSN() {
 		return UnverifiedBounce{}, false
 	}
@@ -88,7 +90,7 @@ func findAddresses(text string) (addresses []string) {
 
 // baseAddress returns an address in lower case, without brackets, a plus suffix or a secret part.
 func baseAddress(address string) string {
-	local, domain, _ := strings.Cut(strings.Trim(Clean(lowerASCII(address)), "<>"), "@")
+	local, domain, _ := strings.Cut(strings.Trim(probes.Clean(lowerASCII(address)), "<>"), "@")
 	local, _, _ = strings.Cut(local, "+")
 	return local + "@" + domain
 }

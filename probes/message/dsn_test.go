@@ -1,4 +1,4 @@
-package probes
+package message
 
 import (
 	"encoding/base64"
@@ -10,12 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/probes"
+
 	"github.com/google/go-cmp/cmp"
 )
 
 var (
-	dsnTag   = NewKey([]byte("dsn")).Tag(ID{1})
-	otherTag = NewKey([]byte("dsn")).Tag(ID{2})
+	dsnTag   = probes.NewKey([]byte("dsn")).Tag(probes.ID{1})
+	otherTag = probes.NewKey([]byte("dsn")).Tag(probes.ID{2})
 )
 
 // pages calls test with each page of a folder below testdata: a mail as such a server writes it, with
@@ -96,7 +98,7 @@ func TestDSNIsNotTheCanary(t *testing.T) {
 
 // Out-of-office replies also go to a canary's own return path.
 func TestSomebodyWhoIsAwayIsNoBounce(t *testing.T) {
-	away := "Return-Path: <>\r\nFrom: %s\r\nTo: <canary+" + NewKey([]byte("dsn")).ReturnTag(ID{1}) + "@eu.example>\r\nAuto-Submitted: auto-replied\r\n" +
+	away := "Return-Path: <>\r\nFrom: %s\r\nTo: <canary+" + probes.NewKey([]byte("dsn")).ReturnTag(probes.ID{1}) + "@eu.example>\r\nAuto-Submitted: auto-replied\r\n" +
 		"Subject: Out of office\r\n\r\nI am away until Monday.\r\n"
 	if d, ok := ReadDSN(fmt.Appendf(nil, away, "Erika <erika@provider.example>")); ok {
 		t.Errorf("a bounce: %+v", d)
@@ -133,7 +135,7 @@ func TestReadDSNIsBounded(t *testing.T) {
 		if took := cpuTime(t) - before; took > time.Second { // 10 ms are usual
 			t.Errorf("%s: %v", name, took)
 		}
-		if len(d.Tags) > maxTags {
+		if len(d.Tags) > probes.MaxTags {
 			t.Errorf("%s: %d tags", name, len(d.Tags))
 		}
 	}
@@ -149,7 +151,7 @@ func cpuTime(t *testing.T) time.Duration {
 }
 
 func TestDiagnostic(t *testing.T) {
-	for in, want := range map[string]Reply{
+	for in, want := range map[string]probes.Reply{
 		"550 5.1.1 no":        {550, "5.1.1", "no"},
 		"550-5.1.1 no":        {550, "5.1.1", "no"},
 		"451":                 {451, "", ""},
@@ -196,7 +198,7 @@ func FuzzReadDSN(f *testing.F) {
 			t.Errorf("action %q", d.Action)
 		}
 		for _, s := range []string{d.Status, d.Reply.Text, d.Reply.Enhanced, d.Recipient, d.Reporter, d.Remote} {
-			if len(s) > MaxServerText || Clean(s) != s {
+			if len(s) > probes.MaxServerText || probes.Clean(s) != s {
 				t.Errorf("unsafe text %q", s)
 			}
 		}
@@ -211,7 +213,7 @@ func FuzzReadDSN(f *testing.F) {
 
 // The recipient becomes part of a pattern, and regexp refuses invalid UTF-8.
 func TestBounceWithARecipientInLatin1(t *testing.T) {
-	mail := "Return-Path: <>\nFrom: MAILER-DAEMON@x.test\nX-Failed-Recipients: j\xfcrgen@x.test\n\nMessage-ID: <" + testKey.Tag(ID{1}) + "@y.test>\n"
+	mail := "Return-Path: <>\nFrom: MAILER-DAEMON@x.test\nX-Failed-Recipients: j\xfcrgen@x.test\n\nMessage-ID: <" + testKey.Tag(probes.ID{1}) + "@y.test>\n"
 	if d, ok := ReadDSN([]byte(mail)); !ok || !d.Failed() {
 		t.Errorf("%v, %+v", ok, d)
 	}
@@ -227,7 +229,15 @@ func TestTheTagBehindALongPage(t *testing.T) {
 	if got := d.draw(); got != "action=failed status=5.7.708 reply=5.7.708 tag" {
 		t.Error(got)
 	}
-	if ConcernOf(d.Reply) != ConcernsSender {
+	if probes.ConcernOf(d.Reply) != probes.ConcernsSender {
 		t.Error("a blocked tenant is not about our account")
+	}
+}
+
+func TestBounceHidesAShortMAC(t *testing.T) {
+	tag := testKey.ReturnTag(probes.ID{1})
+	d, ok := ReadDSN([]byte("Return-Path: <>\nFrom: MAILER-DAEMON@x.test\nTo: <a+" + tag + "@y.test>\n\n550 5.1.1 unknown " + tag[strings.LastIndex(tag, "-")+1:] + "\n"))
+	if !ok || d.Reply.Text != "unknown <secret>" {
+		t.Errorf("%v, %+v", ok, d)
 	}
 }

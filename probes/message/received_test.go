@@ -1,4 +1,4 @@
-package probes
+package message
 
 import (
 	"bytes"
@@ -9,12 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/probes"
+
 	"github.com/emersion/go-msgauth/authres"
 	"github.com/google/go-cmp/cmp"
 )
 
 // draw writes a hop as the pages in testdata/received do.
-func (h Hop) draw() string {
+func draw(h probes.Hop) string {
 	var parts []string
 	add := func(k, v string) {
 		if v != "" {
@@ -57,8 +59,8 @@ func TestParseHopsOfRealServers(t *testing.T) {
 			}
 			for _, eol := range []string{"\n", "\r\n"} {
 				var got strings.Builder
-				for _, h := range ParseHops([]byte(strings.ReplaceAll(header, "\n", eol))) {
-					fmt.Fprintln(&got, h.draw())
+				for _, h := range ParseHeader([]byte(strings.ReplaceAll(header, "\n", eol))).Hops() {
+					fmt.Fprintln(&got, draw(h))
 				}
 				if diff := cmp.Diff(want, got.String()); diff != "" {
 					t.Errorf("line end %q (-want +got):\n%s", eol, diff)
@@ -82,7 +84,7 @@ func TestLongest(t *testing.T) {
 		{hop("store", 2500) + "Received: by odd\r\n" + hop("mx2", 200) + hop("mx1", 10), "mx2", 2300 * time.Second},
 		{hop("store", 5000) + hop("behind", 5) + hop("mx2", 200) + hop("mx1", 10), "mx1", 190 * time.Second}, // what follows a wrong clock is wrong too
 	} {
-		if server, kept := SlowestHop(ParseHops([]byte(c.header))); server != c.server || kept != c.kept {
+		if server, kept := probes.SlowestHop(ParseHeader([]byte(c.header)).Hops()); server != c.server || kept != c.kept {
 			t.Errorf("%q: %s %v, want %s %v", c.header, server, kept, c.server, c.kept)
 		}
 	}
@@ -94,19 +96,19 @@ func TestParseHopsIsBounded(t *testing.T) {
 	for i := range 500 {
 		fmt.Fprintf(&many, one, i)
 	}
-	hops := ParseHops([]byte(many.String()))
+	hops := ParseHeader([]byte(many.String())).Hops()
 	if len(hops) != maxHops || hops[maxHops-1].ID != "0" {
 		t.Errorf("of 500 hops want the newest %d, newest last; got %d, last %q", maxHops, len(hops), hops[len(hops)-1].ID)
 	}
 	huge := []byte("Received: from " + strings.Repeat("x", 1<<20) + " by y; Tue, 16 Jan 2024 10:00:00 +0000\r\n")
-	if h := ParseHops(huge); len(h) != 1 || len(h[0].From) > maxHopText {
+	if h := ParseHeader(huge).Hops(); len(h) != 1 || len(h[0].From) > maxHopText {
 		t.Errorf("a field of 1 MiB gave %d hops", len(h))
 	}
 	folded := []byte("Received: from a" + strings.Repeat("\r\n\tb", 1<<20))
-	if h := ParseHops(folded); len(h) != 1 {
+	if h := ParseHeader(folded).Hops(); len(h) != 1 {
 		t.Errorf("a field of a million lines gave %d hops", len(h))
 	}
-	if h := ParseHops([]byte("\r\nReceived: from body by y\r\n")); len(h) != 0 {
+	if h := ParseHeader([]byte("\r\nReceived: from body by y\r\n")).Hops(); len(h) != 0 {
 		t.Errorf("read a hop after the end of the header: %v", h)
 	}
 }
@@ -122,13 +124,13 @@ func FuzzParseHops(f *testing.F) {
 	}
 	f.Add([]byte("Received: ((((\\"))
 	f.Fuzz(func(t *testing.T, header []byte) {
-		hops := ParseHops(header)
+		hops := ParseHeader(header).Hops()
 		if len(hops) > maxHops || len(hops) > bytes.Count(bytes.ToLower(header), []byte("received")) {
 			t.Fatalf("%d hops", len(hops))
 		}
 		for _, h := range hops {
 			for _, s := range []string{h.From, h.By, h.With, h.ID} {
-				if len(s) > maxHopText || Clean(s) != s {
+				if len(s) > maxHopText || probes.Clean(s) != s {
 					t.Fatalf("unclean text %q", s)
 				}
 			}
@@ -137,13 +139,13 @@ func FuzzParseHops(f *testing.F) {
 			}
 		}
 		TagsIn(header)
-		parseHeader(header).referredTags()
+		ParseHeader(header).referredTags()
 	})
 }
 
 func TestParseAuthResultsOfRealServers(t *testing.T) {
 	pages(t, "authres", 6, func(mail []byte) string {
-		a, ok := ParseAuthResults(mail, "")
+		a, ok := ParseHeader(mail).AuthResults("")
 		if !ok {
 			return "none"
 		}
@@ -159,12 +161,12 @@ func TestForgedAuthResults(t *testing.T) {
 		"Authentication-Results: mx.provider.example; dkim=pass\r\n\r\n" +
 		"Authentication-Results: body.example; spf=pass\r\n")
 	for server, want := range map[string]string{"": "spf=none", "mx.provider.example": "spf=fail dkim=fail", "mx.provider.example.": "spf=fail dkim=fail"} {
-		if a, ok := ParseAuthResults(header, server); !ok || a.String() != want {
+		if a, ok := ParseHeader(header).AuthResults(server); !ok || a.String() != want {
 			t.Errorf("%q: %+v, want %s", server, a, want)
 		}
 	}
 	for _, server := range []string{"body.example", "elsewhere.example"} {
-		if a, ok := ParseAuthResults(header, server); ok {
+		if a, ok := ParseHeader(header).AuthResults(server); ok {
 			t.Errorf("%q: %+v", server, a)
 		}
 	}
@@ -182,15 +184,15 @@ func FuzzParseAuthResults(f *testing.F) {
 	}
 	f.Add("Authentication-Results: a.example; spf=pass smtp.mailfrom=x; dkim=fail")
 	f.Fuzz(func(t *testing.T, header string) {
-		a, ok := ParseAuthResults([]byte(header), "")
-		if len(a.Server) > MaxServerText || Clean(a.Server) != a.Server {
+		a, ok := ParseHeader([]byte(header)).AuthResults("")
+		if len(a.Server) > probes.MaxServerText || probes.Clean(a.Server) != a.Server {
 			t.Errorf("unsafe server %q", a.Server)
 		}
 		if strings.Trim(a.String(), "abcdefghijklmnopqrstuvwxyz= ") != "" {
 			t.Errorf("unsafe results %q", a)
 		}
 		value, plain := strings.CutPrefix(header, "Authentication-Results: ")
-		if !plain || !ok || strings.ContainsAny(value, "()\"\\\r\n\t/") || len(value) > maxFieldBytes || Clean(value) != value {
+		if !plain || !ok || strings.ContainsAny(value, "()\"\\\r\n\t/") || len(value) > maxFieldBytes || probes.Clean(value) != value {
 			return
 		}
 		server, results, err := authres.Parse(value)
@@ -206,4 +208,15 @@ func FuzzParseAuthResults(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestImplausibleDatesOfHopsAreLeftOut(t *testing.T) {
+	for _, date := range []string{
+		"Fri, 31 Dec 9999 23:59:59 -1200", "1 Jan 0000 00:00:00 +1200", "1 Jan 1601 00:00:00 +0000", "1 Jan 2500 00:00:00 +0000",
+	} {
+		hops := ParseHeader([]byte("Received: by odd; " + date + "\r\nReceived: by mx; 1 Jan 2026 00:00:00 +0000\r\n")).Hops()
+		if len(hops) != 2 || hops[0].At.IsZero() || hops[1] != (probes.Hop{By: "odd"}) {
+			t.Errorf("%s: %+v", date, hops)
+		}
+	}
 }

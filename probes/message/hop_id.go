@@ -1,31 +1,20 @@
-package probes
+package message
 
 import (
 	"cmp"
 	"strings"
+
+	"mailquorum/probes"
 )
 
 // This file finds the identifiers by which each company can look a mail up.
-
-// IDName returns what the server's company calls Hop.ID: "queue ID", or "network message ID" at Exchange.
-func (h Hop) IDName() string {
-	if h.isExchange() {
-		return "network message ID"
-	}
-	return "queue ID"
-}
-
-func (h Hop) isExchange() bool {
-	with := strings.ToLower(h.With)
-	return strings.HasPrefix(with, "microsoft smtp") || with == "mapi"
-}
 
 // onlineVersion starts the versions of Exchange Online. Servers on premises have 15.2 or less.
 const onlineVersion = "15.20."
 
 // fillIDs corrects the IDs of the servers that have theirs in another field. The hops are oldest first. Each Exchange
 // organization overwrites the network message ID of the one before, so only the last one's hops get it.
-func fillIDs(hops []Hop, header fieldList) {
+func fillIDs(hops []probes.Hop, header Header) {
 	own := header.get("x-ms-exchange-organization-network-message-id")
 	online := header.get("x-ms-exchange-crosstenant-network-message-id")
 	isLast := true // no later organization has had the mail
@@ -36,7 +25,7 @@ func fillIDs(hops []Hop, header fieldList) {
 		h := &hops[i]
 		by := strings.ToLower(h.By)
 		switch {
-		case h.isExchange():
+		case h.IsExchange():
 			isOnline := strings.HasPrefix(h.ID, onlineVersion)
 			if !hasSeenExchange {
 				hasSeenExchange = true
@@ -67,10 +56,10 @@ func fillIDs(hops []Hop, header fieldList) {
 func isBarracuda(host string) bool { return strings.HasSuffix(strings.ToLower(host), ".cudaops.com") }
 
 // ReplacedMessageID returns the Message-ID in the header of a canary, in angle brackets, or "" if that is still ours.
-func ReplacedMessageID(header []byte, canary ID) string {
-	id := addressIn(stripComments(parseHeader(header).get("message-id")))
+func (h Header) ReplacedMessageID(canary probes.ID) string {
+	id := addressIn(stripComments(h.get("message-id")))
 	if id == "" || strings.Contains(strings.ToLower(id), canary.String()) {
 		return ""
 	}
-	return "<" + Clean(id) + ">"
+	return "<" + probes.Clean(id) + ">"
 }

@@ -1,4 +1,4 @@
-package probes
+package message
 
 import (
 	"net/netip"
@@ -6,17 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"mailquorum/probes"
+
 	"golang.org/x/net/publicsuffix"
-)
-
-// HopTLS says whether a server got a mail over TLS. It is empty if the Received field cannot tell, if the mail did
-// not come by SMTP, or if it stayed within one company.
-type HopTLS string
-
-// The values of HopTLS that say something.
-const (
-	WithTLS    HopTLS = "yes"
-	WithoutTLS HopTLS = "no" // SMTP from another company, and the field shows no TLS
 )
 
 var (
@@ -37,20 +29,20 @@ var (
 )
 
 // judgeTLS returns Hop.TLS for a hop that was parsed from these clauses, which still have their comments.
-func judgeTLS(h Hop, clauses string) HopTLS {
+func judgeTLS(h probes.Hop, clauses string) probes.HopTLS {
 	isSMTP := smtpProtocol.MatchString(h.With) || isBarracuda(h.By) // which names no protocol
 	switch {
 	case tlsProtocol.MatchString(h.With), tlsRemark.MatchString(clauses):
-		return WithTLS
+		return probes.WithTLS
 	case !isSMTP, h.From == "", silentServer.MatchString(h.By), isWithinCompany(h, clauses):
 		return ""
 	}
-	return WithoutTLS
+	return probes.WithoutTLS
 }
 
 // isWithinCompany reports whether a hop's two servers belong together. A private address alone does not
 // show that: a company may run its gateway and its mail server in one network, and want TLS between them.
-func isWithinCompany(h Hop, clauses string) bool {
+func isWithinCompany(h probes.Hop, clauses string) bool {
 	from, by := publicDomain(h.From), publicDomain(h.By)
 	if from == by { // also if both have inner names
 		return true

@@ -1,9 +1,11 @@
-package probes
+package message
 
 import (
 	"bytes"
 	"regexp"
 	"strings"
+
+	"mailquorum/probes"
 )
 
 // Limits for a DSN. Every server on a canary's path knows a valid tag, so they bound the cost of its bounce too.
@@ -16,21 +18,21 @@ const (
 // DSN is a delivery status notification (RFC 3464), usually a bounce. Anybody can send one:
 // trust it only if Key.Verify accepts one of its tags.
 type DSN struct {
-	Tags      []string // of the returned mail, unverified, at most 8
-	Action    string   // failed, delayed, delivered, relayed or expanded; may be empty
-	Status    string   // the most specific enhanced code (RFC 3463), such as "5.1.1"; may be empty
-	Reply     Reply    // why it failed; Code is 0 unless a server is quoted
-	Recipient string   // Final-Recipient
-	Reporter  string   // Reporting-MTA
-	Remote    string   // Remote-MTA
-	Prose     bool     // it has no machine-readable status, so a person may have written it
+	Tags      []string     // of the returned mail, unverified, at most 8
+	Action    string       // failed, delayed, delivered, relayed or expanded; may be empty
+	Status    string       // the most specific enhanced code (RFC 3463), such as "5.1.1"; may be empty
+	Reply     probes.Reply // why it failed; Code is 0 unless a server is quoted
+	Recipient string       // Final-Recipient
+	Reporter  string       // Reporting-MTA
+	Remote    string       // Remote-MTA
+	Prose     bool         // it has no machine-readable status, so a person may have written it
 }
 
 // Failed reports whether the mail bounced for good.
 func (d DSN) Failed() bool { return d.Action == "failed" }
 
 // looksLikeDSN reports whether a mail with this header may be a DSN.
-func (h fieldList) looksLikeDSN() bool {
+func (h Header) looksLikeDSN() bool {
 	if typ, params := h.contentType(); typ == "multipart/report" {
 		kind := strings.ToLower(params["report-type"])
 		return kind == "" || kind == "delivery-status" // not a read receipt or a complaint
@@ -49,7 +51,7 @@ func isNullPath(path string) bool {
 }
 
 // isFromMailer reports whether From names a mail system.
-func (h fieldList) isFromMailer() bool {
+func (h Header) isFromMailer() bool {
 	from := strings.ToLower(h.get("from"))
 	if h.has("from") && isNullPath(addressIn(from)) {
 		return true
@@ -59,7 +61,7 @@ func (h fieldList) isFromMailer() bool {
 
 // isAutomatic reports whether a program sent the mail. The return path decides if the server
 // recorded one, and Auto-Submitted (RFC 3834) otherwise.
-func (h fieldList) isAutomatic() bool {
+func (h Header) isAutomatic() bool {
 	if h.has("return-path") {
 		return isNullPath(h.get("return-path"))
 	}
@@ -67,7 +69,7 @@ func (h fieldList) isAutomatic() bool {
 }
 
 // referredTags returns the tags of the mail that this one answers or returns.
-func (h fieldList) referredTags() []string {
+func (h Header) referredTags() []string {
 	return h.tags("in-reply-to", "references", "original-message-id",
 		"to", "delivered-to", "x-original-to", "envelope-to", "x-failed-recipients")
 }
@@ -83,14 +85,14 @@ func (h fieldList) referredTags() []string {
 // own recipient (VERP).
 func ReadDSN(mail []byte) (DSN, bool) {
 	mail = mail[:min(len(mail), MaxTextSize)]
-	header := parseHeader(mail)
+	header := ParseHeader(mail)
 	if !header.looksLikeDSN() {
 		return DSN{}, false
 	}
 
 	r := dsnParser{}
 	for _, t := range header.referredTags() {
-		if strings.HasPrefix(t, tagInReturnPath.prefix) {
+		if strings.HasPrefix(t, probes.ReturnPrefix) {
 			r.addTags([]string{t})
 		} else {
 			r.mentioned = append(r.mentioned, t)
@@ -113,7 +115,7 @@ func ReadDSN(mail []byte) (DSN, bool) {
 		r.findReason()
 	}
 
-	macs := NewTagRedactor(strings.Join(r.Tags, " ") + " " + string(mail))
+	macs := probes.NewTagRedactor(strings.Join(r.Tags, " ") + " " + string(mail))
 	for _, text := range []*string{&r.Reply.Text, &r.Recipient, &r.Reporter, &r.Remote} {
 		*text = macs.Redact(*text)
 	}
@@ -137,11 +139,11 @@ type dsnParser struct {
 	to           []string // the failed recipients
 }
 
-func (d *DSN) addTags(tags []string) { d.Tags = appendTags(d.Tags, tags, maxTags) }
+func (d *DSN) addTags(tags []string) { d.Tags = probes.AppendTags(d.Tags, tags, probes.MaxTags) }
 
 // readPart takes tags, status, prose and the returned header from a part.
 func (r *dsnParser) readPart(p part) {
-	r.mentioned = appendTags(r.mentioned, TagsInBody(p.content), maxTags)
+	r.mentioned = probes.AppendTags(r.mentioned, TagsInBody(p.content), probes.MaxTags)
 
 	switch p.typ {
 	case "message/delivery-status", "message/global-delivery-status":
@@ -169,7 +171,7 @@ func (r *dsnParser) readStatus(content []byte) {
 
 		var rcpt DSN
 		var words string
-		for _, f := range parseHeader(block) {
+		for _, f := range ParseHeader(block) {
 			switch f.name {
 			case "original-envelope-id":
 				r.addTags(findTagsInXtext(f.value))
@@ -200,7 +202,7 @@ func (r *dsnParser) readStatus(content []byte) {
 		case strings.HasPrefix(rcpt.Status, "2."):
 			rcpt.Action = "delivered"
 		}
-		if rcpt.Failed() && !rcpt.Reply.hasCode() {
+		if rcpt.Failed() && !hasCode(rcpt.Reply) {
 			rcpt.Reply.Text = words
 		}
 		if codeSpecificity(rcpt.Reply.Enhanced) > codeSpecificity(rcpt.Status) {
@@ -219,7 +221,7 @@ func (r *dsnParser) readStatus(content []byte) {
 }
 
 func findTagsInXtext(value string) []string {
-	return FindTags(string(decodeEscapes(xtext, []byte(value))), maxTags)
+	return probes.FindTags(string(decodeEscapes(xtext, []byte(value))), probes.MaxTags)
 }
 
 // typedValue returns the cleaned value of a field such as "rfc822; a@b" (RFC 3464 section 2.1.2).
@@ -227,7 +229,7 @@ func typedValue(value string) string {
 	if _, v, ok := strings.Cut(value, ";"); ok {
 		value = v
 	}
-	return Clean(strings.TrimSpace(value))
+	return probes.Clean(strings.TrimSpace(value))
 }
 
 // parseAction parses an Action field (RFC 3464 section 2.3.3).
@@ -257,8 +259,8 @@ func (r *dsnParser) readText(text []byte) {
 
 // readHeader takes recipients and tags from a block that may be the header of the returned mail.
 func (r *dsnParser) readHeader(block []byte) {
-	h := parseHeader(block)
-	if h.has("to") && len(r.to) < maxTags {
+	h := ParseHeader(block)
+	if h.has("to") && len(r.to) < probes.MaxTags {
 		r.to = append(r.to, addressIn(h.get("to")))
 	}
 	if !h.has(tagFields...) {
@@ -278,7 +280,7 @@ var delayWords = regexp.MustCompile(
 // inferAction sets Action for a mail without a status (qmail, old Exim, Google), and reports whether
 // the mail is a DSN. It must have two of three signs: it comes from a mail system, it is automatic,
 // it returns a header. This excludes replies and out-of-office notes.
-func (r *dsnParser) inferAction(header fieldList) bool {
+func (r *dsnParser) inferAction(header Header) bool {
 	mailer := header.isFromMailer()
 	program := header.isAutomatic()
 	hasBoth := mailer && program

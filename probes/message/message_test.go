@@ -1,4 +1,4 @@
-package probes
+package message
 
 import (
 	"bytes"
@@ -10,16 +10,18 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/probes"
+
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 )
 
-var testKey = NewKey([]byte("0123456789abcdef0123456789abcdef"))
+var testKey = probes.NewKey([]byte("0123456789abcdef0123456789abcdef"))
 
 func testMessage() Message {
-	id := ID{1, 2, 3, 4, 5}
+	id := probes.ID{1, 2, 3, 4, 5}
 	return Message{
-		Canary: Canary{ID: id, Trace: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"},
+		Canary: probes.Canary{ID: id, Trace: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"},
 		Tag:    testKey.Tag(id), From: "canary@eu.example", To: "inbox+a=b@provider.example",
 		Cluster: "prod", Region: "eu-west",
 		Date: time.Date(2026, 11, 22, 9, 5, 1, 0, time.FixedZone("CET", 3600)),
@@ -75,9 +77,9 @@ func TestWhatIsBuiltParsesToExactlyItsFields(t *testing.T) {
 			}
 			return tame.Draw(t, field)
 		}
-		id := ID(rapid.SliceOfN(rapid.Byte(), IDSize, IDSize).Draw(t, "id"))
+		id := probes.ID(rapid.SliceOfN(rapid.Byte(), probes.IDSize, probes.IDSize).Draw(t, "id"))
 		l := Message{
-			Canary: Canary{ID: id}, Tag: testKey.Tag(id),
+			Canary: probes.Canary{ID: id}, Tag: testKey.Tag(id),
 			From: draw("from", plainAddress), To: draw("to", plainAddress),
 			Cluster: draw("cluster", plain), Region: draw("region", plain),
 			Date: time.Unix(rapid.Int64Range(0, 1<<33).Draw(t, "date"), 0),
@@ -134,7 +136,7 @@ func TestWhatIsBuiltParsesToExactlyItsFields(t *testing.T) {
 		if got := TagsIn(raw); !cmp.Equal(got, []string{l.Tag}) {
 			t.Fatalf("TagsIn: %v", got)
 		}
-		if a := l.Altered(raw, raw); a != nil || BodyDiffers(raw[:bytes.Index(raw, []byte("\r\n\r\n"))+4], int64(len(raw))) {
+		if a := l.Altered(ParseHeader(raw), raw); a != nil || BodyDiffers(raw[:bytes.Index(raw, []byte("\r\n\r\n"))+4], int64(len(raw))) {
 			t.Fatalf("altered on no way at all: %v", a)
 		}
 	})
@@ -175,7 +177,7 @@ func TestWordingVaries(t *testing.T) {
 	seen := map[string]bool{}
 	for range 1000 {
 		l := testMessage()
-		l.Canary.ID = NewID()
+		l.Canary.ID = probes.NewID()
 		seen[l.subjectLine()+l.note()] = true // the tag is the same
 	}
 	if len(seen) < 200 { // of 288
@@ -214,7 +216,7 @@ func TestAlteredNamesTheFields(t *testing.T) {
 		"trace dropped":        {"traceparent", "x-traceparent", []string{"traceparent"}},
 		"subject and encoding": {"7bit", "quoted-printable", []string{"Content-Transfer-Encoding"}},
 	} {
-		got := l.Altered([]byte(strings.Replace(raw, c.old, c.new, 1)), nil)
+		got := l.Altered(ParseHeader([]byte(strings.Replace(raw, c.old, c.new, 1))), nil)
 		if diff := cmp.Diff(c.want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
@@ -233,7 +235,7 @@ func TestAnswersAreNotTheCanary(t *testing.T) {
 	if got := TagsIn([]byte(bounce)); got != nil {
 		t.Errorf("a bounce passes for the canary: %v", got)
 	}
-	if diff := cmp.Diff([]string{tag}, parseHeader([]byte(bounce)).referredTags()); diff != "" {
+	if diff := cmp.Diff([]string{tag}, ParseHeader([]byte(bounce)).referredTags()); diff != "" {
 		t.Errorf("ReferredTags (-want +got):\n%s", diff)
 	}
 }
@@ -241,16 +243,16 @@ func TestAnswersAreNotTheCanary(t *testing.T) {
 func TestTagsInIsBounded(t *testing.T) {
 	var b strings.Builder
 	for i := range 1000 {
-		fmt.Fprintf(&b, "X-Mailquorum-Canary: %s\r\n", testKey.Tag(ID{byte(i), byte(i >> 8)}))
+		fmt.Fprintf(&b, "X-Mailquorum-Canary: %s\r\n", testKey.Tag(probes.ID{byte(i), byte(i >> 8)}))
 	}
-	if got := TagsIn([]byte(b.String())); len(got) != maxTags {
+	if got := TagsIn([]byte(b.String())); len(got) != probes.MaxTags {
 		t.Errorf("%d tags", len(got))
 	}
-	one := "x-mailquorum-canary:\r\n " + strings.ToUpper(testKey.Tag(ID{9}))
-	if got := TagsIn([]byte(one)); len(got) != 1 || got[0] != testKey.Tag(ID{9}) {
+	one := "x-mailquorum-canary:\r\n " + strings.ToUpper(testKey.Tag(probes.ID{9}))
+	if got := TagsIn([]byte(one)); len(got) != 1 || got[0] != testKey.Tag(probes.ID{9}) {
 		t.Errorf("folded and in capitals: %v", got)
 	}
-	if got := TagsIn([]byte("X-Google-Original-Message-ID: <" + testKey.Tag(ID{7}) + "@d>\r\nMessage-ID: <g@gmail>\r\n")); len(got) != 1 {
+	if got := TagsIn([]byte("X-Google-Original-Message-ID: <" + testKey.Tag(probes.ID{7}) + "@d>\r\nMessage-ID: <g@gmail>\r\n")); len(got) != 1 {
 		t.Errorf("an id replaced by Gmail: %v", got)
 	}
 }
@@ -262,26 +264,6 @@ func TestBug4AFooterIsNoPartOfATag(t *testing.T) {
 	for _, value := range []string{tag + " -- scanned by Provider", "[EXTERNAL] " + tag, tag + tag[:20], tag + "\r\n\t(footer)"} {
 		if diff := cmp.Diff([]string{tag}, TagsIn([]byte(tagField+": "+value+"\r\n"))); diff != "" {
 			t.Errorf("%q (-want +got):\n%s", value, diff)
-		}
-	}
-}
-
-func TestValidHello(t *testing.T) {
-	for s, want := range map[string]bool{
-		"eu-west.canary.test": true,
-		"[192.0.2.1]":         true,
-		"[IPv6:2001:db8::1]":  true,
-		"[2001:db8::1]":       false,
-		"[IPv6:192.0.2.1]":    false,
-		"[IPv6:fe80::1%eth0]": false,
-		"[mail.test]":         false,
-		"[192.0.2.1":          false,
-		"2001:db8::1":         false,
-		"my_host.test":        false,
-		"":                    false,
-	} {
-		if got := ValidHello(s); got != want {
-			t.Errorf("%q: %v", s, got)
 		}
 	}
 }

@@ -1,10 +1,12 @@
-package probes
+package message
 
 import (
 	"mime"
 	"regexp"
 	"slices"
 	"strings"
+
+	"mailquorum/probes"
 )
 
 // Limits for a received header. The parser cuts a header that exceeds them. Unlike
@@ -18,15 +20,15 @@ const (
 // field is a header field with its value on one line.
 type field struct{ name, value string }
 
-// fieldList is a parsed header, in order and with names in lower case.
-type fieldList []field
+// Header is a parsed header, in order and with names in lower case.
+type Header []field
 
-// parseHeader parses the fields up to the first empty line (RFC 5322 section 2.2). It
+// ParseHeader parses the fields up to the first empty line (RFC 5322 section 2.2). It
 // skips malformed lines and accepts both CRLF and LF.
-func parseHeader(mail []byte) fieldList {
+func ParseHeader(mail []byte) Header {
 	header, _ := CutHeader(mail[:min(len(mail), maxHeaderBytes)])
 
-	var fields fieldList
+	var fields Header
 	rest := string(header)
 	for n := 0; n < maxFields && rest != ""; n++ {
 		var folded string
@@ -76,7 +78,7 @@ func isFieldName(name string) bool {
 }
 
 // values returns the values of all fields with one of the lower-case names, topmost first.
-func (h fieldList) values(names ...string) (values []string) {
+func (h Header) values(names ...string) (values []string) {
 	for _, f := range h {
 		if slices.Contains(names, f.name) {
 			values = append(values, f.value)
@@ -86,7 +88,7 @@ func (h fieldList) values(names ...string) (values []string) {
 }
 
 // get returns the topmost value of a field, or "".
-func (h fieldList) get(name string) string {
+func (h Header) get(name string) string {
 	if values := h.values(name); len(values) > 0 {
 		return values[0]
 	}
@@ -94,16 +96,16 @@ func (h fieldList) get(name string) string {
 }
 
 // has reports whether a field with one of the names exists.
-func (h fieldList) has(names ...string) bool { return len(h.values(names...)) > 0 }
+func (h Header) has(names ...string) bool { return len(h.values(names...)) > 0 }
 
 // tags returns the tags in the named fields.
-func (h fieldList) tags(names ...string) []string {
-	return FindTags(strings.Join(h.values(names...), " "), maxTags)
+func (h Header) tags(names ...string) []string {
+	return probes.FindTags(strings.Join(h.values(names...), " "), probes.MaxTags)
 }
 
 // contentType returns the media type in lower case and its parameters by lower-case name
 // (RFC 2045 section 5.1). mime.ParseMediaType would refuse comments and sloppy boundaries.
-func (h fieldList) contentType() (typ string, params map[string]string) {
+func (h Header) contentType() (typ string, params map[string]string) {
 	parts := splitClauses(h.get("content-type"))
 	typ = strings.ToLower(strings.TrimSpace(stripComments(parts[0])))
 

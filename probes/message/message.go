@@ -1,14 +1,17 @@
-package probes
+// Package message builds the mail of a canary, and parses the mail that comes back: the canary itself with its
+// Received fields, or a bounce. It does no I/O. Its parsers bound their input, because anybody can mail a test mailbox.
+package message
 
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"mailquorum/probes"
 )
 
 const (
@@ -20,32 +23,32 @@ const (
 // Message is the mail of a canary. The same Message always gives the same bytes, so the
 // agent can compare a received mail with it.
 type Message struct {
-	Canary  Canary    // ID varies the wording; Trace becomes the traceparent field
-	Tag     string    // Key.Tag of the canary's ID
-	From    string    // address: see ValidAddress
-	To      string    // address
-	Cluster string    // name of the monitor, for the reader: see Validate
-	Region  string    // where it was sent, for the reader
-	Date    time.Time // of the Date field, whole seconds; zero: Canary.Sent
-	Link    string    // of a content canary: see ValidateLink
+	Canary  probes.Canary // ID varies the wording; Trace becomes the traceparent field
+	Tag     string        // Key.Tag of the canary's ID
+	From    string        // address: see ValidAddress
+	To      string        // address
+	Cluster string        // name of the monitor, for the reader: see Validate
+	Region  string        // where it was sent, for the reader
+	Date    time.Time     // of the Date field, whole seconds; zero: Canary.Sent
+	Link    string        // of a content canary: see ValidateLink
 }
 
 // Validate returns the first problem of the message. Names and addresses are limited to a
 // small alphabet, so that no configuration can inject a header field.
 func (m Message) Validate() error {
 	switch {
-	case !strings.HasPrefix(m.Tag, tagInMessage.prefix) || !slices.Equal(FindTags(m.Tag, 1), []string{m.Tag}):
+	case !strings.HasPrefix(m.Tag, probes.MessagePrefix) || !slices.Equal(probes.FindTags(m.Tag, 1), []string{m.Tag}):
 		return errors.New("message: malformed tag")
-	case !ValidAddress(m.From):
-		return fmt.Errorf("message: from: %q is not a plain address", Clean(m.From))
-	case !ValidAddress(m.To):
-		return fmt.Errorf("message: to: %q is not a plain address", Clean(m.To))
+	case !probes.ValidAddress(m.From):
+		return fmt.Errorf("message: from: %q is not a plain address", probes.Clean(m.From))
+	case !probes.ValidAddress(m.To):
+		return fmt.Errorf("message: to: %q is not a plain address", probes.Clean(m.To))
 	case !isPlainName(m.Cluster):
-		return fmt.Errorf("message: cluster: %q: expected 1 to 64 of a-z, A-Z, 0-9, '.', '-' and '_'", Clean(m.Cluster))
+		return fmt.Errorf("message: cluster: %q: expected 1 to 64 of a-z, A-Z, 0-9, '.', '-' and '_'", probes.Clean(m.Cluster))
 	case !isPlainName(m.Region):
-		return fmt.Errorf("message: region: %q: expected 1 to 64 of a-z, A-Z, 0-9, '.', '-' and '_'", Clean(m.Region))
+		return fmt.Errorf("message: region: %q: expected 1 to 64 of a-z, A-Z, 0-9, '.', '-' and '_'", probes.Clean(m.Region))
 	case m.Canary.Trace != "" && !tracePattern.MatchString(m.Canary.Trace):
-		return fmt.Errorf("message: %q is not a traceparent", Clean(m.Canary.Trace))
+		return fmt.Errorf("message: %q is not a traceparent", probes.Clean(m.Canary.Trace))
 	}
 
 	if m.Canary.IsContent {
@@ -188,71 +191,5 @@ func (m Message) note() string {
 // boundary separates the parts of a message with an attachment (RFC 2046 section 5.1.1).
 func (m Message) boundary() string { return "mailquorum-" + m.Canary.ID.String() }
 
-// TagMark is the placeholder for the tag in a configured address: "canary+{tag}@example.com".
-const TagMark = "{tag}"
-
-// WithTag replaces the TagMark in address, if there is one, with the tag.
-func WithTag(address, tag string) string { return strings.Replace(address, TagMark, tag, 1) }
-
-// WithPlus adds a detail to the local part of an address (RFC 5233): canary+x7k2q9@example.com. It extends a detail
-// that is there already, and returns the address unchanged for "".
-func WithPlus(address, detail string) string {
-	local, domain, _ := strings.Cut(address, "@")
-	switch {
-	case detail == "":
-		return address
-	case strings.Contains(local, "+"):
-		return local + "-" + detail + "@" + domain
-	}
-	return local + "+" + detail + "@" + domain
-}
-
-const alnum = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
-
-// ValidAddress reports whether canaries may use the mail address s. The local part has 1 to
-// 64 letters, digits and . _ + - = (no dot first, last or doubled), and the domain passes
-// ValidHost. RFC 5321 allows more, but this alphabet cannot end a line, bracket or comment.
-func ValidAddress(s string) bool {
-	local, domain, ok := strings.Cut(s, "@")
-	if !ok || !isWord(local, 64, "._+-=") {
-		return false
-	}
-	hasStrayDot := local[0] == '.' || local[len(local)-1] == '.' || strings.Contains(local, "..")
-	return !hasStrayDot && ValidHost(domain)
-}
-
-// ValidHost reports whether s is a host or domain name: labels of 1 to 63
-// letters, digits and inner hyphens, 253 characters in all, no final dot.
-func ValidHost(s string) bool {
-	if len(s) == 0 || len(s) > 253 {
-		return false
-	}
-	for label := range strings.SplitSeq(s, ".") {
-		if !isWord(label, 63, "-") || label[0] == '-' || label[len(label)-1] == '-' {
-			return false
-		}
-	}
-	return true
-}
-
-// ValidHello reports whether a client may call itself s in EHLO: a host name, or an
-// address literal, "[192.0.2.1]" or "[IPv6:2001:db8::1]" (RFC 5321 section 4.1.3).
-func ValidHello(s string) bool {
-	literal, isLiteral := strings.CutPrefix(s, "[")
-	literal, ends := strings.CutSuffix(literal, "]")
-	if !isLiteral || !ends {
-		return ValidHost(s)
-	}
-
-	six, isSix := strings.CutPrefix(literal, "IPv6:")
-	a, err := netip.ParseAddr(six)
-	return err == nil && a.Is6() == isSix && a.Zone() == ""
-}
-
 // isPlainName reports whether s is safe in the subject and text of a message.
-func isPlainName(s string) bool { return isWord(s, 64, "._-") }
-
-// isWord reports whether s consists of 1 to maxLen letters, digits and the given signs.
-func isWord(s string, maxLen int, signs string) bool {
-	return s != "" && len(s) <= maxLen && strings.Trim(s, alnum+signs) == ""
-}
+func isPlainName(s string) bool { return probes.IsWord(s, 64, "._-") }

@@ -1,8 +1,10 @@
-package probes
+package message
 
 import (
 	"encoding/base64"
 	"slices"
+
+	"mailquorum/probes"
 )
 
 // This file searches a mail for a tag of ours without parsing it. Anybody can send us mail, so all that
@@ -20,7 +22,7 @@ const (
 // SearchTags reports whether the first MaxTextSize bytes of a mail hold a tag that one of the keys has
 // made. The tag may be anywhere, and encoded in base64, quoted-printable or xtext. If there is none,
 // SearchTags returns up to 8 tags of other agents or forgers.
-func SearchTags(mail []byte, keys []Key) (foreign []string, isOurs bool) {
+func SearchTags(mail []byte, keys []probes.Key) (foreign []string, isOurs bool) {
 	s := tagSearch{keys: keys, checked: map[string]bool{}}
 	if s.search(mail[:min(len(mail), MaxTextSize)], maxEncodings) {
 		return nil, true
@@ -30,14 +32,14 @@ func SearchTags(mail []byte, keys []Key) (foreign []string, isOurs bool) {
 
 // tagSearch holds the state of SearchTags.
 type tagSearch struct {
-	keys    []Key
+	keys    []probes.Key
 	checked map[string]bool
 	foreign []string
 }
 
 // search reports whether text has a tag of ours, under at most that many layers of encoding.
 func (s *tagSearch) search(text []byte, encodings int) bool {
-	for tag := range eachTag(decodeEscapes(xtext, text)) { // which leaves a plain tag as it is
+	for tag := range probes.EachTag(decodeEscapes(xtext, text)) { // which leaves a plain tag as it is
 		if len(s.checked) == maxCandidates {
 			return false
 		}
@@ -57,8 +59,8 @@ func (s *tagSearch) search(text []byte, encodings int) bool {
 
 func (s *tagSearch) verify(tag string) bool {
 	s.checked[tag] = true
-	s.foreign = appendTags(s.foreign, []string{tag}, maxTags)
-	return slices.ContainsFunc(s.keys, func(k Key) bool {
+	s.foreign = probes.AppendTags(s.foreign, []string{tag}, probes.MaxTags)
+	return slices.ContainsFunc(s.keys, func(k probes.Key) bool {
 		_, ok := k.Verify(tag)
 		return ok
 	})
@@ -69,7 +71,7 @@ func decodeBase64Lines(text []byte) (out []byte) {
 	var run []byte
 	hasFullLine := false
 	flush := func() {
-		if len(run) >= idChars { // a shorter one cannot hold a tag
+		if len(run) >= probes.IDChars { // a shorter one cannot hold a tag
 			out, _ = base64.StdEncoding.AppendDecode(out, run[:len(run)/4*4]) // keeps the valid start
 			out = append(out, '\n')
 		}
@@ -124,7 +126,7 @@ func isBase64(line []byte) bool {
 	return true
 }
 
-var base64Chars = newByteSet(alnum + "+/=")
+var base64Chars = newByteSet("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/=")
 
 func newByteSet(members string) (set [256]bool) {
 	for _, c := range []byte(members) {

@@ -1,4 +1,4 @@
-package probes
+package message
 
 import (
 	"bytes"
@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"mailquorum/probes"
 )
 
 // This file builds the body of a canary with Canary.IsContent, and judges what has arrived of it.
@@ -23,13 +25,13 @@ const maxLink = 500
 func ValidateLink(link string) error {
 	u, err := url.Parse(link)
 	switch {
-	case err != nil, u.Scheme != "https", !ValidHost(u.Hostname()):
+	case err != nil, u.Scheme != "https", !probes.ValidHost(u.Hostname()):
 		return errors.New("expected an address such as https://www.example.com/")
 	case u.User != nil:
 		return errors.New("remove the user name and the password: filters take such links for phishing")
 	case len(link) > maxLink:
 		return fmt.Errorf("expected at most %d characters", maxLink)
-	case !isWord(link, maxLink, "-._~:/?#[]@!$&'()*+,;=%"):
+	case !probes.IsWord(link, maxLink, "-._~:/?#[]@!$&'()*+,;=%"):
 		return errors.New("write spaces, quotes and other special characters with percent signs, such as %20")
 	}
 	return nil

@@ -1,9 +1,11 @@
-package probes
+package message
 
 import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"mailquorum/probes"
 )
 
 // findReason sets Reply and Status. It takes the most specific reply anywhere in the DSN, or else the
@@ -13,12 +15,12 @@ func (r *dsnParser) findReason() {
 	text := continued.ReplaceAllString(string(r.prose), " $1")
 	r.findQuotedReason(text)
 
-	if outcome, _ := ClassifyBounce(r.Reply); outcome != Bounced || codeSpecificity(r.Status) == 2 {
+	if outcome, _ := probes.ClassifyBounce(r.Reply); outcome != probes.Bounced || codeSpecificity(r.Status) == 2 {
 		return
 	}
 	for _, sentence := range sentenceEnd.Split(text, maxSentences) {
-		reason := Reply{Enhanced: r.Status, Text: Clean(collapseSpaces(sentence))}
-		if ConcernOf(reason) != ConcernsMail {
+		reason := probes.Reply{Enhanced: r.Status, Text: probes.Clean(collapseSpaces(sentence))}
+		if probes.ConcernOf(reason) != probes.ConcernsMail {
 			r.Reply = reason
 			return
 		}
@@ -38,7 +40,7 @@ func (r *dsnParser) findQuotedReason(text string) {
 		r.Reply.Enhanced = r.Status
 	}
 	if r.Reply.Code == 0 && r.Reply.Text == "" {
-		r.Reply.Text = Clean(r.recipientText(text))
+		r.Reply.Text = probes.Clean(r.recipientText(text))
 	}
 
 	// The author of a bounce writes a routing failure of its own like a reply (RFC 3463 section 3.5).
@@ -57,14 +59,14 @@ var sentenceEnd = regexp.MustCompile(`[.!]\s+|\n\s*\n`)
 var continued = regexp.MustCompile(`\r?\n[ \t]+(\S)`)
 
 // keepBestReply stores r if it is the first reply with a code, or more specific than the stored one.
-func (d *DSN) keepBestReply(r Reply) {
-	isBetter := !d.Reply.hasCode() || codeSpecificity(r.Enhanced) > codeSpecificity(d.Reply.Enhanced)
-	if r.hasCode() && isBetter {
+func (d *DSN) keepBestReply(r probes.Reply) {
+	isBetter := !hasCode(d.Reply) || codeSpecificity(r.Enhanced) > codeSpecificity(d.Reply.Enhanced)
+	if hasCode(r) && isBetter {
 		d.Reply = r
 	}
 }
 
-func (r Reply) hasCode() bool { return r.Code != 0 || r.Enhanced != "" }
+func hasCode(r probes.Reply) bool { return r.Code != 0 || r.Enhanced != "" }
 
 // recipientText returns the text from the line that names the recipient to the returned mail.
 // It skips a quoted To field, unless only that names the recipient.
@@ -105,7 +107,9 @@ var toField = regexp.MustCompile(`\bto: *<?$`)
 func lowerASCII(s string) string {
 	b := []byte(s)
 	for i, c := range b {
-		b[i] = lower(c)
+		if 'A' <= c && c <= 'Z' {
+			b[i] = c + 'a' - 'A'
+		}
 	}
 	return string(b)
 }
@@ -122,29 +126,29 @@ var replyPatterns = [...]*regexp.Regexp{
 
 // findReply returns the reply quoted in a sentence such as "host x said: 550 5.1.1 no such
 // user". If the sentence has only an enhanced code, the whole sentence is the reply's text.
-func findReply(sentence string) Reply {
+func findReply(sentence string) probes.Reply {
 	for _, pattern := range replyPatterns[:2] {
 		if m := pattern.FindStringSubmatch(sentence); m != nil {
 			return parseDiagnostic(m[1])
 		}
 	}
 	if m := replyPatterns[2].FindStringSubmatch(sentence); m != nil {
-		return Reply{Enhanced: m[2], Text: Clean(strings.TrimSpace(strings.TrimPrefix(m[1], m[2])))}
+		return probes.Reply{Enhanced: m[2], Text: probes.Clean(strings.TrimSpace(strings.TrimPrefix(m[1], m[2])))}
 	}
-	return Reply{}
+	return probes.Reply{}
 }
 
 // parseDiagnostic parses a quoted reply, or returns the zero Reply. Its codes may be written
 // as "550-5.1.1", "550: 5.1.1" or "550 #5.1.1".
-func parseDiagnostic(s string) Reply {
+func parseDiagnostic(s string) probes.Reply {
 	if !basicCodePattern.MatchString(s) {
-		return Reply{}
+		return probes.Reply{}
 	}
 
 	code, _ := strconv.Atoi(s[:3])
 	rest := strings.TrimSpace(strings.TrimLeft(s[3:], " -:#'"))
 	enhanced := parseEnhancedCode(rest)
-	return Reply{code, enhanced, Clean(strings.TrimSpace(rest[len(enhanced):]))}
+	return probes.Reply{code, enhanced, probes.Clean(strings.TrimSpace(rest[len(enhanced):]))}
 }
 
 var (

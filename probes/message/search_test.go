@@ -1,4 +1,4 @@
-package probes
+package message
 
 import (
 	"bytes"
@@ -13,9 +13,10 @@ import (
 	"time"
 
 	"mailquorum/internal/testing/costly"
+	"mailquorum/probes"
 )
 
-var dsnKeys = []Key{NewKey([]byte("retired")), NewKey([]byte("dsn"))}
+var dsnKeys = []probes.Key{probes.NewKey([]byte("retired")), probes.NewKey([]byte("dsn"))}
 
 func inBase64(width int) func(string) string {
 	return func(text string) string {
@@ -42,7 +43,7 @@ func TestSearchTagsSeesThroughEncodings(t *testing.T) {
 	}
 	key := dsnKeys[1]
 	spellings := []string{
-		key.Tag(ID{1}), strings.ToUpper(key.RecipientTag(ID{1})), strings.ReplaceAll(key.ReturnTag(ID{1}), "-", "+2D"),
+		key.Tag(probes.ID{1}), strings.ToUpper(key.RecipientTag(probes.ID{1})), strings.ReplaceAll(key.ReturnTag(probes.ID{1}), "-", "+2D"),
 	}
 
 	for outerName, outer := range encodings {
@@ -93,7 +94,7 @@ func TestSearchTagsChecksABoundedNumber(t *testing.T) {
 		for i := range forged {
 			mail = fmt.Appendf(mail, "mqt-%026d-%013d mqt-%[1]026d-%013d ", i, 0)
 		}
-		if foreign, isOurs := SearchTags(append(mail, dsnTag...), dsnKeys); isOurs != want || len(foreign) > maxTags {
+		if foreign, isOurs := SearchTags(append(mail, dsnTag...), dsnKeys); isOurs != want || len(foreign) > probes.MaxTags {
 			t.Errorf("behind %d forged tags: %v, and %d foreign ones", forged, isOurs, len(foreign))
 		}
 	}

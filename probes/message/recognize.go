@@ -1,4 +1,4 @@
-package probes
+package message
 
 import (
 	"bytes"
@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"mailquorum/probes"
 )
 
 // MaxTextSize limits, in bytes, how much of a mail is fetched when its header is not enough.
@@ -28,22 +30,22 @@ var (
 // It ignores the fields in which a bounce or a reply refers to a canary, because such a
 // mail must not count as a delivery.
 func TagsIn(header []byte) (tags []string) {
-	h := parseHeader(header)
+	h := ParseHeader(header)
 	isReply := h.has("in-reply-to", "references") // a reply to all also goes to the tagged recipient
 	for _, f := range h {
-		var form tagForm
+		var prefix string
 		switch {
 		case slices.Contains(tagFields, f.name):
-			form = tagInMessage
+			prefix = probes.MessagePrefix
 		case slices.Contains(recipientFields, f.name) && !isReply:
-			form = tagInRecipient
+			prefix = probes.RecipientPrefix
 		default:
 			continue
 		}
 
-		hasOtherForm := func(tag string) bool { return !strings.HasPrefix(tag, form.prefix) }
-		found := slices.DeleteFunc(FindTags(f.value, maxTags), hasOtherForm)
-		tags = appendTags(tags, found, maxTags)
+		hasOtherForm := func(tag string) bool { return !strings.HasPrefix(tag, prefix) }
+		found := slices.DeleteFunc(probes.FindTags(f.value, probes.MaxTags), hasOtherForm)
+		tags = probes.AppendTags(tags, found, probes.MaxTags)
 	}
 	return tags
 }
@@ -51,7 +53,7 @@ func TagsIn(header []byte) (tags []string) {
 // NeedsText reports whether a mail without a tag in its header may be a canary or a bounce, so that its
 // text is worth fetching and searching.
 func NeedsText(header []byte, senders []string) bool {
-	h := parseHeader(header)
+	h := ParseHeader(header)
 	return h.looksLikeDSN() || h.looksLikeCanary(senders)
 }
 
@@ -62,10 +64,10 @@ func NeedsText(header []byte, senders []string) bool {
 // The mail must come from one of the senders, or have a canary's subject or Message-ID. Replies and
 // bounces do not count, although they quote subject and text.
 func LooksLikeCanary(header []byte, senders []string) bool {
-	return parseHeader(header).looksLikeCanary(senders)
+	return ParseHeader(header).looksLikeCanary(senders)
 }
 
-func (h fieldList) looksLikeCanary(senders []string) bool {
+func (h Header) looksLikeCanary(senders []string) bool {
 	for _, value := range h.values("auto-submitted") {
 		if !strings.EqualFold(value, "auto-generated") {
 			return false
@@ -87,12 +89,12 @@ func (h fieldList) looksLikeCanary(senders []string) bool {
 	return direct && !h.looksLikeDSN()
 }
 
-func (h fieldList) hasOurID() bool {
+func (h Header) hasOurID() bool {
 	return slices.ContainsFunc(h.values(idFields...), ourID.MatchString)
 }
 
 // isReply reports whether the mail answers or forwards another one.
-func (h fieldList) isReply() bool {
+func (h Header) isReply() bool {
 	return h.has("in-reply-to", "references") || replyPrefix.MatchString(h.get("subject"))
 }
 
@@ -100,17 +102,17 @@ func (h fieldList) isReply() bool {
 // has encoded its text. They identify the mail only if LooksLikeCanary is true.
 func TagsInBody(mail []byte) []string {
 	mail = mail[:min(len(mail), MaxTextSize)]
-	if tags := FindTags(string(mail), maxTags); len(tags) > 0 {
+	if tags := probes.FindTags(string(mail), probes.MaxTags); len(tags) > 0 {
 		return tags
 	}
-	return FindTags(string(decodeBody(mail)), maxTags)
+	return probes.FindTags(string(decodeBody(mail)), probes.MaxTags)
 }
 
 // HasQuotedCanary reports whether a mail that names a canary may be a person's forward or
 // quote, which we must not delete. The canary itself has our Message-ID. If a
 // gateway replaced that, it comes from one of the senders and has our field or our subject.
 func HasQuotedCanary(header []byte, senders []string) bool {
-	h := parseHeader(header)
+	h := ParseHeader(header)
 	if len(h.tags(idFields...)) > 0 || h.hasOurID() {
 		return false
 	}
@@ -121,7 +123,7 @@ func HasQuotedCanary(header []byte, senders []string) bool {
 }
 
 // isFrom reports whether From has one of the addresses. It ignores the display name.
-func (h fieldList) isFrom(senders []string) bool {
+func (h Header) isFrom(senders []string) bool {
 	from := addressIn(h.get("from"))
 	return slices.ContainsFunc(senders, func(s string) bool { return strings.EqualFold(s, from) })
 }
@@ -161,7 +163,7 @@ func matchSubject(s string) (direct, forwarded bool) {
 // states. The header includes its empty line, and size is that of the whole mail in bytes.
 // It returns false for a cut header and for other mail.
 func BodyDiffers(header []byte, size int64) bool {
-	_, stated, _ := strings.Cut(parseHeader(header).get("x-mailquorum-canary"), bodyLength)
+	_, stated, _ := strings.Cut(ParseHeader(header).get("x-mailquorum-canary"), bodyLength)
 	want, err := strconv.ParseInt(stated, 10, 64)
 	complete := bytes.HasSuffix(header, []byte("\n\r\n")) || bytes.HasSuffix(header, []byte("\n\n"))
 	return err == nil && complete && size-int64(len(header)) != want
@@ -185,8 +187,7 @@ const (
 // changed fields, then one of the Body constants if the body changed. It ignores added fields
 // and equivalent spellings. Pass the start of the whole mail as mail, or nil to skip the body.
 // Of a content canary it also ignores the link, the attachment, and how the parts are encoded.
-func (m Message) Altered(header, mail []byte) []string {
-	received := parseHeader(header)
+func (m Message) Altered(received Header, mail []byte) []string {
 	var names []string
 	for _, sent := range m.fields() {
 		if m.Canary.IsContent && strings.HasPrefix(sent.name, "Content-") {

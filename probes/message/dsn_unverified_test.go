@@ -1,8 +1,10 @@
-package probes
+package message
 
 import (
 	"strings"
 	"testing"
+
+	"mailquorum/probes"
 )
 
 func TestReadUnverifiedBounce(t *testing.T) {
@@ -13,7 +15,7 @@ func TestReadUnverifiedBounce(t *testing.T) {
 			"--b\nContent-Type: message/delivery-status\n\nFinal-Recipient: rfc822; RCPT\nAction: failed\nDiagnostic-Code: smtp; 550 5.7.1 no\n" +
 			"--b\nContent-Type: text/rfc822-headers\n\n" + quoted + "--b--\n"
 	)
-	mailbox := NewKey([]byte("host")).Mailbox()
+	mailbox := probes.NewKey([]byte("host")).Mailbox()
 
 	for name, c := range map[string]struct{ mail, want string }{
 		"it quotes nothing":     {notice + "\nNot delivered:\n-- RCPT\n\n-- 5.4.1 Access denied\n", "5.4.1 Access denied"},

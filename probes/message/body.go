@@ -1,4 +1,4 @@
-package probes
+package message
 
 import (
 	"bytes"
@@ -26,7 +26,7 @@ type part struct {
 // decodeParts returns the textual parts of a mail or a part, in order. It opens at most depth levels
 // of multiparts, and no attached mail. A multipart that it cannot open is one part.
 func decodeParts(entity []byte, depth int) (parts []part) {
-	header := parseHeader(entity)
+	header := ParseHeader(entity)
 	typ, params := header.contentType()
 	_, body := CutHeader(entity)
 	if depth < maxPartDepth && header.has(tagFields...) { // a returned mail without a part's header

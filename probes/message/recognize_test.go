@@ -1,4 +1,4 @@
-package probes
+package message
 
 import (
 	"bytes"
@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"mailquorum/probes"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -138,7 +140,7 @@ func TestTheTagSurvives(t *testing.T) {
 			if c.body != (read != nil) {
 				t.Errorf("the body was read: %v", read != nil)
 			}
-			got := c.message.Altered(header, read)
+			got := c.message.Altered(ParseHeader(header), read)
 			if slices.Equal(c.altered, anything) {
 				if len(got) == 0 {
 					t.Error("nothing is said to be altered")
@@ -224,7 +226,7 @@ func FuzzTagsInBody(f *testing.F) {
 		}
 		LooksLikeCanary(mail, nil)
 		BodyDiffers(mail, int64(len(mail)))
-		l.Altered(mail, mail)
+		l.Altered(ParseHeader(mail), mail)
 	})
 }
 
@@ -237,13 +239,13 @@ func TestATextChangedInPlace(t *testing.T) {
 	if BodyDiffers(raw[:at], int64(len(raw))) {
 		t.Error("its length has not changed")
 	}
-	if a := l.Altered(raw[:at], raw); len(a) != 1 || a[0] != BodyChanged {
+	if a := l.Altered(ParseHeader(raw[:at]), raw); len(a) != 1 || a[0] != BodyChanged {
 		t.Errorf("altered: %q", a)
 	}
 	const all = 16000
 	sampled := 0
 	for range all {
-		if IsSampled(testKey.Tag(NewID())) {
+		if IsSampled(testKey.Tag(probes.NewID())) {
 			sampled++
 		}
 	}
@@ -288,3 +290,5 @@ func TestLostTag(t *testing.T) {
 		}
 	}
 }
+
+func isTag(s string) bool { return slices.Equal(probes.FindTags(s, 1), []string{s}) }

@@ -1,4 +1,4 @@
-package probes
+package message
 
 import (
 	"bytes"
@@ -71,7 +71,7 @@ func TestParseHeaderAgreesWithItsTwin(t *testing.T) {
 			return out
 		}
 		unfolded := func(header []byte, do func(name, value string) bool) {
-			for _, f := range parseHeader(header) {
+			for _, f := range ParseHeader(header) {
 				if !do(f.name, f.value) {
 					return
 				}

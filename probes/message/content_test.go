@@ -1,4 +1,4 @@
-package probes
+package message
 
 import (
 	"bytes"
@@ -153,15 +153,15 @@ func TestContentBehindGateways(t *testing.T) {
 		if !LooksLikeCanary(header, nil) || !slices.Equal(TagsInBody(mail), []string{m.Tag}) {
 			t.Errorf("%s: not recognised", test.name)
 		}
-		if got := m.alteredBody(mail); got != test.change || slices.Contains(m.Altered(header, mail), "Content-Type") {
-			t.Errorf("%s: altered %q, want %q", test.name, m.Altered(header, mail), test.change)
+		if got := m.alteredBody(mail); got != test.change || slices.Contains(m.Altered(ParseHeader(header), mail), "Content-Type") {
+			t.Errorf("%s: altered %q, want %q", test.name, m.Altered(ParseHeader(header), mail), test.change)
 		}
 		if got := HasPDF(mail); got != test.hasPDF {
 			t.Errorf("%s: HasPDF is %v", test.name, got)
 		}
 	}
 
-	if altered := m.Altered(m.Bytes(), m.Bytes()); altered != nil || !HasPDF(m.Bytes()) {
+	if altered := m.Altered(ParseHeader(m.Bytes()), m.Bytes()); altered != nil || !HasPDF(m.Bytes()) {
 		t.Errorf("untouched: altered %q, HasPDF is %v", altered, HasPDF(m.Bytes()))
 	}
 }

@@ -1,4 +1,4 @@
-package probes
+package message
 
 import (
 	"cmp"
@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"mailquorum/probes"
 )
 
 // This file parses the fields that servers add on the way: Received and
@@ -17,29 +19,16 @@ const (
 	maxHopText = 128 // bytes of each text in a Hop
 )
 
-// Hop is one Received field (RFC 5321 section 4.4). Its time comes from that server's clock.
-type Hop struct {
-	From  string        `json:"from,omitempty"`
-	By    string        `json:"by,omitempty"`
-	With  string        `json:"with,omitempty"`
-	ID    string        `json:"id,omitempty"` // by which that server's company finds the mail: see IDName
-	TLS   HopTLS        `json:"tls,omitempty"`
-	At    time.Time     `json:"at,omitzero"`
-	Delay time.Duration `json:"delay,omitempty"` // since the hop before; negative where clocks disagree
-	Skew  bool          `json:"skew,omitempty"`  // Delay is negative
-}
-
-// ParseHops returns the newest 50 Received fields of a header, oldest first. It leaves
+// Hops returns the newest 50 Received fields of a header, oldest first. It leaves
 // unreadable parts of a hop empty. Delay counts from the previous hop that has a time.
-func ParseHops(header []byte) []Hop {
-	var hops []Hop
-	fields := parseHeader(header)
-	values := fields.values("received")
+func (h Header) Hops() []probes.Hop {
+	var hops []probes.Hop
+	values := h.values("received")
 	for _, value := range values[:min(len(values), maxHops)] {
 		hops = append(hops, parseReceived(value))
 	}
 	slices.Reverse(hops)
-	fillIDs(hops, fields)
+	fillIDs(hops, h)
 
 	before := -1 // the previous hop that has a time
 	for i := range hops {
@@ -55,27 +44,9 @@ func ParseHops(header []byte) []Hop {
 	return hops
 }
 
-// SlowestHop returns the server that held the mail longest, and for how long. It skips
-// hops whose clocks disagree, and returns "" if none is left.
-func SlowestHop(hops []Hop) (server string, kept time.Duration) {
-	before := -1 // the previous hop that has a time
-	for i, h := range hops {
-		if h.At.IsZero() {
-			continue
-		}
-		clocksAgree := before >= 0 && !h.Skew && !hops[before].Skew
-		if clocksAgree && h.Delay > kept {
-			server = hops[before].By
-			kept = h.Delay
-		}
-		before = i
-	}
-	return server, kept
-}
-
 // parseReceived parses keyword clauses, comments and the date after the last semicolon.
 // Servers depart from that grammar freely, so it refuses nothing.
-func parseReceived(value string) Hop {
+func parseReceived(value string) probes.Hop {
 	clauses, date := cutDate(value)
 	at, rest := parseDate(date)
 	if at.IsZero() { // a semicolon follows the date, too
@@ -87,9 +58,9 @@ func parseReceived(value string) Hop {
 		}
 	}
 
-	h := Hop{At: at}
-	h.parseClauses(bareWords(clauses))
-	h.parseClauses(rest) // Courier's id
+	h := probes.Hop{At: at}
+	parseClauses(&h, bareWords(clauses))
+	parseClauses(&h, rest) // Courier's id
 
 	for _, s := range []*string{&h.From, &h.By, &h.With, &h.ID} {
 		*s = cleanHopText(*s)
@@ -99,13 +70,13 @@ func parseReceived(value string) Hop {
 }
 
 func cleanHopText(s string) string {
-	s = Clean(strings.Trim(s, "<>[]"))
+	s = probes.Clean(strings.Trim(s, "<>[]"))
 	return s[:min(len(s), maxHopText)]
 }
 
 // parseClauses fills the hop's empty texts. The first of two equal keywords wins, as in
 // "with ESMTP with STARTTLS".
-func (h *Hop) parseClauses(words []string) {
+func parseClauses(h *probes.Hop, words []string) {
 	keywords := map[string]*string{
 		"from": &h.From, "by": &h.By, "with": &h.With, "id": &h.ID,
 		"for": nil, "via": nil, "envelope-from": nil, "tls": nil,
@@ -191,7 +162,7 @@ func parseDate(s string) (at time.Time, rest []string) {
 		joined := strings.Join(date, " ")
 		for _, layout := range dateLayouts {
 			if t, err := time.Parse(layout, joined); err == nil {
-				return PlausibleTime(t), words[n:]
+				return probes.PlausibleTime(t), words[n:]
 			}
 		}
 	}
@@ -218,48 +189,19 @@ func numericZone(w string) string {
 	return up[:1] + ("0" + hours)[max(0, len(hours)-1):] + (minutes + "00")[:2]
 }
 
-// AuthResults holds the receiver's SPF, DKIM and DMARC results (RFC 8601).
-type AuthResults struct {
-	Server string `json:"server,omitempty"` // authserv-id; empty where the provider writes none (Microsoft)
-	SPF    string `json:"spf,omitempty"`    // a result of RFC 8601 section 2.7, "other", or empty: not reported
-	DKIM   string `json:"dkim,omitempty"`   // pass if any signature passed
-	DMARC  string `json:"dmarc,omitempty"`
-}
-
-// AuthWords are the results of RFC 8601 section 2.7, and "other" for all the rest.
-var AuthWords = [...]string{
-	"none", "pass", "fail", "policy", "neutral", "temperror", "permerror", "hardfail", "softfail", "other",
-}
-
-// EachMethod calls f for each method that has a result, in a fixed order.
-func (a AuthResults) EachMethod(f func(method, result string)) {
-	for _, p := range [][2]string{{"spf", a.SPF}, {"dkim", a.DKIM}, {"dmarc", a.DMARC}} {
-		if p[1] != "" {
-			f(p[0], p[1])
-		}
-	}
-}
-
-// String returns the results on one line: "spf=pass dkim=fail dmarc=none".
-func (a AuthResults) String() string {
-	var parts []string
-	a.EachMethod(func(method, result string) { parts = append(parts, method+"="+result) })
-	return strings.Join(parts, " ")
-}
-
-// ParseAuthResults merges the Authentication-Results fields whose authserv-id is server, and
+// AuthResults merges the Authentication-Results fields whose authserv-id is server, and
 // reports whether there are any. An empty server means the id of the topmost field. Fields
 // with other ids may be forged (RFC 8601 section 5). The topmost result of a method wins.
-func ParseAuthResults(header []byte, server string) (a AuthResults, ok bool) {
+func (h Header) AuthResults(server string) (a probes.AuthResults, ok bool) {
 	server = authservID(server)
-	for i, value := range parseHeader(header).values("authentication-results") {
+	for i, value := range h.values("authentication-results") {
 		id, results := cutServer(value)
 		if i == 0 && server == "" {
 			server = id
 		}
 		if strings.EqualFold(id, server) {
 			found := parseResults(results)
-			a = AuthResults{
+			a = probes.AuthResults{
 				Server: server,
 				SPF:    cmp.Or(a.SPF, found.SPF),
 				DKIM:   cmp.Or(a.DKIM, found.DKIM),
@@ -288,14 +230,14 @@ func cutServer(value string) (server string, results []string) {
 	if len(first) == 0 || isResult || isSpacedResult {
 		return "", parts
 	}
-	return authservID(Clean(unquote(first[0]))), parts[1:]
+	return authservID(probes.Clean(unquote(first[0]))), parts[1:]
 }
 
 // resultPattern matches method and result in "dkim/1 = pass header.d=example.com".
 var resultPattern = regexp.MustCompile(`^\s*(spf|dkim|dmarc)(?:/[^=]*|\s*)=\s*(\S+)`)
 
 // parseResults parses the results of one field and skips unknown methods.
-func parseResults(parts []string) AuthResults {
+func parseResults(parts []string) probes.AuthResults {
 	results := map[string]string{}
 	for _, part := range parts {
 		m := resultPattern.FindStringSubmatch(strings.ToLower(stripComments(part)))
@@ -305,7 +247,7 @@ func parseResults(parts []string) AuthResults {
 
 		method := m[1]
 		result := m[2]
-		if !slices.Contains(AuthWords[:], result) {
+		if !slices.Contains(probes.AuthWords[:], result) {
 			result = "other" // a result is a metric label
 		}
 		isValidSignature := method == "dkim" && result == "pass"
@@ -313,5 +255,5 @@ func parseResults(parts []string) AuthResults {
 			results[method] = result
 		}
 	}
-	return AuthResults{SPF: results["spf"], DKIM: results["dkim"], DMARC: results["dmarc"]}
+	return probes.AuthResults{SPF: results["spf"], DKIM: results["dkim"], DMARC: results["dmarc"]}
 }
