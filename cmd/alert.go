@@ -27,6 +27,7 @@ import (
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 	"mailquorum/internal/wording"
+	"mailquorum/setup"
 )
 
 func newAlertTest() *cobra.Command {
@@ -53,11 +54,11 @@ It prints each answer, and exits 1 if a destination did not accept the alert.`,
 				return runDrill(cmd, &coordinator, only[0], cmp.Or(duration, drillLength))
 			}
 
-			h, err := openHost(file)
+			h, err := setup.OpenLocalHost(file)
 			if err != nil {
 				return err
 			}
-			n, err := h.loadNode(roster.Coordinator)
+			n, err := loadNode(h, roster.Coordinator)
 			if err != nil {
 				return err
 			}
@@ -102,7 +103,7 @@ func isWatched(f *config.File, name string) bool {
 	return isDomainOrRoute && f.Destinations[name] == nil
 }
 
-func testEvent(h thisHost, n *config.Node) notify.Event {
+func testEvent(h setup.LocalHost, n *config.Node) notify.Event {
 	now := time.Now()
 	alert := api.AlertID{
 		Cluster: h.MonitorName(n.File),
@@ -118,7 +119,7 @@ func testEvent(h thisHost, n *config.Node) notify.Event {
 }
 
 // mailSubmitter returns a function that sends mail through the accounts whose secrets are at hand.
-func mailSubmitter(cmd *cobra.Command, h thisHost, n *config.Node) mail.SubmitFunc {
+func mailSubmitter(cmd *cobra.Command, h setup.LocalHost, n *config.Node) mail.SubmitFunc {
 	prober := newProber(cmd, &h.Host)
 	isAtHand := func(r config.NodeRoute) bool { return findMissingAccount(n, r) == "" }
 

@@ -38,18 +38,18 @@ func (o *applyFlags) addFlags(cmd *cobra.Command) {
 }
 
 // prepare reads the file and shows its warnings. With JSON, all else goes to standard error too.
-func (o *applyFlags) prepare(cmd *cobra.Command) (thisHost, *setup.Draft, error) {
-	h, err := openHost(o.file)
+func (o *applyFlags) prepare(cmd *cobra.Command) (setup.LocalHost, *setup.Draft, error) {
+	h, err := setup.OpenLocalHost(o.file)
 	if err != nil {
 		return h, nil, err
 	}
-	d, err := h.readDraft()
+	d, err := h.ReadOwnDraft()
 	if err != nil {
 		return h, nil, err
 	}
 
 	if n := len(d.Warnings); n > 0 {
-		cmd.PrintErrf("Warnings about the file: %d. `%s` shows them.\n", n, h.command("config check"))
+		cmd.PrintErrf("Warnings about the file: %d. `%s` shows them.\n", n, h.Command("config check"))
 	}
 
 	o.Dial = network.Dial
@@ -101,13 +101,13 @@ too if a host's login is closed, because its web.yml is missing or faulty.`,
 
 			var result setup.Result
 			if d.File.IsAlone() {
-				result, err = h.ApplyAlone(cmd.Context(), d, o.Options, h.loneDaemon())
+				result, err = h.ApplyAlone(cmd.Context(), d, o.Options, loneDaemon(h))
 			} else {
 				result, err = h.Apply(cmd.Context(), d, o.Options)
 			}
 			switch {
 			case errors.Is(err, setup.ErrNotRunning):
-				return exitError{exitUnreachable, fmt.Errorf("%w. Start it: %s", err, h.startCommand())}
+				return exitError{exitUnreachable, fmt.Errorf("%w. Start it: %s", err, h.StartCommand())}
 			case errors.Is(err, setup.ErrUnreachable), errors.Is(err, setup.ErrNotReloaded):
 				return exitError{exitUnreachable, err}
 			case err != nil:
@@ -183,9 +183,9 @@ func writeRegions(w io.Writer, regions []setup.RegionState) {
 }
 
 // loneDaemon returns the way to ask this host's daemon.
-func (h thisHost) loneDaemon() setup.Daemon {
+func loneDaemon(h setup.LocalHost) setup.Daemon {
 	d := setup.Daemon{AskState: askOwnState}
-	if n, err := h.runningNode(); err == nil {
+	if n, err := runningNode(h); err == nil {
 		d.Listen = n.Region.Listen
 	}
 	return d

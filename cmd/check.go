@@ -21,6 +21,7 @@ import (
 	"mailquorum/agent"
 	"mailquorum/agent/check"
 	"mailquorum/agent/journal"
+	"mailquorum/cmd/wizard"
 	"mailquorum/daemon"
 	"mailquorum/internal/config"
 	"mailquorum/internal/roster"
@@ -33,7 +34,7 @@ import (
 
 func newCheck() *cobra.Command {
 	var file, output, otherMailbox string
-	var account accountFlags
+	var account wizard.AccountFlags
 	var deadline time.Duration
 	cmd := &cobra.Command{
 		Use:   "check [DOMAIN | ROUTE...]",
@@ -79,7 +80,7 @@ WARNING, 2 for CRITICAL and 3 for UNKNOWN.`,
   mailquorum check --other-mailbox you@example.com`,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			run, err := prepareCheck(cmd, file, account)
-			needsRoutes := account != (accountFlags{}) || otherMailbox != "" || output == "nagios"
+			needsRoutes := account != (wizard.AccountFlags{}) || otherMailbox != "" || output == "nagios"
 			if domain := findNewDomain(cmd, file, run.node, names); domain != "" && !needsRoutes {
 				return checkDomain(cmd, domain, output)
 			}
@@ -115,7 +116,7 @@ WARNING, 2 for CRITICAL and 3 for UNKNOWN.`,
 	}
 
 	configFlag(cmd, &file)
-	account.addFlags(cmd.Flags())
+	account.AddFlags(cmd.Flags())
 	cmd.Flags().StringVar(&otherMailbox, "other-mailbox", "",
 		"`ADDRESS` of a real mailbox in the same Microsoft tenant, which the accounts must be unable to open")
 	choiceFlag(cmd, &output, "output", "table", "json", "nagios")
@@ -144,15 +145,15 @@ type checkRun struct {
 }
 
 // prepareCheck builds a configuration from the flags of an account, or else loads this host's.
-func prepareCheck(cmd *cobra.Command, file string, account accountFlags) (run checkRun, err error) {
-	if account == (accountFlags{}) {
-		h, err := openHost(file)
+func prepareCheck(cmd *cobra.Command, file string, account wizard.AccountFlags) (run checkRun, err error) {
+	if account == (wizard.AccountFlags{}) {
+		h, err := setup.OpenLocalHost(file)
 		if err != nil {
 			return run, err
 		}
 
 		run.host = &h.Host
-		run.node, err = h.loadNode(roster.Agent)
+		run.node, err = loadNode(h, roster.Agent)
 		return run, err
 	}
 
@@ -161,7 +162,7 @@ func prepareCheck(cmd *cobra.Command, file string, account accountFlags) (run ch
 	}
 
 	s := setup.NewSketch(setup.Host{File: filepath.Join("the command line", config.FileName)})
-	if _, err := askAccount(cmd, s, "canary", account, accountFlags{}); err != nil {
+	if err := wizard.AskAccount(newConsole(cmd), s, "canary", account); err != nil {
 		return run, err
 	}
 
@@ -365,11 +366,11 @@ It asks this host's agent, or reads the agent's journal if the agent is not runn
 				return c.fetchTranscript(cmd.Context(), cmd.OutOrStdout(), names[0])
 			}
 
-			h, err := openHost(file)
+			h, err := setup.OpenLocalHost(file)
 			if err != nil {
 				return err
 			}
-			n, err := h.runningNode()
+			n, err := runningNode(h)
 			if err != nil {
 				return err
 			}

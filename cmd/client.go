@@ -56,13 +56,13 @@ func (c *client) defaultToOwnNode(file string) error {
 		return nil
 	}
 
-	h, err := openHost(file)
+	h, err := setup.OpenLocalHost(file)
 	var own *config.Node
 	if err == nil {
-		own, err = h.runningNode()
+		own, err = runningNode(h)
 	}
 
-	if errors.As(err, new(config.Problems)) && h.state.Newest == nil {
+	if errors.As(err, new(config.Problems)) && h.State.Newest == nil {
 		if _, err := parseFile(h.File); err != nil { // no daemon has run with that file
 			return err
 		}
@@ -72,7 +72,7 @@ func (c *client) defaultToOwnNode(file string) error {
 		return nil
 	}
 
-	self, _, isListed := h.state.Self(h.state.Newest)
+	self, _, isListed := h.State.Self(h.State.Newest)
 	needsCoordinator := c.role == "coordinator" && isListed
 	switch {
 	case needsCoordinator && self.Joining:

@@ -59,13 +59,13 @@ runs the newest version, reaches the coordinators and gets reports from every re
 				return o.checkText(cmd, file)
 			}
 
-			h, err := openHost(file)
+			h, err := setup.OpenLocalHost(file)
 			if err != nil {
 				return err
 			}
 
 			var d *setup.Draft
-			if h.HasOnlyJoined(h.state) {
+			if h.HasOnlyJoined(h.State) {
 				err = o.checkLogin(cmd, h)
 			} else {
 				d, err = o.checkDraft(cmd, h)
@@ -74,7 +74,7 @@ runs the newest version, reaches the coordinators and gets reports from every re
 				return err
 			}
 
-			isLaptop := d != nil && !d.File.IsAlone() && h.state.Newest == nil
+			isLaptop := d != nil && !d.File.IsAlone() && h.State.Newest == nil
 			if len(files) > 0 || isLaptop {
 				return nil
 			}
@@ -106,12 +106,12 @@ func (o configCheck) checkText(cmd *cobra.Command, file string) error {
 }
 
 // checkDraft checks the file as apply or run would.
-func (o configCheck) checkDraft(cmd *cobra.Command, h thisHost) (*setup.Draft, error) {
-	d, err := h.readDraft()
+func (o configCheck) checkDraft(cmd *cobra.Command, h setup.LocalHost) (*setup.Draft, error) {
+	d, err := h.ReadOwnDraft()
 	if err != nil {
 		return nil, err
 	}
-	if err := d.CheckPlan(h.state); err != nil {
+	if err := d.CheckPlan(h.State); err != nil {
 		return nil, err
 	}
 
@@ -129,8 +129,8 @@ func (o configCheck) checkDraft(cmd *cobra.Command, h thisHost) (*setup.Draft, e
 }
 
 // checkLogin checks the login of a host whose file is elsewhere.
-func (o configCheck) checkLogin(cmd *cobra.Command, h thisHost) error {
-	f, err := setup.ParseBundle(h.state.Newest)
+func (o configCheck) checkLogin(cmd *cobra.Command, h setup.LocalHost) error {
+	f, err := setup.ParseBundle(h.State.Newest)
 	if err != nil {
 		return nil // checkHost says why
 	}
@@ -155,11 +155,11 @@ func (o configCheck) writeFindings(cmd *cobra.Command, warnings config.Problems,
 const stillStarting = "this host is still starting, as it does after each change"
 
 // checkHost checks this host's setup. d is nil if the file is elsewhere.
-func checkHost(cmd *cobra.Command, h thisHost, d *setup.Draft) error {
+func checkHost(cmd *cobra.Command, h setup.LocalHost, d *setup.Draft) error {
 	faults := slices.Concat(
 		h.FindAccessFaults(d),
 		findUnapplied(h, d),
-		h.state.FindMeshFaults(cmd.Context()),
+		h.State.FindMeshFaults(cmd.Context()),
 		findNodeFaults(cmd.Context(), h),
 	)
 
@@ -181,22 +181,22 @@ func checkHost(cmd *cobra.Command, h thisHost, d *setup.Draft) error {
 }
 
 // findUnapplied finds a file that differs from the newest version. d may be nil.
-func findUnapplied(h thisHost, d *setup.Draft) []string {
+func findUnapplied(h setup.LocalHost, d *setup.Draft) []string {
 	switch {
-	case d == nil || h.state.Newest == nil:
-	case !d.File.IsAlone() && h.state.Invitation == nil:
+	case d == nil || h.State.Newest == nil:
+	case !d.File.IsAlone() && h.State.Invitation == nil:
 		return []string{fmt.Sprintf("the file has regions, but this host has not joined them, and would fail at its next start: run `%s`",
-			h.command("region add"))}
-	case !d.IsInForce(h.state):
+			h.Command("region add"))}
+	case !d.IsInForce(h.State):
 		return []string{fmt.Sprintf("the file or a secret differs from version %d, the newest: run `%s`",
-			h.state.Newest.Version, h.command("apply"))}
+			h.State.Newest.Version, h.Command("apply"))}
 	}
 	return nil
 }
 
 // findNodeFaults asks the running node for its own problems, and for those of its peers.
-func findNodeFaults(ctx context.Context, h thisHost) (faults []string) {
-	n, err := h.runningNode()
+func findNodeFaults(ctx context.Context, h setup.LocalHost) (faults []string) {
+	n, err := runningNode(h)
 	if err != nil {
 		return []string{err.Error()}
 	}
@@ -205,7 +205,7 @@ func findNodeFaults(ctx context.Context, h thisHost) (faults []string) {
 	regions := askOwnState(ctx, n.Region.Listen)
 	if regions == nil {
 		return []string{fmt.Sprintf("nothing is monitored from here, because the node does not answer at %s. Start it: %s",
-			own.base, h.startCommand())}
+			own.base, h.StartCommand())}
 	}
 
 	for _, g := range regions {
@@ -227,7 +227,7 @@ func findNodeFaults(ctx context.Context, h thisHost) (faults []string) {
 		}
 	}
 
-	self, _, _ := h.state.Self(h.state.Newest)
+	self, _, _ := h.State.Self(h.State.Newest)
 	if self.Joining {
 		return faults
 	}
@@ -251,7 +251,7 @@ func findNodeFaults(ctx context.Context, h thisHost) (faults []string) {
 }
 
 // findLoginFaults finds a login port that the running daemon has left closed. address may be empty.
-func findLoginFaults(ctx context.Context, h thisHost, address string) []string {
+func findLoginFaults(ctx context.Context, h setup.LocalHost, address string) []string {
 	if address == "" {
 		return nil
 	}

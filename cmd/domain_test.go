@@ -145,32 +145,3 @@ func TestDomainAddCoversSharedMailboxes(t *testing.T) {
 		t.Errorf("the secrets are %q", secrets)
 	}
 }
-
-func TestNewAccountNamesDoNotClash(t *testing.T) {
-	const long = "a-very-long-name-of-a-customer.co"
-	f := &config.File{Accounts: map[string]*config.Account{}}
-	for _, ending := range []string{".uk", ".za", ".nz"} {
-		name := newAccountName(f, long+ending)
-		if f.Accounts[name] != nil || config.NameFrom(name) != name {
-			t.Errorf("%s gets the name %s", long+ending, name)
-		}
-		f.Accounts[name] = &config.Account{}
-	}
-}
-
-func TestDomainAddFollowsTheFirstDomainOfTheFile(t *testing.T) {
-	f, err := config.Parse("mailquorum.yaml", []byte(`
-accounts:
-  own: {username: canary@own.test, smtp: mail.own.test, imap: mail.own.test}
-  customer: {username: ann@customer.test, smtp: mail.customer.test, imap: mail.customer.test}
-domains:
-  own.test: {account: own}
-  customer.test: {account: customer}
-`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if mailbox, account := suggestMailbox(f, "new.test"), f.AccountNames()[0]; mailbox != "canary@new.test" || account != "own" {
-		t.Errorf("the mailbox is %s, and the first account is %s", mailbox, account)
-	}
-}

@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -29,58 +26,23 @@ func checkRegionFlag(name string) error {
 	return nil
 }
 
-// thisHost is a host with its state.
-type thisHost struct {
-	setup.Host
-	state setup.State
-}
-
-func openHost(file string) (h thisHost, err error) {
-	h.Host = setup.NewHost(file)
-	h.state, err = h.ReadState()
-	if errors.Is(err, fs.ErrPermission) {
-		err = fmt.Errorf("%w. Run this as root, or as the user of the service", err)
-	}
-	return h, err
-}
-
-// region returns the name of this host's region, or the one that it would get.
-func (h thisHost) region() string { return h.state.RegionName(setup.DefaultRegion()) }
-
-// readDraft reads the file. If there is none, the error says what to do.
-func (h thisHost) readDraft() (*setup.Draft, error) {
-	d, err := h.ReadDraft(h.region(), nil)
-	if !errors.Is(err, fs.ErrNotExist) {
-		return d, err
-	}
-
-	_, system := os.Stat(filepath.Join(setup.SystemDir, config.FileName))
-	switch {
-	case h.state.Invitation != nil:
-		return nil, fmt.Errorf("%w. This host has joined a cluster: run this on the machine that has the configuration file", err)
-	case errors.Is(system, fs.ErrPermission):
-		return nil, fmt.Errorf("%w. Run this as root to use the one in %s", err, setup.SystemDir)
-	}
-	return nil, fmt.Errorf("%w. Create it with `mailquorum init`, or name another with --config", err)
-}
-
 // loadNode returns a region with a job, with its secrets: from the file if that is here, else from the
 // newest version. It is this host's region if that has the job.
-func (h thisHost) loadNode(job roster.Role) (*config.Node, error) {
-	if h.HasOnlyJoined(h.state) {
-		n, err := h.Inspect(h.state, h.state.Newest)
+func loadNode(h setup.LocalHost, job roster.Role) (*config.Node, error) {
+	if h.HasOnlyJoined(h.State) {
+		n, err := h.Inspect(h.State, h.State.Newest)
 		if err == nil && !n.Region.Jobs.Includes(job) {
 			err = usageErrorf("this host does not have the job %s: run this on a host that does, or on the machine that has the configuration file", job)
 		}
 		return n, err
 	}
 
-	d, err := h.readDraft()
+	d, err := h.ReadOwnDraft()
 	if err != nil {
 		return nil, err
 	}
 
-	for _, name := range append([]string{h.region()}, d.Regions()...) {
+	for _, name := range append([]string{h.Region()}, d.Regions()...) {
 		if n := d.Nodes[name]; n != nil && n.Region.Jobs.Includes(job) {
 			return n, nil
 		}
@@ -89,13 +51,13 @@ func (h thisHost) loadNode(job roster.Role) (*config.Node, error) {
 }
 
 // runningNode returns what the daemon last started with, or else what it would.
-func (h thisHost) runningNode() (*config.Node, error) {
-	b := cmp.Or(h.state.Running, h.state.Newest)
+func runningNode(h setup.LocalHost) (*config.Node, error) {
+	b := cmp.Or(h.State.Running, h.State.Newest)
 	if b == nil {
-		return h.loadNode(roster.Coordinator)
+		return loadNode(h, roster.Coordinator)
 	}
 
-	n, err := h.Inspect(h.state, b)
+	n, err := h.Inspect(h.State, b)
 	if err == nil || errors.Is(err, setup.ErrRemoved) {
 		return n, err
 	}
@@ -104,21 +66,5 @@ func (h thisHost) runningNode() (*config.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f.Load(h.region(), config.NoSecrets{})
-}
-
-// startCommand returns the command that starts this host's daemon.
-func (h thisHost) startCommand() string {
-	if _, err := os.Stat("/run/systemd/system"); err == nil && h.IsSystem() {
-		return "systemctl enable --now mailquorum"
-	}
-	return h.command("run")
-}
-
-// command returns a command line for this host.
-func (h thisHost) command(words string) string {
-	if h.File == setup.DefaultFile() {
-		return "mailquorum " + words
-	}
-	return "mailquorum " + words + " --config " + h.File
+	return f.Load(h.Region(), config.NoSecrets{})
 }

@@ -2,47 +2,18 @@ package cmd
 
 import (
 	"cmp"
-	"context"
-	"errors"
-	"fmt"
-	"io/fs"
-	"maps"
-	"net"
-	"os"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"mailquorum/agent"
-	"mailquorum/internal/config"
-	"mailquorum/internal/providers"
-	"mailquorum/internal/replace"
-	"mailquorum/internal/roster"
-	"mailquorum/probes/control"
-	"mailquorum/setup"
+	"mailquorum/agent/check"
+	"mailquorum/cmd/wizard"
+	"mailquorum/probes"
 )
-
-// The names that init gives.
-const (
-	insideAccount = "inside"
-	relayName     = "relay"
-	pagerName     = "on-call"
-	ticketsName   = "tickets"
-)
-
-// initFlags are the flags of init.
-type initFlags struct {
-	domainFlags
-	name, region, listen, receiver         string
-	pagerKey, pagerURL, ticketsTo, deadMan string
-	outside                                [2]accountFlags
-	noControls                             bool
-}
 
 func newInit() *cobra.Command {
-	var o initFlags
+	var o wizard.Init
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Set up a monitor on this host",
@@ -72,257 +43,84 @@ to the working directory.`,
     --outside-provider ses:eu-west-1 --outside-user AKIAEXAMPLE --outside-password file:relay \
     --outside-address canary@example.net --receiver mon1.example.net`,
 		Args: args(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return o.Run(newConsole(cmd)) },
 	}
 
-	o.addFlags(cmd)
-	o.outside[0].addOutsideFlags(cmd, "outside-", map[string]string{
-		"provider": "`NAME` of a relay: " + relayChoices,
-		"smtp":     "or its submission server, as `HOST[:PORT]`",
-		"user":     "login `NAME` at the relay, the address of an outside mailbox, or " + noneAnswer,
-		"password": "its password, as `file:PATH` or env:NAME",
-		"address":  "the relay's sender `ADDRESS`, outside the monitored domain",
-	})
-	o.outside[1].addOutsideFlags(cmd, "outside2-", map[string]string{
-		"user":     "login `NAME` of a second outside account, at a third provider",
-		"password": "its password, as `file:PATH` or env:NAME",
-	})
-
-	f := cmd.Flags()
-	f.StringVar(&o.receiver, "receiver", "", "public `NAME` at which this host receives outbound test messages on port 25, or none")
-	f.StringVar(&o.name, "name", "", "`NAME` of the monitor, which cannot change later; default: one such as monitor-3f9a2c")
-	f.StringVar(&o.region, "region", "", "`NAME` of this host's region, such as eu-west; default: the host's name")
-	f.StringVar(&o.listen, "listen", config.DefaultListen, "`HOST:PORT` of the status page and the metrics")
-	f.StringVar(&o.pagerKey, "pagerduty-key", "", "integration key of the Events API v2, as `file:PATH` or env:NAME")
-	f.StringVar(&o.pagerURL, "pagerduty-url", "", "`URL` of that API, such as https://events.eu.pagerduty.com")
-	f.StringVar(&o.ticketsTo, "tickets-to", "", "mail `ADDRESS` for tickets, which report problems that can wait until the morning")
-	f.StringVar(&o.deadMan, "dead-man", "", "URL of a dead-man switch, as `file:PATH` or env:NAME")
-	f.BoolVar(&o.noControls, "no-controls", false,
-		"do not use the resolvers of Cloudflare, Quad9 and OpenDNS to test this host's own network")
+	o.AddFlags(cmd)
+	configFlag(cmd, &o.File)
+	durationFlag(cmd, &o.Deadline, "deadline", time.Minute, "how long to wait for a test message")
 	return cmd
 }
 
-// relayChoices lists the answers that name a well-known relay.
-const relayChoices = "ses:REGION, postmark, mailgun, sendgrid"
+func newDomainAdd() *cobra.Command {
+	var o wizard.DomainAdd
+	cmd := &cobra.Command{
+		Use:   "add [DOMAIN]",
+		Short: "Add another domain to the configuration",
+		Long: `Asks for a test mailbox in the domain, looks up its gateway and provider in the DNS, and
+sends test messages. The new domain uses the same outside accounts as most of the existing
+domains. The command then adds the account and the domain to the configuration file,
+keeping its comments and layout, and writes the account's secret. Run mailquorum apply
+afterwards to deploy the change.
 
-func (o initFlags) run(cmd *cobra.Command) error {
-	h, err := openHost(o.file)
-	if err != nil {
-		return err
-	}
-	if isSetUp, err := o.checkFresh(cmd, h); isSetUp || err != nil {
-		return err
-	}
+Without a terminal it asks no questions, and writes nothing if a test message fails.
+Without --user, it assumes that the mailbox has the same name as that of the first domain
+in the file. If the domain is already in the file, it changes nothing and exits 0.
 
-	err = cmp.Or(o.checkFlags(), checkNameFlag("region", o.region, "eu-west"), checkNameFlag("name", o.name, "acme"))
-	if err != nil {
-		return err
-	}
-	deadMan, err := o.readDeadMan(cmd)
-	if err != nil {
-		return err
-	}
+For Microsoft 365 it first prints the PowerShell commands that create a shared mailbox
+and restrict the application to it. If the file already has an application with a
+certificate, the new tenant uses that application and shares its secret. With
+--powershell it prints only those commands, so that they can be run ahead of time.`,
+		Example: `  mailquorum domain add example.org --powershell >example.org.ps1
+  mailquorum domain add example.org --provider microsoft`,
+		Args: args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			domain := parseDomain(cmp.Or(names...))
+			if len(names) > 0 && (domain == "" || strings.Contains(names[0], "@")) {
+				return usageErrorf("%q is not a domain: expected the part after the @ of its addresses, such as example.org", names[0])
+			}
 
-	w := &domainWizard{domainFlags: o.domainFlags, cmd: cmd, host: h, sketch: setup.NewSketch(h.Host)}
-	w.region = h.state.RegionName(cmp.Or(o.region, setup.DefaultRegion()))
-	w.showGrant = func(grant setup.MailboxGrant) error { return o.saveGrant(cmd, grant) }
-	receiver, err := o.askPath(w)
-	if err != nil {
-		return err
-	}
-
-	addPathComments(w)
-	if err := o.askAlerts(cmd, w.sketch, w.name); err != nil {
-		return err
-	}
-	addDeadMan(w.sketch, deadMan)
-	o.addSettings(w, receiver)
-
-	if err := w.finish(); err != nil || o.dryRun {
-		return err
-	}
-	if err := h.StartAlone(h.state, w.draft); err != nil {
-		return err
-	}
-	if err := w.sketch.Write(); err != nil {
-		return err
+			return o.Run(newConsole(cmd), domain)
+		},
 	}
 
-	o.writeNextSteps(w)
-	return nil
+	o.AddFlags(cmd)
+	configFlag(cmd, &o.File)
+	durationFlag(cmd, &o.Deadline, "deadline", time.Minute, "how long to wait for a test message")
+	return cmd
 }
 
-// askPath sets up the domain's mailbox and its outside ends. It returns this host's public name, or "".
-func (o initFlags) askPath(w *domainWizard) (receiver string, err error) {
-	if err := w.addMailbox(accountFlags{}, func(string) (string, error) { return insideAccount, nil }); err != nil {
-		return "", err
-	}
-
-	if !o.outside[0].isGiven() && isInteractive(w.cmd) {
-		w.cmd.PrintErrf("\nTo monitor inbound mail, test messages must come from another provider.\n"+
-			"Name a relay (%s), an SMTP server, or the\naddress of a mailbox there.\n", relayChoices)
-	}
-	if err := w.addOutsideAccount(o.outside[0]); err != nil {
-		return "", err
-	}
-
-	if o.outside[1].isGiven() {
-		if err := w.addOutsideAccount(o.outside[1]); err != nil {
-			return "", err
-		}
-	}
-	return w.addReceiver(o.receiver)
-}
-
-// saveGrant writes the commands for Microsoft 365 to the working directory, because they would fill the screen.
-// It prints them if nobody sits at that screen, or if it must not or cannot write.
-func (o initFlags) saveGrant(cmd *cobra.Command, grant setup.MailboxGrant) error {
-	path := grant.Name() + ".ps1"
-	if o.dryRun || !isInteractive(cmd) || replace.File(path, []byte(grant.Script())) != nil {
-		return printGrant(cmd, grant)
-	}
-
-	cmd.PrintErrf("Wrote %s, which creates the mailbox and lets the\n"+
-		"application use only that one. Run it in PowerShell now, as an administrator.\n"+
-		"Then wait 30 minutes. If you go on sooner, access can take up to two hours.\n", path)
-	return nil
-}
-
-// checkFresh reports whether the host is set up already. It fails if that setup contradicts the flags,
-// or if the port of a new one is taken.
-func (o initFlags) checkFresh(cmd *cobra.Command, h thisHost) (isSetUp bool, err error) {
-	if h.HasOnlyJoined(h.state) {
-		return true, fmt.Errorf("this host has joined %s, so it needs no file", h.state.Newest.Roster.Cluster)
-	}
-
-	if _, err := os.Lstat(h.File); errors.Is(err, fs.ErrNotExist) {
-		l, err := net.Listen("tcp", o.listen)
-		if err != nil {
-			return false, fmt.Errorf("%w. Choose another with --listen HOST:PORT", err)
-		}
-		return false, l.Close()
-	}
-
-	d, err := h.readDraft()
-	if err != nil {
-		return true, err
-	}
-
-	hasUser := func(a *config.Account) bool { return a.Username == o.account.user }
-	if o.account.user != "" && !slices.ContainsFunc(slices.Collect(maps.Values(d.File.Accounts)), hasUser) {
-		return true, fmt.Errorf("%s exists, and has no account %s. Add it there, and run `%s`",
-			h.File, o.account.user, h.command("apply"))
-	}
-
-	fmt.Fprintf(cmd.OutOrStdout(), "This host is already set up, so nothing was changed. To change it, edit %s and run `%s`.\n",
-		h.File, h.command("apply"))
-	return true, nil
-}
-
-// addPathComments says in the file how to add what the domain's path lacks. It follows the domain's last field.
-func addPathComments(w *domainWizard) {
-	s := w.sketch
-	senders, receivers := w.countOutside()
-	if w.domain.Gateway != "" && w.domain.Bypass == "" && senders > 0 {
-		s.AddLine("    # To tell whether the gateway or the provider holds mail, see docs/providers/mimecast.md, and add:")
-		s.AddLine("    # bypass: %s", suggestBypass(w))
-	}
-
-	switch senders {
-	case 0:
-		s.AddAccountComment("To monitor inbound mail, fill in this relay, put its password into secrets/relay,")
-		s.AddAccountComment("and set `outside: [" + strings.Join(append([]string{relayName}, w.domain.Outside...), ", ") + "]` under the domain:")
-		s.AddAccountComment("relay: {username: NAME, address: canary@example.net, smtp: smtp.example.net}")
-	case 1:
-		s.AddLine("\n# With one sender, an alert cannot always say whether the sender or the domain is at fault.")
-		s.AddLine("# Add a second one under accounts and in outside, at a third provider.")
-	}
-
-	if receivers == 0 {
-		s.AddLine("\n# To monitor outbound mail, open port 25, add regions to the domain's outside, and give this host's public name:")
-		s.AddLine("# receiver: {name: mon1.example.net}")
+// newConsole lets the wizard ask its questions for a command.
+func newConsole(cmd *cobra.Command) *wizard.Console {
+	return &wizard.Console{
+		Command:    cmd,
+		Network:    network,
+		Test:       func(t wizard.Test) (wizard.TestResult, error) { return runWizardTest(cmd, t) },
+		PrintError: func(err error) { writeError(cmd.ErrOrStderr(), err) },
 	}
 }
 
-// suggestBypass returns the address at which the mailbox may get mail past the gateway. It can have a placeholder.
-func suggestBypass(w *domainWizard) string {
-	inside := w.draft.File.Accounts[insideAccount]
-	local, _, _ := strings.Cut(inside.Address, "@")
-	p, _ := providers.Find(inside.Provider)
-	if p.Name == providers.Microsoft.Name && w.survey.Tenant != "" {
-		return local + "@" + w.survey.Tenant
+func runWizardTest(cmd *cobra.Command, t wizard.Test) (result wizard.TestResult, err error) {
+	run := checkRun{
+		host:     t.Host,
+		sketch:   t.Sketch,
+		node:     t.Node,
+		routes:   t.Routes,
+		deadline: t.Deadline,
+		heading:  t.Heading,
 	}
-	return local + "@" + strings.Replace(cmp.Or(p.Bypass, "direct.DOMAIN"), "DOMAIN", w.name, 1)
-}
-
-func (o initFlags) addSettings(w *domainWizard, receiver string) {
-	s := w.sketch
-	if !o.noControls {
-		if resolvers := findControls(w.cmd.Context()); len(resolvers) > 0 {
-			s.AddLine("\n# Each region queries these public resolvers to check that its own network works.\ncontrols: [%s]", strings.Join(resolvers, ", "))
+	run.onResults = func(results []check.Result) {
+		for _, r := range results {
+			if r.Outcome == probes.Lost && run.looksGreylisted(r) {
+				result.Late = append(result.Late, r.Route)
+			} else if !r.OK {
+				result.Failed = append(result.Failed, r.Route)
+			}
+			result.IsLoginRefused = result.IsLoginRefused || r.Outcome == probes.AuthFailed
 		}
 	}
 
-	if o.listen != config.DefaultListen {
-		s.AddLine("\nhttp: %s", setup.NewFields("listen", o.listen))
-	}
-
-	// In the file, the name outlasts the loss of the host's state.
-	name := setup.NewMonitorName(roster.GenerateKey().Public())
-	if w.host.state.Newest != nil {
-		name = w.host.state.Newest.Roster.Cluster
-	}
-	s.AddLine("\n# The monitor's name. Do not change it, because it is part of the key that identifies each alert.\n%s", setup.NewFields("name", cmp.Or(o.name, name))[0])
-
-	regions := strings.ReplaceAll(suggestRegions(w.region, receiver, nil), "\n", "\n# ")
-	s.AddLine("\n# A single host can mistake its own problems for an outage. To avoid that, list three regions and run: mailquorum region add")
-	s.AddLine("# %s", regions)
-}
-
-// publicResolvers are in three networks, none of which hosts mailboxes: Cloudflare, Quad9 and OpenDNS.
-var publicResolvers = []string{"1.1.1.1", "9.9.9.9", "208.67.222.222"}
-
-// findControls returns the resolvers that answer, as controls. A blocked one would make the region abstain in
-// an outage.
-func findControls(ctx context.Context) (controls []string) {
-	var targets []control.Target
-	for _, address := range publicResolvers {
-		targets = append(targets, control.Target{Name: address, Kind: control.DNS, Address: config.WithPort(address, "53")})
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-
-	for _, result := range agent.CheckControls(ctx, control.Checker{Dial: network.Dial}, targets) {
-		if result.Passed {
-			controls = append(controls, "dns://"+result.Name)
-		}
-	}
-	return controls
-}
-
-func (o initFlags) writeNextSteps(w *domainWizard) {
-	out, h, n := w.cmd.OutOrStdout(), w.host, w.node()
-	fmt.Fprintf(out, "\nWrote %s, with its secrets beside it.\nStart the monitor:\n\n  %s\n\n", h.File, h.startCommand())
-	fmt.Fprintf(out, "It sends a test message every %s, and shows the results at\n%s.", n.File.Intervals(n.File.Services...), n.LocalURL)
-	if len(n.Destinations) > 0 {
-		fmt.Fprint(out, " To send a test alert: ", h.command("alert test"))
-	}
-	fmt.Fprintln(out)
-
-	gaps := append(describeAlerts(n.File), w.describeGaps()...)
-	if len(n.File.Alerts.Ticket) == 0 {
-		gaps = append(gaps, "Nobody is notified of slow mail or a full disk until you add an address for tickets.")
-	}
-	if n.File.DeadMan == nil {
-		gaps = append(gaps, "Until you add a dead-man switch, nobody is notified if this host goes down.")
-	}
-	if !o.noControls && len(n.Controls) == 0 {
-		gaps = append(gaps, "No public resolver answers here, so it cannot test this host's own network. Add `controls` to the file.")
-	}
-
-	for _, gap := range gaps {
-		fmt.Fprintln(out, gap)
-	}
-	fmt.Fprintf(out, "The file's comments show how to add more. After an edit: %s\n", h.command("apply"))
+	code, err := run.write(cmd, cmd.OutOrStdout(), "brief")
+	result.HasPassed = code == exitOK
+	return result, err
 }

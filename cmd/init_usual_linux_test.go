@@ -90,7 +90,7 @@ func (e exchange) sendOutside(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 
-	if conn, err := e.internet.Network.Dial(mimecastHost)(r.Context(), "tcp", mailDomain(to.Address)+":25"); err == nil {
+	if conn, err := e.internet.Network.Dial(mimecastHost)(r.Context(), "tcp", domainOf(to.Address)+":25"); err == nil {
 		client := smtp.NewClient(conn)
 		defer client.Close()
 		_ = client.SendMail(graphtest.User, []string{to.Address}, bytes.NewReader(throughMimecast(mime))) // or it is missed

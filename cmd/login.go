@@ -6,18 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"os/exec"
-	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"mailquorum/agent"
+	"mailquorum/cmd/wizard"
 	"mailquorum/daemon"
 	"mailquorum/internal/config"
 	"mailquorum/internal/providers"
@@ -41,20 +37,20 @@ Over SSH, open the printed address on your own machine. Your browser then ends u
 a page that does not load. Copy the address of that page, and paste it into the terminal.`,
 		Args: args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			h, err := openHost(file)
+			h, err := setup.OpenLocalHost(file)
 			if err != nil {
 				return err
 			}
 
-			n, a, err := h.findLoginAccount(names[0])
+			n, a, err := findLoginAccount(h, names[0])
 			if p, _ := providers.Find(names[0]); err != nil && len(p.Methods) > 0 {
-				cmd.PrintErrf("`mailquorum init --provider %s` sets up an account. %s", p.Name, describeMethods(p))
+				cmd.PrintErrf("`mailquorum init --provider %s` sets up an account. %s", p.Name, wizard.DescribeMethods(p))
 			}
 			if err != nil {
 				return err
 			}
 
-			grant, err := signIn(cmd, a)
+			grant, err := wizard.SignIn(newConsole(cmd), a)
 			if err != nil {
 				return err
 			}
@@ -66,9 +62,9 @@ a page that does not load. Copy the address of that page, and paste it into the 
 				return err
 			}
 			path := h.ConfigPath(setup.HostSecretsDir, a.SecretName)
-			fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s. Try it with `%s`.\n", path, h.command("check"))
+			fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s. Try it with `%s`.\n", path, h.Command("check"))
 
-			if h.state.Newest == nil {
+			if h.State.Newest == nil {
 				return nil
 			}
 			return h.RequestReload()
@@ -80,12 +76,12 @@ a page that does not load. Copy the address of that page, and paste it into the 
 }
 
 // findLoginAccount returns this host's region, and its account that signs in with a browser.
-func (h thisHost) findLoginAccount(name string) (*config.Node, *config.NodeAccount, error) {
-	if f, err := parseFile(h.File); err == nil && f.Region(h.region()) == nil {
+func findLoginAccount(h setup.LocalHost, name string) (*config.Node, *config.NodeAccount, error) {
+	if f, err := parseFile(h.File); err == nil && f.Region(h.Region()) == nil {
 		return nil, nil, errors.New("this host is not one of the regions: sign in on each host that sends test messages, once it has joined")
 	}
 
-	n, err := h.LoadForLogin(h.state, h.region())
+	n, err := h.LoadForLogin(h.State, h.Region())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -97,38 +93,9 @@ func (h thisHost) findLoginAccount(name string) (*config.Node, *config.NodeAccou
 	}
 	if a.OAuth == nil || a.OAuth.Method != config.WithBrowser {
 		return nil, nil, fmt.Errorf("%s needs no sign-in, because its oauth method is not browser. To test the account: %s",
-			name, h.command("check"))
+			name, h.Command("check"))
 	}
 	return n, a, nil
-}
-
-// signIn has a person sign in with a browser.
-func signIn(cmd *cobra.Command, a *config.NodeAccount) (oauth.Grant, error) {
-	s, err := oauth.StartSignIn(daemon.Prober{Network: network}.OAuthConfig(a), a.OAuth.Authorize)
-	if err != nil {
-		return oauth.Grant{}, err
-	}
-
-	cmd.PrintErrf("\nOpen this address, and sign in as %s, not as yourself:\n\n  %s\n\n"+
-		"A browser on another machine ends at a page that does not load. Paste that page's address here.\n",
-		a.Username, s.URL)
-	if daemon.IsTerminal(cmd.OutOrStdout()) {
-		openBrowser(s.URL)
-	}
-
-	errTimeout := errors.New("nobody signed in within 15 minutes")
-	ctx, cancel := context.WithTimeoutCause(cmd.Context(), 15*time.Minute, errTimeout)
-	var reading sync.WaitGroup
-	defer reading.Wait()
-	defer cancel()
-	reading.Go(func() { readPastedAddress(ctx, cmd, s) })
-
-	grant, err := s.Wait(ctx)
-	e, isRefusal := errors.AsType[*oauth.Error](err)
-	if isRefusal && e.Hint() != "" && e.Code != "invalid_grant" { // that hint is about refresh tokens
-		err = fmt.Errorf("%w. What to do: %s", err, e.Hint())
-	}
-	return grant, err
 }
 
 // checkWhoSignedIn fails if the account's mailbox refuses the grant. A browser is usually signed in as its owner,
@@ -178,49 +145,4 @@ func tryMailbox(ctx context.Context, c reader.Config) *probes.Error {
 		return probes.AsError(probes.StageRetrieve, err)
 	}
 	return result
-}
-
-// openBrowser tries to open an address on this machine's desktop.
-func openBrowser(address string) {
-	program := "xdg-open"
-	if runtime.GOOS == "darwin" {
-		program = "open"
-	} else if os.Getenv("DISPLAY")+os.Getenv("WAYLAND_DISPLAY") == "" {
-		return
-	}
-
-	if os.Getenv("SSH_CONNECTION") == "" && os.Geteuid() != 0 {
-		go exec.Command(program, address).Run() // if it fails, the address is on the screen
-	}
-}
-
-// readPastedAddress reads lines until one answers the sign-in, or input or ctx ends. It polls, because
-// a read that stayed blocked would take the answer to the next question.
-func readPastedAddress(ctx context.Context, cmd *cobra.Command, s *oauth.SignIn) {
-	in, ok := cmd.InOrStdin().(*os.File)
-	if !ok {
-		return
-	}
-
-	var line []byte
-	b := make([]byte, 1)
-	for ctx.Err() == nil {
-		if n, _ := unix.Poll([]unix.PollFd{{Fd: int32(in.Fd()), Events: unix.POLLIN}}, 100); n < 1 {
-			continue
-		}
-		if _, err := in.Read(b); err != nil {
-			return
-		}
-		line = append(line, b[0])
-		if b[0] != '\n' {
-			continue
-		}
-
-		err := s.Answer(string(line))
-		if err == nil {
-			return
-		}
-		cmd.PrintErrf("Try again: %v\n", err)
-		line = nil
-	}
 }

@@ -164,26 +164,11 @@ func TestInitWithAServiceAccount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	source, err := oauth.New(daemon.Prober{}.OAuthConfig(draft.Nodes["eu"].Accounts[insideAccount]))
+	source, err := oauth.New(daemon.Prober{}.OAuthConfig(draft.Nodes["eu"].Accounts["inside"]))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if token, err := source.Token(t.Context()); !d.Authority.IsValid(token.RevealValue()) {
 		t.Error(err)
-	}
-}
-
-// After a failed canary, init asks again and suggests the last answers. Without a terminal, the suggestion
-// stands in for what a person types.
-func TestAnswersIncludeTheClientID(t *testing.T) {
-	t.Setenv("SECRET", graphtest.ClientSecret)
-	cmd := New()
-	cmd.SetIn(strings.NewReader(""))
-	flags := accountFlags{user: graphtest.User, provider: "microsoft", oauth: oauthFlags{clientSecret: "env:SECRET"}}
-	typed := accountFlags{oauth: oauthFlags{clientID: graphtest.ClientID}}
-
-	answers, err := askAccount(cmd, setup.NewSketch(setup.Host{}), "inside", flags, typed)
-	if err != nil || answers.oauth.clientID != graphtest.ClientID {
-		t.Errorf("got the client ID %q and the error %v, want %q", answers.oauth.clientID, err, graphtest.ClientID)
 	}
 }

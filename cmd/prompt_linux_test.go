@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"mailquorum/cmd/wizard"
+	"mailquorum/setup"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -125,8 +128,8 @@ func TestInitAsksAgainAfterATypo(t *testing.T) {
 	if file := h.read(h.file); !strings.Contains(file, "ticket: [tickets]") || !strings.Contains(file, "\ndead_man: {}") {
 		t.Errorf("the file is:\n%s", file)
 	}
-	if own, err := openHost(h.file); err != nil || own.region() != "eu-west" {
-		t.Errorf("the region is %s: %v", own.region(), err)
+	if own, err := setup.OpenLocalHost(h.file); err != nil || own.Region() != "eu-west" {
+		t.Errorf("the region is %s: %v", own.Region(), err)
 	}
 
 	person = h.runAtTerminal(line)
@@ -136,7 +139,7 @@ func TestInitAsksAgainAfterATypo(t *testing.T) {
 
 func TestCheckAsksForThePassword(t *testing.T) {
 	h := newWorld(t).newHost("eu")
-	person := h.runAtTerminal("check" + h.accountFlags("smtps", "imaps"))
+	person := h.runAtTerminal("check" + h.AccountFlags("smtps", "imaps"))
 
 	person.answer("Password of canary@provider.test", testPassword)
 	person.expect("delivered")
@@ -146,13 +149,13 @@ func TestCheckAsksForThePassword(t *testing.T) {
 func TestInitWritesNothingAfterCtrlC(t *testing.T) {
 	h := newWorld(t).newHost("eu")
 	before := h.snapshot()
-	person := h.runAtTerminal("init --no-controls --no-check --password env:PASSWORD --listen " + h.listen + h.accountFlags("smtps", "imaps"))
+	person := h.runAtTerminal("init --no-controls --no-check --password env:PASSWORD --listen " + h.listen + h.AccountFlags("smtps", "imaps"))
 	person.answer("Relay or outside mailbox", "")
 	person.answer("Public name of this host", "")
 	person.answer("PagerDuty integration key", "")
 	person.answer("Mail address for tickets", "\x03")
 
-	if err := <-person.done; err != errCancelled || h.snapshot() != before {
+	if err := <-person.done; err != wizard.ErrCancelled || h.snapshot() != before {
 		t.Errorf("ended with %v, and these files:\n%s", err, h.snapshot())
 	}
 }

@@ -1,7 +1,6 @@
 package cmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +64,7 @@ func (o *regionAddFlags) run(cmd *cobra.Command, names []string) error {
 	}
 	if d.File.IsAlone() {
 		return fmt.Errorf("%s has no regions. List them first, this host included:\n\n%s",
-			h.File, suggestRegions(h.region(), d.File.Receiver.Name, names))
+			h.File, setup.SuggestRegions(h.Region(), d.File.Receiver.Name, names))
 	}
 	if info, err := os.Stat(o.dir); err != nil || !info.IsDir() {
 		return usageErrorf("--dir %s: expected a directory", o.dir)
@@ -97,7 +96,7 @@ func (o *regionAddFlags) run(cmd *cobra.Command, names []string) error {
 	return writeOutput(cmd.OutOrStdout(), o.output, raw, func(w io.Writer) { o.writeAdvice(w, h, written, d.File.Location) })
 }
 
-func (o *regionAddFlags) writeAdvice(w io.Writer, h thisHost, written []invitationEntry, zone *time.Location) {
+func (o *regionAddFlags) writeAdvice(w io.Writer, h setup.LocalHost, written []invitationEntry, zone *time.Location) {
 	switch {
 	case o.DryRun:
 		fmt.Fprintln(w, "This was a dry run: nothing was changed.")
@@ -117,24 +116,7 @@ func (o *regionAddFlags) writeAdvice(w io.Writer, h thisHost, written []invitati
 	}
 
 	fmt.Fprintf(w, "\nCopy each file to its host, and run this there:\n\n  mailquorum join %s\n\nThen run this here:\n\n  %s\n",
-		filepath.Base(written[0].File), h.command("apply"))
-}
-
-// suggestRegions returns the lines for a file's first regions. This host's public name, if it has one, becomes its
-// address, so that it goes on receiving mail there.
-func suggestRegions(own, publicName string, others []string) string {
-	if len(others) == 0 {
-		others = []string{"second", "third"}
-	}
-
-	address := cmp.Or(publicName, setup.OwnAddress("192.0.2.1:9")) // any address on the default route
-	text := fmt.Sprintf("regions:\n  %s: {address: %s}  # this host", own, address)
-	for i, name := range others {
-		if name != own {
-			text += fmt.Sprintf("\n  %s: {address: mon%d.example.net}", name, i+2)
-		}
-	}
-	return text
+		filepath.Base(written[0].File), h.Command("apply"))
 }
 
 func newRegionList() *cobra.Command {
@@ -178,7 +160,7 @@ Only use an invitation that you trust, because whoever signed it decides what th
 				return err
 			}
 
-			h, err := openHost(file)
+			h, err := setup.OpenLocalHost(file)
 			if err != nil {
 				return err
 			}
@@ -196,7 +178,7 @@ Only use an invitation that you trust, because whoever signed it decides what th
 				fmt.Fprintf(w, "This host is the region %s of %s, with the key %s.\n",
 					inv.Region, inv.Bundle.Roster.Cluster, s.Key.Public())
 				if isNew && !inv.Key.IsZero() {
-					fmt.Fprintf(w, "Start it, and delete the invitation:\n\n  %s\n\n", h.startCommand())
+					fmt.Fprintf(w, "Start it, and delete the invitation:\n\n  %s\n\n", h.StartCommand())
 					fmt.Fprintln(w, "Then admit it: run `mailquorum apply` on the machine that has the configuration file.")
 				}
 			})
@@ -210,8 +192,8 @@ Only use an invitation that you trust, because whoever signed it decides what th
 }
 
 // tryInvitation fails if a coordinator refuses a new invitation, and warns if none answers.
-func tryInvitation(cmd *cobra.Command, h thisHost, inv *setup.Invitation, wait time.Duration) error {
-	if isNew, err := h.CheckJoin(time.Now(), h.state, inv); !isNew {
+func tryInvitation(cmd *cobra.Command, h setup.LocalHost, inv *setup.Invitation, wait time.Duration) error {
+	if isNew, err := h.CheckJoin(time.Now(), h.State, inv); !isNew {
 		return err
 	}
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"mailquorum/cmd/wizard"
 	"mailquorum/internal/api"
 	"mailquorum/internal/wording"
 )
@@ -36,7 +37,7 @@ func (s *remarkClient) addFlags(cmd *cobra.Command) {
 func (s *remarkClient) sendRemark(cmd *cobra.Command, r api.Remark, done func(api.Remark) string) (err error) {
 	hasLogin := !s.token.Empty() || os.Getenv(loginVariable) != ""
 	if !hasLogin || cmd.Flags().Changed("token") {
-		s.token, err = readSecretFlag(s.tokenRef)
+		s.token, err = wizard.ReadSecretFlag(s.tokenRef)
 		if err != nil {
 			return usageErrorf("--token: %v", err)
 		}

@@ -1,5 +1,5 @@
 // Package cmd implements the commands of mailquorum: their flags, questions and output. New lists
-// them all. The work is done by the packages setup and daemon.
+// them all. The work is done by the packages wizard, setup and daemon.
 package cmd
 
 import (
@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"mailquorum/cmd/wizard"
 	"mailquorum/daemon"
 	"mailquorum/internal/api"
 	"mailquorum/internal/config"
@@ -93,6 +94,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 
 	code := exitFailure
+	if errors.As(err, new(wizard.UsageError)) {
+		code = exitUsage
+	}
 	if exit, ok := errors.AsType[exitError](err); ok {
 		code = exit.code
 		if exit.err == nil {

@@ -44,13 +44,13 @@ var rules = []rule{
 	{"coordinator/records", []string{"mailquorum/coordinator", "mailquorum/coordinator/incident", "mailquorum/coordinator/notify/..."},
 		"the past decides nothing, and alerts nobody"},
 	{"internal/cluster/node", []string{"mailquorum/agent/...", "mailquorum/coordinator/..."}, "a node runs either job without the other"},
-	{"cmd", []string{"mailquorum/internal/cluster/node", "mailquorum/coordinator", "mailquorum/coordinator/records/history", "mailquorum/coordinator/web",
+	{"cmd/...", []string{"mailquorum/internal/cluster/node", "mailquorum/coordinator", "mailquorum/coordinator/records/history", "mailquorum/coordinator/web",
 		"mailquorum/coordinator/notify/pagerduty"}, "commands hold no wiring: tests must run the same daemon as users"},
 	{"internal/config", []string{"mailquorum/internal/cluster/bundle", "mailquorum/setup", "mailquorum/daemon", "mailquorum/internal/cluster/mesh"},
 		"a file means the same, whoever signs or runs it"},
 	{"internal/cluster/bundle", []string{"mailquorum/internal/config", "mailquorum/setup", "mailquorum/internal/cluster/mesh"},
 		"a node must take the roster of a version whose file it cannot read"},
-	{"setup", []string{"mailquorum/daemon", "mailquorum/cmd"}, "apply also works on a laptop, where no daemon runs"},
+	{"setup", []string{"mailquorum/daemon", "mailquorum/cmd/..."}, "apply also works on a laptop, where no daemon runs"},
 }
 
 // mailLibraries may be imported only by packages that use mail protocols.

@@ -1,4 +1,4 @@
-package cmd
+package wizard
 
 import (
 	"errors"
@@ -13,10 +13,10 @@ import (
 
 // addOutsideAccount asks for a relay or an outside mailbox, and tries it with the domain's mailbox. The user may
 // skip it.
-func (w *domainWizard) addOutsideAccount(flags accountFlags) error {
+func (w *domainWizard) addOutsideAccount(flags AccountFlags) error {
 	flags.otherThan = w.name
 	before := w.domain
-	var earlier accountFlags
+	var earlier AccountFlags
 	var a *accountWizard
 
 	err := w.runStep("skip", func() error {

@@ -1,4 +1,4 @@
-package cmd
+package wizard
 
 import (
 	"cmp"
@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/net/publicsuffix"
 
-	"mailquorum/agent/check"
 	"mailquorum/internal/config"
 	"mailquorum/internal/providers"
 	"mailquorum/internal/roster"
@@ -29,16 +28,16 @@ var (
 
 // domainFlags are the flags that init and domain add share.
 type domainFlags struct {
-	file, gateway, bypass string
-	account               accountFlags
-	dryRun, noCheck       bool
-	deadline              time.Duration
+	File     string        // the configuration file
+	Deadline time.Duration // how long to wait for each test message
+
+	gateway, bypass string
+	account         AccountFlags
+	dryRun, noCheck bool
 }
 
-func (o *domainFlags) addFlags(cmd *cobra.Command) {
-	configFlag(cmd, &o.file)
-	o.account.addFlags(cmd.Flags())
-	durationFlag(cmd, &o.deadline, "deadline", time.Minute, "how long to wait for a test message")
+func (o *domainFlags) AddFlags(cmd *cobra.Command) {
+	o.account.AddFlags(cmd.Flags())
 
 	f := cmd.Flags()
 	f.StringVar(&o.gateway, "gateway", "",
@@ -53,8 +52,8 @@ func (o domainFlags) sendsCanaries() bool { return !o.noCheck && !o.dryRun }
 // domainWizard sets up one domain in a sketch, step by step. Each step ends with a canary.
 type domainWizard struct {
 	domainFlags
-	cmd    *cobra.Command
-	host   thisHost
+	cmd    *Console
+	host   setup.LocalHost
 	region string // this host's
 	sketch *setup.Sketch
 	former *setup.Draft // the file that the sketch adds to; nil in init
@@ -81,7 +80,8 @@ func (w *domainWizard) runStep(wayOut string, attempt func() error, undo func())
 			return nil
 		}
 
-		isFinal := errors.Is(err, errSkipped) || errors.Is(err, errCancelled) || errors.As(err, new(exitError))
+		isFinal := errors.Is(err, errSkipped) || errors.Is(err, ErrCancelled) ||
+			errors.As(err, new(finalError)) || errors.As(err, new(UsageError))
 		if isFinal || !isInteractive(w.cmd) || w.cmd.Context().Err() != nil {
 			undo()
 			if errors.Is(err, errCanaryFailed) {
@@ -98,7 +98,7 @@ func (w *domainWizard) runStep(wayOut string, attempt func() error, undo func())
 		undo()
 		switch {
 		case err != nil, answer == "quit":
-			return errCancelled
+			return ErrCancelled
 		case answer == "skip":
 			return errSkipped
 		}
@@ -111,7 +111,7 @@ func (w *domainWizard) askAfterFailure(failure error, wayOut string) (string, er
 		w.cmd.PrintErrln("\nThe test message failed. If you keep this step, the monitor will report the failure until it is fixed.")
 		choices = []string{"retry", "keep", wayOut}
 	} else {
-		writeError(w.cmd.ErrOrStderr(), failure)
+		w.cmd.PrintError(failure)
 	}
 	return choose(w.cmd, "What now", choices...)
 }
@@ -129,7 +129,7 @@ func (w *domainWizard) correctSecret(last *accountWizard) (isCorrected bool, err
 
 // addMailbox asks for the domain's own mailbox, and has it mail itself. nameFor returns the account's name for
 // the domain.
-func (w *domainWizard) addMailbox(earlier accountFlags, nameFor func(domain string) (string, error)) error {
+func (w *domainWizard) addMailbox(earlier AccountFlags, nameFor func(domain string) (string, error)) error {
 	var a *accountWizard
 	var shown setup.MailboxGrant
 	showGrantOnce := func(grant setup.MailboxGrant) (isNew bool, err error) {
@@ -197,7 +197,7 @@ func (w *domainWizard) findGateway() error {
 	case w.gateway != "":
 		w.domain.Gateway = w.gateway
 	default:
-		w.survey, err = providers.Survey(w.cmd.Context(), resolver(), w.name)
+		w.survey, err = providers.Survey(w.cmd.Context(), w.cmd.resolver(), w.name)
 		if err != nil {
 			w.cmd.PrintErrf("The MX of %s is not known: %v.\nIf a gateway filters its mail, add `gateway: NAME` to the domain.\n", w.name, err)
 		} else {
@@ -310,42 +310,32 @@ func (w *domainWizard) tryMailboxes(addresses []string) error {
 
 // tryRoutes sends a canary on each selected route, unless the flags forbid that.
 func (w *domainWizard) tryRoutes(heading string, isSelected func(config.NodeRoute) bool) error {
-	run := checkRun{sketch: w.sketch, node: w.node(), deadline: w.deadline, heading: heading}
-	var failed, late []string // routes
-	run.onResults = func(results []check.Result) {
-		for _, r := range results {
-			if r.Outcome == probes.Lost && run.looksGreylisted(r) {
-				late = append(late, r.Route)
-			} else if !r.OK {
-				failed = append(failed, r.Route)
-			}
-		}
-		w.isLoginRefused = slices.ContainsFunc(results, func(r check.Result) bool { return r.Outcome == probes.AuthFailed })
-	}
+	run := Test{Sketch: w.sketch, Node: w.node(), Deadline: w.Deadline, Heading: heading}
 	if w.former != nil {
-		run.host = &w.host.Host // the daemon may be using the refresh tokens of the other accounts
+		run.Host = &w.host.Host // the daemon may be using the refresh tokens of the other accounts
 	}
 
-	for _, r := range run.node.Routes {
+	for _, r := range run.Node.Routes {
 		if isSelected(r) {
-			run.routes = append(run.routes, r.Name)
+			run.Routes = append(run.Routes, r.Name)
 		}
 	}
-	if !w.sendsCanaries() || len(run.routes) == 0 {
+	if !w.sendsCanaries() || len(run.Routes) == 0 {
 		return nil
 	}
 
-	code, err := run.write(w.cmd, w.cmd.OutOrStdout(), "brief")
-	if err != nil || code == exitOK {
+	result, err := w.cmd.Test(run)
+	w.isLoginRefused = result.IsLoginRefused
+	if err != nil || result.HasPassed {
 		return err
 	}
 
 	// No other answer to init would help against greylisting. In domain add, the route would make the next apply fail.
-	if isInit := w.former == nil; !isInit || len(failed) > 0 {
+	if isInit := w.former == nil; !isInit || len(result.Failed) > 0 {
 		return errCanaryFailed
 	}
 	w.cmd.PrintErrln("The relay has accepted the message, so your answers are kept.")
-	w.lateRoutes = append(w.lateRoutes, late...)
+	w.lateRoutes = append(w.lateRoutes, result.Late...)
 	return nil
 }
 
@@ -373,7 +363,7 @@ func (w *domainWizard) describeGaps() (gaps []string) {
 	}
 	if len(w.lateRoutes) > 0 {
 		gaps = append(gaps, fmt.Sprintf("The relay's test message has not arrived yet. Exempt it from greylisting, and then run `%s`.",
-			w.host.command("check "+strings.Join(w.lateRoutes, " ")+" --deadline 15m")))
+			w.host.Command("check "+strings.Join(w.lateRoutes, " ")+" --deadline 15m")))
 	}
 	if w.bypass != w.domain.Bypass {
 		gaps = append(gaps, "--bypass was left out, because it needs a gateway and an outside account that sends.")
@@ -403,7 +393,7 @@ func (w *domainWizard) finish() error {
 }
 
 // printGrant shows the commands for Microsoft 365 on the screen.
-func printGrant(cmd *cobra.Command, grant setup.MailboxGrant) error {
+func printGrant(cmd *Console, grant setup.MailboxGrant) error {
 	cmd.PrintErrf("\nRun this in PowerShell, as an administrator of %s:\n\n%s\n", grant.TenantName(), grant.Script())
 	return nil
 }

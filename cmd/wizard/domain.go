@@ -1,4 +1,4 @@
-package cmd
+package wizard
 
 import (
 	"cmp"
@@ -16,8 +16,8 @@ import (
 	"mailquorum/setup"
 )
 
-// domainAddFlags are the flags of domain add.
-type domainAddFlags struct {
+// DomainAdd holds the flags of the command domain add.
+type DomainAdd struct {
 	domainFlags
 	outside    []string
 	mailboxes  []string
@@ -25,53 +25,28 @@ type domainAddFlags struct {
 }
 
 // errDone ends the questions of domain add when nothing is left to do.
-var errDone = exitError{code: exitOK}
+var errDone = finalError{errors.New("nothing is left to do")}
 
-func newDomainAdd() *cobra.Command {
-	var o domainAddFlags
-	cmd := &cobra.Command{
-		Use:   "add [DOMAIN]",
-		Short: "Add another domain to the configuration",
-		Long: `Asks for a test mailbox in the domain, looks up its gateway and provider in the DNS, and
-sends test messages. The new domain uses the same outside accounts as most of the existing
-domains. The command then adds the account and the domain to the configuration file,
-keeping its comments and layout, and writes the account's secret. Run mailquorum apply
-afterwards to deploy the change.
-
-Without a terminal it asks no questions, and writes nothing if a test message fails.
-Without --user, it assumes that the mailbox has the same name as that of the first domain
-in the file. If the domain is already in the file, it changes nothing and exits 0.
-
-For Microsoft 365 it first prints the PowerShell commands that create a shared mailbox
-and restrict the application to it. If the file already has an application with a
-certificate, the new tenant uses that application and shares its secret. With
---powershell it prints only those commands, so that they can be run ahead of time.`,
-		Example: `  mailquorum domain add example.org --powershell >example.org.ps1
-  mailquorum domain add example.org --provider microsoft`,
-		Args: args(cobra.MaximumNArgs(1)),
-		RunE: func(cmd *cobra.Command, names []string) error {
-			domain := parseDomain(cmp.Or(names...))
-			if len(names) > 0 && (domain == "" || strings.Contains(names[0], "@")) {
-				return usageErrorf("%q is not a domain: expected the part after the @ of its addresses, such as example.org", names[0])
-			}
-
-			if err := o.run(cmd, domain); !errors.Is(err, errDone) {
-				return err
-			}
-			return nil
-		},
-	}
-
-	o.addFlags(cmd)
+// AddFlags adds the flags of domain add to a command, except those for File and Deadline.
+func (o *DomainAdd) AddFlags(cmd *cobra.Command) {
+	o.domainFlags.AddFlags(cmd)
 	cmd.Flags().StringSliceVar(&o.outside, "outside", nil,
 		"`NAMES` of the file's outside accounts to use, with commas, or none; default: those of most domains")
 	cmd.Flags().StringSliceVar(&o.mailboxes, "mailboxes", nil,
 		"`ADDRESSES` of additional shared mailboxes for the same application to read, with commas")
 	cmd.Flags().BoolVar(&o.powerShell, "powershell", false, "only print the commands for Microsoft 365")
-	return cmd
 }
 
-func (o domainAddFlags) run(cmd *cobra.Command, domain string) error {
+// Run adds a domain to the configuration file. If domain is "", it is that of the mailbox which the user names. After
+// an error, nothing has been written.
+func (o DomainAdd) Run(cmd *Console, domain string) error {
+	if err := o.add(cmd, domain); !errors.Is(err, errDone) {
+		return err
+	}
+	return nil
+}
+
+func (o DomainAdd) add(cmd *Console, domain string) error {
 	w, err := o.newWizard(cmd)
 	if err != nil {
 		return err
@@ -98,7 +73,7 @@ func (o domainAddFlags) run(cmd *cobra.Command, domain string) error {
 			return err
 		}
 	}
-	if err := w.addMailbox(accountFlags{user: suggestMailbox(w.former.File, domain)}, nameAccount); err != nil {
+	if err := w.addMailbox(AccountFlags{user: suggestMailbox(w.former.File, domain)}, nameAccount); err != nil {
 		return err
 	}
 
@@ -126,7 +101,7 @@ func (o domainAddFlags) run(cmd *cobra.Command, domain string) error {
 	if err := w.finish(); err != nil || o.dryRun {
 		return err
 	}
-	if err := w.draft.CheckPlan(w.host.state); err != nil {
+	if err := w.draft.CheckPlan(w.host.State); err != nil {
 		return fmt.Errorf("nothing was written: %w", err)
 	}
 	if err := w.sketch.Write(); err != nil {
@@ -137,7 +112,7 @@ func (o domainAddFlags) run(cmd *cobra.Command, domain string) error {
 	return nil
 }
 
-func (o domainAddFlags) newWizard(cmd *cobra.Command) (w *domainWizard, err error) {
+func (o DomainAdd) newWizard(cmd *Console) (w *domainWizard, err error) {
 	if err := o.checkFlags(); err != nil {
 		return nil, err
 	}
@@ -163,19 +138,19 @@ func (o domainAddFlags) newWizard(cmd *cobra.Command) (w *domainWizard, err erro
 		}
 	}
 
-	if w.host, err = openHost(o.file); err != nil {
+	if w.host, err = setup.OpenLocalHost(o.File); err != nil {
 		return nil, err
 	}
-	if w.former, err = w.host.readDraft(); err != nil {
+	if w.former, err = w.host.ReadOwnDraft(); err != nil {
 		return nil, err
 	}
-	w.region = w.host.region()
+	w.region = w.host.Region()
 	w.sketch, err = setup.EditFile(w.host.Host)
 	return w, err
 }
 
 // checkIsNew returns errDone if the file has the domain already, and an error if that contradicts the flags.
-func (o domainAddFlags) checkIsNew(w *domainWizard, domain string) error {
+func (o DomainAdd) checkIsNew(w *domainWizard, domain string) error {
 	d := w.former.File.Domains[domain]
 	if d == nil || o.powerShell {
 		return nil
@@ -183,13 +158,13 @@ func (o domainAddFlags) checkIsNew(w *domainWizard, domain string) error {
 
 	user := w.former.File.Accounts[d.Account].Username
 	if o.account.user != "" && !strings.EqualFold(o.account.user, user) {
-		return exitError{exitFailure, fmt.Errorf("%s has %s already, with the mailbox %s. To change that, edit the file and run `%s`",
-			w.host.File, domain, user, w.host.command("apply"))}
+		return finalError{fmt.Errorf("%s has %s already, with the mailbox %s. To change that, edit the file and run `%s`",
+			w.host.File, domain, user, w.host.Command("apply"))}
 	}
 
 	if slices.ContainsFunc(o.mailboxes, func(address string) bool { return !slices.Contains(d.Mailboxes, address) }) {
-		return exitError{exitFailure, fmt.Errorf("%s has %s already. To give it additional mailboxes, list them under its `mailboxes` and run `%s`",
-			w.host.File, domain, w.host.command("apply"))}
+		return finalError{fmt.Errorf("%s has %s already. To give it additional mailboxes, list them under its `mailboxes` and run `%s`",
+			w.host.File, domain, w.host.Command("apply"))}
 	}
 
 	fmt.Fprintf(w.cmd.OutOrStdout(), "%s has %s already, so nothing was changed.\n", w.host.File, domain)
@@ -197,7 +172,7 @@ func (o domainAddFlags) checkIsNew(w *domainWizard, domain string) error {
 }
 
 // chooseOutside returns the outside accounts that the flag names, or else the list that most domains have.
-func (o domainAddFlags) chooseOutside(f *config.File) (names []string, err error) {
+func (o DomainAdd) chooseOutside(f *config.File) (names []string, err error) {
 	if slices.Equal(o.outside, []string{noneAnswer}) {
 		return nil, nil
 	}
@@ -263,5 +238,5 @@ func writeDomainAdded(w *domainWizard) {
 	if account.OAuth != nil && account.OAuth.Method == config.WithBrowser && !w.draft.File.IsAlone() {
 		fmt.Fprintf(out, "Each other host needs its own sign-in: mailquorum login %s\n", w.domain.Account)
 	}
-	fmt.Fprintf(out, "Add more domains if you like, and then deploy the configuration:\n\n  %s\n", w.host.command("apply"))
+	fmt.Fprintf(out, "Add more domains if you like, and then deploy the configuration:\n\n  %s\n", w.host.Command("apply"))
 }

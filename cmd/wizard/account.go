@@ -1,4 +1,4 @@
-package cmd
+package wizard
 
 import (
 	"cmp"
@@ -18,8 +18,8 @@ import (
 	"mailquorum/setup"
 )
 
-// accountFlags describe a mail account, for init and for check without a file.
-type accountFlags struct {
+// AccountFlags describe a mail account, for init and for check without a file.
+type AccountFlags struct {
 	user, address, provider, smtp, imap, password, caFile string
 	oauth                                                 oauthFlags
 
@@ -33,7 +33,8 @@ type accountFlags struct {
 // oauthFlags describe how an account logs in without a password.
 type oauthFlags struct{ method, graph, tenant, clientID, key, clientSecret, expires string }
 
-func (a *accountFlags) addFlags(f *pflag.FlagSet) {
+// AddFlags adds the flags, such as --user and --smtp.
+func (a *AccountFlags) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&a.user, "user", "", "login `NAME` of a dedicated test mailbox, usually its address")
 	f.StringVar(&a.address, "address", "", "its mail `ADDRESS`, if that is not the login name")
 	f.StringVar(&a.provider, "provider", "",
@@ -57,11 +58,11 @@ func (a *accountFlags) addFlags(f *pflag.FlagSet) {
 }
 
 // addOutsideFlags adds the same flags with a prefix. The help lists only those that have a usage here.
-func (a *accountFlags) addOutsideFlags(cmd *cobra.Command, prefix string, usages map[string]string) {
+func (a *AccountFlags) addOutsideFlags(cmd *cobra.Command, prefix string, usages map[string]string) {
 	a.prefix = prefix
 
 	var all pflag.FlagSet
-	a.addFlags(&all)
+	a.AddFlags(&all)
 	all.VisitAll(func(f *pflag.Flag) {
 		usage := usages[f.Name]
 		cmd.Flags().AddFlag(&pflag.Flag{Name: prefix + f.Name, Value: f.Value, Usage: usage, Hidden: usage == ""})
@@ -69,13 +70,13 @@ func (a *accountFlags) addOutsideFlags(cmd *cobra.Command, prefix string, usages
 }
 
 // isGiven reports whether any flag of the account is set.
-func (a accountFlags) isGiven() bool {
-	return a != accountFlags{prefix: a.prefix, otherThan: a.otherThan}
+func (a AccountFlags) isGiven() bool {
+	return a != AccountFlags{prefix: a.prefix, otherThan: a.otherThan}
 }
 
 // passwordRef returns --password, or else the reference to $MAILQUORUM_PASSWORD if that is set. An outside
 // provider never gets that password.
-func (a accountFlags) passwordRef() string {
+func (a AccountFlags) passwordRef() string {
 	if a.password == "" && a.prefix == "" && os.Getenv("MAILQUORUM_PASSWORD") != "" {
 		return "env:MAILQUORUM_PASSWORD"
 	}
@@ -84,9 +85,9 @@ func (a accountFlags) passwordRef() string {
 
 // accountWizard asks for all about an account that the flags leave open.
 type accountWizard struct {
-	cmd      *cobra.Command
-	flags    accountFlags
-	earlier  accountFlags // the answers of an attempt that failed, as suggestions
+	cmd      *Console
+	flags    AccountFlags
+	earlier  AccountFlags // the answers of an attempt that failed, as suggestions
 	name     string       // in the file
 	sketch   *setup.Sketch
 	provider providers.Provider  // zero: unknown
@@ -102,8 +103,14 @@ type accountWizard struct {
 // flag returns how the command line spells a flag of the account.
 func (w *accountWizard) flag(name string) string { return "--" + w.flags.prefix + name }
 
+// AskAccount asks for what the flags leave open about a mailbox, and adds it to a sketch under that name.
+func AskAccount(cmd *Console, s *setup.Sketch, name string, flags AccountFlags) error {
+	_, err := askAccount(cmd, s, name, flags, AccountFlags{})
+	return err
+}
+
 // askAccount adds a mailbox to a sketch, and returns the flags with the answers that are no secrets.
-func askAccount(cmd *cobra.Command, s *setup.Sketch, name string, flags, earlier accountFlags) (accountFlags, error) {
+func askAccount(cmd *Console, s *setup.Sketch, name string, flags, earlier AccountFlags) (AccountFlags, error) {
 	w := &accountWizard{cmd: cmd, flags: flags, earlier: earlier, name: name, sketch: s}
 	err := w.askUser()
 	if err == nil {
@@ -143,10 +150,10 @@ func (w *accountWizard) warnOfTerms() {
 	}
 }
 
-func (a accountFlags) domain() string { return mailDomain(cmp.Or(a.address, a.user)) }
+func (a AccountFlags) domain() string { return mailDomain(cmp.Or(a.address, a.user)) }
 
 // namesServers reports whether the flags name other servers than the provider's usual ones.
-func (a accountFlags) namesServers() bool { return a.smtp+a.imap+a.oauth.tenant != "" }
+func (a AccountFlags) namesServers() bool { return a.smtp+a.imap+a.oauth.tenant != "" }
 
 // checkKind refuses a way to log in that cannot work for this kind of account, before any secret is asked for.
 func (w *accountWizard) checkKind() error {
@@ -204,7 +211,7 @@ func (w *accountWizard) askProvider() error {
 		return w.askProviderOrServer(last)
 	}
 
-	survey, _ := providers.Survey(w.cmd.Context(), resolver(), a.domain()) // after a failure it names no provider
+	survey, _ := providers.Survey(w.cmd.Context(), w.cmd.resolver(), a.domain()) // after a failure it names no provider
 	switch {
 	case survey.IsDirect:
 	case survey.Mailbox == "", a.passwordRef() != "": // a guess must not decide where a password goes
@@ -247,7 +254,8 @@ func (w *accountWizard) askProviderOrServer(suggestion string) error {
 	return err
 }
 
-func describeMethods(p providers.Provider) string {
+// DescribeMethods lists the ways to log in at a provider, as lines for the terminal.
+func DescribeMethods(p providers.Provider) string {
 	text := "These are the ways to log in, with the best one first (docs/providers/" + p.Guide + " has the steps):\n"
 	for i, m := range p.Methods {
 		text += fmt.Sprintf("  %d %-9s %s\n", i+1, m.Name, m.Description)
@@ -474,7 +482,7 @@ func (w *accountWizard) askKey() error {
 			w.flags.keyPath = strings.TrimPrefix(answer, "file:")
 			answer = "file:" + w.flags.keyPath
 		}
-		key, err := readSecretFlag(answer)
+		key, err := ReadSecretFlag(answer)
 		w.sketch.AddSecret(config.SecretsDir, w.name, key)
 		return err
 	}
@@ -492,7 +500,7 @@ func (w *accountWizard) signIn() error {
 		return err
 	}
 
-	grant, err := signIn(w.cmd, d.Accounts[w.name])
+	grant, err := SignIn(w.cmd, d.Accounts[w.name])
 	s.AddSecret(setup.HostSecretsDir, w.name, grant.RefreshToken)
 	return err
 }

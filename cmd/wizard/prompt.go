@@ -1,4 +1,4 @@
-package cmd
+package wizard
 
 import (
 	"cmp"
@@ -8,7 +8,6 @@ import (
 	"os"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
 	"mailquorum/daemon"
@@ -18,7 +17,7 @@ import (
 
 // readAnswer asks a question on the terminal. It returns the suggestion after an empty answer, and at once
 // if standard input is not a terminal. It fails after Ctrl-C or Ctrl-D.
-func readAnswer(cmd *cobra.Command, question, suggestion string, hidden bool) (string, error) {
+func readAnswer(cmd *Console, question, suggestion string, hidden bool) (string, error) {
 	if !isInteractive(cmd) {
 		return suggestion, nil
 	}
@@ -51,17 +50,17 @@ func readAnswer(cmd *cobra.Command, question, suggestion string, hidden bool) (s
 	}
 	if err != nil {
 		cmd.PrintErr("\r\n")
-		return "", errCancelled
+		return "", ErrCancelled
 	}
 	return cmp.Or(answer, suggestion), nil
 }
 
 // choose asks for one of the choices, or its first letters. The first is the suggestion.
-func choose(cmd *cobra.Command, question string, choices ...string) (string, error) {
+func choose(cmd *Console, question string, choices ...string) (string, error) {
 	for {
 		answer, err := readAnswer(cmd, question+" ("+strings.Join(choices, ", ")+")", choices[0], false)
 		if err != nil {
-			return "", errCancelled
+			return "", ErrCancelled
 		}
 
 		for _, choice := range choices {
@@ -78,13 +77,13 @@ type byteReader struct{ io.Reader }
 func (r byteReader) Read(p []byte) (int, error) { return r.Reader.Read(p[:min(len(p), 1)]) }
 
 // isInteractive reports whether a person can answer questions.
-func isInteractive(cmd *cobra.Command) bool {
+func isInteractive(cmd *Console) bool {
 	in, ok := cmd.InOrStdin().(*os.File)
 	return ok && daemon.IsTerminal(in)
 }
 
-// errCancelled is the error of a question after Ctrl-C or Ctrl-D.
-var errCancelled = errors.New("cancelled: nothing was written")
+// ErrCancelled is the error of a question after Ctrl-C or Ctrl-D.
+var ErrCancelled = errors.New("cancelled: nothing was written")
 
 // question asks for the value of a flag that was left out.
 type question struct {
@@ -96,7 +95,7 @@ type question struct {
 
 // ask returns the flag's value if it is set, and else asks until the answer passes the check. Without a
 // terminal it takes the suggestion.
-func (q question) ask(cmd *cobra.Command, value string) (answer string, err error) {
+func (q question) ask(cmd *Console, value string) (answer string, err error) {
 	for answer = value; ; answer = "" {
 		if answer == "" {
 			answer, err = readAnswer(cmd, q.text, q.suggestion, false)
@@ -124,8 +123,8 @@ func (q question) ask(cmd *cobra.Command, value string) (answer string, err erro
 	}
 }
 
-// askSecret is ask for a secret. The flag's value is a reference: see readSecretFlag.
-func (q question) askSecret(cmd *cobra.Command, ref string) (secret.Secret, error) {
+// askSecret is ask for a secret. The flag's value is a reference: see ReadSecretFlag.
+func (q question) askSecret(cmd *Console, ref string) (secret.Secret, error) {
 	for {
 		s, err := q.readSecret(cmd, ref)
 		switch {
@@ -137,7 +136,7 @@ func (q question) askSecret(cmd *cobra.Command, ref string) (secret.Secret, erro
 		}
 
 		switch {
-		case err == nil, errors.Is(err, errCancelled):
+		case err == nil, errors.Is(err, ErrCancelled):
 			return s, err
 		case ref != "" || !isInteractive(cmd):
 			return s, usageErrorf("%s: %w", q.flag, err)
@@ -146,17 +145,17 @@ func (q question) askSecret(cmd *cobra.Command, ref string) (secret.Secret, erro
 	}
 }
 
-func (q question) readSecret(cmd *cobra.Command, ref string) (secret.Secret, error) {
+func (q question) readSecret(cmd *Console, ref string) (secret.Secret, error) {
 	if ref != "" {
-		return readSecretFlag(ref)
+		return ReadSecretFlag(ref)
 	}
 	answer, err := readAnswer(cmd, q.text, "", true)
 	return secret.New(answer), err
 }
 
-// readSecretFlag reads the secret that a flag names as file:PATH or env:NAME. No error shows the flag's
+// ReadSecretFlag reads the secret that a flag names as file:PATH or env:NAME. No error shows the flag's
 // value, which may be the secret itself.
-func readSecretFlag(ref string) (secret.Secret, error) {
+func ReadSecretFlag(ref string) (secret.Secret, error) {
 	kind, name, _ := strings.Cut(ref, ":")
 	switch {
 	case kind == "env" && os.Getenv(name) == "":

@@ -1,12 +1,10 @@
-package cmd
+package wizard
 
 import (
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/spf13/cobra"
 
 	"mailquorum/internal/config"
 	"mailquorum/internal/secret"
@@ -15,7 +13,7 @@ import (
 )
 
 // askAlerts asks where alerts and tickets go, and adds those destinations to the sketch.
-func (o initFlags) askAlerts(cmd *cobra.Command, s *setup.Sketch, watchedDomain string) error {
+func (o Init) askAlerts(cmd *Console, s *setup.Sketch, watchedDomain string) error {
 	if o.pagerKey == "" && o.ticketsTo == "" && isInteractive(cmd) {
 		cmd.PrintErrln("\nOutage alerts go to PagerDuty, and problems that can wait are mailed as tickets.\n" +
 			"For a trial, or for another pager, skip the key: alerts are then mailed too.")
@@ -75,7 +73,7 @@ func describeAlerts(f *config.File) []string {
 	return sentences
 }
 
-func (o initFlags) askPagerKey(cmd *cobra.Command) (secret.Secret, error) {
+func (o Init) askPagerKey(cmd *Console) (secret.Secret, error) {
 	q := question{
 		flag:       "--pagerduty-key",
 		text:       "PagerDuty integration key (Events API v2; Enter to skip)",
@@ -91,7 +89,7 @@ func (o initFlags) askPagerKey(cmd *cobra.Command) (secret.Secret, error) {
 	return q.askSecret(cmd, o.pagerKey)
 }
 
-func (o initFlags) askTicketAddress(cmd *cobra.Command, watchedDomain string) (string, error) {
+func (o Init) askTicketAddress(cmd *Console, watchedDomain string) (string, error) {
 	q := question{
 		flag:       "--tickets-to",
 		text:       "Mail address for tickets (Enter to skip)",
@@ -112,7 +110,7 @@ func (o initFlags) askTicketAddress(cmd *cobra.Command, watchedDomain string) (s
 }
 
 // readDeadMan returns the URL of the dead-man switch. It is empty without the flag.
-func (o initFlags) readDeadMan(cmd *cobra.Command) (secret.Secret, error) {
+func (o Init) readDeadMan(cmd *Console) (secret.Secret, error) {
 	if o.deadMan == "" {
 		return secret.Secret{}, nil
 	}

@@ -1,4 +1,4 @@
-package cmd
+package wizard
 
 import (
 	"cmp"
@@ -95,7 +95,7 @@ func (w *accountWizard) findSharedKey(clientID string) string {
 	if w.flags.oauth.key == "" {
 		return name
 	}
-	if key, err := readSecretFlag(w.flags.oauth.key); err == nil && key.RevealValue() == w.former.Secrets[name].RevealValue() {
+	if key, err := ReadSecretFlag(w.flags.oauth.key); err == nil && key.RevealValue() == w.former.Secrets[name].RevealValue() {
 		return name
 	}
 	return ""

@@ -1,4 +1,4 @@
-package cmd
+package wizard
 
 import (
 	"cmp"
@@ -39,7 +39,7 @@ func (w *accountWizard) askOutside(nameFor func(isRelay bool) string) error {
 }
 
 // isRelay reports whether the flags name a sending service, or only a submission server.
-func (a accountFlags) isRelay() bool {
+func (a AccountFlags) isRelay() bool {
 	name, _, _ := strings.Cut(a.provider, ":")
 	p, _ := providers.Find(name)
 	return p.IsRelay() || a.provider == "" && a.smtp != "" && a.imap == ""

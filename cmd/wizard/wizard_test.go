@@ -1,0 +1,57 @@
+package wizard
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"mailquorum/internal/config"
+	"mailquorum/setup"
+	"mailquorum/tests/fake/graphtest"
+)
+
+// After a failed canary, init asks again and suggests the last answers. Without a terminal, the suggestion
+// stands in for what a person types.
+func TestAnswersIncludeTheClientID(t *testing.T) {
+	t.Setenv("SECRET", graphtest.ClientSecret)
+	cmd := &Console{Command: &cobra.Command{}}
+	cmd.SetContext(t.Context())
+	cmd.SetIn(strings.NewReader(""))
+	flags := AccountFlags{user: graphtest.User, provider: "microsoft", oauth: oauthFlags{clientSecret: "env:SECRET"}}
+	typed := AccountFlags{oauth: oauthFlags{clientID: graphtest.ClientID}}
+
+	answers, err := askAccount(cmd, setup.NewSketch(setup.Host{}), "inside", flags, typed)
+	if err != nil || answers.oauth.clientID != graphtest.ClientID {
+		t.Errorf("got the client ID %q and the error %v, want %q", answers.oauth.clientID, err, graphtest.ClientID)
+	}
+}
+
+func TestNewAccountNamesDoNotClash(t *testing.T) {
+	const long = "a-very-long-name-of-a-customer.co"
+	f := &config.File{Accounts: map[string]*config.Account{}}
+	for _, ending := range []string{".uk", ".za", ".nz"} {
+		name := newAccountName(f, long+ending)
+		if f.Accounts[name] != nil || config.NameFrom(name) != name {
+			t.Errorf("%s gets the name %s", long+ending, name)
+		}
+		f.Accounts[name] = &config.Account{}
+	}
+}
+
+func TestDomainAddFollowsTheFirstDomainOfTheFile(t *testing.T) {
+	f, err := config.Parse("mailquorum.yaml", []byte(`
+accounts:
+  own: {username: canary@own.test, smtp: mail.own.test, imap: mail.own.test}
+  customer: {username: ann@customer.test, smtp: mail.customer.test, imap: mail.customer.test}
+domains:
+  own.test: {account: own}
+  customer.test: {account: customer}
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if mailbox, account := suggestMailbox(f, "new.test"), f.AccountNames()[0]; mailbox != "canary@new.test" || account != "own" {
+		t.Errorf("the mailbox is %s, and the first account is %s", mailbox, account)
+	}
+}
