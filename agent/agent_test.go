@@ -203,12 +203,12 @@ func TestAnAgentGoesOnAboveTheBootNumberThatPeersKnow(t *testing.T) {
 		if log.count("higher boot number") > 0 {
 			w.Error("logged of one process")
 		}
-		boot := w.agent.node.Board().Entry("agent-here").Report.Boot
-		other := wire.Report{Roster: w.roster.Hash(), Boot: boot + 1e9, Seq: 7}
+		boot := w.agent.node.Board().Entry("agent-here").State.Boot
+		other := wire.NodeState{Roster: w.roster.Hash(), Boot: boot + 1e9, Seq: 7}
 		w.agent.node.Receive(other.Seal(w.roster.Cluster, "agent-here", wiretest.Key("agent-here")))
 		time.Sleep(time.Minute)
-		if e := w.agent.node.Board().Entry("agent-here"); e.Report.Boot != other.Boot+1 {
-			w.Errorf("boot %d is heard, the other had %d", e.Report.Boot, other.Boot)
+		if e := w.agent.node.Board().Entry("agent-here"); e.State.Boot != other.Boot+1 {
+			w.Errorf("boot %d is heard, the other had %d", e.State.Boot, other.Boot)
 		}
 		if n := log.count("level=WARN", "higher boot number"); n != 1 {
 			w.Errorf("logged %d times, want once", n)

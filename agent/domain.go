@@ -59,7 +59,7 @@ func (v *reporter) saveFacts() {
 
 // addFacts adds the changes that the region has seen to its report, and the state of the MX records of each
 // domain in trouble. It asks for the lookups that this waits for. The caller holds the lock.
-func (v *reporter) addFacts(now time.Time, report *wire.Report) {
+func (v *reporter) addFacts(now time.Time, report *wire.NodeState) {
 	onsets := verdict.Onsets(v.node.Roster, v.result)
 	for i, facts := range v.allFacts {
 		for _, c := range facts.Changes(now, v.node.Timing) {

@@ -93,7 +93,7 @@ func (x *extras) findContentTrial(id probes.ID) (sent time.Time, found bool) {
 	defer x.mu.Unlock()
 
 	e, found := x.awaited[id]
-	return e.sent, found && e.kind.IsTrial() && e.route.Variant.IsContent
+	return e.sent, found && e.kind.IsAddressTest() && e.route.Variant.IsContent
 }
 
 // hasTrial reports whether a trial of a fresh address that was sent after some time is under way to a mailbox.
@@ -102,7 +102,7 @@ func (x *extras) hasTrial(m *mailbox, after time.Time) bool {
 	defer x.mu.Unlock()
 
 	for _, e := range x.awaited {
-		if e.kind.IsTrial() && e.route.mailbox == m && e.sent.After(after) {
+		if e.kind.IsAddressTest() && e.route.mailbox == m && e.sent.After(after) {
 			return true
 		}
 	}
@@ -149,7 +149,7 @@ func (r *route) sendExtra(ctx context.Context, kind observer.ExtraKind) {
 		a.recordExtra(c.ID, false)
 	case err == nil && kind == observer.Control:
 		a.reporter.recordControlSent(c.Sent)
-	case err == nil && kind.IsTrial() && !c.IsContent:
+	case err == nil && kind.IsAddressTest() && !c.IsContent:
 		r.mailbox.Expect(a.timing.Overdue)
 	}
 }

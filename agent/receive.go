@@ -61,7 +61,7 @@ func (a *Agent) addMailbox(c reader.Config) error {
 	m := &mailbox{agent: a, name: c.Name, isPort: c.Protocol == probes.Receiver, placesKey: fmt.Sprintf("mailbox/%x", account[:16])}
 	m.loginsFail = make(chan *probes.Error, 1)
 	m.canarySent = make(chan struct{}, 1)
-	m.missing.lookDue = make(chan struct{}, 1)
+	m.missing.scanDue = make(chan struct{}, 1)
 	if !m.isPort {
 		m.server = a.selfCheck.addReader(c)
 	}
@@ -241,7 +241,7 @@ func (m *mailbox) recordScan(began, _ time.Time) {
 func (m *mailbox) recordAbsence(asOf, unread time.Time) {
 	a := m.agent
 	now := time.Now()
-	a.reporter.recordLook(now, m.routes, asOf, unread)
+	a.reporter.recordScan(now, m.routes, asOf, unread)
 
 	c := m.resolveCanaries(func(t *tracker) []*flight { return t.resolveOverdue(now, asOf, unread, m.name) })
 	if !c.Sent.IsZero() {
@@ -318,7 +318,7 @@ func (m *mailbox) recordFailure(err *probes.Error) {
 	now := time.Now()
 	a.state.recordScanFailure(now, m.name, err)
 
-	a.reporter.recordFailedLook(now, m.routes, err)
+	a.reporter.recordFailedScan(now, m.routes, err)
 	a.counter("mailquorum_mailbox_errors_total", m.name, err.Outcome.String()).Inc()
 	a.journal.saveFailure(journal.Retrieval, m.name, journal.Failure{
 		Outcome:  err.Outcome,

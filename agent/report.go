@@ -139,7 +139,7 @@ func (v *reporter) update(isNews bool, event func(o *observer.Observer)) {
 	if v.observer.NeedsControls() {
 		wait.Signal(v.unchecked)
 	}
-	if v.observer.Feed().Revision() != before && (isNews || v.isAlert()) {
+	if v.observer.Feed().Revision() != before && (isNews || v.hasDoubts()) {
 		wait.Signal(v.changed)
 	}
 	wait.Signal(v.stepDue)
@@ -150,7 +150,7 @@ func (v *reporter) update(isNews bool, event func(o *observer.Observer)) {
 func (v *reporter) saveJudged() {
 	for _, c := range v.observer.TakeJudged() {
 		v.journal.enqueue(c)
-		if !c.HasFailed || !c.Outcome.Open() || c.IsLook {
+		if !c.HasFailed || !c.Outcome.Open() || c.IsScan {
 			continue
 		}
 		if r := findRoute(v.routes, c); r != nil {
@@ -173,7 +173,7 @@ func (v *reporter) saveCanary(c probes.Canary) probes.Canary {
 const watchfulStart = 30 * time.Second
 
 // isAlert reports whether the verdict has doubts, or the region has just started. The caller holds the lock.
-func (v *reporter) isAlert() bool {
+func (v *reporter) hasDoubts() bool {
 	return v.result == nil || len(v.result.Doubts) > 0 || time.Since(v.started) < v.node.Timing.Scale(watchfulStart)
 }
 
@@ -203,19 +203,19 @@ func (v *reporter) recordCanary(now time.Time, r *route, c probes.Canary) {
 	})
 }
 
-// recordLook records a look at the routes' mailbox that was complete, except for mail sent before unread.
-func (v *reporter) recordLook(now time.Time, routes []*route, began, unread time.Time) {
+// recordScan records a look at the routes' mailbox that was complete, except for mail sent before unread.
+func (v *reporter) recordScan(now time.Time, routes []*route, began, unread time.Time) {
 	v.update(true, func(o *observer.Observer) {
 		for _, r := range routes {
-			o.RecordLook(now, r.place, began, unread)
+			o.RecordScan(now, r.place, began, unread)
 		}
 	})
 }
 
-func (v *reporter) recordFailedLook(now time.Time, routes []*route, err *probes.Error) {
+func (v *reporter) recordFailedScan(now time.Time, routes []*route, err *probes.Error) {
 	v.update(true, func(o *observer.Observer) {
 		for _, r := range routes {
-			o.RecordFailedLook(now, r.place, err)
+			o.RecordFailedScan(now, r.place, err)
 		}
 	})
 }
@@ -257,7 +257,7 @@ func (v *reporter) checkHealth(now time.Time) {
 }
 
 // step returns the canaries and the extra mail to send, and the routes whose mailboxes to read.
-func (v *reporter) step() (plan pace.Plan, extras []observer.Extra, looks []observer.Route) {
+func (v *reporter) step() (plan pace.Plan, extras []observer.Extra, scans []observer.Route) {
 	result := v.node.Judge()
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -267,9 +267,9 @@ func (v *reporter) step() (plan pace.Plan, extras []observer.Extra, looks []obse
 	v.observer.RecordVerdict(result)
 	plan = v.pacer.Step(now, result)
 	extras = v.planExtras(now, &plan)
-	looks, next := v.observer.Looks(now)
+	scans, next := v.observer.ScansDue(now)
 	plan.WakeBy(next)
-	return plan, extras, looks
+	return plan, extras, scans
 }
 
 func (v *reporter) saveLearned() {
@@ -310,7 +310,7 @@ func (v *reporter) useFeed(use func(*observation.Feed)) {
 const maxStartup = 5 * time.Minute
 
 // fillReport adds what the region says of itself to its report.
-func (v *reporter) fillReport(now time.Time, report *wire.Report) {
+func (v *reporter) fillReport(now time.Time, report *wire.NodeState) {
 	result := v.node.Judge()
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -85,7 +85,7 @@ func TestAReportNamesARefusedAccount(t *testing.T) {
 	inWorld(t, func(cfg *Config) { cfg.Routes[0].Submit.Password = secret.New("expired") }, func(w *world) {
 		time.Sleep(w.agent.timing.Interval)
 
-		var report wire.Report
+		var report wire.NodeState
 		w.agent.fillReport(time.Now(), &report)
 		if len(report.Faults) != 1 || report.Faults[0].Part != vote.PartRoute || report.Faults[0].Name != "here-mail" {
 			t.Errorf("%+v", report.Faults)

@@ -53,7 +53,7 @@ func (m *mailbox) awaitCanary(ctx context.Context) bool {
 	for ctx.Err() == nil && !m.hasOpenCanary() {
 		select {
 		case <-m.canarySent:
-		case <-m.missing.lookDue:
+		case <-m.missing.scanDue:
 			return true
 		case <-ctx.Done():
 		}
@@ -63,7 +63,7 @@ func (m *mailbox) awaitCanary(ctx context.Context) bool {
 
 // missing remembers that a resting mailbox lacks mail, which a queue may yet release. It is safe for concurrent use.
 type missing struct {
-	lookDue chan struct{} // capacity 1
+	scanDue chan struct{} // capacity 1
 
 	mu     sync.Mutex
 	since  time.Time // when the first canary went missing since the last arrival there; zero: none has
@@ -95,7 +95,7 @@ func (x *missing) record(c probes.Canary, isOwn bool, t roster.Timing) {
 		x.since = cmp.Or(x.since, now)
 	case c.Outcome.HasArrived() && !x.since.IsZero() && now.Sub(x.looked) >= max(t.Scale(minRestingScanGap), now.Sub(x.since)/10):
 		x.looked = now
-		wait.Signal(x.lookDue)
+		wait.Signal(x.scanDue)
 	}
 }
 

@@ -15,14 +15,14 @@ func (a *Agent) runSchedule(ctx context.Context) {
 	var submissions sync.WaitGroup
 	pause := max(a.timing.Tick/100, a.node.Roster.TallyPause())
 	for ctx.Err() == nil {
-		plan, extras, looks := a.reporter.step()
+		plan, extras, scans := a.reporter.step()
 		for _, due := range plan.Canaries {
 			a.reporter.byPlace[due.Route].startCanary(ctx, due.IsFollowUp, &submissions)
 		}
 		for _, x := range extras {
 			submissions.Go(func() { a.reporter.byPlace[x.Route].sendExtra(ctx, x.Kind) })
 		}
-		for _, place := range looks {
+		for _, place := range scans {
 			a.reporter.byPlace[place].mailbox.Scan()
 		}
 		if plan.Unpaid > 0 {

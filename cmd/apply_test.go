@@ -274,7 +274,7 @@ func TestTheRunbooksStepsInAnOutage(t *testing.T) {
 		h.until("the incident has the acknowledgement", func() bool {
 			var in api.Incident
 			h.wantJSON("incidents show "+id, &in)
-			return !in.Acknowledged.IsZero()
+			return !in.ProviderConfirmed.IsZero()
 		})
 		h.want(exitOK, "incidents note "+id+" --provider-confirmed-at none", "withdrawn")
 

@@ -157,8 +157,8 @@ func writeIncident(w io.Writer, i api.Incident, zone *time.Location) {
 	line("began", at(i.Onset))
 	line("opened", at(i.Opened))
 	line("alerted", strings.TrimSpace(at(i.Alerted)+byNodeSuffix(i.AlertedBy)))
-	line("alert acknowledged", strings.TrimSpace(at(i.Answered)+byNodeSuffix(i.AnsweredBy)))
-	line("provider confirmed", at(i.Acknowledged))
+	line("alert acknowledged", strings.TrimSpace(at(i.Acknowledged)+byNodeSuffix(i.AcknowledgedBy)))
+	line("provider confirmed", at(i.ProviderConfirmed))
 	for _, n := range i.Notices {
 		line("notice", fmt.Sprintf("%s, by %s: %s (%s)", at(n.Posted), n.ProviderTitle(), n.Title, n.Link))
 	}
@@ -191,7 +191,7 @@ func nameEvent(kind api.EventKind) string {
 	switch kind {
 	case api.EventRecovering:
 		return "working again"
-	case api.Acknowledged:
+	case api.ProviderConfirmed:
 		return "confirmed"
 	}
 	return strings.ReplaceAll(string(kind), "_", " ")

@@ -123,7 +123,7 @@ func newIncidentsNote() *cobra.Command {
 
 // sendConfirmation turns a note into the record of when the provider confirmed the incident. at is a time, or "none".
 func (s *remarkClient) sendConfirmation(cmd *cobra.Command, r api.Remark, at string) error {
-	r.Kind = api.Acknowledged
+	r.Kind = api.ProviderConfirmed
 	if r.Withdraws = at == "none"; r.Withdraws {
 		return s.sendRemark(cmd, r, func(r api.Remark) string { return r.Incident + ": the provider's confirmation is withdrawn" })
 	}

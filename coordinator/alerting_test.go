@@ -148,7 +148,7 @@ func TestAServiceThatFailsMuchLaterAlertsAgain(t *testing.T) {
 		for _, e := range in.Timeline {
 			lines[e.What]++
 		}
-		if lines[api.Alerted] != 2 || lines[api.Resolved] != 2 || lines[api.Answered] != 2 || in.AnsweredBy != "jane" || in.Alerts != 2 {
+		if lines[api.Alerted] != 2 || lines[api.Resolved] != 2 || lines[api.Acknowledged] != 2 || in.AcknowledgedBy != "jane" || in.Alerts != 2 {
 			s.Errorf("%+v", in)
 		}
 	})

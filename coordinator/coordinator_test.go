@@ -44,7 +44,7 @@ func coordinator(t testing.TB, st *store.Store) *Coordinator {
 
 func transition(c *Coordinator, kind incident.TransitionKind, at time.Time) incident.Transition {
 	s := api.NewSubject(api.SubjectDelivery, "provider")
-	epoch := c.decider.providers["provider"].machine.Record().Closed + 1
+	epoch := c.decider.providers["provider"].machine.Counters().Closed + 1
 	state := api.IncidentOpen
 	if kind == incident.TransitionClosed {
 		state = api.IncidentClosed

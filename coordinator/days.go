@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/records"
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/api"
 )
 
@@ -40,7 +40,7 @@ func (c *Coordinator) Days(services []string) map[string][]api.Day {
 }
 
 // addUpDays gives the services' spans their incidents, and adds them up. What was not measured is unknown.
-func (c *Coordinator) addUpDays(measured map[string][]timeline.Span, services []string) map[string][]api.Day {
+func (c *Coordinator) addUpDays(measured map[string][]downtime.Span, services []string) map[string][]api.Day {
 	now := time.Now().UTC()
 	first := firstDayShown(now)
 	incidents := incidentsSince(c.Incidents(), first)
@@ -48,7 +48,7 @@ func (c *Coordinator) addUpDays(measured map[string][]timeline.Span, services []
 	out := map[string][]api.Day{}
 	for _, name := range services {
 		service, _ := c.node.Roster.Service(name)
-		days := timeline.Days(timeline.Assign(timeline.Clip(measured[name], first, now), service, incidents))
+		days := downtime.Days(downtime.Assign(downtime.Clip(measured[name], first, now), service, incidents))
 		for n := len(days); n < daysShown; n++ {
 			days = append(days, api.Day{Start: first.Add(time.Duration(n) * day), State: api.Unknown})
 		}
@@ -68,14 +68,14 @@ func incidentsSince(all []api.Incident, t time.Time) (out []api.Incident) {
 	return out
 }
 
-func (c *Coordinator) measureDays() (map[string][]timeline.Span, error) {
+func (c *Coordinator) measureDays() (map[string][]downtime.Span, error) {
 	var services []string
 	for _, s := range c.node.Roster.Services {
 		services = append(services, s.Name)
 	}
 
 	var meter *records.Meter
-	return readServices(c, services, func(service string, now time.Time) ([]timeline.Span, error) {
+	return readServices(c, services, func(service string, now time.Time) ([]downtime.Span, error) {
 		if meter == nil {
 			meter = c.records.NewMeter(now)
 		}

@@ -24,11 +24,11 @@ import (
 type decider struct {
 	*Config
 	notifier *notifier
-	catchUp  func()           // has the history copy the newest canaries; must not block
-	settled  time.Time        // it only listens until then
-	reported chan struct{}    // capacity 1: a report has arrived
-	records  chan wire.Record // of other coordinators
-	skipped  chan api.AlertID // alerts that other coordinators have abandoned
+	catchUp  func()                     // has the history copy the newest canaries; must not block
+	settled  time.Time                  // it only listens until then
+	reported chan struct{}              // capacity 1: a report has arrived
+	records  chan wire.IncidentCounters // of other coordinators
+	skipped  chan api.AlertID           // alerts that other coordinators have abandoned
 
 	// mu guards the providers' fields and states. It is never held during I/O.
 	mu        sync.Mutex
@@ -75,7 +75,7 @@ func newDecider(cfg *Config) (*decider, error) {
 	}
 
 	// A coordinator that joins receives all records of all others at once.
-	d.records = make(chan wire.Record, len(d.providers)*len(ro.Coordinators()))
+	d.records = make(chan wire.IncidentCounters, len(d.providers)*len(ro.Coordinators()))
 	return d, nil
 }
 
@@ -180,12 +180,12 @@ func (d *decider) decideProvider(now time.Time, p *provider, result *verdict.Res
 // publishes the record if an incident opened or closed. Without either, it saves only if mustSave is set:
 // the timers of an open incident change in each step.
 func (d *decider) advanceMachine(m *incident.Machine, mustSave bool, step func() []incident.Transition) {
-	before := m.Record()
+	before := m.Counters()
 	d.mu.Lock()
 	transitions := step()
 	d.mu.Unlock()
 
-	after := m.Record()
+	after := m.Counters()
 	hasProgressed := after.Progress() != before.Progress()
 	if mustSave || hasProgressed || len(transitions) > 0 {
 		d.commitTransitions(transitions, snapshotMachine(m))
@@ -252,9 +252,9 @@ func (d *decider) incidentAfter(in api.Incident, n incident.Transition) api.Inci
 	return in
 }
 
-// receiveRecord queues another coordinator's record for the loop.
-func (d *decider) receiveRecord(e wire.Envelope, _ []byte) (forward bool) {
-	var rec wire.Record
+// receiveCounters queues another coordinator's record for the loop.
+func (d *decider) receiveCounters(e wire.Envelope, _ []byte) (forward bool) {
+	var rec wire.IncidentCounters
 	sender, _ := d.Node.Roster.Node(e.Node)
 	if wire.Unmarshal(e.Body, &rec) != nil || !sender.IsCoordinator() || d.providers[rec.Provider] == nil {
 		return false
@@ -267,7 +267,7 @@ func (d *decider) receiveRecord(e wire.Envelope, _ []byte) (forward bool) {
 	return true
 }
 
-func (d *decider) mergeRecord(rec wire.Record) {
+func (d *decider) mergeRecord(rec wire.IncidentCounters) {
 	m := d.providers[rec.Provider].machine
 	d.advanceMachine(m, false, func() []incident.Transition {
 		if !isPossibleEpoch(time.Now(), rec.Highest()) || !m.Merge(rec) {
@@ -291,14 +291,14 @@ func (d *decider) mergeAlert(alert api.AlertID) {
 }
 
 // publishRecord signs and sends a record, and retains it for nodes that are away.
-func (d *decider) publishRecord(rec wire.Record) {
+func (d *decider) publishRecord(rec wire.IncidentCounters) {
 	gossipSigned(d.Node, d.Node.Seal(wire.KindIncident, wire.Marshal(&rec)))
 }
 
 // publishSaved publishes the record of each provider that has had an incident.
 func (d *decider) publishSaved() {
 	for _, s := range d.providers {
-		if rec := s.machine.Record(); rec.Progress() > 0 && d.Node.Roster.ServicesOf(rec.Provider) != nil {
+		if rec := s.machine.Counters(); rec.Progress() > 0 && d.Node.Roster.ServicesOf(rec.Provider) != nil {
 			d.publishRecord(rec)
 		}
 	}

@@ -32,7 +32,7 @@ func TestMissedEnd(t *testing.T) {
 		decide(there, now, g.observeAll(now, works))
 	}
 
-	away.decider.mergeRecord(there.decider.providers["provider"].machine.Record())
+	away.decider.mergeRecord(there.decider.providers["provider"].machine.Counters())
 	decide(away, now, g.result(now))
 	want, _ := there.cfg.Store.Incident(firstIncident)
 	got, _ := away.cfg.Store.Incident(firstIncident)
@@ -85,7 +85,7 @@ func TestNewcomerTakesInAllIncidents(t *testing.T) {
 	told := 0
 	for _, n := range r.Coordinators()[1:] {
 		for _, s := range services {
-			rec := wire.Record{Provider: s, Episodes: map[string]uint64{"blind": 1}}
+			rec := wire.IncidentCounters{Provider: s, Episodes: map[string]uint64{"blind": 1}}
 			if c.node.Receive(wire.Seal(r.Cluster, wire.KindIncident, n.Name, wiretest.Key(n.Name), wire.Marshal(&rec))) {
 				told++
 			}
@@ -103,7 +103,7 @@ func TestARecordCannotEndAnOutage(t *testing.T) {
 	now := time.Now()
 	for i := range 12 {
 		if i == 6 {
-			c.decider.mergeRecord(wire.Record{Provider: "provider", Opened: 7, Closed: 7, ClosedAt: now.UnixMilli()})
+			c.decider.mergeRecord(wire.IncidentCounters{Provider: "provider", Opened: 7, Closed: 7, ClosedAt: now.UnixMilli()})
 		}
 		now = now.Add(10 * time.Second)
 		decide(c, now, g.observeAll(now, vote.Refused))
@@ -115,8 +115,8 @@ func TestARecordCannotEndAnOutage(t *testing.T) {
 
 func TestAnAgentCannotSendARecord(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
-	forged := wire.Record{Provider: "provider", Opened: 7, Closed: 7}
-	forward := c.decider.receiveRecord(wire.Envelope{Node: "agent-us", Body: wire.Marshal(&forged)}, nil)
+	forged := wire.IncidentCounters{Provider: "provider", Opened: 7, Closed: 7}
+	forward := c.decider.receiveCounters(wire.Envelope{Node: "agent-us", Body: wire.Marshal(&forged)}, nil)
 	if forward || len(c.decider.records) > 0 {
 		t.Errorf("forwarded: %v, queued: %d", forward, len(c.decider.records))
 	}

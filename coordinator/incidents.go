@@ -34,7 +34,7 @@ func ApplyTransition(in api.Incident, n incident.Transition) api.Incident {
 	if n.DomainNames != nil { // a service that has left the roster has none
 		in.DomainNames = n.DomainNames
 	}
-	in.Scope = n.Scope
+	in.Impacts = n.Impacts
 	in.Unaffected = n.Unaffected
 	in.Suspicions = n.Suspicions
 	in.Recovering = n.Recovered
@@ -57,7 +57,7 @@ func ApplyTransition(in api.Incident, n incident.Transition) api.Incident {
 	if in.Onset.IsZero() || n.Onset.Before(in.Onset) {
 		in.Onset = n.Onset
 	}
-	for _, s := range n.Scope {
+	for _, s := range n.Impacts {
 		if n.Kind != "" && s.Level == api.LevelOutage {
 			in.OnlyUnreadable = s.Unreadable && (in.OnlyUnreadable || len(in.DownRegions) == 0)
 		}
@@ -68,7 +68,7 @@ func ApplyTransition(in api.Incident, n incident.Transition) api.Incident {
 
 // namedProviders returns the suspects of a transition's scope, or else of its suspicions.
 func namedProviders(n incident.Transition) (providers []roster.Provider) {
-	for _, s := range n.Scope {
+	for _, s := range n.Impacts {
 		providers = append(providers, s.Suspects...)
 	}
 	if providers == nil {
@@ -102,7 +102,7 @@ func alertTransition(in api.Incident) incident.Transition {
 		Epoch:    in.Epoch,
 		Class:    in.Level,
 		Services: in.Services,
-		Scope:    in.Scope,
+		Impacts:  in.Impacts,
 		Onset:    in.Onset,
 		Votes:    in.Votes,
 		Message:  wording.StillOpen(in),

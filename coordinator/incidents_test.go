@@ -25,24 +25,24 @@ import (
 // An incident collects the regions that voted down. It is about reading alone until more fails.
 func TestTransitionsAddUpToTheIncident(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
-	down := func(unreadable bool, regions ...string) api.Scope {
-		return api.Scope{Level: api.LevelOutage, Unreadable: unreadable, Regions: regions}
+	down := func(unreadable bool, regions ...string) api.Impact {
+		return api.Impact{Level: api.LevelOutage, Unreadable: unreadable, Regions: regions}
 	}
 	for name, x := range map[string]struct {
-		opened, later []api.Scope
+		opened, later []api.Impact
 		want          string
 	}{
-		"reading, then up": {[]api.Scope{down(true, "eu", "us")}, nil, "[eu us] true"},
-		"more at first":    {[]api.Scope{down(false, "eu", "us")}, []api.Scope{down(true, "eu")}, "[eu us] false"},
-		"more later":       {[]api.Scope{down(true, "eu", "us")}, []api.Scope{down(false, "eu", "ap")}, "[ap eu us] false"},
-		"more elsewhere":   {[]api.Scope{down(false, "eu", "us"), down(true, "eu", "ap")}, nil, "[ap eu us] false"},
+		"reading, then up": {[]api.Impact{down(true, "eu", "us")}, nil, "[eu us] true"},
+		"more at first":    {[]api.Impact{down(false, "eu", "us")}, []api.Impact{down(true, "eu")}, "[eu us] false"},
+		"more later":       {[]api.Impact{down(true, "eu", "us")}, []api.Impact{down(false, "eu", "ap")}, "[ap eu us] false"},
+		"more elsewhere":   {[]api.Impact{down(false, "eu", "us"), down(true, "eu", "ap")}, nil, "[ap eu us] false"},
 		"not known":        {want: "[] false"},
 	} {
 		var in api.Incident
 		n := transition(c, incident.TransitionOpened, time.Now())
-		for _, n.Scope = range [][]api.Scope{x.opened, x.later} {
+		for _, n.Impacts = range [][]api.Impact{x.opened, x.later} {
 			in = ApplyTransition(in, n)
-			n.Kind = incident.TransitionScope
+			n.Kind = incident.TransitionImpact
 		}
 		if got := fmt.Sprint(in.DownRegions, in.OnlyUnreadable); got != x.want {
 			t.Errorf("%s: %s, want %s", name, got, x.want)
@@ -147,7 +147,7 @@ func TestAServiceComesBackAndIsStillDown(t *testing.T) {
 		}
 		in, _ := st.Incident("delivery/provider/" + fmt.Sprint(first[0].Epoch))
 		if after == works {
-			if rec := c.decider.providers["provider"].machine.Record(); len(more) != 0 || in.State != "closed" || rec.Opened != rec.Closed {
+			if rec := c.decider.providers["provider"].machine.Counters(); len(more) != 0 || in.State != "closed" || rec.Opened != rec.Closed {
 				t.Errorf("it came back and works: %v, %s, %+v", more, in.State, rec)
 			}
 			continue

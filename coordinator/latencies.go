@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"mailquorum/coordinator/records"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
-	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
 )
 
@@ -36,7 +36,7 @@ func readLatencies(h *history.History, service string, from, to time.Time, step 
 	var latencies []time.Duration
 	for start := from.Truncate(step); start.Before(to); start = start.Add(step) {
 		latencies = latencies[:0]
-		err := h.ReadOutcomes(service, start, start.Add(step), func(x timeline.Canary) {
+		err := h.ReadOutcomes(service, start, start.Add(step), func(x downtime.Canary) {
 			if x.Outcome.HasArrived() && !x.Confirm && x.SetAside == "" {
 				latencies = append(latencies, max(x.Latency, time.Millisecond))
 			}

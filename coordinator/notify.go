@@ -55,7 +55,7 @@ func transitionAction(n incident.Transition) store.Action {
 	switch n.Kind {
 	case incident.TransitionClosed:
 		return store.Resolve
-	case incident.TransitionScope, incident.TransitionRecovering, incident.TransitionReopened:
+	case incident.TransitionImpact, incident.TransitionRecovering, incident.TransitionReopened:
 		return ""
 	}
 	if n.Early {
@@ -169,7 +169,7 @@ func isFurtherAlert(n incident.Transition) bool { return n.Alerts > 1 && n.Wakin
 
 // servicesAt returns the services of the first alert that have had a level for long enough.
 func servicesAt(n incident.Transition, level api.Level) (services []string) {
-	for _, s := range n.Scope {
+	for _, s := range n.Impacts {
 		if s.Level == level && !slices.Contains(n.OnFurtherAlerts, s.Service) && !slices.Contains(n.Pending, s.Service) {
 			services = append(services, s.Service)
 		}

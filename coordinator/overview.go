@@ -9,8 +9,8 @@ import (
 
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/records"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
-	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
@@ -30,7 +30,7 @@ const (
 type overviewCaches struct {
 	recent  cacheSet[map[string][]history.Row]
 	lastDay cacheSet[map[string]dayOfMail]
-	days    cache[map[string][]timeline.Span]
+	days    cache[map[string][]downtime.Span]
 	mail    cacheSet[api.Report] // by incident
 
 	allDays   cache[map[string][]api.Day]
@@ -143,7 +143,7 @@ func addRecentMail(g *api.Region, path *roster.Path, rows []history.Row, delayed
 			continue
 		}
 
-		fate := timeline.NewCanary(r.Region, r.Canary).Fate(delayedAfter, false)
+		fate := downtime.NewCanary(r.Region, r.Canary).Fate(delayedAfter, false)
 		isRefused := !r.Outcome.IsAccepted() || r.Outcome == probes.Bounced
 		if !r.Confirm {
 			g.Recent = append(g.Recent, api.Canary{Sent: r.Sent, Fate: fate, Latency: r.Latency, QueueID: r.QueueID})
@@ -180,9 +180,9 @@ func noteArrival(f *api.Flow, at time.Time, latency time.Duration) {
 
 func (c *Coordinator) readLastDay(service string, now time.Time) (dayOfMail, error) {
 	incidents := incidentsSince(c.Incidents(), now.Add(-day))
-	byRegion := map[string][]timeline.Canary{}
-	calm := map[string][]timeline.Canary{}
-	err := c.cfg.History.ReadOutcomes(service, now.Add(-day), now, func(x timeline.Canary) {
+	byRegion := map[string][]downtime.Canary{}
+	calm := map[string][]downtime.Canary{}
+	err := c.cfg.History.ReadOutcomes(service, now.Add(-day), now, func(x downtime.Canary) {
 		if x.Confirm || x.SetAside != "" {
 			return
 		}
@@ -197,7 +197,7 @@ func (c *Coordinator) readLastDay(service string, now time.Time) (dayOfMail, err
 	})
 
 	out := dayOfMail{flows: map[string]api.Flow{}}
-	showsUsual := timeline.ShowsUsual(calm[""])
+	showsUsual := downtime.ShowsUsual(calm[""])
 	for region, arrived := range byRegion {
 		// A young monitor gets finer steps, so that it has a chart too.
 		interval := c.node.Roster.TurnOf(service)
@@ -207,7 +207,7 @@ func (c *Coordinator) readLastDay(service string, now time.Time) (dayOfMail, err
 		step := max(2*interval, (now.Sub(byRegion[""][0].Sent) / samplesPerDay).Round(interval))
 		flow := summarizeArrivals(arrived, step)
 		if showsUsual {
-			flow.Usual = timeline.Usual(calm[region])
+			flow.Usual = downtime.Usual(calm[region])
 		}
 		out.flows[region] = flow
 	}
@@ -219,7 +219,7 @@ func (c *Coordinator) readLastDay(service string, now time.Time) (dayOfMail, err
 }
 
 // summarizeArrivals takes at least one canary, oldest first.
-func summarizeArrivals(arrived []timeline.Canary, step time.Duration) (f api.Flow) {
+func summarizeArrivals(arrived []downtime.Canary, step time.Duration) (f api.Flow) {
 	for at := arrived[0].Sent.Truncate(step); len(arrived) > 0; at = at.Add(step) {
 		n := 0
 		for ; n < len(arrived) && arrived[n].Sent.Before(at.Add(step)); n++ {
@@ -232,11 +232,11 @@ func summarizeArrivals(arrived []timeline.Canary, step time.Duration) (f api.Flo
 	return f
 }
 
-func medianLatency(arrived []timeline.Canary) time.Duration {
+func medianLatency(arrived []downtime.Canary) time.Duration {
 	if len(arrived) == 0 {
 		return 0
 	}
-	byLatency := func(a, b timeline.Canary) int { return cmp.Compare(a.Latency, b.Latency) }
+	byLatency := func(a, b downtime.Canary) int { return cmp.Compare(a.Latency, b.Latency) }
 	return slices.SortedFunc(slices.Values(arrived), byLatency)[len(arrived)/2].Latency
 }
 

@@ -54,7 +54,7 @@ func (g *regions) observe(now time.Time, region, service int, fate vote.Reason) 
 		o.Reply = probes.Reply{Code: 550, Enhanced: "5.7.1"}
 	case vote.Unreadable:
 		took = time.Minute
-		o.IsLook = true
+		o.IsScan = true
 		o.Outcome = probes.Failed
 		o.Stage = probes.StageRetrieve
 	default:
@@ -79,9 +79,9 @@ func (g *regions) observeAll(now time.Time, fates ...vote.Reason) *verdict.Resul
 }
 
 func (g *regions) result(now time.Time) *verdict.Result {
-	reports := make([]verdict.Report, len(g.roster.Regions))
+	reports := make([]verdict.RegionState, len(g.roster.Regions))
 	for region := range g.heard {
-		reports[region] = verdict.Report{Fresh: true, Faults: g.faults[region]}
+		reports[region] = verdict.RegionState{Fresh: true, Faults: g.faults[region]}
 	}
 	g.log.Prune(now.Add(-time.Hour))
 	return g.judge.Judge(now, g.log, reports, nil)

@@ -122,7 +122,7 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 	r.ID = strings.ToLower(rand.Text())
 	r.Made = now
 
-	if r.Kind == api.Answered {
+	if r.Kind == api.Acknowledged {
 		return r, fmt.Errorf("%w: acknowledge an alert in PagerDuty, which then tells the monitor", api.ErrInvalid)
 	}
 	if r.At.IsZero() && r.Incident != "" {
@@ -139,7 +139,7 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 		}
 		r.Provider, r.ProviderKind = provider.Name, provider.Kind
 	}
-	if r.Kind == api.Responsible || r.Kind == api.FalseAlarm || r.Kind == api.Acknowledged {
+	if r.Kind == api.Responsible || r.Kind == api.FalseAlarm || r.Kind == api.ProviderConfirmed {
 		r.Made = time.Now().UTC() // of two decisions within a second, the later one must win
 	}
 	if r.Kind == api.End {
@@ -179,7 +179,7 @@ func (c *Coordinator) AcknowledgeNotification(messageID string, isMeant func(api
 	r := api.Remark{
 		ID:       fmt.Sprintf("answer-%.12x", sha256.Sum256([]byte(messageID))),
 		Made:     time.Now().UTC().Truncate(time.Second),
-		Kind:     api.Answered,
+		Kind:     api.Acknowledged,
 		Incident: c.notifier.pipeline.FindIncident(isMeant, title),
 		Author:   by,
 		At:       at,
@@ -245,7 +245,7 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 
 	lacksIncident := r.Incident == "" || r.At.IsZero()
 	switch r.Kind {
-	case api.Acknowledged, api.Answered, api.Note, api.Responsible:
+	case api.ProviderConfirmed, api.Acknowledged, api.Note, api.Responsible:
 		if lacksIncident || r.Kind == api.Note && r.Text == "" {
 			return nil, errors.New("expected an incident, and a text for a note")
 		}
@@ -317,7 +317,7 @@ func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
 	if !ok {
 		return api.ErrNoIncident
 	}
-	if r.Kind == api.Acknowledged && r.Withdraws && in.Acknowledged.IsZero() {
+	if r.Kind == api.ProviderConfirmed && r.Withdraws && in.ProviderConfirmed.IsZero() {
 		return fmt.Errorf("%w: no confirmation of the provider is recorded for this incident", api.ErrInvalid)
 	}
 	if err := cmp.Or(rs.checkUpdate(r, in), checkFalseAlarm(r, in)); err != nil {

@@ -29,7 +29,7 @@ func TestRemarksReachTheIncidentEverywhere(t *testing.T) {
 	id := api.IncidentID(opened.Subject, opened.Epoch)
 	here.decider.commitTransitions([]incident.Transition{opened}, nil)
 	at := time.Now().Add(-time.Hour).UTC().Truncate(time.Second)
-	said, err := here.AddRemark(api.Remark{Kind: api.Acknowledged, Incident: id, At: at, Author: "ann"})
+	said, err := here.AddRemark(api.Remark{Kind: api.ProviderConfirmed, Incident: id, At: at, Author: "ann"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,12 +59,12 @@ func TestRemarksReachTheIncidentEverywhere(t *testing.T) {
 		in, _ := st.Incident(id)
 		n := 0
 		for _, e := range in.Timeline {
-			if e.What == api.Acknowledged && e.At.Equal(at) {
+			if e.What == api.ProviderConfirmed && e.At.Equal(at) {
 				n++
 			}
 		}
-		if !in.Acknowledged.Equal(at) || n != 1 {
-			t.Errorf("%s: acknowledged at %v, %d lines", name, in.Acknowledged, n)
+		if !in.ProviderConfirmed.Equal(at) || n != 1 {
+			t.Errorf("%s: acknowledged at %v, %d lines", name, in.ProviderConfirmed, n)
 		}
 	}
 }
@@ -76,7 +76,7 @@ func TestImpossibleTimesAreRefused(t *testing.T) {
 	opened := transition(c, incident.TransitionOpened, now)
 	c.decider.commitTransitions([]incident.Transition{opened}, nil)
 	for at, fits := range map[time.Time]bool{now.Add(16 * time.Hour): false, now.AddDate(-6, 0, 0): false, now.Add(-2 * time.Hour): true, now: true} {
-		_, err := c.AddRemark(api.Remark{Kind: api.Acknowledged, Incident: api.IncidentID(opened.Subject, opened.Epoch), At: at, Author: "ann"})
+		_, err := c.AddRemark(api.Remark{Kind: api.ProviderConfirmed, Incident: api.IncidentID(opened.Subject, opened.Epoch), At: at, Author: "ann"})
 		if fits != (err == nil) || !fits && !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("%v: %v", at, err)
 		}
@@ -231,12 +231,12 @@ func TestAnswersOfTheAlerted(t *testing.T) {
 		in := c.Incidents()[0]
 		said := 0
 		for _, e := range in.Timeline {
-			if e.What == api.Answered {
+			if e.What == api.Acknowledged {
 				said++
 			}
 		}
-		if !in.Answered.Equal(at) || in.AnsweredBy != "jane" || said != 2 || !in.Acknowledged.IsZero() {
-			t.Errorf("answered at %v by %q, %d lines", in.Answered, in.AnsweredBy, said)
+		if !in.Acknowledged.Equal(at) || in.AcknowledgedBy != "jane" || said != 2 || !in.ProviderConfirmed.IsZero() {
+			t.Errorf("answered at %v by %q, %d lines", in.Acknowledged, in.AcknowledgedBy, said)
 		}
 	}
 }

@@ -16,10 +16,10 @@ import (
 
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/notify"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/sla"
 	"mailquorum/coordinator/records/store"
-	"mailquorum/coordinator/records/timeline"
 	"mailquorum/coordinator/web"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/canarysync"
@@ -103,7 +103,7 @@ func TestMonthFromHistoryAndIncidents(t *testing.T) {
 		t.Errorf("-canaries +summaries:\n%s", diff)
 	}
 	kept := 0
-	if err := c.cfg.History.ReadOutcomes("mail", day, at(24, 0), func(timeline.Canary) { kept++ }); kept != 200*len(c.node.Roster.Regions) || err != nil {
+	if err := c.cfg.History.ReadOutcomes("mail", day, at(24, 0), func(downtime.Canary) { kept++ }); kept != 200*len(c.node.Roster.Regions) || err != nil {
 		t.Errorf("%d canaries of three hours and the 60 intervals before are kept, %v", kept, err)
 	}
 	if all, err := c.SLA(api.Period{Begin: time.Date(2100, time.February, 1, 0, 0, 0, 0, time.UTC), Months: 1}, ""); err != nil || len(all) != 0 {
@@ -117,16 +117,16 @@ func TestSavedSpansFollowTheMessages(t *testing.T) {
 	day := time.Date(2026, 2, 10, 0, 0, 0, 0, time.UTC)
 	fill(t, c, day, 60, func(int, string) probes.Outcome { return probes.Delivered })
 
-	measure := func(read func(string, time.Time, time.Time) ([]timeline.Lane, error)) (down int) {
+	measure := func(read func(string, time.Time, time.Time) ([]downtime.Lane, error)) (down int) {
 		meter := c.records.NewMeter(time.Now())
 		meter.Read = read
 		spans, err := meter.Measure("mail", day, day.Add(24*time.Hour))
 		if err != nil {
 			t.Fatal(err)
 		}
-		return int(timeline.Days(spans)[0].Down / time.Minute)
+		return int(downtime.Days(spans)[0].Down / time.Minute)
 	}
-	unread := func(string, time.Time, time.Time) ([]timeline.Lane, error) {
+	unread := func(string, time.Time, time.Time) ([]downtime.Lane, error) {
 		return nil, errors.New("the day was measured again")
 	}
 	if measure(c.records.ReadLanes) != 0 || measure(unread) != 0 {
@@ -135,7 +135,7 @@ func TestSavedSpansFollowTheMessages(t *testing.T) {
 
 	for _, region := range c.node.Roster.Regions {
 		n := c.node.Roster.Nodes[c.node.Roster.AgentIndex(region.Name)]
-		look := probes.Canary{ID: probes.NewID(), Service: "mail", Route: "in", IsLook: true, HasFailed: true, Outcome: probes.Failed}
+		look := probes.Canary{ID: probes.NewID(), Service: "mail", Route: "in", IsScan: true, HasFailed: true, Outcome: probes.Failed}
 		look.Sent, look.Latency = day.Add(-10*time.Minute), 15*time.Minute // it begins on the day before
 		entry := history.Entry{Node: n, Raw: []byte{0}, Entry: canarysync.Entry{Rev: 99, Canary: look}}
 		if err := c.cfg.History.Take(history.Batch{Node: n.Name, Entries: []history.Entry{entry}, Upto: 99}, day); err != nil {

@@ -179,7 +179,7 @@ func (d *decider) serviceStatus(s roster.Service, incidents []api.Incident) api.
 // few regions have seen it work again. It then fares like the same mail of another domain, or else like the incident's mail.
 func (d *decider) addTrouble(s *api.Service, m *incident.Machine, in api.Incident) {
 	v := m.Verdict(s.Name)
-	for _, scope := range in.Scope {
+	for _, scope := range in.Impacts {
 		like, _ := d.Node.Roster.Service(scope.Service)
 		if like.Path == nil || like.Path.Direction != s.Direction() {
 			continue

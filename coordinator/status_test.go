@@ -83,8 +83,8 @@ func logged(b *bytes.Buffer, level, words string) (n int) {
 }
 
 // tell hands the coordinator a report of a node.
-func tell(c *Coordinator, node string, change func(*wire.Report)) {
-	r := wire.Report{Roster: c.node.Roster.Hash(), Boot: 1, Seq: 1}
+func tell(c *Coordinator, node string, change func(*wire.NodeState)) {
+	r := wire.NodeState{Roster: c.node.Roster.Hash(), Boot: 1, Seq: 1}
 	change(&r)
 	c.node.Receive(r.Seal(c.node.Roster.Cluster, node, wiretest.Key(node)))
 }
@@ -95,12 +95,12 @@ func TestASecondReportUnderOneNumberIsLoggedOnceAndShown(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
 	c.node.Log = slog.New(slog.NewTextHandler(&log, nil))
 	for wall := range int64(4) {
-		tell(c, "agent-us", func(r *wire.Report) { r.Wall = wall })
+		tell(c, "agent-us", func(r *wire.NodeState) { r.Wall = wall })
 	}
 	if n := logged(&log, "ERROR", "from=agent-us"); n != 1 {
 		t.Errorf("logged %d times, want once:\n%s", n, log.String())
 	}
-	if e := c.node.Board().Entry("agent-us"); e == nil || e.Report.Wall != 0 {
+	if e := c.node.Board().Entry("agent-us"); e == nil || e.State.Wall != 0 {
 		t.Errorf("the first report does not count: %+v", e)
 	}
 	for _, n := range c.Status().Nodes {
@@ -114,12 +114,12 @@ func TestAnotherRosterIsLoggedOnce(t *testing.T) {
 	var log bytes.Buffer
 	c := coordinator(t, store.NewInMemory())
 	c.node.Log = slog.New(slog.NewTextHandler(&log, nil))
-	other := func(r *wire.Report) { r.Roster = [8]byte{0xab} }
+	other := func(r *wire.NodeState) { r.Roster = [8]byte{0xab} }
 	tell(c, "agent-us", other)
 	tell(c, "agent-us", other)
-	tell(c, "agent-us", func(r *wire.Report) { r.Roster = [8]byte{0xcd} }) // too soon
+	tell(c, "agent-us", func(r *wire.NodeState) { r.Roster = [8]byte{0xcd} }) // too soon
 	tell(c, "agent-eu", other)
-	tell(c, "agent-ap", func(*wire.Report) {})
+	tell(c, "agent-ap", func(*wire.NodeState) {})
 	if n := logged(&log, "WARN", "its_roster=ab"); n != 2 || logged(&log, "WARN", "our_roster=") != n {
 		t.Errorf("logged %d times, want once for each of two nodes:\n%s", n, log.String())
 	}
@@ -132,12 +132,12 @@ func TestAnotherRosterIsLoggedOnce(t *testing.T) {
 	if logged(&log, "WARN", "from="+c.node.Name) != 0 || slices.ContainsFunc(c.Status().Nodes, func(n api.Node) bool { return n.Name == c.node.Name && n.Roster != "" }) {
 		t.Error("the coordinator accuses itself")
 	}
-	raw := (&wire.Report{Roster: [8]byte{0xef}}).Seal(c.node.Roster.Cluster, "agent-ap", wiretest.Key("agent-eu"))
+	raw := (&wire.NodeState{Roster: [8]byte{0xef}}).Seal(c.node.Roster.Cluster, "agent-ap", wiretest.Key("agent-eu"))
 	c.node.Receive(raw)
 	if logged(&log, "WARN", "agent-ap") != 0 {
 		t.Error("a forged report is logged as the node's")
 	}
-	foreign := (&wire.Report{Roster: c.node.Roster.Hash(), Boot: 9}).Seal("another", "agent-ap", wiretest.Key("agent-ap"))
+	foreign := (&wire.NodeState{Roster: c.node.Roster.Hash(), Boot: 9}).Seal("another", "agent-ap", wiretest.Key("agent-ap"))
 	c.node.Receive(foreign)
 	c.node.Receive(wire.Seal(c.node.Roster.Cluster, wire.KindIncident, "nobody", wiretest.Key("nobody"), nil))
 	want := map[string]uint64{"report of another roster": 5, "bad signature": 1, "unknown node": 1}

@@ -43,7 +43,7 @@ func TestRunbookHasASection(t *testing.T) {
 	}
 	for transition, section := range map[incident.TransitionKind]string{
 		incident.TransitionOpened: "outage", incident.TransitionRecovering: "recovering", incident.TransitionReopened: "reopened",
-		incident.TransitionClosed: "closed", incident.TransitionScope: "outage", incident.TransitionJoined: "outage",
+		incident.TransitionClosed: "closed", incident.TransitionImpact: "outage", incident.TransitionJoined: "outage",
 		incident.TransitionRaised: "degraded", incident.TransitionLowered: "degraded", incident.TransitionNamed: "whom do i call",
 	} {
 		if text := sections[section]; !strings.Contains(text, "\nDo") {

@@ -160,7 +160,7 @@ func DescribeRegions(n *node.Node) []RegionState {
 
 // regionStates returns the state of each node of r. It uses only reports that r verifies.
 func (a *answer) regionStates(now time.Time, r *roster.Roster) (states []RegionState) {
-	reports := map[string]wire.Report{}
+	reports := map[string]wire.NodeState{}
 	for _, raw := range a.Reports {
 		if name, report, err := openReport(raw, r); err == nil {
 			reports[name] = report
@@ -202,13 +202,13 @@ func describeLogin(c wire.Config) string {
 // LoginFileAdvice says what to do about a host's missing or faulty LoginFile.
 const LoginFileAdvice = "`apply` does not copy that file, so put it into that host's configuration directory, and reload the service there"
 
-func openReport(raw []byte, r *roster.Roster) (string, wire.Report, error) {
+func openReport(raw []byte, r *roster.Roster) (string, wire.NodeState, error) {
 	e, err := wire.Parse(raw)
 	if err == nil {
 		_, err = e.Verify(r)
 	}
 	if err != nil {
-		return "", wire.Report{}, err
+		return "", wire.NodeState{}, err
 	}
 
 	report, err := wire.Open(e)
@@ -232,7 +232,7 @@ func stageOf(now time.Time, n roster.Node) Stage {
 
 // findUnproven says on which service an agent does not vote up yet, or returns "". A domain that waits
 // for its first turn is proven by another domain of its provider.
-func findUnproven(r *roster.Roster, n roster.Node, report wire.Report) string {
+func findUnproven(r *roster.Roster, n roster.Node, report wire.NodeState) string {
 	if !n.IsAgent() {
 		return ""
 	}

@@ -106,7 +106,7 @@ func TestNoNodeCanForgeAClaim(t *testing.T) {
 		"another invitation":   {invited("sa"), r.Hash(), false},
 		"under another roster": {invited("us"), [8]byte{1}, false},
 	} {
-		report := wire.Report{Roster: c.hash, Boot: 1, Seq: 1, Claim: roster.GenerateKey().Public()}
+		report := wire.NodeState{Roster: c.hash, Boot: 1, Seq: 1, Claim: roster.GenerateKey().Public()}
 		a := answer{Reports: [][]byte{report.Seal(r.Cluster, "us", c.key)}}
 		if s := a.regionStates(time.Now(), r)[r.NodeIndex("us")]; (s.claim != nil) != c.counts {
 			t.Errorf("%s: the claim is %v", name, s.claim)

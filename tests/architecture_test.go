@@ -29,7 +29,7 @@ var rules = []rule{
 	{"internal/decision/verdict", impure, "all coordinators must reach the same verdict from the same reports"},
 	{"coordinator/incident", impure, "coordinators that know the same must send the same alerts"},
 	{"coordinator/health", impure, "all coordinators must derive the same tickets from the same reports"},
-	{"coordinator/records/timeline", impure, "coordinators with the same history must give the same figures"},
+	{"coordinator/records/downtime", impure, "coordinators with the same history must give the same figures"},
 	{"coordinator/records/attribution", impure, "coordinators with the same history must suggest and charge the same provider"},
 	{"coordinator/records/terms", impure, "coordinators with the same history must judge each minute by the same configuration"},
 	{"coordinator/records/sla", impure, "an account that is held against a contract can be worked out by hand"},

@@ -297,11 +297,11 @@ func (o *Observer) SpaceTrouble(account string) Refusal {
 
 // checkSpace has an account mail itself when a relay's mail to it keeps failing, which is when a fresh address is tried. We
 // may not see the relay's bounces, but the account's own server tells us at once if the mailbox is full.
-func (o *Observer) checkSpace(now time.Time, trials []Extra) (due []Extra) {
-	for _, trial := range trials {
-		name := o.routes[trial.Route].accounts.Mailbox
+func (o *Observer) checkSpace(now time.Time, tests []Extra) (due []Extra) {
+	for _, test := range tests {
+		name := o.routes[test.Route].accounts.Mailbox
 		a := o.accounts.byName[name]
-		if a == nil || trial.IsContent || now.Sub(a.spaceChecked) < o.timing.Scale(spaceCheckPause) {
+		if a == nil || test.IsContent || now.Sub(a.spaceChecked) < o.timing.Scale(spaceCheckPause) {
 			continue
 		}
 

@@ -45,7 +45,7 @@ type address struct {
 	arrived time.Time // when the newest canary was sent that has arrived, or when the route moved
 	tried   time.Time
 
-	trials []time.Time // when those since the last arrival were sent
+	tests []time.Time // when those since the last arrival were sent
 
 	isUnpaid  bool // the newest trial could not be sent
 	hasVaried bool // the newest canary went to a fresh address in its place
@@ -95,7 +95,7 @@ func (all *addresses) record(c *observation.Observation) {
 func (all *addresses) recordArrival(a *address, sent time.Time) {
 	a.arrived = sent
 	a.failing = time.Time{}
-	a.trials = nil
+	a.tests = nil
 	a.isUnpaid = false
 	all.failing = time.Time{}
 	all.tried = time.Time{}
@@ -114,7 +114,7 @@ func (all *addresses) step(now time.Time) (due []Extra) {
 		isSuspect := !a.failing.IsZero() && (a.failed.After(a.failing) || route.IsContent)
 		if isSuspect && a.failed.After(a.tried) && isDue(a.failing, a.tried) && isDue(all.failing, all.tried) {
 			a.tried = now
-			a.trials = append(a.trials, now)
+			a.tests = append(a.tests, now)
 			all.tried = now
 			due = append(due, Extra{Route: route, Kind: FreshAddress})
 		}
@@ -126,25 +126,25 @@ func (all *addresses) step(now time.Time) (due []Extra) {
 // nothing, and the plain address is tried only once the moves have stopped for as long.
 const steadyAfter = time.Hour
 
-// recordTrial takes the fate of a mail to a fresh address. If that has arrived and the route still fails, the route moves there.
-func (o *Observer) recordTrial(now time.Time, trial Extra, hasArrived bool) {
+// recordFreshAddress takes the fate of a mail to a fresh address. If that has arrived and the route still fails, the route moves there.
+func (o *Observer) recordFreshAddress(now time.Time, test Extra, hasArrived bool) {
 	all := o.addresses
-	a := all.routes[trial.Route]
+	a := all.routes[test.Route]
 
-	a.isUnpaid = trial.Plus == ""
-	if a.isUnpaid && len(a.trials) > 0 {
-		a.trials = a.trials[:len(a.trials)-1]
+	a.isUnpaid = test.Plus == ""
+	if a.isUnpaid && len(a.tests) > 0 {
+		a.tests = a.tests[:len(a.tests)-1]
 	}
 
 	if hasArrived && !a.failing.IsZero() {
 		a.old = oldAddress{dropping: a.old.dropping}
 		if steady := o.timing.Scale(steadyAfter); now.Sub(a.moved) >= steady {
-			a.old.absent = o.findSuppressed(trial, a)
+			a.old.absent = o.findSuppressed(test, a)
 		} else {
 			a.old.tried = now.Add(steady)
 		}
 
-		a.plus = trial.Plus
+		a.plus = test.Plus
 		a.moved = now
 		all.version++
 		all.recordArrival(a, now)
@@ -155,10 +155,10 @@ func (o *Observer) recordTrial(now time.Time, trial Extra, hasArrived bool) {
 // findSuppressed returns the absent canaries to an address that the route is about to leave. Those from before the
 // last trial that failed still count, because mail to a fresh address did not get through then either. If they
 // were only held, their arrival takes the excuse back.
-func (o *Observer) findSuppressed(trial Extra, a *address) (ids []uint64) {
+func (o *Observer) findSuppressed(test Extra, a *address) (ids []uint64) {
 	since := a.failing
-	for _, sent := range a.trials {
-		if sent.Before(trial.Sent.Add(-o.timing.Negligible)) {
+	for _, sent := range a.tests {
+		if sent.Before(test.Sent.Add(-o.timing.Negligible)) {
 			since = sent
 		}
 	}
@@ -168,10 +168,10 @@ func (o *Observer) findSuppressed(trial Extra, a *address) (ids []uint64) {
 		seen, _ := o.feed.Find(id)
 		isAbsent := c.Outcome.Open() || c.Outcome == probes.Lost || c.IsUnaccounted()
 		switch {
-		case routeOf(&seen) != trial.Route || seen.ID == 0 || !isAbsent:
+		case routeOf(&seen) != test.Route || seen.ID == 0 || !isAbsent:
 		case c.Plus == a.plus:
 			absent = append(absent, c)
-		case c.Sent.Before(trial.Sent): // it took the place of a trial
+		case c.Sent.Before(test.Sent): // it took the place of a trial
 			since = instant.Max(since, c.Sent)
 		}
 	}
@@ -263,7 +263,7 @@ func (o *Observer) AddressTrouble(route Route) time.Time {
 // recordVariedCanary takes a canary's outcome, in case it has taken the place of a trial.
 func (o *Observer) recordVariedCanary(route Route, c probes.Canary) {
 	if a := o.addresses.routes[route]; a != nil && c.Outcome.HasArrived() && c.Plus == freshPlus(c.ID) && c.Plus != a.plus {
-		o.recordTrial(c.AttemptStart(), Extra{Route: route, Kind: FreshAddress, Sent: c.Sent, Plus: c.Plus}, true)
+		o.recordFreshAddress(c.AttemptStart(), Extra{Route: route, Kind: FreshAddress, Sent: c.Sent, Plus: c.Plus}, true)
 	}
 }
 

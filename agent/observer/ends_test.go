@@ -100,7 +100,7 @@ func (w *endsWorld) lose(route Route, after time.Duration) ruling {
 	w.send(route)
 	id := w.serial
 	w.wait(2 * time.Minute)
-	w.RecordLook(w.now, route, w.now, time.Time{})
+	w.RecordScan(w.now, route, w.now, time.Time{})
 	w.wait(after)
 
 	switch c, _ := w.feed.Find(id); {
@@ -154,7 +154,7 @@ func TestAControlCanaryThatWasNotSentExcusesNothing(t *testing.T) {
 	w.refuses = false
 	w.wait(10 * time.Minute)
 	w.lose(outbound, 2*time.Second)
-	w.RecordLook(w.now, outbound, w.now, time.Time{})
+	w.RecordScan(w.now, outbound, w.now, time.Time{})
 	for id, want := range map[uint64]bool{unchecked: true, w.serial: false} {
 		if c, _ := w.feed.Find(id); c.IsUnchecked != want {
 			t.Errorf("after a control canary has arrived: %+v, want IsUnchecked %v", c, want)
@@ -187,7 +187,7 @@ func TestOneSlowMessageTakesNoExtraMail(t *testing.T) {
 	for range 5 {
 		slow := w.send(inbound)
 		w.wait(time.Minute)
-		w.RecordLook(w.now, inbound, w.now, time.Time{})
+		w.RecordScan(w.now, inbound, w.now, time.Time{})
 		w.wait(30 * time.Second)
 		if c, _ := w.feed.Find(w.serial); !c.IsAbsent() {
 			t.Fatalf("the absence is not reported: %+v", c)

@@ -36,8 +36,8 @@ const (
 // IsCanary reports whether mail of this kind is a canary of its route, and gives an observation.
 func (k ExtraKind) IsCanary() bool { return k == FollowUp || k == LoginRetry }
 
-// IsTrial reports whether mail of this kind goes to another address of the route's mailbox.
-func (k ExtraKind) IsTrial() bool { return k == FreshAddress || k == OldAddress }
+// IsAddressTest reports whether mail of this kind goes to another address of the route's mailbox.
+func (k ExtraKind) IsAddressTest() bool { return k == FreshAddress || k == OldAddress }
 
 // IsToPort reports whether mail of this kind goes to the region's port instead of the route's recipient.
 func (k ExtraKind) IsToPort() bool { return k == Control || k == LossCheck }
@@ -55,8 +55,8 @@ func (o *Observer) Extras(now time.Time) (due []Extra, next time.Time) {
 		}
 		return !at.After(now)
 	}
-	trials := o.addresses.step(now)
-	due = slices.Concat(due, o.checkSpace(now, trials), trials, o.retryOldAddresses(now, hasCome), o.retryLogins(now, hasCome))
+	tests := o.addresses.step(now)
+	due = slices.Concat(due, o.checkSpace(now, tests), tests, o.retryOldAddresses(now, hasCome), o.retryLogins(now, hasCome))
 	return due, next
 }
 
@@ -65,7 +65,7 @@ func (o *Observer) RecordExtra(now time.Time, x Extra, hasArrived bool) {
 	before := o.ends.summary()
 	switch {
 	case x.Kind == FreshAddress:
-		o.recordTrial(now, x, hasArrived)
+		o.recordFreshAddress(now, x, hasArrived)
 	case x.Kind == OldAddress:
 		o.recordOldAddress(x, hasArrived)
 	case x.Kind == LossCheck:

@@ -63,8 +63,8 @@ func (o *Observer) isReplayed(c probes.Canary) bool {
 
 // judge updates the judgement of the canary or the look that an observation is about.
 func (o *Observer) judge(seen *observation.Observation) {
-	if seen.IsLook {
-		o.judgeLook(seen)
+	if seen.IsScan {
+		o.judgeScan(seen)
 		return
 	}
 
@@ -104,12 +104,12 @@ func (o *Observer) isWorthStoring(c *probes.Canary, seen *observation.Observatio
 	return seen.Outcome != probes.Unknown || seen.IsUnsubmitted()
 }
 
-// lookSavePeriod is how often the record of a mailbox that stays unreadable is stored anew.
-const lookSavePeriod = 30 * time.Second
+// scanSavePeriod is how often the record of a mailbox that stays unreadable is stored anew.
+const scanSavePeriod = 30 * time.Second
 
-// judgeLook keeps a record of a run of failed looks at one of the domain's own mailboxes. Servers drop connections all
+// judgeScan keeps a record of a run of failed looks at one of the domain's own mailboxes. Servers drop connections all
 // the time, so a short run gets none.
-func (o *Observer) judgeLook(seen *observation.Observation) {
+func (o *Observer) judgeScan(seen *observation.Observation) {
 	s := &o.roster.Services[seen.Service]
 	length := max(seen.Latency, seen.Known.Sub(seen.Sent))
 	isOutsiders := s.Path != nil && s.Path.Direction == roster.Outbound
@@ -117,11 +117,11 @@ func (o *Observer) judgeLook(seen *observation.Observation) {
 		return
 	}
 
-	look := probes.Canary{
+	scan := probes.Canary{
 		ID:       o.recordID(seen.ID),
 		Service:  s.Name,
 		Route:    s.Routes[seen.Route].Name,
-		IsLook:   true,
+		IsScan:   true,
 		Sent:     seen.Sent,
 		Latency:  length,
 		Outcome:  probes.Failed,
@@ -130,16 +130,16 @@ func (o *Observer) judgeLook(seen *observation.Observation) {
 		SetAside: seen.Excuse,
 	}
 	if seen.Mailbox > 0 {
-		look.Mailbox = s.Mailboxes[seen.Mailbox]
+		scan.Mailbox = s.Mailboxes[seen.Mailbox]
 	}
 
 	stored := cmp.Or(o.judged[seen.ID], &probes.Canary{})
-	look.HasFailed = look.SetAside == ""
+	scan.HasFailed = scan.SetAside == ""
 
-	hasGrown := length-stored.Latency >= o.timing.Scale(lookSavePeriod) || seen.Latency > stored.Latency
-	if !stored.IsLook || hasGrown || look.SetAside != stored.SetAside {
-		o.judged[seen.ID] = &look
-		o.rejudged = append(o.rejudged, look)
+	hasGrown := length-stored.Latency >= o.timing.Scale(scanSavePeriod) || seen.Latency > stored.Latency
+	if !stored.IsScan || hasGrown || scan.SetAside != stored.SetAside {
+		o.judged[seen.ID] = &scan
+		o.rejudged = append(o.rejudged, scan)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 func (w *endsWorld) absent(route Route, c probes.Canary, d time.Duration) probes.Canary {
 	for w.now.Sub(c.Sent) < d {
 		w.wait(5 * time.Second)
-		w.RecordLook(w.now, route, w.now, time.Time{})
+		w.RecordScan(w.now, route, w.now, time.Time{})
 	}
 	w.wait(2 * time.Second)
 	return w.WithJudgement(c)
@@ -92,14 +92,14 @@ func TestAMailboxThatCannotBeReadIsStored(t *testing.T) {
 		w.TakeJudged()
 
 		for range 20 {
-			w.RecordFailedLook(w.now, inbound, &probes.Error{Outcome: outcome})
+			w.RecordFailedScan(w.now, inbound, &probes.Error{Outcome: outcome})
 			w.wait(5 * time.Second)
 		}
-		w.RecordLook(w.now, inbound, w.now, time.Time{})
+		w.RecordScan(w.now, inbound, w.now, time.Time{})
 
 		stored := w.TakeJudged()
 		last := stored[len(stored)-1]
-		if len(stored) > 5 || last.ID != stored[0].ID || !last.IsLook || last.Latency != 100*time.Second || last.SetAside != want || last.HasFailed != (want == "") {
+		if len(stored) > 5 || last.ID != stored[0].ID || !last.IsScan || last.Latency != 100*time.Second || last.SetAside != want || last.HasFailed != (want == "") {
 			t.Errorf("%v: %d records, the last %+v", outcome, len(stored), last)
 		}
 	}

@@ -89,7 +89,7 @@ func (o *Observer) NeedsControls() bool { return len(o.unchecked) > 0 }
 func (l *local) needsControls(o *observation.Observation) bool {
 	isUnanswered := o.Outcome == probes.Failed && (o.Stage <= probes.StageTLS || o.Reply.Code == 0)
 	since := o.Known
-	if o.IsLook {
+	if o.IsScan {
 		since = o.Sent
 	}
 	return l.hasControls && isUnanswered && l.passed.Before(since)

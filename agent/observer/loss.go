@@ -90,7 +90,7 @@ func (s *source) hasDropped(c *observation.Observation) bool {
 func findGaps(feed *observation.Feed, route Route, since time.Time) (gaps [][]*observation.Observation) {
 	var canaries []*observation.Observation
 	for _, e := range feed.After(0) {
-		if routeOf(e.Observation) == route && !e.IsLook && !excuse.DoubtsRegion(e.Observation) {
+		if routeOf(e.Observation) == route && !e.IsScan && !excuse.DoubtsRegion(e.Observation) {
 			canaries = append(canaries, e.Observation)
 		}
 	}

@@ -73,10 +73,10 @@ type routeState struct {
 	accounts Accounts
 	awaited  []uint64                 // the accepted canaries that have no outcome
 	newest   *observation.Observation // the newest canary with an outcome, or that is overdue
-	look     *observation.Observation // the present run of failed looks
+	scan     *observation.Observation // the present run of failed looks
 	asked    time.Time                // when Looks last asked for one
 
-	lookFailed time.Time     // when the newest look failed
+	scanFailed time.Time     // when the newest look failed
 	latency    time.Duration // of the newest arrival
 
 	isUnreadable bool // the newest look has failed, even if its run has ended with RecordRest
@@ -243,7 +243,7 @@ func (o *Observer) caseOf(seen *observation.Observation) excuse.Case {
 	o.local.addBroken(&c.Broken, seen)
 	o.ends.addBroken(&c.Broken, seen)
 	o.accounts.addBroken(&c.Broken, r.accounts, seen)
-	c.Broken.Receiver = r.lookFailed.After(seen.Sent) && !r.lookFailed.After(seen.Known)
+	c.Broken.Receiver = r.scanFailed.After(seen.Sent) && !r.scanFailed.After(seen.Known)
 	_, c.Broken.Address = o.addresses.suppressed[seen.ID]
 	return c
 }
@@ -312,15 +312,15 @@ func (o *Observer) inboundFacts(domain string) *Facts {
 	return &Facts{}
 }
 
-// RecordLook records a complete look at a route's mailbox that began at that time. It may have missed
+// RecordScan records a complete look at a route's mailbox that began at that time. It may have missed
 // mail that was sent before unread. A canary is absent only as of such a look.
-func (o *Observer) RecordLook(now time.Time, route Route, began, unread time.Time) {
+func (o *Observer) RecordScan(now time.Time, route Route, began, unread time.Time) {
 	r := o.routes[route]
 	r.isUnreadable = false
-	if r.look != nil {
-		r.look.Latency = max(now.Sub(r.look.Sent), time.Millisecond)
-		o.publishLook(r)
-		r.look = nil
+	if r.scan != nil {
+		r.scan.Latency = max(now.Sub(r.scan.Sent), time.Millisecond)
+		o.publishScan(r)
+		r.scan = nil
 	}
 
 	for _, id := range r.awaited {
@@ -337,17 +337,17 @@ func (o *Observer) RecordLook(now time.Time, route Route, began, unread time.Tim
 	}
 }
 
-// RecordFailedLook records that a route's mailbox cannot be read. Failures of one kind in a row make one observation.
-func (o *Observer) RecordFailedLook(now time.Time, route Route, err *probes.Error) {
+// RecordFailedScan records that a route's mailbox cannot be read. Failures of one kind in a row make one observation.
+func (o *Observer) RecordFailedScan(now time.Time, route Route, err *probes.Error) {
 	r := o.routes[route]
 	r.isUnreadable = true
-	r.lookFailed = now
+	r.scanFailed = now
 	next := observation.Observation{
 		Region:  o.region,
 		Service: route.Service,
 		Route:   route.Route,
 		Variant: route.Variant,
-		IsLook:  true,
+		IsScan:  true,
 		IsSetup: o.IsSettingUp(route.Service),
 		Sent:    now,
 		Known:   now,
@@ -365,23 +365,23 @@ func (o *Observer) RecordFailedLook(now time.Time, route Route, err *probes.Erro
 	}
 	next.Excuse = excuse.Find(o.caseOf(&next))
 
-	if r.look != nil && o.continues(r.look, &next) {
-		r.look.HasBadCertificate = next.HasBadCertificate
-		r.look.Known = now
-		if r.look.RefusesLogin || next.RefusesLogin { // a proxy may refuse connections and logins by turns
-			r.look.RefusesLogin, r.look.Reply = next.RefusesLogin, next.Reply
+	if r.scan != nil && o.continues(r.scan, &next) {
+		r.scan.HasBadCertificate = next.HasBadCertificate
+		r.scan.Known = now
+		if r.scan.RefusesLogin || next.RefusesLogin { // a proxy may refuse connections and logins by turns
+			r.scan.RefusesLogin, r.scan.Reply = next.RefusesLogin, next.Reply
 		}
-		o.publishLook(r)
+		o.publishScan(r)
 		return
 	}
 
-	if r.look != nil {
-		r.look.Latency = max(now.Sub(r.look.Sent), time.Millisecond)
-		o.publishLook(r)
+	if r.scan != nil {
+		r.scan.Latency = max(now.Sub(r.scan.Sent), time.Millisecond)
+		o.publishScan(r)
 	}
-	next.ID = o.lookID(route, now)
-	r.look = &next
-	o.publishLook(r)
+	next.ID = o.scanID(route, now)
+	r.scan = &next
+	o.publishScan(r)
 }
 
 // continues reports whether a failed look belongs to the run before it. While our account is refused, the server may also
@@ -394,21 +394,21 @@ func (o *Observer) continues(run, next *observation.Observation) bool {
 
 // RecordRest records that nobody looks at a route's mailbox for a while. A run of failed looks ends with its last one.
 func (o *Observer) RecordRest(route Route) {
-	if r := o.routes[route]; r.look != nil {
-		r.look.Latency = max(r.look.Known.Sub(r.look.Sent), time.Millisecond)
-		o.publishLook(r)
-		r.look = nil
+	if r := o.routes[route]; r.scan != nil {
+		r.scan.Latency = max(r.scan.Known.Sub(r.scan.Sent), time.Millisecond)
+		o.publishScan(r)
+		r.scan = nil
 	}
 }
 
-func (o *Observer) publishLook(r *routeState) {
-	if before, _ := o.feed.Find(r.look.ID); before.Excuse != "" {
-		r.look.Excuse = before.Excuse
+func (o *Observer) publishScan(r *routeState) {
+	if before, _ := o.feed.Find(r.scan.ID); before.Excuse != "" {
+		r.scan.Excuse = before.Excuse
 	}
-	o.publish(*r.look)
+	o.publish(*r.scan)
 }
 
-func (o *Observer) lookID(route Route, began time.Time) uint64 {
+func (o *Observer) scanID(route Route, began time.Time) uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(o.routeName(route)))
 	h.Write(binary.BigEndian.AppendUint64(nil, uint64(began.UnixNano())))
@@ -442,14 +442,14 @@ func (o *Observer) IsUseful(route Route) bool {
 
 // Looks returns the routes whose mailbox should be read now, because a canary's absence would be news. It
 // also returns when to ask again, or zero.
-func (o *Observer) Looks(now time.Time) (due []Route, next time.Time) {
+func (o *Observer) ScansDue(now time.Time) (due []Route, next time.Time) {
 	for _, route := range o.order {
 		r := o.routes[route]
 		if len(r.awaited) == 0 || r.isUnreadable {
 			continue
 		}
 
-		at := o.nextLook(route)
+		at := o.nextScan(route)
 		if at.IsZero() {
 			continue
 		}
@@ -465,8 +465,8 @@ func (o *Observer) Looks(now time.Time) (due []Route, next time.Time) {
 	return due, next
 }
 
-// nextLook returns when one of a route's canaries will be overdue, slow, or absent for twice as long as is known.
-func (o *Observer) nextLook(route Route) (next time.Time) {
+// nextScan returns when one of a route's canaries will be overdue, slow, or absent for twice as long as is known.
+func (o *Observer) nextScan(route Route) (next time.Time) {
 	const margin = 5 * time.Millisecond // reports round their times
 	r := o.routes[route]
 	slow := o.slowOf(route)
@@ -495,7 +495,7 @@ func (o *Observer) nextLook(route Route) (next time.Time) {
 // View returns how a route's newest canary has fared, or why its mailbox cannot be read.
 func (o *Observer) View(route Route) vote.Vote {
 	r := o.routes[route]
-	newest := cmp.Or(r.look, r.newest)
+	newest := cmp.Or(r.scan, r.newest)
 	if newest != nil {
 		if published, isKnown := o.feed.Find(newest.ID); isKnown {
 			newest.Excuse = published.Excuse
@@ -522,7 +522,7 @@ func (o *Observer) View(route Route) vote.Vote {
 // Saved is what an observer cannot rebuild from the canaries in the journal. It is saved as JSON.
 type Saved struct {
 	Faults   []span                               `json:"Faults"`
-	Looks    map[string][]observation.Observation `json:"Looks"` // by the name of the route, since indexes can change
+	Scans    map[string][]observation.Observation `json:"Looks"` // by the name of the route, since indexes can change
 	Ends     SavedEnds                            `json:"Ends"`
 	Pluses   map[string]string                    `json:"Pluses"`   // likewise: see Plus
 	Dropping map[string]time.Time                 `json:"Dropping"` // likewise: see AddressTrouble
@@ -534,22 +534,22 @@ type Saved struct {
 func (o *Observer) Save(now time.Time) Saved {
 	saved := Saved{
 		Faults:   slices.Clone(o.local.Faults),
-		Looks:    map[string][]observation.Observation{},
+		Scans:    map[string][]observation.Observation{},
 		Ends:     o.ends.save(now),
 		Accounts: o.accounts.save(),
 	}
 	saved.Pluses, saved.Dropping = o.saveAddresses()
 	for _, e := range o.feed.After(0) {
-		if e.IsLook {
+		if e.IsScan {
 			name := o.routeName(routeOf(e.Observation))
-			saved.Looks[name] = append(saved.Looks[name], *e.Observation)
+			saved.Scans[name] = append(saved.Scans[name], *e.Observation)
 		}
 	}
 	return saved
 }
 
-// maxLookBreak is the longest restart across which a mailbox is taken to have stayed unreadable.
-const maxLookBreak = 2 * time.Minute
+// maxScanBreak is the longest restart across which a mailbox is taken to have stayed unreadable.
+const maxScanBreak = 2 * time.Minute
 
 // Restore takes the result of Save from before a restart. Call it before any other method but UseAccounts. recipient
 // is the address at which the region's port gets mail, or "".
@@ -564,23 +564,23 @@ func (o *Observer) Restore(now time.Time, saved Saved, recipient string) {
 			a.old.dropping = instant.Min(saved.Dropping[o.routeName(route)], now)
 		}
 
-		for _, look := range saved.Looks[o.routeName(route)] {
-			if look.Known.After(now) { // the clock was set back
+		for _, scan := range saved.Scans[o.routeName(route)] {
+			if scan.Known.After(now) { // the clock was set back
 				continue
 			}
 
-			look.Region = o.region
-			look.Service = route.Service
-			look.Route = route.Route
-			look.Variant = route.Variant
-			look.Excuse = cmp.Or(look.Excuse, excuse.Find(o.caseOf(&look))) // version 0.4.0 has saved none
-			if look.Latency == 0 && now.Sub(look.Known) <= o.timing.Scale(maxLookBreak) {
-				o.routes[route].look = &look
+			scan.Region = o.region
+			scan.Service = route.Service
+			scan.Route = route.Route
+			scan.Variant = route.Variant
+			scan.Excuse = cmp.Or(scan.Excuse, excuse.Find(o.caseOf(&scan))) // version 0.4.0 has saved none
+			if scan.Latency == 0 && now.Sub(scan.Known) <= o.timing.Scale(maxScanBreak) {
+				o.routes[route].scan = &scan
 				o.routes[route].isUnreadable = true
-			} else if look.Latency == 0 { // nobody knows what came after
-				look.Latency = max(look.Known.Sub(look.Sent), time.Millisecond)
+			} else if scan.Latency == 0 { // nobody knows what came after
+				scan.Latency = max(scan.Known.Sub(scan.Sent), time.Millisecond)
 			}
-			o.feed.Put(look)
+			o.feed.Put(scan)
 		}
 	}
 }

@@ -18,16 +18,16 @@ func TestAFailedLookEndsWhenTheMailboxRests(t *testing.T) {
 
 	began := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 	refusal := &probes.Error{Outcome: probes.AuthFailed, Stage: probes.StageRetrieve}
-	o.RecordFailedLook(began, route, refusal)
-	o.RecordFailedLook(began.Add(time.Minute), route, refusal)
+	o.RecordFailedScan(began, route, refusal)
+	o.RecordFailedScan(began.Add(time.Minute), route, refusal)
 	o.RecordRest(route)
 	if o.IsUseful(route) {
 		t.Error("a follow-up canary would go to a mailbox that cannot be read")
 	}
 
 	next := began.Add(time.Hour)
-	o.RecordLook(next, route, next, time.Time{})
-	if looks := o.Feed().After(0); len(looks) != 1 || looks[0].Latency != time.Minute || !o.IsUseful(route) {
-		t.Errorf("want one run of a minute, and follow-up canaries again: %+v", looks)
+	o.RecordScan(next, route, next, time.Time{})
+	if scans := o.Feed().After(0); len(scans) != 1 || scans[0].Latency != time.Minute || !o.IsUseful(route) {
+		t.Errorf("want one run of a minute, and follow-up canaries again: %+v", scans)
 	}
 }

@@ -89,10 +89,10 @@ func (o *Observer) recordTimeOff(stopped time.Time, pause time.Duration) {
 
 		s := &o.roster.Services[route.Service]
 		o.rejudged = append(o.rejudged, probes.Canary{
-			ID:       o.recordID(o.lookID(route, stopped)),
+			ID:       o.recordID(o.scanID(route, stopped)),
 			Service:  s.Name,
 			Route:    s.Routes[route.Route].Name,
-			IsLook:   true,
+			IsScan:   true,
 			Sent:     stopped,
 			Latency:  pause,
 			Outcome:  probes.Unknown,

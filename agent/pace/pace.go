@@ -41,11 +41,11 @@ type Pacer struct {
 	timing roster.Timing
 	region int
 
-	lanes    [][]*lane           // by service; nil if the region does not send there
-	reserves map[string]*reserve // by name
-	streams  []*stream
-	queue    []planned
-	isNew    bool // before the first Step
+	lanes     [][]*lane           // by service; nil if the region does not send there
+	reserves  map[string]*reserve // by name
+	schedules []*schedule
+	queue     []planned
+	isNew     bool // before the first Step
 
 	// isUseful reports whether a follow-up canary on a route could show anything.
 	isUseful func(observer.Route) bool
@@ -214,7 +214,7 @@ func (p *Pacer) Step(now time.Time, result *verdict.Result) Plan {
 			return false
 		}
 		isOvertaken := c.sent.After(c.at)
-		return isOvertaken || p.sendFollowUp(now, []*lane{c.lane}, optional, -1, &plan) != postponed
+		return isOvertaken || p.sendFollowUp(now, []*lane{c.lane}, optionalSpare, -1, &plan) != postponed
 	})
 	return plan
 }

@@ -113,15 +113,15 @@ func TestRegionsAndRoutesTakeTurns(t *testing.T) {
 
 func TestOthersStandInForAnUnfitRegion(t *testing.T) {
 	r := newRoster(3)
-	standIns := 0
+	replacements := 0
 	for i := range 2 {
 		g := newRegion(r, i)
 		g.run(time.Second, verdict.Verdict{})
 		g.run(30*interval, verdict.Verdict{UnfitRegions: 1 << 2, Tested: start.Add(roster.Day)})
-		standIns += g.count(start.Add(time.Second), true)
+		replacements += g.count(start.Add(time.Second), true)
 	}
-	if standIns != 10 {
-		t.Errorf("%d canaries in place of ten turns", standIns)
+	if replacements != 10 {
+		t.Errorf("%d canaries in place of ten turns", replacements)
 	}
 }
 

@@ -20,11 +20,11 @@ var spares = [...]float64{
 
 const (
 	// optional is the part of a reserve that must be left after a canary at the start, or one that confirms a change.
-	optional = 0.55
+	optionalSpare = 0.55
 
-	// standingIn is the part that must be left after a canary that replaces a scheduled one of a failing region or
+	// replacementSpare is the part that must be left after a canary that replaces a scheduled one of a failing region or
 	// route.
-	standingIn = 0.3
+	replacementSpare = 0.3
 
 	// perAsker is the most of its reserve that a region spends on failures which only one region reports.
 	perAsker = 0.4

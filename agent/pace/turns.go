@@ -12,7 +12,7 @@ import (
 
 // stream is one schedule: that of a service, of a route past the gateway, or of content canaries. Its turns follow the wall
 // clock, so all regions count them alike without asking each other.
-type stream struct {
+type schedule struct {
 	service   int
 	routes    []int
 	regions   []int
@@ -43,23 +43,23 @@ func (p *Pacer) planTurns(now time.Time) {
 				continue
 			}
 
-			add := func(st *stream) {
+			add := func(st *schedule) {
 				phase := (offset + float64(rank)) / float64(len(group))
 				st.service = service
 				st.regions = p.roster.Senders(*s)
 				st.rank = int64(rank)
 				st.phase = time.Duration(phase * float64(st.interval))
 				st.advance(now)
-				p.streams = append(p.streams, st)
+				p.schedules = append(p.schedules, st)
 			}
 
 			routes := verdict.Set(1<<s.TurnRoutes() - 1).Members()
-			add(&stream{interval: s.Interval, routes: routes, mailboxes: len(s.Mailboxes)})
+			add(&schedule{interval: s.Interval, routes: routes, mailboxes: len(s.Mailboxes)})
 			for route := s.TurnRoutes(); route < len(s.Routes); route++ {
-				add(&stream{interval: s.Routes[route].Interval, routes: []int{route}})
+				add(&schedule{interval: s.Routes[route].Interval, routes: []int{route}})
 			}
 			if s.ContentInterval > 0 {
-				add(&stream{interval: s.ContentInterval, routes: routes, isContent: true})
+				add(&schedule{interval: s.ContentInterval, routes: routes, isContent: true})
 			}
 		}
 	}
@@ -73,14 +73,14 @@ func hashFraction(s string) float64 {
 }
 
 // advance moves on to the first turn after now.
-func (st *stream) advance(now time.Time) {
+func (st *schedule) advance(now time.Time) {
 	since := time.Duration(now.UnixNano()) - st.phase
 	st.turn = int64(since/st.interval) + 1
 	st.next = now.Add(st.interval - since%st.interval)
 }
 
 // assign returns the region and the route of the present turn. Each region goes through all routes and mailboxes.
-func (st *stream) assign() (region int, route observer.Route) {
+func (st *schedule) assign() (region int, route observer.Route) {
 	turn := st.turn + st.rank
 	n := int64(len(st.regions))
 	route = observer.Route{Service: st.service, Route: st.routes[(turn%n+turn/n)%int64(len(st.routes))]}
@@ -93,7 +93,7 @@ func (st *stream) assign() (region int, route observer.Route) {
 
 // takeTurns sends the region's own scheduled canaries, and stands in for those that would show nothing.
 func (p *Pacer) takeTurns(now time.Time, result *verdict.Result, plan *Plan) {
-	for _, st := range p.streams {
+	for _, st := range p.schedules {
 		if !st.next.After(now) {
 			region, route := st.assign()
 			if l := p.lane(route); region == p.region && l != nil {
@@ -104,7 +104,7 @@ func (p *Pacer) takeTurns(now time.Time, result *verdict.Result, plan *Plan) {
 					st.missed = l
 				}
 			}
-			p.standIn(now, st, result.Verdicts[st.service], plan)
+			p.replaceTurn(now, st, result.Verdicts[st.service], plan)
 			st.advance(now)
 		}
 		p.repeatTurn(now, st, result.Verdicts[st.service], plan)
@@ -115,8 +115,8 @@ func (p *Pacer) takeTurns(now time.Time, result *verdict.Result, plan *Plan) {
 
 // repeatMissedTurn has the only region send a canary as soon as its network is back. It could not tell until its next
 // turn otherwise, and would wake somebody for that.
-func (p *Pacer) repeatMissedTurn(now time.Time, st *stream, plan *Plan) {
-	if st.missed != nil && p.isUseful(st.missed.Route) && p.sendFollowUp(now, []*lane{st.missed}, standingIn, -1, plan) != postponed {
+func (p *Pacer) repeatMissedTurn(now time.Time, st *schedule, plan *Plan) {
+	if st.missed != nil && p.isUseful(st.missed.Route) && p.sendFollowUp(now, []*lane{st.missed}, replacementSpare, -1, plan) != postponed {
 		st.missed = nil
 	}
 }
@@ -124,7 +124,7 @@ func (p *Pacer) repeatMissedTurn(now time.Time, st *stream, plan *Plan) {
 // standIn sends a further canary if the scheduled one falls on a region, route or mailbox that fails by itself. The
 // scheduled one is still sent, since only it can show that the fault is over. For any other turn, one region is chosen
 // to check that a result comes, and to repeat the turn if none does.
-func (p *Pacer) standIn(now time.Time, st *stream, v *verdict.Verdict, plan *Plan) {
+func (p *Pacer) replaceTurn(now time.Time, st *schedule, v *verdict.Verdict, plan *Plan) {
 	st.watched = time.Time{}
 	region, route := st.assign()
 	if v == nil || st.isContent || route.Route >= p.roster.Services[st.service].TurnRoutes() {
@@ -136,11 +136,11 @@ func (p *Pacer) standIn(now time.Time, st *stream, v *verdict.Verdict, plan *Pla
 	switch {
 	case v.UnfitRegions.Has(region):
 		if isSubstitute {
-			p.sendStandIn(now, st, v, plan)
+			p.sendReplacement(now, st, v, plan)
 		}
 	case v.UnfitRoutes.Has(route.Route), v.UnfitMailboxes.Has(route.Mailbox):
 		if region == p.region {
-			p.sendStandIn(now, st, v, plan)
+			p.sendReplacement(now, st, v, plan)
 		}
 	case isSubstitute:
 		st.watched = st.next
@@ -149,7 +149,7 @@ func (p *Pacer) standIn(now time.Time, st *stream, v *verdict.Verdict, plan *Pla
 
 // repeatTurn sends a canary if another region's scheduled one has brought no result in time. That region may have
 // failed in a way that nobody has noticed yet.
-func (p *Pacer) repeatTurn(now time.Time, st *stream, v *verdict.Verdict, plan *Plan) {
+func (p *Pacer) repeatTurn(now time.Time, st *schedule, v *verdict.Verdict, plan *Plan) {
 	if st.watched.IsZero() {
 		return
 	}
@@ -168,10 +168,10 @@ func (p *Pacer) repeatTurn(now time.Time, st *stream, v *verdict.Verdict, plan *
 		return
 	}
 	st.watched = time.Time{}
-	p.sendStandIn(now, st, v, plan)
+	p.sendReplacement(now, st, v, plan)
 }
 
-func (p *Pacer) sendStandIn(now time.Time, st *stream, v *verdict.Verdict, plan *Plan) {
+func (p *Pacer) sendReplacement(now time.Time, st *schedule, v *verdict.Verdict, plan *Plan) {
 	fit := verdict.Doubt{Services: []int{st.service}, Routes: verdict.Set(1<<len(st.routes)-1) &^ v.UnfitRoutes, Mailboxes: ^v.UnfitMailboxes}
-	p.sendFollowUp(now, p.selectLanes(fit), standingIn, -1, plan)
+	p.sendFollowUp(now, p.selectLanes(fit), replacementSpare, -1, plan)
 }

@@ -225,7 +225,7 @@ func (r *report) describeMessage(row history.Row) string {
 	}
 
 	result := row.Outcome.String()
-	if row.IsLook {
+	if row.IsScan {
 		result = "the mailbox could not be read"
 	}
 	if row.HasFailed {
@@ -240,7 +240,7 @@ func (r *report) describeMessage(row history.Row) string {
 // ownEvents are the lines of a timeline that the monitor has worded. The others quote people.
 var ownEvents = []api.EventKind{
 	api.EventOpened, api.EventLasting, api.EventJoined, api.EventNamed, api.EventRaised,
-	api.EventLowered, api.EventScope, api.EventRecovering, api.EventReopened, api.EventClosed,
+	api.EventLowered, api.EventImpact, api.EventRecovering, api.EventReopened, api.EventClosed,
 }
 
 // ownTickets are the tickets without an incident whose summary quotes neither a person nor a provider's notice.

@@ -71,7 +71,7 @@ type View struct {
 // Node is a node of the roster with its newest report, which is zero if there is none.
 type Node struct {
 	roster.Node
-	Report    wire.Report
+	Report    wire.NodeState
 	Fresh     bool
 	LinkError string // why this coordinator has no link to it; may be empty
 }

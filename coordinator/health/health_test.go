@@ -28,7 +28,7 @@ func newStage(t *testing.T) *stage {
 	for _, name := range []string{"a", "b", "c"} {
 		n := roster.Node{Name: name, Region: name, Role: roster.Both}
 		s.Roster.Nodes = append(s.Roster.Nodes, n)
-		s.Nodes = append(s.Nodes, Node{Node: n, Fresh: true, Report: wire.Report{Votes: []wire.Vote{{Opinion: vote.Up}}}})
+		s.Nodes = append(s.Nodes, Node{Node: n, Fresh: true, Report: wire.NodeState{Votes: []wire.Vote{{Opinion: vote.Up}}}})
 	}
 	return s
 }

@@ -18,23 +18,23 @@ type alert struct {
 	Alerts     int       `json:"Alerts"`
 	LastWaking time.Time `json:"LastWaking"` // when it last woke somebody: the time of the newest failure, on which all coordinators agree
 
-	ToldScope      []api.Scope `json:"ToldScope"`    // of the last transition
-	ToldFindings   string      `json:"ToldFindings"` // of the last transition that changed the alert
-	ToldRecovering bool        `json:"ToldRecovering"`
+	ToldImpacts    []api.Impact `json:"ToldScope"`    // of the last transition
+	ToldFindings   string       `json:"ToldFindings"` // of the last transition that changed the alert
+	ToldRecovering bool         `json:"ToldRecovering"`
 
-	Lowerings  int `json:"Lowerings"`
-	Worsenings int `json:"Worsenings"` // how often a direction that it had named got worse again
-	Renamings  int `json:"Renamings"`
-	ScopeLines int `json:"ScopeLines"`
+	Lowerings   int `json:"Lowerings"`
+	Worsenings  int `json:"Worsenings"` // how often a direction that it had named got worse again
+	Renamings   int `json:"Renamings"`
+	ImpactLines int `json:"ScopeLines"`
 
-	lowerSince, joinSince, nameSince, scopeSince time.Time
+	lowerSince, joinSince, nameSince, impactSince time.Time
 }
 
 // A change must stand for a while before people are told of it.
 const (
 	gatherWait    = 15 * time.Second // a service that joins, or a lower level; services that fail together then make one update
 	newsWait      = 3 * time.Second  // another assessment of the same services
-	scopeWait     = 30 * time.Second // other regions or routes, which get only a line in the timeline
+	impactWait    = 30 * time.Second // other regions or routes, which get only a line in the timeline
 	maxUpdateWait = time.Hour        // any of these, however often it has changed before
 )
 
@@ -207,19 +207,19 @@ func (m *Machine) tell(x *member, isWaking bool) (isWokenFor bool) {
 	return isWokenFor
 }
 
-// announceScope adds a line to the time line if the scope has differed from the last one for a while. An
+// announceImpacts adds a line to the time line if the scope has differed from the last one for a while. An
 // incident that keeps changing ends up with a line an hour.
-func (m *Machine) announceScope() []Transition {
+func (m *Machine) announceImpacts() []Transition {
 	s := &m.s
 	worst := s.worstVerdict()
 	isEvident := s.worstLevel() == s.Level && (worst.IsBlocked() || worst.Share != nil)
-	hasChanged := isEvident && !reflect.DeepEqual(s.scope(), s.ToldScope)
-	if !hasLasted(&s.scopeSince, m.now, hasChanged, m.backoff(m.timing.Scale(scopeWait), s.ScopeLines)) {
+	hasChanged := isEvident && !reflect.DeepEqual(s.impacts(), s.ToldImpacts)
+	if !hasLasted(&s.impactSince, m.now, hasChanged, m.backoff(m.timing.Scale(impactWait), s.ImpactLines)) {
 		return nil
 	}
 
-	s.ScopeLines++
-	return []Transition{m.announce(TransitionScope, time.Time{}, wording.News{})}
+	s.ImpactLines++
+	return []Transition{m.announce(TransitionImpact, time.Time{}, wording.News{})}
 }
 
 // announce returns a transition, and remembers it as announced.
@@ -235,7 +235,7 @@ func (m *Machine) announce(kind TransitionKind, happened time.Time, news wording
 
 	s.MostDomains = max(s.MostDomains, n.DomainCount)
 	facts := m.deliveryFacts(nil)
-	n.Text = facts.TimelineLine(api.EventKind(kind), m.toldFaults(s.ToldScope), news)
+	n.Text = facts.TimelineLine(api.EventKind(kind), m.toldFaults(s.ToldImpacts), news)
 	if kind == TransitionClosed {
 		n.Message = facts.Resolved()
 	} else {
@@ -252,8 +252,8 @@ func (m *Machine) announce(kind TransitionKind, happened time.Time, news wording
 		n.Revision += fmt.Sprintf("-%d-%d-%d", len(s.Members), len(s.Suspicions), len(n.Pending))
 	}
 
-	s.ToldScope = n.Scope
-	s.scopeSince = time.Time{}
+	s.ToldImpacts = n.Impacts
+	s.impactSince = time.Time{}
 	return n
 }
 

@@ -15,10 +15,10 @@ const addUpWindow = 30 * time.Minute
 
 // Before an incident closes, all must stay well for a time that is called its hold.
 const (
-	firstHold  = time.Minute      // after a first blockage
-	ticketHold = 5 * time.Minute  // after the trouble of a region or route
-	shareHold  = 15 * time.Minute // after a failing share
-	maxHold    = 30 * time.Minute // the longest that relapses can make it
+	firstHoldDown  = time.Minute      // after a first blockage
+	ticketHoldDown = 5 * time.Minute  // after the trouble of a region or route
+	shareHoldDown  = 15 * time.Minute // after a failing share
+	maxHoldDown    = 30 * time.Minute // the longest that relapses can make it
 
 	relapseWindow = time.Hour // trouble that comes back within this time is a relapse, which lengthens the hold
 )
@@ -34,7 +34,7 @@ type course struct {
 	added     []verdict.Blockage // those that count towards an alert: within addUpWindow, and not alerted in an earlier incident
 	isDue     bool               // they have added up to the service's For
 	isRelapse bool               // the newest follows an alert with a suspect in common, so its hold has grown
-	hold      time.Duration      // how long mail must flow after the newest
+	holdDown  time.Duration      // how long mail must flow after the newest
 
 	due []verdict.Blockage // all that were due, also in earlier incidents
 }
@@ -67,7 +67,7 @@ func (o *outage) followCourse(service string, alertedBeside []verdict.Blockage) 
 
 	all := o.verdict(service).Blockages
 	var alerted []verdict.Blockage // with an alert of their own, or a shared one
-	var h hold
+	var h holdDown
 	for i, b := range all {
 		var lull time.Duration
 		if i > 0 && !all[i-1].Ended.IsZero() {
@@ -75,7 +75,7 @@ func (o *outage) followCourse(service string, alertedBeside []verdict.Blockage) 
 		}
 
 		followsLastClose := i > 0 && all[i-1].Until.Before(o.Closed) && b.Until.After(o.Closed)
-		if lull > c.hold || followsLastClose { // the incident closed in between; blockages that have alerted do not count again
+		if lull > c.holdDown || followsLastClose { // the incident closed in between; blockages that have alerted do not count again
 			if c.isDue || slices.ContainsFunc(c.blockages, sharesAlert) {
 				c.added = nil
 			}
@@ -86,9 +86,9 @@ func (o *outage) followCourse(service string, alertedBeside []verdict.Blockage) 
 		if c.isRelapse = o.isRelapse(service, b, alerted); c.isRelapse {
 			h.relapse(lull, o.timing)
 		} else {
-			h = hold{}
+			h = holdDown{}
 		}
-		c.hold = h.duration(o.timing.Scale(firstHold), o.timing)
+		c.holdDown = h.duration(o.timing.Scale(firstHoldDown), o.timing)
 
 		c.add(b, o.service(service).For, o.timing)
 		if c.isDue || sharesAlert(b) {
@@ -171,36 +171,36 @@ func (c course) newest() *verdict.Blockage {
 	return &c.blockages[len(c.blockages)-1]
 }
 
-// holdEnd returns when the hold after the newest blockage is over, or zero while that lasts.
-func (c course) holdEnd() time.Time {
+// holdDownEnd returns when the hold after the newest blockage is over, or zero while that lasts.
+func (c course) holdDownEnd() time.Time {
 	if b := c.newest(); b != nil && !b.Ended.IsZero() {
-		return b.Ended.Add(c.hold)
+		return b.Ended.Add(c.holdDown)
 	}
 	return time.Time{}
 }
 
 // hold is the rule by which incidents of all kinds close: all must stay well for a time that grows when
 // the trouble comes back.
-type hold struct {
+type holdDown struct {
 	Relapses int           `json:"Relapses"` // how often it came back
 	Lull     time.Duration `json:"Lull"`     // the longest time for which it seemed to be over
 }
 
 // relapse records that the trouble is back after a lull. After relapseWindow, it is new trouble.
-func (h *hold) relapse(lull time.Duration, t roster.Timing) {
+func (h *holdDown) relapse(lull time.Duration, t roster.Timing) {
 	if lull >= t.Scale(relapseWindow) {
-		*h = hold{}
+		*h = holdDown{}
 		return
 	}
 
 	h.Relapses++
-	if lull <= t.Scale(maxHold) { // a longer lull is ignored, since the hold is never that long
+	if lull <= t.Scale(maxHoldDown) { // a longer lull is ignored, since the hold is never that long
 		h.Lull = max(h.Lull, lull)
 	}
 }
 
 // duration returns how long all must stay well. Each relapse doubles the first hold, and it covers twice
-// the longest lull, up to maxHold.
-func (h hold) duration(first time.Duration, t roster.Timing) time.Duration {
-	return min(max(first<<min(uint(h.Relapses), 5), 2*h.Lull), t.Scale(maxHold))
+// the longest lull, up to maxHoldDown.
+func (h holdDown) duration(first time.Duration, t roster.Timing) time.Duration {
+	return min(max(first<<min(uint(h.Relapses), 5), 2*h.Lull), t.Scale(maxHoldDown))
 }

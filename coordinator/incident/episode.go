@@ -21,7 +21,7 @@ type episode struct {
 	Onset    time.Time `json:"Onset"`
 	Services []string  `json:"Services"` // that it has hit; empty while it is not open
 	Notes    []string  `json:"Notes"`    // the details that were announced; a new one is announced again
-	hold
+	holdDown
 
 	Since     map[string]time.Time `json:"Since"`     // by service: since when the trouble lasts
 	OverSince time.Time            `json:"OverSince"` // since when all is well, also after the close
@@ -95,7 +95,7 @@ func (w *view) shareCondition(v *verdict.Verdict, shares []verdict.Share) condit
 // regionalCondition holds while mail fails in a minority of regions. A delivery incident ends it.
 func (m *Machine) regionalCondition(v *verdict.Verdict) condition {
 	if v.Trouble() != nil {
-		return condition{isOver: m.s.findMember(v.Service) != nil || m.s.standIn(v.Service) != nil}
+		return condition{isOver: m.s.findMember(v.Service) != nil || m.s.representative(v.Service) != nil}
 	}
 	return m.shareCondition(v, v.Regional)
 }
@@ -136,7 +136,7 @@ func (m *Machine) accountCondition(v *verdict.Verdict) (c condition) {
 // setupCondition holds while the mail of a direction that has never worked fails or is late. It is over once that has worked.
 func (m *Machine) setupCondition(v *verdict.Verdict) condition {
 	f := v.SetupTrouble
-	if f == nil || m.s.standIn(v.Service) != nil {
+	if f == nil || m.s.representative(v.Service) != nil {
 		return condition{isOver: !v.IsSettingUp}
 	}
 	return condition{holds: true, since: f.First, isDue: m.now.Sub(f.First) >= m.timing.Ticket}
@@ -192,7 +192,7 @@ func (m *Machine) hasAlerted(service string) bool {
 	return m.s.isOpen() && slices.ContainsFunc(m.s.Members, func(x *member) bool {
 		willAlert := m.verdict(x.Service).IsBlocked()
 		return (x.AlertNumber > 0 && x.Level != "" || willAlert) && m.areSiblings(x.Service, service)
-	}) || m.s.standIn(service) != nil
+	}) || m.s.representative(service) != nil
 }
 
 // IsUnconfirmed reports whether no quorum of regions is heard, and the service fails in one whose
@@ -281,7 +281,7 @@ func (e *episode) update(m *Machine, kind *episodeKind) []Transition {
 	switch {
 	case isDue:
 		n = e.join(w, kind, s)
-	case e.isOpen() && hasLasted(&e.OverSince, w.now, s.isOver, e.duration(kind.hold(w.timing), w.timing)):
+	case e.isOpen() && hasLasted(&e.OverSince, w.now, s.isOver, e.duration(kind.holdDown(w.timing), w.timing)):
 		n = Transition{Kind: TransitionClosed, State: api.IncidentClosed, Services: e.Services, Message: m.episodeEnding(kind, e.Services)}
 		n.Text = n.Message.Summary
 		e.Services = nil
@@ -323,11 +323,11 @@ func (e *episode) join(w *view, kind *episodeKind, s survey) Transition {
 
 	for _, v := range s.hit {
 		e.Services = sortedSet(append(e.Services, v.Service))
-		scope := api.Scope{Service: v.Service, Level: kind.name.Level(), Regions: sortedSet(kind.regions(v))}
+		scope := api.Impact{Service: v.Service, Level: kind.name.Level(), Regions: sortedSet(kind.regions(v))}
 		if kind.suspects != nil {
 			scope.Suspects = kind.suspects(w, v)
 		}
-		n.Scope = append(n.Scope, scope)
+		n.Impacts = append(n.Impacts, scope)
 	}
 	n.Services = slices.Clone(e.Services)
 	e.Notes = sortedSet(append(e.Notes, s.notes...))

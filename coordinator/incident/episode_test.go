@@ -82,7 +82,7 @@ func TestAFurtherMailboxUpdatesTheTicket(t *testing.T) {
 	s.expect("5 mailbox/acme/1 opened", "10 mailbox/acme/1 joined")
 	s.expectLastLine("Mail to two@a.test is now failing too.")
 
-	if got := s.transitions[1].Scope[0].Regions; !slices.Equal(got, []string{"eu", "us"}) {
+	if got := s.transitions[1].Impacts[0].Regions; !slices.Equal(got, []string{"eu", "us"}) {
 		t.Errorf("it is seen from %q", got)
 	}
 }

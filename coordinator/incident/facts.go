@@ -57,7 +57,7 @@ func (m *Machine) deliveryFacts(leading []string) wording.DeliveryTrouble {
 		Now:          m.now.In(m.Zone),
 		Onset:        o.Onset,
 		IsRelapse:    o.Relapses > 0 || slices.ContainsFunc(o.Members, func(x *member) bool { return o.course(x.Service).isRelapse }),
-		Hold:         longestHold(o),
+		Hold:         longestHoldDown(o),
 		Within:       m.timing.Scale(addUpWindow),
 		IsHandedOver: o.isHandedOver,
 	}
@@ -225,7 +225,7 @@ func (w *view) domainNames(services []string) (names map[string]string) {
 }
 
 // toldFaults returns the faults of an earlier scope, as far as that holds them.
-func (w *view) toldFaults(scope []api.Scope) (faults []wording.MailFault) {
+func (w *view) toldFaults(scope []api.Impact) (faults []wording.MailFault) {
 	for _, s := range scope {
 		faults = append(faults, wording.MailFault{MailFlow: w.flowOf(s.Service), Level: s.Level, Suspects: s.Suspects, Regions: s.Regions, Routes: s.Routes})
 	}
@@ -251,12 +251,12 @@ func addedUp(o *outage, service string) []verdict.Blockage {
 	return c.added
 }
 
-// longestHold returns how long mail must flow before the incident closes.
-func longestHold(o *outage) (longest time.Duration) {
+// longestHoldDown returns how long mail must flow before the incident closes.
+func longestHoldDown(o *outage) (longest time.Duration) {
 	for _, x := range o.Members {
-		longest = max(longest, o.course(x.Service).hold, o.timing.Scale(firstHold))
+		longest = max(longest, o.course(x.Service).holdDown, o.timing.Scale(firstHoldDown))
 		if !x.ShareSeen.IsZero() {
-			longest = max(longest, o.timing.Scale(shareHold))
+			longest = max(longest, o.timing.Scale(shareHoldDown))
 		}
 	}
 	return longest

@@ -10,7 +10,7 @@
 //	machine.go   one coordinator's view of one provider, and how coordinators agree on an alert's key
 //	course.go    how blockages add up to an alert, and how long the hold after them is
 //	outage.go    the delivery incident: its services and their suspects
-//	suspicion.go who was suspected when; package timeline measures the downtime
+//	suspicion.go who was suspected when; package downtime measures the downtime
 //	working.go   which other mail of its domains may be called working
 //	waking.go    when it wakes somebody
 //	alert.go     what people are told about it, and when its alert is updated
@@ -40,7 +40,7 @@ const (
 	TransitionNamed      = TransitionKind(api.EventNamed)      // it names other providers, or has a change to tell
 	TransitionRaised     = TransitionKind(api.EventRaised)     // from degraded to outage
 	TransitionLowered    = TransitionKind(api.EventLowered)    // from outage to degraded
-	TransitionScope      = TransitionKind(api.EventScope)      // other regions, routes or services are hit than before
+	TransitionImpact     = TransitionKind(api.EventImpact)     // other regions, routes or services are hit than before
 	TransitionRecovering = TransitionKind(api.EventRecovering) // all services work; the hold or the backlog keeps it open
 	TransitionReopened   = TransitionKind(api.EventReopened)   // down again while recovering
 	TransitionClosed     = TransitionKind(api.EventClosed)
@@ -68,7 +68,7 @@ type Transition struct {
 	Intermittent bool            // its mail has failed again before the close
 	HadShare     bool            // a share of its mail was late or failed at some time
 	Services     []string        // all that it has hit, sorted
-	Scope        []api.Scope     // what it hits now
+	Impacts      []api.Impact    // what it hits now
 	Pending      []string        // the services of Scope whose trouble is too short so far to tell their people
 	Suspicions   []api.Suspicion // when services were down
 	Summary      string          // what fails now, without details; of a delivery incident, an account or a change

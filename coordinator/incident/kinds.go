@@ -15,7 +15,7 @@ type episodeKind struct {
 	// These five are required.
 	name      api.SubjectKind
 	condition func(*Machine, *verdict.Verdict) condition                // whether one service has the trouble
-	hold      func(roster.Timing) time.Duration                         // how long all must be well before it closes; relapses lengthen that
+	holdDown  func(roster.Timing) time.Duration                         // how long all must be well before it closes; relapses lengthen that
 	regions   func(*verdict.Verdict) []string                           // that see the trouble of a service, in any order
 	text      func(*view, wording.Trouble, survey) wording.Notification // the ticket; the survey has at least one service
 
@@ -52,7 +52,7 @@ var episodeKinds = []*episodeKind{
 	{
 		name:      api.SubjectRegional,
 		condition: (*Machine).regionalCondition,
-		hold:      longHold,
+		holdDown:  longHoldDown,
 		regions:   regionalRegions,
 		text:      regionalText,
 		canSpread: true,
@@ -61,7 +61,7 @@ var episodeKinds = []*episodeKind{
 	{
 		name:      api.SubjectBlind,
 		condition: (*Machine).blindCondition,
-		hold:      shortHold,
+		holdDown:  shortHoldDown,
 		regions:   (*verdict.Verdict).DownRegions,
 		text:      blindText,
 		Traits:    Traits{HasTally: true},
@@ -69,7 +69,7 @@ var episodeKinds = []*episodeKind{
 	{
 		name:           api.SubjectUnconfirmed,
 		condition:      (*Machine).unconfirmedCondition,
-		hold:           shortHold,
+		holdDown:       shortHoldDown,
 		regions:        (*verdict.Verdict).DownRegions,
 		text:           unconfirmedText,
 		isCountedAlone: true,
@@ -78,7 +78,7 @@ var episodeKinds = []*episodeKind{
 	{
 		name:      api.SubjectAccount,
 		condition: (*Machine).accountCondition,
-		hold:      shortHold,
+		holdDown:  shortHoldDown,
 		regions:   accountRegions,
 		text:      accountText,
 		summary:   accountSummary,
@@ -89,7 +89,7 @@ var episodeKinds = []*episodeKind{
 	{
 		name:      api.SubjectRoute,
 		condition: (*Machine).routeCondition,
-		hold:      longHold,
+		holdDown:  longHoldDown,
 		regions:   routeRegions,
 		text:      routeText,
 		suspects:  routeSuspects,
@@ -98,7 +98,7 @@ var episodeKinds = []*episodeKind{
 	{
 		name:           api.SubjectChange,
 		condition:      (*Machine).changeCondition,
-		hold:           shortHold,
+		holdDown:       shortHoldDown,
 		regions:        (*verdict.Verdict).DownRegions,
 		text:           changeText,
 		summary:        changeSummary,
@@ -109,7 +109,7 @@ var episodeKinds = []*episodeKind{
 	{
 		name:      api.SubjectContent,
 		condition: (*Machine).contentCondition,
-		hold:      longHold,
+		holdDown:  longHoldDown,
 		regions:   contentRegions,
 		text:      contentText,
 		summary:   contentSummary,
@@ -118,7 +118,7 @@ var episodeKinds = []*episodeKind{
 	{
 		name:      api.SubjectMailbox,
 		condition: (*Machine).mailboxCondition,
-		hold:      longHold,
+		holdDown:  longHoldDown,
 		regions:   mailboxRegions,
 		text:      mailboxText,
 		notesLine: wording.MailboxesJoined,
@@ -127,7 +127,7 @@ var episodeKinds = []*episodeKind{
 	{
 		name:      api.SubjectSetup,
 		condition: (*Machine).setupCondition,
-		hold:      shortHold,
+		holdDown:  shortHoldDown,
 		regions:   setupRegions,
 		text:      setupText,
 		Traits:    Traits{NamesProvider: true, IsMailTrouble: true},
@@ -167,11 +167,11 @@ func TraitsOf(name api.SubjectKind) Traits {
 	return Traits{}
 }
 
-// shortHold suits trouble whose end is clear.
-func shortHold(t roster.Timing) time.Duration { return t.Scale(firstHold) }
+// shortHoldDown suits trouble whose end is clear.
+func shortHoldDown(t roster.Timing) time.Duration { return t.Scale(firstHoldDown) }
 
-// longHold suits trouble that comes and goes.
-func longHold(t roster.Timing) time.Duration { return t.Scale(ticketHold) }
+// longHoldDown suits trouble that comes and goes.
+func longHoldDown(t roster.Timing) time.Duration { return t.Scale(ticketHoldDown) }
 
 func regionalRegions(v *verdict.Verdict) []string { return regionsOfShares(v.Regional) }
 

@@ -31,7 +31,7 @@ func TestEveryKindIsComplete(t *testing.T) {
 		for field, isSet := range map[string]bool{
 			"name":      kind.name != "",
 			"condition": kind.condition != nil,
-			"hold":      kind.hold != nil,
+			"hold":      kind.holdDown != nil,
 			"regions":   kind.regions != nil,
 			"text":      kind.text != nil,
 		} {
@@ -58,8 +58,8 @@ func TestARowIsEnoughForATicketWithItsOwnText(t *testing.T) {
 			}
 			return condition{holds: holds, isOver: !holds, wait: m.timing.Ticket, notes: notes}
 		},
-		hold:    shortHold,
-		regions: (*verdict.Verdict).DownRegions,
+		holdDown: shortHoldDown,
+		regions:  (*verdict.Verdict).DownRegions,
 		text: func(*view, wording.Trouble, survey) wording.Notification {
 			return wording.Notification{Summary: "This is an example."}
 		},
@@ -76,7 +76,7 @@ func TestARowIsEnoughForATicketWithItsOwnText(t *testing.T) {
 	s.runUntil(30)
 	s.expectLastLine(`the ticket of the kind "example" is resolved.`)
 	s.expect("5 example/acme/1 opened", "10 example/acme/1 joined", "21 example/acme/1 closed")
-	if got := s.machine.Record().Episodes["example"]; got != 1 {
+	if got := s.machine.Counters().Episodes["example"]; got != 1 {
 		t.Errorf("the other coordinators hear of %d tickets", got)
 	}
 }

@@ -35,7 +35,7 @@ type Machine struct {
 	*view
 	s state
 
-	peers wire.Record // the furthest that other coordinators have counted
+	peers wire.IncidentCounters // the furthest that other coordinators have counted
 }
 
 // view is what all parts of a machine read.
@@ -162,7 +162,7 @@ func (m *Machine) follow() []Transition {
 	}
 
 	m.updateTroubles()
-	out := slices.Concat(m.announceRecovery(), m.updateAlert(), m.announceScope())
+	out := slices.Concat(m.announceRecovery(), m.updateAlert(), m.announceImpacts())
 	if blocker, until := o.closeBlocker(); o.State == api.IncidentRecovering && blocker == "" && !m.now.Before(until) {
 		out = append(out, m.close(time.Time{}))
 	}
@@ -202,9 +202,9 @@ func (m *Machine) close(happened time.Time) Transition {
 }
 
 // Record returns the numbers of this coordinator's newest incidents. The others use them to give an alert the same key.
-func (m *Machine) Record() wire.Record {
+func (m *Machine) Counters() wire.IncidentCounters {
 	o := &m.s.outage
-	r := wire.Record{Provider: m.provider, Opened: o.Epoch, Closed: o.Epoch, Episodes: map[string]uint64{}}
+	r := wire.IncidentCounters{Provider: m.provider, Opened: o.Epoch, Closed: o.Epoch, Episodes: map[string]uint64{}}
 	if o.isOpen() {
 		r.Closed--
 	}
@@ -225,7 +225,7 @@ const maxEpoch = 1 << 40
 
 // Merge takes another coordinator's record of the same provider. The next Step acts on it. It returns
 // false, and changes nothing, if the record is malformed.
-func (m *Machine) Merge(r wire.Record) bool {
+func (m *Machine) Merge(r wire.IncidentCounters) bool {
 	if r.Provider != m.provider || r.Opened > maxEpoch || r.Opened-r.Closed > 1 {
 		return false
 	}
@@ -245,7 +245,7 @@ func (m *Machine) Merge(r wire.Record) bool {
 // open incident alone.
 func (m *Machine) SkipAlert(alert api.AlertID) {
 	if o := &m.s.outage; alert.Subject == m.Subject() && !o.isOpen() && alert.Epoch > o.Epoch && alert.Epoch <= maxEpoch {
-		o.adopt(wire.Record{Opened: alert.Epoch, Closed: alert.Epoch})
+		o.adopt(wire.IncidentCounters{Opened: alert.Epoch, Closed: alert.Epoch})
 	}
 	if e := m.s.Episodes[alert.Subject.Kind()]; e != nil {
 		e.skipTo(alert.Epoch)
@@ -297,7 +297,7 @@ func (m *Machine) Current() Transition {
 		Intermittent: o.Relapses > 0,
 		HadShare:     slices.ContainsFunc(o.Members, func(x *member) bool { return !x.ShareSeen.IsZero() }),
 		Services:     slices.Clone(o.Services),
-		Scope:        o.scope(),
+		Impacts:      o.impacts(),
 		Unaffected:   o.Unaffected,
 		Pending:      o.pendingServices(),
 		Inferred:     o.inferredServices(),
@@ -322,7 +322,7 @@ func (m *Machine) Current() Transition {
 func (m *Machine) ServiceState(service string) (api.State, string) {
 	o := &m.s.outage
 	x := o.findMember(service)
-	if tried := o.standIn(service); tried != nil && (x == nil || x.Level == "") {
+	if tried := o.representative(service); tried != nil && (x == nil || x.Level == "") {
 		tested := o.verdict(service).Trouble().Tried
 		return stateOf(tried.Level), o.faultOf(tried).InferredSymptom(m.countDomains(tested))
 	}
@@ -339,7 +339,7 @@ func (m *Machine) ServiceState(service string) (api.State, string) {
 // IsDown reports whether a service has an outage in the open incident, if only by inference.
 func (m *Machine) IsDown(service string) bool {
 	isDown := func(x *member) bool { return x != nil && x.Level == api.LevelOutage }
-	return isDown(m.s.findMember(service)) || isDown(m.s.standIn(service))
+	return isDown(m.s.findMember(service)) || isDown(m.s.representative(service))
 }
 
 func stateOf(level api.Level) api.State {

@@ -198,8 +198,8 @@ func TestACoordinatorAdoptsTheCountOfEachKind(t *testing.T) {
 		sender.SkipAlert(api.AlertID{Subject: api.NewSubject(kind, "acme"), Epoch: uint64(10 + i)})
 	}
 
-	sent := sender.Record()
-	var received wire.Record
+	sent := sender.Counters()
+	var received wire.IncidentCounters
 	if err := wire.Unmarshal(wire.Marshal(&sent), &received); err != nil || !receiver.Merge(received) {
 		t.Fatalf("%+v is refused: %v", sent, err)
 	}
@@ -219,16 +219,16 @@ func TestARecordNumbersTheNextIncidentButLeavesAnOpenOneAlone(t *testing.T) {
 	s := newStage(t)
 	s.minute = 1
 	faults := []fault{blocked("a", 0, 30), regional("b", 0, 10)}
-	s.machine.Merge(wire.Record{Provider: "acme", Opened: 3, Closed: 3, Episodes: map[string]uint64{"regional": 7, "other": 9}})
+	s.machine.Merge(wire.IncidentCounters{Provider: "acme", Opened: 3, Closed: 3, Episodes: map[string]uint64{"regional": 7, "other": 9}})
 	s.runUntil(7, faults...)
 
-	s.machine.Merge(wire.Record{Provider: "acme", Opened: 20, Closed: 20, Episodes: map[string]uint64{"regional": 20}})
+	s.machine.Merge(wire.IncidentCounters{Provider: "acme", Opened: 20, Closed: 20, Episodes: map[string]uint64{"regional": 20}})
 	s.runUntil(20, faults...)
 	s.expect("1 delivery/acme/4 opened", "2 delivery/acme/4 lasting!", "5 regional/acme/8 opened", "15 regional/acme/8 closed")
 }
 
 func TestAMalformedRecordIsRefused(t *testing.T) {
-	for name, r := range map[string]wire.Record{
+	for name, r := range map[string]wire.IncidentCounters{
 		"another provider":        {Provider: "other"},
 		"two open incidents":      {Provider: "acme", Opened: 2},
 		"more closed than opened": {Provider: "acme", Closed: 1},

@@ -99,11 +99,11 @@ func (o *outage) isHit(service string) bool {
 
 	c := o.course(service)
 	b := c.newest()
-	return !b.IsInferred(service) && (b.IsCurrent || o.now.Before(c.holdEnd()))
+	return !b.IsInferred(service) && (b.IsCurrent || o.now.Before(c.holdDownEnd()))
 }
 
 // adopt takes over another coordinator's incident number, after this one has missed some incidents.
-func (o *outage) adopt(r wire.Record) {
+func (o *outage) adopt(r wire.IncidentCounters) {
 	closed := r.ClosedTime()
 	if closed.After(o.now) {
 		closed = o.now
@@ -184,7 +184,7 @@ func (o *outage) updateLevel(x *member) {
 	}
 
 	for _, b := range c.blockages {
-		if b.Until.After(x.Blocked) && (b.Ended.IsZero() || o.now.Before(c.holdEnd()) || x.Level != "") {
+		if b.Until.After(x.Blocked) && (b.Ended.IsZero() || o.now.Before(c.holdDownEnd()) || x.Level != "") {
 			if !x.Losing && b.From.After(x.Blocked) {
 				o.endSuspicion(x, x.Level)
 			}
@@ -348,7 +348,7 @@ const maxDoubtWait = 15 * time.Minute
 
 // closeBlocker returns what a recovering incident waits for: something other than time, or else a time.
 func (o *outage) closeBlocker() (blocker string, until time.Time) {
-	until = instant.Max(o.holdEnd(), o.backlogEnd())
+	until = instant.Max(o.holdDownEnd(), o.backlogEnd())
 	for _, x := range o.Members {
 		v := o.verdict(x.Service)
 		switch {
@@ -362,15 +362,15 @@ func (o *outage) closeBlocker() (blocker string, until time.Time) {
 	return "", until
 }
 
-// holdEnd returns when the holds of all members are over.
-func (o *outage) holdEnd() (end time.Time) {
+// holdDownEnd returns when the holds of all members are over.
+func (o *outage) holdDownEnd() (end time.Time) {
 	for _, x := range o.Members {
-		end = instant.Max(end, o.course(x.Service).holdEnd())
+		end = instant.Max(end, o.course(x.Service).holdDownEnd())
 		if !x.ShareSeen.IsZero() {
-			end = instant.Max(end, x.ShareSeen.Add(o.timing.Scale(shareHold)))
+			end = instant.Max(end, x.ShareSeen.Add(o.timing.Scale(shareHoldDown)))
 		}
 	}
-	return cmp.Or(end, o.Back.Add(o.timing.Scale(firstHold)))
+	return cmp.Or(end, o.Back.Add(o.timing.Scale(firstHoldDown)))
 }
 
 // backlogEnd returns until when absent mail keeps the incident open, or zero.
@@ -384,14 +384,14 @@ func (o *outage) backlogEnd() (end time.Time) {
 }
 
 // scope returns what the incident hits now.
-func (o *outage) scope() (out []api.Scope) {
+func (o *outage) impacts() (out []api.Impact) {
 	for _, x := range o.Members {
 		if x.Level == "" {
 			continue
 		}
 
 		f := o.verdict(x.Service).Trouble()
-		out = append(out, api.Scope{
+		out = append(out, api.Impact{
 			Service:    x.Service,
 			Level:      x.Level,
 			Regions:    sortedSet(x.HitRegions),
@@ -404,7 +404,7 @@ func (o *outage) scope() (out []api.Scope) {
 }
 
 // standIn returns a member whose trouble holds for a service that was not tried, or nil.
-func (o *outage) standIn(service string) *member {
+func (o *outage) representative(service string) *member {
 	if f := o.verdict(service).Trouble(); f != nil && f.IsInferred(service) {
 		if x := o.findMember(f.Tried[0]); x != nil && x.Level != "" {
 			return x
@@ -416,7 +416,7 @@ func (o *outage) standIn(service string) *member {
 // inferredServices maps each member that stands for a group of domains to the group's services that were not tried.
 func (o *outage) inferredServices() (inferred map[string][]string) {
 	for _, service := range o.services {
-		if o.standIn(service) == nil {
+		if o.representative(service) == nil {
 			continue
 		}
 		if inferred == nil {

@@ -35,7 +35,7 @@ func (o *outage) isConfirmed(service string) bool {
 
 // isAffected reports whether a service has a part in the open incident, if only by inference.
 func (o *outage) isAffected(service string) bool {
-	return o.findMember(service) != nil || o.standIn(service) != nil
+	return o.findMember(service) != nil || o.representative(service) != nil
 }
 
 // bystanders returns the services of a direction that have no part in the incident, although their domain has.

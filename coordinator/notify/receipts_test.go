@@ -46,7 +46,7 @@ func TestReceiptsOfOthersAreChecked(t *testing.T) {
 			"an agent's":            {"a1", "a1", wire.KindReceipt, good, wire.ErrUnknown},
 			"a stranger's":          {"nobody", "a1", wire.KindReceipt, good, wire.ErrUnknown},
 			"signed by another":     {"c2", "c3", wire.KindReceipt, good, wire.ErrSignature},
-			"of another kind":       {"c2", "c2", wire.KindReport, good, wire.ErrMalformed},
+			"of another kind":       {"c2", "c2", wire.KindNodeState, good, wire.ErrMalformed},
 			"no receipt":            {"c2", "c2", wire.KindReceipt, "trigger", wire.ErrMalformed},
 			"of a foreign key":      {"c2", "c2", wire.KindReceipt, with(func(b *body) { b.Alert.Cluster = "other" }), wire.ErrMalformed},
 			"of a long key":         {"c2", "c2", wire.KindReceipt, with(func(b *body) { b.Alert.Subject += strings.Repeat("x", 255) }), wire.ErrMalformed},

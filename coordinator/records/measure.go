@@ -3,9 +3,9 @@ package records
 import (
 	"time"
 
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/terms"
-	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
 )
@@ -46,7 +46,7 @@ func (m *Meter) start() (err error) {
 }
 
 // Measure returns a service's spans of [from, to), up to now. It blocks on the history, and returns its errors.
-func (m *Meter) Measure(service string, from, to time.Time) (spans []timeline.Span, err error) {
+func (m *Meter) Measure(service string, from, to time.Time) (spans []downtime.Span, err error) {
 	if err := m.start(); err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (m *Meter) Measure(service string, from, to time.Time) (spans []timeline.Sp
 				measured = append(measured, history.MeasuredDay{Start: start, Basis: m.basisOf(start), Spans: day})
 			}
 		}
-		spans = timeline.Append(spans, day...)
+		spans = downtime.Append(spans, day...)
 	}
 
 	if measured != nil {
@@ -75,7 +75,7 @@ func (m *Meter) Measure(service string, from, to time.Time) (spans []timeline.Sp
 			m.Node.Log.Debug("cannot save the measured downtime: it will be measured again", "service", service, "err", err)
 		}
 	}
-	return timeline.Clip(spans, from, to), nil
+	return downtime.Clip(spans, from, to), nil
 }
 
 // basisOf returns a checksum of all that a day's spans depend on, or 0 if some of the days around it are not over.
@@ -86,7 +86,7 @@ func (m *Meter) basisOf(start time.Time) int64 {
 
 	rosters, margin := m.Terms.DescribeDay(start)
 	reach := (margin + roster.Day - 1).Truncate(roster.Day)
-	inputs := []any{int64(timeline.RuleVersion), rosters}
+	inputs := []any{int64(downtime.RuleVersion), rosters}
 	for day := start.Add(-reach); !day.After(start.Add(reach)); day = day.Add(roster.Day) {
 		inputs = append(inputs, m.digests[day.UnixMilli()])
 	}
@@ -100,21 +100,21 @@ func (m *Meter) basisOf(start time.Time) int64 {
 
 // measureWithIncidents implements report.Counter.Measure. A false alarm keeps its own figures, since the mark
 // can be withdrawn.
-func (m *Meter) measureWithIncidents(service roster.Service, from, to time.Time) ([]timeline.Span, error) {
-	spans, err := m.Measure(service.Name, from.Add(-timeline.Lead), to.Add(timeline.Lead))
+func (m *Meter) measureWithIncidents(service roster.Service, from, to time.Time) ([]downtime.Span, error) {
+	spans, err := m.Measure(service.Name, from.Add(-downtime.Lead), to.Add(downtime.Lead))
 	if err != nil {
 		return nil, err
 	}
 
-	incidents, err := m.Store.IncidentsBetween(from.Add(-timeline.Lead), to.Add(timeline.Lead))
+	incidents, err := m.Store.IncidentsBetween(from.Add(-downtime.Lead), to.Add(downtime.Lead))
 	for i := range incidents {
 		incidents[i].FalseAlarm = nil
 	}
-	return timeline.Clip(timeline.Assign(spans, service, incidents), from, to), err
+	return downtime.Clip(downtime.Assign(spans, service, incidents), from, to), err
 }
 
 // ReadLanes returns the summaries of a service's canaries in [from, to). It logs those that are damaged.
-func (c *Config) ReadLanes(service string, from, to time.Time) ([]timeline.Lane, error) {
+func (c *Config) ReadLanes(service string, from, to time.Time) ([]downtime.Lane, error) {
 	lanes, damaged, err := c.History.ReadLanes(service, from, to)
 	if damaged > 0 {
 		c.Node.Log.Warn("summaries in the history are damaged: their days count as unknown", "service", service, "days", damaged)

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"mailquorum/coordinator/records/attribution"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
-	"mailquorum/coordinator/records/timeline"
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
 	"mailquorum/internal/instant"
@@ -41,8 +41,8 @@ const (
 )
 
 // readOutcomes is history.History.ReadOutcomes, and adds to rowsCounted.
-func (r *replicator) readOutcomes(service string, from, to time.Time, f func(timeline.Canary)) error {
-	return r.History.ReadOutcomes(service, from, to, func(c timeline.Canary) {
+func (r *replicator) readOutcomes(service string, from, to time.Time, f func(downtime.Canary)) error {
+	return r.History.ReadOutcomes(service, from, to, func(c downtime.Canary) {
 		r.rowsCounted.Add(1)
 		f(c)
 	})
@@ -55,11 +55,11 @@ func (r *replicator) counterFor(in api.Incident, meter *Meter) report.Counter {
 	lead := report.UsualIntervals * ro.IntervalOf(in.Services...)
 	earlier, err := r.Store.IncidentsBetween(in.Onset.Add(-lead), in.Onset)
 
-	read := func(service string, from, to time.Time, f func(timeline.Canary)) error {
+	read := func(service string, from, to time.Time, f func(downtime.Canary)) error {
 		if err != nil {
 			return err
 		}
-		return r.readOutcomes(service, from, to, func(c timeline.Canary) {
+		return r.readOutcomes(service, from, to, func(c downtime.Canary) {
 			if !c.Sent.Before(in.Onset) || !c.IsInTrouble(service, earlier) {
 				f(c)
 			}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 )
@@ -56,7 +56,7 @@ func filter[T any](list []T, isWanted func(T) bool) (kept []T) {
 // suspects and its recovery.
 func (c Counter) adoptOwnCourse(in *api.Incident) error {
 	var failures []time.Time
-	err := c.readFates(*in, in.MailUntil, func(_ string, x timeline.Canary, fate api.Fate) {
+	err := c.readFates(*in, in.MailUntil, func(_ string, x downtime.Canary, fate api.Fate) {
 		if fate != api.FateOnTime && fate != api.FateSetAside && (failures == nil || x.Sent.Before(failures[0])) {
 			failures = []time.Time{x.Sent.UTC()}
 		}
@@ -86,7 +86,7 @@ func (c Counter) adoptOwnCourse(in *api.Incident) error {
 func listBareEvents(in api.Incident) []api.Event {
 	events := []api.Event{
 		{At: in.Opened, What: api.EventOpened},
-		{At: in.Acknowledged, What: api.Acknowledged},
+		{At: in.ProviderConfirmed, What: api.ProviderConfirmed},
 		{At: in.Recovering, What: api.EventRecovering},
 		{At: in.Closed, What: api.EventClosed},
 	}

@@ -33,7 +33,7 @@ func TestNoFormatShowsAnotherDomainOrANote(t *testing.T) {
 	o := newOutage("other.example", "own.example")
 	in := &o.incident
 	in.Suspects = append(in.Suspects, roster.Provider{Kind: roster.DNS, Name: "other.example"})
-	in.Scope = []api.Scope{{Service: in.Services[0], Routes: []string{"other.example-from-ses"}}}
+	in.Impacts = []api.Impact{{Service: in.Services[0], Routes: []string{"other.example-from-ses"}}}
 	in.Attribution = &api.Attribution{Provider: gateway, Services: in.Services, Author: "ann", Reason: "private"}
 	in.Waits = []api.Wait{{Service: in.Services[0], Length: time.Hour, Providers: []roster.Provider{gateway}}}
 	in.Notices = append(in.Notices, api.ProviderNotice{Provider: "microsoft", Title: "private", Domains: []string{"other.example"}})
@@ -65,7 +65,7 @@ func TestADomainThatWorksAgainIsNotReportedAsDown(t *testing.T) {
 	o := newOutage("down.example", "back.example")
 	in := &o.incident
 	in.State, in.Closed, in.Recovering, in.Suspicions[0].To = api.IncidentOpen, time.Time{}, time.Time{}, time.Time{}
-	in.Scope = []api.Scope{{Service: in.Services[0], Level: api.LevelOutage}}
+	in.Impacts = []api.Impact{{Service: in.Services[0], Level: api.LevelOutage}}
 
 	o.rows = slices.DeleteFunc(o.rows, func(c history.Row) bool { return c.Service == in.Services[0] })
 	for minute := -20; minute < 7*60; minute += 2 {

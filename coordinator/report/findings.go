@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
-	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -66,7 +66,7 @@ func (f *Findings) Add(c history.Row) {
 		Route:   c.Route,
 		Sent:    c.Sent.UTC(),
 		QueueID: c.QueueID,
-		Fate:    fateIn(f.r.Incident, c.Service, timeline.NewCanary(c.Region, c.Canary)),
+		Fate:    fateIn(f.r.Incident, c.Service, downtime.NewCanary(c.Region, c.Canary)),
 		Latency: c.Latency.Truncate(time.Millisecond),
 
 		IsFollowUp: c.Confirm,

@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
-	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/roster"
@@ -26,10 +26,10 @@ func buildReport(state api.IncidentState, rows []history.Row, uncounted ...strin
 	if state == "closed" {
 		in.Closed = now
 	}
-	read := func(_ string, from, to time.Time, f func(timeline.Canary)) error {
+	read := func(_ string, from, to time.Time, f func(downtime.Canary)) error {
 		for _, c := range rows {
 			if !c.Sent.Before(from) && c.Sent.Before(to) {
-				f(timeline.NewCanary(c.Region, c.Canary))
+				f(downtime.NewCanary(c.Region, c.Canary))
 			}
 		}
 		return nil

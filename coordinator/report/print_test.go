@@ -30,7 +30,7 @@ func TestBrowserPrintsTheSummaryOnOnePage(t *testing.T) {
 
 	o := newOutage(domain)
 	in := &o.incident
-	in.Acknowledged = at(11, 45, 0)
+	in.ProviderConfirmed = at(11, 45, 0)
 	in.Attribution = &api.Attribution{Provider: gateway, IsPartial: true, Author: "ann", Reason: strings.Repeat("Why. ", 400)}
 	in.Services = append(in.Services, domain+"-outbound", domain+"-internal")
 	in.Suspicions = append(in.Suspicions, api.Suspicion{Service: in.Services[1], From: in.Onset, To: in.Recovering, Suspects: []roster.Provider{gateway, tenant}})

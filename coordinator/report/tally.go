@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 )
@@ -18,10 +18,10 @@ const UsualIntervals = 60
 type Counter struct {
 	Roster *roster.Roster // of the incident's time
 	// Read has the contract of history.History.ReadOutcomes.
-	Read func(service string, from, to time.Time, f func(timeline.Canary)) error
+	Read func(service string, from, to time.Time, f func(downtime.Canary)) error
 
-	// Measure returns a service's spans of [from, to) with their incidents, as timeline.Assign does.
-	Measure func(service roster.Service, from, to time.Time) ([]timeline.Span, error)
+	// Measure returns a service's spans of [from, to) with their incidents, as downtime.Assign does.
+	Measure func(service roster.Service, from, to time.Time) ([]downtime.Span, error)
 }
 
 // CountMail returns an incident's tally, or the error of Read or Measure. uncounted lists the regions whose
@@ -47,9 +47,9 @@ func (c Counter) CountMail(in api.Incident, now time.Time, uncounted []string) (
 			return api.Tally{}, err
 		}
 
-		usual := timeline.Usual(before)
+		usual := downtime.Usual(before)
 		m := api.Mail{DelayedAfter: api.DelayedAfter(usual, c.Roster.Timing.WithDefaults())}
-		if timeline.ShowsUsual(before) {
+		if downtime.ShowsUsual(before) {
 			m.Usual = usual
 		}
 		in.MailByService[service] = m
@@ -66,7 +66,7 @@ func (c Counter) CountMail(in api.Incident, now time.Time, uncounted []string) (
 		return in.Tally, nil
 	}
 
-	err = c.readFates(in, in.MailUntil, func(service string, x timeline.Canary, fate api.Fate) {
+	err = c.readFates(in, in.MailUntil, func(service string, x downtime.Canary, fate api.Fate) {
 		in.Mail = in.Mail.Add(fate, x.Latency)
 		in.MailByService[service] = in.MailByService[service].Add(fate, x.Latency)
 		in.MailByRegion[x.Region] = in.MailByRegion[x.Region].Add(fate, x.Latency)
@@ -81,11 +81,11 @@ func (c Counter) CountMail(in api.Incident, now time.Time, uncounted []string) (
 func (c Counter) measure(in api.Incident, now time.Time) (all []api.Span, err error) {
 	for _, name := range in.Services {
 		if service, exists := c.Roster.Service(name); exists && in.IsDelivery() {
-			spans, err := c.Measure(service, in.Onset.Add(-timeline.Lead), cmp.Or(in.Closed, now))
+			spans, err := c.Measure(service, in.Onset.Add(-downtime.Lead), cmp.Or(in.Closed, now))
 			if err != nil {
 				return nil, err
 			}
-			all = append(all, timeline.SpansOf(in, name, spans, now)...)
+			all = append(all, downtime.SpansOf(in, name, spans, now)...)
 		}
 	}
 	return all, nil
@@ -93,7 +93,7 @@ func (c Counter) measure(in api.Incident, now time.Time) (all []api.Span, err er
 
 // fateIn returns the fate of one of an incident's canaries. The missing mail of an uncounted region may have arrived,
 // and so is not lost.
-func fateIn(in api.Incident, service string, x timeline.Canary) api.Fate {
+func fateIn(in api.Incident, service string, x downtime.Canary) api.Fate {
 	isOver := !in.Closed.IsZero() && !slices.Contains(in.Uncounted, x.Region)
 	return x.Fate(in.MailByService[service].DelayedAfter, isOver)
 }
@@ -104,7 +104,7 @@ func (c Counter) CountWitnesses(in api.Incident) (m api.Mail, err error) {
 		s, _ := c.Roster.Service(name)
 		for _, route := range s.Routes {
 			if route.IsWitness() { // it is journalled under its own name
-				err = errors.Join(err, c.Read(route.Name, in.Onset, in.MailUntil, func(x timeline.Canary) {
+				err = errors.Join(err, c.Read(route.Name, in.Onset, in.MailUntil, func(x downtime.Canary) {
 					m = m.Add(fateIn(in, name, x), x.Latency)
 				}))
 			}
@@ -114,8 +114,8 @@ func (c Counter) CountWitnesses(in api.Incident) (m api.Mail, err error) {
 }
 
 // readBefore returns the scheduled mail that arrived shortly before an onset.
-func (c Counter) readBefore(service string, onset time.Time) (before []timeline.Canary, err error) {
-	err = c.Read(service, onset.Add(-UsualIntervals*c.Roster.IntervalOf(service)), onset, func(x timeline.Canary) {
+func (c Counter) readBefore(service string, onset time.Time) (before []downtime.Canary, err error) {
+	err = c.Read(service, onset.Add(-UsualIntervals*c.Roster.IntervalOf(service)), onset, func(x downtime.Canary) {
 		if x.Sent.Add(x.Latency).Before(onset) && !x.Confirm {
 			before = append(before, x)
 		}
@@ -133,7 +133,7 @@ func median(all []time.Duration) time.Duration {
 // canary, it returns the end of the incident.
 func (c Counter) findTroubleEnd(in api.Incident, now time.Time) (end time.Time, err error) {
 	limit := cmp.Or(in.Ended, in.Closed, now).UTC()
-	err = c.readFates(in, limit, func(_ string, x timeline.Canary, fate api.Fate) {
+	err = c.readFates(in, limit, func(_ string, x downtime.Canary, fate api.Fate) {
 		// Some mail is always on its way, and the history learns of arrivals a little later.
 		isYoung := now.Sub(x.Sent) < in.Mail.DelayedAfter+c.Roster.IntervalOf()
 		underWay := fate == api.FateAwaited && in.State != api.IncidentOpen && isYoung
@@ -149,9 +149,9 @@ func isInSpan(in api.Incident, t time.Time) bool {
 	return slices.ContainsFunc(in.Spans, func(s api.Span) bool { return !t.Before(s.From) && (s.To.IsZero() || t.Before(s.To)) })
 }
 
-func (c Counter) readFates(in api.Incident, until time.Time, f func(service string, x timeline.Canary, fate api.Fate)) error {
+func (c Counter) readFates(in api.Incident, until time.Time, f func(service string, x downtime.Canary, fate api.Fate)) error {
 	for _, service := range in.Services {
-		err := c.Read(service, in.Onset, until, func(x timeline.Canary) {
+		err := c.Read(service, in.Onset, until, func(x downtime.Canary) {
 			f(service, x, fateIn(in, service, x))
 		})
 		if err != nil {

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/sla"
-	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -124,26 +124,26 @@ func (o *outage) send(domain string, sent time.Time, isHeld bool) {
 }
 
 // measure measures each domain by itself, since they do not fail together.
-func (o *outage) measure(service roster.Service, from, to time.Time) ([]timeline.Span, error) {
-	var canaries []timeline.Canary
+func (o *outage) measure(service roster.Service, from, to time.Time) ([]downtime.Span, error) {
+	var canaries []downtime.Canary
 	for _, c := range o.rows {
 		if c.Service == service.Name {
-			canaries = append(canaries, timeline.NewCanary(c.Region, c.Canary))
+			canaries = append(canaries, downtime.NewCanary(c.Region, c.Canary))
 		}
 	}
 
-	lanes := map[string][]timeline.Lane{service.Name: timeline.Summarize(canaries)}
-	spans := timeline.Measure(timeline.Input{Roster: &o.roster, Lanes: lanes, From: from, To: to, Now: at(18, 0, 0)})
-	return timeline.Assign(spans[service.Name], service, []api.Incident{o.incident}), nil
+	lanes := map[string][]downtime.Lane{service.Name: downtime.Summarize(canaries)}
+	spans := downtime.Measure(downtime.Input{Roster: &o.roster, Lanes: lanes, From: from, To: to, Now: at(18, 0, 0)})
+	return downtime.Assign(spans[service.Name], service, []api.Incident{o.incident}), nil
 }
 
 // report does what a coordinator does, and returns the facts and the CSV.
 func (o *outage) report(t *testing.T, domain string) (r api.Report, csv string) {
 	t.Helper()
-	counter := Counter{Roster: &o.roster, Measure: o.measure, Read: func(service string, from, to time.Time, f func(timeline.Canary)) error {
+	counter := Counter{Roster: &o.roster, Measure: o.measure, Read: func(service string, from, to time.Time, f func(downtime.Canary)) error {
 		for _, c := range o.rows {
 			if c.Service == service && !c.Sent.Before(from) && c.Sent.Before(to) {
-				f(timeline.NewCanary(c.Region, c.Canary))
+				f(downtime.NewCanary(c.Region, c.Canary))
 			}
 		}
 		return nil
@@ -203,7 +203,7 @@ func newMonth(domain string, runs ...api.Run) []api.SLA {
 	}
 	chargeOf := func(provider roster.Provider) api.SLA {
 		return account(roster.Inbound, provider.Name, func(r api.Run) sla.State {
-			return sla.ChargedTo(provider.Name)(timeline.Span{State: timeline.Down, Suspects: r.Suspects})
+			return sla.ChargedTo(provider.Name)(downtime.Span{State: downtime.Down, Suspects: r.Suspects})
 		})
 	}
 

@@ -78,7 +78,7 @@ func (a audience) withInferred(in api.Incident) api.Incident {
 
 		in.Services = append(slices.Clip(in.Services), s.Name)
 		if s.Incident == in.ID {
-			in.Scope = append(slices.Clip(in.Scope), api.Scope{Service: s.Name, Level: api.LevelOutage})
+			in.Impacts = append(slices.Clip(in.Impacts), api.Impact{Service: s.Name, Level: api.LevelOutage})
 		}
 		for _, span := range in.SpansOf(findLike(in, tried, s.Direction())) {
 			span.Service, span.IsInferred = s.Name, true
@@ -125,8 +125,8 @@ func (a audience) reduceForAdministrator(in api.Incident) api.Incident {
 	}
 
 	own.Alerted = in.Alerted
-	own.Answered = in.Answered
-	own.AnsweredBy = in.AnsweredBy
+	own.Acknowledged = in.Acknowledged
+	own.AcknowledgedBy = in.AcknowledgedBy
 	return own
 }
 

@@ -21,7 +21,7 @@ func twoCustomers() (fixed, Options) {
 	in.ID = "delivery/d1.test/3"
 	in.Subject = "delivery/d1.test"
 	in.Services = []string{slow, down}
-	in.Scope = append(in.Scope, api.Scope{Service: slow, Level: api.LevelDegraded})
+	in.Impacts = append(in.Impacts, api.Impact{Service: slow, Level: api.LevelDegraded})
 	in.MailByService = map[string]api.Mail{slow: {Sent: 4, Awaited: 4}, down: {Sent: 5, Failed: 5}}
 	f.status.Services[2].State = api.Degraded
 	f.status.Services[2].Effect = api.EffectDelayed
@@ -136,7 +136,7 @@ func TestDomainThatWasNotTriedHearsOfTheOutage(t *testing.T) {
 	f, opt := twoCustomers()
 	in := &f.status.Incidents[0]
 	in.Services = in.Services[1:]
-	in.Scope = in.Scope[:1]
+	in.Impacts = in.Impacts[:1]
 	delete(in.MailByService, "d0.test-inbound")
 	f.updates = []api.Remark{{ID: "a", Incident: in.ID, At: f.status.Now, Text: "We know."}}
 	s := &f.status.Services[2]

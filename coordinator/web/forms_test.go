@@ -98,7 +98,7 @@ func TestFormsMakeRemarksOfTheUser(t *testing.T) {
 	}{
 		{actPath, "kind=note&text=a&author=eve", "../../../incidents/" + id, api.Remark{Kind: api.Note, Incident: id, Text: "a"}},
 		{actPath, "kind=note&text=a%0D%0Ab", "../../../incidents/" + id, api.Remark{Kind: api.Note, Incident: id, Text: "a\nb"}},
-		{actPath, "kind=acknowledged&at=09:45", "../../../incidents/" + id, api.Remark{Kind: api.Acknowledged, Incident: id, At: now.Add(-15 * time.Minute)}},
+		{actPath, "kind=acknowledged&at=09:45", "../../../incidents/" + id, api.Remark{Kind: api.ProviderConfirmed, Incident: id, At: now.Add(-15 * time.Minute)}},
 		{actPath, "kind=silence&services=a+b+&for=2d", "../../../", api.Remark{Kind: api.Silence, Services: []string{"a", "b"}, From: now, Until: now.Add(48 * time.Hour)}},
 		{"/act/", "kind=maintenance&services=a&from=22:00&until=02:00", "../", api.Remark{Kind: api.Maintenance, Services: []string{"a"}, From: now.Add(12 * time.Hour), Until: now.Add(16 * time.Hour)}},
 		{actPath, "kind=responsible&provider=acme&text=why", "../../../incidents/" + id, api.Remark{Kind: api.Responsible, Incident: id, Provider: "acme", Text: "why"}},

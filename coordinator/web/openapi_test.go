@@ -42,6 +42,11 @@ func describe(t *testing.T) []byte {
 		}
 		return nil
 	}}
+
+	// Generated clients use the names of the schemas, so those stay when a Go type is renamed.
+	published := map[string]string{"Table": "VoteTable", "Row": "Ballot", "Impact": "Scope"}
+	reflector.Namer = func(x reflect.Type) string { return published[x.Name()] }
+
 	schema := func(v any) any {
 		typ, list := reflect.TypeOf(v), false
 		if list = typ.Kind() == reflect.Slice; list {

@@ -53,8 +53,8 @@ type answer struct {
 }
 
 // Acknowledgement says when the incident was detected, and when its provider acknowledged it.
-func (a answer) Acknowledgement() string {
-	return wording.DescribeAcknowledgement(*a.Incident, func(t time.Time) string { return formatTime(t, a.Now) })
+func (a answer) Confirmation() string {
+	return wording.DescribeConfirmation(*a.Incident, func(t time.Time) string { return formatTime(t, a.Now) })
 }
 
 // contact is somebody to call. Support may be empty.

@@ -98,7 +98,7 @@ func lookOfBystander(s api.Service, in api.Incident) look {
 
 // suspectsOf returns the providers that an incident names for a service now, or else has named for it, or else at all.
 func suspectsOf(in api.Incident, service string) (suspects []roster.Provider) {
-	for _, s := range in.Scope {
+	for _, s := range in.Impacts {
 		if s.Service == service {
 			return s.Suspects
 		}

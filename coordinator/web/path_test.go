@@ -39,7 +39,7 @@ func domainOutage(domains int) fixed {
 
 	in.Services = []string{s.Name}
 	in.Suspects = s.Suspects
-	in.Scope = []api.Scope{{Service: s.Name, Level: api.LevelOutage, Suspects: s.Suspects}}
+	in.Impacts = []api.Impact{{Service: s.Name, Level: api.LevelOutage, Suspects: s.Suspects}}
 	in.Suspicions = []api.Suspicion{{Service: s.Name, From: in.Onset, Suspects: s.Suspects}}
 	return f
 }
@@ -57,7 +57,7 @@ func TestPagesDrawThePath(t *testing.T) {
 	s := &f.status.Services[2]
 	s.State = api.Up
 	s.Suspects = nil
-	in.Scope = nil
+	in.Impacts = nil
 	in.Closed = f.status.Now
 	wantPage(t, f, "/incidents/"+in.ID, "Outbound mail unknown "+outbound)
 	in.Unaffected = []roster.Direction{roster.Outbound}

@@ -201,7 +201,7 @@ type Incident struct {
 	State      IncidentState `json:"state"`           // open, recovering, closed
 	Level      Level         `json:"level"`           // now
 	Services   []string      `json:"services"`        // all that it has hit, sorted
-	Scope      []Scope       `json:"scope,omitempty"` // what it hits now
+	Impacts    []Impact      `json:"scope,omitempty"` // what it hits now
 	Suspicions []Suspicion   `json:"suspicions,omitempty"`
 	Alerts     int           `json:"alerts,omitempty"` // how often it has woken somebody
 	Provider   string        `json:"provider"`
@@ -215,20 +215,20 @@ type Incident struct {
 	DomainNames map[string]string `json:"domain_names,omitempty"`
 	DomainCount int               `json:"domain_count,omitempty"`
 
-	Onset        time.Time `json:"onset"`          // first failed canary
-	Voted        time.Time `json:"voted,omitzero"` // the first region voted down, as this coordinator heard it
-	Opened       time.Time `json:"opened"`         // declared by the quorum
-	Alerted      time.Time `json:"alerted,omitzero"`
-	AlertedBy    string    `json:"alerted_by,omitempty"`
-	Answered     time.Time `json:"answered,omitzero"` // somebody acknowledged the alert in PagerDuty
-	AnsweredBy   string    `json:"answered_by,omitempty"`
-	Acknowledged time.Time `json:"acknowledged,omitzero"` // when the provider confirmed it, as a person typed that in
-	Recovering   time.Time `json:"recovering,omitzero"`   // when mail worked again after the last trouble
-	Closed       time.Time `json:"closed,omitzero"`
-	Ended        time.Time `json:"ended,omitzero"`         // time of the closing votes; later canaries do not count
-	Resolved     time.Time `json:"resolved,omitzero"`      // the resolve was accepted by the pager
-	Intermittent bool      `json:"intermittent,omitempty"` // its mail failed again before it closed
-	HadShare     bool      `json:"had_share,omitempty"`    // at some time, a share of its mail was late or failed
+	Onset             time.Time `json:"onset"`          // first failed canary
+	Voted             time.Time `json:"voted,omitzero"` // the first region voted down, as this coordinator heard it
+	Opened            time.Time `json:"opened"`         // declared by the quorum
+	Alerted           time.Time `json:"alerted,omitzero"`
+	AlertedBy         string    `json:"alerted_by,omitempty"`
+	Acknowledged      time.Time `json:"answered,omitzero"` // somebody acknowledged the alert in PagerDuty
+	AcknowledgedBy    string    `json:"answered_by,omitempty"`
+	ProviderConfirmed time.Time `json:"acknowledged,omitzero"` // when the provider confirmed it, as a person typed that in
+	Recovering        time.Time `json:"recovering,omitzero"`   // when mail worked again after the last trouble
+	Closed            time.Time `json:"closed,omitzero"`
+	Ended             time.Time `json:"ended,omitzero"`         // time of the closing votes; later canaries do not count
+	Resolved          time.Time `json:"resolved,omitzero"`      // the resolve was accepted by the pager
+	Intermittent      bool      `json:"intermittent,omitempty"` // its mail failed again before it closed
+	HadShare          bool      `json:"had_share,omitempty"`    // at some time, a share of its mail was late or failed
 
 	// WasSuperseded is set if it closed because entirely other suspects had begun an outage, which is the next incident.
 	WasSuperseded bool `json:"superseded,omitempty"`
@@ -268,7 +268,7 @@ type Incident struct {
 }
 
 // Scope is how an incident hits one service now.
-type Scope struct {
+type Impact struct {
 	Service    string   `json:"service"`
 	Level      Level    `json:"level"`                // as in Incident
 	Unreadable bool     `json:"unreadable,omitempty"` // mail can be sent, but mailboxes cannot be read
@@ -422,15 +422,15 @@ func (r Remark) EndHint() string {
 
 // The kinds of Remark.
 const (
-	Acknowledged = "acknowledged" // At is when the provider confirmed the problem; the newest remark counts
-	Answered     = "answered"     // somebody has acknowledged the alert in PagerDuty; people cannot add it
-	Note         = "note"
-	Responsible  = "responsible"  // names the provider that is responsible for an incident; Text gives the reason
-	FalseAlarm   = "false_alarm"  // marks a closed incident as one; Text gives the reason
-	Update       = "update"       // public; a correction without a text withdraws it
-	Announcement = "announcement" // public, without an incident, until a remark of kind End
-	Maintenance  = "maintenance"  // announced by the provider: counted apart
-	Silence      = "silence"
-	End          = "end"
-	Drill        = "drill" // each coordinator alerts about the services until its end, as a test
+	ProviderConfirmed = "acknowledged" // At is when the provider confirmed the problem; the newest remark counts
+	Acknowledged      = "answered"     // somebody has acknowledged the alert in PagerDuty; people cannot add it
+	Note              = "note"
+	Responsible       = "responsible"  // names the provider that is responsible for an incident; Text gives the reason
+	FalseAlarm        = "false_alarm"  // marks a closed incident as one; Text gives the reason
+	Update            = "update"       // public; a correction without a text withdraws it
+	Announcement      = "announcement" // public, without an incident, until a remark of kind End
+	Maintenance       = "maintenance"  // announced by the provider: counted apart
+	Silence           = "silence"
+	End               = "end"
+	Drill             = "drill" // each coordinator alerts about the services until its end, as a test
 )

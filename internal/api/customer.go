@@ -42,19 +42,19 @@ func (in Incident) ForCustomer(paths map[string]*roster.Path) Incident {
 		Services:    services,
 		DomainNames: filterKeys(in.DomainNames, isOwn),
 		Unaffected:  in.Unaffected,
-		Scope:       filter(in.Scope, func(s Scope) bool { return isOwn(s.Service) }),
+		Impacts:     filter(in.Impacts, func(s Impact) bool { return isOwn(s.Service) }),
 		Suspicions:  filter(in.Suspicions, func(s Suspicion) bool { return isOwn(s.Service) }),
 		Suspects:    filter(in.Suspects, isOnPath),
 		Attribution: narrowAttribution(in.Attribution, domain, services),
 		Notices:     narrowNotices(in.Notices, domain, paths[services[0]]),
 
-		Onset:        in.Onset,
-		Opened:       in.Opened,
-		Acknowledged: in.Acknowledged,
-		Recovering:   in.Recovering,
-		Closed:       in.Closed,
-		Ended:        in.Ended,
-		Timeline:     narrowTimeline(in.Timeline, isShared),
+		Onset:             in.Onset,
+		Opened:            in.Opened,
+		ProviderConfirmed: in.ProviderConfirmed,
+		Recovering:        in.Recovering,
+		Closed:            in.Closed,
+		Ended:             in.Ended,
+		Timeline:          narrowTimeline(in.Timeline, isShared),
 
 		FalseAlarm:     in.bareFalseAlarm(),
 		Intermittent:   in.Intermittent,
@@ -80,11 +80,11 @@ func (in Incident) ForCustomer(paths map[string]*roster.Path) Incident {
 
 // sumUpServices sets an incident's level, state and count of mail to those of the services that it has left.
 func (in *Incident) sumUpServices() {
-	isOutage := func(s Scope) bool { return s.Level == LevelOutage }
-	if in.Level == LevelOutage && !slices.ContainsFunc(in.Scope, isOutage) {
+	isOutage := func(s Impact) bool { return s.Level == LevelOutage }
+	if in.Level == LevelOutage && !slices.ContainsFunc(in.Impacts, isOutage) {
 		in.Level = LevelDegraded
 	}
-	if in.State == IncidentOpen && len(in.Scope) == 0 {
+	if in.State == IncidentOpen && len(in.Impacts) == 0 {
 		in.State = IncidentRecovering
 	}
 

@@ -65,7 +65,7 @@ func (in Incident) Milestones() (out []Event) {
 	}
 
 	for i, e := range all {
-		if e.What == Acknowledged && !e.At.Equal(in.Acknowledged) {
+		if e.What == ProviderConfirmed && !e.At.Equal(in.ProviderConfirmed) {
 			all[i].Text += " (later corrected or withdrawn)"
 		}
 		if e.Via != "" && e.At.Before(in.Opened) && in.Opened.Sub(e.At) < time.Second {

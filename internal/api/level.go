@@ -94,7 +94,7 @@ const (
 	EventNamed      EventKind = "named"
 	EventRaised     EventKind = "raised"
 	EventLowered    EventKind = "lowered"
-	EventScope      EventKind = "scope"
+	EventImpact     EventKind = "scope"
 	EventRecovering EventKind = "recovering"
 	EventReopened   EventKind = "reopened"
 	EventClosed     EventKind = "closed"

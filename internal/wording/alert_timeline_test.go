@@ -23,7 +23,7 @@ func TestAnUpdateOfTheAlertDoesNotRepeatTheLastLine(t *testing.T) {
 	moved := narrowed
 	moved.Regions = []string{"b", "c"}
 
-	last := DeliveryTrouble{Faults: []MailFault{narrowed}}.TimelineLine(api.EventScope, []MailFault{first}, News{})
+	last := DeliveryTrouble{Faults: []MailFault{narrowed}}.TimelineLine(api.EventImpact, []MailFault{first}, News{})
 	next := DeliveryTrouble{Faults: []MailFault{moved}}.TimelineLine(api.EventNamed, []MailFault{narrowed}, News{})
 	if want := "The assessment has been updated. " + last; !strings.HasPrefix(next, want) {
 		t.Errorf("got %q, want it to begin with %q", next, want)

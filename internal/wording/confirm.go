@@ -37,7 +37,7 @@ func FormOutcome(r api.Remark) string {
 		return decisionWithdrawn
 	case r.Kind == api.FalseAlarm && r.Withdraws:
 		return markWithdrawn
-	case r.Kind == api.Acknowledged && r.Withdraws:
+	case r.Kind == api.ProviderConfirmed && r.Withdraws:
 		return timeWithdrawn
 	case r.Kind == api.End && r.Withdraws:
 		return announcementEnded
@@ -47,22 +47,22 @@ func FormOutcome(r api.Remark) string {
 
 // Confirmations say what a form has done. Each stays true however long the page is left open.
 var Confirmations = map[string]string{
-	api.Acknowledged:  "The time of the provider's confirmation was recorded.",
-	timeWithdrawn:     "The time of the provider's confirmation was withdrawn.",
-	api.Note:          "Your note was added to the timeline.",
-	api.Update:        "Your update was published on the public status page and in its feed.",
-	updateCorrected:   "The public update was corrected.",
-	updateWithdrawn:   "The public update was withdrawn.",
-	api.Responsible:   "Your decision was recorded. Reports mark it as a person's decision.",
-	decisionWithdrawn: "The decision about the responsible provider was withdrawn.",
-	api.FalseAlarm:    "The incident was marked as a false alarm.",
-	markWithdrawn:     "The mark of a false alarm was withdrawn.",
-	api.Announcement:  "Your announcement was published on the public status page and in its feed.",
-	announcementEnded: "The announcement was ended.",
-	NotSaved:          "This has taken effect, but the host could not write it to its disk. It will try again. Check the disk before you restart the host.",
-	api.Silence:       "The silence was saved.",
-	api.Maintenance:   "The maintenance was saved.",
-	api.End:           "The silence or maintenance was ended.",
+	api.ProviderConfirmed: "The time of the provider's confirmation was recorded.",
+	timeWithdrawn:         "The time of the provider's confirmation was withdrawn.",
+	api.Note:              "Your note was added to the timeline.",
+	api.Update:            "Your update was published on the public status page and in its feed.",
+	updateCorrected:       "The public update was corrected.",
+	updateWithdrawn:       "The public update was withdrawn.",
+	api.Responsible:       "Your decision was recorded. Reports mark it as a person's decision.",
+	decisionWithdrawn:     "The decision about the responsible provider was withdrawn.",
+	api.FalseAlarm:        "The incident was marked as a false alarm.",
+	markWithdrawn:         "The mark of a false alarm was withdrawn.",
+	api.Announcement:      "Your announcement was published on the public status page and in its feed.",
+	announcementEnded:     "The announcement was ended.",
+	NotSaved:              "This has taken effect, but the host could not write it to its disk. It will try again. Check the disk before you restart the host.",
+	api.Silence:           "The silence was saved.",
+	api.Maintenance:       "The maintenance was saved.",
+	api.End:               "The silence or maintenance was ended.",
 }
 
 // Announcement reminds administrators of an announcement that is still public. since is its time, as they read it.

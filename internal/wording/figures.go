@@ -55,16 +55,16 @@ func FormatProviders(providers []roster.Provider) string {
 	return Or(names)
 }
 
-// DescribeAcknowledgement returns "Detected at 11:00, confirmed by Mimecast at 12:15", or "" for an incident without
+// DescribeConfirmation returns "Detected at 11:00, confirmed by Mimecast at 12:15", or "" for an incident without
 // a notice. The second time is that of the earliest notice, unless a person has recorded one.
-func DescribeAcknowledgement(in api.Incident, format func(time.Time) string) string {
+func DescribeConfirmation(in api.Incident, format func(time.Time) string) string {
 	if len(in.Notices) == 0 {
 		return ""
 	}
 
 	by, at := in.Notices[0].ProviderTitle(), in.Notices[0].Posted
-	if !in.Acknowledged.IsZero() {
-		by, at = "the provider", in.Acknowledged
+	if !in.ProviderConfirmed.IsZero() {
+		by, at = "the provider", in.ProviderConfirmed
 	}
 	return "Detected at " + format(in.Opened) + ", confirmed by " + by + " at " + format(at)
 }

@@ -187,14 +187,14 @@ func IncidentCause(r api.Report, clock func(time.Time) string) (sentences []stri
 		sentences = append(sentences, fmt.Sprintf(bypass, m.OnTime, m.Sent))
 	}
 
-	if !in.Acknowledged.IsZero() {
-		since := duration.Format(api.DurationBetween(in.Onset, in.Acknowledged), duration.Short)
-		since = onlyIf(in.Acknowledged.After(in.Onset), ", "+since+" after the first failure")
-		sentences = append(sentences, "The provider confirmed it at "+clock(in.Acknowledged)+since+".")
+	if !in.ProviderConfirmed.IsZero() {
+		since := duration.Format(api.DurationBetween(in.Onset, in.ProviderConfirmed), duration.Short)
+		since = onlyIf(in.ProviderConfirmed.After(in.Onset), ", "+since+" after the first failure")
+		sentences = append(sentences, "The provider confirmed it at "+clock(in.ProviderConfirmed)+since+".")
 	} else if len(in.Notices) > 0 && in.Opened.Before(in.Onset) { // it was detected in another domain
 		sentences = append(sentences, in.Notices[0].ProviderTitle()+" posted a notice at "+clock(in.Notices[0].Posted)+".")
 	} else if len(in.Notices) > 0 {
-		sentences = append(sentences, DescribeAcknowledgement(in, clock)+". That is the time of the first post of its notice.")
+		sentences = append(sentences, DescribeConfirmation(in, clock)+". That is the time of the first post of its notice.")
 	}
 	return sentences
 }
@@ -317,11 +317,11 @@ func FailureKind(f api.Finding) string {
 
 // bareMilestones are the lines of a timeline from which the texts were removed.
 var bareMilestones = map[api.EventKind]string{
-	api.EventOpened:     "The monitor opened an incident.",
-	api.EventLasting:    "An alert or a ticket was due.",
-	api.Acknowledged:    "The provider confirmed the problem.",
-	api.EventRecovering: "Mail was working again.",
-	api.EventClosed:     "The monitor closed the incident.",
+	api.EventOpened:       "The monitor opened an incident.",
+	api.EventLasting:      "An alert or a ticket was due.",
+	api.ProviderConfirmed: "The provider confirmed the problem.",
+	api.EventRecovering:   "Mail was working again.",
+	api.EventClosed:       "The monitor closed the incident.",
 }
 
 // remarkVerbs introduce the words of a person.
@@ -345,9 +345,9 @@ func ReportMilestone(e api.Event) string {
 		return e.By + " " + remarkVerbs[e.What] + ": " + words
 	}
 	switch e.What {
-	case api.Acknowledged:
+	case api.ProviderConfirmed:
 		return "Confirmed " + e.Text
-	case api.Answered, api.Note, api.Update:
+	case api.Acknowledged, api.Note, api.Update:
 		return strings.TrimSuffix(Capitalize(string(e.What))+": "+e.Text, ": ")
 	}
 	return cmp.Or(e.Text, Capitalize(string(e.What)))

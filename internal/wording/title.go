@@ -120,7 +120,7 @@ func titleSuspects(in api.Incident, lasts bool) []roster.Provider {
 func titleServices(in api.Incident, lasts bool) []string {
 	services := slices.DeleteFunc(slices.Clone(in.Services), func(service string) bool {
 		if lasts {
-			return !slices.ContainsFunc(in.Scope, func(s api.Scope) bool { return s.Service == service && s.Level == in.Level })
+			return !slices.ContainsFunc(in.Impacts, func(s api.Impact) bool { return s.Service == service && s.Level == in.Level })
 		}
 		return in.FiguresOf(service).Downtime == 0
 	})

@@ -86,7 +86,7 @@ func TestABugReportHasNoPlantedWord(t *testing.T) {
 		b.Relay.Set(mailsim.RcptReply("554 5.7.1 Sending paused for spare (zqrelay) of zqmonitor at zqhello, zqeast and zqprovider: ask Zqsurname"))
 		for _, r := range []api.Remark{
 			{Kind: api.Note, Incident: id}, {Kind: api.Update, Incident: id},
-			{Kind: api.Acknowledged, Incident: id}, {Kind: api.Responsible, Incident: id, Provider: "zqgateway"},
+			{Kind: api.ProviderConfirmed, Incident: id}, {Kind: api.Responsible, Incident: id, Provider: "zqgateway"},
 			{Kind: api.Announcement},
 			{Kind: api.Silence, Services: []string{Internal}, Until: time.Now().Add(5 * time.Minute)},
 		} {

@@ -142,7 +142,7 @@ func TestOurIncidentLinksTheProvidersNotice(t *testing.T) {
 		}
 
 		now := time.Now().UTC()
-		_, err = b.coordinator(measured).AddRemark(api.Remark{Kind: api.Acknowledged, Incident: in.ID, Author: "ann", At: now})
+		_, err = b.coordinator(measured).AddRemark(api.Remark{Kind: api.ProviderConfirmed, Incident: in.ID, Author: "ann", At: now})
 		b.must(err)
 		b.wantOnPage("/incidents/"+in.ID, "confirmed by the provider at "+now.Format(time.TimeOnly), "/incidents/a1", "!"+"Acme at "+posted)
 	})

@@ -18,10 +18,10 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"mailquorum/agent/journal"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/coordinator/records/terms"
-	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/probes"
 )
@@ -138,7 +138,7 @@ func (b *bubble) listHistory(past *history.History, say func(table, line string)
 	say("damaged", fmt.Sprint(damaged))
 
 	for _, service := range allServices {
-		b.must(past.ReadOutcomes(service, savedDay, savedAt, func(c timeline.Canary) {
+		b.must(past.ReadOutcomes(service, savedDay, savedAt, func(c downtime.Canary) {
 			say("row", fmt.Sprint(c.Sent.UnixMilli(), " ", c.Outcome, " ", c.Stage, " ", c.SetAside))
 		}))
 
@@ -146,10 +146,10 @@ func (b *bubble) listHistory(past *history.History, say func(table, line string)
 		b.must(err)
 		say("damaged", fmt.Sprint(damaged))
 		for _, l := range lanes {
-			for _, r := range l.Runs {
+			for _, r := range l.Series {
 				x := r.Result
 				say("summary", fmt.Sprintf("%s %s %d from %d to %d latency=%d outcome=%v stage=%v follow-up=%t unreadable=%t failed=%t excuse=%s",
-					l.Region, l.Route, r.N, r.First, r.Last, r.Latency, x.Outcome, x.Stage, x.Confirm, x.IsLook, x.HasFailed, x.SetAside))
+					l.Region, l.Route, r.N, r.First, r.Last, r.Latency, x.Outcome, x.Stage, x.Confirm, x.IsScan, x.HasFailed, x.SetAside))
 			}
 		}
 	}
@@ -176,12 +176,12 @@ func (b *bubble) listStore(st *store.Store, say func(table, line string)) {
 
 func describeMessage(c probes.Canary) string {
 	return fmt.Sprintf("%v %s sent=%d latency=%v outcome=%v stage=%v reply=%q follow-up=%t content=%t unreadable=%t failed=%t excuse=%s hops=%d",
-		c.ID, c.Route, c.Sent.UnixMilli(), c.Latency, c.Outcome, c.Stage, c.Reply.Text, c.Confirm, c.IsContent, c.IsLook, c.HasFailed, c.SetAside, len(c.Hops))
+		c.ID, c.Route, c.Sent.UnixMilli(), c.Latency, c.Outcome, c.Stage, c.Reply.Text, c.Confirm, c.IsContent, c.IsScan, c.HasFailed, c.SetAside, len(c.Hops))
 }
 
 func describeIncident(in api.Incident) string {
 	text := fmt.Sprintf("%s %s %s of %v alerts=%d false-alarm=%t", in.ID, in.State, in.Level, in.Services, in.Alerts, in.IsFalseAlarm())
-	for _, t := range []time.Time{in.Opened, in.Alerted, in.Answered, in.Acknowledged, in.Closed, in.Resolved} {
+	for _, t := range []time.Time{in.Opened, in.Alerted, in.Acknowledged, in.ProviderConfirmed, in.Closed, in.Resolved} {
 		text += fmt.Sprint(" ", t.Unix())
 	}
 	for _, s := range in.Suspicions {

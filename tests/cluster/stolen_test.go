@@ -147,7 +147,7 @@ func TestFalseHistoryStopsNoAlert(t *testing.T) {
 func TestAFalseCountCausesNoSecondAlert(t *testing.T) {
 	inBubble(t, smallFile, func(b *bubble) {
 		for _, count := range []uint64{uint64(time.Now().Unix()), 1 << 40} {
-			record := wire.Record{Provider: "acme", Opened: count, Closed: count, ClosedAt: math.MaxInt64}
+			record := wire.IncidentCounters{Provider: "acme", Opened: count, Closed: count, ClosedAt: math.MaxInt64}
 			b.sendAs("ap-south", wire.KindIncident, wire.Marshal(&record))
 			time.Sleep(10 * time.Second)
 		}
@@ -230,12 +230,12 @@ func TestAnOldRosterIsNoQuorum(t *testing.T) {
 		m := b.callAs(region, old.Key, func([]byte) bool { return false })
 		cluster := old.Newest.Roster.Cluster
 		m.Send(old.Newest.Signed)
-		m.Send(wire.Seal(cluster, wire.KindIncident, region, old.Key, wire.Marshal(&wire.Record{Provider: "acme", Opened: 1})))
+		m.Send(wire.Seal(cluster, wire.KindIncident, region, old.Key, wire.Marshal(&wire.IncidentCounters{Provider: "acme", Opened: 1})))
 		var feed observation.Feed
 		for seq := range uint64(300) {
 			now := time.Now()
 			feed.Put(observation.Observation{ID: seq, Sent: now, Known: now, Outcome: probes.Failed, Stage: probes.StageData, Reply: probes.Reply{Code: 451}})
-			r := wire.Report{Roster: old.Newest.Roster.Hash(), Boot: math.MaxInt64, Seq: seq + 1, Wall: now.UnixMilli(), Revision: feed.Revision()}
+			r := wire.NodeState{Roster: old.Newest.Roster.Hash(), Boot: math.MaxInt64, Seq: seq + 1, Wall: now.UnixMilli(), Revision: feed.Revision()}
 			r.Batches = []wire.Batch{wire.MakeBatch(&feed, 0, func(t time.Time) time.Time { return t })}
 			m.Send(r.Seal(cluster, region, old.Key))
 			time.Sleep(time.Second)

@@ -482,7 +482,7 @@ func (s *tale) records() map[[2]uint64]bool {
 			if err := machine.Restore(m.Snapshot); err != nil {
 				s.Fatal(err)
 			}
-			r := machine.Record()
+			r := machine.Counters()
 			all[[2]uint64{r.Opened, r.Closed}] = true
 		}
 	}

@@ -133,7 +133,7 @@ func (s *tale) speak(name string, boot uint64) (end func()) {
 				return
 			case raw := <-heard:
 				e, err := wire.Parse(raw)
-				if err != nil || e.Kind != wire.KindReport {
+				if err != nil || e.Kind != wire.KindNodeState {
 					continue
 				}
 				board.Accept(time.Now(), e, raw)
@@ -142,7 +142,7 @@ func (s *tale) speak(name string, boot uint64) (end func()) {
 					feed.Put(observation.Observation{ID: feed.Revision(), Service: service, Sent: now, Known: now,
 						Outcome: probes.Failed, Stage: probes.StageData, Reply: probes.Reply{Code: 451}})
 				}
-				r := wire.Report{Roster: members.Hash(), Boot: boot, Seq: seq, Wall: now.UnixMilli(), Echo: board.Echo(), Revision: feed.Revision()}
+				r := wire.NodeState{Roster: members.Hash(), Boot: boot, Seq: seq, Wall: now.UnixMilli(), Echo: board.Echo(), Revision: feed.Revision()}
 				after := feed.Revision() - min(feed.Revision(), 30)
 				r.Batches = []wire.Batch{wire.MakeBatch(&feed, after, func(t time.Time) time.Time { return t })}
 				r.Batches[0].After = 0 // so that peers take it, whatever they have missed

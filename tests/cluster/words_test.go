@@ -103,7 +103,7 @@ func TestNoAcknowledgementIsPublic(t *testing.T) {
 		b.awaitAlerts(7*time.Minute, b.Pager, api.SubjectDelivery, 1, open)
 		time.Sleep(5 * time.Minute)
 
-		if _, err := b.coordinator("eu-west").AddRemark(api.Remark{Kind: api.Answered, Incident: id, Author: "ann"}); err == nil {
+		if _, err := b.coordinator("eu-west").AddRemark(api.Remark{Kind: api.Acknowledged, Incident: id, Author: "ann"}); err == nil {
 			b.Error("a person has acknowledged the alert at the monitor, want that only from PagerDuty")
 		}
 		b.coordinator("us-east").AcknowledgeNotification("m1", func(api.AlertID) bool { return true }, "", "jane", time.Now())
@@ -111,14 +111,14 @@ func TestNoAcknowledgementIsPublic(t *testing.T) {
 		// The time is recorded, corrected to a later one, and withdrawn, each at another host.
 		first := time.Now().Add(-3 * time.Minute).Truncate(time.Minute)
 		for i, at := range []time.Time{first, first.Add(time.Minute), {}} {
-			r := api.Remark{Kind: api.Acknowledged, Incident: id, Author: "ann", At: at, Withdraws: at.IsZero()}
+			r := api.Remark{Kind: api.ProviderConfirmed, Incident: id, Author: "ann", At: at, Withdraws: at.IsZero()}
 			_, err := b.coordinator(allRegions[i]).AddRemark(r)
 			b.must(err)
 			time.Sleep(15 * time.Second)
 
 			for _, region := range allRegions {
-				if in, _ := b.coordinator(region).Incident(id); !in.Acknowledged.Equal(at) {
-					b.Errorf("after remark %d, %s has the provider's confirmation at %v, want %v", i+1, region, in.Acknowledged, at)
+				if in, _ := b.coordinator(region).Incident(id); !in.ProviderConfirmed.Equal(at) {
+					b.Errorf("after remark %d, %s has the provider's confirmation at %v, want %v", i+1, region, in.ProviderConfirmed, at)
 				}
 			}
 			b.wantText("/", "Who is on it jane")

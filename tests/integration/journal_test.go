@@ -73,7 +73,7 @@ func (c *cluster) journal(agent string) map[probes.ID]probes.Canary {
 		if !ok || err != nil {
 			c.Fatalf("canary %v: %v", id, err)
 		}
-		if !canary.IsLook {
+		if !canary.IsScan {
 			out[id] = canary
 		}
 	}

@@ -173,7 +173,7 @@ func readCanaries(j *journal.Journal) (all []probes.Canary, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if !c.IsLook {
+		if !c.IsScan {
 			all = append(all, c)
 		}
 	}

@@ -61,8 +61,8 @@ var endsBugs = []bug{
 	{
 		name:     "own end: a suppressed address is kept",
 		file:     "agent/observer/address.go",
-		old:      `a.plus = trial.Plus`,
-		new:      `_ = trial.Plus`,
+		old:      `a.plus = test.Plus`,
+		new:      `_ = test.Plus`,
 		packages: "./tests/cluster",
 		run:      "^TestTruthTable$/the_relay_suppresses_the_address$",
 	},

@@ -17,7 +17,7 @@ var promiseBugs = []bug{
 	searchedInSimulator("promise 4: one stop wakes somebody again and again",
 		"coordinator/incident/waking.go", "\t\tp.KnownStop = now.until\n", ""),
 	searchedInSimulator("promise 5: slow mail is downtime",
-		"coordinator/records/timeline/failing.go", " && m.hasStopped(p)", ""),
+		"coordinator/records/downtime/failing.go", " && m.hasStopped(p)", ""),
 	searchedOnDoubtfulDays("promise 6: a full test mailbox excuses nothing", "mailbox full",
 		"internal/decision/excuse/excuse.go", "return c.Broken.Space && ", "return false && "),
 	searchedOnDoubtfulDays("promise 6: hosts that reach no mail server blame the provider", "servers cut",

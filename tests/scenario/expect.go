@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/incident"
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/vote"
 )
@@ -43,7 +43,7 @@ type Expectation struct {
 }
 
 var transitionKinds = []incident.TransitionKind{incident.TransitionOpened, incident.TransitionRecovering, incident.TransitionReopened,
-	incident.TransitionClosed, incident.TransitionScope,
+	incident.TransitionClosed, incident.TransitionImpact,
 	incident.TransitionJoined, incident.TransitionRaised, incident.TransitionLowered, incident.TransitionLasting, incident.TransitionNamed, "any"}
 
 const unbounded = 1 << 30
@@ -180,7 +180,7 @@ type Result struct {
 	Unmet    []string // expectations that do not hold, and faults
 	Canaries []Canary // with Scenario.Keep: all, in the order of their sending
 
-	history map[string][]timeline.Canary // with Scenario.Keep: by service, also those from before Begin
+	history map[string][]downtime.Canary // with Scenario.Keep: by service, also those from before Begin
 }
 
 // Voted is an opinion that a region came to.

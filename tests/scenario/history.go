@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/terms"
-	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/roster"
 )
 
@@ -15,7 +15,7 @@ func (g *region) storeJudged() {
 	for _, c := range g.observer.TakeJudged() {
 		switch f := g.w.history[c.ID]; {
 		case !g.w.s.Keep:
-		case c.IsLook:
+		case c.IsScan:
 			g.w.history[c.ID] = &flight{Canary: c, region: g.index}
 		case f != nil: // a liar's are not sent
 			f.HasFailed, f.SetAside = c.HasFailed, c.SetAside
@@ -24,20 +24,20 @@ func (g *region) storeJudged() {
 }
 
 // listHistory returns what a coordinator's history would hold at the end, by service.
-func (w *world) listHistory() map[string][]timeline.Canary {
+func (w *world) listHistory() map[string][]downtime.Canary {
 	for _, g := range w.regions {
 		g.storeJudged()
 	}
 
-	history := map[string][]timeline.Canary{}
+	history := map[string][]downtime.Canary{}
 	for _, f := range w.history {
-		if f.IsLook || !f.IsContent && !f.route.service.Routes[f.route.Route.Route].IsWitness() {
-			history[f.Service] = append(history[f.Service], timeline.NewCanary(w.s.Roster.Regions[f.region].Name, f.Canary))
+		if f.IsScan || !f.IsContent && !f.route.service.Routes[f.route.Route.Route].IsWitness() {
+			history[f.Service] = append(history[f.Service], downtime.NewCanary(w.s.Roster.Regions[f.region].Name, f.Canary))
 		}
 	}
 
 	for _, canaries := range history {
-		slices.SortFunc(canaries, func(a, b timeline.Canary) int {
+		slices.SortFunc(canaries, func(a, b downtime.Canary) int {
 			return cmp.Or(a.Sent.Compare(b.Sent), cmp.Compare(a.Region, b.Region), cmp.Compare(a.Route, b.Route),
 				cmp.Compare(a.Mailbox, b.Mailbox), cmp.Compare(a.Latency, b.Latency))
 		})
@@ -46,19 +46,19 @@ func (w *world) listHistory() map[string][]timeline.Canary {
 }
 
 // History returns a service's canaries and runs of failed looks that began in [from, to), oldest first. It needs Scenario.Keep.
-func (r *Result) History(service string, from, to time.Time) []timeline.Canary {
+func (r *Result) History(service string, from, to time.Time) []downtime.Canary {
 	all := r.history[service]
 	index := func(t time.Time) int {
-		i, _ := slices.BinarySearchFunc(all, t, func(c timeline.Canary, t time.Time) int { return c.Sent.Compare(t) })
+		i, _ := slices.BinarySearchFunc(all, t, func(c downtime.Canary, t time.Time) int { return c.Sent.Compare(t) })
 		return i
 	}
 	return all[index(from):index(to)]
 }
 
 // ReadOutcomes is history.History.ReadOutcomes for the canaries of a story. It never fails.
-func (r *Result) ReadOutcomes(service string, from, to time.Time, f func(timeline.Canary)) error {
+func (r *Result) ReadOutcomes(service string, from, to time.Time, f func(downtime.Canary)) error {
 	for _, c := range r.History(service, from, to) {
-		if !c.IsLook {
+		if !c.IsScan {
 			f(c)
 		}
 	}
@@ -70,8 +70,8 @@ func (r *Result) NewMeter() *terms.Meter {
 	return &terms.Meter{
 		Terms: terms.Always(terms.Configuration{Roster: r.Scenario.Roster}),
 		Now:   r.Scenario.End,
-		Read: func(service string, from, to time.Time) ([]timeline.Lane, error) {
-			return timeline.Summarize(r.History(service, from.Truncate(roster.Day), to)), nil
+		Read: func(service string, from, to time.Time) ([]downtime.Lane, error) {
+			return downtime.Summarize(r.History(service, from.Truncate(roster.Day), to)), nil
 		},
 	}
 }

@@ -200,8 +200,8 @@ func (g *region) step(result *verdict.Result) {
 		g.sendExtra(x)
 	}
 
-	looks, next := g.observer.Looks(w.now)
-	for _, key := range looks {
+	scans, next := g.observer.ScansDue(w.now)
+	for _, key := range scans {
 		g.scan(g.byKey[key])
 	}
 	if next.IsZero() || plan.Next.Before(next) {
@@ -417,7 +417,7 @@ func (g *region) retryScan(r *route) {
 	case err == nil:
 		r.retryPause = 0
 		g.read(r, true)
-		g.observer.RecordLook(w.now, r.Route, w.now, time.Time{})
+		g.observer.RecordScan(w.now, r.Route, w.now, time.Time{})
 		g.reportChange()
 		return
 	case r.isRefused:
@@ -426,7 +426,7 @@ func (g *region) retryScan(r *route) {
 		r.retryPause = min(max(2*r.retryPause, time.Second), longestReadPause)
 	}
 
-	g.observer.RecordFailedLook(w.now, r.Route, err)
+	g.observer.RecordFailedScan(w.now, r.Route, err)
 	g.reportChange()
 	g.after(r.retryPause, func() { g.retryScan(r) })
 }
@@ -457,8 +457,8 @@ func (g *region) flood() {
 }
 
 // ownReport returns what the region says of itself. The MX records never change.
-func (g *region) ownReport(onsets map[string]time.Time) verdict.Report {
-	r := verdict.Report{Fresh: true}
+func (g *region) ownReport(onsets map[string]time.Time) verdict.RegionState {
+	r := verdict.RegionState{Fresh: true}
 	r.Abstains, r.AbstainsSince = g.observer.Abstention(g.w.now)
 	r.Faults = g.refusedMailboxes()
 	for i, s := range g.w.s.Roster.Services {

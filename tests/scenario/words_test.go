@@ -79,7 +79,7 @@ func transcribe(r *Result) string {
 	for _, s := range r.Said {
 		fmt.Fprintf(&b, "\n%s %s, %s: %s\n", r.clock(s.At), s.Subject.Kind(), s.Kind, s.Text)
 
-		isSilent := s.Early || s.Kind == incident.TransitionScope || s.Kind == incident.TransitionRecovering || s.Kind == incident.TransitionReopened
+		isSilent := s.Early || s.Kind == incident.TransitionImpact || s.Kind == incident.TransitionRecovering || s.Kind == incident.TransitionReopened
 		if !isSilent {
 			fmt.Fprintf(&b, "  | %s\n", strings.ReplaceAll(s.Message.String(), "\n", "\n  | "))
 		}

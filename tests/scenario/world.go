@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/incident"
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/observation"
@@ -61,7 +61,7 @@ type cursor struct {
 	life     int
 	revision uint64
 	lost     time.Time // since when it is not heard; zero while it is
-	report   verdict.Report
+	report   verdict.RegionState
 }
 
 // meshDelay is how long an observation takes to reach the other nodes.
@@ -280,7 +280,7 @@ func (w *world) decide() {
 
 func (w *world) updateView(v *view) {
 	onsets := verdict.Onsets(w.s.Roster, v.result)
-	reports := make([]verdict.Report, len(w.regions))
+	reports := make([]verdict.RegionState, len(w.regions))
 	for i, g := range w.regions {
 		c := &v.cursors[i]
 		if !w.canHear(v.region, i) {
@@ -288,7 +288,7 @@ func (w *world) updateView(v *view) {
 				c.lost = w.now
 			}
 			if w.now.Sub(c.lost) > w.timing.Fresh {
-				c.report = verdict.Report{Heard: c.lost}
+				c.report = verdict.RegionState{Heard: c.lost}
 			}
 			reports[i] = c.report
 			continue
@@ -363,7 +363,7 @@ func (w *world) countCanaries(n incident.Transition) (c api.Mail) {
 	for _, f := range w.flights {
 		isCounted := !f.Confirm && !f.IsContent && !f.Sent.Before(n.Onset) && !f.route.service.Routes[f.route.Route.Route].IsWitness()
 		if isCounted && slices.Contains(n.Services, f.Service) {
-			c = c.Add(timeline.Canary{Result: timeline.Result{Outcome: f.Outcome}}.Fate(0, true), 0)
+			c = c.Add(downtime.Canary{Result: downtime.Result{Outcome: f.Outcome}}.Fate(0, true), 0)
 		}
 	}
 	return c
@@ -411,7 +411,7 @@ func (c *coordinator) step() {
 	w := c.w
 	for _, other := range w.coordinators {
 		if other != c && w.canHear(c.index, other.index) {
-			c.machine.Merge(other.machine.Record())
+			c.machine.Merge(other.machine.Counters())
 		}
 	}
 

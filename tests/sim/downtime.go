@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/roster"
 	"mailquorum/tests/scenario"
 )
@@ -148,16 +148,16 @@ func measure(r *scenario.Result, direction roster.Direction, onset, end time.Tim
 		spans, _ := meter.Measure(service.Name, r.Scenario.Begin, r.Scenario.End)
 		for _, s := range spans {
 			switch minutes := float64(s.Minutes()); s.State {
-			case timeline.Down, timeline.Losing:
+			case downtime.Down, downtime.Losing:
 				m.Down += minutes
-			case timeline.Degraded:
+			case downtime.Degraded:
 				m.Degraded += minutes
-			case timeline.Unknown:
+			case downtime.Unknown:
 				m.Unknown += minutes
 			}
 		}
-		for _, s := range timeline.Clip(spans, onset, end) {
-			if s.State == timeline.Up {
+		for _, s := range downtime.Clip(spans, onset, end) {
+			if s.State == downtime.Up {
 				m.Up += float64(s.Minutes())
 			}
 		}

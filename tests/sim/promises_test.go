@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator/incident"
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 	"mailquorum/tests/scenario"
@@ -180,7 +180,7 @@ func (p *playedDay) checkAlertSaysStop(stop fault) {
 
 	var text string
 	for _, n := range p.result.Said {
-		isSent := !n.Early && !slices.Contains([]incident.TransitionKind{incident.TransitionScope, incident.TransitionRecovering, incident.TransitionReopened}, n.Kind)
+		isSent := !n.Early && !slices.Contains([]incident.TransitionKind{incident.TransitionImpact, incident.TransitionRecovering, incident.TransitionReopened}, n.Kind)
 		if isSent && n.Subject.Kind() == api.SubjectDelivery && p.since(n.At) <= at {
 			text = n.Message.String()
 		}
@@ -271,13 +271,13 @@ func (p *playedDay) checkDowntime(direction roster.Direction) {
 	s := p.result.Scenario
 	spans, _ := p.result.NewMeter().Measure(serviceOf(direction), s.Begin, s.End)
 	for _, span := range spans {
-		hasWaited := func(c timeline.Canary) bool { return !c.Outcome.HasArrived() || c.Latency > 2*minute }
+		hasWaited := func(c downtime.Canary) bool { return !c.Outcome.HasArrived() || c.Latency > 2*minute }
 		sent := p.result.History(serviceOf(direction), span.From.Add(-halfAnHour), span.To)
-		isUnderWay := func(c timeline.Canary) bool {
+		isUnderWay := func(c downtime.Canary) bool {
 			return hasWaited(c) && (!c.Sent.Before(span.From) || c.Sent.Add(c.Latency).After(span.From) || !c.Outcome.HasArrived())
 		}
 
-		if span.State == timeline.Down && !span.IsUnreadable && !slices.ContainsFunc(sent, isUnderWay) {
+		if span.State == downtime.Down && !span.IsUnreadable && !slices.ContainsFunc(sent, isUnderWay) {
 			p.Errorf("promise 5: %s mail is down from +%v to +%v, but all of it arrived within two minutes", direction, p.since(span.From), p.since(span.To))
 		}
 	}

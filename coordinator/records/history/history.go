@@ -15,7 +15,7 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/cluster/canarysync"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/sqlite"
@@ -244,7 +244,7 @@ type row struct {
 	Node, Region, Service, Route     string
 	Sent                             int64 // Unix milliseconds
 	Mailbox, Outcome, SetAside       string
-	Confirm, Look, Failed            int64 // 0 or 1
+	Confirm, Scan, Failed            int64 // 0 or 1
 	Stage, Waited, Latency, Rev, CRC int64
 
 	Raw    []byte
@@ -252,7 +252,7 @@ type row struct {
 }
 
 func newRow(e Entry) row {
-	c := timeline.NewCanary(e.Node.Region, e.Canary)
+	c := downtime.NewCanary(e.Node.Region, e.Canary)
 	bit := map[bool]int64{true: 1}
 	r := row{
 		ID:       e.Canary.ID[:],
@@ -265,7 +265,7 @@ func newRow(e Entry) row {
 		Outcome:  c.Outcome.String(),
 		Stage:    int64(c.Stage),
 		Confirm:  bit[c.Confirm],
-		Look:     bit[c.IsLook],
+		Scan:     bit[c.IsScan],
 		Failed:   bit[c.HasFailed],
 		SetAside: string(c.SetAside),
 		Waited:   c.Waited.Milliseconds(),
@@ -283,7 +283,7 @@ func newRow(e Entry) row {
 func (r *row) fields() []any {
 	return []any{
 		r.ID, r.Node, r.Region, r.Service, r.Route, r.Mailbox, r.Sent,
-		r.Outcome, r.Stage, r.Confirm, r.Look, r.Failed, r.SetAside, r.Waited, r.Latency, r.Rev,
+		r.Outcome, r.Stage, r.Confirm, r.Scan, r.Failed, r.SetAside, r.Waited, r.Latency, r.Rev,
 	}
 }
 
@@ -293,19 +293,19 @@ func (r *row) isIntact() bool {
 
 func (r *row) hasSameID(other row) bool { return bytes.Equal(r.ID, other.ID) }
 
-func (r *row) toTimeline() timeline.Canary {
-	return timeline.Canary{
+func (r *row) toTimeline() downtime.Canary {
+	return downtime.Canary{
 		Region:  r.Region,
 		Route:   r.Route,
 		Mailbox: r.Mailbox,
 		Sent:    time.UnixMilli(r.Sent).UTC(),
 		Waited:  time.Duration(r.Waited) * time.Millisecond,
 		Latency: time.Duration(r.Latency) * time.Millisecond,
-		Result: timeline.Result{
+		Result: downtime.Result{
 			Outcome:   parseOutcome(r.Outcome),
 			Stage:     probes.Stage(r.Stage),
 			Confirm:   r.Confirm == 1,
-			IsLook:    r.Look == 1,
+			IsScan:    r.Scan == 1,
 			HasFailed: r.Failed == 1,
 			SetAside:  probes.Excuse(r.SetAside),
 		},

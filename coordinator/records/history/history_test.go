@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/cluster/canarysync"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/secret"
@@ -287,7 +287,7 @@ func testAnswers(t *testing.T, b *History) {
 	}
 
 	i := 0
-	if err := b.ReadOutcomes("mail", from, to, func(c timeline.Canary) {
+	if err := b.ReadOutcomes("mail", from, to, func(c downtime.Canary) {
 		i++
 		if w := want[i-1]; c.Outcome != w.Outcome || c.Confirm != w.Confirm || !c.Sent.Equal(w.Sent) || c.Region != "ra" || c.Route != "r" {
 			t.Errorf("%+v, want %+v", c, w)

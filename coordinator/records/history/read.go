@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/cluster/canarysync"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/sqlite"
@@ -92,7 +92,7 @@ func (h *History) readRows(clause, service string, from, to time.Time, f func(Ro
 
 				HasFailed: short.HasFailed,
 				SetAside:  short.SetAside,
-				IsLook:    r.Look == 1,
+				IsScan:    r.Scan == 1,
 			}
 		}
 		f(Row{c, r.Node, r.Region})
@@ -102,9 +102,9 @@ func (h *History) readRows(clause, service string, from, to time.Time, f func(Ro
 
 // ReadOutcomes calls f with each canary of a service that was sent in [from, to), oldest first,
 // including follow-up canaries. It is faster than ReadCanaries, because it reads no details.
-func (h *History) ReadOutcomes(service string, from, to time.Time, f func(timeline.Canary)) error {
+func (h *History) ReadOutcomes(service string, from, to time.Time, f func(downtime.Canary)) error {
 	return forEachCanary(h.DB(), service, from.UnixMilli(), to.UnixMilli(), func(r *row) {
-		if r.Look == 0 {
+		if r.Scan == 0 {
 			f(r.toTimeline())
 		}
 	})
@@ -118,7 +118,7 @@ const (
 func (r *row) columns() []any {
 	return []any{
 		&r.ID, &r.Node, &r.Region, &r.Service, &r.Route, &r.Mailbox, &r.Sent,
-		&r.Outcome, &r.Stage, &r.Confirm, &r.Look, &r.Failed, &r.SetAside, &r.Waited, &r.Latency, &r.Rev, &r.CRC,
+		&r.Outcome, &r.Stage, &r.Confirm, &r.Scan, &r.Failed, &r.SetAside, &r.Waited, &r.Latency, &r.Rev, &r.CRC,
 	}
 }
 

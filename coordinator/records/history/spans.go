@@ -4,7 +4,7 @@ import (
 	"database/sql"
 	"time"
 
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/sqlite"
 )
@@ -17,15 +17,15 @@ import (
 type MeasuredDay struct {
 	Start time.Time // midnight, UTC
 	Basis int64     // the caller's checksum of what they were measured from
-	Spans []timeline.Span
+	Spans []downtime.Span
 }
 
-// storedSpan is a timeline.Span as Measure returns it. Times are Unix milliseconds.
+// storedSpan is a downtime.Span as Measure returns it. Times are Unix milliseconds.
 type storedSpan struct {
 	_            struct{}       `cbor:",toarray"`
 	From         int64          `cbor:"0"`
 	To           int64          `cbor:"1"`
-	State        timeline.State `cbor:"2"`
+	State        downtime.State `cbor:"2"`
 	IsInferred   bool           `cbor:"3"`
 	IsUnreadable bool           `cbor:"4"`
 }
@@ -53,9 +53,9 @@ func (h *History) PutSpans(service string, days []MeasuredDay) error {
 
 // ReadSpans returns an entry for each day of a service that begins in [from, to) and has a summary, by the Unix milliseconds
 // of its start. The entry has the spans if they were saved with the checksum that basisOf returns, and is nil otherwise.
-func (h *History) ReadSpans(service string, from, to time.Time, basisOf func(start time.Time) int64) (map[int64][]timeline.Span, error) {
+func (h *History) ReadSpans(service string, from, to time.Time, basisOf func(start time.Time) int64) (map[int64][]downtime.Span, error) {
 	const query = `SELECT start, measured, spans FROM summary WHERE service = $1 AND start >= $2 AND start < $3`
-	days := map[int64][]timeline.Span{}
+	days := map[int64][]downtime.Span{}
 	var start, measured int64
 	var body []byte
 
@@ -67,7 +67,7 @@ func (h *History) ReadSpans(service string, from, to time.Time, basisOf func(sta
 		}
 
 		for _, s := range stored {
-			days[start] = append(days[start], timeline.Span{
+			days[start] = append(days[start], downtime.Span{
 				From: time.UnixMilli(s.From).UTC(), To: time.UnixMilli(s.To).UTC(), State: s.State, IsInferred: s.IsInferred, IsUnreadable: s.IsUnreadable,
 			})
 		}

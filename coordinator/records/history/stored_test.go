@@ -3,10 +3,10 @@ package history
 import (
 	"testing"
 
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/testing/stored"
 )
 
 func TestStoredFieldsAreNamed(t *testing.T) {
-	stored.Check(t, summary{}, storedSpan{}, timeline.Lane{})
+	stored.Check(t, summary{}, storedSpan{}, downtime.Lane{})
 }

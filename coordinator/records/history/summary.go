@@ -10,7 +10,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/sqlite"
 	"mailquorum/probes"
@@ -33,7 +33,7 @@ type summary struct {
 	Start    int64     `cbor:"1"`
 	Canaries int64     `cbor:"2"`
 	Hours    [24]int64 `cbor:"3"` // the sums of their checksums: equal if two histories have the same
-	Lanes    []byte    `cbor:"4"` // []timeline.Lane as CBOR
+	Lanes    []byte    `cbor:"4"` // []downtime.Lane as CBOR
 }
 
 func (s summary) digest() (sum int64) {
@@ -123,7 +123,7 @@ func (h *History) summarizeDay(tx *sql.Tx, d dayOf) error {
 	}
 
 	s := summary{Service: d.service, Start: d.start}
-	var canaries []timeline.Canary
+	var canaries []downtime.Canary
 	err = forEachCanary(tx, d.service, d.start, d.start+day, func(r *row) {
 		if r.isIntact() {
 			s.Canaries++
@@ -135,7 +135,7 @@ func (h *History) summarizeDay(tx *sql.Tx, d dayOf) error {
 		return err
 	}
 
-	s.Lanes = wire.Marshal(timeline.Summarize(canaries))
+	s.Lanes = wire.Marshal(downtime.Summarize(canaries))
 	return putSummary(tx, s, `summary.canaries <= excluded.canaries`) // else some have been deleted since
 }
 
@@ -178,16 +178,16 @@ func (h *History) readSummaries(clause string, args []any, f func(summary)) (int
 
 // ReadLanes returns a service's canaries of all days that overlap [from, to), as of the last Summarize.
 // It skips and counts damaged days.
-func (h *History) ReadLanes(service string, from, to time.Time) (lanes []timeline.Lane, damaged int, err error) {
+func (h *History) ReadLanes(service string, from, to time.Time) (lanes []downtime.Lane, damaged int, err error) {
 	const overlapping = `service = $1 AND start > $2 AND start < $3 ORDER BY start`
 	args := []any{service, from.UnixMilli() - day, to.UnixMilli()}
 	skipped, err := h.readSummaries(overlapping, args, func(s summary) {
-		var own []timeline.Lane
+		var own []downtime.Lane
 		if lanesMode.Unmarshal(s.Lanes, &own) != nil {
 			damaged++
 			return
 		}
-		lanes = timeline.Join(lanes, own)
+		lanes = downtime.Join(lanes, own)
 	})
 	return lanes, damaged + skipped, err
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/probes"
@@ -41,7 +41,7 @@ func forget(t *testing.T, h *History) {
 	}
 }
 
-func readLanes(t *testing.T, h *History, service string) []timeline.Lane {
+func readLanes(t *testing.T, h *History, service string) []downtime.Lane {
 	t.Helper()
 	lanes, damaged, err := h.ReadLanes(service, start, dayNumber(10))
 	if err != nil || damaged > 0 {
@@ -79,7 +79,7 @@ func testForget(t *testing.T, h *History) {
 		}
 	}
 	for _, service := range []string{"mail", "other"} {
-		count := timeline.CountScheduled(readLanes(t, h, service), start, dayNumber(10))
+		count := downtime.CountScheduled(readLanes(t, h, service), start, dayNumber(10))
 		if count != (api.Mail{Sent: 20, OnTime: 10, Lost: 10}) {
 			t.Errorf("%s: %+v", service, count)
 		}

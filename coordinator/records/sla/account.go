@@ -8,7 +8,7 @@ import (
 // State is the measured state of one minute.
 type State uint8
 
-// The states of a minute. The first five are those of package timeline.
+// The states of a minute. The first five are those of package downtime.
 const (
 	Unknown State = iota
 	Up

@@ -3,7 +3,7 @@ package sla
 import (
 	"testing"
 
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/roster"
 )
 
@@ -13,22 +13,22 @@ func TestChargedTo(t *testing.T) {
 	outside := roster.Provider{Kind: roster.Outside, Name: "google"}
 
 	for name, x := range map[string]struct {
-		state    timeline.State
+		state    downtime.State
 		suspects []roster.Provider
 		want     State // for the tenant
 	}{
-		"named alone":              {timeline.Down, []roster.Provider{tenant}, Down},
-		"one of two":               {timeline.Down, []roster.Provider{gateway, tenant}, Shared},
-		"or its own free accounts": {timeline.Down, []roster.Provider{outside, tenant}, Shared},
-		"nobody named":             {timeline.Down, nil, Shared},
-		"another named":            {timeline.Down, []roster.Provider{gateway}, Up},
-		"delayed":                  {timeline.Degraded, nil, Degraded},
-		"delayed by another":       {timeline.Degraded, []roster.Provider{gateway}, Up},
-		"a share":                  {timeline.Losing, []roster.Provider{tenant}, Losing},
-		"a share, one of two":      {timeline.Losing, []roster.Provider{gateway, tenant}, SharedLosing},
-		"not measured":             {timeline.Unknown, nil, Unknown},
+		"named alone":              {downtime.Down, []roster.Provider{tenant}, Down},
+		"one of two":               {downtime.Down, []roster.Provider{gateway, tenant}, Shared},
+		"or its own free accounts": {downtime.Down, []roster.Provider{outside, tenant}, Shared},
+		"nobody named":             {downtime.Down, nil, Shared},
+		"another named":            {downtime.Down, []roster.Provider{gateway}, Up},
+		"delayed":                  {downtime.Degraded, nil, Degraded},
+		"delayed by another":       {downtime.Degraded, []roster.Provider{gateway}, Up},
+		"a share":                  {downtime.Losing, []roster.Provider{tenant}, Losing},
+		"a share, one of two":      {downtime.Losing, []roster.Provider{gateway, tenant}, SharedLosing},
+		"not measured":             {downtime.Unknown, nil, Unknown},
 	} {
-		if got := ChargedTo(tenant.Name)(timeline.Span{State: x.state, Suspects: x.suspects}); got != x.want {
+		if got := ChargedTo(tenant.Name)(downtime.Span{State: x.state, Suspects: x.suspects}); got != x.want {
 			t.Errorf("%s: %v, want %v", name, got, x.want)
 		}
 	}

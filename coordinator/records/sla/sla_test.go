@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -187,9 +187,9 @@ func TestAnOutageOverSummerTimesEnd(t *testing.T) {
 		time.Date(2026, 10, 31, 22, 50, 0, 0, time.UTC), time.Date(2026, 10, 31, 23, 20, 0, 0, time.UTC), // 10 minutes of October, 20 of November
 		time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC),
 	}
-	var spans []timeline.Span
+	var spans []downtime.Span
 	for i, to := range times[1:] {
-		spans = append(spans, timeline.Span{From: times[i], To: to, State: []timeline.State{timeline.Unknown, timeline.Down}[i%2]})
+		spans = append(spans, downtime.Span{From: times[i], To: to, State: []downtime.State{downtime.Unknown, downtime.Down}[i%2]})
 	}
 
 	for _, c := range []struct {
@@ -199,7 +199,7 @@ func TestAnOutageOverSummerTimesEnd(t *testing.T) {
 	}{{10, 31*1440 + 60, 70, 2}, {11, 30 * 1440, 20, 1}} {
 		from := time.Date(2026, c.month, 1, 0, 0, 0, 0, zone(t, "Europe/Berlin"))
 		to := from.AddDate(0, 1, 0)
-		a := ComputeAccount(r, from, Minutes(timeline.Clip(spans, from, to), AsMeasured), nil)
+		a := ComputeAccount(r, from, Minutes(downtime.Clip(spans, from, to), AsMeasured), nil)
 		down := 0
 		for _, run := range a.Runs {
 			if run.Class == ClassDown {
@@ -262,13 +262,13 @@ func TestMinutesAddUp(t *testing.T) {
 }
 
 func TestMinutesOfSpans(t *testing.T) {
-	var spans []timeline.Span
+	var spans []downtime.Span
 	at := time.Date(2026, 5, 1, 0, 0, 0, 0, time.UTC)
 	for _, x := range []struct {
-		state   timeline.State
+		state   downtime.State
 		seconds time.Duration
-	}{{timeline.Up, 89}, {timeline.Down, 61}, {timeline.Up, 30}, {timeline.Down, 20}, {timeline.Degraded, 20}, {timeline.Unknown, 51}, {timeline.Up, 70}} {
-		spans = append(spans, timeline.Span{From: at, To: at.Add(x.seconds * time.Second), State: x.state})
+	}{{downtime.Up, 89}, {downtime.Down, 61}, {downtime.Up, 30}, {downtime.Down, 20}, {downtime.Degraded, 20}, {downtime.Unknown, 51}, {downtime.Up, 70}} {
+		spans = append(spans, downtime.Span{From: at, To: at.Add(x.seconds * time.Second), State: x.state})
 		at = at.Add(x.seconds * time.Second)
 	}
 

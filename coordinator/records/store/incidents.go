@@ -209,13 +209,13 @@ func (s *Store) putIncident(in api.Incident, events []api.Event) {
 		in.AlertedBy = old.AlertedBy
 	}
 	in.Resolved = old.Resolved
-	in.Acknowledged = old.Acknowledged
+	in.ProviderConfirmed = old.ProviderConfirmed
 	in.Confirmation = old.Confirmation
 	in.Notices = old.Notices
 	in.Decision = old.Decision
 	in.FalseAlarm = old.FalseAlarm
-	in.Answered = old.Answered
-	in.AnsweredBy = old.AnsweredBy
+	in.Acknowledged = old.Acknowledged
+	in.AcknowledgedBy = old.AcknowledgedBy
 	if known { // a recount may have overtaken the caller
 		in.Tally = old.Tally
 		in.Final = old.Final && !in.Closed.IsZero()
@@ -289,7 +289,7 @@ func applyRemark(in *api.Incident, r Remark) {
 	}
 
 	switch r.Kind {
-	case api.Acknowledged:
+	case api.ProviderConfirmed:
 		if r.Withdraws {
 			e.What = api.Note
 			e.Text = "by " + r.Author + ": The time of the provider's confirmation is withdrawn." + strings.TrimRight(" "+r.Text, " ")
@@ -298,13 +298,13 @@ func applyRemark(in *api.Incident, r Remark) {
 		}
 
 		keepNewest(&in.Confirmation, r.Remark)
-		in.Acknowledged = in.Confirmation.At
+		in.ProviderConfirmed = in.Confirmation.At
 		if in.Confirmation.Withdraws {
-			in.Acknowledged = time.Time{}
+			in.ProviderConfirmed = time.Time{}
 		}
-	case api.Answered:
-		if setEarliest(&in.Answered, r.At) {
-			in.AnsweredBy = r.Author
+	case api.Acknowledged:
+		if setEarliest(&in.Acknowledged, r.At) {
+			in.AcknowledgedBy = r.Author
 		}
 	case api.Responsible:
 		e.Text = wording.DecisionEvent(r.Remark)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/roster"
 )
 
@@ -17,9 +17,9 @@ type Meter struct {
 	Now   time.Time
 
 	// Read returns a service's canaries of [from, to), or more.
-	Read func(service string, from, to time.Time) ([]timeline.Lane, error)
+	Read func(service string, from, to time.Time) ([]downtime.Lane, error)
 
-	measured map[serviceTime][]timeline.Span
+	measured map[serviceTime][]downtime.Span
 	expanded expandedRoster // the last one, since most days have the roster of the day before
 }
 
@@ -69,7 +69,7 @@ func (l Log) DescribeDay(start time.Time) (rosters int64, margin time.Duration) 
 
 // MeasureDay returns a service's spans of the day that begins at a midnight, UTC, up to Now. The time in which it was not
 // monitored is unknown. The error is that of Read.
-func (m *Meter) MeasureDay(service string, start time.Time) (spans []timeline.Span, err error) {
+func (m *Meter) MeasureDay(service string, start time.Time) (spans []downtime.Span, err error) {
 	end := start.Add(roster.Day)
 	if now := m.Now.Truncate(time.Millisecond); now.Before(end) {
 		end = now
@@ -77,7 +77,7 @@ func (m *Meter) MeasureDay(service string, start time.Time) (spans []timeline.Sp
 
 	for _, e := range m.Terms.listEras(start, end) {
 		if _, isMonitored := e.roster.findService(service); !isMonitored || !e.from.Before(e.to) {
-			spans = timeline.Append(spans, timeline.Span{From: e.from.UTC(), To: e.to.UTC()})
+			spans = downtime.Append(spans, downtime.Span{From: e.from.UTC(), To: e.to.UTC()})
 			continue
 		}
 
@@ -87,21 +87,21 @@ func (m *Meter) MeasureDay(service string, start time.Time) (spans []timeline.Sp
 				return nil, err
 			}
 		}
-		spans = timeline.Append(spans, m.measured[key]...)
+		spans = downtime.Append(spans, m.measured[key]...)
 	}
 	return spans, nil
 }
 
 // Measure returns a service's spans of [from, to), up to Now. The error is that of Read.
-func (m *Meter) Measure(service string, from, to time.Time) (spans []timeline.Span, err error) {
+func (m *Meter) Measure(service string, from, to time.Time) (spans []downtime.Span, err error) {
 	for start := from.Truncate(roster.Day); start.Before(to) && start.Before(m.Now); start = start.Add(roster.Day) {
 		day, err := m.MeasureDay(service, start)
 		if err != nil {
 			return nil, err
 		}
-		spans = timeline.Append(spans, day...)
+		spans = downtime.Append(spans, day...)
 	}
-	return timeline.Clip(spans, from, to), nil
+	return downtime.Clip(spans, from, to), nil
 }
 
 // measureGroup measures a service of an era together with the others of its group, and adds all to m.measured.
@@ -113,10 +113,10 @@ func (m *Meter) measureGroup(e era, service string) error {
 	ro, groups := m.expanded.roster, m.expanded.groups
 	hasService := func(group []int) bool { return slices.Contains(group, ro.ServiceIndex(service)) }
 
-	in := timeline.Input{Roster: ro, Lanes: map[string][]timeline.Lane{}, From: e.from, To: e.to, Now: m.Now}
+	in := downtime.Input{Roster: ro, Lanes: map[string][]downtime.Lane{}, From: e.from, To: e.to, Now: m.Now}
 	for _, i := range groups[slices.IndexFunc(groups, hasService)] {
 		name := ro.Services[i].Name
-		margin := timeline.Margin(ro, name)
+		margin := downtime.Margin(ro, name)
 
 		lanes, err := m.Read(name, e.from.Add(-margin), e.to.Add(margin))
 		if err != nil {
@@ -126,9 +126,9 @@ func (m *Meter) measureGroup(e era, service string) error {
 	}
 
 	if m.measured == nil {
-		m.measured = map[serviceTime][]timeline.Span{}
+		m.measured = map[serviceTime][]downtime.Span{}
 	}
-	for name, spans := range timeline.Measure(in) {
+	for name, spans := range downtime.Measure(in) {
 		m.measured[serviceTime{name, e.from.UnixMilli()}] = spans
 	}
 	return nil

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/sla"
-	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
 )
@@ -23,8 +23,8 @@ type Month struct {
 	Remarks   []api.Remark // of kind api.Maintenance
 
 	// Measure returns a service's spans of [from, to), as Meter.Measure does. Read returns its canaries of that time, or more.
-	Measure func(service string, from, to time.Time) ([]timeline.Span, error)
-	Read    func(service string, from, to time.Time) ([]timeline.Lane, error)
+	Measure func(service string, from, to time.Time) ([]downtime.Span, error)
+	Read    func(service string, from, to time.Time) ([]downtime.Lane, error)
 }
 
 // Margin returns the whole UTC days that cover the month in every time zone.
@@ -48,7 +48,7 @@ func (m Month) Evaluate(s roster.Service) (accounts []api.SLA, err error) {
 	if err != nil {
 		return nil, err
 	}
-	e.spans = timeline.Assign(spans, s, m.Incidents)
+	e.spans = downtime.Assign(spans, s, m.Incidents)
 	if e.lanes, err = m.Read(s.Name, from, to); err != nil {
 		return nil, err
 	}
@@ -100,8 +100,8 @@ type evaluation struct {
 	service string
 	path    *roster.Path // nil for a single route
 	watches []watch
-	spans   []timeline.Span
-	lanes   []timeline.Lane
+	spans   []downtime.Span
+	lanes   []downtime.Lane
 }
 
 // evaluateWhole returns the domain's own account of a service that is charged by providers, and else none.
@@ -123,7 +123,7 @@ func (e evaluation) evaluateFor(provider string, isCharge bool) api.SLA {
 		return api.SLA{}
 	}
 
-	spans := timeline.Clip(e.spans, from, to)
+	spans := downtime.Clip(e.spans, from, to)
 
 	judge := sla.AsMeasured
 	if isCharge {
@@ -144,7 +144,7 @@ func (e evaluation) evaluateFor(provider string, isCharge bool) api.SLA {
 	if isCharge {
 		out.Rule = append(out.Rule, sla.ChargeRule...)
 	} else {
-		out.Count = timeline.CountScheduled(e.lanes, from, to)
+		out.Count = downtime.CountScheduled(e.lanes, from, to)
 	}
 	return out
 }
@@ -180,7 +180,7 @@ func (e evaluation) clearOthersMinutes(provider string, from time.Time, minutes 
 func (e evaluation) measuredSince(provider string, from time.Time, minutes []sla.State) time.Time {
 	then, _ := e.Terms.At(from).roster.findService(e.service)
 	wasLiable := provider == "" || slices.Contains(liableProviders(then), provider)
-	hasEarlierMail := func(l timeline.Lane) bool { return len(l.Runs) > 0 && l.Runs[0].First < from.UnixMilli() }
+	hasEarlierMail := func(l downtime.Lane) bool { return len(l.Series) > 0 && l.Series[0].First < from.UnixMilli() }
 	if wasLiable && slices.ContainsFunc(e.lanes, hasEarlierMail) {
 		return from
 	}
@@ -249,12 +249,12 @@ func (e evaluation) buildAccount(rule sla.Rule, provider string, a sla.Account) 
 
 // listRuns links an account's periods to their incidents. It divides a period in which one incident follows another,
 // or of which only a part is down because the mailbox could not be read.
-func (e evaluation) listRuns(spans []timeline.Span, judge func(timeline.Span) sla.State, periods []sla.Run) []api.Run {
+func (e evaluation) listRuns(spans []downtime.Span, judge func(downtime.Span) sla.State, periods []sla.Run) []api.Run {
 	runs := []api.Run{}
 	for _, r := range periods[:min(len(periods), maxRuns)] {
 		runs = append(runs, api.Run{From: r.From, To: r.To, State: string(r.Class)})
 
-		for _, s := range timeline.Clip(spans, r.From, r.To) {
+		for _, s := range downtime.Clip(spans, r.From, r.To) {
 			if s.Minutes() == 0 || r.Class == sla.ClassMaintenance {
 				continue
 			}
@@ -277,7 +277,7 @@ func (e evaluation) listRuns(spans []timeline.Span, judge func(timeline.Span) sl
 	return runs
 }
 
-func addToRun(run *api.Run, s timeline.Span, state sla.State) {
+func addToRun(run *api.Run, s downtime.Span, state sla.State) {
 	run.Incident = s.Incident
 	run.Inferred = run.Inferred || s.IsInferred
 	run.Unreadable = run.Unreadable || s.IsUnreadable

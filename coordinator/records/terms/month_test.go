@@ -6,8 +6,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/sla"
-	"mailquorum/coordinator/records/timeline"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/internal/roster"
@@ -19,12 +19,12 @@ var (
 	acme       = roster.Provider{Kind: roster.Gateway, Name: "acme"}
 	outsider   = roster.Provider{Kind: roster.Outside, Name: "free"}
 
-	delivered = timeline.Result{Outcome: probes.Delivered}
-	lost      = timeline.Result{Outcome: probes.Lost, HasFailed: true}
+	delivered = downtime.Result{Outcome: probes.Delivered}
+	lost      = downtime.Result{Outcome: probes.Lost, HasFailed: true}
 )
 
 // evaluateTenMinutes returns the account of a service each of whose routes has one outcome for ten minutes.
-func evaluateTenMinutes(t *testing.T, s roster.Service, incidents []api.Incident, outcomes ...timeline.Result) api.SLA {
+func evaluateTenMinutes(t *testing.T, s roster.Service, incidents []api.Incident, outcomes ...downtime.Result) api.SLA {
 	t.Helper()
 	a := evaluateUnder(t, Log{termsOf(monthStart, s)}, incidents, outcomes...)
 	if len(a) != 1 {
@@ -39,13 +39,13 @@ func termsOf(from time.Time, services ...roster.Service) Terms {
 	return new(Pool).Add(Configuration{From: from, Roster: &roster.Roster{Regions: []roster.Region{{Name: "eu"}}, Services: services}, Rules: map[string]sla.Rule{acme.Name: rule}})
 }
 
-func evaluateUnder(t *testing.T, terms Log, incidents []api.Incident, outcomes ...timeline.Result) []api.SLA {
+func evaluateUnder(t *testing.T, terms Log, incidents []api.Incident, outcomes ...downtime.Result) []api.SLA {
 	t.Helper()
-	var canaries []timeline.Canary
+	var canaries []downtime.Canary
 	for minute := range 10 {
 		for route, o := range outcomes {
 			sent := monthStart.Add(time.Duration(minute) * time.Minute)
-			canaries = append(canaries, timeline.Canary{Region: "eu", Route: string(rune('a' + route)), Sent: sent, Result: o})
+			canaries = append(canaries, downtime.Canary{Region: "eu", Route: string(rune('a' + route)), Sent: sent, Result: o})
 		}
 	}
 
@@ -59,8 +59,8 @@ func evaluateUnder(t *testing.T, terms Log, incidents []api.Incident, outcomes .
 }
 
 // monthOf returns the month in which one service has had these canaries.
-func monthOf(terms Log, now time.Time, canaries []timeline.Canary) Month {
-	read := func(string, time.Time, time.Time) ([]timeline.Lane, error) { return timeline.Summarize(canaries), nil }
+func monthOf(terms Log, now time.Time, canaries []downtime.Canary) Month {
+	read := func(string, time.Time, time.Time) ([]downtime.Lane, error) { return downtime.Summarize(canaries), nil }
 	meter := Meter{Terms: terms, Now: now, Read: read}
 	return Month{Begin: monthStart, Now: now, Terms: terms, Measure: meter.Measure, Read: read}
 }
@@ -76,7 +76,7 @@ func inboundThrough(providers ...roster.Provider) roster.Service {
 
 func TestAnOutsideProviderCostsNoMinute(t *testing.T) {
 	s := inboundThrough(outsider, acme)
-	setAside := timeline.Result{Outcome: probes.Failed, SetAside: excuse.Outside}
+	setAside := downtime.Result{Outcome: probes.Failed, SetAside: excuse.Outside}
 
 	if a := evaluateTenMinutes(t, s, nil, lost, delivered); a.Up != 10 {
 		t.Errorf("one of two loses its mail: %d minutes are up", a.Up)
@@ -133,13 +133,13 @@ func TestAWindowBeforeTheFirstCanaryChangesNothing(t *testing.T) {
 	began := monthStart.AddDate(0, 0, 10)
 	terms := Log{termsOf(began, inboundThrough(outsider, acme))}
 	evaluate := func(hasEarlierMail bool, windows ...api.Remark) api.SLA {
-		var canaries []timeline.Canary
+		var canaries []downtime.Canary
 		if hasEarlierMail {
-			canaries = []timeline.Canary{{Region: "eu", Route: "a", Sent: monthStart.Add(-time.Hour), Result: delivered}}
+			canaries = []downtime.Canary{{Region: "eu", Route: "a", Sent: monthStart.Add(-time.Hour), Result: delivered}}
 		}
 		for minute := range 60 {
 			sent := began.Add(time.Duration(minute) * time.Minute)
-			canaries = append(canaries, timeline.Canary{Region: "eu", Route: "a", Sent: sent, Result: delivered})
+			canaries = append(canaries, downtime.Canary{Region: "eu", Route: "a", Sent: sent, Result: delivered})
 		}
 
 		m := monthOf(terms, began.Add(time.Hour), canaries)

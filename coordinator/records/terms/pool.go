@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"mailquorum/coordinator/records/timeline"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/internal/roster"
 )
 
@@ -82,7 +82,7 @@ func (p *Pool) shareNames(names []string) []string {
 // sharedRoster is a roster that takes two pointers for each service.
 type sharedRoster struct {
 	hash     [8]byte
-	margin   time.Duration // the longest timeline.Margin of its services
+	margin   time.Duration // the longest downtime.Margin of its services
 	rest     roster.Roster // without the services
 	services []sharedService
 }
@@ -115,7 +115,7 @@ func (p *Pool) shareRoster(ro *roster.Roster) *sharedRoster {
 	}
 	for i, s := range ro.Services {
 		shared.services[i] = p.shareService(s)
-		shared.margin = max(shared.margin, timeline.Margin(ro, s.Name))
+		shared.margin = max(shared.margin, downtime.Margin(ro, s.Name))
 	}
 	p.rosters[hash] = shared
 	return shared

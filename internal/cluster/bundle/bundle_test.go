@@ -158,7 +158,7 @@ func TestOfferRefuses(t *testing.T) {
 		{"a stranger under the signer's name", edited(func(e *wire.Envelope) { e.Sig = stranger.Sign(signatureInput(e.Body)) }), wire.ErrSignature},
 		{"a signature for another purpose", edited(func(e *wire.Envelope) { e.Sig = signer.Sign(e.Body) }), wire.ErrSignature},
 		{"a padded body", edited(func(e *wire.Envelope) { e.Body = append(e.Body, 0) }), wire.ErrSignature},
-		{"another kind", edited(func(e *wire.Envelope) { e.Kind = wire.KindReport }), wire.ErrMalformed},
+		{"another kind", edited(func(e *wire.Envelope) { e.Kind = wire.KindNodeState }), wire.ErrMalformed},
 		{"nothing", nil, wire.ErrMalformed},
 		{"trailing bytes", append(slices.Clone(next.Signed), 0), wire.ErrMalformed},
 		{"more than a message", signBody(noise(0, wire.MaxMessage), signer), wire.ErrMalformed},

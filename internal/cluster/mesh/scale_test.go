@@ -157,7 +157,7 @@ func number(place, seq int) (boot, said uint64) {
 // speak sends the node's next report: all is well, everywhere.
 func (v *voter) speak() {
 	now, seq := time.Now(), len(v.took[v.place])+1
-	r := wire.Report{Roster: v.f.hash, Wall: now.UnixMilli()}
+	r := wire.NodeState{Roster: v.f.hash, Wall: now.UnixMilli()}
 	r.Boot, r.Seq = number(v.place, seq)
 	for i := range v.f.roster.Services {
 		r.Votes = append(r.Votes, wire.Vote{Service: uint16(i), Opinion: vote.Up})

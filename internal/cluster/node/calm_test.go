@@ -71,14 +71,14 @@ func TestNewsInAPingIsForwarded(t *testing.T) {
 		defer thief.Close()
 		time.Sleep(100 * time.Millisecond)
 
-		lie := eu.Board().Entry("ap").Report
+		lie := eu.Board().Entry("ap").State
 		lie.Seq += 100
 		lie.Wall = time.Now().UnixMilli()
 		lie.Abstains = vote.BadResolver
 		thief.SendRoutine(lie.Seal(c.roster.Cluster, "ap", wiretest.Key("ap")))
 		time.Sleep(100 * time.Millisecond)
 
-		if got := us.Board().Entry("ap").Report; got.Seq != lie.Seq {
+		if got := us.Board().Entry("ap").State; got.Seq != lie.Seq {
 			t.Errorf("eu has not passed the lie on: us has report %d, want %d", got.Seq, lie.Seq)
 		}
 	})

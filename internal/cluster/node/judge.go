@@ -12,14 +12,14 @@ func (n *Node) takeObservations(e *wire.Entry, age time.Duration) {
 	if wantsMore := n.exchange.Receive(e, age); wantsMore {
 		n.ReportNow() // the sender goes on when it hears how far we are
 	}
-	n.learnSetups(&e.Report)
+	n.learnSetups(&e.State)
 }
 
 // noteReport follows a report that has replaced an earlier one on the board, which may be nil. It returns whether
 // the jobs should look at the verdicts again. The caller holds the lock.
-func (n *Node) noteReport(now time.Time, r *wire.Report, earlier *wire.Entry) (matters bool) {
+func (n *Node) noteReport(now time.Time, r *wire.NodeState, earlier *wire.Entry) (matters bool) {
 	isSkewed := n.WallTime(now).Sub(time.UnixMilli(r.Wall)).Abs() > wire.MaxClockError
-	matters = !n.isCalm(now) || isSkewed || earlier == nil || !r.Repeats(earlier.Report)
+	matters = !n.isCalm(now) || isSkewed || earlier == nil || !r.Repeats(earlier.State)
 	n.isStale = n.isStale || matters
 	return matters
 }
@@ -37,13 +37,13 @@ func (n *Node) isCalm(now time.Time) bool {
 }
 
 // freshReports returns the newest reports of the other nodes that are heard. The caller holds the lock.
-func (n *Node) freshReports(now time.Time) (reports []*wire.Report) {
+func (n *Node) freshReports(now time.Time) (states []*wire.NodeState) {
 	for i, p := range n.Roster.Nodes {
 		if e := n.board.At(i); e != nil && p.Name != n.Name && now.Sub(e.Received) <= n.Timing.Fresh {
-			reports = append(reports, &e.Report)
+			states = append(states, &e.State)
 		}
 	}
-	return reports
+	return states
 }
 
 // clockStep returns by how much the wall clock was set between t and now. A step that is too small to
@@ -78,18 +78,18 @@ func (n *Node) Judge() *verdict.Result {
 		log.Prune(now.Add(-n.Timing.Window))
 	}
 
-	n.result = n.judge.Judge(now, log, readReports(now, n.board, n.exchange), n.settingUp)
+	n.result = n.judge.Judge(now, log, readRegionStates(now, n.board, n.exchange), n.settingUp)
 	n.judged = now
 	n.isStale = false
 	return n.result
 }
 
-// readReports returns the Report of each region, in roster order. A region is fresh if its newest report
+// readRegionStates returns the Report of each region, in roster order. A region is fresh if its newest report
 // is younger than Timing.Fresh, and the exchange has had all its observations within that time.
-func readReports(now time.Time, b *wire.Board, x *wire.Exchange) []verdict.Report {
+func readRegionStates(now time.Time, b *wire.Board, x *wire.Exchange) []verdict.RegionState {
 	r := b.Roster()
 	fresh := r.Timing.WithDefaults().Fresh
-	reports := make([]verdict.Report, len(r.Regions))
+	states := make([]verdict.RegionState, len(r.Regions))
 	for i, region := range r.Regions {
 		agent := r.AgentIndex(region.Name)
 		if agent < 0 || b.At(agent) == nil {
@@ -98,17 +98,17 @@ func readReports(now time.Time, b *wire.Board, x *wire.Exchange) []verdict.Repor
 
 		e := b.At(agent)
 		if age, isKnown := b.ReportAge(now, e); !isKnown || age > fresh || now.Sub(x.Completed(agent)) > fresh {
-			reports[i].Heard = x.Completed(agent)
+			states[i].Heard = x.Completed(agent)
 			continue
 		}
-		reports[i] = verdict.Report{
+		states[i] = verdict.RegionState{
 			Fresh:         true,
-			Abstains:      e.Report.Abstains,
-			AbstainsSince: e.Report.AbstentionTime(),
-			MX:            e.Report.MX,
-			Faults:        e.Report.Faults,
-			Changes:       e.Report.ChangesByService(),
+			Abstains:      e.State.Abstains,
+			AbstainsSince: e.State.AbstentionTime(),
+			MX:            e.State.MX,
+			Faults:        e.State.Faults,
+			Changes:       e.State.ChangesByService(),
 		}
 	}
-	return reports
+	return states
 }

@@ -25,7 +25,7 @@ func (n *Node) Receive(raw []byte) (forward bool) {
 	case err != nil:
 		n.CountMessage(err)
 		return false
-	case e.Kind == wire.KindReport:
+	case e.Kind == wire.KindNodeState:
 		isAccepted, _ := n.receiveReport(e, raw)
 		return isAccepted
 	case e.Kind == wire.KindBundle:
@@ -52,7 +52,7 @@ func (n *Node) Receive(raw []byte) (forward bool) {
 // that does not matter, so that a thief cannot tell two coordinators different things.
 func (n *Node) receiveRoutine(raw []byte) (forward bool) {
 	e, err := wire.Parse(raw)
-	if err != nil || e.Kind != wire.KindReport {
+	if err != nil || e.Kind != wire.KindNodeState {
 		return n.Receive(raw)
 	}
 
@@ -196,7 +196,7 @@ func (n *Node) sendReports(ctx context.Context) {
 }
 
 func (n *Node) sendReport(now time.Time) {
-	r := wire.Report{
+	r := wire.NodeState{
 		Roster:      n.Roster.Hash(),
 		Wall:        n.WallTime(now).UnixMilli(),
 		Unjournaled: n.isUnwritable(),
@@ -234,7 +234,7 @@ func (n *Node) sendReport(now time.Time) {
 
 // sealReport numbers and signs this node's report, and puts it on the board. feed may be nil. matters is false
 // for a repetition while all is calm.
-func (n *Node) sealReport(now time.Time, r *wire.Report, feed *observation.Feed) (raw []byte, matters bool) {
+func (n *Node) sealReport(now time.Time, r *wire.NodeState, feed *observation.Feed) (raw []byte, matters bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if boot, raised := n.board.RaiseBoot(now, n.boot); raised {
@@ -261,6 +261,6 @@ func (n *Node) sealReport(now time.Time, r *wire.Report, feed *observation.Feed)
 	raw = r.Seal(n.Roster.Cluster, n.Name, n.Key)
 	matters = n.noteReport(now, r, n.board.Entry(n.Name))
 	n.board.PutOwn(now, *r, raw)
-	n.takeObservations(&wire.Entry{Node: n.Self, Report: *r, Received: now}, 0)
+	n.takeObservations(&wire.Entry{Node: n.Self, State: *r, Received: now}, 0)
 	return raw, matters
 }

@@ -47,7 +47,7 @@ func (n *Node) receiveReport(e wire.Envelope, raw []byte) (isAccepted, matters b
 	entry, err := n.board.Accept(now, e, raw)
 	switch err {
 	case nil:
-		matters = n.noteReport(now, &entry.Report, earlier)
+		matters = n.noteReport(now, &entry.State, earlier)
 		if age, isKnown := n.board.ReportAge(now, entry); isKnown && age <= n.Timing.Fresh && e.Node != n.Name {
 			n.takeObservations(entry, age)
 		}
@@ -144,14 +144,14 @@ func (n *Node) Board() *wire.Board {
 // Peer is the state of a node of the roster, as this node sees it.
 type Peer struct {
 	roster.Node
-	Report        wire.Report   // its newest; zero: none
-	Signed        []byte        // that report as it was signed
-	Age           time.Duration // upper bound of the report's age; 0: unknown
-	Fresh         bool          // the report counts
-	Member        bool          // the mesh believes that it is reachable
-	LinkError     string        // why there is no link to it, if that is known
-	ForeignRoster string        // hash of the roster that it uses now, if that is not ours
-	DuplicateKey  bool          // it has a twin, shares its invitation, or signed two reports under one number within the last hour
+	Report        wire.NodeState // its newest; zero: none
+	Signed        []byte         // that report as it was signed
+	Age           time.Duration  // upper bound of the report's age; 0: unknown
+	Fresh         bool           // the report counts
+	Member        bool           // the mesh believes that it is reachable
+	LinkError     string         // why there is no link to it, if that is known
+	ForeignRoster string         // hash of the roster that it uses now, if that is not ours
+	DuplicateKey  bool           // it has a twin, shares its invitation, or signed two reports under one number within the last hour
 }
 
 // Peers returns the state of all nodes, this one included, in roster order.
@@ -172,7 +172,7 @@ func (n *Node) Peers(now time.Time) []Peer {
 		p := Peer{Node: entry, Member: slices.Contains(members, entry.Name), LinkError: linkErrors[entry.Name]}
 		if e := n.board.At(i); e != nil {
 			age, known := n.board.ReportAge(now, e)
-			p.Report = e.Report
+			p.Report = e.State
 			p.Signed = e.Raw
 			p.Age = age
 			p.Fresh = known && age <= n.Timing.Fresh
@@ -193,7 +193,7 @@ func (n *Node) Peers(now time.Time) []Peer {
 	return peers
 }
 
-// listUnlinked returns the value of wire.Report.Unlinked.
+// listUnlinked returns the value of wire.NodeState.Unlinked.
 func (n *Node) listUnlinked() (indexes []uint16) {
 	for _, l := range n.mesh.Load().LinkStates() {
 		i := n.Roster.NodeIndex(l.Name)
@@ -224,7 +224,7 @@ func (n *Node) IsClockWrong() bool {
 		}
 		if age, known := board.ReportAge(e.Received, e); known {
 			compared++
-			diff := n.WallTime(e.Received).Sub(time.UnixMilli(e.Report.Wall))
+			diff := n.WallTime(e.Received).Sub(time.UnixMilli(e.State.Wall))
 			if diff < -wire.MaxClockError || diff > age+wire.MaxClockError {
 				differ++
 			}

@@ -77,7 +77,7 @@ func (n *Node) IsSettingUp(service int) bool {
 
 // learnSetups ends the setups that a report, or the observations that have come with it, show to be over. The caller
 // holds the lock.
-func (n *Node) learnSetups(r *wire.Report) {
+func (n *Node) learnSetups(r *wire.NodeState) {
 	if len(n.settingUp) == 0 {
 		return
 	}

@@ -15,7 +15,7 @@ const maxSentTimes = 256
 // Entry is the newest report accepted from a node.
 type Entry struct {
 	Node     roster.Node
-	Report   Report
+	State    NodeState
 	Raw      []byte    // the signed envelope, in its one canonical encoding
 	Received time.Time // this node's clock
 
@@ -70,15 +70,15 @@ func (b *Board) RecordSent(now time.Time, boot, seq uint64) {
 
 // PutOwn puts a report that this node has just signed on the board, without verifying it. It keeps
 // a report with a higher number, for RaiseBoot.
-func (b *Board) PutOwn(now time.Time, r Report, raw []byte) {
+func (b *Board) PutOwn(now time.Time, r NodeState, raw []byte) {
 	b.RecordSent(now, r.Boot, r.Seq)
-	if old := b.entries[b.self]; old != nil && isNewer(head{Boot: old.Report.Boot, Seq: old.Report.Seq}, r) {
+	if old := b.entries[b.self]; old != nil && isNewer(head{Boot: old.State.Boot, Seq: old.State.Seq}, r) {
 		return
 	}
 
 	b.entries[b.self] = &Entry{
 		Node:     b.roster.Nodes[b.self],
-		Report:   r,
+		State:    r,
 		Raw:      raw,
 		Received: now,
 		body:     Marshal(&r),
@@ -96,8 +96,8 @@ func (b *Board) RaiseBoot(now time.Time, boot uint64) (next uint64, raised bool)
 		return boot, false
 	}
 
-	hasHigherSeq := e.Report.Boot == b.boot && boot == b.boot && e.Report.Seq > b.seq
-	isOutbid := e.Report.Boot > boot || hasHigherSeq
+	hasHigherSeq := e.State.Boot == b.boot && boot == b.boot && e.State.Seq > b.seq
+	isOutbid := e.State.Boot > boot || hasHigherSeq
 	if !isOutbid || now.Sub(b.raised) < b.roster.Timing.WithDefaults().Fresh {
 		return boot, false
 	}
@@ -107,7 +107,7 @@ func (b *Board) RaiseBoot(now time.Time, boot uint64) (next uint64, raised bool)
 	}
 	b.raises++
 	b.raised = now
-	return e.Report.Boot + 1, true
+	return e.State.Boot + 1, true
 }
 
 // HasTwin reports whether another process uses this node's key, such as that of a cloned host. A journal
@@ -127,7 +127,7 @@ func (b *Board) Accept(now time.Time, e Envelope, raw []byte) (*Entry, error) {
 		return nil, ErrUnknown
 	}
 	old := b.entries[i]
-	if old != nil && e.Kind == KindReport && bytes.Equal(e.Body, old.body) {
+	if old != nil && e.Kind == KindNodeState && bytes.Equal(e.Body, old.body) {
 		return nil, ErrStale // the most common case
 	}
 
@@ -141,8 +141,8 @@ func (b *Board) Accept(now time.Time, e Envelope, raw []byte) (*Entry, error) {
 
 	// Only signed bytes are compared. A relay could encode the envelope differently, to accuse an honest
 	// node of ErrDuplicate.
-	same := old != nil && head.Boot == old.Report.Boot && head.Seq == old.Report.Seq
-	if old != nil && !same && !isNewer(head, old.Report) {
+	same := old != nil && head.Boot == old.State.Boot && head.Seq == old.State.Seq
+	if old != nil && !same && !isNewer(head, old.State) {
 		return nil, ErrStale
 	}
 
@@ -158,7 +158,7 @@ func (b *Board) Accept(now time.Time, e Envelope, raw []byte) (*Entry, error) {
 		return nil, ErrDuplicate
 	}
 
-	entry := &Entry{Node: node, Report: r, Raw: raw, Received: now, body: e.Body}
+	entry := &Entry{Node: node, State: r, Raw: raw, Received: now, body: e.Body}
 	for _, echo := range r.Echo {
 		if int(echo.Node) == b.self && echo.Boot == b.boot {
 			entry.echoed = b.sentTimes[echo.Seq]
@@ -174,7 +174,7 @@ func (b *Board) Accept(now time.Time, e Envelope, raw []byte) (*Entry, error) {
 	return entry, nil
 }
 
-func isNewer(a head, b Report) bool {
+func isNewer(a head, b NodeState) bool {
 	if a.Boot != b.Boot {
 		return a.Boot > b.Boot
 	}
@@ -209,7 +209,7 @@ func (b *Board) Echo() []Echo {
 	var out []Echo
 	for i, e := range b.entries {
 		if e != nil && i != b.self {
-			out = append(out, Echo{Node: uint16(i), Boot: e.Report.Boot, Seq: e.Report.Seq})
+			out = append(out, Echo{Node: uint16(i), Boot: e.State.Boot, Seq: e.State.Seq})
 		}
 	}
 	return out

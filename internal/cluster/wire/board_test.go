@@ -29,8 +29,8 @@ func accept(t testing.TB, b *wire.Board, at time.Time, raw []byte) error {
 }
 
 // message is a report of a node, with the fields that the test needs.
-func message(r *roster.Roster, node string, boot, seq uint64, change func(*wire.Report)) []byte {
-	rep := wire.Report{Roster: r.Hash(), Boot: boot, Seq: seq}
+func message(r *roster.Roster, node string, boot, seq uint64, change func(*wire.NodeState)) []byte {
+	rep := wire.NodeState{Roster: r.Hash(), Boot: boot, Seq: seq}
 	if change != nil {
 		change(&rep)
 	}
@@ -57,11 +57,11 @@ func TestBoardTellsWhyAReportDoesNotCount(t *testing.T) {
 		{"a broken signature", message(r, "agent-b", 1, 1, nil)[:40], wire.ErrMalformed},
 		{"a changed signature", flipped, wire.ErrStale},
 		{"of another roster", message(other, "agent-b", 1, 1, nil), wire.ErrRoster},
-		{"of another cluster", (&wire.Report{Roster: r.Hash(), Boot: 1, Seq: 1}).Seal("elsewhere", "agent-b", wiretest.Key("agent-b")), wire.ErrSignature},
+		{"of another cluster", (&wire.NodeState{Roster: r.Hash(), Boot: 1, Seq: 1}).Seal("elsewhere", "agent-b", wiretest.Key("agent-b")), wire.ErrSignature},
 		{"of a stranger", message(r, "agent-x", 1, 1, nil), wire.ErrUnknown},
-		{"under another's name", (&wire.Report{Roster: r.Hash(), Boot: 1, Seq: 1}).Seal(r.Cluster, "agent-b", wiretest.Key("agent-c")), wire.ErrSignature},
-		{"with two votes on one service", wire.Seal(r.Cluster, wire.KindReport, "agent-b", wiretest.Key("agent-b"),
-			wire.Marshal(&wire.Report{Roster: r.Hash(), Boot: 1, Seq: 1, Votes: make([]wire.Vote, 2)})), wire.ErrMalformed},
+		{"under another's name", (&wire.NodeState{Roster: r.Hash(), Boot: 1, Seq: 1}).Seal(r.Cluster, "agent-b", wiretest.Key("agent-c")), wire.ErrSignature},
+		{"with two votes on one service", wire.Seal(r.Cluster, wire.KindNodeState, "agent-b", wiretest.Key("agent-b"),
+			wire.Marshal(&wire.NodeState{Roster: r.Hash(), Boot: 1, Seq: 1, Votes: make([]wire.Vote, 2)})), wire.ErrMalformed},
 		{"no report", wire.Seal(r.Cluster, wire.KindIncident, "agent-b", wiretest.Key("agent-b"), nil), wire.ErrMalformed},
 	} {
 		if err := accept(t, b, now, c.raw); !errors.Is(err, c.want) {
@@ -76,8 +76,8 @@ func TestBoardAge(t *testing.T) {
 	r := wiretest.NewRoster([]string{"mail"}, "a", "b", "c")
 	b := wire.NewBoard(r, "coordinator-a")
 	me := uint16(r.NodeIndex("coordinator-a"))
-	echo := func(boot, seq uint64) func(*wire.Report) {
-		return func(p *wire.Report) {
+	echo := func(boot, seq uint64) func(*wire.NodeState) {
+		return func(p *wire.NodeState) {
 			p.Wall = now.Add(time.Hour).UnixMilli() // wrong, and irrelevant
 			p.Echo = []wire.Echo{{Node: me, Boot: boot, Seq: seq}}
 		}
@@ -89,7 +89,7 @@ func TestBoardAge(t *testing.T) {
 		}
 		return d.String()
 	}
-	step := func(at time.Time, seq uint64, change func(*wire.Report), want string) {
+	step := func(at time.Time, seq uint64, change func(*wire.NodeState), want string) {
 		t.Helper()
 		if err := accept(t, b, at, message(r, "agent-a", 1, seq, change)); err != nil {
 			t.Fatal(err)
@@ -123,7 +123,7 @@ func TestBoardKeepsTheFirstReportUnderANumber(t *testing.T) {
 	r := wiretest.NewRoster([]string{"mail"}, "a", "b", "c")
 	b := wire.NewBoard(r, "coordinator-a")
 	raw := message(r, "agent-a", 1, 1, nil)
-	second := message(r, "agent-a", 1, 1, func(p *wire.Report) { p.Wall = 1 })
+	second := message(r, "agent-a", 1, 1, func(p *wire.NodeState) { p.Wall = 1 })
 	forged := bytes.Clone(second)
 	forged[len(forged)-1] ^= 1
 	for _, c := range []struct {
@@ -139,7 +139,7 @@ func TestBoardKeepsTheFirstReportUnderANumber(t *testing.T) {
 		if err := accept(t, b, now, c.raw); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, err, c.want)
 		}
-		if e := b.Entry("agent-a"); e == nil || e.Report.Wall != 0 {
+		if e := b.Entry("agent-a"); e == nil || e.State.Wall != 0 {
 			t.Errorf("%s: the board has %+v", c.name, e)
 		}
 	}
@@ -175,7 +175,7 @@ func TestRaiseBootAfterARepeatedNumber(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	b.PutOwn(now, wire.Report{Boot: 5, Seq: 1}, nil)
+	b.PutOwn(now, wire.NodeState{Boot: 5, Seq: 1}, nil)
 	if boot, raised := b.RaiseBoot(now, 5); boot != 6 || !raised {
 		t.Errorf("boot %d, %v", boot, raised)
 	}
@@ -237,7 +237,7 @@ func TestBoardIsAJoin(t *testing.T) {
 		got := map[string][2]uint64{}
 		for _, n := range r.Nodes {
 			if e := b.Entry(n.Name); e != nil {
-				got[n.Name] = [2]uint64{e.Report.Boot, e.Report.Seq}
+				got[n.Name] = [2]uint64{e.State.Boot, e.State.Seq}
 			}
 		}
 		if d := cmp.Diff(want, got); d != "" {

@@ -25,7 +25,7 @@ const (
 )
 
 // AddChange adds a change of the service with that roster index. A report keeps only the newest few.
-func (r *Report) AddChange(service int, c vote.Change) {
+func (r *NodeState) AddChange(service int, c vote.Change) {
 	r.Changes = append(r.Changes, Change{
 		Service: uint16(service),
 		Kind:    c.Kind,
@@ -41,7 +41,7 @@ func (r *Report) AddChange(service int, c vote.Change) {
 
 // ChangesByService returns the changes by the roster index of their service, safe to show. It returns nil
 // if there are none.
-func (r *Report) ChangesByService() (changes map[int][]vote.Change) {
+func (r *NodeState) ChangesByService() (changes map[int][]vote.Change) {
 	for _, c := range r.Changes[:min(len(r.Changes), maxChanges)] {
 		if changes == nil {
 			changes = map[int][]vote.Change{}

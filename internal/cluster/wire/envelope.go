@@ -23,10 +23,10 @@ type Kind uint8
 // The kinds of message. A new format gets a new kind; unknown kinds are dropped
 // and counted, so that old nodes survive new ones.
 const (
-	KindReport   Kind = 1 // Report: the newest state of a node
-	KindReceipt  Kind = 3 // Receipt: a coordinator intends to notify, or has
-	KindBundle   Kind = 6 // bundle.Content, signed with the signing key, whose public half is in place of the node
-	KindIncident Kind = 7 // Record: how far a coordinator has counted a provider's incidents
+	KindNodeState Kind = 1 // Report: the newest state of a node
+	KindReceipt   Kind = 3 // Receipt: a coordinator intends to notify, or has
+	KindBundle    Kind = 6 // bundle.Content, signed with the signing key, whose public half is in place of the node
+	KindIncident  Kind = 7 // Record: how far a coordinator has counted a provider's incidents
 
 	KindRemark Kind = 31 // api.Remark as JSON: a note, silence or acknowledgement by a person
 	KindCanary Kind = 32 // canarysync.Entry: copied into the history, never gossiped

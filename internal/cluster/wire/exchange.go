@@ -46,18 +46,18 @@ func (x *Exchange) Receive(e *Entry, age time.Duration) (wantsMore bool) {
 	}
 
 	s := &x.streams[x.roster.NodeIndex(e.Node.Name)]
-	if s.boot != e.Report.Boot {
-		*s = stream{boot: e.Report.Boot, completed: s.completed}
+	if s.boot != e.State.Boot {
+		*s = stream{boot: e.State.Boot, completed: s.completed}
 	}
 
 	now := e.Received.Round(0)
-	skew := now.Sub(fromMillis(e.Report.Wall))
+	skew := now.Sub(fromMillis(e.State.Wall))
 	if -MaxClockError <= skew && skew <= age+MaxClockError {
 		skew = 0
 	}
 
 	before := s.revision
-	for _, b := range e.Report.Batches[:min(len(e.Report.Batches), maxBatches)] {
+	for _, b := range e.State.Batches[:min(len(e.State.Batches), maxBatches)] {
 		if b.After > s.revision || b.Upto <= s.revision {
 			continue // it would leave a gap, or has nothing new
 		}
@@ -69,7 +69,7 @@ func (x *Exchange) Receive(e *Entry, age time.Duration) (wantsMore bool) {
 		s.revision = b.Upto
 	}
 
-	if s.revision >= e.Report.Revision {
+	if s.revision >= e.State.Revision {
 		s.completed = e.Received
 		return false
 	}
@@ -99,7 +99,7 @@ const (
 // AddObservations adds those changes of the sender's feed to its report that it or its peers lack. self is
 // the sender's index in the roster, and the report must have its Boot, Seq and Cursors. Peers that lack much
 // take turns, so one that never confirms anything cannot starve another.
-func (r *Report) AddObservations(feed *observation.Feed, self int, peers []*Report, wall func(time.Time) time.Time) {
+func (r *NodeState) AddObservations(feed *observation.Feed, self int, peers []*NodeState, wall func(time.Time) time.Time) {
 	r.Revision = feed.Revision()
 	near := r.findCursor(self, r.Boot)
 	var far []uint64
@@ -125,7 +125,7 @@ func (r *Report) AddObservations(feed *observation.Feed, self int, peers []*Repo
 }
 
 // findCursor returns the newest revision that the report's sender has from one boot of a node, or 0.
-func (r *Report) findCursor(node int, boot uint64) uint64 {
+func (r *NodeState) findCursor(node int, boot uint64) uint64 {
 	for _, c := range r.Cursors {
 		if int(c.Node) == node && c.Boot == boot {
 			return c.Revision

@@ -22,7 +22,7 @@ type link struct {
 	boot, seq uint64
 	skew      time.Duration // of the agent's clock
 	peer      *wire.Exchange
-	confirmed wire.Report // the peer's newest report that has reached the agent
+	confirmed wire.NodeState // the peer's newest report that has reached the agent
 }
 
 func newLink() *link {
@@ -32,10 +32,10 @@ func newLink() *link {
 
 func (l *link) compose() *wire.Entry {
 	l.seq++
-	report := wire.Report{Boot: l.boot, Seq: l.seq, Wall: now.Add(l.skew).UnixMilli()}
+	report := wire.NodeState{Boot: l.boot, Seq: l.seq, Wall: now.Add(l.skew).UnixMilli()}
 	report.Cursors = []wire.Cursor{{Boot: l.boot, Revision: l.feed.Revision()}}
-	report.AddObservations(&l.feed, 0, []*wire.Report{&l.confirmed}, func(t time.Time) time.Time { return t.Add(l.skew) })
-	return &wire.Entry{Node: l.roster.Nodes[0], Report: report, Received: now}
+	report.AddObservations(&l.feed, 0, []*wire.NodeState{&l.confirmed}, func(t time.Time) time.Time { return t.Add(l.skew) })
+	return &wire.Entry{Node: l.roster.Nodes[0], State: report, Received: now}
 }
 
 // exchange lets a report through in each direction.
@@ -109,7 +109,7 @@ func TestImpossibleObservationsAreLeftOut(t *testing.T) {
 	l := newLink()
 	e := l.compose()
 	past := now.Add(-time.Minute).UnixMilli()
-	e.Report.Batches = []wire.Batch{{Upto: 4, Observations: []wire.Observation{
+	e.State.Batches = []wire.Batch{{Upto: 4, Observations: []wire.Observation{
 		{ID: 1, Sent: past, Service: 7},
 		{ID: 2, Sent: past, Route: 7},
 		{ID: 3, Sent: now.Add(time.Hour).UnixMilli()},

@@ -11,9 +11,9 @@ import (
 )
 
 // Worst is a report in which every field takes as much room as it can.
-func Worst(nodes, services int) Report {
+func Worst(nodes, services int) NodeState {
 	const boot, seq, epoch, wall, since = 1 << 53, math.MaxUint32, 1 << 40, 1 << 42, math.MaxUint32
-	r := Report{Boot: boot, Seq: seq, Wall: wall, Unjournaled: true, Claim: make([]byte, 32)}
+	r := NodeState{Boot: boot, Seq: seq, Wall: wall, Unjournaled: true, Claim: make([]byte, 32)}
 	r.Config = Config{Running: epoch, Refused: epoch, Reason: strings.Repeat("r", MaxRefusal)}
 	for i := range nodes {
 		r.Echo = append(r.Echo, Echo{Node: uint16(i), Boot: boot, Seq: seq})

@@ -14,7 +14,7 @@ const (
 )
 
 // AddFaults adds faults to the report, truncated to the limits.
-func (r *Report) AddFaults(all []vote.Fault) {
+func (r *NodeState) AddFaults(all []vote.Fault) {
 	for _, f := range all[:min(len(all), maxFaults)] {
 		f.Reason = probes.Clean(f.Reason)
 		f.Hint = probes.Clean(f.Hint)
@@ -24,12 +24,12 @@ func (r *Report) AddFaults(all []vote.Fault) {
 }
 
 // MayOmitFaults reports whether the sender may have more faults than the report has room for.
-func (r *Report) MayOmitFaults() bool {
+func (r *NodeState) MayOmitFaults() bool {
 	return len(r.Faults) >= maxFaults && r.Faults[len(r.Faults)-1].Part != vote.PartClue // clues come last
 }
 
 // FindFault returns the report's first fault of a part, and whether it has one.
-func (r *Report) FindFault(p vote.Part) (vote.Fault, bool) {
+func (r *NodeState) FindFault(p vote.Part) (vote.Fault, bool) {
 	if i := slices.IndexFunc(r.Faults, func(f vote.Fault) bool { return f.Part == p }); i >= 0 {
 		return r.Faults[i], true
 	}

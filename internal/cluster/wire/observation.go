@@ -22,7 +22,7 @@ type Observation struct {
 	Overdue   uint32             `cbor:"7,keyasint,omitempty"`
 	Outcome   probes.Outcome     `cbor:"8,keyasint,omitempty"`
 	Stage     probes.Stage       `cbor:"9,keyasint,omitempty"`
-	IsLook    bool               `cbor:"10,keyasint,omitempty"`
+	IsScan    bool               `cbor:"10,keyasint,omitempty"`
 	Code      uint16             `cbor:"12,keyasint,omitempty"`
 	Enhanced  string             `cbor:"13,keyasint,omitempty"` // at most maxEnhanced bytes
 	Text      string             `cbor:"14,keyasint,omitempty"` // at most maxReply bytes
@@ -97,7 +97,7 @@ func encodeObservation(o *observation.Observation, sent time.Time) Observation {
 		Overdue:   millis(o.Overdue),
 		Outcome:   o.Outcome,
 		Stage:     o.Stage,
-		IsLook:    o.IsLook,
+		IsScan:    o.IsScan,
 		Excuse:    o.Excuse,
 		IsSetup:   o.IsSetup,
 		HasWaited: o.HasWaited,
@@ -137,7 +137,7 @@ func (w Observation) decode(r *roster.Roster, region int, skew time.Duration, no
 		Service:   int(w.Service),
 		Route:     int(w.Route),
 		Variant:   variant,
-		IsLook:    w.IsLook,
+		IsScan:    w.IsScan,
 		Excuse:    probes.Excuse(clip(string(w.Excuse), maxExcuse)),
 		IsSetup:   w.IsSetup,
 		HasWaited: w.HasWaited,
@@ -151,8 +151,8 @@ func (w Observation) decode(r *roster.Roster, region int, skew time.Duration, no
 		Remote:    clip(w.Remote, maxHost),
 		Refusers:  w.Refusers,
 
-		RefusesLogin:      w.RefusesLogin && w.IsLook,
+		RefusesLogin:      w.RefusesLogin && w.IsScan,
 		IsUnchecked:       w.IsUnchecked,
-		HasBadCertificate: w.HasBadCertificate && w.IsLook,
+		HasBadCertificate: w.HasBadCertificate && w.IsScan,
 	}, true
 }

@@ -122,7 +122,7 @@ func NewRetained(r *roster.Roster, e Envelope, raw []byte) (Retained, error) {
 	}
 
 	if e.Kind == KindIncident {
-		var record Record
+		var record IncidentCounters
 		err := Unmarshal(e.Body, &record)
 		return record.toRetained(e.Node, raw), err
 	}

@@ -99,7 +99,7 @@ var rules = []rule{
 	{
 		excuse: Full, effect: AccountFails, words: "the test mailbox was full",
 		applies: func(c Case) bool {
-			isTurnedAway := c.Outcome == probes.Policy && (c.IsLook || probes.ConcernOf(c.Reply) == probes.ConcernsMailbox)
+			isTurnedAway := c.Outcome == probes.Policy && (c.IsScan || probes.ConcernOf(c.Reply) == probes.ConcernsMailbox)
 			return c.Broken.Space && (c.IsAbsent() || c.isLate() || isTurnedAway)
 		},
 	},
@@ -199,7 +199,7 @@ func (c Case) isLate() bool { return c.Outcome.HasArrived() && c.Latency > c.Ove
 // tokens invalid, and hide mail from a search.
 func (c Case) isPlainRefusal() bool {
 	isRefused := c.Outcome == probes.Failed || c.Outcome == probes.Bounced
-	return isRefused && !c.IsLook && c.Stage != probes.StageTLS && c.Stage != probes.StageAuth
+	return isRefused && !c.IsScan && c.Stage != probes.StageTLS && c.Stage != probes.StageAuth
 }
 
 // failsAtAccount reports whether a server has refused our login, quota or sender. Once it has refused a login twice, it
@@ -210,7 +210,7 @@ func (c Case) failsAtAccount() bool {
 		return false
 	case c.Outcome.Weight() == probes.WeightAccount:
 		return true
-	case c.IsLook:
+	case c.IsScan:
 		// A single route has no suspects, so its provider would be charged for a setting of our mailbox.
 		return c.Broken.Reading || c.RefusesLogin && c.Service.Path == nil
 	}
@@ -239,12 +239,12 @@ func IsAtOutsider(s *roster.Service, o *observation.Observation) bool {
 	case s.Path == nil:
 		return false
 	case s.Path.Direction == roster.Inbound:
-		return !o.IsLook && o.IsUnsubmitted()
+		return !o.IsScan && o.IsUnsubmitted()
 	case s.Path.Direction == roster.Outbound:
 		hasOneReceiver := !slices.ContainsFunc(s.Path.Routes, func(r roster.PathRoute) bool {
 			return !s.Path.OwnEnd(o.Route).Has(r.Crosses[len(r.Crosses)-1])
 		})
-		return o.IsLook || o.Refusers == s.Path.OwnEnd(o.Route) && hasOneReceiver
+		return o.IsScan || o.Refusers == s.Path.OwnEnd(o.Route) && hasOneReceiver
 	}
 	return false
 }

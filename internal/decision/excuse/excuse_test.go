@@ -33,7 +33,7 @@ var (
 	wrongLogin = seen{Outcome: probes.AuthFailed, Stage: probes.StageAuth, Reply: probes.Reply{Code: 535}}
 	greylisted = seen{Outcome: probes.Unknown, Stage: probes.StageEnvelope, Reply: probes.Reply{Code: 450}}
 	overQuota  = seen{Outcome: probes.Policy, Stage: probes.StageEnvelope, Reply: probes.Reply{Code: 552, Enhanced: "5.2.2"}}
-	unreadable = seen{Outcome: probes.Failed, Stage: probes.StageRetrieve, IsLook: true}
+	unreadable = seen{Outcome: probes.Failed, Stage: probes.StageRetrieve, IsScan: true}
 )
 
 func after(earlier probes.Excuse, o seen) seen {

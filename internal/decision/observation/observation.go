@@ -12,7 +12,7 @@ import (
 	"mailquorum/probes"
 )
 
-// Observation is what one region has seen of one canary so far. If IsLook is set, it is a
+// Observation is what one region has seen of one canary so far. If IsScan is set, it is a
 // run of failed looks at a route's mailbox instead.
 type Observation struct {
 	ID      uint64 `json:"ID"`      // unique in its region; a later observation with the same ID replaces this one
@@ -21,7 +21,7 @@ type Observation struct {
 	Route   int    `json:"Route"`   // index into roster.Service.Routes
 	roster.Variant
 
-	IsLook    bool `json:"IsLook"`
+	IsScan    bool `json:"IsLook"`
 	IsSetup   bool `json:"IsSetup"`   // its service had never worked when it began: see Setups
 	HasWaited bool `json:"HasWaited"` // it has arrived, but may have waited for the region's port, so it was really sent before Sent
 
@@ -169,14 +169,14 @@ func Expired(sorted []*Observation, before time.Time) (expired []*Observation) {
 	for _, o := range slices.Backward(sorted) {
 		sender := lane{o.Region, o.Service, o.Variant}
 		isOld := o.Sent.Before(before)
-		if o.IsLook {
+		if o.IsScan {
 			isOld = o.Known.Before(before)
 		}
 
-		if isOld && (o.IsLook || hasNewer[sender]) {
+		if isOld && (o.IsScan || hasNewer[sender]) {
 			expired = append(expired, o)
 		}
-		if !o.IsLook && !hasNewer[sender] {
+		if !o.IsScan && !hasNewer[sender] {
 			hasNewer[sender] = true
 		}
 	}

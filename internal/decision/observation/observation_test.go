@@ -48,8 +48,8 @@ func TestPruneSparesEachRegionsNewestCanary(t *testing.T) {
 		{ID: 1, Region: 0, Sent: minute(1)},
 		{ID: 2, Region: 0, Sent: minute(2)},
 		{ID: 3, Region: 1, Sent: minute(3)},
-		{ID: 4, Region: 1, Sent: minute(4), Known: minute(5), IsLook: true},
-		{ID: 5, Region: 1, Sent: minute(6), Known: minute(20), IsLook: true},
+		{ID: 4, Region: 1, Sent: minute(4), Known: minute(5), IsScan: true},
+		{ID: 5, Region: 1, Sent: minute(6), Known: minute(20), IsScan: true},
 		{ID: 6, Region: 1, Sent: minute(11)},
 	} {
 		log.Put(o)

@@ -55,7 +55,7 @@ func (s *Setups) Learn(service *roster.Service, t roster.Timing, all []*Observat
 
 	key := setupKey(service.Path)
 	for _, o := range all {
-		isOrdinary := !o.IsLook && !o.IsContent && o.Route < service.TurnRoutes()
+		isOrdinary := !o.IsScan && !o.IsContent && o.Route < service.TurnRoutes()
 		if !isOrdinary || !o.Outcome.HasArrived() || slices.Contains(s.Late[key], o.ID) {
 			continue
 		}

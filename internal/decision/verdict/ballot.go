@@ -23,15 +23,15 @@ func (s *scope) viewOf(region int) *regionView { return &regionView{scope: s, re
 func (rv *regionView) ballot(now time.Time, whole *scope) Ballot {
 	s := rv.scope
 	service := s.services[0]
-	report := &s.reports[rv.region]
-	b := Ballot{Region: s.roster.Regions[rv.region], Fresh: report.Fresh}
-	if !report.Fresh {
-		b.Vote = vote.Vote{Reason: vote.NoData, Since: report.Heard}
+	state := &s.states[rv.region]
+	b := Ballot{Region: s.roster.Regions[rv.region], Fresh: state.Fresh}
+	if !state.Fresh {
+		b.Vote = vote.Vote{Reason: vote.NoData, Since: state.Heard}
 		return b
 	}
 
-	b.Changes = report.Changes[service]
-	for _, f := range report.Faults {
+	b.Changes = state.Changes[service]
+	for _, f := range state.Faults {
 		if f.CanAffect(service) {
 			b.Faults = append(b.Faults, f)
 		}
@@ -55,13 +55,13 @@ func (rv *regionView) ballot(now time.Time, whole *scope) Ballot {
 
 	// A region that doubts itself abstains, with three exceptions. Its mail arrives, which shows that its network works
 	// although its controls fail. Or it sees a refusal, which a wrong clock cannot cause.
-	isProven := report.Abstains == vote.ControlFails && (b.Vote.Opinion == vote.Up || b.IsVouched) && !b.IsFailing()
-	isRefusal := report.Abstains == vote.BadClock && b.Vote.Opinion == vote.Down
+	isProven := state.Abstains == vote.ControlFails && (b.Vote.Opinion == vote.Up || b.IsVouched) && !b.IsFailing()
+	isRefusal := state.Abstains == vote.BadClock && b.Vote.Opinion == vote.Down
 
 	// Or it only cannot reach one server. Those failures are left out already, and its other results still count.
-	isElsewhere := report.Abstains.IsPathFault() && (b.Vote.Opinion == vote.Down || b.Vote.Arrived.After(report.AbstainsSince))
-	if report.Abstains != vote.None && !isProven && !isRefusal && !isElsewhere {
-		b.Vote = vote.Vote{Opinion: vote.Abstain, Reason: report.Abstains, Since: report.AbstainsSince, Arrived: b.Vote.Arrived}
+	isElsewhere := state.Abstains.IsPathFault() && (b.Vote.Opinion == vote.Down || b.Vote.Arrived.After(state.AbstainsSince))
+	if state.Abstains != vote.None && !isProven && !isRefusal && !isElsewhere {
+		b.Vote = vote.Vote{Opinion: vote.Abstain, Reason: state.Abstains, Since: state.AbstainsSince, Arrived: b.Vote.Arrived}
 		b.IsVouched = false
 	}
 	return b
@@ -128,7 +128,7 @@ func (rv *regionView) opinion(now time.Time, service int) (v vote.Vote) {
 	case sh != nil && !rv.failsAtOwnEnd():
 		v = rv.describeOwn(sh.evidence.failures, service)
 		v.Opinion = vote.Down
-	case run != nil && !isRefusedLogin && !s.isSetAside(run.failures[len(run.failures)-1]):
+	case run != nil && !isRefusedLogin && !s.isIsolated(run.failures[len(run.failures)-1]):
 		v = rv.describeOwn(run.failures, service)
 		v.Routes = nil
 	default:
@@ -227,7 +227,7 @@ func (rv *regionView) standingResult(now time.Time) vote.Vote {
 func (rv *regionView) isOnlySlow(l lane, now time.Time) bool {
 	s := rv.scope
 	arrivals := s.regions[rv.region].arrivals
-	if len(arrivals) == 0 || l.look != nil || !l.canary.Outcome.Open() {
+	if len(arrivals) == 0 || l.scan != nil || !l.canary.Outcome.Open() {
 		return false
 	}
 
@@ -255,7 +255,7 @@ func (rv *regionView) refusedAccount() (v vote.Vote) {
 		found.Routes = []string{rv.scope.roster.Services[c.Service].Routes[c.Route].Name}
 		found.Since = l.since
 		found.Stage = c.Stage
-		if c.IsLook {
+		if c.IsScan {
 			found.Since = c.Sent
 			found.Last = c.Known
 			found.Stage = probes.StageRetrieve
@@ -288,7 +288,7 @@ func (s *scope) findUnfit(ballots []Ballot) (regions, routes Set) {
 	}
 
 	for _, route := range s.routes.Members() {
-		if s.isQuorum(s.regionsWhere(route, kind.isMute)) {
+		if s.isQuorum(s.regionsWhere(route, kind.isInconclusive)) {
 			routes |= 1 << route
 		}
 	}

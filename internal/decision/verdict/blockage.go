@@ -39,7 +39,7 @@ func (s *scope) findBlockages() {
 		b.from = instant.Max(failures[0].at, b.from.Add(-confirming.noticed.Sub(confirming.at)))
 
 		b.isCurrent = s.agree(slices.DeleteFunc(slices.Clone(b.runs), func(r *run) bool {
-			return !r.isOpen || !s.reports[r.region].Fresh
+			return !r.isOpen || !s.states[r.region].Fresh
 		}))
 		if !b.isCurrent {
 			b.ended = s.earliestOfQuorum(s.eachVoter(func(region int) time.Time { return s.firstArrival(region, b.until) }))
@@ -147,7 +147,7 @@ func (s *scope) mayBeChance(b *blockage) bool {
 	background := s.samples[max(0, start-backgroundSamples):start]
 	failed := 0
 	for _, c := range background {
-		if !c.isLost() || c.IsLook || !s.routes.Has(c.Route) || s.isDuringBlockage(c.at) {
+		if !c.isLost() || c.IsScan || !s.routes.Has(c.Route) || s.isDuringBlockage(c.at) {
 			continue
 		}
 		if !isDead(background, slice{byRoute, c.Route}) && !isDead(background, slice{byRegion, c.Region}) {

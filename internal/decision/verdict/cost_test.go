@@ -51,7 +51,7 @@ func TestALongOutageCostsLittleMoreForManyDomains(t *testing.T) {
 
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		result := judge.Judge(now, log, []Report{{Fresh: true}, {Fresh: true}, {Fresh: true}}, nil)
+		result := judge.Judge(now, log, []RegionState{{Fresh: true}, {Fresh: true}, {Fresh: true}}, nil)
 		runtime.ReadMemStats(&after)
 
 		if v := result.Verdicts[domains-1]; !v.IsBlocked() || v.Down != 3 {

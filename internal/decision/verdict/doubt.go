@@ -201,7 +201,7 @@ func (f *followUps) doubtFailures(known float64) {
 			continue
 		}
 		for _, c := range r.failures {
-			if c.isExplained || c.kind == login || c.at.Before(answered) || s.isSetAside(c) {
+			if c.isExplained || c.kind == login || c.at.Before(answered) || s.isIsolated(c) {
 				continue
 			}
 			askers |= 1 << region
@@ -295,22 +295,22 @@ func (f *followUps) isDecided(sh *share) bool {
 	return sh.isFound && length >= s.timing.Degraded && !mayBeLosing
 }
 
-// doubtMuteRoutes retries the routes that give a region no usable result, as when our account is refused. It also has
+// doubtInconclusiveRoutes retries the routes that give a region no usable result, as when our account is refused. It also has
 // each region try each route once, because the same may be true of the others. A mailbox that cannot be read needs no
 // canary, since its reader retries it.
-func (f *followUps) doubtMuteRoutes() {
+func (f *followUps) doubtInconclusiveRoutes() {
 	s := f.scope
 	for route := range s.regions[0].lanes {
-		var mute Set
+		var inconclusive Set
 		var since, accountSince time.Time
 		for _, region := range s.senders.Members() {
 			l := s.regions[region].lanes[route]
 			isProving := !s.voters.Has(region) && l.kind() != arrived
-			if l.canary == nil || l.look != nil || !l.kind().isMute() && !isProving {
+			if l.canary == nil || l.scan != nil || !l.kind().isInconclusive() && !isProving {
 				continue
 			}
 
-			mute |= 1 << region
+			inconclusive |= 1 << region
 			if since.IsZero() || l.since.Before(since) {
 				since = l.since
 			}
@@ -319,13 +319,13 @@ func (f *followUps) doubtMuteRoutes() {
 			}
 		}
 
-		if mute != 0 {
-			gap := s.timing.Retry / time.Duration(mute.Len())
-			f.addDoubt(Doubt{Routes: 1 << route, Regions: mute, Since: since, MinGap: gap, Urgency: Recovering, Asker: askerOf(mute)})
+		if inconclusive != 0 {
+			gap := s.timing.Retry / time.Duration(inconclusive.Len())
+			f.addDoubt(Doubt{Routes: 1 << route, Regions: inconclusive, Since: since, MinGap: gap, Urgency: Recovering, Asker: askerOf(inconclusive)})
 		}
 		for _, other := range s.routes.Members() {
 			if !accountSince.IsZero() && s.routes.Has(route) {
-				f.askOnce(accountSince, 1<<other, Recovering, askerOf(mute))
+				f.askOnce(accountSince, 1<<other, Recovering, askerOf(inconclusive))
 			}
 		}
 	}
@@ -341,7 +341,7 @@ func (f *followUps) doubtOvertakenRefusals() {
 		r := &s.regions[region]
 		for _, route := range s.routes.Members() {
 			l := r.lanes[route]
-			isNewest := l.look == nil && l.kind() == refused && l.sent.Equal(l.canary.at) && l.sent.After(r.arrived)
+			isNewest := l.scan == nil && l.kind() == refused && l.sent.Equal(l.canary.at) && l.sent.After(r.arrived)
 			if isNewest && r.arrivalAfter(l.sent) < len(r.arrivals) {
 				d.Regions |= 1 << region
 				d.Since = instant.Max(d.Since, l.sent)

@@ -57,7 +57,7 @@ func (s *scope) awaitsMail() bool {
 		case !isCounted:
 		case c.kind == arrived:
 			answered |= 1 << c.Region
-		case c.IsLook, c.isExplained, c.kind.isMute(), s.isSetAside(c):
+		case c.IsScan, c.isExplained, c.kind.isInconclusive(), s.isIsolated(c):
 		case answered == 0:
 			return true
 		default:
@@ -71,7 +71,7 @@ func (s *scope) awaitsMail() bool {
 // isStuck reports whether a sample that has not arrived was refused or is overdue, whoever is to blame. A canary that
 // the monitor's own account or relay did not accept was never under way.
 func (c *sample) isStuck() bool {
-	isOverdue := !c.IsLook && c.Outcome.IsAccepted() && c.Known.Sub(c.Sent) > c.Overdue
+	isOverdue := !c.IsScan && c.Outcome.IsAccepted() && c.Known.Sub(c.Sent) > c.Overdue
 	return isOverdue || c.kind == refused || c.kind == unproven || c.Outcome == probes.Bounced
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // Report is what a region says of itself, beside its observations.
-type Report struct {
+type RegionState struct {
 	Fresh bool      // it is heard, and this node has all its observations
 	Heard time.Time // when it was last heard, if it is not Fresh; zero: never
 
@@ -77,8 +77,8 @@ type Judge struct {
 
 // monitor holds the regions, and what each of them says of itself. A Judge shares it with its scopes.
 type monitor struct {
-	roster  *roster.Roster
-	reports []Report // by index in the roster
+	roster *roster.Roster
+	states []RegionState // by index in the roster
 }
 
 // family is the inbound, outbound and internal mail of one group of domains. They are judged together, because mail
@@ -146,9 +146,9 @@ const maxResultAge = 5 * time.Minute
 // Judge returns the verdicts and doubts. reports has one entry for each region of the roster. settingUp is the result of
 // observation.Setups.List. The caller must change neither afterwards. If nothing has changed, the result is the same
 // pointer as before.
-func (j *Judge) Judge(now time.Time, log *observation.Log, reports []Report, settingUp []int) *Result {
-	hasNewReports := !slices.EqualFunc(reports, j.reports, isSameReport) || !slices.Equal(settingUp, j.settingUp)
-	j.reports = reports
+func (j *Judge) Judge(now time.Time, log *observation.Log, states []RegionState, settingUp []int) *Result {
+	hasNewStates := !slices.EqualFunc(states, j.states, isSameState) || !slices.Equal(settingUp, j.settingUp)
+	j.states = states
 	j.settingUp = settingUp
 
 	var next *Result
@@ -161,7 +161,7 @@ func (j *Judge) Judge(now time.Time, log *observation.Log, reports []Report, set
 			}
 
 			// Without new observations, the passing of time can only make an old result expire.
-			if hasNewReports || version != d.version || d.domains == nil || now.Sub(d.judged) >= j.timing.Scale(maxResultAge) {
+			if hasNewStates || version != d.version || d.domains == nil || now.Sub(d.judged) >= j.timing.Scale(maxResultAge) {
 				d.version = version
 				d.judged = now
 				j.judgeDirection(now, d, log)
@@ -216,7 +216,7 @@ func (j *Judge) askNeighbours() (doubts []Doubt) {
 	return doubts
 }
 
-func isSameReport(a, b Report) bool {
+func isSameState(a, b RegionState) bool {
 	isSameFault := func(x, y vote.Fault) bool {
 		return x.Part == y.Part && x.Name == y.Name && x.Reason == y.Reason && slices.Equal(x.Services, y.Services)
 	}
@@ -310,29 +310,29 @@ func (j *Judge) judgeTree(d *direction, samples [][]*sample, isContent bool, up 
 	for _, s := range t.domains {
 		if s.isSettingUp {
 			judgeRoot(s, up)
-			up.isMute = up.isMute || s.failsAtOwnEnds()
+			up.isInconclusive = up.isInconclusive || s.failsAtOwnEnds()
 		}
 	}
 	return t
 }
 
-// isMuteForAll reports whether a route has given no usable result for several of a group's domains in a row, as when an
+// isInconclusiveForAll reports whether a route has given no usable result for several of a group's domains in a row, as when an
 // outside account is refused.
-func (s *scope) isMuteForAll() bool {
+func (s *scope) isInconclusiveForAll() bool {
 	for _, route := range s.routes.Members() {
-		var mute []int
+		var inconclusive []int
 		for _, c := range slices.Backward(s.samples) {
 			if c.Route != route || c.kind == pending {
 				continue
 			}
-			if !c.kind.isMute() || len(mute) > 1 {
+			if !c.kind.isInconclusive() || len(inconclusive) > 1 {
 				break
 			}
-			if !slices.Contains(mute, c.Service) {
-				mute = append(mute, c.Service)
+			if !slices.Contains(inconclusive, c.Service) {
+				inconclusive = append(inconclusive, c.Service)
 			}
 		}
-		if len(mute) > 1 {
+		if len(inconclusive) > 1 {
 			return true
 		}
 	}
@@ -416,7 +416,7 @@ func (j *Judge) stateOfMX(service int) blame.MX {
 
 func (m *monitor) isMXAgreed(service int, is func(vote.MX) bool) bool {
 	agreeing := 0
-	for i, r := range m.reports {
+	for i, r := range m.states {
 		says := func(mx vote.MX) bool { return int(mx.Service) == service && is(mx) }
 		if slices.ContainsFunc(r.MX, says) && !m.roster.IsJoining(m.roster.Regions[i].Name) {
 			agreeing++
@@ -509,7 +509,7 @@ func (s *scope) addFindings(v *Verdict, service int) {
 		case isAboutAll:
 		case sh.where.attribute != byRegion:
 			v.ByRoute = append(v.ByRoute, s.exportShare(sh, service))
-		case s.reports[sh.where.value].Fresh:
+		case s.states[sh.where.value].Fresh:
 			v.Regional = append(v.Regional, s.exportShare(sh, service))
 		}
 	}

@@ -70,7 +70,7 @@ const (
 	localChance   = 0.001
 	suspectChance = 0.05 // below it, more canaries must decide about a dead slice
 
-	maxSetAside = 8 // slices of one question
+	maxIsolated = 8 // slices of one question
 )
 
 // candidate is a series of failures in one slice, such as one region, which may be that slice's own trouble.
@@ -83,8 +83,8 @@ type candidate struct {
 // setAside finds the slices, such as one region or one route, that fail much more often than the rest. It removes their
 // trials, the clearest case first. It returns the other trials, and a share for each such slice that still fails. It
 // returns no share for a domain or a mailbox, because those are also judged by themselves.
-func (st *shareTest) setAside(trials []trial) (rest []trial, located []*share) {
-	for range maxSetAside {
+func (st *shareTest) isolate(trials []trial) (rest []trial, located []*share) {
+	for range maxIsolated {
 		if count(trials, isBad) < int(math.Ceil(alarmSum/failureWeight)) {
 			break
 		}

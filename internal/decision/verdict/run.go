@@ -27,8 +27,8 @@ func (r *run) hasOnlyLogins() bool {
 	return !slices.ContainsFunc(r.failures, func(c *sample) bool { return c.kind != login })
 }
 
-// regionState is what one region's samples say.
-type regionState struct {
+// regionResults is what one region's samples say.
+type regionResults struct {
 	runs     []*run
 	arrivals []*sample // in the order in which they were seen
 	lanes    []lane    // by route
@@ -37,7 +37,7 @@ type regionState struct {
 }
 
 // openRun returns the failures since the region's last arrival, or nil.
-func (r *regionState) openRun() *run {
+func (r *regionResults) openRun() *run {
 	if n := len(r.runs); n > 0 && r.runs[n-1].isOpen {
 		return r.runs[n-1]
 	}
@@ -45,14 +45,14 @@ func (r *regionState) openRun() *run {
 }
 
 // arrivalAfter returns the index in arrivals of the first that was seen after t, or their number.
-func (r *regionState) arrivalAfter(t time.Time) int {
+func (r *regionResults) arrivalAfter(t time.Time) int {
 	return sort.Search(len(r.arrivals), func(i int) bool { return r.arrivals[i].Known.After(t) })
 }
 
 // lane is one region's newest results on one route.
 type lane struct {
 	canary *sample   // the newest with a result
-	look   *sample   // the newest failed look, while the mailbox cannot be read
+	scan   *sample   // the newest failed look, while the mailbox cannot be read
 	tried  *sample   // likewise, but not one that was held back; it may be nil
 	since  time.Time // when the first of the canaries was sent that have not arrived since
 	sent   time.Time // when the newest canary was sent, whatever became of it
@@ -60,16 +60,16 @@ type lane struct {
 
 // newest returns the sample that gives the lane its state, or nil.
 func (l lane) newest() *sample {
-	if l.look != nil {
-		return l.look
+	if l.scan != nil {
+		return l.scan
 	}
 	return l.canary
 }
 
 // began returns since when the lane is in its state.
 func (l lane) began() time.Time {
-	if l.look != nil {
-		return l.look.Sent
+	if l.scan != nil {
+		return l.scan.Sent
 	}
 	return l.since
 }
@@ -82,10 +82,10 @@ func (l lane) kind() kind {
 }
 
 func (l *lane) add(c *sample) {
-	if c.IsLook {
-		l.look = c
+	if c.IsScan {
+		l.scan = c
 		if c.Latency > 0 {
-			l.look = nil
+			l.scan = nil
 		}
 		return
 	}
@@ -94,8 +94,8 @@ func (l *lane) add(c *sample) {
 	if c.kind == pending {
 		return
 	}
-	if c.kind == arrived && l.look != nil && c.Known.After(l.look.Known) {
-		l.look = nil // its agent was killed before it could report the end
+	if c.kind == arrived && l.scan != nil && c.Known.After(l.scan.Known) {
+		l.scan = nil // its agent was killed before it could report the end
 	}
 	if l.canary == nil || l.canary.kind != c.kind {
 		l.since = c.at
@@ -108,7 +108,7 @@ func (l *lane) add(c *sample) {
 
 // findRuns sorts the samples by region, and finds each region's runs.
 func (s *scope) findRuns() {
-	s.regions = make([]regionState, len(s.roster.Regions))
+	s.regions = make([]regionResults, len(s.roster.Regions))
 	own := make([][]*sample, len(s.regions))
 	routes := 0
 	for _, service := range s.services {
@@ -142,7 +142,7 @@ func (s *scope) findRuns() {
 // walker goes through one region's samples in the order of their times, and groups its failures into runs.
 type walker struct {
 	scope     *scope
-	results   *regionState
+	results   *regionResults
 	region    int
 	latencies []time.Duration // how long the region's mail was taking, by the number of arrivals so far
 
@@ -184,7 +184,7 @@ func (w *walker) add(c *sample) {
 func (w *walker) notice(c *sample, gap int) bool {
 	if c.kind == refused || c.kind == login && !w.mayHaveWorked(c) {
 		c.noticed = instant.Max(c.at, c.Known)
-		if c.IsLook {
+		if c.IsScan {
 			c.noticed = c.at
 		}
 		return true
@@ -269,13 +269,13 @@ func (w *walker) addFailure(c *sample, gap int, key [3]int) {
 
 	// A lone region has nobody to confirm its failures, so it needs as many as two regions do.
 	needed := max(2, 4/s.quorum)
-	if len(r.failures) >= needed && w.tellingRoutes()&^r.routes == 0 {
+	if len(r.failures) >= needed && w.testableRoutes()&^r.routes == 0 {
 		r.isComplete = true
 	}
 }
 
-// tellingRoutes returns the routes on which the region would see a failure of the service.
-func (w *walker) tellingRoutes() (routes Set) {
+// testableRoutes returns the routes on which the region would see a failure of the service.
+func (w *walker) testableRoutes() (routes Set) {
 	for _, route := range w.scope.routes.Members() {
 		if !w.results.lanes[route].kind().isOwnEnd() {
 			routes |= 1 << route

@@ -31,9 +31,9 @@ const (
 // isFailure reports whether the kind can count against the service.
 func (k kind) isFailure() bool { return k == absent || k == refused || k == login }
 
-// isMute reports whether the kind is neither an arrival nor clearly a failure of the service. A region whose newest
+// isInconclusive reports whether the kind is neither an arrival nor clearly a failure of the service. A region whose newest
 // result on a route is of such a kind cannot tell whether mail works there.
-func (k kind) isMute() bool { return k >= login }
+func (k kind) isInconclusive() bool { return k >= login }
 
 // isOwnEnd reports whether the kind shows trouble at the monitor's end of a route. The other routes then decide.
 func (k kind) isOwnEnd() bool { return k == ours || k == outsiders || k == closed }
@@ -79,11 +79,11 @@ func (c *sample) isLost() bool {
 
 // isHeldBack reports whether a canary was not sent at all, because its account's password had just been refused.
 func (c *sample) isHeldBack() bool {
-	return c.Outcome == probes.AuthFailed && !c.IsLook && c.Reply.Code == 0
+	return c.Outcome == probes.AuthFailed && !c.IsScan && c.Reply.Code == 0
 }
 
-// maxLookSamples is how many moments stand for one run of failed looks.
-const maxLookSamples = 24
+// maxScanSamples is how many moments stand for one run of failed looks.
+const maxScanSamples = 24
 
 // readSamples returns a service's observations as samples, in the order of their times.
 func (j *Judge) readSamples(now time.Time, service int, all []*observation.Observation) []*sample {
@@ -102,11 +102,11 @@ func (j *Judge) readSamples(now time.Time, service int, all []*observation.Obser
 			c.kind = unknown
 		}
 
-		if o.IsLook && c.kind.isMute() {
+		if o.IsScan && c.kind.isInconclusive() {
 			blindSpots = append(blindSpots, o)
 		}
-		if o.IsLook {
-			samples = j.appendLooks(samples, c)
+		if o.IsScan {
+			samples = j.appendScans(samples, c)
 		} else {
 			samples = append(samples, c)
 		}
@@ -125,8 +125,8 @@ func (j *Judge) readSamples(now time.Time, service int, all []*observation.Obser
 }
 
 // isHiddenBy reports whether a canary was under way while its mailbox could not be read.
-func (c *sample) isHiddenBy(look *observation.Observation) bool {
-	return look.Region == c.Region && look.Route == c.Route && look.Variant == c.Variant && look.Sent.Before(c.Known) && look.Known.After(c.Sent)
+func (c *sample) isHiddenBy(scan *observation.Observation) bool {
+	return scan.Region == c.Region && scan.Route == c.Route && scan.Variant == c.Variant && scan.Sent.Before(c.Known) && scan.Known.After(c.Sent)
 }
 
 func sortSamples(samples []*sample) {
@@ -136,15 +136,15 @@ func sortSamples(samples []*sample) {
 	}
 }
 
-// appendLooks spreads samples evenly over a run of failed looks. One that is negligible gives none, since
+// appendScans spreads samples evenly over a run of failed looks. One that is negligible gives none, since
 // servers drop connections all the time.
-func (j *Judge) appendLooks(samples []sample, c sample) []sample {
+func (j *Judge) appendScans(samples []sample, c sample) []sample {
 	length := c.Known.Sub(c.Sent)
 	if length < j.timing.Negligible && c.kind.isFailure() && c.kind != login {
 		return samples
 	}
 
-	steps := min(length/j.timing.FollowUp, maxLookSamples)
+	steps := min(length/j.timing.FollowUp, maxScanSamples)
 	for i := range steps + 1 {
 		c.at = c.Sent.Add(length / max(steps, 1) * i)
 		samples = append(samples, c)
@@ -211,7 +211,7 @@ func Describe(o *observation.Observation) vote.Vote {
 	case o.Outcome == probes.Bounced:
 		v.Reason = vote.BouncedBack
 		v.Stage = probes.StageTransit
-	case o.IsLook:
+	case o.IsScan:
 		v.Reason = vote.Unreadable
 		v.RefusesLogin = o.RefusesLogin
 		v.HasBadCertificate = o.HasBadCertificate

@@ -24,7 +24,7 @@ type scope struct {
 	tested, resultDue time.Time
 	latest            Latest // only of a group, or of a domain that has no part in one
 
-	regions   []regionState // by index in the roster; set by findRuns
+	regions   []regionResults // by index in the roster; set by findRuns
 	blockages []*blockage
 	shares    []*share
 	isInDoubt bool // see Verdict.IsInDoubt
@@ -52,7 +52,7 @@ const maxTried = 5
 // heard returns the senders that this node hears.
 func (s *scope) heard() (regions Set) {
 	for _, i := range s.senders.Members() {
-		if s.reports[i].Fresh {
+		if s.states[i].Fresh {
 			regions |= 1 << i
 		}
 	}
@@ -139,7 +139,7 @@ func (s *scope) findAllBlockages() {
 type above struct {
 	share                float64 // that is known to fail
 	isInDoubt, isBlocked bool
-	isMute               bool // a larger scope already retries the routes that give no result
+	isInconclusive       bool // a larger scope already retries the routes that give no result
 }
 
 // findAllShares finds the shares and the doubts of the scope, and then those of its parts. What a part's own blockage
@@ -160,10 +160,10 @@ func (s *scope) findAllShares(up above, doubts *[]Doubt) {
 	if !up.isBlocked {
 		f.doubtBlockage()
 	}
-	if !up.isMute && !s.isContent && (len(s.services) == 1 || s.isMuteForAll()) {
-		f.doubtMuteRoutes()
+	if !up.isInconclusive && !s.isContent && (len(s.services) == 1 || s.isInconclusiveForAll()) {
+		f.doubtInconclusiveRoutes()
 		f.doubtOvertakenRefusals()
-		up.isMute = true
+		up.isInconclusive = true
 	}
 
 	for _, sh := range s.shares {

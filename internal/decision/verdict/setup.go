@@ -23,7 +23,7 @@ func (j *Judge) discountSetup(c *sample) {
 	case !c.IsSetup:
 	case c.kind == login:
 		c.kind = ours
-	case c.kind.isFailure(), c.kind == closed && !slices.ContainsFunc(j.reports[c.Region].Faults, isPortFault):
+	case c.kind.isFailure(), c.kind == closed && !slices.ContainsFunc(j.states[c.Region].Faults, isPortFault):
 		c.kind = unproven
 	}
 }
@@ -94,7 +94,7 @@ func (s *scope) followSetup(working *scope, doubts *[]Doubt) {
 // showsSetupTrouble reports whether a sample of a domain that is being set up has failed, was late, or has no result for a
 // reason that its region does not know.
 func (s *scope) showsSetupTrouble(c *sample) bool {
-	isOver := c.IsLook && c.Latency > 0
+	isOver := c.IsScan && c.Latency > 0
 	isTrouble := c.kind == unproven || c.kind == arrived || c.kind == unknown && !excuse.DoubtsRegion(c.Observation)
 	return isTrouble && !isOver && s.voters.Has(c.Region) && s.routes.Has(c.Route)
 }
@@ -121,7 +121,7 @@ func (s *scope) askAfterSetup(doubts *[]Doubt) {
 	for _, route := range s.routes.Members() {
 		d := Doubt{Routes: 1 << route, Since: arrived, Urgency: Recovering, Asker: -1}
 		for _, region := range s.voters.Members() {
-			if l := s.regions[region].lanes[route]; l.look == nil && l.kind() == unproven && l.sent.Equal(l.canary.at) {
+			if l := s.regions[region].lanes[route]; l.scan == nil && l.kind() == unproven && l.sent.Equal(l.canary.at) {
 				d.Regions |= 1 << region
 			}
 		}

@@ -188,7 +188,7 @@ const minUnreadable = 2 * time.Minute
 // that was delayed where its region could not watch it. If that counted as good, a region that saw the same delay would
 // seem to be the only one in trouble.
 func (s *scope) isFailedOrLate(c *sample) (isBad, isKnown bool) {
-	if c.IsLook && c.Known.Sub(c.Sent) < s.timing.Scale(minUnreadable) {
+	if c.IsScan && c.Known.Sub(c.Sent) < s.timing.Scale(minUnreadable) {
 		return false, false
 	}
 	if c.isUnseen && c.Latency > max(c.Overdue, s.slowOf(c)) {
@@ -281,7 +281,7 @@ func (st *shareTest) run() []*share {
 		return nil
 	}
 
-	rest, located := st.setAside(trials)
+	rest, located := st.isolate(trials)
 	var regions Set
 	for _, sh := range located {
 		if sh.where.attribute == byRegion {
@@ -387,8 +387,8 @@ func (st *shareTest) findLoss(trials []trial) (since time.Time) {
 	return time.Time{}
 }
 
-// isSetAside reports whether a sample is of a region or route that is known to fail by itself.
-func (s *scope) isSetAside(c *sample) bool {
+// isIsolated reports whether a sample is of a region or route that is known to fail by itself.
+func (s *scope) isIsolated(c *sample) bool {
 	return slices.ContainsFunc(s.shares, func(sh *share) bool {
 		return sh.isWhole && sh.where.attribute != everywhere && sh.where.has(c)
 	})

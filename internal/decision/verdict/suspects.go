@@ -90,10 +90,10 @@ func (s *scope) isInTrouble(route int) bool {
 	if s.isBlocked() {
 		return s.routes.Has(route) && !s.isQuorum(s.regionsWhere(route, kind.isOwnEnd))
 	}
-	return s.wholeShare() != nil && s.routes.Has(route) && !s.isSetAsideRoute(route)
+	return s.wholeShare() != nil && s.routes.Has(route) && !s.isIsolatedRoute(route)
 }
 
-func (s *scope) isSetAsideRoute(route int) bool {
+func (s *scope) isIsolatedRoute(route int) bool {
 	return slices.ContainsFunc(s.shares, func(sh *share) bool { return sh.isWhole && sh.where == slice{byRoute, route} })
 }
 
@@ -179,7 +179,7 @@ func symptomOf(c *sample) blame.Flow {
 	switch {
 	case c.RefusesLogin:
 		return blame.Flow{Symptom: blame.LoginRefused}
-	case c.IsLook:
+	case c.IsScan:
 		return blame.Flow{Symptom: blame.Unreadable}
 	case !c.Outcome.HasArrived() && c.IsUnsubmitted():
 		return blame.Flow{Symptom: blame.Unsubmitted}
@@ -199,7 +199,7 @@ func (s *scope) workingFlow(route int, share float64) blame.Flow {
 
 	var regions Set
 	for _, c := range slices.Backward(s.samples) {
-		if c.Route != route || !s.voters.Has(c.Region) || c.IsLook {
+		if c.Route != route || !s.voters.Has(c.Region) || c.IsScan {
 			continue
 		}
 

@@ -64,13 +64,13 @@ func (s *scope) isOfMailboxAlone(c *sample) bool {
 	if c.Excuse == excuse.Full && c.kind != arrived {
 		return s.parts != nil
 	}
-	return c.Mailbox > 0 && (c.IsLook && c.kind.isMute() || c.kind == unknown)
+	return c.Mailbox > 0 && (c.IsScan && c.kind.isInconclusive() || c.kind == unknown)
 }
 
 // selectContent returns a domain's content samples, without those that the trouble of its plain mail explains.
 func (s *scope) selectContent(content []*sample, whole *scope) []*sample {
 	return slices.DeleteFunc(content, func(c *sample) bool {
-		return c.IsLook || c.kind != arrived && (s.explainsContent(c) || whole != nil && whole.explainsContent(c))
+		return c.IsScan || c.kind != arrived && (s.explainsContent(c) || whole != nil && whole.explainsContent(c))
 	})
 }
 
@@ -170,7 +170,7 @@ func (s *scope) acceptsPlainMailAround(content *sample) bool {
 	var before, after *sample
 	for _, c := range s.samples {
 		switch {
-		case c.Route != content.Route, c.IsLook, c.kind == pending, c.kind == unknown:
+		case c.Route != content.Route, c.IsScan, c.kind == pending, c.kind == unknown:
 		case c.kind.isOwnEnd() && c.at.Sub(content.at).Abs() <= s.timing.Scale(accountTroubleSpan):
 			return false
 		case c.at.Before(content.at):

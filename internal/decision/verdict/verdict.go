@@ -124,8 +124,8 @@ func (b Ballot) IsFailing() bool { return !b.FailingSince.IsZero() }
 
 // isDoubting reports whether the region has failures since its last arrival, but too few to be sure.
 func (b *Ballot) isDoubting() bool {
-	isMute := b.Vote.Reason == vote.OwnAccount || b.Vote.Reason == vote.OutsideFails || b.Vote.Reason == vote.CannotReceive
-	return b.Vote.Opinion == vote.Unsettled && !b.Vote.Last.IsZero() && !isMute
+	isInconclusive := b.Vote.Reason == vote.OwnAccount || b.Vote.Reason == vote.OutsideFails || b.Vote.Reason == vote.CannotReceive
+	return b.Vote.Opinion == vote.Unsettled && !b.Vote.Last.IsZero() && !isInconclusive
 }
 
 // State is a verdict in one word.

@@ -89,7 +89,7 @@ func (w *world) judgeAt(at time.Time, heard int) *Result {
 		}
 	}
 
-	reports := make([]Report, len(w.roster.Regions))
+	reports := make([]RegionState, len(w.roster.Regions))
 	for i := range heard {
 		reports[i].Fresh = true
 	}

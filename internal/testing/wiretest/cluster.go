@@ -114,7 +114,7 @@ func (c *Cluster) SendReport(node string, votes ...wire.Vote) []byte {
 func (c *Cluster) Compose(node string, votes ...wire.Vote) []byte {
 	i := c.nodeIndex(node)
 	c.seq[i]++
-	r := wire.Report{Roster: c.hash, Boot: c.boot[i], Seq: c.seq[i], Wall: c.Now.Add(c.Skew[node]).UnixMilli(), Votes: slices.Clone(votes)}
+	r := wire.NodeState{Roster: c.hash, Boot: c.boot[i], Seq: c.seq[i], Wall: c.Now.Add(c.Skew[node]).UnixMilli(), Votes: slices.Clone(votes)}
 	for j := range c.Roster.Nodes {
 		if e, ok := c.heard[i][j]; ok {
 			r.Echo = append(r.Echo, e)

@@ -9,11 +9,11 @@ import (
 	"mailquorum/coordinator"
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/records/attribution"
+	"mailquorum/coordinator/records/downtime"
 	"mailquorum/coordinator/records/history"
 	"mailquorum/coordinator/records/sla"
 	"mailquorum/coordinator/records/store"
 	"mailquorum/coordinator/records/terms"
-	"mailquorum/coordinator/records/timeline"
 	"mailquorum/coordinator/report"
 	"mailquorum/internal/api"
 	"mailquorum/internal/roster"
@@ -36,7 +36,7 @@ var stories embed.FS
 // tales are the stories in docs/examples.
 var tales = []tale{
 	{name: "mimecast-2013", isUnreachable: true, remarks: []api.Remark{
-		{Kind: api.Acknowledged, Incident: "delivery/mimecast/1", At: time.Date(2013, 5, 16, 12, 15, 0, 0, time.UTC), Author: "jane", Text: "first post on Twitter"},
+		{Kind: api.ProviderConfirmed, Incident: "delivery/mimecast/1", At: time.Date(2013, 5, 16, 12, 15, 0, 0, time.UTC), Author: "jane", Text: "first post on Twitter"},
 		{
 			Kind: api.Responsible, Incident: "delivery/mimecast/1", At: time.Date(2013, 5, 16, 14, 25, 0, 0, time.UTC), Author: "jane",
 			Provider: "mimecast", ProviderKind: roster.Gateway, Text: "Mimecast has admitted a failure of network hardware in its UK data centre.",
@@ -137,9 +137,9 @@ func (t tale) buildStore(s *scenario.Scenario, r *scenario.Result) *store.Store 
 	}
 	meter := r.NewMeter()
 	counter := report.Counter{Roster: s.Roster, Read: r.ReadOutcomes}
-	counter.Measure = func(service roster.Service, from, to time.Time) ([]timeline.Span, error) {
+	counter.Measure = func(service roster.Service, from, to time.Time) ([]downtime.Span, error) {
 		spans, err := meter.Measure(service.Name, from, to)
-		return timeline.Assign(spans, service, st.Incidents(1000)), err
+		return downtime.Assign(spans, service, st.Incidents(1000)), err
 	}
 
 	for _, in := range st.Incidents(1000) {
@@ -225,9 +225,9 @@ func evaluateMonth(s *scenario.Scenario, r *scenario.Result, st *store.Store) (a
 	meter := terms.Meter{
 		Terms: terms.Always(terms.Configuration{Roster: s.Roster, Rules: rules}),
 		Now:   s.Begin.AddDate(0, 1, 0),
-		Read: func(name string, from, to time.Time) ([]timeline.Lane, error) {
+		Read: func(name string, from, to time.Time) ([]downtime.Lane, error) {
 			service, _ := s.Roster.Service(name)
-			return timeline.Summarize(readPeriod(s, r, service, from, to)), nil
+			return downtime.Summarize(readPeriod(s, r, service, from, to)), nil
 		},
 	}
 	m := terms.Month{
@@ -253,7 +253,7 @@ func madeUpContract() sla.Rule {
 }
 
 // readPeriod returns a service's canaries in [from, to), or more. Outside the story, all are delivered.
-func readPeriod(s *scenario.Scenario, r *scenario.Result, service roster.Service, from, to time.Time) (p []timeline.Canary) {
+func readPeriod(s *scenario.Scenario, r *scenario.Result, service roster.Service, from, to time.Time) (p []downtime.Canary) {
 	lastWhole := s.End.Add(-time.Minute) // later canaries may still be on their way
 	p = slices.Clone(r.History(service.Name, s.Begin, lastWhole))
 
@@ -262,11 +262,11 @@ func readPeriod(s *scenario.Scenario, r *scenario.Result, service roster.Service
 		turn := int(at.UnixNano() / int64(service.Interval))
 		route := service.Routes[(turn%len(regions)+turn/len(regions))%service.TurnRoutes()]
 		if at.Before(s.Begin) || !at.Before(lastWhole) {
-			delivered := timeline.Result{Outcome: probes.Delivered}
-			p = append(p, timeline.Canary{Region: regions[turn%len(regions)].Name, Route: route.Name, Sent: at, Result: delivered})
+			delivered := downtime.Result{Outcome: probes.Delivered}
+			p = append(p, downtime.Canary{Region: regions[turn%len(regions)].Name, Route: route.Name, Sent: at, Result: delivered})
 		}
 	}
 
-	slices.SortStableFunc(p, func(a, b timeline.Canary) int { return a.Sent.Compare(b.Sent) })
+	slices.SortStableFunc(p, func(a, b downtime.Canary) int { return a.Sent.Compare(b.Sent) })
 	return p
 }

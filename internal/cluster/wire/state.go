@@ -15,7 +15,7 @@ import (
 
 // Report is the newest state of one node. Only agents have observations. A coordinator reports
 // too, so that echoes of its reports tell it how fresh the others are.
-type Report struct {
+type NodeState struct {
 	Roster      [8]byte      `cbor:"1,keyasint"`            // roster.Hash
 	Boot        uint64       `cbor:"2,keyasint"`            // grows with each start of the node
 	Seq         uint64       `cbor:"3,keyasint"`            // counts the reports of this boot, from 1
@@ -71,11 +71,11 @@ const (
 	ForLogin                         // the certificate of the status page's login
 )
 
-// MaxExpiring bounds Report.Expiring.
+// MaxExpiring bounds NodeState.Expiring.
 const MaxExpiring = 4
 
 // ExpiringCredentials returns Expiring so that it is safe to show.
-func (r Report) ExpiringCredentials() (out []Credential) {
+func (r NodeState) ExpiringCredentials() (out []Credential) {
 	for _, c := range r.Expiring[:min(len(r.Expiring), MaxExpiring)] {
 		c.Secret = clip(c.Secret, 2*roster.MaxName+1) // ACCOUNT.REGION
 		out = append(out, c)
@@ -127,7 +127,7 @@ type Echo struct {
 
 // Repeats reports whether r has no observations and says nothing that an earlier report of its sender has not
 // said. It then only shows that the sender is alive, and what it has heard.
-func (r Report) Repeats(earlier Report) bool {
+func (r NodeState) Repeats(earlier NodeState) bool {
 	r.Seq = earlier.Seq
 	r.Wall = earlier.Wall
 	r.Echo = earlier.Echo
@@ -137,7 +137,7 @@ func (r Report) Repeats(earlier Report) bool {
 }
 
 // AbstentionTime returns AbstainsSince, or the zero time.
-func (r *Report) AbstentionTime() time.Time { return fromMillis(r.AbstainsSince) }
+func (r *NodeState) AbstentionTime() time.Time { return fromMillis(r.AbstainsSince) }
 
 func fromMillis(ms int64) time.Time {
 	if ms <= 0 || ms > 1<<47 { // JSON cannot encode years beyond 9999
@@ -148,7 +148,7 @@ func fromMillis(ms int64) time.Time {
 
 // FindVote returns the vote on the service at that index of the roster. The votes must be in order, as
 // Seal and Open leave them.
-func (r *Report) FindVote(service int) (Vote, bool) {
+func (r *NodeState) FindVote(service int) (Vote, bool) {
 	i, ok := slices.BinarySearchFunc(r.Votes, Vote{Service: uint16(service)}, compareVotes)
 	if !ok {
 		return Vote{}, false
@@ -159,9 +159,9 @@ func (r *Report) FindVote(service int) (Vote, bool) {
 func compareVotes(a, b Vote) int { return cmp.Compare(a.Service, b.Service) }
 
 // Seal puts the votes in order and signs the report of a node.
-func (r *Report) Seal(cluster, node string, key roster.PrivateKey) []byte {
+func (r *NodeState) Seal(cluster, node string, key roster.PrivateKey) []byte {
 	slices.SortStableFunc(r.Votes, compareVotes)
-	return Seal(cluster, KindReport, node, key, Marshal(r))
+	return Seal(cluster, KindNodeState, node, key, Marshal(r))
 }
 
 // head holds the fields that show whether a report is new.
@@ -179,7 +179,7 @@ func peek(e Envelope) (head, error) {
 }
 
 func unmarshalReport(e Envelope, v any) error {
-	if e.Kind != KindReport {
+	if e.Kind != KindNodeState {
 		return fmt.Errorf("%w: kind %d is not a report", ErrMalformed, e.Kind)
 	}
 	return Unmarshal(e.Body, v)
@@ -193,8 +193,8 @@ func RosterHash(e Envelope) ([8]byte, error) {
 
 // Open decodes a report's envelope without checking its signature. Votes that are out of
 // order or given twice make it ErrMalformed.
-func Open(e Envelope) (Report, error) {
-	var r Report
+func Open(e Envelope) (NodeState, error) {
+	var r NodeState
 	if err := unmarshalReport(e, &r); err != nil {
 		return r, err
 	}

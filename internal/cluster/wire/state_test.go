@@ -45,7 +45,7 @@ func TestSealPutsVotesInOrder(t *testing.T) {
 		for s := range rapid.IntRange(0, 4).Draw(t, "services") {
 			votes = append(votes, wire.Vote{Service: uint16(s), Reason: vote.Reason(s)})
 		}
-		in := wire.Report{Votes: rapid.Permutation(votes).Draw(t, "order")}
+		in := wire.NodeState{Votes: rapid.Permutation(votes).Draw(t, "order")}
 		e, err := wire.Parse(in.Seal("c", "n", wiretest.Key("n")))
 		if err != nil {
 			t.Fatal(err)

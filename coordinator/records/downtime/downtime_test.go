@@ -1,4 +1,4 @@
-package timeline
+package downtime
 
 import (
 	"cmp"
@@ -80,7 +80,7 @@ func readMarks(region, route, marks string) (canaries []Canary) {
 			c.Latency = time.Duration(strings.IndexAny(marks[i:]+".", "^.")) * time.Minute
 			c.SetAside = map[rune]probes.Excuse{'p': excuse.Port}[mark]
 		case 'u':
-			c.Outcome, c.IsLook, c.Latency = probes.Failed, true, time.Minute
+			c.Outcome, c.IsScan, c.Latency = probes.Failed, true, time.Minute
 		default:
 			continue
 		}
@@ -349,7 +349,7 @@ func TestAMessageThatIsReleasedInTimeDoesNotEndAHoldEarly(t *testing.T) {
 	canaries := readMarks("a", "", ".hhh^.")
 	released := Canary{Region: "a", Sent: minute(4).Add(-25 * time.Second), Latency: 25 * time.Second, Result: Result{Outcome: probes.Delivered}}
 
-	for _, r := range Summarize(slices.Insert(canaries, 4, released))[0].Runs {
+	for _, r := range Summarize(slices.Insert(canaries, 4, released))[0].Series {
 		if r.First == released.Sent.UnixMilli() && r.Latency == released.Latency.Milliseconds() {
 			return
 		}
@@ -370,7 +370,7 @@ func TestTheLastAttemptOfARefusalEndsItWhenItArrives(t *testing.T) {
 
 func TestAHealthyDayTakesOneRunInEachLane(t *testing.T) {
 	lanes := Summarize(readMarks("a", "", strings.Repeat(".  ", 480)))
-	if len(lanes) != 1 || len(lanes[0].Runs) != 1 {
+	if len(lanes) != 1 || len(lanes[0].Series) != 1 {
 		t.Errorf("%+v", lanes)
 	}
 }

@@ -1,4 +1,4 @@
-package timeline
+package downtime
 
 import (
 	"cmp"
@@ -26,7 +26,7 @@ type Result struct {
 	Outcome   probes.Outcome `cbor:"0"`
 	Stage     probes.Stage   `cbor:"1"`
 	Confirm   bool           `cbor:"2"`
-	IsLook    bool           `cbor:"3"`
+	IsScan    bool           `cbor:"3"`
 	HasFailed bool           `cbor:"4"`
 	SetAside  probes.Excuse  `cbor:"5"`
 }
@@ -39,9 +39,9 @@ func NewCanary(region string, c probes.Canary) Canary {
 		Mailbox: c.Mailbox,
 		Sent:    c.Sent.Truncate(time.Millisecond).UTC(),
 		Waited:  c.AttemptStart().Sub(c.Sent).Truncate(time.Millisecond),
-		Result:  Result{Outcome: c.Outcome, Stage: c.Stage, Confirm: c.Confirm, IsLook: c.IsLook, HasFailed: c.HasFailed, SetAside: c.SetAside},
+		Result:  Result{Outcome: c.Outcome, Stage: c.Stage, Confirm: c.Confirm, IsScan: c.IsScan, HasFailed: c.HasFailed, SetAside: c.SetAside},
 	}
-	if c.Outcome.HasArrived() || c.IsLook {
+	if c.Outcome.HasArrived() || c.IsScan {
 		short.Latency = c.Latency.Truncate(time.Millisecond)
 	}
 	return short
@@ -83,11 +83,11 @@ type Lane struct {
 	Region  string   `cbor:"0"`
 	Route   string   `cbor:"1"`
 	Mailbox string   `cbor:"2"`
-	Runs    []Run    `cbor:"3"`
+	Series  []Series `cbor:"3"`
 }
 
 // Run is canaries that followed each other at even distances, and fared alike. Times are in milliseconds.
-type Run struct {
+type Series struct {
 	_       struct{} `cbor:",toarray"`
 	First   int64    `cbor:"0"` // when their attempts began, since 1970
 	Last    int64    `cbor:"1"`
@@ -97,16 +97,16 @@ type Run struct {
 }
 
 // sent returns when the run's nth canary was sent, counted from 0.
-func (r Run) sent(n int64) int64 { return r.First + n*(r.Last-r.First)/max(1, r.N-1) }
+func (r Series) sent(n int64) int64 { return r.First + n*(r.Last-r.First)/max(1, r.N-1) }
 
 // isContinuedAt reports whether a canary sent at t keeps the run's distances even, to within a second.
-func (r Run) isContinuedAt(t int64) bool {
+func (r Series) isContinuedAt(t int64) bool {
 	offset := t - r.sent(r.N)
 	return t > r.Last && (r.N == 1 || max(offset, -offset) <= 1000)
 }
 
 // countBefore returns how many of the run's canaries were sent before t.
-func (r Run) countBefore(t int64) int64 {
+func (r Series) countBefore(t int64) int64 {
 	switch {
 	case t <= r.First:
 		return 0
@@ -137,7 +137,7 @@ func Summarize(canaries []Canary) (lanes []Lane) {
 		l := &lanes[byName[name]]
 
 		sent := c.Sent.Add(c.Waited).UnixMilli()
-		next := Run{First: sent, Last: sent, N: 1, Result: c.Result}
+		next := Series{First: sent, Last: sent, N: 1, Result: c.Result}
 		// The last messages of an outage get through before they are overdue. Their arrival, not their sending, ends it.
 		if !c.isTimely() || followsFailure || sent < heldUntil {
 			next.Latency = c.Latency.Milliseconds()
@@ -149,13 +149,13 @@ func Summarize(canaries []Canary) (lanes []Lane) {
 
 		key := schedule{byName[name], c.Confirm}
 		i, exists := newest[key]
-		if exists && l.Runs[i].Result == next.Result && l.Runs[i].Latency == next.Latency && l.Runs[i].isContinuedAt(sent) {
-			l.Runs[i].Last = sent
-			l.Runs[i].N++
+		if exists && l.Series[i].Result == next.Result && l.Series[i].Latency == next.Latency && l.Series[i].isContinuedAt(sent) {
+			l.Series[i].Last = sent
+			l.Series[i].N++
 			continue
 		}
-		newest[key] = len(l.Runs)
-		l.Runs = append(l.Runs, next)
+		newest[key] = len(l.Series)
+		l.Series = append(l.Series, next)
 	}
 
 	slices.SortFunc(lanes, compareLanes)
@@ -173,7 +173,7 @@ func Join(earlier, later []Lane) []Lane {
 		if !found {
 			earlier = slices.Insert(earlier, i, Lane{Region: l.Region, Route: l.Route, Mailbox: l.Mailbox})
 		}
-		earlier[i].Runs = append(earlier[i].Runs, l.Runs...)
+		earlier[i].Series = append(earlier[i].Series, l.Series...)
 	}
 	return earlier
 }
@@ -182,9 +182,9 @@ func Join(earlier, later []Lane) []Lane {
 // failed, so they would skew every percentage.
 func CountScheduled(lanes []Lane, from, to time.Time) (mail api.Mail) {
 	for _, l := range lanes {
-		for _, r := range l.Runs {
+		for _, r := range l.Series {
 			n := r.countBefore(to.UnixMilli()) - r.countBefore(from.UnixMilli())
-			if n > 0 && !r.Result.Confirm && !r.Result.IsLook {
+			if n > 0 && !r.Result.Confirm && !r.Result.IsScan {
 				c := Canary{Result: r.Result, Latency: time.Duration(r.Latency) * time.Millisecond}
 				mail = mail.AddSeveral(int(n), c.Fate(math.MaxInt64, true), c.Latency)
 			}

@@ -1,4 +1,4 @@
-// Package timeline measures downtime from the test messages alone. Incidents, day bars and SLA accounts all take
+// Package downtime measures downtime from the test messages alone. Incidents, day bars and SLA accounts all take
 // their figures from [Measure]. Alerts have no part in it: they rightly wait, grow patient and merge, and a report must not.
 // The package is pure, so coordinators with the same history give the same figures.
 //
@@ -14,7 +14,7 @@
 //
 // The same rules apply to all messages of a group of like domains, which inherit the result. [Assign] then adds the
 // incidents, and whom they suspect.
-package timeline
+package downtime
 
 import (
 	"slices"
@@ -124,7 +124,7 @@ func (m *mail) measure() (f findings) {
 func (m *mail) findLulls(own, group periods) periods {
 	return own.without(group).keep(func(p period) bool {
 		followsGroup := group.contains(p.from - 1)
-		return followsGroup && !slices.ContainsFunc(m.sentIn(p), func(c message) bool { return c.HasFailed })
+		return followsGroup && !slices.ContainsFunc(m.sentIn(p), func(c canary) bool { return c.HasFailed })
 	})
 }
 

@@ -1,4 +1,4 @@
-package timeline
+package downtime
 
 import "mailquorum/internal/decision/excuse"
 
@@ -6,7 +6,7 @@ import "mailquorum/internal/decision/excuse"
 // fails meanwhile. A setup never begins again, so it takes all the time before the first message that counts.
 func (m *mail) findSetup() (setup periods) {
 	end, isSetup := m.window.to, false
-	for _, c := range m.messages {
+	for _, c := range m.canaries {
 		if c.HasFailed || c.isTimely() {
 			end = c.sent
 			break
@@ -27,16 +27,16 @@ func withoutSetups(byService map[string]*mail) map[string]*mail {
 	for service, m := range byService {
 		rest := *m
 		for _, p := range m.findSetup() {
-			rest.messages = m.sentIn(period{p.to, m.window.to})
-			rest.looks = nil
-			for _, look := range m.looks {
-				if look.sent >= p.to {
-					rest.looks = append(rest.looks, look)
+			rest.canaries = m.sentIn(period{p.to, m.window.to})
+			rest.scans = nil
+			for _, scan := range m.scans {
+				if scan.sent >= p.to {
+					rest.scans = append(rest.scans, scan)
 				}
 			}
 		}
 
-		if len(rest.messages) > 0 || len(m.messages) == 0 {
+		if len(rest.canaries) > 0 || len(m.canaries) == 0 {
 			working[service] = &rest
 		}
 	}

@@ -5,7 +5,7 @@ import "time"
 // Record is the body of a KindIncident message. It says how far its signer has counted a provider's
 // incidents, so that a coordinator that missed some gives the next one the same key as the others. It
 // opens no incident and causes no alert: each coordinator judges the observations for itself.
-type Record struct {
+type IncidentCounters struct {
 	Provider string `cbor:"1,keyasint"`
 	Opened   uint64 `cbor:"2,keyasint,omitempty"` // the number of the newest delivery incident
 	Closed   uint64 `cbor:"3,keyasint,omitempty"` // of the newest that is resolved
@@ -16,10 +16,10 @@ type Record struct {
 }
 
 // ClosedTime returns ClosedAt, or the zero time.
-func (r Record) ClosedTime() time.Time { return fromMillis(r.ClosedAt) }
+func (r IncidentCounters) ClosedTime() time.Time { return fromMillis(r.ClosedAt) }
 
 // Highest returns the highest number of an incident of any kind.
-func (r Record) Highest() uint64 {
+func (r IncidentCounters) Highest() uint64 {
 	highest := r.Opened
 	for _, n := range r.Episodes {
 		highest = max(highest, n)
@@ -28,7 +28,7 @@ func (r Record) Highest() uint64 {
 }
 
 // Progress returns the sum of the counters. A record is worth sending when that has grown.
-func (r Record) Progress() uint64 {
+func (r IncidentCounters) Progress() uint64 {
 	sum := r.Opened + r.Closed
 	for _, n := range r.Episodes {
 		sum += n
@@ -36,7 +36,7 @@ func (r Record) Progress() uint64 {
 	return sum
 }
 
-func (r Record) toRetained(coordinator string, raw []byte) Retained {
+func (r IncidentCounters) toRetained(coordinator string, raw []byte) Retained {
 	return Retained{
 		Key:  "incident/" + r.Provider + "/" + coordinator,
 		At:   r.ClosedAt,

@@ -1,4 +1,4 @@
-package timeline
+package downtime
 
 import (
 	"cmp"
@@ -38,7 +38,7 @@ type regions struct {
 	failing    []periods
 	lapsed     []periods // it had been failing, and could not tell since
 	unreadable []periods
-	telling    []periods
+	able       []periods
 	off        []periods // it did not run, and no mailbox shows that its mail was held meanwhile
 }
 
@@ -57,15 +57,15 @@ func (m *mail) followRegions() (r regions) {
 		r.off = append(r.off, off)
 		r.failing = append(r.failing, failing)
 		r.lapsed = append(r.lapsed, m.endAtAnyArrival(lapsed, r.events))
-		r.unreadable = append(r.unreadable, m.findLooks(region, true))
-		r.telling = append(r.telling, union(failing, m.findTelling(byRegion[region]).without(m.findLooks(region, false))))
+		r.unreadable = append(r.unreadable, m.findScans(region, true))
+		r.able = append(r.able, union(failing, m.findAble(byRegion[region]).without(m.findScans(region, false))))
 	}
 	return r
 }
 
 func (m *mail) listEvents() []event {
-	events := make([]event, 0, len(m.messages))
-	for _, c := range m.messages {
+	events := make([]event, 0, len(m.canaries))
+	for _, c := range m.canaries {
 		switch {
 		case c.isLocal:
 		case c.HasFailed:
@@ -162,24 +162,24 @@ func indexAt(events []event, t int64) int {
 	return sort.Search(len(events), func(i int) bool { return events[i].at >= t })
 }
 
-// findTelling returns when a region could tell. A result stands for two of its turns, or until it sets a message aside.
-func (m *mail) findTelling(events []event) (telling periods) {
+// findAble returns when a region could tell. A result stands for two of its turns, or until it sets a message aside.
+func (m *mail) findAble(events []event) (able periods) {
 	for i, e := range events {
 		if e.kind != setAside {
-			telling.add(e.at, min(m.nextAt(events, i), e.at+2*m.turn()+m.grace()))
+			able.add(e.at, min(m.nextAt(events, i), e.at+2*m.turn()+m.grace()))
 		}
 	}
-	return telling
+	return able
 }
 
-// findLooks returns when a region could not read the mailbox, and either counts that as a failure or has set it aside.
+// findScans returns when a region could not read the mailbox, and either counts that as a failure or has set it aside.
 // Of a service's several mailboxes it takes two, and of a group's domains it takes five.
-func (m *mail) findLooks(region string, hasFailed bool) periods {
+func (m *mail) findScans(region string, hasFailed bool) periods {
 	byPart := map[string]periods{}
-	for _, look := range m.looks {
-		if look.HasFailed == hasFailed && look.region == region {
-			part := m.partOf(look)
-			byPart[part] = union(byPart[part], periods{{look.sent, look.arrival()}})
+	for _, scan := range m.scans {
+		if scan.HasFailed == hasFailed && scan.region == region {
+			part := m.partOf(scan)
+			byPart[part] = union(byPart[part], periods{{scan.sent, scan.arrival()}})
 		}
 	}
 	return covered(min(m.fewParts(), m.parts), slices.Collect(maps.Values(byPart))...)
@@ -241,7 +241,7 @@ func (m *mail) findUnreadable(r regions) periods {
 
 // findBlindness returns when fewer than a quorum of regions could tell.
 func (m *mail) findBlindness(r regions) periods {
-	blind := periods{m.window}.without(covered(m.quorum(), r.telling...))
+	blind := periods{m.window}.without(covered(m.quorum(), r.able...))
 	return m.backdate(blind, r.events, failure, setAside)
 }
 

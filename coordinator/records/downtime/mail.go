@@ -1,4 +1,4 @@
-package timeline
+package downtime
 
 import (
 	"cmp"
@@ -14,10 +14,10 @@ import (
 // mail is the messages that are measured together: those of one service, or those of a group. All its times are in
 // milliseconds.
 type mail struct {
-	window   period    // in which they were sent
-	messages []message // in the order of sending, without those that have no result yet
-	looks    []message // the runs of failed looks
-	pauses   []message // the times in which a region did not run
+	window   period   // in which they were sent
+	canaries []canary // in the order of sending, without those that have no result yet
+	scans    []canary // the runs of failed looks
+	pauses   []canary // the times in which a region did not run
 
 	voters   []string
 	senders  int   // how many regions take turns
@@ -29,7 +29,7 @@ type mail struct {
 }
 
 // message is one canary.
-type message struct {
+type canary struct {
 	*Result
 	*source
 	sent, latency int64
@@ -46,7 +46,7 @@ type source struct {
 // way is the path of some messages, from any region.
 type way struct{ service, route, mailbox string }
 
-func (c message) arrival() int64 { return c.sent + c.latency }
+func (c canary) arrival() int64 { return c.sent + c.latency }
 
 // readMail returns a service's messages around the time that is asked for.
 func readMail(in Input, service string, lanes []Lane) *mail {
@@ -66,37 +66,37 @@ func readMail(in Input, service string, lanes []Lane) *mail {
 
 	for _, l := range lanes {
 		from := &source{way{service, l.Route, l.Mailbox}, l.Region}
-		for i := range l.Runs {
-			m.addRun(from, &l.Runs[i])
+		for i := range l.Series {
+			m.addSeries(from, &l.Series[i])
 		}
 	}
-	m.sortMessages()
+	m.sortCanaries()
 	return m
 }
 
-func (m *mail) addRun(from *source, r *Run) {
-	if r.Result.IsLook {
-		list := &m.looks
+func (m *mail) addSeries(from *source, r *Series) {
+	if r.Result.IsScan {
+		list := &m.scans
 		if r.Result.SetAside == excuse.Off {
 			list = &m.pauses
 		}
 		for n := range r.N {
-			*list = append(*list, message{Result: &r.Result, source: from, sent: r.sent(n), latency: r.Latency})
+			*list = append(*list, canary{Result: &r.Result, source: from, sent: r.sent(n), latency: r.Latency})
 		}
 		return
 	}
 
 	if hasResult := r.Result.Outcome.HasArrived() || r.Result.HasFailed || r.Result.SetAside != ""; hasResult {
 		for n := r.countBefore(m.window.from); n < r.countBefore(m.window.to); n++ {
-			m.messages = append(m.messages, message{Result: &r.Result, source: from, sent: r.sent(n), latency: r.Latency})
+			m.canaries = append(m.canaries, canary{Result: &r.Result, source: from, sent: r.sent(n), latency: r.Latency})
 		}
 	}
 }
 
-// sortMessages sorts them in the same way at all coordinators. A follow-up that stands in for a turn comes after that.
-func (m *mail) sortMessages() {
+// sortCanaries sorts them in the same way at all coordinators. A follow-up that stands in for a turn comes after that.
+func (m *mail) sortCanaries() {
 	rank := map[bool]int{true: 1}
-	slices.SortFunc(m.messages, func(a, b message) int {
+	slices.SortFunc(m.canaries, func(a, b canary) int {
 		if a.sent != b.sent {
 			return cmp.Compare(a.sent, b.sent)
 		}
@@ -108,14 +108,14 @@ func (m *mail) sortMessages() {
 func mergeGroup(byService map[string]*mail) *mail {
 	services := slices.Sorted(maps.Keys(byService))
 	group := *byService[services[0]]
-	group.messages, group.looks, group.pauses = nil, nil, nil
+	group.canaries, group.scans, group.pauses = nil, nil, nil
 	group.parts = len(services)
 	group.isGroup = true
 
 	for _, service := range services {
 		m := byService[service]
-		group.messages = append(group.messages, m.messages...)
-		group.looks = append(group.looks, m.looks...)
+		group.canaries = append(group.canaries, m.canaries...)
+		group.scans = append(group.scans, m.scans...)
 		group.pauses = append(group.pauses, m.pauses...)
 		group.window = period{max(group.window.from, m.window.from), min(group.window.to, m.window.to)}
 		group.interval = max(group.interval, m.interval)
@@ -123,7 +123,7 @@ func mergeGroup(byService map[string]*mail) *mail {
 			group.voters, group.senders = m.voters, m.senders
 		}
 	}
-	group.sortMessages()
+	group.sortCanaries()
 
 	// Some of its domains may not be able to send, so it is not expected to have a message every few seconds.
 	group.interval = max(group.interval/int64(len(services)), min(group.interval, group.timing.Deadline.Milliseconds()))
@@ -145,15 +145,15 @@ func (m *mail) grace() int64 { return max(m.interval/2, m.scale(minGrace)) }
 func (m *mail) scale(d time.Duration) int64 { return m.timing.Scale(d).Milliseconds() }
 
 // sentIn returns the messages that were sent in a period.
-func (m *mail) sentIn(p period) []message {
+func (m *mail) sentIn(p period) []canary {
 	first := func(t int64) int {
-		return sort.Search(len(m.messages), func(i int) bool { return m.messages[i].sent >= t })
+		return sort.Search(len(m.canaries), func(i int) bool { return m.canaries[i].sent >= t })
 	}
-	return m.messages[first(p.from):first(p.to)]
+	return m.canaries[first(p.from):first(p.to)]
 }
 
 // partOf returns a message's domain if the mail is that of a group, and otherwise its mailbox.
-func (m *mail) partOf(c message) string {
+func (m *mail) partOf(c canary) string {
 	if m.isGroup {
 		return c.service
 	}
@@ -164,9 +164,9 @@ func (m *mail) partOf(c message) string {
 const widespread = 5
 
 // failsInParts reports whether some messages have failed in n domains or mailboxes, or in all if there are fewer.
-func (m *mail) failsInParts(n int, messages []message) bool {
+func (m *mail) failsInParts(n int, canaries []canary) bool {
 	parts := map[string]bool{}
-	for _, c := range messages {
+	for _, c := range canaries {
 		if c.HasFailed && !c.isLocal {
 			parts[m.partOf(c)] = true
 		}
@@ -186,7 +186,7 @@ func (m *mail) markLocalFailures() {
 	streaks := map[way]*streak{}
 	lastTimely := map[string]int{} // by region
 
-	for i, c := range m.messages {
+	for i, c := range m.canaries {
 		if c.isTimely() {
 			lastTimely[c.region] = i
 			delete(streaks, c.way)
@@ -207,7 +207,7 @@ func (m *mail) markLocalFailures() {
 
 		if s.isLocal {
 			for _, member := range s.members {
-				m.messages[member].isLocal = true
+				m.canaries[member].isLocal = true
 			}
 			s.members = nil
 		}

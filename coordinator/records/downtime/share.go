@@ -1,4 +1,4 @@
-package timeline
+package downtime
 
 import (
 	"slices"
@@ -24,8 +24,8 @@ const (
 // Each such message stands for the time since the message before it. So the time is in proportion to the share,
 // although follow-ups come faster after a failure.
 func (m *mail) findShares(down periods) (degraded, losing periods) {
-	sample := make([]message, 0, len(m.messages))
-	for _, c := range m.messages {
+	sample := make([]canary, 0, len(m.canaries))
+	for _, c := range m.canaries {
 		isAnothersTrouble := c.isLocal && m.isGroup
 		if (c.isTimely() || c.HasFailed) && !isAnothersTrouble && !down.contains(c.sent) {
 			sample = append(sample, c)
@@ -35,7 +35,7 @@ func (m *mail) findShares(down periods) (degraded, losing periods) {
 	var slowOrLossy, lossy []periods
 	for _, region := range m.voters {
 		slowOrLossy = append(slowOrLossy, m.findTroubled(sample, region, m.isSlowOrLost))
-		lossy = append(lossy, m.findTroubled(sample, region, message.isLost))
+		lossy = append(lossy, m.findTroubled(sample, region, canary.isLost))
 	}
 	degraded = covered(m.quorum(), slowOrLossy...).keep(m.isWidespread)
 
@@ -48,17 +48,17 @@ func (m *mail) findShares(down periods) (degraded, losing periods) {
 }
 
 // isLost reports whether a message was refused, or has not arrived by its deadline.
-func (c message) isLost() bool {
+func (c canary) isLost() bool {
 	mayHaveArrived := c.Outcome.Open() || c.Outcome == probes.Unknown && !c.isUnaccounted()
 	return c.HasFailed && !c.Outcome.HasArrived() && !mayHaveArrived
 }
 
 // isSlowOrLost reports whether a message counts towards a failing share.
-func (m *mail) isSlowOrLost(c message) bool {
+func (m *mail) isSlowOrLost(c canary) bool {
 	return c.HasFailed && (!c.Outcome.HasArrived() || c.latency > m.slow)
 }
 
-func (m *mail) findTroubled(sample []message, region string, isBad func(message) bool) (troubled periods) {
+func (m *mail) findTroubled(sample []canary, region string, isBad func(canary) bool) (troubled periods) {
 	var first, burst int64
 	bursts, good := 0, 0
 
@@ -87,21 +87,21 @@ func (m *mail) findTroubled(sample []message, region string, isBad func(message)
 // isWidespread reports whether the failures of a period are not just those of one outside account or mailbox, or of a
 // few domains of a group.
 func (m *mail) isWidespread(p period) bool {
-	messages := slices.Clone(m.sentIn(p))
-	for i := range messages {
-		messages[i].isLocal = messages[i].isLocal && m.isGroup
+	canaries := slices.Clone(m.sentIn(p))
+	for i := range canaries {
+		canaries[i].isLocal = canaries[i].isLocal && m.isGroup
 	}
 
-	routeOf := func(c message) string { return c.route }
-	return m.failsInParts(m.fewParts(), messages) && !m.failsMostlyAtOne(messages, routeOf) && !m.failsMostlyAtOne(messages, m.partOf)
+	routeOf := func(c canary) string { return c.route }
+	return m.failsInParts(m.fewParts(), canaries) && !m.failsMostlyAtOne(canaries, routeOf) && !m.failsMostlyAtOne(canaries, m.partOf)
 }
 
 // failsMostlyAtOne reports whether more than three quarters of the failures have one value of an attribute, although
 // the messages have several.
-func (m *mail) failsMostlyAtOne(messages []message, attribute func(message) string) bool {
+func (m *mail) failsMostlyAtOne(canaries []canary, attribute func(canary) string) bool {
 	failures := map[string]int{}
 	all, most := 0, 0
-	for _, c := range messages {
+	for _, c := range canaries {
 		switch value := attribute(c); {
 		case c.isTimely():
 			failures[value] += 0
