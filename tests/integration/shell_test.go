@@ -16,7 +16,7 @@ import (
 func within(t *testing.T, limit time.Duration, what string, look func() string) {
 	t.Helper()
 	began := time.Now()
-	for {
+	for logged := began; ; {
 		missing := look()
 		if missing == "" {
 			t.Logf("%s after %.1f s", what, time.Since(began).Seconds())
@@ -24,6 +24,10 @@ func within(t *testing.T, limit time.Duration, what string, look func() string) 
 		}
 		if time.Since(began) > limit {
 			t.Fatalf("not within %v: %s; at last: %s", limit, what, missing)
+		}
+		if time.Since(logged) > 2*time.Minute { // the limit is far away, and somebody may be watching
+			logged = time.Now()
+			t.Logf("still waiting for %s: %.500s", what, missing)
 		}
 		time.Sleep(500 * time.Millisecond)
 	}

@@ -53,7 +53,7 @@ func (b bug) patchedSource() ([]byte, error) {
 	return bytes.Replace(text, []byte(b.old), []byte(b.new), 1), nil
 }
 
-// findFailingTest runs the tests with the bug in place and returns the first that fails.
+// findFailingTest runs the tests with the bug in place and returns the first that fails, with its messages.
 // It returns an error if none fails.
 func (b bug) findFailingTest() (by string, err error) {
 	text, err := b.patchedSource()
@@ -85,11 +85,16 @@ func (b bug) findFailingTest() (by string, err error) {
 	if err == nil {
 		return "", fmt.Errorf("go test -run '%s' %s passed", b.run, b.packages)
 	}
-	for line := range strings.Lines(string(out)) {
-		if name, ok := strings.CutPrefix(line, "--- FAIL: "); ok {
-			name, _, _ = strings.Cut(name, " ")
-			return name, nil
-		}
+	if _, failure, ok := strings.Cut("\n"+string(out), "\n--- FAIL: "); ok {
+		return shorten(failure), nil
 	}
 	return "", fmt.Errorf("no test failed, but go test did: %s", bytes.TrimSpace(out))
+}
+
+// shorten returns the start of a test's output, indented.
+func shorten(output string) string {
+	const maxLines = 8
+	output, _, _ = strings.Cut(output, "\nFAIL")
+	lines := strings.Split(output, "\n")
+	return strings.Join(lines[:min(len(lines), maxLines)], "\n            ")
 }
