@@ -145,7 +145,7 @@ func (v *reporter) update(isNews bool, event func(o *observer.Observer)) {
 	wait.Signal(v.stepDue)
 }
 
-// saveJudged journals the canaries and failed looks whose judgement has changed, and marks the traces of overdue mail.
+// saveJudged journals the canaries and failed scans whose judgement has changed, and marks the traces of overdue mail.
 // The caller holds the lock.
 func (v *reporter) saveJudged() {
 	for _, c := range v.observer.TakeJudged() {
@@ -203,7 +203,7 @@ func (v *reporter) recordCanary(now time.Time, r *route, c probes.Canary) {
 	})
 }
 
-// recordScan records a look at the routes' mailbox that was complete, except for mail sent before unread.
+// recordScan records a scan of the routes' mailbox that was complete, except for mail sent before unread.
 func (v *reporter) recordScan(now time.Time, routes []*route, began, unread time.Time) {
 	v.update(true, func(o *observer.Observer) {
 		for _, r := range routes {

@@ -82,7 +82,7 @@ func (r *route) noteOutcome(c probes.Canary) {
 // minRestingScanGap is the shortest time between two scans of a resting mailbox for its missing mail.
 const minRestingScanGap = 30 * time.Second
 
-// record asks for a look when mail arrives elsewhere, less often the longer the mail has been missing.
+// record asks for a scan when mail arrives elsewhere, less often the longer the mail has been missing.
 func (x *missing) record(c probes.Canary, isOwn bool, t roster.Timing) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -226,7 +226,7 @@ func (t *tracker) recordSighting(fl *flight, s reader.Sighting) change {
 	return newOutcome
 }
 
-// arrivalTime returns when a mail has arrived. That lies between the last look that missed it and its sighting.
+// arrivalTime returns when a mail has arrived. That lies between the last scan that missed it and its sighting.
 // If those are far apart, our reading may have been slow or down, which is not the mail's time. The server's
 // date then decides. Without a usable one, only the time counts for which the mail was seen to be absent.
 func (t *tracker) arrivalTime(fl *flight, s reader.Sighting) time.Time {

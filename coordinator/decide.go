@@ -27,7 +27,7 @@ type decider struct {
 	catchUp  func()                     // has the history copy the newest canaries; must not block
 	settled  time.Time                  // it only listens until then
 	reported chan struct{}              // capacity 1: a report has arrived
-	records  chan wire.IncidentCounters // of other coordinators
+	counters chan wire.IncidentCounters // of other coordinators
 	skipped  chan api.AlertID           // alerts that other coordinators have abandoned
 
 	// mu guards the providers' fields and states. It is never held during I/O.
@@ -74,8 +74,8 @@ func newDecider(cfg *Config) (*decider, error) {
 		p.machine.Contacts = cfg.Contacts
 	}
 
-	// A coordinator that joins receives all records of all others at once.
-	d.records = make(chan wire.IncidentCounters, len(d.providers)*len(ro.Coordinators()))
+	// A coordinator that joins receives the incident counters of all others at once.
+	d.counters = make(chan wire.IncidentCounters, len(d.providers)*len(ro.Coordinators()))
 	return d, nil
 }
 
@@ -91,8 +91,8 @@ func (d *decider) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case rec := <-d.records:
-			d.mergeRecord(rec)
+		case rec := <-d.counters:
+			d.mergeCounters(rec)
 			continue
 		case alert := <-d.skipped:
 			d.mergeAlert(alert)
@@ -177,7 +177,7 @@ func (d *decider) decideProvider(now time.Time, p *provider, result *verdict.Res
 }
 
 // advanceMachine runs step under the lock. It then saves the machine with the transitions, and
-// publishes the record if an incident opened or closed. Without either, it saves only if mustSave is set:
+// publishes the incident counters if an incident opened or closed. Without either, it saves only if mustSave is set:
 // the timers of an open incident change in each step.
 func (d *decider) advanceMachine(m *incident.Machine, mustSave bool, step func() []incident.Transition) {
 	before := m.Counters()
@@ -191,7 +191,7 @@ func (d *decider) advanceMachine(m *incident.Machine, mustSave bool, step func()
 		d.commitTransitions(transitions, snapshotMachine(m))
 	}
 	if hasProgressed {
-		d.publishRecord(after)
+		d.publishCounters(after)
 	}
 }
 
@@ -252,7 +252,7 @@ func (d *decider) incidentAfter(in api.Incident, n incident.Transition) api.Inci
 	return in
 }
 
-// receiveCounters queues another coordinator's record for the loop.
+// receiveCounters queues another coordinator's incident counters for the loop.
 func (d *decider) receiveCounters(e wire.Envelope, _ []byte) (forward bool) {
 	var rec wire.IncidentCounters
 	sender, _ := d.Node.Roster.Node(e.Node)
@@ -261,13 +261,13 @@ func (d *decider) receiveCounters(e wire.Envelope, _ []byte) (forward bool) {
 	}
 
 	select {
-	case d.records <- rec:
-	default: // queue full: drop; the provider's next record includes this one
+	case d.counters <- rec:
+	default: // queue full: drop; the provider's next counters include these
 	}
 	return true
 }
 
-func (d *decider) mergeRecord(rec wire.IncidentCounters) {
+func (d *decider) mergeCounters(rec wire.IncidentCounters) {
 	m := d.providers[rec.Provider].machine
 	d.advanceMachine(m, false, func() []incident.Transition {
 		if !isPossibleEpoch(time.Now(), rec.Highest()) || !m.Merge(rec) {
@@ -290,16 +290,16 @@ func (d *decider) mergeAlert(alert api.AlertID) {
 	}
 }
 
-// publishRecord signs and sends a record, and retains it for nodes that are away.
-func (d *decider) publishRecord(rec wire.IncidentCounters) {
+// publishCounters signs and sends incident counters, and retains them for nodes that are away.
+func (d *decider) publishCounters(rec wire.IncidentCounters) {
 	gossipSigned(d.Node, d.Node.Seal(wire.KindIncident, wire.Marshal(&rec)))
 }
 
-// publishSaved publishes the record of each provider that has had an incident.
+// publishSaved publishes the incident counters of each provider that has had an incident.
 func (d *decider) publishSaved() {
 	for _, s := range d.providers {
 		if rec := s.machine.Counters(); rec.Progress() > 0 && d.Node.Roster.ServicesOf(rec.Provider) != nil {
-			d.publishRecord(rec)
+			d.publishCounters(rec)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func TestMissedEnd(t *testing.T) {
 		decide(there, now, g.observeAll(now, works))
 	}
 
-	away.decider.mergeRecord(there.decider.providers["provider"].machine.Counters())
+	away.decider.mergeCounters(there.decider.providers["provider"].machine.Counters())
 	decide(away, now, g.result(now))
 	want, _ := there.cfg.Store.Incident(firstIncident)
 	got, _ := away.cfg.Store.Incident(firstIncident)
@@ -91,8 +91,8 @@ func TestNewcomerTakesInAllIncidents(t *testing.T) {
 			}
 		}
 	}
-	if told < 2*len(services) || len(c.decider.records) != told {
-		t.Errorf("%d records came, %d are taken in", told, len(c.decider.records))
+	if told < 2*len(services) || len(c.decider.counters) != told {
+		t.Errorf("%d records came, %d are taken in", told, len(c.decider.counters))
 	}
 }
 
@@ -103,7 +103,7 @@ func TestARecordCannotEndAnOutage(t *testing.T) {
 	now := time.Now()
 	for i := range 12 {
 		if i == 6 {
-			c.decider.mergeRecord(wire.IncidentCounters{Provider: "provider", Opened: 7, Closed: 7, ClosedAt: now.UnixMilli()})
+			c.decider.mergeCounters(wire.IncidentCounters{Provider: "provider", Opened: 7, Closed: 7, ClosedAt: now.UnixMilli()})
 		}
 		now = now.Add(10 * time.Second)
 		decide(c, now, g.observeAll(now, vote.Refused))
@@ -117,8 +117,8 @@ func TestAnAgentCannotSendARecord(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
 	forged := wire.IncidentCounters{Provider: "provider", Opened: 7, Closed: 7}
 	forward := c.decider.receiveCounters(wire.Envelope{Node: "agent-us", Body: wire.Marshal(&forged)}, nil)
-	if forward || len(c.decider.records) > 0 {
-		t.Errorf("forwarded: %v, queued: %d", forward, len(c.decider.records))
+	if forward || len(c.decider.counters) > 0 {
+		t.Errorf("forwarded: %v, queued: %d", forward, len(c.decider.counters))
 	}
 }
 

@@ -14,22 +14,22 @@ import (
 
 // Each account has three parts that can break: its sending, its reading, and the space in its mailbox.
 //
-// Two refused logins in a row break the sending or the reading, until the same kind of login works. Servers ban a client
-// that keeps trying a wrong password, so this file also says when the next try is allowed.
+// The sending or the reading counts as broken after two refused logins in a row, until the same kind of login works.
+// Servers ban a client that keeps trying a wrong password, so this file also says when the next try is allowed.
 //
-// The space is broken from the server's word that the mailbox is full, until a canary arrives there, or until the server that
-// refused the account's mail to itself accepts it again.
+// The space counts as broken once a server says that the mailbox is full. That ends when a canary arrives there. If the
+// server had refused the account's mail to itself, it also ends when the server accepts such mail again.
 
 const (
 	// A password may be refused maxRefusals times in refusalWindow. By default, fail2ban bans at five in ten minutes.
 	maxRefusals   = 4
 	refusalWindow = 10*time.Minute + time.Second
 
-	loginPause   = 5 * time.Minute // between two tries of a broken login
-	longestLogin = time.Minute     // after which a try without a result is taken to have been given up
+	loginPause   = 5 * time.Minute // the time between two tries of a login that keeps being refused
+	longestLogin = time.Minute     // a try that has no result after this time is assumed to have been given up
 
-	spaceCheckPause = 30 * time.Minute // between two canaries that ask whether a mailbox is full
-	maxRechecks     = 5                // routes that are tried at once when their account works again
+	spaceCheckPause = 30 * time.Minute // the time between two canaries that check whether a mailbox is full
+	maxRechecks     = 5                // how many routes are tried at once when their account works again
 )
 
 // Accounts names the accounts that a route uses. Sender is "" for mail that goes straight to an MX server, and Mailbox
@@ -39,10 +39,11 @@ type Accounts struct{ Sender, Mailbox string }
 // Login is one kind of login to an account.
 type Login struct {
 	Account   string
-	IsReading bool // at its mailbox; otherwise at the server that sends its mail
+	IsReading bool // it is the login to the mailbox; otherwise the one for sending
 }
 
-// Refusal is a server's word that a part of an account is broken. The zero value is none.
+// Refusal is a server's reply which shows that an account's login is refused, or that its mailbox is full. The zero
+// value means that there is none.
 type Refusal struct {
 	Since  time.Time `json:"Since"`
 	Reason string    `json:"Reason"` // the newest reply, without secrets
@@ -57,7 +58,7 @@ type accounts struct {
 
 // account is what the region knows about one of its accounts.
 type account struct {
-	Password string `json:"Password"` // its fingerprint; "" if it logs in with tokens
+	Password string `json:"Password"` // a fingerprint of the password, or "" if it uses tokens
 	Sending  login  `json:"Sending"`
 	Reading  login  `json:"Reading"`
 
@@ -67,16 +68,16 @@ type account struct {
 	// RefusesAtOnce is set while the server refuses the account's mail to itself at submission, for lack of space.
 	RefusesAtOnce bool `json:"RefusesAtOnce"`
 
-	routes       []Route   // the plain ones on which it sends
-	spaceChecked time.Time // see checkSpace
-	hasRecovered bool      // its sending works again, and retryLogins has yet to act on that
+	routes       []Route   // the routes on which it sends plain canaries
+	spaceChecked time.Time // when it last mailed itself to check whether its mailbox is full
+	hasRecovered bool      // it can send again, and its routes have yet to be retried
 }
 
-// login is the state of one kind of login, since it last worked.
+// login counts the refusals of one kind of login, sending or reading, since that last worked.
 type login struct {
 	Refusal
-	InARow  int         `json:"InARow"`  // how often it has been refused
-	Refused []time.Time `json:"Refused"` // the newest of those times, with the present password
+	InARow  int         `json:"InARow"`  // how often it has been refused in a row
+	Refused []time.Time `json:"Refused"` // the times of the newest refusals of the present password
 
 	tried    time.Time // when the newest try began, or was asked for
 	isTrying bool
@@ -89,7 +90,8 @@ func (a *account) logins(isReading bool) (own, other *login) {
 	return &a.Sending, &a.Reading
 }
 
-// isBroken reports whether a kind of login has been refused twice in a row. Once is enough if the other kind has been.
+// isBroken reports whether the account's login for reading, or for sending, has been refused twice in a row. Once is
+// enough if the other of the two is broken already.
 func (a *account) isBroken(isReading bool) bool {
 	own, other := a.logins(isReading)
 	return own.InARow >= 2 || own.InARow == 1 && other.InARow >= 2
@@ -119,10 +121,12 @@ func (all *accounts) named(name string) *account {
 	return all.byName[name]
 }
 
-// nextLogin returns from when on a login may be tried. That is zero for one that has worked the last time.
+// nextLogin returns the earliest time at which a login may be tried, so that the server does not ban us. It returns
+// zero if the login worked the last time.
 //
-// A single refusal is tried again at once, since large providers refuse a good login now and then. One of the allowed
-// refusals is kept for the other kind of login while that works, because it must never be held back.
+// A single refusal is tried again at once, since large providers refuse a good login now and then. Sending and reading
+// share the four refusals that are allowed in ten minutes. If only one of them fails, it may use three, so that the
+// other never has to wait.
 func (a *account) nextLogin(now time.Time, isReading bool, t roster.Timing) (next time.Time) {
 	own, other := a.logins(isReading)
 	if a.Password == "" || len(own.Refused) == 0 {
@@ -157,14 +161,14 @@ func (o *Observer) BeginLogin(now time.Time, l Login) time.Time {
 	return time.Time{}
 }
 
-// WasRefused reports whether a login was refused when a server last judged it.
+// WasRefused reports whether a login was refused the last time that a server accepted or refused it.
 func (o *Observer) WasRefused(l Login) bool {
 	own, _ := o.accounts.named(l.Account).logins(l.IsReading)
 	return own.InARow > 0
 }
 
-// RecordLogin takes the result of a login, or of the submission that began with it. err is nil if that has worked. Call it
-// before recording the canary or the failed look.
+// RecordLogin takes the result of a login, or of the submission that began with it. err is nil if that has worked. Call
+// it before recording the canary or the failed scan.
 func (o *Observer) RecordLogin(now time.Time, l Login, err *probes.Error) {
 	a := o.accounts.named(l.Account)
 	own, _ := a.logins(l.IsReading)
@@ -193,8 +197,9 @@ func (o *Observer) LoginTrouble(l Login) Refusal {
 	return own.Refusal
 }
 
-// retryLogins returns a canary for each account whose refused sending may be tried again. The schedule alone could take an
-// hour. Once the account works, it returns one for each route whose newest canary it has failed.
+// retryLogins returns a canary for each account whose refused login for sending may be tried again now. Its next
+// scheduled canary could be an hour away. Once the account works again, it returns a canary for each route whose newest
+// one failed because of that account.
 func (o *Observer) retryLogins(now time.Time, hasCome func(time.Time) bool) (due []Extra) {
 	for _, a := range o.accounts.order {
 		if a.hasRecovered {
@@ -212,7 +217,7 @@ func (o *Observer) retryLogins(now time.Time, hasCome func(time.Time) bool) (due
 		}
 
 		pause := o.timing.FollowUp
-		if isRetried || a.Password == "" && a.isBroken(false) { // otherwise nextLogin has the pause
+		if isRetried || a.Password == "" && a.isBroken(false) { // in the other cases, nextLogin adds the pause
 			pause = o.timing.Scale(loginPause)
 		}
 		if hasCome(instant.Max(l.tried.Add(pause), a.nextLogin(now, false, o.timing))) {
@@ -223,7 +228,8 @@ func (o *Observer) retryLogins(now time.Time, hasCome func(time.Time) bool) (due
 	return due
 }
 
-// listRefused returns the routes of an account whose newest canary has failed at that account, and that await no other.
+// listRefused returns the routes whose newest canary has failed because this account was refused, and on which no other
+// canary is under way.
 func (o *Observer) listRefused(a *account) []Route {
 	return slices.DeleteFunc(slices.Clone(a.routes), func(route Route) bool {
 		r := o.routes[route]
@@ -235,8 +241,8 @@ func (o *Observer) listRefused(a *account) []Route {
 	})
 }
 
-// recordSpace takes what a canary shows about the space in its mailbox. When a server refuses a submission for lack of
-// space, that may be about the sender's mailbox, so it counts only if the two are the same.
+// recordSpace notes whether a canary shows that its mailbox is full, or has room again. If a server refuses a
+// submission for lack of space, it may mean the sender's mailbox. So that counts only if the account mails itself.
 func (o *Observer) recordSpace(now time.Time, route Route, c probes.Canary) {
 	names := o.routes[route].accounts
 	a := o.accounts.byName[names.Mailbox]
@@ -246,7 +252,7 @@ func (o *Observer) recordSpace(now time.Time, route Route, c probes.Canary) {
 	switch {
 	case a == nil:
 	case c.Outcome == probes.Policy && isAboutRecipient && probes.ConcernOf(c.Reply) == probes.ConcernsMailbox:
-		if !c.IsContent { // which may be too large, while plain mail still fits
+		if !c.IsContent { // a content canary may be too large while plain mail still fits
 			o.recordFull(now, names.Mailbox, c.Reply.String())
 			a.RefusesAtOnce = a.RefusesAtOnce || isToItself && c.Stage < probes.StageTransit
 		}
@@ -286,7 +292,8 @@ func (a *account) isFull() bool {
 	return n > 0 && a.Full[n-1].To.Sub(a.Full[n-1].From) > forever/2
 }
 
-// SpaceTrouble returns the server's word that an account's mailbox is full, or zero if it is not known to be.
+// SpaceTrouble returns the reply in which a server has called an account's mailbox full, or zero if it is not known to
+// be full.
 func (o *Observer) SpaceTrouble(account string) Refusal {
 	a := o.accounts.byName[account]
 	if a == nil || !a.isFull() {
@@ -295,8 +302,9 @@ func (o *Observer) SpaceTrouble(account string) Refusal {
 	return Refusal{Since: a.Full[len(a.Full)-1].From, Reason: a.FullReason, Hint: probes.HintOfFullMailbox}
 }
 
-// checkSpace has an account mail itself when a relay's mail to it keeps failing, which is when a fresh address is tried. We
-// may not see the relay's bounces, but the account's own server tells us at once if the mailbox is full.
+// checkSpace has an account mail itself when a relay's mail to it keeps failing. We may not see the relay's bounces,
+// but the account's own server tells us at once if the mailbox is full. tests are the mails to fresh plus addresses
+// that are about to be sent, which show that a route keeps failing.
 func (o *Observer) checkSpace(now time.Time, tests []Extra) (due []Extra) {
 	for _, test := range tests {
 		name := o.routes[test.Route].accounts.Mailbox
@@ -338,7 +346,8 @@ func (all *accounts) save() map[string]account {
 	return saved
 }
 
-// restore takes the result of save. A new password may be tried at once, but its login stays broken until it has worked.
+// restore loads the saved state of the accounts. A new password may be tried at once, but its login counts as broken
+// until it has worked.
 func (all *accounts) restore(saved map[string]account) {
 	for name, a := range all.byName {
 		old := saved[name]
@@ -351,7 +360,8 @@ func (all *accounts) restore(saved map[string]account) {
 	}
 }
 
-// forgetFuture moves the times that were recorded before the clock was set back.
+// forgetFuture sets each saved time that lies in the future to now. The clock may have been set back since they were
+// saved.
 func (a *account) forgetFuture(now time.Time) {
 	for _, l := range []*login{&a.Sending, &a.Reading} {
 		l.Since = instant.Min(l.Since, now)

@@ -13,11 +13,11 @@ import (
 )
 
 // addresses gets a relay's mail past its suppression list. After one hard bounce, a relay may accept all mail to that
-// address and drop it, so an outage would never end. While a route fails, the region therefore tries fresh plus
-// addresses (RFC 5233) beside its canaries, and moves to the first at which mail arrives. The failure of such a trial
-// counts for nothing, since the domain may not know plus addresses.
+// address and drop it, so an outage would never end. While a route fails, the region therefore also sends address
+// tests: mails to fresh plus addresses (RFC 5233). The route moves to the first address at which one arrives. A failed
+// address test counts for nothing, since the domain may not accept plus addresses.
 //
-// If the reserve cannot pay for a trial, every second canary of the route goes to a fresh address instead.
+// If the reserve cannot pay for an address test, every second canary of the route goes to a fresh address instead.
 //
 // A move can be chance, and it can hide a rule at the gateway that matches only the plain address. So the region tries
 // the plain address again after each move. If that mail arrives, the route goes back. Otherwise somebody is told.
@@ -27,40 +27,40 @@ type addresses struct {
 	order   []Route
 	version int // counts the changes that must be saved
 
-	// suppressed has the canaries that were absent when their route left their address: when each was sent, by the ID of
-	// its observation.
+	// suppressed has the canaries that the relay seems to have dropped: they were absent when mail to a fresh address
+	// arrived. It maps the ID of each observation to the time of sending.
 	suppressed map[uint64]time.Time
 
-	// With many domains behind one gateway, all routes fail together. These times space out the trials of all routes,
-	// so that only one fresh address is tried at a time.
+	// With many domains behind one gateway, all routes fail together. These times space out the address tests of all
+	// routes, so that only one fresh address is tried at a time.
 	failing time.Time // since when no mail has arrived on any of the routes
-	tried   time.Time // the newest trial since then
+	tried   time.Time // when the newest address test was sent since then
 }
 
-// address is the state of one route.
+// address tracks to which address the canaries of one route go, and whether mail arrives there.
 type address struct {
-	plus    string    // the suffix of the address that its canaries go to; "": the plain address
+	plus    string    // the plus suffix of the address in use, or "" for the plain address
 	failing time.Time // when the first canary was sent that has failed since the last arrival
 	failed  time.Time // when the newest canary was sent that has failed
 	arrived time.Time // when the newest canary was sent that has arrived, or when the route moved
 	tried   time.Time
 
-	tests []time.Time // when those since the last arrival were sent
+	tests []time.Time // when mail was sent to fresh addresses since the last arrival
 
-	isUnpaid  bool // the newest trial could not be sent
-	hasVaried bool // the newest canary went to a fresh address in its place
+	isUnpaid  bool // the newest mail to a fresh address could not be sent
+	hasVaried bool // the newest ordinary canary went to a fresh address instead
 
-	moved  time.Time // when the route last moved, unless the plain address was then shown to get no mail
+	moved  time.Time // when the address last changed; zero once the plain one is known to get no mail
 	prompt time.Time // when the newest canary was sent that has arrived before it was overdue
 	old    oldAddress
 }
 
-// oldAddress tracks the tries of the plain address, while a route uses another.
+// oldAddress tracks the mails that test a route's plain address, while its canaries go to a plus address.
 type oldAddress struct {
-	absent   []uint64  // the observations that were set aside at the move
-	tries    int       // in a row, while the route itself has had no failure
-	tried    time.Time // the newest; it lies ahead while the next is postponed
-	dropping time.Time // since when the plain address is known to get no mail; zero: that is not known
+	absent   []uint64  // the canaries that were set aside when the address changed
+	tries    int       // how many were sent in a row while the route's canaries kept arriving
+	tried    time.Time // when the newest was sent; in the future while the next is postponed
+	dropping time.Time // since when the plain address is known to get no mail, or zero
 }
 
 func newAddresses(ro *roster.Roster, routes []Route) *addresses {
@@ -74,11 +74,11 @@ func newAddresses(ro *roster.Roster, routes []Route) *addresses {
 	return all
 }
 
-// record takes the newest state of a canary.
+// record notes whether a canary has arrived or failed at its route's present address.
 func (all *addresses) record(c *observation.Observation) {
 	a := all.routes[routeOf(c)]
 	switch {
-	case a == nil, !c.Sent.After(a.arrived), c.Excuse == excuse.Full: // a trial would only bounce too
+	case a == nil, !c.Sent.After(a.arrived), c.Excuse == excuse.Full: // with a full mailbox, mail to a fresh address would bounce too
 	case c.Outcome.HasArrived():
 		all.recordArrival(a, c.Sent)
 		if c.Latency <= c.Overdue {
@@ -101,9 +101,10 @@ func (all *addresses) recordArrival(a *address, sent time.Time) {
 	all.tried = time.Time{}
 }
 
-// step returns a trial for each route that has had a failure since its last one, if that is long enough ago. The first
-// trial waits for the second failure in a row, because a single absent message is mostly just slow. It must not wait
-// longer, or a suppressed address would cause an alert. A content canary is overdue only after minutes, so one is enough.
+// step returns the mails to fresh plus addresses that are due. A route gets one after two failures in a row, because a
+// single absent canary is mostly just slow. It must not wait longer, or a suppressed address would cause an alert. A
+// content canary is overdue only after minutes, so one failure is enough there. Further mails follow at growing
+// intervals, while the route keeps failing.
 func (all *addresses) step(now time.Time) (due []Extra) {
 	isDue := func(failing, tried time.Time) bool {
 		return now.Sub(tried) >= max(all.timing.Retry, now.Sub(cmp.Or(failing, now))/10)
@@ -122,11 +123,13 @@ func (all *addresses) step(now time.Time) (due []Extra) {
 	return due
 }
 
-// steadyAfter is the time within which a second move shows that the route loses mail at any address. Such a move excuses
-// nothing, and the plain address is tried only once the moves have stopped for as long.
+// steadyAfter is how long a route must have kept its address before a change of address excuses its failures. A route
+// that changes twice within this time loses mail at any address. Its plain address is then tried only once it has kept
+// one address for this long.
 const steadyAfter = time.Hour
 
-// recordFreshAddress takes the fate of a mail to a fresh address. If that has arrived and the route still fails, the route moves there.
+// recordFreshAddress takes the fate of a mail to a fresh plus address. If that has arrived and the route still fails,
+// the route's canaries go there from now on.
 func (o *Observer) recordFreshAddress(now time.Time, test Extra, hasArrived bool) {
 	all := o.addresses
 	a := all.routes[test.Route]
@@ -152,9 +155,9 @@ func (o *Observer) recordFreshAddress(now time.Time, test Extra, hasArrived bool
 	}
 }
 
-// findSuppressed returns the absent canaries to an address that the route is about to leave. Those from before the
-// last trial that failed still count, because mail to a fresh address did not get through then either. If they
-// were only held, their arrival takes the excuse back.
+// findSuppressed returns the absent canaries that the relay has probably dropped, now that mail to a fresh address has
+// arrived. It leaves out those from before the last failed mail to a fresh address, because no address worked then. If
+// a canary was only held, its arrival takes the excuse back.
 func (o *Observer) findSuppressed(test Extra, a *address) (ids []uint64) {
 	since := a.failing
 	for _, sent := range a.tests {
@@ -171,7 +174,7 @@ func (o *Observer) findSuppressed(test Extra, a *address) (ids []uint64) {
 		case routeOf(&seen) != test.Route || seen.ID == 0 || !isAbsent:
 		case c.Plus == a.plus:
 			absent = append(absent, c)
-		case c.Sent.Before(test.Sent): // it took the place of a trial
+		case c.Sent.Before(test.Sent): // an ordinary canary that went to a fresh address
 			since = instant.Max(since, c.Sent)
 		}
 	}
@@ -201,8 +204,9 @@ func (o *Observer) setSuppressed(ids []uint64, isSuppressed bool) {
 // Once the plain address is known to get no mail, the pause between two tries doubles, up to maxOldAddressPause.
 const maxOldAddressPause = 6 * time.Hour
 
-// retryOldAddresses returns the mail that is due to the plain addresses of the routes that have moved. One message can be
-// lost by chance. So it takes two that stay away, while a canary that was sent with the second one has arrived.
+// retryOldAddresses returns the mails that are due to test the plain addresses of the routes that now use a plus
+// address. One mail can be lost by chance. So the plain address counts as dead only if two stay away, while a canary
+// that was sent to the plus address along with the second has arrived.
 func (o *Observer) retryOldAddresses(now time.Time, hasCome func(time.Time) bool) (due []Extra) {
 	for _, route := range o.addresses.order {
 		a := o.addresses.routes[route]
@@ -251,8 +255,8 @@ func (o *Observer) recordOldAddress(x Extra, hasArrived bool) {
 	}
 }
 
-// AddressTrouble returns since when the mail to a route's plain address stays away, while that to its plus address arrives.
-// It returns zero if that is not so.
+// AddressTrouble returns since when mail to a route's plain address does not arrive, while mail to its plus address
+// does. It returns zero if that is not so.
 func (o *Observer) AddressTrouble(route Route) time.Time {
 	if a := o.addresses.routes[route]; a != nil {
 		return a.old.dropping
@@ -260,7 +264,8 @@ func (o *Observer) AddressTrouble(route Route) time.Time {
 	return time.Time{}
 }
 
-// recordVariedCanary takes a canary's outcome, in case it has taken the place of a trial.
+// recordVariedCanary checks whether an ordinary canary has arrived at a fresh plus address. If so, its route moves
+// there.
 func (o *Observer) recordVariedCanary(route Route, c probes.Canary) {
 	if a := o.addresses.routes[route]; a != nil && c.Outcome.HasArrived() && c.Plus == freshPlus(c.ID) && c.Plus != a.plus {
 		o.recordFreshAddress(c.AttemptStart(), Extra{Route: route, Kind: FreshAddress, Sent: c.Sent, Plus: c.Plus}, true)
@@ -269,8 +274,8 @@ func (o *Observer) recordVariedCanary(route Route, c probes.Canary) {
 
 func freshPlus(id probes.ID) string { return id.String()[:6] }
 
-// ChoosePlus returns the suffix of the address for a route's next canary, which has that ID. It is that of Plus,
-// unless the canary has to take the place of a trial.
+// ChoosePlus returns the plus suffix of the address for a route's next canary, which has that ID. That is normally the
+// address in use. While the reserve allows no extra mail to a fresh address, every second canary gets a fresh one.
 func (o *Observer) ChoosePlus(route Route, id probes.ID) string {
 	a := o.addresses.routes[route]
 	if a == nil {
@@ -292,7 +297,7 @@ func (o *Observer) Plus(route Route) string {
 	return ""
 }
 
-// saveAddresses returns Saved.Pluses and Saved.Dropping.
+// saveAddresses returns, by route name, the plus suffix in use, and since when the plain address gets no mail.
 func (o *Observer) saveAddresses() (pluses map[string]string, dropping map[string]time.Time) {
 	pluses, dropping = map[string]string{}, map[string]time.Time{}
 	for route, a := range o.addresses.routes {

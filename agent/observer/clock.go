@@ -7,8 +7,8 @@ import (
 	"mailquorum/internal/instant"
 )
 
-// endBy ends the spans that were recorded before the clock was set back, so that they excuse nothing that is still to come.
-// A span may rightly end up to ahead after now.
+// endBy removes the periods that begin after now, and ends those at now that reach further into the future than ahead.
+// They were recorded before the clock was set back, and must not excuse failures that are still to come.
 func (all *spans) endBy(now time.Time, ahead time.Duration) {
 	*all = slices.DeleteFunc(*all, func(s span) bool { return s.From.After(now) })
 	for i, s := range *all {
@@ -32,7 +32,8 @@ func (o *Observer) forgetFuture(now time.Time) {
 	}
 }
 
-// ForgetFuture dates no change later than now. Call it after loading the facts: the clock may have been set back.
+// ForgetFuture sets the time of each change that lies in the future to now. Call it after loading the facts, since the
+// clock may have been set back.
 func (f *Facts) ForgetFuture(now time.Time) {
 	for _, known := range f.Values {
 		known.At = instant.Min(known.At, now)

@@ -13,8 +13,8 @@ import (
 	"mailquorum/probes"
 )
 
-// ends tells faults of the monitor's own equipment from those of the domain. The monitor has two such ends: the
-// region's port 25, at which outbound canaries arrive, and the outside accounts, which send the inbound ones.
+// ends tells the faults of the monitor's own two ends of a route from those of the domain. One end is the region's port
+// 25, at which outbound canaries arrive. The other is the outside accounts, which send the inbound ones.
 //
 // When an outbound canary fails, or a second inbound one in a row is absent, an outside account sends a control canary
 // straight to the port. If that arrives, both ends work, and the failure counts against the domain. If no mail arrives
@@ -27,15 +27,15 @@ type ends struct {
 
 	toPort  map[Route]*source // the routes that end at the port
 	senders map[Route]*sender // the inbound routes whose account can mail the port
-	order   []*sender         // each once
+	order   []*sender         // the outside senders, each only once
 
 	hasControls bool
 	port        inquiry
-	heard       time.Time // when the newest mail came in at the port
+	heard       time.Time // when mail last came in at the port
 	accepted    time.Time // when the newest control canary was sent that its sender has accepted
-	waiting     time.Time // since when a failed canary waits for mail at the port; zero: none does
-	silent      time.Time // since when nothing comes in although it should; zero: mail does
-	anyRoute    Route     // any one key of toPort
+	waiting     time.Time // since when a failed canary has waited for the port to be checked, or zero
+	silent      time.Time // since when no mail has come in although some should have, or zero
+	anyRoute    Route     // any one of the routes that end at the port
 
 	SavedEnds
 }
@@ -50,31 +50,35 @@ const (
 
 // SavedEnds is what a region remembers of its own ends across a restart.
 type SavedEnds struct {
-	Recipient string             `json:"Recipient"` // the address at the port; if it changes, the other fields are discarded
-	Sources   map[string]*source `json:"Sources"`   // by the name of the company
-	Listened  time.Time          `json:"Listened"`  // when the agent was last known to run
-	Unchecked spans              `json:"Unchecked"` // outbound mail of these times has failed, and no control canary could be sent
+	// Recipient is the address at which the port gets mail. If it changes, the other fields are discarded.
+	Recipient string `json:"Recipient"`
+
+	Sources  map[string]*source `json:"Sources"`  // by the name of the company
+	Listened time.Time          `json:"Listened"` // when the agent was last known to run
+
+	// Unchecked has the periods in which outbound mail failed, and no control canary could be sent to check the port.
+	Unchecked spans `json:"Unchecked"`
 }
 
-// source is a company whose servers deliver to the port.
+// source is a company whose servers deliver mail to the region's port 25: the domain's provider, or an outside sender.
 type source struct {
 	HasArrived bool `json:"HasArrived"`
-	IsInDoubt  bool `json:"IsInDoubt"` // its mail is overdue or fails, by the newest verdict
+	IsInDoubt  bool `json:"IsInDoubt"` // its mail is overdue or fails, according to the newest verdict
 
 	// Unreached are the times in which the company may not have tried to deliver, because it had found the port closed.
 	// The last one may end in the future, since servers wait a while before they try again.
 	Unreached spans `json:"Unreached"`
 
-	// Avoiding are the times in which the company may be staying away because the host has restarted, although its mail
-	// was overdue before that. Its failures then count, and our own hosts are among the suspects.
+	// Avoiding has the periods after a restart of our host in which the company's servers may be staying away, although
+	// their mail was overdue before the restart. Failures in them still count, but our own hosts are among the suspects.
 	Avoiding spans `json:"Avoiding"`
 
-	// Holding are the times in which the company, as an outside sender, did not deliver its control canaries.
+	// Holding has the periods in which the company, as an outside sender, did not deliver its control canaries.
 	Holding spans `json:"Holding"`
 
-	Dropped []droppedCanary `json:"Dropped"` // by the company as an outside sender, which was shown to lose mail
+	Dropped []droppedCanary `json:"Dropped"` // the canaries that it has probably lost as an outside sender
 
-	failing time.Time // when its mail first failed in this process
+	failing time.Time // when its mail first failed since this process started
 }
 
 // sender is an outside account that sends inbound canaries, and control canaries.
@@ -83,18 +87,19 @@ type sender struct {
 	inquiry
 	route Route // any of its routes
 
-	control       time.Time // when the control canary was sent that has not arrived yet; zero: there is none
+	control       time.Time // when the awaited control canary was sent, or zero if none is awaited
 	arrived       time.Time // when the newest canary was sent that has arrived
-	isStarted     bool      // the step that may send its first control canary has run
+	isStarted     bool      // its first control canary after the start has been sent, or was not needed
 	isUnable      bool      // the newest control canary could not be sent
-	hasAskedOther bool      // the domain was asked to mail the port too, beside that control canary
+	hasAskedOther bool      // the domain was asked to mail the port too, along with that control canary
 
 	absent time.Time // when the newest canary was sent that has been overdue
 	check  lossCheck
 }
 
 // isSingleAbsence reports whether an absent canary is the first since the sender's mail last arrived, or is older than
-// that mail. One message is often slow, and a control canary for each would use up the reserve that an outage needs.
+// that mail. Such a canary gets no control canary: a single one is often just slow, and checking each would use up the
+// reserve that an outage needs.
 func (s *sender) isSingleAbsence(c *observation.Observation) bool {
 	if c.Sent.Before(s.arrived) {
 		return true
@@ -103,13 +108,13 @@ func (s *sender) isSingleAbsence(c *observation.Observation) bool {
 	return s.since.Equal(c.Sent)
 }
 
-// inquiry tracks the control canaries that check one end, the port or a sender, while canaries through it fail.
+// inquiry tracks the control canaries that check our port 25, or one outside sender, while canaries that use it fail.
 type inquiry struct {
-	since     time.Time // the first failure since such mail last arrived; zero: it does arrive
-	wanted    time.Time // when the oldest canary was sent whose failure needs a control canary; zero: none
+	since     time.Time // the first failure since such mail last arrived, or zero while it arrives
+	wanted    time.Time // when the oldest canary was sent whose failure has yet to be checked, or zero
 	asked     time.Time // when the newest control canary was sent
-	worked    time.Time // the newest time at which the end is known to have worked
-	confirmed time.Time // when the newest control canary arrived that was wanted
+	worked    time.Time // the last time at which the port or the sender is known to have worked
+	confirmed time.Time // when a control canary last cleared up a failure
 }
 
 // gap returns for how long the result of a control canary stays valid. That time grows with the length of the trouble,
@@ -121,7 +126,8 @@ func (q *inquiry) gap(at time.Time, t roster.Timing) time.Duration {
 	return max(t.Retry, at.Sub(q.since)/5)
 }
 
-// covers reports whether the end is known to have worked for a canary. If not, a control canary is wanted.
+// covers reports whether the port or the sender is known to have worked while a canary was under way. If not, it notes
+// that a control canary is needed.
 func (q *inquiry) covers(c *observation.Observation, t roster.Timing) bool {
 	q.since = cmp.Or(q.since, c.Sent)
 	isBelieved := !q.confirmed.IsZero() && c.Sent.Before(q.confirmed.Add(q.gap(q.confirmed, t)))
@@ -225,7 +231,7 @@ func (e *ends) needsControl(c *observation.Observation) bool {
 		s.absent = instant.Max(s.absent, c.Sent)
 	}
 
-	// A failure that is set aside anyway need not wait. Its control canary only shows when the end works again.
+	// A failure that is set aside anyway need not wait. Its control canary only shows when our port or sender works again.
 	return !isCovered && c.Excuse != excuse.Port && c.Excuse != excuse.Outside
 }
 
@@ -234,13 +240,14 @@ func (e *ends) lacksControls(c *observation.Observation) bool {
 	return !e.hasControls || e.Unchecked.overlap(c.Sent, c.Sent)
 }
 
-// isUnchecked returns observation.Observation.IsUnchecked.
+// isUnchecked reports whether a canary went to our port 25 at a time when we cannot vouch for that: no control canary
+// could be sent, or the host had just restarted.
 func (e *ends) isUnchecked(c *observation.Observation) bool {
 	from := e.toPort[routeOf(c)]
 	return from != nil && (e.lacksControls(c) || from.Avoiding.overlap(c.Sent, c.Sent))
 }
 
-// addBroken sets whether our end of a canary's route was broken while the canary was under way.
+// addBroken sets whether our port 25, or the canary's outside sender, was broken while the canary was under way.
 func (e *ends) addBroken(b *excuse.Broken, c *observation.Observation) {
 	if from := e.toPort[routeOf(c)]; from != nil {
 		b.Port = from.mayHaveMissed(c.Sent, c.Known)
@@ -250,13 +257,13 @@ func (e *ends) addBroken(b *excuse.Broken, c *observation.Observation) {
 	}
 }
 
-// mayHaveMissed reports whether the company's mail may have failed to reach the port between two times because the port
-// was closed. That is also assumed until its first mail has arrived.
+// mayHaveMissed reports whether our port may have been closed to the company's mail between two times. That is also
+// assumed until its first mail has arrived.
 func (s *source) mayHaveMissed(from, to time.Time) bool {
 	return !s.HasArrived || s.Unreached.overlap(from, to)
 }
 
-// recordArrival records that a source's mail has come in at the port.
+// recordArrival records that a company's mail has come in at our port 25, which shows that the port is open.
 func (e *ends) recordArrival(now time.Time, from *source) {
 	if !from.HasArrived {
 		from.HasArrived = true
@@ -270,7 +277,8 @@ func (e *ends) recordArrival(now time.Time, from *source) {
 	e.port.confirm(now)
 }
 
-// recordCanary takes a canary that has arrived. feed holds the region's other canaries.
+// recordCanary notes that a canary has arrived, which shows that our port or its outside sender works. feed holds the
+// region's other canaries.
 func (e *ends) recordCanary(route Route, c probes.Canary, feed *observation.Feed) {
 	if c.Seen.Before(e.started) {
 		return
@@ -296,8 +304,8 @@ func (e *ends) recordCanary(route Route, c probes.Canary, feed *observation.Feed
 	}
 }
 
-// hasStraggler reports whether a canary from a source has been absent since the port was closed, although a later one
-// has come. A company has many servers, and each remembers for itself which hosts were down.
+// hasStraggler reports whether one of a company's canaries has been absent since our port was closed, although a later
+// one has come. A company has many servers, and each remembers for itself which hosts were down.
 func (e *ends) hasStraggler(from *source, before time.Time, feed *observation.Feed) bool {
 	closed := from.Unreached[len(from.Unreached)-1].From
 	return slices.ContainsFunc(feed.After(0), func(c observation.Entry) bool {
@@ -321,16 +329,16 @@ func (e *ends) recordControl(now time.Time, s *sender, sent time.Time) {
 	s.control = time.Time{}
 }
 
-// recordClosure records that the port may have been closed in some time, for some sources. Mail servers
-// remember a host that was down, and try it again only after hostBackoff at the latest.
+// recordClosure records that our port may have been closed to some companies during a period. It adds hostBackoff to
+// the period, because mail servers stay away for a while from a host that was down.
 func (e *ends) recordClosure(from, to time.Time, sources ...*source) {
 	for _, s := range sources {
 		s.Unreached.add(span{from, to.Add(e.timing.Scale(hostBackoff))})
 	}
 }
 
-// step draws the conclusions from the control canaries that have not arrived. It returns the mail to send, and when
-// to call it again, or zero.
+// step gives up on the control canaries that are overdue, and concludes what is broken. It returns the mail to send
+// now, and when to call it again, or zero.
 func (e *ends) step(now time.Time) (due []Extra, next time.Time) {
 	hasCome := func(at time.Time) bool {
 		if at.After(now) {
@@ -385,12 +393,14 @@ func (e *ends) step(now time.Time) (due []Extra, next time.Time) {
 	return due, next
 }
 
-// isControlMissing reports whether a control canary was accepted for the present wait, and nothing has come in since.
+// isControlMissing reports whether a sender has accepted a control canary for the present check, and no mail has
+// reached our port since.
 func (e *ends) isControlMissing() bool {
 	return e.accepted.After(e.heard) && e.waiting.Sub(e.accepted) <= e.timing.Scale(controlTimeout)
 }
 
-// giveUpPort stops waiting for mail at the port. That is taken to be closed only if a control canary is missing.
+// giveUpPort stops waiting for mail at our port 25. The port counts as closed only if a sender had accepted a control
+// canary for it. Otherwise it stays unchecked.
 func (e *ends) giveUpPort(now time.Time) {
 	from := instant.Min(cmp.Or(e.port.wanted, e.waiting), e.waiting)
 	switch {
@@ -419,14 +429,14 @@ func (e *ends) giveUpControl(now time.Time, s *sender, isPortOpen bool) {
 // forever is the length of a span whose end is not known yet.
 const forever = 100 * 365 * roster.Day
 
-// spans are sorted, and do not overlap.
+// spans is a list of periods that are sorted, and do not overlap.
 type spans []span
 
 func (all spans) overlap(from, to time.Time) bool {
 	return slices.ContainsFunc(all, func(s span) bool { return !s.From.After(to) && s.To.After(from) })
 }
 
-// add takes a span that ends no earlier than any other.
+// add adds a period, and merges it with those that it overlaps. It must end no earlier than any other.
 func (all *spans) add(s span) {
 	for n := len(*all); n > 0 && !(*all)[n-1].To.Before(s.From); n-- {
 		s = span{instant.Min(s.From, (*all)[n-1].From), instant.Max(s.To, (*all)[n-1].To)}

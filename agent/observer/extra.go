@@ -10,7 +10,8 @@ import (
 	"mailquorum/probes"
 )
 
-// Extra is a mail beyond the schedule, which shows whether the region's own port or sender has caused a failure.
+// Extra is a mail beyond the schedule. It checks whether the monitor's own port, sender, account or address has caused
+// a failure.
 type Extra struct {
 	Route
 	Kind ExtraKind
@@ -26,11 +27,11 @@ type ExtraKind uint8
 // The kinds.
 const (
 	FollowUp     ExtraKind = iota // an ordinary canary, which shows whether a part of the monitor works
-	Control                       // from the route's sender to the region's port
-	FreshAddress                  // on the route, but to a plus address that was never used
-	LossCheck                     // like a Control, but one of a series that shows whether the sender loses a part of its mail
-	OldAddress                    // on the route, but to the plain address that it has left
-	LoginRetry                    // an ordinary canary in place of one whose login was refused, so it costs nothing
+	Control                       // a control canary, from the route's sender to the region's port 25
+	FreshAddress                  // a mail on the route, but to a plus address that was never used
+	LossCheck                     // one of a series of control canaries that shows whether the sender loses mail
+	OldAddress                    // a mail on the route, but to the plain address that is no longer in use
+	LoginRetry                    // a canary in place of one whose login was refused; it uses no reserve
 )
 
 // IsCanary reports whether mail of this kind is a canary of its route, and gives an observation.
@@ -42,8 +43,8 @@ func (k ExtraKind) IsAddressTest() bool { return k == FreshAddress || k == OldAd
 // IsToPort reports whether mail of this kind goes to the region's port instead of the route's recipient.
 func (k ExtraKind) IsToPort() bool { return k == Control || k == LossCheck }
 
-// Extras returns the mail to send now, and when to ask again, or zero. The caller reports the fate of each that
-// arrives or cannot be sent, except a canary, with RecordExtra.
+// Extras returns the mail to send now, and when to ask again, or zero. Ordinary canaries among it are recorded like all
+// others. For the rest, call RecordExtra when the mail has arrived or could not be sent.
 func (o *Observer) Extras(now time.Time) (due []Extra, next time.Time) {
 	before := o.ends.summary()
 	due, next = o.ends.step(now)
@@ -78,8 +79,8 @@ func (o *Observer) RecordExtra(now time.Time, x Extra, hasArrived bool) {
 	o.reviewEnds(before)
 }
 
-// RecordControlSent records that the sender has accepted a Control that was sent at that time. Only the absence of such
-// a message is a sign that the port is closed.
+// RecordControlSent records that the sender has accepted a control canary that was sent at that time. Only the absence
+// of an accepted one is a sign that the port is closed.
 func (o *Observer) RecordControlSent(sent time.Time) {
 	o.ends.accepted = instant.Max(o.ends.accepted, sent)
 }
@@ -102,14 +103,14 @@ func (o *Observer) RecordClosedPort(now, since time.Time) {
 	o.reviewEnds(before)
 }
 
-// MayHaveMetClosedPort reports whether a canary may have been kept from the region's port, up to now, through
-// our own fault. It is false on other routes.
+// MayHaveMetClosedPort reports whether a canary may have been delayed, up to now, because the region's own port 25 was
+// closed. It is false for a canary that does not go to that port.
 func (o *Observer) MayHaveMetClosedPort(now time.Time, route Route, c probes.Canary) bool {
 	from := o.ends.toPort[route]
 	return from != nil && from.mayHaveMissed(c.AttemptStart(), now)
 }
 
-// PortTrouble returns since when the region's port seems to be closed, or zero. hasWorked is false if the mail that
+// PortTrouble returns since when the region's port 25 seems to be closed, or zero. hasWorked is false if the mail that
 // fails has never arrived there.
 func (o *Observer) PortTrouble() (since time.Time, hasWorked bool) {
 	for _, from := range o.ends.toPort {
@@ -131,10 +132,11 @@ func (o *Observer) EndsVersion() any {
 	return [4]any{o.ends.summary(), inDoubt, o.addresses.version, o.accounts.version}
 }
 
-// endsSummary changes with each conclusion about the ends that concerns canaries which were already judged.
+// endsSummary is a fingerprint of what is known about our port and our outside senders. When it changes, earlier
+// canaries must be judged again.
 type endsSummary struct {
 	arrived, spans, dropped int
-	checksum                int64 // of the spans
+	checksum                int64 // a checksum of the periods in which something was broken
 }
 
 func (e *ends) summary() (s endsSummary) {
@@ -153,7 +155,8 @@ func (e *ends) summary() (s endsSummary) {
 	return s
 }
 
-// reviewEnds judges the undecided observations again, and all others too if the summary has changed.
+// reviewEnds publishes the failures that no longer need to wait for a control canary. If something new is known about
+// our port or our senders, it also judges the earlier canaries again.
 func (o *Observer) reviewEnds(before endsSummary) {
 	for _, c := range slices.Clone(o.undecided) {
 		o.publish(c)

@@ -16,23 +16,26 @@ import (
 	"mailquorum/probes"
 )
 
-// Facts remembers what is usual about a service's path, and what has changed. Its exported fields are
-// saved as JSON. The zero value knows nothing.
+// Facts remembers what is usual on a service's path, such as its MX records and its SPF result, and what has changed.
+// Its exported fields are saved as JSON. The zero value knows nothing.
 type Facts struct {
-	Values     map[string]*fact      `json:"Values"`     // by kind and route
-	MX         []Exchanger           `json:"MX"`         // the newest records, sorted
-	Exchangers map[string]*exchanger `json:"Exchangers"` // by host
-	MXBroken   bool                  `json:"MXBroken"`   // no preferred exchanger has stayed, and no mail has arrived since
-	MXUnproven bool                  `json:"MXUnproven"` // no canary is known to have used the newest records
+	Values     map[string]*fact      `json:"Values"`     // each watched value, by kind and route
+	MX         []Exchanger           `json:"MX"`         // the newest MX records, sorted
+	Exchangers map[string]*exchanger `json:"Exchangers"` // the canaries through each MX server, by its name
+
+	// MXBroken is set if all preferred MX servers have been replaced, and no mail has arrived since.
+	MXBroken bool `json:"MXBroken"`
+
+	MXUnproven bool `json:"MXUnproven"` // no canary is known to have used the newest records
 
 	lookedUp time.Time // when the last lookup that got an answer began
 }
 
-// fact is one value, and the one before it.
+// fact is the present value of something that is watched, and the value before it.
 type fact struct {
 	vote.Change
 
-	candidate string // a new value that has not been seen often enough
+	candidate string // a new value that has not been seen often enough to count
 	count     int
 }
 
@@ -55,24 +58,26 @@ func FormatMX(records []Exchanger) (texts []string) {
 	return texts
 }
 
-// exchanger counts the canaries that came in through an exchanger.
+// exchanger counts the canaries that came in through one MX server, to notice when that gets no mail any more.
 type exchanger struct {
-	Hits   float64 `json:"Hits"`   // canaries through it
-	Of     float64 `json:"Of"`     // canaries through any exchanger, up to the newest one through this
-	Misses float64 `json:"Misses"` // canaries through other exchangers since then
+	Hits   float64 `json:"Hits"`   // canaries through this server
+	Of     float64 `json:"Of"`     // canaries through any server, up to the newest through this one
+	Misses float64 `json:"Misses"` // canaries through other servers since then
 }
 
 const (
-	settleAfter = 3   // canaries in a row, before a new value counts
-	idleNats    = 9.2 // idleness above which an exchanger takes no mail: a chance of 1 in 10,000
-	suspectNats = 3.7 // idleness above which further canaries check that: a chance of 1 in 40
-	maxCounted  = 200 // canaries; older ones fade
+	settleAfter = 3   // how many canaries in a row must show a new value before it counts
+	idleNats    = 9.2 // the idleness above which an MX server counts as unused: a chance of 1 in 10,000
+	suspectNats = 3.7 // the idleness above which further canaries check that: a chance of 1 in 40
+	maxCounted  = 200 // the number of canaries at which an MX server's counts are halved
 	noRecords   = "none"
 
-	maxKept = 30 * time.Second // from an exchanger to the mailbox; slower canaries are not counted
+	// maxKept is the longest time from an MX server to the mailbox. Slower canaries are not counted.
+	maxKept = 30 * time.Second
 )
 
-// record notes a value. The first one is no change.
+// record notes a watched value, and reports whether it has changed. A new value counts once it has been seen needed
+// times in a row. The very first value is no change.
 func (f *Facts) record(now time.Time, kind vote.ChangeKind, route, value string, needed int) (hasChanged bool) {
 	key := string(kind) + "/" + route
 	known := f.Values[key]
@@ -96,7 +101,7 @@ func (f *Facts) record(now time.Time, kind vote.ChangeKind, route, value string,
 	return true
 }
 
-// RecordMX records the answer to a lookup that began at that time. A domain may have no records.
+// RecordMX records the answer to a lookup of the MX records that began at that time. A domain may have no records.
 func (f *Facts) RecordMX(began time.Time, records []Exchanger) {
 	records = slices.SortedFunc(slices.Values(records), Exchanger.Compare)
 	before := f.preferred()
@@ -110,7 +115,7 @@ func (f *Facts) RecordMX(began time.Time, records []Exchanger) {
 	}
 }
 
-// preferred returns the exchangers that senders try first.
+// preferred returns the MX servers that senders try first.
 func (f *Facts) preferred() (hosts []string) {
 	for _, r := range f.MX {
 		if r.Preference == f.MX[0].Preference {
@@ -127,20 +132,20 @@ func (f *Facts) mxChange() vote.Change {
 	return vote.Change{}
 }
 
-// IsExchanger reports whether the newest records name a host.
+// IsExchanger reports whether a host is one of the domain's present MX servers.
 func (f *Facts) IsExchanger(host string) bool {
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
 	return slices.ContainsFunc(f.MX, func(r Exchanger) bool { return r.Host == host })
 }
 
-// NeedsLookup reports whether the records were not looked up since a failure began.
+// NeedsLookup reports whether the MX records have not been looked up since a failure began.
 func (f *Facts) NeedsLookup(since time.Time) bool { return f.lookedUp.Before(since) }
 
 // changeMemory is for how long a change of the path is named in the domain's incidents.
 const changeMemory = 24 * time.Hour
 
-// stateOfMX judges the records for failures that began at since. Senders may cache old records, so mail that
-// still arrives clears new ones only if its Received fields show one of them.
+// stateOfMX says whether the domain's MX records may explain failures that began at since. Senders may cache old
+// records, so mail that still arrives clears new records only if its Received fields name one of the new servers.
 func (f *Facts) stateOfMX(now, since time.Time, t roster.Timing) blame.MX {
 	switch change := f.mxChange(); {
 	case f.MXBroken, change.New == noRecords && change.Old != "":
@@ -151,17 +156,19 @@ func (f *Facts) stateOfMX(now, since time.Time, t roster.Timing) blame.MX {
 	return blame.Sound
 }
 
-// isMXUsual reports whether the domain has records, and they have not changed lately.
+// isMXUsual reports whether the domain has MX records, and they have not changed within a day.
 func (f *Facts) isMXUsual(now time.Time, t roster.Timing) bool {
 	return len(f.MX) > 0 && now.Sub(f.mxChange().At) >= t.Scale(changeMemory)
 }
 
-// ReportMX returns what to report about the records of an inbound service's domain, for failures that began at since.
+// ReportMX returns what to tell the other nodes about the MX records of an inbound service's domain, for failures that
+// began at since.
 func (f *Facts) ReportMX(service int, now, since time.Time, t roster.Timing) vote.MX {
 	return vote.MX{Service: uint16(service), State: f.stateOfMX(now, since, t), IsUsual: f.isMXUsual(now, t)}
 }
 
-// IsUnsettled reports whether the newest canary on a route has hinted at a change that further ones must confirm.
+// IsUnsettled reports whether the newest canary on a route has hinted at a change of the path that further ones must
+// confirm.
 func (f *Facts) IsUnsettled(route string) bool {
 	for _, known := range f.Values {
 		if known.Route == route && known.count > 0 && known.candidate != known.New {
@@ -176,7 +183,8 @@ func (f *Facts) IsUnsettled(route string) bool {
 	return false
 }
 
-// RecordArrival learns from a canary that has arrived. usesMX says that the domain's records have led it there.
+// RecordArrival learns from the header of a canary that has arrived. usesMX says that it was delivered by way of the
+// domain's MX records.
 func (f *Facts) RecordArrival(now time.Time, c probes.Canary, usesMX bool) {
 	results := map[vote.ChangeKind]string{
 		vote.ChangedSPF:   c.Auth.SPF,
@@ -207,8 +215,8 @@ func (f *Facts) recordClearHops(now time.Time, c probes.Canary) {
 	f.record(now, vote.ClearText, c.Route, strconv.Itoa(n), settleAfter)
 }
 
-// recordEntry notes through which exchanger a canary came in, if its hops show that. A preferred exchanger
-// is idle if chance cannot explain that it was missed so often.
+// recordEntry notes through which MX server a canary came in, if its Received fields show that. A preferred server
+// counts as idle once so many canaries in a row have used the others that chance cannot explain it.
 func (f *Facts) recordEntry(now time.Time, hops []probes.Hop) {
 	i := slices.IndexFunc(hops, func(h probes.Hop) bool { return f.IsExchanger(h.By) })
 	if i < 0 {
@@ -217,7 +225,7 @@ func (f *Facts) recordEntry(now time.Time, hops []probes.Hop) {
 	f.MXUnproven = false
 
 	if entered := hops[i].At; !entered.IsZero() && hops[len(hops)-1].At.Sub(entered) > maxKept {
-		return // a backlog arrives in a burst, which says nothing about the other exchangers
+		return // a backlog arrives in a burst, which says nothing about the other MX servers
 	}
 	if f.Exchangers == nil {
 		f.Exchangers = map[string]*exchanger{}
@@ -241,7 +249,7 @@ func (f *Facts) recordEntry(now time.Time, hops []probes.Hop) {
 }
 
 func (e *exchanger) recordHit() {
-	if !e.isIdle() { // an outage must not lower its usual share
+	if !e.isIdle() { // the time in which it was idle must not lower its usual part of the mail
 		e.Of += e.Misses
 	}
 	e.Hits++
@@ -256,14 +264,14 @@ func (e *exchanger) recordHit() {
 
 func (e *exchanger) isIdle() bool { return e.idleness() > idleNats }
 
-// idleness measures how unlikely it is that so many canaries in a row went through other exchangers by chance. It is
+// idleness measures how unlikely it is that so many canaries in a row went through other MX servers by chance. It is
 // the negative natural logarithm of that chance.
 func (e *exchanger) idleness() float64 {
-	share := e.Hits / (e.Of + 2) // cautious while there are few
+	share := e.Hits / (e.Of + 2) // the 2 keeps the estimate low while there are few canaries
 	return -e.Misses * math.Log(1-share)
 }
 
-// Changes returns the changes that are worth telling, the newest first.
+// Changes returns the changes of the path that people should hear of, newest first.
 func (f *Facts) Changes(now time.Time, t roster.Timing) (changes []vote.Change) {
 	for _, key := range slices.Sorted(maps.Keys(f.Values)) {
 		c := f.Values[key].Change

@@ -12,20 +12,21 @@ import (
 	"mailquorum/probes"
 )
 
-// Observations are forgotten after some hours, but reports are written months later. So the region also stores with each
-// canary what only it can know: whether the canary has failed, or was set aside as the region's own trouble. This file
-// copies that from each observation to its canary.
+// Observations are forgotten after some hours, but SLA reports are written months later. So the region stores with each
+// canary what only it can know: whether the canary has failed, or was set aside as the monitor's own trouble. This file
+// copies those two marks from each observation to its canary.
 
-// TakeJudged returns the canaries whose judgement has changed since the last call, and the records of failed looks that
-// are new or have grown. The caller must store them, in this order.
+// TakeJudged returns the canaries that have been marked as failed or set aside since the last call, or have lost such a
+// mark. It also returns new and longer periods in which a mailbox could not be read. The caller must store them, in
+// this order.
 func (o *Observer) TakeJudged() []probes.Canary {
 	changed := o.rejudged
 	o.rejudged = nil
 	return changed
 }
 
-// WithJudgement returns the newest state of a canary with its judgement so far. Each state that the caller
-// stores must pass through it.
+// WithJudgement returns the newest state of a canary with its marks so far: failed, or set aside. Each state that the
+// caller stores must pass through it.
 func (o *Observer) WithJudgement(c probes.Canary) probes.Canary {
 	if known := o.judged[observationID(c)]; known != nil {
 		c.HasFailed, c.SetAside = known.HasFailed, known.SetAside
@@ -34,13 +35,14 @@ func (o *Observer) WithJudgement(c probes.Canary) probes.Canary {
 	return c
 }
 
-// beginJudging keeps a canary's newest state, and returns the state that the other regions are to hear of. That
-// leaves out the time for which the canary may have waited for our own port, so it takes as long as the one before.
+// beginJudging keeps a canary's newest state, and returns the state that the other regions are to hear of. If the
+// canary may have waited for our own port 25, that wait is not the provider's, so it gets the delivery time of the
+// canary before it.
 func (o *Observer) beginJudging(route Route, c probes.Canary) probes.Canary {
 	r := o.routes[route]
 	c = o.WithJudgement(c)
 
-	if !o.isReplayed(c) { // else it keeps its judgement
+	if !o.isReplayed(c) { // a canary from before the restart keeps its marks
 		hasWaited := c.Outcome.HasArrived() && c.Latency-r.latency > o.timing.Negligible
 		if hasWaited && o.MayHaveMetClosedPort(c.Seen, route, c) {
 			c.SetAside = excuse.Port
@@ -61,7 +63,7 @@ func (o *Observer) isReplayed(c probes.Canary) bool {
 	return !c.Outcome.Open() && c.Resolved.Before(o.ends.started)
 }
 
-// judge updates the judgement of the canary or the look that an observation is about.
+// judge marks the canary or the failed scan of an observation as failed or set aside, for the history.
 func (o *Observer) judge(seen *observation.Observation) {
 	if seen.IsScan {
 		o.judgeScan(seen)
@@ -75,7 +77,7 @@ func (o *Observer) judge(seen *observation.Observation) {
 
 	hadFailed, earlier := c.HasFailed, c.SetAside
 	if o.isWorthStoring(c, seen) {
-		// A port that closes cannot undo that mail was overdue before.
+		// A canary that was overdue before our port closed stays marked as failed.
 		c.HasFailed = seen.Excuse == "" || seen.Excuse == excuse.Port && hadFailed
 		c.SetAside = seen.Excuse
 	} else if c.Outcome.HasArrived() {
@@ -85,12 +87,13 @@ func (o *Observer) judge(seen *observation.Observation) {
 	if c.HasFailed != hadFailed || c.SetAside != earlier {
 		o.rejudged = append(o.rejudged, *c)
 	} else if c.Outcome.HasArrived() && !c.HasFailed && c.SetAside == "" {
-		delete(o.judged, seen.ID) // nothing can change that
+		delete(o.judged, seen.ID) // it has arrived in time, so its marks are final
 	}
 }
 
-// isWorthStoring reports whether a canary was refused, could not be sent, or has been absent for long enough to count in
-// a report. The verdict doubts a fast route after ten seconds, but reports allow every route Timing.Overdue.
+// isWorthStoring reports whether a canary counts as failed or late in the history: it was refused, could not be sent,
+// or has been absent for too long. The verdict may call a canary on a fast route overdue after ten seconds, but the
+// history allows every route at least 30 (Timing.Overdue).
 func (o *Observer) isWorthStoring(c *probes.Canary, seen *observation.Observation) bool {
 	limit := max(seen.Overdue, o.routes[routeOf(seen)].timing.Overdue)
 	switch {
@@ -104,11 +107,11 @@ func (o *Observer) isWorthStoring(c *probes.Canary, seen *observation.Observatio
 	return seen.Outcome != probes.Unknown || seen.IsUnsubmitted()
 }
 
-// scanSavePeriod is how often the record of a mailbox that stays unreadable is stored anew.
+// scanSavePeriod is how often the history's entry for a mailbox is updated while that stays unreadable.
 const scanSavePeriod = 30 * time.Second
 
-// judgeScan keeps a record of a run of failed looks at one of the domain's own mailboxes. Servers drop connections all
-// the time, so a short run gets none.
+// judgeScan stores a period in which one of the domain's own mailboxes could not be read. Servers drop connections all
+// the time, so it ignores a period of a few seconds.
 func (o *Observer) judgeScan(seen *observation.Observation) {
 	s := &o.roster.Services[seen.Service]
 	length := max(seen.Latency, seen.Known.Sub(seen.Sent))
@@ -143,7 +146,8 @@ func (o *Observer) judgeScan(seen *observation.Observation) {
 	}
 }
 
-// recordID returns the ID in the journal of a record that is no canary. key is unique in the region.
+// recordID returns the journal's ID for an entry that is no canary, such as a failed scan. key must be unique in the
+// region.
 func (o *Observer) recordID(key uint64) probes.ID {
 	id := sha256.Sum256(fmt.Append(nil, o.roster.Regions[o.region].Name, " ", key))
 	return probes.ID(id[:probes.IDSize])

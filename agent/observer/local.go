@@ -14,10 +14,10 @@ import (
 // against a provider.
 type local struct {
 	hasControls    bool
-	passed, failed time.Time // the newest round of each kind
-	failingSince   time.Time // the first failed round of the present or last fault
+	passed, failed time.Time // when the control probes last passed, and when they last failed
+	failingSince   time.Time // when the control probes first failed, in the present or last fault
 
-	Faults []span // in which the region's own network failed
+	Faults []span // the periods in which the region's own network failed
 
 	badClockSince, starvedSince time.Time // zero while all is well
 }
@@ -28,8 +28,8 @@ type span struct {
 	To   time.Time `json:"To"`
 }
 
-// RecordControls records one round of control probes. If most of them have failed, the failures around
-// that time are excused. A total of 0 means that the region has no controls.
+// RecordControls records one round of control probes. If most of them have failed, the canaries that failed around that
+// time are set aside. A total of 0 means that the region has no control probes.
 func (o *Observer) RecordControls(now time.Time, passed, total int) {
 	l := &o.local
 	l.hasControls = total > 0
@@ -45,14 +45,15 @@ func (o *Observer) RecordControls(now time.Time, passed, total int) {
 	unchecked := o.unchecked
 	o.unchecked = nil
 	for _, next := range unchecked {
-		if 2*passed < total { // even if it began long before this round; else it would keep asking for rounds
+		// Set it aside even if it began long before this round. Otherwise it would keep asking for new rounds.
+		if 2*passed < total {
 			next.Excuse = excuse.Network
 		}
 		o.publish(next)
 	}
 }
 
-// faultLead is how long before a failed round of controls a region's failures are taken for its own.
+// faultLead is how long before a failed round of control probes the region's network is assumed to have been broken.
 const faultLead = 30 * time.Second
 
 // recordFault records that the region's network has just failed. It may go on failing until the next round.
@@ -81,11 +82,12 @@ func (o *Observer) recordFault(now time.Time) {
 	}
 }
 
-// NeedsControls reports whether a failure waits for a round of controls. The caller should run one now.
+// NeedsControls reports whether a failure is being held back until the control probes have run. The caller should run
+// them now.
 func (o *Observer) NeedsControls() bool { return len(o.unchecked) > 0 }
 
-// needsControls reports whether an observation is of a server that did not answer, and no round of
-// controls has passed since.
+// needsControls reports whether an observation is of a server that did not answer, and the control probes have not
+// passed since.
 func (l *local) needsControls(o *observation.Observation) bool {
 	isUnanswered := o.Outcome == probes.Failed && (o.Stage <= probes.StageTLS || o.Reply.Code == 0)
 	since := o.Known
@@ -106,7 +108,7 @@ func (l *local) addBroken(b *excuse.Broken, o *observation.Observation) {
 	b.Process = isAfter(l.starvedSince)
 }
 
-// abstention is how long a region abstains after a failed round of controls, unless its mail arrives.
+// abstention is how long a region abstains after its control probes have failed, unless its mail arrives.
 const abstention = time.Minute
 
 func (o *Observer) hasFailingControls(now time.Time) bool {
@@ -119,7 +121,7 @@ func (o *Observer) SetBadClock(now time.Time, isBad bool) {
 	setSince(&o.local.badClockSince, now, isBad)
 }
 
-// SetStarved records whether the process or its mesh links are overloaded.
+// SetStarved records whether the process, or its links to the other nodes, are overloaded.
 func (o *Observer) SetStarved(now time.Time, isStarved bool) {
 	setSince(&o.local.starvedSince, now, isStarved)
 }
@@ -132,10 +134,10 @@ func setSince(since *time.Time, now time.Time, isOn bool) {
 	}
 }
 
-// Abstention returns why the region doubts itself, and since when. The reason is vote.None if it does not.
+// Abstention returns why the region distrusts its own host, and since when. The reason is vote.None if it does not.
 func (o *Observer) Abstention(now time.Time) (vote.Reason, time.Time) {
 	switch l := &o.local; {
-	case o.hasFailingControls(now): // first, since a dead network stalls the mesh links too
+	case o.hasFailingControls(now): // this comes first, since a dead network also stalls the links
 		return vote.ControlFails, l.failingSince
 	case !l.badClockSince.IsZero():
 		return vote.BadClock, l.badClockSince

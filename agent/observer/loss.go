@@ -13,20 +13,20 @@ import (
 // So once inbound mail keeps vanishing while other mail arrives, the sender mails a series to the region's port. If
 // only a part of that arrives, the scattered losses are the sender's. Many failures in a row still count against the domain.
 const (
-	seriesLength = 10 // finds a loss of 30 % in 97 of 100 cases
-	longestGap   = 4  // absent canaries in a row that such a loss explains
-	gapsToCheck  = 2  // within gapWindow
+	seriesLength = 10 // control canaries in a series; ten find a loss of 30 % in 97 of 100 cases
+	longestGap   = 4  // the most absent canaries in a row that such a loss can explain
+	gapsToCheck  = 2  // how often mail must vanish within gapWindow before a series begins
 
-	gapWindow   = time.Hour       // in which absent canaries count towards a series
+	gapWindow   = time.Hour       // how long an absent canary counts towards that
 	minGapAge   = time.Minute     // a canary that is absent for less may only be slow
-	seriesWait  = 2 * time.Minute // for the last message of a series
-	seriesValid = 6 * time.Hour   // how long the result of a series stands
+	seriesWait  = 2 * time.Minute // how long to wait for the last canary of a series
+	seriesValid = 6 * time.Hour   // how long the result of a series is believed
 )
 
-// lossCheck is the newest series of one sender.
+// lossCheck is the newest series of control canaries that tests whether an outside sender loses mail.
 type lossCheck struct {
-	began, asked          time.Time // its first message, and its newest
-	sent, failed, arrived int       // failed: not accepted, or not paid for
+	began, asked          time.Time // when its first and its newest canary were sent
+	sent, failed, arrived int       // failed counts those that were refused, or that the reserve did not allow
 }
 
 // showsLoss reports whether the series is over, and only a part of what the sender accepted has arrived.
@@ -35,7 +35,7 @@ func (l *lossCheck) showsLoss(now time.Time, t roster.Timing) bool {
 	return isOver && now.Sub(l.began) < t.Scale(seriesValid) && l.arrived > 0 && l.arrived < l.sent-l.failed
 }
 
-// nextMessage returns when the next message of the series is due, or zero.
+// nextMessage returns when the next canary of the series is due, or zero.
 func (l *lossCheck) nextMessage(t roster.Timing) time.Time {
 	if l.began.IsZero() || l.sent == seriesLength {
 		return time.Time{}
@@ -52,8 +52,8 @@ func (l *lossCheck) record(x Extra, hasArrived bool) {
 	}
 }
 
-// reviewLoss follows an arrival on one of a sender's routes. It begins a series if one is needed, or sets the route's
-// scattered losses aside if the last one has shown that the sender loses mail.
+// reviewLoss is called when one of a sender's canaries has arrived. If other canaries have vanished, it begins a series
+// of control canaries. If the last series has shown that the sender loses mail, it sets those losses aside.
 func (s *sender) reviewLoss(now time.Time, route Route, feed *observation.Feed, t roster.Timing) {
 	if now.Sub(s.absent) > t.Scale(gapWindow) {
 		return
@@ -77,7 +77,7 @@ func (s *sender) reviewLoss(now time.Time, route Route, feed *observation.Feed, 
 
 // droppedCanary is a canary that its sender has probably lost.
 type droppedCanary struct {
-	ID   uint64    `json:"ID"` // of its observation
+	ID   uint64    `json:"ID"` // the ID of its observation
 	Sent time.Time `json:"Sent"`
 }
 
@@ -85,8 +85,9 @@ func (s *source) hasDropped(c *observation.Observation) bool {
 	return slices.ContainsFunc(s.Dropped, func(d droppedCanary) bool { return d.ID == c.ID })
 }
 
-// findGaps returns a route's short runs of absent canaries that a prompt arrival has ended since some time. A run with
-// a late canary is none of them: a backlog arrives in any order.
+// findGaps returns the groups of a few canaries in a row that have vanished on a route, after which one arrived
+// promptly. It considers only the arrivals since the given time. A group that includes a late arrival does not count,
+// because a backlog arrives in any order.
 func findGaps(feed *observation.Feed, route Route, since time.Time) (gaps [][]*observation.Observation) {
 	var canaries []*observation.Observation
 	for _, e := range feed.After(0) {

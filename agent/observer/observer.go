@@ -1,5 +1,5 @@
-// Package observer turns what happens to one region's canaries into the observations that the region
-// reports. It is pure: it does no I/O, and the caller passes the time.
+// Package observer turns what happens to one region's canaries into the observations that the region sends to the
+// others. It is pure: it does no I/O, and the caller passes the time.
 //
 // It decides what only the region itself can know: how long mail on a route usually takes (usual.go), whether a
 // part of the monitor is broken, and what has changed on a domain's path (facts.go). Those parts are the host (local.go and
@@ -48,38 +48,41 @@ type Observer struct {
 
 	feed      observation.Feed
 	routes    map[Route]*routeState
-	order     []Route        // the keys of routes, as given to New
-	facts     map[int]*Facts // by service
+	order     []Route        // the keys of routes, in the order given to New
+	facts     map[int]*Facts // what is known of each service's path, by the service's index
 	local     local
 	ends      *ends
 	addresses *addresses
 	accounts  accounts
 
-	// unchecked are failures to connect. They wait for a round of controls, which shows whose they are.
+	// unchecked holds failures to connect. They are not published until the control probes have shown whether the region's
+	// own network works.
 	unchecked []observation.Observation
 
-	// undecided are failures that wait for a control canary, which shows whether our own end has caused them.
+	// undecided holds failures that are not published until a control canary has shown whether our own port or outside
+	// account has caused them.
 	undecided []observation.Observation
 
-	// judged has the canaries and failed looks whose judgement may still change, by the ID of their observation.
+	// judged has the canaries and failed scans that may still be marked as failed or set aside, by the ID of their
+	// observation.
 	judged   map[uint64]*probes.Canary
-	rejudged []probes.Canary // for TakeJudged
+	rejudged []probes.Canary // those whose marks have changed, until TakeJudged returns them
 }
 
 // routeState is what the region knows about one route.
 type routeState struct {
 	timing   *roster.Timing
-	usual    *usual // shared by all mailboxes
+	usual    *usual // how long its mail usually takes; shared by all of the domain's mailboxes
 	accounts Accounts
-	awaited  []uint64                 // the accepted canaries that have no outcome
+	awaited  []uint64                 // the IDs of the accepted canaries that have no outcome yet
 	newest   *observation.Observation // the newest canary with an outcome, or that is overdue
-	scan     *observation.Observation // the present run of failed looks
-	asked    time.Time                // when Looks last asked for one
+	scan     *observation.Observation // the present period in which the mailbox cannot be read, or nil
+	asked    time.Time                // when ScansDue last asked for a scan
 
-	scanFailed time.Time     // when the newest look failed
-	latency    time.Duration // of the newest arrival
+	scanFailed time.Time     // when the newest scan failed
+	latency    time.Duration // how long the newest canary that arrived has taken
 
-	isUnreadable bool // the newest look has failed, even if its run has ended with RecordRest
+	isUnreadable bool // the newest scan has failed, even if the mailbox has not been tried since
 }
 
 // New returns the observer of the region with that index, which sends on these routes.
@@ -110,7 +113,7 @@ func New(ro *roster.Roster, region int, routes []Route) *Observer {
 	return o
 }
 
-// Feed returns the observations to report. The caller must not change them.
+// Feed returns the observations to send to the other nodes. The caller must not change them.
 func (o *Observer) Feed() *observation.Feed { return &o.feed }
 
 // Facts returns what the region knows of a service's path, or nil if it has no route for it.
@@ -135,9 +138,9 @@ func (o *Observer) Prune(now time.Time) {
 	}
 }
 
-// RecordCanary records a canary's present state: when it is about to be sent, when it was accepted, and
-// with each outcome. isAwaited says that the provider has accepted it, or has replied to it with a failure
-// after which it may still arrive. Only then does its absence mean anything.
+// RecordCanary records a canary's present state. Call it when the canary is about to be sent, when it was accepted, and
+// with each outcome. isAwaited says that the canary may arrive: the provider has accepted it, or has given a reply that
+// leaves that open. Only then does its absence mean anything.
 func (o *Observer) RecordCanary(now time.Time, route Route, c probes.Canary, isAwaited bool) {
 	r := o.routes[route]
 	o.ends.recordBeforeStart(c)
@@ -213,7 +216,8 @@ func observationID(c probes.Canary) uint64 {
 	return binary.BigEndian.Uint64(c.ID[:8]) ^ binary.BigEndian.Uint64(c.ID[8:])
 }
 
-// publish adds an observation to the feed, unless it must wait for the controls or for a control canary.
+// publish finds an observation's excuse, and adds it to those that the other nodes get. If a control probe or a control
+// canary must first show whether the failure is our own, it holds the observation back.
 func (o *Observer) publish(next observation.Observation) {
 	isReplaced := func(old observation.Observation) bool { return old.ID == next.ID }
 	o.unchecked = slices.DeleteFunc(o.unchecked, isReplaced)
@@ -248,8 +252,8 @@ func (o *Observer) caseOf(seen *observation.Observation) excuse.Case {
 	return c
 }
 
-// review publishes the observations again whose excuse has changed, because a part has just been found broken.
-// isAffected selects them by their broken parts.
+// review judges the earlier observations again after a part of the monitor has been found broken, and publishes those
+// whose excuse has changed. isAffected says which broken parts are of interest.
 func (o *Observer) review(isAffected func(excuse.Broken) bool) {
 	var changed []observation.Observation
 	for _, e := range o.feed.After(0) {
@@ -263,7 +267,8 @@ func (o *Observer) review(isAffected func(excuse.Broken) bool) {
 	}
 }
 
-// newestState returns the state of a published observation that waits for a control canary, or else the observation itself.
+// newestState returns the newer state of an observation if that is being held back for a control canary, or else the
+// observation itself.
 func (o *Observer) newestState(c observation.Observation) observation.Observation {
 	if i := slices.IndexFunc(o.undecided, func(held observation.Observation) bool { return held.ID == c.ID }); i >= 0 {
 		return o.undecided[i]
@@ -271,8 +276,9 @@ func (o *Observer) newestState(c observation.Observation) observation.Observatio
 	return c
 }
 
-// findRefusers returns the hops after the sender that may have refused a canary that bounced. That is the
-// bounce's Remote-MTA, or else its author. An unknown host is the hop after a known author, or else any.
+// findRefusers returns the providers that may have refused a canary that has bounced. That is the one that runs the
+// bounce's Remote-MTA, or else the one that wrote the bounce. If the Remote-MTA has an unknown name, it is the provider
+// after the bounce's author. If the author is unknown too, it may be any but the sender.
 func (o *Observer) findRefusers(route Route, c probes.Canary) roster.ProviderSet {
 	path := o.roster.Services[route.Service].Path
 	if path == nil || c.Outcome != probes.Bounced {
@@ -312,8 +318,8 @@ func (o *Observer) inboundFacts(domain string) *Facts {
 	return &Facts{}
 }
 
-// RecordScan records a complete look at a route's mailbox that began at that time. It may have missed
-// mail that was sent before unread. A canary is absent only as of such a look.
+// RecordScan records a complete scan of a route's mailbox that began at the given time. The scan may have missed mail
+// that was sent before unread. Only such a scan can show that a canary is absent.
 func (o *Observer) RecordScan(now time.Time, route Route, began, unread time.Time) {
 	r := o.routes[route]
 	r.isUnreadable = false
@@ -337,7 +343,8 @@ func (o *Observer) RecordScan(now time.Time, route Route, began, unread time.Tim
 	}
 }
 
-// RecordFailedScan records that a route's mailbox cannot be read. Failures of one kind in a row make one observation.
+// RecordFailedScan records that a route's mailbox cannot be read. Failures of the same kind in a row make one
+// observation.
 func (o *Observer) RecordFailedScan(now time.Time, route Route, err *probes.Error) {
 	r := o.routes[route]
 	r.isUnreadable = true
@@ -384,15 +391,16 @@ func (o *Observer) RecordFailedScan(now time.Time, route Route, err *probes.Erro
 	o.publishScan(r)
 }
 
-// continues reports whether a failed look belongs to the run before it. While our account is refused, the server may also
-// let logins time out, and that is still the same trouble.
+// continues reports whether a failed scan is the same trouble as the failed scans before it. While our account is
+// refused, the server may also let logins time out, and that is still the same trouble.
 func (o *Observer) continues(run, next *observation.Observation) bool {
 	published, _ := o.feed.Find(run.ID)
 	isSameFailure := run.Outcome == next.Outcome || next.Excuse == excuse.Account && next.Outcome != probes.AuthFailed
 	return isSameFailure && cmp.Or(published.Excuse, run.Excuse) == next.Excuse && run.IsSetup == next.IsSetup
 }
 
-// RecordRest records that nobody looks at a route's mailbox for a while. A run of failed looks ends with its last one.
+// RecordRest records that a route's mailbox will not be scanned for a while. If it could not be read, that period ends
+// with the last failed scan.
 func (o *Observer) RecordRest(route Route) {
 	if r := o.routes[route]; r.scan != nil {
 		r.scan.Latency = max(r.scan.Known.Sub(r.scan.Sent), time.Millisecond)
@@ -415,7 +423,7 @@ func (o *Observer) scanID(route Route, began time.Time) uint64 {
 	return h.Sum64()
 }
 
-// routeName returns a name that outlasts a change of the roster's indexes.
+// routeName returns a name for a route that stays the same when a new configuration changes the indexes.
 func (o *Observer) routeName(r Route) string {
 	s := &o.roster.Services[r.Service]
 	name := s.Routes[r.Route].Name
@@ -440,8 +448,8 @@ func (o *Observer) IsUseful(route Route) bool {
 	return !o.routes[route].isUnreadable && !isOffline
 }
 
-// Looks returns the routes whose mailbox should be read now, because a canary's absence would be news. It
-// also returns when to ask again, or zero.
+// ScansDue returns the routes whose mailbox should be scanned now, because a canary there may have become overdue or
+// late. It also returns when to ask again, or zero.
 func (o *Observer) ScansDue(now time.Time) (due []Route, next time.Time) {
 	for _, route := range o.order {
 		r := o.routes[route]
@@ -465,9 +473,10 @@ func (o *Observer) ScansDue(now time.Time) (due []Route, next time.Time) {
 	return due, next
 }
 
-// nextScan returns when one of a route's canaries will be overdue, slow, or absent for twice as long as is known.
+// nextScan returns when a route's mailbox should be scanned next. That is when one of its canaries becomes overdue or
+// late, or has been under way for twice as long as at the last scan.
 func (o *Observer) nextScan(route Route) (next time.Time) {
-	const margin = 5 * time.Millisecond // reports round their times
+	const margin = 5 * time.Millisecond // observations are sent with rounded times
 	r := o.routes[route]
 	slow := o.slowOf(route)
 
@@ -482,7 +491,7 @@ func (o *Observer) nextScan(route Route) (next time.Time) {
 		}
 
 		at := c.Sent.Add(wait + margin)
-		if absence > c.Overdue { // that is no longer urgent, so one look serves many canaries
+		if absence > c.Overdue { // it is known to be overdue, so one scan in a while serves all such canaries
 			at = instant.Max(at, r.asked.Add(o.timing.Overdue))
 		}
 		if isKnown && wait < r.timing.Deadline && (next.IsZero() || at.Before(next)) {
@@ -522,12 +531,12 @@ func (o *Observer) View(route Route) vote.Vote {
 // Saved is what an observer cannot rebuild from the canaries in the journal. It is saved as JSON.
 type Saved struct {
 	Faults   []span                               `json:"Faults"`
-	Scans    map[string][]observation.Observation `json:"Looks"` // by the name of the route, since indexes can change
+	Scans    map[string][]observation.Observation `json:"Looks"` // by route name, since indexes can change
 	Ends     SavedEnds                            `json:"Ends"`
-	Pluses   map[string]string                    `json:"Pluses"`   // likewise: see Plus
-	Dropping map[string]time.Time                 `json:"Dropping"` // likewise: see AddressTrouble
+	Pluses   map[string]string                    `json:"Pluses"`   // the plus address in use, by route name
+	Dropping map[string]time.Time                 `json:"Dropping"` // since when a route's plain address gets no mail
 
-	Accounts map[string]account `json:"Accounts"` // by name
+	Accounts map[string]account `json:"Accounts"` // by account name
 }
 
 // Save returns the state for Restore.
@@ -548,11 +557,11 @@ func (o *Observer) Save(now time.Time) Saved {
 	return saved
 }
 
-// maxScanBreak is the longest restart across which a mailbox is taken to have stayed unreadable.
+// maxScanBreak is the longest restart across which a mailbox is assumed to have stayed unreadable.
 const maxScanBreak = 2 * time.Minute
 
-// Restore takes the result of Save from before a restart. Call it before any other method but UseAccounts. recipient
-// is the address at which the region's port gets mail, or "".
+// Restore loads the result of Save from before a restart. Call it after UseAccounts and UsePassword, and before any
+// other method. recipient is the address at which the region's port 25 gets mail, or "".
 func (o *Observer) Restore(now time.Time, saved Saved, recipient string) {
 	o.local.Faults = saved.Faults
 	o.ends.restore(now, saved.Ends, recipient)
@@ -573,11 +582,11 @@ func (o *Observer) Restore(now time.Time, saved Saved, recipient string) {
 			scan.Service = route.Service
 			scan.Route = route.Route
 			scan.Variant = route.Variant
-			scan.Excuse = cmp.Or(scan.Excuse, excuse.Find(o.caseOf(&scan))) // version 0.4.0 has saved none
+			scan.Excuse = cmp.Or(scan.Excuse, excuse.Find(o.caseOf(&scan))) // version 0.4.0 saved no excuses
 			if scan.Latency == 0 && now.Sub(scan.Known) <= o.timing.Scale(maxScanBreak) {
 				o.routes[route].scan = &scan
 				o.routes[route].isUnreadable = true
-			} else if scan.Latency == 0 { // nobody knows what came after
+			} else if scan.Latency == 0 { // the host was off for long, so the period ends with its last scan
 				scan.Latency = max(scan.Known.Sub(scan.Sent), time.Millisecond)
 			}
 			o.feed.Put(scan)

@@ -10,13 +10,14 @@ import (
 	"mailquorum/probes"
 )
 
-// While a host does not run, it sees nothing, and its port 25 is closed. This file draws the conclusions at the next start.
+// While a host does not run, it sees nothing, and its port 25 is closed. This file works out at the next start which
+// canaries that may have delayed.
 
 // greetingPatience is how long a sender that has connected to our port is sure to wait for the greeting.
 const greetingPatience = time.Minute
 
-// RecordVerdict takes the newest verdicts. If the host stops, they say whether outbound mail was overdue before that, in
-// any region.
+// RecordVerdict notes whether outbound mail is overdue in any region. If the host then restarts, that shows whether the
+// trouble began before the restart.
 func (o *Observer) RecordVerdict(result *verdict.Result) {
 	for _, from := range o.ends.toPort {
 		from.IsInDoubt = false
@@ -53,7 +54,7 @@ func (o *Observer) RecordStart(now time.Time, isPortKept bool) {
 		return
 	}
 
-	underWay := map[*source]time.Time{} // when its oldest open canary was sent
+	underWay := map[*source]time.Time{} // when each company's oldest awaited canary was sent
 	for route, from := range e.toPort {
 		for _, id := range o.routes[route].awaited {
 			c, _ := o.feed.Find(id)
@@ -65,7 +66,7 @@ func (o *Observer) RecordStart(now time.Time, isPortKept bool) {
 	for _, from := range e.toPort {
 		wasOverdue := from.IsInDoubt || from.Avoiding.overlap(stopped, stopped)
 		switch sent, isUnderWay := underWay[from]; {
-		case wasOverdue && pause <= o.timing.Negligible: // as in an upgrade
+		case wasOverdue && pause <= o.timing.Negligible: // a restart of seconds, as in an upgrade, changes nothing
 		case wasOverdue:
 			from.Unreached.add(span{stopped, now})
 			from.Avoiding.add(span{now, now.Add(o.timing.Scale(hostBackoff))})
@@ -78,7 +79,7 @@ func (o *Observer) RecordStart(now time.Time, isPortKept bool) {
 	o.reviewEnds(before)
 }
 
-// recordTimeOff gives the history a record of the time in which the agent did not run, one for each of its services.
+// recordTimeOff stores the time in which the agent did not run, once for each service. SLA reports count it as unknown.
 func (o *Observer) recordTimeOff(stopped time.Time, pause time.Duration) {
 	isRecorded := map[int]bool{}
 	for _, route := range o.order {

@@ -10,25 +10,25 @@ import (
 )
 
 const (
-	usualCanaries = 200 // the newest, from which a route learns
-	youngCanaries = 3   // with fewer, it also learns from follow-ups, and takes mail to be slow
+	usualCanaries = 200 // how many of the newest canaries show a route's usual delivery time
+	youngCanaries = 3   // with fewer, follow-ups count too, and the route allows for slow mail
 
-	// Until a route has had provenCanaries on its schedule, it takes one for held up that was heldFactor times as slow as
-	// its fastest.
+	// Until provenCanaries scheduled canaries have arrived on a route, it forgets each that took heldFactor times as long
+	// as its fastest, since trouble has probably delayed that one.
 	provenCanaries = 20
 	heldFactor     = 5
 
-	slowBecomesUsual = 24 * time.Hour // how long all mail must be slow before a route learns that
+	slowBecomesUsual = 24 * time.Hour // how long all mail must be slow before that counts as usual
 )
 
-// usual is how long mail on a route takes.
+// usual learns how long mail on a route usually takes.
 type usual struct {
 	latencies []time.Duration // oldest first
-	slowSince time.Time       // since when every canary has been slow; zero if the newest was not
-	limit     time.Duration   // the cached result of overdue; 0: none
+	slowSince time.Time       // since when every canary has been slow, or zero if the newest was not
+	limit     time.Duration   // the cached result of overdue, or 0
 
 	scheduled int           // how many scheduled canaries have arrived, up to provenCanaries
-	fastest   time.Duration // of all canaries until then
+	fastest   time.Duration // the shortest delivery time among the route's first canaries
 }
 
 // learn takes a canary that has arrived.

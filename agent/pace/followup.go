@@ -8,9 +8,9 @@ import (
 	"mailquorum/internal/instant"
 )
 
-// ageing returns the divisor by which follow-up canaries slow down: the gap between two is the doubt's age divided by
-// it. So the length of an outage is known to about a tenth, and one of hours costs some fifty canaries. A failing share
-// that has been reported gets fewer.
+// ageing returns how quickly follow-ups slow down. The gap between two is the doubt's age divided by this number: 20
+// minutes into an outage, they are two minutes apart. So an outage's length is known to about a tenth, and one of hours
+// costs some fifty canaries. A failing share that already has its ticket gets fewer.
 func ageing(u verdict.Urgency) time.Duration {
 	if u == verdict.Following {
 		return 5
@@ -39,8 +39,9 @@ func (p *Pacer) followDoubt(now time.Time, d verdict.Doubt, plan *Plan) {
 	}
 }
 
-// findSlots returns the region's last moment to send for a doubt, and its next. Either may be zero. The
-// regions take the moments in turn, until the schedule alone is as fast.
+// findSlots returns when this region should last have sent a follow-up for a doubt, and when it should send the next.
+// Either may be zero. All regions derive the same series of times from the doubt's start, and take them in turn. The
+// series ends once the ordinary schedule is as fast.
 func (p *Pacer) findSlots(now time.Time, d verdict.Doubt) (last, next time.Time) {
 	regions := d.Regions.Members()
 	first := max(0, slices.Index(regions, d.Asker))
@@ -81,8 +82,9 @@ func (p *Pacer) scheduledGap(d verdict.Doubt) time.Duration {
 	return gap * time.Duration(len(p.roster.Senders(*s))) / time.Duration(len(d.Services))
 }
 
-// selectLanes returns the region's lanes for a doubt, in the order in which to use them: the route that has waited
-// longest first, and on it the domain and then the mailbox that has. So the canaries vary in all three.
+// selectLanes returns the routes on which the region can answer a doubt, in the order in which to use them. The outside
+// account that has waited longest comes first, then the domain, and then the mailbox. So the canaries vary in all
+// three.
 func (p *Pacer) selectLanes(d verdict.Doubt) (lanes []*lane) {
 	type place struct{ service, route, mailbox int }
 	byRoute := func(l *lane) place { return place{-1, l.Route.Route, -1} }
@@ -124,7 +126,8 @@ const (
 	postponed                // the account has sent too many just now
 )
 
-// sendFollowUp sends a canary on the first of the lanes whose reserves allow it.
+// sendFollowUp sends one canary, on the first of these routes whose reserves allow it. spared is the fraction of each
+// reserve that must be left. asker is the only region that has seen a failure, or -1.
 func (p *Pacer) sendFollowUp(now time.Time, lanes []*lane, spared float64, asker int, plan *Plan) attempt {
 	if asker == p.region {
 		asker = -1

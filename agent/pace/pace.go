@@ -1,10 +1,10 @@
 // Package pace decides when one region sends a canary. It is pure: it does no I/O, and the caller passes
 // the time and the newest result of package verdict.
 //
-// While all is well, the monitor sends one canary for each service and roster.Service.Interval, and regions
-// and routes take turns (turns.go). Each verdict.Doubt adds follow-up canaries: quickly at first, and more
-// slowly as the doubt gets older (followup.go). All canaries beyond the turns are paid from the region's own
-// reserve of each daily limit (reserve.go), so the limits hold even if the regions cannot hear each other.
+// While all is well, the monitor sends one canary for each service in each interval, and regions and routes take turns
+// (turns.go). When the verdict is in doubt, it adds follow-up canaries: quickly at first, and more slowly as the doubt
+// gets older (followup.go). Each region has its own reserve of each daily limit, from which it pays for all canaries
+// beyond the schedule (reserve.go). So the limits hold even if the regions cannot reach each other.
 //
 // Nothing here is safe for concurrent use. docs/design/pace.md has the figures.
 package pace
@@ -31,8 +31,8 @@ type Due struct {
 // Plan is what a region must do now.
 type Plan struct {
 	Canaries []Due
-	Unpaid   int       // follow-up canaries that the reserves did not allow
-	Next     time.Time // when Step is due again, unless the result changes first
+	Unpaid   int       // how many follow-up canaries the reserves did not allow
+	Next     time.Time // when to call Step again, unless the verdict changes first
 }
 
 // Pacer is the schedule and the budget of one region.
@@ -41,26 +41,27 @@ type Pacer struct {
 	timing roster.Timing
 	region int
 
-	lanes     [][]*lane           // by service; nil if the region does not send there
+	lanes     [][]*lane           // the region's routes, by service; nil if it does not test that service
 	reserves  map[string]*reserve // by name
 	schedules []*schedule
 	queue     []planned
-	isNew     bool // before the first Step
+	isNew     bool // Step has not been called yet
 
 	// isUseful reports whether a follow-up canary on a route could show anything.
 	isUseful func(observer.Route) bool
 }
 
-// lane is one route of the region, with one variant of its canaries.
+// lane is one route on which the region sends one kind of canary: plain ones to one mailbox, or those with an
+// attachment.
 type lane struct {
 	observer.Route
 	reserves []*reserve
-	sent     time.Time // its newest canary
-	arrived  time.Time // the newest that had arrived before the start
-	unpaid   time.Time // the newest follow-up that its reserves did not allow
+	sent     time.Time // when its newest canary was sent
+	arrived  time.Time // when the newest canary was sent that had arrived before this process started
+	unpaid   time.Time // when its reserves last refused a follow-up
 }
 
-// planned is a follow-up canary that no doubt asks for.
+// planned is a single canary beyond the schedule that the verdict has not asked for, such as the first after a start.
 type planned struct {
 	at time.Time
 	*lane
@@ -94,7 +95,7 @@ func New(now time.Time, ro *roster.Roster, region int, routes []observer.Route, 
 	return p
 }
 
-// lane returns nil if the region does not send on the route.
+// lane returns the state of a route, or nil if the region does not send on it.
 func (p *Pacer) lane(route observer.Route) *lane {
 	lanes := p.lanes[route.Service]
 	if i := slices.IndexFunc(lanes, func(l *lane) bool { return l.Route == route }); i >= 0 {
@@ -103,13 +104,13 @@ func (p *Pacer) lane(route observer.Route) *lane {
 	return nil
 }
 
-// HasUsedReserve reports whether a canary was a follow-up that a provider may have counted. One that failed at the login of a
-// refused account never left.
+// HasUsedReserve reports whether a canary was a follow-up that a provider may have counted towards the daily limit. One
+// that failed at the login of a refused account was never sent.
 func HasUsedReserve(c probes.Canary) bool {
 	return c.Confirm && !(c.SetAside == excuse.Account && c.Stage > probes.StageNone && c.Stage <= probes.StageAuth)
 }
 
-// Replay takes a canary of the last roster.Day from before the start, so that a restart does not fill up
+// Replay takes a canary that was sent in the 24 hours before this process started, so that a restart does not refill
 // the reserves. Call it before the first Step.
 func (p *Pacer) Replay(route observer.Route, sent time.Time, isFollowUp, hasArrived bool) {
 	l := p.lane(route)
@@ -134,14 +135,14 @@ func (p *Pacer) ReplayRemoved(sent time.Time, isFollowUp bool) {
 	}
 }
 
-// Pay charges an observer.Extra to the reserves of its route, and reports whether they have allowed it.
+// Pay charges an extra mail, such as a control canary, to the reserves of its route. It reports whether they allow it.
 func (p *Pacer) Pay(now time.Time, x observer.Extra) bool {
 	spared := spares[verdict.Suspecting]
 	l := p.lane(x.Route)
 	switch x.Kind {
-	case observer.LossCheck, observer.OldAddress: // no alert waits for it
+	case observer.LossCheck, observer.OldAddress: // these are not urgent, since no alert waits for them
 		spared = spares[verdict.Recovering]
-	case observer.LoginRetry: // the canary whose place it takes was counted, but never sent
+	case observer.LoginRetry: // it replaces a canary that was counted, but never sent
 		l.sent = now
 		return true
 	}
@@ -157,13 +158,13 @@ func (p *Pacer) Pay(now time.Time, x observer.Extra) bool {
 	return true
 }
 
-// EmptyReserve is a reserve that no longer pays for the follow-up canaries with which an outage is found.
+// EmptyReserve is a reserve with so little left that it no longer pays for the follow-ups after a first failure.
 type EmptyReserve struct {
 	Name  string
-	Since time.Time // its newest spending
+	Since time.Time // when it last paid for a canary
 }
 
-// EmptyReserves returns them in the order of their names.
+// EmptyReserves returns the reserves that have run out, sorted by name.
 func (p *Pacer) EmptyReserves(now time.Time) (empty []EmptyReserve) {
 	for name, r := range p.reserves {
 		if n := len(r.spent); n > 0 && !r.allows(now, spares[verdict.Suspecting], -1) {
@@ -174,7 +175,8 @@ func (p *Pacer) EmptyReserves(now time.Time) (empty []EmptyReserve) {
 	return empty
 }
 
-// ReplayExtra is Replay for an observer.Extra that was no canary of the route.
+// ReplayExtra charges an extra mail, such as a control canary, to the reserves of its route without asking them. Use it
+// for mail that was sent before this process started.
 func (p *Pacer) ReplayExtra(route observer.Route, sent time.Time) {
 	for _, r := range p.lane(route).reserves {
 		r.spend(sent, -1)
@@ -199,7 +201,7 @@ func (p *Pacer) Step(now time.Time, result *verdict.Result) Plan {
 
 	p.takeTurns(now, result, &plan)
 
-	// The most urgent first, since one canary can answer several doubts.
+	// Serve the most urgent doubts first, since one canary can answer several.
 	for urgency := range slices.Backward(spares[:]) {
 		for _, d := range result.Doubts {
 			if int(d.Urgency) == urgency && d.Regions.Has(p.region) {
@@ -219,7 +221,7 @@ func (p *Pacer) Step(now time.Time, result *verdict.Result) Plan {
 	return plan
 }
 
-// WakeBy moves Next forward to t, unless that is later or zero.
+// WakeBy sets Next to t, unless t is later or zero.
 func (p *Plan) WakeBy(t time.Time) {
 	if !t.IsZero() && t.Before(p.Next) {
 		p.Next = t
@@ -229,7 +231,8 @@ func (p *Plan) WakeBy(t time.Time) {
 // startDomains is how many domains of a group get a canary at the start. The others wait for their turn.
 const startDomains = 5
 
-// planStart plans a plain canary on each route without a recent arrival, so that the region can tell at once.
+// planStart plans a canary on each route that has had no recent arrival, so that a region which has just started need
+// not wait for its turn before it can vote.
 func (p *Pacer) planStart(now time.Time) {
 	for _, group := range p.roster.Groups() {
 		started := 0

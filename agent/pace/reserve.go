@@ -8,8 +8,8 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// spares is the part of a reserve that each urgency leaves for the more urgent ones. So days of partial
-// trouble cannot use up what it takes to confirm an outage.
+// spares gives, for each urgency, the fraction of a reserve that it must leave for more urgent follow-ups. So days of
+// partial trouble cannot use up what it takes to confirm an outage.
 var spares = [...]float64{
 	verdict.Following:  0.55,
 	verdict.Sampling:   0.45,
@@ -19,14 +19,15 @@ var spares = [...]float64{
 }
 
 const (
-	// optional is the part of a reserve that must be left after a canary at the start, or one that confirms a change.
+	// optionalSpare is the fraction of a reserve that must be left after a canary at the start, or one that confirms a
+	// change of the path.
 	optionalSpare = 0.55
 
-	// replacementSpare is the part that must be left after a canary that replaces a scheduled one of a failing region or
-	// route.
+	// replacementSpare is the fraction that must be left after a canary that replaces the scheduled one of a failing
+	// region or route.
 	replacementSpare = 0.3
 
-	// perAsker is the most of its reserve that a region spends on failures which only one region reports.
+	// perAsker is the largest fraction of its reserve that a region spends on failures which only one other region sees.
 	perAsker = 0.4
 )
 
@@ -35,7 +36,7 @@ const (
 const (
 	burstWindow = time.Minute
 	burstOfAll  = 24
-	minBurst    = 6 // of one region
+	minBurst    = 6 // the least that one region may send within burstWindow
 )
 
 // reserve counts follow-up canaries as a provider counts mail: over the last 24 hours.
@@ -47,11 +48,12 @@ type reserve struct {
 
 type spending struct {
 	at    time.Time
-	asker int // the only region that had reported the failure, or -1
+	asker int // the only region that had seen the failure, or -1
 }
 
-// allows reports whether the reserve can pay for one more canary. At least the part spared must be left afterwards, and
-// less than perAsker must have been spent on the failures that only asker reports.
+// allows reports whether the reserve can pay for one more canary. The fraction spared must be left afterwards. If only
+// one other region has seen a failure, asker is its index, and its failures may use no more than perAsker of the
+// reserve.
 func (r *reserve) allows(now time.Time, spared float64, asker int) bool {
 	var all, asked int
 	for _, s := range r.spent {
@@ -67,7 +69,8 @@ func (r *reserve) allows(now time.Time, spared float64, asker int) bool {
 	return size-float64(all+1) >= spared*size && float64(asked) < perAsker*size
 }
 
-// isBusy reports whether it has paid for a whole burst since a time.
+// isBusy reports whether the reserve has paid for so many canaries since a time that the provider might throttle the
+// next.
 func (r *reserve) isBusy(since time.Time) bool {
 	return len(r.spent) >= r.burst && r.spent[len(r.spent)-r.burst].at.After(since)
 }

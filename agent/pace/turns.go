@@ -10,23 +10,30 @@ import (
 	"mailquorum/internal/decision/verdict"
 )
 
-// stream is one schedule: that of a service, of a route past the gateway, or of content canaries. Its turns follow the wall
-// clock, so all regions count them alike without asking each other.
+// schedule is one regular series of canaries: those of a service, of its route past the gateway, or its content
+// canaries. Its turns follow the wall clock, so all regions count them alike without asking each other.
 type schedule struct {
 	service   int
 	routes    []int
 	regions   []int
-	mailboxes int // that take turns
+	mailboxes int // how many test mailboxes take turns
 	isContent bool
 	interval  time.Duration
-	phase     time.Duration // by which its turns follow the multiples of the interval
-	rank      int64         // of its domain in the group; it shifts whose turn it is
+	phase     time.Duration // how long after each multiple of the interval a turn is due
+
+	// rank is the domain's index in its group. It offsets the rotation, so that the domains do not all start in one
+	// region.
+	rank int64
 
 	next time.Time
-	turn int64 // the number of the turn at next
+	turn int64 // the number of the turn that is due at next
 
-	watched time.Time // a turn that this region repeats unless it brings a result; zero: none
-	missed  *lane     // of the newest turn, if that could show nothing and there is no other region to repeat it
+	// watched is the time of another region's turn that this region must repeat if it brings no result, or zero.
+	watched time.Time
+
+	// missed is set on a monitor of one region if its newest turn came while its network or the mailbox was down. It is
+	// the route to try again.
+	missed *lane
 }
 
 // planTurns spreads the domains of each group evenly over their interval. Their order is that of a hash,
@@ -68,7 +75,7 @@ func (p *Pacer) planTurns(now time.Time) {
 func hashFraction(s string) float64 {
 	h := fnv.New64a()
 	h.Write([]byte(s))
-	x := h.Sum64() * 0x9e3779b97f4a7c15 // FNV alone leaves the high bits of short names alike
+	x := h.Sum64() * 0x9e3779b97f4a7c15 // FNV alone gives short names similar high bits
 	return float64(x>>11) / (1 << 53)
 }
 
@@ -79,19 +86,20 @@ func (st *schedule) advance(now time.Time) {
 	st.next = now.Add(st.interval - since%st.interval)
 }
 
-// assign returns the region and the route of the present turn. Each region goes through all routes and mailboxes.
+// assign returns the region and the route of the present turn. Over time, each region uses every route and mailbox.
 func (st *schedule) assign() (region int, route observer.Route) {
 	turn := st.turn + st.rank
 	n := int64(len(st.regions))
 	route = observer.Route{Service: st.service, Route: st.routes[(turn%n+turn/n)%int64(len(st.routes))]}
 	route.IsContent = st.isContent
 	if m := int64(st.mailboxes); m > 0 {
-		route.Mailbox = int((turn + turn/(m*n)) % m) // the shift keeps a mailbox from falling to one region for ever
+		// The second term keeps a mailbox from always falling to the same region.
+		route.Mailbox = int((turn + turn/(m*n)) % m)
 	}
 	return st.regions[turn%n], route
 }
 
-// takeTurns sends the region's own scheduled canaries, and stands in for those that would show nothing.
+// takeTurns sends the region's own scheduled canaries, and replaces those of a region or route that is known to fail.
 func (p *Pacer) takeTurns(now time.Time, result *verdict.Result, plan *Plan) {
 	for _, st := range p.schedules {
 		if !st.next.After(now) {
@@ -113,15 +121,15 @@ func (p *Pacer) takeTurns(now time.Time, result *verdict.Result, plan *Plan) {
 	}
 }
 
-// repeatMissedTurn has the only region send a canary as soon as its network is back. It could not tell until its next
-// turn otherwise, and would wake somebody for that.
+// repeatMissedTurn has a monitor of one region send a canary as soon as its network is back. Otherwise it would have no
+// result until its next turn, and would alert that it cannot test.
 func (p *Pacer) repeatMissedTurn(now time.Time, st *schedule, plan *Plan) {
 	if st.missed != nil && p.isUseful(st.missed.Route) && p.sendFollowUp(now, []*lane{st.missed}, replacementSpare, -1, plan) != postponed {
 		st.missed = nil
 	}
 }
 
-// standIn sends a further canary if the scheduled one falls on a region, route or mailbox that fails by itself. The
+// replaceTurn sends a further canary if the scheduled one uses a region, route or mailbox that fails by itself. The
 // scheduled one is still sent, since only it can show that the fault is over. For any other turn, one region is chosen
 // to check that a result comes, and to repeat the turn if none does.
 func (p *Pacer) replaceTurn(now time.Time, st *schedule, v *verdict.Verdict, plan *Plan) {
@@ -155,7 +163,7 @@ func (p *Pacer) repeatTurn(now time.Time, st *schedule, v *verdict.Verdict, plan
 	}
 
 	due := st.watched.Add(p.timing.Report)
-	if v.Tested.After(st.watched.Add(-p.timing.Negligible)) { // clocks differ
+	if v.Tested.After(st.watched.Add(-p.timing.Negligible)) { // allow for clocks that differ a little
 		if v.ResultDue.IsZero() {
 			st.watched = time.Time{}
 			return

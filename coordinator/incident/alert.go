@@ -12,18 +12,22 @@ import (
 	"mailquorum/internal/wording"
 )
 
-// alert is what people were told about the newest incident. Its timers only space out the updates.
+// alert is what people have been told about the newest incident, so that each change is announced once. Its timers only
+// space out the updates.
 type alert struct {
-	Alerted    api.Level `json:"Alerted"` // of the last notification; "" if nobody was told
-	Alerts     int       `json:"Alerts"`
-	LastWaking time.Time `json:"LastWaking"` // when it last woke somebody: the time of the newest failure, on which all coordinators agree
+	Alerted api.Level `json:"Alerted"` // the level in the last notification, or "" if nobody was told
+	Alerts  int       `json:"Alerts"`
 
-	ToldImpacts    []api.Impact `json:"ToldScope"`    // of the last transition
-	ToldFindings   string       `json:"ToldFindings"` // of the last transition that changed the alert
+	// LastWaking is when the incident last woke somebody. It is the time of the newest failure before that, on which all
+	// coordinators agree.
+	LastWaking time.Time `json:"LastWaking"`
+
+	ToldImpacts    []api.Impact `json:"ToldScope"`    // the impacts at the last transition
+	ToldFindings   string       `json:"ToldFindings"` // the suspects and changes in the last update of the alert
 	ToldRecovering bool         `json:"ToldRecovering"`
 
 	Lowerings   int `json:"Lowerings"`
-	Worsenings  int `json:"Worsenings"` // how often a direction that it had named got worse again
+	Worsenings  int `json:"Worsenings"` // how often a direction that the alert had named got worse again
 	Renamings   int `json:"Renamings"`
 	ImpactLines int `json:"ScopeLines"`
 
@@ -32,10 +36,10 @@ type alert struct {
 
 // A change must stand for a while before people are told of it.
 const (
-	gatherWait    = 15 * time.Second // a service that joins, or a lower level; services that fail together then make one update
-	newsWait      = 3 * time.Second  // another assessment of the same services
-	impactWait    = 30 * time.Second // other regions or routes, which get only a line in the timeline
-	maxUpdateWait = time.Hour        // any of these, however often it has changed before
+	gatherWait    = 15 * time.Second // for a further service or a lower level, so that several make one update
+	newsWait      = 3 * time.Second  // for other suspects, or a change of the path
+	impactWait    = 30 * time.Second // for other regions or routes, which only the timeline shows
+	maxUpdateWait = time.Hour        // the most that these waits grow to when things keep changing
 )
 
 // backoff returns the wait before a change that was announced n times before. It starts at first, grows
@@ -44,10 +48,11 @@ func (w *view) backoff(first time.Duration, n int) time.Duration {
 	return min(first<<(2*min(uint(n), 5)), w.timing.Scale(maxUpdateWait))
 }
 
-// announcedRelapses is how many relapses get lines in the time line. After them an incident is known to be intermittent.
+// announcedRelapses is how many relapses get lines in the timeline. After them an incident is known to be intermittent.
 const announcedRelapses = 2
 
-// announceRecovery moves the incident between open and recovering. Delays come and go, so only an outage announces that.
+// announceRecovery sets the incident to recovering when all its mail works, and back to open when mail fails again.
+// Delays come and go, so only an outage gets a transition for that.
 func (m *Machine) announceRecovery() []Transition {
 	s := &m.s
 	switch works := s.worstLevel() == ""; {
@@ -75,7 +80,7 @@ func (m *Machine) announceRecovery() []Transition {
 	return nil
 }
 
-// updateAlert raises or lowers the incident, or adds services to its alert.
+// updateAlert raises or lowers the incident's level, or updates its alert with further services or other suspects.
 func (m *Machine) updateAlert() []Transition {
 	s := &m.s
 	worst := s.worstLevel()
@@ -112,7 +117,7 @@ type severity uint8
 
 const (
 	working  severity = 0
-	pending  severity = 1 // its trouble is too short so far to tell people
+	pending  severity = 1 // its trouble is too short so far to notify anybody
 	degraded severity = 2
 	losing   severity = 3 // much of its mail is lost
 	stopped  severity = 4
@@ -132,11 +137,11 @@ func (o *outage) severityOf(x *member) severity {
 	return stopped
 }
 
-// isJoining reports whether a member is worse than the alert says, or has a reason to wake somebody.
+// isJoining reports whether a service is worse than the alert says, or has a reason to wake somebody.
 func (m *Machine) isJoining(x *member) bool { return m.s.severityOf(x) > x.Told || m.reasonOf(x) != "" }
 
-// announceAlert returns a transition that changes the alert, if the incident is due for one. It wakes somebody if
-// any member has a reason to.
+// announceAlert returns a transition that brings the alert up to date. It wakes somebody if any service has a reason
+// to. It notifies nobody while the trouble is too short.
 func (m *Machine) announceAlert(kind TransitionKind) Transition {
 	s := &m.s
 	var reason Reason
@@ -185,8 +190,9 @@ func (m *Machine) announceAlert(kind TransitionKind) Transition {
 	return n
 }
 
-// tell records that the alert now describes a member, and reports whether somebody is woken for it. A waking is for each
-// outage that nobody was woken for yet, so that two directions which fail together wake somebody once.
+// tell records that the alert now describes a service, and reports whether somebody is woken for it. When somebody is
+// woken, that covers every outage for which nobody was woken yet. So two directions that fail together wake somebody
+// once.
 func (m *Machine) tell(x *member, isWaking bool) (isWokenFor bool) {
 	isNews := m.reasonOf(x) != ""
 	isWokenFor = isWaking && (isNews || x.trouble.hasLasted && x.Past.isNewStop(x.trouble))
@@ -207,8 +213,8 @@ func (m *Machine) tell(x *member, isWaking bool) (isWokenFor bool) {
 	return isWokenFor
 }
 
-// announceImpacts adds a line to the time line if the scope has differed from the last one for a while. An
-// incident that keeps changing ends up with a line an hour.
+// announceImpacts adds a line to the timeline if the incident has hit other regions, routes or services for a while. An
+// incident that keeps changing ends up with one line an hour.
 func (m *Machine) announceImpacts() []Transition {
 	s := &m.s
 	worst := s.worstVerdict()
@@ -222,7 +228,7 @@ func (m *Machine) announceImpacts() []Transition {
 	return []Transition{m.announce(TransitionImpact, time.Time{}, wording.News{})}
 }
 
-// announce returns a transition, and remembers it as announced.
+// announce returns a transition with the incident's present state and texts, and remembers what it has said.
 func (m *Machine) announce(kind TransitionKind, happened time.Time, news wording.News) Transition {
 	s := &m.s
 	n := m.Current()
@@ -257,7 +263,8 @@ func (m *Machine) announce(kind TransitionKind, happened time.Time, news wording
 	return n
 }
 
-// findings sums up the names and changes that the alert should give.
+// findings sums up the suspects and the changes of the path that the alert should name. When the result differs from
+// the last one, the alert needs an update.
 func findings(o *outage) string {
 	var parts, services []string
 	for _, x := range o.Members {

@@ -12,7 +12,8 @@ import (
 	"mailquorum/internal/wording"
 )
 
-// changeTexts words what a quorum has seen change on the paths of these services' domains.
+// changeTexts returns a sentence for each change that a quorum has seen on the paths of these services' domains, such
+// as a new MX record.
 func changeTexts(w *view, services []string) (texts []string) {
 	for _, service := range w.siblingsOf(services) {
 		for _, c := range w.verdict(service).Changes() {
@@ -51,8 +52,8 @@ func routeProviders(path *roster.Path, route string) (outside, next roster.Provi
 	return path.Providers[hops[0]], path.Providers[hops[1]], true
 }
 
-// routeSuspects returns the providers at both ends of the routes that fail by themselves. The outside
-// provider stands alone only if the trouble is at its own servers.
+// routeSuspects returns the suspects for the routes that fail by themselves: each route's outside provider, and the
+// provider next to it. It leaves out the second if the trouble is at the outside provider's own servers.
 func routeSuspects(w *view, v *verdict.Verdict) (providers []roster.Provider) {
 	for _, sh := range v.ByRoute {
 		for _, route := range sh.Routes {
@@ -72,7 +73,8 @@ func routeSuspects(w *view, v *verdict.Verdict) (providers []roster.Provider) {
 // recentChange is the age up to which a change of the path is worth a ticket.
 const recentChange = time.Hour
 
-// recentChanges words the changes that are worth a ticket: those within recentChange, and an idle exchanger.
+// recentChanges returns a sentence for each change of the path that is worth a ticket: those of the last hour, and an
+// MX server that gets no mail any more.
 func recentChanges(w *view, v *verdict.Verdict) (texts []string) {
 	for _, c := range v.Changes() {
 		if w.now.Sub(c.At) < w.timing.Scale(recentChange) || c.Kind == vote.IdleExchanger {

@@ -13,33 +13,35 @@ import (
 // addUpWindow is the time within which short blockages add up to an alert.
 const addUpWindow = 30 * time.Minute
 
-// Before an incident closes, all must stay well for a time that is called its hold.
+// Before an incident closes, mail must keep working for a time that is called its hold-down.
 const (
 	firstHoldDown  = time.Minute      // after a first blockage
 	ticketHoldDown = 5 * time.Minute  // after the trouble of a region or route
 	shareHoldDown  = 15 * time.Minute // after a failing share
-	maxHoldDown    = 30 * time.Minute // the longest that relapses can make it
+	maxHoldDown    = 30 * time.Minute // the longest that it grows to when trouble keeps coming back
 
-	relapseWindow = time.Hour // trouble that comes back within this time is a relapse, which lengthens the hold
+	relapseWindow = time.Hour // trouble that comes back within this time is a relapse
 )
 
 // course sums up a service's recent blockages: whether they have lasted long enough to alert, and how long mail must
-// flow before the incident closes. It follows from the verdict, so a coordinator that has missed them, or has just
-// started, finds the same as the others. Only their suspects are remembered. A coordinator that lacks those may find a
-// longer hold, which then ends with the others' close.
+// flow before the incident closes.
+//
+// It is derived anew from the verdict at each step. So a coordinator that has missed the blockages, or has just
+// started, finds the same as the others. Only the suspects of earlier blockages come from memory. A coordinator that
+// lacks those may find a longer hold-down, and then closes the incident when the others do.
 type course struct {
-	// blockages follow each other so closely that no incident closed between them. The last is the newest.
+	// blockages are those that followed each other so closely that no incident closed between them, oldest first.
 	blockages []verdict.Blockage
 
-	added     []verdict.Blockage // those that count towards an alert: within addUpWindow, and not alerted in an earlier incident
-	isDue     bool               // they have added up to the service's For
-	isRelapse bool               // the newest follows an alert with a suspect in common, so its hold has grown
+	added     []verdict.Blockage // the blockages that add up to an alert: recent, and not alerted before
+	isDue     bool               // together they have lasted as long as the setting alerts.for
+	isRelapse bool               // the newest began soon after an alert that had a suspect in common
 	holdDown  time.Duration      // how long mail must flow after the newest
 
-	due []verdict.Blockage // all that were due, also in earlier incidents
+	due []verdict.Blockage // all blockages that alerted, also in earlier incidents
 }
 
-// course returns that of a service.
+// course sums up the recent blockages of a service.
 func (o *outage) course(service string) course {
 	all := o.verdict(service).Blockages
 	c := o.followCourse(service, nil)
@@ -56,8 +58,9 @@ func (o *outage) course(service string) course {
 	return o.followCourse(service, alertedBeside)
 }
 
-// followCourse goes through a service's blockages, oldest first. alertedBeside are those of the domain's other services that
-// were due. A domain's services share an alert, so a blockage during one of those has alerted too.
+// followCourse goes through a service's blockages, oldest first, adds up their lengths, and works out the hold-down.
+// alertedBeside are the blockages of the domain's other services that have alerted. A domain's services share an alert,
+// so a blockage during one of those has alerted too.
 func (o *outage) followCourse(service string, alertedBeside []verdict.Blockage) (c course) {
 	sharesAlert := func(b verdict.Blockage) bool {
 		return slices.ContainsFunc(alertedBeside, func(other verdict.Blockage) bool {
@@ -66,7 +69,7 @@ func (o *outage) followCourse(service string, alertedBeside []verdict.Blockage) 
 	}
 
 	all := o.verdict(service).Blockages
-	var alerted []verdict.Blockage // with an alert of their own, or a shared one
+	var alerted []verdict.Blockage // the blockages that have alerted, alone or with another service
 	var h holdDown
 	for i, b := range all {
 		var lull time.Duration
@@ -75,7 +78,8 @@ func (o *outage) followCourse(service string, alertedBeside []verdict.Blockage) 
 		}
 
 		followsLastClose := i > 0 && all[i-1].Until.Before(o.Closed) && b.Until.After(o.Closed)
-		if lull > c.holdDown || followsLastClose { // the incident closed in between; blockages that have alerted do not count again
+		// The incident closed in between. Blockages that have alerted do not add up to another alert.
+		if lull > c.holdDown || followsLastClose {
 			if c.isDue || slices.ContainsFunc(c.blockages, sharesAlert) {
 				c.added = nil
 			}
@@ -101,7 +105,7 @@ func (o *outage) followCourse(service string, alertedBeside []verdict.Blockage) 
 // clearLull is for how long mail must flow between two blockages before the first is clearly over.
 const clearLull = time.Minute
 
-// add takes the next blockage, and finds out whether it makes the course due.
+// add takes the next blockage, and finds out whether the blockages of the last half hour now add up to an alert.
 func (c *course) add(b verdict.Blockage, alertAfter time.Duration, t roster.Timing) {
 	c.blockages = append(c.blockages, b)
 	c.added = append(c.added, b)
@@ -113,8 +117,8 @@ func (c *course) add(b verdict.Blockage, alertAfter time.Duration, t roster.Timi
 	for _, added := range c.added {
 		sum += added.Length()
 
-		// The last messages of an interruption arrive before they are overdue. So one that is clearly over counts until
-		// mail arrived again.
+		// The last canaries of a short blockage arrive before they are overdue, so its measured length is too short. One that
+		// is clearly over therefore counts until mail arrived again.
 		if !added.Ended.IsZero() && b.From.Sub(added.Ended) >= t.Scale(clearLull) {
 			sum += min(added.Ended.Sub(added.Until), t.Overdue)
 		}
@@ -125,8 +129,8 @@ func (c *course) add(b verdict.Blockage, alertAfter time.Duration, t roster.Timi
 	}
 }
 
-// isRelapse reports whether a blockage has begun within relapseWindow of one that alerted, and has a suspect in common with it.
-// Where no suspects are known, as on a single route, anybody may be at fault.
+// isRelapse reports whether a blockage has begun within relapseWindow of one that alerted, and has a suspect in common
+// with it. If either has no suspects, they may have the same cause, so it counts as a relapse too.
 func (o *outage) isRelapse(service string, b verdict.Blockage, alerted []verdict.Blockage) bool {
 	for _, earlier := range slices.Backward(alerted) {
 		if b.From.Sub(cmp.Or(earlier.Ended, earlier.Until)) >= o.timing.Scale(relapseWindow) {
@@ -142,8 +146,8 @@ func (o *outage) isRelapse(service string, b verdict.Blockage, alerted []verdict
 	return false
 }
 
-// suspectsOf returns the providers that were named for most of a blockage, or nil. One that was only inferred for the
-// service has the suspects of the services that were tried.
+// suspectsOf returns the providers that were suspected for most of a blockage, or nil. If the service's domain was not
+// tested, it returns those of the tested domains of its group.
 func (o *outage) suspectsOf(service string, b verdict.Blockage) (suspects []roster.Provider) {
 	services := []string{service}
 	if b.IsInferred(service) {
@@ -171,7 +175,7 @@ func (c course) newest() *verdict.Blockage {
 	return &c.blockages[len(c.blockages)-1]
 }
 
-// holdDownEnd returns when the hold after the newest blockage is over, or zero while that lasts.
+// holdDownEnd returns when the hold-down after the newest blockage is over, or zero while mail is still blocked.
 func (c course) holdDownEnd() time.Time {
 	if b := c.newest(); b != nil && !b.Ended.IsZero() {
 		return b.Ended.Add(c.holdDown)
@@ -179,14 +183,15 @@ func (c course) holdDownEnd() time.Time {
 	return time.Time{}
 }
 
-// hold is the rule by which incidents of all kinds close: all must stay well for a time that grows when
-// the trouble comes back.
+// holdDown works out how long all must stay well before an incident of any kind closes. That time grows when the
+// trouble keeps coming back.
 type holdDown struct {
-	Relapses int           `json:"Relapses"` // how often it came back
+	Relapses int           `json:"Relapses"` // how often the trouble has come back
 	Lull     time.Duration `json:"Lull"`     // the longest time for which it seemed to be over
 }
 
-// relapse records that the trouble is back after a lull. After relapseWindow, it is new trouble.
+// relapse records that the trouble is back after it seemed to be over for the time lull. If that is relapseWindow or
+// more, it is new trouble, and the count begins again.
 func (h *holdDown) relapse(lull time.Duration, t roster.Timing) {
 	if lull >= t.Scale(relapseWindow) {
 		*h = holdDown{}
@@ -194,13 +199,13 @@ func (h *holdDown) relapse(lull time.Duration, t roster.Timing) {
 	}
 
 	h.Relapses++
-	if lull <= t.Scale(maxHoldDown) { // a longer lull is ignored, since the hold is never that long
+	if lull <= t.Scale(maxHoldDown) { // a longer lull is ignored, since no hold-down could cover it
 		h.Lull = max(h.Lull, lull)
 	}
 }
 
-// duration returns how long all must stay well. Each relapse doubles the first hold, and it covers twice
-// the longest lull, up to maxHoldDown.
+// duration returns how long all must stay well. Each relapse doubles the time first, and the result is at least twice
+// the longest lull, up to maxHoldDown. If mail fails again after five good minutes, it must then work for ten.
 func (h holdDown) duration(first time.Duration, t roster.Timing) time.Duration {
 	return min(max(first<<min(uint(h.Relapses), 5), 2*h.Lull), t.Scale(maxHoldDown))
 }

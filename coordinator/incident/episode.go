@@ -14,17 +14,18 @@ import (
 	"mailquorum/probes"
 )
 
-// episode is an incident about other trouble than an outage, such as one failing region, a refused account or a changed
-// MX record. A provider has at most one of each kind, however many of its services are affected.
+// episode is an incident that is not about the delivery of a service's mail as a whole, such as one failing region, a
+// refused account or a changed MX record. A provider has at most one of each kind, however many of its services are
+// affected.
 type episode struct {
 	Epoch    uint64    `json:"Epoch"`
 	Onset    time.Time `json:"Onset"`
-	Services []string  `json:"Services"` // that it has hit; empty while it is not open
-	Notes    []string  `json:"Notes"`    // the details that were announced; a new one is announced again
+	Services []string  `json:"Services"` // the services that it has hit; empty while it is not open
+	Notes    []string  `json:"Notes"`    // the details that were announced; each new one updates the ticket
 	holdDown
 
-	Since     map[string]time.Time `json:"Since"`     // by service: since when the trouble lasts
-	OverSince time.Time            `json:"OverSince"` // since when all is well, also after the close
+	Since     map[string]time.Time `json:"Since"`     // since when each service has had the trouble
+	OverSince time.Time            `json:"OverSince"` // since when all is well; it is kept after the close
 }
 
 // completeEpisodes returns one episode for each of episodeKinds: the saved one, or else a new one.
@@ -45,7 +46,8 @@ func (e *episode) endedCount() uint64 {
 	return e.Epoch
 }
 
-// skipTo adopts another coordinator's count.
+// skipTo adopts another coordinator's count of the episodes that have ended, so that both give the next the same
+// number.
 func (e *episode) skipTo(ended uint64) {
 	if !e.isOpen() && ended <= maxEpoch {
 		e.Epoch = max(e.Epoch, ended)
@@ -60,17 +62,18 @@ func (e *episode) forgetTimers() {
 	}
 }
 
-// condition is one service's state with regard to an episode. If neither holds nor isOver is set, the state is unknown.
+// condition says whether one service has the trouble that an episode is about. holds means that it has, and isOver that
+// it clearly has not. If neither is set, that is unknown.
 type condition struct {
 	holds, isOver bool
 
 	// If the observations show when the trouble began, since is that time, and isDue says whether it has lasted long
-	// enough. Otherwise the episode times it, and opens once the condition has held for wait.
+	// enough to notify people. Otherwise the episode opens once the condition has held for the time wait.
 	since time.Time
 	isDue bool
 	wait  time.Duration
 
-	notes []string // the episode is announced again for each new one
+	notes []string // details, such as addresses; each new one updates the ticket
 }
 
 func (m *Machine) updateEpisodes() (out []Transition) {
@@ -80,8 +83,8 @@ func (m *Machine) updateEpisodes() (out []Transition) {
 	return out
 }
 
-// shareCondition holds while some shares fail, and is due once one has for Timing.Ticket. Failures from
-// before a blockage are not news after it.
+// shareCondition is the condition for a ticket about the failing shares of single regions or routes. The ticket is due
+// once one has failed for Timing.Ticket. A share whose last failure came before a blockage opens none.
 func (w *view) shareCondition(v *verdict.Verdict, shares []verdict.Share) condition {
 	c := condition{holds: shares != nil, isOver: shares == nil}
 	for _, sh := range shares {
@@ -92,7 +95,8 @@ func (w *view) shareCondition(v *verdict.Verdict, shares []verdict.Share) condit
 	return c
 }
 
-// regionalCondition holds while mail fails in a minority of regions. A delivery incident ends it.
+// regionalCondition says whether a service needs the ticket about mail that fails in a minority of regions. That ticket
+// closes if the service joins a delivery incident.
 func (m *Machine) regionalCondition(v *verdict.Verdict) condition {
 	if v.Trouble() != nil {
 		return condition{isOver: m.s.findMember(v.Service) != nil || m.s.representative(v.Service) != nil}
@@ -100,7 +104,8 @@ func (m *Machine) regionalCondition(v *verdict.Verdict) condition {
 	return m.shareCondition(v, v.Regional)
 }
 
-// routeCondition holds while mail fails on some routes of a service, and the service itself does not.
+// routeCondition says whether a service needs the ticket about mail that fails on some of its routes, while the others
+// work.
 func (m *Machine) routeCondition(v *verdict.Verdict) condition {
 	c := m.shareCondition(v, v.ByRoute)
 	if v.Trouble() != nil && !slices.ContainsFunc(v.ByRoute, func(sh verdict.Share) bool { return sh.IsOutsiders }) {
@@ -110,7 +115,8 @@ func (m *Machine) routeCondition(v *verdict.Verdict) condition {
 	return c
 }
 
-// accountCondition holds while our account is refused in any region.
+// accountCondition says whether a service needs the ticket about the monitor's own account, which is refused in some
+// region.
 func (m *Machine) accountCondition(v *verdict.Verdict) (c condition) {
 	for _, b := range v.Ballots {
 		b.Faults = slices.DeleteFunc(slices.Clone(b.Faults), m.hasMailboxTicket)
@@ -122,7 +128,8 @@ func (m *Machine) accountCondition(v *verdict.Verdict) (c condition) {
 		since := b.Account.Since
 		last := b.Account.Last
 		if i := slices.IndexFunc(b.Faults, func(f vote.Fault) bool { return f.Part == vote.PartMailbox }); i >= 0 && since.IsZero() {
-			c.wait = m.timing.Ticket // only the region's own clock dates that
+			// Only the region's own clock says when that began, so wait by ours.
+			c.wait = m.timing.Ticket
 			continue
 		}
 		c.since = instant.Min(cmp.Or(c.since, since), since)
@@ -133,7 +140,8 @@ func (m *Machine) accountCondition(v *verdict.Verdict) (c condition) {
 	return c
 }
 
-// setupCondition holds while the mail of a direction that has never worked fails or is late. It is over once that has worked.
+// setupCondition says whether a service needs the ticket about a direction that has never worked, and whose mail fails
+// or is late. The ticket closes once the direction has worked.
 func (m *Machine) setupCondition(v *verdict.Verdict) condition {
 	f := v.SetupTrouble
 	if f == nil || m.s.representative(v.Service) != nil {
@@ -142,15 +150,17 @@ func (m *Machine) setupCondition(v *verdict.Verdict) condition {
 	return condition{holds: true, since: f.First, isDue: m.now.Sub(f.First) >= m.timing.Ticket}
 }
 
-// unexplainedWait is how long the canaries of a quorum must fail for no known reason before a blind monitor alerts.
+// unexplainedWait is how long the canaries of a quorum must fail for no known reason before the monitor alerts that it
+// cannot test.
 const unexplainedWait = 3 * time.Minute
 
-// lastLoginWait is how much longer a blind monitor waits if its login is refused. A refused password is tried again after
-// ten minutes, and nobody should be woken just before that try works.
+// lastLoginWait delays the alert that the monitor cannot test, if its login is refused. A refused password is tried
+// again after ten minutes, and nobody should be woken just before that try works.
 const lastLoginWait = 30 * time.Second
 
-// blindCondition holds while IsBlind does. It alerts sooner if canaries fail in a quorum of regions, and
-// neither their networks, our accounts nor an open incident explain that.
+// blindCondition says whether a service needs the alert that the monitor cannot test it. That normally comes after
+// Timing.Blind. It comes sooner if canaries fail in a quorum of regions, and neither their networks, our accounts nor
+// an open incident explain that.
 func (m *Machine) blindCondition(v *verdict.Verdict) condition {
 	holds := m.IsBlind(v.Service)
 	c := condition{holds: holds, isOver: !holds, wait: m.timing.Blind}
@@ -171,16 +181,19 @@ func (m *Machine) blindCondition(v *verdict.Verdict) condition {
 	return c
 }
 
-// unconfirmedCondition holds while IsUnconfirmed does.
+// unconfirmedCondition says whether a service needs the alert that its mail fails, while too few regions are in contact
+// to confirm that.
 func (m *Machine) unconfirmedCondition(v *verdict.Verdict) condition {
 	holds := m.IsUnconfirmed(v.Service)
 	return condition{holds: holds, isOver: !holds, wait: max(m.timing.Blind, m.service(v.Service).For)}
 }
 
-// IsBlind reports whether a quorum of regions is heard, but could not declare an outage of the service.
-// It is false while an outage of the same domain has alerted, which explains that. A monitor of one region
-// is not blind while its own network fails: it would alert just when that is back. Nobody relies on a service
-// that is being set up.
+// IsBlind reports whether a quorum of regions is in contact, but too few of them would notice an outage of the service.
+// It is false in three cases:
+//
+//   - An outage of the same domain has alerted, which explains it.
+//   - The monitor has one region, whose own network fails. It would alert just when that is back.
+//   - The service has never worked, so nobody relies on it.
 func (m *Machine) IsBlind(service string) bool {
 	v := m.verdict(service)
 	isOffline := v.N == 1 && v.Ballots[0].Vote.Reason == vote.ControlFails
@@ -195,8 +208,9 @@ func (m *Machine) hasAlerted(service string) bool {
 	}) || m.s.representative(service) != nil
 }
 
-// IsUnconfirmed reports whether no quorum of regions is heard, and the service fails in one whose
-// controls pass. It is false while any canary arrives, while the service is being set up, and once it has alerted.
+// IsUnconfirmed reports whether too few regions are in contact for a quorum, and the service fails in one whose own
+// network works. It is false while any canary arrives, if the service has never worked, and once its outage has
+// alerted.
 func (m *Machine) IsUnconfirmed(service string) bool {
 	v := m.verdict(service)
 	fails := func(b *verdict.Ballot) bool {
@@ -206,19 +220,21 @@ func (m *Machine) IsUnconfirmed(service string) bool {
 	return v.N > 0 && v.IsAlone() && v.Count(fails) > 0 && v.Up == 0 && !v.IsSettingUp && !m.hasAlerted(service)
 }
 
-// HasBlindAlert reports whether an open incident of level blind has hit the service.
+// HasBlindAlert reports whether the service has an open alert that the monitor cannot test it, or cannot confirm its
+// outage.
 func (m *Machine) HasBlindAlert(service string) bool {
 	return slices.Contains(m.s.Episodes[api.SubjectBlind].Services, service) ||
 		slices.Contains(m.s.Episodes[api.SubjectUnconfirmed].Services, service)
 }
 
-// HasUnconfirmedAlert reports whether an incident of api.SubjectUnconfirmed is open.
+// HasUnconfirmedAlert reports whether an alert is open about failures that too few regions are in contact to confirm.
 func (m *Machine) HasUnconfirmedAlert() bool { return m.s.Episodes[api.SubjectUnconfirmed].isOpen() }
 
-// changeWait is how long a quorum must report a change of the path before that is a ticket.
+// changeWait is how long a quorum must see a change of the path before that opens a ticket.
 const changeWait = time.Minute
 
-// changeCondition holds while a quorum tells of a recent change.
+// changeCondition says whether a service needs the ticket about a recent change of its path, which a quorum must have
+// seen.
 func (m *Machine) changeCondition(v *verdict.Verdict) condition {
 	notes := recentChanges(m.view, v)
 	return condition{holds: notes != nil, isOver: notes == nil && !v.IsAlone(), wait: m.timing.Scale(changeWait), notes: notes}
@@ -228,8 +244,8 @@ func (m *Machine) changeCondition(v *verdict.Verdict) condition {
 type survey struct {
 	hit    []*verdict.Verdict
 	notes  []string
-	onset  time.Time // of a service that is due and has news; zero if none is
-	isOver bool      // for all services of the episode, and no other is about to join it
+	onset  time.Time // when the trouble began that must be announced now, or zero if none must
+	isOver bool      // it is over for all services of the episode, and no other has it
 }
 
 func (e *episode) survey(m *Machine, kind *episodeKind) survey {
@@ -266,8 +282,8 @@ func (e *episode) survey(m *Machine, kind *episodeKind) survey {
 	return s
 }
 
-// update opens the episode when its condition has lasted for one service, adds later services, and closes
-// it when all have been well for its hold.
+// update opens the episode when one service has had its trouble for long enough, and adds further services later. It
+// closes the episode when all have been well for its hold-down.
 func (e *episode) update(m *Machine, kind *episodeKind) []Transition {
 	w := m.view
 	s := e.survey(m, kind)
@@ -334,7 +350,8 @@ func (e *episode) join(w *view, kind *episodeKind, s survey) Transition {
 	return n
 }
 
-// timelineLine says what a survey adds to the episode. text is its notification.
+// timelineLine returns the timeline's line for the services or details that have just joined the episode. text is its
+// notification.
 func (e *episode) timelineLine(w *view, kind *episodeKind, s survey, text wording.Notification) string {
 	var joined []string
 	for _, v := range s.hit {

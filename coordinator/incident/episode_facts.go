@@ -14,7 +14,8 @@ import (
 	"mailquorum/probes"
 )
 
-// describeEpisode is Describe for the alerts of episodes.
+// describeEpisode returns the present text of an open alert or ticket that is not about delivery as a whole, with the
+// regions' votes. ok is false if it is not open, or if nothing newer is known.
 func (m *Machine) describeEpisode(id api.AlertID) (text wording.Notification, votes vote.Table, ok bool) {
 	kind := findKind(id.Subject.Kind())
 	e := m.s.Episodes[id.Subject.Kind()]
@@ -48,7 +49,7 @@ func (w *view) episodeVotes(kind *episodeKind, s survey) vote.Table {
 	return s.hit[0].Table(w.now)
 }
 
-// episodeEnding words the close of an episode that has hit some services.
+// episodeEnding returns the closing text of an episode that has hit these services.
 func (m *Machine) episodeEnding(kind *episodeKind, services []string) wording.Notification {
 	mail := m.flowsOf(services)
 	isMember := func(service string) bool { return m.s.findMember(service) != nil }
@@ -61,7 +62,7 @@ func (m *Machine) episodeEnding(kind *episodeKind, services []string) wording.No
 	return wording.TroubleOver(kind.name, mail)
 }
 
-// episodeText words an open episode. The survey must have found trouble.
+// episodeText returns the ticket or alert of an open episode. At least one service in s must have the trouble.
 func (w *view) episodeText(kind *episodeKind, e *episode, s survey) wording.Notification {
 	t := wording.Trouble{Since: e.Onset, Now: w.now.In(w.Zone), Contacts: w.Contacts}
 	for _, v := range s.hit {
@@ -156,7 +157,7 @@ func (w *view) setupFaults(hit []*verdict.Verdict) (faults []wording.SetupFault)
 	return faults
 }
 
-// mailboxFaults returns those of the mailboxes that the survey has noted.
+// mailboxFaults describes the trouble of the test mailboxes that the ticket is about.
 func (w *view) mailboxFaults(s survey) (faults []wording.MailboxFault) {
 	for _, v := range s.hit {
 		for _, box := range v.Mailboxes {
@@ -212,7 +213,8 @@ func (w *view) refusals(hit []*verdict.Verdict) (all []wording.AccountRefusal) {
 					all = append(all, r)
 				}
 				all[i].Regions = sortedSet(append(all[i].Regions, b.Region.Name))
-				if all[i].IsReading && !r.IsReading || all[i].Reply == "" { // people know the codes of SMTP best
+				// Prefer the reply to sending, because people know the codes of SMTP best.
+				if all[i].IsReading && !r.IsReading || all[i].Reply == "" {
 					all[i].Reply = cmp.Or(r.Reply, all[i].Reply)
 					all[i].Hint = cmp.Or(r.Hint, all[i].Hint)
 				}
@@ -225,8 +227,9 @@ func (w *view) refusals(hit []*verdict.Verdict) (all []wording.AccountRefusal) {
 	return all
 }
 
-// refusalsIn returns the accounts that a region's report calls refused. A report has room for only a few, and none for
-// bounces, so the region's observations stand in.
+// refusalsIn returns the accounts that are refused in a region. It takes them from the faults that the region has sent.
+// That list has room for only a few, and lacks refusals that came as bounces, so it falls back on the region's newest
+// canary.
 func (w *view) refusalsIn(b verdict.Ballot) (found []wording.AccountRefusal) {
 	for _, f := range b.Faults {
 		if !f.IsAccount() {

@@ -13,10 +13,10 @@ import (
 	"mailquorum/internal/wording"
 )
 
-// Describe words an open alert as things stand at the last Step, with the regions' votes. A notification can wait for
-// hours, as during a silence, and must not repeat what was true when it was decided. services are those that a further
-// alert is about. onset is the start of the incident as its downtime has it.
-// Describe returns false if the alert is not open, or if nothing newer is known.
+// Describe returns the text of an open alert as things stand at the last Step, with the regions' votes. A notification
+// can wait for hours, as during a silence, and must not repeat what was true when it was decided. If the alert is not
+// the incident's first, services are those that it is about. onset is the start of the incident as the history has
+// measured it. Describe returns false if the alert is not open, or if nothing newer is known.
 func (m *Machine) Describe(id api.AlertID, services []string, onset time.Time) (wording.Notification, vote.Table, bool) {
 	o := &m.s.outage
 	switch {
@@ -34,7 +34,7 @@ func (m *Machine) Describe(id api.AlertID, services []string, onset time.Time) (
 	return wording.Notification{}, vote.Table{}, false
 }
 
-// votes returns those on the service that is hit worst, or none if it has left the roster.
+// votes returns the regions' votes on the service that is hit worst, or none if that has left the roster.
 func (o *outage) votes() vote.Table {
 	if v := o.worstVerdict(); v.N > 0 {
 		return v.Table(o.now)
@@ -42,8 +42,8 @@ func (o *outage) votes() vote.Table {
 	return vote.Table{}
 }
 
-// deliveryFacts returns the state of the newest delivery incident. leading are the services that its summary is about,
-// or nil.
+// deliveryFacts collects all that the texts about the newest delivery incident need. leading are the services that its
+// summary should be about, or nil for all.
 func (m *Machine) deliveryFacts(leading []string) wording.DeliveryTrouble {
 	o := &m.s.outage
 	t := wording.DeliveryTrouble{
@@ -93,7 +93,8 @@ func (m *Machine) deliveryFacts(leading []string) wording.DeliveryTrouble {
 	return t
 }
 
-// faults returns those of the members whose mail does not flow, in their order. inferred is Transition.Inferred.
+// faults describes each of the incident's services whose mail is in trouble now. inferred maps the service of a tested
+// domain to those of the untested domains that are assumed to share its trouble.
 func (o *outage) faults(inferred map[string][]string) (faults []wording.MailFault) {
 	for _, x := range o.Members {
 		if x.Level == "" {
@@ -109,7 +110,7 @@ func (o *outage) faults(inferred map[string][]string) (faults []wording.MailFaul
 	return faults
 }
 
-// faultOf returns the known state of a member's mail at the last Step.
+// faultOf describes the state of the mail of one of the incident's services at the last Step.
 func (o *outage) faultOf(x *member) wording.MailFault {
 	v := o.verdict(x.Service)
 	s := o.service(x.Service)
@@ -154,13 +155,14 @@ func (o *outage) faultOf(x *member) wording.MailFault {
 	return f
 }
 
-// isUntested reports whether a member's mail was in trouble, and too few regions can tell whether it still is.
+// isUntested reports whether a service's mail was in trouble, and too few regions can test whether it still is.
 func (o *outage) isUntested(x *member) bool {
 	v := o.verdict(x.Service)
 	return x.Level != "" && v.IsBlind() && !v.IsBlocked() && v.Share == nil
 }
 
-// callFirst returns whom to call about a member. Without suspects, all that its mail crosses are candidates.
+// callFirst returns the provider to call first about a service's trouble. Without suspects, it chooses among all that
+// the mail passes through.
 func (o *outage) callFirst(x *member) roster.Provider {
 	suspects := x.Suspects
 	if path := o.service(x.Service).Path; suspects == nil && path != nil {
@@ -170,7 +172,8 @@ func (o *outage) callFirst(x *member) roster.Provider {
 	return cmp.Or(first, o.incidentProvider())
 }
 
-// incidentProvider returns the machine's provider. Its kind is empty if it has only single routes.
+// incidentProvider returns the provider whose incidents the machine keeps. Its kind is empty if none of its services
+// belongs to a domain.
 func (w *view) incidentProvider() roster.Provider {
 	for _, service := range w.services {
 		path := w.service(service).Path
@@ -181,7 +184,8 @@ func (w *view) incidentProvider() roster.Provider {
 	return roster.Provider{Name: w.provider}
 }
 
-// FlowOf returns the mail that a service tests. Of one that the roster lacks, it goes by the name.
+// FlowOf returns the domain and the direction that a service tests. If the roster lacks the service, it derives them
+// from its name.
 func FlowOf(ro *roster.Roster, service string) wording.MailFlow {
 	i := ro.ServiceIndex(service)
 	if i < 0 {
@@ -211,7 +215,7 @@ func (w *view) countDomains(services []string) int {
 	return len(domains)
 }
 
-// domainNames implements api.Incident.DomainNames.
+// domainNames returns the domain of each service whose name does not show it correctly, as when the name was shortened.
 func (w *view) domainNames(services []string) (names map[string]string) {
 	for _, service := range services {
 		if shown, _ := api.SplitServiceName(service); shown != w.flowOf(service).Domain {
@@ -224,7 +228,7 @@ func (w *view) domainNames(services []string) (names map[string]string) {
 	return names
 }
 
-// toldFaults returns the faults of an earlier scope, as far as that holds them.
+// toldFaults converts the impacts that were announced earlier, so that the timeline can say what has changed since.
 func (w *view) toldFaults(scope []api.Impact) (faults []wording.MailFault) {
 	for _, s := range scope {
 		faults = append(faults, wording.MailFault{MailFlow: w.flowOf(s.Service), Level: s.Level, Suspects: s.Suspects, Regions: s.Regions, Routes: s.Routes})
@@ -232,7 +236,7 @@ func (w *view) toldFaults(scope []api.Impact) (faults []wording.MailFault) {
 	return faults
 }
 
-// alertWait returns how long an outage that has not alerted must last before it does, or 0.
+// alertWait returns how long the incident's outage must last before it alerts, or 0 if no blockage is waiting for that.
 func alertWait(o *outage) (shortest time.Duration) {
 	for _, x := range o.Members {
 		if wait := o.service(x.Service).For; x.Level == api.LevelOutage && !x.Due && !x.Losing {
@@ -242,7 +246,7 @@ func alertWait(o *outage) (shortest time.Duration) {
 	return shortest
 }
 
-// addedUp returns the blockages of a service if it takes several of them to alert.
+// addedUp returns the short blockages of a service that have added up to its alert, or nil if a single one was enough.
 func addedUp(o *outage, service string) []verdict.Blockage {
 	c := o.course(service)
 	if len(c.added) < 2 || c.newest().Length() >= o.service(service).For || !o.verdict(service).IsBlocked() {

@@ -10,23 +10,24 @@ import (
 	"mailquorum/internal/wording"
 )
 
-// episodeKind is all that sets one kind of episode apart from the others. None of its functions changes the machine.
+// episodeKind describes one kind of incident that is not about delivery as a whole: when it opens and closes, and what
+// it says. None of its functions changes the machine.
 type episodeKind struct {
 	// These five are required.
 	name      api.SubjectKind
 	condition func(*Machine, *verdict.Verdict) condition                // whether one service has the trouble
-	holdDown  func(roster.Timing) time.Duration                         // how long all must be well before it closes; relapses lengthen that
-	regions   func(*verdict.Verdict) []string                           // that see the trouble of a service, in any order
-	text      func(*view, wording.Trouble, survey) wording.Notification // the ticket; the survey has at least one service
+	holdDown  func(roster.Timing) time.Duration                         // how long all must be well before it closes
+	regions   func(*verdict.Verdict) []string                           // the regions that see a service's trouble
+	text      func(*view, wording.Trouble, survey) wording.Notification // its ticket or alert
 
 	summary  func(*view, survey) string                      // the headline while it is open; default: its title
 	suspects func(*view, *verdict.Verdict) []roster.Provider // default: none
 	votes    func(*verdict.Verdict, time.Time) vote.Table    // default: the regions' votes on the mail
 
-	notesLine      func(notes []string) string // the timeline's line for new notes of the condition; default: the ticket's text
-	opensWithNotes bool                        // notesLine also words the first line
+	notesLine      func(notes []string) string // the timeline's line for new details; default: the ticket's text
+	opensWithNotes bool                        // notesLine also gives the timeline's first line
 
-	canSpread      bool // if its service joins a delivery incident, its closing text refers to that
+	canSpread      bool // it can grow into a delivery incident, to which its closing text then refers
 	isCountedAlone bool // its alerts have no number, so coordinators do not exchange its count
 
 	Traits
@@ -41,8 +42,8 @@ type Traits struct {
 	// IsMailTrouble means that mail fails, so that a notice on the provider's status page may be about it.
 	IsMailTrouble bool
 
-	// HasTally adds to the notifications what became of the service's test messages. It does not suit trouble that
-	// ends before those are settled, or that is about only some of them.
+	// HasTally adds to the notifications how many of the service's canaries have arrived, were late or were lost. It does
+	// not suit trouble that ends before that is known, or that is about only some of the canaries.
 	HasTally bool
 }
 
@@ -167,10 +168,10 @@ func TraitsOf(name api.SubjectKind) Traits {
 	return Traits{}
 }
 
-// shortHoldDown suits trouble whose end is clear.
+// shortHoldDown is the hold-down for trouble whose end is clear.
 func shortHoldDown(t roster.Timing) time.Duration { return t.Scale(firstHoldDown) }
 
-// longHoldDown suits trouble that comes and goes.
+// longHoldDown is the hold-down for trouble that comes and goes.
 func longHoldDown(t roster.Timing) time.Duration { return t.Scale(ticketHoldDown) }
 
 func regionalRegions(v *verdict.Verdict) []string { return regionsOfShares(v.Regional) }

@@ -22,37 +22,37 @@ import (
 //
 //	    │ mail is blocked, or a share fails: opened
 //	    ▼
-//	┌──────┐  all its services work: recovering  ┌────────────┐  the hold is over: closed  ┌────────┐
+//	┌──────┐  all its services work: recovering  ┌────────────┐  hold-down is over: closed ┌────────┐
 //	│      │────────────────────────────────────▶│            │───────────────────────────▶│        │
 //	│ open │                                     │ recovering │                            │ closed │
 //	│      │◀────────────────────────────────────│            │                            │        │
 //	└──────┘      one fails again: reopened      └────────────┘                            └────────┘
 //
 // New trouble after the close opens the next incident. An incident also closes at once if another coordinator has
-// closed it, if the roster drops its services, or if entirely other suspects have begun a new outage. The transitions
-// lasting, joined, named, raised, lowered and scope leave the state as it is.
+// closed it, if its services leave the configuration, or if a new outage has entirely different suspects. All other
+// transitions leave the state as it is.
 type Machine struct {
 	*view
 	s state
 
-	peers wire.IncidentCounters // the furthest that other coordinators have counted
+	peers wire.IncidentCounters // the highest incident numbers that other coordinators have used
 }
 
-// view is what all parts of a machine read.
+// view is the input of a machine: the configuration, the newest verdicts and the time.
 type view struct {
-	Zone     *time.Location   // of the times in its texts; default UTC
-	Contacts wording.Contacts // for its texts; optional
+	Zone     *time.Location   // the time zone of its texts; default UTC
+	Contacts wording.Contacts // the support contacts that its texts name; optional
 
 	roster   *roster.Roster
 	timing   roster.Timing
 	provider string
 	services []string
-	siblings map[string][]string // for each of the services, those of its domain
-	result   *verdict.Result     // of the last Step; nil before the first
-	now      time.Time           // of the last Step
+	siblings map[string][]string // for each service, all services of the same domain
+	result   *verdict.Result     // the verdicts of the last Step, or nil before the first
+	now      time.Time           // the time of the last Step
 }
 
-// verdict returns that of a service at the last Step. It knows nothing of a service that the roster lacks.
+// verdict returns the verdict on a service at the last Step. It is empty for a service that is not in the roster.
 func (w *view) verdict(service string) *verdict.Verdict {
 	if i := w.roster.ServiceIndex(service); i >= 0 && w.result != nil {
 		return w.result.Verdicts[i]
@@ -70,13 +70,13 @@ func (w *view) service(name string) *roster.Service {
 
 func (w *view) isWatched(service string) bool { return w.service(service).Provider == w.provider }
 
-// state survives a restart in its exported fields.
+// state is what a machine remembers. Its exported fields are saved, and survive a restart.
 type state struct {
 	outage
 	alert
-	Stepped time.Time `json:"Stepped"` // the last Step
+	Stepped time.Time `json:"Stepped"` // the time of the last Step
 
-	Episodes map[api.SubjectKind]*episode `json:"Episodes"` // one for each of episodeKinds
+	Episodes map[api.SubjectKind]*episode `json:"Episodes"` // the newest incident of each kind but delivery
 }
 
 // NewMachine returns the machine of a provider that has had no incident. If the roster no longer has
@@ -96,10 +96,11 @@ func (m *Machine) Subject() api.Subject { return api.NewSubject(api.SubjectDeliv
 // IsOpen reports whether a delivery incident is open or recovering.
 func (m *Machine) IsOpen() bool { return m.s.isOpen() }
 
-// Verdict returns that of a service at the last Step. It is empty before the first.
+// Verdict returns the verdict on a service at the last Step. It is empty before the first.
 func (m *Machine) Verdict(service string) *verdict.Verdict { return m.verdict(service) }
 
-// maxStepGap is the longest time between two steps across which the timers of the episodes keep running.
+// maxStepGap is the longest pause between two steps in which trouble is assumed to have lasted. After a longer one, the
+// waits before a ticket opens or closes begin again.
 const maxStepGap = 3 * time.Minute
 
 // Step takes the newest verdicts, and returns the new transitions in order.
@@ -107,7 +108,7 @@ func (m *Machine) Step(now time.Time, result *verdict.Result) (out []Transition)
 	if m.result == nil {
 		m.s.forgetFuture(now)
 	}
-	if now.Sub(m.s.Stepped) > m.timing.Scale(maxStepGap) { // the coordinator was stopped, so its timers prove nothing
+	if now.Sub(m.s.Stepped) > m.timing.Scale(maxStepGap) { // the coordinator was not running
 		for _, e := range m.s.Episodes {
 			e.forgetTimers()
 		}
@@ -149,7 +150,7 @@ func (m *Machine) open() []Transition {
 	return slices.Concat([]Transition{m.announceAlert(TransitionOpened)}, m.announceRecovery())
 }
 
-// follow moves the open incident on.
+// follow updates the open incident from the newest verdicts, and closes it when it is over.
 func (m *Machine) follow() []Transition {
 	o := &m.s.outage
 	if !slices.ContainsFunc(o.Members, func(x *member) bool { return m.isWatched(x.Service) }) {
@@ -169,8 +170,9 @@ func (m *Machine) follow() []Transition {
 	return out
 }
 
-// isClosedElsewhere reports whether another coordinator has closed this incident. That is believed only if our
-// own observations show no trouble that has lasted since we opened it, so a stolen key cannot end an outage.
+// isClosedElsewhere reports whether another coordinator has closed this incident. That is believed only if our own
+// observations show no trouble that has lasted since we opened it. So somebody who has stolen a host's key cannot end
+// an outage.
 func (m *Machine) isClosedElsewhere() bool {
 	o := &m.s.outage
 	if m.peers.Closed < o.Epoch {
@@ -184,7 +186,7 @@ func (m *Machine) isClosedElsewhere() bool {
 	})
 }
 
-// close closes the incident. happened is when another coordinator did, or zero.
+// close closes the incident. happened is when another coordinator closed it, or zero.
 func (m *Machine) close(happened time.Time) Transition {
 	o := &m.s.outage
 	if !happened.IsZero() {
@@ -201,7 +203,8 @@ func (m *Machine) close(happened time.Time) Transition {
 	return n
 }
 
-// Record returns the numbers of this coordinator's newest incidents. The others use them to give an alert the same key.
+// Counters returns the numbers of this coordinator's newest incidents. The others use them to give an alert the same
+// key.
 func (m *Machine) Counters() wire.IncidentCounters {
 	o := &m.s.outage
 	r := wire.IncidentCounters{Provider: m.provider, Opened: o.Epoch, Closed: o.Epoch, Episodes: map[string]uint64{}}
@@ -220,11 +223,12 @@ func (m *Machine) Counters() wire.IncidentCounters {
 	return r
 }
 
-// maxEpoch bounds the numbers that are taken from another coordinator, so that a liar cannot overflow them.
+// maxEpoch bounds the incident numbers that are taken from another coordinator, so that a liar cannot make them
+// overflow.
 const maxEpoch = 1 << 40
 
-// Merge takes another coordinator's record of the same provider. The next Step acts on it. It returns
-// false, and changes nothing, if the record is malformed.
+// Merge takes another coordinator's incident numbers for the same provider. The next Step acts on them. It returns
+// false, and changes nothing, if they are malformed.
 func (m *Machine) Merge(r wire.IncidentCounters) bool {
 	if r.Provider != m.provider || r.Opened > maxEpoch || r.Opened-r.Closed > 1 {
 		return false
@@ -241,8 +245,8 @@ func (m *Machine) Merge(r wire.IncidentCounters) bool {
 	return true
 }
 
-// SkipAlert keeps this machine from giving a new incident the key of an alert that is over. It leaves an
-// open incident alone.
+// SkipAlert keeps this machine from giving a new incident the number of an alert that is over. It leaves an open
+// incident alone.
 func (m *Machine) SkipAlert(alert api.AlertID) {
 	if o := &m.s.outage; alert.Subject == m.Subject() && !o.isOpen() && alert.Epoch > o.Epoch && alert.Epoch <= maxEpoch {
 		o.adopt(wire.IncidentCounters{Opened: alert.Epoch, Closed: alert.Epoch})
@@ -256,7 +260,7 @@ func (m *Machine) SkipAlert(alert api.AlertID) {
 func (m *Machine) Snapshot() []byte {
 	b, err := json.Marshal(m.s)
 	if err != nil {
-		panic("incident: " + err.Error()) // plain data only
+		panic("incident: " + err.Error()) // the state has only plain data, so this cannot happen
 	}
 	return b
 }
@@ -273,7 +277,7 @@ func (m *Machine) Restore(snapshot []byte) error {
 	}
 
 	for _, x := range s.Members {
-		if x.AlertNumber > 0 && x.Past.Outage.IsZero() { // saved by version 0.4.0, whose alert must not be sent again
+		if x.AlertNumber > 0 && x.Past.Outage.IsZero() { // 0.4.0 saved it; do not send its alert again
 			x.Past = past{Outage: x.Blocked, LongStop: x.Blocked, KnownStop: x.Blocked}
 			x.Told = stopped
 		}
@@ -285,7 +289,7 @@ func (m *Machine) Restore(snapshot []byte) error {
 	return nil
 }
 
-// Current returns the newest delivery incident as a transition without kind, time and text.
+// Current returns the present state of the newest delivery incident, as a transition without a kind, a time or a text.
 func (m *Machine) Current() Transition {
 	o := &m.s.outage
 	n := Transition{
@@ -336,7 +340,8 @@ func (m *Machine) ServiceState(service string) (api.State, string) {
 	return stateOf(x.Level), o.faultOf(x).Symptom()
 }
 
-// IsDown reports whether a service has an outage in the open incident, if only by inference.
+// IsDown reports whether a service has an outage in the open incident, even if that is only assumed from other domains
+// of its group.
 func (m *Machine) IsDown(service string) bool {
 	isDown := func(x *member) bool { return x != nil && x.Level == api.LevelOutage }
 	return isDown(m.s.findMember(service)) || isDown(m.s.representative(service))
@@ -349,8 +354,8 @@ func stateOf(level api.Level) api.State {
 	return api.Degraded
 }
 
-// Suspects returns the providers that the last Step names for a service's trouble, or for that of its routes.
-// A service that is recovering has none.
+// Suspects returns the providers that may have caused a service's trouble, or that of its single routes, as of the last
+// Step. A service that is recovering has none.
 func (m *Machine) Suspects(service string) []roster.Provider {
 	if x := m.s.findMember(service); x != nil && x.Level != "" {
 		return x.Suspects
@@ -376,12 +381,13 @@ func (m *Machine) WaitingReason() string {
 
 	what := "mail to keep working"
 	if !o.backlogEnd().Before(until) {
-		what = "test messages that have not arrived" // no figure: only api.Tally counts
+		// This text gives no number, because only the history counts test messages.
+		what = "test messages that have not arrived"
 	}
 	return fmt.Sprintf("waiting until %s for %s", until.Add(time.Minute-1).In(m.Zone).Format("15:04 MST"), what)
 }
 
-// hasLasted reports whether a condition has held for d. since is its timer.
+// hasLasted reports whether a condition has held for d without interruption. It keeps the start of that time in since.
 func hasLasted(since *time.Time, now time.Time, holds bool, d time.Duration) bool {
 	if !holds {
 		*since = time.Time{}

@@ -18,37 +18,44 @@ import (
 type outage struct {
 	*view `json:"-"`
 
-	Epoch uint64            `json:"Epoch"` // its number
+	Epoch uint64            `json:"Epoch"` // the incident's number
 	State api.IncidentState `json:"State"` // "" before the first incident
 	Level api.Level         `json:"Level"`
 
-	Onset     time.Time `json:"Onset"` // the first failure
+	Onset     time.Time `json:"Onset"` // the time of the first failure
 	Opened    time.Time `json:"Opened"`
 	Recovered time.Time `json:"Recovered"` // when mail worked again; zero while it fails
-	Back      time.Time `json:"Back"`      // the newest recovery
-	Closed    time.Time `json:"Closed"`    // of this incident, or while it is open, of the one before
-	Relapses  int       `json:"Relapses"`  // how often its mail has failed again before the close
+	Back      time.Time `json:"Back"`      // when all its mail last began to work again
+	Closed    time.Time `json:"Closed"`    // when it closed, or while it is open, when the one before closed
+	Relapses  int       `json:"Relapses"`  // how often its mail has recovered and failed again
 
-	Services    []string `json:"Services"`
-	MostDomains int      `json:"MostDomains,omitempty"` // that it has affected, if that was inferred for some
+	Services []string `json:"Services"`
+
+	// MostDomains is the most domains that it has affected at once, if some of them were not tested.
+	MostDomains int `json:"MostDomains,omitempty"`
 
 	Suspicions []api.Suspicion `json:"Suspicions"`
-	Earlier    []api.Suspicion `json:"Earlier"` // of the closed incidents within Timing.Window; their suspects decide how long the hold is
-	Members    []*member       `json:"Members"`
 
-	// Of the directions that have no part in it, Unaffected are known to have worked. Disturbed have had a message fail.
+	// Earlier has the suspicions of the incidents that closed in the last six hours. If the same provider fails again, the
+	// hold-down is longer.
+	Earlier []api.Suspicion `json:"Earlier"`
+
+	Members []*member `json:"Members"`
+
+	// Unaffected and Disturbed list directions of the affected domains that have not joined the incident. Those in
+	// Unaffected are known to have worked throughout. Those in Disturbed have had a canary fail.
 	Unaffected []roster.Direction `json:"Unaffected"`
 	Disturbed  []roster.Direction `json:"Disturbed"`
 
-	isHandedOver bool // it was closed because other suspects have begun a new outage
+	isHandedOver bool // it was closed because a new outage has entirely different suspects
 }
 
-// member is a service that the incident has hit.
+// member is a service that the incident has hit, with its part in the incident.
 type member struct {
 	Service  string            `json:"Service"`
 	Level    api.Level         `json:"Level"`   // outage, degraded, or "" once its mail flows again
-	Blocked  time.Time         `json:"Blocked"` // its newest failure in a suspicion
-	Losing   bool              `json:"Losing"`  // so much of its mail is lost that it counts as an outage
+	Blocked  time.Time         `json:"Blocked"` // the time of its newest failure during an outage
+	Losing   bool              `json:"Losing"`  // so much of its mail is lost that this is an outage
 	Suspects []roster.Provider `json:"Suspects"`
 
 	HitRegions []string  `json:"HitRegions"`
@@ -58,12 +65,12 @@ type member struct {
 	Due         bool     `json:"Due"`     // its outage has lasted long enough to alert, or continues one that has
 	SlowDue     bool     `json:"SlowDue"` // its failing share has lasted long enough for a ticket
 	Past        past     `json:"Past"`
-	Told        severity `json:"ToldSeverity"` // what the alert last said of it
-	AlertNumber int      `json:"AlertNumber"`  // the first alert that named its outage, from 1; 0: none
+	Told        severity `json:"ToldSeverity"` // how bad the alert last said that it is
+	AlertNumber int      `json:"AlertNumber"`  // the first alert that named its outage, from 1, or 0 for none
 
-	trouble trouble // at the last Step
+	trouble trouble // its outage at the last Step
 
-	candidate      []roster.Provider // the suspects of the newest verdict; they replace Suspects after renameWait
+	candidate      []roster.Provider // the newest verdict's suspects, which may soon replace Suspects
 	candidateSince time.Time
 }
 
@@ -83,8 +90,8 @@ func (o *outage) findMember(service string) *member {
 // minShare is how long a share of the mail must fail before it opens an incident.
 const minShare = time.Minute
 
-// isHit reports whether a service belongs in an incident: it is in trouble, or in the hold after a
-// blockage for which no incident was closed yet.
+// isHit reports whether a service belongs in an incident. It does if its mail is blocked or a share of it fails. It
+// also does during the hold-down after a blockage, unless that blockage belongs to an incident that has closed.
 func (o *outage) isHit(service string) bool {
 	v := o.verdict(service)
 	if v.Share != nil && !v.Share.IsInferred(service) && v.Share.Length() >= o.timing.Scale(minShare) {
@@ -131,7 +138,7 @@ func (o *outage) begin(service string) {
 	*o = next
 }
 
-// recentSuspicions returns Earlier for the next incident.
+// recentSuspicions returns who was suspected when, in this incident and in earlier ones, over the last six hours.
 func (o *outage) recentSuspicions() []api.Suspicion {
 	return slices.DeleteFunc(slices.Concat(o.Earlier, o.Suspicions), func(d api.Suspicion) bool { return o.now.Sub(d.To) > o.timing.Window })
 }
@@ -149,7 +156,8 @@ func (o *outage) end(at time.Time) {
 	o.Closed = at
 }
 
-// updateMembers lets each service in trouble join, and updates all members.
+// updateMembers adds each service in trouble to the incident, and updates the level and the suspects of all its
+// services.
 func (o *outage) updateMembers() {
 	for _, service := range o.services {
 		if o.findMember(service) == nil && o.isHit(service) {
@@ -166,10 +174,11 @@ func (o *outage) updateMembers() {
 	o.updateUnaffected()
 }
 
-// lastingLoss is the part of the mail that must be lost for a failing share to remain an outage.
+// lastingLoss is the fraction of the mail that must still be lost for a failing share to remain an outage.
 const lastingLoss = 0.1
 
-// updateLevel records when a member was blocked, and decides between outage, degraded and working.
+// updateLevel decides whether one of the incident's services has an outage, is degraded, or works. It also records the
+// times of its outages.
 func (o *outage) updateLevel(x *member) {
 	v := o.verdict(x.Service)
 	c := o.course(x.Service)
@@ -215,8 +224,9 @@ func (o *outage) updateLevel(x *member) {
 // renameWait is how long new suspects must stand before they replace the old ones.
 const renameWait = 10 * time.Second
 
-// updateSuspects copies the verdict's suspects to a member. They are not part of the alert's key, so a change only
-// updates the alert. New suspects replace the old ones after renameWait, and not while the service recovers.
+// updateSuspects copies the verdict's suspects to one of the incident's services. They are not part of the alert's key,
+// so a change only updates the alert. New suspects replace the old ones once they have stood for renameWait, and not
+// while the service recovers.
 func (o *outage) updateSuspects(x *member) {
 	v := o.verdict(x.Service)
 	named := o.service(x.Service).Path.List(v.Suspects)
@@ -248,16 +258,19 @@ func (o *outage) updateSuspects(x *member) {
 	}
 }
 
-// At the start of a suspicion, new suspects only correct an early guess.
+// If the suspects change this soon after an outage began, the first ones were only an early guess, and the new ones
+// hold for the whole outage.
 const (
 	guessPeriod      = 3 * time.Minute
-	widerGuessPeriod = time.Minute // if they include the old ones
+	widerGuessPeriod = time.Minute // applies if the new suspects include the old ones
 )
 
-// splitSuspicion ends the open suspicion and begins a new one when the suspects change, so that each is charged only with
-// its own time. It does not split if the new suspects are some of the old ones, or if the suspicion has only just begun:
-// they then hold for all of it. If suspects are only added, it splits sooner. That happens when the culprit is back and
-// another provider has yet to retry its mail, and the earlier time must stay with the culprit.
+// splitSuspicion divides a service's outage when its suspects change, so that each provider is charged only with its
+// own time.
+//
+// It does not divide the outage if the new suspects are some of the old ones, or if the outage has only just begun.
+// They then hold for all of it. If suspects are only added, it divides the outage sooner. That happens when the culprit
+// is back and another provider has yet to retry its mail, and the earlier time must stay with the culprit.
 func (o *outage) splitSuspicion(x *member, named []roster.Provider) {
 	d := o.openSuspicion(x.Service)
 	isNarrower := !slices.ContainsFunc(named, func(p roster.Provider) bool { return !slices.Contains(x.Suspects, p) })
@@ -277,7 +290,7 @@ func (o *outage) splitSuspicion(x *member, named []roster.Provider) {
 	o.Suspicions = append(o.Suspicions, api.Suspicion{Service: x.Service, From: d.To})
 }
 
-// hasShareLasted reports whether a member has been degraded for long enough to open a ticket.
+// hasShareLasted reports whether a service's mail has been late or partly failing for long enough to open a ticket.
 func (o *outage) hasShareLasted(x *member) bool {
 	share := o.verdict(x.Service).Share
 	return x.Level == api.LevelDegraded && share != nil && (o.service(x.Service).Slow == 0 || share.Length() >= o.timing.Degraded)
@@ -287,8 +300,9 @@ func (o *outage) hasShareLasted(x *member) bool {
 // alerts.for is.
 const minHandOver = time.Minute
 
-// handOver reports whether the incident's suspects have recovered, and entirely different ones have caused a new outage
-// that is due for an alert. That is a new incident, so handOver removes its suspicion from this one.
+// handOver reports whether a new outage must become an incident of its own. That is so if the providers that this
+// incident suspected have recovered, entirely different ones are suspected now, and their outage has lasted long enough
+// to alert. handOver then removes the new outage from this incident.
 func (o *outage) handOver() bool {
 	since := o.presentOutageStart()
 	isPresent := func(d api.Suspicion) bool { return d.To.IsZero() || d.To.After(since) }
@@ -323,7 +337,7 @@ func (o *outage) handOver() bool {
 	return true
 }
 
-// worstLevel returns the level of the member that is hit worst, or "" if all work.
+// worstLevel returns the level of the service that is hit worst, or "" if all of them work.
 func (o *outage) worstLevel() (level api.Level) {
 	for _, x := range o.Members {
 		if level == "" || x.Level == api.LevelOutage {
@@ -343,10 +357,12 @@ func (o *outage) worstVerdict() *verdict.Verdict {
 	return &verdict.Verdict{}
 }
 
-// maxDoubtWait is the longest that the newest test messages keep an incident open after its hold.
+// maxDoubtWait is the longest that an incident stays open after its hold-down, because its newest canaries have not
+// arrived.
 const maxDoubtWait = 15 * time.Minute
 
-// closeBlocker returns what a recovering incident waits for: something other than time, or else a time.
+// closeBlocker says why a recovering incident cannot close yet. It returns what it waits for in words, such as the next
+// canary, or "" if it waits only for the time until.
 func (o *outage) closeBlocker() (blocker string, until time.Time) {
 	until = instant.Max(o.holdDownEnd(), o.backlogEnd())
 	for _, x := range o.Members {
@@ -362,7 +378,7 @@ func (o *outage) closeBlocker() (blocker string, until time.Time) {
 	return "", until
 }
 
-// holdDownEnd returns when the holds of all members are over.
+// holdDownEnd returns the time until which mail must keep working before the incident may close.
 func (o *outage) holdDownEnd() (end time.Time) {
 	for _, x := range o.Members {
 		end = instant.Max(end, o.course(x.Service).holdDownEnd())
@@ -373,7 +389,7 @@ func (o *outage) holdDownEnd() (end time.Time) {
 	return cmp.Or(end, o.Back.Add(o.timing.Scale(firstHoldDown)))
 }
 
-// backlogEnd returns until when absent mail keeps the incident open, or zero.
+// backlogEnd returns until when the incident stays open for mail that was held and has not arrived, or zero.
 func (o *outage) backlogEnd() (end time.Time) {
 	for _, x := range o.Members {
 		for _, b := range o.course(x.Service).blockages {
@@ -383,7 +399,7 @@ func (o *outage) backlogEnd() (end time.Time) {
 	return end
 }
 
-// scope returns what the incident hits now.
+// impacts returns how the incident hits each service now.
 func (o *outage) impacts() (out []api.Impact) {
 	for _, x := range o.Members {
 		if x.Level == "" {
@@ -403,7 +419,8 @@ func (o *outage) impacts() (out []api.Impact) {
 	return out
 }
 
-// standIn returns a member whose trouble holds for a service that was not tried, or nil.
+// representative is for a domain that was not tested during the trouble of its group. It returns the incident's service
+// for a domain of that group which was tested, or nil if the given service has no such assumed trouble.
 func (o *outage) representative(service string) *member {
 	if f := o.verdict(service).Trouble(); f != nil && f.IsInferred(service) {
 		if x := o.findMember(f.Tried[0]); x != nil && x.Level != "" {
@@ -413,7 +430,8 @@ func (o *outage) representative(service string) *member {
 	return nil
 }
 
-// inferredServices maps each member that stands for a group of domains to the group's services that were not tried.
+// inferredServices maps the service of each tested domain whose trouble is assumed for its whole group to the services
+// of the untested domains.
 func (o *outage) inferredServices() (inferred map[string][]string) {
 	for _, service := range o.services {
 		if o.representative(service) == nil {
@@ -429,7 +447,7 @@ func (o *outage) inferredServices() (inferred map[string][]string) {
 	return inferred
 }
 
-// pendingServices returns the members whose trouble is too short so far.
+// pendingServices returns the services whose trouble is too short so far to notify anybody.
 func (o *outage) pendingServices() (services []string) {
 	for _, x := range o.Members {
 		if x.Level != "" && !x.isDue() {
@@ -439,17 +457,18 @@ func (o *outage) pendingServices() (services []string) {
 	return services
 }
 
-// isDue reports whether a member is at its level for long enough to tell people.
+// isDue reports whether a service's trouble has lasted long enough for an alert or a ticket.
 func (x *member) isDue() bool {
 	return x.Level == api.LevelOutage && x.Due || x.Level == api.LevelDegraded && x.SlowDue
 }
 
-// isDue reports whether the incident is at its level for long enough to tell people.
+// isDue reports whether the incident's worst trouble has lasted long enough for an alert or a ticket.
 func (o *outage) isDue() bool {
 	return slices.ContainsFunc(o.Members, func(x *member) bool { return x.Level == o.Level && x.isDue() })
 }
 
-// servicesByAlert returns the members that the first alert has named, and those that a further one has.
+// servicesByAlert returns the services that the incident's first alert has named, and those that only a later alert
+// has.
 func (o *outage) servicesByAlert() (first, further []string) {
 	for _, x := range o.Members {
 		switch {
@@ -469,7 +488,7 @@ func (w *view) areSiblings(a, b string) bool {
 	return a == b || p != nil && q != nil && p.Domain == q.Domain
 }
 
-// siblingsOf returns the services of the same domains as these, and these.
+// siblingsOf returns all services of the domains to which the given services belong.
 func (w *view) siblingsOf(services []string) []string {
 	return slices.DeleteFunc(slices.Clone(w.services), func(sibling string) bool {
 		return !slices.ContainsFunc(services, func(service string) bool { return w.areSiblings(service, sibling) })

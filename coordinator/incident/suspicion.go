@@ -8,8 +8,8 @@ import (
 	"mailquorum/internal/instant"
 )
 
-// suspect records that a member's mail did not get through between two times. It extends the open suspicion, if there
-// is one, or the last one if late observations show that it lasted longer.
+// suspect records that a service had an outage between two times. It extends the present outage, if there is one. It
+// reopens the last one if late observations show that this lasted longer.
 func (o *outage) suspect(x *member, from, until time.Time) {
 	isLast := func(d api.Suspicion) bool {
 		return d.Service == x.Service && d.To.Equal(x.Blocked) && from.Before(d.To)
@@ -29,7 +29,8 @@ func (o *outage) suspect(x *member, from, until time.Time) {
 	x.Blocked = instant.Max(from, until)
 }
 
-// suspectUntil records the blockages that had ended when another coordinator closed the incident.
+// suspectUntil records the blockages that had ended when another coordinator closed the incident, in case this one has
+// missed them.
 func (o *outage) suspectUntil(closed time.Time) {
 	for _, x := range o.Members {
 		for _, b := range o.verdict(x.Service).Blockages {
@@ -43,7 +44,7 @@ func (o *outage) suspectUntil(closed time.Time) {
 	}
 }
 
-// endSuspicion ends a member's open suspicion with its last failure, and gives it a level.
+// endSuspicion ends a service's present outage at the time of its last failure, and gives the service a new level.
 func (o *outage) endSuspicion(x *member, level api.Level) {
 	if d := o.openSuspicion(x.Service); d != nil {
 		d.To = instant.Max(d.From, x.Blocked).UTC()
@@ -51,11 +52,12 @@ func (o *outage) endSuspicion(x *member, level api.Level) {
 	x.Level = level
 }
 
-// chanceSuspicion is the length below which a blockage may be a few failures of a share that came in a row.
+// chanceSuspicion is the length below which a blockage may have been chance: a few failures in a row while a share of
+// the mail fails.
 const chanceSuspicion = time.Minute
 
-// dropChanceSuspicions removes the very short suspicions of a member that has never alerted, once a share of its
-// mail is known to fail. Before that was known, a few failures in a row looked like a blockage.
+// dropChanceSuspicions forgets the very short outages of a service that has never alerted, once a share of its mail is
+// known to fail. Before that was known, a few failures in a row looked like a blockage.
 func (o *outage) dropChanceSuspicions(x *member) {
 	o.Suspicions = slices.DeleteFunc(o.Suspicions, func(d api.Suspicion) bool {
 		hasEnded := d.Service == x.Service && d.To.After(o.Onset)
@@ -63,7 +65,7 @@ func (o *outage) dropChanceSuspicions(x *member) {
 	})
 }
 
-// openSuspicion returns the service's suspicion that still lasts, or nil.
+// openSuspicion returns the service's present outage with its suspects, or nil.
 func (o *outage) openSuspicion(service string) *api.Suspicion {
 	for i, d := range slices.Backward(o.Suspicions) {
 		if d.Service == service && d.To.IsZero() {
@@ -73,8 +75,8 @@ func (o *outage) openSuspicion(service string) *api.Suspicion {
 	return nil
 }
 
-// presentOutageStart returns since when some suspicion has always been open, or now if none is. A change of the
-// suspects is a new start.
+// presentOutageStart returns since when at least one service has had an outage without interruption, or now if none has
+// one. A change of the suspects counts as a new start.
 func (o *outage) presentOutageStart() time.Time {
 	since := o.now
 	byStart := func(a, b api.Suspicion) int { return a.From.Compare(b.From) }
@@ -86,7 +88,7 @@ func (o *outage) presentOutageStart() time.Time {
 	return since
 }
 
-// lastSuspicionEnd returns when the last suspicion ended, or zero.
+// lastSuspicionEnd returns when the last outage of any service ended, or zero.
 func (o *outage) lastSuspicionEnd() (end time.Time) {
 	for _, d := range o.Suspicions {
 		end = instant.Max(end, d.To)
@@ -94,7 +96,8 @@ func (o *outage) lastSuspicionEnd() (end time.Time) {
 	return end
 }
 
-// recoveryTime returns when a quorum saw mail arrive again after the last suspicion, or else when that ended.
+// recoveryTime returns when a quorum saw mail arrive again after the last outage. If that is not known, it returns the
+// time of the last failure.
 func (o *outage) recoveryTime() time.Time {
 	end := o.lastSuspicionEnd()
 	at := end

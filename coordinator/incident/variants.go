@@ -10,8 +10,9 @@ import (
 	"mailquorum/internal/instant"
 )
 
-// contentCondition holds while only the canaries with a link and an attachment fail, or cannot be sent. It is over once
-// one has arrived, so a filter that always stops them is reported once.
+// contentCondition says whether a service needs the ticket about content canaries: only those with a link and an
+// attachment fail, or cannot be sent. The ticket stays open until one has arrived, so a filter that always stops them
+// causes only one.
 func (m *Machine) contentCondition(v *verdict.Verdict) condition {
 	if r := v.Content.Refusal; r != nil {
 		return condition{holds: true, since: r.Since, isDue: m.now.Sub(r.Since) >= m.timing.Ticket}
@@ -26,8 +27,9 @@ func (m *Machine) contentCondition(v *verdict.Verdict) condition {
 	return condition{holds: isPlainWell, since: f.From, isDue: f.Length() >= m.timing.Ticket}
 }
 
-// mailboxCondition holds while mail to single mailboxes fails. Once that is an incident of the domain, it is no news.
-// A deleted mailbox refuses our login too. It gets one ticket: this one or that about the account, whichever is first.
+// mailboxCondition says whether a service needs the ticket about single test mailboxes that get no mail. It needs none
+// while the whole domain is in trouble. A deleted mailbox refuses our login too, and gets only one ticket: this one or
+// that about the account, whichever is first.
 func (m *Machine) mailboxCondition(v *verdict.Verdict) (c condition) {
 	if v.Trouble() != nil {
 		return c

@@ -11,35 +11,35 @@ import (
 // This file decides when the trouble of a direction wakes somebody: promises 1 and 4 of docs/promises.md.
 
 const (
-	// longStop is how long mail must have stopped altogether to be worse than any other outage.
+	// longStop is how long no mail at all must have arrived before that counts as worse than any other outage.
 	longStop = 10 * time.Minute
 
-	// troubleMemory is for how long trouble that comes back is no worse than before. A stop that lasts as long wakes
-	// somebody all the same.
+	// troubleMemory is the time within which trouble that comes back wakes nobody again, unless it is worse than before. A
+	// stop that lasts this long wakes somebody all the same.
 	troubleMemory = 30 * time.Minute
 
-	// attentionSpan is for how long a person who was woken is taken to be watching the incident.
+	// attentionSpan is how long a person who was woken is assumed to be watching the incident.
 	attentionSpan = 10 * time.Minute
 )
 
-// Reason says why the trouble of a direction is news. The empty reason means that it is not.
+// Reason says why the trouble of a direction must be announced. The empty reason means that it is nothing new.
 type Reason string
 
 // The reasons. All but JoinsAlert wake somebody.
 const (
-	FirstOutage Reason = "first outage"             // of its incident
+	FirstOutage Reason = "first outage"             // the incident has woken nobody yet
 	NewOutage   Reason = "new outage"               // the direction had none in the half hour before
 	LongStop    Reason = "stopped for ten minutes"  // it had no such stop in the half hour before
-	EndlessStop Reason = "stopped for half an hour" // and nobody was woken for that stop yet
+	EndlessStop Reason = "stopped for half an hour" // nobody was woken for that stop yet
 	JoinsAlert  Reason = "joins the alert"          // a new outage that began while somebody was watching
 )
 
 func (r Reason) wakes() bool { return r != "" && r != JoinsAlert }
 
-// trouble is what the verdict says now about a direction that has an outage. It is zero for any other.
+// trouble describes the present outage of a direction. It is zero for a direction that has none.
 type trouble struct {
 	from, until time.Time // the outage's first and newest failure
-	hasLasted   bool      // long enough to alert
+	hasLasted   bool      // the outage has lasted long enough to alert
 
 	stopFrom time.Time // since when no mail at all has arrived; zero while some does
 	worked   time.Time // when the newest mail was sent that has arrived in most regions
@@ -52,12 +52,13 @@ func (t trouble) stopLength() time.Duration {
 	return t.until.Sub(t.stopFrom)
 }
 
-// past is how bad a direction has been during the incident. Each time is that of the newest failure of its kind, or zero.
+// past remembers how bad a direction has been during the incident. Each field has the time of the newest failure in one
+// kind of trouble, or zero.
 type past struct {
 	Outage    time.Time `json:"Outage"`    // an outage that had lasted long enough to alert
 	LongStop  time.Time `json:"LongStop"`  // a stop that had lasted for longStop
 	KnownStop time.Time `json:"KnownStop"` // a stop for which somebody was woken, or that joined the alert
-	StopSeen  time.Time `json:"StopSeen"`  // at the moment when the newest stop was recognized
+	StopSeen  time.Time `json:"StopSeen"`  // the newest stop, at the moment when it was recognized
 }
 
 // nextAlert says whether a direction's trouble wakes somebody. lastWaking is when its incident last did, or zero.
@@ -68,7 +69,8 @@ func nextAlert(before past, now trouble, lastWaking time.Time, t roster.Timing) 
 	isWatched := func(began time.Time) bool { return began.Sub(lastWaking) < t.Scale(attentionSpan) }
 	isFirstLongStop := now.stopFrom.Sub(before.LongStop) > t.Scale(troubleMemory)
 
-	// While mail is being lost, the first failures of a stop may be chance. So it begins, for the watcher, when it is recognized.
+	// While some mail is being lost, the first failures of a stop may be chance. So to decide whether somebody was
+	// watching, the stop counts from when it was recognized.
 	isWatchedStop := !before.StopSeen.Before(now.stopFrom) && isWatched(before.StopSeen)
 
 	switch {
@@ -90,8 +92,9 @@ func nextAlert(before past, now trouble, lastWaking time.Time, t roster.Timing) 
 	return ""
 }
 
-// isNewOutage reports whether the direction had no outage in the half hour before this one. Trouble is new only if mail has
-// worked in between: neither a time in which the regions could not tell, nor the arrival of an old message, divides it.
+// isNewOutage reports whether the direction had no outage in the half hour before this one, and mail has worked in
+// between. A time in which the regions could not test does not separate two outages, and neither does the arrival of an
+// old canary.
 func (p past) isNewOutage(now trouble, t roster.Timing) bool {
 	return now.from.Sub(p.Outage) > t.Scale(troubleMemory) && !now.worked.Before(p.Outage)
 }
@@ -101,7 +104,7 @@ func (p past) isNewStop(now trouble) bool {
 	return now.stopFrom.After(p.KnownStop) && !now.worked.Before(p.KnownStop)
 }
 
-// add records the present trouble. isKnown says that somebody is woken for it now, or is watching.
+// add records the present outage. isKnown says that somebody is woken for it now, or is watching the incident.
 func (p *past) add(now trouble, isKnown bool, t roster.Timing) {
 	if !now.hasLasted {
 		return
@@ -119,8 +122,8 @@ func (p *past) add(now trouble, isKnown bool, t roster.Timing) {
 	}
 }
 
-// updateTroubles gives each member its present trouble, and the reason for which that is news. Trouble that is no news goes
-// into the member's past at once, and other trouble when it is announced.
+// updateTroubles records the present outage of each of the incident's services. An outage that is nothing new is
+// remembered at once. One that must be announced is remembered only when that has been done.
 func (m *Machine) updateTroubles() {
 	o := &m.s.outage
 	for _, x := range o.Members {
@@ -129,7 +132,8 @@ func (m *Machine) updateTroubles() {
 		x.Due = x.trouble.hasLasted || !x.Past.isNewOutage(x.trouble, o.timing) && x.Level == api.LevelOutage
 	}
 
-	// The directions of a domain make one alert: when one has lasted, so have the others that are down then.
+	// The directions of a domain share one alert. When one has been down long enough to alert, the alert also covers the
+	// others that are down then.
 	for _, x := range o.Members {
 		for _, other := range o.Members {
 			if m.reasonOf(x) != "" && other.Level == api.LevelOutage && !other.Due && o.areSiblings(x.Service, other.Service) {
@@ -158,15 +162,17 @@ func (o *outage) troubleOf(x *member) trouble {
 	t := trouble{from: o.openSuspicion(x.Service).From, until: x.Blocked, hasLasted: o.hasOutageLasted(x), worked: v.Arrived}
 	if v.IsBlocked() {
 		t.stopFrom = v.Blockage().From
-		for _, b := range v.Ballots { // a blockage takes only most regions
+		// A blockage needs only most regions, but a stop means that no region's mail has arrived.
+		for _, b := range v.Ballots {
 			t.stopFrom = instant.Max(t.stopFrom, b.Vote.Arrived)
 		}
 	}
 	return t
 }
 
-// addMissedOutages extends a member's past by the blockages that have continued its outage while this coordinator was
-// away. Otherwise it would wake somebody for a relapse that is no news to the others.
+// addMissedOutages adds the blockages that this coordinator has missed to what it remembers of a service, if they
+// continued its outage. Otherwise it would wake somebody for a relapse that the other coordinators know to be nothing
+// new.
 func (o *outage) addMissedOutages(x *member) {
 	for _, b := range o.course(x.Service).due {
 		isContinuation := b.Until.After(x.Past.Outage) && b.From.Sub(x.Past.Outage) <= o.timing.Scale(troubleMemory)
@@ -176,8 +182,8 @@ func (o *outage) addMissedOutages(x *member) {
 	}
 }
 
-// shareFactor multiplies alerts.for for a failing share. That may wait longer than a blockage, since most of the mail
-// still arrives.
+// shareFactor multiplies the setting alerts.for for mail that is partly lost. That may wait longer than a blockage,
+// since most of the mail still arrives.
 const shareFactor = 2
 
 func (o *outage) hasOutageLasted(x *member) bool {

@@ -10,8 +10,8 @@ import (
 	"mailquorum/internal/wording"
 )
 
-// LacksEvidence reports whether a service must not be called working at the last Step, because its domain has a delivery
-// incident and no test message confirms that it works. It also returns when that incident began.
+// LacksEvidence reports whether a service must not be called working at the last Step, because its domain has a
+// delivery incident and no canary confirms that it works. It also returns when that incident began.
 func (m *Machine) LacksEvidence(service string) (onset time.Time, lacks bool) {
 	o := &m.s.outage
 	if !o.isOpen() || !slices.ContainsFunc(o.siblings[service], o.isAffected) || o.isConfirmed(service) {
@@ -20,8 +20,8 @@ func (m *Machine) LacksEvidence(service string) (onset time.Time, lacks bool) {
 	return o.Onset, true
 }
 
-// isConfirmed is the rule for good news during an incident. A service works only if a message of it or of its group was
-// sent after the incident began and has arrived, and none has been overdue since.
+// isConfirmed reports whether a service may be called working during an incident. A canary of it or of its group must
+// have been sent after the incident began and have arrived, and none may have been overdue since.
 func (o *outage) isConfirmed(service string) bool {
 	v := o.verdict(service)
 	if !v.Latest.WorksSince(o.Onset) || v.CanTellNow(o.service(service).Path) < v.Q {
@@ -33,12 +33,14 @@ func (o *outage) isConfirmed(service string) bool {
 	return v.Trouble() == nil && !v.IsInDoubt
 }
 
-// isAffected reports whether a service has a part in the open incident, if only by inference.
+// isAffected reports whether the open incident hits a service, even if that is only assumed from other domains of its
+// group.
 func (o *outage) isAffected(service string) bool {
 	return o.findMember(service) != nil || o.representative(service) != nil
 }
 
-// bystanders returns the services of a direction that have no part in the incident, although their domain has.
+// bystanders returns the services of one direction that have not joined the incident, although another direction of
+// their domain has.
 func (o *outage) bystanders(direction roster.Direction) (services []string) {
 	for _, service := range o.services {
 		if o.flowOf(service).Direction == direction && !o.isAffected(service) && slices.ContainsFunc(o.siblings[service], o.isAffected) {
@@ -48,8 +50,8 @@ func (o *outage) bystanders(direction roster.Direction) (services []string) {
 	return services
 }
 
-// updateUnaffected finds the directions whose bystanders are confirmed, and have had no failed or overdue message since the
-// incident began. Mail that was held and then released works again, but it may well have been affected.
+// updateUnaffected finds the directions that the incident has left alone: their mail is known to work, and no canary
+// has failed or been overdue since it began. Mail that was held and then released works again, but it was affected.
 func (o *outage) updateUnaffected() {
 	o.Unaffected = nil
 	for _, direction := range api.Directions {
@@ -74,8 +76,8 @@ func (o *outage) listUnconfirmed(services []string) (unconfirmed []string) {
 	return unconfirmed
 }
 
-// describeOtherMail returns the directions that work in all affected domains, and those in which some mail is not
-// confirmed. It leaves out the directions in which mail fails.
+// describeOtherMail returns the directions that work in all affected domains, and those in which some mail is not known
+// to work. It leaves out the directions in which mail fails.
 func (o *outage) describeOtherMail() (working []roster.Direction, unconfirmed []wording.UnconfirmedMail) {
 	for _, direction := range api.Directions {
 		services := o.bystanders(direction)
@@ -103,7 +105,8 @@ func (o *outage) describeOtherMail() (working []roster.Direction, unconfirmed []
 	return working, unconfirmed
 }
 
-// groupSiblings maps each of the services to those of its domain, itself included. A single route has only itself.
+// groupSiblings maps each service to all services of its domain, itself included. A service without a domain has only
+// itself.
 func (w *view) groupSiblings() map[string][]string {
 	byDomain := map[string][]string{}
 	for _, service := range w.services {

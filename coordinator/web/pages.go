@@ -52,7 +52,7 @@ type answer struct {
 	Links    []notify.Link
 }
 
-// Acknowledgement says when the incident was detected, and when its provider acknowledged it.
+// Confirmation says when the incident was detected, and when its provider confirmed it.
 func (a answer) Confirmation() string {
 	return wording.DescribeConfirmation(*a.Incident, func(t time.Time) string { return formatTime(t, a.Now) })
 }

@@ -249,7 +249,7 @@ type Incident struct {
 	// Decision is the newest remark of kind Responsible. It is internal, and people read Attribution instead.
 	Decision *Remark `json:"decision,omitempty"`
 
-	// Confirmation is the newest remark of kind Acknowledged. It is internal, and people read Acknowledged instead.
+	// Confirmation is the newest remark of kind ProviderConfirmed. It is internal: people read the field of that name.
 	Confirmation *Remark `json:"confirmation,omitempty"`
 
 	// FalseAlarm is the newest remark of that kind. It may withdraw the mark, so ask IsFalseAlarm. It is internal.
@@ -267,7 +267,7 @@ type Incident struct {
 	Tally
 }
 
-// Scope is how an incident hits one service now.
+// Impact is how an incident hits one service now.
 type Impact struct {
 	Service    string   `json:"service"`
 	Level      Level    `json:"level"`                // as in Incident
@@ -379,7 +379,7 @@ type Remark struct {
 	// ProviderKind is the part that Provider plays in the incident's mail. The coordinator fills it in.
 	ProviderKind roster.ProviderKind `json:"provider_kind,omitempty"`
 
-	// Withdraws is set if a remark of kind FalseAlarm or Acknowledged takes the earlier one back.
+	// Withdraws is set if a remark of kind FalseAlarm or ProviderConfirmed takes the earlier one back.
 	// The coordinator also sets it for the End of an announcement.
 	Withdraws bool `json:"withdraws,omitempty"`
 

@@ -1,18 +1,19 @@
-// Package downtime measures downtime from the test messages alone. Incidents, day bars and SLA accounts all take
-// their figures from [Measure]. Alerts have no part in it: they rightly wait, grow patient and merge, and a report must not.
-// The package is pure, so coordinators with the same history give the same figures.
+// Package downtime measures when mail was up, degraded, down or unknown, from the canaries alone. Incidents, the status
+// page's days and SLA reports all take their figures from [Measure]. Alerts have no part in it: they rightly wait and
+// merge outages, and a measurement must not. The package is pure, so coordinators with the same history give the same
+// figures.
 //
 // The rules, in the order in which they decide:
 //
 //   - The time in which a direction was being set up is unknown (setup.go).
-//   - A region is failing from the first of two failed messages in a row until its own next arrival, and while it cannot
+//   - A region is failing from the first of two failed canaries in a row until its own next arrival, and while it cannot
 //     read the mailbox. Mail is down while most regions are failing, if that lasts a minute. A time in which all mail
 //     arrived within two minutes is not down (failing.go).
-//   - The time is unknown while too few regions can tell: they do not run, are silent, or have set their messages aside.
+//   - The time is unknown while too few regions can test: they do not run, are silent, or have set their canaries aside.
 //   - Mail is degraded while some of it is late or fails in most regions (share.go).
-//   - It is up as long as messages keep arriving, and unknown otherwise.
+//   - It is up as long as canaries keep arriving, and unknown otherwise.
 //
-// The same rules apply to all messages of a group of like domains, which inherit the result. [Assign] then adds the
+// The same rules apply to all canaries of a group of like domains, which inherit the result. [Assign] then adds the
 // incidents, and whom they suspect.
 package downtime
 
@@ -36,7 +37,7 @@ const (
 	Unknown  State = 0
 	Up       State = 1
 	Degraded State = 2
-	Losing   State = 3 // degraded, and part of the time that stands for the mail that was refused or never arrived
+	Losing   State = 3 // degraded, and counted as downtime in proportion to the mail that was lost
 	Down     State = 4
 )
 
@@ -44,12 +45,12 @@ const (
 type Span struct {
 	From, To     time.Time
 	State        State
-	IsInferred   bool // the messages of like domains show it, and the domain's own do not
+	IsInferred   bool // other domains of its group show it, and the domain's own canaries do not
 	IsUnreadable bool // it is down only because the mailbox could not be read
 
 	// Assign sets these.
 	Incident string            // the ID of the delivery incident in which it lies, or ""
-	Suspects []roster.Provider // whom that names for it, if mail is in trouble
+	Suspects []roster.Provider // whom that incident suspects for this time, if mail is in trouble
 }
 
 // Minutes returns the span's length as all reports give it: the difference of its two times as a clock without
@@ -60,22 +61,25 @@ func (s Span) Minutes() int {
 
 // Input is all that Measure needs.
 type Input struct {
-	Roster *roster.Roster    // of that time
-	Lanes  map[string][]Lane // of each service of one group of the roster, at least from Margin before From to Margin after To
+	Roster *roster.Roster // the configuration that was in force at that time
+
+	// Lanes has the canaries of each service of one group of domains, at least from Margin before From to Margin after To.
+	Lanes map[string][]Lane
 
 	From, To time.Time
 	Now      time.Time // nothing is known of later times
 }
 
-// minMargin covers the longest time over which the rules connect two messages, if there are many.
+// minMargin is the longest time over which one canary can affect the state at another time, unless canaries are very
+// rare.
 const minMargin = 6 * time.Hour
 
-// Margin returns how far before and after a time a message of a service can still affect its state.
+// Margin returns how far before and after a time a canary of a service can still affect its state.
 func Margin(ro *roster.Roster, service string) time.Duration {
 	return max(ro.Timing.Scale(minMargin), 3*ro.TurnOf(service))
 }
 
-// Measure returns the spans of each service from Input.From to Input.To, without gaps. Its cost grows with the number of messages.
+// Measure returns the spans of each service from Input.From to Input.To, without gaps. Its cost grows with the number of canaries.
 func Measure(in Input) map[string][]Span {
 	byService := map[string]*mail{}
 	for service, lanes := range in.Lanes {
@@ -96,13 +100,13 @@ func Measure(in Input) map[string][]Span {
 	return spans
 }
 
-// findings are the times for which some messages show each kind of trouble. They may overlap.
+// findings holds the periods in which a set of canaries shows each kind of trouble. They may overlap.
 type findings struct {
 	setup            periods
 	down, unreadable periods
-	blind            periods // too few regions could tell
+	blind            periods // too few regions could test
 	degraded, losing periods
-	silent           periods // no message arrived although some were due, or none has since too few regions could tell
+	silent           periods // nothing arrived although canaries were due, or since the regions could test again
 }
 
 func (m *mail) measure() (f findings) {
@@ -119,8 +123,9 @@ func (m *mail) measure() (f findings) {
 	return f
 }
 
-// findLulls returns the parts of a domain's own downtime in which its group worked again. A domain that takes turns with
-// many may not be tried for hours, so its downtime goes on only if one of its messages has failed in that time.
+// findLulls returns the parts of a domain's own downtime in which the rest of its group worked again. A domain that
+// takes turns with many others may not be tested for hours after the outage. So its downtime goes on only if one of its
+// own canaries has failed in that time.
 func (m *mail) findLulls(own, group periods) periods {
 	return own.without(group).keep(func(p period) bool {
 		followsGroup := group.contains(p.from - 1)
@@ -128,9 +133,9 @@ func (m *mail) findLulls(own, group periods) periods {
 	})
 }
 
-// paint turns a domain's own findings and those of its group into spans.
+// paint divides a period into spans with one state each, from the trouble of a domain and that of its group.
 func paint(whole period, own, group findings) (spans []Span) {
-	layers := []struct { // the first that has a time decides
+	layers := []struct { // at each time, the first layer that covers it decides
 		periods
 		Span
 	}{

@@ -11,15 +11,15 @@ import (
 const (
 	minDowntime = time.Minute     // a shorter interruption is not counted as downtime
 	maxSlow     = 2 * time.Minute // mail that arrives within this time is slow, and not down
-	maxLapse    = time.Hour       // for how long a region that has fallen silent during an outage still counts as failing
+	maxLapse    = time.Hour       // how long a region that stops testing in an outage still counts as failing
 )
 
-// event is the arrival of any message, or the sending of one that failed or was set aside.
+// event is the arrival of any canary, or the sending of one that failed or was set aside.
 type event struct {
 	at     int64
 	kind   eventKind
 	region string
-	isHeld bool // it failed, and its late arrival shows that the mail was stuck until then
+	isHeld bool // it failed, and its late arrival shows that mail was stuck until then
 }
 
 type eventKind uint8
@@ -32,13 +32,13 @@ const (
 
 // regions is what each voting region has seen.
 type regions struct {
-	events []event // of all regions, in the order of time
+	events []event // those of all regions, oldest first
 
-	// These have one set for each voter.
+	// Each of these has one set of periods for each voting region.
 	failing    []periods
-	lapsed     []periods // it had been failing, and could not tell since
+	lapsed     []periods // it had been failing, and has been unable to test since
 	unreadable []periods
-	able       []periods
+	able       []periods // it had a recent result, so it would have noticed an outage
 	off        []periods // it did not run, and no mailbox shows that its mail was held meanwhile
 }
 
@@ -91,8 +91,10 @@ func (m *mail) nextAt(events []event, i int) int64 {
 }
 
 // findFailing returns when a region was failing: from the first of two failures in a row until its next arrival.
-// If it misses its next turn, or sets its messages aside, it no longer knows. That time has lapsed, unless held
-// mail shows that the trouble went on. held is the part of failing for which such mail shows it.
+//
+// If the region misses its next turn or sets its canaries aside, it no longer knows whether mail fails. Such time is
+// returned as lapsed, unless a late arrival shows that mail was held meanwhile. held is the part of failing for which a
+// late arrival shows that.
 func (m *mail) findFailing(events []event) (failing, lapsed, held periods) {
 	for first := 0; first < len(events); first++ {
 		end, failures, isHeld := first, 0, false
@@ -138,7 +140,7 @@ func (m *mail) findPauses(region string) periods {
 	return union(all...)
 }
 
-// findStandstills returns when too many regions did not run for a quorum to be left.
+// findStandstills returns when so many regions did not run that no quorum was left.
 func (m *mail) findStandstills(r regions) periods {
 	return covered(len(m.voters)-m.quorum()+1, r.off...)
 }
@@ -162,7 +164,8 @@ func indexAt(events []event, t int64) int {
 	return sort.Search(len(events), func(i int) bool { return events[i].at >= t })
 }
 
-// findAble returns when a region could tell. A result stands for two of its turns, or until it sets a message aside.
+// findAble returns when a region would have noticed an outage. Each result counts for two of the region's turns, or
+// until it sets a canary aside.
 func (m *mail) findAble(events []event) (able periods) {
 	for i, e := range events {
 		if e.kind != setAside {
@@ -172,8 +175,9 @@ func (m *mail) findAble(events []event) (able periods) {
 	return able
 }
 
-// findScans returns when a region could not read the mailbox, and either counts that as a failure or has set it aside.
-// Of a service's several mailboxes it takes two, and of a group's domains it takes five.
+// findScans returns when a region could not read the mailbox. hasFailed selects the periods that count as failures, or
+// else those that were set aside. If a service has several mailboxes, two must be unreadable, and in a group, those of
+// five domains.
 func (m *mail) findScans(region string, hasFailed bool) periods {
 	byPart := map[string]periods{}
 	for _, scan := range m.scans {
@@ -185,7 +189,8 @@ func (m *mail) findScans(region string, hasFailed bool) periods {
 	return covered(min(m.fewParts(), m.parts), slices.Collect(maps.Values(byPart))...)
 }
 
-// fewParts returns how many of the domains of a group, or of the mailboxes of a service, are more than one's own trouble.
+// fewParts returns how many domains of a group, or mailboxes of a service, must be in trouble before that is more than
+// their own.
 func (m *mail) fewParts() int {
 	if m.isGroup {
 		return widespread
@@ -193,8 +198,8 @@ func (m *mail) fewParts() int {
 	return 2
 }
 
-// findDowntime returns when most regions were failing. A region that has lapsed, as after a reboot, still counts while
-// another is failing and no mail arrives anywhere.
+// findDowntime returns when most regions were failing. A region that was failing and then stopped testing, as after a
+// reboot, still counts while another is failing and no mail arrives anywhere.
 func (m *mail) findDowntime(r regions) periods {
 	var counted []periods
 	for i := range r.failing {
@@ -206,12 +211,12 @@ func (m *mail) findDowntime(r regions) periods {
 		return p.to-p.from >= m.scale(minDowntime) && m.failsInParts(widespread, m.sentIn(p)) && m.hasStopped(p)
 	})
 
-	// Failures before and after a time in which no region was failing, and most could not tell, say nothing about it.
+	// If no region was failing for a while and most could not test, that time is unknown, even between two outages.
 	return down.without(covered(m.quorum(), r.lapsed...).without(union(r.failing...)))
 }
 
-// hasStopped reports whether two messages of a period were refused, or have waited for longer than maxSlow. When mail
-// turns slow, nothing arrives for a minute either, and a single message may be lost by chance.
+// hasStopped reports whether two canaries of a period were refused, or have waited for longer than maxSlow. When mail
+// turns slow, nothing arrives for a minute either, and a single canary may be lost by chance.
 func (m *mail) hasStopped(p period) bool {
 	stopped := 0
 	for _, c := range m.sentIn(p) {
@@ -239,14 +244,14 @@ func (m *mail) findUnreadable(r regions) periods {
 	return down.without(covered(len(m.voters), r.off...))
 }
 
-// findBlindness returns when fewer than a quorum of regions could tell.
+// findBlindness returns when fewer than a quorum of regions would have noticed an outage.
 func (m *mail) findBlindness(r regions) periods {
 	blind := periods{m.window}.without(covered(m.quorum(), r.able...))
 	return m.backdate(blind, r.events, failure, setAside)
 }
 
 // untilArrival returns the time from the end of each period to the next arrival in any region. A failure shows that a
-// region can tell again, but not that mail works.
+// region can test again, but not that mail works.
 func (m *mail) untilArrival(all periods, events []event) (waits periods) {
 	for _, p := range all {
 		next := indexAt(events, p.to)
@@ -258,8 +263,9 @@ func (m *mail) untilArrival(all periods, events []event) (waits periods) {
 	return waits
 }
 
-// backdate lets each period begin with the first event of these kinds after the last arrival in any region. It does not
-// reach across a time in which nobody tried.
+// backdate moves the start of each period back to the first event of these kinds since the last arrival in any region.
+// So an outage begins with its first failure, and not when the quorum formed. It does not reach back across a time in
+// which nobody sent a canary.
 func (m *mail) backdate(all periods, events []event, kinds ...eventKind) periods {
 	var earlier []periods
 	for _, p := range all {
@@ -277,8 +283,8 @@ func (m *mail) backdate(all periods, events []event, kinds ...eventKind) periods
 	return union(earlier...)
 }
 
-// findSilence returns when no message arrived for longer than the turns of a minority of regions explain. The last
-// arrival before such a time stands for one interval.
+// findSilence returns when no canary arrived for longer than a dead minority of regions would explain. The last arrival
+// before such a time counts as good news for one interval.
 func (m *mail) findSilence(events []event) (silent periods) {
 	limit := int64(m.senders-m.quorum()+1)*m.interval + m.grace()
 	last := m.window.from - limit - 1

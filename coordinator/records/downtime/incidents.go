@@ -10,15 +10,17 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// Lead is how long before its onset an incident's trouble can have begun. The regions need a while to agree.
+// Lead is how long before an incident's recorded onset its trouble can have begun, since the regions need a while to
+// agree.
 const Lead = time.Hour
 
-// Assign returns a service's spans with their incidents and suspects. It changes no state, with two exceptions that a
-// person has decided: the trouble of a false alarm is unknown, and so is downtime that our own relay or hosts have caused.
+// Assign labels a service's spans with the incident in which they lie, and with its suspects. It changes no state, with
+// two exceptions that a person has decided. The trouble of a false alarm becomes unknown, and so does downtime that our
+// own relay or hosts have caused.
 //
-// An incident has the time from its onset to its close, and the trouble that runs into its onset. Where two overlap,
-// the earlier one keeps its time, so a later incident never changes it. The spans should begin Lead before the time
-// of interest.
+// An incident gets the time from its onset to its close, and any trouble that leads up to its onset without a break.
+// Where two overlap, the earlier one keeps its time, so a later incident never changes it. The spans should begin Lead
+// before the time of interest.
 func Assign(spans []Span, service roster.Service, incidents []api.Incident) []Span {
 	incidents = slices.DeleteFunc(slices.Clone(incidents), func(in api.Incident) bool {
 		return !in.IsDelivery() || findModel(in, service) == ""
@@ -44,8 +46,8 @@ func Assign(spans []Span, service roster.Service, incidents []api.Incident) []Sp
 	return spans
 }
 
-// findModel returns the service whose suspects hold for this one: itself if the incident has it, or else the same mail of
-// another domain. It returns "" if there is none.
+// findModel returns the service from which this one takes its suspects in an incident. That is itself if the incident
+// has hit it, or else the same direction of another domain with the same providers. It returns "" if there is none.
 func findModel(in api.Incident, service roster.Service) string {
 	if slices.Contains(in.Services, service.Name) {
 		return service.Name
@@ -66,7 +68,8 @@ func findModel(in api.Incident, service roster.Service) string {
 	return ""
 }
 
-// findStart returns when the trouble began that runs into an incident's onset, unless an earlier incident has that.
+// findStart returns when the trouble began that leads up to an incident's onset, leaving out what belongs to an earlier
+// incident.
 func findStart(spans []Span, in api.Incident) time.Time {
 	start := in.Onset
 	for _, s := range slices.Backward(Clip(spans, in.Onset.Add(-Lead), in.Onset)) {
@@ -78,9 +81,10 @@ func findStart(spans []Span, in api.Incident) time.Time {
 	return start
 }
 
-// findEnd returns when an incident closed, or zero if it is open. If new downtime had begun by then, which the regions had
-// not agreed on yet, it returns the start of that: it is the next incident's. If the incident was closed because other
-// suspects had begun an outage, the downtime since its own suspects recovered is that outage's too.
+// findEnd returns when an incident's time ends, or zero if it is open. That is normally its close. If new downtime had
+// begun by then, on which the regions had not agreed yet, it is the start of that, which belongs to the next incident.
+// If the incident was closed because a new outage had different suspects, all downtime since its own suspects recovered
+// belongs to that outage.
 func findEnd(spans []Span, in api.Incident) time.Time {
 	end := in.Closed
 	for _, s := range slices.Backward(Clip(spans, cmp.Or(in.Recovering, in.Closed), in.Closed)) {
@@ -95,13 +99,14 @@ func findEnd(spans []Span, in api.Incident) time.Time {
 	return in.Closed
 }
 
-// isTroubleOf reports whether a span is of the kind of trouble that an incident has seen. The failures of a short outage
-// may later turn out to be part of a share, and that must not change it.
+// isTroubleOf reports whether a span has a kind of trouble that an incident has seen. Degraded time counts only if the
+// incident knew of a failing share. So a short outage keeps its figures if its failures later turn out to be part of a
+// share.
 func isTroubleOf(in api.Incident, s Span) bool {
 	return s.State == Down || in.HadShare && (s.State == Degraded || s.State == Losing)
 }
 
-// assignSpan gives a span to the incident in whose time it lies. It divides the span where the suspects change.
+// assignSpan labels a span with the incident in whose time it lies. It divides the span where the suspects change.
 func assignSpan(s Span, service roster.Service, in api.Incident) (parts []Span) {
 	model := findModel(in, service)
 	isTrouble := isTroubleOf(in, s)
@@ -125,7 +130,7 @@ func assignSpan(s Span, service roster.Service, in api.Incident) (parts []Span) 
 		suspicions = []api.Suspicion{{Suspects: in.Suspects}}
 	}
 
-	// Each suspicion holds until the next begins, and the first also holds before its time.
+	// Each set of suspects holds until the next begins, and the first also holds for the time before it.
 	for i, suspicion := range suspicions {
 		from, to := suspicion.From, s.To
 		if i == 0 {
@@ -149,15 +154,15 @@ func withSuspects(s Span, suspicion api.Suspicion, path *roster.Path) Span {
 
 	s.Suspects = slices.Clone(suspicion.Suspects)
 	for i, p := range s.Suspects {
-		if p.Kind == roster.DNS && path != nil { // it may be that of the model
+		if p.Kind == roster.DNS && path != nil { // the suspects may have been taken from another domain
 			s.Suspects[i].Name = path.Domain
 		}
 	}
 	return s
 }
 
-// SpansOf returns what an incident's reports show of a service's assigned spans: the times in which its mail was down,
-// degraded or unknown. One that reaches until now has no end.
+// SpansOf returns the times in an incident in which a service's mail was down, degraded or unknown, as reports show
+// them. spans must have passed through Assign. A time that lasts until now has no end.
 func SpansOf(in api.Incident, service string, spans []Span, now time.Time) (shown []api.Span) {
 	states := map[State]api.State{Unknown: api.Unknown, Degraded: api.Degraded, Losing: api.Degraded, Down: api.Down}
 
@@ -185,8 +190,8 @@ func SpansOf(in api.Incident, service string, spans []Span, now time.Time) (show
 	return shown
 }
 
-// Days adds up assigned spans by days, from the first span on. That must begin at a midnight, UTC. The time before
-// the first measurement is not counted as unknown.
+// Days adds up spans by days, for the status page. They must have passed through Assign, and the first must begin at a
+// midnight, UTC. The time before the first measurement is not counted as unknown.
 func Days(spans []Span) (days []api.Day) {
 	const length = 24 * time.Hour
 	for i, whole := range spans {

@@ -11,44 +11,44 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// mail is the messages that are measured together: those of one service, or those of a group. All its times are in
+// mail is the canaries that are measured together: those of one service, or those of a group. All its times are in
 // milliseconds.
 type mail struct {
-	window   period   // in which they were sent
+	window   period   // the period in which they were sent
 	canaries []canary // in the order of sending, without those that have no result yet
-	scans    []canary // the runs of failed looks
+	scans    []canary // the periods in which a mailbox could not be read
 	pauses   []canary // the times in which a region did not run
 
 	voters   []string
 	senders  int   // how many regions take turns
 	parts    int   // how many mailboxes a service has, or how many services a group
-	interval int64 // between two scheduled messages
+	interval int64 // the time between two scheduled canaries
 	slow     int64 // a delay above this counts towards a failing share
 	isGroup  bool
 	timing   roster.Timing
 }
 
-// message is one canary.
+// canary is one canary, or one period in which a mailbox could not be read or a region did not run.
 type canary struct {
 	*Result
 	*source
 	sent, latency int64
 
-	isLocal bool // see markLocalFailures
+	isLocal bool // it failed because of its own route, mailbox or domain, while other mail arrived
 }
 
-// source is what the messages of a lane have in common.
+// source is the region and the path that a series of canaries has in common.
 type source struct {
 	way
 	region string
 }
 
-// way is the path of some messages, from any region.
+// way is the service, route and mailbox of some canaries, whichever region has sent them.
 type way struct{ service, route, mailbox string }
 
 func (c canary) arrival() int64 { return c.sent + c.latency }
 
-// readMail returns a service's messages around the time that is asked for.
+// readMail returns a service's canaries around the time that is asked for.
 func readMail(in Input, service string, lanes []Lane) *mail {
 	s, _ := in.Roster.Service(service)
 	margin := Margin(in.Roster, service)
@@ -93,7 +93,8 @@ func (m *mail) addSeries(from *source, r *Series) {
 	}
 }
 
-// sortCanaries sorts them in the same way at all coordinators. A follow-up that stands in for a turn comes after that.
+// sortCanaries sorts the canaries by time, in the same way at all coordinators. A follow-up that replaces a scheduled
+// canary comes after that one.
 func (m *mail) sortCanaries() {
 	rank := map[bool]int{true: 1}
 	slices.SortFunc(m.canaries, func(a, b canary) int {
@@ -104,7 +105,7 @@ func (m *mail) sortCanaries() {
 	})
 }
 
-// mergeGroup returns the messages of all services of a group.
+// mergeGroup returns the canaries of all services of a group.
 func mergeGroup(byService map[string]*mail) *mail {
 	services := slices.Sorted(maps.Keys(byService))
 	group := *byService[services[0]]
@@ -125,26 +126,26 @@ func mergeGroup(byService map[string]*mail) *mail {
 	}
 	group.sortCanaries()
 
-	// Some of its domains may not be able to send, so it is not expected to have a message every few seconds.
+	// Some of the group's domains may be unable to send, so do not expect a canary every few seconds.
 	group.interval = max(group.interval/int64(len(services)), min(group.interval, group.timing.Deadline.Milliseconds()))
 	return &group
 }
 
 func (m *mail) quorum() int { return roster.QuorumSize(len(m.voters)) }
 
-// turn returns the time between two scheduled messages of one region.
+// turn returns the time between two scheduled canaries of one region.
 func (m *mail) turn() int64 { return m.interval * int64(m.senders) }
 
-// minGrace is by how much a scheduled message may be late, however short the interval is.
+// minGrace is by how much a scheduled canary may be late, however short the interval is.
 const minGrace = 30 * time.Second
 
-// grace returns by how much a scheduled message may be late without having missed its turn.
+// grace returns by how much a scheduled canary may be late without having missed its turn.
 func (m *mail) grace() int64 { return max(m.interval/2, m.scale(minGrace)) }
 
-// scale returns one of the package's times in milliseconds.
+// scale converts one of the package's time constants to milliseconds. Tests that run faster than real time shorten it.
 func (m *mail) scale(d time.Duration) int64 { return m.timing.Scale(d).Milliseconds() }
 
-// sentIn returns the messages that were sent in a period.
+// sentIn returns the canaries that were sent in a period.
 func (m *mail) sentIn(p period) []canary {
 	first := func(t int64) int {
 		return sort.Search(len(m.canaries), func(i int) bool { return m.canaries[i].sent >= t })
@@ -152,7 +153,7 @@ func (m *mail) sentIn(p period) []canary {
 	return m.canaries[first(p.from):first(p.to)]
 }
 
-// partOf returns a message's domain if the mail is that of a group, and otherwise its mailbox.
+// partOf returns a canary's domain if the mail is that of a group, and otherwise its mailbox.
 func (m *mail) partOf(c canary) string {
 	if m.isGroup {
 		return c.service
@@ -160,10 +161,11 @@ func (m *mail) partOf(c canary) string {
 	return c.mailbox
 }
 
-// widespread is in how many domains or mailboxes mail must fail before that is taken for the trouble of all.
+// widespread is the number of domains or mailboxes in which mail must fail before all the others are assumed to fail
+// too.
 const widespread = 5
 
-// failsInParts reports whether some messages have failed in n domains or mailboxes, or in all if there are fewer.
+// failsInParts reports whether some canaries have failed in n domains or mailboxes, or in all if there are fewer.
 func (m *mail) failsInParts(n int, canaries []canary) bool {
 	parts := map[string]bool{}
 	for _, c := range canaries {
@@ -174,17 +176,19 @@ func (m *mail) failsInParts(n int, canaries []canary) bool {
 	return len(parts) >= min(n, m.parts)
 }
 
-// markLocalFailures finds the trouble of single routes, mailboxes or domains. Follow-ups go where mail fails, so that
-// trouble would soon give each region two failures in a row. The messages of a way are local from one that arrived in time
-// to the next, if meanwhile a region has had two of them in trouble, and has got other mail through in between.
+// markLocalFailures marks the failures that are the trouble of a single route, mailbox or domain. Follow-ups go where
+// mail fails, so such trouble would soon give each region two failures in a row, and look like downtime.
+//
+// The failures of one path are local if some region has had two of them, with a timely arrival on another path in
+// between. That holds for all of them, until a canary on that path arrives in time.
 func (m *mail) markLocalFailures() {
 	type streak struct {
 		members []int
-		began   map[string]int // by region: the index of its first member
+		began   map[string]int // the index of each region's first failure
 		isLocal bool
 	}
 	streaks := map[way]*streak{}
-	lastTimely := map[string]int{} // by region
+	lastTimely := map[string]int{} // the index of each region's newest timely arrival
 
 	for i, c := range m.canaries {
 		if c.isTimely() {

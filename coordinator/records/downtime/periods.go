@@ -12,7 +12,7 @@ type period struct{ from, to int64 }
 // periods is a set of times. Its periods are sorted, and neither overlap nor touch.
 type periods []period
 
-// covered returns the times that at least n of the sets have.
+// covered returns the times that lie in at least n of the sets.
 func covered(n int, sets ...periods) (out periods) {
 	type edge struct {
 		at   int64
@@ -50,10 +50,10 @@ func (all *periods) add(from, to int64) {
 	}
 }
 
-// within returns the times that another set has too.
+// within returns the times that also lie in the other set.
 func (all periods) within(other periods) periods { return covered(2, all, other) }
 
-// without returns the times that another set lacks.
+// without returns the times that do not lie in the other set.
 func (all periods) without(other periods) periods {
 	if len(all) == 0 {
 		return nil

@@ -2,8 +2,8 @@ package downtime
 
 import "mailquorum/internal/decision/excuse"
 
-// findSetup returns the time in which a service was being set up. The regions set aside each message that is late or
-// fails meanwhile. A setup never begins again, so it takes all the time before the first message that counts.
+// findSetup returns the time before a service had ever worked. The regions set aside each canary that is late or fails
+// meanwhile. A setup never begins again, so it takes all the time before the first canary that counts.
 func (m *mail) findSetup() (setup periods) {
 	end, isSetup := m.window.to, false
 	for _, c := range m.canaries {
@@ -20,8 +20,8 @@ func (m *mail) findSetup() (setup periods) {
 	return setup
 }
 
-// withoutSetups returns the mail that can show how a group fares: that of each service after its setup. It leaves out the
-// services that are still being set up.
+// withoutSetups returns the canaries that can show how a group of domains fares: those of each service since it first
+// worked. It leaves out the services that have never worked.
 func withoutSetups(byService map[string]*mail) map[string]*mail {
 	working := map[string]*mail{}
 	for service, m := range byService {

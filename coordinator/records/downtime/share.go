@@ -8,7 +8,7 @@ import (
 )
 
 // A region is troubled from the first to the last of at least troubledBursts failures, as long as no more than
-// troubledGap good messages lie between two of them. That finds most of a time in which a tenth of the mail fails, and
+// troubledGap good canaries lie between two of them. That finds most of a time in which a tenth of the mail fails, and
 // hardly ever the odd failure of a healthy day.
 const (
 	troubledBursts = 3
@@ -18,11 +18,11 @@ const (
 	maxBurstGap = 2 * time.Hour // bursts that are further apart do not belong together
 )
 
-// findShares returns when most regions were troubled, apart from the downtime. Losing is the part of that time that
-// stands for mail that was refused or never arrived, as far as most regions have lost mail.
+// findShares returns when mail was degraded: most regions kept having failures or delays, and it was not down. losing
+// is the part of that time that counts as downtime, because canaries were refused or never arrived in most regions.
 //
-// Each such message stands for the time since the message before it. So the time is in proportion to the share,
-// although follow-ups come faster after a failure.
+// Each lost canary counts for the time since the canary before it. So if a tenth of the mail is lost for 100 minutes,
+// about 10 count, although follow-ups come faster after a failure.
 func (m *mail) findShares(down periods) (degraded, losing periods) {
 	sample := make([]canary, 0, len(m.canaries))
 	for _, c := range m.canaries {
@@ -47,13 +47,13 @@ func (m *mail) findShares(down periods) (degraded, losing periods) {
 	return degraded, losing.within(degraded).within(covered(m.quorum(), lossy...))
 }
 
-// isLost reports whether a message was refused, or has not arrived by its deadline.
+// isLost reports whether a canary was refused, or has not arrived by its deadline.
 func (c canary) isLost() bool {
 	mayHaveArrived := c.Outcome.Open() || c.Outcome == probes.Unknown && !c.isUnaccounted()
 	return c.HasFailed && !c.Outcome.HasArrived() && !mayHaveArrived
 }
 
-// isSlowOrLost reports whether a message counts towards a failing share.
+// isSlowOrLost reports whether a canary counts towards a failing share.
 func (m *mail) isSlowOrLost(c canary) bool {
 	return c.HasFailed && (!c.Outcome.HasArrived() || c.latency > m.slow)
 }
@@ -96,8 +96,8 @@ func (m *mail) isWidespread(p period) bool {
 	return m.failsInParts(m.fewParts(), canaries) && !m.failsMostlyAtOne(canaries, routeOf) && !m.failsMostlyAtOne(canaries, m.partOf)
 }
 
-// failsMostlyAtOne reports whether more than three quarters of the failures have one value of an attribute, although
-// the messages have several.
+// failsMostlyAtOne reports whether more than three quarters of the failures are on one route, mailbox or domain,
+// although the canaries went to several. attribute says which of the three is meant.
 func (m *mail) failsMostlyAtOne(canaries []canary, attribute func(canary) string) bool {
 	failures := map[string]int{}
 	all, most := 0, 0

@@ -10,17 +10,17 @@ import (
 	"mailquorum/probes"
 )
 
-// Canary is as much of a canary as any figure needs. Its fields are those of probes.Canary.
+// Canary is the part of a probes.Canary that the figures need.
 type Canary struct {
 	Region, Route string
-	Mailbox       string // "": the first
+	Mailbox       string // "" for the domain's first mailbox
 	Sent          time.Time
-	Waited        time.Duration // from Sent until its last attempt began
-	Latency       time.Duration // 0 unless it has arrived, or is a look
+	Waited        time.Duration // the time from Sent until its last attempt began
+	Latency       time.Duration // its delivery time, or how long a mailbox was unreadable, or 0
 	Result
 }
 
-// Result is what became of a canary, and how its region has judged that.
+// Result is what became of a canary, and whether its region counts it as failed or has set it aside.
 type Result struct {
 	_         struct{}       `cbor:",toarray"`
 	Outcome   probes.Outcome `cbor:"0"`
@@ -50,7 +50,7 @@ func NewCanary(region string, c probes.Canary) Canary {
 // isTimely reports whether the mail has arrived in its usual time.
 func (r Result) isTimely() bool { return r.Outcome.HasArrived() && !r.HasFailed && r.SetAside == "" }
 
-// isUnaccounted is probes.Canary.IsUnaccounted.
+// isUnaccounted reports whether a relay's canary has not arrived, and may have bounced without our knowing.
 func (r Result) isUnaccounted() bool {
 	return probes.Canary{Outcome: r.Outcome, Stage: r.Stage}.IsUnaccounted()
 }
@@ -77,7 +77,7 @@ func (c Canary) Fate(delayedAfter time.Duration, isOver bool) api.Fate {
 	return api.FateFailed
 }
 
-// Lane is the canaries of one region on one route to one mailbox, in short.
+// Lane is the canaries of one region on one route to one mailbox, in the compact form that is kept for years.
 type Lane struct {
 	_       struct{} `cbor:",toarray"`
 	Region  string   `cbor:"0"`
@@ -86,26 +86,26 @@ type Lane struct {
 	Series  []Series `cbor:"3"`
 }
 
-// Run is canaries that followed each other at even distances, and fared alike. Times are in milliseconds.
+// Series is canaries that were sent at regular intervals, and had the same result. Times are in milliseconds.
 type Series struct {
 	_       struct{} `cbor:",toarray"`
-	First   int64    `cbor:"0"` // when their attempts began, since 1970
+	First   int64    `cbor:"0"` // when the first was sent, since 1970
 	Last    int64    `cbor:"1"`
 	N       int64    `cbor:"2"`
-	Latency int64    `cbor:"3"` // 0 for mail that arrived in its usual time, unless it was sent at the end of some trouble
+	Latency int64    `cbor:"3"` // 0 for timely mail, unless that was sent at the end of some trouble
 	Result  Result   `cbor:"4"`
 }
 
-// sent returns when the run's nth canary was sent, counted from 0.
+// sent returns when the nth canary of the series was sent, counted from 0.
 func (r Series) sent(n int64) int64 { return r.First + n*(r.Last-r.First)/max(1, r.N-1) }
 
-// isContinuedAt reports whether a canary sent at t keeps the run's distances even, to within a second.
+// isContinuedAt reports whether a canary sent at t fits the regular interval of the series, to within a second.
 func (r Series) isContinuedAt(t int64) bool {
 	offset := t - r.sent(r.N)
 	return t > r.Last && (r.N == 1 || max(offset, -offset) <= 1000)
 }
 
-// countBefore returns how many of the run's canaries were sent before t.
+// countBefore returns how many canaries of the series were sent before t.
 func (r Series) countBefore(t int64) int64 {
 	switch {
 	case t <= r.First:
@@ -116,16 +116,16 @@ func (r Series) countBefore(t int64) int64 {
 	return 1 + (t-1-r.First)*(r.N-1)/(r.Last-r.First)
 }
 
-// Summarize returns the lanes of some canaries, which must be sorted by sending time. They keep all that Measure
-// needs. The scheduled canaries of a healthy day take one run in each lane.
+// Summarize converts canaries, which must be sorted by sending time, to their compact form. That keeps all that Measure
+// needs. The scheduled canaries of a healthy day take one Series for each region and route.
 func Summarize(canaries []Canary) (lanes []Lane) {
 	type schedule struct {
 		lane    int
 		confirm bool
 	}
 	byName := map[[3]string]int{}
-	newest := map[schedule]int{} // the index of its run
-	var heldUntil int64          // when the last of the late mail so far has arrived, or the first after a failure
+	newest := map[schedule]int{} // the index of its newest series
+	var heldUntil int64          // the latest arrival of a late canary, or of the first after a failure
 	followsFailure := false
 
 	for _, c := range canaries {
@@ -138,7 +138,7 @@ func Summarize(canaries []Canary) (lanes []Lane) {
 
 		sent := c.Sent.Add(c.Waited).UnixMilli()
 		next := Series{First: sent, Last: sent, N: 1, Result: c.Result}
-		// The last messages of an outage get through before they are overdue. Their arrival, not their sending, ends it.
+		// The last canaries of an outage get through before they are overdue. Their arrival, not their sending, ends it.
 		if !c.isTimely() || followsFailure || sent < heldUntil {
 			next.Latency = c.Latency.Milliseconds()
 		}
@@ -213,7 +213,7 @@ func (c Canary) showsUsual() bool {
 	return c.Outcome.HasArrived() && c.Outcome != probes.Late && c.SetAside == ""
 }
 
-// usualCanaries is how many arrivals it takes to tell people what is usual.
+// usualCanaries is how many canaries must have arrived before a report names a usual delivery time.
 const usualCanaries = 10
 
 // ShowsUsual reports whether enough of the canaries have met their deadline to call their latency usual.

@@ -2,7 +2,7 @@ package wire
 
 import "time"
 
-// Record is the body of a KindIncident message. It says how far its signer has counted a provider's
+// IncidentCounters is the body of a KindIncident message. It says how far its signer has counted a provider's
 // incidents, so that a coordinator that missed some gives the next one the same key as the others. It
 // opens no incident and causes no alert: each coordinator judges the observations for itself.
 type IncidentCounters struct {
@@ -27,7 +27,7 @@ func (r IncidentCounters) Highest() uint64 {
 	return highest
 }
 
-// Progress returns the sum of the counters. A record is worth sending when that has grown.
+// Progress returns the sum of the counters. They are worth sending when that has grown.
 func (r IncidentCounters) Progress() uint64 {
 	sum := r.Opened + r.Closed
 	for _, n := range r.Episodes {

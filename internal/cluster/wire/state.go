@@ -13,7 +13,7 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// Report is the newest state of one node. Only agents have observations. A coordinator reports
+// NodeState is what a node regularly reports to the others. Only agents have observations. A coordinator reports
 // too, so that echoes of its reports tell it how fresh the others are.
 type NodeState struct {
 	Roster      [8]byte      `cbor:"1,keyasint"`            // roster.Hash

@@ -23,34 +23,38 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// Symptom is what becomes of a flow's mail.
+// Symptom is what becomes of the mail on a route.
 type Symptom uint8
 
 // The symptoms.
 const (
-	Unknown       Symptom = iota // no result, or trouble with our own account
-	Works                        // it arrives as usual
-	Unsubmitted                  // the sender's server cannot be reached, or refuses it
-	Unreadable                   // the receiver's mailbox cannot be read
-	Refused                      // a later hop refuses it
-	Absent                       // it does not arrive, or late; or it bounces and nobody is known to have refused it
-	LoginRefused                 // like Unreadable, but the mailbox's own settings may be the cause, so it explains no other failure
-	TenantBlocked                // the sender's provider refuses all outbound mail of the tenant, which explains no other failure either
+	Unknown     Symptom = iota // no result, or trouble with our own account
+	Works                      // it arrives as usual
+	Unsubmitted                // the sender's server cannot be reached, or refuses it
+	Unreadable                 // the receiver's mailbox cannot be read
+	Refused                    // a later hop refuses it
+	Absent                     // it is late or does not arrive, or it bounces from an unknown server
+	// LoginRefused means that the receiver refuses our login. The mailbox's own settings may be the cause, so this
+	// explains no failure of another route.
+	LoginRefused
+	// TenantBlocked means that the sender's provider refuses all outbound mail of the tenant. That explains no failure of
+	// another route either.
+	TenantBlocked
 )
 
 // Flow is the state of one route.
 type Flow struct {
-	Crosses []int // indexes into the providers, as in roster.PathRoute
+	Crosses []int // the providers on the route, in order, as indexes into Path.Providers
 	Symptom Symptom
 
 	// At is when the newest mail that arrived was sent, if the flow works. If it fails, At is when the trouble began:
 	// only mail that was sent later can rule out a part of its path.
 	At time.Time
 
-	Refusers roster.ProviderSet // with Refused: who may run the host that refused; none: unknown
-	CitesDNS bool               // with Refused: the reply is about SPF, DKIM, DMARC or the sender's domain
+	Refusers roster.ProviderSet // for Refused: who may run the server that refused, if that is known
+	CitesDNS bool               // for Refused: the reply is about SPF, DKIM, DMARC or the sender's domain
 
-	MayBounceUnseen bool // a relay sends its mail, so absent mail may have been refused
+	MayBounceUnseen bool // a relay sends its mail, so a canary that is absent may have bounced unseen
 	IsPortOpen      bool // control canaries have shown that the regions' own port is not the cause of its failures
 }
 
@@ -71,7 +75,7 @@ func Name(path *roster.Path, flows []Flow, mx MX) []roster.ProviderSet {
 	flows = d.withUnseenRefusals()
 	suspects := make([]roster.ProviderSet, len(flows))
 	bySymptom := map[Symptom][]roster.ProviderSet{}
-	var certain []roster.ProviderSet // failures that show where they are
+	var certain []roster.ProviderSet // the suspects of the failures that leave no doubt about their place
 	for i, f := range flows {
 		suspects[i] = d.suspect(f)
 		if f.IsPortOpen {
@@ -83,7 +87,7 @@ func Name(path *roster.Path, flows []Flow, mx MX) []roster.ProviderSet {
 			certain = append(certain, suspects[i])
 		}
 		if mx == Broken && d.isInbound(f) && suspects[i]&d.dns() != 0 {
-			certain = append(certain, d.dns()) // the lookup fails as well
+			certain = append(certain, d.dns()) // our own lookup has found the records broken too
 		}
 	}
 
@@ -106,7 +110,8 @@ func CallFirst(suspects []roster.Provider) (roster.Provider, bool) {
 	return roster.Provider{}, false
 }
 
-// fewestProviders returns the providers of all smallest sets that have a suspect of each failure.
+// fewestProviders finds the smallest sets of providers that could explain all failures, and returns the providers that
+// are in any of them. Each failure is given as its suspects.
 func fewestProviders(providers int, failures []roster.ProviderSet) (named roster.ProviderSet) {
 	fewest := providers
 	for n := range 1 << providers {
@@ -139,7 +144,8 @@ func (d domain) isInbound(f Flow) bool { return d.Providers[f.Crosses[0]].Kind =
 // together is the time within which two flows must have begun to fail, to be taken for one fault.
 const together = 5 * time.Minute
 
-// withUnseenRefusals returns the flows, with those as refused whose mail meets a provider that refuses all mail.
+// withUnseenRefusals returns the flows, with a relay's absent mail marked as refused where that is likely. It is likely
+// if a provider on its route began to refuse the domain's other mail at the same time, and has passed none since.
 func (d domain) withUnseenRefusals() []Flow {
 	flows := slices.Clone(d.flows)
 	for i, f := range d.flows {
@@ -205,8 +211,8 @@ func (d domain) refusersAndHopBefore(f Flow) (suspects roster.ProviderSet) {
 	return suspects
 }
 
-// uncleared returns the providers that are still suspected for a failing flow. Each owns a part of its path that no mail
-// has passed since the failure began.
+// uncleared returns the providers that are still suspected for a failing route. Each of them runs a part of the route
+// that no other mail has passed since the failure began.
 func (d domain) uncleared(f Flow) (owners roster.ProviderSet) {
 	for _, p := range d.partsOf(f) {
 		clears := func(other Flow) bool {
@@ -223,7 +229,7 @@ func (d domain) uncleared(f Flow) (owners roster.ProviderSet) {
 	return owners
 }
 
-// part is one side of a provider.
+// part is something of a provider that can fail by itself: its inbound side, its outbound side, or its core.
 type part struct {
 	provider int
 	side     side

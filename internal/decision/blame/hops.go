@@ -11,14 +11,14 @@ import (
 // Owner is the provider that runs the server of one Received field.
 type Owner struct {
 	Provider int  // an index into the path's providers, or Nobody
-	IsGuess  bool // the server's name does not show it: it only lies between the sender's servers and the receiver's
+	IsGuess  bool // it is inferred from the server's place between the sender and the receiver
 }
 
 // Nobody is the Owner.Provider of a server that belongs to no provider of the route.
 const Nobody = -1
 
-// FindOwners returns the owner of each hop of a mail, oldest first, or nil if the path has no such route. Mail never
-// goes back, so a name that two providers share belongs to the one that the mail has reached.
+// FindOwners returns the provider that runs each server in a mail's Received fields, oldest first, or nil if the path
+// has no such route. If a server's name fits two providers, it takes the first that the mail has not left yet.
 func FindOwners(path *roster.Path, route string, hops []probes.Hop) []Owner {
 	way, ok := path.Route(route)
 	if !ok {
@@ -42,7 +42,8 @@ func FindOwners(path *roster.Path, route string, hops []probes.Hop) []Owner {
 	return owners
 }
 
-// guessGateway gives the gateway the servers between the sender's and the receiver's. providers are those three.
+// guessGateway assigns the unknown servers between the sender's and the receiver's to the gateway. providers has the
+// sender, the gateway and the receiver.
 func guessGateway(owners []Owner, hops []probes.Hop, providers []int) {
 	var unknown []int
 	hasLeftSender := false

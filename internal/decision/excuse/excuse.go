@@ -1,10 +1,10 @@
 // Package excuse decides whether a failure is the monitor's own trouble. It is pure.
 //
 // The monitor has a few parts of its own: each host, its port 25, each outside sender, and for each account its
-// sending, its reading and the space in its mailbox. A part is broken from the evidence that names it until it works
-// again, and package observer keeps track of that. A failure is set aside if its message needed a part that was broken.
+// sending, its reading and the space in its mailbox. Package observer tracks when each part was broken. A failure is
+// set aside if its canary needed a part that was broken.
 //
-// The region that sent a message calls [Find], and sends the result with its observation. The alert, the downtime, the
+// The region that sent a canary calls [Find], and sends the result with its observation. The alert, the downtime, the
 // tickets and the status page all read that result. A new excuse is a constant and a row of the table in this file.
 package excuse
 
@@ -31,24 +31,24 @@ const (
 	Setup      probes.Excuse = "setup"
 )
 
-// Broken says which parts of the monitor were broken while a message was under way, of those that its route uses.
+// Broken says which of the monitor's parts on a canary's route were broken while it was under way.
 type Broken struct {
-	Network bool // most of the host's controls failed
-	Clock   bool // its clock disagreed with those of most peers
-	Process bool // its process or its links were overloaded
+	Network bool // most of the host's control probes failed
+	Clock   bool // the host's clock disagreed with those of most other hosts
+	Process bool // the process, or its links to the other hosts, were overloaded
 
-	Port   bool // its port 25 may have been closed to the domain's servers
-	Sender bool // the outside account was holding or losing its control messages too
+	Port   bool // the host's port 25 may have been closed to the domain's servers
+	Sender bool // the outside account was also holding or losing its mail to our own port
 
 	Sending bool // the server had refused two logins of the sending account in a row
-	Reading bool // likewise at the mailbox
+	Reading bool // the server had refused two logins to the mailbox in a row
 	Space   bool // the server had said that the mailbox is full
 
 	Receiver bool // the mailbox could not be read
-	Address  bool // mail to a fresh plus address arrived, and the mail to this message's address did not
+	Address  bool // mail to a fresh plus address arrived, and mail to this canary's address did not
 }
 
-// Case is a message, or a time in which a mailbox could not be read, with all that its region knows about it.
+// Case is a canary, or a period in which a mailbox could not be read, with all that its region knows about it.
 // Observation.Excuse is the earlier result of Find, if any.
 type Case struct {
 	*observation.Observation
@@ -64,22 +64,22 @@ type Effect uint8
 // The effects.
 const (
 	None          Effect = iota // there is no excuse, so a failure counts
-	Ignored                     // the message is treated as if it had not been sent
+	Ignored                     // the canary is treated as if it had not been sent
 	CannotTell                  // the region knows nothing about the mail
 	AccountFails                // the route cannot be tested until somebody repairs our account
-	OutsideFails                // likewise, until the outside provider works again
-	CannotReceive               // likewise, until mail reaches our port 25
+	OutsideFails                // the route cannot be tested until the outside provider works again
+	CannotReceive               // the route cannot be tested until mail reaches our port 25
 	Unproven                    // the mail has never worked, so its failure is a ticket and no outage
 )
 
-// rule is one way to find an excuse.
+// rule gives one excuse with its condition, its effect, and its words for people.
 type rule struct {
 	excuse  probes.Excuse
 	effect  Effect
 	words   string
 	applies func(Case) bool
 
-	isProvisional bool // later evidence can take it back; the others stay until the message arrives
+	isProvisional bool // later evidence can take it back; other excuses stay until the canary arrives
 }
 
 // rules are in the order in which they decide.
@@ -113,7 +113,7 @@ var rules = []rule{
 	},
 	{
 		excuse: Off, effect: CannotTell, words: "the monitor was not running",
-		applies: func(Case) bool { return false }, // it is about a time, and never about a message
+		applies: func(Case) bool { return false }, // only a host's time off gets it, and never a canary
 	},
 	{
 		excuse: Port, effect: CannotReceive, words: "the monitor's port 25 may have been closed",
@@ -139,7 +139,7 @@ var rules = []rule{
 	},
 }
 
-// Find returns the trouble of our own that may explain the fate of a message, or "" if there is none.
+// Find returns the monitor's own trouble that may explain the fate of a canary, or "" if there is none.
 func Find(c Case) probes.Excuse {
 	for _, r := range rules {
 		if r.applies(c) || r.excuse == c.Excuse && r.lasts(c) {
@@ -149,8 +149,9 @@ func Find(c Case) probes.Excuse {
 	return ""
 }
 
-// lasts reports whether an excuse that was found earlier still holds. The mailbox's server dates an arrival, so a
-// delay counts even if the region had trouble meanwhile, unless the message had to wait for the broken part.
+// lasts reports whether an excuse that was found earlier still holds. It normally ends when the canary arrives: the
+// mailbox's server gives the time of arrival, so a delay is real even if the region had trouble meanwhile. It stays if
+// the canary had to wait for the broken part, such as a full mailbox.
 func (r rule) lasts(c Case) bool {
 	switch {
 	case r.isProvisional:
@@ -176,16 +177,15 @@ func EffectOf(e probes.Excuse) Effect {
 	return ruleOf(e).effect
 }
 
-// Describe says why a message was set aside, as a clause for people: "the test mailbox was full".
+// Describe says why a canary was set aside, as a clause for people: "the test mailbox was full".
 func Describe(e probes.Excuse) string { return ruleOf(e).words }
 
-// DoubtsRegion reports whether an observation is of mail that was sent while its region doubted its own network,
-// clock or process.
+// DoubtsRegion reports whether a canary was sent while its region distrusted its own network, clock or process.
 func DoubtsRegion(o *observation.Observation) bool {
 	return o.Excuse == Network || o.Excuse == Clock || o.Excuse == Host && o.Outcome != probes.Unknown
 }
 
-// hasFailed reports whether a message was refused or is overdue, or whether a mailbox cannot be read.
+// hasFailed reports whether a canary was refused or is overdue, or whether a mailbox cannot be read.
 func (c Case) hasFailed() bool {
 	if c.Outcome.Open() {
 		return c.Known.Sub(c.Sent) > c.Overdue
@@ -195,15 +195,15 @@ func (c Case) hasFailed() bool {
 
 func (c Case) isLate() bool { return c.Outcome.HasArrived() && c.Latency > c.Overdue }
 
-// isPlainRefusal reports whether a wrong clock cannot have caused a failure. It can make certificates and
-// tokens invalid, and hide mail from a search.
+// isPlainRefusal reports whether a failure is one that a wrong clock cannot have caused. A wrong clock can make
+// certificates and tokens invalid, and hide mail from a search.
 func (c Case) isPlainRefusal() bool {
 	isRefused := c.Outcome == probes.Failed || c.Outcome == probes.Bounced
 	return isRefused && !c.IsScan && c.Stage != probes.StageTLS && c.Stage != probes.StageAuth
 }
 
-// failsAtAccount reports whether a server has refused our login, quota or sender. Once it has refused a login twice, it
-// may also slow us down or ban us, so every failure before a working login counts as that.
+// failsAtAccount reports whether a server has refused our login, our quota or our sender address. Once it has refused a
+// login twice, it may also slow us down or ban us. So any failure to connect counts too, until a login works.
 func (c Case) failsAtAccount() bool {
 	switch {
 	case !c.hasFailed():
@@ -211,7 +211,7 @@ func (c Case) failsAtAccount() bool {
 	case c.Outcome.Weight() == probes.WeightAccount:
 		return true
 	case c.IsScan:
-		// A single route has no suspects, so its provider would be charged for a setting of our mailbox.
+		// A service that is a single route has only one provider, which would be charged for a setting of our mailbox.
 		return c.Broken.Reading || c.RefusesLogin && c.Service.Path == nil
 	}
 	return c.Broken.Sending && c.Stage > probes.StageNone && c.Stage <= probes.StageAuth
@@ -225,15 +225,17 @@ func (c Case) failsAtOutsider() bool {
 	case path == nil:
 		return false
 	case path.Direction == roster.Outbound && c.Broken.Receiver && isWaiting:
-		return true // a server whose mailbox cannot be read may not have accepted mail either
+		// The outside mailbox could not be read, so its server may not have accepted mail either.
+		return true
 	case c.IsMXBroken:
 		return false // a sender may refuse the mail for a domain that does not exist
 	}
 	return c.Broken.Sender && isWaiting || c.hasFailed() && IsAtOutsider(c.Service, c.Observation)
 }
 
-// IsAtOutsider reports whether a failure happened at an outside provider's own servers. A receiver that
-// refuses the domain's mail counts as that only if there is no second one to compare it with.
+// IsAtOutsider reports whether a failure happened at the servers of the outside provider that the monitor uses for
+// testing. If an outside receiver refuses the domain's mail, that counts only when there is no second receiver to
+// compare it with.
 func IsAtOutsider(s *roster.Service, o *observation.Observation) bool {
 	switch {
 	case s.Path == nil:

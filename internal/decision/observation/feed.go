@@ -10,7 +10,7 @@ import (
 // revision, counted from 1. A peer that has all changes up to some revision needs only the later ones.
 // The zero value is empty.
 type Feed struct {
-	entries []Entry // by revision
+	entries []Entry // sorted by revision
 	byID    map[uint64]uint64
 	newest  uint64
 }
@@ -58,7 +58,7 @@ func (f *Feed) Find(id uint64) (Observation, bool) {
 	return Observation{}, false
 }
 
-// Revision returns that of the newest change, or 0.
+// Revision returns the revision of the newest change, or 0.
 func (f *Feed) Revision() uint64 { return f.newest }
 
 // After returns the observations that changed after a revision, in that order. The caller must not change
@@ -71,7 +71,7 @@ func (f *Feed) After(revision uint64) []Entry {
 	return f.entries[i:]
 }
 
-// Prune removes the observations that have expired before a time: see Expired.
+// Prune removes the observations that are older than a time, except the newest canary of each service.
 func (f *Feed) Prune(before time.Time) {
 	sorted := make([]*Observation, len(f.entries))
 	for i, e := range f.entries {

@@ -12,37 +12,41 @@ import (
 	"mailquorum/probes"
 )
 
-// Observation is what one region has seen of one canary so far. If IsScan is set, it is a
-// run of failed looks at a route's mailbox instead.
+// Observation is what one region has seen of one canary so far. If IsScan is set, it is instead a period in which the
+// region could not read a route's mailbox.
 type Observation struct {
-	ID      uint64 `json:"ID"`      // unique in its region; a later observation with the same ID replaces this one
+	ID      uint64 `json:"ID"`      // unique in its region; a later one with the same ID replaces it
 	Region  int    `json:"Region"`  // index into roster.Roster.Regions
 	Service int    `json:"Service"` // index into roster.Roster.Services
 	Route   int    `json:"Route"`   // index into roster.Service.Routes
 	roster.Variant
 
-	IsScan    bool `json:"IsLook"`
-	IsSetup   bool `json:"IsSetup"`   // its service had never worked when it began: see Setups
-	HasWaited bool `json:"HasWaited"` // it has arrived, but may have waited for the region's port, so it was really sent before Sent
+	IsScan  bool `json:"IsLook"`
+	IsSetup bool `json:"IsSetup"` // its service had never worked when it began
 
-	// Excuse is the trouble of our own that may explain its fate, or "". The region decides that with excuse.Find.
+	// HasWaited is set if the canary has arrived, but may have waited for the region's own port 25. Sent has then been
+	// moved forward by that wait.
+	HasWaited bool `json:"HasWaited"`
+
+	// Excuse names the monitor's own trouble that may explain the canary's fate, or is "". The region that sent the canary
+	// decides that.
 	Excuse probes.Excuse `json:"Excuse"`
 
-	// IsUnchecked is set for mail to the region's own port while that port may be the cause of a failure, and nothing
-	// shows that it is: no control canary could be sent, or the host has restarted while such mail was overdue.
+	// IsUnchecked is set on outbound mail if the region could not rule out its own port 25 as the cause of a failure.
+	// Either no control canary could be sent, or the host restarted while such mail was overdue.
 	IsUnchecked bool `json:"IsUnchecked"`
 
-	// RefusesLogin is set for a look at a server that refuses the login although the secret is right. Reply has its words.
+	// RefusesLogin is set if the mailbox's server refuses the login although the secret is right. Reply has its words.
 	RefusesLogin bool `json:"RefusesLogin"`
 
-	// HasBadCertificate is set for a look at a server whose certificate has expired, or is otherwise not accepted.
+	// HasBadCertificate is set if the certificate of the mailbox's server has expired, or is otherwise not accepted.
 	HasBadCertificate bool `json:"HasBadCertificate"`
 
-	// Sent is when the submission began, or when the first look failed.
+	// Sent is when the submission began, or when the first scan of the mailbox failed.
 	Sent time.Time `json:"Sent"`
 
-	// Known is when the outcome was known, or when the newest look failed. While the outcome is open, it
-	// is when the newest complete look began that did not find the canary; before that it is Sent.
+	// Known is when the outcome became known, or when the newest scan failed. While a canary has no outcome, it is the
+	// start of the newest complete scan that did not find it, or Sent if there has been none.
 	Known time.Time `json:"Known"`
 
 	// Latency is how long the canary took to arrive, or how long it took until the mailbox could be read
@@ -54,7 +58,7 @@ type Observation struct {
 
 	Outcome probes.Outcome `json:"Outcome"`
 	Stage   probes.Stage   `json:"Stage"` // where it failed
-	Reply   probes.Reply   `json:"Reply"` // of the server that refused it, if any
+	Reply   probes.Reply   `json:"Reply"` // the reply of the server that refused it, if any
 
 	// Remote is the host that refused a canary that has bounced, or else the host that wrote the bounce.
 	// Refusers are the providers on the path that may have refused it; none if the bounce does not tell.
@@ -67,8 +71,8 @@ func (o *Observation) IsAbsent() bool {
 	return o.Outcome == probes.Lost || o.Outcome == probes.InFlight && o.Known.Sub(o.Sent) > o.Overdue
 }
 
-// IsRefused reports whether a canary was refused for a reason that may lie with its recipient. The first server
-// does that too, if it cannot find the recipient's domain.
+// IsRefused reports whether a canary was refused for a reason that may lie with its recipient. That includes a refusal
+// of the envelope by our own submission server, which may have failed to find the recipient's domain.
 func (o *Observation) IsRefused() bool {
 	return o.Outcome == probes.Bounced || o.Outcome == probes.Failed && o.Stage == probes.StageEnvelope
 }
@@ -86,8 +90,8 @@ func compare(a, b *Observation) int {
 	return cmp.Or(a.Sent.Compare(b.Sent), cmp.Compare(a.Region, b.Region), cmp.Compare(a.ID, b.ID))
 }
 
-// MaxPerRegion is how many observations of one region a Log keeps for a service. It bounds the memory that
-// a hostile region can take. At the default pace, a whole window holds a tenth of that.
+// MaxPerRegion is how many observations of one region a Log keeps for a service. It bounds the memory that a hostile
+// region can take. With the default settings, a region makes a tenth of that in the six hours that a Log keeps.
 const MaxPerRegion = 1000
 
 // Log holds the recent observations of all regions.
@@ -143,7 +147,7 @@ func (s *serviceLog) remove(o *Observation) {
 	s.version++
 }
 
-// Prune removes the observations that have expired before a time: see Expired.
+// Prune removes the observations that are older than a time, except the newest canary of each region and service.
 func (l *Log) Prune(before time.Time) {
 	for i := range l.services {
 		s := &l.services[i]
@@ -153,9 +157,8 @@ func (l *Log) Prune(before time.Time) {
 	}
 }
 
-// Expired returns those of the observations, which must be sorted by Sent, that are older than before.
-// It spares each region's newest canary of each service and variant, because a result stands until the next turn,
-// and that can be longer than any window.
+// Expired returns those of the observations that are older than before. They must be sorted by Sent. It spares each
+// region's newest canary of each service and mailbox, because with many domains the next one may be many hours away.
 func Expired(sorted []*Observation, before time.Time) (expired []*Observation) {
 	if len(sorted) == 0 || !sorted[0].Sent.Before(before) {
 		return nil

@@ -7,22 +7,23 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// setupArrivals is how many messages end a setup, however long they took.
+// setupArrivals is how many canaries must have arrived, however late, to show that a new direction works.
 const setupArrivals = 10
 
-// Setups knows which directions of which domains have worked. Any other is being set up, until one of its messages has
-// arrived within its service's Slow, or ten have arrived at all.
+// Setups knows which directions of which domains have ever worked. Any other is being set up, until one of its canaries
+// has arrived in time, or ten have arrived at all.
 //
 // It knows a direction by its domain, and forgets none. So no change of the accounts, the gateway or the regions begins a
 // setup again, and neither does removing the domain and adding it back. The zero value knows nothing. It is saved as JSON.
 type Setups struct {
 	Worked map[string]bool     `json:"worked,omitempty"`
-	Late   map[string][]uint64 `json:"late,omitempty"` // of the other directions: the IDs of the messages that have arrived
+	Late   map[string][]uint64 `json:"late,omitempty"` // the IDs of the late canaries of each direction that is being set up
 }
 
 func setupKey(p *roster.Path) string { return strings.ToLower(p.Domain) + " " + string(p.Direction) }
 
-// IsSettingUp reports whether a service has yet to work. A single route belongs to no domain, and is never being set up.
+// IsSettingUp reports whether a service has never worked. A service that the file defines as a single route has no
+// domain, and is never being set up.
 func (s *Setups) IsSettingUp(service *roster.Service) bool {
 	return service.Path != nil && !s.Worked[setupKey(service.Path)]
 }
@@ -37,7 +38,7 @@ func (s *Setups) List(r *roster.Roster) (services []int) {
 	return services
 }
 
-// End records that a service which was being set up has worked.
+// End records that a service which was being set up has now worked.
 func (s *Setups) End(service *roster.Service) {
 	if s.Worked == nil {
 		s.Worked = map[string]bool{}
@@ -46,8 +47,9 @@ func (s *Setups) End(service *roster.Service) {
 	delete(s.Late, setupKey(service.Path))
 }
 
-// Learn takes a service's observations, which it may have seen before, and reports whether it has learned anything.
-// Messages with an attachment, and those that go past the gateway, do not show that ordinary mail works.
+// Learn checks a service's observations for arrivals that end its setup, and reports whether Setups has changed. It may
+// have seen them before. Canaries with an attachment, and those that go past the gateway, do not show that ordinary
+// mail works.
 func (s *Setups) Learn(service *roster.Service, t roster.Timing, all []*Observation) (hasLearned bool) {
 	if !s.IsSettingUp(service) {
 		return false

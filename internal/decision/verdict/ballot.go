@@ -11,7 +11,7 @@ import (
 	"mailquorum/probes"
 )
 
-// regionView is a scope as one region sees it.
+// regionView derives one region's vote from its own canaries in a scope.
 type regionView struct {
 	scope  *scope
 	region int // index into the roster
@@ -19,7 +19,7 @@ type regionView struct {
 
 func (s *scope) viewOf(region int) *regionView { return &regionView{scope: s, region: region} }
 
-// ballot returns the region's view of the scope's only service. whole is the scope of its group, or nil.
+// ballot returns the region's view of a scope that has a single service. whole is the scope of its group, or nil.
 func (rv *regionView) ballot(now time.Time, whole *scope) Ballot {
 	s := rv.scope
 	service := s.services[0]
@@ -53,12 +53,14 @@ func (rv *regionView) ballot(now time.Time, whole *scope) Ballot {
 
 	b.FailingSince = rv.failingSince()
 
-	// A region that doubts itself abstains, with three exceptions. Its mail arrives, which shows that its network works
-	// although its controls fail. Or it sees a refusal, which a wrong clock cannot cause.
+	// A region that distrusts its own host abstains, with three exceptions. The first is that its mail arrives, which
+	// shows that its network works although its control probes fail. The second is that its clock is wrong and it sees a
+	// refusal, which a clock cannot cause.
 	isProven := state.Abstains == vote.ControlFails && (b.Vote.Opinion == vote.Up || b.IsVouched) && !b.IsFailing()
 	isRefusal := state.Abstains == vote.BadClock && b.Vote.Opinion == vote.Down
 
-	// Or it only cannot reach one server. Those failures are left out already, and its other results still count.
+	// The third is that it only fails to reach one server. Those failures have been set aside already, and its other
+	// results still count.
 	isElsewhere := state.Abstains.IsPathFault() && (b.Vote.Opinion == vote.Down || b.Vote.Arrived.After(state.AbstainsSince))
 	if state.Abstains != vote.None && !isProven && !isRefusal && !isElsewhere {
 		b.Vote = vote.Vote{Opinion: vote.Abstain, Reason: state.Abstains, Since: state.AbstainsSince, Arrived: b.Vote.Arrived}
@@ -91,7 +93,7 @@ func (rv *regionView) isDomainsOwn() bool {
 	return r == nil || !s.coversParts(newEvidence(r.failures))
 }
 
-// isCoveredByGroup reports whether the region's newest failure in a domain was part of its group's trouble.
+// isCoveredByGroup reports whether the region's newest failure in a domain was part of the trouble of the whole group.
 func (rv *regionView) isCoveredByGroup() bool {
 	s := rv.scope
 	var newest *sample
@@ -103,8 +105,8 @@ func (rv *regionView) isCoveredByGroup() bool {
 	return newest != nil && newest.isExplained && !s.isBlocked()
 }
 
-// ownShare returns the failing share in which the region takes part, or nil. One that is about a single route
-// does not count, since mail still arrives on the others.
+// ownShare returns the failing share to which the region has contributed failures, or nil. A share that is confined to
+// one route does not count, since mail still arrives on the others.
 func (rv *regionView) ownShare() *share {
 	for _, sh := range rv.scope.shares {
 		if sh.isFound && sh.isWhole && sh.where.attribute != byRoute && sh.evidence.regions.Has(rv.region) {
@@ -114,7 +116,7 @@ func (rv *regionView) ownShare() *share {
 	return nil
 }
 
-// opinion returns what the region's own samples say.
+// opinion returns the region's vote, judging only by its own canaries.
 func (rv *regionView) opinion(now time.Time, service int) (v vote.Vote) {
 	s := rv.scope
 	r := &s.regions[rv.region]
@@ -149,7 +151,7 @@ func (rv *regionView) failsAtOwnEnd() bool {
 	})
 }
 
-// How many arrivals give vote.Vote.Usual.
+// A region's usual delivery time is the median of between fewestUsual and mostUsual arrivals.
 const (
 	fewestUsual = 4
 	mostUsual   = 15
@@ -174,8 +176,8 @@ func usualLatency(arrivals []*sample) time.Duration {
 	return latencies[(len(latencies)-1)/2]
 }
 
-// describeOwn describes the region's part of the failures behind its vote. Those are the same for each domain
-// of a group, and are thousands in a long outage, so it goes through them only once.
+// describeOwn returns the reason, the reply and the routes of the region's own failures, as a vote. The failures are
+// the same for each domain of a group, and are thousands in a long outage, so it goes through them only once.
 func (rv *regionView) describeOwn(failures []*sample, service int) vote.Vote {
 	r := &rv.scope.regions[rv.region]
 	if r.own == nil {
@@ -189,8 +191,8 @@ func (rv *regionView) describeOwn(failures []*sample, service int) vote.Vote {
 	return f.Cause
 }
 
-// standingResult returns the vote of a region that has had no failure since its last arrival. An arrival counts only
-// for a limited time.
+// standingResult returns the vote of a region that has no unbroken run of failures at present. An arrival counts as
+// good news for two of the region's turns plus the deadline. After that the region has no opinion.
 func (rv *regionView) standingResult(now time.Time) vote.Vote {
 	s := rv.scope
 	r := &s.regions[rv.region]
@@ -207,7 +209,7 @@ func (rv *regionView) standingResult(now time.Time) vote.Vote {
 			return vote.Vote{Opinion: vote.Up}
 		case k == ours || k == login:
 			v = rv.refusedAccount()
-			v.Routes = nil // none is down
+			v.Routes = nil // a refused account does not mean that a route is down
 		case k == outsiders && v.Reason != vote.OwnAccount:
 			v = vote.Vote{Reason: vote.OutsideFails, Since: l.began()}
 		case k == closed && v.Reason != vote.OwnAccount:
@@ -222,8 +224,8 @@ func (rv *regionView) standingResult(now time.Time) vote.Vote {
 	return v
 }
 
-// isOnlySlow reports whether the outside sender of a lane delays mail, but still delivers it within its deadline.
-// Its mail then still shows that the domain works.
+// isOnlySlow reports whether the relay or outside account of a route delays mail, but still delivers it within the
+// deadline. Its mail then still shows that the domain works.
 func (rv *regionView) isOnlySlow(l lane, now time.Time) bool {
 	s := rv.scope
 	arrivals := s.regions[rv.region].arrivals
@@ -236,7 +238,8 @@ func (rv *regionView) isOnlySlow(l lane, now time.Time) bool {
 	return wasSlow && now.Sub(l.since) < s.timing.Deadline
 }
 
-// refusedAccount describes the refusal of one of our accounts in a region that has lasted longest, if any.
+// refusedAccount describes the refusal of one of the monitor's accounts in the region. If there are several, it takes
+// the one that has lasted longest. If there is none, it returns the zero vote.
 func (rv *regionView) refusedAccount() (v vote.Vote) {
 	for _, l := range rv.scope.regions[rv.region].lanes {
 		if k := l.kind(); k != ours && k != login {
@@ -310,7 +313,7 @@ func (s *scope) findNewestTest() (sent, resultDue time.Time) {
 	return sent, resultDue
 }
 
-// regionsWhere returns the regions whose state on a route is of some kind.
+// regionsWhere returns the voting regions that are in contact, and whose newest result on a route meets a condition.
 func (s *scope) regionsWhere(route int, is func(kind) bool) (regions Set) {
 	for _, region := range (s.voters & s.heard()).Members() {
 		if is(s.regions[region].lanes[route].kind()) {

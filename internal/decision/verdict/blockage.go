@@ -10,7 +10,7 @@ import (
 	"mailquorum/internal/instant"
 )
 
-// blockage is a time in which each region of a quorum has had only failures. The failures of one region are a run.
+// blockage is a time in which each region of a quorum has had only failures. runs has the failures of each region.
 type blockage struct {
 	evidence
 	runs        []*run
@@ -68,8 +68,8 @@ func (s *scope) hasUnconfirmedPart(b *blockage) bool {
 	return slices.ContainsFunc(s.services, func(service int) bool { return counts[service] < 2 })
 }
 
-// agree reports whether the runs are those of a quorum. Refused logins count only if the regions do not
-// all share one, because passwords expire.
+// agree reports whether these runs of failures come from a quorum of regions. Runs of refused logins count only if the
+// regions have different passwords, because one shared password may simply have expired.
 func (s *scope) agree(runs []*run) bool {
 	var all, certain Set
 	for _, r := range runs {
@@ -84,11 +84,12 @@ func (s *scope) agree(runs []*run) bool {
 	return s.isQuorum(certain) || s.isQuorum(all) && s.spansLogins(all)
 }
 
-// findOverlaps returns the times that lie between the first and the last failure of a quorum's runs.
+// findOverlaps returns the periods in which a quorum of regions was failing at the same time. A region is failing from
+// the first to the last failure of an unbroken run.
 func (s *scope) findOverlaps() (overlaps []*blockage) {
 	type edge struct {
 		at    time.Time
-		isEnd int // so that beginnings sort first
+		isEnd int // 0 or 1, so that a beginning sorts before an end at the same time
 		*run
 	}
 	var edges []edge
@@ -126,12 +127,13 @@ func (s *scope) findOverlaps() (overlaps []*blockage) {
 
 // While a share of the mail fails, some failures come in a row by chance.
 const (
-	backgroundSamples = 40   // before a blockage, which give that share
-	blockageChance    = 1e-6 // a blockage must be less likely than this to come from it
-	certainRun        = 6    // so many failures in each region of a quorum are a blockage in any case
+	backgroundSamples = 40   // how many canaries before a blockage show how much mail was failing anyway
+	blockageChance    = 1e-6 // a blockage counts only if those failures explain it with less than this chance
+	certainRun        = 6    // this many failures in each region of a quorum are always a blockage
 )
 
-// mayBeChance reports whether the failures before a blockage are frequent enough to explain it.
+// mayBeChance reports whether mail was failing so often before a blockage that its failures may have come in a row by
+// chance. If half of the mail is lost, for example, two failures in each of two regions prove nothing.
 func (s *scope) mayBeChance(b *blockage) bool {
 	counts := make([]int, len(s.regions))
 	for _, c := range b.failures {
@@ -173,6 +175,7 @@ func isDead(samples []*sample, sl slice) bool {
 	return failed >= certainRun
 }
 
+// isDuringBlockage reports whether a time lies between the first failure and the end of one of the scope's blockages.
 func (s *scope) isDuringBlockage(t time.Time) bool {
 	return slices.ContainsFunc(s.blockages, func(b *blockage) bool {
 		return !t.Before(b.failures[0].at) && (b.ended.IsZero() || t.Before(b.ended))
@@ -187,7 +190,8 @@ func (s *scope) indexAt(t time.Time) int {
 // samplesDuring returns the samples of a blockage's time, with the mail that was under way when it began.
 func (s *scope) samplesDuring(b *blockage) []*sample {
 	first := s.indexAt(b.from.Add(-s.timing.Overdue))
-	for first > 0 && s.samples[first-1].hasFailed() { // the failures that led up to it would otherwise look like a failing share
+	// Include the failures that led up to it. They would otherwise look like a failing share.
+	for first > 0 && s.samples[first-1].hasFailed() {
 		first--
 	}
 
@@ -208,8 +212,8 @@ func (s *scope) firstArrival(region int, t time.Time) time.Time {
 }
 
 // hasLeaked reports whether, during a blockage, a region's mail has arrived and then failed again. That happens when
-// most of the mail fails, but not all. The arrivals that end such a blockage may be luck too. Overdue mail counts
-// before its deadline, since that is all that shows of a refusal if nobody reads the relay's bounces.
+// most of the mail fails, but not all, so the arrivals that end the blockage may be luck too. A canary counts as soon
+// as it is overdue, because a refusal looks just like that if nobody reads the relay's bounces.
 func (s *scope) hasLeaked(b *blockage) bool {
 	return slices.ContainsFunc(s.samplesDuring(b), func(c *sample) bool {
 		through := s.firstArrival(c.Region, b.from)
@@ -220,11 +224,12 @@ func (s *scope) hasLeaked(b *blockage) bool {
 
 // Mail that is still absent after a blockage keeps the incident open for some time.
 const (
-	backlogWait    = 10 * time.Minute // after the last of the held mail has come
+	backlogWait    = 10 * time.Minute // after the latest arrival of mail that was held
 	maxBacklogWait = time.Hour        // after the end of the blockage
 )
 
-// exportBlockage returns a blockage as it is for one service of the scope.
+// exportBlockage converts b to the Blockage of one service. If b has ended, it also works out how long its missing mail
+// is worth waiting for.
 func (s *scope) exportBlockage(b *blockage, service int) Blockage {
 	out := Blockage{Finding: s.describe(b.evidence, service), IsCurrent: b.isCurrent, Ended: b.ended}
 	out.From = b.from
@@ -233,7 +238,9 @@ func (s *scope) exportBlockage(b *blockage, service int) Blockage {
 		return out
 	}
 
-	var waiting Set // only mail that a quorum still waits for keeps the incident open, and a relay's may have bounced unseen
+	// The incident stays open only for mail that is missing in a quorum of regions. A relay's mail does not count, since
+	// it may have bounced without our knowing.
+	var waiting Set
 	moved := b.ended
 	for _, c := range s.samplesDuring(b) {
 		if c.kind == arrived {

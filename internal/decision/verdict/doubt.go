@@ -9,7 +9,7 @@ import (
 	"mailquorum/internal/instant"
 )
 
-// Urgency says how much of its reserve a region may spend on a doubt. Package pace has the amounts.
+// Urgency says how important some follow-ups are. The higher it is, the more of its reserve a region may spend on them.
 type Urgency uint8
 
 // The urgencies, from the lowest to the highest.
@@ -17,28 +17,28 @@ const (
 	Following  Urgency = iota // to keep watching a failing share that has been reported
 	Sampling                  // to measure a share, or the length of a blockage
 	Recovering                // to see that a share has stopped failing, or that an account works again
-	Suspecting                // to find out whether one failure begins a blockage, who has caused one, or that it is over
-	Confirming                // to find out whether several failures are a blockage, and whether that lasts until it alerts
+	Suspecting                // to check a single failure, to find who has caused a blockage, or to see it end
+	Confirming                // to confirm a blockage, and that it lasts long enough to alert
 )
 
-// Doubt asks for follow-up canaries. They come quickly at first, and more slowly as Since gets older.
+// Doubt is a verdict's request for follow-up canaries. They come quickly at first, and more slowly as Since gets older.
 type Doubt struct {
-	Services  []int // indexes into the roster; the canaries vary among them
-	Routes    Set   // and among these routes
-	Mailboxes Set   // and these mailboxes; 0: all
-	IsContent bool  // they have a link and an attachment
-	Regions   Set   // that take turns to send them
+	Services  []int // the services to test, as indexes into the roster; they take turns
+	Routes    Set   // the routes to use, in turn
+	Mailboxes Set   // the mailboxes to use, in turn; 0 means all
+	IsContent bool  // the canaries must have a link and an attachment
+	Regions   Set   // the regions that take turns to send them
 
-	Since   time.Time     // when the mail last changed; it may be in the future
-	MinGap  time.Duration // between two canaries
+	Since   time.Time     // when the mail last began to fail or to work; it may be in the future
+	MinGap  time.Duration // the shortest time between two canaries
 	Urgency Urgency
 
-	// Asker is the index of the only region whose failures raise the doubt, or -1 if there are several. That region
-	// sends first, and the others limit what they spend on its word.
+	// Asker is the index of the region whose failures have raised the doubt, or -1 if several regions have failures. That
+	// region sends first. The others limit what they spend on one region's word, since it may be faulty.
 	Asker int
 }
 
-// followUps collects the doubts of a scope.
+// followUps collects the requests for follow-up canaries that a scope makes.
 type followUps struct {
 	scope  *scope
 	doubts *[]Doubt
@@ -80,7 +80,8 @@ func askerOf(regions Set) int {
 // recoveryCanaries is how many are sent quickly after a blockage, to see that mail stays up.
 const recoveryCanaries = 8
 
-// doubtBlockage follows the newest blockage: until it alerts, until it ends, and through the recovery.
+// doubtBlockage asks for the follow-ups that the newest blockage needs: to confirm that it lasts long enough to alert,
+// to see it end, and to see that mail keeps working afterwards.
 func (f *followUps) doubtBlockage() {
 	s := f.scope
 	b := s.lastBlockage()
@@ -111,8 +112,8 @@ func (f *followUps) doubtBlockage() {
 	}
 	f.addDoubt(d)
 
-	// When mail gets through to one region again, the others look at once. Those few canaries end the
-	// incident, so they are sent even if little of the reserve is left.
+	// When mail gets through to one region again, the others try at once. Those few canaries end the incident, so they are
+	// sent even if little of the reserve is left.
 	for _, r := range b.runs {
 		if through := s.firstArrival(r.region, r.last()); b.ended.IsZero() && !through.IsZero() {
 			f.askOnce(through, s.routes, Suspecting, r.region)
@@ -120,8 +121,8 @@ func (f *followUps) doubtBlockage() {
 	}
 }
 
-// findDatingRoutes returns the routes on which a further failure would lengthen a blockage. It leaves out those that
-// were failing before it, unless that leaves none.
+// findDatingRoutes returns the routes on which a further failure would show that a blockage still lasts. It leaves out
+// the routes that were failing before the blockage, unless that leaves none.
 func (f *followUps) findDatingRoutes(b *blockage) Set {
 	routes := f.scope.routes
 	for _, r := range b.runs {
@@ -150,8 +151,8 @@ func (f *followUps) watchForRelapse(b *blockage, alertAfter time.Duration) {
 	}
 }
 
-// isStillLate reports whether the newest canary whose time is known was late in each region of a quorum. Late
-// mail ends a blockage, but it shows no recovery.
+// isStillLate reports whether, in each region of a quorum, the newest canary with a result has arrived late. Late mail
+// ends a blockage, but it does not show that the service has recovered.
 func (f *followUps) isStillLate() bool {
 	s := f.scope
 	var told, late Set
@@ -170,7 +171,7 @@ func (f *followUps) isStillLate() bool {
 	return s.isQuorum(late)
 }
 
-// askOnce has each voter send a canary on one of the routes, unless it has since that time.
+// askOnce has each voting region send one canary on one of the routes, unless it has sent one since the given time.
 func (f *followUps) askOnce(since time.Time, routes Set, urgency Urgency, asker int) {
 	d := Doubt{Routes: routes, Since: since, Urgency: urgency, Asker: asker}
 	for _, region := range f.scope.voters.Members() {
@@ -182,12 +183,12 @@ func (f *followUps) askOnce(since time.Time, routes Set, urgency Urgency, asker 
 	f.addDoubt(d)
 }
 
-// surprise decides whether failures in a row are followed up while a share of the mail is known to fail. They are if
-// the chance that this share explains them is at most surprise.
+// surprise decides whether failures in a row are followed up while a share of the mail is known to fail anyway. They
+// are if chance explains them with at most this probability. If a third of the mail fails, that takes two failures.
 const surprise = 0.15
 
-// doubtFailures follows up the failures after which no mail has arrived in a quorum of regions. known is
-// the share of the mail that is known to fail anyway.
+// doubtFailures asks for follow-ups after new failures, unless later mail has already arrived in a quorum of regions.
+// known is the fraction of the mail that is known to fail anyway.
 func (f *followUps) doubtFailures(known float64) {
 	s := f.scope
 	answered := s.latestOfQuorum(s.eachVoter(func(region int) time.Time { return s.regions[region].arrived }))
@@ -222,11 +223,11 @@ func (f *followUps) doubtFailures(known float64) {
 	d.Since = noticed[needed-1]
 	d.Asker = askerOf(askers)
 	s.isInDoubt = true
-	if len(noticed) == 1 { // most are chance, and one more canary of that region shows it
+	if len(noticed) == 1 { // a single failure is mostly chance, which one more canary shows
 		d.Urgency = Suspecting
 		d.MinGap = min(s.timing.Negligible, s.timing.Sample)
 	}
-	if !s.isQuorum(s.heard()) { // nothing can be confirmed
+	if !s.isQuorum(s.heard()) { // too few regions are in contact to confirm anything
 		d.Urgency = Sampling
 	}
 	f.addDoubt(d)
@@ -247,8 +248,8 @@ func (f *followUps) doubtShares() {
 			Asker:   askerOf(sh.evidence.regions),
 		}
 
-		// telling is how many good canaries in a row hint at a recovery. At the present share, two failures would be
-		// expected among those canaries and the failure before them.
+		// telling is how many arrivals in a row hint at a recovery. If a third of the mail fails, it is five: with the
+		// failure before them that makes six canaries, of which two should have failed.
 		telling := int(math.Ceil(2/sh.leastShare())) - 1
 		if !sh.isAlarmed && (sh.sum <= doubtSum || s.isMinor() && sh.spell.failures == 1) {
 			continue
@@ -280,7 +281,8 @@ func (d *Doubt) narrow(sl slice) {
 	}
 }
 
-// isDecided reports whether more canaries would not change what people are told about a share.
+// isDecided reports whether a failing share has been measured well enough: more canaries would not change its ticket or
+// alert.
 func (f *followUps) isDecided(sh *share) bool {
 	s := f.scope
 	length := sh.until.Sub(sh.from)
@@ -295,9 +297,9 @@ func (f *followUps) isDecided(sh *share) bool {
 	return sh.isFound && length >= s.timing.Degraded && !mayBeLosing
 }
 
-// doubtInconclusiveRoutes retries the routes that give a region no usable result, as when our account is refused. It also has
-// each region try each route once, because the same may be true of the others. A mailbox that cannot be read needs no
-// canary, since its reader retries it.
+// doubtInconclusiveRoutes retries the routes that give a region no usable result, as when our account is refused. It
+// also has each region try each route once, because the others may have the same trouble. A mailbox that cannot be read
+// needs no canary, since the agent keeps trying to read it.
 func (f *followUps) doubtInconclusiveRoutes() {
 	s := f.scope
 	for route := range s.regions[0].lanes {
@@ -331,9 +333,9 @@ func (f *followUps) doubtInconclusiveRoutes() {
 	}
 }
 
-// doubtOvertakenRefusals asks again where the newest canary was refused, and an older one arrived after that. Such a
-// region sees neither a run of failures nor working mail. If that leaves no quorum until the next turn, an alert would
-// say that the monitor cannot test.
+// doubtOvertakenRefusals asks a region for another canary if its newest one was refused, and an older one arrived after
+// that. Such a region cannot say whether mail works or fails. If that left no quorum until the next turn, an alert
+// would say that the monitor cannot test.
 func (f *followUps) doubtOvertakenRefusals() {
 	s := f.scope
 	d := Doubt{Routes: s.routes, MinGap: s.timing.Sample, Urgency: Suspecting, Asker: -1}

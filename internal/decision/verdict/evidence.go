@@ -11,11 +11,12 @@ import (
 )
 
 // Latest is what became of the newest canaries of a service and of its group, in all voting regions. It includes the
-// canaries that a region has set aside as its own trouble. Those cannot show an outage, but they are no good news either.
+// canaries that a region has set aside as its own trouble. Those cannot show an outage, but they are no good news
+// either.
 type Latest struct {
 	Delivered time.Time // when the newest canary was sent that has arrived
-	Stuck     time.Time // when the newest was sent that was refused, or is overdue and has not arrived
-	Late      time.Time // when the newest was sent that arrived after it was overdue
+	Stuck     time.Time // when the newest canary was sent that was refused, or is overdue and has not arrived
+	Late      time.Time // when the newest canary was sent that arrived after it was overdue
 
 	Arrival time.Time // when a canary last arrived
 }
@@ -32,7 +33,7 @@ func (s *scope) findLatest() (l Latest) {
 	for _, c := range s.samples {
 		switch {
 		case !s.voters.Has(c.Region) || !s.routes.Has(c.Route):
-		case c.HasWaited: // it may have passed the provider long ago
+		case c.HasWaited: // it waited for our own port, so it may have passed the provider long ago
 			l.Arrival = instant.Max(l.Arrival, c.Known)
 		case c.kind == arrived:
 			l.Delivered = c.at
@@ -47,8 +48,8 @@ func (s *scope) findLatest() (l Latest) {
 	return l
 }
 
-// awaitsMail reports whether the newest canary has not arrived, or the newest two of each region of a quorum. Either may
-// be the start of downtime that no finding shows yet. Older mail that arrives meanwhile does not rule that out.
+// awaitsMail reports whether new mail is still missing: either the very newest canary, or the newest two of each region
+// of a quorum. That may be the start of an outage which is not confirmed yet, even if older mail keeps arriving.
 func (s *scope) awaitsMail() bool {
 	var answered, once, twice Set
 	for _, c := range slices.Backward(s.samples) {
@@ -75,7 +76,8 @@ func (c *sample) isStuck() bool {
 	return isOverdue || c.kind == refused || c.kind == unproven || c.Outcome == probes.Bounced
 }
 
-// HostFault returns the fault of the region's own host that hinders the mail of a path, or nil. path may be nil.
+// HostFault returns the problem of the region's own host that hinders the mail on a path, such as a closed port, or
+// nil. path may be nil.
 func (b Ballot) HostFault(path *roster.Path) *vote.Fault {
 	endsAtRegions := path != nil && path.Crossed()&path.OfKind(roster.Monitor) != 0
 	for i, f := range b.Faults {
@@ -86,8 +88,9 @@ func (b Ballot) HostFault(path *roster.Path) *vote.Fault {
 	return nil
 }
 
-// CanTellNow is CanTell without the old votes. A region's up vote stands until its next result, but says nothing about
-// the present once the region's host has a fault, or its canaries or logins have begun to fail.
+// CanTellNow returns the number of regions that would notice an outage right now. Unlike CanTell, it leaves out a
+// region that still votes up on an old arrival, although its host has since had a fault or its canaries or logins have
+// begun to fail.
 func (v *Verdict) CanTellNow(path *roster.Path) int {
 	return v.CanTell() - v.Count(func(b *Ballot) bool {
 		f := b.HostFault(path)

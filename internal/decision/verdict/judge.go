@@ -14,17 +14,17 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// Report is what a region says of itself, beside its observations.
+// RegionState is what a region says about itself, apart from the fate of its canaries.
 type RegionState struct {
-	Fresh bool      // it is heard, and this node has all its observations
-	Heard time.Time // when it was last heard, if it is not Fresh; zero: never
+	Fresh bool      // the region is in contact, and this node has all its observations
+	Heard time.Time // the last contact, if Fresh is false; zero if there has been none
 
-	Abstains      vote.Reason // why it doubts its own network, clock or process, if it does
+	Abstains      vote.Reason // why the region distrusts its own network, clock or process, if it does
 	AbstainsSince time.Time
 
 	MX      []vote.MX
 	Faults  []vote.Fault
-	Changes map[int][]vote.Change // by index of the service
+	Changes map[int][]vote.Change // the changes that it has seen on each service's path, by the service's index
 }
 
 // Result is the judgement of all services at one time. Nobody changes it, so goroutines may share it.
@@ -33,15 +33,15 @@ type Result struct {
 	Doubts   []Doubt
 }
 
-// IsCalm reports whether every region is heard and finds that all mail arrives, and nothing is in doubt.
+// IsCalm reports whether every region is in contact and finds that all mail arrives, and no follow-ups are wanted.
 func (r *Result) IsCalm() bool {
 	return len(r.Doubts) == 0 && !slices.ContainsFunc(r.Verdicts, func(v *Verdict) bool {
 		return v.Down > 0 || v.countSettled() < v.N || v.Joining != nil || v.IsInDoubt || v.Trouble() != nil
 	})
 }
 
-// Onsets returns when the newest trouble began, for each domain in whose own mail it shows. A domain that is
-// only in doubt has the zero time. Agents report on the MX records of these domains. result may be nil.
+// Onsets returns, for each domain whose own canaries fail, when its newest trouble began. The time is zero if the
+// trouble is not confirmed yet. Agents check the MX records of these domains. result may be nil.
 func Onsets(r *roster.Roster, result *Result) (onsets map[string]time.Time) {
 	for i, s := range r.Services {
 		if result == nil || s.Path == nil {
@@ -88,23 +88,23 @@ type family struct {
 	doubts     []Doubt
 }
 
-// direction is a group with its newest judgement.
+// direction is one direction of mail, such as inbound, for all domains of a group, with its newest judgement.
 type direction struct {
 	*group
-	version uint64    // the sum of its services' versions in the log
-	judged  time.Time // when
-	tree              // of its plain mail
-	content tree      // empty while there is none
-	doubts  []Doubt   // that do not depend on the other directions
+	version uint64    // grows whenever the observations of one of its services change
+	judged  time.Time // when it was last judged
+	tree              // the judgement of its plain canaries
+	content tree      // the judgement of its canaries with an attachment, if there are any
+	doubts  []Doubt   // the follow-ups that it wants, whatever the other directions show
 }
 
-// tree is the scopes of a group.
+// tree holds the scopes of one direction: one for each domain, and one for all of them together.
 type tree struct {
-	domains []*scope // one for each member
-	whole   *scope   // of the members that have worked; nil unless there are several
+	domains []*scope // one for each domain of the group
+	whole   *scope   // all domains that have worked; nil unless there are several
 }
 
-// working returns the scope of the members that have worked, or nil if none has.
+// working returns the scope of all domains whose mail has worked at some time, or nil if none has.
 func (t tree) working() *scope {
 	if i := slices.IndexFunc(t.domains, func(s *scope) bool { return !s.isSettingUp }); i >= 0 {
 		return cmp.Or(t.whole, t.domains[i])
@@ -112,10 +112,10 @@ func (t tree) working() *scope {
 	return nil
 }
 
-// main returns the scope that speaks for the group.
+// main returns the scope that represents the group: that of its working domains, or else that of its first domain.
 func (t tree) main() *scope { return cmp.Or(t.working(), t.domains[0]) }
 
-// NewJudge returns a judge for the services of a roster, which must all have a pace.
+// NewJudge returns a judge for the services of a roster. Each service must have its interval set.
 func NewJudge(r *roster.Roster) *Judge {
 	j := &Judge{
 		monitor: &monitor{roster: r},
@@ -140,12 +140,12 @@ func NewJudge(r *roster.Roster) *Judge {
 	return j
 }
 
-// maxResultAge is after how long a service is judged again although nothing new is known.
+// maxResultAge is the time after which a service is judged again, even if it has no new observations.
 const maxResultAge = 5 * time.Minute
 
-// Judge returns the verdicts and doubts. reports has one entry for each region of the roster. settingUp is the result of
-// observation.Setups.List. The caller must change neither afterwards. If nothing has changed, the result is the same
-// pointer as before.
+// Judge returns the verdicts and doubts. states has one entry for each region of the roster. settingUp has the indexes
+// of the services that have never worked, in ascending order. The caller must change neither afterwards. If nothing has
+// changed, the result is the same pointer as before.
 func (j *Judge) Judge(now time.Time, log *observation.Log, states []RegionState, settingUp []int) *Result {
 	hasNewStates := !slices.EqualFunc(states, j.states, isSameState) || !slices.Equal(settingUp, j.settingUp)
 	j.states = states
@@ -187,14 +187,14 @@ func (j *Judge) Judge(now time.Time, log *observation.Log, states []RegionState,
 	return j.result
 }
 
-// askNeighbours asks for canaries in the other families of a provider at which mail is blocked. Their mail
-// crosses other companies too, so nothing is inferred for them, but they need not wait for their turn.
+// askNeighbours asks for an early canary in the other groups of domains at a provider whose mail is blocked. Their mail
+// takes a different path, so the blockage is not assumed for them, but they should not wait for their next turn.
 func (j *Judge) askNeighbours() (doubts []Doubt) {
 	type onset struct {
 		at time.Time
 		*family
 	}
-	onsets := map[string]onset{} // the first of each provider
+	onsets := map[string]onset{} // each provider's earliest blockage
 	for _, f := range j.families {
 		for _, d := range f.directions {
 			s := d.main()
@@ -254,7 +254,8 @@ func (j *Judge) judgeDirection(now time.Time, d *direction, log *observation.Log
 			content[i] = s.selectContent(content[i], d.whole)
 		}
 
-		// Plain mail that is in trouble needs the reserves, and its trouble hides that of the content.
+		// While plain mail is in trouble, the content canaries get no follow-ups. Plain mail needs the reserves, and the
+		// content canaries would fail for the same reason.
 		d.content = j.judgeTree(d, content, true, above{isBlocked: d.main().isUnsteady(now)})
 		for i, s := range d.domains {
 			s.askFirstMailbox(d.content.domains[i], &d.doubts)
@@ -262,7 +263,7 @@ func (j *Judge) judgeDirection(now time.Time, d *direction, log *observation.Log
 	}
 }
 
-// judgeTree judges the samples of a group's members, together and apart.
+// judgeTree judges the samples of a group's domains, first together and then each domain by itself.
 func (j *Judge) judgeTree(d *direction, samples [][]*sample, isContent bool, up above) (t tree) {
 	newScope := func(services []int) *scope {
 		s := &scope{monitor: j.monitor, group: d.group, timing: &j.timing, services: services, mailboxes: allMailboxes, isContent: isContent}
@@ -306,7 +307,7 @@ func (j *Judge) judgeTree(d *direction, samples [][]*sample, isContent bool, up 
 		judgeRoot(working, up)
 	}
 
-	// Many domains may be waiting for the same refused account, so only the first of them retries it.
+	// Many new domains may be waiting for the same refused account, so only the first of them retries it.
 	for _, s := range t.domains {
 		if s.isSettingUp {
 			judgeRoot(s, up)
@@ -316,8 +317,8 @@ func (j *Judge) judgeTree(d *direction, samples [][]*sample, isContent bool, up 
 	return t
 }
 
-// isInconclusiveForAll reports whether a route has given no usable result for several of a group's domains in a row, as when an
-// outside account is refused.
+// isInconclusiveForAll reports whether the newest canaries on some route gave no usable result in several of a group's
+// domains. That happens when the relay refuses our account, for example.
 func (s *scope) isInconclusiveForAll() bool {
 	for _, route := range s.routes.Members() {
 		var inconclusive []int
@@ -339,7 +340,7 @@ func (s *scope) isInconclusiveForAll() bool {
 	return false
 }
 
-// judgeFamily names the suspects, and writes the verdicts of a family's services.
+// judgeFamily names the suspects for the three directions of a group of domains, and writes their verdicts.
 func (j *Judge) judgeFamily(now time.Time, f *family, verdicts []*Verdict) {
 	f.doubts = nil
 	var wholes []*scope
@@ -373,7 +374,8 @@ func (j *Judge) judgeFamily(now time.Time, f *family, verdicts []*Verdict) {
 		askAfterRecovery(directions, &f.doubts)
 	}
 	if wholes != nil {
-		name(wholes, blame.Sound) // the records of several domains do not break together
+		// The MX records of several domains do not break together.
+		name(wholes, blame.Sound)
 	}
 	for _, domain := range domains {
 		name(byDomain[domain], j.stateOfDomain(byDomain[domain]))
@@ -425,7 +427,7 @@ func (m *monitor) isMXAgreed(service int, is func(vote.MX) bool) bool {
 	return agreeing > 0 && agreeing >= roster.QuorumSize(len(m.roster.VotingRegions(m.roster.Services[service].Name)))
 }
 
-// verdict returns that of the scope's only service. whole is the scope of its group, or nil.
+// verdict returns the verdict on a scope that has a single service. whole is the scope of its group, or nil.
 func (s *scope) verdict(now time.Time, whole *scope, suspects map[*scope]roster.ProviderSet) *Verdict {
 	service := s.services[0]
 	v := &Verdict{
@@ -444,7 +446,7 @@ func (s *scope) verdict(now time.Time, whole *scope, suspects map[*scope]roster.
 		IsSettingUp:  s.isSettingUp,
 		SetupTrouble: s.describeSetup(service),
 	}
-	if s.isSettingUp { // that the other domains work is no good news about this one
+	if s.isSettingUp { // mail to other domains says nothing good about a new one
 		v.Latest = s.latest
 	}
 	for _, region := range s.senders.Members() {
@@ -488,11 +490,11 @@ func (s *scope) arrivedInQuorum() time.Time {
 	return s.latestOfQuorum(s.eachVoter(func(region int) time.Time { return s.regions[region].arrived }))
 }
 
-// inferAfter is how long the domains that were tried must be blocked before the others of their group are taken to be.
+// inferAfter is how long the tested domains of a group must be blocked before its other domains are assumed to be.
 const inferAfter = time.Minute
 
-// addFindings adds the scope's findings to the verdict of one of its services. A group's blockage holds for
-// a domain that was not tried only once it has lasted a while: a few dead domains in a row may be chance.
+// addFindings adds the scope's blockages and failing shares to the verdict on one of its services. A group's blockage
+// holds for an untested domain only once it has lasted a while, since a few dead domains in a row may be chance.
 func (s *scope) addFindings(v *Verdict, service int) {
 	for _, b := range s.blockages {
 		if slices.Contains(b.tried, service) || b.until.Sub(b.from) >= min(s.timing.Scale(inferAfter), s.model.For) {

@@ -6,24 +6,25 @@ import (
 	"slices"
 )
 
-// attribute is something in which canaries differ, and on which a fault can therefore fall.
+// attribute is something in which canaries differ, such as their region. A fault may hit only one of its values.
 type attribute uint8
 
 const (
 	everywhere attribute = iota
 	byRegion
-	byRoute // that is, by outside account
+	byRoute // each outside account has a route of its own
 	byDomain
 	byMailbox
 )
 
-// slice is the canaries with one value of one attribute. The zero slice has all.
+// slice selects the canaries that have one value of an attribute, such as those of one region. The zero slice selects
+// all.
 type slice struct {
 	attribute attribute
 	value     int
 }
 
-// isPart reports whether each value of the attribute has a scope of its own.
+// isPart reports whether the attribute is the domain or the mailbox. Each of those is also judged by itself.
 func (a attribute) isPart() bool { return a == byDomain || a == byMailbox }
 
 func (a attribute) of(c *sample) int {
@@ -42,7 +43,8 @@ func (a attribute) of(c *sample) int {
 
 func (sl slice) has(c *sample) bool { return sl.attribute.of(c) == sl.value }
 
-// attributes returns those in which the canaries of the question differ.
+// attributes returns the attributes that have several values among the tested canaries. With a single region, for
+// example, failures cannot be blamed on a region.
 func (st *shareTest) attributes() (all []attribute) {
 	s := st.scope
 	if s.voters.Len() > 1 {
@@ -59,18 +61,18 @@ func (st *shareTest) attributes() (all []attribute) {
 	return all
 }
 
-// The failures fall on a slice if chance explains its part of them less than once in 1/localChance times,
-// and it fails localRatio times as often as the other canaries. For a slice that is all but dead, deadRatio
-// is enough, so that a dead region and a dead outside account are not taken for one failing share.
+// Failures are blamed on one region, route, domain or mailbox if it passes two tests. Its number of failures has a
+// chance below localChance, and it fails localRatio times as often as the others. If at least deadShare of its canaries
+// fail, deadRatio is enough. That keeps a dead region and a dead outside account from passing for one failing share.
 const (
 	localRatio = 4
 	deadRatio  = 1.5
 	deadShare  = 0.85
 
 	localChance   = 0.001
-	suspectChance = 0.05 // below it, more canaries must decide about a dead slice
+	suspectChance = 0.05 // below this chance, a nearly dead region or route gets more canaries first
 
-	maxIsolated = 8 // slices of one question
+	maxIsolated = 8 // the most regions, routes, domains or mailboxes that one test takes out
 )
 
 // candidate is a series of failures in one slice, such as one region, which may be that slice's own trouble.
@@ -80,9 +82,9 @@ type candidate struct {
 	chance float64
 }
 
-// setAside finds the slices, such as one region or one route, that fail much more often than the rest. It removes their
-// trials, the clearest case first. It returns the other trials, and a share for each such slice that still fails. It
-// returns no share for a domain or a mailbox, because those are also judged by themselves.
+// isolate finds each region, route, domain or mailbox that fails much more often than the rest, and removes its
+// canaries, the clearest case first. It returns the remaining canaries, and a share for each such region or route that
+// still fails. It returns no share for a domain or a mailbox, because those are also judged by themselves.
 func (st *shareTest) isolate(trials []trial) (rest []trial, located []*share) {
 	for range maxIsolated {
 		if count(trials, isBad) < int(math.Ceil(alarmSum/failureWeight)) {
@@ -107,13 +109,15 @@ func (st *shareTest) isolate(trials []trial) (rest []trial, located []*share) {
 	return trials, located
 }
 
-// covers reports whether a trial is of the candidate's slice and time.
+// covers reports whether a canary belongs to the candidate's region, route, domain or mailbox, and was sent while that
+// failed.
 func (c candidate) covers(t trial) bool {
 	hasEnded := c.isOver && t.at.After(c.trials[len(c.trials)-1].at)
 	return c.has(t.sample) && !t.at.Before(c.trials[0].at) && !hasEnded
 }
 
-// findCandidates returns the series of failures that one slice had while the other canaries mostly arrived.
+// findCandidates returns the series of failures that one region, route, domain or mailbox had while the other canaries
+// mostly arrived.
 func (st *shareTest) findCandidates(trials []trial) (candidates []candidate) {
 	for _, a := range st.attributes() {
 		var values []int
@@ -132,8 +136,8 @@ func (st *shareTest) findCandidates(trials []trial) (candidates []candidate) {
 					continue
 				}
 
-				// An outside account is set aside only if a quorum sees it fail. Otherwise one faulty region could have
-				// it blamed.
+				// Failures are blamed on an outside account only if a quorum of regions sees them. Otherwise one faulty region
+				// could have it blamed.
 				_, _, isSeen := st.spanOfQuorum(sp.listFailures())
 				c := candidate{slice: slice{a, value}, spell: sp}
 				c.chance = chanceOfSlice(c.slice, sp, trials)
@@ -146,8 +150,9 @@ func (st *shareTest) findCandidates(trials []trial) (candidates []candidate) {
 	return candidates
 }
 
-// chanceOfSlice returns how likely the slice would have so many of the failures during a spell, if they
-// fell on all canaries alike (Fisher's exact test). It returns 1 if the slice does not fail much more often.
+// chanceOfSlice returns how likely it is that one region, route, domain or mailbox would have so many of the failures,
+// if those fell on all canaries alike (Fisher's exact test). It returns 1 unless that one fails much more often than
+// the others.
 func chanceOfSlice(sl slice, sp *spell, trials []trial) float64 {
 	from := sp.trials[0].at // the first failure defines the period, so counting it would bias the test
 	until := sp.trials[len(sp.trials)-1].at
@@ -180,7 +185,8 @@ func chanceOfSlice(sl slice, sp *spell, trials []trial) float64 {
 	return hypergeometricTail(in+out, inBad+outBad, in, inBad)
 }
 
-// mayBeLocal reports whether one slice has so many of a spell's failures that they may yet turn out to be its own.
+// mayBeLocal reports whether one region, route, domain or mailbox has so many of the failures that they may yet turn
+// out to be its own. More canaries must then decide.
 func (st *shareTest) mayBeLocal(sp *spell) bool {
 	for _, a := range st.attributes() {
 		failures := map[int]int{}

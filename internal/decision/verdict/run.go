@@ -9,31 +9,31 @@ import (
 	"mailquorum/internal/instant"
 )
 
-// run is the failures of one region between two of its arrivals.
+// run is an unbroken series of failures in one region: all those between two of its arrivals.
 type run struct {
 	region   int
-	failures []*sample // without those on a route that was failing anyway
-	routes   Set       // on which anything failed
+	failures []*sample // leaves out the routes that had been failing before the run began
+	routes   Set       // the routes on which anything failed
 
-	isComplete bool // it has enough failures, on all routes that can tell
-	isOpen     bool // nothing has arrived since, and the region can still tell
+	isComplete bool // it has enough failures for a blockage, and one on each usable route
+	isOpen     bool // nothing has arrived since, and the region's newest result is still a failure
 }
 
 func (r *run) first() time.Time { return r.failures[0].at }
 func (r *run) last() time.Time  { return r.failures[len(r.failures)-1].at }
 
-// hasOnlyLogins reports whether a wrong password would explain the whole run.
+// hasOnlyLogins reports whether all failures of the run are refused logins, so that a wrong password would explain it.
 func (r *run) hasOnlyLogins() bool {
 	return !slices.ContainsFunc(r.failures, func(c *sample) bool { return c.kind != login })
 }
 
-// regionResults is what one region's samples say.
+// regionResults holds the arrivals and the failures of one region in a scope.
 type regionResults struct {
 	runs     []*run
 	arrivals []*sample // in the order in which they were seen
-	lanes    []lane    // by route
+	lanes    []lane    // its newest results on each route
 	arrived  time.Time // when the newest canary that has arrived was sent
-	own      *evidence // behind the region's vote; describeOwn sets it
+	own      *evidence // the failures behind the region's vote, cached by describeOwn
 }
 
 // openRun returns the failures since the region's last arrival, or nil.
@@ -44,21 +44,22 @@ func (r *regionResults) openRun() *run {
 	return nil
 }
 
-// arrivalAfter returns the index in arrivals of the first that was seen after t, or their number.
+// arrivalAfter returns the index of the region's first arrival after t, or the number of its arrivals if there is none.
 func (r *regionResults) arrivalAfter(t time.Time) int {
 	return sort.Search(len(r.arrivals), func(i int) bool { return r.arrivals[i].Known.After(t) })
 }
 
 // lane is one region's newest results on one route.
 type lane struct {
-	canary *sample   // the newest with a result
-	scan   *sample   // the newest failed look, while the mailbox cannot be read
-	tried  *sample   // likewise, but not one that was held back; it may be nil
-	since  time.Time // when the first of the canaries was sent that have not arrived since
+	canary *sample   // the newest canary that has a result
+	scan   *sample   // the newest failed scan, or nil if the mailbox can be read
+	tried  *sample   // the newest canary with a result that was really sent, or nil
+	since  time.Time // when the first of the canaries in a row was sent that had the newest result
 	sent   time.Time // when the newest canary was sent, whatever became of it
 }
 
-// newest returns the sample that gives the lane its state, or nil.
+// newest returns the route's newest result: the failed scan while the mailbox cannot be read, or else the canary, or
+// nil.
 func (l lane) newest() *sample {
 	if l.scan != nil {
 		return l.scan
@@ -66,7 +67,7 @@ func (l lane) newest() *sample {
 	return l.canary
 }
 
-// began returns since when the lane is in its state.
+// began returns since when the route has had results of its present kind.
 func (l lane) began() time.Time {
 	if l.scan != nil {
 		return l.scan.Sent
@@ -95,7 +96,8 @@ func (l *lane) add(c *sample) {
 		return
 	}
 	if c.kind == arrived && l.scan != nil && c.Known.After(l.scan.Known) {
-		l.scan = nil // its agent was killed before it could report the end
+		// A later arrival shows that the mailbox can be read. The agent was killed before it could say so.
+		l.scan = nil
 	}
 	if l.canary == nil || l.canary.kind != c.kind {
 		l.since = c.at
@@ -106,7 +108,7 @@ func (l *lane) add(c *sample) {
 	}
 }
 
-// findRuns sorts the samples by region, and finds each region's runs.
+// findRuns sorts the samples by region, and groups each region's failures into unbroken runs.
 func (s *scope) findRuns() {
 	s.regions = make([]regionResults, len(s.roster.Regions))
 	own := make([][]*sample, len(s.regions))
@@ -144,18 +146,18 @@ type walker struct {
 	scope     *scope
 	results   *regionResults
 	region    int
-	latencies []time.Duration // how long the region's mail was taking, by the number of arrivals so far
+	latencies []time.Duration // how long mail was taking after each of the region's arrivals
 
 	current *run
-	gap     int                // the index of the arrival that ends the current run
+	gap     int                // the index of the arrival that will end the current run
 	streaks map[[3]int]*streak // by service, route and mailbox
 }
 
-// streak counts the runs in which a route has failed since its own mail last arrived.
+// streak counts how often a route has failed while mail on other routes kept arriving.
 type streak struct{ runs, gap int }
 
-// chronicAfter is in how many runs a route must fail, with other mail arriving in between, to be taken as
-// failing anyway. Its failures then do not date a blockage, which they would make far too long.
+// chronicAfter is how often a route must fail, with other mail arriving in between, to count as broken by itself. Its
+// failures are then left out of a blockage, which they would otherwise date far too early.
 const chronicAfter = 3
 
 func (w *walker) add(c *sample) {
@@ -179,7 +181,7 @@ func (w *walker) add(c *sample) {
 	}
 }
 
-// notice reports whether a sample had failed before the region's next arrival, whose index is gap. If so, it records in
+// notice reports whether a sample had failed before the region's next arrival, whose index is gap. If so, it stores in
 // the sample when the failure became visible.
 func (w *walker) notice(c *sample, gap int) bool {
 	if c.kind == refused || c.kind == login && !w.mayHaveWorked(c) {
@@ -208,20 +210,21 @@ func (w *walker) notice(c *sample, gap int) bool {
 // firstLoginRetry is a little more than the time after which a region tries a refused password again.
 const firstLoginRetry = 6 * time.Minute
 
-// mayHaveWorked reports whether a canary was not sent at all, in the first minutes after its password was refused. Later
-// ones count as refused, because the region has tried the password again by then.
+// mayHaveWorked reports whether a canary was held back in the first minutes after its password was refused, and so
+// might have worked. Later ones count as refused, because the region has tried the password again by then.
 func (w *walker) mayHaveWorked(c *sample) bool {
 	return c.isHeldBack() && c.at.Sub(w.results.lanes[c.Route].since) < w.scope.timing.Scale(firstLoginRetry)
 }
 
-// patience returns how long a canary may be absent before that counts towards a blockage. While the
-// region's mail arrives late, it is twice as long as that takes: slow mail is not blocked.
+// patience returns how long a canary may be absent before that counts towards a blockage. Slow mail is not blocked, so
+// while the region's mail takes a minute, for example, a canary may take two.
 func (w *walker) patience(c *sample, gap int) time.Duration {
 	return max(c.Overdue, c.allowance, min(2*w.latencies[gap], w.scope.timing.Deadline*9/10))
 }
 
-// recentLatencies returns, for the first 0, 1, 2 and so on of the arrivals, the shorter latency of the two that were
-// sent last. The order of arrival would mislead: the backlog of an outage trickles in long after new mail is prompt again.
+// recentLatencies returns how long mail was taking after 0, 1, 2 and so on of the arrivals. That is the shorter latency
+// of the two canaries that were sent last. The two that arrived last would mislead, because the backlog of an outage
+// trickles in long after new mail is prompt again.
 func recentLatencies(arrivals []*sample) []time.Duration {
 	latencies := make([]time.Duration, len(arrivals)+1)
 	var newest, second *sample
@@ -274,7 +277,8 @@ func (w *walker) addFailure(c *sample, gap int, key [3]int) {
 	}
 }
 
-// testableRoutes returns the routes on which the region would see a failure of the service.
+// testableRoutes returns the routes on which the region would see a failure of the service. It leaves out those on
+// which the monitor's own account, relay or port is broken.
 func (w *walker) testableRoutes() (routes Set) {
 	for _, route := range w.scope.routes.Members() {
 		if !w.results.lanes[route].kind().isOwnEnd() {

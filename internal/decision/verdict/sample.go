@@ -16,26 +16,27 @@ import (
 type kind uint8
 
 const (
-	pending   kind = iota // nothing yet: it is under way, or was told to try again
+	pending   kind = iota // the canary is under way, or a server has told us to try again
 	arrived               // it is in the mailbox, though perhaps late or in the junk folder
 	unproven              // it is absent or was refused, but was sent while its direction had never worked
 	absent                // it was accepted, and is not in the mailbox when it should be
 	refused               // it was refused or has bounced, or the mailbox cannot be read
 	login                 // our password was refused; that is an outage only if several logins are
 	ours                  // our account is throttled or refused
-	outsiders             // an outside provider's own servers fail, so the mail says nothing about the domain
-	closed                // our own port may have been closed to it
-	unknown               // the region could not find out, or doubts itself
+	outsiders             // our relay or outside mailbox fails, which says nothing about the domain
+	closed                // our own port 25 may have been closed when the canary came
+	unknown               // the region could not find out, or had trouble of its own
 )
 
 // isFailure reports whether the kind can count against the service.
 func (k kind) isFailure() bool { return k == absent || k == refused || k == login }
 
-// isInconclusive reports whether the kind is neither an arrival nor clearly a failure of the service. A region whose newest
-// result on a route is of such a kind cannot tell whether mail works there.
+// isInconclusive reports whether a result of this kind shows neither that mail works nor clearly that it fails. A
+// region whose newest result on a route is inconclusive cannot judge that route.
 func (k kind) isInconclusive() bool { return k >= login }
 
-// isOwnEnd reports whether the kind shows trouble at the monitor's end of a route. The other routes then decide.
+// isOwnEnd reports whether the trouble is with the monitor's own account, relay or port. The service's other routes
+// then decide.
 func (k kind) isOwnEnd() bool { return k == ours || k == outsiders || k == closed }
 
 // sample is a canary, or one moment at which a mailbox could not be read.
@@ -44,21 +45,23 @@ type sample struct {
 	at   time.Time
 	kind kind
 
-	// noticed is when it showed that mail does not get through, or zero if it did not. An overdue canary
-	// shows that even if it arrives later. findRuns sets it.
+	// noticed is when the sample showed that mail does not get through, or zero if it never did. An overdue canary shows
+	// that, even if it arrives later.
 	noticed time.Time
 
-	isUnseen bool // it has arrived, but the region could not see for how long it was absent
+	// isUnseen is set if the canary has arrived, but the region could not watch the mailbox while it was under way.
+	isUnseen bool
 
-	// allowance is for how long it may be absent, if all mail of its service takes minutes: see allowForSlowMail. It is
-	// 0 otherwise. overstay is then for how long a canary that has missed its deadline has been absent by now.
+	// allowance is how long the canary may take before it counts as failed, if all mail of its service takes minutes. It
+	// is 0 for any other service. overstay is set along with it once the canary has missed its deadline, and is the time
+	// since it was sent.
 	allowance, overstay time.Duration
 
-	// isExplained is set if a finding accounts for it. Further findings leave it out.
+	// isExplained is set once a blockage or a failing share accounts for the sample. Further findings leave it out.
 	isExplained bool
 }
 
-// absence returns for how long an accepted canary is known not to have been in its mailbox.
+// absence returns for how long a canary is known to have been missing from its mailbox after it was accepted.
 func (c *sample) absence() time.Duration {
 	if c.isUnseen {
 		return 0
@@ -77,12 +80,12 @@ func (c *sample) isLost() bool {
 	return c.kind == refused || c.Outcome == probes.Lost && c.kind != unproven && c.overstay >= c.allowance
 }
 
-// isHeldBack reports whether a canary was not sent at all, because its account's password had just been refused.
+// isHeldBack reports whether a canary was never sent, because its account's password had just been refused.
 func (c *sample) isHeldBack() bool {
 	return c.Outcome == probes.AuthFailed && !c.IsScan && c.Reply.Code == 0
 }
 
-// maxScanSamples is how many moments stand for one run of failed looks.
+// maxScanSamples limits the number of samples that represent one period in which a mailbox could not be read.
 const maxScanSamples = 24
 
 // readSamples returns a service's observations as samples, in the order of their times.
@@ -98,7 +101,8 @@ func (j *Judge) readSamples(now time.Time, service int, all []*observation.Obser
 		if o.IsContent {
 			deadline = j.contentTiming.Deadline
 		}
-		if c.kind == pending && o.Excuse == "" && now.Sub(o.Sent) > deadline+j.timing.Overdue { // no look was complete
+		// No scan of the mailbox was completed in time, so nobody knows whether the canary has arrived.
+		if c.kind == pending && o.Excuse == "" && now.Sub(o.Sent) > deadline+j.timing.Overdue {
 			c.kind = unknown
 		}
 
@@ -136,8 +140,8 @@ func sortSamples(samples []*sample) {
 	}
 }
 
-// appendScans spreads samples evenly over a run of failed looks. One that is negligible gives none, since
-// servers drop connections all the time.
+// appendScans converts a period in which a mailbox could not be read to evenly spaced failed samples. A period of a few
+// seconds gives none, since servers drop connections all the time.
 func (j *Judge) appendScans(samples []sample, c sample) []sample {
 	length := c.Known.Sub(c.Sent)
 	if length < j.timing.Negligible && c.kind.isFailure() && c.kind != login {
@@ -152,12 +156,12 @@ func (j *Judge) appendScans(samples []sample, c sample) []sample {
 	return samples
 }
 
-// classify returns the kind of an observation on a service. The region has decided whether a failure is our own trouble.
-// Only two things that take several regions overrule it: logins that are refused although they share no password, and
-// MX records that a quorum finds broken.
+// classify returns what an observation says about a service's mail. It follows the region's own decision whether a
+// failure is the monitor's trouble, with two exceptions that take several regions. Refused logins can be an outage if
+// the regions have different passwords. And a relay's refusal counts if a quorum finds the domain's MX records broken.
 func classify(s *roster.Service, o *observation.Observation, isMXBroken bool) kind {
 	switch {
-	case o.IsContent && o.Outcome == probes.Junked: // that is how a filter stops such mail
+	case o.IsContent && o.Outcome == probes.Junked: // filters often stop attachments in this way
 		return refused
 	case o.Outcome.HasArrived():
 		return arrived
@@ -220,8 +224,8 @@ func Describe(o *observation.Observation) vote.Vote {
 		v.Reason = vote.Unreachable
 	}
 
-	// The stage auth means refused credentials and nothing else. Replies about our own accounts are left
-	// out, because the status page may be public.
+	// The stage auth is kept for refused credentials. Replies about our own accounts are left out, because the status page
+	// may be public.
 	switch {
 	case o.Outcome == probes.AuthFailed:
 		v.Stage = probes.StageAuth
@@ -236,7 +240,8 @@ func Describe(o *observation.Observation) vote.Vote {
 	return v
 }
 
-// commonFailure returns the newest failure with the reason that most regions have seen last.
+// commonFailure returns the failure that best shows the cause of some trouble. It takes each region's newest failure,
+// finds the commonest reason among those, and returns the newest failure with that reason.
 func commonFailure(failures []*sample) (common *sample) {
 	type symptom struct {
 		reason   vote.Reason

@@ -7,30 +7,30 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// scope is the mail about which a question is asked: that of a whole group of services which differ only in their
-// domain, that of one service, or that of one of its mailboxes. The same rules judge all three, and they judge the
-// content canaries apart from the plain ones.
+// scope is a set of canaries that are judged together: those of a whole group of domains, of one domain, or of one test
+// mailbox. The same rules judge all three. Content canaries have scopes of their own.
 type scope struct {
 	*monitor
 	*group
 	timing    *roster.Timing
 	services  []int // indexes into the roster
-	mailboxes Set   // allMailboxes, or one
+	mailboxes Set   // allMailboxes, or the one mailbox that the scope is about
 	isContent bool
-	samples   []*sample // of all its parts, in the order of their times
-	parts     []*scope  // the domains of a group, or the several mailboxes of a domain
+	samples   []*sample // its canaries and failed scans, including those of its parts, oldest first
+	parts     []*scope  // the smaller scopes in it: a group's domains, or a domain's mailboxes
 
-	// See Verdict.Tested. A domain has these from all its samples, also those that its group's trouble explains.
+	// tested is when the newest canary was sent that has a result or may still get one, and resultDue is when that result
+	// should be known. They also count the canaries that failed in the trouble of the whole group.
 	tested, resultDue time.Time
-	latest            Latest // only of a group, or of a domain that has no part in one
+	latest            Latest // the newest good and bad news; set only in a scope that is part of no other
 
-	regions   []regionResults // by index in the roster; set by findRuns
+	regions   []regionResults // each region's results, by its index in the roster
 	blockages []*blockage
 	shares    []*share
-	isInDoubt bool // see Verdict.IsInDoubt
+	isInDoubt bool // some canaries have failed, and follow-ups have not cleared that up yet
 
-	isSettingUp   bool      // it is one domain's, and has never worked
-	setupFailures []*sample // see Verdict.SetupTrouble
+	isSettingUp   bool      // the scope is a single domain whose mail has never worked
+	setupFailures []*sample // the failures of such a domain, once there are two
 }
 
 const allMailboxes = ^Set(0)
@@ -38,7 +38,8 @@ const allMailboxes = ^Set(0)
 // service returns the first of the scope's services.
 func (s *scope) service() *roster.Service { return &s.roster.Services[s.services[0]] }
 
-// isMinor reports whether a blockage of the scope alone is a ticket, and not an alert.
+// isMinor reports whether the scope has only content canaries, or only one of several mailboxes. A blockage of such a
+// scope opens a ticket, and wakes nobody.
 func (s *scope) isMinor() bool { return s.isContent || s.mailboxes != allMailboxes }
 
 // slowOf returns the delay from which a sample counts as failed although it arrives.
@@ -46,10 +47,10 @@ func (s *scope) slowOf(c *sample) time.Duration {
 	return s.roster.Services[c.Service].SlowOf(c.Variant, *s.timing)
 }
 
-// maxTried is in how many parts of a scope trouble must show before it is taken for that of all.
+// maxTried is the number of domains or mailboxes in which mail must fail before all the others are assumed to fail too.
 const maxTried = 5
 
-// heard returns the senders that this node hears.
+// heard returns the regions that send the scope's canaries, and are in contact with this node.
 func (s *scope) heard() (regions Set) {
 	for _, i := range s.senders.Members() {
 		if s.states[i].Fresh {
@@ -59,14 +60,14 @@ func (s *scope) heard() (regions Set) {
 	return regions
 }
 
-// evidence is the failures behind a finding.
+// evidence is the failures behind a blockage or a failing share, with the regions, routes and mailboxes that had them.
 type evidence struct {
 	failures  []*sample // in the order of their times
-	common    *sample   // the one that shows the cause: see commonFailure
+	common    *sample   // the newest failure with the reason that most regions have seen
 	regions   Set
 	routes    Set
 	mailboxes Set
-	tried     []int // the first few services in which they showed
+	tried     []int // the first few services that had failures
 }
 
 func newEvidence(failures []*sample) evidence {
@@ -82,7 +83,7 @@ func newEvidence(failures []*sample) evidence {
 	return e
 }
 
-// countParts returns in how many of the scope's parts the failures are, or maxTried if they are in more.
+// countParts returns in how many of the scope's domains or mailboxes the failures lie, up to maxTried.
 func (s *scope) countParts(e evidence) int {
 	if len(s.services) > 1 {
 		return len(e.tried)
@@ -93,7 +94,7 @@ func (s *scope) countParts(e evidence) int {
 // coversParts reports whether the failures are in enough domains or mailboxes to be about the whole scope.
 func (s *scope) coversParts(e evidence) bool { return s.countParts(e) >= min(len(s.parts), maxTried) }
 
-// describe returns a finding on one service of the scope, without its times.
+// describe converts some failures to a Finding about one service of the scope. The caller sets From and Until.
 func (s *scope) describe(e evidence, service int) Finding {
 	f := Finding{First: e.failures[0].at, Cause: Describe(e.common.Observation)}
 	f.Cause.BlocksTenant = s.blocksTenant(e.common)
@@ -114,7 +115,8 @@ func (s *scope) describe(e evidence, service int) Finding {
 	return f
 }
 
-// findAllBlockages finds the blockages of the scope, and then those of its parts in what is left.
+// findAllBlockages finds the blockages of the whole scope. It then searches each of its domains or mailboxes, without
+// the failures that those blockages explain.
 func (s *scope) findAllBlockages() {
 	s.findRuns()
 	s.findBlockages()
@@ -137,20 +139,21 @@ func (s *scope) findAllBlockages() {
 // above is what a scope inherits from the larger ones that contain it: a domain from its group, a mailbox from its
 // domain.
 type above struct {
-	share                float64 // that is known to fail
+	share                float64 // the fraction of the mail that is known to fail
 	isInDoubt, isBlocked bool
 	isInconclusive       bool // a larger scope already retries the routes that give no result
 }
 
-// findAllShares finds the shares and the doubts of the scope, and then those of its parts. What a part's own blockage
-// explains is left out of the scope's shares, and what those explain is left out of the parts'.
+// findAllShares finds the failing shares of the scope and asks for its follow-ups, and then does the same for each of
+// its domains or mailboxes. A failure counts only once: if a mailbox is blocked, its failures make no share of the
+// domain, and if a share of the whole group fails, it makes no share of each domain.
 func (s *scope) findAllShares(up above, doubts *[]Doubt) {
 	s.findShares()
 	isShared := func(sh *share) bool { return s.countParts(sh.evidence) >= min(len(s.parts), 3) }
 	s.shares = slices.DeleteFunc(s.shares, func(sh *share) bool { return !isShared(sh) && (len(s.services) > 1 || sh.isWhole) })
 
-	// While the whole scope is in doubt, its parts ask for no follow-ups of their own. The canaries then go to other
-	// parts than the one that failed, which shows how far the trouble reaches.
+	// While the whole scope is in doubt, its domains or mailboxes ask for no follow-ups of their own. The canaries then go
+	// to others than the one that failed, which shows how far the trouble reaches.
 	f := s.followUp(doubts)
 	up.share = max(up.share, s.knownShare())
 	if !up.isInDoubt && !up.isBlocked && !(s.isMinor() && s.isBlocked()) {

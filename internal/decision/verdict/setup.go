@@ -11,12 +11,14 @@ import (
 	"mailquorum/probes"
 )
 
-// A direction that has never worked is being set up (observation.Setups), and its trouble is no outage. Each region marks
-// the canaries that it sends meanwhile. Their failures have no part in a blockage or a share, then or later, and the
-// domain has no part in the findings about its group. It only inherits those, like a domain that was not tried.
+// A direction that has never worked is being set up, and its trouble is no outage. Each region marks the canaries that
+// it sends meanwhile. Their failures never count towards a blockage or a failing share, neither of the domain nor of
+// its group. If the whole group has an outage, the domain is assumed to have it too.
 
-// discountSetup keeps a sample from counting against its service, if it was sent while that was being set up.
-// A region sets outbound mail aside until the first has reached it, but only a fault in its report shows a closed port.
+// discountSetup keeps a failure from counting against its service, if the canary was sent before that had ever worked.
+//
+// A region suspects its own port 25 until the first outbound canary has reached it. That would hide a wrong setup, so
+// the port counts as the cause only if the region has found a fault there.
 func (j *Judge) discountSetup(c *sample) {
 	isPortFault := func(f vote.Fault) bool { return f.Part == vote.PartPort }
 	switch {
@@ -31,9 +33,10 @@ func (j *Judge) discountSetup(c *sample) {
 // maxAllowance is the longest that slow mail may be absent before it counts as blocked or lost.
 const maxAllowance = time.Hour
 
-// allowForSlowMail keeps a setup that has ended with ten late messages from turning into an outage. If each of a service's
-// known arrivals has taken more than half the deadline, as behind a gateway that greylists every message, its mail is
-// neither blocked nor lost before three times the fastest of them. It still counts as late.
+// allowForSlowMail gives canaries more time if all known mail of their service has taken more than half the deadline,
+// as behind a gateway that greylists every message. If the fastest took eight minutes, a canary may take 24 before it
+// counts as blocked or lost. It still counts as late. Otherwise such a new domain would turn into an outage as soon as
+// its setup ends.
 func (j *Judge) allowForSlowMail(now time.Time, s *roster.Service, samples []*sample) {
 	const fewest = 3
 	arrivals, allowance := 0, j.timing.Scale(maxAllowance)
@@ -58,10 +61,11 @@ func (j *Judge) allowForSlowMail(now time.Time, s *roster.Service, samples []*sa
 	}
 }
 
-// followSetup finds the trouble of a domain that is being set up, and asks for a few more canaries. working is the scope of
-// the group's domains that have worked, or nil.
+// followSetup collects the failures of a domain whose mail has never worked, and asks for a few more canaries. working
+// is the scope of the group's domains that have worked, or nil.
 func (s *scope) followSetup(working *scope, doubts *[]Doubt) {
-	var since time.Time // what failed together with the working domains says nothing about the setup
+	// Failures during an outage of the working domains say nothing about the new domain's setup.
+	var since time.Time
 	if working != nil && working.lastBlockage() != nil {
 		if working.isBlocked() {
 			return
@@ -86,13 +90,13 @@ func (s *scope) followSetup(working *scope, doubts *[]Doubt) {
 	})
 
 	failures = slices.DeleteFunc(failures, func(c *sample) bool { return c.at.Before(since) })
-	if len(failures) > 1 { // one may be chance
+	if len(failures) > 1 { // a single failure may be chance
 		s.setupFailures = failures
 	}
 }
 
-// showsSetupTrouble reports whether a sample of a domain that is being set up has failed, was late, or has no result for a
-// reason that its region does not know.
+// showsSetupTrouble reports whether a canary of a domain that has never worked has failed or was late, or has no result
+// for a reason that its region does not know.
 func (s *scope) showsSetupTrouble(c *sample) bool {
 	isOver := c.IsScan && c.Latency > 0
 	isTrouble := c.kind == unproven || c.kind == arrived || c.kind == unknown && !excuse.DoubtsRegion(c.Observation)
@@ -108,8 +112,8 @@ func (s *scope) hasSentSince(region int, t time.Time) bool {
 	return slices.ContainsFunc(s.routes.Members(), func(route int) bool { return !s.regions[region].lanes[route].sent.Before(t) })
 }
 
-// askAfterSetup has each region try again whose newest result is a failure from a setup that has ended. Its next turn may be
-// hours away.
+// askAfterSetup asks for a new canary from each region whose newest result is still a failure from before the domain
+// first worked. Its next turn may be hours away.
 func (s *scope) askAfterSetup(doubts *[]Doubt) {
 	var arrived time.Time
 	for _, r := range s.regions {
@@ -131,7 +135,7 @@ func (s *scope) askAfterSetup(doubts *[]Doubt) {
 	}
 }
 
-// describeSetup returns Verdict.SetupTrouble.
+// describeSetup returns the trouble of a domain that has never worked, or nil if it has had fewer than two failures.
 func (s *scope) describeSetup(service int) *Finding {
 	if s.setupFailures == nil {
 		return nil

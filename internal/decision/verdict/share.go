@@ -17,10 +17,10 @@ const (
 	healthyShare = 0.01
 	faultyShare  = 0.10
 
-	doubtSum = 1.2 // above it, follow-up canaries are sent; twelve good ones after one failure end that
-	alarmSum = 9.0 // four failures close together
+	doubtSum = 1.2 // above this sum, follow-ups are sent; one failure exceeds it until about twelve canaries arrive
+	alarmSum = 9.0 // the sum at which the test raises its alarm; four failures close together reach it
 
-	minFailures = 7 // of a finding
+	minFailures = 7 // the fewest failures that make a failing share
 
 	glitchLength = time.Minute // failures in a row within this time count as one
 )
@@ -30,37 +30,37 @@ var (
 	successWeight = math.Log((1 - faultyShare) / (1 - healthyShare))
 )
 
-// A spell is over once so many good canaries have come in a row that lullFailures failures were due among them.
-// Where canaries are few, quietEnd ends it sooner.
+// A failing share is over once so many canaries have arrived in a row that lullFailures of them should have failed. At
+// a share of a third, that takes about 18. Where canaries are few, quietEnd ends it sooner.
 const (
 	lullFailures = 6
 	minLull      = 6
 	maxLull      = 60
-	quietEnd     = 2 * time.Hour // without a failure
+	quietEnd     = 2 * time.Hour // a time without any failure
 )
 
-// trial is a sample in the sequential test.
+// trial is one canary as the sequential test sees it: good or bad.
 type trial struct {
 	*sample
 	isBad    bool
 	isRepeat bool // it failed within glitchLength of another failure, so the two count as one
 }
 
-// spell is a series of trials that begins with a failure. It ends when enough good trials show that the failures were
-// chance, or that they have stopped.
+// spell is the canaries that the sequential test follows, from a failure on. It ends when enough of them have arrived
+// to show that the failures were chance, or have stopped.
 type spell struct {
 	trials    []trial // from the first failure to the last
-	lull      []trial // the good ones since
+	lull      []trial // the good ones since the last failure
 	failures  int
 	sum       float64
 	isAlarmed bool
 	isOver    bool
 }
 
-// recentTrials is how many trials give a spell's present share.
+// recentTrials is how many of the newest canaries give the fraction of the mail that fails at present.
 const recentTrials = 80
 
-// share returns the part of the spell's newest trials for which is returns true.
+// share returns the fraction of the spell's newest canaries that meet a condition.
 func (sp *spell) share(is func(trial) bool) float64 {
 	recent := sp.trials[max(0, len(sp.trials)-recentTrials):]
 	return float64(count(recent, is)) / float64(len(recent))
@@ -68,15 +68,15 @@ func (sp *spell) share(is func(trial) bool) float64 {
 
 func isBad(t trial) bool { return t.isBad }
 
-// leastShare returns the part of the spell's newest trials that fails, less one standard deviation. A young
-// spell overstates its share, since it was noticed because its failures came close together.
+// leastShare returns a cautious estimate of the fraction of the mail that fails: the measured one, less one standard
+// deviation. Early measurements are too high, since the trouble was noticed because its failures came close together.
 func (sp *spell) leastShare() float64 {
 	n := float64(min(len(sp.trials), recentTrials))
 	share := sp.share(isBad)
 	return max(share-math.Sqrt(share*(1-share)/n), healthyShare)
 }
 
-// hasStopped reports whether so many good trials have come since the last failure that the spell is over.
+// hasStopped reports whether so many canaries have arrived since the last failure that the trouble is over.
 func (sp *spell) hasStopped(quiet time.Duration) bool {
 	lull := len(sp.lull)
 	if lull > 1 && sp.lull[lull-1].at.Sub(sp.trials[len(sp.trials)-1].at) >= quiet {
@@ -94,11 +94,11 @@ func (sp *spell) listFailures() (failures []*sample) {
 	return failures
 }
 
-// findSpells runs the sequential test. It returns the spells that reached the alarm, and last the one that
-// is not over, even if that has not.
+// findSpells runs the sequential test over some canaries. It returns each series of failures that raised the test's
+// alarm. If the newest series has not ended, that comes last, with or without an alarm.
 func (st *shareTest) findSpells(trials []trial) (spells []*spell) {
 	var sp *spell
-	var start, end int // of its trials
+	var start, end int // the indexes of its first failure, and after its last
 	for i, t := range trials {
 		switch {
 		case t.isBad:
@@ -134,23 +134,23 @@ func (st *shareTest) findSpells(trials []trial) (spells []*spell) {
 	return spells
 }
 
-// question is one thing that can be wrong with a part of the mail.
+// question is one thing that the sequential test looks for, such as failed mail, junked mail, or failures on one route.
 type question struct {
 	routes      Set
 	isOutsiders bool
-	isWhole     bool // it is about the service's delivery, and not about one route
+	isWhole     bool // it asks whether the service's mail is delivered at all, on any route
 
-	// answer returns whether the sample is bad, and whether it says anything about the question.
+	// answer returns whether a sample counts as a failure, and whether it says anything about the question.
 	answer func(c *sample) (isBad, isKnown bool)
 }
 
-// shareTest asks one question of a scope's samples.
+// shareTest is the sequential test for one kind of failure, over the samples of one scope.
 type shareTest struct {
 	scope    *scope
 	question question
 }
 
-// findShares asks each question of the scope's samples.
+// findShares runs the sequential test for failed or late mail, for junked mail, and for each route by itself.
 func (s *scope) findShares() {
 	ask := func(q question) {
 		test := shareTest{scope: s, question: q}
@@ -183,10 +183,11 @@ func (s *scope) isOutsidersFault(c *sample) (isBad, isKnown bool) {
 // minUnreadable is for how long a mailbox must be unreadable before that counts towards a failing share.
 const minUnreadable = 2 * time.Minute
 
-// isFailedOrLate answers whether a canary was refused, or has taken longer than its service's Slow.
-// A mailbox that is unreadable only briefly says nothing: its canaries show whether mail was late. Nor does a canary
-// that was delayed where its region could not watch it. If that counted as good, a region that saw the same delay would
-// seem to be the only one in trouble.
+// isFailedOrLate answers whether a canary was refused, or has taken longer than the setting alerts.slow allows.
+//
+// Two kinds of sample give no answer. One is a mailbox that was unreadable only briefly, since its canaries show
+// whether mail was late. The other is a canary that was delayed while its region could not watch it. If that counted as
+// good, a region that did see the same delay would seem to be the only one in trouble.
 func (s *scope) isFailedOrLate(c *sample) (isBad, isKnown bool) {
 	if c.IsScan && c.Known.Sub(c.Sent) < s.timing.Scale(minUnreadable) {
 		return false, false
@@ -201,11 +202,11 @@ func (s *scope) isFailedOrLate(c *sample) (isBad, isKnown bool) {
 	return isLate, isLate || c.kind == arrived
 }
 
-// maxPerRound is how often one region counts before a quorum of regions has. So a region that reports
-// thousands of canaries, good or bad, weighs little more than its turns.
+// maxPerRound is how many canaries of one region are counted before a quorum of regions has had one counted. So a
+// region that invents thousands of canaries, good or bad, weighs little more than an honest one.
 const maxPerRound = 2
 
-// selectTrials returns the trials of the question, or nil if none is bad.
+// selectTrials returns the canaries that the test counts, from the first failure on, or nil if none has failed.
 func (st *shareTest) selectTrials() (trials []trial) {
 	s := st.scope
 	isAsked := func(c *sample) bool {
@@ -221,12 +222,13 @@ func (st *shareTest) selectTrials() (trials []trial) {
 
 	var round Set
 	counts := make([]int, len(s.regions))
-	var glitch time.Time                          // when the present one began
-	glitches := make([]time.Time, len(s.regions)) // the same among each region's own canaries
+	var glitch time.Time                          // when the present burst of failures began
+	glitches := make([]time.Time, len(s.regions)) // the same, for each region's own canaries
 	for _, c := range s.samples[first:] {
 		isBad, isKnown := st.question.answer(c)
 		if !isKnown && isAsked(c) && st.isAwaited(c) {
-			break // mail that arrives is known sooner than mail that does not, so what follows would look too good
+			// Stop here. Arrivals are known sooner than failures, so the newer canaries would look too good.
+			break
 		}
 		if !isKnown || !isAsked(c) || counts[c.Region] >= maxPerRound {
 			continue
@@ -261,19 +263,20 @@ func (st *shareTest) isAwaited(c *sample) bool {
 	return c.kind == absent && newest.at.Sub(c.at) < soon
 }
 
-// share is a spell that has not ended, with the region or route to which it is confined, if any.
+// share is a series of failures that has not ended, with the region or route to which it is confined, if any.
 type share struct {
 	*spell
 	evidence
 	question
-	where slice // zero: all mail of the question
+	where slice // the region or route that fails, or zero if the failures are everywhere
 
-	isFound     bool // else it is only a doubt
+	isFound     bool // the evidence is enough; until then the failures only ask for follow-ups
 	from, until time.Time
 	losingSince time.Time
 }
 
-// run sets aside the slices on which the question's failures fall, and then judges the rest.
+// run returns the failing shares. It first takes out each region or route that fails much more often than the others,
+// as a share of its own, and then tests the remaining canaries.
 func (st *shareTest) run() []*share {
 	s := st.scope
 	trials := st.selectTrials()
@@ -288,7 +291,7 @@ func (st *shareTest) run() []*share {
 			regions |= 1 << sh.where.value
 		}
 	}
-	if s.isQuorum(regions) { // that is no regional trouble any more
+	if s.isQuorum(regions) { // so many regions fail that the trouble is not regional
 		rest = slices.DeleteFunc(slices.Clone(trials), func(t trial) bool { return !regions.Has(t.Region) })
 		located = nil
 	}
@@ -307,8 +310,8 @@ func (st *shareTest) run() []*share {
 	return append(located, sh)
 }
 
-// newShare dates a spell. Unless it is about one region, it is found only if each region of a quorum has
-// failures of its own, so that it holds without any minority.
+// newShare converts a series of failures to a share, and finds its times. Unless it is about a single region, it counts
+// as found only if each region of a quorum has failures of its own. So no minority can cause it.
 func (st *shareTest) newShare(sp *spell, where slice) *share {
 	sh := &share{spell: sp, evidence: newEvidence(sp.listFailures()), question: st.question, where: where}
 	failures := sh.evidence.failures
@@ -328,7 +331,8 @@ func (st *shareTest) newShare(sp *spell, where slice) *share {
 	return sh
 }
 
-// spanOfQuorum reports whether each region of a quorum has two of the failures, and from when until when.
+// spanOfQuorum reports whether each region of a quorum has at least two of the failures. It also returns the time by
+// which a quorum had had its first failure, and the time until which a quorum still had some.
 func (st *shareTest) spanOfQuorum(failures []*sample) (from, until time.Time, isSeen bool) {
 	s := st.scope
 	first := make([]time.Time, len(s.regions))
@@ -345,16 +349,17 @@ func (st *shareTest) spanOfQuorum(failures []*sample) (from, until time.Time, is
 	return s.earliestOfQuorum(first), s.latestOfQuorum(last), s.isQuorum(twice)
 }
 
-// Mail is being lost if chance explains less than once in 1/lossChance times how much more than lossShare
-// is gone, and each region of a quorum has lost regionalLoss by itself.
+// A failing share is an outage if it passes two tests. So much mail is lost that a true loss of lossShare would explain
+// it only with a chance below lossChance. And each region of a quorum has lost at least regionalLoss of its own
+// canaries.
 const (
 	lossShare    = 0.125
 	lossChance   = 0.0002
 	regionalLoss = 0.2
 )
 
-// findLoss returns since when the newest trials show that mail is being lost, or zero. It leaves out the
-// minority that loses least, so that one region's good news cannot prevent an alert.
+// findLoss returns since when so much mail is being lost that it is an outage, or zero. It leaves out the minority of
+// regions that loses least, so that one region's good news cannot prevent an alert.
 func (st *shareTest) findLoss(trials []trial) (since time.Time) {
 	s := st.scope
 	trials = slices.DeleteFunc(slices.Clone(trials), func(t trial) bool { return t.kind == absent && !t.isLost() })
@@ -387,14 +392,14 @@ func (st *shareTest) findLoss(trials []trial) (since time.Time) {
 	return time.Time{}
 }
 
-// isIsolated reports whether a sample is of a region or route that is known to fail by itself.
+// isIsolated reports whether a sample belongs to a region or route that is known to fail by itself.
 func (s *scope) isIsolated(c *sample) bool {
 	return slices.ContainsFunc(s.shares, func(sh *share) bool {
 		return sh.isWhole && sh.where.attribute != everywhere && sh.where.has(c)
 	})
 }
 
-// wholeShare returns the share that fails of all the scope's mail, or nil.
+// wholeShare returns the failing share that affects all of the scope's regions and routes, or nil.
 func (s *scope) wholeShare() *share {
 	for _, sh := range s.shares {
 		if sh.isFound && sh.isWhole && sh.where.attribute == everywhere {
@@ -404,7 +409,7 @@ func (s *scope) wholeShare() *share {
 	return nil
 }
 
-// knownShare returns the part of the mail that is known to fail, or 0.
+// knownShare returns the fraction of the mail that is known to be lost, up to a half, or 0.
 func (s *scope) knownShare() float64 {
 	if sh := s.wholeShare(); sh != nil {
 		return min(sh.spell.share(func(t trial) bool { return t.isLost() }), 0.5)
@@ -412,7 +417,7 @@ func (s *scope) knownShare() float64 {
 	return 0
 }
 
-// exportShare returns a share as it is for one service of the scope.
+// exportShare converts sh to the Share of one service of the scope.
 func (s *scope) exportShare(sh *share, service int) Share {
 	out := Share{
 		Finding:     s.describe(sh.evidence, service),

@@ -11,9 +11,9 @@ import (
 	"mailquorum/probes"
 )
 
-// nameSuspects applies the rule of package blame to the directions of one domain, or of one group of
-// domains. It returns the suspects of each direction's blockage or share. It also appends doubts for the canaries
-// that would clear a provider: those on the routes that have not been tried since the trouble began.
+// nameSuspects returns the providers that may have caused the trouble of each direction of a domain, or of a group of
+// domains. Package blame has the rule. nameSuspects also asks for canaries on the routes that have not been tried since
+// the trouble began, because an arrival there would clear a provider.
 func nameSuspects(directions []*scope, mx blame.MX, doubts *[]Doubt) []roster.ProviderSet {
 	suspects := make([]roster.ProviderSet, len(directions))
 	onset, weakest, isUrgent := findTrouble(directions)
@@ -22,7 +22,7 @@ func nameSuspects(directions []*scope, mx blame.MX, doubts *[]Doubt) []roster.Pr
 	}
 
 	var flows []blame.Flow
-	var owners []int // for each flow, its index in directions; -1 if it has no part in a verdict
+	var owners []int // for each flow, its index in directions, or -1 if it is not in trouble
 	for i, s := range directions {
 		for route, way := range s.longestPath().Routes {
 			f := s.flowOf(route, weakest)
@@ -48,7 +48,8 @@ func nameSuspects(directions []*scope, mx blame.MX, doubts *[]Doubt) []roster.Pr
 	return suspects
 }
 
-// longestPath returns the path of the scope's service that has most routes. Only some may have a bypass.
+// longestPath returns the path with the most routes among the scope's services. They can differ, because only some
+// domains of a group may have a route past the gateway.
 func (s *scope) longestPath() *roster.Path {
 	path := s.model.Path
 	if len(s.services) == 1 {
@@ -62,8 +63,9 @@ func (s *scope) longestPath() *roster.Path {
 	return path
 }
 
-// findTrouble returns from when on a canary can clear a provider, or zero if no direction is in trouble. It
-// also returns the smallest share of the mail that fails, and whether any of the trouble is an outage.
+// findTrouble returns the time after which a canary must have been sent to clear a provider, or zero if no direction is
+// in trouble. It also returns the smallest fraction of the mail that fails in any direction, and whether any of the
+// trouble is an outage.
 func findTrouble(directions []*scope) (onset time.Time, weakest float64, isUrgent bool) {
 	weakest = 1
 	for _, s := range directions {
@@ -85,7 +87,7 @@ func (s *scope) clearingTime(firstFailure time.Time) time.Time {
 	return firstFailure.Add(s.timing.FollowUp)
 }
 
-// isInTrouble reports whether the scope's blockage or share is on a route.
+// isInTrouble reports whether a route takes part in the scope's blockage or failing share.
 func (s *scope) isInTrouble(route int) bool {
 	if s.isBlocked() {
 		return s.routes.Has(route) && !s.isQuorum(s.regionsWhere(route, kind.isOwnEnd))
@@ -107,8 +109,8 @@ func (f *followUps) askWitness(route int, since time.Time, share float64) {
 	f.addDoubt(Doubt{Routes: 1 << route, Regions: f.scope.voters, Since: since, MinGap: f.scope.timing.Sample, Urgency: Sampling, Asker: -1})
 }
 
-// flowOf reduces what all regions know about a route to what package blame needs. It takes a quorum to
-// say that a route fails or works, so one region can neither clear the culprit nor have another charged.
+// flowOf sums up what all regions know about a route: whether it works, or how it fails. Either answer takes a quorum,
+// so one region can neither clear the culprit nor have another provider blamed.
 func (s *scope) flowOf(route int, share float64) blame.Flow {
 	isFailure := func(k kind) bool { return k.isFailure() || k == outsiders }
 	failing := s.regionsWhere(route, isFailure)
@@ -151,8 +153,9 @@ func (s *scope) blocksTenant(c *sample) bool {
 	return s.model.Path != nil && s.model.Path.Direction != roster.Inbound && probes.BlocksTenant(c.Reply.String())
 }
 
-// isPortOpen reports whether a quorum of regions has checked its own port for all of its failures. A later check does not
-// make up for one that was missed, because a server that has found the port closed stays away for a while.
+// isPortOpen reports whether the monitor's own port 25 is ruled out as the cause of some failures. For that, a quorum
+// of regions must have checked the port for each of its failures. A later check does not make up for one that was
+// missed, because a server that has found the port closed stays away for a while.
 func (s *scope) isPortOpen(failures []*sample) bool {
 	var failing, unchecked Set
 	for _, c := range failures {
@@ -189,8 +192,9 @@ func symptomOf(c *sample) blame.Flow {
 	return blame.Flow{Symptom: blame.Absent}
 }
 
-// workingFlow returns since when a route is known to be unaffected by a fault that stops this share of the mail. That
-// takes arrivals in a quorum of regions, and so many in a row that the fault would have stopped three of them.
+// workingFlow says whether a route is unaffected by a fault that stops this fraction of the mail, and since when. That
+// takes arrivals in a quorum of regions, and so many in a row that the fault would have stopped three of them. If a
+// tenth of the mail fails, that is 30.
 func (s *scope) workingFlow(route int, share float64) blame.Flow {
 	needed := 1
 	if share < 1 {
@@ -218,7 +222,7 @@ func (s *scope) workingFlow(route int, share float64) blame.Flow {
 	return blame.Flow{}
 }
 
-// askAfterRecovery has each region try the directions that still fail for it, once another one has recovered.
+// askAfterRecovery has each region retry the directions that still fail for it, once another direction has recovered.
 func askAfterRecovery(directions []*scope, doubts *[]Doubt) {
 	for _, region := range directions[0].voters.Members() {
 		var recovered time.Time

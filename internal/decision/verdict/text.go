@@ -12,7 +12,7 @@ import (
 	"mailquorum/probes"
 )
 
-// ballotWords has the reasons of a vote that people know by another name.
+// ballotWords has the words that people read for some reasons of a vote. The other reasons keep their own names.
 var ballotWords = map[vote.Reason]string{
 	vote.None:        "failing",
 	vote.Overdue:     "not arrived",
@@ -23,7 +23,7 @@ var ballotWords = map[vote.Reason]string{
 	vote.Junked:      "in junk",
 }
 
-// Table words the verdict for notifications and the status page. now gives the ages.
+// Table returns each region's vote in words, for notifications and the status page. The ages are counted up to now.
 func (v *Verdict) Table(now time.Time) (t vote.Table) {
 	for i := range v.Ballots {
 		t.Ballots = append(t.Ballots, v.Ballots[i].row(now))
@@ -36,7 +36,7 @@ func (v *Verdict) Table(now time.Time) (t vote.Table) {
 	return t
 }
 
-// AccountTable is Table for the trouble with our own accounts.
+// AccountTable is like Table, but shows in which regions one of the monitor's own accounts is refused.
 func (v *Verdict) AccountTable(now time.Time) (t vote.Table) {
 	for _, b := range v.Ballots {
 		row := b.row(now)
@@ -57,11 +57,12 @@ func (v *Verdict) AccountTable(now time.Time) (t vote.Table) {
 
 // HasRefusedAccount reports whether one of our accounts is refused in the region.
 func (b *Ballot) HasRefusedAccount() bool {
-	isMailbox := func(f vote.Fault) bool { return f.Part == vote.PartMailbox } // one for bounces has no canaries
+	// A mailbox that only receives bounces has no canaries, so its refusal shows only among the faults.
+	isMailbox := func(f vote.Fault) bool { return f.Part == vote.PartMailbox }
 	return b.Fresh && (b.Account.Reason == vote.OwnAccount || slices.ContainsFunc(b.Faults, isMailbox))
 }
 
-// refusedAccount returns the first account of the region that its report calls refused, or nil.
+// refusedAccount returns the region's first fault that is about a refused account, or nil.
 func (b *Ballot) refusedAccount() *vote.Fault {
 	if i := slices.IndexFunc(b.Faults, vote.Fault.IsAccount); i >= 0 {
 		return &b.Faults[i]
@@ -109,7 +110,7 @@ func (b *Ballot) row(now time.Time) vote.Row {
 	return note("·", "unsettled", b.Vote.Reason.String(), age)
 }
 
-// abstentionText returns the reason of an abstention, with the controls that fail or with what to check.
+// abstentionText says why the region abstains, with the control probes that fail or with what to check.
 func (b *Ballot) abstentionText() string {
 	var names []string
 	for _, t := range b.Faults {
@@ -123,8 +124,8 @@ func (b *Ballot) abstentionText() string {
 	return strings.TrimSuffix(b.Vote.Reason.String()+": "+strings.Join(slices.Compact(names), ", "), ": ")
 }
 
-// ShortfallReason explains a verdict that the number of down votes does not:
-// "too few can tell (2 of 5)", "all in one failure domain". Otherwise it returns "".
+// ShortfallReason explains why there is no outage where the number of down votes does not explain it: "too few can tell
+// (2 of 5)", "all in one failure domain". Otherwise it returns "".
 func (v *Verdict) ShortfallReason() string {
 	switch {
 	case v.IsBlind():
@@ -145,7 +146,7 @@ func (v *Verdict) ShortfallReason() string {
 	return "not confirmed yet"
 }
 
-// regionGroups lists the regions that share a text, in order of first appearance.
+// regionGroups lists the regions that have the same text, so that each text is shown once.
 type regionGroups struct {
 	texts   []string
 	regions [][]string
@@ -211,7 +212,8 @@ func accountText(v vote.Vote) string {
 	return what + " at " + stageText(v.Stage)
 }
 
-// stageText names the leg and stage of a failure. A login can fail on either leg.
+// stageText names the step at which mail has failed, such as "submit/tls". The login has no prefix, since it can fail
+// when sending or when reading.
 func stageText(s probes.Stage) string {
 	switch {
 	case s == probes.StageNone:

@@ -11,38 +11,39 @@ import (
 	"mailquorum/probes"
 )
 
-// This file reads the findings of the scopes that differ from a domain's in one attribute: a single mailbox, and
-// mail with a link and an attachment. The rules that find them are the same.
+// This file adds two further kinds of trouble to a verdict: that of a single test mailbox, and that of the content
+// canaries, which have a link and an attachment. Both are found by the same rules as the trouble of a domain.
 
 // Content is what a service's content canaries show while its plain mail arrives.
 type Content struct {
-	Trouble *Finding // their blockage or failing share; nil if they have neither
+	Trouble *Finding // their blockage or failing share, or nil if they have neither
 	IsShare bool
 
-	// PlainArrived shows that plain mail to the same mailbox works: a quorum of regions has had some arrive that was
-	// sent at this time or later.
+	// PlainArrived shows that plain mail to the same mailbox works. Each region of a quorum has received a plain canary
+	// that was sent at this time or later.
 	PlainArrived time.Time
 
-	// IsFailing is set until one arrives after a failure. They are so few that a finding can leave Timing.Window first.
+	// IsFailing is set from a failure until the next content canary arrives. They are sent so rarely that their failures
+	// can expire from the verdict before that.
 	IsFailing bool
 
-	Refusal *ContentRefusal // nil unless they cannot be sent
+	Refusal *ContentRefusal // nil unless the sender refuses to send them
 }
 
 // ContentRefusal is a sender's refusal to accept content canaries, while it accepts plain ones. A relay does that if only
 // its usual address is verified. It says nothing about the domain.
 type ContentRefusal struct {
 	Route  string
-	Since  time.Time    // when the first was sent
-	Region string       // that has sent the newest
-	Reply  probes.Reply // to that one
+	Since  time.Time    // when the first refused canary was sent
+	Region string       // the region that has sent the newest one
+	Reply  probes.Reply // the sender's reply to the newest one
 }
 
 // Mailbox is the trouble of one of a domain's several mailboxes.
 type Mailbox struct {
 	Finding
 	Address   string
-	IsBlocked bool // else a share of its mail fails
+	IsBlocked bool // it gets no mail at all; otherwise a share of its mail fails
 }
 
 // listMailboxes returns a scope for each of the domain's mailboxes, or nil if it has only one.
@@ -58,8 +59,8 @@ func (s *scope) listMailboxes() (parts []*scope) {
 	return parts
 }
 
-// isOfMailboxAlone reports whether a sample says only that one of a domain's several mailboxes is full, or that the region
-// cannot look into a further one. It can still tell how the domain fares.
+// isOfMailboxAlone reports whether a sample concerns only one of a domain's several test mailboxes: that is full, or it
+// is an additional one that cannot be read. The other mailboxes still show whether the domain's mail works.
 func (s *scope) isOfMailboxAlone(c *sample) bool {
 	if c.Excuse == excuse.Full && c.kind != arrived {
 		return s.parts != nil
@@ -67,7 +68,7 @@ func (s *scope) isOfMailboxAlone(c *sample) bool {
 	return c.Mailbox > 0 && (c.IsScan && c.kind.isInconclusive() || c.kind == unknown)
 }
 
-// selectContent returns a domain's content samples, without those that the trouble of its plain mail explains.
+// selectContent returns a domain's content canaries, without those that failed while its plain mail failed too.
 func (s *scope) selectContent(content []*sample, whole *scope) []*sample {
 	return slices.DeleteFunc(content, func(c *sample) bool {
 		return c.IsScan || c.kind != arrived && (s.explainsContent(c) || whole != nil && whole.explainsContent(c))
@@ -87,8 +88,7 @@ func (s *scope) explainsContent(c *sample) bool {
 		len(s.services) == 1 && slices.ContainsFunc(s.parts, isInMailbox)
 }
 
-// unsteadyAfterBlockage is for how long after a blockage the content canaries get no follow-ups, since it may come
-// back.
+// unsteadyAfterBlockage is how long the content canaries get no follow-ups after a blockage, since that may come back.
 const unsteadyAfterBlockage = 30 * time.Minute
 
 // isUnsteady reports whether a share of the scope's mail fails, or whether a blockage may yet come back.
@@ -97,15 +97,16 @@ func (s *scope) isUnsteady(now time.Time) bool {
 	return s.wholeShare() != nil || s.isBlocked() || b != nil && now.Sub(b.ended) < s.timing.Scale(unsteadyAfterBlockage)
 }
 
-// askFirstMailbox asks for plain canaries to a domain's first mailbox when its content canaries fail. They all go
-// there, and the mailbox may be the cause.
+// askFirstMailbox asks for plain canaries to a domain's first mailbox when its content canaries fail. All content
+// canaries go there, so the mailbox may be the cause, and not their content.
 func (s *scope) askFirstMailbox(content *scope, doubts *[]Doubt) {
 	if b := content.lastBlockage(); s.parts != nil && content.isBlocked() {
 		s.parts[0].followUp(doubts).askOnce(b.from, s.routes, Suspecting, -1)
 	}
 }
 
-// describeContent takes the scope of a domain's content canaries, and that of its group's, or nil.
+// describeContent sums up the trouble of a domain's content canaries. own has those of the domain, and whole has those
+// of its group, or is nil.
 func describeContent(own, whole *scope) (content Content) {
 	service := own.services[0]
 	for _, s := range []*scope{whole, own} {
@@ -133,8 +134,9 @@ func (c *sample) isRefusedBySender() bool {
 	return c.kind.isOwnEnd() && isAboutMessage && c.Reply.Code >= 400
 }
 
-// findContentRefusal takes the scope of a domain's content canaries, and returns the first route's refusal, or nil. Those
-// canaries are half an hour apart, so one is enough if the reply cites a policy. Otherwise it takes two in a row.
+// findContentRefusal returns the first route whose sender refuses content canaries but accepts plain ones, or nil.
+// Content canaries are half an hour apart, so one refusal is enough if the reply cites a policy. Otherwise it takes two
+// in a row.
 func (s *scope) findContentRefusal(content *scope) *ContentRefusal {
 	for _, route := range s.routes.Members() {
 		var run []*sample
@@ -161,11 +163,13 @@ func (s *scope) findContentRefusal(content *scope) *ContentRefusal {
 	return nil
 }
 
-// accountTroubleSpan is how close a refusal of plain mail must be to that of a content canary to have the same cause.
+// accountTroubleSpan is the time within which the refusals of a plain canary and of a content canary are taken to have
+// the same cause.
 const accountTroubleSpan = 5 * time.Minute
 
-// acceptsPlainMailAround reports whether a content canary's sender has accepted the next plain canary, and has refused
-// neither the one before, nor any within accountTroubleSpan. Otherwise the whole account was in trouble.
+// acceptsPlainMailAround reports whether the sender that has refused a content canary was accepting plain ones at that
+// time. It must have accepted the next one, and refused neither the one before nor any within accountTroubleSpan.
+// Otherwise the whole account was in trouble.
 func (s *scope) acceptsPlainMailAround(content *sample) bool {
 	var before, after *sample
 	for _, c := range s.samples {
@@ -189,8 +193,8 @@ func (s *scope) acceptsPlainMailAround(content *sample) bool {
 	return !before.kind.isOwnEnd()
 }
 
-// addMailboxes adds the findings of a domain's single mailboxes to its verdict. Two that are blocked are a share of
-// its mail that is being lost.
+// addMailboxes adds the trouble of a domain's single test mailboxes to its verdict. If two or more get no mail, that
+// counts as a share of the domain's mail that is being lost, which is an outage.
 func (s *scope) addMailboxes(v *Verdict) {
 	service := s.services[0]
 	var blocked []Finding
@@ -226,7 +230,7 @@ func (s *scope) addMailboxes(v *Verdict) {
 		}
 	}
 
-	// Only these know one recipient from another.
+	// Only the mailbox provider and the gateway can treat one recipient differently from another.
 	v.Suspects = s.model.Path.OfKind(roster.Mailbox)
 	if sh.Cause.Reason != vote.Unreadable {
 		v.Suspects |= s.model.Path.OfKind(roster.Gateway)

@@ -1,16 +1,16 @@
-// Package verdict judges each direction of mail from the recent observations of all regions. It is pure,
-// and every node runs it: coordinators open incidents from its findings, and agents send follow-up
-// canaries for its doubts. So nodes that know the same agree, and nothing lingers.
+// Package verdict judges each direction of mail from the recent observations of all regions. It is pure, and every node
+// runs it: coordinators open incidents from its findings, and agents send follow-up canaries where it is in doubt. So
+// nodes that have the same observations agree.
 //
 // There are two findings:
 //
 //   - Mail is blocked when a quorum of regions has had only failures since its last arrival (blockage.go).
 //   - A share of the mail fails when a sequential test over all regions' canaries says so (share.go).
 //
-// Region, outside account, domain, mailbox and content are attributes of a canary. If the failures fall on one value of an
-// attribute, the finding is about that value, and the other canaries are judged without it (locate.go, scope.go).
+// If the failures fall mostly on one region, outside account, domain or mailbox, the finding is about that one, and the
+// other canaries are judged without it (locate.go, scope.go).
 //
-// The trouble of a direction that has never worked is neither of the two (setup.go).
+// A direction that has never worked has neither finding. Its trouble is listed apart (setup.go).
 //
 // A quorum is a majority of the regions in the roster, whether they are alive or not, and must span two
 // failure domains. docs/design/verdict.md follows one outage through all of this.
@@ -49,12 +49,12 @@ type Finding struct {
 	// the trouble may have begun earlier and ended later.
 	First, From, Until time.Time
 
-	Regions []string  // that see it, in roster order
-	Routes  []string  // on which it shows, in roster order
+	Regions []string  // the regions that see the trouble, in roster order
+	Routes  []string  // the routes on which it shows, in roster order
 	Cause   vote.Vote // the failure that most of those regions saw last
 
-	// Tried is set if the finding is about a whole group of like domains (roster.Roster.Groups). It lists the first few
-	// services whose own canaries showed the trouble. For the group's other services, the finding is only inferred.
+	// Tried is set if the finding is about a whole group of domains. It lists the first few services whose own canaries
+	// showed the trouble. The other services of the group are assumed to have it too.
 	Tried []string
 }
 
@@ -69,51 +69,53 @@ func (f Finding) Length() time.Duration { return f.Until.Sub(f.From) }
 // Blockage is a time in which no mail got through.
 type Blockage struct {
 	Finding
-	IsCurrent bool      // a quorum of regions is heard, and still has only failures
-	Ended     time.Time // when mail had arrived again in a quorum of regions; zero until then
+	IsCurrent bool      // a quorum of regions is in contact now, and still has only failures
+	Ended     time.Time // when mail had arrived again in a quorum of regions, or zero until then
 
-	// Backlog is until when it is worth waiting for mail that was accepted during the blockage and is
-	// still absent. It is zero if there is none, or if the blockage has not ended.
+	// Backlog is the time until which it is worth waiting for mail that was accepted during the blockage and has not
+	// arrived yet. It is zero if there is no such mail, or if the blockage has not ended.
 	Backlog time.Time
 }
 
-// Share is a part of the mail that keeps failing, while other mail arrives.
+// Share is a failing share: a part of the mail keeps failing, while other mail arrives.
 type Share struct {
 	Finding
-	Failed float64       // the part of the recent canaries that failed or was late, from 0 to 1
-	Late   float64       // the part that has arrived late
-	Lost   float64       // the part that was refused, or is missing after its deadline
+	Failed float64       // the fraction of the recent canaries that failed or were late, from 0 to 1
+	Late   float64       // the fraction that has arrived late
+	Lost   float64       // the fraction that was refused, or is missing after its deadline
 	Delay  time.Duration // the longest delay that a quorum has seen
 
-	// LosingSince is since when clearly more than an eighth of the mail is refused or missing. It is zero
-	// if that is not so.
+	// LosingSince is the time since which clearly more than an eighth of the mail is refused or missing, which makes the
+	// share an outage. It is zero while less is lost.
 	LosingSince time.Time
 
-	// IsOutsiders is set if the failures are at an outside provider's own servers: we cannot submit mail
-	// there, or cannot read our mailbox.
+	// IsOutsiders is set if the failures are at the outside provider that the monitor uses for testing: we cannot submit
+	// mail there, or cannot read our mailbox there.
 	IsOutsiders bool
 
-	// BlockedMailboxes is how many of the domain's mailboxes get no mail, if the share consists of those.
+	// BlockedMailboxes is set if the share consists of whole test mailboxes that get no mail. It is their number.
 	BlockedMailboxes int
 }
 
 // Ballot is one region's view of one service.
 type Ballot struct {
 	Region roster.Region
-	Fresh  bool      // it is heard, and this node has all its observations
-	Vote   vote.Vote // without Fresh, only Since is set: when the region was last heard
+	Fresh  bool      // the region is in contact, and this node has all its observations
+	Vote   vote.Vote // if Fresh is false, only Since is set, to the last contact
 
-	// Account is how one of our own accounts was last refused. Its Reason is vote.OwnAccount if one is, and
-	// its Routes then has the one on which that happened.
+	// Account describes the refusal of one of the monitor's own accounts in this region. If there is one, its Reason is
+	// vote.OwnAccount, and its Routes has the route on which it happened.
 	Account vote.Vote
 
-	// FailingSince is since when the region's canaries or mailbox scans fail on some route, even if the region takes
-	// that for its own fault. It is zero if the newest result of every route is no failure.
+	// FailingSince is the time since which the region's canaries or mailbox scans fail on some route, even if the region
+	// blames itself for that. It is zero if the newest result on every route is good.
 	FailingSince time.Time
 
-	IsVouched bool          // it has no result for this domain yet, but its mail to the group's other domains arrives
-	Faults    []vote.Fault  // failing controls, and refused accounts and failed scans of this service
-	Changes   []vote.Change // of the service's path
+	// IsVouched is set if the region has no result for this domain yet, but its mail to the group's other domains arrives.
+	IsVouched bool
+
+	Faults  []vote.Fault  // the region's own problems that concern this service
+	Changes []vote.Change // what the region has seen change on the service's path, such as its MX records
 }
 
 // IsDown reports whether the region sees the service's mail fail.
@@ -122,7 +124,7 @@ func (b Ballot) IsDown() bool { return b.Fresh && b.Vote.Opinion == vote.Down }
 // IsFailing reports whether FailingSince is set.
 func (b Ballot) IsFailing() bool { return !b.FailingSince.IsZero() }
 
-// isDoubting reports whether the region has failures since its last arrival, but too few to be sure.
+// isDoubting reports whether the region has had failures since its last arrival, but too few to vote that mail is down.
 func (b *Ballot) isDoubting() bool {
 	isInconclusive := b.Vote.Reason == vote.OwnAccount || b.Vote.Reason == vote.OutsideFails || b.Vote.Reason == vote.CannotReceive
 	return b.Vote.Opinion == vote.Unsettled && !b.Vote.Last.IsZero() && !isInconclusive
@@ -134,8 +136,8 @@ type State string
 // The states of a verdict.
 const (
 	Up        State = "up"        // mail arrives in a quorum of regions, and fails in none
-	Unsettled State = "unsettled" // enough regions report, but too few have an opinion
-	Regional  State = "regional"  // mail fails in too few regions, or all are in one failure domain
+	Unsettled State = "unsettled" // enough regions are in contact, but too few have an opinion
+	Regional  State = "regional"  // mail fails in too few regions, or only in regions that share a network
 	Major     State = "major"     // mail fails in a quorum
 	Full      State = "full"      // mail fails in a quorum, and works in no region
 	Blind     State = "blind"     // too many regions are silent or abstain
@@ -144,41 +146,42 @@ const (
 // Verdict is what the observations say about one service. Its zero value knows nothing.
 type Verdict struct {
 	Service string
-	N, Q    int // voting regions, and the quorum
+	N, Q    int // the number of voting regions, and how many of them are a quorum
 	State   State
 	Ballots []Ballot // one for each voting region, in roster order
 	Joining []Ballot // the same for the regions that have no vote yet
 
-	Down, Up, Abstain, Silent int // they add up to N; Silent includes the regions without an opinion
+	// Down, Up, Abstain and Silent count the voting regions, and add up to N. Silent includes those without an opinion.
+	Down, Up, Abstain, Silent int
 
-	Blockages []Blockage // within Timing.Window, oldest first
-	Share     *Share     // of the mail of all regions and routes; nil if none fails
-	Regional  []Share    // that fail in a minority of regions
-	ByRoute   []Share    // that fail on one route, or land in the junk folder
-	Mailboxes []Mailbox  // that fail by themselves, in roster order
+	Blockages []Blockage // those of the last six hours (Timing.Window), oldest first
+	Share     *Share     // the failing share of the service's mail as a whole, or nil
+	Regional  []Share    // the failures that are confined to a single region
+	ByRoute   []Share    // the failures that are confined to one route, and mail that lands in junk
+	Mailboxes []Mailbox  // the test mailboxes whose mail fails while that of others arrives
 	Content   Content
 
-	// IsSettingUp is set while the service has never worked. Its own failures then make no finding but SetupTrouble, which is
-	// nil until two of its canaries have failed or were late.
+	// IsSettingUp is set while the service has never worked. Its failures then make no blockage and no failing share. They
+	// appear only in SetupTrouble, which is nil until two canaries have failed or were late.
 	IsSettingUp  bool
 	SetupTrouble *Finding
 
 	IsInDoubt bool      // some canaries have failed, and follow-ups have not cleared that up yet
-	Arrived   time.Time // a quorum of regions has had mail arrive that was sent at this time or later
+	Arrived   time.Time // each region of a quorum has received a canary that was sent at this time or later
 	Latest    Latest
 
 	// AwaitsMail is set while the service's newest canaries have not arrived, even if they are not overdue yet.
 	AwaitsMail bool
 
-	Suspects    roster.ProviderSet // of the service's path: one of them has caused its blockage or share
-	MXUnchanged bool               // a quorum has found the domain's MX records as they were before that
+	Suspects    roster.ProviderSet // the providers on the path of which one has caused the blockage or share
+	MXUnchanged bool               // a quorum has found that the domain's MX records are the usual ones
 
-	// These regions, routes and mailboxes fail by themselves or give no results. A scheduled canary that uses one of
-	// them says nothing about the service, so the pacer sends another in its place.
+	// These regions, routes and mailboxes have trouble of their own. A scheduled canary that uses one of them says nothing
+	// about the service as a whole, so package pace sends a replacement.
 	UnfitRegions, UnfitRoutes, UnfitMailboxes Set
 
-	// Tested is when the newest canary was sent that has a result, or may still get one. Without a result,
-	// ResultDue is when that should be known. A turn for which neither comes is repeated by another region.
+	// Tested is when the newest canary was sent that has a result, or may still get one. If it has none yet, ResultDue is
+	// when it should. Package pace uses both to notice that another region has missed its turn.
 	Tested, ResultDue time.Time
 }
 
@@ -190,7 +193,7 @@ func (v *Verdict) Blockage() *Blockage {
 	return nil
 }
 
-// Trouble returns the blockage that has not ended, or else the failing share, or nil.
+// Trouble returns the service's present trouble: the blockage that has not ended, or else the failing share, or nil.
 func (v *Verdict) Trouble() *Finding {
 	if b := v.Blockage(); b != nil {
 		return &b.Finding
@@ -204,7 +207,7 @@ func (v *Verdict) Trouble() *Finding {
 // IsBlocked reports whether a quorum of regions sees now that no mail gets through.
 func (v *Verdict) IsBlocked() bool { return v.Blockage() != nil && v.Blockage().IsCurrent }
 
-// BallotOf returns the ballot of a region, even if that is joining, and whether it has one.
+// BallotOf returns the ballot of a region, even if that has no vote yet, and whether there is one.
 func (v *Verdict) BallotOf(region string) (Ballot, bool) {
 	for _, ballots := range [][]Ballot{v.Ballots, v.Joining} {
 		if i := slices.IndexFunc(ballots, func(b Ballot) bool { return b.Region.Name == region }); i >= 0 {
@@ -214,7 +217,7 @@ func (v *Verdict) BallotOf(region string) (Ballot, bool) {
 	return Ballot{}, false
 }
 
-// Count returns the number of voting regions that are heard, and for which is returns true.
+// Count returns the number of voting regions that are in contact, and whose ballot meets a condition.
 func (v *Verdict) Count(is func(*Ballot) bool) (n int) {
 	for i := range v.Ballots {
 		if b := &v.Ballots[i]; b.Fresh && is(b) {
@@ -224,17 +227,18 @@ func (v *Verdict) Count(is func(*Ballot) bool) (n int) {
 	return n
 }
 
-// CanTell returns the number of regions that would notice an outage.
+// CanTell returns the number of regions that would notice an outage: those whose canaries give usable results.
 func (v *Verdict) CanTell() int { return v.countSettled() + v.Count((*Ballot).isDoubting) }
 
 func (v *Verdict) countSettled() int {
 	return v.Down + v.Up + v.Count(func(b *Ballot) bool { return b.IsVouched })
 }
 
-// IsBlind reports whether too few regions can tell to open or close an incident.
+// IsBlind reports whether fewer than a quorum of regions would notice an outage. No incident can open or close then.
 func (v *Verdict) IsBlind() bool { return v.N == 0 || v.CanTell() < v.Q }
 
-// IsAlone reports whether too few regions are heard to tell the provider's trouble from our own.
+// IsAlone reports whether this node is in contact with fewer than a quorum of regions. It then cannot tell the
+// provider's trouble from its own.
 func (v *Verdict) IsAlone() bool { return v.Count(func(*Ballot) bool { return true }) < v.Q }
 
 // DownRegions returns the names of the regions that see the mail fail.
@@ -247,8 +251,8 @@ func (v *Verdict) DownRegions() (names []string) {
 	return names
 }
 
-// Changes returns the changes that a quorum of regions reports, the oldest first. Each has the time at
-// which the last region of that quorum noticed it.
+// Changes returns the changes of the service's path, such as a new MX record, that a quorum of regions has seen, oldest
+// first. Each has the time at which the last region of that quorum noticed it.
 func (v *Verdict) Changes() (agreed []vote.Change) {
 	for _, b := range v.Ballots {
 		for _, c := range b.Changes {
@@ -264,7 +268,7 @@ func (v *Verdict) Changes() (agreed []vote.Change) {
 
 func compareChanges(a, b vote.Change) int { return a.At.Compare(b.At) }
 
-// reportsOf returns each region's own report of a change.
+// reportsOf returns a change once for each region that has seen it, with that region's time.
 func (v *Verdict) reportsOf(c vote.Change) (reports []vote.Change) {
 	for _, b := range v.Ballots {
 		if i := slices.IndexFunc(b.Changes, c.IsSame); i >= 0 {
@@ -274,7 +278,7 @@ func (v *Verdict) reportsOf(c vote.Change) (reports []vote.Change) {
 	return reports
 }
 
-// countBallots fills in the counts and the state.
+// countBallots counts the regions by their opinion, and derives the verdict's State.
 func (v *Verdict) countBallots() {
 	withOpinion := func(o vote.Opinion) int { return v.Count(func(b *Ballot) bool { return b.Vote.Opinion == o }) }
 	v.Down = withOpinion(vote.Down)

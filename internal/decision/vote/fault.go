@@ -7,14 +7,14 @@ import (
 	"mailquorum/probes"
 )
 
-// Fault is a control or a path that fails, an account of ours that is refused, or a failed scan. The status page
-// and tickets show it. No verdict on delivery depends on it.
+// Fault is a problem of one region's own equipment, such as a failing control probe, a refused account or a mailbox
+// that cannot be read. The status page and tickets show it. It never makes an outage.
 type Fault struct {
 	Part     Part     `cbor:"1,keyasint"`
 	Name     string   `cbor:"2,keyasint"`           // at most roster.MaxName bytes
 	Reason   string   `cbor:"3,keyasint,omitempty"` // the server's reply or the error; at most probes.MaxServerText bytes
-	Since    int64    `cbor:"4,keyasint,omitempty"` // Unix seconds of the sender's clock
-	Services []uint16 `cbor:"5,keyasint,omitempty"` // the affected ones, as indexes into Roster.Services
+	Since    int64    `cbor:"4,keyasint,omitempty"` // when it began, in Unix seconds of the region's clock
+	Services []uint16 `cbor:"5,keyasint,omitempty"` // the affected services, as indexes into Roster.Services
 	Hint     string   `cbor:"6,keyasint,omitempty"` // what to do; at most probes.MaxServerText bytes
 }
 
@@ -23,18 +23,25 @@ type Part uint8
 
 // The parts.
 const (
-	PartControl     Part = iota + 1
-	PartMailbox          // refuses our login, throttles us, or is full
-	PartRoute            // the submission server refuses us, or our mail
-	PartScan             // a mailbox cannot be read, and our account is not the cause
-	PartPath             // this host cannot reach a mail server; the name is a vote.Reason, and the reason says what to check
-	PartSlow             // this process, or its reading of a mailbox, is slow; the name says which
-	PartPort             // mail does not seem to reach this host's own receiver; the name is the port
-	PartReserve          // a daily limit allows no more mail beyond the schedule; the name is that of the roster.Reserve
-	PartCleanup          // old canaries in a mailbox cannot be deleted
-	PartClue             // what may have stopped a route's mail; a stranger may have written the reason, so no notification may quote it
-	PartAddress          // a relay's mail arrives only at a plus address; the name is the domain, and the reason has both addresses
-	PartCertificate      // of a mail server, expires soon; the name is that server, and the reason is a whole clause
+	PartControl Part = iota + 1
+	PartMailbox      // a mailbox refuses our login, throttles us, or is full
+	PartRoute        // the submission server refuses us, or our mail
+	PartScan         // a mailbox cannot be read, and our account is not the cause
+	// PartPath means that this host cannot reach a mail server. The name is a Reason, and the reason says what to check.
+	PartPath
+	PartSlow    // the process, or its reading of a mailbox, is slow; the name says which
+	PartPort    // mail does not seem to reach this host's own receiver; the name is the port
+	PartReserve // a daily limit allows no more follow-ups; the name says which limit
+	PartCleanup // old canaries in a mailbox cannot be deleted
+	// PartClue is a bounce that may explain why a route's mail has stopped. A stranger may have written it, so no
+	// notification may quote it.
+	PartClue
+	// PartAddress means that a relay's mail arrives only at a plus address. The name is the domain, and the reason has
+	// both addresses.
+	PartAddress
+	// PartCertificate means that a mail server's certificate expires soon. The name is that server, and the reason is a
+	// whole clause.
+	PartCertificate
 )
 
 // IsAccount reports whether the fault is a refusal of one of our accounts.
@@ -49,8 +56,8 @@ func (f Fault) isOfHost() bool {
 	return f.Part == PartControl || f.Part == PartPath || f.Part == PartSlow || f.Part == PartPort || f.Part == PartReserve
 }
 
-// CanAffect reports whether the fault concerns the service with that roster index. One of the host
-// itself concerns all services.
+// CanAffect reports whether the fault concerns the service with that roster index. A fault of the host itself concerns
+// all services.
 func (f Fault) CanAffect(service int) bool {
 	return f.isOfHost() || slices.Contains(f.Services, uint16(service))
 }

@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// Table is a verdict in words: each region's ballot, and their sum. The zero value has no lines.
+// Table is a verdict in words: a row for each region's vote, and their sum. The zero value has no lines.
 type Table struct {
 	Ballots []Row  `json:"ballots"` // in roster order
 	Sum     string `json:"sum"`     // "in trouble: 2 of 3 regions (need 2)"
 }
 
-// Row is one region's row of a Table.
+// Row is one region's vote in a Table.
 type Row struct {
 	Region string `json:"region"`
 	Mark   string `json:"mark"`            // ✓ up, ✗ down, ? suspicious, – abstains, · no opinion
@@ -20,7 +20,7 @@ type Row struct {
 	Stage  string `json:"stage,omitempty"` // where the mail failed: "submit/tls"
 	Code   string `json:"code,omitempty"`  // the server's reply: "421 4.7.0"
 	Note   string `json:"note,omitempty"`  // replaces Stage and Code
-	Age    string `json:"age,omitempty"`   // of the vote: "for 2m"
+	Age    string `json:"age,omitempty"`   // how long the region has voted so: "for 2m"
 }
 
 // Lines draws the table for a font of fixed width, without line ends:

@@ -1,5 +1,6 @@
-// Package vote has the words in which a region's view of a service is shown to people. Package verdict
-// derives that view from the region's observations. It is pure.
+// Package vote defines how one region sees a service: its opinion with the reason, the faults of its own host and
+// accounts, and the changes that it has noticed. Package verdict derives the opinion from the region's observations.
+// The package is pure.
 package vote
 
 import (
@@ -16,10 +17,10 @@ type Opinion uint8
 
 // The opinions.
 const (
-	Unsettled Opinion = iota // too little evidence either way; counts as silence
+	Unsettled Opinion = iota // there is too little evidence either way
 	Up
 	Down    // mail fails or is slow
-	Abstain // the region doubts its own network, clock or process
+	Abstain // the region distrusts its own network, clock or process
 )
 
 var opinionNames = []string{
@@ -41,8 +42,7 @@ func (o *Opinion) UnmarshalText(b []byte) error { return parseName(opinionNames,
 // Reason is the main reason for a vote.
 type Reason uint8
 
-// The reasons. Those up to Slow explain a down vote or a suspicion. The others
-// explain an abstention or the lack of an opinion.
+// The reasons. Those up to Slow say why canaries fail. The others say why a region abstains, or has no opinion.
 const (
 	None          Reason = iota
 	Unreachable          // DNS, connection or TLS failed, or the server stopped answering
@@ -55,12 +55,12 @@ const (
 	ControlFails         // our own network fails
 	BadClock             // our clock disagrees with most peers
 	Starved              // our process or its mesh links are overloaded
-	OwnAccount           // our credentials, quota or reputation
+	OwnAccount           // a server refuses our credentials, or finds fault with our quota or reputation
 	NoData               // no canary has arrived lately
 	Starting             // no canary of the region has a result yet
 	Junked               // mail arrives in the junk folder
 	OutsideFails         // each route fails at an outside provider
-	BadResolver          // our resolver disagrees with the controls
+	BadResolver          // our DNS resolver gives other answers than the public ones
 	PortsClosed          // the mail servers of unrelated companies have fallen silent together
 	CannotReceive        // mail may not reach our own port 25
 )
@@ -133,9 +133,9 @@ type Vote struct {
 	Last    time.Time `json:"last,omitzero"`    // when the newest canary in trouble was sent
 	Arrived time.Time `json:"arrived,omitzero"` // when the newest canary that has arrived was sent
 
-	Usual time.Duration `json:"-"` // the median time of its last few canaries that were not overdue
+	Usual time.Duration `json:"-"` // the median delivery time of the last few canaries that were not overdue
 
-	Reply  string `json:"reply,omitempty"`  // of the newest refusal, with its codes
+	Reply  string `json:"reply,omitempty"`  // the reply to the newest refused canary, with its codes
 	Remote string `json:"remote,omitempty"` // the host that gave it, or that wrote the bounce
 
 	// AccountReply takes the place of Reply if our own account is refused. Only notifications quote it.
@@ -144,14 +144,14 @@ type Vote struct {
 	// RefusesLogin is set with Unreadable if the mailbox's server refuses a login whose secret is right.
 	RefusesLogin bool `json:"refuses_login,omitempty"`
 
-	// BlocksTenant is set if the domain's own provider refuses the mail of the whole tenant: see probes.BlocksTenant.
+	// BlocksTenant is set if the domain's own provider refuses all outbound mail of the tenant, as after spam.
 	BlocksTenant bool `json:"blocks_tenant,omitempty"`
 
 	// HasBadCertificate is set with Unreadable if the certificate of the mailbox's server is not accepted.
 	HasBadCertificate bool `json:"bad_certificate,omitempty"`
 }
 
-// IsSuspicious reports whether canaries fail, but too few for a down vote.
+// IsSuspicious reports whether the region's canaries fail, but too few of them for a down vote.
 func (v Vote) IsSuspicious() bool {
 	return v.Opinion == Unsettled && v.Reason != None && v.Reason <= Slow
 }
