@@ -14,7 +14,8 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// setup is a domain with its routes. The providers are O and S (outside), D (the DNS), G (the gateway) and T (the tenant).
+// setup is a domain with its routes. The providers are O and S (outside), D (the DNS), G (the gateway) and T (the
+// tenant).
 type setup struct {
 	providers string
 	routes    []string // the providers that each crosses, from the sender on
@@ -37,7 +38,13 @@ var setups = []setup{
 }
 
 func (s setup) path() *roster.Path {
-	kinds := map[rune]roster.ProviderKind{'O': roster.Outside, 'S': roster.Outside, 'D': roster.DNS, 'G': roster.Gateway, 'T': roster.Mailbox}
+	kinds := map[rune]roster.ProviderKind{
+		'O': roster.Outside,
+		'S': roster.Outside,
+		'D': roster.DNS,
+		'G': roster.Gateway,
+		'T': roster.Mailbox,
+	}
 	p := &roster.Path{}
 	for _, name := range s.providers {
 		p.Providers = append(p.Providers, roster.Provider{Kind: kinds[name], Name: string(name)})
@@ -70,7 +77,8 @@ func (s setup) faults() []fault {
 			all = append(all, fault{provider, "holds", mail}, fault{provider, "refuses", mail})
 		}
 		for _, next := range s.nextHops(provider) {
-			all = append(all, fault{provider, "is listed at " + string(next), ""}, fault{next, "refuses " + string(provider), ""})
+			all = append(all, fault{provider, "is listed at " + string(next), ""},
+				fault{next, "refuses " + string(provider), ""})
 		}
 		all = append(all, fault{provider, "is down", ""})
 		if provider != 'G' {
@@ -83,14 +91,15 @@ func (s setup) faults() []fault {
 // nextHops returns the providers to which a provider hands mail.
 func (s setup) nextHops(provider byte) (next []byte) {
 	for _, route := range s.routes {
-		if _, rest, _ := strings.Cut(strings.Replace(route, "D", "", 1), string(provider)); rest != "" && !slices.Contains(next, rest[0]) {
+		_, rest, _ := strings.Cut(strings.Replace(route, "D", "", 1), string(provider))
+		if rest != "" && !slices.Contains(next, rest[0]) {
 			next = append(next, rest[0])
 		}
 	}
 	return next
 }
 
-// send follows one mail along a route. It knows nothing of the rule's parts.
+// send follows one mail along a route, hop by hop. It does not use the parts into which Name divides a provider.
 func (s setup) send(route string, faults []fault) (f Flow) {
 	for _, provider := range route {
 		f.Crosses = append(f.Crosses, strings.IndexRune(s.providers, provider))
@@ -160,7 +169,8 @@ func (s setup) named(flows []Flow, mx MX) string {
 	return s.names(all)
 }
 
-// A region may look before all witnesses have arrived, and some routes may be unable to tell.
+// One provider has one fault. It must be among the suspects of each route that fails, and of no other. That holds even
+// if some routes have no result, or only one from before the fault.
 func TestTheCulpritIsNamedAndNobodyElseAlone(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := rapid.SampledFrom(setups).Draw(t, "setup")
@@ -181,33 +191,38 @@ func TestTheCulpritIsNamedAndNobodyElseAlone(t *testing.T) {
 		for i, suspects := range Name(s.path(), flows, mx) {
 			names := s.names(suspects)
 			if fails := flows[i].Symptom > Works; fails != strings.Contains(names, string(culprit.provider)) {
-				t.Errorf("%v: route %s has symptom %d, and names %q", culprit, s.routes[i], flows[i].Symptom, names)
+				t.Errorf("fault %q: route %s (symptom %d) has the suspects %q; want the culprit among them: %t",
+					culprit, s.routes[i], flows[i].Symptom, names, fails)
 			}
 		}
 	})
 }
 
-// It would be easy to name everybody.
+// Naming every provider would always name the culprit. So a provider may be named only if a fault of its own would look
+// the same.
 func TestAsFewAreNamedAsTheRoutesAllow(t *testing.T) {
 	for _, s := range setups {
-		for _, f := range s.faults() {
-			seen := fmt.Sprint(s.observe(f))
-			var alike []byte
-			for _, other := range s.faults() {
-				if fmt.Sprint(s.observe(other)) == seen {
-					alike = append(alike, other.provider)
+		t.Run(strings.Join(s.routes, ","), func(t *testing.T) {
+			for _, f := range s.faults() {
+				seen := fmt.Sprint(s.observe(f))
+				var alike []byte
+				for _, other := range s.faults() {
+					if fmt.Sprint(s.observe(other)) == seen {
+						alike = append(alike, other.provider)
+					}
 				}
-			}
 
-			flows, mx := s.observe(f)
-			isRefused := slices.ContainsFunc(flows, func(f Flow) bool { return f.Symptom == Refused })
-			for _, provider := range []byte(s.named(flows, mx)) {
-				// A refuser may be right, and a provider may fail in both directions without its core.
-				if !slices.Contains(alike, provider) && !isRefused && !(f.mail == "" && len(s.routes) < 6) {
-					t.Errorf("%v: %v names %c, but only faults of %s look like that", s.routes, f, provider, alike)
+				flows, mx := s.observe(f)
+				isRefused := slices.ContainsFunc(flows, func(f Flow) bool { return f.Symptom == Refused })
+				for _, provider := range []byte(s.named(flows, mx)) {
+					// A refuser may be right, and a provider may fail in both directions without its core.
+					mayNameMore := isRefused || f.mail == "" && len(s.routes) < 6
+					if !mayNameMore && !slices.Contains(alike, provider) {
+						t.Errorf("fault %q names %c, want only providers whose faults look the same: %s", f, provider, alike)
+					}
 				}
 			}
-		}
+		})
 	}
 }
 
@@ -227,7 +242,8 @@ func (s setup) observeEachProvider() map[string]bool {
 	return seen
 }
 
-// The design lists the pairs of faults for which only innocent providers are named.
+// When two providers fail at once, one of them is named, unless the pair looks like the fault of a single provider.
+// docs/design/blame.md must list each such pair.
 func TestOneOfTwoCulpritsIsNamed(t *testing.T) {
 	design, err := os.ReadFile("../../../docs/design/blame.md")
 	if err != nil {
@@ -236,28 +252,31 @@ func TestOneOfTwoCulpritsIsNamed(t *testing.T) {
 
 	missed := map[string]bool{}
 	for _, s := range setups {
-		faults := s.faults()
-		ofOneProvider := s.observeEachProvider()
-		for i, a := range faults {
-			for _, b := range faults[:i] {
-				flows, mx := s.observe(a, b)
-				named := s.named(flows, mx)
-				if strings.ContainsAny(named, string([]byte{a.provider, b.provider})) {
-					continue
-				}
+		t.Run(strings.Join(s.routes, ","), func(t *testing.T) {
+			faults := s.faults()
+			ofOneProvider := s.observeEachProvider()
+			for i, a := range faults {
+				for _, b := range faults[:i] {
+					flows, mx := s.observe(a, b)
+					named := s.named(flows, mx)
+					if strings.ContainsAny(named, string([]byte{a.provider, b.provider})) {
+						continue
+					}
 
-				both := s.names(1<<strings.IndexByte(s.providers, a.provider) | 1<<strings.IndexByte(s.providers, b.provider))
-				missed[fmt.Sprintf("| %c and %c | %s |", both[0], both[1], strings.Join(strings.Split(named, ""), " or "))] = true
-				if !ofOneProvider[fmt.Sprint(flows, mx)] {
-					t.Errorf("%v: %v and %v name %s, and look like no fault of one provider", s.routes, b, a, named)
+					both := s.names(1<<strings.IndexByte(s.providers, a.provider) | 1<<strings.IndexByte(s.providers, b.provider))
+					missed[fmt.Sprintf("| %c and %c | %s |", both[0], both[1], strings.Join(strings.Split(named, ""), " or "))] = true
+					if !ofOneProvider[fmt.Sprint(flows, mx)] {
+						t.Errorf("faults %q and %q name %q, want one of the culprits, since no single provider's "+
+							"faults look the same", b, a, named)
+					}
 				}
 			}
-		}
+		})
 	}
 
 	for _, row := range slices.Sorted(maps.Keys(missed)) {
 		if !strings.Contains(string(design), row) {
-			t.Errorf("docs/design/blame.md lacks the row %s", row)
+			t.Errorf("docs/design/blame.md lacks the row %q, want it among the pairs that look like one fault", row)
 		}
 	}
 }
@@ -267,7 +286,7 @@ func TestARefusalDoesNotExplainAbsentMail(t *testing.T) {
 	s := newSetup("OS", "G", false)
 	flows, mx := s.observe(fault{'G', "is listed at O", ""}, fault{'T', "holds", "inbound"})
 	if got := s.names(Name(s.path(), flows, mx)[slices.Index(s.routes, "ODGT")]); got != "GT" {
-		t.Errorf("inbound mail names %s, want G and T", got)
+		t.Errorf("suspects for inbound mail that T holds while G is listed at O = %q, want \"GT\"", got)
 	}
 }
 
@@ -283,12 +302,14 @@ func TestAServerThatRefusesAllMailIsNamedWithOneRelay(t *testing.T) {
 		"a bounce would have been read":  {func(f []Flow) { f[inbound].MayBounceUnseen = false }, "OGT"},
 		"the refuser is not known":       {func(f []Flow) { f[outbound].Refusers |= 1 }, "OGT"},
 	} {
-		flows, mx := s.observe(fault{'G', "holds", "inbound"}, fault{'G', "refuses T", ""})
-		flows[inbound].MayBounceUnseen = true
-		c.change(flows)
-		if got := s.named(flows, mx); got != c.want {
-			t.Errorf("%s: it names %s, want %s", name, got, c.want)
-		}
+		t.Run(name, func(t *testing.T) {
+			flows, mx := s.observe(fault{'G', "holds", "inbound"}, fault{'G', "refuses T", ""})
+			flows[inbound].MayBounceUnseen = true
+			c.change(flows)
+			if got := s.named(flows, mx); got != c.want {
+				t.Errorf("suspects when inbound mail is absent and G refuses outbound mail = %q, want %q", got, c.want)
+			}
+		})
 	}
 }
 

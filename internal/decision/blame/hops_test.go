@@ -24,17 +24,19 @@ func TestFindOwners(t *testing.T) {
 		{"no sender is known", "a.example relay.mimecast.com", "-G"},
 		{"no hops", "", ""},
 	} {
-		if got := spellOwners(path, test.hosts); got != test.want {
-			t.Errorf("%s: the owners are %q, want %q", test.name, got, test.want)
-		}
+		t.Run(test.name, func(t *testing.T) {
+			if got := spellOwners(path, test.hosts); got != test.want {
+				t.Errorf("owners of the hops %q = %q, want %q", test.hosts, got, test.want)
+			}
+		})
 	}
 
 	path.Hosts[3] = []string{"outlook.com"}
 	if got := spellOwners(path, "smtp.google.com filter.example localhost a.outlook.com"); got != "Og-T" {
-		t.Errorf("with a gateway under another name, the owners are %q", got)
+		t.Errorf("owners with a gateway under an unknown name = %q, want \"Og-T\" (g is a guess, - is nobody)", got)
 	}
 	if got := FindOwners(path, "other", []probes.Hop{{By: "smtp.google.com"}}); got != nil {
-		t.Errorf("an unknown route has the owners %v", got)
+		t.Errorf("owners on an unknown route = %v, want nil", got)
 	}
 }
 

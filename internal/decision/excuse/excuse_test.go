@@ -9,7 +9,7 @@ import (
 	"mailquorum/probes"
 )
 
-// The services of the README's file.
+// The services of one domain, whose outside sender is a relay and whose outbound mail ends at the monitor's own port.
 var (
 	inbound  = serviceOf(roster.Inbound, 0, 2)
 	outbound = serviceOf(roster.Outbound, 2, 1)
@@ -17,8 +17,12 @@ var (
 )
 
 func serviceOf(d roster.Direction, crosses ...int) *roster.Service {
-	providers := []roster.Provider{{Kind: roster.Outside, Name: "relay"}, {Kind: roster.Monitor}, {Kind: roster.Mailbox, Name: "tenant"}}
-	return &roster.Service{Path: &roster.Path{Direction: d, Providers: providers, Routes: []roster.PathRoute{{Crosses: crosses}}}}
+	providers := []roster.Provider{
+		{Kind: roster.Outside, Name: "relay"}, {Kind: roster.Monitor}, {Kind: roster.Mailbox, Name: "tenant"},
+	}
+	return &roster.Service{
+		Path: &roster.Path{Direction: d, Providers: providers, Routes: []roster.PathRoute{{Crosses: crosses}}},
+	}
 }
 
 type seen = observation.Observation
@@ -32,10 +36,15 @@ var (
 	rejected   = seen{Outcome: probes.Failed, Stage: probes.StageData, Reply: probes.Reply{Code: 554}}
 	wrongLogin = seen{Outcome: probes.AuthFailed, Stage: probes.StageAuth, Reply: probes.Reply{Code: 535}}
 	greylisted = seen{Outcome: probes.Unknown, Stage: probes.StageEnvelope, Reply: probes.Reply{Code: 450}}
-	overQuota  = seen{Outcome: probes.Policy, Stage: probes.StageEnvelope, Reply: probes.Reply{Code: 552, Enhanced: "5.2.2"}}
+	overQuota  = seen{
+		Outcome: probes.Policy,
+		Stage:   probes.StageEnvelope,
+		Reply:   probes.Reply{Code: 552, Enhanced: "5.2.2"},
+	}
 	unreadable = seen{Outcome: probes.Failed, Stage: probes.StageRetrieve, IsScan: true}
 )
 
+// after returns the observation with an excuse that it was given earlier.
 func after(earlier probes.Excuse, o seen) seen {
 	o.Excuse = earlier
 	return o
@@ -81,7 +90,7 @@ func TestFind(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			x.seen.Overdue = 30 * time.Second
 			if got := Find(Case{Observation: &x.seen, Service: x.service, Broken: x.broken}); got != x.want {
-				t.Errorf("got the excuse %q, want %q", got, x.want)
+				t.Errorf("excuse when the broken parts are %+v = %q, want %q", x.broken, got, x.want)
 			}
 		})
 	}
@@ -90,8 +99,14 @@ func TestFind(t *testing.T) {
 func TestEachExcuseHasOneRule(t *testing.T) {
 	isListed := map[probes.Excuse]bool{}
 	for _, r := range rules {
-		if isListed[r.excuse] || r.effect == None || r.words == "" {
-			t.Errorf("%q: want one rule, with an effect and words", r.excuse)
+		if isListed[r.excuse] {
+			t.Errorf("the excuse %q has a second row in rules, want one", r.excuse)
+		}
+		if r.effect == None {
+			t.Errorf("the rule of the excuse %q has no effect, want one", r.excuse)
+		}
+		if r.words == "" {
+			t.Errorf("the rule of the excuse %q has no words, want some for reports", r.excuse)
 		}
 		isListed[r.excuse] = true
 	}

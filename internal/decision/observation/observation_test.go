@@ -1,10 +1,12 @@
 package observation
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 )
 
@@ -12,19 +14,20 @@ var start = time.Date(2026, 3, 2, 9, 0, 0, 0, time.UTC)
 
 func minute(n int) time.Time { return start.Add(time.Duration(n) * time.Minute) }
 
-// A peer that asks for the changes after its revision, however seldom, ends up with the feed's content.
+// A peer that asks a feed for the changes after the revision that it has, however seldom, ends up with all of
+// the feed's observations in its log.
 func TestALogFollowsAFeed(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var feed Feed
 		var revision uint64
 		log := NewLog(1)
-		want := map[uint64]Observation{}
+		want := map[uint64]*Observation{}
 
 		t.Repeat(map[string]func(*rapid.T){
 			"change": func(t *rapid.T) {
 				o := Observation{ID: rapid.Uint64Range(1, 8).Draw(t, "id"), Sent: minute(rapid.IntRange(0, 3).Draw(t, "sent"))}
 				feed.Put(o)
-				want[o.ID] = o
+				want[o.ID] = &o
 			},
 			"fetch": func(t *rapid.T) {
 				for _, e := range feed.After(revision) {
@@ -32,10 +35,8 @@ func TestALogFollowsAFeed(t *testing.T) {
 				}
 				revision = feed.Revision()
 
-				got := log.Of(0)
-				isWrong := func(o *Observation) bool { return *o != want[o.ID] }
-				if len(got) != len(want) || slices.ContainsFunc(got, isWrong) || !slices.IsSortedFunc(got, compare) {
-					t.Fatalf("the log has %d observations, want these in order: %v", len(got), want)
+				if diff := cmp.Diff(slices.SortedFunc(maps.Values(want), compare), log.Of(0)); diff != "" {
+					t.Fatalf("the log after fetching up to revision %d (-want +got):\n%s", revision, diff)
 				}
 			},
 		})
@@ -61,7 +62,7 @@ func TestPruneSparesEachRegionsNewestCanary(t *testing.T) {
 		kept = append(kept, o.ID)
 	}
 	if want := []uint64{2, 5, 6}; !slices.Equal(kept, want) {
-		t.Errorf("kept %v, want %v", kept, want)
+		t.Errorf("IDs left after pruning at minute 10 = %v, want %v", kept, want)
 	}
 }
 
@@ -71,7 +72,11 @@ func TestAFloodDisplacesOnlyItsOwnRegion(t *testing.T) {
 	for i := range 3 * MaxPerRegion {
 		log.Put(Observation{ID: uint64(i), Region: 1, Sent: minute(1 + i)})
 	}
-	if all := log.Of(0); len(all) != 1+MaxPerRegion || all[0].Region != 0 {
-		t.Errorf("%d observations, the first of region %d", len(all), all[0].Region)
+	all := log.Of(0)
+	if got, want := len(all), 1+MaxPerRegion; got != want {
+		t.Fatalf("observations after one from region 0 and a flood from region 1 = %d, want %d", got, want)
+	}
+	if got := all[0].Region; got != 0 {
+		t.Errorf("region of the oldest observation after a flood from region 1 = %d, want 0", got)
 	}
 }

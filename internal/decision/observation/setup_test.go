@@ -27,16 +27,21 @@ func TestWhatEndsASetup(t *testing.T) {
 		"lost ones":                     {Observation{Outcome: probes.Lost}, 20, false},
 		"one that waited for our port":  {Observation{Outcome: probes.Delivered, HasWaited: true}, 1, false},
 		"messages that bypass the gate": {Observation{Outcome: probes.Delivered, Route: 1}, 20, false},
-		"messages with an attachment":   {Observation{Outcome: probes.Delivered, Variant: roster.Variant{IsContent: true}}, 20, false},
+		"messages with an attachment": {Observation{
+			Outcome: probes.Delivered,
+			Variant: roster.Variant{IsContent: true},
+		}, 20, false},
 	} {
-		var s Setups
-		for i := range c.n { // each is seen twice, and is gone from the log when the next one comes
-			c.seen.ID = uint64(i)
-			s.Learn(service, roster.DefaultTiming(), []*Observation{&c.seen})
-			s.Learn(service, roster.DefaultTiming(), []*Observation{&c.seen})
-		}
-		if hasEnded := !s.IsSettingUp(service); hasEnded != c.ends {
-			t.Errorf("%s: the setup has ended: %t, want %t", name, hasEnded, c.ends)
-		}
+		t.Run(name, func(t *testing.T) {
+			var s Setups
+			for i := range c.n { // Learn gets each message twice, and never together with an earlier one
+				c.seen.ID = uint64(i)
+				s.Learn(service, roster.DefaultTiming(), []*Observation{&c.seen})
+				s.Learn(service, roster.DefaultTiming(), []*Observation{&c.seen})
+			}
+			if hasEnded := !s.IsSettingUp(service); hasEnded != c.ends {
+				t.Errorf("the setup has ended after %d such messages = %t, want %t", c.n, hasEnded, c.ends)
+			}
+		})
 	}
 }

@@ -12,7 +12,8 @@ import (
 	"mailquorum/probes"
 )
 
-// newLongOutage returns so many like domains, and a whole window in which each of three regions has lost a canary every step.
+// newLongOutage returns a roster of that many like domains, and a log in which each of three regions has lost a
+// canary every step, for a whole window.
 func newLongOutage(domains int) (*roster.Roster, *observation.Log) {
 	var names []string
 	for i := range domains {
@@ -43,7 +44,8 @@ func newLongOutage(domains int) (*roster.Roster, *observation.Log) {
 	return r, log
 }
 
-// A group's failures must not be gone through again for each of its domains. Allocated bytes stand in for the time.
+// The judge must not go through a group's failures again for each of its domains. The test measures allocated bytes
+// in place of time.
 func TestALongOutageCostsLittleMoreForManyDomains(t *testing.T) {
 	allocated := func(domains int) uint64 {
 		r, log := newLongOutage(domains)
@@ -54,13 +56,18 @@ func TestALongOutageCostsLittleMoreForManyDomains(t *testing.T) {
 		result := judge.Judge(now, log, []RegionState{{Fresh: true}, {Fresh: true}, {Fresh: true}}, nil)
 		runtime.ReadMemStats(&after)
 
-		if v := result.Verdicts[domains-1]; !v.IsBlocked() || v.Down != 3 {
-			t.Fatalf("the verdict is %+v", v)
+		v := result.Verdicts[domains-1]
+		if !v.IsBlocked() {
+			t.Fatalf("the last of %d domains that lose all mail is not blocked, want it blocked: %+v", domains, v)
+		}
+		if v.Down != 3 {
+			t.Fatalf("regions that vote down on the last of %d domains = %d, want 3", domains, v.Down)
 		}
 		return after.TotalAlloc - before.TotalAlloc
 	}
 
 	if few, many := allocated(10), allocated(100); many > 2*few {
-		t.Errorf("the same failures take %d bytes in 10 domains, and %d in 100", few, many)
+		t.Errorf("judging the same failures allocates %d bytes for 100 domains, want at most twice the %d for 10",
+			many, few)
 	}
 }

@@ -14,9 +14,9 @@ func TestHeldMailIsNotUsual(t *testing.T) {
 	}
 
 	if got := usualLatency(arrivals(2, time.Second)); got != 0 {
-		t.Errorf("after two arrivals: %v", got)
+		t.Errorf("usual latency after only two arrivals = %v, want 0 (not known yet)", got)
 	}
 	if got := usualLatency(append(arrivals(5, time.Second), arrivals(20, 3*time.Minute)...)); got != time.Second {
-		t.Errorf("after an outage: %v", got)
+		t.Errorf("usual latency after 5 arrivals in 1s and 20 overdue ones = %v, want 1s", got)
 	}
 }

@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -62,7 +63,7 @@ func (w *world) addTurns(region int, fails func(sent time.Time) bool) {
 	}
 }
 
-// addLies adds whatever a region may say, in bursts of up to 200 canaries.
+// addLies adds random results of one region, as a hostile one might send them, in bursts of up to 200 canaries.
 func (w *world) addLies(t *rapid.T, region int) {
 	for range rapid.IntRange(0, 6).Draw(t, "bursts") {
 		from := start.Add(time.Duration(rapid.IntRange(0, 3590).Draw(t, "from")) * time.Second)
@@ -77,7 +78,7 @@ func (w *world) addLies(t *rapid.T, region int) {
 	}
 }
 
-// judge returns the result, with the first so many regions heard.
+// judge returns the result at now. heard is how many regions are heard, from the first of the roster on.
 func (w *world) judge(heard int) *Result { return w.judgeAt(now, heard) }
 
 // judgeAt is judge with only the canaries that were sent before a time.
@@ -89,11 +90,11 @@ func (w *world) judgeAt(at time.Time, heard int) *Result {
 		}
 	}
 
-	reports := make([]RegionState, len(w.roster.Regions))
+	states := make([]RegionState, len(w.roster.Regions))
 	for i := range heard {
-		reports[i].Fresh = true
+		states[i].Fresh = true
 	}
-	return NewJudge(w.roster).Judge(at, log, reports, nil)
+	return NewJudge(w.roster).Judge(at, log, states, nil)
 }
 
 func never(time.Time) bool { return false }
@@ -102,7 +103,8 @@ func since(onset time.Time) func(time.Time) bool {
 	return func(sent time.Time) bool { return !sent.Before(onset) }
 }
 
-// withMinority draws a number of regions. The last ones, fewer than a quorum, lie.
+// withMinority returns a world of 3, 5 or 7 regions. A quorum of them sends canaries that fail when honest says so.
+// The others lie.
 func withMinority(t *rapid.T, honest func(time.Time) bool) (w *world, regions int) {
 	regions = rapid.SampledFrom([]int{3, 5, 7}).Draw(t, "regions")
 	w = newWorld(regions)
@@ -120,53 +122,65 @@ func TestTheTableSaysThatHeldMailHasNotArrived(t *testing.T) {
 	held := vote.Vote{Opinion: vote.Down, Reason: vote.Overdue, Stage: probes.StageTransit}
 	v := Verdict{Ballots: []Ballot{{Fresh: true, Vote: held}}}
 
-	if row := v.Table(time.Time{}).Ballots[0]; row.Word != "not arrived" || row.Stage != "delivery" {
-		t.Errorf("got %+v", row)
+	row := v.Table(time.Time{}).Ballots[0]
+	if got, want := [2]string{row.Word, row.Stage}, [2]string{"not arrived", "delivery"}; got != want {
+		t.Errorf("word and stage in the row of a region whose mail is overdue = %q, want %q", got, want)
 	}
 }
 
 func TestFailuresInARowMayBeChanceWhileAShareFails(t *testing.T) {
 	for _, hasShare := range []bool{false, true} {
-		w := newWorld(3)
-		for region := range 3 {
-			w.addTurns(region, func(sent time.Time) bool {
-				turn := int(sent.Sub(start) / (3 * step))
-				return now.Sub(sent) <= time.Minute || hasShare && turn%3 == region
-			})
-		}
+		t.Run(fmt.Sprint("hasShare=", hasShare), func(t *testing.T) {
+			w := newWorld(3)
+			for region := range 3 {
+				w.addTurns(region, func(sent time.Time) bool {
+					turn := int(sent.Sub(start) / (3 * step))
+					return now.Sub(sent) <= time.Minute || hasShare && turn%3 == region
+				})
+			}
 
-		if isBlocked := w.judge(3).Verdicts[0].IsBlocked(); isBlocked == hasShare {
-			t.Errorf("a third of the mail was failing before: %v, and it is blocked: %v", hasShare, isBlocked)
-		}
+			if got, want := w.judge(3).Verdicts[0].IsBlocked(), !hasShare; got != want {
+				t.Errorf("blocked after a minute of failures = %t, want %t (a third of the mail failed before: %t)",
+					got, want, hasShare)
+			}
+		})
 	}
 }
 
 func TestAMinorityCausesNoFinding(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w, regions := withMinority(t, never)
-		if v := w.judge(regions).Verdicts[0]; v.Blockages != nil || v.Share != nil || v.ByRoute != nil {
-			t.Fatalf("blockages %+v, share %+v, by route %+v", v.Blockages, v.Share, v.ByRoute)
+		v := w.judge(regions).Verdicts[0]
+		if v.Blockages != nil {
+			t.Errorf("blockages when only a minority of %d regions fails = %+v, want none", regions, v.Blockages)
+		}
+		if v.Share != nil {
+			t.Errorf("failing share when only a minority of %d regions fails = %+v, want none", regions, v.Share)
+		}
+		if v.ByRoute != nil {
+			t.Errorf("failing routes when only a minority of %d regions fails = %+v, want none", regions, v.ByRoute)
 		}
 	})
 }
 
-// Nor can it move the start of the blockage by more than the time that the others took to confirm it.
+// A lying minority can neither hide a blockage, nor move its start by more than the time that the honest regions took
+// to confirm it.
 func TestAMinorityPreventsNoBlockage(t *testing.T) {
 	onset := now.Add(-10 * time.Minute)
 	rapid.Check(t, func(t *rapid.T) {
 		w, regions := withMinority(t, since(onset))
 		v := w.judge(regions).Verdicts[0]
 		if !v.IsBlocked() {
-			t.Fatalf("no blockage:\n%s", v.Table(now))
+			t.Fatalf("not blocked after a quorum has failed for ten minutes, want it blocked:\n%s", v.Table(now))
 		}
 
 		// A liar can add a blockage of seconds at either end, where only one honest region has failed. None may begin early.
 		if first := v.Blockages[0]; first.From.Before(onset.Add(-time.Second)) {
-			t.Fatalf("a blockage lasts from %v, and the outage began at %v", first.From, onset)
+			t.Fatalf("the first blockage begins at %v, want at most 1s before the outage at %v", first.From, onset)
 		}
 		isWhole := func(b Blockage) bool { return b.IsCurrent && b.Length() >= 8*time.Minute }
 		if !slices.ContainsFunc(v.Blockages, isWhole) {
-			t.Fatalf("no blockage covers the outage since %v: %+v", onset, v.Blockages)
+			t.Fatalf("blockages after an outage of ten minutes = %+v, want a current one of at least 8m", v.Blockages)
 		}
 	})
 }
@@ -185,13 +199,14 @@ func TestAMinorityHidesNoLoss(t *testing.T) {
 		// of 1,000 moments, so the loss need not show at each.
 		moments := []time.Time{now, now.Add(-15 * time.Minute), now.Add(-30 * time.Minute)}
 		if !slices.ContainsFunc(moments, func(at time.Time) bool { return showsLoss(w.judgeAt(at, regions).Verdicts[0]) }) {
-			t.Fatalf("half of the mail bounces in all other regions, and the share is %+v", w.judge(regions).Verdicts[0].Share)
+			t.Fatalf("half of the mail bounces in all regions but one liar, and no verdict at %v shows a loss, "+
+				"want at least one; the last share is %+v", moments, w.judge(regions).Verdicts[0].Share)
 		}
 	})
 }
 
-// showsLoss reports whether a verdict alerts. Failures that come in a row by chance may be taken for blockages, which add
-// up to an alert as well.
+// showsLoss reports whether a verdict alerts. Failures that come in a row by chance may be taken for blockages, which
+// add up to an alert as well.
 func showsLoss(v *Verdict) bool {
 	var blocked time.Duration
 	for _, b := range v.Blockages {
@@ -210,25 +225,39 @@ func TestAFloodOfGoodNewsEndsNoLoss(t *testing.T) {
 	}
 
 	if share := w.judge(3).Verdicts[0].Share; share == nil || share.LosingSince.IsZero() {
-		t.Errorf("half of the mail bounces in both other regions, and the share is %+v", share)
+		t.Errorf("share when half of the mail bounces in two regions and the third sends 600 arrivals = %+v, "+
+			"want one with LosingSince set", share)
+	}
+}
+
+// wantEndedBlockage checks that a verdict has one blockage, that this has ended, and whether a doubt remains.
+func wantEndedBlockage(t *testing.T, v *Verdict, isInDoubt bool) {
+	t.Helper()
+	if len(v.Blockages) != 1 {
+		t.Errorf("blockages after one outage = %+v, want one", v.Blockages)
+	}
+	if b := v.Blockage(); b != nil {
+		t.Errorf("open blockage after mail has arrived in a quorum = %+v, want none", b)
+	}
+	if v.IsInDoubt != isInDoubt {
+		t.Errorf("in doubt after the end of the blockage = %t, want %t", v.IsInDoubt, isInDoubt)
 	}
 }
 
 // When most of the mail fails, a blockage ends as soon as a quorum has been lucky once. That is no recovery.
 func TestFailuresAfterTheFirstArrivalKeepTheDoubt(t *testing.T) {
 	for _, failsAgain := range []bool{false, true} {
-		w := newWorld(3)
-		for region := range 3 {
-			w.addTurns(region, since(now.Add(-10*time.Minute)))
-		}
-		w.add(now, 0, 0, false)
-		w.add(now.Add(step), 0, 1, failsAgain)
-		w.add(now.Add(2*step), 1, 0, false)
+		t.Run(fmt.Sprint("failsAgain=", failsAgain), func(t *testing.T) {
+			w := newWorld(3)
+			for region := range 3 {
+				w.addTurns(region, since(now.Add(-10*time.Minute)))
+			}
+			w.add(now, 0, 0, false)
+			w.add(now.Add(step), 0, 1, failsAgain)
+			w.add(now.Add(2*step), 1, 0, false)
 
-		v := w.judgeAt(now.Add(3*step), 3).Verdicts[0]
-		if len(v.Blockages) != 1 || v.Blockage() != nil || v.IsInDoubt != failsAgain {
-			t.Errorf("with another failure %v: in doubt %v, after %+v", failsAgain, v.IsInDoubt, v.Blockages)
-		}
+			wantEndedBlockage(t, w.judgeAt(now.Add(3*step), 3).Verdicts[0], failsAgain)
+		})
 	}
 }
 
@@ -236,27 +265,27 @@ func TestFailuresAfterTheFirstArrivalKeepTheDoubt(t *testing.T) {
 // incident would have closed.
 func TestOverdueMailAfterTheFirstArrivalKeepsTheDoubt(t *testing.T) {
 	for outcome, isInDoubt := range map[probes.Outcome]bool{probes.Delivered: false, probes.InFlight: true} {
-		w := newWorld(3)
-		for region := range 3 {
-			w.addTurns(region, since(now.Add(-10*time.Minute)))
-		}
-		w.add(now, 0, 0, false)
-		w.add(now.Add(step), 1, 0, false)
-		w.add(now.Add(time.Second), 0, 1, false)
-		if followUp := &w.all[len(w.all)-1]; outcome == probes.InFlight {
-			followUp.Outcome = outcome
-			followUp.Latency = 0
-			followUp.Known = now.Add(time.Minute)
-		}
+		t.Run(fmt.Sprint("the follow-up is ", outcome), func(t *testing.T) {
+			w := newWorld(3)
+			for region := range 3 {
+				w.addTurns(region, since(now.Add(-10*time.Minute)))
+			}
+			w.add(now, 0, 0, false)
+			w.add(now.Add(step), 1, 0, false)
+			w.add(now.Add(time.Second), 0, 1, false)
+			if followUp := &w.all[len(w.all)-1]; outcome == probes.InFlight {
+				followUp.Outcome = outcome
+				followUp.Latency = 0
+				followUp.Known = now.Add(time.Minute)
+			}
 
-		v := w.judgeAt(now.Add(time.Minute), 3).Verdicts[0]
-		if len(v.Blockages) != 1 || v.Blockage() != nil || v.IsInDoubt != isInDoubt {
-			t.Errorf("the follow-up is %v: in doubt %v, after %+v", outcome, v.IsInDoubt, v.Blockages)
-		}
+			wantEndedBlockage(t, w.judgeAt(now.Add(time.Minute), 3).Verdicts[0], isInDoubt)
+		})
 	}
 }
 
-// A relay holds all mail for 20 minutes. Two regions know that the relay is at fault, and one could not find out.
+// All mail is held for 20 minutes. Two regions set their canaries aside for trouble of their own, and the third could
+// not find an excuse. That does not show that the delay is the third region's.
 func TestADelayThatOthersCouldNotWatchIsNotRegional(t *testing.T) {
 	w := newWorld(3)
 	for region := range 3 {
@@ -273,7 +302,16 @@ func TestADelayThatOthersCouldNotWatchIsNotRegional(t *testing.T) {
 	}
 
 	if v := w.judge(3).Verdicts[0]; v.Regional != nil {
-		t.Errorf("one region is blamed: %+v", v.Regional)
+		t.Errorf("regional trouble when the other regions' late mail is set aside = %+v, want none", v.Regional)
+	}
+
+	for i := range w.all {
+		if o := &w.all[i]; o.Region > 0 {
+			o.Known, o.Latency, o.Excuse = o.Sent.Add(time.Second), time.Second, ""
+		}
+	}
+	if v := w.judge(3).Verdicts[0]; len(v.Regional) != 1 {
+		t.Errorf("regional trouble when the other regions' mail is on time = %+v, want one finding", v.Regional)
 	}
 }
 
@@ -281,29 +319,43 @@ func TestADelayThatOthersCouldNotWatchIsNotRegional(t *testing.T) {
 func TestMailThatHasWaitedIsNoGoodNews(t *testing.T) {
 	onset := now.Add(-10 * time.Minute)
 	for _, hasWaited := range []bool{false, true} {
-		w := newWorld(3)
-		for region := range 3 {
-			w.addTurns(region, since(onset))
-		}
-		w.add(now, 0, 0, false)
-		w.all[len(w.all)-1].HasWaited = hasWaited
+		t.Run(fmt.Sprint("hasWaited=", hasWaited), func(t *testing.T) {
+			w := newWorld(3)
+			for region := range 3 {
+				w.addTurns(region, since(onset))
+			}
+			w.add(now, 0, 0, false)
+			w.all[len(w.all)-1].HasWaited = hasWaited
 
-		if works := w.judgeAt(now.Add(step), 3).Verdicts[0].Latest.WorksSince(onset); works == hasWaited {
-			t.Errorf("if the arrival has waited (%v), mail is said to work: %v", hasWaited, works)
-		}
+			if got, want := w.judgeAt(now.Add(step), 3).Verdicts[0].Latest.WorksSince(onset), !hasWaited; got != want {
+				t.Errorf("mail is said to work after one arrival in an outage = %t, want %t", got, want)
+			}
+		})
 	}
 }
 
-// Other probers have counted their quorum among the members that were still alive.
+// The quorum is a majority of all regions in the roster. If it were counted among those that are heard, two of five
+// could open an incident.
 func TestSilenceNeverLowersTheQuorum(t *testing.T) {
 	w := newWorld(5)
 	for region := range 2 {
 		w.addTurns(region, since(start))
 	}
 	for heard := range 6 {
-		if v := w.judge(heard).Verdicts[0]; v.Q != 3 || v.Trouble() != nil {
-			t.Errorf("%d regions are heard: a quorum of %d, and the finding %+v", heard, v.Q, v.Trouble())
-		}
+		t.Run(fmt.Sprint(heard, " regions are heard"), func(t *testing.T) {
+			v := w.judge(heard).Verdicts[0]
+			if v.Q != 3 {
+				t.Errorf("quorum of five regions = %d, want 3", v.Q)
+			}
+			if got := v.Trouble(); got != nil {
+				t.Errorf("finding when two of five regions fail = %+v, want none", got)
+			}
+		})
+	}
+
+	w.addTurns(2, since(start))
+	if w.judge(3).Verdicts[0].Trouble() == nil {
+		t.Error("no finding when three of five regions are heard and fail, want one")
 	}
 }
 
@@ -317,7 +369,8 @@ func TestTheOrderOfArrivalDoesNotMatter(t *testing.T) {
 
 		rand.New(rand.NewPCG(1, 1)).Shuffle(len(w.all), func(i, j int) { w.all[i], w.all[j] = w.all[j], w.all[i] })
 		if second := w.judge(3); !reflect.DeepEqual(first, second) {
-			t.Fatalf("%+v\nand then\n%+v", first.Verdicts[0], second.Verdicts[0])
+			t.Fatalf("the result for shuffled observations differs, want the same; its verdict:\n got %+v\nwant %+v",
+				second.Verdicts[0], first.Verdicts[0])
 		}
 	})
 }
@@ -337,7 +390,7 @@ e  · silent     not heard lately
 in trouble: 3 of 5 regions (need 3)
 `
 	if got := w.judge(4).Verdicts[0].Table(now).String(); got != want {
-		t.Errorf("got\n%swant\n%s", got, want)
+		t.Errorf("table when three regions fail, one works and one is silent:\n%swant:\n%s", got, want)
 	}
 }
 
@@ -353,7 +406,8 @@ func BenchmarkJudge(b *testing.B) {
 	}
 }
 
-// The only host follows up a slow canary. The follow-up bounces, and then the slow one arrives.
+// A monitor of one region follows up a slow canary. The follow-up bounces, and then the slow one arrives. The doubt
+// must be urgent, or else a region with a low reserve would send nothing until its next turn.
 func TestARefusalThatOlderMailOvertakesIsFollowedUp(t *testing.T) {
 	w := newWorld(1)
 	w.roster.Services[0].Routes = w.roster.Services[0].Routes[:1]
@@ -363,6 +417,7 @@ func TestARefusalThatOlderMailOvertakesIsFollowedUp(t *testing.T) {
 
 	doubts := w.judge(1).Doubts
 	if !slices.ContainsFunc(doubts, func(d Doubt) bool { return d.Urgency >= Suspecting }) {
-		t.Errorf("with a low reserve the host could not tell until its next turn: %+v", doubts)
+		t.Errorf("doubts after older mail has overtaken a bounce = %+v, want one of urgency %d (Suspecting) or more",
+			doubts, Suspecting)
 	}
 }
