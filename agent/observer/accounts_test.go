@@ -11,13 +11,16 @@ import (
 	"mailquorum/probes"
 )
 
-// restarted returns an observer with the saved state of another, or a new one if that is nil. Its account has that password.
+// restarted returns an observer with the saved state of old, or a new one if old is nil. Its account has that password.
 func restarted(t *rapid.T, old *Observer, now time.Time, password string) *Observer {
 	var saved Saved
 	if old != nil {
 		text, err := json.Marshal(old.Save(now))
-		if err != nil || json.Unmarshal(text, &saved) != nil {
-			t.Fatalf("the state cannot be saved: %v", err)
+		if err != nil {
+			t.Fatalf("saving the observer's state: %v", err)
+		}
+		if err := json.Unmarshal(text, &saved); err != nil {
+			t.Fatalf("reading the observer's saved state: %v", err)
 		}
 	}
 
@@ -27,7 +30,8 @@ func restarted(t *rapid.T, old *Observer, now time.Time, password string) *Obser
 	return o
 }
 
-// Both kinds of login are tried at random times with a wrong password, and the host restarts now and then.
+// Logins for sending and for reading are tried at random times with a wrong password, and the host restarts now and
+// then.
 func TestAWrongPasswordIsRefusedAtMostFourTimesInTenMinutes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		now := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -48,13 +52,14 @@ func TestAWrongPasswordIsRefusedAtMostFourTimesInTenMinutes(t *testing.T) {
 				refused = append(refused, now)
 				hasTried[l.IsReading] = true
 			case !hasTried[l.IsReading]:
-				t.Fatalf("%+v is held back, although it has never been refused", l)
+				t.Fatalf("the login %+v has never been refused and is held back until %v, want it tried at once", l, next)
 			case next.Sub(refused[len(refused)-1]) > refusalWindow:
-				t.Fatalf("%+v is held back until %v, want at most ten minutes after the refusal at %v", l, next, refused[len(refused)-1])
+				t.Fatalf("the login %+v is held back for %v after the last refusal, want at most %v",
+					l, next.Sub(refused[len(refused)-1]), refusalWindow)
 			}
 
-			if n := len(refused); n > maxRefusals && refused[n-1].Sub(refused[n-1-maxRefusals]) <= 10*time.Minute {
-				t.Fatalf("five refusals within ten minutes, want at most four: %v", refused[n-1-maxRefusals:])
+			if n := len(refused); n >= 5 && refused[n-1].Sub(refused[n-5]) <= 10*time.Minute {
+				t.Fatalf("five refusals within ten minutes, want at most four: %v", refused[n-5:])
 			}
 		}
 

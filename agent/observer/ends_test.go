@@ -2,6 +2,7 @@ package observer
 
 import (
 	"encoding/binary"
+	"fmt"
 	"testing"
 	"time"
 
@@ -25,12 +26,26 @@ type endsWorld struct {
 }
 
 func newEndsWorld() *endsWorld {
-	providers := []roster.Provider{{Kind: roster.Outside, Name: "relay"}, {Kind: roster.Monitor}, {Kind: roster.Mailbox, Name: "tenant"}}
-	service := func(d roster.Direction, crosses ...int) roster.Service {
-		path := &roster.Path{Direction: d, Providers: providers, HasControl: true, Routes: []roster.PathRoute{{Name: string(d), Crosses: crosses}}}
-		return roster.Service{Provider: "tenant", Path: path, Routes: []roster.Route{{Name: string(d), MaySuppress: d == roster.Inbound}}}
+	providers := []roster.Provider{
+		{Kind: roster.Outside, Name: "relay"}, {Kind: roster.Monitor}, {Kind: roster.Mailbox, Name: "tenant"},
 	}
-	ro := &roster.Roster{Regions: []roster.Region{{Name: "eu"}}, Services: []roster.Service{service(roster.Inbound, 0, 2), service(roster.Outbound, 2, 1)}}
+	service := func(d roster.Direction, crosses ...int) roster.Service {
+		path := &roster.Path{
+			Direction:  d,
+			Providers:  providers,
+			HasControl: true,
+			Routes:     []roster.PathRoute{{Name: string(d), Crosses: crosses}},
+		}
+		return roster.Service{
+			Provider: "tenant",
+			Path:     path,
+			Routes:   []roster.Route{{Name: string(d), MaySuppress: d == roster.Inbound}},
+		}
+	}
+	ro := &roster.Roster{
+		Regions:  []roster.Region{{Name: "eu"}},
+		Services: []roster.Service{service(roster.Inbound, 0, 2), service(roster.Outbound, 2, 1)},
+	}
 
 	w := &endsWorld{
 		Observer: New(ro, 0, []Route{inbound, outbound}),
@@ -129,24 +144,28 @@ func TestAControlCanaryTellsWhoseFailureItIs(t *testing.T) {
 		{"outbound, nothing arrives", outbound, nil, 62 * time.Second, ownEnd},
 		{"inbound, only the domain's mail arrives", inbound, kinds{FollowUp: true}, 32 * time.Second, ownEnd},
 	} {
-		w := newEndsWorld()
-		if c.route == inbound {
-			w.lose(inbound, 0) // only the second absence in a row is checked
-		}
-		w.arrives = c.arrives
-		if got := w.lose(c.route, c.after); got != c.want {
-			t.Errorf("%s: the ruling is %q, want %q", c.name, got, c.want)
-		}
+		t.Run(c.name, func(t *testing.T) {
+			w := newEndsWorld()
+			if c.route == inbound {
+				w.lose(inbound, 0) // only the second absence in a row is checked
+			}
+			w.arrives = c.arrives
+			if got := w.lose(c.route, c.after); got != c.want {
+				t.Errorf("ruling on a canary, %v after a scan missed it = %q, want %q", c.after, got, c.want)
+			}
+		})
 	}
 }
 
 func TestAControlCanaryThatWasNotSentExcusesNothing(t *testing.T) {
 	w := newEndsWorld()
 	w.refuses = true
-	for range 3 {
-		got := w.lose(outbound, 2*time.Second)
-		if c, _ := w.feed.Find(w.serial); got != counts || !c.IsUnchecked {
-			t.Fatalf("the ruling is %q for %+v", got, c)
+	for i := range 3 {
+		if got := w.lose(outbound, 2*time.Second); got != counts {
+			t.Fatalf("ruling on lost canary %d while the relay accepts no control canary = %q, want %q", i+1, got, counts)
+		}
+		if c, _ := w.feed.Find(w.serial); !c.IsUnchecked {
+			t.Fatalf("lost canary %d while the relay accepts no control canary = %+v, want IsUnchecked", i+1, c)
 		}
 	}
 
@@ -155,10 +174,11 @@ func TestAControlCanaryThatWasNotSentExcusesNothing(t *testing.T) {
 	w.wait(10 * time.Minute)
 	w.lose(outbound, 2*time.Second)
 	w.RecordScan(w.now, outbound, w.now, time.Time{})
-	for id, want := range map[uint64]bool{unchecked: true, w.serial: false} {
-		if c, _ := w.feed.Find(id); c.IsUnchecked != want {
-			t.Errorf("after a control canary has arrived: %+v, want IsUnchecked %v", c, want)
-		}
+	if c, _ := w.feed.Find(unchecked); !c.IsUnchecked {
+		t.Errorf("canary that was lost before control canaries worked again = %+v, want IsUnchecked still", c)
+	}
+	if c, _ := w.feed.Find(w.serial); c.IsUnchecked {
+		t.Errorf("canary that was lost after control canaries worked again = %+v, want IsUnchecked false", c)
 	}
 }
 
@@ -168,17 +188,19 @@ func TestOnlyAPortThatStayedOpenExcusesNothingAfterAStart(t *testing.T) {
 		pause      time.Duration
 		isExcused  bool
 	}{{true, time.Second, false}, {true, 5 * time.Minute, true}, {false, time.Second, true}} {
-		w := newEndsWorld()
-		c := w.send(outbound)
-		now := w.now.Add(x.pause)
+		t.Run(fmt.Sprintf("isPortKept=%t pause=%v", x.isPortKept, x.pause), func(t *testing.T) {
+			w := newEndsWorld()
+			c := w.send(outbound)
+			now := w.now.Add(x.pause)
 
-		again := New(w.roster, 0, w.order)
-		again.Restore(now, w.Save(w.now), "canary@mon.test")
-		again.RecordCanary(now, outbound, c, true)
-		again.RecordStart(now, x.isPortKept)
-		if got := again.MayHaveMetClosedPort(now, outbound, c); got != x.isExcused {
-			t.Errorf("%+v: got %v", x, got)
-		}
+			again := New(w.roster, 0, w.order)
+			again.Restore(now, w.Save(w.now), "canary@mon.test")
+			again.RecordCanary(now, outbound, c, true)
+			again.RecordStart(now, x.isPortKept)
+			if got := again.MayHaveMetClosedPort(now, outbound, c); got != x.isExcused {
+				t.Errorf("a canary from before the restart may have met a closed port = %t, want %t", got, x.isExcused)
+			}
+		})
 	}
 }
 
@@ -190,7 +212,7 @@ func TestOneSlowMessageTakesNoExtraMail(t *testing.T) {
 		w.RecordScan(w.now, inbound, w.now, time.Time{})
 		w.wait(30 * time.Second)
 		if c, _ := w.feed.Find(w.serial); !c.IsAbsent() {
-			t.Fatalf("the absence is not reported: %+v", c)
+			t.Fatalf("observation of a canary that a scan missed after a minute = %+v, want it absent", c)
 		}
 
 		w.deliver(inbound)
@@ -199,23 +221,29 @@ func TestOneSlowMessageTakesNoExtraMail(t *testing.T) {
 		w.wait(10 * time.Minute)
 	}
 	if len(w.sent) > 0 {
-		t.Errorf("extra mail, by kind: %v", w.sent)
+		t.Errorf("extra mail by ExtraKind, after five slow canaries far apart = %v, want none", w.sent)
 	}
 }
 
-// A series that arrives in full clears the sender, and one of which nothing arrives may have met a closed port.
+// After scattered losses, the region sends a series of mails from the same sender to its own port. If all of them
+// arrive, the sender is cleared. If none does, the port may be closed. Neither shows that the sender drops mail.
 func TestScatteredLossesAreNotTheSendersWithoutEvidence(t *testing.T) {
 	for _, arrives := range []bool{true, false} {
-		w := newEndsWorld()
-		w.arrives = map[ExtraKind]bool{LossCheck: arrives}
-		for range 5 {
-			w.lose(inbound, 0)
-			w.deliver(inbound)
-			w.wait(10 * time.Minute)
-		}
-		if dropped := w.ends.senders[inbound].Dropped; len(dropped) > 0 || w.sent[LossCheck] != seriesLength {
-			t.Errorf("if the series arrives (%v), %d losses are set aside, after this extra mail: %v", arrives, len(dropped), w.sent)
-		}
+		t.Run(fmt.Sprint("the series arrives=", arrives), func(t *testing.T) {
+			w := newEndsWorld()
+			w.arrives = map[ExtraKind]bool{LossCheck: arrives}
+			for range 5 {
+				w.lose(inbound, 0)
+				w.deliver(inbound)
+				w.wait(10 * time.Minute)
+			}
+			if dropped := w.ends.senders[inbound].Dropped; len(dropped) > 0 {
+				t.Errorf("losses that are set aside as the sender's = %v, want none", dropped)
+			}
+			if got := w.sent[LossCheck]; got != seriesLength {
+				t.Errorf("mails that check the sender after five losses = %d, want one series of %d", got, seriesLength)
+			}
+		})
 	}
 }
 
@@ -225,13 +253,13 @@ func TestAnOldControlCanaryClearsNoSender(t *testing.T) {
 	w.lose(inbound, 0)
 	w.arrives = nil
 	if got := w.lose(inbound, 5*time.Second); got != undecided {
-		t.Fatalf("the ruling is %q", got)
+		t.Fatalf("ruling on the second lost canary, before any control canary arrives = %q, want %q", got, undecided)
 	}
 
 	w.RecordExtra(w.now, Extra{Route: inbound, Kind: Control, Sent: w.now.Add(-10 * time.Minute)}, true)
 	w.wait(time.Minute)
 	if c, _ := w.feed.Find(w.serial); c.Excuse == "" {
-		t.Errorf("the absence counts against the domain: %+v", c)
+		t.Errorf("lost canary after only a control canary of ten minutes ago arrived = %+v, want it to have an excuse", c)
 	}
 }
 
@@ -240,11 +268,14 @@ func TestADayOfOutageTakesFewExtraMails(t *testing.T) {
 	w := newEndsWorld()
 	for end := w.now.Add(roster.Day); w.now.Before(end); w.Prune(w.now) {
 		if got := w.lose(inbound, 5*time.Minute); got != counts {
-			t.Fatalf("at %v, the ruling is %q", w.now, got)
+			t.Fatalf("ruling on a lost canary at %v, while control canaries arrive = %q, want %q", w.now, got, counts)
 		}
 	}
-	if w.sent[Control] > 30 || w.sent[FreshAddress] > 45 || w.sent[FreshAddress] < 10 {
-		t.Errorf("%d control canaries and %d trials of fresh addresses", w.sent[Control], w.sent[FreshAddress])
+	if got := w.sent[Control]; got > 30 {
+		t.Errorf("control canaries in a day of outage = %d, want at most 30", got)
+	}
+	if got := w.sent[FreshAddress]; got < 10 || got > 45 {
+		t.Errorf("trials of fresh addresses in a day of outage = %d, want 10 to 45", got)
 	}
 }
 
@@ -256,16 +287,22 @@ func TestARestartKeepsWhatIsKnownOfTheEnds(t *testing.T) {
 	w.arrives = map[ExtraKind]bool{FreshAddress: true}
 	w.lose(inbound, time.Second)
 
+	// The doubt about the port lasts an hour. If the port has a new name, it lasts until mail first arrives there.
 	for recipient, wantsFirstArrival := range map[string]bool{"canary@mon.test": false, "canary@moved.test": true} {
-		again := New(w.roster, 0, w.order)
-		again.Restore(w.now, w.Save(w.now), recipient)
-		isInDoubt := func(at time.Time) bool { return again.MayHaveMetClosedPort(at, outbound, probes.Canary{Sent: at}) }
+		t.Run(recipient, func(t *testing.T) {
+			again := New(w.roster, 0, w.order)
+			again.Restore(w.now, w.Save(w.now), recipient)
+			isInDoubt := func(at time.Time) bool { return again.MayHaveMetClosedPort(at, outbound, probes.Canary{Sent: at}) }
 
-		if again.Plus(inbound) != "fresh" {
-			t.Error("the route has gone back to the suppressed address")
-		}
-		if !isInDoubt(w.now.Add(50*time.Minute)) || isInDoubt(w.now.Add(time.Hour)) != wantsFirstArrival {
-			t.Errorf("%s: want a doubt of one hour, or until the first arrival at a new name", recipient)
-		}
+			if got := again.Plus(inbound); got != "fresh" {
+				t.Errorf("plus address of the inbound route after a restart = %q, want \"fresh\" as before", got)
+			}
+			if !isInDoubt(w.now.Add(50 * time.Minute)) {
+				t.Error("the port is in doubt 50 minutes after a restart = false, want true")
+			}
+			if got := isInDoubt(w.now.Add(time.Hour)); got != wantsFirstArrival {
+				t.Errorf("the port is in doubt an hour after a restart = %t, want %t", got, wantsFirstArrival)
+			}
+		})
 	}
 }

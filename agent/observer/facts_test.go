@@ -35,14 +35,15 @@ func (h *history) arrive(n int, c probes.Canary) {
 	}
 }
 
-func (h *history) wantTold(t *testing.T, want ...string) {
+// wantTold compares the changes of the path that the region reports now.
+func (h *history) wantTold(t *testing.T, when string, want ...string) {
 	t.Helper()
 	var got []string
 	for _, c := range h.Changes(h.now, roster.DefaultTiming()) {
 		got = append(got, wording.PathChange(c, "example.com", nil))
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("changes of the path %s = %q, want %q", when, got, want)
 	}
 }
 
@@ -62,37 +63,45 @@ func TestAResultMustStayChangedToBeTold(t *testing.T) {
 	h.arrive(2, withDKIM("fail"))
 	h.arrive(1, withDKIM("pass"))
 	h.arrive(5, withDKIM("temperror"))
-	h.wantTold(t)
+	h.wantTold(t, "after two DKIM failures and five temporary errors")
 
 	h.arrive(3, withDKIM("fail"))
-	h.wantTold(t, "The DKIM result on route in changed from pass to fail.")
+	h.wantTold(t, "after three DKIM failures in a row", "The DKIM result on route in changed from pass to fail.")
 
 	h.now = h.now.Add(25 * time.Hour)
-	h.wantTold(t)
+	h.wantTold(t, "25 hours after the DKIM result changed")
 }
 
 func TestOnlyTheLossOfTLSIsTold(t *testing.T) {
 	h := newHistory()
 	h.arrive(5, through("mx.test", "ESMTPS"))
 	h.arrive(3, through("mx.test", "ESMTP"))
-	h.wantTold(t, "Mail on route in travels further in clear text: its hops without TLS went from 0 to 1.")
+	h.wantTold(t, "after three mails without TLS",
+		"Mail on route in travels further in clear text: its hops without TLS went from 0 to 1.")
 
 	h.arrive(3, through("mx.test", "ESMTPS"))
-	h.wantTold(t)
+	h.wantTold(t, "after TLS has returned")
 }
 
 // Exchange and Mimecast name the same protocol with and without TLS.
 func TestTheLossOfTLSIsToldWhereAServerShowsItInAComment(t *testing.T) {
-	for with, without := range map[string]string{
-		"Microsoft SMTP Server (version=TLS1_3, cipher=TLS_AES_256_GCM_SHA384) id 15.20.1.1": "Microsoft SMTP Server id 15.20.1.1",
-		"ESMTP with STARTTLS (version=TLSv1.3, cipher=TLS_AES_256_GCM_SHA384) id uk-mta-1":   "ESMTP id uk-mta-1",
+	for name, x := range map[string]struct{ with, without string }{
+		"Exchange": {
+			"Microsoft SMTP Server (version=TLS1_3, cipher=TLS_AES_256_GCM_SHA384) id 15.20.1.1",
+			"Microsoft SMTP Server id 15.20.1.1",
+		},
+		"Mimecast": {
+			"ESMTP with STARTTLS (version=TLSv1.3, cipher=TLS_AES_256_GCM_SHA384) id uk-mta-1",
+			"ESMTP id uk-mta-1",
+		},
 	} {
-		h := newHistory()
-		h.arrive(5, through("mx.test", with))
-		h.arrive(3, through("mx.test", without))
-		if got := h.Changes(h.now, roster.DefaultTiming()); len(got) != 1 || got[0].Old != "0" || got[0].New != "1" {
-			t.Errorf("%s: %+v", without, got)
-		}
+		t.Run(name, func(t *testing.T) {
+			h := newHistory()
+			h.arrive(5, through("mx.test", x.with))
+			h.arrive(3, through("mx.test", x.without))
+			h.wantTold(t, "after three mails without the comment about TLS",
+				"Mail on route in travels further in clear text: its hops without TLS went from 0 to 1.")
+		})
 	}
 }
 
@@ -105,43 +114,47 @@ func TestAChangeDuringARestartIsTold(t *testing.T) {
 	}
 
 	h.RecordMX(h.now, []Exchanger{{20, "mx2.test"}, {10, "mx1.test"}})
-	h.wantTold(t)
+	h.wantTold(t, "after a restart, with the same MX records in another order")
 	h.RecordMX(h.now, []Exchanger{{10, "mx.new.test"}})
-	h.wantTold(t, "The MX records of example.com changed from 10 mx1.test, 20 mx2.test to 10 mx.new.test.")
+	h.wantTold(t, "after a restart, with new MX records",
+		"The MX records of example.com changed from 10 mx1.test, 20 mx2.test to 10 mx.new.test.")
 }
 
 func TestNewRecordsAreSuspectUntilMailUsesThem(t *testing.T) {
 	h := newHistory(Exchanger{10, "old.test"})
-	check := func(want blame.MX) {
+	check := func(when string, want blame.MX) {
 		t.Helper()
 		h.RecordMX(h.now, h.MX)
 		if got := h.stateOfMX(h.now, h.now, roster.DefaultTiming()); got != want {
-			t.Errorf("got state %d, want %d", got, want)
+			names := map[blame.MX]string{blame.Doubtful: "doubtful", blame.Sound: "sound", blame.Broken: "broken"}
+			t.Errorf("the MX records are %s %s, want %s", names[got], when, names[want])
 		}
 	}
 
-	check(blame.Sound)
+	check("at first", blame.Sound)
 	h.RecordMX(h.now, []Exchanger{{10, "new.test"}})
-	check(blame.Broken)
+	check("after a change", blame.Broken)
 	h.arrive(1, through("old.test", "ESMTPS")) // from the sender's cache
-	check(blame.Doubtful)
+	check("after mail through the old server", blame.Doubtful)
 	h.arrive(1, through("new.test", "ESMTPS"))
-	check(blame.Sound)
+	check("after mail through the new server", blame.Sound)
 }
 
 func TestADeadPreferredExchangerIsTold(t *testing.T) {
 	h := newHistory(Exchanger{10, "mx1.test"}, Exchanger{20, "mx2.test"})
 	h.arrive(30, through("mx1.test", "ESMTPS"))
 	h.arrive(1, through("mx2.test", "ESMTPS"))
-	h.wantTold(t)
+	h.wantTold(t, "after one mail through the backup server")
 
 	h.arrive(5, through("mx2.test", "ESMTPS"))
-	h.wantTold(t, "No mail to example.com comes through mx1.test any more, although its MX records prefer that server.")
+	h.wantTold(t, "after six mails through the backup server",
+		"No mail to example.com comes through mx1.test any more, although its MX records prefer that server.")
 	h.arrive(1, through("mx1.test", "ESMTPS"))
-	h.wantTold(t)
+	h.wantTold(t, "after mail through the preferred server again")
 }
 
-// A ticket takes a quorum, and two minutes. So one region may err now and then.
+// Two servers of equal preference get mail at random. One region may take one of them for idle now and then, since a
+// ticket takes a quorum and two minutes.
 func TestChanceRarelyMakesAnExchangerIdle(t *testing.T) {
 	hosts := []string{"mx1.test", "mx2.test"}
 	h := newHistory(Exchanger{10, hosts[0]}, Exchanger{10, hosts[1]})
@@ -153,6 +166,6 @@ func TestChanceRarelyMakesAnExchangerIdle(t *testing.T) {
 		idle += len(h.Changes(h.now, roster.DefaultTiming()))
 	}
 	if idle > canaries/2000 {
-		t.Errorf("idle after %d of %d canaries", idle, canaries)
+		t.Errorf("a server in use is called idle after %d of %d canaries, want at most %d", idle, canaries, canaries/2000)
 	}
 }

@@ -4,11 +4,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"mailquorum/internal/decision/excuse"
 	"mailquorum/probes"
 )
 
-// absent looks for a canary until it has been absent for that long, and returns its judgement.
+// absent scans the mailbox until a canary has been absent for that long, and returns the canary with its judgement.
 func (w *endsWorld) absent(route Route, c probes.Canary, d time.Duration) probes.Canary {
 	for w.now.Sub(c.Sent) < d {
 		w.wait(5 * time.Second)
@@ -74,33 +76,55 @@ func TestTheJudgementThatIsStored(t *testing.T) {
 			w.RecordClosedPort(w.now, w.now)
 			return w.resolve(outbound, w.absent(outbound, c, 3*time.Minute), probes.Delivered, probes.StageNone)
 		}},
-		"it had failed before the port was closed": {hasFailed: true, setAside: excuse.Port, play: func(w *endsWorld) probes.Canary {
-			c := w.absent(outbound, w.send(outbound), time.Minute)
-			w.RecordClosedPort(w.now, w.now)
-			return w.resolve(outbound, w.absent(outbound, c, 3*time.Minute), probes.Delivered, probes.StageNone)
-		}},
+		"it had failed before the port was closed": {hasFailed: true, setAside: excuse.Port,
+			play: func(w *endsWorld) probes.Canary {
+				c := w.absent(outbound, w.send(outbound), time.Minute)
+				w.RecordClosedPort(w.now, w.now)
+				return w.resolve(outbound, w.absent(outbound, c, 3*time.Minute), probes.Delivered, probes.StageNone)
+			}},
 	} {
-		if c := x.play(newEndsWorld()); c.HasFailed != x.hasFailed || c.SetAside != x.setAside {
-			t.Errorf("%s: failed %v, set aside %q; want %v, %q", name, c.HasFailed, c.SetAside, x.hasFailed, x.setAside)
-		}
+		t.Run(name, func(t *testing.T) {
+			c := x.play(newEndsWorld())
+			if c.HasFailed != x.hasFailed {
+				t.Errorf("the stored canary's HasFailed = %t, want %t", c.HasFailed, x.hasFailed)
+			}
+			if c.SetAside != x.setAside {
+				t.Errorf("the stored canary's excuse = %q, want %q", c.SetAside, x.setAside)
+			}
+		})
 	}
 }
 
 func TestAMailboxThatCannotBeReadIsStored(t *testing.T) {
 	for outcome, want := range map[probes.Outcome]probes.Excuse{probes.Failed: "", probes.AuthFailed: excuse.Account} {
-		w := newEndsWorld()
-		w.TakeJudged()
+		t.Run(outcome.String(), func(t *testing.T) {
+			w := newEndsWorld()
+			w.TakeJudged()
 
-		for range 20 {
-			w.RecordFailedScan(w.now, inbound, &probes.Error{Outcome: outcome})
-			w.wait(5 * time.Second)
-		}
-		w.RecordScan(w.now, inbound, w.now, time.Time{})
+			for range 20 {
+				w.RecordFailedScan(w.now, inbound, &probes.Error{Outcome: outcome})
+				w.wait(5 * time.Second)
+			}
+			w.RecordScan(w.now, inbound, w.now, time.Time{})
 
-		stored := w.TakeJudged()
-		last := stored[len(stored)-1]
-		if len(stored) > 5 || last.ID != stored[0].ID || !last.IsScan || last.Latency != 100*time.Second || last.SetAside != want || last.HasFailed != (want == "") {
-			t.Errorf("%v: %d records, the last %+v", outcome, len(stored), last)
-		}
+			stored := w.TakeJudged()
+			if len(stored) == 0 || len(stored) > 5 {
+				t.Fatalf("records stored for 20 failed scans = %d, want 1 to 5", len(stored))
+			}
+
+			last := stored[len(stored)-1]
+			type record struct {
+				ID                probes.ID
+				IsScan, HasFailed bool
+				Latency           time.Duration
+				SetAside          probes.Excuse
+			}
+			if diff := cmp.Diff(
+				record{ID: stored[0].ID, IsScan: true, HasFailed: want == "", Latency: 100 * time.Second, SetAside: want},
+				record{last.ID, last.IsScan, last.HasFailed, last.Latency, last.SetAside},
+			); diff != "" {
+				t.Errorf("last record of scans that failed for 100s (-want +got):\n%s", diff)
+			}
+		})
 	}
 }

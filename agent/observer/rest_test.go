@@ -8,6 +8,8 @@ import (
 	"mailquorum/probes"
 )
 
+// A run of failed scans ends at its last scan when the region stops scanning that mailbox. The hour of rest that
+// follows is not a part of it.
 func TestAFailedLookEndsWhenTheMailboxRests(t *testing.T) {
 	ro := &roster.Roster{Regions: []roster.Region{{Name: "eu"}}, Services: []roster.Service{{
 		Routes:    []roster.Route{{Name: "in"}},
@@ -22,12 +24,19 @@ func TestAFailedLookEndsWhenTheMailboxRests(t *testing.T) {
 	o.RecordFailedScan(began.Add(time.Minute), route, refusal)
 	o.RecordRest(route)
 	if o.IsUseful(route) {
-		t.Error("a follow-up canary would go to a mailbox that cannot be read")
+		t.Error("follow-up canaries are useful for a mailbox whose last scan failed = true, want false")
 	}
 
 	next := began.Add(time.Hour)
 	o.RecordScan(next, route, next, time.Time{})
-	if scans := o.Feed().After(0); len(scans) != 1 || scans[0].Latency != time.Minute || !o.IsUseful(route) {
-		t.Errorf("want one run of a minute, and follow-up canaries again: %+v", scans)
+	if !o.IsUseful(route) {
+		t.Error("follow-up canaries are useful after a scan has worked again = false, want true")
+	}
+	scans := o.Feed().After(0)
+	if len(scans) != 1 {
+		t.Fatalf("observations of one run of failed scans = %d, want 1", len(scans))
+	}
+	if got := scans[0].Latency; got != time.Minute {
+		t.Errorf("length of a run of scans that failed for a minute, before an hour of rest = %v, want 1m", got)
 	}
 }

@@ -1,6 +1,7 @@
 package pace
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -55,7 +56,7 @@ func (g *region) restart(r *roster.Roster, index int) {
 	}
 }
 
-// run lets time pass with one result.
+// run steps the pacer for some time, during which the verdict and the doubts stay the same.
 func (g *region) run(d time.Duration, v verdict.Verdict, doubts ...verdict.Doubt) {
 	end := g.now.Add(d)
 	for g.now.Before(end) {
@@ -78,36 +79,46 @@ func (g *region) count(from time.Time, isFollowUp bool) (n int) {
 }
 
 func (g *region) doubt(u verdict.Urgency, asker int) verdict.Doubt {
-	return verdict.Doubt{Services: []int{0}, Routes: 3, Regions: 7, Since: g.now, MinGap: 3 * time.Second, Urgency: u, Asker: asker}
+	return verdict.Doubt{
+		Services: []int{0},
+		Routes:   3,
+		Regions:  7,
+		Since:    g.now,
+		MinGap:   3 * time.Second,
+		Urgency:  u,
+		Asker:    asker,
+	}
 }
 
-// Without a word between them, the regions send one canary in each interval, and each uses both routes.
+// The regions do not talk to each other, yet together they send one canary in each interval, and each uses both routes.
 func TestRegionsAndRoutesTakeTurns(t *testing.T) {
 	for regions := 1; regions <= 7; regions++ {
-		r := newRoster(regions)
-		var times []time.Time
-		for i := range regions {
-			g := newRegion(r, i)
-			g.run(time.Duration(4*regions)*interval, verdict.Verdict{})
+		t.Run(fmt.Sprint(regions, " regions"), func(t *testing.T) {
+			r := newRoster(regions)
+			var times []time.Time
+			for i := range regions {
+				g := newRegion(r, i)
+				g.run(time.Duration(4*regions)*interval, verdict.Verdict{})
 
-			var byRoute [2]int
-			for _, c := range g.sent {
-				if !c.IsFollowUp {
-					times = append(times, c.at)
-					byRoute[c.Route.Route]++
+				var byRoute [2]int
+				for _, c := range g.sent {
+					if !c.IsFollowUp {
+						times = append(times, c.at)
+						byRoute[c.Route.Route]++
+					}
+				}
+				if byRoute != [2]int{2, 2} {
+					t.Errorf("canaries by route in four turns of region %d = %v, want [2 2]", i, byRoute)
 				}
 			}
-			if byRoute != [2]int{2, 2} {
-				t.Errorf("region %d of %d has used the routes %v times", i, regions, byRoute)
-			}
-		}
 
-		slices.SortFunc(times, time.Time.Compare)
-		for i := 1; i < len(times); i++ {
-			if gap := times[i].Sub(times[i-1]); gap != interval {
-				t.Errorf("%d regions: %v between two turns", regions, gap)
+			slices.SortFunc(times, time.Time.Compare)
+			for i := 1; i < len(times); i++ {
+				if gap := times[i].Sub(times[i-1]); gap != interval {
+					t.Errorf("time between turns %d and %d = %v, want %v", i-1, i, gap, interval)
+				}
 			}
-		}
+		})
 	}
 }
 
@@ -121,7 +132,7 @@ func TestOthersStandInForAnUnfitRegion(t *testing.T) {
 		replacements += g.count(start.Add(time.Second), true)
 	}
 	if replacements != 10 {
-		t.Errorf("%d canaries in place of ten turns", replacements)
+		t.Errorf("canaries that two regions send in place of an unfit region's ten turns = %d, want 10", replacements)
 	}
 }
 
@@ -137,16 +148,18 @@ func TestATurnWithoutAResultIsRepeatedOnce(t *testing.T) {
 		"it may still come":     {verdict.Verdict{Tested: later, ResultDue: later}, 0},
 		"it has come":           {verdict.Verdict{Tested: later}, 0},
 	} {
-		repeated := 0
-		for i := range 3 {
-			g := newRegion(newRoster(3), i)
-			g.run(time.Second, c.v)
-			g.run(30*interval, c.v)
-			repeated += g.count(start.Add(time.Second), true)
-		}
-		if repeated != c.want {
-			t.Errorf("%s: %d of 30 turns are repeated", name, repeated)
-		}
+		t.Run(name, func(t *testing.T) {
+			repeated := 0
+			for i := range 3 {
+				g := newRegion(newRoster(3), i)
+				g.run(time.Second, c.v)
+				g.run(30*interval, c.v)
+				repeated += g.count(start.Add(time.Second), true)
+			}
+			if repeated != c.want {
+				t.Errorf("%d of 30 turns are repeated, want %d", repeated, c.want)
+			}
+		})
 	}
 }
 
@@ -158,33 +171,38 @@ func TestTheReserveHolds(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"restart": func(*rapid.T) { g.restart(r, 0) },
 			"doubt": func(t *rapid.T) {
-				d := g.doubt(verdict.Urgency(rapid.IntRange(0, len(spares)-1).Draw(t, "urgency")), rapid.IntRange(-1, 2).Draw(t, "asker"))
-				g.run(rapid.SampledFrom([]time.Duration{time.Minute, 3 * time.Hour}).Draw(t, "lasts"), verdict.Verdict{UnfitRegions: 4}, d)
+				d := g.doubt(verdict.Urgency(rapid.IntRange(0, len(spares)-1).Draw(t, "urgency")),
+					rapid.IntRange(-1, 2).Draw(t, "asker"))
+				g.run(rapid.SampledFrom([]time.Duration{time.Minute, 3 * time.Hour}).Draw(t, "lasts"),
+					verdict.Verdict{UnfitRegions: 4}, d)
 			},
 			"": func(t *rapid.T) {
 				if n := g.count(g.now.Add(-roster.Day), true); n > reserveSize {
-					t.Fatalf("%d follow-up canaries in a day", n)
+					t.Fatalf("follow-up canaries in the last day = %d, want at most the reserve of %d", n, reserveSize)
 				}
 			},
 		})
 	})
 }
 
-// One region keeps raising doubts, and so does a share that fails all day. Enough is left to confirm an outage.
+// For over eight hours, a lying region or a failing share keeps raising doubts. Enough of the reserve must be left to
+// confirm an outage.
 func TestNothingElseUsesUpWhatAnOutageNeeds(t *testing.T) {
 	for name, c := range map[string]struct {
 		urgency verdict.Urgency
 		asker   int
 	}{"a liar": {verdict.Confirming, 1}, "a share": {verdict.Sampling, -1}} {
-		g := newRegion(newRoster(3), 0)
-		for range 100 {
-			g.run(5*time.Minute, verdict.Verdict{}, g.doubt(c.urgency, c.asker))
-		}
+		t.Run(name, func(t *testing.T) {
+			g := newRegion(newRoster(3), 0)
+			for range 100 {
+				g.run(5*time.Minute, verdict.Verdict{}, g.doubt(c.urgency, c.asker))
+			}
 
-		outage := g.now
-		g.run(time.Minute, verdict.Verdict{}, g.doubt(verdict.Confirming, -1))
-		if n := g.count(outage, true); n < 5 {
-			t.Errorf("after %s: %d canaries in the first minute of an outage", name, n)
-		}
+			outage := g.now
+			g.run(time.Minute, verdict.Verdict{}, g.doubt(verdict.Confirming, -1))
+			if n := g.count(outage, true); n < 5 {
+				t.Errorf("follow-ups in the first minute of an outage, after hours of other doubts = %d, want at least 5", n)
+			}
+		})
 	}
 }
