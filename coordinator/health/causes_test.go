@@ -12,18 +12,22 @@ import (
 // This test names what a new kind of ticket about the monitor still lacks. CONTRIBUTING.md has the steps.
 func TestEveryKindIsComplete(t *testing.T) {
 	source, err := os.ReadFile("causes.go")
+	if err != nil {
+		t.Fatal(err)
+	}
 	constants := regexp.MustCompile(`(\w+) +api\.SubjectKind = "(.+?)"`).FindAllStringSubmatch(string(source), -1)
-	if err != nil || len(constants) < len(Kinds()) {
-		t.Errorf("causes.go declares %d kinds, but there are %d: %q (%v)", len(constants), len(Kinds()), Kinds(), err)
+	if len(constants) < len(Kinds()) {
+		t.Errorf("causes.go declares %d kinds, want a constant for each of the %d in %q",
+			len(constants), len(Kinds()), Kinds())
 	}
 
 	for _, c := range constants {
 		kind := api.SubjectKind(c[2])
 		if !IsKind(kind) {
-			t.Errorf("%s is missing from Kinds, in coordinator/health/causes.go", c[1])
+			t.Errorf("%s is not listed, want it in Kinds, in coordinator/health/causes.go", c[1])
 		}
 		if isOnlyNamed(kind, "eu") {
-			t.Errorf("the kind %q is missing from monitorEndings, in internal/wording/ticket_monitor.go", kind)
+			t.Errorf("the kind %q has no ending, want one in monitorEndings, in internal/wording/ticket_monitor.go", kind)
 		}
 	}
 }
@@ -35,8 +39,11 @@ func isOnlyNamed(kind api.SubjectKind, name string) bool {
 
 func TestAnUnknownKindBorrowsNoEnding(t *testing.T) {
 	for _, name := range []string{"eu", "eu" + damageSuffix, "eu" + loginSuffix} {
-		if !isOnlyNamed("example", name) {
-			t.Errorf("%s: %q", name, describeEnding(api.NewSubject("example", name)).Summary)
-		}
+		t.Run(name, func(t *testing.T) {
+			if !isOnlyNamed("example", name) {
+				t.Errorf("ending of a ticket of an unknown kind = %q, want the general text, which names the kind \"example\"",
+					describeEnding(api.NewSubject("example", name)).Summary)
+			}
+		})
 	}
 }

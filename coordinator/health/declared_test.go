@@ -37,7 +37,11 @@ func TestADeclaredIncidentOutlivesItsFeed(t *testing.T) {
 func TestACoordinatorWithoutTheFeedLeavesTheTicketOpenForAWeek(t *testing.T) {
 	s := newStage(t)
 	ticket := s.declare("a")
-	s.addReceipt("b", store.Trigger, api.AlertID{Cluster: "c", Subject: declaredSubject(s.Declared[0].ProviderNotice), Epoch: 1}, store.Sent)
+	s.addReceipt("b", store.Trigger, api.AlertID{
+		Cluster: "c",
+		Subject: declaredSubject(s.Declared[0].ProviderNotice),
+		Epoch:   1,
+	}, store.Sent)
 	s.Declared = nil
 
 	s.run(time.Hour)
@@ -54,6 +58,9 @@ func TestOnlyNewsOpensADeclaredTicket(t *testing.T) {
 	s.declare("ours")
 	s.Declared[2].IsNews = false
 	s.run(time.Hour)
+
+	ticket := s.declare("news")
+	s.run(time.Hour, "trigger "+ticket)
 }
 
 func TestAFloodOfDeclaredIncidentsIsThreeTicketsADay(t *testing.T) {
@@ -70,6 +77,7 @@ func TestAFloodOfDeclaredIncidentsIsThreeTicketsADay(t *testing.T) {
 		}
 	}
 	if len(s.jobs) != maxDeclared {
-		t.Errorf("%d notifications", len(s.jobs))
+		t.Errorf("notifications for 115 incidents that one provider declares in 23 hours = %d, want %d",
+			len(s.jobs), maxDeclared)
 	}
 }

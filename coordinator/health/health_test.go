@@ -12,7 +12,7 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// stage is the coordinator a of three healthy regions, with its outbox.
+// stage is the tracker and the outbox of the coordinator "a", in a monitor of three healthy hosts: a, b and c.
 type stage struct {
 	*testing.T
 	View
@@ -33,7 +33,7 @@ func newStage(t *testing.T) *stage {
 	return s
 }
 
-// run lets time pass, and checks the changes in it.
+// run steps the tracker for some time, and compares the tickets that it triggers and resolves meanwhile.
 func (s *stage) run(d time.Duration, want ...string) {
 	s.Helper()
 	var got []string
@@ -44,7 +44,14 @@ func (s *stage) run(d time.Duration, want ...string) {
 		}
 	}
 	if !slices.Equal(got, want) {
-		s.Fatalf("changes %q, want %q", got, want)
+		var heard []string
+		for _, n := range s.Nodes {
+			if n.Fresh {
+				heard = append(heard, n.Name)
+			}
+		}
+		s.Fatalf("changes of tickets in the %v before %s, while the hosts %v are heard:\n got %q\nwant %q",
+			d, s.now.Format(time.DateTime), heard, got, want)
 	}
 }
 
@@ -92,6 +99,10 @@ func TestAHostWithoutANetworkLeavesItsTicketToTheOthers(t *testing.T) {
 	s.Nodes[1].Fresh = false
 	s.Nodes[2].Fresh = false
 	s.run(time.Hour)
+
+	// Once its network works, and it still hears nobody, it opens the ticket itself.
+	s.Nodes[0].Report = wire.NodeState{Votes: []wire.Vote{{Opinion: vote.Up}}}
+	s.run(time.Hour, "trigger no-vote/a/20270306001")
 }
 
 func TestAnotherCoordinatorsTicketIsTakenOver(t *testing.T) {
@@ -125,7 +136,11 @@ func TestAMissedOutageIsATicketForADay(t *testing.T) {
 		s.addReceipt("b", store.Trigger, alert, store.Failed)
 		s.addReceipt("c", store.Trigger, alert, state)
 		s.Incidents = append(s.Incidents, api.Incident{
-			ID: api.IncidentID(alert.Subject, alert.Epoch), Subject: alert.Subject, Alert: alert, Suspicions: []api.Suspicion{{Service: "mail"}}, Closed: s.now,
+			ID:         api.IncidentID(alert.Subject, alert.Epoch),
+			Subject:    alert.Subject,
+			Alert:      alert,
+			Suspicions: []api.Suspicion{{Service: "mail"}},
+			Closed:     s.now,
 		})
 		s.run(10 * time.Second)
 	}

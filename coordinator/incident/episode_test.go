@@ -29,15 +29,19 @@ func untestable(service string, from, to int) fault {
 
 func stuckMailbox(address string, from, to int) fault {
 	return during("a", from, to, func(v *verdict.Verdict, now time.Time) {
-		v.Mailboxes = append(v.Mailboxes, verdict.Mailbox{Finding: finding(from, now, "us", "eu"), Address: address, IsBlocked: true})
+		v.Mailboxes = append(v.Mailboxes, verdict.Mailbox{
+			Finding:   finding(from, now, "us", "eu"),
+			Address:   address,
+			IsBlocked: true,
+		})
 	})
 }
 
-// expectLastLine checks the newest line of the timeline.
+// expectLastLine checks that the text of the newest transition contains part.
 func (s *stage) expectLastLine(part string) {
 	s.Helper()
 	if line := s.transitions[len(s.transitions)-1].Text; !strings.Contains(line, part) {
-		s.Errorf("%q lacks %q", line, part)
+		s.Errorf("text of the newest transition at minute %d = %q, want it to contain %q", s.minute-1, line, part)
 	}
 }
 
@@ -51,7 +55,7 @@ func TestWhenEpisodesOpenAndClose(t *testing.T) {
 			faults: []fault{regional("a", 0, 10), regional("b", 8, 20)},
 			want:   []string{"5 regional/acme/1 opened", "13 regional/acme/1 joined", "25 regional/acme/1 closed"},
 		},
-		"a relapse doubles the hold": {
+		"a relapse doubles the hold-down": {
 			faults: []fault{regional("a", 0, 10), regional("a", 12, 20)},
 			want:   []string{"5 regional/acme/1 opened", "30 regional/acme/1 closed"},
 		},
@@ -82,8 +86,8 @@ func TestAFurtherMailboxUpdatesTheTicket(t *testing.T) {
 	s.expect("5 mailbox/acme/1 opened", "10 mailbox/acme/1 joined")
 	s.expectLastLine("Mail to two@a.test is now failing too.")
 
-	if got := s.transitions[1].Impacts[0].Regions; !slices.Equal(got, []string{"eu", "us"}) {
-		t.Errorf("it is seen from %q", got)
+	if got, want := s.transitions[1].Impacts[0].Regions, []string{"eu", "us"}; !slices.Equal(got, want) {
+		t.Errorf("regions of the impact after a second mailbox has joined = %q, want %q", got, want)
 	}
 }
 
@@ -112,8 +116,11 @@ func TestDescribeFollowsTheTicket(t *testing.T) {
 	}{{9, "Trouble in some regions"}, {11, "Closing"}, {20, ""}} {
 		s.runUntil(c.minute, regional("a", 0, 10))
 		text, _, ok := s.machine.Describe(s.transitions[0].Alert, nil, time.Time{})
-		if got, _, _ := strings.Cut(text.Title, ":"); got != c.want || ok != (c.want != "") {
-			t.Errorf("minute %d: got %q, %t; want %q", c.minute, got, ok, c.want)
+		if got, _, _ := strings.Cut(text.Title, ":"); got != c.want {
+			t.Errorf("start of the title at minute %d, for trouble until minute 10 = %q, want %q", c.minute, got, c.want)
+		}
+		if want := c.want != ""; ok != want {
+			t.Errorf("Describe knows the ticket at minute %d = %t, want %t", c.minute, ok, want)
 		}
 	}
 }

@@ -14,33 +14,39 @@ import (
 // This test names what a new kind of ticket still lacks. CONTRIBUTING.md has the steps.
 func TestEveryKindIsComplete(t *testing.T) {
 	source, err := os.ReadFile("../../internal/api/level.go")
+	if err != nil {
+		t.Fatal(err)
+	}
 	constants := regexp.MustCompile(`(\w+) +SubjectKind = "(.+?)"`).FindAllStringSubmatch(string(source), -1)
-	if err != nil || len(constants) < len(Kinds()) {
-		t.Errorf("internal/api/level.go declares %d kinds, but there are %d: %q (%v)", len(constants), len(Kinds()), Kinds(), err)
+	if len(constants) < len(Kinds()) {
+		t.Errorf("internal/api/level.go declares %d kinds, want a constant for each of the %d in %q",
+			len(constants), len(Kinds()), Kinds())
 	}
 	for _, c := range constants {
 		if !IsKind(api.SubjectKind(c[2])) {
-			t.Errorf("api.%s has no row in episodeKinds, in coordinator/incident/kinds.go", c[1])
+			t.Errorf("api.%s has no row in episodeKinds, want one in coordinator/incident/kinds.go", c[1])
 		}
 	}
 
 	for _, kind := range episodeKinds {
 		if findKind(kind.name) != kind {
-			t.Errorf("the kind %q has two rows in episodeKinds", kind.name)
+			t.Errorf("the kind %q has two rows in episodeKinds, want one", kind.name)
 		}
 		for field, isSet := range map[string]bool{
 			"name":      kind.name != "",
 			"condition": kind.condition != nil,
-			"hold":      kind.holdDown != nil,
+			"holdDown":  kind.holdDown != nil,
 			"regions":   kind.regions != nil,
 			"text":      kind.text != nil,
 		} {
 			if !isSet {
-				t.Errorf("the kind %q lacks %q in episodeKinds, in coordinator/incident/kinds.go", kind.name, field)
+				t.Errorf("the kind %q lacks %q, want it set in episodeKinds, in coordinator/incident/kinds.go",
+					kind.name, field)
 			}
 		}
 		for _, field := range wording.MissingWords(kind.name) {
-			t.Errorf("the kind %q lacks %q in wordsByKind, in internal/wording/ticket_kinds.go", kind.name, field)
+			t.Errorf("the kind %q lacks %q, want it set in wordsByKind, in internal/wording/ticket_kinds.go",
+				kind.name, field)
 		}
 	}
 }
@@ -77,6 +83,6 @@ func TestARowIsEnoughForATicketWithItsOwnText(t *testing.T) {
 	s.expectLastLine(`the ticket of the kind "example" is resolved.`)
 	s.expect("5 example/acme/1 opened", "10 example/acme/1 joined", "21 example/acme/1 closed")
 	if got := s.machine.Counters().Episodes["example"]; got != 1 {
-		t.Errorf("the other coordinators hear of %d tickets", got)
+		t.Errorf("tickets of the new kind in the incident counters = %d, want 1", got)
 	}
 }

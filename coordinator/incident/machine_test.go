@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"mailquorum/internal/api"
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/verdict"
@@ -13,7 +15,8 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// These tests give a machine verdicts that are made by hand. The stories of tests/scenario derive them from test messages.
+// These tests give a machine verdicts that are made by hand. The stories of tests/scenario derive them from test
+// messages.
 
 var start = time.Date(2027, 3, 6, 9, 0, 0, 0, time.UTC)
 
@@ -110,15 +113,17 @@ func (s *stage) expect(want ...string) {
 		}
 		got = append(got, line)
 	}
-	if !slices.Equal(got, want) {
-		s.Fatalf("\n got %q\nwant %q", got, want)
+	if diff := cmp.Diff(want, got); diff != "" {
+		s.Fatalf("transitions up to minute %d, as \"MINUTE INCIDENT KIND\" with ! for the pager (-want +got):\n%s",
+			s.minute-1, diff)
 	}
 }
 
 func TestAnOutageAlertsOnceItHasLasted(t *testing.T) {
 	s := newStage(t)
 	s.runUntil(30, blocked("a", 1, 10))
-	s.expect("1 delivery/acme/1 opened", "3 delivery/acme/1 lasting!", "10 delivery/acme/1 recovering", "11 delivery/acme/1 closed!")
+	s.expect("1 delivery/acme/1 opened", "3 delivery/acme/1 lasting!",
+		"10 delivery/acme/1 recovering", "11 delivery/acme/1 closed!")
 }
 
 func TestAShortInterruptionIsOnlyRecorded(t *testing.T) {
@@ -128,7 +133,7 @@ func TestAShortInterruptionIsOnlyRecorded(t *testing.T) {
 
 	for _, n := range s.transitions {
 		if !n.Early {
-			t.Errorf("people are told that it has %s", n.Kind)
+			t.Errorf("Early of the transition %q in a one-minute outage = false, want true, so that nobody is told", n.Kind)
 		}
 	}
 }
@@ -139,7 +144,8 @@ func TestAnOutageThatReturnsIsANewIncidentWithALongerHold(t *testing.T) {
 	s.transitions = nil
 
 	s.runUntil(40, blocked("a", 1, 5), blocked("a", 10, 15))
-	s.expect("10 delivery/acme/2 opened", "12 delivery/acme/2 lasting!", "15 delivery/acme/2 recovering", "25 delivery/acme/2 closed!")
+	s.expect("10 delivery/acme/2 opened", "12 delivery/acme/2 lasting!",
+		"15 delivery/acme/2 recovering", "25 delivery/acme/2 closed!")
 }
 
 // The first alert is still open and has long been acknowledged, so an update of it would wake nobody.
@@ -150,18 +156,22 @@ func TestMailThatStopsAgainHoursLaterAlertsAgain(t *testing.T) {
 		"its mail is slow":                    {blocked("a", 1, 10), during("a", 5, 120, slow)},
 		"it is in doubt, and another is slow": {blocked("a", 1, 10), during("a", 5, 120, doubt), during("b", 5, 120, slow)},
 	} {
-		for stop := 110; stop < 140; stop++ { // during the delays, during the hold after them, and after the close
-			s := newStage(t)
-			s.runUntil(stop-1, faults...)
-			s.transitions = nil
+		t.Run(name, func(t *testing.T) {
+			for stop := 110; stop < 140; stop++ { // during the delays, during the hold-down after them, and after the close
+				s := newStage(t)
+				s.runUntil(stop-1, faults...)
+				s.transitions = nil
 
-			s.restart()
-			s.runUntil(stop+9, append(faults, blocked("a", stop, stop+10))...)
-			alerts := slices.DeleteFunc(s.transitions, func(n Transition) bool { return !n.IsAlert })
-			if len(alerts) != 1 || !alerts[0].At.Equal(minute(stop+2)) {
-				t.Errorf("%s: an outage from minute %d raises %d alerts, want one after two minutes", name, stop, len(alerts))
+				s.restart()
+				s.runUntil(stop+9, append(faults, blocked("a", stop, stop+10))...)
+				alerts := slices.DeleteFunc(s.transitions, func(n Transition) bool { return !n.IsAlert })
+				if len(alerts) != 1 {
+					t.Errorf("alerts for a second outage from minute %d = %d, want 1", stop, len(alerts))
+				} else if got, want := alerts[0].At, minute(stop+2); !got.Equal(want) {
+					t.Errorf("a second outage from minute %d alerts at %v, want two minutes later, at %v", stop, got, want)
+				}
 			}
-		}
+		})
 	}
 }
 
@@ -177,7 +187,8 @@ func TestRestartsNeitherRepeatNorLoseAnything(t *testing.T) {
 
 func TestASnapshotMayLackAKindOrHaveAnUnknownOne(t *testing.T) {
 	s := newStage(t)
-	if err := s.machine.Restore([]byte(`{"Episodes": {"regional": {"Epoch": 4}, "route": null, "other": null}}`)); err != nil {
+	const snapshot = `{"Episodes": {"regional": {"Epoch": 4}, "route": null, "other": null}}`
+	if err := s.machine.Restore([]byte(snapshot)); err != nil {
 		t.Fatal(err)
 	}
 	s.runUntil(5, regional("a", 0, 10))
@@ -185,10 +196,17 @@ func TestASnapshotMayLackAKindOrHaveAnUnknownOne(t *testing.T) {
 }
 
 func TestADamagedSnapshotIsRefused(t *testing.T) {
-	for _, snapshot := range []string{`{`, `{"Members": [null]}`} {
-		if newStage(t).machine.Restore([]byte(snapshot)) == nil {
-			t.Errorf("%s is accepted", snapshot)
-		}
+	for name, snapshot := range map[string]string{"cut off": `{`, "a null member": `{"Members": [null]}`} {
+		t.Run(name, func(t *testing.T) {
+			if newStage(t).machine.Restore([]byte(snapshot)) == nil {
+				t.Errorf("Restore(%s) = nil, want an error", snapshot)
+			}
+		})
+	}
+
+	const sound = `{"Members": []}`
+	if err := newStage(t).machine.Restore([]byte(sound)); err != nil {
+		t.Errorf("Restore(%s) = %v, want no error", sound, err)
 	}
 }
 
@@ -200,8 +218,11 @@ func TestACoordinatorAdoptsTheCountOfEachKind(t *testing.T) {
 
 	sent := sender.Counters()
 	var received wire.IncidentCounters
-	if err := wire.Unmarshal(wire.Marshal(&sent), &received); err != nil || !receiver.Merge(received) {
-		t.Fatalf("%+v is refused: %v", sent, err)
+	if err := wire.Unmarshal(wire.Marshal(&sent), &received); err != nil {
+		t.Fatalf("decoding the incident counters %+v: %v", sent, err)
+	}
+	if !receiver.Merge(received) {
+		t.Fatalf("another coordinator's incident counters %+v are refused, want them accepted", received)
 	}
 
 	for i, kind := range episodeKinds {
@@ -210,7 +231,7 @@ func TestACoordinatorAdoptsTheCountOfEachKind(t *testing.T) {
 			want = 0
 		}
 		if got := receiver.s.Episodes[kind.name].Epoch; got != want {
-			t.Errorf("the count of %q is %d, want %d", kind.name, got, want)
+			t.Errorf("count of the kind %q after merging the incident counters = %d, want %d", kind.name, got, want)
 		}
 	}
 }
@@ -219,12 +240,23 @@ func TestARecordNumbersTheNextIncidentButLeavesAnOpenOneAlone(t *testing.T) {
 	s := newStage(t)
 	s.minute = 1
 	faults := []fault{blocked("a", 0, 30), regional("b", 0, 10)}
-	s.machine.Merge(wire.IncidentCounters{Provider: "acme", Opened: 3, Closed: 3, Episodes: map[string]uint64{"regional": 7, "other": 9}})
+	s.machine.Merge(wire.IncidentCounters{
+		Provider: "acme",
+		Opened:   3,
+		Closed:   3,
+		Episodes: map[string]uint64{"regional": 7, "other": 9},
+	})
 	s.runUntil(7, faults...)
 
-	s.machine.Merge(wire.IncidentCounters{Provider: "acme", Opened: 20, Closed: 20, Episodes: map[string]uint64{"regional": 20}})
+	s.machine.Merge(wire.IncidentCounters{
+		Provider: "acme",
+		Opened:   20,
+		Closed:   20,
+		Episodes: map[string]uint64{"regional": 20},
+	})
 	s.runUntil(20, faults...)
-	s.expect("1 delivery/acme/4 opened", "2 delivery/acme/4 lasting!", "5 regional/acme/8 opened", "15 regional/acme/8 closed")
+	s.expect("1 delivery/acme/4 opened", "2 delivery/acme/4 lasting!",
+		"5 regional/acme/8 opened", "15 regional/acme/8 closed")
 }
 
 func TestAMalformedRecordIsRefused(t *testing.T) {
@@ -234,8 +266,15 @@ func TestAMalformedRecordIsRefused(t *testing.T) {
 		"more closed than opened": {Provider: "acme", Closed: 1},
 		"a huge number":           {Provider: "acme", Opened: maxEpoch + 1, Closed: maxEpoch},
 	} {
-		if newStage(t).machine.Merge(r) {
-			t.Errorf("a record with %s is accepted", name)
-		}
+		t.Run(name, func(t *testing.T) {
+			if newStage(t).machine.Merge(r) {
+				t.Errorf("the incident counters %+v are accepted, want them refused", r)
+			}
+		})
+	}
+
+	sound := wire.IncidentCounters{Provider: "acme", Opened: maxEpoch, Closed: maxEpoch - 1}
+	if !newStage(t).machine.Merge(sound) {
+		t.Errorf("the incident counters %+v are refused, want them accepted", sound)
 	}
 }

@@ -11,7 +11,8 @@ import (
 
 // Each row is one moment of an incident that has woken somebody at minute 5, unless it says otherwise.
 func TestWhoIsWoken(t *testing.T) {
-	// A direction's present trouble, from one minute to another. Mail has worked until it began.
+	// These return a direction's present trouble, from one minute to another. Mail has worked until it began. A blip is
+	// a stop of all mail that is too short to alert, and in a loss some mail still arrives.
 	blip := func(from, until int) trouble {
 		return trouble{from: minute(from), until: minute(until), stopFrom: minute(from), worked: minute(from)}
 	}
@@ -33,7 +34,7 @@ func TestWhoIsWoken(t *testing.T) {
 		return t
 	}
 
-	// Its past, which ended at some minute.
+	// These return the direction's earlier trouble, which ended at the minute until.
 	var healthy past
 	hadLoss := func(until int) past { return past{Outage: minute(until)} }
 	hadLossAndSawStop := func(seen, until int) past { return past{Outage: minute(until), StopSeen: minute(seen)} }
@@ -68,7 +69,8 @@ func TestWhoIsWoken(t *testing.T) {
 		{"a loss has become a stop for ten minutes", hadLoss(129), lossThenStop(0, 120, 130), false, LongStop},
 		{"a loss becomes a stop while somebody is watching", hadLossAndSawStop(14, 21), lossThenStop(0, 12, 22), false, ""},
 		{"that stop lasts half an hour", hadLossAndSawStop(14, 41), lossThenStop(0, 12, 42), false, EndlessStop},
-		{"a stop can be told from the loss only when nobody is watching", hadLossAndSawStop(17, 21), lossThenStop(0, 12, 22), false, LongStop},
+		{"a stop can be told from the loss only when nobody is watching",
+			hadLossAndSawStop(17, 21), lossThenStop(0, 12, 22), false, LongStop},
 		{"somebody has watched an earlier stop", hadLossAndSawStop(8, 129), lossThenStop(0, 120, 130), false, LongStop},
 
 		{"the first stop lasts ten minutes", hadStop(9), withoutLull(stop(0, 10)), false, ""},
@@ -92,7 +94,7 @@ func TestWhoIsWoken(t *testing.T) {
 				lastWaking = time.Time{}
 			}
 			if got := nextAlert(row.before, row.now, lastWaking, roster.DefaultTiming()); got != row.want {
-				t.Errorf("the reason is %q, want %q", got, row.want)
+				t.Errorf("reason to wake somebody = %q, want %q (\"\" wakes nobody)", got, row.want)
 			}
 		})
 	}
@@ -112,19 +114,22 @@ func (s *stage) wantWakings(want ...int) {
 	}
 }
 
-// slow keeps an incident open.
+// slow makes a small share of the mail fail from minute 5 on. That keeps an incident open, but wakes nobody.
 func slow(v *verdict.Verdict, now time.Time) {
 	v.Share = &verdict.Share{Finding: finding(5, now, "eu", "us", "ap")}
 }
 
 func TestDirectionsThatStopTogetherWakeSomebodyOnce(t *testing.T) {
 	s := newStage(t)
-	s.runUntil(300, blocked("a", 1, 20), blocked("b", 8, 21), during("a", 5, 300, slow), blocked("a", 40, 300), blocked("b", 43, 300))
+	s.runUntil(300, blocked("a", 1, 20), blocked("b", 8, 21), during("a", 5, 300, slow),
+		blocked("a", 40, 300), blocked("b", 43, 300))
 	s.wantWakings(3, 71) // a further alert waits for a moment, in case more directions fail
 }
 
 func TestACoordinatorThatWasAwayWakesNobodyForARelapse(t *testing.T) {
-	faults := []fault{blocked("a", 1, 5), during("a", 5, 300, slow), blocked("a", 25, 30), blocked("a", 50, 55), blocked("a", 75, 80)}
+	faults := []fault{
+		blocked("a", 1, 5), during("a", 5, 300, slow), blocked("a", 25, 30), blocked("a", 50, 55), blocked("a", 75, 80),
+	}
 	s := newStage(t)
 	s.runUntil(10, faults...)
 	s.minute = 74
@@ -132,7 +137,8 @@ func TestACoordinatorThatWasAwayWakesNobodyForARelapse(t *testing.T) {
 	s.wantWakings(3)
 }
 
-// The outage began as a relapse, long after the waking. Version 0.4.0 saved no more of it than that it was due.
+// The snapshot is from version 0.4.0, during an outage that began as a relapse, long after somebody was woken. That
+// version saved only that the outage was due to alert.
 func TestAnUpgradeDuringAnOutageWakesNobody(t *testing.T) {
 	s := newStage(t)
 	const snapshot = `{"Epoch": 1, "State": "open", "Level": "outage", "Onset": "2027-03-06T09:01:00Z", "Opened": "2027-03-06T09:01:00Z",
