@@ -58,6 +58,16 @@ func signedAnswer(t *testing.T, signer roster.Node, canary probes.Canary) canary
 	return canarysync.Answer{Entries: [][]byte{raw}, Upto: 1}
 }
 
+// isKept reports whether the history has a canary.
+func isKept(t *testing.T, rs *Records, id probes.ID) bool {
+	t.Helper()
+	_, ok, err := rs.History.FindCanary(id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ok
+}
+
 // An agent speaks for its own region only, even if it holds a valid entry of another.
 func TestAnAgentCannotPassOnAnothersEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -65,25 +75,38 @@ func TestAnAgentCannotPassOnAnothersEntry(t *testing.T) {
 		canary := probes.Canary{ID: probes.NewID(), Service: "mail", Route: "in", Sent: time.Now(), Outcome: probes.Lost}
 		answer := signedAnswer(t, agentOf(rs, "us"), canary)
 
-		err := fetchAnswer(rs, agentOf(rs, "eu"), answer)
-		if _, kept, _ := rs.History.FindCanary(canary.ID); kept || !errors.Is(err, wire.ErrUnknown) {
-			t.Errorf("from another agent: kept %v, error %v", kept, err)
+		if err := fetchAnswer(rs, agentOf(rs, "eu"), answer); !errors.Is(err, wire.ErrUnknown) {
+			t.Errorf("error for an entry that another agent passes on = %v, want %v", err, wire.ErrUnknown)
+		}
+		if isKept(t, rs, canary.ID) {
+			t.Error("the history has a canary that another agent passed on, want it dropped")
 		}
 
-		err = fetchAnswer(rs, agentOf(rs, "us"), answer)
-		if _, kept, _ := rs.History.FindCanary(canary.ID); !kept || err != nil {
-			t.Errorf("from its signer: kept %v, error %v", kept, err)
+		if err := fetchAnswer(rs, agentOf(rs, "us"), answer); err != nil {
+			t.Errorf("error for an entry that comes from its signer = %v, want none", err)
+		}
+		if !isKept(t, rs, canary.ID) {
+			t.Error("the history lacks a canary that came from its signer, want it kept")
 		}
 	})
 }
 
-// Otherwise the coordinator would ask that agent again and again, without a pause.
+// An answer that promises more must advance the revision, or the coordinator would ask that agent again and again,
+// without a pause.
 func TestAnAgentWhoseRevisionStandsStillIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rs := newRecords(t)
 
-		if err := fetchAnswer(rs, agentOf(rs, "eu"), canarysync.Answer{More: true}); err == nil {
-			t.Error("the answer was accepted")
+		agent := agentOf(rs, "eu")
+
+		if err := fetchAnswer(rs, agent, canarysync.Answer{More: true}); err == nil {
+			t.Error("an answer that promises more and stays at revision 0 is accepted, want an error")
+		}
+
+		answer := signedAnswer(t, agent, probes.Canary{ID: probes.NewID(), Service: "mail", Sent: time.Now()})
+		answer.More = true
+		if err := fetchAnswer(rs, agent, answer); err != nil {
+			t.Errorf("error for an answer that promises more and advances the revision = %v, want none", err)
 		}
 	})
 }
@@ -92,13 +115,19 @@ func TestTheTraceOfACopiedCanaryIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rs := newRecords(t)
 		agent := agentOf(rs, "eu")
-		canary := probes.Canary{ID: probes.NewID(), Service: "mail", Sent: time.Now(), Outcome: probes.Failed, Trace: "00-abc-def-01"}
+		canary := probes.Canary{
+			ID:      probes.NewID(),
+			Service: "mail",
+			Sent:    time.Now(),
+			Outcome: probes.Failed,
+			Trace:   "00-abc-def-01",
+		}
 		if err := fetchAnswer(rs, agent, signedAnswer(t, agent, canary)); err != nil {
 			t.Fatal(err)
 		}
 
 		if got := rs.FindTrace("mail", time.Now()); got != "abc" {
-			t.Errorf("the trace is %q", got)
+			t.Errorf("trace of a failed canary that was copied from an agent = %q, want \"abc\"", got)
 		}
 	})
 }
@@ -109,7 +138,13 @@ func TestTheTraceIsThatOfTheFirstFailure(t *testing.T) {
 	see := func(after time.Duration, trace string, outcomes ...probes.Outcome) {
 		id := probes.NewID()
 		for _, o := range outcomes {
-			traces.update(probes.Canary{ID: id, Service: "mail", Sent: onset.Add(after), Outcome: o, Trace: "00-" + trace + "-00f0-01"})
+			traces.update(probes.Canary{
+				ID:      id,
+				Service: "mail",
+				Sent:    onset.Add(after),
+				Outcome: o,
+				Trace:   "00-" + trace + "-00f0-01",
+			})
 		}
 	}
 
@@ -118,17 +153,25 @@ func TestTheTraceIsThatOfTheFirstFailure(t *testing.T) {
 	see(2*time.Second, "second", probes.Failed)
 	see(0, "on its way", probes.InFlight)
 	traces.update(probes.Canary{
-		ID: probes.NewID(), Service: "mail", Sent: onset.Add(time.Second), Outcome: probes.InFlight, HasFailed: true, Trace: "00-first-00f0-01",
+		ID:        probes.NewID(),
+		Service:   "mail",
+		Sent:      onset.Add(time.Second),
+		Outcome:   probes.InFlight,
+		HasFailed: true,
+		Trace:     "00-first-00f0-01",
 	})
 	if got := traces.firstSince("mail", onset); got != "first" {
-		t.Errorf("the trace is %q", got)
+		t.Errorf("trace of the first failure since the onset = %q, want \"first\"", got)
 	}
 
 	for range 2 * maxTraces { // the oldest are forgotten
 		see(time.Minute, "later", probes.Failed)
 	}
-	if got := traces.firstSince("mail", onset); len(traces.byService["mail"]) != maxTraces || got != "later" {
-		t.Errorf("%d canaries are remembered, and the first is %q", len(traces.byService["mail"]), got)
+	if got := len(traces.byService["mail"]); got != maxTraces {
+		t.Errorf("traces remembered after %d later failures = %d, want %d", 2*maxTraces, got, maxTraces)
+	}
+	if got := traces.firstSince("mail", onset); got != "later" {
+		t.Errorf("first trace after %d later failures = %q, want \"later\"", 2*maxTraces, got)
 	}
 }
 
@@ -142,7 +185,7 @@ func TestJournalsArePolledRarelyWhileAllIsCalm(t *testing.T) {
 			rs.RecountIncidents(began)
 			rs.awaitPoll(t.Context(), agentOf(rs, "eu"))
 			if waited := time.Since(began); waited != want {
-				t.Errorf("%s: polled after %v, want %v", when, waited, want)
+				t.Errorf("%s: the agent's journal is polled after %v, want %v", when, waited, want)
 			}
 		}
 
@@ -179,8 +222,14 @@ func TestAnAnswerWithoutNewsIsNotSaved(t *testing.T) {
 		}
 
 		upto, saved, err := rs.History.Mark(agent.Name)
-		if upto != answer.Upto || !saved.Equal(began) || err != nil {
-			t.Errorf("revision %d, saved %v after the first answer, error %v", upto, saved.Sub(began), err)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if upto != answer.Upto {
+			t.Errorf("saved revision after the same answer twice = %d, want %d", upto, answer.Upto)
+		}
+		if !saved.Equal(began) {
+			t.Errorf("the revision was last saved %v after the first of two equal answers, want 0s", saved.Sub(began))
 		}
 	})
 }

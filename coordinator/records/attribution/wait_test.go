@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"mailquorum/internal/api"
 	"mailquorum/internal/duration"
 	"mailquorum/internal/providers"
@@ -72,64 +74,96 @@ func TestWhatTheHeadersSuggest(t *testing.T) {
 		way, suspects []roster.Provider
 		stamps, want  string
 	}{
-		"between two companies":           {way: fromSES, stamps: mimecast + "1h" + exchange, want: atGateway},
-		"up to the gateway's last header": {way: fromSES, stamps: mimecast + "1h relay.mimecast.com" + exchange, want: atGateway},
+		"between two companies": {way: fromSES, stamps: mimecast + "1h" + exchange, want: atGateway},
+		"up to the gateway's last header": {
+			way:    fromSES,
+			stamps: mimecast + "1h relay.mimecast.com" + exchange,
+			want:   atGateway,
+		},
 		"Gmail dates its last header at the attempt that succeeds": {
-			way: fromGmail, stamps: "smtp.gmail.com 2002:a05:1::1 1h mail-ej1-f1.google.com" + mimecast + exchange, want: atGoogle,
+			way:    fromGmail,
+			stamps: "smtp.gmail.com 2002:a05:1::1 1h mail-ej1-f1.google.com" + mimecast + exchange,
+			want:   atGoogle,
 		},
 		"so does Google Workspace": {
 			way:    []roster.Provider{workspace, gateway, regions},
 			stamps: "smtp.gmail.com 1h mail-ej1-f1.google.com" + mimecast + "mon1.example.net", want: atGoogle,
 		},
 		"the regions have cleared the sender": {
-			way: fromGmail, suspects: []roster.Provider{gateway, mailboxes}, stamps: "smtp.gmail.com 1h mail-ej1-f1.google.com" + mimecast + exchange,
-			want: "1 h: The mail waited at Google, which suggests that Mimecast did not accept it.",
+			way:      fromGmail,
+			suspects: []roster.Provider{gateway, mailboxes},
+			stamps:   "smtp.gmail.com 1h mail-ej1-f1.google.com" + mimecast + exchange,
+			want:     "1 h: The mail waited at Google, which suggests that Mimecast did not accept it.",
 		},
 		"the regions have cleared the receiver": {
-			way: []roster.Provider{mailboxes, gateway, regions}, suspects: []roster.Provider{gateway, mailboxes}, stamps: exchange + mimecast + "1h mon1.example.net",
-			want: "1 h: The mail waited at Mimecast, which suggests that it was stuck there.",
+			way:      []roster.Provider{mailboxes, gateway, regions},
+			suspects: []roster.Provider{gateway, mailboxes},
+			stamps:   exchange + mimecast + "1h mon1.example.net",
+			want:     "1 h: The mail waited at Mimecast, which suggests that it was stuck there.",
 		},
 		"SES adds no header": {
 			way: fromSES, stamps: "1h" + mimecast + exchange,
 			want: "1 h: The mail waited at Amazon SES. Either it was stuck there, or Mimecast did not accept it.",
 		},
-		"inside the mailbox provider": {way: fromSES, stamps: mimecast + exchange + "1h db1pr01mb.eurprd01.prod.outlook.com", want: "1 h: " + inside},
-		"a front end is 20 seconds slow": {
+		"inside the mailbox provider": {
 			way:    fromSES,
-			stamps: mimecast + "am1pepf.mail.protection.outlook.com -20s am1pr01ca.outlook.office365.com 1h db1pr01mb.eurprd01.prod.outlook.com",
+			stamps: mimecast + exchange + "1h db1pr01mb.eurprd01.prod.outlook.com",
 			want:   "1 h: " + inside,
 		},
+		"a front end is 20 seconds slow": {
+			way: fromSES,
+			stamps: mimecast +
+				"am1pepf.mail.protection.outlook.com -20s am1pr01ca.outlook.office365.com 1h db1pr01mb.eurprd01.prod.outlook.com",
+			want: "1 h: " + inside,
+		},
 		"the mail store has an inner name": {way: fromSES, stamps: mimecast + exchange + "1h store7", want: "1 h: " + inside},
-		"a server's clock is a day ahead":  {way: fromSES, stamps: mimecast + "24h relay.mimecast.com 1h" + exchange, want: atGateway},
-		"a server's clock is a day behind": {way: fromSES, stamps: mimecast + "-24h relay.mimecast.com 1h" + exchange, want: atGateway},
+		"a server's clock is a day ahead": {
+			way:    fromSES,
+			stamps: mimecast + "24h relay.mimecast.com 1h" + exchange,
+			want:   atGateway,
+		},
+		"a server's clock is a day behind": {
+			way:    fromSES,
+			stamps: mimecast + "-24h relay.mimecast.com 1h" + exchange,
+			want:   atGateway,
+		},
 		"a wrong clock is not where the mail waited": {
-			way: fromSES, stamps: "24h" + mimecast + "0s" + exchange + "1h db1pr01mb.eurprd01.prod.outlook.com", want: "1 h: " + inside,
+			way:    fromSES,
+			stamps: "24h" + mimecast + "0s" + exchange + "1h db1pr01mb.eurprd01.prod.outlook.com",
+			want:   "1 h: " + inside,
 		},
 		"nobody knows whose server it is": {
 			way: fromSES, stamps: "mx.unknown.example 1h" + exchange,
-			want: "1 h: The mail waited on its way from Amazon SES to Microsoft, which points to Amazon SES, Mimecast or Microsoft.",
+			want: "1 h: The mail waited on its way from Amazon SES to Microsoft, " +
+				"which points to Amazon SES, Mimecast or Microsoft.",
 		},
 		"several waits of less than a minute": {way: fromSES, stamps: "50s" + mimecast + "100s" + exchange},
 		"a wrong clock delays no mail":        {way: fromSES, stamps: "10m" + mimecast + "2s" + exchange},
 	} {
-		ro := &roster.Roster{Services: []roster.Service{newService("mail", test.way...)}}
-		waits := NewWaits(api.Incident{Services: []string{"mail"}, Suspects: test.suspects}, ro)
-		waits.Add(newCanary(test.stamps))
+		t.Run(name, func(t *testing.T) {
+			ro := &roster.Roster{Services: []roster.Service{newService("mail", test.way...)}}
+			waits := NewWaits(api.Incident{Services: []string{"mail"}, Suspects: test.suspects}, ro)
+			waits.Add(newCanary(test.stamps))
 
-		got := ""
-		if w, ok := (api.Tally{Waits: waits.List()}).LongestWait(); ok {
-			got = duration.Format(w.Length, duration.Short) + ": " + wording.Suggestion(w)
-		}
-		if got != test.want {
-			t.Errorf("%s:\n got %q\nwant %q", name, got, test.want)
-		}
+			got := ""
+			if w, ok := (api.Tally{Waits: waits.List()}).LongestWait(); ok {
+				got = duration.Format(w.Length, duration.Short) + ": " + wording.Suggestion(w)
+			}
+			if got != test.want {
+				t.Errorf("longest wait of a mail with the stamps %q:\n got %q\nwant %q", test.stamps, got, test.want)
+			}
+		})
 	}
 }
 
 func TestTheLongestWaitIsKeptAndChargesNobody(t *testing.T) {
 	ro := &roster.Roster{Services: []roster.Service{newService("mail", ses, gateway, mailboxes)}}
 	both := []roster.Provider{gateway, mailboxes}
-	in := api.Incident{Services: []string{"mail"}, Suspects: both, Suspicions: []api.Suspicion{{Service: "mail", From: noon, Suspects: both}}}
+	in := api.Incident{
+		Services:   []string{"mail"},
+		Suspects:   both,
+		Suspicions: []api.Suspicion{{Service: "mail", From: noon, Suspects: both}},
+	}
 
 	waits := NewWaits(in, ro)
 	for _, held := range []string{"5m", "20m", "10m"} {
@@ -137,10 +171,17 @@ func TestTheLongestWaitIsKeptAndChargesNobody(t *testing.T) {
 	}
 	in.Waits = waits.List()
 	if len(in.Waits) != 1 || in.Waits[0].Length != 20*time.Minute {
-		t.Errorf("got %+v, want one wait of 20 minutes", in.Waits)
+		t.Errorf("waits after mail was held for 5, 20 and 10 minutes = %+v, want one of 20 minutes", in.Waits)
 	}
 
-	if in = Apply(in, ro); in.Attribution != nil || len(in.Suspects) != 2 || len(in.Suspicions[0].Suspects) != 2 {
-		t.Errorf("the headers have narrowed the suspects: %+v", in)
+	in = Apply(in, ro)
+	if in.Attribution != nil {
+		t.Errorf("attribution from the headers alone = %+v, want none", in.Attribution)
+	}
+	if diff := cmp.Diff([]roster.Provider{gateway, mailboxes}, in.Suspects); diff != "" {
+		t.Errorf("suspects of the incident, which headers must not narrow (-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff([]roster.Provider{gateway, mailboxes}, in.Suspicions[0].Suspects); diff != "" {
+		t.Errorf("suspects of the downtime, which headers must not narrow (-want +got):\n%s", diff)
 	}
 }

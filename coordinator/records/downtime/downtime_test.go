@@ -89,7 +89,18 @@ func readMarks(region, route, marks string) (canaries []Canary) {
 	return canaries
 }
 
-// draw returns a character for each minute: ? unknown, . up, ~ degraded, % losing, # down, U unreadable, i down by inference.
+// legend explains the result of draw in the message of a failure.
+const legend = "? unknown, . up, ~ degraded, % losing, # down, U unreadable, i down by inference"
+
+// wantMinutes compares the minutes that were measured from some mail, as draw returns them.
+func wantMinutes(t *testing.T, mail drawing, got, want string) {
+	t.Helper()
+	if got != want {
+		t.Errorf("minutes measured from the mail\n%s\ngot  %s\nwant %s\n(%s)", strings.Join(mail, "\n"), got, want, legend)
+	}
+}
+
+// draw returns a character for each minute: see legend.
 func draw(spans []Span) (text string) {
 	for _, s := range spans {
 		mark := string("?.~%#"[s.State])
@@ -114,7 +125,8 @@ func TestDowntimeDependsOnNoTimeOfTheAlerts(t *testing.T) {
 		}
 	}
 	if got := draw(Measure(in)["mail"]); got != want {
-		t.Errorf("with an hour for each time: %s, want %s", got, want)
+		t.Errorf("minutes with each time of the alerts set to an hour = %s, want %s as with the defaults (%s)",
+			got, want, legend)
 	}
 }
 
@@ -238,53 +250,55 @@ func TestMeasure(t *testing.T) {
 			"a@1|.xx xx xx xx.",
 		}, ".??.??.??.??."},
 	} {
-		in := x.mail.input()
-		if got := draw(Measure(in)[in.Roster.Services[0].Name]); got != x.want {
-			t.Errorf("%s:\n%s\ngot  %s\nwant %s", name, strings.Join(x.mail, "\n"), got, x.want)
-		}
+		t.Run(name, func(t *testing.T) {
+			in := x.mail.input()
+			wantMinutes(t, x.mail, draw(Measure(in)[in.Roster.Services[0].Name]), x.want)
+		})
 	}
 }
 
 // The relay is paused in the middle of an outage. Only held mail can show that the outage went on meanwhile.
 func TestAnExcuseWithinAnOutageIsUnknown(t *testing.T) {
-	for marks, want := range map[string]string{
-		"..xxxaaaaxxx..": "..###????###..",
-		"..hhhaaaahhh..": "..##########..",
+	for name, x := range map[string]struct{ marks, want string }{
+		"refused mail": {"..xxxaaaaxxx..", "..###????###.."},
+		"held mail":    {"..hhhaaaahhh..", "..##########.."},
 	} {
-		in := drawing{"a|" + marks, "b|" + marks, "c|" + marks}.input()
-		in.Roster.Services[0].Interval = 2 * time.Minute
-		if got := draw(Measure(in)["mail"]); got != want {
-			t.Errorf("%s: got %s, want %s", marks, got, want)
-		}
+		t.Run(name, func(t *testing.T) {
+			mail := drawing{"a|" + x.marks, "b|" + x.marks, "c|" + x.marks}
+			in := mail.input()
+			in.Roster.Services[0].Interval = 2 * time.Minute
+			wantMinutes(t, mail, draw(Measure(in)["mail"]), x.want)
+		})
 	}
 }
 
 // A failure shows that a region can tell again, but not that mail works.
 func TestUnknownTimeEndsWithAnArrival(t *testing.T) {
-	in := drawing{
+	mail := drawing{
 		"a|..xxxxxx..",
 		"b|..aaaax ..",
 		"c|..aaaaaa..",
-	}.input()
-	in.Roster.Services[0].Interval = 4 * time.Minute
-	if got, want := draw(Measure(in)["mail"]), "..??????.."; got != want {
-		t.Errorf("got %s, want %s", got, want)
 	}
+	in := mail.input()
+	in.Roster.Services[0].Interval = 4 * time.Minute
+	wantMinutes(t, mail, draw(Measure(in)["mail"]), "..??????..")
 }
 
 func TestADomainsDowntimeEndsWithItsGroups(t *testing.T) {
-	for own, want := range map[string]string{
-		"..xx        .": "..####.......",
-		"..xx    x   .": "..##########.",
+	for name, x := range map[string]struct{ own, want string }{
+		"it has no later failure":              {"..xx        .", "..####......."},
+		"it fails after the group works again": {"..xx    x   .", "..##########."},
 	} {
-		in := drawing{"a@0|" + own, "a@1|..xxxx......."}.input()
-		in.Roster.Services[0].Interval = 10 * time.Minute
-		if got := draw(Measure(in)["0"]); got != want {
-			t.Errorf("%s\ngot  %s\nwant %s", own, got, want)
-		}
+		t.Run(name, func(t *testing.T) {
+			mail := drawing{"a@0|" + x.own, "a@1|..xxxx......."}
+			in := mail.input()
+			in.Roster.Services[0].Interval = 10 * time.Minute
+			wantMinutes(t, mail, draw(Measure(in)["0"]), x.want)
+		})
 	}
 }
 
+// drawMail returns 40 minutes of random marks for each region. Each letter of regions names one.
 func drawMail(t *rapid.T, regions string, marks string) (d drawing) {
 	for _, region := range regions {
 		line := rapid.StringOfN(rapid.RuneFrom([]rune(marks)), 40, 40, -1).Draw(t, "line")
@@ -303,8 +317,11 @@ func TestSpansCoverTheTimeAndDoNotDependOnWhereItIsCut(t *testing.T) {
 		after.From = before.To
 		joined := Append(Measure(before)["mail"], Measure(after)["mail"]...)
 
-		if len(draw(whole)) != 40 || draw(joined) != draw(whole) {
-			t.Fatalf("whole  %s\njoined %s", draw(whole), draw(joined))
+		if got := draw(whole); len(got) != 40 {
+			t.Fatalf("the spans cover %d minutes, want 40: %s", len(got), got)
+		}
+		if got, want := draw(joined), draw(whole); got != want {
+			t.Fatalf("minutes measured in two parts, against those measured at once:\ngot  %s\nwant %s\n(%s)", got, want, legend)
 		}
 	})
 }
@@ -313,7 +330,7 @@ func TestNoMinorityAndNoExcuseCausesDowntime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := slices.Concat(drawMail(t, "ab", ". xhlapu"), drawMail(t, "cde", ". a")).input()
 		if got := draw(Measure(in)["mail"]); strings.ContainsAny(got, "#U%~") {
-			t.Fatal(got)
+			t.Fatalf("minutes when only two of five regions fail = %s, want only up or unknown (%s)", got, legend)
 		}
 	})
 }
@@ -322,7 +339,7 @@ func TestUpNeedsAnArrival(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := drawMail(t, "abc", " xau").input()
 		if got := draw(Measure(in)["mail"]); strings.Contains(got, ".") {
-			t.Fatal(got)
+			t.Fatalf("minutes in which no mail arrives = %s, want none up (%s)", got, legend)
 		}
 	})
 }
@@ -340,47 +357,68 @@ func TestASummaryKeepsEachCanary(t *testing.T) {
 		}
 
 		if got := CountScheduled(Summarize(canaries), noon, minute(25)); got != want {
-			t.Fatalf("got %+v, want %+v", got, want)
+			t.Fatalf("count of the scheduled canaries of 25 minutes, from their summary = %+v, want %+v", got, want)
 		}
 	})
 }
 
 func TestAMessageThatIsReleasedInTimeDoesNotEndAHoldEarly(t *testing.T) {
 	canaries := readMarks("a", "", ".hhh^.")
-	released := Canary{Region: "a", Sent: minute(4).Add(-25 * time.Second), Latency: 25 * time.Second, Result: Result{Outcome: probes.Delivered}}
+	released := Canary{
+		Region:  "a",
+		Sent:    minute(4).Add(-25 * time.Second),
+		Latency: 25 * time.Second,
+		Result:  Result{Outcome: probes.Delivered},
+	}
 
-	for _, r := range Summarize(slices.Insert(canaries, 4, released))[0].Series {
+	series := Summarize(slices.Insert(canaries, 4, released))[0].Series
+	for _, r := range series {
 		if r.First == released.Sent.UnixMilli() && r.Latency == released.Latency.Milliseconds() {
 			return
 		}
 	}
-	t.Error("the summary has lost the time of its arrival")
+	t.Errorf("series in the summary = %+v, want one for the released message, with First %d and Latency %d",
+		series, released.Sent.UnixMilli(), released.Latency.Milliseconds())
 }
 
 // A message that is still trying to connect at the repair arrives within its usual time.
 func TestTheLastAttemptOfARefusalEndsItWhenItArrives(t *testing.T) {
 	in := drawing{"a|.xxxx  ."}.input()
-	last := Canary{Region: "a", Sent: minute(5).Add(-10 * time.Second), Latency: 25 * time.Second, Result: Result{Outcome: probes.Delivered}}
+	last := Canary{
+		Region:  "a",
+		Sent:    minute(5).Add(-10 * time.Second),
+		Latency: 25 * time.Second,
+		Result:  Result{Outcome: probes.Delivered},
+	}
 	in.Lanes["mail"] = Summarize(slices.Insert(readMarks("a", "", ".xxxx  ."), 5, last))
 
-	if got, want := draw(Measure(in)["mail"]), ".####"; !strings.HasPrefix(got, want+".") {
-		t.Errorf("got %s, want it to begin with %s", got, want)
+	if got, want := draw(Measure(in)["mail"]), ".####."; !strings.HasPrefix(got, want) {
+		t.Errorf("minutes when refusals end with a slow arrival = %s, want them to begin with %s (%s)", got, want, legend)
 	}
 }
 
 func TestAHealthyDayTakesOneRunInEachLane(t *testing.T) {
 	lanes := Summarize(readMarks("a", "", strings.Repeat(".  ", 480)))
 	if len(lanes) != 1 || len(lanes[0].Series) != 1 {
-		t.Errorf("%+v", lanes)
+		t.Errorf("summary of a healthy day on one route = %+v, want one lane with one series", lanes)
 	}
 }
 
 func TestAssign(t *testing.T) {
-	gateway, tenant := roster.Provider{Kind: roster.Gateway, Name: "acme"}, roster.Provider{Kind: roster.Mailbox, Name: "tenant"}
+	gateway := roster.Provider{Kind: roster.Gateway, Name: "acme"}
+	tenant := roster.Provider{Kind: roster.Mailbox, Name: "tenant"}
 	incident := func(id string, onset, closed int, suspicions ...api.Suspicion) api.Incident {
-		return api.Incident{ID: id, Subject: "delivery/acme", Services: []string{"mail"}, Onset: minute(onset), Closed: minute(closed), Suspicions: suspicions}
+		return api.Incident{
+			ID:         id,
+			Subject:    "delivery/acme",
+			Services:   []string{"mail"},
+			Onset:      minute(onset),
+			Closed:     minute(closed),
+			Suspicions: suspicions,
+		}
 	}
-	first := incident("1", 4, 12, api.Suspicion{Service: "mail", From: minute(4), Suspects: []roster.Provider{gateway}}, api.Suspicion{Service: "mail", From: minute(6), Suspects: []roster.Provider{tenant}})
+	first := incident("1", 4, 12, api.Suspicion{Service: "mail", From: minute(4), Suspects: []roster.Provider{gateway}},
+		api.Suspicion{Service: "mail", From: minute(6), Suspects: []roster.Provider{tenant}})
 	first.Recovering, first.WasSuperseded = minute(10), true
 	second := incident("2", 10, 16)
 
@@ -390,10 +428,10 @@ func TestAssign(t *testing.T) {
 		got = append(got, fmt.Sprint(draw([]Span{s}), s.Incident, s.Suspects))
 	}
 
-	// The first has the downtime before its onset. The second takes over before the first has closed.
+	// The first incident also gets the downtime before its onset. The second takes over before the first has closed.
 	want := "..[] ####1[Acme] ####1[tenant] ####2[] ..2[] ..[] ##[] ..[]"
 	if !strings.EqualFold(strings.Join(got, " "), want) {
-		t.Errorf("got  %s\nwant %s", strings.Join(got, " "), want)
+		t.Errorf("spans, each with its incident and [suspects]:\ngot  %s\nwant %s", strings.Join(got, " "), want)
 	}
 }
 
@@ -409,15 +447,17 @@ func TestDowntimeThatRunsIntoACloseIsTheNextIncidents(t *testing.T) {
 	spans := Measure(drawing{"a|..xxxx..xxxxxx.."}.input())["mail"]
 
 	for _, known := range [][]api.Incident{{first}, {first, second}} {
-		down := map[string]int{}
-		for _, s := range Assign(spans, roster.Service{Name: "mail"}, known) {
-			if s.State == Down {
-				down[s.Incident] += s.Minutes()
+		t.Run(fmt.Sprint(len(known), " incidents are known"), func(t *testing.T) {
+			down := map[string]int{}
+			for _, s := range Assign(spans, roster.Service{Name: "mail"}, known) {
+				if s.State == Down {
+					down[s.Incident] += s.Minutes()
+				}
 			}
-		}
-		if down["1"] != 4 || down["2"] != 6*(len(known)-1) {
-			t.Errorf("with %d incidents, their minutes are %v", len(known), down)
-		}
+			if got, want := [2]int{down["1"], down["2"]}, [2]int{4, 6 * (len(known) - 1)}; got != want {
+				t.Errorf("minutes of downtime of the first and the second incident = %v, want %v", got, want)
+			}
+		})
 	}
 }
 
@@ -430,13 +470,19 @@ func TestALaterIncidentNeverChangesAClosedOne(t *testing.T) {
 			ID: "1", Subject: "delivery/acme", Services: []string{"mail"}, WasSuperseded: rapid.Bool().Draw(t, "superseded"),
 			Onset: noon, Opened: minute(1), Recovering: at("recovered", 2, 15), Closed: at("closed", 16, 20),
 		}
-		second := api.Incident{ID: "2", Subject: first.Subject, Services: first.Services, Onset: at("onset", 2, 25), Opened: minute(25)}
+		second := api.Incident{
+			ID:       "2",
+			Subject:  first.Subject,
+			Services: first.Services,
+			Onset:    at("onset", 2, 25),
+			Opened:   minute(25),
+		}
 
 		spansOfFirst := func(known ...api.Incident) []api.Span {
 			return SpansOf(first, "mail", Assign(Measure(in)["mail"], roster.Service{Name: "mail"}, known), in.Now)
 		}
 		if alone, followed := spansOfFirst(first), spansOfFirst(first, second); !slices.Equal(alone, followed) {
-			t.Fatalf("alone    %v\nfollowed %v", alone, followed)
+			t.Fatalf("spans of a closed incident once a later one is known:\ngot  %v\nwant %v", followed, alone)
 		}
 	})
 }
@@ -445,12 +491,19 @@ func TestAnIncidentsFiguresAreTheMinutesOfItsDay(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := drawMail(t, "abc", "...  xxhlapu").input()
 		in.From = noon.Truncate(24 * time.Hour)
-		incident := api.Incident{ID: "1", Subject: "delivery/acme", Services: []string{"mail"}, Onset: noon, Closed: in.To, HadShare: true}
+		incident := api.Incident{
+			ID:       "1",
+			Subject:  "delivery/acme",
+			Services: []string{"mail"},
+			Onset:    noon,
+			Closed:   in.To,
+			HadShare: true,
+		}
 
 		spans := Assign(Measure(in)["mail"], roster.Service{Name: "mail"}, []api.Incident{incident})
 		incident.Spans = SpansOf(incident, "mail", spans, in.Now)
 		if day, figures := Days(spans)[0], incident.FiguresOf("mail"); day.Down != figures.Downtime {
-			t.Fatalf("the day has %v, and the incident %v", day.Down, figures.Downtime)
+			t.Fatalf("downtime of the day's only incident = %v, want the day's %v", figures.Downtime, day.Down)
 		}
 	})
 }
@@ -460,7 +513,8 @@ func BenchmarkMeasure(b *testing.B) {
 	var d drawing
 	for domain := range 100 {
 		for i, region := range "abc" {
-			d = append(d, fmt.Sprintf("%c@%d|%s%s", region, domain, strings.Repeat(" ", 4*i), strings.Repeat(".           ", 120)))
+			d = append(d,
+				fmt.Sprintf("%c@%d|%s%s", region, domain, strings.Repeat(" ", 4*i), strings.Repeat(".           ", 120)))
 		}
 	}
 

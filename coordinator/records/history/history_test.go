@@ -27,7 +27,7 @@ import (
 // test only files. `make postgres` starts one.
 var postgres = os.Getenv("MAILQUORUM_TEST_POSTGRES")
 
-// testMonitor is the only one in its databases, so it needs no fallback.
+// testMonitor is the only monitor that uses its databases, so it needs no fallback.
 var testMonitor = Monitor{Name: "test"}
 
 // everywhere runs a test or benchmark on an empty history in each backend.
@@ -100,7 +100,8 @@ type fleet struct {
 }
 
 func newFleet() fleet {
-	f := fleet{&roster.Roster{Cluster: "test", Services: []roster.Service{{Name: "mail", Provider: "acme"}}}, map[string]roster.PrivateKey{}}
+	ro := &roster.Roster{Cluster: "test", Services: []roster.Service{{Name: "mail", Provider: "acme"}}}
+	f := fleet{ro, map[string]roster.PrivateKey{}}
 	for _, name := range []string{"a", "b", "c"} {
 		f.keys[name] = roster.GenerateKey()
 		f.Regions = append(f.Regions, roster.Region{Name: "r" + name})
@@ -123,6 +124,32 @@ func (f fleet) entry(t interface {
 	return Entry{e, n, raw}
 }
 
+// findCanary returns a canary that the history must have.
+func findCanary(t interface {
+	Helper()
+	Fatalf(string, ...any)
+}, h *History, id probes.ID) probes.Canary {
+	t.Helper()
+	c, ok, err := h.FindCanary(id)
+	if err != nil {
+		t.Fatalf("reading the canary %v: %v", id, err)
+	}
+	if !ok {
+		t.Fatalf("the history lacks the canary %v, want it kept", id)
+	}
+	return c
+}
+
+// markOf returns up to which revision the history has an agent's journal, and when it saved that.
+func markOf(t *testing.T, h *History, agent string) (upto int64, at time.Time) {
+	t.Helper()
+	upto, at, err := h.Mark(agent)
+	if err != nil {
+		t.Fatalf("reading the mark of agent %s: %v", agent, err)
+	}
+	return upto, at
+}
+
 func TestTheNewestStateCounts(t *testing.T) { everywhere(t, testTheNewestStateCounts) }
 
 func testTheNewestStateCounts(t *testing.T, b *History) {
@@ -133,32 +160,38 @@ func testTheNewestStateCounts(t *testing.T, b *History) {
 	late := f.entry(t, "a", 9, c)
 	c.Outcome = probes.Delivered
 	forged := f.entry(t, "b", 99, c)
-	for i, step := range []struct {
+	for _, step := range []struct {
+		what  string
 		entry Entry
 		want  probes.Outcome
-	}{{lost, probes.Lost}, {late, probes.Late}, {lost, probes.Late}, {late, probes.Late}, {forged, probes.Late}} {
-		if err := b.Take(Batch{Node: step.entry.Node.Name, Entries: []Entry{step.entry}, Upto: step.entry.Rev}, start); err != nil {
+	}{
+		{"the first entry", lost, probes.Lost},
+		{"a newer entry", late, probes.Late},
+		{"the older entry again", lost, probes.Late},
+		{"the newer entry again", late, probes.Late},
+		{"another agent's entry with the same ID", forged, probes.Late},
+	} {
+		batch := Batch{Node: step.entry.Node.Name, Entries: []Entry{step.entry}, Upto: step.entry.Rev}
+		if err := b.Take(batch, start); err != nil {
 			t.Fatal(err)
 		}
-		got, ok, err := b.FindCanary(c.ID)
-		if err != nil || !ok || got.Outcome != step.want {
-			t.Errorf("step %d: %v, %v, %v; want %v", i, got.Outcome, ok, err, step.want)
+		if got := findCanary(t, b, c.ID).Outcome; got != step.want {
+			t.Errorf("outcome after %s = %v, want %v", step.what, got, step.want)
 		}
 	}
-	if upto, at, err := b.Mark("a"); upto != 9 || !at.Equal(start) || err != nil {
-		t.Errorf("known up to %d, at %v, %v", upto, at, err)
+	if upto, at := markOf(t, b, "a"); upto != 9 || !at.Equal(start) {
+		t.Errorf("mark of agent a = revision %d at %v, want revision 9 at %v", upto, at, start)
 	}
-	if upto, _, err := b.Mark("c"); upto != 0 || err != nil {
-		t.Errorf("of nobody up to %d, %v", upto, err)
+	if upto, _ := markOf(t, b, "c"); upto != 0 {
+		t.Errorf("mark of an agent that has sent nothing = revision %d, want 0", upto)
 	}
-	got, _, _ := b.FindCanary(c.ID)
-	if diff := cmp.Diff(late.Canary, got); diff != "" {
-		t.Errorf("-signed +kept:\n%s", diff)
+	if diff := cmp.Diff(late.Canary, findCanary(t, b, c.ID)); diff != "" {
+		t.Errorf("the canary that is kept, against its agent's newest entry (-want +got):\n%s", diff)
 	}
 }
 
-// The order and repetition of an agent's entries do not change the result, and an arrival is
-// never forgotten.
+// A mail server can put invalid text, a huge name or an absurd date into a canary. The history cleans or drops those,
+// and keeps the outcome.
 func TestAServersValuesCannotLoseAnOutcome(t *testing.T) {
 	everywhere(t, func(t *testing.T, b *History) {
 		c := probes.Canary{ID: probes.NewID(), Route: "r", Service: "mail", Sent: start, Outcome: probes.Late,
@@ -167,20 +200,29 @@ func TestAServersValuesCannotLoseAnOutcome(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		got, ok, err := b.FindCanary(c.ID)
-		if err != nil || !ok || got.Outcome != probes.Late || got.QueueID != "a\x00b\uFFFD" || got.Folder != "" {
-			t.Errorf("%v with the queue ID %q: %v, %v", got.Outcome, got.QueueID, ok, err)
+		got := findCanary(t, b, c.ID)
+		if got.Outcome != probes.Late {
+			t.Errorf("outcome of a canary with hostile values = %v, want %v", got.Outcome, probes.Late)
+		}
+		if want := "a\x00b\uFFFD"; got.QueueID != want {
+			t.Errorf("the queue ID %q is kept as %q, want %q", c.QueueID, got.QueueID, want)
+		}
+		if got.Folder != "" {
+			t.Errorf("%d bytes are kept of a folder name of 1 MiB, want none", len(got.Folder))
 		}
 	})
 }
 
+// The order and repetition of an agent's entries do not change the result, and an arrival is never forgotten.
 func TestOneOutcomeInAnyOrder(t *testing.T) { everywhere(t, testOneOutcomeInAnyOrder) }
 
 func testOneOutcomeInAnyOrder(t *testing.T, b *History) {
 	f := newFleet()
 	rapid.Check(t, func(t *rapid.T) {
 		c := probes.Canary{ID: probes.NewID(), Route: "r", Service: "mail", Sent: start, Outcome: probes.InFlight}
-		outcome := rapid.SampledFrom([]probes.Outcome{probes.InFlight, probes.Unknown, probes.Lost, probes.Late, probes.Delivered})
+		outcome := rapid.SampledFrom([]probes.Outcome{
+			probes.InFlight, probes.Unknown, probes.Lost, probes.Late, probes.Delivered,
+		})
 		var said []Entry
 		for rev := range rapid.Int64Range(1, 5).Draw(t, "entries") {
 			c.Outcome = outcome.Draw(t, "outcome")
@@ -198,20 +240,17 @@ func testOneOutcomeInAnyOrder(t *testing.T, b *History) {
 					t.Fatal(err)
 				}
 			}
-			got, ok, err := b.FindCanary(c.ID)
-			if err != nil || !ok {
-				t.Fatal(ok, err)
-			}
-			return got
+			return findCanary(t, b, c.ID)
 		}
 		want := say(said)
-		order := append(rapid.Permutation(said).Draw(t, "order"), rapid.SliceOfN(rapid.SampledFrom(said), 0, 3).Draw(t, "again")...)
-		if got := say(order); !cmp.Equal(got, want) {
-			t.Fatalf("%v, and in another order %v", want.Outcome, got.Outcome)
+		order := append(rapid.Permutation(said).Draw(t, "order"),
+			rapid.SliceOfN(rapid.SampledFrom(said), 0, 3).Draw(t, "again")...)
+		if diff := cmp.Diff(want, say(order)); diff != "" {
+			t.Fatalf("the canary after its entries came in another order (-want +got):\n%s", diff)
 		}
 		for _, e := range said {
 			if e.Canary.Outcome.HasArrived() && !want.Outcome.HasArrived() {
-				t.Fatalf("one says %v, the history %v", e.Canary.Outcome, want.Outcome)
+				t.Fatalf("outcome after an entry said %v = %v, want an arrival", e.Canary.Outcome, want.Outcome)
 			}
 		}
 	})
@@ -240,7 +279,7 @@ func benchmarkTake(b *testing.B, bk *History) {
 	b.ReportMetric(float64(b.N*len(entries))/b.Elapsed().Seconds(), "canaries/s")
 }
 
-// The queries return canaries with every outcome.
+// ReadCanaries and ReadOutcomes return one service's canaries of a period, whatever their outcome.
 func TestAnswers(t *testing.T) { everywhere(t, testAnswers) }
 
 func testAnswers(t *testing.T, b *History) {
@@ -248,7 +287,14 @@ func testAnswers(t *testing.T, b *History) {
 	at := func(i int) time.Time { return start.Add(time.Duration(i) * time.Second) }
 	var all []Entry
 	for i, o := range probes.AllOutcomes() {
-		c := probes.Canary{ID: probes.NewID(), Route: "r", Service: "mail", Sent: at(i), Outcome: o, Confirm: o == probes.Policy}
+		c := probes.Canary{
+			ID:      probes.NewID(),
+			Route:   "r",
+			Service: "mail",
+			Sent:    at(i),
+			Outcome: o,
+			Confirm: o == probes.Policy,
+		}
 		if o.HasArrived() {
 			c.Latency = time.Duration(i+1) * time.Second
 		}
@@ -267,37 +313,48 @@ func testAnswers(t *testing.T, b *History) {
 		}
 	}
 	mail := all[:len(all)-1]
-	var want []probes.Canary // but those of the first and the last second
+	var want []probes.Canary // all of the service "mail" but the first and the last
 	for _, e := range mail[1 : len(mail)-1] {
 		want = append(want, e.Canary)
 	}
 	from, to := at(1), at(len(mail)-1)
 
 	var got []probes.Canary
-	if damaged, err := b.ReadCanaries("mail", from, to, func(r Row) {
+	damaged, err := b.ReadCanaries("mail", from, to, func(r Row) {
 		got = append(got, r.Canary)
 		if r.Node != "a" || r.Region != "ra" {
-			t.Errorf("sent by %s in %s", r.Node, r.Region)
+			t.Errorf("ReadCanaries says that %s in %s sent a canary, want a in ra", r.Node, r.Region)
 		}
-	}); damaged > 0 || err != nil {
-		t.Errorf("%d damaged, %v", damaged, err)
+	})
+	if damaged > 0 || err != nil {
+		t.Errorf("ReadCanaries = %d damaged rows and the error %v, want neither", damaged, err)
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("all: -want +got:\n%s", diff)
+		t.Errorf("canaries from ReadCanaries (-want +got):\n%s", diff)
 	}
 
-	i := 0
+	type outcome struct {
+		Region, Route string
+		Sent          time.Time
+		Outcome       probes.Outcome
+		Confirm       bool
+	}
+	var wantOutcomes, gotOutcomes []outcome
+	for _, c := range want {
+		wantOutcomes = append(wantOutcomes, outcome{"ra", "r", c.Sent, c.Outcome, c.Confirm})
+	}
 	if err := b.ReadOutcomes("mail", from, to, func(c downtime.Canary) {
-		i++
-		if w := want[i-1]; c.Outcome != w.Outcome || c.Confirm != w.Confirm || !c.Sent.Equal(w.Sent) || c.Region != "ra" || c.Route != "r" {
-			t.Errorf("%+v, want %+v", c, w)
-		}
-	}); err != nil || i != len(want) {
-		t.Errorf("%d of %d, %v", i, len(want), err)
+		gotOutcomes = append(gotOutcomes, outcome{c.Region, c.Route, c.Sent, c.Outcome, c.Confirm})
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(wantOutcomes, gotOutcomes); diff != "" {
+		t.Errorf("canaries from ReadOutcomes (-want +got):\n%s", diff)
 	}
 }
 
-// With many domains, the canaries of one commit are each of another service, and share few pages.
+// With many domains, each canary of a commit belongs to another service, so they share few pages of the database.
+// SQLite's write-ahead log must still grow little.
 func TestACanaryCostsFewBytesOfTheLog(t *testing.T) {
 	const services, known, perCommit, commits = 300, 1200, 4, 25
 	f := newFleet()
@@ -317,7 +374,12 @@ func TestACanaryCostsFewBytesOfTheLog(t *testing.T) {
 		for range canaries {
 			rev++
 			service := fmt.Sprintf("customer-%d.test", rev*7%services)
-			c := probes.Canary{ID: probes.NewID(), Service: service, Sent: start.Add(time.Duration(rev) * time.Second), Outcome: probes.Delivered}
+			c := probes.Canary{
+				ID:      probes.NewID(),
+				Service: service,
+				Sent:    start.Add(time.Duration(rev) * time.Second),
+				Outcome: probes.Delivered,
+			}
 			batch.Entries = append(batch.Entries, Entry{canarysync.Entry{Rev: rev, Canary: c}, f.Nodes[0], make([]byte, 2000)})
 		}
 		batch.Upto = rev
@@ -341,6 +403,6 @@ func TestACanaryCostsFewBytesOfTheLog(t *testing.T) {
 	each := log.Size() / (commits * perCommit)
 	t.Logf("a canary of 2,000 bytes costs %d", each)
 	if each > 8000 {
-		t.Error("want at most 8,000")
+		t.Errorf("a canary of 2,000 bytes adds %d bytes to the write-ahead log, want at most 8,000", each)
 	}
 }

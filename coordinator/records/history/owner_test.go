@@ -36,8 +36,9 @@ func connectAs(t *testing.T, name, address string) *tenant {
 // wantRefusals uses the history, and compares the owners that the monitor was told of.
 func (m *tenant) wantRefusals(t *testing.T, owners ...string) {
 	t.Helper()
-	if _, _, err := m.Mark("a"); err != nil || !slices.Equal(m.refusals, owners) {
-		t.Errorf("refused in favour of %q (%v), want %q", m.refusals, err, owners)
+	markOf(t, m.History, "a")
+	if !slices.Equal(m.refusals, owners) {
+		t.Errorf("other owners for which the database was refused to the monitor = %q, want %q", m.refusals, owners)
 	}
 }
 
@@ -50,12 +51,14 @@ func TestADatabaseServesOneMonitor(t *testing.T) {
 	fillTables(t, second.History)
 	second.wantRefusals(t, "first")
 	if diff := cmp.Diff(readTables(t, second.History), readTables(t, second.file)); diff != "" {
-		t.Errorf("the file lacks what the second monitor has saved:\n%s", diff)
+		t.Errorf("the refused monitor's fallback file, against what it has saved (-want +got):\n%s", diff)
 	}
 
-	ranks, err := first.ListRanks()
-	if upto, _, _ := first.Mark("a"); upto != 0 || len(ranks) > 0 || err != nil {
-		t.Errorf("the database has the second monitor's mark %d and records %v (%v)", upto, ranks, err)
+	if upto, _ := markOf(t, first.History, "a"); upto != 0 {
+		t.Errorf("mark in the database after only the refused monitor has saved = revision %d, want 0", upto)
+	}
+	if ranks, err := first.ListRanks(); len(ranks) > 0 || err != nil {
+		t.Errorf("records in the database after only the refused monitor has saved = %v (error %v), want none", ranks, err)
 	}
 	connectAs(t, "first", address).wantRefusals(t) // another host, or a restart
 }
@@ -70,7 +73,7 @@ func TestOneOfManyMonitorsGetsAnEmptyDatabase(t *testing.T) {
 	for _, m := range monitors {
 		wg.Go(func() {
 			if _, _, err := m.Mark("a"); err != nil {
-				t.Error(err)
+				t.Errorf("error when four monitors use an empty database at once = %v, want none", err)
 			}
 		})
 	}
@@ -78,6 +81,6 @@ func TestOneOfManyMonitorsGetsAnEmptyDatabase(t *testing.T) {
 
 	owners := slices.DeleteFunc(monitors, func(m *tenant) bool { return len(m.refusals) > 0 })
 	if len(owners) != 1 {
-		t.Errorf("%d monitors got the database", len(owners))
+		t.Errorf("%d of four monitors got the empty database, want 1", len(owners))
 	}
 }

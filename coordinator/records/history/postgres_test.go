@@ -3,6 +3,7 @@ package history
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/url"
 	"slices"
@@ -31,7 +32,8 @@ func TestCoordinatorsShareADatabase(t *testing.T) {
 	var all []Entry // in the order of the revisions
 	for rev, o := range []probes.Outcome{probes.InFlight, probes.Lost, probes.Late} {
 		for i, id := range ids {
-			all = append(all, f.entry(t, "a", int64(rev*canaries+i+1), probes.Canary{ID: id, Service: "mail", Sent: start, Outcome: o}))
+			all = append(all,
+				f.entry(t, "a", int64(rev*canaries+i+1), probes.Canary{ID: id, Service: "mail", Sent: start, Outcome: o}))
 		}
 	}
 	var wg sync.WaitGroup
@@ -41,40 +43,43 @@ func TestCoordinatorsShareADatabase(t *testing.T) {
 			for at, n := 0, 50+70*coordinator; at < len(all); at += n {
 				part := all[at:min(len(all), at+n)]
 				if err := b.Take(Batch{"a", part, int64(at), part[len(part)-1].Rev}, start); err != nil {
-					t.Error(err)
+					t.Errorf("error of coordinator %d for the batch after revision %d = %v, want none", coordinator, at, err)
 				}
 			}
 		})
 	}
 	wg.Wait()
 	b := inDatabase(t, address)
-	if upto, _, err := b.Mark("a"); upto != canaries*states || err != nil {
-		t.Errorf("known up to %d, %v", upto, err)
+	if upto, _ := markOf(t, b, "a"); upto != canaries*states {
+		t.Errorf("mark after four coordinators have copied the agent = revision %d, want %d", upto, canaries*states)
 	}
 	for _, id := range ids {
-		if c, ok, err := b.FindCanary(id); err != nil || !ok || c.Outcome != probes.Late {
-			t.Fatalf("%v, %v, %v", c.Outcome, ok, err)
+		if got := findCanary(t, b, id).Outcome; got != probes.Late {
+			t.Fatalf("outcome after four coordinators have copied the canary = %v, want its newest, %v", got, probes.Late)
 		}
 	}
 }
 
 func TestADatabaseOfAnotherVersion(t *testing.T) {
 	for _, version := range []int{1, 2, sqlite.VersionAfter(len(schema) + 1)} {
-		address := newDatabase(t)
-		h := inDatabase(t, address)
-		fillTables(t, h)
-		before := readTables(t, h)
-		if _, err := h.DB().Exec(`UPDATE version SET version = $1`, version); err != nil {
-			t.Fatal(err)
-		}
+		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
+			address := newDatabase(t)
+			h := inDatabase(t, address)
+			fillTables(t, h)
+			before := readTables(t, h)
+			markOf(t, inDatabase(t, address), "a") // a database of this version is accepted
+			if _, err := h.DB().Exec(`UPDATE version SET version = $1`, version); err != nil {
+				t.Fatal(err)
+			}
 
-		_, _, err := inDatabase(t, address).Mark("a")
-		if !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), sqlite.ErrVersion.Error()) {
-			t.Errorf("version %d: %v", version, err)
-		}
-		if diff := cmp.Diff(before, readTables(t, h)); diff != "" {
-			t.Errorf("version %d (-before +after):\n%s", version, diff)
-		}
+			_, _, err := inDatabase(t, address).Mark("a")
+			if !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), sqlite.ErrVersion.Error()) {
+				t.Errorf("error for a database of another version = %v, want %q with %q", err, ErrUnavailable, sqlite.ErrVersion)
+			}
+			if diff := cmp.Diff(before, readTables(t, h)); diff != "" {
+				t.Errorf("tables of the refused database, which must not change (-want +got):\n%s", diff)
+			}
+		})
 	}
 }
 
@@ -101,14 +106,20 @@ func TestPostgresAppliesAllStepsOrNone(t *testing.T) {
 	fillTables(t, old)
 	before := readTables(t, old)
 
-	if _, _, err := connectWith(addColumn, fails).Mark("a"); err == nil || hasColumn(old) {
-		t.Fatalf("after a failing step: %v, and the step before it is applied: %v", err, hasColumn(old))
+	if _, _, err := connectWith(addColumn, fails).Mark("a"); err == nil {
+		t.Fatal("a start with a failing step of the schema works, want an error")
+	}
+	if hasColumn(old) {
+		t.Fatal("the step before a failing one is applied, want it rolled back")
 	}
 
-	for range 2 { // the second start must not repeat the step
+	for i := range 2 { // the second start must not repeat the step
 		h := connectWith(addColumn)
-		if diff := cmp.Diff(before, readTables(t, h)); diff != "" || !hasColumn(h) {
-			t.Errorf("the step is applied: %v (-before +after):\n%s", hasColumn(h), diff)
+		if diff := cmp.Diff(before, readTables(t, h)); diff != "" {
+			t.Errorf("tables after start %d with a step that adds a column (-want +got):\n%s", i+1, diff)
+		}
+		if !hasColumn(h) {
+			t.Errorf("the new column is missing after start %d, want the step applied", i+1)
 		}
 	}
 }
@@ -120,12 +131,12 @@ func TestNoErrorShowsTheAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	closed.Close()
-	addresses := []string{
-		"postgres://someuser:hunter2@" + closed.Addr().String() + "/somedatabase",
-		"host=127.0.0.1 port=1 user=someuser password=hunter2 dbname=somedatabase",
-		"postgres://someuser:hunter2@[::1/somedatabase",
-		"postgres://someuser:hunter2@127.0.0.1/somedatabase?sslmode=perhaps",
-		"hunter2 someuser",
+	addresses := map[string]string{
+		"a closed port":     "postgres://someuser:hunter2@" + closed.Addr().String() + "/somedatabase",
+		"keywords":          "host=127.0.0.1 port=1 user=someuser password=hunter2 dbname=somedatabase",
+		"a malformed URL":   "postgres://someuser:hunter2@[::1/somedatabase",
+		"an invalid option": "postgres://someuser:hunter2@127.0.0.1/somedatabase?sslmode=perhaps",
+		"no address at all": "hunter2 someuser",
 	}
 	if postgres != "" {
 		u, err := url.Parse(postgres)
@@ -134,28 +145,30 @@ func TestNoErrorShowsTheAddress(t *testing.T) {
 		}
 		known := u.User
 		u.User = url.UserPassword("someuser", "hunter2")
-		addresses = append(addresses, u.String())
+		addresses["an unknown user"] = u.String()
 		u.User, u.Path = known, "/somedatabase"
-		addresses = append(addresses, u.String())
+		addresses["an unknown database"] = u.String()
 	}
-	for i, a := range addresses {
-		b, err := Connect(context.Background(), secret.New(a), testMonitor)
-		if err == nil {
-			_, _, err = b.Mark("a")
-			if !errors.Is(err, ErrUnavailable) {
-				t.Errorf("address %d: %v", i, err)
+	for name, a := range addresses {
+		t.Run(name, func(t *testing.T) {
+			b, err := Connect(context.Background(), secret.New(a), testMonitor)
+			if err == nil {
+				_, _, err = b.Mark("a")
+				if !errors.Is(err, ErrUnavailable) {
+					t.Errorf("error of the first query = %v, want %v", err, ErrUnavailable)
+				}
+				b.Close()
 			}
-			b.Close()
-		}
-		if err == nil {
-			t.Fatalf("address %d is taken", i)
-		}
-		t.Log(err)
-		for _, word := range []string{"someuser", "hunter2", "somedatabase"} {
-			if strings.Contains(err.Error(), word) {
-				t.Errorf("address %d: the error shows %s", i, word)
+			if err == nil {
+				t.Fatal("connecting and querying work, want an error")
 			}
-		}
+			t.Log(err)
+			for _, word := range []string{"someuser", "hunter2", "somedatabase"} {
+				if strings.Contains(err.Error(), word) {
+					t.Errorf("the error %q shows %q, want no part of the address", err, word)
+				}
+			}
+		})
 	}
 }
 
@@ -181,10 +194,10 @@ func TestASilentDatabaseIsLeft(t *testing.T) {
 	defer conn.Close()
 	end()
 	if err := <-done; !errors.Is(err, ErrUnavailable) {
-		t.Errorf("%v", err)
+		t.Errorf("error of a write to a silent server, once the context has ended = %v, want %v", err, ErrUnavailable)
 	}
 	if err := b.Close(); err != nil {
-		t.Errorf("closing: %v", err)
+		t.Errorf("Close after the context has ended = %v, want no error", err)
 	}
 }
 
@@ -200,9 +213,9 @@ func TestCloseAfterTheEnd(t *testing.T) {
 	}
 	end()
 	if _, _, err := b.Mark("a"); err == nil {
-		t.Error("it goes on after the end")
+		t.Error("a query works after the context has ended, want an error")
 	}
 	if err := b.Close(); err != nil {
-		t.Errorf("closing: %v", err)
+		t.Errorf("Close after the context has ended = %v, want no error", err)
 	}
 }

@@ -22,7 +22,12 @@ func tenDays(t *testing.T, f fleet, agent string) (all []Entry) {
 	for n := range 10 {
 		for i, o := range []probes.Outcome{probes.Delivered, probes.Lost} {
 			for _, service := range []string{"mail", "other"} {
-				c := probes.Canary{ID: probes.NewID(), Service: service, Sent: dayNumber(n).Add(time.Duration(i) * time.Minute), Outcome: o}
+				c := probes.Canary{
+					ID:      probes.NewID(),
+					Service: service,
+					Sent:    dayNumber(n).Add(time.Duration(i) * time.Minute),
+					Outcome: o,
+				}
 				all = append(all, f.entry(t, agent, int64(len(all)+1), c))
 			}
 		}
@@ -30,7 +35,8 @@ func tenDays(t *testing.T, f fleet, agent string) (all []Entry) {
 	return all
 }
 
-// forget deletes the first three days, and the details of timely mail of the next three. It keeps an hour of "other".
+// forget summarizes the history and prunes it. That deletes all canaries of the first three days, and the delivered
+// ones of the next three. It spares the first hour of day 1 for the service "other".
 func forget(t *testing.T, h *History) {
 	t.Helper()
 	keep := func(service string) []Period {
@@ -45,7 +51,7 @@ func readLanes(t *testing.T, h *History, service string) []downtime.Lane {
 	t.Helper()
 	lanes, damaged, err := h.ReadLanes(service, start, dayNumber(10))
 	if err != nil || damaged > 0 {
-		t.Fatal(damaged, err)
+		t.Fatalf("ReadLanes(%q) = %d damaged summaries and the error %v, want neither", service, damaged, err)
 	}
 	return lanes
 }
@@ -62,7 +68,8 @@ func TestForget(t *testing.T) { everywhere(t, testForget) }
 func testForget(t *testing.T, h *History) {
 	all := tenDays(t, newFleet(), "a")
 	take(t, h, all)
-	if err := h.Prune(t.Context(), dayNumber(20), dayNumber(20), func(string) []Period { return nil }); err != nil { // nothing is summarized yet
+	// Nothing is summarized yet, so this must delete nothing.
+	if err := h.Prune(t.Context(), dayNumber(20), dayNumber(20), func(string) []Period { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	forget(t, h)
@@ -74,19 +81,24 @@ func testForget(t *testing.T, h *History) {
 	for _, e := range all {
 		n, c := int(e.Canary.Sent.Sub(start)/(24*time.Hour)), e.Canary
 		_, ok, err := h.FindCanary(c.ID)
-		if want := n >= 6 || n >= 3 && c.Outcome != probes.Delivered || n == 1 && c.Service == "other"; ok != want || err != nil {
-			t.Errorf("day %d, %s to %s: kept %v, %v", n, c.Outcome, c.Service, ok, err)
+		if err != nil {
+			t.Fatal(err)
+		}
+		isSpared := n == 1 && c.Service == "other"
+		if want := n >= 6 || n >= 3 && c.Outcome != probes.Delivered || isSpared; ok != want {
+			t.Errorf("the %s canary of %q on day %d is kept after pruning = %t, want %t", c.Outcome, c.Service, n, ok, want)
 		}
 	}
 	for _, service := range []string{"mail", "other"} {
 		count := downtime.CountScheduled(readLanes(t, h, service), start, dayNumber(10))
-		if count != (api.Mail{Sent: 20, OnTime: 10, Lost: 10}) {
-			t.Errorf("%s: %+v", service, count)
+		if diff := cmp.Diff(api.Mail{Sent: 20, OnTime: 10, Lost: 10}, count); diff != "" {
+			t.Errorf("count of %q from the summaries, after pruning (-want +got):\n%s", service, diff)
 		}
 	}
 }
 
-// overWire is a history as another node asks it. It counts the canaries that it sends.
+// overWire returns a Source that asks h as another node would, with queries and answers encoded. It adds the number
+// of canaries in each answer to sent.
 func overWire(h *History, sent *int) Source {
 	return func(q Query) (p Page, err error) {
 		var received Query
@@ -125,26 +137,28 @@ func TestAnEmptyHistoryCatchesUp(t *testing.T) {
 		copyAll(t, empty, full)
 		for _, service := range []string{"mail", "other"} {
 			if diff := cmp.Diff(readLanes(t, full, service), readLanes(t, empty, service)); diff != "" {
-				t.Errorf("%s: -source +copy:\n%s", service, diff)
+				t.Errorf("summaries of %q in the copy, against the source (-want +got):\n%s", service, diff)
 			}
 		}
 		for _, e := range all {
 			_, want, _ := full.FindCanary(e.Canary.ID)
 			if _, got, err := empty.FindCanary(e.Canary.ID); got != want || err != nil {
-				t.Errorf("details of %s at %v: %v, %v", e.Canary.Service, e.Canary.Sent, got, err)
+				t.Errorf("the copy has the canary of %q from %v = %t (error %v), want %t like the source",
+					e.Canary.Service, e.Canary.Sent, got, err, want)
 			}
 		}
 		if got, err := empty.ReadRecord(record.Key); string(got.Body) != "{}" || err != nil {
-			t.Errorf("record %+v, %v", got, err)
+			t.Errorf("body of the copied record = %q (error %v), want %q", got.Body, err, record.Body)
 		}
 
 		if n := copyAll(t, empty, full) + copyAll(t, full, empty); n > 0 {
-			t.Errorf("histories that agree send each other %d canaries", n)
+			t.Errorf("histories that agree send each other %d canaries, want 0", n)
 		}
 	})
 }
 
-// Each has a region that the other lacks, more than a page of it, and the better version of a record.
+// Each of two histories has a region that the other lacks, and the higher rank of one of two records. The second also
+// has more canaries in one day than fit a page.
 func TestTwoHistoriesAgree(t *testing.T) {
 	everywhere(t, func(t *testing.T, a *History) {
 		b, f := inFile(t), newFleet()
@@ -152,7 +166,12 @@ func TestTwoHistoriesAgree(t *testing.T) {
 			agent := f.Nodes[i].Name
 			entries := tenDays(t, f, agent)
 			for n := range i * (pageItems + 1) {
-				entries = append(entries, f.entry(t, agent, 1, probes.Canary{ID: probes.NewID(), Service: "mail", Sent: dayNumber(4).Add(time.Duration(n/2) * time.Second), Outcome: probes.Failed}))
+				entries = append(entries, f.entry(t, agent, 1, probes.Canary{
+					ID:      probes.NewID(),
+					Service: "mail",
+					Sent:    dayNumber(4).Add(time.Duration(n/2) * time.Second),
+					Outcome: probes.Failed,
+				}))
 			}
 			take(t, h, entries)
 
@@ -165,14 +184,19 @@ func TestTwoHistoriesAgree(t *testing.T) {
 
 		copyAll(t, a, b)
 		copyAll(t, b, a)
-		if diff := cmp.Diff(readLanes(t, a, "mail"), readLanes(t, b, "mail")); diff != "" || len(readLanes(t, a, "mail")) != 2 {
-			t.Errorf("-a +b:\n%s", diff)
+		lanes := readLanes(t, a, "mail")
+		if len(lanes) != 2 {
+			t.Errorf("lanes after copying both ways = %d, want 2, one for each region", len(lanes))
 		}
-		for _, h := range []*History{a, b} {
-			first, _ := h.ReadRecord("0")
-			second, _ := h.ReadRecord("1")
-			if string(first.Body)+string(second.Body) != "ba" {
-				t.Errorf("records of %s and %s", first.Body, second.Body)
+		if diff := cmp.Diff(lanes, readLanes(t, b, "mail")); diff != "" {
+			t.Errorf("summaries differ after copying both ways, want them equal (-a +b):\n%s", diff)
+		}
+		for name, h := range map[string]*History{"a": a, "b": b} {
+			for key, want := range map[string]string{"0": "b", "1": "a"} {
+				if got, err := h.ReadRecord(key); string(got.Body) != want || err != nil {
+					t.Errorf("record %s in history %s = %q (error %v), want %q, which has the higher rank",
+						key, name, got.Body, err, want)
+				}
 			}
 		}
 	})
@@ -191,12 +215,12 @@ func TestDamageIsMendedFromAnotherHistory(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, damaged, err := bad.ReadLanes("mail", start, dayNumber(1)); damaged != 1 || err != nil {
-		t.Fatal(damaged, err)
+		t.Fatalf("damaged summaries after one checksum was changed = %d (error %v), want 1", damaged, err)
 	}
 
 	copyAll(t, bad, good)
 	if diff := cmp.Diff(readLanes(t, good, "mail"), readLanes(t, bad, "mail")); diff != "" {
-		t.Errorf("-good +mended:\n%s", diff)
+		t.Errorf("summaries of the damaged history after copying from a sound one (-want +got):\n%s", diff)
 	}
 }
 
@@ -204,19 +228,25 @@ func TestASourceThatRepeatsItselfIsRefused(t *testing.T) {
 	source := inFile(t)
 	take(t, source, tenDays(t, newFleet(), "a"))
 
-	for _, stuck := range []list{listDays, listSummaries, listCanaries} {
-		var first *Query
-		_, err := inFile(t).CopyCanaries(func(q Query) (Page, error) {
-			if q.List == stuck && first == nil {
-				first = &q
-			} else if q.List == stuck {
-				q = *first
-			}
-			return source.Answer(q)
-		}, dayNumber(30), dayNumber(30))
+	if _, err := inFile(t).CopyCanaries(source.Answer, dayNumber(30), dayNumber(30)); err != nil {
+		t.Errorf("error for a source that answers each query = %v, want none", err)
+	}
 
-		if !errors.Is(err, errMalformed) {
-			t.Errorf("list %d: %v", stuck, err)
-		}
+	for name, stuck := range map[string]list{"days": listDays, "summaries": listSummaries, "canaries": listCanaries} {
+		t.Run(name, func(t *testing.T) {
+			var first *Query
+			_, err := inFile(t).CopyCanaries(func(q Query) (Page, error) {
+				if q.List == stuck && first == nil {
+					first = &q
+				} else if q.List == stuck {
+					q = *first
+				}
+				return source.Answer(q)
+			}, dayNumber(30), dayNumber(30))
+
+			if !errors.Is(err, errMalformed) {
+				t.Errorf("error for a source that always answers with the first page = %v, want %v", err, errMalformed)
+			}
+		})
 	}
 }

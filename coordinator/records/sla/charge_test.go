@@ -7,6 +7,11 @@ import (
 	"mailquorum/internal/roster"
 )
 
+var stateNames = map[State]string{
+	Unknown: "unknown", Up: "up", Degraded: "degraded", Losing: "losing", Down: "down",
+	SharedLosing: "shared losing", Shared: "shared",
+}
+
 func TestChargedTo(t *testing.T) {
 	gateway := roster.Provider{Kind: roster.Gateway, Name: "acme"}
 	tenant := roster.Provider{Kind: roster.Mailbox, Name: "google"}
@@ -28,8 +33,11 @@ func TestChargedTo(t *testing.T) {
 		"a share, one of two":      {downtime.Losing, []roster.Provider{gateway, tenant}, SharedLosing},
 		"not measured":             {downtime.Unknown, nil, Unknown},
 	} {
-		if got := ChargedTo(tenant.Name)(downtime.Span{State: x.state, Suspects: x.suspects}); got != x.want {
-			t.Errorf("%s: %v, want %v", name, got, x.want)
-		}
+		t.Run(name, func(t *testing.T) {
+			if got := ChargedTo(tenant.Name)(downtime.Span{State: x.state, Suspects: x.suspects}); got != x.want {
+				t.Errorf("state for the tenant, with the suspects %v = %q, want %q",
+					x.suspects, stateNames[got], stateNames[x.want])
+			}
+		})
 	}
 }

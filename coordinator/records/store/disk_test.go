@@ -14,8 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"mailquorum/internal/api"
 	"mailquorum/internal/sqlite"
 )
@@ -47,34 +45,30 @@ func TestFullDiskIsSurvivedInMemory(t *testing.T) {
 		fill(t, s, true)
 		inc := incidentOf(1)
 		big := api.Event{At: t0, What: "opened", Text: strings.Repeat("x", 1<<16)}
-		if err := s.Commit(Change{Incident: inc, Events: []api.Event{big}, Jobs: []Job{trigger(inc.Alert)}}); !errors.Is(err, sqlite.ErrUnwritable) {
-			t.Errorf("commit on a full disk: %v", err)
+		first := Change{Incident: inc, Events: []api.Event{big}, Jobs: []Job{trigger(inc.Alert)}}
+		if err := s.Commit(first); !errors.Is(err, sqlite.ErrUnwritable) {
+			t.Errorf("error of the first commit on a full disk = %v, want %v", err, sqlite.ErrUnwritable)
 		}
-		if !s.IsUnjournaled() {
-			t.Error("not marked unjournaled")
-		}
+		wantUnjournaled(t, s, "on a full disk", true)
 		for range 100 {
-			if err := s.Commit(Change{Incident: inc, Events: []api.Event{{At: t0, What: "vote"}}}); !errors.Is(err, sqlite.ErrUnwritable) {
-				t.Errorf("commit on a full disk: %v", err)
+			further := Change{Incident: inc, Events: []api.Event{{At: t0, What: "vote"}}}
+			if err := s.Commit(further); !errors.Is(err, sqlite.ErrUnwritable) {
+				t.Errorf("error of a further commit on a full disk = %v, want %v", err, sqlite.ErrUnwritable)
 			}
 		}
-		if len(s.ListJobs(false)) != 1 || len(s.Incidents(1)) != 1 {
-			t.Error("the decision is not in memory")
+		if jobs, incidents := len(s.ListJobs(false)), len(s.Incidents(1)); jobs != 1 || incidents != 1 {
+			t.Errorf("on a full disk, memory has %d jobs and %d incidents, want one of each", jobs, incidents)
 		}
 		fill(t, s, false)
 		time.Sleep(retryInterval + time.Second)
-		if s.IsUnjournaled() {
-			t.Error("still unjournaled with space to write")
-		}
+		wantUnjournaled(t, s, "once the disk has space again", false)
 		want := everything(s)
 		shut(t, s)
 		s = open(t, path)
-		if diff := cmp.Diff(want, everything(s)); diff != "" {
-			t.Errorf("after restart (-before +after):\n%s", diff)
-		}
+		wantEverything(t, s, "after a full disk and a restart", want)
 		shut(t, s)
 		if n := strings.Count(log.String(), "level=ERROR"); n != 1 {
-			t.Errorf("%d errors logged, want 1:\n%s", n, log.String())
+			t.Errorf("errors logged for 101 commits on a full disk = %d, want 1:\n%s", n, log.String())
 		}
 	})
 }
@@ -85,7 +79,11 @@ func TestJournalThatComesLater(t *testing.T) {
 	path := filepath.Join(dir, "c.db")
 	s := open(t, path)
 	inc := incidentOf(1)
-	commit(t, s, Change{Incident: inc, Events: []api.Event{{What: "opened"}}, Jobs: []Job{trigger(inc.Alert), trigger(alertAbout("other"))}})
+	commit(t, s, Change{
+		Incident: inc,
+		Events:   []api.Event{{What: "opened"}},
+		Jobs:     []Job{trigger(inc.Alert), trigger(alertAbout("other"))},
+	})
 	shut(t, s)
 	if err := os.Chmod(path, 0o400); err != nil {
 		t.Fatal(err)
@@ -96,9 +94,14 @@ func TestJournalThatComesLater(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, path) // a folder stands where the file should: it cannot be opened
-		if boot, err := s.IncrementBoot(); !s.IsUnjournaled() || !errors.Is(err, sqlite.ErrUnwritable) || boot == 0 {
-			t.Errorf("unjournaled %v, boot %d, %v", s.IsUnjournaled(), boot, err)
+		boot, err := s.IncrementBoot()
+		if !errors.Is(err, sqlite.ErrUnwritable) {
+			t.Errorf("error of IncrementBoot without the file = %v, want %v", err, sqlite.ErrUnwritable)
 		}
+		if boot == 0 {
+			t.Error("boot number without the file = 0, want a greater one")
+		}
+		wantUnjournaled(t, s, "without the file", true)
 		closed := *inc
 		closed.State, closed.Closed = "closed", t0.Add(time.Hour)
 		_ = s.Commit(Change{Incident: &closed, Events: []api.Event{{What: "closed"}}, Jobs: []Job{resolve(inc.Alert)}})
@@ -107,19 +110,22 @@ func TestJournalThatComesLater(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(retryInterval + time.Second)
-		if s.IsUnjournaled() {
-			t.Error("still unjournaled")
-		}
+		wantUnjournaled(t, s, "after the file has returned", false)
 		got, _ := s.Incident(inc.ID)
-		if len(got.Timeline) != 2 || got.State != "closed" || len(s.ListJobs(false)) != 3 {
-			t.Errorf("incident %+v, jobs %+v", got, s.ListJobs(false))
+		if len(got.Timeline) != 2 {
+			t.Errorf("timeline after the file has returned = %+v, want two events: the file's and memory's", got.Timeline)
+		}
+		if got.State != "closed" {
+			t.Errorf("state of the incident after the file has returned = %q, want \"closed\" as in memory", got.State)
+		}
+		if jobs := s.ListJobs(false); len(jobs) != 3 {
+			t.Errorf("waiting jobs after the file has returned = %+v, want three: the file's two and memory's one", jobs)
 		}
 		want := everything(s)
 		shut(t, s)
 		s = open(t, path)
-		if diff := cmp.Diff(want, everything(s)); diff != "" || len(s.DamageErrors()) > 0 {
-			t.Errorf("after restart: damaged %v (-before +after):\n%s", s.DamageErrors(), diff)
-		}
+		wantEverything(t, s, "after the merge and a restart", want)
+		wantDamage(t, s, "after the merge and a restart", 0)
 		shut(t, s)
 	})
 }
@@ -129,8 +135,11 @@ func TestJournalThatCanOnlyBeRead(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "c.db")
 	s := open(t, path)
 	inc := incidentOf(1)
-	commit(t, s, Change{Machine: &Machine{Subject: string(inc.Subject), Snapshot: []byte(`{}`)}, Incident: inc, Events: []api.Event{{At: t0, What: "opened"}},
-		Jobs: []Job{trigger(inc.Alert)}, Receipts: []Receipt{sent(inc.Alert, Trigger, "c1")}})
+	commit(t, s, Change{
+		Machine:  &Machine{Subject: string(inc.Subject), Snapshot: []byte(`{}`)},
+		Incident: inc, Events: []api.Event{{At: t0, What: "opened"}},
+		Jobs: []Job{trigger(inc.Alert)}, Receipts: []Receipt{sent(inc.Alert, Trigger, "c1")},
+	})
 	want := everything(s)
 	shut(t, s)
 	lock := path + ".lock"
@@ -139,11 +148,11 @@ func TestJournalThatCanOnlyBeRead(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, path)
-		if diff := cmp.Diff(want, everything(s)); diff != "" || !s.IsUnjournaled() {
-			t.Errorf("unjournaled %v (-before +after):\n%s", s.IsUnjournaled(), diff)
-		}
-		if err := s.Commit(Change{Incident: inc, Events: []api.Event{{At: t0, What: "recovering"}}}); !errors.Is(err, sqlite.ErrUnwritable) {
-			t.Errorf("commit: %v", err)
+		wantEverything(t, s, "with a read-only file", want)
+		wantUnjournaled(t, s, "with a read-only file", true)
+		recovering := Change{Incident: inc, Events: []api.Event{{At: t0, What: "recovering"}}}
+		if err := s.Commit(recovering); !errors.Is(err, sqlite.ErrUnwritable) {
+			t.Errorf("error of a commit to a read-only file = %v, want %v", err, sqlite.ErrUnwritable)
 		}
 		synctest.Wait() // the writer has tried
 		if err := os.Remove(lock); err != nil {
@@ -153,16 +162,15 @@ func TestJournalThatCanOnlyBeRead(t *testing.T) {
 		want := everything(s)
 		shut(t, s)
 		s = open(t, path)
-		if diff := cmp.Diff(want, everything(s)); diff != "" || len(s.DamageErrors()) > 0 {
-			t.Errorf("after restart: damaged %v (-before +after):\n%s", s.DamageErrors(), diff)
-		}
+		wantEverything(t, s, "after the file became writable, and a restart", want)
+		wantDamage(t, s, "after the file became writable, and a restart", 0)
 		var line []string
 		got, _ := s.Incident(inc.ID)
 		for _, e := range got.Timeline {
 			line = append(line, string(e.What))
 		}
-		if !slices.Equal(line, []string{"opened", "alerted", "recovering"}) {
-			t.Errorf("time line %v", line)
+		if want := []string{"opened", "alerted", "recovering"}; !slices.Equal(line, want) {
+			t.Errorf("timeline after the file became writable, and a restart = %q, want %q", line, want)
 		}
 		shut(t, s)
 	})
@@ -177,28 +185,31 @@ func TestDamagedRowsAreLeftOut(t *testing.T) {
 		"receipt":  `UPDATE entry SET id = replace(id, 'c1', 'c2') WHERE kind = 'receipt'`,
 		"state":    `UPDATE entry SET body = replace(body, 'up', 'down') WHERE kind = 'state'`,
 	} {
-		path := filepath.Join(t.TempDir(), "c.db")
-		s := open(t, path)
-		inc := incidentOf(1)
-		commit(t, s, Change{
-			Machine: &Machine{"m", []byte(`{}`)}, Incident: inc, Events: []api.Event{{What: "opened"}, {What: "vote"}},
-			Jobs: []Job{trigger(inc.Alert)}, Receipts: []Receipt{sent(alertAbout("other"), Trigger, "c1")},
-			State: &ServiceState{"mx", api.Up, t0, t0},
+		t.Run(table, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "c.db")
+			s := open(t, path)
+			inc := incidentOf(1)
+			commit(t, s, Change{
+				Machine: &Machine{"m", []byte(`{}`)}, Incident: inc, Events: []api.Event{{What: "opened"}, {What: "vote"}},
+				Jobs: []Job{trigger(inc.Alert)}, Receipts: []Receipt{sent(alertAbout("other"), Trigger, "c1")},
+				State: &ServiceState{"mx", api.Up, t0, t0},
+			})
+			if err := s.db.Write(func(tx *sql.Tx) error { _, err := tx.Exec(edit); return err }); err != nil {
+				t.Fatal(err)
+			}
+			shut(t, s)
+			s = open(t, path)
+			if d := s.DamageErrors(); len(d) != 1 || !strings.Contains(d[0], table) {
+				t.Errorf("damage found after a row was altered = %q, want one error that names %q", d, table)
+			}
+			shut(t, s)
+			s = open(t, path)
+			wantDamage(t, s, "at the second start after a row was altered", 0)
+			if n := len(s.Incidents(9)); table != "incident" && n != 1 {
+				t.Errorf("incidents after a row of another kind was altered = %d, want 1", n)
+			}
+			shut(t, s)
 		})
-		if err := s.db.Write(func(tx *sql.Tx) error { _, err := tx.Exec(edit); return err }); err != nil {
-			t.Fatal(err)
-		}
-		shut(t, s)
-		s = open(t, path)
-		if d := s.DamageErrors(); len(d) != 1 || !strings.Contains(d[0], table) {
-			t.Errorf("%s: damaged %q", table, d)
-		}
-		shut(t, s)
-		s = open(t, path)
-		if d := s.DamageErrors(); len(d) > 0 || table != "incident" && len(s.Incidents(9)) != 1 {
-			t.Errorf("%s: after another start: damaged %q, %d incidents", table, d, len(s.Incidents(9)))
-		}
-		shut(t, s)
 	}
 }
 
@@ -209,11 +220,10 @@ func TestUnreadableJournalIsMovedAside(t *testing.T) {
 	}
 	s := open(t, path)
 	defer shut(t, s)
-	if s.IsUnjournaled() || len(s.DamageErrors()) != 1 {
-		t.Errorf("unjournaled %v, damaged %v", s.IsUnjournaled(), s.DamageErrors())
-	}
+	wantUnjournaled(t, s, "after opening a file that is no database", false)
+	wantDamage(t, s, "after opening a file that is no database", 1)
 	if _, err := os.Stat(path + ".damaged"); err != nil {
-		t.Error(err)
+		t.Errorf("want the unreadable file kept as c.db.damaged: %v", err)
 	}
 }
 
@@ -222,7 +232,7 @@ func TestSecondProcessIsRefused(t *testing.T) {
 	s := open(t, path)
 	defer shut(t, s)
 	if _, err := Open(path, slog.New(slog.DiscardHandler)); !errors.Is(err, sqlite.ErrLocked) {
-		t.Errorf("%v, want ErrLocked", err)
+		t.Errorf("error of opening a store that is open already = %v, want %v", err, sqlite.ErrLocked)
 	}
 }
 
@@ -233,8 +243,14 @@ func TestAJournalThatRotsIsMended(t *testing.T) {
 		s := open(t, path)
 		for n := range 50 {
 			inc := incidentOf(n)
-			commit(t, s, Change{Machine: &Machine{fmt.Sprint(n), []byte(`{}`)}, Incident: inc, Events: []api.Event{{What: "opened"}},
-				Jobs: []Job{trigger(inc.Alert)}, Receipts: []Receipt{sent(inc.Alert, Trigger, "c1")}, State: &ServiceState{fmt.Sprint(n), api.Up, t0, t0}})
+			commit(t, s, Change{
+				Machine:  &Machine{fmt.Sprint(n), []byte(`{}`)},
+				Incident: inc,
+				Events:   []api.Event{{What: "opened"}},
+				Jobs:     []Job{trigger(inc.Alert)},
+				Receipts: []Receipt{sent(inc.Alert, Trigger, "c1")},
+				State:    &ServiceState{fmt.Sprint(n), api.Up, t0, t0},
+			})
 		}
 		synctest.Wait()
 		s.mu.Lock() // closeDamaged wakes the writer, which must not open the file before it has rotted
@@ -251,14 +267,12 @@ func TestAJournalThatRotsIsMended(t *testing.T) {
 		}
 		want := everything(s)
 		time.Sleep(retryInterval + time.Second)
-		if s.IsUnjournaled() || len(s.DamageErrors()) != 1 {
-			t.Errorf("unjournaled %v, damaged %v", s.IsUnjournaled(), s.DamageErrors())
-		}
+		wantUnjournaled(t, s, "after the damaged file was replaced", false)
+		wantDamage(t, s, "after the damaged file was replaced", 1)
 		shut(t, s)
 		s = open(t, path)
-		if diff := cmp.Diff(want, everything(s)); diff != "" || len(s.DamageErrors()) > 0 {
-			t.Errorf("damaged %v (-before +after):\n%s", s.DamageErrors(), diff)
-		}
+		wantEverything(t, s, "after the damaged file was replaced, and a restart", want)
+		wantDamage(t, s, "after the damaged file was replaced, and a restart", 0)
 		shut(t, s)
 	})
 }

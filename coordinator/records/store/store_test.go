@@ -42,9 +42,15 @@ func commit(t *testing.T, s *Store, c Change) {
 
 func incidentOf(epoch int) *api.Incident {
 	return &api.Incident{
-		ID: fmt.Sprintf("delivery/mx/%d", epoch), Subject: "delivery/mx", Epoch: uint64(epoch),
-		Alert: api.AlertID{Cluster: "test", Subject: "delivery/mx", Epoch: uint64(epoch)},
-		State: "open", Services: []string{"mx"}, Provider: "example", Onset: t0, Opened: t0.Add(time.Duration(epoch) * time.Minute),
+		ID:       fmt.Sprintf("delivery/mx/%d", epoch),
+		Subject:  "delivery/mx",
+		Epoch:    uint64(epoch),
+		Alert:    api.AlertID{Cluster: "test", Subject: "delivery/mx", Epoch: uint64(epoch)},
+		State:    "open",
+		Services: []string{"mx"},
+		Provider: "example",
+		Onset:    t0,
+		Opened:   t0.Add(time.Duration(epoch) * time.Minute),
 	}
 }
 
@@ -61,13 +67,36 @@ func resolve(alert api.AlertID) Job {
 }
 
 func sent(alert api.AlertID, action Action, who string) Receipt {
-	return Receipt{ReceiptID: ReceiptID{JobID: JobID{Alert: alert, Action: action}, Destination: "pagerduty", Coordinator: who},
-		State: Sent, Attempt: 1, At: t0.Add(time.Minute), Raw: []byte("signed"), Seen: t0}
+	id := ReceiptID{JobID: JobID{Alert: alert, Action: action}, Destination: "pagerduty", Coordinator: who}
+	return Receipt{ReceiptID: id, State: Sent, Attempt: 1, At: t0.Add(time.Minute), Raw: []byte("signed"), Seen: t0}
 }
 
 // everything collects all data that a store can return.
 func everything(s *Store) []any {
 	return []any{s.ListMachines(), s.Incidents(100), s.ListJobs(true), s.AllReceipts(), s.ServiceStates()}
+}
+
+// wantEverything compares the store's data with an earlier result of everything.
+func wantEverything(t *testing.T, s *Store, when string, want []any) {
+	t.Helper()
+	if diff := cmp.Diff(want, everything(s)); diff != "" {
+		t.Errorf("the store's data %s (-want +got):\n%s", when, diff)
+	}
+}
+
+func wantUnjournaled(t *testing.T, s *Store, when string, want bool) {
+	t.Helper()
+	if got := s.IsUnjournaled(); got != want {
+		t.Errorf("IsUnjournaled %s = %t, want %t", when, got, want)
+	}
+}
+
+// wantDamage checks how many pieces of damage the store has found since it was opened.
+func wantDamage(t *testing.T, s *Store, when string, want int) {
+	t.Helper()
+	if got := s.DamageErrors(); len(got) != want {
+		t.Errorf("damage found %s = %q, want %d errors", when, got, want)
+	}
 }
 
 func TestEverythingIsThereAfterRestart(t *testing.T) {
@@ -85,15 +114,19 @@ func TestEverythingIsThereAfterRestart(t *testing.T) {
 	shut(t, s)
 	s = open(t, path)
 	defer shut(t, s)
-	if diff := cmp.Diff(want, everything(s)); diff != "" {
-		t.Errorf("after restart (-before +after):\n%s", diff)
-	}
-	if s.IsUnjournaled() || len(s.DamageErrors()) > 0 {
-		t.Errorf("unjournaled %v, damaged %v", s.IsUnjournaled(), s.DamageErrors())
-	}
+	wantEverything(t, s, "after a restart", want)
+	wantUnjournaled(t, s, "after a restart", false)
+	wantDamage(t, s, "after a restart", 0)
+
 	got, ok := s.Incident(inc.ID)
-	if !ok || !got.Alerted.Equal(t0.Add(time.Minute)) || got.AlertedBy != "c1" || len(got.Timeline) != 2 || got.Timeline[1].What != "alerted" {
-		t.Errorf("incident %+v", got)
+	if !ok {
+		t.Fatalf("the store lacks the incident %s after a restart, want it kept", inc.ID)
+	}
+	if at := t0.Add(time.Minute); !got.Alerted.Equal(at) || got.AlertedBy != "c1" {
+		t.Errorf("after a restart, the incident was alerted at %v by %q, want at %v by c1", got.Alerted, got.AlertedBy, at)
+	}
+	if len(got.Timeline) != 2 || got.Timeline[1].What != "alerted" {
+		t.Errorf("timeline after a restart = %+v, want two events, of which the second is \"alerted\"", got.Timeline)
 	}
 }
 
@@ -117,7 +150,7 @@ func TestDecisionAndAlertAreOneTransaction(t *testing.T) {
 		}
 		after := open(t, at)
 		if i, j := len(after.Incidents(100)), len(after.ListJobs(false)); i != n+1 || j != n+1 {
-			t.Errorf("killed after %d: %d incidents, %d jobs", n, i, j)
+			t.Errorf("a kill after commit %d leaves %d incidents and %d jobs, want %d of each", n+1, i, j, n+1)
 		}
 		shut(t, after)
 	}
@@ -134,7 +167,7 @@ func TestOppositeSupersedesWhatWaits(t *testing.T) {
 	}
 	want := []string{"a resolve waiting", "a trigger superseded", "b resolve waiting", "b trigger done"}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
+		t.Errorf("jobs after resolving a, whose trigger waits, and b, whose trigger is done (-want +got):\n%s", diff)
 	}
 }
 
@@ -154,23 +187,40 @@ func TestCommitKeepsWhatTheStoreKnows(t *testing.T) {
 	for _, e := range got.Timeline {
 		lines = append(lines, string(e.What)+" "+e.Text)
 	}
-	want := []string{"opened ", "alerted by c2 through pagerduty", "closed ", "alerted by c1 through pagerduty", "resolved by c1 through pagerduty"}
-	if diff := cmp.Diff(want, lines); diff != "" {
-		t.Error(diff)
+	want := []string{
+		"opened ", "alerted by c2 through pagerduty", "closed ", "alerted by c1 through pagerduty",
+		"resolved by c1 through pagerduty",
 	}
-	if got.AlertedBy != "c1" || !got.Alerted.Equal(early.At) || got.Resolved.IsZero() || got.State != "closed" {
-		t.Errorf("%+v", got)
+	if diff := cmp.Diff(want, lines); diff != "" {
+		t.Errorf("timeline after commits of the incident and of its receipts (-want +got):\n%s", diff)
+	}
+	if got.AlertedBy != "c1" || !got.Alerted.Equal(early.At) {
+		t.Errorf("the incident was alerted at %v by %q, want the earliest receipt: at %v by c1",
+			got.Alerted, got.AlertedBy, early.At)
+	}
+	if got.Resolved.IsZero() {
+		t.Error("Resolved is zero after a receipt for the resolution, want it set")
+	}
+	if got.State != "closed" {
+		t.Errorf("state of a closed incident after further receipts = %q, want \"closed\"", got.State)
 	}
 }
 
 func TestPruneForgetsWhatIsOver(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "c.db")
 	s := open(t, path)
-	commit(t, s, Change{Jobs: []Job{trigger(alertAbout("old")), trigger(alertAbout("waits"))}, Receipts: []Receipt{sent(alertAbout("old"), Trigger, "c1"), sent(alertAbout("waits"), Trigger, "c1")}})
+	commit(t, s, Change{
+		Jobs:     []Job{trigger(alertAbout("old")), trigger(alertAbout("waits"))},
+		Receipts: []Receipt{sent(alertAbout("old"), Trigger, "c1"), sent(alertAbout("waits"), Trigger, "c1")},
+	})
 	open1, closed2, closed3 := incidentOf(1), incidentOf(2), incidentOf(3)
 	closed2.Closed, closed3.Closed = t0.Add(-time.Minute), t0.Add(time.Hour)
 	for _, inc := range []*api.Incident{open1, closed2, closed3} {
-		commit(t, s, Change{Incident: inc, Jobs: []Job{trigger(inc.Alert)}, Receipts: []Receipt{sent(inc.Alert, Trigger, "c1")}})
+		commit(t, s, Change{
+			Incident: inc,
+			Jobs:     []Job{trigger(inc.Alert)},
+			Receipts: []Receipt{sent(inc.Alert, Trigger, "c1")},
+		})
 	}
 	lasts := alertAbout("silence/lasts")
 	over := alertAbout("silence/over")
@@ -194,8 +244,11 @@ func TestPruneForgetsWhatIsOver(t *testing.T) {
 		receipts = append(receipts, c.Alert)
 	}
 	want := []api.AlertID{open1.Alert, closed3.Alert, lasts, alertAbout("waits")}
-	if diff := cmp.Diff([][]api.AlertID{want, want}, [][]api.AlertID{jobs, receipts}); diff != "" {
-		t.Error(diff)
+	if diff := cmp.Diff(want, jobs); diff != "" {
+		t.Errorf("alerts that have jobs after pruning and a restart (-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff(want, receipts); diff != "" {
+		t.Errorf("alerts that have receipts after pruning and a restart (-want +got):\n%s", diff)
 	}
 }
 
@@ -217,14 +270,16 @@ func TestOldIncidentsAreReadFromTheJournal(t *testing.T) {
 		commit(t, s, Change{Incident: last, Events: []api.Event{{What: "vote"}}})
 	}
 	if n := len(s.Incidents(1 << 20)); n > incidentsKept+1 {
-		t.Errorf("%d incidents in memory", n)
+		t.Errorf("incidents in memory = %d, want at most %d closed ones and the open one", n, incidentsKept)
 	}
 	got, ok := s.Incident("delivery/mx/0")
-	if !ok || len(got.Timeline) != 1 || got.Epoch != 0 {
-		t.Errorf("oldest incident: %v %+v", ok, got)
+	if !ok {
+		t.Error("the oldest incident is not found, want it read from the file")
+	} else if len(got.Timeline) != 1 || got.Epoch != 0 {
+		t.Errorf("the oldest incident has the epoch %d and the timeline %+v, want 0 and one event", got.Epoch, got.Timeline)
 	}
 	if _, ok := s.Incident("delivery/none/0"); ok {
-		t.Error("found an incident that never was")
+		t.Error("the store finds the incident delivery/none/0, want none, since it was never committed")
 	}
 }
 
@@ -238,7 +293,8 @@ func TestAReplacedIncidentKeepsItsReceipts(t *testing.T) {
 	s.ReplaceIncident(closed)
 
 	if got, _ := s.Incident(closed.ID); len(got.Timeline) != 1 || got.Resolved.IsZero() {
-		t.Errorf("it was resolved at %v, with the timeline %v", got.Resolved, got.Timeline)
+		t.Errorf("the replaced incident was resolved at %v and has the timeline %v, want its receipt's time and event",
+			got.Resolved, got.Timeline)
 	}
 }
 
@@ -253,16 +309,25 @@ func TestLastRecordedLooksAtAllIncidents(t *testing.T) {
 	commit(t, s, Change{Incident: ticket})
 
 	if got := s.LastRecorded(); !got.Equal(outage.Recorded) {
-		t.Errorf("got %v, want %v", got, outage.Recorded)
+		t.Errorf("LastRecorded after a closed outage and a newer ticket = %v, want the outage's %v", got, outage.Recorded)
 	}
 }
 
+// Stores that get the same receipts end up the same, whatever the order and however often one is repeated.
 func TestReceiptsAreAJoin(t *testing.T) {
 	receipt := rapid.Custom(func(t *rapid.T) Receipt {
 		return Receipt{
-			ReceiptID: ReceiptID{JobID: JobID{Alert: alertAbout(rapid.SampledFrom([]api.Subject{"a", "b"}).Draw(t, "subject")), Action: Trigger}, Coordinator: rapid.SampledFrom([]string{"c1", "c2"}).Draw(t, "who")},
-			State:     ReceiptState(rapid.IntRange(1, 3).Draw(t, "state")), Attempt: uint32(rapid.IntRange(1, 3).Draw(t, "attempt")),
-			At: t0.Add(time.Duration(rapid.IntRange(0, 2).Draw(t, "at"))), Raw: []byte{byte(rapid.IntRange(0, 1).Draw(t, "raw"))},
+			ReceiptID: ReceiptID{
+				JobID: JobID{
+					Alert:  alertAbout(rapid.SampledFrom([]api.Subject{"a", "b"}).Draw(t, "subject")),
+					Action: Trigger,
+				},
+				Coordinator: rapid.SampledFrom([]string{"c1", "c2"}).Draw(t, "who"),
+			},
+			State:   ReceiptState(rapid.IntRange(1, 3).Draw(t, "state")),
+			Attempt: uint32(rapid.IntRange(1, 3).Draw(t, "attempt")),
+			At:      t0.Add(time.Duration(rapid.IntRange(0, 2).Draw(t, "at"))),
+			Raw:     []byte{byte(rapid.IntRange(0, 1).Draw(t, "raw"))},
 		}
 	})
 	rapid.Check(t, func(t *rapid.T) {
@@ -275,11 +340,11 @@ func TestReceiptsAreAJoin(t *testing.T) {
 			b.Note(Change{Receipts: []Receipt{c}})
 		}
 		if diff := cmp.Diff(a.AllReceipts(), b.AllReceipts()); diff != "" {
-			t.Fatal(diff)
+			t.Fatalf("receipts of a store that got them in another order (-want +got):\n%s", diff)
 		}
 		for _, c := range receipts {
 			if a.IsNewReceipt(c) {
-				t.Fatalf("%+v is news to a store that has it", c)
+				t.Fatalf("IsNewReceipt(%+v) = true in a store that has got it, want false", c)
 			}
 		}
 	})

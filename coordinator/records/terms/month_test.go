@@ -28,7 +28,7 @@ func evaluateTenMinutes(t *testing.T, s roster.Service, incidents []api.Incident
 	t.Helper()
 	a := evaluateUnder(t, Log{termsOf(monthStart, s)}, incidents, outcomes...)
 	if len(a) != 1 {
-		t.Fatalf("accounts: %+v", a)
+		t.Fatalf("accounts of one service = %+v, want one", a)
 	}
 	return a[0]
 }
@@ -36,7 +36,11 @@ func evaluateTenMinutes(t *testing.T, s roster.Service, incidents []api.Incident
 // termsOf returns terms with one region, and the promise of acme.
 func termsOf(from time.Time, services ...roster.Service) Terms {
 	rule, _ := sla.FindPreset("mimecast")
-	return new(Pool).Add(Configuration{From: from, Roster: &roster.Roster{Regions: []roster.Region{{Name: "eu"}}, Services: services}, Rules: map[string]sla.Rule{acme.Name: rule}})
+	return new(Pool).Add(Configuration{
+		From:   from,
+		Roster: &roster.Roster{Regions: []roster.Region{{Name: "eu"}}, Services: services},
+		Rules:  map[string]sla.Rule{acme.Name: rule},
+	})
 }
 
 func evaluateUnder(t *testing.T, terms Log, incidents []api.Incident, outcomes ...downtime.Result) []api.SLA {
@@ -71,22 +75,43 @@ func inboundThrough(providers ...roster.Provider) roster.Service {
 	for i := range providers {
 		route.Crosses = append(route.Crosses, i)
 	}
-	return roster.Service{Name: "in", Interval: time.Minute, Path: &roster.Path{Direction: roster.Inbound, Providers: providers, Routes: []roster.PathRoute{route}}}
+	return roster.Service{
+		Name:     "in",
+		Interval: time.Minute,
+		Path:     &roster.Path{Direction: roster.Inbound, Providers: providers, Routes: []roster.PathRoute{route}},
+	}
 }
 
 func TestAnOutsideProviderCostsNoMinute(t *testing.T) {
 	s := inboundThrough(outsider, acme)
 	setAside := downtime.Result{Outcome: probes.Failed, SetAside: excuse.Outside}
 
-	if a := evaluateTenMinutes(t, s, nil, lost, delivered); a.Up != 10 {
-		t.Errorf("one of two loses its mail: %d minutes are up", a.Up)
-	}
-	if a := evaluateTenMinutes(t, s, nil, setAside); a.Unknown != 10 || a.Count != (api.Mail{SetAside: 10}) {
-		t.Errorf("the only one accepts no mail: %d minutes are unknown, and the count is %+v", a.Unknown, a.Count)
-	}
-	if a := evaluateTenMinutes(t, s, nil, lost); a.Down != 10 || a.Charges[0].Shared != 10 || a.Charges[0].Due != "" {
-		t.Errorf("mail is lost, and nobody is named: %+v", a)
-	}
+	t.Run("one of two loses its mail", func(t *testing.T) {
+		if a := evaluateTenMinutes(t, s, nil, lost, delivered); a.Up != 10 {
+			t.Errorf("minutes up = %d, want all 10", a.Up)
+		}
+	})
+	t.Run("the only one accepts no mail", func(t *testing.T) {
+		a := evaluateTenMinutes(t, s, nil, setAside)
+		if a.Unknown != 10 {
+			t.Errorf("minutes unknown = %d, want all 10", a.Unknown)
+		}
+		if diff := cmp.Diff(api.Mail{SetAside: 10}, a.Count); diff != "" {
+			t.Errorf("count of the canaries (-want +got):\n%s", diff)
+		}
+	})
+	t.Run("mail is lost, and nobody is named", func(t *testing.T) {
+		a := evaluateTenMinutes(t, s, nil, lost)
+		if a.Down != 10 {
+			t.Errorf("minutes down = %d, want all 10", a.Down)
+		}
+		if got := a.Charges[0].Shared; got != 10 {
+			t.Errorf("minutes that the gateway shares with other suspects = %d, want all 10", got)
+		}
+		if got := a.Charges[0].Due; got != "" {
+			t.Errorf("credit due from the gateway = %q, want none", got)
+		}
+	})
 }
 
 // The incidents of a domain belong to its gateway, whoever is at fault.
@@ -99,8 +124,17 @@ func TestTheGatewayOfARemovedDomainPaysNotForOthers(t *testing.T) {
 
 	terms := Log{termsOf(monthStart, inboundThrough(outsider, acme, tenant)), termsOf(monthStart.Add(8 * time.Minute))}
 	a := evaluateUnder(t, terms, incidents, lost)[0]
-	if a.Minutes != 8 || len(a.Charges) != 2 || a.Charges[0].Up != 8 || a.Charges[0].Due != "" || a.Charges[1].Provider != tenant.Name || a.Charges[1].Down != 8 {
-		t.Errorf("%+v", a)
+	if a.Minutes != 8 {
+		t.Errorf("minutes of a domain that was removed after 8 = %d, want 8", a.Minutes)
+	}
+	if len(a.Charges) != 2 {
+		t.Fatalf("charges = %+v, want two: the gateway's and the tenant's", a.Charges)
+	}
+	if got := a.Charges[0]; got.Up != 8 || got.Due != "" {
+		t.Errorf("in the tenant's outage, the gateway has %d minutes up and owes %q, want 8 and nothing", got.Up, got.Due)
+	}
+	if got := a.Charges[1]; got.Provider != tenant.Name || got.Down != 8 {
+		t.Errorf("the second charge is %d minutes down to %q, want 8 to %q", got.Down, got.Provider, tenant.Name)
 	}
 }
 
@@ -111,21 +145,34 @@ func TestAMinuteIsJudgedByTheConfigurationOfItsTime(t *testing.T) {
 		{Services: []string{"in"}, From: monthStart.Add(7 * time.Minute), Until: monthStart.Add(time.Hour)},
 	}
 	want := evaluateUnder(t, Log{first}, nil, delivered)
+	if got := want[0].Up; got != 5 {
+		t.Errorf("minutes up out of ten, of which five are maintenance = %d, want 5", got)
+	}
 
 	// Next month the file has another gateway, more regions, a weaker promise, and no window.
-	later := termsOf(monthStart.AddDate(0, 1, 3), inboundThrough(outsider, roster.Provider{Kind: roster.Gateway, Name: "other"}))
+	later := termsOf(monthStart.AddDate(0, 1, 3),
+		inboundThrough(outsider, roster.Provider{Kind: roster.Gateway, Name: "other"}))
 	later.roster.hash[0]++
 	later.roster.rest.Regions = []roster.Region{{Name: "eu"}, {Name: "us"}, {Name: "ap"}}
 	later.Rules[acme.Name], _ = sla.FindPreset("google")
-	if diff := cmp.Diff(want, evaluateUnder(t, Log{first, later}, nil, delivered)); diff != "" || want[0].Up != 5 {
-		t.Errorf("%d minutes were up; -then +later:\n%s", want[0].Up, diff)
+	if diff := cmp.Diff(want, evaluateUnder(t, Log{first, later}, nil, delivered)); diff != "" {
+		t.Errorf("account after an edit in the next month, which must not change it (-want +got):\n%s", diff)
 	}
 
 	// The same edit after six minutes cancels the second window. Two regions of three have measured nothing since.
 	later.From = monthStart.Add(6 * time.Minute)
 	a := evaluateUnder(t, Log{first, later}, nil, delivered)[0]
-	if a.Maintenance != 2 || a.Up != 4 || a.Unknown != 4 || len(a.Charges) != 2 || a.Charges[0].Unknown != 4 || a.Charges[1].Up != 0 {
-		t.Errorf("%+v", a)
+	if got, want := [3]int{a.Maintenance, a.Up, a.Unknown}, [3]int{2, 4, 4}; got != want {
+		t.Errorf("minutes of maintenance, up and unknown after an edit at minute 6 = %v, want %v", got, want)
+	}
+	if len(a.Charges) != 2 {
+		t.Fatalf("charges after a change of the gateway = %+v, want two: the old one's and the new one's", a.Charges)
+	}
+	if got := a.Charges[0].Unknown; got != 4 {
+		t.Errorf("minutes unknown for the gateway that was replaced at minute 6 = %d, want 4", got)
+	}
+	if got := a.Charges[1].Up; got != 0 {
+		t.Errorf("minutes up for the new gateway, which no quorum has measured = %d, want 0", got)
 	}
 }
 
@@ -157,14 +204,16 @@ func TestAWindowBeforeTheFirstCanaryChangesNothing(t *testing.T) {
 
 	early := api.Remark{From: monthStart.Add(time.Hour), Until: monthStart.Add(3 * time.Hour)}
 	if diff := cmp.Diff(evaluate(false), evaluate(false, early)); diff != "" {
-		t.Errorf("-without +with the window:\n%s", diff)
+		t.Errorf("account with a window before the first canary, against one without (-want +got):\n%s", diff)
 	}
 
 	across := api.Remark{From: began.Add(-time.Hour), Until: began.Add(10 * time.Minute)}
 	if a := evaluate(false, early, across).Charges[0]; a.Maintenance != 10 || a.Up != 50 {
-		t.Errorf("a window across the first canary: %+v", a)
+		t.Errorf("a window that ends ten minutes after the first canary gives %d minutes of maintenance and %d up, "+
+			"want 10 and 50", a.Maintenance, a.Up)
 	}
 	if a := evaluate(true, early).Charges[0]; a.Maintenance != 120 {
-		t.Errorf("a monitor that ran last month: %d minutes of maintenance", a.Maintenance)
+		t.Errorf("minutes of maintenance in a window of two hours, if the monitor ran last month = %d, want 120",
+			a.Maintenance)
 	}
 }

@@ -63,18 +63,22 @@ func TestAThousandChangesAddLessThan20MB(t *testing.T) {
 	each := (liveBytes() - before) / changes
 	t.Logf("each change adds %d bytes", each)
 	if each > 20_000 {
-		t.Error("that is more than 20 MB in a thousand")
+		t.Errorf("each change of the configuration adds %d bytes of memory, want at most 20,000", each)
 	}
 
 	old := changedConfiguration(7)
-	if then := log.At(old.From); !then.IsSame(pool.Add(old)) || then.IsSame(log[8]) {
-		t.Error("the saved terms are not those that were running")
+	then := log.At(old.From)
+	if !then.IsSame(pool.Add(old)) {
+		t.Error("the saved terms of change 7 differ from those of its configuration, want them the same")
+	}
+	if then.IsSame(log[8]) {
+		t.Error("the saved terms of changes 7 and 8 are the same, want them different")
 	}
 	for i := range old.Roster.Services {
 		old.Roster.Services[i].Digest = ""
 		old.Roster.Services[i].Routes[0].Reserves = nil
 	}
 	if diff := cmp.Diff(old.Roster.Services, log.At(old.From).roster.expand().Services); diff != "" {
-		t.Errorf("an old roster has changed:\n%s", diff)
+		t.Errorf("services of change 7, read after all later changes (-want +got):\n%s", diff)
 	}
 }
