@@ -1,6 +1,7 @@
 package bugreport
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -26,18 +27,22 @@ func TestRepliesKeepTheirReasonAndLoseTheirNames(t *testing.T) {
 		{"queued as ABCDEF id=1tXyZa-000abc-Qq", "queued as id-1 id=id-2"},
 		{"AADSTS700016: no 'deadbeef-1234-abcd-abcd-abcdefabcdef' 4F2A1B", "AADSTS700016: no 'id-1' id-2"},
 		{`M\xc3\xbcller\x0d\x0acontoso verylo…gname`, "name-2 name-1 name-3"},
-		{"550-5.1.10 RESOLVER.ADR.RecipientNotFound at 12:30:01 after 10m30s", "550-5.1.10 RESOLVER.ADR.RecipientNotFound at 12:30:01 after 10m30s"},
+		{"550-5.1.10 RESOLVER.ADR.RecipientNotFound at 12:30:01 after 10m30s",
+			"550-5.1.10 RESOLVER.ADR.RecipientNotFound at 12:30:01 after 10m30s"},
 	} {
-		m := newMasker()
-		m.ownName("user", "jsmith@contoso.com")
-		m.ownName("account", "relay")
-		if got := m.text(c[0]); got != c[1] {
-			t.Errorf("%s\n got %s\nwant %s", c[0], got, c[1])
-		}
+		t.Run(fmt.Sprintf("%.30s", c[0]), func(t *testing.T) {
+			m := newMasker()
+			m.ownName("user", "jsmith@contoso.com")
+			m.ownName("account", "relay")
+			if got := m.text(c[0]); got != c[1] {
+				t.Errorf("masking the reply %q:\n got %q\nwant %q", c[0], got, c[1])
+			}
+		})
 	}
 }
 
-// plant sets each string of the configuration to a word, also those of future settings. It records the settings that it meets.
+// plant sets each string of the configuration to a word, also those of future settings. It records the settings that it
+// meets.
 func plant(v reflect.Value, met map[string]bool) {
 	switch v.Kind() {
 	case reflect.String:
@@ -71,20 +76,23 @@ func TestOnlyChoicesAndTimesOfTheFileStayAsTheyAre(t *testing.T) {
 	plant(file, met)
 
 	text, err := yaml.Marshal(newMasker().section(file))
-	if err != nil || !strings.Contains(string(text), "support: (left out)") {
-		t.Fatalf("%v\n%s", err, text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := "support: (left out)"; !strings.Contains(string(text), want) {
+		t.Fatalf("want %q in the masked configuration:\n%s", want, text)
 	}
 	for line := range strings.Lines(string(text)) {
 		key, _, _ := strings.Cut(strings.TrimLeft(line, " -"), ":")
 		if strings.Contains(line, "planted") && !strings.Contains(choices, " "+key+" ") {
-			t.Errorf("the report has %q", line)
+			t.Errorf("the masked configuration has the line %q, want its value masked or left out", line)
 		}
 	}
 
 	for _, list := range allowedSettings {
 		for setting := range strings.FieldsSeq(list) {
 			if !met[setting] {
-				t.Errorf("%s is allowed, but no longer exists", setting)
+				t.Errorf("allowedSettings lists %s, want only settings that the configuration has", setting)
 			}
 		}
 	}

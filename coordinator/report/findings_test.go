@@ -1,6 +1,7 @@
 package report
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -64,25 +65,69 @@ func TestFindings(t *testing.T) {
 	minute := func(n int) time.Time { return start.Add(time.Duration(n) * time.Minute) }
 	want := api.Report{
 		Findings: []api.Finding{
-			{Region: "r1", Stage: probes.StageData, Outcome: probes.Failed, Reply: "452 newest", Canaries: 2, First: minute(0), Last: minute(1)},
-			{Region: "r2", Stage: probes.StageConnect, Outcome: probes.Failed, Reply: "connect: refused", Canaries: 1, First: minute(1), Last: minute(1)},
+			{
+				Region:   "r1",
+				Stage:    probes.StageData,
+				Outcome:  probes.Failed,
+				Reply:    "452 newest",
+				Canaries: 2,
+				First:    minute(0),
+				Last:     minute(1),
+			},
+			{
+				Region:   "r2",
+				Stage:    probes.StageConnect,
+				Outcome:  probes.Failed,
+				Reply:    "connect: refused",
+				Canaries: 1,
+				First:    minute(1),
+				Last:     minute(1),
+			},
 			{Region: "r2", Stage: probes.StageTransit, Outcome: probes.Late, Canaries: 20, First: minute(2), Last: minute(2)},
-			{Region: "r2", Stage: probes.StageTransit, Outcome: probes.Lost, QueueID: "4F2", Canaries: 1, First: minute(3), Last: minute(3)},
+			{
+				Region:   "r2",
+				Stage:    probes.StageTransit,
+				Outcome:  probes.Lost,
+				QueueID:  "4F2",
+				Canaries: 1,
+				First:    minute(3),
+				Last:     minute(3),
+			},
 			{Region: "r3", Outcome: probes.Failed, Canaries: 1, First: minute(3), Last: minute(3)},
-			{Region: "r3", Outcome: probes.Unknown, SetAside: excuse.Account, Reply: "535", Canaries: 1, First: minute(3), Last: minute(3)}},
+			{
+				Region:   "r3",
+				Outcome:  probes.Unknown,
+				SetAside: excuse.Account,
+				Reply:    "535",
+				Canaries: 1,
+				First:    minute(3),
+				Last:     minute(3),
+			}},
 		Voters: 3, Median: 10 * time.Minute,
-		Slowest:  &api.Canary{Region: "r2", Sent: minute(2), Fate: api.FateDelayed, Latency: 20 * time.Minute, Hops: []probes.Hop{{By: "mx"}}},
+		Slowest: &api.Canary{
+			Region:  "r2",
+			Sent:    minute(2),
+			Fate:    api.FateDelayed,
+			Latency: 20 * time.Minute,
+			Hops:    []probes.Hop{{By: "mx"}},
+		},
 		Missing:  []api.Canary{{Region: "r2", Sent: minute(3), Fate: api.FateLost, QueueID: "4F2"}},
 		NotKnown: []string{"1 further test message was not counted, because the monitor had trouble of its own."},
 	}
-	regions := map[string]api.Mail{"r1": {Sent: 2, Failed: 2}, "r2": {Sent: 22, Delayed: 20, Failed: 1, Lost: 1, Longest: 20 * time.Minute}}
+	regions := map[string]api.Mail{
+		"r1": {Sent: 2, Failed: 2},
+		"r2": {Sent: 22, Delayed: 20, Failed: 1, Lost: 1, Longest: 20 * time.Minute},
+	}
 	regions["r3"] = api.Mail{Sent: 1, Failed: 1, SetAside: 1}
-	if !cmp.Equal(regions, r.Incident.MailByRegion) || !r.Incident.LastDelayed.Equal(minute(22)) {
-		t.Errorf("%+v", r.Incident.Tally)
+	if diff := cmp.Diff(regions, r.Incident.MailByRegion); diff != "" {
+		t.Errorf("counts of the canaries by region (-want +got):\n%s", diff)
+	}
+	if got, want := r.Incident.LastDelayed, minute(22); !got.Equal(want) {
+		t.Errorf("arrival of the last delayed canary = %v, want %v", got, want)
 	}
 	r.Incident, r.Canaries, r.Course = api.Incident{}, nil, nil
 	if diff := cmp.Diff(want, r); diff != "" {
-		t.Errorf("-want +got:\n%s", diff)
+		t.Errorf("report of a closed incident with failed, late and lost mail (-want +got):\n%s", diff)
 	}
 }
 
@@ -90,7 +135,7 @@ func row(sent time.Duration, o probes.Outcome, latency time.Duration) history.Ro
 	return history.Row{Region: "r1", Canary: probes.Canary{Sent: start.Add(sent), Outcome: o, Latency: latency}}
 }
 
-// The tally counts every canary once, and as the list behind it does.
+// An incident's tally counts each canary once, and agrees with the report's list of canaries.
 func TestTheAccountAddsUp(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var rows []history.Row
@@ -102,44 +147,63 @@ func TestTheAccountAddsUp(t *testing.T) {
 		for _, c := range r.Canaries {
 			listed = listed.Add(c.Fate, c.Latency)
 		}
-		if sum := m.OnTime + m.Delayed + m.Failed + m.Awaited + m.Missing + m.Lost + m.Unknown; m.Sent != len(rows) || sum != m.Sent || listed != m {
-			t.Fatalf("%d canaries: counted %+v, listed %+v", len(rows), m, listed)
+		if m.Sent != len(rows) {
+			t.Fatalf("canaries counted as sent = %d, want %d", m.Sent, len(rows))
+		}
+		if sum := m.OnTime + m.Delayed + m.Failed + m.Awaited + m.Missing + m.Lost + m.Unknown; sum != m.Sent {
+			t.Fatalf("the fates add up to %d, want the %d that were sent: %+v", sum, m.Sent, m)
+		}
+		if diff := cmp.Diff(m, listed); diff != "" {
+			t.Fatalf("count of the listed canaries, against the tally (-want +got):\n%s", diff)
 		}
 	})
 }
 
 func TestMailSummary(t *testing.T) {
-	fast, slow := row(-2*time.Minute, probes.Delivered, 100*time.Millisecond), row(-2*time.Minute, probes.Delivered, time.Minute)
+	fast := row(-2*time.Minute, probes.Delivered, 100*time.Millisecond)
+	slow := row(-2*time.Minute, probes.Delivered, time.Minute)
 	held, lost := row(0, probes.Delivered, 157*time.Second), row(0, probes.Lost, 0)
 	well, underWay := row(5*time.Minute, probes.Delivered, 2*time.Second), row(time.Hour-time.Second, probes.InFlight, 0)
-	for want, r := range map[string]api.Report{
-		"2 of 2 late, by up to 2 min 37 s (usually 0.1 s); none lost": buildReport("closed", append(slices.Repeat([]history.Row{fast}, 10), held, held, well, underWay)),
-		"2 of 2 late, by up to 2 min 37 s; none lost":                 buildReport("closed", []history.Row{fast, held, held, well, underWay}),
-		"1 of 1 late, by up to 2 min 37 s":                            buildReport("recovering", []history.Row{held}),
-		"2 of 2 on time; none lost":                                   buildReport("closed", []history.Row{slow, held, well}),
-		"2 of 3 not arrived":                                          buildReport("open", []history.Row{lost, well, underWay}),
-		"1 of 1 lost":                                                 buildReport("closed", []history.Row{lost, well}),
-		"1 of 1 not arrived; the count is incomplete":                 buildReport("closed", []history.Row{lost}, "r1"),
-		"1 of 1 not arrived":                                          buildReport("closed", []history.Row{row(0, probes.InFlight, 0), well}),
-		"1 of 1 refused":                                              buildReport("closed", []history.Row{row(0, probes.Failed, 0)}),
+	type rows = []history.Row
+	for _, c := range []struct {
+		want   string
+		report api.Report
+	}{
+		{"2 of 2 late, by up to 2 min 37 s (usually 0.1 s); none lost",
+			buildReport("closed", append(slices.Repeat(rows{fast}, 10), held, held, well, underWay))},
+		{"2 of 2 late, by up to 2 min 37 s; none lost", buildReport("closed", rows{fast, held, held, well, underWay})},
+		{"1 of 1 late, by up to 2 min 37 s", buildReport("recovering", rows{held})},
+		{"2 of 2 on time; none lost", buildReport("closed", rows{slow, held, well})},
+		{"2 of 3 not arrived", buildReport("open", rows{lost, well, underWay})},
+		{"1 of 1 lost", buildReport("closed", rows{lost, well})},
+		{"1 of 1 not arrived; the count is incomplete", buildReport("closed", rows{lost}, "r1")},
+		{"1 of 1 not arrived", buildReport("closed", rows{row(0, probes.InFlight, 0), well})},
+		{"1 of 1 refused", buildReport("closed", rows{row(0, probes.Failed, 0)})},
 	} {
-		if got := wording.MailSummary(r.Incident.Tally); got != want+"; follow-ups included" {
-			t.Errorf("%q, want %q", got, want)
-		}
+		t.Run(c.want, func(t *testing.T) {
+			if got, want := wording.MailSummary(c.report.Incident.Tally), c.want+"; follow-ups included"; got != want {
+				t.Errorf("summary of the test messages = %q, want %q", got, want)
+			}
+		})
 	}
 	if got := wording.MailSummary(api.Tally{}); got != "none counted" {
-		t.Errorf("without test messages: got %q, want none counted", got)
+		t.Errorf("summary without test messages = %q, want \"none counted\"", got)
 	}
 	if got := buildReport("closed", []history.Row{fast, held}).Incident.RegionsHit(); !cmp.Equal(got, []string{"r1"}) {
-		t.Errorf("r1 never voted, but its mail was held: hit %v", got)
+		t.Errorf("regions hit when r1 never voted, but its mail was held = %v, want [r1]", got)
 	}
 }
 
 func TestOneIsNotMany(t *testing.T) {
-	for n, want := range map[int]string{1: "1 test message has not arrived yet,", 2: "2 test messages have not arrived yet,"} {
-		r := buildReport("open", slices.Repeat([]history.Row{row(0, probes.InFlight, 0)}, n))
-		if !strings.HasPrefix(r.NotKnown[len(r.NotKnown)-1], want) {
-			t.Errorf("%d: %q", n, r.NotKnown)
-		}
+	for n, want := range map[int]string{
+		1: "1 test message has not arrived yet,",
+		2: "2 test messages have not arrived yet,",
+	} {
+		t.Run(fmt.Sprint(n, " in flight"), func(t *testing.T) {
+			r := buildReport("open", slices.Repeat([]history.Row{row(0, probes.InFlight, 0)}, n))
+			if !strings.HasPrefix(r.NotKnown[len(r.NotKnown)-1], want) {
+				t.Errorf("what the report does not know = %q, want the last to begin with %q", r.NotKnown, want)
+			}
+		})
 	}
 }

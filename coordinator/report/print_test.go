@@ -31,9 +31,19 @@ func TestBrowserPrintsTheSummaryOnOnePage(t *testing.T) {
 	o := newOutage(domain)
 	in := &o.incident
 	in.ProviderConfirmed = at(11, 45, 0)
-	in.Attribution = &api.Attribution{Provider: gateway, IsPartial: true, Author: "ann", Reason: strings.Repeat("Why. ", 400)}
+	in.Attribution = &api.Attribution{
+		Provider:  gateway,
+		IsPartial: true,
+		Author:    "ann",
+		Reason:    strings.Repeat("Why. ", 400),
+	}
 	in.Services = append(in.Services, domain+"-outbound", domain+"-internal")
-	in.Suspicions = append(in.Suspicions, api.Suspicion{Service: in.Services[1], From: in.Onset, To: in.Recovering, Suspects: []roster.Provider{gateway, tenant}})
+	in.Suspicions = append(in.Suspicions, api.Suspicion{
+		Service:  in.Services[1],
+		From:     in.Onset,
+		To:       in.Recovering,
+		Suspects: []roster.Provider{gateway, tenant},
+	})
 	one, _ := o.report(t, "")
 	one.Month = month
 	one.Bypass = api.Mail{Sent: 4, OnTime: 4}
@@ -71,7 +81,8 @@ func countPrintedPages(t *testing.T, name string, d Document, paper string) int 
 	}
 
 	file := filepath.Join(cmp.Or(*prints, dir), name+"-"+paper+".pdf")
-	chromium := exec.CommandContext(t.Context(), "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--disable-background-networking",
+	chromium := exec.CommandContext(t.Context(), "chromium", "--headless", "--no-sandbox",
+		"--disable-gpu", "--disable-background-networking",
 		"--no-pdf-header-footer", "--user-data-dir="+dir, "--print-to-pdf="+file, page)
 	if out, err := chromium.CombinedOutput(); err != nil {
 		t.Fatalf("chromium: %v; make browser installs it\n%s", err, out)

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -16,9 +17,9 @@ func TestADomainsMonth(t *testing.T) {
 
 	d.OfferPeriods(may, "example.com", at(0, 0, 0).AddDate(0, 1, 0))
 	golden.Check(t, "sla-domain.html", htmlOf(t, d, "../"))
-	if alone := htmlOf(t, d, ""); strings.Contains(alone, "href=") || strings.Contains(alone, "<form") || !strings.Contains(alone, "<svg") {
-		t.Errorf("a file that stands alone has links, or no chart:\n%s", alone)
-	}
+	alone := htmlOf(t, d, "")
+	wantNoTexts(t, "an HTML file that stands alone", alone, "href=", "<form")
+	wantTexts(t, "an HTML file that stands alone", alone, "<svg")
 }
 
 func monthOfCustomers() (all []api.SLA) {
@@ -38,17 +39,18 @@ func monthOfCustomers() (all []api.SLA) {
 func TestEachDomainHasOneRow(t *testing.T) {
 	d := NewSLAReport(may, monthOfCustomers())
 	golden.Check(t, "sla-domains.md", markdownOf(d))
-	if page := htmlOf(t, d, "../"); strings.Count(page, "<tr>") != 1+13 || !strings.Contains(page, `href="../sla/2026-05?domain=customer-13.example"`) {
-		t.Error(page)
+	page := htmlOf(t, d, "../")
+	if got := strings.Count(page, "<tr>"); got != 1+13 {
+		t.Errorf("rows in the page of 13 domains = %d, want 14, with the head:\n%s", got, page)
 	}
+	wantTexts(t, "the page of 13 domains", page, `href="../sla/2026-05?domain=customer-13.example"`)
 }
 
 func TestThePublicMonthNamesNoProvider(t *testing.T) {
-	d := NewPublicSLAReport(may, troubledMonth("example.com"), map[string]string{"example.com-inbound": "Mail from outside"})
+	d := NewPublicSLAReport(may, troubledMonth("example.com"),
+		map[string]string{"example.com-inbound": "Mail from outside"})
 	golden.Check(t, "sla-public.md", markdownOf(d))
-	if page := strings.ToLower(htmlOf(t, d, "../")); strings.Contains(page, "mimecast") || strings.Contains(page, "microsoft") || strings.Contains(page, "example.com") {
-		t.Error(page)
-	}
+	wantNoTexts(t, "the public page", strings.ToLower(htmlOf(t, d, "../")), "mimecast", "microsoft", "example.com")
 }
 
 func TestOneDirectionsUptimeHidesNoOthersUnknownTime(t *testing.T) {
@@ -58,74 +60,143 @@ func TestOneDirectionsUptimeHidesNoOthersUnknownTime(t *testing.T) {
 		{Domain: "new.test", Service: "own", Direction: "internal", Minutes: 1000, Up: 1000},
 		{Service: "other", Minutes: 1000, Up: 1000},
 	}
-	for _, accounts := range [][]api.SLA{all[:3], all} {
-		wantTexts(t, markdownOf(NewSLAReport(may, accounts)), "5 h not monitored", "inbound mail was not measured at all")
+	for name, accounts := range map[string][]api.SLA{"one domain": all[:3], "with a single route": all} {
+		t.Run(name, func(t *testing.T) {
+			wantTexts(t, "the month's report", markdownOf(NewSLAReport(may, accounts)),
+				"5 h not monitored", "inbound mail was not measured at all")
+		})
 	}
 
 	titles := map[string]string{"in": "Incoming email", "own": "Internal email"}
-	wantTexts(t, markdownOf(NewPublicSLAReport(may, all, titles)), "incoming email was not measured at all")
+	wantTexts(t, "the public report", markdownOf(NewPublicSLAReport(may, all, titles)),
+		"incoming email was not measured at all")
 }
 
 func TestSLAOfSingleRoutes(t *testing.T) {
 	all := []api.SLA{
-		{Service: "uk", Provider: "acme", Minutes: 43200, Up: 43156, Down: 44, Promise: 99.9, Verdict: "broken", Due: "25 % of the month's fee"},
-		{Service: "new", Provider: "acme", Minutes: 1000, Up: 99, Down: 1, Unknown: 900, Promise: 99.9, Verdict: "undetermined"},
+		{
+			Service:  "uk",
+			Provider: "acme",
+			Minutes:  43200,
+			Up:       43156,
+			Down:     44,
+			Promise:  99.9,
+			Verdict:  "broken",
+			Due:      "25 % of the month's fee",
+		},
+		{
+			Service:  "new",
+			Provider: "acme",
+			Minutes:  1000,
+			Up:       99,
+			Down:     1,
+			Unknown:  900,
+			Promise:  99.9,
+			Verdict:  "undetermined",
+		},
 		{Service: "unseen", Minutes: 1000, Unknown: 1000, High: 100},
 		{Service: "de", Provider: "other", Minutes: 43200, Up: 43200, Verdict: "not given",
 			Count: api.Mail{Sent: 100, OnTime: 90, Delayed: 4, Failed: 3, Lost: 1, Awaited: 1, Unknown: 1}},
 	}
-	wantTexts(t, markdownOf(NewSLAReport(may, all)),
+	wantTexts(t, "the report of four routes", markdownOf(NewSLAReport(may, all)),
 		"| uk | 99.89 % | 44 min | none counted | Acme 99.9 % | No, missed by Acme | Acme: 25 % of the month's fee |",
 		"| new | 99 % (15 h not monitored) | 1 min | none counted | Acme 99.9 % | Unclear | unclear |",
 		"| unseen | not measured |",
 		"| de | 100 % | none | 95.91 % | not set | - | - |")
 
-	wantTexts(t, markdownOf(NewSLAReport(may, all[:1])), "| uk | Acme | 43200 | 43156 | 0 | 44 | 0 | 0 | 0 | 0 |")
-	wantTexts(t, markdownOf(NewSLAReport(may, all[1:2])), "15 h not monitored", "The SLA target is for the whole month")
-	wantTexts(t, markdownOf(NewSLAReport(may, all[2:3])), "Nothing was measured")
-	wantTexts(t, markdownOf(NewSLAReport(may, all[3:])), "94 of 98 without follow-ups, 4 of them late", "| de | 90 | 4 | 1 | 3 | 1 | 1 |")
+	wantTexts(t, "the report of a route that missed its target", markdownOf(NewSLAReport(may, all[:1])),
+		"| uk | Acme | 43200 | 43156 | 0 | 44 | 0 | 0 | 0 | 0 |")
+	wantTexts(t, "the report of a new route", markdownOf(NewSLAReport(may, all[1:2])),
+		"15 h not monitored", "The SLA target is for the whole month")
+	wantTexts(t, "the report of a route without results", markdownOf(NewSLAReport(may, all[2:3])), "Nothing was measured")
+	wantTexts(t, "the report of a route with counted mail", markdownOf(NewSLAReport(may, all[3:])),
+		"94 of 98 without follow-ups, 4 of them late", "| de | 90 | 4 | 1 | 3 | 1 | 1 |")
 
-	for percent, want := range map[float64]string{99.89999: "99.89 %", 99.99999: "99.999 %", 99.9: "99.9 %", 100: "100 %"} {
-		if got := wording.Percentage(percent); got != want {
-			t.Errorf("%v is shown as %s", percent, got)
-		}
+	for percent, want := range map[float64]string{
+		99.89999: "99.89 %",
+		99.99999: "99.999 %",
+		99.9:     "99.9 %",
+		100:      "100 %",
+	} {
+		t.Run(fmt.Sprint(percent, " percent"), func(t *testing.T) {
+			if got := wording.Percentage(percent); got != want {
+				t.Errorf("Percentage(%v) = %q, want %q", percent, got, want)
+			}
+		})
 	}
 }
 
 func TestAMonthThatIsNotOverSaysSo(t *testing.T) {
-	a := api.SLA{Service: "uk", Provider: "acme", From: may.Begin, To: at(0, 0, 0), Minutes: 21600, Promise: 99.9, Verdict: "kept"}
+	a := api.SLA{
+		Service:  "uk",
+		Provider: "acme",
+		From:     may.Begin,
+		To:       at(0, 0, 0),
+		Minutes:  21600,
+		Promise:  99.9,
+		Verdict:  "kept",
+	}
 	d := NewSLAReport(may, []api.SLA{a})
-	wantTexts(t, markdownOf(d), "up to 16 May 2026, 00:00 UTC", "| Yes, so far |", "may still change")
-	if days := d.Summary[1].Chart.Columns; len(days) != 31 || days[14].Strip != "ok" || days[15].Strip != "none" {
-		t.Errorf("%+v", days)
+	wantTexts(t, "the report of May up to the 16th", markdownOf(d),
+		"up to 16 May 2026, 00:00 UTC", "| Yes, so far |", "may still change")
+	days := d.Summary[1].Chart.Columns
+	if len(days) != 31 {
+		t.Fatalf("columns in the chart of May up to the 16th = %d, want all 31", len(days))
+	}
+	if got, want := [2]string{days[14].Strip, days[15].Strip}, [2]string{"ok", "none"}; got != want {
+		t.Errorf("strips of the last measured day and of the next = %q, want %q", got, want)
 	}
 }
 
 func TestAChangeOfProviderCountsNoTestMessageTwice(t *testing.T) {
-	before := api.SLA{Service: "uk", Provider: "old", From: may.Begin, Minutes: 1000, Unknown: 600, Down: 10, Count: api.Mail{Sent: 50, OnTime: 50}}
+	before := api.SLA{
+		Service:  "uk",
+		Provider: "old",
+		From:     may.Begin,
+		Minutes:  1000,
+		Unknown:  600,
+		Down:     10,
+		Count:    api.Mail{Sent: 50, OnTime: 50},
+	}
 	after := before
 	after.Provider, after.Unknown, after.Down = "new", 400, 0
 
 	text := markdownOf(NewSLAReport(may, []api.SLA{before, after}))
-	wantTexts(t, text, "**99 %** (10 min of downtime)", "(50 of 50 without follow-ups)")
-	if strings.Count(text, "| uk | 50 | 0 |") != 1 {
-		t.Error(text)
+	wantTexts(t, "the report of a month with two providers", text, "**99 %** (10 min of downtime)",
+		"(50 of 50 without follow-ups)")
+	const row = "| uk | 50 | 0 |"
+	if got := strings.Count(text, row); got != 1 {
+		t.Errorf("the report of a month with two providers has the row %q %d times, want once:\n%s", row, got, text)
 	}
 }
 
 func TestAQuarterAddsUpItsMonths(t *testing.T) {
 	month := func(m time.Month, unknown, down int, verdict string) api.SLA {
 		from := time.Date(2026, m, 1, 0, 0, 0, 0, time.UTC)
-		return api.SLA{Service: "uk", Provider: "acme", From: from, Minutes: 1000, Unknown: unknown, Down: down, Promise: 99.9, Verdict: verdict, Interval: 10 * time.Minute, Incomplete: true}
+		return api.SLA{
+			Service:    "uk",
+			Provider:   "acme",
+			From:       from,
+			Minutes:    1000,
+			Unknown:    unknown,
+			Down:       down,
+			Promise:    99.9,
+			Verdict:    verdict,
+			Interval:   10 * time.Minute,
+			Incomplete: true,
+		}
 	}
-	all := []api.SLA{month(time.October, 1000, 0, "undetermined"), month(time.November, 0, 20, "broken"), month(time.December, 0, 0, "kept")}
+	all := []api.SLA{
+		month(time.October, 1000, 0, "undetermined"),
+		month(time.November, 0, 20, "broken"),
+		month(time.December, 0, 0, "kept"),
+	}
 	all[1].Due = "3 days of service"
 	all[1].Runs = []api.Run{{From: all[1].From, To: all[1].From.Add(20 * time.Minute), State: "down", Inferred: true}}
 
 	text := markdownOf(NewSLAReport(api.Period{Begin: all[0].From, Months: 3}, all))
-	wantTexts(t, text, "| Acme | 99 % | 20 min | 99.9 % | No, missed in 1 of 2 months | for November, 3 days of service |",
+	wantTexts(t, "the quarter's report", text,
+		"| Acme | 99 % | 20 min | 99.9 % | No, missed in 1 of 2 months | for November, 3 days of service |",
 		"| uk in November | Acme |", "| 20 | down, inferred |", "| 10 min |", "has not been copied yet")
-	if strings.Contains(text, "in October") {
-		t.Errorf("it has a month that was not measured:\n%s", text)
-	}
+	wantNoTexts(t, "the report of a quarter whose October was not measured", text, "in October")
 }

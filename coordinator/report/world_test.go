@@ -40,11 +40,22 @@ func htmlOf(t *testing.T, d Document, root string) string {
 	return text.String()
 }
 
-func wantTexts(t *testing.T, text string, wanted ...string) {
+// wantTexts checks that a text contains each of some parts. what names the text in the message of a failure.
+func wantTexts(t *testing.T, what, text string, wanted ...string) {
 	t.Helper()
 	for _, want := range wanted {
 		if !strings.Contains(text, want) {
-			t.Errorf("it lacks %q:\n%s", want, text)
+			t.Errorf("want %q in %s, got:\n%s", want, what, text)
+		}
+	}
+}
+
+// wantNoTexts is like wantTexts, for parts that the text must not contain.
+func wantNoTexts(t *testing.T, what, text string, unwanted ...string) {
+	t.Helper()
+	for _, part := range unwanted {
+		if strings.Contains(text, part) {
+			t.Errorf("want no %q in %s, got:\n%s", part, what, text)
 		}
 	}
 }
@@ -61,15 +72,27 @@ type outage struct {
 func newOutage(domains ...string) *outage {
 	all := strings.Join(domains, ", ")
 	o := &outage{incident: api.Incident{
-		ID: "delivery/mimecast/1", Subject: "delivery/mimecast", Provider: "mimecast", State: api.IncidentClosed, Level: api.LevelOutage,
-		Onset: at(11, 0, 0), Opened: at(11, 1, 0), Recovering: at(12, 0, 0), Closed: at(12, 5, 0), Ended: at(12, 5, 0),
-		Suspects: []roster.Provider{gateway}, Summary: "Mail is stuck for " + all, VoteTable: all,
+		ID:         "delivery/mimecast/1",
+		Subject:    "delivery/mimecast",
+		Provider:   "mimecast",
+		State:      api.IncidentClosed,
+		Level:      api.LevelOutage,
+		Onset:      at(11, 0, 0),
+		Opened:     at(11, 1, 0),
+		Recovering: at(12, 0, 0),
+		Closed:     at(12, 5, 0),
+		Ended:      at(12, 5, 0),
+		Suspects:   []roster.Provider{gateway},
+		Summary:    "Mail is stuck for " + all,
+		VoteTable:  all,
 		Timeline: []api.Event{
 			{At: at(11, 1, 0), What: api.EventOpened, Text: "Mail is stuck for " + all + "."},
 			{At: at(11, 30, 0), What: api.Note, By: "ann", Text: "ann: private, do not tell " + all},
 		},
 		Attribution: &api.Attribution{Provider: gateway},
-		Notices:     []api.ProviderNotice{{Provider: "microsoft", Title: "EX1: some mail is late", Posted: at(11, 40, 0), Domains: domains}},
+		Notices: []api.ProviderNotice{
+			{Provider: "microsoft", Title: "EX1: some mail is late", Posted: at(11, 40, 0), Domains: domains},
+		},
 	}}
 
 	o.roster.Regions = []roster.Region{{Name: "eu"}}
@@ -109,17 +132,31 @@ func (o *outage) send(domain string, sent time.Time, isHeld bool) {
 
 	const layout = time.RFC1123Z
 	header := fmt.Sprintf("X-MS-Exchange-Organization-Network-Message-Id: 6f1c2a90-0000-4000-8000-%012d\n", n) +
-		fmt.Sprintf("Received: from out.mimecast.com by DB5.mail.protection.outlook.com with Microsoft SMTP Server id 15.20.7587.21; %s\n", left.Format(layout)) +
-		fmt.Sprintf("Received: from in.mimecast.com by out.mimecast.com with ESMTP id uk-mta-2-%d; %s\n", n, left.Format(layout)) +
-		fmt.Sprintf("Received: from a1.amazonses.com by in.mimecast.com with ESMTP id uk-mta-1-%d; %s\n", n, sent.Add(time.Second).Format(layout)) +
+		fmt.Sprintf("Received: from out.mimecast.com by DB5.mail.protection.outlook.com with "+
+			"Microsoft SMTP Server id 15.20.7587.21; %s\n", left.Format(layout)) +
+		fmt.Sprintf("Received: from in.mimecast.com by out.mimecast.com with ESMTP id uk-mta-2-%d; %s\n",
+			n, left.Format(layout)) +
+		fmt.Sprintf("Received: from a1.amazonses.com by in.mimecast.com with ESMTP id uk-mta-1-%d; %s\n",
+			n, sent.Add(time.Second).Format(layout)) +
 		fmt.Sprintf("Received: from monitor by a1.amazonses.com with ESMTPSA id 0102-%d; %s\n", n, sent.Format(layout))
 
 	o.rows = append(o.rows, history.Row{Node: "eu", Region: "eu", Canary: probes.Canary{
-		ID: probes.ID{byte(n), byte(n >> 8)}, Service: domain + "-inbound", Route: domain + "-from-ses",
-		From: "monitor@sender.example", To: "test@" + domain,
-		MessageID: fmt.Sprintf("<ours-%d@sender.example>", n), ArrivedMessageID: fmt.Sprintf("<0102-%d@amazonses.com>", n),
-		Sent: sent, Accepted: sent, Seen: left.Add(time.Second), Latency: left.Sub(sent) + time.Second,
-		HasFailed: isHeld, Outcome: probes.Delivered, Server: "192.0.2.1:587", QueueID: fmt.Sprint("0102-", n), Hops: message.ParseHeader([]byte(header)).Hops(),
+		ID:               probes.ID{byte(n), byte(n >> 8)},
+		Service:          domain + "-inbound",
+		Route:            domain + "-from-ses",
+		From:             "monitor@sender.example",
+		To:               "test@" + domain,
+		MessageID:        fmt.Sprintf("<ours-%d@sender.example>", n),
+		ArrivedMessageID: fmt.Sprintf("<0102-%d@amazonses.com>", n),
+		Sent:             sent,
+		Accepted:         sent,
+		Seen:             left.Add(time.Second),
+		Latency:          left.Sub(sent) + time.Second,
+		HasFailed:        isHeld,
+		Outcome:          probes.Delivered,
+		Server:           "192.0.2.1:587",
+		QueueID:          fmt.Sprint("0102-", n),
+		Hops:             message.ParseHeader([]byte(header)).Hops(),
 	}})
 }
 
@@ -137,17 +174,19 @@ func (o *outage) measure(service roster.Service, from, to time.Time) ([]downtime
 	return downtime.Assign(spans[service.Name], service, []api.Incident{o.incident}), nil
 }
 
-// report does what a coordinator does, and returns the facts and the CSV.
+// report builds the incident's report as a coordinator does, for one domain or, with "", for all. It returns the facts
+// and the CSV.
 func (o *outage) report(t *testing.T, domain string) (r api.Report, csv string) {
 	t.Helper()
-	counter := Counter{Roster: &o.roster, Measure: o.measure, Read: func(service string, from, to time.Time, f func(downtime.Canary)) error {
-		for _, c := range o.rows {
-			if c.Service == service && !c.Sent.Before(from) && c.Sent.Before(to) {
-				f(downtime.NewCanary(c.Region, c.Canary))
+	counter := Counter{Roster: &o.roster, Measure: o.measure,
+		Read: func(service string, from, to time.Time, f func(downtime.Canary)) error {
+			for _, c := range o.rows {
+				if c.Service == service && !c.Sent.Before(from) && c.Sent.Before(to) {
+					f(downtime.NewCanary(c.Region, c.Canary))
+				}
 			}
-		}
-		return nil
-	}}
+			return nil
+		}}
 
 	now := at(18, 0, 0)
 	in := o.incident
@@ -177,12 +216,19 @@ func (o *outage) report(t *testing.T, domain string) (r api.Report, csv string) 
 	return r, text.String()
 }
 
-// newMonth returns the accounts of a domain's May, in which its inbound mail was down in some runs. The gateway is charged with
-// those that name it alone.
+// newMonth returns the accounts of a domain's May, in which its inbound mail was down in some runs. The gateway is
+// charged with those that name it alone.
 func newMonth(domain string, runs ...api.Run) []api.SLA {
 	account := func(direction roster.Direction, provider string, stateOf func(api.Run) sla.State) api.SLA {
 		minutes := slices.Repeat([]sla.State{sla.Up}, 31*24*60)
-		a := api.SLA{Domain: domain, Direction: direction, Service: domain + "-" + string(direction), Provider: provider, From: may.Begin, To: may.Begin.AddDate(0, 1, 0)}
+		a := api.SLA{
+			Domain:    domain,
+			Direction: direction,
+			Service:   domain + "-" + string(direction),
+			Provider:  provider,
+			From:      may.Begin,
+			To:        may.Begin.AddDate(0, 1, 0),
+		}
 		for _, r := range runs {
 			state := stateOf(r)
 			for m := r.From.Sub(a.From) / time.Minute; m < r.To.Sub(a.From)/time.Minute; m++ {
@@ -224,7 +270,12 @@ func newMonth(domain string, runs ...api.Run) []api.SLA {
 // downOn returns a run from 11:00 on a day of May. With isDecided, a person has named its suspect.
 func downOn(day, minutes int, isDecided bool, suspects ...roster.Provider) api.Run {
 	from := at(11, 0, 0).AddDate(0, 0, day-16)
-	r := api.Run{From: from, To: from.Add(time.Duration(minutes) * time.Minute), Incident: fmt.Sprint("delivery/mimecast/", day), Suspects: suspects}
+	r := api.Run{
+		From:     from,
+		To:       from.Add(time.Duration(minutes) * time.Minute),
+		Incident: fmt.Sprint("delivery/mimecast/", day),
+		Suspects: suspects,
+	}
 	if isDecided {
 		r.Decided = suspects[0]
 	}
@@ -232,7 +283,8 @@ func downOn(day, minutes int, isDecided bool, suspects ...roster.Provider) api.R
 }
 
 func troubledMonth(domain string) []api.SLA {
-	return newMonth(domain, downOn(4, 12, false, gateway, tenant), downOn(16, 58, false, gateway), downOn(25, 30, true, gateway))
+	return newMonth(domain, downOn(4, 12, false, gateway, tenant),
+		downOn(16, 58, false, gateway), downOn(25, 30, true, gateway))
 }
 
 // customers returns the names of many domains.

@@ -24,7 +24,8 @@ import (
 	"mailquorum/tests/fake/memnet"
 )
 
-// serve serves h at https://status.acme.test and https://inner.test, and returns a reader that may reach only the first.
+// serve serves h at https://status.acme.test and https://inner.test, and returns a reader that may reach only the
+// first.
 func serve(t *testing.T, h http.HandlerFunc) ReadFunc {
 	network := memnet.NewNetwork()
 	ca, err := mailsim.NewCA()
@@ -48,7 +49,12 @@ func serve(t *testing.T, h http.HandlerFunc) ReadFunc {
 
 	allow := []netip.Prefix{netip.MustParsePrefix(network.IP("status.acme.test").String() + "/32")}
 	dialer := outbound.Dialer{Dial: network.Dial("monitor"), TLS: &tls.Config{RootCAs: ca.CertPool()}}
-	return NewPageReader(&url.URL{Scheme: "https", Host: "status.acme.test", Path: "/", RawQuery: "key=hunter2"}, nil, allow, dialer)
+	return NewPageReader(&url.URL{
+		Scheme:   "https",
+		Host:     "status.acme.test",
+		Path:     "/",
+		RawQuery: "key=hunter2",
+	}, nil, allow, dialer)
 }
 
 // runBoard runs a board until the test ends.
@@ -79,13 +85,13 @@ func TestAStatuspageIsFoundAndAskedPolitely(t *testing.T) {
 			}
 		})
 
-		for range 2 {
+		for i := range 2 {
 			if notices, err := read(t.Context()); err != nil || len(notices) != 1 {
-				t.Errorf("notices %v: %v", notices, err)
+				t.Errorf("notices of read %d = %v (error %v), want one", i+1, notices, err)
 			}
 		}
 		if want := []string{"/", "/api/v2/summary.json", `/api/v2/summary.json"1"`}; !slices.Equal(requests, want) {
-			t.Errorf("requests %q, want %q", requests, want)
+			t.Errorf("paths of two reads, each with its If-None-Match = %q, want %q", requests, want)
 		}
 	})
 }
@@ -101,34 +107,44 @@ func TestAHostileServerCostsLittle(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		want string
-		h    http.HandlerFunc
+		name, want string
+		h          http.HandlerFunc
 	}{
-		{"no public address", redirect("https://inner.test/")},
-		{"away from HTTPS", redirect("http://status.acme.test/")},
-		{"redirects too often", redirect("/")},
-		{"status 503", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }},
-		{"is a web page", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") }},
-		{"larger than 4 MiB", func(w http.ResponseWriter, _ *http.Request) { flood(w) }},
-		{"larger than 4 MiB", func(w http.ResponseWriter, _ *http.Request) {
+		{"a redirect to an inner host", "no public address", redirect("https://inner.test/")},
+		{"a redirect to HTTP", "away from HTTPS", redirect("http://status.acme.test/")},
+		{"a redirect to itself", "redirects too often", redirect("/")},
+		{"an error", "status 503", func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}},
+		{"a web page", "is a web page", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html>") }},
+		{"an endless body", "larger than 4 MiB", func(w http.ResponseWriter, _ *http.Request) { flood(w) }},
+		{"a gzip bomb", "larger than 4 MiB", func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Encoding", "gzip")
 			z := gzip.NewWriter(w)
 			z.Write(make([]byte, 2*maxBody))
 			z.Close()
 		}},
-		{"no answer within 30s", func(w http.ResponseWriter, r *http.Request) {
+		{"a body that never comes", "no answer within 30s", func(w http.ResponseWriter, r *http.Request) {
 			w.(http.Flusher).Flush()
 			<-r.Context().Done()
 		}},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			b := runBoard(t, Feed{Provider: "acme", Read: serve(t, c.h)})
-			time.Sleep(3 * time.Minute)
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := runBoard(t, Feed{Provider: "acme", Read: serve(t, c.h)})
+				time.Sleep(3 * time.Minute)
 
-			got := strings.Join(b.DescribeProblems(anyFeed), " ")
-			if !strings.Contains(got, c.want) || strings.Contains(got, "hunter2") || b.HasRead("acme") {
-				t.Errorf("the problem is %q, want %q", got, c.want)
-			}
+				got := strings.Join(b.DescribeProblems(anyFeed), " ")
+				if !strings.Contains(got, c.want) {
+					t.Errorf("the feed's problem = %q, want it to contain %q", got, c.want)
+				}
+				if strings.Contains(got, "hunter2") {
+					t.Errorf("the feed's problem = %q, want it without hunter2, the key in its URL", got)
+				}
+				if b.HasRead("acme") {
+					t.Error("HasRead after only failed reads = true, want false")
+				}
+			})
 		})
 	}
 }
@@ -156,8 +172,12 @@ func TestANoticeOutlastsAFeedThatFlaps(t *testing.T) {
 
 			n := b.Notices(time.Now())[0]
 			got := map[bool]string{true: "open", false: "over"}[n.Ended.IsZero()] + map[bool]string{true: ", stale"}[n.IsStale]
-			if got != want || n.Posted.Sub(began) > 2*time.Minute {
-				t.Fatalf("after %d answers %q it is %s since %v, want %s", times, answer, got, n.Posted, want)
+			if got != want {
+				t.Fatalf("the notice after %d answers %q is %q, want %q", times, answer, got, want)
+			}
+			if late := n.Posted.Sub(began); late > 2*time.Minute {
+				t.Fatalf("after %d answers %q, the notice is dated %v after the start, want its first date, within 2m",
+					times, answer, late)
 			}
 		}
 		play("listed", 1, "open")
@@ -185,8 +205,11 @@ func TestAHundredTenantsAreSpreadAndARefusalIsSilent(t *testing.T) {
 
 		mu.Lock()
 		defer mu.Unlock()
-		if problems := b.DescribeProblems(anyFeed); len(bySecond) != 100 || problems != nil {
-			t.Errorf("requests in %d seconds of an hour, want 100; problems: %q", len(bySecond), problems)
+		if len(bySecond) != 100 {
+			t.Errorf("100 tenants that refuse were asked in %d different seconds of an hour, want 100", len(bySecond))
+		}
+		if problems := b.DescribeProblems(anyFeed); problems != nil {
+			t.Errorf("problems of tenants that have not granted the permission = %q, want none", problems)
 		}
 	})
 }

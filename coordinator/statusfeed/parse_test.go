@@ -39,12 +39,14 @@ const statuspageFeed = `{"page": {"id": "p", "name": "Acme"}, "components": [{"n
  {"id": "s3", "name": "New SMTP addresses", "status": "monitoring", "impact": "none", "created_at": "2027-01-01T10:00:00Z"}],
  "scheduled_maintenances": [{"id": "s4", "name": "MX upgrade", "status": "scheduled", "impact": "maintenance", "created_at": "2027-01-01T09:00:00Z"}]}`
 
-// The entry is dated by its latest post, and its first post was in the old year, in another zone.
+// The entry a1 is dated by its latest post. Its first post was in the old year, in another time zone.
 var atomFeed = `<?xml version="1.0" encoding="UTF-8"?><feed xmlns="http://www.w3.org/2005/Atom"><title>Acme</title>
  <entry><id>a1</id><published>2027-01-01T11:30:20Z</published><updated>2027-01-01T11:30:20Z</updated><title>Delivery is slow</title>
   <link rel="self" href="https://status.acme.com/self"/><link rel="alternate" href="https://status.acme.com/incidents/a1"/><content type="html">` +
-	html.EscapeString(`<p><small>Jan <var data-var='date'> 1</var>, <var data-var='time'>03:30</var> PST</small><br><strong>Update</strong> - Still slow.</p>`+
-		`<p><small>Dec <var data-var='date'>31</var>, <var data-var='time'>23:50</var> PST</small><br><strong>Investigating</strong> - Looking.</p>`) + `</content></entry>
+	html.EscapeString(`<p><small>Jan <var data-var='date'> 1</var>, <var data-var='time'>03:30</var> PST</small>`+
+		`<br><strong>Update</strong> - Still slow.</p>`+
+		`<p><small>Dec <var data-var='date'>31</var>, <var data-var='time'>23:50</var> PST</small>`+
+		`<br><strong>Investigating</strong> - Looking.</p>`) + `</content></entry>
  <entry><id>a2</id><updated>2027-01-01T06:00:00Z</updated><title>Mail outage</title><summary>We are on it.</summary></entry>
  <entry><id>a3</id><updated>2027-01-01T05:00:00Z</updated><title>A new spam report</title></entry>
  <entry><id>a4</id><updated>2026-12-01T06:00:00Z</updated><title>Mail outage</title></entry></feed>`
@@ -96,27 +98,42 @@ func TestFormatsAreToldApart(t *testing.T) {
 			"r2 maintenance 12:00 | Mail servers restart | https://status.acme.com/",
 			"r1 incident 10:15-11:00 | Email delays | https://status.io/pages/incident/p/r1"}},
 	} {
-		entries, err := parseFeed([]byte(c.body), noon)
-		if diff := cmp.Diff(c.want, describe(selectNotices(entries, address, c.only, noon))); err != nil || diff != "" {
-			t.Errorf("%s: %v\n%s", c.name, err, diff)
-		}
+		t.Run(c.name, func(t *testing.T) {
+			entries, err := parseFeed([]byte(c.body), noon)
+			if err != nil {
+				t.Fatalf("error for a sound feed = %v, want none", err)
+			}
+			if diff := cmp.Diff(c.want, describe(selectNotices(entries, address, c.only, noon))); diff != "" {
+				t.Errorf("notices of the feed (-want +got):\n%s", diff)
+			}
+		})
 	}
 }
 
 func TestOnlyExchangeOnlineCountsInATenant(t *testing.T) {
 	entries, err := parseMicrosoft([]byte(microsoftFeed))
+	if err != nil {
+		t.Fatalf("error for a sound feed = %v, want none", err)
+	}
 	want := []string{
 		"EX1 incident 10:15 | Users cannot send | " + adminCenter + "EX1",
 		"EX2 advisory 09:00 | Search is slow | " + adminCenter + "EX2",
 		"EX3 advisory 08:00 | Your connector is wrong | " + adminCenter + "EX3",
 	}
-	if diff := cmp.Diff(want, describe(selectNotices(entries, &url.URL{Host: "admin.microsoft.com"}, nil, noon))); err != nil || diff != "" {
-		t.Errorf("%v\n%s", err, diff)
+	notices := selectNotices(entries, &url.URL{Host: "admin.microsoft.com"}, nil, noon)
+	if diff := cmp.Diff(want, describe(notices)); diff != "" {
+		t.Errorf("notices of a tenant with issues in Exchange Online and Teams (-want +got):\n%s", diff)
 	}
 }
 
 // An answer that is not understood must not read as "no incidents", which would end the tickets.
 func TestABrokenFeedIsAnError(t *testing.T) {
+	for _, body := range []string{`{"incidents": []}`, "[]", "<feed></feed>"} {
+		if entries, err := parseFeed([]byte(body), noon); len(entries) > 0 || err != nil {
+			t.Errorf("parseFeed(%q) = %v, %v; want no entries and no error", body, entries, err)
+		}
+	}
+
 	for _, body := range []string{
 		"", "null", "{}", `{"error": "down"}`, `{"incidents": 3}`, "[1]", "Service Unavailable", "<error/>",
 		googleFeed[:300], statuspageFeed[:300], atomFeed[:len(atomFeed)-7],
@@ -125,9 +142,11 @@ func TestABrokenFeedIsAnError(t *testing.T) {
 		"<feed>" + strings.Repeat("<a>", 100) + strings.Repeat("</a>", 100) + "</feed>",
 		"<feed><entry>" + strings.Repeat("<a>", 100) + strings.Repeat("</a>", 100) + "</entry></feed>",
 	} {
-		if _, err := parseFeed([]byte(body), noon); err == nil {
-			t.Errorf("no error for %.80q", body)
-		}
+		t.Run(fmt.Sprintf("%.30q", body), func(t *testing.T) {
+			if _, err := parseFeed([]byte(body), noon); err == nil {
+				t.Errorf("parseFeed(%.80q) succeeds, want an error", body)
+			}
+		})
 	}
 }
 
@@ -146,39 +165,65 @@ func TestHostileNoticesAreMadeHarmless(t *testing.T) {
 		"[Log in](https://evil.example/x) www.evil.com": "(Log in)(https… …",
 		strings.Repeat("ä", 1e6):                        strings.Repeat("ä", maxTitle-1) + "…",
 	} {
-		if got := clean(func(e *entry) { e.title = title })[0].Title; got != want {
-			t.Errorf("the title %.50q became %.200q, want %.200q", title, got, want)
-		}
+		t.Run(fmt.Sprintf("title %.20q", title), func(t *testing.T) {
+			if got := clean(func(e *entry) { e.title = title })[0].Title; got != want {
+				t.Errorf("the title %.50q became %.200q, want %.200q", title, got, want)
+			}
+		})
+	}
+
+	const ownLink = "https://status.acme.com/incidents/x"
+	if got := clean(func(e *entry) { e.link = ownLink }); len(got) != 1 || got[0].Link != ownLink {
+		t.Errorf("notices of a harmless entry = %+v, want one that keeps its link %s", got, ownLink)
 	}
 
 	for _, link := range []string{
-		"javascript:alert(1)", "http://status.acme.com/x", "https://evil.com/", "//evil.com/", "https://status.acme.com@evil.com/",
-		"https://acme.com.evil.com/", `https://status.acme.com/?"><b>`, "https://status.acme.com/" + strings.Repeat("a", 1000),
+		"javascript:alert(1)", "http://status.acme.com/x", "https://evil.com/",
+		"//evil.com/", "https://status.acme.com@evil.com/",
+		"https://acme.com.evil.com/", `https://status.acme.com/?"><b>`,
+		"https://status.acme.com/" + strings.Repeat("a", 1000),
 	} {
-		if got := clean(func(e *entry) { e.link = link })[0].Link; got != "https://status.acme.com/" {
-			t.Errorf("the link %.50q became %.50q", link, got)
-		}
+		t.Run(fmt.Sprintf("link %.40s", link), func(t *testing.T) {
+			if got := clean(func(e *entry) { e.link = link })[0].Link; got != "https://status.acme.com/" {
+				t.Errorf("the link %.50q became %.50q, want the feed's own site, https://status.acme.com/", link, got)
+			}
+		})
 	}
 
 	for _, posted := range []time.Time{{}, time.Unix(0, 0), noon.AddDate(7000, 0, 0), noon.Add(2 * time.Hour)} {
-		if got := clean(func(e *entry) { e.posted = posted }); got != nil {
-			t.Errorf("a notice of %v is kept", posted)
-		}
+		t.Run("posted "+posted.UTC().Format(time.DateTime), func(t *testing.T) {
+			if got := clean(func(e *entry) { e.posted = posted }); got != nil {
+				t.Errorf("notices at %v of an entry that is dated %v = %+v, want none", noon, posted, got)
+			}
+		})
 	}
 }
 
 func TestThousandsOfIncidentsAreCut(t *testing.T) {
 	var items, incidents []string
 	for i := range 5000 {
-		items = append(items, fmt.Sprintf("<entry><id>%d</id><title>Mail outage</title><updated>2027-01-01T11:00:00Z</updated></entry>", i))
-		incidents = append(incidents, fmt.Sprintf(`{"id": "%d", "name": "Mail outage", "created_at": "2027-01-01T11:00:00Z"}`, i))
+		items = append(items,
+			fmt.Sprintf("<entry><id>%d</id><title>Mail outage</title><updated>2027-01-01T11:00:00Z</updated></entry>", i))
+		incidents = append(incidents,
+			fmt.Sprintf(`{"id": "%d", "name": "Mail outage", "created_at": "2027-01-01T11:00:00Z"}`, i))
 	}
 
-	for _, body := range []string{"<feed>" + strings.Join(items, "") + "</feed>", `{"incidents": [` + strings.Join(incidents, ",") + "]}"} {
-		entries, err := parseFeed([]byte(body), noon)
-		if kept := selectNotices(entries, address, nil, noon); err != nil || len(entries) != maxItems || len(kept) != maxNotices {
-			t.Errorf("%d are read and %d kept: %v", len(entries), len(kept), err)
-		}
+	for name, body := range map[string]string{
+		"atom":       "<feed>" + strings.Join(items, "") + "</feed>",
+		"statuspage": `{"incidents": [` + strings.Join(incidents, ",") + "]}",
+	} {
+		t.Run(name, func(t *testing.T) {
+			entries, err := parseFeed([]byte(body), noon)
+			if err != nil {
+				t.Fatalf("error for a feed of 5,000 incidents = %v, want none", err)
+			}
+			if len(entries) != maxItems {
+				t.Errorf("entries read of 5,000 = %d, want %d", len(entries), maxItems)
+			}
+			if kept := selectNotices(entries, address, nil, noon); len(kept) != maxNotices {
+				t.Errorf("notices kept of 5,000 = %d, want %d", len(kept), maxNotices)
+			}
+		})
 	}
 }
 
@@ -192,10 +237,20 @@ func FuzzFeed(f *testing.F) {
 		tenant, _ := parseMicrosoft(body)
 		for _, n := range selectNotices(append(public, tenant...), address, nil, noon) {
 			isHidden := func(r rune) bool { return !unicode.IsPrint(r) }
-			isPlain := utf8.ValidString(n.Title) && !strings.ContainsAny(n.Title, "<>@") && !strings.ContainsFunc(n.Title, isHidden)
-			isInRange := !n.Posted.After(noon) && !n.Ended.After(noon) && noon.Sub(n.Posted) <= maxAge
-			if !isPlain || !isInRange || utf8.RuneCountInString(n.Title) > maxTitle || !simpleLink.MatchString(n.Link) || !simpleID.MatchString(n.ID) {
-				t.Errorf("not harmless: %+v", n)
+			for want, holds := range map[string]bool{
+				"a title of valid UTF-8":            utf8.ValidString(n.Title),
+				"a title without <, > and @":        !strings.ContainsAny(n.Title, "<>@"),
+				"a title of printable characters":   !strings.ContainsFunc(n.Title, isHidden),
+				"a title no longer than maxTitle":   utf8.RuneCountInString(n.Title) <= maxTitle,
+				"a start that is not in the future": !n.Posted.After(noon),
+				"an end that is not in the future":  !n.Ended.After(noon),
+				"a start no older than maxAge":      noon.Sub(n.Posted) <= maxAge,
+				"a link that matches simpleLink":    simpleLink.MatchString(n.Link),
+				"an ID that matches simpleID":       simpleID.MatchString(n.ID),
+			} {
+				if !holds {
+					t.Errorf("notice at %v = %+v, want %s", noon, n, want)
+				}
 			}
 		}
 	})
@@ -212,33 +267,49 @@ func TestOnlyNoticesAboutTheMailServiceCount(t *testing.T) {
 		{"Billing and inbound mail are down", "", true},
 		{"Service disruption", "Some messages are delayed.", true},
 	} {
-		if got := isAboutMail(c.title, c.title+"\n"+c.text); got != c.want {
-			t.Errorf("%s: got %v", c.title, got)
-		}
+		t.Run(c.title, func(t *testing.T) {
+			if got := isAboutMail(c.title, c.title+"\n"+c.text); got != c.want {
+				t.Errorf("the notice %q with the text %q is about mail = %t, want %t", c.title, c.text, got, c.want)
+			}
+		})
 	}
 }
 
 func TestAnIncidentOfTheWholeSuiteOpensATicketOnlyIfItNamesExchange(t *testing.T) {
-	for fields, want := range map[string]string{
-		`"classification": "incident", "details": [{"name": "AffectedChildWorkloads", "value": "Exchange Online,Teams"}]`: "ticket",
-		`"classification": "incident", "posts": [{"description": {"content": "Exchange Online is affected too."}}]`:       "ticket",
-		`"classification": "incident", "title": "Users cannot exchange files in Teams"`:                                   "shown",
-		`"classification": "advisory", "title": "The reports on Exchange are late"`:                                       "dropped",
+	for name, c := range map[string]struct{ fields, want string }{
+		"Exchange is among its workloads": {
+			`"classification": "incident", ` +
+				`"details": [{"name": "AffectedChildWorkloads", "value": "Exchange Online,Teams"}]`,
+			"ticket",
+		},
+		"a post names Exchange": {
+			`"classification": "incident", "posts": [{"description": {"content": "Exchange Online is affected too."}}]`,
+			"ticket",
+		},
+		"exchange is only a verb": {
+			`"classification": "incident", "title": "Users cannot exchange files in Teams"`, "shown",
+		},
+		"an advisory": {`"classification": "advisory", "title": "The reports on Exchange are late"`, "dropped"},
 	} {
-		const issue = `{"value": [{"id": "MO1", "service": "Microsoft 365 suite", "startDateTime": %q, %s}]}`
-		read := NewTenantReader(func(context.Context) ([]byte, error) {
-			return fmt.Appendf(nil, issue, time.Now().Format(time.RFC3339), fields), nil
-		})
+		t.Run(name, func(t *testing.T) {
+			const issue = `{"value": [{"id": "MO1", "service": "Microsoft 365 suite", "startDateTime": %q, %s}]}`
+			read := NewTenantReader(func(context.Context) ([]byte, error) {
+				return fmt.Appendf(nil, issue, time.Now().Format(time.RFC3339), c.fields), nil
+			})
 
-		notices, err := read(t.Context())
-		got := "ticket"
-		if len(notices) == 0 {
-			got = "dropped"
-		} else if notices[0].IsOnlyShown {
-			got = "shown"
-		}
-		if got != want || err != nil {
-			t.Errorf("%s: %s, want %s: %v", fields, got, want, err)
-		}
+			notices, err := read(t.Context())
+			if err != nil {
+				t.Fatalf("error for a sound feed = %v, want none", err)
+			}
+			got := "ticket"
+			if len(notices) == 0 {
+				got = "dropped"
+			} else if notices[0].IsOnlyShown {
+				got = "shown"
+			}
+			if got != c.want {
+				t.Errorf("fate of an issue of the whole suite with %s = %q, want %q", c.fields, got, c.want)
+			}
+		})
 	}
 }
