@@ -3,6 +3,7 @@ package coordinator
 import (
 	"encoding/csv"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -41,9 +42,11 @@ type stage struct {
 	c        *Coordinator
 	world    *regions
 	pd       pagersim.Server
-	canaries []probes.Canary // that each region has sent
+	canaries []probes.Canary // the canaries that each region has sent
+	lastRun  string          // what the last call of run has played
 }
 
+// play runs a script on a new stage, and returns the stage.
 func play(t *testing.T, script func(*stage)) *stage { return playWith(t, func(*Config) {}, script) }
 
 // playWith is play with a changed configuration.
@@ -51,11 +54,18 @@ func playWith(t *testing.T, change func(*Config), script func(*stage)) *stage {
 	s := &stage{}
 	synctest.Test(t, func(t *testing.T) {
 		r := wiretest.NewRoster([]string{"in", "out"}, "eu", "us", "ap")
-		to, err := pagerduty.New(pagerduty.Config{RoutingKey: secret.New("key"), Transport: testnet.Transport{Handler: &s.pd}})
+		to, err := pagerduty.New(pagerduty.Config{
+			RoutingKey: secret.New("key"),
+			Transport:  testnet.Transport{Handler: &s.pd},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		cfg := Config{Node: newNode(t, r, r.Coordinators()[0].Name), Store: store.NewInMemory(), Routes: []notify.Route{{To: to}}}
+		cfg := Config{
+			Node:   newNode(t, r, r.Coordinators()[0].Name),
+			Store:  store.NewInMemory(),
+			Routes: []notify.Route{{To: to}},
+		}
 		change(&cfg)
 		s.c, err = New(cfg)
 		if err != nil {
@@ -69,20 +79,40 @@ func playWith(t *testing.T, change func(*Config), script func(*stage)) *stage {
 	return s
 }
 
-// run lets the canaries of all regions fare alike on the two services, for some minutes.
+// run lets some minutes pass, in which the canaries of all regions have the given fates on "in" and "out".
 func (s *stage) run(minutes int, in, out vote.Reason) {
+	s.lastRun = fmt.Sprintf("%d min of in: %s, out: %s", minutes, fateName(in), fateName(out))
 	for round := range 6 * minutes {
 		time.Sleep(10 * time.Second)
 		for i, why := range []vote.Reason{in, out} {
 			if round%6 == 0 {
-				outcome := map[vote.Reason]probes.Outcome{works: probes.Delivered, vote.Slow: probes.Late, vote.Refused: probes.Failed, vote.Missing: probes.Lost}[why]
-				s.canaries = append(s.canaries, probes.Canary{Service: s.world.roster.Services[i].Name, Route: "route", Sent: time.Now(), Outcome: outcome})
+				outcome := map[vote.Reason]probes.Outcome{
+					works:        probes.Delivered,
+					vote.Slow:    probes.Late,
+					vote.Refused: probes.Failed,
+					vote.Missing: probes.Lost,
+				}[why]
+				s.canaries = append(s.canaries, probes.Canary{
+					Service: s.world.roster.Services[i].Name,
+					Route:   "route",
+					Sent:    time.Now(),
+					Outcome: outcome,
+				})
 			}
 		}
 		synctest.Wait()
 		decide(s.c, time.Now(), s.world.observeAll(time.Now(), in, out))
 	}
 	synctest.Wait()
+}
+
+// situation tells a failure message how far the script has come.
+func (s *stage) situation() string {
+	elapsed := time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC))
+	if s.lastRun == "" {
+		return fmt.Sprintf("after %v", elapsed)
+	}
+	return fmt.Sprintf("after %v (last played: %s)", elapsed, s.lastRun)
 }
 
 // wantAlerts checks all alerts that PagerDuty has had, each as "KEY SEVERITY STATE".
@@ -93,7 +123,7 @@ func (s *stage) wantAlerts(want ...string) {
 		got = append(got, a.Key+" "+a.Severity+map[bool]string{true: " open", false: " resolved"}[a.Open()])
 	}
 	if !slices.Equal(got, want) {
-		s.Fatalf("alerts %q, want %q", got, want)
+		s.Fatalf("PagerDuty's alerts %s = %q, want %q", s.situation(), got, want)
 	}
 }
 
@@ -106,16 +136,21 @@ func TestTwoServicesAreOneAlert(t *testing.T) {
 			play(t, func(s *stage) {
 				s.run(apart, vote.Refused, works)
 				s.run(2, vote.Refused, vote.Refused)
-				if calls := s.pd.RecordedCalls(); len(calls) == 0 || !strings.Contains(string(calls[len(calls)-1].Payload), "in and out: mail is refused") {
-					s.Errorf("the alert does not name both: %+v", s.pd.Incidents())
+				calls := s.pd.RecordedCalls()
+				if len(calls) == 0 {
+					s.Fatal("PagerDuty got no call while both services were down, want a trigger")
 				}
+				wantContains(s, "last call to PagerDuty while both services are down",
+					string(calls[len(calls)-1].Payload), "in and out: mail is refused")
 				s.run(5, works, vote.Refused)
 				s.wantAlerts(firstAlert + " critical open")
 				s.run(5, works, works)
 				s.wantAlerts(firstAlert + " critical resolved")
-				if all := s.c.Incidents(); len(all) != 1 || all[0].ServiceNames() != "in, out" {
-					s.Errorf("%+v", all)
+				all := s.c.Incidents()
+				if len(all) != 1 {
+					s.Fatalf("incidents after both services have recovered = %q, want one", idsAndStates(all))
 				}
+				wantEqual(s, "services of the incident", all[0].ServiceNames(), "in, out")
 			})
 		})
 	}
@@ -129,7 +164,7 @@ func TestARaiseAlertsOnce(t *testing.T) {
 		s.wantAlerts(firstAlert+"/low warning resolved", firstAlert+" critical open")
 		s.run(slowShows, vote.Slow, works) // lowered, and soon raised again
 		s.run(2, vote.Refused, works)
-		s.run(20, works, works) // the hold after slow mail is long
+		s.run(20, works, works) // the hold-down after slow mail is long
 		s.wantAlerts(firstAlert+"/low warning resolved", firstAlert+" critical resolved")
 	})
 }
@@ -148,9 +183,11 @@ func TestAServiceThatFailsMuchLaterAlertsAgain(t *testing.T) {
 		for _, e := range in.Timeline {
 			lines[e.What]++
 		}
-		if lines[api.Alerted] != 2 || lines[api.Resolved] != 2 || lines[api.Acknowledged] != 2 || in.AcknowledgedBy != "jane" || in.Alerts != 2 {
-			s.Errorf("%+v", in)
+		for _, kind := range []api.EventKind{api.Alerted, api.Resolved, api.Acknowledged} {
+			wantEqual(s, fmt.Sprintf("%q events in the timeline after two alerts", kind), lines[kind], 2)
 		}
+		wantEqual(s, "AcknowledgedBy after jane and then joe have acknowledged", in.AcknowledgedBy, "jane")
+		wantEqual(s, "alerts that the incident counts", in.Alerts, 2)
 	})
 }
 
@@ -172,7 +209,8 @@ func TestALongOutageResolvesItsSecondAlert(t *testing.T) {
 	})
 }
 
-// This coordinator knows of the second alert only by its receipt, and the sender is gone.
+// Another coordinator has sent the incident's second alert, and is gone. This one knows of that alert only by
+// the receipt, and must resolve it.
 func TestTheSecondAlertOfAnotherIsResolved(t *testing.T) {
 	play(t, func(s *stage) {
 		s.run(2, vote.Refused, works)
@@ -182,7 +220,11 @@ func TestTheSecondAlertOfAnotherIsResolved(t *testing.T) {
 			s.Fatal(err)
 		}
 		s.c.cfg.Store.Note(store.Change{Receipts: []store.Receipt{{State: store.Sent, Attempt: 1, At: e.At, Seen: e.At,
-			ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: e.Alert, Action: e.Action}, Destination: "pagerduty", Coordinator: "coordinator-us"}}}})
+			ReceiptID: store.ReceiptID{
+				JobID:       store.JobID{Alert: e.Alert, Action: e.Action},
+				Destination: "pagerduty",
+				Coordinator: "coordinator-us",
+			}}}})
 		s.run(5, works, works)
 		s.wantAlerts(firstAlert+" critical resolved", secondAlert+" critical resolved")
 	})
@@ -190,19 +232,26 @@ func TestTheSecondAlertOfAnotherIsResolved(t *testing.T) {
 
 func TestASilenceHidesNoOtherService(t *testing.T) {
 	for apart, key := range map[int]string{0: firstAlert, 2: firstAlert, 11: secondAlert} {
-		play(t, func(s *stage) {
-			r, err := s.c.AddRemark(api.Remark{Kind: api.Silence, Services: []string{"in"}, Until: time.Now().Add(time.Hour), Author: "ann"})
-			if err != nil {
-				s.Fatal(err)
-			}
-			silence := "mailquorum/test/silence/" + r.ID + "/1 info open"
-			s.run(1, works, works)
-			s.run(apart, vote.Refused, works)
-			s.wantAlerts(silence)
-			s.run(2, vote.Refused, vote.Refused)
-			s.wantAlerts(silence, key+" critical open")
-			s.run(5, works, works)
-			s.wantAlerts(silence, key+" critical resolved")
+		t.Run(fmt.Sprintf("%d minutes apart", apart), func(t *testing.T) {
+			play(t, func(s *stage) {
+				r, err := s.c.AddRemark(api.Remark{
+					Kind:     api.Silence,
+					Services: []string{"in"},
+					Until:    time.Now().Add(time.Hour),
+					Author:   "ann",
+				})
+				if err != nil {
+					s.Fatal(err)
+				}
+				silence := "mailquorum/test/silence/" + r.ID + "/1 info open"
+				s.run(1, works, works)
+				s.run(apart, vote.Refused, works)
+				s.wantAlerts(silence)
+				s.run(2, vote.Refused, vote.Refused)
+				s.wantAlerts(silence, key+" critical open")
+				s.run(5, works, works)
+				s.wantAlerts(silence, key+" critical resolved")
+			})
 		})
 	}
 }
@@ -231,14 +280,15 @@ func (s *stage) copyCanaries() {
 
 func TestReportsTellServicesAndLevelsApart(t *testing.T) {
 	for name, x := range map[string]struct {
-		minutes   int              // of each phase
-		phases    [][2]vote.Reason // of "in" and "out"
-		says, not []string
-		troubled  map[string]int // lines of the CSV
+		minutes   int              // the length of each phase
+		phases    [][2]vote.Reason // the fates of the mail of "in" and "out"
+		says, not []string         // what the report must say, and must not
+		troubled  map[string]int   // the CSV's lines of mail that was not delivered in time, by service and outcome
 	}{
 		"both down": {
 			2, [][2]vote.Reason{{works, vote.Missing}, {vote.Missing, vote.Missing}, {works, vote.Missing}},
-			[]string{"in and out: mail was stuck for 6 minutes", "in was stuck from 00:02 to 00:04 (2 minutes).", "out was stuck from 00:00 to 00:06 (6 minutes).",
+			[]string{"in and out: mail was stuck for 6 minutes", "in was stuck from 00:02 to 00:04 (2 minutes).",
+				"out was stuck from 00:00 to 00:06 (6 minutes).",
 				"| eu | in: not arrived | 2 | 2000-01-01 00:02:10 | 2000-01-01 00:03:10 |",
 				"| eu | out: not arrived | 6 | 2000-01-01 00:00:10 | 2000-01-01 00:05:10 |"},
 			nil, map[string]int{"in lost": 6, "out lost": 18},
@@ -269,26 +319,28 @@ func TestReportsTellServicesAndLevelsApart(t *testing.T) {
 			s.copyCanaries()
 			noteSyncs(s.c, time.Now())
 			r, err := s.c.Report(firstIncident, "")
-			write, err2 := s.c.Canaries(firstIncident, "")
-			if err != nil || err2 != nil {
-				t.Fatal(err, err2)
+			if err != nil {
+				t.Fatal(err)
+			}
+			write, err := s.c.Canaries(firstIncident, "")
+			if err != nil {
+				t.Fatal(err)
 			}
 			var text, table strings.Builder
 			if err := errors.Join(report.NewIncidentReport(r).Markdown(&text), write(&table)); err != nil {
 				t.Fatal(err)
 			}
-			t.Log(text.String())
-			for _, words := range slices.Concat(x.says, x.not) {
-				if want := slices.Contains(x.says, words); strings.Contains(text.String(), words) != want {
-					t.Errorf("the report has %q: %v", words, !want)
-				}
-			}
+			wantContains(t, "report", text.String(), x.says...)
+			wantLacks(t, "report", text.String(), x.not...)
 			if !slices.IsSortedFunc(r.Missing, func(a, b api.Canary) int { return a.Sent.Compare(b.Sent) }) {
-				t.Error("the missing mail is not in the order of sending")
+				t.Errorf("missing mail of the report = %+v, want it in the order of sending", r.Missing)
 			}
 			rows, err := csv.NewReader(strings.NewReader(table.String())).ReadAll()
-			if err != nil || len(rows) != 1+r.Incident.Mail.Sent {
-				t.Fatalf("%d lines for %d canaries: %v", len(rows), r.Incident.Mail.Sent, err)
+			if err != nil {
+				t.Fatalf("reading the CSV: %v", err)
+			}
+			if got, want := len(rows), 1+r.Incident.Mail.Sent; got != want {
+				t.Fatalf("the CSV has %d lines, want %d: a header, and one for each canary", got, want)
 			}
 			troubled := map[string]int{}
 			for _, row := range rows[1:] {
@@ -297,7 +349,7 @@ func TestReportsTellServicesAndLevelsApart(t *testing.T) {
 				}
 			}
 			if !maps.Equal(troubled, x.troubled) {
-				t.Errorf("the CSV has %v, want %v", troubled, x.troubled)
+				t.Errorf("lines of the CSV with another outcome than delivered = %v, want %v", troubled, x.troubled)
 			}
 		})
 	}
@@ -318,14 +370,15 @@ func TestMaintenanceSilencesOnlyFromItsStart(t *testing.T) {
 		s.run(1, vote.Refused, works)
 		s.wantAlerts(firstAlert + " critical open")
 
-		// No reminders run: the alert that it holds back has it announced.
+		// sendReminders is not called here: the window is announced because it holds an alert back.
 		s.run(17, works, works)
 		s.run(2, vote.Refused, works)
 		s.wantAlerts(firstAlert+" critical resolved", announcement)
 	})
 }
 
-// The pager once got a critical alert that said "mail is working again".
+// Mail recovers during a maintenance window, and the incident outlasts the window. The pager once got a critical
+// alert then, which said "mail is working again".
 func TestGoodNewsAtTheEndOfAWindowWakesNobody(t *testing.T) {
 	for name, x := range map[string]struct {
 		after vote.Reason // the fate of the mail just after the window
@@ -359,10 +412,15 @@ func TestGoodNewsAtTheEndOfAWindowWakesNobody(t *testing.T) {
 	}
 }
 
-// The first service is not silenced, but it has alerted already.
+// "in" is not silenced, and has alerted already. When the silenced "out" fails too, no second alert follows.
 func TestASilencedServiceThatFailsLaterDoesNotAlert(t *testing.T) {
 	play(t, func(s *stage) {
-		r, err := s.c.AddRemark(api.Remark{Kind: api.Silence, Services: []string{"out"}, Until: time.Now().Add(time.Hour), Author: "ann"})
+		r, err := s.c.AddRemark(api.Remark{
+			Kind:     api.Silence,
+			Services: []string{"out"},
+			Until:    time.Now().Add(time.Hour),
+			Author:   "ann",
+		})
 		if err != nil {
 			s.Fatal(err)
 		}
@@ -374,7 +432,7 @@ func TestASilencedServiceThatFailsLaterDoesNotAlert(t *testing.T) {
 	})
 }
 
-// The outbox forgets other finished jobs after a day.
+// The outbox forgets finished jobs after a day. It must keep the announcement of a longer silence, to resolve it.
 func TestASilenceOfDaysIsResolved(t *testing.T) {
 	play(t, func(s *stage) {
 		r, err := s.c.AddRemark(api.Remark{Kind: api.Silence, Until: time.Now().Add(72 * time.Hour), Author: "ann"})

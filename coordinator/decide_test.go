@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/records/store"
@@ -36,14 +38,22 @@ func TestMissedEnd(t *testing.T) {
 	decide(away, now, g.result(now))
 	want, _ := there.cfg.Store.Incident(firstIncident)
 	got, _ := away.cfg.Store.Incident(firstIncident)
-	isSame := got.Onset.Equal(want.Onset) && got.Closed.Sub(want.Closed).Abs() < time.Second && got.Recovering.Equal(want.Recovering)
-	if want.State != "closed" || got.State != "closed" || !isSame || !reflect.DeepEqual(got.Suspicions, want.Suspicions) {
-		t.Errorf("%+v\nwant %+v", got, want)
+	wantEqual(t, "state at the coordinator that saw the end", want.State, "closed")
+	wantEqual(t, "state at the coordinator that was cut off", got.State, "closed")
+	if !got.Onset.Equal(want.Onset) {
+		t.Errorf("Onset at the coordinator that was cut off = %v, want %v", got.Onset, want.Onset)
 	}
-	for _, j := range away.cfg.Store.ListJobs(false) {
-		if j.Action == store.Trigger {
-			t.Errorf("an alert still waits: %+v", j)
-		}
+	if !got.Recovering.Equal(want.Recovering) {
+		t.Errorf("Recovering at the coordinator that was cut off = %v, want %v", got.Recovering, want.Recovering)
+	}
+	if got.Closed.Sub(want.Closed).Abs() >= time.Second {
+		t.Errorf("Closed at the coordinator that was cut off = %v, want within a second of %v", got.Closed, want.Closed)
+	}
+	if !reflect.DeepEqual(got.Suspicions, want.Suspicions) {
+		t.Errorf("Suspicions at the coordinator that was cut off = %+v, want %+v", got.Suspicions, want.Suspicions)
+	}
+	if keys := waitingTriggers(away.cfg.Store); len(keys) > 0 {
+		t.Errorf("triggers that wait at the coordinator that was cut off = %q, want none", keys)
 	}
 }
 
@@ -61,13 +71,17 @@ func TestALateObservationExtendsTheDowntime(t *testing.T) {
 	now = now.Add(10 * time.Second)
 	decide(c, now, g.observeAll(now, works))
 	decide(c, now, g.observeAll(last, vote.Refused))
-	if in, _ := c.Incident(firstIncident); len(in.Suspicions) != 1 || !in.Suspicions[0].To.Equal(last.Add(-time.Second)) {
-		t.Errorf("%+v", in.Suspicions)
+	in, _ := c.Incident(firstIncident)
+	if len(in.Suspicions) != 1 {
+		t.Fatalf("suspicions after a failure that came in late = %+v, want one", in.Suspicions)
+	}
+	if got, want := in.Suspicions[0].To, last.Add(-time.Second); !got.Equal(want) {
+		t.Errorf("end of the suspicion = %v, want %v, when the late failure was sent", got, want)
 	}
 }
 
-// A returning coordinator receives all records at once. It must drop none, because the mesh
-// does not repeat them.
+// A returning coordinator receives the incident counters of all providers at once. It must drop none, because
+// the mesh does not repeat them.
 func TestNewcomerTakesInAllIncidents(t *testing.T) {
 	var services []string
 	for i := range 100 {
@@ -91,9 +105,10 @@ func TestNewcomerTakesInAllIncidents(t *testing.T) {
 			}
 		}
 	}
-	if told < 2*len(services) || len(c.decider.counters) != told {
-		t.Errorf("%d records came, %d are taken in", told, len(c.decider.counters))
+	if want := 2 * len(services); told < want {
+		t.Errorf("%d messages with incident counters were accepted, want at least %d", told, want)
 	}
+	wantEqual(t, "incident counters that are queued for the decider", len(c.decider.counters), told)
 }
 
 // The thief of a coordinator's key says that an outage is over, and that many more have been. The outage stays open.
@@ -108,18 +123,25 @@ func TestARecordCannotEndAnOutage(t *testing.T) {
 		now = now.Add(10 * time.Second)
 		decide(c, now, g.observeAll(now, vote.Refused))
 	}
-	if all := c.Incidents(); len(all) != 1 || all[0].ID != firstIncident || all[0].State != "open" {
-		t.Errorf("%+v", all)
+	want := []string{firstIncident + " open"}
+	if diff := cmp.Diff(want, idsAndStates(c.Incidents())); diff != "" {
+		t.Errorf("incidents after a forged close (-want +got):\n%s", diff)
 	}
 }
 
+// The same incident counters are refused from an agent, and accepted from a coordinator.
 func TestAnAgentCannotSendARecord(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
-	forged := wire.IncidentCounters{Provider: "provider", Opened: 7, Closed: 7}
-	forward := c.decider.receiveCounters(wire.Envelope{Node: "agent-us", Body: wire.Marshal(&forged)}, nil)
-	if forward || len(c.decider.counters) > 0 {
-		t.Errorf("forwarded: %v, queued: %d", forward, len(c.decider.counters))
-	}
+	body := wire.Marshal(&wire.IncidentCounters{Provider: "provider", Opened: 7, Closed: 7})
+
+	forward := c.decider.receiveCounters(wire.Envelope{Node: "agent-us", Body: body}, nil)
+	wantEqual(t, "whether an agent's incident counters are forwarded", forward, false)
+	wantEqual(t, "queued incident counters after an agent's", len(c.decider.counters), 0)
+
+	peer := c.node.Roster.Coordinators()[1].Name
+	forward = c.decider.receiveCounters(wire.Envelope{Node: peer, Body: body}, nil)
+	wantEqual(t, "whether a coordinator's incident counters are forwarded", forward, true)
+	wantEqual(t, "queued incident counters after a coordinator's", len(c.decider.counters), 1)
 }
 
 func TestATriggerNeedsAQuorumAndAnOpenIncident(t *testing.T) {
@@ -129,16 +151,17 @@ func TestATriggerNeedsAQuorumAndAnOpenIncident(t *testing.T) {
 
 	for name, x := range map[string]struct {
 		in    api.Incident
-		heard int // regions of three
+		heard int // how many of the three regions are heard
 		want  notify.Need
 	}{
 		"open":            {open, 2, notify.Send},
 		"open, but blind": {open, 1, notify.Hold},
 		"closed":          {closed, 3, notify.Drop},
 	} {
-		hearRegions(c, x.heard)
-		if got := c.decider.checkAlert(x.in, store.Trigger); got != x.want {
-			t.Errorf("%s: %v, want %v", name, got, x.want)
-		}
+		t.Run(name, func(t *testing.T) {
+			hearRegions(c, x.heard)
+			what := fmt.Sprintf("a trigger with %d of 3 regions heard", x.heard)
+			wantNeed(t, what, c.decider.checkAlert(x.in, store.Trigger), x.want)
+		})
 	}
 }

@@ -21,6 +21,6 @@ func TestGaugeNamesTheSuspect(t *testing.T) {
 	collectService(set, api.Service{Name: "in", Path: &roster.Path{Providers: providers}, Suspects: providers[:1]})
 	collectService(set, api.Service{Name: "single-route"})
 	if want := []string{"[in acme gateway] 1"}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("labels and values of mailquorum_service_suspect = %q, want %q", got, want)
 	}
 }

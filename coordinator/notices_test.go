@@ -16,22 +16,33 @@ func TestAHundredTenantsAreOneDeclaration(t *testing.T) {
 	var all []statusfeed.Notice
 	for i := range 100 {
 		domain := fmt.Sprintf("c%d.test", i)
-		n := api.ProviderNotice{Provider: "microsoft", ID: "EX1", Kind: api.NoticeIncident, Title: "Mail is late", Domains: []string{domain}}
+		n := api.ProviderNotice{
+			Provider: "microsoft",
+			ID:       "EX1",
+			Kind:     api.NoticeIncident,
+			Title:    "Mail is late",
+			Domains:  []string{domain},
+		}
 		all = append(all, statusfeed.Notice{ProviderNotice: n, Services: []string{domain + "-inbound"}})
 	}
 	all[0].Ended = time.Unix(1, 0)
 
 	got := mergeTenants(all)
-	if len(got) != 1 || len(got[0].Services) != 100 || got[0].Title != "Mail is late" || !got[0].Ended.IsZero() {
-		t.Errorf("merged: %+v", got)
+	if len(got) != 1 {
+		t.Fatalf("the notices of 100 tenants are merged into %d, want 1", len(got))
+	}
+	wantEqual(t, "services of the merged notice", len(got[0].Services), 100)
+	wantEqual(t, "title of the merged notice", got[0].Title, "Mail is late")
+	if !got[0].Ended.IsZero() {
+		t.Errorf("Ended of the merged notice = %v, want zero: it has ended for only one tenant", got[0].Ended)
 	}
 
 	all[7].Title = "Mail to c7.test is late"
 	if got := mergeTenants(all)[0].Title; got != "EX1" {
-		t.Errorf("with titles that differ, the title is %q", got)
+		t.Errorf("merged title when the tenants' titles differ = %q, want the notice's ID, EX1", got)
 	}
 	if got := linkNotice(api.Incident{}, all[7].ProviderNotice).Notices[0].Title; got != "EX1" {
-		t.Errorf("an incident has the tenant's title %q", got)
+		t.Errorf("title of a tenant's notice in an incident = %q, want the notice's ID, EX1", got)
 	}
 }
 
@@ -50,9 +61,8 @@ func TestADeclaredTicketIsRememberedWhileItsNoticeIsNews(t *testing.T) {
 			st.Prune(now.AddDate(0, 0, days))
 			return len(health.ListTickets(st.ListJobs(true), nil)) > 0
 		}
-		if !isKnownAfter(3) || isKnownAfter(5) {
-			t.Error("want the ticket to be known for four days")
-		}
+		wantEqual(s, "whether the resolved ticket is known after 3 days", isKnownAfter(3), true)
+		wantEqual(s, "whether the resolved ticket is known after 5 days", isKnownAfter(5), false)
 	})
 }
 
@@ -71,16 +81,20 @@ func TestWhichNoticesAreAboutOurIncident(t *testing.T) {
 		"another tenant":  {func(n *statusfeed.Notice, _ *api.Incident) { n.Services = []string{"b"} }, false},
 		"a blind monitor": {func(_ *statusfeed.Notice, in *api.Incident) { in.Subject = "blind/acme" }, false},
 	} {
-		n := statusfeed.Notice{ProviderNotice: api.ProviderNotice{Provider: "acme", Posted: onset.Add(-time.Hour)}, Services: []string{"a"}}
-		in := api.Incident{
-			Subject:  "delivery/acme",
-			Services: []string{"a"},
-			Suspects: []roster.Provider{{Kind: roster.Gateway, Name: "acme"}},
-			Onset:    onset,
-			Closed:   onset.Add(3 * time.Hour),
-		}
-		if c.change(&n, &in); isAbout(n, in) != c.want {
-			t.Errorf("%s: want %v", name, c.want)
-		}
+		t.Run(name, func(t *testing.T) {
+			n := statusfeed.Notice{
+				ProviderNotice: api.ProviderNotice{Provider: "acme", Posted: onset.Add(-time.Hour)},
+				Services:       []string{"a"},
+			}
+			in := api.Incident{
+				Subject:  "delivery/acme",
+				Services: []string{"a"},
+				Suspects: []roster.Provider{{Kind: roster.Gateway, Name: "acme"}},
+				Onset:    onset,
+				Closed:   onset.Add(3 * time.Hour),
+			}
+			c.change(&n, &in)
+			wantEqual(t, "isAbout(notice, incident)", isAbout(n, in), c.want)
+		})
 	}
 }

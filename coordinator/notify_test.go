@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"mailquorum/coordinator/incident"
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/records/store"
@@ -21,31 +23,36 @@ func TestAnAlertEndsAsItBegan(t *testing.T) {
 		"selection": func(g *Config) { g.Routes = []notify.Route{{To: nobody{}, Only: &notify.Selection{}}} },
 		"routes":    func(g *Config) { g.Routes = nil },
 	} {
-		st := store.NewInMemory()
-		c := coordinator(t, st)
-		n := transition(c, incident.TransitionOpened, time.Now())
-		c.decider.commitTransitions([]incident.Transition{n}, nil)
-		began := c.notifier.transitionEvent(n)
-		st.Note(store.Change{Receipts: []store.Receipt{{State: store.Sent, Attempt: 1,
-			ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: n.Alert, Action: store.Trigger, Revision: n.Revision}, Destination: "nobody", Coordinator: "another"}}}})
-		change(&c.cfg)
-		reloadRoutes(t, c)
-		n.Kind = incident.TransitionClosed
-		c.decider.commitTransitions([]incident.Transition{n}, nil)
-		j, ok := st.FindJob(store.JobID{Alert: n.Alert, Action: store.Resolve})
-		if !ok {
-			t.Errorf("%s changed: the alert is not ended", what)
-			continue
-		}
-		var e notify.Event
-		if err := json.Unmarshal(j.Event, &e); err != nil {
-			t.Fatal(err)
-		}
-		for label, v := range began.Labels() {
-			if e.Labels()[label] != v {
-				t.Errorf("%s changed: the end has %s=%q, the beginning had %q", what, label, e.Labels()[label], v)
+		t.Run(what+" changed", func(t *testing.T) {
+			st := store.NewInMemory()
+			c := coordinator(t, st)
+			n := transition(c, incident.TransitionOpened, time.Now())
+			c.decider.commitTransitions([]incident.Transition{n}, nil)
+			began := c.notifier.transitionEvent(n)
+			st.Note(store.Change{Receipts: []store.Receipt{{State: store.Sent, Attempt: 1,
+				ReceiptID: store.ReceiptID{
+					JobID:       store.JobID{Alert: n.Alert, Action: store.Trigger, Revision: n.Revision},
+					Destination: "nobody",
+					Coordinator: "another",
+				}}}})
+			change(&c.cfg)
+			reloadRoutes(t, c)
+			n.Kind = incident.TransitionClosed
+			c.decider.commitTransitions([]incident.Transition{n}, nil)
+			j, ok := st.FindJob(store.JobID{Alert: n.Alert, Action: store.Resolve})
+			if !ok {
+				t.Fatal("the outbox has no resolve after the close, want one")
 			}
-		}
+			var e notify.Event
+			if err := json.Unmarshal(j.Event, &e); err != nil {
+				t.Fatal(err)
+			}
+			for label, v := range began.Labels() {
+				if e.Labels()[label] != v {
+					t.Errorf("label %s of the resolve = %q, want %q as in the trigger", label, e.Labels()[label], v)
+				}
+			}
+		})
 	}
 }
 
@@ -75,7 +82,8 @@ func TestASilenceEndsNoAlert(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
 	c.cfg.Routes = []notify.Route{{To: to}}
 	reloadRoutes(t, c)
-	for _, kind := range []api.Level{api.LevelRegional, api.LevelOutage} { // the outage's state is unknown: no vote has arrived
+	// No vote has arrived, so the coordinator does not know whether the outage goes on.
+	for _, kind := range []api.Level{api.LevelRegional, api.LevelOutage} {
 		n := transition(c, incident.TransitionOpened, time.Now())
 		if kind == api.LevelRegional {
 			n.Subject, n.Class = "regional/provider", kind
@@ -83,13 +91,18 @@ func TestASilenceEndsNoAlert(t *testing.T) {
 		n.Alert = api.AlertID{Cluster: c.node.Roster.Cluster, Subject: n.Subject, Epoch: n.Epoch}
 		c.decider.commitTransitions([]incident.Transition{n}, nil)
 		c.cfg.Store.Note(store.Change{Receipts: []store.Receipt{{State: store.Sent, Attempt: 1,
-			ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: n.Alert, Action: store.Trigger, Revision: n.Revision}, Destination: to.Name(), Coordinator: "another"}}}})
+			ReceiptID: store.ReceiptID{
+				JobID:       store.JobID{Alert: n.Alert, Action: store.Trigger, Revision: n.Revision},
+				Destination: to.Name(),
+				Coordinator: "another",
+			}}}})
 	}
-	if _, err := c.AddRemark(api.Remark{Kind: api.Silence, Services: []string{"mail"}, Until: time.Now().Add(time.Hour), Author: "ann"}); err != nil {
+	silence := api.Remark{Kind: api.Silence, Services: []string{"mail"}, Until: time.Now().Add(time.Hour), Author: "ann"}
+	if _, err := c.AddRemark(silence); err != nil {
 		t.Fatal(err)
 	}
 	if c.notifier.sendReminders(t.Context()); to.sent != 1 {
-		t.Errorf("repeated %d times in a silence, want 1", to.sent)
+		t.Errorf("reminders in a silence = %d, want 1: of the regional ticket, and not of the outage", to.sent)
 	}
 }
 
@@ -101,36 +114,54 @@ func TestANewDestinationIsToldOfWhatIsOpen(t *testing.T) {
 		waits       bool
 		left        string
 	}{
-		"the same":          {before: []notify.Route{{To: nobody{}}}, now: []notify.Route{{To: nobody{}}}},
-		"replaced":          {before: []notify.Route{{To: nobody{}}}, now: []notify.Route{{To: &forgetful{}}}, waits: true, left: "nobody"},
-		"added to an alert": {before: []notify.Route{{To: nobody{}}}, now: []notify.Route{{To: nobody{}, StandIn: &forgetful{}}}},
-		"the first":         {now: []notify.Route{{To: &forgetful{}}}, waits: true},
-		"none":              {before: []notify.Route{{To: nobody{}}}, left: "nobody"},
+		"the same": {before: []notify.Route{{To: nobody{}}}, now: []notify.Route{{To: nobody{}}}},
+		"replaced": {
+			before: []notify.Route{{To: nobody{}}},
+			now:    []notify.Route{{To: &forgetful{}}},
+			waits:  true,
+			left:   "nobody",
+		},
+		"added to an alert": {
+			before: []notify.Route{{To: nobody{}}},
+			now:    []notify.Route{{To: nobody{}, StandIn: &forgetful{}}},
+		},
+		"the first": {now: []notify.Route{{To: &forgetful{}}}, waits: true},
+		"none":      {before: []notify.Route{{To: nobody{}}}, left: "nobody"},
 	} {
-		st := store.NewInMemory()
-		c := coordinator(t, st)
-		c.cfg.Routes = x.before
-		reloadRoutes(t, c)
-		n := transition(c, incident.TransitionOpened, time.Now())
-		c.decider.commitTransitions([]incident.Transition{n}, nil)
-		id := store.JobID{Alert: n.Alert, Action: store.Trigger, Revision: n.Revision}
-		if x.before != nil {
-			st.Note(store.Change{Receipts: []store.Receipt{{State: store.Sent, Attempt: 1,
-				ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: n.Alert, Action: store.Trigger, Revision: n.Revision}, Destination: "nobody", Coordinator: c.node.Name}}}})
-			st.UpdateJob(id, func(j *store.Job) { j.State = store.Done })
-		}
+		t.Run(what, func(t *testing.T) {
+			st := store.NewInMemory()
+			c := coordinator(t, st)
+			c.cfg.Routes = x.before
+			reloadRoutes(t, c)
+			n := transition(c, incident.TransitionOpened, time.Now())
+			c.decider.commitTransitions([]incident.Transition{n}, nil)
+			id := store.JobID{Alert: n.Alert, Action: store.Trigger, Revision: n.Revision}
+			if x.before != nil {
+				st.Note(store.Change{Receipts: []store.Receipt{{State: store.Sent, Attempt: 1,
+					ReceiptID: store.ReceiptID{
+						JobID:       store.JobID{Alert: n.Alert, Action: store.Trigger, Revision: n.Revision},
+						Destination: "nobody",
+						Coordinator: c.node.Name,
+					}}}})
+				st.UpdateJob(id, func(j *store.Job) { j.State = store.Done })
+			}
 
-		var said bytes.Buffer
-		c.cfg.Routes, c.node.Log = x.now, slog.New(slog.NewTextHandler(&said, nil))
-		reloadRoutes(t, c)
-		c.notifier.notifyNewDestinations()
-		if j, _ := st.FindJob(id); (j.State == store.Waiting) != x.waits {
-			t.Errorf("%s: the alert is %q", what, j.State)
-		}
-		left := c.Status().Orphaned
-		if warned := strings.Contains(said.String(), "destination=nobody incident="+string(n.Subject)); warned != (x.left != "") || (len(left) == 1) != warned {
-			t.Errorf("%s: shown %v, said %q", what, left, said.String())
-		}
+			var said bytes.Buffer
+			c.cfg.Routes, c.node.Log = x.now, slog.New(slog.NewTextHandler(&said, nil))
+			reloadRoutes(t, c)
+			c.notifier.notifyNewDestinations()
+			if j, _ := st.FindJob(id); (j.State == store.Waiting) != x.waits {
+				t.Errorf("state of the trigger after the routes have changed = %q, want it waiting: %v", j.State, x.waits)
+			}
+			left := c.Status().Orphaned
+			isLeft := x.left != ""
+			if warned := strings.Contains(said.String(), "destination=nobody incident="+string(n.Subject)); warned != isLeft {
+				t.Errorf("the log warns of an alert at a removed destination: %v, want %v:\n%s", warned, isLeft, &said)
+			}
+			if (len(left) == 1) != isLeft {
+				t.Errorf("orphaned alerts in the status = %v, want one: %v", left, isLeft)
+			}
+		})
 	}
 }
 
@@ -138,7 +169,11 @@ func TestANewDestinationIsToldOfWhatIsOpen(t *testing.T) {
 // the trace of the first canary that failed in it.
 func TestAnAlertLeadsOn(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
-	c.cfg.Links = Links{Runbook: "https://git.example/RUNBOOK.md", Grafana: "https://grafana.example/d/mq?orgId=1", Trace: "https://tempo.example/TRACE/view"}
+	c.cfg.Links = Links{
+		Runbook: "https://git.example/RUNBOOK.md",
+		Grafana: "https://grafana.example/d/mq?orgId=1",
+		Trace:   "https://tempo.example/TRACE/view",
+	}
 	n := transition(c, incident.TransitionOpened, time.Date(2026, 5, 16, 11, 1, 0, 0, time.UTC))
 	c.notifier.findTrace = func(service string, onset time.Time) string {
 		if service != "mail" || !onset.Equal(n.Onset) {
@@ -147,16 +182,15 @@ func TestAnAlertLeadsOn(t *testing.T) {
 		return strings.Repeat("3", 32)
 	}
 	e := c.notifier.transitionEvent(n)
-	if e.Details["trace"] != strings.Repeat("3", 32) {
-		t.Errorf("the trace is %v", e.Details["trace"])
+	trace := strings.Repeat("3", 32)
+	wantEqual[any](t, "detail trace of the alert", e.Details["trace"], trace)
+	want := []string{
+		"https://status.example/incidents/delivery/provider/1",
+		"https://git.example/RUNBOOK.md#outage",
+		"https://grafana.example/d/mq?orgId=1&from=1778928300000&to=now&var-service=mail",
+		"https://tempo.example/" + trace + "/view",
 	}
-	var got []string
-	for _, l := range e.Links {
-		got = append(got, l.Href)
-	}
-	want := "https://status.example/incidents/delivery/provider/1 https://git.example/RUNBOOK.md#outage " +
-		"https://grafana.example/d/mq?orgId=1&from=1778928300000&to=now&var-service=mail https://tempo.example/" + strings.Repeat("3", 32) + "/view"
-	if strings.Join(got, " ") != want {
-		t.Errorf("it leads to %v, want %s", got, want)
+	if diff := cmp.Diff(want, hrefs(e.Links)); diff != "" {
+		t.Errorf("links of the alert (-want +got):\n%s", diff)
 	}
 }

@@ -22,9 +22,10 @@ func TestCacheSharesLoadsAndOutlastsAHang(t *testing.T) {
 			synctest.Wait()
 			began := time.Now()
 			got, ok := c.get(time.Minute, func() (int, error) { loads++; return loads, <-results })
-			if got != want || ok != (want > 0) || time.Since(began) != wait {
-				t.Errorf("%s: %d, %v after %v", what, got, ok, time.Since(began))
+			if got != want || ok != (want > 0) {
+				t.Errorf("%s: get() = %d, %v; want %d, %v", what, got, ok, want, want > 0)
 			}
+			wantEqual(t, what+": time that get() takes", time.Since(began), wait)
 		}
 		results <- nil
 		check("first view", 1, 0)
@@ -62,17 +63,25 @@ func TestDays(t *testing.T) {
 
 		time.Sleep(76 * time.Hour)
 		c.Days([]string{"mail"})
-		note(api.Incident{ID: "short", Onset: at(40), Closed: at(49)}) // it shows at once
+		note(api.Incident{ID: "short", Onset: at(40), Closed: at(49)}) // it must show, although the days are cached
 
 		want := []api.Day{
-			{Start: at(0), State: api.Down, Watched: 59 * time.Minute, Unknown: time.Minute, Down: 30 * time.Minute, Incident: "night"},
+			{
+				Start:    at(0),
+				State:    api.Down,
+				Watched:  59 * time.Minute,
+				Unknown:  time.Minute,
+				Down:     30 * time.Minute,
+				Incident: "night",
+			},
 			{Start: at(24), State: api.Down, Watched: day, Down: 2 * time.Hour, Incident: "night"},
 			{Start: at(48), State: api.Degraded, Watched: 59 * time.Minute, Unknown: day - 59*time.Minute, Incident: "short"},
 			{Start: at(72), State: api.Unknown, Unknown: 4 * time.Hour},
 		}
 		days := c.Days([]string{"mail"})["mail"]
-		if diff := cmp.Diff(want, days[len(days)-len(want):]); diff != "" || len(days) != daysShown {
-			t.Errorf("%d days; -want +got:\n%s", len(days), diff)
+		wantEqual(t, "number of days", len(days), daysShown)
+		if diff := cmp.Diff(want, days[len(days)-len(want):]); diff != "" {
+			t.Errorf("the last four days (-want +got):\n%s", diff)
 		}
 	})
 }
@@ -80,7 +89,8 @@ func TestDays(t *testing.T) {
 func TestLatenciesOfAWeekAndOf90Days(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := coordinator(t, store.NewInMemory())
-		fillTimed(t, c, time.Now(), 5*60, func(minute int, _ string) (probes.Outcome, time.Duration) { // from a midnight
+		// The history begins at midnight.
+		fillTimed(t, c, time.Now(), 5*60, func(minute int, _ string) (probes.Outcome, time.Duration) {
 			switch {
 			case minute < 120:
 				return probes.Delivered, time.Second
@@ -94,7 +104,7 @@ func TestLatenciesOfAWeekAndOf90Days(t *testing.T) {
 		for days, want := range map[int][]time.Duration{7: {0, time.Second, 0, 9 * time.Second}, 90: {0, time.Second}} {
 			samples, ok := c.Latencies("mail", days)
 			if !ok || len(samples) < 84 {
-				t.Fatalf("%d days have %d samples", days, len(samples))
+				t.Fatalf("Latencies of %d days = %d samples, %v; want at least 84, true", days, len(samples), ok)
 			}
 
 			var got []time.Duration
@@ -102,7 +112,7 @@ func TestLatenciesOfAWeekAndOf90Days(t *testing.T) {
 				got = append(got, s.Latency)
 			}
 			if !cmp.Equal(got, want) {
-				t.Errorf("%d days end with %v, want %v", days, got, want)
+				t.Errorf("last latencies of %d days = %v, want %v", days, got, want)
 			}
 		}
 	})

@@ -39,19 +39,30 @@ func (p pair) add(r api.Remark) (api.Remark, error) {
 
 	all := p.sender.cfg.Store.ListRemarks()
 	raw := all[len(all)-1].Raw
-	if e, err := wire.Parse(raw); err != nil || !p.receiver.node.RetainSigned(raw) || !p.receiver.remarks.receiveRemark(e, raw) {
-		p.Fatalf("remark number %d was accepted, but the other coordinator drops it: %+v", len(all), r)
+	e, err := wire.Parse(raw)
+	if err != nil {
+		p.Fatalf("parsing remark number %d: %v", len(all), err)
+	}
+	if !p.receiver.node.RetainSigned(raw) {
+		p.Fatalf("the other coordinator does not retain remark number %d, want it retained: %+v", len(all), r)
+	}
+	if !p.receiver.remarks.receiveRemark(e, raw) {
+		p.Fatalf("the other coordinator drops remark number %d, want it accepted as by the sender: %+v", len(all), r)
 	}
 	return r, nil
 }
 
-// fill adds remarks until the sender refuses one, and returns the last that it has accepted.
+// fill checks that the sender accepts want remarks and refuses the next. It returns the last accepted one.
 func (p pair) fill(want int, next func(i int) api.Remark) (last api.Remark) {
 	p.Helper()
 	for i := range want + 1 {
 		r, err := p.add(next(i))
-		if isRefused := errors.Is(err, api.ErrInvalid); isRefused != (i == want) || isRefused && !strings.Contains(err.Error(), "the limit") {
+		isRefused := errors.Is(err, api.ErrInvalid)
+		if isRefused != (i == want) {
 			p.Fatalf("remark number %d gives the error %v, want the limit to be %d", i+1, err, want)
+		}
+		if isRefused {
+			wantContains(p, "refusal of a remark beyond the limit", err.Error(), "the limit")
 		}
 		if err == nil {
 			last = r
@@ -64,7 +75,7 @@ func (p pair) mustAdd(r api.Remark) api.Remark {
 	p.Helper()
 	r, err := p.add(r)
 	if err != nil {
-		p.Fatalf("a remark of kind %s is refused: %v", r.Kind, err)
+		p.Fatalf("adding a remark of kind %s gives the error %v, want it accepted", r.Kind, err)
 	}
 	return r
 }
@@ -91,7 +102,9 @@ func TestPlannedWindowsCrowdOutNoSilence(t *testing.T) {
 
 func TestNotesAreLimitedByTheDay(t *testing.T) {
 	playPair(t, func(p pair) {
-		p.sender.decider.commitTransitions([]incident.Transition{transition(p.sender, incident.TransitionOpened, time.Now())}, nil)
+		p.sender.decider.commitTransitions([]incident.Transition{
+			transition(p.sender, incident.TransitionOpened, time.Now()),
+		}, nil)
 		note := func(i int) api.Remark {
 			return api.Remark{Kind: api.Note, Incident: firstIncident, Text: fmt.Sprint(i)}
 		}
@@ -105,9 +118,12 @@ func TestNotesAreLimitedByTheDay(t *testing.T) {
 
 func TestARemarkThatIsTooLargeForTheOthersIsRefused(t *testing.T) {
 	playPair(t, func(p pair) {
+		p.mustAdd(api.Remark{Kind: api.Silence, Until: time.Now().Add(time.Hour), Text: "<"})
+
 		text := strings.Repeat("<", maxRemarkText) // each takes six bytes in JSON
-		if _, err := p.add(api.Remark{Kind: api.Silence, Until: time.Now().Add(time.Hour), Text: text}); !errors.Is(err, api.ErrInvalid) {
-			t.Errorf("the error is %v, want a refusal", err)
+		_, err := p.add(api.Remark{Kind: api.Silence, Until: time.Now().Add(time.Hour), Text: text})
+		if !errors.Is(err, api.ErrInvalid) {
+			p.Errorf("error for a remark that is too large as JSON = %v, want %v", err, api.ErrInvalid)
 		}
 	})
 }
@@ -116,9 +132,17 @@ func TestARemarkThatIsTooLargeForTheOthersIsRefused(t *testing.T) {
 func TestAWindowIsTakenWhateverTheConfiguration(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
 	now := time.Now()
-	r := api.Remark{ID: "a", Made: now, Kind: api.Silence, Author: "ann", Services: []string{"mail", "new"}, From: now, Until: now.Add(time.Hour)}
+	r := api.Remark{
+		ID:       "a",
+		Made:     now,
+		Kind:     api.Silence,
+		Author:   "ann",
+		Services: []string{"mail", "new"},
+		From:     now,
+		Until:    now.Add(time.Hour),
+	}
 	if _, err := c.remarks.encodeRemark(r); err != nil {
-		t.Errorf("the window is dropped: %v", err)
+		t.Errorf("a window with an unknown service gives the error %v, want it accepted", err)
 	}
 }
 
@@ -130,10 +154,11 @@ func TestARemarkThatCannotBeSavedSaysSo(t *testing.T) {
 	defer st.Close()
 
 	c := coordinator(t, st)
-	if _, err := c.AddRemark(api.Remark{Kind: api.Silence, Author: "ann", Until: time.Now().Add(time.Hour)}); !errors.Is(err, api.ErrNotSaved) {
-		t.Errorf("the error is %v, want %v", err, api.ErrNotSaved)
+	silence := api.Remark{Kind: api.Silence, Author: "ann", Until: time.Now().Add(time.Hour)}
+	if _, err := c.AddRemark(silence); !errors.Is(err, api.ErrNotSaved) {
+		t.Errorf("error of AddRemark without a disk = %v, want %v", err, api.ErrNotSaved)
 	}
 	if !c.cfg.areSilenced(time.Now(), []string{"mail"}) {
-		t.Error("the silence is not in effect")
+		t.Error("the service is not silenced, want the silence in effect although it was not saved")
 	}
 }

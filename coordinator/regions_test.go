@@ -14,13 +14,21 @@ import (
 // works is the fate of a canary that arrives in time.
 const works = vote.None
 
+// fateName names the fate of a canary in the output of a test.
+func fateName(fate vote.Reason) string {
+	if fate == works {
+		return "works"
+	}
+	return fate.String()
+}
+
 // regions stands in for the agents of a roster. Tests give it their observations, and it judges them.
 type regions struct {
 	roster *roster.Roster
 	log    *observation.Log
 	judge  *verdict.Judge
 	ids    uint64
-	heard  int                  // how many of the regions, from the first
+	heard  int                  // only the first so many regions are heard
 	faults map[int][]vote.Fault // by region
 }
 
@@ -79,10 +87,10 @@ func (g *regions) observeAll(now time.Time, fates ...vote.Reason) *verdict.Resul
 }
 
 func (g *regions) result(now time.Time) *verdict.Result {
-	reports := make([]verdict.RegionState, len(g.roster.Regions))
+	states := make([]verdict.RegionState, len(g.roster.Regions))
 	for region := range g.heard {
-		reports[region] = verdict.RegionState{Fresh: true, Faults: g.faults[region]}
+		states[region] = verdict.RegionState{Fresh: true, Faults: g.faults[region]}
 	}
 	g.log.Prune(now.Add(-time.Hour))
-	return g.judge.Judge(now, g.log, reports, nil)
+	return g.judge.Judge(now, g.log, states, nil)
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
+	"slices"
 	"testing"
 	"time"
 
@@ -40,10 +40,11 @@ func TestRemarksReachTheIncidentEverywhere(t *testing.T) {
 			t.Fatal(err)
 		}
 		if news := there.remarks.receiveRemark(e, raw); news != (i == 0) {
-			t.Fatalf("heard %d times before: news %v", i, news)
+			t.Fatalf("receiveRemark of a remark that was heard %d times before = %v, want %v", i, news, i == 0)
 		}
 	}
-	there.decider.commitTransitions([]incident.Transition{opened}, nil) // which it learns of later
+	// The other coordinator learns of the incident only after the remark.
+	there.decider.commitTransitions([]incident.Transition{opened}, nil)
 	if err := st.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -53,33 +54,47 @@ func TestRemarksReachTheIncidentEverywhere(t *testing.T) {
 	}
 	defer again.Close()
 	if r := again.ListRemarks(); len(r) != 1 || r[0].ID != said.ID {
-		t.Errorf("after a restart: %+v", r)
+		t.Errorf("remarks after a restart = %+v, want only the one with the ID %s", r, said.ID)
 	}
 	for name, st := range map[string]*store.Store{"here": again, "there": there.cfg.Store} {
-		in, _ := st.Incident(id)
-		n := 0
-		for _, e := range in.Timeline {
-			if e.What == api.ProviderConfirmed && e.At.Equal(at) {
-				n++
+		t.Run(name, func(t *testing.T) {
+			in, _ := st.Incident(id)
+			n := 0
+			for _, e := range in.Timeline {
+				if e.What == api.ProviderConfirmed && e.At.Equal(at) {
+					n++
+				}
 			}
-		}
-		if !in.ProviderConfirmed.Equal(at) || n != 1 {
-			t.Errorf("%s: acknowledged at %v, %d lines", name, in.ProviderConfirmed, n)
-		}
+			if !in.ProviderConfirmed.Equal(at) {
+				t.Errorf("ProviderConfirmed of the incident = %v, want %v", in.ProviderConfirmed, at)
+			}
+			wantEqual(t, "confirmations at that time in the timeline", n, 1)
+		})
 	}
 }
 
-// An acknowledgement must be close in time to its incident.
+// The provider's confirmation must be close in time to its incident.
 func TestImpossibleTimesAreRefused(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
 	now := time.Now()
 	opened := transition(c, incident.TransitionOpened, now)
 	c.decider.commitTransitions([]incident.Transition{opened}, nil)
-	for at, fits := range map[time.Time]bool{now.Add(16 * time.Hour): false, now.AddDate(-6, 0, 0): false, now.Add(-2 * time.Hour): true, now: true} {
-		_, err := c.AddRemark(api.Remark{Kind: api.ProviderConfirmed, Incident: api.IncidentID(opened.Subject, opened.Epoch), At: at, Author: "ann"})
-		if fits != (err == nil) || !fits && !errors.Is(err, api.ErrInvalid) {
-			t.Errorf("%v: %v", at, err)
-		}
+	for name, x := range map[string]struct {
+		at   time.Time
+		want error
+	}{
+		"in 16 hours": {now.Add(16 * time.Hour), api.ErrInvalid},
+		"6 years ago": {now.AddDate(-6, 0, 0), api.ErrInvalid},
+		"2 hours ago": {now.Add(-2 * time.Hour), nil},
+		"now":         {now, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			id := api.IncidentID(opened.Subject, opened.Epoch)
+			_, err := c.AddRemark(api.Remark{Kind: api.ProviderConfirmed, Incident: id, At: x.at, Author: "ann"})
+			if !errors.Is(err, x.want) {
+				t.Errorf("error for a confirmation of an incident that has just opened = %v, want %v", err, x.want)
+			}
+		})
 	}
 }
 
@@ -91,25 +106,22 @@ func TestNobodyIsAlertedInSilence(t *testing.T) {
 	c.decider.commitTransitions([]incident.Transition{n}, nil)
 	e := c.notifier.transitionEvent(n)
 	e.Action = store.Trigger
-	if got := c.notifier.checkNeeded(e); got != notify.Send {
-		t.Fatalf("before the silence: %v", got)
-	}
-	r, err := c.AddRemark(api.Remark{Kind: api.Silence, Services: []string{"mail"}, Until: time.Now().Add(time.Hour), Author: "ann"})
+	wantNeed(t, "the trigger before the silence", c.notifier.checkNeeded(e), notify.Send)
+	r, err := c.AddRemark(api.Remark{
+		Kind:     api.Silence,
+		Services: []string{"mail"},
+		Until:    time.Now().Add(time.Hour),
+		Author:   "ann",
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := c.notifier.checkNeeded(e); got != notify.Hold {
-		t.Errorf("in silence: %v", got)
-	}
-	if len(c.Status().Silences) != 1 {
-		t.Error("the status does not tell of it")
-	}
+	wantNeed(t, "the trigger during the silence", c.notifier.checkNeeded(e), notify.Hold)
+	wantEqual(t, "silences in the status", len(c.Status().Silences), 1)
 	if _, err := c.AddRemark(api.Remark{Kind: api.End, Of: r.ID, Author: "bob"}); err != nil {
 		t.Fatal(err)
 	}
-	if got := c.notifier.checkNeeded(e); got != notify.Send {
-		t.Errorf("after its end: %v", got)
-	}
+	wantNeed(t, "the trigger after the silence was ended", c.notifier.checkNeeded(e), notify.Send)
 }
 
 // A silence is announced when it begins, and again when it ends. A stolen key cannot silence a
@@ -138,40 +150,64 @@ func TestPeopleAreToldOfASilence(t *testing.T) {
 		}
 		return n
 	}
-	r, err := c.AddRemark(api.Remark{Kind: api.Silence, Services: []string{"mail"}, From: now, Until: now.Add(2 * time.Hour), Author: "ann"})
-	if err != nil || jobs(store.Trigger) != 1 {
-		t.Fatalf("%v, %d told", err, jobs(store.Trigger))
+	r, err := c.AddRemark(api.Remark{
+		Kind:     api.Silence,
+		Services: []string{"mail"},
+		From:     now,
+		Until:    now.Add(2 * time.Hour),
+		Author:   "ann",
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
+	wantEqual(t, "triggers after a silence has begun", jobs(store.Trigger), 1)
 	for _, lie := range []api.Remark{
 		{ID: "year", Made: now, Kind: api.Silence, From: now, Until: now.AddDate(1, 0, 0)},
 		{ID: "later", Made: now.AddDate(1, 0, 0), Kind: api.End, Of: r.ID},
 	} {
 		if lie.Author = "root"; hear(lie) {
-			t.Errorf("taken: %+v", lie)
+			t.Errorf("the forged remark %+v is accepted, want it dropped", lie)
 		}
 	}
-	if _, err := c.AddRemark(api.Remark{Kind: api.End, Of: r.ID, Author: "ann"}); err != nil || jobs(store.Resolve) != 1 {
-		t.Errorf("%v, %d told of the end", err, jobs(store.Resolve))
+	if _, err := c.AddRemark(api.Remark{Kind: api.End, Of: r.ID, Author: "ann"}); err != nil {
+		t.Fatal(err)
 	}
-	if !hear(api.Remark{ID: "again", Made: now.Add(time.Minute), Kind: api.End, Of: r.ID, Author: "root"}) || len(c.Status().Silences) != 0 {
-		t.Error("a later end keeps the silence up")
+	wantEqual(t, "resolves after the silence was ended", jobs(store.Resolve), 1)
+	if !hear(api.Remark{ID: "again", Made: now.Add(time.Minute), Kind: api.End, Of: r.ID, Author: "root"}) {
+		t.Error("a second, later end of the silence is dropped, want it accepted")
 	}
+	wantEqual(t, "silences in the status after a second, later end", len(c.Status().Silences), 0)
 	for i := range maxOpenWindows + 10 {
-		hear(api.Remark{ID: "flood-" + fmt.Sprint(uint64(i)), Made: now, Kind: api.Silence, From: now, Until: now.Add(time.Hour), Author: "root"})
+		hear(api.Remark{
+			ID:     "flood-" + fmt.Sprint(uint64(i)),
+			Made:   now,
+			Kind:   api.Silence,
+			From:   now,
+			Until:  now.Add(time.Hour),
+			Author: "root",
+		})
 	}
 	if n := jobs(store.Trigger); n != 1+maxOpenWindows {
-		t.Errorf("people are told of %d silences, want %d", n, 1+maxOpenWindows)
+		t.Errorf("announced silences after a flood of them = %d, want %d", n, 1+maxOpenWindows)
 	}
 	// A flood of notes once crowded out the votes and people's own remarks.
 	for i := range maxDailyRemarks + 10 { // a thief gains nothing by dating them back
-		hear(api.Remark{ID: "note-" + fmt.Sprint(uint64(i)), Made: now.AddDate(0, 0, -i), Kind: api.Note, Incident: "x", At: now, Text: "x", Author: "root"})
+		hear(api.Remark{
+			ID:       "note-" + fmt.Sprint(uint64(i)),
+			Made:     now.AddDate(0, 0, -i),
+			Kind:     api.Note,
+			Incident: "x",
+			At:       now,
+			Text:     "x",
+			Author:   "root",
+		})
 	}
 	if n := len(c.cfg.Store.ListRemarks()); n != 2+maxOpenWindows+maxDailyRemarks { // the first two are ann's
-		t.Errorf("%d remarks are kept, want %d", n, 2+maxOpenWindows+maxDailyRemarks)
+		t.Errorf("remarks kept after a flood of notes = %d, want %d", n, 2+maxOpenWindows+maxDailyRemarks)
 	}
 	thief = c.node.Roster.Coordinators()[2].Name
 	if !hear(api.Remark{ID: "honest", Made: now, Kind: api.Silence, From: now, Until: now.Add(time.Hour), Author: "bob"}) {
-		t.Error("nobody else is heard any more")
+		t.Error("another coordinator's silence is dropped after the thief's flood, want it accepted")
 	}
 }
 
@@ -187,18 +223,28 @@ func TestRemarksAreChecked(t *testing.T) {
 		"another service": {Kind: api.Silence, Author: "a", Services: []string{"other"}, Until: soon},
 		"an empty note":   {Kind: api.Note, Author: "a", Incident: "delivery/provider/1"},
 	} {
-		if _, err := c.AddRemark(r); !errors.Is(err, api.ErrInvalid) {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			if _, err := c.AddRemark(r); !errors.Is(err, api.ErrInvalid) {
+				t.Errorf("error of AddRemark = %v, want %v", err, api.ErrInvalid)
+			}
+		})
 	}
 	for name, r := range map[string]api.Remark{
 		"no such incident": {Kind: api.Note, Author: "a", Text: "x", Incident: "delivery/provider/1"},
 		"nothing to end":   {Kind: api.End, Author: "a", Of: "x"},
 	} {
-		if _, err := c.AddRemark(r); !errors.Is(err, api.ErrNotFound) {
-			t.Errorf("%s: %v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			if _, err := c.AddRemark(r); !errors.Is(err, api.ErrNotFound) {
+				t.Errorf("error of AddRemark = %v, want %v", err, api.ErrNotFound)
+			}
+		})
 	}
+	t.Run("a valid silence", func(t *testing.T) {
+		r := api.Remark{Kind: api.Silence, Author: "a", Services: []string{"mail"}, Until: soon}
+		if _, err := c.AddRemark(r); err != nil {
+			t.Errorf("error of AddRemark = %v, want nil", err)
+		}
+	})
 }
 
 // Every coordinator records an acknowledgement once, whether PagerDuty sends the alert's key
@@ -210,7 +256,7 @@ func TestAnswersOfTheAlerted(t *testing.T) {
 		c.decider.commitTransitions([]incident.Transition{n}, nil)
 	}
 	at := time.Now().UTC().Truncate(time.Second)
-	for range 2 { // at least once
+	for range 2 { // PagerDuty may deliver a webhook twice
 		here.AcknowledgeNotification("m1", byKey(n.Alert.Key()), "changed by a rule", "jane", at)
 	}
 	title := "as another coordinator worded it"
@@ -223,28 +269,39 @@ func TestAnswersOfTheAlerted(t *testing.T) {
 	here.AcknowledgeNotification("m4", byKey(""), "", "", at)
 	for _, r := range here.cfg.Store.ListRemarks() {
 		e, err := wire.Parse(r.Raw)
-		if err != nil || !there.remarks.receiveRemark(e, r.Raw) {
-			t.Fatalf("not taken: %v", err)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !there.remarks.receiveRemark(e, r.Raw) {
+			t.Fatalf("the other coordinator drops the acknowledgement %+v, want it accepted", r.Remark)
 		}
 	}
-	for _, c := range []*Coordinator{here, there} {
-		in := c.Incidents()[0]
-		said := 0
-		for _, e := range in.Timeline {
-			if e.What == api.Acknowledged {
-				said++
+	for name, c := range map[string]*Coordinator{"here": here, "there": there} {
+		t.Run(name, func(t *testing.T) {
+			in := c.Incidents()[0]
+			said := 0
+			for _, e := range in.Timeline {
+				if e.What == api.Acknowledged {
+					said++
+				}
 			}
-		}
-		if !in.Acknowledged.Equal(at) || in.AcknowledgedBy != "jane" || said != 2 || !in.ProviderConfirmed.IsZero() {
-			t.Errorf("answered at %v by %q, %d lines", in.Acknowledged, in.AcknowledgedBy, said)
-		}
+			if !in.Acknowledged.Equal(at) {
+				t.Errorf("Acknowledged = %v, want %v, the time of the first acknowledgement", in.Acknowledged, at)
+			}
+			wantEqual(t, "AcknowledgedBy", in.AcknowledgedBy, "jane")
+			wantEqual(t, "acknowledgements in the timeline", said, 2)
+			if !in.ProviderConfirmed.IsZero() {
+				t.Errorf("ProviderConfirmed = %v, want zero: only people have acknowledged", in.ProviderConfirmed)
+			}
+		})
 	}
 }
 
 func TestADomainStandsForItsServices(t *testing.T) {
 	path := &roster.Path{Domain: "example.com"}
 	ro := &roster.Roster{Services: []roster.Service{{Name: "in", Path: path}, {Name: "out", Path: path}, {Name: "relay"}}}
-	if got := strings.Join(expandDomains(ro, []string{"out", "Example.com", "nope"}), " "); got != "out in nope" {
-		t.Error(got)
+	names := []string{"out", "Example.com", "nope"}
+	if got, want := expandDomains(ro, names), []string{"out", "in", "nope"}; !slices.Equal(got, want) {
+		t.Errorf("expandDomains(%q) = %q, want %q", names, got, want)
 	}
 }

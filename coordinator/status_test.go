@@ -27,7 +27,7 @@ import (
 func TestAServiceStateOutlivesARestart(t *testing.T) {
 	for name, x := range map[string]struct {
 		away time.Duration
-		then []api.State // a minute each
+		then []api.State // the states after the restart, a minute each; "" is another restart
 		kept bool
 	}{
 		"restart":               {time.Minute, []api.State{api.Up}, true},
@@ -65,7 +65,8 @@ func TestAServiceStateOutlivesARestart(t *testing.T) {
 					want = began
 				}
 				if l := c.decider.states.current["mail"]; l.State != api.Up || !l.Since.Equal(want) {
-					t.Errorf("%s since %v, want %v", l.State, l.Since.Sub(began), want.Sub(began))
+					t.Errorf("after the restart the service is %s since %v from the start, want %s since %v",
+						l.State, l.Since.Sub(began), api.Up, want.Sub(began))
 				}
 			})
 		})
@@ -82,14 +83,14 @@ func logged(b *bytes.Buffer, level, words string) (n int) {
 	return n
 }
 
-// tell hands the coordinator a report of a node.
+// tell hands the coordinator a node's signed state.
 func tell(c *Coordinator, node string, change func(*wire.NodeState)) {
 	r := wire.NodeState{Roster: c.node.Roster.Hash(), Boot: 1, Seq: 1}
 	change(&r)
 	c.node.Receive(r.Seal(c.node.Roster.Cluster, node, wiretest.Key(node)))
 }
 
-// A node that signs two reports under one number is logged once and shown. The first one counts.
+// A node that signs two states under one sequence number is logged once and shown. The first one counts.
 func TestASecondReportUnderOneNumberIsLoggedOnceAndShown(t *testing.T) {
 	var log bytes.Buffer
 	c := coordinator(t, store.NewInMemory())
@@ -98,15 +99,13 @@ func TestASecondReportUnderOneNumberIsLoggedOnceAndShown(t *testing.T) {
 		tell(c, "agent-us", func(r *wire.NodeState) { r.Wall = wall })
 	}
 	if n := logged(&log, "ERROR", "from=agent-us"); n != 1 {
-		t.Errorf("logged %d times, want once:\n%s", n, log.String())
+		t.Errorf("the node with two states under one number is logged %d times, want once:\n%s", n, &log)
 	}
 	if e := c.node.Board().Entry("agent-us"); e == nil || e.State.Wall != 0 {
-		t.Errorf("the first report does not count: %+v", e)
+		t.Errorf("the board's entry of agent-us = %+v, want its first state, with Wall 0", e)
 	}
 	for _, n := range c.Status().Nodes {
-		if n.DuplicateKey != (n.Name == "agent-us") {
-			t.Errorf("%s is shown with a key in use twice: %v", n.Name, n.DuplicateKey)
-		}
+		wantEqual(t, "DuplicateKey of "+n.Name, n.DuplicateKey, n.Name == "agent-us")
 	}
 }
 
@@ -117,32 +116,40 @@ func TestAnotherRosterIsLoggedOnce(t *testing.T) {
 	other := func(r *wire.NodeState) { r.Roster = [8]byte{0xab} }
 	tell(c, "agent-us", other)
 	tell(c, "agent-us", other)
-	tell(c, "agent-us", func(r *wire.NodeState) { r.Roster = [8]byte{0xcd} }) // too soon
+	tell(c, "agent-us", func(r *wire.NodeState) { r.Roster = [8]byte{0xcd} }) // too soon to be logged
 	tell(c, "agent-eu", other)
 	tell(c, "agent-ap", func(*wire.NodeState) {})
-	if n := logged(&log, "WARN", "its_roster=ab"); n != 2 || logged(&log, "WARN", "our_roster=") != n {
-		t.Errorf("logged %d times, want once for each of two nodes:\n%s", n, log.String())
+	for _, field := range []string{"its_roster=ab", "our_roster="} {
+		if n := logged(&log, "WARN", field); n != 2 {
+			t.Errorf("%d warnings have %q, want 2, one for each node with another roster:\n%s", n, field, &log)
+		}
 	}
+	rosters := map[string]string{"agent-us": "cd00000000000000", "agent-eu": "ab00000000000000"}
 	for _, n := range c.Status().Nodes {
-		if want := map[string]string{"agent-us": "cd00000000000000", "agent-eu": "ab00000000000000"}[n.Name]; n.Roster != want {
+		if want := rosters[n.Name]; n.Roster != want {
 			t.Errorf("%s is shown with roster %q, want %q", n.Name, n.Roster, want)
 		}
 	}
-	tell(c, c.node.Name, other) // its own report under the old roster, returned by a peer that still uses that roster
-	if logged(&log, "WARN", "from="+c.node.Name) != 0 || slices.ContainsFunc(c.Status().Nodes, func(n api.Node) bool { return n.Name == c.node.Name && n.Roster != "" }) {
-		t.Error("the coordinator accuses itself")
+
+	// A peer that still uses the old roster returns this coordinator's own old state.
+	tell(c, c.node.Name, other)
+	wantEqual(t, "warnings about the coordinator's own old state", logged(&log, "WARN", "from="+c.node.Name), 0)
+	for _, n := range c.Status().Nodes {
+		if n.Name == c.node.Name && n.Roster != "" {
+			t.Errorf("the coordinator shows itself with the other roster %q, want none", n.Roster)
+		}
 	}
+
 	raw := (&wire.NodeState{Roster: [8]byte{0xef}}).Seal(c.node.Roster.Cluster, "agent-ap", wiretest.Key("agent-eu"))
 	c.node.Receive(raw)
-	if logged(&log, "WARN", "agent-ap") != 0 {
-		t.Error("a forged report is logged as the node's")
-	}
-	foreign := (&wire.NodeState{Roster: c.node.Roster.Hash(), Boot: 9}).Seal("another", "agent-ap", wiretest.Key("agent-ap"))
+	wantEqual(t, "warnings about agent-ap after a state was forged in its name", logged(&log, "WARN", "agent-ap"), 0)
+	foreign := (&wire.NodeState{Roster: c.node.Roster.Hash(), Boot: 9}).Seal("another",
+		"agent-ap", wiretest.Key("agent-ap"))
 	c.node.Receive(foreign)
 	c.node.Receive(wire.Seal(c.node.Roster.Cluster, wire.KindIncident, "nobody", wiretest.Key("nobody"), nil))
 	want := map[string]uint64{"report of another roster": 5, "bad signature": 1, "unknown node": 1}
 	if got := c.Status().Refused; !maps.Equal(got, want) {
-		t.Errorf("refused %v, want %v", got, want)
+		t.Errorf("refused messages by reason = %v, want %v", got, want)
 	}
 }
 
@@ -163,24 +170,26 @@ func TestStateHoldsWhileHalfOfTheMailIsRefused(t *testing.T) {
 		}
 	}
 	if got := fmt.Sprint(slices.Compact(states)); got != "[down recovering]" {
-		t.Errorf("the states are %s", got)
+		t.Errorf("states while every other canary is refused, and afterwards = %s, want [down recovering]", got)
 	}
 }
 
 func TestUnreadableMailboxShowsItsError(t *testing.T) {
 	c := coordinator(t, store.NewInMemory())
 	w := newRegions(c.node.Roster)
-	w.faults = map[int][]vote.Fault{0: {{Part: vote.PartScan, Name: "inbox", Reason: "connection refused", Services: []uint16{0}}}}
+	w.faults = map[int][]vote.Fault{
+		0: {{Part: vote.PartScan, Name: "inbox", Reason: "connection refused", Services: []uint16{0}}},
+	}
 	now := time.Now()
 	decide(c, now, w.observeAll(now, vote.Unreadable))
 	g := c.Status().Services[0].Regions[0]
-	addRecentMail(&g, nil, []history.Row{{Region: "eu", Canary: probes.Canary{Sent: now, Outcome: probes.Failed, Error: "of a submission"}}}, time.Minute)
-	if g.Reply != "mailbox inbox: connection refused" {
-		t.Errorf("%+v", g)
-	}
-	if v := c.decider.providers["provider"].machine.Verdict("mail"); v.Down != 3 || v.Count((*verdict.Ballot).HasRefusedAccount) > 0 {
-		t.Errorf("our account is blamed: %+v", v)
-	}
+	addRecentMail(&g, nil, []history.Row{
+		{Region: "eu", Canary: probes.Canary{Sent: now, Outcome: probes.Failed, Error: "of a submission"}},
+	}, time.Minute)
+	wantEqual(t, "reply of the region whose scans fail", g.Reply, "mailbox inbox: connection refused")
+	v := c.decider.providers["provider"].machine.Verdict("mail")
+	wantEqual(t, "regions that vote down", v.Down, 3)
+	wantEqual(t, "regions that blame our account", v.Count((*verdict.Ballot).HasRefusedAccount), 0)
 }
 
 func TestDomainWithoutOutsideAccountIsNotWatched(t *testing.T) {
@@ -191,6 +200,6 @@ func TestDomainWithoutOutsideAccountIsNotWatched(t *testing.T) {
 		{Name: "single-route"},
 	})
 	if len(got) != 1 || !strings.Contains(got[0], "Only mail within inner.test is monitored") {
-		t.Errorf("got %q, want one sentence about inner.test", got)
+		t.Errorf("describeUnwatched() = %q, want one sentence: that only mail within inner.test is monitored", got)
 	}
 }

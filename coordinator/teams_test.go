@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -51,7 +52,7 @@ func (d *team) want(s *stage, want ...string) {
 		known[e.Alert] = true
 	}
 	if !slices.Equal(got, want) {
-		s.Errorf("team %s got %q, want %q", d.name, got, want)
+		s.Errorf("notifications of team %q %s = %q, want %q", d.name, s.situation(), got, want)
 	}
 }
 
@@ -72,15 +73,19 @@ func playTeams(t *testing.T, windows []terms.Window, script func(s *stage, in, o
 
 func TestOneIncidentReachesEachTeamOnce(t *testing.T) {
 	for _, apart := range []int{0, 2} {
-		playTeams(t, nil, func(s *stage, in, out, both *team) {
-			s.run(apart, vote.Refused, works)
-			out.want(s)
+		t.Run(fmt.Sprintf("%d minutes apart", apart), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%d minutes apart", apart), func(t *testing.T) {
+				playTeams(t, nil, func(s *stage, in, out, both *team) {
+					s.run(apart, vote.Refused, works)
+					out.want(s)
 
-			s.run(2, vote.Refused, vote.Refused)
-			s.run(5, works, works)
-			for _, d := range []*team{in, out, both} {
-				d.want(s, "outage", "resolve")
-			}
+					s.run(2, vote.Refused, vote.Refused)
+					s.run(5, works, works)
+					for _, d := range []*team{in, out, both} {
+						d.want(s, "outage", "resolve")
+					}
+				})
+			})
 		})
 	}
 }
@@ -111,14 +116,13 @@ func TestADegradedServiceIsATicketDuringAnothersOutage(t *testing.T) {
 		playTeams(t, nil, func(s *stage, in, out, both *team) {
 			s.run(apart, vote.Refused, works)
 			s.run(slowShows, vote.Refused, vote.Slow)
-			if in.worst() != notify.Critical || both.worst() != notify.Critical || out.worst() != notify.Warning {
-				s.Errorf("in: %s, both: %s, out: %s", in.worst(), both.worst(), out.worst())
-			}
+			const when = " while in is down and out is slow"
+			wantEqual(s, `highest severity for team "in"`+when, in.worst(), notify.Critical)
+			wantEqual(s, `highest severity for team "both"`+when, both.worst(), notify.Critical)
+			wantEqual(s, `highest severity for team "out"`+when, out.worst(), notify.Warning)
 
 			s.run(8, vote.Refused, vote.Refused)
-			if out.worst() != notify.Critical {
-				s.Errorf("its own outage is only a %s", out.worst())
-			}
+			wantEqual(s, `highest severity for team "out" once out is down too`, out.worst(), notify.Critical)
 		})
 	}
 }
@@ -154,7 +158,11 @@ func (deaf) Send(context.Context, notify.Event) error { return errors.New("no an
 
 func TestAStandInGetsOnlyAlerts(t *testing.T) {
 	pager := &team{name: "pager"}
-	route := notify.Route{To: deaf{}, StandIn: pager, Only: &notify.Selection{Alerts: []string{"in"}, Tickets: []string{"in"}}}
+	route := notify.Route{
+		To:      deaf{},
+		StandIn: pager,
+		Only:    &notify.Selection{Alerts: []string{"in"}, Tickets: []string{"in"}},
+	}
 
 	playWith(t, func(cfg *Config) { cfg.Routes = []notify.Route{route} }, func(s *stage) {
 		s.run(15, vote.Slow, works)
@@ -178,10 +186,15 @@ func TestABlindMonitorAlertsTheTeamsOfItsServices(t *testing.T) {
 	})
 }
 
-// window begins and ends so many minutes after the start of a play.
+// window returns a maintenance window that begins and ends so many minutes after the start of a play.
 func window(from, until time.Duration, services ...string) terms.Window {
 	start := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
-	return terms.Window{Services: services, From: start.Add(from * time.Minute), Until: start.Add(until * time.Minute), Text: "new disks"}
+	return terms.Window{
+		Services: services,
+		From:     start.Add(from * time.Minute),
+		Until:    start.Add(until * time.Minute),
+		Text:     "new disks",
+	}
 }
 
 func TestAWindowHoldsBackOnlyItsOwnTeamsAlert(t *testing.T) {
@@ -214,9 +227,9 @@ func TestAWindowIsAnnouncedOnceWhenItBegins(t *testing.T) {
 		wait(5)
 		wait(5, notify.Silence)
 		wait(5, notify.Silence, "resolve")
-		if summary := both.events[0].Summary; !strings.Contains(summary, "Alerts for in and out are off until") || strings.Contains(summary, "resume") {
-			s.Error(summary)
-		}
+		summary := both.events[0].Summary
+		wantContains(s, "announcement of the window", summary, "Alerts for in and out are off until")
+		wantLacks(s, "announcement of the window", summary, "resume")
 	})
 }
 
@@ -226,7 +239,7 @@ func TestOnlyAnEditEndsAWindow(t *testing.T) {
 		id := s.c.Status().Silences[0].ID
 		_, err := s.c.AddRemark(api.Remark{Kind: api.End, Of: id, Author: "ann"})
 		if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "edit the file") {
-			s.Errorf("resume: %v", err)
+			s.Errorf("error for ending a window of the file = %v, want %v with %q", err, api.ErrInvalid, "edit the file")
 		}
 
 		s.c.notifier.resolveRemovedWindows(time.Now())
@@ -246,18 +259,22 @@ func TestARemarkCannotPassForAWindow(t *testing.T) {
 
 	withID := genuine
 	withID.Services = nil
-	for _, r := range []api.Remark{withID, genuine} {
-		if _, err := c.remarks.encodeRemark(r); err == nil {
-			t.Errorf("accepted %+v", r)
-		}
+	for name, r := range map[string]api.Remark{"only the ID": withID, "the ID and the services": genuine} {
+		t.Run(name, func(t *testing.T) {
+			if _, err := c.remarks.encodeRemark(r); err == nil {
+				t.Errorf("a remark with the ID of a window of the file is accepted, want an error: %+v", r)
+			}
+		})
 	}
 
 	withServices := genuine
 	withServices.ID = "valid"
-	announcement := c.notifier.silenceEvent(time.Now(), store.Remark{Remark: withServices, Signer: "thief"})
-	if withServices.IsFromFile() || !strings.Contains(announcement.Summary, "through thief") {
-		t.Errorf("a remark with services passes for a window: %s", announcement.Summary)
+	if _, err := c.remarks.encodeRemark(withServices); err != nil {
+		t.Errorf("the same remark with an ordinary ID gives the error %v, want it accepted", err)
 	}
+	announcement := c.notifier.silenceEvent(time.Now(), store.Remark{Remark: withServices, Signer: "thief"})
+	wantEqual(t, "IsFromFile() of a remark with an ordinary ID", withServices.IsFromFile(), false)
+	wantContains(t, "announcement of a remark that imitates a window", announcement.Summary, "through thief")
 }
 
 func TestAWindowCountsInTheSLAOfItsServices(t *testing.T) {
@@ -265,37 +282,46 @@ func TestAWindowCountsInTheSLAOfItsServices(t *testing.T) {
 	w := window(0, 60, "in", "out")
 	c.records.Maintenance = []terms.Window{w}
 
-	if spans := c.records.Terms().Maintenance("out", "acme", w.Until); len(spans) != 1 || !spans[0].From.Equal(w.From) || !spans[0].To.Equal(w.Until) {
-		t.Errorf("out: %v", spans)
+	spans := c.records.Terms().Maintenance("out", "acme", w.Until)
+	if len(spans) != 1 {
+		t.Fatalf("maintenance of a service of the window = %v, want one span", spans)
+	}
+	if got := spans[0]; !got.From.Equal(w.From) || !got.To.Equal(w.Until) {
+		t.Errorf("the maintenance lasts from %v to %v, want from %v to %v", got.From, got.To, w.From, w.Until)
 	}
 	if spans := c.records.Terms().Maintenance("other", "acme", w.Until); spans != nil {
-		t.Errorf("other: %v", spans)
+		t.Errorf("maintenance of another service = %v, want none", spans)
 	}
 }
 
 func TestTicketsReachOnlyTheTeamOfTheirService(t *testing.T) {
 	for _, kind := range []api.SubjectKind{api.SubjectRegional, api.SubjectAccount} {
-		playTeams(t, nil, func(s *stage, in, out, both *team) {
-			fate := map[api.SubjectKind]vote.Reason{api.SubjectRegional: vote.Refused, api.SubjectAccount: vote.OwnAccount}[kind]
-			for range 6 * 7 {
-				time.Sleep(10 * time.Second)
-				now := time.Now()
-				for region, out := range []vote.Reason{fate, works, works} {
-					s.world.observe(now, region, 0, works)
-					s.world.observe(now, region, 1, out)
+		t.Run(string(kind), func(t *testing.T) {
+			playTeams(t, nil, func(s *stage, in, out, both *team) {
+				fate := map[api.SubjectKind]vote.Reason{
+					api.SubjectRegional: vote.Refused,
+					api.SubjectAccount:  vote.OwnAccount,
+				}[kind]
+				for range 6 * 7 {
+					time.Sleep(10 * time.Second)
+					now := time.Now()
+					for region, out := range []vote.Reason{fate, works, works} {
+						s.world.observe(now, region, 0, works)
+						s.world.observe(now, region, 1, out)
+					}
+					decide(s.c, now, s.world.result(now))
 				}
-				decide(s.c, now, s.world.result(now))
-			}
 
-			in.want(s)
-			out.want(s, string(kind))
-			both.want(s, string(kind))
+				in.want(s)
+				out.want(s, string(kind))
+				both.want(s, string(kind))
+			})
 		})
 	}
 }
 
 func TestAWeeklyWindowHoldsAlertsBackEachWeek(t *testing.T) {
-	weekly, err := api.ParseWeekly("Sat 09:00 Asia/Tokyo", "09:10", time.UTC) // the bubble begins then
+	weekly, err := api.ParseWeekly("Sat 09:00 Asia/Tokyo", "09:10", time.UTC) // the virtual clock starts then
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -307,8 +333,9 @@ func TestAWeeklyWindowHoldsAlertsBackEachWeek(t *testing.T) {
 		in.want(s, notify.Silence, "outage")
 
 		next := time.Date(2000, 1, 8, 0, 0, 0, 0, time.UTC)
-		if quiet := s.c.Status().Silences; len(quiet) != 1 || !quiet[0].From.Equal(next) || !s.c.cfg.areSilenced(next, []string{"in"}) {
-			s.Errorf("want only next week's window: %+v", quiet)
+		if got := s.c.Status().Silences; len(got) != 1 || !got[0].From.Equal(next) {
+			s.Errorf("silences after this week's window = %+v, want only next week's, from %v", got, next)
 		}
+		wantEqual(s, "whether in is silenced a week later", s.c.cfg.areSilenced(next, []string{"in"}), true)
 	})
 }

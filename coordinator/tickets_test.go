@@ -7,7 +7,8 @@ import (
 	"mailquorum/coordinator/health"
 )
 
-// The outbox forgets other alerts without an incident after a day. The stage's coordinator hears nobody.
+// No region sends its state in this test, so the no-vote ticket stays open. The outbox forgets other alerts
+// without an incident after a day. If it forgot this one, the ticket would be sent again.
 func TestATicketOfDaysIsSentOnce(t *testing.T) {
 	playTeams(t, nil, func(s *stage, in, _, both *team) {
 		go s.c.watchHealth(s.Context())

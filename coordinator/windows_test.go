@@ -22,14 +22,31 @@ func TestTheSameMaintenanceTwiceMakesOneWindow(t *testing.T) {
 	for name, x := range map[string]struct {
 		first, second func(began time.Time) api.Remark
 		pause         time.Duration
-		isResumed     bool // between the two
+		isResumed     bool // the first window is ended before the second is asked for
 		isSame        bool
 		pending       int
 	}{
-		"--for, at once":          {first: fromNow(time.Hour), second: fromNow(time.Hour), pause: 20 * time.Second, isSame: true, pending: 1},
-		"--for, to prolong":       {first: fromNow(time.Hour), second: fromNow(time.Hour), pause: 30 * time.Minute, pending: 1},
-		"--until":                 {first: untilTwo, second: untilTwo, pause: time.Hour, isSame: true, pending: 1},
-		"--from and --until":      {first: at(time.Hour, 2*time.Hour), second: at(time.Hour, 2*time.Hour), pause: time.Minute, isSame: true, pending: 1},
+		"--for, at once": {
+			first:   fromNow(time.Hour),
+			second:  fromNow(time.Hour),
+			pause:   20 * time.Second,
+			isSame:  true,
+			pending: 1,
+		},
+		"--for, to prolong": {
+			first:   fromNow(time.Hour),
+			second:  fromNow(time.Hour),
+			pause:   30 * time.Minute,
+			pending: 1,
+		},
+		"--until": {first: untilTwo, second: untilTwo, pause: time.Hour, isSame: true, pending: 1},
+		"--from and --until": {
+			first:   at(time.Hour, 2*time.Hour),
+			second:  at(time.Hour, 2*time.Hour),
+			pause:   time.Minute,
+			isSame:  true,
+			pending: 1,
+		},
 		"in the past":             {first: at(-2*time.Hour, -time.Hour), second: at(-2*time.Hour, -time.Hour), isSame: true},
 		"again after resume":      {first: untilTwo, second: untilTwo, pause: time.Second, isResumed: true, pending: 1},
 		"one after the other":     {first: at(time.Hour, 2*time.Hour), second: at(2*time.Hour, 3*time.Hour), pending: 2},
@@ -58,11 +75,12 @@ func TestTheSameMaintenanceTwiceMakesOneWindow(t *testing.T) {
 				asked := x.second(began)
 				second := add(api.Maintenance, asked)
 
-				if pending := c.Status().Silences; (first.ID == second.ID) != x.isSame || len(pending) != x.pending {
-					t.Errorf("first %+v\nsecond %+v\npending %+v", first, second, pending)
+				wantEqual(t, "whether the second command returns the first window", first.ID == second.ID, x.isSame)
+				if pending := c.Status().Silences; len(pending) != x.pending {
+					t.Errorf("pending windows = %+v, want %d", pending, x.pending)
 				}
 				if asked.Until.Sub(second.Until) >= time.Minute {
-					t.Errorf("it ends at %v, want %v", second.Until, asked.Until)
+					t.Errorf("the second window ends at %v, want less than a minute before %v, or later", second.Until, asked.Until)
 				}
 			})
 		})

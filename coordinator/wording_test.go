@@ -31,15 +31,22 @@ func TestAnAlertThatWasHeldBackSaysWhatIsTrueNow(t *testing.T) {
 	playTeams(t, []terms.Window{window(0, 10, "in")}, func(s *stage, in, _, _ *team) {
 		s.run(3, vote.Refused, works)
 		s.run(9, vote.Missing, works)
-		if got := in.newest("outage", store.Trigger); !strings.HasPrefix(got, "in: mail is stuck") || strings.Contains(got, "rejected") {
-			s.Errorf("the alert says:\n%s", got)
+		got := in.newest("outage", store.Trigger)
+		if want := "in: mail is stuck"; !strings.HasPrefix(got, want) {
+			s.Errorf("alert after the window = %q, want it to begin with %q", got, want)
 		}
+		wantLacks(s, "alert after the window", got, "rejected")
 	})
 }
 
 func TestTheEndOfASilenceDoesNotRepeatItsStart(t *testing.T) {
 	playTeams(t, nil, func(s *stage, in, _, _ *team) {
-		silence, err := s.c.AddRemark(api.Remark{Kind: api.Silence, Services: []string{"in"}, Until: time.Now().Add(time.Hour), Author: "ann"})
+		silence, err := s.c.AddRemark(api.Remark{
+			Kind:     api.Silence,
+			Services: []string{"in"},
+			Until:    time.Now().Add(time.Hour),
+			Author:   "ann",
+		})
 		if err != nil {
 			s.Fatal(err)
 		}
@@ -52,8 +59,9 @@ func TestTheEndOfASilenceDoesNotRepeatItsStart(t *testing.T) {
 		s.c.notifier.sendReminders(s.Context())
 		s.run(2, works, works)
 
-		if got := in.newest(notify.Silence, store.Resolve); got != "Alerts for in are on again (bob ended the silence).\n" {
-			s.Errorf("the end says:\n%s", got)
+		const want = "Alerts for in are on again (bob ended the silence).\n"
+		if got := in.newest(notify.Silence, store.Resolve); got != want {
+			s.Errorf("resolve of the silence = %q, want %q", got, want)
 		}
 	})
 }
@@ -69,9 +77,11 @@ func TestTheResolveOfAnOutageSaysWhereTheMailWaited(t *testing.T) {
 		s.run(5, works, works)
 
 		got := in.newest("outage", store.Resolve)
-		if !strings.HasPrefix(got, "in: mail has recovered") || !strings.Contains(got, "two servers of Mimecast") || strings.Contains(got, "Call") {
-			s.Errorf("the resolve says:\n%s", got)
+		if want := "in: mail has recovered"; !strings.HasPrefix(got, want) {
+			s.Errorf("resolve of the outage = %q, want it to begin with %q", got, want)
 		}
+		wantContains(s, "resolve of the outage", got, "two servers of Mimecast")
+		wantLacks(s, "resolve of the outage", got, "Call")
 	})
 }
 
@@ -83,13 +93,12 @@ func TestTheTimelineTellsATicketFromAnAlert(t *testing.T) {
 		}
 
 		s.run(slowShows, vote.Slow, works)
-		if count(api.Ticketed) != 1 || count(api.Alerted) != 0 {
-			s.Errorf("degraded mail gives %d tickets and %d alerts", count(api.Ticketed), count(api.Alerted))
-		}
+		wantEqual(s, "tickets in the timeline while mail is slow", count(api.Ticketed), 1)
+		wantEqual(s, "alerts in the timeline while mail is slow", count(api.Alerted), 0)
 
 		s.run(3, vote.Refused, works)
-		if count(api.Ticketed) != 1 || count(api.Alerted) != 1 || count(api.EventRaised) != 1 {
-			s.Errorf("the timeline is %+v", s.c.Incidents()[0].Milestones())
-		}
+		wantEqual(s, "tickets in the timeline once mail is refused", count(api.Ticketed), 1)
+		wantEqual(s, "alerts in the timeline once mail is refused", count(api.Alerted), 1)
+		wantEqual(s, "raises in the timeline once mail is refused", count(api.EventRaised), 1)
 	})
 }
