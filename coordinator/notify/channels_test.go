@@ -45,18 +45,36 @@ func sampleEvents() []notify.Event {
 	outbound := inbound
 	outbound.Direction = roster.Outbound
 
-	trouble := wording.DeliveryTrouble{Incident: "delivery/mimecast/1", Faults: []wording.MailFault{inbound}, Onset: onset, Now: onset.Add(2 * time.Minute)}
+	trouble := wording.DeliveryTrouble{
+		Incident: "delivery/mimecast/1",
+		Faults:   []wording.MailFault{inbound},
+		Onset:    onset,
+		Now:      onset.Add(2 * time.Minute),
+	}
 	trouble.Contacts.Support = map[string]string{"mimecast": "+1 555 0100"}
 	event := func(subject api.Subject, class string, severity notify.Severity, text wording.Notification) notify.Event {
-		e := notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "prod", Subject: subject, Epoch: 1}, At: trouble.Now,
-			Class: class, Severity: severity, Source: subject.Provider(), Links: notify.StatusLinks("https://status.example", "")}
+		e := notify.Event{
+			Action:   store.Trigger,
+			Alert:    api.AlertID{Cluster: "prod", Subject: subject, Epoch: 1},
+			At:       trouble.Now,
+			Class:    class,
+			Severity: severity,
+			Source:   subject.Provider(),
+			Links:    notify.StatusLinks("https://status.example", ""),
+		}
 		e.SetText(text)
 		return e
 	}
 
 	alert := event("delivery/mimecast", "outage", notify.Critical, trouble.Alert())
 	for _, region := range inbound.Regions {
-		alert.Votes.Ballots = append(alert.Votes.Ballots, vote.Row{Region: region, Mark: "✗", Word: "overdue", Stage: "transit", Age: "for 2m"})
+		alert.Votes.Ballots = append(alert.Votes.Ballots, vote.Row{
+			Region: region,
+			Mark:   "✗",
+			Word:   "overdue",
+			Stage:  "transit",
+			Age:    "for 2m",
+		})
 	}
 
 	trouble.Faults = append(trouble.Faults, outbound)
@@ -77,13 +95,14 @@ func sampleEvents() []notify.Event {
 	}
 }
 
-// Alertmanager gets the labels and annotations of a webhook, and a command gets the event itself.
+// Each channel's messages are compared with a golden file. Two have none: Alertmanager gets the same labels and
+// annotations as a webhook, and a command gets the event itself.
 func TestHowEachChannelShowsAMessage(t *testing.T) {
 	var got bytes.Buffer
 	record := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		if err := json.Indent(&got, body, "", " "); err != nil {
-			t.Error(err)
+			t.Errorf("the request's body is %q, want JSON: %v", body, err)
 		}
 		w.WriteHeader(http.StatusAccepted)
 		fmt.Fprint(w, `{"status": "success"}`)
@@ -115,13 +134,15 @@ func TestHowEachChannelShowsAMessage(t *testing.T) {
 		must(webhook.New(webhook.Config{Post: to})),
 		must(mail.New(mail.Config{Name: "mail", To: "ops@example.org", Submit: submit})),
 	} {
-		got.Reset()
-		for _, e := range sampleEvents() {
-			if err := d.Send(t.Context(), e); err != nil {
-				t.Fatal(d.Name(), err)
+		t.Run(d.Name(), func(t *testing.T) {
+			got.Reset()
+			for _, e := range sampleEvents() {
+				if err := d.Send(t.Context(), e); err != nil {
+					t.Fatalf("sending the %s of %s: %v", e.Action, e.Alert.Key(), err)
+				}
+				got.WriteString("\n-----\n")
 			}
-			got.WriteString("\n-----\n")
-		}
-		golden.Check(t, d.Name()+".txt", got.String())
+			golden.Check(t, d.Name()+".txt", got.String())
+		})
 	}
 }

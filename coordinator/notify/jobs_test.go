@@ -2,6 +2,7 @@ package notify_test
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
@@ -24,23 +25,23 @@ func TestDueIsWhatNobodyAccepted(t *testing.T) {
 		due := func(when string, n int) {
 			t.Helper()
 			for _, node := range w.nodes {
-				want(t, "due at "+node.name+" "+when, node.p.CountWaiting(), n)
+				want(t, "CountWaiting() at "+node.name+" "+when, node.p.CountWaiting(), n)
 			}
 		}
 		w.decide(alertID(1), true)
 		sleep(time.Minute)
-		due("while it is alerted", 0)
+		due("after the trigger was accepted", 0)
 		w.decide(alertID(1), false)
 		sleep(2 * time.Minute)
 		if len(w.nodes[0].store.ListJobs(false)) == 0 {
-			t.Error("no repetition waits: this test shows nothing")
+			t.Error("no job waits after the resolve, want its repetitions, which CountWaiting must skip")
 		}
-		due("after the end", 0)
+		due("after the resolve was accepted", 0)
 
 		w.pd.SetFault(pagersim.Fault{Status: http.StatusTooManyRequests})
 		w.decide(alertID(2), true)
 		sleep(30 * time.Second) // the second destination does not stand in yet
-		due("while PagerDuty refuses it", 1)
+		due("while PagerDuty refuses a trigger", 1)
 		for _, n := range w.nodes {
 			n.set(alertID(2), notify.Hold)
 		}
@@ -48,8 +49,8 @@ func TestDueIsWhatNobodyAccepted(t *testing.T) {
 		w.decide(alertID(2), false)
 		w.pd.SetFault(pagersim.Fault{})
 		sleep(time.Minute)
-		want(t, "alerts", len(w.pd.Incidents()), 1)
-		due("when it ended unheard", 0)
+		want(t, "alerts after a second incident whose trigger was never accepted", len(w.pd.Incidents()), 1)
+		due("after the close of that incident", 0)
 	})
 }
 
@@ -69,7 +70,7 @@ func TestAlertsFromTheStore(t *testing.T) {
 			story()
 			n.stop()
 			if err := s.Close(); err != nil {
-				t.Error(err)
+				t.Errorf("closing the store: %v", err)
 			}
 		}
 		id := "outage/mx/1"
@@ -78,17 +79,19 @@ func TestAlertsFromTheStore(t *testing.T) {
 			n.store.Note(store.Change{Incident: &api.Incident{ID: id, Alert: alertID(1), State: "open", Opened: time.Now()}})
 		})
 		life(func() { n.start(); sleep(time.Minute) })
-		want(t, "triggers", len(w.calls(store.Trigger, false)), 1)
+		want(t, "triggers sent after the first restart", len(w.calls(store.Trigger, false)), 1)
 		life(func() {
 			n.start()
 			sleep(48 * time.Hour)
-			if inc, _ := n.store.Incident(id); inc.AlertedBy != n.name || inc.Alerted.IsZero() {
-				t.Errorf("%+v", inc)
+			inc, _ := n.store.Incident(id)
+			want(t, "AlertedBy of the incident after two days", inc.AlertedBy, n.name)
+			if inc.Alerted.IsZero() {
+				t.Error("Alerted of the incident is zero after two days, want the time of the trigger")
 			}
 		})
-		want(t, "triggers", len(w.calls(store.Trigger, false)), 1)
+		want(t, "triggers sent after the second restart", len(w.calls(store.Trigger, false)), 1)
 		life(func() { n.start(); n.decide(alertID(1), false); sleep(2 * time.Minute) })
-		want(t, "alerts open", w.openAlerts(), 0)
+		want(t, "alerts open after the close", w.openAlerts(), 0)
 	})
 }
 
@@ -113,10 +116,10 @@ func TestAlertsWithoutADisk(t *testing.T) {
 		sleep(time.Minute)
 		w.decide(alertID(1), false)
 		sleep(50 * time.Second)
-		want(t, "triggers", len(w.calls(store.Trigger, false)), 2)
-		want(t, "resolves", len(w.calls(store.Resolve, false)), 2)
+		want(t, "triggers sent without a disk", len(w.calls(store.Trigger, false)), 2)
+		want(t, "resolves sent without a disk", len(w.calls(store.Resolve, false)), 2)
 		if !w.nodes[0].store.IsUnjournaled() {
-			t.Error("it claims to be journalled")
+			t.Error("IsUnjournaled() of a store without a disk = false, want true")
 		}
 		w.stop()
 	})
@@ -146,19 +149,20 @@ func TestARenamedDestinationEndsItsAlert(t *testing.T) {
 		w.rename("oncall")
 		sleep(5 * time.Minute)
 		want(t, "triggers after the renaming", len(w.calls(store.Trigger, false)), 4)
-		want(t, "alerts", len(w.pd.Incidents()), 1)
-		want(t, "alerts at the second destination, which only stands in", len(w.second.RecordedCalls()), 0)
+		want(t, "alerts after the renaming", len(w.pd.Incidents()), 1)
+		want(t, "calls at the stand-in", len(w.second.RecordedCalls()), 0)
 		for _, n := range w.nodes {
-			if got, want := n.p.OrphanedAlerts(), []notify.AlertAt{{Alert: alertID(1), Destination: "pagerduty"}}; !reflect.DeepEqual(got, want) {
-				t.Errorf("%s: left open %v, want %v", n.name, got, want)
+			want := []notify.AlertAt{{Alert: alertID(1), Destination: "pagerduty"}}
+			if got := n.p.OrphanedAlerts(); !reflect.DeepEqual(got, want) {
+				t.Errorf("OrphanedAlerts() at %s after the renaming = %v, want %v", n.name, got, want)
 			}
 		}
 		w.decide(alertID(1), false)
 		sleep(time.Hour)
-		want(t, "alerts open", w.openAlerts(), 0)
+		want(t, "alerts open after the close", w.openAlerts(), 0)
 		w.rename("")
 		for _, n := range w.nodes {
-			want(t, "alerts left open when the name is back", len(n.p.OrphanedAlerts()), 0)
+			want(t, "orphaned alerts when the old name is back at "+n.name, len(n.p.OrphanedAlerts()), 0)
 		}
 	})
 }
@@ -170,22 +174,38 @@ func TestADestinationThatComesBackHearsOfTheEnd(t *testing.T) {
 		away, other := &forgetful{name: "away"}, &forgetful{name: "other"}
 		st := store.NewInMemory()
 		st.Note(store.Change{
-			Receipts: []store.Receipt{{State: store.Sent, Attempt: 1, ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: alertID(1), Action: store.Trigger}, Destination: "away", Coordinator: "c2"}}},
-			Jobs:     notify.ResolveJobs(time.Now(), rank, event(alertID(1))),
+			Receipts: []store.Receipt{
+				{
+					State:   store.Sent,
+					Attempt: 1,
+					ReceiptID: store.ReceiptID{
+						JobID:       store.JobID{Alert: alertID(1), Action: store.Trigger},
+						Destination: "away",
+						Coordinator: "c2",
+					},
+				},
+			},
+			Jobs: notify.ResolveJobs(time.Now(), rank, event(alertID(1))),
 		})
 		for _, to := range [][]notify.Route{{{To: other}}, {{To: other}, {To: away}}, {{To: other}, {To: away}}} {
-			p, err := notify.New(notify.Config{Self: "c1", Roster: w.roster, Store: st, Routes: to,
-				Needed: func(notify.Event) notify.Need { return notify.Send }, Seal: func(b []byte) []byte { return b }, Gossip: func([]byte) {}})
+			p, err := notify.New(notify.Config{
+				Self:   "c1",
+				Roster: w.roster,
+				Store:  st,
+				Routes: to,
+				Needed: func(notify.Event) notify.Need { return notify.Send },
+				Seal:   func(b []byte) []byte { return b },
+				Gossip: func([]byte) {},
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
 			p.Run(ctx)
 			cancel()
-			want(t, "alerts left open", len(p.OrphanedAlerts()), 2-len(to))
+			want(t, fmt.Sprintf("orphaned alerts with %d of 2 destinations", len(to)), len(p.OrphanedAlerts()), 2-len(to))
 		}
-		if len(away.got) != 1 || away.got[0].Action != store.Resolve || len(other.got) != 0 {
-			t.Errorf("away: %+v, other: %+v", away.got, other.got)
-		}
+		away.wantActions(t, store.Resolve)
+		other.wantActions(t)
 	})
 }

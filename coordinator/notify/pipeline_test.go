@@ -1,6 +1,7 @@
 package notify_test
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -28,10 +29,23 @@ func sleep(d time.Duration) {
 	synctest.Wait()
 }
 
-func want(t *testing.T, what string, got, want int) {
+// want checks one value. what names the value and the situation.
+func want[T comparable](t *testing.T, what string, got, want T) {
 	t.Helper()
 	if got != want {
-		t.Errorf("%s: %d, want %d", what, got, want)
+		t.Errorf("%s = %v, want %v", what, got, want)
+	}
+}
+
+// wantOpenedAfter checks how long after the decision PagerDuty opened its first alert.
+func (w *world) wantOpenedAfter(t *testing.T, decided time.Time, least, most time.Duration) {
+	t.Helper()
+	alerts := w.pd.Incidents()
+	if len(alerts) == 0 {
+		t.Fatalf("PagerDuty has no alert, want one %v to %v after the decision", least, most)
+	}
+	if took := alerts[0].Opened.Sub(decided); took < least || took > most {
+		t.Errorf("PagerDuty opened the alert %v after the decision, want %v to %v", took, least, most)
 	}
 }
 
@@ -41,29 +55,31 @@ func TestOneAlertAndOneResolve(t *testing.T) {
 		opened := time.Now()
 		w.decide(alertID(1), true)
 		sleep(20 * time.Minute)
-		want(t, "triggers sent", len(w.calls(store.Trigger, false)), 2)
-		if took := w.pd.Incidents()[0].Opened.Sub(opened); took > rank/2 {
-			t.Errorf("the alert took %v", took)
-		}
+		want(t, "triggers sent in 20 minutes", len(w.calls(store.Trigger, false)), 2)
+		w.wantOpenedAfter(t, opened, 0, rank/2)
 		for _, n := range w.nodes {
-			if j, _ := n.store.FindJob(store.JobID{Alert: alertID(1), Action: store.Trigger}); j.State != store.Done || !strings.Contains(j.Why, w.ranked(alertID(1))[0].name) {
-				t.Errorf("%s: job %+v", n.name, j)
+			j, _ := n.store.FindJob(store.JobID{Alert: alertID(1), Action: store.Trigger})
+			want(t, "state of the trigger at "+n.name, j.State, store.Done)
+			if first := w.ranked(alertID(1))[0].name; !strings.Contains(j.Why, first) {
+				t.Errorf("reason for the trigger's state at %s = %q, want it to name %s", n.name, j.Why, first)
 			}
 		}
 		w.decide(alertID(1), false)
 		sleep(50 * time.Second)
-		want(t, "resolves sent", len(w.calls(store.Resolve, false)), 2)
-		want(t, "alerts open", w.openAlerts(), 0)
+		want(t, "resolves sent within 50 s of the close", len(w.calls(store.Resolve, false)), 2)
+		want(t, "alerts open after the close", w.openAlerts(), 0)
 		sleep(time.Hour)
 		resolves := w.calls(store.Resolve, false)
 		want(t, "resolves and their repetitions", len(resolves), 10)
 		for i, at := range []time.Duration{time.Minute, 5 * time.Minute, 15 * time.Minute, 30 * time.Minute} {
-			if r := resolves[2*i+2]; r.At.Sub(resolves[0].At)-at < -time.Second || r.At.Sub(resolves[0].At)-at > 2*rank || r.Effect != "dropped" {
-				t.Errorf("repetition %d: %v late, %s", i+1, r.At.Sub(resolves[0].At)-at, r.Effect)
+			r := resolves[2*i+2]
+			if got := r.At.Sub(resolves[0].At); got < at-time.Second || got > at+2*rank {
+				t.Errorf("repetition %d came %v after the first resolve, want %v to %v", i+1, got, at-time.Second, at+2*rank)
 			}
+			want(t, fmt.Sprintf("effect of repetition %d at PagerDuty", i+1), r.Effect, "dropped")
 		}
 		for _, n := range w.nodes {
-			want(t, "waiting jobs of "+n.name, len(n.store.ListJobs(false)), 0)
+			want(t, "jobs that wait an hour after the close at "+n.name, len(n.store.ListJobs(false)), 0)
 		}
 	})
 }
@@ -75,15 +91,13 @@ func TestDeadFirstRankDelaysTheNext(t *testing.T) {
 		opened := time.Now()
 		w.decide(alertID(1), true)
 		sleep(time.Minute)
-		want(t, "triggers sent", len(w.calls(store.Trigger, false)), 2)
-		if took := w.pd.Incidents()[0].Opened.Sub(opened); took < rank || took > rank+time.Second {
-			t.Errorf("the alert took %v", took)
-		}
+		want(t, "triggers sent while the first in rank is dead", len(w.calls(store.Trigger, false)), 2)
+		w.wantOpenedAfter(t, opened, rank, rank+time.Second)
 		ranked[1].crash()
 		ranked[0].start()
 		w.decide(alertID(1), false)
 		sleep(time.Minute)
-		want(t, "alerts open", w.openAlerts(), 0)
+		want(t, "alerts open after a close while the second in rank is dead", w.openAlerts(), 0)
 	})
 }
 
@@ -98,10 +112,8 @@ func TestDeathBetweenIntentAndReceiptDelaysTheNextRank(t *testing.T) {
 		sleep(500 * time.Millisecond) // the intent is out, PagerDuty has nothing
 		first.crash()
 		sleep(time.Minute)
-		want(t, "triggers accepted", len(w.calls(store.Trigger, true)), 2)
-		if took := w.pd.Incidents()[0].Opened.Sub(opened); took < rank || took > 2*rank {
-			t.Errorf("the alert took %v", took)
-		}
+		want(t, "triggers accepted after the first in rank died", len(w.calls(store.Trigger, true)), 2)
+		w.wantOpenedAfter(t, opened, rank, 2*rank)
 	})
 }
 
@@ -112,16 +124,16 @@ func TestCrashBetweenDecisionAndAlertIsMadeUpOnRestart(t *testing.T) {
 			n.decide(alertID(1), true) // committed, and never sent
 		}
 		sleep(time.Minute)
-		want(t, "triggers", len(w.calls(store.Trigger, false)), 0)
+		want(t, "triggers sent while all coordinators are down", len(w.calls(store.Trigger, false)), 0)
 		last := w.ranked(alertID(1))[2] // the worst rank returns alone
 		last.start()
 		sleep(settle + 2*rank + time.Second)
-		want(t, "triggers", len(w.calls(store.Trigger, true)), 1)
+		want(t, "triggers accepted after the last in rank is back", len(w.calls(store.Trigger, true)), 1)
 		for _, n := range w.ranked(alertID(1))[:2] {
 			n.start()
 		}
 		sleep(time.Minute)
-		want(t, "triggers after all are back", len(w.calls(store.Trigger, true)), 2)
+		want(t, "triggers accepted after all are back", len(w.calls(store.Trigger, true)), 2)
 	})
 }
 
@@ -144,23 +156,26 @@ func TestPagerDutyFailsForTenMinutes(t *testing.T) {
 				sleep(10 * time.Minute)
 				tries := len(w.calls(store.Trigger, false))
 				if tries < 10 || tries > 60 {
-					t.Errorf("%d attempts in ten minutes", tries)
+					t.Errorf("attempts to send the trigger in ten minutes = %d, want 10 to 60", tries)
 				}
 				second := w.second.Incidents()
-				if len(second) != 1 || second[0].Triggers > 2 {
-					t.Fatalf("second destination: %+v, want one alert", second)
+				if len(second) != 1 {
+					t.Fatalf("alerts at the stand-in = %+v, want one", second)
 				}
-				if took := second[0].Opened.Sub(opened); took > 15*rank+3*rank {
-					t.Errorf("the second destination was told after %v", took)
+				if n := second[0].Triggers; n > 2 {
+					t.Errorf("triggers at the stand-in = %d, want at most 2", n)
+				}
+				if took, most := second[0].Opened.Sub(opened), 15*rank+3*rank; took > most {
+					t.Errorf("the stand-in opened the alert %v after the decision, want at most %v", took, most)
 				}
 				w.pd.SetFault(pagersim.Fault{})
 				sleep(3 * time.Minute)
-				want(t, "triggers accepted", len(w.calls(store.Trigger, true)), 2)
+				want(t, "triggers accepted once PagerDuty works again", len(w.calls(store.Trigger, true)), 2)
 				w.decide(alertID(1), false)
 				sleep(time.Hour)
-				want(t, "alerts open", w.openAlerts(), 0)
+				want(t, "alerts open after the close", w.openAlerts(), 0)
 				if w.second.Incidents()[0].Open() {
-					t.Error("the second destination's alert stays open")
+					t.Error("the stand-in's alert is open after the close, want it resolved")
 				}
 			})
 		})
@@ -175,8 +190,8 @@ func TestAcceptedButNotAnswered(t *testing.T) {
 		sleep(5 * time.Minute)
 		w.decide(alertID(1), false)
 		sleep(time.Hour)
-		want(t, "alerts", len(w.pd.Incidents()), 1)
-		want(t, "alerts open", w.openAlerts(), 0)
+		want(t, "alerts after retries of accepted triggers", len(w.pd.Incidents()), 1)
+		want(t, "alerts open after the close", w.openAlerts(), 0)
 	})
 }
 
@@ -189,13 +204,15 @@ func TestTriggerDiesWithItsIncident(t *testing.T) {
 		sleep(10 * time.Second)
 		w.pd.SetFault(pagersim.Fault{})
 		sleep(time.Hour)
-		want(t, "events accepted", len(w.calls(store.Trigger, true))+len(w.calls(store.Resolve, true)), 0)
+		want(t, "triggers accepted after the close", len(w.calls(store.Trigger, true)), 0)
+		want(t, "resolves accepted of an alert that never opened", len(w.calls(store.Resolve, true)), 0)
 		for _, n := range w.nodes {
-			want(t, "waiting jobs of "+n.name, len(n.store.ListJobs(false)), 0)
+			want(t, "jobs that wait an hour after the close at "+n.name, len(n.store.ListJobs(false)), 0)
 		}
 	})
 }
 
+// A trigger waits while no coordinator has fresh votes that show its incident to be open.
 func TestNothingIsSentWithoutAFreshCertificate(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for _, n := range w.nodes {
@@ -203,13 +220,13 @@ func TestNothingIsSentWithoutAFreshCertificate(t *testing.T) {
 			n.p.Wake()
 		}
 		sleep(5 * time.Minute)
-		want(t, "triggers", len(w.calls(store.Trigger, false)), 0)
+		want(t, "triggers sent while the need is Hold", len(w.calls(store.Trigger, false)), 0)
 		for _, n := range w.nodes {
 			n.set(alertID(1), notify.Send)
 		}
 		sleep(4 * rank)
-		want(t, "triggers", len(w.calls(store.Trigger, false)), 2)
-		want(t, "alerts at the second destination, which only stands in", len(w.second.RecordedCalls()), 0)
+		want(t, "triggers sent once the need is Send", len(w.calls(store.Trigger, false)), 2)
+		want(t, "calls at the stand-in", len(w.second.RecordedCalls()), 0)
 	})
 }
 
@@ -221,12 +238,12 @@ func TestPartitionFoldsIntoOneAlert(t *testing.T) {
 		}
 		w.decide(alertID(1), true)
 		sleep(time.Minute)
-		want(t, "triggers", len(w.calls(store.Trigger, true)), 3)
-		want(t, "alerts", len(w.pd.Incidents()), 1)
+		want(t, "triggers accepted from three separated coordinators", len(w.calls(store.Trigger, true)), 3)
+		want(t, "alerts before the close", len(w.pd.Incidents()), 1)
 		w.decide(alertID(1), false)
 		sleep(time.Hour)
-		want(t, "alerts", len(w.pd.Incidents()), 1)
-		want(t, "alerts open", w.openAlerts(), 0)
+		want(t, "alerts after the close", len(w.pd.Incidents()), 1)
+		want(t, "alerts open after the close", w.openAlerts(), 0)
 	})
 }
 
@@ -248,42 +265,42 @@ func TestLateTriggerIsSwept(t *testing.T) {
 			}
 		}
 		sleep(20 * time.Second)
-		want(t, "alerts open", w.openAlerts(), 0)
-		late := `{"routing_key":"k","event_action":"trigger","dedup_key":"` + alertID(1).Key() + `","payload":{"summary":"late","source":"x","severity":"critical"}}`
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "https://pd.test/v2/enqueue", strings.NewReader(late))
+		want(t, "alerts open after two coordinators have closed", w.openAlerts(), 0)
+		late := `{"routing_key":"k","event_action":"trigger","dedup_key":"` + alertID(1).Key() +
+			`","payload":{"summary":"late","source":"x","severity":"critical"}}`
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost,
+			"https://pd.test/v2/enqueue", strings.NewReader(late))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if _, err := (testnet.Transport{Handler: w.pd}).RoundTrip(req); err != nil {
 			t.Fatal(err)
 		}
-		want(t, "alerts open", w.openAlerts(), 1)
+		want(t, "alerts open after the late trigger", w.openAlerts(), 1)
 		sleep(2 * time.Minute)
-		want(t, "alerts open after the sweep", w.openAlerts(), 0)
+		want(t, "alerts open after the repeated resolve", w.openAlerts(), 0)
 	})
 }
 
-// Only the first in rank can not reach PagerDuty: the next one does, at its turn.
+// The first in rank cannot reach PagerDuty. The next one sends the alert at its turn.
 func TestOneCoordinatorCannotReachPagerDuty(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.ranked(alertID(1))[0].noPD = true
 		opened := time.Now()
 		w.decide(alertID(1), true)
 		sleep(time.Minute)
-		want(t, "triggers accepted", len(w.calls(store.Trigger, true)), 2)
-		if took := w.pd.Incidents()[0].Opened.Sub(opened); took > rank+time.Second {
-			t.Errorf("the alert took %v", took)
-		}
+		want(t, "triggers accepted from the other two", len(w.calls(store.Trigger, true)), 2)
+		w.wantOpenedAfter(t, opened, 0, rank+time.Second)
 	})
 }
 
-// All coordinators wait for a response that takes longer than a turn.
+// PagerDuty takes longer than a turn to answer the first in rank. That causes no further trigger.
 func TestSlowAnswerIsNotDisturbed(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.ranked(alertID(1))[0].slow = rank * 5 / 4
 		w.decide(alertID(1), true)
 		sleep(time.Minute)
-		want(t, "triggers", len(w.calls(store.Trigger, false)), 2)
+		want(t, "triggers sent when an answer is slow", len(w.calls(store.Trigger, false)), 2)
 	})
 }
 
@@ -296,9 +313,9 @@ func TestTriggerIsDroppedWhenItIsNotTrueAnyMore(t *testing.T) {
 		n.p.Wake()
 		sleep(time.Minute)
 		if j, _ := n.store.FindJob(store.JobID{Alert: alertID(1), Action: store.Trigger}); j.State != store.Dropped {
-			t.Errorf("job %+v", j)
+			t.Errorf("state of a trigger whose need is Drop = %q (%s), want %q", j.State, j.Why, store.Dropped)
 		}
-		want(t, "triggers", len(w.calls(store.Trigger, false)), 0)
+		want(t, "triggers sent while the need is Drop", len(w.calls(store.Trigger, false)), 0)
 	})
 }
 
@@ -319,13 +336,18 @@ func TestAttemptThatNobodySawTheEndOf(t *testing.T) {
 		w.pd.SetFault(pagersim.Fault{Status: http.StatusTooManyRequests})
 		n.start()
 		sleep(time.Minute)
-		if c := n.store.ListReceipts(alertID(1)); len(c) == 0 || c[0].State != store.Failed || !c[0].Maybe {
-			t.Errorf("receipts %+v", c)
+		receipts := n.store.ListReceipts(alertID(1))
+		if len(receipts) == 0 {
+			t.Fatal("the alert has no receipt after the restart, want one")
 		}
+		if got := receipts[0].State; got != store.Failed {
+			t.Errorf("state of the receipt after the restart = %d, want %d (Failed)", got, store.Failed)
+		}
+		want(t, "whether the receipt says that the trigger may have been accepted", receipts[0].Maybe, true)
 		n.decide(alertID(1), false)
 		w.pd.SetFault(pagersim.Fault{})
 		sleep(3 * time.Minute)
-		want(t, "alerts open", w.openAlerts(), 0)
+		want(t, "alerts open after the close", w.openAlerts(), 0)
 	})
 }
 
@@ -343,9 +365,9 @@ func TestRefusedResolveIsGivenUp(t *testing.T) {
 		n.decide(alertID(1), false)
 		sleep(25 * time.Hour)
 		if tries := len(w.calls(store.Resolve, false)); tries < 300 || tries > 1500 {
-			t.Errorf("%d attempts", tries)
+			t.Errorf("attempts to send a refused resolve in 25 hours = %d, want 300 to 1500", tries)
 		}
-		want(t, "waiting jobs", len(n.store.ListJobs(false)), 0)
+		want(t, "jobs that wait after 25 hours", len(n.store.ListJobs(false)), 0)
 	})
 }
 
@@ -355,9 +377,9 @@ func TestReturningCoordinatorKnowsThatItWasAlerted(t *testing.T) {
 		first.crash()
 		w.decide(alertID(1), true)
 		sleep(time.Minute)
-		first.start() // learns the receipts by push/pull, with its own decision waiting
+		first.start() // its own trigger still waits, and it learns the others' receipts
 		sleep(time.Minute)
-		want(t, "triggers", len(w.calls(store.Trigger, false)), 2)
+		want(t, "triggers sent after the first in rank is back", len(w.calls(store.Trigger, false)), 2)
 	})
 }
 
@@ -369,7 +391,7 @@ func TestManyAlertsAreSharedOut(t *testing.T) {
 			}
 		}
 		sleep(time.Minute)
-		want(t, "triggers", len(w.calls(store.Trigger, false)), 60)
+		want(t, "triggers sent for 30 alerts", len(w.calls(store.Trigger, false)), 60)
 		by := map[string]int{}
 		for _, c := range w.nodes[0].store.AllReceipts() {
 			if c.State == store.Sent {
@@ -377,7 +399,7 @@ func TestManyAlertsAreSharedOut(t *testing.T) {
 			}
 		}
 		if len(by) != 3 {
-			t.Errorf("sent by %v, want a share for each", by)
+			t.Errorf("triggers sent by each coordinator = %v, want a share for each of the three", by)
 		}
 	})
 }

@@ -30,7 +30,10 @@ type act struct {
 func (a act) String() string { return fmt.Sprintf("%v %s %d %d", a.at, a.what, a.node, a.arg) }
 
 var (
-	rough  = []string{"open", "close", "crash", "restart", "restart", "cut", "heal", "meet", "pd", "pd well", "far", "near", "slow", "quick", "rename"}
+	rough = []string{
+		"open", "close", "crash", "restart", "restart", "cut", "heal", "meet",
+		"pd", "pd well", "far", "near", "slow", "quick", "rename",
+	}
 	benign = []string{"open", "close", "pd", "pd well", "far", "near", "quick", "meet"}
 	faults = []pagersim.Fault{
 		{Status: http.StatusTooManyRequests, RetryAfter: 20},
@@ -46,7 +49,9 @@ func schedule(kinds []string) *rapid.Generator[[]act] {
 	one := rapid.Custom(func(t *rapid.T) act {
 		return act{
 			at:   time.Duration(rapid.IntRange(0, 600_000).Draw(t, "ms")) * time.Millisecond,
-			what: rapid.SampledFrom(kinds).Draw(t, "what"), node: rapid.IntRange(0, 2).Draw(t, "node"), arg: rapid.IntRange(0, 9).Draw(t, "arg"),
+			what: rapid.SampledFrom(kinds).Draw(t, "what"),
+			node: rapid.IntRange(0, 2).Draw(t, "node"),
+			arg:  rapid.IntRange(0, 9).Draw(t, "arg"),
 		}
 	})
 	return rapid.Custom(func(t *rapid.T) []act {
@@ -63,9 +68,9 @@ type story struct {
 	*world
 	epoch  int
 	open   bool
-	since  time.Time               // of open
+	since  time.Time               // when the newest incident opened
 	well   time.Time               // since when some node has been able to alert; zero: none can
-	faulty bool                    // PagerDuty is
+	faulty bool                    // PagerDuty has a fault
 	knows  [3]map[api.AlertID]bool // the newest decision that each node took for each key
 	lies   uint32
 	wrong  []string
@@ -102,7 +107,8 @@ const patience = 4 * time.Minute
 func (s *story) owed() {
 	now, well := time.Now(), false
 	if s.open && !s.well.IsZero() && now.Sub(s.well) >= patience && now.Sub(s.since) >= patience && !s.triggered(s.epoch) {
-		s.wrong = append(s.wrong, fmt.Sprintf("%s could be alerted for %v, and was not", alertID(s.epoch).Key(), patience))
+		s.wrong = append(s.wrong, fmt.Sprintf("no trigger of %s was accepted, want one: a node could send it for %v",
+			alertID(s.epoch).Key(), patience))
 	}
 	for _, n := range s.nodes {
 		well = well || n.p != nil && n.group == 0 && !n.noPD && n.slow == 0
@@ -147,11 +153,11 @@ func (s *story) play(a act) {
 		if n.p == nil {
 			n.start()
 		}
-	case "rename": // as the coordinators are told, one after the other
+	case "rename": // PagerDuty's name changes in the configuration, and the coordinators restart in turn
 		s.rename(map[string]string{"": "oncall", "oncall": ""}[s.called])
 	case "cut":
 		lock(func() { n.group = 1 + a.node })
-		for k := range s.want() { // its certificates go stale
+		for k := range s.want() { // its votes go stale
 			time.AfterFunc(20*time.Second, func() {
 				s.mu.Lock()
 				defer s.mu.Unlock()
@@ -190,8 +196,16 @@ func (s *story) lie(arg int) {
 	s.lies++
 	for _, to := range []string{"pagerduty", "oncall", "second"} {
 		for i, action := range []store.Action{store.Trigger, store.Resolve, store.Trigger, store.Resolve} {
-			raw := wire.Seal(cluster, wire.KindReceipt, "c1", s.keys["c1"], wire.Marshal(body{Alert: alertID(s.epoch + i/2).ToWire(), Action: string(action),
-				Destination: to, State: uint8(1 + arg%3), Attempt: 1000 + s.lies, Maybe: true, At: time.Now().Add(time.Hour).UnixMilli()}))
+			raw := wire.Seal(cluster, wire.KindReceipt, "c1", s.keys["c1"],
+				wire.Marshal(body{
+					Alert:       alertID(s.epoch + i/2).ToWire(),
+					Action:      string(action),
+					Destination: to,
+					State:       uint8(1 + arg%3),
+					Attempt:     1000 + s.lies,
+					Maybe:       true,
+					At:          time.Now().Add(time.Hour).UnixMilli(),
+				}))
 			for _, n := range s.nodes {
 				if n.p != nil {
 					n.receive(n.p, raw)
@@ -210,7 +224,8 @@ func tell(t *testing.T, acts []act, lost int, lag time.Duration, stayOpen bool) 
 		r := rand.New(rand.NewPCG(uint64(lost), uint64(len(acts))))
 		for i, pd := range []*pagersim.Server{s.pd, s.second} {
 			lags := rand.New(rand.NewPCG(uint64(lag), uint64(len(acts)+i)))
-			pd.SetLag(func() time.Duration { return time.Duration(lags.Int64N(int64(lag) + 1)) }) // one caller at a time: the server's lock
+			// The server's lock guards lags.
+			pd.SetLag(func() time.Duration { return time.Duration(lags.Int64N(int64(lag) + 1)) })
 		}
 		s.lose = func() bool { return r.IntN(100) < lost }
 		for i := range s.knows {
@@ -235,8 +250,11 @@ func tell(t *testing.T, acts []act, lost int, lag time.Duration, stayOpen bool) 
 		s.mu.Unlock()
 		time.Sleep(5 * time.Minute)
 		if s.open {
-			if !slices.ContainsFunc(s.calls(store.Trigger, true), func(c pagersim.Call) bool { return strings.TrimSuffix(c.Key, "/low") == alertID(s.epoch).Key() }) {
-				s.wrong = append(s.wrong, "nobody was alerted for "+alertID(s.epoch).Key())
+			if !slices.ContainsFunc(s.calls(store.Trigger, true), func(c pagersim.Call) bool {
+				return strings.TrimSuffix(c.Key, "/low") == alertID(s.epoch).Key()
+			}) {
+				s.wrong = append(s.wrong, fmt.Sprintf(
+					"PagerDuty has no trigger of %s 5 minutes after the last fault, want one", alertID(s.epoch).Key()))
 			}
 		}
 		s.play(act{what: "close"})
@@ -244,22 +262,23 @@ func tell(t *testing.T, acts []act, lost int, lag time.Duration, stayOpen bool) 
 		synctest.Wait()
 		for _, i := range s.pd.Incidents() {
 			if i.Open() {
-				s.wrong = append(s.wrong, "an alert is left open: "+i.Key)
+				s.wrong = append(s.wrong, i.Key+" is open at PagerDuty 90 minutes after the close, want it resolved")
 			}
 		}
 		for _, i := range s.second.Incidents() {
 			if i.Open() {
-				s.wrong = append(s.wrong, "an alert is left open at the second destination: "+i.Key)
+				s.wrong = append(s.wrong, i.Key+" is open at the stand-in 90 minutes after the close, want it resolved")
 			}
 		}
 		for _, n := range s.nodes {
 			for _, j := range n.store.ListJobs(false) {
-				s.wrong = append(s.wrong, fmt.Sprintf("%s still has to %s %s", n.name, j.Action, j.Alert.Key()))
+				s.wrong = append(s.wrong, fmt.Sprintf("%s still has to %s %s at the end, want no waiting job",
+					n.name, j.Action, j.Alert.Key()))
 			}
 		}
 		for _, c := range append(s.pd.RecordedCalls(), s.second.RecordedCalls()...) {
 			if c.Effect == "limited" {
-				s.wrong = append(s.wrong, "more calls than PagerDuty takes, at "+c.At.String())
+				s.wrong = append(s.wrong, fmt.Sprintf("the call at %v exceeds the rate limit, want none that does", c.At))
 			}
 		}
 		s.mu.Lock()
@@ -278,34 +297,35 @@ func TestWhateverHappensPeopleAreToldAndAlertsEnd(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		acts := schedule(rough).Draw(rt, "schedule")
 		lag := rapid.SampledFrom([]time.Duration{0, 30 * time.Second, time.Minute}).Draw(rt, "lag")
-		wrong, w := tell(t, acts, rapid.SampledFrom([]int{0, 0, 20, 80}).Draw(rt, "lost"), lag, rapid.Bool().Draw(rt, "stays open"))
+		wrong, w := tell(t, acts, rapid.SampledFrom([]int{0, 0, 20, 80}).Draw(rt, "lost"),
+			lag, rapid.Bool().Draw(rt, "stays open"))
 		most := 1
 		if lag > 30*time.Second {
 			most = 2
 		}
 		for k, n := range alerts(w) {
 			if n > most {
-				wrong = append(wrong, fmt.Sprintf("%d alerts for %s", n, k))
+				wrong = append(wrong, fmt.Sprintf("%d alerts for %s, want at most %d", n, k, most))
 			}
 		}
 		if len(wrong) > 0 {
-			rt.Fatalf("%s\nafter %v\ncalls:\n%s", strings.Join(wrong, "\n"), acts, listing(w))
+			rt.Fatal(explain(wrong, acts, w))
 		}
 	})
 }
 
-// TestOneStolenKey: all of that holds as well while somebody lies with one coordinator's key.
+// Under the same faults, people are told and alerts end, also while somebody forges one coordinator's receipts.
 func TestOneStolenKey(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		acts := schedule(append([]string{"lie", "lie", "lie"}, rough...)).Draw(rt, "schedule")
 		wrong, w := tell(t, acts, rapid.SampledFrom([]int{0, 20}).Draw(rt, "lost"), 0, rapid.Bool().Draw(rt, "stays open"))
 		for k, n := range alerts(w) {
 			if n > 1 {
-				wrong = append(wrong, fmt.Sprintf("%d alerts for %s", n, k))
+				wrong = append(wrong, fmt.Sprintf("%d alerts for %s, want at most 1", n, k))
 			}
 		}
 		if len(wrong) > 0 {
-			rt.Fatalf("%s\nafter %v\ncalls:\n%s", strings.Join(wrong, "\n"), acts, listing(w))
+			rt.Fatal(explain(wrong, acts, w))
 		}
 	})
 }
@@ -316,12 +336,12 @@ func TestUpdatedAlertsEnd(t *testing.T) {
 		acts := schedule(append([]string{"revise", "revise", "revise", "lie"}, rough...)).Draw(rt, "schedule")
 		acts = append([]act{{what: "revise"}, {what: "open"}}, acts...)
 		if wrong, w := tell(t, acts, 20, 30*time.Second, rapid.Bool().Draw(rt, "stays open")); len(wrong) > 0 {
-			rt.Fatalf("%s\nafter %v\ncalls:\n%s", strings.Join(wrong, "\n"), acts, listing(w))
+			rt.Fatal(explain(wrong, acts, w))
 		}
 	})
 }
 
-// alerts counts those that PagerDuty opened, by their key.
+// alerts counts the alerts that PagerDuty opened, by their key.
 func alerts(w *world) map[string]int {
 	out := map[string]int{}
 	for _, i := range w.pd.Incidents() {
@@ -339,24 +359,27 @@ func TestOneAlertPerIncidentWhileAllLive(t *testing.T) {
 		wrong, w := tell(t, acts, 0, rapid.SampledFrom([]time.Duration{0, 30 * time.Second}).Draw(rt, "lag"), true)
 		for k, n := range alerts(w) {
 			if n != 1 {
-				wrong = append(wrong, fmt.Sprintf("%d alerts for %s", n, k))
+				wrong = append(wrong, fmt.Sprintf("%d alerts for %s, want 1", n, k))
 			}
 		}
 		resolved := map[string]bool{}
 		for _, c := range w.pd.RecordedCalls() {
 			if c.Accepted && c.Action == string(store.Trigger) && resolved[c.Key] {
-				wrong = append(wrong, c.Key+" was triggered after its resolve")
+				wrong = append(wrong, c.Key+" was triggered after its resolve, want no trigger after it")
 			}
 			resolved[c.Key] = resolved[c.Key] || c.Accepted && c.Action == string(store.Resolve)
 		}
 		if len(wrong) > 0 {
-			rt.Fatalf("%s\nafter %v\ncalls:\n%s", strings.Join(wrong, "\n"), acts, listing(w))
+			rt.Fatal(explain(wrong, acts, w))
 		}
 	})
 }
 
-func listing(w *world) string {
+// explain returns the failure message of a schedule: what went wrong, what was played, and what PagerDuty got.
+func explain(wrong []string, acts []act, w *world) string {
 	var b strings.Builder
+	fmt.Fprintf(&b, "%s\nschedule (time, act, node, argument): %v\n", strings.Join(wrong, "\n"), acts)
+	b.WriteString("calls to PagerDuty (time, action, key, status, effect):\n")
 	for _, c := range w.pd.RecordedCalls() {
 		fmt.Fprintf(&b, "%s %s %s %d %s\n", c.At.Format("15:04:05.000"), c.Action, c.Key, c.Status, c.Effect)
 	}

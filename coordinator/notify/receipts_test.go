@@ -1,6 +1,7 @@
 package notify_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"strings"
@@ -43,20 +44,29 @@ func TestReceiptsOfOthersAreChecked(t *testing.T) {
 			body     any
 			err      error
 		}{
-			"an agent's":            {"a1", "a1", wire.KindReceipt, good, wire.ErrUnknown},
-			"a stranger's":          {"nobody", "a1", wire.KindReceipt, good, wire.ErrUnknown},
-			"signed by another":     {"c2", "c3", wire.KindReceipt, good, wire.ErrSignature},
-			"of another kind":       {"c2", "c2", wire.KindNodeState, good, wire.ErrMalformed},
-			"no receipt":            {"c2", "c2", wire.KindReceipt, "trigger", wire.ErrMalformed},
-			"of a foreign key":      {"c2", "c2", wire.KindReceipt, with(func(b *body) { b.Alert.Cluster = "other" }), wire.ErrMalformed},
-			"of a long key":         {"c2", "c2", wire.KindReceipt, with(func(b *body) { b.Alert.Subject += strings.Repeat("x", 255) }), wire.ErrMalformed},
-			"of an unknown action":  {"c2", "c2", wire.KindReceipt, with(func(b *body) { b.Action = "acknowledge" }), wire.ErrMalformed},
+			"an agent's":        {"a1", "a1", wire.KindReceipt, good, wire.ErrUnknown},
+			"a stranger's":      {"nobody", "a1", wire.KindReceipt, good, wire.ErrUnknown},
+			"signed by another": {"c2", "c3", wire.KindReceipt, good, wire.ErrSignature},
+			"of another kind":   {"c2", "c2", wire.KindNodeState, good, wire.ErrMalformed},
+			"no receipt":        {"c2", "c2", wire.KindReceipt, "trigger", wire.ErrMalformed},
+			"of a foreign key": {
+				"c2", "c2", wire.KindReceipt, with(func(b *body) { b.Alert.Cluster = "other" }), wire.ErrMalformed,
+			},
+			"of a long key": {
+				"c2", "c2", wire.KindReceipt, with(func(b *body) {
+					b.Alert.Subject += strings.Repeat("x", 255)
+				}), wire.ErrMalformed,
+			},
+			"of an unknown action": {
+				"c2", "c2", wire.KindReceipt, with(func(b *body) { b.Action = "acknowledge" }), wire.ErrMalformed,
+			},
 			"in an unknown state":   {"c2", "c2", wire.KindReceipt, with(func(b *body) { b.State = 4 }), wire.ErrMalformed},
 			"in no state":           {"c2", "c2", wire.KindReceipt, with(func(b *body) { b.State = 0 }), wire.ErrMalformed},
 			"of attempt 0":          {"c2", "c2", wire.KindReceipt, with(func(b *body) { b.Attempt = 0 }), wire.ErrMalformed},
 			"of the hundredth time": {"c2", "c2", wire.KindReceipt, with(func(b *body) { b.Round = 100 }), wire.ErrMalformed},
 			"from the year 40000":   {"c2", "c2", wire.KindReceipt, with(func(b *body) { b.At = 1 << 50 }), wire.ErrMalformed},
-			"with markup in it":     {"c2", "c2", wire.KindReceipt, with(func(b *body) { b.Destination = "<b>\n" }), wire.ErrMalformed},
+			"with markup in it": {"c2", "c2", wire.KindReceipt,
+				with(func(b *body) { b.Destination = "<b>\n" }), wire.ErrMalformed},
 		} {
 			raw := wire.Seal(cluster, c.kind, c.from, w.keys[c.by], wire.Marshal(c.body))
 			e, err := wire.Parse(raw)
@@ -64,7 +74,7 @@ func TestReceiptsOfOthersAreChecked(t *testing.T) {
 				t.Fatal(err)
 			}
 			if news, err := n.p.ReceiveReceipt(time.Now(), e, raw); news || !errors.Is(err, c.err) {
-				t.Errorf("a receipt %s: news %v, %v; want %v", name, news, err, c.err)
+				t.Errorf("ReceiveReceipt of a bad receipt (%s) = %v, %v; want false, %v", name, news, err, c.err)
 			}
 		}
 		raw := wire.Seal(cluster, wire.KindReceipt, "c2", w.keys["c2"], wire.Marshal(good))
@@ -74,12 +84,19 @@ func TestReceiptsOfOthersAreChecked(t *testing.T) {
 		}
 		for _, first := range []bool{true, false} {
 			if news, err := n.p.ReceiveReceipt(time.Now(), e, raw); news != first || err != nil {
-				t.Errorf("a good receipt: news %v, %v; want %v", news, err, first)
+				t.Errorf("ReceiveReceipt of a good receipt (new: %v) = %v, %v; want %v, nil", first, news, err, first)
 			}
 		}
-		if got := n.store.AllReceipts(); len(got) != 1 || got[0].State != store.Sent || got[0].Coordinator != "c2" || string(got[0].Raw) != string(raw) {
-			t.Errorf("receipts %+v", got)
+		got := n.store.AllReceipts()
+		if len(got) != 1 {
+			t.Fatalf("stored receipts = %+v, want only the good one", got)
 		}
+		want(t, "state of the stored receipt", got[0].State, store.Sent)
+		want(t, "coordinator of the stored receipt", got[0].Coordinator, "c2")
+		if !bytes.Equal(got[0].Raw, raw) {
+			t.Errorf("Raw of the stored receipt = %x, want the signed message %x", got[0].Raw, raw)
+		}
+
 		// Two receipts count even if they arrive before the decision. A single receipt does not, and neither
 		// do much older ones.
 		good.Alert = alertID(2).ToWire()
@@ -90,15 +107,16 @@ func TestReceiptsOfOthersAreChecked(t *testing.T) {
 		n.decide(alertID(1), true)
 		n.decide(alertID(2), true)
 		sleep(time.Minute)
-		want(t, "triggers", len(w.calls(store.Trigger, false)), 1)
+		want(t, "triggers sent for an alert with one receipt and one with two", len(w.calls(store.Trigger, false)), 1)
 		for _, by := range []string{"c2", "c3"} {
-			raw := wire.Seal(cluster, wire.KindReceipt, by, w.keys[by], wire.Marshal(with(func(b *body) { b.Alert = alertID(3).ToWire() })))
+			raw := wire.Seal(cluster, wire.KindReceipt, by, w.keys[by],
+				wire.Marshal(with(func(b *body) { b.Alert = alertID(3).ToWire() })))
 			n.receive(n.p, raw)
 		}
 		sleep(time.Minute)
 		n.decide(alertID(3), true)
 		sleep(time.Minute)
-		want(t, "triggers", len(w.calls(store.Trigger, false)), 2)
+		want(t, "triggers sent after a third alert, whose receipts are old", len(w.calls(store.Trigger, false)), 2)
 	})
 }
 
@@ -116,11 +134,20 @@ func TestConfigurationIsChecked(t *testing.T) {
 		"bad name":       {Self: "c1", Routes: []notify.Route{{To: dest("no name")}}},
 		"twice":          {Self: "c1", Routes: []notify.Route{{To: dest("a"), StandIn: dest("a")}}},
 	} {
-		c.Roster, c.Store = w.roster, store.NewInMemory()
-		if _, err := notify.New(c); err == nil {
-			t.Errorf("%s: accepted", name)
-		}
+		t.Run(name, func(t *testing.T) {
+			c.Roster, c.Store = w.roster, store.NewInMemory()
+			if _, err := notify.New(c); err == nil {
+				t.Error("New accepts the configuration, want an error")
+			}
+		})
 	}
+	t.Run("valid", func(t *testing.T) {
+		routes := []notify.Route{{To: dest("a"), StandIn: dest("b")}}
+		c := notify.Config{Self: "c1", Roster: w.roster, Store: store.NewInMemory(), Routes: routes}
+		if _, err := notify.New(c); err != nil {
+			t.Errorf("error of New = %v, want nil", err)
+		}
+	})
 }
 
 func TestNoDestinationEndsTheJob(t *testing.T) {
@@ -134,9 +161,9 @@ func TestNoDestinationEndsTheJob(t *testing.T) {
 		n.store.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), ticket)}})
 		n.p.Wake()
 		sleep(time.Second)
-		if j, _ := n.store.FindJob(store.JobID{Alert: alertID(1), Action: store.Trigger}); j.State != store.Dropped || j.Why != "no destination is configured for it" {
-			t.Errorf("job %+v", j)
-		}
+		j, _ := n.store.FindJob(store.JobID{Alert: alertID(1), Action: store.Trigger})
+		want(t, "state of a ticket that no route matches", j.State, store.Dropped)
+		want(t, "reason for that state", j.Why, "no destination is configured for it")
 	})
 }
 
@@ -147,11 +174,12 @@ func TestAStolenKeyHushesNobody(t *testing.T) {
 		return body{Alert: alertID(1).ToWire(), Action: string(action), Destination: "pagerduty", State: uint8(state)}
 	}
 	for name, lies := range map[string][]body{
-		"it was sent":                            {receipt(store.Trigger, store.Sent)},
-		"it is about to be sent":                 {receipt(store.Trigger, store.Intent)},
-		"it may have been sent":                  {receipt(store.Trigger, store.Failed)},
-		"it was sent, and ended":                 {receipt(store.Trigger, store.Sent), receipt(store.Resolve, store.Sent)},
-		"it is about to be sent and to be ended": {receipt(store.Trigger, store.Intent), receipt(store.Resolve, store.Intent)},
+		"it was sent":            {receipt(store.Trigger, store.Sent)},
+		"it is about to be sent": {receipt(store.Trigger, store.Intent)},
+		"it may have been sent":  {receipt(store.Trigger, store.Failed)},
+		"it was sent, and ended": {receipt(store.Trigger, store.Sent), receipt(store.Resolve, store.Sent)},
+		"it is about to be sent and to be ended": {receipt(store.Trigger, store.Intent),
+			receipt(store.Resolve, store.Intent)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -180,13 +208,12 @@ func TestAStolenKeyHushesNobody(t *testing.T) {
 				opened := time.Now()
 				w.decide(alertID(1), true)
 				sleep(time.Minute)
-				if len(w.pd.Incidents()) != 1 || w.pd.Incidents()[0].Opened.Sub(opened) > 4*rank {
-					t.Errorf("alerts within a minute: %+v", w.pd.Incidents())
-				}
+				want(t, "alerts a minute after the decision", len(w.pd.Incidents()), 1)
+				w.wantOpenedAfter(t, opened, 0, 4*rank)
 				w.decide(alertID(1), false)
 				sleep(5 * time.Minute)
-				want(t, "alerts", len(w.pd.Incidents()), 1)
-				want(t, "alerts open", w.openAlerts(), 0)
+				want(t, "alerts after the close", len(w.pd.Incidents()), 1)
+				want(t, "alerts open after the close", w.openAlerts(), 0)
 				cancel()
 				sleep(time.Minute)
 			})
@@ -217,7 +244,8 @@ func TestAMessageIsRepeatedOnceAndLater(t *testing.T) {
 				for _, n := range w.nodes {
 					n.stop()
 					n.store = store.NewInMemory()
-					p, err := notify.New(notify.Config{Self: n.name, Roster: w.roster, Store: n.store, Routes: []notify.Route{{To: chat}},
+					p, err := notify.New(notify.Config{Self: n.name, Roster: w.roster,
+						Store: n.store, Routes: []notify.Route{{To: chat}},
 						Needed: func(e notify.Event) notify.Need {
 							if e.Action == store.Resolve {
 								return notify.Send
@@ -244,7 +272,8 @@ func TestAMessageIsRepeatedOnceAndLater(t *testing.T) {
 				}
 				sleep(settle)
 				if x.lies {
-					raw := wire.Seal(cluster, wire.KindReceipt, first, w.keys[first], wire.Marshal(body{Alert: alertID(1).ToWire(), Action: "trigger", Destination: chat.name, State: 3, Attempt: 1}))
+					raw := wire.Seal(cluster, wire.KindReceipt, first, w.keys[first],
+						wire.Marshal(body{Alert: alertID(1).ToWire(), Action: "trigger", Destination: chat.name, State: 3, Attempt: 1}))
 					for i, p := range all {
 						w.nodes[i].receive(p, raw)
 					}
@@ -254,10 +283,10 @@ func TestAMessageIsRepeatedOnceAndLater(t *testing.T) {
 					all[i].Wake()
 				}
 				sleep(x.lasts)
-				want(t, "messages that it began", len(chat.got), x.triggers)
+				want(t, "messages in the chat room before the close", len(chat.got), x.triggers)
 				for i, p := range all {
 					if w.nodes[i].name != first {
-						want(t, "alerts due", p.CountWaiting(), 0)
+						want(t, "CountWaiting() at "+w.nodes[i].name, p.CountWaiting(), 0)
 					}
 				}
 				open = notify.Drop
@@ -266,7 +295,7 @@ func TestAMessageIsRepeatedOnceAndLater(t *testing.T) {
 					all[i].Wake()
 				}
 				sleep(time.Hour)
-				want(t, "all messages", len(chat.got), x.triggers+1)
+				want(t, "messages in the chat room after the close", len(chat.got), x.triggers+1)
 				cancel()
 				sleep(time.Minute)
 			})
@@ -300,7 +329,7 @@ func TestNoResolveOvertakesATrigger(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				began, first := time.Now(), true
-				w.pd.SetLag(func() time.Duration { // one caller at a time: the server's lock
+				w.pd.SetLag(func() time.Duration { // the server's lock guards first
 					if first || time.Since(began) > 30*time.Second {
 						first = false
 						return 0
@@ -309,20 +338,27 @@ func TestNoResolveOvertakesATrigger(t *testing.T) {
 				})
 				play(w)
 				sleep(10 * time.Minute)
-				want(t, "alerts", len(w.pd.Incidents()), 1)
-				want(t, "alerts open", w.openAlerts(), 0)
+				want(t, "alerts after delayed triggers and a close", len(w.pd.Incidents()), 1)
+				want(t, "alerts open after the close", w.openAlerts(), 0)
 			})
 		})
 	}
 }
 
-// A stolen coordinator says in advance that it has sent a ticket. Then a new host takes its name.
+// The thief of a coordinator's key says in advance that a ticket was sent. Then the key is replaced in the roster,
+// and the forged receipt no longer counts.
 func TestAReceiptOfARemovedKeyHidesNoTicket(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		chat := &forgetful{name: "remembers"}
 		w.routes = []notify.Route{{To: chat}}
 		thief, honest := w.nodes[0], w.nodes[1]
-		lie := body{Alert: alertID(1).ToWire(), Action: "trigger", Destination: chat.name, State: uint8(store.Sent), Attempt: 1}
+		lie := body{
+			Alert:       alertID(1).ToWire(),
+			Action:      "trigger",
+			Destination: chat.name,
+			State:       uint8(store.Sent),
+			Attempt:     1,
+		}
 		honest.receive(honest.p, wire.Seal(cluster, wire.KindReceipt, thief.name, w.keys[thief.name], wire.Marshal(lie)))
 
 		w.stop()
@@ -336,6 +372,6 @@ func TestAReceiptOfARemovedKeyHidesNoTicket(t *testing.T) {
 		honest.store.Note(store.Change{Jobs: []store.Job{notify.TriggerJob(time.Now(), ticket)}})
 		honest.p.Wake()
 		sleep(time.Minute)
-		want(t, "tickets", len(chat.got), 1)
+		want(t, "tickets in the chat room despite the forged receipt", len(chat.got), 1)
 	})
 }

@@ -2,6 +2,8 @@ package notify
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -23,17 +25,17 @@ func TestRanksAreAPermutationAndSpread(t *testing.T) {
 				firsts[n]++
 			}
 		}
-		if !seen[0] || !seen[1] || !seen[2] {
-			t.Fatalf("%s: ranks %v", key, seen)
+		if got := slices.Sorted(maps.Keys(seen)); !slices.Equal(got, []int{0, 1, 2}) {
+			t.Fatalf("ranks of three coordinators for %s = %v, want [0 1 2]", key, got)
 		}
 	}
-	for n, times := range firsts {
-		if times < 60 {
-			t.Errorf("%s is first %d times of 300", n, times)
+	for _, n := range names {
+		if firsts[n] < 60 {
+			t.Errorf("%s is first for %d of 300 alerts, want at least 60", n, firsts[n])
 		}
 	}
 	if r := CoordinatorRank("key", "stranger", names); r != -1 {
-		t.Errorf("rank of a stranger: %d", r)
+		t.Errorf("rank of a name that is no coordinator = %d, want -1", r)
 	}
 }
 
@@ -47,18 +49,21 @@ func TestTurnsDoNotOverlap(t *testing.T) {
 		mine := 0
 		for rank := range of {
 			next := nextTurn(base, at, rank, of, turn)
-			if next.Before(at) || next.Before(base) || next.Sub(instant.Max(at, base)) > turn*time.Duration(of) {
-				t.Fatalf("rank %d: at %v comes %v", rank, at.Sub(base), next.Sub(base))
+			earliest := instant.Max(at, base)
+			if latest := earliest.Add(turn * time.Duration(of)); next.Before(earliest) || next.After(latest) {
+				t.Fatalf("next turn of rank %d at %v = %v, want %v to %v",
+					rank, at.Sub(base), next.Sub(base), earliest.Sub(base), latest.Sub(base))
 			}
 			if again := nextTurn(base, next, rank, of, turn); !again.Equal(next) {
-				t.Fatalf("rank %d: %v is no turn of its own", rank, next.Sub(base))
+				t.Fatalf("next turn of rank %d during its turn at %v = %v, want the same time",
+					rank, next.Sub(base), again.Sub(base))
 			}
 			if next.Equal(at) {
 				mine++
 			}
 		}
 		if mine > 1 {
-			t.Fatalf("%d coordinators may send at once", mine)
+			t.Fatalf("%d coordinators have their turn at %v, want at most 1", mine, at.Sub(base))
 		}
 	})
 }

@@ -43,11 +43,12 @@ func (r *room) want(t *testing.T, revisions ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !slices.Equal(r.got, revisions) {
-		t.Errorf("%s got %q, want %q", r.name, r.got, revisions)
+		t.Errorf("revisions that the room %q got = %q, want %q", r.name, r.got, revisions)
 	}
 }
 
-// withRooms runs a story with a room for all events and one for a service that only critical events have.
+// withRooms runs a story with two rooms. The room "all" gets all events. The room "urgent" gets the alerts of a
+// service that revise adds only to critical revisions.
 func withRooms(t *testing.T, story func(t *testing.T, w *world, all, urgent *room)) {
 	synctest.Test(t, func(t *testing.T) {
 		w, all, urgent := newWorld(t), &room{name: "all"}, &room{name: "urgent"}
@@ -75,14 +76,14 @@ func (w *world) revise(revision string, severity notify.Severity, need notify.Ne
 	}
 }
 
-func (w *world) wantAlerts(t *testing.T, want ...string) {
+func (w *world) wantAlerts(t *testing.T, when string, want ...string) {
 	t.Helper()
 	var got []string
 	for _, in := range w.pd.Incidents() {
 		got = append(got, fmt.Sprint(in.Severity, " open=", in.Open()))
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("PagerDuty has %q, want %q", got, want)
+		t.Errorf("PagerDuty's alerts %s = %q, want %q", when, got, want)
 	}
 }
 
@@ -90,16 +91,16 @@ func TestAnAlertIsRaisedLoweredAndResolved(t *testing.T) {
 	withRooms(t, func(t *testing.T, w *world, all, urgent *room) {
 		w.revise("slow", notify.Warning, notify.Send)
 		sleep(time.Minute)
-		w.wantAlerts(t, "warning open=true")
+		w.wantAlerts(t, "after the first revision", "warning open=true")
 		w.revise("down", notify.Critical, notify.Send)
 		sleep(time.Minute)
-		w.wantAlerts(t, "warning open=false", "critical open=true")
+		w.wantAlerts(t, "after the raise", "warning open=false", "critical open=true")
 		w.revise("better", notify.Warning, notify.Send)
 		sleep(time.Minute)
-		w.wantAlerts(t, "warning open=false", "critical open=true")
+		w.wantAlerts(t, "after the lowering", "warning open=false", "critical open=true")
 		w.decide(alertID(1), false)
 		sleep(time.Hour)
-		w.wantAlerts(t, "warning open=false", "critical open=false")
+		w.wantAlerts(t, "after the close", "warning open=false", "critical open=false")
 		all.want(t, "slow", "down", "better", "end")
 		urgent.want(t, "down", "better", "end")
 		want(t, "calls at the stand-in", len(w.second.RecordedCalls()), 0)
@@ -113,13 +114,13 @@ func TestAnUpdateIsSentOnce(t *testing.T) {
 		sleep(time.Hour)
 		w.revise("two", notify.Warning, notify.Send)
 		sleep(time.Hour)
-		w.rename("")
+		w.rename("") // restarts all coordinators
 		sleep(time.Hour)
 		w.decide(alertID(1), false)
 		sleep(time.Hour)
 		all.want(t, "one", "two", "end")
 		urgent.want(t)
-		w.wantAlerts(t, "warning open=false")
+		w.wantAlerts(t, "after the close", "warning open=false")
 	})
 }
 
@@ -134,7 +135,7 @@ func TestOnlyTheLatestRevisionFollowsASilence(t *testing.T) {
 		sleep(time.Minute)
 		all.want(t, "slow")
 		urgent.want(t)
-		w.wantAlerts(t, "warning open=true")
+		w.wantAlerts(t, "after the silence", "warning open=true")
 	})
 }
 
@@ -146,14 +147,21 @@ func TestAStolenKeyCannotHideARaise(t *testing.T) {
 		thief := ranked[0]
 		thief.crash()
 		for _, to := range []string{"pagerduty", "all"} {
-			lie := wire.Receipt{Alert: alertID(1).ToWire(), Action: "trigger", Revision: "down", Destination: to, State: uint8(store.Sent), Attempt: 1}
+			lie := wire.Receipt{
+				Alert:       alertID(1).ToWire(),
+				Action:      "trigger",
+				Revision:    "down",
+				Destination: to,
+				State:       uint8(store.Sent),
+				Attempt:     1,
+			}
 			for _, n := range ranked[1:] {
 				n.receive(n.p, wire.Seal(cluster, wire.KindReceipt, thief.name, w.keys[thief.name], wire.Marshal(lie)))
 			}
 		}
 		w.revise("down", notify.Critical, notify.Send)
 		sleep(3 * rank)
-		w.wantAlerts(t, "warning open=false", "critical open=true")
+		w.wantAlerts(t, "after a raise with a forged receipt", "warning open=false", "critical open=true")
 		sleep(time.Hour)
 		all.want(t, "slow", "down")
 	})
@@ -166,7 +174,7 @@ func TestUpdatesDoNotDelayTheStandIn(t *testing.T) {
 			w.revise(fmt.Sprint(i), notify.Critical, notify.Send)
 			sleep(25 * time.Second)
 		}
-		want(t, "alerts at the stand-in", len(w.second.Incidents()), 1)
+		want(t, "alerts at the stand-in after three revisions in 75 s", len(w.second.Incidents()), 1)
 	})
 }
 
@@ -190,8 +198,8 @@ func TestTheFirstSummaryOutlivesItsSender(t *testing.T) {
 		w.decide(alertID(1), false)
 		sleep(time.Hour)
 		all.want(t, "one", "two", "end")
-		if got := slices.Compact(all.firstSummaries); !slices.Equal(got, []string{"as rank 0 sees it"}) {
-			t.Errorf("the first summaries are %q", got)
+		if got, want := slices.Compact(all.firstSummaries), []string{"as rank 0 sees it"}; !slices.Equal(got, want) {
+			t.Errorf("different values of FirstSummary in the alert's events = %q, want %q", got, want)
 		}
 	})
 }

@@ -38,16 +38,16 @@ type world struct {
 	keys   map[string]roster.PrivateKey
 	mu     sync.Mutex // guards the nodes' fields: stories change them while pipelines run
 	pd     *pagersim.Server
-	called string           // how pd is configured: "" is its own name
+	called string           // the name under which pd is configured; "" is the default
 	second *pagersim.Server // the second destination
 	nodes  []*node
 	routes []notify.Route // besides the route to PagerDuty
-	delay  time.Duration  // of gossip
-	lose   func() bool    // whether gossip loses the next message, which comes later then
+	delay  time.Duration  // how long gossip takes
+	lose   func() bool    // whether gossip loses the next message, which repair delivers later
 	late   []string       // triggers sent by a node that knew of the close
 
-	revision int             // of the next decisions; 0: alerts have no revisions
-	severity notify.Severity // of that revision
+	revision int             // the revision of the next decisions; 0: alerts have no revisions
+	severity notify.Severity // the severity of that revision
 }
 
 // node is a coordinator: a store that outlives crashes and a pipeline that does not.
@@ -63,11 +63,18 @@ type node struct {
 	noPD   bool          // PagerDuty cannot be reached from here
 	slow   time.Duration // an answer takes this long
 	open   map[api.AlertID]notify.Need
-	since  map[api.AlertID]time.Time // of open
+	since  map[api.AlertID]time.Time // when each entry of open was set
 }
 
 func newWorld(t testing.TB) *world {
-	w := &world{t: t, keys: map[string]roster.PrivateKey{}, pd: &pagersim.Server{}, second: &pagersim.Server{}, delay: 50 * time.Millisecond, lose: func() bool { return false }}
+	w := &world{
+		t:      t,
+		keys:   map[string]roster.PrivateKey{},
+		pd:     &pagersim.Server{},
+		second: &pagersim.Server{},
+		delay:  50 * time.Millisecond,
+		lose:   func() bool { return false },
+	}
 	w.roster = &roster.Roster{Cluster: cluster}
 	for _, name := range []string{"c1", "c2", "c3"} {
 		w.keys[name] = roster.GenerateKey()
@@ -76,7 +83,13 @@ func newWorld(t testing.TB) *world {
 	w.keys["a1"] = roster.GenerateKey()
 	w.roster.Nodes = append(w.roster.Nodes, roster.Node{Name: "a1", Role: roster.Agent, Key: w.keys["a1"].Public()})
 	for _, n := range w.roster.Coordinators() {
-		w.nodes = append(w.nodes, &node{w: w, name: n.Name, store: store.NewInMemory(), open: map[api.AlertID]notify.Need{}, since: map[api.AlertID]time.Time{}})
+		w.nodes = append(w.nodes, &node{
+			w:     w,
+			name:  n.Name,
+			store: store.NewInMemory(),
+			open:  map[api.AlertID]notify.Need{},
+			since: map[api.AlertID]time.Time{},
+		})
 	}
 	return w
 }
@@ -133,11 +146,18 @@ func (n *node) start() {
 	life := n.life
 	w.mu.Unlock()
 	transport := roundTripper(func(r *http.Request) (*http.Response, error) { return n.roundTrip(r, life, w.pd) })
-	first, err := pagerduty.New(pagerduty.Config{Name: w.called, URL: "https://pd.test", RoutingKey: secret.New("routing-key-marker"), Transport: transport, Sharing: 3})
+	first, err := pagerduty.New(pagerduty.Config{
+		Name:       w.called,
+		URL:        "https://pd.test",
+		RoutingKey: secret.New("routing-key-marker"),
+		Transport:  transport,
+		Sharing:    3,
+	})
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	second, err := pagerduty.New(pagerduty.Config{Name: "second", URL: "https://second.test", RoutingKey: secret.New("routing-key-marker"),
+	second, err := pagerduty.New(pagerduty.Config{Name: "second", URL: "https://second.test",
+		RoutingKey: secret.New("routing-key-marker"),
 		Transport: roundTripper(func(r *http.Request) (*http.Response, error) {
 			if !n.lives(life) {
 				return nil, errors.New("crashed")
@@ -148,7 +168,11 @@ func (n *node) start() {
 		w.t.Fatal(err)
 	}
 	p, err := notify.New(notify.Config{
-		Self: n.name, Roster: w.roster, Store: n.store, Routes: append([]notify.Route{{To: first, StandIn: second, Only: &notify.Selection{Alerts: []string{"mx"}}}}, w.routes...),
+		Self:   n.name,
+		Roster: w.roster,
+		Store:  n.store,
+		Routes: append([]notify.Route{{To: first, StandIn: second, Only: &notify.Selection{Alerts: []string{"mx"}}}},
+			w.routes...),
 		Needed: func(e notify.Event) notify.Need {
 			w.mu.Lock()
 			need := n.open[e.Alert]
@@ -314,12 +338,13 @@ func (n *node) receive(p *notify.Pipeline, msg []byte) {
 		_, err = p.ReceiveReceipt(time.Now(), e, msg)
 	}
 	if err != nil {
-		n.w.t.Errorf("%s refused a receipt: %v", n.name, err)
+		n.w.t.Errorf("%s refused a receipt with the error %v, want it accepted", n.name, err)
 	}
 }
 
 func event(alert api.AlertID) notify.Event {
-	return notify.Event{Alert: alert, Summary: "outage: mx", Severity: notify.Critical, Source: "example", Component: "mx", Services: []string{"mx"}, Class: "outage", At: time.Now(),
+	return notify.Event{Alert: alert, Summary: "outage: mx", Severity: notify.Critical, Source: "example",
+		Component: "mx", Services: []string{"mx"}, Class: "outage", At: time.Now(),
 		Details: map[string]any{"votes": "3 of 5"}}
 }
 

@@ -59,8 +59,17 @@ func cluster(t *testing.T, status ...int) (*Destination, []*member) {
 	return d, ms
 }
 
-var event = notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1}, Summary: "mx is down", Severity: notify.Critical, Source: "acme", Component: "mx",
-	Class: "outage", At: time.Date(2026, 11, 22, 10, 0, 0, 0, time.UTC), Links: []notify.Link{{Href: "https://status.example/1"}}}
+var event = notify.Event{
+	Action:    store.Trigger,
+	Alert:     api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1},
+	Summary:   "mx is down",
+	Severity:  notify.Critical,
+	Source:    "acme",
+	Component: "mx",
+	Class:     "outage",
+	At:        time.Date(2026, 11, 22, 10, 0, 0, 0, time.UTC),
+	Links:     []notify.Link{{Href: "https://status.example/1"}},
+}
 
 func TestEveryMemberGetsTheAlertAndItsEnd(t *testing.T) {
 	d, ms := cluster(t, 200, 200)
@@ -73,15 +82,24 @@ func TestEveryMemberGetsTheAlertAndItsEnd(t *testing.T) {
 	}
 	for i, m := range ms {
 		if len(m.got) != 2 || m.path != "/prefix/api/v2/alerts" {
-			t.Fatalf("member %d: %d alerts at %s", i, len(m.got), m.path)
+			t.Fatalf("member %d got %d alerts at %s, want 2 at /prefix/api/v2/alerts", i, len(m.got), m.path)
 		}
 		a, z := m.got[0], m.got[1]
-		if !a.StartsAt.Equal(event.At) || time.Until(a.EndsAt) < alertLifetime/2 || !z.EndsAt.Equal(end.At) || z.StartsAt.After(z.EndsAt) {
-			t.Errorf("member %d: %+v, then %+v", i, a, z)
+		if !a.StartsAt.Equal(event.At) {
+			t.Errorf("member %d: startsAt of the trigger = %v, want %v", i, a.StartsAt, event.At)
+		}
+		if left := time.Until(a.EndsAt); left < alertLifetime/2 {
+			t.Errorf("member %d: the trigger expires in %v, want at least %v", i, left, alertLifetime/2)
+		}
+		if !z.EndsAt.Equal(end.At) {
+			t.Errorf("member %d: endsAt of the resolve = %v, want %v", i, z.EndsAt, end.At)
+		}
+		if z.StartsAt.After(z.EndsAt) {
+			t.Errorf("member %d: startsAt of the resolve = %v, want no later than %v", i, z.StartsAt, z.EndsAt)
 		}
 		for k, v := range a.Labels {
 			if z.Labels[k] != v {
-				t.Errorf("label %s changed from %q to %q: the alert would never end", k, v, z.Labels[k])
+				t.Errorf("member %d: label %s of the resolve = %q, want %q as in the trigger", i, k, z.Labels[k], v)
 			}
 		}
 	}
@@ -90,18 +108,24 @@ func TestEveryMemberGetsTheAlertAndItsEnd(t *testing.T) {
 func TestOneMemberIsEnough(t *testing.T) {
 	d, _ := cluster(t, 500, 200, 400)
 	if err := d.Send(t.Context(), event); err != nil {
-		t.Error(err)
+		t.Errorf("error of Send when one of three members accepts = %v, want nil", err)
 	}
 	for _, c := range []struct {
 		status              []int
 		permanent, rejected bool
 	}{{[]int{400, 400}, true, true}, {[]int{400, 500}, false, false}, {[]int{429, 400}, false, true}} {
-		d, _ := cluster(t, c.status...)
-		err := d.Send(t.Context(), event)
-		var e *notify.Error
-		if !errors.As(err, &e) || e.Permanent != c.permanent || e.Rejected != c.rejected {
-			t.Errorf("%v: %+v", c.status, err)
-		}
+		t.Run(fmt.Sprint(c.status), func(t *testing.T) {
+			d, _ := cluster(t, c.status...)
+			err := d.Send(t.Context(), event)
+			e, ok := errors.AsType[*notify.Error](err)
+			if !ok {
+				t.Fatalf("error of Send when no member accepts = %v, want a *notify.Error", err)
+			}
+			if e.Permanent != c.permanent || e.Rejected != c.rejected {
+				t.Errorf("the error %q has Permanent %v and Rejected %v, want %v and %v",
+					err, e.Permanent, e.Rejected, c.permanent, c.rejected)
+			}
+		})
 	}
 }
 
@@ -124,7 +148,8 @@ func TestARaiseReplacesTheAlertAndAResolveEndsBoth(t *testing.T) {
 			firing += fmt.Sprintf("%s=%v ", a.Labels["severity"], !a.EndsAt.Equal(e.At))
 		}
 		if firing != step.want {
-			t.Errorf("%s as %s: %q, want %q", step.action, step.severity, firing, step.want)
+			t.Errorf("whether each severity fires after event %d, a %s as %s = %q, want %q",
+				len(earlier)+1, step.action, step.severity, firing, step.want)
 		}
 		earlier = append(earlier, e)
 	}

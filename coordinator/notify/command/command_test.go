@@ -31,7 +31,26 @@ func script(t *testing.T, body string) *Destination {
 }
 
 func event() notify.Event {
-	return notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1}, Summary: "line one\nSNEAKY=1", Severity: notify.Critical, Votes: vote.Table{Sum: "3 of 5"}}
+	return notify.Event{
+		Action:   store.Trigger,
+		Alert:    api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1},
+		Summary:  "line one\nSNEAKY=1",
+		Severity: notify.Critical,
+		Votes:    vote.Table{Sum: "3 of 5"},
+	}
+}
+
+// wantFailure checks that err is a *notify.Error with the flags of want.
+func wantFailure(t *testing.T, err error, want notify.Error) {
+	t.Helper()
+	e, ok := errors.AsType[*notify.Error](err)
+	if !ok {
+		t.Fatalf("error of Send = %v, want a *notify.Error", err)
+	}
+	if e.Permanent != want.Permanent || e.Rejected != want.Rejected {
+		t.Errorf("the error %q has Permanent %v and Rejected %v, want %v and %v",
+			err, e.Permanent, e.Rejected, want.Permanent, want.Rejected)
+	}
 }
 
 func TestProgramGetsTheEvent(t *testing.T) {
@@ -49,11 +68,24 @@ func TestProgramGetsTheEvent(t *testing.T) {
 		return string(b)
 	}
 	var got input
-	if err := json.Unmarshal([]byte(read("in")), &got); err != nil || got.Key != event().Alert.Key() || fmt.Sprint(got.Details["vote"]) != "[3 of 5]" {
-		t.Errorf("%+v, %v", got, err)
+	if err := json.Unmarshal([]byte(read("in")), &got); err != nil {
+		t.Fatalf("decoding the program's input: %v", err)
 	}
-	if env := read("env"); !strings.Contains(env, "MAILQUORUM_ACTION=trigger\n") || !strings.Contains(env, "MAILQUORUM_SUMMARY=line one SNEAKY=1\n") || strings.Contains(env, "MARKER") {
-		t.Error(env)
+	if want := event().Alert.Key(); got.Key != want {
+		t.Errorf("key in the program's input = %q, want %q", got.Key, want)
+	}
+	if votes := fmt.Sprint(got.Details["vote"]); votes != "[3 of 5]" {
+		t.Errorf("detail vote in the program's input = %s, want [3 of 5]", votes)
+	}
+
+	env := read("env")
+	for _, want := range []string{"MAILQUORUM_ACTION=trigger\n", "MAILQUORUM_SUMMARY=line one SNEAKY=1\n"} {
+		if !strings.Contains(env, want) {
+			t.Errorf("the program's environment: want %q in it, got:\n%s", want, env)
+		}
+	}
+	if strings.Contains(env, "MARKER") {
+		t.Errorf("the program's environment: want nothing of our PLANTED_SECRET in it, got:\n%s", env)
 	}
 }
 
@@ -65,11 +97,16 @@ func TestExitCodesSayWhetherToTryAgain(t *testing.T) {
 		"kill $$": {},
 		"head -c 1000000 /dev/zero | tr '\\0' x >&2; printf '\\033[31m'; exit 3": {},
 	} {
-		err := script(t, body).Send(t.Context(), event())
-		var e *notify.Error
-		if !errors.As(err, &e) || e.Rejected != want.Rejected || e.Permanent != want.Permanent || len(err.Error()) > 500 || strings.Contains(err.Error(), "\x1b") {
-			t.Errorf("%s: %+v", body, err)
-		}
+		t.Run(body, func(t *testing.T) {
+			err := script(t, body).Send(t.Context(), event())
+			wantFailure(t, err, want)
+			if n := len(err.Error()); n > 500 {
+				t.Errorf("the error has %d bytes, want at most 500: %.600q", n, err)
+			}
+			if strings.Contains(err.Error(), "\x1b") {
+				t.Errorf("error = %q, want it without an escape character", err)
+			}
+		})
 	}
 	d, err := New(Config{Program: "/nonexistent/program"})
 	if err != nil {
@@ -78,7 +115,7 @@ func TestExitCodesSayWhetherToTryAgain(t *testing.T) {
 	err = d.Send(t.Context(), event())
 	var e *notify.Error
 	if !errors.As(err, &e) || !e.Rejected {
-		t.Errorf("a program that is not there: %+v", err)
+		t.Errorf("error for a program that does not exist = %#v, want a *notify.Error with Rejected", err)
 	}
 }
 
@@ -96,24 +133,25 @@ func TestHangingProgramIsKilled(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 	}()
-	err := d.Send(ctx, event())
-	var e *notify.Error
-	if !errors.As(err, &e) || e.Rejected || e.Permanent {
-		t.Errorf("%+v", err)
-	}
+	wantFailure(t, d.Send(ctx, event()), notify.Error{})
 }
 
 func TestConfigurationIsChecked(t *testing.T) {
 	for _, c := range []string{"", "relative", "./x"} {
-		if _, err := New(Config{Program: c}); err == nil {
-			t.Errorf("%v: accepted", c)
-		}
+		t.Run(c, func(t *testing.T) {
+			if _, err := New(Config{Program: c}); err == nil {
+				t.Errorf("New accepts the program %q, want an error: the path must be absolute", c)
+			}
+		})
+	}
+	if _, err := New(Config{Program: "/bin/true"}); err != nil {
+		t.Errorf("error of New for an absolute path = %v, want nil", err)
 	}
 }
 
 // A program may go on in the background once it has accepted the event.
 func TestWhatGoesOnInTheBackgroundIsAccepted(t *testing.T) {
 	if err := script(t, "sleep 3 & exit 0").Send(t.Context(), event()); err != nil {
-		t.Error(err)
+		t.Errorf("error of Send when the program exits 0 and leaves a child behind = %v, want nil", err)
 	}
 }

@@ -58,14 +58,22 @@ func TestPingsOnlyWhileWell(t *testing.T) {
 		network := &inMemory{conns: make(chan net.Conn), done: make(chan struct{})}
 		var mu sync.Mutex // guards all that follows
 		pings := 0
-		srv := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { mu.Lock(); pings++; mu.Unlock() })}
+		srv := &http.Server{
+			Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { mu.Lock(); pings++; mu.Unlock() }),
+		}
 		go func() { _ = srv.Serve(network) }()
 		var ill error
 		var results []string
 		var log bytes.Buffer
 		p, err := New(Config{
-			Post: post.Config{URL: secret.New("http://switch.example/MARKER"), Allow: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}, Dialer: outbound.Dialer{Dial: network.dial}},
-			Well: func() error { mu.Lock(); defer mu.Unlock(); return ill }, Observe: func(r string, _ error) { mu.Lock(); results = append(results, r); mu.Unlock() }, Log: slog.New(slog.NewTextHandler(&log, nil)),
+			Post: post.Config{
+				URL:    secret.New("http://switch.example/MARKER"),
+				Allow:  []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")},
+				Dialer: outbound.Dialer{Dial: network.dial},
+			},
+			Well:    func() error { mu.Lock(); defer mu.Unlock(); return ill },
+			Observe: func(r string, _ error) { mu.Lock(); results = append(results, r); mu.Unlock() },
+			Log:     slog.New(slog.NewTextHandler(&log, nil)),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -87,19 +95,26 @@ func TestPingsOnlyWhileWell(t *testing.T) {
 		cancel()
 		<-done
 		if pings != 3 {
-			t.Errorf("%d pings, want 3", pings)
+			t.Errorf("the switch got %d pings, want 3, all from the first 150 s", pings)
 		}
-		if want := []string{"sent", "sent", "sent", "withheld", "withheld", "failed", "failed"}; !slices.Equal(results, want) {
-			t.Errorf("%v, want %v", results, want)
+		want := []string{"sent", "sent", "sent", "withheld", "withheld", "failed", "failed"}
+		if !slices.Equal(results, want) {
+			t.Errorf("results while well, then ill, then without a network = %q, want %q", results, want)
 		}
-		if n := strings.Count(log.String(), "not pinged"); n != 2 || strings.Contains(log.String(), "MARKER") {
-			t.Errorf("logged %d times:\n%s", n, &log)
+		if n := strings.Count(log.String(), "not pinged"); n != 2 {
+			t.Errorf(`the log says "not pinged" %d times, want 2, once for each cause:`+"\n%s", n, &log)
+		}
+		if strings.Contains(log.String(), "MARKER") {
+			t.Errorf("the log has MARKER from the secret URL, want it left out:\n%s", &log)
 		}
 	})
 }
 
 func TestConfigurationIsChecked(t *testing.T) {
 	if _, err := New(Config{Post: post.Config{URL: secret.New("http://x.example")}}); err == nil {
-		t.Error("accepted http")
+		t.Error("New accepts an http URL without allowed addresses, want an error")
+	}
+	if _, err := New(Config{Post: post.Config{URL: secret.New("https://x.example")}}); err != nil {
+		t.Errorf("error of New for an https URL = %v, want nil", err)
 	}
 }

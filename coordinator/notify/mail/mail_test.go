@@ -29,33 +29,55 @@ func TestAServersTextCannotAddAField(t *testing.T) {
 	}
 
 	title, err := new(mime.WordDecoder).DecodeHeader(m.Header.Get("Subject"))
-	if err != nil || m.Header.Get("Bcc") != "" || !strings.HasPrefix(title, "[mailquorum demo] warning: Größe") {
-		t.Errorf("the header is %q, %v", m.Header, err)
+	if err != nil {
+		t.Fatalf("decoding the subject: %v", err)
 	}
+	if want := "[mailquorum demo] warning: Größe"; !strings.HasPrefix(title, want) {
+		t.Errorf("subject = %q, want it to begin with %q", title, want)
+	}
+	if bcc := m.Header.Get("Bcc"); bcc != "" {
+		t.Errorf("Bcc of a mail whose summary has a line break = %q, want no such field", bcc)
+	}
+
 	text, err := io.ReadAll(quotedprintable.NewReader(m.Body))
-	if err != nil || !bytes.Contains(text, []byte(e.Summary)) || !bytes.Contains(text, []byte("mailquorum/demo/route/acme/1")) {
-		t.Errorf("the body is %q, %v", text, err)
+	if err != nil {
+		t.Fatalf("decoding the body: %v", err)
+	}
+	for _, want := range []string{e.Summary, "mailquorum/demo/route/acme/1"} {
+		if !bytes.Contains(text, []byte(want)) {
+			t.Errorf("body = %q, want %q in it", text, want)
+		}
 	}
 }
 
 func TestSendSaysWhetherTheMailMayHaveLeft(t *testing.T) {
-	for _, x := range []struct {
+	for name, x := range map[string]struct {
 		cause               error
 		permanent, rejected bool
 	}{
-		{errors.New("no account"), false, true},
-		{&probes.Error{Outcome: probes.Failed, Temporary: true}, false, true},
-		{&probes.Error{Outcome: probes.Policy}, true, true},
-		{&probes.Error{Outcome: probes.Ambiguous, Temporary: true}, false, false},
+		"not tried": {errors.New("no account"), false, true},
+		"deferred":  {&probes.Error{Outcome: probes.Failed, Temporary: true}, false, true},
+		"refused":   {&probes.Error{Outcome: probes.Policy}, true, true},
+		"ambiguous": {&probes.Error{Outcome: probes.Ambiguous, Temporary: true}, false, false},
 	} {
-		d, err := New(Config{To: "ops@b.test", Submit: func(context.Context, string, func(string) []byte) error { return x.cause }})
-		if err != nil {
-			t.Fatal(err)
-		}
+		t.Run(name, func(t *testing.T) {
+			d, err := New(Config{
+				To:     "ops@b.test",
+				Submit: func(context.Context, string, func(string) []byte) error { return x.cause },
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
 
-		got, ok := errors.AsType[*notify.Error](d.Send(t.Context(), notify.Event{}))
-		if !ok || got.Permanent != x.permanent || got.Rejected != x.rejected {
-			t.Errorf("%+v gives %#v", x.cause, got)
-		}
+			err = d.Send(t.Context(), notify.Event{})
+			got, ok := errors.AsType[*notify.Error](err)
+			if !ok {
+				t.Fatalf("error of Send = %v, want a *notify.Error", err)
+			}
+			if got.Permanent != x.permanent || got.Rejected != x.rejected {
+				t.Errorf("the error of Send has Permanent %v and Rejected %v, want %v and %v",
+					got.Permanent, got.Rejected, x.permanent, x.rejected)
+			}
+		})
 	}
 }

@@ -41,9 +41,34 @@ func dest(t *testing.T, h http.Handler) *Destination {
 }
 
 func trigger() notify.Event {
-	return notify.Event{Action: store.Trigger, Alert: api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1}, Summary: "outage: mx", Severity: notify.Critical, Source: "example",
-		Component: "mx", Class: "outage", At: time.Date(2026, 11, 22, 10, 0, 0, 0, time.UTC), Details: map[string]any{"votes": "3 of 5"},
-		Links: []notify.Link{{Href: "https://status.example/i/1", Text: "incident"}}}
+	return notify.Event{
+		Action:    store.Trigger,
+		Alert:     api.AlertID{Cluster: "test", Subject: "outage/mx", Epoch: 1},
+		Summary:   "outage: mx",
+		Severity:  notify.Critical,
+		Source:    "example",
+		Component: "mx",
+		Class:     "outage",
+		At:        time.Date(2026, 11, 22, 10, 0, 0, 0, time.UTC),
+		Details:   map[string]any{"votes": "3 of 5"},
+		Links:     []notify.Link{{Href: "https://status.example/i/1", Text: "incident"}},
+	}
+}
+
+// wantFailure checks that err is a *notify.Error with these flags, and returns it.
+func wantFailure(t *testing.T, err error, permanent, rejected bool) *notify.Error {
+	t.Helper()
+	e, ok := errors.AsType[*notify.Error](err)
+	if !ok {
+		t.Fatalf("error of Send = %v, want a *notify.Error", err)
+	}
+	if e.Permanent != permanent {
+		t.Errorf("Permanent of the error %q = %v, want %v", err, e.Permanent, permanent)
+	}
+	if e.Rejected != rejected {
+		t.Errorf("Rejected of the error %q = %v, want %v", err, e.Rejected, rejected)
+	}
+	return e
 }
 
 func TestEventsArriveAsPagerDutyWantsThem(t *testing.T) {
@@ -54,23 +79,30 @@ func TestEventsArriveAsPagerDutyWantsThem(t *testing.T) {
 		e := trigger()
 		e.Action = a
 		if err := d.Send(t.Context(), e); err != nil {
-			t.Fatalf("%s: %v", a, err)
+			t.Fatalf("sending a %s: %v", a, err)
 		}
 	}
 	var effects []string
 	for _, c := range pd.RecordedCalls() {
 		effects = append(effects, c.Effect)
 	}
-	if got := strings.Join(effects, " "); got != "opened folded resolved dropped opened" {
-		t.Error(got)
+	if got, want := strings.Join(effects, " "), "opened folded resolved dropped opened"; got != want {
+		t.Errorf("effects of two triggers, two resolves and a trigger = %q, want %q", got, want)
 	}
 	var p map[string]any
 	if err := json.Unmarshal(pd.RecordedCalls()[0].Payload, &p); err != nil {
 		t.Fatal(err)
 	}
-	for k, want := range map[string]string{"summary": "outage: mx", "severity": "critical", "source": "example", "component": "mx", "class": "outage", "timestamp": "2026-11-22T10:00:00Z"} {
+	for k, want := range map[string]string{
+		"summary":   "outage: mx",
+		"severity":  "critical",
+		"source":    "example",
+		"component": "mx",
+		"class":     "outage",
+		"timestamp": "2026-11-22T10:00:00Z",
+	} {
 		if p[k] != want {
-			t.Errorf("%s: %v, want %s", k, p[k], want)
+			t.Errorf("%s in the trigger's payload = %v, want %s", k, p[k], want)
 		}
 	}
 }
@@ -92,8 +124,14 @@ func TestLimitsAreRespected(t *testing.T) {
 	if err := json.Unmarshal(pd.RecordedCalls()[0].Payload, &p); err != nil {
 		t.Fatal(err)
 	}
-	if n := len([]rune(p.Summary)); n != MaxSummary || p.Severity != "critical" || p.Details["small"] != "kept" || len(p.Details) != 1 {
-		t.Errorf("summary of %d, severity %s, details %v", n, p.Severity, len(p.Details))
+	if n := len([]rune(p.Summary)); n != MaxSummary {
+		t.Errorf("a long summary is sent with %d characters, want %d", n, MaxSummary)
+	}
+	if p.Severity != "critical" {
+		t.Errorf("an unknown severity is sent as %q, want critical", p.Severity)
+	}
+	if p.Details["small"] != "kept" || len(p.Details) != 1 {
+		t.Errorf("details = %.40v, want only small: kept", p.Details)
 	}
 }
 
@@ -111,16 +149,21 @@ func TestErrorsSayWhetherToTryAgain(t *testing.T) {
 	for name, c := range map[string]struct {
 		h                   http.HandlerFunc
 		permanent, rejected bool
-		after               time.Duration
+		after               time.Duration // -1: about an hour
 		text                string
 	}{
-		"429":            {answer(429, `{"message":"slow down"}`, "Retry-After", "17"), false, true, 17 * time.Second, "slow down"},
-		"429 till then":  {answer(429, ``, "Retry-After", time.Now().Add(time.Hour).UTC().Format(http.TimeFormat)), false, true, -1, "429"},
-		"429 nonsense":   {answer(429, ``, "Retry-After", "soon"), false, true, 0, "429"},
-		"429 for ever":   {answer(429, ``, "Retry-After", "99999999"), false, true, 24 * time.Hour, "429"},
-		"503":            {answer(503, "upstream\x1b[31m"), false, false, 0, `upstream\x1b[31m`},
-		"400":            {answer(400, `{"status":"invalid event","errors":["no"]}`), true, true, 0, "invalid event"},
-		"400, echoing":   {answer(400, `Invalid routing key `+routingKey+` `+url.QueryEscape(routingKey)), true, true, 0, "<secret>"},
+		"429": {answer(429, `{"message":"slow down"}`, "Retry-After", "17"),
+			false, true, 17 * time.Second, "slow down"},
+		"429 till then": {
+			answer(429, ``, "Retry-After", time.Now().Add(time.Hour).UTC().Format(http.TimeFormat)), false, true, -1, "429",
+		},
+		"429 nonsense": {answer(429, ``, "Retry-After", "soon"), false, true, 0, "429"},
+		"429 for ever": {answer(429, ``, "Retry-After", "99999999"), false, true, 24 * time.Hour, "429"},
+		"503":          {answer(503, "upstream\x1b[31m"), false, false, 0, `upstream\x1b[31m`},
+		"400":          {answer(400, `{"status":"invalid event","errors":["no"]}`), true, true, 0, "invalid event"},
+		"400, echoing": {
+			answer(400, `Invalid routing key `+routingKey+` `+url.QueryEscape(routingKey)), true, true, 0, "<secret>",
+		},
 		"portal":         {answer(200, `<html>log in</html>`), false, false, 0, "not PagerDuty's answer"},
 		"202, no JSON":   {answer(202, `accepted`), false, false, 0, "not PagerDuty's answer"},
 		"202, no status": {answer(202, `{}`), false, false, 0, "not PagerDuty's answer"},
@@ -128,21 +171,25 @@ func TestErrorsSayWhetherToTryAgain(t *testing.T) {
 		"flood":          {answer(500, strings.Repeat("x", 1<<20)), false, false, 0, "xxx"},
 		"cut":            {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, false, false, 0, "EOF"},
 	} {
-		err := dest(t, c.h).Send(t.Context(), trigger())
-		var e *notify.Error
-		if !errors.As(err, &e) {
-			t.Errorf("%s: %v", name, err)
-			continue
-		}
-		if e.Permanent != c.permanent || e.Rejected != c.rejected || c.after >= 0 && e.RetryAfter != c.after || c.after < 0 && e.RetryAfter < 50*time.Minute {
-			t.Errorf("%s: %+v", name, e)
-		}
-		if !strings.Contains(err.Error(), c.text) || len(err.Error()) > 600 {
-			t.Errorf("%s: %q, want %q in it", name, err, c.text)
-		}
-		if strings.Contains(err.Error(), routingKey) || strings.Contains(err.Error(), url.QueryEscape(routingKey)) {
-			t.Errorf("%s: the routing key is in %q", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			err := dest(t, c.h).Send(t.Context(), trigger())
+			e := wantFailure(t, err, c.permanent, c.rejected)
+			if c.after >= 0 && e.RetryAfter != c.after {
+				t.Errorf("RetryAfter = %v, want %v", e.RetryAfter, c.after)
+			}
+			if c.after < 0 && e.RetryAfter < 50*time.Minute {
+				t.Errorf("RetryAfter for a date an hour ahead = %v, want at least 50m", e.RetryAfter)
+			}
+			if !strings.Contains(err.Error(), c.text) {
+				t.Errorf("error = %q, want %q in it", err, c.text)
+			}
+			if n := len(err.Error()); n > 600 {
+				t.Errorf("the error has %d bytes, want at most 600: %.700q", n, err)
+			}
+			if strings.Contains(err.Error(), routingKey) || strings.Contains(err.Error(), url.QueryEscape(routingKey)) {
+				t.Errorf("error = %q, want it without the routing key", err)
+			}
+		})
 	}
 }
 
@@ -154,11 +201,7 @@ func TestUnreachableIsCertainlyNotAccepted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = d.Send(t.Context(), trigger())
-	var e *notify.Error
-	if !errors.As(err, &e) || !e.Rejected || e.Permanent {
-		t.Errorf("%+v", err)
-	}
+	wantFailure(t, d.Send(t.Context(), trigger()), false, true)
 }
 
 func TestSendEndsWithItsContext(t *testing.T) {
@@ -172,13 +215,9 @@ func TestSendEndsWithItsContext(t *testing.T) {
 		}
 		cancel()
 	}()
-	err := d.Send(ctx, trigger())
-	var e *notify.Error
-	if !errors.As(err, &e) || e.Rejected || e.Permanent {
-		t.Errorf("%+v", err)
-	}
-	if len(pd.Incidents()) != 1 {
-		t.Error("it was not accepted")
+	wantFailure(t, d.Send(ctx, trigger()), false, false)
+	if n := len(pd.Incidents()); n != 1 {
+		t.Errorf("alerts at PagerDuty after a call that was canceled before the answer = %d, want 1", n)
 	}
 }
 
@@ -187,13 +226,28 @@ func TestConfigurationIsChecked(t *testing.T) {
 		{URL: "https://x.example"}, {URL: "://", RoutingKey: secret.New("x")}, {URL: "ftp://x", RoutingKey: secret.New("x")},
 		{URL: "https://user:marker@x.example", RoutingKey: secret.New("x")},
 	} {
-		if _, err := New(c); err == nil || strings.Contains(err.Error(), "marker") {
-			t.Errorf("%q: %v", c.URL, err)
-		}
+		t.Run(c.URL, func(t *testing.T) {
+			_, err := New(c)
+			if err == nil {
+				t.Fatalf("New accepts the URL %q (with a routing key: %v), want an error", c.URL, !c.RoutingKey.Empty())
+			}
+			if strings.Contains(err.Error(), "marker") {
+				t.Errorf("error of New = %q, want it without the URL's password", err)
+			}
+		})
 	}
 	d, err := New(Config{URL: "https://x.example/v2/enqueue", RoutingKey: secret.New("x")})
-	if err != nil || d.cfg.URL != "https://x.example" || d.Name() != "pagerduty" || !d.Deduplicates() {
-		t.Errorf("%+v, %v", d, err)
+	if err != nil {
+		t.Fatalf("error of New for a valid configuration = %v, want nil", err)
+	}
+	if want := "https://x.example"; d.cfg.URL != want {
+		t.Errorf("base of a URL that ends in /v2/enqueue = %q, want %q", d.cfg.URL, want)
+	}
+	if d.Name() != "pagerduty" {
+		t.Errorf("default name = %q, want pagerduty", d.Name())
+	}
+	if !d.Deduplicates() {
+		t.Error("Deduplicates() = false, want true")
 	}
 }
 
@@ -204,7 +258,12 @@ func TestThreeCoordinatorsKeepBelowTheLimit(t *testing.T) {
 		pd := &pagersim.Server{}
 		var all []*Destination
 		for range 3 {
-			d, err := New(Config{URL: "https://pd.test", RoutingKey: secret.New(routingKey), Transport: testnet.Transport{Handler: pd}, Sharing: 3})
+			d, err := New(Config{
+				URL:        "https://pd.test",
+				RoutingKey: secret.New(routingKey),
+				Transport:  testnet.Transport{Handler: pd},
+				Sharing:    3,
+			})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -219,8 +278,12 @@ func TestThreeCoordinatorsKeepBelowTheLimit(t *testing.T) {
 			err := all[i%3].Send(t.Context(), e)
 			var refused *notify.Error
 			if errors.As(err, &refused) {
-				if !refused.Rejected || refused.Permanent || refused.RetryAfter <= 0 || refused.RetryAfter > time.Minute {
-					t.Fatalf("%+v", refused)
+				if !refused.Rejected || refused.Permanent {
+					t.Fatalf("call %d is held back with Rejected %v and Permanent %v, want true and false",
+						i, refused.Rejected, refused.Permanent)
+				}
+				if refused.RetryAfter <= 0 || refused.RetryAfter > time.Minute {
+					t.Fatalf("call %d is held back for %v, want more than 0 and at most a minute", i, refused.RetryAfter)
 				}
 				waits = append(waits, refused.RetryAfter)
 			}
@@ -229,15 +292,15 @@ func TestThreeCoordinatorsKeepBelowTheLimit(t *testing.T) {
 		for _, c := range pd.RecordedCalls() {
 			actions[c.Action]++
 			if c.Effect == "limited" {
-				t.Error("a call too many")
+				t.Errorf("a %s exceeds PagerDuty's rate limit, want it held back by the sender", c.Action)
 			}
 		}
 		if actions["resolve"] != 81 || actions["trigger"] != 27 {
-			t.Errorf("%v of 108 calls", actions)
+			t.Errorf("calls that reach PagerDuty = %v, want 81 resolves and 27 triggers", actions)
 		}
 		time.Sleep(slices.Max(waits))
 		if err := all[0].Send(t.Context(), trigger()); err != nil {
-			t.Error(err)
+			t.Errorf("error of Send after the longest RetryAfter = %v, want nil", err)
 		}
 	})
 }
@@ -252,18 +315,19 @@ func TestPace(t *testing.T) {
 			now = now.Add(time.Duration(rapid.IntRange(0, 2000).Draw(t, "ms")) * time.Millisecond)
 			urgent := rapid.Bool().Draw(t, "trigger")
 			if wait := p.take(now, urgent); wait > 0 {
-				if now = now.Add(wait); p.take(now, urgent) != 0 {
-					t.Fatalf("%v was not enough", wait)
+				now = now.Add(wait)
+				if more := p.take(now, urgent); more != 0 {
+					t.Fatalf("take() after waiting %v as instructed = %v, want 0", wait, more)
 				}
 			}
 			if sent = append(sent, now); len(sent) > p.limit && now.Sub(sent[len(sent)-1-p.limit]) < time.Minute {
-				t.Fatalf("more than %d calls in a minute", p.limit)
+				t.Fatalf("the limiter lets %d calls pass within a minute, want at most %d", p.limit+1, p.limit)
 			}
 		}
 	})
 }
 
-// acknowledged is PagerDuty's own example, shortened, of another type.
+// acknowledged is the example of a webhook from PagerDuty's manual, shortened and changed to an acknowledgement.
 const acknowledged = `{"event": {"id": "5ac64822-4adc-4fda-ade0-410becf0de4f", "event_type": "incident.acknowledged", "resource_type": "incident",
   "occurred_at": "2020-10-02T18:45:22.169Z", "agent": {"id": "PLH1HKV", "summary": "Tenex Engineer", "type": "user_reference"}, "client": {"name": "PagerDuty"},
   "data": {"id": "PGR0VU2", "type": "incident", "status": "acknowledged", "incident_key": "mailquorum/c/outage/mail/1", "title": "A little bump in the road"}}}`
@@ -277,9 +341,11 @@ func TestAnAnswerIsAboutItsAlertAtEitherUrgency(t *testing.T) {
 		"mailquorum/c/alert-2/delivery/mail/1": false,
 		"":                                     false,
 	} {
-		if got := (Answer{Key: key}).IsAbout(alert); got != want {
-			t.Errorf("%q is about the alert: %v", key, got)
-		}
+		t.Run(key, func(t *testing.T) {
+			if got := (Answer{Key: key}).IsAbout(alert); got != want {
+				t.Errorf("Answer{Key: %q}.IsAbout(%s) = %v, want %v", key, alert.Key(), got, want)
+			}
+		})
 	}
 }
 
@@ -289,7 +355,8 @@ func TestWebhook(t *testing.T) {
 		h.Write([]byte(body))
 		return "v1=" + hex.EncodeToString(h.Sum(nil))
 	}
-	want := Answer{ID: "5ac64822-4adc-4fda-ade0-410becf0de4f", Key: "mailquorum/c/outage/mail/1", Title: "A little bump in the road", By: "Tenex Engineer",
+	want := Answer{ID: "5ac64822-4adc-4fda-ade0-410becf0de4f", Key: "mailquorum/c/outage/mail/1",
+		Title: "A little bump in the road", By: "Tenex Engineer",
 		At: time.Date(2020, 10, 2, 18, 45, 22, 169e6, time.UTC)}
 	other := strings.Replace(acknowledged, "incident.acknowledged", "incident.resolved", 1)
 	for name, c := range map[string]struct {
@@ -299,23 +366,32 @@ func TestWebhook(t *testing.T) {
 		"good":              {sign("right", acknowledged), acknowledged, 202, 1},
 		"while keys change": {sign("old", acknowledged) + "," + sign("right", acknowledged), acknowledged, 202, 1},
 		"something else":    {sign("right", other), other, 202, 0},
-		"an odd shape":      {sign("right", `{"event": {"agent": null, "event_type": 7}}`), `{"event": {"agent": null, "event_type": 7}}`, 400, 0},
-		"no agent":          {sign("right", `{"event": {"agent": null}}`), `{"event": {"agent": null}}`, 202, 0},
-		"another key":       {sign("wrong", acknowledged), acknowledged, 403, 0},
-		"another body":      {sign("right", other), acknowledged, 403, 0},
-		"not signed":        {"", acknowledged, 400, 0},
-		"too large":         {sign("right", strings.Repeat(" ", maxWebhook+1)), strings.Repeat(" ", maxWebhook+1), 400, 0},
+		"an odd shape": {sign("right", `{"event": {"agent": null, "event_type": 7}}`),
+			`{"event": {"agent": null, "event_type": 7}}`, 400, 0},
+		"no agent":     {sign("right", `{"event": {"agent": null}}`), `{"event": {"agent": null}}`, 202, 0},
+		"another key":  {sign("wrong", acknowledged), acknowledged, 403, 0},
+		"another body": {sign("right", other), acknowledged, 403, 0},
+		"not signed":   {"", acknowledged, 400, 0},
+		"too large":    {sign("right", strings.Repeat(" ", maxWebhook+1)), strings.Repeat(" ", maxWebhook+1), 400, 0},
 	} {
-		var taken []Answer
-		h := WebhookHandler(secret.New("right"), func(a Answer) { taken = append(taken, a) })
-		r := httptest.NewRequest("POST", "/hooks/pagerduty", strings.NewReader(c.body))
-		if c.signature != "" {
-			r.Header.Set("X-PagerDuty-Signature", c.signature)
-		}
-		w := httptest.NewRecorder()
-		h.ServeHTTP(w, r)
-		if w.Code != c.code || len(taken) != c.taken || c.taken == 1 && taken[0] != want {
-			t.Errorf("%s: %d %s, %+v", name, w.Code, w.Body, taken)
-		}
+		t.Run(name, func(t *testing.T) {
+			var taken []Answer
+			h := WebhookHandler(secret.New("right"), func(a Answer) { taken = append(taken, a) })
+			r := httptest.NewRequest("POST", "/hooks/pagerduty", strings.NewReader(c.body))
+			if c.signature != "" {
+				r.Header.Set("X-PagerDuty-Signature", c.signature)
+			}
+			w := httptest.NewRecorder()
+			h.ServeHTTP(w, r)
+			if w.Code != c.code {
+				t.Errorf("status = %d (%s), want %d", w.Code, w.Body, c.code)
+			}
+			if len(taken) != c.taken {
+				t.Fatalf("acknowledgements passed on = %+v, want %d", taken, c.taken)
+			}
+			if c.taken == 1 && taken[0] != want {
+				t.Errorf("acknowledgement = %+v, want %+v", taken[0], want)
+			}
+		})
 	}
 }

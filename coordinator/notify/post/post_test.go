@@ -29,7 +29,11 @@ func hook(t *testing.T, h http.Handler) Config {
 
 	roots := x509.NewCertPool()
 	roots.AddCert(srv.Certificate())
-	return Config{URL: secret.New(srv.URL + "/hook/T0KENMARKER?k=QUERYMARKER"), Allow: loopback, Dialer: outbound.Dialer{TLS: &tls.Config{RootCAs: roots}}}
+	return Config{
+		URL:    secret.New(srv.URL + "/hook/T0KENMARKER?k=QUERYMARKER"),
+		Allow:  loopback,
+		Dialer: outbound.Dialer{TLS: &tls.Config{RootCAs: roots}},
+	}
 }
 
 func client(t *testing.T, cfg Config) *Client {
@@ -41,38 +45,57 @@ func client(t *testing.T, cfg Config) *Client {
 	return c
 }
 
+// wantFailure checks that err is a *notify.Error with these flags, and returns it.
+func wantFailure(t *testing.T, err error, permanent, rejected bool) *notify.Error {
+	t.Helper()
+	e, ok := errors.AsType[*notify.Error](err)
+	if !ok {
+		t.Fatalf("error of Post = %v, want a *notify.Error", err)
+	}
+	if e.Permanent != permanent {
+		t.Errorf("Permanent of the error %q = %v, want %v", err, e.Permanent, permanent)
+	}
+	if e.Rejected != rejected {
+		t.Errorf("Rejected of the error %q = %v, want %v", err, e.Rejected, rejected)
+	}
+	return e
+}
+
 func TestPostArrives(t *testing.T) {
 	cfg := hook(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		b, _ := io.ReadAll(r.Body)
-		if r.Method != http.MethodPost || r.URL.String() != "/hook/T0KENMARKER?k=QUERYMARKER" || string(b) != "hello" || r.Header.Get("X-Test") != "1" {
-			t.Errorf("%s %s %s", r.Method, r.URL, b)
+		type request struct{ Method, URL, Body, XTest string }
+		want := request{http.MethodPost, "/hook/T0KENMARKER?k=QUERYMARKER", "hello", "1"}
+		if got := (request{r.Method, r.URL.String(), string(b), r.Header.Get("X-Test")}); got != want {
+			t.Errorf("request at the server = %+v, want %+v", got, want)
 		}
 		_, _ = io.WriteString(w, "ok")
 	}))
-	if answer, err := client(t, cfg).Post(t.Context(), http.Header{"X-Test": {"1"}}, []byte("hello")); err != nil || string(answer) != "ok" {
-		t.Errorf("%q, %v", answer, err)
+	answer, err := client(t, cfg).Post(t.Context(), http.Header{"X-Test": {"1"}}, []byte("hello"))
+	if err != nil || string(answer) != "ok" {
+		t.Errorf(`Post() = %q, %v; want "ok", nil`, answer, err)
 	}
 }
 
-// Package outbound has the table of addresses.
+// One inner address is enough here: package outbound tests which addresses are forbidden.
 func TestAnInnerAddressIsRefusedForGood(t *testing.T) {
-	cfg := hook(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("it was reached") }))
+	cfg := hook(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		t.Error("the server on loopback got a request, want none without allowed addresses")
+	}))
 	cfg.Allow = nil
 
 	_, err := client(t, cfg).Post(t.Context(), nil, nil)
-	if e, ok := errors.AsType[*notify.Error](err); !ok || !e.Permanent || !e.Rejected {
-		t.Error(err)
-	}
+	wantFailure(t, err, true, true)
 }
 
 func TestAllowedAddressesAndPlainHTTP(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(srv.Close)
 	if _, err := client(t, Config{URL: secret.New(srv.URL), Allow: loopback}).Post(t.Context(), nil, nil); err != nil {
-		t.Error(err)
+		t.Errorf("error of Post by http to an allowed address = %v, want nil", err)
 	}
 	if _, err := New(Config{URL: secret.New(srv.URL)}); err == nil {
-		t.Error("http was accepted without allowed addresses")
+		t.Error("New accepts an http URL without allowed addresses, want an error")
 	}
 
 	network := memnet.NewNetwork()
@@ -81,9 +104,14 @@ func TestAllowedAddressesAndPlainHTTP(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	public := Config{URL: secret.New("http://93.184.216.34/"), Allow: loopback, Dialer: outbound.Dialer{Dial: network.Dial("coordinator")}}
-	if _, err := client(t, public).Post(t.Context(), nil, nil); err == nil || !strings.Contains(err.Error(), outbound.ErrForbidden.Error()) {
-		t.Errorf("in clear to a public address: %v", err)
+	public := Config{
+		URL:    secret.New("http://93.184.216.34/"),
+		Allow:  loopback,
+		Dialer: outbound.Dialer{Dial: network.Dial("coordinator")},
+	}
+	_, err = client(t, public).Post(t.Context(), nil, nil)
+	if err == nil || !strings.Contains(err.Error(), outbound.ErrForbidden.Error()) {
+		t.Errorf("error of Post by http to a public address = %v, want %q in it", err, outbound.ErrForbidden)
 	}
 }
 
@@ -94,15 +122,20 @@ func TestALoginIsSentAndNeverShown(t *testing.T) {
 		},
 		"beside it": func(c *Config) { c.BasicAuth = secret.New("ops:p@MARKER") },
 	} {
-		cfg := hook(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			user, password, _ := r.BasicAuth()
-			http.Error(w, fmt.Sprintln(user == "ops" && password == "p@MARKER", password, r.Header.Get("Authorization")), http.StatusUnauthorized)
-		}))
-		change(&cfg)
+		t.Run(name, func(t *testing.T) {
+			cfg := hook(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				user, password, _ := r.BasicAuth()
+				http.Error(w, fmt.Sprintln(user == "ops" && password == "p@MARKER", password, r.Header.Get("Authorization")),
+					http.StatusUnauthorized)
+			}))
+			change(&cfg)
 
-		if _, err := client(t, cfg).Post(t.Context(), nil, nil); err == nil || !strings.Contains(err.Error(), "401: true <secret> Basic <secret>") {
-			t.Errorf("%s: %v", name, err)
-		}
+			// The server's answer says whether the login was right, and repeats the password and the header.
+			const want = "401: true <secret> Basic <secret>"
+			if _, err := client(t, cfg).Post(t.Context(), nil, nil); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("error of Post to a server that repeats the login = %v, want %q in it", err, want)
+			}
+		})
 	}
 }
 
@@ -111,8 +144,9 @@ func TestAnUnknownAuthorityGetsAdvice(t *testing.T) {
 	cfg.Dialer.TLS.RootCAs = x509.NewCertPool()
 
 	_, err := client(t, cfg).Post(t.Context(), nil, nil)
-	if e, ok := errors.AsType[*notify.Error](err); !ok || !e.Rejected || e.Permanent || !strings.Contains(err.Error(), "SSL_CERT_FILE") {
-		t.Error(err)
+	wantFailure(t, err, false, true)
+	if !strings.Contains(err.Error(), "SSL_CERT_FILE") {
+		t.Errorf("error for a certificate of an unknown authority = %q, want SSL_CERT_FILE in it", err)
 	}
 }
 
@@ -137,34 +171,59 @@ func TestErrorsHoldNoAddressAndSayWhetherToTryAgain(t *testing.T) {
 		"redirect": {status(307, "Location", "https://169.254.169.254/"), false, false, 0},
 		"cut":      {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, false, false, 0},
 	} {
-		_, err := client(t, hook(t, c.h)).Post(t.Context(), nil, []byte("x"))
-		var e *notify.Error
-		if !errors.As(err, &e) || e.Permanent != c.permanent || e.Rejected != c.rejected || e.RetryAfter != c.after {
-			t.Errorf("%s: %+v", name, err)
-			continue
-		}
-		if s := err.Error(); strings.Contains(s, "MARKER") || len(s) > 500 {
-			t.Errorf("%s: %q", name, s)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := client(t, hook(t, c.h)).Post(t.Context(), nil, []byte("x"))
+			if e := wantFailure(t, err, c.permanent, c.rejected); e.RetryAfter != c.after {
+				t.Errorf("RetryAfter = %v, want %v", e.RetryAfter, c.after)
+			}
+			wantNoSecret(t, err)
+			if n := len(err.Error()); n > 500 {
+				t.Errorf("the error has %d bytes, want at most 500: %.600q", n, err)
+			}
+		})
 	}
 
 	network := memnet.NewNetwork()
 	for name, cfg := range map[string]Config{
-		"no such host": {URL: secret.New("https://example.com/MARKER"), Dialer: outbound.Dialer{Dial: network.Dial("coordinator")}},
-		"refused":      {URL: secret.New("https://coordinator/MARKER"), Dialer: outbound.Dialer{Dial: network.Dial("coordinator")}},
+		"no such host": {
+			URL:    secret.New("https://example.com/MARKER"),
+			Dialer: outbound.Dialer{Dial: network.Dial("coordinator")},
+		},
+		"refused": {
+			URL:    secret.New("https://coordinator/MARKER"),
+			Dialer: outbound.Dialer{Dial: network.Dial("coordinator")},
+		},
 	} {
-		_, err := client(t, cfg).Post(t.Context(), nil, nil)
-		var e *notify.Error
-		if !errors.As(err, &e) || !e.Rejected || e.Permanent || strings.Contains(err.Error(), "MARKER") {
-			t.Errorf("%s: %+v", name, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			_, err := client(t, cfg).Post(t.Context(), nil, nil)
+			wantFailure(t, err, false, true)
+			wantNoSecret(t, err)
+		})
+	}
+}
+
+// wantNoSecret checks that err lacks the word MARKER, which is in all secret parts of these tests' URLs.
+func wantNoSecret(t *testing.T, err error) {
+	t.Helper()
+	if strings.Contains(err.Error(), "MARKER") {
+		t.Errorf("error = %q, want it without the secret MARKER", err)
 	}
 }
 
 func TestURLIsChecked(t *testing.T) {
-	for _, u := range []string{"", "example.com", "ftp://example.com", "https://", "https:opaque", "https://user:MARKER@/", "http://example.com/", "https://[::1"} {
-		if _, err := New(Config{URL: secret.New(u)}); err == nil || strings.Contains(err.Error(), "MARKER") {
-			t.Errorf("%q: %v", u, err)
-		}
+	for _, u := range []string{
+		"", "example.com", "ftp://example.com", "https://", "https:opaque",
+		"https://user:MARKER@/", "http://example.com/", "https://[::1",
+	} {
+		t.Run(u, func(t *testing.T) {
+			_, err := New(Config{URL: secret.New(u)})
+			if err == nil {
+				t.Fatalf("New accepts the URL %q, want an error", u)
+			}
+			wantNoSecret(t, err)
+		})
+	}
+	if _, err := New(Config{URL: secret.New("https://example.com/")}); err != nil {
+		t.Errorf("error of New for a valid URL = %v, want nil", err)
 	}
 }

@@ -11,22 +11,43 @@ import (
 )
 
 func TestCardShowsTheState(t *testing.T) {
-	for want, e := range map[string]notify.Event{
-		`"Attention","size":"Medium","text":"acme: critical"`:      {Action: store.Trigger, Severity: notify.Critical},
-		`"Warning","size":"Medium","text":"acme: update, warning"`: {Action: store.Trigger, Severity: notify.Warning, Earlier: []notify.Event{{}}},
-		`"Good","size":"Medium","text":"acme: resolved"`:           {Action: store.Resolve, Severity: notify.Critical},
+	for name, x := range map[string]struct {
+		event notify.Event
+		want  string
+	}{
+		"trigger": {
+			notify.Event{Action: store.Trigger, Severity: notify.Critical},
+			`"Attention","size":"Medium","text":"acme: critical"`,
+		},
+		"update": {
+			notify.Event{Action: store.Trigger, Severity: notify.Warning, Earlier: []notify.Event{{}}},
+			`"Warning","size":"Medium","text":"acme: update, warning"`,
+		},
+		"resolve": {
+			notify.Event{Action: store.Resolve, Severity: notify.Critical},
+			`"Good","size":"Medium","text":"acme: resolved"`,
+		},
 	} {
-		e.Source = "acme"
-		if b, err := json.Marshal(buildCard(e)); err != nil || !strings.Contains(string(b), want) {
-			t.Errorf("want %s in %s (%v)", want, b, err)
-		}
+		t.Run(name, func(t *testing.T) {
+			x.event.Source = "acme"
+			b, err := json.Marshal(buildCard(x.event))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !strings.Contains(string(b), x.want) {
+				t.Errorf("card = %s, want %s in it", b, x.want)
+			}
+		})
 	}
 }
 
 func TestLongCardsAreCut(t *testing.T) {
 	long := strings.Repeat("<", 5000) // six bytes each in JSON
 	b, err := json.Marshal(buildCard(notify.Event{Title: long, Summary: long, Body: slices.Repeat([]string{long}, 100)}))
-	if err != nil || len(b) > 24_000 {
-		t.Errorf("%d bytes leave no room for links (%v)", len(b), err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(b) > 24_000 {
+		t.Errorf("the card of a long event has %d bytes, want at most 24,000, which leaves room for links", len(b))
 	}
 }
