@@ -22,16 +22,24 @@ type shelf struct{ incident string }
 func (s shelf) Report(id, _ string) (api.Report, error) {
 	switch id {
 	case s.incident:
-		return api.Report{Incident: api.Incident{ID: id, Subject: "delivery/acme", Suspicions: []api.Suspicion{{Service: "mail"}}, Services: []string{"mail <b>"}, State: "open"}}, nil
+		return api.Report{
+			Incident: api.Incident{
+				ID:         id,
+				Subject:    "delivery/acme",
+				Suspicions: []api.Suspicion{{Service: "mail"}},
+				Services:   []string{"mail <b>"},
+				State:      "open",
+			},
+		}, nil
 	case "broken":
 		return api.Report{}, errors.New("the disk is gone")
 	}
 	return api.Report{}, api.ErrNotFound
 }
 
-// Canaries has more than a server buffers.
 func (shelf) ListMail(in api.Incident) (api.Report, bool) { return api.Report{Incident: in}, true }
 
+// Canaries writes more than a server buffers. For the incident "broken", it fails afterwards.
 func (s shelf) Canaries(id, _ string) (func(io.Writer) error, error) {
 	if id != s.incident && id != "broken" {
 		return nil, api.ErrNotFound
@@ -44,35 +52,47 @@ func (s shelf) Canaries(id, _ string) (func(io.Writer) error, error) {
 	}, nil
 }
 
-// A table is whole or ends in an error.
 func TestARemarkThatIsNotSavedIsAccepted(t *testing.T) {
 	remark := func(r api.Remark) (api.Remark, error) { return api.Remark{ID: "k1"}, api.ErrNotSaved }
 	h := Handler(outage(), Options{Write: Write{Token: secret.New("the-token"), Remark: remark}})
 
 	w := post(h, "", "/api/v1/remarks", "{}", "Authorization", "Bearer the-token")
 	if w.Code != http.StatusAccepted || !strings.Contains(w.Body.String(), `"k1"`) {
-		t.Errorf("the answer is %d %s, want 202 with the remark", w.Code, w.Body)
+		t.Errorf("answer to a remark that is not saved = %d %s, want 202 with the remark k1", w.Code, w.Body)
 	}
 }
 
+// The download of the table of canaries is complete, or it ends in an error.
 func TestCanariesAreWhole(t *testing.T) {
 	s := httptest.NewServer(Handler(outage(), Options{Reports: shelf{"delivery/acme/1"}}))
 	defer s.Close()
 	for id, whole := range map[string]bool{"delivery/acme/1": true, "broken": false} {
-		var b []byte
-		resp, err := http.Get(s.URL + "/api/v1/canaries/" + id)
-		if err == nil { // with compression, the break may come before the header
-			b, err = io.ReadAll(resp.Body)
-			resp.Body.Close()
-		}
-		if (err == nil) != whole || whole && len(b) != 4+64<<10 {
-			t.Errorf("%s: %d bytes, %v", id, len(b), err)
-		}
+		t.Run(id, func(t *testing.T) {
+			var b []byte
+			resp, err := http.Get(s.URL + "/api/v1/canaries/" + id)
+			if err == nil { // with compression, the break may come before the header
+				b, err = io.ReadAll(resp.Body)
+				resp.Body.Close()
+			}
+			if (err == nil) != whole {
+				t.Fatalf("error of the download = %v, want success: %v", err, whole)
+			}
+			if whole {
+				wantEqual(t, "bytes of the table", len(b), 4+64<<10)
+			}
+		})
 	}
 }
 
 func (s shelf) SLA(p api.Period, _ string) ([]api.SLA, error) {
-	return []api.SLA{{Service: "mail", Provider: p.Begin.Month().String(), Minutes: p.Begin.Year(), Rule: []string{"Every minute counts."}}}, nil
+	return []api.SLA{
+		{
+			Service:  "mail",
+			Provider: p.Begin.Month().String(),
+			Minutes:  p.Begin.Year(),
+			Rule:     []string{"Every minute counts."},
+		},
+	}, nil
 }
 
 func TestReports(t *testing.T) {
@@ -97,20 +117,23 @@ func TestReports(t *testing.T) {
 		{"/api/v1/support/delivery/acme/2", "not found", 404},
 		{"/paper.css", "@media print", 200},
 	} {
-		if code, body, _ := get(t, h, c.path); code != c.code || !strings.Contains(body, c.want) {
-			t.Errorf("%s: %d, %.200s", c.path, code, body)
-		}
+		t.Run(c.path, func(t *testing.T) {
+			code, body, _ := get(t, h, c.path)
+			wantEqual(t, "status of GET "+c.path, code, c.code)
+			wantTexts(t, "GET "+c.path, body, []string{c.want})
+		})
 	}
 	if code, _, _ := get(t, Handler(outage(), Options{}), "/api/v1/reports/delivery/acme/1"); code != 404 {
-		t.Errorf("without history: %d", code)
+		t.Errorf("status of a report without a history = %d, want 404", code)
 	}
 }
 
 func TestTheChosenMonthKeepsTheDomain(t *testing.T) {
 	w := httptest.NewRecorder()
-	Handler(outage(), Options{Reports: shelf{}}).ServeHTTP(w, httptest.NewRequest("GET", "/sla/2026-02?period=2026-Q3&domain=a.test", nil))
-	if got := w.Header().Get("Location"); got != "./2026-Q3?domain=a.test" {
-		t.Errorf("%d to %q", w.Code, got)
+	Handler(outage(), Options{Reports: shelf{}}).ServeHTTP(w,
+		httptest.NewRequest("GET", "/sla/2026-02?period=2026-Q3&domain=a.test", nil))
+	if got, want := w.Header().Get("Location"), "./2026-Q3?domain=a.test"; got != want {
+		t.Errorf("choosing a period answers %d with the location %q, want a redirect to %q", w.Code, got, want)
 	}
 }
 
@@ -139,29 +162,42 @@ func TestRemarks(t *testing.T) {
 		"basic":         {open, "Basic the-token", `{}`, 401, 0, "api-token"},
 		"read only":     {shut, "Bearer ", `{}`, 403, 0, "is read-only"},
 		"unknown field": {open, "Bearer the-token", `{"king": "note"}`, 400, 0, "king"},
-		"too large":     {open, "Bearer the-token", `{"text": "` + strings.Repeat("x", maxRemark) + `"}`, 400, 0, "too large"},
+		"too large": {
+			open, "Bearer the-token", `{"text": "` + strings.Repeat("x", maxRemark) + `"}`, 400, 0, "too large",
+		},
 	} {
-		said = 0
-		r := httptest.NewRequest("POST", "/api/v1/remarks", strings.NewReader(c.body))
-		r.Header.Set("Authorization", c.auth)
-		w := httptest.NewRecorder()
-		c.h.ServeHTTP(w, r)
-		if w.Code != c.code || said != c.calls || !strings.Contains(w.Body.String(), c.want) {
-			t.Errorf("%s: %d, %d remarks, %s", name, w.Code, said, w.Body)
-		}
+		t.Run(name, func(t *testing.T) {
+			said = 0
+			r := httptest.NewRequest("POST", "/api/v1/remarks", strings.NewReader(c.body))
+			r.Header.Set("Authorization", c.auth)
+			w := httptest.NewRecorder()
+			c.h.ServeHTTP(w, r)
+			wantEqual(t, "status of POST /api/v1/remarks", w.Code, c.code)
+			wantEqual(t, "remarks passed on to the coordinator", said, c.calls)
+			wantTexts(t, "answer", w.Body.String(), []string{c.want})
+		})
 	}
 }
 
 // Only destinations with a webhook have a path under /hooks/.
 func TestHooks(t *testing.T) {
-	h := Handler(outage(), Options{Hooks: map[string]http.Handler{"pagerduty": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusAccepted) })}})
-	for ask, want := range map[string]int{"POST /hooks/pagerduty": 202, "GET /hooks/pagerduty": 405, "POST /hooks/other": 404, "POST /hooks/": 404} {
-		method, path, _ := strings.Cut(ask, " ")
-		w := httptest.NewRecorder()
-		h.ServeHTTP(w, httptest.NewRequest(method, path, nil))
-		if w.Code != want {
-			t.Errorf("%s: %d, want %d", ask, w.Code, want)
-		}
+	h := Handler(outage(), Options{
+		Hooks: map[string]http.Handler{
+			"pagerduty": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusAccepted) }),
+		},
+	})
+	for ask, want := range map[string]int{
+		"POST /hooks/pagerduty": 202,
+		"GET /hooks/pagerduty":  405,
+		"POST /hooks/other":     404,
+		"POST /hooks/":          404,
+	} {
+		t.Run(ask, func(t *testing.T) {
+			method, path, _ := strings.Cut(ask, " ")
+			w := httptest.NewRecorder()
+			h.ServeHTTP(w, httptest.NewRequest(method, path, nil))
+			wantEqual(t, "status of "+ask, w.Code, want)
+		})
 	}
 }
 
@@ -179,13 +215,11 @@ func TestWrongTokensAreSlowedDownAndLogged(t *testing.T) {
 			post(h, "", "/api/v1/remarks", "{}", "Authorization", fmt.Sprint("Bearer guess-", i))
 		}
 		if took := time.Since(began); took < 20*time.Second {
-			t.Errorf("30 guesses took %v", took)
+			t.Errorf("30 wrong tokens took %v, want at least 20s", took)
 		}
-		if !strings.Contains(log.String(), "login=api-token") || strings.Contains(log.String(), "guess-") {
-			t.Errorf("the log:\n%s", &log)
-		}
+		wantTexts(t, "log after wrong tokens", log.String(), []string{"login=api-token"}, "guess-")
 		if w := post(h, "", "/api/v1/remarks", "{}", "Authorization", "Bearer the-token"); w.Code != http.StatusCreated {
-			t.Errorf("the right token gets %d", w.Code)
+			t.Errorf("status for the right token after wrong ones = %d, want 201", w.Code)
 		}
 	})
 }

@@ -72,7 +72,8 @@ var customerCases = []struct {
 	}},
 }
 
-// TestCustomerTexts compares with testdata/customer.golden, which -update writes.
+// TestCustomerTexts compares the public page, the feed and the draft of an update in all cases with
+// testdata/customer.golden. With -update it rewrites the file.
 func TestCustomerTexts(t *testing.T) {
 	tags := regexp.MustCompile(`</?span[^>]*>|<svg.*?</svg>`)
 	texts := regexp.MustCompile(`>([^<]*[^<\s][^<]*)<`)
@@ -102,11 +103,12 @@ func TestCustomerTexts(t *testing.T) {
 		}
 		_, page, _ := get(t, PublicHandler(f, opt), "/")
 		_, feed, _ := get(t, PublicHandler(f, opt), "/feed.atom")
-		wantTexts(t, page, []string{"<b>Email status: d0.test</b>"}, st.Cluster)
+		wantTexts(t, "public page when "+c.name, page, []string{"<b>Email status: d0.test</b>"}, st.Cluster)
 
 		fmt.Fprintf(&got, "\n== %s\n", c.name)
 		write("page", regexp.MustCompile(`(?s)<h1>.*?</section>`).FindString(page))
-		write("feed", html.UnescapeString(strings.Join(regexp.MustCompile(`<entry>\s*<title>.*|<content.*`).FindAllString(feed, -1), "")))
+		write("feed",
+			html.UnescapeString(strings.Join(regexp.MustCompile(`<entry>\s*<title>.*|<content.*`).FindAllString(feed, -1), "")))
 		if st.Incidents != nil {
 			fmt.Fprintf(&got, "draft  %s\n", draftUpdate(*st, *in))
 		}
@@ -118,6 +120,6 @@ func TestCustomerTexts(t *testing.T) {
 	}
 	want, _ := os.ReadFile(path)
 	if diff := cmp.Diff(string(want), got.String()); diff != "" {
-		t.Errorf("run with -update if this is meant:\n%s", diff)
+		t.Errorf("texts differ from %s; run with -update if this is meant (-want +got):\n%s", path, diff)
 	}
 }

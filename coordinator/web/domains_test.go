@@ -31,34 +31,40 @@ func twoCustomers() (fixed, Options) {
 
 	opt := Options{Services: map[string]ServiceInfo{}}
 	for _, s := range f.status.Services {
-		opt.Services[s.Name] = ServiceInfo{Title: string(s.Path.Direction) + " of " + s.Domain(), Domain: s.Domain(), DomainName: s.Domain()}
+		opt.Services[s.Name] = ServiceInfo{
+			Title:      string(s.Path.Direction) + " of " + s.Domain(),
+			Domain:     s.Domain(),
+			DomainName: s.Domain(),
+		}
 	}
 	return f, opt
 }
 
-// readAll returns all that is public below a path, but the SLA report.
+// readAll returns the public page and the feed below a path.
 func readAll(t *testing.T, h http.Handler, root string) (all string) {
 	t.Helper()
 	for _, path := range []string{"", "feed.atom"} {
 		code, body, _ := get(t, h, root+path)
 		if code != http.StatusOK {
-			t.Errorf("%s answers %d", root+path, code)
+			t.Errorf("status of GET %s = %d, want 200", root+path, code)
 		}
 		all += body
 	}
 	return all
 }
 
-func wantTexts(t *testing.T, text string, wanted []string, unwanted ...string) {
+// wantTexts checks that text has each wanted string, and no unwanted one in any case of letters. what names the text
+// and the situation.
+func wantTexts(t *testing.T, what, text string, wanted []string, unwanted ...string) {
 	t.Helper()
 	for _, s := range wanted {
 		if !strings.Contains(text, s) {
-			t.Errorf("lacks %q", s)
+			t.Errorf("%s: want %q in it, got:\n%s", what, s, text)
 		}
 	}
 	for _, s := range unwanted {
 		if i := strings.Index(strings.ToLower(text), strings.ToLower(s)); i >= 0 {
-			t.Errorf("has %q: %.200s", s, text[max(0, i-100):])
+			t.Errorf("%s: want no %q in it, got it here: %.200s", what, s, text[max(0, i-100):])
 		}
 	}
 }
@@ -72,15 +78,25 @@ func TestDomainSeesNothingOfAnother(t *testing.T) {
 		{ID: "b", Incident: id, At: now, Services: []string{"d1.test-inbound"}, Text: "Only for the other"},
 	}
 	f.status.Silences = []api.Remark{
-		{Kind: api.Maintenance, Services: []string{"d1.test-internal", "d0.test-internal"}, From: now.Add(time.Hour), Text: "a reason"},
+		{
+			Kind:     api.Maintenance,
+			Services: []string{"d1.test-internal", "d0.test-internal"},
+			From:     now.Add(time.Hour),
+			Text:     "a reason",
+		},
 		{Kind: api.Maintenance, Services: []string{"d1.test-outbound"}},
 	}
 
 	h := PublicHandler(f, opt)
-	wantTexts(t, readAll(t, h, "/domains/d0.test/"),
-		[]string{"Incoming email is stuck", "Not known yet", "It hits another domain and d0.test. &lt;b&gt;", "<title>Maintenance: internal email of d0.test</title>"},
+	wantTexts(t, "public pages of d0.test", readAll(t, h, "/domains/d0.test/"),
+		[]string{
+			"Incoming email is stuck", "Not known yet", "It hits another domain and d0.test. &lt;b&gt;",
+			"<title>Maintenance: internal email of d0.test</title>",
+		},
 		"d1.test", "refused", "Only for", "Maintenance: outgoing", "a reason", "annika")
-	wantTexts(t, readAll(t, h, "/domains/d1.test/"), []string{"Incoming email is refused", "must be sent again", "Only for the other"}, "d0.test", "is stuck", "Not known yet")
+	wantTexts(t, "public pages of d1.test", readAll(t, h, "/domains/d1.test/"),
+		[]string{"Incoming email is refused", "must be sent again", "Only for the other"},
+		"d0.test", "is stuck", "Not known yet")
 }
 
 func TestPublicByDomainHasNoListOfDomains(t *testing.T) {
@@ -90,9 +106,11 @@ func TestPublicByDomainHasNoListOfDomains(t *testing.T) {
 		"/": 404, "/feed.atom": 404, "/domains/": 404, "/domains/d2.test/": 404,
 		"/domains/d0.test": 303, "/domains/d0.test/": 200, "/domains/d0.test/static/style.css": 200,
 	} {
-		if code, _, _ := get(t, PublicHandler(f, opt), path); code != want {
-			t.Errorf("%s answers %d, want %d", path, code, want)
-		}
+		t.Run(path, func(t *testing.T) {
+			if code, _, _ := get(t, PublicHandler(f, opt), path); code != want {
+				t.Errorf("status of GET %s = %d, want %d", path, code, want)
+			}
+		})
 	}
 }
 
@@ -100,16 +118,20 @@ func TestShortInterruptionRaisesNoBanner(t *testing.T) {
 	f := outage()
 	in := &f.status.Incidents[0]
 	in.Alerts = 0
-	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"<h1>No lasting problem", ">unknown: checking<"}, `<tr class="up">`, "Our test messages are arriving", "is stuck", `<tr class="down">`, "<entry>")
+	wantTexts(t, "public pages before any alert", readAll(t, PublicHandler(f, Options{}), "/"),
+		[]string{"<h1>No lasting problem", ">unknown: checking<"},
+		`<tr class="up">`, "Our test messages are arriving", "is stuck", `<tr class="down">`, "<entry>")
 
 	f.updates = []api.Remark{{ID: "a", Incident: in.ID, At: f.status.Now, Text: "We know."}}
-	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"inbound is stuck", "We know."})
+	wantTexts(t, "public pages after an update was published", readAll(t, PublicHandler(f, Options{}), "/"),
+		[]string{"inbound is stuck", "We know."})
 
 	// A delay never pages, but its ticket makes it public.
 	f.updates = nil
 	f.status.Services[0].State = api.Degraded
 	in.Timeline[0].Revision = "1"
-	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"<h1>inbound is stuck"})
+	wantTexts(t, "public pages after a ticket", readAll(t, PublicHandler(f, Options{}), "/"),
+		[]string{"<h1>inbound is stuck"})
 }
 
 func TestPublicDocumentsCanBeCached(t *testing.T) {
@@ -120,9 +142,9 @@ func TestPublicDocumentsCanBeCached(t *testing.T) {
 	w := httptest.NewRecorder()
 
 	h.ServeHTTP(w, r)
-	if w.Code != http.StatusNotModified || header.Get("Cache-Control") != "public, max-age=0, s-maxage=5" || header.Get("Vary") != "Accept-Encoding" {
-		t.Errorf("%d after %v", w.Code, header)
-	}
+	wantEqual(t, "status of the public page with its ETag", w.Code, http.StatusNotModified)
+	wantEqual(t, "Cache-Control of the public page", header.Get("Cache-Control"), "public, max-age=0, s-maxage=5")
+	wantEqual(t, "Vary of the public page", header.Get("Vary"), "Accept-Encoding")
 }
 
 // pastOutage says that a day of d0.test-inbound belongs to the first incident.
@@ -141,13 +163,20 @@ func TestDomainThatWasNotTriedHearsOfTheOutage(t *testing.T) {
 	f.updates = []api.Remark{{ID: "a", Incident: in.ID, At: f.status.Now, Text: "We know."}}
 	s := &f.status.Services[2]
 	s.State = api.Down
-	wantTexts(t, readAll(t, PublicHandler(f, opt), "/domains/d0.test/"), []string{"<h1>Incoming email is stuck", "We know.", "Not known yet"}, "d1.test")
+	wantTexts(t, "pages of the untested domain during the outage",
+		readAll(t, PublicHandler(f, opt), "/domains/d0.test/"),
+		[]string{"<h1>Incoming email is stuck", "We know.", "Not known yet"}, "d1.test")
 
 	s.State = api.Up
 	s.Incident = ""
 	in.State = api.IncidentClosed
 	in.Closed = f.status.Now
-	in.Spans = []api.Span{{Service: in.Services[0], From: in.Closed.Add(-time.Minute), To: in.Closed, State: api.Down, Minutes: 1, Down: 1}}
-	wantTexts(t, readAll(t, PublicHandler(f, opt), "/domains/d0.test/"), nil, "We know.", "Incoming email was")
-	wantTexts(t, readAll(t, PublicHandler(pastOutage{f}, opt), "/domains/d0.test/"), []string{"Incoming email was stuck for 1 min", "We know."}, "d1.test")
+	in.Spans = []api.Span{
+		{Service: in.Services[0], From: in.Closed.Add(-time.Minute), To: in.Closed, State: api.Down, Minutes: 1, Down: 1},
+	}
+	wantTexts(t, "pages of the untested domain after an outage that none of its days has",
+		readAll(t, PublicHandler(f, opt), "/domains/d0.test/"), nil, "We know.", "Incoming email was")
+	wantTexts(t, "pages of the untested domain after an outage that one of its days has",
+		readAll(t, PublicHandler(pastOutage{f}, opt), "/domains/d0.test/"),
+		[]string{"Incoming email was stuck for 1 min", "We know."}, "d1.test")
 }

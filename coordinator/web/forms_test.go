@@ -2,6 +2,7 @@ package web
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -58,13 +59,20 @@ func TestFormsConfirmWhatTheyDid(t *testing.T) {
 		r.ID = "k"
 		return r, nil
 	}
-	silence := api.Remark{ID: "k", Kind: api.Silence, Author: "ann", From: f.status.Now, Until: f.status.Now.Add(time.Hour)}
+	silence := api.Remark{
+		ID:     "k",
+		Kind:   api.Silence,
+		Author: "ann",
+		From:   f.status.Now,
+		Until:  f.status.Now.Add(time.Hour),
+	}
 	silence.Services = serviceNames(f.status.Services[:3])
 	f.status.Silences = []api.Remark{silence}
 	h := Handler(f, Options{Write: Write{Remark: save}})
 
 	for body, want := range map[string]string{
-		"kind=silence&services=d0.test&for=1h":     "The silence was saved. No alerts are sent for d0.test from 10:00 UTC until 11:00 UTC",
+		"kind=silence&services=d0.test&for=1h": "The silence was saved. " +
+			"No alerts are sent for d0.test from 10:00 UTC until 11:00 UTC",
 		"kind=maintenance&services=d0.test&for=1h": "The maintenance was saved.",
 		"kind=end&of=x":                   "was ended",
 		"kind=acknowledged&withdraws=yes": "confirmation was withdrawn",
@@ -76,17 +84,21 @@ func TestFormsConfirmWhatTheyDid(t *testing.T) {
 		"kind=responsible&provider=acme":  "decision was recorded",
 		"kind=responsible&provider=":      "responsible provider was withdrawn",
 	} {
-		next := strings.TrimPrefix(post(h, "ann", actPath, body).Header().Get("Location"), "../../..")
-		if done := regexp.MustCompile(`callout done.*`).FindString(getAs(h, "ann", next)); !strings.Contains(done, want) {
-			t.Errorf("%s leads to %s, which confirms %q", body, next, done)
-		}
+		t.Run(body, func(t *testing.T) {
+			next := strings.TrimPrefix(post(h, "ann", actPath, body).Header().Get("Location"), "../../..")
+			if done := regexp.MustCompile(`callout done.*`).FindString(getAs(h, "ann", next)); !strings.Contains(done, want) {
+				t.Errorf("the form leads to %s, whose confirmation is %q, want %q in it", next, done, want)
+			}
+		})
 	}
 }
 
 func TestFormsOfferDomains(t *testing.T) {
 	h := Handler(inferredOutage(), Options{})
-	wantTexts(t, getAs(h, "ann", "/act/?domain=d3.test"), []string{`<option value="d3.test" selected>d3.test<`, `<option value="">All domains`})
-	wantTexts(t, getAs(h, "ann", actPath), []string{"This incident: inbound mail of 12 domains"})
+	wantTexts(t, "forms for d3.test", getAs(h, "ann", "/act/?domain=d3.test"),
+		[]string{`<option value="d3.test" selected>d3.test<`, `<option value="">All domains`})
+	wantTexts(t, "forms for the incident", getAs(h, "ann", actPath),
+		[]string{"This incident: inbound mail of 12 domains"})
 }
 
 func TestFormsMakeRemarksOfTheUser(t *testing.T) {
@@ -96,32 +108,64 @@ func TestFormsMakeRemarksOfTheUser(t *testing.T) {
 		path, body, next string
 		want             api.Remark
 	}{
-		{actPath, "kind=note&text=a&author=eve", "../../../incidents/" + id, api.Remark{Kind: api.Note, Incident: id, Text: "a"}},
-		{actPath, "kind=note&text=a%0D%0Ab", "../../../incidents/" + id, api.Remark{Kind: api.Note, Incident: id, Text: "a\nb"}},
-		{actPath, "kind=acknowledged&at=09:45", "../../../incidents/" + id, api.Remark{Kind: api.ProviderConfirmed, Incident: id, At: now.Add(-15 * time.Minute)}},
-		{actPath, "kind=silence&services=a+b+&for=2d", "../../../", api.Remark{Kind: api.Silence, Services: []string{"a", "b"}, From: now, Until: now.Add(48 * time.Hour)}},
-		{"/act/", "kind=maintenance&services=a&from=22:00&until=02:00", "../", api.Remark{Kind: api.Maintenance, Services: []string{"a"}, From: now.Add(12 * time.Hour), Until: now.Add(16 * time.Hour)}},
-		{actPath, "kind=responsible&provider=acme&text=why", "../../../incidents/" + id, api.Remark{Kind: api.Responsible, Incident: id, Provider: "acme", Text: "why"}},
-		{actPath, "kind=false_alarm&text=why", "../../../incidents/" + id, api.Remark{Kind: api.FalseAlarm, Incident: id, Text: "why"}},
+		{actPath, "kind=note&text=a&author=eve", "../../../incidents/" + id,
+			api.Remark{Kind: api.Note, Incident: id, Text: "a"}},
+		{actPath, "kind=note&text=a%0D%0Ab", "../../../incidents/" + id,
+			api.Remark{Kind: api.Note, Incident: id, Text: "a\nb"}},
+		{actPath, "kind=acknowledged&at=09:45", "../../../incidents/" + id, api.Remark{
+			Kind:     api.ProviderConfirmed,
+			Incident: id,
+			At:       now.Add(-15 * time.Minute),
+		}},
+		{actPath, "kind=silence&services=a+b+&for=2d", "../../../", api.Remark{
+			Kind:     api.Silence,
+			Services: []string{"a", "b"},
+			From:     now,
+			Until:    now.Add(48 * time.Hour),
+		}},
+		{"/act/", "kind=maintenance&services=a&from=22:00&until=02:00", "../", api.Remark{
+			Kind:     api.Maintenance,
+			Services: []string{"a"},
+			From:     now.Add(12 * time.Hour),
+			Until:    now.Add(16 * time.Hour),
+		}},
+		{actPath, "kind=responsible&provider=acme&text=why", "../../../incidents/" + id, api.Remark{
+			Kind:     api.Responsible,
+			Incident: id,
+			Provider: "acme",
+			Text:     "why",
+		}},
+		{actPath, "kind=false_alarm&text=why", "../../../incidents/" + id, api.Remark{
+			Kind:     api.FalseAlarm,
+			Incident: id,
+			Text:     "why",
+		}},
 		{"/act/", "kind=end&of=x", "../", api.Remark{Kind: api.End, Of: "x"}},
 		{"/api/v1/remarks", `{"kind": "end", "of": "x", "author": "eve"}`, "", api.Remark{Kind: api.End, Of: "x"}},
 	} {
-		h, taken := writable()
-		w := post(h, "ann", c.path, c.body, "Sec-Fetch-Site", "same-origin")
+		t.Run(c.body, func(t *testing.T) {
+			h, taken := writable()
+			w := post(h, "ann", c.path, c.body, "Sec-Fetch-Site", "same-origin")
 
-		c.want.Author = "ann"
-		if c.next != "" {
-			c.next += "?done=" + c.want.Kind + "&id=k"
-		}
-		if diff := cmp.Diff([]api.Remark{c.want}, *taken); diff != "" || w.Header().Get("Location") != c.next {
-			t.Errorf("%s: %d to %q\n%s", c.body, w.Code, w.Header().Get("Location"), diff)
-		}
+			c.want.Author = "ann"
+			if c.next != "" {
+				c.next += "?done=" + c.want.Kind + "&id=k"
+			}
+			if diff := cmp.Diff([]api.Remark{c.want}, *taken); diff != "" {
+				t.Errorf("remarks of POST %s, which answers %d (-want +got):\n%s", c.path, w.Code, diff)
+			}
+			wantEqual(t, "location after POST "+c.path, w.Header().Get("Location"), c.next)
+		})
 	}
 }
 
 func TestWritesNeedALoginAndOurOwnSite(t *testing.T) {
 	h, taken := writable()
-	for path, body := range map[string]string{actPath: "kind=answered", "/act/": "kind=silence&for=1h", "/api/v1/remarks": `{"kind": "end"}`} {
+	for path, body := range map[string]string{
+		actPath:           "kind=answered",
+		"/act/":           "kind=silence&for=1h",
+		"/api/v1/remarks": `{"kind": "end"}`,
+	} {
 		for name, w := range map[string]*httptest.ResponseRecorder{
 			"no login":            post(h, "", path, body),
 			"an unverified login": post(h, "", path, body, "Authorization", "Basic YW5uOng="),
@@ -130,26 +174,37 @@ func TestWritesNeedALoginAndOurOwnSite(t *testing.T) {
 			"an old browser":      post(h, "ann", path, body, "Origin", "https://evil.test"),
 			"a hidden origin":     post(h, "ann", path, body, "Origin", "null"),
 		} {
-			if w.Code != http.StatusForbidden && w.Code != http.StatusUnauthorized {
-				t.Errorf("%s, %s: status %d", path, name, w.Code)
-			}
+			t.Run(name+" at "+path, func(t *testing.T) {
+				if w.Code != http.StatusForbidden && w.Code != http.StatusUnauthorized {
+					t.Errorf("status of POST %s = %d, want 401 or 403", path, w.Code)
+				}
+			})
 		}
 	}
 	if w := post(h, "", actPath, "kind=false_alarm&text=why"); w.Code != http.StatusForbidden {
-		t.Errorf("a false alarm without a login: status %d", w.Code)
+		t.Errorf("status of a false alarm without a login = %d, want 403", w.Code)
 	}
 	if len(*taken) > 0 {
-		t.Errorf("taken: %+v", *taken)
+		t.Errorf("remarks of refused requests = %+v, want none", *taken)
 	}
+
+	post(h, "ann", actPath, "kind=answered", "Sec-Fetch-Site", "same-origin")
+	wantEqual(t, "remarks after a request with a login from our own site", len(*taken), 1)
 }
 
 func TestRefusedFormKeepsItsText(t *testing.T) {
 	h, _ := writable()
-	for body, reason := range map[string]string{"for=soon": "expected a length", "for=1h&services=unknown": "no such service"} {
-		w := post(h, "ann", "/act/", "kind=silence&text=<typed>&"+body)
-		if page := w.Body.String(); w.Code != http.StatusBadRequest || !strings.Contains(page, reason) || strings.Count(page, "&lt;typed&gt;") != 1 {
-			t.Errorf("%s: %d\n%s", body, w.Code, page)
-		}
+	for body, reason := range map[string]string{
+		"for=soon":                "expected a length",
+		"for=1h&services=unknown": "no such service",
+	} {
+		t.Run(body, func(t *testing.T) {
+			w := post(h, "ann", "/act/", "kind=silence&text=<typed>&"+body)
+			page := w.Body.String()
+			wantEqual(t, "status of the refused form", w.Code, http.StatusBadRequest)
+			wantTexts(t, "refused form", page, []string{reason})
+			wantEqual(t, "times that the refused form shows the typed text", strings.Count(page, "&lt;typed&gt;"), 1)
+		})
 	}
 }
 
@@ -165,7 +220,7 @@ func TestLinksWorkUnderAnyPath(t *testing.T) {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, WithUser(httptest.NewRequest("GET", queue[0], nil), "ann"))
 		if w.Code != http.StatusOK && queue[0] != "/metrics" {
-			t.Errorf("%s: status %d", queue[0], w.Code)
+			t.Errorf("status of the linked page %s = %d, want 200", queue[0], w.Code)
 		}
 		if w.Header().Get("Content-Type") != htmlType {
 			continue
@@ -178,20 +233,24 @@ func TestLinksWorkUnderAnyPath(t *testing.T) {
 			switch {
 			case target.Host != page.Host || seen[path] && isBelow:
 			case !isBelow:
-				t.Errorf("%s links to %s", page, target)
+				t.Errorf("%s links to %s, want a link below %s", page, target, base)
 			default:
 				seen[path] = true
 				queue = append(queue, path)
 			}
 		}
 	}
-	if !seen[actPath] || !seen["/incidents/delivery/acme/3"] || !seen["/public/"] || !seen["/paper.css"] {
-		t.Errorf("only these pages were reached: %v", seen)
+	for _, path := range []string{actPath, "/incidents/delivery/acme/3", "/public/", "/paper.css"} {
+		if !seen[path] {
+			t.Errorf("links lead to %q, want %s among them", slices.Sorted(maps.Keys(seen)), path)
+		}
 	}
 }
 
 func TestWithoutALoginTheMenuLeadsToCommands(t *testing.T) {
 	h := Handler(inferredOutage(), Options{})
-	wantTexts(t, getAs(h, "", "/act/?domain=d3.test"), []string{"mailquorum maintenance d3.test --from", "mailquorum announce d3.test"}, "<form")
-	wantTexts(t, getAs(h, "", actPath), []string{"mailquorum incidents note delivery/acme/3 --public", "mailquorum silence DOMAIN"}, "<form")
+	wantTexts(t, "menu for d3.test without a login", getAs(h, "", "/act/?domain=d3.test"),
+		[]string{"mailquorum maintenance d3.test --from", "mailquorum announce d3.test"}, "<form")
+	wantTexts(t, "menu for the incident without a login", getAs(h, "", actPath),
+		[]string{"mailquorum incidents note delivery/acme/3 --public", "mailquorum silence DOMAIN"}, "<form")
 }

@@ -20,12 +20,16 @@ import (
 
 var update = flag.Bool("update", false, "write openapi.json and the golden files")
 
-// whole is a handler with every feature enabled.
+// whole returns the arguments of a Handler with every feature enabled.
 func whole() (Source, Options) {
 	drill := func(string) ([]api.DrillResult, error) {
 		return []api.DrillResult{{Coordinator: "eu", Destination: "pager", Trigger: api.Accepted, Resolve: api.NotTried}}, nil
 	}
-	return outage(), Options{Reports: shelf{"delivery/acme/3"}, Write: Write{Drill: drill}, Services: map[string]ServiceInfo{"inbound": {}}}
+	return outage(), Options{
+		Reports:  shelf{"delivery/acme/3"},
+		Write:    Write{Drill: drill},
+		Services: map[string]ServiceInfo{"inbound": {}},
+	}
 }
 
 // describe makes the OpenAPI document out of the endpoints and their types.
@@ -33,15 +37,16 @@ func describe(t *testing.T) []byte {
 	t.Helper()
 	schemas := map[string]any{}
 	text := reflect.TypeFor[encoding.TextMarshaler]()
-	reflector := &jsonschema.Reflector{Anonymous: true, AllowAdditionalProperties: true, Mapper: func(x reflect.Type) *jsonschema.Schema {
-		switch {
-		case x == reflect.TypeFor[time.Time]():
-			return &jsonschema.Schema{Type: "string", Format: "date-time"}
-		case x.Implements(text):
-			return &jsonschema.Schema{Type: "string"}
-		}
-		return nil
-	}}
+	reflector := &jsonschema.Reflector{Anonymous: true, AllowAdditionalProperties: true,
+		Mapper: func(x reflect.Type) *jsonschema.Schema {
+			switch {
+			case x == reflect.TypeFor[time.Time]():
+				return &jsonschema.Schema{Type: "string", Format: "date-time"}
+			case x.Implements(text):
+				return &jsonschema.Schema{Type: "string"}
+			}
+			return nil
+		}}
 
 	// Generated clients use the names of the schemas, so those stay when a Go type is renamed.
 	published := map[string]string{"Table": "VoteTable", "Row": "Ballot", "Impact": "Scope"}
@@ -83,8 +88,9 @@ func describe(t *testing.T) []byte {
 		if e.media == "" {
 			answer = content(e.answer)
 		}
-		op := map[string]any{"summary": e.about, "responses": map[string]any{code: map[string]any{"description": e.about, "content": answer},
-			"default": map[string]any{"description": "An error: a JSON object whose field error says what it is"}}}
+		op := map[string]any{"summary": e.about,
+			"responses": map[string]any{code: map[string]any{"description": e.about, "content": answer},
+				"default": map[string]any{"description": "An error: a JSON object whose field error says what it is"}}}
 		if e.body != nil {
 			const notSaved = "It has taken effect, but the coordinator cannot write it to its disk yet"
 			op["responses"].(map[string]any)["202"] = map[string]any{"description": notSaved, "content": answer}
@@ -94,11 +100,21 @@ func describe(t *testing.T) []byte {
 		var parameters []any
 		path := strings.ReplaceAll(e.path, "...}", "}")
 		if _, name, ok := strings.Cut(path, "{"); ok {
-			parameters = append(parameters, map[string]any{"name": strings.TrimSuffix(name, "}"), "in": "path", "required": true, "schema": map[string]any{"type": "string"}})
+			parameters = append(parameters, map[string]any{
+				"name":     strings.TrimSuffix(name, "}"),
+				"in":       "path",
+				"required": true,
+				"schema":   map[string]any{"type": "string"},
+			})
 		}
 		for _, name := range []string{"limit", "after"} {
 			if about, ok := e.query[name]; ok {
-				parameters = append(parameters, map[string]any{"name": name, "in": "query", "description": about, "schema": map[string]any{"type": "string"}})
+				parameters = append(parameters, map[string]any{
+					"name":        name,
+					"in":          "query",
+					"description": about,
+					"schema":      map[string]any{"type": "string"},
+				})
 			}
 		}
 		if parameters != nil {
@@ -107,9 +123,15 @@ func describe(t *testing.T) []byte {
 		paths[path] = map[string]any{strings.ToLower(e.method): op}
 	}
 	b, err := json.MarshalIndent(map[string]any{"openapi": "3.1.0", "paths": paths,
-		"info": map[string]any{"title": "mailquorum coordinator", "version": "1", "description": "Reading needs nothing, and is served on the loopback interface by default. Answers in JSON have an ETag."},
-		"components": map[string]any{"schemas": schemas, "securitySchemes": map[string]any{"token": map[string]any{"type": "http", "scheme": "bearer",
-			"description": "The secret api-token"}}}}, "", " ")
+		"info": map[string]any{
+			"title":   "mailquorum coordinator",
+			"version": "1",
+			"description": "Reading needs nothing, and is served on the loopback interface by default. " +
+				"Answers in JSON have an ETag.",
+		},
+		"components": map[string]any{"schemas": schemas,
+			"securitySchemes": map[string]any{"token": map[string]any{"type": "http", "scheme": "bearer",
+				"description": "The secret api-token"}}}}, "", " ")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +149,7 @@ func TestOpenAPI(t *testing.T) {
 		openAPI = want
 	}
 	if diff := cmp.Diff(string(want), string(openAPI)); diff != "" {
-		t.Fatalf("openapi.json is not what the endpoints say: go test ./coordinator/web -update\n%s", diff)
+		t.Fatalf("openapi.json differs from the endpoints; run go test ./coordinator/web -update (-want +got):\n%s", diff)
 	}
 	var doc struct {
 		Paths      map[string]map[string]any
@@ -137,13 +159,19 @@ func TestOpenAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := Handler(whole())
-	for path, schemaName := range map[string]string{"status": "Status", "incidents/delivery/acme/3": "Incident", "reports/delivery/acme/3": "Report"} {
-		_, body, _ := get(t, h, "/api/v1/"+path)
-		var v any
-		if err := json.Unmarshal([]byte(body), &v); err != nil {
-			t.Fatalf("%s: %v", path, err)
-		}
-		holds(t, path, doc.Components.Schemas, schema{Ref: "#/components/schemas/" + schemaName}, v)
+	for path, schemaName := range map[string]string{
+		"status":                    "Status",
+		"incidents/delivery/acme/3": "Incident",
+		"reports/delivery/acme/3":   "Report",
+	} {
+		t.Run(schemaName, func(t *testing.T) {
+			_, body, _ := get(t, h, "/api/v1/"+path)
+			var v any
+			if err := json.Unmarshal([]byte(body), &v); err != nil {
+				t.Fatalf("decoding /api/v1/%s: %v", path, err)
+			}
+			holds(t, path, doc.Components.Schemas, schema{Ref: "#/components/schemas/" + schemaName}, v)
+		})
 	}
 }
 
@@ -168,7 +196,7 @@ func holds(t *testing.T, path string, all map[string]schema, s schema, v any) {
 			if p, ok := s.Properties[name]; ok {
 				holds(t, path+"."+name, all, p, x)
 			} else {
-				t.Errorf("%s.%s is answered, and not in the document", path, name)
+				t.Errorf("the answer has the field %s.%s, want only fields that openapi.json describes", path, name)
 			}
 		}
 	case []any:
@@ -188,7 +216,7 @@ func holds(t *testing.T, path string, all map[string]schema, s schema, v any) {
 		kind = s.Type
 	}
 	if kind != s.Type {
-		t.Errorf("%s is %s, the document says %q", path, kind, s.Type)
+		t.Errorf("type of %s in the answer = %q, want %q as in openapi.json", path, kind, s.Type)
 	}
 }
 
@@ -205,8 +233,14 @@ func TestETagAndPages(t *testing.T) {
 	for path != "" {
 		code, body, head := get(t, h, path)
 		var page []struct{ ID string }
-		if err := json.Unmarshal([]byte(body), &page); err != nil || code != 200 || len(page) > 2 {
-			t.Fatalf("%s: %d, %v, %d incidents", path, code, err, len(page))
+		if code != http.StatusOK {
+			t.Fatalf("status of GET %s = %d, want 200", path, code)
+		}
+		if err := json.Unmarshal([]byte(body), &page); err != nil {
+			t.Fatalf("decoding %s: %v", path, err)
+		}
+		if len(page) > 2 {
+			t.Fatalf("GET %s gives %d incidents, want at most 2", path, len(page))
 		}
 		seen += len(page)
 		r := httptest.NewRequest("GET", path, nil)
@@ -214,17 +248,21 @@ func TestETagAndPages(t *testing.T) {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
 		if w.Code != http.StatusNotModified || w.Body.Len() > 0 {
-			t.Errorf("%s with its ETag: %d, %d bytes", path, w.Code, w.Body.Len())
+			t.Errorf("GET %s with its ETag = %d with %d bytes, want 304 without a body", path, w.Code, w.Body.Len())
 		}
 		path, _, _ = strings.Cut(strings.TrimPrefix(head.Get("Link"), "<"), ">")
 	}
-	if seen != 3 {
-		t.Errorf("%d of 3 incidents on all pages", seen)
-	}
-	for path, want := range map[string]int{"/api/v1/incidents?limit=0": 400, "/api/v1/incidents?after=x": 404, "/api/v1/openapi.json": 200} {
-		if code, _, _ := get(t, h, path); code != want {
-			t.Errorf("%s: %d, want %d", path, code, want)
-		}
+	wantEqual(t, "incidents on all pages", seen, 3)
+	for path, want := range map[string]int{
+		"/api/v1/incidents?limit=0": 400,
+		"/api/v1/incidents?after=x": 404,
+		"/api/v1/openapi.json":      200,
+	} {
+		t.Run(path, func(t *testing.T) {
+			if code, _, _ := get(t, h, path); code != want {
+				t.Errorf("status of GET %s = %d, want %d", path, code, want)
+			}
+		})
 	}
 }
 
@@ -238,16 +276,19 @@ func TestETagOutlivesTheClock(t *testing.T) {
 	before.status.Nodes[0].Age = 0.5
 	other.status.Nodes = []api.Node{{Name: "agent-eu", Role: "agent", Region: "eu"}} // no longer fresh
 	_, _, head := get(t, Handler(before, opt), "/api/v1/status")
-	for _, x := range []struct {
+	for name, x := range map[string]struct {
 		src  Source
 		want int
-	}{{after, http.StatusNotModified}, {other, http.StatusOK}} {
-		r := httptest.NewRequest("GET", "/api/v1/status", nil)
-		r.Header.Set("If-None-Match", head.Get("ETag"))
-		w := httptest.NewRecorder()
-		Handler(x.src, opt).ServeHTTP(w, r)
-		if w.Code != x.want {
-			t.Errorf("%d, want %d", w.Code, x.want)
-		}
+	}{
+		"only time has passed":      {after, http.StatusNotModified},
+		"a node is no longer fresh": {other, http.StatusOK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := httptest.NewRequest("GET", "/api/v1/status", nil)
+			r.Header.Set("If-None-Match", head.Get("ETag"))
+			w := httptest.NewRecorder()
+			Handler(x.src, opt).ServeHTTP(w, r)
+			wantEqual(t, "status of GET /api/v1/status with the earlier ETag", w.Code, x.want)
+		})
 	}
 }

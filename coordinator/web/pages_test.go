@@ -16,14 +16,19 @@ import (
 // wantPage checks that a page's markup or text holds each string.
 func wantPage(t *testing.T, f fixed, path string, wants ...string) {
 	t.Helper()
-	code, body, head := get(t, Handler(f, Options{Buttons: []Button{{"Hold", "/demo/hold"}}, Support: map[string]string{"microsoft": "555 0100"}}), path)
-	if policy := head.Get("Content-Security-Policy"); code != 200 || !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") {
-		t.Fatalf("%s: status %d, policy %q\n%s", path, code, policy, body)
+	code, body, head := get(t, Handler(f, Options{
+		Buttons: []Button{{"Hold", "/demo/hold"}},
+		Support: map[string]string{"microsoft": "555 0100"},
+	}), path)
+	if code != 200 {
+		t.Fatalf("status of GET %s = %d, want 200:\n%s", path, code, body)
 	}
+	wantTexts(t, "Content-Security-Policy of "+path, head.Get("Content-Security-Policy"),
+		[]string{"default-src 'none'"}, "unsafe")
 	text := strings.Join(strings.Fields(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(body, "")), " ")
 	for _, want := range wants {
 		if !strings.Contains(body+text, want) {
-			t.Errorf("%s lacks %q:\n%s", path, want, text)
+			t.Errorf("GET %s: want %q in its markup or text, got the text:\n%s", path, want, text)
 		}
 	}
 }
@@ -31,11 +36,14 @@ func wantPage(t *testing.T, f fixed, path string, wants ...string) {
 func TestPagesTellTheOutage(t *testing.T) {
 	f := outage()
 	in := f.status.Incidents[0]
-	wantPage(t, f, "/", wording.Headline(in), wording.MailSummary(in.Tally), "Affected inbound", "eu stuck (stage delivery, since 09:58:30)",
-		"us unknown: not reporting", "99.93 % uptime over 24 hours", "Runbook", `action="/demo/hold"`, "control web fails: &lt;refused&gt; (for 1 h)")
-	wantPage(t, f, "/incidents/"+in.ID, wording.Headline(in), wording.MailSummary(in.Tally), "3 of 5 &lt;regions&gt;", "9 test messages", "The history cannot be read")
+	wantPage(t, f, "/", wording.Headline(in), wording.MailSummary(in.Tally),
+		"Affected inbound", "eu stuck (stage delivery, since 09:58:30)",
+		"us unknown: not reporting", "99.93 % uptime over 24 hours",
+		"Runbook", `action="/demo/hold"`, "control web fails: &lt;refused&gt; (for 1 h)")
+	wantPage(t, f, "/incidents/"+in.ID, wording.Headline(in), wording.MailSummary(in.Tally),
+		"3 of 5 &lt;regions&gt;", "9 test messages", "The history cannot be read")
 	if code, _, _ := get(t, Handler(whole()), "/incidents/delivery/acme/4"); code != 404 {
-		t.Errorf("an unknown incident answers %d", code)
+		t.Errorf("status of the page of an unknown incident = %d, want 404", code)
 	}
 
 	f.status.Incidents[0].OnlyUnreadable = true
@@ -83,26 +91,37 @@ func TestEachStateHasAnAnswer(t *testing.T) {
 
 		api.NotConfirmed: {"It is unknown whether mail works for a and c", "It is unknown whether email works for a and c"},
 	} {
-		f := fixed{status: api.Status{Services: []api.Service{{Name: "a", State: state}, {Name: "b", State: api.Up}, {Name: "c", State: state}}}}
-		wantPage(t, f, "/", want[0])
-		wantPage(t, f, "/public/", want[1])
+		t.Run(string(state), func(t *testing.T) {
+			f := fixed{
+				status: api.Status{
+					Services: []api.Service{{Name: "a", State: state}, {Name: "b", State: api.Up}, {Name: "c", State: state}},
+				},
+			}
+			wantPage(t, f, "/", want[0])
+			wantPage(t, f, "/public/", want[1])
+		})
 	}
 }
 
 func TestOutageComesFirstAndHidesNoBlindness(t *testing.T) {
 	f := outage()
-	f.status.Services = append([]api.Service{{Name: "a", State: api.Up}, {Name: "b", State: api.Blind}}, f.status.Services...)
+	f.status.Services = append([]api.Service{{Name: "a", State: api.Up}, {Name: "b", State: api.Blind}},
+		f.status.Services...)
 	wantPage(t, f, "/", "<title>"+wording.Headline(f.status.Incidents[0]), "The monitor cannot test b")
 }
 
 func TestWaterfallSkipsWrongClocks(t *testing.T) {
 	sent := outage().status.Now
 	got := drawWaterfall(api.Canary{Region: "eu", Sent: sent, Latency: 100 * time.Second, Hops: []probes.Hop{
-		{By: "mx", At: sent.Add(-time.Second / 2)}, {By: "ahead", At: sent.Add(time.Hour)}, {By: "undated"}, {By: "store", At: sent.Add(90 * time.Second)},
+		{By: "mx", At: sent.Add(-time.Second / 2)}, {By: "ahead", At: sent.Add(time.Hour)},
+		{By: "undated"}, {By: "store", At: sent.Add(90 * time.Second)},
 	}})
-	want := []leg{{bar{0, 1}, "eu → mx", 0, false}, {bar{0, 90}, "mx → store", 90 * time.Second, true}, {bar{90, 10}, "store → mailbox", 10 * time.Second, false}}
+	want := []leg{
+		{bar{0, 1}, "eu → mx", 0, false}, {bar{0, 90}, "mx → store", 90 * time.Second, true},
+		{bar{90, 10}, "store → mailbox", 10 * time.Second, false},
+	}
 	if diff := cmp.Diff(want, got, cmp.AllowUnexported(leg{})); diff != "" {
-		t.Error(diff)
+		t.Errorf("legs when one hop's clock is ahead and one has no date (-want +got):\n%s", diff)
 	}
 }
 
@@ -112,13 +131,20 @@ func TestLatencyLineBreaksWhereNoMailArrived(t *testing.T) {
 	for i, seconds := range []time.Duration{10, 10, 0, 1} {
 		g.Samples = append(g.Samples, api.Sample{At: now.Add(time.Duration(i-4) * time.Hour), Latency: seconds * time.Second})
 	}
-	if got := drawLatency([]series{{"mail", g.Samples}}, 1, nil, now).Lines[0]; got.Path != "M0 0h.1L25 0" || got.Dots != "M75 50h.01" {
-		t.Errorf("%+v", got)
-	}
+	line := drawLatency([]series{{"mail", g.Samples}}, 1, nil, now).Lines[0]
+	wantEqual(t, "path of the two samples before the gap", line.Path, "M0 0h.1L25 0")
+	wantEqual(t, "dot of the single sample after the gap", line.Dots, "M75 50h.01")
 }
 
 func TestGoodNewsSaysWhatHasChanged(t *testing.T) {
-	change := api.Incident{ID: "change/acme/1", Subject: "change/acme", Services: []string{"a"}, Level: api.LevelChange, State: api.IncidentOpen, Summary: "The MX records of a.test changed"}
+	change := api.Incident{
+		ID:       "change/acme/1",
+		Subject:  "change/acme",
+		Services: []string{"a"},
+		Level:    api.LevelChange,
+		State:    api.IncidentOpen,
+		Summary:  "The MX records of a.test changed",
+	}
 	f := fixed{status: api.Status{Services: []api.Service{{Name: "a", State: api.Up}}, Incidents: []api.Incident{change}}}
 	wantPage(t, f, "/", "<h1>Mail is working, with a warning for a", "The MX records of a.test changed", `hero slow`)
 }
@@ -126,6 +152,8 @@ func TestGoodNewsSaysWhatHasChanged(t *testing.T) {
 func TestGoodNewsSaysWhatIsNotWatched(t *testing.T) {
 	const sentence = "Mail between a.test and the outside is not watched."
 	f := fixed{status: api.Status{Services: []api.Service{{Name: "a", State: api.Up}}, NotWatched: []string{sentence}}}
-	wantPage(t, f, "/", "<title>Mail is working, as far as it is monitored", "<h1>Mail is working, as far as it is monitored", sentence)
-	wantPage(t, f, "/public/", "<title>Email works, as far as we monitor it", "<h1>Email works, as far as we monitor it", sentence)
+	wantPage(t, f, "/", "<title>Mail is working, as far as it is monitored",
+		"<h1>Mail is working, as far as it is monitored", sentence)
+	wantPage(t, f, "/public/", "<title>Email works, as far as we monitor it",
+		"<h1>Email works, as far as we monitor it", sentence)
 }

@@ -20,11 +20,24 @@ var providers = []roster.Provider{
 func domainOutage(domains int) fixed {
 	f := outage()
 	f.status.Services = nil
-	crosses := map[roster.Direction][]int{roster.Inbound: {0, 1, 2, 3, 4}, roster.Outbound: {0, 1, 2, 3, 4}, roster.Internal: {4}}
+	crosses := map[roster.Direction][]int{
+		roster.Inbound:  {0, 1, 2, 3, 4},
+		roster.Outbound: {0, 1, 2, 3, 4},
+		roster.Internal: {4},
+	}
 	for i := range domains {
 		for _, direction := range []roster.Direction{roster.Internal, roster.Outbound, roster.Inbound} {
-			path := &roster.Path{Domain: fmt.Sprintf("d%d.test", i), Direction: direction, Providers: providers, Routes: []roster.PathRoute{{Crosses: crosses[direction]}}}
-			f.status.Services = append(f.status.Services, api.Service{Name: path.Domain + "-" + string(direction), State: api.Up, Path: path})
+			path := &roster.Path{
+				Domain:    fmt.Sprintf("d%d.test", i),
+				Direction: direction,
+				Providers: providers,
+				Routes:    []roster.PathRoute{{Crosses: crosses[direction]}},
+			}
+			f.status.Services = append(f.status.Services, api.Service{
+				Name:  path.Domain + "-" + string(direction),
+				State: api.Up,
+				Path:  path,
+			})
 		}
 	}
 
@@ -35,7 +48,11 @@ func domainOutage(domains int) fixed {
 	s.Incident = in.ID
 	s.Suspects = providers[3:4]
 	s.Usual = 9 * time.Second
-	s.Legs = map[roster.ProviderKind]time.Duration{roster.Outside: 0, roster.Gateway: 7 * time.Second, roster.Mailbox: 2 * time.Second}
+	s.Legs = map[roster.ProviderKind]time.Duration{
+		roster.Outside: 0,
+		roster.Gateway: 7 * time.Second,
+		roster.Mailbox: 2 * time.Second,
+	}
 
 	in.Services = []string{s.Name}
 	in.Suspects = s.Suspects
@@ -51,9 +68,10 @@ func TestPagesDrawThePath(t *testing.T) {
 	)
 	f := domainOutage(1)
 	in := &f.status.Incidents[0]
-	wantPage(t, f, "/", "d0.test problem at Acme Inbound mail "+inbound+" Outbound mail "+outbound+" Internal mail mailboxes Microsoft")
+	wantPage(t, f,
+		"/", "d0.test problem at Acme Inbound mail "+inbound+" Outbound mail "+outbound+" Internal mail mailboxes Microsoft")
 
-	// A closed incident keeps its marks.
+	// A closed incident still marks the provider at fault.
 	s := &f.status.Services[2]
 	s.State = api.Up
 	s.Suspects = nil
@@ -71,7 +89,8 @@ func TestPagesNameWhomToCall(t *testing.T) {
 	f := domainOutage(1)
 	f.status.Services[2].Suspects = providers[3:]
 	f.status.Incidents[0].Suspects = providers[3:]
-	wantPage(t, f, "/", "Acme: may be at fault", "Microsoft: may be at fault", "Contact Acme first. If it is not theirs, try Microsoft (555 0100).")
+	wantPage(t, f, "/", "Acme: may be at fault", "Microsoft: may be at fault",
+		"Contact Acme first. If it is not theirs, try Microsoft (555 0100).")
 
 	f.status.Incidents[0].Suspects = providers[2:3]
 	wantPage(t, f, "/", "Contact the DNS provider of d0.test. Send")
@@ -90,7 +109,8 @@ func (f fullDays) Days(services []string) map[string][]api.Day {
 	return days
 }
 
-// busyDomains has a day of mail from three regions for each service, and 20 past incidents. With isDown, all are in the outage.
+// busyDomains has a day of mail from three regions for each service, and 20 past incidents. With isDown, all
+// services are in the outage.
 func busyDomains(domains int, isDown bool) fullDays {
 	f := domainOutage(domains)
 	now := f.status.Now
@@ -135,15 +155,18 @@ func TestPagesOfAHundredDomainsAreSmall(t *testing.T) {
 	for _, isDown := range []bool{false, true} {
 		h := Handler(busyDomains(100, isDown), Options{})
 		for _, path := range []string{"/", "/?domain=d7.test", "/public/"} {
-			r := httptest.NewRequest("GET", path, nil)
-			r.Header.Set("Accept-Encoding", "gzip, deflate, br, zstd")
-			w := httptest.NewRecorder()
-			h.ServeHTTP(w, r)
+			t.Run(fmt.Sprintf("all down %v at %s", isDown, path), func(t *testing.T) {
+				r := httptest.NewRequest("GET", path, nil)
+				r.Header.Set("Accept-Encoding", "gzip, deflate, br, zstd")
+				w := httptest.NewRecorder()
+				h.ServeHTTP(w, r)
 
-			t.Logf("%s, all down: %v: %d bytes", path, isDown, w.Body.Len())
-			if w.Code != 200 || w.Body.Len() > 30_000 {
-				t.Errorf("%s answers %d, want at most 30 kB", path, w.Code)
-			}
+				t.Logf("%s, all down: %v: %d bytes", path, isDown, w.Body.Len())
+				wantEqual(t, "status of GET "+path, w.Code, 200)
+				if w.Body.Len() > 30_000 {
+					t.Errorf("GET %s gives %d compressed bytes, want at most 30,000", path, w.Body.Len())
+				}
+			})
 		}
 	}
 }

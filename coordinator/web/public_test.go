@@ -5,7 +5,6 @@ import (
 	"encoding/xml"
 	"fmt"
 	"reflect"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,7 +54,8 @@ func TestACustomersIncidentHasNothingOfAnother(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantTexts(t, string(own), []string{service, `"what":"opened"`}, "private", "outage")
+	wantTexts(t, "incident for the customer a.test", string(own),
+		[]string{service, `"what":"opened"`}, "private", "outage")
 }
 
 func TestPublicViewLeaksNothing(t *testing.T) {
@@ -63,8 +63,11 @@ func TestPublicViewLeaksNothing(t *testing.T) {
 	taint(reflect.ValueOf(&st).Elem())
 	// Only these texts are public.
 	s, in, q := &st.Services[0], &st.Incidents[0], &st.Silences[0]
-	st.Cluster, st.Now, s.Name, s.State, q.Kind, q.Services = "c", outage().status.Now, "inbound", api.Down, api.Maintenance, []string{"inbound"}
-	in.ID, in.Subject, in.Provider, in.Services, in.Summary = "delivery/acme/3", "delivery/acme", "acme", []string{"inbound"}, "Mail stops at private"
+	st.Cluster, st.Now = "c", outage().status.Now
+	s.Name, s.State = "inbound", api.Down
+	q.Kind, q.Services = api.Maintenance, []string{"inbound"}
+	in.ID, in.Subject, in.Provider = "delivery/acme/3", "delivery/acme", "acme"
+	in.Services, in.Summary = []string{"inbound"}, "Mail stops at private"
 	st.NotWatched = nil
 	s.Path.Domain = "a.test"
 	s.Incident = in.ID
@@ -78,18 +81,27 @@ func TestPublicViewLeaksNothing(t *testing.T) {
 		e.At, e.What, e.Via = st.Now, what, ""
 		in.Timeline = append(in.Timeline, e)
 	}
-	opt := Options{Support: map[string]string{"acme": "private"}, Buttons: []Button{{"private", "/"}}, Services: map[string]ServiceInfo{"inbound": {DomainName: "a.test"}}}
+	opt := Options{
+		Support:  map[string]string{"acme": "private"},
+		Buttons:  []Button{{"private", "/"}},
+		Services: map[string]ServiceInfo{"inbound": {DomainName: "a.test"}},
+	}
 	for _, in.State = range []api.IncidentState{api.IncidentOpen, api.IncidentRecovering} {
 		for _, path := range []string{"/", "/feed.atom", "/domains/a.test/", "/domains/a.test/feed.atom"} {
-			if code, body, _ := get(t, PublicHandler(fixed{status: st}, opt), path); !strings.Contains(body, "Incoming email") || strings.Contains(strings.ToLower(body), "private") {
-				t.Errorf("%s: %d\n%s", path, code, body)
-			}
+			t.Run(fmt.Sprint(in.State, " at ", path), func(t *testing.T) {
+				code, body, _ := get(t, PublicHandler(fixed{status: st}, opt), path)
+				wantTexts(t, fmt.Sprintf("GET %s (status %d)", path, code), body, []string{"Incoming email"}, "private")
+			})
 		}
 	}
-	for _, path := range []string{"/api/v1/status", "/metrics", "/incidents/delivery/acme/3", "/static/..%2ftemplates%2fstatus.tmpl"} {
-		if code, _, _ := get(t, PublicHandler(fixed{status: st}, opt), path); code/100 != 4 {
-			t.Errorf("%s answers %d", path, code)
-		}
+	for _, path := range []string{
+		"/api/v1/status", "/metrics", "/incidents/delivery/acme/3", "/static/..%2ftemplates%2fstatus.tmpl",
+	} {
+		t.Run(path, func(t *testing.T) {
+			if code, _, _ := get(t, PublicHandler(fixed{status: st}, opt), path); code/100 != 4 {
+				t.Errorf("status of GET %s at the public handler = %d, want 4xx", path, code)
+			}
+		})
 	}
 }
 
@@ -104,11 +116,14 @@ func TestFeed(t *testing.T) {
 		Updated string   `xml:"entry>updated"`
 		Content string   `xml:"entry>content"`
 	}
-	err := xml.Unmarshal([]byte(body), &feed)
-	if err != nil || feed.ID != "urn:mailquorum:c" || fmt.Sprint(feed.Entries) != "[urn:mailquorum:c:delivery-acme-3]" || feed.Updated != "2026-11-22T10:00:00Z" ||
-		!strings.Contains(feed.Content, "were refused") || !strings.Contains(body, "https://status.test/#delivery-acme-3") {
-		t.Errorf("%v\n%s", err, body)
+	if err := xml.Unmarshal([]byte(body), &feed); err != nil {
+		t.Fatalf("decoding the feed: %v\n%s", err, body)
 	}
+	wantEqual(t, "ID of the feed", feed.ID, "urn:mailquorum:c")
+	wantEqual(t, "IDs of the entries", fmt.Sprint(feed.Entries), "[urn:mailquorum:c:delivery-acme-3]")
+	wantEqual(t, "time of the entry's update", feed.Updated, "2026-11-22T10:00:00Z")
+	wantTexts(t, "content of the entry", feed.Content, []string{"were refused"})
+	wantTexts(t, "feed", body, []string{"https://status.test/#delivery-acme-3"})
 }
 
 type countedSource struct {
@@ -127,7 +142,7 @@ func TestCrowdSharesOneRendering(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		if source.calls != 2 {
-			t.Errorf("rendered %d times in ten seconds", source.calls)
+			t.Errorf("1,000 requests in ten seconds render the page %d times, want 2", source.calls)
 		}
 	})
 }
@@ -142,7 +157,9 @@ func TestThePublicChartHasNoFalseAlarm(t *testing.T) {
 		s.Samples = append(s.Samples, api.Sample{At: now.Add(time.Duration(15*i-45) * time.Minute), Latency: latency})
 	}
 
-	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"[1000,777000,1000]", `<details class="card" id="chart">`})
+	wantTexts(t, "public pages after an incident", readAll(t, PublicHandler(f, Options{}), "/"),
+		[]string{"[1000,777000,1000]", `<details class="card" id="chart">`})
 	in.FalseAlarm = &api.Remark{Kind: api.FalseAlarm}
-	wantTexts(t, readAll(t, PublicHandler(f, Options{}), "/"), []string{"[1000,0,1000]"}, "777000")
+	wantTexts(t, "public pages after a false alarm", readAll(t, PublicHandler(f, Options{}), "/"),
+		[]string{"[1000,0,1000]"}, "777000")
 }

@@ -13,10 +13,11 @@ func TestRunbookHasOnlyLinksThatWork(t *testing.T) {
 	for _, rest := range links {
 		href, _, _ := strings.Cut(rest, `"`)
 		if !strings.HasPrefix(href, "https://") && !strings.Contains(text, ` id="`+strings.TrimPrefix(href, "#")+`"`) {
-			t.Errorf("a link to %s", href)
+			t.Errorf("the runbook links to %s, want an https URL or an anchor of the page", href)
 		}
 	}
-	if len(links) == 0 || !strings.Contains(text, "<table>") {
-		t.Errorf("not rendered:\n%.500s", text)
+	if len(links) == 0 {
+		t.Errorf("the runbook has no links, want some:\n%.500s", text)
 	}
+	wantTexts(t, "runbook", text, []string{"<table>"})
 }

@@ -3,7 +3,6 @@ package web
 import (
 	"encoding/json"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -48,12 +47,13 @@ func TestOverviewHasARowForEachDomain(t *testing.T) {
 	_, body, _ := get(t, Handler(fullDays{domainOutage(100)}, Options{}), "/")
 	rows := regexp.MustCompile(`(?s)<tr class=.*?</tr>`).FindAllString(body, -1)
 	if len(rows) != 100 {
-		t.Fatalf("%d rows", len(rows))
+		t.Fatalf("the overview of 100 domains has %d rows, want 100", len(rows))
 	}
 
-	wantTexts(t, rows[0], []string{`href="?domain=d99.test"`, "stuck", "Inbound mail is stuck.", "<rect", "100 %", "9 s"})
-	wantTexts(t, rows[1], []string{`href="?domain=d0.test"`, "working"})
-	wantTexts(t, body, []string{"100 domains", "1 stuck, 99 working"})
+	wantTexts(t, "first row of the overview", rows[0],
+		[]string{`href="?domain=d99.test"`, "stuck", "Inbound mail is stuck.", "<rect", "100 %", "9 s"})
+	wantTexts(t, "second row of the overview", rows[1], []string{`href="?domain=d0.test"`, "working"})
+	wantTexts(t, "overview", body, []string{"100 domains", "1 stuck, 99 working"})
 }
 
 func TestDomainHasChartsOfThreePeriods(t *testing.T) {
@@ -65,7 +65,7 @@ func TestDomainHasChartsOfThreePeriods(t *testing.T) {
 	wantPage(t, f, "/?domain=d0.test&days=90", "last 90 days", "[90000]]")
 	wantPage(t, f, "/?domain=d0.test&days=100000", "last 24 h")
 	if code, _, _ := get(t, Handler(f, Options{}), "/?domain=other.test"); code != 404 {
-		t.Errorf("an unknown domain answers %d", code)
+		t.Errorf("status of the page of an unknown domain = %d, want 404", code)
 	}
 }
 
@@ -82,14 +82,19 @@ func TestStatusOfADomainHasNothingOfAnother(t *testing.T) {
 
 	h := Handler(f, opt)
 	_, page, _ := get(t, h, "/?domain=d0.test")
-	wantTexts(t, page, []string{"No alerts are sent for internal mail of d0.test", "incidents/delivery/acme/3"}, "d1.test")
+	wantTexts(t, "status page of d0.test", page,
+		[]string{"No alerts are sent for internal mail of d0.test", "incidents/delivery/acme/3"}, "d1.test")
 
 	var st api.Status
 	_, body, _ := get(t, h, "/api/v1/status?domain=d0.test")
-	wantTexts(t, body, nil, "d1.test")
-	if err := json.Unmarshal([]byte(body), &st); err != nil || len(st.Incidents) != 1 || st.Incidents[0].Mail.Sent != 4 {
-		t.Errorf("%v\n%s", err, body)
+	wantTexts(t, "status of d0.test as JSON", body, nil, "d1.test")
+	if err := json.Unmarshal([]byte(body), &st); err != nil {
+		t.Fatalf("decoding the status of d0.test: %v\n%s", err, body)
 	}
+	if len(st.Incidents) != 1 {
+		t.Fatalf("the status of d0.test has %d incidents, want 1", len(st.Incidents))
+	}
+	wantEqual(t, "canaries that the incident counts for d0.test", st.Incidents[0].Mail.Sent, 4)
 }
 
 func TestAllAffectedDomainsAreCounted(t *testing.T) {
@@ -102,26 +107,35 @@ func TestAllAffectedDomainsAreCounted(t *testing.T) {
 func TestDomainThatIsDownHasNoGreenRegion(t *testing.T) {
 	_, body, _ := get(t, Handler(inferredOutage(), Options{}), "/?domain=d0.test")
 	card := regexp.MustCompile(`(?s)id="service-d0.test-inbound".*?</section>`).FindString(body)
-	wantTexts(t, card, []string{"not tested since the problem began"}, "#sign-up")
+	wantTexts(t, "card of an untested service that is down",
+		card, []string{"not tested since the problem began"}, "#sign-up")
 }
 
 func TestNothingIsGreenBesideAProblem(t *testing.T) {
 	for want, change := range map[string]func(*api.Status){
 		"A test mailbox is not getting its mail.": func(st *api.Status) {
-			ticket := api.Incident{ID: "mailbox/acme/1", Subject: "mailbox/acme", Level: api.LevelMailbox, State: api.IncidentOpen}
+			ticket := api.Incident{
+				ID:      "mailbox/acme/1",
+				Subject: "mailbox/acme",
+				Level:   api.LevelMailbox,
+				State:   api.IncidentOpen,
+			}
 			ticket.Services = []string{st.Services[0].Name}
 			st.Incidents = []api.Incident{ticket}
 		},
 		"An account of the monitor is refused":  func(st *api.Status) { st.Services[0].Account = "refused: 535" },
 		"An incident has been declared by Acme": func(st *api.Status) { st.Services[0].Declared = []string{"acme"} },
 	} {
-		f := withGoodVotes(domainOutage(1), 0)
-		f.status.Services = f.status.Services[:2]
-		f.status.Incidents = nil
-		wantPage(t, f, "/", `class="hero up"`)
+		t.Run(want, func(t *testing.T) {
+			f := withGoodVotes(domainOutage(1), 0)
+			f.status.Services = f.status.Services[:2]
+			f.status.Incidents = nil
+			wantPage(t, f, "/", `class="hero up"`)
 
-		change(&f.status)
-		wantPage(t, f, "/", want, `class="hero slow"`, "working: with a warning", "The monitor itself has a problem on the host agent-eu.")
+			change(&f.status)
+			wantPage(t, f, "/", want, `class="hero slow"`, "working: with a warning",
+				"The monitor itself has a problem on the host agent-eu.")
+		})
 	}
 }
 
@@ -130,9 +144,13 @@ func TestDaysOfADomainAreItsWorst(t *testing.T) {
 	down := api.Day{State: api.Down, Watched: 24 * time.Hour, Down: 24 * time.Hour, Incident: "delivery/acme/3"}
 
 	c := drawDays([][]api.Day{{up, up, up, up}, {up, up, down, up}}, false)
-	if len(c.Bars) != 3 || c.Bars[0].Width != 2 || c.Bars[1].X != 2 || c.Bars[1].Incident != down.Incident || c.Uptime != "75" {
-		t.Errorf("%+v", c)
+	if len(c.Bars) != 3 {
+		t.Fatalf("bars of two days up, one down and one up = %+v, want 3", c.Bars)
 	}
+	wantEqual(t, "width of the bar of the two good days", c.Bars[0].Width, 2)
+	wantEqual(t, "position of the bar of the bad day", c.Bars[1].X, 2)
+	wantEqual(t, "incident of the bar of the bad day", c.Bars[1].Incident, down.Incident)
+	wantEqual(t, "uptime in percent", c.Uptime, "75")
 }
 
 func TestIncidentShowsWhoIsResponsible(t *testing.T) {
@@ -143,14 +161,14 @@ func TestIncidentShowsWhoIsResponsible(t *testing.T) {
 
 	h := Handler(f, Options{Services: map[string]ServiceInfo{"d0.test-inbound": {DomainName: "d0.test"}}})
 	for _, path := range []string{"/incidents/" + in.ID, actPath} {
-		wantTexts(t, getAs(h, "ann", path), []string{
-			"Name the responsible provider", `<option value="acme" selected>`, `<option value="microsoft">`, "withdraw the decision",
+		wantTexts(t, "GET "+path+" with a login", getAs(h, "ann", path), []string{
+			"Name the responsible provider", `<option value="acme" selected>`,
+			`<option value="microsoft">`, "withdraw the decision",
 		}, `value="posteo"`)
 	}
 
-	wantPage(t, f, "/incidents/"+in.ID, "annika has named Acme as responsible", "case 4711", "mailquorum incidents responsible "+in.ID)
+	wantPage(t, f, "/incidents/"+in.ID, "annika has named Acme as responsible",
+		"case 4711", "mailquorum incidents responsible "+in.ID)
 	public := readAll(t, h, "/public/") + readAll(t, h, "/public/domains/d0.test/")
-	if strings.Contains(public, "annika") || strings.Contains(public, "4711") {
-		t.Errorf("the decision is public:\n%s", public)
-	}
+	wantTexts(t, "public pages after a provider was named as responsible", public, nil, "annika", "4711")
 }
