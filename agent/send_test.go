@@ -301,11 +301,14 @@ func TestEachCanaryIsGreylisted(t *testing.T) {
 		for range 45 { // well beyond greylistPatience
 			time.Sleep(time.Minute)
 			if v := w.ballot().Vote; w.hasFailure() {
-				w.Fatalf("greylisting is evidence: %+v, %v", v, w.outcomes())
+				w.Fatalf("greylisting counts as a failure, want it excused; vote %+v, outcomes %v", v, w.outcomes())
 			}
 		}
+
+		// One canary is sent each minute. Each waits 7 minutes for its last try, and only 4 may wait at a time.
+		// So about 4 of 7 arrive, which is 20 or 21 by now. The check leaves a margin.
 		if n := w.outcomes()[probes.Delivered]; n < 15 {
-			w.Errorf("%v: want 4 of 7 delivered", w.outcomes())
+			w.Errorf("canaries delivered in 45 minutes of greylisting = %d, want at least 15; outcomes %v", n, w.outcomes())
 		}
 		w.provider.Set(mailsim.RcptReply(temporaryFailure))
 		w.within(20*time.Minute, "evidence for an outage", func() bool { return w.isDown() })
