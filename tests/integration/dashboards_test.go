@@ -264,10 +264,9 @@ func (w *watcher) compare(p panel, at time.Time, window, want string) string {
 	shown, err := w.evaluate(p, at, window)
 	ok, rest := err == nil, maps.Clone(shown)
 	for _, series := range expandSeries(want) {
-		i, before := strings.LastIndex(series, ": "), len(rest)
-		name, value := regexp.MustCompile("^"+series[:i]+"$"), series[i+2:]
-		maps.DeleteFunc(rest, func(n, v string) bool { return name.MatchString(n) && matchValue(v, value) })
-		ok = ok && (len(rest) < before || value == "maybe")
+		before := len(rest)
+		maps.DeleteFunc(rest, func(name, value string) bool { return matchSeries(name, value, series) })
+		ok = ok && (len(rest) < before || strings.HasSuffix(series, ": maybe"))
 	}
 	if ok && len(rest) == 0 {
 		return ""
@@ -287,6 +286,18 @@ func expandSeries(list string) (all []string) {
 		}
 	}
 	return all
+}
+
+// matchSeries compares a series with "NAME: VALUE". Either part may have a colon of its own.
+func matchSeries(name, value, want string) bool {
+	parts := strings.Split(want, ": ")
+	for i := 1; i < len(parts); i++ {
+		pattern := regexp.MustCompile("^" + strings.Join(parts[:i], ": ") + "$")
+		if pattern.MatchString(name) && matchValue(value, strings.Join(parts[i:], ": ")) {
+			return true
+		}
+	}
+	return false
 }
 
 func matchValue(got, want string) bool {
