@@ -10,7 +10,8 @@ import (
 )
 
 // A clue may explain why a route's mail is missing: a bounce without a tag, or a failed TLS handshake at our port 25.
-// Anybody can fake either. So the operator sees a clue only while that mail is missing anyway, and it changes no canary.
+// Anybody can fake either. So the operator sees a clue only while that mail is missing anyway, and it changes no
+// canary.
 
 // recordUnverifiedBounce keeps a bounce without a tag for the routes that await mail to the address that it names.
 func (m *mailbox) recordUnverifiedBounce(s reader.Sighting) {
@@ -23,8 +24,8 @@ func (m *mailbox) recordUnverifiedBounce(s reader.Sighting) {
 	}
 }
 
-// keepBounce keeps an unverified bounce, unless it is older than the route's missing mail. It reports whether that is the
-// first since the route's last arrival.
+// keepBounce keeps an unverified bounce, unless it is older than the route's missing mail. It reports whether that is
+// the first since the route's last arrival.
 func (s *state) keepBounce(r *route, mail reader.Sighting) (isFirst bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -48,8 +49,8 @@ func (s *state) keepBounce(r *route, mail reader.Sighting) (isFirst bool) {
 // handshakeMemory is for how long a failed TLS handshake is shown as a possible cause of missing mail.
 const handshakeMemory = time.Hour
 
-// handshakeFailure returns the newest failed TLS handshake at this host's port, if it is recent and came after some time.
-// It returns zero for any other mailbox.
+// handshakeFailure returns the newest failed TLS handshake at this host's port, if it is recent and came after some
+// time. It returns zero for any other mailbox.
 func (m *mailbox) handshakeFailure(after time.Time) refusal {
 	port, isPort := m.Reader.(receiver.HandshakeWatcher)
 	if !isPort {

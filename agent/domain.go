@@ -149,7 +149,8 @@ func (v *reporter) lookUpMX(ctx context.Context, check *selfCheck, domain string
 		records, err := findExchangers(ctx, r, domain)
 		return observer.FormatMX(records), err
 	}
-	if after := observer.FormatMX(found); before != nil && !slices.Equal(before, after) && check.isDenied(ctx, question, before, after) {
+	if after := observer.FormatMX(found); before != nil && !slices.Equal(before, after) &&
+		check.isDenied(ctx, question, before, after) {
 		return
 	}
 

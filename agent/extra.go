@@ -145,7 +145,8 @@ func (r *route) sendExtra(ctx context.Context, kind observer.ExtraKind) {
 
 	switch {
 	case err != nil && ctx.Err() == nil:
-		a.log.Warn("a message that checks the sender was not accepted", "route", r.Name, "to", probes.Clean(mail.To), "err", err)
+		a.log.Warn("a message that checks the sender was not accepted", "route",
+			r.Name, "to", probes.Clean(mail.To), "err", err)
 		a.recordExtra(c.ID, false)
 	case err == nil && kind == observer.Control:
 		a.reporter.recordControlSent(c.Sent)
@@ -163,7 +164,8 @@ func (a *Agent) recordExtra(id probes.ID, hasArrived bool) bool {
 
 	if hasMoved := a.reporter.recordExtra(e, hasArrived); hasMoved {
 		a.log.Warn("mail arrives at a fresh plus address and not at the usual one, so test messages now go there",
-			"route", e.route.Name, "to", probes.WithPlus(e.route.To, e.plus), "hint", "the usual address is tried again, and a ticket follows if it still gets no mail")
+			"route", e.route.Name, "to", probes.WithPlus(e.route.To, e.plus), "hint",
+			"the usual address is tried again, and a ticket follows if it still gets no mail")
 	}
 	return true
 }
@@ -232,11 +234,13 @@ func (v *reporter) recordClosedPort(since time.Time) {
 	v.update(true, func(o *observer.Observer) { o.RecordClosedPort(time.Now(), since) })
 }
 
-// addressTrouble returns since when the mail to a route's plain address stays away although a plus address works, or zero.
+// addressTrouble returns since when the mail to a route's plain address stays away although a plus address works, or
+// zero.
 func (v *reporter) addressTrouble(r *route) refusal {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	reason := fmt.Sprintf("test messages to %s do not arrive, but those to %s do", r.To, probes.WithPlus(r.To, v.observer.Plus(r.place)))
+	reason := fmt.Sprintf("test messages to %s do not arrive, but those to %s do",
+		r.To, probes.WithPlus(r.To, v.observer.Plus(r.place)))
 	return refusal{since: v.observer.AddressTrouble(r.place), reason: reason}
 }
 

@@ -95,7 +95,8 @@ func (r *route) logInToSend(ctx context.Context, dialogue func() error) error {
 			Stage:   probes.StageAuth,
 			Outcome: probes.AuthFailed,
 			Err:     errors.New("not tried, because the server has just refused the password"),
-			Hint:    fmt.Sprintf("too many wrong passwords get a host banned, so the next try is in %v", time.Until(next).Round(time.Second)),
+			Hint: fmt.Sprintf("too many wrong passwords get a host banned, so the next try is in %v",
+				time.Until(next).Round(time.Second)),
 		}
 	}
 
@@ -125,8 +126,8 @@ func (m *mailbox) recordLogin() {
 	}
 }
 
-// An open IMAP session goes on working when its server's certificate has expired, or its password has been changed. So a new
-// login is made at each server every loginPeriod. If it fails, it is tried again after each of loginRetries.
+// An open IMAP session goes on working when its server's certificate has expired, or its password has been changed. So
+// a new login is made at each server every loginPeriod. If it fails, it is tried again after each of loginRetries.
 const loginPeriod = 10 * time.Minute
 
 var loginRetries = []time.Duration{3 * time.Second, 30 * time.Second}
@@ -140,7 +141,9 @@ func (a *Agent) watchLogins(ctx context.Context, mailboxes []*mailbox) {
 	offset := time.Duration(h.Sum64() % uint64(period))
 
 	for turn := 0; wait.For(ctx, time.Until(time.Now().Add(-offset).Truncate(period).Add(period+offset))); turn++ {
-		open := slices.DeleteFunc(slices.Clone(mailboxes), func(m *mailbox) bool { return !a.state.mailboxStatus(m.name).isRead })
+		open := slices.DeleteFunc(slices.Clone(mailboxes), func(m *mailbox) bool {
+			return !a.state.mailboxStatus(m.name).isRead
+		})
 		if len(open) == 0 {
 			continue
 		}
@@ -227,8 +230,8 @@ func (m *mailbox) readWhileLoginsWork(ctx context.Context) error {
 }
 
 // An IMAP proxy whose mailbox server is dead answers each login with NO, in words of its own and without a response
-// code. Some servers refuse a wrong password in the same way. So if a login that has worked is refused like that, we log
-// in at the account's submission server. If that accepts the same secret, our password is not the cause.
+// code. Some servers refuse a wrong password in the same way. So if a login that has worked is refused like that, we
+// log in at the account's submission server. If that accepts the same secret, our password is not the cause.
 
 // secretCheck is what a mailbox knows about its secret. It is safe for concurrent use.
 type secretCheck struct {

@@ -81,7 +81,8 @@ func (a *Agent) workingRoutes() (working, stuck []Route) {
 
 		path := r.service().Path
 		isOutside := path != nil && path.Direction == roster.Inbound
-		isAccepted := delivery.Reason.IsDelay() || delivery.Reason == vote.BouncedBack || delivery.Reason == vote.Unreadable || delivery.Reason == vote.Junked
+		isAccepted := delivery.Reason.IsDelay() || delivery.Reason == vote.BouncedBack ||
+			delivery.Reason == vote.Unreadable || delivery.Reason == vote.Junked
 		switch {
 		case delivery.Reason == vote.OwnAccount:
 		case isOutside && (delivery.Opinion == vote.Up || isAccepted):

@@ -93,7 +93,8 @@ func (s *selfCheck) choosePeers(failed *server) (peers []*server) {
 		}
 		return 2
 	}
-	for _, peer := range slices.SortedStableFunc(slices.Values(s.servers), func(a, b *server) int { return distance(a) - distance(b) }) {
+	byDistance := func(a, b *server) int { return distance(a) - distance(b) }
+	for _, peer := range slices.SortedStableFunc(slices.Values(s.servers), byDistance) {
 		if !peer.isRelated(failed) && !slices.ContainsFunc(peers, peer.isRelated) && len(peers) < maxPeers {
 			peers = append(peers, peer)
 		}

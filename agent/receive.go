@@ -58,7 +58,12 @@ func (a *Agent) addMailbox(c reader.Config) error {
 	c.OtherPoll = cmp.Or(c.OtherPoll, a.timing.Scale(otherPoll))
 
 	account := sha256.Sum256([]byte(strings.ToLower(c.Address + "\x00" + c.Username + "\x00" + c.Folder)))
-	m := &mailbox{agent: a, name: c.Name, isPort: c.Protocol == probes.Receiver, placesKey: fmt.Sprintf("mailbox/%x", account[:16])}
+	m := &mailbox{
+		agent:     a,
+		name:      c.Name,
+		isPort:    c.Protocol == probes.Receiver,
+		placesKey: fmt.Sprintf("mailbox/%x", account[:16]),
+	}
 	m.loginsFail = make(chan *probes.Error, 1)
 	m.canarySent = make(chan struct{}, 1)
 	m.missing.scanDue = make(chan struct{}, 1)

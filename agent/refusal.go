@@ -19,7 +19,8 @@ func (r *route) bounceOutcome(d *message.DSN) probes.Outcome {
 
 	isLaterHop := d.Remote != "" || r.isLaterProvider(d.Reporter)
 	hasSecondSender := slices.ContainsFunc(r.agent.routes, func(other *route) bool {
-		return other.serviceIndex == r.serviceIndex && other.Submit.From != r.Submit.From && other.place.Variant == r.place.Variant
+		return other.serviceIndex == r.serviceIndex && other.Submit.From != r.Submit.From &&
+			other.place.Variant == r.place.Variant
 	})
 
 	switch probes.ConcernOf(d.Reply) {
@@ -54,9 +55,9 @@ func (r *route) isTenantBlocked(reply probes.Reply) bool {
 	return path != nil && path.Direction != roster.Inbound && probes.BlocksTenant(reply.String())
 }
 
-// judgeRefusal corrects the outcome of a submission that seems to be about our account, and is a failure of the mail. That
-// is so if the whole tenant is blocked. It is also so if a policy refuses a route straight to the MX after it has worked,
-// since such a route has no account there.
+// judgeRefusal corrects the outcome of a submission that seems to be about our account, and is a failure of the mail.
+// That is so if the whole tenant is blocked. It is also so if a policy refuses a route straight to the MX after it has
+// worked, since such a route has no account there.
 func (r *route) judgeRefusal(before greylist, err *probes.Error) *probes.Error {
 	byWords, _ := probes.ClassifyRefusal(err.Stage, err.Reply.String())
 	isPolicy := err.Outcome == probes.Policy && byWords == probes.Policy &&

@@ -185,7 +185,8 @@ func (v *reporter) recordCanary(now time.Time, r *route, c probes.Canary) {
 		c.Outcome == probes.Ambiguous && c.Stage == probes.StageData && smtp.UndeliveredOutcome(c.Reply) == probes.Failed
 
 	// Greylisting lets a canary through only at a later attempt. One that gets none says nothing.
-	if c.Outcome == probes.Throttled && c.Greylisted == 0 && announcesGreylisting(&probes.Error{Stage: c.Stage, Reply: c.Reply}) {
+	if c.Outcome == probes.Throttled && c.Greylisted == 0 &&
+		announcesGreylisting(&probes.Error{Stage: c.Stage, Reply: c.Reply}) {
 		c.Outcome = probes.Unknown
 	}
 

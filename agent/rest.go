@@ -21,7 +21,8 @@ import (
 func (m *mailbox) mayRest() bool {
 	isFirst := func(r *route) bool { return r.Variant.Mailbox == 0 }
 	bouncesHere := func(r *route) bool { return slices.Contains(r.Bounces, m.name) }
-	return len(m.routes) > 0 && !slices.ContainsFunc(m.routes, isFirst) && !slices.ContainsFunc(m.agent.routes, bouncesHere)
+	return len(m.routes) > 0 && !slices.ContainsFunc(m.routes, isFirst) &&
+		!slices.ContainsFunc(m.agent.routes, bouncesHere)
 }
 
 // runOnDemand reads the mailbox whenever it has an open canary or has refused us, until ctx ends.
@@ -48,7 +49,8 @@ func refusalPause(lasted time.Duration, t roster.Timing) time.Duration {
 	return min(max(lasted, t.Scale(time.Minute)), t.Scale(8*time.Minute))
 }
 
-// awaitCanary blocks until the mailbox has an open canary, or missing mail may have come. It returns false if ctx ends first.
+// awaitCanary blocks until the mailbox has an open canary, or missing mail may have come. It returns false if ctx ends
+// first.
 func (m *mailbox) awaitCanary(ctx context.Context) bool {
 	for ctx.Err() == nil && !m.hasOpenCanary() {
 		select {
@@ -93,7 +95,8 @@ func (x *missing) record(c probes.Canary, isOwn bool, t roster.Timing) {
 		x.since = time.Time{}
 	case isOwn && (c.Outcome == probes.Lost || c.IsUnaccounted()):
 		x.since = cmp.Or(x.since, now)
-	case c.Outcome.HasArrived() && !x.since.IsZero() && now.Sub(x.looked) >= max(t.Scale(minRestingScanGap), now.Sub(x.since)/10):
+	case c.Outcome.HasArrived() && !x.since.IsZero() &&
+		now.Sub(x.looked) >= max(t.Scale(minRestingScanGap), now.Sub(x.since)/10):
 		x.looked = now
 		wait.Signal(x.scanDue)
 	}

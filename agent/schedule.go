@@ -47,7 +47,8 @@ func (a *Agent) runSchedule(ctx context.Context) {
 // startCanary sends a canary in the background, unless too many of the route's submissions hang.
 func (r *route) startCanary(ctx context.Context, isFollowUp bool, submissions *sync.WaitGroup) {
 	if !wait.Signal(r.slots) {
-		r.agent.log.Warn("skipping a test message: too many submissions hang", "route", r.Name, "hanging", roster.SubmitsAtOnce)
+		r.agent.log.Warn("skipping a test message: too many submissions hang",
+			"route", r.Name, "hanging", roster.SubmitsAtOnce)
 		return
 	}
 

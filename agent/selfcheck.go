@@ -202,7 +202,9 @@ func (s *selfCheck) diagnose(ctx context.Context, to *server, began time.Time, e
 //
 // Other addresses prove nothing alone: they may always differ, with split DNS or at a large provider. So the
 // name must not have varied while mail worked, and the server must answer where the controls say it is.
-func (s *selfCheck) checkResolver(ctx context.Context, to control.Server, err error) (answers []control.Answer, isWrong bool) {
+func (s *selfCheck) checkResolver(
+	ctx context.Context, to control.Server, err error,
+) (answers []control.Answer, isWrong bool) {
 	if unresolved, ok := errors.AsType[*net.DNSError](err); ok && unresolved.Name != "" {
 		to.IsDomain = to.IsDomain && strings.EqualFold(unresolved.Name, to.Host)
 		to.Host = unresolved.Name
@@ -251,7 +253,8 @@ func (s *selfCheck) compare(ctx context.Context, to control.Server) (answers []c
 
 	agrees := func(a control.Answer) bool {
 		isUnknownToBoth := len(own) == 0 && len(a.Records) == 0 && a.IsDefinite()
-		return isUnknownToBoth || slices.ContainsFunc(a.Records, func(address string) bool { return slices.Contains(own, address) })
+		return isUnknownToBoth ||
+			slices.ContainsFunc(a.Records, func(address string) bool { return slices.Contains(own, address) })
 	}
 	return answers, slices.ContainsFunc(answers, control.Answer.IsDefinite) && !slices.ContainsFunc(answers, agrees)
 }
@@ -299,7 +302,10 @@ func (s *selfCheck) recordCertificate(to *server, tls probes.TLSFacts) {
 	case tls.Expiring.IsZero():
 		to.expiring = refusal{}
 	default:
-		to.expiring = refusal{since: cmp.Or(to.expiring.since, time.Now()), reason: probes.ExpiryWarning(to.String(), tls.Expiring)}
+		to.expiring = refusal{
+			since:  cmp.Or(to.expiring.since, time.Now()),
+			reason: probes.ExpiryWarning(to.String(), tls.Expiring),
+		}
 	}
 }
 
@@ -377,7 +383,9 @@ func (s *selfCheck) oldestFault() (oldest pathFault) {
 func (s *selfCheck) isDenied(ctx context.Context, q control.Question, before, after []string) bool {
 	answers := s.checker.Ask(ctx, s.targets, q)
 	isGiven := func(records []string) bool {
-		return slices.ContainsFunc(answers, func(a control.Answer) bool { return a.IsDefinite() && slices.Equal(a.Records, records) })
+		return slices.ContainsFunc(answers, func(a control.Answer) bool {
+			return a.IsDefinite() && slices.Equal(a.Records, records)
+		})
 	}
 	return isGiven(before) && !isGiven(after)
 }

@@ -39,7 +39,13 @@ type Route struct {
 
 // NewCanary returns a canary of the route that is about to be sent.
 func (r Route) NewCanary(now time.Time) probes.Canary {
-	c := probes.Canary{ID: probes.NewID(), Route: cmp.Or(r.Base, r.Name), Service: r.Service, IsContent: r.Variant.IsContent, Sent: now}
+	c := probes.Canary{
+		ID:        probes.NewID(),
+		Route:     cmp.Or(r.Base, r.Name),
+		Service:   r.Service,
+		IsContent: r.Variant.IsContent,
+		Sent:      now,
+	}
 	if r.Variant.Mailbox > 0 {
 		c.Mailbox = r.Mailbox
 	}
@@ -405,7 +411,8 @@ func (r *route) classifyDeferral(before greylist, err error) error {
 		return err
 	default:
 		e.Outcome = probes.Throttled
-		e.Hint = "the server has accepted no mail of this route at the first attempt: if it greylists, add the sender to its allow list"
+		e.Hint = "the server has accepted no mail of this route at the first attempt: " +
+			"if it greylists, add the sender to its allow list"
 	}
 	return &e
 }

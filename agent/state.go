@@ -273,7 +273,10 @@ func (s *state) recordScan(mailbox string, took time.Duration) (hasRecovered boo
 	before := s.mailboxes[mailbox]
 	status := mailboxStatus{isRead: true, wasSlow: took >= slowScan}
 	if status.wasSlow && before.wasSlow {
-		status.slowness = refusal{since: cmp.Or(before.slowness.since, time.Now()), reason: "the provider may throttle the account"}
+		status.slowness = refusal{
+			since:  cmp.Or(before.slowness.since, time.Now()),
+			reason: "the provider may throttle the account",
+		}
 	}
 	s.mailboxes[mailbox] = status
 	return !before.isRead

@@ -69,9 +69,11 @@ func (r *route) traceSubmission(root trace.Span, c probes.Canary, err *probes.Er
 	}
 }
 
-// traceOverdue marks the trace of an accepted canary that has not arrived in time. Its root span has been exported by then.
+// traceOverdue marks the trace of an accepted canary that has not arrived in time. Its root span has been exported by
+// then.
 func (r *route) traceOverdue(now time.Time, c probes.Canary) {
-	_, span := r.agent.tracer.Start(traceOf(c), "overdue", trace.WithTimestamp(cmp.Or(c.Accepted, c.Sent)), canaryAttributes(c))
+	_, span := r.agent.tracer.Start(traceOf(c), "overdue",
+		trace.WithTimestamp(cmp.Or(c.Accepted, c.Sent)), canaryAttributes(c))
 	span.SetStatus(codes.Error, "not arrived")
 	span.SetAttributes(attribute.String("error.type", "overdue"))
 	span.End(trace.WithTimestamp(now))
@@ -89,7 +91,8 @@ func (r *route) traceTransit(c probes.Canary) {
 	}
 
 	began := cmp.Or(c.Accepted, c.Resolved)
-	ctx, span := r.agent.tracer.Start(traceOf(c), probes.StageTransit.String(), trace.WithTimestamp(began), canaryAttributes(c))
+	ctx, span := r.agent.tracer.Start(traceOf(c), probes.StageTransit.String(),
+		trace.WithTimestamp(began), canaryAttributes(c))
 	defer span.End(trace.WithTimestamp(c.Resolved))
 	if !span.IsRecording() {
 		return
@@ -132,11 +135,12 @@ func (r *route) traceHops(ctx context.Context, c probes.Canary, began time.Time)
 	until := c.Resolved
 	for i, hop := range slices.Backward(c.Hops) {
 		from := cmp.Or(starts[i], until)
-		_, span := r.agent.tracer.Start(ctx, strings.TrimSpace("hop "+hop.By), trace.WithTimestamp(from), trace.WithAttributes(
-			attribute.String("server.address", hop.By),
-			attribute.String("mailquorum.queue_id", hop.ID),
-			attribute.Bool("mailquorum.clock_is_wrong", starts[i].IsZero()),
-		))
+		_, span := r.agent.tracer.Start(ctx, strings.TrimSpace("hop "+hop.By),
+			trace.WithTimestamp(from), trace.WithAttributes(
+				attribute.String("server.address", hop.By),
+				attribute.String("mailquorum.queue_id", hop.ID),
+				attribute.Bool("mailquorum.clock_is_wrong", starts[i].IsZero()),
+			))
 		span.End(trace.WithTimestamp(until))
 		until = from
 	}

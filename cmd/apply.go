@@ -28,11 +28,13 @@ type applyFlags struct {
 func (o *applyFlags) addFlags(cmd *cobra.Command) {
 	configFlag(cmd, &o.file)
 	choiceFlag(cmd, &o.output, "output", "table", "json")
-	durationFlag(cmd, &o.Wait, "wait", time.Minute, "how long to wait for a test message, and for the regions at each step")
+	durationFlag(cmd, &o.Wait, "wait", time.Minute,
+		"how long to wait for a test message, and for the regions at each step")
 
 	f := cmd.Flags()
 	f.StringVar(&o.KeyFile, "key", "",
-		"`FILE` of the signing key; default: $"+setup.SigningKeyVariable+", or "+setup.SigningKeyFile+" beside the configuration")
+		"`FILE` of the signing key; default: $"+setup.SigningKeyVariable+", or "+
+			setup.SigningKeyFile+" beside the configuration")
 	f.BoolVar(&o.DryRun, "dry-run", false, "show the difference and send the test messages, but change nothing")
 	f.BoolVar(&o.Force, "force", false, "continue even if a test message fails, for example during an outage")
 }
@@ -136,7 +138,8 @@ func (o applyFlags) finish(w io.Writer, r setup.Result) error {
 	case !r.Changed && r.IsComplete():
 		summary = fmt.Sprintf("Nothing to do: version %d already matches the configuration file.", r.Version)
 	case slices.ContainsFunc(r.Regions, isOff):
-		summary = fmt.Sprintf("Not every region runs version %d. A host that is offline picks it up when it comes back.", r.Version)
+		summary = fmt.Sprintf("Not every region runs version %d. A host that is offline picks it up when it comes back.",
+			r.Version)
 	case !r.IsComplete():
 		summary = fmt.Sprintf("Not every region runs version %d.", r.Version)
 	case len(r.Regions) > 0:

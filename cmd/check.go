@@ -180,7 +180,8 @@ func (c checkRun) validateRoutes(ctx context.Context) error {
 
 	canBeTried := func(r config.NodeRoute) bool { return c.isSelected(r) && findMissingAccount(c.node, r) == "" }
 	if !slices.ContainsFunc(c.node.Routes, canBeTried) {
-		return errors.New("no route can be tested, because this machine does not have the secrets: run this on a host that sends test messages, once `mailquorum apply` has admitted it")
+		return errors.New("no route can be tested, because this machine does not have the secrets: " +
+			"run this on a host that sends test messages, once `mailquorum apply` has admitted it")
 	}
 	return c.validateReception(ctx)
 }
@@ -382,7 +383,8 @@ It asks this host's agent, or reads the agent's journal if the agent is not runn
 					return transcriptOf(cmd.Context(), cmd.OutOrStdout(), c, h.Host, r)
 				}
 			}
-			return usageErrorf("expected one of this host's routes: %s", cmp.Or(strings.Join(routeNames(n), ", "), "it has none"))
+			return usageErrorf("expected one of this host's routes: %s",
+				cmp.Or(strings.Join(routeNames(n), ", "), "it has none"))
 		},
 	}
 
@@ -413,8 +415,9 @@ func transcriptOf(ctx context.Context, w io.Writer, c client, host setup.Host, r
 
 	text, err := readTranscript(host, r)
 	if errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("no permission to read the agent's journal in %s: run this as the agent's user, or ask the running agent with --url "+
-			"(at the address of its configuration: %w)", host.State, unanswered)
+		return fmt.Errorf("no permission to read the agent's journal in %s: "+
+			"run this as the agent's user, or ask the running agent with --url (at the address of its "+
+			"configuration: %w)", host.State, unanswered)
 	}
 	if err != nil {
 		return fmt.Errorf("reading the agent's journal: %w", err)

@@ -35,7 +35,8 @@ func (c checkRun) tryOtherMailbox(cmd *cobra.Command, address, output string) er
 		for _, r := range results {
 			fmt.Fprintf(w, "%s %s: %s\n", formatMark(r.OK), r.Account, r.Text)
 		}
-		fmt.Fprintln(w, "\nNo mail was read or sent, so the permission to send was not tested. Test-ServicePrincipalAuthorization shows it.")
+		fmt.Fprintln(w,
+			"\nNo mail was read or sent, so the permission to send was not tested. Test-ServicePrincipalAuthorization shows it.")
 	})
 	if err != nil {
 		return err
@@ -77,7 +78,8 @@ func (c checkRun) findGraphAccounts(cmd *cobra.Command, address string) ([]reade
 		case m.Protocol != probes.Graph:
 			continue
 		case strings.EqualFold(m.Username, address), strings.EqualFold(c.node.Accounts[m.Name].Address, address):
-			return nil, usageErrorf("--other-mailbox: %s is the mailbox of the account %s: name another one, such as your own", address, m.Name)
+			return nil, usageErrorf("--other-mailbox: %s is the mailbox of the account %s: name another one, such as your own",
+				address, m.Name)
 		case c.node.Accounts[m.Name].Owner != "": // it has that account's token
 			continue
 		case strings.EqualFold(domainOf(m.Username), domainOf(address)):

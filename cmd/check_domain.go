@@ -67,7 +67,9 @@ func findNewDomain(cmd *cobra.Command, file string, n *config.Node, arguments []
 
 	domain := parseDomain(arguments[0])
 	if n != nil {
-		isWatched := slices.ContainsFunc(n.File.Services, func(s *config.Service) bool { return s.Path != nil && s.Path.Domain == domain })
+		isWatched := slices.ContainsFunc(n.File.Services, func(s *config.Service) bool {
+			return s.Path != nil && s.Path.Domain == domain
+		})
 		if isWatched || slices.Contains(routeNames(n), arguments[0]) {
 			return ""
 		}

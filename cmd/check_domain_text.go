@@ -102,7 +102,13 @@ func (s serverReport) label() string {
 	if s.Use == useRelay {
 		return providers.Title(s.Provider)
 	}
-	labels := map[serverUse]string{useSMTP: "SMTP", useIMAP: "IMAP", useGraph: "Graph", useTokens: "OAuth", useMX: "MX server"}
+	labels := map[serverUse]string{
+		useSMTP:   "SMTP",
+		useIMAP:   "IMAP",
+		useGraph:  "Graph",
+		useTokens: "OAuth",
+		useMX:     "MX server",
+	}
 	return labels[s.Use]
 }
 
@@ -129,8 +135,8 @@ func (r domainReport) adviseOnPorts() (advice []string) {
 		return []string{r.Servers[0].adviseOnLookup()}
 	}
 	if !slices.ContainsFunc(r.Servers, func(s serverReport) bool { return s.openPort() != "" }) {
-		return []string{"No server answers, so outgoing connections from this host seem to be blocked. Allow outgoing ports 587 and 993, and 443 for Graph and OAuth, " +
-			"or run the monitor on another host."}
+		return []string{"No server answers, so outgoing connections from this host seem to be blocked. " +
+			"Allow outgoing ports 587 and 993, and 443 for Graph and OAuth, or run the monitor on another host."}
 	}
 
 	for _, port := range blocked {
@@ -161,7 +167,8 @@ func (r domainReport) adviseOnPorts() (advice []string) {
 	return advice
 }
 
-// findBlockedPorts returns the usual ports on which at least two companies fail and none answers. One alone may be down.
+// findBlockedPorts returns the usual ports on which at least two companies fail and none answers. One alone may be
+// down.
 func (r domainReport) findBlockedPorts() (blocked []string) {
 	order := []string{"465"}         // it is the default of a file, whatever the provider
 	failing := map[string][]string{} // providers, by port
@@ -184,7 +191,8 @@ func (r domainReport) findBlockedPorts() (blocked []string) {
 // listNeeds says what to get before init, and which guides to read.
 func (r domainReport) listNeeds() []string {
 	p, _ := providers.Find(r.Mailbox)
-	mailbox := fmt.Sprintf("One mailbox at %s that nobody else uses, with a name that is hard to guess. That is enough to start.", r.Name)
+	mailbox := fmt.Sprintf("One mailbox at %s that nobody else uses, with a name that is hard to guess. "+
+		"That is enough to start.", r.Name)
 	if p.Graph != "" {
 		mailbox += " The monitor logs in to it with an application that you register in Entra."
 	} else if p.Advice != "" {
@@ -211,8 +219,9 @@ func (r domainReport) listNeeds() []string {
 
 	return []string{
 		mailbox + " Read " + guides + ".",
-		fmt.Sprintf("To monitor inbound mail, you need an account at an SMTP relay (%s) that sends nothing else, with a sender domain other than %s. "+
-			"Read docs/providers/relays.md.", strings.Join(relays, ", "), r.Name),
-		"To monitor outbound mail, this host needs a public DNS name, and incoming port 25 must be open. That port cannot be tested from here.",
+		fmt.Sprintf("To monitor inbound mail, you need an account at an SMTP relay (%s) that sends nothing else, "+
+			"with a sender domain other than %s. Read docs/providers/relays.md.", strings.Join(relays, ", "), r.Name),
+		"To monitor outbound mail, this host needs a public DNS name, and incoming port 25 must be open. " +
+			"That port cannot be tested from here.",
 	}
 }

@@ -12,11 +12,12 @@ import (
 // greylistingDelay is the least time for which Mimecast's customers report that it defers a new envelope sender.
 const greylistingDelay = time.Minute
 
-const greylistingAdvice = "the relay's mail takes over a minute. The likely cause is greylisting, because a relay uses a new envelope sender " +
+const greylistingAdvice = "the relay's mail takes over a minute. " +
+	"The likely cause is greylisting, because a relay uses a new envelope sender " +
 	"for each message. Exempt its mail to the test mailbox, as in docs/providers/relays.md#greylisting"
 
-// looksGreylisted reports whether a relay has accepted a canary for a mailbox, which then took over a minute or is still
-// missing after one. Canaries with an attachment are left out, because a sandbox takes as long.
+// looksGreylisted reports whether a relay has accepted a canary for a mailbox, which then took over a minute or is
+// still missing after one. Canaries with an attachment are left out, because a sandbox takes as long.
 func (c checkRun) looksGreylisted(result check.Result) bool {
 	i := slices.IndexFunc(c.node.Routes, func(r config.NodeRoute) bool { return r.Name == result.Route })
 	if i < 0 {
@@ -24,7 +25,8 @@ func (c checkRun) looksGreylisted(result check.Result) bool {
 	}
 
 	route := c.node.Routes[i]
-	if route.MX != "" || route.Variant.IsContent || !c.node.Accounts[route.From].IsRelay() || c.node.Accounts[route.To].IsRegions {
+	if route.MX != "" || route.Variant.IsContent || !c.node.Accounts[route.From].IsRelay() ||
+		c.node.Accounts[route.To].IsRegions {
 		return false
 	}
 

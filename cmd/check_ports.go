@@ -95,7 +95,8 @@ func (s silentServer) advise(ctx context.Context) string {
 	case hint == "", len(others) == 0, errors.As(failure, new(*net.DNSError)):
 		return hint
 	case lacksLogin:
-		return fmt.Sprintf("%s. The server's other ports (%s) do not help, since only one is open: %v", hint, strings.Join(others, ", "), setup.ErrNoLogin)
+		return fmt.Sprintf("%s. The server's other ports (%s) do not help, since only one is open: %v",
+			hint, strings.Join(others, ", "), setup.ErrNoLogin)
 	case open == "":
 		return fmt.Sprintf("%s. The server's other ports (%s) do not answer either", hint, strings.Join(others, ", "))
 	}

@@ -53,7 +53,8 @@ func (c checkRun) planReception(ctx context.Context) (r reception) {
 	nodeKey, isHost := host.KeyOf(c.node)
 	if !isHost {
 		r.isElsewhere = true
-		r.obstacle = fmt.Sprintf("only the host of %s can receive its test messages. Run `mailquorum check` there", c.node.Name)
+		r.obstacle = fmt.Sprintf("only the host of %s can receive its test messages. Run `mailquorum check` there",
+			c.node.Name)
 		return r
 	}
 	if nodeKey.IsZero() {
@@ -67,7 +68,8 @@ func (c checkRun) planReception(ctx context.Context) (r reception) {
 	switch state, err := daemon.Fetch(ctx, 0); {
 	case err != nil: // it does not run, or does not receive mail yet
 	case state.Host != account.Receiver.Name || state.Address != account.Receiver.Listen:
-		r.obstacle = "the running daemon still has the previous receiver settings. Run `mailquorum check` once the change is applied"
+		r.obstacle = "the running daemon still has the previous receiver settings. " +
+			"Run `mailquorum check` once the change is applied"
 	default:
 		r.daemon = &daemon
 	}
@@ -89,8 +91,8 @@ func (c checkRun) validateReception(ctx context.Context) error {
 	return nil
 }
 
-// canReceive reports whether the canary of a route can be received here. It says so if it cannot. Apply does not mention
-// the other regions' hosts, because it waits for their first test messages anyway.
+// canReceive reports whether the canary of a route can be received here. It says so if it cannot. Apply does not
+// mention the other regions' hosts, because it waits for their first test messages anyway.
 func (c checkRun) canReceive(cmd *cobra.Command, r reception, route config.NodeRoute) bool {
 	if r.obstacle == "" || !endsAtHost(c.node, route) {
 		return true

@@ -76,7 +76,8 @@ func (c *client) defaultToOwnNode(file string) error {
 	needsCoordinator := c.role == "coordinator" && isListed
 	switch {
 	case needsCoordinator && self.Joining:
-		err := errors.New("this region is still joining: to admit it, run `mailquorum apply` on the machine that has the configuration file")
+		err := errors.New("this region is still joining: " +
+			"to admit it, run `mailquorum apply` on the machine that has the configuration file")
 		return exitError{exitUnreachable, err}
 	case needsCoordinator && !self.IsCoordinator():
 		return usageErrorf("this host is only an agent: run this on a coordinator, or name one with --url")

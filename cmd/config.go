@@ -185,7 +185,8 @@ func findUnapplied(h setup.LocalHost, d *setup.Draft) []string {
 	switch {
 	case d == nil || h.State.Newest == nil:
 	case !d.File.IsAlone() && h.State.Invitation == nil:
-		return []string{fmt.Sprintf("the file has regions, but this host has not joined them, and would fail at its next start: run `%s`",
+		return []string{fmt.Sprintf("the file has regions, but this host has not joined them, "+
+			"and would fail at its next start: run `%s`",
 			h.Command("region add"))}
 	case !d.IsInForce(h.State):
 		return []string{fmt.Sprintf("the file or a secret differs from version %d, the newest: run `%s`",
@@ -265,9 +266,13 @@ func findLoginFaults(ctx context.Context, h setup.LocalHost, address string) []s
 
 	closed := "the login at " + address + " is closed, because " + setup.LoginFile
 	if _, err := os.Stat(h.ConfigPath(setup.LoginFile)); errors.Is(err, fs.ErrNotExist) {
-		return []string{closed + " is missing, and `apply` does not copy it. Put it beside the configuration file, and reload the service"}
+		return []string{
+			closed + " is missing, and `apply` does not copy it. Put it beside the configuration file, and reload the service",
+		}
 	}
-	return []string{closed + " was missing or faulty at the start. Reload the service. If it stays closed, the log says why"}
+	return []string{
+		closed + " was missing or faulty at the start. Reload the service. If it stays closed, the log says why",
+	}
 }
 
 // findDeadManFaults finds a dead-man switch that this host does not reach. Services such as healthchecks.io

@@ -34,7 +34,8 @@ An open incident cannot be marked. To stop its alerts, use mailquorum silence.`,
 				if withdraws {
 					return fmt.Sprintf("%s is no longer marked as a false alarm. It counts as it was measured.", r.Incident)
 				}
-				return fmt.Sprintf("%s is marked as a false alarm. It is no longer public, and its minutes count as unknown.", r.Incident)
+				return fmt.Sprintf("%s is marked as a false alarm. It is no longer public, and its minutes count as unknown.",
+					r.Incident)
 			})
 		},
 	}

@@ -32,7 +32,8 @@ func loadNode(h setup.LocalHost, job roster.Role) (*config.Node, error) {
 	if h.HasOnlyJoined(h.State) {
 		n, err := h.Inspect(h.State, h.State.Newest)
 		if err == nil && !n.Region.Jobs.Includes(job) {
-			err = usageErrorf("this host does not have the job %s: run this on a host that does, or on the machine that has the configuration file", job)
+			err = usageErrorf("this host does not have the job %s: "+
+				"run this on a host that does, or on the machine that has the configuration file", job)
 		}
 		return n, err
 	}

@@ -77,7 +77,8 @@ certificate, the new tenant uses that application and shares its secret. With
 		RunE: func(cmd *cobra.Command, names []string) error {
 			domain := parseDomain(cmp.Or(names...))
 			if len(names) > 0 && (domain == "" || strings.Contains(names[0], "@")) {
-				return usageErrorf("%q is not a domain: expected the part after the @ of its addresses, such as example.org", names[0])
+				return usageErrorf("%q is not a domain: expected the part after the @ of its addresses, such as example.org",
+					names[0])
 			}
 
 			return o.Run(newConsole(cmd), domain)

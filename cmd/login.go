@@ -78,7 +78,8 @@ a page that does not load. Copy the address of that page, and paste it into the 
 // findLoginAccount returns this host's region, and its account that signs in with a browser.
 func findLoginAccount(h setup.LocalHost, name string) (*config.Node, *config.NodeAccount, error) {
 	if f, err := parseFile(h.File); err == nil && f.Region(h.Region()) == nil {
-		return nil, nil, errors.New("this host is not one of the regions: sign in on each host that sends test messages, once it has joined")
+		return nil, nil,
+			errors.New("this host is not one of the regions: sign in on each host that sends test messages, once it has joined")
 	}
 
 	n, err := h.LoadForLogin(h.State, h.Region())

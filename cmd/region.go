@@ -93,7 +93,9 @@ func (o *regionAddFlags) run(cmd *cobra.Command, names []string) error {
 		setup.Result
 		Invitations []invitationEntry `json:"invitations"`
 	}{result, written})
-	return writeOutput(cmd.OutOrStdout(), o.output, raw, func(w io.Writer) { o.writeAdvice(w, h, written, d.File.Location) })
+	return writeOutput(cmd.OutOrStdout(), o.output, raw, func(w io.Writer) {
+		o.writeAdvice(w, h, written, d.File.Location)
+	})
 }
 
 func (o *regionAddFlags) writeAdvice(w io.Writer, h setup.LocalHost, written []invitationEntry, zone *time.Location) {
@@ -115,7 +117,8 @@ func (o *regionAddFlags) writeAdvice(w io.Writer, h setup.LocalHost, written []i
 		}
 	}
 
-	fmt.Fprintf(w, "\nCopy each file to its host, and run this there:\n\n  mailquorum join %s\n\nThen run this here:\n\n  %s\n",
+	fmt.Fprintf(w,
+		"\nCopy each file to its host, and run this there:\n\n  mailquorum join %s\n\nThen run this here:\n\n  %s\n",
 		filepath.Base(written[0].File), h.Command("apply"))
 }
 
@@ -125,8 +128,9 @@ func newRegionList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List the regions, and the version that each runs",
-		Long:  "Asks this host's daemon, or the one at --url.\nOn a machine without a daemon, use mailquorum apply --dry-run.",
-		Args:  args(cobra.NoArgs),
+		Long: "Asks this host's daemon, or the one at --url.\nOn a machine without a daemon, " +
+			"use mailquorum apply --dry-run.",
+		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var regions []setup.RegionState
 			raw, err := c.get(cmd.Context(), daemon.RegionsPath, &regions)
@@ -206,7 +210,8 @@ func tryInvitation(cmd *cobra.Command, h setup.LocalHost, inv *setup.Invitation,
 			"If that region has a host which is not yours, see Lost host in the runbook\n%w", inv.Region, err)
 	}
 	if err != nil {
-		cmd.PrintErrf("No coordinator answers. At least one must be running, with its TCP port open to this host:\n%v\n\n", err)
+		cmd.PrintErrf("No coordinator answers. At least one must be running, with its TCP port open to this host:\n%v\n\n",
+			err)
 	}
 	return nil
 }

@@ -48,8 +48,9 @@ func (s *remarkClient) sendRemark(cmd *cobra.Command, r api.Remark, done func(ap
 	var out api.Remark
 	switch err := s.post(cmd.Context(), "api/v1/remarks", r, &out); {
 	case errors.Is(err, api.ErrNotSaved):
-		defer fmt.Fprintln(cmd.ErrOrStderr(), "Warning: this has taken effect, but the host cannot write it to its disk yet. "+
-			"It keeps trying. Check the disk before you restart the host.")
+		defer fmt.Fprintln(cmd.ErrOrStderr(),
+			"Warning: this has taken effect, but the host cannot write it to its disk yet. "+
+				"It keeps trying. Check the disk before you restart the host.")
 	case err != nil:
 		return err
 	}
@@ -91,7 +92,8 @@ func newIncidentsNote() *cobra.Command {
 			case !isPublic && (corrects != "" || services != nil):
 				return usageErrorf("--corrects and --domain need --public")
 			case confirmed != "" && isPublic:
-				return usageErrorf("--provider-confirmed-at is only for the report: tell your users in a second command, with --public")
+				return usageErrorf("--provider-confirmed-at is only for the report: " +
+					"tell your users in a second command, with --public")
 			case confirmed != "":
 				return s.sendConfirmation(cmd, r, confirmed)
 			case len(args) < 2:
@@ -125,7 +127,9 @@ func newIncidentsNote() *cobra.Command {
 func (s *remarkClient) sendConfirmation(cmd *cobra.Command, r api.Remark, at string) error {
 	r.Kind = api.ProviderConfirmed
 	if r.Withdraws = at == "none"; r.Withdraws {
-		return s.sendRemark(cmd, r, func(r api.Remark) string { return r.Incident + ": the provider's confirmation is withdrawn" })
+		return s.sendRemark(cmd, r, func(r api.Remark) string {
+			return r.Incident + ": the provider's confirmation is withdrawn"
+		})
 	}
 
 	now, err := s.askTime(cmd.Context())
@@ -136,7 +140,8 @@ func (s *remarkClient) sendConfirmation(cmd *cobra.Command, r api.Remark, at str
 		return usageErrorf("--provider-confirmed-at: %v, or now, or none to withdraw it", err)
 	}
 	return s.sendRemark(cmd, r, func(r api.Remark) string {
-		return fmt.Sprintf("%s: the report now says that the provider confirmed it at %s. This is not public.", r.Incident, formatZoned(r.At, now))
+		return fmt.Sprintf("%s: the report now says that the provider confirmed it at %s. This is not public.",
+			r.Incident, formatZoned(r.At, now))
 	})
 }
 

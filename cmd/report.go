@@ -33,10 +33,11 @@ you can send it to that customer.`,
 		Args: args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if format == "csv" {
-				err := c.getStream(cmd.Context(), report.WithDomain("api/v1/canaries/"+args[0], domain), func(body io.Reader) error {
-					_, err := io.Copy(cmd.OutOrStdout(), body)
-					return err
-				})
+				err := c.getStream(cmd.Context(), report.WithDomain("api/v1/canaries/"+args[0], domain),
+					func(body io.Reader) error {
+						_, err := io.Copy(cmd.OutOrStdout(), body)
+						return err
+					})
 				return c.explainMissingReport(cmd.Context(), args[0], domain, err)
 			}
 
@@ -88,8 +89,8 @@ this provider saw. The text is about one domain, and has none of your notes.`,
 	return cmd
 }
 
-// readSupportReport returns the report on one domain. Without a name it takes the incident's first, and names the others on
-// standard error, so that they do not end up in the case.
+// readSupportReport returns the report on one domain. Without a name it takes the incident's first, and names the
+// others on standard error, so that they do not end up in the case.
 func (c client) readSupportReport(cmd *cobra.Command, id, domain string) (r api.Report, err error) {
 	if _, err := c.get(cmd.Context(), report.WithDomain("api/v1/reports/"+id, domain), &r); err != nil {
 		return r, c.explainMissingReport(cmd.Context(), id, domain, err)
@@ -116,7 +117,8 @@ func (c client) explainMissingReport(ctx context.Context, id, domain string, err
 		return c.noIncident(ctx, id, err)
 	}
 	domains, _ := in.AffectedDomains()
-	const text = "--domain %q: incident %s has no test messages of that domain, only of %s. `mailquorum report sla` has the downtime of every domain"
+	const text = "--domain %q: incident %s has no test messages of that domain, only of %s. " +
+		"`mailquorum report sla` has the downtime of every domain"
 	return usageErrorf(text, domain, id, replaceUnprintable(wording.And(domains)))
 }
 
@@ -156,7 +158,8 @@ the same figures, today and in a year.`,
 				return err
 			}
 			if month+quarter+year == "" {
-				fmt.Fprintf(cmd.ErrOrStderr(), "This is the report for last month. For the present one, add --month %s.\n", now.Format("2006-01"))
+				fmt.Fprintf(cmd.ErrOrStderr(), "This is the report for last month. For the present one, add --month %s.\n",
+					now.Format("2006-01"))
 			}
 			return writeReport(cmd.OutOrStdout(), format, raw, report.NewSLAReport(period, all))
 		},

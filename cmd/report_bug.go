@@ -41,7 +41,8 @@ so read the archive before you publish it. The command sends it nowhere.`,
 				return fmt.Errorf("cannot write into the working directory: %w", err)
 			}
 
-			const done = "Wrote %s. Nothing was sent.\nRead this before you publish it: names were replaced, but servers' replies are free text.\n" +
+			const done = "Wrote %s. Nothing was sent.\nRead this before you publish it: " +
+				"names were replaced, but servers' replies are free text.\n" +
 				"Begin with its README.txt, which also says whether a region's data is missing.\n"
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), done, name)
 			return err

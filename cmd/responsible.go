@@ -42,7 +42,8 @@ the test messages then say nothing about the domain.`,
 				if withdraws {
 					return fmt.Sprintf("The decision about %s is withdrawn. Reports follow the test messages again.", r.Incident)
 				}
-				return fmt.Sprintf("You have named %s as responsible for %s. Reports mark that as a person's decision.", r.NamedProvider(), r.Incident)
+				return fmt.Sprintf("You have named %s as responsible for %s. Reports mark that as a person's decision.",
+					r.NamedProvider(), r.Incident)
 			})
 		},
 	}

@@ -70,7 +70,8 @@ lists this host, or another release wrote the state.`,
 	}
 
 	configFlag(cmd, &file)
-	cmd.Flags().StringVar(&invitation, "join", "", "join with this invitation `FILE` first, unless this host has already joined")
+	cmd.Flags().StringVar(&invitation, "join", "",
+		"join with this invitation `FILE` first, unless this host has already joined")
 	cmd.Flags().StringVar(&region, "region", "",
 		"`NAME` of a standalone host, at its first start; default: the host's name")
 	return cmd

@@ -217,7 +217,8 @@ func writeOpenIncidents(w io.Writer, s api.Status, domains []api.Domain) {
 	fmt.Fprintln(w)
 	writeIncidents(w, open, s.Now.Location())
 	for _, in := range open {
-		fmt.Fprintf(w, "\n%s\nConcerns: %s\nTest messages: %s\n", wording.Headline(in), wording.AffectedDomains(domains, in), wording.MailSummary(in.Tally))
+		fmt.Fprintf(w, "\n%s\nConcerns: %s\nTest messages: %s\n",
+			wording.Headline(in), wording.AffectedDomains(domains, in), wording.MailSummary(in.Tally))
 	}
 }
 

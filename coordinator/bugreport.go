@@ -52,7 +52,8 @@ func (c *Coordinator) BugReport(file *config.File, since time.Duration) ([]byte,
 	return bugreport.Build(f)
 }
 
-// listNotifications returns those that were decided since a time, that still wait, or that are open tickets about the monitor.
+// listNotifications returns those that were decided since a time, that still wait, or that are open tickets about the
+// monitor.
 func (c *Coordinator) listNotifications(since time.Time) (list []bugreport.Notification) {
 	for _, j := range c.cfg.Store.ListJobs(true) {
 		isOver := j.Created.Before(since) && j.State != store.Waiting && !j.KeepUntil.Equal(keepOpen)
@@ -61,7 +62,9 @@ func (c *Coordinator) listNotifications(since time.Time) (list []bugreport.Notif
 		}
 
 		n := bugreport.Notification{Job: j}
-		n.Receipts = slices.DeleteFunc(c.cfg.Store.ListReceipts(j.Alert), func(r store.Receipt) bool { return r.JobID != j.JobID })
+		n.Receipts = slices.DeleteFunc(c.cfg.Store.ListReceipts(j.Alert), func(r store.Receipt) bool {
+			return r.JobID != j.JobID
+		})
 		_ = json.Unmarshal(j.Event, &n.Event) // the job says so if its event is damaged
 		list = append(list, n)
 	}
@@ -79,7 +82,8 @@ func (c *Coordinator) addConfigurations(f *bugreport.Facts) {
 	isListed := map[string]bool{}
 	for _, t := range slices.Backward(log.Between(oldest, f.Status.Now)) {
 		if t.From.After(f.From) {
-			f.Changes = slices.Compact(append(f.Changes, t.From.UTC().Truncate(time.Minute))) // each coordinator notes its own time
+			// Each coordinator notes its own time.
+			f.Changes = slices.Compact(append(f.Changes, t.From.UTC().Truncate(time.Minute)))
 		}
 
 		ro := log.RosterOf(api.Incident{Opened: t.From})

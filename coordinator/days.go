@@ -18,8 +18,8 @@ const (
 )
 
 // Days returns the last 90 days of some services, oldest first. It measures them at most every 15 probe intervals, or
-// when an incident's figures change, and waits for that for at most a second. If many services are asked for, all callers
-// share one result for a probe interval. It may have more services, and must not be changed.
+// when an incident's figures change, and waits for that for at most a second. If many services are asked for, all
+// callers share one result for a probe interval. It may have more services, and must not be changed.
 func (c *Coordinator) Days(services []string) map[string][]api.Day {
 	if len(services) == 0 {
 		return nil

@@ -144,7 +144,8 @@ const calmSavePeriod = time.Minute
 // decideProvider acts on the verdicts on a provider's services.
 func (d *decider) decideProvider(now time.Time, p *provider, result *verdict.Result) {
 	m := p.machine
-	isSaveDue := now.Sub(p.saved) >= d.Node.Timing.Report && (m.IsOpen() || isInAnotherPeriod(now, p.saved, d.Node.Timing.Scale(calmSavePeriod)))
+	isSaveDue := now.Sub(p.saved) >= d.Node.Timing.Report &&
+		(m.IsOpen() || isInAnotherPeriod(now, p.saved, d.Node.Timing.Scale(calmSavePeriod)))
 	if isSaveDue {
 		p.saved = now
 	}
@@ -219,7 +220,8 @@ func (d *decider) commitTransitions(transitions []incident.Transition, machine *
 		if err := d.Store.Commit(change); err != nil {
 			log.Error("a decision is not on disk", "err", err)
 		}
-		log.Info("transition", "epoch", n.Epoch, "alert", n.IsAlert, "reason", string(n.Reason), "summary", n.Message.Summary, "text", n.Text)
+		log.Info("transition", "epoch", n.Epoch, "alert", n.IsAlert, "reason", string(n.Reason),
+			"summary", n.Message.Summary, "text", n.Text)
 		if in.WorstLevel() == api.LevelOutage && before.WorstLevel() != api.LevelOutage {
 			d.Node.Metrics.Counter("mailquorum_incidents_total", in.Provider).Inc()
 		}
@@ -361,7 +363,9 @@ func (d *decider) selectDown(provider string, services []string) (down []string)
 }
 
 // describeAlert is incident.Machine.Describe, for any provider.
-func (d *decider) describeAlert(alert api.AlertID, services []string, onset time.Time) (wording.Notification, vote.Table, bool) {
+func (d *decider) describeAlert(
+	alert api.AlertID, services []string, onset time.Time,
+) (wording.Notification, vote.Table, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 

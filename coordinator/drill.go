@@ -60,7 +60,8 @@ func (nf *notifier) advanceDrills(now time.Time) (next time.Time) {
 	return next
 }
 
-// drillEvent builds a coordinator's alert, or its resolve once the drill is over. All that a pager may route by is as in an outage.
+// drillEvent builds a coordinator's alert, or its resolve once the drill is over. All that a pager may route by is as
+// in an outage.
 func (nf *notifier) drillEvent(now time.Time, r api.Remark, coordinator string) notify.Event {
 	first, _ := nf.Node.Roster.Service(cmp.Or(r.Services...))
 	var mail wording.MailFlows

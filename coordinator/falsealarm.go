@@ -14,7 +14,8 @@ func checkFalseAlarm(r api.Remark, in api.Incident) error {
 	case r.Kind != api.FalseAlarm:
 		return nil
 	case !in.IsDelivery():
-		return fmt.Errorf("%w: %s is not an outage or a delay, so it has cost no uptime and is not public", api.ErrInvalid, in.ID)
+		return fmt.Errorf("%w: %s is not an outage or a delay, so it has cost no uptime and is not public",
+			api.ErrInvalid, in.ID)
 	case r.Withdraws && !in.IsFalseAlarm():
 		return fmt.Errorf("%w: %s is not marked as a false alarm, so there is nothing to withdraw", api.ErrInvalid, in.ID)
 	case in.Closed.IsZero():

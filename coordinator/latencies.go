@@ -28,11 +28,14 @@ func (c *Coordinator) Latencies(service string, days int) ([]api.Sample, bool) {
 		now := time.Now().UTC()
 		return readLatencies(c.cfg.History, service, now.Add(-time.Duration(days)*day), now, step)
 	}
-	return c.overview.latencies.find(fmt.Sprint(service, " ", days), cachedViews).get(records.CompareIntervals*c.node.Timing.Upkeep, read)
+	return c.overview.latencies.find(fmt.Sprint(service, " ", days),
+		cachedViews).get(records.CompareIntervals*c.node.Timing.Upkeep, read)
 }
 
 // readLatencies holds the canaries of only one step at a time. A step in which none has arrived has an empty sample.
-func readLatencies(h *history.History, service string, from, to time.Time, step time.Duration) (samples []api.Sample, err error) {
+func readLatencies(
+	h *history.History, service string, from, to time.Time, step time.Duration,
+) (samples []api.Sample, err error) {
 	var latencies []time.Duration
 	for start := from.Truncate(step); start.Before(to); start = start.Add(step) {
 		latencies = latencies[:0]

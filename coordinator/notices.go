@@ -20,7 +20,8 @@ const (
 	maxLinkedNotices  = 3
 )
 
-// followNotices links the providers' declared incidents to the recent incidents of ours, and returns them for the tickets.
+// followNotices links the providers' declared incidents to the recent incidents of ours, and returns them for the
+// tickets.
 func (c *Coordinator) followNotices(now time.Time, incidents []api.Incident) (all []health.Declaration) {
 	for _, n := range mergeTenants(c.feeds.Notices(now)) {
 		isCovered := false
@@ -33,14 +34,15 @@ func (c *Coordinator) followNotices(now time.Time, incidents []api.Incident) (al
 		}
 
 		isCurrent := n.Ended.IsZero() && !n.IsStale
-		isNews := isCurrent && !n.IsOnlyShown && !isCovered && c.decider.isAnyUp(n.Services) && !c.cfg.areSilenced(now, n.Services)
+		isNews := isCurrent && !n.IsOnlyShown && !isCovered && c.decider.isAnyUp(n.Services) &&
+			!c.cfg.areSilenced(now, n.Services)
 		all = append(all, health.Declaration{ProviderNotice: n.ProviderNotice, Services: n.Services, IsNews: isNews})
 	}
 	return all
 }
 
-// mergeTenants returns each declared incident once. It lasts while any tenant that answers has it open, and keeps its title only
-// if all tenants have the same: one tenant's text must not reach another's team.
+// mergeTenants returns each declared incident once. It lasts while any tenant that answers has it open, and keeps its
+// title only if all tenants have the same: one tenant's text must not reach another's team.
 func mergeTenants(notices []statusfeed.Notice) (merged []statusfeed.Notice) {
 	index := map[[2]string]int{}
 	for _, n := range notices {
@@ -107,16 +109,21 @@ func linkNotice(in api.Incident, n api.ProviderNotice) api.Incident {
 	}
 
 	notices := slices.Clone(in.Notices)
-	i := slices.IndexFunc(notices, func(old api.ProviderNotice) bool { return old.Provider == n.Provider && old.ID == n.ID })
+	i := slices.IndexFunc(notices, func(old api.ProviderNotice) bool {
+		return old.Provider == n.Provider && old.ID == n.ID
+	})
 	switch {
 	case i >= 0:
-		n.Posted = slices.MinFunc([]time.Time{n.Posted, notices[i].Posted}, time.Time.Compare) // the feeds forget at a restart
+		// The feeds forget at a restart.
+		n.Posted = slices.MinFunc([]time.Time{n.Posted, notices[i].Posted}, time.Time.Compare)
 		notices[i] = n
 	case len(notices) < maxLinkedNotices:
 		notices = append(notices, n)
 	}
 
-	slices.SortFunc(notices, func(a, b api.ProviderNotice) int { return cmp.Or(a.Posted.Compare(b.Posted), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(notices, func(a, b api.ProviderNotice) int {
+		return cmp.Or(a.Posted.Compare(b.Posted), cmp.Compare(a.ID, b.ID))
+	})
 	in.Notices = notices
 	return in
 }

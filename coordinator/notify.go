@@ -32,7 +32,13 @@ type notifier struct {
 // newNotifier needs the coordinator's decider and records.
 func newNotifier(c *Coordinator) (nf *notifier, err error) {
 	cfg := &c.cfg
-	nf = &notifier{Config: cfg, decider: c.decider, findIncident: c.Incident, findTrace: c.records.FindTrace, drillAdded: make(chan struct{}, 1)}
+	nf = &notifier{
+		Config:       cfg,
+		decider:      c.decider,
+		findIncident: c.Incident,
+		findTrace:    c.records.FindTrace,
+		drillAdded:   make(chan struct{}, 1),
+	}
 	nf.pipeline, err = notify.New(notify.Config{
 		Self:   cfg.Node.Name,
 		Roster: cfg.Node.Roster,
@@ -97,7 +103,8 @@ func (nf *notifier) transitionJobs(n incident.Transition) []store.Job {
 	return jobs
 }
 
-// alertIDs returns the IDs of an epoch's first count alerts. An epoch that has woken nobody still has one, for its ticket.
+// alertIDs returns the IDs of an epoch's first count alerts. An epoch that has woken nobody still has one, for its
+// ticket.
 func alertIDs(first api.AlertID, count int) (out []api.AlertID) {
 	for i := range max(1, count) {
 		out = append(out, first.WithSequence(i))
@@ -133,12 +140,18 @@ func (nf *notifier) transitionEvent(n incident.Transition) notify.Event {
 	if trace != "" {
 		e.Details["trace"] = trace
 	}
-	e.Links = nf.buildLinks(linkTarget{incident: e.Incident, class: e.Class, services: e.Services, onset: cmp.Or(n.Onset, n.At), trace: trace})
+	e.Links = nf.buildLinks(linkTarget{
+		incident: e.Incident,
+		class:    e.Class,
+		services: e.Services,
+		onset:    cmp.Or(n.Onset, n.At),
+		trace:    trace,
+	})
 	return e
 }
 
-// sourceOf returns the provider of an incident's subject, or the monitor's name for trouble that this provider may have no
-// part in: pagers show the source beside the summary.
+// sourceOf returns the provider of an incident's subject, or the monitor's name for trouble that this provider may have
+// no part in: pagers show the source beside the summary.
 func (c *Config) sourceOf(s api.Subject) string {
 	if !incident.TraitsOf(s.Kind()).NamesProvider {
 		return c.Node.Roster.Cluster
@@ -221,7 +234,8 @@ func (c *Config) runbookURL(class string) string {
 // runbookHint says where that section is, in words if there is no link.
 func (c *Config) runbookHint(class string) string {
 	section := strings.ReplaceAll(class, "-", " ")
-	return cmp.Or(c.runbookURL(class), fmt.Sprintf("the section %q of the runbook, which the status page links to", section))
+	return cmp.Or(c.runbookURL(class),
+		fmt.Sprintf("the section %q of the runbook, which the status page links to", section))
 }
 
 // linkTarget is the trouble that some links are about.

@@ -111,7 +111,9 @@ func votedUsual(s *api.Service) (usual time.Duration) {
 }
 
 // readServices returns a function that calls read for each service.
-func readServices[T any](c *Coordinator, services []string, read func(service string, now time.Time) (T, error)) func() (map[string]T, error) {
+func readServices[T any](
+	c *Coordinator, services []string, read func(service string, now time.Time) (T, error),
+) func() (map[string]T, error) {
 	return func() (all map[string]T, err error) {
 		if c.cfg.History == nil {
 			return nil, records.ErrNoHistory

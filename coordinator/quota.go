@@ -67,10 +67,12 @@ func (q quota) take(now time.Time, r api.Remark, isOpen map[string]bool) error {
 
 	switch {
 	case today >= maxDailyRemarks:
-		return fmt.Errorf("%w: this host has taken %d %s within 24 hours, which is the limit: try again later, or on another host",
+		return fmt.Errorf("%w: this host has taken %d %s within 24 hours, which is the limit: "+
+			"try again later, or on another host",
 			api.ErrInvalid, today, group)
 	case open >= maxOpenWindows && group != otherRemarks && r.Until.After(now):
-		return fmt.Errorf("%w: this host has %d %s that have not ended, which is the limit: end some with `mailquorum resume ID`",
+		return fmt.Errorf("%w: this host has %d %s that have not ended, which is the limit: "+
+			"end some with `mailquorum resume ID`",
 			api.ErrInvalid, open, group)
 	}
 	q.add(now, r)

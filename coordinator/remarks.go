@@ -171,7 +171,9 @@ func expandDomains(ro *roster.Roster, names []string) (services []string) {
 // AcknowledgeNotification adds a remark that a person acknowledged an alert. It ignores a
 // messageID that it has seen. isMeant selects the alert. If it selects none, as when PagerDuty
 // omits the key, the title identifies the alert.
-func (c *Coordinator) AcknowledgeNotification(messageID string, isMeant func(api.AlertID) bool, title, by string, at time.Time) {
+func (c *Coordinator) AcknowledgeNotification(
+	messageID string, isMeant func(api.AlertID) bool, title, by string, at time.Time,
+) {
 	if by == "" || len(by) > maxAuthor {
 		by = "somebody"
 	}
@@ -208,8 +210,13 @@ func (rs *remarks) publishRemark(r api.Remark) error {
 	}
 
 	signed := store.Remark{Remark: r, Signer: rs.Node.Name, Raw: rs.Node.Seal(wire.KindRemark, body)}
-	if _, err := wire.NewRetained(rs.Node.Roster, wire.Envelope{Kind: wire.KindRemark, Node: signed.Signer, Body: body}, signed.Raw); err != nil {
-		return fmt.Errorf("%w: this is too large for the other hosts: shorten the text, or name fewer domains at once", api.ErrInvalid)
+	if _, err := wire.NewRetained(rs.Node.Roster, wire.Envelope{
+		Kind: wire.KindRemark,
+		Node: signed.Signer,
+		Body: body,
+	}, signed.Raw); err != nil {
+		return fmt.Errorf("%w: this is too large for the other hosts: shorten the text, or name fewer domains at once",
+			api.ErrInvalid)
 	}
 	if err := rs.takeQuota(now, signed); err != nil {
 		return err
@@ -279,7 +286,8 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 			return nil, errors.New("expected the ID of the announcement, silence or maintenance to end")
 		}
 	default:
-		return nil, fmt.Errorf("kind %q: expected acknowledged, note, responsible, false_alarm, update, announcement, maintenance, silence, end or %s", r.Kind, api.Drill)
+		return nil, fmt.Errorf("kind %q: expected acknowledged, note, responsible, false_alarm, "+
+			"update, announcement, maintenance, silence, end or %s", r.Kind, api.Drill)
 	}
 	return json.Marshal(r)
 }
@@ -304,7 +312,8 @@ func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
 		i := slices.IndexFunc(pending, func(s api.Remark) bool { return s.ID == r.Of })
 		switch {
 		case i < 0:
-			return fmt.Errorf("%w: no active or scheduled maintenance or silence has the ID %q; mailquorum status lists their IDs", api.ErrNotFound, r.Of)
+			return fmt.Errorf("%w: no active or scheduled maintenance or silence has the ID %q; "+
+				"mailquorum status lists their IDs", api.ErrNotFound, r.Of)
 		case pending[i].IsFromFile():
 			return fmt.Errorf("%w: %s is a window of the configuration file: edit the file to end it", api.ErrInvalid, r.Of)
 		}
@@ -326,7 +335,8 @@ func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
 
 	if earliest := in.Onset.Add(-maxBeforeOnset); r.At.Before(earliest) || r.At.After(now.Add(maxClockSkew)) {
 		const layout = "2006-01-02 15:04 MST"
-		return fmt.Errorf("%w: %s is outside this incident: expected a time between %s and now (include the date if it was not today)",
+		return fmt.Errorf("%w: %s is outside this incident: "+
+			"expected a time between %s and now (include the date if it was not today)",
 			api.ErrInvalid, r.At.In(rs.Zone).Format(layout), earliest.In(rs.Zone).Format(layout))
 	}
 	return nil

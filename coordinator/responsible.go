@@ -30,16 +30,20 @@ func (c *Coordinator) resolveProvider(incident, name string) (roster.Provider, e
 	case !ok:
 		return roster.Provider{}, api.ErrNoIncident
 	case candidates == nil:
-		return roster.Provider{}, fmt.Errorf("%w: %s is not an outage or a delay of a domain's mail, so there is no provider to choose", api.ErrInvalid, incident)
+		return roster.Provider{}, fmt.Errorf("%w: %s is not an outage or a delay of a domain's mail, "+
+			"so there is no provider to choose", api.ErrInvalid, incident)
 	case name == "" && (in.Decision == nil || in.Decision.Provider == ""):
-		return roster.Provider{}, fmt.Errorf("%w: nobody has named a provider for %s, so there is nothing to withdraw", api.ErrInvalid, incident)
+		return roster.Provider{}, fmt.Errorf("%w: nobody has named a provider for %s, so there is nothing to withdraw",
+			api.ErrInvalid, incident)
 	case name == "":
 		return roster.Provider{}, nil
 	case in.IsFalseAlarm():
-		return roster.Provider{}, fmt.Errorf("%w: %s is marked as a false alarm: withdraw the mark before you name a provider", api.ErrInvalid, incident)
+		return roster.Provider{}, fmt.Errorf("%w: %s is marked as a false alarm: "+
+			"withdraw the mark before you name a provider", api.ErrInvalid, incident)
 	}
 
-	// One company may both host the mailboxes and have our outside account. It is then meant as the former, which comes later.
+	// One company may both host the mailboxes and have our outside account. It is then meant as the former, which comes
+	// later.
 	var handles []string
 	for _, p := range slices.Backward(candidates) {
 		if strings.EqualFold(name, p.Handle()) || strings.EqualFold(name, p.String()) {
@@ -49,5 +53,6 @@ func (c *Coordinator) resolveProvider(incident, name string) (roster.Provider, e
 			handles = slices.Insert(handles, 0, p.Handle())
 		}
 	}
-	return roster.Provider{}, fmt.Errorf("%w: %q is not a suspect of this incident: name %s", api.ErrInvalid, name, wording.Or(handles))
+	return roster.Provider{}, fmt.Errorf("%w: %q is not a suspect of this incident: name %s",
+		api.ErrInvalid, name, wording.Or(handles))
 }

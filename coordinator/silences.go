@@ -56,14 +56,16 @@ func (nf *notifier) resolveRemovedWindows(now time.Time) {
 
 	for _, j := range nf.Store.ListJobs(true) {
 		var e notify.Event
-		if j.Alert.Subject.Kind() == api.SubjectSilence && !listed[j.Alert] && nf.needsResolve(j.Alert) && json.Unmarshal(j.Event, &e) == nil {
+		if j.Alert.Subject.Kind() == api.SubjectSilence && !listed[j.Alert] && nf.needsResolve(j.Alert) &&
+			json.Unmarshal(j.Event, &e) == nil {
 			nf.resolveSilence(now, e, store.Remark{Remark: api.Remark{Kind: api.Maintenance, Services: e.Services}})
 		}
 	}
 }
 
 func (nf *notifier) silenceEvent(now time.Time, r store.Remark) notify.Event {
-	e := notify.NewEvent(now, nf.silenceAlert(r), notify.Silence, nf.Node.Roster.Cluster, nf.silenceFacts(now, r).Started())
+	e := notify.NewEvent(now, nf.silenceAlert(r), notify.Silence,
+		nf.Node.Roster.Cluster, nf.silenceFacts(now, r).Started())
 	e.Services = r.Services
 	e.Details = map[string]any{"silence": r.ID, "author": r.Author, "reason": r.Text}
 

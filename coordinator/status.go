@@ -65,7 +65,8 @@ func describeUnwatched(services []roster.Service) (sentences []string) {
 
 	for _, s := range services {
 		if s.Path != nil && !hasOutside[s.Path.Domain] {
-			const unwatched = "Only mail within %s is monitored, so a problem with its MX records, DNS or gateway would go unnoticed."
+			const unwatched = "Only mail within %s is monitored, so a problem with its MX records, " +
+				"DNS or gateway would go unnoticed."
 			sentences = append(sentences, fmt.Sprintf(unwatched, s.Path.Domain))
 		}
 	}
@@ -96,7 +97,11 @@ func nodeStatus(p node.Peer, ro *roster.Roster) api.Node {
 			case vote.PartClue:
 				out.Clues = append(out.Clues, api.Trouble{Text: f.String(), Since: time.Unix(f.Since, 0).UTC()})
 			default:
-				out.Troubles = append(out.Troubles, api.Trouble{Text: f.Public(), Since: time.Unix(f.Since, 0).UTC(), IsReserve: f.Part == vote.PartReserve})
+				out.Troubles = append(out.Troubles, api.Trouble{
+					Text:      f.Public(),
+					Since:     time.Unix(f.Since, 0).UTC(),
+					IsReserve: f.Part == vote.PartReserve,
+				})
 			}
 		}
 	}
@@ -176,7 +181,8 @@ func (d *decider) serviceStatus(s roster.Service, incidents []api.Incident) api.
 }
 
 // addTrouble describes a failing service. Its own votes may show no trouble: it waits for its turn to be tested, or too
-// few regions have seen it work again. It then fares like the same mail of another domain, or else like the incident's mail.
+// few regions have seen it work again. It then fares like the same mail of another domain, or else like the incident's
+// mail.
 func (d *decider) addTrouble(s *api.Service, m *incident.Machine, in api.Incident) {
 	v := m.Verdict(s.Name)
 	for _, scope := range in.Impacts {
@@ -207,7 +213,9 @@ func (d *decider) addTrouble(s *api.Service, m *incident.Machine, in api.Inciden
 
 	// A relay's bounces may go unread, so its mail is known to be only delayed once it arrives late.
 	service, _ := d.Node.Roster.Service(s.Name)
-	wouldSeeBounce := slices.ContainsFunc(service.Routes, func(r roster.Route) bool { return !r.MaySuppress && !r.IsWitness() })
+	wouldSeeBounce := slices.ContainsFunc(service.Routes, func(r roster.Route) bool {
+		return !r.MaySuppress && !r.IsWitness()
+	})
 	arrivesLate := v.Blockage() == nil && in.Mail.Delayed > 0
 	if s.Effect == api.EffectDelayed && len(service.Routes) > 0 && !wouldSeeBounce && !arrivesLate {
 		s.Effect = api.EffectFailing

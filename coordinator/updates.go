@@ -48,7 +48,8 @@ func (rs *remarks) checkUpdate(r api.Remark, in api.Incident) error {
 		return fmt.Errorf("%w: the public view shows only outages and delays", api.ErrInvalid)
 	}
 	if in.IsFalseAlarm() {
-		return fmt.Errorf("%w: the public view does not show this incident, because it is marked as a false alarm", api.ErrInvalid)
+		return fmt.Errorf("%w: the public view does not show this incident, because it is marked as a false alarm",
+			api.ErrInvalid)
 	}
 
 	isCorrected := func(u api.Remark) bool { return u.ID == r.Of && u.Incident == in.ID }

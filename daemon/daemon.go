@@ -233,8 +233,8 @@ func (s *supervisor) answerReload() {
 	_ = s.Host.AnswerReload(s.request) // the command gives up, and points to the log
 }
 
-// awaitReload waits until a reload yields another plan, or the clock is set back. It returns nil when ctx ends. Its only error is
-// setup.ErrRemoved.
+// awaitReload waits until a reload yields another plan, or the clock is set back. It returns nil when ctx ends. Its
+// only error is setup.ErrRemoved.
 func (s *supervisor) awaitReload(ctx context.Context, current *plan) (*plan, error) {
 	retry := time.Tick(current.newest.Roster.Timing.WithDefaults().Upkeep)
 	clock := newClockWatch(s.Hooks.ClockOffset)

@@ -68,7 +68,8 @@ func (w Network) newDestination(
 		return command.New(command.Config{Name: d.Name, Program: d.Program})
 	}
 
-	// The check of the file refuses all other types. This stops a new one that was added only there from losing its alerts.
+	// The check of the file refuses all other types. This stops a new one that was added only there from losing its
+	// alerts.
 	return nil, fmt.Errorf("unknown type %q", d.Type)
 }
 

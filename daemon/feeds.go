@@ -41,7 +41,12 @@ func (w Network) statusFeeds(f *config.File, mailboxes []reader.Config) (feeds [
 			read := statusfeed.NewPageReader(address, p.StatusOnly, config.Prefixes(p.StatusAllow), w.Dialer())
 			// Most incidents of other providers concern another of their products or regions.
 			opensTickets := name == "google" || name == "microsoft" || len(p.StatusOnly) > 0
-			feeds = append(feeds, statusfeed.Feed{Provider: name, Services: servicesOf[name], Read: read, IsOnlyShown: !opensTickets})
+			feeds = append(feeds, statusfeed.Feed{
+				Provider:    name,
+				Services:    servicesOf[name],
+				Read:        read,
+				IsOnlyShown: !opensTickets,
+			})
 		}
 	}
 

@@ -208,8 +208,8 @@ func (p *process) describeConfig(a *assembly) wire.Config {
 	return state
 }
 
-// loadSetups returns which mail has worked, and reads that from the disk the first time. Without it the node still starts,
-// because the other nodes and the last day's test messages tell it again.
+// loadSetups returns which mail has worked, and reads that from the disk the first time. Without it the node still
+// starts, because the other nodes and the last day's test messages tell it again.
 func (p *process) loadSetups(log *slog.Logger) *node.Setups {
 	if p.setups != nil {
 		return p.setups

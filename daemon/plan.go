@@ -123,7 +123,8 @@ func (pl *planner) readState() (setup.State, error) {
 func (pl *planner) planAlone(s setup.State) (*plan, error) {
 	d, err := pl.host.ReadDraft(s.RegionName(pl.region), nil)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w. Set this host up with `mailquorum init` or `mailquorum join`, or name a file with --config", err)
+		return nil,
+			fmt.Errorf("%w. Set this host up with `mailquorum init` or `mailquorum join`, or name a file with --config", err)
 	}
 	if err != nil {
 		return nil, err

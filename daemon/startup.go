@@ -24,7 +24,8 @@ func reportStartup(ctx context.Context, n *node.Node, p *plan, notify func(strin
 	for wait.For(ctx, n.Timing.Tick) {
 		wait := describeWait(n.Roster, n.Self, n.Peers(time.Now()))
 		if wait == "" && isCoordinator && time.Now().Before(settled) {
-			wait = fmt.Sprintf("waiting for the first %v to pass: a coordinator collects reports before it decides", n.Timing.Settle)
+			wait = fmt.Sprintf("waiting for the first %v to pass: a coordinator collects reports before it decides",
+				n.Timing.Settle)
 		}
 
 		text := cmp.Or(wait, "ready: enough regions vote")

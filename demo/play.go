@@ -47,7 +47,10 @@ func (c clock) runStory(ctx context.Context, opt options) (err error) {
 	}
 	defer c.run(func() { err = errors.Join(err, s.w.Close()) })
 
-	server := &http.Server{Handler: c.bridge(cluster.ButtonHandler(http.HandlerFunc(s.servePage), s.act)), ReadHeaderTimeout: 5 * time.Second}
+	server := &http.Server{
+		Handler:           c.bridge(cluster.ButtonHandler(http.HandlerFunc(s.servePage), s.act)),
+		ReadHeaderTimeout: 5 * time.Second,
+	}
 	go server.Serve(listener)
 	defer server.Close()
 

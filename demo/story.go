@@ -80,7 +80,8 @@ func (s *story) playSetup(ctx context.Context) error {
 	}
 	s.pageHost.Store(s.w.Hosts[pageRegion])
 
-	if err := cluster.Await(ctx, "mail arrives in all regions", func() bool { return s.w.IsShownByAll(cluster.IsUpEverywhere) }); err != nil {
+	isUp := func() bool { return s.w.IsShownByAll(cluster.IsUpEverywhere) }
+	if err := cluster.Await(ctx, "mail arrives in all regions", isUp); err != nil {
 		return err
 	}
 	s.say("Three regions send test messages to, from and within %s. They all arrive.", cluster.Domain)
@@ -98,7 +99,8 @@ func (s *story) playIsolation(ctx context.Context) error {
 
 	s.w.Hosts[cluster.CutRegion].SetDown(false)
 	s.say("Its network is back.")
-	if err := cluster.Await(ctx, cluster.CutRegion+" is back", func() bool { return s.w.IsShownByAll(cluster.IsUpEverywhere) }); err != nil {
+	isBack := func() bool { return s.w.IsShownByAll(cluster.IsUpEverywhere) }
+	if err := cluster.Await(ctx, cluster.CutRegion+" is back", isBack); err != nil {
 		return err
 	}
 
@@ -125,7 +127,8 @@ func (s *story) playOutage(ctx context.Context) error {
 	s.quote(s.w.Pager.Incidents()[0].Summary)
 
 	bothAreDown := func() bool {
-		return s.w.IsShownByAll(cluster.IsDown, cluster.Inbound, cluster.Outbound) && s.w.IsShownByAll(cluster.IsUp, cluster.Internal)
+		return s.w.IsShownByAll(cluster.IsDown, cluster.Inbound, cluster.Outbound) &&
+			s.w.IsShownByAll(cluster.IsUp, cluster.Internal)
 	}
 	if err := cluster.Await(ctx, "only internal mail works", bothAreDown); err != nil {
 		return err
@@ -140,7 +143,8 @@ func (s *story) playRecovery(ctx context.Context) error {
 	s.w.Gateway.Release()
 	s.say("The gateway delivers its queue.")
 
-	if err := cluster.Await(ctx, "the alert is resolved", func() bool { return !s.w.Pager.Incidents()[0].Open() }); err != nil {
+	isResolved := func() bool { return !s.w.Pager.Incidents()[0].Open() }
+	if err := cluster.Await(ctx, "the alert is resolved", isResolved); err != nil {
 		return err
 	}
 	if err := s.expectAlerts(1); err != nil {
@@ -154,7 +158,8 @@ func (s *story) playRecovery(ctx context.Context) error {
 	}
 	s.say("Test messages during the outage: %s.", wording.MailSummary(s.outage().Tally))
 
-	if err := cluster.Await(ctx, "the headers show where the mail waited", func() bool { return len(s.outage().Waits) > 0 }); err != nil {
+	hasWaits := func() bool { return len(s.outage().Waits) > 0 }
+	if err := cluster.Await(ctx, "the headers show where the mail waited", hasWaits); err != nil {
 		return err
 	}
 	s.say("The incident now says what the Received headers suggest:")
@@ -187,11 +192,13 @@ func (s *story) outage() api.Incident {
 	return api.Incident{}
 }
 
-// addTransition records a coordinator's transition. After the story it prints it too, so that users see what their own faults cause.
+// addTransition records a coordinator's transition. After the story it prints it too, so that users see what their own
+// faults cause.
 func (s *story) addTransition(_ string, n incident.Transition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if slices.ContainsFunc(s.transitions, func(o incident.Transition) bool { return o.Kind == n.Kind && o.Alert == n.Alert }) {
+	isSame := func(o incident.Transition) bool { return o.Kind == n.Kind && o.Alert == n.Alert }
+	if slices.ContainsFunc(s.transitions, isSame) {
 		return
 	}
 

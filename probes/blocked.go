@@ -8,12 +8,15 @@ import (
 )
 
 // HintOfRestrictedUser is the advice for a user whom Microsoft 365 has blocked from sending.
-const HintOfRestrictedUser = "Microsoft has blocked the account, most likely for passing a limit of the tenant's outbound spam policy: " +
-	"give the test mailbox a policy with higher limits or lower its daily_limit, then release it under Restricted entities in the Defender portal"
+const HintOfRestrictedUser = "Microsoft has blocked the account, " +
+	"most likely for passing a limit of the tenant's outbound spam policy: " +
+	"give the test mailbox a policy with higher limits or lower its daily_limit, " +
+	"then release it under Restricted entities in the Defender portal"
 
 // HintOfRecipientLimit is the advice for a user who has reached the daily limit of Microsoft 365.
-const HintOfRecipientLimit = "the account has reached its daily limit on recipients, which the tenant's outbound spam policy may have lowered: " +
-	"set its daily_limit below that, or give the test mailbox a policy with higher limits"
+const HintOfRecipientLimit = "the account has reached its daily limit on recipients, " +
+	"which the tenant's outbound spam policy may have lowered: set its daily_limit below that, or give the test mailbox " +
+	"a policy with higher limits"
 
 // block is a provider's way to stop an account from sending. Its pattern is matched like that of a refusal.
 type block struct {
@@ -39,7 +42,8 @@ var blocks = sync.OnceValue(func() []block {
 				"lower the account's daily_limit now, and look for bulk senders in the Exchange admin center",
 			`^\w+ 550 5\.7\.233\b`),
 		newBlock(Throttled, "550 5.7.232",
-			"the trial tenant has passed its daily limit on external recipients: lower the account's daily_limit, or buy a licence",
+			"the trial tenant has passed its daily limit on external recipients: "+
+				"lower the account's daily_limit, or buy a licence",
 			`^\w+ 550 5\.7\.232\b`),
 		newBlock(Throttled, "550 5.7.236",
 			"senders at onmicrosoft.com reach only 100 outside recipients a day: send from a domain of your own",
@@ -52,13 +56,15 @@ var blocks = sync.OnceValue(func() []block {
 			"Microsoft has blocked the tenant's outbound mail, as it does with new and trial tenants: ask its support",
 			`^\w+ 550 5\.7\.708\b`),
 		newBlock(Policy, "550 5.7.750",
-			"Microsoft has blocked the tenant for sending from domains that it has not registered: add them, and ask its support",
+			"Microsoft has blocked the tenant for sending from domains that it has not registered: "+
+				"add them, and ask its support",
 			`^\w+ 550 5\.7\.750\b`),
 
 		// Postfix refuses to relay with 5.7.1.
 		newBlock(Policy, "554 5.5.0",
-			"Proofpoint Essentials gives this reply once a user has passed its sending limit (2,500 a day, or 500 on older terms): "+
-				"set the account's daily_limit below that, and ask its support to lift the block. If other users get it too, the gateway is at fault",
+			"Proofpoint Essentials gives this reply once a user has passed its sending limit (2,500 a day, "+
+				"or 500 on older terms): set the account's daily_limit below that, and ask its support to lift the block. "+
+				"If other users get it too, the gateway is at fault",
 			`^\w+ 554 5\.5\.0 .*relay access denied`),
 
 		newBlock(Throttled, "550 5.4.5",
@@ -76,31 +82,40 @@ var blocks = sync.OnceValue(func() []block {
 				"request production access or a higher quota, or set the account's daily_limit",
 			`daily message quota exceeded`),
 		newBlock(Policy, "",
-			"Amazon SES has paused sending, most likely because too much mail has bounced: see Reputation metrics in its console, and answer its support case",
+			"Amazon SES has paused sending, most likely because too much mail has bounced: "+
+				"see Reputation metrics in its console, and answer its support case",
 			`sending (is )?(paused|suspended) for this`),
-		newBlock(Policy, "", "the IAM user of these SMTP credentials needs the permission ses:SendRawEmail for the sender's identity",
+		newBlock(Policy, "",
+			"the IAM user of these SMTP credentials needs the permission ses:SendRawEmail for the sender's identity",
 			`not authorized to perform .?ses:`),
 
 		// Mailgun.
 		newBlock(Throttled, "",
-			"Mailgun limits new and free accounts, often to 100 messages an hour or a day: ask its support to verify the account, or choose a larger plan",
+			"Mailgun limits new and free accounts, often to 100 messages an hour or a day: "+
+				"ask its support to verify the account, or choose a larger plan",
 			`account is on probation`, `domain +is not allowed to send.*\blimit`),
-		newBlock(Policy, "", "a sandbox domain or free account at Mailgun reaches only authorized recipients: add a domain of your own, on a paid plan",
+		newBlock(Policy, "", "a sandbox domain or free account at Mailgun reaches only authorized recipients: "+
+			"add a domain of your own, on a paid plan",
 			`sandbox subdomains`, `free accounts are for test purposes`),
-		newBlock(Policy, "", "Mailgun has disabled the sending domain, or has not activated the account: its control panel says why",
+		newBlock(Policy,
+			"", "Mailgun has disabled the sending domain, or has not activated the account: its control panel says why",
 			`domain +is not allowed to send(:| large)`),
 
 		// SendGrid.
-		newBlock(Throttled, "", "the SendGrid plan is used up, its trial has ended, or a payment has failed: check the plan under Account Details",
+		newBlock(Throttled, "",
+			"the SendGrid plan is used up, its trial has ended, or a payment has failed: check the plan under Account Details",
 			`maximum credits exceeded`),
 		newBlock(Policy, "", "SendGrid has not verified the sender: add its address or domain under Sender Authentication",
 			`verified sender identity`, `^\w+ 403 you are not authorized to send from`),
 
 		// Postmark mostly accepts such mail, and shows these texts only under Activity.
-		newBlock(Policy, "", "Postmark has not verified the sender: add its address or domain under Sender Signatures", `sender signature`),
-		newBlock(Policy, "", "Postmark has not approved the account yet, so it reaches only the sender's own domain: request approval",
+		newBlock(Policy, "", "Postmark has not verified the sender: add its address or domain under Sender Signatures",
+			`sender signature`),
+		newBlock(Policy, "",
+			"Postmark has not approved the account yet, so it reaches only the sender's own domain: request approval",
 			`account is pending approval`),
-		newBlock(Throttled, "", "the relay's plan is used up: choose a larger one, or set the account's daily_limit", `run out of credits`),
+		newBlock(Throttled, "", "the relay's plan is used up: choose a larger one, or set the account's daily_limit",
+			`run out of credits`),
 	}
 })
 

@@ -101,7 +101,8 @@ type Canary struct {
 	HasFailed bool   `json:"failed,omitempty"`
 	SetAside  Excuse `json:"set_aside,omitempty"`
 
-	// IsScan marks a record that is not a mail: the route's mailbox could not be read from Sent on, for as long as Latency.
+	// IsScan marks a record that is not a mail: the route's mailbox could not be read from Sent on, for as long as
+	// Latency.
 	IsScan bool `json:"look,omitempty"`
 
 	Folder  string      `json:"folder,omitempty"`  // where it was seen

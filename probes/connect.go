@@ -91,7 +91,8 @@ type TLSFacts struct {
 
 // ExpiryWarning returns a clause about the certificate of a server, given as host:port, that ends at TLSFacts.Expiring.
 func ExpiryWarning(server string, end time.Time) string {
-	return fmt.Sprintf("the certificate of %s expires on %s. Renew it, and reload the server", server, end.Format("2006-01-02 at 15:04 MST"))
+	return fmt.Sprintf("the certificate of %s expires on %s. Renew it, and reload the server",
+		server, end.Format("2006-01-02 at 15:04 MST"))
 }
 
 // DescribeHandshake returns the facts of a handshake that ended with err. They describe a rejected
@@ -177,7 +178,8 @@ func HintOfTLS(err error) string {
 		return "the certificate is for other names: " + namesOf(name.Certificate) +
 			"; check the host in the address, or set an account's server_name"
 	case errors.As(err, &unknown), errors.As(err, new(x509.SystemRootsError)):
-		return "the certificate's issuer is not known here: add your own CA, or your firewall's, to the trust store or SSL_CERT_FILE; " +
+		return "the certificate's issuer is not known here: " +
+			"add your own CA, or your firewall's, to the trust store or SSL_CERT_FILE; " +
 			"for an account, set ca_file or --ca-file"
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return fmt.Sprintf("the certificate is valid from %s to %s: if that includes today, this machine's clock is wrong",

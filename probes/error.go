@@ -165,11 +165,13 @@ func wordPairPattern(a, b string) string {
 const HintOfFullMailbox = "the test mailbox is full: empty it, or raise its quota"
 
 const (
-	hintCrowded = "the account has too many connections (Gmail allows 15 for IMAP, Dovecot 10 from one address): close mail programs that use it too, or share it with fewer agents"
+	hintCrowded = "the account has too many connections (Gmail allows 15 for IMAP, Dovecot 10 from one address): " +
+		"close mail programs that use it too, or share it with fewer agents"
 	hintLimit   = "the account has reached a provider limit: send or connect less often, or have the limit raised"
 	hintAccount = "the provider has blocked the account, or not activated it: sign in on its website, or ask its support"
 	hintRelay   = "the server does not relay for this account or address: check the account's username and address"
-	hintSender  = "the server refuses the sender's address: correct it in the configuration, verify it with the provider, or permit it"
+	hintSender  = "the server refuses the sender's address: " +
+		"correct it in the configuration, verify it with the provider, or permit it"
 )
 
 // refusals returns the table, in which the first match decides: known blocks and
@@ -179,11 +181,14 @@ const (
 var refusals = sync.OnceValue(func() []refusal {
 	return append(refusalsOfBlocks(),
 		// Microsoft's other codes.
-		newRefusal(Policy, "the tenant refuses mail from its own domains without a login (Direct Send is off): set from to an address of another domain",
+		newRefusal(Policy, "the tenant refuses mail from its own domains without a login (Direct Send is off): "+
+			"set from to an address of another domain",
 			`^\w+ 550 5\.7\.68\b`),
-		newRefusal(Policy, "the tenant forbids forwarding to outside addresses: use a mail flow rule, see docs/providers/redirect.md",
+		newRefusal(Policy,
+			"the tenant forbids forwarding to outside addresses: use a mail flow rule, see docs/providers/redirect.md",
 			`^\w+ 550 5\.7\.520\b`),
-		newRefusal(Throttled, "Microsoft throttles an IP address that is new or sends more than it used to: wait, or add a partner connector for it in the tenant",
+		newRefusal(Throttled, "Microsoft throttles an IP address that is new or sends more than it used to: "+
+			"wait, or add a partner connector for it in the tenant",
 			`^\w+ 451 4\.7\.500\b`),
 
 		// The server itself fails, whatever the code.
@@ -218,15 +223,18 @@ var refusals = sync.OnceValue(func() []refusal {
 		// Our login, account or sender.
 		newRefusal(Policy, "the account requires an app password: create one for the test account",
 			`application.specific password`, `app password`, `invalidsecondfactor`),
-		newRefusal(Policy, "the provider has switched off passwords: log in with tokens, see oauth in the agent's configuration",
+		newRefusal(Policy,
+			"the provider has switched off passwords: log in with tokens, see oauth in the agent's configuration",
 			`basicauth`, `basic auth\w* is (disabled|blocked|not supported)`, `smtpclientauthentication is disabled`),
 		newRefusal(Policy, "the provider requires an interactive login: sign in once with a browser as the test account",
 			`web ?browser`, `web ?login`),
 		newRefusal(Policy, "the account may not use mail programs: allow IMAP and SMTP in its settings",
 			`user has no permission`, `imap (access )?is (disabled|not enabled)`, `disabled for your`),
-		newRefusal(AuthFailed, "the login is valid but has no access to this mailbox: with Microsoft 365 see Add-MailboxPermission in docs/providers/microsoft-365.md",
+		newRefusal(AuthFailed, "the login is valid but has no access to this mailbox: "+
+			"with Microsoft 365 see Add-MailboxPermission in docs/providers/microsoft-365.md",
 			`authenticated but not connected`),
-		newRefusal(AuthFailed, "the provider distrusts this mail program: allow it in the account's settings, or ask the provider's support",
+		newRefusal(AuthFailed,
+			"the provider distrusts this mail program: allow it in the account's settings, or ask the provider's support",
 			`unsafe login`),
 		newRefusal(Policy, hintAccount,
 			wordPairPattern(`account|domain|tenant|user|outgoing mail`, `suspended|disabled|deactivated|inactive`),

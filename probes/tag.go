@@ -180,7 +180,9 @@ func tagLength(text []byte) int {
 }
 
 func isBase32(text []byte) bool {
-	return !slices.ContainsFunc(text, func(c byte) bool { return (c < '0' || c > '9') && (lower(c) < 'a' || lower(c) > 'v') })
+	return !slices.ContainsFunc(text, func(c byte) bool {
+		return (c < '0' || c > '9') && (lower(c) < 'a' || lower(c) > 'v')
+	})
 }
 
 // lower returns an ASCII letter in lower case, and any other byte unchanged.

@@ -58,7 +58,8 @@ func (s *signer) startTrials(ctx context.Context, problems map[string]string) er
 		case r.claim == nil:
 			problems[r.Name] = fmt.Sprintf("its host has not connected (%s): join and start it, and apply again", r.Problem)
 		case !bundle.CanSealTo(r.claim) || s.isListed(r.claim):
-			problems[r.Name] = s.revokeInvitation(r.Name, "its host has no key of its own: stop mailquorum there, and empty its state directory")
+			problems[r.Name] = s.revokeInvitation(r.Name,
+				"its host has no key of its own: stop mailquorum there, and empty its state directory")
 		default:
 			fmt.Fprintf(s.Out, "%s has joined with the key %s.\n", r.Name, r.claim)
 			s.members.startTrial(r.Name, r.claim)
@@ -70,7 +71,8 @@ func (s *signer) startTrials(ctx context.Context, problems map[string]string) er
 // revokeInvitation takes a joining region out of the next version. It returns why, and what to do.
 func (s *signer) revokeInvitation(region, why string) string {
 	delete(s.members, region)
-	return fmt.Sprintf("%s. The invitation is revoked: run `mailquorum region add %s`, join with the new file, and start the host again",
+	return fmt.Sprintf("%s. The invitation is revoked: run `mailquorum region add %s`, "+
+		"join with the new file, and start the host again",
 		why, region)
 }
 

@@ -33,7 +33,8 @@ func (h Host) ApplyAlone(ctx context.Context, d *Draft, o Options, daemon Daemon
 	}
 	if state.Invitation != nil {
 		return Result{}, fmt.Errorf(
-			"%s has no regions, but this host is in a cluster: to continue with a single host, list only that host under regions", h.File)
+			"%s has no regions, but this host is in a cluster: "+
+				"to continue with a single host, list only that host under regions", h.File)
 	}
 	if faults := h.FindAccessFaults(d); len(faults) > 0 {
 		return Result{}, errors.New(strings.Join(faults, "\n"))
@@ -70,7 +71,9 @@ func (h Host) ApplyAlone(ctx context.Context, d *Draft, o Options, daemon Daemon
 }
 
 // reloadDaemon has the daemon reload, and then asks for its state at its old address or at the new one.
-func (h Host) reloadDaemon(ctx context.Context, daemon Daemon, limit time.Duration, newAddress string) ([]RegionState, error) {
+func (h Host) reloadDaemon(
+	ctx context.Context, daemon Daemon, limit time.Duration, newAddress string,
+) ([]RegionState, error) {
 	if err := h.RequestReload(); err != nil {
 		return nil, err
 	}

@@ -83,7 +83,9 @@ func describeNode(n *node.Node) *answer {
 
 // probeListeners calls each other node that has an address, all at once, and returns why the calls failed,
 // by node. It blocks for at most 5 s.
-func probeListeners(ctx context.Context, dial mesh.DialFunc, key roster.PrivateKey, r *roster.Roster, self string) map[string]string {
+func probeListeners(
+	ctx context.Context, dial mesh.DialFunc, key roster.PrivateKey, r *roster.Roster, self string,
+) map[string]string {
 	tunnel := outbound.Dialer{Dial: dial}.Tunnel
 	errs := make([]error, len(r.Nodes))
 	var wg sync.WaitGroup
@@ -200,7 +202,8 @@ func describeLogin(c wire.Config) string {
 }
 
 // LoginFileAdvice says what to do about a host's missing or faulty LoginFile.
-const LoginFileAdvice = "`apply` does not copy that file, so put it into that host's configuration directory, and reload the service there"
+const LoginFileAdvice = "`apply` does not copy that file, " +
+	"so put it into that host's configuration directory, and reload the service there"
 
 func openReport(raw []byte, r *roster.Roster) (string, wire.NodeState, error) {
 	e, err := wire.Parse(raw)

@@ -76,7 +76,8 @@ func addEntry(file, section string, e entry) (string, error) {
 			return mark + strings.ReplaceAll(edited, "\n", newline), nil
 		}
 	}
-	return "", fmt.Errorf("its layout leaves no clear place for a new entry. Add this under %s yourself: %s", section, e.flowStyle())
+	return "", fmt.Errorf("its layout leaves no clear place for a new entry. Add this under %s yourself: %s",
+		section, e.flowStyle())
 }
 
 // findEdits returns the texts that may have the entry in the right place.

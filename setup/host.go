@@ -253,8 +253,9 @@ func (h Host) SaveNewest(b *bundle.Bundle) error { return h.stateDir().saveBundl
 // SaveRunning saves the version that has started, to which the host returns if it cannot run a later one.
 func (h Host) SaveRunning(b *bundle.Bundle) error { return h.stateDir().saveBundle(runningFile, b) }
 
-// RecordCheck tells this host's daemon that a check begins. A check deletes its test messages, and the daemon would take
-// that for another mail program. It does nothing on a host that has never run, and a failure costs the check nothing.
+// RecordCheck tells this host's daemon that a check begins. A check deletes its test messages, and the daemon would
+// take that for another mail program. It does nothing on a host that has never run, and a failure costs the check
+// nothing.
 func (h Host) RecordCheck() {
 	if _, err := os.Stat(h.StatePath(nodeKeyFile)); err == nil {
 		_ = h.stateDir().write(checkedFile, []byte(time.Now().UTC().Format(time.RFC3339)))

@@ -66,8 +66,9 @@ func DecodeInvitation(content []byte) (*Invitation, error) {
 		return nil, errors.New("this is not an invitation, or it is incomplete: `mailquorum region add` writes one")
 	}
 	if c.Format != invitationFormat {
-		return nil, fmt.Errorf("the invitation has format %d, but this release reads %d: install the same release on both hosts",
-			c.Format, invitationFormat)
+		return nil,
+			fmt.Errorf("the invitation has format %d, but this release reads %d: install the same release on both hosts",
+				c.Format, invitationFormat)
 	}
 
 	errDamaged := errors.New("the invitation is damaged: copy it again")

@@ -36,8 +36,9 @@ func (h Host) Invite(ctx context.Context, d *Draft, o InviteOptions) ([]*Invitat
 		own = s.state.Invitation.Region
 	}
 	if own != "" && s.state.Invitation == nil && d.File.Regions[own] == nil {
-		return nil, Result{}, fmt.Errorf("this host is the region %s: list it under regions in %s, as `%[1]s: {address: HOST}`",
-			own, h.File)
+		return nil, Result{},
+			fmt.Errorf("this host is the region %s: list it under regions in %s, as `%[1]s: {address: HOST}`",
+				own, h.File)
 	}
 
 	regions := o.Regions
@@ -89,7 +90,8 @@ func (s *signer) findLastToInvite(ctx context.Context, mayReplaceKey bool) error
 	switch {
 	case s.last != nil:
 		if mayReplaceKey {
-			fmt.Fprintf(s.Out, "The signing key was NOT replaced, because it is still here. To replace it, move %s away, unset $%s, and run this again.\n",
+			fmt.Fprintf(s.Out, "The signing key was NOT replaced, because it is still here. "+
+				"To replace it, move %s away, unset $%s, and run this again.\n",
 				s.KeyFile, SigningKeyVariable)
 		}
 		return nil

@@ -40,7 +40,8 @@ func (h LocalHost) ReadOwnDraft() (*Draft, error) {
 	_, system := os.Stat(filepath.Join(SystemDir, config.FileName))
 	switch {
 	case h.State.Invitation != nil:
-		return nil, fmt.Errorf("%w. This host has joined a cluster: run this on the machine that has the configuration file", err)
+		return nil, fmt.Errorf("%w. This host has joined a cluster: run this on the machine that has the configuration file",
+			err)
 	case errors.Is(system, fs.ErrPermission):
 		return nil, fmt.Errorf("%w. Run this as root to use the one in %s", err, SystemDir)
 	}

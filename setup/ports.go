@@ -30,10 +30,12 @@ func SubmissionPorts(host string) []string {
 }
 
 // FindServer completes a host or host:port. For a bare host it tries the ports at once, and takes
-// the first in the list that is open. Port 25 must also offer a login. On an unusual port it tries whether TLS starts at once.
-// The mode is never plain. It blocks for at most 5 s, and fails with advice if no port of a bare host is open.
+// the first in the list that is open. Port 25 must also offer a login. On an unusual port it tries whether TLS starts
+// at once. The mode is never plain. It blocks for at most 5 s, and fails with advice if no port of a bare host is open.
 // dial may be nil.
-func FindServer(ctx context.Context, dial probes.DialFunc, address string, ports []string) (string, config.TLSMode, error) {
+func FindServer(
+	ctx context.Context, dial probes.DialFunc, address string, ports []string,
+) (string, config.TLSMode, error) {
 	host, port, err := net.SplitHostPort(address)
 	switch {
 	case err != nil:
@@ -97,7 +99,8 @@ func explainClosedPorts(host string, ports []string, failures []error) error {
 		hint = "the server is up, so they seem blocked. " + probes.HintOfBlockedPort(ports[0])
 	}
 	closed := slices.Delete(slices.Clone(ports), i, i+1)
-	return fmt.Errorf("%s answers on none of the ports %s (%w): %s. Its %w. For another port, or a relay without a login, give HOST:PORT",
+	return fmt.Errorf("%s answers on none of the ports %s (%w): %s. Its %w. "+
+		"For another port, or a relay without a login, give HOST:PORT",
 		host, strings.Join(closed, ", "), failures[0], hint, ErrNoLogin)
 }
 

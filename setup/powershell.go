@@ -13,7 +13,8 @@ import (
 	"mailquorum/internal/providers"
 )
 
-// MailboxGrant lets an application use one mailbox of a Microsoft 365 tenant, and read some further ones. It opens no other.
+// MailboxGrant lets an application use one mailbox of a Microsoft 365 tenant, and read some further ones. It opens no
+// other.
 type MailboxGrant struct {
 	Tenant   string // its ID or one of its domains; in a national cloud, a URL that ends with either
 	ClientID string // of the application; a GUID

@@ -99,14 +99,16 @@ func (s *Sketch) Text() (string, error) {
 		return s.editedText()
 	}
 
-	text := "# This file configures the whole monitor. Each secret is a file in secrets/, named after its account or destination.\n" +
+	text := "# This file configures the whole monitor. " +
+		"Each secret is a file in secrets/, named after its account or destination.\n" +
 		"# After an edit, run `mailquorum apply`. To see more options, run `mailquorum config example`.\n\naccounts:\n"
 	for _, account := range s.accounts {
 		text += "  " + account.flowStyle() + "\n"
 	}
 	text += s.belowAccounts
 	if s.receiver != "" {
-		text += "\n# This host receives the outbound test messages, on port 25.\nreceiver: " + NewFields("name", s.receiver).String() + "\n"
+		text += "\n# This host receives the outbound test messages, on port 25.\nreceiver: " +
+			NewFields("name", s.receiver).String() + "\n"
 	}
 	if s.domain.name != "" {
 		text += "\ndomains:\n" + s.domain.blockStyle("  ", "  ") + "\n"

@@ -7,8 +7,8 @@ import (
 	"mailquorum/internal/duration"
 )
 
-// WriteBrief writes a line for each canary that was delivered, with its warning. Of each other it writes what went wrong, and
-// what to do. summarize returns a sentence that precedes a failure, or "". The exit code is that of Table.
+// WriteBrief writes a line for each canary that was delivered, with its warning. Of each other it writes what went
+// wrong, and what to do. summarize returns a sentence that precedes a failure, or "". The exit code is that of Table.
 func WriteBrief(w io.Writer, results []Result, summarize func(Result) string) int {
 	for _, r := range results {
 		switch summary := summarize(r); {

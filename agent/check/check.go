@@ -67,13 +67,16 @@ type Result struct {
 	Server    string            `json:"server,omitempty"` // its address
 	Folder    string            `json:"folder,omitempty"`
 	Hops      []probes.Hop      `json:"hops,omitempty"`
-	Providers map[string]string `json:"providers,omitempty"`      // who runs the servers of the hops, by host, where known
-	Warning   string            `json:"warning,omitempty"`        // about the mail's path, a token that opens too much, or a certificate
-	Auth      string            `json:"authentication,omitempty"` // the receiver's checks: "spf=pass dkim=pass dmarc=pass"
-	Altered   []string          `json:"altered,omitempty"`        // the header fields and body parts that changed in transit
-	MX        string            `json:"mx,omitempty"`             // of a route to this host: a sentence about its MX record
-	Error     string            `json:"error,omitempty"`
-	Hint      string            `json:"hint,omitempty"` // what to do about it
+	Providers map[string]string `json:"providers,omitempty"` // who runs the servers of the hops, by host, where known
+	// Warning is about the mail's path, a token that opens too much, or a certificate.
+	Warning string `json:"warning,omitempty"`
+	Auth    string `json:"authentication,omitempty"` // the receiver's checks: "spf=pass dkim=pass dmarc=pass"
+	// Altered has the header fields and body parts that changed in transit.
+	Altered []string `json:"altered,omitempty"`
+	// MX is a sentence about the MX record of this host, if the route ends here.
+	MX    string `json:"mx,omitempty"`
+	Error string `json:"error,omitempty"`
+	Hint  string `json:"hint,omitempty"` // what to do about it
 
 	// Clues are clauses about what may have stopped a canary that has not arrived. A stranger may have written them,
 	// so they must stay out of alerts.
@@ -207,8 +210,8 @@ func Run(ctx context.Context, opt Options) []Result {
 	return results
 }
 
-// warnOfCertificates adds a warning for each server whose certificate has less than a tenth of its life left, at the first
-// route that uses it. The results are those of Options.Routes.
+// warnOfCertificates adds a warning for each server whose certificate has less than a tenth of its life left, at the
+// first route that uses it. The results are those of Options.Routes.
 func (c *run) warnOfCertificates(results []Result) {
 	isWarned := map[string]bool{}
 	warn := func(res *Result, server string, tls *probes.TLSFacts) {
@@ -481,7 +484,8 @@ func (c *run) recordMissingAttachment(res *Result, r agent.Route) {
 	e := &probes.Error{
 		Stage:   probes.StageTransit,
 		Outcome: probes.Lost,
-		Err:     fmt.Errorf("the message is in mailbox %s, but its attachment is missing after %v", r.Mailbox, c.opt.Deadline),
+		Err: fmt.Errorf("the message is in mailbox %s, but its attachment is missing after %v",
+			r.Mailbox, c.opt.Deadline),
 		Hint: "a sandbox may still be scanning the PDF: use --deadline to wait longer. " +
 			"Otherwise a filter has removed it: look at the attachment policies of the gateway and the mailbox provider",
 	}
@@ -497,14 +501,17 @@ func (c *run) recordMissingAttachment(res *Result, r agent.Route) {
 func hintOfRelay(r agent.Route) string {
 	host, _, _ := net.SplitHostPort(r.Submit.Address)
 	if p, _ := providers.Find(host); p.IsRelay() {
-		return ". " + providers.Title(p.Name) + " may also accept mail and drop it, if the account is paused or not approved yet, " +
+		return ". " + providers.Title(p.Name) +
+			" may also accept mail and drop it, if the account is paused or not approved yet, " +
 			"or the recipient is on its suppression list: see its activity log"
 	}
 	return ""
 }
 
 // recordArrival completes the result of a canary that has arrived.
-func (c *run) recordArrival(res *Result, r agent.Route, message message.Message, accepted time.Time, s reader.Sighting) {
+func (c *run) recordArrival(
+	res *Result, r agent.Route, message message.Message, accepted time.Time, s reader.Sighting,
+) {
 	var transit time.Duration
 	if !accepted.IsZero() {
 		transit = max(0, s.At.Sub(accepted))
@@ -527,7 +534,8 @@ func (c *run) recordArrival(res *Result, r agent.Route, message message.Message,
 	if s.Junk {
 		res.Outcome = probes.Junked
 		res.Error = "transit: delivered, but into the junk folder " + probes.Clean(s.Folder)
-		res.Hint = "mark the mail as not junk, or add a filter for the sender; see the guide for your provider in docs/providers"
+		res.Hint = "mark the mail as not junk, or add a filter for the sender; " +
+			"see the guide for your provider in docs/providers"
 		if message.Canary.IsContent {
 			res.Hint = "find out which filter objects to the link or the attachment, since it may stop your users' mail too"
 		}

@@ -8,7 +8,8 @@ import (
 	"mailquorum/probes/receiver"
 )
 
-// noteUnverifiedBounce gives a bounce without a tag to the canaries that were sent before it, to the address that it names.
+// noteUnverifiedBounce gives a bounce without a tag to the canaries that were sent before it, to the address that it
+// names.
 func (c *run) noteUnverifiedBounce(s reader.Sighting) {
 	const clockSkew = 30 * time.Second // of the mailbox's server
 	for _, stored := range c.awaited.Range {
@@ -25,7 +26,8 @@ func (c *run) noteUnverifiedBounce(s reader.Sighting) {
 func (c *run) addClues(res *Result, r agent.Route, fl *inFlight) {
 	if b := fl.bounce.Load(); b != nil {
 		res.Clues = append(res.Clues, b.String())
-		res.Hint = "confirm the bounce in your provider's message trace. It does not quote the test message, so anybody could have sent it"
+		res.Hint = "confirm the bounce in your provider's message trace. " +
+			"It does not quote the test message, so anybody could have sent it"
 	}
 
 	if port, isPort := c.mailboxes[r.Mailbox].Reader.(receiver.HandshakeWatcher); isPort {

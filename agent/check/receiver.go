@@ -17,8 +17,9 @@ import (
 	"mailquorum/probes/smtp"
 )
 
-// ControlRoutes returns a route from each outside sender to this host's receiver, if the options have one. The daemon sends
-// such control canaries when mail is in doubt. If they cannot arrive, it cannot confirm that outbound mail is down.
+// ControlRoutes returns a route from each outside sender to this host's receiver, if the options have one. The daemon
+// sends such control canaries when mail is in doubt. If they cannot arrive, it cannot confirm that outbound mail is
+// down.
 func (o Options) ControlRoutes() (controls []agent.Route) {
 	i := slices.IndexFunc(o.Mailboxes, func(m reader.Config) bool { return m.Protocol == probes.Receiver })
 	if i < 0 {
@@ -50,7 +51,8 @@ type Name struct {
 	Hint    string // what to do about the problem
 }
 
-const hintPort25 = "allow incoming connections to TCP port 25 from anywhere, in this host's firewall and in the cloud's (its security group)"
+const hintPort25 = "allow incoming connections to TCP port 25 from anywhere, " +
+	"in this host's firewall and in the cloud's (its security group)"
 
 // InspectName looks up where mail to a host's public name goes (RFC 5321 section 5.1). alias is another name or
 // an IP address of that host, or "". A failing resolver shows no problem. It blocks for at most 10 s.
@@ -96,14 +98,18 @@ func InspectName(ctx context.Context, resolver smtp.Resolver, host, alias string
 
 		addresses := lookUp(server)
 		f.reached = append(f.reached, addresses...)
-		isOwn := server == host || server == alias || slices.ContainsFunc(addresses, func(a string) bool { return slices.Contains(f.own, a) })
+		isOwn := server == host || server == alias ||
+			slices.ContainsFunc(addresses, func(a string) bool { return slices.Contains(f.own, a) })
 		if !isOwn {
 			f.otherServer = probes.Clean(server)
 		}
 	}
 
 	if isUnsure {
-		return Name{Host: host, Record: "The DNS gave no clear answer about " + host + ". Its MX record should be: " + f.record()}
+		return Name{
+			Host:   host,
+			Record: "The DNS gave no clear answer about " + host + ". Its MX record should be: " + f.record(),
+		}
 	}
 	return f.judge()
 }
@@ -135,10 +141,13 @@ func (f nameFacts) judge() Name {
 		n.Hint = "publish this record: " + f.record()
 	case len(f.reached) == 0:
 		n.Problem = f.host + " has no address in the DNS"
-		n.Hint = "publish an A record for " + f.target + " with this host's public address, or set receiver.name to a name that has one"
+		n.Hint = "publish an A record for " + f.target +
+			" with this host's public address, or set receiver.name to a name that has one"
 	case !slices.ContainsFunc(f.reached, isPublic):
-		n.Problem = fmt.Sprintf("%s has only private addresses (%s), which mail servers on the internet cannot reach", f.host, strings.Join(f.reached, ", "))
-		n.Hint = "set receiver.name to a name with this host's public address. If only /etc/hosts or an internal DNS server gives this answer, " + hintPort25
+		n.Problem = fmt.Sprintf("%s has only private addresses (%s), which mail servers on the internet cannot reach",
+			f.host, strings.Join(f.reached, ", "))
+		n.Hint = "set receiver.name to a name with this host's public address. " +
+			"If only /etc/hosts or an internal DNS server gives this answer, " + hintPort25
 	case f.hasMX:
 		n.Record = "The MX record of " + f.host + " leads to this host."
 	}
@@ -174,6 +183,7 @@ func (n Name) Explain(r *Result) {
 		r.Hint = n.Hint
 	case r.Outcome == probes.Lost:
 		r.Hint = hintPort25 + ". Some clouds open that port only on request. Check that " + n.Host +
-			" has this host's public address. If all that is so, a server on the way may hold the mail: use --deadline to wait longer"
+			" has this host's public address. If all that is so, a server on the way may hold the mail: " +
+			"use --deadline to wait longer"
 	}
 }

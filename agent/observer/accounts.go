@@ -97,7 +97,8 @@ func (a *account) isBroken(isReading bool) bool {
 	return own.InARow >= 2 || own.InARow == 1 && other.InARow >= 2
 }
 
-// UseAccounts says which accounts a route uses. Call it before Restore. Without it, no account is ever taken to be broken.
+// UseAccounts says which accounts a route uses. Call it before Restore. Without it, no account is ever taken to be
+// broken.
 func (o *Observer) UseAccounts(route Route, names Accounts) {
 	o.routes[route].accounts = names
 	o.accounts.named(names.Mailbox)
@@ -106,8 +107,8 @@ func (o *Observer) UseAccounts(route Route, names Accounts) {
 	}
 }
 
-// UsePassword gives the fingerprint of an account's password, which changes when the password does. Call it before Restore.
-// Only accounts with a password have their logins held back.
+// UsePassword gives the fingerprint of an account's password, which changes when the password does. Call it before
+// Restore. Only accounts with a password have their logins held back.
 func (o *Observer) UsePassword(account, fingerprint string) {
 	o.accounts.named(account).Password = fingerprint
 }
@@ -147,8 +148,8 @@ func (a *account) nextLogin(now time.Time, isReading bool, t roster.Timing) (nex
 	return next
 }
 
-// BeginLogin asks whether a login may be tried now. If so, it returns zero, and the caller must follow with RecordLogin.
-// Otherwise it returns when to ask again.
+// BeginLogin asks whether a login may be tried now. If so, it returns zero, and the caller must follow with
+// RecordLogin. Otherwise it returns when to ask again.
 func (o *Observer) BeginLogin(now time.Time, l Login) time.Time {
 	a := o.accounts.named(l.Account)
 	if next := a.nextLogin(now, l.IsReading, o.timing); next.After(now) {

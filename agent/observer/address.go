@@ -78,7 +78,8 @@ func newAddresses(ro *roster.Roster, routes []Route) *addresses {
 func (all *addresses) record(c *observation.Observation) {
 	a := all.routes[routeOf(c)]
 	switch {
-	case a == nil, !c.Sent.After(a.arrived), c.Excuse == excuse.Full: // with a full mailbox, mail to a fresh address would bounce too
+	case a == nil, !c.Sent.After(a.arrived), c.Excuse == excuse.Full:
+	// With a full mailbox, mail to a fresh address would bounce too.
 	case c.Outcome.HasArrived():
 		all.recordArrival(a, c.Sent)
 		if c.Latency <= c.Overdue {
@@ -218,7 +219,8 @@ func (o *Observer) retryOldAddresses(now time.Time, hasCome func(time.Time) bool
 		isKnown := !old.dropping.IsZero()
 		pause := 2 * o.routes[route].timing.Overdue
 		if isKnown || old.tries == 0 {
-			pause = max(pause, o.timing.Retry, min(old.tried.Sub(cmp.Or(old.dropping, old.tried)), o.timing.Scale(maxOldAddressPause)))
+			pause = max(pause, o.timing.Retry,
+				min(old.tried.Sub(cmp.Or(old.dropping, old.tried)), o.timing.Scale(maxOldAddressPause)))
 		}
 
 		switch {
@@ -267,7 +269,8 @@ func (o *Observer) AddressTrouble(route Route) time.Time {
 // recordVariedCanary checks whether an ordinary canary has arrived at a fresh plus address. If so, its route moves
 // there.
 func (o *Observer) recordVariedCanary(route Route, c probes.Canary) {
-	if a := o.addresses.routes[route]; a != nil && c.Outcome.HasArrived() && c.Plus == freshPlus(c.ID) && c.Plus != a.plus {
+	if a := o.addresses.routes[route]; a != nil && c.Outcome.HasArrived() &&
+		c.Plus == freshPlus(c.ID) && c.Plus != a.plus {
 		o.recordFreshAddress(c.AttemptStart(), Extra{Route: route, Kind: FreshAddress, Sent: c.Sent, Plus: c.Plus}, true)
 	}
 }

@@ -18,8 +18,8 @@ import (
 //
 // When an outbound canary fails, or a second inbound one in a row is absent, an outside account sends a control canary
 // straight to the port. If that arrives, both ends work, and the failure counts against the domain. If no mail arrives
-// at all, the port may be closed. If only the domain's mail arrives, the outside account is at fault. If no control canary
-// can be sent, nothing speaks against the port: the failure counts, and our own hosts stay among the suspects.
+// at all, the port may be closed. If only the domain's mail arrives, the outside account is at fault. If no control
+// canary can be sent, nothing speaks against the port: the failure counts, and our own hosts stay among the suspects.
 type ends struct {
 	timing    roster.Timing
 	started   time.Time
@@ -180,7 +180,12 @@ func newEnds(ro *roster.Roster, routes []Route) *ends {
 }
 
 func (e *ends) save(now time.Time) SavedEnds {
-	saved := SavedEnds{Recipient: e.Recipient, Sources: map[string]*source{}, Listened: now, Unchecked: slices.Clone(e.Unchecked)}
+	saved := SavedEnds{
+		Recipient: e.Recipient,
+		Sources:   map[string]*source{},
+		Listened:  now,
+		Unchecked: slices.Clone(e.Unchecked),
+	}
 	for name, s := range e.Sources {
 		saved.Sources[name] = &source{
 			HasArrived: s.HasArrived,
@@ -387,7 +392,8 @@ func (e *ends) step(now time.Time) (due []Extra, next time.Time) {
 	}
 
 	isSending := slices.ContainsFunc(e.order, func(s *sender) bool { return !s.control.IsZero() })
-	if !e.waiting.IsZero() && (!isSending && !e.isControlMissing() || hasCome(e.waiting.Add(e.timing.Scale(controlTimeout)))) {
+	if !e.waiting.IsZero() &&
+		(!isSending && !e.isControlMissing() || hasCome(e.waiting.Add(e.timing.Scale(controlTimeout)))) {
 		e.giveUpPort(now)
 	}
 	return due, next

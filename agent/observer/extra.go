@@ -57,7 +57,8 @@ func (o *Observer) Extras(now time.Time) (due []Extra, next time.Time) {
 		return !at.After(now)
 	}
 	tests := o.addresses.step(now)
-	due = slices.Concat(due, o.checkSpace(now, tests), tests, o.retryOldAddresses(now, hasCome), o.retryLogins(now, hasCome))
+	due = slices.Concat(due, o.checkSpace(now, tests), tests,
+		o.retryOldAddresses(now, hasCome), o.retryLogins(now, hasCome))
 	return due, next
 }
 

@@ -11,7 +11,8 @@ import (
 
 // A sender that loses only a part of its mail passes most control canaries, and would leave the loss with the domain.
 // So once inbound mail keeps vanishing while other mail arrives, the sender mails a series to the region's port. If
-// only a part of that arrives, the scattered losses are the sender's. Many failures in a row still count against the domain.
+// only a part of that arrives, the scattered losses are the sender's. Many failures in a row still count against the
+// domain.
 const (
 	seriesLength = 10 // control canaries in a series; ten find a loss of 30 % in 97 of 100 cases
 	longestGap   = 4  // the most absent canaries in a row that such a loss can explain

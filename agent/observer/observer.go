@@ -2,9 +2,10 @@
 // others. It is pure: it does no I/O, and the caller passes the time.
 //
 // It decides what only the region itself can know: how long mail on a route usually takes (usual.go), whether a
-// part of the monitor is broken, and what has changed on a domain's path (facts.go). Those parts are the host (local.go and
-// restart.go), its port 25 and the outside senders (ends.go), the accounts (accounts.go), and the addresses that a relay
-// may suppress (address.go). Package excuse says which failures they explain, and package verdict whether there is an outage.
+// part of the monitor is broken, and what has changed on a domain's path (facts.go). Those parts are the host (local.go
+// and restart.go), its port 25 and the outside senders (ends.go), the accounts (accounts.go), and the addresses that a
+// relay may suppress (address.go). Package excuse says which failures they explain, and package verdict whether there
+// is an outage.
 //
 // Nothing here is safe for concurrent use.
 package observer
@@ -29,7 +30,8 @@ import (
 	"mailquorum/probes"
 )
 
-// Route identifies a route by its indexes in roster.Roster.Services and roster.Service.Routes, and one variant of its canaries.
+// Route identifies a route by its indexes in roster.Roster.Services and roster.Service.Routes, and one variant of its
+// canaries.
 type Route struct {
 	Service, Route int
 	roster.Variant
@@ -134,7 +136,9 @@ func (o *Observer) Prune(now time.Time) {
 		from.Unreached.prune(before.Add(-roster.Day)) // a restart replays the canaries of a day
 		from.Avoiding.prune(before.Add(-roster.Day))
 		from.Holding.prune(before.Add(-roster.Day))
-		from.Dropped = slices.DeleteFunc(from.Dropped, func(d droppedCanary) bool { return d.Sent.Before(before.Add(-roster.Day)) })
+		from.Dropped = slices.DeleteFunc(from.Dropped, func(d droppedCanary) bool {
+			return d.Sent.Before(before.Add(-roster.Day))
+		})
 	}
 }
 

@@ -37,11 +37,12 @@ func (e *ends) recordBeforeStart(c probes.Canary) {
 }
 
 // RecordStart records that the agent runs again after a restart or a reload. Call it once the canaries of the journal
-// are recorded. isPortKept says that the port has stayed open meanwhile, so that senders only had to wait for the greeting.
+// are recorded. isPortKept says that the port has stayed open meanwhile, so that senders only had to wait for the
+// greeting.
 //
-// A server that has found our port closed may stay away for an hour, so its missing mail is set aside until some arrives.
-// But if that mail was overdue before the host stopped, the restart is unlikely to be the cause. Its failures then go on
-// counting, with our own hosts among the suspects.
+// A server that has found our port closed may stay away for an hour, so its missing mail is set aside until some
+// arrives. But if that mail was overdue before the host stopped, the restart is unlikely to be the cause. Its failures
+// then go on counting, with our own hosts among the suspects.
 func (o *Observer) RecordStart(now time.Time, isPortKept bool) {
 	e := o.ends
 	e.isRunning = true

@@ -45,7 +45,9 @@ func (u *usual) learn(c probes.Canary, slow time.Duration, t roster.Timing) {
 		u.scheduled++
 	}
 	u.fastest = min(cmp.Or(u.fastest, c.Latency), c.Latency)
-	u.latencies = slices.DeleteFunc(u.latencies, func(d time.Duration) bool { return d > max(t.Overdue, heldFactor*u.fastest) })
+	u.latencies = slices.DeleteFunc(u.latencies, func(d time.Duration) bool {
+		return d > max(t.Overdue, heldFactor*u.fastest)
+	})
 	u.limit = 0
 }
 

@@ -69,7 +69,9 @@ type planned struct {
 
 // New returns the pacer of the region with that index, which sends on these routes. isUseful says whether
 // a follow-up canary on a route could show anything now; scheduled ones are sent in any case.
-func New(now time.Time, ro *roster.Roster, region int, routes []observer.Route, isUseful func(observer.Route) bool) *Pacer {
+func New(
+	now time.Time, ro *roster.Roster, region int, routes []observer.Route, isUseful func(observer.Route) bool,
+) *Pacer {
 	p := &Pacer{
 		roster:   ro,
 		timing:   ro.Timing.WithDefaults(),
@@ -240,7 +242,8 @@ func (p *Pacer) planStart(now time.Time) {
 			period := p.roster.PeriodOf(p.roster.Services[service].Name)
 			before := len(p.queue)
 			for _, l := range p.lanes[service] {
-				if l.Variant == (roster.Variant{}) && (now.Sub(l.arrived) > period || l.sent.After(l.arrived)) && started < startDomains {
+				if l.Variant == (roster.Variant{}) && (now.Sub(l.arrived) > period || l.sent.After(l.arrived)) &&
+					started < startDomains {
 					p.queue = append(p.queue, planned{now.Add(time.Duration(started) * p.timing.FollowUp), l})
 				}
 			}

@@ -124,7 +124,8 @@ func (p *Pacer) takeTurns(now time.Time, result *verdict.Result, plan *Plan) {
 // repeatMissedTurn has a monitor of one region send a canary as soon as its network is back. Otherwise it would have no
 // result until its next turn, and would alert that it cannot test.
 func (p *Pacer) repeatMissedTurn(now time.Time, st *schedule, plan *Plan) {
-	if st.missed != nil && p.isUseful(st.missed.Route) && p.sendFollowUp(now, []*lane{st.missed}, replacementSpare, -1, plan) != postponed {
+	if st.missed != nil && p.isUseful(st.missed.Route) &&
+		p.sendFollowUp(now, []*lane{st.missed}, replacementSpare, -1, plan) != postponed {
 		st.missed = nil
 	}
 }
@@ -180,6 +181,10 @@ func (p *Pacer) repeatTurn(now time.Time, st *schedule, v *verdict.Verdict, plan
 }
 
 func (p *Pacer) sendReplacement(now time.Time, st *schedule, v *verdict.Verdict, plan *Plan) {
-	fit := verdict.Doubt{Services: []int{st.service}, Routes: verdict.Set(1<<len(st.routes)-1) &^ v.UnfitRoutes, Mailboxes: ^v.UnfitMailboxes}
+	fit := verdict.Doubt{
+		Services:  []int{st.service},
+		Routes:    verdict.Set(1<<len(st.routes)-1) &^ v.UnfitRoutes,
+		Mailboxes: ^v.UnfitMailboxes,
+	}
 	p.sendFollowUp(now, p.selectLanes(fit), replacementSpare, -1, plan)
 }

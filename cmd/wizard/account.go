@@ -47,13 +47,15 @@ func (a *AccountFlags) AddFlags(f *pflag.FlagSet) {
 
 	o := &a.oauth
 	f.StringVar(&o.method, "method", "",
-		"`WAY` to log in at Microsoft (key, secret, browser) or Google (password, browser, key); default: by the other flags, or the first")
+		"`WAY` to log in at Microsoft (key, secret, browser) or Google (password, browser, key); "+
+			"default: by the other flags, or the first")
 	f.StringVar(&o.clientID, "client-id", "", "`ID` of your application at Microsoft (a GUID) or Google")
 	f.StringVar(&o.key, "key", "",
 		"its certificate with the private key, or a service account's key, as `file:PATH` or env:NAME")
 	f.StringVar(&o.clientSecret, "client-secret", "", "its secret, as `file:PATH` or env:NAME")
 	f.StringVar(&o.expires, "expires", "", "`DAY` on which that secret expires, such as 2028-03-31")
-	f.StringVar(&o.tenant, "tenant", "", "`ID` (a GUID) or a domain of the Microsoft tenant, or its URL in a national cloud; default: the user's domain")
+	f.StringVar(&o.tenant, "tenant", "",
+		"`ID` (a GUID) or a domain of the Microsoft tenant, or its URL in a national cloud; default: the user's domain")
 	f.StringVar(&o.graph, "graph", "", "`URL` of Microsoft Graph in a national cloud")
 }
 
@@ -134,7 +136,8 @@ func (w *accountWizard) askMailbox() error {
 	}
 
 	a := w.flags
-	fields := setup.NewFields(slices.Concat([]string{"username", a.user, "address", a.address}, servers, []string{"ca_file", a.caFile})...)
+	fields := setup.NewFields(slices.Concat([]string{"username", a.user, "address", a.address},
+		servers, []string{"ca_file", a.caFile})...)
 	if a.oauth.method == "password" {
 		w.sketch.AddAccount(w.name, fields)
 		return w.askPassword()
@@ -146,7 +149,8 @@ func (w *accountWizard) askMailbox() error {
 func (w *accountWizard) warnOfTerms() {
 	host, _, _ := strings.Cut(w.flags.smtp, ":")
 	if p, _ := providers.Find(cmp.Or(w.provider.Name, host)); p.Terms != "" {
-		w.cmd.PrintErrf("Warning: %s, so it may close this account. Prefer a provider that allows automated test messages.\n", p.Terms)
+		w.cmd.PrintErrf("Warning: %s, so it may close this account. Prefer a provider that allows automated test messages.\n",
+			p.Terms)
 	}
 }
 
@@ -165,7 +169,11 @@ func (w *accountWizard) checkKind() error {
 }
 
 func (w *accountWizard) askUser() (err error) {
-	q := question{flag: w.flag("user"), text: "Address of a test mailbox that nobody else uses", suggestion: w.earlier.user}
+	q := question{
+		flag:       w.flag("user"),
+		text:       "Address of a test mailbox that nobody else uses",
+		suggestion: w.earlier.user,
+	}
 	q.check = w.checkUser
 	w.flags.user, err = q.ask(w.cmd, w.flags.user)
 	return err
@@ -447,7 +455,8 @@ func (w *accountWizard) askOAuth(fields setup.Fields) error {
 	}
 
 	sharedKey := w.findSharedKey(o.clientID)
-	section := setup.NewFields("method", o.method, "tenant", o.tenant, "client_id", o.clientID, "secret_name", sharedKey, "expires", o.expires)
+	section := setup.NewFields("method", o.method, "tenant", o.tenant, "client_id",
+		o.clientID, "secret_name", sharedKey, "expires", o.expires)
 	w.sketch.AddAccount(w.name, append(fields, "oauth: "+section.String()))
 
 	isNewGrant, err := w.offerGrant()

@@ -23,7 +23,8 @@ var (
 // checkClientID checks the ID of an application at Microsoft. The error does not show it, because it may be the secret.
 func checkClientID(id string) error {
 	if !guidPattern.MatchString(id) {
-		return errors.New("expected the Application (client) ID, which is a GUID such as 00001111-aaaa-2222-bbbb-3333cccc4444")
+		return errors.New("expected the Application (client) ID, " +
+			"which is a GUID such as 00001111-aaaa-2222-bbbb-3333cccc4444")
 	}
 	return nil
 }
@@ -37,8 +38,9 @@ func (w *accountWizard) checkTenant() error {
 	if tenant == "" || tenantPattern.MatchString(tenant) {
 		return nil
 	}
-	return usageErrorf("%s: expected the tenant's GUID, one of its domains, or a national cloud's URL that ends with either, "+
-		"such as https://login.microsoftonline.us/example.us", w.flag("tenant"))
+	return usageErrorf(
+		"%s: expected the tenant's GUID, one of its domains, or a national cloud's URL that ends with either, "+
+			"such as https://login.microsoftonline.us/example.us", w.flag("tenant"))
 }
 
 // usesApplication reports whether the account reaches Graph as an application, which needs a grant for its mailbox.
@@ -95,7 +97,8 @@ func (w *accountWizard) findSharedKey(clientID string) string {
 	if w.flags.oauth.key == "" {
 		return name
 	}
-	if key, err := ReadSecretFlag(w.flags.oauth.key); err == nil && key.RevealValue() == w.former.Secrets[name].RevealValue() {
+	if key, err := ReadSecretFlag(w.flags.oauth.key); err == nil &&
+		key.RevealValue() == w.former.Secrets[name].RevealValue() {
 		return name
 	}
 	return ""

@@ -86,7 +86,8 @@ func (w *accountWizard) askOutsideKind() error {
 func (w *accountWizard) askRelay() error {
 	a := &w.flags
 	if a.imap != "" || a.oauth != (oauthFlags{}) {
-		return usageErrorf("a relay takes only a password, and has no mailbox: remove %s and the flags for OAuth", w.flag("imap"))
+		return usageErrorf("a relay takes only a password, and has no mailbox: remove %s and the flags for OAuth",
+			w.flag("imap"))
 	}
 
 	servers, err := w.findRelayServer()

@@ -79,7 +79,8 @@ func (o DomainAdd) add(cmd *Console, domain string) error {
 
 	for _, name := range outside {
 		if mailDomain(w.former.File.Accounts[name].Address) == w.name {
-			cmd.PrintErrf("Warning: %s has an address at %s, so it cannot be an outside account for that domain.\n", name, w.name)
+			cmd.PrintErrf("Warning: %s has an address at %s, so it cannot be an outside account for that domain.\n",
+				name, w.name)
 			continue
 		}
 
@@ -163,7 +164,8 @@ func (o DomainAdd) checkIsNew(w *domainWizard, domain string) error {
 	}
 
 	if slices.ContainsFunc(o.mailboxes, func(address string) bool { return !slices.Contains(d.Mailboxes, address) }) {
-		return finalError{fmt.Errorf("%s has %s already. To give it additional mailboxes, list them under its `mailboxes` and run `%s`",
+		return finalError{fmt.Errorf("%s has %s already. "+
+			"To give it additional mailboxes, list them under its `mailboxes` and run `%s`",
 			w.host.File, domain, w.host.Command("apply"))}
 	}
 

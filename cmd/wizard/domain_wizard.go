@@ -42,7 +42,8 @@ func (o *domainFlags) AddFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&o.gateway, "gateway", "",
 		"`NAME` of the company that filters the domain's mail, or none; default: by its MX")
-	f.StringVar(&o.bypass, "bypass", "", "`ADDRESS` at which outside mail reaches the account without passing through the gateway")
+	f.StringVar(&o.bypass, "bypass", "",
+		"`ADDRESS` at which outside mail reaches the account without passing through the gateway")
 	f.BoolVar(&o.noCheck, "no-check", false, "write the files without sending a test message first")
 	f.BoolVar(&o.dryRun, "dry-run", false, "show the file, and write nothing")
 }
@@ -108,7 +109,8 @@ func (w *domainWizard) runStep(wayOut string, attempt func() error, undo func())
 func (w *domainWizard) askAfterFailure(failure error, wayOut string) (string, error) {
 	choices := []string{"retry", wayOut}
 	if errors.Is(failure, errCanaryFailed) {
-		w.cmd.PrintErrln("\nThe test message failed. If you keep this step, the monitor will report the failure until it is fixed.")
+		w.cmd.PrintErrln("\nThe test message failed. " +
+			"If you keep this step, the monitor will report the failure until it is fixed.")
 		choices = []string{"retry", "keep", wayOut}
 	} else {
 		w.cmd.PrintError(failure)
@@ -199,7 +201,8 @@ func (w *domainWizard) findGateway() error {
 	default:
 		w.survey, err = providers.Survey(w.cmd.Context(), w.cmd.resolver(), w.name)
 		if err != nil {
-			w.cmd.PrintErrf("The MX of %s is not known: %v.\nIf a gateway filters its mail, add `gateway: NAME` to the domain.\n", w.name, err)
+			w.cmd.PrintErrf("The MX of %s is not known: %v.\nIf a gateway filters its mail, add `gateway: "+
+				"NAME` to the domain.\n", w.name, err)
 		} else {
 			w.domain.Gateway = w.nameGateway()
 		}
@@ -214,7 +217,8 @@ func (w *domainWizard) nameGateway() string {
 
 	switch {
 	case w.survey.Gateway != "":
-		w.cmd.PrintErrf("According to the MX record, the gateway is %s.\n", roster.Provider{Kind: roster.Gateway, Name: w.survey.Gateway})
+		w.cmd.PrintErrf("According to the MX record, the gateway is %s.\n",
+			roster.Provider{Kind: roster.Gateway, Name: w.survey.Gateway})
 		return w.survey.Gateway
 	case path.Owners(host)&path.OfKind(roster.Mailbox) != 0:
 		w.cmd.PrintErrln("According to the MX record, there is no gateway.")
@@ -241,7 +245,8 @@ func checkNameFlag(flag, name, example string) error {
 	if config.NameFrom(name) == name {
 		return nil
 	}
-	return usageErrorf("--%s: expected 1 to 32 characters of a-z, 0-9, '.' and '-', such as %s", flag, cmp.Or(config.NameFrom(name), example))
+	return usageErrorf("--%s: expected 1 to 32 characters of a-z, 0-9, '.' and '-', such as %s",
+		flag, cmp.Or(config.NameFrom(name), example))
 }
 
 // tryOutside adds an account of the sketch, or the regions, to the domain's outside accounts, and sends a
@@ -255,7 +260,8 @@ func (w *domainWizard) tryOutside(name string) error {
 	a := w.draft.File.Accounts[name]
 	if a.CanSend() && w.domain.Gateway != "" && w.bypass != "" {
 		if strings.EqualFold(mailDomain(w.bypass), w.name) {
-			return usageErrorf("--bypass: expected an address of the same mailbox in another domain than %s, whose MX is not the gateway", w.name)
+			return usageErrorf("--bypass: expected an address of the same mailbox in another domain than %s, "+
+				"whose MX is not the gateway", w.name)
 		}
 		w.domain.Bypass = w.bypass
 		if err := w.read(); err != nil {
@@ -362,8 +368,9 @@ func (w *domainWizard) describeGaps() (gaps []string) {
 		gaps = append(gaps, fmt.Sprintf("Outbound mail from %s is not monitored.", w.name))
 	}
 	if len(w.lateRoutes) > 0 {
-		gaps = append(gaps, fmt.Sprintf("The relay's test message has not arrived yet. Exempt it from greylisting, and then run `%s`.",
-			w.host.Command("check "+strings.Join(w.lateRoutes, " ")+" --deadline 15m")))
+		gaps = append(gaps,
+			fmt.Sprintf("The relay's test message has not arrived yet. Exempt it from greylisting, and then run `%s`.",
+				w.host.Command("check "+strings.Join(w.lateRoutes, " ")+" --deadline 15m")))
 	}
 	if w.bypass != w.domain.Bypass {
 		gaps = append(gaps, "--bypass was left out, because it needs a gateway and an outside account that sends.")

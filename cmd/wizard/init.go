@@ -58,13 +58,16 @@ func (o *Init) AddFlags(cmd *cobra.Command) {
 	})
 
 	f := cmd.Flags()
-	f.StringVar(&o.receiver, "receiver", "", "public `NAME` at which this host receives outbound test messages on port 25, or none")
-	f.StringVar(&o.name, "name", "", "`NAME` of the monitor, which cannot change later; default: one such as monitor-3f9a2c")
+	f.StringVar(&o.receiver, "receiver", "",
+		"public `NAME` at which this host receives outbound test messages on port 25, or none")
+	f.StringVar(&o.name, "name", "",
+		"`NAME` of the monitor, which cannot change later; default: one such as monitor-3f9a2c")
 	f.StringVar(&o.region, "region", "", "`NAME` of this host's region, such as eu-west; default: the host's name")
 	f.StringVar(&o.listen, "listen", config.DefaultListen, "`HOST:PORT` of the status page and the metrics")
 	f.StringVar(&o.pagerKey, "pagerduty-key", "", "integration key of the Events API v2, as `file:PATH` or env:NAME")
 	f.StringVar(&o.pagerURL, "pagerduty-url", "", "`URL` of that API, such as https://events.eu.pagerduty.com")
-	f.StringVar(&o.ticketsTo, "tickets-to", "", "mail `ADDRESS` for tickets, which report problems that can wait until the morning")
+	f.StringVar(&o.ticketsTo, "tickets-to", "",
+		"mail `ADDRESS` for tickets, which report problems that can wait until the morning")
 	f.StringVar(&o.deadMan, "dead-man", "", "URL of a dead-man switch, as `file:PATH` or env:NAME")
 	f.BoolVar(&o.noControls, "no-controls", false,
 		"do not use the resolvers of Cloudflare, Quad9 and OpenDNS to test this host's own network")
@@ -184,7 +187,8 @@ func (o Init) checkFresh(cmd *Console, h setup.LocalHost) (isSetUp bool, err err
 			h.File, o.account.user, h.Command("apply"))
 	}
 
-	fmt.Fprintf(cmd.OutOrStdout(), "This host is already set up, so nothing was changed. To change it, edit %s and run `%s`.\n",
+	fmt.Fprintf(cmd.OutOrStdout(),
+		"This host is already set up, so nothing was changed. To change it, edit %s and run `%s`.\n",
 		h.File, h.Command("apply"))
 	return true, nil
 }
@@ -201,7 +205,8 @@ func addPathComments(w *domainWizard) {
 	switch senders {
 	case 0:
 		s.AddAccountComment("To monitor inbound mail, fill in this relay, put its password into secrets/relay,")
-		s.AddAccountComment("and set `outside: [" + strings.Join(append([]string{relayName}, w.domain.Outside...), ", ") + "]` under the domain:")
+		s.AddAccountComment("and set `outside: [" + strings.Join(append([]string{relayName}, w.domain.Outside...), ", ") +
+			"]` under the domain:")
 		s.AddAccountComment("relay: {username: NAME, address: canary@example.net, smtp: smtp.example.net}")
 	case 1:
 		s.AddLine("\n# With one sender, an alert cannot always say whether the sender or the domain is at fault.")
@@ -209,7 +214,8 @@ func addPathComments(w *domainWizard) {
 	}
 
 	if receivers == 0 {
-		s.AddLine("\n# To monitor outbound mail, open port 25, add regions to the domain's outside, and give this host's public name:")
+		s.AddLine("\n# To monitor outbound mail, open port 25, add regions to the domain's outside, " +
+			"and give this host's public name:")
 		s.AddLine("# receiver: {name: mon1.example.net}")
 	}
 }
@@ -229,7 +235,8 @@ func (o Init) addSettings(w *domainWizard, receiver string) {
 	s := w.sketch
 	if !o.noControls {
 		if resolvers := findControls(w.cmd.Context(), w.cmd.Network.Dial); len(resolvers) > 0 {
-			s.AddLine("\n# Each region queries these public resolvers to check that its own network works.\ncontrols: [%s]", strings.Join(resolvers, ", "))
+			s.AddLine("\n# Each region queries these public resolvers to check that its own network works.\ncontrols: [%s]",
+				strings.Join(resolvers, ", "))
 		}
 	}
 
@@ -242,10 +249,12 @@ func (o Init) addSettings(w *domainWizard, receiver string) {
 	if w.host.State.Newest != nil {
 		name = w.host.State.Newest.Roster.Cluster
 	}
-	s.AddLine("\n# The monitor's name. Do not change it, because it is part of the key that identifies each alert.\n%s", setup.NewFields("name", cmp.Or(o.name, name))[0])
+	s.AddLine("\n# The monitor's name. Do not change it, because it is part of the key that identifies each alert.\n%s",
+		setup.NewFields("name", cmp.Or(o.name, name))[0])
 
 	regions := strings.ReplaceAll(setup.SuggestRegions(w.region, receiver, nil), "\n", "\n# ")
-	s.AddLine("\n# A single host can mistake its own problems for an outage. To avoid that, list three regions and run: mailquorum region add")
+	s.AddLine("\n# A single host can mistake its own problems for an outage. " +
+		"To avoid that, list three regions and run: mailquorum region add")
 	s.AddLine("# %s", regions)
 }
 
@@ -274,7 +283,8 @@ func findControls(ctx context.Context, dial probes.DialFunc) (controls []string)
 func (o Init) writeNextSteps(w *domainWizard) {
 	out, h, n := w.cmd.OutOrStdout(), w.host, w.node()
 	fmt.Fprintf(out, "\nWrote %s, with its secrets beside it.\nStart the monitor:\n\n  %s\n\n", h.File, h.StartCommand())
-	fmt.Fprintf(out, "It sends a test message every %s, and shows the results at\n%s.", n.File.Intervals(n.File.Services...), n.LocalURL)
+	fmt.Fprintf(out, "It sends a test message every %s, and shows the results at\n%s.",
+		n.File.Intervals(n.File.Services...), n.LocalURL)
 	if len(n.Destinations) > 0 {
 		fmt.Fprint(out, " To send a test alert: ", h.Command("alert test"))
 	}
@@ -288,7 +298,8 @@ func (o Init) writeNextSteps(w *domainWizard) {
 		gaps = append(gaps, "Until you add a dead-man switch, nobody is notified if this host goes down.")
 	}
 	if !o.noControls && len(n.Controls) == 0 {
-		gaps = append(gaps, "No public resolver answers here, so it cannot test this host's own network. Add `controls` to the file.")
+		gaps = append(gaps,
+			"No public resolver answers here, so it cannot test this host's own network. Add `controls` to the file.")
 	}
 
 	for _, gap := range gaps {

@@ -29,12 +29,14 @@ func (o Init) askAlerts(cmd *Console, s *setup.Sketch, watchedDomain string) err
 	}
 
 	if key.Empty() {
-		s.AddLine("\n# To get alerts at a pager, add `%s: {type: pagerduty}` under destinations, its key as secrets/%[1]s,", pagerName)
+		s.AddLine("\n# To get alerts at a pager, add `%s: {type: pagerduty}` under destinations, its key as secrets/%[1]s,",
+			pagerName)
 		s.AddLine("# and `page: [%s]` under alerts. For other pagers, see docs/works-with.md.", pagerName)
 		s.AddLine("# Until then, alerts go where tickets go.")
 	}
 	if address == "" {
-		s.AddLine("\n# For tickets, add `%s: {type: mail, to: ADDRESS}` under destinations, and `ticket: [%[1]s]` under alerts.", ticketsName)
+		s.AddLine("\n# For tickets, add `%s: {type: mail, to: ADDRESS}` under destinations, and `ticket: "+
+			"[%[1]s]` under alerts.", ticketsName)
 	}
 	if key.Empty() && address == "" {
 		return nil
@@ -52,7 +54,8 @@ func (o Init) askAlerts(cmd *Console, s *setup.Sketch, watchedDomain string) err
 		s.AddLine("  %s: %s", ticketsName, setup.NewFields("type", string(config.Mail), "to", address))
 	}
 
-	s.AddLine("\n# An alert is sent once mail has been blocked for two minutes. With `for: 0s`, it is sent as soon as the outage is known.")
+	s.AddLine("\n# An alert is sent once mail has been blocked for two minutes. " +
+		"With `for: 0s`, it is sent as soon as the outage is known.")
 	s.AddLine("# Tickets report problems that can wait until the morning.\nalerts:\n  %s", strings.Join(alerts, "\n  "))
 	return nil
 }
@@ -128,7 +131,8 @@ func (o Init) readDeadMan(cmd *Console) (secret.Secret, error) {
 // addDeadMan adds the dead-man switch to the sketch, or a comment if there is no URL.
 func addDeadMan(s *setup.Sketch, url secret.Secret) {
 	if url.Empty() {
-		s.AddLine("\n# If the monitor itself stops, a service such as healthchecks.io can alert you. Put its URL into secrets/%s, and add:",
+		s.AddLine("\n# If the monitor itself stops, a service such as healthchecks.io can alert you. "+
+			"Put its URL into secrets/%s, and add:",
 			config.DeadManSecret)
 		s.AddLine("# dead_man: {}")
 		return

@@ -66,7 +66,12 @@ func (w *domainWizard) addReceiver(flag string) (name string, err error) {
 
 	before := w.domain
 	err = w.runStep("skip", func() (err error) {
-		q := question{flag: "--receiver", text: "Public name of this host " + skipHint(name), suggestion: name, isOptional: true}
+		q := question{
+			flag:       "--receiver",
+			text:       "Public name of this host " + skipHint(name),
+			suggestion: name,
+			isOptional: true,
+		}
 		q.check = checkPublicName
 		name, err = q.ask(w.cmd, flag)
 		name = strings.ToLower(strings.TrimSuffix(name, "."))

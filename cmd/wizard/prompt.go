@@ -169,5 +169,6 @@ func ReadSecretFlag(ref string) (secret.Secret, error) {
 		}
 		return config.CleanSecret(secret.New(string(content)), true)
 	}
-	return secret.Secret{}, errors.New("expected file:PATH or env:NAME. If you wrote the secret itself here, change that secret")
+	return secret.Secret{},
+		errors.New("expected file:PATH or env:NAME. If you wrote the secret itself here, change that secret")
 }

@@ -91,7 +91,13 @@ type tally struct {
 // Build returns a ZIP archive of text files. If the history cannot be read, the archive says so. The error wraps
 // api.ErrInvalid if there are too many test messages.
 func Build(facts Facts) ([]byte, error) {
-	r := &report{Facts: facts, Tallies: map[string]*tally{}, HasMessages: map[string]bool{}, masker: newMasker(), mailOf: map[string]string{}}
+	r := &report{
+		Facts:       facts,
+		Tallies:     map[string]*tally{},
+		HasMessages: map[string]bool{},
+		masker:      newMasker(),
+		mailOf:      map[string]string{},
+	}
 	r.templates = template.Must(template.New("").Funcs(r.templateFuncs()).Parse(layout))
 
 	r.learnServices()
@@ -193,7 +199,8 @@ func (r *report) writeMessages(w io.Writer) (err error) {
 		}
 	})
 	if count > maxMessages {
-		return fmt.Errorf("%w: that time has %d test messages, and a report holds %d: choose a shorter time", api.ErrInvalid, count, maxMessages)
+		return fmt.Errorf("%w: that time has %d test messages, and a report holds %d: choose a shorter time",
+			api.ErrInvalid, count, maxMessages)
 	}
 
 	r.Damaged = damaged
@@ -262,8 +269,10 @@ func (r *report) templateFuncs() template.FuncMap {
 		"duration": func(d time.Duration) time.Duration { return d.Round(time.Millisecond) },
 		"lines":    func(s string) []string { return strings.FieldsFunc(s, func(r rune) bool { return r == '\n' }) },
 
-		"isAccepted":    func(receipt store.Receipt) bool { return receipt.State == store.Sent },
-		"isOwnEvent":    func(e api.Event) bool { return slices.Contains(ownEvents, e.What) },
-		"hasOwnSummary": func(s api.Subject) bool { return incident.IsKind(s.Kind()) || slices.Contains(ownTickets, s.Kind()) },
+		"isAccepted": func(receipt store.Receipt) bool { return receipt.State == store.Sent },
+		"isOwnEvent": func(e api.Event) bool { return slices.Contains(ownEvents, e.What) },
+		"hasOwnSummary": func(s api.Subject) bool {
+			return incident.IsKind(s.Kind()) || slices.Contains(ownTickets, s.Kind())
+		},
 	}
 }

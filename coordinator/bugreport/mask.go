@@ -27,7 +27,8 @@ func newMasker() *masker {
 
 // ordinaryWords identify nobody, and stay even if something has one as its name. Otherwise an account
 // named relay would make "Relay access denied" unreadable.
-var ordinaryWords = strings.Fields(`a account alerts bounces email gateway imap in inbound inbox inside internal junk localhost
+var ordinaryWords = strings.Fields(
+	`a account alerts bounces email gateway imap in inbound inbox inside internal junk localhost
 	mail mailbox mailquorum monitor mx on-call out outbound outside pager regions relay sender sent server smtp spam tenant test the tickets unknown`)
 
 // name returns the placeholder of a name. From then on, text finds that name too. kind is the word before the number.
@@ -66,7 +67,8 @@ func (m *masker) name(kind, name string) string {
 // ownName is name for something of the operator's, of which a server may also quote a part: the user
 // in an address, a host without its domain, or the company in a domain. It keeps the port of a server.
 func (m *masker) ownName(kind, name string) string {
-	if host, port, err := net.SplitHostPort(name); err == nil && kind == "host" && !strings.ContainsFunc(port, unicode.IsLetter) {
+	if host, port, err := net.SplitHostPort(name); err == nil && kind == "host" &&
+		!strings.ContainsFunc(port, unicode.IsLetter) {
 		return m.ownName(kind, host) + ":" + port
 	}
 
@@ -94,21 +96,34 @@ var shapes = []struct {
 	accepts func(string) bool // nil: every match
 }{
 	// Reply codes, dates, times, durations, the words of protocols, and Microsoft's error codes.
-	{"", regexp.MustCompile(`^((\d{3}-)?[245]\.\d{1,3}\.\d{1,3}|\d{4}-\d\d-\d\d(T[\d:.]+Z)?|(\d{1,3}(\.\d+)?(h|ms|m|s))+)\b`), nil},
+	{
+		"", regexp.MustCompile(
+			`^((\d{3}-)?[245]\.\d{1,3}\.\d{1,3}|\d{4}-\d\d-\d\d(T[\d:.]+Z)?|(\d{1,3}(\.\d+)?(h|ms|m|s))+)\b`), nil,
+	},
 	{"", regexp.MustCompile(`^(TLSv?1[._]\d|XOAUTH2|SMTPUTF8|UTF8[A-Z]+|8BITMIME|RFC\d{3,4}|AADSTS\d+)\b`), nil},
 	{"", regexp.MustCompile(`^(RESOLVER|STOREDRV|QUEUE|ROUTING|TRANSPORT)(\.[A-Z]\w+)?\.[A-Z][a-z]\w+`), nil},
 
 	{"url", regexp.MustCompile(`^(\pL+://|[\w.-]+\.\pL{2,}(:\d+)?[/?]\pL)[^\s<>"]*`), nil},
 	{"address", regexp.MustCompile(`^("[^"]*"|[\pL\d][^\s<>()\[\],;:"@]*)@([\pL\w\\.-]*[\pL\d])?`), nil},
-	{"address", regexp.MustCompile(`(?i)^[\pL\d][\pL\w.+=-]*(%40|=40|&#64;|&#x40;|=)[\pL\w.-]+\.\pL{2,}`), nil}, // its @ is encoded
-	{"name", regexp.MustCompile(`(?i)^(cn|ou|dc|o)=[^,/;>)\]]+`), nil},                                          // a part of a directory's name
-	{"name", regexp.MustCompile(`^"[^"]*" ?<[^<>]*>`), nil},                                                     // a display name with its address
-	{"name", regexp.MustCompile(`^[^\s…]*(…|\\x[89a-f])\S*`), nil},                                              // it was shortened, or is not ASCII
-	{"user", regexp.MustCompile(`^[\pL\w-]+\\+[\pL\w.-]+`), nil},                                                // DOMAIN\user
+	// Its @ is encoded.
+	{"address", regexp.MustCompile(`(?i)^[\pL\d][\pL\w.+=-]*(%40|=40|&#64;|&#x40;|=)[\pL\w.-]+\.\pL{2,}`), nil},
+	// A part of a directory's name.
+	{"name", regexp.MustCompile(`(?i)^(cn|ou|dc|o)=[^,/;>)\]]+`), nil},
+	// A display name with its address.
+	{"name", regexp.MustCompile(`^"[^"]*" ?<[^<>]*>`), nil},
+	// It was shortened, or is not ASCII.
+	{"name", regexp.MustCompile(`^[^\s…]*(…|\\x[89a-f])\S*`), nil},
+	// DOMAIN\user.
+	{"user", regexp.MustCompile(`^[\pL\w-]+\\+[\pL\w.-]+`), nil},
 	{"ip", regexp.MustCompile(`^\d{1,3}(\.\d{1,3}){3}`), nil},
-	{"ip", regexp.MustCompile(`(?i)^(([\da-f]{1,4}:){3,}[\da-f:]*[\da-f]|([\da-f]{1,4}:)*[\da-f]{0,4}::([\da-f:]*[\da-f])?)(\.\d+)*`), nil},
+	{
+		"ip", regexp.MustCompile(
+			`(?i)^(([\da-f]{1,4}:){3,}[\da-f:]*[\da-f]|([\da-f]{1,4}:)*[\da-f]{0,4}::([\da-f:]*[\da-f])?)(\.\d+)*`), nil,
+	},
 	{"host", regexp.MustCompile(`^[\pL\d][\pL\w.-]*\.\pL[\pL\w-]+`), nil},
-	{"id", regexp.MustCompile(`^[\pL\d][\pL\w+.-]{4,}[\pL\d]`), func(s string) bool { return strings.ContainsFunc(s, unicode.IsDigit) }},
+	{"id", regexp.MustCompile(`^[\pL\d][\pL\w+.-]{4,}[\pL\d]`), func(s string) bool {
+		return strings.ContainsFunc(s, unicode.IsDigit)
+	}},
 }
 
 // labelledName matches a name that only the word before it gives away.
@@ -153,7 +168,8 @@ func (m *masker) matchStart(text string) (kind string, length int) {
 	}
 
 	for end, r := range text[:min(len(text), longestName)] + " " {
-		isSmallNumber := end <= 3 && !strings.ContainsFunc(text[:end], unicode.IsLetter) // more likely a reply code than an ID
+		// More likely a reply code than an ID.
+		isSmallNumber := end <= 3 && !strings.ContainsFunc(text[:end], unicode.IsLetter)
 		if !isOfWord(r) && !isSmallNumber && m.placeholders[strings.ToLower(text[:end])] != "" {
 			kind, length = "name", end
 		}

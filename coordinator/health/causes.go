@@ -49,7 +49,10 @@ const (
 
 // Kinds returns all kinds of cause, sorted.
 func Kinds() []api.SubjectKind {
-	return []api.SubjectKind{Address, Cleanup, ClosedPort, Credential, Declared, DuplicateKey, MissedOutage, NoLink, NoVote, Refusal, OldConfig, SlowHost, NoDisk}
+	return []api.SubjectKind{
+		Address, Cleanup, ClosedPort, Credential, Declared, DuplicateKey, MissedOutage,
+		NoLink, NoVote, Refusal, OldConfig, SlowHost, NoDisk,
+	}
 }
 
 // IsKind reports whether k is a kind of cause.
@@ -255,8 +258,8 @@ func findCredentials(c causes, n Node) {
 	}
 }
 
-// findMailboxCauses finds the mailboxes in which some region cannot delete its canaries, and those whose plain address gets
-// no mail. Their tickets stay as they are while more urgent faults may have pushed that out of a report.
+// findMailboxCauses finds the mailboxes in which some region cannot delete its canaries, and those whose plain address
+// gets no mail. Their tickets stay as they are while more urgent faults may have pushed that out of a report.
 func (v View) findMailboxCauses(c causes, tickets []Ticket) {
 	isUnsure := slices.ContainsFunc(v.Nodes, func(n Node) bool { return n.Fresh && n.Report.MayOmitFaults() })
 	for _, t := range tickets {

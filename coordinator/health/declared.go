@@ -53,8 +53,8 @@ func describeEnding(s api.Subject) wording.Notification {
 	return wording.MonitorTicketOver(s.Kind(), s.Provider())
 }
 
-// findDeclared finds the incidents that providers have declared. An open ticket stays while its feed cannot be read, and
-// at a coordinator that has never seen its notice.
+// findDeclared finds the incidents that providers have declared. An open ticket stays while its feed cannot be read,
+// and at a coordinator that has never seen its notice.
 func (v View) findDeclared(now time.Time, c causes, tickets []Ticket) {
 	declared := map[api.Subject]Declaration{}
 	for _, d := range v.Declared {

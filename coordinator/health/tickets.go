@@ -82,7 +82,15 @@ type Change struct {
 
 // trigger returns the change that opens a ticket for the cause.
 func (c cause) trigger(alert api.AlertID, at time.Time) Change {
-	return Change{Action: store.Trigger, Alert: alert, At: at, Text: c.text, Incident: c.incident, Services: c.services, Link: c.link}
+	return Change{
+		Action:   store.Trigger,
+		Alert:    alert,
+		At:       at,
+		Text:     c.text,
+		Incident: c.incident,
+		Services: c.services,
+		Link:     c.link,
+	}
 }
 
 // Tracker times the causes. The zero value is ready. Its timers begin anew with each start, and all

@@ -7,8 +7,8 @@ import (
 	"mailquorum/internal/instant"
 )
 
-// forgetFuture moves each time of a restored state that is later than now to now. The clock may have been set back since
-// the state was saved, and new trouble would then be taken for a part of an incident that has already closed.
+// forgetFuture moves each time of a restored state that is later than now to now. The clock may have been set back
+// since the state was saved, and new trouble would then be taken for a part of an incident that has already closed.
 func (s *state) forgetFuture(now time.Time) {
 	limit := func(times ...*time.Time) {
 		for _, t := range times {

@@ -127,7 +127,8 @@ func (m *Machine) accountCondition(v *verdict.Verdict) (c condition) {
 
 		since := b.Account.Since
 		last := b.Account.Last
-		if i := slices.IndexFunc(b.Faults, func(f vote.Fault) bool { return f.Part == vote.PartMailbox }); i >= 0 && since.IsZero() {
+		isMailbox := func(f vote.Fault) bool { return f.Part == vote.PartMailbox }
+		if i := slices.IndexFunc(b.Faults, isMailbox); i >= 0 && since.IsZero() {
 			// Only the region's own clock says when that began, so wait by ours.
 			c.wait = m.timing.Ticket
 			continue
@@ -237,7 +238,12 @@ const changeWait = time.Minute
 // seen.
 func (m *Machine) changeCondition(v *verdict.Verdict) condition {
 	notes := recentChanges(m.view, v)
-	return condition{holds: notes != nil, isOver: notes == nil && !v.IsAlone(), wait: m.timing.Scale(changeWait), notes: notes}
+	return condition{
+		holds:  notes != nil,
+		isOver: notes == nil && !v.IsAlone(),
+		wait:   m.timing.Scale(changeWait),
+		notes:  notes,
+	}
 }
 
 // survey is the conditions of all services of a provider.
@@ -298,7 +304,12 @@ func (e *episode) update(m *Machine, kind *episodeKind) []Transition {
 	case isDue:
 		n = e.join(w, kind, s)
 	case e.isOpen() && hasLasted(&e.OverSince, w.now, s.isOver, e.duration(kind.holdDown(w.timing), w.timing)):
-		n = Transition{Kind: TransitionClosed, State: api.IncidentClosed, Services: e.Services, Message: m.episodeEnding(kind, e.Services)}
+		n = Transition{
+			Kind:     TransitionClosed,
+			State:    api.IncidentClosed,
+			Services: e.Services,
+			Message:  m.episodeEnding(kind, e.Services),
+		}
 		n.Text = n.Message.Summary
 		e.Services = nil
 		e.Notes = nil

@@ -74,7 +74,11 @@ func (w *view) episodeText(kind *episodeKind, e *episode, s survey) wording.Noti
 func regionalText(w *view, t wording.Trouble, s survey) wording.Notification {
 	var faults []wording.RegionalFault
 	for _, v := range s.hit {
-		faults = append(faults, wording.RegionalFault{MailFlow: w.flowOf(v.Service), Regions: sortedSet(regionalRegions(v)), Cause: v.Regional[0].Cause})
+		faults = append(faults, wording.RegionalFault{
+			MailFlow: w.flowOf(v.Service),
+			Regions:  sortedSet(regionalRegions(v)),
+			Cause:    v.Regional[0].Cause,
+		})
 	}
 	return t.RegionalTicket(faults, s.hit[0].Q, s.hit[0].N)
 }
@@ -109,7 +113,12 @@ func contentText(w *view, t wording.Trouble, s survey) wording.Notification {
 	}
 
 	trouble := v.Content.Trouble
-	return t.ContentTicket(wording.ContentFault{Cause: trouble.Cause, IsShare: v.Content.IsShare, IsWide: trouble.Tried != nil, Filters: w.filtersOf(v)})
+	return t.ContentTicket(wording.ContentFault{
+		Cause:   trouble.Cause,
+		IsShare: v.Content.IsShare,
+		IsWide:  trouble.Tried != nil,
+		Filters: w.filtersOf(v),
+	})
 }
 
 func mailboxText(w *view, t wording.Trouble, s survey) wording.Notification {
@@ -138,7 +147,13 @@ func contentSummary(_ *view, s survey) string {
 func (w *view) routeFaults(hit []*verdict.Verdict) (faults []wording.RouteFault) {
 	for _, v := range hit {
 		for _, sh := range v.ByRoute {
-			f := wording.RouteFault{MailFlow: w.flowOf(v.Service), Routes: sh.Routes, Cause: sh.Cause, Failed: sh.Failed, IsAtOutside: sh.IsOutsiders}
+			f := wording.RouteFault{
+				MailFlow:    w.flowOf(v.Service),
+				Routes:      sh.Routes,
+				Cause:       sh.Cause,
+				Failed:      sh.Failed,
+				IsAtOutside: sh.IsOutsiders,
+			}
 			f.Condition = sh.Condition()
 			if len(sh.Routes) == 1 {
 				f.Outside, f.Next, _ = routeProviders(w.service(v.Service).Path, sh.Routes[0])
@@ -162,7 +177,12 @@ func (w *view) mailboxFaults(s survey) (faults []wording.MailboxFault) {
 	for _, v := range s.hit {
 		for _, box := range v.Mailboxes {
 			if slices.Contains(s.notes, box.Address) {
-				faults = append(faults, wording.MailboxFault{Address: box.Address, Cause: box.Cause, IsBlocked: box.IsBlocked, Providers: w.filtersOf(v)})
+				faults = append(faults, wording.MailboxFault{
+					Address:   box.Address,
+					Cause:     box.Cause,
+					IsBlocked: box.IsBlocked,
+					Providers: w.filtersOf(v),
+				})
 			}
 		}
 	}
@@ -195,16 +215,18 @@ func (w *view) untestable(hit []*verdict.Verdict) wording.Untestable {
 	return u
 }
 
-// refusedLogin matches the replies with which SMTP (RFC 4954 section 6), IMAP (RFC 5530) and OAuth (RFC 6749 section 5.2)
-// servers refuse credentials.
-var refusedLogin = regexp.MustCompile(`(?i)\b53[45]\b|AUTHENTICATIONFAILED|\[EXPIRED\]|(login|authenticat\w+) failed|invalid[_ ](client|grant|credentials)`)
+// refusedLogin matches the replies with which SMTP (RFC 4954 section 6), IMAP (RFC 5530) and OAuth (RFC 6749 section
+// 5.2) servers refuse credentials.
+var refusedLogin = regexp.MustCompile(
+	`(?i)\b53[45]\b|AUTHENTICATIONFAILED|\[EXPIRED\]|(login|authenticat\w+) failed|invalid[_ ](client|grant|credentials)`)
 
 // refusals returns the refused accounts of some services, each once, and refused logins first.
 func (w *view) refusals(hit []*verdict.Verdict) (all []wording.AccountRefusal) {
 	for _, v := range hit {
 		for _, b := range v.Ballots {
 			for _, r := range w.refusalsIn(b) {
-				r.IsGone = r.IsReading && slices.ContainsFunc(v.Mailboxes, func(box verdict.Mailbox) bool { return box.Address == r.Account.Address })
+				r.IsGone = r.IsReading &&
+					slices.ContainsFunc(v.Mailboxes, func(box verdict.Mailbox) bool { return box.Address == r.Account.Address })
 				i := slices.IndexFunc(all, func(known wording.AccountRefusal) bool {
 					return known.Account == r.Account && known.IsLogin == r.IsLogin
 				})
@@ -255,7 +277,10 @@ func (w *view) refusalsIn(b verdict.Ballot) (found []wording.AccountRefusal) {
 	}
 
 	ends := w.Contacts.Routes[cmp.Or(b.Account.Routes...)]
-	r := wording.AccountRefusal{Account: w.Contacts.Account(ends.From, b.Region.Name), Reply: b.Account.AccountReply.String()}
+	r := wording.AccountRefusal{
+		Account: w.Contacts.Account(ends.From, b.Region.Name),
+		Reply:   b.Account.AccountReply.String(),
+	}
 	r.IsLogin = b.Account.Stage == probes.StageAuth || refusedLogin.MatchString(r.Reply)
 	if b.Account.Stage == probes.StageRetrieve {
 		r.IsReading = true
@@ -267,8 +292,8 @@ func (w *view) refusalsIn(b verdict.Ballot) (found []wording.AccountRefusal) {
 	return []wording.AccountRefusal{r}
 }
 
-// chooseHint returns the advice that a refusal's reply allows, or else the fallback. For a password that is simply wrong it
-// returns "", because the ticket then names the file to change.
+// chooseHint returns the advice that a refusal's reply allows, or else the fallback. For a password that is simply
+// wrong it returns "", because the ticket then names the file to change.
 func chooseHint(r wording.AccountRefusal, fallback string) string {
 	if r.IsLogin && r.Account.Secret != "" {
 		_, fallback = probes.ClassifyRefusal(probes.StageAuth, r.Reply)

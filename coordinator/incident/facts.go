@@ -17,7 +17,9 @@ import (
 // can wait for hours, as during a silence, and must not repeat what was true when it was decided. If the alert is not
 // the incident's first, services are those that it is about. onset is the start of the incident as the history has
 // measured it. Describe returns false if the alert is not open, or if nothing newer is known.
-func (m *Machine) Describe(id api.AlertID, services []string, onset time.Time) (wording.Notification, vote.Table, bool) {
+func (m *Machine) Describe(
+	id api.AlertID, services []string, onset time.Time,
+) (wording.Notification, vote.Table, bool) {
 	o := &m.s.outage
 	switch {
 	case m.result == nil:
@@ -47,16 +49,17 @@ func (o *outage) votes() vote.Table {
 func (m *Machine) deliveryFacts(leading []string) wording.DeliveryTrouble {
 	o := &m.s.outage
 	t := wording.DeliveryTrouble{
-		Incident:     api.IncidentID(m.Subject(), o.Epoch),
-		Level:        o.Level,
-		Provider:     m.incidentProvider(),
-		Domains:      m.countDomains(m.services),
-		Contacts:     m.Contacts,
-		All:          m.flowsOf(o.Services),
-		Affected:     o.MostDomains,
-		Now:          m.now.In(m.Zone),
-		Onset:        o.Onset,
-		IsRelapse:    o.Relapses > 0 || slices.ContainsFunc(o.Members, func(x *member) bool { return o.course(x.Service).isRelapse }),
+		Incident: api.IncidentID(m.Subject(), o.Epoch),
+		Level:    o.Level,
+		Provider: m.incidentProvider(),
+		Domains:  m.countDomains(m.services),
+		Contacts: m.Contacts,
+		All:      m.flowsOf(o.Services),
+		Affected: o.MostDomains,
+		Now:      m.now.In(m.Zone),
+		Onset:    o.Onset,
+		IsRelapse: o.Relapses > 0 ||
+			slices.ContainsFunc(o.Members, func(x *member) bool { return o.course(x.Service).isRelapse }),
 		Hold:         longestHoldDown(o),
 		Within:       m.timing.Scale(addUpWindow),
 		IsHandedOver: o.isHandedOver,
@@ -177,7 +180,8 @@ func (o *outage) callFirst(x *member) roster.Provider {
 func (w *view) incidentProvider() roster.Provider {
 	for _, service := range w.services {
 		path := w.service(service).Path
-		if own := path.List(path.Select(func(p roster.Provider) bool { return p.OwesSLA() && p.Name == w.provider })); own != nil {
+		isOwn := func(p roster.Provider) bool { return p.OwesSLA() && p.Name == w.provider }
+		if own := path.List(path.Select(isOwn)); own != nil {
 			return own[0]
 		}
 	}
@@ -231,7 +235,13 @@ func (w *view) domainNames(services []string) (names map[string]string) {
 // toldFaults converts the impacts that were announced earlier, so that the timeline can say what has changed since.
 func (w *view) toldFaults(scope []api.Impact) (faults []wording.MailFault) {
 	for _, s := range scope {
-		faults = append(faults, wording.MailFault{MailFlow: w.flowOf(s.Service), Level: s.Level, Suspects: s.Suspects, Regions: s.Regions, Routes: s.Routes})
+		faults = append(faults, wording.MailFault{
+			MailFlow: w.flowOf(s.Service),
+			Level:    s.Level,
+			Suspects: s.Suspects,
+			Regions:  s.Regions,
+			Routes:   s.Routes,
+		})
 	}
 	return faults
 }

@@ -33,7 +33,8 @@ type episodeKind struct {
 	Traits
 }
 
-// Traits tell the rest of the coordinator how to treat a kind of incident. The zero value claims nothing about a provider.
+// Traits tell the rest of the coordinator how to treat a kind of incident. The zero value claims nothing about a
+// provider.
 type Traits struct {
 	// NamesProvider makes the provider the source of the notifications, which pagers show beside the summary.
 	// Otherwise the source is the monitor, because the provider may have no part in the trouble.
@@ -47,8 +48,8 @@ type Traits struct {
 	HasTally bool
 }
 
-// episodeKinds has every kind of incident but delivery, in the order in which a step updates them. Their sentences are in
-// internal/wording/ticket_kinds.go. CONTRIBUTING.md says how to add one.
+// episodeKinds has every kind of incident but delivery, in the order in which a step updates them. Their sentences are
+// in internal/wording/ticket_kinds.go. CONTRIBUTING.md says how to add one.
 var episodeKinds = []*episodeKind{
 	{
 		name:      api.SubjectRegional,

@@ -82,7 +82,13 @@ type state struct {
 // NewMachine returns the machine of a provider that has had no incident. If the roster no longer has
 // the provider, Step closes the incidents that Restore has found open.
 func NewMachine(ro *roster.Roster, provider string) *Machine {
-	w := &view{Zone: time.UTC, roster: ro, timing: ro.Timing.WithDefaults(), provider: provider, services: ro.ServicesOf(provider)}
+	w := &view{
+		Zone:     time.UTC,
+		roster:   ro,
+		timing:   ro.Timing.WithDefaults(),
+		provider: provider,
+		services: ro.ServicesOf(provider),
+	}
 	w.siblings = w.groupSiblings()
 	m := &Machine{view: w}
 	m.s.outage.view = w

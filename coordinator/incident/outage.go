@@ -127,7 +127,14 @@ func (o *outage) begin(service string) {
 		f = &o.course(service).blockages[0].Finding
 	}
 
-	next := outage{view: o.view, Epoch: o.Epoch + 1, State: api.IncidentOpen, Opened: o.now, Closed: o.Closed, Earlier: o.recentSuspicions()}
+	next := outage{
+		view:    o.view,
+		Epoch:   o.Epoch + 1,
+		State:   api.IncidentOpen,
+		Opened:  o.now,
+		Closed:  o.Closed,
+		Earlier: o.recentSuspicions(),
+	}
 	onset := f.First
 	if o.isHandedOver {
 		next.Closed = o.Back
@@ -140,7 +147,9 @@ func (o *outage) begin(service string) {
 
 // recentSuspicions returns who was suspected when, in this incident and in earlier ones, over the last six hours.
 func (o *outage) recentSuspicions() []api.Suspicion {
-	return slices.DeleteFunc(slices.Concat(o.Earlier, o.Suspicions), func(d api.Suspicion) bool { return o.now.Sub(d.To) > o.timing.Window })
+	return slices.DeleteFunc(slices.Concat(o.Earlier, o.Suspicions), func(d api.Suspicion) bool {
+		return o.now.Sub(d.To) > o.timing.Window
+	})
 }
 
 // end closes the incident.
@@ -293,7 +302,8 @@ func (o *outage) splitSuspicion(x *member, named []roster.Provider) {
 // hasShareLasted reports whether a service's mail has been late or partly failing for long enough to open a ticket.
 func (o *outage) hasShareLasted(x *member) bool {
 	share := o.verdict(x.Service).Share
-	return x.Level == api.LevelDegraded && share != nil && (o.service(x.Service).Slow == 0 || share.Length() >= o.timing.Degraded)
+	return x.Level == api.LevelDegraded && share != nil &&
+		(o.service(x.Service).Slow == 0 || share.Length() >= o.timing.Degraded)
 }
 
 // minHandOver is how long an outage with other suspects must last before it is a new incident, however short
@@ -321,7 +331,8 @@ func (o *outage) handOver() bool {
 			return false
 		}
 		b := o.verdict(x.Service).Blockage()
-		return b != nil && b.IsCurrent && b.Length() >= max(o.service(x.Service).For, o.timing.Scale(minHandOver)) && b.From.After(o.Onset)
+		return b != nil && b.IsCurrent && b.Length() >= max(o.service(x.Service).For, o.timing.Scale(minHandOver)) &&
+			b.From.After(o.Onset)
 	})
 	isKnown := func(p roster.Provider) bool { return slices.Contains(former, p) }
 	if !isNew || former == nil || present == nil || slices.ContainsFunc(present, isKnown) {

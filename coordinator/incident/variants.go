@@ -59,5 +59,6 @@ func (w *view) hasRefusedMailbox(v *verdict.Verdict, address string) bool {
 
 // hasMailboxTicket reports whether a fault is a refused access to a test mailbox that already has a ticket.
 func (m *Machine) hasMailboxTicket(f vote.Fault) bool {
-	return f.Part == vote.PartMailbox && slices.Contains(m.s.Episodes[api.SubjectMailbox].Notes, m.Contacts.Accounts[f.Name].Address)
+	return f.Part == vote.PartMailbox &&
+		slices.Contains(m.s.Episodes[api.SubjectMailbox].Notes, m.Contacts.Accounts[f.Name].Address)
 }

@@ -64,7 +64,8 @@ type past struct {
 // nextAlert says whether a direction's trouble wakes somebody. lastWaking is when its incident last did, or zero.
 //
 // For example, a third of the mail vanishes, and somebody is woken at 09:40. All mail stops at 11:00, which wakes them
-// again at 11:10. It returns at 11:20, and stops again at 11:40. That is no worse than before, so they sleep until 12:10.
+// again at 11:10. It returns at 11:20, and stops again at 11:40. That is no worse than before, so they sleep until
+// 12:10.
 func nextAlert(before past, now trouble, lastWaking time.Time, t roster.Timing) Reason {
 	isWatched := func(began time.Time) bool { return began.Sub(lastWaking) < t.Scale(attentionSpan) }
 	isFirstLongStop := now.stopFrom.Sub(before.LongStop) > t.Scale(troubleMemory)
@@ -159,7 +160,12 @@ func (o *outage) troubleOf(x *member) trouble {
 	}
 
 	v := o.verdict(x.Service)
-	t := trouble{from: o.openSuspicion(x.Service).From, until: x.Blocked, hasLasted: o.hasOutageLasted(x), worked: v.Arrived}
+	t := trouble{
+		from:      o.openSuspicion(x.Service).From,
+		until:     x.Blocked,
+		hasLasted: o.hasOutageLasted(x),
+		worked:    v.Arrived,
+	}
 	if v.IsBlocked() {
 		t.stopFrom = v.Blockage().From
 		// A blockage needs only most regions, but a stop means that no region's mail has arrived.

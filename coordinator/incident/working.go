@@ -43,7 +43,8 @@ func (o *outage) isAffected(service string) bool {
 // their domain has.
 func (o *outage) bystanders(direction roster.Direction) (services []string) {
 	for _, service := range o.services {
-		if o.flowOf(service).Direction == direction && !o.isAffected(service) && slices.ContainsFunc(o.siblings[service], o.isAffected) {
+		if o.flowOf(service).Direction == direction && !o.isAffected(service) &&
+			slices.ContainsFunc(o.siblings[service], o.isAffected) {
 			services = append(services, service)
 		}
 	}

@@ -126,13 +126,14 @@ func (l ledger) hasOneReceipt(d *delivery) bool {
 		return true
 	}
 
-	return slices.ContainsFunc(sentReceipts(l.store.ListReceipts(d.job.Alert), d.job.JobID, d.to), func(r store.Receipt) bool {
-		e, err := wire.Parse(r.Raw)
-		if err == nil {
-			_, err = e.Verify(l.roster)
-		}
-		return err == nil
-	})
+	return slices.ContainsFunc(sentReceipts(l.store.ListReceipts(d.job.Alert), d.job.JobID, d.to),
+		func(r store.Receipt) bool {
+			e, err := wire.Parse(r.Raw)
+			if err == nil {
+				_, err = e.Verify(l.roster)
+			}
+			return err == nil
+		})
 }
 
 // hasUnconfirmedReceipt reports whether a missing trigger has another coordinator's receipt,

@@ -344,7 +344,8 @@ func (p *Pipeline) prepareEvent(to Destination, e Event) Event {
 	}
 
 	e = limitSeverity(p.cfg.Routes, to, p.addEarlier(e))
-	e.FirstSummary = cmp.Or(p.ledger.findFirstSummary(AlertAt{e.Alert, to.Name()}), fmt.Sprintf("%.*s", maxFirstSummary, e.Summary))
+	e.FirstSummary = cmp.Or(p.ledger.findFirstSummary(AlertAt{e.Alert, to.Name()}),
+		fmt.Sprintf("%.*s", maxFirstSummary, e.Summary))
 	return e
 }
 

@@ -46,9 +46,10 @@ type replicator struct {
 	rowsCounted atomic.Int64 // by all recounts
 	isCalm      atomic.Bool  // the last recount has found no open or recent incident
 
-	mu           sync.Mutex
-	synced       map[string]time.Time // by region: when the history last had its whole journal
-	changedSince time.Time            // when the oldest canary was sent that has changed since the last count; zero: none has
+	mu     sync.Mutex
+	synced map[string]time.Time // by region: when the history last had its whole journal
+	// changedSince is when the oldest canary was sent that has changed since the last count, or zero if none has.
+	changedSince time.Time
 }
 
 func newReplicator(cfg *Config, log func() terms.Log) *replicator {

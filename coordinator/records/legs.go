@@ -18,7 +18,9 @@ const legSample = 30
 // ReadLegs returns how long a service's mail usually stays with each kind of provider, or nil. It uses the
 // newest of the arrivals that were not delayed, so the times outlast an outage. They are means, because
 // Received fields count whole seconds.
-func (rs *Records) ReadLegs(service string, arrived []downtime.Canary, delayedAfter time.Duration) (map[roster.ProviderKind]time.Duration, error) {
+func (rs *Records) ReadLegs(
+	service string, arrived []downtime.Canary, delayedAfter time.Duration,
+) (map[roster.ProviderKind]time.Duration, error) {
 	s, _ := rs.Node.Roster.Service(service)
 	timely := slices.DeleteFunc(slices.Clone(arrived), func(x downtime.Canary) bool { return x.Latency > delayedAfter })
 	if s.Path == nil || s.Path.Direction == roster.Internal || len(timely) == 0 {

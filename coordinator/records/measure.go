@@ -10,13 +10,14 @@ import (
 	"mailquorum/internal/sqlite"
 )
 
-// Meter measures services from the history as it is at one moment. It takes the spans of past days from their summaries,
-// and saves those that it had to measure. It is not safe for concurrent use.
+// Meter measures services from the history as it is at one moment. It takes the spans of past days from their
+// summaries, and saves those that it had to measure. It is not safe for concurrent use.
 type Meter struct {
 	terms.Meter
 	*Config
 
-	// IsBehind is set if the newest canaries could not be summarized, as when the disk is full. Their time is then unknown.
+	// IsBehind is set if the newest canaries could not be summarized, as when the disk is full. Their time is then
+	// unknown.
 	IsBehind bool
 
 	isStarted bool
@@ -117,7 +118,8 @@ func (m *Meter) measureWithIncidents(service roster.Service, from, to time.Time)
 func (c *Config) ReadLanes(service string, from, to time.Time) ([]downtime.Lane, error) {
 	lanes, damaged, err := c.History.ReadLanes(service, from, to)
 	if damaged > 0 {
-		c.Node.Log.Warn("summaries in the history are damaged: their days count as unknown", "service", service, "days", damaged)
+		c.Node.Log.Warn("summaries in the history are damaged: their days count as unknown",
+			"service", service, "days", damaged)
 	}
 	return lanes, err
 }

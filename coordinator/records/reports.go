@@ -79,7 +79,8 @@ func (rs *Records) findChanges(in api.Incident, only string) (changes []api.Even
 	tickets, err := rs.Store.IncidentsBetween(from, to)
 	for _, ticket := range tickets {
 		isOtherChange := ticket.Subject.Kind() == api.SubjectChange && ticket.ID != in.ID
-		if !isOtherChange || !slices.ContainsFunc(ticket.Services, isAffected) || slices.ContainsFunc(ticket.Services, isHidden) {
+		if !isOtherChange || !slices.ContainsFunc(ticket.Services, isAffected) ||
+			slices.ContainsFunc(ticket.Services, isHidden) {
 			continue
 		}
 		for _, e := range ticket.Timeline {

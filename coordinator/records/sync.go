@@ -203,8 +203,8 @@ func (s *syncer) Serve(peer string, conn net.Conn) {
 	}
 }
 
-// IsCatchingUp reports whether the history is still being read, or may lack what another coordinator has. The latter holds until it is
-// compared with one, and with all that are heard.
+// IsCatchingUp reports whether the history is still being read, or may lack what another coordinator has. The latter
+// holds until it is compared with one, and with all that are heard.
 func (s *syncer) IsCatchingUp(now time.Time) bool {
 	peers := s.Node.Peers(now)
 	s.mu.Lock()
@@ -371,7 +371,12 @@ func (s *syncer) enterTerms() error {
 }
 
 func (s *syncer) runningConfiguration() terms.Configuration {
-	return terms.Configuration{From: s.Started.UTC().Truncate(time.Millisecond), Roster: s.Node.Roster, Rules: s.Rules, Windows: s.Maintenance}
+	return terms.Configuration{
+		From:    s.Started.UTC().Truncate(time.Millisecond),
+		Roster:  s.Node.Roster,
+		Rules:   s.Rules,
+		Windows: s.Maintenance,
+	}
 }
 
 // hasTerms reports whether the known terms of t's time say the same as t.
@@ -398,7 +403,8 @@ func (s *syncer) measurePastDays(ctx context.Context, now time.Time) error {
 
 	meter := s.newMeter(s.Terms(), now)
 	for _, service := range s.Node.Roster.Services {
-		if _, err := meter.Measure(service.Name, today.Add(-history.ResolvedAfter-2*roster.Day), today.Add(-roster.Day)); err != nil || ctx.Err() != nil {
+		if _, err := meter.Measure(service.Name, today.Add(-history.ResolvedAfter-2*roster.Day),
+			today.Add(-roster.Day)); err != nil || ctx.Err() != nil {
 			return err
 		}
 	}

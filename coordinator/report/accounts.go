@@ -78,7 +78,8 @@ func addUp(accounts []api.SLA) api.SLA {
 	return total
 }
 
-// uptimeOf returns the percentage of the monitored minutes outside maintenance that were not down, or false if there are none.
+// uptimeOf returns the percentage of the monitored minutes outside maintenance that were not down, or false if there
+// are none.
 func uptimeOf(a api.SLA) (float64, bool) {
 	counted := a.Minutes - a.Unknown - a.Maintenance
 	if counted <= 0 {
@@ -131,7 +132,8 @@ func addUpServices(accounts []api.SLA) (totals []api.SLA) {
 	return totals
 }
 
-// findWorst returns the total of the service with the lowest uptime. Of equal ones, it takes that of which least is known.
+// findWorst returns the total of the service with the lowest uptime. Of equal ones, it takes that of which least is
+// known.
 func findWorst(accounts []api.SLA) api.SLA {
 	return slices.MinFunc(addUpServices(accounts), func(a, b api.SLA) int {
 		x, _ := uptimeOf(a)
@@ -140,7 +142,8 @@ func findWorst(accounts []api.SLA) api.SLA {
 	})
 }
 
-// findRange is findWorst for the accounts of one provider. Its Shared is what the undecided minutes of any service can add.
+// findRange is findWorst for the accounts of one provider. Its Shared is what the undecided minutes of any service can
+// add.
 func findRange(owed []api.SLA) api.SLA {
 	worst := findWorst(owed)
 	for _, total := range addUpServices(owed) {
@@ -264,7 +267,9 @@ func (d domainAccounts) listTroubles() (troubles []trouble) {
 		}
 	}
 
-	slices.SortFunc(troubles, func(a, b trouble) int { return cmp.Or(a.from.Compare(b.from), cmp.Compare(a.incident, b.incident)) })
+	slices.SortFunc(troubles, func(a, b trouble) int {
+		return cmp.Or(a.from.Compare(b.from), cmp.Compare(a.incident, b.incident))
+	})
 	return troubles
 }
 

@@ -162,9 +162,14 @@ func courseSection(r api.Report) (Section, bool) {
 
 	m := r.Incident.Mail
 	title := "Test messages by the time of sending"
-	chart := Chart{Legend: []Series{{"On time", "ok"}, {"Late", "slow"}, {"Refused or lost", "bad"}, {"Not arrived", "none"}}}
+	chart := Chart{
+		Legend: []Series{{"On time", "ok"}, {"Late", "slow"}, {"Refused or lost", "bad"}, {"Not arrived", "none"}},
+	}
 	bars := func(m api.Mail) []Bar {
-		return []Bar{{"bad", float64(m.Failed + m.Lost)}, {"slow", float64(m.Delayed)}, {"none", float64(m.NotArrived())}, {"ok", float64(m.OnTime)}}
+		return []Bar{
+			{"bad", float64(m.Failed + m.Lost)}, {"slow", float64(m.Delayed)}, {"none",
+				float64(m.NotArrived())}, {"ok", float64(m.OnTime)},
+		}
 	}
 
 	if m.Delayed > 0 && m.OnTime+m.Delayed == m.Counted() {
@@ -183,7 +188,10 @@ func courseSection(r api.Report) (Section, bool) {
 		format = "2 Jan 15:04"
 	}
 	for _, slot := range r.Course {
-		chart.Columns = append(chart.Columns, Column{Label: slot.From.In(r.Now.Location()).Format(format), Bars: bars(slot.Mail)})
+		chart.Columns = append(chart.Columns, Column{
+			Label: slot.From.In(r.Now.Location()).Format(format),
+			Bars:  bars(slot.Mail),
+		})
 	}
 	chart.Description = title
 	return Section{Title: title, Chart: &chart}, true

@@ -111,7 +111,8 @@ var htmlTemplate = sync.OnceValue(func() *template.Template {
 })
 
 // HTML writes the document as HTML without scripts. root is the URL below which paper.css and the targets of its
-// links are served, and ends with a slash. If it is empty, the file stands alone: it embeds the style, and has no links.
+// links are served, and ends with a slash. If it is empty, the file stands alone: it embeds the style, and has no
+// links.
 func (d Document) HTML(w io.Writer, root string) error {
 	var b bytes.Buffer
 	data := map[string]any{"D": d, "Root": root, "Style": template.CSS(style)}

@@ -22,8 +22,9 @@ func (c Counter) NarrowToDomain(in api.Incident, domain string, now time.Time) (
 		}
 	}
 	if len(paths) == 0 {
-		return api.Incident{}, fmt.Errorf("%w: the incident has no test messages of %q; the SLA report has the downtime of every domain",
-			api.ErrNotFound, domain)
+		return api.Incident{},
+			fmt.Errorf("%w: the incident has no test messages of %q; the SLA report has the downtime of every domain",
+				api.ErrNotFound, domain)
 	}
 
 	own := in.ForCustomer(paths)

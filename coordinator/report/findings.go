@@ -190,7 +190,8 @@ func (f *Findings) BuildReport(voters []string) api.Report {
 	}
 	if n := f.unaccounted; n > 0 {
 		r.NotKnown = append(r.NotKnown, formatCount(n, "test message has", "test messages have")+
-			" not arrived. The monitor would not have seen a bounce, or may have missed the delivery, so it cannot tell whether mail was lost.")
+			" not arrived. The monitor would not have seen a bounce, or may have missed the delivery, "+
+			"so it cannot tell whether mail was lost.")
 	}
 	if n := in.Mail.SetAside; n > 0 {
 		r.NotKnown = append(r.NotKnown, formatCount(n, "further test message was", "further test messages were")+
@@ -243,7 +244,8 @@ func (t CanaryTable) Add(c history.Row) {
 		formatMillis(c.Sent), c.Node, c.Route, c.ID.String(), c.Server, formatMillis(c.Accepted), sanitizeCell(c.QueueID),
 		c.Outcome.String(), c.Stage.String(), formatMillis(c.Seen), latency,
 		sanitizeCell(c.Reply.String()), sanitizeCell(c.Error), sanitizeCell(strings.Join(hops, "; ")), c.Service, purpose,
-		domain, string(direction), defuseFormula(c.From), defuseFormula(c.To), defuseFormula(c.MessageID), defuseFormula(c.ArrivedMessageID),
+		domain, string(direction), defuseFormula(c.From), defuseFormula(c.To),
+		defuseFormula(c.MessageID), defuseFormula(c.ArrivedMessageID),
 		strconv.FormatBool(c.HasFailed), sanitizeCell(string(c.SetAside)),
 	})
 }

@@ -18,8 +18,9 @@ func NewIncidentReport(r api.Report) Document {
 	r.Now = r.Now.In(api.LoadZone(r.Zone))
 	in := r.Incident
 	d := Document{
-		Title:   wording.Title(in),
-		About:   fmt.Sprintf("Report on incident %s, as of %s. Times are %s.", in.ID, formatLocalTime(r, r.Now), r.Now.Location()),
+		Title: wording.Title(in),
+		About: fmt.Sprintf("Report on incident %s, as of %s. Times are %s.",
+			in.ID, formatLocalTime(r, r.Now), r.Now.Location()),
 		Figures: incidentFigures(r),
 		Links:   incidentLinks(r),
 	}
@@ -141,7 +142,10 @@ func incidentDetails(r api.Report) (details []Section) {
 		details = append(details, missingSection(r))
 	}
 	if in.VoteTable != "" {
-		details = append(details, Section{Title: "What each region saw when the incident was opened", Preformatted: in.VoteTable})
+		details = append(details, Section{
+			Title:        "What each region saw when the incident was opened",
+			Preformatted: in.VoteTable,
+		})
 	}
 	return append(details, Section{Title: "How it was measured", List: wording.IncidentMethod(r)})
 }
@@ -149,7 +153,8 @@ func incidentDetails(r api.Report) (details []Section) {
 // domainSection has a row for each domain of an incident.
 func domainSection(r api.Report, domains []string) Section {
 	in := r.Incident
-	s := newTableSection("Affected domains", "Domain", "Downtime", "Test messages", "On time", "Late", "Refused, not arrived or lost")
+	s := newTableSection("Affected domains", "Domain", "Downtime", "Test messages",
+		"On time", "Late", "Refused, not arrived or lost")
 	for _, domain := range domains {
 		var m api.Mail
 		var down time.Duration
@@ -160,7 +165,8 @@ func domainSection(r api.Report, domains []string) Section {
 			}
 		}
 
-		s.addRow(domain, formatMinutes(int(down/time.Minute)), m.Counted(), m.OnTime, m.Delayed, m.Counted()-m.OnTime-m.Delayed)
+		s.addRow(domain, formatMinutes(int(down/time.Minute)), m.Counted(),
+			m.OnTime, m.Delayed, m.Counted()-m.OnTime-m.Delayed)
 		s.linkRow(WithDomain("reports/"+in.ID, domain))
 	}
 	return s
@@ -177,7 +183,9 @@ func changeSection(r api.Report) Section {
 
 func noticeSection(r api.Report) Section {
 	s := newTableSection("What the provider said", "First post", "Provider", "Notice", "Address")
-	s.Text = []string{"The monitor has matched these notices by their provider and time. They change no figure of this report."}
+	s.Text = []string{
+		"The monitor has matched these notices by their provider and time. They change no figure of this report.",
+	}
 	for _, n := range r.Incident.Notices {
 		s.addRow(formatLocalTime(r, n.Posted), n.ProviderTitle(), n.Title, n.Link)
 	}

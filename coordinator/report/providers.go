@@ -120,7 +120,8 @@ func (f *Findings) DescribeHosts() (sentences []string) {
 
 		const sentence = "At %s, %s late test messages (%s) went through %s. Of the %d that went through %s, %s late."
 		email := wording.EmailOfDomain(f.r.Incident.DomainOfService(p.service))
-		sentences = append(sentences, fmt.Sprintf(sentence, p.provider, held, email, host, whole.all-hosts[host].all, elsewhere, heldElsewhere))
+		sentences = append(sentences,
+			fmt.Sprintf(sentence, p.provider, held, email, host, whole.all-hosts[host].all, elsewhere, heldElsewhere))
 	}
 
 	slices.Sort(sentences)

@@ -35,7 +35,8 @@ func NewPublicSLAReport(period api.Period, all []api.SLA, titles map[string]stri
 	uptimes := newTableSection("Uptime", "Mail", "Uptime", "Downtime", "Maintenance", "Not monitored")
 	uptimes.Notes = []string{wording.UptimeNote}
 	for _, total := range addUpServices(domain.accounts) {
-		uptimes.addRow(total.Service, formatPercent(total), formatMinutes(total.Down), formatMinutes(total.Maintenance), formatMinutes(total.Unknown))
+		uptimes.addRow(total.Service, formatPercent(total), formatMinutes(total.Down),
+			formatMinutes(total.Maintenance), formatMinutes(total.Unknown))
 	}
 
 	rows := domain.listRows()

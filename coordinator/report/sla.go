@@ -40,8 +40,8 @@ func describeBasis(all []api.SLA) string {
 	return wording.SLABasis(findRunningEnd(all), isIncomplete)
 }
 
-// OfferPeriods adds the links of an SLA report, and a form that offers the last 24 months, with their quarters and years.
-// domain is the one that was asked for, or "".
+// OfferPeriods adds the links of an SLA report, and a form that offers the last 24 months, with their quarters and
+// years. domain is the one that was asked for, or "".
 func (d *Document) OfferPeriods(chosen api.Period, domain string, now time.Time) {
 	d.Links = []Link{{"Status page", ""}}
 	if domain != "" {
@@ -69,10 +69,12 @@ func (d *Document) OfferPeriods(chosen api.Period, domain string, now time.Time)
 
 // overviewSection has one row for each domain, the lowest uptime first.
 func overviewSection(period api.Period, domains []domainAccounts) Section {
-	s := newTableSection("Domains", "Domain", "Uptime", "Downtime", "Test messages delivered", "SLA target", "SLA met?", "Credit")
+	s := newTableSection("Domains", "Domain", "Uptime", "Downtime",
+		"Test messages delivered", "SLA target", "SLA met?", "Credit")
 	s.Notes = []string{
 		wording.UptimeNote + " The share of test messages is without follow-ups.",
-		"Each domain has a report of its own, with a chart and its incidents: mailquorum report sla DOMAIN. " + wording.CreditNote,
+		"Each domain has a report of its own, with a chart and its incidents: mailquorum report sla DOMAIN. " +
+			wording.CreditNote,
 	}
 
 	slices.SortStableFunc(domains, func(a, b domainAccounts) int {
@@ -87,7 +89,8 @@ func overviewSection(period api.Period, domains []domainAccounts) Section {
 		standings := d.listStandings()
 		hasUnclear = hasUnclear || standings.HasUnclear()
 
-		s.addRow(d.name, formatUptime(worst)+wording.Unmeasured(d.unmeasured), formatMinutes(worst.Down), share, standings.Targets(), standings.Met(), standings.Credits())
+		s.addRow(d.name, formatUptime(worst)+wording.Unmeasured(d.unmeasured), formatMinutes(worst.Down),
+			share, standings.Targets(), standings.Met(), standings.Credits())
 		s.linkRow(WithDomain("sla/"+period.String(), d.name))
 	}
 
@@ -141,7 +144,8 @@ func (d domainAccounts) providerSection() Section {
 				unmonitored = max(unmonitored, total.Unknown)
 			}
 		}
-		s.addRow(standing.Provider, formatUptime(worst), formatDowntime(worst), standing.FormatTarget(), standing.Met(), standing.Credit())
+		s.addRow(standing.Provider, formatUptime(worst), formatDowntime(worst),
+			standing.FormatTarget(), standing.Met(), standing.Credit())
 	}
 
 	isByPerson := func(t trouble) bool { return slices.ContainsFunc(t.runs, wording.IsPersonsDecision) }
@@ -208,7 +212,9 @@ func (d domainAccounts) incidentSection(limit int) Section {
 		s.Text = []string{"No incident has affected the uptime."}
 	}
 	if len(troubles) > limit {
-		s.Notes = []string{fmt.Sprintf("These are the %d longest of %d incidents. The details list all.", limit, len(troubles))}
+		s.Notes = []string{
+			fmt.Sprintf("These are the %d longest of %d incidents. The details list all.", limit, len(troubles)),
+		}
 		slices.SortStableFunc(troubles, func(a, b trouble) int {
 			return cmp.Or(cmp.Compare(b.down, a.down), cmp.Compare(b.degraded, a.degraded))
 		})
@@ -225,7 +231,8 @@ func (d domainAccounts) incidentSection(limit int) Section {
 			length += " in total, outside recorded incidents"
 		}
 
-		s.addRow(t.from.Format("2 Jan 15:04 MST"), wording.EmailOfAccounts(t.services), length, wording.RunsCause(t.runs, t.services[0].Provider))
+		s.addRow(t.from.Format("2 Jan 15:04 MST"), wording.EmailOfAccounts(t.services),
+			length, wording.RunsCause(t.runs, t.services[0].Provider))
 		if t.incident != "" && slices.ContainsFunc(t.runs, func(r api.Run) bool { return !r.Inferred }) {
 			s.linkRow(WithDomain("reports/"+t.incident, d.name))
 		}
@@ -295,7 +302,8 @@ func directionSection(rows []account) Section {
 
 func minuteSection(rows []account) Section {
 	s := newTableSection("Minutes",
-		"Mail", "Provider", "Total", "Up", "Degraded", "Down", "Down, undecided", "Down, not counted", "Maintenance", "Not monitored")
+		"Mail", "Provider", "Total", "Up", "Degraded", "Down", "Down, undecided",
+		"Down, not counted", "Maintenance", "Not monitored")
 	s.Text = []string{"Every minute is counted in exactly one column."}
 	for _, a := range rows {
 		s.addRow(a.email, a.provider, a.Minutes, a.Up, a.Degraded, a.Down, a.Shared, a.Brief, a.Maintenance, a.Unknown)
@@ -321,18 +329,23 @@ func mailSection(rows []account) Section {
 const runsShown = 100
 
 func runSection(rows []account) Section {
-	s := newTableSection("Outages and other periods", "Mail", "Provider", "From", "Until", "Minutes", "Counts as", "Incident")
+	s := newTableSection("Outages and other periods", "Mail", "Provider",
+		"From", "Until", "Minutes", "Counts as", "Incident")
 	for _, a := range rows {
 		for _, r := range a.Runs[:min(len(a.Runs), runsShown)] {
 			if r.State == string(sla.ClassUnknown) && a.isCharge {
 				continue // the row for all providers has it
 			}
 			if r.Inferred {
-				s.Text = []string{"Inferred means that the domain was waiting for its turn to be tested, while its providers were failing for other domains."}
+				s.Text = []string{
+					"Inferred means that the domain was waiting for its turn to be tested, " +
+						"while its providers were failing for other domains.",
+				}
 			}
 
 			minutes := int(r.To.Sub(r.From) / time.Minute)
-			s.addRow(a.email, a.provider, formatMinute(r.From), formatMinute(r.To), minutes, wording.RunState(r, a.isCharge), r.Incident)
+			s.addRow(a.email, a.provider, formatMinute(r.From), formatMinute(r.To),
+				minutes, wording.RunState(r, a.isCharge), r.Incident)
 		}
 		if more := len(a.Runs) - runsShown; more > 0 {
 			s.List = append(s.List, fmt.Sprintf("%s has %d more periods, which are not listed.", a.email, more))
@@ -356,12 +369,16 @@ func ruleSections(rows []account) []Section {
 	sections := []Section{{Title: "How downtime is counted", List: filter(rows[0].Rule, isCommon)}}
 
 	for _, a := range rows {
-		own := Section{Title: "Terms for " + a.provider, List: filter(a.Rule, func(sentence string) bool { return !isCommon(sentence) })}
+		own := Section{
+			Title: "Terms for " + a.provider,
+			List:  filter(a.Rule, func(sentence string) bool { return !isCommon(sentence) }),
+		}
 		if a.Provider == "" {
 			own.Title = "Terms for the domain's own uptime"
 		}
 		isCovered := func(s Section) bool {
-			return strings.HasPrefix(s.Title, own.Title) && len(filter(own.List, func(l string) bool { return !slices.Contains(s.List, l) })) == 0
+			return strings.HasPrefix(s.Title, own.Title) &&
+				len(filter(own.List, func(l string) bool { return !slices.Contains(s.List, l) })) == 0
 		}
 		if len(own.List) == 0 || slices.ContainsFunc(sections, isCovered) {
 			continue

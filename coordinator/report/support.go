@@ -27,7 +27,9 @@ const maxLookups = 3
 func (f *Findings) addLookups(c history.Row, listed api.Canary, visits []visit) {
 	service := f.services[c.Service]
 	providers := listCarriers(service, c.Route)
-	isSentByRelay := slices.ContainsFunc(service.Routes, func(r roster.Route) bool { return r.Name == c.Route && r.MaySuppress })
+	isSentByRelay := slices.ContainsFunc(service.Routes, func(r roster.Route) bool {
+		return r.Name == c.Route && r.MaySuppress
+	})
 	if len(providers) > 0 && len(visits) == 0 && c.Server != "" && service.Path != nil {
 		visits = []visit{{provider: providers[0], Hop: probes.Hop{By: c.Server, At: c.Sent}}}
 	}
@@ -161,10 +163,14 @@ func (f *Findings) listLookups() []api.Lookup {
 
 // traceSection shows for each provider the server at which a few test messages stayed longest.
 func traceSection(r api.Report) Section {
-	s := newTableSection("Where the test messages were", "Provider", "Server", "Queue ID", "Received", "Until the next server", "State")
-	s.Text = []string{"These are the first affected test messages, by their Received headers and by each server's own clock. " +
-		"A message also waits at a working server while the next one defers it."}
-	s.Notes = []string{"This command writes the text for a support case: mailquorum report support " + wording.ReportArguments(r)}
+	s := newTableSection("Where the test messages were", "Provider", "Server",
+		"Queue ID", "Received", "Until the next server", "State")
+	s.Text = []string{"These are the first affected test messages, " +
+		"by their Received headers and by each server's own clock. A message also waits at a working server while the " +
+		"next one defers it."}
+	s.Notes = []string{
+		"This command writes the text for a support case: mailquorum report support " + wording.ReportArguments(r),
+	}
 
 	for _, l := range r.Lookups {
 		if len(l.Stays) == 0 {
@@ -211,22 +217,26 @@ func listContacts(r api.Report) (names []string) {
 // must be about one domain, and have a test message that this provider can trace.
 func WriteSupportCase(r api.Report, provider string) (string, error) {
 	if domains, _ := r.Incident.AffectedDomains(); len(domains) > 1 {
-		return "", fmt.Errorf("%w: a support case is about one domain: choose %s as the domain", api.ErrInvalid, wording.Or(domains))
+		return "", fmt.Errorf("%w: a support case is about one domain: choose %s as the domain",
+			api.ErrInvalid, wording.Or(domains))
 	}
 
 	names := listContacts(r)
 	switch {
 	case r.Incident.IsFalseAlarm():
-		return "", fmt.Errorf("%w: this incident is marked as a false alarm: withdraw the mark before you open a case", api.ErrInvalid)
+		return "", fmt.Errorf("%w: this incident is marked as a false alarm: withdraw the mark before you open a case",
+			api.ErrInvalid)
 	case r.Incident.OnlyUnreadable:
-		return "", fmt.Errorf("%w: the mailbox could not be read, which no message trace shows: send the incident's report instead", api.ErrInvalid)
+		return "", fmt.Errorf("%w: the mailbox could not be read, which no message trace shows: "+
+			"send the incident's report instead", api.ErrInvalid)
 	case len(names) == 0:
 		return "", fmt.Errorf("%w: %s", api.ErrInvalid, nothingToTrace)
 	}
 	provider = strings.ToLower(cmp.Or(provider, names[0]))
 	lookups := filter(r.Lookups, func(l api.Lookup) bool { return strings.ToLower(l.Provider.Name) == provider })
 	if len(lookups) == 0 {
-		return "", fmt.Errorf("%w: no affected test message can have reached %q: choose %s as the provider", api.ErrInvalid, provider, wording.Or(names))
+		return "", fmt.Errorf("%w: no affected test message can have reached %q: choose %s as the provider",
+			api.ErrInvalid, provider, wording.Or(names))
 	}
 
 	// While mail fails again, the case is about that.
@@ -240,8 +250,8 @@ func WriteSupportCase(r api.Report, provider string) (string, error) {
 
 const nothingToTrace = "no test message of this incident has failed or been late so far, so there is none to trace"
 
-// NewSupportPage presents WriteSupportCase in a browser, and has its error about the provider. For an incident of several
-// domains, it offers them.
+// NewSupportPage presents WriteSupportCase in a browser, and has its error about the provider. For an incident of
+// several domains, it offers them.
 func NewSupportPage(r api.Report, provider string) (Document, error) {
 	path := "support/" + r.Incident.ID
 	d := Document{
@@ -271,7 +281,8 @@ func NewSupportPage(r api.Report, provider string) (Document, error) {
 	d.Summary = []Section{{Title: "For " + titleOf(cmp.Or(provider, names[0])), Preformatted: text}}
 	d.Links = append(d.Links, Link{"Test messages as CSV", WithDomain("api/v1/canaries/"+r.Incident.ID, domains[0])})
 	for _, name := range names {
-		d.Links = append(d.Links, Link{"For " + titleOf(name), WithDomain(path, domains[0]) + "&provider=" + url.QueryEscape(name)})
+		d.Links = append(d.Links,
+			Link{"For " + titleOf(name), WithDomain(path, domains[0]) + "&provider=" + url.QueryEscape(name)})
 	}
 	return d, err
 }

@@ -137,7 +137,8 @@ func (c Counter) findTroubleEnd(in api.Incident, now time.Time) (end time.Time, 
 		// Some mail is always on its way, and the history learns of arrivals a little later.
 		isYoung := now.Sub(x.Sent) < in.Mail.DelayedAfter+c.Roster.IntervalOf()
 		underWay := fate == api.FateAwaited && in.State != api.IncidentOpen && isYoung
-		if fate != api.FateOnTime && (fate != api.FateSetAside || !in.IsDelivery() || isInSpan(in, x.Sent)) && !underWay && !x.Sent.Before(end) {
+		if fate != api.FateOnTime && (fate != api.FateSetAside || !in.IsDelivery() || isInSpan(in, x.Sent)) &&
+			!underWay && !x.Sent.Before(end) {
 			end = x.Sent.Add(time.Millisecond)
 		}
 	})
@@ -146,10 +147,14 @@ func (c Counter) findTroubleEnd(in api.Incident, now time.Time) (end time.Time, 
 
 // isInSpan reports whether some of an incident's mail was down, degraded or unknown at a time.
 func isInSpan(in api.Incident, t time.Time) bool {
-	return slices.ContainsFunc(in.Spans, func(s api.Span) bool { return !t.Before(s.From) && (s.To.IsZero() || t.Before(s.To)) })
+	return slices.ContainsFunc(in.Spans, func(s api.Span) bool {
+		return !t.Before(s.From) && (s.To.IsZero() || t.Before(s.To))
+	})
 }
 
-func (c Counter) readFates(in api.Incident, until time.Time, f func(service string, x downtime.Canary, fate api.Fate)) error {
+func (c Counter) readFates(
+	in api.Incident, until time.Time, f func(service string, x downtime.Canary, fate api.Fate),
+) error {
 	for _, service := range in.Services {
 		err := c.Read(service, in.Onset, until, func(x downtime.Canary) {
 			f(service, x, fateIn(in, service, x))

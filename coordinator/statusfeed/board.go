@@ -52,7 +52,8 @@ type Notice struct {
 	IsStale  bool // its feed has not answered for an hour
 }
 
-// Board holds the notices of all feeds, in memory only. It is safe for concurrent use. Callers must not change what it returns.
+// Board holds the notices of all feeds, in memory only. It is safe for concurrent use. Callers must not change what it
+// returns.
 type Board struct {
 	log   *slog.Logger
 	mu    sync.Mutex
@@ -114,7 +115,8 @@ func (b *Board) poll(ctx context.Context, f *feedState) time.Duration {
 	b.mu.Unlock()
 
 	if isFailure && wasWell && ctx.Err() == nil {
-		b.log.Warn("cannot read a provider's notices", "provider", f.Provider, "domains", f.Domains, "err", probes.Clean(err.Error()))
+		b.log.Warn("cannot read a provider's notices", "provider", f.Provider,
+			"domains", f.Domains, "err", probes.Clean(err.Error()))
 	}
 	if errors.Is(err, ErrNotGranted) || errors.Is(err, errThrottled) {
 		return pollRare
@@ -182,7 +184,8 @@ func (b *Board) DescribeProblems(isWanted func(Feed) bool) (sentences []string) 
 
 	for _, f := range b.feeds {
 		if f.problem != "" && isWanted(f.Feed) {
-			sentences = append(sentences, fmt.Sprintf("The notices of %s cannot be read: %s.", providers.Title(f.Provider), f.problem))
+			sentences = append(sentences,
+				fmt.Sprintf("The notices of %s cannot be read: %s.", providers.Title(f.Provider), f.problem))
 		}
 	}
 	return sentences

@@ -28,7 +28,8 @@ const (
 )
 
 // mailWords show that a notice is about mail, and not about a provider's other products.
-var mailWords = regexp.MustCompile(`(?i)mail|\b(smtp|imap|mx|deliver|inbound|outbound|messag|spam|quarantin|attachment|sending|relay|all services)`)
+var mailWords = regexp.MustCompile(
+	`(?i)mail|\b(smtp|imap|mx|deliver|inbound|outbound|messag|spam|quarantin|attachment|sending|relay|all services)`)
 
 // incidentalMail matches mail as a way to reach people, which a notice about any product may mention.
 var incidentalMail = regexp.MustCompile(`(?i)\b(by|via) e-?mail\b|\be-?mail (us|support)\b|\S+@\S+`)
@@ -36,7 +37,8 @@ var incidentalMail = regexp.MustCompile(`(?i)\b(by|via) e-?mail\b|\be-?mail (us|
 // A title with officeWords is about a provider's back office, unless it has flowWords too.
 var (
 	officeWords = regexp.MustCompile(`(?i)\b(billing|invoic|payment|checkout|pricing)`)
-	flowWords   = regexp.MustCompile(`(?i)\b(smtp|imap|mx|inbound|outbound|mail flow|mail delivery|email delivery|sending|all services)`)
+	flowWords   = regexp.MustCompile(
+		`(?i)\b(smtp|imap|mx|inbound|outbound|mail flow|mail delivery|email delivery|sending|all services)`)
 )
 
 // isAboutMail reports whether an entry is about a provider's mail service. topic includes the title.
@@ -57,7 +59,8 @@ func selectNotices(entries []entry, feed *url.URL, only []string, now time.Time)
 			continue
 		}
 
-		isFromFuture := e.posted.Sub(now) > maxAhead && e.kind != api.NoticeMaintenance // which may bear the date of its start
+		// Planned maintenance may bear the date of its start.
+		isFromFuture := e.posted.Sub(now) > maxAhead && e.kind != api.NoticeMaintenance
 		if e.id == "" || isFromFuture || now.Sub(e.posted) > maxAge {
 			continue
 		}
@@ -128,8 +131,8 @@ var (
 	defuse = strings.NewReplacer("@", "(at)", "<", "(", ">", ")", "[", "(", "]", ")", "`", "'")
 )
 
-// plainText turns HTML into one line of visible characters. Of a long text it reads both ends, because either may have the
-// latest post.
+// plainText turns HTML into one line of visible characters. Of a long text it reads both ends, because either may have
+// the latest post.
 func plainText(s string) string {
 	if len(s) > maxText {
 		s = s[:maxText/2] + " " + s[len(s)-maxText/2:]

@@ -27,7 +27,8 @@ var ErrNotGranted = errors.New("ServiceHealth.Read.All is not granted")
 // errThrottled makes the next reading wait for longer.
 var errThrottled = errors.New("the server asks for fewer requests")
 
-// ReadFunc returns the notices that a feed has now. It blocks until ctx ends at the latest, and is not safe for concurrent use.
+// ReadFunc returns the notices that a feed has now. It blocks until ctx ends at the latest, and is not safe for
+// concurrent use.
 type ReadFunc func(ctx context.Context) ([]api.ProviderNotice, error)
 
 // NewTenantReader reads a Microsoft tenant. fetch returns Graph's list of service health issues, or ErrNotGranted.
@@ -44,8 +45,8 @@ func NewTenantReader(fetch func(context.Context) ([]byte, error)) ReadFunc {
 	}
 }
 
-// NewPageReader reads a public feed at an https:// address, which must be public or in allow. With only, a notice must name one
-// of its words. If the address is a web page, it is taken for a Statuspage, and its summary is read.
+// NewPageReader reads a public feed at an https:// address, which must be public or in allow. With only, a notice must
+// name one of its words. If the address is a web page, it is taken for a Statuspage, and its summary is read.
 func NewPageReader(address *url.URL, only []string, allow []netip.Prefix, dialer outbound.Dialer) ReadFunc {
 	dialer.Guard = &outbound.Guard{Allow: allow, Public: true}
 	client := dialer.Client()

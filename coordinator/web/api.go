@@ -71,7 +71,8 @@ func (s *server) apiEndpoints() []endpoint {
 	}, {
 		method: "POST",
 		path:   "/api/v1/remarks",
-		about:  "Add a remark at all coordinators; needs the token, or a login, which then names the author. A domain among the services stands for all of its mail",
+		about: "Add a remark at all coordinators; needs the token, or a login, which then names the author. " +
+			"A domain among the services stands for all of its mail",
 		body:   api.Remark{},
 		answer: api.Remark{},
 		handle: s.postRemark,

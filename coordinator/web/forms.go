@@ -113,7 +113,8 @@ func listProviders(providers []roster.Provider) (list []choice) {
 func listCoverages(domains []api.Domain, in *api.Incident) (list []choice) {
 	var affected []string
 	var directions []choice
-	for _, d := range slices.SortedFunc(slices.Values(domains), func(a, b api.Domain) int { return strings.Compare(a.Name, b.Name) }) {
+	byName := func(a, b api.Domain) int { return strings.Compare(a.Name, b.Name) }
+	for _, d := range slices.SortedFunc(slices.Values(domains), byName) {
 		list = append(list, choice{Value: d.Name, Label: d.Name})
 		for _, s := range d.Services {
 			if in != nil && s.IsAffectedBy(*in) {

@@ -184,7 +184,8 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 	case v.State == api.NotConfirmed:
 		a.Where = ""
 		a.Headline = "It is unknown whether mail works again for " + a.Affected
-		a.Detail = "What the regions see of " + wording.EmailOfDomain(v.Domain(), v.Direction()) + ": " + wording.CountRegions(v) + "."
+		a.Detail = "What the regions see of " + wording.EmailOfDomain(v.Domain(), v.Direction()) +
+			": " + wording.CountRegions(v) + "."
 		return a
 	case !isOfOneDomain: // the times of one domain would mislead
 		return a

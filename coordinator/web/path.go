@@ -56,7 +56,8 @@ const openDomains = 2
 // pathTones orders the tones of directions, worst first.
 var pathTones = []string{"down", "slow", "back", "none", "up", "dot"}
 
-// drawCurrentPath draws a domain as it is now, without the states that the page has above. It returns nothing for a single route.
+// drawCurrentPath draws a domain as it is now, without the states that the page has above. It returns nothing for a
+// single route.
 func drawCurrentPath(d api.Domain) []domainPath {
 	return drawPaths([]api.Domain{d}, func(s api.Service) directionPath {
 		return drawDirection(s, look{Tone: toneOf(s)}, s.Suspects)

@@ -143,7 +143,11 @@ func hidePrivateStates(st api.Status, public []api.Incident) (_ api.Status, inte
 
 // addBanner words the state at the top. The incidents and announcements must have been added.
 func (v *publicView) addBanner(a audience, domains []api.Domain, isInterrupted bool) {
-	c := wording.CustomerStatus{WithDomains: len(domains) > 1, IsInterrupted: isInterrupted, IsPartial: len(v.NotWatched) > 0}
+	c := wording.CustomerStatus{
+		WithDomains:   len(domains) > 1,
+		IsInterrupted: isInterrupted,
+		IsPartial:     len(v.NotWatched) > 0,
+	}
 	c.HasAnnouncement = len(v.Announcements) > 0
 
 	for _, d := range domains {
@@ -169,7 +173,9 @@ func (v *publicView) addRows(a audience, domains []api.Domain, interrupted []str
 		line := newRow(d, a.days, true)
 		line.Name = name
 
-		isInterrupted := slices.ContainsFunc(d.Services, func(s api.Service) bool { return slices.Contains(interrupted, s.Name) })
+		isInterrupted := slices.ContainsFunc(d.Services, func(s api.Service) bool {
+			return slices.Contains(interrupted, s.Name)
+		})
 		switch state := d.Worst().State; {
 		case isInterrupted && (state == api.Up || state == api.Unknown):
 			line.look = look{"none", wording.StateLabel(api.Service{State: api.Suspected})}
@@ -210,7 +216,8 @@ func (v *publicView) addDomain(a audience, d api.Domain, public, all []api.Incid
 	v.Chart = drawLatency(lines, 1, downtimeOf(d, public), v.Now)
 }
 
-// withoutFalseAlarms returns a service's delivery times with a gap for each false alarm, in which only test messages were slow.
+// withoutFalseAlarms returns a service's delivery times with a gap for each false alarm, in which only test messages
+// were slow.
 func withoutFalseAlarms(s api.Service, incidents []api.Incident) []api.Sample {
 	samples := slices.Clone(s.Samples)
 	var reach time.Duration // of a sample, to either side
@@ -231,7 +238,8 @@ func withoutFalseAlarms(s api.Service, incidents []api.Incident) []api.Sample {
 	return samples
 }
 
-// publicState shows trouble only if its incident is among the public ones. Until then, mail that fails is not called working.
+// publicState shows trouble only if its incident is among the public ones. Until then, mail that fails is not called
+// working.
 func publicState(s api.Service, public []api.Incident) api.State {
 	isPublic := slices.ContainsFunc(public, func(in api.Incident) bool { return in.ID == s.Incident })
 	switch {

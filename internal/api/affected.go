@@ -18,8 +18,8 @@ func SplitServiceName(service string) (domain string, direction roster.Direction
 	return service, ""
 }
 
-// DomainOfService returns the domain and the direction of one of the incident's services. For a single route, it returns
-// its name and no direction.
+// DomainOfService returns the domain and the direction of one of the incident's services. For a single route, it
+// returns its name and no direction.
 func (in Incident) DomainOfService(service string) (domain string, direction roster.Direction) {
 	domain, direction = SplitServiceName(service)
 	switch known := in.DomainNames[service]; known {
@@ -33,9 +33,11 @@ func (in Incident) DomainOfService(service string) (domain string, direction ros
 }
 
 // AffectedDomains returns, sorted, the domains in which test messages have shown the incident, and how many it affects.
-// That number is higher if it was inferred for domains that were waiting for their turn. A single route counts as a domain.
+// That number is higher if it was inferred for domains that were waiting for their turn. A single route counts as a
+// domain.
 //
-// It takes several domains to infer anything, so a copy of the incident with only one domain's services affects only that.
+// It takes several domains to infer anything, so a copy of the incident with only one domain's services affects only
+// that.
 func (in Incident) AffectedDomains() (confirmed []string, affected int) {
 	for _, service := range in.Services {
 		domain, _ := in.DomainOfService(service)

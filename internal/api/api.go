@@ -38,8 +38,8 @@ const (
 	Blind      State = "blind"      // too few regions can tell
 	Down       State = "down"       // a quorum of regions agrees
 
-	// NotConfirmed means that no trouble is proven, but neither is that mail works. Its domain has a delivery incident, and
-	// no test message has arrived since that began, or one has been overdue since. Or too few regions can tell now.
+	// NotConfirmed means that no trouble is proven, but neither is that mail works. Its domain has a delivery incident,
+	// and no test message has arrived since that began, or one has been overdue since. Or too few regions can tell now.
 	NotConfirmed State = "not_confirmed"
 )
 
@@ -47,7 +47,8 @@ const (
 var States = []State{Up, Unknown, Suspected, Regional, NotConfirmed, Degraded, Recovering, Blind, Down}
 
 // CatchingUp tells people what Status.CatchingUp means.
-const CatchingUp = "This coordinator has not yet read the whole history, or copied it from the others, so incidents and figures may be missing."
+const CatchingUp = "This coordinator has not yet read the whole history, " +
+	"or copied it from the others, so incidents and figures may be missing."
 
 // Status is GET /api/v1/status: one coordinator's current view.
 type Status struct {
@@ -71,8 +72,9 @@ type Status struct {
 	// any good news. They name only the domain, and so are fit for the public.
 	NotWatched []string `json:"not_watched,omitempty"`
 
-	// Notices are what the providers currently say about mail. Only an overview has these three fields, and none is public. A tenant's
-	// own notices are listed in an overview of one domain. In one of several, TenantNotices counts them by domain.
+	// Notices are what the providers currently say about mail. Only an overview has these three fields, and none is
+	// public. A tenant's own notices are listed in an overview of one domain. In one of several, TenantNotices counts them
+	// by domain.
 	Notices       []ProviderNotice `json:"notices,omitempty"`
 	TenantNotices map[string]int   `json:"tenant_notices,omitempty"`
 	UnreadFeeds   []string         `json:"unread_feeds,omitempty"` // a sentence for each feed that cannot be read
@@ -84,7 +86,8 @@ type Status struct {
 
 	Orphaned []OrphanedAlert `json:"orphaned,omitempty"` // people may have to close these
 
-	Interval  time.Duration `json:"interval_ns"`          // between two canaries of a direction, unless a daily limit slows it
+	// Interval is the time between two canaries of a direction, unless a daily limit makes it longer.
+	Interval  time.Duration `json:"interval_ns"`
 	NoHistory bool          `json:"no_history,omitempty"` // the history cannot be read, so each Flow is empty or old
 
 	// Refused counts the messages refused since the start, by the reasons of
@@ -345,9 +348,10 @@ type Event struct {
 	What EventKind `json:"what"` // opened, alerted, scope, recovering, closed, resolved ...
 	Text string    `json:"text,omitempty"`
 
-	Revision    string `json:"revision,omitempty"`     // of the alert, if this line changed it
-	VoteTable   string `json:"vote_table,omitempty"`   // the vote table, if it changed
-	By          string `json:"by,omitempty"`           // the coordinator that sent a notification, or the author of a remark
+	Revision  string `json:"revision,omitempty"`   // of the alert, if this line changed it
+	VoteTable string `json:"vote_table,omitempty"` // the vote table, if it changed
+	// By is the coordinator that sent a notification, or the author of a remark.
+	By          string `json:"by,omitempty"`
 	Via         string `json:"via,omitempty"`          // the destination of a notification
 	AlertNumber int    `json:"alert_number,omitempty"` // the number of an alert, from the second on
 }
@@ -361,9 +365,10 @@ const (
 
 // Remark is a person's input for all coordinators: POST /api/v1/remarks.
 type Remark struct {
-	ID       string    `json:"id"`   // set by the coordinator
-	Made     time.Time `json:"made"` // set by the coordinator
-	Kind     string    `json:"kind"` // acknowledged, answered, note, responsible, update, announcement, maintenance, silence, end or drill
+	ID   string    `json:"id"`   // set by the coordinator
+	Made time.Time `json:"made"` // set by the coordinator
+	// Kind is acknowledged, answered, note, responsible, update, announcement, maintenance, silence, end or drill.
+	Kind     string    `json:"kind"`
 	Author   string    `json:"author"`
 	Text     string    `json:"text,omitempty"`
 	Incident string    `json:"incident,omitempty"` // for acknowledged, answered, note, responsible and update
@@ -383,7 +388,8 @@ type Remark struct {
 	// The coordinator also sets it for the End of an announcement.
 	Withdraws bool `json:"withdraws,omitempty"`
 
-	// Of is an ID. For end, it is that of the announcement, maintenance or silence; for update, of the one that it corrects.
+	// Of is an ID. For end, it is that of the announcement, maintenance or silence; for update, of the one that it
+	// corrects.
 	Of string `json:"of,omitempty"`
 }
 

@@ -2,8 +2,8 @@ package api
 
 import "mailquorum/internal/decision/verdict"
 
-// ConditionOf returns how one of an incident's services has fared, by its test messages and its downtime. One without test
-// messages is taken to have fared like the others.
+// ConditionOf returns how one of an incident's services has fared, by its test messages and its downtime. One without
+// test messages is taken to have fared like the others.
 func (in Incident) ConditionOf(service string) verdict.Condition {
 	m, f := in.MailByService[service], in.FiguresOf(service)
 	if m.Sent == 0 {

@@ -30,7 +30,8 @@ func (s Span) Length() time.Duration {
 
 // IsContinuedBy reports whether another span begins where this one ends, and is of the same kind.
 func (s Span) IsContinuedBy(next Span) bool {
-	return s.To.Equal(next.From) && s.State == next.State && s.IsInferred == next.IsInferred && s.IsUnreadable == next.IsUnreadable
+	return s.To.Equal(next.From) && s.State == next.State && s.IsInferred == next.IsInferred &&
+		s.IsUnreadable == next.IsUnreadable
 }
 
 // Figures are the only figures that any page, report or command gives for one domain and direction of an incident.
@@ -112,7 +113,9 @@ func (in Incident) HadPauses() bool {
 // HasOneDowntime reports whether all of the incident's services have the same downtime.
 func (in Incident) HasOneDowntime() bool {
 	longest := in.Longest().Downtime
-	return !slices.ContainsFunc(in.Services, func(service string) bool { return in.FiguresOf(service).Downtime != longest })
+	return !slices.ContainsFunc(in.Services, func(service string) bool {
+		return in.FiguresOf(service).Downtime != longest
+	})
 }
 
 // WithMeasuredTimes returns the incident as people are to see it. Onset and Recovering are then those of its

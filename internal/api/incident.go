@@ -12,7 +12,8 @@ func (in Incident) SuspicionsOf(service string) []Suspicion {
 	return slices.DeleteFunc(slices.Clone(in.Suspicions), func(d Suspicion) bool { return d.Service != service })
 }
 
-// AlertTimes returns when each of its alerts was first sent, oldest first. An incident alerts again if more mail goes down later.
+// AlertTimes returns when each of its alerts was first sent, oldest first. An incident alerts again if more mail goes
+// down later.
 func (in Incident) AlertTimes() (times []time.Time) {
 	first := map[int]time.Time{} // by alert
 	for _, e := range in.Timeline {

@@ -117,7 +117,8 @@ func (m Mail) Plus(n Mail) Mail {
 // output shows these figures. The counts cover all canaries, follow-ups too, from the start to the last
 // one in trouble, so that the wait for the close does not dilute them.
 type Tally struct {
-	// Spans are the times in which each service's mail was down, degraded or unknown. Read them through Incident.FiguresOf.
+	// Spans are the times in which each service's mail was down, degraded or unknown. Read them through
+	// Incident.FiguresOf.
 	Spans []Span `json:"spans,omitempty"`
 
 	Mail          Mail            `json:"mail"`

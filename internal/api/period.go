@@ -28,7 +28,8 @@ func ParsePeriod(s string) (Period, error) {
 	case err == nil && n >= 1 && n <= 4:
 		return Period{begin.AddDate(0, 3*(n-1), 0), 3}, nil
 	}
-	return Period{}, fmt.Errorf("%w: %q: expected a month, a quarter or a year, such as 2026-11, 2026-Q4 or 2026", ErrInvalid, s)
+	return Period{}, fmt.Errorf("%w: %q: expected a month, a quarter or a year, such as 2026-11, 2026-Q4 or 2026",
+		ErrInvalid, s)
 }
 
 // MonthOf returns the month in which a time lies, by its own time zone.

@@ -60,7 +60,8 @@ type Lookup struct {
 	Reply    string          `json:"reply,omitempty"` // that refused it, or our error
 
 	// MessageID is the one with which the mail reached that provider. OtherMessageID is set if the mail had two, and
-	// the provider may have logged the other one. MayBeReplaced means that a relay may have given it one that we do not know.
+	// the provider may have logged the other one. MayBeReplaced means that a relay may have given it one that we do not
+	// know.
 	MessageID      string `json:"message_id,omitempty"`
 	OtherMessageID string `json:"other_message_id,omitempty"`
 	MayBeReplaced  bool   `json:"may_be_replaced,omitempty"`
@@ -174,7 +175,8 @@ type Run struct {
 	Suspects []roster.Provider `json:"suspects,omitempty"`
 	Decided  roster.Provider   `json:"decided,omitzero"`
 
-	// Down is how many minutes of a degraded run count as downtime: the share of the mail that was refused or never arrived.
+	// Down is how many minutes of a degraded run count as downtime: the share of the mail that was refused or never
+	// arrived.
 	Down       int  `json:"down,omitempty"`
 	Unreadable bool `json:"unreadable,omitempty"` // it is down only because the mailbox could not be read
 }

@@ -31,7 +31,8 @@ func (s Service) SightOf(g Region) Sight {
 		return SightSilent
 	case v.Opinion == vote.Up:
 		return s.qualifyUp(g)
-	case v.Opinion == vote.Abstain, v.Reason == vote.OwnAccount, v.Reason == vote.CannotReceive, v.Reason == vote.OutsideFails:
+	case v.Opinion == vote.Abstain, v.Reason == vote.OwnAccount,
+		v.Reason == vote.CannotReceive, v.Reason == vote.OutsideFails:
 		return SightCannotTest
 	case s.State == Recovering && !v.Arrived.Before(v.Last):
 		return SightRecovering
@@ -75,7 +76,8 @@ func (s Service) ConditionIn(g Region) verdict.Condition {
 	case SightUp, SightRecovering:
 		return verdict.Working
 	case SightSlow, SightDown:
-		if s.Condition == verdict.Delayed || s.Condition == verdict.PartlyFailing { // a region's own few messages do not show a share
+		// A region's own few messages do not show a share.
+		if s.Condition == verdict.Delayed || s.Condition == verdict.PartlyFailing {
 			return s.Condition
 		}
 		return verdict.ConditionOfFailure(g.Vote.Reason)

@@ -50,7 +50,8 @@ func ParseWeekly(from, until string, zone *time.Location) (w Weekly, err error) 
 	w.Start, isStart = parseTimeOfWeek(start)
 	w.End, isEnd = parseTimeOfWeek(end)
 	if !isStart || !isEnd || w.Start == w.End {
-		return Weekly{}, fmt.Errorf(`from %q until %q: expected two times of the week, such as "Sat 22:00" and "Sun 02:00"`, from, until)
+		return Weekly{}, fmt.Errorf(`from %q until %q: expected two times of the week, such as "Sat 22:00" and "Sun 02:00"`,
+			from, until)
 	}
 	if w.End < w.Start {
 		w.End += period

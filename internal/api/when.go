@@ -85,7 +85,8 @@ func parseTime(s string, day time.Time) (t time.Time, isBare bool, err error) {
 
 	clock, err := time.Parse(clockLayout, s)
 	if err != nil {
-		return t, false, fmt.Errorf(`%w: %q: expected a time such as 12:15, "2026-11-20 12:15" or 2026-11-20T12:15:00+01:00`, ErrInvalid, s)
+		return t, false, fmt.Errorf(`%w: %q: expected a time such as 12:15, "2026-11-20 12:15" or 2026-11-20T12:15:00+01:00`,
+			ErrInvalid, s)
 	}
 	t = time.Date(day.Year(), day.Month(), day.Day(), clock.Hour(), clock.Minute(), 0, 0, day.Location())
 	return t.UTC(), true, nil

@@ -107,7 +107,8 @@ type Account struct {
 	// IsRegions is set on the account that Parse adds for the monitor's own hosts: see RegionsAccount.
 	IsRegions bool `yaml:"-"`
 
-	// Owner is set if this stands for a plain address in Domain.Mailboxes. It names the account whose application reads it.
+	// Owner is set if this stands for a plain address in Domain.Mailboxes. It names the account whose application reads
+	// it.
 	Owner string `yaml:"-"`
 }
 
@@ -304,7 +305,8 @@ func (c checker) applyProvider(at string, a *Account) {
 
 	a.Provider = cmp.Or(a.Provider, known.Name)
 	if known.Terms != "" {
-		c.warnf(at, "%s, so it may close this account: use a relay, or a provider that allows automated test messages", known.Terms)
+		c.warnf(at, "%s, so it may close this account: use a relay, or a provider that allows automated test messages",
+			known.Terms)
 	}
 
 	switch {

@@ -44,7 +44,8 @@ func (c adviser) warnUnwiseSettings() {
 	for name, d := range c.f.Domains {
 		if d.Gateway != "" && len(d.Outside) == 0 {
 			c.warnf(entry("domains", name)+".gateway",
-				"no test message passes through %s, because mail from a mailbox to itself stays at the provider: add an account under outside", d.Gateway)
+				"no test message passes through %s, because mail from a mailbox to itself stays at the provider: "+
+					"add an account under outside", d.Gateway)
 		}
 		c.warnAboutOutside(entry("domains", name)+".outside", d)
 	}
@@ -62,13 +63,15 @@ func (c adviser) warnAboutOutside(at string, d *Domain) {
 	}
 
 	if !hasSender && slices.ContainsFunc(d.Outside, c.f.isRegions) {
-		c.warnf(at, "without an outside account that sends, inbound mail is not monitored, and a closed port 25 in most regions raises the same alert as an outage: add a relay")
+		c.warnf(at, "without an outside account that sends, inbound mail is not monitored, "+
+			"and a closed port 25 in most regions raises the same alert as an outage: add a relay")
 	}
 }
 
 func (c adviser) warnOpenListener(at, address string) {
 	if host, port := splitAddress(address); c.has(at) && isUnspecifiedHost(host) {
-		c.warnf(at, "%s exposes the status page, the metrics and /debug on all interfaces: use 127.0.0.1:%d, with login_listen or metrics_listen",
+		c.warnf(at, "%s exposes the status page, the metrics and /debug on all interfaces: "+
+			"use 127.0.0.1:%d, with login_listen or metrics_listen",
 			quote(address), port)
 	}
 }
@@ -126,7 +129,8 @@ func (c adviser) warnAboutTiming() {
 
 func (c adviser) warnAboutAlerts() {
 	if len(c.f.Destinations) == 0 {
-		c.warnf("destinations", "no destination is configured: incidents are recorded and shown, but nobody is alerted, or told of a silence")
+		c.warnf("destinations",
+			"no destination is configured: incidents are recorded and shown, but nobody is alerted, or told of a silence")
 		return
 	}
 
@@ -139,10 +143,12 @@ func (c adviser) warnAboutAlerts() {
 		case c.f.AlertsNeedMonitoredMailbox(s):
 			c.warnf(s.Routes[0].path, "%s", MonitoredMailboxWarning)
 		case len(s.Alerts.Page) > 0 && !slices.ContainsFunc(s.Alerts.Page, c.f.worksWithoutMail):
-			c.warnf(s.Routes[0].path, "its alerts are sent only by mail, which may not work during an outage: list another destination under alerts.page")
+			c.warnf(s.Routes[0].path,
+				"its alerts are sent only by mail, which may not work during an outage: list another destination under alerts.page")
 		}
 		if *s.Alerts.For > time.Hour {
-			c.warnf(s.Routes[0].path, "its alert is sent only after %s: shorten alerts.for", duration.FormatSetting(*s.Alerts.For))
+			c.warnf(s.Routes[0].path, "its alert is sent only after %s: shorten alerts.for",
+				duration.FormatSetting(*s.Alerts.For))
 		}
 	}
 
@@ -173,12 +179,13 @@ func (c adviser) warnAboutMail(at string, d *Destination) {
 }
 
 // MonitoredMailboxWarning says what is wrong if File.AlertsNeedMonitoredMailbox, and what to do.
-const MonitoredMailboxWarning = "alerts can be sent only through the monitored mailbox, so an outage can stop its own alert: " +
-	"add a relay, or a destination that does not use mail, such as a chat room"
+const MonitoredMailboxWarning = "alerts can be sent only through the monitored mailbox, " +
+	"so an outage can stop its own alert: add a relay, or a destination that does not use mail, such as a chat room"
 
 // WatchedAddressWarning says why alerts and tickets should not go to an address in a watched domain.
 func WatchedAddressWarning(domain string) string {
-	return fmt.Sprintf("an alert or a ticket about the mail of %s may not reach an address there: prefer one at another provider", domain)
+	return fmt.Sprintf("an alert or a ticket about the mail of %s may not reach an address there: "+
+		"prefer one at another provider", domain)
 }
 
 // maxIdle is how long a sender keeps an idle connection.
@@ -231,9 +238,11 @@ func (c adviser) warnMicrosoftTraps(s *Service, r *Route) {
 
 	switch {
 	case c.f.usesMicrosoftMX(r) && domainOf(cmp.Or(r.ReturnPath, sender)) == to:
-		c.warnf(r.path, "if Direct Send is off, Microsoft 365 refuses a sender of its own domain %s without a login (550 5.7.68): send from another domain", to)
+		c.warnf(r.path, "if Direct Send is off, Microsoft 365 refuses a sender of its own "+
+			"domain %s without a login (550 5.7.68): send from another domain", to)
 	case strings.HasSuffix(from, ".onmicrosoft.com") && from != to && perDay > 100:
-		c.warnf(r.path, "senders at onmicrosoft.com reach 100 outside recipients a day. If %s is outside the tenant, test messages bounce after %d minutes (550 5.7.236): "+
+		c.warnf(r.path, "senders at onmicrosoft.com reach 100 outside recipients a day. "+
+			"If %s is outside the tenant, test messages bounce after %d minutes (550 5.7.236): "+
 			"send from a domain of your own", to, 100*24*60/perDay)
 	}
 }
@@ -271,9 +280,11 @@ func (c adviser) warnWeakQuorum(at string, voters []string) {
 	quorum := roster.QuorumSize(n)
 	switch {
 	case n == 1:
-		c.warnf(at, "one region decides alone. A local fault can cause a false alert, and nothing is monitored while the region is down. Use 3 or 5 in production")
+		c.warnf(at, "one region decides alone. "+
+			"A local fault can cause a false alert, and nothing is monitored while the region is down. Use 3 or 5 in production")
 	case n == 2:
-		c.warnf(at, "with 2 regions, both must agree. While one is down or cannot test, an outage raises only an unconfirmed alert, after ten minutes. Use 3 or 5 in production")
+		c.warnf(at, "with 2 regions, both must agree. While one is down or cannot test, "+
+			"an outage raises only an unconfirmed alert, after ten minutes. Use 3 or 5 in production")
 	case n%2 == 0:
 		c.warnf(at, "with %d regions the quorum is %d. Only %d may go silent, the same as with %d regions",
 			n, quorum, n-quorum, n-1)
@@ -343,7 +354,8 @@ func (f *File) Describe() (facts []string) {
 	facts = append(facts, f.describeOutside()...)
 	for _, name := range sortedNames(f.Routes) {
 		if f.usesMicrosoftMX(f.Routes[name]) {
-			facts = append(facts, "route "+name+": Microsoft may throttle a host's address while it is new (451 4.7.500): wait, or add a partner connector for it")
+			facts = append(facts, "route "+name+
+				": Microsoft may throttle a host's address while it is new (451 4.7.500): wait, or add a partner connector for it")
 		}
 	}
 	return facts
@@ -358,7 +370,8 @@ func (f *File) describeOutside() (sentences []string) {
 		case r.Name == "":
 			sentences = append(sentences, subject+": it has no public name, so it does not monitor the mail to the regions")
 		default:
-			sentences = append(sentences, fmt.Sprintf("%s: receives mail for %s at %s, so port 25 must be open to the internet", subject, r.Name, r.Listen))
+			sentences = append(sentences,
+				fmt.Sprintf("%s: receives mail for %s at %s, so port 25 must be open to the internet", subject, r.Name, r.Listen))
 		}
 	}
 
@@ -366,7 +379,10 @@ func (f *File) describeOutside() (sentences []string) {
 	for _, s := range f.Services {
 		for _, r := range s.Routes {
 			if len(f.bounceAccounts(r, "")) == 0 {
-				unseen = append(unseen, fact{"route " + r.Name, "no account reads its bounces, so mail that does not arrive raises an alert, but is never reported as lost"})
+				unseen = append(unseen, fact{
+					"route " + r.Name,
+					"no account reads its bounces, so mail that does not arrive raises an alert, but is never reported as lost",
+				})
 			}
 		}
 	}

@@ -260,7 +260,8 @@ func (c checker) planPaces() {
 		l.slowContent()
 		levels[l] = l.level()
 	}
-	for _, l := range slices.SortedStableFunc(slices.Values(c.f.limits), func(a, b *limit) int { return cmp.Compare(levels[a], levels[b]) }) {
+	byLevel := func(a, b *limit) int { return cmp.Compare(levels[a], levels[b]) }
+	for _, l := range slices.SortedStableFunc(slices.Values(c.f.limits), byLevel) {
 		level := l.level()
 		for _, s := range l.streams {
 			if !s.isFixed && s.perDay > level*s.weight {
@@ -307,7 +308,8 @@ func (c checker) assignReserve(l *limit) {
 	reserve := roster.Reserve{Name: l.name(), Size: l.reserve()}
 	if reserve.Size < minReserve {
 		needed := math.Ceil(float64((minReserve+1)*len(l.regions)) / (usableShare * (1 - scheduledShare)))
-		c.errorf(entry("accounts", l.account), "%s %s at most %d messages a day, which is too few to confirm a failure: set daily_limit to at least %.0f",
+		c.errorf(entry("accounts", l.account),
+			"%s %s at most %d messages a day, which is too few to confirm a failure: set daily_limit to at least %.0f",
 			l.login, l.verb, l.perDay, needed)
 	}
 
@@ -337,10 +339,12 @@ func (l *limit) name() string { return l.account + " " + l.verb }
 // describeVolume says how much a login sends or receives.
 func (l *limit) describeVolume() string {
 	if l.perDay == 0 {
-		return fmt.Sprintf("%s %s a day, and more to confirm a failure; it has no limit", l.verb, plural(l.usual(), "message"))
+		return fmt.Sprintf("%s %s a day, and more to confirm a failure; it has no limit",
+			l.verb, plural(l.usual(), "message"))
 	}
 	most := l.usual() + l.reserve()*len(l.regions)
-	return fmt.Sprintf("%s %s a day, and at most %d; its limit is %d", l.verb, plural(l.usual(), "message"), most, l.perDay)
+	return fmt.Sprintf("%s %s a day, and at most %d; its limit is %d",
+		l.verb, plural(l.usual(), "message"), most, l.perDay)
 }
 
 // Intervals returns the interval of the services for people: "2m", or "2m to 16m".
@@ -376,14 +380,17 @@ func (f *File) alertsWithin(s *Service, interval time.Duration) time.Duration {
 func (f *File) describeAlert(s *Service, interval time.Duration) string {
 	latest := f.alertsWithin(s, interval)
 	return fmt.Sprintf("raises an alert after about %s, and within %s",
-		duration.FormatSetting((latest - interval/2 - f.Timing.Overdue/2).Round(10*time.Second)), duration.FormatSetting(latest.Round(time.Second)))
+		duration.FormatSetting((latest - interval/2 - f.Timing.Overdue/2).Round(10*time.Second)),
+		duration.FormatSetting(latest.Round(time.Second)))
 }
 
 // describeSpeed says how soon an outage of a service alerts.
 func (f *File) describeSpeed(s *Service) string {
 	every := duration.FormatSetting(s.Interval)
 	isSlowed := func(l *limit) bool {
-		return slices.ContainsFunc(l.streams, func(st *stream) bool { return st.service == s && st.slowedBy == l && !st.routes[0].IsWitness })
+		return slices.ContainsFunc(l.streams, func(st *stream) bool {
+			return st.service == s && st.slowedBy == l && !st.routes[0].IsWitness
+		})
 	}
 	if slices.ContainsFunc(f.limits, isSlowed) {
 		every += " (daily limits allow no more)"
@@ -423,7 +430,8 @@ func (f *File) describeGroups() (facts []string) {
 
 		s := group[0]
 		facts = append(facts, fmt.Sprintf("provider %s: an outage of the %s mail of all %s %s",
-			s.Provider, s.Path.Direction, plural(len(group), "domain"), f.describeAlert(s, time.Duration(float64(roster.Day)/perDay))))
+			s.Provider, s.Path.Direction, plural(len(group), "domain"), f.describeAlert(s,
+				time.Duration(float64(roster.Day)/perDay))))
 	}
 	return facts
 }
@@ -445,7 +453,8 @@ func (c adviser) warnAboutLimits() {
 
 		if slowest != nil && !warned[l.account] {
 			warned[l.account] = true
-			c.warnf(entry("accounts", l.account), "%s %s at most %d messages a day, so an outage of %s alone %s. If your plan allows more, set daily_limit",
+			c.warnf(entry("accounts", l.account),
+				"%s %s at most %d messages a day, so an outage of %s alone %s. If your plan allows more, set daily_limit",
 				l.login, l.verb, l.perDay, slowest.Name, c.f.describeAlert(slowest, slowest.Interval))
 		}
 	}

@@ -126,7 +126,8 @@ func (d *document) checkAddress(path, address string) {
 	}
 }
 
-// ValidServer reports whether the file accepts a text as a mail server: a host name or IP address, with or without a port.
+// ValidServer reports whether the file accepts a text as a mail server: a host name or IP address, with or without a
+// port.
 func ValidServer(address string) bool {
 	host, port := splitAddress(WithPort(address, "1"))
 	return validHost(host) && port >= 1
@@ -207,7 +208,8 @@ func (d *document) checkTaggedAddress(path, address string) {
 
 	local, _, _ := strings.Cut(address, "@")
 	if !strings.Contains(local, probes.TagMark) || !probes.ValidAddress(full) {
-		d.errorf(path, "%s: expected name+{tag}@domain, with at most 20 characters besides {tag} before the @", quote(address))
+		d.errorf(path, "%s: expected name+{tag}@domain, with at most 20 characters besides {tag} before the @",
+			quote(address))
 	}
 }
 

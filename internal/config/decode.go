@@ -269,7 +269,8 @@ func (d *document) decodeMapping(n ast.Node, v reflect.Value, path string) {
 		case i >= 0:
 			d.reject(at, "%s is set twice, first on line %d: remove one", key, first.line)
 		case secretFieldName.MatchString(key) || closestMatch(key, []string{"password"}) != "":
-			d.reject(at, "secrets do not belong in this file: put this one into %s/NAME, named after its account or destination. If others could read it here, change it", SecretsDir)
+			d.reject(at, "secrets do not belong in this file: put this one into %s/NAME, "+
+				"named after its account or destination. If others could read it here, change it", SecretsDir)
 		case near != "":
 			d.reject(at, "unknown field %s: did you mean %s?", quote(hideSecrets(key)), near)
 			d.failed[join(path, near)] = true

@@ -143,7 +143,8 @@ func (c checker) checkAlertmanager(at, name string, d *Destination) {
 	for i, s := range d.URLs {
 		at := index(at+".urls", i)
 		if u, err := url.Parse(s); err == nil && u.User != nil {
-			c.errorf(at, "expected a URL without user or password: write USER:PASSWORD into %s/%s", SecretsDir, name+basicAuthSuffix)
+			c.errorf(at, "expected a URL without user or password: write USER:PASSWORD into %s/%s",
+				SecretsDir, name+basicAuthSuffix)
 			continue
 		}
 		if u := c.checkPostURL(at, s, d.Allow); strings.Contains(u.Path, "/api/") || u.RawQuery != "" {

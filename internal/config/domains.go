@@ -183,7 +183,8 @@ func (c expander) checkBypass(path, domain string, d *Domain, hasSender bool) bo
 	case d.Gateway == "" || !hasSender:
 		c.errorf(path, "bypass needs a gateway, and an account under outside that sends")
 	case domainOf(d.Bypass) == domain:
-		c.errorf(path, "mail to %s crosses the gateway: expected the account's address in another domain, such as one at onmicrosoft.com", domain)
+		c.errorf(path, "mail to %s crosses the gateway: "+
+			"expected the account's address in another domain, such as one at onmicrosoft.com", domain)
 	default:
 		c.checkMailAddress(path, d.Bypass)
 	}
@@ -197,14 +198,16 @@ func (c expander) checkDomainAddress(at, domain string, d *Domain, inside *Accou
 		if domainOf(d.Address) != domain {
 			c.errorf(at+".address", "expected an address at %s", domain)
 		} else if len(inside.Logins) > 0 {
-			c.errorf(at+".address", "one alias cannot reach the mailboxes of several logins: give %s an account of its own", domain)
+			c.errorf(at+".address",
+				"one alias cannot reach the mailboxes of several logins: give %s an account of its own", domain)
 		}
 		return
 	}
 
 	for _, region := range append(sortedNames(inside.Logins), "") {
 		if address := inside.loginOf(region).Address; address != "" && domainOf(address) != domain {
-			c.errorf(at+".account", "%s is not an address at %s: name an account of that domain, or add its alias there as the field address",
+			c.errorf(at+".account",
+				"%s is not an address at %s: name an account of that domain, or add its alias there as the field address",
 				address, domain)
 		}
 	}

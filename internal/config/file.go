@@ -84,8 +84,9 @@ type File struct {
 	// Deadline is how long mail may take before it counts as lost, at least 10s. Default: 5m.
 	Deadline time.Duration `yaml:"deadline,omitempty"`
 
-	// Zone is the monitor's time zone, such as Europe/London. Pages, alerts, reports and commands show times in this zone, and the months of an SLA begin in it.
-	// It also applies to times without an offset in this file, in commands and in forms. Default: UTC.
+	// Zone is the monitor's time zone, such as Europe/London. Pages, alerts, reports and commands show times in this zone,
+	// and the months of an SLA begin in it. It also applies to times without an offset in this file, in commands and in
+	// forms. Default: UTC.
 	Zone string `yaml:"zone,omitempty"`
 
 	// Controls are servers outside your providers, which show whether a region's own network
@@ -120,8 +121,8 @@ type File struct {
 	Log Log `yaml:"log,omitempty"`
 
 	// Name is the monitor's name on the status page and in the keys of its alerts. It cannot change after
-	// the first start. Two monitors that send alerts to the same pager service need different names. Default: the name that
-	// the monitor got at its first start, such as monitor-3f9a2c.
+	// the first start. Two monitors that send alerts to the same pager service need different names. Default: the name
+	// that the monitor got at its first start, such as monitor-3f9a2c.
 	Name string `yaml:"name,omitempty"`
 
 	// Parse sets these.

@@ -367,7 +367,8 @@ func (l loader) loadHistoryAddress(at string) {
 
 	db, err := pgconn.ParseConfig(l.node.History.RevealValue())
 	if err != nil { // its text would show the user name
-		l.errorf(at, "the secret %s is not a PostgreSQL address: expected postgres://USER:PASSWORD@HOST/DATABASE?sslmode=verify-full",
+		l.errorf(at,
+			"the secret %s is not a PostgreSQL address: expected postgres://USER:PASSWORD@HOST/DATABASE?sslmode=verify-full",
 			historySecret)
 		return
 	}

@@ -190,7 +190,8 @@ func printable(r rune) rune {
 }
 
 // secretField matches a field name that suggests a secret, and the rest of the line.
-var secretField = regexp.MustCompile(`(?i)(?:\bpass(?:word|wd|phrase)?|pwd|secret|token|key)\b["']?[ \t]*[:= ][ \t]*["']?(\S.*)$`)
+var secretField = regexp.MustCompile(
+	`(?i)(?:\bpass(?:word|wd|phrase)?|pwd|secret|token|key)\b["']?[ \t]*[:= ][ \t]*["']?(\S.*)$`)
 
 // urlPath matches a URL's path and query, which are the secret of a webhook.
 var urlPath = regexp.MustCompile(`://[^\s/?]+[/?]([^\s"',}\]]+)`)

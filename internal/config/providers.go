@@ -225,7 +225,8 @@ func (c checker) checkSLA(at string, s *SLA) {
 	}
 
 	if s.Zone != "" {
-		c.warnf(at+".zone", "this setting no longer acts, because all months begin in the `zone` at the top of the file: remove it")
+		c.warnf(at+".zone",
+			"this setting no longer acts, because all months begin in the `zone` at the top of the file: remove it")
 	}
 }
 

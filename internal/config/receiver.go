@@ -64,7 +64,8 @@ func (c checker) checkReceivers() {
 
 	if c.f.IsAlone() {
 		if c.f.Receiver.Name == "" {
-			c.errorf(asking, "this host needs a public name to receive mail: add a line such as `receiver: {name: mon1.example.net}`")
+			c.errorf(asking,
+				"this host needs a public name to receive mail: add a line such as `receiver: {name: mon1.example.net}`")
 			return
 		}
 		c.checkReceiver("receiver", "receiver.name", &c.f.Receiver, c.f.HTTP.Listen)
@@ -76,10 +77,12 @@ func (c checker) checkReceivers() {
 	// The line of a host that was alone may stay, if its region has that name.
 	formerName := strings.ToLower(strings.TrimSuffix(c.f.Receiver.Name, "."))
 	if c.has("receiver.name") && !slices.Contains(c.f.receiverNames(), formerName) {
-		c.errorf("receiver.name", "each region needs a name of its own: move this line under its region, or make this name the region's address")
+		c.errorf("receiver.name",
+			"each region needs a name of its own: move this line under its region, or make this name the region's address")
 	}
 	if len(c.f.receivingRegions()) == 0 {
-		c.errorf(asking, "no region can receive mail: give those that send test messages an address, or a line such as `receiver: {name: mon1.example.net}`")
+		c.errorf(asking, "no region can receive mail: give those that send test messages an address, "+
+			"or a line such as `receiver: {name: mon1.example.net}`")
 	}
 }
 
@@ -173,7 +176,12 @@ func (l loader) loadReceiver(a *NodeAccount) {
 	a.Receiver = l.node.Region.Receiver
 	a.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 
-	need := Need{Name: receiverSecret + "." + l.node.Name, Servers: "this host's mail server", IsOptional: true, IsMultiline: true}
+	need := Need{
+		Name:        receiverSecret + "." + l.node.Name,
+		Servers:     "this host's mail server",
+		IsOptional:  true,
+		IsMultiline: true,
+	}
 	s := l.readSecret("receiver", need)
 	if s.Empty() {
 		need.Name = receiverSecret
@@ -189,11 +197,14 @@ func (l loader) loadReceiver(a *NodeAccount) {
 		l.errorf("receiver", "the secret %s must hold a certificate and its key: %s", need.Name, err)
 		return
 	case time.Now().After(cert.Leaf.NotAfter):
-		l.warnf("receiver", "the certificate in the secret %s expired on %s: renew it", need.Name, cert.Leaf.NotAfter.UTC().Format(time.DateOnly))
+		l.warnf("receiver", "the certificate in the secret %s expired on %s: renew it",
+			need.Name, cert.Leaf.NotAfter.UTC().Format(time.DateOnly))
 	case cert.Leaf.VerifyHostname(a.Receiver.Name) != nil:
-		l.warnf("receiver", "the certificate in the secret %s is not for %s: senders that verify it will not deliver", need.Name, a.Receiver.Name)
+		l.warnf("receiver", "the certificate in the secret %s is not for %s: senders that verify it will not deliver",
+			need.Name, a.Receiver.Name)
 	case time.Until(cert.Leaf.NotAfter) < CertificateWarning:
-		l.warnf("receiver", "the certificate in the secret %s expires on %s: renew it", need.Name, cert.Leaf.NotAfter.UTC().Format(time.DateOnly))
+		l.warnf("receiver", "the certificate in the secret %s expires on %s: renew it",
+			need.Name, cert.Leaf.NotAfter.UTC().Format(time.DateOnly))
 	}
 	a.SecretName = need.Name
 	a.TLS.Certificates = []tls.Certificate{cert}

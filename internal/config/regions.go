@@ -114,7 +114,8 @@ func (c checker) checkRegion(at string, g *Region) {
 
 	switch {
 	case g.Jobs == roster.Agent:
-		c.forbid(at, "applies only to coordinators, because an agent accepts no connections. Remove it, or change jobs", "address", "mesh_listen")
+		c.forbid(at, "applies only to coordinators, because an agent accepts no connections. Remove it, or change jobs",
+			"address", "mesh_listen")
 	case g.Address == "":
 		c.errorf(at+".address", "address is missing: add the host at which the other regions connect to this coordinator")
 	}

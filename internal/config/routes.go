@@ -122,7 +122,8 @@ func (c expander) checkRouteRegions(path string, regions []string) {
 // checkSubmission checks that a route's fields fit the server at which it submits.
 func (c expander) checkSubmission(at string, r *Route, from, to *Account) {
 	if r.Recipient != "" && len(to.Logins) > 0 {
-		c.errorf(at+".recipient", "one address cannot reach the mailboxes of several logins: name an account without logins as to")
+		c.errorf(at+".recipient",
+			"one address cannot reach the mailboxes of several logins: name an account without logins as to")
 	}
 
 	switch {

@@ -156,7 +156,8 @@ func (l loader) readSecret(at string, need Need) secret.Secret {
 		account, _ := strings.CutSuffix(need.Name, "."+l.node.Name)
 		l.errorf(at, "nobody has signed in on this host: run `mailquorum login %s` here", account)
 	case isMissing && need.IsPerHost:
-		l.errorf(at, "this host lacks its own secret %s, which is listed under host_secrets: give it %s", need.Name, need.Content)
+		l.errorf(at, "this host lacks its own secret %s, which is listed under host_secrets: give it %s",
+			need.Name, need.Content)
 	case isMissing:
 		l.errorf(at, "the secret %s is missing: write %s into %s/%[1]s", need.Name, need.Content, SecretsDir)
 	default:
@@ -304,7 +305,8 @@ func (l loader) loadDKIMKey(r NodeRoute) crypto.Signer {
 
 	key := parseDKIMKey([]byte(s.RevealValue()))
 	if key == nil {
-		l.errorf(at, "the secret %s: expected an unencrypted RSA or Ed25519 private key in PEM. RSA needs at least 2048 bits (RFC 8301)", name)
+		l.errorf(at, "the secret %s: expected an unencrypted RSA or Ed25519 private key in PEM. "+
+			"RSA needs at least 2048 bits (RFC 8301)", name)
 	}
 	return key
 }

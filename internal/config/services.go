@@ -135,7 +135,9 @@ func (f *File) AlertsNeedMonitoredMailbox(s *Service) bool {
 	}
 
 	isOtherWay := func(r *Route) bool { return r.MX == "" && !isMonitored[r.From] }
-	return !slices.ContainsFunc(f.Services, func(other *Service) bool { return slices.ContainsFunc(other.Routes, isOtherWay) })
+	return !slices.ContainsFunc(f.Services, func(other *Service) bool {
+		return slices.ContainsFunc(other.Routes, isOtherWay)
+	})
 }
 
 func (f *File) worksWithoutMail(destination string) bool {
@@ -176,7 +178,8 @@ func (c expander) expandServices() {
 
 	if len(f.Services) > roster.MaxServices {
 		c.errorf("domains",
-			"these make %d services, but a monitor can cover %d, or %d domains with outside accounts: move some to a second monitor",
+			"these make %d services, but a monitor can cover %d, or %d domains with outside accounts: "+
+				"move some to a second monitor",
 			len(f.Services), roster.MaxServices, roster.MaxServices/3)
 	}
 	c.checkDistinctNames()
@@ -226,7 +229,8 @@ func (c expander) findAccount(path, name string, abilities int) *Account {
 
 	switch known, _ := providers.Find(a.Provider); {
 	case lacksServer && !a.namesServer() && known.HostPattern != "":
-		c.errorf(at, "smtp is missing: %s has a server in each of its regions, such as email-smtp.eu-west-1.amazonaws.com", known.Title)
+		c.errorf(at, "smtp is missing: %s has a server in each of its regions, such as email-smtp.eu-west-1.amazonaws.com",
+			known.Title)
 	case lacksServer && !a.namesServer():
 		c.errorf(at, "the servers of %s are not known: add smtp and imap, or a provider out of %s", name, providers.Names())
 	case lacksSMTP:
@@ -242,7 +246,8 @@ func (c expander) addService(path string, s *Service) {
 	for _, r := range s.Routes {
 		r.Service = s.Name
 		r.path = path
-		r.Pace.MaySuppress = r.MX == "" && c.f.Accounts[r.From].IsRelay() && !r.IsWitness && !strings.Contains(r.Recipient, probes.TagMark)
+		r.Pace.MaySuppress = r.MX == "" && c.f.Accounts[r.From].IsRelay() && !r.IsWitness &&
+			!strings.Contains(r.Recipient, probes.TagMark)
 	}
 
 	if s.Alerts.Page == nil {

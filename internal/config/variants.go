@@ -99,8 +99,8 @@ func (r Route) variant(name string, v roster.Variant) *Route {
 // avoidAllowRules gives a content route a sender or a recipient that an allow rule for the plain canaries does not
 // name. A relay may send as any address of its domain, and would suppress a recipient that the domain refuses.
 //
-// The relay gets another local part and not a plus address. Rspamd ignores a plus suffix, so when it greylists a PDF, it
-// would defer the plain canaries too.
+// The relay gets another local part and not a plus address. Rspamd ignores a plus suffix, so when it greylists a PDF,
+// it would defer the plain canaries too.
 func (r *NodeRoute) avoidAllowRules(from *NodeAccount) {
 	switch {
 	case !r.Variant.IsContent, r.hasOwnAddress:
@@ -121,7 +121,8 @@ func contentSender(usual string) string {
 // describeVariants returns what to add to the sentence about a service's speed.
 func (s *Service) describeVariants() (text string) {
 	if n := len(s.Mailboxes); n > 0 {
-		text += fmt.Sprintf("; each of its %d mailboxes gets one every %s", n, duration.FormatSetting(s.Interval*time.Duration(n)))
+		text += fmt.Sprintf("; each of its %d mailboxes gets one every %s",
+			n, duration.FormatSetting(s.Interval*time.Duration(n)))
 	}
 	if s.ContentInterval > 0 {
 		text += "; one with a link and an attachment every " + duration.FormatSetting(s.ContentInterval)

@@ -56,9 +56,10 @@ const RetryAfter = "10"
 
 // Guard protects one way to log in. It is safe for concurrent use, and its memory is bounded.
 type Guard struct {
-	log    *slog.Logger
-	salt   string
-	logins *lru.Cache[[sha256.Size]byte, struct{}] // digests of address and credential that have worked; failures cannot evict them
+	log  *slog.Logger
+	salt string
+	// logins has digests of the addresses and credentials that have worked. Failures cannot evict them.
+	logins *lru.Cache[[sha256.Size]byte, struct{}]
 
 	mu             sync.Mutex
 	clients        *lru.Cache[string, *client] // by address

@@ -15,7 +15,10 @@ var innerNames = []struct {
 }{
 	{regexp.MustCompile(`^2002:a[0-9a-f]{2}:[0-9a-f:]+$`), "google.com"}, // 10.0.0.0/8 in the form of RFC 3056
 	{regexp.MustCompile(`\.(exchangelabs\.com|outlook\.office\.com)$`), "outlook.com"},
-	{regexp.MustCompile(`\.(phl|stl|nyi)\.internal$|^((phl|stl)-[a-z]+-|compute)\d+(\.internal)?$|^slot[a-z]*\d\w*$`), "messagingengine.com"},
+	{
+		regexp.MustCompile(`\.(phl|stl|nyi)\.internal$|^((phl|stl)-[a-z]+-|compute)\d+(\.internal)?$|^slot[a-z]*\d\w*$`),
+		"messagingengine.com",
+	},
 	{regexp.MustCompile(`^hermes--`), "yahoo.com"},
 	{regexp.MustCompile(`^p\d+-(icloudmta|mailgateway)-`), "icloud.com"},
 	{regexp.MustCompile(`\.heinlein-(hosting|support)\.de$`), "mailbox.org"},

@@ -192,7 +192,8 @@ var unfit = []struct {
 		domains: "outlook.com outlook.de outlook.es outlook.fr outlook.it outlook.jp " +
 			"hotmail.com hotmail.co.uk hotmail.de hotmail.es hotmail.fr hotmail.it " +
 			"live.com live.co.uk live.de live.fr live.nl msn.com",
-		reason: "a personal Microsoft account takes no password and has no tenant: use a mailbox of Microsoft 365, or another provider",
+		reason: "a personal Microsoft account takes no password and has no tenant: " +
+			"use a mailbox of Microsoft 365, or another provider",
 	},
 	{
 		domains: "gmail.com googlemail.com",

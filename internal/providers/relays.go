@@ -14,8 +14,9 @@ var relays = []Provider{
 		Domains:     []string{"amazonses.com"},
 		HostPattern: "email-smtp*.*.amazonaws.com", // each AWS region has its own server
 		SMTPPorts:   []string{"587", "2587", "465", "2465", "25"},
-		Advice:      "Amazon SES needs SMTP credentials, which are not the keys of an IAM user: see SMTP settings in its console",
-		Guide:       "relays.md",
+		Advice: "Amazon SES needs SMTP credentials, which are not the keys of an IAM user: " +
+			"see SMTP settings in its console",
+		Guide: "relays.md",
 	},
 	{
 		Name:         "postmark",
@@ -23,8 +24,9 @@ var relays = []Provider{
 		Domains:      []string{"postmarkapp.com", "mtasv.net"},
 		SMTP:         "smtp.postmarkapp.com:587",
 		SMTPPorts:    []string{"587", "2525", "25"},
-		Advice:       "Postmark needs an SMTP token from the stream's settings: its access key is the username, and its secret key the password",
-		Guide:        "relays.md",
+		Advice: "Postmark needs an SMTP token from the stream's settings: " +
+			"its access key is the username, and its secret key the password",
+		Guide: "relays.md",
 	},
 	{
 		Name:         "mailgun",
@@ -32,8 +34,9 @@ var relays = []Provider{
 		Domains:      []string{"mailgun.org", "mailgun.net"},
 		SMTP:         "smtp.mailgun.org:587",
 		SMTPPorts:    []string{"587", "2525", "465", "25"},
-		Advice:       "Mailgun has SMTP credentials for each sending domain; domains in its EU region use smtp.eu.mailgun.org",
-		Guide:        "relays.md",
+		Advice: "Mailgun has SMTP credentials for each sending domain; " +
+			"domains in its EU region use smtp.eu.mailgun.org",
+		Guide: "relays.md",
 	},
 	{
 		Name:         "sendgrid",

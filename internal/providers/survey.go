@@ -106,11 +106,14 @@ func lookupMX(ctx context.Context, resolver Resolver, domain string) (found []MX
 	case len(found) > 0:
 		return found, nil
 	case len(records) > 0:
-		return nil, fmt.Errorf("%s takes no mail: its MX record says so (RFC 7505). Give the domain of your mail addresses", domain)
+		return nil, fmt.Errorf("%s takes no mail: its MX record says so (RFC 7505). Give the domain of your mail addresses",
+			domain)
 	case err == nil, isDNS && dns.IsNotFound:
-		return nil, fmt.Errorf("%s does not exist, or has no MX record. Check the spelling: it is the part after the @ of your mail addresses", domain)
+		return nil, fmt.Errorf("%s does not exist, or has no MX record. "+
+			"Check the spelling: it is the part after the @ of your mail addresses", domain)
 	}
-	return nil, fmt.Errorf("the DNS gives no answer for the MX records of %s. Check this host's resolver, and the domain's name servers", domain)
+	return nil, fmt.Errorf("the DNS gives no answer for the MX records of %s. "+
+		"Check this host's resolver, and the domain's name servers", domain)
 }
 
 // conclude names the gateway, the mailbox provider and the tenant from the records.
@@ -218,7 +221,8 @@ func cluesOfSRV(ctx context.Context, r recordResolver, service, domain string) [
 
 // tenantPattern matches a tenant's own domain, and the targets of Microsoft's DKIM records. Those end in
 // TENANT.onmicrosoft.com, or for domains added since May 2025 in TENANT.X-v1.dkim.mail.microsoft.
-var tenantPattern = regexp.MustCompile(`(?:^|\._domainkey\.)([a-z0-9-]+)\.(?:onmicrosoft\.com|[a-z0-9]+-v\d+\.dkim\.mail\.microsoft)$`)
+var tenantPattern = regexp.MustCompile(
+	`(?:^|\._domainkey\.)([a-z0-9-]+)\.(?:onmicrosoft\.com|[a-z0-9]+-v\d+\.dkim\.mail\.microsoft)$`)
 
 func findTenant(host string) string {
 	if match := tenantPattern.FindStringSubmatch(host); match != nil {

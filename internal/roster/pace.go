@@ -65,8 +65,8 @@ func (s Service) SlowOf(v Variant, t Timing) time.Duration {
 	return s.Slow
 }
 
-// SetupLimit returns the time within which one message must arrive to show that the service has been set up. That is Slow,
-// but no less than a delay that bothers nobody. t has its defaults.
+// SetupLimit returns the time within which one message must arrive to show that the service has been set up. That is
+// Slow, but no less than a delay that bothers nobody. t has its defaults.
 func (s Service) SetupLimit(t Timing) time.Duration { return max(s.Slow, t.Negligible) }
 
 // Reserve is the part of an account's daily limit that the schedule leaves to one region.

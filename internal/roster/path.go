@@ -29,11 +29,12 @@ const (
 	Gateway ProviderKind = "gateway"
 	Mailbox ProviderKind = "mailbox" // the provider of the domain's mailboxes
 
-	// Settings stands for those of the test mailbox. It is in no Path: an incident adds it to the suspects of a refused login.
+	// Settings stands for those of the test mailbox. It is in no Path: an incident adds it to the suspects of a refused
+	// login.
 	Settings ProviderKind = "settings"
 
-	// Tenant stands for the domain's owner, as a customer of the mailbox provider. It is in no Path either: an incident adds
-	// it to the suspects if that provider blocks the whole tenant.
+	// Tenant stands for the domain's owner, as a customer of the mailbox provider. It is in no Path either: an incident
+	// adds it to the suspects if that provider blocks the whole tenant.
 	Tenant ProviderKind = "tenant"
 )
 

@@ -39,7 +39,8 @@ type Timing struct {
 	Overdue time.Duration `json:"-"`
 	// Sample is the shortest time between the canaries of a series, such as those that measure a failing share.
 	Sample time.Duration `json:"-"`
-	// Retry is the shortest time between a region's attempts on a route that gives no usable result, as when its account is refused.
+	// Retry is the shortest time between a region's attempts on a route that gives no usable result, as when its account
+	// is refused.
 	Retry time.Duration `json:"-"`
 	// Window is how long nodes keep an observation.
 	Window time.Duration `json:"-"`

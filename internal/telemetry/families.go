@@ -30,7 +30,8 @@ var Families = []Family{
 		"1 while the node cannot run the newest configuration, and keeps an earlier one."},
 
 	{"mailquorum_service_info", Gauge, []string{"service", "provider", "direction", "region"},
-		"Always 1. The provider and direction under which the service's test messages are counted: inbound, outbound, internal, or none for a single route."},
+		"Always 1. The provider and direction under which the service's test messages are counted: " +
+			"inbound, outbound, internal, or none for a single route."},
 	{"mailquorum_canaries_sent_total", Counter, []string{"provider", "direction", "kind", "region"},
 		"Test messages started, by kind: scheduled, or confirm for a follow-up test message."},
 	{"mailquorum_canary_outcomes_total", Counter, []string{"route", "service", "outcome", "region"},
@@ -44,7 +45,8 @@ var Families = []Family{
 	{"mailquorum_stage_failures_total", Counter, []string{"provider", "direction", "stage", "region"},
 		"Failed test messages, by stage."},
 	{"mailquorum_route_failure_info", Gauge, []string{"route", "service", "reason", "stage", "reply", "region"},
-		"1 while a route's newest test message has failed, with the server's reply codes, such as 451 4.3.0. Absent otherwise."},
+		"1 while a route's newest test message has failed, with the server's reply codes, such as 451 4.3.0. " +
+			"Absent otherwise."},
 	{"mailquorum_last_arrival_timestamp_seconds", Gauge, []string{"route", "service", "region"},
 		"When a test message last arrived, Unix time. Absent before the first."},
 	{"mailquorum_last_arrival_latency_seconds", Gauge, []string{"route", "service", "region"},
@@ -72,13 +74,15 @@ var Families = []Family{
 	{"mailquorum_unknown_canaries_total", Counter, []string{"mailbox", "region"},
 		"Messages with this agent's tag that are not in its journal."},
 	{"mailquorum_vote", Gauge, []string{"service", "opinion", "region"},
-		"1 for the result of this region's own test messages for the service: up, down, abstain or unsettled. The others are absent."},
+		"1 for the result of this region's own test messages for the service: " +
+			"up, down, abstain or unsettled. The others are absent."},
 	{"mailquorum_credential_expiry_timestamp_seconds", Gauge, []string{"account", "region"},
 		"Expiry of an account's certificate or secret, Unix time; absent if unknown."},
 	{"mailquorum_submission_certificate_expiry_timestamp_seconds", Gauge, []string{"route", "service", "region"},
 		"Earliest expiry in the certificate chain of the submission server, Unix time; absent until seen."},
 	{"mailquorum_mailbox_scan_timestamp_seconds", Gauge, []string{"mailbox", "region"},
-		"Start of the last complete mailbox scan, Unix time; 0 before the first. Absent for a domain's additional mailboxes."},
+		"Start of the last complete mailbox scan, Unix time; 0 before the first. " +
+			"Absent for a domain's additional mailboxes."},
 	{"mailquorum_mailbox_errors_total", Counter, []string{"mailbox", "outcome", "region"},
 		"IMAP failures. failed and auth_failed come from the server; unknown means an unparsable response."},
 	{"mailquorum_control_up", Gauge, []string{"target", "region"},
@@ -89,17 +93,21 @@ var Families = []Family{
 	{"mailquorum_service_state", Gauge, []string{"service", "state"},
 		"1 for the state that the coordinator sees, 0 for the others."},
 	{"mailquorum_region_vote", Gauge, []string{"service", "region", "opinion"},
-		"1 for the region's opinion on the service: up, down, suspicious (a few failures), account (our own is refused), abstain, unsettled, or silent (no fresh report). The others are absent."},
+		"1 for the region's opinion on the service: up, down, suspicious (a few failures), account (our own is refused), " +
+			"abstain, unsettled, or silent (no fresh report). The others are absent."},
 	{"mailquorum_quorum_regions", Gauge, []string{"service"},
 		"Regions that must agree before an outage is declared."},
 	{"mailquorum_service_trouble", Gauge, []string{"service", "condition"},
-		"1 while the service is down or degraded. Absent otherwise. The condition is delayed, partly failing, stuck, refused or cannot be read."},
+		"1 while the service is down or degraded. Absent otherwise. " +
+			"The condition is delayed, partly failing, stuck, refused or cannot be read."},
 	{"mailquorum_service_suspect", Gauge, []string{"service", "party", "kind"},
-		"1 while this provider is suspected of causing a problem with a domain's service, or with some of its routes. Absent otherwise. The kind is outside, dns, gateway or mailbox."},
+		"1 while this provider is suspected of causing a problem with a domain's service, or with some of its routes. " +
+			"Absent otherwise. The kind is outside, dns, gateway or mailbox."},
 	{"mailquorum_incident_open", Gauge, []string{"service"},
 		"1 while the service has an open or recovering incident: an outage, or degraded."},
 	{"mailquorum_incident_canaries", Gauge, []string{"service", "fate"},
-		"Test messages of the service's newest incident, as in its report: sent, and of those delayed, failed, pending (its label is `awaited`), missing (past the deadline) or lost (still missing at the close)."},
+		"Test messages of the service's newest incident, as in its report: sent, and of those delayed, failed, " +
+			"pending (its label is `awaited`), missing (past the deadline) or lost (still missing at the close)."},
 	{"mailquorum_incident_longest_delay_seconds", Gauge, []string{"service"},
 		"The longest delay of a test message in that incident."},
 	{"mailquorum_peer_heard", Gauge, []string{"node"},

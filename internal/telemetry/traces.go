@@ -53,7 +53,8 @@ func StartTracing(
 // exportLogPause is the shortest time between two log lines about traces that were not accepted.
 const exportLogPause = time.Hour
 
-// loggedExporter tells the log when the collector does not take the spans. The SDK calls it from one goroutine at a time.
+// loggedExporter tells the log when the collector does not take the spans. The SDK calls it from one goroutine at a
+// time.
 type loggedExporter struct {
 	sdktrace.SpanExporter
 	log *slog.Logger

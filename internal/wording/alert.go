@@ -55,8 +55,8 @@ type UnconfirmedMail struct {
 // Headline says what fails now and where, without the last full stop. It is empty once all mail flows again.
 func (t DeliveryTrouble) Headline() string { return t.worstFirst().headline() }
 
-// Lead says what is broken and whom to call, as briefly as the summary of an alert: "Inbound mail is stuck for 2 domains.
-// Call Mimecast first." It needs only the faults, and is empty once all mail flows again.
+// Lead says what is broken and whom to call, as briefly as the summary of an alert: "Inbound mail is stuck for 2
+// domains. Call Mimecast first." It needs only the faults, and is empty once all mail flows again.
 func (t DeliveryTrouble) Lead() string {
 	faults := t.worstFirst()
 	if len(faults) == 0 {
@@ -83,7 +83,9 @@ func NextTestMessage(d roster.Direction) string {
 
 func (t DeliveryTrouble) worstFirst() mailFaults {
 	rank := map[api.Level]int{api.LevelDegraded: 1}
-	return slices.SortedStableFunc(slices.Values(t.Faults), func(a, b MailFault) int { return rank[a.Level] - rank[b.Level] })
+	return slices.SortedStableFunc(slices.Values(t.Faults), func(a, b MailFault) int {
+		return rank[a.Level] - rank[b.Level]
+	})
 }
 
 // Alert words the alert or ticket of an incident that is open or recovering.
@@ -104,7 +106,8 @@ func (t DeliveryTrouble) Alert() Notification {
 	}
 
 	since := timeOfDay(t.Onset, t.Now)
-	details := slices.Concat([]string{faults.whereItStops()}, faults.evidence(), []string{t.context(), t.course()}, t.advice(faults))
+	details := slices.Concat([]string{faults.whereItStops()}, faults.evidence(),
+		[]string{t.context(), t.course()}, t.advice(faults))
 	n := newNotification(title, t.leads(leading, since), details...)
 	if !strings.Contains(n.Summary, since) {
 		n = n.adding("It began at " + since + ".")
@@ -147,13 +150,16 @@ func (t DeliveryTrouble) leads(faults mailFaults, since string) (leads []string)
 	for _, problem := range problems {
 		leads = append(leads, problem+" "+faults.whomToCall())
 	}
-	return append(leads, problems[len(problems)-1]+" "+callOne(faults[0].CallFirst, faults.isUnclear() || len(faults.firstCalls()) > 1))
+	return append(leads,
+		problems[len(problems)-1]+" "+callOne(faults[0].CallFirst, faults.isUnclear() || len(faults.firstCalls()) > 1))
 }
 
 // isUnchanged reports whether mail has failed in the same way since the onset, as far as the faults show that.
 func (t DeliveryTrouble) isUnchanged(faults mailFaults) bool {
 	const slack = 5 * time.Minute // the regions meet a fault one after the other
-	return slices.ContainsFunc(faults, func(f MailFault) bool { return !f.IsBlocked || t.Now.Sub(t.Onset) < f.BlockedFor+slack })
+	return slices.ContainsFunc(faults, func(f MailFault) bool {
+		return !f.IsBlocked || t.Now.Sub(t.Onset) < f.BlockedFor+slack
+	})
 }
 
 // firstCalls returns each provider that is the first to call about one of the faults.
@@ -171,7 +177,8 @@ func (faults mailFaults) isUnclear() bool {
 	calls := faults.firstCalls()
 	return slices.ContainsFunc(faults, func(f MailFault) bool {
 		isUnnamed := f.Suspects == nil && f.Direction != "" && f.Direction != roster.Internal
-		return isUnnamed || slices.ContainsFunc(f.Suspects, func(p roster.Provider) bool { return !slices.Contains(calls, p) })
+		return isUnnamed ||
+			slices.ContainsFunc(f.Suspects, func(p roster.Provider) bool { return !slices.Contains(calls, p) })
 	})
 }
 
@@ -202,7 +209,8 @@ func callOne(p roster.Provider, hasOthers bool) string {
 // advice says whom to call and why, how to reach them, and what to give them.
 func (t DeliveryTrouble) advice(faults mailFaults) (paragraphs []string) {
 	contacts := faults.firstCalls()
-	for _, group := range faults.groupBy(func(f MailFault) string { return fmt.Sprint(f.CallFirst.Kind, f.CallFirst.Name) }) {
+	whomToCall := func(f MailFault) string { return fmt.Sprint(f.CallFirst.Kind, f.CallFirst.Name) }
+	for _, group := range faults.groupBy(whomToCall) {
 		f := group.withAllSuspects()
 		paragraphs = append(paragraphs, whyToCall(f))
 		for _, p := range f.Suspects {
@@ -212,7 +220,8 @@ func (t DeliveryTrouble) advice(faults mailFaults) (paragraphs []string) {
 		}
 	}
 
-	report := fmt.Sprintf("For a support case, run `mailquorum report support %s`. It writes the text, with the test messages to trace.", t.Incident)
+	report := fmt.Sprintf("For a support case, run `mailquorum report support %s`. "+
+		"It writes the text, with the test messages to trace.", t.Incident)
 	return append(api.Shorten(paragraphs, "The status page has %d more."),
 		t.Contacts.supportOf(contacts...), onlyIf(slices.ContainsFunc(contacts, isCompany), report))
 }
@@ -239,21 +248,26 @@ func whyToCall(f MailFault) string {
 	var reason string
 	switch {
 	case first.Kind == roster.DNS:
-		reason = fmt.Sprintf("Check the DNS records of %s with `dig MX %[1]s`. Look at the last change of the zone, and whether the domain has expired.", first.Name)
+		reason = fmt.Sprintf("Check the DNS records of %s with `dig MX %[1]s`. "+
+			"Look at the last change of the zone, and whether the domain has expired.", first.Name)
 	case first.Kind == roster.Monitor:
 		reason = "Run `mailquorum check` on the monitor's hosts, which receive the test messages."
 	case f.Direction == "":
 		return ""
 	case f.Suspects == nil:
-		return fmt.Sprintf("The test messages do not show yet who is at fault. Start with %s, which this mail passes through.", first)
+		return fmt.Sprintf("The test messages do not show yet who is at fault. "+
+			"Start with %s, which this mail passes through.", first)
 	case len(others) == 0:
 		return fmt.Sprintf("The test messages point to %s alone.", first)
 	case slices.Contains(others, roster.MailboxSettings):
-		return fmt.Sprintf("Call %s first, unless somebody has changed the test mailbox's settings. If other users can read their mail by IMAP, check those settings.", first)
+		return fmt.Sprintf("Call %s first, unless somebody has changed the test mailbox's settings. "+
+			"If other users can read their mail by IMAP, check those settings.", first)
 	case slices.Contains(others, roster.OwnTenant):
-		return fmt.Sprintf("%s has blocked the tenant on purpose, so no provider is charged until an administrator says who was responsible.", first)
+		return fmt.Sprintf("%s has blocked the tenant on purpose, "+
+			"so no provider is charged until an administrator says who was responsible.", first)
 	case first.Kind == roster.Gateway:
-		reason = fmt.Sprintf("Call %s first: its queue and logs show at once whether the fault is its own, or that of the server before or after it.", first)
+		reason = fmt.Sprintf("Call %s first: its queue and logs show at once whether the fault is its own, "+
+			"or that of the server before or after it.", first)
 	default:
 		reason = fmt.Sprintf("Call %s first: its message trace shows whether the mail has reached it.", first)
 	}
@@ -261,7 +275,8 @@ func whyToCall(f MailFault) string {
 	if len(others) == 0 {
 		return reason
 	}
-	return reason + fmt.Sprintf(" The fault may also be with %s. The test messages cannot tell them apart yet.", FormatProviders(others))
+	return reason +
+		fmt.Sprintf(" The fault may also be with %s. The test messages cannot tell them apart yet.", FormatProviders(others))
 }
 
 // context says which other mail of the domains works, and what has changed.
@@ -285,7 +300,8 @@ func (t DeliveryTrouble) unconfirmed() string {
 	var sentences []string
 	for _, m := range t.Unconfirmed {
 		silence := t.Now.Sub(m.LastArrival)
-		reason := onlyIf(!m.LastArrival.IsZero() && silence >= noteworthy, ": none has arrived for "+duration.Format(silence, duration.Words))
+		reason := onlyIf(!m.LastArrival.IsZero() && silence >= noteworthy,
+			": none has arrived for "+duration.Format(silence, duration.Words))
 		sentences = append(sentences, "It is unknown whether "+string(m.Direction)+" mail works"+reason+".")
 	}
 	return paragraphOf(sentences...)
@@ -296,7 +312,8 @@ func flowsAgain(flows MailFlows) string {
 }
 
 func noLongerMonitored(flows MailFlows) string {
-	return onlyIf(flows != nil, Capitalize(flows.String())+" was removed from the configuration, and is no longer monitored.")
+	return onlyIf(flows != nil,
+		Capitalize(flows.String())+" was removed from the configuration, and is no longer monitored.")
 }
 
 // course says when the trouble began, and what it takes to end it.
@@ -311,7 +328,8 @@ func (t DeliveryTrouble) addedUp() string {
 	if t.Interruptions < 2 {
 		return ""
 	}
-	return fmt.Sprintf("Mail was interrupted %d times within %s, first at %s. These short interruptions add up to an alert.",
+	return fmt.Sprintf("Mail was interrupted %d times within %s, first at %s. "+
+		"These short interruptions add up to an alert.",
 		t.Interruptions, duration.Format(t.Within, duration.Words), timeOfDay(t.FirstInterruption, t.Now))
 }
 
@@ -328,7 +346,9 @@ func (t DeliveryTrouble) recovering() Notification {
 	}
 
 	subject := t.subject()
-	leads := []string{subject + ": " + t.All.kind() + " is working again." + call, subject + ": mail is working again." + call}
+	leads := []string{
+		subject + ": " + t.All.kind() + " is working again." + call, subject + ": mail is working again." + call,
+	}
 	wasAffected := func(m UnconfirmedMail) bool { return slices.Contains(t.All.directions(), string(m.Direction)) }
 	if slices.ContainsFunc(t.Unconfirmed, wasAffected) {
 		leads = []string{subject + ": it is unknown whether mail works again." + call}
@@ -345,9 +365,11 @@ func (t DeliveryTrouble) Resolved() Notification {
 	title := "Resolved: " + t.wholeLabel()
 	switch {
 	case len(t.Removed) == len(t.All):
-		return newNotification("Closed: "+t.wholeLabel(), []string{subject + ": the incident is closed, because this mail is no longer monitored."}, t.closing())
+		return newNotification("Closed: "+t.wholeLabel(),
+			[]string{subject + ": the incident is closed, because this mail is no longer monitored."}, t.closing())
 	case t.IsHandedOver:
-		return newNotification("Closed: "+t.wholeLabel(), []string{subject + ": this incident is closed, but mail has failed at another provider."}, t.closing())
+		return newNotification("Closed: "+t.wholeLabel(),
+			[]string{subject + ": this incident is closed, but mail has failed at another provider."}, t.closing())
 	}
 
 	leads := []string{subject + ": " + t.All.kind() + " has recovered.", subject + ": mail has recovered."}
@@ -380,25 +402,28 @@ func (t DeliveryTrouble) allMail() string {
 func (t DeliveryTrouble) closing() string {
 	switch {
 	case len(t.Removed) == len(t.All):
-		return Capitalize(t.All.String()) + " was removed from the configuration during the incident. Whether it flows again is not known."
+		return Capitalize(t.All.String()) +
+			" was removed from the configuration during the incident. Whether it flows again is not known."
 	case t.IsHandedOver:
 		return "Mail has failed again, but another provider is at fault, so that is a new incident."
 	}
 	return "The incident is over."
 }
 
-// ResolvedDetails returns paragraphs for the end of an incident that are known only when it is sent: when and for how long
-// mail was down, what became of the test messages, and who held them. Its times are in the location of now.
+// ResolvedDetails returns paragraphs for the end of an incident that are known only when it is sent: when and for how
+// long mail was down, what became of the test messages, and who held them. Its times are in the location of now.
 func ResolvedDetails(in api.Incident, now time.Time) (paragraphs []string) {
 	if f := in.Longest(); in.IsDelivery() {
 		paragraphs = append(paragraphs, paragraphOf(
-			"The trouble began at "+timeOfDay(in.Onset, now)+onlyIf(!in.Recovering.IsZero(), ", and ended at "+timeOfDay(in.Recovering, now))+".",
+			"The trouble began at "+timeOfDay(in.Onset, now)+
+				onlyIf(!in.Recovering.IsZero(), ", and ended at "+timeOfDay(in.Recovering, now))+".",
 			onlyIf(f.Downtime > 0, "The downtime was "+duration.Format(f.Downtime, duration.Words)+
 				onlyIf(f.Interruptions > 1, fmt.Sprintf(", in %d interruptions", f.Interruptions))+".")))
 	}
 	paragraphs = append(paragraphs, Responsibility(in)...)
 	if in.Mail.Sent > 0 {
-		paragraphs = append(paragraphs, paragraphOf(append([]string{"Test messages: " + MailSummary(in.Tally) + "."}, in.Hosts...)...))
+		paragraphs = append(paragraphs,
+			paragraphOf(append([]string{"Test messages: " + MailSummary(in.Tally) + "."}, in.Hosts...)...))
 	}
 	return paragraphs
 }
@@ -410,11 +435,13 @@ func FailedAgain(next api.Incident) string {
 
 // Abandoned ends an alert for which no coordinator has an incident any more.
 func Abandoned() Notification {
-	return newNotification("Resolved: an old alert", []string{"This alert is over: most regions no longer see the trouble that it was about."},
+	return newNotification("Resolved: an old alert",
+		[]string{"This alert is over: most regions no longer see the trouble that it was about."},
 		"The host that sent the alert is gone or has lost its data, so another host has resolved it.")
 }
 
 // StillOpen words an open incident of which nothing but its record is at hand.
 func StillOpen(in api.Incident) Notification {
-	return newNotification(Title(in), []string{Headline(in) + ".", Title(in) + "."}, "Run `mailquorum incidents show "+in.ID+"` for the details.")
+	return newNotification(Title(in), []string{Headline(in) + ".", Title(in) + "."},
+		"Run `mailquorum incidents show "+in.ID+"` for the details.")
 }

@@ -35,7 +35,8 @@ func (s SilenceFacts) Started() Notification {
 	const layout = "2006-01-02 15:04 MST"
 	lead := fmt.Sprintf("Alerts for %s are off until %s.", s.scope(), timeOfDay(s.Until, s.Now))
 	origin := fmt.Sprintf("This %s was entered by %q, through %s.", s.Kind, s.Author, s.Host)
-	ending := "To end it early, run `" + s.EndHint() + "`. If nobody in your team entered it, a password or key has been stolen."
+	ending := "To end it early, run `" + s.EndHint() +
+		"`. If nobody in your team entered it, a password or key has been stolen."
 	if s.IsFromFile() {
 		origin = "This maintenance is planned in the configuration file."
 		ending = "To end it early, edit that file and run `mailquorum apply`."
@@ -43,8 +44,10 @@ func (s SilenceFacts) Started() Notification {
 
 	zone := s.Now.Location()
 	return newNotification("Alerts are off: "+s.scope(), []string{lead},
-		paragraphOf(fmt.Sprintf("The %s lasts from %s until %s.", s.Kind, s.From.In(zone).Format(layout), s.Until.In(zone).Format(layout)),
-			onlyIf(len(s.Mail.domains()) > 2, "It covers "+someOf(s.Mail.domains())+"."), onlyIf(s.Text != "", "The reason given: "+s.Text)),
+		paragraphOf(fmt.Sprintf("The %s lasts from %s until %s.",
+			s.Kind, s.From.In(zone).Format(layout), s.Until.In(zone).Format(layout)),
+			onlyIf(len(s.Mail.domains()) > 2, "It covers "+someOf(s.Mail.domains())+"."),
+			onlyIf(s.Text != "", "The reason given: "+s.Text)),
 		"Monitoring goes on. An incident that is still open at the end sends its alert then.", ending,
 	).adding(origin)
 }
@@ -70,11 +73,13 @@ func (s SilenceFacts) Ended() Notification {
 	return n
 }
 
-// TestAlert words an alert that somebody has asked for, to see whether it gets through. The host sends it for the mail of a
-// domain or a route, and resolves it at until, whose zone the text uses.
+// TestAlert words an alert that somebody has asked for, to see whether it gets through. The host sends it for the mail
+// of a domain or a route, and resolves it at until, whose zone the text uses.
 func TestAlert(mail MailFlows, host, author string, until time.Time) (start, end Notification) {
-	start = newNotification("Test alert: "+mail.subject(), []string{"TEST: this is a test alert for " + mail.subject() + ". Nothing is wrong."},
-		fmt.Sprintf("%q asked for this test, and the monitor host %s sent it. It follows the same path as the alert of an outage, and resolves itself soon after %s.",
+	start = newNotification("Test alert: "+mail.subject(),
+		[]string{"TEST: this is a test alert for " + mail.subject() + ". Nothing is wrong."},
+		fmt.Sprintf("%q asked for this test, and the monitor host %s sent it. "+
+			"It follows the same path as the alert of an outage, and resolves itself soon after %s.",
 			author, host, until.Format("15:04 MST")),
 	).adding("There is no need to call anybody.")
 	return start, testAlertOver(host)
@@ -82,10 +87,12 @@ func TestAlert(mail MailFlows, host, author string, until time.Time) (start, end
 
 // DestinationTest words a message that a host sends to try one destination, and its resolve.
 func DestinationTest(host string) (start, end Notification) {
-	start = newNotification("Test alert from "+host, []string{"TEST: this is a test alert from " + host + ". Nothing is wrong."}).adding("It resolves itself.")
+	start = newNotification("Test alert from "+host,
+		[]string{"TEST: this is a test alert from " + host + ". Nothing is wrong."}).adding("It resolves itself.")
 	return start, testAlertOver(host)
 }
 
 func testAlertOver(host string) Notification {
-	return newNotification("Resolved: test alert from "+host, []string{"TEST: the test alert from " + host + " is over. Nothing was wrong."})
+	return newNotification("Resolved: test alert from "+host,
+		[]string{"TEST: the test alert from " + host + " is over. Nothing was wrong."})
 }

@@ -24,7 +24,8 @@ type News struct {
 func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, news News) string {
 	faults := t.worstFirst()
 	headline := onlyIf(len(faults) > 0, faults.headline()+".")
-	waiting := onlyIf(t.AlertAfter > 0, "No alert is sent unless it lasts "+duration.Format(t.AlertAfter, duration.Words)+".")
+	waiting := onlyIf(t.AlertAfter > 0,
+		"No alert is sent unless it lasts "+duration.Format(t.AlertAfter, duration.Words)+".")
 
 	switch event {
 	case api.EventOpened:
@@ -52,7 +53,8 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, n
 	}
 
 	if news.Stopped != nil {
-		return Capitalize(news.Stopped.String()) + " has stopped for at least " + duration.Format(news.StoppedFor, duration.Words) + ", which raises a further alert."
+		return Capitalize(news.Stopped.String()) + " has stopped for at least " +
+			duration.Format(news.StoppedFor, duration.Words) + ", which raises a further alert."
 	}
 	if changes := t.changesSince(before); changes != "" {
 		return changes
@@ -64,7 +66,8 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, n
 	if news.Joined == nil {
 		return headline
 	}
-	return paragraphOf(Capitalize(news.Joined.String())+" has now been affected for long enough to be reported.", t.addedUp())
+	return paragraphOf(Capitalize(news.Joined.String())+" has now been affected for long enough to be reported.",
+		t.addedUp())
 }
 
 // hasOtherSuspects reports whether a fault is new, or has other suspects than earlier.

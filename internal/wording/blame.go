@@ -13,11 +13,13 @@ func Attribution(a api.Attribution, withAuthor bool) string {
 	extent := onlyIf(a.IsPartial, "This is known for only a part of the downtime: ")
 	doubt := onlyIf(a.Overrules != nil, " The measurements point to "+FormatProviders(a.Overrules)+" instead.")
 	if !withAuthor {
-		return fmt.Sprintf("%sAn administrator has named %s as responsible. That is a person's decision, not a measurement.%s", extent, a.Provider, doubt)
+		return fmt.Sprintf("%sAn administrator has named %s as responsible. "+
+			"That is a person's decision, not a measurement.%s", extent, a.Provider, doubt)
 	}
 
 	reason := onlyIf(a.Reason != "", " The reason given: "+a.Reason)
-	return fmt.Sprintf("%s%s has named %s as responsible. That is a person's decision, not a measurement.%s%s", extent, a.Author, a.Provider, doubt, reason)
+	return fmt.Sprintf("%s%s has named %s as responsible. That is a person's decision, not a measurement.%s%s",
+		extent, a.Author, a.Provider, doubt, reason)
 }
 
 // Suggestion says where the mail waited longest, and to whom that points.
@@ -27,7 +29,8 @@ func Suggestion(w api.Wait) string {
 	case len(w.Providers) == 1:
 		return fmt.Sprintf("The mail waited between two servers of %s, which suggests that it was stuck there.", holder)
 	case len(w.Providers) > 2:
-		return fmt.Sprintf("The mail waited on its way from %s to %s, which points to %s.", holder, next, FormatProviders(w.PointsTo))
+		return fmt.Sprintf("The mail waited on its way from %s to %s, which points to %s.",
+			holder, next, FormatProviders(w.PointsTo))
 	case len(w.PointsTo) == 2:
 		return fmt.Sprintf("The mail waited at %s. Either it was stuck there, or %s did not accept it.", holder, next)
 	case w.PointsTo[0] == holder:
@@ -77,7 +80,9 @@ func FalseAlarmEvent(r api.Remark) string {
 	return text + onlyIf(r.Text != "", " The reason given: "+r.Text)
 }
 
-const falseAlarm = "An administrator has marked this incident as a false alarm. It is not public, and its minutes count as unknown."
+const falseAlarm = "An administrator has marked this incident as a false alarm. " +
+	"It is not public, and its minutes count as unknown."
 
 // FalseAlarmNote introduces the false alarms in an SLA report.
-const FalseAlarmNote = "An administrator has marked these incidents as false alarms. Their minutes count as neither up nor down."
+const FalseAlarmNote = "An administrator has marked these incidents as false alarms. " +
+	"Their minutes count as neither up nor down."

@@ -59,10 +59,11 @@ var Confirmations = map[string]string{
 	markWithdrawn:         "The mark of a false alarm was withdrawn.",
 	api.Announcement:      "Your announcement was published on the public status page and in its feed.",
 	announcementEnded:     "The announcement was ended.",
-	NotSaved:              "This has taken effect, but the host could not write it to its disk. It will try again. Check the disk before you restart the host.",
-	api.Silence:           "The silence was saved.",
-	api.Maintenance:       "The maintenance was saved.",
-	api.End:               "The silence or maintenance was ended.",
+	NotSaved: "This has taken effect, but the host could not write it to its disk. " +
+		"It will try again. Check the disk before you restart the host.",
+	api.Silence:     "The silence was saved.",
+	api.Maintenance: "The maintenance was saved.",
+	api.End:         "The silence or maintenance was ended.",
 }
 
 // Announcement reminds administrators of an announcement that is still public. since is its time, as they read it.

@@ -67,7 +67,9 @@ func groupEmail(list []Email) (groups []emailGroup) {
 			continue
 		}
 
-		i := slices.IndexFunc(ofOneDomain, func(other emailGroup) bool { return other.domains[0] == e.Domain && other.faresLike(g) })
+		i := slices.IndexFunc(ofOneDomain, func(other emailGroup) bool {
+			return other.domains[0] == e.Domain && other.faresLike(g)
+		})
 		if i < 0 {
 			i = len(ofOneDomain)
 			ofOneDomain = append(ofOneDomain, g)
@@ -76,7 +78,9 @@ func groupEmail(list []Email) (groups []emailGroup) {
 	}
 
 	for _, g := range ofOneDomain {
-		i := slices.IndexFunc(groups, func(other emailGroup) bool { return other.faresLike(g) && slices.Equal(other.directions, g.directions) })
+		i := slices.IndexFunc(groups, func(other emailGroup) bool {
+			return other.faresLike(g) && slices.Equal(other.directions, g.directions)
+		})
 		if i < 0 {
 			groups = append(groups, g)
 		} else {
@@ -128,8 +132,8 @@ func (r reader) describe(list []Email, isPast, withDomains bool) (sentences []st
 	return sentences
 }
 
-// describeOtherEmail says which other mail of the troubled domains is not confirmed, and that internal email works if it does
-// in all of them.
+// describeOtherEmail says which other mail of the troubled domains is not confirmed, and that internal email works if
+// it does in all of them.
 func describeOtherEmail(list []Email) (sentences []string) {
 	isTroubled := map[string]bool{}
 	for _, g := range groupEmail(list) {
@@ -205,7 +209,8 @@ func (c CustomerStatus) Banner() (headline, detail string) {
 	case c.HasAnnouncement && c.IsInterrupted:
 		return "Please read our announcement.", "Some of our test messages have not arrived."
 	case c.IsInterrupted:
-		return "No lasting problem is known.", "Some of our test messages have not arrived. If that lasts, we will report it here."
+		return "No lasting problem is known.", "Some of our test messages have not arrived. " +
+			"If that lasts, we will report it here."
 	case unknown != nil:
 		return c.describeUnknown(unknown) + ".", "We have no current measurements. That does not mean that email is failing."
 	case c.IsPartial:
@@ -242,9 +247,11 @@ func CustomerTitle(list []Email, withDomains, lasts bool, down time.Duration) st
 }
 
 // CustomerUpdate drafts a public update. It names no domain, and is true of each affected one. list is how their
-// mail fares now, or fared if the trouble is over. current is how it fares now. since is when the trouble began, as "07:29 CET".
+// mail fares now, or fared if the trouble is over. current is how it fares now. since is when the trouble began, as
+// "07:29 CET".
 func CustomerUpdate(list, current []Email, in api.Incident, since string) string {
-	sentences := append(public.describe(generalize(list), in.State != api.IncidentOpen, false), "The problem began at "+since+".")
+	sentences := append(public.describe(generalize(list), in.State != api.IncidentOpen, false),
+		"The problem began at "+since+".")
 	unconfirmed := slices.DeleteFunc(slices.Clone(current), func(e Email) bool { return !e.isUnconfirmed() })
 	switch {
 	case in.State == api.IncidentOpen:
@@ -257,7 +264,8 @@ func CustomerUpdate(list, current []Email, in api.Incident, since string) string
 	return paragraphOf(append(sentences, JudgeLoss(in).Advice)...)
 }
 
-// generalize returns the list itself if all its domains fare alike. Otherwise it returns only that email is partly failing.
+// generalize returns the list itself if all its domains fare alike. Otherwise it returns only that email is partly
+// failing.
 func generalize(list []Email) []Email {
 	groups := groupEmail(list)
 	if !slices.ContainsFunc(groups, func(g emailGroup) bool { return !slices.Equal(g.domains, groups[0].domains) }) {
@@ -282,9 +290,14 @@ type LossAnswer struct {
 func JudgeLoss(in api.Incident) LossAnswer {
 	switch m := in.Mail; {
 	case m.Lost > 0:
-		return LossAnswer{"Yes, some", "Some of our test messages are lost. If a message has not arrived, it must be sent again."}
+		return LossAnswer{
+			"Yes, some", "Some of our test messages are lost. If a message has not arrived, it must be sent again.",
+		}
 	case m.Failed > 0:
-		return LossAnswer{"Some may need resending", "Some of our test messages were refused. A message whose sender gets a bounce must be sent again."}
+		return LossAnswer{
+			"Some may need resending", "Some of our test messages were refused. " +
+				"A message whose sender gets a bounce must be sent again.",
+		}
 	case m.NotArrived() > 0 && in.State != api.IncidentOpen:
 		return LossAnswer{"Not known yet", "Some of our test messages have not arrived, so some email may be lost."}
 	case in.State == api.IncidentOpen, len(in.Uncounted) > 0:

@@ -15,7 +15,8 @@ import (
 	"mailquorum/probes"
 )
 
-// MailFault is what is wrong with the mail of one service. It has only rough figures, because api.Tally counts the mail.
+// MailFault is what is wrong with the mail of one service. It has only rough figures, because api.Tally counts the
+// mail.
 type MailFault struct {
 	MailFlow
 	Level     api.Level         // outage or degraded
@@ -32,8 +33,9 @@ type MailFault struct {
 	StuckMailboxes []string // the addresses of the test mailboxes that get no mail
 	Mailboxes      int      // how many the domain has
 
-	IsShare      bool
-	Failed, Lost float64       // shares of the recent test messages, from 0 to 1; Failed includes the lost and the late ones
+	IsShare bool
+	// Failed and Lost are shares of the recent test messages, from 0 to 1. Failed includes the lost and the late ones.
+	Failed, Lost float64
 	Delay        time.Duration // the longest
 
 	Suspects  []roster.Provider // one of them is at fault; none for a single route, or while nothing is known
@@ -102,7 +104,8 @@ func (f MailFault) observed() (clauses []string) {
 		clauses = append(clauses, probes.ExplainBlock(f.Cause.Reply))
 	}
 	if f.Cause.HasBadCertificate {
-		clauses = append(clauses, "the certificate of the mailbox's server is not valid, so mail programs cannot connect either")
+		clauses = append(clauses,
+			"the certificate of the mailbox's server is not valid, so mail programs cannot connect either")
 	}
 	if f.Cause.Stage == probes.StageAuth {
 		clauses = append(clauses, "regions with different logins are affected, but check the monitor's own passwords too")
@@ -123,7 +126,8 @@ func (f MailFault) Symptom() string {
 // InferredSymptom is Symptom for a domain that was not tested, because the fault showed in so many others.
 func (f MailFault) InferredSymptom(tested int) string {
 	where := onlyIf(f.Suspects != nil, " at "+FormatProviders(f.Suspects))
-	return fmt.Sprintf("inferred, because mail %s%s for all %s that were tested", f.predicate(), where, Count(tested, "domain"))
+	return fmt.Sprintf("inferred, because mail %s%s for all %s that were tested",
+		f.predicate(), where, Count(tested, "domain"))
 }
 
 // slowestDelay gives a round lower bound of the longest delay.
@@ -251,7 +255,8 @@ func (faults mailFaults) confirmation() string {
 		return ""
 	}
 
-	text := fmt.Sprintf("Confirmed from %d of %s (%s)", len(regions), Count(max(allRegions, len(regions)), "region"), strings.Join(regions, ", "))
+	text := fmt.Sprintf("Confirmed from %d of %s (%s)",
+		len(regions), Count(max(allRegions, len(regions)), "region"), strings.Join(regions, ", "))
 	switch isAll := len(routes) == allRoutes; {
 	case allRoutes == 0, len(routes) == 0, !isAll && len(routes) > api.MaxListed, isAll && outsideAccounts == 1:
 	case !isAll:
@@ -269,7 +274,8 @@ func (faults mailFaults) confirmation() string {
 func (faults mailFaults) headline() string {
 	var clauses []string
 	for _, group := range faults.groupBy(func(f MailFault) string {
-		if f.Condition == verdict.Refused { // a relay's mail is stuck where other mail is refused, so the two share a sentence
+		// A relay's mail is stuck where other mail is refused, so the two share a sentence.
+		if f.Condition == verdict.Refused {
 			f.Condition = verdict.Stuck
 		}
 		return fmt.Sprint(f.predicate(), f.Suspects, f.Mailboxes, f.Direction == "")
@@ -281,7 +287,8 @@ func (faults mailFaults) headline() string {
 			clauses = append(clauses, Capitalize(group.flows().String())+" "+group.predicate())
 		case affected > confirmed:
 			const wide = "For %d domains (%d confirmed), %s %s %s"
-			clauses = slices.Insert(clauses, 0, fmt.Sprintf(wide, affected, confirmed, group.flows().kind(), group.predicate(), group.place()))
+			clauses = slices.Insert(clauses,
+				0, fmt.Sprintf(wide, affected, confirmed, group.flows().kind(), group.predicate(), group.place()))
 		case f.StuckMailboxes != nil:
 			for _, f := range group {
 				const partly = "Mail to %s is partly failing %s: %d of %d test mailboxes get none"

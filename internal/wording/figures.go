@@ -11,8 +11,8 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// MailSummary says what became of an incident's test messages: "12 of 12 late, by up to 2 min 37 s (usually 0.1 s); none
-// lost; follow-ups included". It names no region, and so is fit for the public.
+// MailSummary says what became of an incident's test messages: "12 of 12 late, by up to 2 min 37 s (usually 0.1 s);
+// none lost; follow-ups included". It names no region, and so is fit for the public.
 func MailSummary(t api.Tally) string {
 	m := t.Mail
 	if m.Counted() == 0 {
@@ -37,7 +37,8 @@ func MailSummary(t api.Tally) string {
 	if t.Final && m.OnTime+m.Delayed == m.Sent {
 		parts = append(parts, "none lost")
 	}
-	if m.NotArrived() > 0 && slices.ContainsFunc(t.Spans, func(s api.Span) bool { return s.IsUnreadable && s.To.IsZero() }) {
+	if m.NotArrived() > 0 &&
+		slices.ContainsFunc(t.Spans, func(s api.Span) bool { return s.IsUnreadable && s.To.IsZero() }) {
 		parts = append(parts, "they may have arrived unseen, since the mailbox cannot be read")
 	}
 	if len(t.Uncounted) > 0 {

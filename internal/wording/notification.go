@@ -12,7 +12,8 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// The limits of Notification.Summary, in characters. A locked phone shows about MaxLead of them, and an SMS holds MaxSummary.
+// The limits of Notification.Summary, in characters. A locked phone shows about MaxLead of them, and an SMS holds
+// MaxSummary.
 const (
 	MaxLead    = 100
 	MaxSummary = 160
@@ -57,7 +58,8 @@ func (n Notification) adding(sentence string) Notification {
 	return n
 }
 
-// addingOr is adding for a sentence with a short form. If only that fits into the summary, the details have the full one.
+// addingOr is adding for a sentence with a short form. If only that fits into the summary, the details have the full
+// one.
 func (n Notification) addingOr(sentence, short string) Notification {
 	full := n.adding(sentence)
 	if brief := n.adding(short); full.Summary == n.Summary {
@@ -77,7 +79,9 @@ func squeeze(text string, limit int) string {
 			return string(line)
 		}
 
-		longest := slices.MaxFunc(words, func(a, b string) int { return utf8.RuneCountInString(a) - utf8.RuneCountInString(b) })
+		longest := slices.MaxFunc(words, func(a, b string) int {
+			return utf8.RuneCountInString(a) - utf8.RuneCountInString(b)
+		})
 		name := []rune(longest)
 		if len(name) <= shortestName {
 			return string(line[:limit-1]) + "…"

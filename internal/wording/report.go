@@ -26,7 +26,8 @@ func EmailOfDomain(domain string, direction roster.Direction) string {
 	return operators.name(direction) + " of " + domain
 }
 
-// EmailInIncident is EmailOfDomain for one of an incident's services. It leaves out the domain if the incident has only one.
+// EmailInIncident is EmailOfDomain for one of an incident's services. It leaves out the domain if the incident has only
+// one.
 func EmailInIncident(in api.Incident, service string) string {
 	domain, direction := in.DomainOfService(service)
 	isOfOther := func(other string) bool {
@@ -54,7 +55,8 @@ func IncidentCourse(in api.Incident, now time.Time) []string {
 	return append(out, "Test messages: "+MailSummary(in.Tally)+".")
 }
 
-// clockSince words a time of an incident in the location of now: "11:05". It has its date too, unless that is the date of the start.
+// clockSince words a time of an incident in the location of now: "11:05". It has its date too, unless that is the date
+// of the start.
 func clockSince(start, t, now time.Time) string {
 	start, t = start.In(now.Location()), t.In(now.Location())
 	if start.Format(time.DateOnly) != t.Format(time.DateOnly) {
@@ -72,7 +74,9 @@ func IncidentFigures(in api.Incident, now time.Time) (sentences []string) {
 
 	switch {
 	case affected > len(domains):
-		sentences = []string{fmt.Sprintf("It affected %d domains. Test messages confirmed that for %s.", affected, someOf(domains))}
+		sentences = []string{
+			fmt.Sprintf("It affected %d domains. Test messages confirmed that for %s.", affected, someOf(domains)),
+		}
 	case len(in.Services) > mostServices:
 		sentences = []string{fmt.Sprintf("It affected %s: %s.", Count(affected, "domain"), someOf(domains))}
 	}
@@ -82,7 +86,8 @@ func IncidentFigures(in api.Incident, now time.Time) (sentences []string) {
 	case in.WorstLevel() == api.LevelBlind:
 		return append(sentences, "From "+clock(in.Onset)+" on, too few regions could send and read test messages."+until)
 	case !in.Longest().IsMeasured:
-		return append(sentences, "The first failure was at "+clock(in.Onset)+"."+until+onlyIf(in.WorstLevel() == api.LevelOutage, " "+noDowntime(in)))
+		return append(sentences,
+			"The first failure was at "+clock(in.Onset)+"."+until+onlyIf(in.WorstLevel() == api.LevelOutage, " "+noDowntime(in)))
 	case sentences != nil:
 		return append(sentences, describeFigures(in, in.Longest(), now)+" No other email was down for longer.")
 	}
@@ -106,8 +111,8 @@ func noDowntime(in api.Incident) string {
 	return "The test messages show no downtime of a minute or more" + onlyIf(in.Closed.IsZero(), " so far") + "."
 }
 
-// describeFigures says what happened to one service of an incident: "Inbound mail was stuck from 10:53 to 11:05 (12 minutes)."
-// Its times are in the location of now.
+// describeFigures says what happened to one service of an incident: "Inbound mail was stuck from 10:53 to 11:05 (12
+// minutes)." Its times are in the location of now.
 func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 	email := EmailInIncident(in, f.Service)
 	if _, direction := in.DomainOfService(f.Service); direction != "" {
@@ -131,7 +136,8 @@ func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 	}
 
 	if f.Interruptions == 0 {
-		share := onlyIf(f.Share > 0, "The share that was refused or never arrived counts as "+duration.Format(f.Share, duration.Words)+" of downtime.")
+		share := onlyIf(f.Share > 0,
+			"The share that was refused or never arrived counts as "+duration.Format(f.Share, duration.Words)+" of downtime.")
 		return paragraphOf(fared+when+".", share, unknown)
 	}
 
@@ -150,14 +156,16 @@ func describeFigures(in api.Incident, f api.Figures, now time.Time) string {
 	return paragraphOf(sentence,
 		onlyIf(f.Unreadable > 0 && f.Unreadable < f.Downtime,
 			"For "+duration.Format(f.Unreadable, duration.Words)+" of that, the mailbox could not be read."),
-		onlyIf(f.Share > 0, Capitalize(duration.Format(f.Share, duration.Words))+" of that stand for the share that failed while other email arrived."),
+		onlyIf(f.Share > 0, Capitalize(duration.Format(f.Share, duration.Words))+
+			" of that stand for the share that failed while other email arrived."),
 		onlyIf(f.Inferred > 0,
-			"For "+duration.Format(f.Inferred, duration.Words)+" of that, the downtime is inferred from other domains with the same providers."),
+			"For "+duration.Format(f.Inferred, duration.Words)+
+				" of that, the downtime is inferred from other domains with the same providers."),
 		unknown)
 }
 
-// Undelivered says in a few words what became of the test messages that have not arrived: "1 lost, 2 refused". It returns
-// "" if all have.
+// Undelivered says in a few words what became of the test messages that have not arrived: "1 lost, 2 refused". It
+// returns "" if all have.
 func Undelivered(m api.Mail) string {
 	var parts []string
 	for _, c := range CountFates(m) {
@@ -179,7 +187,8 @@ func IncidentCause(r api.Report, clock func(time.Time) string) (sentences []stri
 	}
 	sentences = append(sentences, describeSuspicion(in)...)
 	if hasOtherSuspects(in) {
-		sentences = append(sentences, "For the mail that is still delayed or partly failing, the test messages point to "+FormatProviders(in.Suspects)+".")
+		sentences = append(sentences,
+			"For the mail that is still delayed or partly failing, the test messages point to "+FormatProviders(in.Suspects)+".")
 	}
 
 	if m := r.Bypass; m.Sent > 0 {
@@ -214,7 +223,8 @@ func hasOtherSuspects(in api.Incident) bool {
 // describeSuspicion says whom the test messages point to, for the downtime that was not attributed afterwards.
 func describeSuspicion(in api.Incident) (sentences []string) {
 	suspicions := in.Suspicions
-	if !slices.ContainsFunc(suspicions, func(d api.Suspicion) bool { return len(d.Suspects) > 0 }) && in.Attribution == nil {
+	if !slices.ContainsFunc(suspicions, func(d api.Suspicion) bool { return len(d.Suspects) > 0 }) &&
+		in.Attribution == nil {
 		suspicions = []api.Suspicion{{Suspects: in.Suspects}}
 	}
 
@@ -239,9 +249,11 @@ func describeSuspicion(in api.Incident) (sentences []string) {
 	case named == nil && in.Attribution == nil && hasWait:
 		sentences = append(sentences, Suggestion(wait), "That is what the Received headers suggest. "+nobodyIsCharged)
 	case named == nil && in.Attribution == nil:
-		sentences = append(sentences, "The fault was at "+candidates+". The test messages do not show at which, so no provider is charged.")
+		sentences = append(sentences,
+			"The fault was at "+candidates+". The test messages do not show at which, so no provider is charged.")
 	default:
-		sentences = append(sentences, "For a part of the downtime, the fault may have been at "+candidates+". No provider is charged for that time.")
+		sentences = append(sentences,
+			"For a part of the downtime, the fault may have been at "+candidates+". No provider is charged for that time.")
 	}
 	return sentences
 }
@@ -374,26 +386,32 @@ func IncidentMethod(r api.Report) (sentences []string) {
 			fmt.Sprintf("The monitor sends test messages from %s, at least every %s and more often after a failure. "+
 				"It tracks each for seven days. Test messages are a sample: other mail may have fared better or worse.",
 				Count(r.Voters, "region"), duration.Format(r.Interval, duration.Short)),
-			"Email is down while " + quorum + " had two test messages in a row that were refused or did not arrive in time, or cannot read the mailbox, " +
-				"if that lasts a minute. It counts from the first failure until a message arrives again, in whole minutes as a clock shows them. " +
-				"Between two test messages nothing is known, so the outage may have begun a little earlier.",
+			"Email is down while " + quorum +
+				" had two test messages in a row that were refused or did not arrive in time, or cannot read the mailbox, " +
+				"if that lasts a minute. It counts from the first failure until a message arrives again, in whole minutes as a " +
+				"clock shows them. Between two test messages nothing is known, so the outage may have begun a little earlier.",
 			"If only a share of the email is refused or never arrives, that share of the time counts as downtime.",
 			"A test message is not counted if the monitor's own network, port or account may explain its failure. " +
 				"Time in which too few regions could tell is neither up nor down.",
-			"An accepted message is lost if a full scan of the mailbox does not find it after " + duration.Format(r.Deadline, duration.Short) +
+			"An accepted message is lost if a full scan of the mailbox does not find it after " +
+				duration.Format(r.Deadline, duration.Short) +
 				", nor after the incident, and a bounce would have been seen.",
 		}
 	}
 
 	for _, service := range api.Shorten(slices.Sorted(maps.Keys(in.MailByService)), "%d") {
 		if m, ok := in.MailByService[service]; ok {
-			rule := fmt.Sprintf("For %s, a test message is late if it takes more than %s, or much longer than its region expects.",
+			rule := fmt.Sprintf("For %s, a test message is late if it takes more than %s, "+
+				"or much longer than its region expects.",
 				EmailInIncident(in, service), duration.Format(m.DelayedAfter, duration.Precise))
 			sentences = append(sentences, rule+onlyIf(m.Usual > 0,
 				" Before the incident, the median of its slowest route was "+duration.Format(m.Usual, duration.Precise)+"."))
 		}
 	}
 
-	return append(sentences, "The counts are of all test messages from the start of the incident to the last affected one, "+
-		"including the follow-ups, which are sent to confirm a failure. This command lists them: mailquorum report incident "+ReportArguments(r)+" --format csv")
+	return append(sentences,
+		"The counts are of all test messages from the start of the incident to the last affected one, "+
+			"including the follow-ups, which are sent to confirm a failure. This command lists them: mailquorum "+
+			"report incident "+
+			ReportArguments(r)+" --format csv")
 }

@@ -18,17 +18,19 @@ import (
 
 // The small print of an SLA report.
 const (
-	UptimeNote = "Uptime is the share of the monitored time in which email was not down. Announced maintenance is left out. " +
-		"A domain's uptime is that of its worst direction."
+	UptimeNote = "Uptime is the share of the monitored time in which email was not down. " +
+		"Announced maintenance is left out. A domain's uptime is that of its worst direction."
 	CreditNote  = "Credits are estimates, and your contract prevails."
 	UnclearNote = `"Unclear" means that the result depends on time that was not monitored, or on downtime for which no provider has been named.`
 )
 
 // SamplingNotes say what test messages can and cannot show.
 var SamplingNotes = []string{
-	"These are the scheduled test messages, without follow-ups. One is late if it takes much longer than usual, and at least 30 seconds. " +
+	"These are the scheduled test messages, without follow-ups. " +
+		"One is late if it takes much longer than usual, and at least 30 seconds. " +
 		"One is not counted if the monitor's own trouble may have stopped it.",
-	"Trouble that is shorter than the time between two test messages may go unnoticed, and an outage may have begun up to that much earlier.",
+	"Trouble that is shorter than the time between two test messages may go unnoticed, " +
+		"and an outage may have begun up to that much earlier.",
 }
 
 // PeriodName returns "November 2026", "October to December 2026" or "2026".
@@ -44,7 +46,8 @@ func PeriodName(p api.Period) string {
 
 // SLABasis is the line below the title of an SLA report. until is zero if its months were monitored to their end.
 func SLABasis(until time.Time, isIncomplete bool) string {
-	return "Measured with test messages" + onlyIf(!until.IsZero(), ", up to "+until.Format("2 January 2006, 15:04 MST")) + "." +
+	return "Measured with test messages" +
+		onlyIf(!until.IsZero(), ", up to "+until.Format("2 January 2006, 15:04 MST")) + "." +
 		onlyIf(isIncomplete, " Some of the history has not been copied yet, so the figures may change.")
 }
 
@@ -66,12 +69,13 @@ func DeliveredShare(m api.Mail) (share, count string) {
 		return "none counted", ""
 	}
 
-	count = fmt.Sprintf("%d of %d without follow-ups", delivered, settled) + onlyIf(m.Delayed > 0, fmt.Sprintf(", %d of them late", m.Delayed))
+	count = fmt.Sprintf("%d of %d without follow-ups", delivered, settled) +
+		onlyIf(m.Delayed > 0, fmt.Sprintf(", %d of them late", m.Delayed))
 	return Percentage(100 * float64(delivered) / float64(settled)), count
 }
 
-// UnknownTime returns what must stand beside an uptime if more than 1 % of the time is unknown: "2 h 5 min not monitored".
-// Otherwise it returns "".
+// UnknownTime returns what must stand beside an uptime if more than 1 % of the time is unknown: "2 h 5 min not
+// monitored". Otherwise it returns "".
 func UnknownTime(unknown, whole time.Duration) string {
 	return onlyIf(100*unknown > whole, duration.Format(unknown, duration.Short)+" not monitored")
 }
@@ -170,7 +174,9 @@ func (s SLAStanding) creditedMonths() []SLAMonth {
 type SLAStandings []SLAStanding
 
 // describeEach returns a text for each provider that isMeant accepts.
-func (all SLAStandings) describeEach(isMeant func(SLAStanding) bool, describe func(SLAStanding) string) (texts []string) {
+func (all SLAStandings) describeEach(
+	isMeant func(SLAStanding) bool, describe func(SLAStanding) string,
+) (texts []string) {
 	for _, s := range all {
 		if isMeant(s) {
 			texts = append(texts, describe(s))
@@ -188,7 +194,9 @@ func (all SLAStandings) HasUnclear() bool { return slices.ContainsFunc(all, SLAS
 
 // Targets returns "Mimecast 100 %, Microsoft 99.9 %" or "not set".
 func (all SLAStandings) Targets() string {
-	targets := all.describeEach(SLAStanding.hasTarget, func(s SLAStanding) string { return s.Provider + " " + s.FormatTarget() })
+	targets := all.describeEach(SLAStanding.hasTarget, func(s SLAStanding) string {
+		return s.Provider + " " + s.FormatTarget()
+	})
 	return cmp.Or(strings.Join(targets, ", "), "not set")
 }
 
@@ -264,14 +272,17 @@ func ProviderNote(c ProviderCaveats) string {
 	return paragraphOf(
 		"Each provider is charged only with the downtime for which it was responsible.",
 		onlyIf(c.HasDecision, "Some of that was assigned by a person's decision, not by measurement."),
-		onlyIf(c.Unclear > 0, "For "+duration.Format(c.Unclear, duration.Short)+" of downtime it is not decided who was responsible, so each suspect's uptime is a range."),
-		onlyIf(c.Unmonitored > 0, "The SLA target is for the whole month, and "+duration.Format(c.Unmonitored, duration.Short)+" could not be monitored."),
+		onlyIf(c.Unclear > 0, "For "+duration.Format(c.Unclear, duration.Short)+
+			" of downtime it is not decided who was responsible, so each suspect's uptime is a range."),
+		onlyIf(c.Unmonitored > 0, "The SLA target is for the whole month, and "+
+			duration.Format(c.Unmonitored, duration.Short)+" could not be monitored."),
 		onlyIf(c.HasTarget && c.IsRunning, "The month is not complete, so the result and the credit may still change."),
 		onlyIf(c.HasTarget, CreditNote),
 	)
 }
 
-// HowToDecide returns a paragraph with the commands that name the responsible providers, or none if there are no commands.
+// HowToDecide returns a paragraph with the commands that name the responsible providers, or none if there are no
+// commands.
 func HowToDecide(commands []string) []string {
 	if len(commands) == 0 {
 		return nil
@@ -320,6 +331,7 @@ func RunsCause(runs []api.Run, provider string) string {
 // RunState says what a run counts as. isCharge means that it is of the account of one provider among several.
 func RunState(r api.Run, isCharge bool) string {
 	state := cmp.Or(map[string]string{"shared": "down, undecided", "unknown": "not monitored"}[r.State], r.State)
-	state += onlyIf(r.Down > 0, "; "+Count(r.Down, "minute")+" down, for the share that failed") + onlyIf(r.Unreadable, ", mailbox not readable")
+	state += onlyIf(r.Down > 0, "; "+Count(r.Down, "minute")+" down, for the share that failed") +
+		onlyIf(r.Unreadable, ", mailbox not readable")
 	return state + onlyIf(r.Inferred, ", inferred") + onlyIf(isCharge && IsPersonsDecision(r), ", by a person's decision")
 }

@@ -116,19 +116,25 @@ func StatusHeadline(domains []api.Domain, isPartial bool) (headline, detail stri
 	who := NameSome(names, "domain")
 	switch {
 	case StateLabel(worst) == stateWords[api.Blind]:
-		return "The monitor cannot test " + who, "Too few regions can send or read test messages, so an outage would go unnoticed. Check the monitor's own hosts and accounts."
+		return "The monitor cannot test " + who, "Too few regions can send or read test messages, " +
+			"so an outage would go unnoticed. Check the monitor's own hosts and accounts."
 	case worst.State == api.Unknown && slices.ContainsFunc(domains[0].Services, hasSetupTicket):
-		return "The setup of " + domains[0].Name + " does not work yet", "No alert is sent for mail that has never worked. Run `mailquorum check` to see where it fails."
+		return "The setup of " + domains[0].Name + " does not work yet", "No alert is sent for mail that has never worked. " +
+			"Run `mailquorum check` to see where it fails."
 	case worst.State == api.Unknown && len(names) < len(domains):
-		return "There is no result yet for " + who, "The regions are waiting for their first test messages. Mail is working for the other domains."
+		return "There is no result yet for " + who, "The regions are waiting for their first test messages. " +
+			"Mail is working for the other domains."
 	case worst.State == api.Unknown:
 		return "Too early to say", "The regions are waiting for their first test messages for " + who + "."
 	case worst.State == api.NotConfirmed:
-		return "It is unknown whether mail works for " + who, "Too few regions can tell now, or their newest test messages have not arrived."
+		return "It is unknown whether mail works for " +
+			who, "Too few regions can tell now, or their newest test messages have not arrived."
 	case worst.State == api.Regional:
-		return "Test messages for " + who + " fail from some regions", "Too few regions see it for an outage. Check their networks first."
+		return "Test messages for " + who +
+			" fail from some regions", "Too few regions see it for an outage. Check their networks first."
 	case worst.State == api.Suspected:
-		return "Checking a possible problem with " + who, "Some test messages have failed or are late. All regions are sending more."
+		return "Checking a possible problem with " +
+			who, "Some test messages have failed or are late. All regions are sending more."
 	case worst.State != api.Up:
 		return strings.TrimSuffix(strings.Join(operators.describe(list, false, true), " "), "."), ""
 	case !worst.IsHealthy():
@@ -253,7 +259,8 @@ func (who reader) nameCoverage(domains []api.Domain, r api.Remark) string {
 	for _, kind := range kinds {
 		parts = append(parts, kind+NameSome(slices.Sorted(slices.Values(names[kind])), "domain"))
 	}
-	if unknown := slices.DeleteFunc(slices.Clone(r.Services), func(name string) bool { return !isUnnamed[name] }); len(unknown) > 0 {
+	isNamed := func(name string) bool { return !isUnnamed[name] }
+	if unknown := slices.DeleteFunc(slices.Clone(r.Services), isNamed); len(unknown) > 0 {
 		parts = append(parts, NameSome(unknown, "route"))
 	}
 	return strings.Join(parts, ", and ")
@@ -286,15 +293,16 @@ func AffectedDomains(domains []api.Domain, in api.Incident) string {
 }
 
 var sightReasons = map[vote.Reason]string{
-	vote.Unreachable:   "the server cannot be reached",
-	vote.BouncedBack:   "it comes back as a bounce",
-	vote.OwnAccount:    "the monitor's account is refused",
-	vote.ControlFails:  "its own network fails",
-	vote.BadClock:      "its clock is wrong",
-	vote.Starved:       "its host is overloaded",
-	vote.OutsideFails:  "the outside provider fails",
-	vote.BadResolver:   "its DNS resolver fails",
-	vote.PortsClosed:   "it cannot connect to the mail servers of several companies", // a firewall, or certificates that it does not trust
+	vote.Unreachable:  "the server cannot be reached",
+	vote.BouncedBack:  "it comes back as a bounce",
+	vote.OwnAccount:   "the monitor's account is refused",
+	vote.ControlFails: "its own network fails",
+	vote.BadClock:     "its clock is wrong",
+	vote.Starved:      "its host is overloaded",
+	vote.OutsideFails: "the outside provider fails",
+	vote.BadResolver:  "its DNS resolver fails",
+	// A firewall, or certificates that it does not trust.
+	vote.PortsClosed:   "it cannot connect to the mail servers of several companies",
 	vote.CannotReceive: "mail does not reach its port 25",
 }
 
@@ -339,7 +347,10 @@ func CountRegions(s api.Service) string {
 	}
 
 	var parts []string
-	for _, c := range []verdict.Condition{verdict.Stuck, verdict.Refused, verdict.Unreadable, verdict.PartlyFailing, verdict.Delayed, verdict.NotKnown, verdict.Working} {
+	for _, c := range []verdict.Condition{
+		verdict.Stuck, verdict.Refused, verdict.Unreadable, verdict.PartlyFailing,
+		verdict.Delayed, verdict.NotKnown, verdict.Working,
+	} {
 		if count[c] > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", count[c], c))
 		}

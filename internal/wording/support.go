@@ -31,7 +31,8 @@ func SupportCase(r api.Report, lookups []api.Lookup) string {
 	lines := []string{
 		fmt.Sprintf("Subject: %s: mail %s %s", domain, in.ConditionOf(lookups[0].Service), when),
 		"",
-		"We monitor this email with test messages" + onlyIf(r.Voters > 1, fmt.Sprintf(" from %d locations", r.Voters)) + ". All times are UTC.",
+		"We monitor this email with test messages" + onlyIf(r.Voters > 1, fmt.Sprintf(" from %d locations", r.Voters)) +
+			". All times are UTC.",
 		"",
 		supportLine("Affected", supportAffected(in)),
 		supportLine("First failure", supportTime(in.Onset)),
@@ -49,9 +50,10 @@ func SupportCase(r api.Report, lookups []api.Lookup) string {
 		lines = append(lines, supportLine("Over by", supportTime(in.Closed)))
 	}
 	if f := in.Longest(); f.Downtime > 0 {
-		lines = append(lines, supportLine("Downtime", duration.Format(f.Downtime, duration.Words)+onlyIf(f.Recovered.IsZero(), " so far")+
-			onlyIf(f.Interruptions > 1, fmt.Sprintf(" in %d interruptions", f.Interruptions))+
-			onlyIf(!in.HasOneDowntime(), ", of "+EmailInIncident(in, f.Service))))
+		lines = append(lines,
+			supportLine("Downtime", duration.Format(f.Downtime, duration.Words)+onlyIf(f.Recovered.IsZero(), " so far")+
+				onlyIf(f.Interruptions > 1, fmt.Sprintf(" in %d interruptions", f.Interruptions))+
+				onlyIf(!in.HasOneDowntime(), ", of "+EmailInIncident(in, f.Service))))
 	}
 	lines = append(lines, supportLine("Test messages", MailSummary(in.Tally)), "")
 
@@ -106,9 +108,11 @@ func describeLookup(l api.Lookup) (lines []string) {
 		}
 	}
 	add("Sender", l.From)
-	add("Recipient", l.To+onlyIf(strings.Contains(l.To, "<secret>"), " (a part is left out: please search by its domain, or by the Message-ID)"))
+	add("Recipient", l.To+onlyIf(strings.Contains(l.To, "<secret>"),
+		" (a part is left out: please search by its domain, or by the Message-ID)"))
 	add("Sent", supportTime(l.Sent))
-	add("Message-ID", l.MessageID+onlyIf(l.MessageID != "" && l.MayBeReplaced, " (the sending service may have replaced it)"))
+	add("Message-ID",
+		l.MessageID+onlyIf(l.MessageID != "" && l.MayBeReplaced, " (the sending service may have replaced it)"))
 	add("Other Message-ID", l.OtherMessageID+onlyIf(l.OtherMessageID != "", " (it was replaced on the way)"))
 
 	if l.Before.Host != "" {

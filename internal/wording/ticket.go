@@ -47,8 +47,8 @@ type RouteFault struct {
 	IsAtOutside   bool // the failures are at the outside provider's own servers
 }
 
-// nearlyAll is the share of failures from which a route counts as not working at all. Its recent messages include some from
-// before the trouble.
+// nearlyAll is the share of failures from which a route counts as not working at all. Its recent messages include some
+// from before the trouble.
 const nearlyAll = 0.85
 
 func (f RouteFault) predicate() string {
@@ -64,7 +64,8 @@ func (f RouteFault) predicate() string {
 // evidence blames mail that is lost between two companies on neither: in real incidents, the outside provider was
 // mostly innocent.
 func (f RouteFault) evidence() string {
-	text := fmt.Sprintf("%s %s on the %s %s.", MailFlows{f.MailFlow}, f.predicate(), byNumber(len(f.Routes), "route", "routes"), someOf(f.Routes))
+	text := fmt.Sprintf("%s %s on the %s %s.",
+		MailFlows{f.MailFlow}, f.predicate(), byNumber(len(f.Routes), "route", "routes"), someOf(f.Routes))
 	switch {
 	case f.Outside.Name == "" || f.Cause.Reason == vote.Junked:
 		text = Capitalize(text)
@@ -76,7 +77,8 @@ func (f RouteFault) evidence() string {
 
 	reply := serverReply(f.Cause)
 	return paragraphOf(text, onlyIf(f.Failed < nearlyAll, Capitalize(shareOfMessages(f.Failed))+" are affected."),
-		onlyIf(f.Cause.Reason == vote.Unreachable, "The server cannot be reached."), onlyIf(reply != "", Capitalize(reply)+"."))
+		onlyIf(f.Cause.Reason == vote.Unreachable, "The server cannot be reached."),
+		onlyIf(reply != "", Capitalize(reply)+"."))
 }
 
 // RouteTicket words trouble on single routes. faults must not be empty, and the summary is about the first.
@@ -105,7 +107,8 @@ func (t Trouble) RouteTicket(faults []RouteFault) Notification {
 		problem = fmt.Sprintf("mail%s %s at its own servers.", far, f.predicate())
 		action = "Check its status page, and replace the account if this lasts."
 		contacts = contacts[1:]
-		outlook = "This does not count as an outage of the domain. But if no test message gets through on any route, an alert will say that the monitor cannot test."
+		outlook = "This does not count as an outage of the domain. " +
+			"But if no test message gets through on any route, an alert will say that the monitor cannot test."
 	}
 
 	var evidence []string
@@ -159,7 +162,8 @@ func (t Trouble) ContentSenderTicket(r AccountRefusal, sender string) Notificati
 		action = fmt.Sprintf("Allow the sender %s at %s.", sender, provider)
 	}
 
-	return newNotification("Links and attachments are not tested: "+t.Mail.subject(), t.about(provider+" refuses to send the test messages with a PDF."),
+	return newNotification("Links and attachments are not tested: "+t.Mail.subject(),
+		t.about(provider+" refuses to send the test messages with a PDF."),
 		paragraphOf(asSentence("the reply is: "+r.Reply), "Plain test messages are accepted.", t.began()),
 		"Until this is fixed, the monitor would miss a filter that stops mail with links or attachments. "+
 			"To do without that test, set `content: {enabled: false}` for the domain.",
@@ -188,7 +192,8 @@ func (t Trouble) MailboxTicket(faults []MailboxFault) Notification {
 
 	f := faults[0]
 	return newNotification("A test mailbox is failing: "+f.Address, []string{problem(f)},
-		paragraphOf(append(api.Shorten(evidence, "The status page has %d more."), "The other test mailboxes get their mail.", t.began())...),
+		paragraphOf(append(api.Shorten(evidence, "The status page has %d more."),
+			"The other test mailboxes get their mail.", t.began())...),
 		fmt.Sprintf("If the mailbox exists, ask %s whether other users are affected. ", FormatProviders(f.Providers))+
 			"If a second mailbox of the domain gets no mail, an alert is sent.",
 		t.Contacts.supportOf(f.Providers...),
@@ -223,12 +228,17 @@ func (t Trouble) SetupTicket(faults []SetupFault) Notification {
 
 	details := []string{paragraphOf(append(api.Shorten(evidence, "The status page has %d more."), t.began())...)}
 	if mayBeGreylisted {
-		details = append(details, "A common cause is greylisting at the gateway, which delays each message from a relay. Exempt the relay's return path from it.")
+		details = append(details, "A common cause is greylisting at the gateway, which delays each message from a relay. "+
+			"Exempt the relay's return path from it.")
 	}
-	details = append(details, "This mail has not worked since it was added to the monitor, so no alert is sent for it, and no downtime is counted. "+
-		fmt.Sprintf("That changes once a test message arrives within %s, or ten have arrived at all.", duration.Format(faults[0].Slow, duration.Short)))
+	details = append(details,
+		"This mail has not worked since it was added to the monitor, "+
+			"so no alert is sent for it, and no downtime is counted. "+
+			fmt.Sprintf("That changes once a test message arrives within %s, or ten have arrived at all.",
+				duration.Format(faults[0].Slow, duration.Short)))
 
-	return newNotification("The setup does not work yet: "+t.Mail.label(), t.about(t.Mail.kind()+" is being set up, and does not work yet."), details...).
+	return newNotification("The setup does not work yet: "+t.Mail.label(),
+		t.about(t.Mail.kind()+" is being set up, and does not work yet."), details...).
 		adding("Run `mailquorum check` to see where it fails.")
 }
 
@@ -251,32 +261,39 @@ type RegionalFault struct {
 	Cause   vote.Vote
 }
 
-// RegionalTicket words trouble in a minority of regions. faults must not be empty. An alert takes quorum of all regions.
+// RegionalTicket words trouble in a minority of regions. faults must not be empty. An alert takes quorum of all
+// regions.
 func (t Trouble) RegionalTicket(faults []RegionalFault, quorum, all int) Notification {
 	var regions, evidence []string
 	hasReply := false
 	for _, f := range faults {
 		hasReply = hasReply || f.Cause.Reply != "" || isHandshakeFailure(f.Cause)
 		regions = distinct(append(regions, f.Regions...))
-		evidence = append(evidence, fmt.Sprintf("In %s, test messages for %s %s.", someOf(f.Regions), MailFlows{f.MailFlow}, fateOfMessages(f.Cause)))
+		evidence = append(evidence,
+			fmt.Sprintf("In %s, test messages for %s %s.", someOf(f.Regions), MailFlows{f.MailFlow}, fateOfMessages(f.Cause)))
 	}
 
-	leads := append(t.about("test messages are failing from "+someOf(regions)+"."), t.about("test messages are failing from "+Count(len(regions), "region")+".")...)
+	leads := append(t.about("test messages are failing from "+someOf(regions)+"."),
+		t.about("test messages are failing from "+Count(len(regions), "region")+".")...)
 	return newNotification("Trouble in some regions: "+t.Mail.label(), leads,
 		paragraphOf(append(api.Shorten(evidence, "The status page has %d more."), t.began())...),
-		fmt.Sprintf("No alert is sent unless %d of the %d regions, in more than one network, see the same mail fail.", quorum, all)+
-			onlyIf(!hasReply, " The usual cause is that the region's address is on a blocklist or rate-limited, or that its network has trouble."),
+		fmt.Sprintf("No alert is sent unless %d of the %d regions, in more than one network, see the same mail fail.",
+			quorum, all)+
+			onlyIf(!hasReply, " The usual cause is that the region's address is on a blocklist or rate-limited, "+
+				"or that its network has trouble."),
 	).adding("Run `mailquorum check` there.")
 }
 
 // TroubleRemoved words the end of a ticket whose mail has left the configuration.
 func TroubleRemoved(mail MailFlows) Notification {
-	return newNotification("Closed: "+mail.label(), Trouble{Mail: mail}.about("this mail was removed from the configuration, and is no longer monitored."))
+	return newNotification("Closed: "+mail.label(),
+		Trouble{Mail: mail}.about("this mail was removed from the configuration, and is no longer monitored."))
 }
 
 // TroubleSpread words the end of a ticket about some regions that has become the incident with that ID.
 func TroubleSpread(mail MailFlows, incident string) Notification {
-	return newNotification("Closed: "+mail.label(), Trouble{Mail: mail}.about("the trouble is no longer limited to some regions.")).
+	return newNotification("Closed: "+mail.label(),
+		Trouble{Mail: mail}.about("the trouble is no longer limited to some regions.")).
 		adding("See the incident " + incident + ".")
 }
 
@@ -293,23 +310,26 @@ func MailboxesJoined(addresses []string) string {
 // ChangesFound is the line in the timeline for changes on the path of the mail. Each is a sentence.
 func ChangesFound(changes []string) string { return paragraphOf(changes...) }
 
-// PathChange words a change on the path of a domain's mail as a sentence. bypassed is the gateway that the mail no longer
-// crosses because of it, if any.
+// PathChange words a change on the path of a domain's mail as a sentence. bypassed is the gateway that the mail no
+// longer crosses because of it, if any.
 func PathChange(c vote.Change, domain string, bypassed []roster.Provider) string {
 	switch c.Kind {
 	case vote.ChangedMX:
 		return fmt.Sprintf("The MX records of %s changed from %s to %s.", domain, c.Old, c.New) +
 			onlyIf(bypassed != nil, " Mail now bypasses "+FormatProviders(bypassed)+".")
 	case vote.IdleExchanger:
-		return fmt.Sprintf("No mail to %s comes through %s any more, although its MX records prefer that server.", domain, c.New)
+		return fmt.Sprintf("No mail to %s comes through %s any more, although its MX records prefer that server.",
+			domain, c.New)
 	case vote.ClearText:
-		return fmt.Sprintf("Mail on route %s travels further in clear text: its hops without TLS went from %s to %s.", c.Route, c.Old, c.New)
+		return fmt.Sprintf("Mail on route %s travels further in clear text: its hops without TLS went from %s to %s.",
+			c.Route, c.Old, c.New)
 	}
-	return fmt.Sprintf("The %s result on route %s changed from %s to %s.", strings.ToUpper(string(c.Kind)), c.Route, c.Old, c.New)
+	return fmt.Sprintf("The %s result on route %s changed from %s to %s.",
+		strings.ToUpper(string(c.Kind)), c.Route, c.Old, c.New)
 }
 
-// TroubleEasing words a ticket that is sent when its trouble has just ended, as at the end of a silence. over is the text
-// that will end it.
+// TroubleEasing words a ticket that is sent when its trouble has just ended, as at the end of a silence. over is the
+// text that will end it.
 func TroubleEasing(over Notification) Notification {
 	_, label, _ := strings.Cut(over.Title, ": ")
 	over.Title = squeeze("Closing: "+label, MaxLead)

@@ -86,8 +86,10 @@ func (t Trouble) refusalDetails(refusals []AccountRefusal) []string {
 		evidence = append(evidence, paragraphOf(
 			fmt.Sprintf("In %s, %s.", someOf(r.Regions), r.Headline()),
 			onlyIf(r.Reply != "", "The reply is: "+strings.TrimRight(r.Reply, ".")+"."),
-			onlyIf(r.IsGone && !r.IsFull, "The login fails, and so does mail to that address, so the mailbox has probably been deleted."),
-			onlyIf(r.IsReading && r.IsLogin && !r.IsGone && r.Hint == "", "If that mailbox was deleted, restore it or remove it from the configuration."),
+			onlyIf(r.IsGone && !r.IsFull,
+				"The login fails, and so does mail to that address, so the mailbox has probably been deleted."),
+			onlyIf(r.IsReading && r.IsLogin && !r.IsGone && r.Hint == "",
+				"If that mailbox was deleted, restore it or remove it from the configuration."),
 			onlyIf(!slices.Contains(hints, r.Hint), asSentence(r.Hint))))
 		hints = append(hints, r.Hint)
 		if !slices.Contains(providers, r.Provider()) {
@@ -111,8 +113,8 @@ func refusalLeads(effect string, r AccountRefusal) []string {
 	}
 }
 
-// AccountTicket words refusals of the monitor's accounts. refusals must not be empty, and the summary is about the first.
-// isBlind says that too few regions can still test the mail.
+// AccountTicket words refusals of the monitor's accounts. refusals must not be empty, and the summary is about the
+// first. isBlind says that too few regions can still test the mail.
 func (t Trouble) AccountTicket(refusals []AccountRefusal, isBlind bool) Notification {
 	effect := t.Mail.subject() + byNumber(len(t.Mail.domains()), " is", " are") + " not fully monitored"
 	risk := "The other test messages still run, but an outage may be noticed later."
@@ -123,7 +125,8 @@ func (t Trouble) AccountTicket(refusals []AccountRefusal, isBlind bool) Notifica
 
 	r := refusals[0]
 	details := append([]string{risk + " " + t.began()}, t.refusalDetails(refusals)...)
-	return newNotification(Capitalize(r.Headline()), refusalLeads(effect, r), details...).addingOr(r.action(), r.shortAction())
+	return newNotification(Capitalize(r.Headline()), refusalLeads(effect, r),
+		details...).addingOr(r.action(), r.shortAction())
 }
 
 // Untestable says why too few regions can test some mail. The first field of the causes that is set decides.
@@ -169,9 +172,11 @@ func (t Trouble) CannotTestAlert(u Untestable) Notification {
 		details = t.refusalDetails(u.Refusals)
 	}
 
-	state := fmt.Sprintf("The monitor cannot test %s, and would miss an outage now. Testing works in %d of its %s, and must work in %d. %s",
+	state := fmt.Sprintf("The monitor cannot test %s, and would miss an outage now. "+
+		"Testing works in %d of its %s, and must work in %d. %s",
 		t.Mail, u.Able, Count(u.Regions, "region"), u.Needed, t.began())
-	byHand := onlyIf(u.Failing > 0, fmt.Sprintf("Test messages fail in %d of %s. ", u.Failing, Count(u.Regions, "region"))) +
+	byHand := onlyIf(u.Failing > 0,
+		fmt.Sprintf("Test messages fail in %d of %s. ", u.Failing, Count(u.Regions, "region"))) +
 		"The monitor cannot tell whether real mail works. Send a message by hand to find out."
 
 	leads := []string{"The monitor cannot test " + t.Mail.subject() + ": " + cause, "The monitor cannot test: " + cause}
@@ -181,8 +186,11 @@ func (t Trouble) CannotTestAlert(u Untestable) Notification {
 
 // UnconfirmedAlert words failures in the regions that a host still hears, if those are too few for a decision.
 func (t Trouble) UnconfirmedAlert(regions []string) Notification {
-	return newNotification("Unconfirmed outage: "+t.Mail.label(), t.about("mail may be down (unconfirmed). Send a message by hand to check."),
-		fmt.Sprintf("Test messages for %s are failing in %s, although the network works there. %s", t.Mail, someOf(regions), t.began()),
+	return newNotification("Unconfirmed outage: "+t.Mail.label(),
+		t.about("mail may be down (unconfirmed). Send a message by hand to check."),
+		fmt.Sprintf("Test messages for %s are failing in %s, although the network works there. %s",
+			t.Mail, someOf(regions), t.began()),
 		"Too few other regions are reporting to confirm it, so the fault may also be the monitor's own. "+
-			"If your message does not arrive, call the provider. Run `mailquorum status` to see why the other regions are silent.")
+			"If your message does not arrive, call the provider. Run `mailquorum status` to see why the other "+
+			"regions are silent.")
 }

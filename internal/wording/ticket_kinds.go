@@ -51,7 +51,8 @@ var wordsByKind = map[api.SubjectKind]kindWords{
 	},
 	api.SubjectAccount: {
 		title: func(f titleFacts) string {
-			return cmp.Or(strings.ReplaceAll(f.suspects, " or ", " and "), "a provider") + f.tense(" refuses", " refused") + " the monitor's account" + f.span
+			return cmp.Or(strings.ReplaceAll(f.suspects, " or ", " and "), "a provider") +
+				f.tense(" refuses", " refused") + " the monitor's account" + f.span
 		},
 		warning: "An account of the monitor is refused, which can hide an outage.",
 		over:    "the monitor can use its accounts again.",
@@ -60,7 +61,8 @@ var wordsByKind = map[api.SubjectKind]kindWords{
 	},
 	api.SubjectRoute: {
 		title: func(f titleFacts) string {
-			return f.mail + f.tense(" has", " had") + " trouble on a route" + f.span + onlyIf(f.suspects != "", " at "+f.suspects)
+			return f.mail + f.tense(" has", " had") + " trouble on a route" + f.span +
+				onlyIf(f.suspects != "", " at "+f.suspects)
 		},
 		warning: "Some test messages fail on one route.",
 		over:    "mail is arriving normally on all routes again.",
@@ -74,7 +76,8 @@ var wordsByKind = map[api.SubjectKind]kindWords{
 	},
 	api.SubjectContent: {
 		title: func(f titleFacts) string {
-			return "test messages with links or attachments " + f.tense("are not arriving", "did not arrive") + " intact" + f.span
+			return "test messages with links or attachments " + f.tense("are not arriving", "did not arrive") +
+				" intact" + f.span
 		},
 		warning: "Test messages with links or attachments are not arriving.",
 		over:    "mail with links or attachments is arriving again, or is no longer tested.",
@@ -90,7 +93,8 @@ var wordsByKind = map[api.SubjectKind]kindWords{
 	},
 	api.SubjectSetup: {
 		title: func(f titleFacts) string {
-			return f.mail + f.tense(" is being set up, and does not work yet", " did not work while it was being set up") + f.span
+			return f.mail +
+				f.tense(" is being set up, and does not work yet", " did not work while it was being set up") + f.span
 		},
 		warning: "Some of its mail is being set up, and has not worked yet. No alert is sent for that mail.",
 		over:    "the setup is over, so an outage now raises an alert.",
@@ -101,7 +105,8 @@ func cannotTestTitle(f titleFacts) string {
 	return "the monitor " + f.tense("cannot", "could not") + " test " + f.mail + f.span
 }
 
-// wordsOf returns the sentences of a kind. Any that is missing, as in a history from another release, only names the kind.
+// wordsOf returns the sentences of a kind. Any that is missing, as in a history from another release, only names the
+// kind.
 func wordsOf(kind api.SubjectKind) kindWords {
 	ticket := fmt.Sprintf("ticket of the kind %q", kind)
 

@@ -34,9 +34,11 @@ func HostSilent(host, why string, others int) Notification {
 
 // HostCutOff is about a host that hears too few regions. silent names the hosts that it does not hear.
 func HostCutOff(host string, silent []string) Notification {
-	return monitorTicket("A monitor host is cut off: "+host, "The monitor host "+host+" has lost contact with most other regions.",
+	return monitorTicket("A monitor host is cut off: "+host,
+		"The monitor host "+host+" has lost contact with most other regions.",
 		"Check its network and the other hosts.",
-		fmt.Sprintf("For five minutes nothing has come from %s. Those hosts are down, or this one is cut off. It cannot confirm an outage alone.", someOf(silent)))
+		fmt.Sprintf("For five minutes nothing has come from %s. Those hosts are down, or this one is cut off. "+
+			"It cannot confirm an outage alone.", someOf(silent)))
 }
 
 // IdleRegion is a region that reports, but cannot test some mail.
@@ -74,7 +76,8 @@ func (r IdleRegion) Ticket() Notification {
 	leads := []string{"The monitor host " + r.Host + " " + problem + ".", r.Host + " " + problem + "."}
 	return newNotification("A region cannot test: "+r.Host, leads,
 		paragraphOf(fmt.Sprintf("For five minutes, %s has not been able to test %s.", r.Host, MailFlows{r.Mail}),
-			onlyIf(r.Reason == vote.ControlFails, "It cannot reach servers that have nothing to do with your mail, so the fault is in its own network."),
+			onlyIf(r.Reason == vote.ControlFails,
+				"It cannot reach servers that have nothing to do with your mail, so the fault is in its own network."),
 			onlyIf(isUnreached && r.Error != "", asSentence("the error is: "+r.Error)), asSentence(r.Hint),
 			"This is not held against any provider."),
 	).adding(action).adding(othersMonitor(r.Others))
@@ -82,7 +85,8 @@ func (r IdleRegion) Ticket() Notification {
 
 // KeyUsedTwice is about a host whose key two processes use.
 func KeyUsedTwice(host string) Notification {
-	return monitorTicket("A monitor host runs twice: "+host, "Two processes are using the key of the monitor host "+host+".",
+	return monitorTicket("A monitor host runs twice: "+host,
+		"Two processes are using the key of the monitor host "+host+".",
 		"Find the second one and stop it.",
 		"The host was cloned, or its key was stolen. Its results come and go until only one is left. "+
 			"The lines `mesh link up` in a coordinator's log show both addresses.")
@@ -92,30 +96,34 @@ func KeyUsedTwice(host string) Notification {
 func DiskFailing(host string) Notification {
 	return monitorTicket("A monitor host cannot save: "+host, "The monitor host "+host+" cannot write its database.",
 		"Free or repair its disk, and do not restart it before that.",
-		"For five minutes its disk has been full, failing or very slow. It keeps working from memory, and a restart would lose that data.")
+		"For five minutes its disk has been full, failing or very slow. "+
+			"It keeps working from memory, and a restart would lose that data.")
 }
 
 // DatabaseReplaced is about a host that has found a database damaged, and has begun a new one.
 func DatabaseReplaced(host string) Notification {
 	return monitorTicket("A database was damaged: "+host, "The monitor host "+host+" has replaced a damaged database.",
 		"Check its disk.",
-		"It keeps working, and copies from the other hosts what they have. A single host needs a backup to get its past back. "+
-			"This ticket ends when you remove the files named *.damaged* from its state directory.")
+		"It keeps working, and copies from the other hosts what they have. "+
+			"A single host needs a backup to get its past back. This ticket ends when you remove the files named *.damaged* "+
+			"from its state directory.")
 }
 
 // DamagedDatabaseRemoved ends the ticket of DatabaseReplaced.
 func DamagedDatabaseRemoved(host string) Notification {
-	return newNotification("Resolved: "+host, []string{"The damaged database was removed from the monitor host " + host + "."})
+	return newNotification("Resolved: "+host,
+		[]string{"The damaged database was removed from the monitor host " + host + "."})
 }
 
 // HostSlow is about a host that stalls. fault is a clause that says what is slow.
 func HostSlow(host, fault string) Notification {
-	return monitorTicket("A monitor host is slow: "+host, "The monitor host "+host+" is slow, and may notice an outage late.",
+	return monitorTicket("A monitor host is slow: "+host,
+		"The monitor host "+host+" is slow, and may notice an outage late.",
 		"Check its load and its mailboxes.", fmt.Sprintf("On %s, %s. This is not held against any provider.", host, fault))
 }
 
-// PortClosed is about a host that test messages do not reach. why is a clause. hint says what to do, and is empty if the
-// host has seen nothing that explains it.
+// PortClosed is about a host that test messages do not reach. why is a clause. hint says what to do, and is empty if
+// the host has seen nothing that explains it.
 func PortClosed(host, why, hint string) Notification {
 	action := cmp.Or(asSentence(hint), "Check that its firewall lets port 25 in.")
 	cause, _, _ := strings.Cut(hint, ": ")
@@ -123,48 +131,59 @@ func PortClosed(host, why, hint string) Notification {
 		cause = "a sender's TLS handshake has failed"
 	}
 
-	return newNotification("A monitor host receives no mail: "+host, []string{"The monitor host " + host + " cannot receive mail."},
-		fmt.Sprintf("It has not been able to receive mail for five minutes: %s. This is not held against any provider. Run `mailquorum check` there.", why),
+	return newNotification("A monitor host receives no mail: "+host,
+		[]string{"The monitor host " + host + " cannot receive mail."},
+		fmt.Sprintf("It has not been able to receive mail for five minutes: %s. "+
+			"This is not held against any provider. Run `mailquorum check` there.", why),
 	).addingOr(action, asSentence(cause))
 }
 
-// CannotDelete is about the mailbox of an account, in which a host cannot delete its test messages. why is the server's answer.
+// CannotDelete is about the mailbox of an account, in which a host cannot delete its test messages. why is the server's
+// answer.
 func CannotDelete(account, host, why string) Notification {
-	return monitorTicket("Test messages pile up: "+account, "Old test messages cannot be deleted from the mailbox of the account "+account+".",
+	return monitorTicket("Test messages pile up: "+account,
+		"Old test messages cannot be deleted from the mailbox of the account "+account+".",
 		"Fix that before the mailbox is full.",
 		asSentence("the last attempt of "+host+" failed in the "+why),
 		"Mail is still being tested. Allow the account to delete mail, or have a retention policy empty the mailbox.")
 }
 
-// AddressGetsNoMail is about a domain whose test messages have moved to a plus address. seen is a clause with both addresses.
+// AddressGetsNoMail is about a domain whose test messages have moved to a plus address. seen is a clause with both
+// addresses.
 func AddressGetsNoMail(domain, seen string) Notification {
-	return monitorTicket("The test address gets no mail: "+domain, "The usual test address of "+domain+" gets no mail from the relay.",
+	return monitorTicket("The test address gets no mail: "+domain,
+		"The usual test address of "+domain+" gets no mail from the relay.",
 		"Check your mail rules, and the relay's suppression list.",
 		asSentence(seen)+" The monitor now tests with the second address.",
 		"Either a rule at the gateway or the mailbox provider stops the first address and misses plus addresses, "+
 			"or the relay has put it on its suppression list after a bounce. "+
 			"If you are holding the test messages on purpose, make the rule match plus addresses too. "+
-			"Otherwise remove the rule, or the entry in that list. The monitor tries the first address again at least every six hours.")
+			"Otherwise remove the rule, or the entry in that list. The monitor tries the first address again at least "+
+			"every six hours.")
 }
 
 // LoginClosed is about a host that runs the configuration without its login port.
 func LoginClosed(host string) Notification {
 	return monitorTicket("A monitor host's login is closed: "+host, "Nobody can log in at the monitor host "+host+".",
 		"Its web.yml is missing or faulty.",
-		"Each coordinator needs its own copy of that file. Put it into that host's configuration directory, and reload the service there. Alerts are still sent.")
+		"Each coordinator needs its own copy of that file. "+
+			"Put it into that host's configuration directory, and reload the service there. Alerts are still sent.")
 }
 
 // ConfigRefused is about a host that cannot run the newest configuration. why is what the host says.
 func ConfigRefused(host, why string) Notification {
-	return monitorTicket("A monitor host has an old configuration: "+host, "The monitor host "+host+" cannot run the newest configuration.",
+	return monitorTicket("A monitor host has an old configuration: "+host,
+		"The monitor host "+host+" cannot run the newest configuration.",
 		"Fix the cause on that host, or undo the change.", "It keeps running the last version that worked. It says: "+why)
 }
 
 // SecretExpiring is about a certificate or client secret that is valid until some time.
 func SecretExpiring(secret string, until time.Time) Notification {
-	return monitorTicket("A secret expires: "+secret, fmt.Sprintf("The secret %s is valid only until %s.", secret, until.UTC().Format(time.DateOnly)),
+	return monitorTicket("A secret expires: "+secret,
+		fmt.Sprintf("The secret %s is valid only until %s.", secret, until.UTC().Format(time.DateOnly)),
 		"Renew it and run `mailquorum apply`.",
-		"After that day, its account can neither send nor read test messages. Create a new one at the provider, and put it into secrets/"+secret+".")
+		"After that day, its account can neither send nor read test messages. "+
+			"Create a new one at the provider, and put it into secrets/"+secret+".")
 }
 
 // ReceiverCertificateExpiring is about the secret with the certificate of a host's port 25.
@@ -172,7 +191,8 @@ func ReceiverCertificateExpiring(secret string, until time.Time) Notification {
 	return monitorTicket("A certificate expires: "+secret,
 		fmt.Sprintf("The certificate in the secret %s is valid only until %s.", secret, until.UTC().Format(time.DateOnly)),
 		"Renew it and run `mailquorum apply`.",
-		"After that day, a sender that verifies certificates cannot deliver outbound test messages. Put a new one, with its key, into secrets/"+secret+".")
+		"After that day, a sender that verifies certificates cannot deliver outbound test messages. "+
+			"Put a new one, with its key, into secrets/"+secret+".")
 }
 
 // LoginCertificateExpiring is about the certificate that a host's web.yml names.
@@ -180,12 +200,14 @@ func LoginCertificateExpiring(host string, until time.Time) Notification {
 	return monitorTicket("A certificate expires: the login at "+host,
 		fmt.Sprintf("The certificate of the login at %s is valid only until %s.", host, until.UTC().Format(time.DateOnly)),
 		"Renew it on that host.",
-		"After that day, browsers will refuse its status page. Replace the certificate that web.yml names there. No reload is needed.")
+		"After that day, browsers will refuse its status page. "+
+			"Replace the certificate that web.yml names there. No reload is needed.")
 }
 
 // LoginCertificateRenewed ends the ticket of LoginCertificateExpiring.
 func LoginCertificateRenewed(host string) Notification {
-	return newNotification("Resolved: the login at "+host, []string{"The certificate of the login at " + host + " was renewed or removed."})
+	return newNotification("Resolved: the login at "+host,
+		[]string{"The certificate of the login at " + host + " was renewed or removed."})
 }
 
 // LinkMissing is about a host that some others cannot reach at its address.
@@ -195,15 +217,18 @@ func LinkMissing(host, address string, callers []string) Notification {
 		fmt.Sprintf("The monitor host %s cannot be reached from %s.", host, Count(len(callers), "other host")),
 	}
 	return newNotification("Monitor hosts cannot connect: "+host, leads,
-		fmt.Sprintf("For five minutes %s has had no link to %s. They depend on another host to pass on their results.", host, someOf(callers)),
+		fmt.Sprintf("For five minutes %s has had no link to %s. They depend on another host to pass on their results.",
+			host, someOf(callers)),
 	).adding("Allow connections to " + address + ".")
 }
 
 // DestinationFailing is about a destination that accepts no notification.
 func DestinationFailing(name string) Notification {
-	return monitorTicket("Alerts are not getting through: "+name, "The destination "+name+" is not accepting alerts or tickets.",
+	return monitorTicket("Alerts are not getting through: "+name,
+		"The destination "+name+" is not accepting alerts or tickets.",
 		"Tell the person on call, and fix the integration.",
-		fmt.Sprintf("It has accepted nothing since a notification failed there five minutes ago. The monitor keeps trying. Run `mailquorum alert test %s` to see the error.", name))
+		fmt.Sprintf("It has accepted nothing since a notification failed there five minutes ago. "+
+			"The monitor keeps trying. Run `mailquorum alert test %s` to see the error.", name))
 }
 
 // OutageMissed is about an outage that ended before these destinations accepted its alert.
@@ -217,9 +242,13 @@ func OutageMissed(in api.Incident, destinations []string, zone *time.Location) N
 // IncidentDeclared is about an incident that a provider reports while the test messages arrive.
 func IncidentDeclared(n api.ProviderNotice) Notification {
 	provider := n.ProviderTitle()
-	leads := []string{fmt.Sprintf("%s reports an incident: %q.", provider, n.Title), provider + " reports an incident with its mail service."}
+	leads := []string{
+		fmt.Sprintf("%s reports an incident: %q.",
+			provider, n.Title), provider + " reports an incident with its mail service.",
+	}
 	return newNotification(provider+" reports an incident", leads,
-		fmt.Sprintf("Its notice says: %q. The monitor saw no outage when this ticket was opened, so it may affect only some of your users or their mail.", n.Title),
+		fmt.Sprintf("Its notice says: %q. The monitor saw no outage when this ticket was opened, "+
+			"so it may affect only some of your users or their mail.", n.Title),
 	).adding("Read its notice, and ask your users if they are affected.")
 }
 
@@ -240,11 +269,12 @@ var monitorEndings = map[api.SubjectKind]string{
 	"declared":      "%s no longer reports the incident, or has reported it for a week.",
 }
 
-// MonitorTicketOver words the end of a ticket of some class. name is the host, secret, destination, incident or provider
-// that it was about. For an unknown class, the text only names that.
+// MonitorTicketOver words the end of a ticket of some class. name is the host, secret, destination, incident or
+// provider that it was about. For an unknown class, the text only names that.
 func MonitorTicketOver(class api.SubjectKind, name string) Notification {
 	if monitorEndings[class] == "" {
-		return newNotification("Resolved: "+name, []string{fmt.Sprintf("The ticket of the kind %q about %s is resolved.", class, name)})
+		return newNotification("Resolved: "+name,
+			[]string{fmt.Sprintf("The ticket of the kind %q about %s is resolved.", class, name)})
 	}
 	return newNotification("Resolved: "+name, []string{fmt.Sprintf(monitorEndings[class], name)})
 }

@@ -57,7 +57,8 @@ func (flows MailFlows) name() string {
 	return operators.name(directions...)
 }
 
-// titleClause is the part of a title after its colon. Of the services, the one that was down longest gives the condition.
+// titleClause is the part of a title after its colon. Of the services, the one that was down longest gives the
+// condition.
 func titleClause(in api.Incident, services []string, mail string, lasts bool) string {
 	providers := titleSuspects(in, lasts)
 	suspects := FormatProviders(providers)
@@ -80,7 +81,8 @@ func titleClause(in api.Incident, services []string, mail string, lasts bool) st
 	return mail + " " + predicate(in.ConditionOf(worst), !lasts) + span + onlyIf(suspects != "", place+suspects)
 }
 
-// titleSpan says how long a closed incident lasted: " for 8 minutes". That is the longest downtime, unless mail was only degraded.
+// titleSpan says how long a closed incident lasted: " for 8 minutes". That is the longest downtime, unless mail was
+// only degraded.
 func titleSpan(in api.Incident) string {
 	f := in.Longest()
 	length := api.Span{From: in.Onset, To: cmp.Or(in.Recovering, in.Closed)}.Length()
@@ -120,7 +122,9 @@ func titleSuspects(in api.Incident, lasts bool) []roster.Provider {
 func titleServices(in api.Incident, lasts bool) []string {
 	services := slices.DeleteFunc(slices.Clone(in.Services), func(service string) bool {
 		if lasts {
-			return !slices.ContainsFunc(in.Impacts, func(s api.Impact) bool { return s.Service == service && s.Level == in.Level })
+			return !slices.ContainsFunc(in.Impacts, func(s api.Impact) bool {
+				return s.Service == service && s.Level == in.Level
+			})
 		}
 		return in.FiguresOf(service).Downtime == 0
 	})

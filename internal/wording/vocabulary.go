@@ -96,8 +96,20 @@ type reader struct {
 
 // Only the public view says "incoming email".
 var (
-	operators = reader{"mail", map[roster.Direction]string{roster.Inbound: "inbound", roster.Outbound: "outbound", roster.Internal: "internal"}}
-	public    = reader{"email", map[roster.Direction]string{roster.Inbound: "incoming", roster.Outbound: "outgoing", roster.Internal: "internal"}}
+	operators = reader{
+		"mail", map[roster.Direction]string{
+			roster.Inbound:  "inbound",
+			roster.Outbound: "outbound",
+			roster.Internal: "internal",
+		},
+	}
+	public = reader{
+		"email", map[roster.Direction]string{
+			roster.Inbound:  "incoming",
+			roster.Outbound: "outgoing",
+			roster.Internal: "internal",
+		},
+	}
 )
 
 // name returns "inbound and outbound mail". It returns only the noun for all directions, and for none.

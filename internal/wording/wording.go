@@ -9,7 +9,8 @@
 //	provider       a company on the path of the mail
 //	uptime, affected, SLA target, history, timeline, fix, MX server
 //
-// vocabulary.go has the words for what happens to mail. A text gives the effect first, then the cause, and then what to do, in whole sentences.
+// vocabulary.go has the words for what happens to mail. A text gives the effect first, then the cause, and then what to
+// do, in whole sentences.
 package wording
 
 import (

@@ -55,7 +55,9 @@ func (s Server) Lookup(ctx context.Context, r Resolver) ([]string, error) {
 
 	addresses, err := r.LookupHost(ctx, host)
 	if s.OnlyIPv4 {
-		addresses = slices.DeleteFunc(slices.Clone(addresses), func(address string) bool { return strings.Contains(address, ":") })
+		addresses = slices.DeleteFunc(slices.Clone(addresses), func(address string) bool {
+			return strings.Contains(address, ":")
+		})
 	}
 	if err == nil && len(addresses) == 0 {
 		err = &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}

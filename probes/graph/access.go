@@ -20,7 +20,8 @@ import (
 // tenantWideRole matches the application permissions of Entra that open every mailbox of a tenant
 // (learn.microsoft.com/graph/permissions-reference). IMAP.AccessAsApp and SMTP.SendAsApp are not among
 // them: they open only the mailboxes that Exchange has granted.
-var tenantWideRole = regexp.MustCompile(`^(Mail(-Advanced|boxSettings|boxFolder|boxItem)?(\.[A-Za-z]{1,20}){1,3}|full_access_as_app)$`)
+var tenantWideRole = regexp.MustCompile(
+	`^(Mail(-Advanced|boxSettings|boxFolder|boxItem)?(\.[A-Za-z]{1,20}){1,3}|full_access_as_app)$`)
 
 // TenantWideRoles returns the sorted roles in an access token of Entra that open every mailbox. It does not
 // verify the token, and returns nil for one that is no JWT (RFC 7519). Grants that were made in Exchange, with

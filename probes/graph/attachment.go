@@ -20,7 +20,8 @@ const (
 	maxWaiting = 64 // messages of a folder, because a tag can be replayed
 )
 
-// waitForAttachment schedules the next fetch of a message. It returns false if its deadline has passed, or too many wait.
+// waitForAttachment schedules the next fetch of a message. It returns false if its deadline has passed, or too many
+// wait.
 func (f *folder) waitForAttachment(msg *item, deadline time.Time) bool {
 	isNew := msg.waitUntil.IsZero()
 	if !time.Now().Before(deadline) || isNew && len(f.waiting) >= maxWaiting {

@@ -55,7 +55,8 @@ var refusals = []struct {
 		statuses: []int{429, 509},
 		codes: "ApplicationThrottled activityLimitReached CommandConcurrencyLimitReached " +
 			"ErrorDirectoryConcurrencyLimit ErrorTooManyObjectsOpened ErrorExceededConnectionCount ErrorServerBusy",
-		hint: "Microsoft throttles this application in this mailbox (4 requests at once, 10,000 in ten minutes): give each agent its own mailbox",
+		hint: "Microsoft throttles this application in this mailbox (4 requests at once, " +
+			"10,000 in ten minutes): give each agent its own mailbox",
 	}, {
 		outcome:  probes.Policy,
 		statuses: []int{507},
@@ -80,7 +81,8 @@ var refusals = []struct {
 	}, {
 		outcome:  probes.Policy,
 		statuses: []int{401},
-		hint:     "Graph refuses the token: check tenant and scopes, and that the application and the account are enabled" + seeGuide,
+		hint: "Graph refuses the token: check tenant and scopes, and that the application and the account are enabled" +
+			seeGuide,
 	}, {
 		outcome:  probes.Policy,
 		statuses: []int{403},

@@ -11,9 +11,9 @@ import (
 // Graph lists some items that it cannot convert to MIME, and answers every fetch of them with an error. Anybody can
 // mail us such an item, so it is skipped: it counts as unread, and is retried less and less often.
 //
-// The same errors come from a mailbox that returns no message at all, and their codes do not tell the two apart. Our own
-// mail does: the mailbox is unreadable if a message is withheld that came just when a canary was due, and no message
-// of any folder has been read since.
+// The same errors come from a mailbox that returns no message at all, and their codes do not tell the two apart. Our
+// own mail does: the mailbox is unreadable if a message is withheld that came just when a canary was due, and no
+// message of any folder has been read since.
 
 const (
 	failAfter      = 2                // withheld messages in a row
@@ -29,7 +29,8 @@ type withheld struct {
 	failure *failure  // of the newest of those
 }
 
-// isAboutMessage reports whether the failure of a fetch may concern that message alone, unlike a limit or a refused token.
+// isAboutMessage reports whether the failure of a fetch may concern that message alone, unlike a limit or a refused
+// token.
 func (f *failure) isAboutMessage() bool {
 	isRefused := f.probe.Outcome == probes.Policy && f.status() != 0 && f.status() != http.StatusUnauthorized
 	return isRefused || f.probe.Outcome == probes.Failed
@@ -57,12 +58,14 @@ func (m *Mailbox) mayBeExpected(msg *item) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
-	isOld := msg.listed.Before(m.since.Add(-listedEarly)) || !msg.Received.IsZero() && msg.Received.Before(m.since.Add(-receivedMargin))
+	isOld := msg.listed.Before(m.since.Add(-listedEarly)) ||
+		!msg.Received.IsZero() && msg.Received.Before(m.since.Add(-receivedMargin))
 	return m.expected > 0 && time.Now().Before(m.until) && !isOld
 }
 
-// checkWithheld returns a failure if Graph returns no message at all. Call it after reading all folders. A refusal, such as
-// that for a missing permission, is about our account and no evidence of an outage, so one message is enough for it.
+// checkWithheld returns a failure if Graph returns no message at all. Call it after reading all folders. A refusal,
+// such as that for a missing permission, is about our account and no evidence of an outage, so one message is enough
+// for it.
 func (m *Mailbox) checkWithheld() *failure {
 	w := m.withheld
 	if w.since.IsZero() || slices.ContainsFunc(m.folders, (*folder).hasUntried) {

@@ -196,7 +196,8 @@ func (f *failure) refusalOfRightSecret() *probes.Error {
 	e.RefusesLogin = true
 	e.Temporary = true
 	e.Reply.Text = f.unexplained
-	e.Hint = "the same secret works for SMTP: the mailbox server may be failing, or IMAP may have been switched off for this mailbox"
+	e.Hint = "the same secret works for SMTP: the mailbox server may be failing, " +
+		"or IMAP may have been switched off for this mailbox"
 	return &e
 }
 

@@ -120,8 +120,8 @@ func (m *Mailbox) Run(ctx context.Context) error {
 	return nil
 }
 
-// LogIn opens a new connection, logs in as Run does, and logs out. It touches no mail, and may be called while Run has a
-// session. confirmSecret is as in reader.Handler. Each step blocks for at most Config.Watchdog. The error is one that
+// LogIn opens a new connection, logs in as Run does, and logs out. It touches no mail, and may be called while Run has
+// a session. confirmSecret is as in reader.Handler. Each step blocks for at most Config.Watchdog. The error is one that
 // Handler.Failed would get.
 func LogIn(ctx context.Context, cfg reader.Config, confirmSecret func() bool) (probes.TLSFacts, *probes.Error) {
 	m := New(cfg, reader.Handler{})
@@ -192,13 +192,14 @@ func (m *Mailbox) wakeWatcher() {
 }
 
 const (
-	maxExpected     = 256                   // expectations kept for one mailbox
-	firstPolls      = 50 * time.Millisecond // between NOOPs until Config.Poll has passed: mail within one server is that quick
-	slowestPoll     = time.Second           // longest pause between two NOOPs
-	ageToPause      = 20                    // the pause is a 20th of the age: arrivals are timed to 5 %
-	statusInterval  = 3 * time.Second       // between polls of the other folders while a canary is expected
-	ageToStatus     = 4                     // that interval grows to a quarter of the age
-	pollWithoutIdle = 5 * time.Second       // between NOOPs if the server lacks IDLE
+	maxExpected = 256 // expectations kept for one mailbox
+	// firstPolls is the time between NOOPs until Config.Poll has passed. Mail within one server is that quick.
+	firstPolls      = 50 * time.Millisecond
+	slowestPoll     = time.Second     // longest pause between two NOOPs
+	ageToPause      = 20              // the pause is a 20th of the age: arrivals are timed to 5 %
+	statusInterval  = 3 * time.Second // between polls of the other folders while a canary is expected
+	ageToStatus     = 4               // that interval grows to a quarter of the age
+	pollWithoutIdle = 5 * time.Second // between NOOPs if the server lacks IDLE
 )
 
 // Patience is the age of a canary at which polling stops, because providers throttle clients that poll all

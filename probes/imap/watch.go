@@ -240,7 +240,8 @@ func (s *session) checkQuota() error {
 const (
 	maxDeletions = 256              // messages deleted by one command
 	keptRetry    = 10 * time.Second // pause after Handler.Kept returned false
-	refusedRetry = 5 * time.Minute  // pause after the server has kept the messages; the mailbox may be read-only for a while
+	// refusedRetry is the pause after the server has kept the messages. The mailbox may be read-only for a while.
+	refusedRetry = 5 * time.Minute
 )
 
 var (

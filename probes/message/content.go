@@ -132,7 +132,8 @@ func (m Message) buildPDF() []byte {
 		"<< /Type /Page /Parent 2 0 R /MediaBox [0 0 595 842] /Contents 4 0 R /Resources << /Font << /F1 5 0 R >> >> >>",
 		fmt.Sprintf("<< /Length %d >>\nstream\n%s\nendstream", len(page), page),
 		"<< /Type /Font /Subtype /Type1 /BaseFont /Helvetica >>",
-		"<< /Title (Mail delivery test) /Producer (mailquorum) /CreationDate (D:" + m.date().Format("20060102150405") + "Z) >>",
+		"<< /Title (Mail delivery test) /Producer (mailquorum) /CreationDate (D:" +
+			m.date().Format("20060102150405") + "Z) >>",
 	}
 
 	pdf := []byte(pdfMark + "1.4\n")

@@ -27,7 +27,8 @@ func (r *dsnParser) findReason() {
 	}
 }
 
-// findQuotedReason sets Reply and Status from the most specific reply in a text, or else from what it says about the recipient.
+// findQuotedReason sets Reply and Status from the most specific reply in a text, or else from what it says about the
+// recipient.
 func (r *dsnParser) findQuotedReason(text string) {
 	for line := range strings.Lines(text) {
 		r.keepBestReply(findReply(strings.TrimSpace(line)))

@@ -14,9 +14,9 @@ const (
 	maxUnverifiedText = 6 << 10 // of all parts
 )
 
-// UnverifiedBounce is a bounce without a tag. Mimecast's quotes nothing of the mail. Barracuda's and MessageLabs' quote only
-// the header, from which Microsoft Graph may have dropped our field. Anybody can forge one, so it must not change an
-// outcome, and its reply must not reach a notification or the public view.
+// UnverifiedBounce is a bounce without a tag. Mimecast's quotes nothing of the mail. Barracuda's and MessageLabs' quote
+// only the header, from which Microsoft Graph may have dropped our field. Anybody can forge one, so it must not change
+// an outcome, and its reply must not reach a notification or the public view.
 type UnverifiedBounce struct {
 	Reply probes.Reply // why the mail has failed; zero if no reason was found
 
@@ -36,8 +36,8 @@ func (b UnverifiedBounce) String() string {
 	return "an unverified bounce says: " + b.Reply.String()
 }
 
-// ReadUnverifiedBounce parses the start of a mail that has no tag. It returns false unless the mail says that the delivery
-// to some address has failed for good. It is cheap enough for a stranger's mail.
+// ReadUnverifiedBounce parses the start of a mail that has no tag. It returns false unless the mail says that the
+// delivery to some address has failed for good. It is cheap enough for a stranger's mail.
 func ReadUnverifiedBounce(mail []byte) (UnverifiedBounce, bool) {
 	header := ParseHeader(mail)
 	if !header.looksLikeDSN() {

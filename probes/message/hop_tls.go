@@ -12,12 +12,15 @@ import (
 )
 
 var (
-	// tlsProtocol matches Hop.With: the names of RFC 3848 and RFC 6531, Cisco's "ESMTP/TLS/AES256-SHA", and qmail's "AES256-SHA encrypted SMTP".
+	// tlsProtocol matches Hop.With: the names of RFC 3848 and RFC 6531, Cisco's "ESMTP/TLS/AES256-SHA", and qmail's
+	// "AES256-SHA encrypted SMTP".
 	tlsProtocol = regexp.MustCompile(`(?i)^(?:(?:UTF8|E)?[SL]MTPSA?\b|HTTPS\b|\S+/TLS|\S+ encrypted |encrypted )`)
 
-	// tlsRemark matches the rest of a field: "(version=TLS1_3", "(using TLSv1.3", "(Using TLS)", "(TLS)", "(TLS1.2:" and "with STARTTLS".
-	tlsRemark = regexp.MustCompile(`(?i)\bversion=(?:TLS|SSL)|\bcipher=\w|\b(?:using|with|over) (?:START)?(?:TLS|SSL)(?:v?\d|[\s):]|$)` +
-		`|\((?:TLS|SSL)(?:v?\d[._]\d|v\d|[):])|\sTLS_\w+_SHA|\(Google Transport Security\)|\([\w-]+ encrypted\)`)
+	// tlsRemark matches the rest of a field: "(version=TLS1_3", "(using TLSv1.3", "(Using TLS)", "(TLS)", "(TLS1.2:" and
+	// "with STARTTLS".
+	tlsRemark = regexp.MustCompile(
+		`(?i)\bversion=(?:TLS|SSL)|\bcipher=\w|\b(?:using|with|over) (?:START)?(?:TLS|SSL)(?:v?\d|[\s):]|$)` +
+			`|\((?:TLS|SSL)(?:v?\d[._]\d|v\d|[):])|\sTLS_\w+_SHA|\(Google Transport Security\)|\([\w-]+ encrypted\)`)
 
 	smtpProtocol = regexp.MustCompile(`(?i)^(?:(?:UTF8|E)?SMTPA?\b|Microsoft SMTP)`)
 

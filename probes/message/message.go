@@ -44,7 +44,8 @@ func (m Message) Validate() error {
 	case !probes.ValidAddress(m.To):
 		return fmt.Errorf("message: to: %q is not a plain address", probes.Clean(m.To))
 	case !isPlainName(m.Cluster):
-		return fmt.Errorf("message: cluster: %q: expected 1 to 64 of a-z, A-Z, 0-9, '.', '-' and '_'", probes.Clean(m.Cluster))
+		return fmt.Errorf("message: cluster: %q: expected 1 to 64 of a-z, A-Z, 0-9, '.', '-' and '_'",
+			probes.Clean(m.Cluster))
 	case !isPlainName(m.Region):
 		return fmt.Errorf("message: region: %q: expected 1 to 64 of a-z, A-Z, 0-9, '.', '-' and '_'", probes.Clean(m.Region))
 	case m.Canary.Trace != "" && !tracePattern.MatchString(m.Canary.Trace):

@@ -40,7 +40,8 @@ func ParseKey(file secret.Secret) (*Key, error) {
 	pair, err := tls.X509KeyPair(text, text)
 	private, isRSA := pair.PrivateKey.(*rsa.PrivateKey)
 	if err != nil || !isRSA {
-		return nil, errors.New("expected a service account's JSON key, or one PEM file with a certificate and its unencrypted RSA key. To convert a PFX file: openssl pkcs12 -nodes -in FILE.pfx -out FILE.pem")
+		return nil, errors.New("expected a service account's JSON key, or one PEM file with a certificate and its " +
+			"unencrypted RSA key. To convert a PFX file: openssl pkcs12 -nodes -in FILE.pfx -out FILE.pem")
 	}
 
 	return &Key{Certificate: pair.Leaf, sign: func(digest []byte) ([]byte, error) {
@@ -57,7 +58,8 @@ func parseServiceAccount(text []byte) (*Key, error) {
 		Key      string `json:"private_key"`
 		Endpoint string `json:"token_uri"`
 	}
-	invalid := errors.New("the JSON is not a service account's key: create one in the Google Cloud console under IAM, Service accounts, Keys")
+	invalid := errors.New("the JSON is not a service account's key: " +
+		"create one in the Google Cloud console under IAM, Service accounts, Keys")
 
 	err := json.Unmarshal(text, &file)
 	block, _ := pem.Decode([]byte(file.Key))

@@ -126,7 +126,8 @@ func (s *SignIn) Wait(ctx context.Context) (Grant, error) {
 	withClient := context.WithValue(ctx, oauth2.HTTPClient, s.client)
 	token, err := s.flow.Exchange(withClient, answer.Get("code"), oauth2.VerifierOption(s.verifier))
 	if err != nil {
-		return Grant{}, translateError(ctx, s.flow.Endpoint.TokenURL, err, s.flow.ClientSecret, s.verifier, answer.Get("code"))
+		return Grant{}, translateError(ctx, s.flow.Endpoint.TokenURL, err,
+			s.flow.ClientSecret, s.verifier, answer.Get("code"))
 	}
 	if token.RefreshToken == "" {
 		return Grant{}, &Error{Detail: "the authorization server gives no refresh token: add offline_access to scopes"}

@@ -121,7 +121,8 @@ func (e *Error) Unwrap() error { return e.Err }
 var entraHints = map[int]string{
 	7000222: "the client secret has expired: create a new one under Certificates & secrets, or use a certificate",
 	7000215: "the client secret is wrong: use its Value, not its Secret ID",
-	7000218: "the application is registered as a web application: add http://localhost under Mobile and desktop applications instead",
+	7000218: "the application is registered as a web application: " +
+		"add http://localhost under Mobile and desktop applications instead",
 	7000112: "the application is disabled: enable it under Enterprise applications",
 	700027:  "the certificate has expired or is not the application's: upload a valid one under Certificates & secrets",
 	700024:  "the assertion is outside its time range: correct this machine's clock",
@@ -134,12 +135,14 @@ var entraHints = map[int]string{
 var serviceAccountHints = map[string]string{
 	"unauthorized_client": hintDelegation,
 	"access_denied":       hintDelegation,
-	"invalid_grant":       "the key has expired or was deleted: create a new one. If it is valid, check username and this machine's clock",
-	"invalid_client":      "the service account was deleted: create a new one",
-	"disabled_client":     "the service account or its key is disabled: enable it in the Google Cloud console",
+	"invalid_grant": "the key has expired or was deleted: create a new one. " +
+		"If it is valid, check username and this machine's clock",
+	"invalid_client":  "the service account was deleted: create a new one",
+	"disabled_client": "the service account or its key is disabled: enable it in the Google Cloud console",
 }
 
-const hintDelegation = "allow the service account's numeric client ID the scope https://mail.google.com/ under Domain-wide delegation in the Admin console; that can take a day"
+const hintDelegation = "allow the service account's numeric client ID the scope https://mail.google.com/ " +
+	"under Domain-wide delegation in the Admin console; that can take a day"
 
 // Hint returns advice for the user, or "" if there is none.
 func (e *Error) Hint() string {

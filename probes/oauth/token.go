@@ -217,7 +217,8 @@ func (s *Source) request(ctx context.Context, now time.Time) (*oauth2.Token, err
 		tok, err = s.useRefreshToken(ctx, flow)
 	}
 	if err != nil {
-		e := translateError(ctx, s.cfg.Endpoint, err, flow.ClientSecret, s.cfg.RefreshToken.RevealValue(), s.refresh.RevealValue(),
+		e := translateError(ctx, s.cfg.Endpoint, err, flow.ClientSecret,
+			s.cfg.RefreshToken.RevealValue(), s.refresh.RevealValue(),
 			s.current.AccessToken, form.Get("assertion"), form.Get("client_assertion"))
 		e.serviceAccount = form.Has("assertion")
 

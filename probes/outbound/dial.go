@@ -65,7 +65,8 @@ func (d Dialer) findProxy(address string) (*url.URL, error) {
 	config := httpproxy.FromEnvironment()
 	proxy, err := config.ProxyFunc()(&url.URL{Scheme: "https", Host: address})
 	if err != nil || !isProxyURL(config.HTTPSProxy) { // err may show its password
-		return nil, proxyError(errors.New("HTTPS_PROXY is not a URL: expected http://[USER:PASSWORD@]HOST:PORT, with %23 for # and %25 for %"))
+		return nil, proxyError(
+			errors.New("HTTPS_PROXY is not a URL: expected http://[USER:PASSWORD@]HOST:PORT, with %23 for # and %25 for %"))
 	}
 	return proxy, nil
 }

@@ -206,7 +206,8 @@ func (r *Recorder) RecordSkipped(f *Folder) {
 func (r *Recorder) WarnWithheld(f *Folder, reason string) {
 	if time.Since(r.warnedWithheld) > time.Hour {
 		r.warnedWithheld = time.Now()
-		r.cfg.Log.Warn("the server does not return a message, so it is skipped for now", "folder", probes.Clean(f.Name), "reason", reason)
+		r.cfg.Log.Warn("the server does not return a message, so it is skipped for now",
+			"folder", probes.Clean(f.Name), "reason", reason)
 	}
 }
 

@@ -51,8 +51,8 @@ func (s *Sighting) IsContent() bool { return !s.AttachmentDeadline.IsZero() }
 // attachment comes until then, the handler sees the canary again.
 func (s *Sighting) LacksAttachment() bool { return s.IsContent() && !s.HasAttachment }
 
-// identify sets Tags, DSN and Unverified from Header and Text. It parses the whole text only if that holds a tag of ours,
-// and keeps it only for a canary.
+// identify sets Tags, DSN and Unverified from Header and Text. It parses the whole text only if that holds a tag of
+// ours, and keeps it only for a canary.
 func (s *Sighting) identify(c Config) {
 	s.Tags = message.TagsIn(s.Header)
 	if len(s.Tags) > 0 || s.Text == nil {

@@ -51,7 +51,12 @@ type port struct {
 }
 
 func newPort(l net.Listener, reportTrouble func(error), reportHandshake func(HandshakeFailure)) *port {
-	return &port{Listener: l, reportTrouble: reportTrouble, reportHandshake: reportHandshake, known: map[netip.Prefix]bool{}}
+	return &port{
+		Listener:        l,
+		reportTrouble:   reportTrouble,
+		reportHandshake: reportHandshake,
+		known:           map[netip.Prefix]bool{},
+	}
 }
 
 // Accept returns the next connection for which there is room.
@@ -109,7 +114,8 @@ func (p *port) admit(c *conn) (evicted *conn) {
 	// which strangers share with real senders.
 	mayBeProxy := evicted.address.IsPrivate() || evicted.address.IsLoopback()
 	if evicted == c || evicted.standing() == familiar && !mayBeProxy {
-		p.reportTrouble(fmt.Errorf("too many connections to this host's mail server: one from %s was closed", evicted.address))
+		p.reportTrouble(fmt.Errorf("too many connections to this host's mail server: one from %s was closed",
+			evicted.address))
 	}
 	return evicted
 }
@@ -243,7 +249,8 @@ func (c *conn) charge(bytes, replies int, err error) error {
 	}
 
 	if hasRecipient {
-		c.port.reportTrouble(fmt.Errorf("a message from %s was cut off, because it took too long or was too large", c.address))
+		c.port.reportTrouble(fmt.Errorf("a message from %s was cut off, because it took too long or was too large",
+			c.address))
 	}
 	c.Close()
 	return err

@@ -230,7 +230,8 @@ func newFailure(err error, hint string) *probes.Error {
 	return &probes.Error{Outcome: probes.Unknown, Temporary: true, Err: err, Hint: hint}
 }
 
-const hintCrowded = "senders will try again; if this goes on, look at who connects to port 25, and block them in the firewall"
+const hintCrowded = "senders will try again; " +
+	"if this goes on, look at who connects to port 25, and block them in the firewall"
 
 func hintOfListenError(err error) string {
 	switch {

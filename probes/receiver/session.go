@@ -25,8 +25,12 @@ const maxHeaderSize = 64 << 10
 // The replies, with the codes of RFC 3463.
 var (
 	errRecipient = &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "No such recipient"}
-	errNoCanary  = &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 7, 1}, Message: "This host receives only its own test messages"}
-	errTryLater  = &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 3, 0}, Message: "Try again later"}
+	errNoCanary  = &smtp.SMTPError{
+		Code:         550,
+		EnhancedCode: smtp.EnhancedCode{5, 7, 1},
+		Message:      "This host receives only its own test messages",
+	}
+	errTryLater = &smtp.SMTPError{Code: 451, EnhancedCode: smtp.EnhancedCode{4, 3, 0}, Message: "Try again later"}
 )
 
 // session implements smtp.Session. It does not implement smtp.AuthSession, so nobody can log in. Its fields
@@ -88,7 +92,8 @@ func (s *session) Data(data io.Reader) error {
 	mail, err := readMail(io.MultiReader(strings.NewReader(s.receivedField()), data))
 	switch {
 	case errors.Is(err, smtp.ErrDataTooLarge), errors.Is(err, smtp.ErrTooLongLine):
-		s.receiver.reportTrouble(fmt.Errorf("a message from %s was refused, because it or one of its lines is too long", s.conn.address))
+		s.receiver.reportTrouble(fmt.Errorf("a message from %s was refused, because it or one of its lines is too long",
+			s.conn.address))
 		return smtp.ErrDataTooLarge
 	case errors.Is(err, smtp.ErrDataReset):
 		// The client has given up between two BDAT, and nobody waits for this goroutine. If it returned, go-smtp

@@ -101,16 +101,16 @@ func canUse(hello tls.ClientHelloInfo, cert *tls.Certificate) bool {
 	return hello.SupportsCertificate(cert) == nil
 }
 
-// HandshakeFailure is a sender's attempt at STARTTLS that has failed. It shows that the port can be reached. But anybody
-// can cause one, so it may only be used as advice, and never to excuse missing mail. The zero value is none.
+// HandshakeFailure is a sender's attempt at STARTTLS that has failed. It shows that the port can be reached. But
+// anybody can cause one, so it may only be used as advice, and never to excuse missing mail. The zero value is none.
 type HandshakeFailure struct {
 	At     time.Time // when the handshake began
 	Reason string    // a clause with the sender's IP address, and no text that the sender has chosen
 	Hint   string    // what to do about it
 }
 
-// watchHandshake tells the connection what to report if no SMTP session follows the handshake. It goes by what the sender
-// offers, because go-smtp discards the handshake's error. It never changes the configuration.
+// watchHandshake tells the connection what to report if no SMTP session follows the handshake. It goes by what the
+// sender offers, because go-smtp discards the handshake's error. It never changes the configuration.
 func (c certificates) watchHandshake(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	cert, err := c.choose(hello)
 	if err != nil {
@@ -120,7 +120,8 @@ func (c certificates) watchHandshake(hello *tls.ClientHelloInfo) (*tls.Config, e
 	reason := "the sender gave up after it got this host's certificate"
 	hint := "give this host a certificate that it trusts, in secrets/receiver, or stop it from verifying this host's"
 	switch {
-	case !slices.Contains(hello.SupportedVersions, tls.VersionTLS12) && !slices.Contains(hello.SupportedVersions, tls.VersionTLS13):
+	case !slices.Contains(hello.SupportedVersions, tls.VersionTLS12) &&
+		!slices.Contains(hello.SupportedVersions, tls.VersionTLS13):
 		reason = "the sender offers only versions before TLS 1.2"
 		hint = "enable TLS 1.2 or later there"
 	case !canUse(*hello, cert):

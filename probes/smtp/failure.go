@@ -242,7 +242,8 @@ func hintOfReply(cfg Config, stage probes.Stage, r probes.Reply) string {
 
 	switch {
 	case IsGreylisted(&probes.Error{Stage: stage, Outcome: probes.Throttled, Reply: r}):
-		return "the server greylists the sender: permit the sender, or repeat the check in five minutes (an agent retries by itself)"
+		return "the server greylists the sender: " +
+			"permit the sender, or repeat the check in five minutes (an agent retries by itself)"
 	case hint != "":
 		return hint
 	case stage == probes.StageAuth && r.Code == 535 && cfg.Tokens != nil:
@@ -261,16 +262,19 @@ func hintOfReply(cfg Config, stage probes.Stage, r probes.Reply) string {
 	case strings.Contains(text, "internal resource") && strings.Contains(text, "mimecast"):
 		return "Mimecast sends this reply when it greylists an unknown sender: permit the sender's address"
 	case stage == probes.StageEnvelope && r.Code/100 == 5 && isUnknownRecipient(r, text):
-		return fmt.Sprintf("the server knows no recipient %q: check to; if the address worked before, the server's user database is failing",
+		return fmt.Sprintf("the server knows no recipient %q: check to; "+
+			"if the address worked before, the server's user database is failing",
 			probes.Clean(cfg.To))
 	case stage == probes.StageConnect && r.Code == 550 && strings.Contains(text, "helo"):
 		return "the server refuses the name in EHLO: set hello to a name that resolves to this host"
 	case IsDeferred(&probes.Error{Stage: stage, Outcome: probes.Failed, Reply: r}):
-		return "the server defers the mail: it is failing, or it greylists an unknown sender. Try again in five minutes, as an agent does by itself"
+		return "the server defers the mail: it is failing, or it greylists an unknown sender. " +
+			"Try again in five minutes, as an agent does by itself"
 	case r.Code == 421:
 		return "the server takes no mail at the moment: try again, and ask the provider if it lasts"
 	case r.Code >= 550 && strings.HasPrefix(r.Enhanced, "5.7."):
-		return "the server's policy refuses the test message: permit its sender, or look for a block list, a sending limit or an SPF failure in the reply"
+		return "the server's policy refuses the test message: " +
+			"permit its sender, or look for a block list, a sending limit or an SPF failure in the reply"
 	}
 	return ""
 }

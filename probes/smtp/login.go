@@ -12,8 +12,8 @@ import (
 	"mailquorum/probes"
 )
 
-// LogIn logs in as Send does, and quits without sending a message. It blocks as long as Send, and returns the same errors.
-// cfg must be valid.
+// LogIn logs in as Send does, and quits without sending a message. It blocks as long as Send, and returns the same
+// errors. cfg must be valid.
 func LogIn(ctx context.Context, cfg Config) error {
 	s, _, err := dialAndSubmit(ctx, cfg, Message{}, nil)
 	if s != nil {

@@ -32,8 +32,9 @@ const Password = "demo-password"
 //	                           ├── MX by DNS ──┤                    ├── Tenant (example.test)
 //	Outside2 (outside-2.test) ─┘               └─ mx2.gateway.test ─┘
 //
-// Relay (relay.test) is a sending service with a suppression list. The gateway is also the tenant's smart host. Mail within one provider stays there. The users canary and
-// spare log in at mail.outside-1.test, mail.outside-2.test, mail.relay.test and mail.tenant.test. Some faults:
+// Relay (relay.test) is a sending service with a suppression list. The gateway is also the tenant's smart host. Mail
+// within one provider stays there. The users canary and spare log in at mail.outside-1.test, mail.outside-2.test,
+// mail.relay.test and mail.tenant.test. Some faults:
 //
 //	n.Gateway.Set(mailsim.Hold, mailsim.In)
 //	n.Gateway[0].SetDown(true)
@@ -150,7 +151,9 @@ func StartInternet(transit time.Duration) (*Internet, error) {
 	return n, nil
 }
 
-func (n *Internet) startServer(host string, relay mailsim.Relay, domains []string, transit time.Duration) (*Server, error) {
+func (n *Internet) startServer(
+	host string, relay mailsim.Relay, domains []string, transit time.Duration,
+) (*Server, error) {
 	relay.Dial = n.dialThroughFirewall(host)
 	relay.LookupMX = n.DNS.findExchangers
 	cfg := mailsim.ProviderConfig{

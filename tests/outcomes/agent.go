@@ -47,7 +47,8 @@ func (s *settings) write(t *testing.T, p Provider, timing roster.Timing) setup.H
 	at := p.Servers()
 
 	accounts, from := s.describeAccounts(at)
-	text := fmt.Sprintf("accounts:\n%sroutes:\n  mail: {from: %s, to: box, recipient: %q, provider: mail}\ninterval: %v\ndeadline: %v\n",
+	text := fmt.Sprintf("accounts:\n%sroutes:\n  mail: {from: %s, to: box, recipient: "+
+		"%q, provider: mail}\ninterval: %v\ndeadline: %v\n",
 		accounts, from, s.to, timing.Interval, timing.Deadline)
 	if s.resolves != "" {
 		text += fmt.Sprintf("controls: [\"dns://%s\"]\n", s.startResolver(t, p.Network()))
@@ -74,7 +75,8 @@ func (s *settings) describeAccounts(at Servers) (lines, from string) {
 	case s.tokensFrom != "":
 		sending += fmt.Sprintf(", oauth: {method: secret, endpoint: %q, client_id: us}", s.tokensFrom)
 	case at.Tenant != "":
-		sending += fmt.Sprintf(", oauth: {method: secret, tenant: %q, client_id: %s, expires: 2100-01-01}", at.Tenant, graphtest.ClientID)
+		sending += fmt.Sprintf(", oauth: {method: secret, tenant: %q, client_id: %s, expires: 2100-01-01}",
+			at.Tenant, graphtest.ClientID)
 	}
 	var folders string
 	if s.junk != "" {
@@ -87,15 +89,20 @@ func (s *settings) describeAccounts(at Servers) (lines, from string) {
 	if s.gibberish {
 		common += ", imap_tls: plain"
 	}
-	return fmt.Sprintf("  sender: {smtp: %q, %s}\n  box: {imap: %q, %s}\n", s.smtp, sending, s.imap, common+folders), "sender"
+	return fmt.Sprintf("  sender: {smtp: %q, %s}\n  box: {imap: %q, %s}\n",
+		s.smtp, sending, s.imap, common+folders), "sender"
 }
 
 // strangersMail returns another agent's canary and a person's message.
 func strangersMail(address string) []string {
 	id := probes.NewID()
-	canary := message.Message{Canary: probes.Canary{ID: id}, Tag: probes.NewKey([]byte("somebody else's")).Tag(id), From: address, To: address,
+	canary := message.Message{Canary: probes.Canary{ID: id},
+		Tag: probes.NewKey([]byte("somebody else's")).Tag(id), From: address, To: address,
 		Cluster: "other", Region: "there", Date: time.Now()}
-	return []string{string(canary.Bytes()), strings.ReplaceAll("From: <anna@provider.test>\nTo: <ben@provider.test>\nSubject: lunch\n\nAt noon?\n", "\n", "\r\n")}
+	return []string{
+		string(canary.Bytes()), strings.ReplaceAll("From: <anna@provider.test>\nTo: "+
+			"<ben@provider.test>\nSubject: lunch\n\nAt noon?\n", "\n", "\r\n"),
+	}
 }
 
 // startResolver starts a resolver that knows the name, and returns its address.
@@ -217,7 +224,9 @@ func (r *running) unmetCondition(a Act) string {
 	}
 
 	metrics := r.get("/metrics")
-	if a.Outcome != probes.InFlight && sumSeries(metrics, fmt.Sprintf("mailquorum_canary_outcomes_total{route=\"mail\",service=\"mail\",outcome=%q", a.Outcome)) == 0 {
+	if a.Outcome != probes.InFlight &&
+		sumSeries(metrics,
+			fmt.Sprintf("mailquorum_canary_outcomes_total{route=\"mail\",service=\"mail\",outcome=%q", a.Outcome)) == 0 {
 		return "no canary is " + a.Outcome.String()
 	}
 	if a.Counter != "" && sumSeries(metrics, a.Counter) <= a.Beyond {
@@ -249,7 +258,8 @@ func summarizeVotes(v *verdict.Verdict) Votes {
 func (r *running) canarySummary() string {
 	var b strings.Builder
 	for line := range strings.Lines(r.get("/metrics")) {
-		if strings.HasPrefix(line, "mailquorum_canar") && !strings.Contains(line, "_bucket") && !strings.HasSuffix(line, " 0\n") {
+		if strings.HasPrefix(line, "mailquorum_canar") && !strings.Contains(line, "_bucket") &&
+			!strings.HasSuffix(line, " 0\n") {
 			b.WriteString(line)
 		}
 	}
@@ -260,7 +270,8 @@ func (r *running) canarySummary() string {
 func sumSeries(metrics, series string) (sum float64) {
 	for line := range strings.Lines(metrics) {
 		if strings.HasPrefix(line, series) {
-			v, _ := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, ' ')+1:]), 64) // 0 if it is not a number
+			// 0 if it is not a number.
+			v, _ := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, ' ')+1:]), 64)
 			sum += v
 		}
 	}

@@ -85,7 +85,14 @@ func (s Story) PlayOnProvider(t *testing.T, k Kind) {
 		t.Fatal(err)
 	}
 	_, domain, _ := strings.Cut(at.Address, "@")
-	set := settings{smtp: at.SMTPS, imap: at.IMAPS, serverName: server, domain: domain, to: at.Address, password: at.Password}
+	set := settings{
+		smtp:       at.SMTPS,
+		imap:       at.IMAPS,
+		serverName: server,
+		domain:     domain,
+		to:         at.Address,
+		password:   at.Password,
+	}
 	if s.Configure != nil {
 		s.Configure(&set)
 	}
@@ -118,7 +125,8 @@ func (s Story) PlayOnProvider(t *testing.T, k Kind) {
 func (s Story) checkJournal(t *testing.T, k Kind, path string) {
 	t.Helper()
 	j, err := journal.Open(path)
-	for try := 0; errors.Is(err, sqlite.ErrLocked) && try < 100; try++ { // another test's forked child may still hold our lock
+	// Another test's forked child may still hold our lock.
+	for try := 0; errors.Is(err, sqlite.ErrLocked) && try < 100; try++ {
 		time.Sleep(100 * time.Millisecond)
 		j, err = journal.Open(path)
 	}
@@ -136,7 +144,8 @@ func (s Story) checkJournal(t *testing.T, k Kind, path string) {
 		isCutOff := c.Outcome == probes.Unknown && strings.HasSuffix(c.Error, context.Canceled.Error())
 		ended := c.Outcome.Open() || isCutOff // when the agent was stopped
 		if !expected && !ended && (k.Exact || !s.mayComeOfLoad(c)) {
-			t.Errorf("canary %v: %v at stage %v (%s %s), which this story does not expect", c.ID, c.Outcome, c.Stage, c.Reply, c.Error)
+			t.Errorf("canary %v: %v at stage %v (%s %s), which this story does not expect",
+				c.ID, c.Outcome, c.Stage, c.Reply, c.Error)
 		}
 	}
 }
@@ -152,7 +161,8 @@ func (s Story) mayComeOfLoad(c probes.Canary) bool {
 	case probes.Throttled: // all stories come from one address
 		return c.Stage == probes.StageConnect
 	case probes.Unknown: // an agent that has stood still blames no server
-		return isTimeout || slices.ContainsFunc(s.Acts, func(a Act) bool { return a.Outcome == probes.Failed && a.Stage == c.Stage })
+		return isTimeout ||
+			slices.ContainsFunc(s.Acts, func(a Act) bool { return a.Outcome == probes.Failed && a.Stage == c.Stage })
 	}
 	return false
 }
@@ -183,7 +193,11 @@ func readCanaries(j *journal.Journal) (all []probes.Canary, err error) {
 // FastTiming is the timing for real time. A canary has nearly all of an interval to be
 // submitted: the machine may be busy.
 func FastTiming(deadline time.Duration) roster.Timing {
-	return roster.Timing{Interval: deadline / 5, Deadline: deadline, Speed: int(roster.DefaultDeadline / deadline)}.WithDefaults()
+	return roster.Timing{
+		Interval: deadline / 5,
+		Deadline: deadline,
+		Speed:    int(roster.DefaultDeadline / deadline),
+	}.WithDefaults()
 }
 
 // PlayAll plays every story at the same time, in real time.

@@ -80,7 +80,8 @@ func (b bug) findFailingTest() (by string, err error) {
 	if err := os.WriteFile(overlay, list, 0o600); err != nil {
 		return "", err
 	}
-	args := append([]string{"test", "-overlay", overlay, "-vet=off", "-failfast", "-timeout", "15m", "-run", b.run}, strings.Fields(b.packages)...)
+	args := append([]string{"test", "-overlay", overlay, "-vet=off", "-failfast", "-timeout", "15m", "-run", b.run},
+		strings.Fields(b.packages)...)
 	out, err := exec.Command("go", args...).CombinedOutput()
 	if err == nil {
 		return "", fmt.Errorf("go test -run '%s' %s passed", b.run, b.packages)

@@ -10,8 +10,8 @@ import (
 	"mailquorum/probes"
 )
 
-// This file plays the monitor's own ends of a path: the relay, the regions' port 25, and the extra mail that checks them.
-// The agent's side follows agent/extra.go and agent/state.go.
+// This file plays the monitor's own ends of a path: the relay, the regions' port 25, and the extra mail that checks
+// them. The agent's side follows agent/extra.go and agent/state.go.
 
 // relayName is the name of the relay's account and of its provider.
 const relayName = "relay"

@@ -42,14 +42,23 @@ type Expectation struct {
 	words       []string // of a state, a vote or figures
 }
 
-var transitionKinds = []incident.TransitionKind{incident.TransitionOpened, incident.TransitionRecovering, incident.TransitionReopened,
+var transitionKinds = []incident.TransitionKind{incident.TransitionOpened,
+	incident.TransitionRecovering, incident.TransitionReopened,
 	incident.TransitionClosed, incident.TransitionImpact,
-	incident.TransitionJoined, incident.TransitionRaised, incident.TransitionLowered, incident.TransitionLasting, incident.TransitionNamed, "any"}
+	incident.TransitionJoined, incident.TransitionRaised, incident.TransitionLowered,
+	incident.TransitionLasting, incident.TransitionNamed, "any"}
 
 const unbounded = 1 << 30
 
 func (p *parser) parseExpectation(words []string) (Expectation, error) {
-	x := Expectation{line: p.line, text: strings.Join(words, " "), coordinator: 1, most: unbounded, from: p.s.Begin, to: p.s.Begin.AddDate(9, 0, 0)}
+	x := Expectation{
+		line:        p.line,
+		text:        strings.Join(words, " "),
+		coordinator: 1,
+		most:        unbounded,
+		from:        p.s.Begin,
+		to:          p.s.Begin.AddDate(9, 0, 0),
+	}
 	if len(words) > 0 && len(words[0]) == 2 && words[0][0] == 'c' {
 		n, err := strconv.Atoi(words[0][1:])
 		if err != nil || n < 1 || n > len(p.s.Roster.Coordinators()) {
@@ -223,7 +232,8 @@ func (r *Result) fault(format string, args ...any) {
 }
 
 func (r *Result) failExpectation(x Expectation, format string, args ...any) {
-	r.Unmet = append(r.Unmet, fmt.Sprintf("%s:%d: expect %s: %s", r.Scenario.Name, x.line, x.text, fmt.Sprintf(format, args...)))
+	r.Unmet = append(r.Unmet,
+		fmt.Sprintf("%s:%d: expect %s: %s", r.Scenario.Name, x.line, x.text, fmt.Sprintf(format, args...)))
 }
 
 // match returns the transitions of the kind that x is about, at any time.
@@ -231,7 +241,8 @@ func (r *Result) match(x Expectation) []Said {
 	var out []Said
 	for _, s := range r.Said {
 		class, service, _ := strings.Cut(x.subject, "/")
-		of := (string(s.Class) == class || string(s.Subject.Kind()) == class) && (service == "" || slices.Contains(s.Services, service)) && (s.Kind == x.kind || x.kind == "any")
+		of := (string(s.Class) == class || string(s.Subject.Kind()) == class) &&
+			(service == "" || slices.Contains(s.Services, service)) && (s.Kind == x.kind || x.kind == "any")
 		if x.kind == "alert" {
 			of = s.IsAlert && s.Kind != incident.TransitionClosed
 		} else if x.kind == "ticket" {
@@ -329,7 +340,8 @@ func checkCount(w string, transition Said) string {
 }
 
 // checkInvariants checks the rules for every story. Each coordinator opens an incident once, then closes
-// it at most once, and never has two open. It says nothing of one that is closed. No daily limit is exceeded, and each transition passes checkWords.
+// it at most once, and never has two open. It says nothing of one that is closed. No daily limit is exceeded, and each
+// transition passes checkWords.
 func (r *Result) checkInvariants() {
 	for _, name := range slices.Sorted(maps.Keys(r.MostPerDay)) {
 		if limit := r.Scenario.File.DailyLimit(name); limit > 0 && r.MostPerDay[name] > limit {

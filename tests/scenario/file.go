@@ -28,7 +28,15 @@ type setup struct {
 type regionSetup struct{ name, network, login string }
 
 func defaultSetup() setup {
-	return setup{coordinators: 1, domain: "example.com", gateway: "acme", mailboxes: "tenant", domains: 1, hasRelay: true, hasPort: true}
+	return setup{
+		coordinators: 1,
+		domain:       "example.com",
+		gateway:      "acme",
+		mailboxes:    "tenant",
+		domains:      1,
+		hasRelay:     true,
+		hasPort:      true,
+	}
 }
 
 // domainName returns that of the nth domain, counted from 0. Of several, each has a number.
@@ -59,22 +67,26 @@ func (u *setup) text() string {
 	for i := range u.outside {
 		name := fmt.Sprint("outside-", i+1)
 		outside = append(outside, name)
-		fmt.Fprintf(&b, "  %s: {username: canary@%[1]s.example, provider: %[1]s, smtp: mx.%[1]s.example, imap: mx.%[1]s.example%s}\n",
+		fmt.Fprintf(&b,
+			"  %s: {username: canary@%[1]s.example, provider: %[1]s, smtp: mx.%[1]s.example, imap: mx.%[1]s.example%s}\n",
 			name, field("daily_limit", u.outsideLimit))
 	}
 	if u.hasRelay {
 		outside = append(outside, relayName)
-		fmt.Fprintf(&b, "  %s: {username: AKIAEXAMPLE, address: canary@%[1]s.example, provider: %[1]s, smtp: mx.%[1]s.example%s}\n",
+		fmt.Fprintf(&b,
+			"  %s: {username: AKIAEXAMPLE, address: canary@%[1]s.example, provider: %[1]s, smtp: mx.%[1]s.example%s}\n",
 			relayName, field("daily_limit", u.outsideLimit))
 	}
 	if u.hasPort {
 		outside = append(outside, "regions")
 	}
 	for i := range u.domains {
-		fmt.Fprintf(&b, "  inside-%d: {username: canary@%s, provider: %s, smtp: mx.%[3]s.example, imap: mx.%[3]s.example%s%s%s}\n",
+		fmt.Fprintf(&b,
+			"  inside-%d: {username: canary@%s, provider: %s, smtp: mx.%[3]s.example, imap: mx.%[3]s.example%s%s%s}\n",
 			i, u.domainName(i), u.mailboxes, field("daily_limit", u.limit), field("logins", u.logins(i)), u.oauth())
 		for n := 2; n <= u.testMailboxes; n++ {
-			fmt.Fprintf(&b, "  inside-%d-%d: {username: canary%[2]d@%s, provider: %s, imap: mx.%[4]s.example%s}\n", i, n, u.domainName(i), u.mailboxes, u.oauth())
+			fmt.Fprintf(&b, "  inside-%d-%d: {username: canary%[2]d@%s, provider: %s, imap: mx.%[4]s.example%s}\n",
+				i, n, u.domainName(i), u.mailboxes, u.oauth())
 		}
 	}
 

@@ -45,7 +45,8 @@ func (w *world) listHistory() map[string][]downtime.Canary {
 	return history
 }
 
-// History returns a service's canaries and runs of failed looks that began in [from, to), oldest first. It needs Scenario.Keep.
+// History returns a service's canaries and runs of failed looks that began in [from, to), oldest first. It needs
+// Scenario.Keep.
 func (r *Result) History(service string, from, to time.Time) []downtime.Canary {
 	all := r.history[service]
 	index := func(t time.Time) int {

@@ -62,7 +62,11 @@ type parser struct {
 
 // Parse reads a story. The error names its file and line.
 func Parse(name, text string) (*Scenario, error) {
-	p := &parser{s: &Scenario{Name: name, Text: text, Seed: 1, Age: 4 * time.Hour, Drain: time.Minute}, setup: defaultSetup(), day: Start}
+	p := &parser{
+		s:     &Scenario{Name: name, Text: text, Seed: 1, Age: 4 * time.Hour, Drain: time.Minute},
+		setup: defaultSetup(),
+		day:   Start,
+	}
 	p.s.Begin = p.day.Add(9 * time.Hour)
 	p.s.Transit = lognormal(4 * time.Second)
 	p.s.ControlTransit = lognormal(2 * time.Second)
@@ -89,7 +93,8 @@ func Parse(name, text string) (*Scenario, error) {
 	return p.s, nil
 }
 
-var setupWords = strings.Fields("regions coordinators domain domains outside mailboxes content sandbox drain bypass route limit interval for slow latency day begin age worked")
+var setupWords = strings.Fields("regions coordinators domain domains outside mailboxes content " +
+	"sandbox drain bypass route limit interval for slow latency day begin age worked")
 
 // lognormal returns a Scenario.Transit with that median.
 func lognormal(median time.Duration) func(*rand.Rand, time.Time) time.Duration {
@@ -398,7 +403,8 @@ func (p *parser) selectRoutes(word string) (map[string]bool, error) {
 			}
 
 			for _, v := range s.ListVariants(i) {
-				isInMailbox := hasPath && s.Path.Direction == roster.Inbound && v.Mailbox+1 >= first && v.Mailbox+1 <= max(first, last)
+				isInMailbox := hasPath && s.Path.Direction == roster.Inbound &&
+					v.Mailbox+1 >= first && v.Mailbox+1 <= max(first, last)
 				if isChosen || isInMailbox || word == "content" && v.IsContent {
 					routes[variantName(r.Name, v)] = true
 				}

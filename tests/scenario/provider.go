@@ -171,7 +171,11 @@ func (w *world) mailboxError(region int, r *route) *probes.Error {
 				return &probes.Error{Stage: probes.StageConnect, Outcome: probes.Failed}
 			}
 		case e.Kind == "unreadable" && (t.isLiteral || !r.isOutbound):
-			err := &probes.Error{Stage: stageNamed(e.Stage), Outcome: probes.Failed, Reply: probes.Reply{Code: e.Code, Enhanced: e.Status}}
+			err := &probes.Error{
+				Stage:   stageNamed(e.Stage),
+				Outcome: probes.Failed,
+				Reply:   probes.Reply{Code: e.Code, Enhanced: e.Status},
+			}
 			if err.Stage == probes.StageAuth {
 				err.Outcome = probes.AuthFailed
 			}

@@ -93,7 +93,11 @@ func newRegion(w *world, index int) *region {
 		s := &w.s.Roster.Services[i]
 		for j, given := range s.Routes {
 			for _, variant := range s.ListVariants(j) {
-				r := &route{Route: observer.Route{Service: i, Route: j, Variant: variant}, name: variantName(given.Name, variant), service: s}
+				r := &route{
+					Route:   observer.Route{Service: i, Route: j, Variant: variant},
+					name:    variantName(given.Name, variant),
+					service: s,
+				}
 				r.isInbound = s.Path != nil && s.Path.Direction == roster.Inbound
 				r.isOutbound = s.Path != nil && s.Path.Direction == roster.Outbound
 				r.isRelayed = isSentByRelay(s.Path, j)
@@ -251,7 +255,13 @@ func (g *region) newFlight(r *route, fate fate) *flight {
 	w := g.w
 	w.canaries++
 	f := &flight{route: r, region: g.index, serial: w.canaries, fate: fate}
-	f.Canary = probes.Canary{Route: r.rosterName(), Service: r.service.Name, IsContent: r.IsContent, Sent: w.now, Outcome: probes.Ambiguous}
+	f.Canary = probes.Canary{
+		Route:     r.rosterName(),
+		Service:   r.service.Name,
+		IsContent: r.IsContent,
+		Sent:      w.now,
+		Outcome:   probes.Ambiguous,
+	}
 	f.IsSetup = w.isSettingUp(r.Service)
 	if r.Mailbox > 0 {
 		f.Mailbox = fmt.Sprint("mailbox", r.Mailbox+1)
@@ -265,7 +275,8 @@ func (g *region) submit(f *flight) {
 	g.observer.RecordCanary(w.now, f.route.Route, f.Canary, false)
 	if w.hasDoubts() {
 		w.report()
-	} else if f.fate.isLost || max(f.fate.took, f.fate.transit) > w.timing.Negligible { // else its result comes soon enough
+	} else if f.fate.isLost || max(f.fate.took, f.fate.transit) > w.timing.Negligible {
+		// Else its result comes soon enough.
 		g.after(w.timing.Report, w.report)
 	}
 
@@ -435,7 +446,8 @@ func (r *route) isAwaiting() bool {
 	return slices.ContainsFunc(r.open, func(f *flight) bool { return f.Outcome.Open() })
 }
 
-// scanAll scans each mailbox that is being read: a further one is only while it awaits a canary. A broken connection is noticed at once.
+// scanAll scans each mailbox that is being read: a further one is only while it awaits a canary. A broken connection is
+// noticed at once.
 func (g *region) scanAll() {
 	for _, r := range g.routes {
 		if r.Mailbox == 0 || r.isAwaiting() {
@@ -482,7 +494,12 @@ func (g *region) refusedMailboxes() (faults []vote.Fault) {
 
 		for name, account := range g.w.s.File.Accounts {
 			if account.Username == r.service.Mailboxes[r.Mailbox] {
-				faults = append(faults, vote.Fault{Part: vote.PartMailbox, Name: name, Reason: "NO [AUTHENTICATIONFAILED]", Services: []uint16{uint16(r.Service)}})
+				faults = append(faults, vote.Fault{
+					Part:     vote.PartMailbox,
+					Name:     name,
+					Reason:   "NO [AUTHENTICATIONFAILED]",
+					Services: []uint16{uint16(r.Service)},
+				})
 			}
 		}
 	}

@@ -1,8 +1,8 @@
 // Package scenario plays stories against the monitor, and checks its transitions. A story is a text file. It
 // gives the monitor's configuration, what happens to the mail and to the regions over time, and the transitions
 // that must and must not follow. It runs in simulated time through the code that decides: the packages
-// observer, pace, verdict and incident. A story has no seed of its own: it must hold with any seed, and wherever it falls in
-// the schedule (see [Scenario.Vary]). The same text and seed give the same result, byte for byte.
+// observer, pace, verdict and incident. A story has no seed of its own: it must hold with any seed, and wherever it
+// falls in the schedule (see [Scenario.Vary]). The same text and seed give the same result, byte for byte.
 //
 // The first lines describe a configuration file, from which the roster is built as for a real monitor:
 //
@@ -36,9 +36,10 @@
 //
 // A TIME is a clock time HH:MM[:SS] of the first day, D/HH:MM of day D (1 is the first), or +DURATION since
 // the beginning. WHO is "all" (the default), or regions with commas. Each may be followed by :inbound,
-// :outbound or :internal, by :gateway for the routes that cross it, by :content, by :mailboxN or :mailboxN-M for the inbound mail
-// of some mailboxes, counted from 1, by :relay for all that the relay sends, its control canaries included, or by :~PATTERN for the
-// routes whose names match. WHAT may end in "share P%" of the canaries, and in "cycle ON OFF" if it comes and goes.
+// :outbound or :internal, by :gateway for the routes that cross it, by :content, by :mailboxN or :mailboxN-M for the
+// inbound mail of some mailboxes, counted from 1, by :relay for all that the relay sends, its control canaries
+// included, or by :~PATTERN for the routes whose names match. WHAT may end in "share P%" of the canaries, and in "cycle
+// ON OFF" if it comes and goes.
 //
 // The agent's check of its own resolver and outgoing ports (agent/selfcheck.go) is not played.
 package scenario
@@ -92,8 +93,8 @@ type Scenario struct {
 // maxShift is longer than the longest round of the default schedule, which is that of the content canaries.
 const maxShift = 2 * time.Hour
 
-// Vary returns a copy of the story with that seed. The seed also moves the whole story to another point of the schedule.
-// Its result still prints the times of the text, except inside the transitions.
+// Vary returns a copy of the story with that seed. The seed also moves the whole story to another point of the
+// schedule. Its result still prints the times of the text, except inside the transitions.
 func (s *Scenario) Vary(seed uint64) *Scenario {
 	shift := time.Duration(rand.New(rand.NewPCG(seed, 3)).Int64N(int64(maxShift))).Truncate(time.Second)
 	varied := *s

@@ -14,10 +14,12 @@ var (
 	whomToCall = regexp.MustCompile(`\b([Cc]all|[Cc]heck) .+?\.( |$)`)
 
 	// privateWords are those of the code, which people must not read.
-	privateWords = regexp.MustCompile(`(?i)\b(canar(y|ies)\b[^@]|paged|party|parties|blind|quorum|roster|drill|awaited|exchanger|test mails?\b|hit\b)|%!`)
+	privateWords = regexp.MustCompile(
+		`(?i)\b(canar(y|ies)\b[^@]|paged|party|parties|blind|quorum|roster|drill|awaited|exchanger|test mails?\b|hit\b)|%!`)
 )
 
-// checkWords returns what is wrong with the texts of a transition, or "". lastLine is the one before it in its timeline.
+// checkWords returns what is wrong with the texts of a transition, or "". lastLine is the one before it in its
+// timeline.
 func checkWords(s Said, lastLine string) string {
 	summary := s.Message.Summary
 	needsCall := s.Subject.Kind() == api.SubjectDelivery && s.State == api.IncidentOpen
@@ -32,7 +34,8 @@ func checkWords(s Said, lastLine string) string {
 		return "the start of the summary does not say whom to call"
 	case privateWords.MatchString(s.Words()):
 		return "it has the word " + privateWords.FindString(s.Words())
-	case s.Text != "" && s.Text == lastLine && s.Kind != incident.TransitionOpened && !s.IsAlert: // a second waking is news
+	case s.Text != "" && s.Text == lastLine && s.Kind != incident.TransitionOpened && !s.IsAlert:
+		// A second waking is news.
 		return "the timeline repeats its last line"
 	}
 	return ""

@@ -108,7 +108,12 @@ func (w *world) populate() {
 	w.settingUp = w.setups.List(ro)
 
 	newView := func(region int) *view {
-		return &view{region: region, log: observation.NewLog(len(ro.Services)), judge: verdict.NewJudge(ro), cursors: make([]cursor, len(ro.Regions))}
+		return &view{
+			region:  region,
+			log:     observation.NewLog(len(ro.Services)),
+			judge:   verdict.NewJudge(ro),
+			cursors: make([]cursor, len(ro.Regions)),
+		}
 	}
 	splits := slices.ContainsFunc(w.s.Effects, func(e Effect) bool { return e.Kind == "split" })
 	for i := range ro.Regions {
@@ -197,7 +202,8 @@ func (w *world) affect(g *region, e *Effect, isStart bool) {
 	switch {
 	case e.Kind == "stopped" && isStart:
 		g.stop()
-	case e.Kind == "stopped" && w.is(g.index, "stopped") == nil, (e.Kind == "restart" || e.Kind == "reload") && isStart && !g.isStopped:
+	case e.Kind == "stopped" && w.is(g.index, "stopped") == nil,
+		(e.Kind == "restart" || e.Kind == "reload") && isStart && !g.isStopped:
 		g.stop()
 		g.start(e.Kind == "reload")
 		if g.index < len(w.coordinators) {
@@ -361,7 +367,8 @@ func (w *world) countCanary(f *flight) {
 // countCanaries adds up all regions' scheduled canaries of a transition's services since its onset.
 func (w *world) countCanaries(n incident.Transition) (c api.Mail) {
 	for _, f := range w.flights {
-		isCounted := !f.Confirm && !f.IsContent && !f.Sent.Before(n.Onset) && !f.route.service.Routes[f.route.Route.Route].IsWitness()
+		isCounted := !f.Confirm && !f.IsContent && !f.Sent.Before(n.Onset) &&
+			!f.route.service.Routes[f.route.Route.Route].IsWitness()
 		if isCounted && slices.Contains(n.Services, f.Service) {
 			c = c.Add(downtime.Canary{Result: downtime.Result{Outcome: f.Outcome}}.Fate(0, true), 0)
 		}
@@ -400,7 +407,10 @@ func (c *coordinator) reboot(hasStore bool) {
 	c.machine = c.w.newMachine()
 	if !hasStore {
 		c.open = 0
-		c.w.result.Said = append(c.w.result.Said, Said{Coordinator: c.index + 1, Transition: incident.Transition{Kind: replaced, At: c.w.now}})
+		c.w.result.Said = append(c.w.result.Said, Said{
+			Coordinator: c.index + 1,
+			Transition:  incident.Transition{Kind: replaced, At: c.w.now},
+		})
 	} else if err := c.machine.Restore(snapshot); err != nil {
 		panic("scenario: " + err.Error()) // written by the same program
 	}
@@ -430,7 +440,8 @@ func (c *coordinator) step() {
 // isCalm reports whether no timer of the coordinator runs, so that the same verdicts would change nothing.
 func (c *coordinator) isCalm() bool {
 	return c.open == 0 && !slices.ContainsFunc(c.w.viewOf(c.index).result.Verdicts, func(v *verdict.Verdict) bool {
-		return v.IsBlind() || v.SetupTrouble != nil || v.Count(func(b *verdict.Ballot) bool { return b.Account.Reason == vote.OwnAccount }) > 0
+		return v.IsBlind() || v.SetupTrouble != nil ||
+			v.Count(func(b *verdict.Ballot) bool { return b.Account.Reason == vote.OwnAccount }) > 0
 	})
 }
 

@@ -36,7 +36,9 @@ func replayedDelays(provider string, start time.Time) Transit {
 	series := readPairs(provider + "-2023.series")
 	independent := MeasuredDelays(provider)
 	return func(r *rand.Rand, sent time.Time) time.Duration {
-		i, _ := slices.BinarySearchFunc(series, sent.Sub(start).Seconds(), func(p [2]float64, at float64) int { return cmp.Compare(p[0], at) })
+		i, _ := slices.BinarySearchFunc(series, sent.Sub(start).Seconds(), func(p [2]float64, at float64) int {
+			return cmp.Compare(p[0], at)
+		})
 		if i == 0 || i == len(series) || series[i][0]-series[i-1][0] > maxReplayGap {
 			return independent(r, sent)
 		}

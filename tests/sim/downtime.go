@@ -31,7 +31,8 @@ type Spell struct {
 	What     string // WHO WHAT, as in a story
 }
 
-// Minutes is the minutes of one direction of mail in each state. With several domains, it is those of the one that was down longest.
+// Minutes is the minutes of one direction of mail in each state. With several domains, it is those of the one that was
+// down longest.
 type Minutes struct {
 	Down, Degraded, Unknown float64
 	Up                      float64 // while the first fault lasted
@@ -45,7 +46,12 @@ const (
 
 // Truths are the rows of the table of downtime in docs/decision.md.
 var Truths = []Truth{
-	{Name: "40 to 90 s late for 20 minutes", Faults: []Spell{{0, 20, "all:inbound late after 40s upto 90s"}}, Watch: time.Hour, Most: 0.2},
+	{
+		Name:   "40 to 90 s late for 20 minutes",
+		Faults: []Spell{{0, 20, "all:inbound late after 40s upto 90s"}},
+		Watch:  time.Hour,
+		Most:   0.2,
+	},
 	{Name: "held for 5 minutes", Faults: []Spell{{0, 5, allHeld}}, Watch: time.Hour, Least: 3, Most: 6},
 	{Name: "held for 10", Faults: []Spell{{0, 10, allHeld}}, Watch: time.Hour, Least: 8, Most: 11},
 	{Name: "held for 30", Faults: []Spell{{0, 30, allHeld}}, Watch: 2 * time.Hour, Least: 28, Most: 31},
@@ -58,33 +64,107 @@ var Truths = []Truth{
 		Name: "two of three regions refused for 120", Faults: []Spell{{0, 120, "a:inbound,b:inbound bounce 554 5.0.0"}},
 		Watch: 3 * time.Hour, Least: 110, Most: 125,
 	},
-	{Name: "30 % lost for 240, which is 72", Faults: []Spell{{0, 240, "all:inbound drop share 30%"}}, Watch: 6 * time.Hour, Least: 45, Most: 90},
-	{Name: "one region refused for a day", Faults: []Spell{{0, 1440, "a:inbound bounce 554 5.0.0"}}, Watch: 26 * time.Hour, Trials: 40, Most: 3},
 	{
-		Name: "100 domains refused for 10: the worst domain", Setup: "domains 100\nage 1h", Faults: []Spell{{0, 10, allRefused}},
-		Watch: time.Hour, Trials: 8, Least: 8, Most: 13,
+		Name:   "30 % lost for 240, which is 72",
+		Faults: []Spell{{0, 240, "all:inbound drop share 30%"}},
+		Watch:  6 * time.Hour,
+		Least:  45,
+		Most:   90,
 	},
-	{Name: "the only host is offline for 60", Setup: "regions a", Faults: []Spell{{0, 60, "offline"}}, Watch: 2 * time.Hour, IsUnseen: true},
-	{Name: "the relay holds all mail for 60", Faults: []Spell{{0, 60, "all:relay hold"}}, Watch: 2 * time.Hour, IsUnseen: true},
-	{Name: "the relay loses 30 % for 240", Faults: []Spell{{0, 240, "all:relay drop share 30%"}}, Watch: 6 * time.Hour, Most: 8},
+	{
+		Name:   "one region refused for a day",
+		Faults: []Spell{{0, 1440, "a:inbound bounce 554 5.0.0"}},
+		Watch:  26 * time.Hour,
+		Trials: 40,
+		Most:   3,
+	},
+	{
+		Name:   "100 domains refused for 10: the worst domain",
+		Setup:  "domains 100\nage 1h",
+		Faults: []Spell{{0, 10, allRefused}},
+		Watch:  time.Hour,
+		Trials: 8,
+		Least:  8,
+		Most:   13,
+	},
+	{
+		Name:     "the only host is offline for 60",
+		Setup:    "regions a",
+		Faults:   []Spell{{0, 60, "offline"}},
+		Watch:    2 * time.Hour,
+		IsUnseen: true,
+	},
+	{
+		Name:     "the relay holds all mail for 60",
+		Faults:   []Spell{{0, 60, "all:relay hold"}},
+		Watch:    2 * time.Hour,
+		IsUnseen: true,
+	},
+	{
+		Name:   "the relay loses 30 % for 240",
+		Faults: []Spell{{0, 240, "all:relay drop share 30%"}},
+		Watch:  6 * time.Hour,
+		Most:   8,
+	},
 
-	{Name: "10 % lost for 600, which is 60", Faults: []Spell{{0, 600, "all:inbound drop share 10%"}}, Watch: 12 * time.Hour, Trials: 40, IsFigure: true},
-	{Name: "all 90 s late for 120", Faults: []Spell{{0, 120, "all:inbound late after 90s"}}, Watch: 3 * time.Hour, IsFigure: true},
-	{Name: "one host: held for 10", Setup: "regions a", Faults: []Spell{{0, 10, allHeld}}, Watch: time.Hour, Least: 8, Most: 11},
-	{Name: "two outside accounts: held for 10", Setup: "outside 2", Faults: []Spell{{0, 10, allHeld}}, Watch: time.Hour, Least: 8, Most: 11},
 	{
-		Name: "two outside accounts: one loses its mail for 240", Setup: "outside 2", Faults: []Spell{{0, 240, "all:~from-outside-1 drop"}},
-		Watch: 5 * time.Hour, Most: 1,
+		Name:     "10 % lost for 600, which is 60",
+		Faults:   []Spell{{0, 600, "all:inbound drop share 10%"}},
+		Watch:    12 * time.Hour,
+		Trials:   40,
+		IsFigure: true,
 	},
-	{Name: "one mailbox of eight gets no mail for 240", Setup: "mailboxes 8", Faults: []Spell{{0, 240, "all:mailbox3 drop"}}, Watch: 5 * time.Hour, Most: 1},
+	{
+		Name:     "all 90 s late for 120",
+		Faults:   []Spell{{0, 120, "all:inbound late after 90s"}},
+		Watch:    3 * time.Hour,
+		IsFigure: true,
+	},
+	{
+		Name:   "one host: held for 10",
+		Setup:  "regions a",
+		Faults: []Spell{{0, 10, allHeld}},
+		Watch:  time.Hour,
+		Least:  8,
+		Most:   11,
+	},
+	{
+		Name:   "two outside accounts: held for 10",
+		Setup:  "outside 2",
+		Faults: []Spell{{0, 10, allHeld}},
+		Watch:  time.Hour,
+		Least:  8,
+		Most:   11,
+	},
+	{
+		Name:   "two outside accounts: one loses its mail for 240",
+		Setup:  "outside 2",
+		Faults: []Spell{{0, 240, "all:~from-outside-1 drop"}},
+		Watch:  5 * time.Hour,
+		Most:   1,
+	},
+	{
+		Name:   "one mailbox of eight gets no mail for 240",
+		Setup:  "mailboxes 8",
+		Faults: []Spell{{0, 240, "all:mailbox3 drop"}},
+		Watch:  5 * time.Hour,
+		Most:   1,
+	},
 	{
 		Name: "two mailboxes of eight, which is 60", Setup: "mailboxes 8", Faults: []Spell{{0, 240, "all:mailbox3-4 drop"}},
 		Watch: 5 * time.Hour, IsFigure: true,
 	},
-	{Name: "the mailbox cannot be read for 30", Faults: []Spell{{0, 30, "unreadable connect"}}, Watch: time.Hour, Least: 28, Most: 32},
+	{
+		Name:   "the mailbox cannot be read for 30",
+		Faults: []Spell{{0, 30, "unreadable connect"}},
+		Watch:  time.Hour,
+		Least:  28,
+		Most:   32,
+	},
 }
 
-// upAtMost is for how many minutes a fault of our own may count as up in the mean. The last arrival before it stands for one interval.
+// upAtMost is for how many minutes a fault of our own may count as up in the mean. The last arrival before it stands
+// for one interval.
 const upAtMost = 3
 
 // IsMet reports whether the inbound figures are within the target.

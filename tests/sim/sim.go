@@ -43,7 +43,8 @@ type Case struct {
 
 	During string // WHO WHAT that happens once, two minutes after the fault's start
 
-	// Names is how a line of the first ticket must begin, after its class, to name the right thing: "route: Trouble between".
+	// Names is how a line of the first ticket must begin, after its class, to name the right thing: "route: Trouble
+	// between".
 	Names string
 }
 
@@ -92,7 +93,8 @@ func addBackground(s *scenario.Scenario, seed uint64) {
 
 // Story returns the case's story for a seed, and when its fault begins. The seed spreads that over the schedule.
 func (c Case) Story(seed uint64) (s *scenario.Scenario, onset time.Time) {
-	start := time.Duration(rand.New(rand.NewPCG(seed, 1)).Int64N(int64(cmp.Or(c.Spread, 48*time.Minute)))).Truncate(time.Millisecond)
+	start := time.Duration(rand.New(rand.NewPCG(seed,
+		1)).Int64N(int64(cmp.Or(c.Spread, 48*time.Minute)))).Truncate(time.Millisecond)
 	text := c.Setup + "\n"
 	if c.Before != "" {
 		lead, end := cmp.Or(c.Lead, time.Hour), ""
@@ -307,7 +309,8 @@ func Replay(setup, provider string, seed uint64) (y Year) {
 			continue
 		}
 		y.Blockages++
-		if !slices.ContainsFunc(alerts, func(a [2]time.Time) bool { return a[0].Before(at(b.Until)) && a[1].After(at(b.From)) }) {
+		overlaps := func(a [2]time.Time) bool { return a[0].Before(at(b.Until)) && a[1].After(at(b.From)) }
+		if !slices.ContainsFunc(alerts, overlaps) {
 			y.Missed++
 		}
 	}

@@ -58,7 +58,13 @@ func beside(name, before string, lead, alert time.Duration) Target {
 
 // share is a fault that stops a share of the inbound mail.
 func share(name, fault string, lasts time.Duration) Case {
-	return Case{Name: name, Fault: fault, Lasts: lasts, Watch: 3 * time.Hour, Names: "degraded: Mail to example.com is partly failing"}
+	return Case{
+		Name:  name,
+		Fault: fault,
+		Lasts: lasts,
+		Watch: 3 * time.Hour,
+		Names: "degraded: Mail to example.com is partly failing",
+	}
 }
 
 // local is the trouble of one region or route, which is one ticket.
@@ -68,14 +74,28 @@ func local(name, fault, names string) Target {
 }
 
 var flapping = Target{
-	Case:   Case{Name: "held for 4 minutes in every 25, for four hours", Fault: hold + " cycle 4m 21m", Lasts: 4 * time.Hour, Watch: time.Hour},
+	Case: Case{
+		Name:  "held for 4 minutes in every 25, for four hours",
+		Fault: hold + " cycle 4m 21m",
+		Lasts: 4 * time.Hour,
+		Watch: time.Hour,
+	},
 	Alerts: [2]float64{1, 2.5},
 }
 
 // afterFlapping holds the mail of one direction, two hours after all mail has stopped and flowed by turns for an hour.
 func afterFlapping(direction, fault string) Target {
 	name := direction + " mail held, two hours after an hour in which all was held for 100 s in every 210"
-	return Target{Case: Case{Name: name, Fault: fault, Lasts: time.Hour, Before: "all:gateway hold cycle 100s 110s", Lull: 2 * time.Hour}, Alerts: once}
+	return Target{
+		Case: Case{
+			Name:   name,
+			Fault:  fault,
+			Lasts:  time.Hour,
+			Before: "all:gateway hold cycle 100s 110s",
+			Lull:   2 * time.Hour,
+		},
+		Alerts: once,
+	}
 }
 
 // withSetup puts some lines before the setup of each target, and a prefix before its name.
@@ -95,8 +115,21 @@ func Targets() []Target {
 		watched("all held", hold, 4*minute, 5*minute),
 		watched("outbound mail refused", "all:outbound bounce 554 5.0.0", 5*minute, 5*minute),
 		watched("outbound mail held", holdOut, 5*minute, 5*minute),
-		{Case: Case{Name: "outbound mail held, while the relay is paused", Fault: holdOut, Lasts: 30 * minute, Before: pauseRelay}, Alert: 7 * minute, Alerts: once},
-		{Case: Case{Name: "outbound mail held, and all hosts reload", Fault: holdOut, Lasts: 30 * minute, During: "reload"}, Alert: 7 * minute, Alerts: once},
+		{
+			Case: Case{
+				Name:   "outbound mail held, while the relay is paused",
+				Fault:  holdOut,
+				Lasts:  30 * minute,
+				Before: pauseRelay,
+			},
+			Alert:  7 * minute,
+			Alerts: once,
+		},
+		{
+			Case:   Case{Name: "outbound mail held, and all hosts reload", Fault: holdOut, Lasts: 30 * minute, During: "reload"},
+			Alert:  7 * minute,
+			Alerts: once,
+		},
 		total("internal mail held", "", "all:internal hold", 20*minute),
 		{Case: share("30 % lost", lose+" share 30%", 4*time.Hour), Alert: 50 * minute, Close: 2 * time.Hour, Alerts: once},
 		{Case: share("10 % lost", lose+" share 10%", 12*time.Hour), Ticket: 2 * time.Hour, Alerts: never, OneTicket: true},
@@ -112,23 +145,31 @@ func Targets() []Target {
 func WakingTargets() []Target {
 	const slow = "all:inbound late after 90s"
 	again := func(name string, within time.Duration, earlier ...Phase) Target {
-		return Target{Case: Case{Name: name, Earlier: earlier, Fault: hold, Lasts: 3 * time.Hour}, Alert: within, Alerts: [2]float64{0.98, 2}}
+		return Target{
+			Case:   Case{Name: name, Earlier: earlier, Fault: hold, Lasts: 3 * time.Hour},
+			Alert:  within,
+			Alerts: [2]float64{0.98, 2},
+		}
 	}
 	count := func(name, fault string, lasts time.Duration, alerts [2]float64) Target {
 		return Target{Case: Case{Name: name, Fault: fault, Lasts: lasts, Watch: time.Hour}, Alerts: alerts}
 	}
 	return []Target{
 		again("30 % lost for two hours, and then all held", 20*minute, Phase{lose + " share 30%", 2 * time.Hour}),
-		again("held, then 90 s late for three hours, then held again", 10*minute, Phase{hold, 15 * minute}, Phase{slow, 3 * time.Hour}),
-		again("held for 15 minutes, slow for 25, then held for hours", 40*minute, Phase{hold, 15 * minute}, Phase{slow, 25 * minute}),
+		again("held, then 90 s late for three hours, then held again", 10*minute,
+			Phase{hold, 15 * minute}, Phase{slow, 3 * time.Hour}),
+		again("held for 15 minutes, slow for 25, then held for hours", 40*minute,
+			Phase{hold, 15 * minute}, Phase{slow, 25 * minute}),
 		count("held for three hours", hold, 3*time.Hour, [2]float64{1, 1}),
 		flapping,
 		count("60 % lost for four hours", lose+" share 60%", 4*time.Hour, onceOrTwice),
 		count("85 % refused for two hours", refuse+" share 85%", 2*time.Hour, onceOrTwice),
 		count("a third bounces for ten hours", refuse+" share 33%", 10*time.Hour, once),
 
-		// The relay then drops mail by itself, which is set aside. So the failing share is found late, and the first alert may close.
-		count("the same, and the relay suppresses each address that has bounced", "all:inbound bounce 550 5.1.1 share 33%", 10*time.Hour, [2]float64{0.98, 3}),
+		// The relay then drops mail by itself, which is set aside. So the failing share is found late, and the first alert
+		// may close.
+		count("the same, and the relay suppresses each address that has bounced", "all:inbound bounce 550 5.1.1 share 33%",
+			10*time.Hour, [2]float64{0.98, 3}),
 	}
 }
 
@@ -137,11 +178,38 @@ func TwoAccountTargets() []Target {
 	return withSetup("two accounts", "outside 2",
 		watched("all refused", refuse, 3*minute+30*second, 5*minute),
 		watched("all held", hold, 4*minute, 5*minute),
-		Target{Case: share("50 % refused", refuse+" share 50%", 2*time.Hour), Alert: 13 * minute, Close: 2 * time.Hour, Alerts: onceOrTwice},
-		Target{Case: share("30 % refused", refuse+" share 30%", 4*time.Hour), Alert: 40 * minute, Close: 2 * time.Hour, Alerts: once},
-		Target{Case: share("30 % lost", lose+" share 30%", 4*time.Hour), Alert: 40 * minute, Close: 2 * time.Hour, Alerts: once},
-		Target{Case: share("10 % refused", refuse+" share 10%", 12*time.Hour), Ticket: 100 * minute, Close: 2 * time.Hour, Alerts: never, OneTicket: true},
-		Target{Case: share("10 % lost", lose+" share 10%", 12*time.Hour), Ticket: 100 * minute, Close: 2 * time.Hour, Alerts: never, OneTicket: true},
+		Target{
+			Case:   share("50 % refused", refuse+" share 50%", 2*time.Hour),
+			Alert:  13 * minute,
+			Close:  2 * time.Hour,
+			Alerts: onceOrTwice,
+		},
+		Target{
+			Case:   share("30 % refused", refuse+" share 30%", 4*time.Hour),
+			Alert:  40 * minute,
+			Close:  2 * time.Hour,
+			Alerts: once,
+		},
+		Target{
+			Case:   share("30 % lost", lose+" share 30%", 4*time.Hour),
+			Alert:  40 * minute,
+			Close:  2 * time.Hour,
+			Alerts: once,
+		},
+		Target{
+			Case:      share("10 % refused", refuse+" share 10%", 12*time.Hour),
+			Ticket:    100 * minute,
+			Close:     2 * time.Hour,
+			Alerts:    never,
+			OneTicket: true,
+		},
+		Target{
+			Case:      share("10 % lost", lose+" share 10%", 12*time.Hour),
+			Ticket:    100 * minute,
+			Close:     2 * time.Hour,
+			Alerts:    never,
+			OneTicket: true,
+		},
 		local("one of them loses its mail", "all:~from-outside-1 drop", "route: Trouble between Outside-1 and Acme"),
 		local("one region is refused", "b:inbound bounce 554 5.0.0", "regional: "),
 		flapping,
@@ -160,7 +228,12 @@ func OneHostTargets() []Target {
 		watched("outbound mail held", holdOut, 5*minute, 0),
 		// One host has fewer follow-ups to go by, so now and then this remains a ticket.
 		Target{Case: share("30 % lost", lose+" share 30%", 4*time.Hour), Alerts: [2]float64{0.8, 1.1}},
-		Target{Case: share("10 % lost", lose+" share 10%", 12*time.Hour), Ticket: 2 * time.Hour, Alerts: never, OneTicket: true},
+		Target{
+			Case:      share("10 % lost", lose+" share 10%", 12*time.Hour),
+			Ticket:    2 * time.Hour,
+			Alerts:    never,
+			OneTicket: true,
+		},
 		flapping)
 }
 
@@ -176,7 +249,11 @@ func VariantTargets() []Target {
 		return Target{Case: c, Ticket: within, Close: 2 * time.Hour, Alerts: never, OneTicket: true}
 	}
 	alert := func(name, setup, fault string, within time.Duration) Target {
-		return Target{Case: Case{Name: name, Setup: setup, Fault: fault, Lasts: time.Hour, Watch: time.Hour}, Alert: within, Alerts: once}
+		return Target{
+			Case:   Case{Name: name, Setup: setup, Fault: fault, Lasts: time.Hour, Watch: time.Hour},
+			Alert:  within,
+			Alerts: once,
+		}
 	}
 
 	return []Target{
@@ -184,9 +261,12 @@ func VariantTargets() []Target {
 		ticket("content lost, with a sandbox of 3 minutes", sandbox, "all:content drop", content, 45*minute),
 		ticket("content refused, with that sandbox", sandbox, "all:content bounce 554 5.6.0", content, 45*minute),
 		ticket("content in junk, with that sandbox", sandbox, "all:content junk", content, 45*minute),
-		ticket("one mailbox of eight loses its mail", eight, "all:mailbox5 drop", "mailbox: Mail to the test mailbox canary5@example.com", 30*minute),
-		ticket("the first mailbox of eight loses its mail", eight, "all:mailbox1 drop", "mailbox: Mail to the test mailbox canary@example.com", 30*minute),
-		ticket("one mailbox of eight cannot be read", eight, "all:mailbox5 unreadable connect", "mailbox: Mail to the test mailbox canary5@example.com", 30*minute),
+		ticket("one mailbox of eight loses its mail", eight, "all:mailbox5 drop",
+			"mailbox: Mail to the test mailbox canary5@example.com", 30*minute),
+		ticket("the first mailbox of eight loses its mail", eight, "all:mailbox1 drop",
+			"mailbox: Mail to the test mailbox canary@example.com", 30*minute),
+		ticket("one mailbox of eight cannot be read", eight, "all:mailbox5 unreadable connect",
+			"mailbox: Mail to the test mailbox canary5@example.com", 30*minute),
 		alert("two mailboxes of eight are held", eight, "all:mailbox2,all:mailbox6 hold", 30*minute),
 		alert("three mailboxes of eight are held", eight, "all:mailbox2-4 hold", 30*minute),
 		alert("all refused, with eight mailboxes and a sandbox", eight+"\n"+sandbox, refuse, 4*minute),
@@ -198,7 +278,11 @@ func VariantTargets() []Target {
 func DomainTargets() []Target {
 	const generous = "domains 100\nlimit 700 20000\nage 20m"
 	row := func(name, setup, fault string, alert time.Duration) Target {
-		return Target{Case: Case{Name: name, Setup: setup, Fault: fault, Lasts: 30 * minute, Spread: 6 * minute}, Alert: alert, Alerts: once}
+		return Target{
+			Case:   Case{Name: name, Setup: setup, Fault: fault, Lasts: 30 * minute, Spread: 6 * minute},
+			Alert:  alert,
+			Alerts: once,
+		}
 	}
 	return []Target{
 		row("100 domains, default limits: all refused", "domains 100\nage 20m\nworked", refuse, 4*minute),
@@ -233,37 +317,48 @@ func FurtherTargets() []Target {
 		row("50 % 3 minutes late", "", "all:inbound late after 3m share 50%", 4*time.Hour, never),
 		row("20 % refused", "", refuse+" share 20%", 4*time.Hour, perhaps),
 		row("5 % refused", "", refuse+" share 5%", 12*time.Hour, never),
-		row("30 % of one of two outside accounts refused", "outside 2", "all:~from-outside-1 bounce 554 5.0.0 share 30%", 4*time.Hour, never),
+		row("30 % of one of two outside accounts refused",
+			"outside 2", "all:~from-outside-1 bounce 554 5.0.0 share 30%", 4*time.Hour, never),
 	}
 }
 
-// ChanceTargets returns faults that the test messages meet only by chance, so that no story can say what people are told.
+// ChanceTargets returns faults that the test messages meet only by chance, so that no story can say what people are
+// told.
 func ChanceTargets() []Target {
 	const (
 		stalls = "all:gateway hold cycle 100s 110s"
 		five   = "regions a b c d e"
 	)
 	row := func(name, setup, fault string, lasts time.Duration, mostAlerts float64) Target {
-		return Target{Case: Case{Name: name, Setup: setup, Fault: fault, Lasts: lasts, Watch: 3 * time.Hour}, Alerts: [2]float64{0, mostAlerts}}
+		return Target{
+			Case:   Case{Name: name, Setup: setup, Fault: fault, Lasts: lasts, Watch: 3 * time.Hour},
+			Alerts: [2]float64{0, mostAlerts},
+		}
 	}
 
-	young := row("held for 100 s in every 210, from a monitor's first minutes", "age 15s\ndrain 3s", stalls, time.Hour, 2.5)
+	young := row("held for 100 s in every 210, from a monitor's first minutes",
+		"age 15s\ndrain 3s", stalls, time.Hour, 2.5)
 	young.Spread = 7 * minute
 
-	spent := row("a single route fails in two of three regions, after it has failed on and off in one", "route", "a,b fail tls", 20*minute, 1.1)
+	spent := row("a single route fails in two of three regions, after it has failed on and off in one",
+		"route", "a,b fail tls", 20*minute, 1.1)
 	spent.Before, spent.Lead, spent.Lull = "a fail tls cycle 10m 50m", 4*time.Hour, minute
 
-	mixed := row("a single route is refused in one region, and loses half of its mail in another", "route", "b drop share 50%", time.Hour, 1.5)
+	mixed := row("a single route is refused in one region, and loses half of its mail in another",
+		"route", "b drop share 50%", time.Hour, 1.5)
 	mixed.Before, mixed.Lead = "a fail data 451", second
 
 	return []Target{
 		young,
 		row("held for 100 s in every 210, after a healthy day", "drain 3s", stalls, time.Hour, 2.5),
 		row("held for 2 minutes in every 9, in all directions", "", "hold cycle 2m 7m", 2*time.Hour, 2.5),
-		row("refused for 100 s in every 7 minutes, with two outside accounts", "outside 2", refuse+" cycle 100s 320s", 3*time.Hour, 2.5),
-		row("three of five regions cannot submit mail for 5 minutes in every 9", five, "a,b,c fail connect after 10s cycle 5m 4m", time.Hour, 2.5),
+		row("refused for 100 s in every 7 minutes, with two outside accounts",
+			"outside 2", refuse+" cycle 100s 320s", 3*time.Hour, 2.5),
+		row("three of five regions cannot submit mail for 5 minutes in every 9", five,
+			"a,b,c fail connect after 10s cycle 5m 4m", time.Hour, 2.5),
 		spent,
-		row("60 % refused for 30 minutes, with five regions and two outside accounts", five+"\noutside 2", refuse+" share 60%", 30*minute, 1.5),
+		row("60 % refused for 30 minutes, with five regions and two outside accounts",
+			five+"\noutside 2", refuse+" share 60%", 30*minute, 1.5),
 		row("50 % refused for four hours", "", refuse+" share 50%", 4*time.Hour, 1.5),
 		row("50 % lost in all directions", "", "drop share 50%", time.Hour, 1.5),
 		row("20 % lost in all directions, with two outside accounts", "outside 2", "drop share 20%", 2*time.Hour, 1.5),

@@ -112,7 +112,8 @@ func body(e notify.Event) string {
 	for _, l := range e.Links {
 		lines = append(lines, l.Text+": "+l.Href)
 	}
-	if runbook, ok := e.Details["runbook"].(string); ok && !slices.ContainsFunc(e.Links, func(l notify.Link) bool { return l.Href == runbook }) {
+	if runbook, ok := e.Details["runbook"].(string); ok &&
+		!slices.ContainsFunc(e.Links, func(l notify.Link) bool { return l.Href == runbook }) {
 		lines = append(lines, "More help: "+runbook)
 	}
 	lines = append(lines, "Alert: "+e.Alert.Key())

@@ -84,7 +84,13 @@ func buildMessage(e notify.Event) message {
 		text = strings.TrimSpace(cut(escape(strings.Join(e.Body, "\n")), room) + "\n" + text)
 	}
 
-	a := attachment{Color: color, Text: cut(text, maxText), Fallback: headline, Footer: e.Status(), Markdown: []string{"text"}}
+	a := attachment{
+		Color:    color,
+		Text:     cut(text, maxText),
+		Fallback: headline,
+		Footer:   e.Status(),
+		Markdown: []string{"text"},
+	}
 	return message{Text: headline, Attachments: []attachment{a}}
 }
 

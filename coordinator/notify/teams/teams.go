@@ -65,7 +65,12 @@ func buildCard(e notify.Event) object {
 	}
 
 	body := []object{
-		plainText("None", object{"text": fmt.Sprintf("%.*s", maxLine, e.Heading()), "color": color, "weight": "Bolder", "size": "Medium"}),
+		plainText("None", object{
+			"text":   fmt.Sprintf("%.*s", maxLine, e.Heading()),
+			"color":  color,
+			"weight": "Bolder",
+			"size":   "Medium",
+		}),
 		plainText("Default", object{"text": fmt.Sprintf("%.*s", maxLine, e.Summary), "weight": "Bolder"}),
 	}
 	room := maxBody

@@ -44,7 +44,8 @@ func Apply(in api.Incident, ro *roster.Roster) api.Incident {
 	return in
 }
 
-// narrow makes the provider of a decision the only suspect of each suspicion that the decision covers, and describes that.
+// narrow makes the provider of a decision the only suspect of each suspicion that the decision covers, and describes
+// that.
 func narrow(suspicions []api.Suspicion, decision api.Remark, ro *roster.Roster) api.Attribution {
 	provider := decision.NamedProvider()
 	alone := []roster.Provider{provider}

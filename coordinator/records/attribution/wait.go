@@ -33,7 +33,8 @@ func NewWaits(in api.Incident, ro *roster.Roster) *Waits {
 	return &Waits{incident: in, roster: ro, longest: map[string]api.Wait{}}
 }
 
-// Add looks at one canary of the incident. It ignores one that has not arrived, or that may have waited for the monitor.
+// Add looks at one canary of the incident. It ignores one that has not arrived, or that may have waited for the
+// monitor.
 func (w *Waits) Add(c probes.Canary) {
 	if !c.Outcome.HasArrived() || c.Latency < minWait || c.SetAside != "" {
 		return
@@ -58,7 +59,9 @@ func (w *Waits) List() (waits []api.Wait) {
 
 // keepSuspects returns the providers that the regions suspect too, or all of them if the regions suspect none.
 func keepSuspects(providers, suspects []roster.Provider) []roster.Provider {
-	kept := slices.DeleteFunc(slices.Clone(providers), func(p roster.Provider) bool { return !slices.Contains(suspects, p) })
+	kept := slices.DeleteFunc(slices.Clone(providers), func(p roster.Provider) bool {
+		return !slices.Contains(suspects, p)
+	})
 	if len(kept) == 0 {
 		return providers
 	}

@@ -6,10 +6,11 @@
 // The rules, in the order in which they decide:
 //
 //   - The time in which a direction was being set up is unknown (setup.go).
-//   - A region is failing from the first of two failed canaries in a row until its own next arrival, and while it cannot
-//     read the mailbox. Mail is down while most regions are failing, if that lasts a minute. A time in which all mail
-//     arrived within two minutes is not down (failing.go).
-//   - The time is unknown while too few regions can test: they do not run, are silent, or have set their canaries aside.
+//   - A region is failing from the first of two failed canaries in a row until its own next arrival, and while it
+//     cannot read the mailbox. Mail is down while most regions are failing, if that lasts a minute. A time in which all
+//     mail arrived within two minutes is not down (failing.go).
+//   - The time is unknown while too few regions can test: they do not run, are silent, or have set their canaries
+//     aside.
 //   - Mail is degraded while some of it is late or fails in most regions (share.go).
 //   - It is up as long as canaries keep arriving, and unknown otherwise.
 //
@@ -25,8 +26,8 @@ import (
 	"mailquorum/internal/roster"
 )
 
-// RuleVersion numbers the rules of Measure. Raise it with each change of their results: coordinators then drop the spans
-// that they have saved, and measure the past anew.
+// RuleVersion numbers the rules of Measure. Raise it with each change of their results: coordinators then drop the
+// spans that they have saved, and measure the past anew.
 const RuleVersion = 2
 
 // State is what is known of a service's mail at some time.
@@ -79,7 +80,8 @@ func Margin(ro *roster.Roster, service string) time.Duration {
 	return max(ro.Timing.Scale(minMargin), 3*ro.TurnOf(service))
 }
 
-// Measure returns the spans of each service from Input.From to Input.To, without gaps. Its cost grows with the number of canaries.
+// Measure returns the spans of each service from Input.From to Input.To, without gaps. Its cost grows with the number
+// of canaries.
 func Measure(in Input) map[string][]Span {
 	byService := map[string]*mail{}
 	for service, lanes := range in.Lanes {

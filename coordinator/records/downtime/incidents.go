@@ -25,7 +25,9 @@ func Assign(spans []Span, service roster.Service, incidents []api.Incident) []Sp
 	incidents = slices.DeleteFunc(slices.Clone(incidents), func(in api.Incident) bool {
 		return !in.IsDelivery() || findModel(in, service) == ""
 	})
-	slices.SortFunc(incidents, func(a, b api.Incident) int { return cmp.Or(a.Opened.Compare(b.Opened), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(incidents, func(a, b api.Incident) int {
+		return cmp.Or(a.Opened.Compare(b.Opened), cmp.Compare(a.ID, b.ID))
+	})
 
 	for _, in := range incidents {
 		if len(spans) == 0 {
@@ -59,7 +61,9 @@ func findModel(in api.Incident, service roster.Service) string {
 	for _, other := range in.Services {
 		_, direction := in.DomainOfService(other)
 		isOffPath := func(s api.Suspicion) bool {
-			return slices.ContainsFunc(s.Suspects, func(p roster.Provider) bool { return p.Kind != roster.DNS && !service.Path.MaySuspect(p) })
+			return slices.ContainsFunc(s.Suspects, func(p roster.Provider) bool {
+				return p.Kind != roster.DNS && !service.Path.MaySuspect(p)
+			})
 		}
 		if direction == service.Path.Direction && !slices.ContainsFunc(in.SuspicionsOf(other), isOffPath) {
 			return other
@@ -171,7 +175,13 @@ func SpansOf(in api.Incident, service string, spans []Span, now time.Time) (show
 			continue
 		}
 
-		next := api.Span{Service: service, From: s.From, State: states[s.State], IsInferred: s.IsInferred, IsUnreadable: s.IsUnreadable}
+		next := api.Span{
+			Service:      service,
+			From:         s.From,
+			State:        states[s.State],
+			IsInferred:   s.IsInferred,
+			IsUnreadable: s.IsUnreadable,
+		}
 		if n := len(shown); n == 0 || !shown[n-1].IsContinuedBy(next) {
 			shown = append(shown, next)
 		}

@@ -101,7 +101,8 @@ func (m *mail) sortCanaries() {
 		if a.sent != b.sent {
 			return cmp.Compare(a.sent, b.sent)
 		}
-		return cmp.Or(rank[a.Confirm]-rank[b.Confirm], cmp.Compare(a.region, b.region), cmp.Compare(a.service, b.service), cmp.Compare(a.route, b.route))
+		return cmp.Or(rank[a.Confirm]-rank[b.Confirm], cmp.Compare(a.region, b.region),
+			cmp.Compare(a.service, b.service), cmp.Compare(a.route, b.route))
 	})
 }
 

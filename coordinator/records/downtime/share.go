@@ -93,7 +93,8 @@ func (m *mail) isWidespread(p period) bool {
 	}
 
 	routeOf := func(c canary) string { return c.route }
-	return m.failsInParts(m.fewParts(), canaries) && !m.failsMostlyAtOne(canaries, routeOf) && !m.failsMostlyAtOne(canaries, m.partOf)
+	return m.failsInParts(m.fewParts(), canaries) && !m.failsMostlyAtOne(canaries, routeOf) &&
+		!m.failsMostlyAtOne(canaries, m.partOf)
 }
 
 // failsMostlyAtOne reports whether more than three quarters of the failures are on one route, mailbox or domain,

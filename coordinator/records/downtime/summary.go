@@ -39,7 +39,14 @@ func NewCanary(region string, c probes.Canary) Canary {
 		Mailbox: c.Mailbox,
 		Sent:    c.Sent.Truncate(time.Millisecond).UTC(),
 		Waited:  c.AttemptStart().Sub(c.Sent).Truncate(time.Millisecond),
-		Result:  Result{Outcome: c.Outcome, Stage: c.Stage, Confirm: c.Confirm, IsScan: c.IsScan, HasFailed: c.HasFailed, SetAside: c.SetAside},
+		Result: Result{
+			Outcome:   c.Outcome,
+			Stage:     c.Stage,
+			Confirm:   c.Confirm,
+			IsScan:    c.IsScan,
+			HasFailed: c.HasFailed,
+			SetAside:  c.SetAside,
+		},
 	}
 	if c.Outcome.HasArrived() || c.IsScan {
 		short.Latency = c.Latency.Truncate(time.Millisecond)
@@ -149,7 +156,8 @@ func Summarize(canaries []Canary) (lanes []Lane) {
 
 		key := schedule{byName[name], c.Confirm}
 		i, exists := newest[key]
-		if exists && l.Series[i].Result == next.Result && l.Series[i].Latency == next.Latency && l.Series[i].isContinuedAt(sent) {
+		if exists && l.Series[i].Result == next.Result && l.Series[i].Latency == next.Latency &&
+			l.Series[i].isContinuedAt(sent) {
 			l.Series[i].Last = sent
 			l.Series[i].N++
 			continue

@@ -202,7 +202,8 @@ func putCanaries(tx *sql.Tx, rows []row) error {
 		args = append(append(args, r.fields()...), r.CRC)
 	}
 
-	upsert := `INSERT INTO canary VALUES ` + sqlPlaceholders(len(args), len(args)/len(rows)) + ` ON CONFLICT (service, sent, id)
+	upsert := `INSERT INTO canary VALUES ` + sqlPlaceholders(len(args), len(args)/len(rows)) +
+		` ON CONFLICT (service, sent, id)
 		DO UPDATE SET region = excluded.region, route = excluded.route, mailbox = excluded.mailbox, outcome = excluded.outcome,
 		  stage = excluded.stage, look = excluded.look, failed = excluded.failed, set_aside = excluded.set_aside, waited = excluded.waited,
 		  confirm = excluded.confirm, latency = excluded.latency, rev = excluded.rev, crc = excluded.crc
@@ -220,7 +221,8 @@ func putCanaries(tx *sql.Tx, rows []row) error {
 	}
 
 	_, err = tx.Exec(`INSERT INTO entry VALUES `+sqlPlaceholders(len(entries), 4)+`
-		ON CONFLICT (id) DO UPDATE SET raw = excluded.raw, raw_crc = excluded.raw_crc WHERE entry.node = excluded.node`, entries...)
+		ON CONFLICT (id) DO UPDATE SET raw = excluded.raw, raw_crc = excluded.raw_crc WHERE entry.node = excluded.node`,
+		entries...)
 	return err
 }
 

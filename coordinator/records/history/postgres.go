@@ -166,7 +166,8 @@ func (d *database) Write(fn func(*sql.Tx) error) error {
 }
 
 // migrate claims the database for a monitor and applies the steps that it lacks, in one transaction. Other coordinators
-// wait meanwhile. It returns a takenError for another monitor's database, and sqlite.ErrVersion for one of another version.
+// wait meanwhile. It returns a takenError for another monitor's database, and sqlite.ErrVersion for one of another
+// version.
 func migrate(ctx context.Context, conn *pgx.Conn, monitor string, steps sqlite.Schema) error {
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock($1)`, int64(schemaLock)); err != nil {

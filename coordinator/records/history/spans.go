@@ -9,9 +9,9 @@ import (
 	"mailquorum/internal/sqlite"
 )
 
-// A day's summary also keeps the spans that were measured for it. They depend on the days before and after, on the other
-// domains of its group, and on the terms. So they are saved with a checksum of all that, and are used only while it fits.
-// Histories do not copy them: each finds the same ones in the same summaries.
+// A day's summary also keeps the spans that were measured for it. They depend on the days before and after, on the
+// other domains of its group, and on the terms. So they are saved with a checksum of all that, and are used only while
+// it fits. Histories do not copy them: each finds the same ones in the same summaries.
 
 // MeasuredDay is the spans of one service's day.
 type MeasuredDay struct {
@@ -37,7 +37,11 @@ func (h *History) PutSpans(service string, days []MeasuredDay) error {
 			var stored []storedSpan
 			for _, s := range d.Spans {
 				stored = append(stored, storedSpan{
-					From: s.From.UnixMilli(), To: s.To.UnixMilli(), State: s.State, IsInferred: s.IsInferred, IsUnreadable: s.IsUnreadable,
+					From:         s.From.UnixMilli(),
+					To:           s.To.UnixMilli(),
+					State:        s.State,
+					IsInferred:   s.IsInferred,
+					IsUnreadable: s.IsUnreadable,
 				})
 			}
 
@@ -51,36 +55,47 @@ func (h *History) PutSpans(service string, days []MeasuredDay) error {
 	})
 }
 
-// ReadSpans returns an entry for each day of a service that begins in [from, to) and has a summary, by the Unix milliseconds
-// of its start. The entry has the spans if they were saved with the checksum that basisOf returns, and is nil otherwise.
-func (h *History) ReadSpans(service string, from, to time.Time, basisOf func(start time.Time) int64) (map[int64][]downtime.Span, error) {
+// ReadSpans returns an entry for each day of a service that begins in [from, to) and has a summary, by the Unix
+// milliseconds of its start. The entry has the spans if they were saved with the checksum that basisOf returns, and is
+// nil otherwise.
+func (h *History) ReadSpans(
+	service string, from, to time.Time, basisOf func(start time.Time) int64,
+) (map[int64][]downtime.Span, error) {
 	const query = `SELECT start, measured, spans FROM summary WHERE service = $1 AND start >= $2 AND start < $3`
 	days := map[int64][]downtime.Span{}
 	var start, measured int64
 	var body []byte
 
-	err := forEachRow(h.DB(), query, []any{service, from.UnixMilli(), to.UnixMilli()}, []any{&start, &measured, &body}, func() {
-		days[start] = nil
-		var stored []storedSpan
-		if body == nil || measured != sqlite.Sum(basisOf(time.UnixMilli(start).UTC()), body) || lanesMode.Unmarshal(body, &stored) != nil {
-			return
-		}
+	err := forEachRow(h.DB(), query, []any{service, from.UnixMilli(), to.UnixMilli()},
+		[]any{&start, &measured, &body}, func() {
+			days[start] = nil
+			var stored []storedSpan
+			if body == nil || measured != sqlite.Sum(basisOf(time.UnixMilli(start).UTC()), body) ||
+				lanesMode.Unmarshal(body, &stored) != nil {
+				return
+			}
 
-		for _, s := range stored {
-			days[start] = append(days[start], downtime.Span{
-				From: time.UnixMilli(s.From).UTC(), To: time.UnixMilli(s.To).UTC(), State: s.State, IsInferred: s.IsInferred, IsUnreadable: s.IsUnreadable,
-			})
-		}
-	})
+			for _, s := range stored {
+				days[start] = append(days[start], downtime.Span{
+					From:         time.UnixMilli(s.From).UTC(),
+					To:           time.UnixMilli(s.To).UTC(),
+					State:        s.State,
+					IsInferred:   s.IsInferred,
+					IsUnreadable: s.IsUnreadable,
+				})
+			}
+		})
 	return days, err
 }
 
-// ReadDigests returns a number for each day that begins in [from, to), by the Unix milliseconds of its start. It changes
-// with each summary of that day.
+// ReadDigests returns a number for each day that begins in [from, to), by the Unix milliseconds of its start. It
+// changes with each summary of that day.
 func (h *History) ReadDigests(from, to time.Time) (map[int64]int64, error) {
 	const query = `SELECT start, sum(digest) FROM summary WHERE start >= $1 AND start < $2 GROUP BY start`
 	digests := map[int64]int64{}
 	var d dayDigest
-	err := forEachRow(h.DB(), query, []any{from.UnixMilli(), to.UnixMilli()}, []any{&d.Start, &d.Digest}, func() { digests[d.Start] = d.Digest })
+	err := forEachRow(h.DB(), query, []any{from.UnixMilli(), to.UnixMilli()}, []any{&d.Start, &d.Digest}, func() {
+		digests[d.Start] = d.Digest
+	})
 	return digests, err
 }

@@ -69,7 +69,8 @@ func markStale(tx *sql.Tx, rows []row) error {
 		}
 		last = d
 
-		_, err := tx.Exec(`INSERT INTO summary (service, start, stale, pruned, canaries, digest, crc, body) VALUES ($1, $2, 1, 0, 0, 0, 0, NULL)
+		_, err := tx.Exec(
+			`INSERT INTO summary (service, start, stale, pruned, canaries, digest, crc, body) VALUES ($1, $2, 1, 0, 0, 0, 0, NULL)
 			ON CONFLICT (service, start) DO UPDATE SET stale = 1, pruned = 0 WHERE summary.stale = 0`, d.service, d.start)
 		if err != nil {
 			return err
@@ -142,7 +143,8 @@ func (h *History) summarizeDay(tx *sql.Tx, d dayOf) error {
 // putSummary saves a summary, and replaces an old one on a condition.
 func putSummary(tx *sql.Tx, s summary, condition string) error {
 	body := wire.Marshal(&s)
-	_, err := tx.Exec(`INSERT INTO summary (service, start, stale, pruned, canaries, digest, crc, body) VALUES ($1, $2, 0, 0, $3, $4, $5, $6) ON CONFLICT (service, start)
+	_, err := tx.Exec(
+		`INSERT INTO summary (service, start, stale, pruned, canaries, digest, crc, body) VALUES ($1, $2, 0, 0, $3, $4, $5, $6) ON CONFLICT (service, start)
 		DO UPDATE SET canaries = excluded.canaries, digest = excluded.digest, crc = excluded.crc, body = excluded.body
 		WHERE `+condition,
 		s.Service, s.Start, s.Canaries, s.digest(), sqlite.Sum(body), body)
@@ -198,7 +200,9 @@ type Period struct{ From, To time.Time }
 // Prune deletes the canaries of summarized days that ended before canariesBefore. Of days that ended before
 // detailsBefore, it deletes the signed entries of canaries that were delivered in time. It spares a
 // service's canaries in the periods that keep returns. It stops early, without an error, when ctx ends.
-func (h *History) Prune(ctx context.Context, canariesBefore, detailsBefore time.Time, keep func(service string) []Period) error {
+func (h *History) Prune(
+	ctx context.Context, canariesBefore, detailsBefore time.Time, keep func(service string) []Period,
+) error {
 	for _, step := range []struct {
 		level  int
 		before time.Time

@@ -22,8 +22,8 @@ func Minutes(spans []downtime.Span, judge func(downtime.Span) State) (minutes []
 // AsMeasured judges a span as the service's users had it, whoever was at fault.
 func AsMeasured(s downtime.Span) State { return State(s.State) }
 
-// ChargedToOnly judges spans as they count for a provider that carries the mail alone. That is as measured, unless the test
-// mailbox's own settings or the tenant itself may be the cause.
+// ChargedToOnly judges spans as they count for a provider that carries the mail alone. That is as measured, unless the
+// test mailbox's own settings or the tenant itself may be the cause.
 func ChargedToOnly(provider string) func(downtime.Span) State {
 	charged := ChargedTo(provider)
 	return func(s downtime.Span) State {
@@ -36,9 +36,11 @@ func ChargedToOnly(provider string) func(downtime.Span) State {
 
 // ChargeRule explains ChargedTo in sentences.
 var ChargeRule = []string{
-	"Where mail passes through several providers, a minute is down for one of them only if that provider was responsible. " +
+	"Where mail passes through several providers, " +
+		"a minute is down for one of them only if that provider was responsible. " +
 		"The test messages must point to it alone, or an administrator must have recorded it.",
-	"If it is still unclear which provider was responsible, the minute is listed apart, and never leads to a claim by itself.",
+	"If it is still unclear which provider was responsible, the minute is listed apart, " +
+		"and never leads to a claim by itself.",
 }
 
 // ChargedTo judges spans as they count for one of the providers on a path. Nobody is charged for delays.

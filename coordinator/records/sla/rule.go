@@ -12,12 +12,14 @@ import (
 // Rule defines downtime and credits. The presets follow published terms, but the user's
 // contract prevails.
 type Rule struct {
-	Promise     float64       `json:"Promise"`     // availability in percent; 0: no promise
-	Granularity time.Duration `json:"Granularity"` // a period of this length is down as a whole or not at all; at least a minute
+	Promise float64 `json:"Promise"` // availability in percent; 0: no promise
+	// Granularity is the length of a period that is down as a whole or not at all. It is at least a minute.
+	Granularity time.Duration `json:"Granularity"`
 	Shortest    time.Duration `json:"Shortest"`    // shorter runs of downtime are not counted
 	Maintenance time.Duration `json:"Maintenance"` // announced maintenance is left out, up to this much in a month
 	Credits     []Credit      `json:"Credits"`     // the lowest availability first
-	Terms       []string      `json:"Terms"`       // sentences on a preset's source, its differences, and the deadline for claims
+	// Terms has sentences on a preset's source, its differences, and the deadline for claims.
+	Terms []string `json:"Terms"`
 }
 
 // Credit is the compensation that is due below an availability in percent.
@@ -38,7 +40,9 @@ func FindPreset(name string) (Rule, bool) {
 	case "", "plain":
 	case "microsoft":
 		r.Terms = []string{
-			"Based on the Service Level Agreement for Microsoft Online Services, Exchange Online (http://www.microsoftvolumelicensing.com/SLA): it counts the minutes in which users cannot send or receive, weighted by their number, and leaves scheduled downtime out.",
+			"Based on the Service Level Agreement for Microsoft Online Services, " +
+				"Exchange Online (http://www.microsoftvolumelicensing.com/SLA): it counts the minutes in which users " +
+				"cannot send or receive, weighted by their number, and leaves scheduled downtime out.",
 			"Claims are due by the end of the following month.",
 		}
 		r.Promise = 99.9
@@ -49,7 +53,9 @@ func FindPreset(name string) (Rule, bool) {
 		}
 	case "google":
 		r.Terms = []string{
-			"Based on the Google Workspace Service Level Agreement (https://workspace.google.com/terms/sla.html): it counts the minutes in which more than 5 % of the requests to the web interface fail, as its own servers see it. Google does not count undelivered mail as downtime.",
+			"Based on the Google Workspace Service Level Agreement (https://workspace.google.com/terms/sla.html): " +
+				"it counts the minutes in which more than 5 % of the requests to the web interface fail, " +
+				"as its own servers see it. Google does not count undelivered mail as downtime.",
 			"Claims are due within 30 days.",
 		}
 		r.Promise = 99.9
@@ -57,7 +63,8 @@ func FindPreset(name string) (Rule, bool) {
 		r.Credits = []Credit{{95, "15 days of service"}, {99, "7 days of service"}, {99.9, "3 days of service"}}
 	case "mimecast":
 		r.Terms = []string{
-			"Based on Mimecast's Service Levels and Support Description of 4 May 2021, email delivery (https://www.readkong.com/page/service-levels-and-support-description-effective-4-may-7764849).",
+			"Based on Mimecast's Service Levels and Support Description of 4 May 2021, " +
+				"email delivery (https://www.readkong.com/page/service-levels-and-support-description-effective-4-may-7764849).",
 			"The deadline for claims is short: see the contract.",
 		}
 		r.Promise = 100
@@ -76,8 +83,9 @@ func FindPreset(name string) (Rule, bool) {
 // Describe explains the rule in sentences.
 func (r Rule) Describe(zone *time.Location) []string {
 	out := append(slices.Clone(r.Terms),
-		"Email is down while the test messages of most regions are refused or do not arrive in time, or while they cannot read the mailbox, if that lasts a minute. "+
-			"It counts from the first failed message until one arrives again. A time in which all mail arrived within two minutes is not downtime, "+
+		"Email is down while the test messages of most regions are refused or do not arrive in time, "+
+			"or while they cannot read the mailbox, if that lasts a minute. It counts from the first failed message until one "+
+			"arrives again. A time in which all mail arrived within two minutes is not downtime, "+
 			"unless the mailbox could not be read. Each minute counts as it was at its end.",
 		"Email is degraded while some of it is late or fails in most regions. "+
 			"If a share of it is refused or never arrives, that share of the minutes counts as down.",
@@ -106,7 +114,8 @@ func (r Rule) Describe(zone *time.Location) []string {
 		available = "The other degraded minutes count as uptime, and so does downtime that is not counted."
 	}
 	out = append(out, available,
-		"Minutes that were not monitored are left out of the uptime. The SLA counts as met or missed only if they cannot change that.")
+		"Minutes that were not monitored are left out of the uptime. "+
+			"The SLA counts as met or missed only if they cannot change that.")
 
 	if r.Promise > 0 {
 		out = append(out, fmt.Sprintf("The SLA target is an uptime of %s %% in each calendar month, in the time zone %s.",

@@ -187,7 +187,8 @@ func (s *Store) ReplaceIncident(in api.Incident) bool {
 	return true
 }
 
-// applyReceiptsAndRemarks adds those that the store has of an incident. They may have arrived before this version of it.
+// applyReceiptsAndRemarks adds those that the store has of an incident. They may have arrived before this version of
+// it.
 func (s *Store) applyReceiptsAndRemarks(in *api.Incident) {
 	for _, r := range s.listReceipts(in.Alert) {
 		applyReceipt(in, r)
@@ -248,7 +249,8 @@ func applyReceipt(in *api.Incident, r Receipt) {
 	}
 
 	isSame := func(o api.Event) bool {
-		isSameKind := o.What == e.What || o.What == api.Alerted && e.What == api.Ticketed // an update of an alert is no ticket
+		// An update of an alert is no ticket.
+		isSameKind := o.What == e.What || o.What == api.Alerted && e.What == api.Ticketed
 		return isSameKind && o.By == e.By && o.Via == e.Via && o.AlertNumber == e.AlertNumber
 	}
 
@@ -292,7 +294,8 @@ func applyRemark(in *api.Incident, r Remark) {
 	case api.ProviderConfirmed:
 		if r.Withdraws {
 			e.What = api.Note
-			e.Text = "by " + r.Author + ": The time of the provider's confirmation is withdrawn." + strings.TrimRight(" "+r.Text, " ")
+			e.Text = "by " + r.Author + ": The time of the provider's confirmation is withdrawn." +
+				strings.TrimRight(" "+r.Text, " ")
 		} else {
 			e.Text = "by the provider; noted " + e.Text
 		}
@@ -319,7 +322,8 @@ func applyRemark(in *api.Incident, r Remark) {
 	}
 }
 
-// keepNewest sets *kept to r, unless it has a newer remark. All coordinators keep the same, in whatever order they arrive.
+// keepNewest sets *kept to r, unless it has a newer remark. All coordinators keep the same, in whatever order they
+// arrive.
 func keepNewest(kept **api.Remark, r api.Remark) {
 	if old := *kept; old == nil || cmp.Or(r.Made.Compare(old.Made), cmp.Compare(r.ID, old.ID)) > 0 {
 		*kept = &r

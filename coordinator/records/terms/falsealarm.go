@@ -19,7 +19,11 @@ func (m Month) listFalseAlarms(a api.SLA) (alarms []api.OverruledIncident) {
 		}
 
 		if unknown > 0 {
-			alarms = append(alarms, api.OverruledIncident{Incident: in.ID, From: in.Onset.In(a.From.Location()), Minutes: int(unknown / time.Minute)})
+			alarms = append(alarms, api.OverruledIncident{
+				Incident: in.ID,
+				From:     in.Onset.In(a.From.Location()),
+				Minutes:  int(unknown / time.Minute),
+			})
 		}
 	}
 

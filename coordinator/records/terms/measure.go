@@ -67,8 +67,8 @@ func (l Log) DescribeDay(start time.Time) (rosters int64, margin time.Duration) 
 	return int64(h.Sum64()), margin
 }
 
-// MeasureDay returns a service's spans of the day that begins at a midnight, UTC, up to Now. The time in which it was not
-// monitored is unknown. The error is that of Read.
+// MeasureDay returns a service's spans of the day that begins at a midnight, UTC, up to Now. The time in which it was
+// not monitored is unknown. The error is that of Read.
 func (m *Meter) MeasureDay(service string, start time.Time) (spans []downtime.Span, err error) {
 	end := start.Add(roster.Day)
 	if now := m.Now.Truncate(time.Millisecond); now.Before(end) {

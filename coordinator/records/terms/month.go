@@ -22,7 +22,8 @@ type Month struct {
 	Incidents []api.Incident
 	Remarks   []api.Remark // of kind api.Maintenance
 
-	// Measure returns a service's spans of [from, to), as Meter.Measure does. Read returns its canaries of that time, or more.
+	// Measure returns a service's spans of [from, to), as Meter.Measure does. Read returns its canaries of that time, or
+	// more.
 	Measure func(service string, from, to time.Time) ([]downtime.Span, error)
 	Read    func(service string, from, to time.Time) ([]downtime.Lane, error)
 }
@@ -38,8 +39,8 @@ func (m Month) Services() []roster.Service {
 	return m.Terms.Between(m.Begin, m.Begin.AddDate(0, 1, 0)).Services()
 }
 
-// Evaluate returns a service's account, or the error of Measure or Read. A service that is not charged by providers has one
-// for each provider that it has had. There is none if the month has not begun.
+// Evaluate returns a service's account, or the error of Measure or Read. A service that is not charged by providers has
+// one for each provider that it has had. There is none if the month has not begun.
 func (m Month) Evaluate(s roster.Service) (accounts []api.SLA, err error) {
 	from, to := m.Margin()
 	e := evaluation{Month: m, service: s.Name, path: s.Path, watches: m.Terms.Between(from, to).listWatches(s.Name)}
@@ -287,8 +288,8 @@ func addToRun(run *api.Run, s downtime.Span, state sla.State) {
 	}
 }
 
-// findDecided returns the suspect of a run that a person has named, or the zero Provider. An inferred run has that of the
-// downtime of other domains.
+// findDecided returns the suspect of a run that a person has named, or the zero Provider. An inferred run has that of
+// the downtime of other domains.
 func (e evaluation) findDecided(run api.Run) roster.Provider {
 	i := slices.IndexFunc(e.Incidents, func(in api.Incident) bool { return in.ID == run.Incident })
 	if i < 0 {
@@ -296,7 +297,8 @@ func (e evaluation) findDecided(run api.Run) roster.Provider {
 	}
 
 	for _, d := range e.Incidents[i].Suspicions {
-		isBehindRun := (d.Service == e.service || run.Inferred) && d.From.Before(run.To) && cmp.Or(d.To, e.Now).After(run.From)
+		isBehindRun := (d.Service == e.service || run.Inferred) && d.From.Before(run.To) &&
+			cmp.Or(d.To, e.Now).After(run.From)
 		if isBehindRun && d.IsDecided && slices.Contains(run.Suspects, d.Suspects[0]) {
 			return d.Suspects[0]
 		}

@@ -13,7 +13,8 @@ import (
 )
 
 // Pool makes Terms that share their equal parts. A monitor keeps the terms of all its past, and most changes of the
-// file leave most of them as they were. The zero value is ready. A pool is not safe for concurrent use, but its terms are.
+// file leave most of them as they were. The zero value is ready. A pool is not safe for concurrent use, but its terms
+// are.
 type Pool struct {
 	parts   map[[sha256.Size]byte]any // pointers, by a digest of the type and the value
 	rosters map[[8]byte]*sharedRoster // by roster.Roster.Hash

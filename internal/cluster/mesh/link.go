@@ -123,7 +123,12 @@ func (m *Mesh) keepLink(p *peer) {
 func (m *Mesh) serveLink(p *peer, conn net.Conn) {
 	defer conn.Close()
 
-	l := &link{Conn: conn, ended: make(chan struct{}), queue: make(chan frame, maxQueue), hasPinged: make(chan struct{}, 1)}
+	l := &link{
+		Conn:      conn,
+		ended:     make(chan struct{}),
+		queue:     make(chan frame, maxQueue),
+		hasPinged: make(chan struct{}, 1),
+	}
 	defer close(l.ended)
 
 	old := p.link.Swap(l)

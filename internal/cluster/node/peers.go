@@ -60,7 +60,8 @@ func (n *Node) receiveReport(e wire.Envelope, raw []byte) (isAccepted, matters b
 	case wire.ErrDuplicate:
 		if now.Sub(n.refusals.duplicates[e.Node]) > duplicateShown {
 			n.Log.Error("a node has signed two different reports under one number: the first one counts", "from", e.Node,
-				"hint", "two processes use its key, or the key is stolen: stop the other process, or remove the region and invite it again")
+				"hint", "two processes use its key, or the key is stolen: "+
+					"stop the other process, or remove the region and invite it again")
 		}
 		n.refusals.duplicates[e.Node] = now
 	}
@@ -151,7 +152,9 @@ type Peer struct {
 	Member        bool           // the mesh believes that it is reachable
 	LinkError     string         // why there is no link to it, if that is known
 	ForeignRoster string         // hash of the roster that it uses now, if that is not ours
-	DuplicateKey  bool           // it has a twin, shares its invitation, or signed two reports under one number within the last hour
+	// DuplicateKey is set if it has a twin, shares its invitation, or signed two states under one number within the last
+	// hour.
+	DuplicateKey bool
 }
 
 // Peers returns the state of all nodes, this one included, in roster order.

@@ -13,13 +13,13 @@ import (
 	"mailquorum/internal/wait"
 )
 
-// Every node remembers which directions of mail have worked, whatever its jobs are. It learns that from the observations,
-// and from the other nodes: each report lists the services that its sender still takes to be in their setup. What one node
-// knows is therefore known to all within seconds, and a host that is new, or has lost its disk, gets it with the first
-// report that it hears. A stolen key can end a setup early, but it cannot begin one.
+// Every node remembers which directions of mail have worked, whatever its jobs are. It learns that from the
+// observations, and from the other nodes: each report lists the services that its sender still takes to be in their
+// setup. What one node knows is therefore known to all within seconds, and a host that is new, or has lost its disk,
+// gets it with the first report that it hears. A stolen key can end a setup early, but it cannot begin one.
 
-// Setups guards an observation.Setups, which outlives the node's reloads. The zero value knows nothing, and saves nothing.
-// It is safe for concurrent use.
+// Setups guards an observation.Setups, which outlives the node's reloads. The zero value knows nothing, and saves
+// nothing. It is safe for concurrent use.
 type Setups struct {
 	save func([]byte) error
 

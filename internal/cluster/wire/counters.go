@@ -11,7 +11,8 @@ type IncidentCounters struct {
 	Closed   uint64 `cbor:"3,keyasint,omitempty"` // of the newest that is resolved
 	ClosedAt int64  `cbor:"4,keyasint,omitempty"` // when Closed was resolved, in Unix milliseconds; 0: never
 
-	// Episodes counts the other incidents that have ended, by their kind, such as "regional". A kind that is absent has had none.
+	// Episodes counts the other incidents that have ended, by their kind, such as "regional". A kind that is absent has
+	// had none.
 	Episodes map[string]uint64 `cbor:"5,keyasint,omitempty"`
 }
 

@@ -99,7 +99,9 @@ const (
 // AddObservations adds those changes of the sender's feed to its report that it or its peers lack. self is
 // the sender's index in the roster, and the report must have its Boot, Seq and Cursors. Peers that lack much
 // take turns, so one that never confirms anything cannot starve another.
-func (r *NodeState) AddObservations(feed *observation.Feed, self int, peers []*NodeState, wall func(time.Time) time.Time) {
+func (r *NodeState) AddObservations(
+	feed *observation.Feed, self int, peers []*NodeState, wall func(time.Time) time.Time,
+) {
 	r.Revision = feed.Revision()
 	near := r.findCursor(self, r.Boot)
 	var far []uint64

@@ -117,7 +117,9 @@ func encodeObservation(o *observation.Observation, sent time.Time) Observation {
 
 // decode returns the observation of a region, with its times moved by skew and no later than now. It cleans
 // the fields that a hostile sender could abuse, and returns false if the roster has no such route for it.
-func (w Observation) decode(r *roster.Roster, region int, skew time.Duration, now time.Time) (observation.Observation, bool) {
+func (w Observation) decode(
+	r *roster.Roster, region int, skew time.Duration, now time.Time,
+) (observation.Observation, bool) {
 	if int(w.Service) >= len(r.Services) {
 		return observation.Observation{}, false
 	}

@@ -50,7 +50,8 @@ type NodeState struct {
 
 	MX []vote.MX `cbor:"21,keyasint,omitempty"` // of the domains whose mail is in trouble
 
-	// SettingUp are the services that have never worked as far as the sender knows, as ascending indexes into Roster.Services.
+	// SettingUp are the services that have never worked as far as the sender knows, as ascending indexes into
+	// Roster.Services.
 	SettingUp []uint16 `cbor:"25,keyasint,omitempty"`
 }
 
@@ -89,7 +90,8 @@ type Config struct {
 	Refused uint64 `cbor:"2,keyasint,omitempty"` // a newer version that it cannot run; 0: none
 	Reason  string `cbor:"3,keyasint,omitempty"` // for that; at most MaxRefusal bytes
 
-	// IsLoginClosed is set if it runs without the login port that the configuration asks for, because it has no valid web.yml.
+	// IsLoginClosed is set if it runs without the login port that the configuration asks for, because it has no valid
+	// web.yml.
 	IsLoginClosed bool `cbor:"4,keyasint,omitempty"`
 }
 

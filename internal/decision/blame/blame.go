@@ -102,7 +102,10 @@ func Name(path *roster.Path, flows []Flow, mx MX) []roster.ProviderSet {
 // CallFirst returns the suspect to call first, or false if there is none. That is the gateway if it is among them: its
 // queue shows at once whether it holds the mail itself, or the next hop does not take it.
 func CallFirst(suspects []roster.Provider) (roster.Provider, bool) {
-	for _, kind := range []roster.ProviderKind{roster.Gateway, roster.Mailbox, roster.DNS, roster.Outside, roster.Monitor, roster.Settings} {
+	order := []roster.ProviderKind{
+		roster.Gateway, roster.Mailbox, roster.DNS, roster.Outside, roster.Monitor, roster.Settings,
+	}
+	for _, kind := range order {
 		if i := slices.IndexFunc(suspects, func(p roster.Provider) bool { return p.Kind == kind }); i >= 0 {
 			return suspects[i], true
 		}
@@ -167,7 +170,9 @@ func (d domain) withUnseenRefusals() []Flow {
 
 // passesMail reports whether mail that was sent after some time has crossed a provider, and arrived.
 func (d domain) passesMail(provider roster.ProviderSet, since time.Time) bool {
-	return slices.ContainsFunc(d.flows, func(f Flow) bool { return f.Symptom == Works && f.At.After(since) && setOf(f.Crosses)&provider != 0 })
+	return slices.ContainsFunc(d.flows, func(f Flow) bool {
+		return f.Symptom == Works && f.At.After(since) && setOf(f.Crosses)&provider != 0
+	})
 }
 
 // suspect returns the providers that could explain one flow's symptom.

@@ -13,11 +13,13 @@ const setupArrivals = 10
 // Setups knows which directions of which domains have ever worked. Any other is being set up, until one of its canaries
 // has arrived in time, or ten have arrived at all.
 //
-// It knows a direction by its domain, and forgets none. So no change of the accounts, the gateway or the regions begins a
-// setup again, and neither does removing the domain and adding it back. The zero value knows nothing. It is saved as JSON.
+// It knows a direction by its domain, and forgets none. So no change of the accounts, the gateway or the regions begins
+// a setup again, and neither does removing the domain and adding it back. The zero value knows nothing. It is saved as
+// JSON.
 type Setups struct {
-	Worked map[string]bool     `json:"worked,omitempty"`
-	Late   map[string][]uint64 `json:"late,omitempty"` // the IDs of the late canaries of each direction that is being set up
+	Worked map[string]bool `json:"worked,omitempty"`
+	// Late has the IDs of the late canaries of each direction that is being set up.
+	Late map[string][]uint64 `json:"late,omitempty"`
 }
 
 func setupKey(p *roster.Path) string { return strings.ToLower(p.Domain) + " " + string(p.Direction) }

@@ -61,7 +61,8 @@ func (rv *regionView) ballot(now time.Time, whole *scope) Ballot {
 
 	// The third is that it only fails to reach one server. Those failures have been set aside already, and its other
 	// results still count.
-	isElsewhere := state.Abstains.IsPathFault() && (b.Vote.Opinion == vote.Down || b.Vote.Arrived.After(state.AbstainsSince))
+	isElsewhere := state.Abstains.IsPathFault() &&
+		(b.Vote.Opinion == vote.Down || b.Vote.Arrived.After(state.AbstainsSince))
 	if state.Abstains != vote.None && !isProven && !isRefusal && !isElsewhere {
 		b.Vote = vote.Vote{Opinion: vote.Abstain, Reason: state.Abstains, Since: state.AbstainsSince, Arrived: b.Vote.Arrived}
 		b.IsVouched = false
@@ -142,8 +143,8 @@ func (rv *regionView) opinion(now time.Time, service int) (v vote.Vote) {
 	return v
 }
 
-// failsAtOwnEnd reports whether the region's newest result on each route is trouble with our own account, relay or port.
-// It then cannot tell whether a share of the mail still fails.
+// failsAtOwnEnd reports whether the region's newest result on each route is trouble with our own account, relay or
+// port. It then cannot tell whether a share of the mail still fails.
 func (rv *regionView) failsAtOwnEnd() bool {
 	return !slices.ContainsFunc(rv.scope.routes.Members(), func(route int) bool {
 		k := rv.scope.regions[rv.region].lanes[route].kind()
@@ -203,7 +204,8 @@ func (rv *regionView) standingResult(now time.Time) vote.Vote {
 	for _, route := range s.routes.Members() {
 		l := r.lanes[route]
 		switch k := l.kind(); {
-		case (k == arrived || k == absent) && now.Sub(r.arrived) <= stands+l.newest().allowance: // other mail may overtake a canary
+		case (k == arrived || k == absent) && now.Sub(r.arrived) <= stands+l.newest().allowance:
+			// Other mail may overtake a canary.
 			return vote.Vote{Opinion: vote.Up}
 		case k == outsiders && rv.isOnlySlow(l, now):
 			return vote.Vote{Opinion: vote.Up}

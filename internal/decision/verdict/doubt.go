@@ -141,13 +141,20 @@ const (
 	relapseGap   = 30 * time.Second
 )
 
-// watchForRelapse keeps sending a few canaries after a blockage that was too short to alert. The schedule alone would miss
-// most of the next interruption, so that the two would not add up.
+// watchForRelapse keeps sending a few canaries after a blockage that was too short to alert. The schedule alone would
+// miss most of the next interruption, so that the two would not add up.
 func (f *followUps) watchForRelapse(b *blockage, alertAfter time.Duration) {
 	s := f.scope
 	watched := s.samples[len(s.samples)-1].at.Sub(b.ended)
 	if b.until.Sub(b.from) < alertAfter && watched < s.timing.Scale(relapseWatch) && !s.isMinor() {
-		f.addDoubt(Doubt{Routes: s.routes, Regions: s.voters, Since: b.ended, MinGap: s.timing.Scale(relapseGap), Urgency: Sampling, Asker: -1})
+		f.addDoubt(Doubt{
+			Routes:  s.routes,
+			Regions: s.voters,
+			Since:   b.ended,
+			MinGap:  s.timing.Scale(relapseGap),
+			Urgency: Sampling,
+			Asker:   -1,
+		})
 	}
 }
 
@@ -293,7 +300,8 @@ func (f *followUps) isDecided(sh *share) bool {
 	if !sh.losingSince.IsZero() {
 		return length >= s.timing.Degraded
 	}
-	mayBeLosing := sh.spell.share(func(t trial) bool { return t.isLost() }) >= regionalLoss && len(sh.trials) < 4*recentTrials
+	mayBeLosing := sh.spell.share(func(t trial) bool { return t.isLost() }) >= regionalLoss &&
+		len(sh.trials) < 4*recentTrials
 	return sh.isFound && length >= s.timing.Degraded && !mayBeLosing
 }
 
@@ -323,7 +331,14 @@ func (f *followUps) doubtInconclusiveRoutes() {
 
 		if inconclusive != 0 {
 			gap := s.timing.Retry / time.Duration(inconclusive.Len())
-			f.addDoubt(Doubt{Routes: 1 << route, Regions: inconclusive, Since: since, MinGap: gap, Urgency: Recovering, Asker: askerOf(inconclusive)})
+			f.addDoubt(Doubt{
+				Routes:  1 << route,
+				Regions: inconclusive,
+				Since:   since,
+				MinGap:  gap,
+				Urgency: Recovering,
+				Asker:   askerOf(inconclusive),
+			})
 		}
 		for _, other := range s.routes.Members() {
 			if !accountSince.IsZero() && s.routes.Has(route) {

@@ -266,7 +266,14 @@ func (j *Judge) judgeDirection(now time.Time, d *direction, log *observation.Log
 // judgeTree judges the samples of a group's domains, first together and then each domain by itself.
 func (j *Judge) judgeTree(d *direction, samples [][]*sample, isContent bool, up above) (t tree) {
 	newScope := func(services []int) *scope {
-		s := &scope{monitor: j.monitor, group: d.group, timing: &j.timing, services: services, mailboxes: allMailboxes, isContent: isContent}
+		s := &scope{
+			monitor:   j.monitor,
+			group:     d.group,
+			timing:    &j.timing,
+			services:  services,
+			mailboxes: allMailboxes,
+			isContent: isContent,
+		}
 		if isContent {
 			s.timing = &j.contentTiming
 		}

@@ -290,7 +290,9 @@ func (w *walker) testableRoutes() (routes Set) {
 
 func (w *walker) finish() {
 	if r := w.current; r != nil && w.gap == len(w.results.arrivals) {
-		r.isOpen = slices.ContainsFunc(w.scope.routes.Members(), func(route int) bool { return w.results.lanes[route].kind().isFailure() })
+		r.isOpen = slices.ContainsFunc(w.scope.routes.Members(), func(route int) bool {
+			return w.results.lanes[route].kind().isFailure()
+		})
 	}
 	w.results.runs = slices.DeleteFunc(w.results.runs, func(r *run) bool { return r.failures == nil })
 }

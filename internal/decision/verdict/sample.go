@@ -130,7 +130,8 @@ func (j *Judge) readSamples(now time.Time, service int, all []*observation.Obser
 
 // isHiddenBy reports whether a canary was under way while its mailbox could not be read.
 func (c *sample) isHiddenBy(scan *observation.Observation) bool {
-	return scan.Region == c.Region && scan.Route == c.Route && scan.Variant == c.Variant && scan.Sent.Before(c.Known) && scan.Known.After(c.Sent)
+	return scan.Region == c.Region && scan.Route == c.Route && scan.Variant == c.Variant &&
+		scan.Sent.Before(c.Known) && scan.Known.After(c.Sent)
 }
 
 func sortSamples(samples []*sample) {

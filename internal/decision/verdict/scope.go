@@ -150,7 +150,9 @@ type above struct {
 func (s *scope) findAllShares(up above, doubts *[]Doubt) {
 	s.findShares()
 	isShared := func(sh *share) bool { return s.countParts(sh.evidence) >= min(len(s.parts), 3) }
-	s.shares = slices.DeleteFunc(s.shares, func(sh *share) bool { return !isShared(sh) && (len(s.services) > 1 || sh.isWhole) })
+	s.shares = slices.DeleteFunc(s.shares, func(sh *share) bool {
+		return !isShared(sh) && (len(s.services) > 1 || sh.isWhole)
+	})
 
 	// While the whole scope is in doubt, its domains or mailboxes ask for no follow-ups of their own. The canaries then go
 	// to others than the one that failed, which shows how far the trouble reaches.

@@ -86,7 +86,12 @@ func (s *scope) followSetup(working *scope, doubts *[]Doubt) {
 	}
 
 	s.followUp(doubts).addDoubt(Doubt{
-		Routes: s.routes, Regions: s.voters, Since: instant.Max(since, failures[0].at), MinGap: s.timing.Retry, Urgency: Following, Asker: -1,
+		Routes:  s.routes,
+		Regions: s.voters,
+		Since:   instant.Max(since, failures[0].at),
+		MinGap:  s.timing.Retry,
+		Urgency: Following,
+		Asker:   -1,
 	})
 
 	failures = slices.DeleteFunc(failures, func(c *sample) bool { return c.at.Before(since) })
@@ -105,11 +110,15 @@ func (s *scope) showsSetupTrouble(c *sample) bool {
 
 // failsAtOwnEnds reports whether our own account, relay or port stops the mail on all routes. That has its own ticket.
 func (s *scope) failsAtOwnEnds() bool {
-	return !slices.ContainsFunc(s.routes.Members(), func(route int) bool { return !s.isQuorum(s.regionsWhere(route, kind.isOwnEnd)) })
+	return !slices.ContainsFunc(s.routes.Members(), func(route int) bool {
+		return !s.isQuorum(s.regionsWhere(route, kind.isOwnEnd))
+	})
 }
 
 func (s *scope) hasSentSince(region int, t time.Time) bool {
-	return slices.ContainsFunc(s.routes.Members(), func(route int) bool { return !s.regions[region].lanes[route].sent.Before(t) })
+	return slices.ContainsFunc(s.routes.Members(), func(route int) bool {
+		return !s.regions[region].lanes[route].sent.Before(t)
+	})
 }
 
 // askAfterSetup asks for a new canary from each region whose newest result is still a failure from before the domain

@@ -172,7 +172,8 @@ func (s *scope) findShares() {
 	}
 }
 
-// isOutsidersFault answers whether a canary has failed at an outside provider's own servers, or was late because of them.
+// isOutsidersFault answers whether a canary has failed at an outside provider's own servers, or was late because of
+// them.
 func (s *scope) isOutsidersFault(c *sample) (isBad, isKnown bool) {
 	if c.kind == arrived {
 		return c.Excuse == excuse.Outside && c.Latency > s.slowOf(c), true

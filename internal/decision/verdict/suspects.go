@@ -106,7 +106,14 @@ func (f *followUps) askWitness(route int, since time.Time, share float64) {
 		f.askOnce(since, 1<<route, Suspecting, -1)
 		return
 	}
-	f.addDoubt(Doubt{Routes: 1 << route, Regions: f.scope.voters, Since: since, MinGap: f.scope.timing.Sample, Urgency: Sampling, Asker: -1})
+	f.addDoubt(Doubt{
+		Routes:  1 << route,
+		Regions: f.scope.voters,
+		Since:   since,
+		MinGap:  f.scope.timing.Sample,
+		Urgency: Sampling,
+		Asker:   -1,
+	})
 }
 
 // flowOf sums up what all regions know about a route: whether it works, or how it fails. Either answer takes a quorum,
@@ -236,7 +243,13 @@ func askAfterRecovery(directions []*scope, doubts *[]Doubt) {
 
 		for _, s := range directions {
 			if r := s.regions[region].openRun(); r != nil && recovered.After(r.last()) {
-				s.followUp(doubts).addDoubt(Doubt{Routes: s.routes, Regions: 1 << region, Since: recovered, Urgency: Suspecting, Asker: region})
+				s.followUp(doubts).addDoubt(Doubt{
+					Routes:  s.routes,
+					Regions: 1 << region,
+					Since:   recovered,
+					Urgency: Suspecting,
+					Asker:   region,
+				})
 			}
 		}
 	}

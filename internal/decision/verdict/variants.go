@@ -30,8 +30,8 @@ type Content struct {
 	Refusal *ContentRefusal // nil unless the sender refuses to send them
 }
 
-// ContentRefusal is a sender's refusal to accept content canaries, while it accepts plain ones. A relay does that if only
-// its usual address is verified. It says nothing about the domain.
+// ContentRefusal is a sender's refusal to accept content canaries, while it accepts plain ones. A relay does that if
+// only its usual address is verified. It says nothing about the domain.
 type ContentRefusal struct {
 	Route  string
 	Since  time.Time    // when the first refused canary was sent
@@ -49,7 +49,13 @@ type Mailbox struct {
 // listMailboxes returns a scope for each of the domain's mailboxes, or nil if it has only one.
 func (s *scope) listMailboxes() (parts []*scope) {
 	for mailbox := range s.service().Mailboxes {
-		parts = append(parts, &scope{monitor: s.monitor, group: s.group, timing: s.timing, services: s.services, mailboxes: 1 << mailbox})
+		parts = append(parts, &scope{
+			monitor:   s.monitor,
+			group:     s.group,
+			timing:    s.timing,
+			services:  s.services,
+			mailboxes: 1 << mailbox,
+		})
 	}
 	for _, c := range s.samples {
 		if parts != nil {

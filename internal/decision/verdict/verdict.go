@@ -126,7 +126,8 @@ func (b Ballot) IsFailing() bool { return !b.FailingSince.IsZero() }
 
 // isDoubting reports whether the region has had failures since its last arrival, but too few to vote that mail is down.
 func (b *Ballot) isDoubting() bool {
-	isInconclusive := b.Vote.Reason == vote.OwnAccount || b.Vote.Reason == vote.OutsideFails || b.Vote.Reason == vote.CannotReceive
+	isInconclusive := b.Vote.Reason == vote.OwnAccount || b.Vote.Reason == vote.OutsideFails ||
+		b.Vote.Reason == vote.CannotReceive
 	return b.Vote.Opinion == vote.Unsettled && !b.Vote.Last.IsZero() && !isInconclusive
 }
 

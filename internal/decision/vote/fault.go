@@ -64,7 +64,15 @@ func (f Fault) CanAffect(service int) bool {
 
 // PartName returns the component and its name, such as "mailbox inbox".
 func (f Fault) PartName() string {
-	prefixes := map[Part]string{PartControl: "control ", PartMailbox: "mailbox ", PartScan: "mailbox ", PartCleanup: "mailbox ", PartRoute: "route ", PartClue: "route ", PartPort: "port "}
+	prefixes := map[Part]string{
+		PartControl: "control ",
+		PartMailbox: "mailbox ",
+		PartScan:    "mailbox ",
+		PartCleanup: "mailbox ",
+		PartRoute:   "route ",
+		PartClue:    "route ",
+		PartPort:    "port ",
+	}
 	return prefixes[f.Part] + probes.Clean(f.Name)
 }
 
@@ -78,7 +86,8 @@ func (f Fault) String() string {
 			s = f.PartName() + " is full"
 		}
 	case PartAddress:
-		s = f.PartName() + ": test messages arrive only at a plus address, so a rule or the relay's suppression list stops the plain one"
+		s = f.PartName() +
+			": test messages arrive only at a plus address, so a rule or the relay's suppression list stops the plain one"
 	case PartCertificate:
 		return probes.Clean(f.Reason)
 	case PartRoute:
@@ -86,7 +95,8 @@ func (f Fault) String() string {
 	case PartSlow:
 		s = f.PartName() + " is slow"
 	case PartReserve:
-		s = "the daily limit on what " + f.PartName() + " has no reserve left for follow-up messages, so an alert would come later than usual"
+		s = "the daily limit on what " + f.PartName() +
+			" has no reserve left for follow-up messages, so an alert would come later than usual"
 	case PartCleanup:
 		s = "old test messages in " + f.PartName() + " cannot be deleted"
 	case PartPort:

@@ -43,7 +43,8 @@ func Mails() map[string][]byte {
 		"lines without name": Fill(mailer, "a\n"),
 		"folded field":       Fill(mailer+"To: a\n", " a\n"),
 		"encoded words":      Fill(mailer+"Subject: ", "=?utf-8?q?a?= =?x?b?"),
-		"marked subject":     Fill("Subject: "+strings.Repeat("[(*{", 900)+"Canary mail from r, 2000-01-01 00:00:00 UTC\r\n\r\n", "a"),
+		"marked subject": Fill("Subject: "+strings.Repeat("[(*{", 900)+
+			"Canary mail from r, 2000-01-01 00:00:00 UTC\r\n\r\n", "a"),
 		"comments":           Fill(mailer+"Content-Type: ", `(;"\`),
 		"dates":              Fill(mailer, "Date: 1 Jan 2000 0:0 x\r\n"),
 		"hops":               Fill(mailer, fmt.Sprintf("Received: from %s by %[1]s with %[1]s id %[1]s; 1 2 3 4 5\r\n", hop)),
@@ -64,9 +65,10 @@ func Mails() map[string][]byte {
 		"markup":             Fill(report+"Content-Type: text/html\r\n\r\n", "<br &amp;<a>"),
 		"replies":            Fill(mailer+"\r\n", "550 q\n"),
 		"long replies":       Fill(mailer+"\r\n", reply+"\r\n"),
-		"sentences":          Fill(mailer+"\r\n", strings.Repeat("account daily database ", 11)+strings.Repeat(nearTag, 9)+". "),
-		"statuses":           Fill(status, "Action: failed\r\nDiagnostic-Code: smtp; "+reply+"\r\n\r\n"),
-		"diagnostics":        Fill(status, "Diagnostic-Code: smtp; "+reply+reply+"\r\n"),
+		"sentences": Fill(mailer+"\r\n",
+			strings.Repeat("account daily database ", 11)+strings.Repeat(nearTag, 9)+". "),
+		"statuses":    Fill(status, "Action: failed\r\nDiagnostic-Code: smtp; "+reply+"\r\n\r\n"),
+		"diagnostics": Fill(status, "Diagnostic-Code: smtp; "+reply+reply+"\r\n"),
 	}
 }
 

@@ -1,5 +1,5 @@
-// Package stored checks the types that are written to disk. Their format must not depend on Go's names or on the order of
-// declarations, so that an edit of the source cannot change what old data means.
+// Package stored checks the types that are written to disk. Their format must not depend on Go's names or on the order
+// of declarations, so that an edit of the source cannot change what old data means.
 package stored
 
 import (

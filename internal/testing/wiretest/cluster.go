@@ -61,7 +61,13 @@ func Route(name string) roster.Route {
 
 // AddNode adds a node with its key and an address that nobody dials.
 func AddNode(r *roster.Roster, name string, role roster.Role, region string) {
-	r.Nodes = append(r.Nodes, roster.Node{Name: name, Role: role, Region: region, Key: Key(name).Public(), Address: name + ":7946"})
+	r.Nodes = append(r.Nodes, roster.Node{
+		Name:    name,
+		Role:    role,
+		Region:  region,
+		Key:     Key(name).Public(),
+		Address: name + ":7946",
+	})
 }
 
 // Cluster is the nodes of a roster. Hears selects the receivers of a node's report. Each report echoes
@@ -114,7 +120,13 @@ func (c *Cluster) SendReport(node string, votes ...wire.Vote) []byte {
 func (c *Cluster) Compose(node string, votes ...wire.Vote) []byte {
 	i := c.nodeIndex(node)
 	c.seq[i]++
-	r := wire.NodeState{Roster: c.hash, Boot: c.boot[i], Seq: c.seq[i], Wall: c.Now.Add(c.Skew[node]).UnixMilli(), Votes: slices.Clone(votes)}
+	r := wire.NodeState{
+		Roster: c.hash,
+		Boot:   c.boot[i],
+		Seq:    c.seq[i],
+		Wall:   c.Now.Add(c.Skew[node]).UnixMilli(),
+		Votes:  slices.Clone(votes),
+	}
 	for j := range c.Roster.Nodes {
 		if e, ok := c.heard[i][j]; ok {
 			r.Echo = append(r.Echo, e)

@@ -78,7 +78,9 @@ func (n *node) add(ctx context.Context, name string, dir bool, out *fuse.EntryOu
 	return inode
 }
 
-func (n *node) Create(ctx context.Context, name string, _, _ uint32, out *fuse.EntryOut) (*fs.Inode, fs.FileHandle, uint32, syscall.Errno) {
+func (n *node) Create(
+	ctx context.Context, name string, _, _ uint32, out *fuse.EntryOut,
+) (*fs.Inode, fs.FileHandle, uint32, syscall.Errno) {
 	return n.add(ctx, name, false, out), nil, 0, 0
 }
 
@@ -120,7 +122,9 @@ func (n *node) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) sy
 	return 0
 }
 
-func (n *node) Setattr(_ context.Context, _ fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) (errno syscall.Errno) {
+func (n *node) Setattr(
+	_ context.Context, _ fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut,
+) (errno syscall.Errno) {
 	if size, ok := in.GetSize(); ok {
 		errno = n.d.write(n.f, write{at: int64(size)})
 	}

@@ -57,7 +57,10 @@ type Key struct {
 func NewKey(notAfter time.Time) Key {
 	private := must(rsa.GenerateKey(rand.Reader, 1024))
 	template := &x509.Certificate{NotAfter: notAfter}
-	return Key{must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, template, template, &private.PublicKey, private)))), private}
+	return Key{
+		must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, template,
+			template, &private.PublicKey, private)))), private,
+	}
 }
 
 func must[T any](v T, err error) T {
@@ -85,7 +88,8 @@ const serviceAccount = "mailquorum@project.iam.gserviceaccount.com"
 
 // JSON returns the key as Google's console gives it.
 func (k Key) JSON(endpoint string) string {
-	return string(must(json.MarshalIndent(map[string]string{"type": "service_account", "client_email": serviceAccount, "client_id": "1234",
+	return string(must(json.MarshalIndent(map[string]string{"type": "service_account",
+		"client_email": serviceAccount, "client_id": "1234",
 		"private_key_id": thumbprint(k.Certificate), "private_key": k.privatePEM(), "token_uri": endpoint}, "", "  ")))
 }
 
@@ -121,19 +125,25 @@ func (a *Authority) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if strings.HasSuffix(r.URL.Path, "/authorize") {
 		code := rand.Text()
 		a.signIns.Store(code, r.Form)
-		http.Redirect(w, r, r.FormValue("redirect_uri")+"/?"+url.Values{"code": {code}, "state": r.Form["state"]}.Encode(), http.StatusFound)
+		http.Redirect(w, r, r.FormValue("redirect_uri")+"/?"+url.Values{"code": {code}, "state": r.Form["state"]}.Encode(),
+			http.StatusFound)
 		return
 	}
 	if code, number := a.checkGrant(r); code != "" {
 		// Echo the request, so that tests notice a secret in an error.
-		writeJSON(w, http.StatusBadRequest, map[string]any{"error": code, "error_codes": []int{number}, "error_description": fmt.Sprintf("AADSTS%d: %s", number, r.Form.Encode())})
+		writeJSON(w, http.StatusBadRequest, map[string]any{
+			"error":             code,
+			"error_codes":       []int{number},
+			"error_description": fmt.Sprintf("AADSTS%d: %s", number, r.Form.Encode()),
+		})
 		return
 	}
 	issue := func(lifetime time.Duration) string {
 		token := "token-" + rand.Text()
 		if roles := a.Roles.Load(); roles != nil {
 			encode := base64.RawURLEncoding.EncodeToString
-			token = encode([]byte(`{"typ":"JWT"}`)) + "." + encode(must(json.Marshal(map[string]any{"roles": *roles}))) + "." + token
+			token = encode([]byte(`{"typ":"JWT"}`)) + "." +
+				encode(must(json.Marshal(map[string]any{"roles": *roles}))) + "." + token
 		}
 		a.issued.Store(token, time.Now().Add(lifetime))
 		return token
@@ -166,7 +176,8 @@ func (a *Authority) checkGrant(r *http.Request) (code string, number int) {
 	case grant == "authorization_code":
 		stored, _ := a.signIns.LoadAndDelete(field("code"))
 		asked, _ := stored.(url.Values)
-		if asked.Get("code_challenge_method") != "S256" || asked.Get("code_challenge") != oauth2.S256ChallengeFromVerifier(field("code_verifier")) ||
+		if asked.Get("code_challenge_method") != "S256" ||
+			asked.Get("code_challenge") != oauth2.S256ChallengeFromVerifier(field("code_verifier")) ||
 			asked.Get("redirect_uri") != field("redirect_uri") {
 			return "invalid_grant", 501481
 		}
@@ -204,7 +215,8 @@ func (a *Authority) verifyJWT(r *http.Request, jwt, algorithm, keyField string) 
 		parts = append(parts, must(base64.RawURLEncoding.DecodeString(part)))
 	}
 	var header map[string]string
-	if len(parts) != 3 || json.Unmarshal(parts[0], &header) != nil || json.Unmarshal(parts[1], &c) != nil || header["alg"] != algorithm {
+	if len(parts) != 3 || json.Unmarshal(parts[0], &header) != nil ||
+		json.Unmarshal(parts[1], &c) != nil || header["alg"] != algorithm {
 		return c, false
 	}
 	stored, ok := a.keys.Load(header[keyField])
@@ -217,7 +229,8 @@ func (a *Authority) verifyJWT(r *http.Request, jwt, algorithm, keyField string) 
 	if algorithm == "PS256" {
 		err = rsa.VerifyPSS(public, crypto.SHA256, digest[:], parts[2], &rsa.PSSOptions{SaltLength: sha256.Size})
 	}
-	return c, err == nil && now < cert.NotAfter.Unix() && c.Aud == "https://"+r.Host+r.URL.Path && max(c.Iat, c.Nbf) <= now && now < c.Exp && c.Exp-c.Iat <= 600
+	return c, err == nil && now < cert.NotAfter.Unix() && c.Aud == "https://"+r.Host+r.URL.Path &&
+		max(c.Iat, c.Nbf) <= now && now < c.Exp && c.Exp-c.Iat <= 600
 }
 
 func writeJSON(w http.ResponseWriter, status int, v any) {

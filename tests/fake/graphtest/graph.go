@@ -147,7 +147,8 @@ func (t *Tenant) handle(method, path string, h http.HandlerFunc) {
 }
 
 // Unconvertible is a mail that Graph lists, but never returns as MIME (LogicLabs-OU/OpenArchiver, issue 487).
-const Unconvertible = "From: someone@elsewhere.test\r\nContent-Type: application/pkcs7-mime; smime-type=signed-data\r\n\r\nMIAGCSqG\r\n"
+const Unconvertible = "From: someone@elsewhere.test\r\nContent-Type: " +
+	"application/pkcs7-mime; smime-type=signed-data\r\n\r\nMIAGCSqG\r\n"
 
 func (t *Tenant) getMIME(w http.ResponseWriter, r *http.Request) {
 	mime := t.messages[r.PathValue("id")].mime
@@ -174,7 +175,9 @@ func WriteError(w http.ResponseWriter, r *http.Request, status int, code string)
 	if status == http.StatusTooManyRequests {
 		w.Header().Set("Retry-After", "90")
 	}
-	writeJSON(w, status, map[string]any{"error": map[string]string{"code": code, "message": "refused " + r.Header.Get("Authorization")}})
+	writeJSON(w, status, map[string]any{
+		"error": map[string]string{"code": code, "message": "refused " + r.Header.Get("Authorization")},
+	})
 }
 
 // Intercept passes each call of Graph to f first, which reports whether it answered. nil ends that.
@@ -249,7 +252,8 @@ func (t *Tenant) sendMail(w http.ResponseWriter, r *http.Request) {
 	case "alter":
 		mime = append(mime, "-- \r\nScanned by switch\r\n"...)
 	case "bounce":
-		mime = mailsim.BounceLikeExchange(mime, "550 5.1.10 RESOLVER.ADR.RecipientNotFound; Recipient not found by SMTP address lookup")
+		mime = mailsim.BounceLikeExchange(mime,
+			"550 5.1.10 RESOLVER.ADR.RecipientNotFound; Recipient not found by SMTP address lookup")
 	case "over-limit":
 		mime = mailsim.BounceLikeGmail(mime)
 	case "return":
@@ -310,7 +314,8 @@ func receivedField(by string) []byte {
 
 func (t *Tenant) deliverAfter(d time.Duration, folder string, mime []byte) {
 	time.AfterFunc(d, func() {
-		t.Put(folder, slices.Concat(receivedField("store"), []byte("Authentication-Results: spf=pass smtp.mailfrom=provider.test; dkim=none\r\n"), mime))
+		t.Put(folder, slices.Concat(receivedField("store"),
+			[]byte("Authentication-Results: spf=pass smtp.mailfrom=provider.test; dkim=none\r\n"), mime))
 	})
 }
 
@@ -344,7 +349,10 @@ func (t *Tenant) listChanges(w http.ResponseWriter, r *http.Request) {
 	if next < len(t.changes) {
 		link, parameter = "@odata.nextLink", "$skiptoken"
 	}
-	writeJSON(w, http.StatusOK, map[string]any{"value": page, link: fmt.Sprintf("https://%s%s?%s=%d-%d-%d", r.Host, r.URL.Path, parameter, epoch, next, began)})
+	writeJSON(w, http.StatusOK, map[string]any{
+		"value": page,
+		link:    fmt.Sprintf("https://%s%s?%s=%d-%d-%d", r.Host, r.URL.Path, parameter, epoch, next, began),
+	})
 }
 
 // ExpireLinks makes the tenant forget all delta queries.

@@ -51,7 +51,8 @@ func (m Mode) forMail(raw []byte, r recipient) Mode {
 }
 
 // attachment matches the first attached part. Its groups are the part's header and its content.
-var attachment = regexp.MustCompile(`(?m)^(Content-Type: .*\r\nContent-Disposition: attachment.*\r\n(?:.+\r\n)*?)\r\n((?:[^-].*\n)*)`)
+var attachment = regexp.MustCompile(
+	`(?m)^(Content-Type: .*\r\nContent-Disposition: attachment.*\r\n(?:.+\r\n)*?)\r\n((?:[^-].*\n)*)`)
 
 // HasAttachment reports whether a mail has an attachment, written as canaries write it.
 func HasAttachment(raw []byte) bool { return attachment.Match(raw) }

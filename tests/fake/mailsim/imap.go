@@ -234,7 +234,9 @@ func (s *imapSession) Select(folder string, options *imap.SelectOptions) (*imap.
 }
 
 // Store changes flags and wakes the account's idle sessions.
-func (s *imapSession) Store(w *imapserver.FetchWriter, numSet imap.NumSet, flags *imap.StoreFlags, options *imap.StoreOptions) error {
+func (s *imapSession) Store(
+	w *imapserver.FetchWriter, numSet imap.NumSet, flags *imap.StoreFlags, options *imap.StoreOptions,
+) error {
 	defer s.a.notify()
 	return s.UserSession.Store(w, numSet, flags, options)
 }

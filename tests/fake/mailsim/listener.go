@@ -25,7 +25,9 @@ type listener struct {
 	closed bool
 }
 
-func openListener(listen func(string) (net.Listener, error), address string, cfg *tls.Config, b *freezer, running *sync.WaitGroup) (*listener, error) {
+func openListener(
+	listen func(string) (net.Listener, error), address string, cfg *tls.Config, b *freezer, running *sync.WaitGroup,
+) (*listener, error) {
 	ln := &listener{listen: listen, tls: cfg, freezer: b, running: running, conns: map[*serverConn]struct{}{}}
 	ln.change.L = &ln.mu
 

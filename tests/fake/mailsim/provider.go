@@ -33,11 +33,12 @@ type User struct{ Name, Password string }
 // ProviderConfig configures a provider. An empty address disables that service, and port 0
 // picks a port.
 type ProviderConfig struct {
-	Listen  func(address string) (net.Listener, error) // nil: TCP of this machine
-	Host    string                                     // own name, in greetings and certificate; default "mail." + Domain
-	Domain  string                                     // of its users; default "provider.test"
-	Aliases []string                                   // further domains, in which the same users have addresses and logins
-	Relay   *Relay                                     // nil: it refuses mail for other domains
+	Listen func(address string) (net.Listener, error) // nil: TCP of this machine
+	Host   string                                     // own name, in greetings and certificate; default "mail." + Domain
+	Domain string                                     // of its users; default "provider.test"
+	// Further domains, in which the same users have addresses and logins.
+	Aliases []string
+	Relay   *Relay // nil: it refuses mail for other domains
 
 	SMTPS      string // submission over TLS, usually port 465
 	Submission string // submission with STARTTLS, usually port 587

@@ -299,7 +299,8 @@ func (p *Provider) formatBounce(e *entry, remote string, reply *smtp.SMTPError, 
 		fmt.Fprintf(&b, "--%s--\r\n", boundary)
 		return b.Bytes()
 	}
-	fmt.Fprintf(&b, "--%s\r\nContent-Description: Undelivered Message Headers\r\nContent-Type: text/rfc822-headers\r\n\r\n%s\r\n\r\n--%s--\r\n",
+	fmt.Fprintf(&b, "--%s\r\nContent-Description: Undelivered Message Headers\r\nContent-Type: "+
+		"text/rfc822-headers\r\n\r\n%s\r\n\r\n--%s--\r\n",
 		boundary, header, boundary)
 	return b.Bytes()
 }

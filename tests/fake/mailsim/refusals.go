@@ -74,7 +74,8 @@ func (r *refusals) ignoresExpunge() bool {
 	return r.keepsMail
 }
 
-// RefuseIMAPLogins answers every IMAP login with NO, a response code unless that is empty, and a text. An empty text ends that.
+// RefuseIMAPLogins answers every IMAP login with NO, a response code unless that is empty, and a text. An empty text
+// ends that.
 func (r *refusals) RefuseIMAPLogins(code imap.ResponseCode, text string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -199,5 +199,6 @@ func (p *Provider) stampAttempt(e entry) []byte {
 	if !p.stampsAttempts {
 		return e.raw
 	}
-	return fmt.Appendf(nil, "Received: by out7.%s with SMTP id %s; %s\r\n%s", p.cfg.Domain, e.id, time.Now().Format(time.RFC1123Z), e.raw)
+	return fmt.Appendf(nil, "Received: by out7.%s with SMTP id %s; %s\r\n%s",
+		p.cfg.Domain, e.id, time.Now().Format(time.RFC1123Z), e.raw)
 }

@@ -84,7 +84,11 @@ func (s *smtpSession) Mail(from string, opts *smtp.MailOptions) error {
 		return smtp.ErrAuthRequired
 	}
 	if s.p.isSenderRefused(from) {
-		return &smtp.SMTPError{Code: 554, EnhancedCode: smtp.NoEnhancedCode, Message: "Message rejected: Email address is not verified"}
+		return &smtp.SMTPError{
+			Code:         554,
+			EnhancedCode: smtp.NoEnhancedCode,
+			Message:      "Message rejected: Email address is not verified",
+		}
 	}
 	s.from = from
 	s.id = opts.EnvelopeID

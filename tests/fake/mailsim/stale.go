@@ -36,7 +36,8 @@ func (s *imapSession) visibleNext(folder string) (next imap.UID, isStale bool) {
 	if s.next == nil {
 		s.next = map[string]imap.UID{}
 	}
-	if status, err := s.a.user.Status(folder, &imap.StatusOptions{UIDNext: true}); err == nil && (!isStale || s.next[folder] == 0) {
+	if status, err := s.a.user.Status(folder, &imap.StatusOptions{UIDNext: true}); err == nil &&
+		(!isStale || s.next[folder] == 0) {
 		s.next[folder] = status.UIDNext
 	}
 	return s.next[folder], isStale

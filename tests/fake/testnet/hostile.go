@@ -170,7 +170,9 @@ func HostileSMTP() []Hostile {
 			Hostile{"silence at " + name, hostileSMTP(at, stopReplying)},
 			Hostile{"hangs up at " + name, hostileSMTP(at, hangUp)},
 		)
-		for i, reply := range []string{"999 what\r\n", "abc\r\n", "25\r\n", "250-a\r\n251 b\r\n", "\r\n", "-1 x\r\n", "250", "\x00\x00\x00\n"} {
+		for i, reply := range []string{
+			"999 what\r\n", "abc\r\n", "25\r\n", "250-a\r\n251 b\r\n", "\r\n", "-1 x\r\n", "250", "\x00\x00\x00\n",
+		} {
 			list = append(list, Hostile{fmt.Sprintf("nonsense %d at %s", i, name), hostileSMTP(at, sendText(reply))})
 		}
 	}
@@ -250,7 +252,10 @@ func HostileIMAP() []Hostile {
 		{"literal in a trickle", hostileIMAP("UID", sendSlowly(fetch+"{1000}\r\n", "x", time.Second))},
 		{"literals without end", hostileIMAP("UID", sendFlood("", fetch+"{1}\r\nx)\r\n"))},
 		{"literal where none belongs", hostileIMAP("UID", sendFlood("* 1 FETCH (FLAGS ({1000000}\r\n", "A"))},
-		{"header of 100,000 lines", hostileIMAP("UID", sendFlood(fetch+"{7000000}\r\n", "X-Header: "+strings.Repeat("z", 58)+"\r\n"))},
+		{
+			"header of 100,000 lines", hostileIMAP("UID",
+				sendFlood(fetch+"{7000000}\r\n", "X-Header: "+strings.Repeat("z", 58)+"\r\n")),
+		},
 		{"flags without end", hostileIMAP("UID", sendFlood("", "* 1 FETCH (FLAGS (\\Seen))\r\n"))},
 		{"search without end", hostileIMAP("UID", sendFlood("* SEARCH", " 1"))},
 		{"unknown response", hostileIMAP("UID", sendText("* VANISHED 1:4\r\nTAG OK done\r\n"))},

@@ -46,7 +46,10 @@ func ServeDNS(l net.Listener, names map[string][]string) (stop func()) {
 // of tests that resolve names in a bubble: a channel made in one bubble cannot be used
 // outside it.
 func ReadyDNS() {
-	r := net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }}
+	r := net.Resolver{
+		PreferGo: true,
+		Dial:     func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed },
+	}
 	_, _ = r.LookupNS(context.Background(), ".") // both fail
 	_, _ = r.LookupHost(context.Background(), "a.test.")
 }
@@ -62,7 +65,10 @@ func answerDNS(question []byte, names map[string][]string) ([]byte, error) {
 		name = strings.TrimSuffix(name, ".")
 	}
 	values, known := names[name]
-	m = dnsmessage.Message{Header: dnsmessage.Header{ID: m.ID, Response: true, RecursionAvailable: true}, Questions: m.Questions}
+	m = dnsmessage.Message{
+		Header:    dnsmessage.Header{ID: m.ID, Response: true, RecursionAvailable: true},
+		Questions: m.Questions,
+	}
 	if !known {
 		m.RCode = dnsmessage.RCodeNameError
 	}
@@ -90,7 +96,10 @@ func answerDNS(question []byte, names map[string][]string) ([]byte, error) {
 		default:
 			continue
 		}
-		m.Answers = append(m.Answers, dnsmessage.Resource{Header: dnsmessage.ResourceHeader{Name: q.Name, Type: q.Type, Class: q.Class, TTL: 60}, Body: body})
+		m.Answers = append(m.Answers, dnsmessage.Resource{
+			Header: dnsmessage.ResourceHeader{Name: q.Name, Type: q.Type, Class: q.Class, TTL: 60},
+			Body:   body,
+		})
 	}
 	return m.Pack()
 }

@@ -30,7 +30,8 @@ Held mail is held in both directions. The targets are for inbound mail.
 			target = fmt.Sprintf("none, and not up (%.1f were)", in.Up)
 		}
 
-		fmt.Printf("| %s | %.1f (%g to %g) | %.1f | %.1f | %.1f | %s |\n", t.Name, in.Down, in.Least, in.Most, in.Degraded, in.Unknown, out.Down, target)
+		fmt.Printf("| %s | %.1f (%g to %g) | %.1f | %.1f | %.1f | %s |\n",
+			t.Name, in.Down, in.Least, in.Most, in.Degraded, in.Unknown, out.Down, target)
 		want(t.IsMet(in), "%s: %.1f minutes of downtime", t.Name, in.Down)
 	}
 
@@ -43,7 +44,11 @@ func printHealthyMonths(name string, n int) {
 	for i := range n {
 		for direction, m := range sim.HealthyMonth("", *seed+uint64(i)) {
 			w := worst[direction]
-			worst[direction] = sim.Minutes{Down: max(w.Down, m.Down), Degraded: max(w.Degraded, m.Degraded), Unknown: max(w.Unknown, m.Unknown)}
+			worst[direction] = sim.Minutes{
+				Down:     max(w.Down, m.Down),
+				Degraded: max(w.Degraded, m.Degraded),
+				Unknown:  max(w.Unknown, m.Unknown),
+			}
 		}
 	}
 
@@ -53,5 +58,6 @@ func printHealthyMonths(name string, n int) {
 	}
 
 	in := worst[roster.Inbound]
-	fmt.Printf("| %s | %g | %g | %g | %g | %s |\n", name, in.Down, in.Degraded, in.Unknown, worst[roster.Outbound].Down, target)
+	fmt.Printf("| %s | %g | %g | %g | %g | %s |\n",
+		name, in.Down, in.Degraded, in.Unknown, worst[roster.Outbound].Down, target)
 }

@@ -46,7 +46,8 @@ func (f *fates) add(story *scenario.Scenario, plays, alerted, ticketed int) {
 }
 
 func (f *fates) print(kind string) {
-	fmt.Printf("| %s | %d | %d | %d | %d | %d |\n", kind, f.alert+f.ticket+f.notice+f.unseen, f.alert, f.ticket, f.notice, f.unseen)
+	fmt.Printf("| %s | %d | %d | %d | %d | %d |\n",
+		kind, f.alert+f.ticket+f.notice+f.unseen, f.alert, f.ticket, f.notice, f.unseen)
 }
 
 func printIncidents() {
@@ -79,7 +80,8 @@ func printIncidents() {
 	total.print("all")
 
 	fmt.Print("\nHere is each of them, and some partial faults that are made up.\n\n",
-		"| incident | kind | plays with an alert | first alert after | plays with only a ticket | first ticket after |\n|---|---|---|---|---|---|\n", rows.String())
+		"| incident | kind | plays with an alert | first alert after | plays with only a ticket "+
+			"| first ticket after |\n|---|---|---|---|---|---|\n", rows.String())
 }
 
 // splitByNotification returns the trials with an alert, and those with only a ticket.

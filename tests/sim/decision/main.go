@@ -57,7 +57,8 @@ func isChosen(name string) bool { return regexp.MustCompile(*only).MatchString(n
 
 const introduction = `# The decision, measured
 
-` + "`make sim`" + ` writes this page (-trials %d -days %d -seed %d), and fails if a target is missed. ` + "`make stories`" + ` plays a few trials of each.
+` + "`make sim`" + ` writes this page (-trials %d -days %d -seed %d), and fails if a target is missed. ` +
+	"`make stories`" + ` plays a few trials of each.
 [design/verdict.md](design/verdict.md) explains the rules.
 
 The simulator runs the agents' and coordinators' own logic. Unless a row says otherwise, the monitor has the README's file: three regions, one domain behind a gateway,
@@ -81,7 +82,8 @@ const caveats = `
 - The mesh never splits here. The stories and the cluster tests have that. Who is named is in [design/blame.md](design/blame.md).
 `
 
-const faultsHeader = "| fault | known | alerts | alerted after | tickets | first ticket after | names the right cause | closed | target |\n|---|---|---|---|---|---|---|---|---|\n"
+const faultsHeader = "| fault | known | alerts | alerted after | tickets | first ticket after | " +
+	"names the right cause | closed | target |\n|---|---|---|---|---|---|---|---|---|\n"
 
 // printRows prints a table with those of the targets that are chosen.
 func printRows(targets []sim.Target, n int) {
@@ -117,14 +119,16 @@ The minutes of downtime are [further down](#downtime).
 		all := t.Play(*seed, n)
 		mean, p95 := all.Times(sim.Alerted, t.Lasts)
 		early := slices.DeleteFunc(slices.Clone(all), func(t sim.Trial) bool { return !t.IsResolvedEarly })
-		fmt.Printf("| %s | %s (%s) | %.2f | %d | %s |\n", t.Name, clock(mean), clock(p95), all.Mean(sim.Alerts), len(early), describeTarget(t))
+		fmt.Printf("| %s | %s (%s) | %.2f | %d | %s |\n",
+			t.Name, clock(mean), clock(p95), all.Mean(sim.Alerts), len(early), describeTarget(t))
 		checkTarget(t, all)
 	}
 }
 
 func printOtherMonitors() {
 	n := max(1, *trials/2)
-	fmt.Printf("\n## Two outside accounts\n\nTwo mailboxes at other providers replace the relay and the regions' port 25. Each row has %d trials.\n\n", n)
+	fmt.Printf("\n## Two outside accounts\n\nTwo mailboxes at other providers replace "+
+		"the relay and the regions' port 25. Each row has %d trials.\n\n", n)
 	printRows(sim.TwoAccountTargets(), n)
 
 	fmt.Printf("\n## One host\n\nThis is the README's file with a single region. Each row has %d trials.\n\n", n)
@@ -133,7 +137,8 @@ func printOtherMonitors() {
 
 func printVariants() {
 	n := max(1, *trials/2)
-	fmt.Printf("\n## Content, and several mailboxes\n\nA sandbox delays the test messages with a link and an attachment by its median, and one in 20 by nearly three times that. Each row has %d trials.\n\n", n)
+	fmt.Printf("\n## Content, and several mailboxes\n\nA sandbox delays the test messages with a link and an attachment "+
+		"by its median, and one in 20 by nearly three times that. Each row has %d trials.\n\n", n)
 	printRows(sim.VariantTargets(), n)
 }
 
@@ -222,9 +227,11 @@ The provider works all the time. Each region's own network fails once a day for 
 	want(y.Alerts == 0 && y.Tickets <= 6*((*days+364)/365), "healthy years: %d alerts, %d tickets", y.Alerts, y.Tickets)
 
 	slow := sim.Healthy("sandbox 5m\nmailboxes 8", *seed, *days)
-	fmt.Printf("| the same with eight mailboxes and a sandbox of 5 minutes | %d; %d; %d, and %d of those about content or a mailbox | no alert; none of those |\n",
+	fmt.Printf("| the same with eight mailboxes and a sandbox of 5 minutes | %d; "+
+		"%d; %d, and %d of those about content or a mailbox | no alert; none of those |\n",
 		slow.Incidents, slow.Alerts, slow.Tickets, slow.VariantTickets)
-	want(slow.Alerts == 0 && slow.VariantTickets == 0, "healthy years with a sandbox: %d alerts, %d tickets", slow.Alerts, slow.VariantTickets)
+	want(slow.Alerts == 0 && slow.VariantTickets == 0, "healthy years with a sandbox: %d alerts, %d tickets",
+		slow.Alerts, slow.VariantTickets)
 
 	two := sim.Healthy("outside 2", *seed, *days)
 	fmt.Printf("| the same with two outside accounts | %d; %d; %d | no alert |\n", two.Incidents, two.Alerts, two.Tickets)
@@ -250,7 +257,8 @@ minutes of slow mail can be missed.
 `)
 	replay := func(name, setup, provider string) sim.Year {
 		y := sim.Replay(setup, provider, *seed)
-		fmt.Printf("| %s | %d | %d | %d | %d of %d |\n", name, y.Incidents, y.Alerts, y.Tickets, y.Blockages-y.Missed, y.Blockages)
+		fmt.Printf("| %s | %d | %d | %d | %d of %d |\n",
+			name, y.Incidents, y.Alerts, y.Tickets, y.Blockages-y.Missed, y.Blockages)
 		want(y.Alerts <= 10, "replay of %s: %d alerts", name, y.Alerts)
 		return y
 	}
@@ -263,7 +271,8 @@ minutes of slow mail can be missed.
 
 func printDomains() {
 	n := max(min(*trials, 20), *trials/10) // fewer miss the targets by chance
-	fmt.Printf("\n## Many domains\n\nAll are behind one gateway, and share the relay. Each row has %d trials.\n\n%s", n, faultsHeader)
+	fmt.Printf("\n## Many domains\n\nAll are behind one gateway, and share the relay. Each row has %d trials.\n\n%s",
+		n, faultsHeader)
 	for _, t := range sim.DomainTargets() {
 		printRow(t, n)
 	}
@@ -271,8 +280,10 @@ func printDomains() {
 
 func printBounces() {
 	n := max(1, *trials/10)
-	fmt.Printf("\n## Hard bounces at the relay\n\nThe gateway refuses all inbound mail. Amazon SES reviews an account at which 5 %% of the messages bounce. Each row has %d trials.\n\n", n)
-	fmt.Print("| the refusal lasts | with 554 5.0.0 | with 550 5.1.1, after which the relay suppresses the address |\n|---|---|---|\n")
+	fmt.Printf("\n## Hard bounces at the relay\n\nThe gateway refuses all inbound mail. "+
+		"Amazon SES reviews an account at which 5 %% of the messages bounce. Each row has %d trials.\n\n", n)
+	fmt.Print("| the refusal lasts | with 554 5.0.0 | with 550 5.1.1, " +
+		"after which the relay suppresses the address |\n|---|---|---|\n")
 	for _, lasts := range []time.Duration{6 * time.Minute, 3 * time.Hour} {
 		count := func(reply string) float64 {
 			c := sim.Case{Fault: "all:inbound bounce " + reply, Lasts: lasts, Watch: time.Hour}
@@ -305,7 +316,8 @@ These are shorter than the time between two test messages, or affect few of them
 		all := t.Play(*seed, n)
 		alerted, ticketed := splitByNotification(all)
 		fmt.Printf("| %s | %d | %s | %d | %s | %d | %.2f; %.2f |\n", t.Name, len(alerted), meanTime(alerted, sim.Alerted),
-			len(ticketed), meanTime(ticketed, sim.Ticketed), n-len(alerted)-len(ticketed), all.Mean(sim.Alerts), all.Mean(sim.Tickets))
+			len(ticketed), meanTime(ticketed, sim.Ticketed), n-len(alerted)-len(ticketed),
+			all.Mean(sim.Alerts), all.Mean(sim.Tickets))
 		checkTarget(t, all)
 	}
 }

@@ -26,7 +26,8 @@ type tale struct {
 	name    string       // of its story and its documents
 	remarks []api.Remark // that people made
 
-	// isUnreachable is set if the gateway took no mail, so that it waited at the senders. Otherwise it waited at the gateway.
+	// isUnreachable is set if the gateway took no mail, so that it waited at the senders. Otherwise it waited at the
+	// gateway.
 	isUnreachable bool
 }
 
@@ -36,10 +37,21 @@ var stories embed.FS
 // tales are the stories in docs/examples.
 var tales = []tale{
 	{name: "mimecast-2013", isUnreachable: true, remarks: []api.Remark{
-		{Kind: api.ProviderConfirmed, Incident: "delivery/mimecast/1", At: time.Date(2013, 5, 16, 12, 15, 0, 0, time.UTC), Author: "jane", Text: "first post on Twitter"},
 		{
-			Kind: api.Responsible, Incident: "delivery/mimecast/1", At: time.Date(2013, 5, 16, 14, 25, 0, 0, time.UTC), Author: "jane",
-			Provider: "mimecast", ProviderKind: roster.Gateway, Text: "Mimecast has admitted a failure of network hardware in its UK data centre.",
+			Kind:     api.ProviderConfirmed,
+			Incident: "delivery/mimecast/1",
+			At:       time.Date(2013, 5, 16, 12, 15, 0, 0, time.UTC),
+			Author:   "jane",
+			Text:     "first post on Twitter",
+		},
+		{
+			Kind:         api.Responsible,
+			Incident:     "delivery/mimecast/1",
+			At:           time.Date(2013, 5, 16, 14, 25, 0, 0, time.UTC),
+			Author:       "jane",
+			Provider:     "mimecast",
+			ProviderKind: roster.Gateway,
+			Text:         "Mimecast has admitted a failure of network hardware in its UK data centre.",
 		},
 	}},
 	{name: "reflexion", remarks: []api.Remark{
@@ -50,7 +62,14 @@ var tales = []tale{
 
 // confirmReflexion is the click with which an administrator confirms what the Received fields suggest.
 func confirmReflexion(incident string, at time.Time) api.Remark {
-	return api.Remark{Kind: api.Responsible, Incident: incident, At: at, Author: "jane", Provider: "reflexion", ProviderKind: roster.Gateway}
+	return api.Remark{
+		Kind:         api.Responsible,
+		Incident:     incident,
+		At:           at,
+		Author:       "jane",
+		Provider:     "reflexion",
+		ProviderKind: roster.Gateway,
+	}
 }
 
 // example is a document with the name of its file.
@@ -130,9 +149,17 @@ func (t tale) buildStore(s *scenario.Scenario, r *scenario.Result) *store.Store 
 			in.Voted = firstDownVote(s, r, in)
 		}
 		st.Note(store.Change{Incident: &in, Events: coordinator.TimelineEvents(n.Transition)})
-		if action := map[incident.TransitionKind]store.Action{incident.TransitionOpened: store.Trigger, incident.TransitionLasting: store.Trigger, incident.TransitionClosed: store.Resolve}[n.Kind]; n.IsAlert && action != "" {
+		if action := map[incident.TransitionKind]store.Action{
+			incident.TransitionOpened:  store.Trigger,
+			incident.TransitionLasting: store.Trigger,
+			incident.TransitionClosed:  store.Resolve,
+		}[n.Kind]; n.IsAlert && action != "" {
 			st.Note(store.Change{Receipts: []store.Receipt{{State: store.Sent, Attempt: 1, At: n.At.Add(time.Second),
-				ReceiptID: store.ReceiptID{JobID: store.JobID{Alert: n.Alert, Action: action}, Destination: "pagerduty", Coordinator: s.Roster.Coordinators()[0].Name}}}})
+				ReceiptID: store.ReceiptID{
+					JobID:       store.JobID{Alert: n.Alert, Action: action},
+					Destination: "pagerduty",
+					Coordinator: s.Roster.Coordinators()[0].Name,
+				}}}})
 		}
 	}
 	meter := r.NewMeter()
@@ -185,7 +212,8 @@ func moveWaitsToSenders(r *scenario.Result) {
 // firstDownVote is when the first region voted down.
 func firstDownVote(s *scenario.Scenario, r *scenario.Result, in api.Incident) time.Time {
 	for _, v := range r.Votes {
-		if slices.Contains(in.Services, s.Roster.Services[v.Service].Name) && v.Opinion.String() == "down" && !v.At.Before(in.Onset) {
+		if slices.Contains(in.Services, s.Roster.Services[v.Service].Name) &&
+			v.Opinion.String() == "down" && !v.At.Before(in.Onset) {
 			return v.At
 		}
 	}
@@ -207,7 +235,8 @@ func incidentReport(s *scenario.Scenario, r *scenario.Result, in api.Incident) a
 	out := a.BuildReport(voters)
 	out.Cluster, out.Node, out.Now = s.Roster.Cluster, s.Roster.Coordinators()[0].Name, s.End
 	timing := s.Roster.Timing.WithDefaults()
-	out.Quorum, out.Interval, out.Deadline = roster.QuorumSize(len(voters)), s.Roster.IntervalOf(in.Services...), timing.Deadline
+	out.Quorum, out.Interval, out.Deadline = roster.QuorumSize(
+		len(voters)), s.Roster.IntervalOf(in.Services...), timing.Deadline
 	return out
 }
 
@@ -253,7 +282,9 @@ func madeUpContract() sla.Rule {
 }
 
 // readPeriod returns a service's canaries in [from, to), or more. Outside the story, all are delivered.
-func readPeriod(s *scenario.Scenario, r *scenario.Result, service roster.Service, from, to time.Time) (p []downtime.Canary) {
+func readPeriod(
+	s *scenario.Scenario, r *scenario.Result, service roster.Service, from, to time.Time,
+) (p []downtime.Canary) {
 	lastWhole := s.End.Add(-time.Minute) // later canaries may still be on their way
 	p = slices.Clone(r.History(service.Name, s.Begin, lastWhole))
 
@@ -263,7 +294,12 @@ func readPeriod(s *scenario.Scenario, r *scenario.Result, service roster.Service
 		route := service.Routes[(turn%len(regions)+turn/len(regions))%service.TurnRoutes()]
 		if at.Before(s.Begin) || !at.Before(lastWhole) {
 			delivered := downtime.Result{Outcome: probes.Delivered}
-			p = append(p, downtime.Canary{Region: regions[turn%len(regions)].Name, Route: route.Name, Sent: at, Result: delivered})
+			p = append(p, downtime.Canary{
+				Region: regions[turn%len(regions)].Name,
+				Route:  route.Name,
+				Sent:   at,
+				Result: delivered,
+			})
 		}
 	}
 
