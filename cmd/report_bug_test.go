@@ -4,7 +4,11 @@ import (
 	"archive/zip"
 	"io/fs"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
+
+	"mailquorum/tests/fake/mailsim"
 )
 
 func TestABugReportFromInit(t *testing.T) {
@@ -33,4 +37,20 @@ func TestABugReportFromInit(t *testing.T) {
 	}
 	h.wantPresent(text, "interval: 2s", "domain-1-internal")
 	h.wantAbsent(text, "planted", "provider.test", "127.0.0.1", "ca.pem")
+}
+
+func TestABugReportPrintsEachReplyOnce(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.addToFile(fastTiming)
+	h.provider.Set(mailsim.Reject)
+	h.start()
+	h.await("incidents", "delivery/")
+
+	out := h.want(exitOK, "report bug", "these replies and errors are free text")
+	_, list, _ := strings.Cut(out, "was not recognized.\n\n")
+	lines := slices.Collect(strings.Lines(list))
+	if len(lines) == 0 || len(lines) > 3 {
+		t.Errorf("after several refusals for one reason, the command lists %q, want that reply and little else", lines)
+	}
 }

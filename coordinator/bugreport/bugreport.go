@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"text/template"
@@ -73,6 +74,7 @@ type report struct {
 	Tallies     map[string]*tally // by kind of mail, region and result, with placeholders
 	HasMessages map[string]bool   // by region
 	Damaged     int
+	Replies     map[string]string // the distinct replies and errors, with placeholders, by their words
 
 	IsHistoryUnreadable bool
 
@@ -95,6 +97,7 @@ func Build(facts Facts) ([]byte, error) {
 		Facts:       facts,
 		Tallies:     map[string]*tally{},
 		HasMessages: map[string]bool{},
+		Replies:     map[string]string{},
 		masker:      newMasker(),
 		mailOf:      map[string]string{},
 	}
@@ -108,10 +111,12 @@ func Build(facts Facts) ([]byte, error) {
 	r.Settings = string(settings)
 	r.learnOtherNames()
 
-	// The messages come first, because the other files count them and quote their names.
+	// The messages come first, because the other files count them and quote their names. The list of the
+	// replies comes last, because the other files add to it.
 	var out bytes.Buffer
 	archive := zip.NewWriter(&out)
-	for _, name := range []string{"messages.txt", "incidents.txt", "alerts.txt", "configuration.yaml", "README.txt"} {
+	files := []string{"messages.txt", "incidents.txt", "alerts.txt", "configuration.yaml", "README.txt", api.RepliesFile}
+	for _, name := range files {
 		w, err := archive.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Deflate, Modified: r.Status.Now.UTC()})
 		if err == nil {
 			err = r.templates.ExecuteTemplate(w, name, r)
@@ -244,6 +249,18 @@ func (r *report) describeMessage(row history.Row) string {
 	return fmt.Sprintf("%s, %s: %s", mail, r.masker.name("region", row.Region), result)
 }
 
+// numbers matches what differs between two replies that say the same: times, and the numbers of placeholders.
+var numbers = regexp.MustCompile(`\d+`)
+
+// maskReply replaces the names in a server's reply or in an error, and lists it among the Replies.
+func (r *report) maskReply(text string) string {
+	text = r.masker.text(text)
+	if words := numbers.ReplaceAllString(text, ""); words != "" && r.Replies[words] == "" {
+		r.Replies[words] = text
+	}
+	return text
+}
+
 // ownEvents are the lines of a timeline that the monitor has worded. The others quote people.
 var ownEvents = []api.EventKind{
 	api.EventOpened, api.EventLasting, api.EventJoined, api.EventNamed, api.EventRaised,
@@ -262,6 +279,7 @@ func (r *report) templateFuncs() template.FuncMap {
 		"name":     m.name,
 		"ownName":  m.ownName,
 		"text":     m.text,
+		"reply":    r.maskReply,
 		"describe": r.describeMessage,
 
 		"subject":  func(s api.Subject) string { return string(s.Kind()) + "/" + m.name("name", s.Provider()) },

@@ -129,27 +129,80 @@ var shapes = []struct {
 // labelledName matches a name that only the word before it gives away.
 var labelledName = regexp.MustCompile(`(?i)(?:queued as |\bid: ?|(?:id|user|username|hostname)=)<?([\pL\w.@-]{4,})`)
 
-// lineBreaks turns the escaped white space of a reply into spaces, so that it does not join two words.
-var lineBreaks = strings.NewReplacer(`\x0d`, "", `\x0a`, " ", `\x09`, " ")
+// unescape turns the escaped white space of a reply into spaces, so that it does not join two words. It also turns
+// typographic quotation marks into plain ones. Replies have those escaped, and errors may have them as they are.
+var unescape = strings.NewReplacer(
+	`\x0d`, "", `\x0a`, " ", `\x09`, " ", `\"`, `"`,
+	`\xe2\x80\x98`, `'`, `\xe2\x80\x99`, `'`, `\xe2\x80\x9a`, `'`, "‘", `'`, "’", `'`, "‚", `'`,
+	`\xe2\x80\x9c`, `"`, `\xe2\x80\x9d`, `"`, `\xe2\x80\x9e`, `"`, "“", `"`, "”", `"`, "„", `"`,
+	`\xc2\xab`, `"`, `\xc2\xbb`, `"`, "«", `"`, "»", `"`,
+)
 
-// text replaces the names in free text: those that have a placeholder already, and whatever has the shape of one.
+// text replaces the names in free text: those that have a placeholder already, whatever has the shape of one, and
+// whatever stands in quotation marks.
 func (m *masker) text(text string) string {
-	text = lineBreaks.Replace(text)
+	text = unescape.Replace(text)
 	for _, match := range labelledName.FindAllStringSubmatch(text, -1) {
 		m.name("id", match[1])
 	}
 
 	var out strings.Builder
-	for text != "" {
-		kind, length := m.matchStart(text)
-		if kind == "" {
-			out.WriteString(text[:length])
-		} else {
-			out.WriteString(m.name(kind, text[:length]))
+	for at := 0; at < len(text); {
+		kind, length := m.matchStart(text[at:])
+		switch {
+		case kind != "":
+			out.WriteString(m.name(kind, text[at:at+length]))
+		case opensQuotation(text, at):
+			quoted := cutQuotation(text, at)
+			out.WriteString(text[at:at+1] + m.quotedName(quoted))
+			length = 1 + len(quoted)
+			if at+length < len(text) { // the closing mark
+				out.WriteByte(text[at])
+				length++
+			}
+		default:
+			out.WriteString(text[at : at+length])
 		}
-		text = text[length:]
+		at += length
 	}
 	return out.String()
+}
+
+// quotedName returns the placeholder for what stands in quotation marks.
+func (m *masker) quotedName(quoted string) string {
+	if quoted == "" {
+		return ""
+	}
+	if kind, length := m.matchStart(quoted); kind != "" && length == len(quoted) {
+		return m.name(kind, quoted)
+	}
+	return m.name("name", quoted)
+}
+
+// opensQuotation reports whether a text has a quotation mark at that index, and not an apostrophe as in "can't".
+func opensQuotation(text string, at int) bool {
+	before, _ := utf8.DecodeLastRuneInString(text[:at])
+	return text[at] == '"' || text[at] == '\'' && !isOfWord(before)
+}
+
+// cutQuotation returns what follows the quotation mark at that index, up to the closing one. If a reply was cut off
+// before that, it returns all the rest. A name may have apostrophes, as in 'Smiths' Hotel', so a single mark closes
+// only if it is the last before the next quotation.
+func cutQuotation(text string, open int) string {
+	end := len(text)
+	for at := open + 1; at < len(text); at++ {
+		after, _ := utf8.DecodeRuneInString(text[at+1:])
+		switch {
+		case text[at] != text[open]:
+		case text[at] == '"':
+			return text[open+1 : at]
+		case !isOfWord(after):
+			end = at
+		case end < at && opensQuotation(text, at):
+			return text[open+1 : end]
+		}
+	}
+	return text[open+1 : end]
 }
 
 // matchStart returns the kind of the name with which a text begins, and its length in bytes. If there is no

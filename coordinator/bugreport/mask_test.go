@@ -27,6 +27,11 @@ func TestRepliesKeepTheirReasonAndLoseTheirNames(t *testing.T) {
 		{"queued as ABCDEF id=1tXyZa-000abc-Qq", "queued as id-1 id=id-2"},
 		{"AADSTS700016: no 'deadbeef-1234-abcd-abcd-abcdefabcdef' 4F2A1B", "AADSTS700016: no 'id-1' id-2"},
 		{`M\xc3\xbcller\x0d\x0acontoso verylo…gname`, "name-2 name-1 name-3"},
+		{"not found in the directory 'Fabrikam Residences GmbH'.", "not found in the directory 'name-2'."},
+		{`it can't be 'Bob's and Smiths' Hotel' or 'Acme Ltd', "A B"`, `it can't be 'name-2' or 'name-3', "name-4"`},
+		{`tenant \xe2\x80\x9cFabrikam Ltd\xe2\x80\x9d or «Acme SA»`, `tenant "name-2" or "name-3"`},
+		{`{\"error\":\"Fabrikam Ltd\"} is cut off at 'Acme Resid`, `{"name-2":"name-3"} is cut off at 'name-4`},
+		{`folder "INBOX" is '' or "`, `folder "INBOX" is '' or "`},
 		{"550-5.1.10 RESOLVER.ADR.RecipientNotFound at 12:30:01 after 10m30s",
 			"550-5.1.10 RESOLVER.ADR.RecipientNotFound at 12:30:01 after 10m30s"},
 	} {

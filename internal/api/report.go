@@ -180,3 +180,6 @@ type Run struct {
 	Down       int  `json:"down,omitempty"`
 	Unreadable bool `json:"unreadable,omitempty"` // it is down only because the mailbox could not be read
 }
+
+// RepliesFile is the file of a bug report's archive that lists its distinct replies and errors, one on each line.
+const RepliesFile = "replies.txt"
