@@ -27,6 +27,10 @@ const (
 	fetchTimeout = 30 * time.Second   // for an agent's answer
 	trackedFor   = 7 * 24 * time.Hour // how long agents track a canary
 
+	// maxEntryAge keeps an agent from rewriting the past. It allows for a canary that was tracked for a week, and whose
+	// region was then offline for another.
+	maxEntryAge = trackedFor + history.ResolvedAfter
+
 	// These two count Timing.Upkeep.
 	calmPause = 5  // between two polls of a journal while all is calm
 	calmAfter = 60 // from the close of an incident until all is calm: its mail may still come
@@ -45,6 +49,7 @@ type replicator struct {
 
 	rowsCounted atomic.Int64 // by all recounts
 	isCalm      atomic.Bool  // the last recount has found no open or recent incident
+	isFailing   atomic.Bool  // the history has failed to take canaries, and has not taken any since
 
 	mu     sync.Mutex
 	synced map[string]time.Time // by region: when the history last had its whole journal
@@ -118,7 +123,7 @@ func (r *replicator) replicateJournal(ctx context.Context, agent roster.Node) {
 
 // pollJournal polls an agent over one connection, and returns the error that ended it.
 func (r *replicator) pollJournal(ctx context.Context, agent roster.Node) error {
-	if _, _, err := r.History.Mark(agent.Name); err != nil {
+	if _, err := r.readMark(agent); err != nil {
 		return err // do not dial while the database is unavailable
 	}
 
@@ -171,7 +176,7 @@ func (r *replicator) awaitPoll(ctx context.Context, agent roster.Node) (isUrgent
 // fetchBatch copies the agent's next entries. It reads the mark each time, because another
 // coordinator may share the history.
 func (r *replicator) fetchBatch(conn net.Conn, agent roster.Node) (more bool, err error) {
-	mark, _, err := r.History.Mark(agent.Name)
+	mark, err := r.readMark(agent)
 	if err != nil {
 		return false, err
 	}
@@ -188,7 +193,8 @@ func (r *replicator) fetchBatch(conn net.Conn, agent roster.Node) (more bool, er
 	}
 
 	hasNews := len(answer.Entries) > 0 || answer.Upto != mark
-	if !hasNews && r.History.Writable() == nil { // after a failure, only a write shows that the disk has recovered
+	mustWrite := r.isFailing.Load() || r.History.Writable() != nil // only a write shows that a failure is over
+	if !hasNews && !mustWrite {
 		return false, nil
 	}
 
@@ -203,16 +209,32 @@ func (r *replicator) fetchBatch(conn net.Conn, agent roster.Node) (more bool, er
 			return false, fmt.Errorf("invalid entry: %w", err)
 		}
 
+		if time.Since(e.Canary.Sent) > maxEntryAge {
+			continue
+		}
 		r.traces.update(e.Canary)
 		batch.Entries = append(batch.Entries, history.Entry{Entry: e, Node: signer, Raw: raw})
 	}
 
 	err = r.History.Take(batch, time.Now())
+	r.isFailing.Store(err != nil)
 	for _, e := range batch.Entries {
 		r.noteChange(e.Canary.Sent)
 	}
 	return answer.More, err
 }
+
+// readMark returns the revision up to which an agent's journal has been copied.
+func (r *replicator) readMark(agent roster.Node) (int64, error) {
+	mark, _, err := r.History.Mark(agent.Name)
+	if err != nil {
+		r.isFailing.Store(true)
+	}
+	return mark, err
+}
+
+// IsPostgresAway reports whether the history is in PostgreSQL, and new canaries cannot be saved there.
+func (r *replicator) IsPostgresAway() bool { return r.isFailing.Load() && r.History.IsInPostgres() }
 
 // NoteSync records that the history has all that a region's journal had at a time.
 func (r *replicator) NoteSync(region string, at time.Time) {

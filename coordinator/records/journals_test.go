@@ -233,3 +233,35 @@ func TestAnAnswerWithoutNewsIsNotSaved(t *testing.T) {
 		}
 	})
 }
+
+func TestAnAgentDeliversTwoWeeksAndNoMore(t *testing.T) {
+	for name, x := range map[string]struct {
+		days   time.Duration
+		isKept bool
+	}{
+		"offline for a week":                       {7, true},
+		"tracked for a week, and then as long off": {14, true},
+		"of last month":                            {16, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				rs := newRecords(t)
+				agent := agentOf(rs, "eu")
+				canary := probes.Canary{ID: probes.NewID(), Service: "mail", Sent: time.Now(), Outcome: probes.Lost}
+				time.Sleep(x.days * roster.Day)
+
+				if err := fetchAnswer(rs, agent, signedAnswer(t, agent, canary)); err != nil {
+					t.Fatal(err)
+				}
+				kept := 0
+				count := func(history.Row) { kept++ }
+				if _, err := rs.History.ReadCanaries("mail", canary.Sent, time.Now(), count); err != nil {
+					t.Fatal(err)
+				}
+				if got := kept > 0; got != x.isKept {
+					t.Errorf("the history has a canary that is %d days old: %v, want %v", int(x.days), got, x.isKept)
+				}
+			})
+		})
+	}
+}

@@ -107,6 +107,12 @@ func (h *History) file() (*sqlite.Database, bool) {
 	return file, ok
 }
 
+// IsInPostgres reports whether PostgreSQL holds the history, and not a file.
+func (h *History) IsInPostgres() bool {
+	_, isFile := h.file()
+	return !isFile
+}
+
 // DamageError returns the damage that made Open replace the file, or nil.
 func (h *History) DamageError() error {
 	if j, ok := h.file(); ok {
@@ -140,7 +146,8 @@ type Batch struct {
 
 // Take saves a batch and advances the agent's mark in one transaction. It ignores entries
 // that are known, outdated, or about another agent's canary. Coordinators that share a
-// database can therefore copy the same agent at once.
+// database can therefore copy the same agent at once. It also ignores the entries of a day whose canaries have been
+// deleted, because that day's summary would be made anew from this one agent's word.
 func (h *History) Take(from Batch, now time.Time) error {
 	var rows []row
 	for _, e := range from.Entries {
@@ -150,6 +157,10 @@ func (h *History) Take(from Batch, now time.Time) error {
 	}
 
 	err := h.Write(func(tx *sql.Tx) error {
+		rows, err := withoutDeletedDays(tx, rows, now)
+		if err != nil {
+			return err
+		}
 		if err := h.putRows(tx, rows); err != nil {
 			return err
 		}
@@ -295,7 +306,7 @@ func (r *row) isIntact() bool {
 
 func (r *row) hasSameID(other row) bool { return bytes.Equal(r.ID, other.ID) }
 
-func (r *row) toTimeline() downtime.Canary {
+func (r *row) toDowntime() downtime.Canary {
 	return downtime.Canary{
 		Region:  r.Region,
 		Route:   r.Route,

@@ -70,7 +70,7 @@ func (h *History) ReadAll(from, to time.Time, f func(Row)) (damaged int, err err
 func (h *History) readRows(clause, service string, from, to time.Time, f func(Row)) (damaged int, err error) {
 	args := []any{service, from.UnixMilli(), to.UnixMilli()}
 	err = h.forEachDetailed(clause, args, func(r *row) {
-		short := r.toTimeline()
+		short := r.toDowntime()
 		c, err := decodeEntry(r.ID, r.Raw, r.RawCRC)
 		lacksDetails := err != nil && r.Raw != nil && short.Outcome != probes.Delivered
 		if !r.isIntact() || lacksDetails {
@@ -105,7 +105,7 @@ func (h *History) readRows(clause, service string, from, to time.Time, f func(Ro
 func (h *History) ReadOutcomes(service string, from, to time.Time, f func(downtime.Canary)) error {
 	return forEachCanary(h.DB(), service, from.UnixMilli(), to.UnixMilli(), func(r *row) {
 		if r.Scan == 0 {
-			f(r.toTimeline())
+			f(r.toDowntime())
 		}
 	})
 }

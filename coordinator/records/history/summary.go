@@ -79,6 +79,29 @@ func markStale(tx *sql.Tx, rows []row) error {
 	return nil
 }
 
+// withoutDeletedDays returns the rows of those days whose canaries this history still has.
+func withoutDeletedDays(tx *sql.Tx, rows []row, now time.Time) (kept []row, err error) {
+	// A summary that was copied from another history may have come without its canaries.
+	const query = `SELECT count(*) FROM summary WHERE service = $1 AND start = $2 AND (pruned = $3 OR
+		canaries > (SELECT count(*) FROM canary WHERE service = $1 AND sent >= $2 AND sent < $4))`
+
+	isDeleted := map[dayOf]bool{}
+	for _, r := range rows {
+		d := dayOf{r.Service, r.Sent - r.Sent%day}
+		if _, isKnown := isDeleted[d]; !isKnown && d.start+day <= now.Add(-ResolvedAfter).UnixMilli() {
+			var found int
+			if err := tx.QueryRow(query, d.service, d.start, deleted, d.start+day).Scan(&found); err != nil {
+				return nil, err
+			}
+			isDeleted[d] = found > 0
+		}
+		if !isDeleted[d] {
+			kept = append(kept, r)
+		}
+	}
+	return kept, nil
+}
+
 func (h *History) listDays(query string, args ...any) (days []dayOf, err error) {
 	var d dayOf
 	err = forEachRow(h.DB(), query, args, []any{&d.service, &d.start}, func() { days = append(days, d) })
@@ -129,7 +152,7 @@ func (h *History) summarizeDay(tx *sql.Tx, d dayOf) error {
 		if r.isIntact() {
 			s.Canaries++
 			s.Hours[r.Sent%day/hour] += r.CRC
-			canaries = append(canaries, r.toTimeline())
+			canaries = append(canaries, r.toDowntime())
 		}
 	})
 	if err != nil {
