@@ -129,7 +129,7 @@ func (c client) getStream(ctx context.Context, path string, read func(body io.Re
 		case http.StatusNotFound:
 			return fmt.Errorf("/%s %w: is it a coordinator's address?", path, errNotFound)
 		}
-		return fmt.Errorf("it answered %s", replaceUnprintable(resp.Status))
+		return fmt.Errorf("it answered: %s", readRefusal(resp))
 	})
 }
 

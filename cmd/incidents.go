@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -118,11 +119,24 @@ func writeIncidents(w io.Writer, all []api.Incident, zone *time.Location) {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "INCIDENT\tKIND\tSTATE\tONSET\tOPENED\tDOWNTIME\tMESSAGES\tLATE\tNOT ARRIVED\tREFUSED\tLOST")
 	for _, i := range all {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\n",
-			i.ID, i.WorstLevel(), describeState(i), formatTime(i.Onset, zone), formatTime(i.Opened, zone), formatDowntime(i),
-			i.Mail.Counted(), i.Mail.Delayed, i.Mail.NotArrived(), i.Mail.Failed, i.Mail.Lost)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", i.ID, i.WorstLevel(), describeState(i),
+			formatTime(i.Onset, zone), formatTime(i.Opened, zone), formatDowntime(i), formatCounts(i.Tally))
 	}
 	t.Flush()
+}
+
+// formatCounts returns the columns with the numbers of test messages.
+func formatCounts(t api.Tally) string {
+	if !t.IsCounted() {
+		return "?\t?\t?\t?\t?"
+	}
+
+	m := t.Mail
+	all := strconv.Itoa(m.Counted())
+	if len(t.Uncounted) > 0 {
+		all += " or more"
+	}
+	return fmt.Sprintf("%s\t%d\t%d\t%d\t%d", all, m.Delayed, m.NotArrived(), m.Failed, m.Lost)
 }
 
 func describeState(i api.Incident) string {
@@ -216,6 +230,9 @@ func byNodeSuffix(node string) string {
 func formatDowntime(i api.Incident) string {
 	if down := i.Longest().Downtime; down > 0 {
 		return duration.Format(down, duration.Short)
+	}
+	if i.IsDelivery() && !i.IsCounted() {
+		return "?"
 	}
 	return "-"
 }

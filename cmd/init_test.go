@@ -12,12 +12,12 @@ import (
 func TestCheckWithoutAFile(t *testing.T) {
 	h := newWorld(t).newHost("eu")
 	before := h.snapshot()
-	h.want(exitUsage, "check"+h.AccountFlags("smtps", "imaps"), "--password: a secret is needed")
-	h.want(exitUsage, "check --password "+testPassword+h.AccountFlags("smtps", "imaps"), "change that secret")
-	h.want(exitFailure, "check --password env:SECOND"+h.AccountFlags("smtps", "imaps"), "what to do")
-	h.want(exitOK, "check --password env:PASSWORD"+h.AccountFlags("smtps", "imap"), "delivered")
+	h.want(exitUsage, "check"+h.accountFlags("smtps", "imaps"), "--password: a secret is needed")
+	h.want(exitUsage, "check --password "+testPassword+h.accountFlags("smtps", "imaps"), "change that secret")
+	h.want(exitFailure, "check --password env:SECOND"+h.accountFlags("smtps", "imaps"), "what to do")
+	h.want(exitOK, "check --password env:PASSWORD"+h.accountFlags("smtps", "imap"), "delivered")
 	t.Setenv("MAILQUORUM_PASSWORD", testPassword)
-	h.want(exitOK, "check"+h.AccountFlags("submission", "imaps"), "TLS: starttls")
+	h.want(exitOK, "check"+h.accountFlags("submission", "imaps"), "TLS: starttls")
 	h.want(exitFailure, "check", "mailquorum init")
 	if h.snapshot() != before {
 		t.Error("check has written a file")

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"mailquorum/cmd/wizard"
 	"mailquorum/setup"
-
-	"golang.org/x/sys/unix"
 )
 
 // terminal is a person at a pseudo-terminal, on which a command runs.
@@ -139,7 +139,7 @@ func TestInitAsksAgainAfterATypo(t *testing.T) {
 
 func TestCheckAsksForThePassword(t *testing.T) {
 	h := newWorld(t).newHost("eu")
-	person := h.runAtTerminal("check" + h.AccountFlags("smtps", "imaps"))
+	person := h.runAtTerminal("check" + h.accountFlags("smtps", "imaps"))
 
 	person.answer("Password of canary@provider.test", testPassword)
 	person.expect("delivered")
@@ -149,7 +149,7 @@ func TestCheckAsksForThePassword(t *testing.T) {
 func TestInitWritesNothingAfterCtrlC(t *testing.T) {
 	h := newWorld(t).newHost("eu")
 	before := h.snapshot()
-	person := h.runAtTerminal("init --no-controls --no-check --password env:PASSWORD --listen " + h.listen + h.AccountFlags("smtps", "imaps"))
+	person := h.runAtTerminal("init --no-controls --no-check --password env:PASSWORD --listen " + h.listen + h.accountFlags("smtps", "imaps"))
 	person.answer("Relay or outside mailbox", "")
 	person.answer("Public name of this host", "")
 	person.answer("PagerDuty integration key", "")

@@ -14,12 +14,12 @@ import (
 	"syscall"
 	"testing"
 
-	"mailquorum/tests/fake/testnet"
-
 	"github.com/google/go-cmp/cmp"
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
+
+	"mailquorum/tests/fake/testnet"
 )
 
 var update = flag.Bool("update", false, "write what is said now over the files that the tests compare with")

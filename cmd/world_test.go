@@ -138,7 +138,7 @@ func (w *world) reserveAddress() string {
 	return strings.Replace(l.Addr().String(), "127.0.0.1", "127.15.0.1", 1)
 }
 
-func (w *world) AccountFlags(smtp, imap string) string {
+func (w *world) accountFlags(smtp, imap string) string {
 	return fmt.Sprintf(" --smtp %s --imap %s --user canary@provider.test --ca-file ca.pem", w.provider.Addr(smtp), w.provider.Addr(imap))
 }
 
@@ -237,7 +237,7 @@ func (h *host) start(flags ...string) (stop func() int) {
 
 func (h *host) initLine() string {
 	return "init --no-controls --password env:PASSWORD --pagerduty-key env:PAGER_KEY --pagerduty-url " + h.pagerURL +
-		" --region " + h.name + " --listen " + h.listen + h.AccountFlags("smtps", "imaps")
+		" --region " + h.name + " --listen " + h.listen + h.accountFlags("smtps", "imaps")
 }
 
 // addSecondAccount adds an account to the file of init, with the route from-second to the first.

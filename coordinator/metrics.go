@@ -92,6 +92,9 @@ func collectIncident(set telemetry.SetGauge, service string, newestFirst []api.I
 		return
 	}
 
+	if !newestFirst[i].IsCounted() {
+		return
+	}
 	mail := newestFirst[i].MailByService[service]
 	setFate := func(fate string, n int) { set("mailquorum_incident_canaries", float64(n), service, fate) }
 	setFate("sent", mail.Sent)

@@ -47,6 +47,9 @@ const (
 	loginSuffix  = "/login"   // of the kind Credential
 )
 
+// postgresName takes the place of a host's name in the ticket about PostgreSQL, since all hosts share that database.
+const postgresName = "history/postgres"
+
 // Kinds returns all kinds of cause, sorted.
 func Kinds() []api.SubjectKind {
 	return []api.SubjectKind{
@@ -229,6 +232,10 @@ func (v View) findHostCauses(c causes, n Node) {
 	}
 	if n.Report.Unjournaled {
 		c.add(NoDisk, n.Name, wording.DiskFailing(n.Name))
+	}
+	if n.Report.IsPostgresAway {
+		hosts := v.listMembers(func(other Node) bool { return other.Fresh && other.Report.IsPostgresAway })
+		c.add(NoDisk, postgresName, wording.PostgresAway(hosts))
 	}
 	if f, isSlow := n.Report.FindFault(vote.PartSlow); isSlow {
 		c.add(SlowHost, n.Name, wording.HostSlow(n.Name, f.String()))

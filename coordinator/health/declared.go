@@ -44,6 +44,9 @@ func describeEnding(s api.Subject) wording.Notification {
 	if s.Kind() == Declared {
 		return wording.MonitorTicketOver(Declared, providers.Title(declaringProvider(s)))
 	}
+	if s == api.NewSubject(NoDisk, postgresName) {
+		return wording.PostgresBack()
+	}
 	if host, ok := strings.CutSuffix(s.Provider(), damageSuffix); ok && s.Kind() == NoDisk {
 		return wording.DamagedDatabaseRemoved(host)
 	}

@@ -148,3 +148,19 @@ func TestAMissedOutageIsATicketForADay(t *testing.T) {
 	s.run(24*time.Hour, "trigger missed-outage/delivery/acme/1/20270306001")
 	s.run(time.Hour, "resolve missed-outage/delivery/acme/1/20270306001")
 }
+
+func TestPostgresIsOneTicketForAllHosts(t *testing.T) {
+	s := newStage(t)
+	for i := range s.Nodes {
+		s.Nodes[i].Report.IsPostgresAway = true
+	}
+	s.run(4 * time.Minute)
+	s.run(time.Hour, "trigger unjournaled/history/postgres/20270306001")
+
+	s.Nodes[0].Report.IsPostgresAway = false
+	s.Nodes[1].Report.IsPostgresAway = false
+	s.run(time.Hour)
+
+	s.Nodes[2].Report.IsPostgresAway = false
+	s.run(time.Hour, "resolve unjournaled/history/postgres/20270306001")
+}

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/internal/instant"
-
 	"pgregory.net/rapid"
+
+	"mailquorum/internal/instant"
 )
 
 func TestRanksAreAPermutationAndSpread(t *testing.T) {

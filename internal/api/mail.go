@@ -139,3 +139,7 @@ type Tally struct {
 	// They are found at the close, and are not for the public.
 	Waits []Wait `json:"waits,omitempty"`
 }
+
+// IsCounted reports whether the test messages have been read from the history at all. If not, the counts and the
+// downtime are unknown, although they are zero.
+func (t Tally) IsCounted() bool { return !t.MailUntil.IsZero() || t.Mail != Mail{} }

@@ -15,6 +15,9 @@ import (
 // none lost; follow-ups included". It names no region, and so is fit for the public.
 func MailSummary(t api.Tally) string {
 	m := t.Mail
+	if !t.IsCounted() && len(t.Uncounted) > 0 {
+		return "not known, because the history cannot be read"
+	}
 	if m.Counted() == 0 {
 		return "none counted"
 	}

@@ -21,16 +21,26 @@ func sampleNotifications(domain, host, company string) []Notification {
 	gateway := roster.Provider{Kind: roster.Gateway, Name: company}
 	inbound := MailFlow{domain, roster.Inbound}
 	trouble := Trouble{Mail: MailFlows{inbound}, Since: now.Add(-11 * time.Minute), Now: now}
-	in := api.Incident{ID: "delivery/" + company + "/3", Subject: api.NewSubject(api.SubjectDelivery, company), Level: api.LevelOutage,
+	in := api.Incident{ID: "delivery/" + company + "/3",
+		Subject: api.NewSubject(api.SubjectDelivery, company), Level: api.LevelOutage,
 		Services: []string{domain + "-inbound"}, Suspects: []roster.Provider{gateway}, Onset: trouble.Since}
 	in.Suspicions = []api.Suspicion{{Service: in.Services[0], From: in.Onset, To: now}}
 	minutes := int(now.Sub(in.Onset) / time.Minute)
-	in.Spans = []api.Span{{Service: in.Services[0], From: in.Onset, To: now, State: api.Down, Minutes: minutes, Down: minutes}}
+	in.Spans = []api.Span{
+		{Service: in.Services[0], From: in.Onset, To: now, State: api.Down, Minutes: minutes, Down: minutes},
+	}
 	missed := in
 	missed.Closed = now
 
 	silence := SilenceFacts{Mail: MailFlows{{Domain: domain}}, Host: host, Now: now}
-	silence.Remark = api.Remark{ID: "ccqjolg3", Kind: api.Silence, Author: "ann", From: now, Until: now.Add(2 * time.Hour), Text: "We are moving the MX."}
+	silence.Remark = api.Remark{
+		ID:     "ccqjolg3",
+		Kind:   api.Silence,
+		Author: "ann",
+		From:   now,
+		Until:  now.Add(2 * time.Hour),
+		Text:   "We are moving the MX.",
+	}
 	ended := silence
 	ended.EndedBy = "ann"
 	overlapped := silence
@@ -42,7 +52,11 @@ func sampleNotifications(domain, host, company string) []Notification {
 		r.Regions = []string{host}
 		return []AccountRefusal{r}
 	}
-	change := PathChange(vote.Change{Kind: vote.ChangedMX, Old: "10 mx.gateway.example", New: "10 mx.tenant.example"}, domain, []roster.Provider{gateway})
+	change := PathChange(vote.Change{
+		Kind: vote.ChangedMX,
+		Old:  "10 mx.gateway.example",
+		New:  "10 mx.tenant.example",
+	}, domain, []roster.Provider{gateway})
 	testStart, testEnd := TestAlert(trouble.Mail, host, "ann", now)
 	tryStart, _ := DestinationTest(host)
 
@@ -50,22 +64,36 @@ func sampleNotifications(domain, host, company string) []Notification {
 		silence.Started(), ended.Ended(), silence.Ended(), overlapped.Ended(), testStart, testEnd, tryStart,
 		trouble.ChangeTicket([]string{change}),
 		trouble.AccountTicket(refusal(AccountRefusal{IsLogin: true, Reply: "535 5.7.8 Authentication failed"}), true),
-		trouble.AccountTicket(refusal(AccountRefusal{Reply: "550 5.1.8 Access denied, bad outbound sender", Hint: probes.HintOfRestrictedUser}), false),
+		trouble.AccountTicket(refusal(AccountRefusal{
+			Reply: "550 5.1.8 Access denied, bad outbound sender",
+			Hint:  probes.HintOfRestrictedUser,
+		}), false),
 		trouble.AccountTicket(refusal(AccountRefusal{IsLogin: true, IsReading: true, IsGone: true}), false),
 		trouble.CannotTestAlert(Untestable{Able: 1, Needed: 2, Regions: 3}),
 		trouble.CannotTestAlert(Untestable{Needed: 2, Regions: 3, CannotReceive: true}),
 		Abandoned(), StillOpen(in),
-		HostSilent(host, "connection refused", 2), HostCutOff(host, []string{"eu-west", "us-east"}), KeyUsedTwice(host), DiskFailing(host),
-		HostSlow(host, "the mailbox inside takes 45 s to read"), PortClosed(host, "no outbound test message has ever arrived there", ""),
-		CannotDelete("inside", host, "folder INBOX: delete: NO [NOPERM] Permission denied"), ConfigRefused(host, "the secret inside is missing"),
-		LoginClosed(host),
+		HostSilent(host, "connection refused", 2), HostCutOff(host,
+			[]string{"eu-west", "us-east"}), KeyUsedTwice(host), DiskFailing(host),
+		HostSlow(host, "the mailbox inside takes 45 s to read"), PortClosed(host,
+			"no outbound test message has ever arrived there", ""),
+		CannotDelete("inside", host, "folder INBOX: delete: NO [NOPERM] Permission denied"),
+		ConfigRefused(host, "the secret inside is missing"),
+		LoginClosed(host), PostgresAway([]string{host}), PostgresBack(),
 		SecretExpiring("inside", now.AddDate(0, 0, 20)), LinkMissing(host, host+".example.net:9311", []string{"eu-west"}),
 		DestinationFailing("on-call"), OutageMissed(missed, []string{"on-call"}, time.UTC),
 		IncidentDeclared(api.ProviderNotice{Provider: company, Title: "Delays of inbound mail"}),
 		MonitorTicketOver("no-vote", host),
 	}
-	for _, reason := range []vote.Reason{vote.ControlFails, vote.BadResolver, vote.PortsClosed, vote.BadClock, vote.Starved, vote.NoData} {
-		all = append(all, IdleRegion{Host: host, Mail: inbound, Reason: reason, Controls: []string{"1.1.1.1", "9.9.9.9"}, Others: 2}.Ticket())
+	for _, reason := range []vote.Reason{
+		vote.ControlFails, vote.BadResolver, vote.PortsClosed, vote.BadClock, vote.Starved, vote.NoData,
+	} {
+		all = append(all, IdleRegion{
+			Host:     host,
+			Mail:     inbound,
+			Reason:   reason,
+			Controls: []string{"1.1.1.1", "9.9.9.9"},
+			Others:   2,
+		}.Ticket())
 	}
 	return all
 }
@@ -82,7 +110,8 @@ func TestNoNameMakesASummaryTooLong(t *testing.T) {
 	for length := 1; length < 250; length += 31 {
 		name := strings.Repeat("ü", length)
 		for _, n := range sampleNotifications(name+".example", name, name) {
-			if utf8.RuneCountInString(n.Summary) > MaxSummary || utf8.RuneCountInString(n.Title) > MaxLead || !strings.HasSuffix(n.Summary, ".") {
+			if utf8.RuneCountInString(n.Summary) > MaxSummary || utf8.RuneCountInString(n.Title) > MaxLead ||
+				!strings.HasSuffix(n.Summary, ".") {
 				t.Fatalf("with names of %d characters:\n%s", length, n)
 			}
 		}
@@ -97,14 +126,23 @@ func TestAnAlertSaysWhomToCallInItsLead(t *testing.T) {
 				trouble := DeliveryTrouble{Provider: roster.Provider{Kind: roster.Gateway, Name: name}, Domains: domains}
 				for i := range 3 * domains {
 					first := roster.Provider{Kind: roster.Mailbox, Name: fmt.Sprint(name, i%providers)}
-					flow := MailFlow{fmt.Sprint(name, i/3, ".example"), []roster.Direction{roster.Inbound, roster.Outbound, roster.Internal}[i%3]}
-					trouble.Faults = append(trouble.Faults, MailFault{MailFlow: flow, Level: api.LevelOutage, Cause: vote.Vote{Reason: vote.Refused},
-						Condition: verdict.Refused, IsBlocked: true, Suspects: []roster.Provider{trouble.Provider, first}, CallFirst: first})
+					flow := MailFlow{
+						fmt.Sprint(name, i/3, ".example"), []roster.Direction{roster.Inbound, roster.Outbound, roster.Internal}[i%3],
+					}
+					trouble.Faults = append(trouble.Faults,
+						MailFault{MailFlow: flow,
+							Level:     api.LevelOutage,
+							Cause:     vote.Vote{Reason: vote.Refused},
+							Condition: verdict.Refused,
+							IsBlocked: true,
+							Suspects:  []roster.Provider{trouble.Provider, first},
+							CallFirst: first})
 				}
 
 				summary := []rune(trouble.Alert().Summary)
 				lead := string(summary[:min(len(summary), MaxLead)])
-				if len(summary) > MaxSummary || !strings.Contains(lead, "is refused") || !strings.Contains(lead, ". Call X") || !strings.Contains(lead, "x0") {
+				if len(summary) > MaxSummary || !strings.Contains(lead, "is refused") ||
+					!strings.Contains(lead, ". Call X") || !strings.Contains(lead, "x0") {
 					t.Errorf("%d domains at %d providers: %s", domains, providers, string(summary))
 				}
 			}

@@ -100,6 +100,19 @@ func DiskFailing(host string) Notification {
 			"It keeps working from memory, and a restart would lose that data.")
 }
 
+// PostgresAway is about the hosts that cannot save their history in PostgreSQL.
+func PostgresAway(hosts []string) Notification {
+	return monitorTicket("The history cannot be saved", "The monitor cannot write its history to PostgreSQL.",
+		"Repair the database within seven days.",
+		"It has failed for five minutes, on "+someOf(hosts)+". The log there gives the reason. Alerts still work, "+
+			"but reports do not. The hosts keep their test messages for seven days, and older ones will be lost.")
+}
+
+// PostgresBack ends the ticket of PostgresAway.
+func PostgresBack() Notification {
+	return newNotification("Resolved: the history", []string{"The monitor can save its history again."})
+}
+
 // DatabaseReplaced is about a host that has found a database damaged, and has begun a new one.
 func DatabaseReplaced(host string) Notification {
 	return monitorTicket("A database was damaged: "+host, "The monitor host "+host+" has replaced a damaged database.",

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/probes"
-
 	"github.com/google/go-cmp/cmp"
+
+	"mailquorum/probes"
 )
 
 var (
@@ -98,7 +98,8 @@ func TestDSNIsNotTheCanary(t *testing.T) {
 
 // Out-of-office replies also go to a canary's own return path.
 func TestSomebodyWhoIsAwayIsNoBounce(t *testing.T) {
-	away := "Return-Path: <>\r\nFrom: %s\r\nTo: <canary+" + probes.NewKey([]byte("dsn")).ReturnTag(probes.ID{1}) + "@eu.example>\r\nAuto-Submitted: auto-replied\r\n" +
+	away := "Return-Path: <>\r\nFrom: %s\r\nTo: <canary+" + probes.NewKey([]byte("dsn")).ReturnTag(probes.ID{1}) +
+		"@eu.example>\r\nAuto-Submitted: auto-replied\r\n" +
 		"Subject: Out of office\r\n\r\nI am away until Monday.\r\n"
 	if d, ok := ReadDSN(fmt.Appendf(nil, away, "Erika <erika@provider.example>")); ok {
 		t.Errorf("a bounce: %+v", d)
@@ -110,7 +111,10 @@ func TestSomebodyWhoIsAwayIsNoBounce(t *testing.T) {
 
 // The empty return path in the spellings of several servers.
 func TestNullPath(t *testing.T) {
-	for _, path := range []string{"<>", "", "< >", `<"">`, "<MAILER-DAEMON>", "<mailer-daemon@mx.example>", "MAILER-DAEMON", "<MAILER-DAEMON@>", "<#@[]>", "<> (added by mx.example)", "<postmaster@mx.example>"} {
+	for _, path := range []string{
+		"<>", "", "< >", `<"">`, "<MAILER-DAEMON>", "<mailer-daemon@mx.example>", "MAILER-DAEMON", "<MAILER-DAEMON@>",
+		"<#@[]>", "<> (added by mx.example)", "<postmaster@mx.example>",
+	} {
 		if !isNullPath(path) {
 			t.Errorf("%q is one", path)
 		}
@@ -126,8 +130,14 @@ func TestNullPath(t *testing.T) {
 func TestReadDSNIsBounded(t *testing.T) {
 	head := "From: MAILER-DAEMON@x\r\nContent-Type: multipart/report; boundary=b\r\n\r\n"
 	for name, chunk := range map[string]string{
-		"parts": "--b\r\n", "lines": "x\r\n", "line": "x", "empty": "\r\n", "comment": "(", "fields": "--b\r\nContent-Type: message/delivery-status\r\n\r\nAction: failed\r\n\r\n",
-		"tags": dsnTag + " ", "nested": "Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n",
+		"parts":   "--b\r\n",
+		"lines":   "x\r\n",
+		"line":    "x",
+		"empty":   "\r\n",
+		"comment": "(",
+		"fields":  "--b\r\nContent-Type: message/delivery-status\r\n\r\nAction: failed\r\n\r\n",
+		"tags":    dsnTag + " ",
+		"nested":  "Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n",
 	} {
 		mail := []byte(head + strings.Repeat(chunk, 4<<20/len(chunk)))
 		before := cpuTime(t)
@@ -213,7 +223,8 @@ func FuzzReadDSN(f *testing.F) {
 
 // The recipient becomes part of a pattern, and regexp refuses invalid UTF-8.
 func TestBounceWithARecipientInLatin1(t *testing.T) {
-	mail := "Return-Path: <>\nFrom: MAILER-DAEMON@x.test\nX-Failed-Recipients: j\xfcrgen@x.test\n\nMessage-ID: <" + testKey.Tag(probes.ID{1}) + "@y.test>\n"
+	mail := "Return-Path: <>\nFrom: MAILER-DAEMON@x.test\nX-Failed-Recipients: j\xfcrgen@x.test\n\nMessage-ID: <" +
+		testKey.Tag(probes.ID{1}) + "@y.test>\n"
 	if d, ok := ReadDSN([]byte(mail)); !ok || !d.Failed() {
 		t.Errorf("%v, %+v", ok, d)
 	}
@@ -221,9 +232,11 @@ func TestBounceWithARecipientInLatin1(t *testing.T) {
 
 // Exchange puts a long page of HTML first, and encodes the text of the rewritten canary anew.
 func TestTheTagBehindALongPage(t *testing.T) {
-	mail := "Return-Path: <>\nContent-Type: multipart/report; boundary=b\n\n--b\nContent-Type: text/html\n\n" + strings.Repeat("<td></td>\n", 7000) +
+	mail := "Return-Path: <>\nContent-Type: multipart/report; boundary=b\n\n--b\nContent-Type: text/html\n\n" +
+		strings.Repeat("<td></td>\n", 7000) +
 		"--b\nContent-Type: message/delivery-status\n\nStatus: 5.7.708\n\n--b\nContent-Type: message/rfc822\n\n" +
-		"Message-ID: <1@x.test>\nContent-Transfer-Encoding: base64\n\n" + base64.StdEncoding.EncodeToString([]byte("Canary: "+dsnTag)) + "\n--b--\n"
+		"Message-ID: <1@x.test>\nContent-Transfer-Encoding: base64\n\n" +
+		base64.StdEncoding.EncodeToString([]byte("Canary: "+dsnTag)) + "\n--b--\n"
 
 	d, _ := ReadDSN([]byte(mail))
 	if got := d.draw(); got != "action=failed status=5.7.708 reply=5.7.708 tag" {
@@ -236,7 +249,8 @@ func TestTheTagBehindALongPage(t *testing.T) {
 
 func TestBounceHidesAShortMAC(t *testing.T) {
 	tag := testKey.ReturnTag(probes.ID{1})
-	d, ok := ReadDSN([]byte("Return-Path: <>\nFrom: MAILER-DAEMON@x.test\nTo: <a+" + tag + "@y.test>\n\n550 5.1.1 unknown " + tag[strings.LastIndex(tag, "-")+1:] + "\n"))
+	d, ok := ReadDSN([]byte("Return-Path: <>\nFrom: MAILER-DAEMON@x.test\nTo: <a+" + tag +
+		"@y.test>\n\n550 5.1.1 unknown " + tag[strings.LastIndex(tag, "-")+1:] + "\n"))
 	if !ok || d.Reply.Text != "unknown <secret>" {
 		t.Errorf("%v, %+v", ok, d)
 	}

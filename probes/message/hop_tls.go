@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"mailquorum/probes"
-
 	"golang.org/x/net/publicsuffix"
+
+	"mailquorum/probes"
 )
 
 var (

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/probes"
-
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"mailquorum/probes"
 )
 
 var testKey = probes.NewKey([]byte("0123456789abcdef0123456789abcdef"))
@@ -100,10 +100,17 @@ func TestWhatIsBuiltParsesToExactlyItsFields(t *testing.T) {
 			t.Fatalf("does not parse: %v", err)
 		}
 		want := mail.Header{
-			"Date": {l.Date.UTC().Format(time.RFC1123Z)}, "From": {"mailquorum <" + l.From + ">"}, "To": {"<" + l.To + ">"},
-			"Subject": {l.subjectLine()}, "Message-Id": {"<mq" + l.Canary.ID.String() + "@" + strings.Split(l.From, "@")[1] + ">"},
-			"Auto-Submitted": {"auto-generated"}, "X-Auto-Response-Suppress": {"All"}, "X-Mailquorum-Canary": {fmt.Sprintf("%s; body=%d", l.Tag, len(l.note()))},
-			"Mime-Version": {"1.0"}, "Content-Type": {"text/plain; charset=us-ascii"}, "Content-Transfer-Encoding": {"7bit"},
+			"Date":                      {l.Date.UTC().Format(time.RFC1123Z)},
+			"From":                      {"mailquorum <" + l.From + ">"},
+			"To":                        {"<" + l.To + ">"},
+			"Subject":                   {l.subjectLine()},
+			"Message-Id":                {"<mq" + l.Canary.ID.String() + "@" + strings.Split(l.From, "@")[1] + ">"},
+			"Auto-Submitted":            {"auto-generated"},
+			"X-Auto-Response-Suppress":  {"All"},
+			"X-Mailquorum-Canary":       {fmt.Sprintf("%s; body=%d", l.Tag, len(l.note()))},
+			"Mime-Version":              {"1.0"},
+			"Content-Type":              {"text/plain; charset=us-ascii"},
+			"Content-Transfer-Encoding": {"7bit"},
 		}
 		if l.Canary.Trace != "" {
 			want["Traceparent"] = []string{l.Canary.Trace}
@@ -124,7 +131,8 @@ func TestWhatIsBuiltParsesToExactlyItsFields(t *testing.T) {
 			t.Fatal("the body does not name the canary")
 		}
 		for line := range bytes.Lines(raw) {
-			if len(line) > 78+2 && !bytes.Contains(line, []byte(": ")) || len(line) > 998+2 || !bytes.HasSuffix(line, []byte("\r\n")) || bytes.ContainsAny(line[:len(line)-2], "\r\n\x00") {
+			if len(line) > 78+2 && !bytes.Contains(line, []byte(": ")) || len(line) > 998+2 ||
+				!bytes.HasSuffix(line, []byte("\r\n")) || bytes.ContainsAny(line[:len(line)-2], "\r\n\x00") {
 				t.Fatalf("bad line %q", line)
 			}
 			for _, c := range line {
@@ -136,7 +144,8 @@ func TestWhatIsBuiltParsesToExactlyItsFields(t *testing.T) {
 		if got := TagsIn(raw); !cmp.Equal(got, []string{l.Tag}) {
 			t.Fatalf("TagsIn: %v", got)
 		}
-		if a := l.Altered(ParseHeader(raw), raw); a != nil || BodyDiffers(raw[:bytes.Index(raw, []byte("\r\n\r\n"))+4], int64(len(raw))) {
+		if a := l.Altered(ParseHeader(raw), raw); a != nil ||
+			BodyDiffers(raw[:bytes.Index(raw, []byte("\r\n\r\n"))+4], int64(len(raw))) {
 			t.Fatalf("altered on no way at all: %v", a)
 		}
 	})
@@ -230,7 +239,8 @@ func TestAlteredNamesTheFields(t *testing.T) {
 // monitor would call a bounced mail delivered.
 func TestAnswersAreNotTheCanary(t *testing.T) {
 	tag := testMessage().Tag
-	bounce := fmt.Sprintf("From: MAILER-DAEMON@x.example\r\nMessage-ID: <1@x.example>\r\nIn-Reply-To: <%s@d.example>\r\nReferences: <a@b>\r\n <%s@d.example>\r\nTo: bounces+%s@d.example\r\nSubject: %s\r\n\r\n%s: %s\r\n",
+	bounce := fmt.Sprintf("From: MAILER-DAEMON@x.example\r\nMessage-ID: <1@x.example>\r\nIn-Reply-To: "+
+		"<%s@d.example>\r\nReferences: <a@b>\r\n <%s@d.example>\r\nTo: bounces+%s@d.example\r\nSubject: %s\r\n\r\n%s: %s\r\n",
 		tag, tag, tag, tag, tagField, tag)
 	if got := TagsIn([]byte(bounce)); got != nil {
 		t.Errorf("a bounce passes for the canary: %v", got)
@@ -252,7 +262,8 @@ func TestTagsInIsBounded(t *testing.T) {
 	if got := TagsIn([]byte(one)); len(got) != 1 || got[0] != testKey.Tag(probes.ID{9}) {
 		t.Errorf("folded and in capitals: %v", got)
 	}
-	if got := TagsIn([]byte("X-Google-Original-Message-ID: <" + testKey.Tag(probes.ID{7}) + "@d>\r\nMessage-ID: <g@gmail>\r\n")); len(got) != 1 {
+	if got := TagsIn([]byte("X-Google-Original-Message-ID: <" + testKey.Tag(probes.ID{7}) +
+		"@d>\r\nMessage-ID: <g@gmail>\r\n")); len(got) != 1 {
 		t.Errorf("an id replaced by Gmail: %v", got)
 	}
 }
@@ -261,7 +272,9 @@ func TestTagsInIsBounded(t *testing.T) {
 // metric label. A tag ends where it ends.
 func TestBug4AFooterIsNoPartOfATag(t *testing.T) {
 	tag := testMessage().Tag
-	for _, value := range []string{tag + " -- scanned by Provider", "[EXTERNAL] " + tag, tag + tag[:20], tag + "\r\n\t(footer)"} {
+	for _, value := range []string{
+		tag + " -- scanned by Provider", "[EXTERNAL] " + tag, tag + tag[:20], tag + "\r\n\t(footer)",
+	} {
 		if diff := cmp.Diff([]string{tag}, TagsIn([]byte(tagField+": "+value+"\r\n"))); diff != "" {
 			t.Errorf("%q (-want +got):\n%s", value, diff)
 		}

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/probes"
-
 	"github.com/emersion/go-msgauth/authres"
 	"github.com/google/go-cmp/cmp"
+
+	"mailquorum/probes"
 )
 
 // draw writes a hop as the pages in testdata/received do.
@@ -72,7 +72,8 @@ func TestParseHopsOfRealServers(t *testing.T) {
 
 func TestLongest(t *testing.T) {
 	hop := func(by string, at int) string {
-		return "Received: from x by " + by + " with SMTP id 1; " + time.Unix(int64(at), 0).UTC().Format(time.RFC1123Z) + "\r\n"
+		return "Received: from x by " + by + " with SMTP id 1; " +
+			time.Unix(int64(at), 0).UTC().Format(time.RFC1123Z) + "\r\n"
 	}
 	for _, c := range []struct {
 		header, server string
@@ -82,7 +83,8 @@ func TestLongest(t *testing.T) {
 		{hop("a", 1), "", 0},
 		{hop("store", 2500) + hop("mx2", 200) + hop("mx1", 10), "mx2", 2300 * time.Second},
 		{hop("store", 2500) + "Received: by odd\r\n" + hop("mx2", 200) + hop("mx1", 10), "mx2", 2300 * time.Second},
-		{hop("store", 5000) + hop("behind", 5) + hop("mx2", 200) + hop("mx1", 10), "mx1", 190 * time.Second}, // what follows a wrong clock is wrong too
+		// What follows a wrong clock is wrong too.
+		{hop("store", 5000) + hop("behind", 5) + hop("mx2", 200) + hop("mx1", 10), "mx1", 190 * time.Second},
 	} {
 		if server, kept := probes.SlowestHop(ParseHeader([]byte(c.header)).Hops()); server != c.server || kept != c.kept {
 			t.Errorf("%q: %s %v, want %s %v", c.header, server, kept, c.server, c.kept)
@@ -160,7 +162,11 @@ func TestForgedAuthResults(t *testing.T) {
 		"Authentication-Results: mx.provider.example/4X1a; spf=pass; dkim=fail\r\n" +
 		"Authentication-Results: mx.provider.example; dkim=pass\r\n\r\n" +
 		"Authentication-Results: body.example; spf=pass\r\n")
-	for server, want := range map[string]string{"": "spf=none", "mx.provider.example": "spf=fail dkim=fail", "mx.provider.example.": "spf=fail dkim=fail"} {
+	for server, want := range map[string]string{
+		"":                     "spf=none",
+		"mx.provider.example":  "spf=fail dkim=fail",
+		"mx.provider.example.": "spf=fail dkim=fail",
+	} {
 		if a, ok := ParseHeader(header).AuthResults(server); !ok || a.String() != want {
 			t.Errorf("%q: %+v, want %s", server, a, want)
 		}
@@ -192,11 +198,13 @@ func FuzzParseAuthResults(f *testing.F) {
 			t.Errorf("unsafe results %q", a)
 		}
 		value, plain := strings.CutPrefix(header, "Authentication-Results: ")
-		if !plain || !ok || strings.ContainsAny(value, "()\"\\\r\n\t/") || len(value) > maxFieldBytes || probes.Clean(value) != value {
+		if !plain || !ok || strings.ContainsAny(value, "()\"\\\r\n\t/") || len(value) > maxFieldBytes ||
+			probes.Clean(value) != value {
 			return
 		}
 		server, results, err := authres.Parse(value)
-		if err != nil || strings.ContainsAny(server, "=") || strings.Count(value, ";") > 60 || strings.Contains(value, " =") || strings.Contains(value, "= ") {
+		if err != nil || strings.ContainsAny(server, "=") || strings.Count(value, ";") > 60 ||
+			strings.Contains(value, " =") || strings.Contains(value, "= ") {
 			return
 		}
 		for _, r := range results {
@@ -212,7 +220,8 @@ func FuzzParseAuthResults(f *testing.F) {
 
 func TestImplausibleDatesOfHopsAreLeftOut(t *testing.T) {
 	for _, date := range []string{
-		"Fri, 31 Dec 9999 23:59:59 -1200", "1 Jan 0000 00:00:00 +1200", "1 Jan 1601 00:00:00 +0000", "1 Jan 2500 00:00:00 +0000",
+		"Fri, 31 Dec 9999 23:59:59 -1200", "1 Jan 0000 00:00:00 +1200",
+		"1 Jan 1601 00:00:00 +0000", "1 Jan 2500 00:00:00 +0000",
 	} {
 		hops := ParseHeader([]byte("Received: by odd; " + date + "\r\nReceived: by mx; 1 Jan 2026 00:00:00 +0000\r\n")).Hops()
 		if len(hops) != 2 || hops[0].At.IsZero() || hops[1] != (probes.Hop{By: "odd"}) {

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"mailquorum/probes"
-
 	"github.com/google/go-cmp/cmp"
+
+	"mailquorum/probes"
 )
 
 // way is a change to a canary between its sender and its mailbox.
@@ -72,7 +72,8 @@ func forwardedBy(subject string) way {
 		header, body, _ := strings.Cut(mail, "\r\n\r\n")
 		_, old, _ := strings.Cut(header, "Subject: ")
 		old, _, _ = strings.Cut(old, "\r\n")
-		return "From: Erika <erika@provider.example>\r\nTo: inbox@provider.example\r\nSubject: " + subject + old + "\r\nMessage-ID: <1@provider.example>\r\nIn-Reply-To: <x@y>\r\n" +
+		return "From: Erika <erika@provider.example>\r\nTo: inbox@provider.example\r\nSubject: " + subject + old +
+			"\r\nMessage-ID: <1@provider.example>\r\nIn-Reply-To: <x@y>\r\n" +
 			"Content-Type: text/plain\r\n\r\n-----Original Message-----\r\n> " + strings.ReplaceAll(body, "\r\n", "\r\n> ")
 	}
 }
@@ -90,25 +91,59 @@ func TestTheTagSurvives(t *testing.T) {
 		altered []string
 		body    bool // had to be read
 	}{
-		"untouched":              {plain, nil, nil, false},
-		"trace fields":           {plain, []way{func(m string) string { return "Received: from a by b; x\r\n" + m }}, nil, false},
-		"message id replaced":    {plain, []way{replace("Message-ID: <mq", "Message-ID: <010")}, []string{"Message-ID"}, false},
-		"unknown fields dropped": {plain, []way{without(tagField, "traceparent", "Auto-Submitted")}, []string{"Auto-Submitted", tagField, "traceparent"}, true},
-		"only its id is ours":    {plain, []way{without(tagField, "Subject", "From")}, []string{"From", "Subject", tagField}, true},
-		"only the plus address":  {l, []way{unmarked}, []string{"Message-ID", tagField}, false},
-		"only the envelope's":    {l, []way{without(tagField, "Message-ID", "To"), func(m string) string { return "Delivered-To: " + l.To + "\r\n" + m }}, []string{"To", "Message-ID", tagField}, false},
-		"only the body":          {plain, []way{unmarked}, []string{"Message-ID", tagField}, true},
-		"subject marked":         {plain, []way{replace("Subject: ", "Subject: [EXTERNAL] ")}, []string{"Subject"}, false},
-		"from a list":            {plain, []way{unmarked, replace("From: mailquorum <canary@eu.example>", "From: canary via List <list@provider.example>"), replace("Subject: ", "Subject: [list] ***EXT*** ")}, []string{"From", "Subject", "Message-ID", tagField}, true},
-		"a footer":               {plain, []way{func(m string) string { return m + "--\r\nScanned by Provider\r\n" }}, []string{BodyAdded}, true},
-		"a banner":               {plain, []way{replace("\r\n\r\n", "\r\n\r\nCAUTION: this came from outside.\r\n\r\n")}, []string{BodyAdded}, true},
-		"other line ends":        {plain, []way{func(m string) string { return strings.ReplaceAll(m, ".\r\n", ". \r\n") + "\r\n" }}, nil, true},
-		"other words":            {plain, []way{replace("Sent from: eu-west", "Sent from: https://safe.example/eu-west")}, []string{BodyChanged}, true},
-		"no body":                {plain, []way{func(m string) string { h, _, _ := strings.Cut(m, "\r\n\r\n"); return h + "\r\n\r\n" }}, []string{BodyChanged}, true},
-		"base64":                 {plain, []way{body("base64", asBase64)}, []string{"Content-Transfer-Encoding", BodyEncoded}, true},
-		"base64, nothing else":   {plain, []way{unmarked, body("base64", asBase64)}, []string{"Message-ID", tagField, "Content-Transfer-Encoding", BodyEncoded}, true},
-		"quoted-printable":       {plain, []way{unmarked, body("quoted-printable", asQuotedPrintable)}, []string{"Message-ID", tagField, "Content-Transfer-Encoding", BodyEncoded}, true},
-		"footer and base64":      {plain, []way{unmarked, func(m string) string { return m + "Scanned.\r\n" }, body("base64", asBase64)}, []string{"Message-ID", tagField, "Content-Transfer-Encoding", BodyAdded}, true},
+		"untouched": {plain, nil, nil, false},
+		"trace fields": {
+			plain, []way{func(m string) string { return "Received: from a by b; x\r\n" + m }}, nil, false,
+		},
+		"message id replaced": {plain, []way{replace("Message-ID: <mq", "Message-ID: <010")},
+			[]string{"Message-ID"}, false},
+		"unknown fields dropped": {plain, []way{without(tagField, "traceparent", "Auto-Submitted")},
+			[]string{"Auto-Submitted", tagField, "traceparent"}, true},
+		"only its id is ours": {plain, []way{without(tagField, "Subject", "From")},
+			[]string{"From", "Subject", tagField}, true},
+		"only the plus address": {l, []way{unmarked}, []string{"Message-ID", tagField}, false},
+		"only the envelope's": {
+			l, []way{without(tagField, "Message-ID", "To"), func(m string) string {
+				return "Delivered-To: " + l.To + "\r\n" + m
+			}}, []string{"To", "Message-ID", tagField}, false,
+		},
+		"only the body":  {plain, []way{unmarked}, []string{"Message-ID", tagField}, true},
+		"subject marked": {plain, []way{replace("Subject: ", "Subject: [EXTERNAL] ")}, []string{"Subject"}, false},
+		"from a list": {
+			plain, []way{
+				unmarked, replace("From: mailquorum <canary@eu.example>", "From: canary via List <list@provider.example>"),
+				replace("Subject: ", "Subject: [list] ***EXT*** "),
+			}, []string{"From", "Subject", "Message-ID", tagField}, true,
+		},
+		"a footer": {
+			plain, []way{func(m string) string { return m + "--\r\nScanned by Provider\r\n" }}, []string{BodyAdded}, true,
+		},
+		"a banner": {
+			plain, []way{replace("\r\n\r\n", "\r\n\r\nCAUTION: this came from outside.\r\n\r\n")}, []string{BodyAdded}, true,
+		},
+		"other line ends": {
+			plain, []way{func(m string) string { return strings.ReplaceAll(m, ".\r\n", ". \r\n") + "\r\n" }}, nil, true,
+		},
+		"other words": {
+			plain, []way{replace("Sent from: eu-west", "Sent from: https://safe.example/eu-west")}, []string{BodyChanged}, true,
+		},
+		"no body": {
+			plain, []way{func(m string) string {
+				h, _, _ := strings.Cut(m, "\r\n\r\n")
+				return h + "\r\n\r\n"
+			}}, []string{BodyChanged}, true,
+		},
+		"base64": {plain, []way{body("base64", asBase64)},
+			[]string{"Content-Transfer-Encoding", BodyEncoded}, true},
+		"base64, nothing else": {plain, []way{unmarked, body("base64", asBase64)},
+			[]string{"Message-ID", tagField, "Content-Transfer-Encoding", BodyEncoded}, true},
+		"quoted-printable": {plain, []way{unmarked, body("quoted-printable", asQuotedPrintable)},
+			[]string{"Message-ID", tagField, "Content-Transfer-Encoding", BodyEncoded}, true},
+		"footer and base64": {
+			plain, []way{unmarked, func(m string) string {
+				return m + "Scanned.\r\n"
+			}, body("base64", asBase64)}, []string{"Message-ID", tagField, "Content-Transfer-Encoding", BodyAdded}, true,
+		},
 		"subject encoded": {plain, []way{unmarked, without("From"), func(m string) string {
 			_, s, _ := strings.Cut(m, "Subject: ")
 			s, _, _ = strings.Cut(s, "\r\n")
@@ -177,7 +212,8 @@ func TestWhoQuotesACanaryIsNone(t *testing.T) {
 func TestPeoplesMailIsTheirs(t *testing.T) {
 	l := testMessage()
 	l.To = "inbox+" + testKey.RecipientTag(l.Canary.ID) + "@provider.example"
-	all := "From: Erika <e@x.example>\r\nTo: canary@eu.example, " + l.To + "\r\nSubject: RE: " + l.subjectLine() + "\r\nIn-Reply-To: <" + l.Tag + "@x>\r\n\r\n"
+	all := "From: Erika <e@x.example>\r\nTo: canary@eu.example, " + l.To + "\r\nSubject: RE: " +
+		l.subjectLine() + "\r\nIn-Reply-To: <" + l.Tag + "@x>\r\n\r\n"
 	if got := TagsIn([]byte(all)); got != nil {
 		t.Errorf("an answer to all passes for the canary: %v", got)
 	}
@@ -185,13 +221,15 @@ func TestPeoplesMailIsTheirs(t *testing.T) {
 		mail  string
 		yours bool
 	}{
-		"the canary":          {string(l.Bytes()), false},
-		"without its tags":    {unmarked(string(l.Bytes())), false},
-		"without From":        {without("From")(string(l.Bytes())), false},
-		"forwarded":           {forwardedBy("FW: ")(string(l.Bytes())), true},
-		"from a namesake":     {replace("<canary@eu.example>", "<canary@people.example>")(unmarked(string(l.Bytes()))), true},
-		"from the account":    {replace("Subject: ", "Subject: Fwd: ")(unmarked(string(l.Bytes()))), true},
-		"written anew":        {replace("canary@eu.example", "erika@eu.example")(without("Message-ID")(string(l.Bytes()))), true},
+		"the canary":       {string(l.Bytes()), false},
+		"without its tags": {unmarked(string(l.Bytes())), false},
+		"without From":     {without("From")(string(l.Bytes())), false},
+		"forwarded":        {forwardedBy("FW: ")(string(l.Bytes())), true},
+		"from a namesake":  {replace("<canary@eu.example>", "<canary@people.example>")(unmarked(string(l.Bytes()))), true},
+		"from the account": {replace("Subject: ", "Subject: Fwd: ")(unmarked(string(l.Bytes()))), true},
+		"written anew": {
+			replace("canary@eu.example", "erika@eu.example")(without("Message-ID")(string(l.Bytes()))), true,
+		},
 		"without its id":      {without("Message-ID")(string(l.Bytes())), false},
 		"to the same address": {"From: Erika <e@x.example>\r\nTo: " + l.To + "\r\nMessage-ID: <1@x>\r\n\r\nhello\r\n", true},
 	} {
@@ -211,7 +249,8 @@ func TestOneMoreByteIsNoticed(t *testing.T) {
 
 func FuzzTagsInBody(f *testing.F) {
 	l := testMessage()
-	for _, seed := range []string{"", "=", "=\n=", "=4", "====", strings.Repeat("A", 61), string(l.Bytes()), asBase64(l.note()), asQuotedPrintable(l.note()),
+	for _, seed := range []string{"", "=", "=\n=", "=4", "====", strings.Repeat("A", 61),
+		string(l.Bytes()), asBase64(l.note()), asQuotedPrintable(l.note()),
 		fmt.Sprintf("%s\n%s", strings.Repeat("QUJD", 20), strings.Repeat("=", 70))} {
 		f.Add([]byte(seed))
 	}

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -115,6 +116,27 @@ func TestDatabaseAway(t *testing.T) {
 	}
 	c.heal()
 	c.awaitOneAlert(resolved)
+	awaitTicket := func(action string) {
+		within(t, patience, "the "+action+" of the ticket about PostgreSQL", func() string {
+			ticket := regexp.MustCompile(`ticket.*` + action + `.*unjournaled/history/postgres/1`)
+			if !ticket.MatchString(getFile(t, c.nodes[regions[0]].log)) {
+				return "the log does not have it"
+			}
+			return ""
+		})
+	}
+	awaitTicket("trigger")
+
+	ask := func(args ...string) string {
+		out, _ := c.command(placeOf(regions[0]), append([]string{c.program}, args...)...).CombinedOutput()
+		return string(out)
+	}
+	if out := ask("report", "support", firstOutage); !strings.Contains(out, "database is unavailable") {
+		t.Errorf("report support printed %q, want that the database is unavailable", out)
+	}
+	if out := ask("incidents"); !regexp.MustCompile(`(\? +){5}\?\n`).MatchString(out) {
+		t.Errorf("incidents printed %q, want a question mark for the downtime and for each count", out)
+	}
 
 	failed := 0
 	for _, region := range c.agents() {
@@ -126,6 +148,7 @@ func TestDatabaseAway(t *testing.T) {
 	}
 
 	l.restart(d.daemon)
+	awaitTicket("resolve")
 	for _, region := range c.coordinators() {
 		within(t, patience, "the history of "+region+" has the failed canaries", func() string {
 			got, err := fetch[api.Report](l, region, "/api/v1/reports/"+firstOutage)

@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/coordinator/records/downtime"
-
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
+
+	"mailquorum/coordinator/records/downtime"
 )
 
 // month is a month with all minutes up but those that paint changes.

@@ -90,7 +90,7 @@ type Job struct {
 	ReportHeard func(time.Time)        // called after each report, except repetitions while Node.IsCalm; must not block
 	Handlers    map[wire.Kind]Handler  // for messages other than reports and bundles
 
-	FillReport func(time.Time, *wire.NodeState) // adds the region's own state to the node's report; optional
+	FillReport func(time.Time, *wire.NodeState) // adds the job's own state to the node's; optional
 	UseFeed    func(func(*observation.Feed))    // lends the region's observations, under the job's lock; optional
 	Serve      func(peer string, conn net.Conn) // serves connections from DialPeer; optional
 }

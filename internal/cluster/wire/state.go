@@ -39,6 +39,8 @@ type NodeState struct {
 
 	HasDamagedFile bool `cbor:"30,keyasint,omitempty"` // a damaged database was replaced, and is still on its disk
 
+	IsPostgresAway bool `cbor:"31,keyasint,omitempty"` // it cannot save its history in PostgreSQL
+
 	Revision uint64   `cbor:"16,keyasint,omitempty"` // of the sender's observation.Feed
 	Batches  []Batch  `cbor:"17,keyasint,omitempty"` // see AddObservations
 	Cursors  []Cursor `cbor:"18,keyasint,omitempty"` // see Exchange

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"mailquorum/tests/scenario"
-
 	"github.com/google/go-cmp/cmp"
+
+	"mailquorum/tests/scenario"
 )
 
 // TestExamplesAreWhatTheCommandWrites checks docs/examples against the code that reports incidents.
