@@ -13,7 +13,7 @@ func TestAnAnnouncementFromInit(t *testing.T) {
 	h.await("status", "eu")
 
 	h.want(exitUsage, "announce all", "and then the text")
-	if code, out := h.try("announce other.test Outlook is down."); code == exitOK || !strings.Contains(out, `there is no domain or service "other.test"`) {
+	if code, out := h.try("announce other.test Outlook is down."); code == exitOK || !strings.Contains(out, `there is no domain, service or provider "other.test"`) {
 		t.Errorf("%d: %s", code, out)
 	}
 

@@ -150,13 +150,14 @@ func newSilence(kind, short, effect string) *cobra.Command {
 	var s remarkClient
 	var from, until, length string
 	cmd := &cobra.Command{
-		Use:   kind + " DOMAIN|SERVICE...|all",
+		Use:   kind + " DOMAIN|SERVICE|PROVIDER...|all",
 		Short: short,
 		Long: short + `.
 
 No alerts are sent for the service during that time. If mail is still failing at
 the end, the alert is sent then. The people who would be alerted are notified when it
-begins. The limit is 7 days. ` + effect,
+begins. The limit is 7 days. The name of a gateway or mailbox provider stands for all
+mail that passes through it. ` + effect,
 		Args: args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, _, err := api.ParseSpan(from, until, length, time.Time{}); err != nil { // checks only the syntax
@@ -182,7 +183,7 @@ begins. The limit is 7 days. ` + effect,
 			return s.sendRemark(cmd, r, func(r api.Remark) string {
 				hint := "to end it early: mailquorum resume " + r.ID
 				if !now.Before(r.Until) {
-					hint = "it is over already, so it changes only the reports"
+					hint = "it is over already, so it changes only the reports; your team is told of that"
 				}
 				return fmt.Sprintf("%s of %s from %s until %s\n%s",
 					kind, wording.NameCoverage(status.Domains(), r), formatZoned(r.From, now), formatZoned(r.Until, now), hint)

@@ -377,6 +377,28 @@ func TestMaintenanceSilencesOnlyFromItsStart(t *testing.T) {
 	})
 }
 
+func TestAPastMaintenanceIsAnnouncedForADayAndSilencesNothing(t *testing.T) {
+	play(t, func(s *stage) {
+		from := time.Now().Add(-3 * time.Hour)
+		r, err := s.c.AddRemark(api.Remark{Kind: api.Maintenance, From: from, Until: from.Add(time.Hour), Author: "ann"})
+		if err != nil {
+			s.Fatal(err)
+		}
+		announcement := "mailquorum/test/silence/" + r.ID + "/1 info "
+
+		s.run(1, works, works)
+		s.run(3, vote.Refused, works)
+		s.wantAlerts(announcement+"open", firstAlert+" critical open")
+
+		for range 25 {
+			s.run(60, works, works)
+			s.c.notifier.sendReminders(s.Context())
+		}
+		s.run(1, works, works)
+		s.wantAlerts(announcement+"resolved", firstAlert+" critical resolved")
+	})
+}
+
 // Mail recovers during a maintenance window, and the incident outlasts the window. The pager once got a critical
 // alert then, which said "mail is working again".
 func TestGoodNewsAtTheEndOfAWindowWakesNobody(t *testing.T) {

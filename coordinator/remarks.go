@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"mailquorum/coordinator/records/store"
 	"mailquorum/coordinator/records/terms"
@@ -131,7 +132,7 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 	if r.From.IsZero() && !r.Until.IsZero() {
 		r.From = now
 	}
-	r.Services = expandDomains(c.node.Roster, r.Services)
+	r.Services = expandNames(c.node.Roster, r.Services)
 	if r.Kind == api.Responsible {
 		provider, err := c.resolveProvider(r.Incident, r.Provider)
 		if err != nil {
@@ -151,21 +152,33 @@ func (c *Coordinator) AddRemark(r api.Remark) (api.Remark, error) {
 	return r, c.remarks.publishRemark(r)
 }
 
-// expandDomains replaces each domain among the names by its services.
-func expandDomains(ro *roster.Roster, names []string) (services []string) {
+// expandNames replaces each domain among the names by its services, and each provider by the services whose mail
+// passes through it. A domain wins over a provider of the same name.
+func expandNames(ro *roster.Roster, names []string) (services []string) {
 	for _, name := range names {
-		isKnown := false
+		covers := func(s roster.Service) bool { return s.IsOf(name) }
+		if !slices.ContainsFunc(ro.Services, covers) {
+			covers = func(s roster.Service) bool { return passesThrough(s, name) }
+		}
+		if !slices.ContainsFunc(ro.Services, covers) {
+			services = append(services, name) // it is refused by name
+		}
+
 		for _, s := range ro.Services {
-			isKnown = isKnown || s.IsOf(name)
-			if s.IsOf(name) && !slices.Contains(services, s.Name) {
+			if covers(s) && !slices.Contains(services, s.Name) {
 				services = append(services, s.Name)
 			}
 		}
-		if !isKnown {
-			services = append(services, name) // it is refused by name
-		}
 	}
 	return services
+}
+
+// passesThrough reports whether the gateway or mailbox provider of that name carries a service's mail.
+func passesThrough(s roster.Service, provider string) bool {
+	if s.Path == nil {
+		return s.Provider == provider
+	}
+	return s.Path.Crossed()&s.Path.Select(func(p roster.Provider) bool { return p.OwesSLA() && p.Name == provider }) != 0
 }
 
 // AcknowledgeNotification adds a remark that a person acknowledged an alert. It ignores a
@@ -293,7 +306,7 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 }
 
 func errNoService(name string) error {
-	return fmt.Errorf("there is no domain or service %q: `mailquorum status` lists them", name)
+	return fmt.Errorf("there is no domain, service or provider %q: `mailquorum status` lists them", name)
 }
 
 // checkTarget checks the services, incident or silence that a remark refers to. Remarks from other
@@ -301,6 +314,9 @@ func errNoService(name string) error {
 func (rs *remarks) checkTarget(now time.Time, r api.Remark) error {
 	if r.Kind == api.Silence && !now.Before(r.Until) {
 		return fmt.Errorf("%w: this silence would be over already: expected an end in the future", api.ErrInvalid)
+	}
+	if strings.ContainsFunc(r.Author, unicode.IsControl) {
+		return fmt.Errorf("%w: expected an author on one line, without control characters", api.ErrInvalid)
 	}
 	for _, service := range r.Services {
 		if _, known := rs.Node.Roster.Service(service); !known {

@@ -301,7 +301,23 @@ func TestADomainStandsForItsServices(t *testing.T) {
 	path := &roster.Path{Domain: "example.com"}
 	ro := &roster.Roster{Services: []roster.Service{{Name: "in", Path: path}, {Name: "out", Path: path}, {Name: "relay"}}}
 	names := []string{"out", "Example.com", "nope"}
-	if got, want := expandDomains(ro, names), []string{"out", "in", "nope"}; !slices.Equal(got, want) {
-		t.Errorf("expandDomains(%q) = %q, want %q", names, got, want)
+	if got, want := expandNames(ro, names), []string{"out", "in", "nope"}; !slices.Equal(got, want) {
+		t.Errorf("expandNames(%q) = %q, want %q", names, got, want)
+	}
+}
+
+func TestAProviderStandsForTheMailThatPassesThroughIt(t *testing.T) {
+	providers := []roster.Provider{{Kind: roster.Gateway, Name: "mimecast"}, {Kind: roster.Mailbox, Name: "microsoft"}}
+	through := func(crosses ...int) *roster.Path {
+		return &roster.Path{Domain: "example.com", Providers: providers, Routes: []roster.PathRoute{{Crosses: crosses}}}
+	}
+	ro := &roster.Roster{Services: []roster.Service{
+		{Name: "in", Path: through(0, 1)}, {Name: "internal", Path: through(1)}, {Name: "single", Provider: "mimecast"},
+	}}
+
+	for name, want := range map[string][]string{"mimecast": {"in", "single"}, "microsoft": {"in", "internal"}} {
+		if got := expandNames(ro, []string{name}); !slices.Equal(got, want) {
+			t.Errorf("expandNames(%q) = %q, want %q", name, got, want)
+		}
 	}
 }

@@ -12,24 +12,33 @@ import (
 	"mailquorum/internal/wording"
 )
 
+// retroactiveNotice is how long the announcement of a maintenance stays open, if that was over when it was entered.
+const retroactiveNotice = 24 * time.Hour
+
 // announceSilences opens an alert when a silence or maintenance begins, and resolves it at the end.
 // People must learn that they will not be alerted, because a stolen key can sign a silence too. So
 // no silence holds an alert back before its announcement is in the outbox: see checkNeeded.
-// It returns the open alerts.
+// A maintenance in the past is announced too, since it changes the SLA report. It returns the open alerts.
 func (nf *notifier) announceSilences(now time.Time) (open []api.AlertID) {
 	for _, r := range nf.listSilences() {
 		alert := nf.silenceAlert(r)
 		_, isAnnounced := nf.Store.FindJob(store.JobID{Alert: alert, Action: store.Trigger})
+		isOpen, until := r.IsActive(now), r.Until
+		if r.IsRetroactive() {
+			until = r.Made.Add(nf.Node.Timing.Scale(retroactiveNotice))
+			isOpen = now.Before(until)
+		}
+
 		switch {
-		case r.IsActive(now) && !isAnnounced:
+		case isOpen && !isAnnounced:
 			trigger := notify.TriggerJob(now, nf.silenceEvent(now, r))
-			trigger.KeepUntil = r.Until
+			trigger.KeepUntil = until
 			nf.addJobs(trigger)
-		case !now.Before(r.Until) && nf.needsResolve(alert):
+		case !now.Before(until) && nf.needsResolve(alert):
 			nf.resolveSilence(now, nf.silenceEvent(now, r), r)
 		}
 
-		if r.IsActive(now) {
+		if isOpen {
 			open = append(open, alert)
 		}
 	}

@@ -119,7 +119,15 @@ func (d Document) HTML(w io.Writer, root string) error {
 	if err := htmlTemplate().Execute(&b, data); err != nil {
 		return err
 	}
-	_, err := w.Write(b.Bytes())
+
+	// The page may be written to a terminal, and a note may have escape codes.
+	withoutControls := func(r rune) rune {
+		if unicode.IsControl(r) && r != '\n' && r != '\t' {
+			return ' '
+		}
+		return r
+	}
+	_, err := w.Write(bytes.Map(withoutControls, b.Bytes()))
 	return err
 }
 

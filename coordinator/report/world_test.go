@@ -294,3 +294,13 @@ func customers(n int) (domains []string) {
 	}
 	return domains
 }
+
+func TestHTMLHasNoEscapeCodes(t *testing.T) {
+	var page strings.Builder
+	if err := (Document{Title: "a\x1b[2Jb\u009bc"}).HTML(&page, ""); err != nil {
+		t.Fatal(err)
+	}
+	if want := "a [2Jb c"; !strings.Contains(page.String(), want) || strings.ContainsAny(page.String(), "\x1b\u009b") {
+		t.Errorf("the page of a title with escape codes is %.300q, want %q and no escape code", page.String(), want)
+	}
+}

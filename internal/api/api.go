@@ -405,6 +405,11 @@ func (r Remark) Covers(service string) bool {
 	return len(r.Services) == 0 || slices.Contains(r.Services, service)
 }
 
+// IsRetroactive reports whether r is a maintenance window that was over already when it was entered.
+func (r Remark) IsRetroactive() bool {
+	return r.Kind == Maintenance && r.From.Before(r.Until) && !r.Until.After(r.Made)
+}
+
 // IsActive reports whether a silence or maintenance has begun, and has not ended.
 func (r Remark) IsActive(now time.Time) bool { return !now.Before(r.From) && now.Before(r.Until) }
 

@@ -43,17 +43,28 @@ func (s SilenceFacts) Started() Notification {
 	}
 
 	zone := s.Now.Location()
+	times := fmt.Sprintf("from %s until %s.", s.From.In(zone).Format(layout), s.Until.In(zone).Format(layout))
+	details := paragraphOf(onlyIf(len(s.Mail.domains()) > 2, "It covers "+someOf(s.Mail.domains())+"."),
+		onlyIf(s.Text != "", "The reason given: "+s.Text))
+	if s.IsRetroactive() {
+		lead = "A past maintenance was recorded for " + s.scope() + ", so its downtime may no longer count against the SLA."
+		return newNotification("Past maintenance: "+s.scope(), []string{lead}, paragraphOf("It lasted "+times, details),
+			"Alerts stay on. If nobody in your team entered it, a password or key has been stolen.").adding(origin)
+	}
+
 	return newNotification("Alerts are off: "+s.scope(), []string{lead},
-		paragraphOf(fmt.Sprintf("The %s lasts from %s until %s.",
-			s.Kind, s.From.In(zone).Format(layout), s.Until.In(zone).Format(layout)),
-			onlyIf(len(s.Mail.domains()) > 2, "It covers "+someOf(s.Mail.domains())+"."),
-			onlyIf(s.Text != "", "The reason given: "+s.Text)),
+		paragraphOf("The "+s.Kind+" lasts "+times, details),
 		"Monitoring goes on. An incident that is still open at the end sends its alert then.", ending,
 	).adding(origin)
 }
 
 // Ended announces the end.
 func (s SilenceFacts) Ended() Notification {
+	if s.IsRetroactive() {
+		return newNotification("Resolved: past maintenance",
+			[]string{"The notice of a past maintenance for " + s.scope() + " closes after a day. The window stays recorded."})
+	}
+
 	how := fmt.Sprintf("this %s is over", s.Kind)
 	if s.EndedBy != "" {
 		how = fmt.Sprintf("%s ended the %s", s.EndedBy, s.Kind)

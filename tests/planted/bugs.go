@@ -271,7 +271,7 @@ var otherBugs = []bug{
 	{
 		name:     "wiring: the alert of a long silence is forgotten",
 		file:     "coordinator/silences.go",
-		old:      `trigger.KeepUntil = r.Until`,
+		old:      `trigger.KeepUntil = until`,
 		new:      ``,
 		packages: "./coordinator",
 		run:      "^TestASilenceOfDaysIsResolved$",
