@@ -103,7 +103,8 @@ func (a *Agent) workingRoutes() (working, stuck []Route) {
 }
 
 // SendMail submits the mail that compose returns for a sender. It tries each sender of the routes
-// once, until one may have sent it. The error of a submission is a *probes.Error.
+// once, until one may have sent it, or says that the address does not exist. Another sender might accept the mail
+// then, but it would only bounce. The error of a submission is a *probes.Error.
 func SendMail(ctx context.Context, routes []Route, to string, compose func(from string) []byte) error {
 	err := errors.New("no account on this host is currently delivering its test messages")
 	tried := map[string]bool{}
@@ -117,9 +118,21 @@ func SendMail(ctx context.Context, routes []Route, to string, compose func(from 
 		send, done := r.NewSender()
 		_, err = send(ctx, smtp.Message{Content: compose(from), From: from, To: to}, nil)
 		done()
-		if err == nil || probes.AsError(probes.StageNone, err).Outcome == probes.Ambiguous {
+		if err == nil {
+			break
+		}
+		if failure := probes.AsError(probes.StageNone, err); failure.Outcome == probes.Ambiguous || isBadAddress(failure) {
 			break
 		}
 	}
 	return err
+}
+
+// isBadAddress reports whether a server has refused the recipient for good. Without an enhanced status code
+// (RFC 3463 section 3.2), any permanent refusal counts that is not about our account or about relaying.
+func isBadAddress(e *probes.Error) bool {
+	if e.Reply.Enhanced != "" {
+		return slices.Contains([]string{"5.1.1", "5.1.2", "5.1.3", "5.1.6", "5.1.10"}, e.Reply.Enhanced)
+	}
+	return e.Stage == probes.StageEnvelope && e.Outcome == probes.Failed && e.Reply.Code >= 550
 }

@@ -16,6 +16,8 @@ import (
 
 	"mailquorum/agent/check"
 	"mailquorum/daemon"
+	"mailquorum/internal/secret"
+	"mailquorum/probes"
 	"mailquorum/setup"
 )
 
@@ -50,8 +52,8 @@ func (o *applyFlags) prepare(cmd *cobra.Command) (setup.LocalHost, *setup.Draft,
 		return h, nil, err
 	}
 
-	if n := len(d.Warnings); n > 0 {
-		cmd.PrintErrf("Warnings about the file: %d. `%s` shows them.\n", n, h.Command("config check"))
+	for _, warning := range d.Warnings {
+		cmd.PrintErrf("Warning: %s.\n", secret.RedactText(warning.Text))
 	}
 
 	o.Dial = network.Dial
@@ -63,14 +65,27 @@ func (o *applyFlags) prepare(cmd *cobra.Command) (setup.LocalHost, *setup.Draft,
 	o.Try = func(ctx context.Context, t setup.Trial) error {
 		run := checkRun{host: &h.Host, node: t.Node, routes: t.Routes, deadline: o.Wait, isOfApply: true}
 		run.heading = "\nSending a test message on each new or changed route:"
-		var hasSent bool
-		run.onResults = func(results []check.Result) { hasSent = len(results) > 0 }
+		var hasSent, hasFailed bool
+		run.onResults = func(results []check.Result) {
+			hasSent = len(results) > 0
+			hasFailed = slices.ContainsFunc(results, func(r check.Result) bool {
+				isGreylisted := r.Outcome == probes.Lost && run.looksGreylisted(r)
+				return !r.OK && !(isGreylisted && slices.Contains(t.New, r.Route))
+			})
+		}
 
-		err := run.mustPass(cmd, o.Out)
+		code, err := run.write(cmd, o.Out, "table")
 		if hasSent {
 			fmt.Fprintln(o.Out)
 		}
-		return err
+		switch {
+		case err != nil || code == exitOK:
+			return err
+		case hasFailed || !hasSent:
+			return errors.New("a test message failed")
+		}
+		fmt.Fprint(o.Out, "The relay has accepted the message, which is probably being greylisted. Going on.\n\n")
+		return nil
 	}
 
 	return h, d, nil

@@ -50,8 +50,8 @@ func applyAlone(h *host, _ *cluster.Internet) {
 	h.addSpareAccount()
 	h.want(exitFailure, "config check", "differs from version 2")
 	output := h.want(exitOK, "apply --dry-run", "+routes:", "secret second is new", "service from-second is new", "from-second  delivered", "dry run")
-	if strings.Contains(output, "internal ") || strings.Contains(output, "the path of the mail") {
-		h.Error("want only the table, with the new route")
+	if strings.Contains(output, "internal  ") || strings.Contains(output, "the path of the mail") {
+		h.Errorf("want only the table, with the new route:\n%s", output)
 	}
 	h.want(exitOK, "region list", "version 2")
 	h.want(exitOK, "apply", "Every region runs version 3")

@@ -186,15 +186,6 @@ func (c checkRun) validateRoutes(ctx context.Context) error {
 	return c.validateReception(ctx)
 }
 
-// mustPass writes the results as a table, and fails unless all canaries arrive.
-func (c checkRun) mustPass(cmd *cobra.Command, out io.Writer) error {
-	code, err := c.write(cmd, out, "table")
-	if err == nil && code != exitOK {
-		err = errors.New("a test message failed")
-	}
-	return err
-}
-
 // monitorName returns the name that the canaries show to a postmaster.
 func (c checkRun) monitorName() string {
 	if c.host == nil {

@@ -205,9 +205,9 @@ func (r domainReport) listNeeds() []string {
 		mailbox += " Note that " + p.Terms + "."
 	}
 
-	guides := "docs/providers/" + cmp.Or(p.Guide, "README.md")
+	guides := "/usr/share/doc/mailquorum/providers/" + cmp.Or(p.Guide, "README.md")
 	if r.Gateway != "" {
-		guides += ", and docs/providers/mimecast.md for the gateway"
+		guides += ", and /usr/share/doc/mailquorum/providers/mimecast.md for the gateway"
 	}
 
 	var relays []string
@@ -220,7 +220,8 @@ func (r domainReport) listNeeds() []string {
 	return []string{
 		mailbox + " Read " + guides + ".",
 		fmt.Sprintf("To monitor inbound mail, you need an account at an SMTP relay (%s) that sends nothing else, "+
-			"with a sender domain other than %s. Read docs/providers/relays.md.", strings.Join(relays, ", "), r.Name),
+			"with a sender domain other than %s. Read /usr/share/doc/mailquorum/providers/relays.md.",
+			strings.Join(relays, ", "), r.Name),
 		"To monitor outbound mail, this host needs a public DNS name, and incoming port 25 must be open. " +
 			"That port cannot be tested from here.",
 	}

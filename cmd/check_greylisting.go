@@ -14,7 +14,8 @@ const greylistingDelay = time.Minute
 
 const greylistingAdvice = "the relay's mail takes over a minute. " +
 	"The likely cause is greylisting, because a relay uses a new envelope sender " +
-	"for each message. Exempt its mail to the test mailbox, as in docs/providers/relays.md#greylisting"
+	"for each message. Exempt its mail to the test mailbox, " +
+	"as in /usr/share/doc/mailquorum/providers/relays.md#greylisting"
 
 // looksGreylisted reports whether a relay has accepted a canary for a mailbox, which then took over a minute or is
 // still missing after one. Canaries with an attachment are left out, because a sandbox takes as long.

@@ -13,6 +13,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 	"unicode"
 
@@ -39,6 +40,7 @@ type client struct {
 	timeout time.Duration
 	role    string        // of the node, for messages
 	token   secret.Secret // sent with POST requests
+	start   string        // the command that starts the node, if that is this host's
 }
 
 // addFlags adds the flags that point the client at a coordinator.
@@ -62,6 +64,7 @@ func (c *client) defaultToOwnNode(file string) error {
 		own, err = runningNode(h)
 	}
 
+	c.start = h.StartCommand()
 	if errors.As(err, new(config.Problems)) && h.State.Newest == nil {
 		if _, err := parseFile(h.File); err != nil { // no daemon has run with that file
 			return err
@@ -199,6 +202,14 @@ func (c client) do(ctx context.Context, method, path string, body []byte, read f
 		err = u.Err // the message below has the address
 	}
 
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		err = fmt.Errorf("no %s is running at %s. Check the address, and that its service is started",
+			c.role, base.Redacted())
+		if c.start != "" {
+			err = fmt.Errorf("the monitor is not running on this host: nothing listens at %s. Start it: %s", base.Host, c.start)
+		}
+		return exitError{exitUnreachable, err}
+	}
 	if hint := probes.HintOfTLS(err); hint != "" {
 		err = fmt.Errorf("%w; %s", err, hint)
 	}

@@ -63,7 +63,7 @@ func TestDomainAddWritesNothingAfterAFailure(t *testing.T) {
 		h.want(exitUsage, "domain add a/b", "is not a domain")
 		h.want(exitOK, addShop+" --dry-run", "    account: shop.test\n")
 		n.Gateway.Set(mailsim.Hold, mailsim.In)
-		h.want(exitFailure, addShop, "shop.test-from-relay failed", "nothing was written")
+		h.want(exitFailure, addShop+" --deadline 20s", "shop.test-from-relay failed", "nothing was written")
 		if h.snapshot() != before {
 			h.Error("a file has changed")
 		}
@@ -144,4 +144,20 @@ func TestDomainAddCoversSharedMailboxes(t *testing.T) {
 	if secrets, _ := filepath.Glob("secrets/*"); len(secrets) != 1 {
 		t.Errorf("the secrets are %q", secrets)
 	}
+}
+
+func TestAGreylistedDomainCanBeAddedAndApplied(t *testing.T) {
+	onInternet(t, func(h *host, n *cluster.Internet) {
+		h.want(exitOK, h.initInside()+relayFlags)
+		h.start()
+		h.await("status", "eu")
+
+		n.Gateway.Set(mailsim.LateDelivery(5*time.Minute), mailsim.In)
+		h.want(exitOK, addShop, "your answers are kept", "Exempt it from greylisting")
+		h.want(exitOK, "apply", "probably being greylisted")
+
+		// A change to mail that is monitored already could raise a false alert.
+		h.edit("smtp: mail.outside-1.test}", "smtp: mail.outside-1.test, address: other@outside-1.test}")
+		h.want(exitFailure, "apply", "The likely cause is greylisting", "nothing was changed")
+	})
 }

@@ -112,7 +112,7 @@ func TestAFaultyLoginFileIsRefusedAndStopsNoAlerting(t *testing.T) {
 	h.write("eu/web.yml", "")
 	h.start()
 	h.await("status", "by ann")
-	h.want(exitUnreachable, "status"+remote, "connection refused")
+	h.want(exitUnreachable, "status"+remote, "no coordinator is running at")
 }
 
 func TestADrillFromInit(t *testing.T) {

@@ -25,8 +25,8 @@ It then asks for a relay or an outside mailbox to test inbound mail, this host's
 name to test outbound mail, a PagerDuty key for alerts, and a mail address for tickets.
 Without a key, alerts go to that address as tickets, so that a trial wakes nobody.
 You can skip any of these steps, and comments in the file show how to add them later. If
-a test message fails, you can correct the step, keep it or skip it. At the end it writes
-mailquorum.yaml and its secrets.
+a test message fails, you can correct the step, keep it or skip it. Answer "back" to
+begin the present step again. At the end it writes mailquorum.yaml and its secrets.
 
 You can answer the questions with flags. Without a terminal it asks no questions, and
 writes nothing if a test message fails. If the host is already set up, it changes nothing.
@@ -64,6 +64,7 @@ keeping its comments and layout, and writes the account's secret. Run mailquorum
 afterwards to deploy the change.
 
 Without a terminal it asks no questions, and writes nothing if a test message fails.
+A relay's message that seems to be greylisted does not count as a failure.
 Without --user, it assumes that the mailbox has the same name as that of the first domain
 in the file. If the domain is already in the file, it changes nothing and exits 0.
 

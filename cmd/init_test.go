@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"mailquorum/tests/cluster"
 	"mailquorum/tests/fake/mailsim"
 )
 
@@ -165,4 +166,38 @@ func TestRootLeavesFilesThatTheServiceCanUse(t *testing.T) {
 	h.write("eu/state/agent.db", "")
 	h.want(exitFailure, "config check", `does not own "eu/state/agent.db": chown -hR`)
 	h.want(exitConfig, "run", "not as root")
+}
+
+func TestAlertTestTriesNoOtherSenderForAnUnknownAddress(t *testing.T) {
+	onInternet(t, func(h *host, n *cluster.Internet) {
+		h.want(exitOK, h.initInside()+relayFlags+" --no-check --tickets-to ops@example.test")
+		n.Outside1.Set(mailsim.RcptReply("550 5.1.1 no such user"))
+		h.want(exitFailure, "alert test tickets --for 1ms", "NOT accepted", "5.1.1")
+	})
+}
+
+func TestCheckSaysThatItFindsNoJunkFolder(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	const warning = "no junk folder was found in the mailbox inside"
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.wantAbsent(h.want(exitOK, "check"), warning)
+
+	h.provider.HidesJunk.Store(true)
+	h.want(exitOK, "check", warning, "`junk: NAME`")
+	h.edit("inside: {", "inside: {junk: Junk, ")
+	h.wantAbsent(h.want(exitOK, "check"), warning)
+}
+
+func TestApplyPrintsItsWarnings(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.addToFile("providers: {nobody: {}}\n")
+	_, out := h.try("apply --dry-run")
+	h.wantPresent(out, "Warning: no service belongs to")
+}
+
+func TestStatusSaysThatTheMonitorIsNotRunning(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	h.want(exitOK, h.initLine()+" --no-check")
+	h.wantAbsent(h.want(exitUnreachable, "status", "the monitor is not running on this host", "Start it: "), "dial tcp")
 }

@@ -137,6 +137,37 @@ func TestInitAsksAgainAfterATypo(t *testing.T) {
 	h.must(<-person.done)
 }
 
+func TestInitGoesBackToAnEarlierAnswer(t *testing.T) {
+	h := newWorld(t).newHost("eu")
+	smtp := h.provider.Addr("smtps")
+	person := h.runAtTerminal("init --no-controls --ca-file ca.pem --region eu-west --listen " + h.listen)
+	person.answer("Address of a test mailbox", "canry@provider.test")
+	person.answer("Its SMTP server", smtp)
+	person.answer("IMAP server of the account", "imap")
+	person.expect("type back")
+	person.answer("IMAP server of the account", "back")
+
+	person.answer("[canry@provider.test]", "canary@provider.test")
+	person.answer("["+smtp+"]", "")
+	person.answer("IMAP server of the account", h.provider.Addr("imaps"))
+	person.answer("Password of canary@provider.test", testPassword)
+	person.expect("delivered")
+
+	person.answer("Relay or outside mailbox", "none")
+	person.answer("Public name of this host", "mon1")
+	person.expect("a host name with its domain")
+	person.answer("Public name of this host", "none")
+	person.answer("PagerDuty integration key", testPagerKey)
+	person.answer("Mail address for tickets", "back")
+	person.answer("PagerDuty integration key", "")
+	person.answer("Mail address for tickets", "")
+	h.must(<-person.done)
+
+	file := h.read(h.file)
+	h.wantPresent(file, "username: canary@provider.test")
+	h.wantAbsent(file, "canry", "\ndestinations:")
+}
+
 func TestCheckAsksForThePassword(t *testing.T) {
 	h := newWorld(t).newHost("eu")
 	person := h.runAtTerminal("check" + h.accountFlags("smtps", "imaps"))

@@ -45,7 +45,7 @@ func TestABugReportPrintsEachReplyOnce(t *testing.T) {
 	h.addToFile(fastTiming)
 	h.provider.Set(mailsim.Reject)
 	h.start()
-	h.await("incidents", "delivery/")
+	h.await("status", "refus")
 
 	out := h.want(exitOK, "report bug", "these replies and errors are free text")
 	_, list, _ := strings.Cut(out, "was not recognized.\n\n")

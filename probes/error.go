@@ -185,7 +185,8 @@ var refusals = sync.OnceValue(func() []refusal {
 			"set from to an address of another domain",
 			`^\w+ 550 5\.7\.68\b`),
 		newRefusal(Policy,
-			"the tenant forbids forwarding to outside addresses: use a mail flow rule, see docs/providers/redirect.md",
+			"the tenant forbids forwarding to outside addresses: "+
+				"use a mail flow rule, see /usr/share/doc/mailquorum/providers/redirect.md",
 			`^\w+ 550 5\.7\.520\b`),
 		newRefusal(Throttled, "Microsoft throttles an IP address that is new or sends more than it used to: "+
 			"wait, or add a partner connector for it in the tenant",
@@ -231,7 +232,7 @@ var refusals = sync.OnceValue(func() []refusal {
 		newRefusal(Policy, "the account may not use mail programs: allow IMAP and SMTP in its settings",
 			`user has no permission`, `imap (access )?is (disabled|not enabled)`, `disabled for your`),
 		newRefusal(AuthFailed, "the login is valid but has no access to this mailbox: "+
-			"with Microsoft 365 see Add-MailboxPermission in docs/providers/microsoft-365.md",
+			"with Microsoft 365 see Add-MailboxPermission in /usr/share/doc/mailquorum/providers/microsoft-365.md",
 			`authenticated but not connected`),
 		newRefusal(AuthFailed,
 			"the provider distrusts this mail program: allow it in the account's settings, or ask the provider's support",

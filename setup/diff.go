@@ -105,6 +105,7 @@ func writeChanges[T any](w io.Writer, kind string, before, after map[string]T, e
 type Trial struct {
 	Node   *config.Node
 	Routes []string
+	New    []string // those of the routes whose mail was not monitored before, and so cannot raise an alert yet
 }
 
 // ChangedRoutes returns the routes whose settings, logins or secrets the version did not have. A route
@@ -121,6 +122,9 @@ func (p Previous) ChangedRoutes(d *Draft) (trials []Trial) {
 			if f := fingerprint(t.Node, r, d.Secrets, d.Certificates); !known[f] {
 				known[f] = true
 				t.Routes = append(t.Routes, r.Name)
+				if p.bundle == nil || p.bundle.Roster.ServiceIndex(r.Service) < 0 {
+					t.New = append(t.New, r.Name)
+				}
 			}
 		}
 		if len(t.Routes) > 0 {

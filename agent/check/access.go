@@ -59,7 +59,7 @@ func rolesWarning(user string, roles []string) string {
 	return fmt.Sprintf("the token of %s has tenant-wide mail roles (%s). "+
 		"Unless an application access policy limits them, anyone who steals this host's secret can use them on "+
 		"every mailbox. Remove them and their consent under API permissions in Entra, and grant roles for this one "+
-		"mailbox in Exchange: see docs/providers/microsoft-365.md", user, strings.Join(roles, ", "))
+		"mailbox in Exchange: see /usr/share/doc/mailquorum/providers/microsoft-365.md", user, strings.Join(roles, ", "))
 }
 
 // Isolation says whether an account's token is refused at another mailbox.
@@ -83,7 +83,7 @@ func TryOtherMailbox(ctx context.Context, own reader.Config, other string) Isola
 		result.Text = fmt.Sprintf(
 			"The token of %s opens the mailbox of %s, so anyone who steals this host's secret can read it. "+
 				"Remove the application's mail permissions in Entra, and limit its roles in Exchange to the test mailbox: "+
-				"see docs/providers/microsoft-365.md. A change takes up to two hours.", own.Username, other)
+				"see /usr/share/doc/mailquorum/providers/microsoft-365.md. A change takes up to two hours.", own.Username, other)
 	case graph.AccessMissing:
 		result.Text = fmt.Sprintf("The tenant of %s has no mailbox %s, so this proves nothing. "+
 			"Name one that exists, such as your own.",

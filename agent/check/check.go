@@ -117,6 +117,7 @@ type mailbox struct {
 	readyOnce  sync.Once
 	address    string                          // of its server
 	tls        atomic.Pointer[probes.TLSFacts] // of its newest IMAP login
+	lacksJunk  atomic.Bool                     // no junk folder was found
 }
 
 func newMailbox(c reader.Config) *mailbox {
@@ -202,6 +203,7 @@ func Run(ctx context.Context, opt Options) []Result {
 	wg.Wait()
 	warnOfRoles(ctx, opt, results)
 	c.warnOfCertificates(results)
+	c.warnOfJunkFolders(results)
 
 	// Give the mailboxes a moment to delete the canaries.
 	time.Sleep(200 * time.Millisecond)
@@ -225,6 +227,16 @@ func (c *run) warnOfCertificates(results []Result) {
 		m := c.mailboxes[r.Mailbox]
 		warn(&results[i], cmp.Or(r.Submit.Domain, r.Submit.Address), &results[i].TLS)
 		warn(&results[i], m.address, m.tls.Load())
+	}
+}
+
+// warnOfJunkFolders adds a warning for each mailbox in which no junk folder was found, at the first route that uses it.
+func (c *run) warnOfJunkFolders(results []Result) {
+	for i, r := range c.opt.Routes {
+		if c.mailboxes[r.Mailbox].lacksJunk.Swap(false) {
+			results[i].addWarning("no junk folder was found in the mailbox " + r.Mailbox + ", so a test message that is " +
+				"filed as spam would look lost, and could raise an alert. If it has one, add `junk: NAME` to that account")
+		}
 	}
 }
 
@@ -268,7 +280,8 @@ func (c *run) newHandler(name string, m *mailbox) reader.Handler {
 			}
 			return time.Time{}
 		},
-		LoggedIn: func(tls probes.TLSFacts) { m.tls.Store(&tls) },
+		LacksJunk: func() { m.lacksJunk.Store(true) },
+		LoggedIn:  func(tls probes.TLSFacts) { m.tls.Store(&tls) },
 		Scanned: func(_, unread time.Time) {
 			m.unread.Store(&unread)
 			m.recordScan(nil)
@@ -535,7 +548,7 @@ func (c *run) recordArrival(
 		res.Outcome = probes.Junked
 		res.Error = "transit: delivered, but into the junk folder " + probes.Clean(s.Folder)
 		res.Hint = "mark the mail as not junk, or add a filter for the sender; " +
-			"see the guide for your provider in docs/providers"
+			"see the guide for your provider in /usr/share/doc/mailquorum/providers"
 		if message.Canary.IsContent {
 			res.Hint = "find out which filter objects to the link or the attachment, since it may stop your users' mail too"
 		}

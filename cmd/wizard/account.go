@@ -2,6 +2,7 @@ package wizard
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -107,8 +108,16 @@ func (w *accountWizard) flag(name string) string { return "--" + w.flags.prefix 
 
 // AskAccount asks for what the flags leave open about a mailbox, and adds it to a sketch under that name.
 func AskAccount(cmd *Console, s *setup.Sketch, name string, flags AccountFlags) error {
-	_, err := askAccount(cmd, s, name, flags, AccountFlags{})
-	return err
+	var earlier AccountFlags
+	for {
+		attempt := setup.NewSketch(s.Host)
+		answers, err := askAccount(cmd, attempt, name, flags, earlier)
+		if !errors.Is(err, errBack) {
+			s.AddAccountsOf(attempt)
+			return err
+		}
+		earlier = answers
+	}
 }
 
 // askAccount adds a mailbox to a sketch, and returns the flags with the answers that are no secrets.
@@ -264,11 +273,12 @@ func (w *accountWizard) askProviderOrServer(suggestion string) error {
 
 // DescribeMethods lists the ways to log in at a provider, as lines for the terminal.
 func DescribeMethods(p providers.Provider) string {
-	text := "These are the ways to log in, with the best one first (docs/providers/" + p.Guide + " has the steps):\n"
+	text := "These are the ways to log in, with the best one first (/usr/share/doc/mailquorum/providers/" +
+		p.Guide + " has the steps):\n"
 	for i, m := range p.Methods {
 		text += fmt.Sprintf("  %d %-9s %s\n", i+1, m.Name, m.Description)
 	}
-	return text + "If your organization allows none of them, see docs/providers/redirect.md.\n"
+	return text + "If your organization allows none of them, see /usr/share/doc/mailquorum/providers/redirect.md.\n"
 }
 
 // chooseMethod sets the way to log in by the flags. Without any, it takes the one that needs the fewest answers.
@@ -311,7 +321,8 @@ func (w *accountWizard) chooseMethod() error {
 
 func (w *accountWizard) explainMethod(credential string) {
 	if isInteractive(w.cmd) && len(w.listApplications()) == 0 {
-		w.cmd.PrintErrf("It logs in with %s. For the steps, and for other ways\n(%s), see docs/providers/%s.\n",
+		w.cmd.PrintErrf("It logs in with %s. "+
+			"For the steps, and for other ways\n(%s), see /usr/share/doc/mailquorum/providers/%s.\n",
 			credential, w.flag("method"), w.provider.Guide)
 	}
 }

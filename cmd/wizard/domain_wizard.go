@@ -69,7 +69,7 @@ type domainWizard struct {
 
 	isLoginRefused bool // for the last canaries, until correctSecret has seen it
 
-	lateRoutes []string // of relays that init has kept, although their canaries have not arrived yet
+	lateRoutes []string // the relays' routes that were kept, although their canaries have not arrived yet
 }
 
 // runStep runs a step until it works, or until the user keeps it in spite of a failed canary. undo removes an
@@ -79,6 +79,10 @@ func (w *domainWizard) runStep(wayOut string, attempt func() error, undo func())
 		err := attempt()
 		if err == nil {
 			return nil
+		}
+		if errors.Is(err, errBack) { // the attempt suggests the earlier answers
+			undo()
+			continue
 		}
 
 		isFinal := errors.Is(err, errSkipped) || errors.Is(err, ErrCancelled) ||
@@ -183,6 +187,15 @@ func (w *domainWizard) read() error {
 	d, err := w.sketch.Read(w.region)
 	if err == nil {
 		w.draft = d
+	}
+
+	// The file does not exist yet, so a position in it would help nobody.
+	if problems, ok := errors.AsType[config.Problems](err); ok && w.former == nil {
+		var texts []string
+		for _, p := range problems {
+			texts = append(texts, p.Text)
+		}
+		return errors.New(strings.Join(texts, "; "))
 	}
 	return err
 }
@@ -336,8 +349,8 @@ func (w *domainWizard) tryRoutes(heading string, isSelected func(config.NodeRout
 		return err
 	}
 
-	// No other answer to init would help against greylisting. In domain add, the route would make the next apply fail.
-	if isInit := w.former == nil; !isInit || len(result.Failed) > 0 {
+	// No other answer would help against greylisting.
+	if len(result.Failed) > 0 {
 		return errCanaryFailed
 	}
 	w.cmd.PrintErrln("The relay has accepted the message, so your answers are kept.")

@@ -198,7 +198,8 @@ func addPathComments(w *domainWizard) {
 	s := w.sketch
 	senders, receivers := w.countOutside()
 	if w.domain.Gateway != "" && w.domain.Bypass == "" && senders > 0 {
-		s.AddLine("    # To tell whether the gateway or the provider holds mail, see docs/providers/mimecast.md, and add:")
+		s.AddLine("    # To tell whether the gateway or the provider holds mail, " +
+			"see /usr/share/doc/mailquorum/providers/mimecast.md, and add:")
 		s.AddLine("    # bypass: %s", suggestBypass(w))
 	}
 

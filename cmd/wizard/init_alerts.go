@@ -19,11 +19,14 @@ func (o Init) askAlerts(cmd *Console, s *setup.Sketch, watchedDomain string) err
 			"For a trial, or for another pager, skip the key: alerts are then mailed too.")
 	}
 
-	key, err := o.askPagerKey(cmd)
-	if err != nil {
-		return err
+	var key secret.Secret
+	var address string
+	err := errBack
+	for errors.Is(err, errBack) {
+		if key, err = o.askPagerKey(cmd); err == nil {
+			address, err = o.askTicketAddress(cmd, watchedDomain)
+		}
 	}
-	address, err := o.askTicketAddress(cmd, watchedDomain)
 	if err != nil {
 		return err
 	}
@@ -31,7 +34,8 @@ func (o Init) askAlerts(cmd *Console, s *setup.Sketch, watchedDomain string) err
 	if key.Empty() {
 		s.AddLine("\n# To get alerts at a pager, add `%s: {type: pagerduty}` under destinations, its key as secrets/%[1]s,",
 			pagerName)
-		s.AddLine("# and `page: [%s]` under alerts. For other pagers, see docs/works-with.md.", pagerName)
+		s.AddLine("# and `page: [%s]` under alerts. For other pagers, see /usr/share/doc/mailquorum/works-with.md.",
+			pagerName)
 		s.AddLine("# Until then, alerts go where tickets go.")
 	}
 	if address == "" {

@@ -96,8 +96,9 @@ func (w *domainWizard) addReceiver(flag string) (name string, err error) {
 }
 
 func checkPublicName(name string) error {
-	if !probes.ValidHost(strings.TrimSuffix(name, ".")) {
-		return errors.New("expected a host name, such as mon1.example.net, without https:// or a port")
+	name = strings.TrimSuffix(name, ".")
+	if name != noneAnswer && (!probes.ValidHost(name) || !strings.Contains(name, ".")) {
+		return errors.New("expected a host name with its domain, such as mon1.example.net, without https:// or a port")
 	}
 	return nil
 }

@@ -85,6 +85,12 @@ func isInteractive(cmd *Console) bool {
 // ErrCancelled is the error of a question after Ctrl-C or Ctrl-D.
 var ErrCancelled = errors.New("cancelled: nothing was written")
 
+// backAnswer takes a person back to the first question of the present step.
+const backAnswer = "back"
+
+// errBack is the error of a question after backAnswer.
+var errBack = errors.New("back to the first question")
+
 // question asks for the value of a flag that was left out.
 type question struct {
 	flag, text string
@@ -101,6 +107,9 @@ func (q question) ask(cmd *Console, value string) (answer string, err error) {
 			answer, err = readAnswer(cmd, q.text, q.suggestion, false)
 			if err != nil {
 				return "", err
+			}
+			if answer == backAnswer {
+				return q.suggestion, errBack
 			}
 		}
 
@@ -119,8 +128,13 @@ func (q question) ask(cmd *Console, value string) (answer string, err error) {
 		if value != "" || !isInteractive(cmd) {
 			return "", usageErrorf("%s: %w", q.flag, err)
 		}
-		cmd.PrintErrf("  %v\n", err)
+		printRefusal(cmd, err)
 	}
+}
+
+// printRefusal says why an answer is not taken. The mistake may be in an earlier one.
+func printRefusal(cmd *Console, err error) {
+	cmd.PrintErrf("  %v\n  To change an earlier answer, type %s.\n", err, backAnswer)
 }
 
 // askSecret is ask for a secret. The flag's value is a reference: see ReadSecretFlag.
@@ -136,12 +150,12 @@ func (q question) askSecret(cmd *Console, ref string) (secret.Secret, error) {
 		}
 
 		switch {
-		case err == nil, errors.Is(err, ErrCancelled):
+		case err == nil, errors.Is(err, ErrCancelled), errors.Is(err, errBack):
 			return s, err
 		case ref != "" || !isInteractive(cmd):
 			return s, usageErrorf("%s: %w", q.flag, err)
 		}
-		cmd.PrintErrf("  %v\n", err)
+		printRefusal(cmd, err)
 	}
 }
 
@@ -150,6 +164,9 @@ func (q question) readSecret(cmd *Console, ref string) (secret.Secret, error) {
 		return ReadSecretFlag(ref)
 	}
 	answer, err := readAnswer(cmd, q.text, "", true)
+	if answer == backAnswer {
+		return secret.Secret{}, errBack
+	}
 	return secret.New(answer), err
 }
 

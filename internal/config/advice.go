@@ -218,7 +218,8 @@ func (c adviser) warnAboutAccounts() {
 				duration.FormatSetting(maxIdle))
 		}
 		if p, _ := providers.Find(hostOf(a.IMAP)); p.NeedsOAuth && a.OAuth == nil {
-			c.warnf(at, "the IMAP server of %s refuses passwords: add oauth, as in docs/providers/%s", p.Name, p.Guide)
+			c.warnf(at, "the IMAP server of %s refuses passwords: add oauth, as in /usr/share/doc/mailquorum/providers/%s",
+				p.Name, p.Guide)
 		}
 
 		if !a.usesTLS() {

@@ -1,6 +1,6 @@
 # This file configures the whole monitor. Each secret is a file in secrets/, named after its account or
 # destination: secrets/inside holds a password, secrets/on-call a PagerDuty key, secrets/room a URL.
-# Check it with `mailquorum config check`. docs/configuration.md explains every field.
+# Check it with `mailquorum config check`. /usr/share/doc/mailquorum/configuration.md explains every field.
 
 accounts:
   inside: {username: canary@example.com, smtp: mail.example.com, imap: mail.example.com}

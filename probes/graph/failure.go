@@ -34,7 +34,7 @@ func unknownFailure(err error) *failure {
 
 const (
 	hintNotGraph = "the server does not answer as Microsoft Graph does: check its address"
-	seeGuide     = ": see docs/providers/microsoft-365.md"
+	seeGuide     = ": see /usr/share/doc/mailquorum/providers/microsoft-365.md"
 )
 
 // refusals classifies Graph's errors (learn.microsoft.com/graph/errors). The first row with the

@@ -73,7 +73,7 @@ func (s *session) findFolders() error {
 
 	if !m.hasFolder(reader.Junk) && !m.warnedNoJunk {
 		m.warnedNoJunk = true
-		m.cfg.Log.Warn("no junk folder found: test messages filed as spam will not be seen")
+		m.recorder.RecordNoJunk()
 	}
 	return nil
 }

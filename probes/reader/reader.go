@@ -78,6 +78,9 @@ type Handler struct {
 	// still follows, and all mail counts as unread while the failure lasts.
 	FolderFailed func(folder string, err *probes.Error)
 
+	// LacksJunk is called once if the server has no folder that can be recognized as the junk folder.
+	LacksJunk func()
+
 	// Deleted follows each attempt to delete canaries in a folder. err is nil if it has succeeded, and else says why the
 	// server keeps them. A lost connection is not reported here.
 	Deleted func(folder string, err error)
@@ -118,6 +121,9 @@ func (h Handler) withDefaults() Handler {
 	}
 	if h.FolderFailed == nil {
 		h.FolderFailed = func(string, *probes.Error) {}
+	}
+	if h.LacksJunk == nil {
+		h.LacksJunk = func() {}
 	}
 	if h.Deleted == nil {
 		h.Deleted = func(string, error) {}

@@ -302,3 +302,9 @@ func Latest(a, b time.Time) time.Time {
 	}
 	return b
 }
+
+// RecordNoJunk records that the server has no folder that can be recognized as the junk folder.
+func (r *Recorder) RecordNoJunk() {
+	r.cfg.Log.Warn("no junk folder found: test messages filed as spam will not be seen")
+	r.h.LacksJunk()
+}

@@ -206,6 +206,9 @@ func (s *imapSession) List(w *imapserver.ListWriter, ref string, patterns []stri
 		if !slices.ContainsFunc(patterns, matches) || options.SelectSpecialUse && data.Attrs == nil {
 			continue
 		}
+		if data.Mailbox == JunkBox && s.p.HidesJunk.Load() {
+			continue
+		}
 		if options.ReturnStatus != nil {
 			status, err := s.Status(data.Mailbox, options.ReturnStatus)
 			if err != nil {

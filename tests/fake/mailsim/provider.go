@@ -14,6 +14,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/emersion/go-imap/v2/imapserver"
@@ -36,7 +37,7 @@ type ProviderConfig struct {
 	Listen func(address string) (net.Listener, error) // nil: TCP of this machine
 	Host   string                                     // own name, in greetings and certificate; default "mail." + Domain
 	Domain string                                     // of its users; default "provider.test"
-	// Further domains, in which the same users have addresses and logins.
+	// Aliases are further domains, in which the same users have addresses and logins.
 	Aliases []string
 	Relay   *Relay // nil: it refuses mail for other domains
 
@@ -57,6 +58,9 @@ type Provider struct {
 	ports
 	accounts
 	*refusals
+
+	// HidesJunk leaves the junk folder out of the answer to LIST, as if it had a name that nobody can guess.
+	HidesJunk atomic.Bool
 
 	cfg     ProviderConfig
 	running sync.WaitGroup // connections, deliveries
