@@ -22,7 +22,14 @@ jobs:
         with:
           go-version-file: go.mod
           cache: false # a release takes nothing from other runs
-      - run: make package VERSION="${GITHUB_REF_NAME#v}"
+      - name: The tag must be the version of the source
+        run: |
+          version=$(go run . version | cut -d' ' -f2)
+          if [ "$GITHUB_REF_NAME" != "v$version" ]; then
+            echo "The tag is $GITHUB_REF_NAME, but cmd/root.go has the version $version." >&2
+            exit 1
+          fi
+      - run: make package
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: packages
