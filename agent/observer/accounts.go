@@ -69,7 +69,7 @@ type account struct {
 	RefusesAtOnce bool `json:"RefusesAtOnce"`
 
 	routes       []Route   // the routes on which it sends plain canaries
-	spaceChecked time.Time // when it last mailed itself to check whether its mailbox is full
+	spaceChecked time.Time // when the account last mailed itself to check whether its mailbox is full
 	hasRecovered bool      // it can send again, and its routes have yet to be retried
 }
 

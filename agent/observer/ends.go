@@ -299,7 +299,7 @@ func (e *ends) recordCanary(route Route, c probes.Canary, feed *observation.Feed
 	if s := e.senders[route]; s != nil {
 		s.arrived = instant.Max(s.arrived, c.AttemptStart())
 		if c.Latency > e.timing.Scale(controlTimeout) && s.Holding.overlap(c.Seen, c.Seen) {
-			return // late mail does not show that the sender has recovered
+			return // an outside sender that holds mail has not recovered until its mail arrives on time
 		}
 
 		s.since = time.Time{}

@@ -84,7 +84,8 @@ func (m *Machine) updateEpisodes() (out []Transition) {
 }
 
 // shareCondition is the condition for a ticket about the failing shares of single regions or routes. The ticket is due
-// once one has failed for Timing.Ticket. A share whose last failure came before a blockage opens none.
+// once one has failed for Timing.Ticket. A share whose last failure came before a blockage opens none, since that news
+// is out of date.
 func (w *view) shareCondition(v *verdict.Verdict, shares []verdict.Share) condition {
 	c := condition{holds: shares != nil, isOver: shares == nil}
 	for _, sh := range shares {

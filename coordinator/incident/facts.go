@@ -113,7 +113,7 @@ func (o *outage) faults(inferred map[string][]string) (faults []wording.MailFaul
 	return faults
 }
 
-// faultOf describes the state of the mail of one of the incident's services at the last Step.
+// faultOf says for the incident's texts how the mail of one of its services was failing at the last Step.
 func (o *outage) faultOf(x *member) wording.MailFault {
 	v := o.verdict(x.Service)
 	s := o.service(x.Service)

@@ -96,7 +96,7 @@ func NewMachine(ro *roster.Roster, provider string) *Machine {
 	return m
 }
 
-// Subject returns the subject of the provider's delivery incidents.
+// Subject returns what the IDs of the provider's delivery incidents begin with, such as "delivery/acme".
 func (m *Machine) Subject() api.Subject { return api.NewSubject(api.SubjectDelivery, m.provider) }
 
 // IsOpen reports whether a delivery incident is open or recovering.

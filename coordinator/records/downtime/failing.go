@@ -164,8 +164,8 @@ func indexAt(events []event, t int64) int {
 	return sort.Search(len(events), func(i int) bool { return events[i].at >= t })
 }
 
-// findAble returns when a region would have noticed an outage. Each result counts for two of the region's turns, or
-// until it sets a canary aside.
+// findAble returns when a region would have noticed an outage. After each canary that arrived or failed, that holds
+// until the region has missed two of its turns to send, or sets a canary aside.
 func (m *mail) findAble(events []event) (able periods) {
 	for i, e := range events {
 		if e.kind != setAside {

@@ -14,7 +14,7 @@ type Urgency uint8
 
 // The urgencies, from the lowest to the highest.
 const (
-	Following  Urgency = iota // to keep watching a failing share that has been reported
+	Following  Urgency = iota // to keep watching a failing share that people have been told of
 	Sampling                  // to measure a share, or the length of a blockage
 	Recovering                // to see that a share has stopped failing, or that an account works again
 	Suspecting                // to check a single failure, to find who has caused a blockage, or to see it end

@@ -9,7 +9,7 @@ import (
 
 // group holds what is the same for one direction of mail in all domains that share a path: the regions and the routes.
 type group struct {
-	model      *roster.Service // the first of the services
+	model      *roster.Service // the first of the services, whose routes and settings stand for all
 	members    []int           // all of the services, as indexes into the roster
 	allRegions []roster.Region // all regions of the roster
 	senders    Set             // the regions that send canaries
