@@ -130,13 +130,26 @@ var shapes = []struct {
 var labelledName = regexp.MustCompile(`(?i)(?:queued as |\bid: ?|(?:id|user|username|hostname)=)<?([\pL\w.@-]{4,})`)
 
 // unescape turns the escaped white space of a reply into spaces, so that it does not join two words. It also turns
-// typographic quotation marks into plain ones. Replies have those escaped, and errors may have them as they are.
-var unescape = strings.NewReplacer(
-	`\x0d`, "", `\x0a`, " ", `\x09`, " ", `\"`, `"`,
-	`\xe2\x80\x98`, `'`, `\xe2\x80\x99`, `'`, `\xe2\x80\x9a`, `'`, "‘", `'`, "’", `'`, "‚", `'`,
-	`\xe2\x80\x9c`, `"`, `\xe2\x80\x9d`, `"`, `\xe2\x80\x9e`, `"`, "“", `"`, "”", `"`, "„", `"`,
-	`\xc2\xab`, `"`, `\xc2\xbb`, `"`, "«", `"`, "»", `"`,
-)
+// all of Unicode's quotation marks into the two plain ones. Replies have them escaped, and errors may have them as they
+// are.
+var unescape = func() *strings.Replacer {
+	pairs := []string{`\x0d`, "", `\x0a`, " ", `\x09`, " ", `\"`, `"`, "`", `'`}
+	for _, marks := range unicode.Quotation_Mark.R16 {
+		for mark := rune(marks.Lo); mark <= rune(marks.Hi); mark += rune(marks.Stride) {
+			plain := `"`
+			if strings.ContainsRune("'‘’‚‛＇", mark) {
+				plain = `'`
+			}
+
+			escaped := ""
+			for _, b := range []byte(string(mark)) {
+				escaped += fmt.Sprintf(`\x%02x`, b)
+			}
+			pairs = append(pairs, string(mark), plain, escaped, plain)
+		}
+	}
+	return strings.NewReplacer(pairs...)
+}()
 
 // text replaces the names in free text: those that have a placeholder already, whatever has the shape of one, and
 // whatever stands in quotation marks.
@@ -179,14 +192,22 @@ func (m *masker) quotedName(quoted string) string {
 	return m.name("name", quoted)
 }
 
-// opensQuotation reports whether a text has a quotation mark at that index, and not an apostrophe as in "can't".
+// opensQuotation reports whether a text has an opening quotation mark at that index. The marks in can't and in
+// 3.5" are none.
 func opensQuotation(text string, at int) bool {
 	before, _ := utf8.DecodeLastRuneInString(text[:at])
-	return text[at] == '"' || text[at] == '\'' && !isOfWord(before)
+	after, _ := utf8.DecodeRuneInString(text[at+1:])
+	switch text[at] {
+	case '"':
+		return !isOfWord(before) || isOfWord(after)
+	case '\'':
+		return !isOfWord(before)
+	}
+	return false
 }
 
 // cutQuotation returns what follows the quotation mark at that index, up to the closing one. If a reply was cut off
-// before that, it returns all the rest. A name may have apostrophes, as in 'Smiths' Hotel', so a single mark closes
+// before that, it returns all the rest. A name may have marks of its own, as in 'Smiths' Hotel', so a mark closes
 // only if it is the last before the next quotation.
 func cutQuotation(text string, open int) string {
 	end := len(text)
@@ -194,8 +215,6 @@ func cutQuotation(text string, open int) string {
 		after, _ := utf8.DecodeRuneInString(text[at+1:])
 		switch {
 		case text[at] != text[open]:
-		case text[at] == '"':
-			return text[open+1 : at]
 		case !isOfWord(after):
 			end = at
 		case end < at && opensQuotation(text, at):

@@ -31,7 +31,12 @@ func TestRepliesKeepTheirReasonAndLoseTheirNames(t *testing.T) {
 		{`it can't be 'Bob's and Smiths' Hotel' or 'Acme Ltd', "A B"`, `it can't be 'name-2' or 'name-3', "name-4"`},
 		{`tenant \xe2\x80\x9cFabrikam Ltd\xe2\x80\x9d or «Acme SA»`, `tenant "name-2" or "name-3"`},
 		{`{\"error\":\"Fabrikam Ltd\"} is cut off at 'Acme Resid`, `{"name-2":"name-3"} is cut off at 'name-4`},
-		{`folder "INBOX" is '' or "`, `folder "INBOX" is '' or "`},
+		{`folder "INBOX" is '' or`, `folder "INBOX" is '' or`},
+		{`it ends with "`, `it ends with "`},
+		{"tenant `Acme Ltd' or `Fabrikam Ltd`", "tenant 'name-2' or 'name-3'"},
+		{`"Acme \"Fabrikam\" Ltd" is unknown`, `"name-2" is unknown`},
+		{`a 3.5" disk for "Acme Ltd"`, `a 3.5" disk for "name-2"`},
+		{`\xe2\x80\xb9The Hotel Ltd\xe2\x80\xba or 「Acme KK」`, `"name-2" or "name-3"`},
 		{"550-5.1.10 RESOLVER.ADR.RecipientNotFound at 12:30:01 after 10m30s",
 			"550-5.1.10 RESOLVER.ADR.RecipientNotFound at 12:30:01 after 10m30s"},
 	} {
