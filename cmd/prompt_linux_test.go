@@ -147,6 +147,9 @@ func TestInitGoesBackToAnEarlierAnswer(t *testing.T) {
 	person.expect("type back")
 	person.answer("IMAP server of the account", "back")
 
+	person.answer("[canry@provider.test]", "")
+	person.answer("["+smtp+"]", "Back")
+
 	person.answer("[canry@provider.test]", "canary@provider.test")
 	person.answer("["+smtp+"]", "")
 	person.answer("IMAP server of the account", h.provider.Addr("imaps"))

@@ -127,7 +127,18 @@ func askAccount(cmd *Console, s *setup.Sketch, name string, flags, earlier Accou
 	if err == nil {
 		err = w.askMailbox()
 	}
-	return w.flags, err
+	return w.answers(), err
+}
+
+// answers returns what the next attempt should suggest. If this one has ended before the question about the server,
+// that includes the answers of the attempt before.
+func (w *accountWizard) answers() AccountFlags {
+	if w.flags.provider+w.flags.smtp != "" {
+		return w.flags
+	}
+	a := w.earlier
+	a.user = cmp.Or(w.flags.user, a.user)
+	return a
 }
 
 // askMailbox asks for all about a mailbox but its user, and adds it to the sketch.
@@ -262,7 +273,7 @@ func (w *accountWizard) askProviderOrServer(suggestion string) error {
 		if err == nil {
 			a.smtp = answer
 		} else if !strings.Contains(answer, ".") {
-			err = fmt.Errorf("expected a host name, or one of %s", providers.MailboxNames())
+			err = fmt.Errorf("expected a host name such as mail.example.com, or one of %s", providers.MailboxNames())
 		}
 		return err
 	}

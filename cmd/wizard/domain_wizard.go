@@ -167,7 +167,7 @@ func (w *domainWizard) addMailbox(earlier AccountFlags, nameFor func(domain stri
 			err = askAll()
 		}
 		w.sketch.AddAccountsOf(a.sketch)
-		earlier = a.flags
+		earlier = a.answers()
 		if err != nil {
 			return err
 		}

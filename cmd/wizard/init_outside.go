@@ -26,7 +26,7 @@ func (w *domainWizard) addOutsideAccount(flags AccountFlags) error {
 			err = a.askOutside(w.nameOutside)
 		}
 		w.sketch.AddAccountsOf(a.sketch)
-		earlier = a.flags
+		earlier = a.answers()
 		if err != nil {
 			return err
 		}

@@ -68,6 +68,7 @@ func choose(cmd *Console, question string, choices ...string) (string, error) {
 				return choice, nil
 			}
 		}
+		cmd.PrintErrf("  expected one of %s\n", strings.Join(choices, ", "))
 	}
 }
 
@@ -108,7 +109,7 @@ func (q question) ask(cmd *Console, value string) (answer string, err error) {
 			if err != nil {
 				return "", err
 			}
-			if answer == backAnswer {
+			if strings.EqualFold(answer, backAnswer) {
 				return q.suggestion, errBack
 			}
 		}
