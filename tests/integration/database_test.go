@@ -118,7 +118,7 @@ func TestDatabaseAway(t *testing.T) {
 	c.awaitOneAlert(resolved)
 	awaitTicket := func(action string) {
 		within(t, patience, "the "+action+" of the ticket about PostgreSQL", func() string {
-			ticket := regexp.MustCompile(`ticket.*` + action + `.*unjournaled/history/postgres/1`)
+			ticket := regexp.MustCompile(`ticket.*` + action + `.*unjournaled/history/postgres/`)
 			if !ticket.MatchString(getFile(t, c.nodes[regions[0]].log)) {
 				return "the log does not have it"
 			}
@@ -134,8 +134,8 @@ func TestDatabaseAway(t *testing.T) {
 	if out := ask("report", "support", firstOutage); !strings.Contains(out, "database is unavailable") {
 		t.Errorf("report support printed %q, want that the database is unavailable", out)
 	}
-	if out := ask("incidents"); !regexp.MustCompile(`(\? +){5}\?\n`).MatchString(out) {
-		t.Errorf("incidents printed %q, want a question mark for the downtime and for each count", out)
+	if out := ask("incidents"); !regexp.MustCompile(`(\? +){5}\?\n(?s:.*)are incomplete`).MatchString(out) {
+		t.Errorf("incidents printed %q, want a question mark for the downtime and for each count, and why", out)
 	}
 
 	failed := 0

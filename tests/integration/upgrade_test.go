@@ -17,7 +17,7 @@ import (
 const lastRelease = "fff2216f7c9f94829dc3ce5f6182b2f6bc60a315"
 
 // formerSetting is a setting that 0.4.0 accepted, and that no longer acts.
-const formerSetting = "providers:\n  tenant.test: {sla: {preset: mimecast, zone: Europe/London}}\n"
+const formerSetting = "providers:\n  tenant.test: {sla: {like: mimecast, zone: Europe/London}}\n"
 
 // TestUpgradeFromTheLastRelease upgrades three hosts from the real package of the last release, under systemd and with
 // the default timing, while an alert is open. It needs the repository's history.
