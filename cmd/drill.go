@@ -65,7 +65,7 @@ func runDrill(cmd *cobra.Command, s *remarkClient, name string, length time.Dura
 }
 
 // awaitDrill returns the results once they are complete, or drillGrace after the drill's end. Meanwhile it says which
-// destinations have accepted an alert.
+// destinations have accepted or refused an alert.
 func awaitDrill(cmd *cobra.Command, c client, id string, length time.Duration) (results []api.DrillResult, err error) {
 	ending := "It resolves itself in a minute or two."
 	if length > drillLength {
@@ -74,7 +74,7 @@ func awaitDrill(cmd *cobra.Command, c client, id string, length time.Duration) (
 
 	ctx := cmd.Context()
 	end := time.Now().Add(length + drillGrace)
-	isTold := map[string]bool{}
+	isTold, isRefused := map[string]bool{}, map[string]bool{}
 	for {
 		if _, err := c.get(ctx, "api/v1/drills/"+id, &results); err != nil {
 			return nil, err
@@ -83,6 +83,11 @@ func awaitDrill(cmd *cobra.Command, c client, id string, length time.Duration) (
 			if r.Trigger == api.Accepted && !isTold[r.Destination] {
 				isTold[r.Destination] = true
 				fmt.Fprintf(cmd.OutOrStdout(), "Sent to %s: accepted. %s\n", replaceUnprintable(r.Destination), ending)
+			}
+			if r.Trigger == api.NotAccepted && !isRefused[r.Destination] {
+				isRefused[r.Destination] = true
+				fmt.Fprintf(cmd.OutOrStdout(), "Sent to %s: NOT accepted so far. `mailquorum alert test %[1]s` shows why.\n",
+					replaceUnprintable(r.Destination))
 			}
 		}
 

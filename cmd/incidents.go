@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -123,6 +124,11 @@ func writeIncidents(w io.Writer, all []api.Incident, zone *time.Location) {
 			formatTime(i.Onset, zone), formatTime(i.Opened, zone), formatDowntime(i), formatCounts(i.Tally))
 	}
 	t.Flush()
+
+	if slices.ContainsFunc(all, func(i api.Incident) bool { return len(i.Uncounted) > 0 }) {
+		fmt.Fprintln(w, "\nThe figures in a row with \"?\" or \"or more\" are incomplete, because a region or the history "+
+			"cannot be reached.\n`mailquorum status` shows which.")
+	}
 }
 
 // formatCounts returns the columns with the numbers of test messages.

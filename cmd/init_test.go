@@ -173,6 +173,10 @@ func TestAlertTestTriesNoOtherSenderForAnUnknownAddress(t *testing.T) {
 		h.want(exitOK, h.initInside()+relayFlags+" --no-check --tickets-to ops@example.test")
 		n.Outside1.Set(mailsim.RcptReply("550 5.1.1 no such user"))
 		h.want(exitFailure, "alert test tickets --for 1ms", "NOT accepted", "5.1.1")
+
+		h.start()
+		h.await("status", "5.1.1")
+		h.want(exitFailure, "alert test example.test", "NOT accepted so far. `mailquorum alert test tickets` shows why")
 	})
 }
 

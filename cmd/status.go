@@ -349,7 +349,8 @@ func writeUnwritable(w io.Writer, s api.Status) {
 		fmt.Fprintln(w, api.CatchingUp)
 	}
 	if s.NoHistory {
-		fmt.Fprintln(w, "\nthis coordinator cannot read its history, so the last arrivals are unknown or old")
+		fmt.Fprintln(w, "\nthis coordinator cannot read its history, so the last arrivals are unknown or old. "+
+			"Its log says why")
 	}
 	if s.Unjournaled {
 		fmt.Fprintln(w, "\nthis coordinator cannot write its database, but still detects outages and sends alerts")

@@ -176,9 +176,10 @@ func expandNames(ro *roster.Roster, names []string) (services []string) {
 // passesThrough reports whether the gateway or mailbox provider of that name carries a service's mail.
 func passesThrough(s roster.Service, provider string) bool {
 	if s.Path == nil {
-		return s.Provider == provider
+		return strings.EqualFold(s.Provider, provider)
 	}
-	return s.Path.Crossed()&s.Path.Select(func(p roster.Provider) bool { return p.OwesSLA() && p.Name == provider }) != 0
+	isMeant := func(p roster.Provider) bool { return p.OwesSLA() && strings.EqualFold(p.Name, provider) }
+	return s.Path.Crossed()&s.Path.Select(isMeant) != 0
 }
 
 // AcknowledgeNotification adds a remark that a person acknowledged an alert. It ignores a
@@ -306,7 +307,8 @@ func (rs *remarks) encodeRemark(r api.Remark) ([]byte, error) {
 }
 
 func errNoService(name string) error {
-	return fmt.Errorf("there is no domain, service or provider %q: `mailquorum status` lists them", name)
+	return fmt.Errorf("there is no domain, service or provider %q: `mailquorum status` lists the domains, "+
+		"and a provider has the name that alerts give it", name)
 }
 
 // checkTarget checks the services, incident or silence that a remark refers to. Remarks from other

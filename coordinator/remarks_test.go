@@ -315,7 +315,7 @@ func TestAProviderStandsForTheMailThatPassesThroughIt(t *testing.T) {
 		{Name: "in", Path: through(0, 1)}, {Name: "internal", Path: through(1)}, {Name: "single", Provider: "mimecast"},
 	}}
 
-	for name, want := range map[string][]string{"mimecast": {"in", "single"}, "microsoft": {"in", "internal"}} {
+	for name, want := range map[string][]string{"Mimecast": {"in", "single"}, "microsoft": {"in", "internal"}} {
 		if got := expandNames(ro, []string{name}); !slices.Equal(got, want) {
 			t.Errorf("expandNames(%q) = %q, want %q", name, got, want)
 		}

@@ -122,7 +122,7 @@ func (d Document) HTML(w io.Writer, root string) error {
 
 	// The page may be written to a terminal, and a note may have escape codes.
 	withoutControls := func(r rune) rune {
-		if unicode.IsControl(r) && r != '\n' && r != '\t' {
+		if unicode.In(r, unicode.Cc, unicode.Bidi_Control) && r != '\n' && r != '\t' {
 			return ' '
 		}
 		return r

@@ -47,9 +47,10 @@ func (s SilenceFacts) Started() Notification {
 	details := paragraphOf(onlyIf(len(s.Mail.domains()) > 2, "It covers "+someOf(s.Mail.domains())+"."),
 		onlyIf(s.Text != "", "The reason given: "+s.Text))
 	if s.IsRetroactive() {
-		lead = "A past maintenance was recorded for " + s.scope() + ", so its downtime may no longer count against the SLA."
+		lead = "A past maintenance was recorded for " + s.scope() + "."
 		return newNotification("Past maintenance: "+s.scope(), []string{lead}, paragraphOf("It lasted "+times, details),
-			"Alerts stay on. If nobody in your team entered it, a password or key has been stolen.").adding(origin)
+			"Downtime in that window may no longer count against the SLA. Alerts stay on. "+
+				"If nobody in your team entered it, a password or key has been stolen.").adding(origin)
 	}
 
 	return newNotification("Alerts are off: "+s.scope(), []string{lead},
