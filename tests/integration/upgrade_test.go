@@ -38,7 +38,7 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 
 	n.set("tenant", "hold")
 	alert := awaitOneAlert(t, n.realAlerts, open)
-	n.first.show("mailquorum incidents note " + firstOutage + " --text 'written by the old version'")
+	n.first.show("mailquorum incidents note " + firstOutage + " written by the old version")
 	before := n.awaitCountedIncident(n.first)
 
 	began := time.Now()
