@@ -42,17 +42,20 @@ func TestUpgradeFromTheLastRelease(t *testing.T) {
 	before := n.awaitCountedIncident(n.first)
 
 	began := time.Now()
-	for _, h := range n.hosts {
+	for i, h := range n.hosts {
+		if i > 0 {
+			time.Sleep(2 * time.Minute) // the two versions run side by side
+		}
 		h.upload("new.deb", getFile(t, current))
 		h.show("dpkg -i new.deb && mailquorum version")
 		h.await("runs the new version", "mailquorum status --output json | grep '\"version\": *\""+cmd.Version()+"'")
 	}
 	t.Logf("all hosts were upgraded in %.0f s", time.Since(began).Seconds())
 	n.awaitVotes(n.hosts, vote.Down)
-	n.first.show("mailquorum config check | grep 'no longer'")
+	n.first.show("mailquorum config check 2>&1 | grep 'no longer'")
 	n.first.run("mailquorum apply 2>&1 | grep 'Warning: .*no longer'")
 
-	time.Sleep(12 * time.Minute) // a stop of ten minutes would wake somebody who had not been woken for it
+	time.Sleep(11 * time.Minute) // a stop of ten minutes would wake somebody who had not been woken for it
 	if now := awaitOneAlert(t, n.realAlerts, open); now.Key != alert.Key {
 		t.Errorf("the open alert has the key %s after the upgrade, want %s", now.Key, alert.Key)
 	}

@@ -24,7 +24,7 @@ var rules = []rule{
 	{"content has the times of a sandbox", "slow-sandbox",
 		"internal/roster/timing.go", "t.Negligible = t.Sandbox / 6\n", "t.Deadline = t.Sandbox / 6\n"},
 	{"an outage explains its content canaries", "an-outage-is-not-about-content",
-		"internal/decision/verdict/variants.go", "c.IsScan || c.kind != arrived &&", "c.IsLook || false &&"},
+		"internal/decision/verdict/variants.go", "c.IsScan || c.kind != arrived &&", "c.IsScan || false &&"},
 	{"a relapse during the hold wakes nobody", "relapse-during-the-hold",
 		"coordinator/incident/waking.go", "troubleMemory = 30 * time.Minute", "troubleMemory = 5 * time.Minute"},
 	{"like domains are judged together", "many-domains",
