@@ -34,7 +34,7 @@ var rules = []rule{
 	{"a share that is lost alerts", "a-part-refused",
 		"internal/decision/verdict/share.go", "sh.losingSince = st.findLoss(sh.trials)", "_ = st.findLoss"},
 	{"failures may fall on one region or account", "one-outside-account-holds",
-		"internal/decision/verdict/locate.go", "maxIsolated = 8", "maxSetAside = 0"},
+		"internal/decision/verdict/locate.go", "maxIsolated = 8", "maxIsolated = 0"},
 	{"a mailbox that is away briefly is no share", "local-nat",
 		"internal/decision/verdict/share.go", "c.Known.Sub(c.Sent) < s.timing.Scale(minUnreadable)", "false"},
 	{"a failure is followed up", "postmark",
