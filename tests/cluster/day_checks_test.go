@@ -335,6 +335,24 @@ func (d *dayTale) checkGoodNews(truth serviceTruth) {
 	}
 }
 
+// checkFailingLoginsShow verifies that no mail to the mailbox is called working once new logins have failed for long
+// (promise 7). An alert would not show that, since it may be about another outage.
+func (d *dayTale) checkFailingLoginsShow() {
+	i := slices.IndexFunc(d.ownFaults, func(f ownFault) bool { return f.kind == loginsFail && f.until.IsZero() })
+	if i < 0 || time.Since(d.ownFaults[i].from) < loginRetry+failureShows {
+		return
+	}
+
+	for region, c := range d.Coordinators() {
+		for _, s := range c.Status().Services {
+			if s.Name != Outbound && s.State == api.Up {
+				d.Fatalf("%s shows %s as up at %s, although new logins have failed since %s",
+					region, s.Name, clockTime(time.Now()), clockTime(d.ownFaults[i].from))
+			}
+		}
+	}
+}
+
 // closeSettles is how long the coordinators get to agree on a closed incident, and to copy a result. They do
 // that four times a minute. They get the same time after a host has started.
 const closeSettles = 2 * time.Minute

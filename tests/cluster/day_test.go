@@ -261,6 +261,7 @@ func (d *dayTale) watch(lasts time.Duration) {
 		d.recordClosedIncidents()
 		d.recordEmptyReserves()
 		d.checkCommandsHold()
+		d.checkFailingLoginsShow()
 	}
 }
 
