@@ -48,7 +48,7 @@ var rules = []rule{
 	{"others send in place of a region", "others-stand-in",
 		"agent/pace/turns.go", "p.replaceTurn(now, st, result.Verdicts[st.service], plan)", ""},
 	{"a region's own trouble excuses its failures", "two-regions-offline",
-		"internal/decision/excuse/excuse.go", "c.Broken.Network && ", "false && "},
+		"agent/observer/local.go", "l.hasControls = total > 0", "l.hasControls, passed = total > 0, total"},
 	{"an alert waits for alerts.for", "for-an-hour",
 		"coordinator/incident/course.go", "sum >= alertAfter", "sum >= 0"},
 	{"short blockages add up", "short-and-often",
