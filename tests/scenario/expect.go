@@ -299,7 +299,7 @@ func (r *Result) checkExpectations() {
 				}
 			}
 			if n < x.least || n > x.most {
-				r.failExpectation(x, "said %d times then, in all at %v", n, when)
+				r.failExpectation(x, "it happened %d times in that period, and altogether at %v", n, when)
 			}
 		case "text":
 			if len(all) == 0 || !strings.Contains(all[len(all)-1].Words(), strings.Join(x.words, " ")) {
