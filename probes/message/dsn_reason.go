@@ -149,7 +149,7 @@ func parseDiagnostic(s string) probes.Reply {
 	code, _ := strconv.Atoi(s[:3])
 	rest := strings.TrimSpace(strings.TrimLeft(s[3:], " -:#'"))
 	enhanced := parseEnhancedCode(rest)
-	return probes.Reply{code, enhanced, probes.Clean(strings.TrimSpace(rest[len(enhanced):]))}
+	return probes.Reply{Code: code, Enhanced: enhanced, Text: probes.Clean(strings.TrimSpace(rest[len(enhanced):]))}
 }
 
 var (

@@ -162,17 +162,17 @@ func cpuTime(t *testing.T) time.Duration {
 
 func TestDiagnostic(t *testing.T) {
 	for in, want := range map[string]probes.Reply{
-		"550 5.1.1 no":        {550, "5.1.1", "no"},
-		"550-5.1.1 no":        {550, "5.1.1", "no"},
-		"451":                 {451, "", ""},
-		"550 no such user":    {550, "", "no such user"},
-		"552 5.2 full":        {552, "", "5.2 full"},
-		"554 5.7.1234 x":      {554, "", "5.7.1234 x"},
+		"550 5.1.1 no":        {Code: 550, Enhanced: "5.1.1", Text: "no"},
+		"550-5.1.1 no":        {Code: 550, Enhanced: "5.1.1", Text: "no"},
+		"451":                 {Code: 451},
+		"550 no such user":    {Code: 550, Text: "no such user"},
+		"552 5.2 full":        {Code: 552, Text: "5.2 full"},
+		"554 5.7.1234 x":      {Code: 554, Text: "5.7.1234 x"},
 		"5501 x":              {},
 		"999 x":               {},
 		"/bin/false":          {},
 		"":                    {},
-		"550 5.1.1\x1b[2Jx\n": {550, "5.1.1", `\x1b[2Jx`},
+		"550 5.1.1\x1b[2Jx\n": {Code: 550, Enhanced: "5.1.1", Text: `\x1b[2Jx`},
 	} {
 		if got := parseDiagnostic(in); got != want {
 			t.Errorf("%q: %+v, want %+v", in, got, want)
