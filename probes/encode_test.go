@@ -42,6 +42,7 @@ func FuzzEncode(f *testing.F) {
 
 	f.Fuzz(func(t *testing.T, text string, times uint16, seconds int64, zone int32, items uint8) {
 		text = strings.Repeat(text[:min(len(text), 4)], int(times)/(int(items)+1))
+		text = text[:min(len(text), 2*MaxEncodedCanary/(int(items)+1))] // more would only be slower
 		var c Canary
 		spoil(reflect.ValueOf(&c).Elem(), text, time.Unix(seconds, 0).In(time.FixedZone("", int(zone))), int(items))
 		c.ID = ID{1}
