@@ -306,3 +306,23 @@ func TestARestartKeepsWhatIsKnownOfTheEnds(t *testing.T) {
 		})
 	}
 }
+
+// Each server of a gateway remembers for itself that our port was closed.
+func TestOneArrivalDoesNotShowThatAllServersAreBack(t *testing.T) {
+	for _, isOneMissing := range []bool{false, true} {
+		w := newEndsWorld()
+		w.ends.recordClosure(w.now, w.now, w.ends.toPort[outbound])
+		w.now = w.now.Add(time.Second)
+		if isOneMissing {
+			w.send(outbound)
+			w.now = w.now.Add(time.Second)
+		}
+		w.deliver(outbound)
+
+		later := w.now.Add(time.Minute)
+		if got := w.MayHaveMetClosedPort(later, outbound, probes.Canary{Sent: later}); got != isOneMissing {
+			t.Errorf("after an arrival, with an earlier canary missing = %t: the port is in doubt = %t, want %[1]t",
+				isOneMissing, got)
+		}
+	}
+}

@@ -55,8 +55,8 @@ var endsBugs = []bug{
 		file:     "agent/observer/ends.go",
 		old:      `!e.hasStraggler(from, c.AttemptStart(), feed)`,
 		new:      `true`,
-		packages: "./tests/cluster",
-		run:      "^TestMailThatMayHaveMetOurClosedPortIsUnknown$/firewall",
+		packages: "./agent/observer",
+		run:      "^TestOneArrivalDoesNotShowThatAllServersAreBack$",
 	},
 	{
 		name:     "own end: a suppressed address is kept",
