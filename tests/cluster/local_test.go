@@ -205,7 +205,7 @@ func (w *localWorld) wantNoBlame() {
 		for _, in := range c.Incidents() {
 			switch in.Subject.Kind() {
 			case api.SubjectDelivery, api.SubjectRoute, api.SubjectRegional, api.SubjectChange:
-				w.Errorf("%s has the incident %s: %s", region, in.ID, wording.Title(in))
+				w.Errorf("the trouble is ours, but %s has the incident %s: %s", region, in.ID, wording.Title(in))
 			}
 		}
 	}
@@ -214,7 +214,7 @@ func (w *localWorld) wantNoBlame() {
 	w.must(err)
 	for _, a := range accounts {
 		if a.Down > 0 {
-			w.Errorf("%s is charged %d minutes", a.Service, a.Down)
+			w.Errorf("%s is charged %d minutes, want none", a.Service, a.Down)
 		}
 	}
 }

@@ -151,7 +151,8 @@ func (w *localWorld) wantHealthyMail() {
 				}
 			}
 			if c.Outcome == probes.Lost || c.Outcome == probes.Late || took > 10*time.Second {
-				w.Errorf("%s, %s at %s: %v after %v", region, c.Route, c.Sent.Format(time.TimeOnly), c.Outcome, c.Latency)
+				w.Errorf("%s, %s at %s: %v after %v, want that our own delay is not counted",
+					region, c.Route, c.Sent.Format(time.TimeOnly), c.Outcome, c.Latency)
 			}
 		}))
 	}

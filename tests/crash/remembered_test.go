@@ -58,7 +58,8 @@ func agentRemembers(dir string, acked int, rot bool) error {
 			continue
 		}
 		if !ok || err != nil || i%2 == 1 && c.Outcome != probes.Delivered {
-			return fmt.Errorf("agent: change %d: known %v, %v, %v", i, ok, c.Outcome, err)
+			return fmt.Errorf("the journal lacks change %d, which it had acknowledged: found %v, outcome %v, error %v",
+				i, ok, c.Outcome, err)
 		}
 	}
 	return j.Check()
@@ -78,7 +79,8 @@ func storeRemembers(dir string, acked int, rot bool) error {
 		in, known := s.Incident(incidentID(i))
 		_, decided := s.FindJob(store.JobID{Alert: api.AlertID{Subject: api.Subject(incidentID(i))}, Action: store.Trigger})
 		if !known || !decided || len(in.Timeline) == 0 {
-			return fmt.Errorf("store: change %d: incident %v, alert %v, time line %v", i, known, decided, in.Timeline)
+			return fmt.Errorf("the store lacks change %d, which it had acknowledged: incident %v, alert %v, timeline %v",
+				i, known, decided, in.Timeline)
 		}
 	}
 	return nil
@@ -99,7 +101,8 @@ func historyRemembers(dir string, acked int, rot bool) error {
 			continue
 		}
 		if !ok || err != nil || c.Outcome != probes.Lost {
-			return fmt.Errorf("history: change %d: known %v, %v, %v", i, ok, c.Outcome, err)
+			return fmt.Errorf("the history lacks change %d, which it had acknowledged: found %v, outcome %v, error %v",
+				i, ok, c.Outcome, err)
 		}
 	}
 	if upto, _, err := b.Mark("agent"); err != nil || !rot && upto < int64(acked)+1 {

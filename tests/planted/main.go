@@ -94,7 +94,7 @@ func (b bug) findFailingTest() (by string, err error) {
 
 // shorten returns the start of a test's output, indented.
 func shorten(output string) string {
-	const maxLines = 8
+	const maxLines = 24 // a test of whole clusters logs its progress first
 	output, _, _ = strings.Cut(output, "\nFAIL")
 	lines := strings.Split(output, "\n")
 	return strings.Join(lines[:min(len(lines), maxLines)], "\n            ")
