@@ -114,7 +114,7 @@ expect state full at 10:05
 		t.Fatal("everything holds")
 	}
 	lines := strings.Split(got.Error(), "\nx:")
-	for i, want := range []string{"x:9: expect state up at 10:05: it is full:", "10: expect vote eu up at 10:05: it is down", "5: expect no alert: said 1 times", "6: expect opened outage from", "7: expect 2 opened outage: said 1 times",
+	for i, want := range []string{"x:9: expect state up at 10:05: it is full:", "10: expect vote eu up at 10:05: it is down", "5: expect no alert: it happened 1 times", "6: expect opened outage from", "7: expect 2 opened outage: it happened 1 times",
 		"8: expect closed outage by", "11: expect count", "11: expect count", "11: expect count lost>9 sent=0 rain=1 failed at closed outage: rain=1: no such figure", "11:", "12: expect count lost=0 at closed blind: never said"} {
 		if i >= len(lines) || !strings.HasPrefix(lines[i], want) {
 			t.Fatalf("%d: want %q of\n%v", i, want, got)
