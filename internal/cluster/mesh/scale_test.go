@@ -340,6 +340,12 @@ var (
 	watchFlag = flag.Duration("mesh.watch", 3*time.Minute, "virtual time for which TestViews looks for false deaths")
 )
 
+// crashSeenWithin is the longest that six nodes may need to notice a crash. Usually they need 50 s, but
+// memberlist probes one peer every 10 s and shuffles the peers for each round, so two probes of one
+// peer can be 90 s apart (Das et al., "SWIM", section 4.3). The probe takes 10 s to fail, the suspect
+// has 30 s to answer, and 5 s are left for the news to spread.
+const crashSeenWithin = 135 * time.Second
+
 // TestViews measures the nodes' views of each other. No node may appear dead at 20 % packet loss. It
 // times the detection of a crash, and the recovery of reports and members after a five-minute
 // partition.
@@ -397,8 +403,17 @@ func views(t *testing.T, n int) {
 	row := fmt.Sprintf("%d | %d %% | %d in %v | %.0f s | %.1f s | %.1f s", n, loss, deaths, *watchFlag, crash.Seconds(), data.Seconds(), members.Seconds())
 	t.Log(row)
 	record(t, row, 2)
-	if deaths > 0 || crash > 75*time.Second || data > 5*time.Second || members > 15*time.Second {
-		t.Error("a target is missed")
+	if deaths > 0 {
+		t.Errorf("%d live nodes were taken for dead at %d %% packet loss, want none", deaths, loss)
+	}
+	if crash > crashSeenWithin {
+		t.Errorf("all nodes saw the crash after %v, want at most %v", crash, crashSeenWithin)
+	}
+	if want := 5 * time.Second; data > want {
+		t.Errorf("all nodes had all reports %v after the partition ended, want at most %v", data, want)
+	}
+	if want := 15 * time.Second; members > want {
+		t.Errorf("all nodes were members again %v after the partition ended, want at most %v", members, want)
 	}
 }
 
