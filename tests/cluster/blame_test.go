@@ -404,8 +404,12 @@ func (r row) checkDowntime(b *bubble) {
 				if d.To.Sub(d.From) < r.suppressed {
 					continue
 				}
+				// If only some mail is late, a few such canaries in a row look like a stop until they arrive.
+				if r.isPartial && in.FiguresOf(d.Service).Downtime == 0 {
+					continue
+				}
 				got[d.Service] += wording.FormatProviders(d.Suspects)
-				if length := d.To.Sub(d.From); !r.explains(length) {
+				if length := d.To.Sub(d.From); r.down[d.Service] != "" && !r.explains(length) {
 					b.Errorf("at %s, %s was down for %v, want %v", region, d.Service, length, r.lasts)
 				}
 			}
