@@ -354,13 +354,13 @@ func (r *Result) checkInvariants() {
 		s api.Subject
 	}
 	open, last := map[at]uint64{}, map[at]uint64{}
-	lines := map[at]string{} // the newest of the timeline
+	lines := map[at]Said{} // the newest of the timeline
 	for _, s := range r.Said {
 		k := at{s.Coordinator, s.Subject}
 		if fault := checkWords(s, lines[k]); fault != "" && s.Kind != replaced {
 			r.fault("%s: %s:\n%s", r.clock(s.At), fault, s.Words())
 		}
-		lines[k] = s.Text
+		lines[k] = s
 
 		switch s.Kind {
 		case incident.TransitionOpened:

@@ -18,12 +18,14 @@ var (
 		`(?i)\b(canar(y|ies)\b[^@]|paged|party|parties|blind|quorum|roster|drill|awaited|exchanger|test mails?\b|hit\b)|%!`)
 )
 
-// checkWords returns what is wrong with the texts of a transition, or "". lastLine is the one before it in its
-// timeline.
-func checkWords(s Said, lastLine string) string {
+// checkWords returns what is wrong with the texts of a transition, or "". last is the one before it in its timeline.
+func checkWords(s, last Said) string {
 	summary := s.Message.Summary
 	needsCall := s.Subject.Kind() == api.SubjectDelivery && s.State == api.IncidentOpen
 	call := whomToCall.FindStringIndex(summary)
+
+	// A second waking is news, and so is an update that gives the alert another title.
+	isNews := s.IsAlert || s.Kind == incident.TransitionNamed && s.Message.Title != last.Message.Title
 
 	switch {
 	case s.Message.Title == "" || summary == "" || s.Text == "" && s.Kind != incident.TransitionLasting:
@@ -34,8 +36,7 @@ func checkWords(s Said, lastLine string) string {
 		return "the start of the summary does not say whom to call"
 	case privateWords.MatchString(s.Words()):
 		return "it has the word " + privateWords.FindString(s.Words())
-	case s.Text != "" && s.Text == lastLine && s.Kind != incident.TransitionOpened && !s.IsAlert:
-		// A second waking is news.
+	case s.Text != "" && s.Text == last.Text && s.Kind != incident.TransitionOpened && !isNews:
 		return "the timeline repeats its last line"
 	}
 	return ""

@@ -108,7 +108,7 @@ func TestBadWordsAreFound(t *testing.T) {
 	} {
 		n := incident.Transition{Subject: "delivery/acme", State: api.IncidentOpen, Text: "Mail stops."}
 		n.Message = wording.Notification{Title: "Outage", Summary: summary}
-		if got := checkWords(Said{Transition: n}, ""); !strings.Contains(got, want) || want == "" && got != "" {
+		if got := checkWords(Said{Transition: n}, Said{}); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", summary, got, want)
 		}
 	}
