@@ -125,7 +125,7 @@ func (x *extras) take(id probes.ID, hasArrived bool) (extra, bool) {
 // sendExtra submits a control canary or the trial of a fresh address with the route's account.
 func (r *route) sendExtra(ctx context.Context, kind observer.ExtraKind) {
 	a := r.agent
-	release, _ := r.takeTurn(ctx)
+	release, _ := r.takeTurn(ctx, slotWait)
 	defer release()
 
 	c, sent := a.extras.begin(r, kind)

@@ -186,17 +186,21 @@ func (r *route) composeMessage(c probes.Canary) message.Message {
 	return r.NewMessage(r.agent.tagKey, c, r.agent.node.Roster.Cluster, r.agent.node.Self.Region)
 }
 
-// slotWait is the longest that a route waits for the other routes of its account.
+// slotWait is the longest that a scheduled canary waits for the other routes of its account. It is then sent anyway,
+// since routes that hang must not silence this one.
 const slotWait = 3 * time.Second
 
-// takeTurn waits for one of the account's slots, since its routes confirm at the same moment.
-// It gives up after slotWait: routes that hang must not silence this one. The caller
-// must call release at least once.
-func (r *route) takeTurn(ctx context.Context) (release func(), ok bool) {
+// followUpWait is that time for a follow-up, which is then dropped. Follow-ups come in bursts, and a distant or slow
+// server takes a while to work through one.
+const followUpWait = 2 * time.Minute
+
+// takeTurn waits for one of the account's slots, or gives up after patience. The caller must call release at least
+// once.
+func (r *route) takeTurn(ctx context.Context, patience time.Duration) (release func(), ok bool) {
 	select {
 	case r.accountSlots <- struct{}{}:
 		return sync.OnceFunc(func() { <-r.accountSlots }), true
-	case <-time.After(r.agent.timing.Scale(slotWait)):
+	case <-time.After(r.agent.timing.Scale(patience)):
 	case <-ctx.Done():
 	}
 	return func() {}, false
@@ -205,7 +209,11 @@ func (r *route) takeTurn(ctx context.Context) (release func(), ok bool) {
 // sendCanary journals a new canary, submits it, and records the result.
 func (r *route) sendCanary(ctx context.Context, confirm bool) {
 	a := r.agent
-	release, ok := r.takeTurn(ctx)
+	patience := slotWait
+	if confirm {
+		patience = followUpWait
+	}
+	release, ok := r.takeTurn(ctx, patience)
 	defer release()
 	hasMissedTurn := confirm && !ok
 	if hasMissedTurn || ctx.Err() != nil {
@@ -262,22 +270,9 @@ func (r *route) sendCanary(ctx context.Context, confirm bool) {
 // submission leaves a canary whose outcome stays unknown.
 const stopGrace = 5 * time.Second
 
-// withGracePeriod returns a context that ends grace after parent does, or when done is called.
-func withGracePeriod(parent context.Context, grace time.Duration) (ctx context.Context, done func()) {
-	ctx, cancel := context.WithCancelCause(context.WithoutCancel(parent))
-	stop := context.AfterFunc(parent, func() {
-		wait.For(ctx, grace)
-		cancel(context.Cause(parent))
-	})
-	return ctx, func() {
-		stop()
-		cancel(nil)
-	}
-}
-
 func (r *route) submit(ctx context.Context, message smtp.Message) (res smtp.Result, err error) {
 	err = r.logInToSend(ctx, func() error {
-		ctx, done := withGracePeriod(ctx, stopGrace)
+		ctx, done := wait.WithGracePeriod(ctx, stopGrace)
 		defer done()
 		res, err = r.send(ctx, message, nil)
 		return err
@@ -383,7 +378,7 @@ func (r *route) retryGreylisted(
 		<-r.slots
 		wait.For(ctx, pause)
 		r.slots <- struct{}{} // submissions time out, so a slot becomes free
-		release, _ := r.takeTurn(ctx)
+		release, _ := r.takeTurn(ctx, slotWait)
 		if !r.postponeCanary(fl, time.Now()) || ctx.Err() != nil {
 			release()
 			return res, r.classifyDeferral(before, err)

@@ -1,4 +1,5 @@
-// Package wait has the pause that a context can cut short, and the signal that wakes a waiting goroutine.
+// Package wait has the pause that a context can cut short, the signal that wakes a waiting goroutine, and the grace
+// period for work that is under way at a stop.
 package wait
 
 import (
@@ -23,5 +24,18 @@ func Signal(c chan<- struct{}) bool {
 		return true
 	default:
 		return false
+	}
+}
+
+// WithGracePeriod returns a context that ends grace after parent does, or when done is called.
+func WithGracePeriod(parent context.Context, grace time.Duration) (ctx context.Context, done func()) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(parent))
+	stop := context.AfterFunc(parent, func() {
+		For(ctx, grace)
+		cancel(context.Cause(parent))
+	})
+	return ctx, func() {
+		stop()
+		cancel(nil)
 	}
 }
