@@ -128,14 +128,11 @@ func (v *reporter) takeLookupRequest(service int) bool {
 	return isWanted
 }
 
-// mxTimeout is how long the host's resolver may take to give the MX records.
-const mxTimeout = 10 * time.Second
-
 // lookUpMX records a domain's MX records. A lookup that gets no answer changes nothing. Nor does a change
 // that the controls contradict, since senders do not use this host's resolver.
 func (v *reporter) lookUpMX(ctx context.Context, check *selfCheck, domain string, facts *observer.Facts) {
 	began := time.Now()
-	own, cancel := context.WithTimeout(ctx, v.node.Timing.Scale(mxTimeout))
+	own, cancel := context.WithTimeout(ctx, probes.ConnectTimeout)
 	defer cancel()
 	found, err := findExchangers(own, check.resolver, domain)
 	if err != nil {

@@ -24,7 +24,7 @@ func (a *attempt) wait() (hasAnswer bool) {
 }
 
 // arePortsClosed reports whether the servers of unrelated companies have fallen silent together with one
-// that has just failed. It blocks for at most control.Timeout, and returns as soon as another company
+// that has just failed. It blocks for one lookup and check of each, and returns as soon as another company
 // answers on the same port.
 func (s *selfCheck) arePortsClosed(ctx context.Context, failed *server) bool {
 	peers := s.choosePeers(failed)
@@ -129,8 +129,6 @@ func (s *selfCheck) reach(ctx context.Context, to *server) *attempt {
 }
 
 func (s *selfCheck) connect(ctx context.Context, to control.Server) bool {
-	ctx, cancel := context.WithTimeout(ctx, control.Timeout)
-	defer cancel()
 	if !to.IsDomain {
 		return s.checker.Reach(ctx, to, to.Host)
 	}

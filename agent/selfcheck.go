@@ -153,7 +153,7 @@ func (s *selfCheck) add(c server) *server {
 }
 
 // diagnose returns the error of an attempt at a server that began at that time. If the fault is this host's,
-// the outcome is unknown and the hint says what to check. It blocks for at most twice control.Timeout.
+// the outcome is unknown and the hint says what to check. It blocks for less than a minute.
 func (s *selfCheck) diagnose(ctx context.Context, to *server, began time.Time, err *probes.Error) *probes.Error {
 	// Before TLS, a refusal may come from a firewall.
 	if !err.IsUnanswered() && (err.Outcome != probes.Failed || err.Stage > probes.StageTLS) {
@@ -239,8 +239,6 @@ func preferIPv4(addresses []string) string {
 // compare asks the controls for a server's addresses. It reports whether they have answered, and none of
 // them has an address that this host's resolver gives in time.
 func (s *selfCheck) compare(ctx context.Context, to control.Server) (answers []control.Answer, differs bool) {
-	ctx, cancel := context.WithTimeout(ctx, control.Timeout)
-	defer cancel()
 	if !slices.ContainsFunc(s.targets, func(t control.Target) bool { return t.Kind == control.DNS }) {
 		return nil, false
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"mailquorum/probes"
+
 	"github.com/foxcpp/go-mockdns"
 )
 
@@ -32,7 +34,7 @@ func TestCheckOfADomainNeedsNoFile(t *testing.T) {
 		began := time.Now()
 		c.want(exitOK, "check example.com", "eu-smtp-inbound-1.mimecast.com", "Mimecast", "probably Microsoft", "contoso.onmicrosoft.com",
 			"✓ 443", "Hetzner", "microsoft-365.md", "mimecast.md", "relays.md", "incoming port 25")
-		if took := time.Since(began); took > 5*time.Second {
+		if took := time.Since(began); took > probes.ConnectTimeout {
 			c.Errorf("the ports were not tried at once: it took %v", took)
 		}
 

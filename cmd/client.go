@@ -174,7 +174,8 @@ func (c client) do(ctx context.Context, method, path string, body []byte, read f
 		return usageErrorf("--url %q: expected http://host:port or https://host", c.base)
 	}
 
-	ctx, cancel := context.WithTimeoutCause(ctx, c.timeout, fmt.Errorf("no answer within %s", c.timeout))
+	limit := probes.ConnectTimeout + c.timeout
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, probes.NewTimeout("no complete answer", limit))
 	defer cancel()
 
 	path, query, _ := strings.Cut(path, "?")
@@ -194,7 +195,9 @@ func (c client) do(ctx context.Context, method, path string, body []byte, read f
 		req.SetBasicAuth(user, password)
 	}
 
-	resp, err := network.Dialer().Client().Do(req)
+	dialer := network.Dialer()
+	dialer.AnswerTimeout = c.timeout
+	resp, err := dialer.Client().Do(req)
 	if err == nil {
 		defer resp.Body.Close()
 		err = read(resp)

@@ -252,7 +252,11 @@ func (p Prober) Mailbox(n *config.Node, a *config.NodeAccount, tokens oauth.Toke
 
 // OAuthConfig converts an account that has oauth.
 func (p Prober) OAuthConfig(a *config.NodeAccount) oauth.Config {
-	dialer := outbound.Dialer{Dial: p.Network.Dial, TLS: &tls.Config{RootCAs: p.tlsConfig(a).RootCAs}}
+	dialer := outbound.Dialer{
+		Dial:          p.Network.Dial,
+		TLS:           &tls.Config{RootCAs: p.tlsConfig(a).RootCAs},
+		AnswerTimeout: oauth.AnswerTimeout,
+	}
 	o := a.OAuth
 	c := oauth.Config{
 		Endpoint:  o.Endpoint,

@@ -9,6 +9,33 @@ import (
 	"time"
 )
 
+// The shared deadlines on the network. Each step has its own, so a slow lookup takes no time from the answer.
+const (
+	// ConnectTimeout limits the lookup of a name, with the TCP connection that may follow. A silent resolver costs
+	// five seconds (resolv.conf(5)), and a host can list two before the one that answers.
+	ConnectTimeout = 15 * time.Second
+
+	// AnswerTimeout is how long an HTTP server has for its answer, once it has the request.
+	AnswerTimeout = 20 * time.Second
+
+	// RequestTimeout limits a whole HTTP request, up to the last byte of the answer.
+	RequestTimeout = ConnectTimeout + AnswerTimeout
+)
+
+// NameSlowStep words the error of a lookup or a dial that has run into a limit, by the step that was slow. The result
+// wraps err. Any other error, and nil, is returned as it is.
+func NameSlowStep(err error, limit time.Duration) error {
+	if !IsTimeout(err) {
+		return err
+	}
+
+	err = errors.Join(err, context.DeadlineExceeded)      // so that IsTimeout also holds inside a *url.Error
+	if dns, ok := errors.AsType[*net.DNSError](err); ok { // the resolver may have given up before the limit
+		return CleanError("the DNS lookup of "+dns.Name+" timed out", err)
+	}
+	return CleanError(NewTimeout("no connection", limit).Error(), err)
+}
+
 // NewTimeout returns an error such as "no connection within 20s", for what is "no connection". It wraps
 // context.DeadlineExceeded without repeating those words, which tell a user nothing.
 func NewTimeout(what string, limit time.Duration) error {

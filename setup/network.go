@@ -3,16 +3,14 @@ package setup
 import (
 	"net"
 	"os"
-	"time"
-)
 
-// answerTimeout is how long a port may take to answer.
-const answerTimeout = 5 * time.Second
+	"mailquorum/probes"
+)
 
 // OwnAddress returns the IP address from which this host reaches a host:port, or its name if it
 // has no route there. It sends no packet.
 func OwnAddress(towards string) string {
-	conn, err := net.DialTimeout("udp", towards, answerTimeout)
+	conn, err := net.DialTimeout("udp", towards, probes.ConnectTimeout)
 	if err != nil {
 		name, _ := os.Hostname()
 		return name

@@ -31,8 +31,8 @@ func SubmissionPorts(host string) []string {
 
 // FindServer completes a host or host:port. For a bare host it tries the ports at once, and takes
 // the first in the list that is open. Port 25 must also offer a login. On an unusual port it tries whether TLS starts
-// at once. The mode is never plain. It blocks for at most 5 s, and fails with advice if no port of a bare host is open.
-// dial may be nil.
+// at once. The mode is never plain. It blocks for at most probes.RequestTimeout, and fails with advice if no port of a
+// bare host is open. dial may be nil.
 func FindServer(
 	ctx context.Context, dial probes.DialFunc, address string, ports []string,
 ) (string, config.TLSMode, error) {
@@ -48,15 +48,14 @@ func FindServer(
 }
 
 func greetsInClearText(ctx context.Context, dial probes.DialFunc, host, address string) bool {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-
-	conn, err := outbound.Dialer{Dial: dial}.Direct(ctx, "tcp", address)
+	conn, err := outbound.Dialer{Dial: dial}.Connect(ctx, "tcp", address)
 	if err != nil {
 		return false
 	}
 	defer conn.Close()
 
+	ctx, cancel := context.WithTimeout(ctx, probes.AnswerTimeout)
+	defer cancel()
 	err = tls.Client(conn, probes.NewTLSConfig(nil, host)).HandshakeContext(ctx)
 	return errors.As(err, new(tls.RecordHeaderError))
 }
@@ -106,40 +105,26 @@ func explainClosedPorts(host string, ports []string, failures []error) error {
 
 // tryUsablePort is TryPort, but returns ErrNoLogin for a port 25 that takes mail only from other servers.
 func tryUsablePort(ctx context.Context, dial probes.DialFunc, host, port string) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-
-	conn, err := connect(ctx, dial, net.JoinHostPort(host, port))
+	conn, err := outbound.Dialer{Dial: dial}.Connect(ctx, "tcp", net.JoinHostPort(host, port))
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 
+	ctx, cancel := context.WithTimeout(ctx, probes.AnswerTimeout)
+	defer cancel()
 	if port == "25" && !smtp.OffersLogin(ctx, conn, host) {
 		return ErrNoLogin
 	}
 	return nil
 }
 
-// TryPort returns nil if a host:port accepts a connection within 5 s. It sends nothing. dial may be nil.
+// TryPort returns nil if a host:port accepts a connection within probes.ConnectTimeout. It sends nothing.
+// dial may be nil.
 func TryPort(ctx context.Context, dial probes.DialFunc, address string) error {
-	conn, err := connect(ctx, dial, address)
+	conn, err := outbound.Dialer{Dial: dial}.Connect(ctx, "tcp", address)
 	if err == nil {
 		conn.Close()
 	}
 	return err
-}
-
-func connect(ctx context.Context, dial probes.DialFunc, address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-
-	conn, err := outbound.Dialer{Dial: dial}.Direct(ctx, "tcp", address)
-	switch {
-	case err == nil, !probes.IsTimeout(err):
-		return conn, err
-	case errors.As(err, new(*net.DNSError)):
-		return nil, probes.CleanError(probes.NewTimeout("no answer from the DNS", answerTimeout).Error(), err)
-	}
-	return nil, probes.CleanError(probes.NewTimeout("no connection", answerTimeout).Error(), err)
 }

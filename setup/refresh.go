@@ -18,7 +18,7 @@ import (
 	"mailquorum/internal/wait"
 )
 
-// lockPatience is how long to wait for another process's token request, which takes at most 10 s.
+// lockPatience is how long to wait for another process's token request, which takes at most 25 s.
 const lockPatience = 30 * time.Second
 
 // TokenFile keeps an account's newest refresh token in the state directory, for the daemon and for the commands

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"mailquorum/agent"
 	"mailquorum/internal/roster"
@@ -55,11 +54,9 @@ const hintPort25 = "allow incoming connections to TCP port 25 from anywhere, " +
 	"in this host's firewall and in the cloud's (its security group)"
 
 // InspectName looks up where mail to a host's public name goes (RFC 5321 section 5.1). alias is another name or
-// an IP address of that host, or "". A failing resolver shows no problem. It blocks for at most 10 s.
+// an IP address of that host, or "". A failing resolver shows no problem. Each lookup has probes.ConnectTimeout,
+// and the first that fails is the last.
 func InspectName(ctx context.Context, resolver smtp.Resolver, host, alias string) Name {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-
 	isUnsure := false
 	noteError := func(err error) {
 		failure, ok := errors.AsType[*net.DNSError](err)
@@ -69,12 +66,20 @@ func InspectName(ctx context.Context, resolver smtp.Resolver, host, alias string
 		if net.ParseIP(name) != nil {
 			return []string{name}
 		}
+		if isUnsure {
+			return nil
+		}
+
+		ctx, cancel := context.WithTimeout(ctx, probes.ConnectTimeout)
+		defer cancel()
 		addresses, err := resolver.LookupHost(ctx, strings.TrimSuffix(name, ".")+".")
 		noteError(err)
 		return addresses
 	}
 
-	records, err := resolver.LookupMX(ctx, host+".")
+	limited, cancel := context.WithTimeout(ctx, probes.ConnectTimeout)
+	defer cancel()
+	records, err := resolver.LookupMX(limited, host+".")
 	noteError(err)
 	f := nameFacts{host: host, target: host, own: lookUp(host)}
 	f.reached = f.own

@@ -25,7 +25,9 @@ import (
 const (
 	pollEvery = 5 * time.Minute
 	pollRare  = time.Hour // after a server has refused or throttled us
-	patience  = 30 * time.Second
+
+	// patience limits one reading, which may need a token or a redirect before the feed itself.
+	patience = 2 * probes.RequestTimeout
 
 	// goneAfter is how long a notice must be missing from good answers before it counts as over. A cache may still
 	// serve an older answer now and then.

@@ -124,7 +124,7 @@ func TestAHostileServerCostsLittle(t *testing.T) {
 			z.Write(make([]byte, 2*maxBody))
 			z.Close()
 		}},
-		{"a body that never comes", "no answer within 30s", func(w http.ResponseWriter, r *http.Request) {
+		{"a body that never comes", "no answer within 1m10s", func(w http.ResponseWriter, r *http.Request) {
 			w.(http.Flusher).Flush()
 			<-r.Context().Done()
 		}},
@@ -132,7 +132,7 @@ func TestAHostileServerCostsLittle(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := runBoard(t, Feed{Provider: "acme", Read: serve(t, c.h)})
-				time.Sleep(3 * time.Minute)
+				time.Sleep(4 * time.Minute)
 
 				got := strings.Join(b.DescribeProblems(anyFeed), " ")
 				if !strings.Contains(got, c.want) {

@@ -62,10 +62,11 @@ const (
 	weightIsRead  = 4 // Autodiscover and SRV
 )
 
-// lookupTimeout limits all lookups for a domain together.
-const lookupTimeout = 5 * time.Second
+// lookupTimeout limits all lookups for a domain together. Two of them can follow each other, and each takes over ten
+// seconds behind two silent resolvers.
+const lookupTimeout = 30 * time.Second
 
-// Survey looks up the gateway and the mailbox provider of a domain. It blocks for at most 5 s. It fails, with
+// Survey looks up the gateway and the mailbox provider of a domain. It blocks for at most 30 s. It fails, with
 // advice, if the domain has no MX record, has a null MX (RFC 7505), or the resolver does not answer.
 // A failure of any other lookup only leaves a clue out.
 func Survey(ctx context.Context, resolver Resolver, name string) (Domain, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/VictoriaMetrics/metrics"
 
 	"mailquorum/internal/secret"
+	"mailquorum/probes"
 )
 
 // Push says where a node that nobody can scrape sends its metrics.
@@ -44,7 +45,7 @@ func (m *Metrics) RunPush(ctx context.Context, p Push) {
 		case <-ticker.C:
 		}
 
-		attempt, cancel := context.WithTimeout(ctx, max(p.Every, 10*time.Second))
+		attempt, cancel := context.WithTimeout(ctx, probes.RequestTimeout)
 		err := metrics.PushMetricsExt(attempt, p.URL, write, options)
 		cancel()
 

@@ -3,12 +3,14 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -35,8 +37,11 @@ type Target struct {
 	Address string // host:port, or a URL for https
 }
 
+// answerTimeout is how long a target has for its answer, once it is connected.
+const answerTimeout = 10 * time.Second
+
 // Timeout bounds one check.
-const Timeout = 10 * time.Second
+const Timeout = probes.ConnectTimeout + answerTimeout
 
 // Checker checks targets. Only those of the kind HTTPS use a proxy, as Graph does.
 type Checker struct {
@@ -94,20 +99,24 @@ func (c Checker) checkTLS(ctx context.Context, address string) (answer string, e
 		return "", err
 	}
 
-	conn, err := c.dialer().Direct(ctx, "tcp", address)
+	conn, err := c.dialer().Connect(ctx, "tcp", address)
 	if err != nil {
 		return "", err
 	}
 	defer conn.Close()
 
+	ctx, cancel := context.WithTimeoutCause(ctx, answerTimeout, probes.NewTimeout("no TLS handshake", answerTimeout))
+	defer cancel()
 	secure := tls.Client(conn, probes.NewTLSConfig(c.TLS, host))
 	if err := secure.HandshakeContext(ctx); err != nil {
-		return "", err
+		return "", cmp.Or(context.Cause(ctx), err)
 	}
 	return tls.VersionName(secure.ConnectionState().Version) + " with " + conn.RemoteAddr().String(), nil
 }
 
-func (c Checker) dialer() outbound.Dialer { return outbound.Dialer{Dial: c.Dial, TLS: c.TLS} }
+func (c Checker) dialer() outbound.Dialer {
+	return outbound.Dialer{Dial: c.Dial, TLS: c.TLS, AnswerTimeout: answerTimeout}
+}
 
 func (c Checker) checkHTTPS(ctx context.Context, url string) (answer string, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
@@ -127,17 +136,38 @@ func (c Checker) checkHTTPS(ctx context.Context, url string) (answer string, err
 	return resp.Status, nil
 }
 
-// resolver returns a resolver that asks only the server at address.
-func (c Checker) resolver(address string) *net.Resolver {
-	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+// askAt calls ask with a resolver that uses only the server at a host:port, and with the deadline for its answer.
+func (c Checker) askAt(ctx context.Context, address string, ask func(context.Context, *net.Resolver) error) error {
+	// net.Resolver would count the lookup of the server's own name towards the five seconds of each query.
+	if _, err := netip.ParseAddrPort(address); err != nil {
+		conn, err := c.dialer().Connect(ctx, "udp", address)
+		if err != nil {
+			return errors.New(err.Error()) // "no such host" must not pass for the answer to the question
+		}
+		address = conn.RemoteAddr().String()
+		conn.Close()
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return c.dialer().Direct(ctx, network, address)
-	}}
+	}
+	err := ask(ctx, &net.Resolver{PreferGo: true, Dial: dial})
+	if probes.IsTimeout(err) {
+		return probes.NewTimeout("no answer", answerTimeout)
+	}
+	return err
 }
 
 // checkDNS asks for the root name servers. Every real resolver knows them, but a captive
 // portal that answers each query with its own address does not.
 func (c Checker) checkDNS(ctx context.Context, address string) (answer string, err error) {
-	servers, err := c.resolver(address).LookupNS(ctx, ".")
+	var servers []*net.NS
+	err = c.askAt(ctx, address, func(ctx context.Context, r *net.Resolver) (err error) {
+		servers, err = r.LookupNS(ctx, ".")
+		return err
+	})
 	if err != nil {
 		return "", resolverError(err)
 	}

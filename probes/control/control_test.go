@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mailquorum/probes"
 	"mailquorum/tests/fake/mailsim"
 	"mailquorum/tests/fake/memnet"
 	"mailquorum/tests/fake/testnet"
@@ -78,11 +79,11 @@ func TestTLS(t *testing.T) {
 		defer testnet.Serve(s.listen("silent.test:465"), nil, func(c net.Conn) { c.Read(make([]byte, 1)); time.Sleep(time.Minute) })()
 		s.want(Target{"good", TLS, "smtp.else.test:465"}, "TLS 1.3 with "+s.net.IP("smtp.else.test").String()+":465", "")
 		s.want(Target{"wrong", TLS, "wrong.test:465"}, "", "valid for other.test")
-		s.want(Target{"silent", TLS, "silent.test:465"}, "", "no answer within 10s")
+		s.want(Target{"silent", TLS, "silent.test:465"}, "", "no TLS handshake within 10s")
 		s.want(Target{"closed", TLS, "smtp.else.test:466"}, "", "refused")
 		s.want(Target{"nowhere", TLS, "nowhere.test:465"}, "", "no such host")
 		s.net.Cut("agent.test", "smtp.else.test", true)
-		s.want(Target{"cut", TLS, "smtp.else.test:465"}, "", "no answer within 10s")
+		s.want(Target{"cut", TLS, "smtp.else.test:465"}, "", "no connection within 15s")
 	})
 }
 
@@ -140,7 +141,7 @@ func TestAllAreCheckedAtOnce(t *testing.T) {
 				t.Error("passed")
 			}
 		}
-		if took := time.Since(began); took != Timeout {
+		if took := time.Since(began); took != probes.ConnectTimeout {
 			t.Errorf("took %v", took)
 		}
 	})

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -15,6 +14,7 @@ import (
 	"sync"
 
 	"mailquorum/probes"
+	"mailquorum/probes/outbound"
 )
 
 // Server is a mail server as an agent finds it and connects to it.
@@ -39,7 +39,8 @@ type Resolver interface {
 	LookupMX(ctx context.Context, name string) ([]*net.MX, error)
 }
 
-// Lookup returns the server's IP addresses according to a resolver. The error is not nil if there are none.
+// Lookup returns the server's IP addresses according to a resolver. The error is not nil if there are none. It blocks
+// for at most probes.ConnectTimeout, or twice that for a domain.
 func (s Server) Lookup(ctx context.Context, r Resolver) ([]string, error) {
 	if _, err := netip.ParseAddr(s.Host); err == nil {
 		return []string{s.Host}, nil
@@ -47,12 +48,17 @@ func (s Server) Lookup(ctx context.Context, r Resolver) ([]string, error) {
 
 	host := s.Host
 	if s.IsDomain {
+		ctx, cancel := context.WithTimeout(ctx, probes.ConnectTimeout)
+		defer cancel()
+
 		// Without MX records, mail goes to the domain's own address (RFC 5321 section 5.1).
 		if records, _ := r.LookupMX(ctx, host); len(records) > 0 {
 			host = slices.MinFunc(records, func(a, b *net.MX) int { return cmp.Compare(a.Pref, b.Pref) }).Host
 		}
 	}
 
+	ctx, cancel := context.WithTimeout(ctx, probes.ConnectTimeout)
+	defer cancel()
 	addresses, err := r.LookupHost(ctx, host)
 	if s.OnlyIPv4 {
 		addresses = slices.DeleteFunc(slices.Clone(addresses), func(address string) bool {
@@ -68,18 +74,18 @@ func (s Server) Lookup(ctx context.Context, r Resolver) ([]string, error) {
 // Reach reports whether the server answers at an address: with a certificate for its name, or else with a
 // friendly greeting in SMTP or IMAP. It does not log in, and blocks for at most Timeout.
 func (c Checker) Reach(ctx context.Context, s Server, address string) bool {
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
-	defer cancel()
-
 	dial := c.dialer().Direct
 	if s.IsHTTPS {
 		dial = c.dialer().Tunnel
 	}
-	conn, err := dial(ctx, "tcp", net.JoinHostPort(address, s.Port))
+	conn, err := outbound.Limit(dial)(ctx, "tcp", net.JoinHostPort(address, s.Port))
 	if err != nil {
 		return false
 	}
 	defer conn.Close()
+
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 
 	switch {
@@ -144,9 +150,6 @@ type Question func(context.Context, Resolver) (records []string, err error)
 
 // Ask puts a question to each target of the kind DNS. It blocks for at most Timeout.
 func (c Checker) Ask(ctx context.Context, targets []Target, q Question) []Answer {
-	ctx, cancel := context.WithTimeoutCause(ctx, Timeout, fmt.Errorf("no answer within %v", Timeout))
-	defer cancel()
-
 	resolvers := slices.DeleteFunc(slices.Clone(targets), func(t Target) bool { return t.Kind != DNS })
 	answers := make([]Answer, len(resolvers))
 
@@ -154,7 +157,11 @@ func (c Checker) Ask(ctx context.Context, targets []Target, q Question) []Answer
 	for i, t := range resolvers {
 		a := &answers[i]
 		a.Resolver = t.Name
-		all.Go(func() { a.Records, a.Err = q(ctx, rooted{c.resolver(t.Address)}) })
+		ask := func(ctx context.Context, r *net.Resolver) (err error) {
+			a.Records, err = q(ctx, rooted{r})
+			return err
+		}
+		all.Go(func() { a.Err = c.askAt(ctx, t.Address, ask) })
 	}
 	all.Wait()
 	return answers

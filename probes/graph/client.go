@@ -36,7 +36,7 @@ type client struct {
 	tokens   oauth.TokenSource
 	tls      *tls.Config
 	dial     probes.DialFunc // nil: the system's
-	timeout  time.Duration   // of a request, including a new connection
+	timeout  time.Duration   // of an answer; a new connection has probes.ConnectTimeout before that
 	throttle *throttle
 	tap      *transcript.Tap
 	progress func(probes.Timing) // may be nil
@@ -113,7 +113,8 @@ func (c *client) newRequest(method, link string, body []byte) (*http.Request, er
 
 // exchange sends a request with a token, and records and classifies the result.
 func (c *client) exchange(ctx context.Context, req *http.Request, token secret.Secret) (response, *failure) {
-	ctx, cancel := context.WithTimeoutCause(ctx, c.timeout, fmt.Errorf("no answer within %v", c.timeout))
+	limit := probes.ConnectTimeout + c.timeout
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, probes.NewTimeout("no complete answer", limit))
 	defer cancel()
 
 	req.Header.Set("Authorization", "Bearer "+token.RevealValue())
@@ -140,7 +141,7 @@ func (c *client) exchange(ctx context.Context, req *http.Request, token secret.S
 // roundTrip connects if necessary, writes the request and reads its response. It sets c.last.
 func (c *client) roundTrip(ctx context.Context, req *http.Request) (response, error) {
 	if c.http == nil {
-		c.http = outbound.Dialer{Dial: c.dial, TLS: c.tls, KeepAlive: true}.Client()
+		c.http = outbound.Dialer{Dial: c.dial, TLS: c.tls, KeepAlive: true, AnswerTimeout: c.timeout}.Client()
 	}
 
 	trace := newRequestTrace()

@@ -172,6 +172,9 @@ func (c *client) classifyError(ctx context.Context, err error) *failure {
 	case isDNS:
 		e.Stage = probes.StageResolve
 		e.Hint = "the name of the server does not resolve here: check its address"
+		if probes.IsTimeout(err) {
+			e.Hint = probes.HintOfDial(c.address, err)
+		}
 	case c.last.stage == probes.StageConnect:
 		server, _ := probes.GraphServer(c.address)
 		e.Hint = probes.HintOfDial(server, cmp.Or(ctx.Err(), err))

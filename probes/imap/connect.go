@@ -26,7 +26,7 @@ const (
 	opLogin    = "login"
 )
 
-// connect dials and starts TLS within Config.Watchdog. The connection closes when ctx ends.
+// connect dials and starts TLS, each within Config.Watchdog. The connection closes when ctx ends.
 func (m *Mailbox) connect(ctx context.Context, tap *transcript.Tap) (*wire, error) {
 	deadline := time.Now().Add(m.cfg.Watchdog)
 	dialing, cancel := context.WithDeadlineCause(ctx, deadline, probes.NewTimeout("no connection", m.cfg.Watchdog))
@@ -37,14 +37,14 @@ func (m *Mailbox) connect(ctx context.Context, tap *transcript.Tap) (*wire, erro
 		if !time.Now().Before(deadline) {
 			<-dialing.Done() // the dialer's timer may be a moment earlier than the context's
 		}
-		if cause := context.Cause(dialing); cause != nil {
+		if cause := context.Cause(dialing); cause != nil && !errors.As(err, new(*net.DNSError)) {
 			err = cause
 		}
-		return nil, m.dialFailure(opConnect, err)
+		return nil, m.dialFailure(opConnect, probes.NameSlowStep(err, m.cfg.Watchdog))
 	}
 	tap.Note("connected to %s from %s", conn.RemoteAddr(), conn.LocalAddr())
 
-	g := guard.New(conn, guard.Handshake, deadline)
+	g := guard.New(conn, guard.Handshake, time.Now().Add(m.cfg.Watchdog))
 	release := g.WatchContext(ctx)
 	top, facts, err := m.setUpTLS(g, tap)
 	if err != nil {

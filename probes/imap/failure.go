@@ -91,7 +91,7 @@ func (m *Mailbox) dialFailure(op string, err error) *failure {
 		return unknownFailure(op, err, probes.HintOfConnectError(err))
 	case isProtocolViolation(err) || errors.Is(err, bufio.ErrBufferFull):
 		return unknownFailure(op, err, hintHostile)
-	case errors.As(err, &dns):
+	case errors.As(err, &dns) && !dns.IsTimeout:
 		return providerFailure(op, err, "the name of the IMAP server does not resolve here: check address")
 	case op == opConnect:
 		return providerFailure(op, err, probes.HintOfDial(m.cfg.Address, err))

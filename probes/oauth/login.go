@@ -222,7 +222,11 @@ func translateSilence(endpoint string, err error, clean func(string) string) *Er
 		e.unreachable = cmp.Or(server.Port(), "443")
 	}
 	if probes.IsTimeout(err) {
-		e.Err = probes.CleanError(server.Host+" does not answer", err)
+		text := server.Host + " does not answer"
+		if op == nil {
+			text += " the request in time"
+		}
+		e.Err = probes.CleanError(text, err)
 	}
 	return e
 }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"mailquorum/internal/secret"
+	"mailquorum/probes"
 	"mailquorum/probes/outbound"
 )
 
@@ -25,8 +26,11 @@ const (
 	defaultLifetime = 5 * time.Minute  // if the server states no lifetime
 	minRetryAge     = time.Minute      // if a younger token is refused, a new one will be too
 	refusalHold     = 30 * time.Second // pause after the authorization server refused a request
-	defaultTimeout  = 10 * time.Second // Config.Timeout
 )
+
+// AnswerTimeout is how long an authorization server has for its answer, once it is connected. It is short, because a
+// daemon that is stopping waits for a request that may replace a refresh token.
+const AnswerTimeout = 10 * time.Second
 
 // Config configures a Source.
 type Config struct {
@@ -43,7 +47,7 @@ type Config struct {
 	BasicAuth bool
 
 	Client  *http.Client  // makes the requests; nil: that of outbound.Dialer. Redirects are not followed
-	Timeout time.Duration // of one request; 0: 10 s
+	Timeout time.Duration // of one whole request; 0: probes.ConnectTimeout and AnswerTimeout together
 
 	Store Store // keeps the newest refresh token; nil: only this Source has it
 }
@@ -106,8 +110,8 @@ func New(cfg Config) (*Source, error) {
 }
 
 func (c Config) httpClient() *http.Client {
-	client := *cmp.Or(c.Client, outbound.Dialer{}.Client())
-	client.Timeout = cmp.Or(c.Timeout, defaultTimeout)
+	client := *cmp.Or(c.Client, outbound.Dialer{AnswerTimeout: AnswerTimeout}.Client())
+	client.Timeout = cmp.Or(c.Timeout, probes.ConnectTimeout+AnswerTimeout)
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &client
 }

@@ -265,7 +265,7 @@ func TestWhoseFaultItIs(t *testing.T) {
 				if c.hint == "" && e.Hint() != "" {
 					t.Errorf("hint %q", e.Hint())
 				}
-				if took := time.Since(began); took > defaultTimeout {
+				if took := time.Since(began); took > probes.ConnectTimeout+AnswerTimeout {
 					t.Errorf("took %v", took)
 				}
 				time.Sleep(5 * time.Minute) // net/http goes on dialling behind a request that was given up

@@ -23,8 +23,8 @@ import (
 	"mailquorum/probes"
 )
 
-// connectTimeout limits a dial or a handshake whose caller has set no earlier deadline.
-const connectTimeout = time.Minute
+// longestDial limits a dial whose caller has set no earlier deadline.
+const longestDial = time.Minute
 
 // Dialer says how to connect. The zero value uses the system's network and trust store.
 type Dialer struct {
@@ -41,6 +41,10 @@ type Dialer struct {
 	// CloseIdleConnections.
 	KeepAlive bool
 
+	// AnswerTimeout is how long an HTTP server has for the TLS handshake, and again for the header of its answer.
+	// Zero means probes.AnswerTimeout.
+	AnswerTimeout time.Duration
+
 	resolver *net.Resolver // nil: the system's
 }
 
@@ -52,8 +56,25 @@ func (d Dialer) Direct(ctx context.Context, network, address string) (net.Conn, 
 	return d.system().DialContext(ctx, network, address)
 }
 
+// Connect is Direct, but blocks for at most probes.ConnectTimeout. The error of a timeout says whether the lookup or
+// the connection was slow. The caller begins its deadline for the server's answer afterwards.
+func (d Dialer) Connect(ctx context.Context, network, address string) (net.Conn, error) {
+	return Limit(d.Direct)(ctx, network, address)
+}
+
+// Limit gives any way of dialling the deadline and the errors of Dialer.Connect.
+func Limit(dial probes.DialFunc) probes.DialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, probes.ConnectTimeout)
+		defer cancel()
+
+		conn, err := dial(ctx, network, address)
+		return conn, probes.NameSlowStep(err, probes.ConnectTimeout)
+	}
+}
+
 func (d Dialer) system() *net.Dialer {
-	return &net.Dialer{Timeout: connectTimeout, Resolver: d.resolver}
+	return &net.Dialer{Timeout: longestDial, Resolver: d.resolver}
 }
 
 // findProxy returns the proxy for TLS to a host:port, or nil. Loopback never has one.

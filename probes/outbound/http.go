@@ -1,9 +1,13 @@
 package outbound
 
 import (
+	"cmp"
 	"context"
+	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
+	"sync/atomic"
 
 	"mailquorum/probes"
 )
@@ -12,8 +16,10 @@ import (
 const maxHeader = 64 << 10
 
 // Client returns an HTTP/1.1 client. It follows no redirect, so no answer can send a credential elsewhere.
-// The caller limits the time of a request and the size of its answer.
+// It limits each step up to the header of the answer, and the error of a timeout names that step. The caller limits
+// the size of the body, and the time of the whole request, usually to probes.RequestTimeout.
 func (d Dialer) Client() *http.Client {
+	d.AnswerTimeout = cmp.Or(d.AnswerTimeout, probes.AnswerTimeout)
 	t := &transport{dialer: d, direct: d.newTransport(d.dialGuarded), proxied: d.newTransport(d.Direct)}
 	t.proxied.Proxy = func(r *http.Request) (*url.URL, error) { return d.findProxy(r.URL.Host) }
 	t.proxied.OnProxyConnectResponse = func(_ context.Context, _ *url.URL, _ *http.Request, answer *http.Response) error {
@@ -28,9 +34,10 @@ func (d Dialer) Client() *http.Client {
 
 func (d Dialer) newTransport(dial probes.DialFunc) *http.Transport {
 	return &http.Transport{
-		DialContext:            dial,
+		DialContext:            Limit(dial),
 		TLSClientConfig:        probes.NewTLSConfig(d.TLS, ""),
-		TLSHandshakeTimeout:    connectTimeout,
+		TLSHandshakeTimeout:    d.AnswerTimeout,
+		ResponseHeaderTimeout:  d.AnswerTimeout,
 		DisableKeepAlives:      !d.KeepAlive,
 		DisableCompression:     true,
 		MaxResponseHeaderBytes: maxHeader,
@@ -48,13 +55,34 @@ type transport struct {
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	way, err := t.choose(r)
 	if err == nil {
-		return way.RoundTrip(r)
+		return t.send(way, r)
 	}
 
 	if r.Body != nil {
 		r.Body.Close()
 	}
 	return nil, err
+}
+
+// send makes a request, and words the timeouts of net/http. One before the request has left is a *net.OpError whose Op
+// is "dial" or "proxyconnect".
+func (t *transport) send(way *http.Transport, r *http.Request) (*http.Response, error) {
+	var isSecuring, isConnected atomic.Bool
+	ctx := httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
+		TLSHandshakeStart: func() { isSecuring.Store(true) },
+		GotConn:           func(httptrace.GotConnInfo) { isConnected.Store(true) },
+	})
+
+	answer, err := way.RoundTrip(r.WithContext(ctx))
+	switch {
+	case !probes.IsTimeout(err) || ctx.Err() != nil:
+	case isConnected.Load():
+		err = probes.NewTimeout("no answer", t.dialer.AnswerTimeout)
+	case isSecuring.Load():
+		slow := probes.NewTimeout("no TLS handshake", t.dialer.AnswerTimeout)
+		err = probes.CleanError(slow.Error(), &net.OpError{Op: "dial", Net: "tcp", Err: err})
+	}
+	return answer, err
 }
 
 func (t *transport) choose(r *http.Request) (*http.Transport, error) {

@@ -73,7 +73,7 @@ type Config struct {
 	// is set, Dial resolves Address itself and the stage resolve is not timed.
 	Resolver Resolver
 
-	Timeout time.Duration // for the whole submission; 0: DefaultTimeout
+	Timeout time.Duration // for the lookups, and again for the rest of the submission; 0: DefaultTimeout
 }
 
 // Validate returns all problems of the configuration, joined.

@@ -52,8 +52,8 @@ const (
 )
 
 // Send submits the message on a new connection. It blocks for at most cfg.Timeout, plus a
-// second for QUIT and the time to get a token. It retries once if a token was revoked. An
-// error is always a *probes.Error without secrets.
+// second for QUIT and the time for the lookups and a token. It retries once if a token was revoked.
+// An error is always a *probes.Error without secrets.
 //
 // Send calls progress, if not nil, after each stage and on the same goroutine. The stages
 // start again with a new token, the next server, or the fallback to clear text.
@@ -151,10 +151,9 @@ func isLoginRefused(err error) bool {
 func submitOpportunistic(
 	ctx context.Context, cfg Config, message Message, progress func(probes.Timing),
 ) (*session, Result, error) {
-	began := time.Now()
 	s := newSession(cfg, secret.Secret{}, progress)
 	res, err := s.submit(ctx, message)
-	left := cfg.timeout() - time.Since(began)
+	left := time.Until(s.deadline)
 	if e, ok := errors.AsType[*probes.Error](err); !ok || !s.canRetryPlaintext(e) || left <= 0 {
 		return s, res, err
 	}
@@ -162,10 +161,13 @@ func submitOpportunistic(
 	s.close()
 	cfg.TLS = probes.Plain
 	cfg.Timeout = left
+	targets := s.targets
 	s = newSession(cfg, secret.Secret{}, progress)
+	s.targets = targets
+	s.recordTiming(probes.StageResolve, res.Timings[0].Duration)
 	s.result.TLS = res.TLS // describes a rejected certificate
 	s.result.TLS.Missing = probes.Clean(err.Error())
-	res, err = s.submit(ctx, message)
+	res, err = s.offer(ctx, message)
 	return s, res, err
 }
 

@@ -46,17 +46,26 @@ func (t target) family() Family {
 	return FamilyOf(host)
 }
 
-// submit looks up the servers and offers them the message, within the time-out.
+// submit looks up the servers and offers them the message. The time-out applies to each of the two.
 func (s *session) submit(ctx context.Context, message Message) (Result, error) {
+	timedOut := probes.NewTimeout("no answer from the DNS", s.cfg.timeout())
+	resolving, stop := context.WithTimeoutCause(ctx, s.cfg.timeout(), timedOut)
+	defer stop()
+	targets, err := s.resolve(resolving)
+	if err != nil {
+		return asResult(s.buildResult(resolving, probes.NameSlowStep(err, s.cfg.timeout())))
+	}
+
+	s.targets = targets
+	return s.offer(ctx, message)
+}
+
+// offer offers the message to s.targets, within the time-out.
+func (s *session) offer(ctx context.Context, message Message) (Result, error) {
 	ctx, cancel := s.withTimeout(ctx)
 	defer cancel()
 	s.redactTags(message) // an earlier attempt may have shown them to the server
-
-	targets, err := s.resolve(ctx)
-	if err != nil {
-		return asResult(s.buildResult(ctx, err))
-	}
-	return asResult(s.tryServers(ctx, targets, message))
+	return asResult(s.tryServers(ctx, s.targets, message))
 }
 
 // resolve returns the servers to try, in order.
@@ -104,28 +113,24 @@ func lookupExchangers(ctx context.Context, resolver Resolver, domain string) ([]
 	records = slices.Clone(records)
 	slices.SortStableFunc(records, func(a, b *net.MX) int { return int(a.Pref) - int(b.Pref) })
 
-	var targets []target
-	var errs []error
-	for _, mx := range records[:min(len(records), maxExchangers)] {
+	records = records[:min(len(records), maxExchangers)]
+	found := make([][]target, len(records))
+	errs := make([]error, len(records))
+	var lookups sync.WaitGroup
+	for i, mx := range records {
 		name := strings.TrimSuffix(mx.Host, ".")
 		switch {
 		case name == "" && len(records) == 1:
 			return nil, errNullMX
 		case !probes.ValidHost(name):
-			errs = append(errs, &net.DNSError{
-				Err:  "the name of an MX server is not a host name",
-				Name: probes.Clean(mx.Host),
-			})
-			continue
-		}
-
-		more, err := lookupAddresses(ctx, resolver, name, mxPort)
-		targets = append(targets, more...)
-		if err != nil {
-			errs = append(errs, err)
+			errs[i] = &net.DNSError{Err: "the name of an MX server is not a host name", Name: probes.Clean(mx.Host)}
+		default:
+			lookups.Go(func() { found[i], errs[i] = lookupAddresses(ctx, resolver, name, mxPort) })
 		}
 	}
+	lookups.Wait()
 
+	targets := slices.Concat(found...)
 	if len(targets) == 0 {
 		return nil, errors.Join(errs...)
 	}
@@ -260,7 +265,8 @@ func ResultAfterGreylisting(res Result, err error) (Result, error) {
 
 // connectServer connects to the first of the targets and reads its greeting. With implicit TLS
 // it only connects, and returns nil. Each server but the last gets an equal share of the
-// remaining time to greet, and three quarters of that time to accept DATA.
+// remaining time to connect, and three quarters of that time to accept DATA. An MX server must also greet within
+// its share. The addresses of a submission server need not, since all of them are likely to be equally slow.
 func (s *session) connectServer(ctx context.Context, targets []target) (*textConn, error) {
 	s.stage = probes.StageConnect
 	s.deadline, _ = ctx.Deadline()
@@ -280,6 +286,9 @@ func (s *session) connectServer(ctx context.Context, targets []target) (*textCon
 	s.result.Egress = hostOf(conn.LocalAddr())
 	s.result.Server = hostOf(conn.RemoteAddr())
 	s.tap.Note("connected to %s from %s", s.result.Server, s.result.Egress)
+	if s.cfg.Domain == "" {
+		share = s.serverDeadline
+	}
 	s.guard = guard.New(conn, guard.Handshake, share)
 	s.conn = s.tap.Conn(s.guard)
 	s.stop = s.guard.WatchContext(ctx)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/foxcpp/go-mockdns"
@@ -492,4 +493,36 @@ func TestADeadFamilyCostsLittleTime(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Three lookups in a row would take longer than the time-out, and so would one lookup and the dialogue together.
+func TestLookupsTakeNoTimeFromTheDialogue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newMXSite(t)
+		s.exchanger(t, "a.test", takesIt)
+		s.mx(net.MX{Host: "a.test.", Pref: 10}, net.MX{Host: "b.test.", Pref: 20}, net.MX{Host: "c.test.", Pref: 30})
+		s.net.Delay("agent.test", "a.test", time.Second)
+		s.cfg.Resolver = slowly{11 * time.Second, s.cfg.Resolver}
+
+		res, err := Send(t.Context(), s.cfg, testMail, nil)
+		if err != nil || res.Timings[0].Duration != 11*time.Second {
+			t.Errorf("Send = %v with the timings %v, want success after 11 s of lookups", err, res.Timings)
+		}
+		<-s.done["a.test"]
+	})
+}
+
+// With an equal share of the time-out, none of the three addresses would get enough.
+func TestASubmissionServerWithSeveralAddressesMayGreetLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newMXSite(t)
+		s.exchanger(t, "a.test", append([]string{"sleep 15s"}, takesIt...))
+		s.cfg.Domain, s.cfg.Address, s.cfg.Timeout = "", "smtp.test:25", DefaultTimeout
+		s.cfg.Resolver = hosts{"smtp.test": {s.net.IP("a.test").String(), "10.9.9.1", "10.9.9.2"}}
+
+		if _, err := Send(t.Context(), s.cfg, testMail, nil); err != nil {
+			t.Errorf("Send = %v, want success", err)
+		}
+		<-s.done["a.test"]
+	})
 }

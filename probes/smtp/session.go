@@ -37,6 +37,7 @@ type session struct {
 	tap      *transcript.Tap // records the dialogue, knows the secrets
 
 	stage          probes.Stage // the current stage
+	targets        []target     // the servers to try, once they are looked up
 	server         string       // name of the server, for its certificate
 	connecting     time.Time    // start of the stage connect at the first server
 	hasFallback    bool         // there are several servers to try

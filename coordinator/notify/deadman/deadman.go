@@ -97,8 +97,6 @@ func (p *Pinger) ping(ctx context.Context) (string, error) {
 		return "withheld", err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, p.cfg.Every)
-	defer cancel()
 	if _, err := p.post.Post(ctx, nil, nil); err != nil {
 		return "failed", err
 	}

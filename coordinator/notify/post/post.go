@@ -27,10 +27,8 @@ import (
 	"mailquorum/probes/outbound"
 )
 
-const (
-	maxAnswer = 64 << 10         // bytes read of an answer
-	timeLimit = 10 * time.Second // for a whole request
-)
+// maxAnswer is how many bytes of an answer are read.
+const maxAnswer = 64 << 10
 
 // Config is where to send.
 type Config struct {
@@ -109,9 +107,10 @@ func (c *Client) PostJSON(ctx context.Context, v any) ([]byte, error) {
 }
 
 // Post sends a body and returns the response body if the status is 2xx. Every error is a
-// *notify.Error. It blocks for at most 10 s.
+// *notify.Error. It blocks for at most probes.RequestTimeout.
 func (c *Client) Post(ctx context.Context, header http.Header, body []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeLimit, fmt.Errorf("no answer within %v", timeLimit))
+	timedOut := probes.NewTimeout("no complete answer", probes.RequestTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, probes.RequestTimeout, timedOut)
 	defer cancel()
 
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url.RevealValue(), bytes.NewReader(body))

@@ -20,6 +20,7 @@ import (
 
 	"mailquorum/internal/secret"
 	"mailquorum/internal/sqlite"
+	"mailquorum/probes"
 	"mailquorum/probes/outbound"
 )
 
@@ -28,7 +29,7 @@ var dialect = strings.NewReplacer(" WITHOUT ROWID, STRICT", "", " STRICT", "", "
 
 // Connection limits.
 const (
-	dialTimeout   = 5 * time.Second
+	dialTimeout   = 5 * time.Second  // for one address: the driver has looked up the name before
 	readTimeout   = time.Minute      // from one packet to the next
 	idleTimeout   = 30 * time.Second // inside a transaction; releases the locks of a coordinator that is cut off
 	maxConns      = 8
@@ -247,7 +248,7 @@ func dial(ctx, dialing context.Context, network, address string) (net.Conn, erro
 
 	conn, err := outbound.Dialer{}.Direct(dialing, network, address)
 	if err != nil {
-		return nil, err
+		return nil, probes.NameSlowStep(err, dialTimeout)
 	}
 	return &timeoutConn{conn, context.AfterFunc(ctx, func() { conn.Close() })}, nil
 }
