@@ -115,6 +115,7 @@ func (h Host) Apply(ctx context.Context, d *Draft, o Options) (Result, error) {
 func (h Host) newSigner(d *Draft, o Options) (*signer, error) {
 	s := &signer{Options: o, host: h, draft: d}
 	s.dial = o.Dial
+	s.hasAnswered = map[string]bool{}
 	s.KeyFile = cmp.Or(o.KeyFile, h.ConfigPath(SigningKeyFile))
 
 	var err error

@@ -19,13 +19,14 @@ import (
 	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
+	"mailquorum/probes"
 	"mailquorum/probes/outbound"
 )
 
 const (
 	pollEvery    = 250 * time.Millisecond
-	callTimeout  = 20 * time.Second // of a call from the signer, which may include Probe
-	roundTimeout = 3 * time.Second  // of a round of calls, which a host that is off must not hold up
+	callTimeout  = 30 * time.Second // for the answer to a call from the signer, which may include Probe
+	retryTimeout = 3 * time.Second  // of a call to an address that has never answered: see callAll
 	maxCall      = 4 << 20          // bytes of a request or an answer
 )
 
@@ -82,7 +83,7 @@ func describeNode(n *node.Node) *answer {
 }
 
 // probeListeners calls each other node that has an address, all at once, and returns why the calls failed,
-// by node. It blocks for at most 5 s.
+// by node. It blocks for at most 20 s.
 func probeListeners(
 	ctx context.Context, dial mesh.DialFunc, key roster.PrivateKey, r *roster.Roster, self string,
 ) map[string]string {
@@ -277,6 +278,8 @@ type cluster struct {
 	addresses []string       // at which they may listen
 	newest    *bundle.Bundle // that this key has signed; only its nodes are told anything; may be nil
 	preferred string         // the address that answered last
+
+	hasAnswered map[string]bool // by each address that has been called
 }
 
 // call makes one request. It offers c.newest if offer is set, and the node is one of that version.
@@ -294,7 +297,13 @@ func (c *cluster) call(ctx context.Context, address string, offer, probe bool) (
 	if offer && c.isKnownKey(a.key) {
 		q.Bundle = c.newest.Signed
 	}
-	if json.NewEncoder(conn).Encode(q) != nil || json.NewDecoder(io.LimitReader(conn, maxCall)).Decode(a) != nil {
+	if err = json.NewEncoder(conn).Encode(q); err == nil {
+		err = json.NewDecoder(io.LimitReader(conn, maxCall)).Decode(a)
+	}
+	switch {
+	case probes.IsTimeout(err):
+		return nil, probes.NewTimeout("it accepts the call, but gives no answer", callTimeout)
+	case err != nil:
 		return nil, errors.New("it hung up")
 	}
 
@@ -317,17 +326,32 @@ func (c *cluster) isKnownKey(key roster.PublicKey) bool {
 
 // callAll calls all addresses at once, and returns the answers by address. The error wraps
 // ErrUnreachable if there is none.
+//
+// A host that is off must not hold up every round. So an address that has had its full time, and has never answered,
+// gets only until retryTimeout after the first answer of another. That does not apply to probes, which judge addresses.
 func (c *cluster) callAll(ctx context.Context, offer, probe bool) (map[string]*answer, error) {
 	answers := make([]*answer, len(c.addresses))
 	errs := make([]error, len(c.addresses))
+	impatient, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+
 	var wg sync.WaitGroup
 	for i, address := range c.addresses {
-		wg.Go(func() { answers[i], errs[i] = c.call(ctx, address, offer, probe) })
+		ctx := ctx
+		if hasAnswered, wasCalled := c.hasAnswered[address]; wasCalled && !hasAnswered && !probe {
+			ctx = impatient
+		}
+		wg.Go(func() {
+			if answers[i], errs[i] = c.call(ctx, address, offer, probe); errs[i] == nil {
+				time.AfterFunc(retryTimeout, giveUp)
+			}
+		})
 	}
 	wg.Wait()
 
 	byAddress := map[string]*answer{}
 	for i, address := range c.addresses {
+		c.hasAnswered[address] = c.hasAnswered[address] || errs[i] == nil
 		if errs[i] != nil {
 			errs[i] = fmt.Errorf("  %s: %w", address, errs[i])
 			continue
@@ -356,9 +380,6 @@ func (c *cluster) survey(ctx context.Context) (best []RegionState, err error) {
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
-	defer cancel()
-
 	answers, err := c.callAll(ctx, true, false)
 	for _, address := range slices.Sorted(maps.Keys(answers)) {
 		a := answers[address]
@@ -382,9 +403,6 @@ func (c *cluster) survey(ctx context.Context) (best []RegionState, err error) {
 // findDuplicates returns the regions whose key or invitation two hosts use. It asks all nodes that listen,
 // because each of the two may have reached only some.
 func (c *cluster) findDuplicates(ctx context.Context) map[string]bool {
-	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
-	defer cancel()
-
 	regions := map[string]bool{}
 	answers, _ := c.callAll(ctx, false, false)
 	for _, a := range answers {

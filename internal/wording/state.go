@@ -298,7 +298,7 @@ var sightReasons = map[vote.Reason]string{
 	vote.OwnAccount:   "the monitor's account is refused",
 	vote.ControlFails: "its own network fails",
 	vote.BadClock:     "its clock is wrong",
-	vote.Starved:      "its host is overloaded",
+	vote.Starved:      "its host is overloaded, or its links to the other hosts are slow or down",
 	vote.OutsideFails: "the outside provider fails",
 	vote.BadResolver:  "its DNS resolver fails",
 	// A firewall, or certificates that it does not trust.

@@ -29,6 +29,10 @@ func (m *Mesh) dial(ctx context.Context, p *peer, first frame) (net.Conn, error)
 	if err != nil {
 		return nil, err
 	}
+	if first.kind == linkFrame && p.link.Load() != nil {
+		conn.NetConn().Close()
+		return nil, errLinked
+	}
 
 	_ = conn.SetWriteDeadline(time.Now().Add(timeout))
 	if err := first.writeTo(conn); err != nil {
@@ -38,15 +42,22 @@ func (m *Mesh) dial(ctx context.Context, p *peer, first frame) (net.Conn, error)
 	return m.closeWithMesh(conn), nil
 }
 
-// dialTLS connects, and waits at most 5 s until the other end has accepted this one's key.
+var (
+	errLinked        = errors.New("the peer has opened the link meanwhile")
+	errSlowHandshake = errors.New("it accepts the connection, but the TLS handshake times out")
+)
+
+// dialTLS connects within connectTimeout, and then waits at most 5 s until the other end has accepted this one's key.
 func dialTLS(ctx context.Context, dial DialFunc, address string, config *tls.Config) (*tls.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	connecting, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	raw, err := dial(ctx, "tcp", address)
+	raw, err := dial(connecting, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
 
+	ctx, cancel = context.WithTimeoutCause(ctx, timeout, errSlowHandshake)
+	defer cancel()
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
 	conn := tls.Client(raw, config)
 	if err = conn.HandshakeContext(ctx); err == nil {
@@ -75,6 +86,10 @@ func describeDialError(err error) string {
 	switch {
 	case errors.As(err, &op) && op.Op == "proxyconnect":
 		return "the proxy does not connect to it"
+	case errors.Is(err, errSlowHandshake):
+		return err.Error()
+	case errors.As(err, &dns) && dns.IsTimeout:
+		return "the DNS lookup of its name times out"
 	case errors.As(err, &dns):
 		return "its name does not resolve"
 	case errors.Is(err, syscall.ECONNREFUSED):

@@ -67,11 +67,11 @@ func (l *link) remoteHost() string {
 	return host
 }
 
-// isSlow reports whether the last ping, or the unanswered one, has taken more than a second.
+// isSlow reports whether the last ping, or the unanswered one, has taken longer than slowPing.
 func (l *link) isSlow() bool {
 	sent := l.pinged.Load()
-	isOverdue := sent != 0 && time.Now().UnixNano()-sent > int64(time.Second)
-	return isOverdue || l.rtt.Load() > int64(time.Second)
+	isOverdue := sent != 0 && time.Now().UnixNano()-sent > int64(slowPing)
+	return isOverdue || l.rtt.Load() > int64(slowPing)
 }
 
 // keepLink dials a listening peer whenever there is no link to it, until the mesh closes. It logs each
@@ -79,9 +79,13 @@ func (l *link) isSlow() bool {
 func (m *Mesh) keepLink(p *peer) {
 	first := maxRedial / 32
 	logged := map[string]bool{}
+	var lastDial time.Duration // how long the last one took, if it succeeded
 	for wait := first; m.ctx.Err() == nil; wait = min(2*wait, maxRedial) {
-		if m.self.isListening() && m.cfg.Name > p.Name { // both dial, and simultaneous links would close each other
-			m.sleep(maxRedial / 8)
+		// Both dial, and links that open at the same moment close each other. A fixed head start could be just what the
+		// other's slow lookup takes, so a part of it is random.
+		if m.self.isListening() && m.cfg.Name > p.Name {
+			m.sleep(maxRedial/8 + rand.N(1+min(lastDial, maxRedial)))
+			lastDial = 0
 		}
 		if l := p.link.Load(); l != nil {
 			clear(logged)
@@ -94,9 +98,10 @@ func (m *Mesh) keepLink(p *peer) {
 		began := time.Now()
 		conn, err := m.dial(m.ctx, p, frame{kind: linkFrame, to: p.addr, from: m.self.addr})
 		if err == nil {
+			lastDial = time.Since(began)
 			clear(logged)
 			m.serveLink(p, conn)
-		} else if m.ctx.Err() == nil {
+		} else if m.ctx.Err() == nil && err != errLinked {
 			why := describeDialError(err)
 			level := slog.LevelWarn
 			if logged[why] {

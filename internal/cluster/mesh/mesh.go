@@ -33,8 +33,12 @@ import (
 const MaxMessage = 384 << 10
 
 const (
-	timeout      = 5 * time.Second // of a handshake or any other answer from a peer
-	maxRedial    = 5 * time.Second // longest pause between two attempts to reach a peer
+	// connectTimeout limits the lookup of a peer's name and the TCP connection. Two silent resolvers cost ten seconds.
+	connectTimeout = 15 * time.Second
+
+	slowPing     = 1500 * time.Millisecond // distance alone explains round trips of up to a second
+	timeout      = 5 * time.Second         // of a handshake or any other answer from a peer
+	maxRedial    = 5 * time.Second         // longest pause between two attempts to reach a peer
 	leaveTimeout = 2 * time.Second
 	messagesSeen = 4096 // remembered, so that each is forwarded once
 

@@ -14,7 +14,7 @@ type DialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 // proved. The caller judges that key, and closes the connection. With the key of Config.Operator, the
 // connection goes to Config.ServeOperator.
 //
-// Call blocks for at most 5 s. Its error says why in words, such as "nothing listens at its address".
+// Call blocks for at most 20 s. Its error says why in words, such as "nothing listens at its address".
 func Call(
 	ctx context.Context, dial DialFunc, key ed25519.PrivateKey, address string,
 ) (net.Conn, ed25519.PublicKey, error) {

@@ -115,7 +115,7 @@ func (m *Mesh) openStream(ctx context.Context, f frame) (net.Conn, error) {
 			return nil, err
 		}
 		return conn, nil
-	case <-time.After(timeout):
+	case <-time.After(connectTimeout + timeout):
 		return nil, errors.New("it does not call back")
 	case <-ctx.Done():
 		return nil, ctx.Err()
