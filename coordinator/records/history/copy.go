@@ -19,13 +19,16 @@ type Query struct {
 	From int64  `cbor:"3,keyasint,omitempty"` // Unix milliseconds
 	To   int64  `cbor:"4,keyasint,omitempty"`
 	ID   []byte `cbor:"5,keyasint,omitempty"`
+
+	// More are the keys of further records, of which the page has as many as fit. A host of 0.5.0 ignores them.
+	More []string `cbor:"6,keyasint,omitempty"`
 }
 
 type list uint8
 
 const (
 	listRanks     list = iota + 1 // of the records after Name
-	listRecord                    // Name
+	listRecord                    // Name, and More
 	listDays                      // before To, the newest first
 	listSummaries                 // of the day From, and the services after Name
 	listCanaries                  // of the service Name, after (From, ID) and before To
@@ -66,8 +69,14 @@ func (h *History) Answer(q Query) (p Page, err error) {
 		})
 
 	case listRecord:
-		p.Records = make([]Record, 1)
-		p.Records[0], err = h.ReadRecord(q.Name)
+		for _, key := range append([]string{q.Name}, q.More...) {
+			r, err := h.ReadRecord(key)
+			if err != nil || size >= pageBytes {
+				return p, err
+			}
+			size += len(r.Body)
+			p.Records = append(p.Records, r)
+		}
 
 	case listDays:
 		if err := h.Summarize(); err != nil {
@@ -125,6 +134,7 @@ func (h *History) CopyRecords(ask Source) error {
 			return err
 		}
 
+		var wanted []string
 		for _, r := range p.Records {
 			if seen[r.Key] {
 				return errMalformed
@@ -132,22 +142,53 @@ func (h *History) CopyRecords(ask Source) error {
 			seen[r.Key] = true
 			after = r.Key
 
-			if bytes.Compare(r.Rank, own[r.Key]) <= 0 {
-				continue
+			if bytes.Compare(r.Rank, own[r.Key]) > 0 {
+				wanted = append(wanted, r.Key)
 			}
-			if err := h.copyRecord(ask, r.Key); err != nil {
-				return err
-			}
+		}
+		if err := h.fetchRecords(ask, wanted); err != nil {
+			return err
 		}
 	}
 }
 
-func (h *History) copyRecord(ask Source, key string) error {
-	p, err := ask(Query{List: listRecord, Name: key})
-	if err != nil || len(p.Records) != 1 || p.Records[0].Key != key {
-		return err // it was damaged there
+// queryRecords asks for as many of the keys as a query has room for, and at least for the first.
+func queryRecords(keys []string) Query {
+	const room, overhead = 480, 3 // bytes: hosts refuse a request of over 512, and each key comes with its length
+
+	q := Query{List: listRecord, Name: keys[0]}
+	size := len(q.Name)
+	for _, key := range keys[1:] {
+		if size += len(key) + overhead; size > room {
+			break
+		}
+		q.More = append(q.More, key)
 	}
-	return h.PutRecord(p.Records[0])
+	return q
+}
+
+// fetchRecords asks for several at once, because a round trip for each would take minutes between continents.
+func (h *History) fetchRecords(ask Source, keys []string) error {
+	for len(keys) > 0 {
+		p, err := ask(queryRecords(keys))
+		if err != nil {
+			return err
+		}
+		if len(p.Records) == 0 || len(p.Records) > len(keys) {
+			return errMalformed
+		}
+
+		for i, r := range p.Records {
+			if r.Key != keys[i] {
+				continue // it was damaged there
+			}
+			if err := h.PutRecord(r); err != nil {
+				return err
+			}
+		}
+		keys = keys[len(p.Records):]
+	}
+	return nil
 }
 
 // CopyCanaries takes the canaries and summaries that a source has and this history lacks. It compares
