@@ -27,6 +27,7 @@ import (
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
 	"mailquorum/internal/wording"
+	"mailquorum/probes"
 	"mailquorum/setup"
 )
 
@@ -80,7 +81,7 @@ It prints each answer, and exits 1 if a destination did not accept the alert.`,
 				destinations: all,
 				event:        testEvent(h, n),
 				duration:     cmp.Or(duration, 10*time.Second),
-				timeout:      notify.AttemptLasts(n.File.Timing.Rank),
+				timeout:      notify.AttemptLasts(roster.Timing{Speed: h.Speed}.WithDefaults().Rank),
 			}
 			ok := t.run(cmd.Context())
 			if !n.DeadMan.Empty() && len(only) == 0 {
@@ -195,14 +196,11 @@ func (t *alertTest) send(ctx context.Context, to []notify.Destination) (accepted
 	var wg sync.WaitGroup
 	for i, d := range to {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, t.timeout)
+			ctx, cancel := context.WithTimeoutCause(ctx, t.timeout, probes.NewTimeout("no answer", t.timeout))
 			defer cancel()
 
 			began := time.Now()
 			errs[i] = d.Send(ctx, t.event)
-			if errs[i] != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				errs[i] = fmt.Errorf("no answer within %v: %w", t.timeout, errs[i])
-			}
 			lines[i] = formatAttempt(errs[i], time.Since(began))
 		})
 	}
@@ -238,6 +236,9 @@ func formatAttempt(err error, took time.Duration) string {
 	}
 
 	advice := "a real alert would be retried"
+	if failure, ok := errors.AsType[*notify.Error](err); ok && !failure.Rejected {
+		advice += "; if this one has arrived anyway, close it by hand"
+	}
 	if daemon.IsPermanent(err) {
 		advice = "it will be refused again: check the configuration"
 	}

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"mailquorum/coordinator/health"
@@ -358,17 +359,21 @@ func (nf *notifier) receiveReceipt(e wire.Envelope, raw []byte) (forward bool) {
 // sendReminders repeats the open alerts to destinations that forget them. It does so during a
 // silence too, because an alert that is already out would otherwise expire.
 func (nf *notifier) sendReminders(ctx context.Context) {
+	var all sync.WaitGroup
+	defer all.Wait()
+	remind := func(alert api.AlertID) { all.Go(func() { nf.pipeline.SendReminder(ctx, alert) }) }
+
 	for _, alert := range nf.announceSilences(time.Now()) {
-		nf.pipeline.SendReminder(ctx, alert)
+		remind(alert)
 	}
 	for _, j := range nf.openTickets() {
-		nf.pipeline.SendReminder(ctx, j.Alert)
+		remind(j.Alert)
 	}
 
 	for _, in := range nf.Store.Incidents(0) {
 		for _, alert := range alertIDs(in.Alert, in.Alerts) {
 			if nf.decider.checkAlert(in, store.Trigger) == notify.Send {
-				nf.pipeline.SendReminder(ctx, alert)
+				remind(alert)
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mailquorum/coordinator"
+	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/notify/deadman"
 	"mailquorum/coordinator/notify/mail"
 	"mailquorum/coordinator/notify/pagerduty"
@@ -65,7 +66,9 @@ func (p *process) addCoordinator(ctx context.Context, a *assembly) error {
 	}
 
 	if change, isOurs := configChange(p.previous, a.plan, time.Now()); isOurs {
-		a.background = append(a.background, func(ctx context.Context) { sendChange(ctx, change, routes, a.Node.Log) })
+		for _, to := range notify.ChangeDestinations(routes) {
+			a.background = append(a.background, func(ctx context.Context) { sendChange(ctx, change, to, a.Node.Log) })
+		}
 	}
 	p.addPages(a)
 	return p.addDeadMan(a)

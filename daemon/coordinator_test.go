@@ -56,7 +56,9 @@ func TestOneCoordinatorAnnouncesAVersion(t *testing.T) {
 		for _, before := range []*plan{nil, planOf(n, 2), planOf(n, 1)} { // a start, a reload, a new version
 			if c, isOurs := configChange(before, planOf(n, 2), time.Now()); isOurs {
 				c.Summary += strings.Repeat("ü", 2000)
-				sendChange(t.Context(), c, []notify.Route{{To: d}, {To: d}}, slog.New(slog.DiscardHandler))
+				for _, to := range notify.ChangeDestinations([]notify.Route{{To: d}, {To: d}}) {
+					sendChange(t.Context(), c, to, slog.New(slog.DiscardHandler))
+				}
 			}
 		}
 	}

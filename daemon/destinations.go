@@ -136,22 +136,19 @@ func configChange(before, now *plan, at time.Time) (c notify.Change, isOurs bool
 	return c, notify.CoordinatorRank(fmt.Sprint("version/", version), now.self.Name, coordinators) == 0
 }
 
-// sendChange sends a change event to each destination that takes them. It tries three times, 30 s
-// apart, as PagerDuty advises.
-func sendChange(ctx context.Context, c notify.Change, routes []notify.Route, log *slog.Logger) {
-	for _, to := range notify.ChangeDestinations(routes) {
-		err := to.Change(ctx, c)
-		for range 2 {
-			mayRetry := err != nil && !IsPermanent(err)
-			if !mayRetry || !wait.For(ctx, 30*time.Second) {
-				break
-			}
-			err = to.Change(ctx, c)
+// sendChange sends a change event. It tries three times, 30 s apart, as PagerDuty advises.
+func sendChange(ctx context.Context, c notify.Change, to notify.Changer, log *slog.Logger) {
+	err := to.Change(ctx, c)
+	for range 2 {
+		mayRetry := err != nil && !IsPermanent(err)
+		if !mayRetry || !wait.For(ctx, 30*time.Second) {
+			break
 		}
+		err = to.Change(ctx, c)
+	}
 
-		if err != nil && ctx.Err() == nil {
-			log.Warn("cannot send the change event", "err", err)
-		}
+	if err != nil && ctx.Err() == nil {
+		log.Warn("cannot send the change event", "err", err)
 	}
 }
 

@@ -120,6 +120,7 @@ type delivery struct {
 	to      Destination
 	primary *delivery // the delivery that this one stands in for, or nil
 
+	isUrgent   bool      // see the function isUrgent
 	start      time.Time // when the first turn begins
 	backoff    backoff.ExponentialBackOff
 	retryAt    time.Time // the earliest time of the next attempt; zero until one fails
@@ -210,7 +211,13 @@ func (p *Pipeline) scheduleDelivery(now time.Time, d *delivery) {
 		Multiplier:          2,
 		RandomizationFactor: 0.2,
 	}
-	d.start = instant.Max(instant.Max(now, p.settled), d.job.Created.Add(d.job.Delay))
+	d.isUrgent = isUrgent(p.cfg.Routes, d.to, d.job.event)
+
+	settled := p.settled
+	if !d.isUrgent && len(p.coordinators) > 1 { // the others' receipts come after two lookups, which may both be slow
+		settled = settled.Add(p.timing.Settle)
+	}
+	d.start = instant.Max(instant.Max(now, settled), d.job.Created.Add(d.job.Delay))
 	if d.primary == nil {
 		return
 	}

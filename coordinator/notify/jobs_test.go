@@ -115,7 +115,7 @@ func TestAlertsWithoutADisk(t *testing.T) {
 		w.decide(alertID(1), true)
 		sleep(time.Minute)
 		w.decide(alertID(1), false)
-		sleep(50 * time.Second)
+		sleep(58 * time.Second)
 		want(t, "triggers sent without a disk", len(w.calls(store.Trigger, false)), 2)
 		want(t, "resolves sent without a disk", len(w.calls(store.Resolve, false)), 2)
 		if !w.nodes[0].store.IsUnjournaled() {

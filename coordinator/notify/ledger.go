@@ -30,21 +30,10 @@ func (l ledger) nextIntent(d *delivery) store.Receipt {
 			r.Attempt = old.Attempt + 1
 			// A leftover intent means that the process died during that attempt.
 			r.Maybe = old.Maybe || old.State == store.Intent
+			r.Unconfirmed = countCopies(old)
 		}
 	}
 	return r
-}
-
-// intentExpiry returns until when other coordinators' intents hold this one back. An intent
-// outlasts its attempt, but not two turns: a sender that dies costs less than one extra turn.
-func (l ledger) intentExpiry(now time.Time, a AlertAt) (until time.Time) {
-	for _, r := range l.store.ListReceipts(a.Alert) {
-		isOthersIntent := r.State == store.Intent && r.Coordinator != l.self
-		if isOthersIntent && r.Destination == a.Destination && !r.Seen.After(now) {
-			until = instant.Max(until, r.Seen.Add(l.timing.Rank*7/4))
-		}
-	}
-	return until
 }
 
 // jobReceipts returns the receipts of a job's alert, except those that came too early to be
@@ -91,7 +80,7 @@ func (l ledger) isMissing(d *delivery) bool {
 		return false
 	}
 	if !isDeduplicator(d.to) { // a repetition would be a second message, so one receipt will do
-		return id.Round == 0 && len(sentReceipts(receipts, id, d.to)) == 0
+		return id.Round == 0 && len(sentReceipts(receipts, id, d.to)) == 0 && !l.wasResolvedEarlier(d)
 	}
 
 	if l.isConfirmed(receipts, id, d.to) {
@@ -99,6 +88,17 @@ func (l ledger) isMissing(d *delivery) bool {
 	}
 	first := store.JobID{Alert: id.Alert, Action: store.Resolve}
 	return id == first || l.isConfirmed(receipts, first, d.to)
+}
+
+// wasResolvedEarlier reports whether another coordinator has sent a resolve long before this one decided it, and no
+// trigger has followed. They notice the end of a silence up to a minute apart.
+func (l ledger) wasResolvedEarlier(d *delivery) bool {
+	receipts := l.store.ListReceipts(d.job.Alert)
+	sent := sentReceipts(receipts, d.job.JobID, d.to)
+	isLaterTrigger := func(r store.Receipt) bool {
+		return r.Destination == d.to.Name() && mayHaveTriggered(r) && r.Seen.After(sent[len(sent)-1].Seen)
+	}
+	return len(sent) > 0 && l.hasOneReceipt(d) && !slices.ContainsFunc(receipts, isLaterTrigger)
 }
 
 // hasTrigger reports whether the destination has accepted the trigger. One receipt will do
@@ -119,7 +119,7 @@ func (l ledger) hasTrigger(d *delivery) bool {
 	return l.isConfirmed(l.jobReceipts(d.job), d.job.JobID, d.to)
 }
 
-// hasOneReceipt reports whether any coordinator says that it has sent a trigger. It ignores what a removed
+// hasOneReceipt reports whether any coordinator says that it has sent a job. It ignores what a removed
 // coordinator has said in advance, because that host may have been stolen.
 func (l ledger) hasOneReceipt(d *delivery) bool {
 	if len(sentReceipts(l.jobReceipts(d.job), d.job.JobID, d.to)) > 0 {
@@ -178,7 +178,7 @@ func (l ledger) lastTriggerEffect(d *delivery) time.Time {
 		}
 	}
 
-	untilStale := l.timing.Fresh + AttemptLasts(l.timing.Rank)
+	untilStale := l.timing.Fresh + arrivalTurns*l.timing.Rank
 	last = instant.Min(last, d.job.Created.Add(untilStale))
 	lacksSecondSender := len(senders) == 1 && isDeduplicator(d.to) && len(l.roster.Coordinators()) > 1
 	if len(senders) == 0 || lacksSecondSender {

@@ -6,7 +6,7 @@
 //	needed?     skip it if it is no longer true, or if two others have sent it
 //	send        gossip an intent, send, then save and gossip the receipt
 //
-// A failed attempt returns to the second stage. The outbox is on disk, so a restart resumes.
+// A failed attempt returns to the second stage, which is in turn.go. The outbox is on disk, so a restart resumes.
 //
 // # Opening and resolving an alert
 //
@@ -260,6 +260,15 @@ type Deduplicator interface{ Deduplicates() bool }
 func isDeduplicator(d Destination) bool {
 	dd, ok := d.(Deduplicator)
 	return ok && dd.Deduplicates()
+}
+
+// Inbox is a Destination at which people read each copy of a message, and which is known not to be a pager: a chat room
+// or a mailbox. Alerts are repeated there as sparingly as tickets are everywhere.
+type Inbox interface{ IsInbox() bool }
+
+func isInbox(d Destination) bool {
+	in, ok := d.(Inbox)
+	return ok && in.IsInbox()
 }
 
 // Forgetful is a Destination that loses its alerts when it restarts. See SendReminder.

@@ -1,30 +1,34 @@
 package notify
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"mailquorum/coordinator/records/store"
 	"mailquorum/internal/api"
 	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/wait"
 	"mailquorum/internal/wording"
+	"mailquorum/probes"
 )
 
 // The pipeline measures time in turns of roster.Timing.Rank, 4 seconds by default.
 const (
+	arrivalTurns  = 5     // 20 s from the start of an attempt until the destination has the event, after a slow lookup
+	attemptTurns  = 9     // 36 s for a whole attempt, which is just over probes.RequestTimeout
 	RemindTurns   = 15    // 1 min between calls of SendReminder (https://prometheus.io/docs/alerting/clients)
 	standInTurns  = 15    // 1 min until the stand-in is used; also the longest backoff
 	effectTurns   = 16    // 64 s for an accepted event to take effect at the destination
 	trustTurns    = 75    // 5 min for which a single receipt holds back a second chat message
 	maxPauseTurns = 75    // 5 min as the longest Retry-After that is honoured
+	repeatTurns   = 180   // 12 min as the longest pause before a copy; with the wait for a turn, that is under 15
 	keepTurns     = 21600 // 24 h for which finished jobs and their receipts are kept
 )
 
@@ -127,8 +131,8 @@ func (p *Pipeline) Wake() {
 	}
 }
 
-// Run sends notifications until ctx ends. It then waits for the attempts in progress, which
-// take at most AttemptLasts.
+// Run sends notifications until ctx ends. It then gives the attempts in progress six more seconds (a turn and
+// a half), and records those that it has to cut off as possibly accepted.
 func (p *Pipeline) Run(ctx context.Context) {
 	p.settled = time.Now().Add(p.timing.Settle)
 	p.requeueResolves()
@@ -198,61 +202,6 @@ func (p *Pipeline) isSettled(now time.Time, d *delivery) bool {
 	return d.job.Action == store.Trigger || p.isDue(now, p.ledger.lastTriggerEffect(d))
 }
 
-// isMyTurn is the second stage. The coordinator waits for its turn, and then for an attempt
-// that another one has announced. It yields only once per turn, so that a stream of intents
-// cannot block it.
-func (p *Pipeline) isMyTurn(now time.Time, d *delivery) bool {
-	if p.sending[d.alert()] {
-		return false // the result wakes the pipeline
-	}
-
-	expiry := p.ledger.intentExpiry(now, d.alert())
-	if d.yieldUntil.IsZero() {
-		rank := CoordinatorRank(d.job.Alert.Key(), p.cfg.Self, p.coordinators)
-		turn := nextTurn(d.start, instant.Max(now, d.retryAt), rank, len(p.coordinators), p.timing.Rank)
-		if !p.isDue(now, turn) {
-			return false
-		}
-		d.yieldUntil = expiry
-	}
-
-	if !p.isDue(now, instant.Min(d.yieldUntil, expiry)) {
-		return false
-	}
-	d.yieldUntil = time.Time{}
-	return true
-}
-
-// CoordinatorRank returns the position of self when the coordinators are sorted by
-// sha256(key, name), or -1 if self is not among them. All coordinators compute the same
-// order, and different keys spread the work.
-func CoordinatorRank(key, self string, coordinators []string) int {
-	hash := func(name string) []byte {
-		h := sha256.Sum256([]byte(key + "\x00" + name))
-		return h[:]
-	}
-	byHash := func(a, b string) int { return bytes.Compare(hash(a), hash(b)) }
-	return slices.Index(slices.SortedFunc(slices.Values(coordinators), byHash), self)
-}
-
-// nextTurn returns the first moment from t on at which a rank may begin an attempt. From
-// start on, the ranks take turns in a cycle. An attempt begins only in the first three
-// quarters of a turn, so that its intent reaches the next coordinator in time.
-func nextTurn(start, t time.Time, rank, ranks int, turn time.Duration) time.Time {
-	t = instant.Max(t, start)
-	cycle := turn * time.Duration(ranks)
-	elapsed := t.Sub(start) % cycle
-	mine := turn * time.Duration(rank)
-
-	switch {
-	case elapsed < mine:
-		return t.Add(mine - elapsed)
-	case elapsed < mine+turn*3/4:
-		return t
-	}
-	return t.Add(cycle + mine - elapsed)
-}
-
 // isNeeded is the third stage. It checks that the destination still lacks the notification
 // and that the notification is still true.
 func (p *Pipeline) isNeeded(now time.Time, d *delivery) bool {
@@ -301,9 +250,9 @@ func (p *Pipeline) checkNeeded(d *delivery) Need {
 	return p.cfg.Needed(e)
 }
 
-// AttemptLasts returns how long a destination has to accept an event, given
-// roster.Timing.Rank.
-func AttemptLasts(turn time.Duration) time.Duration { return turn * 3 / 2 }
+// AttemptLasts returns how long an attempt may take in all, given roster.Timing.Rank. Within that, the lookup and
+// the answer of a destination have their own deadlines.
+func AttemptLasts(turn time.Duration) time.Duration { return attemptTurns * turn }
 
 // result is the outcome of an attempt.
 type result struct {
@@ -312,7 +261,7 @@ type result struct {
 }
 
 // send is the fourth stage. It runs in the background, one attempt at a time per alert and
-// destination. The attempt outlives ctx, so that its receipt is not lost in a shutdown.
+// destination. The attempt outlives ctx for a moment, so that its receipt is not lost in a shutdown.
 func (p *Pipeline) send(ctx context.Context, d *delivery) {
 	receipt := p.ledger.nextIntent(d)
 	event := p.prepareEvent(d.to, d.job.event)
@@ -321,17 +270,42 @@ func (p *Pipeline) send(ctx context.Context, d *delivery) {
 	p.sending[d.alert()] = true
 
 	go func() {
-		p.publishReceipt(receipt)
-		err := p.sendOnce(context.WithoutCancel(ctx), d.to, event)
+		ctx, done := wait.WithGracePeriod(ctx, intentLasts(p.timing.Rank))
+		defer done()
+		err := p.sendWithIntent(ctx, d, event, receipt)
 
 		receipt.State = store.Sent
 		if err != nil {
 			receipt.State = store.Failed
-			receipt.Maybe = receipt.Maybe || !err.Rejected
+		}
+		if err != nil && !err.Rejected {
+			receipt.Maybe = true
+			receipt.Unconfirmed++
 		}
 		p.publishReceipt(receipt)
 		p.results <- result{d, err}
 	}()
+}
+
+// sendWithIntent announces an attempt and makes it. Unless it is urgent, it renews the intent until it has a result.
+func (p *Pipeline) sendWithIntent(ctx context.Context, d *delivery, e Event, intent store.Receipt) *Error {
+	p.publishReceipt(intent)
+	if d.isUrgent {
+		return p.sendOnce(ctx, d.to, e)
+	}
+
+	ended := make(chan *Error, 1)
+	go func() { ended <- p.sendOnce(ctx, d.to, e) }()
+	renew := time.NewTicker(intentLasts(p.timing.Rank) / 2)
+	defer renew.Stop()
+	for {
+		select {
+		case err := <-ended:
+			return err
+		case <-renew.C:
+			p.publishReceipt(intent)
+		}
+	}
 }
 
 // prepareEvent returns the event as it is sent to a destination now. A late trigger states its age.
@@ -351,7 +325,7 @@ func (p *Pipeline) prepareEvent(to Destination, e Event) Event {
 
 func (p *Pipeline) sendOnce(ctx context.Context, to Destination, e Event) *Error {
 	timeout := AttemptLasts(p.timing.Rank)
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no answer within %v", timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, probes.NewTimeout("no answer", timeout))
 	defer cancel()
 
 	err := to.Send(ctx, e)
@@ -384,16 +358,22 @@ func (p *Pipeline) recordResult(r result) {
 
 	d.retryAt = time.Now().Add(pause)
 	p.cfg.Observe(d.to.Name(), d.job.Action, outcome)
-	log.Warn("notification not sent", "result", outcome, "retry_in", pause, "err", r.err)
+	if !d.isUrgent {
+		end, _ := p.ledger.findPause(time.Now(), d, 0)
+		pause = max(pause, time.Until(end))
+	}
+	log.Warn("notification not sent", "result", outcome, "retry_in", pause.Round(time.Millisecond), "err", r.err)
 }
 
 // SendReminder repeats an open alert's latest trigger to the Forgetful destinations that
 // have accepted the alert. Every coordinator does so, without turns, receipts or
-// Config.Needed. It blocks for up to AttemptLasts per destination.
+// Config.Needed. It blocks for up to AttemptLasts.
 func (p *Pipeline) SendReminder(ctx context.Context, alert api.AlertID) {
 	triggers := p.listTriggers(alert)
 	receipts := p.cfg.Store.ListReceipts(alert)
 
+	var all sync.WaitGroup
+	defer all.Wait()
 	for _, d := range p.destinations {
 		if !isForgetful(d) {
 			continue
@@ -403,9 +383,11 @@ func (p *Pipeline) SendReminder(ctx context.Context, alert api.AlertID) {
 			if len(sentReceipts(receipts, e.jobID(), d)) == 0 {
 				continue // still waiting, perhaps for the end of a silence
 			}
-			if err := p.sendOnce(ctx, d, p.prepareEvent(d, e)); err != nil {
-				p.cfg.Log.Debug("reminder not sent", "key", alert.Key(), "destination", d.Name(), "err", err)
-			}
+			all.Go(func() {
+				if err := p.sendOnce(ctx, d, p.prepareEvent(d, e)); err != nil {
+					p.cfg.Log.Debug("reminder not sent", "key", alert.Key(), "destination", d.Name(), "err", err)
+				}
+			})
 			break
 		}
 	}
@@ -413,17 +395,23 @@ func (p *Pipeline) SendReminder(ctx context.Context, alert api.AlertID) {
 
 // ResolveUnknown resolves an alert that may not exist, without turns or receipts. It goes only to the
 // event's destinations at which that does no harm, and where an alert would stay open for ever. It
-// blocks for up to AttemptLasts per destination, and returns the first error.
+// blocks for up to AttemptLasts, and returns the errors of all destinations.
 func (p *Pipeline) ResolveUnknown(ctx context.Context, e Event) error {
-	for _, d := range ListDestinations(MatchingRoutes(p.cfg.Routes, e)) {
+	destinations := ListDestinations(MatchingRoutes(p.cfg.Routes, e))
+	errs := make([]error, len(destinations))
+	var all sync.WaitGroup
+	for i, d := range destinations {
 		if !isDeduplicator(d) || isForgetful(d) {
 			continue
 		}
-		if err := p.sendOnce(ctx, d, e); err != nil {
-			return err
-		}
+		all.Go(func() {
+			if err := p.sendOnce(ctx, d, e); err != nil {
+				errs[i] = err
+			}
+		})
 	}
-	return nil
+	all.Wait()
+	return errors.Join(errs...)
 }
 
 func (p *Pipeline) jobLog(id store.JobID) *slog.Logger {

@@ -80,6 +80,7 @@ func decodeReceipt(e wire.Envelope, cluster string) (store.Receipt, error) {
 		At:        time.UnixMilli(m.At).UTC(),
 
 		FirstSummary: m.FirstSummary,
+		Unconfirmed:  m.Unconfirmed,
 	}
 
 	switch {
@@ -115,6 +116,7 @@ func (p *Pipeline) publishReceipt(r store.Receipt) {
 		At:          now.UnixMilli(),
 
 		FirstSummary: r.FirstSummary,
+		Unconfirmed:  r.Unconfirmed,
 	}))
 
 	p.cfg.Gossip(r.Raw)

@@ -191,14 +191,19 @@ func TestTheFirstSummaryOutlivesItsSender(t *testing.T) {
 			n.p.Wake()
 		}
 		sleep(time.Minute)
-		ranked[0].stop()
+		all.want(t, "one")
+		var sender int
+		if _, err := fmt.Sscanf(all.firstSummaries[0], "as rank %d", &sender); err != nil {
+			t.Fatal(err)
+		}
+		ranked[sender].stop()
 
 		w.revise("two", notify.Warning, notify.Send)
 		sleep(time.Minute)
 		w.decide(alertID(1), false)
 		sleep(time.Hour)
 		all.want(t, "one", "two", "end")
-		if got, want := slices.Compact(all.firstSummaries), []string{"as rank 0 sees it"}; !slices.Equal(got, want) {
+		if got, want := slices.Compact(all.firstSummaries), all.firstSummaries[:1]; !slices.Equal(got, want) {
 			t.Errorf("different values of FirstSummary in the alert's events = %q, want %q", got, want)
 		}
 	})

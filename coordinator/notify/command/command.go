@@ -83,8 +83,8 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 		return nil
 	}
 
-	output := probes.Clean(strings.TrimSpace(string(out.kept)))
-	fail := &notify.Error{Err: fmt.Errorf("running %s: %w: %s", d.program, err, output)}
+	output := cmp.Or(probes.Clean(strings.TrimSpace(string(out.kept))), "it printed nothing")
+	fail := &notify.Error{Err: fmt.Errorf("running %s: %w: %s", d.program, cmp.Or(context.Cause(ctx), err), output)}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		code := exit.ExitCode()
 		fail.Permanent = code == exUsage || code == exDataErr

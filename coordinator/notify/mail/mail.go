@@ -46,6 +46,9 @@ func New(cfg Config) (*Destination, error) {
 // Name returns the configured name.
 func (d *Destination) Name() string { return d.cfg.Name }
 
+// IsInbox implements notify.Inbox.
+func (d *Destination) IsInbox() bool { return true }
+
 // Send submits the event as a mail.
 func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 	if d.cfg.Submit == nil {
@@ -66,8 +69,8 @@ func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 	}
 }
 
-// compose returns the message (RFC 5322). The mails of one alert form a thread. They are marked
-// as automatic (RFC 3834), so that no absence note lands among the canaries.
+// compose returns the message (RFC 5322). The mails of one alert form a thread. They are not marked
+// as automatic (RFC 3834), because Jira Service Management rejects such mail, and Zendesk suspends it.
 func compose(now time.Time, from, to string, e notify.Event) []byte {
 	_, domain, _ := strings.Cut(from, "@")
 	thread := sha256.Sum256([]byte(e.Alert.Key()))
@@ -81,8 +84,6 @@ func compose(now time.Time, from, to string, e notify.Event) []byte {
 		{"Subject", mime.QEncoding.Encode("utf-8", subject(e))},
 		{"Message-ID", fmt.Sprintf("<%.16x@%s>", message, domain)},
 		{"References", fmt.Sprintf("<%.16x@mailquorum.invalid>", thread)},
-		{"Auto-Submitted", "auto-generated"},
-		{"X-Auto-Response-Suppress", "All"}, // Exchange ignores Auto-Submitted
 		{"MIME-Version", "1.0"},
 		{"Content-Type", "text/plain; charset=utf-8"},
 		{"Content-Transfer-Encoding", "quoted-printable"},

@@ -81,3 +81,13 @@ func TestSendSaysWhetherTheMailMayHaveLeft(t *testing.T) {
 		})
 	}
 }
+
+// Help desks drop mail that calls itself automatic.
+func TestATicketIsNotMarkedAsAutomatic(t *testing.T) {
+	message := compose(time.Now(), "canary@a.test", "desk@b.test", notify.Event{})
+	for _, field := range []string{"Auto-Submitted", "X-Auto-Response-Suppress"} {
+		if bytes.Contains(message, []byte(field)) {
+			t.Errorf("the ticket has the field %s:\n%s", field, message)
+		}
+	}
+}

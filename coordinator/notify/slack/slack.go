@@ -39,6 +39,9 @@ func New(cfg Config) (*Destination, error) {
 // Name returns the configured name.
 func (d *Destination) Name() string { return d.name }
 
+// IsInbox implements notify.Inbox.
+func (d *Destination) IsInbox() bool { return true }
+
 type message struct {
 	Text        string       `json:"text"`
 	Attachments []attachment `json:"attachments,omitempty"`

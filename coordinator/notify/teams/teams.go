@@ -38,6 +38,9 @@ func New(cfg Config) (*Destination, error) {
 // Name returns the configured name.
 func (d *Destination) Name() string { return d.name }
 
+// IsInbox implements notify.Inbox.
+func (d *Destination) IsInbox() bool { return true }
+
 // Send posts the event. Any 2xx answer accepts it, although the workflow may still fail later.
 func (d *Destination) Send(ctx context.Context, e notify.Event) error {
 	_, err := d.post.PostJSON(ctx, object{"type": "message", "attachments": []object{

@@ -165,6 +165,13 @@ type Receipt struct {
 	Seen    time.Time    `json:"Seen"`    // when this coordinator received it, by its own clock
 
 	FirstSummary string `json:"FirstSummary,omitempty"` // with which the alert was opened at the destination
+	Unconfirmed  uint32 `json:"Unconfirmed,omitempty"`  // how many attempts have set Maybe; 0.5.0 does not count them
+}
+
+// HasFailed reports whether the receipt shows a failed attempt. The intent of a retry replaces that receipt.
+func (r Receipt) HasFailed() bool {
+	isRetry := r.State == Intent && r.Attempt > 1
+	return r.State == Failed || isRetry
 }
 
 // isNewerThan orders the versions of a receipt: Sent wins, then the later attempt, then the

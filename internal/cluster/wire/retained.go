@@ -101,6 +101,7 @@ type Receipt struct {
 
 	Alert        Alert  `cbor:"11,keyasint"`
 	FirstSummary string `cbor:"12,keyasint,omitempty"` // with which the alert was opened at the destination
+	Unconfirmed  uint32 `cbor:"13,keyasint,omitempty"` // how many attempts have set Maybe; 0.5.0 does not count them
 }
 
 // Alert identifies the alert of a receipt. The fields are those of api.AlertID.
