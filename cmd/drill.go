@@ -17,7 +17,7 @@ import (
 
 const (
 	drillLength = time.Minute     // by default; the coordinators may wait some turns before they send
-	drillGrace  = 2 * time.Minute // after its end; a resolve waits a minute for its trigger to take effect
+	drillGrace  = 3 * time.Minute // after its end; a resolve waits nearly two minutes for its trigger to take effect
 )
 
 // runDrill has each coordinator send a test alert about a domain or route, and prints what became of them.
@@ -67,7 +67,7 @@ func runDrill(cmd *cobra.Command, s *remarkClient, name string, length time.Dura
 // awaitDrill returns the results once they are complete, or drillGrace after the drill's end. Meanwhile it says which
 // destinations have accepted or refused an alert.
 func awaitDrill(cmd *cobra.Command, c client, id string, length time.Duration) (results []api.DrillResult, err error) {
-	ending := "It resolves itself in a minute or two."
+	ending := "It resolves itself within about three minutes."
 	if length > drillLength {
 		ending = "It resolves itself after " + duration.Format(length, duration.Short) + "."
 	}

@@ -126,8 +126,10 @@ func describeAttempts(receipts []store.Receipt, destination string, action store
 		case r.Destination != destination || r.Action != action:
 		case r.State == store.Sent:
 			return api.Accepted
-		default:
+		case r.HasFailed():
 			result = api.NotAccepted
+		case result == api.NotTried:
+			result = api.BeingSent
 		}
 	}
 	return result

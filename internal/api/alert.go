@@ -99,7 +99,8 @@ type Attempt string
 
 // The values of Attempt.
 const (
-	NotTried    Attempt = "not tried" // or that coordinator is not heard
-	NotAccepted Attempt = "not accepted"
+	NotTried    Attempt = "not tried"    // or that coordinator is not heard
+	BeingSent   Attempt = "being sent"   // the first attempt has no result yet
+	NotAccepted Attempt = "not accepted" // an attempt has failed
 	Accepted    Attempt = "accepted"
 )
