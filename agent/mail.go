@@ -4,8 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"sync"
+	"time"
 
+	"mailquorum/agent/observer"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
@@ -13,25 +17,35 @@ import (
 	"mailquorum/probes/smtp"
 )
 
-// SendMail submits a mail to people through an account whose canaries arrive. See the function SendMail.
+// SendMail submits a mail to people through an account that can still send. It works like the function
+// SendMail, but gives up after an account has hung, and the next call then begins with another.
 //
 // While inbound mail is blocked, either the outside account or the domain's gateway may hold this mail too. So unless
 // the domain's outbound mail is known to work, it sends one copy each way, and fails only if neither is accepted.
 func (a *Agent) SendMail(ctx context.Context, to string, compose func(from string) []byte) error {
-	working, stuck := a.workingRoutes()
-	if len(stuck) == 0 || !a.reporter.mayHoldOutboundMail(working[0].Service) {
-		return SendMail(ctx, working, to, compose)
+	send := func(routes []Route) error {
+		return trySenders(ctx, a.hangs.moveLast(routes), usesUpAttempt, func(r Route) error {
+			own := a.routes[slices.IndexFunc(a.routes, func(own *route) bool { return own.Name == r.Name })]
+			err := own.logInToSend(ctx, func() error { return r.submitMail(ctx, to, compose) })
+			a.hangs.record(r, err)
+			return err
+		})
+	}
+
+	usable, stuck := a.listSenders()
+	if len(stuck) == 0 || !a.reporter.mayHoldOutboundMail(usable[0].Service) {
+		return send(usable)
 	}
 
 	isStuck := func(r Route) bool {
 		return slices.ContainsFunc(stuck, func(s Route) bool { return s.Submit.From == r.Submit.From })
 	}
 	second := make(chan error, 1)
-	go func() { second <- SendMail(ctx, stuck, to, compose) }()
+	go func() { second <- send(stuck) }()
 
-	err := SendMail(ctx, slices.DeleteFunc(working, isStuck), to, compose)
-	if <-second == nil {
-		return nil
+	err := send(slices.DeleteFunc(usable, isStuck))
+	if other := <-second; err != nil && mayHaveLeft(other) {
+		return other
 	}
 	return err
 }
@@ -61,16 +75,17 @@ func (v *reporter) mayHoldOutboundMail(service string) bool {
 	return inbound != nil && !outbound.WorksSince(inbound.From)
 }
 
-// workingRoutes returns the routes whose canaries arrive, if only late. Before them come those of outside
-// accounts that still accept mail: their canaries fail with the watched domain, and their other mail does not.
+// listSenders returns the routes whose accounts can send a mail to people, best first. An outside account always can
+// while its login works: its canaries fail with the watched domain, and its other mail does not. Any other account can
+// if its canaries arrive, or as a last resort if nobody can look for them.
 //
-// It then sorts by how many routes of the sender are in trouble, because an account's mail to itself
+// It sorts by how many routes of the sender are in trouble, because an account's mail to itself
 // still arrives while its gateway holds the rest. stuck are those outside routes whose canaries do not arrive.
-func (a *Agent) workingRoutes() (working, stuck []Route) {
-	var outside, arriving []Route
+func (a *Agent) listSenders() (usable, stuck []Route) {
+	var outside, arriving, unread []Route
 	troubled := map[string]int{} // routes, by sender
 	for _, r := range a.routes {
-		if r.Base != "" {
+		if r.Base != "" || r.Account == "" || a.reporter.wasRefused(observer.Login{Account: r.Account}) {
 			continue
 		}
 
@@ -79,34 +94,62 @@ func (a *Agent) workingRoutes() (working, stuck []Route) {
 			troubled[r.Submit.From]++
 		}
 
-		path := r.service().Path
-		isOutside := path != nil && path.Direction == roster.Inbound
-		isAccepted := delivery.Reason.IsDelay() || delivery.Reason == vote.BouncedBack ||
-			delivery.Reason == vote.Unreadable || delivery.Reason == vote.Junked
 		switch {
-		case delivery.Reason == vote.OwnAccount:
-		case isOutside && (delivery.Opinion == vote.Up || isAccepted):
+		case isInbound(r.service()):
 			outside = append(outside, r.Route)
 			if delivery.Opinion != vote.Up {
 				stuck = append(stuck, r.Route)
 			}
 		case delivery.Opinion == vote.Up || delivery.Reason == vote.Slow || delivery.Reason == vote.Junked:
 			arriving = append(arriving, r.Route)
+		case delivery.Reason == vote.Unreadable, !r.mailbox.isPort && a.reporter.wasRefused(r.mailbox.login()):
+			unread = append(unread, r.Route)
 		}
 	}
 
-	working = slices.Concat(outside, arriving)
-	slices.SortStableFunc(working, func(x, y Route) int {
+	usable = slices.Concat(outside, arriving)
+	slices.SortStableFunc(usable, func(x, y Route) int {
 		return cmp.Compare(troubled[x.Submit.From], troubled[y.Submit.From])
 	})
-	return working, stuck
+	return append(usable, unread...), stuck
 }
 
-// SendMail submits the mail that compose returns for a sender. It tries each sender of the routes
-// once, until one may have sent it, or says that the address does not exist. Another sender might accept the mail
-// then, but it would only bounce. The error of a submission is a *probes.Error.
+// hangMemory is for how long a sender that has hung comes last. It is longer than any pause between two attempts.
+const hangMemory = 15 * time.Minute
+
+// hangs remembers the senders whose last mail to people got no answer. It is safe for concurrent use.
+type hangs struct {
+	bySender sync.Map // from an address to a time.Time
+}
+
+func (h *hangs) record(r Route, err error) {
+	if err != nil && usesUpAttempt(err) {
+		h.bySender.Store(r.Submit.From, time.Now())
+	} else {
+		h.bySender.Delete(r.Submit.From)
+	}
+}
+
+// moveLast returns a copy of routes with those senders at the end, and the one that has hung most recently last.
+func (h *hangs) moveLast(routes []Route) []Route {
+	hungAt := func(r Route) time.Time {
+		if at, ok := h.bySender.Load(r.Submit.From); ok && time.Since(at.(time.Time)) < hangMemory {
+			return at.(time.Time)
+		}
+		return time.Time{}
+	}
+	return slices.SortedStableFunc(slices.Values(routes), func(x, y Route) int { return hungAt(x).Compare(hungAt(y)) })
+}
+
+// SendMail submits the mail that compose returns for a sender. It tries each sender of the routes once, until one may
+// have sent it, or says that the address does not exist. Another sender might accept the mail for such an
+// address, but it would only bounce. The error of a submission names the sender, and wraps a *probes.Error.
 func SendMail(ctx context.Context, routes []Route, to string, compose func(from string) []byte) error {
-	err := errors.New("no account on this host is currently delivering its test messages")
+	return trySenders(ctx, routes, mayHaveLeft, func(r Route) error { return r.submitMail(ctx, to, compose) })
+}
+
+func trySenders(ctx context.Context, routes []Route, isFinal func(error) bool, submit func(Route) error) error {
+	err := errors.New("no account on this host can send mail at the moment")
 	tried := map[string]bool{}
 	for _, r := range routes {
 		from := r.Submit.From
@@ -115,18 +158,32 @@ func SendMail(ctx context.Context, routes []Route, to string, compose func(from 
 		}
 		tried[from] = true
 
-		send, done := r.NewSender()
-		_, err = send(ctx, smtp.Message{Content: compose(from), From: from, To: to}, nil)
-		done()
-		if err == nil {
-			break
-		}
-		if failure := probes.AsError(probes.StageNone, err); failure.Outcome == probes.Ambiguous || isBadAddress(failure) {
+		err = submit(r)
+		if isFinal(err) || isBadAddress(probes.AsError(probes.StageNone, err)) {
 			break
 		}
 	}
 	return err
 }
+
+func (r Route) submitMail(ctx context.Context, to string, compose func(from string) []byte) error {
+	send, done := r.NewSender()
+	defer done()
+	_, err := send(ctx, smtp.Message{Content: compose(r.Submit.From), From: r.Submit.From, To: to}, nil)
+	if err != nil {
+		return fmt.Errorf("sending as %s: %w", r.Submit.From, err)
+	}
+	return nil
+}
+
+// mayHaveLeft reports whether the server may have taken a mail whose submission ended with err, which may be nil.
+func mayHaveLeft(err error) bool {
+	return err == nil || probes.AsError(probes.StageNone, err).Outcome == probes.Ambiguous
+}
+
+// usesUpAttempt reports whether no further sender may be tried after a submission. After a timeout, so little time is
+// left that the next one might be cut off before its server has answered.
+func usesUpAttempt(err error) bool { return mayHaveLeft(err) || probes.IsTimeout(err) }
 
 // isBadAddress reports whether a server has refused the recipient for good. Without an enhanced status code
 // (RFC 3463 section 3.2), any permanent refusal counts that is not about our account or about relaying.

@@ -22,7 +22,7 @@ type Destination struct {
 	// format; the optional NAME.key signs each request. alertmanager: needs no secret. These two may have NAME.token, a
 	// bearer token, or NAME.basic-auth with USER:PASSWORD. A secret URL may hold USER:PASSWORD@. command: runs the
 	// program commands/NAME, which root has put into each coordinator's configuration directory. mail: no secret; a
-	// host with both jobs sends it through an account whose test messages arrive, so it suits tickets.
+	// host with both jobs sends it through any account that can still send, so it suits tickets.
 	// docs/works-with.md has the details. Required.
 	Type DestinationType `yaml:"type"`
 
