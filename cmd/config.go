@@ -223,7 +223,9 @@ func findNodeFaults(ctx context.Context, h setup.LocalHost) (faults []string) {
 				g.Name, g.Problem))
 		case g.Problem != "":
 			faults = append(faults, fmt.Sprintf("%s keeps version %d: %s", g.Name, g.Version, g.Problem))
-		case g.LoginProblem != "" && g.Name != n.Name: // findLoginFaults knows more about this host
+		case g.LoginProblem != "" && g.Name == n.Name:
+			faults = append(faults, explainClosedLogin(h, n.File.HTTP.LoginListen))
+		case g.LoginProblem != "":
 			faults = append(faults, g.Name+": "+g.LoginProblem)
 		}
 	}
@@ -240,7 +242,6 @@ func findNodeFaults(ctx context.Context, h setup.LocalHost) (faults []string) {
 		} else {
 			faults = append(faults, findStatusFaults(status, own.base, self.Name)...)
 		}
-		faults = append(faults, findLoginFaults(ctx, h, n.File.HTTP.LoginListen)...)
 		if n.File.DeadMan != nil {
 			faults = append(faults, findDeadManFaults(h.ReadPings(), n.File.Location)...)
 		}
@@ -251,28 +252,14 @@ func findNodeFaults(ctx context.Context, h setup.LocalHost) (faults []string) {
 	return faults
 }
 
-// findLoginFaults finds a login port that the running daemon has left closed. address may be empty.
-func findLoginFaults(ctx context.Context, h setup.LocalHost, address string) []string {
-	if address == "" {
-		return nil
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	if conn, err := network.Dialer().Direct(ctx, "tcp", address); err == nil {
-		conn.Close()
-		return nil
-	}
-
+// explainClosedLogin says why the running daemon has no valid web.yml for its login at an address.
+func explainClosedLogin(h setup.LocalHost, address string) string {
 	closed := "the login at " + address + " is closed, because " + setup.LoginFile
 	if _, err := os.Stat(h.ConfigPath(setup.LoginFile)); errors.Is(err, fs.ErrNotExist) {
-		return []string{
-			closed + " is missing, and `apply` does not copy it. Put it beside the configuration file, and reload the service",
-		}
+		return closed + " is missing, and `apply` does not copy it. " +
+			"Put it beside the configuration file, and reload the service"
 	}
-	return []string{
-		closed + " was missing or faulty at the start. Reload the service. If it stays closed, the log says why",
-	}
+	return closed + " was missing or faulty at the start. Reload the service. If it stays closed, the log says why"
 }
 
 // findDeadManFaults finds a dead-man switch that this host does not reach. Services such as healthchecks.io
@@ -319,7 +306,8 @@ func findStatusFaults(s api.Status, base, name string) (faults []string) {
 		}
 		for _, t := range n.Troubles {
 			if !t.IsReserve {
-				faults = append(faults, fmt.Sprintf("%s: %s. Run `mailquorum check` there", n.Name, t.Text))
+				advice := cmp.Or(t.Advice, "Run `mailquorum check` there")
+				faults = append(faults, fmt.Sprintf("%s: %s. %s", n.Name, t.Text, advice))
 			}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
+	"mailquorum/internal/wording"
 	"mailquorum/probes"
 )
 
@@ -91,6 +92,13 @@ func nodeStatus(p node.Peer, ro *roster.Roster) api.Node {
 	if p.Fresh {
 		out.ConfigVersion = p.Report.Config.Running
 		out.ConfigRefusal = p.Report.Config.Refusal()
+		for _, port := range p.Report.ListClosedPorts() {
+			out.Troubles = append(out.Troubles, api.Trouble{
+				Text:   wording.PortNotOpened(port.Setting, port.Reason),
+				Since:  time.Unix(port.Since, 0).UTC(),
+				Advice: wording.PortAdvice,
+			})
+		}
 		for _, f := range p.Report.Faults {
 			switch f.Part {
 			case vote.PartScan: // the region's vote shows it

@@ -121,7 +121,7 @@ type supervisor struct {
 }
 
 const (
-	retryPause   = 5 * time.Second        // between attempts to restart with the last good configuration
+	retryPause   = 5 * time.Second        // between attempts to restart, or to open an optional port
 	requestPoll  = 5 * time.Second        // between looks for Host.RequestReload
 	forwardPause = 250 * time.Millisecond // lets a new version leave for the peers before the links close
 )

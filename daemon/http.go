@@ -1,16 +1,22 @@
 package daemon
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"net"
 	"net/http"
 	"net/url"
 	"os"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"mailquorum/coordinator/web"
 	"mailquorum/internal/cluster/node"
+	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/config"
+	"mailquorum/internal/wait"
 	"mailquorum/setup"
 )
 
@@ -24,53 +30,117 @@ func (p *process) startServers(a *assembly) error {
 	pages := alsoBelow(rootPath(n), checkHost(a.mux, n, l.Addr()))
 	a.cleanups = append(a.cleanups, node.StartHTTP(l, pages, a.log))
 
-	if address := n.File.HTTP.MetricsListen; address != "" {
-		l, err := p.Network.listen(address)
-		if err != nil {
-			return fmt.Errorf("listening for the metrics: %w", err)
-		}
-		metrics := http.NewServeMux()
-		a.Node.HandleHealth(metrics)
-		a.cleanups = append(a.cleanups, node.StartHTTP(l, metrics, a.log.With("view", "metrics")))
+	a.optionalPorts, err = p.listOptionalPorts(a)
+	if err != nil {
+		return err
 	}
 
-	if address := n.File.HTTP.PublicListen; address != "" && a.public != nil {
-		l, err := p.Network.listen(address)
-		if err != nil {
-			return fmt.Errorf("listening for the public view: %w", err)
+	for _, port := range a.optionalPorts {
+		err := port.open(p.Network)
+		if err != nil && port.isNew {
+			return fmt.Errorf("opening %s: %w", port.setting, err)
 		}
-		a.cleanups = append(a.cleanups, node.StartHTTP(l, a.public, a.log.With("view", "public")))
-	}
-
-	if n.File.HTTP.LoginListen != "" && a.Coordinator != nil {
-		return p.startLoginServer(a)
+		if err != nil {
+			a.log.Error("cannot open "+port.setting+": monitoring goes on, and the port is tried again", "err", err)
+			a.background = append(a.background, func(ctx context.Context) { port.retry(ctx, p.Network) })
+		}
+		a.cleanups = append(a.cleanups, port.close)
 	}
 	return nil
 }
 
-// startLoginServer serves the pages with TLS and login. A faulty web.yml refuses the reload that adds
-// this port. Later it only keeps the port closed and reports that, because alerting must go on.
-func (p *process) startLoginServer(a *assembly) error {
-	address := a.plan.node.File.HTTP.LoginListen
+// listOptionalPorts returns those that the file asks of this node.
+//
+// A faulty web.yml refuses the reload that adds the login's port. Later it only keeps that port closed, which the node
+// reports, because alerting must go on.
+func (p *process) listOptionalPorts(a *assembly) (ports []*optionalPort, _ error) {
+	now := a.plan.node.File.HTTP
+	before := cmp.Or(p.previous, a.plan).node.File.HTTP
+	add := func(setting, address, addressBefore string, serve func(net.Listener) (stop func())) {
+		isNew := address != addressBefore
+		ports = append(ports, &optionalPort{setting: setting, address: address, isNew: isNew, serve: serve})
+	}
+
+	if now.MetricsListen != "" {
+		metrics := http.NewServeMux()
+		a.Node.HandleHealth(metrics)
+		add("http.metrics_listen", now.MetricsListen, before.MetricsListen, func(l net.Listener) func() {
+			return node.StartHTTP(l, metrics, a.log.With("view", "metrics"))
+		})
+	}
+	if now.PublicListen != "" && a.public != nil {
+		add("http.public_listen", now.PublicListen, before.PublicListen, func(l net.Listener) func() {
+			return node.StartHTTP(l, a.public, a.log.With("view", "public"))
+		})
+	}
+	if now.LoginListen == "" || a.Coordinator == nil {
+		return ports, nil
+	}
+
 	file := node.LoginFile(p.Host.ConfigPath(setup.LoginFile))
 	if err := file.Check(); err != nil {
-		if p.previous != nil && p.previous.node.File.HTTP.LoginListen != address {
-			return fmt.Errorf("http.login_listen needs %w. %s", err, setup.LoginFileAdvice)
+		if now.LoginListen != before.LoginListen {
+			return nil, fmt.Errorf("http.login_listen needs %w. %s", err, setup.LoginFileAdvice)
 		}
 		a.isLoginClosed.Store(true)
 		a.log.Error("nobody can log in: http.login_listen stays closed", "err", err, "hint", "fix the file, and reload")
-		return nil
-	}
-
-	l, err := p.Network.listen(address)
-	if err != nil {
-		return fmt.Errorf("listening for logins: %w", err)
+		return ports, nil
 	}
 
 	pages := alsoBelow(rootPath(a.plan.node), a.mux)
 	serve := func(w http.ResponseWriter, r *http.Request, user string) { pages.ServeHTTP(w, web.WithUser(r, user)) }
-	a.cleanups = append(a.cleanups, file.StartHTTP(l, serve, a.log.With("view", "login")))
+	add("http.login_listen", now.LoginListen, before.LoginListen, func(l net.Listener) func() {
+		return file.StartHTTP(l, serve, a.log.With("view", "login"))
+	})
+	return ports, nil
+}
+
+// optionalPort is an HTTP port without which mail can still be tested. Its address may be missing for a while, as that
+// of a VPN is after a reboot. Only failure is safe for concurrent use.
+type optionalPort struct {
+	setting, address string
+	isNew            bool // this reload adds or changes the address, so somebody is there to correct it
+	serve            func(net.Listener) (stop func())
+
+	stop    func()                          // nil while it is closed
+	failure atomic.Pointer[wire.ClosedPort] // nil while it is open
+}
+
+func (o *optionalPort) open(w Network) error {
+	l, err := w.listen(o.address)
+	if err != nil {
+		o.failure.CompareAndSwap(nil, &wire.ClosedPort{Setting: o.setting, Reason: err.Error(), Since: time.Now().Unix()})
+		return err
+	}
+
+	o.stop = o.serve(l)
+	o.failure.Store(nil)
 	return nil
+}
+
+// retry tries to open the port until that succeeds, or ctx ends.
+func (o *optionalPort) retry(ctx context.Context, w Network) {
+	for wait.For(ctx, retryPause) {
+		if o.open(w) == nil {
+			return
+		}
+	}
+}
+
+func (o *optionalPort) close() {
+	if o.stop != nil {
+		o.stop()
+	}
+}
+
+// listClosedPorts returns the optional ports that cannot be opened.
+func (a *assembly) listClosedPorts() (closed []wire.ClosedPort) {
+	for _, port := range a.optionalPorts {
+		if failure := port.failure.Load(); failure != nil {
+			closed = append(closed, *failure)
+		}
+	}
+	return closed
 }
 
 // rootPath returns the path of http.url without a final slash.

@@ -88,6 +88,7 @@ type assembly struct {
 	public http.Handler // the public view; nil without a coordinator
 
 	isLoginClosed atomic.Bool // for lack of a valid web.yml
+	optionalPorts []*optionalPort
 
 	mailboxes []reader.Config // of the agent; the providers' notices are read with their tokens
 
@@ -177,7 +178,7 @@ func (p *process) newNode(a *assembly) (err error) {
 		Setups:        p.loadSetups(a.log),
 		Bundles:       plan.latest,
 		ConfigState:   func() wire.Config { return p.describeConfig(a) },
-		Upkeep:        p.watchUpkeep(plan),
+		Upkeep:        p.watchUpkeep(a),
 		ServeOperator: setup.ServeSigner,
 		Dial:          p.Network.Dial,
 		ClockOffset:   p.Hooks.ClockOffset,

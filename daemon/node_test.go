@@ -138,8 +138,8 @@ func TestRunBothJobs(t *testing.T) {
 
 func TestARefusedReloadShowsUntilAGoodOne(t *testing.T) {
 	for reason, bad := range map[string]string{
-		"the secret room is missing":    "destinations: {room: {type: slack}}\n",
-		"listening for the public view": "http: {public_listen: \"eu:80\"}\n",
+		"the secret room is missing": "destinations: {room: {type: slack}}\n",
+		"opening http.public_listen": "http: {public_listen: \"eu:80\"}\n",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSite(t, titledFile("first"))

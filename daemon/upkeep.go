@@ -18,7 +18,8 @@ import (
 
 // watchUpkeep returns the function that tells a node what its host needs from the administrator. That reads the disk
 // once a minute, because files are renewed and removed without a reload.
-func (p *process) watchUpkeep(plan *plan) func() node.Upkeep {
+func (p *process) watchUpkeep(a *assembly) func() node.Upkeep {
+	plan := a.plan
 	var latest atomic.Pointer[node.Upkeep]
 	look := func() {
 		expiring := expiringCredentials(plan.node)
@@ -32,7 +33,9 @@ func (p *process) watchUpkeep(plan *plan) func() node.Upkeep {
 	everyMinute := rate.Sometimes{Interval: time.Minute}
 	return func() node.Upkeep {
 		everyMinute.Do(func() { go look() }) // a disk that hangs must not hold up the node's reports
-		return *latest.Load()
+		upkeep := *latest.Load()
+		upkeep.ClosedPorts = a.listClosedPorts()
+		return upkeep
 	}
 }
 

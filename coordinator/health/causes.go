@@ -31,6 +31,7 @@ const (
 	NoDisk       api.SubjectKind = "unjournaled"   // of a node
 	SlowHost     api.SubjectKind = "slow-host"     // of a node
 	ClosedPort   api.SubjectKind = "closed-port"   // of a node
+	NoListener   api.SubjectKind = "cannot-listen" // of a node
 	OldConfig    api.SubjectKind = "reload-failed" // of a node
 	DuplicateKey api.SubjectKind = "duplicate-key" // of a node
 	Credential   api.SubjectKind = "credential"    // by the name of its secret
@@ -53,7 +54,7 @@ const postgresName = "history/postgres"
 // Kinds returns all kinds of cause, sorted.
 func Kinds() []api.SubjectKind {
 	return []api.SubjectKind{
-		Address, Cleanup, ClosedPort, Credential, Declared, DuplicateKey, MissedOutage,
+		Address, NoListener, Cleanup, ClosedPort, Credential, Declared, DuplicateKey, MissedOutage,
 		NoLink, NoVote, Refusal, OldConfig, SlowHost, NoDisk,
 	}
 }
@@ -222,7 +223,7 @@ func (v View) findHostCauses(c causes, n Node) {
 	}
 
 	if !n.Fresh {
-		c.addUnknown(n.Name, NoDisk, SlowHost, ClosedPort, OldConfig)
+		c.addUnknown(n.Name, NoDisk, SlowHost, ClosedPort, NoListener, OldConfig)
 		c.addUnknown(n.Name+damageSuffix, NoDisk)
 		return
 	}
@@ -242,6 +243,13 @@ func (v View) findHostCauses(c causes, n Node) {
 	}
 	if f, isClosed := n.Report.FindFault(vote.PartPort); isClosed {
 		c.add(ClosedPort, n.Name, wording.PortClosed(n.Name, probes.Clean(f.Reason), probes.Clean(f.Hint)))
+	}
+	if ports := n.Report.ListClosedPorts(); ports != nil {
+		var faults []string
+		for _, p := range ports {
+			faults = append(faults, wording.PortNotOpened(p.Setting, p.Reason))
+		}
+		c.add(NoListener, n.Name, wording.CannotListen(n.Name, faults))
 	}
 	if n.Report.Config.Reason != "" {
 		c.add(OldConfig, n.Name, wording.ConfigRefused(n.Name, n.Report.Config.Refusal()))
@@ -307,12 +315,6 @@ func (v View) findMissingLinks(c causes) {
 	}
 }
 
-// hasFailed reports whether a receipt shows a failed attempt. The intent of a retry replaces that receipt.
-func hasFailed(r store.Receipt) bool {
-	isRetry := r.State == store.Intent && r.Attempt > 1
-	return r.State == store.Failed || isRetry
-}
-
 // findRefusals finds destinations that have accepted nothing since two coordinators failed there.
 // One alone may have a bad network.
 func (v View) findRefusals(now time.Time, c causes) {
@@ -331,7 +333,7 @@ func (v View) findRefusals(now time.Time, c causes) {
 	hasFailedLast := map[string]bool{}
 	for _, r := range v.Receipts {
 		to := r.Destination
-		if !hasFailed(r) || r.Seen.Before(accepted[to]) || isSent[store.ReceiptID{JobID: r.JobID, Destination: to}] {
+		if !r.HasFailed() || r.Seen.Before(accepted[to]) || isSent[store.ReceiptID{JobID: r.JobID, Destination: to}] {
 			continue
 		}
 

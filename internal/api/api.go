@@ -192,6 +192,8 @@ type Trouble struct {
 	Since time.Time `json:"since"`
 
 	IsReserve bool `json:"reserve,omitempty"` // it is an empty reserve, which fills again by itself within a day
+
+	Advice string `json:"advice,omitempty"` // what to do, if `mailquorum check` on that host would not say it
 }
 
 // Incident is an opened subject, from its onset to its close.

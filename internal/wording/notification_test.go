@@ -78,6 +78,9 @@ func sampleNotifications(domain, host, company string) []Notification {
 			"no outbound test message has ever arrived there", ""),
 		CannotDelete("inside", host, "folder INBOX: delete: NO [NOPERM] Permission denied"),
 		ConfigRefused(host, "the secret inside is missing"),
+		CannotListen(host, []string{
+			PortNotOpened("http.metrics_listen", "listen tcp 100.64.0.7:9313: bind: cannot assign requested address"),
+		}),
 		LoginClosed(host), PostgresAway([]string{host}), PostgresBack(),
 		SecretExpiring("inside", now.AddDate(0, 0, 20)), LinkMissing(host, host+".example.net:9311", []string{"eu-west"}),
 		DestinationFailing("on-call"), OutageMissed(missed, []string{"on-call"}, time.UTC),

@@ -65,7 +65,7 @@ func (r IdleRegion) Ticket() Notification {
 	case vote.BadClock:
 		problem, action = "has a wrong clock", "Run `timedatectl` there."
 	case vote.Starved:
-		problem, action = "is overloaded", "Check its CPU and memory."
+		problem, action = "is overloaded, or its network is very slow", "Check its CPU, memory and network."
 	}
 
 	isUnreached := r.Reason == vote.ControlFails || r.Reason == vote.PortsClosed
@@ -183,6 +183,24 @@ func LoginClosed(host string) Notification {
 			"Put it into that host's configuration directory, and reload the service there. Alerts are still sent.")
 }
 
+// PortNotOpened returns a clause about the port of a setting such as http.metrics_listen. why is the system's error.
+func PortNotOpened(setting, why string) string {
+	return "the port of " + setting + " cannot be opened (" + why + ")"
+}
+
+// PortAdvice says what to do about such a port.
+const PortAdvice = "Check that the host has that address, and that the port is free"
+
+// CannotListen is about a host that runs without some optional HTTP ports. faults are from PortNotOpened.
+func CannotListen(host string, faults []string) Notification {
+	return monitorTicket("A monitor host cannot open a port: "+host,
+		"The monitor host "+host+" cannot open one of its HTTP ports.",
+		asSentence(PortAdvice),
+		asSentence(strings.Join(faults, ", and ")),
+		"If the address belongs to a VPN, check that the VPN is up. The host tries again every few seconds, "+
+			"so it needs no restart. Mail is still being tested, and alerts are still sent.")
+}
+
 // ConfigRefused is about a host that cannot run the newest configuration. why is what the host says.
 func ConfigRefused(host, why string) Notification {
 	return monitorTicket("A monitor host has an old configuration: "+host,
@@ -272,6 +290,7 @@ var monitorEndings = map[api.SubjectKind]string{
 	"unjournaled":   "The monitor host %s can write its database again, or was removed.",
 	"slow-host":     "The monitor host %s is working at its usual speed again, or was removed.",
 	"closed-port":   "The monitor host %s is receiving mail again, or no longer needs to.",
+	"cannot-listen": "The monitor host %s has opened all its HTTP ports, or no longer needs them.",
 	"reload-failed": "The monitor host %s is running the newest configuration, or was removed.",
 	"duplicate-key": "Only one process is using the key of %s now, or that host was removed.",
 	"credential":    "The secret %s was renewed or removed.",

@@ -208,6 +208,7 @@ func (n *Node) sendReport(now time.Time) {
 		upkeep := n.Upkeep()
 		r.Expiring = upkeep.Expiring
 		r.HasDamagedFile = upkeep.HasDamagedFile
+		r.ClosedPorts = upkeep.ClosedPorts
 	}
 	for _, j := range n.jobs {
 		if j.FillReport != nil {

@@ -75,6 +75,7 @@ type Config struct {
 type Upkeep struct {
 	Expiring       []wire.Credential
 	HasDamagedFile bool
+	ClosedPorts    []wire.ClosedPort
 }
 
 // Job connects an agent or a coordinator to its node. The node holds no lock while it calls these

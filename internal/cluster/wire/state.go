@@ -11,6 +11,7 @@ import (
 
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
+	"mailquorum/probes"
 )
 
 // NodeState is what a node regularly reports to the others. Only agents have observations. A coordinator reports
@@ -40,6 +41,8 @@ type NodeState struct {
 	HasDamagedFile bool `cbor:"30,keyasint,omitempty"` // a damaged database was replaced, and is still on its disk
 
 	IsPostgresAway bool `cbor:"31,keyasint,omitempty"` // it cannot save its history in PostgreSQL
+
+	ClosedPorts []ClosedPort `cbor:"32,keyasint,omitempty"` // see ListClosedPorts
 
 	Revision uint64   `cbor:"16,keyasint,omitempty"` // of the sender's observation.Feed
 	Batches  []Batch  `cbor:"17,keyasint,omitempty"` // see AddObservations
@@ -82,6 +85,23 @@ func (r NodeState) ExpiringCredentials() (out []Credential) {
 	for _, c := range r.Expiring[:min(len(r.Expiring), MaxExpiring)] {
 		c.Secret = clip(c.Secret, 2*roster.MaxName+1) // ACCOUNT.REGION
 		out = append(out, c)
+	}
+	return out
+}
+
+// ClosedPort is an optional HTTP port that a node cannot open.
+type ClosedPort struct {
+	Setting string `cbor:"1,keyasint"` // such as "http.metrics_listen"
+	Reason  string `cbor:"2,keyasint"` // the system's error, with the address
+	Since   int64  `cbor:"3,keyasint"` // Unix seconds
+}
+
+// ListClosedPorts returns ClosedPorts so that it is safe to show.
+func (r NodeState) ListClosedPorts() (out []ClosedPort) {
+	const optionalPorts = 3
+	for _, p := range r.ClosedPorts[:min(len(r.ClosedPorts), optionalPorts)] {
+		since := min(max(p.Since, 0), 1<<37) // JSON cannot encode years beyond 9999
+		out = append(out, ClosedPort{clip(p.Setting, roster.MaxName), probes.Clean(p.Reason), since})
 	}
 	return out
 }
