@@ -7,7 +7,7 @@ export CGO_ENABLED ?= 0
 export RAPID_SEED ?= 1
 
 .PHONY: help go-version build package demo test stories race lint integration integration-install release-check cluster healthy-month race-all \
-	exim postgres prometheus oauth partitions truth-table timing turns filters imap-proxy postgrey powershell packaging vulnerabilities browser soak crash powercut bench bench-crowd bench-mesh bench-real fuzz search planted sim examples clean
+	exim postgres prometheus oauth partitions truth-table timing resolvers turns filters imap-proxy postgrey powershell packaging vulnerabilities browser soak crash powercut bench bench-crowd bench-mesh bench-real fuzz search planted sim examples clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -67,6 +67,7 @@ OAUTH = TestRealOAuth
 PARTITIONS = TestPartitions|TestBehindAProxy
 TRUTH_TABLE = TestTruthTable|TestOurOwnEnds
 TIMING = TestDefaultTiming|TestATenthBounces
+RESOLVERS = TestSilentResolvers
 TURNS = TestThirtyDomains
 FILTERS = TestSpamFilters|TestRspamdGreylistsOurPDF
 POSTGREY = TestPostgreyOnTheFirstDay
@@ -78,9 +79,9 @@ integration-install:
 	$(LAB)/host.sh install
 
 integration: integration-install ## play outages and kills on real servers, and the package on three hosts (Debian and root: installs Postfix, Dovecot, dnsmasq and nftables, and a small Debian into /var/cache/mailquorum-test)
-	$(REAL) -skip '^($(EXIM)|$(POSTGRES)|$(PROMETHEUS)|$(OAUTH)|$(PARTITIONS)|$(TRUTH_TABLE)|$(TIMING)|$(TURNS)|$(FILTERS)|$(IMAP_PROXY)|$(POSTGREY)|$(PACKAGING)|TestSoak|TestCrowd)$$'
+	$(REAL) -skip '^($(EXIM)|$(POSTGRES)|$(PROMETHEUS)|$(OAUTH)|$(PARTITIONS)|$(TRUTH_TABLE)|$(TIMING)|$(RESOLVERS)|$(TURNS)|$(FILTERS)|$(IMAP_PROXY)|$(POSTGREY)|$(PACKAGING)|TestSoak|TestCrowd)$$'
 
-RELEASE_CHECKS = demo cluster race-all exim postgres prometheus oauth partitions truth-table timing turns filters imap-proxy postgrey powershell packaging vulnerabilities browser crash powercut soak search fuzz planted sim
+RELEASE_CHECKS = demo cluster race-all exim postgres prometheus oauth partitions truth-table timing resolvers turns filters imap-proxy postgrey powershell packaging vulnerabilities browser crash powercut soak search fuzz planted sim
 release-check: ## run all that the gate (.ci/run) leaves out, even after a failure (hours; Debian and root); each part is a target too
 	$(MAKE) -j1 --keep-going $(RELEASE_CHECKS)
 
@@ -124,6 +125,9 @@ truth-table: integration-install ## break each provider on a domain's path on re
 
 timing: integration-install ## play a held queue, a tenth bounced and faults of the hosts on real servers, with default settings (up to three hours)
 	$(REAL) -timeout 4h -run '^($(TIMING))$$'
+
+resolvers: integration-install ## set up three hosts whose first two resolvers are silent, and play an outage (about a quarter of an hour)
+	$(REAL) -run '^($(RESOLVERS))$$'
 
 turns: integration-install ## let 100 domains take turns in virtual time, and 30 on real servers
 	$(GO) test -timeout $(HANG) ./tests/cluster -run TestDomainsTakeTurns -customers 100

@@ -29,6 +29,7 @@ type cloud struct {
 	*host
 	dropped, refused []string // ports, or host:port
 	tenant           *graphtest.Tenant
+	internet         *memnet.Network
 	mockdns.Resolver
 }
 
@@ -49,6 +50,7 @@ func inCloud(t *testing.T, test func(c *cloud)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cloud{host: &host{world: &world{T: t}, name: "eu", file: "mailquorum.yaml"}, tenant: graphtest.NewTenant()}
 		internet := memnet.NewNetwork()
+		c.internet = internet
 		const mail = "smtp.fastmail.com"
 		names := []string{mail, "imap.fastmail.com", "smtp.sendgrid.net", ownServer}
 

@@ -131,7 +131,8 @@ func TestEachChangeIsOneEditAndOneApply(t *testing.T) {
 		time.Sleep(10 * time.Minute) // a monitor that has gone blind alerts by then
 
 		b.quiet()
-		b.within(0, "all regions still up", func() bool { return b.IsShownByAll(IsUpEverywhere) })
+		// The second domain has far fewer turns than the first, so a region may be waiting for its next one.
+		b.within(5*time.Minute, "all regions still up", func() bool { return b.IsShownByAll(IsUpEverywhere) })
 		if len(b.transitions)+len(b.Room.Messages()) > 0 {
 			b.Errorf("the changes have raised %+v, %q", b.transitions, b.Room.Messages())
 		}

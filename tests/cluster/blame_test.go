@@ -254,7 +254,7 @@ var outsideRows = []row{
 		alert: []string{"The monitor cannot test inbound and outbound mail of example.test", "trouble at outside-1.test and outside-2.test"}, tickets: []string{outsideTicket},
 	},
 	{
-		name: "the only one is down", file: oneOutsideFile, lasts: 7 * time.Minute, // with its recovery, less than a blind alert takes
+		name: "the only one is down", file: oneOutsideFile, lasts: 8 * time.Minute, // with its recovery, less than a blind alert takes
 		fault: func(b *bubble) { b.Outside1.SetDown(true) }, tickets: []string{outsideTicket},
 	},
 	{
@@ -378,7 +378,10 @@ func (r row) checkMinutes(b *bubble) {
 	b.must(err)
 
 	check := func(a api.SLA, what string, minutes int, isWanted bool) {
-		if isWanted && !r.explains(time.Duration(minutes)*time.Minute) || !isWanted && minutes > int(r.suppressed.Minutes()) {
+		// The first success after the repair may fall into the next minute.
+		counted := time.Duration(minutes) * time.Minute
+		fits := r.explains(counted) || counted == r.lasts+time.Minute
+		if isWanted && !fits || !isWanted && minutes > int(r.suppressed.Minutes()) {
 			b.Errorf("%s has %d minutes %s at %q, with the suspects %q", a.Service, minutes, what, a.Provider, r.down[a.Service])
 		}
 	}

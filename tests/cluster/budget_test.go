@@ -101,7 +101,7 @@ func TestManyRoutesDoNotPushAProviderOver(t *testing.T) {
 			b.Error("Microsoft 365 would throttle the account")
 		}
 		if alerts := b.Pager.Incidents(); len(alerts) != 1 {
-			b.Errorf("%d alerts", len(alerts))
+			b.Errorf("the alerts are %+v, want one", alerts)
 		}
 	})
 }

@@ -18,8 +18,9 @@ import (
 var dayCount = flag.Int("days", 1, "how many random days TestSearchDays and TestSearchCommands play")
 
 // TestSearchDays plays random days with the README's file and the default timing. A day has three
-// troubles in a row: faults of the providers, faults of our own, and both at once. The checks are in
-// day_checks_test.go. It prints a failing day, for use in testdata/days.
+// troubles in a row: faults of the providers, faults of our own, and both at once. Four days of five have
+// a slow neighbour. The checks are in day_checks_test.go.
+// It prints a failing day, for use in testdata/days.
 //
 // The seed fixes the faults and their times. Keys and the order of goroutines differ from run to run.
 func TestSearchDays(t *testing.T) {
@@ -77,6 +78,7 @@ func drawDoubtfulDay(seed uint64, fault [2]string) []string {
 	}
 
 	addOutage(p.end + p.between(time.Minute, 20*time.Minute))
+	p.addSlowNeighbour(seed)
 	return p.listLines()
 }
 
@@ -123,7 +125,25 @@ func drawDay(seed uint64) []string {
 	for range 3 {
 		p.addTrouble(p.end + p.between(time.Minute, 12*time.Minute))
 	}
+	p.addSlowNeighbour(seed)
 	return p.listLines()
+}
+
+// addSlowNeighbour makes one kind of neighbour slow early in the day, in half of the cases as slow as is allowed. The
+// kinds take turns by the seed. The day then ends with a reload and a host that is off, so that there is a ticket to send.
+func (p *dayPlan) addSlowNeighbour(seed uint64) {
+	i := int(seed % uint64(len(slowNeighbours)+1))
+	if i == 0 {
+		return
+	}
+
+	n := slowNeighbours[i-1]
+	takes := min(n.limit, n.limit/3+time.Duration(p.Int64N(int64(n.limit*4/3)))).Round(10 * time.Millisecond)
+	line := fmt.Sprint("slow ", n.kind, " ", takes, " ", p.oneOf("all", p.oneOf(n.places...)))
+	p.events = append(p.events, plannedEvent{p.between(0, 10*time.Minute), line}, plannedEvent{p.end + time.Minute, "apply"})
+
+	region := p.oneOf(allRegions...)
+	p.add(p.end+2*time.Minute, ticketLimit, "crash "+region, "start "+region)
 }
 
 func (p *dayPlan) listLines() (lines []string) {

@@ -17,8 +17,10 @@ import (
 )
 
 // dayFile is the README's file without its controls. Their handshakes would take half of the CPU time, and
-// no fault of a day makes them fail.
-var dayFile = edited(relayFile, `controls: ["tls://control-1.test", "tls://control-2.test", "tls://control-3.test"]`+"\n", "")
+// no fault of a day makes them fail. Tickets go to a chat room and by mail.
+var dayFile = edited(relayFile, `controls: ["tls://control-1.test", "tls://control-2.test", "tls://control-3.test"]`+"\n", "",
+	"destinations:\n", "destinations:\n  tickets: {type: mail, to: spare@outside-1.test}\n",
+	"ticket: [room]", "ticket: [room, tickets]")
 
 var allServices = []string{Inbound, Outbound, Internal}
 
@@ -45,6 +47,9 @@ var allServices = []string{Inbound, Outbound, Internal}
 //	plan REGION 50         likewise so many windows in the weeks to come
 //	announce REGION 300    likewise so many announcements, and their ends
 //	resume REGION          ends the newest window
+//	slow lookups 5s REGION from now on; also "round-trips". REGION may be "all", which includes the laptop
+//	slow submissions 5s AT at the relay, the tenant or "all"
+//	slow destinations 5s   the pager and the chat room answer that late
 //	wait 1m0s              looks at the API meanwhile
 //
 // Each fault must be repaired before the last line.
@@ -79,6 +84,7 @@ func playDay(t *testing.T, lines []string, again string) {
 		}
 		d.awaitCalm()
 		d.checkNobodyIsWokenInVain()
+		d.checkTickets()
 		if d.windows == nil {
 			d.checkAll()
 		} else {
@@ -127,6 +133,10 @@ func (d *dayTale) do(line string) {
 		d.reload()
 	case "maintenance", "silence", "plan", "announce", "resume":
 		d.command(f[0], f[1], f[2])
+	case "slow":
+		takes, err := time.ParseDuration(f[2])
+		d.must(err)
+		d.slowDown(f[1], takes, f[3])
 	case "wait":
 		lasts, err := time.ParseDuration(f[1])
 		d.must(err)

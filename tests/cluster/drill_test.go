@@ -21,14 +21,21 @@ func TestADrillAlertsTheDomainsTeamFromEachCoordinator(t *testing.T) {
 		"destinations:\n", "destinations:\n  other-team: {type: pagerduty, url: \"https://other-team.pager.test\"}\n")
 
 	inBubble(t, file, func(b *bubble) {
+		b.SetDestinationTime(SlowestAnswer)
 		drill := func() (results []string) {
 			c := b.coordinator("eu-west")
 			r, err := c.AddRemark(api.Remark{Kind: api.Drill, Author: "ann", Services: []string{Internal}, Until: time.Now().Add(time.Minute)})
 			b.must(err)
-			time.Sleep(3 * time.Minute) // as long as the command waits
 
-			all, err := c.DrillResults(r.ID)
-			b.must(err)
+			var all []api.DrillResult
+			for range 4 * 60 { // as often as the command asks
+				time.Sleep(time.Second)
+				all, err = c.DrillResults(r.ID)
+				b.must(err)
+				if strings.Contains(fmt.Sprint(all), string(api.NotAccepted)) {
+					b.Fatalf("a pager that is only slow is called refusing: %v", all)
+				}
+			}
 			for _, result := range all {
 				results = append(results, fmt.Sprint(result))
 			}

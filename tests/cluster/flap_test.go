@@ -3,9 +3,10 @@
 package cluster
 
 import (
-	"reflect"
 	"testing"
 	"time"
+
+	gocmp "github.com/google/go-cmp/cmp"
 
 	"mailquorum/internal/api"
 	"mailquorum/tests/fake/mailsim"
@@ -71,8 +72,8 @@ func TestADNSFaultAfterAnOutageLeavesThatAlone(t *testing.T) {
 		b.within(4*time.Minute, "resolve", func() bool { return !b.Pager.Incidents()[1].Open() })
 
 		for _, region := range allRegions {
-			if after := first(region); before.State != api.IncidentClosed || !reflect.DeepEqual(before, after) {
-				b.Errorf("the first incident was\n%+v\nand at %s it is now\n%+v", before, region, after)
+			if after := first(region); before.State != api.IncidentClosed || !gocmp.Equal(before, after) {
+				b.Errorf("the first incident was %s, and at %s it has changed:\n%s", before.State, region, gocmp.Diff(before, after))
 			}
 		}
 	})

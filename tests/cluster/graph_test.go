@@ -47,6 +47,15 @@ type graphFront struct {
 
 // inGraphBubble is like inBubble, for graphFile.
 func inGraphBubble(t *testing.T, tale func(*bubble, *graphFront)) {
+	inGraphWorld(t, func(b *bubble, g *graphFront) {
+		b.startCluster()
+		time.Sleep(3 * time.Minute)
+		tale(b, g)
+	})
+}
+
+// inGraphWorld is like inWorld, for graphFile.
+func inGraphWorld(t *testing.T, tale func(*bubble, *graphFront)) {
 	skipIfShort(t)
 	inWorld(t, graphFile, func(b *bubble) {
 		root := graphtest.NewTenant()
@@ -64,8 +73,6 @@ func inGraphBubble(t *testing.T, tale func(*bubble, *graphFront)) {
 		defer cancel()
 
 		b.writeSecret("inside", graphtest.ClientSecret)
-		b.startCluster()
-		time.Sleep(3 * time.Minute)
 		tale(b, g)
 	})
 }

@@ -24,15 +24,16 @@ import (
 )
 
 // Host is a machine of the world, on which the daemon and the commands can run. Only Parts and
-// SetClockOffset are safe for concurrent use.
+// the methods that begin with Set are safe for concurrent use.
 type Host struct {
 	setup.Host
 	Name string // on the network: NAME.monitor.test
 
-	world  *World
-	region string
-	offset atomic.Int64 // of its clock, in nanoseconds
-	stop   func() error // nil while the daemon is stopped
+	world      *World
+	region     string
+	offset     atomic.Int64 // of its clock, in nanoseconds
+	lookupTime atomic.Int64 // in nanoseconds
+	stop       func() error // nil while the daemon is stopped
 
 	mu    sync.Mutex
 	parts daemon.Parts
@@ -43,7 +44,10 @@ type Host struct {
 func (w *World) NewHost(name string) *Host {
 	dir := filepath.Join(w.opt.Dir, name)
 	files := setup.Host{File: filepath.Join(dir, config.FileName), State: filepath.Join(dir, "state"), Speed: w.opt.Speed}
-	return &Host{Host: files, Name: name + ".monitor.test", world: w, region: name}
+	h := &Host{Host: files, Name: name + ".monitor.test", world: w, region: name}
+	h.SetRoundTrip(2 * cmp.Or(w.delays.OneWay[name], w.delays.OneWay[""]))
+	h.SetLookupTime(w.delays.Lookup)
+	return h
 }
 
 // WriteConfig writes the file, and the first value of each secret that the world knows.
@@ -73,9 +77,13 @@ func (h *Host) Network() daemon.Network {
 	return daemon.Network{
 		Listen: func(address string) (net.Listener, error) { return w.Network.Listen(h.qualify(address)) },
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			name, _, _ := net.SplitHostPort(address)
+			if err := h.awaitLookup(ctx, name); err != nil {
+				return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+			}
 			return dial(ctx, network, h.qualify(address))
 		},
-		RootCAs: w.CA.CertPool(), Resolver: w.DNS,
+		RootCAs: w.CA.CertPool(), Resolver: hostResolver{h},
 	}
 }
 

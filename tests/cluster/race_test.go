@@ -20,7 +20,10 @@ func TestAnOutageHasNoRaces(t *testing.T) {
 	timing := fmt.Sprintf("interval: %v\ndeadline: %v\n", roster.DefaultInterval/factor, roster.DefaultDeadline/factor)
 	file := strings.NewReplacer("for: 2m", "for: 6s", "{username:", "{daily_limit: 0, username:").Replace(ReadmeFile) + timing
 
-	w, err := NewWorld(Options{Dir: t.TempDir(), File: file, Transit: time.Second / factor, Speed: factor, Version: "test"})
+	w, err := NewWorld(Options{
+		Dir: t.TempDir(), File: file, Transit: time.Second / factor, Speed: factor, Version: "test",
+		NoDistance: "it runs in real time, with times so short that healthy mail would be late at any distance",
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

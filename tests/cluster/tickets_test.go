@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/emersion/go-imap/v2"
 	"golang.org/x/crypto/bcrypt"
 
 	"mailquorum/daemon"
@@ -280,23 +282,71 @@ func TestTheReceiversExpiringCertificateIsOneTicket(t *testing.T) {
 	})
 }
 
+// writeLoginFiles gives each host a web.yml, with a certificate for 90 days.
+func (b *bubble) writeLoginFiles() {
+	hash, err := bcrypt.GenerateFromPassword([]byte("sesame"), bcrypt.MinCost)
+	b.must(err)
+	for region, h := range b.Hosts {
+		const login = "{basic_auth_users: {ann: %q}, tls_server_config: {cert_file: web.pem, key_file: web.pem}}"
+		b.must(os.MkdirAll(h.ConfigPath(), 0o700))
+		b.must(os.WriteFile(h.ConfigPath(setup.LoginFile), fmt.Appendf(nil, login, hash), 0o600))
+		b.issueLoginCert(region, 90)
+	}
+}
+
+func (b *bubble) issueLoginCert(region string, days time.Duration) {
+	text := b.encodeCert(b.CA.LeafUntil(time.Now().Add(days*24*time.Hour+20*time.Minute), "login"))
+	b.must(os.WriteFile(b.Hosts[region].ConfigPath("web.pem"), []byte(text), 0o600))
+}
+
+// A host starts while it cannot open any of its optional ports.
+func TestClosedOptionalPortsAreOneTicket(t *testing.T) {
+	inBubble(t, ticketsFile, func(b *bubble) {
+		const closed = "warning: The monitor host eu-west cannot open one of its HTTP ports"
+		addresses := []string{":9311", ":9312", ":9313"}
+		b.writeLoginFiles()
+		b.edit("domains:", `http: {login_listen: ":9311", public_listen: ":9312", metrics_listen: ":9313", url: "https://monitor.test"}`+"\ndomains:")
+		b.apply()
+
+		h := b.Hosts["eu-west"]
+		b.must(h.Stop())
+		var squatters []net.Listener
+		for _, address := range append(addresses, ":9314") {
+			l, err := h.Network().Listen(address)
+			b.must(err)
+			squatters = append(squatters, l)
+		}
+		h.Start()
+		b.awaitAllUp()
+		b.awaitTickets(closed)
+		if troubles := b.nodeIn("us-east", "eu-west").Troubles; len(troubles) != len(addresses) {
+			b.Errorf("the status shows %+v, want one trouble for each port", troubles)
+		}
+
+		b.edit(":9313", ":9314")
+		if why := b.regionIn(b.applyPartly(), "eu-west").Problem; !strings.Contains(why, "http.metrics_listen") {
+			b.Errorf("a change to a port that is taken gives the problem %q, want it refused", why)
+		}
+		b.edit(":9314", ":9313")
+		b.apply() // the ports that were closed before do not stand in its way
+
+		for _, l := range squatters {
+			b.must(l.Close())
+		}
+		b.awaitTickets(closed, "resolved: The monitor host eu-west has opened all its HTTP ports")
+		for _, address := range addresses {
+			b.must(setup.TryPort(b.Context(), h.Network().Dial, address))
+		}
+		b.quiet()
+	})
+}
+
 // An ACME client renews the file without a reload.
 func TestTheLoginsExpiringCertificateIsOneTicket(t *testing.T) {
 	inBubble(t, ticketsFile, func(b *bubble) {
 		const expires = "warning: The certificate of the login at us-east is valid only until 2000-01-29"
-		hash, err := bcrypt.GenerateFromPassword([]byte("sesame"), bcrypt.MinCost)
-		b.must(err)
-		issue := func(region string, days time.Duration) {
-			text := b.encodeCert(b.CA.LeafUntil(time.Now().Add(days*24*time.Hour+20*time.Minute), "login"))
-			b.must(os.WriteFile(b.Hosts[region].ConfigPath("web.pem"), []byte(text), 0o600))
-		}
-		for region, h := range b.Hosts {
-			const login = "{basic_auth_users: {ann: %q}, tls_server_config: {cert_file: web.pem, key_file: web.pem}}"
-			b.must(os.MkdirAll(h.ConfigPath(), 0o700))
-			b.must(os.WriteFile(h.ConfigPath(setup.LoginFile), fmt.Appendf(nil, login, hash), 0o600))
-			issue(region, 90)
-		}
-		issue("us-east", 28)
+		b.writeLoginFiles()
+		b.issueLoginCert("us-east", 28)
 		b.edit("domains:", `http: {login_listen: ":9311", url: "https://monitor.test"}`+"\ndomains:")
 		b.apply()
 
@@ -306,7 +356,7 @@ func TestTheLoginsExpiringCertificateIsOneTicket(t *testing.T) {
 		}
 		b.awaitTickets(expires)
 
-		issue("us-east", 90)
+		b.issueLoginCert("us-east", 90)
 		b.awaitTickets(expires, "resolved: The certificate of the login at us-east was renewed")
 		b.quiet()
 	})
@@ -394,5 +444,45 @@ func TestAPagerThatRefusesAndTheOutageThatItMissedAreTickets(t *testing.T) {
 		b.Gateway.Set(mailsim.Hold)
 		b.within(6*time.Minute, "alert", func() bool { return len(b.Pager.Incidents()) == 1 })
 		b.awaitTickets(refuses, missed, "resolved: Notifications to on-call are no longer failing")
+	})
+}
+
+// In the first week's trial there is no pager, so this mail is all that anybody gets.
+func TestTheRelayMailsTheTicketAboutARefusedPassword(t *testing.T) {
+	inBubble(t, edited(ReadmeFile, "page: [on-call], ", ""), func(b *bubble) {
+		b.changePassword(true)
+		b.Tenant.CutIMAP()
+		b.within(15*time.Minute, "the ticket", func() bool { return strings.Contains(fmt.Sprint(b.tickets()), "password") })
+	})
+}
+
+func TestAMailboxThatCannotBeReadStillMailsItsTicket(t *testing.T) {
+	skipIfShort(t)
+	inWorld(t, ticketsFile, func(b *bubble) {
+		b.startAlone(ticketsFile)
+		b.refuseIMAP(imap.ResponseCodeAuthenticationFailed, "IMAP is turned off for this user")
+		b.within(15*time.Minute, "the ticket", func() bool { return len(b.tickets()) > 0 })
+	})
+}
+
+// The relay hangs only for the address of the tickets, so its test messages give no warning.
+func TestATicketGoesAroundAnAccountThatHangs(t *testing.T) {
+	inBubble(t, ReadmeFile, func(b *bubble) {
+		b.Relay.Set(mailsim.RcptDelay(time.Minute), "spare@outside-1.test")
+		b.kill("eu-west")
+		b.awaitTickets("The monitor host eu-west has not reported")
+	})
+}
+
+func TestAChatRoomThatNeverAnswersGetsNoFlood(t *testing.T) {
+	inBubble(t, smallFile, func(b *bubble) {
+		b.SetDestinationTime(time.Hour)
+		b.kill("eu-west")
+		time.Sleep(66 * time.Minute)
+		n := b.countMessages("The monitor host eu-west has not reported")
+		b.Logf("%d copies", n)
+		if n < 5 || n > 20 {
+			b.Errorf("copies of the ticket in its first hour = %d, want 5 to 20", n)
+		}
 	})
 }

@@ -6,6 +6,7 @@
 //	customers.go the tenant's further domains
 //	world.go     the file, and the servers of destinations and controls
 //	host.go      a host with its directories and its daemon
+//	distance.go  how far apart they all are, and how long they take to answer
 //	await.go     waiting for what the coordinators show
 //	actions.go   the faults that a user of the demo can cause
 //	mailsim      a mail provider; pagersim, the stand-in for PagerDuty; memnet, the network
@@ -24,6 +25,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mailquorum/coordinator"
@@ -108,6 +110,9 @@ type Options struct {
 	Speed   int           // see roster.Timing.Speed
 	Version string        // of the program
 
+	// NoDistance is the reason why everything in this world must answer at once. If it is empty, UsualDelays apply.
+	NoDistance string
+
 	Log     io.Writer                                  // of all daemons and commands; nil: none
 	Observe func(region string, n incident.Transition) // each decision of a coordinator; may be nil
 	Buttons []web.Button                               // on the status pages
@@ -128,8 +133,10 @@ type World struct {
 	Laptop *Host            // has the file, its secrets and the signing key, and runs no daemon
 	Hosts  map[string]*Host // by region
 
-	opt     Options
-	servers []*http.Server
+	opt             Options
+	servers         []*http.Server
+	delays          Delays       // with which the world and each new host begin
+	destinationTime atomic.Int64 // in nanoseconds
 }
 
 // NewWorld starts all but the monitor, and writes the file and its secrets on the laptop. Close ends it.
@@ -147,6 +154,11 @@ func NewWorld(opt Options) (*World, error) {
 		Hosts:     map[string]*Host{},
 		opt:       opt,
 	}
+	if opt.NoDistance == "" {
+		w.delays = UsualDelays
+	}
+	w.SetSubmissionTime(w.delays.Submission, internet.servers...)
+	w.SetDestinationTime(w.delays.Destination)
 	w.Laptop = w.NewHost("laptop")
 
 	errs := []error{w.Laptop.WriteConfig(opt.File)}
@@ -160,7 +172,7 @@ func NewWorld(opt Options) (*World, error) {
 		"control-2.test":        http.NotFoundHandler(),
 		"control-3.test":        http.NotFoundHandler(),
 	} {
-		errs = append(errs, w.serveHTTPS(host, h))
+		errs = append(errs, w.serveHTTPS(host, w.answerLate(h)))
 	}
 
 	if err := errors.Join(errs...); err != nil {
@@ -251,8 +263,14 @@ func (w *World) Close() error {
 
 // Room is the incoming webhook of a chat room. It is safe for concurrent use.
 type Room struct {
-	mu       sync.Mutex
-	messages []string
+	mu    sync.Mutex
+	posts []Post
+}
+
+// Post is a message in a chat room.
+type Post struct {
+	At   time.Time
+	Text string // see Room.Messages
 }
 
 // ServeHTTP takes a message in Slack's format.
@@ -269,13 +287,21 @@ func (r *Room) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	details := message.Attachments[0]
-	r.messages = append(r.messages, details.Footer+": "+message.Text+"\n"+details.Text)
+	r.posts = append(r.posts, Post{time.Now(), details.Footer + ": " + message.Text + "\n" + details.Text})
 }
 
 // Messages returns the texts so far, oldest first. Each begins with its status, as in "update, critical: ", and has its
 // title, its summary and each paragraph on a line of its own.
-func (r *Room) Messages() []string {
+func (r *Room) Messages() (texts []string) {
+	for _, p := range r.Posts() {
+		texts = append(texts, p.Text)
+	}
+	return texts
+}
+
+// Posts returns the messages so far, oldest first.
+func (r *Room) Posts() []Post {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Clone(r.messages)
+	return slices.Clone(r.posts)
 }

@@ -147,3 +147,24 @@ func (p *Provider) modeLocked(selectors ...string) Mode {
 	}
 	return p.all
 }
+
+// ReplyTimes are how long a provider keeps its own users waiting, in any mode. At first they are zero.
+type ReplyTimes struct {
+	Login time.Duration // in SMTP and IMAP
+
+	// Submission is for each message. Half of it passes at RCPT, and half when the message is already queued.
+	Submission time.Duration
+}
+
+// SetReplyTimes applies from the next command on, also in open sessions.
+func (p *Provider) SetReplyTimes(t ReplyTimes) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.replyTimes = t
+}
+
+func (p *Provider) currentReplyTimes() ReplyTimes {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.replyTimes
+}

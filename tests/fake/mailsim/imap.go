@@ -123,6 +123,7 @@ func (s *imapSession) Login(username, password string) error {
 		a.imapLogins.Add(1)
 	}
 
+	s.p.pause(s.p.currentReplyTimes().Login, nil)
 	if refusal := s.p.refusalOfIMAPLogin(); refusal != nil {
 		return refusal
 	}

@@ -73,8 +73,9 @@ type Provider struct {
 	mu             sync.Mutex
 	closed         bool
 	all            Mode
-	each           map[string]Mode      // by selector: see Set
-	transit        time.Duration        // healthy delivery delay
+	each           map[string]Mode // by selector: see Set
+	transit        time.Duration   // healthy delivery delay
+	replyTimes     ReplyTimes
 	suppressed     map[string]bool      // addresses
 	avoided        map[string]time.Time // until when, by host
 	hostBackoff    time.Duration

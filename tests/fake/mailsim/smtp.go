@@ -63,6 +63,7 @@ func (s *smtpSession) AuthMechanisms() []string {
 // Auth starts a SASL exchange.
 func (s *smtpSession) Auth(mech string) (sasl.Server, error) {
 	login := func(username, password string) error {
+		s.p.pause(s.p.currentReplyTimes().Login, nil)
 		a := s.p.authenticateUser(username, password)
 		if a == nil || s.p.isSMTPRefused() {
 			s.p.recordWrongLogin()
@@ -95,8 +96,16 @@ func (s *smtpSession) Mail(from string, opts *smtp.MailOptions) error {
 	return nil
 }
 
+// delaySubmission lets half of ReplyTimes.Submission pass, if a user has logged in.
+func (s *smtpSession) delaySubmission() {
+	if s.user != "" {
+		s.p.pause(s.p.currentReplyTimes().Submission/2, nil)
+	}
+}
+
 // Rcpt accepts a recipient, unless a fault applies.
 func (s *smtpSession) Rcpt(to string, _ *smtp.RcptOptions) error {
+	s.delaySubmission()
 	if ip := s.remoteIP(); s.p.isEgressBlocked(ip) {
 		busy := *errBusy
 		busy.Message += " " + ip
@@ -220,6 +229,7 @@ func (s *smtpSession) Data(r io.Reader) error {
 	}
 
 	id := s.p.enqueue(s.newMessage(raw), s.from, s.rcpts)
+	s.delaySubmission()
 	if answer == errCut {
 		netConn(s.c.Conn()).kill()
 	}

@@ -240,7 +240,7 @@ func (h *half) push(s segment) {
 	}
 
 	last := len(h.queue) - 1
-	canMerge := last >= 0 && !s.end && h.delay == 0
+	canMerge := last >= 0 && !s.end && (h.delay == 0 || h.queue[last].due.Equal(s.due))
 	if canMerge && h.queue[last].due.IsZero() == h.cut {
 		h.queue[last].data = append(h.queue[last].data, s.data...)
 	} else {

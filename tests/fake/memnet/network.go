@@ -28,6 +28,7 @@ type Network struct {
 	pipes     map[*pipe]struct{}
 	cut       map[pair]bool
 	delay     map[pair]time.Duration
+	distance  map[string]time.Duration // by host
 	isolated  map[string]bool
 	changed   chan struct{} // closed and replaced when a cut heals
 	port      int           // last ephemeral port
@@ -59,6 +60,7 @@ func NewNetwork() *Network {
 		pipes:     map[*pipe]struct{}{},
 		cut:       map[pair]bool{},
 		delay:     map[pair]time.Duration{},
+		distance:  map[string]time.Duration{},
 		isolated:  map[string]bool{},
 		changed:   make(chan struct{}),
 		port:      39999,
@@ -289,12 +291,26 @@ func (n *Network) Delay(a, b string, oneWay time.Duration) {
 	n.apply()
 }
 
+// SetDistance sets the least one-way latency between a host and all other hosts, for all later writes. Between two
+// hosts, the longest of their distances and their Delay counts.
+func (n *Network) SetDistance(host string, oneWay time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.distance[host] = oneWay
+	n.apply()
+}
+
 func (n *Network) isCut(a, b string) bool {
 	isIsolated := a != b && (n.isolated[a] || n.isolated[b])
 	return isIsolated || n.cut[sortedPair(a, b)]
 }
 
-func (n *Network) delayOf(a, b string) time.Duration { return n.delay[sortedPair(a, b)] }
+func (n *Network) delayOf(a, b string) time.Duration {
+	if a == b {
+		return 0
+	}
+	return max(n.delay[sortedPair(a, b)], n.distance[a], n.distance[b])
+}
 
 // apply applies the current cuts and delays to open connections and waiting dials.
 func (n *Network) apply() {
