@@ -88,7 +88,7 @@ release-check: ## run all that the gate (.ci/run) leaves out, even after a failu
 # Only a test that hangs may reach this limit. The clusters need half an hour of CPU, and a busy machine takes much longer.
 HANG = 3h
 cluster: ## play outages and attacks on whole clusters in virtual time, of which make test plays a few, and count false alerts; needs only Go
-	$(GO) test -timeout $(HANG) ./tests/cluster ./demo ./tests/sim/examples
+	$(GO) test -timeout $(HANG) ./tests/cluster ./cmd ./demo ./tests/sim/examples
 	$(GO) test -timeout $(HANG) -run TestOnGraph ./tests/outcomes
 
 healthy-month: ## count the false alerts of 30 healthy days on one host, through the daemon (a quarter of an hour of CPU)

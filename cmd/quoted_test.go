@@ -131,6 +131,13 @@ var troubles = map[string]func(s site){
 		s.awaitMessage("example.test and shop.test")
 		s.want("report support delivery/acme/1", "This text is about example.test. The incident also affected shop.test")
 	},
+	"the gateway leaves a backlog": func(s site) {
+		s.Gateway.Set(mailsim.Hold)
+		s.awaitMessage("example.test and shop.test")
+		s.Gateway.Set(mailsim.Normal)
+		s.awaitMessage("Backlog: ")
+		s.want("status", "New mail is arriving, but", "has closed with a backlog", "JST may still be waiting")
+	},
 	"the mailbox cannot be read": func(s site) {
 		s.must(s.Tenant.SetIMAPDown(true))
 		s.awaitMessage("cannot be read")
@@ -250,8 +257,8 @@ func TestTimesAreInTheZoneOfTheFile(t *testing.T) {
 		month := api.MonthOf(time.Now()).String()
 		outputs = append(outputs,
 			s.want("incidents", "JST"),
-			s.want("incidents show"+id, "JST", "When the incident opened:", " alerted     to "),
-			s.want("incidents ack"+id+" --at 1999-01-01T00:00:00Z", "1999-01-01 09:00 JST"),
+			s.want("incidents show"+id, "JST", "When the incident opened:", " alerted        to "),
+			s.want("incidents note"+id+" --provider-confirmed-at 1999-01-01T00:00:00Z", "1999-01-01 09:00 JST"),
 			s.want("report incident"+id, "JST", "Alert sent to "),
 			s.want("report sla example.test --month "+month, "JST"))
 

@@ -91,7 +91,7 @@ func writeStatus(w io.Writer, s api.Status, withRegions bool) {
 	s.Now = s.Now.In(api.LoadZone(s.Zone))
 	domains := s.Domains()
 	shown, rest := selectDomains(domains)
-	headline, _ := wording.StatusHeadline(domains, len(s.NotWatched) > 0)
+	headline, _ := wording.StatusHeadline(s, domains)
 
 	fmt.Fprintln(w, strings.TrimSpace(headline+". "+wording.MonitorProblem(s)))
 	fmt.Fprintf(w, "%s, seen by %s at %s\n", s.Cluster, s.Node, formatTime(s.Now, s.Now.Location()))
@@ -112,6 +112,10 @@ func writeStatus(w io.Writer, s api.Status, withRegions bool) {
 		writeServiceDetails(w, s, d, withRegions)
 	}
 	writeOpenIncidents(w, s, domains)
+	for _, in := range s.RecentBacklogs() {
+		fmt.Fprintf(w, "\n%s has closed with a backlog.\nConcerns: %s\n%s\n",
+			in.ID, wording.AffectedDomains(domains, in), wording.DescribeBacklog(in, s.Now))
+	}
 	writeSilences(w, domains, s)
 	writeAnnouncements(w, domains, s)
 	for _, l := range s.Orphaned {
@@ -219,6 +223,9 @@ func writeOpenIncidents(w io.Writer, s api.Status, domains []api.Domain) {
 	for _, in := range open {
 		fmt.Fprintf(w, "\n%s\nConcerns: %s\nTest messages: %s\n",
 			wording.Headline(in), wording.AffectedDomains(domains, in), wording.MailSummary(in.Tally))
+		if in.HasBacklog() {
+			fmt.Fprintln(w, wording.DescribeBacklog(in, s.Now))
+		}
 	}
 }
 

@@ -291,7 +291,7 @@ func TestReportsTellServicesAndLevelsApart(t *testing.T) {
 				"out was stuck from 00:00 to 00:06 (6 minutes).",
 				"| eu | in: not arrived | 2 | 2000-01-01 00:02:10 | 2000-01-01 00:03:10 |",
 				"| eu | out: not arrived | 6 | 2000-01-01 00:00:10 | 2000-01-01 00:05:10 |"},
-			nil, map[string]int{"in lost": 6, "out lost": 18},
+			nil, map[string]int{"in missing": 6, "out missing": 18},
 		},
 		"one down, one degraded": {
 			slowShows, [][2]vote.Reason{{vote.Slow, vote.Refused}},

@@ -83,7 +83,7 @@ func opinionLabel(r api.Region) string {
 }
 
 // collectIncident copies the numbers of a service's newest delivery incident. They outlast its
-// close, because only then does missing mail count as lost.
+// close, because its backlog may arrive much later.
 func collectIncident(set telemetry.SetGauge, service string, newestFirst []api.Incident) {
 	i := slices.IndexFunc(newestFirst, func(in api.Incident) bool {
 		return in.IsDelivery() && slices.Contains(in.Services, service)

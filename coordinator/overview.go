@@ -13,6 +13,7 @@ import (
 	"mailquorum/coordinator/records/history"
 	"mailquorum/internal/api"
 	"mailquorum/internal/decision/vote"
+	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
 )
@@ -86,7 +87,7 @@ func (c *Coordinator) withMail(st api.Status) api.Status {
 			g := &s.Regions[k]
 			g.Flow = mail.flows[g.Name]
 			addRecentMail(g, s.Path, recent[s.Name], api.DelayedAfter(s.Usual, c.node.Timing))
-			noteArrival(&s.Flow, g.LastArrival, g.Latency)
+			noteArrival(&s.Flow, g.LastSent, g.LastArrival, g.Latency)
 		}
 	}
 	return st
@@ -97,7 +98,7 @@ func addVotedMail(s *api.Service) {
 	for i := range s.Regions {
 		g := &s.Regions[i]
 		g.Flow = api.Flow{LastArrival: g.Vote.Arrived.UTC(), Usual: g.Vote.Usual}
-		noteArrival(&s.Flow, g.LastArrival, 0)
+		noteArrival(&s.Flow, g.LastArrival, g.LastArrival, 0)
 	}
 	s.Usual = votedUsual(s)
 }
@@ -145,7 +146,7 @@ func addRecentMail(g *api.Region, path *roster.Path, rows []history.Row, delayed
 			continue
 		}
 
-		fate := downtime.NewCanary(r.Region, r.Canary).Fate(delayedAfter, false)
+		fate := downtime.NewCanary(r.Region, r.Canary).Fate(delayedAfter, downtime.Watch{})
 		isRefused := !r.Outcome.IsAccepted() || r.Outcome == probes.Bounced
 		if !r.Confirm {
 			g.Recent = append(g.Recent, api.Canary{Sent: r.Sent, Fate: fate, Latency: r.Latency, QueueID: r.QueueID})
@@ -153,7 +154,7 @@ func addRecentMail(g *api.Region, path *roster.Path, rows []history.Row, delayed
 
 		switch {
 		case r.Outcome.HasArrived():
-			noteArrival(&g.Flow, r.Seen, r.Latency)
+			noteArrival(&g.Flow, r.Sent, r.Seen, r.Latency)
 		case r.Sent.Before(g.Vote.Since) || g.Vote.Since.IsZero():
 		case g.Vote.Reason == vote.Unreadable: // no submission explains that
 		case !g.Vote.Reason.IsDelay() && isRefused:
@@ -173,10 +174,10 @@ func describeAcceptance(path *roster.Path, r history.Row) string {
 	return fmt.Sprintf("%v (from %v)", r.Reply.String(), path.Providers[route.Crosses[0]])
 }
 
-func noteArrival(f *api.Flow, at time.Time, latency time.Duration) {
-	if !at.Before(f.LastArrival) {
-		f.LastArrival = at.UTC()
-		f.Latency = latency
+func noteArrival(f *api.Flow, sent, arrived time.Time, latency time.Duration) {
+	f.LastArrival = instant.Max(f.LastArrival, arrived.UTC())
+	if !sent.Before(f.LastSent) {
+		f.LastSent, f.Latency = sent.UTC(), latency
 	}
 }
 
@@ -225,7 +226,7 @@ func summarizeArrivals(arrived []downtime.Canary, step time.Duration) (f api.Flo
 	for at := arrived[0].Sent.Truncate(step); len(arrived) > 0; at = at.Add(step) {
 		n := 0
 		for ; n < len(arrived) && arrived[n].Sent.Before(at.Add(step)); n++ {
-			noteArrival(&f, arrived[n].Sent.Add(arrived[n].Latency), arrived[n].Latency)
+			noteArrival(&f, arrived[n].Sent, arrived[n].Sent.Add(arrived[n].Latency), arrived[n].Latency)
 		}
 
 		f.Samples = append(f.Samples, api.Sample{At: at.Add(step / 2), Latency: medianLatency(arrived[:n])})

@@ -37,7 +37,8 @@ func (c *Coordinator) SLA(period api.Period, domain string) ([]api.SLA, error) {
 // within a second. Unlike Report it does not count, so it never holds up the count that a resolve
 // awaits. All viewers share one reading, which is kept the longer the more canaries it has.
 func (c *Coordinator) ListMail(in api.Incident) (api.Report, bool) {
-	r := report.NewFindings(in).BuildReport(records.VotingRegions(c.records.Terms().RosterOf(in), in))
+	voters := records.VotingRegions(c.records.Terms().RosterOf(in), in)
+	r := report.NewFindings(in, report.Watch{}).BuildReport(voters)
 	if c.cfg.History == nil {
 		return r, false
 	}

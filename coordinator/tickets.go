@@ -7,23 +7,27 @@ import (
 	"mailquorum/coordinator/health"
 	"mailquorum/coordinator/notify"
 	"mailquorum/coordinator/records/store"
+	"mailquorum/internal/api"
 )
 
 // keepOpen is the Job.KeepUntil of an open ticket. It has no incident that would keep it in the outbox.
 var keepOpen = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// watchHealth opens and resolves the tickets about the monitor itself and about declared incidents, until ctx ends.
+// watchHealth opens and resolves the tickets about the monitor itself, backlogs and declared incidents, until ctx ends.
 func (c *Coordinator) watchHealth(ctx context.Context) {
 	nf := c.notifier
 	var tracker health.Tracker
 	runEvery(ctx, 2*nf.Node.Timing.Report, func(context.Context) {
 		now := time.Now()
+		mayHaveTicket := func(in api.Incident) bool {
+			return in.IsDelivery() && now.Sub(in.Closed) < 2*api.BacklogFollowedFor
+		}
 		view := health.View{
 			Self:      nf.Node.Name,
 			Roster:    nf.Node.Roster,
 			Receipts:  nf.Store.AllReceipts(),
 			Zone:      nf.Zone,
-			Incidents: nf.Store.Incidents(incidentsShown),
+			Incidents: nf.Store.IncidentsWith(incidentsShown, mayHaveTicket),
 
 			HasReadFeeds: c.feeds.HasRead,
 		}

@@ -140,8 +140,17 @@ func (s *story) playOutage(ctx context.Context) error {
 
 func (s *story) playRecovery(ctx context.Context) error {
 	s.printHeading("The gateway releases the mail")
-	s.w.Gateway.Release()
-	s.say("The gateway delivers its queue.")
+	s.w.Gateway.Drain(mailsim.OldestFirst(8 * time.Minute))
+	s.w.Gateway.Set(mailsim.Normal)
+	s.say("The gateway delivers new mail again, and slowly works off its queue.")
+	if err := pause(ctx, 4*time.Minute); err != nil {
+		return err
+	}
+	if err := cluster.Await(ctx, "the backlog shows", func() bool { return s.outage().HasBacklog() }); err != nil {
+		return err
+	}
+	s.say("The public view tells the users:")
+	s.quote(wording.JudgeLoss(s.outage(), time.Now().UTC()).Advice)
 
 	isResolved := func() bool { return !s.w.Pager.Incidents()[0].Open() }
 	if err := cluster.Await(ctx, "the alert is resolved", isResolved); err != nil {
@@ -152,8 +161,8 @@ func (s *story) playRecovery(ctx context.Context) error {
 	}
 	s.say("Mail is working again, and the alert is resolved.")
 
-	isCounted := func() bool { in := s.outage(); return in.Final && in.Mail.Sent > 0 && in.Mail.Lost == 0 }
-	if err := cluster.Await(ctx, "no test message is lost", isCounted); err != nil {
+	isCounted := func() bool { in := s.outage(); return in.Final && in.Mail.Sent > 0 && in.Mail.NotArrived() == 0 }
+	if err := cluster.Await(ctx, "all test messages have arrived", isCounted); err != nil {
 		return err
 	}
 	s.say("Test messages during the outage: %s.", wording.MailSummary(s.outage().Tally))

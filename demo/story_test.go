@@ -131,8 +131,9 @@ func (b *bubble) checkLegs() {
 		}
 
 		for _, kind := range kinds {
-			if s.Legs[kind].Round(time.Second) != time.Second {
-				b.Errorf("mail of %s spends %v at the providers, want 1 s at each", s.Name, s.Legs)
+			// A provider keeps a message for a second. The login and the round trips take about two more.
+			if leg := s.Legs[kind].Round(time.Second); leg < time.Second || leg > 4*time.Second {
+				b.Errorf("mail of %s spends %v at the providers, want 1 to 4 s at each", s.Name, s.Legs)
 			}
 		}
 	}

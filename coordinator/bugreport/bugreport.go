@@ -270,7 +270,7 @@ var ownEvents = []api.EventKind{
 // ownTickets are the tickets without an incident whose summary quotes neither a person nor a provider's notice.
 var ownTickets = []api.SubjectKind{
 	health.NoVote, health.NoLink, health.NoDisk, health.SlowHost, health.ClosedPort, health.NoListener,
-	health.OldConfig, health.DuplicateKey, health.Credential, health.Refusal, health.MissedOutage,
+	health.OldConfig, health.DuplicateKey, health.Credential, health.Refusal, health.MissedOutage, health.Backlog,
 }
 
 func (r *report) templateFuncs() template.FuncMap {

@@ -75,7 +75,7 @@ type Change struct {
 	Alert    api.AlertID
 	At       time.Time // when it was decided, here or by another coordinator
 	Text     wording.Notification
-	Incident api.Incident // of a missed outage that is opened
+	Incident api.Incident // of a missed outage that is opened, or of a backlog
 	Services []string     // whose teams get a ticket that is opened; nil: all
 	Link     string       // to the provider's notice, if there is one
 }
@@ -103,30 +103,26 @@ type Tracker struct {
 // Step returns the changes that the caller must put into its outbox before the next step.
 func (tr *Tracker) Step(now time.Time, v View, tickets []Ticket) []Change {
 	found := v.findCauses(now, tickets)
-	followed := tr.followTickets(now, found, tickets)
+	followed := tr.followTickets(now, v, found, tickets)
 	return append(followed, tr.openTickets(now, v.Roster.Cluster, found, tickets)...)
 }
 
 // followTickets resolves tickets, and takes over what other coordinators have decided. So a ticket
 // reaches each destination and ends, even if the coordinator that began it is gone.
-func (tr *Tracker) followTickets(now time.Time, found causes, tickets []Ticket) (changes []Change) {
+func (tr *Tracker) followTickets(now time.Time, v View, found causes, tickets []Ticket) (changes []Change) {
 	overSince := map[api.AlertID]time.Time{}
 	for _, t := range tickets {
-		subject := t.Alert.Subject
-		c, mayLast := found[subject]
-		resolve := Change{Action: store.Resolve, Alert: t.Alert, At: now, Text: describeEnding(subject)}
-
+		c, mayLast := found[t.Alert.Subject]
 		switch {
 		case !t.isOpen() && t.HasTrigger && !t.HasResolve:
-			resolve.At = t.Resolved
-			changes = append(changes, resolve)
+			changes = append(changes, v.resolve(t.Alert, t.Resolved))
 		case !t.isOpen():
 		case c.isKnown() && !t.HasTrigger:
 			changes = append(changes, c.trigger(t.Alert, t.Opened))
 		case !mayLast:
 			overSince[t.Alert] = earliest(tr.overSince[t.Alert], now)
 			if now.Sub(overSince[t.Alert]) >= resolveAfter {
-				changes = append(changes, resolve)
+				changes = append(changes, v.resolve(t.Alert, now))
 			}
 		}
 	}
@@ -154,7 +150,9 @@ func (tr *Tracker) openTickets(now time.Time, cluster string, found causes, tick
 		wrongSince[subject] = earliest(tr.wrongSince[subject], now)
 		alert := api.AlertID{Cluster: cluster, Subject: subject, Epoch: 1}
 		switch {
-		case now.Sub(wrongSince[subject]) < openAfter:
+		case now.Sub(wrongSince[subject]) < openAfter && !c.isDue:
+		case subject.Kind() == Backlog:
+			changes = append(changes, c.trigger(alert, now))
 		case subject.Kind() != Declared:
 			alert.Epoch = nextEpoch(now, lastEpoch[subject])
 			changes = append(changes, c.trigger(alert, now))

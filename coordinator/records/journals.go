@@ -24,12 +24,11 @@ import (
 )
 
 const (
-	fetchTimeout = 30 * time.Second   // for an agent's answer
-	trackedFor   = 7 * 24 * time.Hour // how long agents track a canary
+	fetchTimeout = 30 * time.Second // for an agent's answer
 
 	// maxEntryAge keeps an agent from rewriting the past. It allows for a canary that was tracked for a week, and whose
 	// region was then offline for another.
-	maxEntryAge = trackedFor + history.ResolvedAfter
+	maxEntryAge = roster.TrackedFor + history.ResolvedAfter
 
 	// These two count Timing.Upkeep.
 	calmPause = 5  // between two polls of a journal while all is calm
@@ -48,13 +47,14 @@ type replicator struct {
 	counting sync.Mutex               // keeps an older tally from replacing a newer one
 
 	rowsCounted atomic.Int64 // by all recounts
-	isCalm      atomic.Bool  // the last recount has found no open or recent incident
+	isCalm      atomic.Bool  // the last recount has found no open or recent incident, and no backlog
 	isFailing   atomic.Bool  // the history has failed to take canaries, and has not taken any since
 
 	mu     sync.Mutex
 	synced map[string]time.Time // by region: when the history last had its whole journal
 	// changedSince is when the oldest canary was sent that has changed since the last count, or zero if none has.
 	changedSince time.Time
+	recounted    time.Time // when RecountIncidents last succeeded
 }
 
 func newReplicator(cfg *Config, log func() terms.Log) *replicator {

@@ -108,7 +108,12 @@ func detailedUntil(in api.Incident) time.Time {
 // ReadReport returns the facts for a report on an incident as it was last counted. It reads the history.
 func (rs *Records) ReadReport(in api.Incident) (api.Report, error) {
 	ro := rs.Terms().RosterOf(in)
-	findings := report.NewFindings(in, ro.Services...)
+	watch, err := rs.readWatch(in)
+	if err != nil {
+		return api.Report{}, err
+	}
+
+	findings := report.NewFindings(in, watch, ro.Services...)
 	until := detailedUntil(in)
 	damaged, err := readMail(rs.History, in, until, findings.Add)
 
@@ -141,15 +146,23 @@ func (rs *Records) Canaries(id, domain string) (write func(io.Writer) error, err
 	if err != nil {
 		return nil, err
 	}
+	watch, err := rs.readWatch(in)
+	if err != nil {
+		return nil, err
+	}
 
 	return func(w io.Writer) error {
-		table := report.NewCanaryTable(w, in)
+		table := report.NewCanaryTable(w, in, watch)
 		damaged, err := readMail(rs.History, in, in.MailUntil, table.Add)
 		if damaged > 0 {
 			rs.Node.Log.Warn("the CSV lacks damaged test messages", "incident", id, "messages", damaged)
 		}
 		return errors.Join(err, table.Flush())
 	}, nil
+}
+
+func (rs *Records) readWatch(in api.Incident) (report.Watch, error) {
+	return report.Counter{ReadLanes: rs.ReadLanes}.ReadWatch(in, time.Now())
 }
 
 // readMail passes an incident's canaries to add, one service after another, as far as they were sent before until.

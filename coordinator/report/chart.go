@@ -3,10 +3,6 @@ package report
 import (
 	"fmt"
 	"math"
-	"slices"
-	"time"
-
-	"mailquorum/internal/api"
 )
 
 // Chart has columns of stacked bars. It is drawn as SVG that needs no script and no inline style.
@@ -124,75 +120,4 @@ func (c Chart) findScale() float64 {
 			}
 		}
 	}
-}
-
-// newSlots divides the time of an incident's tally into at most 31 slots of a round length.
-func newSlots(in api.Incident) (slots []api.Slot) {
-	if in.Mail.Sent == 0 || !in.MailUntil.After(in.Onset) {
-		return nil
-	}
-
-	const most = 30 // and one more, because the first begins at a round time
-	length := in.MailUntil.Sub(in.Onset)
-	step := (length/most/(24*time.Hour) + 1) * 24 * time.Hour
-	for _, minutes := range slices.Backward([]time.Duration{1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720}) {
-		if most*minutes*time.Minute >= length {
-			step = minutes * time.Minute
-		}
-	}
-
-	for from := in.Onset.UTC().Truncate(step); from.Before(in.MailUntil); from = from.Add(step) {
-		slots = append(slots, api.Slot{From: from, To: from.Add(step)})
-	}
-	return slots
-}
-
-func countInSlot(slots []api.Slot, c api.Canary) {
-	if i := slices.IndexFunc(slots, func(s api.Slot) bool { return c.Sent.Before(s.To) }); i >= 0 {
-		slots[i].Mail = slots[i].Mail.Add(c.Fate, c.Latency)
-	}
-}
-
-// courseSection draws an incident: its delays if all mail has arrived, and otherwise what became of the mail. It
-// returns false if there is nothing to draw.
-func courseSection(r api.Report) (Section, bool) {
-	if len(r.Course) == 0 {
-		return Section{}, false
-	}
-
-	m := r.Incident.Mail
-	title := "Test messages by the time of sending"
-	chart := Chart{
-		Legend: []Series{{"On time", "ok"}, {"Late", "slow"}, {"Refused or lost", "bad"}, {"Not arrived", "none"}},
-	}
-	bars := func(m api.Mail) []Bar {
-		return []Bar{
-			{"bad", float64(m.Failed + m.Lost)}, {"slow", float64(m.Delayed)}, {"none",
-				float64(m.NotArrived())}, {"ok", float64(m.OnTime)},
-		}
-	}
-
-	if m.Delayed > 0 && m.OnTime+m.Delayed == m.Counted() {
-		unit := time.Minute
-		title = "Delay by the time of sending"
-		chart = Chart{Unit: " min", Legend: []Series{{"Longest delay of a test message", "slow"}}}
-		if m.Longest < 2*time.Minute {
-			unit = time.Second
-			chart.Unit = " s"
-		}
-		bars = func(m api.Mail) []Bar { return []Bar{{"slow", float64(m.Longest) / float64(unit)}} }
-	}
-
-	format := "15:04"
-	if r.Course[len(r.Course)-1].To.Sub(r.Course[0].From) > 24*time.Hour {
-		format = "2 Jan 15:04"
-	}
-	for _, slot := range r.Course {
-		chart.Columns = append(chart.Columns, Column{
-			Label: slot.From.In(r.Now.Location()).Format(format),
-			Bars:  bars(slot.Mail),
-		})
-	}
-	chart.Description = title
-	return Section{Title: title, Chart: &chart}, true
 }

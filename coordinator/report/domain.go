@@ -57,7 +57,7 @@ func filter[T any](list []T, isWanted func(T) bool) (kept []T) {
 // suspects and its recovery.
 func (c Counter) adoptOwnCourse(in *api.Incident) error {
 	var failures []time.Time
-	err := c.readFates(*in, in.MailUntil, func(_ string, x downtime.Canary, fate api.Fate) {
+	err := c.readFates(*in, Watch{}, in.MailUntil, func(_ string, x downtime.Canary, fate api.Fate) {
 		if fate != api.FateOnTime && fate != api.FateSetAside && (failures == nil || x.Sent.Before(failures[0])) {
 			failures = []time.Time{x.Sent.UTC()}
 		}

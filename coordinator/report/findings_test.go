@@ -36,7 +36,7 @@ func buildReport(state api.IncidentState, rows []history.Row, uncounted ...strin
 		return nil
 	}
 	in.Tally, _ = Counter{Roster: &roster.Roster{}, Read: read}.CountMail(in, now, uncounted)
-	f := NewFindings(in)
+	f := NewFindings(in, Watch{now: now})
 	for _, c := range rows {
 		if !c.Sent.Before(start) && c.Sent.Before(in.MailUntil) {
 			f.Add(c)
@@ -87,7 +87,7 @@ func TestFindings(t *testing.T) {
 			{
 				Region:   "r2",
 				Stage:    probes.StageTransit,
-				Outcome:  probes.Lost,
+				Outcome:  probes.Unknown,
 				QueueID:  "4F2",
 				Canaries: 1,
 				First:    minute(3),
@@ -111,12 +111,15 @@ func TestFindings(t *testing.T) {
 			Latency: 20 * time.Minute,
 			Hops:    []probes.Hop{{By: "mx"}},
 		},
-		Missing:  []api.Canary{{Region: "r2", Sent: minute(3), Fate: api.FateLost, QueueID: "4F2"}},
-		NotKnown: []string{"1 further test message was not counted, because the monitor had trouble of its own."},
+		Missing: []api.Canary{{Region: "r2", Sent: minute(3), Fate: api.FateMissing, QueueID: "4F2"}},
+		NotKnown: []string{
+			"1 test message has not arrived yet, and may still be on the way. The monitor waits for seven days.",
+			"1 further test message was not counted, because the monitor had trouble of its own.",
+		},
 	}
 	regions := map[string]api.Mail{
 		"r1": {Sent: 2, Failed: 2},
-		"r2": {Sent: 22, Delayed: 20, Failed: 1, Lost: 1, Longest: 20 * time.Minute},
+		"r2": {Sent: 22, Delayed: 20, Failed: 1, Missing: 1, Longest: 20 * time.Minute},
 	}
 	regions["r3"] = api.Mail{Sent: 1, Failed: 1, SetAside: 1}
 	if diff := cmp.Diff(regions, r.Incident.MailByRegion); diff != "" {
@@ -125,7 +128,7 @@ func TestFindings(t *testing.T) {
 	if got, want := r.Incident.LastDelayed, minute(22); !got.Equal(want) {
 		t.Errorf("arrival of the last delayed canary = %v, want %v", got, want)
 	}
-	r.Incident, r.Canaries, r.Course = api.Incident{}, nil, nil
+	r.Incident, r.Canaries, r.Waiting = api.Incident{}, nil, nil
 	if diff := cmp.Diff(want, r); diff != "" {
 		t.Errorf("report of a closed incident with failed, late and lost mail (-want +got):\n%s", diff)
 	}
@@ -175,7 +178,7 @@ func TestMailSummary(t *testing.T) {
 		{"1 of 1 late, by up to 2 min 37 s", buildReport("recovering", rows{held})},
 		{"2 of 2 on time; none lost", buildReport("closed", rows{slow, held, well})},
 		{"2 of 3 not arrived", buildReport("open", rows{lost, well, underWay})},
-		{"1 of 1 lost", buildReport("closed", rows{lost, well})},
+		{"1 of 1 not arrived", buildReport("closed", rows{lost, well})},
 		{"1 of 1 not arrived; the count is incomplete", buildReport("closed", rows{lost}, "r1")},
 		{"1 of 1 not arrived", buildReport("closed", rows{row(0, probes.InFlight, 0), well})},
 		{"1 of 1 refused", buildReport("closed", rows{row(0, probes.Failed, 0)})},

@@ -30,7 +30,7 @@ func NewIncidentReport(r api.Report) Document {
 	if cause := wording.IncidentCause(r, clock); len(cause) > 0 {
 		d.Summary = append(d.Summary, Section{Title: "Who was responsible", List: cause})
 	}
-	if chart, ok := courseSection(r); ok {
+	if chart, ok := backlogSection(r); ok {
 		d.Summary = append(d.Summary, chart)
 	}
 	if month := groupByDomain(localizeRuns(r.Month)); len(month) == 1 && month[0].hasTarget() {
@@ -58,6 +58,9 @@ func incidentFigures(r api.Report) []Figure {
 		case !in.HasOneDowntime():
 			figure.Note = "of " + wording.EmailInIncident(in, f.Service)
 		}
+		figures = append(figures, figure)
+	}
+	if figure, ok := backlogFigure(r); ok {
 		figures = append(figures, figure)
 	}
 

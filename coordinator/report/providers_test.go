@@ -82,7 +82,7 @@ func TestAHostIsNamedOnlyIfChanceCannotExplainIt(t *testing.T) {
 		{[]hostCount{{44, 44}}, nil},
 	} {
 		t.Run(fmt.Sprint(x.hosts), func(t *testing.T) {
-			f := NewFindings(api.Incident{}, inbound)
+			f := NewFindings(api.Incident{}, Watch{}, inbound)
 			for i, n := range x.hosts {
 				for k := range n.all {
 					row := rowThrough(probes.Delivered, "smtp.google.com", fmt.Sprintf("mx%d.mimecast.com", i), "mx.google.com")

@@ -226,7 +226,7 @@ func WriteSupportCase(r api.Report, provider string) (string, error) {
 	case r.Incident.IsFalseAlarm():
 		return "", fmt.Errorf("%w: this incident is marked as a false alarm: withdraw the mark before you open a case",
 			api.ErrInvalid)
-	case r.Incident.OnlyUnreadable:
+	case r.Incident.OnlyUnreadable && !r.Incident.HasBacklog():
 		return "", fmt.Errorf("%w: the mailbox could not be read, which no message trace shows: "+
 			"send the incident's report instead", api.ErrInvalid)
 	case len(names) == 0:

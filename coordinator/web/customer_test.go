@@ -34,7 +34,13 @@ func (c customerCase) close(m api.Mail) {
 	c.mx.Incident = ""
 	c.in.State = api.IncidentClosed
 	c.in.Closed = c.st.Now
-	c.in.Tally = api.Tally{Mail: m, Final: true}
+	c.count(m)
+	c.in.Final, c.in.Settled = true, m.Lost > 0
+}
+
+func (c customerCase) count(m api.Mail) {
+	c.in.Tally = api.Tally{Mail: m, MailByService: map[string]api.Mail{c.in.Services[0]: m}}
+	c.in.MailUntil = c.in.Onset.Add(time.Minute)
 }
 
 var customerCases = []struct {
@@ -62,10 +68,17 @@ var customerCases = []struct {
 	{"too short for an alert", func(c customerCase) { c.in.Alerts = 0 }},
 	{"working again", func(c customerCase) {
 		c.mx.State = api.Recovering
-		c.in.Mail = api.Mail{Sent: 9, Delayed: 7, Awaited: 2, Longest: time.Minute}
+		c.count(api.Mail{Sent: 9, Delayed: 7, Awaited: 2, Longest: time.Minute})
 	}},
 	{"over, and all has arrived", func(c customerCase) { c.close(api.Mail{Sent: 9, Delayed: 9, Longest: time.Minute}) }},
-	{"over, and mail is lost", func(c customerCase) { c.close(api.Mail{Sent: 9, Lost: 9}) }},
+	{"over, with a backlog", func(c customerCase) { c.close(api.Mail{Sent: 61, Delayed: 12, Missing: 49}) }},
+	{"over, with a backlog and refusals", func(c customerCase) { c.close(api.Mail{Sent: 9, Failed: 4, Missing: 5}) }},
+	{"over, and one is missing", func(c customerCase) { c.close(api.Mail{Sent: 9, OnTime: 8, Missing: 1}) }},
+	{"over for eight days, and mail is lost", func(c customerCase) {
+		c.in.Onset = c.in.Onset.AddDate(0, 0, -8)
+		c.close(api.Mail{Sent: 9, Lost: 9})
+		c.in.Closed = c.in.Closed.AddDate(0, 0, -8)
+	}},
 	{"the monitor cannot test", func(c customerCase) {
 		c.mx.State = api.Blind
 		c.st.Incidents = nil

@@ -124,13 +124,16 @@ func onlyBlind(st api.Status) api.Status {
 // answerState words the state of the first domain, and of those that share it.
 func answerState(st api.Status, domains []api.Domain) answer {
 	a := answer{Tone: "none"}
-	a.Headline, a.Detail = wording.StatusHeadline(domains, len(st.NotWatched) > 0)
+	a.Headline, a.Detail = wording.StatusHeadline(st, domains)
 	if len(domains) == 0 {
 		return a
 	}
 
 	v := domains[0].Worst()
 	a.Tone = toneOf(v)
+	if v.IsHealthy() && st.RecentBacklogs() != nil {
+		a.Tone = "slow"
+	}
 	a.Blind = v.State == api.Blind
 	for _, in := range st.Incidents {
 		if in.WorstLevel() == api.Level(v.State) && in.Closed.IsZero() && in.Provider == v.Provider { // blind or regional
@@ -196,8 +199,7 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 		a.Detail = fmt.Sprintf("%s: no test message has arrived in the last %s.",
 			wording.ServiceName(v), duration.Format(sinceArrival.Truncate(time.Minute), duration.Short))
 	case v.State != api.Down && v.Latency > 0:
-		arrived := formatTime(v.LastArrival, st.Now)
-		a.Detail = fmt.Sprintf("The last test message arrived at %s, and took %s.", arrived, formatLatency(v.Latency))
+		a.Detail = "The newest test message that has arrived took " + formatLatency(v.Latency) + "."
 	}
 	if v.State != api.Recovering && v.Usual > 0 {
 		a.Detail += " Delivery usually takes " + formatLatency(v.Usual) + "."

@@ -93,7 +93,8 @@ func (s *server) readStatus(r *http.Request) (api.Status, error) {
 	st.Incidents = nil
 	for _, in := range s.source.Incidents() {
 		in = a.withInferred(in)
-		if slices.ContainsFunc(in.Services, a.has) && len(st.Incidents) < maxDomainIncidents {
+		hasRoom := len(st.Incidents) < maxDomainIncidents || in.HasRecentBacklog(st.Now)
+		if slices.ContainsFunc(in.Services, a.has) && hasRoom {
 			st.Incidents = append(st.Incidents, a.reduceForAdministrator(in))
 		}
 	}

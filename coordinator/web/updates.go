@@ -86,5 +86,5 @@ func (a audience) hideOtherDomains(text string) string {
 func draftUpdate(st api.Status, in api.Incident) string {
 	in = st.WithRecovery(in)
 	a := audience{status: st}
-	return wording.CustomerUpdate(a.listEmail(in), a.listCurrentEmail(in), in, formatMinute(in.Onset, st.Now))
+	return wording.CustomerUpdate(a.listEmail(in), a.listCurrentEmail(in), in, formatMinute(in.Onset, st.Now), st.Now)
 }

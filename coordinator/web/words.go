@@ -86,7 +86,7 @@ var eventLooks = map[api.EventKind]look{
 	api.Update:            {"dot", "Public update"},
 	api.EventRecovering:   {"back", "Working again"},
 	api.Drained:           {"back", "Backlog delivered"},
-	api.EventClosed:       {"up", "Incident closed"},
+	api.EventClosed:       {"dot", "Incident closed"},
 }
 
 func eventLook(e api.Event) look { return cmp.Or(eventLooks[e.What], look{"dot", string(e.What)}) }
@@ -94,6 +94,8 @@ func eventLook(e api.Event) look { return cmp.Or(eventLooks[e.What], look{"dot",
 // incidentTone returns the tone of an incident's present state.
 func incidentTone(in api.Incident) string {
 	switch {
+	case in.State == api.IncidentClosed && in.HasBacklog():
+		return "slow"
 	case in.State == api.IncidentClosed:
 		return "up"
 	case in.State == api.IncidentRecovering:
@@ -188,6 +190,7 @@ var templateFuncs = template.FuncMap{
 	"join":           func(names []string) string { return strings.Join(names, ", ") },
 	"figures":        wording.IncidentFigures,
 	"mailSummary":    wording.MailSummary,
+	"backlog":        wording.DescribeBacklog,
 	"loss":           wording.JudgeLoss,
 	"responsibility": wording.Responsibility,
 	"eventLook":      eventLook,

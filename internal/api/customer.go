@@ -70,6 +70,8 @@ func (in Incident) ForCustomer(paths map[string]*roster.Path) Incident {
 			MailUntil:     in.MailUntil,
 			Uncounted:     in.Uncounted,
 			Final:         in.Final,
+			Settled:       in.Settled,
+			Backlogs:      in.narrowBacklogs(services),
 		},
 	}
 	if isShared {

@@ -24,10 +24,6 @@ const (
 // EffectOn judges by some of the incident's test messages what it has done to that mail.
 func (in Incident) EffectOn(m Mail) Effect {
 	gone, late := m.Failed+m.Lost, m.Delayed+m.Awaited+m.Missing
-	if !in.Closed.IsZero() { // held mail has been released by now
-		gone, late = gone+m.Missing, late-m.Missing
-	}
-
 	switch {
 	case in.OnlyUnreadable:
 		return EffectUnreadable

@@ -9,8 +9,12 @@ import (
 // from the history, and so lags by up to a third of the probe interval. For services that are not
 // Status.Detailed it comes from the votes: it then lacks Latency, and LastArrival is when that mail was sent.
 type Flow struct {
-	LastArrival time.Time     `json:"last_arrival,omitzero"` // zero if no mail of the last day has arrived
-	Latency     time.Duration `json:"latency_ns,omitempty"`  // of that mail
+	LastArrival time.Time `json:"last_arrival,omitzero"` // zero if no mail of the last day has arrived
+
+	// Latency is that of the most recently sent mail that has arrived, and LastSent is when that was sent. Old mail from
+	// a backlog says nothing about new mail.
+	Latency  time.Duration `json:"latency_ns,omitempty"`
+	LastSent time.Time     `json:"-"`
 
 	// Usual is the median of the last day, apart from incidents, or 0 until ten mails have arrived.
 	// For a service in an incident, it is Mail.Usual.

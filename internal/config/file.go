@@ -81,7 +81,7 @@ type File struct {
 	// Content configures the test messages with a link and an attachment, for all domains. Default: see its fields.
 	Content Content `yaml:"content,omitempty"`
 
-	// Deadline is how long mail may take before it counts as lost, at least 10s. Default: 5m.
+	// Deadline is how long mail may take before it counts as missing, at least 10s. Default: 5m.
 	Deadline time.Duration `yaml:"deadline,omitempty"`
 
 	// Zone is the monitor's time zone, such as Europe/London. Pages, alerts, reports and commands show times in this zone,

@@ -35,7 +35,8 @@ var Families = []Family{
 	{"mailquorum_canaries_sent_total", Counter, []string{"provider", "direction", "kind", "region"},
 		"Test messages started, by kind: scheduled, or confirm for a follow-up test message."},
 	{"mailquorum_canary_outcomes_total", Counter, []string{"route", "service", "outcome", "region"},
-		"Outcomes of scheduled test messages. A lost test message that arrives later also counts as late."},
+		"Outcomes of scheduled test messages. Here `lost` only means past the deadline, " +
+			"so a message that arrives later also counts as late."},
 	{"mailquorum_canary_latency_seconds", Histogram, []string{"provider", "direction", "region"},
 		"Time from the start of submission until a scheduled test message is seen in its mailbox."},
 	{"mailquorum_canary_transit_seconds", Histogram, []string{"provider", "direction", "region"},
@@ -107,7 +108,7 @@ var Families = []Family{
 		"1 while the service has an open or recovering incident: an outage, or degraded."},
 	{"mailquorum_incident_canaries", Gauge, []string{"service", "fate"},
 		"Test messages of the service's newest incident, as in its report: sent, and of those delayed, failed, " +
-			"pending (its label is `awaited`), missing (past the deadline) or lost (still missing at the close)."},
+			"pending (its label is `awaited`), missing (past the deadline) or lost (still missing after seven days)."},
 	{"mailquorum_incident_longest_delay_seconds", Gauge, []string{"service"},
 		"The longest delay of a test message in that incident."},
 	{"mailquorum_peer_heard", Gauge, []string{"node"},

@@ -180,6 +180,7 @@ type CustomerStatus struct {
 	WithDomains bool    // the view is of several domains, and so names them
 
 	IsInterrupted bool // some test messages are in trouble, but too briefly for an incident
+	HasBacklog    bool // mail from an incident that has closed may still be waiting
 	IsPartial     bool // some domain's external email is not monitored
 }
 
@@ -213,6 +214,8 @@ func (c CustomerStatus) Banner() (headline, detail string) {
 			"If that lasts, we will report it here."
 	case unknown != nil:
 		return c.describeUnknown(unknown) + ".", "We have no current measurements. That does not mean that email is failing."
+	case c.HasBacklog:
+		return "New email is arriving, but earlier email may still be waiting.", ""
 	case c.IsPartial:
 		return "Email works, as far as we monitor it.", "Our test messages are arriving."
 	}
@@ -249,7 +252,7 @@ func CustomerTitle(list []Email, withDomains, lasts bool, down time.Duration) st
 // CustomerUpdate drafts a public update. It names no domain, and is true of each affected one. list is how their
 // mail fares now, or fared if the trouble is over. current is how it fares now. since is when the trouble began, as
 // "07:29 CET".
-func CustomerUpdate(list, current []Email, in api.Incident, since string) string {
+func CustomerUpdate(list, current []Email, in api.Incident, since string, now time.Time) string {
 	sentences := append(public.describe(generalize(list), in.State != api.IncidentOpen, false),
 		"The problem began at "+since+".")
 	unconfirmed := slices.DeleteFunc(slices.Clone(current), func(e Email) bool { return !e.isUnconfirmed() })
@@ -261,7 +264,7 @@ func CustomerUpdate(list, current []Email, in api.Incident, since string) string
 	default:
 		sentences = append(sentences, "Email is working again.")
 	}
-	return paragraphOf(append(sentences, JudgeLoss(in).Advice)...)
+	return paragraphOf(append(sentences, JudgeLoss(in, now).Advice)...)
 }
 
 // generalize returns the list itself if all its domains fare alike. Otherwise it returns only that email is partly
@@ -279,39 +282,10 @@ func generalize(list []Email) []Email {
 	return general
 }
 
-// LossAnswer answers "Is mail lost?".
-type LossAnswer struct {
-	Short  string // a few words, without a full stop
-	Advice string // whole sentences, which can stand alone
-}
-
-// JudgeLoss answers by an incident's test messages. A queue that is held looks like one that is thrown away, so it says
-// "No" only once the trouble is over and all of them have arrived.
-func JudgeLoss(in api.Incident) LossAnswer {
-	switch m := in.Mail; {
-	case m.Lost > 0:
-		return LossAnswer{
-			"Yes, some", "Some of our test messages are lost. If a message has not arrived, it must be sent again.",
-		}
-	case m.Failed > 0:
-		return LossAnswer{
-			"Some may need resending", "Some of our test messages were refused. " +
-				"A message whose sender gets a bounce must be sent again.",
-		}
-	case m.NotArrived() > 0 && in.State != api.IncidentOpen:
-		return LossAnswer{"Not known yet", "Some of our test messages have not arrived, so some email may be lost."}
-	case in.State == api.IncidentOpen, len(in.Uncounted) > 0:
-		return LossAnswer{"Not known yet", "We do not know yet whether any email is lost."}
-	case m.Counted() == 0, m.Unknown > 0:
-		return LossAnswer{"Not known", "We cannot tell whether any email is lost."}
-	}
-	return LossAnswer{"No", "All of our test messages arrived."}
-}
-
 // CustomerOutcome says what has become of an incident's mail: the longest delay, and the Advice of JudgeLoss.
-func CustomerOutcome(in api.Incident) string {
-	advice := JudgeLoss(in).Advice
-	if in.Mail.Delayed == 0 || in.State == api.IncidentOpen {
+func CustomerOutcome(in api.Incident, now time.Time) string {
+	advice := JudgeLoss(in, now).Advice
+	if in.Mail.Delayed == 0 || in.State == api.IncidentOpen || in.HasBacklog() {
 		return advice
 	}
 	return "The longest delay that we measured was " + duration.Format(in.Mail.Longest, duration.Precise) + ". " + advice

@@ -40,7 +40,7 @@ func EmailInIncident(in api.Incident, service string) string {
 	return operators.name(direction)
 }
 
-// IncidentCourse tells a manager what happened, in at most eight sentences. Its times are in the location of now.
+// IncidentCourse tells a manager what happened, in a few short paragraphs. Its times are in the location of now.
 func IncidentCourse(in api.Incident, now time.Time) []string {
 	out := IncidentFigures(in, now)
 
@@ -49,8 +49,12 @@ func IncidentCourse(in api.Incident, now time.Time) []string {
 		out = append(out, "The incident is still open: "+strings.TrimSuffix(Headline(in), ".")+".")
 	case in.Closed.IsZero():
 		out = append(out, "Mail is working now. The incident stays open until it is clear that this lasts.")
+	case in.Mail.NotArrived()+in.Mail.Lost > 0:
 	case !in.Recovering.IsZero() && in.LastDelayed.Truncate(time.Minute).After(in.Recovering):
 		out = append(out, "The backlog had been delivered by "+clockSince(in.Onset, in.LastDelayed, now)+".")
+	}
+	if in.HasBacklog() {
+		out = append(out, DescribeBacklog(in, now))
 	}
 	return append(out, "Test messages: "+MailSummary(in.Tally)+".")
 }
@@ -307,13 +311,18 @@ func FailureKind(f api.Finding) string {
 	switch f.Outcome {
 	case probes.Late:
 		return "late"
-	case probes.Lost, probes.InFlight:
+	case probes.Lost:
+		return "lost"
+	case probes.InFlight:
 		return "not arrived"
 	case probes.Bounced:
 		return "refused: it came back as a bounce"
 	case probes.Ambiguous:
 		return "not arrived: it may not have been accepted"
 	case probes.Unknown:
+		if f.Stage == probes.StageTransit {
+			return "not arrived"
+		}
 		return "not counted" + at
 	case probes.AuthFailed:
 		return "refused at the login"
@@ -393,9 +402,8 @@ func IncidentMethod(r api.Report) (sentences []string) {
 			"If only a share of the email is refused or never arrives, that share of the time counts as downtime.",
 			"A test message is not counted if the monitor's own network, port or account may explain its failure. " +
 				"Time in which too few regions could tell is neither up nor down.",
-			"An accepted message is lost if a full scan of the mailbox does not find it after " +
-				duration.Format(r.Deadline, duration.Short) +
-				", nor after the incident, and a bounce would have been seen.",
+			"An accepted message counts as lost only after those seven days, and only if the monitor would have seen it " +
+				"arrive or bounce. A backlog counts as cleared when at most one message, or at most 3 % of them, is missing.",
 		}
 	}
 

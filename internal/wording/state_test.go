@@ -11,7 +11,7 @@ func TestASetupThatFailsIsNotWaitingForAResult(t *testing.T) {
 	inbound := api.Service{Name: "new.test-inbound", State: api.Unknown, Warnings: []api.Warning{api.Warning(api.LevelSetup)}}
 	d := api.Domain{Name: "new.test", Services: []api.Service{inbound}}
 
-	if headline, _ := StatusHeadline([]api.Domain{d}, false); headline != "The setup of new.test does not work yet" {
+	if headline, _ := StatusHeadline(api.Status{}, []api.Domain{d}); headline != "The setup of new.test does not work yet" {
 		t.Error(headline)
 	}
 	if state := DomainState(d); strings.Contains(state, "no result") || !strings.Contains(state, "being set up") {

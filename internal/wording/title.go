@@ -19,7 +19,8 @@ func Headline(in api.Incident) string {
 }
 
 // Title names the incident by its domains, what happened, who did it and for how long: "example.com: inbound mail
-// was stuck for 8 minutes at Mimecast". It names only the providers that are suspected.
+// was stuck for 8 minutes at Mimecast". It names only the providers that are suspected. While the backlog is not over,
+// it also says how much mail is missing.
 func Title(in api.Incident) string {
 	lasts := isLasting(in)
 	if lasts && wordsByKind[in.Subject.Kind()].isTitledBySummary && in.Summary != "" {
@@ -28,14 +29,22 @@ func Title(in api.Incident) string {
 
 	services := titleServices(in, lasts)
 	flows := incidentFlows(in, services)
-	subject := flows.subject()
-	if confirmed, affected := in.AffectedDomains(); affected > len(confirmed) {
-		subject = flows.count(affected)
-	}
+	subject := incidentSubject(in, services)
 	if in.IsFalseAlarm() {
 		return subject + ": false alarm about " + flows.name()
 	}
-	return subject + ": " + titleClause(in, services, flows.name(), lasts)
+
+	missing := onlyIf(in.HasBacklog() && in.Backlog().Missing() > 0, "; "+countMissing(in.Backlog()))
+	return subject + ": " + titleClause(in, services, flows.name(), lasts) + missing
+}
+
+// incidentSubject names or counts the domains of some of an incident's services, or all that it was inferred for.
+func incidentSubject(in api.Incident, services []string) string {
+	flows := incidentFlows(in, services)
+	if confirmed, affected := in.AffectedDomains(); affected > len(confirmed) {
+		return flows.count(affected)
+	}
+	return flows.subject()
 }
 
 func isLasting(in api.Incident) bool { return in.Closed.IsZero() && in.State != api.IncidentRecovering }

@@ -19,7 +19,7 @@ var dayCount = flag.Int("days", 1, "how many random days TestSearchDays and Test
 
 // TestSearchDays plays random days with the README's file and the default timing. A day has three
 // troubles in a row: faults of the providers, faults of our own, and both at once. Four days of five have
-// a slow neighbour. The checks are in day_checks_test.go.
+// a slow neighbour, and most queues leave a backlog. The checks are in day_checks_test.go.
 // It prints a failing day, for use in testdata/days.
 //
 // The seed fixes the faults and their times. Keys and the order of goroutines differ from run to run.
@@ -82,6 +82,49 @@ func drawDoubtfulDay(seed uint64, fault [2]string) []string {
 	return p.listLines()
 }
 
+// queueEndings are the ways in which a queue ends.
+var queueEndings = []string{"at-once", "oldest-first", "new-mail-first", "at-retries", "in-part", "never"}
+
+// TestSearchBacklogDays is TestSearchDays for days with one long hold, which is followed to its last message. The
+// queueEndings take turns, and a fault of our own may come at any time.
+func TestSearchBacklogDays(t *testing.T) {
+	t.Parallel()
+	for i := range max(*dayCount, len(queueEndings)) {
+		seed := *firstOf + uint64(i)
+		ending := queueEndings[seed%uint64(len(queueEndings))]
+		t.Run(fmt.Sprint(ending, " seed-", seed), func(t *testing.T) {
+			playDay(t, drawBacklogDay(seed, ending), fmt.Sprintf("go test ./tests/cluster -run 'TestSearchBacklogDays/seed-%d$' -seed %[1]d -v", seed))
+		})
+	}
+}
+
+func drawBacklogDay(seed uint64, ending string) []string {
+	p := &dayPlan{Rand: rand.New(rand.NewPCG(seed, 67))}
+	provider := p.oneOf("gateway", "gateway", "tenant")
+	began := p.between(5*time.Minute, 20*time.Minute)
+	drains := p.between(80*time.Minute, 150*time.Minute)
+
+	how, newMailWaits := ending, time.Duration(0)
+	switch ending {
+	case "at-once":
+		how, drains = "0s", 0
+	case "oldest-first":
+		how, newMailWaits = drains.String(), drains
+	case "new-mail-first":
+		how = drains.String()
+	case "in-part", "never":
+		drains = 0
+	}
+
+	fault := provider + " holds " + p.oneOf("inbound", "outbound", "all", "all")
+	repaired := p.add(began, p.between(12*time.Minute, 45*time.Minute), fault, provider+" drains "+how)
+	p.add(repaired+newMailWaits, drains-newMailWaits, provider+" works", "wait 5m")
+	if p.IntN(2) == 0 {
+		p.addOwnFault(p.between(began, p.end))
+	}
+	return p.listLines()
+}
+
 //go:embed testdata/days
 var savedDays embed.FS
 
@@ -126,7 +169,22 @@ func drawDay(seed uint64) []string {
 		p.addTrouble(p.end + p.between(time.Minute, 12*time.Minute))
 	}
 	p.addSlowNeighbour(seed)
+	p.addBacklogs()
 	return p.listLines()
+}
+
+// addBacklogs leaves a backlog behind most repairs of a provider that has held mail.
+func (p *dayPlan) addBacklogs() {
+	var events []plannedEvent
+	for i, e := range p.events {
+		provider, isRepair := strings.CutSuffix(e.line, " works")
+		if isRepair && strings.Contains(p.events[i-1].line, " holds ") && p.IntN(5) > 0 {
+			how := p.oneOf(p.between(10*time.Minute, 2*time.Hour).String(), "at-retries", "in-part", "never")
+			events = append(events, plannedEvent{e.at, provider + " drains " + how})
+		}
+		events = append(events, e)
+	}
+	p.events = events
 }
 
 // addSlowNeighbour makes one kind of neighbour slow early in the day, in half of the cases as slow as is allowed. The

@@ -38,6 +38,8 @@ var allServices = []string{Inbound, Outbound, Internal}
 //	dns fails              the domain has no MX record
 //	relay paused           it refuses the mail of our account
 //	PROVIDER works            the gateway, tenant, dns or relay is repaired; deferred mail waits for its retry
+//	PROVIDER drains 2h     the gateway or tenant delivers what it holds in that time, oldest first; new mail still waits
+//	                       until it "works". It also drains "at-retries", "in-part" and "never"
 //	leave REGION           its host shuts down
 //	crash REGION           likewise, without notifying the others
 //	start REGION           its host is back
@@ -59,6 +61,7 @@ type dayTale struct {
 	applies int
 	started time.Time // when a host last started or reloaded
 
+	backlogsRead time.Time // when the texts about missing mail were last read
 	reservesRead time.Time // when status was last read for empty reserves
 
 	accepted []api.Remark // the windows that commands have entered, and that nobody has ended
@@ -85,6 +88,7 @@ func playDay(t *testing.T, lines []string, again string) {
 		d.awaitCalm()
 		d.checkNobodyIsWokenInVain()
 		d.checkTickets()
+		d.checkBacklogTickets()
 		if d.windows == nil {
 			d.checkAll()
 		} else {
@@ -102,9 +106,12 @@ func (d *dayTale) do(line string) {
 
 	switch f[0] {
 	case "gateway", "tenant", "dns":
-		if f[1] == "works" {
+		switch f[1] {
+		case "works":
 			d.repairProvider(f[0])
-		} else {
+		case "drains":
+			d.drain(f[0], f[2])
+		default:
 			d.beginOutage(f[0], d.breakProvider(f[0], f[1], f[2]))
 		}
 	case "relay":
@@ -272,6 +279,7 @@ func (d *dayTale) watch(lasts time.Duration) {
 		d.recordEmptyReserves()
 		d.checkCommandsHold()
 		d.checkFailingLoginsShow()
+		d.checkBacklogTexts()
 	}
 }
 

@@ -87,6 +87,21 @@ func (g Gateway) SetDown(down bool) {
 	}
 }
 
+// Drain has each server work off its queue. See mailsim.Provider.Drain.
+func (g Gateway) Drain(schedule mailsim.Schedule) {
+	for _, s := range g {
+		s.Drain(schedule)
+	}
+}
+
+// Undelivered returns the Message-IDs of the mail that its servers hold, or have thrown away.
+func (g Gateway) Undelivered() (ids []string) {
+	for _, s := range g {
+		ids = append(ids, s.Undelivered()...)
+	}
+	return ids
+}
+
 // Queue returns the number of messages in their queues.
 func (g Gateway) Queue() int { return g[0].Queue() + g[1].Queue() }
 

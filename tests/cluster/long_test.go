@@ -39,7 +39,7 @@ func TestUnreadableMailboxesAreAnOutageWithoutLoss(t *testing.T) {
 	})
 }
 
-func TestDroppedMailIsLostAndSaidSo(t *testing.T) {
+func TestDroppedMailIsMissingAndSaidSo(t *testing.T) {
 	inBubble(t, smallFile, func(b *bubble) {
 		in := b.outageAndBack(3*time.Minute, func() { b.Tenant.Set(mailsim.Drop) }, func() {
 			b.Tenant.Set(mailsim.Normal)
@@ -48,7 +48,7 @@ func TestDroppedMailIsLostAndSaidSo(t *testing.T) {
 			})
 			b.between(9*time.Minute, 16*time.Minute, "closed", b.hasTransition(incident.TransitionClosed))
 		})
-		if in.Mail.Lost == 0 {
+		if in.Mail.Missing == 0 || in.Mail.Lost > 0 {
 			b.Errorf("the account of thrown-away mail: %+v", in.Mail)
 		}
 	})

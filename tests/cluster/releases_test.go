@@ -95,11 +95,16 @@ func (b *bubble) startAll() {
 // ruleZone finds the time zone of an SLA rule, which 0.4.0 has stored, and which no longer acts.
 var ruleZone = regexp.MustCompile(`(?m)^(terms/.*s) (UTC|Europe/London) \[`)
 
+// lostCount finds how many messages of a month were called lost. Up to 0.5.0 that was said of an overdue message at
+// once, and now only after seven days. The other counts of the line still tell how many have not arrived.
+var lostCount = regexp.MustCompile(`(?m)( failed=\d+) lost=\d+$`)
+
 func (b *bubble) wantAsSaved(name, got string) {
 	b.Helper()
 	want, err := os.ReadFile(filepath.Join(b.opt.Dir, name))
 	b.must(err)
 	want = ruleZone.ReplaceAll(want, []byte("$1 ["))
+	want = lostCount.ReplaceAll(want, []byte("$1"))
 	if diff := gocmp.Diff(strings.Split(string(want), "\n"), strings.Split(got, "\n")); diff != "" {
 		b.Errorf("%s (-the release +this version):\n%.4000s", name, diff)
 	}
@@ -217,7 +222,7 @@ func (b *bubble) describeServedPast(region string) string {
 
 	for _, a := range b.readJanuary(region) {
 		m := a.Count
-		lines = append(lines, fmt.Sprintf("%s sent=%d on-time=%d late=%d failed=%d lost=%d", a.Service, m.Sent, m.OnTime, m.Delayed, m.Failed, m.Lost))
+		lines = append(lines, fmt.Sprintf("%s sent=%d on-time=%d late=%d failed=%d", a.Service, m.Sent, m.OnTime, m.Delayed, m.Failed))
 		for _, charge := range append(a.Charges, a) {
 			lines = append(lines, fmt.Sprintf("  %s promise=%v maintenance=%d", charge.Provider, charge.Promise, charge.Maintenance))
 		}

@@ -108,7 +108,7 @@ func TestDashboardsAndAlerts(t *testing.T) {
 	w.awaitTotal(notificationsPanel, "on-call trigger {failed,sent}: some; on-call resolve .*: maybe")
 
 	c.set("tenant", "release")
-	w.awaitTotal(incidentPanel, "{sent,late,lost,longest delay}: some; not arrived: 0; refused: maybe")
+	w.awaitTotal(incidentPanel, "{sent,late,not arrived,longest delay}: some; lost: 0; refused: maybe")
 	w.await("recovery", healthyScreen)
 	w.awaitTotal(notificationsPanel, "on-call {trigger,resolve} sent: some; .* failed: maybe")
 

@@ -90,8 +90,8 @@ func testForget(t *testing.T, h *History) {
 		}
 	}
 	for _, service := range []string{"mail", "other"} {
-		count := downtime.CountScheduled(readLanes(t, h, service), start, dayNumber(10))
-		if diff := cmp.Diff(api.Mail{Sent: 20, OnTime: 10, Lost: 10}, count); diff != "" {
+		count := downtime.Watch{Now: dayNumber(10).Add(-time.Second), Lanes: readLanes(t, h, service)}.CountScheduled(start, dayNumber(10))
+		if diff := cmp.Diff(api.Mail{Sent: 20, OnTime: 10, Lost: 3, Missing: 7}, count); diff != "" {
 			t.Errorf("count of %q from the summaries, after pruning (-want +got):\n%s", service, diff)
 		}
 	}

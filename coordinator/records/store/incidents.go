@@ -22,18 +22,22 @@ const incidentsKept = 1000
 // Incidents returns the open incidents and then up to the given number of closed ones, both
 // newest first. It answers from memory, which holds the newest 1000.
 func (s *Store) Incidents(closed int) []api.Incident {
+	return s.IncidentsWith(closed, func(api.Incident) bool { return false })
+}
+
+// IncidentsWith is Incidents, and also returns the older ones that isWanted accepts. That runs under the store's lock.
+func (s *Store) IncidentsWith(closed int, isWanted func(api.Incident) bool) []api.Incident {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	out := []api.Incident{}
 	for _, in := range slices.SortedFunc(maps.Values(s.incidents.rows), compareIncidents) {
 		if !in.Closed.IsZero() {
-			if closed == 0 {
-				break
-			}
 			closed--
 		}
-		out = append(out, cloneIncident(in))
+		if closed >= 0 || isWanted(in) {
+			out = append(out, cloneIncident(in))
+		}
 	}
 	return out
 }

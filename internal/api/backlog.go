@@ -1,0 +1,116 @@
+package api
+
+import (
+	"cmp"
+	"time"
+
+	"mailquorum/internal/instant"
+	"mailquorum/internal/roster"
+)
+
+// BacklogFollowedFor is for how long after its close an incident's backlog keeps its ticket, and its place at the top
+// of the pages.
+const BacklogFollowedFor = roster.Day
+
+// Backlog counts the test messages that were accepted while mail was in trouble. It leaves out those that have bounced
+// or were set aside. A queue that is still being worked off looks just like one that was thrown away.
+type Backlog struct {
+	From  time.Time `json:"from,omitzero"` // they were sent between From and Until
+	Until time.Time `json:"until,omitzero"`
+
+	Accepted    int       `json:"accepted"`
+	Arrived     int       `json:"arrived"`
+	Lost        int       `json:"lost"`
+	LastArrival time.Time `json:"last_arrival,omitzero"`
+
+	// IsInferred is set in the view of one domain, if its own test messages are too few to show the incident's backlog.
+	IsInferred bool `json:"inferred,omitempty"`
+}
+
+// Missing returns how many have not arrived, including the lost ones.
+func (b Backlog) Missing() int { return b.Accepted - b.Arrived }
+
+// IsOver reports whether at most one message is missing, or at most 3 % of them. Healthy providers lose one now and
+// then too.
+func (b Backlog) IsOver() bool {
+	return !b.IsInferred && (b.Missing() <= 1 || 100*b.Missing() <= 3*b.Accepted)
+}
+
+// Plus returns the backlog of the messages of both.
+func (b Backlog) Plus(c Backlog) Backlog {
+	return Backlog{
+		From:        instant.Min(cmp.Or(b.From, c.From), cmp.Or(c.From, b.From)),
+		Until:       instant.Max(b.Until, c.Until),
+		Accepted:    b.Accepted + c.Accepted,
+		Arrived:     b.Arrived + c.Arrived,
+		Lost:        b.Lost + c.Lost,
+		LastArrival: instant.Max(b.LastArrival, c.LastArrival),
+		IsInferred:  b.IsInferred || c.IsInferred,
+	}
+}
+
+// backlogOfService returns false for a service without a count. Version 0.5.0 has counted no backlogs, so all of the
+// incident's test messages then stand in.
+func (in Incident) backlogOfService(service string) (b Backlog, ok bool) {
+	if b, ok := in.Backlogs[service]; ok {
+		return b, true
+	}
+
+	m, ok := in.MailByService[service]
+	b = Backlog{Arrived: m.OnTime + m.Delayed, Lost: m.Lost}
+	if b.Accepted = b.Arrived + m.NotArrived() + m.Lost; b.Accepted > 0 {
+		b.From, b.Until, b.LastArrival = in.Onset, in.MailUntil, in.LastDelayed
+	}
+	return b, ok
+}
+
+// Backlog returns the backlog of all the incident's services.
+func (in Incident) Backlog() (sum Backlog) {
+	for _, service := range in.Services {
+		b, _ := in.backlogOfService(service)
+		sum = sum.Plus(b)
+	}
+	return sum
+}
+
+// BacklogOf returns the backlog of one direction in all domains. The direction of single routes is "".
+func (in Incident) BacklogOf(direction roster.Direction) (sum Backlog) {
+	for _, service := range in.Services {
+		if _, d := in.DomainOfService(service); d == direction {
+			b, _ := in.backlogOfService(service)
+			sum = sum.Plus(b)
+		}
+	}
+	return sum
+}
+
+// HasBacklog reports whether an outage or delay has ended, but its backlog is not over. After a loss it never is.
+func (in Incident) HasBacklog() bool {
+	return in.IsDelivery() && in.State != IncidentOpen && !in.IsFalseAlarm() && !in.Backlog().IsOver()
+}
+
+// HasRecentBacklog reports whether the incident has closed within BacklogFollowedFor, and still has a backlog.
+func (in Incident) HasRecentBacklog(now time.Time) bool {
+	return !in.Closed.IsZero() && now.Sub(in.Closed) < BacklogFollowedFor && in.HasBacklog()
+}
+
+// RecentBacklogs returns the closed incidents whose mail may still be waiting.
+func (s Status) RecentBacklogs() []Incident {
+	return filter(s.Incidents, func(in Incident) bool { return in.HasRecentBacklog(s.Now) })
+}
+
+// narrowBacklogs returns the backlogs of one domain's services. Domains take turns, so one of many may have had a
+// single test message during an outage, or none. Unless that has arrived, it shares the backlog of the others.
+func (in Incident) narrowBacklogs(services []string) map[string]Backlog {
+	own := map[string]Backlog{}
+	for _, service := range services {
+		_, direction := in.DomainOfService(service)
+		b, wasTested := in.backlogOfService(service)
+		if all := in.BacklogOf(direction); b.Accepted <= 1 && b.Arrived == 0 && !all.IsOver() && !in.Backlog().IsOver() {
+			b.IsInferred = !wasTested || b.Accepted > 0
+			b.From, b.Until = cmp.Or(b.From, all.From), cmp.Or(b.Until, all.Until)
+		}
+		own[service] = b
+	}
+	return own
+}

@@ -1,0 +1,130 @@
+//go:build !race
+
+package cluster
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"time"
+
+	"mailquorum/coordinator/health"
+	"mailquorum/coordinator/records/store"
+	"mailquorum/internal/api"
+	"mailquorum/internal/instant"
+	"mailquorum/probes"
+	"mailquorum/tests/fake/mailsim"
+)
+
+// drain has a provider work off its queue. Its fault goes on for new mail.
+func (d *dayTale) drain(provider, how string) {
+	schedule := map[string]mailsim.Schedule{"at-retries": mailsim.AtRetries, "in-part": mailsim.InPart, "never": mailsim.Never}[how]
+	if schedule == nil {
+		takes, err := time.ParseDuration(how)
+		d.must(err)
+		schedule = mailsim.OldestFirst(takes)
+	}
+	map[string]func(mailsim.Schedule){"gateway": d.Gateway.Drain, "tenant": d.Tenant.Drain}[provider](schedule)
+
+	var services []string
+	for _, f := range d.providerFaults {
+		if f.provider == provider && f.until.IsZero() {
+			services = append(services, f.service)
+		}
+	}
+	d.endOutage(provider)
+	d.beginOutage(provider, services)
+}
+
+// These match each way in which a page, a report, the CSV or the API says that mail is lost, or that all has arrived.
+var (
+	callsLost      = regexp.MustCompile(`(messages? (is|are|was|were)|[1-9]\d*|mail:) lost\b|lost\? Yes|,lost,|: ?"lost"|"lost": ?[1-9]|never have been|not arrived, it must be sent`)
+	callsDelivered = regexp.MustCompile(`none lost|lost\? No\b|had been delivered|Backlog delivered|last late message`)
+)
+
+// wantNothingLost verifies that no page about an incident calls mail lost.
+func (b *bubble) wantNothingLost(in api.Incident) {
+	b.Helper()
+	for _, path := range []string{
+		"/", "/public/", "/incidents/" + in.ID, "/reports/" + in.ID,
+		"/api/v1/reports/" + in.ID, "/api/v1/canaries/" + in.ID, "/api/v1/sla/" + thisMonth().String(),
+	} {
+		if text := b.readText(path); callsLost.MatchString(text) {
+			b.Fatalf("at %s, %s says %q:\n%s", clockTime(time.Now()), path, callsLost.FindString(text), text)
+		}
+	}
+}
+
+// countUndelivered returns how many of an incident's test messages the providers still have, or have thrown away. It
+// leaves out those that are set aside, or too new to have been counted. All hosts must be running.
+func (b *bubble) countUndelivered(in api.Incident) (n int) {
+	ids := slices.Concat(b.Gateway.Undelivered(), b.Tenant.Undelivered(), b.Relay.Undelivered())
+	until := instant.Min(cmp.Or(in.Closed, time.Now()), time.Now().Add(-closeSettles))
+	for _, h := range b.Hosts {
+		b.must(h.Parts().Journal.All(in.Onset, until, func(c probes.Canary) {
+			isCounted := slices.Contains(in.Services, c.Service) && !c.IsContent && c.HasFailed
+			if isCounted && slices.Contains(ids, c.MessageID) {
+				n++
+			}
+		}))
+	}
+	return n
+}
+
+// checkBacklogTexts verifies that nothing calls a queued message lost, or a missing one delivered (promise 8). It reads the
+// counts each time. The pages take long, so it reads them every five minutes.
+func (d *dayTale) checkBacklogTexts() {
+	if len(d.Coordinators()) < len(allRegions) || time.Since(d.started) < closeSettles {
+		return
+	}
+	readsPages := time.Since(d.backlogsRead) >= 5*time.Minute
+
+	for _, in := range d.coordinator(measured).Incidents() {
+		if !in.IsDelivery() || time.Since(in.Opened) < closeSettles {
+			continue
+		}
+		if in.Mail.Lost > 0 {
+			d.Fatalf("at %s, %s calls mail lost: %+v", clockTime(time.Now()), in.ID, in.Mail)
+		}
+		if !readsPages {
+			continue
+		}
+
+		d.backlogsRead = time.Now()
+		d.wantNothingLost(in)
+		text := d.readText("/incidents/"+in.ID) + d.readText("/reports/"+in.ID)
+		in, _ = d.coordinator(measured).Incident(in.ID)
+		missing := d.countUndelivered(in)
+		if in.Backlog().Missing() < missing || missing > 0 && callsDelivered.MatchString(text) {
+			d.Fatalf("at %s, %d messages of %s are missing, but it has %+v, and says:\n%s", clockTime(time.Now()), missing, in.ID, in.Backlog(), text)
+		}
+		if in.HasRecentBacklog(time.Now()) && time.Since(in.Closed) > closeSettles {
+			d.wantText("/public/", "may still be waiting", "It may then arrive twice.")
+		}
+	}
+}
+
+// checkBacklogTickets verifies that an incident has a ticket if much of its mail is missing, and that the ticket was
+// resolved if all has arrived.
+func (d *dayTale) checkBacklogTickets() {
+	for _, in := range d.coordinator(measured).Incidents() {
+		jobs := d.Hosts[measured].Parts().Store.ListJobs(true)
+		has := func(action store.Action) bool {
+			return slices.ContainsFunc(jobs, func(j store.Job) bool {
+				return j.Alert.Subject == api.NewSubject(health.Backlog, in.ID) && j.Action == action && j.State == store.Done
+			})
+		}
+
+		b := in.Backlog()
+		isLong := in.IsDelivery() && d.countUndelivered(in) > max(1, b.Accepted*3/100)
+		wasOverByClose := b.Missing() == 0 && b.LastArrival.Before(in.Closed.Add(-time.Minute)) && in.Mail.Failed+in.Mail.SetAside == 0
+		switch {
+		case has(store.Trigger) && (in.Alerted.IsZero() || wasOverByClose && d.countRegions(window{in.Onset, time.Now()}, hostIsOff) == 0):
+			d.Errorf("%s has a needless ticket about its backlog %+v", in.ID, b)
+		case isLong && !in.Alerted.IsZero() && (!has(store.Trigger) || has(store.Resolve)):
+			d.Errorf("%s has no open ticket about its backlog %+v: %q", in.ID, b, d.tickets())
+		case has(store.Trigger) && b.Missing() == 0 && time.Since(b.LastArrival) > 5*time.Minute && !has(store.Resolve):
+			d.Errorf("nobody is told that the backlog of %s has arrived: %q", in.ID, d.tickets())
+		}
+	}
+}
