@@ -131,6 +131,7 @@ resolvers: integration-install ## set up three hosts whose first two resolvers a
 
 turns: integration-install ## let 100 domains take turns in virtual time, and 30 on real servers
 	$(GO) test -timeout $(HANG) ./tests/cluster -run TestDomainsTakeTurns -customers 100
+	$(GO) test -timeout $(HANG) ./tests/scenario -run TestDomainsRecoverOverAnHour -domains 100
 	$(REAL) -run '^($(TURNS))$$'
 
 filters: integration-install ## score test messages with Rspamd and SpamAssassin, check their PDF, and let Rspamd greylist it (installs both, Redis and qpdf)

@@ -72,7 +72,7 @@ func namedProviders(n incident.Transition) (providers []roster.Provider) {
 		providers = append(providers, s.Suspects...)
 	}
 	if providers == nil {
-		for _, d := range n.Suspicions {
+		for _, d := range api.LastingSuspicions(n.Suspicions) {
 			providers = append(providers, d.Suspects...)
 		}
 	}

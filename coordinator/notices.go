@@ -24,21 +24,35 @@ const (
 // tickets.
 func (c *Coordinator) followNotices(now time.Time, incidents []api.Incident) (all []health.Declaration) {
 	for _, n := range mergeTenants(c.feeds.Notices(now)) {
+		cannotTest := c.decider.cannotTestAny(n.Services)
 		isCovered := false
 		for _, in := range incidents {
 			isOurs := isAtProvider(in, n) && in.IsDelivery() && in.Closed.IsZero()
-			isCovered = isCovered || isOurs || isAbout(n, in)
+			isCovered = isCovered || isOurs || isAbout(n, in) && !cannotTest
 			if isAbout(n, in) {
 				c.cfg.Store.UpdateIncident(in.ID, func(in api.Incident) api.Incident { return linkNotice(in, n.ProviderNotice) })
 			}
 		}
 
 		isCurrent := n.Ended.IsZero() && !n.IsStale
-		isNews := isCurrent && !n.IsOnlyShown && !isCovered && c.decider.isAnyUp(n.Services) &&
+		isNews := isCurrent && !n.IsOnlyShown && !isCovered && (cannotTest || c.decider.isAnyUp(n.Services)) &&
 			!c.cfg.areSilenced(now, n.Services)
-		all = append(all, health.Declaration{ProviderNotice: n.ProviderNotice, Services: n.Services, IsNews: isNews})
+		all = append(all, health.Declaration{
+			ProviderNotice: n.ProviderNotice, Services: n.Services, IsNews: isNews, CannotTest: cannotTest,
+		})
 	}
 	return all
+}
+
+// listOpenNotices returns the first few incidents that providers have open about the mail of an incident of ours.
+func (c *Coordinator) listOpenNotices(in api.Incident) []api.ProviderNotice {
+	var found api.Incident
+	for _, n := range mergeTenants(c.feeds.Notices(time.Now())) {
+		if n.Ended.IsZero() && !n.IsStale && sharesService(in, n) {
+			found = linkNotice(found, n.ProviderNotice)
+		}
+	}
+	return found.Notices
 }
 
 // mergeTenants returns each declared incident once. It lasts while any tenant that answers has it open, and keeps its
@@ -188,4 +202,12 @@ func (d *decider) isAnyUp(services []string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.ContainsFunc(services, func(s string) bool { return d.states.current[s].State == api.Up })
+}
+
+// cannotTestAny reports whether too few regions can test one of the services.
+func (d *decider) cannotTestAny(services []string) bool {
+	return slices.ContainsFunc(services, func(name string) bool {
+		s, exists := d.Node.Roster.Service(name)
+		return exists && d.deliveryVerdict(s).IsBlind()
+	})
 }

@@ -45,6 +45,7 @@ func TestRunbookHasASection(t *testing.T) {
 		incident.TransitionOpened: "outage", incident.TransitionRecovering: "recovering", incident.TransitionReopened: "reopened",
 		incident.TransitionClosed: "closed", incident.TransitionImpact: "outage", incident.TransitionJoined: "outage",
 		incident.TransitionRaised: "degraded", incident.TransitionLowered: "degraded", incident.TransitionNamed: "whom do i call",
+		incident.TransitionEased: "recovering",
 	} {
 		if text := sections[section]; !strings.Contains(text, "\nDo") {
 			t.Errorf("no section for the transition %q that says what to do", transition)

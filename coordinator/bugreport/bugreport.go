@@ -263,7 +263,7 @@ func (r *report) maskReply(text string) string {
 
 // ownEvents are the lines of a timeline that the monitor has worded. The others quote people.
 var ownEvents = []api.EventKind{
-	api.EventOpened, api.EventLasting, api.EventJoined, api.EventNamed, api.EventRaised,
+	api.EventOpened, api.EventLasting, api.EventJoined, api.EventNamed, api.EventRaised, api.EventEased,
 	api.EventLowered, api.EventImpact, api.EventRecovering, api.EventReopened, api.EventClosed,
 }
 

@@ -26,7 +26,8 @@ const (
 type Declaration struct {
 	api.ProviderNotice          // its title is fit for the teams of all Services
 	Services           []string // that it concerns
-	IsNews             bool     // canaries arrive, and no incident or silence of ours covers it
+	IsNews             bool     // no incident or silence of ours covers it
+	CannotTest         bool     // the monitor cannot test some of Services
 }
 
 // declaredSubject depends only on the notice, so all coordinators and tenants derive the same.
@@ -64,7 +65,8 @@ func (v View) findDeclared(now time.Time, c causes, tickets []Ticket) {
 		subject := declaredSubject(d.ProviderNotice)
 		declared[subject] = d
 		if d.IsNews && d.Ended.IsZero() && now.Sub(d.Posted) < declaredNewsFor {
-			c[subject] = cause{text: wording.IncidentDeclared(d.ProviderNotice), services: d.Services, link: d.Link}
+			text := wording.IncidentDeclared(d.ProviderNotice, d.CannotTest)
+			c[subject] = cause{text: text, services: d.Services, link: d.Link}
 		}
 	}
 

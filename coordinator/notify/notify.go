@@ -115,6 +115,10 @@ type Event struct {
 	// first. The pipeline fills it in.
 	Earlier []Event `json:"-"`
 
+	// IsOpenThere is set if the destination has accepted the alert of this outage before, so that the event wakes nobody.
+	// The pipeline fills it in for Config.Needed.
+	IsOpenThere bool `json:"-"`
+
 	// FirstSummary is the summary with which the alert was opened at the destination, by whichever coordinator.
 	// The pipeline fills it in.
 	FirstSummary string `json:"-"`

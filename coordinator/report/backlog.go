@@ -43,8 +43,10 @@ func (b *backlogCount) add(c downtime.Canary, fate api.Fate) {
 	}
 
 	switch {
-	case hasWaited(fate):
+	case hasWaited(fate, c.HasFailed):
 		b.Backlog, b.later = b.Plus(b.later).Plus(one), api.Backlog{}
+	case fate == api.FateFailed && b.From.IsZero():
+		b.From, b.Until = c.Sent, c.Sent
 	case fate != api.FateOnTime, b.From.IsZero(), c.Sent.Before(b.From):
 	case c.Sent.After(b.Until):
 		b.later = b.later.Plus(one)
@@ -53,9 +55,14 @@ func (b *backlogCount) add(c downtime.Canary, fate api.Fate) {
 	}
 }
 
-// hasWaited reports whether a canary was accepted, and has arrived late or not at all.
-func hasWaited(f api.Fate) bool {
-	return f == api.FateDelayed || f == api.FateAwaited || f == api.FateMissing || f == api.FateLost
+// hasWaited reports whether a canary was accepted, and has arrived late or not at all. One that was overdue before its
+// host restarted is set aside when it arrives, since a part of its delay may be ours. It still belongs to the backlog.
+func hasWaited(f api.Fate, hasFailed bool) bool {
+	return f == api.FateDelayed || isAbsent(f) || f == api.FateSetAside && hasFailed
+}
+
+func isAbsent(f api.Fate) bool {
+	return f == api.FateAwaited || f == api.FateMissing || f == api.FateLost
 }
 
 // queueChange is a moment at which a canary began to wait (+1), or arrived (-1).
@@ -115,7 +122,7 @@ func backlogSection(r api.Report) (Section, bool) {
 	}
 
 	const title = "Test messages waiting"
-	chart := Chart{Description: title, Legend: []Series{{"Sent, and not arrived at that time", "slow"}, {"Downtime", "bad"}}}
+	chart := Chart{Description: title, Legend: []Series{{"Sent, and not arrived by then", "slow"}, {"Downtime", "bad"}}}
 	for _, slot := range r.Waiting {
 		column := Column{Label: slot.From.In(r.Now.Location()).Format(format), Bars: []Bar{{"slow", float64(slot.Canaries)}}}
 		isDown := func(s api.Span) bool {
@@ -134,10 +141,10 @@ func backlogSection(r api.Report) (Section, bool) {
 func backlogFigure(r api.Report) (Figure, bool) {
 	in := r.Incident
 	missing := in.Backlog().Missing()
-	f := Figure{Label: "Backlog cleared", Note: fmt.Sprint(missing, " still missing")}
+	f := Figure{Label: "Backlog cleared", Note: fmt.Sprint(missing, " not arrived")}
 	switch {
 	case in.HasBacklog() && in.Settled:
-		f.Value, f.Note = "Never", fmt.Sprint(missing, " missing after seven days")
+		f.Value, f.Note = "Never", fmt.Sprint(missing, " not delivered in seven days")
 		return f, true
 	case in.HasBacklog():
 		f.Value = "Not yet"

@@ -64,7 +64,7 @@ func (c Counter) adoptOwnCourse(in *api.Incident) error {
 	})
 
 	var suspects []roster.Provider
-	for _, d := range in.Suspicions {
+	for _, d := range api.LastingSuspicions(in.Suspicions) {
 		failures = append(failures, d.From)
 		suspects = append(suspects, d.Suspects...)
 	}

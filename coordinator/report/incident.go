@@ -75,7 +75,9 @@ func incidentFigures(r api.Report) []Figure {
 	})
 	if m.Delayed > 0 {
 		figure := Figure{Label: "Longest delay", Value: duration.Format(m.Longest, duration.Precise)}
-		if m.Usual > 0 {
+		if m.NotArrived() > 0 && !in.Settled {
+			figure.Note = "so far"
+		} else if m.Usual > 0 {
 			figure.Note = "usually " + duration.Format(m.Usual, duration.Precise)
 		}
 		figures = append(figures, figure)

@@ -57,8 +57,8 @@ func (a answer) Confirmation() string {
 	return wording.DescribeConfirmation(*a.Incident, func(t time.Time) string { return formatTime(t, a.Now) })
 }
 
-// contact is somebody to call. Support may be empty.
-type contact struct{ Name, Support string }
+// contact is somebody to call. Support may be empty. OwnServer is the host to check instead, if it is the user's own.
+type contact struct{ Name, Support, OwnServer string }
 
 // readOverview returns the overview of a domain, or of all for "". Its incidents and silences are those of all.
 func readOverview(source Source, domain string) (api.Status, error) {
@@ -192,7 +192,7 @@ func (s *server) answerIncident(f frame, st api.Status, in api.Incident) answer 
 		return a
 	case !isOfOneDomain: // the times of one domain would mislead
 		return a
-	case v.Condition == verdict.Refused && v.Symptom != "":
+	case (v.Condition == verdict.Refused || v.Condition == verdict.Unreadable) && v.Symptom != "":
 		a.Detail = wording.Capitalize(v.Symptom) + "."
 		return a
 	case v.State == api.Down && v.Extent == api.ExtentAll && !v.LastArrival.IsZero() && sinceArrival > time.Minute:
@@ -230,14 +230,14 @@ func findOldestHeld(v api.Service, onset, now time.Time) (queueID string) {
 func (s *server) listContacts(in api.Incident) (contacts []contact) {
 	first, ok := blame.CallFirst(in.Suspects)
 	if !ok {
-		return []contact{{in.Provider, s.Support[in.Provider]}}
+		return []contact{{in.Provider, s.Support[in.Provider], s.OwnServers[in.Provider]}}
 	}
 
 	others := slices.DeleteFunc(slices.Clone(in.Suspects), func(p roster.Provider) bool { return p == first })
 	for _, p := range append([]roster.Provider{first}, others...) {
 		c := contact{Name: wording.NameContact(p)}
 		if p.Kind != roster.DNS {
-			c.Support = s.Support[p.Name]
+			c.Support, c.OwnServer = s.Support[p.Name], s.OwnServers[p.Name]
 		}
 		contacts = append(contacts, c)
 	}

@@ -61,10 +61,11 @@ type Options struct {
 	Buttons []Button                // the demo's buttons on the status page
 	Log     *slog.Logger            // gets the requests with a wrong token
 
-	Services  map[string]ServiceInfo // by name
-	Support   map[string]string      // how to reach a provider, by its name; not public
-	PublicURL string                 // of the public view, for links in its feed and summary
-	ByDomain  bool                   // PublicHandler has no view of all domains
+	Services   map[string]ServiceInfo // by name
+	Support    map[string]string      // how to reach a provider, by its name; not public
+	OwnServers map[string]string      // as in wording.Contacts; not public
+	PublicURL  string                 // of the public view, for links in its feed and summary
+	ByDomain   bool                   // PublicHandler has no view of all domains
 
 	// BugReport returns a ZIP archive about the last period of that length, api.ErrInvalid or a disk error.
 	BugReport func(since time.Duration) ([]byte, error)

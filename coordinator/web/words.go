@@ -74,6 +74,7 @@ var eventLooks = map[api.EventKind]look{
 	api.EventLasting:      {"down", "Alert or ticket due"},
 	api.EventRaised:       {"down", "Now an outage"},
 	api.EventLowered:      {"slow", "No longer an outage"},
+	api.EventEased:        {"slow", "Some mail works again"},
 	api.EventImpact:       {"slow", "Change"},
 	api.Alerted:           {"dot", "Alert sent"},
 	api.Ticketed:          {"dot", "Ticket sent"},

@@ -1,9 +1,11 @@
 package api
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
+	"mailquorum/internal/instant"
 	"mailquorum/internal/roster"
 )
 
@@ -14,7 +16,7 @@ import (
 // domain's reports all start from its result. It copies only the fields that cannot tell of another domain, so a
 // field that is added to Incident stays out. So do the texts of notes and alerts, which may name anybody.
 //
-// The times remain those of the whole incident. WithMeasuredTimes replaces them by the domain's own.
+// The recovery remains that of the whole incident. WithMeasuredTimes replaces it by the domain's own.
 func (in Incident) ForCustomer(paths map[string]*roster.Path) Incident {
 	isOwn := func(service string) bool {
 		_, ok := paths[service]
@@ -68,6 +70,7 @@ func (in Incident) ForCustomer(paths map[string]*roster.Path) Incident {
 			Mail:          in.Mail,
 			MailByService: filterKeys(in.MailByService, isOwn),
 			MailUntil:     in.MailUntil,
+			LastDelayed:   in.LastDelayed,
 			Uncounted:     in.Uncounted,
 			Final:         in.Final,
 			Settled:       in.Settled,
@@ -80,7 +83,7 @@ func (in Incident) ForCustomer(paths map[string]*roster.Path) Incident {
 	return own
 }
 
-// sumUpServices sets an incident's level, state and count of mail to those of the services that it has left.
+// sumUpServices sets an incident's onset, level, state and count of mail to those of the services that it has left.
 func (in *Incident) sumUpServices() {
 	isOutage := func(s Impact) bool { return s.Level == LevelOutage }
 	if in.Level == LevelOutage && !slices.ContainsFunc(in.Impacts, isOutage) {
@@ -89,6 +92,9 @@ func (in *Incident) sumUpServices() {
 	if in.State == IncidentOpen && len(in.Impacts) == 0 {
 		in.State = IncidentRecovering
 	}
+
+	in.Onset = cmp.Or(in.Backlog().From, in.Onset)
+	in.LastDelayed = instant.Min(in.LastDelayed, in.Backlog().LastArrival)
 
 	in.Mail = Mail{}
 	for _, service := range in.Services {

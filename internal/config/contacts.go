@@ -2,8 +2,12 @@ package config
 
 import (
 	"cmp"
+	"maps"
+	"net/netip"
 	"slices"
+	"strings"
 
+	"mailquorum/internal/providers"
 	"mailquorum/internal/wording"
 )
 
@@ -13,6 +17,8 @@ func (f *File) Contacts() wording.Contacts {
 		Support:  map[string]string{},
 		Accounts: map[string]wording.MonitorAccount{},
 		Routes:   map[string]wording.RouteAccounts{},
+
+		OwnServers: map[string]string{},
 	}
 	for name, p := range f.Providers {
 		c.Support[name] = p.Support
@@ -41,14 +47,34 @@ func (f *File) addAccountContacts(c wording.Contacts, name string) {
 	describe := func(region string) wording.MonitorAccount {
 		login := a.loginOf(region)
 		described := wording.MonitorAccount{Address: cmp.Or(login.Address, login.Username), Provider: a.Provider}
+		described.SendsAt, described.ReadsAt = cmp.Or(hostOf(a.Graph), a.SMTP), cmp.Or(hostOf(a.Graph), a.IMAP)
 		if a.OAuth == nil {
 			described.Secret = accountSecret(name, a, region)
 		}
 		return described
 	}
 
+	_, isKnown := providers.Find(a.Provider)
+	hasSupport := isKnown || c.Support[a.Provider] != ""
+	if host := hostOf(cmp.Or(a.SMTP, a.IMAP)); host != "" && !hasSupport && f.isOwnServer(host) {
+		c.OwnServers[a.Provider] = host
+	}
+
 	c.Accounts[name] = describe("")
 	for region := range a.Logins {
 		c.Accounts[name+"/"+region] = describe(region)
 	}
+}
+
+// isOwnServer reports whether a host is evidently the user's: it has a local address or name, or lies in a domain that
+// is monitored.
+func (f *File) isOwnServer(host string) bool {
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return ip.IsLoopback() || ip.IsPrivate()
+	}
+
+	host = strings.ToLower(strings.TrimSuffix(host, "."))
+	own := slices.AppendSeq([]string{"local", "internal", "lan", "home.arpa"}, maps.Keys(f.Domains))
+	isIn := func(domain string) bool { return strings.HasSuffix("."+host, "."+domain) }
+	return !strings.Contains(host, ".") || slices.ContainsFunc(own, isIn)
 }

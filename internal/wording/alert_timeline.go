@@ -13,6 +13,7 @@ import (
 type News struct {
 	Joined MailFlows // the alert did not tell of their trouble before
 	Worse  MailFlows // it did, but that has got worse
+	Eased  MailFlows // it did, and that is over
 
 	Stopped    MailFlows // has stopped for so long that somebody is woken again
 	StoppedFor time.Duration
@@ -39,6 +40,8 @@ func (t DeliveryTrouble) TimelineLine(event api.EventKind, before []MailFault, n
 		return paragraphOf("This is now an outage.", headline, waiting)
 	case api.EventLowered:
 		return paragraphOf("This is no longer an outage.", headline)
+	case api.EventEased:
+		return paragraphOf(onlyIf(news.Eased != nil, "The alert is no longer about "+news.Eased.String()+"."), headline)
 	case api.EventNamed:
 		if !t.hasOtherSuspects(before) && t.Changes == nil { // the headline alone would only repeat an earlier line
 			return paragraphOf("The assessment has been updated.", headline, paragraphOf(faults.evidence()...))

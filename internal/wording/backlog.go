@@ -51,7 +51,7 @@ func resendAdvice(in api.Incident) string {
 	case in.Settled:
 		return "If a message has not arrived, it must be sent again."
 	case in.BacklogOf(roster.Inbound).Missing() > 0, in.BacklogOf(roster.Inbound).IsInferred:
-		return "If a message is urgent, send it again, or ask its sender to. It may then arrive twice."
+		return "If a message is urgent, send it again or ask the sender to do so. It may then arrive twice."
 	}
 	return "If a message is urgent, send it again. It may then arrive twice."
 }
@@ -131,6 +131,10 @@ func (r reader) describeBacklog(in api.Incident, now time.Time) string {
 		}
 		sentences = append(sentences, sent+".")
 	}
+	if b := in.Backlog(); in.Settled && b.Missing() > b.Lost {
+		sentences = append(sentences, "Those that have not arrived are no longer expected, "+
+			"but we may have missed a bounce or a delivery.")
+	}
 	return paragraphOf(append(sentences, onlyIf(len(in.Uncounted) > 0, "This count is incomplete."))...)
 }
 
@@ -200,7 +204,7 @@ func BacklogTicketOver(in api.Incident, now time.Time) Notification {
 			[]string{subject + ": the incident was marked as a false alarm."}, all)
 	case !b.IsOver():
 		when := onlyIf(now.Sub(in.Closed) >= api.BacklogFollowedFor, " after a day")
-		return newNotification("Mail is still missing: "+subject,
+		return newNotification("Mail has still not arrived: "+subject,
 			[]string{subject + ": " + countMissing(b) + when + "."},
 			DescribeBacklog(in, now),
 			supportAdvice(in.ID),

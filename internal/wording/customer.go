@@ -291,13 +291,24 @@ func CustomerOutcome(in api.Incident, now time.Time) string {
 	return "The longest delay that we measured was " + duration.Format(in.Mail.Longest, duration.Precise) + ". " + advice
 }
 
-// CustomerEvents has a sentence for each kind of event that is public. The events' own texts are not.
-var CustomerEvents = map[api.EventKind]string{
+// CustomerEvent words one of an incident's milestones, or returns "" if it is not public. Its own text never is.
+func CustomerEvent(in api.Incident, e api.Event) string {
+	switch {
+	case e.What == api.EventClosed && (in.HasBacklog() || in.LastDelayed.After(e.At)):
+		return "The problem is over for new email."
+	case e.What == api.Drained && e.At.Sub(in.Recovering) < time.Minute: // there was no backlog to speak of
+		return ""
+	}
+	return customerEvents[e.What]
+}
+
+var customerEvents = map[api.EventKind]string{
 	api.Began:           "The problem began.",
 	api.EventOpened:     "Our monitoring confirmed the problem.",
 	api.EventReopened:   "The problem is back.",
 	api.EventRaised:     "The problem has become worse.",
 	api.EventLowered:    "The problem has eased, but it is not over.",
 	api.EventRecovering: "Email is working again.",
+	api.Drained:         "The last of our delayed test messages has arrived.",
 	api.EventClosed:     "The incident is resolved.",
 }

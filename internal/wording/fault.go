@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -40,6 +41,8 @@ type MailFault struct {
 
 	Suspects  []roster.Provider // one of them is at fault; none for a single route, or while nothing is known
 	CallFirst roster.Provider
+	OwnServer string // its host, if CallFirst is the user's own server
+	Server    string // that Cause.Error is about, as host:port; "" if that is not known
 
 	Regions    []string // that see it
 	AllRegions int
@@ -97,7 +100,9 @@ func (f MailFault) observed() (clauses []string) {
 		clauses = append(clauses, shareOfMessages(f.Lost)+" were refused")
 	}
 
-	if reply := serverReply(f.Cause); reply != "" {
+	if f.Cause.Error != "" {
+		clauses = append(clauses, "the error"+onlyIf(f.Server != "", " at "+f.Server)+" is "+strconv.Quote(f.Cause.Error))
+	} else if reply := serverReply(f.Cause); reply != "" {
 		clauses = append(clauses, reply)
 	}
 	if f.Cause.BlocksTenant {
@@ -120,6 +125,7 @@ func (f MailFault) observed() (clauses []string) {
 
 // Symptom describes the fault as a clause that names no domain: "mail is refused; the server replies 554 5.7.1".
 func (f MailFault) Symptom() string {
+	f.Cause.Error = "" // each region's own is shown beside it
 	return strings.Join(append([]string{"mail " + f.explained()}, f.observed()...), "; ")
 }
 

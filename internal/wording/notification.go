@@ -194,6 +194,9 @@ type Contacts struct {
 	Support  map[string]string         // how to reach a provider, by its name in the file
 	Accounts map[string]MonitorAccount // by name, and a region's own login also by "NAME/REGION"
 	Routes   map[string]RouteAccounts  // by name
+
+	// OwnServers has the host of each provider that is really a server of the user's own, so that there is nobody to call.
+	OwnServers map[string]string
 }
 
 // MonitorAccount is an account with which the monitor sends or reads test messages.
@@ -201,6 +204,8 @@ type MonitorAccount struct {
 	Address  string // or its user name, if it has no address
 	Provider string // its name in the file
 	Secret   string // the name of the file in secrets/ that holds its password; empty if it uses OAuth
+
+	SendsAt, ReadsAt string // its servers, as host:port or as the host of an API; empty if it has none
 }
 
 // RouteAccounts names the accounts at the ends of a route.
@@ -215,6 +220,11 @@ func (c Contacts) Account(name, region string) MonitorAccount {
 		return own
 	}
 	return c.Accounts[name]
+}
+
+// OwnServer returns the host to check if a provider is the user's own server, and otherwise "".
+func (c Contacts) OwnServer(p roster.Provider) string {
+	return onlyIf(isCompany(p), c.OwnServers[p.Name])
 }
 
 // supportOf says how to reach those of the providers for which the file tells that.

@@ -84,7 +84,7 @@ func sampleNotifications(domain, host, company string) []Notification {
 		LoginClosed(host), PostgresAway([]string{host}), PostgresBack(),
 		SecretExpiring("inside", now.AddDate(0, 0, 20)), LinkMissing(host, host+".example.net:9311", []string{"eu-west"}),
 		DestinationFailing("on-call"), OutageMissed(missed, []string{"on-call"}, time.UTC),
-		IncidentDeclared(api.ProviderNotice{Provider: company, Title: "Delays of inbound mail"}),
+		IncidentDeclared(api.ProviderNotice{Provider: company, Title: "Delays of inbound mail"}, false),
 		MonitorTicketOver("no-vote", host),
 	}
 	for _, reason := range []vote.Reason{

@@ -226,7 +226,7 @@ func hasOtherSuspects(in api.Incident) bool {
 
 // describeSuspicion says whom the test messages point to, for the downtime that was not attributed afterwards.
 func describeSuspicion(in api.Incident) (sentences []string) {
-	suspicions := in.Suspicions
+	suspicions := api.LastingSuspicions(in.Suspicions)
 	if !slices.ContainsFunc(suspicions, func(d api.Suspicion) bool { return len(d.Suspects) > 0 }) &&
 		in.Attribution == nil {
 		suspicions = []api.Suspicion{{Suspects: in.Suspects}}
@@ -403,7 +403,7 @@ func IncidentMethod(r api.Report) (sentences []string) {
 			"A test message is not counted if the monitor's own network, port or account may explain its failure. " +
 				"Time in which too few regions could tell is neither up nor down.",
 			"An accepted message counts as lost only after those seven days, and only if the monitor would have seen it " +
-				"arrive or bounce. A backlog counts as cleared when at most one message, or at most 3 % of them, is missing.",
+				"arrive or bounce. A backlog counts as cleared when all its messages but one, or 97 % of them, have arrived.",
 		}
 	}
 

@@ -112,6 +112,10 @@ func titleSpan(in api.Incident) string {
 // titleSuspects returns the suspects of the downtime that the title is about. Those of the incident may be more,
 // because they include the suspects for email that is only degraded.
 func titleSuspects(in api.Incident, lasts bool) []roster.Provider {
+	if main := in.MainSuspects(); !lasts && main != nil {
+		return main
+	}
+
 	var suspects []roster.Provider
 	for _, d := range in.Suspicions {
 		if !lasts || d.To.IsZero() {

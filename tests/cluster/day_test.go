@@ -285,7 +285,7 @@ func (d *dayTale) watch(lasts time.Duration) {
 
 // awaitCalm waits until each delivery incident has closed, and has been read once more after that.
 func (d *dayTale) awaitCalm() {
-	limit := time.Now().Add(90 * time.Minute) // the longest wait for a backlog, and the longest hold
+	limit := time.Now().Add(150 * time.Minute) // promise 4, after mail was late for hours
 
 	d.watch(5 * time.Minute) // the last fault may not have opened its incident yet
 	for d.hasOpenIncident() {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -177,5 +178,28 @@ func TestATenantsNoticesStayUnderItsDomain(t *testing.T) {
 		b.wantNotInPublic("Outlook hangs", domain, Domain)
 		b.wantNotInPublic("EX42", domain, Domain)
 		b.quiet()
+	})
+}
+
+// A provider whose logins fail for everybody looks like one that refuses only our password.
+func TestAMonitorThatCannotTestNamesTheProvidersNotice(t *testing.T) {
+	inBubble(t, withStatus(dayFile, "tenant.test"), func(b *bubble) {
+		page := b.serveStatuspage()
+		page.list()
+		b.edit("status_allow", "status_only: [logins], status_allow")
+		b.apply()
+		b.changePassword(true)
+		time.Sleep(3 * time.Minute)
+		page.list(postedNow("a1", "Mail logins are failing", "investigating", "major"))
+		b.awaitText(20*time.Minute, 1, "The monitor cannot test")
+
+		messages := b.Room.Messages()
+		alert := messages[slices.IndexFunc(messages, func(m string) bool { return strings.Contains(m, "The monitor cannot test") })]
+		for _, want := range []string{"The reply is: ", `may be the cause: "Mail logins are failing"`, "all users: ask tenant.test."} {
+			if !strings.Contains(alert, want) {
+				b.Errorf("the alert lacks %q: %s", want, alert)
+			}
+		}
+		b.awaitText(10*time.Minute, 1, "could not test all mail when this ticket was opened")
 	})
 }

@@ -69,7 +69,11 @@ func TestAFaultHasOneNameEverywhere(t *testing.T) {
 					b.wantText("/", fault, wording.Capitalize(x.directions[0])+" mail "+string(x.word), "Is mail lost? "+x.isLost)
 					b.wantText("/reports/"+id, fault)
 					b.wantText("/metrics", fmt.Sprintf(`condition="%s"} 1`, x.word))
-					b.wantText(publicView, headline, "Is email lost? "+x.isLost)
+					question := "Is email lost? "
+					if round == 2 && x.wasLost != "No " { // the page still tells of the first
+						question = "Is email lost this time? "
+					}
+					b.wantText(publicView, headline, question+x.isLost)
 					b.wantNoText(publicView, "no need to resend", "inbound", "outbound")
 					b.wantNoText("/", "on it", "% uptime", "Incoming")
 					if n := strings.Count(b.readUnfolded(publicView), strings.TrimSuffix(headline, ".")); n != 1 {

@@ -38,6 +38,7 @@ type Observation struct {
 
 	Excuse            probes.Excuse `cbor:"23,keyasint,omitempty"` // at most maxExcuse bytes
 	HasBadCertificate bool          `cbor:"24,keyasint,omitempty"`
+	Error             string        `cbor:"25,keyasint,omitempty"` // at most maxReply bytes
 }
 
 // Limits of an observation's texts, in bytes.
@@ -75,7 +76,7 @@ func MakeBatch(feed *observation.Feed, after uint64, wall func(time.Time) time.T
 	size := 0
 	for _, e := range feed.After(after) {
 		w := encodeObservation(e.Observation, wall(e.Sent))
-		size += plainSize + len(w.Enhanced) + len(w.Text) + len(w.Remote) + len(w.Excuse)
+		size += plainSize + len(w.Enhanced) + len(w.Text) + len(w.Remote) + len(w.Excuse) + len(w.Error)
 		if size > maxBatchSize {
 			b.Upto = e.Revision - 1
 			break
@@ -104,6 +105,7 @@ func encodeObservation(o *observation.Observation, sent time.Time) Observation {
 		Code:      uint16(o.Reply.Code),
 		Enhanced:  clip(o.Reply.Enhanced, maxEnhanced),
 		Text:      clip(o.Reply.Text, maxReply),
+		Error:     clip(o.Error, maxReply),
 		Remote:    clip(o.Remote, maxHost),
 		Refusers:  o.Refusers,
 		Mailbox:   uint8(o.Mailbox),
@@ -150,6 +152,7 @@ func (w Observation) decode(
 		Outcome:   w.Outcome,
 		Stage:     w.Stage,
 		Reply:     probes.Reply{Code: int(w.Code), Enhanced: clip(w.Enhanced, maxEnhanced), Text: clip(w.Text, maxReply)},
+		Error:     clip(w.Error, maxReply),
 		Remote:    clip(w.Remote, maxHost),
 		Refusers:  w.Refusers,
 

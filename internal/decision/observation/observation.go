@@ -57,8 +57,9 @@ type Observation struct {
 	Overdue time.Duration `json:"Overdue"`
 
 	Outcome probes.Outcome `json:"Outcome"`
-	Stage   probes.Stage   `json:"Stage"` // where it failed
-	Reply   probes.Reply   `json:"Reply"` // the reply of the server that refused it, if any
+	Stage   probes.Stage   `json:"Stage"`           // where it failed
+	Reply   probes.Reply   `json:"Reply"`           // the reply of the server that refused it, if any
+	Error   string         `json:"Error,omitempty"` // our own error, if the server was not reached or not read
 
 	// Remote is the host that refused a canary that has bounced, or else the host that wrote the bounce.
 	// Refusers are the providers on the path that may have refused it; none if the bounce does not tell.

@@ -138,6 +138,9 @@ type Vote struct {
 	Reply  string `json:"reply,omitempty"`  // the reply to the newest refused canary, with its codes
 	Remote string `json:"remote,omitempty"` // the host that gave it, or that wrote the bounce
 
+	// Error says why a server could not be reached or a mailbox could not be read. Only notifications quote it.
+	Error string `json:"-"`
+
 	// AccountReply takes the place of Reply if our own account is refused. Only notifications quote it.
 	AccountReply probes.Reply `json:"-"`
 
