@@ -135,22 +135,15 @@ func (s *story) playOutage(ctx context.Context) error {
 	}
 	s.say("The status page shows that inbound and outbound mail is stuck, and that internal mail works.")
 
-	return pause(ctx, 6*time.Minute) // so that several test messages are held
+	return pause(ctx, 4*time.Minute) // so that several test messages are held
 }
 
 func (s *story) playRecovery(ctx context.Context) error {
 	s.printHeading("The gateway releases the mail")
-	s.w.Gateway.Drain(mailsim.OldestFirst(8 * time.Minute))
+	s.w.Gateway.Release(mailsim.Out)
+	s.w.Gateway.Drain(mailsim.OldestFirst(7 * time.Minute))
 	s.w.Gateway.Set(mailsim.Normal)
-	s.say("The gateway delivers new mail again, and slowly works off its queue.")
-	if err := pause(ctx, 4*time.Minute); err != nil {
-		return err
-	}
-	if err := cluster.Await(ctx, "the backlog shows", func() bool { return s.outage().HasBacklog() }); err != nil {
-		return err
-	}
-	s.say("The public view tells the users:")
-	s.quote(wording.JudgeLoss(s.outage(), time.Now().UTC()).Advice)
+	s.say("The gateway delivers new mail again, but works off its inbound queue only slowly.")
 
 	isResolved := func() bool { return !s.w.Pager.Incidents()[0].Open() }
 	if err := cluster.Await(ctx, "the alert is resolved", isResolved); err != nil {
@@ -161,11 +154,19 @@ func (s *story) playRecovery(ctx context.Context) error {
 	}
 	s.say("Mail is working again, and the alert is resolved.")
 
-	isCounted := func() bool { in := s.outage(); return in.Final && in.Mail.Sent > 0 && in.Mail.NotArrived() == 0 }
-	if err := cluster.Await(ctx, "all test messages have arrived", isCounted); err != nil {
+	hasMails := func(n int) func() bool { return func() bool { return len(s.w.Outside1.Deliveries()) >= n } }
+	if err := cluster.Await(ctx, "a ticket about the backlog", hasMails(1)); err != nil {
 		return err
 	}
-	s.say("Test messages during the outage: %s.", wording.MailSummary(s.outage().Tally))
+	s.say("A ticket follows the backlog, and the public view tells the users:")
+	s.quote(wording.JudgeLoss(s.outage(), time.Now().UTC()).Advice)
+
+	if err := cluster.Await(ctx, "the ticket is resolved", hasMails(2)); err != nil {
+		return err
+	}
+	_, summary, _ := strings.Cut(s.w.Outside1.Deliveries()[1].Subject, "resolved: ")
+	s.say("The ticket is resolved:")
+	s.quote(summary)
 
 	hasWaits := func() bool { return len(s.outage().Waits) > 0 }
 	if err := cluster.Await(ctx, "the headers show where the mail waited", hasWaits); err != nil {

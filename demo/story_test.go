@@ -58,8 +58,8 @@ func TestStory(t *testing.T) {
 		}
 		b.checkLength(printed)
 		b.checkReadme(printed)
-		if tickets := b.Outside1.Deliveries(); len(tickets) > 0 {
-			b.Errorf("the story does not mention %d tickets", len(tickets))
+		if tickets := b.Outside1.Deliveries(); len(tickets) != 2 {
+			b.Errorf("%d tickets were mailed, want that about the backlog and its resolve", len(tickets))
 		}
 
 		time.Sleep(time.Hour) // until most of the recent mail is healthy again
