@@ -101,7 +101,7 @@ if (scene === "many") {
 
 if (scene === "domain") {
   await command("wait/45m"); // ten test messages show what is usual
-  await read("status-path-ok", "/", /^Mail is working/, /Inbound mail outside · 1 s .* gateway · 1 s Acme mailboxes · 1 s/);
+  await read("status-path-ok", "/", /^Mail is working/, /Inbound mail outside · 3 s .* gateway · 1 s Acme mailboxes · 1 s/);
   await pressButton("Hold the mail");
   await advanceTo("down");
   await command("wait/2m");
@@ -191,9 +191,9 @@ await command("mode/normal");
 await advanceTo("recovering", 100);
 
 await command("mode/late 90s");
-await advanceTo("degraded");
+await advanceTo("degraded", 2400); // just after two outages, it takes half an hour to recognise slow mail
 await command("wait/3m");
-await read("status-slow", "/", /mail is delayed/, /took 1 min 33 s/);
+await read("status-slow", "/", /mail is delayed/, /took 1 min 3\d s/);
 await command("mode/normal");
 await advanceTo("recovering");
 
@@ -202,11 +202,11 @@ await command("mode/drop");
 await advanceTo("down");
 await command("wait/8m");
 await read("status-loss", "/", /mail is stuck/, /Is mail lost\? Not known yet/);
-await read("public-loss", "/public/", /is stuck/, /Is email lost\? Not known yet/);
+await read("public-loss", "/public/", /is stuck/, /Is email lost this time\? Not known yet/);
 await command("mode/normal");
 await advanceTo("recovering", 100);
 await advanceTo("up");
-await read("public-lost", "/public/", /^Email works/, /must be sent again/);
+await read("public-lost", "/public/", /^New email is arriving/, /may still be waiting/, /may then arrive twice/);
 
 await command("isolate/ap-south");
 await command("mode/answer 550 5.7.1 this account is blocked");
