@@ -12,7 +12,6 @@ import (
 	"mailquorum/internal/instant"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
-	"mailquorum/probes/smtp"
 )
 
 const (
@@ -306,7 +305,7 @@ func (t *tracker) resolveOverdue(now, began, unread time.Time, mailbox string) (
 			case fl.Outcome == probes.Ambiguous && fl.Stage == probes.StageNone: // we crashed while sending it
 				t.setOutcome(fl, now, probes.Unknown, probes.StageNone)
 			case fl.Outcome == probes.Ambiguous: // only accepted mail can be lost
-				t.setOutcome(fl, now, smtp.UndeliveredOutcome(fl.Reply), probes.StageData)
+				t.setOutcome(fl, now, probes.UndeliveredOutcome(fl.Reply), probes.StageData)
 			default:
 				t.setOutcome(fl, now, probes.Lost, probes.StageTransit)
 			}

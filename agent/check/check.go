@@ -472,7 +472,7 @@ func (c *run) waitForCanary(
 			return
 		}
 		if res.Outcome == probes.Ambiguous { // only accepted mail can be lost
-			res.Outcome = smtp.UndeliveredOutcome(sub.Reply)
+			res.Outcome = probes.UndeliveredOutcome(sub.Reply)
 			res.Error += fmt.Sprintf("; the mail is not in mailbox %s after %v", r.Mailbox, c.opt.Deadline)
 			return
 		}

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/textproto"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -122,15 +121,6 @@ func classify(stage probes.Stage, r probes.Reply) (o probes.Outcome, temporary b
 	return o, r.Code/100 == 4 || o == probes.Throttled
 }
 
-// UndeliveredOutcome returns the outcome of a mail that got this reply after DATA, or none, and
-// never arrived. Greylisting and limits count as they do at RCPT.
-func UndeliveredOutcome(r probes.Reply) probes.Outcome {
-	if o, _ := probes.ClassifyBounce(r); o != probes.Bounced && !IsAmbiguousDeferral(r) {
-		return o
-	}
-	return probes.Failed
-}
-
 // largeMessage is the size in bytes that every server must accept (RFC 5321 section 4.5.3.1.7).
 // If a server refuses a larger message for its size, our configuration is at fault.
 const largeMessage = 64 << 10
@@ -187,61 +177,13 @@ func isNetworkError(err error) bool {
 	return isEOF || isClosed || isFromSystem
 }
 
-// IsGreylisted reports whether the reply in err announces greylisting (RFC 6647), at RCPT or
-// after the message. Rate and connection limits do not count, although they also use 4.7.x.
-func IsGreylisted(err error) bool {
-	e := temporaryRefusal(err)
-	if e == nil {
-		return false
-	}
-
-	o, hint := probes.ClassifyRefusal(e.Stage, e.Reply.String())
-	limited := hint != ""
-	hasSign := greylistPattern.MatchString(e.Reply.Text) || e.Reply.Enhanced == "4.7.1"
-	return o == probes.Throttled && !limited && hasSign
-}
-
-// IsAmbiguousDeferral reports whether a reply has the code of greylisting, 4.7.1, and names no reason.
-// A filter that fails sends the same for every mail.
-func IsAmbiguousDeferral(r probes.Reply) bool {
-	return IsGreylisted(&probes.Error{Stage: probes.StageEnvelope, Reply: r}) && !greylistPattern.MatchString(r.Text)
-}
-
-var greylistPattern = regexp.MustCompile(`(?i)gr[ea]y.?list`)
-
-// IsDeferred reports whether the reply in err could be greylisting, announced or not. OpenBSD's
-// spamd replies "451 Temporary failure, please try again later", and Postfix's postscreen "450
-// 4.3.2 Service currently unavailable". A failing server sends the same replies.
-func IsDeferred(err error) bool {
-	e := temporaryRefusal(err)
-	if e == nil {
-		return false
-	}
-
-	o, _ := probes.ClassifyRefusal(e.Stage, e.Reply.String())
-	isUnannounced := o == probes.Failed && (e.Reply.Code == 450 || e.Reply.Code == 451)
-	return isUnannounced || IsGreylisted(err)
-}
-
-// temporaryRefusal returns err if it is a 4xx reply to envelope or data, and nil otherwise.
-func temporaryRefusal(err error) *probes.Error {
-	e, ok := errors.AsType[*probes.Error](err)
-	if !ok || e.Reply.Code/100 != 4 {
-		return nil
-	}
-	if e.Stage != probes.StageEnvelope && e.Stage != probes.StageData {
-		return nil
-	}
-	return e
-}
-
 // hintOfReply returns advice for a refusal, or "" if the user can do nothing.
 func hintOfReply(cfg Config, stage probes.Stage, r probes.Reply) string {
 	text := strings.ToLower(r.Text)
 	_, hint := probes.ClassifyRefusal(stage, r.String())
 
 	switch {
-	case IsGreylisted(&probes.Error{Stage: stage, Outcome: probes.Throttled, Reply: r}):
+	case probes.IsGreylisted(&probes.Error{Stage: stage, Outcome: probes.Throttled, Reply: r}):
 		return "the server greylists the sender: " +
 			"permit the sender, or repeat the check in five minutes (an agent retries by itself)"
 	case hint != "":
@@ -267,7 +209,7 @@ func hintOfReply(cfg Config, stage probes.Stage, r probes.Reply) string {
 			probes.Clean(cfg.To))
 	case stage == probes.StageConnect && r.Code == 550 && strings.Contains(text, "helo"):
 		return "the server refuses the name in EHLO: set hello to a name that resolves to this host"
-	case IsDeferred(&probes.Error{Stage: stage, Outcome: probes.Failed, Reply: r}):
+	case probes.IsDeferred(&probes.Error{Stage: stage, Outcome: probes.Failed, Reply: r}):
 		return "the server defers the mail: it is failing, or it greylists an unknown sender. " +
 			"Try again in five minutes, as an agent does by itself"
 	case r.Code == 421:

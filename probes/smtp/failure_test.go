@@ -210,7 +210,7 @@ func TestGreylisted(t *testing.T) {
 		{errors.New("greylisted"), false, false},
 		{nil, false, false},
 	} {
-		if says, putOff := IsGreylisted(c.err), IsDeferred(c.err); says != c.says || putOff != c.putOff {
+		if says, putOff := probes.IsGreylisted(c.err), probes.IsDeferred(c.err); says != c.says || putOff != c.putOff {
 			t.Errorf("%v: %v, %v", c.err, says, putOff)
 		}
 	}

@@ -194,7 +194,7 @@ func (s *session) tryServers(ctx context.Context, targets []target, message Mess
 
 		isBackup := down != "" && down != t.name
 		if e == nil || !s.hasFallback || s.isFinalFailure(ctx, e) {
-			if e != nil && isBackup && IsGreylisted(e) {
+			if e != nil && isBackup && probes.IsGreylisted(e) {
 				res.preferred = &serverFailure{reported, failure}
 				e.Hint = down + ", which is preferred, failed (" + failure.Error() + "); " + e.Hint
 			}
@@ -227,7 +227,7 @@ func (s *session) tryServers(ctx context.Context, targets []target, message Mess
 // here, because the agent retries it at the same server.
 func (s *session) isFinalFailure(ctx context.Context, e *probes.Error) bool {
 	switch {
-	case s.messageSent, s.canRetryPlaintext(e), IsGreylisted(e):
+	case s.messageSent, s.canRetryPlaintext(e), probes.IsGreylisted(e):
 		return true
 	case ctx.Err() != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return true
@@ -255,7 +255,7 @@ type serverFailure struct {
 // server failed and its backup still greylists, no mail gets in, and it returns that failure.
 // Otherwise it returns its arguments.
 func ResultAfterGreylisting(res Result, err error) (Result, error) {
-	if res.preferred == nil || !IsGreylisted(err) {
+	if res.preferred == nil || !probes.IsGreylisted(err) {
 		return res, err
 	}
 	preferred := *res.preferred

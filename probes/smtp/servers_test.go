@@ -254,7 +254,7 @@ func TestGreylistingByASubstitute(t *testing.T) {
 				s := newMXSite(t)
 				s.two(t, c.first, c.second)
 				res, e := send(t, t.Context(), s.cfg)
-				if !IsGreylisted(e) {
+				if !probes.IsGreylisted(e) {
 					t.Errorf("not greylisted: %v", e)
 				}
 				if told := strings.HasPrefix(e.Hint, "a.test, which is preferred, failed ("); told != strings.HasPrefix(c.want, "failed") {
