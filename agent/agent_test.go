@@ -68,7 +68,7 @@ func TestABacklogIsNoOutage(t *testing.T) {
 				w.Fatalf("after %d s: %+v", s, v)
 			}
 			if s == 70 {
-				_, oldest := w.agent.state.pending(w.agent.routes[0])
+				_, oldest := w.agent.routes[0].pending()
 				if now := w.outcomes()[probes.Delivered]; now == delivered || oldest < time.Since(restarted) {
 					w.Errorf("%d new canaries seen, and the oldest unread one is %v old: want new ones before the backlog", now-delivered, oldest)
 				}

@@ -22,6 +22,7 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 
 	"mailquorum/agent/journal"
+	"mailquorum/agent/pace"
 	"mailquorum/internal/secret"
 	"mailquorum/internal/testing/wiretest"
 	"mailquorum/probes"
@@ -160,11 +161,11 @@ func (w task) byAgent(t *testing.T) (d done) {
 		}
 	}
 	pending := func(r *route) bool {
-		n, _ := a.state.pending(r)
+		n, _ := r.pending()
 		return n > 0
 	}
 	w.measure(&d, func(i int) {
-		a.routes[i].sendCanary(ctx, false)
+		a.routes[i].sendCanary(ctx, pace.Due{Route: a.routes[i].id})
 		if w.Every == 0 {
 			<-ends[i]
 		}

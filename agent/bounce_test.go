@@ -8,35 +8,8 @@ import (
 
 	"mailquorum/probes"
 	"mailquorum/probes/message"
-	"mailquorum/probes/reader"
 	"mailquorum/tests/fake/mailsim"
 )
-
-func TestABounceResolvesAnOpenCanary(t *testing.T) {
-	now := time.Date(2024, 1, 16, 10, 0, 0, 0, time.UTC)
-	report := reader.Sighting{At: now, DSN: &message.DSN{Action: "failed", Status: "5.1.1", Reporter: "mx.test", Reply: probes.Reply{Code: 550, Enhanced: "5.1.1"}}}
-	for _, o := range probes.AllOutcomes() {
-		f := newTracker(time.Minute, time.Hour)
-		fl := f.add(probes.Canary{ID: probes.ID{1}, Outcome: o}, "box")
-		open := o.Open() || o == probes.Lost || o == probes.Unknown // no better classification is known for these
-		if got := f.recordBounce(fl, report, probes.Bounced) == newOutcome; got != open {
-			t.Errorf("%v: %v", o, got)
-		}
-		if open && (fl.Outcome != probes.Bounced || fl.Stage != probes.StageTransit || fl.Resolved != now || fl.Reply.Code != 550) {
-			t.Errorf("%v: %+v", o, fl.Canary)
-		}
-		if !open && fl.Outcome != o {
-			t.Errorf("%v became %v", o, fl.Outcome)
-		}
-	}
-	// A mail that arrives after its bounce is late, and retracts the bounce.
-	f := newTracker(5*time.Minute, time.Hour)
-	fl := f.add(probes.Canary{ID: probes.ID{2}, Sent: now.Add(-time.Minute), Outcome: probes.InFlight}, "box")
-	f.recordBounce(fl, report, probes.Bounced)
-	if what := f.recordSighting(fl, reader.Sighting{At: now.Add(time.Second), Folder: "INBOX", UID: 1}); what != newOutcome || fl.Outcome != probes.Late {
-		t.Errorf("%v, %v", what, fl.Outcome)
-	}
-}
 
 // A bounce is evidence, not clutter. A mail that arrives after its bounce is late.
 func TestABounceIsCountedJournalledAndCleanedUp(t *testing.T) {
@@ -196,13 +169,4 @@ func TestWhatWasAlteredIsNamed(t *testing.T) {
 			t.Errorf("%q counted", n)
 		}
 	})
-}
-
-func TestAnArrivalRemovesTheDoubtAboutIt(t *testing.T) {
-	now := time.Date(2024, 1, 16, 10, 0, 0, 0, time.UTC)
-	f := newTracker(5*time.Minute, time.Hour)
-	fl := f.add(probes.Canary{ID: probes.ID{1}, Sent: now.Add(-time.Hour), Outcome: probes.Unknown, Stage: probes.StageTransit, Error: "it has not arrived"}, "box")
-	if f.recordSighting(fl, reader.Sighting{At: now, Folder: "INBOX", UID: 1}); !fl.Outcome.HasArrived() || fl.Error != "" {
-		t.Errorf("%v: %q", fl.Outcome, fl.Error)
-	}
 }

@@ -25,8 +25,8 @@ func TestAStallExcusesATimeoutButNoBadCertificate(t *testing.T) {
 			&tls.CertificateVerificationError{Err: errors.New("another name")}: probes.Failed,
 		} {
 			err := &probes.Error{Stage: probes.StageTLS, Outcome: probes.Failed, Err: cause}
-			if got := check.diagnose(context.Background(), check.servers[0], began, err); got.Outcome != want {
-				w.Errorf("%v is %v, want %v", cause, got.Outcome, want)
+			if got := check.diagnose(context.Background(), check.servers[0], began, err); got.IsOurs != (want == probes.Unknown) {
+				w.Errorf("%v gives %+v, want the outcome %v", cause, got, want)
 			}
 		}
 	})

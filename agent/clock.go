@@ -23,8 +23,7 @@ func (j *recorder) moveBackFutureCanaries(now time.Time) error {
 	}
 
 	const endOfTime = 1 << 47 // in Unix milliseconds
-	if err := j.skipDamaged(j.All(now.Add(-j.node.Timing.Window), time.UnixMilli(endOfTime), collect)); err != nil ||
-		future == nil {
+	if err := j.All(now.Add(-j.node.Timing.Window), time.UnixMilli(endOfTime), collect); err != nil || future == nil {
 		return err
 	}
 

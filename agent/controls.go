@@ -52,7 +52,6 @@ type controls struct {
 
 	mu        sync.Mutex
 	round     []ControlView // the newest; replaced, never changed
-	failing   bool          // most of that round failed
 	delivered time.Time     // when the newest arrived canary was sent
 }
 
@@ -117,19 +116,5 @@ func (c *controls) recordRound(round []ControlView) (passed, total int) {
 	}
 
 	c.round = round
-	c.failing = 2*passed < total
 	return passed, total
-}
-
-// excuseFailure makes the outcome of an unanswered submission unknown while most controls fail.
-// Reports then do not hold our own network's fault against the provider.
-func (c *controls) excuseFailure(err *probes.Error) *probes.Error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	out := *err
-	if c.failing && err.IsUnanswered() {
-		out.Outcome = probes.Unknown
-		out.Hint = "most controls fail too, so check this host's network"
-	}
-	return &out
 }

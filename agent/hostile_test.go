@@ -67,13 +67,3 @@ func TestABadDateLosesNoOutcome(t *testing.T) {
 		}
 	})
 }
-
-func TestReplaysTakeNoMemory(t *testing.T) {
-	tracker, fl := accepted()
-	for uid := range uint32(1000) {
-		tracker.recordSighting(fl, seen(at(2), uid+1, false))
-	}
-	if fl.Copies != 1000 || len(fl.copies) > maxCopies {
-		t.Errorf("%d copies, of which %d are in memory", fl.Copies, len(fl.copies))
-	}
-}

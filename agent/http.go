@@ -56,8 +56,8 @@ func (a *Agent) Handler() http.Handler {
 func (a *Agent) RouteViews() []RouteView {
 	out := make([]RouteView, 0, len(a.routes))
 	for _, r := range a.routes {
-		n, oldest := a.state.pending(r)
-		out = append(out, RouteView{r.Name, r.Service, a.reporter.view(r), n, oldest.Seconds()})
+		n, oldest := r.pending()
+		out = append(out, RouteView{r.Name, r.Service, r.status().Newest, n, oldest.Seconds()})
 	}
 	return out
 }

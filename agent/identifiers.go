@@ -7,6 +7,7 @@ import (
 	"mailquorum/internal/providers"
 	"mailquorum/probes"
 	"mailquorum/probes/message"
+	"mailquorum/probes/smtp"
 )
 
 // This file records what a provider's support needs to find a canary. Coordinators copy the journal and reports quote
@@ -19,11 +20,12 @@ func (r *route) addIdentifiers(c *probes.Canary, mail message.Message) {
 	c.MessageID = mail.ID()
 }
 
-// addAnnouncedID sets the Message-ID that a relay, by its reply, gives to a canary that has not arrived yet.
-func (r *route) addAnnouncedID(c *probes.Canary) {
+// announcedID returns the Message-ID that a relay, by its reply, gives to a canary in place of ours, or "".
+func (r *route) announcedID(id probes.ID, res smtp.Result) string {
 	host, _, _ := net.SplitHostPort(r.Submit.Address)
-	announced := providers.AnnouncedMessageID(host, c.Reply.Text, c.QueueID)
-	if !c.Outcome.HasArrived() && !strings.Contains(announced, c.ID.String()) {
-		c.ArrivedMessageID = announced
+	announced := providers.AnnouncedMessageID(host, res.Reply.Text, res.QueueID)
+	if strings.Contains(announced, id.String()) {
+		return ""
 	}
+	return announced
 }

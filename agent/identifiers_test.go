@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mailquorum/probes"
+	"mailquorum/probes/smtp"
 	"mailquorum/tests/fake/mailsim"
 )
 
@@ -57,8 +58,7 @@ func TestAMessageIDFromAReportFakesNothing(t *testing.T) {
 func TestALostCanaryHasTheMessageIDThatItsRelayAnnounced(t *testing.T) {
 	r := &route{agent: &Agent{}, mailbox: &mailbox{}}
 	r.Submit.Address = "email-smtp.eu-west-1.amazonaws.com:587"
-	c := probes.Canary{Outcome: probes.Lost, QueueID: "0102-a-000000"}
-	if r.addAnnouncedID(&c); c.ArrivedMessageID != "<0102-a-000000@eu-west-1.amazonses.com>" {
-		t.Errorf("%+v", c)
+	if id := r.announcedID(probes.NewID(), smtp.Result{QueueID: "0102-a-000000"}); id != "<0102-a-000000@eu-west-1.amazonses.com>" {
+		t.Errorf("got %q", id)
 	}
 }

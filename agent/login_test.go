@@ -65,39 +65,11 @@ func TestARefusedMailboxOfBouncesIsTold(t *testing.T) {
 		c.Routes[0].Bounces = []string{"returns"}
 	}, func(w *world) {
 		w.has(2*time.Minute, probes.Delivered)
-		all := w.agent.localFaults()
+		all := w.faults()
 		if len(all) != 1 || !strings.HasPrefix(all[0].String(), "mailbox returns cannot be read: login: NO [AUTHENTICATIONFAILED]") || !all[0].CanAffect(0) {
 			t.Errorf("%+v", all)
 		}
 	})
-}
-
-// An account stays refused until the server serves it again. Unrelated failures, and those at earlier
-// stages, change nothing.
-func TestRefusal(t *testing.T) {
-	now := time.Date(2026, 12, 1, 9, 0, 0, 0, time.UTC)
-	refused := &probes.Error{Stage: probes.StageAuth, Outcome: probes.AuthFailed, Reply: probes.Reply{Code: 535, Enhanced: "5.7.8", Text: "no"}}
-	for _, c := range []struct {
-		err  *probes.Error
-		want bool // still refused
-	}{
-		{nil, false},
-		{&probes.Error{Stage: probes.StageConnect, Outcome: probes.Failed}, true},
-		{&probes.Error{Stage: probes.StageAuth, Outcome: probes.Failed}, true},
-		{&probes.Error{Stage: probes.StageRetrieve, Outcome: probes.Failed}, true}, // the mailbox's server was away
-		{&probes.Error{Stage: probes.StageRetrieve, Outcome: probes.Policy}, true}, // no token is available
-		{&probes.Error{Stage: probes.StageEnvelope, Outcome: probes.Failed}, false},
-		{&probes.Error{Stage: probes.StageEnvelope, Outcome: probes.Policy}, true},
-		{&probes.Error{Stage: probes.StageData, Outcome: probes.Ambiguous}, false},
-	} {
-		var b refusal
-		if b.update(now, refused); b.since != now || b.reason != "535 5.7.8 no" {
-			t.Fatalf("%+v", b)
-		}
-		if b.update(now.Add(time.Minute), c.err); b.since.IsZero() == c.want || c.want && b.since != now {
-			t.Errorf("after %v: %+v", c.err, b)
-		}
-	}
 }
 
 func TestAFailedScanIsToldWhileItLasts(t *testing.T) {
@@ -108,7 +80,7 @@ func TestAFailedScanIsToldWhileItLasts(t *testing.T) {
 				t.Error(err)
 			}
 			time.Sleep(5 * time.Minute)
-			return w.agent.localFaults()
+			return w.faults()
 		}
 		if all := faultsWith(true); len(all) != 1 || all[0].Part != vote.PartScan || !all[0].CanAffect(0) || !strings.Contains(all[0].Reason, "refused") {
 			t.Errorf("while the port is closed: %+v", all)

@@ -81,7 +81,7 @@ func (a *Agent) registerMetrics() {
 
 // collectServices sets the gauges that the routes of a service share.
 func (a *Agent) collectServices(set telemetry.SetGauge) {
-	opinions := a.reporter.reportedOpinions()
+	opinions := a.state.reportedOpinions()
 	done := map[string]bool{}
 	for _, r := range a.routes {
 		name := r.service().Name
@@ -91,7 +91,7 @@ func (a *Agent) collectServices(set telemetry.SetGauge) {
 		done[name] = true
 
 		set("mailquorum_service_info", 1, append([]string{name}, r.providerLabels()...)...)
-		set("mailquorum_vote", 1, name, opinions[r.serviceIndex].String(), a.node.Self.Region)
+		set("mailquorum_vote", 1, name, opinions[r.id.Service].String(), a.node.Self.Region)
 	}
 }
 
@@ -134,21 +134,21 @@ func (r *route) registerMetrics(m *telemetry.Metrics) {
 
 func (r *route) collectGauges(set telemetry.SetGauge) {
 	labels := r.labels()
-	n, oldest := r.agent.state.pending(r)
+	n, oldest := r.pending()
 	set("mailquorum_canaries_pending", float64(n), labels...)
 	set("mailquorum_oldest_pending_seconds", oldest.Seconds(), labels...)
 
-	status := r.agent.state.routeStatus(r)
-	if !status.lastArrival.IsZero() {
-		set("mailquorum_last_arrival_timestamp_seconds", float64(status.lastArrival.Unix()), labels...)
-		set("mailquorum_last_arrival_latency_seconds", status.lastLatency.Seconds(), labels...)
+	status := r.status()
+	if !status.LastArrival.IsZero() {
+		set("mailquorum_last_arrival_timestamp_seconds", float64(status.LastArrival.Unix()), labels...)
+		set("mailquorum_last_arrival_latency_seconds", status.LastLatency.Seconds(), labels...)
 	}
-	if !status.certExpiry.IsZero() {
-		set("mailquorum_submission_certificate_expiry_timestamp_seconds", float64(status.certExpiry.Unix()), labels...)
+	if !status.CertExpiry.IsZero() {
+		set("mailquorum_submission_certificate_expiry_timestamp_seconds", float64(status.CertExpiry.Unix()), labels...)
 	}
 
-	if newest := r.agent.reporter.view(r); newest.Opinion == vote.Down {
-		set("mailquorum_route_failure_info", 1, r.failureLabels(newest)...)
+	if status.Newest.Opinion == vote.Down {
+		set("mailquorum_route_failure_info", 1, r.failureLabels(status.Newest)...)
 	}
 }
 

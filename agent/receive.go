@@ -6,23 +6,24 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"mailquorum/agent/journal"
+	"mailquorum/agent/region"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/telemetry"
 	"mailquorum/probes"
 	"mailquorum/probes/reader"
 )
 
-// mailbox passes the events of a mailbox to the tracker and the reporter. Its handlers run on
+// mailbox passes the events of a mailbox to the region. Its handlers run on
 // one goroutine and may wait for the disk.
 type mailbox struct {
 	reader.Reader
 	agent     *Agent
 	name      string
+	index     int              // in Agent.mailboxes
 	isPort    bool             // it is this host's own receiver
 	server    *server          // nil if isPort
 	routes    []*route         // whose canaries arrive here
@@ -61,6 +62,7 @@ func (a *Agent) addMailbox(c reader.Config) error {
 	m := &mailbox{
 		agent:     a,
 		name:      c.Name,
+		index:     len(a.mailboxes),
 		isPort:    c.Protocol == probes.Receiver,
 		placesKey: fmt.Sprintf("mailbox/%x", account[:16]),
 	}
@@ -132,8 +134,17 @@ func (m *mailbox) recordSightings(mails []reader.Sighting) (mayDelete []bool) {
 		mayDelete = append(mayDelete, own && m.recordSighting(id, s))
 	}
 
-	a.state.removeBacklog(ids)
+	a.state.use(func(g *region.Region) { g.ForgetBacklog(ids) })
 	return mayDelete
+}
+
+// recordUnverifiedBounce reads a bounce without a tag, which may explain why some mail is missing.
+func (m *mailbox) recordUnverifiedBounce(s reader.Sighting) {
+	routes := ask(m.agent.state, func(g *region.Region) []string { return g.RecordUnverifiedBounce(m.index, s) })
+	for _, name := range routes {
+		m.agent.log.Info("an unverified bounce names the recipient of a test message",
+			"route", name, "reply", s.Unverified.Reply.String())
+	}
 }
 
 // recordSighting reads a mail with a valid tag: the canary itself, or a bounce.
@@ -141,9 +152,7 @@ func (m *mailbox) recordSighting(id probes.ID, s reader.Sighting) (mayDelete boo
 	a := m.agent
 	isSentCopy := s.DSN == nil && s.Sent
 	isStatusReport := s.DSN != nil && !s.DSN.Failed() // of delay or success
-	_, isContentTrial := a.extras.findContentTrial(id)
-	isIncompleteTrial := isContentTrial && s.LacksAttachment()
-	if isSentCopy || isStatusReport || isIncompleteTrial || a.recordExtra(id, isInInbox(s)) {
+	if isSentCopy || isStatusReport || a.recordExtra(id, s) {
 		return true
 	}
 
@@ -153,7 +162,7 @@ func (m *mailbox) recordSighting(id probes.ID, s reader.Sighting) (mayDelete boo
 		return false
 	}
 
-	r := findRoute(a.routes, c)
+	r := a.state.findRoute(c)
 	if !found || r == nil {
 		// Another process with our key may be waiting for it, so it stays until its deadline. The port
 		// cannot keep it, and a refusal might get our address suppressed.
@@ -167,11 +176,10 @@ func (m *mailbox) recordSighting(id probes.ID, s reader.Sighting) (mayDelete boo
 		altered = r.composeMessage(c).Altered(s.Fields(), s.Text)
 	}
 
-	switch fl, effect := a.state.recordSighting(r, c, s, altered); effect {
-	case newCopy:
+	var isCopy bool
+	a.state.tell(func(g *region.Region) { isCopy = g.RecordSighting(time.Now(), c, s, altered) })
+	if isCopy {
 		r.providerCounter("mailquorum_canary_duplicates_total").Inc()
-	case newOutcome:
-		r.finishCanary(fl)
 	}
 	return true
 }
@@ -179,8 +187,8 @@ func (m *mailbox) recordSighting(id probes.ID, s reader.Sighting) (mayDelete boo
 // attachmentDeadline returns the deadline of a content canary, and zero for any other.
 func (m *mailbox) attachmentDeadline(id probes.ID) time.Time {
 	deadline := m.agent.timing.ForContent().Deadline
-	if sent, isTrial := m.agent.extras.findContentTrial(id); isTrial {
-		return sent.Add(deadline)
+	if x, found := m.agent.state.findExtra(id); found && x.Kind.IsAddressTest() && x.IsContent {
+		return x.Sent.Add(deadline)
 	}
 
 	c, found, err := m.findCanary(id)
@@ -213,7 +221,8 @@ func (m *mailbox) verifyTags(s reader.Sighting) (probes.ID, bool) {
 
 // findCanary looks in memory, then in the journal.
 func (m *mailbox) findCanary(id probes.ID) (c probes.Canary, found bool, err error) {
-	if c, found := m.agent.state.findCanary(id); found {
+	m.agent.state.use(func(g *region.Region) { c, found = g.FindCanary(id) })
+	if found {
 		return c, true, nil
 	}
 	return m.agent.journal.FindCanary(id)
@@ -222,11 +231,8 @@ func (m *mailbox) findCanary(id probes.ID) (c probes.Canary, found bool, err err
 // recordScan records that the mailbox can be read.
 func (m *mailbox) recordScan(began, _ time.Time) {
 	a := m.agent
-	if since := a.state.mailboxStatus(m.name).failure.since; m.isPort && !since.IsZero() {
-		a.reporter.recordClosedPort(since)
-	}
-
-	hasRecovered := a.state.recordScan(m.name, time.Since(began))
+	var hasRecovered bool
+	a.state.tell(func(g *region.Region) { hasRecovered = g.RecordScan(time.Now(), m.index, began) })
 	if hasRecovered {
 		a.log.Info("mailbox can be read", "mailbox", m.name)
 	}
@@ -245,10 +251,7 @@ func (m *mailbox) recordScan(began, _ time.Time) {
 // that were past their deadline then.
 func (m *mailbox) recordAbsence(asOf, unread time.Time) {
 	a := m.agent
-	now := time.Now()
-	a.reporter.recordScan(now, m.routes, asOf, unread)
-
-	c := m.resolveCanaries(func(t *tracker) []*flight { return t.resolveOverdue(now, asOf, unread, m.name) })
+	c := m.resolveCanaries(func(g *region.Region) { g.RecordAbsence(time.Now(), m.index, asOf, unread) })
 	if !c.Sent.IsZero() {
 		a.journal.saveFailure(journal.Retrieval, m.name, journal.Failure{
 			Canary:   c.ID.String(),
@@ -263,36 +266,40 @@ func (m *mailbox) recordAbsence(asOf, unread time.Time) {
 func (m *mailbox) recordReset(reason string) {
 	m.agent.log.Warn("mailbox was reset: the outcome of test messages in flight is unknown",
 		"mailbox", m.name, "reason", reason)
-	m.resolveCanaries(func(t *tracker) []*flight { return t.resolveUnknown(time.Now(), m.name) })
+	m.resolveCanaries(func(g *region.Region) { g.RecordReset(time.Now(), m.index) })
 }
 
-// resolveCanaries calls resolve, finishes the canaries that it returns, and returns the newest of
+// resolveCanaries tells the region of an event that resolves the mailbox's open canaries, and returns the newest of
 // them. It loads evicted canaries in batches, because there may be 100,000.
-func (m *mailbox) resolveCanaries(resolve resolveFunc) (newest probes.Canary) {
+func (m *mailbox) resolveCanaries(event func(*region.Region)) (newest probes.Canary) {
 	a := m.agent
 	now := time.Now()
 
 	var batch []probes.Canary
 	flush := func() {
-		for _, fl := range a.state.resolveCanaries(m.name, batch, resolve) {
-			if c := findRoute(m.routes, fl.Canary).finishCanary(fl); c.Sent.After(newest.Sent) {
-				newest = c
+		resolved := a.state.tell(func(g *region.Region) {
+			g.Reload(now, m.index, batch)
+			event(g)
+		})
+		for _, o := range resolved {
+			if o.Sent.After(newest.Sent) {
+				newest = o.Canary
 			}
 		}
 		batch = batch[:0]
 	}
 
 	flush()
-	if !a.state.clearEvicted(m.name) {
+	if !ask(a.state, func(g *region.Region) bool { return g.TakeEvicted(m.index) }) {
 		return newest
 	}
 
-	err := a.journal.eachOpen(now, func(c probes.Canary) {
-		if findRoute(m.routes, c) != nil && now.Sub(c.AttemptStart()) >= a.timing.Deadline {
+	err := a.journal.EachUnfinished(now.Add(-a.journal.retention), func(c probes.Canary) {
+		if c.Outcome.Open() {
 			batch = append(batch, c)
-			if len(batch) == 256 {
-				flush()
-			}
+		}
+		if len(batch) == 256 {
+			flush()
 		}
 	})
 	flush()
@@ -311,19 +318,16 @@ func (m *mailbox) recordReaderFailure(err *probes.Error) {
 		m.recordClosedPort(err)
 		return
 	}
-	m.agent.reporter.recordLogin(m.login(), err)
+	m.agent.state.recordLogin(m.login(), err)
 	m.recordFailure(err)
 }
 
-// recordFailure records that the mailbox cannot be read. That is evidence about retrieval, never
-// about delivery.
+// recordFailure records that the mailbox cannot be read.
 func (m *mailbox) recordFailure(err *probes.Error) {
 	a := m.agent
-	err = a.selfCheck.diagnose(m.ctx, m.server, time.Now().Add(-readPatience), err)
-	now := time.Now()
-	a.state.recordScanFailure(now, m.name, err)
+	found := a.selfCheck.diagnose(m.ctx, m.server, time.Now().Add(-readPatience), err)
+	a.state.tell(func(g *region.Region) { err = g.RecordFailedScan(time.Now(), m.index, err, found) })
 
-	a.reporter.recordFailedScan(now, m.routes, err)
 	a.counter("mailquorum_mailbox_errors_total", m.name, err.Outcome.String()).Inc()
 	a.journal.saveFailure(journal.Retrieval, m.name, journal.Failure{
 		Outcome:  err.Outcome,
@@ -342,13 +346,12 @@ func (m *mailbox) recordFailure(err *probes.Error) {
 func (m *mailbox) recordClosedPort(err *probes.Error) {
 	a := m.agent
 	now := time.Now()
-	if a.state.mailboxStatus(m.name).failure.since.IsZero() {
+	if m.status().Failure.IsZero() {
 		a.log.Warn("outbound test messages may not reach this host", "err", err.Err, "hint", err.Hint)
 	}
 	a.counter("mailquorum_mailbox_errors_total", m.name, err.Outcome.String()).Inc()
 
-	a.state.recordScanFailure(now, m.name, err)
-	a.reporter.recordClosedPort(a.state.mailboxStatus(m.name).failure.since)
+	a.state.tell(func(g *region.Region) { g.RecordFailedScan(now, m.index, err, region.Diagnosis{}) })
 	m.recordAbsence(now, time.Time{})
 }
 
@@ -359,39 +362,4 @@ func (m *mailbox) recordFolderFailure(folder string, err *probes.Error) {
 	a.counter("mailquorum_mailbox_errors_total", m.name, err.Outcome.String()).Inc()
 	a.log.Warn("a folder cannot be read: missing test messages may be there",
 		"mailbox", m.name, "folder", folder, "err", err, "hint", err.Hint)
-}
-
-// serviceIndexes returns the services whose canaries arrive here. A mailbox for bounces alone
-// belongs to the first service that uses it, so that its failure makes one ticket.
-func (m *mailbox) serviceIndexes() (services []uint16) {
-	for _, r := range m.routes {
-		if !slices.Contains(services, uint16(r.serviceIndex)) {
-			services = append(services, uint16(r.serviceIndex))
-		}
-	}
-	if services != nil {
-		return services
-	}
-
-	for _, r := range m.agent.routes {
-		if slices.Contains(r.Bounces, m.name) {
-			return []uint16{uint16(r.serviceIndex)}
-		}
-	}
-	return nil
-}
-
-// finishCanary passes a canary's new outcome to the journal, the reporter, the metrics, the log and
-// the trace. It returns the canary.
-func (r *route) finishCanary(fl *flight) probes.Canary {
-	a := r.agent
-	c, submission := a.state.recordOutcome(r, fl)
-	r.noteOutcome(c)
-	r.countOutcome(c)
-	logOutcome(a.log, c)
-	if !c.Outcome.HasArrived() && len(submission.dialogue.Lines) > 0 { // else keep the previous transcript
-		a.journal.saveFailure(journal.Submission, r.Name, submission.toFailure(c))
-	}
-	r.traceTransit(c)
-	return c
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"mailquorum/agent/journal"
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
 	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
@@ -67,7 +68,7 @@ func TestMailsMayGoOnceTheirOutcomesAreOnDisk(t *testing.T) {
 		}
 	}
 
-	fl := a.state.tracker.add(lost[2], "canaries")
+	a.state.region.BeginSubmission(lost[2]) // so it is in memory
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -75,20 +76,25 @@ func TestMailsMayGoOnceTheirOutcomesAreOnDisk(t *testing.T) {
 	if a.journal.sync() {
 		t.Error("may go though nothing is on disk")
 	}
-	want(t, fl, probes.Late)
+	if c, _, _ := j.FindCanary(lost[2].ID); c.Outcome != probes.Late {
+		t.Errorf("outcome %v, want late", c.Outcome)
+	}
 }
 
 // The copy in the sent folder may be deleted, and does not count as an arrival.
 func TestACopyOfWhatWasSentHasNotArrived(t *testing.T) {
 	a, _ := idle(t, reader.Config{Name: "canaries", Address: "mail.test:993"})
-	fl := a.state.tracker.add(probes.Canary{ID: probes.NewID(), Route: "here-mail", Service: "mail", Sent: time.Now(), Outcome: probes.InFlight}, "canaries")
-	copied := reader.Sighting{Mailbox: "canaries", Folder: "Sent", Sent: true, UID: 1, UIDValidity: 1, At: time.Now(), Tags: []string{a.tagKey.Tag(fl.ID)}}
+	c := probes.Canary{ID: probes.NewID(), Route: "here-mail", Service: "mail", Sent: time.Now(), Outcome: probes.InFlight}
+	a.state.region.BeginSubmission(c)
+	copied := reader.Sighting{Mailbox: "canaries", Folder: "Sent", Sent: true, UID: 1, UIDValidity: 1, At: time.Now(), Tags: []string{a.tagKey.Tag(c.ID)}}
 	foreign := copied
-	foreign.Tags = []string{probes.NewKey([]byte("somebody else's")).Tag(fl.ID)}
+	foreign.Tags = []string{probes.NewKey([]byte("somebody else's")).Tag(c.ID)}
 	if got := a.mailboxes[0].recordSightings([]reader.Sighting{copied, foreign}); !got[0] || got[1] {
 		t.Errorf("may go: %v", got)
 	}
-	want(t, fl, probes.InFlight)
+	if c, _ = a.state.region.FindCanary(c.ID); c.Outcome != probes.InFlight {
+		t.Errorf("outcome %v, want in flight", c.Outcome)
+	}
 }
 
 // The receiver's SPF, DKIM and DMARC results explain why a canary is junk.
@@ -249,4 +255,72 @@ func TestAnOutageIsNoReasonToAskAllTheTime(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestReadingIsTriedAtThePaceOfTheCanaries(t *testing.T) {
+	for interval, want := range map[time.Duration]time.Duration{2 * time.Second: time.Second, 20 * time.Second: 5 * time.Second,
+		time.Minute: 15 * time.Second, time.Hour: 15 * time.Second} {
+		if got := readBackoff(roster.Timing{Interval: interval}.WithDefaults()); got != want {
+			t.Errorf("interval %v: at most %v between two attempts, want %v", interval, got, want)
+		}
+	}
+	var boxes []reader.Config
+	inWorld(t, func(c *Config) { c.Mailboxes[0].Backoff = 0; boxes = c.Mailboxes }, func(w *world) {
+		w.within(time.Minute, "a canary is read", func() bool { return w.outcomes()[probes.Delivered] > 0 })
+		w.provider.SetIMAPDown(true)
+		time.Sleep(10 * time.Minute) // the pause has grown to its bound
+		w.provider.SetIMAPDown(false)
+		back := time.Now()
+		w.within(20*time.Second, "the mailbox is read again", func() bool {
+			return w.agent.mailboxes[0].lastScan.Get() >= float64(back.Unix())
+		})
+		for _, c := range w.canaries() {
+			if c.Outcome == probes.Late || c.Outcome == probes.Lost {
+				w.Errorf("a canary that was in time is %v after %v", c.Outcome, c.Latency)
+			}
+		}
+	})
+	if boxes[0].Backoff != 0 {
+		t.Error("the caller's configuration was changed")
+	}
+}
+
+// The first successful scan resolves evicted canaries as if they had stayed in memory.
+func TestTheNextScanResolvesEvictedCanaries(t *testing.T) {
+	inWorld(t, func(c *Config) { c.maxOpen = 2 }, func(w *world) {
+		w.has(3*time.Minute, probes.Delivered)
+		if err := w.provider.SetIMAPDown(true); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Minute) // these arrive, in time and unread
+		from := time.Now()
+		w.provider.Set(mailsim.Drop)
+		time.Sleep(10 * time.Minute) // and these never
+		to := time.Now()
+		w.provider.Set(mailsim.Normal)
+		time.Sleep(7 * time.Minute)
+		inMemory := len(slices.DeleteFunc(w.tracked(), func(c probes.Canary) bool { return !c.Outcome.Open() }))
+		if pending, _ := w.agent.routes[0].pending(); pending-inMemory < 15 || inMemory > 40 {
+			t.Errorf("%d pending, %d in memory", pending, inMemory)
+		}
+		w.stop()
+		w.start()
+		time.Sleep(time.Minute) // the canaries evicted by now were read from the journal
+		if err := w.provider.SetIMAPDown(false); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Minute)
+		for _, c := range w.canaries() {
+			want := probes.Delivered
+			switch {
+			case time.Since(c.Sent) < 2*time.Minute, c.Sent.Sub(from).Abs() < time.Second, c.Sent.Sub(to).Abs() < time.Second:
+				continue
+			case c.Sent.After(from) && c.Sent.Before(to):
+				want = probes.Lost
+			}
+			if c.Outcome != want {
+				t.Errorf("sent at %v: %v, want %v", c.Sent, c.Outcome, want)
+			}
+		}
+	})
 }

@@ -117,13 +117,14 @@ func (j *recorder) loadJSON(key string, v any) error {
 	return err
 }
 
-// eachOpen calls f for each canary within the retention that has no outcome.
-func (j *recorder) eachOpen(now time.Time, f func(probes.Canary)) error {
-	return j.skipDamaged(j.EachUnfinished(now.Add(-j.retention), func(c probes.Canary) {
-		if c.Outcome.Open() {
-			f(c)
-		}
-	}))
+// All implements region.Journal. It logs damaged rows, and skips them.
+func (j *recorder) All(from, before time.Time, f func(probes.Canary)) error {
+	return j.skipDamaged(j.Journal.All(from, before, f))
+}
+
+// EachUnfinished implements region.Journal. It logs damaged rows, and skips them.
+func (j *recorder) EachUnfinished(since time.Time, f func(probes.Canary)) error {
+	return j.skipDamaged(j.Journal.EachUnfinished(since, f))
 }
 
 // skipDamaged logs an error about damaged rows, and returns any other error.

@@ -117,14 +117,12 @@ func TestAcceptedCanariesAreJournalled(t *testing.T) {
 		accepted := func(n int) {
 			w.Helper()
 			for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-				w.agent.state.mu.Lock()
 				have := 0
-				for _, fl := range w.agent.state.tracker.byID {
-					if !fl.Accepted.IsZero() {
+				for _, c := range w.tracked() {
+					if !c.Accepted.IsZero() {
 						have++
 					}
 				}
-				w.agent.state.mu.Unlock()
 				if have == n {
 					return
 				}
@@ -221,4 +219,34 @@ func BenchmarkServeJournal(b *testing.B) {
 		}
 	}
 	b.ReportMetric(float64(copied)/b.Elapsed().Seconds(), "canaries/s")
+}
+
+// The journal deletes rows older than the retention at the start, and then daily. (An agent's day
+// takes a minute to simulate.)
+func TestTheJournalForgetsWhatIsOld(t *testing.T) {
+	inWorld(t, func(c *Config) {
+		c.Retention = 48 * time.Hour
+		old := probes.Canary{ID: probes.ID{1}, Route: "here-mail", Service: "mail", Sent: time.Now().Add(-49 * time.Hour), Outcome: probes.Delivered}
+		soon := probes.Canary{ID: probes.ID{2}, Route: "here-mail", Service: "mail", Sent: time.Now().Add(-47 * time.Hour), Outcome: probes.Lost}
+		young := probes.Canary{ID: probes.ID{3}, Route: "here-mail", Service: "mail", Sent: time.Now(), Outcome: probes.Delivered}
+		for _, x := range []probes.Canary{old, soon, young} {
+			if err := c.Journal.Save(x); err != nil {
+				t.Error(err)
+			}
+		}
+	}, func(w *world) {
+		known := func(id probes.ID) bool {
+			_, ok, err := w.journal.FindCanary(id)
+			return ok && err == nil
+		}
+		w.within(time.Minute, "the old one is forgotten", func() bool { return !known(probes.ID{1}) })
+		if !known(probes.ID{2}) {
+			t.Error("what is younger than the retention is forgotten")
+		}
+		w.stop()
+		time.Sleep(2 * time.Hour)
+		w.change = func(c *Config) { c.Retention = 48 * time.Hour }
+		w.start()
+		w.within(time.Minute, "the other one is forgotten two hours later", func() bool { return !known(probes.ID{2}) })
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"mailquorum/agent/region"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
 	"mailquorum/internal/wait"
@@ -30,7 +31,7 @@ func (m *mailbox) runOnDemand(ctx context.Context) error {
 	a := m.agent
 	for {
 		m.recordRest()
-		since := a.state.mailboxStatus(m.name).refusal.since
+		since := m.status().Refusal.Since
 		if !since.IsZero() {
 			wait.For(ctx, refusalPause(time.Since(since), a.timing))
 		}
@@ -75,7 +76,7 @@ type missing struct {
 // noteOutcome tells the resting mailboxes of a canary's service what has become of it.
 func (r *route) noteOutcome(c probes.Canary) {
 	for _, other := range r.agent.routes {
-		if other.serviceIndex == r.serviceIndex && other.Variant.Mailbox > 0 {
+		if other.id.Service == r.id.Service && other.Variant.Mailbox > 0 {
 			other.mailbox.missing.record(c, other.mailbox == r.mailbox, r.agent.timing)
 		}
 	}
@@ -102,13 +103,8 @@ func (x *missing) record(c probes.Canary, isOwn bool, t roster.Timing) {
 	}
 }
 
-// hasOpenCanary counts the trial of a fresh address too, until its deadline.
 func (m *mailbox) hasOpenCanary() bool {
-	a := m.agent
-	return a.extras.hasTrial(m, time.Now().Add(-a.timing.Deadline)) || slices.ContainsFunc(m.routes, func(r *route) bool {
-		n, _ := a.state.pending(r)
-		return n > 0
-	})
+	return ask(m.agent.state, func(g *region.Region) bool { return g.IsAwaiting(time.Now(), m.index) })
 }
 
 // restCheckPeriod is how often a mailbox that is being read checks whether it may rest.
@@ -149,8 +145,7 @@ func (m *mailbox) restIfRefused(err *probes.Error) {
 // recordRest ends the troubles that only further reading could confirm. A refusal of our account stays.
 func (m *mailbox) recordRest() {
 	a := m.agent
-	a.state.recordRest(m.name)
-	a.reporter.recordRest(m.routes)
+	a.state.tell(func(g *region.Region) { g.RecordRest(m.index) })
 
 	watchesServer := func(other *mailbox) bool { return other.server == m.server && !other.mayRest() }
 	if !slices.ContainsFunc(a.mailboxes, watchesServer) {

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/net/publicsuffix"
 
+	"mailquorum/agent/region"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
@@ -48,10 +49,10 @@ type server struct {
 
 	// The lock of the selfCheck guards these.
 	fault      pathFault
-	expiring   refusal   // set while its certificate has less than a tenth of its life left
-	compared   time.Time // when its addresses were last compared with those of the controls
-	attempt    *attempt  // the newest
-	contrasted *attempt  // the newest during which another company answered; nil once a canary or a reader has got through
+	expiring   region.Trouble // set while its certificate has less than a tenth of its life left
+	compared   time.Time      // when its addresses were last compared with those of the controls
+	attempt    *attempt       // the newest
+	contrasted *attempt       // the newest during which another company answered; nil once a canary or a reader has got through
 }
 
 // use is what a server is for. A firewall treats the ports of one use alike.
@@ -152,21 +153,20 @@ func (s *selfCheck) add(c server) *server {
 	return &c
 }
 
-// diagnose returns the error of an attempt at a server that began at that time. If the fault is this host's,
-// the outcome is unknown and the hint says what to check. It blocks for less than a minute.
-func (s *selfCheck) diagnose(ctx context.Context, to *server, began time.Time, err *probes.Error) *probes.Error {
+// diagnose checks whether this host has caused the failure of an attempt at a server that began at that time. It
+// blocks for less than a minute.
+func (s *selfCheck) diagnose(ctx context.Context, to *server, began time.Time, err *probes.Error) (d region.Diagnosis) {
 	// Before TLS, a refusal may come from a firewall.
 	if !err.IsUnanswered() && (err.Outcome != probes.Failed || err.Stage > probes.StageTLS) {
 		s.recordFault(to, vote.None)
-		return err
+		return d
 	}
 
-	out := *err
 	_, isBadCertificate := errors.AsType[*tls.CertificateVerificationError](err) // no delay of ours explains that
 	if stalled := s.stalls.between(began, time.Now()); stalled > time.Since(began)/3 && !isBadCertificate {
-		out.Outcome = probes.Unknown
-		out.Hint = fmt.Sprintf("this process has stood still for %v: check the host's load", stalled.Round(time.Second))
-		return &out
+		d.IsOurs = true
+		d.Hint = fmt.Sprintf("this process has stood still for %v: check the host's load", stalled.Round(time.Second))
+		return d
 	}
 
 	var areClosed bool
@@ -175,26 +175,25 @@ func (s *selfCheck) diagnose(ctx context.Context, to *server, began time.Time, e
 	answers, isWrong := s.checkResolver(ctx, to.Server, err)
 	both.Wait()
 	for _, a := range answers {
-		out.Err = fmt.Errorf("%w; %s", out.Err, a)
+		d.Evidence = append(d.Evidence, a.String())
 	}
 
 	switch {
 	case isWrong:
 		s.recordFault(to, vote.BadResolver)
-		out.Hint = "this host's resolver is at fault, since " + pathAdvice[vote.BadResolver]
+		d.Hint = "this host's resolver is at fault, since " + pathAdvice[vote.BadResolver]
 	case areClosed && isBadCertificate:
 		s.recordFault(to, vote.PortsClosed)
 		s.explainFault(to, err.Error(), err.Hint)
 	case areClosed:
 		s.recordFault(to, vote.PortsClosed)
 		s.explainFault(to, "", "")
-		out.Hint = pathAdvice[vote.PortsClosed] + ". " + probes.HintOfBlockedPort(to.Port)
+		d.Hint = pathAdvice[vote.PortsClosed] + ". " + probes.HintOfBlockedPort(to.Port)
 	default:
 		s.recordFault(to, vote.None)
-		return &out
 	}
-	out.Outcome = probes.Unknown
-	return &out
+	d.IsOurs = isWrong || areClosed
+	return d
 }
 
 // checkResolver reports whether this host's resolver has caused a failure, with the answers of the controls
@@ -298,11 +297,11 @@ func (s *selfCheck) recordCertificate(to *server, tls probes.TLSFacts) {
 	switch {
 	case !tls.Verified:
 	case tls.Expiring.IsZero():
-		to.expiring = refusal{}
+		to.expiring = region.Trouble{}
 	default:
-		to.expiring = refusal{
-			since:  cmp.Or(to.expiring.since, time.Now()),
-			reason: probes.ExpiryWarning(to.String(), tls.Expiring),
+		to.expiring = region.Trouble{
+			Since:  cmp.Or(to.expiring.Since, time.Now()),
+			Reason: probes.ExpiryWarning(to.String(), tls.Expiring),
 		}
 	}
 }
@@ -312,7 +311,7 @@ func (s *selfCheck) listExpiring() (servers []server) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, known := range s.servers {
-		if !known.expiring.since.IsZero() {
+		if !known.expiring.Since.IsZero() {
 			servers = append(servers, *known)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
+	"mailquorum/agent/region"
 	"mailquorum/internal/api"
 	"mailquorum/internal/instant"
 	"mailquorum/probes"
@@ -106,7 +107,8 @@ func (r *route) traceTransit(c probes.Canary) {
 	)
 
 	// An incident counts mail as late long before its deadline.
-	lateAfter := api.DelayedAfter(r.agent.reporter.usualLatency(r), r.agent.timing)
+	usual := ask(r.agent.state, func(g *region.Region) time.Duration { return g.UsualLatency(r.id) })
+	lateAfter := api.DelayedAfter(usual, r.agent.timing)
 	isLate := c.HasFailed || c.SetAside == "" && !c.IsContent && c.Latency > lateAfter
 	if c.Outcome != probes.Delivered {
 		setSpanError(span, c.Outcome, c.Reply, c.Error)

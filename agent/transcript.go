@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mailquorum/agent/journal"
+	"mailquorum/agent/region"
 	"mailquorum/probes"
 )
 
@@ -24,7 +25,13 @@ type transcript struct {
 	hint     string
 }
 
-func (ts *transcripts) add(t transcript) {
+// add keeps the dialogue of a submission. failure is nil if the mail was accepted.
+func (ts *transcripts) add(id probes.ID, dialogue probes.Transcript, failure *probes.Error) {
+	t := transcript{id: id, dialogue: dialogue}
+	if failure != nil {
+		t.hint = failure.Hint
+	}
+
 	*ts = append(*ts, t)
 	if len(*ts) > maxTranscripts {
 		*ts = slices.Delete(*ts, 0, 1)
@@ -54,8 +61,16 @@ func (t transcript) toFailure(c probes.Canary) journal.Failure {
 
 // oldestPending returns the submission of the oldest open canary, and says how long it has been awaited.
 func (r *route) oldestPending() (f journal.Failure, ok bool) {
-	pending, _ := r.agent.state.pending(r)
-	if f, ok = r.agent.state.oldestSubmission(r); ok {
+	r.agent.state.use(func(g *region.Region) {
+		for _, t := range r.transcripts {
+			if c, found := g.FindCanary(t.id); found && c.Outcome.Open() {
+				f, ok = t.toFailure(c), true
+				return
+			}
+		}
+	})
+
+	if pending, _ := r.pending(); ok {
 		age := time.Since(f.At).Round(time.Second)
 		f.Error = fmt.Sprintf("not in the mailbox after %v; test messages of this route under way: %d", age, pending)
 	}

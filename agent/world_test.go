@@ -17,7 +17,9 @@ import (
 	"time"
 
 	"mailquorum/agent/journal"
+	"mailquorum/agent/region"
 	"mailquorum/internal/cluster/node"
+	"mailquorum/internal/cluster/wire"
 	"mailquorum/internal/decision/verdict"
 	"mailquorum/internal/decision/vote"
 	"mailquorum/internal/roster"
@@ -257,3 +259,22 @@ func (w *world) isUp() bool { return w.ballot().Vote.Opinion == vote.Up }
 
 // hasFailure reports whether the region holds any failure against the provider.
 func (w *world) hasFailure() bool { return w.isDown() || w.agent.node.Judge().Verdicts[0].IsInDoubt }
+
+// tracked returns the canaries that the region has in memory.
+func (w *world) tracked() (all []probes.Canary) {
+	for _, stored := range w.canaries() {
+		w.agent.state.use(func(g *region.Region) {
+			if c, found := g.FindCanary(stored.ID); found {
+				all = append(all, c)
+			}
+		})
+	}
+	return all
+}
+
+// faults returns those of the agent's next report.
+func (w *world) faults() []vote.Fault {
+	var report wire.NodeState
+	w.agent.fillReport(time.Now(), &report)
+	return report.Faults
+}

@@ -86,9 +86,9 @@ func (o *Observer) recordFault(now time.Time) {
 // them now.
 func (o *Observer) NeedsControls() bool { return len(o.unchecked) > 0 }
 
-// needsControls reports whether an observation is of a server that did not answer, and the control probes have not
+// awaitsProbes reports whether an observation is of a server that did not answer, and the control probes have not
 // passed since.
-func (l *local) needsControls(o *observation.Observation) bool {
+func (l *local) awaitsProbes(o *observation.Observation) bool {
 	isUnanswered := o.Outcome == probes.Failed && (o.Stage <= probes.StageTLS || o.Reply.Code == 0)
 	since := o.Known
 	if o.IsScan {

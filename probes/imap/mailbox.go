@@ -202,16 +202,12 @@ const (
 	pollWithoutIdle = 5 * time.Second // between NOOPs if the server lacks IDLE
 )
 
-// Patience is the age of a canary at which polling stops, because providers throttle clients that poll all
-// the time. IDLE is precise enough then: Dovecot announces mail half a second late, which is 3 %.
-const Patience = 16 * time.Second
-
 // expectation is one canary that may arrive any moment.
 type expectation struct{ since, until time.Time }
 
 // Expect announces a canary that was just accepted and will probably arrive within likely.
 // The mailbox polls until then or until it sees one of our canaries. If the server has IDLE,
-// it polls for at most Patience. Expect does not block, and a Handler may call it.
+// it polls for at most reader.Patience. Expect does not block, and a Handler may call it.
 func (m *Mailbox) Expect(likely time.Duration) {
 	if likely <= 0 {
 		return

@@ -89,7 +89,7 @@ func TestExpectEnds(t *testing.T) {
 			t.Errorf("%d NOOPs when nothing is expected", more)
 		}
 		w.box.Expect(4 * time.Minute)
-		w.after(Patience)
+		w.after(reader.Patience)
 		polled = noops.Load()
 		w.after(3 * time.Minute)
 		if more := noops.Load() - polled; more > 15 {

@@ -20,7 +20,7 @@ func (s *session) watchMailbox(ctx context.Context) error {
 	for {
 		now := time.Now()
 		age, expecting := s.m.expectationAge(now)
-		mustPoll := age < Patience || !s.canIdle
+		mustPoll := age < reader.Patience || !s.canIdle
 
 		var err error
 		switch {

@@ -91,3 +91,7 @@ func (s *Sighting) canDelete(senders []string) bool {
 	}
 	return !message.HasQuotedCanary(s.Header, senders)
 }
+
+// Patience is the age of a canary at which polling stops, because providers throttle clients that poll all
+// the time. IDLE is precise enough then: Dovecot announces mail half a second late, which is 3 %.
+const Patience = 16 * time.Second

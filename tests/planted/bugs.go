@@ -94,10 +94,10 @@ var otherBugs = []bug{
 	},
 	{
 		name:     "a canary is lost at its deadline, without a look at the mailbox that began after it",
-		file:     "agent/track.go",
+		file:     "agent/region/track.go",
 		old:      `age := began.Sub(`,
 		new:      `age := now.Sub(`,
-		packages: "./agent",
+		packages: "./agent/region",
 		run:      "^TestMissingIsSaidOnlyAfterAScanThatBeganAfterTheDeadline$",
 	},
 	{
@@ -190,15 +190,15 @@ var otherBugs = []bug{
 	},
 	{
 		name:     "wiring: an agent is never starved",
-		file:     "agent/report.go",
-		old:      `now.Sub(v.lastTick) > v.node.Timing.Fresh || health > maxMeshHealth`,
+		file:     "agent/state.go",
+		old:      `now.Sub(s.lastTick) > s.node.Timing.Fresh || health > maxMeshHealth`,
 		new:      `health < 0`,
 		packages: "./agent",
 		run:      "^TestAStarvedAgentAbstains$",
 	},
 	{
 		name:     "wiring: an agent without links still votes",
-		file:     "agent/report.go",
+		file:     "agent/state.go",
 		old:      `health > maxMeshHealth`,
 		new:      `health < 0`,
 		packages: "./agent",
@@ -311,14 +311,14 @@ var otherBugs = []bug{
 	{
 		name:     "wiring: what the observer has learned is never saved",
 		file:     "agent/agent.go",
-		old:      `a.reporter.saveLearned()`,
+		old:      "a.state.saveRegion()\n\ta.state.saveFacts()",
 		new:      ``,
 		packages: "./agent",
 		run:      "^TestAStoppingAgentSavesWhatItHasLearned$",
 	},
 	{
 		name:     "wiring: a report names no local fault",
-		file:     "agent/agent.go",
+		file:     "agent/report.go",
 		old:      `report.AddFaults(faults)`,
 		new:      ``,
 		packages: "./agent",

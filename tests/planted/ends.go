@@ -20,8 +20,8 @@ var endsBugs = []bug{
 	},
 	{
 		name:     "own end: a restart closes no port",
-		file:     "agent/extra.go",
-		old:      `o.RecordStart(time.Now(), isPortKept)`,
+		file:     "agent/region/restart.go",
+		old:      `g.observer.RecordStart(now, past.IsPortKept)`,
 		new:      ``,
 		packages: "./tests/cluster",
 		run:      "^TestMailThatMayHaveMetOurClosedPortIsUnknown$/restart",

@@ -12,7 +12,7 @@ var troubleBugs = []bug{
 	},
 	{
 		name:     "own trouble: slow reading counts as slow mail",
-		file:     "agent/track.go",
+		file:     "agent/region/track.go",
 		old:      `if s.At.Sub(absent) <= clockSkew {`,
 		new:      `if true {`,
 		packages: "./tests/cluster",

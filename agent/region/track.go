@@ -1,4 +1,4 @@
-package agent
+package region
 
 import (
 	"cmp"
@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"go.opentelemetry.io/otel/trace"
 
 	"mailquorum/internal/instant"
 	"mailquorum/probes"
@@ -37,7 +35,6 @@ const attachmentMissing = "it has arrived without its attachment"
 
 // tracker decides the outcomes of canaries from three kinds of events: a sighting, a scan, and a
 // mailbox reset. A canary counts as missing only after a scan that began after its deadline.
-// The tracker has no I/O, clock or lock.
 type tracker struct {
 	deadline  time.Duration
 	sandbox   time.Duration // the deadline of content canaries
@@ -45,16 +42,16 @@ type tracker struct {
 	maxOpen   int
 	byID      map[probes.ID]*flight
 	open      map[track]*openFlights
-	scans     map[string]scanTimes     // by mailbox
-	offsets   map[string]time.Duration // by mailbox: how far its server's clock is ahead of ours
+	byMailbox map[int][]*openFlights
+	scans     map[int]scanTimes     // by mailbox
+	offsets   map[int]time.Duration // by mailbox: how far its server's clock is ahead of ours
 }
 
 // flight is a tracked canary.
 type flight struct {
 	probes.Canary
-	mailbox string
+	mailbox int
 	copies  []location // to tell a second sighting from a second copy
-	span    trace.Span // of the submission, while that lasts
 
 	incomplete time.Time // when it was first seen without its attachment; zero: never
 }
@@ -66,7 +63,6 @@ type location struct {
 
 // openFlights are a route's canaries without an outcome.
 type openFlights struct {
-	mailbox      string
 	deadline     time.Duration
 	flights      []*flight // ordered by AttemptStart
 	evicted      int       // further ones, in the journal only
@@ -86,8 +82,9 @@ func newTracker(deadline, retention time.Duration) *tracker {
 		maxOpen:   maxOpen,
 		byID:      map[probes.ID]*flight{},
 		open:      map[track]*openFlights{},
-		scans:     map[string]scanTimes{},
-		offsets:   map[string]time.Duration{},
+		byMailbox: map[int][]*openFlights{},
+		scans:     map[int]scanTimes{},
+		offsets:   map[int]time.Duration{},
 	}
 }
 
@@ -99,9 +96,11 @@ func (t *tracker) deadlineOf(c probes.Canary) time.Duration {
 }
 
 // add tracks a canary, unless it is tracked already, and returns its flight.
-func (t *tracker) add(c probes.Canary, mailbox string) *flight {
+func (t *tracker) add(c probes.Canary, mailbox int) *flight {
 	if t.open[trackOf(c)] == nil {
-		t.open[trackOf(c)] = &openFlights{mailbox: mailbox, deadline: t.deadlineOf(c)}
+		o := &openFlights{deadline: t.deadlineOf(c)}
+		t.open[trackOf(c)] = o
+		t.byMailbox[mailbox] = append(t.byMailbox[mailbox], o)
 	}
 	if t.byID[c.ID] == nil {
 		t.byID[c.ID] = &flight{Canary: c, mailbox: mailbox}
@@ -260,7 +259,7 @@ func (t *tracker) arrivalTime(fl *flight, s reader.Sighting) time.Time {
 }
 
 // learnOffset takes a mail that was seen as soon as it had arrived.
-func (t *tracker) learnOffset(mailbox string, s reader.Sighting) {
+func (t *tracker) learnOffset(mailbox int, s reader.Sighting) {
 	delete(t.offsets, mailbox)
 	if offset := s.Internal.Sub(s.At); !s.Internal.IsZero() && offset.Abs() > 2*clockSkew {
 		t.offsets[mailbox] = offset
@@ -283,14 +282,10 @@ func (t *tracker) recordBounce(fl *flight, s reader.Sighting, o probes.Outcome) 
 
 // resolveOverdue records a successful scan. It resolves and returns the canaries that were past
 // their deadline when the scan began. The scan may have missed mail sent before unread.
-func (t *tracker) resolveOverdue(now, began, unread time.Time, mailbox string) (resolved []*flight) {
+func (t *tracker) resolveOverdue(now, began, unread time.Time, mailbox int) (resolved []*flight) {
 	t.scans[mailbox] = scanTimes{began, unread}
 
-	for _, o := range t.open {
-		if o.mailbox != mailbox {
-			continue
-		}
-
+	for _, o := range t.byMailbox[mailbox] {
 		for _, fl := range slices.Clone(o.flights) {
 			age := began.Sub(fl.AttemptStart())
 			maybeUnread := fl.AttemptStart().Before(unread)
@@ -317,16 +312,19 @@ func (t *tracker) resolveOverdue(now, began, unread time.Time, mailbox string) (
 
 // resolveUnknown records that a mailbox was recreated or emptied. It resolves and returns the
 // accepted canaries, which may have come and gone unseen.
-func (t *tracker) resolveUnknown(now time.Time, mailbox string) (resolved []*flight) {
+func (t *tracker) resolveUnknown(now time.Time, mailbox int) (resolved []*flight) {
 	for _, fl := range t.byID {
-		if fl.mailbox != mailbox {
-			continue
+		if fl.mailbox == mailbox {
+			fl.copies = nil // the UIDs are no longer valid
 		}
+	}
 
-		fl.copies = nil // the UIDs are no longer valid
-		if fl.Outcome.Open() && !fl.Accepted.IsZero() {
-			t.setOutcome(fl, now, probes.Unknown, probes.StageRetrieve)
-			resolved = append(resolved, fl)
+	for _, o := range t.byMailbox[mailbox] {
+		for _, fl := range slices.Clone(o.flights) {
+			if !fl.Accepted.IsZero() {
+				t.setOutcome(fl, now, probes.Unknown, probes.StageRetrieve)
+				resolved = append(resolved, fl)
+			}
 		}
 	}
 	return resolved
@@ -334,10 +332,10 @@ func (t *tracker) resolveUnknown(now time.Time, mailbox string) (resolved []*fli
 
 // hasOverdue reports whether a scan of the mailbox would resolve a canary. After a scan that could
 // not read all mail, it waits for a tenth of the deadline.
-func (t *tracker) hasOverdue(now time.Time, mailbox string) bool {
+func (t *tracker) hasOverdue(now time.Time, mailbox int) bool {
 	s := t.scans[mailbox]
-	for _, o := range t.open {
-		if o.mailbox != mailbox || o.oldestAge(now) < o.deadline {
+	for _, o := range t.byMailbox[mailbox] {
+		if o.oldestAge(now) < o.deadline {
 			continue
 		}
 		maybeUnread := o.flights[0].AttemptStart().Before(s.unread)
@@ -403,9 +401,9 @@ func (t *tracker) evictOverdue(now time.Time) {
 }
 
 // clearEvicted reports whether canaries of the mailbox were evicted. The caller must add them again.
-func (t *tracker) clearEvicted(mailbox string) (found bool) {
-	for _, o := range t.open {
-		if o.mailbox == mailbox && o.evicted > 0 {
+func (t *tracker) clearEvicted(mailbox int) (found bool) {
+	for _, o := range t.byMailbox[mailbox] {
+		if o.evicted > 0 {
 			o.evicted = 0
 			found = true
 		}

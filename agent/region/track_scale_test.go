@@ -1,4 +1,4 @@
-package agent
+package region
 
 import (
 	"fmt"
@@ -9,18 +9,18 @@ import (
 
 	"pgregory.net/rapid"
 
+	"mailquorum/internal/roster"
 	"mailquorum/probes"
-	"mailquorum/tests/fake/mailsim"
 )
 
 const manyRoutes = 10
 
-func manyBox(i int) string { return fmt.Sprintf("box-%d", i%2) }
+func manyBox(i int) int { return i % 2 }
 
 // many returns a tracker of n open canaries of ten routes and two mailboxes, an
 // interval of one second apart.
 func many(n int) (*tracker, []probes.ID) {
-	f := newTracker(300*time.Second, Retention)
+	f := newTracker(300*time.Second, roster.TrackedFor)
 	ids := make([]probes.ID, n)
 	for i := range ids {
 		ids[i] = probes.NewID()
@@ -141,7 +141,7 @@ func TestTheIndexIsTheWalk(t *testing.T) {
 					t.Fatalf("route %d: %d pending, oldest %v; want %d, %v", i, gotN, got, n, oldest)
 				}
 				if got := f.hasOverdue(now, manyBox(i)); got != overdue {
-					t.Fatalf("%s overdue: %v, want %v", manyBox(i), got, overdue)
+					t.Fatalf("mailbox %d overdue: %v, want %v", manyBox(i), got, overdue)
 				}
 			}
 
@@ -174,53 +174,4 @@ func TestTheUndecidedCostBoundedMemory(t *testing.T) {
 	if young.evictOverdue(at(1)); len(young.byID) != maxOpen+100 {
 		t.Errorf("%d evicted that may arrive any moment", maxOpen+100-len(young.byID))
 	}
-}
-
-// The first successful scan resolves evicted canaries as if they had stayed in memory.
-func TestTheNextScanResolvesEvictedCanaries(t *testing.T) {
-	inWorld(t, nil, func(w *world) {
-		few := func() {
-			w.agent.state.mu.Lock()
-			w.agent.state.tracker.maxOpen = 2
-			w.agent.state.mu.Unlock()
-		}
-		few()
-		w.has(3*time.Minute, probes.Delivered)
-		if err := w.provider.SetIMAPDown(true); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(10 * time.Minute) // these arrive, in time and unread
-		from := time.Now()
-		w.provider.Set(mailsim.Drop)
-		time.Sleep(10 * time.Minute) // and these never
-		to := time.Now()
-		w.provider.Set(mailsim.Normal)
-		time.Sleep(7 * time.Minute)
-		w.agent.state.mu.Lock()
-		open := w.agent.state.tracker.open[track{route: "here-mail"}]
-		if open.evicted < 15 || len(open.flights) > 40 {
-			t.Errorf("%d aside, %d in memory", open.evicted, len(open.flights))
-		}
-		w.agent.state.mu.Unlock()
-		w.stop()
-		w.start()
-		few()
-		time.Sleep(time.Minute) // the canaries evicted by now were read from the journal
-		if err := w.provider.SetIMAPDown(false); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(10 * time.Minute)
-		for _, c := range w.canaries() {
-			want := probes.Delivered
-			switch {
-			case time.Since(c.Sent) < 2*time.Minute, c.Sent.Sub(from).Abs() < time.Second, c.Sent.Sub(to).Abs() < time.Second:
-				continue
-			case c.Sent.After(from) && c.Sent.Before(to):
-				want = probes.Lost
-			}
-			if c.Outcome != want {
-				t.Errorf("sent at %v: %v, want %v", c.Sent, c.Outcome, want)
-			}
-		}
-	})
 }

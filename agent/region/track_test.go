@@ -1,4 +1,4 @@
-package agent
+package region
 
 import (
 	"testing"
@@ -6,8 +6,11 @@ import (
 
 	"mailquorum/internal/roster"
 	"mailquorum/probes"
+	"mailquorum/probes/message"
 	"mailquorum/probes/reader"
 )
+
+const box, otherBox = 0, 1
 
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
@@ -15,13 +18,13 @@ func at(seconds int) time.Time { return epoch.Add(time.Duration(seconds) * time.
 
 // accepted returns a tracker with one canary sent at 0 and accepted at 1 s.
 func accepted() (*tracker, *flight) {
-	f := newTracker(300*time.Second, Retention)
-	fl := f.add(probes.Canary{ID: probes.NewID(), Route: "r", Sent: at(0), Accepted: at(1), Outcome: probes.InFlight}, "box")
+	f := newTracker(300*time.Second, roster.TrackedFor)
+	fl := f.add(probes.Canary{ID: probes.NewID(), Route: "r", Sent: at(0), Accepted: at(1), Outcome: probes.InFlight}, box)
 	return f, fl
 }
 
 func seen(t time.Time, uid uint32, junk bool) reader.Sighting {
-	return reader.Sighting{Mailbox: "box", Folder: "INBOX", UID: uid, UIDValidity: 7, At: t, Junk: junk}
+	return reader.Sighting{Folder: "INBOX", UID: uid, UIDValidity: 7, At: t, Junk: junk}
 }
 
 func want(t *testing.T, fl *flight, o probes.Outcome) {
@@ -45,16 +48,16 @@ func TestArrivalInTime(t *testing.T) {
 func TestMissingIsSaidOnlyAfterAScanThatBeganAfterTheDeadline(t *testing.T) {
 	f, fl := accepted()
 	for _, began := range []int{2, 299} {
-		if got := f.resolveOverdue(at(400), at(began), time.Time{}, "box"); len(got) != 0 {
+		if got := f.resolveOverdue(at(400), at(began), time.Time{}, box); len(got) != 0 {
 			t.Errorf("a scan begun at %d s resolved %d canaries", began, len(got))
 		}
 	}
-	if !f.hasOverdue(at(300), "box") {
+	if !f.hasOverdue(at(300), box) {
 		t.Error("no scan is asked for after the deadline")
 	}
-	f.resolveOverdue(at(400), at(400), time.Time{}, "other")
+	f.resolveOverdue(at(400), at(400), time.Time{}, otherBox)
 	want(t, fl, probes.InFlight)
-	if got := f.resolveOverdue(at(401), at(400), time.Time{}, "box"); len(got) != 1 {
+	if got := f.resolveOverdue(at(401), at(400), time.Time{}, box); len(got) != 1 {
 		t.Errorf("the scan resolved %d canaries, want 1", len(got))
 	}
 	want(t, fl, probes.Lost)
@@ -64,28 +67,28 @@ func TestMissingIsSaidOnlyAfterAScanThatBeganAfterTheDeadline(t *testing.T) {
 // lost, and becomes unknown after an hour.
 func TestWhatMayBeUnreadIsNotLost(t *testing.T) {
 	f, fl := accepted()
-	after := f.add(probes.Canary{ID: probes.NewID(), Route: "r", Sent: at(60), Accepted: at(60), Outcome: probes.InFlight}, "box")
-	if got := f.resolveOverdue(at(400), at(400), at(10), "box"); len(got) != 1 || got[0] != after {
+	after := f.add(probes.Canary{ID: probes.NewID(), Route: "r", Sent: at(60), Accepted: at(60), Outcome: probes.InFlight}, box)
+	if got := f.resolveOverdue(at(400), at(400), at(10), box); len(got) != 1 || got[0] != after {
 		t.Errorf("%d canaries are resolved, want the one that was sent later", len(got))
 	}
 	want(t, after, probes.Lost)
-	if f.hasOverdue(at(401), "box") || !f.hasOverdue(at(430), "box") {
+	if f.hasOverdue(at(401), box) || !f.hasOverdue(at(430), box) {
 		t.Error("a scan that could not settle it is repeated at once, or never")
 	}
 	want(t, fl, probes.InFlight)
-	f.resolveOverdue(at(3900), at(3900), at(10), "box")
+	f.resolveOverdue(at(3900), at(3900), at(10), box)
 	want(t, fl, probes.Unknown)
 	f, fl = accepted()
-	f.resolveOverdue(at(400), at(400), at(10), "box")
-	f.resolveOverdue(at(500), at(500), time.Time{}, "box")
+	f.resolveOverdue(at(400), at(400), at(10), box)
+	f.resolveOverdue(at(500), at(500), time.Time{}, box)
 	want(t, fl, probes.Lost)
 }
 
 // A mail that was seen and not deleted before a restart is not a duplicate. One that came after it is.
 func TestTheSameMailAfterARestart(t *testing.T) {
 	for came, want := range map[int]change{4: noChange, 6: newCopy} {
-		f := newTracker(300*time.Second, Retention)
-		fl := f.add(probes.Canary{ID: probes.NewID(), Route: "r", Sent: at(0), Accepted: at(1), Seen: at(5), Resolved: at(5), Outcome: probes.Delivered, Copies: 1}, "box")
+		f := newTracker(300*time.Second, roster.TrackedFor)
+		fl := f.add(probes.Canary{ID: probes.NewID(), Route: "r", Sent: at(0), Accepted: at(1), Seen: at(5), Resolved: at(5), Outcome: probes.Delivered, Copies: 1}, box)
 		s := seen(at(20), 1, false)
 		s.Internal = at(came)
 		if got := f.recordSighting(fl, s); got != want {
@@ -97,7 +100,7 @@ func TestTheSameMailAfterARestart(t *testing.T) {
 // Bugs of other probers, 9: lost mail forgotten, so that its arrival is never seen.
 func TestBug9LostMailThatArrivesIsLate(t *testing.T) {
 	f, fl := accepted()
-	f.resolveOverdue(at(400), at(400), time.Time{}, "box")
+	f.resolveOverdue(at(400), at(400), time.Time{}, box)
 	f.prune(at(3 * 86400))
 	if f.byID[fl.ID] == nil {
 		t.Fatal("a lost canary was forgotten after three days")
@@ -129,7 +132,7 @@ func TestOnlyTheTimeThatWasSeenIsTheMails(t *testing.T) {
 	} {
 		f, fl := accepted()
 		if c.scan != 0 {
-			f.resolveOverdue(at(c.scan), at(c.scan), time.Time{}, "box")
+			f.resolveOverdue(at(c.scan), at(c.scan), time.Time{}, box)
 		}
 		s := seen(at(c.sighted), 1, false)
 		s.Absent = at(c.poll)
@@ -151,7 +154,7 @@ func TestAServersWrongClockIsLearned(t *testing.T) {
 		s.Internal = at(3 + offset)
 		f.recordSighting(prompt, s)
 
-		fl := f.add(probes.Canary{ID: probes.NewID(), Route: "r", Sent: at(100), Accepted: at(101), Outcome: probes.InFlight}, "box")
+		fl := f.add(probes.Canary{ID: probes.NewID(), Route: "r", Sent: at(100), Accepted: at(101), Outcome: probes.InFlight}, box)
 		s = seen(at(250), 2, false)
 		s.Internal = at(120 + offset)
 		if f.recordSighting(fl, s); fl.Latency != 20*time.Second {
@@ -194,12 +197,12 @@ func TestBug3SecondCopyChangesNothingButTheCount(t *testing.T) {
 
 // Bugs of other probers, 1: a mail that is delivered but answered 451.
 func TestBug1AmbiguousIsFollowed(t *testing.T) {
-	f := newTracker(300*time.Second, Retention)
-	arrives := f.add(probes.Canary{ID: probes.NewID(), Sent: at(0), Outcome: probes.Ambiguous, Stage: probes.StageData}, "box")
-	never := f.add(probes.Canary{ID: probes.NewID(), Sent: at(0), Outcome: probes.Ambiguous, Stage: probes.StageData}, "box")
-	intent := f.add(probes.Canary{ID: probes.NewID(), Sent: at(0), Outcome: probes.Ambiguous}, "box")
+	f := newTracker(300*time.Second, roster.TrackedFor)
+	arrives := f.add(probes.Canary{ID: probes.NewID(), Sent: at(0), Outcome: probes.Ambiguous, Stage: probes.StageData}, box)
+	never := f.add(probes.Canary{ID: probes.NewID(), Sent: at(0), Outcome: probes.Ambiguous, Stage: probes.StageData}, box)
+	intent := f.add(probes.Canary{ID: probes.NewID(), Sent: at(0), Outcome: probes.Ambiguous}, box)
 	f.recordSighting(arrives, seen(at(5), 1, false))
-	f.resolveOverdue(at(400), at(400), time.Time{}, "box")
+	f.resolveOverdue(at(400), at(400), time.Time{}, box)
 	want(t, arrives, probes.Delivered)
 	want(t, never, probes.Failed)   // nobody took responsibility for it: not lost
 	want(t, intent, probes.Unknown) // our own crash is not evidence about the provider
@@ -212,9 +215,9 @@ func TestPutOffAfterTheMessage(t *testing.T) {
 		probes.Policy:    {Code: 452, Enhanced: "4.2.2", Text: "mailbox full"},
 		probes.Failed:    {Code: 451, Enhanced: "4.7.1", Text: "Try again later"}, // a filter that fails
 	} {
-		f := newTracker(300*time.Second, Retention)
-		fl := f.add(probes.Canary{ID: probes.NewID(), Sent: at(0), Outcome: probes.Ambiguous, Stage: probes.StageData, Reply: r}, "box")
-		f.resolveOverdue(at(400), at(400), time.Time{}, "box")
+		f := newTracker(300*time.Second, roster.TrackedFor)
+		fl := f.add(probes.Canary{ID: probes.NewID(), Sent: at(0), Outcome: probes.Ambiguous, Stage: probes.StageData, Reply: r}, box)
+		f.resolveOverdue(at(400), at(400), time.Time{}, box)
 		if fl.Outcome != want {
 			t.Errorf("%s: %v, want %v", r, fl.Outcome, want)
 		}
@@ -223,72 +226,12 @@ func TestPutOffAfterTheMessage(t *testing.T) {
 
 func TestForgottenMailboxMakesUnknownNotLost(t *testing.T) {
 	f, fl := accepted()
-	f.resolveUnknown(at(10), "box")
+	f.resolveUnknown(at(10), box)
 	want(t, fl, probes.Unknown)
-	f.resolveOverdue(at(400), at(400), time.Time{}, "box")
+	f.resolveOverdue(at(400), at(400), time.Time{}, box)
 	want(t, fl, probes.Unknown)
 	f.recordSighting(fl, seen(at(500), 1, false))
 	want(t, fl, probes.Late)
-}
-
-// The journal deletes rows older than the retention at the start, and then daily. (An agent's day
-// takes a minute to simulate.)
-func TestTheJournalForgetsWhatIsOld(t *testing.T) {
-	inWorld(t, func(c *Config) {
-		c.Retention = 48 * time.Hour
-		old := probes.Canary{ID: probes.ID{1}, Route: "here-mail", Service: "mail", Sent: time.Now().Add(-49 * time.Hour), Outcome: probes.Delivered}
-		soon := probes.Canary{ID: probes.ID{2}, Route: "here-mail", Service: "mail", Sent: time.Now().Add(-47 * time.Hour), Outcome: probes.Lost}
-		young := probes.Canary{ID: probes.ID{3}, Route: "here-mail", Service: "mail", Sent: time.Now(), Outcome: probes.Delivered}
-		for _, x := range []probes.Canary{old, soon, young} {
-			if err := c.Journal.Save(x); err != nil {
-				t.Error(err)
-			}
-		}
-	}, func(w *world) {
-		known := func(id probes.ID) bool {
-			_, ok, err := w.journal.FindCanary(id)
-			return ok && err == nil
-		}
-		w.within(time.Minute, "the old one is forgotten", func() bool { return !known(probes.ID{1}) })
-		if !known(probes.ID{2}) {
-			t.Error("what is younger than the retention is forgotten")
-		}
-		w.stop()
-		time.Sleep(2 * time.Hour)
-		w.change = func(c *Config) { c.Retention = 48 * time.Hour }
-		w.start()
-		w.within(time.Minute, "the other one is forgotten two hours later", func() bool { return !known(probes.ID{2}) })
-	})
-}
-
-func TestReadingIsTriedAtThePaceOfTheCanaries(t *testing.T) {
-	for interval, want := range map[time.Duration]time.Duration{2 * time.Second: time.Second, 20 * time.Second: 5 * time.Second,
-		time.Minute: 15 * time.Second, time.Hour: 15 * time.Second} {
-		if got := readBackoff(roster.Timing{Interval: interval}.WithDefaults()); got != want {
-			t.Errorf("interval %v: at most %v between two attempts, want %v", interval, got, want)
-		}
-	}
-	var boxes []reader.Config
-	inWorld(t, func(c *Config) { c.Mailboxes[0].Backoff = 0; boxes = c.Mailboxes }, func(w *world) {
-		w.within(time.Minute, "a canary is read", func() bool { return w.outcomes()[probes.Delivered] > 0 })
-		w.provider.SetIMAPDown(true)
-		time.Sleep(10 * time.Minute) // the pause has grown to its bound
-		w.provider.SetIMAPDown(false)
-		back := time.Now()
-		w.within(20*time.Second, "the mailbox is read again", func() bool {
-			w.agent.state.mu.Lock()
-			defer w.agent.state.mu.Unlock()
-			return w.agent.state.tracker.scans["canaries"].complete.After(back)
-		})
-		for _, c := range w.canaries() {
-			if c.Outcome == probes.Late || c.Outcome == probes.Lost {
-				w.Errorf("a canary that was in time is %v after %v", c.Outcome, c.Latency)
-			}
-		}
-	})
-	if boxes[0].Backoff != 0 {
-		t.Error("the caller's configuration was changed")
-	}
 }
 
 // Exchange gives the whole mail the date of its placeholder.
@@ -299,8 +242,8 @@ func TestContentArrivesWithItsAttachment(t *testing.T) {
 		"with a date of its own":   {60, 170, 180, 170},
 		"after our reading failed": {60, 2, 900, 60},
 	} {
-		f := newTracker(30*time.Minute, Retention)
-		fl := f.add(probes.Canary{ID: probes.NewID(), IsContent: true, Sent: at(0), Accepted: at(1)}, "box")
+		f := newTracker(30*time.Minute, roster.TrackedFor)
+		fl := f.add(probes.Canary{ID: probes.NewID(), IsContent: true, Sent: at(0), Accepted: at(1)}, box)
 
 		placeholder := seen(at(2), 1, false)
 		if got := f.recordSighting(fl, placeholder); got != noChange || fl.Copies != 0 {
@@ -315,5 +258,50 @@ func TestContentArrivesWithItsAttachment(t *testing.T) {
 		if fl.Outcome != probes.Delivered || fl.Latency != time.Duration(test.latency)*time.Second || len(f.offsets) > 0 {
 			t.Errorf("%s: %v after %v; the server's clock is taken to be off by %v", name, fl.Outcome, fl.Latency, f.offsets)
 		}
+	}
+}
+
+func TestReplaysTakeNoMemory(t *testing.T) {
+	tracker, fl := accepted()
+	for uid := range uint32(1000) {
+		tracker.recordSighting(fl, seen(at(2), uid+1, false))
+	}
+	if fl.Copies != 1000 || len(fl.copies) > maxCopies {
+		t.Errorf("%d copies, of which %d are in memory", fl.Copies, len(fl.copies))
+	}
+}
+
+func TestABounceResolvesAnOpenCanary(t *testing.T) {
+	now := time.Date(2024, 1, 16, 10, 0, 0, 0, time.UTC)
+	report := reader.Sighting{At: now, DSN: &message.DSN{Action: "failed", Status: "5.1.1", Reporter: "mx.test", Reply: probes.Reply{Code: 550, Enhanced: "5.1.1"}}}
+	for _, o := range probes.AllOutcomes() {
+		f := newTracker(time.Minute, time.Hour)
+		fl := f.add(probes.Canary{ID: probes.ID{1}, Outcome: o}, box)
+		open := o.Open() || o == probes.Lost || o == probes.Unknown // no better classification is known for these
+		if got := f.recordBounce(fl, report, probes.Bounced) == newOutcome; got != open {
+			t.Errorf("%v: %v", o, got)
+		}
+		if open && (fl.Outcome != probes.Bounced || fl.Stage != probes.StageTransit || fl.Resolved != now || fl.Reply.Code != 550) {
+			t.Errorf("%v: %+v", o, fl.Canary)
+		}
+		if !open && fl.Outcome != o {
+			t.Errorf("%v became %v", o, fl.Outcome)
+		}
+	}
+	// A mail that arrives after its bounce is late, and retracts the bounce.
+	f := newTracker(5*time.Minute, time.Hour)
+	fl := f.add(probes.Canary{ID: probes.ID{2}, Sent: now.Add(-time.Minute), Outcome: probes.InFlight}, box)
+	f.recordBounce(fl, report, probes.Bounced)
+	if what := f.recordSighting(fl, reader.Sighting{At: now.Add(time.Second), Folder: "INBOX", UID: 1}); what != newOutcome || fl.Outcome != probes.Late {
+		t.Errorf("%v, %v", what, fl.Outcome)
+	}
+}
+
+func TestAnArrivalRemovesTheDoubtAboutIt(t *testing.T) {
+	now := time.Date(2024, 1, 16, 10, 0, 0, 0, time.UTC)
+	f := newTracker(5*time.Minute, time.Hour)
+	fl := f.add(probes.Canary{ID: probes.ID{1}, Sent: now.Add(-time.Hour), Outcome: probes.Unknown, Stage: probes.StageTransit, Error: "it has not arrived"}, box)
+	if f.recordSighting(fl, reader.Sighting{At: now, Folder: "INBOX", UID: 1}); !fl.Outcome.HasArrived() || fl.Error != "" {
+		t.Errorf("%v: %q", fl.Outcome, fl.Error)
 	}
 }
