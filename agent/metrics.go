@@ -176,12 +176,13 @@ func (r *route) countSubmission(c probes.Canary) {
 // countOutcome leaves follow-up canaries out of the outcomes and latencies: they would bias both.
 func (r *route) countOutcome(c probes.Canary) {
 	hasWaitedForUs := c.Outcome.HasArrived() && c.SetAside == excuse.Port
+	label := c.Outcome
 	if hasWaitedForUs && !c.HasFailed {
-		c.Outcome = probes.Delivered
+		label = probes.Delivered
 	}
 
 	if !c.Confirm {
-		r.counter("mailquorum_canary_outcomes_total", c.Outcome.String()).Inc()
+		r.counter("mailquorum_canary_outcomes_total", label.String()).Inc()
 	}
 	if c.Outcome.HasArrived() && !c.Confirm && !hasWaitedForUs {
 		r.providerHistogram("mailquorum_canary_latency_seconds").Update(c.Latency.Seconds())
