@@ -30,6 +30,10 @@ func TestTargets(t *testing.T) {
 	for _, target := range targets {
 		t.Run(target.Name, func(t *testing.T) {
 			all := target.Play(1, trials)
+			if target.Check(all, slack) != nil {
+				// A target may allow one alert in 20 trials, which so few cannot measure. These trials still count.
+				all = append(all, target.Play(1+trials, 4*trials)...)
+			}
 			for _, miss := range target.Check(all, slack) {
 				t.Error(miss)
 			}
