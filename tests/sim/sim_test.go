@@ -7,6 +7,7 @@ package sim
 import (
 	"runtime/debug"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,7 +40,8 @@ func TestTargets(t *testing.T) {
 			}
 
 			for _, trial := range all {
-				if trial.Alerts > 0 && trial.Alerted < 2*time.Minute {
+				// If mail was being lost before, the failures in a row may begin before the fault does.
+				if trial.Alerts > 0 && trial.Alerted < 2*time.Minute && !strings.HasPrefix(target.Before, lose) {
 					t.Errorf("an alert after %v, before alerts.for", trial.Alerted)
 				}
 			}

@@ -183,7 +183,7 @@ func describeTarget(t sim.Target) string {
 	for _, limit := range []struct {
 		what string
 		time.Duration
-	}{{"alerted", t.Alert}, {"a ticket", t.Ticket}, {"closed", t.Close}} {
+	}{{"alerted", t.Alert}, {"95 % by", t.Alert95}, {"a ticket", t.Ticket}, {"closed", t.Close}} {
 		if limit.Duration > 0 {
 			parts = append(parts, limit.what+" "+clock(limit.Duration))
 		}
@@ -236,6 +236,11 @@ The provider works all the time. Each region's own network fails once a day for 
 	two := sim.Healthy("outside 2", *seed, *days)
 	fmt.Printf("| the same with two outside accounts | %d; %d; %d | no alert |\n", two.Incidents, two.Alerts, two.Tickets)
 	want(two.Alerts == 0, "healthy years with two outside accounts: %d alerts", two.Alerts)
+
+	lossy := sim.Healthy("+0s drop share 1%", *seed, max(1, *days/10))
+	fmt.Printf("| the README's file for %d days in which 1 %% of all mail is lost | %d; %d; %d | no alert |\n",
+		lossy.Days, lossy.Incidents, lossy.Alerts, lossy.Tickets)
+	want(lossy.Alerts == 0, "days with 1 %% lost: %d alerts", lossy.Alerts)
 
 	fmt.Printf("| tickets that the test address gets no mail, with the README's file | %d | none |\n", y.AddressTickets)
 	want(y.AddressTickets == 0, "healthy years: %d tickets about the address", y.AddressTickets)
