@@ -52,6 +52,8 @@ var rules = []rule{
 		"agent/observer/local.go", "l.hasControls = total > 0", "l.hasControls, passed = total > 0, total"},
 	{"an alert waits for alerts.for", "for-an-hour",
 		"coordinator/incident/course.go", "sum >= alertAfter", "sum >= 0"},
+	{"a stop after a waking stays new", "stop-after-a-waking",
+		"coordinator/incident/alert.go", " && !x.trouble.beganAfter(m.s.LastWaking)", ""},
 	{"short blockages add up", "short-and-often",
 		"coordinator/incident/course.go", "sum += added.Length()", "sum = added.Length()"},
 	{"a short blockage is watched for a relapse", "short-stalls",
