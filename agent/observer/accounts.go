@@ -69,6 +69,7 @@ type account struct {
 	RefusesAtOnce bool `json:"RefusesAtOnce"`
 
 	routes       []Route   // the routes on which it sends plain canaries
+	firstRefused time.Time // the first refusal since both logins last worked; zero after a restart
 	spaceChecked time.Time // when the account last mailed itself to check whether its mailbox is full
 	hasRecovered bool      // it can send again, and its routes have yet to be retried
 }
@@ -128,13 +129,17 @@ func (all *accounts) named(name string) *account {
 // A single refusal is tried again at once, since large providers refuse a good login now and then. Sending and reading
 // share the four refusals that are allowed in ten minutes. If only one of them fails, it may use three, so that the
 // other never has to wait.
+//
+// The pauses count from the account's first refusal. So one try comes ten minutes after that, however slow the earlier
+// ones were, and before the alert that the monitor cannot test.
 func (a *account) nextLogin(now time.Time, isReading bool, t roster.Timing) (next time.Time) {
 	own, other := a.logins(isReading)
 	if a.Password == "" || len(own.Refused) == 0 {
 		return next
 	}
 	if a.isBroken(isReading) {
-		next = own.Refused[len(own.Refused)-1].Add(t.Scale(loginPause))
+		first, pause := cmp.Or(a.firstRefused, own.Since), t.Scale(loginPause)
+		next = first.Add(own.Refused[len(own.Refused)-1].Sub(first).Truncate(pause) + pause)
 	}
 
 	allowed := maxRefusals
@@ -172,11 +177,14 @@ func (o *Observer) WasRefused(l Login) bool {
 // it before recording the canary or the failed scan.
 func (o *Observer) RecordLogin(now time.Time, l Login, err *probes.Error) {
 	a := o.accounts.named(l.Account)
-	own, _ := a.logins(l.IsReading)
+	own, other := a.logins(l.IsReading)
 	own.isTrying = false
 
 	switch {
 	case err != nil && err.Outcome == probes.AuthFailed:
+		if own.InARow == 0 && other.InARow == 0 {
+			a.firstRefused = now
+		}
 		own.Refusal = Refusal{Since: cmp.Or(own.Since, now), Reason: err.Reason(), Hint: err.Hint}
 		own.InARow++
 		own.Refused = append(own.Refused[max(0, len(own.Refused)-maxRefusals+1):], now)

@@ -189,6 +189,27 @@ func TestAShortRefusalWakesNobody(t *testing.T) {
 	})
 }
 
+// The provider restarts, and then refuses every password for a while. The third try is refused, and the fourth is due
+// at about the time of the alert that the monitor cannot test.
+func TestNobodyIsWokenJustBeforeTheLoginThatWorks(t *testing.T) {
+	for _, slow := range []time.Duration{0, SlowestLookup} {
+		t.Run(fmt.Sprint("lookups take ", slow), func(t *testing.T) {
+			onOneAndThreeHosts(t, func(b *bubble) {
+				b.slowDown("lookups", slow, "all")
+				b.Tenant.SetReplyTimes(mailsim.ReplyTimes{Login: 2 * time.Second})
+				for _, lasts := range []time.Duration{7 * time.Minute, 8 * time.Minute, 9 * time.Minute, 590 * time.Second} {
+					b.changePassword(true)
+					b.Tenant.CutIMAP()
+					time.Sleep(lasts)
+					b.changePassword(false)
+					time.Sleep(25 * time.Minute)
+					b.wantNoAlert()
+				}
+			})
+		})
+	}
+}
+
 func TestASingleRefusedLoginExcusesNoOutage(t *testing.T) {
 	onALoneHost(t, func(b *bubble) {
 		b.Tenant.RefuseSMTPLogins(true)
