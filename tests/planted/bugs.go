@@ -293,6 +293,14 @@ var otherBugs = []bug{
 		run:      "^TestAWindowHoldsBackOnlyItsOwnTeamsAlert$",
 	},
 	{
+		name:     "decision: nothing shows that a second domain still worked after the alert",
+		file:     "internal/decision/verdict/judge.go",
+		old:      `next.Doubts = append(next.Doubts, j.askAfterAlerts()...)`,
+		new:      ``,
+		packages: "./tests/scenario",
+		run:      "^TestASecondDomainStopsJustAfterTheAlert$",
+	},
+	{
 		name:     "wiring: a second alert is about all services",
 		file:     "coordinator/notify.go",
 		old:      `return n.Waking`,
