@@ -254,7 +254,8 @@ var outsideRows = []row{
 		alert: []string{"The monitor cannot test inbound and outbound mail of example.test", "trouble at outside-1.test and outside-2.test"}, tickets: []string{outsideTicket},
 	},
 	{
-		name: "the only one is down", file: oneOutsideFile, lasts: 8 * time.Minute, // with its recovery, less than a blind alert takes
+		// The first test message fails after 2m16s. The ticket comes five or six minutes later, and a blind alert ten.
+		name: "the only one is down", file: oneOutsideFile, lasts: 9*time.Minute + 30*time.Second,
 		fault: func(b *bubble) { b.Outside1.SetDown(true) }, tickets: []string{outsideTicket},
 	},
 	{
