@@ -26,7 +26,7 @@ var rules = []rule{
 	{"an outage explains its content canaries", "an-outage-is-not-about-content",
 		"internal/decision/verdict/variants.go", "c.IsScan || c.kind != arrived &&", "c.IsScan || false &&"},
 	{"a relapse during the hold wakes nobody", "relapse-during-the-hold",
-		"coordinator/incident/waking.go", "troubleMemory = verdict.EndlessStop", "troubleMemory = 5 * time.Minute"},
+		"coordinator/incident/waking.go", "troubleMemory = verdict.EndlessStop", "troubleMemory = verdict.EndlessStop / 6"},
 	{"like domains are judged together", "many-domains",
 		"internal/decision/verdict/judge.go", "for _, members := range r.Groups() {",
 		"for members := range slices.Chunk(slices.Concat(r.Groups()...), 1) {"},
