@@ -4,8 +4,8 @@ package cluster
 
 import (
 	"fmt"
-	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -28,21 +28,24 @@ func reloadAll(b *bubble) {
 	b.must(err)
 }
 
-// knock has nine strangers open 30 silent connections each to every host's port 25, for one second.
+// knock has nine strangers open 30 silent connections each to every host's port 25, for one second. They all come at
+// once, so the host must drop some before it can tell them from real senders.
 func knock(b *bubble) {
-	var conns []net.Conn
+	var strangers sync.WaitGroup
 	for _, h := range b.Hosts {
 		for i := range 9 * 30 {
-			conn, err := b.Network.Dial(fmt.Sprintf("stranger%d.test", i%9))(b.Context(), "tcp", h.Name+":25")
-			b.must(err)
-			conns = append(conns, conn)
+			strangers.Go(func() {
+				conn, err := b.Network.Dial(fmt.Sprintf("stranger%d.test", i%9))(b.Context(), "tcp", h.Name+":25")
+				if err != nil {
+					b.Error(err)
+					return
+				}
+				time.Sleep(time.Second)
+				conn.Close()
+			})
 		}
 	}
-
-	time.Sleep(time.Second)
-	for _, conn := range conns {
-		conn.Close()
-	}
+	strangers.Wait()
 }
 
 // awaitOutboundAlert holds outbound mail, disturbs the monitor once a message is under way, and returns the alert.
