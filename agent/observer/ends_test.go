@@ -263,6 +263,18 @@ func TestAnOldControlCanaryClearsNoSender(t *testing.T) {
 	}
 }
 
+func TestAnAddressTestOfAnEarlierOutageMovesNoRoute(t *testing.T) {
+	w := newEndsWorld()
+	old := Extra{Route: inbound, Kind: FreshAddress, Sent: w.now, Plus: "fresh"}
+	w.deliver(inbound)
+	w.lose(inbound, time.Minute)
+
+	w.RecordExtra(w.now, old, true)
+	if plus := w.Plus(inbound); plus != "" {
+		t.Errorf("the route has moved to the plus address %q, want it to stay", plus)
+	}
+}
+
 // Each of three regions has a reserve of 109 messages at a relay, from which its follow-up canaries are paid too.
 func TestADayOfOutageTakesFewExtraMails(t *testing.T) {
 	w := newEndsWorld()

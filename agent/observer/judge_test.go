@@ -66,6 +66,14 @@ func TestTheJudgementThatIsStored(t *testing.T) {
 			w.absent(inbound, w.send(inbound), 3*time.Minute)
 			return w.WithJudgement(c)
 		}},
+		"mail to a fresh address comes out of a queue": {hasFailed: true, play: func(w *endsWorld) probes.Canary {
+			w.absent(inbound, w.send(inbound), time.Minute)
+			test := Extra{Route: inbound, Kind: FreshAddress, Sent: w.now, Plus: "fresh"}
+			w.absent(inbound, w.send(inbound), 10*time.Minute)
+			c := w.absent(inbound, w.send(inbound), time.Minute)
+			w.RecordExtra(w.now, test, true)
+			return w.WithJudgement(c)
+		}},
 		"the controls fail just afterwards": {setAside: excuse.Network, play: func(w *endsWorld) probes.Canary {
 			c := w.resolve(outbound, w.send(outbound), probes.Failed, probes.StageConnect)
 			w.RecordControls(w.now, 0, 3)
