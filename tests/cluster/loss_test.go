@@ -52,6 +52,40 @@ func TestAPartialLossWakesSomebody(t *testing.T) {
 	}
 }
 
+// Half of the mail is lost here, since the time for a smaller share varies too much to judge a single play.
+func TestAPartialLossWakesSomebodyOnAnUntidyDay(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+
+	for name, s := range untidyDays {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, dayFile, func(b *bubble) {
+				time.Sleep(time.Hour)
+				s.before(b)
+
+				r := rand.New(rand.NewPCG(*firstOf, 0))
+				began, earlier := time.Now(), len(b.Pager.Incidents())
+				loseUntil := func(age time.Duration) {
+					for time.Since(began) < age {
+						b.hitShare(r, mailsim.Drop, 0.5)
+					}
+				}
+				loseUntil(3 * time.Minute)
+				s.during(b)
+				loseUntil(time.Hour)
+
+				alerts := b.Pager.Incidents()[earlier:]
+				if len(alerts) == 0 {
+					b.Fatal("an hour of loss has woken nobody")
+				}
+				for _, a := range alerts {
+					b.Logf("after %v: %s", a.Opened.Sub(began).Round(time.Second), a.Summary)
+				}
+			})
+		})
+	}
+}
+
 // hitShare applies a mode to a random share of the inbound mail for a second.
 func (b *bubble) hitShare(r *rand.Rand, mode mailsim.Mode, share float64) {
 	for range 10 {

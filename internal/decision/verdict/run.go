@@ -30,7 +30,7 @@ func (r *run) hasOnlyLogins() bool {
 // regionResults holds the arrivals and the failures of one region in a scope.
 type regionResults struct {
 	runs     []*run
-	arrivals []*sample // in the order in which they were seen
+	arrivals []*sample // in the order in which they were seen, without the backlog of earlier trouble
 	lanes    []lane    // its newest results on each route
 	arrived  time.Time // when the newest canary that has arrived was sent
 	own      *evidence // the failures behind the region's vote, cached by describeOwn
@@ -129,6 +129,7 @@ func (s *scope) findRuns() {
 		r := &s.regions[region]
 		r.lanes = make([]lane, routes)
 		slices.SortStableFunc(r.arrivals, func(a, b *sample) int { return a.Known.Compare(b.Known) })
+		r.arrivals = s.dropStragglers(r.arrivals)
 
 		w := walker{scope: s, results: r, region: region, latencies: recentLatencies(r.arrivals)}
 		for _, c := range own[region] {
@@ -139,6 +140,23 @@ func (s *scope) findRuns() {
 		}
 		w.finish()
 	}
+}
+
+// dropStragglers removes the canaries that came after their deadline, when newer mail had already arrived on time. They
+// are left over from earlier trouble, so they must not end a blockage that has begun since. The arrivals must be in the
+// order in which they were seen.
+func (s *scope) dropStragglers(arrivals []*sample) (kept []*sample) {
+	kept = arrivals[:0]
+	var worked time.Time
+	for _, c := range arrivals {
+		if c.Latency <= c.Overdue {
+			worked = instant.Max(worked, c.at)
+		}
+		if c.Latency <= s.timing.Deadline || !c.at.Before(worked) {
+			kept = append(kept, c)
+		}
+	}
+	return kept
 }
 
 // walker goes through one region's samples in the order of their times, and groups its failures into runs.

@@ -107,7 +107,7 @@ const (
 )
 
 // Set sets the mode of some mail, or without users of all mail. A user may also be the IP address of
-// a client, a recipient's address, In or Out. If several match, they win in that order.
+// a client, a recipient's address or "@domain", In or Out. If several match, they win in that order.
 func (p *Provider) Set(mode Mode, users ...string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -153,7 +153,8 @@ func (s *smtpSession) findRecipient(to string) (r recipient, err error) {
 		return r, errSenderDomain
 	}
 
-	r = recipient{address: to, selectors: []string{s.remoteIP(), to}}
+	_, domain, _ := strings.Cut(to, "@")
+	r = recipient{address: to, selectors: []string{s.remoteIP(), to, "@" + domain}}
 	switch {
 	case !p.isOwnAddress(to) && (relay == nil || !isTrusted):
 		return r, errRelay

@@ -1,0 +1,64 @@
+//go:build !race
+
+package cluster
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"mailquorum/tests/fake/mailsim"
+)
+
+// A spare domain alerts, and the main domain stops two minutes later.
+func TestASecondDomainWakesSomebodyAfterHalfAnHour(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+
+	file := edited(dayFile, "domains:\n", "  spare: {username: c001@c001.test, smtp: "+tenantHost+", imap: "+tenantHost+"}\n"+
+		"domains:\n  c001.test: {account: spare, outside: [relay, regions], gateway: acme}\n")
+
+	for name, s := range untidyDays {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, file, func(b *bubble) {
+				time.Sleep(10 * time.Minute)
+				s.before(b)
+				earlier := len(b.Pager.Incidents())
+
+				b.Gateway.Set(mailsim.Hold, "@c001.test")
+				b.within(15*time.Minute, "the first alert", func() bool { return len(b.Pager.Incidents()) > earlier })
+				time.Sleep(2 * time.Minute)
+
+				b.Gateway.Set(mailsim.Hold, mailsim.In)
+				began := time.Now()
+				time.Sleep(10 * time.Minute)
+				s.during(b)
+				time.Sleep(time.Hour)
+
+				alerts := b.Pager.Incidents()[earlier:]
+				if len(alerts) != 2 {
+					b.Fatalf("got %d alerts, want 2: %+v", len(alerts), alerts)
+				}
+				age := alerts[1].Opened.Sub(began).Round(time.Second)
+				b.Logf("after %v: %s", age, alerts[1].Summary)
+				if age < 29*time.Minute || age > 37*time.Minute || !strings.Contains(alerts[1].Summary, Domain) {
+					b.Errorf("want an alert about %s after half an hour", Domain)
+				}
+			})
+		})
+	}
+}
+
+// untidyDays lists what else can happen before a fault, or during it.
+var untidyDays = map[string]struct{ before, during func(*bubble) }{
+	"all hosts restart": {func(*bubble) {}, (*bubble).restartHosts},
+	"lookups are slow":  {func(b *bubble) { b.slowDown("lookups", SlowestLookup, "all") }, func(*bubble) {}},
+	"a backlog drains": {
+		func(b *bubble) {
+			b.leaveBacklog(mailsim.Hold, 20*time.Minute)
+			b.Gateway.Drain(mailsim.OldestFirst(3 * time.Hour))
+			time.Sleep(time.Hour)
+		},
+		func(*bubble) {},
+	},
+}
