@@ -9,8 +9,26 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mailquorum/internal/cluster/wire"
+	"mailquorum/internal/config"
 	"mailquorum/internal/roster"
 )
+
+func TestAnotherUsersFileIsSkippedWithAReason(t *testing.T) {
+	if _, err := os.Stat(SystemDir); err == nil {
+		t.Skip("this machine has a configuration of its own")
+	}
+	t.Setenv("MAILQUORUM_CONFIG", "")
+	t.Chdir(t.TempDir())
+	writeFile(t, config.FileName, "")
+	if os.Geteuid() != 0 || os.Chown(config.FileName, 65534, 65534) != nil {
+		t.Skip("only root can give a file to another user")
+	}
+
+	_, err := LocalHost{Host: NewHost(DefaultFile())}.ReadOwnDraft()
+	if err == nil || !strings.Contains(err.Error(), "belongs to another user: name it with --config") {
+		t.Errorf("got %v, want the reason and the flag", err)
+	}
+}
 
 // The daemon owns the state directory, and root's commands read and write there.
 func TestNoLinkLeadsOutOfTheState(t *testing.T) {

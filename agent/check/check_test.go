@@ -150,6 +150,23 @@ func TestTheWrongTLSModeIsNotTriedAgain(t *testing.T) {
 	}
 }
 
+// With STARTTLS at a port that expects TLS first, both sides wait for the other, which looks like a hang.
+func TestASilentPortIsExplainedWhileTheCheckWaits(t *testing.T) {
+	for mode, want := range map[probes.TLSMode]bool{probes.STARTTLS: true, probes.Implicit: false} {
+		synctest.Test(t, func(t *testing.T) {
+			var shown bytes.Buffer
+			c := &run{
+				opt:       Options{Deadline: time.Minute, Progress: func(s Step) { Line(&shown, s) }},
+				mailboxes: map[string]*mailbox{"inbox": newMailbox(reader.Config{Name: "inbox", TLS: mode})},
+			}
+			c.waitForMailbox(t.Context(), "inbox")
+			if got := strings.Contains(shown.String(), "its TLS mode must be implicit"); got != want {
+				t.Errorf("with %v, the advice is shown = %t, want %t:\n%s", mode, got, want, &shown)
+			}
+		})
+	}
+}
+
 // The check reports a bounce and its origin at once.
 func TestABounceIsTold(t *testing.T) {
 	results, table := checked(t, func(r *agent.Route, _ *reader.Config) { r.To = "gone@provider.test" })

@@ -43,3 +43,23 @@ func TestEvidenceReplacesGuesses(t *testing.T) {
 		}
 	}
 }
+
+func TestARefusedPasswordComesWithTheProvidersAdviceOnce(t *testing.T) {
+	trouble := Trouble{Mail: MailFlows{{"example.com", roster.Inbound}}}
+	relay := MonitorAccount{Address: "canary@example.net", Provider: "ses", Secret: "relay"}
+
+	for name, c := range map[string]struct {
+		refusal AccountRefusal
+		want    int
+	}{
+		"a refused password": {AccountRefusal{Account: relay, IsLogin: true}, 1},
+		"a refused message":  {AccountRefusal{Account: relay, Reply: "554 sending is paused"}, 0},
+	} {
+		first, second := c.refusal, c.refusal
+		first.Regions, second.Regions = []string{"eu"}, []string{"us"}
+		text := trouble.AccountTicket([]AccountRefusal{first, second}, true).String()
+		if got := strings.Count(text, "Mail Manager"); got != c.want {
+			t.Errorf("%s has the advice %d times, want %d:\n%s", name, got, c.want, text)
+		}
+	}
+}
