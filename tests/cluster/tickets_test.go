@@ -22,6 +22,7 @@ import (
 
 	"mailquorum/daemon"
 	"mailquorum/internal/api"
+	"mailquorum/internal/roster"
 	"mailquorum/setup"
 	"mailquorum/tests/fake/graphtest"
 	"mailquorum/tests/fake/mailsim"
@@ -405,29 +406,67 @@ func TestAnExpiringCredentialIsOneTicket(t *testing.T) {
 // Three regions see the certificate on two ports. After it has expired, a restarted host cannot connect any more.
 func TestAMailServersExpiringCertificateIsOneTicket(t *testing.T) {
 	inBubble(t, dayFile, func(b *bubble) {
-		const opened, renewed = "Renew it, and reload the mail server", "was renewed, or the monitor no longer"
 		cert, err := b.CA.LeafUntil(time.Now().Add(2*time.Hour), tenantHost) // the last tenth of its life is 18 minutes
 		b.must(err)
 		b.must(b.Tenant.UseCertificate(cert))
-		b.awaitText(2*time.Hour, 1, opened)
+		b.awaitText(2*time.Hour, 1, certificateExpires)
 
 		time.Sleep(20 * time.Minute)
 		b.stopAll()
 		b.startAll()
 		time.Sleep(10 * time.Minute)
-		if strings.Contains(fmt.Sprint(b.Room.Messages()), renewed) {
-			b.Error("a restart has ended the ticket")
-		}
-
-		cert, err = b.CA.Leaf(tenantHost)
-		b.must(err)
-		b.must(b.Tenant.UseCertificate(cert))
-		b.awaitText(20*time.Minute, 1, renewed)
-		isOther := func(message string) bool { return !strings.Contains(message, opened) }
-		if tickets := slices.DeleteFunc(b.Room.Messages(), isOther); len(tickets) != 1 {
-			b.Errorf("got these tickets, want one: %q", tickets)
-		}
+		b.renewCertificateAndWantOneTicket()
 	})
+}
+
+// The texts with which the ticket about a mail server's certificate opens and ends.
+const (
+	certificateExpires = "Renew it, and reload the mail server"
+	certificateRenewed = "was renewed, or the monitor no longer"
+)
+
+func (b *bubble) renewCertificateAndWantOneTicket() {
+	b.Helper()
+	if strings.Contains(fmt.Sprint(b.Room.Messages()), certificateRenewed) {
+		b.Error("the ticket has ended before the certificate was renewed")
+	}
+
+	cert, err := b.CA.Leaf(tenantHost)
+	b.must(err)
+	b.must(b.Tenant.UseCertificate(cert))
+	b.awaitText(20*time.Minute, 1, certificateRenewed)
+
+	isOther := func(message string) bool { return !strings.Contains(message, certificateExpires) }
+	if tickets := slices.DeleteFunc(b.Room.Messages(), isOther); len(tickets) != 1 {
+		b.Errorf("got these tickets, want one: %q", tickets)
+	}
+}
+
+// Beside a slow neighbour, a host restarts and the gateway has an outage. The certificate is renewed during its backlog.
+func TestAnExpiringCertificateIsOneTicketOnAnUntidyDay(t *testing.T) {
+	for _, n := range slowNeighbours {
+		t.Run(n.kind, func(t *testing.T) {
+			inBubble(t, dayFile, func(b *bubble) {
+				b.slowDown(n.kind, n.limit, "all")
+				cert, err := b.CA.Expiring(10*roster.Day, tenantHost)
+				b.must(err)
+				b.must(b.Tenant.UseCertificate(cert))
+				b.awaitText(20*time.Minute, 1, certificateExpires)
+				b.restart("eu-west")
+
+				b.Gateway.Set(mailsim.Hold)
+				time.Sleep(15 * time.Minute)
+				b.Gateway.Drain(mailsim.OldestFirst(40 * time.Minute))
+				b.Gateway.Release()
+				time.Sleep(20 * time.Minute)
+				b.renewCertificateAndWantOneTicket()
+
+				b.within(90*time.Minute, "the close", b.state(api.Up))
+				b.awaitResolve()
+				b.oneOfEach(b.Pager)
+			})
+		})
+	}
 }
 
 // The secret expires on the 21st day of virtual time.

@@ -56,9 +56,14 @@ func (ca *CA) LeafUntil(notAfter time.Time, names ...string) (tls.Certificate, e
 	return ca.issueLeaf(time.Now().Add(-time.Hour), notAfter, names)
 }
 
+// Expiring issues a certificate that is a year old, and has that much time left.
+func (ca *CA) Expiring(left time.Duration, names ...string) (tls.Certificate, error) {
+	return ca.issueLeaf(time.Now().Add(-year), time.Now().Add(left), names)
+}
+
 // Expired issues a certificate that expired an hour ago.
 func (ca *CA) Expired(names ...string) (tls.Certificate, error) {
-	return ca.issueLeaf(time.Now().Add(-year), time.Now().Add(-time.Hour), names)
+	return ca.Expiring(-time.Hour, names...)
 }
 
 func (ca *CA) issueLeaf(notBefore, notAfter time.Time, names []string) (tls.Certificate, error) {
