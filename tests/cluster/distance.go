@@ -67,11 +67,16 @@ func (h *Host) SetRoundTrip(d time.Duration) { h.world.Network.SetDistance(h.Nam
 // SetLookupTime sets Delays.Lookup for the host.
 func (h *Host) SetLookupTime(d time.Duration) { h.lookupTime.Store(int64(d)) }
 
-// awaitLookup blocks as long as the lookup of a name takes. If ctx ends first, it fails as net.Resolver does.
+// awaitLookup blocks as long as the lookup of a name takes. It fails if ctx ends first.
 func (h *Host) awaitLookup(ctx context.Context, name string) error {
 	if name == "" || net.ParseIP(name) != nil || wait.For(ctx, time.Duration(h.lookupTime.Load())) {
 		return nil
 	}
+	return lookupTimeout(ctx, name)
+}
+
+// lookupTimeout returns the error of net.Resolver for a lookup whose context has ended.
+func lookupTimeout(ctx context.Context, name string) error {
 	return &net.DNSError{UnwrapErr: ctx.Err(), Err: "i/o timeout", Name: name, IsTimeout: true, IsTemporary: true}
 }
 

@@ -25,7 +25,8 @@ var dnsFile = edited(File, `"tls://control-1.test", "tls://control-2.test", "tls
 
 // surroundings are what one host has to itself, and their faults. They are safe for concurrent use.
 type surroundings struct {
-	world *World
+	world      *World
+	staleEnded []time.Time // when its stale IMAP sessions began to work again; only the tale uses it
 
 	mu     sync.Mutex
 	faults localFaults
@@ -73,7 +74,7 @@ func (s *surroundings) LookupHost(ctx context.Context, host string) ([]string, e
 	select {
 	case <-time.After(s.get().lookupTime):
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, lookupTimeout(ctx, host)
 	}
 	if s.get().isResolverDead && parkAll(host) != "" {
 		return nil, &net.DNSError{Err: "server misbehaving", Name: host, IsTemporary: true}
@@ -133,9 +134,11 @@ type mailConn struct {
 }
 
 func (c *mailConn) Read(b []byte) (int, error) {
+	began := time.Now()
 	n, err := c.Conn.Read(b)
+	wasWaiting := time.Since(began) == 0 // it came during the last pause, and TCP would have passed it on with the rest
 	c.pause()
-	if c.reads++; c.port == "993" && c.reads > 3 && err == nil { // after the handshake
+	if c.reads++; c.port == "993" && c.reads > 3 && err == nil && !wasWaiting { // after the handshake
 		time.Sleep(c.get().readingPause)
 	}
 	if c.port == "993" && c.isClosed(c.port) && err == nil { // a submission that is under way may finish

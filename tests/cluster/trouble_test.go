@@ -97,7 +97,10 @@ func (w *localWorld) staleSessions(region string) (end func()) {
 		}
 	}
 	set(true)
-	return func() { set(false) }
+	return func() {
+		set(false)
+		w.around[region].staleEnded = append(w.around[region].staleEnded, time.Now())
+	}
 }
 
 // beginTrouble begins one trouble in each of some regions.
@@ -150,7 +153,13 @@ func (w *localWorld) wantHealthyMail() {
 					took -= timing.Duration
 				}
 			}
-			if c.Outcome == probes.Lost || c.Outcome == probes.Late || took > 10*time.Second {
+
+			// A session that hides a message and then shows it after all looks like slow mail, until it is replaced.
+			limit := 10 * time.Second
+			if slices.ContainsFunc(w.around[region].staleEnded, window{c.Sent, c.Seen}.contains) {
+				limit = time.Minute
+			}
+			if c.Outcome == probes.Lost || c.Outcome == probes.Late || took > limit {
 				w.Errorf("%s, %s at %s: %v after %v, want that our own delay is not counted",
 					region, c.Route, c.Sent.Format(time.TimeOnly), c.Outcome, c.Latency)
 			}

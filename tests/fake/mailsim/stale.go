@@ -27,12 +27,23 @@ func clientOf(c *imapserver.Conn) string {
 	return ip
 }
 
+func (s *imapSession) isStale() bool {
+	s.p.mu.Lock()
+	defer s.p.mu.Unlock()
+	return s.p.stale[s.client]
+}
+
+// Poll sends no updates to a stale session. Those about new flags would name the messages that it hides.
+func (s *imapSession) Poll(w *imapserver.UpdateWriter, allowExpunge bool) error {
+	if s.isStale() {
+		return nil
+	}
+	return s.UserSession.Poll(w, allowExpunge)
+}
+
 // visibleNext returns the UIDNEXT that the session shows for a folder, and whether it is stale.
 func (s *imapSession) visibleNext(folder string) (next imap.UID, isStale bool) {
-	s.p.mu.Lock()
-	isStale = s.p.stale[s.client]
-	s.p.mu.Unlock()
-
+	isStale = s.isStale()
 	if s.next == nil {
 		s.next = map[string]imap.UID{}
 	}
