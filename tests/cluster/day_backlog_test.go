@@ -95,13 +95,20 @@ func (d *dayTale) checkBacklogTexts() {
 		text := d.readText("/incidents/"+in.ID) + d.readText("/reports/"+in.ID)
 		in, _ = d.coordinator(measured).Incident(in.ID)
 		missing := d.countUndelivered(in)
-		if in.Backlog().Missing() < missing || missing > 0 && callsDelivered.MatchString(text) {
+		if in.Backlog().Missing() < missing && !d.wasJustRepaired() || missing > 0 && callsDelivered.MatchString(text) {
 			d.Fatalf("at %s, %d messages of %s are missing, but it has %+v, and says:\n%s", clockTime(time.Now()), missing, in.ID, in.Backlog(), text)
 		}
-		if in.HasRecentBacklog(time.Now()) && time.Since(in.Closed) > closeSettles {
+		isPublic := !in.Alerted.IsZero()
+		if isPublic && in.HasRecentBacklog(time.Now()) && time.Since(in.Closed) > closeSettles {
 			d.wantText("/public/", "may still be waiting", "It may then arrive twice.")
 		}
 	}
+}
+
+// wasJustRepaired reports whether a provider's fault has ended a moment ago. The regions then judge their missing
+// messages anew, and the counts follow once a coordinator has copied those.
+func (d *dayTale) wasJustRepaired() bool {
+	return slices.ContainsFunc(d.providerFaults, func(f providerFault) bool { return time.Since(f.until) < time.Minute })
 }
 
 // checkBacklogTickets verifies that an incident has a ticket if much of its mail is missing, and that the ticket was

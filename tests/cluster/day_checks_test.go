@@ -16,7 +16,6 @@ import (
 	"mailquorum/coordinator"
 	"mailquorum/coordinator/records/sla"
 	"mailquorum/internal/api"
-	"mailquorum/internal/instant"
 	"mailquorum/probes"
 )
 
@@ -219,8 +218,11 @@ func (d *dayTale) checkAccount(truth serviceTruth, account api.SLA) {
 		}
 	}
 
-	for _, run := range account.Runs { // a failing share counts in proportion
-		broken := slices.DeleteFunc(minutesOf(run.From, run.To), func(m window) bool { return !slices.ContainsFunc(possible, m.overlaps) })
+	// A failing share counts in proportion: each lost message stands for up to one interval before it.
+	for _, run := range account.Runs {
+		broken := slices.DeleteFunc(minutesOf(run.From, run.To), func(m window) bool {
+			return !slices.ContainsFunc(possible, window{m.from, m.until.Add(account.Interval)}.overlaps)
+		})
 		if run.Down > len(broken) {
 			d.Errorf("false downtime: the account of %s has %+v, of which %d min were broken", truth.service, run, len(broken))
 		}
@@ -396,17 +398,16 @@ func (d *dayTale) recordClosedIncidents() {
 	}
 }
 
-// checkClosedIncidents verifies that a closed incident never opens again, and changes only while one of its messages
-// still gets a late result. A day has no remarks. It reports the first wrong change of each incident.
+// checkClosedIncidents verifies that a closed incident never opens again, and changes only while a message from before
+// its close still gets a late result. A day has no remarks. It reports the first wrong change of each incident.
 func (d *dayTale) checkClosedIncidents(messages []sentMessage) {
 	problems := map[string]string{}
 	for key, versions := range d.closed {
 		for i, now := range versions[1:] {
 			then := versions[i]
 			isLateResult := func(m sentMessage) bool {
-				onset := instant.Min(then.incident.Onset, now.incident.Onset) // a late arrival can take back the excuse of its first message
-				isOwn := window{onset.Add(-transit), then.incident.Closed}.contains(m.Sent)
-				return isOwn && !m.Resolved.Before(then.at.Add(-closeSettles)) // the journal has only the last of its results
+				// The journal has only the last of its results.
+				return m.Sent.Before(then.incident.Closed) && !m.Resolved.Before(then.at.Add(-closeSettles))
 			}
 
 			switch {
