@@ -56,13 +56,14 @@ func (b *bubble) wantNothingLost(in api.Incident) {
 }
 
 // countUndelivered returns how many of an incident's test messages the providers still have, or have thrown away. It
-// leaves out those that are set aside, or too new to have been counted. All hosts must be running.
+// leaves out those that are set aside, too new to have been counted, or whose acceptance the sender did not see. All hosts
+// must be running.
 func (b *bubble) countUndelivered(in api.Incident) (n int) {
 	ids := slices.Concat(b.Gateway.Undelivered(), b.Tenant.Undelivered(), b.Relay.Undelivered())
 	until := instant.Min(cmp.Or(in.Closed, time.Now()), time.Now().Add(-closeSettles))
 	for _, h := range b.Hosts {
 		b.must(h.Parts().Journal.All(in.Onset, until, func(c probes.Canary) {
-			isCounted := slices.Contains(in.Services, c.Service) && !c.IsContent && c.HasFailed
+			isCounted := slices.Contains(in.Services, c.Service) && !c.IsContent && c.HasFailed && !c.Accepted.IsZero()
 			if isCounted && slices.Contains(ids, c.MessageID) {
 				n++
 			}
