@@ -85,7 +85,7 @@ RELEASE_CHECKS = demo cluster race-all exim postgres prometheus oauth partitions
 release-check: ## run all that the gate (.ci/run) leaves out, even after a failure (hours; Debian and root); each part is a target too
 	$(MAKE) -j1 --keep-going $(RELEASE_CHECKS)
 
-# Only a test that hangs may reach this limit. The clusters need half an hour of CPU, and a busy machine takes much longer.
+# Only a test that hangs may reach this limit. The clusters need an hour of CPU, and a busy machine takes much longer.
 HANG = 3h
 cluster: ## play outages and attacks on whole clusters in virtual time, of which make test plays a few, and count false alerts; needs only Go
 	$(GO) test -timeout $(HANG) ./tests/cluster ./cmd ./demo ./tests/sim/examples
@@ -214,7 +214,7 @@ CHECKS ?= 3000
 TALES ?= 20
 DAYS ?= 20
 LONG_DAYS ?= 300
-search: ## run each property test with CHECKS (3000) new random cases, and each story and each search on whole clusters with TALES (20) seeds, or DAYS (20) for whole days and LONG_DAYS (300) in the simulator, from SEED (1)
+search: ## run each property test with CHECKS (3000) new random cases, and each story and each search on whole clusters with TALES (20) seeds, or DAYS (20) for whole days and LONG_DAYS (300) in the simulator, from SEED (1) (an hour and a half of CPU)
 	$(GO) test -count=1 -timeout 0 ./tests/cluster -run '^TestSearch' -searches $(TALES) -days $(DAYS) -seed $(or $(SEED),1)
 	$(GO) test -count=1 -timeout 0 ./tests/sim -run '^TestSearchPromises$$' -days $(LONG_DAYS) -seed $(or $(SEED),1)
 	$(GO) test -count=1 -timeout 0 ./tests/scenario -run '^TestStories$$' -plays $(TALES) -seed $(or $(SEED),1)
