@@ -248,13 +248,17 @@ func tell(t *testing.T, acts []act, lost int, lag time.Duration, stayOpen bool) 
 		s.mu.Lock()
 		s.lose = func() bool { return false }
 		s.mu.Unlock()
-		time.Sleep(5 * time.Minute)
+		limit := 5 * time.Minute
+		if s.lies > 0 && s.severity == notify.Warning { // false receipts can buy the longest pause of each coordinator
+			limit = 50 * time.Minute
+		}
+		time.Sleep(limit)
 		if s.open {
 			if !slices.ContainsFunc(s.calls(store.Trigger, true), func(c pagersim.Call) bool {
 				return strings.TrimSuffix(c.Key, "/low") == alertID(s.epoch).Key()
 			}) {
 				s.wrong = append(s.wrong, fmt.Sprintf(
-					"PagerDuty has no trigger of %s 5 minutes after the last fault, want one", alertID(s.epoch).Key()))
+					"PagerDuty has no trigger of %s %v after the last fault, want one", alertID(s.epoch).Key(), limit))
 			}
 		}
 		s.play(act{what: "close"})
