@@ -78,14 +78,17 @@ func FuzzCost(f *testing.F) {
 			string(text[:min(len(text), 120)]), string(text[max(0, len(text)-60):]))
 	}
 
+	// The fuzzer's counters slow the parsers down about four times more than costly.Check allows for.
+	const margin = 4
+
 	f.Fuzz(func(t *testing.T, header, fields string, share uint8, text, chunk string) {
 		fields = string(costly.Fill("", fields))
 		fields = fields[:min(len(fields), int(share)<<9)]
 		mail := costly.Fill(header+fields+"\r\n"+text, chunk)
 
-		costly.Check(t, strangerLimit, func() { read(mail) })
+		costly.Check(t, margin*strangerLimit, func() { read(mail) })
 		for _, replay := range replays(mail) {
-			costly.Check(t, replayLimit, func() { read(replay) })
+			costly.Check(t, margin*replayLimit, func() { read(replay) })
 		}
 	})
 }
